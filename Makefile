@@ -92,7 +92,7 @@ test-more: deps ## what CI runs beside make test: what was released, the race de
 	  "-short -vet=off $(RACE) -run ^TestChaos$$|^TestALeaderShows|^TestABrokerWithout ./cluster/clustertest -seeds 1" \
 	  "-tags lab,soak,browser $(LONG_LAB_TESTS) -run ^Test($(MORE)|AFleetByAnsibleAndADraft|ApproversAnswerInABrowser|Directory|ForgedRecordings|ForgedSignIn|HostDecidesWhatIsRecorded|HostsGoOnAfterARestoreBesideAnArchive|HostsOfBothReleases|ManySudoRuns|PageRunsByItsUnit|Pools|PrometheusAndTheJournal|RecordedSudoKeepsItsStreams|Recordings|Runbooks|SequencesOfGrants|ThreatACompromisedPageWithRealTaps|WhoWasRootAndWhatDidTheyDo)$$ ./packaging/lab"
 test-s3: ## the archive in a real S3 server, which Debian does not have: WEED names the program of SeaweedFS
-	go test -tags s3 -count=1 -vet=off -run ABucketWithObjectLock ./broker/audit/archive/place ./cmd/pim-brokerd
+	go test -tags s3 -count=1 -vet=off -run ABucketWithObjectLock ./broker/audit/archive/store ./cmd/pim-brokerd
 test-platforms: deps ## other systems: Debian 11 and testing, sudo-rs, RHEL's layout, SELinux, arm64, Windows, hardened hosts, the release
 	@.ci/deps $(PLATFORM_PACKAGES)
 	packaging/lab/lab trees bookworm trixie bullseye forky sudo-rs rhel-layout selinux wine

@@ -10,7 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"pim-ssh/broker/audit/carryover"
+	"pim-ssh/broker/audit/archive/carryover"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cluster/storage"

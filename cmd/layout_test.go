@@ -86,7 +86,7 @@ func TestNoProgramReachesThroughSeams(t *testing.T) {
 // Test support may be imported by tests and by other test support only.
 var testSupport = []string{"pam/hosttest", "pam/agent/agenttest", "broker/brokertest", "broker/oracle", "broker/statement/signtest", "cluster/clustertest",
 	"cluster/clustertest/network", "pam/killtest", "pam/pamtest", "pam/uplink/uplinktest", "packaging/lab",
-	"packaging/lab/labtest", "packaging/lab/forger", "broker/issuer/issuertest", "packaging/browser/browsertest",
+	"packaging/lab/labtest", "packaging/lab/forger", "broker/idtoken/issuer/issuertest", "packaging/browser/browsertest",
 	"broker/brokertest/fleet", "broker/brokertest/logtest"}
 
 var forbiddenNames = []string{"util", "utils", "common", "helper", "helpers", "types", "models", "manager", "base",

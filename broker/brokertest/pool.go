@@ -8,8 +8,8 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/pooltoken"
 	"pim-ssh/broker/statement"
+	"pim-ssh/pam/pool/pooltoken"
 )
 
 // PoolAddress is the address of each host of the pools in NewWithPools.

@@ -12,7 +12,7 @@ import (
 	"strings"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/hostaddr"
+	"pim-ssh/broker/client/hostaddr"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )

@@ -9,7 +9,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/idtoken"
-	"pim-ssh/broker/issuer/issuertest"
+	"pim-ssh/broker/idtoken/issuer/issuertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )

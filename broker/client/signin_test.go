@@ -14,8 +14,8 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
-	"pim-ssh/broker/issuer"
-	"pim-ssh/broker/issuer/issuertest"
+	"pim-ssh/broker/idtoken/issuer"
+	"pim-ssh/broker/idtoken/issuer/issuertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )

@@ -18,8 +18,8 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
-	"pim-ssh/broker/pieces"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/server/chunks"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cluster"
 	"pim-ssh/cluster/storage"
@@ -59,7 +59,7 @@ func newTestBroker(t testing.TB, edit func(*policy.Document), adjust func(*Serve
 	s.openNode(listener)
 	s.record = &Publisher{Dir: t.TempDir(), Key: s.deployment.LogKey, Events: s.node, Bundles: s.node,
 		Log: slog.New(slog.NewTextHandler(t.Output(), nil))}
-	store, err := pieces.Open(pieces.Config{Dir: t.TempDir(), Now: brokertest.Now, Log: s.record.Log})
+	store, err := chunks.Open(chunks.Config{Dir: t.TempDir(), Now: brokertest.Now, Log: s.record.Log})
 	s.must(err)
 	s.server = New(Config{Pieces: store, Cluster: s.node, CA: s.deployment.CA, Seeds: s.deployment.BrokerKey, Record: s.record.Read,
 		Member: soleMember{s.node}, Now: brokertest.Now, Random: rand.Reader,

@@ -13,8 +13,8 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/fsm"
-	"pim-ssh/broker/pieces"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/server/chunks"
 	"pim-ssh/broker/statement"
 )
 
@@ -31,12 +31,12 @@ var errNoStore = broker.Refusef(broker.Unavailable, "an operator finds the cause
 	"this broker cannot use its directory of recordings")
 
 // newPieces joins a store to the other members of the cluster. It is nil without a store.
-func (s *Server) newPieces(store *pieces.Store) *pieces.Cluster {
+func (s *Server) newPieces(store *chunks.Store) *chunks.Cluster {
 	if store == nil {
 		return nil
 	}
 	own := s.member.Self().Name
-	return &pieces.Cluster{Name: own, Store: store, Peers: s.peers, Others: func() map[statement.BrokerName]policy.Broker {
+	return &chunks.Cluster{Name: own, Store: store, Peers: s.peers, Others: func() map[statement.BrokerName]policy.Broker {
 		others, listed := map[statement.BrokerName]policy.Broker{}, s.member.Chain().Current().Brokers
 		for _, seat := range s.member.Seats() {
 			if to, is := listed[seat.Name]; is && seat.Name != own {
@@ -97,12 +97,12 @@ func (s *Server) putPiece(_ http.ResponseWriter, r *http.Request) (any, error) {
 	return struct{}{}, s.pieces.Put(r.Context(), piece)
 }
 
-func (s *Server) readPiece(r *http.Request) (pieces.Verified, error) {
+func (s *Server) readPiece(r *http.Request) (chunks.Verified, error) {
 	body, err := io.ReadAll(r.Body)
 	if err != nil { // not Invalid: the host would drop a piece for a slow network
-		return pieces.Verified{}, broker.Refusef(broker.Unavailable, "try again in a moment", "cannot read the piece: %w", err)
+		return chunks.Verified{}, broker.Refusef(broker.Unavailable, "try again in a moment", "cannot read the piece: %w", err)
 	}
-	piece, err := pieces.Verify(body)
+	piece, err := chunks.Verify(body)
 	if err != nil {
 		s.malformed.Add(1)
 	}

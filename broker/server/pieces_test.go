@@ -16,9 +16,9 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/brokertest"
-	"pim-ssh/broker/pieces"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/recording"
+	"pim-ssh/broker/server/chunks"
 	"pim-ssh/broker/statement"
 )
 
@@ -158,11 +158,11 @@ func TestRepairGoesOnAfterAFullQuotaAndFindsRotWithin90Days(t *testing.T) {
 	}
 	dir, now, calls := t.TempDir(), brokertest.Now(), s.peersWithKey(s.deployment.BrokerKey)
 	defer calls.Close()
-	start := func(quota pieces.Size) *pieces.Cluster {
-		store, err := pieces.Open(pieces.Config{Dir: dir, Limits: pieces.Limits{Quota: quota},
+	start := func(quota chunks.Size) *chunks.Cluster {
+		store, err := chunks.Open(chunks.Config{Dir: dir, Limits: chunks.Limits{Quota: quota},
 			Now: func() statement.Time { return now }, Log: slog.New(slog.DiscardHandler)})
 		s.must(err)
-		return &pieces.Cluster{Name: "b2", Store: store, Peers: calls,
+		return &chunks.Cluster{Name: "b2", Store: store, Peers: calls,
 			Others: func() map[statement.BrokerName]policy.Broker { return s.deployment.Chain.Current().Brokers }}
 	}
 	b2 := start(3 << 20)

@@ -17,7 +17,7 @@ import (
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/idtoken"
-	"pim-ssh/broker/issuer"
+	"pim-ssh/broker/idtoken/issuer"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )

@@ -20,7 +20,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/audit"
-	"pim-ssh/broker/audit/carryover"
+	"pim-ssh/broker/audit/archive/carryover"
 	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/statement"

@@ -13,7 +13,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/audit"
-	"pim-ssh/broker/audit/carryover"
+	"pim-ssh/broker/audit/archive/carryover"
 	"pim-ssh/broker/audit/replay"
 	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/brokertest"

@@ -17,11 +17,11 @@ import (
 
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/audit"
-	"pim-ssh/broker/audit/carryover"
+	"pim-ssh/broker/audit/archive/carryover"
 	"pim-ssh/broker/fsm"
-	"pim-ssh/broker/history"
-	"pim-ssh/broker/pieces"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/server/chunks"
+	"pim-ssh/broker/server/history"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 )
@@ -94,7 +94,7 @@ type Config struct {
 
 	History    *history.History      // nil: the server has one of its own
 	Deliveries func() api.Deliveries // nil: it notifies nobody
-	Pieces     *pieces.Store         // nil: it keeps no recordings
+	Pieces     *chunks.Store         // nil: it keeps no recordings
 }
 
 // Server answers every route of package api.
@@ -146,7 +146,7 @@ type Server struct {
 	deliveries   func() api.Deliveries
 	policies     policyLog
 	blocks       blockLog
-	pieces       *pieces.Cluster
+	pieces       *chunks.Cluster
 	batches      *batchGate
 	putting      puttingSlots
 	hostsPerPage int

@@ -15,7 +15,7 @@ type Archive struct {
 	Size      uint64 `json:"size"`      // how many events; a multiple of ArchiveStep
 	Root      Hash   `json:"root"`      // of the tree over them
 	Until     Time   `json:"until"`     // of the last of them
-	Carryover Hash   `json:"carryover"` // of what brokers keep in their place: see package broker/audit/carryover
+	Carryover Hash   `json:"carryover"` // of what brokers keep in their place: see package broker/audit/archive/carryover
 }
 
 func (a Archive) check() error {

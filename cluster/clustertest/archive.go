@@ -3,7 +3,7 @@ package clustertest
 import (
 	"time"
 
-	"pim-ssh/broker/audit/carryover"
+	"pim-ssh/broker/audit/archive/carryover"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/brokertest/logtest"
 	"pim-ssh/broker/fsm"

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/audit/carryover"
+	"pim-ssh/broker/audit/archive/carryover"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/statement"

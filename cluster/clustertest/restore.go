@@ -8,7 +8,7 @@ import (
 	"testing/fstest"
 	"time"
 
-	"pim-ssh/broker/audit/carryover"
+	"pim-ssh/broker/audit/archive/carryover"
 	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cluster/clustertest/network"

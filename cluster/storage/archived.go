@@ -11,7 +11,7 @@ import (
 
 	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/audit"
-	"pim-ssh/broker/audit/carryover"
+	"pim-ssh/broker/audit/archive/carryover"
 	"pim-ssh/broker/statement"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"pim-ssh/broker/audit/carryover"
+	"pim-ssh/broker/audit/archive/carryover"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
 )

@@ -9,7 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"pim-ssh/broker/audit/carryover"
+	"pim-ssh/broker/audit/archive/carryover"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 )

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"pim-ssh/broker/audit/archive/place/placetest"
+	"pim-ssh/broker/audit/archive/store/s3test"
 )
 
 // The operator and the auditor, who can only read, have their keys in ~/.aws.
@@ -19,7 +19,7 @@ func TestTheArchiveInABucketWithObjectLock(t *testing.T) {
 			t.Fatalf("unset %s: it could lead this test to a real bucket", name)
 		}
 	}
-	server := placetest.Start(t)
+	server := s3test.Start(t)
 	s := newArchiveStory(t, "s3://corp-audit/pim-ssh")
 	for who, user := range map[string]*cliUser{"operator": s.dave, "auditor": s.frank} {
 		env, dir := server.Environment(who), filepath.Join(user.dir, ".aws")

@@ -8,10 +8,10 @@ import (
 	"slices"
 	"time"
 
-	"pim-ssh/broker/history"
-	"pim-ssh/broker/notify"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/server"
+	"pim-ssh/broker/server/history"
+	"pim-ssh/broker/server/notify"
 )
 
 // tileTimeout is how long another broker may take to send a tile. A host may be waiting for it.

@@ -20,7 +20,7 @@ import (
 	"pim-ssh/broker/alert"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/audit"
-	"pim-ssh/broker/audit/carryover"
+	"pim-ssh/broker/audit/archive/carryover"
 	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/brokertest/logtest"

@@ -14,7 +14,7 @@ import (
 
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/audit"
-	"pim-ssh/broker/audit/carryover"
+	"pim-ssh/broker/audit/archive/carryover"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/brokertest/logtest"
 	"pim-ssh/broker/event"

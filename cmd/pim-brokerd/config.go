@@ -10,8 +10,8 @@ import (
 	"reflect"
 	"strings"
 
-	"pim-ssh/broker/notify"
-	"pim-ssh/broker/pieces"
+	"pim-ssh/broker/server/chunks"
+	"pim-ssh/broker/server/notify"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/metrics"
 	"pim-ssh/cmd/program"
@@ -48,7 +48,7 @@ type config struct {
 	Feed    []notify.Feed    `yaml:"feed"`
 	Metrics metrics.Config   `yaml:"metrics"`
 
-	Recordings pieces.Limits `yaml:"recordings"`
+	Recordings chunks.Limits `yaml:"recordings"`
 }
 
 // settingNames returns the keys of a struct of settings, and those of the structs in it after their parent's and a dot:

@@ -8,7 +8,7 @@ import (
 
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/statement"
-	"pim-ssh/cluster/forecast"
+	"pim-ssh/cluster/storage/forecast"
 )
 
 // The brokers share 64 MiB, of which their reserves take over a third. By b2's sample all of that came in one day.

@@ -10,9 +10,9 @@ import (
 	"sync/atomic"
 
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/history"
-	"pim-ssh/broker/notify"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/server/history"
+	"pim-ssh/broker/server/notify"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 	"pim-ssh/broker/text"

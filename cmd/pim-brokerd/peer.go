@@ -10,7 +10,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/audit/carryover"
+	"pim-ssh/broker/audit/archive/carryover"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"

@@ -3,8 +3,8 @@ package main
 import (
 	"path/filepath"
 
-	"pim-ssh/broker/pieces"
 	"pim-ssh/broker/server"
+	"pim-ssh/broker/server/chunks"
 	"pim-ssh/cmd/metrics"
 )
 
@@ -12,8 +12,8 @@ import (
 const piecesDir = "pieces"
 
 // openPieces returns nil if the recordings cannot be opened. The broker runs all the same: they give no access.
-func (m *member) openPieces() *pieces.Store {
-	store, err := pieces.Open(pieces.Config{Dir: filepath.Join(m.config.Dir, piecesDir), Limits: m.config.Recordings,
+func (m *member) openPieces() *chunks.Store {
+	store, err := chunks.Open(chunks.Config{Dir: filepath.Join(m.config.Dir, piecesDir), Limits: m.config.Recordings,
 		Now: clock, Log: m.log})
 	if err != nil {
 		m.log.Error("this broker takes no recordings", "error", err, "hint",
@@ -27,7 +27,7 @@ func (m *member) scrapePieces(s metrics.Scrape, srv *server.Server, used map[str
 	if used["recordings"] = 0; m.Chain().KeepRecordings() == 0 {
 		return
 	}
-	var usage pieces.Usage
+	var usage chunks.Usage
 	if m.pieces != nil {
 		usage = m.pieces.Usage()
 	}

@@ -7,7 +7,7 @@ import (
 
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/brokertest"
-	"pim-ssh/broker/issuer/issuertest"
+	"pim-ssh/broker/idtoken/issuer/issuertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/statement/signtest"

@@ -17,8 +17,8 @@ import (
 
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/audit"
+	"pim-ssh/broker/audit/archive/carryover"
 	"pim-ssh/broker/audit/backup"
-	"pim-ssh/broker/audit/carryover"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"

@@ -25,13 +25,13 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/pieces"
 	"pim-ssh/broker/server"
+	"pim-ssh/broker/server/chunks"
 	"pim-ssh/broker/statement"
 	"pim-ssh/certs/signer"
 	"pim-ssh/cluster"
-	"pim-ssh/cluster/forecast"
 	"pim-ssh/cluster/storage"
+	"pim-ssh/cluster/storage/forecast"
 	"pim-ssh/cluster/transport"
 	"pim-ssh/cmd/program"
 )
@@ -106,7 +106,7 @@ type member struct {
 	front   *server.Listener
 	calls   *api.Peers
 	disk    *forecast.Disk
-	pieces  *pieces.Store                // nil if it cannot be opened
+	pieces  *chunks.Store                // nil if it cannot be opened
 	node    atomic.Pointer[cluster.Node] // nil until the disk is open
 	log     *slog.Logger
 }

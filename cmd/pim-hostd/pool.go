@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"pim-ssh/broker/hostaddr"
+	"pim-ssh/broker/client/hostaddr"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/program"
 	"pim-ssh/pam/clock"

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"pim-ssh/broker/hostaddr"
+	"pim-ssh/broker/client/hostaddr"
 	"pim-ssh/pam/finding"
 	"pim-ssh/pam/sshd"
 )

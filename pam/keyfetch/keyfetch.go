@@ -1,7 +1,7 @@
 // Package keyfetch fetches a provider's keys for a host's root agent, in a process without privilege or network.
 //
 // Root names the address and passes it a pipe, whose other end a broker or the uplink may hold. TLS is what keeps them
-// from answering, and root believes the result: so grants by sign-in rest on this package and broker/issuer.
+// from answering, and root believes the result: so grants by sign-in rest on this package and broker/idtoken/issuer.
 //
 // pam/link/keyfetch.go is root's end.
 package keyfetch
@@ -17,7 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"pim-ssh/broker/idtoken"
-	"pim-ssh/broker/issuer"
+	"pim-ssh/broker/idtoken/issuer"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/text"

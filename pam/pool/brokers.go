@@ -4,9 +4,9 @@ import (
 	"context"
 
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/pooltoken"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/link"
+	"pim-ssh/pam/pool/pooltoken"
 	"pim-ssh/pam/spool"
 )
 

@@ -12,11 +12,11 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/idtoken/tokencommand"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/pooltoken"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/text"
-	"pim-ssh/broker/tokencommand"
+	"pim-ssh/pam/pool/pooltoken"
 	"pim-ssh/pam/spool"
 )
 

@@ -13,8 +13,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"pim-ssh/broker/audit"
-	"pim-ssh/broker/audit/archive/place"
-	"pim-ssh/broker/audit/carryover"
+	"pim-ssh/broker/audit/archive/carryover"
+	"pim-ssh/broker/audit/archive/store"
 	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -38,7 +38,7 @@ func limitOf(name string) int {
 
 // Archive is the periods at one place, as they were when it was opened. Only its Source is safe for concurrent use.
 type Archive struct {
-	place   place.Place
+	place   store.Place
 	chain   policy.Chain
 	periods []Period          // rising; without gaps unless Open returned Damage
 	links   map[int]*links    // by period, once they were read
@@ -77,14 +77,14 @@ func faultIn(name string, err error) *tiles.Fault {
 }
 
 // Open reads and proves the manifests. If the error is Damage, the Archive has the others, and is good only for Verify.
-func Open(ctx context.Context, at place.Place, chain policy.Chain) (*Archive, error) {
+func Open(ctx context.Context, at store.Place, chain policy.Chain) (*Archive, error) {
 	numbers, err := listManifests(ctx, at)
 	if err != nil {
 		return nil, err
 	}
 	texts := make([][]byte, len(numbers))
 	err = forEach(len(numbers), func(i int) (err error) {
-		if texts[i], err = at.Read(ctx, ManifestName(numbers[i]), maxManifest); errors.Is(err, place.ErrTooLarge) {
+		if texts[i], err = at.Read(ctx, ManifestName(numbers[i]), maxManifest); errors.Is(err, store.ErrTooLarge) {
 			return nil // and no text parses
 		}
 		return err
@@ -106,7 +106,7 @@ func Open(ctx context.Context, at place.Place, chain policy.Chain) (*Archive, er
 	return a, damage.orNil()
 }
 
-func listManifests(ctx context.Context, at place.Place) (numbers []int, err error) {
+func listManifests(ctx context.Context, at store.Place) (numbers []int, err error) {
 	names, err := at.List(ctx, manifestFolder)
 	for _, name := range names {
 		n, _ := strconv.Atoi(strings.TrimSuffix(strings.TrimPrefix(name, manifestFolder+"/"), ".json"))

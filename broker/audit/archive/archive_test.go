@@ -14,7 +14,7 @@ import (
 	"testing"
 
 	"pim-ssh/broker/audit"
-	"pim-ssh/broker/audit/archive/place"
+	"pim-ssh/broker/audit/archive/store"
 	"pim-ssh/broker/audit/replay"
 	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/brokertest"
@@ -140,7 +140,7 @@ func TestAnArchiveHoldsTheRecordAndNamesItsDamage(t *testing.T) {
 	})
 	t.Run("no more of a file is read than such a file can have", func(t *testing.T) {
 		with(t, dir, "tile/0/000", func(b []byte) []byte { return append(b, 0) }, func() {
-			if _, err := a.Source(t.Context())("tile/0/000"); !errors.Is(err, place.ErrTooLarge) {
+			if _, err := a.Source(t.Context())("tile/0/000"); !errors.Is(err, store.ErrTooLarge) {
 				t.Errorf("got %v", err)
 			}
 		})

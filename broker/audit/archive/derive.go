@@ -3,7 +3,7 @@ package archive
 import (
 	"github.com/go-json-experiment/json"
 
-	"pim-ssh/broker/audit/carryover"
+	"pim-ssh/broker/audit/archive/carryover"
 	"pim-ssh/broker/event"
 )
 

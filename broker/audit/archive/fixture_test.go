@@ -12,8 +12,8 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/audit"
-	"pim-ssh/broker/audit/archive/place"
-	"pim-ssh/broker/audit/carryover"
+	"pim-ssh/broker/audit/archive/carryover"
+	"pim-ssh/broker/audit/archive/store"
 	"pim-ssh/broker/audit/replay"
 	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/brokertest"
@@ -118,15 +118,15 @@ func (m *months) publish() {
 	}
 }
 
-func placeAt(t testing.TB, dir string) place.Place {
+func placeAt(t testing.TB, dir string) store.Place {
 	t.Helper()
-	at, err := place.Open(dir, os.Getenv, time.Now)
+	at, err := store.Open(dir, os.Getenv, time.Now)
 	must(t, err)
 	return at
 }
 
 // fill appends the periods that a place lacks.
-func (m *months) fill(ctx context.Context, at place.Place, ends []uint64) (*Archive, error) {
+func (m *months) fill(ctx context.Context, at store.Place, ends []uint64) (*Archive, error) {
 	a, err := Open(ctx, at, m.Chain)
 	for _, size := range ends {
 		if err == nil && size > a.Newest().Size {

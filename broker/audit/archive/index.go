@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"pim-ssh/broker/audit/carryover"
+	"pim-ssh/broker/audit/archive/carryover"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"pim-ssh/broker/audit/archive/place"
+	"pim-ssh/broker/audit/archive/store"
 	"pim-ssh/broker/statement"
 )
 
@@ -65,7 +65,7 @@ func (a *Archive) findDamage(ctx context.Context, p Period) (damage Damage, err 
 	var text []byte
 	err = forEach(len(names), func(i int) error {
 		data, err := a.place.Read(ctx, names[i], limitOf(names[i]))
-		if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, place.ErrTooLarge) {
+		if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, store.ErrTooLarge) {
 			return fmt.Errorf("%s: %w", names[i], err)
 		}
 		if hashes[i], failures[i] = statement.HashOf(data), err; i == len(names)-1 {

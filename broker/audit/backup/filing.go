@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"pim-ssh/broker/audit/carryover"
+	"pim-ssh/broker/audit/archive/carryover"
 	"pim-ssh/broker/audit/replay"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"

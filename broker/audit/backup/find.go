@@ -11,7 +11,7 @@ import (
 
 	"filippo.io/age"
 
-	"pim-ssh/broker/audit/carryover"
+	"pim-ssh/broker/audit/archive/carryover"
 	"pim-ssh/broker/audit/replay"
 	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/policy"

@@ -14,7 +14,7 @@ import (
 
 	"filippo.io/age"
 
-	"pim-ssh/broker/audit/carryover"
+	"pim-ssh/broker/audit/archive/carryover"
 	"pim-ssh/broker/audit/tiles"
 )
 

@@ -4,7 +4,7 @@ import (
 	"iter"
 
 	"pim-ssh/broker/audit"
-	"pim-ssh/broker/audit/carryover"
+	"pim-ssh/broker/audit/archive/carryover"
 	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"

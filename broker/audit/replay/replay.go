@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/audit/carryover"
+	"pim-ssh/broker/audit/archive/carryover"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/statement"

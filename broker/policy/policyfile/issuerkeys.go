@@ -16,7 +16,7 @@ import (
 	"github.com/goccy/go-yaml/ast"
 
 	"pim-ssh/broker/idtoken"
-	"pim-ssh/broker/issuer"
+	"pim-ssh/broker/idtoken/issuer"
 )
 
 // This file reads, writes and describes an issuer's keys and certificates.

@@ -8,7 +8,7 @@ import (
 
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/audit/archive"
-	"pim-ssh/broker/audit/carryover"
+	"pim-ssh/broker/audit/archive/carryover"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"

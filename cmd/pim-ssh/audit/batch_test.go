@@ -11,7 +11,7 @@ import (
 
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/event"
-	"pim-ssh/broker/history"
+	"pim-ssh/broker/server/history"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/cli"

@@ -15,8 +15,8 @@ import (
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/audit/archive"
-	"pim-ssh/broker/audit/archive/place"
-	"pim-ssh/broker/audit/carryover"
+	"pim-ssh/broker/audit/archive/carryover"
+	"pim-ssh/broker/audit/archive/store"
 	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
@@ -41,7 +41,7 @@ func archivePlace(c *cli.Connection) string {
 }
 
 func openArchive(ctx context.Context, c *cli.Connection) (*archive.Archive, error) {
-	at, err := place.Open(archivePlace(c), c.Getenv, c.Now)
+	at, err := store.Open(archivePlace(c), c.Getenv, c.Now)
 	if err != nil {
 		return nil, err
 	}

@@ -16,8 +16,8 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/brokertest/logtest"
 	"pim-ssh/broker/event"
-	"pim-ssh/broker/history"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/server/history"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 )

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"pim-ssh/broker/client"
-	"pim-ssh/broker/hostaddr"
+	"pim-ssh/broker/client/hostaddr"
 	"pim-ssh/broker/statement"
 )
 

@@ -16,8 +16,8 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/audit/archive/carryover"
 	"pim-ssh/broker/audit/backup"
-	"pim-ssh/broker/audit/carryover"
 	"pim-ssh/broker/audit/replay"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"

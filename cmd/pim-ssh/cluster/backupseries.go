@@ -10,8 +10,8 @@ import (
 	"filippo.io/age"
 
 	"pim-ssh/broker/audit"
+	"pim-ssh/broker/audit/archive/carryover"
 	"pim-ssh/broker/audit/backup"
-	"pim-ssh/broker/audit/carryover"
 	"pim-ssh/broker/audit/replay"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"

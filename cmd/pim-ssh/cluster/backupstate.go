@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"pim-ssh/broker/audit"
-	"pim-ssh/broker/audit/carryover"
+	"pim-ssh/broker/audit/archive/carryover"
 	"pim-ssh/broker/audit/replay"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"

@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/evidence"
+	"pim-ssh/broker/audit/evidence"
 	"pim-ssh/broker/recording/verify"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"

@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/audit/evidence"
 	"pim-ssh/broker/event"
-	"pim-ssh/broker/evidence"
 	"pim-ssh/broker/recording/verify"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"

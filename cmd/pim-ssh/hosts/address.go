@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/hostaddr"
+	"pim-ssh/broker/client/hostaddr"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 )

@@ -7,8 +7,8 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker/client"
-	"pim-ssh/broker/pooltoken"
 	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/pam/pool/pooltoken"
 )
 
 const poolTokenHint = "pim-ssh host token web-7 --address 10.1.0.7 --pool-key FILE --chain FILE"

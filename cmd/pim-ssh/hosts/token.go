@@ -15,10 +15,10 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
-	"pim-ssh/broker/hostaddr"
-	"pim-ssh/broker/pooltoken"
+	"pim-ssh/broker/client/hostaddr"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/pam/pool/pooltoken"
 )
 
 // Command is pim-ssh host.

@@ -10,10 +10,10 @@ import (
 	"strings"
 	"unicode"
 
-	"pim-ssh/broker/pooltoken"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/text"
 	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/pam/pool/pooltoken"
 )
 
 const (

@@ -15,8 +15,8 @@ import (
 
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/idtoken"
-	"pim-ssh/broker/issuer"
-	"pim-ssh/broker/issuer/issuertest"
+	"pim-ssh/broker/idtoken/issuer"
+	"pim-ssh/broker/idtoken/issuer/issuertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/policy/policyfile"
 	"pim-ssh/broker/statement"

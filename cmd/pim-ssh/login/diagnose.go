@@ -9,7 +9,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/idtoken"
-	"pim-ssh/broker/issuer"
+	"pim-ssh/broker/idtoken/issuer"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"

@@ -15,7 +15,7 @@ import (
 
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/client"
-	"pim-ssh/broker/issuer/issuertest"
+	"pim-ssh/broker/idtoken/issuer/issuertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"

@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"testing"
 
-	"pim-ssh/broker/issuer/issuertest"
+	"pim-ssh/broker/idtoken/issuer/issuertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )

@@ -12,7 +12,7 @@ import (
 	"github.com/coreos/go-oidc/v3/oidc"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/issuer"
+	"pim-ssh/broker/idtoken/issuer"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/text"

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"pim-ssh/broker/client"
-	"pim-ssh/broker/hostaddr"
+	"pim-ssh/broker/client/hostaddr"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"pim-ssh/broker/client"
-	"pim-ssh/broker/hostaddr"
+	"pim-ssh/broker/client/hostaddr"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 

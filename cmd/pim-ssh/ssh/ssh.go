@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker/client"
-	"pim-ssh/broker/hostaddr"
+	"pim-ssh/broker/client/hostaddr"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 )

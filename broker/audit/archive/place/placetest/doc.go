@@ -1,4 +1,0 @@
-// Package placetest runs a real S3 server for tests: SeaweedFS, on loopback, with authentication on.
-//
-// It is test support. packaging/doc/testing.md says where the server comes from.
-package placetest

@@ -1,0 +1,106 @@
+package store
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"strings"
+
+	"pim-ssh/broker/atomicfile"
+)
+
+// directory is a place on a file system. Its files can be read by their group: auditors are not who writes them.
+type directory string
+
+// openDirectory makes no directory: one that is missing may be a disk that is not mounted.
+func openDirectory(at string) (directory, error) {
+	info, err := os.Stat(at)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return "", fmt.Errorf("there is no directory %s", at)
+	case err == nil && !info.IsDir():
+		return "", fmt.Errorf("%s is not a directory", at)
+	}
+	return directory(at), err
+}
+
+func (d directory) path(name string) string {
+	return filepath.Join(string(d), filepath.FromSlash(name))
+}
+
+// Read refuses what is no plain file: opening a named pipe would wait for ever.
+func (d directory) Read(ctx context.Context, name string, limit int) ([]byte, error) {
+	info, err := os.Stat(d.path(name))
+	if err = errors.Join(err, context.Cause(ctx)); err != nil {
+		return nil, err
+	}
+	if !info.Mode().IsRegular() {
+		return nil, fmt.Errorf("%s is not a plain file", d.path(name))
+	}
+	file, err := os.Open(d.path(name))
+	if err != nil {
+		return nil, err
+	}
+	defer file.Close()
+	return readAtMost(file, limit)
+}
+
+// Create syncs the folders also if the file exists: whoever made it may have been killed before that.
+func (d directory) Create(ctx context.Context, name string, data []byte) error {
+	if err := context.Cause(ctx); err != nil {
+		return err
+	}
+	made := createFile(d.path(name), data)
+	if made != nil && !errors.Is(made, fs.ErrExist) {
+		return made
+	}
+	for folder := name; folder != "."; {
+		folder = path.Dir(folder)
+		if err := atomicfile.SyncDir(d.path(folder)); err != nil {
+			return err
+		}
+	}
+	return made
+}
+
+// createFile gives a whole file its name by a hard link, which unlike a rename replaces nothing.
+func createFile(at string, data []byte) error {
+	if _, err := os.Lstat(at); err == nil {
+		return fs.ErrExist
+	}
+	if err := os.MkdirAll(filepath.Dir(at), 0o750); err != nil {
+		return err
+	}
+	temporary := filepath.Join(filepath.Dir(at), "."+rand.Text()+"~")
+	if err := atomicfile.WriteNoDirSync(temporary, data, 0o640); err != nil {
+		return err
+	}
+	defer os.Remove(temporary)
+	err := os.Link(temporary, at)
+	if err != nil && !errors.Is(err, fs.ErrExist) {
+		return fmt.Errorf("an archive needs a file system with hard links: %w", err)
+	}
+	return err
+}
+
+// List leaves out what an interrupted Create left.
+func (d directory) List(ctx context.Context, folder string) (names []string, err error) {
+	err = fs.WalkDir(os.DirFS(string(d)), folder, func(name string, entry fs.DirEntry, err error) error {
+		if name == folder && errors.Is(err, fs.ErrNotExist) {
+			return nil
+		}
+		if failed, is := errors.AsType[*fs.PathError](err); is {
+			failed.Path = d.path(name) // it was relative
+		}
+		if err == nil && !entry.IsDir() && !strings.HasSuffix(name, "~") {
+			names = append(names, name)
+		}
+		return errors.Join(err, context.Cause(ctx))
+	})
+	return names, err
+}

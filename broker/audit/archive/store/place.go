@@ -1,0 +1,42 @@
+package store
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+)
+
+// Place has files by names with slashes. Its methods are safe for concurrent use.
+type Place interface {
+	// Read returns a file, fs.ErrNotExist, or ErrTooLarge if it has more than limit bytes.
+	Read(ctx context.Context, name string, limit int) ([]byte, error)
+	// Create stores a whole file durably, or nothing. If the name is taken it returns fs.ErrExist.
+	Create(ctx context.Context, name string, data []byte) error
+	// List returns the names of all files below a folder, in no order.
+	List(ctx context.Context, folder string) ([]string, error)
+}
+
+// ErrTooLarge is the error for a file past the reader's limit.
+var ErrTooLarge = errors.New("it is larger than such a file can be")
+
+// Open returns the place at a path or at s3://BUCKET/PREFIX.
+func Open(at string, getenv func(string) string, now func() time.Time) (Place, error) {
+	if rest, isBucket := strings.CutPrefix(at, "s3://"); isBucket {
+		return openBucket(rest, getenv, now)
+	}
+	if strings.Contains(at, "://") {
+		return nil, fmt.Errorf("%.80q is neither a directory nor s3://BUCKET/PREFIX", at)
+	}
+	return openDirectory(at)
+}
+
+func readAtMost(from io.Reader, limit int) ([]byte, error) {
+	data, err := io.ReadAll(io.LimitReader(from, int64(limit)+1))
+	if err == nil && len(data) > limit {
+		return nil, ErrTooLarge
+	}
+	return data, err
+}

@@ -1,0 +1,129 @@
+package store
+
+import (
+	"cmp"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net/http"
+	"net/url"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"time"
+
+	"github.com/aws/smithy-go/aws-http-auth/credentials"
+)
+
+// settings say how to reach a bucket.
+type settings struct {
+	keys     credentials.Credentials
+	region   string
+	endpoint string // empty: Amazon's
+	caBundle string // a file; empty: the system's authorities
+}
+
+// readSettings takes each from its variable, or else from the profile.
+func readSettings(getenv func(string) string) (settings, error) {
+	name := cmp.Or(getenv("AWS_PROFILE"), "default")
+	profile, err := readProfile(getenv, name)
+	s := settings{
+		keys: credentials.Credentials{AccessKeyID: getenv("AWS_ACCESS_KEY_ID"),
+			SecretAccessKey: getenv("AWS_SECRET_ACCESS_KEY"), SessionToken: getenv("AWS_SESSION_TOKEN")},
+		region:   cmp.Or(getenv("AWS_REGION"), getenv("AWS_DEFAULT_REGION"), profile["region"], "us-east-1"),
+		endpoint: cmp.Or(getenv("AWS_ENDPOINT_URL_S3"), getenv("AWS_ENDPOINT_URL"), profile["endpoint_url"]),
+		caBundle: cmp.Or(getenv("AWS_CA_BUNDLE"), profile["ca_bundle"]),
+	}
+	if s.keys.AccessKeyID == "" {
+		s.keys = credentials.Credentials{AccessKeyID: profile["aws_access_key_id"],
+			SecretAccessKey: profile["aws_secret_access_key"], SessionToken: profile["aws_session_token"]}
+	}
+	switch {
+	case err != nil:
+	case s.keys.AccessKeyID == "" || s.keys.SecretAccessKey == "":
+		err = fmt.Errorf("no keys for the bucket: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, "+
+			"or put them into the profile %.40q of ~/.aws/credentials", name)
+	case !regexp.MustCompile(`^[\w-]+$`).MatchString(s.region):
+		err = fmt.Errorf("%.40q is not a region: set AWS_REGION to one such as eu-central-1", s.region)
+	case s.endpoint == "" && profile["services"] != "":
+		err = fmt.Errorf("the profile %.40q has services, which pim-ssh does not read: set AWS_ENDPOINT_URL_S3", name)
+	}
+	return s, err
+}
+
+func readProfile(getenv func(string) string, name string) (map[string]string, error) {
+	profile := map[string]string{}
+	for _, f := range []struct{ variable, base, section string }{
+		{"AWS_CONFIG_FILE", "config", "profile " + name},
+		{"AWS_SHARED_CREDENTIALS_FILE", "credentials", name},
+	} {
+		path := getenv(f.variable)
+		if home := cmp.Or(getenv("USERPROFILE"), getenv("HOME")); path == "" && home != "" {
+			path = filepath.Join(home, ".aws", f.base)
+		}
+		text, err := os.ReadFile(path)
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return nil, err
+		}
+		if name == "default" {
+			addSection(profile, string(text), name)
+		}
+		addSection(profile, string(text), f.section)
+	}
+	return profile, nil
+}
+
+// addSection adds the settings of one section of an INI file. It leaves out those that are nested in another.
+func addSection(to map[string]string, text, section string) {
+	isInside, isNested := false, false
+	for line := range strings.Lines(text) {
+		trimmed := strings.TrimSpace(line)
+		if heading, is := strings.CutPrefix(trimmed, "["); is {
+			heading, _, _ = strings.Cut(heading, "]")
+			isInside, isNested = strings.Join(strings.Fields(heading), " ") == section, false
+			continue
+		}
+		key, value, isSetting := strings.Cut(trimmed, "=")
+		if !isInside || !isSetting || strings.ContainsAny(trimmed[:1], "#;") || isNested && strings.ContainsAny(line[:1], " \t") {
+			continue
+		}
+		isNested = value == ""
+		to[strings.ToLower(strings.TrimSpace(key))] = strings.TrimSpace(value)
+	}
+}
+
+// addressOf has the bucket in the host name only at Amazon, and only if their certificate covers it.
+func (s settings) addressOf(bucket string) (url.URL, error) {
+	if s.endpoint == "" {
+		host := "s3." + s.region + ".amazonaws.com"
+		if strings.Contains(bucket, ".") {
+			return url.URL{Scheme: "https", Host: host, Path: "/" + bucket}, nil
+		}
+		return url.URL{Scheme: "https", Host: bucket + "." + host}, nil
+	}
+	u, err := url.Parse(s.endpoint)
+	if err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Host == "" || u.User != nil {
+		return url.URL{}, errors.New("the endpoint of the bucket is not an address: set AWS_ENDPOINT_URL_S3 to https://HOST")
+	}
+	return url.URL{Scheme: u.Scheme, Host: u.Host, Path: strings.TrimSuffix(u.Path, "/") + "/" + bucket}, nil
+}
+
+func (s settings) newClient() (*http.Client, error) {
+	transport := http.DefaultTransport.(*http.Transport).Clone()
+	transport.DisableCompression, transport.MaxIdleConnsPerHost, transport.ResponseHeaderTimeout = true, 16, time.Minute
+	if s.caBundle != "" {
+		text, err := os.ReadFile(s.caBundle)
+		if err != nil {
+			return nil, fmt.Errorf("AWS_CA_BUNDLE: %w", err)
+		}
+		transport.TLSClientConfig = &tls.Config{RootCAs: x509.NewCertPool()}
+		if !transport.TLSClientConfig.RootCAs.AppendCertsFromPEM(text) {
+			return nil, fmt.Errorf("AWS_CA_BUNDLE: %s has no certificate", s.caBundle)
+		}
+	}
+	return &http.Client{Transport: transport, Timeout: requestTimeout,
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}, nil
+}

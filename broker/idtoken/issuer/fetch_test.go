@@ -1,0 +1,93 @@
+package issuer_test
+
+import (
+	"context"
+	"encoding/pem"
+	"fmt"
+	"io"
+	"log"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/go-jose/go-jose/v4"
+
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/idtoken"
+	"pim-ssh/broker/idtoken/issuer"
+	"pim-ssh/broker/policy"
+)
+
+func jwkOf(t testing.TB, p *brokertest.Provider, use string) string {
+	t.Helper()
+	data, err := jose.JSONWebKey{Key: p.Private.Public(), KeyID: p.Key.ID, Use: use}.MarshalJSON()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(data)
+}
+
+func TestKeysComeOnlyFromTheProvidersServer(t *testing.T) {
+	p := brokertest.NewProvider(t, "corp")
+	key, other := jwkOf(t, p, "sig"), jwkOf(t, brokertest.NewProvider(t, "corp"), "enc")
+	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch r.URL.Path {
+		case "/keys":
+			fmt.Fprintf(w, `{"keys":[%s,{"kty":"future"},%s]}`, other, key)
+		case "/many":
+			fmt.Fprintf(w, `{"keys":[%s%s]}`, strings.Repeat(key+",", idtoken.MaxKeys), key)
+		case "/encryption":
+			fmt.Fprintf(w, `{"keys":[%s]}`, other)
+		case "/endless":
+			for err := error(nil); err == nil; {
+				_, err = w.Write(make([]byte, 4096))
+			}
+		case "/moved":
+			http.Redirect(w, r, "/keys", http.StatusFound)
+		default:
+			fmt.Fprint(w, "<html>sign in</html>")
+		}
+	}))
+	server.Config.ErrorLog = log.New(io.Discard, "", 0)
+	server.StartTLS()
+	defer server.Close()
+	ca := string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}))
+	pipe := func(ctx context.Context, network, _ string) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, network, server.Listener.Addr().String())
+	}
+
+	set, err := issuer.Fetch(t.Context(), policy.KeySource{URL: server.URL + "/keys", CA: ca}, pipe)
+	if err != nil || !slices.Equal(set.Keys, []idtoken.Key{p.Key}) {
+		t.Fatal(set, err)
+	}
+	for from, want := range map[policy.KeySource]string{
+		{URL: server.URL + "/keys"}:               "unknown authority",
+		{URL: "https://corp.test/keys", CA: ca}:   "not corp.test", // the pipe leads to another server
+		{URL: "http://corp.test/keys", CA: ca}:    "no https address",
+		{URL: server.URL + "/many", CA: ca}:       "65 keys: at most 64",
+		{URL: server.URL + "/encryption", CA: ca}: "no key for RS256 or ES256",
+		{URL: server.URL + "/endless", CA: ca}:    "more than 262144 bytes",
+		{URL: server.URL + "/moved", CA: ca}:      "302 Found",
+		{URL: server.URL + "/", CA: ca}:           "jwks_uri",
+	} {
+		if _, err := issuer.Fetch(t.Context(), from, pipe); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v; want %s", from.URL, err, want)
+		}
+	}
+}
+
+func FuzzParseKeySet(f *testing.F) {
+	f.Add([]byte(`{"keys":[` + jwkOf(f, brokertest.NewProvider(f, "corp"), "") + `]}`))
+	f.Add([]byte(`{"keys":[{"kty":"RSA","n":"AQAB","e":"AQAB"},{"kty":"oct","k":"AA"},null]}`))
+	f.Fuzz(func(t *testing.T, data []byte) {
+		keys, _ := issuer.ParseKeySet(data)
+		for _, key := range keys {
+			if _, err := key.Parse(); err != nil {
+				t.Errorf("key %q: %v", key.ID, err)
+			}
+		}
+	})
+}

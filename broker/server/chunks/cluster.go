@@ -1,0 +1,148 @@
+package chunks
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// Cluster is one broker's store, and the way to the others. It is safe for concurrent use.
+type Cluster struct {
+	Name   statement.BrokerName
+	Store  *Store
+	Peers  *api.Peers
+	Others func() map[statement.BrokerName]policy.Broker // the members but this one
+
+	second atomic.Int64 // which of the others took the last copy
+
+	mu     sync.Mutex // guards behind
+	behind map[statement.BrokerName]int64
+}
+
+// peerTimeout is how long another broker may take while a caller waits.
+const peerTimeout = 2500 * time.Millisecond
+
+// Put returns once a piece is on this disk and on another broker's, if there is one. The rest copy it by Repair.
+func (c *Cluster) Put(ctx context.Context, piece Verified) error {
+	others := c.Others()
+	if err := c.Store.Put(piece); err != nil || len(others) == 0 {
+		return err
+	}
+	names, first := slices.Sorted(maps.Keys(others)), int(c.second.Load())
+	var failed error
+	for i := range names {
+		at := (first + i) % len(names)
+		limited, cancel := context.WithTimeout(ctx, peerTimeout)
+		err := c.Peers.PutPiece(limited, others[names[at]], piece.json)
+		cancel()
+		if err == nil {
+			c.second.Store(int64(at))
+			return nil
+		}
+		failed = fmt.Errorf("%s: %w", names[at], err)
+	}
+	return broker.Refusef(broker.Unavailable, "an operator finds the cause with pim-ssh cluster status",
+		"no second broker took the piece: %v", failed)
+}
+
+// Recordings returns one page of the recordings that any broker has.
+func (c *Cluster) Recordings(ctx context.Context, q api.RecordingQuery) (api.Recordings, error) {
+	pages, unanswered, err := askAll(ctx, c, func() (api.Recordings, error) { return c.Store.Recordings(q) },
+		func(ctx context.Context, to policy.Broker) (api.Recordings, error) {
+			return c.Peers.Recordings(ctx, to, q)
+		})
+	var lists []list[api.Recording]
+	for _, page := range pages {
+		valid := slices.DeleteFunc(page.Recordings, func(r api.Recording) bool {
+			_, err := api.ParseRecording(r.String())
+			return err != nil || r.Compare(q.After) <= 0
+		})
+		lists = append(lists, list[api.Recording]{valid, page.More})
+	}
+	all := merge(lists, api.Recording.Compare)
+	return api.Recordings{Recordings: all.items, More: all.more, Unanswered: unanswered}, err
+}
+
+// Pieces returns one page of the pieces that any broker has of a recording, and stores those that are missing here.
+func (c *Cluster) Pieces(ctx context.Context, r api.Recording, after api.PieceKey) (api.Pieces, error) {
+	pages, unanswered, err := askAll(ctx, c, func() (api.Pieces, error) { return c.Store.Pieces(r, after) },
+		func(ctx context.Context, to policy.Broker) (api.Pieces, error) {
+			return c.Peers.Pieces(ctx, to, r, after)
+		})
+	var lists []list[api.StoredPiece]
+	for _, page := range pages {
+		// Under a true piece's key a false one would hide it.
+		valid := slices.DeleteFunc(page.Pieces, func(p api.StoredPiece) bool {
+			data, err := p.Piece.Encode()
+			return err != nil || statement.HashOf(data) != p.Key.Sum || p.Key.Compare(after) <= 0
+		})
+		lists = append(lists, list[api.StoredPiece]{valid, page.More})
+	}
+	all := merge(lists, func(a, b api.StoredPiece) int { return a.Key.Compare(b.Key) })
+	if err := c.Store.putCopies(r, all.items); err != nil {
+		c.Store.config.Log.Warn("cannot store pieces that other brokers have", "recording", r, "error", err)
+	}
+	return api.Pieces{Pieces: all.items, More: all.more, Unanswered: unanswered}, err
+}
+
+// askAll returns the pages of all brokers that answer, and the names of the rest. It fails if none answers.
+func askAll[P api.Recordings | api.Pieces](ctx context.Context, c *Cluster, here func() (P, error),
+	there func(context.Context, policy.Broker) (P, error)) (pages []P, unanswered []statement.BrokerName, err error) {
+	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
+	defer cancel()
+	var mu sync.Mutex // guards the results
+	var asking sync.WaitGroup
+	ask := func(name statement.BrokerName, get func() (P, error)) {
+		page, failed := get()
+		mu.Lock()
+		defer mu.Unlock()
+		if failed != nil {
+			unanswered, err = append(unanswered, name), errors.Join(err, failed)
+		} else {
+			pages = append(pages, page)
+		}
+	}
+	for name, to := range c.Others() {
+		asking.Go(func() { ask(name, func() (P, error) { return there(ctx, to) }) })
+	}
+	ask(c.Name, here)
+	asking.Wait()
+	if len(pages) == 0 {
+		return nil, nil, broker.Refusef(broker.Unavailable, "an operator finds the cause in the brokers' journals",
+			"no broker could read its recordings: %v", err)
+	}
+	slices.Sort(unanswered)
+	return pages, unanswered, nil
+}
+
+// list is the beginning of a sorted list, or all of it.
+type list[T any] struct {
+	items []T
+	more  bool
+}
+
+// merge returns the union of lists, as far as all of them are known.
+func merge[T any](lists []list[T], compare func(a, b T) int) (all list[T]) {
+	for _, l := range lists {
+		all.items = append(all.items, l.items...)
+	}
+	slices.SortStableFunc(all.items, compare)
+	all.items = slices.CompactFunc(all.items, func(a, b T) bool { return compare(a, b) == 0 })
+	for _, l := range lists {
+		if l.more && len(l.items) > 0 {
+			last := slices.MaxFunc(l.items, compare)
+			all = list[T]{slices.DeleteFunc(all.items, func(item T) bool { return compare(item, last) > 0 }), true}
+		}
+	}
+	return all
+}

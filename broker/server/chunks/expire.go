@@ -1,0 +1,143 @@
+package chunks
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/go-json-experiment/json"
+
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// keeping is keep.json.
+type keeping struct {
+	Keep    statement.Seconds `json:"keep"`             // in force
+	Shorter statement.Seconds `json:"shorter,omitzero"` // what the policy wants
+	From    statement.Time    `json:"from,omitzero"`    // when that comes into force
+}
+
+// keepInForce returns how long pieces are kept now. It follows a longer time at once, and a shorter one when this
+// broker has known it for policy.ShorterKeepDelay: stewards can take a mistake back, and nobody wipes evidence
+// unannounced.
+func (s *Store) keepInForce(wanted statement.Seconds, now, agreed statement.Time) (statement.Seconds, error) {
+	path := filepath.Join(s.config.Dir, "keep.json")
+	var was keeping
+	if err := readJSON(path, &was); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		s.noteDamage(path)
+		was = keeping{Keep: policy.MaxKeep}
+	}
+	is := was
+	switch {
+	case wanted >= was.Keep || wanted == was.Shorter && now >= was.From:
+		is = keeping{Keep: wanted}
+	case wanted != was.Shorter:
+		is = keeping{was.Keep, wanted, agreed.Add(policy.ShorterKeepDelay)} // this broker's clock may be behind
+	}
+	if is == was {
+		return is.Keep, nil
+	}
+	return is.Keep, writeJSON(path, is)
+}
+
+// expired reports whether a piece that was received at a time is past its keep, as of the last Expire.
+func (s *Store) expired(received statement.Time) bool { return int64(received) < s.keptFrom.Load() }
+
+// Expire deletes the pieces of each day that ended at least keep ago. agreed is a time that most brokers' clocks have
+// reached, so that one wrong clock deletes nothing. It also frees memory. Only one call may run at a time.
+func (s *Store) Expire(ctx context.Context, keep statement.Seconds, agreed statement.Time) error {
+	s.forgetIdle()
+	s.forgetWholeShares()
+	s.agreed.Store(int64(agreed))
+	now := min(agreed, s.config.Now())
+	keep, failed := s.keepInForce(keep, now, agreed) // a full disk must not stop what makes room
+	s.keptFrom.Store(int64(dayOf(now.Add(-keep))))
+	for name := range s.Journals() {
+		if day, _ := dayIn(name); s.expired(day) {
+			failed = cmp.Or(failed, s.expireJournal(ctx, name, day))
+		}
+	}
+	return failed
+}
+
+// expireJournal trims the recordings that a journal names, and then removes it. It also trims those that began on its
+// day, which covers lines that the journal has lost.
+func (s *Store) expireJournal(ctx context.Context, name string, day statement.Time) (failed error) {
+	for offset, more := int64(0), true; more && ctx.Err() == nil; {
+		page, err := s.Journal(name, offset)
+		for r := range byRecording(page) {
+			failed = cmp.Or(failed, s.trim(r))
+		}
+		offset, more, failed = page.Next, err == nil && page.Next > offset, cmp.Or(failed, err)
+	}
+	for q, more := (api.RecordingQuery{From: day, To: day + oneDay}), true; more && ctx.Err() == nil; {
+		page, err := s.Recordings(q)
+		for _, q.After = range page.Recordings {
+			failed = cmp.Or(failed, s.trim(q.After))
+		}
+		more, failed = page.More, cmp.Or(failed, err)
+	}
+	if failed = cmp.Or(failed, ctx.Err()); failed != nil {
+		return failed
+	}
+	return s.journals.remove(name)
+}
+
+// trim deletes the expired pieces of a recording, and its file with the last of them.
+func (s *Store) trim(r api.Recording) error {
+	return s.withFile(r, func(f *file) error {
+		kept := slices.DeleteFunc(slices.Clone(f.pieces), func(e entry) bool { return s.expired(e.received) })
+		if len(kept) > 0 && len(kept) == len(f.pieces) {
+			return nil
+		}
+		if f.size = 0; len(kept) == 0 { // which drops the index
+			return s.remove(r)
+		}
+		return s.rewrite(f.path, kept)
+	})
+}
+
+// rewrite replaces a file by some of its lines. The new file has one name for all, so a crash leaves at most one behind,
+// and the next call takes it.
+func (s *Store) rewrite(path string, kept []entry) error {
+	in, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	defer in.Close()
+	out, err := os.OpenFile(filepath.Join(s.config.Dir, "trimmed"), os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err != nil {
+		return err
+	}
+	for i := 0; i < len(kept) && err == nil; i++ {
+		_, err = io.Copy(out, io.NewSectionReader(in, kept[i].offset, kept[i].length))
+	}
+	if err = cmp.Or(err, out.Sync(), out.Close()); err != nil {
+		return errors.Join(err, os.Remove(out.Name()))
+	}
+	return cmp.Or(os.Rename(out.Name(), path), atomicfile.SyncDir(filepath.Dir(path)))
+}
+
+func readJSON[T keeping | copied](path string, into *T) error {
+	data, err := os.ReadFile(path)
+	if err != nil {
+		return err
+	}
+	return json.Unmarshal(data, into)
+}
+
+func writeJSON[T keeping | copied](path string, value T) error {
+	data, err := json.Marshal(value)
+	if err != nil {
+		return err
+	}
+	return atomicfile.Write(path, data, 0o600)
+}

@@ -1,0 +1,168 @@
+package chunks
+
+import (
+	"errors"
+	"hash/maphash"
+	"io/fs"
+	"os"
+	"slices"
+	"sync"
+
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/recording"
+	"pim-ssh/broker/statement"
+)
+
+// file is the index of one recording's file. It is made by reading the file, and kept while the recording is in use.
+type file struct {
+	path   string
+	size   int64
+	pieces []entry // sorted by key
+	usedAt statement.Time
+}
+
+type entry struct {
+	key      api.PieceKey
+	received statement.Time
+	span
+}
+
+// shard has the indexes of some recordings. Its lock is held for all work on their files, and from a line in the
+// journal until its piece is on the disk: who follows the journal finds the piece.
+type shard struct {
+	mu    sync.Mutex
+	files map[api.Recording]*file
+}
+
+// withFile calls fn with a recording's index, which is empty if there is no file.
+func (s *Store) withFile(r api.Recording, fn func(*file) error) error {
+	shard := &s.shards[maphash.Comparable(s.seed, r)%uint64(len(s.shards))]
+	shard.mu.Lock()
+	defer shard.mu.Unlock()
+	known := shard.files[r]
+	s.forget(shard, r)
+	f, err := s.current(r, known)
+	if err == nil {
+		err = fn(f)
+	}
+	if err != nil || f.size == 0 || s.indexed.Load()+int64(len(f.pieces)) > maxIndexed {
+		return err
+	}
+	s.indexed.Add(int64(len(f.pieces)))
+	f.usedAt, shard.files[r] = s.config.Now(), f
+	return nil
+}
+
+// current returns the known index if the file still has its size, and else reads the file.
+func (s *Store) current(r api.Recording, known *file) (*file, error) {
+	f := &file{path: s.pathOf(r)}
+	info, err := os.Stat(f.path)
+	if err != nil {
+		return f, ignoreMissing(err)
+	}
+	if f.size = info.Size(); known != nil && known.size == f.size {
+		return known, nil
+	}
+	in, err := os.Open(f.path)
+	if err != nil {
+		return nil, err
+	}
+	defer in.Close()
+	_, damaged, err := scanLines(in, span{0, f.size}, func(l line, at span) bool {
+		f.pieces = append(f.pieces, entry{l.key, statement.Time(l.value), at})
+		return true
+	})
+	if damaged {
+		s.noteDamage(f.path)
+	}
+	slices.SortStableFunc(f.pieces, func(a, b entry) int { return a.key.Compare(b.key) })
+	f.pieces = slices.CompactFunc(f.pieces, func(a, b entry) bool { return a.key == b.key })
+	return f, err
+}
+
+// idleAfter is the time without use after which an index is dropped.
+const idleAfter statement.Seconds = 120
+
+// Limits of indexes. A recording without one is read whole for each piece.
+const (
+	maxIndexed = 4_000_000 // pieces in all that are kept, of 64 bytes each
+	maxPieces  = 1_000_000 // of one recording: one every 2 s for 23 days
+)
+
+// forget drops an index. The caller holds the shard's lock.
+func (s *Store) forget(shard *shard, r api.Recording) {
+	if f := shard.files[r]; f != nil {
+		s.indexed.Add(-int64(len(f.pieces)))
+		delete(shard.files, r)
+	}
+}
+
+func (s *Store) forgetIdle() {
+	since := s.config.Now().Add(-idleAfter)
+	for i := range s.shards {
+		shard := &s.shards[i]
+		shard.mu.Lock()
+		for r, f := range shard.files {
+			if f.usedAt < since {
+				s.forget(shard, r)
+			}
+		}
+		shard.mu.Unlock()
+	}
+}
+
+func (s *Store) noteDamage(path string) {
+	s.damaged.Add(1)
+	s.config.Log.Warn("a file of recordings has a torn or damaged line; its other lines are used", "file", path)
+}
+
+func (f *file) find(key api.PieceKey) (at int, found bool) {
+	return slices.BinarySearchFunc(f.pieces, key, func(e entry, key api.PieceKey) int { return e.key.Compare(key) })
+}
+
+// pageBytes is when a page of pieces is full.
+const pageBytes = 2 << 20
+
+// Pieces returns one page of the pieces that this broker has of a recording, after a key.
+func (s *Store) Pieces(r api.Recording, after api.PieceKey) (page api.Pieces, err error) {
+	err = s.withFile(r, func(f *file) error {
+		in, err := os.Open(f.path)
+		if err != nil {
+			return ignoreMissing(err)
+		}
+		defer in.Close()
+		at, found := f.find(after)
+		if found {
+			at++
+		}
+		for size := int64(0); at < len(f.pieces) && size < pageBytes; {
+			e := f.pieces[at]
+			piece, whole := readPiece(in, e.span)
+			if !whole { // without its entry it counts as missing, and is copied again
+				s.noteDamage(f.path)
+				f.pieces = slices.Delete(f.pieces, at, at+1)
+				continue
+			}
+			page.Pieces = append(page.Pieces, api.StoredPiece{Key: e.key, Received: e.received, Piece: piece})
+			at, size = at+1, size+e.length
+		}
+		page.More = at < len(f.pieces)
+		return nil
+	})
+	return page, err
+}
+
+func readPiece(in *os.File, at span) (recording.Piece, bool) {
+	data := make([]byte, at.length)
+	_, errRead := in.ReadAt(data, at.offset)
+	l, whole := parseLine(data)
+	piece, errParse := recording.ParsePiece(l.rest)
+	return piece, errRead == nil && whole && errParse == nil
+}
+
+func ignoreMissing(err error) error {
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return err
+}

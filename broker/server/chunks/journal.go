@@ -1,0 +1,183 @@
+package chunks
+
+import (
+	"cmp"
+	"crypto/rand"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"time"
+
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/statement"
+)
+
+// journals say which pieces were received on which day. A process writes only to journals that it began, and each has
+// a random name. So an offset in one keeps its meaning after a crash, and after a disk was replaced or restored.
+type journals struct {
+	dir string
+
+	mu   sync.Mutex // guards all below; held while lines are written, and not for their sync
+	all  map[string]*journal
+	own  map[statement.Time]*journal // by day
+	used int64                       // the sum of all totals
+}
+
+type journal struct {
+	name  string
+	day   statement.Time
+	size  int64
+	total int64 // the bytes that its pieces take
+}
+
+func (js *journals) open(dir string) error {
+	js.dir, js.all, js.own = dir, map[string]*journal{}, map[statement.Time]*journal{}
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return err
+	}
+	names, err := namesIn(dir)
+	for _, name := range names {
+		day, is := dayIn(name)
+		if !is {
+			continue
+		}
+		j := &journal{name: name, day: day}
+		if err := j.readEnd(filepath.Join(dir, name)); err != nil {
+			return err
+		}
+		js.all[name], js.used = j, js.used+j.total
+	}
+	return err
+}
+
+// readEnd takes the size of a journal, and the total in its last whole line.
+func (j *journal) readEnd(path string) error {
+	in, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	defer in.Close()
+	info, err := in.Stat()
+	if err != nil {
+		return err
+	}
+	j.size = info.Size()
+	end := min(j.size, 4*block)
+	_, _, err = scanLines(in, span{j.size - end, end}, func(l line, _ span) bool { j.total = l.value; return true })
+	return err
+}
+
+// note puts lines for pieces of one day onto the disk, and then calls write. If that fails, they take no room.
+func (js *journals) note(r api.Recording, pieces []Verified, cost int64, write func() error) error {
+	j, out, err := js.append(r, pieces, cost)
+	if err != nil {
+		return err
+	}
+	defer out.Close()
+	if err = out.Sync(); err == nil {
+		err = write()
+	}
+	if err != nil {
+		js.mu.Lock()
+		defer js.mu.Unlock()
+		j.total, js.used = j.total-cost, js.used-cost
+	}
+	return err
+}
+
+func (js *journals) append(r api.Recording, pieces []Verified, cost int64) (*journal, *os.File, error) {
+	js.mu.Lock()
+	defer js.mu.Unlock()
+	day := dayOf(pieces[0].received)
+	j := js.own[day]
+	if j == nil {
+		j = &journal{name: dayName(day) + "." + strings.ToLower(rand.Text()), day: day}
+		js.own[day], js.all[j.name] = j, j
+	}
+	out, err := os.OpenFile(filepath.Join(js.dir, j.name), os.O_WRONLY|os.O_CREATE, 0o600)
+	if err != nil {
+		return nil, nil, err
+	}
+	var data []byte
+	for _, piece := range pieces {
+		data = line{j.total + cost, piece.key, []byte(r.String())}.append(data)
+	}
+	if _, err = out.WriteAt(data, j.size); err == nil && j.size == 0 {
+		err = atomicfile.SyncDir(js.dir)
+	}
+	if err != nil {
+		return nil, nil, cmp.Or(err, out.Close())
+	}
+	j.size, j.total, js.used = j.size+int64(len(data)), j.total+cost, js.used+cost
+	return j, out, nil
+}
+
+func (js *journals) remove(name string) error {
+	js.mu.Lock()
+	defer js.mu.Unlock()
+	if err := atomicfile.RemoveNoSync(filepath.Join(js.dir, name)); err != nil {
+		return err
+	}
+	j := js.all[name]
+	js.used -= j.total
+	delete(js.all, name)
+	delete(js.own, j.day)
+	return nil
+}
+
+// Journals returns the size of each journal.
+func (s *Store) Journals() api.Journals {
+	s.journals.mu.Lock()
+	defer s.journals.mu.Unlock()
+	sizes := make(api.Journals, len(s.journals.all))
+	for name, j := range s.journals.all {
+		sizes[name] = j.size
+	}
+	return sizes
+}
+
+// journalPage is how many lines of a journal are read at once.
+const journalPage = 2000
+
+// Journal returns one page of a journal from an offset on. One that does not exist is empty.
+func (s *Store) Journal(name string, offset int64) (page api.Journal, err error) {
+	s.journals.mu.Lock()
+	size := cmp.Or(s.journals.all[name], &journal{}).size
+	s.journals.mu.Unlock()
+	if page.Next = max(offset, size); offset < 0 || offset >= size {
+		return page, nil
+	}
+	in, err := os.Open(filepath.Join(s.journals.dir, name))
+	if err != nil {
+		return page, ignoreMissing(err)
+	}
+	defer in.Close()
+	end, damaged, err := scanLines(in, span{offset, size - offset}, func(l line, _ span) bool {
+		if r, err := api.ParseRecording(string(l.rest)); err == nil {
+			page.Pieces = append(page.Pieces, api.JournalEntry{Recording: r, Key: l.key})
+		}
+		return len(page.Pieces) < journalPage
+	})
+	if damaged {
+		s.noteDamage(in.Name())
+	}
+	if len(page.Pieces) == journalPage {
+		page.Next = end
+	}
+	return page, err
+}
+
+const oneDay = statement.Time(statement.Day)
+
+func dayOf(t statement.Time) statement.Time { return t - t%oneDay }
+
+func dayName(day statement.Time) string { return time.Unix(int64(day), 0).UTC().Format(time.DateOnly) }
+
+// dayIn reads the day in the name of a folder or a journal.
+func dayIn(name string) (statement.Time, bool) {
+	name, _, _ = strings.Cut(name, ".")
+	day, err := time.Parse(time.DateOnly, name)
+	return statement.Time(day.Unix()), err == nil
+}

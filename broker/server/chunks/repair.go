@@ -1,0 +1,148 @@
+package chunks
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+const (
+	repairTime    = time.Minute // for one broker, before the next has its turn
+	repairsAtOnce = 8           // recordings
+	recheckDays   = 90          // in which every piece is read once, to find those that have rotted
+)
+
+// copied is copied.json: how far this broker has copied from each other one.
+type copied map[statement.BrokerName]progress
+
+type progress struct {
+	Rechecked statement.Time `json:"rechecked"` // the day on which it last looked for journals to read anew
+	Offsets   api.Journals   `json:"offsets"`
+}
+
+// Repair copies the pieces that other brokers have noted since the last call and that are missing here. It goes on
+// where it failed or ran out of time. Only one call may run at a time.
+func (c *Cluster) Repair(ctx context.Context) (failed error) {
+	path := filepath.Join(c.Store.config.Dir, "copied.json")
+	was, is, behind := copied{}, copied{}, map[statement.BrokerName]int64{}
+	if readJSON(path, &was) != nil {
+		was = copied{} // everything is compared again
+	}
+	for name, from := range c.Others() {
+		var err error
+		if is[name], behind[name], err = c.follow(ctx, from, was[name]); err != nil {
+			failed = errors.Join(failed, fmt.Errorf("from %s: %w", name, err))
+		}
+	}
+	c.mu.Lock()
+	c.behind = behind
+	c.mu.Unlock()
+	if maps.EqualFunc(was, is, func(a, b progress) bool { return a.Rechecked == b.Rechecked && maps.Equal(a.Offsets, b.Offsets) }) {
+		return failed
+	}
+	return errors.Join(failed, writeJSON(path, is))
+}
+
+// Behind returns how many bytes of each other broker's journals the last Repair left; -1 if that did not answer.
+func (c *Cluster) Behind() map[statement.BrokerName]int64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return maps.Clone(c.behind)
+}
+
+// follow reads another broker's journals, the newest first.
+func (c *Cluster) follow(ctx context.Context, from policy.Broker, was progress) (is progress, behind int64, failed error) {
+	ctx, cancel := context.WithTimeout(ctx, repairTime)
+	defer cancel()
+	sizes, err := c.Peers.Journals(ctx, from)
+	if err != nil {
+		return was, -1, err
+	}
+	is = progress{dayOf(c.Store.config.Now()), api.Journals{}}
+	for _, name := range slices.Backward(slices.Sorted(maps.Keys(sizes))) {
+		day, valid := dayIn(name)
+		if !valid || c.Store.expired(day) {
+			continue
+		}
+		offset := was.Offsets[name]
+		if period := recheckDays * oneDay; (is.Rechecked-day)/period != (was.Rechecked-day)/period {
+			offset = 0
+		}
+		for offset < sizes[name] && ctx.Err() == nil {
+			next, err := c.copyPage(ctx, from, name, offset)
+			if err != nil || next <= offset {
+				failed = cmp.Or(failed, err)
+				break
+			}
+			offset = next
+		}
+		is.Offsets[name], behind = offset, behind+max(0, sizes[name]-offset)
+	}
+	if ctx.Err() != nil {
+		failed = nil
+	}
+	return is, behind, failed
+}
+
+// copyPage copies what one page of a journal names, and returns the offset of the next.
+func (c *Cluster) copyPage(ctx context.Context, from policy.Broker, journal string, offset int64) (int64, error) {
+	page, err := c.Peers.Journal(ctx, from, journal, offset)
+	if err != nil {
+		return 0, err
+	}
+	copying, ctx := errgroup.WithContext(ctx)
+	copying.SetLimit(repairsAtOnce)
+	for r, keys := range byRecording(page) {
+		if _, err := api.ParseRecording(r.String()); err == nil { // it becomes a path
+			copying.Go(func() error { return c.copyPieces(ctx, from, r, keys) })
+		}
+	}
+	return page.Next, copying.Wait()
+}
+
+// copyPieces fetches those of a recording's pieces that are missing here. What the other broker has lost is passed
+// over: a third one has noted it too.
+func (c *Cluster) copyPieces(ctx context.Context, from policy.Broker, r api.Recording, keys []api.PieceKey) error {
+	err := cmp.Or(ctx.Err(), c.Store.withFile(r, func(f *file) error {
+		keys = slices.DeleteFunc(keys, func(key api.PieceKey) bool { _, has := f.find(key); return has })
+		return nil
+	}))
+	slices.SortFunc(keys, api.PieceKey.Compare)
+	for after := (api.PieceKey{}); err == nil && len(keys) > 0; {
+		if after.Number < keys[0].Number {
+			after = api.PieceKey{Number: keys[0].Number}
+		}
+		if err := c.Store.checkRoom(2*pageBytes, ""); err != nil {
+			return err // or a full broker would fetch the same pages at each Repair, and drop them
+		}
+		var page api.Pieces
+		if page, err = c.Peers.Pieces(ctx, from, r, after); err != nil || len(page.Pieces) == 0 {
+			break
+		}
+		if err = c.Store.putCopies(r, page.Pieces); !page.More {
+			break
+		}
+		after = page.Pieces[len(page.Pieces)-1].Key
+		keys = slices.DeleteFunc(keys, func(key api.PieceKey) bool { return key.Compare(after) <= 0 })
+	}
+	return err
+}
+
+func byRecording(page api.Journal) map[api.Recording][]api.PieceKey {
+	keys := map[api.Recording][]api.PieceKey{}
+	for _, e := range page.Pieces {
+		keys[e.Recording] = append(keys[e.Recording], e.Key)
+	}
+	return keys
+}

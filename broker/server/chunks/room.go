@@ -1,0 +1,117 @@
+package chunks
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+
+	"golang.org/x/sys/unix"
+	"golang.org/x/time/rate"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/statement"
+)
+
+// Limits is "recordings" in broker.yaml. A zero field means its default.
+type Limits struct {
+	Quota     Size `yaml:"quota"`      // for all recordings; half of the file system
+	HostShare Size `yaml:"host_share"` // what one host may send at once, and then in a day; 1 GiB
+	LeaveFree Size `yaml:"leave_free"` // of the file system, for raft; a tenth, and at most 2 GiB
+}
+
+// Size is a number of bytes.
+type Size int64
+
+// UnmarshalText reads a size such as 500GiB.
+func (s *Size) UnmarshalText(text []byte) error {
+	for unit, shift := range map[string]int{"MiB": 20, "GiB": 30, "TiB": 40} {
+		digits, found := strings.CutSuffix(string(text), unit)
+		if n, err := strconv.ParseUint(strings.TrimSpace(digits), 10, 20); found && err == nil && n > 0 {
+			*s = Size(n << shift)
+			return nil
+		}
+	}
+	return fmt.Errorf("size %.40q: want a whole number and MiB, GiB or TiB, such as 500GiB", text)
+}
+
+const (
+	block       = 4 << 10 // what a folder takes, and the smallest file
+	pieceExtra  = 300     // the head of a piece's line, and its line in the journal
+	tightFactor = 100     // how many times a piece counts against its host's share in the last fifth of the room
+)
+
+// cost returns about how many bytes of the disk pieces will take.
+func (f *file) cost(pieces ...Verified) (cost int64) {
+	for _, piece := range pieces {
+		cost += int64(len(piece.json)) + pieceExtra
+	}
+	if f.size > 0 {
+		return cost
+	}
+	if _, err := os.Stat(filepath.Dir(f.path)); err != nil {
+		cost += 4 * block
+	}
+	return cost + block
+}
+
+// Usage is what a store holds and has done.
+type Usage struct {
+	Used    int64  // bytes
+	Room    int64  // bytes that may be added, by the quota and by the free space
+	Stored  uint64 // pieces since Open
+	Damaged uint64 // how often a read met a damaged line
+}
+
+// Usage returns how full the store is. A file system that does not answer, or is short of inodes, has no room.
+func (s *Store) Usage() Usage {
+	s.journals.mu.Lock()
+	u := Usage{Used: s.journals.used, Stored: s.stored.Load(), Damaged: s.damaged.Load()}
+	s.journals.mu.Unlock()
+	var disk unix.Statfs_t
+	if unix.Statfs(s.config.Dir, &disk) != nil || disk.Ffree < min(disk.Files/20, 100_000) {
+		return u
+	}
+	size, free := int64(disk.Blocks)*int64(disk.Bsize), int64(disk.Bavail)*int64(disk.Bsize)
+	quota := cmp.Or(int64(s.config.Limits.Quota), size/2)
+	leave := cmp.Or(int64(s.config.Limits.LeaveFree), min(size/10, 2<<30))
+	u.Room = max(0, min(quota-u.Used, free-leave))
+	return u
+}
+
+// checkRoom refuses what does not fit, and takes the cost from a host's share unless host is "". The last fifth of
+// the room is for hosts that send little, so that one host cannot shut the others out by using its share for months.
+func (s *Store) checkRoom(cost int64, host statement.HostName) error {
+	u := s.Usage()
+	if cost > u.Room {
+		return broker.Refusef(broker.Unavailable, "give the broker a larger disk, or raise recordings.quota in broker.yaml",
+			"this broker has no room for recordings: they take %d MiB", u.Used>>20)
+	}
+	if host == "" {
+		return nil
+	}
+	share, hint := int(cmp.Or(s.config.Limits.HostShare, 1<<30)), "raise recordings.host_share in broker.yaml"
+	if u.Room < u.Used/4 {
+		cost, hint = cost*tightFactor, "shares are smaller while the room for recordings is almost used: make more"
+	}
+	s.sharesMu.Lock()
+	defer s.sharesMu.Unlock()
+	if s.shares[host] == nil {
+		s.shares[host] = rate.NewLimiter(rate.Limit(share)/rate.Limit(statement.Day), share)
+	}
+	if !s.shares[host].AllowN(s.config.Now().Std(), min(int(cost), share)) {
+		return broker.Refusef(broker.Unavailable, hint, "%s has used its share of the room for recordings", host)
+	}
+	return nil
+}
+
+// forgetWholeShares drops the shares of which nothing is used, since the hosts of pools come and go.
+func (s *Store) forgetWholeShares() {
+	s.sharesMu.Lock()
+	defer s.sharesMu.Unlock()
+	now := s.config.Now().Std()
+	maps.DeleteFunc(s.shares, func(_ statement.HostName, l *rate.Limiter) bool { return l.TokensAt(now) >= float64(l.Burst()) })
+}

@@ -1,0 +1,141 @@
+package history
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/alert"
+	"pim-ssh/broker/audit/archive/carryover"
+	"pim-ssh/broker/statement"
+)
+
+// First returns the index of the first event that is not archived.
+func (h *History) First() uint64 { return h.log.First() }
+
+// Release prepares for the events before size to be dropped: it copies those that it still needs, and saves its file.
+func (r Runner) Release(ctx context.Context, size uint64) error {
+	if err := r.CatchUp(ctx); err != nil {
+		return err
+	}
+	r.mu.Lock()
+	retained, err := r.neededBefore(size)
+	if err == nil {
+		r.derived.Retained = retained
+	}
+	r.mu.Unlock()
+	if err == nil {
+		err = r.save(r.File)
+	}
+	if err != nil {
+		return fmt.Errorf("cannot save the history file: %w", err)
+	}
+	return nil
+}
+
+// neededBefore returns the events before an index that answers and messages are still made from: those of current
+// requests except reports, the beginnings of open entries, and reviewers' answers. The caller holds mu.
+func (h *History) neededBefore(size uint64) (map[uint64][]byte, error) {
+	d := h.derived.Detector
+	needed := d.Answers()
+	for _, t := range h.derived.Index.Threads {
+		switch {
+		case t.First >= size:
+		case t.Open:
+			needed = append(needed, t.First)
+		case d.IsCurrent(broker.RequestID(t.ID)):
+			for flagged := range t.Events.all {
+				if flagged%2 == 0 {
+					needed = append(needed, flagged/2)
+				}
+			}
+		}
+	}
+	found := map[uint64][]byte{}
+	for _, index := range needed {
+		if index >= size {
+			continue
+		}
+		leaf, err := h.leaf(index, h.derived.Retained)
+		if err == nil {
+			found[index] = leaf
+		} else if !errors.Is(err, carryover.ErrArchived) {
+			return nil, err
+		}
+	}
+	return found, nil
+}
+
+// forget takes the events before first out of the indexes, so that these do not grow with the archive.
+func (d *derived) forget(first uint64) {
+	d.First = first
+	maps.DeleteFunc(d.ByPerson, func(_ statement.Person, l *indexes) bool {
+		*l = l.where(func(index uint64) bool { return index >= first })
+		return len(l.Steps) == 0
+	})
+	d.Index.forget(first, d.Detector)
+}
+
+// forget keeps the threads that reach beyond first or may yet do so, and what their events cannot be read without.
+func (x *index) forget(first uint64, d *alert.Detector) {
+	var kept []thread
+	renumbered, begins := map[uint64]uint64{}, map[uint64]bool{}
+	for n, t := range x.Threads {
+		if t.Events.Last/2 >= first || t.Open || d.Requests[broker.RequestID(t.ID)] != nil {
+			renumbered[uint64(n)], begins[t.First], kept = uint64(len(kept)), true, append(kept, t)
+		}
+	}
+	x.Threads = kept
+	x.resume()
+	renumber := func(threads *indexes) (isEmpty bool) {
+		old := *threads
+		*threads = indexes{}
+		for n := range old.all {
+			if to, isKept := renumbered[n]; isKept {
+				threads.add(to)
+			}
+		}
+		return len(threads.Steps) == 0
+	}
+	narrow := func(p *postings) (isEmpty bool) {
+		p.Events = p.Events.where(func(index uint64) bool { return index >= first || begins[index] })
+		return renumber(&p.Threads) && len(p.Events.Steps) == 0
+	}
+	maps.DeleteFunc(x.People, func(_ statement.Person, p *postings) bool { return narrow(p) })
+	maps.DeleteFunc(x.Roles, func(_ statement.RoleName, p *postings) bool { return narrow(p) })
+	maps.DeleteFunc(x.ByLabels, func(_ string, l *labelled) bool { return renumber(&l.Threads) })
+	maps.DeleteFunc(x.Hosts, func(name statement.HostName, h *host) bool {
+		h.Terms = h.Terms.fromLastBefore(first, h.Enrolled)
+		return narrow(&h.postings) && h.Terms.Last < first && d.Hosts[name] == nil
+	})
+}
+
+// where returns the numbers that keep accepts.
+func (l indexes) where(keep func(uint64) bool) (kept indexes) {
+	for n := range l.all {
+		if keep(n) {
+			kept.add(n)
+		}
+	}
+	return kept
+}
+
+// fromLastBefore returns the rising numbers from the last one before first on, and one more.
+func (l indexes) fromLastBefore(first, also uint64) indexes {
+	all := slices.Collect(l.all)
+	at, _ := slices.BinarySearch(all, first)
+	return l.where(func(n uint64) bool { return at == 0 || n >= all[at-1] || n == also })
+}
+
+// hasArchivedSince reports whether events from a time on may be archived.
+func (h *History) hasArchivedSince(at statement.Time) bool {
+	first := h.First()
+	if first == 0 {
+		return false
+	}
+	e, err := h.Event(first)
+	return err != nil || e.Head().At >= at
+}

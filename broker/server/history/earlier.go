@@ -1,0 +1,160 @@
+package history
+
+import (
+	"errors"
+	"slices"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/alert"
+	"pim-ssh/broker/audit/archive/carryover"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+)
+
+// Limits of Earlier: of what it tells, and of what it reads for that.
+const (
+	maxEarlier     = 5
+	maxLookedAt    = 200     // requests, which include those that the person decided
+	maxReportsRead = 500     // events of one grant
+	maxBytesRead   = 4 << 20 // of their statements
+)
+
+// Earlier returns the last grants that a request's person had under its role, since summary.EarlierPeriod before now.
+func (h *History) Earlier(id broker.RequestID, now statement.Time) (summary.Earlier, error) {
+	answer := summary.Earlier{Enrolments: map[statement.HostName]statement.Proof{}}
+	filed, err := eventIn[*event.RequestFiled](h, id)
+	if filed == nil || err != nil {
+		return answer, err
+	}
+	for i, t := range h.threadsLike(filed, now.Add(-summary.EarlierPeriod)) {
+		if answer.More = i == maxLookedAt; answer.More {
+			break
+		}
+		g, err := h.earlierGrant(t, filed, now)
+		if err != nil {
+			return answer, err
+		}
+		if g == nil {
+			continue
+		}
+		if answer.More = len(answer.Grants) == maxEarlier; answer.More {
+			break
+		}
+		answer.Grants = append(answer.Grants, *g)
+		if err := h.addEnrolments(answer.Enrolments, g.Reports); err != nil {
+			return answer, err
+		}
+	}
+	answer.More = answer.More || h.hasArchivedSince(now.Add(-summary.EarlierPeriod))
+	return answer, nil
+}
+
+// threadsLike returns the other requests of a role that a person had a part in, newest first. The index only appends to
+// a thread's events, so a copy can be read without the lock.
+func (h *History) threadsLike(filed *event.RequestFiled, since statement.Time) (found []thread) {
+	h.mu.RLock()
+	defer h.mu.RUnlock()
+	x := h.derived.Index
+	named, _ := x.named(summary.Question{Person: filed.Person, Role: filed.Role}, h.derived.Detector.Events)
+	for n, t := range slices.Backward(x.Threads) {
+		if named.has(uint64(n)) && t.ID != string(filed.Request) && t.Until >= int64(since) && len(found) <= maxLookedAt {
+			found = append(found, t)
+		}
+	}
+	return found
+}
+
+// earlierGrant sums up a thread. It returns nil for one that is no grant, somebody else's, or partly archived.
+func (h *History) earlierGrant(t thread, like *event.RequestFiled, now statement.Time) (*summary.EarlierGrant, error) {
+	if t.First < h.First() {
+		return nil, nil
+	}
+	first, err := h.Event(t.First)
+	filed, is := first.(*event.RequestFiled)
+	if !is || !h.haveSameAsker(filed, like) {
+		return nil, err
+	}
+	g := &summary.EarlierGrant{Dossier: broker.Dossier{Request: filed.Proof}}
+	sum, scope := summary.NewAccesses(summary.Question{}), summary.GrantScope{Filed: t.First}
+	var events []event.Event
+	if events, g.Partial, err = h.withLastReports(t); err != nil {
+		return nil, err
+	}
+	for _, ev := range events {
+		row := summary.Of(ev)
+		switch e := ev.(type) {
+		case *event.DecisionFiled:
+			g.Dossier.Decisions = append(g.Dossier.Decisions, e.Proof)
+		case *event.GrantOpened:
+			scope.Hosts, scope.Labels = e.Grant.Hosts, e.Grant.Labels
+		case *event.HostReported:
+			if !scope.HasReporter(e, h.enrolmentOf(e.Host)) {
+				continue
+			}
+			g.Keep(e.Proof, row.Report())
+		}
+		sum.Add(ev, row)
+	}
+	found := sum.Answer(nil, now)
+	if len(found) == 0 {
+		return nil, nil
+	}
+	g.SumUp(found[0])
+	return g, nil
+}
+
+// haveSameAsker compares subjects too: a provider can give a name to somebody else.
+func (h *History) haveSameAsker(a, b *event.RequestFiled) bool {
+	if a.Person != b.Person || !a.Person.FromDirectory() {
+		return a.Person == b.Person
+	}
+	x, y := summary.SignInOf(a, h.newestPolicy), summary.SignInOf(b, h.newestPolicy)
+	return x != nil && y != nil && x.Subject != "" && x.Issuer == y.Issuer && x.Subject == y.Subject
+}
+
+// withLastReports reads a thread's events, but of those about hosts only the last ones.
+func (h *History) withLastReports(t thread) (events []event.Event, isPartial bool, err error) {
+	reports, size := 0, 0
+	for _, flagged := range slices.Backward(slices.Collect(t.Events.all)) {
+		if reports += int(flagged % 2); flagged%2 == 1 && (reports > maxReportsRead || size > maxBytesRead) {
+			isPartial = true
+			continue
+		}
+		e, err := h.Event(flagged / 2)
+		if err != nil {
+			return nil, false, err
+		}
+		proof, _ := event.ProofOf(e)
+		events, size = append(events, e), size+len(proof.Payload)
+	}
+	slices.Reverse(events)
+	return events, isPartial, nil
+}
+
+// enrolmentOf returns a host's latest enrolment; the zero one if it has none.
+func (h *History) enrolmentOf(name statement.HostName) (host summary.Enrolment) {
+	h.WithDetector(func(d *alert.Detector) {
+		if known := d.Hosts[name]; known != nil {
+			host = summary.Enrolment{Index: known.Enrolled, Labels: known.Labels, Pool: known.Pool}.Under(d.Document())
+		}
+	})
+	return host
+}
+
+func (h *History) addEnrolments(to map[statement.HostName]statement.Proof, reports []statement.Proof) error {
+	for _, proof := range reports {
+		name := summary.Body[statement.Report](proof).Host
+		if _, has := to[name]; has {
+			continue
+		}
+		e, err := h.Event(h.enrolmentOf(name).Index)
+		if err != nil && !errors.Is(err, carryover.ErrArchived) {
+			return err
+		}
+		if enrolled, is := e.(*event.HostEnrolled); is {
+			to[name] = enrolled.Proof
+		}
+	}
+	return nil
+}

@@ -1,0 +1,177 @@
+package history
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/audit/archive/carryover"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+)
+
+// EventsFor returns the indexes of at most limit events that a lookup needs, from an index on: those that may fit it,
+// with their requests, grants, enrolments and policies. Of a lookup that has only a period, it leaves out the events
+// that belong to no request or entry.
+func (h *History) EventsFor(l summary.Lookup, from uint64, limit int) []uint64 {
+	h.mu.RLock()
+	defer h.mu.RUnlock()
+	return h.derived.Index.find(l, h.derived.Detector.Events).from(from, limit)
+}
+
+// ReportsOf returns the indexes of at most limit events after an index that are about the hosts of a request's grant:
+// the reports that name it, whoever sent them, and some enrolments.
+func (h *History) ReportsOf(id broker.RequestID, after uint64, limit int) []uint64 {
+	h.mu.RLock()
+	defer h.mu.RUnlock()
+	var found []uint64
+	if n, known := h.derived.Index.numbers[string(id)]; known {
+		for flagged := range h.derived.Index.Threads[n].Events.all {
+			if flagged%2 == 1 && flagged/2 > after {
+				found = append(found, flagged/2)
+			}
+		}
+	}
+	slices.Sort(found)
+	found = slices.Compact(found)
+	return found[:min(len(found), limit)]
+}
+
+// Revocation returns the event that revoked a grant; nil if none did.
+func (h *History) Revocation(id broker.GrantID) (*event.GrantRevoked, error) {
+	return eventIn[*event.GrantRevoked](h, id.Stem().Request())
+}
+
+// eventIn returns a request's first event of one type; nil if it has none.
+func eventIn[E event.Event](h *History, id broker.RequestID) (none E, err error) {
+	all, err := EventsIn[E](h, id)
+	if len(all) == 0 {
+		return none, err
+	}
+	return all[0], err
+}
+
+// EventsIn returns a request's events of one type, which is not a report. Of a request that is no longer current,
+// archived ones may be missing.
+func EventsIn[E event.Event](h *History, id broker.RequestID) (all []E, err error) {
+	var candidates []uint64
+	h.mu.RLock()
+	if n, known := h.derived.Index.numbers[string(id)]; known {
+		for flagged := range h.derived.Index.Threads[n].Events.all {
+			if flagged%2 == 0 {
+				candidates = append(candidates, flagged/2)
+			}
+		}
+	}
+	h.mu.RUnlock()
+	for _, index := range candidates {
+		e, err := h.Event(index)
+		if err != nil && !errors.Is(err, carryover.ErrArchived) {
+			return nil, err
+		}
+		if found, is := e.(E); is {
+			all = append(all, found)
+		}
+	}
+	return all, nil
+}
+
+func (x *index) find(l summary.Lookup, size uint64) bits {
+	found := newBits(size)
+	threads, events := x.named(l.Question, size)
+	first, end := size, uint64(0) // of what is found
+	if l.First < l.End && l.ID == "" {
+		first, end = l.First, l.End
+		for _, index := range events.from(first, int(min(size, end-first))) {
+			if index < end {
+				found.add(index)
+			}
+		}
+	}
+	var ofHost bits
+	if h := x.Hosts[l.Host]; h != nil {
+		found.addAll(h.Terms)
+		ofHost = newBits(size).addAll(h.Events)
+	}
+	for n := range x.Threads {
+		t := &x.Threads[n]
+		if threads != nil && !threads.has(uint64(n)) || !l.HasThread(t.ID) || !t.touches(l) {
+			continue
+		}
+		first, end = min(first, t.First), max(end, t.Events.Last/2)
+		for flagged := range t.Events.all {
+			if flagged%2 == 0 || ofHost == nil || ofHost.has(flagged/2) {
+				found.add(flagged / 2)
+			}
+		}
+	}
+	x.addPolicies(found, first, end)
+	if l.Keys {
+		found.addAll(x.Keys)
+	}
+	return found
+}
+
+// named returns the threads, and the events of their postings, that have every name of a question. Both are nil if it
+// has no name.
+func (x *index) named(q summary.Question, size uint64) (threads, events bits) {
+	narrow := func(p *postings, more ...indexes) {
+		with := newBits(uint64(len(x.Threads))).addAll(p.Threads)
+		for _, list := range more {
+			with.addAll(list)
+		}
+		threads, events = threads.and(with), events.and(newBits(size).addAll(p.Events))
+	}
+	if q.Person != "" {
+		narrow(cmp.Or(x.People[q.Person], &postings{}))
+	}
+	if q.Role != "" {
+		narrow(cmp.Or(x.Roles[q.Role], &postings{}))
+	}
+	if q.Host != "" {
+		h := cmp.Or(x.Hosts[q.Host], &host{})
+		narrow(&h.postings, x.byLabelsOf(h)...)
+	}
+	return threads, events
+}
+
+// byLabelsOf returns the threads of the requests by labels that a host has had.
+func (x *index) byLabelsOf(h *host) (lists []indexes) {
+	had := slices.Clone(h.Labels)
+	for _, pool := range h.Pools {
+		had = append(had, x.Pools[pool]...)
+	}
+	for _, same := range x.ByLabels {
+		if !slices.ContainsFunc(same.Labels, func(label string) bool { return !slices.Contains(had, label) }) {
+			lists = append(lists, same.Threads)
+		}
+	}
+	return lists
+}
+
+// touches reports whether a thread was open in the period, or has an event that happened or was recorded in it.
+func (t *thread) touches(l summary.Lookup) bool {
+	last := statement.Time(t.Until)
+	if t.Open {
+		last = max(last, l.Since)
+	}
+	return l.Overlaps(statement.Time(t.From), last) || t.First < l.End && t.Events.Last/2 >= l.First
+}
+
+// addPolicies adds the adoptions of the revisions that were in force from one event to another.
+func (x *index) addPolicies(found bits, first, last uint64) {
+	if first > last {
+		return
+	}
+	var atFirst uint64
+	for index := range x.Policies.all {
+		if index <= first {
+			atFirst = index
+		} else if index <= last {
+			found.add(index)
+		}
+	}
+	found.add(atFirst)
+}

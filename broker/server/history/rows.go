@@ -1,0 +1,171 @@
+package history
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"sort"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/alert"
+	"pim-ssh/broker/audit/archive/carryover"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+)
+
+// Position is a place among events and alerts. The zero value is before the first event.
+type Position struct {
+	Events  uint64 `json:"events"`           // before it
+	Alerts  int    `json:"alerts"`           // between the last of these and it
+	Reports int    `json:"reports,omitzero"` // before it in the next event, if that is a batch
+}
+
+// Compare orders positions.
+func (p Position) Compare(other Position) int {
+	return cmp.Or(cmp.Compare(p.Events, other.Events), cmp.Compare(p.Reports, other.Reports),
+		cmp.Compare(p.Alerts, other.Alerts))
+}
+
+// Row is an event, a report in a batch or an alert, with the position after it.
+type Row struct {
+	summary.Event
+	End Position
+}
+
+// End returns the position after all that was read.
+func (h *History) End() (end Position) {
+	h.WithDetector(func(d *alert.Detector) { end = Position{Events: d.Events, Alerts: d.Raised} })
+	return end
+}
+
+// Rows returns some of the events and alerts after a position, in order; none at the end.
+func (h *History) Rows(after Position) ([]Row, error) { return h.rows(after, true) }
+
+// WholeRows is Rows with one row for each batch, for a reader who wants no reports.
+func (h *History) WholeRows(after Position) ([]Row, error) { return h.rows(after, false) }
+
+func (h *History) rows(after Position, expand bool) ([]Row, error) {
+	end := min(h.End().Events, after.Events+batchSize)
+	if end < after.Events || end == 0 {
+		return nil, nil
+	}
+	var rows []Row
+	for index := after.Events; index < end; index++ {
+		row, err := h.row(index)
+		if err != nil {
+			return nil, err
+		}
+		if !expand {
+			rows = append(rows, Row{row, Position{Events: index + 1}})
+			continue
+		}
+		for one := range row.Each {
+			if within := (Position{Events: index, Reports: one.Place()}); one.Place() == 0 || one.Place() == row.Count() {
+				rows = append(rows, Row{one, Position{Events: index + 1}})
+			} else if within.Compare(after) > 0 {
+				rows = append(rows, Row{one, within})
+			}
+		}
+		if len(rows) >= batchSize {
+			end = index + 1
+		}
+	}
+	h.WithDetector(func(d *alert.Detector) {
+		for _, a := range d.After(statement.AlertID{Event: max(after.Events, 1) - 1, N: after.Alerts}) {
+			if a.ID.Event >= end {
+				break
+			}
+			rows = append(rows, Row{a.Summary(), Position{Events: a.ID.Event + 1, Alerts: a.ID.N}})
+		}
+	})
+	slices.SortFunc(rows, func(a, b Row) int { return a.End.Compare(b.End) })
+	for i := range rows {
+		if rows[i].End.Reports > 0 { // the alerts before a batch stay behind
+			rows[i].End.Alerts = after.Alerts
+		}
+		after = rows[i].End
+	}
+	return rows, nil
+}
+
+func (h *History) row(index uint64) (summary.Event, error) {
+	e, err := h.Event(index)
+	if err != nil {
+		return summary.Event{}, err
+	}
+	row := summary.Of(e).WithSignIn(summary.SignInOf(e, h.newestPolicy))
+	h.mu.RLock()
+	first, known := h.derived.Index.first(row.Thread())
+	h.mu.RUnlock()
+	request, isRemembered := h.Request(row.Request)
+	if !known { // another broker's detector may know more than the index
+		first, known = request.Index, isRemembered
+	}
+	if !known || first >= index {
+		return row, nil
+	}
+	if reported, is := e.(*event.HostReported); is && row.Request != "" {
+		if counts, err := h.countsForEver(reported, row.Request, first); !counts || err != nil {
+			return row.WithoutGrant(), err
+		}
+	}
+	filed, err := h.row(first)
+	if errors.Is(err, carryover.ErrArchived) {
+		filed, err = summary.Event{Person: request.Person, Role: request.Role, Hosts: request.Hosts}, nil
+	}
+	return row.WithRequest(filed), err
+}
+
+// countsForEver is CountsFor, also for a request that the detector has forgotten.
+func (h *History) countsForEver(report *event.HostReported, id broker.RequestID, filed uint64) (bool, error) {
+	if _, known := h.Request(id); known {
+		return h.CountsFor(report, id), nil
+	}
+	opened, err := eventIn[*event.GrantOpened](h, id)
+	if opened == nil || err != nil {
+		return filed < h.First(), err // nothing here speaks against the report
+	}
+	host := h.enrolmentOf(report.Host)
+	return summary.GrantScope{Filed: filed, Hosts: opened.Grant.Hosts, Labels: opened.Grant.Labels}.HasReporter(report, host), nil
+}
+
+// newestPolicy returns the policy in force, whatever revision a statement names: no other is kept.
+func (h *History) newestPolicy(uint64) (doc *policy.Document) {
+	h.WithDetector(func(d *alert.Detector) { doc = d.Document() })
+	return doc
+}
+
+// Event reads one event. Of most that are archived it returns carryover.ErrArchived.
+func (h *History) Event(index uint64) (event.Event, error) {
+	h.mu.RLock()
+	retained := h.derived.Retained
+	h.mu.RUnlock()
+	leaf, err := h.leaf(index, retained)
+	if err != nil {
+		return nil, err
+	}
+	return event.DecodeUnchecked(leaf)
+}
+
+func (h *History) leaf(index uint64, retained map[uint64][]byte) ([]byte, error) {
+	leaves, _, err := h.log.Events(index, 1)
+	if leaf := retained[index]; leaf != nil && errors.Is(err, carryover.ErrArchived) {
+		return leaf, nil
+	}
+	if len(leaves) == 0 {
+		return nil, cmp.Or(err, fmt.Errorf("this broker has no event %d", index))
+	}
+	return leaves[0], nil
+}
+
+// FirstAt returns the index of the first event at or after a time, among those that were read and are not archived.
+func (h *History) FirstAt(at statement.Time) uint64 {
+	first := h.First()
+	return first + uint64(sort.Search(int(max(h.End().Events, first)-first), func(i int) bool {
+		event, err := h.Event(first + uint64(i))
+		return err != nil || event.Head().At >= at
+	}))
+}

@@ -1,0 +1,99 @@
+package notify
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"pim-ssh/broker/alert"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/server/history"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+)
+
+const longestCriticalPause = time.Minute
+
+// critical is a critical alert for one recipient. Each goes alone and is retried alone, so that no other message can
+// hold it up.
+type critical struct {
+	message
+	retry   retry
+	sending bool
+}
+
+func (c *critical) hasFailed() bool { return c.retry.pause > 0 }
+
+func isCritical(row summary.Event) bool {
+	return row.Kind == summary.KindAlert && row.Severity == policy.Critical
+}
+
+// fillCritical reads the alerts alone, so it is not behind a backlog of events.
+func (q *queue) fillCritical(since statement.Time) {
+	var found []alert.Alert
+	from := q.criticalRead
+	q.History.WithDetector(func(d *alert.Detector) {
+		for _, a := range d.After(statement.AlertID{Event: max(from.Events, 1) - 1, N: from.Alerts}) {
+			if len(q.critical)+len(found) >= maxWaiting {
+				return
+			}
+			if a.Severity == policy.Critical && a.At >= since {
+				found = append(found, a)
+			}
+			q.criticalRead = history.Position{Events: a.ID.Event + 1, Alerts: a.ID.N}
+		}
+		q.criticalRead = later(from, history.Position{Events: d.Events, Alerts: d.Raised})
+	})
+	if q.criticalRead == from {
+		return
+	}
+	read, doc, deployment := q.criticalRead, q.document(), q.deployment()
+	for _, a := range found {
+		q.criticalRead = history.Position{Events: a.ID.Event + 1, Alerts: a.ID.N - 1} // giving up moves the cursor
+		for _, m := range q.forEachMailbox(q.messages(doc, q.newMessage(a.Summary(), q.criticalRead, deployment))) {
+			q.critical = append(q.critical, &critical{message: m})
+		}
+	}
+	q.criticalRead = read
+	q.cursors.update(q.name, q.moveCursor)
+}
+
+// nextCritical returns a call with the critical alert that is due; nil if none is. Those that were never tried go
+// first.
+func (q *queue) nextCritical() *call {
+	var next *critical
+	sending, now := 0, time.Now()
+	for _, c := range q.critical {
+		if c.sending {
+			sending++
+		} else if !now.Before(c.retry.at) && !now.Before(q.retries[c.recipient()].asked) && (next == nil || c.retry.at.Before(next.retry.at)) {
+			next = c
+		}
+	}
+	if next == nil || sending >= maxCriticalCalls || next.hasFailed() && sending >= maxCriticalCalls/2 {
+		return nil
+	}
+	next.sending = true
+	return &call{batch: []message{next.message}, critical: next}
+}
+
+func (q *queue) settleCritical(ctx context.Context, c *call) {
+	one := c.critical
+	if one.sending = false; c.taken > 0 {
+		c.err = nil
+	}
+	switch {
+	case c.err != nil && ctx.Err() != nil:
+	case c.err == nil || errors.Is(c.err, errRejected) || q.isTooOld(one.message):
+		q.critical = slices.DeleteFunc(q.critical, func(other *critical) bool { return other == one })
+		if !time.Now().Before(q.retries[one.recipient()].asked) {
+			delete(q.retries, one.recipient())
+		}
+		q.finish(c.batch, c.err)
+	default:
+		if one.retry = q.failed(one.retry, longestCriticalPause, c.err); !one.retry.asked.IsZero() {
+			q.retries[one.recipient()] = one.retry
+		}
+	}
+}

@@ -1,0 +1,115 @@
+package notify
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"io/fs"
+	"maps"
+	"os"
+	"sync"
+
+	"github.com/go-json-experiment/json"
+
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/server/history"
+	"pim-ssh/broker/statement"
+)
+
+// cursors has the cursor of each address.
+type cursors struct {
+	mu      sync.Mutex // guards byName
+	byName  api.Deliveries
+	written []byte // only save uses it
+}
+
+func positionOf(d api.Delivery) history.Position {
+	return history.Position{Events: d.Events, Alerts: d.Alerts, Reports: d.Reports}
+}
+
+func earlier(a, b history.Position) history.Position {
+	if b.Compare(a) < 0 {
+		return b
+	}
+	return a
+}
+
+func later(a, b history.Position) history.Position {
+	if b.Compare(a) > 0 {
+		return b
+	}
+	return a
+}
+
+// load reads the cursors of these addresses. A new one begins now.
+func (c *cursors) load(path string, names []string, now statement.Time) error {
+	var stored api.Deliveries
+	data, err := os.ReadFile(path)
+	if err == nil {
+		err = json.Unmarshal(data, &stored)
+	}
+	c.byName = api.Deliveries{}
+	for _, name := range names {
+		d := stored[name]
+		d.Since = cmp.Or(d.Since, now)
+		c.byName[name] = d
+	}
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return err
+}
+
+func (c *cursors) save(path string) error {
+	data, err := json.Marshal(c.copy(), json.Deterministic(true))
+	if err != nil || bytes.Equal(data, c.written) {
+		return err
+	}
+	c.written = data
+	return atomicfile.WriteNoDirSync(path, data, 0o600)
+}
+
+func (c *cursors) copy() api.Deliveries {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return maps.Clone(c.byName)
+}
+
+func (c *cursors) update(name string, change func(*api.Delivery)) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	d := c.byName[name]
+	change(&d)
+	d.Changes++
+	c.byName[name] = d
+}
+
+// merge takes those cursors of another broker that are further. None goes past the end of what this broker knows, so
+// no broker can silence the future.
+func (c *cursors) merge(others api.Deliveries, end history.Position) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for name, own := range c.byName {
+		theirs, known := others[name]
+		if !known {
+			continue
+		}
+		if positionOf(theirs).Compare(end) > 0 {
+			theirs.Events, theirs.Alerts, theirs.Reports = end.Events, end.Alerts, end.Reports
+		}
+		if a := theirs.Ahead; a != nil {
+			within := func(p api.Position) api.Position { return api.Position(earlier(history.Position(p), end)) }
+			theirs.Ahead = &api.Ahead{Critical: within(a.Critical), Read: within(a.Read), Held: a.Held, Recipients: a.Recipients}
+		}
+		since := min(own.Since, theirs.Since)
+		if cmp.Or(cmp.Compare(theirs.Epoch, own.Epoch), positionOf(theirs).Compare(positionOf(own)),
+			cmp.Compare(theirs.Changes, own.Changes)) > 0 {
+			own = theirs
+		}
+		if own.Since = since; own.Invalid { // in the other broker's file
+			own.Invalid, own.Error = false, ""
+		}
+		c.byName[name] = own
+	}
+}

@@ -1,0 +1,131 @@
+package notify
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/alert"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/server/history"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+	"pim-ssh/broker/text"
+)
+
+// kindFallback is the kind of the row that says that a request still waits, and that more people may now decide it.
+// The record has no such event: each leader derives it from the requests that wait, and the cursor has the time up to
+// which that was done.
+const kindFallback broker.EventKind = "FallbackDue"
+
+type fallbacks struct {
+	told    statement.Time               // those whose time came before this are sent or queued
+	checked statement.Time               // the last second in which they were looked for
+	pending map[broker.RequestID]message // the requests of that second, so that each is read once
+}
+
+func isPending(r *alert.Request) bool { return r != nil && !r.Granted && r.Ended == 0 }
+
+// fillFallbacks queues a message for each fallback whose time has come.
+func (q *queue) fillFallbacks() {
+	f, now := &q.fallbacks, q.Now()
+	if q.isFeed() || f.checked == now {
+		return
+	}
+	f.checked, f.told = now, min(f.told, now) // a clock was ahead
+	doc := q.document()
+	var due []message
+	for _, filed := range q.pendingWithFallback(doc) {
+		for _, fallback := range doc.Roles[filed.Role].Fallback {
+			// Who could decide when the request was filed was told then.
+			if at := filed.created.Add(fallback.After); at > filed.At && at >= f.told && at < now && now < filed.expires {
+				due = append(due, q.fallbackMessages(doc, filed, fallback)...)
+			}
+		}
+	}
+	if len(due) == 0 {
+		return
+	}
+	slices.SortStableFunc(due, func(a, b message) int { return cmp.Or(cmp.Compare(a.At, b.At), cmp.Compare(a.Index, b.Index)) })
+	f.told, q.waiting = now, append(q.waiting, due...)
+	q.cursors.update(q.name, q.moveCursor)
+}
+
+func (q *queue) pendingWithFallback(doc *policy.Document) map[broker.RequestID]message {
+	indexes := map[broker.RequestID]uint64{}
+	q.History.WithDetector(func(d *alert.Detector) {
+		for id, r := range d.Requests {
+			if isPending(r) && len(doc.Roles[r.Role].Fallback) > 0 {
+				indexes[id] = r.Index
+			}
+		}
+	})
+	pending := map[broker.RequestID]message{}
+	for id, index := range indexes {
+		if m, known := q.fallbacks.pending[id]; known {
+			pending[id] = m
+		} else if e, err := q.History.Event(index); err == nil {
+			pending[id] = q.withCircumstances(message{Event: summary.Of(e)})
+		}
+	}
+	q.fallbacks.pending = pending
+	return pending
+}
+
+// fallbackMessages tells those for whom a fallback changes something: who could not decide before, or who may now fill
+// another part of the quorum and has not decided.
+func (q *queue) fallbackMessages(doc *policy.Document, filed message, fallback policy.Fallback) []message {
+	decisions, _ := history.EventsIn[*event.DecisionFiled](q.History, filed.Request)
+	var standIns []policy.Name
+	for _, p := range doc.Members(fallback.From) {
+		isNew := func(part policy.Part) bool { return !doc.Approves(p, filed.Role, part, fallback.After-1) }
+		if p != filed.Person && slices.ContainsFunc(doc.Roles[filed.Role].ReviewQuorum(), isNew) &&
+			!slices.ContainsFunc(decisions, func(d *event.DecisionFiled) bool { return d.Person == p }) {
+			standIns = append(standIns, policy.Name(p))
+		}
+	}
+	if standIns = append(standIns, policy.DirectoryGroups(fallback.From)...); len(standIns) == 0 {
+		return nil
+	}
+	row := filed.Event
+	row.Kind, row.At, row.ID = kindFallback, filed.created.Add(fallback.After), fmt.Sprintf("%d-after-%d", row.Index, fallback.After)
+	row.Happened, row.What = row.At, fmt.Sprintf("has waited %s for %s; %s may decide now", text.Duration(fallback.After),
+		row.Role, summary.Some(standIns, ", "))
+	m := q.newMessage(row, q.read, q.deployment())
+	m.circumstances = filed.circumstances
+	m.standIns = standIns
+	return q.forEachMailbox(q.messages(doc, m))
+}
+
+// dropDecided takes out the fallbacks' messages whose request has ended while they waited.
+func (q *queue) dropDecided() {
+	before := len(q.waiting)
+	for i := before - 1; i >= 0; i-- {
+		m := &q.waiting[i]
+		if m.Kind != kindFallback || slices.ContainsFunc(q.calls, func(c *call) bool { return c.batch[0].recipient() == m.recipient() }) {
+			continue
+		}
+		if r, known := q.History.Request(m.Request); known && isPending(&r) {
+			continue
+		}
+		delete(q.retries, m.recipient())
+		if q.waiting = slices.Delete(q.waiting, i, i+1); i < q.released {
+			q.released--
+		}
+	}
+	if len(q.waiting) < before {
+		q.finish(nil, nil)
+	}
+}
+
+// reminded returns the time before which all fallbacks' messages have been sent.
+func (q *queue) reminded() statement.Time {
+	for i := range q.waiting {
+		if q.waiting[i].Kind == kindFallback {
+			return q.waiting[i].At
+		}
+	}
+	return q.fallbacks.told
+}

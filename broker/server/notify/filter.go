@@ -1,0 +1,198 @@
+package notify
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/server/history"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+)
+
+// The words of an address's events.
+const (
+	requests   = "requests"
+	outcomes   = "outcomes"
+	ends       = "ends"
+	alerts     = "alerts"
+	everything = "all"
+)
+
+const kindTest broker.EventKind = "NotifyTested"
+
+// kindProposed and kindDeclined are about a policy revision that waits for stewards.
+const (
+	kindProposed broker.EventKind = "RevisionProposed"
+	kindDeclined broker.EventKind = "RevisionDeclined"
+)
+
+var topics = map[broker.EventKind]string{
+	"RequestFiled": requests, kindFallback: requests,
+	"GrantOpened": outcomes, "RequestDenied": outcomes, "RequestWithdrawn": outcomes, "RequestExpired": outcomes,
+	"GrantRevoked": ends, "GrantReturned": ends, "GrantLapsed": ends,
+	kindProposed: requests, kindDeclined: outcomes,
+	summary.KindAlert: alerts,
+}
+
+// filter says which rows an address gets, and for whom.
+type filter struct {
+	topics    []string
+	severity  policy.Severity
+	roles     []string // none: no row is left out for its role
+	perPerson bool
+	issuer    string // with perPerson: the address is for the people of this directory, and not for listed ones
+}
+
+func newFilter(a Address) (f filter, err error) {
+	f = filter{topics: a.Events, roles: a.Roles, issuer: a.Issuer}
+	if a.Events == nil {
+		f.topics = []string{requests, outcomes, alerts}
+	}
+	for _, word := range f.topics {
+		if !slices.Contains([]string{requests, outcomes, ends, alerts, everything}, word) {
+			return f, fmt.Errorf("events %q: want requests, outcomes, ends, alerts or all", word)
+		}
+	}
+	if f.severity, err = policy.ParseSeverity(cmp.Or(a.Severity, "warning")); err != nil || f.severity == policy.Off {
+		return f, fmt.Errorf("severity %q: want info, warning or critical", a.Severity)
+	}
+	return f, nil
+}
+
+// message is a row on its way to one recipient.
+type message struct {
+	summary.Event
+	to         statement.Person // as it stands in the URL; "": the address is shared
+	mailbox    int              // which of the recipients in a URL of mail, from 0
+	alone      bool             // it goes in no digest
+	before     history.Position
+	deployment string // the start of its id: deployments may share a receiver
+
+	circumstances
+	toAsker bool
+	link    string
+}
+
+// messages returns what an address gets of a row.
+func (f filter) messages(doc *policy.Document, m message) []message {
+	approvers, inDirectory := approversOf(doc, m)
+	needsApproval := len(approvers) > 0 || inDirectory
+	wanted := f.wants(m, needsApproval)
+	if !wanted && !f.wantsPasskeyUse(m) {
+		return nil
+	}
+	if m.Kind == kindProposed {
+		m.Next = "pim-ssh policy approve"
+	} else if topics[m.Kind] == requests && needsApproval {
+		if m.Next = "pim-ssh approve " + string(m.Request); doc.Page != "" {
+			m.link = string(doc.Page) + "/r/" + string(m.Request)
+		}
+	} else if topics[m.Kind] == outcomes && m.Request != "" {
+		m.Next = "pim-ssh show " + string(m.Request)
+	}
+	if !f.perPerson {
+		return []message{m}
+	}
+	var people []statement.Person
+	if wanted {
+		people = concerned(doc, m.Event, mayDecide(doc, m, approvers))
+	}
+	if m.passkey != "" {
+		people = append(people, statement.Person(m.Actor))
+	}
+	var all []message
+	for _, person := range slices.Compact(slices.Sorted(slices.Values(people))) {
+		one, serves := m, false
+		if one.toAsker = person == m.Person; string(person) != m.Actor {
+			one.passkey = ""
+		}
+		if one.to, serves = f.nameOf(doc, person); serves {
+			all = append(all, one)
+		}
+	}
+	return all
+}
+
+// nameOf returns what stands for a person in the URL, and whether the address is for them.
+func (f filter) nameOf(doc *policy.Document, person statement.Person) (statement.Person, bool) {
+	if f.issuer == "" {
+		_, listed := doc.People[person]
+		return person, listed
+	}
+	name, is := strings.CutSuffix(string(person), "@"+f.issuer)
+	return statement.Person(name), is
+}
+
+func (f filter) hasRole(role statement.RoleName) bool {
+	return len(f.roles) == 0 || slices.Contains(f.roles, string(role))
+}
+
+// wantsPasskeyUse reports whether the address tells the owner of a passkey that it signed the row's statement.
+func (f filter) wantsPasskeyUse(m message) bool {
+	return m.passkey != "" && f.hasRole(m.Role) && (f.perPerson || slices.Contains(f.topics, outcomes))
+}
+
+func (f filter) wants(m message, needsApproval bool) bool {
+	switch topic := topics[m.Kind]; {
+	case m.Kind == kindTest:
+		return true
+	case !f.hasRole(m.Role), topic == alerts && !m.Severity.AtLeast(f.severity):
+		return false
+	case slices.Contains(f.topics, everything), m.Kind == "GrantRevoked" && slices.Contains(f.topics, outcomes):
+		return true
+	case (topic == requests || topic == outcomes) && !needsApproval:
+		return false // nobody waits
+	default:
+		return slices.Contains(f.topics, topic)
+	}
+}
+
+// approversOf returns the listed people who decide the request of a row, now or later, and whether a directory group
+// does; nobody if it opens by itself.
+func approversOf(doc *policy.Document, m message) (listed []statement.Person, inDirectory bool) {
+	if m.Kind == kindProposed || m.Kind == kindDeclined {
+		return slices.DeleteFunc(slices.Clone(doc.Stewards.People), func(p statement.Person) bool { return string(p) == m.Actor }), false
+	}
+	role, asked := doc.Roles[m.Role], doc.As(m.Asker())
+	if m.Role == "" || role.NeedsNoApproval() || m.Kind != kindFallback &&
+		(asked.ActiveFor(m.Person, m.Role, m.Hosts, m.At) || asked.ActiveEverywhere(m.Person, m.Role, m.At)) {
+		return nil, false
+	}
+	return slices.DeleteFunc(doc.Approvers(m.Role), func(p statement.Person) bool { return p == m.Person }),
+		len(policy.DirectoryGroups(role.ApproverNames())) > 0
+}
+
+// mayDecide leaves out the fallback approvers whose time had not come. A fallback's message goes only to those whom
+// it names.
+func mayDecide(doc *policy.Document, m message, approvers []statement.Person) []statement.Person {
+	return slices.DeleteFunc(approvers, func(p statement.Person) bool {
+		if m.Kind == kindFallback {
+			return !slices.Contains(m.standIns, policy.Name(p))
+		}
+		return m.Request != "" && !doc.Decides(p, m.Role, m.At.Sub(m.created))
+	})
+}
+
+func concerned(doc *policy.Document, row summary.Event, approvers []statement.Person) []statement.Person {
+	role, rule := doc.Roles[row.Role], policy.AlertRule(row.Detail)
+	switch topic := topics[row.Kind]; {
+	case topic == requests:
+		return approvers
+	case topic == outcomes:
+		return append(approvers, row.Person)
+	case topic != alerts:
+		return row.People()
+	case rule == policy.EligibilityDue && role.Review != nil:
+		return slices.Concat(doc.Members(role.Review.By), doc.Stewards.People)
+	case rule == policy.PolicyChange || rule == policy.PolicyContested || rule == policy.UnusedRole:
+		return slices.Concat(doc.Operators, doc.Auditors, doc.Stewards.People)
+	case rule == policy.EmergencyGrant || rule == policy.ReviewOverdue:
+		return slices.Concat(doc.Operators, doc.Auditors, row.People(), doc.Approvers(row.Role))
+	default:
+		return slices.Concat(doc.Operators, doc.Auditors, row.People())
+	}
+}

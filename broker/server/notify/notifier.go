@@ -1,0 +1,155 @@
+package notify
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"pim-ssh/broker/alert"
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/server/history"
+	"pim-ssh/broker/statement"
+)
+
+// Cluster is what a Notifier needs of the cluster.
+type Cluster interface {
+	// Leads reports whether this broker leads, as far as it knows.
+	Leads() bool
+	// ReadLinearizableAsLeader calls fn with the state, if a majority confirms that this broker leads.
+	ReadLinearizableAsLeader(ctx context.Context, fn func(*fsm.State)) error
+	// OthersDeliveries returns the leader's cursors; on the leader, those of all brokers that answer.
+	OthersDeliveries(ctx context.Context) []api.Deliveries
+}
+
+// Config is what a Notifier needs.
+type Config struct {
+	Addresses   []Address
+	Feeds       []Feed
+	Credentials string // $CREDENTIALS_DIRECTORY
+	File        string // for the cursors
+	History     *history.History
+	Cluster     Cluster
+	Now         func() statement.Time
+	Log         *slog.Logger
+}
+
+// Notifier serves the addresses while this broker leads.
+type Notifier struct {
+	Config
+	routes  map[string]route
+	invalid map[string]error
+	cursors cursors
+}
+
+// copyEvery is how often cursors are saved and copied, and so about how much is sent again after a failover.
+const copyEvery = 500 * time.Millisecond
+
+// New prepares the addresses. One with a mistake is logged and shown by Deliveries, and keeps its messages: a broker
+// that refused to start would lock people out.
+func New(c Config) *Notifier {
+	n := &Notifier{Config: c, routes: map[string]route{}, invalid: map[string]error{}}
+	var names []string
+	add := func(name string, prepare func(credentials) (route, error)) {
+		r, err := prepare(credentials(c.Credentials))
+		if name == "" || slices.Contains(names, name) {
+			name, err = fmt.Sprintf("address %d", len(names)+1), errors.New("name is missing or used twice")
+		}
+		if names = append(names, name); err != nil {
+			n.invalid[name] = err
+			c.Log.Error("NOTIFY: this address in broker.yaml is invalid and gets no messages", "address", name, "error", err)
+			return
+		}
+		n.routes[name] = r
+	}
+	for _, a := range c.Addresses {
+		add(a.Name, a.route)
+	}
+	for _, f := range c.Feeds {
+		add(f.Name, f.route)
+	}
+	if err := n.cursors.load(c.File, names, c.Now()); err != nil {
+		c.Log.Error("NOTIFY: cannot read deliveries.json; unsent messages are lost unless another broker has its copy", "error", err)
+	}
+	return n
+}
+
+// Deliveries returns this broker's cursors.
+func (n *Notifier) Deliveries() api.Deliveries {
+	all := n.cursors.copy()
+	invalid := maps.Clone(n.invalid)
+	n.History.WithDetector(func(d *alert.Detector) {
+		for name, r := range n.routes {
+			if _, known := d.Document().Issuers[statement.IssuerName(r.issuer)]; r.issuer != "" && !r.perPerson {
+				invalid[name] = errors.New("issuer needs {person} in the URL")
+			} else if r.issuer != "" && !known && d.Events > 0 {
+				invalid[name] = fmt.Errorf("issuer: the policy has no issuer %q", r.issuer)
+			}
+			for _, role := range r.roles {
+				if _, known := d.Document().Roles[statement.RoleName(role)]; !known && d.Events > 0 {
+					invalid[name] = fmt.Errorf("roles: the policy has no role %q", role)
+				}
+			}
+		}
+	})
+	for name, err := range invalid {
+		d := all[name]
+		d.Error, d.Invalid = "broker.yaml: "+err.Error(), true
+		all[name] = d
+	}
+	return all
+}
+
+// Run works until ctx ends.
+func (n *Notifier) Run(ctx context.Context) {
+	for len(n.cursors.copy()) > 0 && ctx.Err() == nil {
+		var epoch fsm.Epoch
+		leads := n.Cluster.ReadLinearizableAsLeader(ctx, func(s *fsm.State) { epoch = s.Epoch() }) == nil &&
+			n.History.CatchUp(ctx) == nil
+		for _, theirs := range n.Cluster.OthersDeliveries(ctx) {
+			n.cursors.merge(theirs, n.History.End())
+		}
+		if leads {
+			n.serve(ctx, epoch)
+		}
+		n.save()
+		sleep(ctx, copyEvery)
+	}
+}
+
+// serve runs a queue for each address while this broker leads.
+func (n *Notifier) serve(ctx context.Context, epoch fsm.Epoch) {
+	var queues sync.WaitGroup
+	defer queues.Wait()
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	for name, r := range n.routes {
+		q := &queue{Notifier: n, route: r, name: name, epoch: epoch, retries: map[recipient]retry{}}
+		if !r.isFeed() {
+			q.patience = readEvery
+		}
+		queues.Go(func() { q.run(ctx) })
+	}
+	for ctx.Err() == nil && n.Cluster.Leads() {
+		n.save()
+		sleep(ctx, copyEvery)
+	}
+}
+
+func (n *Notifier) save() {
+	if err := n.cursors.save(n.File); err != nil {
+		n.Log.Warn("NOTIFY: cannot save deliveries.json; messages may be sent twice after a restart", "error", err)
+	}
+}
+
+func sleep(ctx context.Context, d time.Duration) {
+	select {
+	case <-ctx.Done():
+	case <-time.After(d):
+	}
+}

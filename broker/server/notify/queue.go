@@ -1,0 +1,348 @@
+package notify
+
+import (
+	"cmp"
+	"context"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"pim-ssh/broker/alert"
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/server/history"
+	"pim-ssh/broker/summary"
+	"pim-ssh/broker/text"
+)
+
+const (
+	readEvery    = 200 * time.Millisecond
+	longestAsked = time.Hour // of a pause that a receiver asks for
+	firstPause   = time.Second
+	longestPause = 5 * time.Minute
+	sendTimeout  = 30 * time.Second
+	maxWaiting   = 10_000 // messages of one address in memory; the rest waits in the log
+	maxError     = 400    // bytes
+	maxGivenUp   = 200    // that are listed; the journal has all
+)
+
+// queue serves one address for one term as leader. Only the goroutine of run uses it.
+type queue struct {
+	*Notifier
+	route
+	name     string
+	epoch    fsm.Epoch
+	patience time.Duration // for a call, before the next one starts beside it; 0: without limit
+
+	read     history.Position
+	waiting  []message
+	released int                 // so many of the first waiting messages are past digest and quiet hours
+	narrowed int                 // if not 0, the size of a batch while the queue seeks a rejected row
+	retries  map[recipient]retry // by recipient: one full mailbox must not hold up the others
+
+	criticalRead history.Position
+	critical     []*critical
+	calls        []*call   // that have not been settled
+	inherited    api.Ahead // what the last leader sent beyond the cursor
+	fallbacks    fallbacks
+}
+
+type retry struct {
+	pause time.Duration
+	at    time.Time
+	asked time.Time // by the receiver: it holds for critical alerts too
+}
+
+// isFeed reports whether the address gets the record as it is: every row, in order, and nothing else.
+func (r route) isFeed() bool { return r.giveUp == 0 }
+
+func (q *queue) run(ctx context.Context) {
+	q.resume()
+	for ctx.Err() == nil {
+		q.fill()
+		if !q.sendIfDue(ctx) {
+			sleep(ctx, readEvery)
+		}
+	}
+	for _, c := range q.calls {
+		<-c.done
+	}
+	q.settleCalls(ctx)
+}
+
+// sendIfDue makes one attempt, if a message is due.
+func (q *queue) sendIfDue(ctx context.Context) bool {
+	q.settleCalls(ctx)
+	if q.releases(q.waiting[q.released:], q.Now()) {
+		q.released = len(q.waiting)
+	}
+	next := q.nextCritical()
+	if next == nil {
+		next = q.nextOrdinary()
+	}
+	if next != nil {
+		q.call(ctx, next)
+	}
+	return next != nil
+}
+
+// nextOrdinary returns a call with the first released messages of a recipient who is due; nil if none is.
+func (q *queue) nextOrdinary() *call {
+	var busy []recipient
+	for _, c := range q.calls {
+		if c.critical == nil {
+			busy = append(busy, c.batch[0].recipient())
+		}
+	}
+	if len(busy) >= maxOrdinaryCalls {
+		return nil
+	}
+	var batch []message
+	now := time.Now()
+	for i := 0; i < q.released && len(batch) < cmp.Or(q.narrowed, q.batch) && (batch == nil || !batch[0].alone); i++ {
+		to := q.waiting[i].recipient()
+		if batch == nil && !now.Before(q.retries[to].at) && !slices.Contains(busy, to) || batch != nil && to == batch[0].recipient() {
+			batch = append(batch, q.waiting[i])
+		}
+	}
+	if batch == nil {
+		return nil
+	}
+	return &call{batch: batch}
+}
+
+// resume goes on where the cursor says.
+func (q *queue) resume() {
+	d := q.cursors.copy()[q.name]
+	switch {
+	case d.Events == 0:
+		q.read = history.Position{Events: q.History.FirstAt(d.Since)}
+	case d.Epoch != q.epoch.Number && d.Events > q.epoch.Index: // a restore dropped events that were sent
+		q.read = history.Position{Events: q.epoch.Index}
+	default:
+		q.read = positionOf(d)
+	}
+	if d.Ahead != nil && d.Epoch == q.epoch.Number && d.Ahead.Recipients == q.recipients() && !q.isFeed() {
+		q.inherited = *d.Ahead
+	}
+	q.criticalRead = later(q.read, history.Position(q.inherited.Critical))
+	q.fallbacks.told = max(d.Reminded, d.Since)
+}
+
+// wasSent reports whether an earlier leader has sent a message that is not critical.
+func (q *queue) wasSent(m message) bool {
+	held, isHeld := q.inherited.Held[string(m.recipient())]
+	return m.before.Compare(history.Position(q.inherited.Read)) < 0 && (!isHeld || m.before.Compare(history.Position(held)) < 0)
+}
+
+// fill turns new rows, and the times of fallback approvers, into messages.
+func (q *queue) fill() {
+	q.skipArchived()
+	since := q.cursors.copy()[q.name].Since
+	if !q.isFeed() {
+		q.fillCritical(since)
+		q.dropDecided()
+	}
+	rowsAfter := q.History.WholeRows
+	if slices.Contains(q.topics, everything) { // no other topic has reports
+		rowsAfter = q.History.Rows
+	}
+	for len(q.waiting) < maxWaiting {
+		rows, _ := rowsAfter(q.read) // a log that cannot be read stops the broker
+		if len(rows) == 0 {
+			q.fillFallbacks()
+			return
+		}
+		counts, doc, deployment := q.countWaiting(), q.document(), q.deployment()
+		for _, row := range rows {
+			if row.Kind == kindTest {
+				q.retryNow()
+			}
+			switch m := q.newMessage(row.Event, q.read, deployment); {
+			case row.Kind == summary.KindAlert && row.At < since:
+			case q.isFeed():
+				q.add(row.Event, q.messages(doc, m), counts)
+			case !isCritical(row.Event):
+				all := q.forEachMailbox(q.messages(doc, q.withCircumstances(m)))
+				q.add(row.Event, slices.DeleteFunc(all, q.wasSent), counts)
+			case q.wants(m, false):
+				q.released = len(q.waiting) // who is woken sees what led to it
+			}
+			q.read = row.End
+		}
+		q.cursors.update(q.name, q.moveCursor)
+	}
+}
+
+func (q *queue) newMessage(row summary.Event, before history.Position, deployment string) message {
+	if q.epoch.Number > 0 && row.Index >= q.epoch.Index { // after a restore, indexes may repeat
+		row.ID += fmt.Sprintf("@%d", q.epoch.Number)
+	}
+	return message{Event: row, before: before, deployment: deployment}
+}
+
+func (q *queue) document() (doc *policy.Document) {
+	q.History.WithDetector(func(d *alert.Detector) { doc = d.Document() })
+	return doc
+}
+
+// deployment returns the start of the deployment's id, which is the hash of its first policy.
+func (q *queue) deployment() string {
+	first, _ := q.History.Event(0) // a log that cannot be read stops the broker
+	proof, _ := event.ProofOf(first)
+	return proof.Hash().String()[:12]
+}
+
+// moveCursor sets a cursor before the first message that waits.
+func (q *queue) moveCursor(d *api.Delivery) {
+	at := q.read
+	if d.Waiting = 0; len(q.waiting) > 0 {
+		at, d.Waiting = q.waiting[0].before, q.waiting[0].At
+	}
+	if !q.isFeed() {
+		d.Ahead, d.Reminded = q.ahead(), q.reminded()
+		at = earlier(at, history.Position(d.Ahead.Critical))
+	}
+	if len(q.critical) > 0 && (d.Waiting == 0 || q.critical[0].At < d.Waiting) {
+		d.Waiting = q.critical[0].At
+	}
+	d.Epoch, d.Events, d.Alerts, d.Reports = q.epoch.Number, at.Events, at.Alerts, at.Reports
+}
+
+// ahead returns what was sent beyond the cursor, so that one recipient who fails makes the next leader repeat nothing
+// to the others.
+func (q *queue) ahead() *api.Ahead {
+	read := later(q.read, history.Position(q.inherited.Read))
+	a := &api.Ahead{Critical: api.Position(q.criticalRead), Read: api.Position(read), Held: map[string]api.Position{},
+		Recipients: q.recipients()}
+	if len(q.critical) > 0 {
+		a.Critical = api.Position(q.critical[0].before)
+	}
+	if q.read != read { // some that were held are still in the log
+		maps.Copy(a.Held, q.inherited.Held)
+	}
+	for i := len(q.waiting) - 1; i >= 0; i-- {
+		if m := &q.waiting[i]; i == 0 || q.waiting[i-1].recipient() != m.recipient() {
+			a.Held[string(m.recipient())] = api.Position(m.before)
+		}
+	}
+	return a
+}
+
+// settle acts on the answer to the first messages of one recipient.
+func (q *queue) settle(ctx context.Context, c *call) {
+	if c.taken > 0 {
+		q.remove(c.batch[:c.taken], nil)
+	}
+	rest := c.batch[c.taken:]
+	switch rejected := errors.Is(c.err, errRejected); {
+	case c.err == nil:
+		q.widen()
+	case ctx.Err() != nil || len(rest) == 0:
+	case rejected && q.isFeed():
+		q.passRejected(ctx, rest)
+	case rejected && len(rest) > 1:
+		q.takeApart(rest)
+	case rejected:
+		q.remove(rest[:1], c.err)
+	case !q.isFeed() && q.isTooOld(rest[len(rest)-1]):
+		q.remove(rest, c.err)
+	default:
+		q.retryLater(rest[0].recipient(), c.err)
+	}
+}
+
+// takeApart lets each message of a rejected digest go alone: the receiver does not say which one it will not take.
+func (q *queue) takeApart(digest []message) {
+	for i, left := 0, len(digest); left > 0; i++ {
+		if m := &q.waiting[i]; m.recipient() == digest[0].recipient() {
+			m.alone, left = true, left-1
+		}
+	}
+}
+
+func (q *queue) isTooOld(m message) bool { return q.Now().Sub(m.At).Std() >= q.giveUp }
+
+func (q *queue) sendInTime(ctx context.Context, batch []message) (taken int, err error) {
+	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
+	defer cancel()
+	return q.sender.send(ctx, batch)
+}
+
+// remove takes the first messages of one recipient out of the queue: as sent, or with an error as given up.
+func (q *queue) remove(batch []message, err error) {
+	to := batch[0].recipient()
+	var others []message
+	for i := 0; i < len(batch)+len(others); i++ {
+		if q.waiting[i].recipient() != to {
+			others = append(others, q.waiting[i])
+		}
+	}
+	q.waiting, q.released = q.waiting[len(batch):], q.released-len(batch)
+	delete(q.retries, to)
+	copy(q.waiting, others)
+	q.finish(batch, err)
+}
+
+func errorText(err error) string {
+	if errors.As(err, new(x509.UnknownAuthorityError)) {
+		return "the receiver's certificate is not trusted: set ca to the file of its CA certificate"
+	}
+	return text.Shorten(text.Printable(err.Error()), maxError)
+}
+
+func (q *queue) retryLater(to recipient, err error) {
+	q.retries[to] = q.failed(q.retries[to], longestPause, err)
+}
+
+// failed reports a failure, and returns when to try again.
+func (q *queue) failed(last retry, longest time.Duration, err error) retry {
+	now, next := time.Now(), retry{pause: min(max(2*last.pause, firstPause), longest)}
+	wait := next.pause
+	if refused, is := errors.AsType[*refusal](err); is && refused.retryAfter > 0 {
+		asked := min(refused.retryAfter, longestAsked)
+		wait, next.asked = max(wait, asked), now.Add(asked)
+	}
+	next.at = now.Add(wait)
+	q.Log.Warn("NOTIFY: delivery failed; retrying", "address", q.name, "error", errorText(err), "again_in", wait)
+	q.cursors.update(q.name, func(d *api.Delivery) { d.Error, d.Failures = errorText(err), d.Failures+1 })
+	return next
+}
+
+// retryNow ends all pauses.
+func (q *queue) retryNow() {
+	clear(q.retries)
+	for _, c := range q.critical {
+		c.retry.at = time.Time{}
+	}
+}
+
+// finish counts messages as sent, or with an error as given up.
+func (q *queue) finish(batch []message, err error) {
+	var lost []api.GivenUp
+	tested := uint64(0)
+	for _, m := range batch {
+		if m.Kind == kindTest && !slices.ContainsFunc(q.waiting, func(other message) bool { return other.ID == m.ID }) {
+			tested = m.Index
+		}
+		if err != nil {
+			q.Log.Error("NOTIFY: delivery failed; message given up", "address", q.name, "id", m.ID, "to", m.to, "error", errorText(err))
+			lost = append(lost, api.GivenUp{ID: m.ID, Index: m.Index, At: m.At, To: m.to, Error: errorText(err)})
+		}
+	}
+	q.cursors.update(q.name, func(d *api.Delivery) {
+		q.moveCursor(d)
+		d.Tested = max(d.Tested, tested)
+		if len(q.retries) == 0 && !slices.ContainsFunc(q.critical, (*critical).hasFailed) {
+			d.Error = ""
+		}
+		d.Sent, d.Lost = d.Sent+uint64(len(batch)-len(lost)), d.Lost+uint64(len(lost))
+		d.GivenUp = append(slices.Clip(d.GivenUp), lost...)
+		d.GivenUp = d.GivenUp[max(0, len(d.GivenUp)-maxGivenUp):]
+	})
+}

@@ -1,0 +1,188 @@
+package notify
+
+import (
+	"io"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"regexp"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/brokertest/logtest"
+	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/server/history"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+)
+
+// testQueue is a queue that a test steps through, with an HTTP receiver.
+type testQueue struct {
+	queue
+	log    *brokertest.Log
+	leaves logtest.Leaves
+	got    chan string
+	status atomic.Int32
+}
+
+func newTestQueue(t *testing.T, a Address) *testQueue {
+	return newTestQueueOf(t, a, brokertest.New(t, nil))
+}
+
+func newTestQueueOf(t *testing.T, a Address, d *brokertest.Deployment) *testQueue {
+	q := &testQueue{got: make(chan string, 100)}
+	q.status.Store(http.StatusOK)
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		body, _ := io.ReadAll(r.Body)
+		q.got <- string(body)
+		w.WriteHeader(int(q.status.Load()))
+	}))
+	t.Cleanup(server.Close)
+	a.Name, a.URL = "a", "generic+"+server.URL+"/hook"+a.URL
+	q.log = d.NewLog(statement.TimeOf(time.Date(2026, 12, 1, 20, 0, 0, 0, time.UTC)))
+	n := New(Config{Addresses: []Address{a}, History: history.New(&q.leaves, func(summary.Event) {}),
+		Now: func() statement.Time { return q.log.Now }, Log: slog.New(slog.NewTextHandler(t.Output(), nil))})
+	q.queue = queue{Notifier: n, route: n.routes["a"], name: "a", retries: map[recipient]retry{}}
+	return q
+}
+
+func (q *testQueue) ask(why string) { q.log.Ask("alice", "db-admin", "db1", "", why) }
+
+// after lets time pass, makes one attempt, and wants the receiver to get a text that matches.
+func (q *testQueue) after(t *testing.T, d time.Duration, pattern string) {
+	t.Helper()
+	q.log.Now += statement.Time(d / time.Second)
+	q.leaves.Follow(q.log)
+	if err := q.History.CatchUp(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	q.fill()
+	for to, r := range q.retries {
+		q.retries[to] = retry{pause: r.pause, at: time.Now().Add(time.Hour)}
+		if d > 0 {
+			q.retries[to] = retry{pause: r.pause}
+		}
+	}
+	for _, c := range q.critical {
+		if c.hasFailed() {
+			c.retry.at = time.Now().Add(time.Hour)
+		}
+		if d > 0 {
+			c.retry.at = time.Time{}
+		}
+	}
+	q.sendIfDue(t.Context())
+	got := ""
+	if len(q.got) > 0 {
+		got = <-q.got
+	}
+	if !regexp.MustCompile("(?s)" + pattern).MatchString(got) {
+		t.Fatalf("got %q, want %s", got, pattern)
+	}
+}
+
+const nothing = "^$"
+
+func TestDigestAndQuietHours(t *testing.T) {
+	q := newTestQueue(t, Address{Digest: "15m", Quiet: "22:00-07:00 Europe/Berlin"})
+	q.ask("one")
+	q.after(t, 14*time.Minute, nothing)
+	q.ask("two")
+	q.after(t, time.Minute, "2 messages.*one.*two")
+	q.ask("at night")
+	q.after(t, 45*time.Minute, nothing)
+	q.log.Report("db1", statement.Report{What: statement.HostEntered, Service: "sshd"})
+	q.after(t, 0, "critical: breakglass, db1")
+	q.after(t, 0, "at night")
+	q.ask("later")
+	q.after(t, 9*time.Hour-time.Second, nothing)
+	if d := q.Deliveries()["a"]; d.Events != uint64(len(q.log.Events))-1 {
+		t.Errorf("the cursor has passed a message that waits: %+v", d)
+	}
+	q.after(t, time.Second, "later")
+}
+
+func TestRetriesKeepTheOrderUntilTheyGiveUp(t *testing.T) {
+	q := newTestQueue(t, Address{GiveUp: "1h"})
+	q.status.Store(http.StatusBadGateway)
+	q.ask("one")
+	q.after(t, 0, "one")
+	q.after(t, 59*time.Minute, "one")
+	q.ask("two")
+	if q.after(t, time.Second, "one"); q.retries[""].pause != 4*time.Second {
+		t.Errorf("the third pause is %v", q.retries)
+	}
+	q.after(t, time.Minute, "one")
+	q.status.Store(http.StatusOK)
+	q.after(t, 0, "two")
+	if d := q.Deliveries()["a"]; d.Sent != 1 || len(d.GivenUp) != 1 || d.GivenUp[0].ID != "1" || d.Error != "" {
+		t.Errorf("%+v", d)
+	}
+}
+
+func TestRolesAndSeverityLeaveRowsOut(t *testing.T) {
+	q := newTestQueue(t, Address{Roles: []string{"root"}})
+	q.ask("another role")
+	q.log.Open(q.log.Ask("alice", "root", "db1", "", "x"), "bob") // fast_approval is info
+	q.after(t, 0, "asks for root")
+	q.after(t, 0, "already handled by bob: root on db1 for alice is granted")
+	q.after(t, 0, nothing)
+}
+
+func TestARestoreMovesTheCursorBackAndChangesTheIDs(t *testing.T) {
+	q := newTestQueue(t, Address{})
+	q.ask("before")
+	q.ask("after")
+	q.cursors.update("a", func(d *api.Delivery) { d.Events = 500 })
+	q.epoch = fsm.Epoch{Number: 1, Index: 2}
+	q.resume()
+	q.after(t, 0, "after.*id 2@1,")
+}
+
+func TestTextIsNoMarkupInChats(t *testing.T) {
+	q := newTestQueue(t, Address{})
+	q.ask("` <!channel> @here [ok](https://x)\nnext: rm \\")
+	q.after(t, 0, regexp.QuoteMeta("why: `' ‹!channel› ＠here [ok] (https://x) next: rm \\ `\nnext: pim-ssh approve"))
+}
+
+func TestAMistakeInAnAddressIsNamed(t *testing.T) {
+	mail := Endpoint{URL: "smtp://x"}
+	for want, a := range map[string]Address{
+		"either url":        {},
+		"want a URL of":     {Endpoint: Endpoint{URL: "slak://secret"}},
+		"malformed":         {Endpoint: Endpoint{URL: "smtp://a:secret%@x"}},
+		"usehtml":           {Endpoint: Endpoint{URL: "smtp://x/?useHTML=yes"}},
+		"needs signing_key": {Endpoint: Endpoint{URL: "https://x"}},
+		"to=ADDRESS":        {Endpoint: mail},
+		"want {person}":     {Endpoint: Endpoint{URL: "smtp://x/?from=a&to={user}"}},
+		"loopback only":     {Endpoint: Endpoint{URL: "http://x", SigningKey: "k"}},
+		"LoadCredential":    {Endpoint: Endpoint{URL: "https://x", SigningKey: "secret"}},
+		"want requests":     {Endpoint: mail, Events: []string{"request"}},
+		"want info":         {Endpoint: mail, Severity: "high"},
+		"and a zone":        {Endpoint: mail, Quiet: "22:00-07:00"},
+		"such as 15m":       {Endpoint: mail, Digest: "15"},
+	} {
+		if _, err := a.route(""); err == nil || !strings.Contains(err.Error(), want) ||
+			strings.Contains(err.Error(), "secret") {
+			t.Errorf("want %q, got %v", want, err)
+		}
+	}
+}
+
+func TestOneRecipientHoldsUpNoOther(t *testing.T) {
+	q := newTestQueue(t, Address{Endpoint: Endpoint{URL: "/" + personMark}})
+	q.status.Store(http.StatusBadGateway)
+	q.ask("one")
+	q.after(t, 0, "one") // for bob
+	q.status.Store(http.StatusOK)
+	q.ask("two")
+	for _, others := range []string{"one", "one", "two", "two", nothing} {
+		q.after(t, 0, others)
+	}
+	q.after(t, time.Second, "one")
+	q.after(t, 0, "two")
+}

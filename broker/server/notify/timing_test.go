@@ -1,0 +1,417 @@
+package notify
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/go-json-experiment/json"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/brokertest/logtest"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/server/history"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+)
+
+// story is one address whose receiver notes who got what, under leaders that a test replaces.
+type story struct {
+	*queue
+	t          *testing.T
+	deployment *brokertest.Deployment
+	log        *brokertest.Log
+	leaves     logtest.Leaves
+	address    Address
+
+	mu     sync.Mutex // guards got and answer
+	got    []string   // "PERSON: BODY" of what was taken
+	answer func(w http.ResponseWriter, r *http.Request, text string) (taken bool)
+}
+
+// newStory has an address for each person if its URL is personMark, and else a shared one.
+func newStory(t *testing.T, a Address, edit func(*policy.Document)) *story {
+	s := &story{t: t, deployment: brokertest.New(t, edit)}
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		body, _ := io.ReadAll(r.Body)
+		text := strings.TrimPrefix(r.URL.Path, "/to/") + ": " + string(body)
+		s.mu.Lock()
+		answer := s.answer
+		s.mu.Unlock()
+		if answer == nil || answer(w, r, text) {
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			s.got = append(s.got, text)
+		}
+	}))
+	t.Cleanup(server.Close)
+	a.Name, a.URL = "a", "generic+"+server.URL+"/to/"+a.URL
+	s.address, s.log = a, s.deployment.NewLog(brokertest.Now())
+	s.elect(nil)
+	return s
+}
+
+var eachPerson = Address{Endpoint: Endpoint{URL: personMark}}
+
+// elect starts another broker, which has of the last one's cursors what JSON carries, and what change leaves.
+func (s *story) elect(change func(*api.Delivery)) {
+	s.t.Helper()
+	n := New(Config{Addresses: []Address{s.address}, History: history.New(s.leaves.Follow(s.log), func(summary.Event) {}),
+		Now: func() statement.Time { return s.log.Now }, Log: slog.New(slog.DiscardHandler)})
+	s.must(n.History.CatchUp(s.t.Context()))
+	if s.queue != nil {
+		var theirs api.Deliveries
+		data, err := json.Marshal(s.Deliveries())
+		s.must(err)
+		s.must(json.Unmarshal(data, &theirs))
+		if d := theirs["a"]; change != nil {
+			change(&d)
+			theirs["a"] = d
+		}
+		n.cursors.merge(theirs, n.History.End())
+	}
+	s.queue = &queue{Notifier: n, route: n.routes["a"], name: "a", retries: map[recipient]retry{}}
+	s.resume()
+}
+
+func (s *story) must(err error) {
+	s.t.Helper()
+	if err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+func (s *story) answers(answer func(http.ResponseWriter, *http.Request, string) bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.answer = answer
+}
+
+// fails makes the receiver fail for the texts that have a word.
+func (s *story) fails(word string) {
+	s.answers(func(w http.ResponseWriter, _ *http.Request, text string) bool {
+		if strings.Contains(text, word) {
+			w.WriteHeader(http.StatusBadGateway)
+		}
+		return !strings.Contains(text, word)
+	})
+}
+
+func (s *story) readLog() {
+	s.leaves.Follow(s.log)
+	s.must(s.History.CatchUp(s.t.Context()))
+	s.fill()
+}
+
+// want sends all that is due, and wants one text for each pattern, in order. No pause ends meanwhile.
+func (s *story) want(patterns ...string) {
+	s.t.Helper()
+	s.readLog()
+	for more := true; more; more = s.sendIfDue(s.t.Context()) {
+		for to, r := range s.retries {
+			r.at = time.Now().Add(time.Hour)
+			s.retries[to] = r
+		}
+		for _, c := range s.critical {
+			if c.hasFailed() && !c.retry.at.IsZero() {
+				c.retry.at = time.Now().Add(time.Hour)
+			}
+		}
+	}
+	s.wantGot(patterns...)
+}
+
+func (s *story) wantGot(patterns ...string) {
+	s.t.Helper()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !slices.EqualFunc(s.got, patterns, func(got, p string) bool { return regexp.MustCompile("(?s)" + p).MatchString(got) }) {
+		s.t.Fatalf("got %q, want %q", s.got, patterns)
+	}
+	s.got = nil
+}
+
+// file adds a request of somebody for db-admin on db1, which expires after a day.
+func (s *story) file(person statement.Person, edit func(*statement.Request)) broker.Grant {
+	r := statement.Request{Head: statement.Head{Person: person, Created: s.log.Now, Nonce: fmt.Sprint(len(s.log.Events))},
+		Role: "db-admin", Hosts: []statement.HostName{"db1"}, Duration: 3600, Reason: "work", Expires: s.log.Now.Add(statement.Day)}
+	if edit != nil {
+		edit(&r)
+	}
+	proof := brokertest.Unsigned(r)
+	stem := broker.StemOf(proof.Hash())
+	s.log.Add(&event.RequestFiled{Request: stem.Request(), Person: person, Role: r.Role, Proof: proof})
+	return broker.Grant{ID: stem.Grant(), Stem: stem, Request: proof.Hash(), Person: person,
+		Account: "postgres", Role: r.Role, Hosts: r.Hosts}
+}
+
+func (s *story) enter(host statement.HostName, session string, items ...string) {
+	s.log.Report(host, statement.Report{What: statement.HostEntered, Service: "sshd", Account: "breakglass",
+		Session: session, At: s.log.Now, Items: items})
+}
+
+// approvedByBob leaves db-admin one approver, and lets carol stand in after an hour.
+func approvedByBob(doc *policy.Document) {
+	role := doc.Roles["db-admin"]
+	role.Approvals.From, role.Pending = []policy.Name{"bob"}, statement.Day
+	role.Fallback = []policy.Fallback{{After: 3600, From: []policy.Name{"carol"}}}
+	doc.Roles["db-admin"] = role
+}
+
+func TestNoFailingMessageHoldsUpACriticalOne(t *testing.T) {
+	s := newStory(t, Address{}, nil)
+	s.fails("db1")
+	s.file("alice", nil)
+	s.enter("db1", "e-1")
+	s.want()
+	s.enter("web1", "e-1")
+	s.want("critical: breakglass, web1")
+	if d := s.Deliveries()["a"]; d.Sent != 1 || d.Error == "" {
+		t.Errorf("%+v", d)
+	}
+	s.answers(nil)
+	s.retryNow()
+	s.want("critical: breakglass, db1", "alice asks")
+	if d := s.Deliveries()["a"]; d.Sent != 3 || d.Error != "" || d.Waiting != 0 || positionOf(d) != s.History.End() {
+		t.Errorf("%+v", d)
+	}
+}
+
+func TestACriticalAlertPassesAFullQueue(t *testing.T) {
+	s := newStory(t, Address{}, nil)
+	s.waiting, s.retries["gone"] = slices.Repeat([]message{{to: "gone"}}, maxWaiting), retry{pause: time.Hour}
+	s.file("alice", nil)
+	s.enter("web1", "e-1")
+	s.want("critical: breakglass, web1.*next: pim-ssh show e-1@web1")
+	s.elect(nil)
+	s.want("alice asks")
+}
+
+func TestACallThatHangsHoldsUpNoCriticalAlert(t *testing.T) {
+	s := newStory(t, eachPerson, nil)
+	s.patience = time.Millisecond
+	arrived, end := make(chan string, 1), make(chan struct{})
+	s.answers(func(_ http.ResponseWriter, _ *http.Request, text string) bool {
+		if strings.HasPrefix(text, "frank") {
+			arrived <- text
+			return true
+		}
+		<-end // all approvers, and dave
+		return false
+	})
+	s.file("alice", nil)
+	s.readLog()
+	for s.sendIfDue(t.Context()) {
+	}
+	s.enter("web1", "e-1")
+	s.readLog()
+	for s.sendIfDue(t.Context()) {
+	}
+	if text := <-arrived; !strings.Contains(text, "critical: breakglass, web1") {
+		t.Error(text)
+	}
+	close(end)
+	ended, stop := context.WithCancel(t.Context())
+	stop()
+	s.run(ended) // waits for the calls
+}
+
+func TestACriticalAlertObeysRetryAfter(t *testing.T) {
+	s := newStory(t, Address{}, nil)
+	s.retryLater("", &refusal{text: "slow down", retryAfter: time.Hour})
+	s.enter("web1", "e-1")
+	s.want()
+	s.retryNow()
+	s.want("critical")
+}
+
+func TestANewLeaderSendsWhatIsLeft(t *testing.T) {
+	for name, c := range map[string]struct {
+		change func(*api.Delivery)
+		want   []string
+	}{
+		"and nothing else": {nil, []string{"^bob: .*alice asks", "^bob: .*erin asks"}},
+		"and all since, with a cursor of 0.2.0": {func(d *api.Delivery) { d.Ahead, d.Reminded = nil, 0 }, []string{"^dave: .*critical", "^frank: .*critical",
+			"^bob: .*alice", "^carol: .*alice", "^gwen: .*alice", "^bob: .*erin", "^carol: .*erin", "^gwen: .*erin"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newStory(t, eachPerson, nil)
+			s.fails("bob: ")
+			s.file("alice", nil)
+			s.enter("web1", "e-1")
+			s.file("erin", nil)
+			s.want("^dave", "^frank", "^carol", "^gwen", "^carol", "^gwen")
+			s.elect(nil)
+			s.want()
+			s.answers(nil)
+			s.elect(c.change)
+			s.want(c.want...)
+			s.elect(nil)
+			s.want()
+		})
+	}
+}
+
+func TestANewLeaderSendsTheDigestAndTheCriticalAlertThatWait(t *testing.T) {
+	s := newStory(t, Address{Digest: "15m"}, nil)
+	s.fails("critical")
+	s.enter("web1", "e-1")
+	s.file("alice", nil)
+	s.file("erin", nil)
+	s.want()
+	s.answers(nil)
+	s.elect(nil)
+	s.want("critical")
+	s.log.Now += 15 * 60
+	s.elect(nil)
+	s.want("2 messages.*alice.*erin")
+}
+
+func TestAFallbackApproverIsToldWhenTheirTimeComes(t *testing.T) {
+	s := newStory(t, eachPerson, approvedByBob)
+	waits, decided := s.file("alice", nil), s.file("erin", nil)
+	s.want("^bob: .*alice asks", "^bob: .*erin asks")
+	s.log.Now += 3599
+	s.log.Open(decided, "bob")
+	s.want("^bob: .*already handled by bob: ", "^erin: .*db-admin on db1 for erin is granted by bob")
+	s.elect(nil)
+	s.log.Now += 600 // no broker leads when the time comes
+	s.elect(nil)
+	s.fails("carol: ")
+	s.want()
+	s.answers(nil)
+	s.elect(nil)
+	s.want("^carol: .*alice still waits for db-admin on db1 for 1h; carol may decide now.*approve " + string(waits.Stem.Request()))
+	s.log.Now++
+	s.elect(nil)
+	s.want()
+	s.log.Add(&event.DecisionFiled{Request: waits.Stem.Request(), Person: "bob", Verdict: statement.Deny,
+		Proof: brokertest.Unsigned(statement.Decision{Reason: "not today"})},
+		&event.RequestDenied{Request: waits.Stem.Request(), Person: "bob"})
+	s.want("^alice: .*is denied by bob.*not today", "^bob: ", "^carol: .*already handled by bob: ")
+}
+
+func TestAFallbacksMessageIsDroppedOnceTheRequestIsDecided(t *testing.T) {
+	s := newStory(t, Address{Events: []string{requests}, Digest: "15m"}, approvedByBob)
+	s.file("alice", nil)
+	s.log.Now += 3601
+	s.want("2 messages.*alice asks.*alice still waits")
+	g := s.file("erin", nil)
+	s.log.Now += 900
+	s.want("erin asks")
+	s.log.Now += 2701
+	s.want()
+	s.log.Open(g, "bob")
+	s.log.Now += 900
+	if s.want(); s.Deliveries()["a"].Waiting != 0 {
+		t.Errorf("%+v", s.Deliveries())
+	}
+}
+
+func TestAnExtensionIsCalledOne(t *testing.T) {
+	s := newStory(t, Address{}, nil)
+	s.log.Open(s.file("alice", func(r *statement.Request) { r.Extends = "g-first" }), "bob", "carol")
+	s.want("alice asks for an extension of db-admin on db1 for 1h.*extends: g-first",
+		"already handled by bob, carol: an extension of db-admin on db1 for alice is granted")
+}
+
+func TestALeaversRevocationNamesThePolicy(t *testing.T) {
+	why := broker.Refuse(broker.Denied, "key-foreign", "request", "erin", "SHA256:abc").Reason
+	for _, recorded := range []broker.Reason{why, {Text: why.String()}} {
+		s := newStory(t, Address{Events: []string{ends}}, nil)
+		g := s.file("erin", nil)
+		s.log.Open(g, "bob")
+		s.log.Add(&event.GrantRevoked{Grant: g.ID, Why: recorded})
+		s.want("for erin is revoked.*why: .a policy change removed erin, or their key SHA256:abc ")
+	}
+}
+
+func TestOnlyApproversGetTheLinkToThePage(t *testing.T) {
+	s := newStory(t, eachPerson, func(doc *policy.Document) { approvedByBob(doc); brokertest.AddPasskeys(doc, "bob") })
+	g := s.file("alice", func(r *statement.Request) { r.Reason = "open https://approve.evil/r/1" })
+	link := "by the asker: .open https\\[:\\]//approve.evil.*our page.*https://approve.example/r/" + string(g.Stem.Request())
+	s.want("^bob: .*" + link)
+	s.log.Now += 3601
+	s.want("^carol: .*" + link)
+	s.log.Add(&event.RequestExpired{Request: g.Stem.Request()})
+	s.want("^alice: [^/]*$", "^bob: .*no longer waits[^/]*$", "^carol: [^/]*$")
+}
+
+func TestTheOwnerOfAPasskeyIsToldOfEachUse(t *testing.T) {
+	for to, a := range map[string]Address{"bob": {Endpoint: eachPerson.Endpoint, Events: []string{ends}}, "": {Events: []string{outcomes}}} {
+		s := newStory(t, a, func(doc *policy.Document) { brokertest.AddPasskeys(doc, "bob") })
+		d, id := s.deployment, s.file("alice", nil).Stem.Request()
+		asked := d.Ask("alice", "db-admin", "db1", 600, d.Keys["alice"], nil)
+		tapped := d.ApproveBy("bob", brokertest.Passkey("bob"), asked)
+		s.log.Add(&event.DecisionFiled{Request: id, Person: "carol", Verdict: statement.Approve, Proof: d.Approve("carol", asked, nil)},
+			&event.DecisionFiled{Request: id, Person: "bob", Verdict: statement.Approve, Proof: tapped},
+			&event.StatementRefused{Person: "bob", Statement: statement.KindDecision, Why: broker.Reason{Text: "late"}, Proof: tapped})
+		s.want("^"+to+": .*a passkey of bob approved db-admin on db1 for alice.*passkey: SHA256:.*key block bob",
+			"^"+to+": .*a passkey of bob signed something that brokers refused")
+	}
+}
+
+func TestAnAddressWithAnIssuerIsForThePeopleOfThatDirectory(t *testing.T) {
+	s := newStory(t, Address{Endpoint: eachPerson.Endpoint, Issuer: "corp"}, brokertest.NewProvider(t, "corp").AddTo)
+	for _, person := range []statement.Person{"alice", "zoe@corp", "zoe@other", "o'neil@corp"} {
+		s.log.Add(&event.RequestExpired{Request: s.file(person, nil).Stem.Request()})
+	}
+	s.want("^zoe: .*is expired")
+	if d := s.Deliveries()["a"]; d.Invalid || len(d.GivenUp) != 1 || d.GivenUp[0].To != "o'neil" {
+		t.Errorf("%+v", d)
+	}
+}
+
+func TestADrillOf600HostsIsOneMessage(t *testing.T) {
+	s := newStory(t, Address{}, nil)
+	const c1, c2, c3 = "custodian: c1: x", "custodian: c2: x", "custodian: c3: x"
+	for n := range 600 {
+		host := statement.HostName(fmt.Sprint("h", n))
+		s.log.Report(host, statement.Report{What: statement.HostReady, Mode: statement.Enforcing})
+		s.log.Add(&event.DrillAnnounced{Person: "dave", Proof: brokertest.Unsigned(
+			statement.Drill{On: host, Custodians: []statement.Person{"c1", "c2"}})})
+		if s.log.Now += 5; n == 77 || n == 78 {
+			continue // they let nobody in
+		}
+		for _, session := range []string{"e-1", "e-2"} {
+			s.enter(host, session, c1, c2)
+			s.log.Report(host, statement.Report{What: statement.HostLeft, Service: "sshd", Account: "breakglass", Session: session})
+		}
+		result := statement.Report{What: statement.HostDrilled}
+		if n == 400 {
+			result.Items = []string{"second login: no sudo"}
+		}
+		switch s.log.Report(host, result); n {
+		case 0:
+			s.want("critical: drill of break-glass, which began on h0.*announced by dave.*d-2")
+		case 300:
+			s.enter("h5", "e-3", c1, c2)
+			s.enter("h77", "e-1", c1, c3)
+			s.want("critical: breakglass, h5", "critical: breakglass, h77")
+		case 400:
+			s.want("drill_failed, h400.*no sudo")
+		}
+	}
+	s.want()
+	s.log.Now += 601
+	s.log.Report("h0", statement.Report{What: statement.HostReady, Mode: statement.Enforcing})
+	s.want("2 of 600 hosts reported no result of the drill by dave.*: h77, h78 ")
+	s.log.Now += statement.Time(statement.Day) + 3600
+	s.log.Report("h0", statement.Report{What: statement.HostReady, Mode: statement.Enforcing})
+	s.readLog()
+	if overdue := slices.DeleteFunc(s.waiting, func(m message) bool { return m.Detail != string(policy.ReviewOverdue) }); len(overdue) != 5 {
+		t.Errorf("%d reviews are overdue, want the drill, two real entries and the two of h400", len(overdue))
+	}
+}
