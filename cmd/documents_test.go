@@ -52,7 +52,7 @@ func documents(t *testing.T) []string {
 	return all
 }
 
-// TestEveryPathThatADocumentNamesExists holds `pam/wire/` and [links](CHANGELOG.md) to the files that there are.
+// TestEveryPathThatADocumentNamesExists holds `pam/module/wire/` and [links](CHANGELOG.md) to the files that there are.
 func TestEveryPathThatADocumentNamesExists(t *testing.T) {
 	path := regexp.MustCompile("`((?:broker|certs|cluster|cmd|packaging|pam)/[A-Za-z0-9_./-]+)`")
 	link := regexp.MustCompile(`\]\(([A-Za-z0-9_./-]+)\)`)

@@ -26,7 +26,7 @@ var prohibitions = []prohibition{{
 	why:  "root links nothing of the record, the alerts or the stewards' tools",
 }, {
 	who: []string{"cmd/pim-uplink", "cmd/pim-keyfetch"}, linked: true,
-	what: []string{"pam/agent", "pam/ledger", "pam/spool", "pam/enforce"},
+	what: []string{"pam/agent", "pam/agent/ledger", "pam/storage", "pam/enforce"},
 	why:  "what touches the network decides nothing about the host, and reads none of its state",
 }, {
 	who: []string{"cmd/pim-keyfetch"}, linked: true,

@@ -15,11 +15,11 @@ import (
 
 	"pim-ssh/cmd/program"
 	"pim-ssh/pam/doctor"
+	"pim-ssh/pam/doctor/finding"
+	"pim-ssh/pam/doctor/health"
 	"pim-ssh/pam/enforce"
-	"pim-ssh/pam/finding"
-	"pim-ssh/pam/health"
-	"pim-ssh/pam/spool"
 	"pim-ssh/pam/sshd"
+	"pim-ssh/pam/storage"
 )
 
 // version and commit are set by the Makefile.
@@ -127,12 +127,12 @@ func hostState() doctor.HostState {
 		Entries: entryFiles, Since: enforce.ReadySince, Spool: spoolDir, RunDir: runDir, PAMSocket: pamSocket,
 		Tools:   tools,
 		Version: version, Now: time.Now, Account: accountPhase, TryStack: tryStack,
-		Addresses: spool.ReadAddresses(spoolDir, program.NewLog())}
+		Addresses: storage.ReadAddresses(spoolDir, program.NewLog())}
 	if pool := config.Pool; pool != nil {
 		p.Pool = doctor.Pool{Key: pool.Key, TokenCommand: pool.TokenCommand,
-			TokenCreated: spool.ReadPoolTokenTime(spoolDir, program.NewLog())}
+			TokenCreated: storage.ReadPoolTokenTime(spoolDir, program.NewLog())}
 	}
-	p.Chain, p.Host, p.Unread = spool.ReadPolicy(spoolDir, program.NewLog())
+	p.Chain, p.Host, p.Unread = storage.ReadPolicy(spoolDir, program.NewLog())
 	return p
 }
 

@@ -9,7 +9,7 @@ import (
 	"pim-ssh/cmd/program"
 	"pim-ssh/pam/doctor"
 	"pim-ssh/pam/enforce"
-	"pim-ssh/pam/plan"
+	"pim-ssh/pam/enforce/plan"
 )
 
 // These commands change /etc, and print what they changed.

@@ -13,7 +13,7 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/doctor"
 	"pim-ssh/pam/enforce"
-	"pim-ssh/pam/plan"
+	"pim-ssh/pam/enforce/plan"
 	"pim-ssh/pam/system"
 )
 

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"pim-ssh/broker/policy"
-	"pim-ssh/pam/plan"
+	"pim-ssh/pam/enforce/plan"
 )
 
 // printExemptions prints what goes on without a grant, and warns of what wildcards open.

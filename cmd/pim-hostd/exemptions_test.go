@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"pim-ssh/broker/policy"
-	"pim-ssh/pam/plan"
+	"pim-ssh/pam/enforce/plan"
 )
 
 func TestObserveDoesNotListWhatAPatternAllows(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/plan"
+	"pim-ssh/pam/enforce/plan"
 )
 
 // The first enforcement lists what sudo and sshd logged while the host observed. For service accounts it prints valid

@@ -10,11 +10,11 @@ import (
 	"pim-ssh/broker/hoststate"
 	"pim-ssh/cmd/program"
 	"pim-ssh/pam/agent"
+	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/enforce"
-	"pim-ssh/pam/finding"
-	"pim-ssh/pam/link"
+	"pim-ssh/pam/recording/sealing"
 	"pim-ssh/pam/report"
-	"pim-ssh/pam/sealing"
+	"pim-ssh/pam/uplink/link"
 )
 
 // metricsConfig is the key metrics of host.yaml.

@@ -9,7 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 
 	"pim-ssh/broker/hoststate"
-	"pim-ssh/pam/finding"
+	"pim-ssh/pam/doctor/finding"
 )
 
 func (s samples) byName() map[string]float64 {

@@ -17,7 +17,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/cmd/program"
 	"pim-ssh/pam/enforce"
-	"pim-ssh/pam/plan"
+	"pim-ssh/pam/enforce/plan"
 	"pim-ssh/pam/privileges"
 	"pim-ssh/pam/report"
 )

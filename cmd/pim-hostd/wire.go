@@ -25,23 +25,23 @@ import (
 	"pim-ssh/cmd/program"
 	"pim-ssh/pam/accounts"
 	"pim-ssh/pam/agent"
-	"pim-ssh/pam/ask"
+	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/clock"
+	"pim-ssh/pam/doctor/health"
 	"pim-ssh/pam/enforce"
-	"pim-ssh/pam/filewatch"
-	"pim-ssh/pam/follow"
+	"pim-ssh/pam/enforce/plan"
 	"pim-ssh/pam/groups"
-	"pim-ssh/pam/health"
-	"pim-ssh/pam/ledger"
-	"pim-ssh/pam/link"
-	"pim-ssh/pam/plan"
-	"pim-ssh/pam/record"
+	"pim-ssh/pam/recording/protocol"
+	"pim-ssh/pam/recording/sealing"
 	"pim-ssh/pam/report"
-	"pim-ssh/pam/sealing"
-	"pim-ssh/pam/spool"
 	"pim-ssh/pam/sshd"
+	"pim-ssh/pam/storage"
 	"pim-ssh/pam/sudoers"
+	"pim-ssh/pam/sudorequest"
 	"pim-ssh/pam/system"
+	"pim-ssh/pam/system/filewatch"
+	"pim-ssh/pam/uplink/follow"
+	"pim-ssh/pam/uplink/link"
 )
 
 // Paths on a host. The C module, the units and the drop-ins have the same paths.
@@ -72,11 +72,11 @@ var tools = func() sudoers.Tools {
 	return sudo
 }()
 
-func openSpool(log *slog.Logger) (*spool.Spool, error) {
+func openSpool(log *slog.Logger) (*storage.Spool, error) {
 	if err := os.MkdirAll(stateDir, 0o755); err != nil {
 		return nil, err
 	}
-	return spool.NewSpool(spoolDir, log, time.Now)
+	return storage.NewSpool(spoolDir, log, time.Now)
 }
 
 func clockOf(id int32) func() time.Duration {
@@ -118,7 +118,7 @@ func run(ctx context.Context) error {
 	}
 	defer l.Close()
 	name.Store(string(l.Host().Name))
-	recorders, err := agent.Listen(record.Socket, -1, 0o666)
+	recorders, err := agent.Listen(protocol.Socket, -1, 0o666)
 	if err != nil {
 		log.Error("cannot listen for pim-record; nothing is recorded", "error", err)
 	}
@@ -165,10 +165,10 @@ func run(ctx context.Context) error {
 	}
 	sockets.Status = monitor.Status
 	tasks := []func(context.Context){follower.Run, monitor.Run, func(ctx context.Context) { reporter.Watch(ctx, a) }}
-	if asks, err := ask.Listen(askSocket); err != nil {
+	if asks, err := sudorequest.Listen(askSocket); err != nil {
 		log.Error("cannot listen for pim-ssh sudo; grants still work", "error", err)
 	} else {
-		server := ask.New(ask.Config{Agent: a, Report: reporter.Put, Clock: clocks, Random: random, Log: log})
+		server := sudorequest.New(sudorequest.Config{Agent: a, Report: reporter.Put, Clock: clocks, Random: random, Log: log})
 		tasks = append(tasks, func(ctx context.Context) { server.Serve(ctx, asks) })
 	}
 	reload := make(chan os.Signal, 1)
@@ -203,7 +203,7 @@ func (o observers) SessionOpened(s system.Session) {
 
 // machine is what run reads of this machine once.
 type machine struct {
-	spool    *spool.Spool
+	spool    *storage.Spool
 	id       statement.Hash
 	bootID   string
 	cgroups  []system.Hierarchy

@@ -1,7 +1,7 @@
 // Command pim-keyfetch fetches an identity provider's keys for a host's agent, by TLS through a pipe that the agent
 // passes it. systemd starts it for each connection to its socket. It has no settings and no files; see pim-keyfetch(8).
 //
-// pam/keyfetch has the work.
+// pam/uplink/keyfetch has the work.
 package main
 
 import (
@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"pim-ssh/pam/keyfetch"
+	"pim-ssh/pam/uplink/keyfetch"
 )
 
 func main() {

@@ -16,7 +16,7 @@ import (
 
 	"pim-ssh/broker/recording"
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/record"
+	"pim-ssh/pam/recording/protocol"
 )
 
 // shared is a directory for all tests. Its pim-record is this test binary, which runs main under that name.
@@ -134,7 +134,7 @@ type desk struct {
 
 	mu         sync.Mutex
 	recordings []*taken
-	receivers  []*record.Receiver
+	receivers  []*protocol.Receiver
 	refusal    string
 }
 
@@ -158,7 +158,7 @@ func newDesk(t *testing.T) *desk {
 
 func (d *desk) receive(conn net.Conn) {
 	defer conn.Close()
-	r, err := record.Receive(conn)
+	r, err := protocol.Receive(conn)
 	if err != nil {
 		return
 	}

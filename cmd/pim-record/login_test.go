@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"pim-ssh/broker/recording"
-	"pim-ssh/pam/record"
+	"pim-ssh/pam/recording/protocol"
 )
 
 func TestTerminalWorksAndShowsNoUnechoedPassword(t *testing.T) {
@@ -153,7 +153,7 @@ func TestHugeOutputHidesNothingAfterIt(t *testing.T) {
 	r := h.ended(t)
 	r.want(t, recording.KindGap, "budget")
 	r.want(t, recording.KindOutput, "afterwards\n")
-	if got := len(r.text(recording.KindOutput)); got > record.Burst {
+	if got := len(r.text(recording.KindOutput)); got > protocol.Burst {
 		t.Errorf("recorded %d bytes", got)
 	}
 }

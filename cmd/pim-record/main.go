@@ -1,7 +1,7 @@
 // Command pim-record records a login or a sudo run for the host's agent. sshd starts it as a forced command, and
 // pam_pim.so starts it inside sudo. It has no privilege of its own, no settings and no files; see pim-record(8).
 //
-// pam/recorder has the work.
+// pam/recording/recorder has the work.
 package main
 
 import (
@@ -15,8 +15,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"pim-ssh/pam/record"
-	"pim-ssh/pam/recorder"
+	"pim-ssh/pam/recording/protocol"
+	"pim-ssh/pam/recording/recorder"
 )
 
 // exitFailed says that the recorder refused or ended the command. env and timeout use it for their own failures too.
@@ -46,7 +46,7 @@ func parse(args []string) (mode string, o recorder.Options, ok bool) {
 	flags := flag.NewFlagSet("", flag.ContinueOnError)
 	flags.SetOutput(io.Discard)
 	flags.BoolVar(&o.Required, "required", false, "")
-	flags.StringVar(&o.Socket, "socket", record.Socket, "")
+	flags.StringVar(&o.Socket, "socket", protocol.Socket, "")
 	ok = flags.Parse(args[1:]) == nil && flags.NArg() == 0
 	return args[0], o, ok
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"pim-ssh/cmd/pim-ssh/cli"
-	"pim-ssh/pam/wire"
+	"pim-ssh/pam/module/wire"
 )
 
 // sudoWithAnswers runs pim-ssh sudo with an agent that gives these answers in turn, and returns the questions. No

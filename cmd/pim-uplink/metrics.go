@@ -9,7 +9,7 @@ import (
 	"net/http"
 
 	"pim-ssh/cmd/metrics"
-	"pim-ssh/pam/link"
+	"pim-ssh/pam/uplink/link"
 )
 
 // metricsServer serves the agent's metrics, and none of its own.

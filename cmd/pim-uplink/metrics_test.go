@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"pim-ssh/pam/link"
 	"pim-ssh/pam/uplink"
+	"pim-ssh/pam/uplink/link"
 )
 
 func start(t *testing.T) link.Uplink {

@@ -21,7 +21,7 @@ import (
 	"pim-ssh/broker/watch"
 	"pim-ssh/packaging/lab/forger"
 	"pim-ssh/packaging/lab/labtest"
-	"pim-ssh/pam/link"
+	"pim-ssh/pam/uplink/link"
 )
 
 // An attacker runs the uplink of an enforcing host. Nothing opens that people did not sign, root signs nothing for it but

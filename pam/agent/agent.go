@@ -14,11 +14,11 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/clock"
-	"pim-ssh/pam/finding"
+	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/groups"
-	"pim-ssh/pam/ledger"
-	"pim-ssh/pam/spool"
+	"pim-ssh/pam/storage"
 	"pim-ssh/pam/sudoers"
 	"pim-ssh/pam/system"
 )
@@ -47,7 +47,7 @@ type Connection interface {
 // Config is the machine as the agent sees it. All fields are needed unless they say otherwise.
 type Config struct {
 	Ledger     *ledger.Ledger
-	Spool      *spool.Spool
+	Spool      *storage.Spool
 	Observer   Observer
 	Connection Connection
 	Units      Units

@@ -18,9 +18,9 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/watch"
-	"pim-ssh/pam/ledger"
+	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/report"
-	"pim-ssh/pam/spool"
+	"pim-ssh/pam/storage"
 )
 
 // agingHost is an agent whose clocks only the test moves. The test also plays its broker and runs its loop.
@@ -131,7 +131,7 @@ func (h *agingHost) setClockTo(t statement.Time) { h.m.Clock.Set(t.Sub(h.clock.N
 
 // removeFloor does what the manual says after all clocks were ahead.
 func (h *agingHost) removeFloor() {
-	h.must(os.Remove(h.config.Spool.Path(spool.NewestTimeFile)))
+	h.must(os.Remove(h.config.Spool.Path(storage.NewestTimeFile)))
 	h.restart()
 }
 
@@ -193,7 +193,7 @@ type countedEnds struct {
 	all, waiting int
 }
 
-func (c *countedEnds) Ended(grant broker.Stem, how spool.EndedHow, sessions, processes int) {
+func (c *countedEnds) Ended(grant broker.Stem, how storage.EndedHow, sessions, processes int) {
 	if c.all++; c.passOn {
 		c.waiting++
 		c.Reporter.Ended(grant, how, sessions, processes)

@@ -18,8 +18,8 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/hosttest"
+	"pim-ssh/pam/module/wire"
 	"pim-ssh/pam/system"
-	"pim-ssh/pam/wire"
 )
 
 func newContext(t testing.TB) (context.Context, context.CancelFunc) {

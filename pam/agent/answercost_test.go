@@ -16,9 +16,9 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/pam/hosttest"
-	"pim-ssh/pam/spool"
+	"pim-ssh/pam/module/wire"
+	"pim-ssh/pam/storage"
 	"pim-ssh/pam/system"
-	"pim-ssh/pam/wire"
 )
 
 // timedSocket is a socket that measures how long each answer takes, from the connection on.
@@ -124,7 +124,7 @@ func newHostWithGrants(t testing.TB, n int) (*serving, broker.Stem) {
 	a, stem, _ := m.startWithGrant(d)
 	for range n - 1 {
 		other := hosttest.DBAdminDossier("erin", "db1")(d)
-		m.WriteFile(a.config.Spool.Path(spool.DossierDir, string(other.Stem())+".json"), string(hosttest.Encode(t, other)), 0o600)
+		m.WriteFile(a.config.Spool.Path(storage.DossierDir, string(other.Stem())+".json"), string(hosttest.Encode(t, other)), 0o600)
 	}
 	if err := a.ledger.Reload(); err != nil {
 		t.Fatal(err)

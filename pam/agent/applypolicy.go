@@ -4,17 +4,17 @@ import (
 	"context"
 	"time"
 
-	"pim-ssh/pam/spool"
+	"pim-ssh/pam/storage"
 )
 
 // applyPolicies keeps /etc in step with the policy, also with revisions that came while no agent ran.
 func (a *Agent) applyPolicies(ctx context.Context) {
 	for a.config.ApplyPolicy != nil {
 		var retry <-chan time.Time
-		if ref := a.ledger.Chain().Ref(); !a.config.Spool.HasRef(spool.AppliedPolicyFile, ref) {
+		if ref := a.ledger.Chain().Ref(); !a.config.Spool.HasRef(storage.AppliedPolicyFile, ref) {
 			err := a.RepairEtc(ctx)
 			if err == nil {
-				err = a.config.Spool.PutJSON(ref, spool.AppliedPolicyFile)
+				err = a.config.Spool.PutJSON(ref, storage.AppliedPolicyFile)
 				a.observer.PrivilegesChanged()
 			}
 			if err != nil && ctx.Err() == nil {

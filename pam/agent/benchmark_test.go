@@ -7,7 +7,7 @@ import (
 
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/pam/hosttest"
-	"pim-ssh/pam/spool"
+	"pim-ssh/pam/storage"
 )
 
 func milliseconds(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
@@ -50,7 +50,7 @@ func BenchmarkRevocation(b *testing.B) {
 			b.Fatal(m.Log)
 		}
 		start := time.Now()
-		if err := s.takeEnded(d.Request.Hash(), spool.Tombstone{How: "revoke", At: brokertest.Now()}); err != nil {
+		if err := s.takeEnded(d.Request.Hash(), storage.Tombstone{How: "revoke", At: brokertest.Now()}); err != nil {
 			b.Fatal(err)
 		}
 		hosttest.WaitFor(b, "the run gone", sudo.IsDead)

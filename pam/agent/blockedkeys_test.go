@@ -11,7 +11,7 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/watch"
-	"pim-ssh/pam/finding"
+	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/hosttest"
 )
 

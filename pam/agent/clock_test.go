@@ -10,7 +10,7 @@ import (
 
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/pam/hosttest"
-	"pim-ssh/pam/wire"
+	"pim-ssh/pam/module/wire"
 )
 
 // A wall clock that is behind the newest time this host has seen starts nothing: while an agent lives, after its

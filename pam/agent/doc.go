@@ -1,6 +1,6 @@
 // Package agent opens and ends grants on this host, and answers sshd and sudo whether something may start.
 //
-// pam/ledger says which grants are proved and may start. The agent makes the machine agree: for each grant a unit, the
+// pam/agent/ledger says which grants are proved and may start. The agent makes the machine agree: for each grant a unit, the
 // timers that kill it, sudo rules and groups, which together are the grant's window. It puts whatever starts into that
 // unit. Everything that ends a window exists before the first start, so killing the agent takes access away and gives
 // none.

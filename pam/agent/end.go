@@ -8,8 +8,8 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/atomicfile"
+	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/groups"
-	"pim-ssh/pam/ledger"
 	"pim-ssh/pam/system"
 )
 

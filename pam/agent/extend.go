@@ -8,8 +8,8 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/policy"
+	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/clock"
-	"pim-ssh/pam/ledger"
 	"pim-ssh/pam/system"
 )
 

@@ -12,7 +12,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/hosttest"
-	"pim-ssh/pam/spool"
+	"pim-ssh/pam/storage"
 )
 
 // grantHost is a host on which alice holds db-admin until 600 s from now, and a sudo run of hers. The test sets all
@@ -295,7 +295,7 @@ func TestEndedExtensionLeavesTheOldEnd(t *testing.T) {
 // endDossier ends a grant as a broker's frame does, without a signed statement.
 func (x *grantHost) endDossier(d broker.Dossier, how broker.EndedHow) {
 	x.t.Helper()
-	if err := x.takeEnded(d.Request.Hash(), spool.Tombstone{How: spool.EndedHow(how),
+	if err := x.takeEnded(d.Request.Hash(), storage.Tombstone{How: storage.EndedHow(how),
 		At: brokertest.Now()}); err != nil {
 		x.t.Fatal(err)
 	}
@@ -395,11 +395,11 @@ func TestExtensionSurvivesARestart(t *testing.T) {
 		}, false},
 		"its tombstone came after the old end": {700, func(x *grantHost, second broker.Dossier) {
 			x.must(x.m.Spool().PutTombstone(second.Request.Hash(),
-				spool.Tombstone{How: "revoke", At: brokertest.Now()}))
+				storage.Tombstone{How: "revoke", At: brokertest.Now()}))
 		}, false},
 		"its tombstone came before the old end": {0, func(x *grantHost, second broker.Dossier) {
 			x.must(x.m.Spool().PutTombstone(second.Request.Hash(),
-				spool.Tombstone{How: "revoke", At: brokertest.Now()}))
+				storage.Tombstone{How: "revoke", At: brokertest.Now()}))
 		}, true},
 		"its dossier was lost after the old end": {700, func(x *grantHost, second broker.Dossier) {
 			x.must(x.m.Spool().DropDossier(second.Stem()))

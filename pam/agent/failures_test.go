@@ -15,7 +15,7 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/watch"
 	"pim-ssh/pam/hosttest"
-	"pim-ssh/pam/spool"
+	"pim-ssh/pam/storage"
 	"pim-ssh/pam/system"
 )
 
@@ -81,7 +81,7 @@ func TestClockSetBackAfterTheEndReopensNothing(t *testing.T) {
 // grants again. The run goes on, stays known, and ends at once with the other grant.
 func TestSessionEndsWithFirstOfItsGrantsAfterRestart(t *testing.T) {
 	revoke := func(t *testing.T, a *testAgent, d broker.Dossier) {
-		if err := a.takeEnded(d.Request.Hash(), spool.Tombstone{How: "revoke", At: brokertest.Now()}); err != nil {
+		if err := a.takeEnded(d.Request.Hash(), storage.Tombstone{How: "revoke", At: brokertest.Now()}); err != nil {
 			t.Fatal(err)
 		}
 		hosttest.WaitFor(t, "its end", func() bool { a.reconcile(t.Context()); return !a.windows.find(d.Stem()).onMachine })
@@ -111,7 +111,7 @@ func TestSessionEndsWithFirstOfItsGrantsAfterRestart(t *testing.T) {
 		"it was killed between the tombstone of the other and its end": func(t *testing.T, m *machine,
 			other broker.Dossier) {
 			if err := m.Spool().PutTombstone(other.Request.Hash(),
-				spool.Tombstone{How: "revoke", At: brokertest.Now()}); err != nil {
+				storage.Tombstone{How: "revoke", At: brokertest.Now()}); err != nil {
 				t.Fatal(err)
 			}
 			m.startAgent()
@@ -189,7 +189,7 @@ func TestNoRunStartsUnderAGrantRevokedMeanwhile(t *testing.T) {
 	if len(live) != 2 {
 		t.Fatal(r, m.Log)
 	}
-	if err := a.takeEnded(other.Request.Hash(), spool.Tombstone{How: "revoke", At: brokertest.Now()}); err != nil {
+	if err := a.takeEnded(other.Request.Hash(), storage.Tombstone{How: "revoke", At: brokertest.Now()}); err != nil {
 		t.Fatal(err)
 	}
 	a.reconcile(t.Context())
@@ -231,7 +231,7 @@ func TestEndIsStoredOnAFullDisk(t *testing.T) {
 	if !errors.Is(err, unix.ENOSPC) {
 		t.Fatal(err)
 	}
-	if err := a.takeEnded(d.Request.Hash(), spool.Tombstone{How: "revoke", At: brokertest.Now()}); err != nil {
+	if err := a.takeEnded(d.Request.Hash(), storage.Tombstone{How: "revoke", At: brokertest.Now()}); err != nil {
 		t.Errorf("not kept: %v", err)
 	}
 	a.reconcile(t.Context())
@@ -288,9 +288,9 @@ func TestFullDiskKeepsAccessOpen(t *testing.T) {
 	if c := m.LoadSpool(); c.Tombstones[revoked.Request.Hash()].At == 0 {
 		t.Error("the next agent would not know of the end")
 	}
-	for a.config.Spool.ReservedBytes() >= spool.MinReserve { // others end meanwhile, and what fills the disk goes on
+	for a.config.Spool.ReservedBytes() >= storage.MinReserve { // others end meanwhile, and what fills the disk goes on
 		if err := a.takeEnded(hosttest.DBAdminDossier("alice", "db1")(deployment).Request.Hash(),
-			spool.Tombstone{How: "revoke", At: brokertest.Now()}); err != nil {
+			storage.Tombstone{How: "revoke", At: brokertest.Now()}); err != nil {
 			t.Fatal(err)
 		}
 		files = append(files, fill())
@@ -309,7 +309,7 @@ func TestFullDiskKeepsAccessOpen(t *testing.T) {
 	m.Clock.Pass(2 * shortPause)
 	a.reconcile(t.Context())
 	if err := a.Snapshot().MayStart(v.Grant); err != nil ||
-		!a.config.Spool.Has(spool.DossierDir, string(late.Stem())+".json") ||
+		!a.config.Spool.Has(storage.DossierDir, string(late.Stem())+".json") ||
 		a.config.Spool.ReservedBytes() != reserve {
 		t.Errorf("there is room again: %v, %d bytes held for ends\n%s", err, a.config.Spool.ReservedBytes(), m.Log)
 	}
@@ -351,7 +351,7 @@ func TestReadOnlyDiskStartsNothingButEndsGrants(t *testing.T) {
 		"bob")); !strings.Contains(fmt.Sprint(err), unix.EROFS.Error()) {
 		t.Errorf("a new dossier: %v", err)
 	}
-	if err := a.takeEnded(d.Request.Hash(), spool.Tombstone{How: "revoke", At: brokertest.Now()}); !strings.Contains(fmt.Sprint(err), unix.EROFS.Error()) {
+	if err := a.takeEnded(d.Request.Hash(), storage.Tombstone{How: "revoke", At: brokertest.Now()}); !strings.Contains(fmt.Sprint(err), unix.EROFS.Error()) {
 		t.Errorf("an end: %v", err)
 	}
 	m.Clock.Pass(90 * time.Second)
@@ -374,7 +374,7 @@ func TestReadOnlyDiskStartsNothingButEndsGrants(t *testing.T) {
 	}
 
 	remount(0)
-	if err := a.takeEnded(d.Request.Hash(), spool.Tombstone{How: "revoke", At: brokertest.Now()}); err != nil {
+	if err := a.takeEnded(d.Request.Hash(), storage.Tombstone{How: "revoke", At: brokertest.Now()}); err != nil {
 		t.Error(err)
 	}
 	m.Clock.Pass(2 * shortPause)

@@ -12,8 +12,8 @@ import (
 
 	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/finding"
-	"pim-ssh/pam/ledger"
+	"pim-ssh/pam/agent/ledger"
+	"pim-ssh/pam/doctor/finding"
 )
 
 // findingsFile saves the findings for the next agent, which uses them until its own first look.

@@ -10,10 +10,10 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/finding"
+	"pim-ssh/pam/agent/ledger"
+	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/hosttest"
-	"pim-ssh/pam/ledger"
-	"pim-ssh/pam/wire"
+	"pim-ssh/pam/module/wire"
 )
 
 var wayPast = []finding.Finding{{ID: "sshd_not_included", Where: "sshd", What: "sshd does not read our file",

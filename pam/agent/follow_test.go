@@ -13,9 +13,9 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/watch"
-	"pim-ssh/pam/health"
+	"pim-ssh/pam/doctor/health"
 	"pim-ssh/pam/hosttest"
-	"pim-ssh/pam/spool"
+	"pim-ssh/pam/storage"
 )
 
 // serveWithBroker starts the machine's agent, which follows the broker.
@@ -85,7 +85,7 @@ func TestReportsWaitForABroker(t *testing.T) {
 	hosttest.WaitFor(t, "a report that waits", func() bool { return strings.Contains(m.Log.String(), "cannot send reports") })
 	b.Refuse(statement.KindReport, 403)
 	s.reporter.Flush() // which ends the pause
-	hosttest.WaitFor(t, "the report set aside", func() bool { return m.CountFiles(spool.AsideDir) == 1 })
+	hosttest.WaitFor(t, "the report set aside", func() bool { return m.CountFiles(storage.AsideDir) == 1 })
 	b.Refuse(statement.KindReport, 0)
 	hosttest.NewCaller(t, hosttest.AliceUID, 0).Ask(s.pam, sudoAccount("alice"))
 	hosttest.WaitFor(t, "the next one taken", func() bool { r := b.Reports(); return len(r) == 1 && r[0].Sequence == 2 })

@@ -15,10 +15,10 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/watch"
 	"pim-ssh/pam/hosttest"
-	"pim-ssh/pam/spool"
+	"pim-ssh/pam/module/wire"
+	"pim-ssh/pam/storage"
 	"pim-ssh/pam/sudoers"
 	"pim-ssh/pam/system"
-	"pim-ssh/pam/wire"
 )
 
 func TestGrantOpensAtFromAndEndsAtUntil(t *testing.T) {
@@ -34,7 +34,7 @@ func TestGrantOpensAtFromAndEndsAtUntil(t *testing.T) {
 	m.Clock.Pass(600 * time.Second)
 	a.reconcile(t.Context())
 	m.WantPresent(stem, false)
-	if _, err := os.Stat(a.config.Spool.Path(spool.TombstoneDir)); err != nil {
+	if _, err := os.Stat(a.config.Spool.Path(storage.TombstoneDir)); err != nil {
 		t.Fatal(err)
 	}
 	m.Clock.Pass(-600 * time.Second) // both clocks back, and everything forgotten but the disk: it stays over
@@ -112,7 +112,7 @@ func TestRevocationEndsExactlyTheSessionsOfTheGrant(t *testing.T) {
 				revoked = other
 			}
 			if err := s.takeEnded(revoked.Request.Hash(),
-				spool.Tombstone{How: "revoke", At: brokertest.Now()}); err != nil {
+				storage.Tombstone{How: "revoke", At: brokertest.Now()}); err != nil {
 				t.Fatal(err)
 			}
 			hosttest.WaitFor(t, "the session gone", sudo.IsDead)
@@ -202,7 +202,7 @@ func TestEarlierEndSetsNewTimers(t *testing.T) {
 func TestEndedDossierShownAgainOpensNothing(t *testing.T) {
 	for sentence, end := range map[string]func(a *testAgent, d broker.Dossier) error{
 		"ended by the stream": func(a *testAgent, d broker.Dossier) error {
-			return a.takeEnded(d.Request.Hash(), spool.Tombstone{How: "return", At: brokertest.Now()})
+			return a.takeEnded(d.Request.Hash(), storage.Tombstone{How: "return", At: brokertest.Now()})
 		},
 		"ended in the dossier": func(a *testAgent, d broker.Dossier) error {
 			d.Ended = &broker.Ended{How: broker.EndedByRevoke, At: brokertest.Now()}
@@ -352,7 +352,7 @@ func TestEndIsHandledBetweenOpenings(t *testing.T) {
 	units := &slowUnits{CgroupUnits: m.Units, other: revoked}
 	a.config.Units = units
 	g, _ := a.ledger.Lookup(revoked)
-	if err := errors.Join(a.ledger.Reload(), a.takeEnded(g.Request, spool.Tombstone{How: "revoke"})); err != nil {
+	if err := errors.Join(a.ledger.Reload(), a.takeEnded(g.Request, storage.Tombstone{How: "revoke"})); err != nil {
 		t.Fatal(err)
 	}
 	for m.Units.Has(revoked) {

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"pim-ssh/broker"
-	"pim-ssh/pam/finding"
+	"pim-ssh/pam/agent/ledger"
+	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/groups"
-	"pim-ssh/pam/ledger"
 )
 
 // loginDelay is how long a login may take from the module's question to its own look at the groups.

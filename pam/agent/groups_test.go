@@ -18,7 +18,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/pam/groups"
 	"pim-ssh/pam/hosttest"
-	"pim-ssh/pam/spool"
+	"pim-ssh/pam/storage"
 )
 
 // newDeploymentWithGroups returns a deployment whose web-deploy gives groups on db1, without approval.
@@ -126,7 +126,7 @@ func TestAStaleHostGivesNoGroups(t *testing.T) {
 	}, "www")
 	m := newMachine(t, d)
 	m.Enforce()
-	if err := m.Spool().PutTime(spool.ContactFile, brokertest.Now()); err != nil {
+	if err := m.Spool().PutTime(storage.ContactFile, brokertest.Now()); err != nil {
 		t.Fatal(err)
 	}
 	m.StoreDossier(d.Dossier("alice", "web-deploy", "db1", 600, brokertest.Key(t)))

@@ -10,7 +10,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/pam/hosttest"
-	"pim-ssh/pam/spool"
+	"pim-ssh/pam/storage"
 )
 
 // Each process under a revoked grant writes down which signals it got.
@@ -49,7 +49,7 @@ func TestRevokedSessionsAreWarnedThenKilled(t *testing.T) {
 		t.Fatal(err)
 	}
 	x.m.Clock.Stop()
-	if err := x.takeEnded(x.first.Request.Hash(), spool.Tombstone{How: "revoke", At: brokertest.Now()}); err != nil {
+	if err := x.takeEnded(x.first.Request.Hash(), storage.Tombstone{How: "revoke", At: brokertest.Now()}); err != nil {
 		t.Fatal(err)
 	}
 	hosttest.WaitFor(t, "no more starts", func() bool {
@@ -129,7 +129,7 @@ func TestOnlyEndingSessionsAreSignalled(t *testing.T) {
 	cgroup, _ := x.cgroupOf(goesOn.Stem())
 	s := newTestTerminal(t, nil, "/bin/sleep", "600").moveTo(t, cgroup, "s-99")
 	s.startReading()
-	if err := x.takeEnded(ended.Request.Hash(), spool.Tombstone{How: "return", At: brokertest.Now()}); err != nil {
+	if err := x.takeEnded(ended.Request.Hash(), storage.Tombstone{How: "return", At: brokertest.Now()}); err != nil {
 		t.Fatal(err)
 	}
 	m.WaitPresent(ended.Stem(), false)
@@ -167,7 +167,7 @@ func TestTerminationsRunSideBySide(t *testing.T) {
 	}
 	m.Clock.Stop()
 	for _, d := range all {
-		if err := a.takeEnded(d.Request.Hash(), spool.Tombstone{How: "revoke", At: brokertest.Now()}); err != nil {
+		if err := a.takeEnded(d.Request.Hash(), storage.Tombstone{How: "revoke", At: brokertest.Now()}); err != nil {
 			t.Fatal(err)
 		}
 	}

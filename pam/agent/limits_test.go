@@ -12,7 +12,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/pam/hosttest"
-	"pim-ssh/pam/wire"
+	"pim-ssh/pam/module/wire"
 )
 
 // A question takes its place among those answered at a time no longer than its caller waits, however many grants are

@@ -12,8 +12,8 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/hosttest"
+	"pim-ssh/pam/module/wire"
 	"pim-ssh/pam/system"
-	"pim-ssh/pam/wire"
 )
 
 // changeDBAdmin returns the deployment's next revision, with another db-admin.

@@ -18,16 +18,16 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/watch"
+	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/clock"
-	"pim-ssh/pam/finding"
-	"pim-ssh/pam/follow"
+	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/hosttest"
-	"pim-ssh/pam/ledger"
+	"pim-ssh/pam/recording/sealing"
 	"pim-ssh/pam/report"
-	"pim-ssh/pam/sealing"
-	"pim-ssh/pam/spool"
+	"pim-ssh/pam/storage"
 	"pim-ssh/pam/sudoers"
 	"pim-ssh/pam/system"
+	"pim-ssh/pam/uplink/follow"
 	"pim-ssh/pam/uplink/uplinktest"
 )
 
@@ -129,7 +129,7 @@ func (a *testAgent) takeDossier(d broker.Dossier) error { return a.take(watch.Fr
 func (a *testAgent) takePolicy(p statement.Proof) error { return a.take(watch.Frame{Policy: &p}) }
 func (a *testAgent) takeBeat(at statement.Time) error   { return a.take(watch.Frame{Beat: at}) }
 
-func (a *testAgent) takeEnded(request statement.Hash, t spool.Tombstone) error {
+func (a *testAgent) takeEnded(request statement.Hash, t storage.Tombstone) error {
 	return a.take(watch.Frame{Ended: &watch.EndedFrame{Request: request, How: broker.EndedHow(t.How), At: t.At}})
 }
 

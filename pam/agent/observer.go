@@ -3,7 +3,7 @@ package agent
 import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/policy"
-	"pim-ssh/pam/ledger"
+	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/system"
 )
 

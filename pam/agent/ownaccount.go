@@ -13,7 +13,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/certs"
-	"pim-ssh/pam/ledger"
+	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/system"
 )
 

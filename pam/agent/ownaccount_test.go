@@ -15,7 +15,7 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/accounts"
 	"pim-ssh/pam/hosttest"
-	"pim-ssh/pam/wire"
+	"pim-ssh/pam/module/wire"
 )
 
 // boundAccounts has real bindings, and can make no account.

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"pim-ssh/broker"
-	"pim-ssh/pam/finding"
-	"pim-ssh/pam/ledger"
+	"pim-ssh/pam/agent/ledger"
+	"pim-ssh/pam/doctor/finding"
 )
 
 // progress is how the loop is getting on. Only the loop writes it.

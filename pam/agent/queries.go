@@ -7,8 +7,8 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/finding"
-	"pim-ssh/pam/ledger"
+	"pim-ssh/pam/agent/ledger"
+	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/system"
 )
 

@@ -8,8 +8,8 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/text"
-	"pim-ssh/pam/finding"
-	"pim-ssh/pam/ledger"
+	"pim-ssh/pam/agent/ledger"
+	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/system"
 )
 

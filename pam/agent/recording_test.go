@@ -14,10 +14,10 @@ import (
 	"pim-ssh/broker/hoststate"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/finding"
+	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/hosttest"
+	"pim-ssh/pam/module/wire"
 	"pim-ssh/pam/system"
-	"pim-ssh/pam/wire"
 )
 
 // recordDBAdmin makes db-admin record.

@@ -9,9 +9,9 @@ import (
 	"strings"
 
 	"pim-ssh/broker"
+	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/clock"
 	"pim-ssh/pam/groups"
-	"pim-ssh/pam/ledger"
 )
 
 // recover ends everything that an earlier agent left on the machine and that belongs to no live grant. The agent

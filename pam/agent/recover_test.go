@@ -10,7 +10,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/pam/hosttest"
-	"pim-ssh/pam/spool"
+	"pim-ssh/pam/storage"
 	"pim-ssh/pam/system"
 )
 
@@ -36,7 +36,7 @@ func TestRecovery(t *testing.T) {
 		}, false},
 		"its tombstone came": {func(t *testing.T, m *machine, d broker.Dossier) {
 			if err := m.Spool().PutTombstone(d.Request.Hash(),
-				spool.Tombstone{How: "revoke", At: brokertest.Now()}); err != nil {
+				storage.Tombstone{How: "revoke", At: brokertest.Now()}); err != nil {
 				t.Fatal(err)
 			}
 		}, false},
@@ -209,13 +209,13 @@ func TestReloadKeepsEndsAndPolicy(t *testing.T) {
 	stem := m.StoreDossier(d)
 	s.reloadSpool()
 	m.WantPresent(stem, true)
-	if err := s.takeEnded(d.Request.Hash(), spool.Tombstone{How: "revoke", At: brokertest.Now()}); err != nil {
+	if err := s.takeEnded(d.Request.Hash(), storage.Tombstone{How: "revoke", At: brokertest.Now()}); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.RemoveAll(filepath.Join(m.Dir, "host", spool.TombstoneDir)); err != nil { // and its disk forgets
+	if err := os.RemoveAll(filepath.Join(m.Dir, "host", storage.TombstoneDir)); err != nil { // and its disk forgets
 		t.Fatal(err)
 	}
-	if err := os.Mkdir(filepath.Join(m.Dir, "host", spool.TombstoneDir), 0o700); err != nil {
+	if err := os.Mkdir(filepath.Join(m.Dir, "host", storage.TombstoneDir), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	s.reloadSpool()

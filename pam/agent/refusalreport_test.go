@@ -9,9 +9,9 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/finding"
+	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/hosttest"
-	"pim-ssh/pam/wire"
+	"pim-ssh/pam/module/wire"
 )
 
 // refusals returns the reports of refusals.

@@ -25,9 +25,9 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/statement"
+	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/hosttest"
-	"pim-ssh/pam/ledger"
-	"pim-ssh/pam/spool"
+	"pim-ssh/pam/storage"
 	"pim-ssh/pam/system"
 )
 
@@ -88,8 +88,8 @@ func TestRandomSequences(t *testing.T) {
 
 func tail(text string) string { return text[max(0, len(text)-4000):] }
 
-func (r *real) spool() *spool.Spool {
-	s, err := spool.NewSpool(filepath.Join(r.dir, "host"), r.log.Logger(), r.clock.Wall)
+func (r *real) spool() *storage.Spool {
+	s, err := storage.NewSpool(filepath.Join(r.dir, "host"), r.log.Logger(), r.clock.Wall)
 	if err != nil {
 		r.t.Fatal(err)
 	}
@@ -162,9 +162,9 @@ func (r *real) open(ended bool) string {
 }
 
 func (r *real) end(stem broker.Stem) {
-	how := []spool.EndedHow{"revoke", "return"}[r.rand.IntN(2)]
+	how := []storage.EndedHow{"revoke", "return"}[r.rand.IntN(2)]
 	if err := r.agent.takeEnded(r.live[stem].Request.Hash(),
-		spool.Tombstone{How: how, At: brokertest.Now()}); err != nil {
+		storage.Tombstone{How: how, At: brokertest.Now()}); err != nil {
 		r.t.Fatal(err)
 	}
 	delete(r.live, stem)

@@ -6,9 +6,9 @@ import (
 	"slices"
 
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/ledger"
+	"pim-ssh/pam/agent/ledger"
+	"pim-ssh/pam/module/wire"
 	"pim-ssh/pam/system"
-	"pim-ssh/pam/wire"
 )
 
 // moveIntoUnit starts a session: it puts the asking process into the unit of that one of its grants which ends first.

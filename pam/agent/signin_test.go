@@ -16,9 +16,9 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/watch"
-	"pim-ssh/pam/finding"
+	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/hosttest"
-	"pim-ssh/pam/wire"
+	"pim-ssh/pam/module/wire"
 )
 
 // signInHost is an agent that follows a broker, in a deployment whose provider's keys are fetched.

@@ -13,8 +13,8 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/watch"
 	"pim-ssh/pam/hosttest"
+	"pim-ssh/pam/module/wire"
 	"pim-ssh/pam/system"
-	"pim-ssh/pam/wire"
 )
 
 // lateUnits is a PID 1 that takes five seconds for each opening.

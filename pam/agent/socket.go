@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"pim-ssh/broker/atomicfile"
+	"pim-ssh/pam/module/wire"
 	"pim-ssh/pam/system"
-	"pim-ssh/pam/wire"
 )
 
 // Sockets are what the agent listens on. It answers root on PAM's socket about accounts and sessions, and the

@@ -8,7 +8,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/hosttest"
-	"pim-ssh/pam/spool"
+	"pim-ssh/pam/storage"
 )
 
 // putSocket stands for tmux, which resolves the links in its directory's name once, and returns that name.
@@ -65,7 +65,7 @@ func TestSocketsOutliveARevokedExtension(t *testing.T) {
 	x.takeDossiers(second)
 	x.waitPresent(second, true)
 	x.wantSocket(socket, second)
-	revoked := spool.Tombstone{How: spool.HowEnded(broker.EndedByRevoke)}
+	revoked := storage.Tombstone{How: storage.HowEnded(broker.EndedByRevoke)}
 	if err := x.takeEnded(second.Request.Hash(), revoked); err != nil {
 		t.Fatal(err)
 	}

@@ -18,9 +18,9 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/hosttest"
-	"pim-ssh/pam/spool"
+	"pim-ssh/pam/module/wire"
+	"pim-ssh/pam/storage"
 	"pim-ssh/pam/system"
-	"pim-ssh/pam/wire"
 )
 
 // serveWithGrant starts an agent under which alice holds db-admin on db1.
@@ -285,10 +285,10 @@ func TestPendingSessionEndsWithTheFirstOfItsGrants(t *testing.T) {
 			return nil
 		}},
 		"the first is revoked": {func(s *serving, first, _ broker.Dossier) error {
-			return s.takeEnded(first.Request.Hash(), spool.Tombstone{How: "revoke", At: brokertest.Now()})
+			return s.takeEnded(first.Request.Hash(), storage.Tombstone{How: "revoke", At: brokertest.Now()})
 		}},
 		"the other is revoked": {func(s *serving, _, other broker.Dossier) error {
-			return s.takeEnded(other.Request.Hash(), spool.Tombstone{How: "revoke", At: brokertest.Now()})
+			return s.takeEnded(other.Request.Hash(), storage.Tombstone{How: "revoke", At: brokertest.Now()})
 		}},
 	} {
 		t.Run(sentence, func(t *testing.T) {

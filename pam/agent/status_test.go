@@ -5,10 +5,10 @@ import (
 	"testing"
 
 	"pim-ssh/broker/brokertest"
-	"pim-ssh/pam/finding"
-	"pim-ssh/pam/health"
+	"pim-ssh/pam/doctor/finding"
+	"pim-ssh/pam/doctor/health"
 	"pim-ssh/pam/hosttest"
-	"pim-ssh/pam/wire"
+	"pim-ssh/pam/module/wire"
 )
 
 // The agent reports its status to root, on root's socket; the answer allows nothing. Doctor's own account question is

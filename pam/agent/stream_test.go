@@ -15,10 +15,10 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/watch"
-	"pim-ssh/pam/finding"
-	"pim-ssh/pam/health"
+	"pim-ssh/pam/doctor/finding"
+	"pim-ssh/pam/doctor/health"
 	"pim-ssh/pam/hosttest"
-	"pim-ssh/pam/wire"
+	"pim-ssh/pam/module/wire"
 )
 
 func hasCondition(a *testAgent, id string) bool {

@@ -11,11 +11,11 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/finding"
-	"pim-ssh/pam/ledger"
+	"pim-ssh/pam/agent/ledger"
+	"pim-ssh/pam/doctor/finding"
+	"pim-ssh/pam/module/wire"
 	"pim-ssh/pam/sudoers"
 	"pim-ssh/pam/system"
-	"pim-ssh/pam/wire"
 )
 
 // maxRunAs keeps an answer below wire.MaxAnswer.

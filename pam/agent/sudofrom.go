@@ -7,7 +7,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/text"
-	"pim-ssh/pam/ledger"
+	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/system"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/pam/hosttest"
-	"pim-ssh/pam/wire"
+	"pim-ssh/pam/module/wire"
 )
 
 // A sudo that does not understand our rules starts nothing, and the refusal says why; logins go on. While it gives no

@@ -15,8 +15,8 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/finding"
-	"pim-ssh/pam/ledger"
+	"pim-ssh/pam/agent/ledger"
+	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/sudoers"
 	"pim-ssh/pam/system"
 )

@@ -10,7 +10,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/hosttest"
-	"pim-ssh/pam/spool"
+	"pim-ssh/pam/storage"
 )
 
 // Attack: alice holds a strict role and one that goes on while the host is cut off. PAM allows her because of the
@@ -62,7 +62,7 @@ func TestThreatSudoStartedUnderRevokedRulesIsRefused(t *testing.T) {
 	m.WaitPresent(stem, true)
 	waiting := hosttest.NewCaller(t, hosttest.AliceUID, 0)
 	if err := s.takeEnded(root.Request.Hash(),
-		spool.Tombstone{How: spool.EndedHow(broker.EndedByRevoke), At: brokertest.Now()}); err != nil {
+		storage.Tombstone{How: storage.EndedHow(broker.EndedByRevoke), At: brokertest.Now()}); err != nil {
 		t.Fatal(err)
 	}
 	m.WaitPresent(stem, false)

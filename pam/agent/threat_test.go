@@ -18,7 +18,7 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/watch"
 	"pim-ssh/pam/hosttest"
-	"pim-ssh/pam/spool"
+	"pim-ssh/pam/storage"
 	"pim-ssh/pam/system"
 )
 
@@ -122,7 +122,7 @@ func TestThreatEndTakenBeforeACrashIsReported(t *testing.T) {
 	a := m.startAgent()
 	a.reconcile(t.Context())
 	m.WantPresent(stem, true)
-	if err := a.takeEnded(d.Request.Hash(), spool.Tombstone{How: "revoke", At: brokertest.Now()}); err != nil {
+	if err := a.takeEnded(d.Request.Hash(), storage.Tombstone{How: "revoke", At: brokertest.Now()}); err != nil {
 		t.Fatal(err)
 	}
 	a = m.restart(a)
@@ -144,12 +144,12 @@ func TestThreatInventedEndsFillNoSpool(t *testing.T) {
 	a := m.startAgent()
 	for n := range 100 {
 		if err := a.takeEnded(statement.HashOf([]byte{byte(n)}),
-			spool.Tombstone{How: "revoke", At: brokertest.Now()}); err != nil {
+			storage.Tombstone{How: "revoke", At: brokertest.Now()}); err != nil {
 			t.Fatal(err)
 		}
 		a.reporter.Flush()
 	}
-	if n := m.CountFiles(spool.ReportDir); n != hosttest.MaxReports {
+	if n := m.CountFiles(storage.ReportDir); n != hosttest.MaxReports {
 		t.Errorf("%d reports wait, want %d", n, hosttest.MaxReports)
 	}
 	m.limits.Tombstones = 101
@@ -159,14 +159,14 @@ func TestThreatInventedEndsFillNoSpool(t *testing.T) {
 		if err := a.takeDossier(d); err != nil {
 			t.Fatal(err)
 		}
-		err := a.takeEnded(d.Request.Hash(), spool.Tombstone{How: "revoke", At: brokertest.Now()})
+		err := a.takeEnded(d.Request.Hash(), storage.Tombstone{How: "revoke", At: brokertest.Now()})
 		a.reconcile(t.Context())
 		a.reporter.Flush()
-		if ends := m.CountFiles(spool.TombstoneDir); err != nil || ends > m.limits.Tombstones {
+		if ends := m.CountFiles(storage.TombstoneDir); err != nil || ends > m.limits.Tombstones {
 			t.Errorf("%d ends kept, %v", ends, err)
 		}
 	}
-	if n := m.CountFiles(spool.ReportDir); n > hosttest.MaxReports {
+	if n := m.CountFiles(storage.ReportDir); n > hosttest.MaxReports {
 		t.Errorf("%d reports wait", n)
 	}
 }
@@ -177,7 +177,7 @@ func TestThreatThousandsOfProcessesDelayNoEnd(t *testing.T) {
 	x := newGrantHost(t, nil)
 	cgroup, _ := x.cgroupOf(x.first.Stem())
 	hosttest.StartProcesses(t, cgroup.Child("s-99"), 3000)
-	if err := x.takeEnded(x.first.Request.Hash(), spool.Tombstone{How: "revoke", At: brokertest.Now()}); err != nil {
+	if err := x.takeEnded(x.first.Request.Hash(), storage.Tombstone{How: "revoke", At: brokertest.Now()}); err != nil {
 		t.Fatal(err)
 	}
 	x.waitPresent(x.first, false)

@@ -3,8 +3,8 @@ package doctor
 import (
 	"slices"
 
-	"pim-ssh/pam/finding"
-	"pim-ssh/pam/health"
+	"pim-ssh/pam/doctor/finding"
+	"pim-ssh/pam/doctor/health"
 )
 
 // checkedByDoctor are the ids of the agent's findings that the doctor has checks of its own for.

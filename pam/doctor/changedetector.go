@@ -13,9 +13,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"pim-ssh/pam/filewatch"
-	"pim-ssh/pam/plan"
+	"pim-ssh/pam/enforce/plan"
 	"pim-ssh/pam/sshd"
+	"pim-ssh/pam/system/filewatch"
 )
 
 // ChangeDetector tells whether Findings could have a new result, without running any tool: it looks at the files that

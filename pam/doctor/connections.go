@@ -15,12 +15,12 @@ import (
 	"pim-ssh/broker/hoststate"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/finding"
-	"pim-ssh/pam/health"
-	"pim-ssh/pam/link"
-	"pim-ssh/pam/spool"
-	"pim-ssh/pam/units"
-	"pim-ssh/pam/wire"
+	"pim-ssh/pam/doctor/finding"
+	"pim-ssh/pam/doctor/health"
+	"pim-ssh/pam/module/wire"
+	"pim-ssh/pam/storage"
+	"pim-ssh/pam/system/units"
+	"pim-ssh/pam/uplink/link"
 )
 
 const (
@@ -79,7 +79,7 @@ func checkAgent(ctx context.Context, p HostState) []Finding {
 				"; why: journalctl -u pim-hostd"))
 	}
 	if status.Removed {
-		return append(found, finding.New(finding.HostRemoved, "agent", oneLine(status.Why), spool.RemovedHint))
+		return append(found, finding.New(finding.HostRemoved, "agent", oneLine(status.Why), storage.RemovedHint))
 	}
 	now := statement.TimeOf(p.Now())
 	if !status.Granting {

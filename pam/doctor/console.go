@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"pim-ssh/broker/policy"
+	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/enforce"
-	"pim-ssh/pam/finding"
-	"pim-ssh/pam/plan"
+	"pim-ssh/pam/enforce/plan"
 )
 
 // CheckConsole checks that root's password opens the console, unless the policy or host.yaml does without it.

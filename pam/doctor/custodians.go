@@ -6,9 +6,9 @@ import (
 	"slices"
 
 	"pim-ssh/broker/policy"
+	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/enforce"
-	"pim-ssh/pam/finding"
-	"pim-ssh/pam/plan"
+	"pim-ssh/pam/enforce/plan"
 	"pim-ssh/pam/sshd"
 	"pim-ssh/pam/sudoers"
 )

@@ -11,13 +11,13 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/enforce"
-	"pim-ssh/pam/finding"
-	"pim-ssh/pam/link"
-	"pim-ssh/pam/plan"
+	"pim-ssh/pam/enforce/plan"
 	"pim-ssh/pam/report"
 	"pim-ssh/pam/sshd"
 	"pim-ssh/pam/sudoers"
+	"pim-ssh/pam/uplink/link"
 )
 
 // Finding is one thing that is wrong. Ids never change; What and Next are for people.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"pim-ssh/broker/brokertest"
-	"pim-ssh/pam/finding"
+	"pim-ssh/pam/doctor/finding"
 )
 
 func TestPolicyThatExpiresSoonIsFound(t *testing.T) {

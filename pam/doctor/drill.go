@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"pim-ssh/broker/statement"
+	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/enforce"
-	"pim-ssh/pam/finding"
 )
 
 // drillEvery is the maximum age of the last drill.

@@ -4,9 +4,9 @@ import (
 	"context"
 	"slices"
 
+	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/enforce"
-	"pim-ssh/pam/finding"
-	"pim-ssh/pam/plan"
+	"pim-ssh/pam/enforce/plan"
 	"pim-ssh/pam/sshd"
 	"pim-ssh/pam/system"
 )

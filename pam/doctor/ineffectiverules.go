@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"pim-ssh/pam/enforce"
-	"pim-ssh/pam/plan"
+	"pim-ssh/pam/enforce/plan"
 	"pim-ssh/pam/sudoers"
 )
 

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"pim-ssh/broker/client/hostaddr"
-	"pim-ssh/pam/finding"
+	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/sshd"
 )
 

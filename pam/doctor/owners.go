@@ -11,9 +11,9 @@ import (
 	"syscall"
 
 	"pim-ssh/pam/accounts"
-	"pim-ssh/pam/finding"
-	"pim-ssh/pam/plan"
-	"pim-ssh/pam/record"
+	"pim-ssh/pam/doctor/finding"
+	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/recording/protocol"
 	"pim-ssh/pam/system"
 )
 
@@ -111,7 +111,7 @@ func verifyOwner(path string, info fs.FileInfo) []Finding {
 	case !known || mode&fs.ModeCharDevice != 0: // /dev/null, the target of a masked unit
 		return nil
 	// everybody may connect to these, so everybody may write to them
-	case stat.Uid == 0 && (path == askSocket || path == record.Socket) && mode&fs.ModeSocket != 0:
+	case stat.Uid == 0 && (path == askSocket || path == protocol.Socket) && mode&fs.ModeSocket != 0:
 		return nil
 	case stat.Uid != 0:
 		return []Finding{finding.New(finding.FileOwner, path,

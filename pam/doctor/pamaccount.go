@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"pim-ssh/pam/plan"
+	"pim-ssh/pam/enforce/plan"
 )
 
 // sshd's own PAM stack cannot tell whether a login with a grant would pass, because our module refuses doctor, who has

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
+	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/enforce"
-	"pim-ssh/pam/finding"
-	"pim-ssh/pam/plan"
+	"pim-ssh/pam/enforce/plan"
 )
 
 // pamService is a PAM service that can open a grant-only account, with the phases that must call our module: account

@@ -3,7 +3,7 @@ package doctor
 import (
 	"testing"
 
-	"pim-ssh/pam/plan"
+	"pim-ssh/pam/enforce/plan"
 )
 
 func TestPAMLinesThatEndAPhase(t *testing.T) {

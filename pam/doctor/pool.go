@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/finding"
+	"pim-ssh/pam/doctor/finding"
 )
 
 // Pool is how this machine enrols in a pool. It is zero for other hosts.

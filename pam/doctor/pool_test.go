@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/finding"
+	"pim-ssh/pam/doctor/finding"
 )
 
 func TestFindingsOfPools(t *testing.T) {

@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/finding"
-	"pim-ssh/pam/plan"
+	"pim-ssh/pam/doctor/finding"
+	"pim-ssh/pam/enforce/plan"
 	"pim-ssh/pam/sshd"
 )
 

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"strings"
 
+	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/enforce"
-	"pim-ssh/pam/finding"
-	"pim-ssh/pam/plan"
+	"pim-ssh/pam/enforce/plan"
 )
 
 // verifySudoers checks that our rule that denies everything comes last, because the last matching rule wins.

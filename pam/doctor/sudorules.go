@@ -13,9 +13,9 @@ import (
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/enforce"
-	"pim-ssh/pam/finding"
-	"pim-ssh/pam/plan"
+	"pim-ssh/pam/enforce/plan"
 	"pim-ssh/pam/sudoers"
 	"pim-ssh/pam/sudoers/sudoersfile"
 	"pim-ssh/pam/system"

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"pim-ssh/pam/plan"
+	"pim-ssh/pam/enforce/plan"
 	"pim-ssh/pam/sshd"
 )
 

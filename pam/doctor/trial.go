@@ -5,9 +5,9 @@ import (
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/enforce"
-	"pim-ssh/pam/finding"
-	"pim-ssh/pam/plan"
+	"pim-ssh/pam/enforce/plan"
 )
 
 // Outcome is what a trial of enforce has shown.

@@ -7,7 +7,7 @@ import (
 
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/enforce"
-	"pim-ssh/pam/spool"
+	"pim-ssh/pam/storage"
 )
 
 // Verdict is the output of `pim-hostd check -o json`. No list is null.
@@ -33,7 +33,7 @@ func Judge(ctx context.Context, p HostState, trial Outcome) Verdict {
 			v.Findings = append(v.Findings, f)
 		}
 	}
-	if p.Unread != nil && !errors.Is(p.Unread, spool.ErrNotEnrolled) { // enforce would fail to read it too
+	if p.Unread != nil && !errors.Is(p.Unread, storage.ErrNotEnrolled) { // enforce would fail to read it too
 		v.Findings = append(v.Findings, p.notEnrolled())
 	}
 	v.CanEnforce = len(v.Findings) == 0

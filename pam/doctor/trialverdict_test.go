@@ -8,15 +8,15 @@ import (
 	"testing"
 	"time"
 
-	"pim-ssh/pam/finding"
-	"pim-ssh/pam/plan"
-	"pim-ssh/pam/spool"
+	"pim-ssh/pam/doctor/finding"
+	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/storage"
 )
 
 func TestADamagedEnrolmentCannotEnforceButAMissingOneCan(t *testing.T) {
 	p := HostState{Platform: plan.Debian(), Spool: t.TempDir(), Now: time.Now}
 	refuses := func() bool {
-		p.Chain, p.Host, p.Unread = spool.ReadPolicy(p.Spool, slog.New(slog.DiscardHandler))
+		p.Chain, p.Host, p.Unread = storage.ReadPolicy(p.Spool, slog.New(slog.DiscardHandler))
 		return slices.ContainsFunc(Judge(t.Context(), p, Outcome{}).Findings, func(f Finding) bool {
 			return f.ID == finding.NotEnrolled
 		})
@@ -24,7 +24,7 @@ func TestADamagedEnrolmentCannotEnforceButAMissingOneCan(t *testing.T) {
 	if refuses() {
 		t.Error("a machine is refused because it is not enrolled yet")
 	}
-	if err := os.WriteFile(filepath.Join(p.Spool, spool.EnrolmentFile), []byte("{"), 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(p.Spool, storage.EnrolmentFile), []byte("{"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if !refuses() {

@@ -3,8 +3,8 @@ package doctor
 import (
 	"context"
 
+	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/enforce"
-	"pim-ssh/pam/finding"
 )
 
 // checkVersions reports what this machine's programs are too old for.

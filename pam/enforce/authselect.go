@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"pim-ssh/pam/finding"
-	"pim-ssh/pam/plan"
+	"pim-ssh/pam/doctor/finding"
+	"pim-ssh/pam/enforce/plan"
 )
 
 // authselect writes the shared PAM stacks and nsswitch.conf anew whenever it runs, so our lines must be in the selected

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"pim-ssh/broker/atomicfile"
-	"pim-ssh/pam/plan"
+	"pim-ssh/pam/enforce/plan"
 )
 
 const (

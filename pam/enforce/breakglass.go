@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 
 	"pim-ssh/broker/atomicfile"
-	"pim-ssh/pam/plan"
-	"pim-ssh/pam/units"
+	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/system/units"
 )
 
 // ReadySince is a file as old as break-glass on this host.

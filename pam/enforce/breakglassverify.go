@@ -7,9 +7,9 @@ import (
 	"slices"
 	"strings"
 
-	"pim-ssh/pam/finding"
-	"pim-ssh/pam/plan"
-	"pim-ssh/pam/units"
+	"pim-ssh/pam/doctor/finding"
+	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/system/units"
 )
 
 // VerifyBreakglass checks what writeBreakglass and setCustodianLines wrote.

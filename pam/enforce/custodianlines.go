@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"pim-ssh/pam/finding"
-	"pim-ssh/pam/plan"
+	"pim-ssh/pam/doctor/finding"
+	"pim-ssh/pam/enforce/plan"
 )
 
 // custodianStacks are the PAM services and phases that custodians pass. The session phase of sudo needs no line,

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"pim-ssh/broker/policy"
-	"pim-ssh/pam/plan"
+	"pim-ssh/pam/enforce/plan"
 	"pim-ssh/pam/sshd"
 )
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"pim-ssh/pam/plan"
+	"pim-ssh/pam/enforce/plan"
 )
 
 // ownStacks returns the PAM files that may call pam_systemd themselves. It leaves out the generated ones and that

@@ -9,8 +9,8 @@ import (
 	"slices"
 
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/finding"
-	"pim-ssh/pam/plan"
+	"pim-ssh/pam/doctor/finding"
+	"pim-ssh/pam/enforce/plan"
 )
 
 // keyDir is a directory with root's authorized_keys for some accounts. Without files it does not exist.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"pim-ssh/pam/killtest"
+	"pim-ssh/pam/hosttest/killtest"
 )
 
 // writerEnv makes this test binary write the file that it names.

@@ -8,8 +8,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"pim-ssh/pam/finding"
-	"pim-ssh/pam/units"
+	"pim-ssh/pam/doctor/finding"
+	"pim-ssh/pam/system/units"
 )
 
 // MissingMechanisms returns a finding for each thing that the kernel or systemd lacks, and that has no fallback. It

@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 
 	"pim-ssh/broker/atomicfile"
-	"pim-ssh/pam/plan"
+	"pim-ssh/pam/enforce/plan"
 )
 
 // writeNeedrestart writes the drop-in also where needrestart is not installed yet.

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"pim-ssh/pam/plan"
+	"pim-ssh/pam/enforce/plan"
 )
 
 // enableProfiles lets the system's tool insert our lines into the shared PAM stacks.

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"pim-ssh/broker/atomicfile"
-	"pim-ssh/pam/plan"
+	"pim-ssh/pam/enforce/plan"
 	"pim-ssh/pam/sshd"
 )
 

@@ -4,7 +4,7 @@ import (
 	"os"
 	"slices"
 
-	"pim-ssh/pam/plan"
+	"pim-ssh/pam/enforce/plan"
 )
 
 // DetectPlatform returns this machine's platform. It goes by the system's tools, which outlast any mistake in /etc.

@@ -13,8 +13,8 @@ import (
 	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/finding"
-	"pim-ssh/pam/units"
+	"pim-ssh/pam/doctor/finding"
+	"pim-ssh/pam/system/units"
 )
 
 // denyFiles are read by at and crontab: one account per line. They count only if there is no allow file.

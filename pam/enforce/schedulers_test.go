@@ -7,10 +7,10 @@ import (
 	"testing"
 
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/finding"
-	"pim-ssh/pam/plan"
+	"pim-ssh/pam/doctor/finding"
+	"pim-ssh/pam/enforce/plan"
 	"pim-ssh/pam/system"
-	"pim-ssh/pam/units"
+	"pim-ssh/pam/system/units"
 )
 
 // Somebody in a session of a role's account makes it linger, again and again. This must not stop grants or end

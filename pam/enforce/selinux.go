@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"pim-ssh/pam/finding"
+	"pim-ssh/pam/doctor/finding"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"pim-ssh/pam/plan"
+	"pim-ssh/pam/enforce/plan"
 )
 
 // sharedStacks returns the files that services include for their account and session phases.

@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"pim-ssh/broker/atomicfile"
-	"pim-ssh/pam/plan"
-	"pim-ssh/pam/units"
+	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/system/units"
 )
 
 // reloadPending exists from before our files for sshd are written until sshd has them. So the next run makes up for a

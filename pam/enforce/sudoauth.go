@@ -3,8 +3,8 @@ package enforce
 import (
 	"os"
 
-	"pim-ssh/pam/finding"
-	"pim-ssh/pam/plan"
+	"pim-ssh/pam/doctor/finding"
+	"pim-ssh/pam/enforce/plan"
 )
 
 // sudoStacks are the files of sudo's PAM services. Not every system has both.

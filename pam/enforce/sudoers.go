@@ -10,8 +10,8 @@ import (
 	"slices"
 	"strings"
 
-	"pim-ssh/pam/finding"
-	"pim-ssh/pam/plan"
+	"pim-ssh/pam/doctor/finding"
+	"pim-ssh/pam/enforce/plan"
 	"pim-ssh/pam/sudoers"
 	"pim-ssh/pam/system"
 )

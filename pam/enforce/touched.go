@@ -7,8 +7,8 @@ import (
 	"sync"
 
 	"pim-ssh/broker/policy"
-	"pim-ssh/pam/plan"
-	"pim-ssh/pam/units"
+	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/system/units"
 )
 
 // touched has a pattern for everything that this process has written, itself or through a tool. The holder of a grant

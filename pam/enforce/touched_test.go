@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"pim-ssh/pam/plan"
+	"pim-ssh/pam/enforce/plan"
 )
 
 func TestTouchedHasOnlyWhatThisProcessWrote(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"pim-ssh/broker/policy"
-	"pim-ssh/pam/plan"
+	"pim-ssh/pam/enforce/plan"
 )
 
 func TestOnlyDropInsThatChangeStartOrEndOverruleTheSessionUnit(t *testing.T) {

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/finding"
-	"pim-ssh/pam/units"
+	"pim-ssh/pam/doctor/finding"
+	"pim-ssh/pam/system/units"
 )
 
 // managerUnit returns the unit of an account's user manager, by the uid in passwd or in a directory such as LDAP. It is

@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 
 	"pim-ssh/broker/atomicfile"
-	"pim-ssh/pam/finding"
-	"pim-ssh/pam/plan"
+	"pim-ssh/pam/doctor/finding"
+	"pim-ssh/pam/enforce/plan"
 )
 
 // In the RHEL family the PAM service of user managers ends its account phase before it includes a shared stack. So it

@@ -3,8 +3,8 @@ package enforce
 import (
 	"fmt"
 
-	"pim-ssh/pam/finding"
-	"pim-ssh/pam/units"
+	"pim-ssh/pam/doctor/finding"
+	"pim-ssh/pam/system/units"
 )
 
 // An account that becomes grant-only may have services in its user manager, such as rootless containers. Masking the

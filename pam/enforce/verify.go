@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"pim-ssh/broker/policy"
-	"pim-ssh/pam/finding"
-	"pim-ssh/pam/plan"
+	"pim-ssh/pam/doctor/finding"
+	"pim-ssh/pam/enforce/plan"
 	"pim-ssh/pam/sshd"
 )
 

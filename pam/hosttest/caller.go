@@ -16,8 +16,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"pim-ssh/pam/module/wire"
 	"pim-ssh/pam/system"
-	"pim-ssh/pam/wire"
 )
 
 // callerEnv makes this test binary one caller of the agent: its value is "REAL EFFECTIVE", the uids it takes.

@@ -18,8 +18,8 @@ import (
 
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
-	"pim-ssh/pam/keyfetch"
-	"pim-ssh/pam/link"
+	"pim-ssh/pam/uplink/keyfetch"
+	"pim-ssh/pam/uplink/link"
 )
 
 // KeyServer is the address at which a provider lists its keys.

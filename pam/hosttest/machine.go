@@ -14,8 +14,8 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/groups"
-	"pim-ssh/pam/link"
-	"pim-ssh/pam/spool"
+	"pim-ssh/pam/storage"
+	"pim-ssh/pam/uplink/link"
 )
 
 // Machine is a host for tests: a real spool, real cgroups, real sudo parsers, and clocks that a test may set. Only PID
@@ -62,9 +62,9 @@ func NewMachine(t testing.TB, d *brokertest.Deployment) *Machine {
 }
 
 // Spool opens the spool.
-func (m *Machine) Spool() *spool.Spool {
+func (m *Machine) Spool() *storage.Spool {
 	m.T.Helper()
-	s, err := spool.NewSpool(filepath.Join(m.Dir, "host"), m.Log.Logger(), m.Clock.Wall)
+	s, err := storage.NewSpool(filepath.Join(m.Dir, "host"), m.Log.Logger(), m.Clock.Wall)
 	if err != nil {
 		m.T.Fatal(err)
 	}
@@ -181,10 +181,10 @@ func (m *Machine) WriteFile(path, text string, mode os.FileMode) {
 func (m *Machine) Reports() []statement.Report {
 	m.T.Helper()
 	files := m.Spool()
-	paths, _ := filepath.Glob(files.Path(spool.ReportDir, "[0-9]*.json")) // the pattern is well formed
+	paths, _ := filepath.Glob(files.Path(storage.ReportDir, "[0-9]*.json")) // the pattern is well formed
 	var all []statement.Report
 	for _, path := range paths {
-		proof, err := files.ReadProof(spool.ReportDir, filepath.Base(path))
+		proof, err := files.ReadProof(storage.ReportDir, filepath.Base(path))
 		if err != nil {
 			m.T.Fatal(err)
 		}
@@ -209,7 +209,7 @@ func appendEach(all []statement.Report, report statement.Report) []statement.Rep
 func (m *Machine) FillReports(free int) {
 	m.T.Helper()
 	for n := range MaxReports - free {
-		m.WriteFile(filepath.Join(m.Dir, "host", spool.ReportDir, fmt.Sprintf("filler-%d", n)), "", 0o600)
+		m.WriteFile(filepath.Join(m.Dir, "host", storage.ReportDir, fmt.Sprintf("filler-%d", n)), "", 0o600)
 	}
 }
 
@@ -233,7 +233,7 @@ func (m *Machine) WriteSpoolFile(data []byte, parts ...string) {
 }
 
 // LoadSpool returns what the next agent would read.
-func (m *Machine) LoadSpool() spool.Contents {
+func (m *Machine) LoadSpool() storage.Contents {
 	m.T.Helper()
 	c, err := m.Spool().Load()
 	if err != nil {

@@ -10,7 +10,7 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/spool"
+	"pim-ssh/pam/storage"
 )
 
 // NextRevision returns the deployment's next revision, changed by edit and signed by dave.
@@ -73,7 +73,7 @@ func DossierAfterRestore(deployment *brokertest.Deployment) broker.Dossier {
 // SignRemoval returns dave's removal of the machine with this identity.
 func SignRemoval(machine crypto.Signer, d *brokertest.Deployment, edit func(*statement.Removal)) statement.Proof {
 	d.T.Helper()
-	identity, err := spool.PublicKey(machine)
+	identity, err := storage.PublicKey(machine)
 	if err != nil {
 		d.T.Fatal(err)
 	}

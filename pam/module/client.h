@@ -1,6 +1,6 @@
 /*
  * client.h: sends one question to the agent and reads one answer, for pam_pim.so and
- * pim-principals. The protocol is that of pam/wire, with the same test vectors.
+ * pim-principals. The protocol is that of pam/module/wire, with the same test vectors.
  *
  * It denies unless a well-formed allowance from uid 0 arrives in time. It reads no
  * environment, has no state between calls or forks, and never causes a signal.

@@ -5,9 +5,9 @@ import (
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/link"
 	"pim-ssh/pam/pool/pooltoken"
-	"pim-ssh/pam/spool"
+	"pim-ssh/pam/storage"
+	"pim-ssh/pam/uplink/link"
 )
 
 func (m *Machine) open(ctx context.Context, chain policy.Chain) (*link.Client, error) {
@@ -44,7 +44,7 @@ func (m *Machine) catchUp(ctx context.Context, chain policy.Chain) (policy.Chain
 }
 
 // submit signs an enrolment with a token and this machine's identity, and has brokers decide it.
-func (m *Machine) submit(ctx context.Context, e spool.Enrolment, chain policy.Chain) error {
+func (m *Machine) submit(ctx context.Context, e storage.Enrolment, chain policy.Chain) error {
 	keys, err := m.HostKeys(ctx)
 	if err != nil {
 		return err

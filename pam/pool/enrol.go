@@ -14,8 +14,8 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/clock"
-	"pim-ssh/pam/link"
-	"pim-ssh/pam/spool"
+	"pim-ssh/pam/storage"
+	"pim-ssh/pam/uplink/link"
 )
 
 // Settings is the section pool of host.yaml.
@@ -31,7 +31,7 @@ type Settings struct {
 // Machine is this machine, and what an enrolment needs of it.
 type Machine struct {
 	Settings
-	Spool     *spool.Spool
+	Spool     *storage.Spool
 	Uplink    link.Uplink
 	Broker    string // host:port to dial in place of the policy's addresses; may be empty
 	ID        statement.Hash
@@ -63,7 +63,7 @@ const imageHint = "its image was made from an enrolled machine: see POOLS in pim
 // as it is.
 func (m *Machine) Enrol(ctx context.Context, renew bool) error {
 	for pause := firstPause; ; pause = min(2*pause, lastPause) {
-		first := !m.Spool.Has(spool.EnrolledFile)
+		first := !m.Spool.Has(storage.EnrolledFile)
 		err := m.attempt(ctx, first, renew)
 		if !first || broker.KindOf(err) != broker.Unavailable {
 			return err
@@ -110,11 +110,11 @@ func (m *Machine) attempt(ctx context.Context, first, renew bool) error {
 }
 
 // load returns this machine's enrolment and its policy; without an enrolment, the policy in the chain file.
-func (m *Machine) load() (spool.Enrolment, policy.Chain, error) {
+func (m *Machine) load() (storage.Enrolment, policy.Chain, error) {
 	held, err := m.Spool.LoadEnrolment()
-	if errors.Is(err, spool.ErrNotEnrolled) {
+	if errors.Is(err, storage.ErrNotEnrolled) {
 		chain, err := readChain(m.Chain)
-		return spool.Enrolment{}, chain, err
+		return storage.Enrolment{}, chain, err
 	}
 	switch {
 	case err != nil:
@@ -123,24 +123,24 @@ func (m *Machine) load() (spool.Enrolment, policy.Chain, error) {
 	case held.TokenBody.Pool != m.Name:
 		err = fmt.Errorf("this machine is enrolled as %s, and not in pool %s: remove pool from host.yaml, or replace the machine",
 			held.Host.Name, m.Name)
-	case m.Spool.Has(spool.RemovalFile):
+	case m.Spool.Has(storage.RemovalFile):
 		err = fmt.Errorf("an operator removed host %s, so it does not enrol again: replace the machine", held.Host.Name)
 	}
 	if err != nil {
-		return spool.Enrolment{}, policy.Chain{}, err
+		return storage.Enrolment{}, policy.Chain{}, err
 	}
 	chain, _, err := m.Spool.Policy()
 	return held, chain, err
 }
 
 // isDue reports whether a host needs a new token.
-func (m *Machine) isDue(held spool.Enrolment, chain policy.Chain) bool {
+func (m *Machine) isDue(held storage.Enrolment, chain policy.Chain) bool {
 	token, doc := held.TokenBody, chain.Current()
 	pool := doc.Pools[m.Name]
 	if address, err := m.addressIn(pool); err == nil && address != token.Addresses[0] {
 		return true
 	}
-	if m.Spool.Has(spool.UnknownHostFile) || broker.CheckPoolMember(doc, token, held.TokenSigner) != nil {
+	if m.Spool.Has(storage.UnknownHostFile) || broker.CheckPoolMember(doc, token, held.TokenSigner) != nil {
 		return true
 	}
 	if pool.By == "" {
@@ -152,7 +152,7 @@ func (m *Machine) isDue(held spool.Enrolment, chain policy.Chain) bool {
 }
 
 // saveFirst saves a token before brokers have it, so that the machine enforces and has break-glass while they are down.
-func (m *Machine) saveFirst(held spool.Enrolment, file tokenFile) (spool.Enrolment, error) {
+func (m *Machine) saveFirst(held storage.Enrolment, file tokenFile) (storage.Enrolment, error) {
 	var err error
 	if held.Identity == nil {
 		_, err = m.Spool.Enrol(file.data, m.ID, m.KeyType, m.Random)
@@ -160,13 +160,13 @@ func (m *Machine) saveFirst(held spool.Enrolment, file tokenFile) (spool.Enrolme
 		err = m.Spool.ReplaceToken(file.data)
 	}
 	if err != nil {
-		return spool.Enrolment{}, err
+		return storage.Enrolment{}, err
 	}
 	return m.Spool.LoadEnrolment()
 }
 
 // renew saves a token after brokers have it: until then a host that they drop comes back with the one before.
-func (m *Machine) renew(ctx context.Context, held spool.Enrolment, chain policy.Chain, file tokenFile) error {
+func (m *Machine) renew(ctx context.Context, held storage.Enrolment, chain policy.Chain, file tokenFile) error {
 	if file.name != held.Host.Name {
 		return fmt.Errorf("this machine is enrolled as %s, but would now be %s; it was renamed, or %s", held.Host.Name,
 			file.name, imageHint)

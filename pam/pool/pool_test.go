@@ -24,7 +24,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/hosttest"
-	"pim-ssh/pam/spool"
+	"pim-ssh/pam/storage"
 	"pim-ssh/pam/uplink/uplinktest"
 )
 
@@ -45,7 +45,7 @@ func boot(t *testing.T, p *brokertest.Pools) *booted {
 	b := &booted{t: t, pools: p, broker: hosttest.NewScriptedBroker(t, p.Deployment, p.BrokerKey), clock: &hosttest.FakeClock{}}
 	b.show(p.Chain.Proofs())
 	log := new(hosttest.Journal).Logger()
-	files, err := spool.NewSpool(filepath.Join(dir, "host"), log, b.clock.Wall)
+	files, err := storage.NewSpool(filepath.Join(dir, "host"), log, b.clock.Wall)
 	b.must(err)
 	b.Machine = &Machine{Spool: files, Uplink: uplinktest.Start(t), Broker: b.broker.Address(), ID: hosttest.MachineID,
 		Settings: Settings{Name: "app", Chain: filepath.Join(dir, "chain"), Key: filepath.Join(dir, "key"), KeyType: statement.Ed25519},
@@ -105,11 +105,11 @@ func (b *booted) inCloud(instance *string) {
 func (b *booted) enrol() int {
 	b.t.Helper()
 	b.must(b.Enrol(b.t.Context(), false))
-	b.must(b.Spool.PutTime(spool.EnrolledFile, b.Clock.Now()))
+	b.must(b.Spool.PutTime(storage.EnrolledFile, b.Clock.Now()))
 	return len(b.broker.Posted())
 }
 
-func (b *booted) held() spool.Contents {
+func (b *booted) held() storage.Contents {
 	b.t.Helper()
 	contents, err := b.Spool.Load()
 	b.must(err)
@@ -255,7 +255,7 @@ func TestACopyOfAnEnrolledMachineIsRefused(t *testing.T) {
 	b.ID = statement.HashOf([]byte("another"))
 	b.wantError(false, imageHint)
 	b.ID = hosttest.MachineID
-	b.must(b.Spool.Put([]byte("{}"), spool.RemovalFile))
+	b.must(b.Spool.Put([]byte("{}"), storage.RemovalFile))
 	b.wantError(true, "an operator removed host app-vm7")
 	if posted := len(b.broker.Posted()); posted != 1 {
 		t.Errorf("%d enrolments", posted)

@@ -17,7 +17,7 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/text"
 	"pim-ssh/pam/pool/pooltoken"
-	"pim-ssh/pam/spool"
+	"pim-ssh/pam/storage"
 )
 
 // tokenLife is how long brokers take a token that this machine made.
@@ -122,7 +122,7 @@ func readChain(path string) (policy.Chain, error) {
 		}
 		proofs = append(proofs, proof)
 	}
-	chain, err := spool.VerifyChain(proofs)
+	chain, err := storage.VerifyChain(proofs)
 	if err != nil {
 		return policy.Chain{}, fmt.Errorf("%s: %w", path, err)
 	}

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"pim-ssh/broker/inventory"
-	"pim-ssh/pam/plan"
+	"pim-ssh/pam/enforce/plan"
 )
 
 // Change is one difference between two snapshots. The state of what does not exist is the zero value.

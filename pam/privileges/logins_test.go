@@ -7,7 +7,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"pim-ssh/pam/plan"
+	"pim-ssh/pam/enforce/plan"
 )
 
 // TestStandingListsEachWayThroughSSHD to root. KEY is a key in each file.

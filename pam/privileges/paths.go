@@ -3,7 +3,7 @@ package privileges
 import (
 	"regexp"
 
-	"pim-ssh/pam/plan"
+	"pim-ssh/pam/enforce/plan"
 )
 
 // watchedPaths are files, trees or patterns of one kind.

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"pim-ssh/broker/inventory"
-	"pim-ssh/pam/plan"
+	"pim-ssh/pam/enforce/plan"
 )
 
 // Machine is the machine that is read. Root is "/" except in tests. All fields are required.

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"pim-ssh/broker/inventory"
-	"pim-ssh/pam/plan"
+	"pim-ssh/pam/enforce/plan"
 	"pim-ssh/pam/system"
 )
 

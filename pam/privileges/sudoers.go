@@ -12,7 +12,7 @@ import (
 
 	"pim-ssh/broker/inventory"
 	"pim-ssh/pam/enforce"
-	"pim-ssh/pam/plan"
+	"pim-ssh/pam/enforce/plan"
 	"pim-ssh/pam/sudoers"
 	"pim-ssh/pam/sudoers/sudoersfile"
 	"pim-ssh/pam/system"

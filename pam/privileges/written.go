@@ -10,7 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"pim-ssh/pam/plan"
+	"pim-ssh/pam/enforce/plan"
 )
 
 // writtenDirs have nothing but files that enforce writes for the policy.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"pim-ssh/pam/plan"
+	"pim-ssh/pam/enforce/plan"
 )
 
 func TestWhatARevisionWritesIsNoDifference(t *testing.T) {

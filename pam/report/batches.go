@@ -7,7 +7,7 @@ import (
 
 	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/spool"
+	"pim-ssh/pam/storage"
 )
 
 // Routine reports of one grant that are saved together become one batch: one file, one number and one signature. A
@@ -100,7 +100,7 @@ func (o *outbox) splitBatch(name file) error {
 		case place < len(batch.Batch):
 			err = o.write(r, len(batch.Batch)-place, name.partMark())
 		default:
-			err = atomicfile.SyncDir(o.spool.Path(spool.ReportDir))
+			err = atomicfile.SyncDir(o.spool.Path(storage.ReportDir))
 			if err == nil {
 				err = o.writeSigned(name, r)
 			}

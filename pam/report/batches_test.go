@@ -15,7 +15,7 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/hosttest"
-	"pim-ssh/pam/spool"
+	"pim-ssh/pam/storage"
 	"pim-ssh/pam/system"
 )
 
@@ -136,7 +136,7 @@ func TestBrokersOfRules5GetSingleReports(t *testing.T) {
 	h.rules, h.refuse = 5, refuseBatches // after a restore
 	h.queueRuns(someGrant, 3, "/usr/bin/id")
 	h.Flush()
-	if names, _ := h.spool.List(spool.ReportDir); len(names) != 5 {
+	if names, _ := h.spool.List(storage.ReportDir); len(names) != 5 {
 		t.Errorf("files: %q", names)
 	}
 	h.send(100, false)
@@ -150,9 +150,9 @@ func TestAnInterruptedSplitSendsNothingTwice(t *testing.T) {
 		h.queueRuns(someGrant, 5, "/usr/bin/id")
 		h.Flush()
 		name := file("0000000000000001-batch1.json")
-		path := h.spool.Path(spool.ReportDir, string(name))
+		path := h.spool.Path(storage.ReportDir, string(name))
 		whole, err := os.ReadFile(path)
-		err = errors.Join(err, h.splitBatch(name), os.Rename(h.spool.Path(spool.ReportDir, "0000000000000001-kept.json"), path))
+		err = errors.Join(err, h.splitBatch(name), os.Rename(h.spool.Path(storage.ReportDir, "0000000000000001-kept.json"), path))
 		if !isReplaced {
 			err = errors.Join(err, os.WriteFile(path, whole, 0o600))
 		}
@@ -260,7 +260,7 @@ func TestABurstOfSudoRunsLosesNone(t *testing.T) {
 			ran[r.Session] = true
 		}
 	}
-	if files := m.CountFiles(spool.ReportDir); len(all) != 3*runs || len(ran) != runs || all[len(all)-1].Sequence != uint64(files) ||
+	if files := m.CountFiles(storage.ReportDir); len(all) != 3*runs || len(ran) != runs || all[len(all)-1].Sequence != uint64(files) ||
 		files > 50 {
 		t.Errorf("%d reports in %d files, %d runs with their sessions", len(all), files, len(ran))
 	}

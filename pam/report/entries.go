@@ -14,7 +14,7 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/text"
 	"pim-ssh/pam/clock"
-	"pim-ssh/pam/spool"
+	"pim-ssh/pam/storage"
 )
 
 // A shell script (enter.sh) writes a file for each entry by break-glass or at the console, without the agent. The
@@ -50,7 +50,7 @@ func (w *entryWatcher) run(ctx context.Context) {
 		return
 	}
 	var before entryProgress
-	data, err := w.Spool.Read(spool.EntriesFile)
+	data, err := w.Spool.Read(storage.EntriesFile)
 	if err == nil {
 		err = statement.DecodeStrict(data, &before)
 	}
@@ -92,7 +92,7 @@ func (w *entryWatcher) reportRefusedCustodians(ctx context.Context) {
 // saveProgress writes the progress to disk, after the reports are in the spool.
 func (w *entryWatcher) saveProgress(p entryProgress) {
 	w.out.Flush()
-	if err := w.Spool.PutJSON(p, spool.EntriesFile); err != nil {
+	if err := w.Spool.PutJSON(p, storage.EntriesFile); err != nil {
 		w.Log.Error("cannot save which entries were reported; they are reported again after a restart", "error", err)
 	}
 }

@@ -16,7 +16,7 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/text"
 	"pim-ssh/pam/clock"
-	"pim-ssh/pam/spool"
+	"pim-ssh/pam/storage"
 )
 
 const (
@@ -30,7 +30,7 @@ const (
 type outbox struct {
 	host   Host
 	signer ssh.Signer
-	spool  *spool.Spool
+	spool  *storage.Spool
 	clock  clock.Clock
 	log    *slog.Logger
 
@@ -65,7 +65,7 @@ func newOutbox(c Config) (*outbox, error) {
 	if err != nil {
 		return nil, fmt.Errorf("cannot sign with this host's identity: %w", err)
 	}
-	names, err := c.Spool.List(spool.ReportDir)
+	names, err := c.Spool.List(storage.ReportDir)
 	if err != nil {
 		return nil, err
 	}
@@ -133,7 +133,7 @@ func (o *outbox) Flush() {
 	o.queue, o.dropped = nil, 0
 	o.queueMu.Unlock()
 	o.save(reports...)
-	if err := atomicfile.SyncDir(o.spool.Path(spool.ReportDir)); err != nil {
+	if err := atomicfile.SyncDir(o.spool.Path(storage.ReportDir)); err != nil {
 		o.log.Error("cannot sync reports to disk; a crash may lose them", "error", err)
 	}
 	if dropped > 0 {
@@ -236,12 +236,12 @@ func (o *outbox) writeSigned(name file, report statement.Report) error {
 	if err != nil {
 		return err
 	}
-	return atomicfile.WriteNoDirSync(o.spool.Path(spool.ReportDir, string(name)), data, 0o600)
+	return atomicfile.WriteNoDirSync(o.spool.Path(storage.ReportDir, string(name)), data, 0o600)
 }
 
 // read reads a report of this host from the spool.
 func (o *outbox) read(name string) (statement.Report, error) {
-	proof, err := o.spool.ReadProof(spool.ReportDir, name)
+	proof, err := o.spool.ReadProof(storage.ReportDir, name)
 	if err != nil {
 		return statement.Report{}, err
 	}

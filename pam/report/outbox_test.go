@@ -14,7 +14,7 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/hosttest"
-	"pim-ssh/pam/spool"
+	"pim-ssh/pam/storage"
 )
 
 const someGrant = "g-aaaaaaaaaaaaaaaaaaaaaaaaaa"
@@ -22,7 +22,7 @@ const someGrant = "g-aaaaaaaaaaaaaaaaaaaaaaaaaa"
 // waitingReports lists the reports in a spool as number, kind and session.
 func waitingReports(t *testing.T, a *reportingHost) []string {
 	t.Helper()
-	names, err := a.spool.List(spool.ReportDir)
+	names, err := a.spool.List(storage.ReportDir)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -79,7 +79,7 @@ func TestClosedSessionsAreFoldedIntoOneReport(t *testing.T) {
 	for n := range 95 {
 		a.save(newReport(statement.SessionClosed, n+2))
 	}
-	names, err := a.spool.List(spool.ReportDir)
+	names, err := a.spool.List(storage.ReportDir)
 	if err != nil || len(names) > 10 {
 		t.Fatalf("%d wait, %v", len(names), err)
 	}
@@ -142,14 +142,14 @@ func TestWaitingReportsAreBounded(t *testing.T) {
 		t.Errorf("%d lines about it", n)
 	}
 	a.count = 0
-	if err := os.RemoveAll(filepath.Join(m.Dir, "host", spool.ReportDir)); err != nil {
+	if err := os.RemoveAll(filepath.Join(m.Dir, "host", storage.ReportDir)); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.Mkdir(filepath.Join(m.Dir, "host", spool.ReportDir), 0o700); err != nil {
+	if err := os.Mkdir(filepath.Join(m.Dir, "host", storage.ReportDir), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	a.save(report)
-	if _, err := os.Stat(filepath.Join(m.Dir, "host", spool.ReportDir, "0000000000000007.json")); err != nil {
+	if _, err := os.Stat(filepath.Join(m.Dir, "host", storage.ReportDir, "0000000000000007.json")); err != nil {
 		t.Errorf("no gap: %v", err)
 	}
 }
@@ -160,7 +160,7 @@ func TestAnyReasonIsReported(t *testing.T) {
 		a.Refused("sudo", "alice", "", why)
 	}
 	a.Flush()
-	if names, err := a.spool.List(spool.ReportDir); len(names) != 3 {
+	if names, err := a.spool.List(storage.ReportDir); len(names) != 3 {
 		t.Errorf("reports: %v, %v", names, err)
 	}
 }
@@ -174,7 +174,7 @@ func TestRefusedReportsAreLimited(t *testing.T) {
 	err := a.sendAll(t.Context(), func(context.Context, statement.Proof) error {
 		return broker.Refusef(broker.Denied, "", "no")
 	})
-	if aside, _ := a.spool.List(spool.AsideDir); err != nil || len(aside) != 2 || a.Stats().Waiting != 0 {
+	if aside, _ := a.spool.List(storage.AsideDir); err != nil || len(aside) != 2 || a.Stats().Waiting != 0 {
 		t.Errorf("%d refused reports are on disk, %d wait: %v", len(aside), a.Stats().Waiting, err)
 	}
 }

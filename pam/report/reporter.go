@@ -13,7 +13,7 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/clock"
 	"pim-ssh/pam/privileges"
-	"pim-ssh/pam/spool"
+	"pim-ssh/pam/storage"
 	"pim-ssh/pam/system"
 )
 
@@ -53,7 +53,7 @@ type Agent interface {
 type Config struct {
 	Host     Host
 	Identity crypto.Signer
-	Spool    *spool.Spool
+	Spool    *storage.Spool
 	Clock    clock.Clock
 	Log      *slog.Logger
 
@@ -144,7 +144,7 @@ func (r *Reporter) Refused(service string, account statement.Account, grant brok
 
 // Ended reports that a grant is over on this host, and how many sessions and processes ended with it. The brokers then
 // count this host as done, and the person who revoked the grant waits for that.
-func (r *Reporter) Ended(grant broker.Stem, how spool.EndedHow, sessions, processes int) {
+func (r *Reporter) Ended(grant broker.Stem, how storage.EndedHow, sessions, processes int) {
 	r.Put(statement.Report{What: statement.GrantEnded, Grant: string(grant.Grant()), Service: "pim-hostd",
 		At: r.clock.Now(), Why: how.PastTense(), Sessions: sessions, Processes: processes})
 }

@@ -5,9 +5,9 @@ import (
 
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/pam/agent/agenttest"
+	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/hosttest"
-	"pim-ssh/pam/ledger"
-	"pim-ssh/pam/spool"
+	"pim-ssh/pam/storage"
 )
 
 // reportingHost is a Reporter with its real agent. Nothing runs by itself: tests call the Reporter's steps.
@@ -25,7 +25,7 @@ func newReportingHost(t *testing.T) *reportingHost {
 func startReporter(m *hosttest.Machine, c Config) *reportingHost {
 	m.T.Helper()
 	h := &reportingHost{Machine: m}
-	h.agent = agenttest.New(m, func(l *ledger.Ledger, files *spool.Spool) (_ agenttest.Reporter, err error) {
+	h.agent = agenttest.New(m, func(l *ledger.Ledger, files *storage.Spool) (_ agenttest.Reporter, err error) {
 		c.Host, c.Identity, c.Spool, c.Clock, c.Log = l, l.Enrolment().Identity, files, m.Clock.Clock(), m.Log.Logger()
 		c.BootID, c.Lookup, c.SudoLog = m.BootID, hosttest.LookupUID, files.Path("sudo.json")
 		h.Reporter, err = New(c)

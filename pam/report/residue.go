@@ -22,7 +22,7 @@ import (
 	"pim-ssh/broker/text"
 	"pim-ssh/pam/clock"
 	"pim-ssh/pam/privileges"
-	"pim-ssh/pam/spool"
+	"pim-ssh/pam/storage"
 )
 
 // residueWatcher compares what is privileged on the machine after each grant with what was before, and reports the
@@ -210,13 +210,13 @@ const nobody = ^uint32(0)
 // unknown.
 func (w *residueWatcher) load() {
 	idle := w.takeIdle()
-	names, err := w.Spool.List(spool.PrivilegesDir)
+	names, err := w.Spool.List(storage.PrivilegesDir)
 	if err != nil {
 		w.Log.Error("cannot list the saved privilege scans; the residue of open grants is not reported", "error", err)
 	}
 	for _, name := range names {
 		stem, isBase := strings.CutSuffix(name, ".base")
-		data, err := w.Spool.Read(spool.PrivilegesDir, name)
+		data, err := w.Spool.Read(storage.PrivilegesDir, name)
 		switch {
 		case err != nil:
 		case name == "last":
@@ -350,7 +350,7 @@ func (w *residueWatcher) report(stem broker.Stem, after privileges.Scan, unknown
 	delete(w.dirty, stem)
 	w.mu.Unlock()
 	w.escapes.forget(stem)
-	if err := atomicfile.Remove(w.Spool.Path(spool.PrivilegesDir, string(stem)+".base")); err != nil {
+	if err := atomicfile.Remove(w.Spool.Path(storage.PrivilegesDir, string(stem)+".base")); err != nil {
 		w.Log.Error("cannot delete a grant's baseline; its residue may be reported again", "grant", stem.Grant(), "error", err)
 	}
 }
@@ -429,19 +429,19 @@ func (w *residueWatcher) saveSnapshot(found privileges.Scan) (snapshotRef, error
 		return snapshotRef{}, err
 	}
 	now := snapshotRef{Hash: statement.HashOf(states).String(), At: p.At, Enforcing: found.Enforcing}
-	if !w.Spool.Has(spool.PrivilegesDir, now.Hash+".print") {
-		if err := w.Spool.PutJSON(p, spool.PrivilegesDir, now.Hash+".print"); err != nil {
+	if !w.Spool.Has(storage.PrivilegesDir, now.Hash+".print") {
+		if err := w.Spool.PutJSON(p, storage.PrivilegesDir, now.Hash+".print"); err != nil {
 			return snapshotRef{}, err
 		}
 	}
-	return now, w.Spool.PutJSON(now, spool.PrivilegesDir, "last")
+	return now, w.Spool.PutJSON(now, storage.PrivilegesDir, "last")
 }
 
 func (w *residueWatcher) loadSnapshot(l snapshotRef) (p privileges.Snapshot, err error) {
 	if l.Hash == "" {
 		return p, errors.New("there was no scan")
 	}
-	data, err := w.Spool.Read(spool.PrivilegesDir, l.Hash+".print")
+	data, err := w.Spool.Read(storage.PrivilegesDir, l.Hash+".print")
 	if err != nil {
 		return p, err
 	}
@@ -453,7 +453,7 @@ func (w *residueWatcher) loadSnapshot(l snapshotRef) (p privileges.Snapshot, err
 // LastSnapshot returns the newest snapshot that an agent saved in a spool, or the zero value.
 func LastSnapshot(spoolDir string) privileges.Snapshot {
 	read := func(name string, into any) bool {
-		data, err := os.ReadFile(filepath.Join(spoolDir, spool.PrivilegesDir, name))
+		data, err := os.ReadFile(filepath.Join(spoolDir, storage.PrivilegesDir, name))
 		return err == nil && statement.DecodeStrict(data, into) == nil
 	}
 	var last snapshotRef
@@ -474,7 +474,7 @@ func (w *residueWatcher) saveBaselines() {
 	clear(w.dirty)
 	w.mu.Unlock()
 	for stem, b := range changed {
-		if err := w.Spool.PutJSON(b, spool.PrivilegesDir, string(stem)+".base"); err != nil {
+		if err := w.Spool.PutJSON(b, storage.PrivilegesDir, string(stem)+".base"); err != nil {
 			w.Log.Error("cannot save a grant's baseline; after a restart its residue is not reported", "grant", stem.Grant(), "error", err)
 		}
 	}
@@ -488,10 +488,10 @@ func (w *residueWatcher) removeUnusedSnapshots() {
 		used[b.Before.Hash], used[b.First.Hash] = true, true
 	}
 	w.mu.Unlock()
-	names, err := w.Spool.List(spool.PrivilegesDir)
+	names, err := w.Spool.List(storage.PrivilegesDir)
 	for _, name := range names {
 		if print, is := strings.CutSuffix(name, ".print"); is && !used[print] {
-			err = errors.Join(err, atomicfile.Remove(w.Spool.Path(spool.PrivilegesDir, name)))
+			err = errors.Join(err, atomicfile.Remove(w.Spool.Path(storage.PrivilegesDir, name)))
 		}
 	}
 	if err != nil {

@@ -20,10 +20,10 @@ import (
 	"pim-ssh/broker/inventory"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/agent/agenttest"
+	"pim-ssh/pam/enforce/plan"
 	"pim-ssh/pam/hosttest"
-	"pim-ssh/pam/plan"
 	"pim-ssh/pam/privileges"
-	"pim-ssh/pam/spool"
+	"pim-ssh/pam/storage"
 	"pim-ssh/pam/system"
 )
 
@@ -94,7 +94,7 @@ func (h *fileMachine) openGrant(a *reportingHost, role statement.RoleName, lengt
 
 func (h *fileMachine) revoke(a *reportingHost, stem broker.Stem) {
 	h.T.Helper()
-	if err := h.Spool().PutTombstone(h.requests[stem], spool.Tombstone{How: "revoke", At: a.clock.Now()}); err != nil {
+	if err := h.Spool().PutTombstone(h.requests[stem], storage.Tombstone{How: "revoke", At: a.clock.Now()}); err != nil {
 		h.T.Fatal(err)
 	}
 	h.waitClosed(a, stem)
@@ -196,7 +196,7 @@ func TestResidueIsReportedAfterARestart(t *testing.T) {
 				"planted: /etc/sudoers.d/aa: sudo rules") {
 				t.Errorf("filed: %s", got)
 			}
-			if names, err := a.spool.List(spool.PrivilegesDir); err != nil || len(names) != 2 {
+			if names, err := a.spool.List(storage.PrivilegesDir); err != nil || len(names) != 2 {
 				t.Errorf("left in the spool: %v, %v", names, err)
 			}
 		})
@@ -226,7 +226,7 @@ func TestUnreadablePrivilegesAreReportedAsUnknown(t *testing.T) {
 func TestStandingPrivilegesAreReportedOnChangeAndDaily(t *testing.T) {
 	h := newFileMachine(t)
 	countReports := func(a *reportingHost) int {
-		names, err := a.spool.List(spool.ReportDir)
+		names, err := a.spool.List(storage.ReportDir)
 		if err != nil {
 			t.Fatal(err)
 		}

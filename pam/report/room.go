@@ -8,7 +8,7 @@ import (
 
 	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/spool"
+	"pim-ssh/pam/storage"
 )
 
 // Reports that wait for a broker have maxWaiting places, one for each single report. When there are more,
@@ -80,7 +80,7 @@ func (o *outbox) SaveIfRoom(reports []statement.Report) (saved int, err error) {
 		}
 	}
 	if saved > 0 {
-		err = errors.Join(err, atomicfile.SyncDir(o.spool.Path(spool.ReportDir)))
+		err = errors.Join(err, atomicfile.SyncDir(o.spool.Path(storage.ReportDir)))
 		o.saved.Set()
 	}
 	return saved, err
@@ -102,7 +102,7 @@ func (o *outbox) skipNumber() error {
 
 // makeRoom drops the oldest reports that may be dropped. If there are none, it merges those of closed sessions.
 func (o *outbox) makeRoom() error {
-	names, err := o.spool.List(spool.ReportDir)
+	names, err := o.spool.List(storage.ReportDir)
 	if err != nil {
 		return err
 	}
@@ -115,7 +115,7 @@ func (o *outbox) makeRoom() error {
 		if f := file(name); f.has(markKept) || f.has(markOvertaking) {
 			continue
 		}
-		if err := atomicfile.Remove(o.spool.Path(spool.ReportDir, name)); err != nil {
+		if err := atomicfile.Remove(o.spool.Path(storage.ReportDir, name)); err != nil {
 			return err
 		}
 		gone, o.count = gone+1, o.count-file(name).places()
@@ -184,7 +184,7 @@ func (o *outbox) mergeClosedOf(c closedSessions) error {
 		return err
 	}
 	for _, name := range c.names {
-		if err := atomicfile.Remove(o.spool.Path(spool.ReportDir, name)); err != nil {
+		if err := atomicfile.Remove(o.spool.Path(storage.ReportDir, name)); err != nil {
 			return err
 		}
 		o.count--

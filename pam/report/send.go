@@ -16,7 +16,7 @@ import (
 	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/clock"
-	"pim-ssh/pam/spool"
+	"pim-ssh/pam/storage"
 )
 
 // Brokers take a host's reports only with rising numbers, ten a second, and raise an alert at a gap. Urgent reports
@@ -128,7 +128,7 @@ func (o *outbox) list() (listing, error) {
 	o.filesMu.Lock()
 	defer o.filesMu.Unlock()
 	o.urgentSaved.Store(false)
-	names, err := o.spool.List(spool.ReportDir)
+	names, err := o.spool.List(storage.ReportDir)
 	var l listing
 	l.last, _ = o.spool.LastSequence() // without it nothing can be saved, which is logged; what waits is still sent
 	for _, name := range names {
@@ -306,7 +306,7 @@ func (o *outbox) submitAs(ctx context.Context, name file, number uint64,
 // signedAs returns the report in a file, signed with a number.
 func (o *outbox) signedAs(name file, number uint64) (statement.Proof, error) {
 	if name.number() == number && !name.has(markOvertaking) {
-		return o.spool.ReadProof(spool.ReportDir, string(name))
+		return o.spool.ReadProof(storage.ReportDir, string(name))
 	}
 	report, err := o.read(string(name))
 	if err != nil {
@@ -327,20 +327,20 @@ func (o *outbox) rename(from, to file) error {
 }
 
 func (o *outbox) renameLocked(from, to file) error {
-	err := os.Rename(o.spool.Path(spool.ReportDir, string(from)), o.spool.Path(spool.ReportDir, string(to)))
+	err := os.Rename(o.spool.Path(storage.ReportDir, string(from)), o.spool.Path(storage.ReportDir, string(to)))
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return errChanged
 	case err != nil:
 		return err
 	}
-	return atomicfile.SyncDir(o.spool.Path(spool.ReportDir))
+	return atomicfile.SyncDir(o.spool.Path(storage.ReportDir))
 }
 
 func (o *outbox) removeFile(name file) error {
 	o.filesMu.Lock()
 	defer o.filesMu.Unlock()
-	if err := atomicfile.Remove(o.spool.Path(spool.ReportDir, string(name))); err != nil {
+	if err := atomicfile.Remove(o.spool.Path(storage.ReportDir, string(name))); err != nil {
 		return err
 	}
 	o.count = max(0, o.count-name.places())
@@ -350,9 +350,9 @@ func (o *outbox) removeFile(name file) error {
 // setAside saves a report that a broker refused, up to maxRefused.
 func (o *outbox) setAside(name file, refused error) error {
 	o.filesMu.Lock()
-	aside, err := o.spool.List(spool.AsideDir)
+	aside, err := o.spool.List(storage.AsideDir)
 	if err == nil && len(aside) < o.maxRefused {
-		o.spool.SetAside(refused, spool.ReportDir, string(name))
+		o.spool.SetAside(refused, storage.ReportDir, string(name))
 	}
 	o.filesMu.Unlock()
 	return o.removeFile(name)

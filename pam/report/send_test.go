@@ -18,7 +18,7 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/clock"
-	"pim-ssh/pam/spool"
+	"pim-ssh/pam/storage"
 )
 
 // testHost is db1 of a deployment, with its spool and the brokers' rule for the numbers of its reports.
@@ -66,7 +66,7 @@ func newTestHost(t *testing.T, d *brokertest.Deployment) *testHost {
 	h, log := &testHost{t: t, deployment: d}, slog.New(slog.DiscardHandler)
 	identity, _ := brokertest.PrivateKey(t)
 	h.restart = func() {
-		files, err := spool.NewSpool(dir, log, time.Now)
+		files, err := storage.NewSpool(dir, log, time.Now)
 		if err == nil {
 			h.Reporter, err = New(Config{Host: h, Identity: identity, Spool: files, Log: log,
 				Clock: clock.Clock{Wall: func() time.Time { return time.Now().Add(h.later) }, After: time.After, Boot: func() time.Duration { return time.Hour }}})
@@ -190,7 +190,7 @@ func TestEndsOvertakeRoutineReports(t *testing.T) {
 func TestAnEndThatOvertakesSaysSoAndComesAgainInItsTurn(t *testing.T) {
 	h := newTestHost(t, brokertest.New(t, nil))
 	h.add(statement.SessionOpened, 20)
-	h.Ended(broker.GrantID(someGrant).Stem(), spool.EndedHow(broker.EndedByRevoke), 2, 5)
+	h.Ended(broker.GrantID(someGrant).Stem(), storage.EndedHow(broker.EndedByRevoke), 2, 5)
 	h.Flush()
 	h.send(1, true)
 	h.restart()
@@ -237,7 +237,7 @@ func TestRemovedReportsLeaveAGapAlsoAfterOvertaking(t *testing.T) {
 	h.add(statement.GrantEnded, 2)
 	h.send(3, false)
 	for _, name := range []string{"0000000000000002.json", "0000000000000020.json"} {
-		if err := os.Remove(h.spool.Path(spool.ReportDir, name)); err != nil {
+		if err := os.Remove(h.spool.Path(storage.ReportDir, name)); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -5,7 +5,7 @@ import (
 	"errors"
 
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/spool"
+	"pim-ssh/pam/storage"
 )
 
 // Anybody may use the first three quarters of the places for waiting reports. Of the rest each person gets an eighth,
@@ -36,7 +36,7 @@ func (o *outbox) checkShare(report statement.Report) error {
 			return nil
 		}
 		used.closed = 0
-		names, err := o.spool.List(spool.ReportDir)
+		names, err := o.spool.List(storage.ReportDir)
 		if err == nil {
 			err = o.mergeClosed(names)
 		}

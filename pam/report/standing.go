@@ -6,7 +6,7 @@ import (
 	"pim-ssh/broker/inventory"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/privileges"
-	"pim-ssh/pam/spool"
+	"pim-ssh/pam/storage"
 )
 
 // reportedPrivileges is the last report about privileges that exist without a grant, and since when each is known.
@@ -16,8 +16,8 @@ type reportedPrivileges struct {
 	Since    map[string]statement.Time `json:"since"`
 }
 
-func loadStanding(s *spool.Spool) (last reportedPrivileges) {
-	data, err := s.Read(spool.StandingPrivilegesFile)
+func loadStanding(s *storage.Spool) (last reportedPrivileges) {
+	data, err := s.Read(storage.StandingPrivilegesFile)
 	if err == nil {
 		err = statement.DecodeStrict(data, &last)
 	}
@@ -59,7 +59,7 @@ func (w *residueWatcher) reportStanding(found privileges.Scan) {
 	w.out.Flush()
 	w.Log.Info("reported the standing privileges", "items", len(items))
 	w.standing = reportedPrivileges{Reported: texts, At: now, Since: since}
-	if err := w.Spool.PutJSON(w.standing, spool.StandingPrivilegesFile); err != nil {
+	if err := w.Spool.PutJSON(w.standing, storage.StandingPrivilegesFile); err != nil {
 		w.Log.Error("cannot save the reported standing privileges; they are reported again after a restart", "error", err)
 	}
 }

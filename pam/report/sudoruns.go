@@ -14,7 +14,7 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/text"
 	"pim-ssh/pam/clock"
-	"pim-ssh/pam/spool"
+	"pim-ssh/pam/storage"
 	"pim-ssh/pam/sudoers"
 	"pim-ssh/pam/system"
 )
@@ -80,7 +80,7 @@ const (
 
 func newSudoRuns(c Config, out *outbox) *sudoRuns {
 	return &sudoRuns{out: out, clock: c.Clock, journal: c.Log, begun: clock.NewEvent(),
-		file: sudoers.Log{Path: c.SudoLog, Taken: c.Spool.Path(spool.SudoTakenFile)}}
+		file: sudoers.Log{Path: c.SudoLog, Taken: c.Spool.Path(storage.SudoTakenFile)}}
 }
 
 // sessionStarted notes a session of sudo. Its command line is in the log already, or will be when the log is read

@@ -15,7 +15,7 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/hosttest"
-	"pim-ssh/pam/spool"
+	"pim-ssh/pam/storage"
 	"pim-ssh/pam/sudoers"
 	"pim-ssh/pam/system"
 )
@@ -58,7 +58,7 @@ func matchSudoLog(t *testing.T, entries string, sessions, late []system.Session)
 	m.Clock.Pass(maxSessionWait + time.Second)
 	a.sudoRuns.poll()
 	a.Flush()
-	names, err := a.spool.List(spool.ReportDir)
+	names, err := a.spool.List(storage.ReportDir)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -200,7 +200,7 @@ func TestSudoRunIsReportedAfterItsGrantEnded(t *testing.T) {
 	m := hosttest.NewMachine(t, brokertest.New(t, nil))
 	d := m.Deployment.Dossier("alice", "db-admin", "db1", 600, brokertest.Key(t), "bob")
 	stem, ran := m.StoreDossier(d), m.Clock.Wall()
-	if err := m.Spool().PutTombstone(d.Request.Hash(), spool.Tombstone{How: "revoke", At: statement.TimeOf(ran) + 2}); err != nil {
+	if err := m.Spool().PutTombstone(d.Request.Hash(), storage.Tombstone{How: "revoke", At: statement.TimeOf(ran) + 2}); err != nil {
 		t.Fatal(err)
 	}
 	m.Clock.Pass(10 * time.Second)

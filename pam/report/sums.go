@@ -10,7 +10,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/clock"
-	"pim-ssh/pam/spool"
+	"pim-ssh/pam/storage"
 )
 
 // Once a host has spent its daily budget, brokers refuse its reports of sessions and sudo runs without using their
@@ -41,20 +41,20 @@ type grantSum struct {
 func (g grantSum) isDue(now statement.Time) bool { return now < g.Sent || now >= g.Sent.Add(sumPause) }
 
 // loadSums starts anew if the file is damaged. Brokers then see a gap.
-func loadSums(s *spool.Spool) (all sums) {
-	data, err := s.Read(spool.SumsFile)
+func loadSums(s *storage.Spool) (all sums) {
+	data, err := s.Read(storage.SumsFile)
 	if err == nil {
 		err = statement.DecodeStrict(data, &all)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		s.SetAside(err, spool.SumsFile)
+		s.SetAside(err, storage.SumsFile)
 		return sums{}
 	}
 	return all
 }
 
 func (o *outbox) putSums(next sums) error {
-	if err := o.spool.PutEnd(next, spool.SumsFile); err != nil { // ends wait behind it, also on a full disk
+	if err := o.spool.PutEnd(next, storage.SumsFile); err != nil { // ends wait behind it, also on a full disk
 		return err
 	}
 	o.sums = next

@@ -10,7 +10,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/spool"
+	"pim-ssh/pam/storage"
 )
 
 func refuseOverBudget(r statement.Report) error {
@@ -68,7 +68,7 @@ func TestSummingUpHidesNoGap(t *testing.T) {
 	h := newSpentHost(t)
 	h.add(statement.SessionOpened, 5)
 	h.add(statement.GrantEnded, 1)
-	if err := os.Remove(h.spool.Path(spool.ReportDir, "0000000000000003.json")); err != nil {
+	if err := os.Remove(h.spool.Path(storage.ReportDir, "0000000000000003.json")); err != nil {
 		t.Fatal(err)
 	}
 	if h.send(100, false); h.missed != 1 {

@@ -9,7 +9,7 @@ import (
 	"pim-ssh/broker/inventory"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/privileges"
-	"pim-ssh/pam/spool"
+	"pim-ssh/pam/storage"
 )
 
 // reach is what the holder of a grant could do on this host. residueWatcher.mu guards it.
@@ -87,15 +87,15 @@ func (w *residueWatcher) saveIdle() {
 	if len(idle) == 0 {
 		return
 	}
-	if err := w.Spool.PutJSON(idle, spool.PrivilegesDir, idleFile); err != nil {
+	if err := w.Spool.PutJSON(idle, storage.PrivilegesDir, idleFile); err != nil {
 		w.Log.Error("cannot save which grants are unused; they count as used", "error", err)
 	}
 }
 
 // takeIdle reads and removes idleFile.
 func (w *residueWatcher) takeIdle() (idle []broker.Stem) {
-	data, err := w.Spool.Read(spool.PrivilegesDir, idleFile)
-	if err != nil || atomicfile.Remove(w.Spool.Path(spool.PrivilegesDir, idleFile)) != nil ||
+	data, err := w.Spool.Read(storage.PrivilegesDir, idleFile)
+	if err != nil || atomicfile.Remove(w.Spool.Path(storage.PrivilegesDir, idleFile)) != nil ||
 		statement.DecodeStrict(data, &idle) != nil {
 		return nil
 	}

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"pim-ssh/broker/text"
-	"pim-ssh/pam/spool"
+	"pim-ssh/pam/storage"
 	"pim-ssh/pam/system"
 )
 
@@ -48,7 +48,7 @@ func TestRunWithoutOurLogIsReportedAsTyped(t *testing.T) {
 		Account: "root", Opened: h.clock.Now(), Asked: time.Now().UnixNano(), Cmdline: "sudo\x00id\x00"})
 	h.sudoRuns.poll()
 	h.Flush()
-	names, err := h.spool.List(spool.ReportDir)
+	names, err := h.spool.List(storage.ReportDir)
 	if err != nil || len(names) != 1 {
 		t.Fatalf("%q, %v", names, err)
 	}

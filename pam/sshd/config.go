@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"pim-ssh/pam/plan"
+	"pim-ssh/pam/enforce/plan"
 )
 
 // Directive is one line of an sshd configuration.

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"unicode"
 
-	"pim-ssh/pam/plan"
+	"pim-ssh/pam/enforce/plan"
 )
 
 // Connection has the criteria of a connection that a Match can test.

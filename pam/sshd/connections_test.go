@@ -3,7 +3,7 @@ package sshd
 import (
 	"testing"
 
-	"pim-ssh/pam/plan"
+	"pim-ssh/pam/enforce/plan"
 )
 
 func TestMatchedConnections(t *testing.T) {

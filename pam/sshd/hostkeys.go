@@ -15,8 +15,8 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/filewatch"
 	"pim-ssh/pam/system"
+	"pim-ssh/pam/system/filewatch"
 )
 
 // HostKeys reads the host keys of an sshd, from its own view of its configuration. It asks sshd again only if a file

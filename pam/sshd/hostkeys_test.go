@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/filewatch"
-	"pim-ssh/pam/plan"
+	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/system/filewatch"
 )
 
 // TestHostKeysFollowsSSHD rotates the host keys as an administrator does.

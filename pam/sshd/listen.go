@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
-	"pim-ssh/pam/plan"
-	"pim-ssh/pam/units"
+	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/system/units"
 )
 
 // Addresses returns where this machine's sshds listen, sorted. While their socket unit is active, systemd listens for

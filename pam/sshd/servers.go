@@ -12,9 +12,9 @@ import (
 	"strings"
 	"syscall"
 
-	"pim-ssh/pam/plan"
+	"pim-ssh/pam/enforce/plan"
 	"pim-ssh/pam/system"
-	"pim-ssh/pam/units"
+	"pim-ssh/pam/system/units"
 )
 
 // otherServers are SSH servers that cannot enforce grants: they read neither sshd_config nor our PAM lines.

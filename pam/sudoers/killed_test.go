@@ -13,7 +13,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/policy"
-	"pim-ssh/pam/killtest"
+	"pim-ssh/pam/hosttest/killtest"
 )
 
 // writerEnv makes this test binary an agent that writes a grant's sudoers file into the directory it names.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/go-json-experiment/json"
 
-	"pim-ssh/pam/link"
+	"pim-ssh/pam/uplink/link"
 )
 
 // askTimeout is how long root may take to answer. Prometheus waits 10 s by default.

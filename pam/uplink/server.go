@@ -3,7 +3,7 @@
 // It has all of the host's TLS and HTTP, and no secret of the deployment: root signs each handshake for it. It saves
 // nothing, decides nothing and does not decode frames. Root verifies what it delivers, so it is not trusted code.
 //
-// pam/link has the protocol and root's end. Read server.go first.
+// pam/uplink/link has the protocol and root's end. Read server.go first.
 package uplink
 
 import (
@@ -27,7 +27,7 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/text"
 	"pim-ssh/broker/watch"
-	"pim-ssh/pam/link"
+	"pim-ssh/pam/uplink/link"
 )
 
 // maxFromRoot is the largest message of root in bytes. A call may hold a policy that brokers lack.

@@ -24,7 +24,7 @@ import (
 	"pim-ssh/broker/hoststate"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/watch"
-	"pim-ssh/pam/link"
+	"pim-ssh/pam/uplink/link"
 	"pim-ssh/pam/uplink/uplinktest"
 )
 

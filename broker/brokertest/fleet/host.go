@@ -22,7 +22,7 @@ import (
 	"pim-ssh/broker/watch"
 )
 
-// The agent's times (pam/follow, pam/ledger).
+// The agent's times (pam/uplink/follow, pam/agent/ledger).
 const (
 	firstPause   = 250 * time.Millisecond
 	lastPause    = 10 * time.Second

@@ -18,7 +18,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
-	"pim-ssh/pam/wire"
+	"pim-ssh/pam/module/wire"
 )
 
 // options are the flags of pim-ssh sudo.

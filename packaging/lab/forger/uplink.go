@@ -12,7 +12,7 @@ import (
 	"github.com/go-json-experiment/json"
 	"golang.org/x/crypto/ssh"
 
-	"pim-ssh/pam/link"
+	"pim-ssh/pam/uplink/link"
 )
 
 // Uplink is a pim-uplink that the attacker runs, on the socket at which a host's root agent calls. It asks no broker:

@@ -13,11 +13,11 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/watch"
 	"pim-ssh/pam/agent"
-	"pim-ssh/pam/follow"
+	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/hosttest"
-	"pim-ssh/pam/ledger"
-	"pim-ssh/pam/spool"
+	"pim-ssh/pam/storage"
 	"pim-ssh/pam/sudoers"
+	"pim-ssh/pam/uplink/follow"
 )
 
 // Reporter is what a real agent and its follower report to.
@@ -35,7 +35,7 @@ type Agent struct {
 
 // New returns an agent that has recovered and does not run yet. It dials no broker. Its rules make sudo log only if
 // the machine's directory has a file sudoers.
-func New(m *hosttest.Machine, newReporter func(*ledger.Ledger, *spool.Spool) (Reporter, error)) *Agent {
+func New(m *hosttest.Machine, newReporter func(*ledger.Ledger, *storage.Spool) (Reporter, error)) *Agent {
 	m.T.Helper()
 	must := func(err error) {
 		m.T.Helper()

@@ -9,8 +9,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"pim-ssh/pam/link"
 	"pim-ssh/pam/uplink"
+	"pim-ssh/pam/uplink/link"
 )
 
 // Start runs an uplink until the test ends.

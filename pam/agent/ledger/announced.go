@@ -1,0 +1,85 @@
+package ledger
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/clock"
+	"pim-ssh/pam/storage"
+)
+
+// announced is the next policy revision, which custodians signed in place of the stewards. This host adopts it when
+// brokers do, but not before the delay in the policy has passed since the host first saw it, by its own clock. So
+// stewards have that long to object, even if an attacker controls brokers and holds stolen keys.
+type announced struct {
+	Proof statement.Proof   `json:"proof"`
+	Seen  statement.Time    `json:"seen"`  // by the wall clock, which is used after a boot
+	Boot  string            `json:"boot"`  // id of the boot in which Since was read
+	Since statement.Seconds `json:"since"` // boottime of Seen, which setting the clock does not change
+
+	delay   time.Duration
+	inForce bool // brokers have adopted it: they sent it as a policy, and not as announced
+}
+
+// takeAnnounced notes a revision that custodians signed. It ignores other announced revisions.
+func (r *Receiver) takeAnnounced(p statement.Proof, inForce bool) error {
+	l := r.ledger
+	_, err := l.Chain().Advance(p)
+	var early *policy.Announced
+	if !errors.As(err, &early) {
+		return nil
+	}
+	if r.announced == nil || r.announced.Proof.Hash() != p.Hash() {
+		r.announced = l.firstSeen(p)
+		r.announced.delay = early.Delay.Std()
+		l.log.Error("POLICY: custodians signed a revision in place of the stewards", "revision", early.Revision,
+			"custodians", early.By, "counts from", statement.TimeOf(l.clock.Wall().Add(r.announced.remaining(l.clock))),
+			"hint", "if the stewards are not lost, tell them now")
+	}
+	r.announced.inForce = r.announced.inForce || inForce
+	return r.followAnnounced()
+}
+
+// firstSeen returns since when this host knows a revision. It reads that from disk, so that a restarted agent does
+// not wait from the start again.
+func (l *Ledger) firstSeen(p statement.Proof) *announced {
+	var noted announced
+	data, err := l.spool.Read(storage.AnnouncedFile)
+	if err != nil || statement.DecodeStrict(data, &noted) != nil || noted.Proof.Hash() != p.Hash() {
+		noted = announced{Proof: p, Seen: l.clock.Now(), Boot: l.config.BootID, Since: wholeSeconds(l.clock.Boot())}
+		if err := l.spool.PutJSON(noted, storage.AnnouncedFile); err != nil {
+			l.log.Error("cannot save when the custodians' revision was first seen; a restart begins its delay again", "error", err)
+		}
+	}
+	if noted.Boot != l.config.BootID {
+		noted.Since = wholeSeconds(contactAt(noted.Seen, l.clock).Boot)
+	}
+	return &noted
+}
+
+// remaining is how long this host still waits; ≤ 0 when the delay is over.
+func (a *announced) remaining(c clock.Clock) time.Duration {
+	return a.delay - (c.Boot() - a.Since.Std())
+}
+
+func wholeSeconds(d time.Duration) statement.Seconds { return statement.Seconds(d / time.Second) }
+
+// followAnnounced adopts the announced revision once brokers have done so and its delay is over here. Everything is
+// then requested again, because this host could not check what came meanwhile under that revision.
+func (r *Receiver) followAnnounced() error {
+	if r.announced == nil || !r.announced.inForce || r.announced.remaining(r.ledger.clock) > 0 {
+		return nil
+	}
+	next, err := r.ledger.Chain().Adopt(r.announced.Proof)
+	if err != nil {
+		r.announced = nil // the stewards signed another
+		return nil
+	}
+	if err := r.followPolicy(next); err != nil {
+		return err
+	}
+	return fmt.Errorf("policy changed: %w", ErrStartOver)
+}

@@ -1,0 +1,206 @@
+package ledger
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/clock"
+	"pim-ssh/pam/doctor/finding"
+	"pim-ssh/pam/system"
+)
+
+// blockConfig is what a list needs of the host.
+type blockConfig struct {
+	StateDir    string // /var/lib/pim-ssh
+	RunDir      string // /run/pim-ssh
+	CountFile   string // in the spool: how many keys are blocked, so that a lost list is noticed after a reboot
+	Hierarchies []system.Hierarchy
+	IsEnforcing func() bool
+	Clock       clock.Clock
+	Log         *slog.Logger
+}
+
+// blockList is the blocked keys of a host. Only keys that a policy revision has listed can be in it, so the stewards
+// bound its size. It is safe for concurrent use.
+type blockList struct {
+	config blockConfig
+
+	// syncing is held during sync, which alone uses files and count. Answers to sudo never wait for the disk.
+	syncing sync.Mutex
+	files   []*listFile
+	count   int // what CountFile says
+
+	mu         sync.Mutex // guards the fields below; locked after syncing
+	blocked    map[statement.Key]block
+	changes    uint64 // of blocked; a file that was written before the last change is out of date
+	logins     earlierLogins
+	lost       int                     // keys that the files had lost at the start, until a broker has sent them all
+	notLifted  map[statement.Key]error // why the lift that brokers show does not count here
+	named      map[statement.Key]bool  // blocked keys that brokers have named since the last complete
+	forgotten  map[statement.Key]bool  // blocked keys that the brokers do not know of
+	unwritten  error                   // why the last sync failed
+	repaired   string                  // the file that was repaired last
+	repairedAt time.Duration           // boottime
+}
+
+// block is what a host keeps of the newest verified block of a key.
+type block struct {
+	of    statement.Person
+	order broker.BlockOrder
+}
+
+// take verifies a block or a lift of one key and applies it. sync then writes the change.
+//
+// A valid block always counts, also an old one: brokers can take access away in other ways too. A lift counts only if
+// it comes after the newest block that this host knows.
+func (l *blockList) take(chain policy.Chain, key statement.Key, p statement.Proof) error {
+	b, signer, err := broker.CheckBlockOnHost(chain, p, key)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	known, isBlocked := l.blocked[key]
+	if delete(l.forgotten, key); isBlocked || err == nil {
+		l.named[key] = true
+	}
+	switch {
+	case b.Lift && !isBlocked:
+		return nil
+	case b.Lift:
+		return l.lift(key, b, signer, err)
+	case err != nil:
+		return err
+	case !isBlocked:
+		l.config.Log.Warn("key blocked", "key", key.Fingerprint(), "of", b.Of, "by", b.Person, "why", b.Why)
+		l.logins.pending = append(l.logins.pending, key)
+	}
+	delete(l.notLifted, key)
+	order := broker.OrderOf(b)
+	// A signer can name any future revision, and no lift would ever come after that. If the revision is real, brokers
+	// send the block again once this host has it, because the digests differ.
+	order.Revision = min(order.Revision, chain.Ref().Revision)
+	if !isBlocked || order.After(known.order) {
+		l.blocked[key] = block{b.Of, order}
+		l.changes++
+	}
+	return nil
+}
+
+// lift ends the block of a key, unless the statement is invalid or does not fit that block. The caller holds mu.
+func (l *blockList) lift(key statement.Key, b statement.Block, signer statement.Key, invalid error) error {
+	known := l.blocked[key]
+	_, signerIsBlocked := l.blocked[signer]
+	switch {
+	case invalid != nil:
+		l.notLifted[key] = invalid
+	case b.Of != known.of:
+		l.notLifted[key] = fmt.Errorf("it names %s, and the key was blocked as one of %s", b.Of, known.of)
+	case signerIsBlocked:
+		l.notLifted[key] = fmt.Errorf("%s signed it with a blocked key", b.Person)
+	case !broker.OrderOf(b).After(known.order):
+		l.notLifted[key] = errors.New("it is not newer than the block")
+	default:
+		l.config.Log.Warn("block lifted", "key", key.Fingerprint(), "of", b.Of, "by", b.Person, "why", b.Why)
+		l.remove(key)
+	}
+	return l.notLifted[key]
+}
+
+// remove takes a key off the list. The caller holds mu.
+func (l *blockList) remove(key statement.Key) {
+	delete(l.blocked, key)
+	delete(l.notLifted, key)
+	delete(l.forgotten, key)
+	l.changes++
+}
+
+// complete says that a broker has sent every block that this host lacked. With all, it has just named every key that
+// it knows of. The others stay blocked.
+func (l *blockList) complete(all bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.lost = 0
+	for key := range l.blocked {
+		if all && !l.named[key] {
+			l.forgotten[key] = true
+		}
+	}
+	clear(l.named)
+}
+
+// digest returns the hash by which a broker sees whether this host lacks a block or a lift.
+func (l *blockList) digest() statement.Hash {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	orders := make(map[statement.Key]broker.BlockOrder, len(l.blocked))
+	for key, b := range l.blocked {
+		orders[key] = b.order
+	}
+	return broker.BlocksDigest(orders)
+}
+
+// isEmpty reports whether no key is blocked.
+func (l *blockList) isEmpty() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return len(l.blocked) == 0
+}
+
+// checkSigners refuses a grant that a blocked key asked for, approved, or named a key for. Honest brokers have ended
+// such a grant, unless a restore made them forget the block.
+func (l *blockList) checkSigners(d broker.Dossier) error {
+	for _, p := range slices.Concat([]statement.Proof{d.Request}, d.Decisions, d.Certificates) {
+		o, err := statement.Open(p)
+		if err != nil {
+			continue // it proves nothing
+		}
+		l.mu.Lock()
+		b, isBlocked := l.blocked[o.Signers[0].Key]
+		l.mu.Unlock()
+		if isBlocked {
+			return fmt.Errorf("grant %s was signed with the key %s of %s, which is blocked on this host",
+				d.Stem().Grant(), o.Signers[0].Key.Fingerprint(), b.of)
+		}
+	}
+	return nil
+}
+
+// repairShownFor is how long a repair stays among the findings, so that operators hear of it.
+const repairShownFor = 10 * time.Minute
+
+// findings returns what is wrong with the list, one finding for each id at most. None keeps a grant from starting.
+func (l *blockList) findings() []finding.Finding {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	var found []finding.Finding
+	add := func(id finding.ID, where, what, next string) {
+		found = append(found, finding.New(id, where, what, next))
+	}
+	if l.unwritten != nil {
+		add(finding.BlockedKeysUnwritten, l.config.StateDir, "cannot save the list of blocked keys, so a blocked key may open accounts now or after a reboot: "+l.unwritten.Error(), "df "+l.config.StateDir)
+	}
+	if l.lost > 0 {
+		add(finding.BlockedKeysLost, l.config.StateDir, fmt.Sprintf("the list has lost %d of its blocked keys, which open accounts until a broker sends them again", l.lost), "pim-hostd doctor")
+	}
+	if l.repaired != "" && l.config.Clock.Boot()-l.repairedAt < repairShownFor {
+		add(finding.BlockedKeysRepaired, l.repaired, "the list of blocked keys was missing or changed, and was written again", "find out who changed it: journalctl -u pim-hostd")
+	}
+	if len(l.notLifted) > 0 {
+		key := slices.Min(slices.Collect(maps.Keys(l.notLifted)))
+		name := key.Fingerprint()
+		add(finding.BlockNotLifted, name, fmt.Sprintf("this key of %s stays blocked here, because this host refused the statement that unblocks it: %v", l.blocked[key].of, l.notLifted[key]),
+			"pim-ssh key block "+name+" --why …; then, if it is to be lifted: pim-ssh key unblock "+name+" --why …")
+	}
+	if len(l.forgotten) > 0 {
+		key := slices.Min(slices.Collect(maps.Keys(l.forgotten)))
+		add(finding.BlockForgotten, key.Fingerprint(), fmt.Sprintf("this key of %s is blocked here, but the brokers do not know that, as after a restore; such keys: %d", l.blocked[key].of, len(l.forgotten)),
+			"pim-ssh key block "+key.Fingerprint()+" --why …")
+	}
+	return found
+}

@@ -1,0 +1,239 @@
+package ledger
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"log/slog"
+	"maps"
+	"os"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/audit"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/clock"
+	"pim-ssh/pam/doctor/finding"
+	"pim-ssh/pam/storage"
+	"pim-ssh/pam/system"
+	"pim-ssh/pam/uplink/link"
+)
+
+// Config is what a ledger needs of the machine. All fields are needed.
+type Config struct {
+	Spool        *storage.Spool
+	RunDir       string             // /run/pim-ssh
+	EnforcingDir string             // /var/lib/pim-ssh/enforcing, which exists while this host enforces
+	MachineID    statement.Hash     // see HashMachineID
+	BootID       string             // the kernel's
+	Hierarchies  []system.Hierarchy // of cgroups, where logind keeps its sessions
+	KeyFetcher   link.KeyFetcher
+	Limits       Limits
+	Clock        clock.Clock
+	Random       io.Reader
+	Log          *slog.Logger
+}
+
+// Ledger is everything that this host knows about grants. It is safe for concurrent use, and its methods return copies.
+//
+// The Receiver changes it, the agent (EndLapsed, Maintain, Prune, Reload, SetAccount), pam/uplink/follow (FetchKeys) and
+// pam/doctor/health (SetFindings, SetSudoError). The lock order is saving, then mu.
+// The only code of a caller that runs under one of them is the fits of Find.
+type Ledger struct {
+	config    Config
+	spool     *storage.Spool
+	clock     clock.Clock
+	log       *slog.Logger
+	lockFile  *os.File
+	enrolment storage.Enrolment
+	blocks    *blockList
+
+	changed, policyChanged clock.Event
+
+	// saving is held while the spool and memory change together, so that Reload and Prune never see one change without
+	// the other. It is held over disk writes and signature checks; no answer to sshd or sudo waits for it. It guards
+	// forgotten.
+	saving    sync.Mutex
+	forgotten storage.Forgotten
+
+	// Only Maintain and Prune use these two, and only the agent's loop calls them.
+	certain      certainTime
+	nextExpiryAt time.Duration // boottime of the next search for expired tombstones
+
+	// mu guards everything below. It is never held over a write to the spool, and over signature checks only when the
+	// policy changes.
+	mu         sync.RWMutex
+	host       broker.Host
+	chain      policy.Chain
+	epoch      storage.Epoch
+	checkpoint *audit.Signed // the newest that was verified here; nil before the first
+	// A dossier is never dropped while something of its grant is on the machine.
+	dossiers   map[broker.Stem]*heldDossier
+	tombstones map[statement.Hash]storage.Tombstone // by request, also for requests whose dossier never came
+	contact    Contact
+	skew       statement.Seconds
+	rules      int64
+	newestTime statement.Time
+	stops      stopReasons
+	disk       diskState
+	findings   Findings
+	warnings   map[finding.ID]finding.Finding
+	keyCopies  map[statement.IssuerName]keyCopy
+	keyErrors  map[statement.IssuerName]error // of the last fetch
+}
+
+// Open takes the machine's one agent lock, reads the spool and proves every dossier in it. The caller calls Close.
+func Open(c Config) (*Ledger, error) {
+	lockFile, err := lockOutOtherAgents(c.RunDir)
+	if err != nil {
+		return nil, err
+	}
+	l := &Ledger{config: c, spool: c.Spool, clock: c.Clock, log: c.Log, lockFile: lockFile,
+		changed: clock.NewEvent(), policyChanged: clock.NewEvent(),
+		dossiers: map[broker.Stem]*heldDossier{}, warnings: map[finding.ID]finding.Finding{}}
+	saved, err := l.spool.Load()
+	if err == nil {
+		err = l.spool.CheckMachine(c.MachineID)
+	}
+	if err != nil {
+		return nil, errors.Join(err, l.Close())
+	}
+
+	l.enrolment, l.host, l.chain, l.epoch = saved.Enrolment, saved.Enrolment.Host, saved.Chain, saved.Epoch
+	l.checkpoint = l.loadCheckpoint(saved.Chain)
+	l.contact, l.newestTime = contactAt(saved.Contact, l.clock), saved.NewestTime
+	l.certain = certainTime{time: saved.CertainTime, boot: l.clock.Boot(), saved: saved.CertainTime}
+	l.tombstones, l.forgotten = saved.Tombstones, saved.Forgotten
+	if saved.NewestTimeRemoved {
+		l.rewindForgotten(l.clock.Now())
+	}
+	l.stops = stopReasons{hostRemoved: saved.Removed, epochDamaged: saved.EpochError, policyBroken: saved.PolicyError}
+	if saved.PolicyError != nil {
+		l.log.Error("granting has stopped on this host", "why", saved.PolicyError)
+	}
+	if saved.Removed != nil {
+		l.log.Error("granting has stopped on this host", "why", saved.Removed, "try", storage.RemovedHint)
+	}
+	for stem, d := range saved.Dossiers {
+		l.logIfRefused(l.hold(d, prove(l.chain, d, saved.ProviderKeys[stem], l.host)))
+	}
+	l.keyCopies, l.keyErrors = l.loadKeyCopies(), map[statement.IssuerName]error{}
+	l.blocks = openBlockList(blockConfig{StateDir: filepath.Dir(c.EnforcingDir), RunDir: c.RunDir,
+		CountFile: l.spool.Path(storage.BlockCountFile), Hierarchies: c.Hierarchies, IsEnforcing: l.IsEnforcing,
+		Clock: c.Clock, Log: c.Log})
+	l.blocks.sync(l.chain.Current())
+
+	// This write shows whether the disk takes any, before anything may start.
+	l.spool.Reserve()
+	l.saveNewestTime(max(l.newestTime, l.clock.Now()))
+	l.proveWaiting()
+	return l, nil
+}
+
+// lockOutOtherAgents makes a second agent exit: two would write the same spool, and open and end the same grants.
+func lockOutOtherAgents(runDir string) (*os.File, error) {
+	if err := os.MkdirAll(runDir, 0o755); err != nil {
+		return nil, err
+	}
+	f, err := os.OpenFile(filepath.Join(runDir, "agent.lock"), os.O_RDWR|os.O_CREATE, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	if err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
+		return nil, errors.Join(fmt.Errorf("another pim-hostd runs on this machine: systemctl status pim-hostd: %w", err),
+			f.Close())
+	}
+	return f, nil
+}
+
+// Close releases the agent lock, also when a child process that is just being started has the lock file open too.
+func (l *Ledger) Close() error {
+	return errors.Join(unix.Flock(int(l.lockFile.Fd()), unix.LOCK_UN), l.lockFile.Close())
+}
+
+var errNotInSpool = errors.New("its dossier is no longer in the spool")
+
+// Reload takes the spool's present content into the ledger. It never walks the policy back and never forgets an end.
+func (l *Ledger) Reload() error {
+	defer l.proveWaiting()
+	l.saving.Lock()
+	defer l.saving.Unlock()
+	saved, err := l.spool.Load()
+	if err != nil {
+		return err
+	}
+	if onDisk, known := saved.Chain.Ref().Revision, l.Chain().Ref().Revision; onDisk < known {
+		return fmt.Errorf("the spool holds policy revision %d, which is older than revision %d in use", onDisk, known)
+	}
+	proved := map[broker.Stem]Grant{}
+	for stem, d := range saved.Dossiers {
+		proved[stem] = prove(saved.Chain, d, saved.ProviderKeys[stem], saved.Enrolment.Host)
+	}
+
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.chain, l.host.Labels, l.stops[policyBroken] = saved.Chain, saved.Enrolment.Host.Labels, saved.PolicyError
+	l.newestTime = max(l.newestTime, saved.NewestTime)
+	if saved.Contact != 0 {
+		l.contact = contactAt(saved.Contact, l.clock)
+	}
+	maps.Copy(l.tombstones, saved.Tombstones)
+	for stem, d := range saved.Dossiers {
+		l.hold(d, proved[stem])
+	}
+	for stem, h := range l.dossiers {
+		if _, isSaved := saved.Dossiers[stem]; !isSaved && h.grant.Tombstone == nil && !h.dossierUnsaved {
+			h.grant.Refused = errNotInSpool
+		}
+		l.logIfRefused(h)
+	}
+	if saved.PolicyError != nil {
+		l.log.Error("granting has stopped on this host", "why", saved.PolicyError)
+	}
+	l.log.Info("spool read", "policy", l.chain.Ref().Revision, "dossiers", len(saved.Dossiers))
+	return nil
+}
+
+// Maintain does what is due by time alone: it advances the newest time seen, and tries a disk that failed again. The
+// agent's loop calls it at the start of each round.
+func (l *Ledger) Maintain() {
+	l.advanceCertainTime()
+	l.raiseNewestTime()
+	l.saveUnsavedEnds()
+}
+
+// Changed is set whenever a grant may have to be opened or ended. The agent's loop alone waits for it.
+func (l *Ledger) Changed() clock.Event { return l.changed }
+
+// PolicyChanged is set by each new policy revision. One goroutine waits for it.
+func (l *Ledger) PolicyChanged() clock.Event { return l.policyChanged }
+
+// Enrolment returns this host's token and identity.
+func (l *Ledger) Enrolment() storage.Enrolment { return l.enrolment }
+
+// Host returns the name and labels of this host.
+func (l *Ledger) Host() broker.Host {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	return l.host
+}
+
+// Chain returns the policy in force.
+func (l *Ledger) Chain() policy.Chain {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	return l.chain
+}
+
+// IsEnforcing looks at the disk each time, by the same rule as the C module: this host only observes when the directory
+// is plainly absent, and not when it cannot be read.
+func (l *Ledger) IsEnforcing() bool {
+	_, err := os.Lstat(l.config.EnforcingDir)
+	return !errors.Is(err, fs.ErrNotExist)
+}

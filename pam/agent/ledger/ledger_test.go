@@ -1,0 +1,178 @@
+package ledger
+
+import (
+	"crypto/rand"
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/watch"
+	"pim-ssh/pam/doctor/finding"
+	"pim-ssh/pam/hosttest"
+	"pim-ssh/pam/report"
+	"pim-ssh/pam/storage"
+)
+
+// testLedger is a ledger with its receiver and a real reporter. The test plays the broker and the agent's loop.
+type testLedger struct {
+	*Ledger
+	*Receiver
+	machine  *hosttest.Machine
+	reporter *report.Reporter
+}
+
+func configOf(m *hosttest.Machine) Config {
+	return Config{Spool: m.Spool(), RunDir: filepath.Join(m.Dir, "run"), EnforcingDir: filepath.Join(m.Dir, "enforcing"),
+		MachineID: hosttest.MachineID, BootID: m.BootID, Limits: DefaultLimits(), Clock: m.Clock.Clock(), Random: rand.Reader,
+		Log: m.Log.Logger(), KeyFetcher: m.KeyFetcher()}
+}
+
+func openLedger(m *hosttest.Machine) *testLedger {
+	m.T.Helper()
+	l, err := Open(configOf(m))
+	if err != nil {
+		m.T.Fatal(err)
+	}
+	m.T.Cleanup(func() { _ = l.Close() })
+	reporter, err := report.New(report.Config{Host: l, Identity: l.enrolment.Identity, Spool: l.spool, Clock: l.clock, Log: l.log})
+	if err != nil {
+		m.T.Fatal(err)
+	}
+	return &testLedger{l, l.NewReceiver(reporter, func(statement.Restore, uint64) {}), m, reporter}
+}
+
+// reopen returns the ledger of the next agent.
+func (l *testLedger) reopen() *testLedger {
+	_ = l.Close()
+	return openLedger(l.machine)
+}
+
+// runLoop does to the ledger what the agent's loop does when nothing is on the machine, until it has no more work.
+func (l *testLedger) runLoop() {
+	for l.changed.Set(); len(l.changed) > 0; {
+		<-l.changed
+		l.Maintain()
+		for _, stem := range l.Stems() {
+			if g, _ := l.Lookup(stem); g.IsOver(l.clock.Now()) {
+				if err := l.EndLapsed(stem); err != nil {
+					l.machine.T.Fatal(err)
+				}
+				l.MarkReported(stem)
+			}
+		}
+		l.Prune(nil)
+	}
+}
+
+// wantOpens checks whether the agent may open a grant now.
+func (l *testLedger) wantOpens(stem broker.Stem, want bool) {
+	l.machine.T.Helper()
+	g, err := l.Proved(stem)
+	if err == nil {
+		err = l.Snapshot().MayOpen(g.Grant)
+	}
+	if (err == nil) != want {
+		l.machine.T.Errorf("%s: want it to open: %v; got %v\n%s", stem, want, err, l.machine.Log)
+	}
+}
+
+// reported returns what was reported so far.
+func (l *testLedger) reported() []statement.Report {
+	l.reporter.Flush()
+	return l.machine.Reports()
+}
+
+func (l *testLedger) logHead() statement.LogHead {
+	head, _ := l.SeenRecord()
+	return head
+}
+
+// beatOf is a frame that says only the time.
+func beatOf(m *hosttest.Machine) watch.Frame {
+	return watch.Frame{Beat: statement.TimeOf(m.Clock.Wall())}
+}
+
+func TestASpoolThatWasCopiedFromAnotherMachineIsRefused(t *testing.T) {
+	c := configOf(hosttest.NewMachine(t, brokertest.New(t, nil)))
+	c.MachineID = HashMachineID("m2")
+	if l, err := Open(c); err == nil {
+		t.Error("another machine took the spool", l.Close())
+	}
+}
+
+func TestASecondLedgerIsRefused(t *testing.T) {
+	m := hosttest.NewMachine(t, brokertest.New(t, nil))
+	first := openLedger(m)
+	if _, err := Open(configOf(m)); err == nil || !strings.Contains(err.Error(), "another pim-hostd") {
+		t.Errorf("beside the first: %v", err)
+	}
+	first.reopen()
+}
+
+// Each reason stops starts by itself, and taking one back leaves the others.
+func TestReasonsToStopAreIndependent(t *testing.T) {
+	m := hosttest.NewMachine(t, brokertest.New(t, nil))
+	stem := m.StoreDossier(hosttest.DBAdminDossier("alice", "db1")(m.Deployment))
+	l := openLedger(m)
+	for reason := range sudoUnsafe {
+		l.setStop(reason, errors.New("it holds"))
+		l.wantOpens(stem, false)
+		if reason > 0 {
+			l.setStop(reason-1, nil)
+			l.wantOpens(stem, false)
+		}
+	}
+	l.setStop(sudoUnsafe-1, nil)
+	l.SetSudoError(errors.New("sudo is too old"))
+	g, _ := l.Lookup(stem)
+	if s := l.Snapshot(); s.MayOpen(g.Grant) != nil || s.WhyWithheld(finding.Logins, g.Grant) != nil || s.WhyWithheld(finding.Sudo, g.Grant) == nil {
+		t.Errorf("an old sudo must stop sudo alone: stopped by %v, sudo by %v", s.Stopped, s.SudoError)
+	}
+}
+
+func TestALostRevisionStopsGrantingUntilItIsBack(t *testing.T) {
+	deployment := brokertest.New(t, nil)
+	m := hosttest.NewMachine(t, deployment)
+	s := m.Spool()
+	two := hosttest.NextRevision(deployment, func(doc *policy.Document) { doc.Operators = []statement.Person{"dave", "gwen"} })
+	if err := s.PutPolicy(two); err != nil {
+		t.Fatal(err)
+	}
+	m.LoadSpool()
+	if err := os.Remove(s.Path(storage.PolicyDir, storage.PolicyName(2))); err != nil {
+		t.Fatal(err)
+	}
+	d := deployment.Dossier("alice", "db-admin", "db1", 600, brokertest.Key(t), "bob")
+	m.StoreDossier(d)
+	a := openLedger(m)
+	if a.Snapshot().Stopped == nil {
+		t.Fatal("granting goes on under the older revision")
+	}
+	a.runLoop()
+	if g := a.Find(func(broker.Grant) bool { return true }); len(g) != 1 || a.Snapshot().MayStart(g[0].Grant) == nil {
+		t.Error("a start is allowed while a revision is missing")
+	}
+	if err := a.takePolicy(two.Proofs()[1]); err != nil || a.Snapshot().Stopped != nil {
+		t.Errorf("the revision is back: %v, halt %v", err, a.Snapshot().Stopped)
+	}
+}
+
+func TestAnEndedDossierIsEndedForEver(t *testing.T) {
+	deployment := brokertest.New(t, nil)
+	m := hosttest.NewMachine(t, deployment)
+	d := deployment.Dossier("alice", "db-admin", "db1", 600, brokertest.Key(t), "bob")
+	ended := d
+	ended.Ended = &broker.Ended{How: broker.EndedByReturn, At: brokertest.Now()}
+	m.StoreDossier(ended)
+	m.LoadSpool()
+	m.StoreDossier(d)
+	a := openLedger(m)
+	a.runLoop()
+	a.wantOpens(d.Stem(), false)
+}

@@ -1,0 +1,185 @@
+package ledger
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/clock"
+	"pim-ssh/pam/doctor/finding"
+	"pim-ssh/pam/storage"
+)
+
+// Snapshot is one reading of the ledger and of both clocks. All checks of one decision use the same snapshot.
+type Snapshot struct {
+	clock.Moment
+
+	Host       broker.Host
+	Chain      policy.Chain
+	Epoch      storage.Epoch
+	Contact    Contact
+	Skew       statement.Seconds // how far this host's clock was ahead of the broker's at the last beat
+	Rules      int64             // version of the rules by which brokers decide, from the last beat; 0 before the first
+	NewestTime statement.Time    // that this host has seen
+	Findings   Findings
+
+	Stopped   error // why nothing may start at all
+	Removed   error // who removed this host, and why; it is part of Stopped
+	SudoError error // why no sudo may start: what is wrong with this machine's sudo
+}
+
+// Snapshot returns what is known at this moment.
+func (l *Ledger) Snapshot() Snapshot {
+	l.mu.RLock()
+	s := Snapshot{Host: l.host, Chain: l.chain, Epoch: l.epoch, Contact: l.contact, Skew: l.skew, Rules: l.rules,
+		NewestTime: l.newestTime, Findings: l.findings,
+		Stopped: errors.Join(l.stops[:sudoUnsafe]...), Removed: l.stops[hostRemoved], SudoError: l.stops[sudoUnsafe]}
+	l.mu.RUnlock()
+	s.Moment = l.clock.Moment()
+	return s
+}
+
+// MayStart returns an error if a grant may start nothing here and now. With MayStartPart and CheckSigners it is the
+// whole rule, except that the agent also checks that the grant's unit and timers exist.
+func (s Snapshot) MayStart(g broker.Grant) error {
+	if err := s.MayOpen(g); err != nil {
+		return err
+	}
+	return s.Contact.CheckFresh(g.Offline, s.Moment)
+}
+
+// MayStartPart is MayStart for one part of what the grant gives.
+func (s Snapshot) MayStartPart(part finding.Part, g broker.Grant) error {
+	if err := s.MayStart(g); err != nil {
+		return err
+	}
+	return s.WhyWithheld(part, g)
+}
+
+// MayOpen returns an error if the agent may not make a grant's unit here and now. That needs no recent contact.
+func (s Snapshot) MayOpen(g broker.Grant) error {
+	if err := s.checkGranting(); err != nil {
+		return err
+	}
+	if err := s.WhyRoleWithheld(g); err != nil {
+		return err
+	}
+	return g.LiveOn(s.Host, s.Now())
+}
+
+// MayExtend returns an error if an extension, whose own window may lie ahead, may not prolong the grant before it: one
+// that could start nothing prolongs nothing.
+func (s Snapshot) MayExtend(extension broker.Grant) error {
+	if err := s.checkGranting(); err != nil {
+		return err
+	}
+	switch {
+	case s.Now() >= extension.Expires:
+		return errors.New("the policy expired")
+	case extension.Newest > s.Now().Add(broker.MaxAhead):
+		return errors.New("one of its statements is dated in the future")
+	}
+	return s.WhyRoleWithheld(extension)
+}
+
+// checkGranting returns an error if no grant at all may start here now.
+func (s Snapshot) checkGranting() error {
+	switch {
+	case s.Stopped != nil:
+		return fmt.Errorf("granting has stopped on this host: %w", s.Stopped)
+	case s.Now().Add(clock.MaxBehind) < s.NewestTime:
+		return ErrClockBehind
+	}
+	return nil
+}
+
+// Reasons to refuse that callers tell apart.
+var (
+	ErrClockBehind = errors.New("this machine's clock is behind the newest time it has seen: set the clock (or, if that time was wrong, delete /var/lib/pim-ssh/host/floor and restart pim-hostd)")
+	ErrCopy        = errors.New("this machine is a copy of a host that is running")
+)
+
+// stopReason is a reason why this host starts nothing. Sessions that run are not affected.
+type stopReason int
+
+const (
+	hostRemoved    stopReason = iota // by an operator; this also ends every grant
+	hostCopied                       // another running machine has this identity
+	epochDamaged                     // the last restore cannot be read, so void requests are not known
+	policyBroken                     // a revision is missing, or the policy has a fork
+	diskUnwritable                   // an end could not be saved, and the next agent would undo it
+	sudoUnsafe                       // this machine's sudo cannot enforce; the last reason, and it stops sudo alone
+)
+
+// stopReasons is the set of reasons that hold now, each with its cause.
+type stopReasons [sudoUnsafe + 1]error
+
+// setStop sets the cause of a reason, nil if the reason does not hold, and returns the cause before.
+func (l *Ledger) setStop(reason stopReason, cause error) (before error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	before, l.stops[reason] = l.stops[reason], cause
+	return before
+}
+
+// SetCopied says whether another running machine has this host's identity. A copy starts nothing.
+func (l *Ledger) SetCopied(isCopy bool) {
+	if isCopy {
+		l.setStop(hostCopied, ErrCopy)
+	} else {
+		l.setStop(hostCopied, nil)
+	}
+}
+
+// SetSudoError says why no sudo may start under grants, nil if it may, and returns what was said before.
+func (l *Ledger) SetSudoError(cause error) (before error) {
+	defer l.changed.Set()
+	return l.setStop(sudoUnsafe, cause)
+}
+
+// strictLimit is the greatest age of the last contact under `offline: strict`: three beats.
+const strictLimit = 15 * time.Second
+
+// StaleError is returned when the last contact is older than a role allows. A retry does not help: somebody has to
+// reconnect the host to its brokers.
+type StaleError string
+
+func (s StaleError) Error() string { return string(s) }
+
+// StaleHint says what a person can do about a StaleError.
+const StaleHint = "pim-ssh host list, and tell an operator that this host is cut off"
+
+// Contact is when this host last had a valid beat from a broker, on both clocks, so that setting the wall clock back
+// does not make a contact newer. The zero value means never.
+type Contact struct {
+	Wall statement.Time
+	Boot time.Duration // the same moment on this boot's boottime clock
+}
+
+// contactAt makes a Contact of a wall time, which may be from before a restart.
+func contactAt(wall statement.Time, clock clock.Clock) Contact {
+	age := max(0, clock.Wall().Sub(wall.Std()))
+	return Contact{Wall: wall, Boot: clock.Boot() - age}
+}
+
+// CheckFresh returns an error if the last contact is too old for new starts under a role. Sessions that run continue.
+func (c Contact) CheckFresh(offline policy.Offline, m clock.Moment) error {
+	limit := strictLimit
+	switch offline.Mode {
+	case policy.OfflineWindow:
+		return nil
+	case policy.OfflineGrace:
+		limit = offline.Grace.Std()
+	}
+	if c.Wall == 0 {
+		return StaleError(fmt.Sprintf("this host has not heard from a broker yet (offline: %s)", offline.Mode))
+	}
+	if age := max(m.Wall.Sub(c.Wall.Std()), m.Boot-c.Boot); age > limit {
+		return StaleError(fmt.Sprintf("this host last heard from a broker %s ago and may start nothing after %s (offline: %s)",
+			age.Round(time.Second), limit, offline.Mode))
+	}
+	return nil
+}

@@ -1,0 +1,100 @@
+package ledger
+
+import (
+	"time"
+
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/clock"
+	"pim-ssh/pam/storage"
+)
+
+// The ledger remembers the newest time that this host has seen, so that a clock that is set back starts nothing.
+
+// certainTime is a time that has come even if this host's wall clock is wrong: the newest on which the host and a
+// broker agreed, plus what has passed since on the clock that nobody sets.
+type certainTime struct {
+	time  statement.Time // 0: no broker has agreed yet
+	boot  time.Duration  // the same moment on the boottime clock
+	saved statement.Time // what the spool has
+}
+
+// raiseNewestTime follows the clock and the statements of grants. Its regular write also shows whether the disk still
+// takes writes.
+func (l *Ledger) raiseNewestTime() {
+	m := l.clock.Moment()
+	newest := m.Now()
+	l.mu.RLock()
+	for _, h := range l.dossiers {
+		if h.grant.Refused == nil && h.grant.Newest <= m.Now().Add(clock.MaxBehind) {
+			newest = max(newest, h.grant.Newest)
+		}
+	}
+	l.mu.RUnlock()
+
+	l.mu.Lock()
+	newest = max(newest, l.newestTime)
+	raised := newest >= l.newestTime.Add(clock.MaxBehind/2) || l.newestTime == 0
+	if raised {
+		l.newestTime = newest
+	}
+	isDue := raised || l.disk.err != nil && m.Boot >= l.disk.nextTryAt
+	l.mu.Unlock()
+	if isDue {
+		l.saveNewestTime(newest)
+	}
+}
+
+// saveNewestTime writes the newest time, and notes by the outcome whether the disk works.
+func (l *Ledger) saveNewestTime(newest statement.Time) {
+	l.saving.Lock()
+	err := l.spool.PutTime(storage.NewestTimeFile, newest)
+	l.saving.Unlock()
+	if err != nil {
+		l.diskFailed(err)
+	} else {
+		l.diskWorks()
+	}
+}
+
+// advanceCertainTime keeps the certain time. It also lowers the newest time seen if only this host's clock ever showed
+// that time, and a broker agrees with the clock now: a clock that was ahead for a while must not keep everybody out
+// until its time comes. It never goes below the certain time, so a broker and a clock that is set back reopen nothing.
+func (l *Ledger) advanceCertainTime() {
+	s, c := l.Snapshot(), &l.certain
+	passed := (s.Boot - c.boot).Truncate(time.Second)
+	if c.boot += passed; c.time != 0 {
+		c.time = c.time.Add(statement.Seconds(passed / time.Second))
+	}
+	if s.Contact.Wall > c.time {
+		c.time, c.boot = s.Contact.Wall, s.Boot
+	}
+	c.time = min(c.time, max(s.NewestTime, s.Now()))
+	agrees := s.Contact.Wall != 0 && s.Boot-s.Contact.Boot <= strictLimit &&
+		s.Wall.Sub(s.Contact.Wall.Std()).Abs() <= strictLimit
+	if latest := s.Now().Add(clock.MaxBehind); agrees && c.time <= latest && latest < s.NewestTime {
+		lowered := max(s.Now(), c.time)
+		l.log.Warn("this machine's clock was ahead and agrees with the brokers again", "was", s.NewestTime, "now", lowered)
+		l.mu.Lock()
+		l.newestTime = lowered
+		l.mu.Unlock()
+		l.saveNewestTime(lowered)
+		l.rewindForgotten(lowered)
+	}
+	if c.time.Sub(c.saved) >= clock.MaxBehind/2 || c.time < c.saved {
+		c.saved = c.time
+		_ = l.spool.PutTime(storage.CertainTimeFile, c.time) // saveNewestTime reports a disk that fails
+	}
+}
+
+// rewindForgotten corrects what was forgotten under a time that turned out wrong.
+func (l *Ledger) rewindForgotten(now statement.Time) {
+	l.saving.Lock()
+	defer l.saving.Unlock()
+	if !l.spool.Has(storage.ForgottenFile) {
+		return
+	}
+	l.forgotten.Rewind(now)
+	if err := l.spool.PutForgotten(l.forgotten); err != nil {
+		l.log.Error("cannot save forgotten.json after the clock was corrected; after a restart new requests may be refused", "error", err)
+	}
+}

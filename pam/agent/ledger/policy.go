@@ -1,0 +1,108 @@
+package ledger
+
+import (
+	"errors"
+	"maps"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/clock"
+	"pim-ssh/pam/storage"
+)
+
+// takePolicy adds a revision to the chain. It refuses and logs one that does not follow. After a fork nothing starts on
+// this host any more.
+func (r *Receiver) takePolicy(p statement.Proof) error {
+	l := r.ledger
+	next, err := l.Chain().Advance(p)
+	var fork *policy.Fork
+	switch {
+	case errors.Is(err, policy.ErrKnown):
+		return nil
+	case errors.Is(err, policy.ErrAnnounced):
+		return r.takeAnnounced(p, true)
+	case errors.Is(err, policy.ErrGap) && r.announced != nil:
+		return nil // it follows the announced revision, and is requested again after that one
+	case errors.As(err, &fork):
+		if !r.throttle.Recently("fork", clock.LogPause) {
+			l.log.Error("GRANTING STOPS: policy forked", "error", err)
+		}
+		l.saving.Lock()
+		defer l.saving.Unlock()
+		l.setStop(policyBroken, err)
+		return l.spool.PutFork(fork)
+	case err != nil:
+		r.skipped.policyRefusedAt = l.clock.Boot()
+		l.warnOfPolicy(p.Payload, err)
+		if !r.throttle.Recently("policy\x00"+err.Error(), writePause) {
+			l.log.Error("policy revision refused", "error", err)
+		}
+		return nil
+	}
+	return r.followPolicy(next)
+}
+
+// TakeStewardsPolicies follows revisions from a source that is not known to be a broker, as far as stewards signed
+// them. What custodians signed in their place counts only from brokers, who announce it to everybody.
+func (r *Receiver) TakeStewardsPolicies(proofs []statement.Proof) {
+	for _, proof := range proofs {
+		next, err := r.ledger.Chain().Advance(proof)
+		if err != nil || r.followPolicy(next) != nil {
+			return
+		}
+	}
+}
+
+// followPolicy saves a verified policy and uses it from now on. A grant that was proved before and is not any more ends
+// for good, as it does on brokers.
+func (r *Receiver) followPolicy(next policy.Chain) error {
+	l := r.ledger
+	l.saving.Lock()
+	var err error
+	if !maps.Equal(l.Chain().Current().Brokers, next.Current().Brokers) {
+		// A broker that was removed from the policy may have named any index, and the others must not seem behind it.
+		r.reachedIndex = 0
+		err = l.spool.PutNumber(storage.LogIndexFile, 0)
+	}
+	r.announced = nil
+	err = errors.Join(err, l.spool.PutPolicy(next), atomicfile.Remove(l.spool.Path(storage.AnnouncedFile)))
+	broken := errors.Join(l.spool.CheckNewest(next), l.spool.CheckForks(next))
+	if storage.IsDiskError(err) {
+		l.diskFailed(err) // the policy is saved once the disk works, but what it takes away ends now
+	} else if err != nil {
+		l.saving.Unlock()
+		return err
+	}
+	lost := l.proveAgain(next, broken)
+	l.saving.Unlock()
+
+	l.revokeEach("the new policy revision does not allow it", lost)
+	l.proveWaiting()
+	r.forgetRefusedPolicy()
+	l.log.Info("policy followed", "revision", next.Ref().Revision)
+	l.policyChanged.Set()
+	return nil
+}
+
+// proveAgain puts a policy in force, proves every dossier under it, and returns those that no longer prove a grant.
+// Answers wait meanwhile, so none of them sees the new policy with an old proof.
+func (l *Ledger) proveAgain(chain policy.Chain, broken error) (lost map[broker.GrantID]*heldDossier) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	host, outsidePool := l.enrolment.HostUnder(chain)
+	l.chain, l.host.Labels, l.stops[policyBroken] = chain, host.Labels, errors.Join(broken, outsidePool)
+	lost = map[broker.GrantID]*heldDossier{}
+	for _, h := range l.dossiers {
+		if h.grant.Tombstone != nil {
+			continue
+		}
+		wasProved := h.grant.Refused == nil
+		h.grant = prove(chain, h.dossier, h.grant.kept, l.host).withAccountOf(h.grant)
+		if wasProved && h.grant.Refused != nil && broker.KindOf(h.grant.Refused) != broker.Unavailable {
+			lost[h.grant.ID] = h
+		}
+	}
+	return lost
+}

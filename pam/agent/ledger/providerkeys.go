@@ -1,0 +1,139 @@
+package ledger
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"net"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/go-json-experiment/json"
+
+	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/clock"
+)
+
+// The ledger has a copy of each provider's keys, which only pim-keyfetch can give it, from the address in the verified
+// policy. pam/uplink/follow says when to fetch and brings the pipe, and can only delay that.
+
+// KeysLife is how long a copy proves new grants. So brokers cannot hide for longer that a key was withdrawn.
+const KeysLife = 24 * time.Hour
+
+// keysFile has the copies for the next agent. It is in /run, because their age on the boottime clock ends with the boot.
+const keysFile = "provider-keys.json"
+
+// keyCopy is what a provider listed at one moment.
+type keyCopy struct {
+	Set  policy.KeySet     `json:"set"`
+	Wall statement.Time    `json:"fetched"`
+	Boot statement.Seconds `json:"boottime"`
+}
+
+// savedKeys is the content of keysFile.
+type savedKeys struct {
+	BootID string                           `json:"boot_id"`
+	Copies map[statement.IssuerName]keyCopy `json:"copies"`
+}
+
+// KeysAge returns the age of the copy of an issuer's keys, by the clock that makes it older. Without a copy from the
+// address in the policy it returns KeysLife.
+func (l *Ledger) KeysAge(name statement.IssuerName) time.Duration {
+	m := l.clock.Moment()
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	c, has := l.keyCopies[name]
+	if !has || c.Set.From != l.chain.Current().Issuers[name].KeySource() {
+		return KeysLife
+	}
+	return c.age(m)
+}
+
+func (c keyCopy) age(m clock.Moment) time.Duration {
+	return max(m.Wall.Sub(c.Wall.Std()), m.Boot-c.Boot.Std())
+}
+
+// believedKeys returns the copies that prove new grants now.
+func (l *Ledger) believedKeys() (sets []policy.KeySet) {
+	m := l.clock.Moment()
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	for _, c := range l.keyCopies {
+		if c.age(m) < KeysLife {
+			sets = append(sets, c.Set)
+		}
+	}
+	return sets
+}
+
+// FetchKeys replaces the copy of an issuer's keys, and proves the dossiers that wait. It holds no lock while it fetches.
+// open returns a pipe that is meant to lead to the provider.
+func (l *Ledger) FetchKeys(ctx context.Context, name statement.IssuerName,
+	open func(context.Context, statement.IssuerName) (*net.UnixConn, error)) error {
+	began, set := l.clock.Moment(), policy.KeySet{From: l.Chain().Current().Issuers[name].KeySource()}
+	pipe, err := open(ctx, name)
+	if err == nil {
+		set.Keys, err = l.config.KeyFetcher.Fetch(ctx, set.From, pipe)
+		pipe.Close()
+	}
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	l.mu.Lock()
+	if l.keyErrors[name] = err; err == nil {
+		l.keyCopies[name] = keyCopy{set, began.Now(), wholeSeconds(began.Boot)}
+	}
+	l.mu.Unlock()
+	if err != nil {
+		return err
+	}
+	l.proveWaiting()
+	l.saveKeyCopies()
+	return nil
+}
+
+// saveKeyCopies writes the copies, and forgets those of issuers that the policy no longer has.
+func (l *Ledger) saveKeyCopies() {
+	l.saving.Lock()
+	defer l.saving.Unlock()
+	l.mu.Lock()
+	maps.DeleteFunc(l.keyCopies, func(name statement.IssuerName, c keyCopy) bool {
+		return c.Set.From != l.chain.Current().Issuers[name].KeySource()
+	})
+	data, err := json.Marshal(savedKeys{l.config.BootID, l.keyCopies})
+	l.mu.Unlock()
+	if err == nil {
+		err = atomicfile.Write(filepath.Join(l.config.RunDir, keysFile), data, 0o600)
+	}
+	if err != nil {
+		l.log.Error("cannot save the copy of providers' keys; the next agent fetches them again", "error", err)
+	}
+}
+
+func (l *Ledger) loadKeyCopies() map[statement.IssuerName]keyCopy {
+	var saved savedKeys
+	data, err := os.ReadFile(filepath.Join(l.config.RunDir, keysFile))
+	if err == nil {
+		err = statement.DecodeStrict(data, &saved)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		l.log.Error("cannot read the saved copy of providers' keys; fetching them again", "error", err)
+	}
+	if err != nil || saved.BootID != l.config.BootID || saved.Copies == nil {
+		return map[statement.IssuerName]keyCopy{}
+	}
+	return saved.Copies
+}
+
+// whyWaiting says why a dossier waits for an issuer's keys. The caller holds mu.
+func (l *Ledger) whyWaiting(name statement.IssuerName) error {
+	if err := l.keyErrors[name]; err != nil {
+		return fmt.Errorf("this host cannot get the keys of the provider %s: %w", name, err)
+	}
+	return fmt.Errorf("this host has not found the key of its sign-in at the provider %s yet: try again in a minute", name)
+}

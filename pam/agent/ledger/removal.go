@@ -1,0 +1,44 @@
+package ledger
+
+import (
+	"errors"
+	"fmt"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/storage"
+)
+
+// When an operator removes this host from the deployment, the brokers send it the signed removal and nothing more.
+// The host ends everything that runs under grants and never starts anything again. It continues to refuse, because a
+// removed host must not become an open one. Root can restore /etc, or enrol the machine again.
+
+// takeRemoval checks a removal that a broker shows. It must name this machine, and its signer must have been an
+// operator in the policy that it names. From then on nothing starts, and that is saved before anything else happens.
+func (r *Receiver) takeRemoval(p statement.Proof) error {
+	l := r.ledger
+	body, err := broker.CheckRemoval(l.Chain(), p)
+	if broker.KindOf(err) == broker.Unavailable {
+		return ErrStartOver
+	}
+	if err == nil && !storage.IsRemovalOf(l.enrolment.Identity, body) {
+		err = fmt.Errorf("it names another machine, %s", body.Name)
+	}
+	if err != nil {
+		return fmt.Errorf("%w: %w", ErrInvalidRemoval, err)
+	}
+	removed := storage.RemovedError{Removal: body}
+	l.setStop(hostRemoved, removed)
+	err = l.spool.PutEnd(p, storage.RemovalFile)
+	if r.removalSaved = err == nil; err != nil {
+		l.diskFailed(err)
+	}
+	l.log.Warn("THIS HOST WAS REMOVED FROM THE DEPLOYMENT: what runs under grants ends, and nothing starts any more",
+		"operator", body.Person, "signed", body.Created, "why", body.Why, "try", storage.RemovedHint)
+	l.RevokeAll("this host was removed")
+	return errors.Join(removed, err)
+}
+
+// IsRemovalSaved reports whether this host was removed and has that on disk. Until then it needs brokers to show the
+// removal again.
+func (r *Receiver) IsRemovalSaved() bool { return r.removalSaved }

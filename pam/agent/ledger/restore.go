@@ -1,0 +1,90 @@
+package ledger
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/go-json-experiment/json"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/clock"
+	"pim-ssh/pam/storage"
+)
+
+// After the brokers were restored from a backup, they do not know which grants ended since the backup. So a restore
+// that an operator signed begins a new epoch, and every stream shows it first. This host then ends all its grants,
+// treats all earlier requests as void for ever, and follows no broker that still uses the record from before.
+
+// takeRestore checks a restore that a broker shows, and begins its epoch if it is newer than the present one.
+func (r *Receiver) takeRestore(p statement.Proof) error {
+	s := r.ledger.Snapshot()
+	if p.Hash() == s.Epoch.Proof.Hash() && !s.Epoch.IsZero() {
+		return nil
+	}
+	body, isOperator, err := checkRestore(s.Chain, p)
+	switch {
+	case broker.KindOf(err) == broker.Unavailable:
+		return ErrStartOver
+	case err == nil && body.Created > s.Now().Add(clock.MaxBehind):
+		err = fmt.Errorf("it was signed at %s, and it is %s here: check this machine's clock, and the operator's",
+			body.Created, s.Now())
+	}
+	if err != nil {
+		return fmt.Errorf("the broker sent an invalid restore: %w: %w", err, ErrOldEpoch)
+	}
+	mustBeShown := s.Epoch.MustBeShown(s.Chain)
+	switch {
+	case broker.RestoreFollows(body, s.Epoch.Restore), !mustBeShown && isOperator && body.Created > s.Epoch.Created:
+		r.beforeRestore(body, s.Epoch.Epoch)
+		return r.beginEpoch(storage.Epoch{Restore: body, Proof: p}, isOperator)
+	case mustBeShown:
+		return fmt.Errorf("it shows epoch %d, signed at %s: %w", body.Epoch, body.Created, ErrOldEpoch)
+	}
+	return nil
+}
+
+// checkRestore verifies a restore by the policy that it names, and reports whether its signer is still an operator.
+func checkRestore(chain policy.Chain, p statement.Proof) (body statement.Restore, isOperator bool, err error) {
+	if body, err = broker.CheckNewRestore(chain, p); err == nil {
+		return body, true, nil
+	}
+	if broker.KindOf(err) == broker.Unavailable {
+		return body, false, err
+	}
+	var named struct {
+		Policy statement.PolicyRef `json:"policy"`
+	}
+	if json.Unmarshal(p.Payload, &named) != nil {
+		return body, false, err
+	}
+	body, err = broker.CheckNewRestore(chain.Until(named.Policy.Revision), p)
+	return body, false, err
+}
+
+// beginEpoch ends everything. What it takes away is on disk before anything else happens. It drops the saved checkpoint
+// only if the restore says that its backup lacks events (Despite), and its signer is still an operator.
+func (r *Receiver) beginEpoch(e storage.Epoch, isOperator bool) error {
+	l := r.ledger
+	if err := errors.Join(l.spool.PutEnd(e.Proof, storage.EpochFile), l.spool.PutNumber(storage.LogIndexFile, 0)); err != nil {
+		l.diskFailed(err)
+		return err
+	}
+	if isOperator && e.Despite != "" {
+		if l.spool.Has(storage.CheckpointFile) {
+			l.spool.SetAside(fmt.Errorf("the record that was restored for epoch %d does not contain it: %s", e.Epoch, e.Despite),
+				storage.CheckpointFile)
+		}
+		l.setCheckpoint(nil)
+	}
+	r.reachedIndex, r.recordProvedAt, r.restoreProved = 0, 0, false
+	l.mu.Lock()
+	l.epoch, l.stops[epochDamaged] = e, nil
+	l.host.Restored = max(l.host.Restored, e.Created)
+	l.mu.Unlock()
+	l.log.Warn("THE BROKERS WERE RESTORED: every grant from before is void", "epoch", e.Epoch, "operator", e.Person,
+		"signed", e.Created, "why", e.Why, "despite", e.Despite)
+	l.revoke("it is from before the restore", func(g Grant) bool { return g.Refused == nil && g.Asked <= e.Created })
+	return ErrStartOver
+}

@@ -1,0 +1,104 @@
+package ledger
+
+import (
+	"errors"
+	"maps"
+	"slices"
+	"time"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/idtoken"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/storage"
+)
+
+// The keys that proved a grant are saved with its dossier, and count for it alone until it ends: a rotation ends no
+// window. A dossier whose key this host lacks proves nothing, and is proved again after each fetch.
+
+// withKeptKeys returns the chain for one dossier. Its keys outlast a revision that moves the issuer's address or CA.
+func withKeptKeys(chain policy.Chain, kept storage.ProviderKeys) policy.Chain {
+	var sets []policy.KeySet
+	for name, keys := range kept {
+		sets = append(sets, policy.KeySet{From: chain.Current().Issuers[name].KeySource(), Keys: keys})
+	}
+	return chain.WithKeys(sets)
+}
+
+// proveWithCopies is prove for a dossier that may need more keys than it has kept: it takes them from the believed
+// copies. A dossier keeps them only by proving a grant that is not dated ahead. Otherwise a stolen key could be laid in
+// store now, for a window long after the provider has withdrawn it.
+func (l *Ledger) proveWithCopies(d broker.Dossier, kept storage.ProviderKeys) Grant {
+	chain, host := l.Chain(), l.Host()
+	if len(chain.Current().Issuers) == 0 {
+		return prove(chain, d, kept, host)
+	}
+	keys, believed := storage.ProviderKeys{}, chain.WithKeys(l.believedKeys())
+	maps.Copy(keys, kept)
+	var lacks, copied statement.IssuerName
+	for _, s := range broker.SignInsOf(d) {
+		key, err := broker.KeyOfToken(withKeptKeys(chain, kept), s)
+		if err != nil {
+			if key, err = broker.KeyOfToken(believed, s); err == nil {
+				copied = s.Issuer
+			}
+		}
+		if err == nil && !slices.Contains(keys[s.Issuer], key) {
+			keys[s.Issuer] = append(slices.Clip(keys[s.Issuer]), key)
+		}
+		if errors.Is(err, idtoken.ErrNoKey) && chain.Current().Issuers[s.Issuer].KeysURL != "" {
+			lacks = s.Issuer
+		}
+	}
+	g := prove(chain, d, keys, host)
+	switch {
+	case g.Refused != nil:
+		g.kept, g.awaits = kept, lacks
+	case copied != "" && g.Newest > l.clock.Now().Add(broker.MaxAhead):
+		ahead := broker.Refuse(broker.Denied, "grant-future", g.ID, g.Newest)
+		if g = prove(chain, d, kept, host); g.Refused != nil {
+			g.Refused, g.awaits, g.isAhead = ahead, copied, true // this host's clock may be behind
+		}
+	}
+	return g
+}
+
+// proveWaiting proves those dossiers again that prove nothing, and that a provider's keys may help. It takes the lock
+// for one at a time, so that a revocation waits for no more than that.
+func (l *Ledger) proveWaiting() {
+	if len(l.Chain().Current().Issuers) == 0 {
+		return
+	}
+	for _, stem := range l.Stems() {
+		l.saving.Lock()
+		g, _ := l.Lookup(stem)
+		mayProve := g.Refused != nil && g.Refused != errNotInSpool && g.Tombstone == nil
+		if d, known := l.dossierOf(stem); known && mayProve && len(broker.SignInsOf(d)) > 0 {
+			if err := l.proveAndSave(d, false); err != nil {
+				l.diskFailed(err)
+			}
+		}
+		l.saving.Unlock()
+	}
+}
+
+// Waiting is a dossier that proves no grant, and that the next fetch of an issuer's keys may help.
+type Waiting struct {
+	Grant    broker.GrantID
+	Issuer   statement.IssuerName
+	Since    time.Duration // boottime
+	LacksKey bool          // else it is dated ahead
+}
+
+// WaitingForKeys returns the dossiers that wait and whose windows may still come, in no order.
+func (l *Ledger) WaitingForKeys() (found []Waiting) {
+	now := l.clock.Now()
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	for _, h := range l.dossiers {
+		if h.grant.awaits != "" && h.grant.Tombstone == nil && now < h.dossier.Span().Until {
+			found = append(found, Waiting{h.grant.ID, h.grant.awaits, h.heldAt, !h.grant.isAhead})
+		}
+	}
+	return found
+}

@@ -1,0 +1,169 @@
+package ledger
+
+import (
+	"crypto/ed25519"
+	"crypto/rand"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/watch"
+	"pim-ssh/pam/hosttest"
+	"pim-ssh/pam/storage"
+)
+
+// A hostile broker repeats one frame for ever: the agent writes to disk and journal, and wakes the loop, only once.
+func TestRepeatedFramesWriteNothing(t *testing.T) {
+	deployment := brokertest.New(t, nil)
+	refused := deployment.Dossier("alice", "db-admin", "db1", 600, brokertest.Key(t), "mallory")
+	unknown := deployment.Dossier("alice", "db-admin", "db1", 600, brokertest.Key(t), "bob").Request.Hash()
+	for sentence, c := range map[string]struct {
+		frame watch.Frame
+		file  string
+	}{
+		"a dossier that opens nothing": {watch.Frame{Dossier: &refused},
+			filepath.Join(storage.DossierDir, string(refused.Stem())+".json")},
+		"the end of a request never seen": {watch.Frame{Ended: &watch.EndedFrame{Request: unknown,
+			How: broker.EndedByRevoke, At: 1}}, filepath.Join(storage.TombstoneDir, unknown.String()+".json")},
+		"a beat": {watch.Frame{Index: hosttest.Index(7), Beat: brokertest.Now()}, storage.ContactFile},
+	} {
+		t.Run(sentence, func(t *testing.T) {
+			m := hosttest.NewMachine(t, deployment)
+			a := openLedger(m)
+			handle := func() os.FileInfo {
+				if err := a.NewStream(false, nil).Take(c.frame); err != nil {
+					t.Fatal(err)
+				}
+				info, err := os.Stat(filepath.Join(m.Dir, "host", c.file))
+				if err != nil {
+					t.Fatal(err)
+				}
+				return info
+			}
+			first := handle()
+			a.runLoop()
+			for range 5 {
+				if !os.SameFile(first, handle()) {
+					t.Fatal("written again")
+				}
+			}
+			if len(a.changed) != 0 {
+				t.Error("the loop was woken again")
+			}
+			if n := strings.Count(m.Log.String(), "opens nothing"); n > 1 {
+				t.Errorf("said %d times", n)
+			}
+		})
+	}
+}
+
+// A dossier may be padded up to the size of one frame, and no further: a larger file would not be read again.
+func TestDossierSizeIsBounded(t *testing.T) {
+	deployment := brokertest.New(t, nil)
+	m := hosttest.NewMachine(t, deployment)
+	d := hosttest.DBAdminDossier("alice", "db1")(deployment)
+	a := openLedger(m)
+	for i := range 12 {
+		rubbish := d
+		for j := range 12 {
+			rubbish.Decisions = append(rubbish.Decisions[:len(rubbish.Decisions):len(rubbish.Decisions)],
+				statement.Proof{Payload: []byte(fmt.Sprintf("%d %d %s", i, j, strings.Repeat("x", 60<<10))),
+					Signatures: [][]byte{{1}}})
+		}
+		if err := a.takeDossier(rubbish); err != nil {
+			t.Fatal(err)
+		}
+	}
+	info, err := os.Stat(filepath.Join(m.Dir, "host", storage.DossierDir, string(d.Stem())+".json"))
+	if err != nil || info.Size() > watch.MaxFrame {
+		t.Fatalf("%v, %v", info.Size(), err)
+	}
+}
+
+// A hostile broker named a log index beyond all others. After a policy removed it, the host accepts the indexes of
+// other brokers.
+func TestRemovedBrokersIndexIsForgotten(t *testing.T) {
+	deployment := brokertest.New(t, nil)
+	m := hosttest.NewMachine(t, deployment)
+	d := hosttest.DBAdminDossier("alice", "db1")(deployment)
+	m.StoreDossier(d)
+	a := openLedger(m)
+	a.runLoop()
+	if err := a.NewStream(false, nil).Take(watch.Frame{Index: hosttest.Index(1 << 62), Beat: a.clock.Now()}); err != nil {
+		t.Fatal(err)
+	}
+	without := hosttest.NextRevision(deployment, replaceBroker)
+	if err := a.takePolicy(without.Proofs()[1]); err != nil {
+		t.Fatal(err)
+	}
+	if err := a.NewStream(true, nil).Take(watch.Frame{Index: hosttest.Index(9), Beat: a.clock.Now()}); err != nil {
+		t.Fatal(err)
+	}
+	a.runLoop()
+	a.wantOpens(d.Stem(), false)
+}
+
+// replaceBroker replaces the only broker with another.
+func replaceBroker(doc *policy.Document) {
+	_, identity, err := ed25519.GenerateKey(rand.Reader)
+	if err != nil {
+		panic(err)
+	}
+	key, err := storage.PublicKey(identity)
+	if err != nil {
+		panic(err)
+	}
+	doc.Brokers = map[statement.BrokerName]policy.Broker{"b2": {Address: "b2:7443", Identity: key,
+		CA: doc.Brokers["b1"].CA, Log: doc.Brokers["b1"].Log}}
+}
+
+// A broker that knows less than this host has seen (a follower, a restored disk) ends no grant by leaving it out of its
+// list.
+func TestBrokerThatIsBehindEndsNothing(t *testing.T) {
+	deployment := brokertest.New(t, nil)
+	m := hosttest.NewMachine(t, deployment)
+	d := hosttest.DBAdminDossier("alice", "db1")(deployment)
+	m.StoreDossier(d)
+	a := openLedger(m)
+	a.runLoop()
+	a.reachedIndex = 10
+	for _, c := range []struct {
+		index uint64
+		stays bool
+	}{{9, true}, {10, false}} {
+		l := a.NewStream(true, nil)
+		if err := l.Take(watch.Frame{Index: hosttest.Index(c.index), Beat: a.clock.Now()}); err != nil {
+			t.Fatal(err)
+		}
+		a.runLoop()
+		a.wantOpens(d.Stem(), c.stays)
+	}
+}
+
+func TestBeatWithAnotherClockIsNoContact(t *testing.T) {
+	m := hosttest.NewMachine(t, brokertest.New(t, nil))
+	a := openLedger(m)
+	for sentence, c := range map[string]struct {
+		skew  statement.Seconds
+		fresh bool
+	}{
+		"an hour ahead": {3600, false}, "an hour behind": {-3600, false}, "a minute ahead": {59, true},
+		"now": {0, true},
+	} {
+		t.Run(sentence, func(t *testing.T) {
+			a.contact = Contact{}
+			if err := a.NewStream(false, nil).Take(watch.Frame{Beat: a.clock.Now().Add(c.skew)}); err != nil {
+				t.Fatal(err)
+			}
+			if got := a.contact.Wall != 0; got != c.fresh {
+				t.Errorf("fresh %v", got)
+			}
+		})
+	}
+}

@@ -1,0 +1,145 @@
+package ledger
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/doctor/finding"
+	"pim-ssh/pam/storage"
+)
+
+// What the ledger finds wrong goes into the host's state, where operators see it. Nothing in this file decides whether
+// something starts or ends.
+
+// Warnings returns what the ledger finds wrong now, one finding for each id at most.
+func (l *Ledger) Warnings() []finding.Finding {
+	l.mu.RLock()
+	found := slices.Collect(maps.Values(l.warnings))
+	isFull := l.disk.hasReserve
+	l.mu.RUnlock()
+	found = append(found, l.blocks.findings()...)
+	slices.SortFunc(found, func(a, b finding.Finding) int { return cmp.Compare(a.ID, b.ID) })
+	found = append(found, l.crowdedEnds()...)
+	if isFull {
+		found = append(found, finding.New(finding.DiskFull, l.spool.Path(),
+			"the disk is full; grants open only until the reserved space is used up", "free some space"))
+	}
+	return found
+}
+
+func (l *Ledger) setWarning(f finding.Finding) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.warnings[f.ID] = f
+}
+
+func (l *Ledger) clearWarning(id finding.ID) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	delete(l.warnings, id)
+}
+
+func (l *Ledger) warnOfSkipped(why error) {
+	l.setWarning(finding.New(finding.FrameSkipped, "agent",
+		"a grant may be unknown here, because this host could not take what a broker sent: "+why.Error(),
+		"systemctl restart pim-hostd; if it happens again, upgrade the package pim-ssh-host"))
+}
+
+// warnOfPolicy says that this host has refused a revision. New requests name it, so their grants open nothing here.
+func (l *Ledger) warnOfPolicy(payload []byte, why error) {
+	f := finding.New(finding.PolicyRefused, "policy", "this host refused a policy revision that brokers follow: "+why.Error(),
+		"systemctl restart pim-hostd; if it happens again, tell the stewards")
+	if version := policy.VersionOf(payload); version > policy.Version {
+		f.What = fmt.Sprintf("brokers follow a policy of version %d, and this pim-hostd reads up to version %d", version, policy.Version)
+		f.Next = "upgrade the package pim-ssh-host"
+	}
+	f.Fails = finding.EveryPart
+	l.setWarning(f)
+}
+
+// warnOfDelay says whether this host still waits before it follows a revision that brokers have adopted.
+func (r *Receiver) warnOfDelay() {
+	l := r.ledger
+	if r.announced == nil || !r.announced.inForce {
+		l.clearWarning(finding.PolicyDelayed)
+		return
+	}
+	f := finding.New(finding.PolicyDelayed, "policy",
+		fmt.Sprintf("brokers follow a revision that custodians signed; this host follows it in %s",
+			r.announced.remaining(l.clock).Round(time.Minute)), "wait")
+	f.Fails = finding.EveryPart
+	l.setWarning(f)
+}
+
+// lagPatience is how old the contact may grow behind a broker that lags, before this host's state says so.
+const lagPatience = 12 * time.Second
+
+// warnOfRecord says why this host refuses the record that a broker showed last. A broker may lag or show no checkpoint
+// for a moment, so that counts only when the contact has grown old.
+func (l *Ledger) warnOfRecord(why error, s Snapshot) {
+	next := "pim-ssh audit verify; pim-ssh cluster status"
+	switch {
+	case !isContradiction(why) && l.clock.Boot()-s.Contact.Boot < lagPatience:
+		return
+	case !s.Epoch.IsZero() && s.Epoch.Despite == "":
+		next = "pim-ssh audit verify; if the last restore was from an older backup, restore again with pim-ssh 0.3.0 or later"
+	case !s.Epoch.IsZero() && !s.Epoch.MustBeShown(s.Chain):
+		next = "pim-ssh audit verify; if it is sound, this host missed a restore by a former operator; here: rm " +
+			l.spool.Path(storage.CheckpointFile) + "; systemctl restart pim-hostd"
+	}
+	l.setWarning(finding.New(finding.RecordNotBelieved, "record",
+		"this host cannot verify a broker's record, so its beats do not count as contact: "+why.Error(), next))
+}
+
+// warnOfOldEpoch says that this host left a broker because of its epoch.
+func (l *Ledger) warnOfOldEpoch(why error) {
+	epoch := l.Snapshot().Epoch.Epoch
+	l.setWarning(finding.New(finding.RecordNotBelieved, "record",
+		fmt.Sprintf("this host is in epoch %d, and left a broker: %v", epoch, why),
+		fmt.Sprintf("restore that broker from the same file as the others; if all were restored from an older backup, sign it again: pim-ssh cluster restore BACKUP --epoch %d", epoch+1)))
+}
+
+// recentEnds counts the tombstones of requests that were made within the time that a request can wait, in all and by
+// person. When Prune deletes such a tombstone for room, some of its person's waiting requests become void.
+func (l *Ledger) recentEnds() (all int, byPerson map[statement.Person]int) {
+	now := l.clock.Now()
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	byPerson = map[statement.Person]int{}
+	for _, t := range l.tombstones {
+		if t.Span.Until > now && now.Sub(t.Span.Asked) < policy.MaxWindow {
+			all++
+			byPerson[t.Span.Person]++
+		}
+	}
+	return all, byPerson
+}
+
+// EndsUsed returns how much of the table of tombstones recent ends fill, from 0 to 1.
+func (l *Ledger) EndsUsed() float64 {
+	recent, _ := l.recentEnds()
+	return float64(recent) / float64(l.config.Limits.Tombstones)
+}
+
+// crowdedEnds warns when recent ends fill more than half of the table of tombstones.
+func (l *Ledger) crowdedEnds() []finding.Finding {
+	limit := l.config.Limits.Tombstones
+	recent, byPerson := l.recentEnds()
+	if recent <= limit/2 {
+		return nil
+	}
+	most := slices.MaxFunc(slices.Sorted(maps.Keys(byPerson)), func(a, b statement.Person) int { return byPerson[a] - byPerson[b] })
+	f := finding.New(finding.EndsCrowded, "tombstones",
+		fmt.Sprintf("requests that ended early fill over half of the %d places here; most are %s's", limit, most),
+		"pim-ssh audit list --person "+string(most))
+	if most == "" {
+		f.What = fmt.Sprintf("requests that ended early fill over half of the %d places here; brokers do not say whose", limit)
+		f.Next = "upgrade the brokers; pim-ssh audit list shows who withdraws requests"
+	}
+	return []finding.Finding{f}
+}

@@ -1,0 +1,124 @@
+package finding
+
+import (
+	"maps"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+)
+
+// subjects has a subject for each case that meaning tells apart.
+var subjects = []Subject{"", AboutPrincipals, AboutServiceAccount, AboutLoginSessions, AboutRoot, AboutOthersFiles,
+	AboutSkippedLine, "pam_session", "sshd", "sudo", "sudo-i"}
+
+func read(t *testing.T, path string) string {
+	t.Helper()
+	text, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
+}
+
+// declared returns the name of each id's constant.
+func declared(t *testing.T) map[ID]string {
+	names := map[ID]string{}
+	for _, m := range regexp.MustCompile(`(\w+) +ID = "(\w+)"`).FindAllStringSubmatch(read(t, "id.go"), -1) {
+		names[ID(m[2])] = m[1]
+	}
+	if len(names) < 80 {
+		t.Fatalf("only %d ids are declared", len(names))
+	}
+	return names
+}
+
+// The manual lists each id with the kinds that it can have and the parts that it can withhold, and no other id.
+func TestManualListsEveryFinding(t *testing.T) {
+	want := map[ID]string{}
+	for id := range declared(t) {
+		kinds, parts := map[string]bool{}, map[string]bool{}
+		for _, about := range subjects {
+			f := NewAbout(about, id, "", "", "")
+			kinds[string(f.Kind)] = true
+			for _, part := range f.Withholds.All() {
+				parts[string(part)] = true
+			}
+		}
+		want[id] = strings.Join(slices.Sorted(maps.Keys(kinds)), ", ")
+		if len(parts) > 0 {
+			want[id] += "; withholds " + strings.Join(slices.Sorted(maps.Keys(parts)), ", ")
+		}
+	}
+	got := map[ID]string{}
+	manual := read(t, "../../../packaging/man/pim-hostd.8")
+	for _, m := range regexp.MustCompile(`(?m)^\.It Li (\w+) Pq (.*)$`).FindAllStringSubmatch(manual, -1) {
+		got[ID(m[1])] = m[2]
+	}
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("FINDINGS in pim-hostd(8) (-code +manual):\n%s", diff)
+	}
+}
+
+// Each id has a meaning and is raised somewhere, and nothing raises an id by a string of its own.
+func TestIDsAreThoseThatAreRaised(t *testing.T) {
+	files, _ := filepath.Glob("../*/*.go") // the pattern is valid
+	var sources strings.Builder
+	for _, file := range files {
+		if !strings.HasSuffix(file, "_test.go") && !strings.HasPrefix(file, "../finding/") {
+			sources.WriteString(read(t, file))
+		}
+	}
+	names, meanings := declared(t), read(t, "meaning.go")
+	for id, name := range names {
+		if !regexp.MustCompile(`\b` + name + `[,:]`).MatchString(meanings) {
+			t.Errorf("%s has no case in meaning.go", name)
+		}
+		if !strings.Contains(sources.String(), "finding."+name) && !strings.Contains(sources.String(), `"`+string(id)+`"`) {
+			t.Errorf("nothing raises %s", id)
+		}
+	}
+	for _, m := range regexp.MustCompile(`(?:Finding\{+\s*ID: |finding\.New\(|finding\.ID\()"(\w+)"`).FindAllStringSubmatch(sources.String(), -1) {
+		if names[ID(m[1])] == "" {
+			t.Errorf("%s is raised, but id.go lacks it", m[1])
+		}
+	}
+}
+
+func TestSubjectDecidesWhatIsWithheld(t *testing.T) {
+	for _, c := range []struct {
+		id    ID
+		about Subject
+		want  Parts
+	}{
+		{PAMNotCalled, "sudo", "sudo_rules"},
+		{PAMNotCalled, "sshd", "logins groups"},
+		{PAMNotCalled, "cron", "groups"},
+		{PAMCommon, AboutLoginSessions, "logins"},
+		{PAMCommon, "", ""},
+		{SSHDOverruled, AboutPrincipals, "logins"},
+		{SSHDOverruled, "", ""},
+		{SudoersRuleBehindDeny, "", "sudo"},
+		{SudoersRuleBehindDeny, AboutServiceAccount, ""},
+		{"of_a_later_version", "", ""}, // must not lock anybody out
+	} {
+		if got := NewAbout(c.about, c.id, "", "", ""); got.Withholds != c.want || !got.IsWayPast() {
+			t.Errorf("%+v: %+v", c, got)
+		}
+	}
+}
+
+// Root cannot accept a finding under which our own certificates or rules give more than a grant says.
+func TestWhatWidensCannotBeAccepted(t *testing.T) {
+	for id := range declared(t) {
+		for _, about := range subjects {
+			if f := NewAbout(about, id, FromSomeAddresses, "", ""); f.Kind == Widens && (f.IsAcceptable() || f.Withholds == "") {
+				t.Errorf("%+v", f)
+			}
+		}
+	}
+}

@@ -1,0 +1,59 @@
+package health
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/doctor/finding"
+)
+
+// restWatch runs Checks.Rest.
+type restWatch struct {
+	m           *Monitor
+	mode        statement.Mode    // at the last check; "" before the first
+	found       []finding.Finding // by it
+	fingerprint string            // before it
+	checkedAt   time.Duration     // boottime at its end
+	nextCheckAt time.Duration     // boottime of the next check without a change
+}
+
+// poll runs the checks when it is time, when the mode has changed, or when a file has: at once if that may have
+// repaired a finding, and else no sooner than retryPause after the last check.
+func (w *restWatch) poll(ctx context.Context) time.Duration {
+	m, mode := w.m, w.m.mode()
+	resting := len(w.found) == 0 && m.c.Clock.Boot() < w.checkedAt+retryPause
+	if mode == w.mode && m.c.Clock.Boot() < w.nextCheckAt && (resting || m.fingerprint() == w.fingerprint) {
+		return 0
+	}
+	w.fingerprint = m.fingerprint()
+	found, err := m.c.Checks.Rest(ctx)
+	if ctx.Err() != nil {
+		return pollPause
+	}
+	if err != nil {
+		m.c.Log.Error("cannot run doctor", "error", err)
+		found = append(slices.DeleteFunc(slices.Clone(w.found), isUnread), finding.Finding{ID: finding.Unreadable,
+			Where: "pim-hostd doctor --rest", Kind: finding.Unread, Next: "pim-hostd doctor",
+			What: "cannot check this host: " + err.Error()})
+	}
+	found = slices.DeleteFunc(found, isKnownToAgent)
+	w.nextCheckAt = m.c.Clock.Boot() + checkPause
+	if len(found) > 0 && !slices.Equal(found, w.found) {
+		// the finding may be true for a moment only, as while a revision arrives
+		w.nextCheckAt = m.c.Clock.Boot() + retryPause
+	}
+	w.mode, w.found, w.checkedAt = mode, found, m.c.Clock.Boot()
+	m.mu.Lock()
+	m.rest, m.restMode = found, mode
+	m.mu.Unlock()
+	m.c.Changed.Set()
+	return pollPause
+}
+
+// isKnownToAgent reports whether the agent knows a finding itself, and sooner than doctor.
+func isKnownToAgent(f finding.Finding) bool {
+	return f.Kind == finding.Connection ||
+		slices.Contains([]finding.ID{finding.ClockSkew, finding.GrantingStopped, finding.HostRemoved, finding.PolicyExpired}, f.ID)
+}

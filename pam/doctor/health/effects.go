@@ -1,0 +1,179 @@
+package health
+
+import (
+	"cmp"
+	"errors"
+	"maps"
+	"slices"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/agent/ledger"
+	"pim-ssh/pam/doctor/finding"
+	"pim-ssh/pam/storage"
+)
+
+// There is no list of reasons to refuse here: effectsOf makes up a new grant for each role, and asks MayStartPart, as a
+// login does. So a new reason to refuse shows in `pim-ssh host list` by itself.
+
+// effect is a finding, with what a new grant could not start because of it.
+type effect struct {
+	finding.Finding
+	Parts    []finding.Part       // sorted; of Logins, Sudo and Groups
+	Roles    []statement.RoleName // sorted
+	AllRoles bool                 // Roles are all that reach this host
+
+	Unrecorded []statement.RoleName // sorted; what starts under them may lack its recording
+}
+
+// maxHarmlessSkew is how many seconds the clocks of host and broker may differ without a finding.
+const maxHarmlessSkew statement.Seconds = 10
+
+// effectsOf returns the findings, and one more for each other reason why a grant that brokers opened at this moment
+// would be refused. Those that refuse something come first.
+func effectsOf(s ledger.Snapshot, found []finding.Finding) []effect {
+	skew := s.Skew
+	var all effects
+	for _, f := range found {
+		all = append(all, effect{Finding: f})
+	}
+	if max(skew, -skew) <= maxHarmlessSkew {
+		skew = 0
+	}
+	samples := sampleGrants(s, s.Now().Add(-skew))
+	for _, g := range samples {
+		for _, part := range partsOf(g) {
+			if err := s.MayStartPart(part, g); err != nil {
+				all.add(findingOf(s, err, found), part, g.Role)
+			}
+			all.addFailures(found, part, g)
+			all.addUnrecorded(part, g)
+		}
+	}
+	for i := range all {
+		all[i].AllRoles = len(all[i].Roles) == len(samples)
+	}
+	slices.SortStableFunc(all, func(a, b effect) int { return min(len(b.Parts), 1) - min(len(a.Parts), 1) })
+	return all
+}
+
+type effects []effect
+
+func (all *effects) add(f finding.Finding, part finding.Part, role statement.RoleName) {
+	i := slices.IndexFunc(*all, func(c effect) bool { return c.ID == f.ID && c.Where == f.Where })
+	if i < 0 {
+		i, *all = len(*all), append(*all, effect{Finding: f})
+	}
+	c := &(*all)[i]
+	c.Parts, c.Roles = withSorted(c.Parts, part), withSorted(c.Roles, role)
+}
+
+func (all *effects) addFailures(found []finding.Finding, part finding.Part, g broker.Grant) {
+	for _, f := range found {
+		if fails(f, part, g) || lacksRecording(f, part, g) || ledger.WithholdsAccountOf(f, part, g) {
+			all.add(f, part, g.Role)
+		}
+	}
+}
+
+// addUnrecorded notes the role at each finding that spoils a recording which the role asks for and does not require.
+func (all effects) addUnrecorded(part finding.Part, g broker.Grant) {
+	for i, c := range all {
+		if g.Record == policy.RecordOn && c.SpoilsRecording(recordedParts[part], g.Logins()...) {
+			all[i].Unrecorded = withSorted(c.Unrecorded, g.Role)
+		}
+	}
+}
+
+func withSorted[T cmp.Ordered](sorted []T, one T) []T {
+	if at, has := slices.BinarySearch(sorted, one); !has {
+		return slices.Insert(sorted, at, one)
+	}
+	return sorted
+}
+
+// sampleGrants makes up a grant that begins at a time for each role that reaches this host. A host that no role
+// reaches gets one for a login, so that it says what would keep its first role from working.
+func sampleGrants(s ledger.Snapshot, from statement.Time) []broker.Grant {
+	doc := s.Chain.Current()
+	sample := func(name statement.RoleName, role policy.Role) broker.Grant {
+		return broker.Grant{ID: "g-new", Role: name, Hosts: []statement.HostName{s.Host.Name}, Reach: role.Hosts,
+			Accounts: role.Accounts, Sudo: role.Sudo, Groups: role.Groups, Offline: role.Offline,
+			Account: finding.OwnAccounts, OwnAccount: role.OwnAccount, Record: role.Record,
+			Asked: max(from, s.Host.Restored+1, s.Host.Admitted), Newest: from, From: from,
+			Until: from.Add(role.Default), Expires: doc.Expires}
+	}
+	var samples []broker.Grant
+	for _, name := range slices.Sorted(maps.Keys(doc.Roles)) {
+		if role := doc.Roles[name]; role.Hosts.Selects(s.Host.Name, s.Host.Labels) {
+			samples = append(samples, sample(name, role))
+		}
+	}
+	if len(samples) == 0 {
+		return []broker.Grant{sample("", policy.Role{Hosts: policy.Selector{Names: []statement.HostName{s.Host.Name}},
+			Accounts: []statement.Account{""}, Default: statement.Day,
+			Offline: policy.Offline{Mode: policy.OfflineWindow}})}
+	}
+	return samples
+}
+
+// partsOf lists what a grant gives.
+func partsOf(g broker.Grant) []finding.Part {
+	var parts []finding.Part
+	if len(g.Logins()) > 0 {
+		parts = append(parts, finding.Logins)
+	}
+	if len(g.Sudo) > 0 {
+		parts = append(parts, finding.Sudo)
+	}
+	if len(g.Groups) > 0 {
+		parts = append(parts, finding.Groups)
+	}
+	return parts
+}
+
+// fails reports whether a part of a grant fails because of the finding, although the agent allows it.
+func fails(f finding.Finding, part finding.Part, g broker.Grant) bool {
+	return f.Fails.Has(part) && (f.Where != finding.MadeAccounts || g.OwnAccount == policy.OwnAccountCreate) &&
+		(f.Account == "" || part != finding.Logins || slices.Contains(g.Logins(), f.Account))
+}
+
+// recordedParts has the part that a finding withholds if a part cannot be recorded.
+var recordedParts = map[finding.Part]finding.Part{finding.Logins: finding.RecordedLogins, finding.Sudo: finding.RecordedSudo}
+
+// lacksRecording reports whether the agent refuses a part of a grant because the finding spoils its recording.
+func lacksRecording(f finding.Finding, part finding.Part, g broker.Grant) bool {
+	return g.Record == policy.RecordRequired && f.SpoilsRecording(recordedParts[part], g.Logins()...)
+}
+
+// findingOf names a reason to refuse, and the next step.
+func findingOf(s ledger.Snapshot, err error, found []finding.Finding) finding.Finding {
+	if withheld := (ledger.FindingError{}); errors.As(err, &withheld) {
+		return withheld.Finding
+	}
+	f := finding.Finding{ID: finding.GrantingStopped, Where: "agent", What: err.Error(), Next: "journalctl -u pim-hostd -p err",
+		Kind: finding.Unfit}
+	skewed := slices.IndexFunc(found, func(f finding.Finding) bool { return f.ID == finding.ClockSkew })
+	disbelief := slices.IndexFunc(found, func(f finding.Finding) bool { return f.ID == finding.RecordNotBelieved })
+	switch {
+	case errors.As(err, new(ledger.StaleError)) && disbelief >= 0:
+		return found[disbelief]
+	case errors.As(err, new(ledger.StaleError)):
+		f.ID, f.Kind, f.Next = finding.ContactStale, finding.Connection, "pim-hostd doctor"
+	case errors.Is(err, ledger.ErrClockBehind):
+		f.Next = "timedatectl"
+	case errors.Is(err, ledger.ErrCopy):
+		f.Next = "see THE LIFE OF A HOST in pim-hostd(8)"
+	case s.Stopped != nil && storage.IsDiskError(err):
+		f.Next = "make room on the disk of /var/lib/pim-ssh, or mount it for writing"
+	case s.Stopped != nil:
+	case s.SudoError != nil && errors.Is(err, s.SudoError):
+		f.ID, f.Where, f.Next = finding.VersionSudo, "sudo", "pim-hostd doctor"
+	case s.Now() >= s.Chain.Current().Expires:
+		f.ID, f.Where, f.Next = finding.PolicyExpired, "policy", "ask a steward: pim-ssh policy renew"
+	case skewed >= 0:
+		return found[skewed]
+	}
+	return f
+}

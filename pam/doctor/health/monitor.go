@@ -1,0 +1,132 @@
+package health
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"sync"
+	"time"
+
+	"pim-ssh/broker/hoststate"
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/agent/ledger"
+	"pim-ssh/pam/clock"
+	"pim-ssh/pam/doctor/finding"
+)
+
+// Agent is what a Monitor needs of the agent.
+type Agent interface {
+	Snapshot() ledger.Snapshot
+	IsEnforcing() bool
+	// OwnFindings returns what the agent knows to be wrong without any check.
+	OwnFindings() []finding.Finding
+	// SetFindings hands over what Checks.Access found.
+	SetFindings([]finding.Finding)
+	// CheckSudo asks sudo what it understands, and returns when the rules of grants are written for it.
+	CheckSudo(context.Context)
+}
+
+// Reports takes what the record is to know.
+type Reports interface {
+	Put(statement.Report)
+	// PrivilegesChanged is called when the findings that root accepts may have changed.
+	PrivilegesChanged()
+}
+
+// Checks are doctor's checks. They run in processes outside the agent's unit. One that is nil is left out.
+type Checks struct {
+	// Fingerprint changes with the files that the checks read, and costs next to nothing.
+	Fingerprint func() string
+	// Access finds ways past the grants on a host that enforces.
+	Access func(ctx context.Context) ([]finding.Finding, error)
+	// Rest finds whatever else keeps this host from its work.
+	Rest func(ctx context.Context) ([]finding.Finding, error)
+	// Trial finds what enforce would refuse on a host that observes.
+	Trial func(ctx context.Context) ([]finding.Finding, error)
+	// Repair puts back what enforce wrote.
+	Repair func(ctx context.Context) error
+}
+
+// Config is the host as a Monitor sees it.
+type Config struct {
+	Agent   Agent
+	Reports Reports
+	Checks  Checks
+	Publish func(hoststate.State) // sends the state to a broker, and does not wait
+	Changed clock.Event           // set when the state is to be published at once
+	Clock   clock.Clock
+	Log     *slog.Logger
+	RunDir  string // /run/pim-ssh
+	Version string // of this program
+}
+
+// Monitor watches this host's health.
+type Monitor struct {
+	c Config
+
+	fingerprintMu sync.Mutex // one call of Checks.Fingerprint at a time
+
+	mu         sync.Mutex        // guards the results of the checks, below; never held during one
+	accessMode statement.Mode    // in which Checks.Access last ran; "": not yet
+	rest       []finding.Finding // what Checks.Rest found last
+	restMode   statement.Mode    // in which it ran; "": not yet
+	trial      []finding.Finding // what enforce would refuse
+	tried      bool              // enforce was tried since the host began to observe
+}
+
+// New makes a Monitor, which checks nothing before Run.
+func New(c Config) *Monitor { return &Monitor{c: c} }
+
+// Run checks the host and publishes its state until ctx ends. It returns when the last check has ended, and checks ask
+// the agent: so the agent must answer until then.
+func (m *Monitor) Run(ctx context.Context) {
+	m.logNew(m.c.Agent.Snapshot().Findings.All) // the last agent's
+	var tasks sync.WaitGroup
+	if m.c.Checks.Access != nil {
+		tasks.Go(func() { m.repeat(ctx, (&accessWatch{m: m}).poll) })
+	}
+	if m.c.Checks.Rest != nil { // apart from Access, because brokers that do not answer delay it
+		tasks.Go(func() { m.repeat(ctx, (&restWatch{m: m}).poll) })
+	}
+	m.publish(ctx)
+	tasks.Wait()
+}
+
+const (
+	pollPause  = 2 * time.Second  // between two fingerprints
+	checkPause = 5 * time.Minute  // between two checks while the fingerprint stays the same
+	retryPause = 30 * time.Second // after a check that failed, or found something else than the one before
+)
+
+// repeat calls poll until ctx ends. poll returns the pause before the next call, or 0 for the next tick.
+func (m *Monitor) repeat(ctx context.Context, poll func(context.Context) time.Duration) {
+	for ctx.Err() == nil {
+		var next <-chan time.Time
+		if pause := poll(ctx); pause > 0 {
+			next = m.c.Clock.After(pause)
+		} else {
+			next = m.c.Clock.Tick(pollPause)
+		}
+		select {
+		case <-ctx.Done():
+		case <-next:
+		}
+	}
+}
+
+// fingerprint also changes with each revision that has recordings: it may record more, and change no file.
+func (m *Monitor) fingerprint() string {
+	m.fingerprintMu.Lock()
+	defer m.fingerprintMu.Unlock()
+	if doc := m.c.Agent.Snapshot().Chain.Current(); doc.Recordings != nil {
+		return fmt.Sprint(m.c.Checks.Fingerprint(), " ", doc.Revision)
+	}
+	return m.c.Checks.Fingerprint()
+}
+
+func (m *Monitor) mode() statement.Mode {
+	if m.c.Agent.IsEnforcing() {
+		return statement.Enforcing
+	}
+	return statement.Observing
+}

@@ -1,0 +1,104 @@
+package health
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/agent/agenttest"
+	"pim-ssh/pam/agent/ledger"
+	"pim-ssh/pam/clock"
+	"pim-ssh/pam/doctor/finding"
+	"pim-ssh/pam/hosttest"
+	"pim-ssh/pam/report"
+	"pim-ssh/pam/storage"
+)
+
+var wayPast = []finding.Finding{{ID: "sshd_not_included", Where: "sshd", What: "sshd does not read our file",
+	Next: "write Include", Kind: "other_way"}}
+
+// scriptedCheck is an access check with the answers of a test. It counts its calls.
+type scriptedCheck struct {
+	fingerprint string
+	findings    []finding.Finding
+	err         error
+	checks      int
+	repairs     int
+}
+
+func (l *scriptedCheck) asChecks() Checks {
+	return Checks{
+		Fingerprint: func() string { return l.fingerprint },
+		Access:      func(context.Context) ([]finding.Finding, error) { l.checks++; return l.findings, l.err },
+	}
+}
+
+// watchedHost is a host that enforces, with a real agent. Its doctor finds what a test says, and nothing runs by
+// itself: the test polls.
+type watchedHost struct {
+	*Monitor
+	*agenttest.Agent
+	m        *hosttest.Machine
+	script   *scriptedCheck
+	health   []finding.Finding // what Checks.Rest finds
+	doctor   restWatch
+	recorder stateReporter
+	reporter *report.Reporter
+	seen     int // reports that the test has got
+}
+
+func newWatchedHost(t *testing.T) *watchedHost {
+	h := &watchedHost{m: hosttest.NewMachine(t, brokertest.New(t, nil)), script: &scriptedCheck{fingerprint: "1"}}
+	h.m.Enforce()
+	h.Agent = agenttest.New(h.m, func(l *ledger.Ledger, files *storage.Spool) (_ agenttest.Reporter, err error) {
+		h.reporter, err = report.New(report.Config{Host: l, Identity: l.Enrolment().Identity, Spool: files, Clock: h.m.Clock.Clock(), Log: h.m.Log.Logger()})
+		return h.reporter, err
+	})
+	h.Monitor = New(Config{Agent: h.Agent, Reports: h.reporter, Changed: clock.NewEvent(), Clock: h.m.Clock.Clock(),
+		Log: h.m.Log.Logger(), Version: "0.6.0", Checks: Checks{
+			Fingerprint: func() string { return h.script.fingerprint },
+			Rest:        func(context.Context) ([]finding.Finding, error) { return slices.Clone(h.health), nil },
+		}})
+	h.doctor.m, h.recorder.m = h.Monitor, h.Monitor
+	return h
+}
+
+// reports polls once, and returns the reports that this causes.
+func (h *watchedHost) reports() []statement.Report {
+	h.doctor.poll(h.m.T.Context())
+	h.recorder.report(h.assess())
+	if h.reporter.Flush(); h.reporter.Stats().Waiting == h.seen {
+		return nil
+	}
+	fresh := h.m.Reports()[h.seen:]
+	h.seen += len(fresh)
+	return fresh
+}
+
+func (h *watchedHost) wantReport(mode statement.Mode, items ...string) {
+	h.m.T.Helper()
+	got := h.reports()
+	if len(got) != 1 || got[0].What != statement.HostReady || got[0].Mode != mode || got[0].Version != "0.6.0" ||
+		!slices.EqualFunc(got[0].Items, items, strings.HasPrefix) {
+		h.m.T.Fatalf("reported %+v, want %s with %q", got, mode, items)
+	}
+}
+
+func (h *watchedHost) wantNoReport() {
+	h.m.T.Helper()
+	if got := h.reports(); len(got) != 0 {
+		h.m.T.Fatalf("reported %+v", got)
+	}
+}
+
+func (h *watchedHost) observe() {
+	h.m.T.Helper()
+	if err := os.Remove(filepath.Join(h.m.Dir, "enforcing")); err != nil {
+		h.m.T.Fatal(err)
+	}
+}

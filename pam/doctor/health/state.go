@@ -1,0 +1,103 @@
+package health
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"pim-ssh/broker/hoststate"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/text"
+	"pim-ssh/pam/agent/ledger"
+	"pim-ssh/pam/doctor/finding"
+)
+
+// publish computes the host's state every two seconds, until ctx ends. If the agent hangs, no state comes, and brokers
+// count the host as silent.
+func (m *Monitor) publish(ctx context.Context) {
+	reporter := stateReporter{m: m}
+	for {
+		now := m.assess()
+		m.c.Publish(m.stateOf(now))
+		if m.c.Checks.Rest != nil {
+			reporter.report(now)
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-m.c.Changed:
+		case <-m.c.Clock.Tick(hoststate.Every):
+		}
+	}
+}
+
+// State returns what this host tells brokers about itself now.
+func (m *Monitor) State() hoststate.State { return m.stateOf(m.assess()) }
+
+// assessment is a host's state before it is cut to the size of a hoststate.State.
+type assessment struct {
+	mode     statement.Mode
+	checking bool // the doctor has not checked in this mode yet
+	untried  bool // the host observes, and enforce was not tried yet
+	findings []effect
+	checked  []finding.Finding // those of the findings that the doctor found
+}
+
+// byDoctor reports whether a check of the doctor found something, and not the agent itself.
+func (s assessment) byDoctor(c effect) bool { return slices.Contains(s.checked, c.Finding) }
+
+func (m *Monitor) assess() assessment {
+	now := assessment{mode: m.mode()}
+	var rest []finding.Finding
+	m.mu.Lock()
+	if m.restMode == now.mode {
+		rest = m.rest
+	}
+	if now.mode == statement.Observing {
+		rest, now.untried = slices.Concat(m.trial, rest), m.c.Checks.Trial != nil && !m.tried
+	}
+	now.checking = m.c.Checks.Rest != nil && m.restMode != now.mode || m.c.Checks.Access != nil && m.accessMode != now.mode
+	m.mu.Unlock()
+	s := m.c.Agent.Snapshot() // after accessMode, so that it has the findings of that check
+	if now.mode == statement.Observing {
+		s.Findings = ledger.Findings{} // they are from before it stopped enforcing
+	}
+	// Findings that root accepted are reported with the standing privileges.
+	now.checked = slices.DeleteFunc(slices.Concat(s.Findings.All, rest), func(f finding.Finding) bool {
+		return f.Accepted
+	})
+	now.findings = effectsOf(s, slices.Concat(now.checked, m.c.Agent.OwnFindings(), skewFinding(s.Skew)))
+	return now
+}
+
+func skewFinding(skew statement.Seconds) []finding.Finding {
+	if max(skew, -skew) <= maxHarmlessSkew {
+		return nil
+	}
+	return []finding.Finding{{ID: finding.ClockSkew, Where: "clock", Kind: finding.Unfit,
+		What: fmt.Sprintf(hoststate.SkewText, skew), Next: "set the clock that is wrong: timedatectl, on both"}}
+}
+
+// stateOf cuts an assessment to the size that brokers take.
+func (m *Monitor) stateOf(now assessment) hoststate.State {
+	state := hoststate.State{Mode: now.mode, Version: m.c.Version, PolicyVersion: policy.Version,
+		Checking: now.checking || now.untried, More: max(0, len(now.findings)-hoststate.MaxFindings)}
+	short := func(s string) string { return text.Shorten(text.Printable(s), hoststate.MaxFindingText) }
+	for _, c := range now.findings[:len(now.findings)-state.More] {
+		sent := hoststate.Finding{ID: short(string(c.ID)), Where: short(c.Where), What: short(c.What), Next: short(c.Next),
+			AllRoles: c.AllRoles || len(c.Roles) > hoststate.MaxFindingRoles, WayPast: now.byDoctor(c) && c.IsWayPast()}
+		sent.Unrecorded = c.Unrecorded[:min(len(c.Unrecorded), hoststate.MaxFindingRoles)]
+		for _, part := range c.Parts {
+			sent.Refuses = append(sent.Refuses, string(part))
+		}
+		if c.ID == finding.ProviderUnreachable || c.ID == finding.KeyfetchDown {
+			sent.Issuer = statement.IssuerName(c.Where)
+		}
+		if !sent.AllRoles {
+			sent.Roles = c.Roles
+		}
+		state.Findings = append(state.Findings, sent)
+	}
+	return state
+}

@@ -1,0 +1,99 @@
+package health
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/go-json-experiment/json"
+
+	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/text"
+	"pim-ssh/pam/agent/ledger"
+	"pim-ssh/pam/clock"
+	"pim-ssh/pam/doctor/finding"
+)
+
+// Status is what the agent reports about itself to this host's doctor.
+type Status struct {
+	Revision uint64            `json:"revision"`         // of the policy in force
+	Heard    statement.Time    `json:"heard,omitzero"`   // the last contact; 0: never
+	Skew     statement.Seconds `json:"skew"`             // how far this clock is ahead of that broker's
+	Granting bool              `json:"granting"`         // whether anything may start here at all
+	Why      string            `json:"why"`              // why not; cut to maxWhy bytes
+	Removed  bool              `json:"removed,omitzero"` // from the deployment: nothing will ever start here
+	CopyAt   string            `json:"copy_at,omitzero"` // the address of a copy of this machine
+}
+
+const maxWhy = 300
+
+// ownFindingsFile has the findings that only the agent knows, as they were when it last answered with its status. They
+// do not fit into an answer.
+const ownFindingsFile = "agent-findings.json"
+
+// ReadOwnFindings returns the findings that only the agent knows. Ask the agent for its status first.
+func ReadOwnFindings(runDir string) ([]finding.Finding, error) {
+	data, err := os.ReadFile(filepath.Join(runDir, ownFindingsFile))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	var found []finding.Finding
+	if err == nil {
+		err = statement.DecodeStrict(data, &found)
+	}
+	return found, err
+}
+
+func (m *Monitor) writeOwnFindings() error {
+	var own []finding.Finding
+	now := m.assess()
+	for _, c := range now.findings {
+		if !now.byDoctor(c) {
+			c.Where, c.What, c.Next = text.Printable(c.Where), text.Printable(c.What), text.Printable(c.Next)
+			own = append(own, c.Finding)
+		}
+	}
+	path := filepath.Join(m.c.RunDir, ownFindingsFile)
+	if len(own) == 0 {
+		return atomicfile.RemoveNoSync(path)
+	}
+	data, err := json.Marshal(own)
+	if err != nil {
+		return err
+	}
+	return atomicfile.WriteNoSync(path, data)
+}
+
+// Status is the answer when root asks the agent for its status: one line, well below wire.MaxAnswer.
+func (m *Monitor) Status() string {
+	if err := m.writeOwnFindings(); err != nil {
+		m.c.Log.Error("cannot save the agent's findings; doctor does not show them", "error", err)
+	}
+	s := m.c.Agent.Snapshot()
+	status := Status{Revision: s.Chain.Ref().Revision, Heard: s.Contact.Wall, Skew: s.Skew, Granting: s.Stopped == nil,
+		Removed: s.Removed != nil}
+	for _, found := range m.c.Agent.OwnFindings() {
+		if found.ID == finding.MachineCopied {
+			status.CopyAt = found.Where
+		}
+	}
+	if s.Stopped != nil {
+		status.Why = text.Shorten(text.Printable(s.Stopped.Error()), maxWhy)
+	} else if s.Now().Add(clock.MaxBehind) < s.NewestTime {
+		status.Granting, status.Why = false, ledger.ErrClockBehind.Error()
+	}
+	data, err := json.Marshal(status)
+	if err != nil {
+		return ""
+	}
+	return string(data)
+}
+
+// ParseStatus reads an answer's text.
+func ParseStatus(text string) (Status, error) {
+	var s Status
+	err := statement.DecodeStrict([]byte(text), &s)
+	return s, err
+}

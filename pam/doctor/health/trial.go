@@ -1,0 +1,60 @@
+package health
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"pim-ssh/pam/doctor/finding"
+)
+
+// trialPause is the least time before a trial of enforce, from the last one or from when the host began to observe. A
+// trial takes about a second of processor time and the lock on /etc, and many hosts enforce right after they enrol.
+const trialPause = 10 * time.Second
+
+// trialWatch tries enforce on a host that observes. The zero value is for a host that has just begun to observe.
+type trialWatch struct {
+	fingerprint string        // before the last trial
+	notBefore   time.Duration // boottime before which no trial runs; 0 before the first poll
+	nextTrial   time.Duration // boottime of the next trial without a change
+}
+
+// poll runs a trial when the host has changed, and every few minutes.
+func (w *trialWatch) poll(ctx context.Context, m *Monitor) {
+	now := m.c.Clock.Boot()
+	if w.notBefore == 0 {
+		w.notBefore = now + trialPause
+	}
+	if m.c.Checks.Trial == nil || now < w.notBefore {
+		return
+	}
+	fingerprint := m.fingerprint()
+	if fingerprint == w.fingerprint && now < w.nextTrial {
+		return
+	}
+	m.c.Agent.CheckSudo(ctx)
+	found, err := m.c.Checks.Trial(ctx)
+	if ctx.Err() != nil {
+		return
+	}
+	if err != nil {
+		found = []finding.Finding{{ID: finding.EnforceUntried, Where: "enforce", Kind: finding.Unfit, Next: "pim-hostd doctor",
+			What: "cannot test whether enforce would work here: " + err.Error()}}
+	}
+	now = m.c.Clock.Boot()
+	*w = trialWatch{fingerprint: fingerprint, notBefore: now + trialPause, nextTrial: now + checkPause}
+	m.setTrial(slices.DeleteFunc(found, isKnownToAgent), true)
+	m.c.Changed.Set()
+}
+
+// forget drops the last trial, because the host enforces.
+func (w *trialWatch) forget(m *Monitor) {
+	*w = trialWatch{}
+	m.setTrial(nil, false)
+}
+
+func (m *Monitor) setTrial(found []finding.Finding, tried bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.trial, m.tried = found, tried
+}

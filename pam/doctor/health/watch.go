@@ -1,0 +1,177 @@
+package health
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"pim-ssh/broker/inventory"
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/doctor/finding"
+)
+
+// accessWatch runs Checks.Access. A host that enforces may stop doing so unnoticed: somebody edits sshd_config, or
+// another sshd starts. So the watch compares a cheap fingerprint often, and checks everything whenever that changed,
+// and every few minutes. It puts back what enforce wrote, and hands all else to the agent.
+type accessWatch struct {
+	m           *Monitor
+	fingerprint string        // before the last check
+	nextCheckAt time.Duration // boottime of the next check without a change
+	hurried     bool          // the last check asked for the next one at once
+	trial       trialWatch
+}
+
+// poll checks if it is time, and returns the pause after a check. It takes the fingerprint first: so a change
+// meanwhile gives another fingerprint, and another check.
+func (w *accessWatch) poll(ctx context.Context) time.Duration {
+	if !w.m.c.Agent.IsEnforcing() {
+		w.fingerprint = ""
+		w.m.setFindings(nil, statement.Observing)
+		w.trial.poll(ctx, w.m)
+		return 0
+	}
+	w.trial.forget(w.m)
+	began := w.m.c.Clock.Boot()
+	fingerprint := w.m.fingerprint()
+	if fingerprint == w.fingerprint && began < w.nextCheckAt {
+		return 0
+	}
+	w.fingerprint = fingerprint
+	findings, err := w.findAndRepair(ctx)
+	took := w.m.c.Clock.Boot() - began
+	if ctx.Err() != nil {
+		return 0
+	}
+	known := w.m.c.Agent.Snapshot().Findings.All
+	if err != nil {
+		findings = append(slices.DeleteFunc(slices.Clone(known), isUnread), finding.Finding{
+			ID: finding.Unreadable, Where: "pim-hostd doctor", Kind: finding.Unread, Next: "pim-hostd doctor",
+			What: "cannot check this host, so the last findings still apply: " + err.Error(),
+		})
+	} else {
+		findings = append(findings, stillCounted(known, findings)...)
+	}
+	w.scheduleCheck(began+took, err != nil || !slices.Equal(known, findings),
+		err == nil && slices.ContainsFunc(findings, finding.Finding.IsRepairable))
+	w.m.setFindings(findings, statement.Enforcing)
+	return max(pollPause, took)
+}
+
+// scheduleCheck sets the time of the next check. A change during a repair hides among the repair's own, and looks like
+// a repair that failed. So that is tried again at once, but not twice in a row.
+func (w *accessWatch) scheduleCheck(now time.Duration, unsettled, unrepaired bool) {
+	wasHurried := w.hurried
+	w.hurried = unsettled && unrepaired && !wasHurried
+	switch {
+	case w.hurried:
+		w.nextCheckAt = now
+	case unsettled || wasHurried:
+		w.nextCheckAt = now + retryPause
+	default:
+		w.nextCheckAt = now + checkPause
+	}
+}
+
+func isUnread(f finding.Finding) bool { return f.Kind == finding.Unread }
+
+// stillCounted returns the earlier findings that withheld a part of grants and that this check does not mention,
+// because it could not read the files they were about.
+func stillCounted(before, now []finding.Finding) []finding.Finding {
+	return slices.DeleteFunc(slices.Clone(before), func(old finding.Finding) bool {
+		hidden := func(f finding.Finding) bool {
+			return isUnread(f) && slices.ContainsFunc(f.Withholds.All(), func(part finding.Part) bool {
+				return old.Withholds.Has(part) || old.Withholds.Has(recordedParts[part])
+			})
+		}
+		return isUnread(old) || slices.Contains(now, old) || !slices.ContainsFunc(now, hidden)
+	})
+}
+
+// findAndRepair checks everything. It repairs at once what enforce would repair, and only what is left counts: a new
+// version of this program may want other files than the last one wrote. It tries each repair once. When the host
+// changed during a check that found something, it checks once more, because half of the findings may be older than the
+// change.
+func (w *accessWatch) findAndRepair(ctx context.Context) ([]finding.Finding, error) {
+	var tried []finding.Finding
+	for repeated := false; ; {
+		w.m.c.Agent.CheckSudo(ctx) // after each new fingerprint, which may be that of another sudo
+		findings, err := w.m.c.Checks.Access(ctx)
+		if fingerprint := w.m.fingerprint(); len(findings) > 0 && fingerprint != w.fingerprint && !repeated {
+			w.fingerprint, repeated = fingerprint, true
+			continue
+		}
+		isRepairable := func(f finding.Finding) bool {
+			return f.IsRepairable() && !slices.Contains(tried, f)
+		}
+		if err != nil || w.m.c.Checks.Repair == nil || !slices.ContainsFunc(findings, isRepairable) {
+			return findings, err
+		}
+		tried = append(tried, findings...)
+		w.m.logFindings("A WAY PAST THE GRANTS: mending it",
+			slices.DeleteFunc(slices.Clone(findings), func(f finding.Finding) bool { return f.Kind != finding.Written }))
+		w.m.logFindings("a file that enforce wrote has changed: mending it",
+			slices.DeleteFunc(slices.Clone(findings), func(f finding.Finding) bool { return f.Kind != finding.Mended }))
+		if err := w.m.c.Checks.Repair(ctx); err != nil {
+			w.m.c.Log.Error("cannot repair the files that enforce wrote; run pim-hostd enforce", "error", err)
+		}
+		w.fingerprint = w.m.fingerprint()
+	}
+}
+
+// logFindings writes findings to the journal, up to maxLogged of them.
+func (m *Monitor) logFindings(what string, findings []finding.Finding) {
+	for i, f := range findings {
+		if i == maxLogged {
+			m.c.Log.Error(what, "more", len(findings)-i, "try", "pim-hostd doctor")
+			return
+		}
+		m.c.Log.Error(what, "id", f.ID, "where", f.Where, "what", f.What, "try", f.Next)
+	}
+}
+
+// logNew writes findings to the journal, each kind with its own message.
+func (m *Monitor) logNew(found []finding.Finding) {
+	for what, is := range map[string]func(finding.Finding) bool{
+		"A WAY PAST THE GRANTS": finding.Finding.IsWayPast,
+		"cannot check a part of this host, so its last findings still apply": isUnread,
+		"a way past the grants that root accepted":                           func(f finding.Finding) bool { return f.Accepted },
+		"a check of this host failed": func(f finding.Finding) bool {
+			return f.Kind == finding.Unfit || f.Kind == finding.Mended
+		},
+	} {
+		m.logFindings(what, slices.DeleteFunc(slices.Clone(found), func(f finding.Finding) bool { return !is(f) }))
+	}
+}
+
+// AcceptedPrivileges returns those findings that root accepts, as standing privileges.
+func AcceptedPrivileges(findings []finding.Finding) []inventory.Privilege {
+	var items []inventory.Privilege
+	for _, f := range findings {
+		if f.Accepted {
+			items = append(items, inventory.Privilege{Kind: inventory.KindAccepted, Subject: string(f.ID),
+				Detail: inventory.Printable(strings.TrimPrefix(f.What, f.Where+": ") + ", at " + f.Where)})
+		}
+	}
+	return items
+}
+
+// maxLogged is how many lines of the journal the findings of one check take.
+const maxLogged = 10
+
+// setFindings logs the findings that are new, and hands all to the agent. They were found in a mode.
+func (m *Monitor) setFindings(findings []finding.Finding, mode statement.Mode) {
+	before := m.c.Agent.Snapshot().Findings.All
+	m.logNew(slices.DeleteFunc(slices.Clone(findings), func(f finding.Finding) bool { return slices.Contains(before, f) }))
+	m.c.Agent.SetFindings(findings)
+	if !slices.Equal(before, findings) && len(AcceptedPrivileges(slices.Concat(before, findings))) > 0 {
+		m.c.Reports.PrivilegesChanged()
+	}
+	m.mu.Lock()
+	changed := m.accessMode != mode
+	m.accessMode = mode
+	m.mu.Unlock()
+	if changed || mode == statement.Enforcing {
+		m.c.Changed.Set()
+	}
+}

@@ -1,0 +1,134 @@
+package protocol
+
+import (
+	"encoding/binary"
+	"errors"
+	"net"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
+	"golang.org/x/sys/unix"
+
+	"pim-ssh/broker/recording"
+)
+
+// linkState is how a Sender stands with the agent.
+type linkState int
+
+const (
+	linkNew      linkState = iota // the first connection has no answer yet
+	linkAccepted                  // the agent takes events
+	linkBroken                    // the last connection failed or ended
+	linkStopped                   // the agent said that it does not take the recording
+)
+
+// keepConnected connects to the agent again and again, until the recording is closed or has failed.
+func (s *Sender) keepConnected() {
+	for {
+		state, pause := linkBroken, 200*time.Millisecond
+		stop := s.converse()
+		s.mu.Lock()
+		if stop != nil {
+			state, pause = linkStopped, 5*time.Second
+			if s.options.Required {
+				s.fail(stop)
+			}
+		}
+		s.link, s.conn, s.sent = state, nil, s.acked
+		s.watch(false)
+		s.changed.Broadcast()
+		over := s.await(pause, func() bool { return s.closed || s.err != nil })
+		s.mu.Unlock()
+		if over {
+			return
+		}
+	}
+}
+
+// converse serves one connection. It returns the agent's reason if the agent stopped the recording, and otherwise nil.
+func (s *Sender) converse() (stop error) {
+	conn, err := dial(s.options.Socket)
+	if err != nil {
+		return nil
+	}
+	defer conn.Close()
+	_, _ = conn.Write(s.hello()) // an agent that has closed the connection may have left its reason there
+	for accepted := false; ; {
+		switch e, err := recording.ReadEvent(conn); {
+		case err != nil:
+			return nil
+		case e.Kind == kindStop:
+			return errors.New(string(e.Data))
+		case e.Kind == kindHave && len(e.Data) == 8:
+			s.acknowledge(conn, binary.BigEndian.Uint64(e.Data))
+			if !accepted {
+				accepted = true
+				go s.write(conn)
+			}
+		}
+	}
+}
+
+// dial waits its turn if the socket's backlog is full, which any account can cause. net.Dial would fail then.
+func dial(path string) (net.Conn, error) {
+	fd, err := unix.Socket(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
+	if err != nil {
+		return nil, err
+	}
+	socket := os.NewFile(uintptr(fd), path)
+	defer socket.Close()
+	for err = unix.EINTR; err == unix.EINTR; {
+		err = unix.Connect(fd, &unix.SockaddrUnix{Name: path})
+	}
+	if err != nil {
+		return nil, err
+	}
+	return net.FileConn(socket)
+}
+
+func (s *Sender) hello() []byte {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	data, _ := json.Marshal(Hello{version, s.id, s.options.Sudo, time.Since(s.began).Milliseconds(), s.options.Begin,
+		s.acked}, jsontext.AllowInvalidUTF8(true)) // texts and numbers cannot fail then
+	return recording.Event{Kind: kindHello, Data: data}.Append(nil)
+}
+
+func (s *Sender) acknowledge(conn net.Conn, have uint64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	done := min(max(have, s.acked), s.total()) - s.acked
+	for _, e := range s.queue[:done] {
+		s.queueSize -= len(e) + queueExtra
+	}
+	clear(s.queue[:done])
+	s.queue, s.acked = s.queue[done:], s.acked+done
+	s.link, s.conn, s.sent = linkAccepted, conn, max(s.sent, s.acked)
+	s.watch(done > 0)
+	s.changed.Broadcast()
+}
+
+// write sends events for as long as conn is the accepted connection. After an error it leaves the connection to its
+// reader, which may still find the agent's reason there.
+func (s *Sender) write(conn net.Conn) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for s.conn == conn && !s.closed {
+		if s.sent == s.total() {
+			s.changed.Wait()
+			continue
+		}
+		batch, upTo := net.Buffers(slices.Clone(s.queue[s.sent-s.acked:])), s.total()
+		s.mu.Unlock()
+		_, err := batch.WriteTo(conn)
+		s.mu.Lock()
+		if err != nil || s.conn != conn {
+			return
+		}
+		s.sent = max(s.sent, upTo)
+		s.changed.Broadcast()
+	}
+}

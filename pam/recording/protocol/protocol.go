@@ -1,0 +1,36 @@
+package protocol
+
+import (
+	"pim-ssh/broker/recording"
+	"pim-ssh/broker/statement"
+)
+
+// Socket is where the agent listens for recorders.
+const Socket = "/run/pim-ssh/record.sock"
+
+// A recorder sends at most Burst bytes of encoded events at once, and then Rate bytes a second, apart from a few small
+// events. After a new Hello it may send Burst bytes again. An agent that reads more slowly causes gaps, or slows a
+// required recording.
+const (
+	Burst = 16 << 20
+	Rate  = 128 << 10
+)
+
+// The messages that are no events of the recording, each with what its Data is.
+const (
+	kindHello recording.Kind = 'H' // a Hello, as JSON
+	kindHave  recording.Kind = 'A' // how many events the agent has, as eight bytes, big-endian; the first one accepts
+	kindStop  recording.Kind = 'S' // why the agent does not take the recording, as text
+)
+
+const version = 1
+
+// Hello is a recorder's first message on each connection. All of it may be hostile.
+type Hello struct {
+	V     int                   `json:"v"`
+	ID    statement.RecordingID `json:"id"`    // random, and the same on each connection of one recorder
+	Sudo  bool                  `json:"sudo"`  // false: a login
+	Age   int64                 `json:"age"`   // milliseconds since the recording began, which is where events count from
+	Begin recording.Begin       `json:"begin"` // it is not sent as an event, and not counted as one
+	Acked uint64                `json:"acked"` // how many events were acknowledged: the recorder has these no more
+}

@@ -1,0 +1,261 @@
+package protocol
+
+import (
+	"bytes"
+	"crypto/rand"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"pim-ssh/broker/recording"
+	"pim-ssh/broker/statement"
+)
+
+const (
+	maxChunk   = 16 << 10 // bytes in one event, far below what a budget holds back
+	maxCommand = 8 << 10  // bytes of a command in a Hello, where JSON can make six of each
+	queueExtra = 64       // what an event takes in memory beside its bytes
+
+	briefWait = time.Second // for the agent, at the start and at the end of a recording that is not required
+)
+
+// Options say what is recorded, and for whom.
+type Options struct {
+	Socket string
+	Sudo   bool
+	Begin  recording.Begin
+
+	// Required makes the recording fail if the agent stops it, or takes nothing of it for Patience. At the start, the
+	// agent has a sixth of that time.
+	Required bool
+	Patience time.Duration
+}
+
+// Sender is the recorder's end of the protocol. Its methods may be called from several goroutines.
+type Sender struct {
+	options Options
+	id      statement.RecordingID
+	began   time.Time
+	failed  chan struct{}
+
+	// mu guards the rest. Nobody holds it during I/O, so a stalled agent delays no event.
+	mu        sync.Mutex
+	changed   *sync.Cond
+	queue     [][]byte // the encoded events that are not acknowledged
+	queueSize int
+	acked     uint64 // how many events came before the queue
+	sent      uint64 // how many the agent has, or can read from this connection
+	newest    time.Duration
+	input     budget
+	output    budget
+	link      linkState
+	conn      net.Conn    // nil unless accepted
+	watchdog  *time.Timer // runs while a required recording waits for the agent
+	ended     bool        // the End is queued
+	closed    bool
+	err       error
+}
+
+// Start begins a recording, and waits a moment for the agent to accept it. Only a required recording returns an error.
+func Start(o Options) (*Sender, error) {
+	s := &Sender{options: o, id: statement.RecordingID(strings.ToLower(rand.Text())), began: time.Now(),
+		failed: make(chan struct{})}
+	s.changed = sync.NewCond(&s.mu)
+	if command := o.Begin.Command; len(command) > maxCommand {
+		s.options.Begin.Command = command[:maxCommand]
+		s.Add(recording.KindNote, []byte("the command goes on: "+command[maxCommand:]))
+	}
+	s.options.Begin.Terminal = o.Begin.Terminal[:min(len(o.Begin.Terminal), 64)]
+	go s.keepConnected()
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !o.Required {
+		s.await(briefWait, func() bool { return s.link != linkNew })
+		return s, nil
+	}
+	if !s.await(o.Patience/6, func() bool { return s.link == linkAccepted || s.err != nil }) {
+		s.fail(fmt.Errorf("pim-hostd did not answer at %s; ask an operator to run `pim-hostd doctor` on this host", o.Socket))
+	}
+	if s.err != nil {
+		return nil, s.err
+	}
+	return s, nil
+}
+
+// Add records bytes, and never waits. What is beyond the budget, or beyond what the agent takes, becomes a gap.
+func (s *Sender) Add(kind recording.Kind, data []byte) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for chunk := range slices.Chunk(data, maxChunk) {
+		s.add(recording.Event{Kind: kind, At: time.Since(s.began), Data: chunk})
+	}
+}
+
+// AddAll is Add, but a required recording waits for its budget and for the agent, and so leaves nothing out.
+func (s *Sender) AddAll(kind recording.Kind, data []byte) {
+	if !s.options.Required {
+		s.Add(kind, data)
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for chunk := range slices.Chunk(data, maxChunk) {
+		for s.err == nil && !s.ended && !s.admit(s.budgetOf(kind), eventHead+len(chunk)) {
+			s.mu.Unlock()
+			time.Sleep(20 * time.Millisecond)
+			s.mu.Lock()
+		}
+		if e := (recording.Event{Kind: kind, At: time.Since(s.began), Data: chunk}); s.err == nil {
+			s.enqueue(e)
+		} else { // the command may print for some seconds more
+			s.add(e)
+		}
+	}
+}
+
+// Gap records that something of unknown size is left out.
+func (s *Sender) Gap(why string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.enqueue(recording.NewEvent(time.Since(s.began), recording.Gap{Why: why}))
+}
+
+// Failed is closed when a required recording cannot go on. Err then says why.
+func (s *Sender) Failed() <-chan struct{} { return s.failed }
+
+// Err returns why a required recording failed, or nil.
+func (s *Sender) Err() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.err
+}
+
+// Close ends the recording. It waits until the agent has all of it: a required one until it fails, any other for a
+// moment.
+func (s *Sender) Close(end recording.End) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.enqueue(s.input.release()...)
+	s.enqueue(s.output.release()...)
+	s.enqueue(recording.NewEvent(time.Since(s.began), end))
+	s.ended = true
+	if s.options.Required {
+		for len(s.queue) > 0 && s.err == nil {
+			s.changed.Wait()
+		}
+	} else {
+		s.await(briefWait, func() bool { return len(s.queue) == 0 || s.link == linkStopped })
+	}
+	s.closed = true
+	if s.conn != nil {
+		s.conn.Close()
+	}
+	s.changed.Broadcast()
+	return s.err
+}
+
+// The methods below need mu.
+
+func (s *Sender) total() uint64 { return s.acked + uint64(len(s.queue)) }
+
+func (s *Sender) budgetOf(kind recording.Kind) *budget {
+	if kind == recording.KindInput {
+		return &s.input
+	}
+	return &s.output
+}
+
+func (s *Sender) hasRoom(bytes int) bool { return s.queueSize+bytes <= Burst }
+
+func (s *Sender) admit(b *budget, bytes int) bool {
+	return s.hasRoom(bytes) && b.take(time.Since(s.began), bytes)
+}
+
+func (s *Sender) add(e recording.Event) {
+	b := s.budgetOf(e.Kind)
+	if len(b.held) == 0 {
+		if s.admit(b, cost(e)) {
+			s.enqueue(e)
+			return
+		}
+		s.releaseLater(b)
+	}
+	why := "more bytes than the recorder's budget"
+	if !s.hasRoom(budgetRate) {
+		why = "pim-hostd did not take the recording in time"
+	}
+	e.Data = bytes.Clone(e.Data)
+	b.hold(e, why)
+}
+
+// releaseLater queues what b holds back, as soon as b can pay for it.
+func (s *Sender) releaseLater(b *budget) {
+	time.AfterFunc(time.Second/4, func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if s.admit(b, b.heldCost) {
+			s.enqueue(b.release()...)
+		} else if !s.ended {
+			s.releaseLater(b)
+		}
+	})
+}
+
+func (s *Sender) enqueue(events ...recording.Event) {
+	if s.ended {
+		return
+	}
+	for _, e := range events {
+		s.newest = max(s.newest, e.At)
+		e.At = s.newest
+		s.queue = append(s.queue, e.Append(make([]byte, 0, cost(e))))
+		s.queueSize += cost(e) + queueExtra
+	}
+	s.watch(false)
+	s.changed.Broadcast()
+}
+
+// watch keeps the watchdog running for as long as the agent is away or owes an acknowledgement.
+func (s *Sender) watch(progress bool) {
+	waiting := s.options.Required && (s.link != linkAccepted || len(s.queue) > 0)
+	if s.watchdog != nil && (progress || !waiting) {
+		s.watchdog.Stop()
+		s.watchdog = nil
+	}
+	if s.watchdog == nil && waiting {
+		s.watchdog = time.AfterFunc(s.options.Patience, func() {
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			s.fail(fmt.Errorf("pim-hostd took nothing of the recording for %v; ask an operator to run `pim-hostd doctor` "+
+				"on this host", s.options.Patience))
+		})
+	}
+}
+
+func (s *Sender) fail(err error) {
+	if s.err == nil && !s.closed {
+		s.err = err
+		close(s.failed)
+		s.changed.Broadcast()
+	}
+}
+
+// await reports whether done became true in time.
+func (s *Sender) await(limit time.Duration, done func() bool) bool {
+	late := false
+	timer := time.AfterFunc(limit, func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		late = true
+		s.changed.Broadcast()
+	})
+	defer timer.Stop()
+	for !done() && !late {
+		s.changed.Wait()
+	}
+	return done()
+}

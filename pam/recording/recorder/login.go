@@ -1,0 +1,242 @@
+package recorder
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"os"
+	"os/signal"
+	"path/filepath"
+	"sync"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+	"golang.org/x/term"
+
+	"pim-ssh/broker/recording"
+	"pim-ssh/pam/recording/protocol"
+)
+
+// Options are what both modes take.
+type Options struct {
+	Socket   string // the agent's
+	Required bool
+}
+
+const (
+	patience = 30 * time.Second // of a required recording with an agent that takes nothing
+	grace    = 2 * time.Second  // between SIGHUP and SIGKILL
+)
+
+func (o Options) start(sudo bool, begin recording.Begin) (*protocol.Sender, error) {
+	sender, err := protocol.Start(protocol.Options{Socket: o.Socket, Sudo: sudo, Begin: begin, Required: o.Required, Patience: patience})
+	if err != nil {
+		return nil, refused(err)
+	}
+	return sender, nil
+}
+
+func refused(why error) error {
+	return fmt.Errorf("refused: this must be recorded, and cannot be: %w", why)
+}
+
+func ended(why error) error {
+	return fmt.Errorf("ended: this must be recorded, and no longer can be: %w", why)
+}
+
+// login is one session of sshd: a shell, a command or a subsystem.
+type login struct {
+	shell     string
+	command   string
+	isCommand bool // false: a login shell
+	sender    *protocol.Sender
+
+	// mu is held while a process starts, so that none starts unseen by a signal or after the end.
+	mu     sync.Mutex
+	leader int // of the newest process's session; 0: none yet
+}
+
+// Login runs what sshd would have run without a forced command, and returns how that ended. After an error the
+// command has not run, or was ended.
+func Login(o Options) (syscall.WaitStatus, error) {
+	l := &login{shell: cmp.Or(os.Getenv("SHELL"), "/bin/sh")}
+	l.command, l.isCommand = os.LookupEnv("SSH_ORIGINAL_COMMAND")
+	restoreEnvironment()
+
+	begin, run := recording.Begin{Command: l.command}, l.runOnPipes
+	if term.IsTerminal(stdin) {
+		t, err := openTerminal()
+		if err != nil {
+			return 0, err
+		}
+		defer t.restore()
+		begin.Columns, begin.Rows = t.copySize()
+		begin.Terminal = os.Getenv("TERM")
+		run = func() (syscall.WaitStatus, error) {
+			if !l.isCommand {
+				greet()
+			}
+			return l.runOnTerminal(t)
+		}
+	} else if t, found := transferInCommand(l.command); found {
+		begin.Transfer = t.kind
+		run = func() (syscall.WaitStatus, error) { return l.runTransfer(t) }
+	}
+	var err error
+	if l.sender, err = o.start(false, begin); err != nil {
+		return 0, err
+	}
+	status, err := l.supervise(run)
+	if lost := l.sender.Close(endOf(status, err)); lost != nil && err == nil {
+		fmt.Fprintln(os.Stderr, "pim-ssh: the end of this session is not recorded:", lost)
+	}
+	return status, err
+}
+
+// restoreEnvironment takes out what the forced command, and the shell that started it, have put in.
+func restoreEnvironment() {
+	if home, found := os.LookupEnv("PIM_SSH_HOME"); found {
+		os.Setenv("HOME", home)
+	}
+	// bash reads .bashrc for sshd only as the outermost shell.
+	for _, name := range []string{"PIM_SSH_HOME", "SSH_ORIGINAL_COMMAND", "SHLVL", "_"} {
+		os.Unsetenv(name)
+	}
+}
+
+// supervise passes signals on while run runs, and ends its processes if a required recording fails.
+func (l *login) supervise(run func() (syscall.WaitStatus, error)) (syscall.WaitStatus, error) {
+	signals := make(chan os.Signal, 8)
+	signal.Notify(signals, unix.SIGHUP, unix.SIGINT, unix.SIGQUIT, unix.SIGTERM, unix.SIGUSR1, unix.SIGUSR2, unix.SIGALRM)
+	var status syscall.WaitStatus
+	done := make(chan error, 1)
+	go func() {
+		var err error
+		status, err = run()
+		done <- err
+	}()
+	for {
+		select {
+		case err := <-done:
+			return status, err
+		case s := <-signals:
+			if !l.signal(s.(unix.Signal)) {
+				return 0, fmt.Errorf("%v before the command started", s)
+			}
+		case <-l.sender.Failed():
+			l.end()
+			return 0, ended(l.sender.Err())
+		}
+	}
+}
+
+// signal signals the command's process group. If there is no command yet, it returns false, and none will start.
+func (l *login) signal(s unix.Signal) bool {
+	l.mu.Lock()
+	if l.leader == 0 {
+		return false
+	}
+	defer l.mu.Unlock()
+	_ = unix.Kill(-l.leader, s)
+	return true
+}
+
+// end ends the command with its jobs, and lets no other start.
+func (l *login) end() {
+	l.mu.Lock()
+	if l.leader == 0 {
+		return
+	}
+	signalSession(l.leader, unix.SIGHUP)
+	for deadline := time.Now().Add(grace); signalSession(l.leader, 0) && time.Now().Before(deadline); {
+		time.Sleep(50 * time.Millisecond)
+	}
+	signalSession(l.leader, unix.SIGKILL)
+}
+
+// program is what to execute.
+type program struct {
+	path string
+	argv []string
+}
+
+// inShell is what sshd would execute.
+func (l *login) inShell() program {
+	if !l.isCommand {
+		return program{l.shell, []string{"-" + filepath.Base(l.shell)}}
+	}
+	return program{l.shell, []string{filepath.Base(l.shell), "-c", l.command}}
+}
+
+// start starts a program as sshd does: in a session of its own, whose terminal is its standard input, if that is one.
+func (l *login) start(p program, fds ...int) (pid int, err error) {
+	attr := &syscall.ProcAttr{Env: os.Environ(), Sys: &syscall.SysProcAttr{Setsid: true, Setctty: term.IsTerminal(fds[0])}}
+	for _, fd := range fds {
+		attr.Files = append(attr.Files, uintptr(fd))
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if pid, err = syscall.ForkExec(p.path, p.argv, attr); err != nil {
+		return 0, fmt.Errorf("cannot run %s: %w", p.path, err)
+	}
+	l.leader = pid
+	return pid, nil
+}
+
+func wait(pid int) (status syscall.WaitStatus, err error) {
+	for {
+		if _, err = syscall.Wait4(pid, &status, 0, nil); err != unix.EINTR {
+			return status, err
+		}
+	}
+}
+
+func endOf(status syscall.WaitStatus, err error) recording.End {
+	switch {
+	case err != nil:
+		return recording.End{Why: err.Error()}
+	case status.Signaled():
+		return recording.End{Signal: cmp.Or(unix.SignalName(status.Signal()), status.Signal().String())}
+	}
+	return recording.End{Status: new(status.ExitStatus())}
+}
+
+// runOnPipes returns when the command has exited and its outputs have ended. So a background child that keeps one
+// open keeps the session open, as it does under sshd.
+func (l *login) runOnPipes() (syscall.WaitStatus, error) {
+	in, errIn := newPipe()
+	out, errOut := newPipe()
+	errs, errErrs := newPipe()
+	exited, errExited := newLatch()
+	if err := errors.Join(errIn, errOut, errErrs, errExited); err != nil {
+		return 0, fmt.Errorf("cannot make pipes: %w", err)
+	}
+	pid, err := l.start(l.inShell(), in.read, out.write, errs.write)
+	if err != nil {
+		return 0, err
+	}
+	release(in.read, out.write, errs.write)
+	go relay(stream{stdin, in.write, l.recordAs(recording.KindInput)}, exited)
+	var outputs sync.WaitGroup
+	outputs.Go(func() { relay(stream{out.read, stdout, l.recordAs(recording.KindOutput)}, never) })
+	outputs.Go(func() { relay(stream{errs.read, stderr, l.recordAs(recording.KindError)}, never) })
+	status, err := wait(pid)
+	exited.set()
+	outputs.Wait()
+	return status, err
+}
+
+// relay copies a stream, and passes its end on in both directions: as end of file, and as SIGPIPE. Standard error
+// stays open for the recorder's own last words.
+func relay(s stream, until latch) {
+	_ = s.copy(until)
+	release(s.from)
+	if s.to != stderr {
+		release(s.to)
+	}
+}
+
+func (l *login) recordAs(kind recording.Kind) func([]byte) {
+	return func(data []byte) { l.sender.Add(kind, data) }
+}

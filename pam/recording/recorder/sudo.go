@@ -1,0 +1,204 @@
+package recorder
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"os"
+	"os/signal"
+	"strings"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+
+	"pim-ssh/broker/recording"
+	"pim-ssh/pam/recording/iolog"
+	"pim-ssh/pam/recording/protocol"
+)
+
+// module is the socket to pam_pim.so inside sudo. pam/module/recorder.c has the other end, and describes the messages.
+const module = 3
+
+// run is one run of sudo. The recorder has sudo's own standard descriptors, and gives sudo pipes in their place.
+type run struct {
+	sudo     *os.Process // by a pidfd, so that no signal reaches a later process of that number
+	terminal uint32      // sudo's controlling terminal; 0: none
+	sender   *protocol.Sender
+
+	swaps   map[int]int // for a descriptor of sudo, the one of ours that replaces it
+	input   *input      // nil: standard input is not recorded
+	outputs []stream
+	exited  latch // set when the command has
+
+	failures chan error // of reads and writes that the command takes for successful
+}
+
+// Sudo records the run of the sudo that started this process, and returns when nobody can write to its streams any
+// more. An error means that sudo is unchanged.
+func Sudo(o Options) error {
+	// What ends the command must not end the recorder, which has the command's last words to pass on.
+	signal.Ignore(unix.SIGHUP, unix.SIGINT, unix.SIGTERM)
+	peer, err := unix.GetsockoptUcred(module, unix.SOL_SOCKET, unix.SO_PEERCRED)
+	if err != nil {
+		return errors.New("only pam_pim.so starts pim-record sudo; see pim-record(8)")
+	}
+	sudo, errProcess := readProcess(int(peer.Pid))
+	line, errLine := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", peer.Pid))
+	process, errFind := os.FindProcess(int(peer.Pid))
+	if err := errors.Join(errProcess, errLine, errFind); err != nil {
+		return err
+	}
+	args := strings.Split(strings.TrimSuffix(string(line), "\x00"), "\x00")
+	r := &run{sudo: process, terminal: sudo.terminal, swaps: map[int]int{}, failures: make(chan error, 8)}
+	if r.exited, err = newLatch(); err != nil {
+		return err
+	}
+	log := takeLog(process.Pid)
+	begin := beginOf(args, log)
+	if r.sender, err = o.start(true, begin); err != nil {
+		return err
+	}
+	if r.terminal != 0 && !log.hasTerminal() {
+		why := errors.New("sudo keeps no log of the terminal for pim-ssh; ask an operator to run `pim-hostd doctor` on this host")
+		if o.Required {
+			_ = r.sender.Close(recording.End{Why: refused(why).Error()})
+			return refused(why)
+		}
+		r.sender.Gap("the terminal is not recorded: sudo keeps no log of it for pim-ssh")
+	}
+	tellSudo(args)
+	if err = errors.Join(r.pipeLog(log), r.pipeStreams(begin.Transfer != ""), dropRights()); err == nil {
+		err = r.handOver()
+	}
+	if err != nil {
+		r.sender.Gap("nothing is recorded: " + err.Error())
+		_ = r.sender.Close(recording.End{Why: err.Error()})
+		return fmt.Errorf("cannot record this run: %w", err)
+	}
+	r.relay()
+	return nil
+}
+
+// dropRights is called before the first byte passes. sudo's caller chose the descriptors, and some files check the rights
+// of whoever reads or writes: a write of root's keeps a setuid bit, and passes a quota. The real uid stays root's, so the
+// recorder can signal sudo, and no account can signal or trace the recorder.
+func dropRights() error {
+	const nobody = 65534
+	_ = syscall.Setgroups(nil) // a user namespace may forbid it
+	err := errors.Join(syscall.Setresgid(0, nobody, 0), syscall.Setresuid(0, nobody, 0))
+	if errors.Is(err, unix.EINVAL) { // a user namespace without that id
+		return nil
+	}
+	return err
+}
+
+// beginOf has the command as sudo resolved it, or without a log as it was typed.
+func beginOf(args []string, log sudoLog) recording.Begin {
+	if log.info.Command == "" {
+		return recording.Begin{Command: iolog.Quote(args)}
+	}
+	begin := log.info.Begin()
+	if t, found := transferIn(log.info.Words()); found {
+		begin.Transfer = t.kind
+	}
+	return begin
+}
+
+// pipeStreams makes pipes for the standard streams that sudo's log of the terminal does not have. Output and errors
+// share one if they go to the same file, which keeps their order.
+func (r *run) pipeStreams(isTransfer bool) error {
+	in, recordsIn := r.inspect(stdin)
+	out, recordsOut := r.inspect(stdout)
+	errs, recordsErrs := r.inspect(stderr)
+	if recordsIn && !isTransfer {
+		var err error
+		r.input, r.swaps[stdin], err = newInput(in.Mode&unix.S_IFMT, func(data []byte) { r.sender.Add(recording.KindInput, data) })
+		if err != nil {
+			return err
+		}
+	}
+	shared := recordsOut && recordsErrs && out.Ino != 0 && out.Dev == errs.Dev && out.Ino == errs.Ino
+	if recordsOut && !isTransfer {
+		if err := r.pipeOutput(stdout, stdout, r.recordAs(recording.KindOutput)); err != nil {
+			return err
+		}
+		if shared {
+			r.swaps[stderr] = r.swaps[stdout]
+		}
+	}
+	if recordsErrs && !shared {
+		return r.pipeOutput(stderr, stderr, r.recordAs(recording.KindError))
+	}
+	return nil
+}
+
+// inspect reports whether a standard descriptor needs a pipe. One of another terminal than sudo's own does, as after
+// setsid, but only for output: keystrokes are never recorded.
+func (r *run) inspect(fd int) (file unix.Stat_t, needsPipe bool) {
+	flags, err := unix.FcntlInt(uintptr(fd), unix.F_GETFL, 0)
+	if err != nil {
+		return file, false
+	}
+	_ = unix.Fstat(fd, &file) // an account's FUSE mount refuses that to root, and still reads and writes
+	fileType, wrongWay := file.Mode&unix.S_IFMT, unix.O_RDONLY
+	if fileType == unix.S_IFCHR {
+		if terminal, err := unix.IoctlGetUint32(fd, unix.TIOCGDEV); err == nil {
+			return file, fd != stdin && terminal != r.terminal
+		}
+	}
+	if fd == stdin {
+		wrongWay = unix.O_WRONLY
+	}
+	isNull := fileType == unix.S_IFCHR && uint64(file.Rdev) == unix.Mkdev(1, 3)
+	return file, !isNull && fileType != unix.S_IFDIR && flags&unix.O_ACCMODE != wrongWay
+}
+
+// pipeOutput makes a pipe to replace a descriptor of sudo.
+func (r *run) pipeOutput(replaced, to int, record func([]byte)) error {
+	p, err := newPipe()
+	r.swaps[replaced], r.outputs = p.write, append(r.outputs, stream{p.read, to, record})
+	return err
+}
+
+// recordAs records output after the input that caused it.
+func (r *run) recordAs(kind recording.Kind) func([]byte) {
+	return func(data []byte) {
+		r.settleInput()
+		r.sender.Add(kind, data)
+	}
+}
+
+func (r *run) settleInput() {
+	if r.input != nil {
+		r.input.settle()
+	}
+}
+
+// handOver gives sudo its new descriptors, and waits until it has put them in place.
+func (r *run) handOver() error {
+	numbers := binary.NativeEndian.AppendUint32(nil, uint32(len(r.swaps)))
+	var fds []int
+	ours := map[int]bool{}
+	for theirs, fd := range r.swaps {
+		numbers, fds, ours[fd] = binary.NativeEndian.AppendUint32(numbers, uint32(theirs)), append(fds, fd), true
+	}
+	if err := unix.Sendmsg(module, numbers, unix.UnixRights(fds...), nil, unix.MSG_NOSIGNAL); err != nil {
+		return err
+	}
+	for fd := range ours {
+		release(fd)
+	}
+	if !hearModule() {
+		return errors.New("sudo did not take the recorder's pipes")
+	}
+	return nil
+}
+
+// hearModule waits for the module's next message. It returns false if sudo has closed the socket.
+func hearModule() bool {
+	for {
+		if n, err := unix.Read(module, make([]byte, 1)); err != unix.EINTR {
+			return n == 1
+		}
+	}
+}

@@ -1,0 +1,74 @@
+package recorder
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+
+	"pim-ssh/broker/recording"
+	"pim-ssh/pam/recording/iolog"
+)
+
+// logsDir is where the sudoers file of a recorded grant has sudo make a directory for each run's I/O log.
+const logsDir = "/run/pim-ssh/iolog"
+
+// sudoLog is the I/O log that sudo has opened, and not yet written to. sudo has the terminal, so that log is the way
+// to record it. Pipes take the place of the log's files: nothing rests on a disk, and sudo waits for a slow recorder.
+type sudoLog struct {
+	info iolog.Info
+	fds  map[string]int // sudo's descriptors, by the name of the file
+}
+
+// takeLog finds sudo's log and removes its directory. It leaves alone a log that an administrator keeps elsewhere.
+func takeLog(pid int) sudoLog {
+	log, dir := sudoLog{fds: map[string]int{}}, ""
+	fds := fmt.Sprintf("/proc/%d/fd", pid)
+	entries, _ := os.ReadDir(fds)
+	for _, entry := range entries {
+		fd, _ := strconv.Atoi(entry.Name())
+		path, err := os.Readlink(filepath.Join(fds, entry.Name()))
+		if err == nil && fd > stderr && filepath.Dir(filepath.Dir(path)) == logsDir && isSameFile(path, filepath.Join(fds, entry.Name())) {
+			log.fds[filepath.Base(path)], dir = fd, filepath.Dir(path)
+		}
+	}
+	if dir != "" {
+		log.info, _ = iolog.ReadInfo(dir)
+		_ = os.RemoveAll(dir)
+	}
+	return log
+}
+
+// isSameFile tells sudo's files from those that its caller passed in, whose names may be from another mount namespace.
+func isSameFile(a, b string) bool {
+	fileA, errA := os.Lstat(a)
+	fileB, errB := os.Stat(b)
+	return errA == nil && errB == nil && os.SameFile(fileA, fileB)
+}
+
+func (log sudoLog) hasTerminal() bool { return log.fds["ttyout"] != 0 }
+
+// pipeLog replaces the log's files. What sudo writes to the others, such as keystrokes, goes nowhere.
+func (r *run) pipeLog(log sudoLog) (err error) {
+	for name, fd := range log.fds {
+		switch name {
+		case "ttyout":
+			err = r.pipeOutput(fd, none, func(data []byte) {
+				r.settleInput()
+				r.sender.AddAll(recording.KindOutput, data)
+			})
+		case "timing":
+			err = r.pipeOutput(fd, none, byLines("\n", func(line []byte) {
+				if entry, _ := iolog.ParseEntry(string(line)); entry.Size != "" {
+					r.sender.Add(recording.KindResize, []byte(entry.Size))
+				}
+			}))
+		default:
+			r.swaps[fd], err = openNull()
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,43 @@
+package sealing
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"time"
+
+	"pim-ssh/pam/storage"
+)
+
+// setAside keeps a piece that brokers will not take, as a line of one file for each day. The name ends as
+// Spool.DropOldAside expects, which deletes the file in time.
+func (s *Sealer) setAside(encoded []byte) {
+	if err := s.appendAside(encoded); err != nil {
+		s.logRarely("cannot keep a piece that brokers do not take; it is lost", err)
+	}
+}
+
+func (s *Sealer) appendAside(encoded []byte) error {
+	prefix := s.c.Spool.Path(storage.AsideDir, piecesDir+".")
+	paths, _ := filepath.Glob(prefix + "*") // the pattern is well formed
+	size := int64(len(encoded))
+	for _, path := range paths {
+		if info, err := os.Stat(path); err == nil {
+			size += info.Size()
+		}
+	}
+	if size > s.limits.spool {
+		return fmt.Errorf("%s* hold too many already", prefix)
+	}
+	if err := s.checkDisk(false); err != nil {
+		return err
+	}
+	day := s.c.Clock.Wall().Truncate(24 * time.Hour)
+	f, err := os.OpenFile(fmt.Sprint(prefix, day.UnixNano()), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(fmt.Appendf(nil, "%s\n", encoded))
+	return errors.Join(err, f.Close())
+}

@@ -1,0 +1,176 @@
+package sealing
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/recording"
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/recording/iolog"
+)
+
+// Break-glass needs no agent, so sudo writes its logs to the host's disk, where they stay. Each is one recording. What
+// does not fit into the spool is no gap: it is read later.
+
+// maxPerPoll is how many bytes of one log are read between two ticks.
+const maxPerPoll = 4 << 20
+
+// EntryLogs takes the directories of the logs that sudo has begun during a break-glass entry. It is called again and
+// again while the entry lasts, and last with isOver. A log that two entries name is recorded under the first.
+func (s *Sealer) EntryLogs(entry uint64, dirs []string, isOver bool) {
+	<-s.loaded
+	if s.broken.Load() != nil {
+		return
+	}
+	// The caller never names an entry again that is over, so that must outlast a crash.
+	if err := syncFiles(s.noteLogs(entry, dirs, isOver)); err != nil {
+		s.logRarely("cannot sync recordings to disk", err)
+	}
+}
+
+// noteLogs returns the files to sync.
+func (s *Sealer) noteLogs(entry uint64, dirs []string, isOver bool) (paths []string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, dir := range dirs {
+		info, err := os.Stat(filepath.Join(dir, "log")) // sudo writes it once
+		if err != nil {
+			continue // the report of the entry's end says so
+		}
+		source := fmt.Sprint(dir, " ", info.ModTime().UnixNano()) // numbers begin again if root removes the logs
+		if c := s.bySource[source]; c != nil && !slices.Contains(c.Entries, entry) {
+			c.Entries = append(slices.Clone(c.Entries), entry)
+			s.note(c)
+		} else if c == nil && s.recipients() != nil {
+			s.newChain(state{Source: source, Log: dir, Entries: []uint64{entry}, Header: recording.Header{
+				Session: fmt.Sprintf("e-%d", entry), Service: "sudo", Account: policy.BreakglassAccount,
+				Began: max(1, statement.TimeOf(info.ModTime()))}})
+			s.newLogs.Set()
+		}
+	}
+	for _, c := range s.chains {
+		if isOver && slices.Contains(c.Entries, entry) {
+			c.Entries = slices.DeleteFunc(slices.Clone(c.Entries), func(n uint64) bool { return n == entry })
+			s.note(c)
+			s.wake.Set()
+			paths = s.journal.unsynced()
+		}
+	}
+	return paths
+}
+
+// logFollower reads the logs that are not sealed to their end. One goroutine uses it.
+type logFollower struct {
+	*Sealer
+	logs map[*chain]*followedLog
+}
+
+type followedLog struct {
+	*iolog.Reader
+	read uint64           // how many events it has returned
+	next *recording.Event // the last of them, while it does not fit
+}
+
+func (s *Sealer) newLogFollower() *logFollower { return &logFollower{s, map[*chain]*followedLog{}} }
+
+// poll reads on in each log, and reports whether any is left.
+func (f *logFollower) poll() (more bool) {
+	var open []*chain
+	f.mu.Lock()
+	for _, c := range f.chains {
+		if c.Log != "" && !c.Over {
+			open = append(open, c)
+		}
+	}
+	f.mu.Unlock()
+	for _, c := range open {
+		isOver := f.follow(c)
+		if more = more || !isOver; isOver && f.logs[c] != nil {
+			f.logs[c].Close()
+			delete(f.logs, c)
+		}
+	}
+	return more
+}
+
+// follow seals what is new in a log, and reports whether its recording is over.
+func (f *logFollower) follow(c *chain) (isOver bool) {
+	f.mu.Lock()
+	dir, isEntryOver, isUnwanted := c.Log, len(c.Entries) == 0, f.endIfUnwanted(c)
+	f.mu.Unlock()
+	if isUnwanted {
+		return true
+	}
+	log := f.logs[c]
+	if log == nil {
+		log = &followedLog{Reader: iolog.NewReader(dir)}
+		begin, err := log.Begin()
+		if err != nil && !isEntryOver && !log.Complete() && f.c.Clock.Boot()-c.since < recorderWait {
+			return false // sudo may be writing it
+		}
+		f.logs[c] = log
+		f.mu.Lock()
+		c.begin = &begin
+		f.mu.Unlock()
+	}
+	isComplete := log.Complete()
+	err := f.readOn(c, log)
+
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if c.hasNews() && (err == nil || !isComplete || !errors.Is(err, io.EOF)) && f.seal(c, nil) != nil {
+		return false
+	}
+	var end recording.End
+	switch {
+	case err == nil, errors.Is(err, io.EOF) && !isComplete && !isEntryOver:
+		return false
+	case !errors.Is(err, io.EOF):
+		f.logRarely("cannot read on in sudo's log of a break-glass session", err)
+		f.abort(c, "sudo's log on the host was cut or changed", true)
+		return true
+	case isComplete:
+	case !exists(dir):
+		f.abort(c, "sudo's log was taken away from the host", true)
+		return true
+	default:
+		end.Why = "the entry ended before sudo closed its log"
+	}
+	return f.seal(c, new(recording.NewEvent(c.lastAt(), end))) == nil
+}
+
+func exists(path string) bool {
+	_, err := os.Stat(path)
+	return err == nil
+}
+
+// readOn adds events of a log until it has no more, which is io.EOF. It returns nil if it stopped before.
+func (f *logFollower) readOn(c *chain, log *followedLog) error {
+	for size := 0; size < maxPerPoll; {
+		if log.next == nil {
+			e, err := log.Next()
+			if err != nil {
+				return err
+			}
+			log.next, log.read = &e, log.read+1
+		}
+		f.mu.Lock()
+		isNew := log.read > c.taken // the last agent sealed the others
+		fits := !isNew || !f.isFull(c, *log.next) || f.seal(c, nil) == nil
+		if isNew && fits {
+			f.add(c, *log.next)
+			size += len(log.next.Data) + eventCost
+		}
+		f.mu.Unlock()
+		if !fits {
+			return nil
+		}
+		log.next = nil
+	}
+	return nil
+}

@@ -1,0 +1,235 @@
+package sealing
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/recording"
+	"pim-ssh/broker/text"
+	"pim-ssh/pam/clock"
+	"pim-ssh/pam/storage"
+)
+
+// The caller of each function in this file holds Sealer.mu.
+
+const (
+	// maxEvents leaves room in a piece for a Begin, a Gap and an End beside its events.
+	maxEvents = recording.MaxEvents - recording.MaxData - 8<<10
+	// maxCommand is how many bytes of a command are kept at most.
+	maxCommand = recording.MaxData - 4<<10
+	// maxWhy is how many bytes of the reason for a gap are kept.
+	maxWhy = 300
+)
+
+// recipients returns those of the policy in force; none if it has no recordings.
+func (s *Sealer) recipients() []policy.Recipient {
+	if r := s.c.Host.Snapshot().Chain.Current().Recordings; r != nil {
+		return r.Recipients
+	}
+	return nil
+}
+
+// endIfUnwanted ends a recording if the policy has dropped recordings. Its last piece has what was taken before, for the
+// recipients of that time. Its recorder is not stopped: a required one would end its command.
+func (s *Sealer) endIfUnwanted(c *chain) bool {
+	if now := s.recipients(); now != nil {
+		c.recipients = now
+		return false
+	}
+	s.abort(c, "the policy no longer records", false)
+	if st := c.stream; st != nil {
+		c.stream, st.chain, st.skipped = nil, nil, c.Have
+		st.news.Set()
+	}
+	return true
+}
+
+// isFull reports whether a piece must be sealed before the event is added.
+func (s *Sealer) isFull(c *chain, e recording.Event) bool {
+	return len(c.events) > 0 && (len(c.events)+len(e.Data) > maxEvents || s.buffered > s.limits.buffered)
+}
+
+// add takes the next event of a recording's source.
+func (s *Sealer) add(c *chain, e recording.Event) {
+	if e.Kind == recording.KindGap {
+		gap, _ := recording.DetailOf[recording.Gap](e) // one that cannot be read counts too
+		c.countGap(describeRecorders(gap))
+		s.gapCount.Add(1)
+	}
+	before := len(c.events)
+	c.events, c.taken, c.At = e.Append(c.events), c.taken+1, e.At.Milliseconds()
+	c.dataSize += uint64(len(e.Data))
+	s.buffered += len(c.events) - before
+	s.wake.Set()
+}
+
+// describeRecorders stands in for a recorder's own words. They are sealed with the rest, and stay out of the record.
+func describeRecorders(gap recording.Gap) string {
+	if gap.Bytes == 0 {
+		return "its recorder could not record a part, such as sudo's terminal; play says which"
+	}
+	return describe(recording.Gap{Bytes: gap.Bytes, Why: "more than the recorder's budget, or than pim-hostd took in time"})
+}
+
+func describe(gap recording.Gap) string {
+	if gap.Bytes == 0 {
+		return gap.Why
+	}
+	return fmt.Sprintf("%d bytes were left out: %s", gap.Bytes, gap.Why)
+}
+
+// hasNews reports whether there is something to seal.
+func (c *chain) hasNews() bool {
+	return !c.Over && (len(c.events) > 0 || c.Lost != nil || c.Header.Number == 0 && c.begin != nil)
+}
+
+// seal writes a recording's events as its next piece. If that fails, they stay. end is nil except for the last piece.
+func (s *Sealer) seal(c *chain, end *recording.Event) error {
+	var events []byte
+	if c.Header.Number == 0 && c.begin != nil {
+		events = beginEvent(*c.begin).Append(events)
+	}
+	if c.Lost != nil {
+		events = recording.NewEvent(time.Duration(c.LostAt)*time.Millisecond, *c.Lost).Append(events)
+	}
+	events = append(events, c.events...)
+	if end != nil {
+		events = end.Append(events)
+	}
+	if now := s.recipients(); now != nil {
+		c.recipients = now
+	}
+	if c.recipients == nil {
+		return errNoPolicy
+	}
+	isSmall := end != nil && len(c.events) == 0
+	if err := s.checkRoom(c.Header.Grant, int64(len(events))*4/3+2<<10, isSmall); err != nil {
+		return err
+	}
+	if err := s.cannotSeal(); err != nil {
+		return err
+	}
+
+	next := c.state
+	next.Have, next.Lost, next.Over = c.taken, nil, end != nil
+	h := &next.Header
+	h.Number, h.Previous, h.Until, h.Last = h.Number+1, c.Newest, max(h.Began, s.c.Clock.Now()), end != nil
+	sealed, err := recording.Seal(*h, events, c.recipients, s.signer)
+	if err != nil {
+		return err
+	}
+	next.Newest = sealed.Proof.Hash()
+	encoded, err := sealed.Encode()
+	if err != nil {
+		return err
+	}
+	p, err := s.journal.append(next, encoded)
+	if storage.IsFull(err) {
+		return errDiskFull
+	}
+	if err != nil {
+		return fmt.Errorf("cannot write the spool: %w", err)
+	}
+	c.state, c.begin = next, nil
+	s.dropEvents(c, c.taken)
+	s.hold(c, p)
+	s.sealedCount.Add(1)
+	return nil
+}
+
+// beginEvent shortens the command until the event fits.
+func beginEvent(b recording.Begin) recording.Event {
+	b.Terminal, b.Transfer = text.Shorten(b.Terminal, 64), text.Shorten(b.Transfer, 64)
+	for size := maxCommand; ; size /= 2 {
+		b.Command = text.Shorten(b.Command, size)
+		if e := recording.NewEvent(0, b); len(e.Data) <= recording.MaxData {
+			return e
+		}
+	}
+}
+
+// hold counts a piece as waiting. It is shipped after the next sync.
+func (s *Sealer) hold(c *chain, p *piece) {
+	p.chain = c
+	c.unshipped++
+	p.segment.waiting++
+	s.spooled.add(c.Header.Grant, p.size)
+	s.unsynced = append(s.unsynced, p)
+	s.wake.Set()
+}
+
+// dropEvents empties the buffer. The recording goes on after that many events of its source.
+func (s *Sealer) dropEvents(c *chain, have uint64) {
+	s.buffered -= len(c.events)
+	c.events, c.dataSize, c.Have, c.taken = nil, 0, have, have
+}
+
+// leaveOut makes a gap of the events that are in no piece yet. It continues the gap before, if no piece came between.
+func (s *Sealer) leaveOut(c *chain, why error) {
+	gap := recording.Gap{Bytes: c.dataSize, Why: text.Shorten(text.Printable(why.Error()), maxWhy)}
+	s.dropEvents(c, c.taken)
+	s.addGap(c, gap)
+}
+
+// addGap puts a gap before the events that are in no piece yet.
+func (s *Sealer) addGap(c *chain, gap recording.Gap) {
+	isNew := c.Lost == nil
+	if isNew {
+		c.countGap(gap.Why)
+		c.LostAt = c.At
+		s.gapCount.Add(1)
+		if !s.logged.Recently("gap\x00"+gap.Why, clock.LogPause) {
+			s.c.Log.Error("a recording has a gap", "session", c.Header.Session, "grant", c.Header.Grant, "why", gap.Why)
+		}
+	} else {
+		gap = recording.Gap{Bytes: c.Lost.Bytes + gap.Bytes, Why: cmp.Or(c.Lost.Why, gap.Why)}
+	}
+	c.Lost, c.Why = &gap, describe(gap)
+	if isNew {
+		s.note(c)
+	}
+	s.wake.Set()
+}
+
+// flush seals a recording's events, or leaves them out and returns why.
+func (s *Sealer) flush(c *chain) error {
+	err := s.seal(c, nil)
+	if err != nil && (len(c.events) > 0 || c.Lost == nil) {
+		s.leaveOut(c, err)
+	}
+	return err
+}
+
+// finish ends a recording, with a last piece if there is room for one. It returns why something was left out.
+func (s *Sealer) finish(c *chain, end recording.Event) error {
+	if len(end.Data) > maxEnd {
+		end = recording.NewEvent(end.At, recording.End{Why: "the recorder's last event was too long"})
+	}
+	err := s.seal(c, &end)
+	if err == nil {
+		return nil
+	}
+	s.leaveOut(c, err)
+	if s.seal(c, &end) != nil {
+		c.Over, c.begin = true, nil
+		s.note(c)
+		s.wake.Set()
+	}
+	return err
+}
+
+// maxEnd is the largest End that is kept, in bytes.
+const maxEnd = 2 << 10
+
+// abort ends a recording whose source has not ended it. The gap, if there is one, follows all that was taken.
+func (s *Sealer) abort(c *chain, why string, isGap bool) {
+	if isGap {
+		if len(c.events) > 0 {
+			_ = s.flush(c) // then the gap is longer
+		}
+		s.addGap(c, recording.Gap{Why: why})
+	}
+	_ = s.finish(c, recording.NewEvent(c.lastAt(), recording.End{Why: why})) // it counts its own gap
+}

@@ -1,0 +1,308 @@
+package sealing
+
+import (
+	"context"
+	"crypto"
+	"fmt"
+	"log/slog"
+	"net"
+	"os"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/crypto/ssh"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/agent/ledger"
+	"pim-ssh/pam/clock"
+	"pim-ssh/pam/storage"
+	"pim-ssh/pam/system"
+)
+
+// Host is the host in whose name pieces are signed.
+type Host interface {
+	Snapshot() ledger.Snapshot
+	Lookup(broker.Stem) (g ledger.Grant, known bool)
+}
+
+// Agent knows the sessions.
+type Agent interface {
+	SessionOf(*system.Peer) (system.Session, error)
+	Sessions() []system.Session
+	UnitsWithSessions() map[broker.Stem]system.Cgroup
+	EndSession(n uint64, why string)
+}
+
+// Reports takes anchors.
+type Reports interface {
+	// SaveIfRoom returns how many of the reports are on disk. The others may be offered again.
+	SaveIfRoom([]statement.Report) (int, error)
+}
+
+// Config is the machine as a Sealer sees it.
+type Config struct {
+	Host     Host
+	Identity crypto.Signer
+	Spool    *storage.Spool
+	Socket   *net.UnixListener // for recorders; nil if it could not be made
+	BootID   string
+	Clock    clock.Clock
+	Log      *slog.Logger
+}
+
+// Sealer turns what is recorded on this host into pieces and anchors. It is safe for concurrent use.
+type Sealer struct {
+	c        Config
+	limits   limits
+	signer   ssh.Signer
+	identity statement.Key
+	logged   *clock.Throttle
+	agent    Agent   // set before loaded is closed
+	reports  Reports // the same
+
+	loaded   chan struct{} // closed when what the last agent left has been read
+	wake     clock.Event   // there is work for a tick
+	newLogs  clock.Event   // there is a log of break-glass to follow
+	newReady clock.Event   // there is a piece to ship
+	broken   atomic.Pointer[error]
+	sessions sessions
+
+	spooled, recordings, streams shares
+
+	sealedCount, gapCount, refusedCount atomic.Uint64 // since the agent started
+
+	// mu guards the rest, and every chain. It is held while a piece is sealed and written, never during a sync, and
+	// never by a caller from the agent.
+	mu       sync.Mutex
+	journal  journal
+	chains   map[statement.RecordingID]*chain
+	bySource map[string]*chain
+	buffered int      // bytes of events in all chains
+	unsynced []*piece // in order
+	turns    []*chain // those with pieces that are ready, in the order in which they ship one
+
+	// Only ticks use these.
+	keepUntil   time.Duration // boottime until which recorders may still return to a recording that is over
+	anchorsFrom time.Duration // boottime before which no anchor is tried, after an error
+	syncFailed  bool
+}
+
+// New makes a Sealer. It reads and writes nothing before Run.
+func New(c Config) (*Sealer, error) {
+	signer, err := ssh.NewSignerFromKey(c.Identity)
+	if err != nil {
+		return nil, fmt.Errorf("cannot sign with this host's identity: %w", err)
+	}
+	identity, err := storage.PublicKey(c.Identity)
+	if err != nil {
+		return nil, err
+	}
+	return &Sealer{c: c, limits: defaultLimits, signer: signer, identity: identity, logged: clock.NewThrottle(c.Clock),
+		loaded: make(chan struct{}), wake: clock.NewEvent(), newLogs: clock.NewEvent(), newReady: clock.NewEvent(),
+		sessions: sessions{byNumber: map[uint64]*session{}}, journal: journal{dir: c.Spool.Path(piecesDir)},
+		chains: map[statement.RecordingID]*chain{}, bySource: map[string]*chain{}}, nil
+}
+
+// piecesDir is the journal's directory in the spool. It stays when the host enrols anew.
+const piecesDir = "pieces"
+
+// tickPause is the time between two pieces of a recording, and between two syncs.
+const tickPause = 2 * time.Second
+
+// Run serves recorders until ctx ends. Then it seals what they have sent. While nothing
+// is recorded and nothing waits, it sets no timer.
+func (s *Sealer) Run(ctx context.Context, a Agent, reports Reports) {
+	s.agent, s.reports = a, reports
+	socket, err := s.c.Socket, s.load()
+	if err != nil { // without the states, a piece could get a number that was used
+		s.c.Log.Error("cannot read the spool of recordings; nothing is recorded until pim-hostd restarts", "error", err)
+		s.broken.Store(new(fmt.Errorf("pim-hostd could not read its spool when it started: %w", err)))
+	}
+	if close(s.loaded); err != nil {
+		if socket != nil {
+			_ = socket.Close()
+		}
+		return
+	}
+	var tasks sync.WaitGroup
+	if socket != nil {
+		tasks.Go(func() { s.serve(ctx, socket) })
+	}
+	tasks.Go(func() { s.repeat(ctx, s.newLogs, s.newLogFollower().poll) })
+	s.repeat(ctx, s.wake, s.tick)
+	tasks.Wait()
+	s.stop()
+}
+
+// repeat calls step after a pause, whenever the event is set or step has more to do, until ctx ends.
+func (s *Sealer) repeat(ctx context.Context, wake clock.Event, step func() (more bool)) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-wake:
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-s.c.Clock.After(tickPause):
+		}
+		if step() {
+			wake.Set()
+		}
+	}
+}
+
+// tick seals what is due, syncs, and then lets pieces and anchors go. It reports whether something is left to do later.
+func (s *Sealer) tick() (more bool) {
+	more = s.checkLogins()
+	s.mu.Lock()
+	more = s.checkSessions() || more
+	for _, c := range s.chains {
+		more = s.advance(c) || more
+	}
+	anchors, isIdle := s.dueAnchors(), len(s.unsynced) == 0
+	s.mu.Unlock()
+	if err := s.sync(); err != nil {
+		s.logRarely("cannot sync recordings to disk; they wait", err)
+		return true
+	}
+	s.saveAnchors(anchors)
+	return s.tidy(isIdle) || more
+}
+
+// advance seals what a recorder has sent, and reports whether the recording needs another tick.
+func (s *Sealer) advance(c *chain) (more bool) {
+	if c.Over || c.Log != "" || s.endIfUnwanted(c) {
+		return false
+	}
+	if c.hasNews() {
+		if c.Header.Number == 0 && s.c.Clock.Boot()-c.since < tickPause/2 {
+			return true // a short run is one piece
+		}
+		s.flushStream(c)
+	}
+	if c.stream == nil && !c.Over {
+		s.checkRecorder(c)
+	}
+	return !c.Over && (c.stream == nil || c.Lost != nil)
+}
+
+// sync returns when all that was written is on disk, and makes its pieces ready to ship.
+func (s *Sealer) sync() error {
+	s.mu.Lock()
+	paths, pieces := s.journal.takeUnsynced(), s.unsynced
+	s.mu.Unlock()
+	err := syncFiles(paths)
+	if s.syncFailed { // a second sync succeeds although the lines are lost, so the states are written anew
+		err = s.checkpoint()
+	}
+	if s.syncFailed = err != nil; err != nil {
+		return err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.unsynced = append([]*piece(nil), s.unsynced[len(pieces):]...)
+	for _, p := range pieces {
+		if p.chain.ready = append(p.chain.ready, p); len(p.chain.ready) == 1 {
+			s.turns = append(s.turns, p.chain)
+		}
+		s.newReady.Set()
+	}
+	return nil
+}
+
+func (s *Sealer) checkpoint() error {
+	s.mu.Lock()
+	s.journal.endSegment()
+	all := checkpoint{Covers: s.journal.newest}
+	for _, c := range s.chains {
+		all.States = append(all.States, c.state)
+	}
+	paths := s.journal.takeUnsynced()
+	s.mu.Unlock()
+	failed := syncFiles(paths)
+	if err := s.journal.writeCheckpoint(all); err != nil {
+		s.syncFailed = s.syncFailed || failed != nil
+		return err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.journal.covered = all.Covers
+	return nil
+}
+
+// tidy forgets the recordings and deletes the files of which brokers have everything. It reports whether something is
+// left to do that no event will announce.
+func (s *Sealer) tidy(isIdle bool) (more bool) {
+	s.mu.Lock()
+	isRemoved, now := s.c.Host.Snapshot().Removed != nil, s.c.Clock.Boot()
+	for _, c := range s.chains {
+		switch {
+		case c.needsAnchor():
+			more = more || !isRemoved
+		case !c.Over || c.unshipped > 0 || len(c.Entries) > 0:
+		case now < s.keepUntil:
+			more = true
+		default:
+			s.forget(c)
+		}
+	}
+	needed := s.journal.needsCheckpoint(isIdle && !more)
+	s.mu.Unlock()
+	if needed {
+		if err := s.checkpoint(); err != nil {
+			s.logRarely("cannot save the states of recordings; their files stay", err)
+		}
+	}
+	s.mu.Lock()
+	done := s.journal.takeDone()
+	more = more || s.journal.needsCheckpoint(true)
+	s.mu.Unlock()
+	for _, path := range done {
+		if err := os.Remove(path); err != nil {
+			s.logRarely("cannot delete pieces that brokers have", err)
+		}
+	}
+	return more
+}
+
+// stop seals and syncs what is in memory. Recordings stay open for the next agent.
+func (s *Sealer) stop() {
+	s.mu.Lock()
+	for _, c := range s.chains {
+		if c.Log == "" && c.hasNews() {
+			_ = s.seal(c, nil) // its recorder still has what was not acknowledged
+		}
+	}
+	s.journal.endSegment()
+	s.mu.Unlock()
+	if err := s.sync(); err != nil {
+		s.logRarely("cannot sync recordings to disk", err)
+	}
+}
+
+func (s *Sealer) logRarely(message string, err error) {
+	if !s.logged.Recently(message, clock.LogPause) {
+		s.c.Log.Error(message, "error", err)
+	}
+}
+
+// Stats are the figures of a Sealer, for metrics.
+type Stats struct {
+	Streams      int64   // recorders that are connected
+	WaitingBytes int64   // of pieces that no broker has
+	Used         float64 // of the fullest limit, from 0 to 1
+
+	Sealed, Refused, Gaps uint64 // since the agent started
+}
+
+// Stats returns the present figures.
+func (s *Sealer) Stats() Stats {
+	waiting := s.spooled.used()
+	return Stats{Streams: s.streams.used(), WaitingBytes: waiting,
+		Used:   max(float64(waiting)/float64(s.limits.spool), float64(s.recordings.used())/float64(s.limits.recordings)),
+		Sealed: s.sealedCount.Load(), Refused: s.refusedCount.Load(), Gaps: s.gapCount.Load()}
+}

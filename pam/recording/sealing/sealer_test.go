@@ -1,0 +1,274 @@
+package sealing
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"filippo.io/age"
+
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/recording"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/watch"
+	"pim-ssh/pam/hosttest"
+	"pim-ssh/pam/module/wire"
+)
+
+// recordingHost returns a host on which alice runs sudo.
+func recordingHost(t *testing.T, mode policy.Record) (*host, *run) {
+	t.Helper()
+	t.Parallel()
+	h := newHost(t, mode).start()
+	h.grant("alice")
+	return h, h.sudo("alice")
+}
+
+func TestWhatIsTypedReachesTheBrokersWhileTheSessionRuns(t *testing.T) {
+	t.Parallel()
+	h := newHost(t, policy.RecordOn)
+	h.runs = true
+	grant := h.start().grant("alice")
+	r := h.sudo("alice")
+	sender := r.record("psql")
+	sender.Add(recording.KindOutput, []byte("drop table"))
+	h.waitFor("the piece", func() bool { all := h.play(); return len(all) == 1 && all[0].text == "drop table" })
+	p := h.play()[0]
+	if p.command != "psql" || p.Grant != grant.Stem().Grant() || p.Session != r.Name() || p.Account != "postgres" || p.Last {
+		t.Errorf("%q: %+v", p.command, p.Header)
+	}
+	h.end(sender)
+}
+
+func TestALongRecordingIsAnchoredEarlyThenRarely(t *testing.T) {
+	h, r := recordingHost(t, policy.RecordOn)
+	sender := r.record("psql")
+	for range 70 { // 140 s
+		h.print(sender, ".")
+		h.step()
+	}
+	h.end(sender)
+	var pieces []uint64
+	for _, report := range h.want(strings.Repeat(".", 70)+"[end]", 0).anchors {
+		pieces = append(pieces, report.Anchor.Pieces)
+	}
+	if fmt.Sprint(pieces) != "[3 63 71]" {
+		t.Errorf("anchors at %v", pieces)
+	}
+}
+
+func TestTheSpoolHoldsNoPlainText(t *testing.T) {
+	h, r := recordingHost(t, policy.RecordOn)
+	h.cutOff()
+	sender := r.record("echo hunter2")
+	h.print(sender, "hunter2")
+	sender.Gap("hunter2")
+	h.end(sender)
+	h.step()
+	if data := must(os.ReadFile(h.segments()[0])); bytes.Contains(data, []byte("hunter2")) || !bytes.Contains(data, []byte("sealed")) {
+		t.Errorf("the spool holds %s", data)
+	}
+	h.broker.RefusePieces(nil)
+	if why := h.want("hunter2[gap 0: hunter2][end]", 1).anchor().Why; why != describeRecorders(recording.Gap{}) {
+		t.Errorf("the record says %q", why)
+	}
+}
+
+func TestARecorderMayBeQuickerThanSudo(t *testing.T) {
+	t.Parallel()
+	h := newHost(t, policy.RecordOn).start()
+	h.grant("alice")
+	r := h.askSudo("alice")
+	sender := r.record("true")
+	ended := make(chan error)
+	go func() { ended <- sender.Close(recording.End{}) }()
+	r.begin()
+	h.check(<-ended)
+	if p := h.want("[end]", 0); p.Account != "postgres" || len(p.anchors) != 1 || p.Number != 1 {
+		t.Errorf("%+v with %d anchors", p.Header, len(p.anchors))
+	}
+}
+
+func TestASudoRunWithoutARecorderIsAnchoredWithoutPieces(t *testing.T) {
+	h, r := recordingHost(t, policy.RecordOn)
+	h.time.Pass(recorderWait)
+	if report := h.want("", 1).anchor(); report.Why != "no recorder started" || report.Session != r.Name() {
+		t.Errorf("%+v", report)
+	}
+}
+
+func TestASessionThatRanBeforeTheRevisionIsAnchoredWithoutPieces(t *testing.T) {
+	t.Parallel()
+	h := newHost(t, policy.RecordNone).start()
+	h.grant("alice")
+	h.askSudo("alice").sudo.BeginSession("postgres")
+	h.waitFor("the session has begun", func() bool { return !h.agent.Sessions()[0].IsPending() })
+	h.revise(setRecord(policy.RecordOn, recordingsFor(frank)))
+	h.stepUntil("an anchor", func() bool { return len(h.play()) > 0 })
+	if why := h.want("", 1).anchor().Why; !strings.Contains(why, "it began before") {
+		t.Error(why)
+	}
+}
+
+func setRecord(mode policy.Record, to *policy.Recordings) func(*policy.Document) {
+	return func(doc *policy.Document) {
+		doc.Roles = maps.Clone(doc.Roles)
+		role := doc.Roles["db-admin"]
+		role.Record, doc.Recordings = mode, to
+		doc.Roles["db-admin"], doc.V = role, 5
+	}
+}
+
+func TestARecordingKeepsItsGrantUnderAnExtension(t *testing.T) {
+	t.Parallel()
+	h := newHost(t, policy.RecordOn).start()
+	first := h.grant("alice")
+	r := h.sudo("alice")
+	sender := r.record("sh")
+	h.print(sender, "before ")
+	h.step()
+	extension := h.Deployment.Extension(first, 600, brokertest.Key(t), nil, "bob")
+	h.grants = append(h.grants, extension)
+	h.send(watch.Frame{Dossier: &extension}, func() bool { return h.agent.HasWindowFile(extension.Stem()) })
+	h.Clock.Pass(601 * time.Second)
+	h.agent.Reload()
+	h.waitFor("the first grant has lapsed", func() bool { g, _ := h.ledger.Lookup(first.Stem()); return g.Tombstone != nil })
+	h.print(sender, "after")
+	h.end(sender)
+	if p := h.want("before after[end]", 0); p.Grant != first.Stem().Grant() {
+		t.Errorf("under %s", p.Grant)
+	}
+}
+
+func TestARevisionChangesTheRecipientsOfTheNextPiece(t *testing.T) {
+	h, r := recordingHost(t, policy.RecordRequired)
+	gwen := must(age.GenerateX25519Identity())
+	sender := r.record("sh")
+	h.print(sender, "old ")
+	h.step()
+	h.revise(setRecord(policy.RecordRequired, recordingsFor(gwen)))
+	h.print(sender, "new")
+	h.end(sender)
+	pieces := h.want("old new[end]", 0, gwen).pieces
+	_, errOld := pieces[0].Events(gwen)
+	_, errNew := pieces[1].Events(frank)
+	if errOld == nil || errNew == nil {
+		t.Errorf("gwen reads the old piece: %v; frank reads the new one: %v", errOld, errNew)
+	}
+}
+
+func TestARevisionWithoutRecordingsEndsTheRecordingAndNotTheSession(t *testing.T) {
+	h, r := recordingHost(t, policy.RecordRequired)
+	sender := r.record("sh")
+	h.print(sender, "recorded")
+	h.revise(setRecord(policy.RecordNone, nil))
+	h.mu.Lock()
+	st := slices.Collect(maps.Values(h.chains))[0].stream
+	h.mu.Unlock()
+	sender.Add(recording.KindOutput, []byte("private"))
+	h.waitFor("the event is passed over", func() bool { h.mu.Lock(); defer h.mu.Unlock(); return st.skipped == 2 })
+	h.want("recorded[end the policy no longer records]", 0)
+
+	h.revise(setRecord(policy.RecordOn, recordingsFor(frank)))
+	sender.Add(recording.KindOutput, []byte("again"))
+	h.end(sender)
+	h.settle()
+	h.wantPlayed(h.play()[1], "[gap 0: what came before is in another recording, or was not recorded]again[end]", 1)
+	if r.sudo.IsDead() {
+		t.Error("the session was ended")
+	}
+}
+
+func TestAnchorsWaitForBrokersThatTakeThem(t *testing.T) {
+	t.Parallel()
+	h := newHost(t, policy.RecordOn)
+	h.rules = anchorRules - 1
+	h.start().grant("alice")
+	h.end(h.sudo("alice").record("true"))
+	h.time.Pass(time.Hour)
+	h.step()
+	h.mu.Lock()
+	for _, c := range h.chains {
+		if c.Anchored != (statement.Anchor{}) {
+			t.Errorf("anchored under older rules: %+v", c.Anchored)
+		}
+	}
+	h.mu.Unlock()
+	h.rules = anchorRules
+	h.hearBroker()
+	h.want("[end]", 0)
+}
+
+func TestAHostThatRecordsNothingSetsNoTimerAndWritesNothing(t *testing.T) {
+	t.Parallel()
+	h := newHost(t, policy.RecordNone).start()
+	h.grant("alice")
+	sudo := hosttest.NewCaller(t, hosttest.AliceUID, 0)
+	h.waitFor("sudo is allowed", func() bool {
+		return sudo.Ask(h.socket("pam"), &wire.Account{Service: "sudo", User: "alice", RUser: "alice"}).Allow
+	})
+	sudo.BeginSession("postgres")
+	h.waitFor("the session is reported", func() bool { return h.reporter.Stats().Sessions == 1 })
+	h.EntryLogs(1, []string{writeLog(t, "ls")}, true)
+	h.check(h.CanRecord())
+	h.stop()
+	if _, err := os.Stat(h.journal.dir); !errors.Is(err, os.ErrNotExist) || h.timers.Load() > 0 || len(h.wake) > 0 {
+		t.Errorf("%d timers; the directory: %v", h.timers.Load(), err)
+	}
+}
+
+func TestAQuietSessionNeedsNoTicks(t *testing.T) {
+	h, r := recordingHost(t, policy.RecordOn)
+	sender := r.record("sleep")
+	h.waitFor("no tick is wanted", func() bool { return !h.step() && h.spooled.used() == 0 && len(h.segments()) == 0 })
+	h.end(sender)
+	h.want("[end]", 0)
+}
+
+// many returns n, or a fifth of it for go test -short.
+func many(n int) int {
+	if testing.Short() {
+		return n / 5
+	}
+	return n
+}
+
+func TestAPlaybookCostsOnePieceAndOneReportForEachRun(t *testing.T) {
+	t.Parallel()
+	h := newHost(t, policy.RecordOn)
+	h.onOwnDisk("64m") // in memory: the outbox syncs each report
+	h.start().grant("alice")
+	r := h.sudo("alice")
+	const perTick = 50
+	runs := many(1500)
+	for range runs / perTick {
+		for range perTick {
+			sender := r.record("python3")
+			sender.Add(recording.KindOutput, []byte("ok"))
+			h.end(sender)
+		}
+		h.mu.Lock()
+		if syncs := h.journal.unsynced(); len(syncs) > 4 {
+			t.Errorf("%d runs need these syncs: %v", perTick, syncs)
+		}
+		h.mu.Unlock()
+		h.step()
+	}
+	h.settle()
+	if pieces := h.Stats().Sealed; pieces != uint64(runs) {
+		t.Errorf("%d pieces", pieces)
+	}
+	all := h.play()
+	for _, p := range all {
+		if h.wantPlayed(p, "ok[end]", 0); len(p.anchors) != 1 || len(all) != runs {
+			t.Fatalf("%d recordings, one with %d anchors", len(all), len(p.anchors))
+		}
+	}
+}

@@ -1,0 +1,331 @@
+package sealing
+
+import (
+	"context"
+	"errors"
+	"net"
+	"sync"
+	"time"
+
+	"golang.org/x/time/rate"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/recording"
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/clock"
+	"pim-ssh/pam/recording/protocol"
+	"pim-ssh/pam/system"
+)
+
+const (
+	helloWait = 5 * time.Second // for a recorder's first message
+	// pendingWait is how long a recorder's events wait until sudo has told the agent as whom it runs.
+	pendingWait = 900 * time.Millisecond
+)
+
+var errTooMany = errors.New("the session starts too many recordings")
+
+// stream is the connection of one recorder.
+type stream struct {
+	conn    *net.UnixConn
+	in      *protocol.Receiver
+	session system.Session
+	entry   *session
+	process system.Process
+	news    clock.Event // there is something to tell the recorder
+
+	// Sealer.mu guards these.
+	chain   *chain // nil while the policy has no recordings
+	skipped uint64 // then: how many events were dealt with
+	stopped error  // why no more is taken
+}
+
+// serve takes connections until ctx ends, and returns when their events are taken. It looks who connects before it reads
+// a byte. It never pauses for strangers: any account could then fill the queue in which recorders wait.
+func (s *Sealer) serve(ctx context.Context, socket *net.UnixListener) {
+	defer context.AfterFunc(ctx, func() { _ = socket.Close() })()
+	var streams sync.WaitGroup
+	defer streams.Wait()
+	for {
+		conn, err := socket.AcceptUnix()
+		if ctx.Err() != nil && err != nil {
+			return
+		}
+		if err != nil {
+			s.logRarely("cannot accept a recorder; trying again", err)
+			s.pause(ctx, 100*time.Millisecond)
+			continue
+		}
+		st := s.admit(conn)
+		if st == nil {
+			_ = conn.Close()
+			continue
+		}
+		streams.Go(func() {
+			defer s.release(ctx, st)
+			s.receive(ctx, st)
+		})
+	}
+}
+
+func (s *Sealer) pause(ctx context.Context, d time.Duration) {
+	if d > 0 {
+		select {
+		case <-ctx.Done():
+		case <-s.c.Clock.After(d):
+		}
+	}
+}
+
+func (s *Sealer) bootTime() time.Time { return time.Unix(0, 0).Add(s.c.Clock.Boot()) }
+
+func (s *Sealer) delay(budget *rate.Limiter, n int) time.Duration {
+	now := s.bootTime()
+	return budget.ReserveN(now, n).DelayFrom(now)
+}
+
+// admit returns the stream of a process in a recorded session that is within its limits, and otherwise nil.
+func (s *Sealer) admit(conn *net.UnixConn) *stream {
+	st := &stream{conn: conn, news: clock.NewEvent()}
+	if s.identify(st) != nil || st.session.Record == policy.RecordNone {
+		return nil
+	}
+	s.sessions.with(st.session, s.c.Clock.Boot(), func(e *session) {
+		grant := st.session.AllowedBy().Grant()
+		if e.streams >= sessionStreams || !s.streams.fits(grant, 1, s.limits.streams) || !e.starts.AllowN(s.bootTime(), 1) {
+			e.missed = errTooMany.Error()
+			return
+		}
+		e.streams++
+		s.streams.add(grant, 1)
+		st.entry = e
+	})
+	if st.entry == nil {
+		s.wake.Set()
+		return nil
+	}
+	return st
+}
+
+// identify asks the kernel who has connected.
+func (s *Sealer) identify(st *stream) error {
+	raw, err := st.conn.SyscallConn()
+	if err != nil {
+		return err
+	}
+	var peer *system.Peer
+	if failed := raw.Control(func(fd uintptr) { peer, err = system.SocketPeer(int(fd)) }); failed != nil || err != nil {
+		return errors.Join(failed, err)
+	}
+	defer peer.Close()
+	if st.session, err = s.agent.SessionOf(peer); err == nil {
+		st.process, err = peer.Process()
+	}
+	return err
+}
+
+func (s *Sealer) release(ctx context.Context, st *stream) {
+	_ = st.conn.Close()
+	s.streams.add(st.session.AllowedBy().Grant(), -1)
+	s.sessions.with(st.session, s.c.Clock.Boot(), func(e *session) { e.streams-- })
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if c := st.chain; c != nil && c.stream == st {
+		if c.stream = nil; !c.Over && ctx.Err() == nil {
+			s.recorderLeft(c, st.session.Grants)
+		}
+		s.wake.Set()
+	}
+}
+
+// receive takes a recorder's events until it leaves. When ctx ends it still takes what was sent, because a recorder may
+// have exited since.
+func (s *Sealer) receive(ctx context.Context, st *stream) {
+	defer context.AfterFunc(ctx, func() { _ = st.conn.CloseRead() })()
+	var err error
+	_ = st.conn.SetReadDeadline(time.Now().Add(helloWait)) // it fails only on a closed socket, as Read does
+	if st.in, err = protocol.Receive(st.conn); err != nil {
+		return
+	}
+	_ = st.conn.SetReadDeadline(time.Time{})
+	have, err := s.attach(st)
+	if err != nil {
+		s.sessions.with(st.session, s.c.Clock.Boot(), func(e *session) { e.missed = err.Error() })
+		s.wake.Set()
+		_ = st.in.Stop(err.Error())
+		return
+	}
+	_ = st.in.Accept(have) // a recorder that has left may still have sent events
+	done := make(chan struct{})
+	var answers sync.WaitGroup
+	answers.Go(func() { s.answer(st, have, done) })
+	defer answers.Wait()
+	defer close(done)
+	s.awaitAccount(ctx, st)
+	for {
+		e, err := st.in.Next()
+		if err != nil || !s.take(st, e) {
+			return
+		}
+		s.pause(ctx, s.delay(st.entry.bytes, len(e.Data)+eventCost))
+	}
+}
+
+// answer tells the recorder how many events are dealt with, or why no more are. It has a goroutine of its own, so that a
+// recorder that does not read holds up nobody else.
+func (s *Sealer) answer(st *stream, told uint64, done <-chan struct{}) {
+	for isLast := false; !isLast; {
+		select {
+		case <-st.news:
+		case <-done:
+			isLast = true
+		}
+		s.mu.Lock()
+		have, stopped := st.skipped, st.stopped
+		if st.chain != nil {
+			have = st.chain.Have
+		}
+		s.mu.Unlock()
+		_ = st.conn.SetWriteDeadline(time.Now().Add(time.Second))
+		if stopped != nil {
+			_ = st.in.Stop(stopped.Error())
+			_ = st.conn.CloseRead()
+			return
+		}
+		if have > told && st.in.Ack(have) != nil {
+			return
+		}
+		told = have
+	}
+}
+
+// attach finds or begins the recording of a recorder, and returns how many of its events are dealt with.
+func (s *Sealer) attach(st *stream) (have uint64, err error) {
+	var header recording.Header
+	s.sessions.with(st.session, s.c.Clock.Boot(), func(e *session) { e.isHeard, header = true, e.header() })
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	hello := st.in.Hello
+	c := s.bySource[st.source()]
+	switch {
+	case c != nil && c.Over && c.IsComplete: // only the last acknowledgement was lost
+		st.chain = c
+		return c.Have, nil
+	case c == nil || c.Over:
+		if c != nil {
+			hello.Acked = max(hello.Acked, c.Have)
+		}
+		return hello.Acked, s.begin(st, header, hello.Acked)
+	case c.Recorder != st.process:
+		return 0, errors.New("another process claimed the id of a recording")
+	}
+	if c.stream != nil {
+		c.stream.stop(errors.New("the recorder has connected again"))
+	}
+	s.dropEvents(c, c.Have) // the recorder sends them again
+	c.connect(st)
+	if hello.Acked > c.Have {
+		s.dropEvents(c, hello.Acked)
+		s.addGap(c, recording.Gap{Why: "pim-hostd could not save how far it had come"})
+	}
+	s.wake.Set()
+	return c.Have, nil
+}
+
+func (c *chain) connect(st *stream) {
+	if c.stream, st.chain = st, c; c.Header.Number == 0 {
+		c.begin = new(st.in.Hello.Begin) // a pointer into the stream would keep its buffers
+	}
+}
+
+func (st *stream) source() string { return st.session.Name() + " " + string(st.in.Hello.ID) }
+
+// begin begins a recording after the first events of a recorder. The caller holds mu.
+func (s *Sealer) begin(st *stream, header recording.Header, skipped uint64) error {
+	if st.chain, st.skipped = nil, skipped; s.recipients() == nil {
+		return nil
+	}
+	if err := s.checkStart(header.Grant); err != nil && st.session.Record == policy.RecordRequired {
+		return err
+	}
+	if !s.recordings.fits(header.Grant, 1, s.limits.recordings) {
+		return errSpoolFull
+	}
+	header.Began = max(header.Began, statement.TimeOf(s.c.Clock.Wall().Add(-time.Duration(st.in.Hello.Age)*time.Millisecond)))
+	c := s.newChain(state{Header: header, Source: st.source(), Have: skipped, Session: st.session.N, Recorder: st.process})
+	c.connect(st)
+	if skipped > 0 {
+		s.addGap(c, recording.Gap{Why: "what came before is in another recording, or was not recorded"})
+	}
+	return nil
+}
+
+// awaitAccount waits until it is known as whom sudo runs. Its recorder may be quicker than that message.
+func (s *Sealer) awaitAccount(ctx context.Context, st *stream) {
+	if !st.session.IsPending() {
+		return
+	}
+	select {
+	case <-st.entry.opened:
+	case <-ctx.Done():
+	case <-s.c.Clock.After(pendingWait):
+	}
+	var header recording.Header
+	s.sessions.with(st.session, s.c.Clock.Boot(), func(e *session) { header = e.header() })
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if c := st.chain; c != nil && c.Header.Number == 0 {
+		c.Header.Account = header.Account
+	}
+}
+
+// take handles a recorder's next event, and reports whether more may follow.
+func (s *Sealer) take(st *stream, e recording.Event) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if st.stopped != nil || st.chain != nil && st.chain.Over {
+		return false
+	}
+	if c := st.chain; c != nil && !s.endIfUnwanted(c) && e.Kind != recording.KindEnd && s.isFull(c, e) {
+		s.flushStream(c)
+	}
+	if st.chain == nil && s.recipients() != nil { // the policy records again
+		var header recording.Header
+		s.sessions.with(st.session, s.c.Clock.Boot(), func(e *session) { header = e.header() })
+		if err := s.begin(st, header, st.skipped); err != nil {
+			st.stop(err)
+		}
+	}
+	c := st.chain
+	switch {
+	case st.stopped != nil:
+		return false
+	case c == nil:
+		st.skipped++
+		st.news.Set()
+	case e.Kind == recording.KindEnd:
+		c.taken, c.At, c.IsComplete = c.taken+1, e.At.Milliseconds(), true
+		if err := s.finish(c, e); err != nil {
+			s.endIfRequired(c, err)
+		}
+	default:
+		s.add(c, e)
+	}
+	return e.Kind != recording.KindEnd
+}
+
+func (st *stream) stop(why error) {
+	st.stopped = why
+	st.news.Set()
+}
+
+// flushStream seals a recorder's events and acknowledges them. What does not fit is a gap, or the end of a required
+// recording. The caller holds mu.
+func (s *Sealer) flushStream(c *chain) {
+	if err := s.flush(c); err != nil && s.endIfRequired(c, err) {
+		s.abort(c, "it cannot be recorded: "+err.Error(), false)
+	}
+	if c.stream != nil {
+		c.stream.news.Set()
+	}
+}

@@ -1,0 +1,67 @@
+package storage
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// Epoch is the newest restore of the brokers that this host knows of. The zero epoch is the time before the first.
+type Epoch struct {
+	statement.Restore
+	Proof statement.Proof
+}
+
+// IsZero reports whether the brokers were never restored.
+func (e Epoch) IsZero() bool { return e.Epoch == 0 }
+
+// MustBeShown reports whether this host refuses brokers that do not show the epoch. That holds while the person who
+// signed the restore is an operator. So stewards can undo what a stolen key signed; requests from before the restore
+// stay void.
+//
+// If the policy has custodians, enough of them must have signed the restore too, by the revision that it names or a
+// later one. A host that was away accepts a restore from before there were custodians, but it does not insist on one:
+// an operator's key alone can sign such a restore at any time.
+func (e Epoch) MustBeShown(chain policy.Chain) bool {
+	if e.IsZero() {
+		return false
+	}
+	if _, err := broker.CheckRestore(chain, e.Proof); err != nil {
+		return false
+	}
+	for revision := chain.Ref().Revision; revision >= e.Policy.Revision; revision-- {
+		then := chain.Until(revision)
+		if chain.Current().Breakglass != nil && then.Current().Breakglass == nil {
+			continue
+		}
+		if _, err := broker.CheckNewRestore(then, e.Proof); err == nil {
+			return true
+		}
+	}
+	return false
+}
+
+// loadEpoch reads the last restore that this host accepted. It was verified then. If it cannot be read, nothing
+// starts until a broker has shown it again.
+func (s *Spool) loadEpoch() (Epoch, error) {
+	proof, err := s.ReadProof(EpochFile)
+	if errors.Is(err, fs.ErrNotExist) {
+		return Epoch{}, nil
+	}
+	var body statement.Restore
+	if err == nil {
+		err = statement.DecodeStrict(proof.Payload, &body)
+	}
+	if err == nil && body.Epoch == 0 {
+		err = errors.New("it names no epoch")
+	}
+	if err != nil {
+		return Epoch{}, fmt.Errorf("%s is damaged; this host waits for a broker to send the last restore again: %w",
+			s.Path(EpochFile), err)
+	}
+	return Epoch{body, proof}, nil
+}

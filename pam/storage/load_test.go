@@ -1,0 +1,234 @@
+package storage
+
+import (
+	"crypto/rand"
+	"io"
+	"log/slog"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/go-json-experiment/json"
+
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+var machineID = statement.HashOf([]byte("m1"))
+
+// newEnrolled returns the spool of host db1.
+func newEnrolled(t testing.TB, d *brokertest.Deployment, journal io.Writer) *Spool {
+	t.Helper()
+	s, err := NewSpool(t.TempDir(), slog.New(slog.NewTextHandler(journal, nil)), time.Now)
+	if err == nil {
+		_, err = s.Enrol(d.HostToken("db1", map[string]string{"tier": "db"}), machineID, statement.Ed25519, rand.Reader)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return s
+}
+
+func encode(t testing.TB, v any) []byte {
+	t.Helper()
+	data, err := json.Marshal(v)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return data
+}
+
+// withOperators returns the deployment's next revision, which has other operators.
+func withOperators(t testing.TB, d *brokertest.Deployment, operators ...statement.Person) policy.Chain {
+	t.Helper()
+	chain, err := d.Chain.Advance(d.SignPolicy(d.NextPolicy(func(doc *policy.Document) { doc.Operators = operators }), "dave"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return chain
+}
+
+func writeSpoolFile(t testing.TB, s *Spool, data []byte, parts ...string) {
+	t.Helper()
+	if err := os.WriteFile(s.Path(parts...), data, 0o600); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func loadSpool(t testing.TB, s *Spool) Contents {
+	t.Helper()
+	c, err := s.Load()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return c
+}
+
+func countSetAside(t testing.TB, s *Spool) int {
+	t.Helper()
+	entries, err := os.ReadDir(s.Path(AsideDir))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return len(entries)
+}
+
+// tearStep is the distance in bytes between the places at which a file is torn: 1, or more under -short.
+func tearStep() int {
+	if testing.Short() {
+		return 7
+	}
+	return 1
+}
+
+func TestTornDossierOpensNothingAndIsKept(t *testing.T) {
+	deployment := brokertest.New(t, nil)
+	var journal strings.Builder
+	s := newEnrolled(t, deployment, &journal)
+	d := deployment.Dossier("alice", "db-admin", "db1", 600, brokertest.Key(t), "bob")
+	whole := encode(t, d)
+	name, torn := string(d.Stem())+".json", 0
+	for length := 0; length < len(whole); length += tearStep() {
+		torn++
+		writeSpoolFile(t, s, whole[:length], DossierDir, name)
+		found, _, err := s.loadDossiers()
+		if err != nil || len(found) != 0 {
+			t.Fatalf("torn at byte %d of %d: found %d, %v", length, len(whole), len(found), err)
+		}
+		if _, err := os.Stat(s.Path(DossierDir, name)); !os.IsNotExist(err) {
+			t.Fatalf("torn at byte %d: still in place", length)
+		}
+	}
+	if countSetAside(t, s) != torn {
+		t.Errorf("%d of %d torn files were kept", countSetAside(t, s), torn)
+	}
+	if n := strings.Count(journal.String(), "refused and set aside"); n != torn {
+		t.Errorf("%d of %d were said", n, torn)
+	}
+	writeSpoolFile(t, s, whole, DossierDir, name)
+	if found, _, err := s.loadDossiers(); err != nil || len(found) != 1 {
+		t.Errorf("whole: found %d, %v", len(found), err)
+	}
+}
+
+func TestTornPolicyRevisionStopsGranting(t *testing.T) {
+	t.Parallel()
+	deployment := brokertest.New(t, nil)
+	s := newEnrolled(t, deployment, io.Discard)
+	chain := withOperators(t, deployment, "dave", "gwen")
+	if err := s.PutPolicy(chain); err != nil {
+		t.Fatal(err)
+	}
+	if c := loadSpool(t, s); c.PolicyError != nil || c.Chain.Ref() != chain.Ref() {
+		t.Fatalf("whole: revision %d, halt %v", c.Chain.Ref().Revision, c.PolicyError)
+	}
+	whole := encode(t, chain.Proofs()[1])
+	for length := 0; length < len(whole); length += tearStep() {
+		writeSpoolFile(t, s, whole[:length], PolicyDir, PolicyName(2))
+		got, err := s.loadPolicies(deployment.Chain)
+		if err != nil || got.Ref().Revision != 1 {
+			t.Fatalf("torn at byte %d: revision %d, %v", length, got.Ref().Revision, err)
+		}
+		if s.CheckNewest(got) == nil {
+			t.Fatalf("torn at byte %d: granting goes on under revision 1", length)
+		}
+	}
+}
+
+func TestTornTombstoneStillEnds(t *testing.T) {
+	s := newEnrolled(t, brokertest.New(t, nil), io.Discard)
+	request := statement.HashOf([]byte("a request"))
+	whole := encode(t, Tombstone{How: "return", At: brokertest.Now()})
+	for length := range len(whole) + 1 {
+		writeSpoolFile(t, s, whole[:length], TombstoneDir, request.String()+".json")
+		found, err := s.loadTombstones()
+		if _, dead := found[request]; err != nil || !dead {
+			t.Fatalf("torn at byte %d: %v, %v", length, found, err)
+		}
+	}
+}
+
+func TestTimesAndNotesTornAtAnyByte(t *testing.T) {
+	s := newEnrolled(t, brokertest.New(t, nil), io.Discard)
+	at := brokertest.Now()
+	for _, name := range []string{ContactFile, NewestTimeFile} {
+		whole := []byte(at.String() + "\n")
+		for length := range whole {
+			writeSpoolFile(t, s, whole[:length], name)
+			got := s.readTime(name)
+			if got != 0 && (got != at || length < len(whole)-1) {
+				t.Errorf("%s torn at byte %d: %s", name, length, got)
+			}
+		}
+	}
+	chain := loadSpool(t, s).Chain
+	whole := encode(t, chain.Ref())
+	for length := range whole {
+		writeSpoolFile(t, s, whole[:length], NewestPolicyFile)
+		if s.CheckNewest(chain) == nil {
+			t.Errorf("the note of the newest policy torn at byte %d: granting goes on", length)
+		}
+	}
+}
+
+func TestAnInterruptedWriteLeavesTheOldFile(t *testing.T) {
+	deployment := brokertest.New(t, nil)
+	s := newEnrolled(t, deployment, io.Discard)
+	d := deployment.Dossier("alice", "db-admin", "db1", 600, brokertest.Key(t), "bob")
+	if err := s.PutDossier(d, nil); err != nil {
+		t.Fatal(err)
+	}
+	writeSpoolFile(t, s, []byte(`{"request":`), DossierDir, ".tmp-"+"0123456789abcdef")
+	if c := loadSpool(t, s); len(c.Dossiers) != 1 || countSetAside(t, s) != 0 {
+		t.Errorf("%d dossiers, %d set aside", len(c.Dossiers), countSetAside(t, s))
+	}
+	if names, err := os.ReadDir(s.Path(DossierDir)); err != nil || len(names) != 1 {
+		t.Errorf("%d files, %v: the temporary one stayed", len(names), err)
+	}
+}
+
+func TestADossierUnderAnotherNameIsRefused(t *testing.T) {
+	deployment := brokertest.New(t, nil)
+	s := newEnrolled(t, deployment, io.Discard)
+	d := deployment.Dossier("alice", "db-admin", "db1", 600, brokertest.Key(t), "bob")
+	for sentence, name := range map[string]string{
+		"another grant's stem": strings.Repeat("a", 26) + ".json",
+		"a path":               "..json",
+		"upper case":           strings.ToUpper(string(d.Stem())) + ".json",
+	} {
+		t.Run(sentence, func(t *testing.T) {
+			writeSpoolFile(t, s, encode(t, d), DossierDir, name)
+			if c := loadSpool(t, s); len(c.Dossiers) != 0 {
+				t.Error("believed")
+			}
+		})
+	}
+}
+
+func TestAForkStopsGrantingForGood(t *testing.T) {
+	deployment := brokertest.New(t, nil)
+	s := newEnrolled(t, deployment, io.Discard)
+	one := withOperators(t, deployment, "dave", "gwen")
+	other := withOperators(t, deployment, "dave", "bob")
+	if err := s.PutPolicy(one); err != nil {
+		t.Fatal(err)
+	}
+	writeSpoolFile(t, s, encode(t, other.Proofs()[1]), PolicyDir, "99999999.json")
+	for range 2 { // found, and remembered
+		if c := loadSpool(t, s); c.PolicyError == nil || c.Chain.Ref() != one.Ref() {
+			t.Fatalf("halt %v at revision %d", c.PolicyError, c.Chain.Ref().Revision)
+		}
+	}
+}
+
+func TestInvalidForkEvidenceIsIgnored(t *testing.T) {
+	s := newEnrolled(t, brokertest.New(t, nil), io.Discard)
+	foreign := brokertest.New(t, nil)
+	writeSpoolFile(t, s, encode(t, foreign.Chain.Proofs()[0]), forkDir, PolicyName(1))
+	writeSpoolFile(t, s, []byte("{"), forkDir, PolicyName(2))
+	if c := loadSpool(t, s); c.PolicyError != nil {
+		t.Error(c.PolicyError)
+	}
+}

@@ -1,0 +1,55 @@
+package storage
+
+import (
+	"errors"
+	"fmt"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// HostUnder returns this host under a policy. A host of a pool has the labels that the policy gives the pool. If the
+// policy has no such pool or name any more, the error says so, and the host keeps its last labels: without them its
+// accounts would open without a grant.
+func (e Enrolment) HostUnder(chain policy.Chain) (host broker.Host, outside error) {
+	host = e.Host
+	if e.TokenBody.Pool == "" {
+		return host, nil
+	}
+	for revision := chain.Ref().Revision; revision > 0; revision-- {
+		doc, _ := chain.At(revision)
+		pool, err := broker.PoolWith(doc, e.TokenBody.Pool, host.Name)
+		if err == nil {
+			host.Labels = pool.Labels
+			break
+		}
+		if outside == nil {
+			outside = err
+		}
+	}
+	return host, outside
+}
+
+// ReplaceToken gives a host of a pool another token of that pool. It keeps its identity and all that it knows. Once
+// brokers have taken it, it also keeps its name.
+func (s *Spool) ReplaceToken(data []byte) error {
+	old, err := s.LoadEnrolment()
+	if err != nil {
+		return err
+	}
+	var file TokenFile
+	if err := statement.DecodeStrict(data, &file); err != nil {
+		return fmt.Errorf("token file: %w", err)
+	}
+	next, err := checkTokenFile(file)
+	switch token := next.TokenBody; {
+	case err != nil:
+		return err
+	case token.Pool == "" || token.Pool != old.TokenBody.Pool || next.Chain.Place(old.Chain.Ref()) != policy.Known:
+		return errors.New("the new token is of another pool or an older policy")
+	case s.Has(EnrolledFile) && (token.AdmittedAt() < old.Host.Admitted || token.Name != old.Host.Name):
+		return errors.New("the new token is of another host")
+	}
+	return s.Put(data, EnrolmentFile)
+}

@@ -1,0 +1,124 @@
+package storage
+
+import (
+	"crypto"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+
+	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// RemovedError is why nothing starts on a host that was removed, and why it follows no broker. The zero value is used
+// when the removal cannot be read.
+type RemovedError struct{ statement.Removal }
+
+func (d RemovedError) Error() string {
+	if d.Person == "" {
+		return "this machine was removed from the deployment"
+	}
+	return fmt.Sprintf("this machine was removed from the deployment by %s at %s: %s", d.Person, d.Created, d.Why)
+}
+
+// IsRemovalOf reports whether a removal names the machine with this identity.
+func IsRemovalOf(identity crypto.Signer, r statement.Removal) bool {
+	key, err := PublicKey(identity)
+	return err == nil && key == r.Identity
+}
+
+// RemovedHint says what root can do on a machine that was removed.
+const RemovedHint = "to restore /etc: pim-hostd release; to enrol this machine again: pim-hostd enrol NAME.token; systemctl restart pim-hostd"
+
+// hostFiles are the files that belong to one enrolment. Tombstones and the newest time seen are not among them: they
+// stay when the machine is enrolled again.
+var hostFiles = []string{DossierDir, ReportDir, forkDir, identityFile, machineFile, EnrolledFile, AppliedPolicyFile,
+	LogIndexFile, rulesFile, CheckpointFile, AnnouncedFile, sequenceFile, SumsFile, ContactFile, HostKeysFile,
+	StandingPrivilegesFile, EnrolmentFile, RemovalFile, UnknownHostFile}
+
+// filesReplacedBy returns the files that a new enrolment starts without. An old token must not give back what a later
+// policy revision or restore took away, so those stay within one deployment.
+func (s *Spool) filesReplacedBy(e Enrolment) []string {
+	if !s.holdsSameChain(e.Chain) {
+		return append([]string{NewestPolicyFile, EpochFile, PolicyDir}, hostFiles...)
+	}
+	if epoch, err := s.loadEpoch(); err == nil && epoch.Created >= e.Host.Admitted {
+		return hostFiles
+	}
+	return append([]string{EpochFile}, hostFiles...)
+}
+
+// holdsSameChain reports whether the stored policy and a chain agree as far as both go. They do not if the chain is of
+// another deployment, or the other side of a fork.
+func (s *Spool) holdsSameChain(chain policy.Chain) (same bool) {
+	for i, p := range chain.Proofs() {
+		stored, err := s.ReadProof(PolicyDir, PolicyName(uint64(i+1)))
+		if err != nil {
+			continue
+		}
+		if same = stored.Hash() == p.Hash(); !same {
+			break
+		}
+	}
+	return same
+}
+
+// removeHostFiles removes files of an earlier enrolment before a new one. The enrolment and the removal go last, so
+// that an interrupted call can be repeated.
+func (s *Spool) removeHostFiles(names []string) error {
+	if err := s.forgetReportedEntries(); err != nil {
+		return err
+	}
+	for _, name := range names {
+		if err := os.RemoveAll(s.Path(name)); err != nil {
+			return fmt.Errorf("spool: %w", err)
+		}
+	}
+	_, err := NewSpool(s.dir, s.log, s.now)
+	return errors.Join(err, atomicfile.SyncDir(s.dir))
+}
+
+// loadRemoval reads why this host was removed; nil when it was not. A removal that cannot be read still counts. One
+// for another identity is set aside: it is from an earlier enrolment of this machine.
+func (s *Spool) loadRemoval(identity crypto.Signer) error {
+	proof, err := s.ReadProof(RemovalFile)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	var body statement.Removal
+	if err == nil {
+		err = statement.DecodeStrict(proof.Payload, &body)
+	}
+	switch {
+	case err != nil:
+		s.log.Error("the removal file is damaged; this host still counts as removed", "file", s.Path(RemovalFile), "error", err)
+		return RemovedError{}
+	case !IsRemovalOf(identity, body):
+		s.SetAside(errors.New("it belongs to an earlier enrolment of this machine"), RemovalFile)
+		return nil
+	}
+	return RemovedError{body}
+}
+
+// UnknownHostFile exists while the brokers do not know this host: they refuse its enrolment, or were restored from a
+// backup that is older. No operator can remove such a host, so it may enrol with a new token without that.
+const UnknownHostFile = "unknown-host"
+
+// MayEnrolAgain reports whether this host is enrolled, and may enrol with another token all the same.
+func (s *Spool) MayEnrolAgain() bool {
+	return s.Has(EnrolmentFile) && (s.Has(RemovalFile) || s.Has(UnknownHostFile))
+}
+
+// forgetReportedEntries makes a host that brokers do not know report all its entries again: the brokers have
+// none of them, and the reports that still wait are signed by the identity that it gives up.
+func (s *Spool) forgetReportedEntries() error {
+	if !s.Has(UnknownHostFile) {
+		return nil
+	}
+	if err := errors.Join(os.RemoveAll(s.Path(EntriesFile)), os.RemoveAll(s.Path(recordedDir))); err != nil {
+		return fmt.Errorf("spool: %w", err)
+	}
+	return nil
+}

@@ -1,0 +1,288 @@
+package storage
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/go-json-experiment/json"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/idtoken"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// Names in the spool directory.
+const (
+	EnrolmentFile     = "enrolment.json"
+	identityFile      = "identity"
+	machineFile       = "machine"  // sha256 of the machine-id this spool belongs to
+	EnrolledFile      = "enrolled" // exists once a broker has taken the enrolment
+	NewestPolicyFile  = "newest"   // the newest policy revision ever verified here
+	AppliedPolicyFile = "in-step"  // the policy revision that was last applied to /etc
+	// what custodians signed in place of the stewards, and when this host first saw it
+	AnnouncedFile  = "announced.json"
+	LogIndexFile   = "reached"      // the newest log index that a broker ever named
+	rulesFile      = "rules"        // written by 0.1.0 only
+	CheckpointFile = "checkpoint"   // the newest checkpoint of the brokers' record that was verified here
+	EpochFile      = "epoch.json"   // the newest restore of the brokers that was verified here
+	RemovalFile    = "removal.json" // an operator's removal of this host: nothing may start any more
+	// the highest report number that may have been used
+	sequenceFile           = "sequence"
+	SumsFile               = "sums.json"       // reports past the daily budget, summed up
+	ContactFile            = "heard"           // when a broker last sent a valid beat
+	SudoTakenFile          = "sudo-taken.json" // what was taken from sudo's log and is not reported yet
+	NewestTimeFile         = "floor"           // the newest time that this host has seen
+	CertainTimeFile        = "certain"         // a time that has come even if this host's clock is wrong
+	ForgottenFile          = "forgotten.json"  // stands in for deleted tombstones
+	PolicyDir              = "policy"
+	DossierDir             = "dossiers"
+	TombstoneDir           = "tombstones"
+	ReportDir              = "reports"
+	forkDir                = "fork"          // evidence that stewards signed two revisions of one number
+	AsideDir               = "aside"         // files that failed verification
+	PrivilegesDir          = "surface"       // what was privileged before grants that are open
+	StandingPrivilegesFile = "standing.json" // the last report about privileges that exist without a grant
+	// the keys of sshd that the enrolment or a report last sent to brokers
+	HostKeysFile   = "host-keys.json"
+	EntriesFile    = "entries.json"  // how far entries without a grant were reported
+	BlockCountFile = "blocked-count" // how many keys are blocked, so that a lost list is noticed after a reboot
+)
+
+// Spool is the directory in which the host saves what it must remember. It is safe for concurrent use. Each write is
+// atomic; a caller that needs several writes to agree with its memory holds a lock of its own.
+type Spool struct {
+	dir string
+	log *slog.Logger
+	now func() time.Time
+
+	// writing is held for the time of one write, so that List removes no temporary file that is in use.
+	writing sync.Mutex
+
+	// reserving is held while the room for ends grows or shrinks; it is locked before writing.
+	reserving sync.Mutex
+
+	// numbering guards the numbers of reports: the last that was used, and the last that the disk says is used.
+	numbering                  sync.Mutex
+	usedNumber, reservedNumber uint64
+}
+
+// NewSpool makes the directories of a spool in dir, which must be on a persistent disk.
+func NewSpool(dir string, log *slog.Logger, now func() time.Time) (*Spool, error) {
+	for _, sub := range []string{"", PolicyDir, DossierDir, TombstoneDir, ReportDir, PrivilegesDir, forkDir, AsideDir} {
+		if err := os.MkdirAll(filepath.Join(dir, sub), 0o700); err != nil {
+			return nil, fmt.Errorf("spool: %w", err)
+		}
+	}
+	info, err := os.Stat(dir)
+	if err == nil && info.Mode().Perm() != 0o700 { // on a read-only disk the agent still starts, and ends grants
+		err = os.Chmod(dir, 0o700)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("spool: %w", err)
+	}
+	return &Spool{dir: dir, log: log, now: now}, nil
+}
+
+// Path returns the path of a file in the spool.
+func (s *Spool) Path(parts ...string) string {
+	return filepath.Join(append([]string{s.dir}, parts...)...)
+}
+
+// PolicyName is the file name of a policy revision.
+func PolicyName(revision uint64) string { return fmt.Sprintf("%08d.json", revision) }
+
+// PutPolicy writes the newest revision of a verified chain. CheckNewest notes that it is the newest.
+func (s *Spool) PutPolicy(chain policy.Chain) error {
+	proofs := chain.Proofs()
+	return s.PutJSON(proofs[len(proofs)-1], PolicyDir, PolicyName(chain.Ref().Revision))
+}
+
+// PutFork writes the evidence of a fork.
+func (s *Spool) PutFork(fork *policy.Fork) error {
+	return s.PutJSON(fork.Other, forkDir, PolicyName(fork.Revision))
+}
+
+// ProviderKeys are the keys that signed the tokens of one dossier, and were their providers' when it was proved.
+type ProviderKeys map[statement.IssuerName][]idtoken.Key
+
+// dossierFile is a dossier on disk. Without keys it is what every release wrote.
+type dossierFile struct {
+	broker.Dossier
+	ProviderKeys ProviderKeys `json:"provider_keys,omitempty"`
+}
+
+// PutDossier writes a dossier, with the keys that proved it if it rests on a sign-in.
+func (s *Spool) PutDossier(d broker.Dossier, keys ProviderKeys) error {
+	return s.PutJSON(dossierFile{d, keys}, DossierDir, string(d.Stem())+".json")
+}
+
+// DropDossier removes a dossier; its tombstone stays.
+func (s *Spool) DropDossier(stem broker.Stem) error {
+	return atomicfile.Remove(s.Path(DossierDir, string(stem)+".json"))
+}
+
+// PutTombstone ends the grant of a request for ever. On a full disk it uses the reserved room.
+func (s *Spool) PutTombstone(request statement.Hash, t Tombstone) error {
+	return s.PutEnd(t, TombstoneDir, request.String()+".json")
+}
+
+// Put replaces a file, and returns once that is on disk.
+func (s *Spool) Put(data []byte, parts ...string) error {
+	s.writing.Lock()
+	defer s.writing.Unlock()
+	return atomicfile.Write(s.Path(parts...), data, 0o600)
+}
+
+// PutTime writes a file that holds one instant.
+func (s *Spool) PutTime(name string, t statement.Time) error {
+	return s.Put([]byte(t.String()+"\n"), name)
+}
+
+// PutJSON writes a value as JSON.
+func (s *Spool) PutJSON(v any, parts ...string) error {
+	data, err := json.Marshal(v)
+	if err != nil {
+		return fmt.Errorf("spool %s: %w", filepath.Join(parts...), err)
+	}
+	if err := s.Put(data, parts...); err != nil {
+		return fmt.Errorf("spool: %w", err)
+	}
+	return nil
+}
+
+// SetAside moves a file that failed verification to another directory and logs that. It is never read again, and
+// DropOldAside deletes it later.
+func (s *Spool) SetAside(why error, parts ...string) {
+	from := s.Path(parts...)
+	to := s.Path(AsideDir, fmt.Sprintf("%s.%d", strings.Join(parts, "-"), s.now().UnixNano()))
+	err := errors.Join(os.Rename(from, to), atomicfile.SyncDir(filepath.Dir(from)))
+	s.log.Error("spool file refused and set aside", "file", from, "moved_to", to, "why", why, "error", err)
+}
+
+// List lists the files of one directory, sorted, and removes the temporary files of interrupted writes.
+func (s *Spool) List(dir string) ([]string, error) {
+	s.writing.Lock()
+	defer s.writing.Unlock()
+	entries, err := os.ReadDir(s.Path(dir))
+	if err != nil {
+		return nil, fmt.Errorf("spool: %w", err)
+	}
+	var names []string
+	for _, e := range entries {
+		if atomicfile.IsTemporary(e.Name()) {
+			if err := os.Remove(s.Path(dir, e.Name())); err != nil {
+				return nil, fmt.Errorf("spool: %w", err)
+			}
+			continue
+		}
+		names = append(names, e.Name())
+	}
+	return names, nil
+}
+
+// maxFile is the largest spool file in bytes that is read: a dossier of a thousand decisions fits.
+const maxFile = 8 << 20
+
+// Read returns the content of one file; the error of a missing one is fs.ErrNotExist.
+func (s *Spool) Read(parts ...string) ([]byte, error) {
+	path := s.Path(parts...)
+	info, err := os.Lstat(path)
+	if err != nil {
+		return nil, err
+	}
+	if !info.Mode().IsRegular() || info.Size() > maxFile {
+		return nil, fmt.Errorf("%s: not a regular file of at most %d bytes", path, maxFile)
+	}
+	return os.ReadFile(path)
+}
+
+// Has reports whether a file exists, whatever it contains.
+func (s *Spool) Has(parts ...string) bool {
+	_, err := os.Lstat(s.Path(parts...))
+	return err == nil
+}
+
+// readTime reads a file that holds one time. It returns zero for a missing or damaged file. Zero is safe for both
+// files: it means that there was no contact yet, and the newest time seen is soon raised again.
+func (s *Spool) readTime(name string) statement.Time {
+	data, err := s.Read(name)
+	if errors.Is(err, fs.ErrNotExist) {
+		return 0
+	}
+	var t statement.Time
+	if err == nil {
+		t, err = statement.ParseTime(strings.TrimSpace(string(data)))
+	}
+	if err != nil {
+		s.SetAside(err, name)
+		return 0
+	}
+	return t
+}
+
+// HasRef reports whether a file names exactly this revision.
+func (s *Spool) HasRef(name string, ref statement.PolicyRef) bool {
+	var noted statement.PolicyRef
+	data, err := s.Read(name)
+	return err == nil && statement.DecodeStrict(data, &noted) == nil && noted == ref
+}
+
+// ReadNumber reads a file that holds one number; missing is 0.
+func (s *Spool) ReadNumber(name string) (uint64, error) {
+	data, err := s.Read(name)
+	if errors.Is(err, fs.ErrNotExist) {
+		return 0, nil
+	}
+	if err != nil {
+		return 0, fmt.Errorf("spool: %w", err)
+	}
+	n, err := strconv.ParseUint(strings.TrimSpace(string(data)), 10, 63)
+	if err != nil {
+		return 0, fmt.Errorf("spool %s: %w", name, err)
+	}
+	return n, nil
+}
+
+// PutNumber writes a file that holds one number.
+func (s *Spool) PutNumber(name string, n uint64) error {
+	return s.Put([]byte(strconv.FormatUint(n, 10)+"\n"), name)
+}
+
+// NextSequence returns the number of the next report. It writes the number to disk first, so that a crash can lose a
+// number but never use one twice. It reserves as many numbers at a time as reports are about to be written.
+func (s *Spool) NextSequence(reports int) (uint64, error) {
+	s.numbering.Lock()
+	defer s.numbering.Unlock()
+	if s.usedNumber == s.reservedNumber {
+		last, err := s.ReadNumber(sequenceFile)
+		if err != nil {
+			return 0, err
+		}
+		if err := s.PutNumber(sequenceFile, last+uint64(reports)); err != nil {
+			return 0, err
+		}
+		s.usedNumber, s.reservedNumber = last, last+uint64(reports)
+	}
+	s.usedNumber++
+	return s.usedNumber, nil
+}
+
+// LastSequence returns the number that NextSequence gave last, or reserved before this process started.
+func (s *Spool) LastSequence() (uint64, error) {
+	s.numbering.Lock()
+	defer s.numbering.Unlock()
+	if s.usedNumber == s.reservedNumber {
+		return s.ReadNumber(sequenceFile)
+	}
+	return s.usedNumber, nil
+}

@@ -1,0 +1,233 @@
+package sudorequest
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/text"
+	"pim-ssh/pam/agent"
+	"pim-ssh/pam/agent/ledger"
+	"pim-ssh/pam/clock"
+	"pim-ssh/pam/doctor/finding"
+	"pim-ssh/pam/module/wire"
+	"pim-ssh/pam/system"
+)
+
+// Config is what a Server needs of the host.
+type Config struct {
+	Agent  *agent.Agent
+	Report func(statement.Report) // queues a report for the brokers
+	Clock  clock.Clock
+	Random io.Reader
+	Log    *slog.Logger
+}
+
+// Server answers pim-ssh sudo.
+type Server struct {
+	c     Config
+	codes codes
+}
+
+// New makes a Server that has given no code yet.
+func New(c Config) *Server {
+	return &Server{c: c, codes: codes{Config: c, open: map[request]openCode{}, madeAt: map[uint32][]time.Duration{}}}
+}
+
+// request is what one account asks to run here, and why. The same words again are the same request.
+type request struct {
+	uid     uint32
+	account statement.Account
+	command string // in wire.CommandLine's words
+	why     string
+	statement.CommandRequest
+}
+
+// Bounds on what somebody may type. The reason of the request to the brokers has room for both, and approvers read it.
+const (
+	maxAskedCommand = 600
+	maxAskedWhy     = 300
+)
+
+// answer allows, refuses with a reason, or answers with a code. A question that only waits for its grant is answered
+// with nothing. The kernel says who asks, and the verified policy says what they may ask for.
+func (s *Server) answer(q *wire.Ask, p *system.Peer) wire.Answer {
+	refuse := func(why error, hint string) wire.Answer { return wire.Answer{Text: agent.RefusalText(why, hint)} }
+	if p.EffectiveUID != p.RealUID {
+		return refuse(errors.New("a setuid program cannot ask for a command"), "")
+	}
+	now := s.c.Agent.Snapshot()
+	uid, hint, err := s.c.Agent.CheckSudoCaller(q.User, p)
+	switch {
+	case uid != 0 && !s.c.Agent.IsEnforcing():
+		return refuse(fmt.Errorf("%s only observes, so sudo needs no grant here", now.Host.Name), "sudo COMMAND")
+	case err != nil:
+		return refuse(err, hint)
+	}
+	r, err := readRequest(q, uid)
+	if err != nil {
+		return refuse(err, "")
+	}
+	allowed, err := s.c.Agent.MaySudo(r.account, r.uid, func(rules []policy.SudoRule) bool {
+		return coverageOf(rules, r) != notCovered
+	})
+	switch {
+	case err != nil:
+		return refuse(err, "")
+	case allowed || q.Code != "":
+		return wire.Answer{Allow: allowed}
+	}
+	if hint, err := chooseRole(now, &r); err != nil {
+		return refuse(err, hint)
+	}
+	code, left, err := s.codes.codeFor(r)
+	if err != nil {
+		return refuse(err, "")
+	}
+	return wire.Answer{Seconds: uint32(left / time.Second), Text: string(code) + " " + string(r.Role)}
+}
+
+// readRequest parses a question. It may leave out the role and the duration.
+func readRequest(q *wire.Ask, uid uint32) (r request, err error) {
+	r = request{uid: uid, account: statement.Account(q.User), command: q.Command, why: q.Why}
+	if r.As, err = statement.ParseAccount(q.As); err != nil {
+		return r, err
+	}
+	if q.Role != "" {
+		if r.Role, err = statement.ParseRoleName(q.Role); err != nil {
+			return r, err
+		}
+	}
+	if q.For != "" {
+		seconds, err := strconv.ParseInt(q.For, 10, 32)
+		if err != nil || seconds <= 0 {
+			return r, fmt.Errorf("duration %.20q is not a positive number of seconds", q.For)
+		}
+		r.Duration = statement.Seconds(seconds)
+	}
+	if !filepath.IsAbs(r.command) {
+		return r, fmt.Errorf("command %.40q: want an absolute path", r.command)
+	}
+	if err := statement.CheckText(r.command, maxAskedCommand); err != nil {
+		return r, fmt.Errorf("command: %w; approvers have to read it, so put it into a script", err)
+	}
+	if err := statement.CheckText(r.why, maxAskedWhy); err != nil {
+		return r, fmt.Errorf("reason: %w", err)
+	}
+	return r, nil
+}
+
+// coverage is how closely sudo rules fit a command.
+type coverage int
+
+const (
+	notCovered coverage = iota
+	coveredByAll
+	coveredExactly
+)
+
+func coverageOf(rules []policy.SudoRule, r request) coverage {
+	best := notCovered
+	for _, rule := range rules {
+		if rule.As != r.As {
+			continue
+		}
+		for _, command := range rule.Commands {
+			switch {
+			case command == policy.All:
+				best = max(best, coveredByAll)
+			case string(command) == r.command || resolveDir(command) == r.command:
+				best = coveredExactly
+			}
+		}
+	}
+	return best
+}
+
+// resolveDir is a rule's command with its directory as it is on this machine: sudo compares files, and /bin may be
+// /usr/bin.
+func resolveDir(command policy.Command) string {
+	path, arguments, given := strings.Cut(string(command), " ")
+	dir, err := filepath.EvalSymlinks(filepath.Dir(path))
+	if err != nil {
+		return string(command)
+	}
+	path = filepath.Join(dir, filepath.Base(path))
+	if given {
+		path += " " + arguments
+	}
+	return path
+}
+
+// chooseRole fills in the role and the duration that the question left out, or refuses and says what to type next.
+func chooseRole(s ledger.Snapshot, r *request) (hint string, err error) {
+	const listRoles = "pim-ssh roles, on your workstation"
+	role, fits := roleFor(s, *r)
+	switch {
+	case !fits && r.Role != "":
+		return listRoles, fmt.Errorf("%s does not let you run that as %s on %s", r.Role, r.As, s.Host.Name)
+	case !fits:
+		return listRoles, fmt.Errorf("no role that you may ask for lets you run that as %s on %s", r.As, s.Host.Name)
+	}
+	rule := s.Chain.Current().Roles[role]
+	r.Role = role
+	if r.Duration == 0 {
+		r.Duration = rule.Default
+	}
+	if r.Duration > rule.Longest {
+		return "--for " + text.Duration(rule.Longest), fmt.Errorf("%s is for %s at most", role, text.Duration(rule.Longest))
+	}
+	if s.Stopped != nil {
+		return "", fmt.Errorf("granting has stopped on this host: %w", s.Stopped)
+	}
+	g := broker.Grant{Role: role, Sudo: rule.Sudo}
+	if err := cmp.Or(s.WhyWithheld(finding.Sudo, g), s.WhyRoleWithheld(g)); err != nil {
+		return "", err
+	}
+	if s.Contact.CheckFresh(policy.Offline{Mode: policy.OfflineStrict}, s.Moment) != nil {
+		return ledger.StaleHint, fmt.Errorf("%s is cut off from the brokers: no approver would see the request", s.Host.Name)
+	}
+	return "", nil
+}
+
+// roleFor finds the role that fits best: one that names the command before one that allows all, then by name. It never
+// chooses an emergency role, which opens without approval and raises an alarm.
+func roleFor(s ledger.Snapshot, r request) (found statement.RoleName, fits bool) {
+	doc := s.Chain.Current()
+	person := ownerOf(doc, r.account)
+	// Only a token says in which groups somebody from a directory is. Their request is refused if it is none of these.
+	mayBeInDirectory := person == "" && !doc.AccountIsTaken(r.account) && !(system.Account{UID: r.uid}).IsSystem()
+	best := notCovered
+	for _, name := range slices.Sorted(maps.Keys(doc.Roles)) {
+		role := doc.Roles[name]
+		if r.Role != name && (r.Role != "" || role.Emergency) || !role.Hosts.Selects(s.Host.Name, s.Host.Labels) ||
+			role.SudoFrom != "" || !doc.Eligible(person, name) && !(mayBeInDirectory && agent.IsForDirectory(doc, role)) {
+			continue
+		}
+		if fit := coverageOf(role.Sudo, r); fit > best {
+			found, best = name, fit
+		}
+	}
+	return found, best != notCovered
+}
+
+// ownerOf is the person whose account it is; "" when it is nobody's.
+func ownerOf(doc *policy.Document, account statement.Account) statement.Person {
+	for name, person := range doc.People {
+		if person.Account == account {
+			return name
+		}
+	}
+	return ""
+}

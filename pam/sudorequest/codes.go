@@ -1,0 +1,103 @@
+package sudorequest
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"pim-ssh/broker/statement"
+)
+
+// codes holds the codes of open requests. Each request becomes an event of the record for ever, and everybody with an
+// account here may try. So people who are eligible for nothing get no code, and the others get few.
+type codes struct {
+	Config
+
+	mu     sync.Mutex // guards open and madeAt
+	open   map[request]openCode
+	madeAt map[uint32][]time.Duration // for whom, and when in the last hour; boottime
+}
+
+type openCode struct {
+	code  statement.AskCode
+	until time.Duration // boottime
+}
+
+const (
+	maxOpenPerUID = 3
+	maxOpen       = 32 // as many as brokers hold of one host
+	maxPerHour    = 10 // for one account
+)
+
+// codeFor returns the code of a request and how long it is valid. For a new request it makes one and reports it to the
+// brokers.
+func (c *codes) codeFor(r request) (statement.AskCode, time.Duration, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	now := c.Clock.Boot()
+	c.dropExpired(now)
+	if known, asked := c.open[r]; asked {
+		return known.code, known.until - now, nil
+	}
+	if err := c.checkLimits(r.uid); err != nil {
+		return "", 0, err
+	}
+	var random [5]byte
+	if _, err := io.ReadFull(c.Random, random[:]); err != nil {
+		return "", 0, fmt.Errorf("cannot make a code: %w", err)
+	}
+	life := statement.AskCodeLife.Std()
+	made := openCode{statement.NewAskCode(random), now + life}
+	c.open[r] = made
+	c.madeAt[r.uid] = append(c.madeAt[r.uid], now)
+	c.Log.Info("sudo command requested", "account", r.account, "as", r.As, "command", r.command, "role", r.Role, "code",
+		made.code.Display())
+	c.reportRequest(r, made.code)
+	return made.code, life, nil
+}
+
+// dropExpired drops what is over. The caller holds mu.
+func (c *codes) dropExpired(now time.Duration) {
+	maps.DeleteFunc(c.open, func(_ request, o openCode) bool { return now >= o.until })
+	for uid, all := range c.madeAt {
+		if all = slices.DeleteFunc(all, func(at time.Duration) bool { return now-at >= time.Hour }); len(all) == 0 {
+			delete(c.madeAt, uid)
+			continue
+		}
+		c.madeAt[uid] = all
+	}
+}
+
+// checkLimits reports why an account gets no further code now. The caller holds mu.
+func (c *codes) checkLimits(uid uint32) error {
+	own := 0
+	for r := range c.open {
+		if r.uid == uid {
+			own++
+		}
+	}
+	switch {
+	case own >= maxOpenPerUID:
+		return fmt.Errorf("you have %d unconfirmed codes on this host: confirm one, or wait ten minutes", own)
+	case len(c.madeAt[uid]) >= maxPerHour:
+		return fmt.Errorf("you asked %d times within an hour, which is the limit on a host: use pim-ssh request on your workstation", maxPerHour)
+	case len(c.open) >= maxOpen:
+		return errors.New("this host has too many unconfirmed codes: wait ten minutes")
+	}
+	return nil
+}
+
+// reportRequest reports a request for a command at once: somebody is about to type its code.
+func (c *codes) reportRequest(r request, code statement.AskCode) {
+	asked := r.CommandRequest
+	asked.Code = code
+	c.Report(statement.Report{
+		What: statement.CommandRequested, Service: "pim-ssh", Account: r.account, At: c.Clock.Now(), Why: r.why,
+		Command: r.command,
+		Asked:   &asked,
+	})
+}

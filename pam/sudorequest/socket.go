@@ -1,0 +1,97 @@
+package sudorequest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"sync"
+	"time"
+
+	"pim-ssh/pam/agent"
+	"pim-ssh/pam/module/wire"
+	"pim-ssh/pam/system"
+)
+
+// Every account may connect to the socket of pim-ssh sudo, and to no other. So the server answers few questions at a
+// time, keeps each place taken for a moment after the answer, and gives one account two places at most: a flood
+// costs the agent little, delays neither sudo nor sshd, and delays other people by a fraction of a second.
+const (
+	maxRequests       = 16
+	maxRequestsPerUID = 2
+	requestPause      = 20 * time.Millisecond
+)
+
+// Listen makes the socket at which people ask. It is never systemd's: so a connection fails at once while no agent
+// runs, and whoever typed the command sees that.
+func Listen(path string) (*net.UnixListener, error) { return agent.Listen(path, -1, 0o666) }
+
+// requestsByUID counts the questions of each account that are being answered.
+type requestsByUID struct {
+	mu    sync.Mutex // guards taken
+	taken map[uint32]int
+}
+
+// start gives an account one more place, if it may have one.
+func (s *requestsByUID) start(uid uint32) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.taken[uid] >= maxRequestsPerUID {
+		return false
+	}
+	s.taken[uid]++
+	return true
+}
+
+func (s *requestsByUID) done(uid uint32) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.taken[uid]--; s.taken[uid] <= 0 {
+		delete(s.taken, uid)
+	}
+}
+
+// Serve answers on a socket of Listen until ctx ends, and removes it. Errors of a question are logged for debugging
+// only: anybody can cause them.
+func (s *Server) Serve(ctx context.Context, l *net.UnixListener) {
+	path := l.Addr().String()
+	defer os.Remove(path) // so that a connection fails at once
+	d := agent.NewListener(l, s.c.Clock, s.c.Log.With("socket", path))
+	d.MaxAtOnce = maxRequests
+	active := requestsByUID{taken: map[uint32]int{}}
+	err := d.Serve(ctx, func(t *agent.Conn) {
+		if err := s.answerRequest(t, &active); err != nil {
+			s.c.Log.Debug("cannot answer pim-ssh sudo", "error", err)
+		}
+		t.Close()
+		select {
+		case <-ctx.Done():
+		case <-s.c.Clock.After(requestPause):
+		}
+	})
+	if err != nil {
+		s.c.Log.Error("the socket of pim-ssh sudo failed; restart pim-hostd", "error", err)
+	}
+}
+
+func (s *Server) answerRequest(t *agent.Conn, active *requestsByUID) error {
+	p, err := system.SocketPeer(t.FD)
+	if err != nil {
+		return fmt.Errorf("peer: %w", err)
+	}
+	defer p.Close()
+	if !active.start(p.RealUID) {
+		return fmt.Errorf("uid %d has too many connections", p.RealUID)
+	}
+	defer active.done(p.RealUID)
+	q, err := wire.ReadQuestion(t)
+	if err != nil {
+		return fmt.Errorf("pid %d: %w", p.PID, err)
+	}
+	question, right := q.(*wire.Ask)
+	if !right {
+		return errors.Join(fmt.Errorf("unexpected question %T", q), wire.WriteAnswer(t, wire.Answer{}))
+	}
+	return errors.Join(wire.WriteAnswer(t, s.answer(question, p)), t.CloseWrite())
+}

@@ -1,0 +1,119 @@
+package follow
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/doctor/finding"
+	"pim-ssh/pam/storage"
+	"pim-ssh/pam/uplink/link"
+)
+
+// errEnrolment wraps why this host is not enrolled at the brokers yet.
+var errEnrolment = errors.New("enrolment")
+
+// isRefusedEnrolment reports whether brokers were reached, and refused this host's first enrolment.
+func isRefusedEnrolment(err error) bool { return errors.Is(err, errEnrolment) && refusalIn(err) != nil }
+
+// enrolOnce submits this host's enrolment if no broker has taken it yet.
+func (f *Follower) enrolOnce(ctx context.Context, submit func(context.Context, statement.Proof) error) error {
+	if _, err := f.spool.Read(storage.EnrolledFile); err == nil {
+		return nil
+	}
+	if f.isInPool() {
+		return f.enrolInPool(ctx, submit)
+	}
+	return f.enrol(ctx, submit)
+}
+
+// enrol submits the token, the machine's own identity and its ssh host keys, signed with the token's secret and the
+// identity.
+func (f *Follower) enrol(ctx context.Context, submit func(context.Context, statement.Proof) error) error {
+	keys, err := f.config.HostKeys(ctx)
+	if err != nil {
+		return err
+	}
+	e := f.ledger.Enrolment()
+	if f.isInPool() { // pim-hostd enrol --pool replaces the token while the agent runs
+		if e, err = f.spool.LoadEnrolment(); err != nil {
+			return err
+		}
+	}
+	head, err := f.ledger.NewHead(statement.KindEnrolment, statement.Day)
+	if err != nil {
+		return err
+	}
+	proof, err := e.Sign(head, f.config.MachineID, keys)
+	if err != nil {
+		return err
+	}
+	if err := submit(ctx, proof); err != nil {
+		return err
+	}
+	f.log.Info("enrolled", "host", e.Host.Name)
+	f.saveHostKeys(reportedKeys{keys, f.ledger.Snapshot().Epoch.Epoch})
+	return f.spool.PutTime(storage.EnrolledFile, f.clock.Now())
+}
+
+// enrolAgainPause is the time between two enrolments that brokers refuse, because each refusal stays in their record.
+const enrolAgainPause = 5 * time.Minute
+
+const unknownHostReason = "the brokers do not know this host, so it would not hear of a revocation"
+
+// enrolAgain enrols a host that the brokers have forgotten, with the token and the identity that it has. If they
+// refuse that, root may enrol it with a new token.
+func (f *Follower) enrolAgain(ctx context.Context, client *link.Client) {
+	if f.isInPool() {
+		f.returnToPool(ctx, client)
+		return
+	}
+	f.ledger.RevokeAll(unknownHostReason)
+	now, name := f.clock.Boot(), f.ledger.Host().Name
+	if now < f.enrolAgainAt {
+		return
+	}
+	err := f.handInPolicies(ctx, client)
+	if err == nil {
+		err = f.enrol(ctx, f.newSubmitter(client).submit)
+	}
+	if err == nil {
+		f.log.Warn("the brokers had forgotten this host: enrolled again", "host", name)
+		return
+	}
+	next := fmt.Sprintf("an operator: pim-ssh host token %s, after pim-ssh host remove %s if that name is listed; here: pim-hostd enrol %s.token; systemctl restart pim-hostd", name, name, name)
+	f.warnings.set(finding.New(finding.HostUnknown, "agent",
+		"the brokers do not know this host, as after a restore from an older backup: "+err.Error(), next))
+	if broker.KindOf(err) == broker.Unavailable {
+		return
+	}
+	f.enrolAgainAt = now + enrolAgainPause
+	f.log.Error("THE BROKERS DO NOT KNOW THIS HOST", "hint", next,
+		"error", errors.Join(err, f.spool.PutTime(storage.UnknownHostFile, f.clock.Now())))
+}
+
+// allowNewToken lets root enrol this host with a new token, because brokers refuse the present one.
+func (f *Follower) allowNewToken() {
+	if f.spool.Has(storage.UnknownHostFile) {
+		return
+	}
+	if err := f.spool.PutTime(storage.UnknownHostFile, f.clock.Now()); err != nil {
+		f.log.Error("cannot save that brokers refuse this host's enrolment; pim-hostd enrol will refuse a new token", "error", err)
+	}
+}
+
+// noteKnownHost takes back what enrolAgain or allowNewToken noted: a broker serves this host.
+func (f *Follower) noteKnownHost() {
+	f.enrolAgainAt = 0
+	f.warnings.clear(finding.HostUnknown)
+	if !f.spool.Has(storage.UnknownHostFile) {
+		return
+	}
+	if err := atomicfile.Remove(f.spool.Path(storage.UnknownHostFile)); err != nil {
+		f.log.Error("cannot delete the file that lets pim-hostd enrol accept a new token", "error", err)
+	}
+}

@@ -1,0 +1,260 @@
+package follow
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/time/rate"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/hoststate"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/watch"
+	"pim-ssh/pam/agent/ledger"
+	"pim-ssh/pam/clock"
+	"pim-ssh/pam/doctor/finding"
+	"pim-ssh/pam/storage"
+	"pim-ssh/pam/uplink/link"
+)
+
+// Reports holds this host's reports until a broker has taken them.
+type Reports interface {
+	ledger.Reports
+	// Flush returns when the queued reports are on disk.
+	Flush()
+	// Send submits reports to a broker until ctx ends.
+	Send(ctx context.Context, submit func(context.Context, statement.Proof) error)
+}
+
+// Config is what a follower needs of the host.
+type Config struct {
+	Ledger    *ledger.Ledger
+	Spool     *storage.Spool
+	Reports   Reports
+	Pieces    Pieces // may be nil
+	Uplink    link.Uplink
+	Broker    string // host:port to dial in place of the policy's addresses; may be empty
+	MachineID statement.Hash
+	// HostKeys returns the keys that this machine's sshd shows, sorted. It is cheap while nothing changes.
+	HostKeys func(context.Context) ([]statement.Key, error)
+	Clock    clock.Clock
+	Log      *slog.Logger
+}
+
+// Follower follows one broker at a time. Its exported methods are safe for concurrent use.
+type Follower struct {
+	config     Config
+	ledger     *ledger.Ledger
+	spool      *storage.Spool
+	clock      clock.Clock
+	log        *slog.Logger
+	throttle   *clock.Throttle
+	states     hoststate.Feed
+	connected  clock.Event
+	connection connection
+	warnings   warnings
+	providers  providers
+	hostKeys   atomic.Pointer[reportedKeys] // nil until they are read from the spool, or reported
+
+	// Only the goroutine of follow uses the rest.
+	receiver     *ledger.Receiver
+	position     *uint64 // after which the next stream begins; nil: at the beginning
+	skipBrokers  int     // how many brokers were left since the start
+	rival        rival
+	enrolAgainAt time.Duration // boottime before which a host that brokers forgot does not enrol again
+	poolRefusal  error         // why not, in a pool
+}
+
+// New makes a follower, which dials nothing before Run.
+func New(c Config) *Follower {
+	f := &Follower{config: c, ledger: c.Ledger, spool: c.Spool, clock: c.Clock, log: c.Log,
+		throttle: clock.NewThrottle(c.Clock), connected: clock.NewEvent()}
+	f.providers.wake, f.providers.byName = clock.NewEvent(), map[statement.IssuerName]*provider{}
+	f.receiver = c.Ledger.NewReceiver(c.Reports, f.reportLostEntries)
+	return f
+}
+
+// Run follows the brokers, and reports the keys of sshd when they change, until ctx ends.
+func (f *Follower) Run(ctx context.Context) {
+	var keys sync.WaitGroup
+	keys.Go(func() { f.watchHostKeys(ctx) })
+	f.follow(ctx)
+	keys.Wait()
+}
+
+// Publish sends this host's state over the present stream, or the next. It does not wait.
+func (f *Follower) Publish(state hoststate.State) { f.states.Publish(state) }
+
+// Connected is set at the first beat of each stream. One goroutine waits for it.
+func (f *Follower) Connected() clock.Event { return f.connected }
+
+// follow keeps one stream open until ctx ends or the host is removed.
+func (f *Follower) follow(ctx context.Context) {
+	pause := firstPause
+	var logged string
+	var logAgainAt time.Duration
+	defer f.connection.stop()
+	for ctx.Err() == nil && !f.receiver.IsRemovalSaved() {
+		before := f.position
+		attempt, end := context.WithCancelCause(ctx)
+		f.connection.begin(end)
+		end(f.followOnce(attempt))
+		err := context.Cause(attempt)
+		if ctx.Err() != nil {
+			return
+		}
+		f.regainContact(ctx, err)
+		if f.position != before { // a broker sent something: the next attempt comes soon
+			pause = firstPause
+		}
+		if why := fmt.Sprint(err, causeOf(err)); why != logged || f.clock.Boot() > logAgainAt {
+			f.log.Warn("not following a broker", "error", err, "cause", causeOf(err))
+			logged, logAgainAt = why, f.clock.Boot()+clock.LogPause
+		}
+		pause = f.waitToDial(ctx, pause, err)
+	}
+}
+
+// causeOf returns the error that a refusal wraps: which key, which line, which errno. It may be nil.
+func causeOf(err error) error {
+	var refusal *broker.Error
+	if !errors.As(err, &refusal) {
+		return nil
+	}
+	return refusal.Err
+}
+
+// proveTimeout limits how long the record is read before a stream is opened. That includes the wait for a handshake
+// behind other hosts: a host that gave up sooner would need two more.
+const proveTimeout = watch.DeadAfter
+
+// followOnce connects to a broker of the present policy, enrols the host if that is still to do, and reads the stream
+// until it breaks or the policy changes.
+func (f *Follower) followOnce(ctx context.Context) error {
+	chain, labels := f.ledger.Chain(), f.ledger.Host().Labels
+	route := link.Route{Brokers: chain.Current().Brokers, Address: f.config.Broker, Skip: f.skipBrokers,
+		Blocks: f.ledger.BlocksDigest()}
+	client, err := f.config.Uplink.Open(ctx, route, f.ledger.Enrolment().Identity)
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	if err := f.waitUntilUnique(ctx, client); err != nil {
+		return err
+	}
+	submitter := f.newSubmitter(client)
+	if err := f.enrolOnce(ctx, submitter.submit); err != nil {
+		return fmt.Errorf("%w: %w", errEnrolment, err)
+	}
+	proveCtx, cancelProve := context.WithTimeout(ctx, proveTimeout)
+	f.receiver.ProveNewRecord(client.RecordOnce(proveCtx))
+	cancelProve()
+
+	frames, err := client.Watch(ctx, f.position, &f.states)
+	if err != nil {
+		return err
+	}
+	defer frames.Close()
+	ctx, stop := context.WithCancel(ctx)
+	var sending sync.WaitGroup
+	sending.Go(func() { f.config.Reports.Send(ctx, submitter.submit) })
+	sending.Go(func() { f.fetchKeys(ctx, client) })
+	sending.Go(func() { f.shipPieces(ctx, route) })
+	defer sending.Wait()
+	defer stop()
+
+	stream, limiter := f.receiver.NewStream(f.position == nil, client.Record(ctx)), newFrameLimiter(f.clock)
+	for {
+		limiter.wait(ctx)
+		frame, err := frames.Next()
+		if bad := new(watch.BadFrame); errors.As(err, &bad) {
+			stream.Skip(bad)
+		} else if err != nil {
+			return err
+		} else if err := stream.Take(frame); err != nil {
+			f.prepareNextStream(err)
+			return err
+		}
+		f.noteForKeys(frame)
+		if frame.CopyAt.IsValid() {
+			f.warnings.sawCopy(frame.CopyAt, f.clock.Boot())
+		}
+		if frame.Beat != 0 {
+			submitter.tookBeat()
+		}
+		if isFirstBeat := f.connection.tookFrame(frame.Beat != 0, f.clock.Boot()); isFirstBeat {
+			f.connected.Set()
+		}
+		f.position = frames.Position()
+		if frame.Policy != nil && f.ledger.Chain().Ref() != chain.Ref() && stream.HasList() {
+			// Other labels of its pool, or a role that reaches further, bring it under grants that it was never sent.
+			if host := f.ledger.Host(); !maps.Equal(labels, host.Labels) || newlyReached(chain, f.ledger.Chain(), host) {
+				f.position = nil
+			}
+			return errPolicyChanged
+		}
+	}
+}
+
+// newlyReached reports whether a role with by_label reaches a host now that did not before.
+func newlyReached(before, now policy.Chain, host broker.Host) bool {
+	for name, role := range now.Current().Roles {
+		if role.ByLabel && role.Hosts.Selects(host.Name, host.Labels) &&
+			!before.Current().Roles[name].Hosts.Selects(host.Name, host.Labels) {
+			return true
+		}
+	}
+	return false
+}
+
+// prepareNextStream decides what the next stream begins with: the whole list again, or another broker.
+func (f *Follower) prepareNextStream(why error) {
+	switch {
+	case errors.Is(why, ledger.ErrStartOver):
+		f.position = nil
+	case errors.Is(why, ledger.ErrOldEpoch), errors.Is(why, ledger.ErrInvalidRemoval):
+		f.skipBrokers++
+	}
+}
+
+// How many frames of a broker are handled at once, and then per second. A list of live grants fits into the burst, and
+// revocations never come this fast.
+const (
+	frameBurst      = 4096
+	framesPerSecond = 50
+)
+
+// frameLimiter limits how many frames of a broker are handled, by the boottime clock.
+type frameLimiter struct {
+	clock  clock.Clock
+	bucket *rate.Limiter
+}
+
+func newFrameLimiter(c clock.Clock) frameLimiter {
+	return frameLimiter{c, rate.NewLimiter(framesPerSecond, frameBurst)}
+}
+
+// wait returns when one more frame may be handled, or ctx ends. What the broker sends meanwhile waits in the buffers
+// of the connection.
+func (l frameLimiter) wait(ctx context.Context) {
+	now := time.Unix(0, 0).Add(l.clock.Boot())
+	if delay := l.bucket.ReserveN(now, 1).DelayFrom(now); delay > 0 {
+		select {
+		case <-ctx.Done():
+		case <-l.clock.After(delay):
+		}
+	}
+}
+
+// Findings returns what is wrong with this host's connection to the brokers, and through them to providers.
+func (f *Follower) Findings() []finding.Finding {
+	return slices.Concat(f.warnings.list(f.clock.Boot()), f.disconnected(), f.providerFindings())
+}

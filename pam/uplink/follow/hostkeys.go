@@ -1,0 +1,80 @@
+package follow
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/clock"
+	"pim-ssh/pam/storage"
+)
+
+// People's ssh clients know this host by the keys in its enrolment and need no prompt. When root changes the keys of
+// sshd, with ssh-keygen, sshd_config and a reload, this host reports the new ones under its identity. Nobody else can
+// do that, and nobody has to confirm it.
+
+// keysPause is the time between two checks of the keys that sshd uses.
+const keysPause = 2 * time.Second
+
+type reportedKeys struct {
+	Keys []statement.Key `json:"keys"`
+	// of the brokers that took the keys: after a restore, brokers may know only older ones
+	Epoch uint64 `json:"epoch"`
+}
+
+func (f *Follower) watchHostKeys(ctx context.Context) {
+	for {
+		f.reportNewHostKeys(ctx)
+		select {
+		case <-ctx.Done():
+			return
+		case <-f.clock.Tick(keysPause):
+		}
+	}
+}
+
+// reportNewHostKeys reports the keys that sshd uses, unless they were reported before.
+func (f *Follower) reportNewHostKeys(ctx context.Context) {
+	if !f.spool.Has(storage.EnrolledFile) || f.ledger.IsRemoved() {
+		return
+	}
+	keys, err := f.config.HostKeys(ctx)
+	if err != nil {
+		if ctx.Err() == nil && !f.throttle.Recently("host keys\x00"+err.Error(), clock.LogPause) {
+			f.log.Error("cannot read sshd's host keys; clients keep those that were last reported", "error", err)
+		}
+		return
+	}
+	current := reportedKeys{keys, f.ledger.Snapshot().Epoch.Epoch}
+	if last := f.savedHostKeys(); last.Epoch == current.Epoch && slices.Equal(last.Keys, current.Keys) {
+		return
+	}
+	f.config.Reports.Put(statement.Report{What: statement.HostKeysChanged, Service: "pim-hostd", At: f.clock.Now(), HostKeys: keys})
+	f.config.Reports.Flush()
+	var fingerprints []string
+	for _, key := range keys {
+		fingerprints = append(fingerprints, key.Fingerprint())
+	}
+	f.log.Warn("reported sshd's host keys to the brokers", "keys", fingerprints)
+	f.saveHostKeys(current)
+}
+
+// savedHostKeys returns the keys that were last reported. If they are not known, the keys are reported again.
+func (f *Follower) savedHostKeys() (last reportedKeys) {
+	if saved := f.hostKeys.Load(); saved != nil {
+		return *saved
+	}
+	if data, err := f.spool.Read(storage.HostKeysFile); err != nil || statement.DecodeStrict(data, &last) != nil {
+		return reportedKeys{}
+	}
+	f.hostKeys.CompareAndSwap(nil, &last)
+	return last
+}
+
+func (f *Follower) saveHostKeys(keys reportedKeys) {
+	f.hostKeys.Store(&keys)
+	if err := f.spool.PutJSON(keys, storage.HostKeysFile); err != nil {
+		f.log.Error("cannot save which host keys were reported; they are reported again after a restart", "error", err)
+	}
+}

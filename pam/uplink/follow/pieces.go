@@ -1,0 +1,42 @@
+package follow
+
+import (
+	"context"
+	"sync"
+
+	"pim-ssh/pam/uplink/link"
+)
+
+// Pieces holds the pieces of this host's recordings until brokers have them.
+type Pieces interface {
+	// Ship hands pieces to put, several at a time, until ctx ends.
+	Ship(ctx context.Context, put func(ctx context.Context, piece []byte) error)
+}
+
+// shipPieces sends pieces until ctx ends. They get connections of their own, so that no revocation or report waits
+// behind one. A host that records nothing opens none.
+func (f *Follower) shipPieces(ctx context.Context, route link.Route) {
+	if f.config.Pieces == nil {
+		return
+	}
+	var opening sync.Mutex // guards client
+	var client *link.Client
+	open := func() (_ *link.Client, err error) {
+		opening.Lock()
+		defer opening.Unlock()
+		if client == nil {
+			client, err = f.config.Uplink.Open(ctx, route, f.ledger.Enrolment().Identity)
+		}
+		return client, err
+	}
+	f.config.Pieces.Ship(ctx, func(ctx context.Context, piece []byte) error {
+		brokers, err := open()
+		if err != nil {
+			return err
+		}
+		return brokers.PutPiece(ctx, piece)
+	})
+	if client != nil {
+		client.Close()
+	}
+}

@@ -1,0 +1,162 @@
+package follow
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+
+	"github.com/go-json-experiment/json"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/doctor/finding"
+	"pim-ssh/pam/storage"
+	"pim-ssh/pam/uplink/link"
+)
+
+// A backup lacks what happened after it. So restored brokers may have keys that this host does not know, or may not
+// know this host. And this host gives them back what it has of the time in between: its reports of break-glass and
+// console entries, and policy revisions.
+
+// regainContact does what it can about an error that dialling again does not cure.
+func (f *Follower) regainContact(ctx context.Context, why error) {
+	if isRefusedEnrolment(why) {
+		f.allowNewToken()
+	}
+	if !link.IsWrongBroker(why) && !link.IsUnknownHost(why) {
+		return
+	}
+	chain := f.ledger.Chain()
+	client, err := f.config.Uplink.Open(ctx, link.Route{Brokers: chain.Current().Brokers, Address: f.config.Broker},
+		f.ledger.Enrolment().Identity)
+	if err != nil {
+		return // followOnce has the same error
+	}
+	defer client.Close()
+	if link.IsUnknownHost(why) {
+		f.enrolAgain(ctx, client)
+		return
+	}
+	client.UnverifiedPolicies(ctx, chain.Ref().Revision, f.receiver.TakeStewardsPolicies)
+}
+
+// submitter submits this host's statements over one connection.
+type submitter struct {
+	follower *Follower
+	client   *link.Client
+
+	epochKnown   chan struct{} // closed at the stream's first beat: by then the broker has shown its epoch
+	firstBeat    sync.Once
+	policiesSent bool // the brokers have every policy revision of this host
+}
+
+func (f *Follower) newSubmitter(client *link.Client) *submitter {
+	return &submitter{follower: f, client: client, epochKnown: make(chan struct{})}
+}
+
+// tookBeat is called after each beat that the ledger took without an error.
+func (s *submitter) tookBeat() {
+	s.firstBeat.Do(func() {
+		close(s.epochKnown)
+		s.follower.noteKnownHost()
+	})
+}
+
+// submit submits a statement. A report of an entry waits until the broker's epoch is known, and is saved with its place
+// in the record. One goroutine calls it at a time.
+func (s *submitter) submit(ctx context.Context, p statement.Proof) error {
+	f := s.follower
+	var report struct {
+		What statement.ReportWhat `json:"what"`
+	}
+	isEntry := json.Unmarshal(p.Payload, &report) == nil && report.What.Entry()
+	if isEntry {
+		select {
+		case <-s.epochKnown:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	known := f.ledger.Snapshot()
+	index, err := s.client.Submit(ctx, p)
+	// Brokers that lack the revision which a statement names answer that they are unavailable.
+	mayLackPolicy := !known.Epoch.IsZero() && known.Chain.Ref().Revision > known.Epoch.Policy.Revision
+	if broker.KindOf(err) == broker.Unavailable && mayLackPolicy && !s.policiesSent {
+		s.policiesSent = f.handInPolicies(ctx, s.client) == nil
+		index, err = s.client.Submit(ctx, p)
+	}
+	if err != nil {
+		return err
+	}
+	f.warnings.clear(finding.BrokersBehind)
+	if isEntry {
+		if err := f.spool.PutRecorded(storage.Recorded{Epoch: known.Epoch.Epoch, Index: index}, p); err != nil {
+			f.log.Error("cannot save the report of an entry; a restore of the brokers may lose it", "error", err)
+		}
+	}
+	return nil
+}
+
+// reportLostEntries reports again the entries that a restore's backup lacks. Their reviews came later still, so they
+// are unreviewed in the restored record. The new reports are on disk before the old ones are removed. known is this
+// host's epoch before the restore.
+func (f *Follower) reportLostEntries(restore statement.Restore, known uint64) {
+	all, err := f.spool.ListRecorded()
+	var lost []storage.Recorded
+	for _, at := range all {
+		if !mayBeLost(at, restore, known) {
+			continue
+		}
+		report, unread := f.spool.ReadRecorded(at)
+		if err, lost = errors.Join(err, unread), append(lost, at); unread == nil {
+			f.config.Reports.Put(report)
+		}
+	}
+	f.config.Reports.Flush()
+	for _, at := range lost {
+		err = errors.Join(err, f.spool.DropRecorded(at))
+	}
+	if err != nil {
+		f.log.Error("cannot report again all break-glass and console entries that the restore lost", "error", err)
+	}
+}
+
+// mayBeLost reports whether a restored record may lack a report. When in doubt it says yes.
+func mayBeLost(at storage.Recorded, restore statement.Restore, known uint64) bool {
+	end, said := restore.BackupEnd()
+	if !said {
+		end = statement.BackupEnd{Events: restore.Size, Epoch: known}
+	}
+	if at.Epoch > known { // it was reported under an earlier enrolment of this machine, after this restore or another
+		return at.Epoch < restore.Epoch
+	}
+	missedARestore := end.Epoch > known
+	return missedARestore || end.Lacks(at.Epoch, at.Index+1)
+}
+
+// handInPolicies submits the policy revisions that this host follows and the brokers lack. The stewards' signatures
+// prove them. Without them brokers take no report of this host, and stewards might sign the same number twice.
+func (f *Follower) handInPolicies(ctx context.Context, client *link.Client) error {
+	proofs := f.ledger.Chain().Proofs()
+	held := len(proofs)
+	for ; held > 0; held-- {
+		shown, err := client.Policies(ctx, uint64(held-1))
+		if err != nil {
+			return err
+		}
+		if len(shown) > 0 {
+			break
+		}
+	}
+	for i, proof := range proofs[held:] {
+		if _, err := client.Submit(ctx, proof); err != nil {
+			err = fmt.Errorf("the brokers lack policy revision %d, and refuse it from this host: %w", held+i+1, err)
+			f.warnings.set(finding.New(finding.BrokersBehind, "policy", err.Error(),
+				"an operator: pim-ssh cluster rules; a steward: pim-ssh policy apply CHAINFILE"))
+			return err
+		}
+		f.log.Warn("handed in a policy revision that the brokers lacked", "revision", held+i+1)
+	}
+	return nil
+}

@@ -1,0 +1,52 @@
+package follow
+
+import (
+	"cmp"
+	"maps"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	"pim-ssh/pam/doctor/finding"
+)
+
+// warnings are the findings that the follower makes while it runs, one for each id. The zero value has none.
+type warnings struct {
+	mu         sync.Mutex // guards the fields below
+	byID       map[finding.ID]finding.Finding
+	copyAt     netip.Addr    // of the machine that last showed a broker this host's identity
+	copySeenAt time.Duration // boottime
+}
+
+func (w *warnings) set(f finding.Finding) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.byID == nil {
+		w.byID = map[finding.ID]finding.Finding{}
+	}
+	w.byID[f.ID] = f
+}
+
+func (w *warnings) clear(id finding.ID) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	delete(w.byID, id)
+}
+
+func (w *warnings) sawCopy(at netip.Addr, now time.Duration) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.copyAt, w.copySeenAt = at, now
+}
+
+func (w *warnings) list(now time.Duration) []finding.Finding {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	found := slices.SortedFunc(maps.Values(w.byID), func(a, b finding.Finding) int { return cmp.Compare(a.ID, b.ID) })
+	if w.copyAt.IsValid() && now-w.copySeenAt <= rebootTime {
+		found = append(found, finding.New(finding.MachineCopied, w.copyAt.String(),
+			"a copy of this machine runs there, with this host's keys", "stop the copy, or enrol it with its own token"))
+	}
+	return found
+}

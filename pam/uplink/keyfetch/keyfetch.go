@@ -1,0 +1,75 @@
+// Package keyfetch fetches a provider's keys for a host's root agent, in a process without privilege or network.
+//
+// Root names the address and passes it a pipe, whose other end a broker or the uplink may hold. TLS is what keeps them
+// from answering, and root believes the result: so grants by sign-in rest on this package and broker/idtoken/issuer.
+//
+// pam/uplink/link/keyfetch.go is root's end.
+package keyfetch
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+
+	"github.com/go-json-experiment/json"
+	"golang.org/x/sys/unix"
+
+	"pim-ssh/broker/idtoken"
+	"pim-ssh/broker/idtoken/issuer"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/text"
+	"pim-ssh/pam/uplink/link"
+)
+
+// maxCall is the largest call of root in bytes: an address with its CAs.
+const maxCall = 1 << 20
+
+// Answer serves one call of root. It fails only if root cannot be told the outcome.
+func Answer(ctx context.Context, root *net.UnixConn) error {
+	keys, err := fetch(ctx, root)
+	var body []byte
+	if err == nil {
+		body, err = json.Marshal(keys)
+	}
+	if err != nil {
+		return link.Write(root, link.KindFailed, []byte(text.Shorten(text.Printable(err.Error()), link.MaxText)))
+	}
+	return link.Write(root, link.KindDone, body)
+}
+
+func fetch(ctx context.Context, root *net.UnixConn) ([]idtoken.Key, error) {
+	pipe, err := receivePipe(root)
+	if err != nil {
+		return nil, fmt.Errorf("pim-keyfetch got no pipe: %w", err)
+	}
+	defer pipe.Close()
+	var from policy.KeySource
+	if kind, body, err := link.Read(root, maxCall); err != nil || kind != link.KindCall || statement.DecodeStrict(body, &from) != nil {
+		return nil, errors.New("pim-keyfetch and pim-hostd are of different versions: systemctl restart pim-hostd")
+	}
+	set, err := issuer.Fetch(ctx, from, func(context.Context, string, string) (net.Conn, error) { return pipe, nil })
+	return set.Keys, err
+}
+
+// receivePipe reads the byte that carries the pipe's descriptor.
+func receivePipe(root *net.UnixConn) (net.Conn, error) {
+	control := make([]byte, unix.CmsgSpace(4))
+	_, length, _, _, err := root.ReadMsgUnix(make([]byte, 1), control)
+	if err != nil {
+		return nil, err
+	}
+	messages, err := unix.ParseSocketControlMessage(control[:length])
+	if err != nil || len(messages) != 1 {
+		return nil, errors.Join(err, errors.New("the call has no descriptor"))
+	}
+	descriptors, err := unix.ParseUnixRights(&messages[0])
+	if err != nil {
+		return nil, err
+	}
+	file := os.NewFile(uintptr(descriptors[0]), "pipe")
+	defer file.Close()
+	return net.FileConn(file)
+}
