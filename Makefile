@@ -19,8 +19,8 @@ GO_BUILD := env GOGC=400 go build -trimpath -buildvcs=false -ldflags="-s -w -X m
 export GOFLAGS += -trimpath
 # Not watched by the race detector: Go's own curve arithmetic, which sees no memory of ours.
 RACE := -race -gcflags=crypto/internal/fips140/edwards25519/...=-race=0
-# packaging/released builds every release anew, for which make test has no time. make test-more runs it.
-UNIT_TESTS = -short -vet=off -p 4 -timeout 30m $(filter-out %/packaging/released,$(shell go list -e -find ./...))
+# packaging/compat builds every release anew, for which make test has no time. make test-more runs it.
+UNIT_TESTS = -short -vet=off -p 4 -timeout 30m $(filter-out %/packaging/compat,$(shell go list -e -find ./...))
 LAB_TESTS := -count=1 -parallel 8 -timeout 45m
 # Eight of the long tests keep two cores so busy that an agent misses the 0.8 s in which it must answer.
 LONG_LAB_TESTS := -count=1 -parallel 4 -timeout 45m
@@ -85,7 +85,7 @@ test: deps ## the tests, with a short slice of the random ones (test-more and so
 test-more: deps ## what CI runs beside make test: what was released, the race detector, and the longer tests on machines
 	@.ci/deps libsasl2-modules strace $(BROWSER_PACKAGES)
 	.ci/unpack postfix postfix sasl2-bin
-	.ci/suite "-short -vet=off ./packaging/released" \
+	.ci/suite "-short -vet=off ./packaging/compat" \
 	  "-tags postfix -count=1 -vet=off -run ^TestPostfix$$ ./cmd/pim-brokerd" \
 	  "-tags soak -count=1 -vet=off -run ^TestTheGuideToTheArchive$$|^TestAnArchiveOutlivesAKill|^TestEverythingWorksAfterDrops|^TestABrokerWithAFullDiskDrops|^TestBackupAndRestoreBeside|^TestAStoppedRestore ./cmd/pim-brokerd" \
 	  "-tags browser -vet=off -count=1 ./packaging/browser/..." \
@@ -98,7 +98,7 @@ test-platforms: deps ## other systems: Debian 11 and testing, sudo-rs, RHEL's la
 	packaging/lab/lab trees bookworm trixie bullseye forky sudo-rs rhel-layout selinux wine
 	.ci/suite "-tags lab,platforms -count=1 -parallel 4 -timeout 60m -run ^TestPlatform ./packaging/lab"
 unit: deps ## the tests that boot no machines
-	@.ci/suite "$(UNIT_TESTS) ./packaging/released"
+	@.ci/suite "$(UNIT_TESTS) ./packaging/compat"
 lab-test: deps ## the tests on real machines; RUN=TestName picks
 	@.ci/suite "-tags lab,soak,platforms $(LAB_TESTS) -run $(RUN) ./packaging/lab/..."
 stress: deps ## make test RUNS (5) times without cached results, beside two busy processes

@@ -52,7 +52,7 @@ var prohibitions = []prohibition{{
 	who: []string{"..."}, except: []string{"broker/server", "cmd/pim-brokerd"}, what: []string{"certs/signer"},
 	why: "only a broker holds a CA key",
 }, {
-	who: []string{"..."}, except: []string{"broker/policy/policyfile", "cmd/program"},
+	who: []string{"..."}, except: []string{"broker/policy/policyfile", "cmd/internal/program"},
 	what: []string{"github.com/goccy/go-yaml/..."},
 	why:  "YAML is for files that people write; what is signed or sent is strict JSON",
 }, {

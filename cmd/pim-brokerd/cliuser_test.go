@@ -14,7 +14,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker/statement"
-	"pim-ssh/packaging/inputs"
+	"pim-ssh/packaging/testcache"
 )
 
 // cliBuild is where the real pim-ssh is, once a test needs it.
@@ -28,7 +28,7 @@ var cliBuild struct {
 func cli(t testing.TB) string {
 	t.Helper()
 	cliBuild.once.Do(func() {
-		if cliBuild.err = inputs.Module(); cliBuild.err != nil {
+		if cliBuild.err = testcache.Module(); cliBuild.err != nil {
 			return
 		}
 		if cliBuild.dir, cliBuild.err = os.MkdirTemp("", "pim-ssh"); cliBuild.err != nil {

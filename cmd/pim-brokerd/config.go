@@ -13,8 +13,8 @@ import (
 	"pim-ssh/broker/server/chunks"
 	"pim-ssh/broker/server/notify"
 	"pim-ssh/broker/statement"
-	"pim-ssh/cmd/metrics"
-	"pim-ssh/cmd/program"
+	"pim-ssh/cmd/internal/metrics"
+	"pim-ssh/cmd/internal/program"
 )
 
 // Default places.

@@ -6,7 +6,7 @@ import (
 	"pim-ssh/broker/alert"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/server"
-	"pim-ssh/cmd/metrics"
+	"pim-ssh/cmd/internal/metrics"
 )
 
 // scrapeLimits gives how much of each of this broker's limits is used.

@@ -12,7 +12,7 @@ import (
 	"runtime"
 	"syscall"
 
-	"pim-ssh/cmd/program"
+	"pim-ssh/cmd/internal/program"
 )
 
 const usage = `usage:

@@ -14,7 +14,7 @@ import (
 	"pim-ssh/broker/server"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
-	"pim-ssh/cmd/metrics"
+	"pim-ssh/cmd/internal/metrics"
 )
 
 // eventMetrics counts events and alerts. Every broker counts all, so queries take the max of the brokers.

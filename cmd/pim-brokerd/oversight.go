@@ -16,7 +16,7 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 	"pim-ssh/broker/text"
-	"pim-ssh/cmd/metrics"
+	"pim-ssh/cmd/internal/metrics"
 )
 
 // oversight is what tells people of the events: the history with its alerts, the journal, and the notifier.

@@ -5,7 +5,7 @@ import (
 
 	"pim-ssh/broker/server"
 	"pim-ssh/broker/server/chunks"
-	"pim-ssh/cmd/metrics"
+	"pim-ssh/cmd/internal/metrics"
 )
 
 // piecesDir holds the recordings, in a broker's directory.

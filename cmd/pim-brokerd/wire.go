@@ -33,7 +33,7 @@ import (
 	"pim-ssh/cluster/storage"
 	"pim-ssh/cluster/storage/forecast"
 	"pim-ssh/cluster/transport"
-	"pim-ssh/cmd/program"
+	"pim-ssh/cmd/internal/program"
 )
 
 const (

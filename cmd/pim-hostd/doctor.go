@@ -13,7 +13,7 @@ import (
 	"sync"
 	"time"
 
-	"pim-ssh/cmd/program"
+	"pim-ssh/cmd/internal/program"
 	"pim-ssh/pam/doctor"
 	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/doctor/health"

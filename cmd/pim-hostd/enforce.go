@@ -6,7 +6,7 @@ import (
 	"os"
 	"strings"
 
-	"pim-ssh/cmd/program"
+	"pim-ssh/cmd/internal/program"
 	"pim-ssh/pam/doctor"
 	"pim-ssh/pam/enforce"
 	"pim-ssh/pam/enforce/plan"

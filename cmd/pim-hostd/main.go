@@ -15,7 +15,7 @@ import (
 
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/text"
-	"pim-ssh/cmd/program"
+	"pim-ssh/cmd/internal/program"
 	"pim-ssh/pam/doctor"
 	"pim-ssh/pam/enforce"
 )

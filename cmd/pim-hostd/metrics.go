@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"pim-ssh/broker/hoststate"
-	"pim-ssh/cmd/program"
+	"pim-ssh/cmd/internal/program"
 	"pim-ssh/pam/agent"
 	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/enforce"

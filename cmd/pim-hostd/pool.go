@@ -13,7 +13,7 @@ import (
 
 	"pim-ssh/broker/client/hostaddr"
 	"pim-ssh/broker/statement"
-	"pim-ssh/cmd/program"
+	"pim-ssh/cmd/internal/program"
 	"pim-ssh/pam/clock"
 	"pim-ssh/pam/doctor"
 	"pim-ssh/pam/enforce"

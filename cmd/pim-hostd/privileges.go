@@ -15,7 +15,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/inventory"
 	"pim-ssh/broker/policy"
-	"pim-ssh/cmd/program"
+	"pim-ssh/cmd/internal/program"
 	"pim-ssh/pam/enforce"
 	"pim-ssh/pam/enforce/plan"
 	"pim-ssh/pam/privileges"

@@ -22,7 +22,7 @@ import (
 
 	"pim-ssh/broker/inventory"
 	"pim-ssh/broker/statement"
-	"pim-ssh/cmd/program"
+	"pim-ssh/cmd/internal/program"
 	"pim-ssh/pam/accounts"
 	"pim-ssh/pam/agent"
 	"pim-ssh/pam/agent/ledger"

@@ -10,14 +10,14 @@ import (
 	"pim-ssh/cmd/pim-ssh/breakglass"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/cluster"
-	"pim-ssh/cmd/pim-ssh/eligibility"
 	"pim-ssh/cmd/pim-ssh/evidence"
 	"pim-ssh/cmd/pim-ssh/hosts"
 	"pim-ssh/cmd/pim-ssh/login"
-	"pim-ssh/cmd/pim-ssh/page"
+	"pim-ssh/cmd/pim-ssh/phone"
 	"pim-ssh/cmd/pim-ssh/play"
 	"pim-ssh/cmd/pim-ssh/policy"
 	"pim-ssh/cmd/pim-ssh/requests"
+	"pim-ssh/cmd/pim-ssh/requests/eligibility"
 	"pim-ssh/cmd/pim-ssh/ssh"
 	"pim-ssh/cmd/pim-ssh/standing"
 	"pim-ssh/cmd/pim-ssh/sudo"
@@ -65,11 +65,11 @@ func commands(env *cli.Env) *cobra.Command {
 			ssh.CertCommand(env), requests.PipelineCommand(env)}},
 		{"approvers", "For approvers:", []*cobra.Command{requests.InboxCommand(env, warnStewardsOfBlocks), requests.ShowCommand(env), requests.ApproveCommand(env),
 			requests.DenyCommand(env),
-			requests.RevokeCommand(env), requests.ReviewCommand(env), eligibility.Command(env), page.PasskeyCommand(env)}},
+			requests.RevokeCommand(env), requests.ReviewCommand(env), eligibility.Command(env), phone.PasskeyCommand(env)}},
 		{"operators", "For operators:", []*cobra.Command{breakglass.WithKitWarning(env, hosts.Command(env)),
 			cluster.Command(env),
 			breakglass.Command(env), keyCommand(env), subjectCommand(env), alerts.Command(env),
-			alerts.NotifyCommand(env), page.Command(env)}},
+			alerts.NotifyCommand(env), phone.Command(env)}},
 		{"stewards", "For stewards:", []*cobra.Command{policy.Command(env)}},
 		{"auditors", "For auditors:", []*cobra.Command{audit.Command(env), play.Command(env), evidence.Command(env),
 			standing.Command(env), audit.ReportCommand(env)}},

@@ -21,7 +21,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker/statement"
-	"pim-ssh/packaging/inputs"
+	"pim-ssh/packaging/testcache"
 )
 
 func TestMain(m *testing.M) {
@@ -46,7 +46,7 @@ var brokerdBuild struct {
 // brokerd builds the real pim-brokerd once.
 func brokerd() (string, error) {
 	brokerdBuild.once.Do(func() {
-		if brokerdBuild.err = inputs.Module(); brokerdBuild.err != nil {
+		if brokerdBuild.err = testcache.Module(); brokerdBuild.err != nil {
 			return
 		}
 		if brokerdBuild.dir, brokerdBuild.err = os.MkdirTemp("", "pim-brokerd"); brokerdBuild.err != nil {

@@ -6,8 +6,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"pim-ssh/cmd/internal/program"
 	"pim-ssh/cmd/pim-ssh/cli"
-	"pim-ssh/cmd/program"
 )
 
 // version and commit are set by the Makefile (-ldflags "-X main.version=…").

@@ -8,7 +8,7 @@ import (
 	"log/slog"
 	"net/http"
 
-	"pim-ssh/cmd/metrics"
+	"pim-ssh/cmd/internal/metrics"
 	"pim-ssh/pam/uplink/link"
 )
 

@@ -10,8 +10,8 @@ import (
 
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/internal/program"
 	"pim-ssh/cmd/pim-ssh/term"
-	"pim-ssh/cmd/program"
 )
 
 // Env is what a command works with: everything outside the program that it depends on, the flags that every command

@@ -12,7 +12,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
-	"pim-ssh/cmd/pim-ssh/eligibility"
+	"pim-ssh/cmd/pim-ssh/requests/eligibility"
 )
 
 var errNothingToPrune = errors.New("nothing to prune")

@@ -12,7 +12,7 @@ import (
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
-	"pim-ssh/cmd/pim-ssh/earlier"
+	"pim-ssh/cmd/pim-ssh/requests/earlier"
 	"pim-ssh/cmd/pim-ssh/term"
 	"pim-ssh/cmd/pim-ssh/totp"
 )

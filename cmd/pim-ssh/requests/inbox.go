@@ -16,8 +16,8 @@ import (
 	"pim-ssh/broker/policy/policyfile"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
-	"pim-ssh/cmd/pim-ssh/eligibility"
 	"pim-ssh/cmd/pim-ssh/hosts"
+	"pim-ssh/cmd/pim-ssh/requests/eligibility"
 )
 
 // InboxCommand is pim-ssh inbox.

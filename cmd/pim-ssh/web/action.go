@@ -16,7 +16,7 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/term"
-	"pim-ssh/cmd/pim-ssh/ui"
+	"pim-ssh/cmd/pim-ssh/web/layout"
 )
 
 // form is what one kind of form asks for.
@@ -39,7 +39,7 @@ type action struct {
 	Agreed   bool
 	Done     bool
 	Said     []string // what the command would have printed
-	Problem  *ui.Problem
+	Problem  *layout.Problem
 	Next     link
 	Back     string // the form, with what was typed
 }
@@ -198,30 +198,30 @@ func (s *server) showAction(w http.ResponseWriter, r *http.Request) {
 	case a.Done:
 		p.Title = "Done"
 	}
-	body, err := ui.Render(templates, "action", a)
+	body, err := layout.Render(templates, "action", a)
 	if err != nil {
 		p.Problem = problemOf(err)
 	}
 	p.Body, p.Scripts, p.Status = body, []string{"live.js"}, "The terminal of pim-ssh web shows the same."
-	ui.Write(w, http.StatusOK, p)
+	layout.Write(w, http.StatusOK, p)
 }
 
 // formProblem returns why the form that led back to a view was not taken, or nil.
-func (s *server) formProblem(query url.Values) *ui.Problem {
+func (s *server) formProblem(query url.Values) *layout.Problem {
 	if a, known := s.actions.get(query.Get("busy")); known && !a.Done {
-		return &ui.Problem{Text: "Nothing was sent: first answer the question that waits in the terminal. " + a.Question}
+		return &layout.Problem{Text: "Nothing was sent: first answer the question that waits in the terminal. " + a.Question}
 	}
 	a, _ := s.actions.get(query.Get("failed"))
 	if a.Problem == nil {
 		return nil
 	}
-	return &ui.Problem{Text: a.Problem.Text} // a hint would name flags
+	return &layout.Problem{Text: a.Problem.Text} // a hint would name flags
 }
 
 func (s *server) refuse(w http.ResponseWriter, status int, text string) {
 	p := s.page("Not done", "")
-	p.Problem = &ui.Problem{Text: text}
-	ui.Write(w, status, p)
+	p.Problem = &layout.Problem{Text: text}
+	layout.Write(w, status, p)
 }
 
 // withReason adds to every card the reason that is signed with it.

@@ -6,7 +6,7 @@ import (
 	"net/http"
 	"strings"
 
-	"pim-ssh/cmd/pim-ssh/ui"
+	"pim-ssh/cmd/pim-ssh/web/layout"
 )
 
 // maxForm is the most bytes that a form may have.
@@ -18,7 +18,7 @@ const maxForm = 128 << 10
 func (s *server) guard(next http.Handler) http.Handler {
 	next = http.NewCrossOriginProtection().Handler(http.MaxBytesHandler(http.StripPrefix("/"+s.secret, next), maxForm))
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		ui.Headers(w.Header())
+		layout.Headers(w.Header())
 		secret, _, under := strings.Cut(strings.TrimPrefix(r.URL.Path, "/"), "/")
 		switch {
 		case r.Host != s.at.String(): // a foreign name that resolves to 127.0.0.1

@@ -11,7 +11,7 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/play"
-	"pim-ssh/cmd/pim-ssh/ui"
+	"pim-ssh/cmd/pim-ssh/web/layout"
 )
 
 type playbackPage struct {
@@ -20,7 +20,7 @@ type playbackPage struct {
 	Recording  statement.RecordingID
 	HasKey     bool
 	From       time.Duration
-	Problem    *ui.Problem
+	Problem    *layout.Problem
 	Pager      pager
 }
 

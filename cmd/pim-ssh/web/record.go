@@ -17,7 +17,7 @@ import (
 	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/audit"
 	"pim-ssh/cmd/pim-ssh/cli"
-	"pim-ssh/cmd/pim-ssh/ui"
+	"pim-ssh/cmd/pim-ssh/web/layout"
 )
 
 const (
@@ -128,7 +128,7 @@ func newPager(path string, query url.Values, skip, shown, size, all int) pager {
 
 type recordPage struct {
 	Filter  grantFilter
-	Problem *ui.Problem // the form stays, to be corrected
+	Problem *layout.Problem // the form stays, to be corrected
 	Rows    []recordRow
 	Pager   pager
 	CSV     string

@@ -11,8 +11,8 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
-	"pim-ssh/cmd/pim-ssh/earlier"
 	"pim-ssh/cmd/pim-ssh/requests"
+	"pim-ssh/cmd/pim-ssh/requests/earlier"
 	"pim-ssh/cmd/pim-ssh/term"
 )
 

@@ -8,13 +8,13 @@ import (
 	"sync/atomic"
 
 	"pim-ssh/cmd/pim-ssh/cli"
-	"pim-ssh/cmd/pim-ssh/ui"
+	"pim-ssh/cmd/pim-ssh/web/layout"
 )
 
 //go:embed templates static
 var files embed.FS
 
-var templates = ui.Parse(files, "templates/*.html")
+var templates = layout.Parse(files, "templates/*.html")
 
 // server is one run of pim-ssh web.
 type server struct {
@@ -52,7 +52,7 @@ func (s *server) address() string { return "http://" + s.at.String() + "/" + s.s
 // routes returns the pages. What forms start ends with ctx.
 func (s *server) routes(ctx context.Context) http.Handler {
 	mux := http.NewServeMux()
-	ui.Assets(mux, "/")
+	layout.Assets(mux, "/")
 	static, _ := files.ReadDir("static") // it is embedded
 	for _, file := range static {
 		mux.HandleFunc("GET /"+file.Name(), func(w http.ResponseWriter, r *http.Request) {

@@ -13,7 +13,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/client"
 	"pim-ssh/cmd/pim-ssh/cli"
-	"pim-ssh/cmd/pim-ssh/ui"
+	"pim-ssh/cmd/pim-ssh/web/layout"
 )
 
 // readTimeout is how long a view may take.
@@ -48,14 +48,14 @@ type content struct {
 // frame is what stands around every page, by the policy that was seen last.
 type frame struct {
 	person string
-	tabs   []ui.Tab
+	tabs   []layout.Tab
 }
 
 func (s *server) setFrame(c *cli.Connection) {
 	f := frame{person: string(c.Person())}
 	for _, v := range s.views() {
 		if v.tab != "" && v.refuses(c) == "" {
-			f.tabs = append(f.tabs, ui.Tab{Name: v.tab, Link: v.path})
+			f.tabs = append(f.tabs, layout.Tab{Name: v.tab, Link: v.path})
 		}
 	}
 	s.frame.Store(&f)
@@ -69,9 +69,9 @@ func (v view) refuses(c *cli.Connection) string {
 }
 
 // page returns an empty page under a tab.
-func (s *server) page(title, tab string) ui.Page {
+func (s *server) page(title, tab string) layout.Page {
 	f := s.frame.Load()
-	p := ui.Page{Title: title, Person: f.person, Tabs: slices.Clone(f.tabs)}
+	p := layout.Page{Title: title, Person: f.person, Tabs: slices.Clone(f.tabs)}
 	for i := range p.Tabs {
 		p.Tabs[i].Current = p.Tabs[i].Link == tab
 	}
@@ -96,7 +96,7 @@ func (s *server) show(w http.ResponseWriter, r *http.Request, v view) {
 		} else if shown, err = v.read(ctx, c, r.URL.Query()); err != nil {
 			return err
 		}
-		body, err = ui.Render(templates, shown.template, shown.data)
+		body, err = layout.Render(templates, shown.template, shown.data)
 		return err
 	})
 	p := s.page(cmp.Or(shown.title, v.tab, "Cannot show this"), cmp.Or(v.under, v.path))
@@ -108,7 +108,7 @@ func (s *server) show(w http.ResponseWriter, r *http.Request, v view) {
 	if !v.still {
 		p.Scripts = append(slices.Clip(p.Scripts), "live.js")
 	}
-	ui.Write(w, status, p)
+	layout.Write(w, status, p)
 }
 
 // maxNotes is how many warnings a page shows.
@@ -121,8 +121,8 @@ func someOf(notes []string) []string {
 	return append(notes[:maxNotes], "and "+cli.Count(len(notes)-maxNotes, "more warning"))
 }
 
-func problemOf(err error) *ui.Problem {
-	p := &ui.Problem{Text: err.Error()}
+func problemOf(err error) *layout.Problem {
+	p := &layout.Problem{Text: err.Error()}
 	if refused, is := errors.AsType[*broker.Error](err); is {
 		p.Hint = refused.Hint
 	}

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"pim-ssh/packaging/inputs"
+	"pim-ssh/packaging/testcache"
 )
 
 // Lab is a set of running machines: brokers b1 …, hosts db1 web1 h3 …, and desk, where people work.
@@ -234,6 +234,6 @@ func (l *Lab) Explain(t testing.TB, machine string) {
 
 // program is packaging/lab/lab of the module that is tested.
 func program() string {
-	top, _ := inputs.Top() // outside the module, running it fails with this name
+	top, _ := testcache.Top() // outside the module, running it fails with this name
 	return filepath.Join(top, "packaging", "lab", "lab")
 }

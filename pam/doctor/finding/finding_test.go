@@ -66,10 +66,11 @@ func TestManualListsEveryFinding(t *testing.T) {
 
 // Each id has a meaning and is raised somewhere, and nothing raises an id by a string of its own.
 func TestIDsAreThoseThatAreRaised(t *testing.T) {
-	files, _ := filepath.Glob("../*/*.go") // the pattern is valid
+	files, _ := filepath.Glob("../../*/*.go") // the patterns are valid
+	nested, _ := filepath.Glob("../../*/*/*.go")
 	var sources strings.Builder
-	for _, file := range files {
-		if !strings.HasSuffix(file, "_test.go") && !strings.HasPrefix(file, "../finding/") {
+	for _, file := range append(files, nested...) {
+		if !strings.HasSuffix(file, "_test.go") && !strings.HasPrefix(file, "../../doctor/finding/") {
 			sources.WriteString(read(t, file))
 		}
 	}

@@ -58,14 +58,16 @@ func TestPlanForAnotherPlatformHasNothingOfDebian(t *testing.T) {
 // A string in the code of a host that only fits Debian would be wrong on the next platform.
 func TestOnlyDebianGoNamesWhatDebianHas(t *testing.T) {
 	words, positions := debianWords(t), token.NewFileSet()
-	inPAM, _ := filepath.Glob("../*/*.go") // the patterns are valid
+	inPAM, _ := filepath.Glob("../../*/*.go") // the patterns are valid
+	nested, _ := filepath.Glob("../../*/*/*.go")
+	inPAM = append(inPAM, nested...)
 	inHostd, _ := filepath.Glob("../../../cmd/pim-hostd/*.go")
 	if len(inPAM) == 0 || len(inHostd) == 0 {
 		t.Fatal("the sources have moved")
 	}
 	for _, path := range append(inPAM, inHostd...) {
-		if strings.HasSuffix(path, "_test.go") || path == "../plan/debian.go" || path == "../plan/rhel.go" ||
-			strings.HasPrefix(path, "../pamtest/") {
+		if strings.HasSuffix(path, "_test.go") || path == "../../enforce/plan/debian.go" || path == "../../enforce/plan/rhel.go" ||
+			strings.HasPrefix(path, "../../module/pamtest/") {
 			continue
 		}
 		file, err := parser.ParseFile(positions, path, nil, parser.SkipObjectResolution)

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"pim-ssh/packaging/inputs"
+	"pim-ssh/packaging/testcache"
 )
 
 // Program is a program or library built from pam/module.
@@ -40,7 +40,7 @@ var Sanitized = append(slices.Clone(Strict), "-fsanitize=address,undefined", "-f
 
 // Build compiles p into dir, readable for everybody, and returns its path. Errors include gcc's output.
 func Build(dir string, p Program, flags []string) (string, error) {
-	top, err := inputs.Top()
+	top, err := testcache.Top()
 	if err != nil {
 		return "", err
 	}

@@ -1,0 +1,96 @@
+package phone
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"strings"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/client"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/cli"
+)
+
+// answerTicket is for the request of that id alone.
+func answerTicket(r *http.Request) purpose[ticket] {
+	return purpose[ticket]("answer " + r.PathValue("id"))
+}
+
+// draftAnswer drafts the decision or the end that a button stands for, on the request as it is verified now.
+func (s *server) draftAnswer(_ http.ResponseWriter, r *http.Request) (reply, error) {
+	c, release, err := s.signedIn(r)
+	if err != nil {
+		return reply{}, err
+	}
+	defer release()
+	request, err := c.Find(r.Context(), r.PathValue("id"))
+	if err != nil {
+		return reply{}, err
+	}
+	if r.PathValue("id") != string(request.ID()) { // brokers choose what a shorter id stands for
+		return reply{}, broker.Refusef(broker.Invalid, "", "an answer needs the whole id")
+	}
+	offer, action := offerFor(c, request), r.PostFormValue("action")
+	reason := strings.Join(strings.Fields(r.PostFormValue("reason")), " ")
+	var d client.Draft
+	switch {
+	case action == "approve" && offer.Approve:
+		d, err = draftApproval(c, request, reason, r.PostFormValue("code"))
+	case action == "deny" && offer.Deny:
+		d, err = c.DraftDecision(request, statement.Decision{Verdict: statement.Deny, Reason: reason})
+	case action == "revoke" && offer.Revoke:
+		d, err = c.DraftEnd(statement.End{How: statement.Revoke, Grant: string(request.GrantID()), Reason: reason})
+	default:
+		return late(r), nil
+	}
+	if err != nil {
+		return reply{}, err
+	}
+	return s.ask(answerTicket(r), c.Person(), d)
+}
+
+func draftApproval(c *cli.Connection, r client.Request, reason, code string) (client.Draft, error) {
+	role, approval := c.Policy().Roles[r.Role], statement.Decision{Verdict: statement.Approve, Reason: reason}
+	if role.ApproverReason && reason == "" {
+		return client.Draft{}, broker.Refusef(broker.Invalid, "", "%s needs a reason from its approvers too", r.Role)
+	}
+	if role.Factors.Approve == policy.TOTP {
+		approval.Code = strings.ToLower(strings.ReplaceAll(code, " ", ""))
+		if approval.Code == "" && role.Factors.Fresh == 0 { // otherwise brokers know whether the last code is still enough
+			return client.Draft{}, broker.Refusef(broker.Invalid, "", "%s needs a code from your authenticator app", r.Role)
+		}
+	}
+	return c.DraftDecision(r, approval)
+}
+
+// fileAnswer files what was tapped. The view that follows says what came of it, from the signed statements.
+func (s *server) fileAnswer(_ http.ResponseWriter, r *http.Request) (reply, error) {
+	c, release, err := s.signedIn(r)
+	if err != nil {
+		return reply{}, err
+	}
+	defer release()
+	t, tap, err := s.tapped(answerTicket(r), r)
+	if err != nil {
+		return reply{}, err
+	}
+	_, err = c.File(r.Context(), t.Draft, tap)
+	s.log.Info("answered", "person", c.Person(), "request", r.PathValue("id"), "kind", t.Draft.Kind, "from", r.RemoteAddr,
+		"error", err)
+	switch {
+	case err == nil:
+		return reply{Location: linkOf(r)}, nil
+	case broker.KindOf(err) == broker.Conflict:
+		return late(r), nil
+	case broker.KindOf(err) == broker.Unavailable || errors.Is(err, context.DeadlineExceeded):
+		return reply{}, broker.Refusef(broker.Unavailable, "", "reload to see whether your answer arrived: %w", err)
+	}
+	return reply{}, err
+}
+
+func linkOf(r *http.Request) string { return "/r/" + r.PathValue("id") }
+
+// late sends somebody whose answer was overtaken to the view that says by whom.
+func late(r *http.Request) reply { return reply{Location: linkOf(r) + "?late"} }

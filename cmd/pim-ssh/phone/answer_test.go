@@ -1,0 +1,102 @@
+package phone
+
+import (
+	"crypto/rand"
+	"net/url"
+	"strings"
+	"testing"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/totp"
+)
+
+func TestPhoneApprovesAndRevokes(t *testing.T) {
+	s := newSite(t, nil)
+	_, link := s.ask("db-admin", "INC-42 <script>alert(1)</script>")
+	bob := s.signedIn("bob")
+	wantText(t, bob.get("/"), link, "alice", "INC-42")
+	view := bob.get(link)
+	wantText(t, view, "db1", "postgres", "<dt>signed by</dt>", "INC-42", approveButton, denyButton, "!"+revokeButton)
+	if strings.Contains(view, "<script>alert") {
+		t.Error("the reason is markup")
+	}
+	wantText(t, bob.press(link, "approve"), "Approved by you", "alice has access until", revokeButton, "!"+approveButton)
+	wantText(t, bob.get("/"), "Nothing waits for you")
+	wantText(t, bob.get("/access"), link, "alice")
+	wantText(t, bob.press(link, "revoke", "reason", "wrong\r\nhost"), "Revoked by you", "!"+revokeButton)
+	wantText(t, bob.get("/access"), "!"+link)
+	_, again := s.ask("db-admin", "INC-43 replica lag")
+	wantText(t, bob.get(again), "<dt>earlier</dt>")
+}
+
+func TestRoleWithoutPasskeysSaysSoAndTakesDenialsAndRevocations(t *testing.T) {
+	s := newSite(t, func(doc *policy.Document) { editRole(doc, "db-admin", func(r *policy.Role) { r.Passkeys = 0 }) })
+	_, link := s.ask("db-admin", "INC-42 replica lag")
+	bob := s.signedIn("bob")
+	wantText(t, bob.get(link), "passkey", "pim-ssh approve", "!"+approveButton, denyButton)
+	if got := bob.post(link+"/draft", url.Values{"action": {"approve"}}); got.Challenge != nil {
+		t.Error("the page asks for a tap that cannot count")
+	}
+	wantText(t, bob.press(link, "deny", "reason", "not tonight"), "Denied by you", "not tonight")
+
+	request, link := s.ask("db-admin", "INC-43 replica lag")
+	s.file(s.Approve("carol", request, nil))
+	wantText(t, bob.press(link, "revoke"), "Revoked by you")
+}
+
+func TestSecondPasskeyIsToldBeforeTheTapThatTheRoleTakesNoMore(t *testing.T) {
+	s := newSite(t, nil)
+	request, link := s.ask("root", "INC-42 the disk of db1 is full")
+	wantText(t, s.signedIn("bob").press(link, "approve"), "You approved", "still needs", "carol", "!"+approveButton)
+	carol := s.signedIn("carol")
+	wantText(t, carol.get(link), "pim-ssh approve", "!"+approveButton, denyButton)
+	s.file(s.Approve("gwen", request, nil))
+	wantText(t, carol.get(link), "Approved by", "bob", "gwen")
+}
+
+func TestLateTapSaysWhoWasFirst(t *testing.T) {
+	s := newSite(t, nil)
+	_, link := s.ask("db-admin", "INC-42 replica lag")
+	bob := s.signedIn("bob")
+	draft := bob.post(link+"/draft", url.Values{"action": {"approve"}})
+	s.signedIn("carol").press(link, "deny")
+	wantText(t, bob.follow(bob.sign(link, draft)), "Denied by carol", "Your last tap changed nothing")
+	wantText(t, bob.press(link, "approve"), "Denied by carol", "Your last tap changed nothing")
+}
+
+func TestApprovalNeedsTheReasonAndCodeThatTheRoleWants(t *testing.T) {
+	s := newSite(t, func(doc *policy.Document) {
+		editRole(doc, "db-admin", func(r *policy.Role) { r.ApproverReason, r.Factors.Approve = true, policy.TOTP })
+	})
+	seed := must(totp.Generate(rand.Reader, "bob"))
+	s.file(s.Sign(statement.Factor{Head: s.Head(statement.KindFactor, "bob"), Action: statement.EnrolFactor,
+		Sealed: must(totp.Seal(seed, s.Chain.Current().Brokers["b1"].Identity)), First: codeAt(seed, s.clock())}, "bob"))
+	_, link := s.ask("db-admin", "INC-42 replica lag")
+	s.passed.Add(90)
+	bob := s.signedIn("bob")
+	wantText(t, bob.get(link), `id="code"`)
+	wantText(t, bob.press(link, "approve"), "needs a reason")
+	wantText(t, bob.press(link, "approve", "reason", "called her"), "needs a code")
+	wantText(t, bob.press(link, "approve", "reason", strings.Repeat("x", 1001), "code", "123456"), "1000")
+	wantText(t, bob.press(link, "approve", "reason", "called her", "code", codeAt(seed, s.clock()+3600)), "code", "!Approved")
+	code := codeAt(seed, s.clock())
+	wantText(t, bob.press(link, "approve", "reason", "called her", "code", code[:3]+" "+code[3:]), "Approved by you", "called her")
+}
+
+func TestTapCountsOnlyForItsRequestItsPersonAndAMinute(t *testing.T) {
+	s := newSite(t, nil)
+	_, link := s.ask("db-admin", "INC-42 replica lag")
+	_, other := s.ask("root", "INC-42 the disk of db1 is full")
+	bob, approve := s.signedIn("bob"), url.Values{"action": {"approve"}}
+	draft := bob.post(link+"/draft", approve)
+	wantText(t, bob.sign(other, draft).Message, "did not ask for that")
+	wantText(t, bob.sign("/sign-in", draft).Message, "did not ask for that")
+	wantText(t, s.signedIn("carol").sign(link, draft).Message, "bob")
+	wantText(t, bob.post(link[:10]+"/draft", approve).Message, "whole id")
+	s.passed.Add(tapLife + 1)
+	wantText(t, bob.sign(link, draft).Message, "tap again")
+	wantText(t, bob.get(link), approveButton)
+}
+
+func codeAt(seed totp.Seed, at statement.Time) string { return must(seed.Code(totp.StepAt(at))) }

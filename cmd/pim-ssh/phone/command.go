@@ -1,0 +1,137 @@
+package phone
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/http"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"pim-ssh/broker/client"
+	"pim-ssh/cmd/internal/program"
+	"pim-ssh/cmd/pim-ssh/cli"
+)
+
+// Command is pim-ssh page.
+func Command(env *cli.Env) *cobra.Command {
+	var path string
+	cmd := &cobra.Command{
+		Use:   "page",
+		Short: "serve the page on which approvers answer from a phone",
+		Long: "Serves the policy's page over TLS, until it is stopped. Approvers read verified requests there, and\n" +
+			"approve, deny and revoke with a passkey. Whoever controls this machine chooses what their taps sign,\n" +
+			"so it must be one of its own, and never a broker. The package's unit pim-ssh-page.service runs this.",
+		Args: cli.NoArgs("pim-ssh page --config FILE"),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := checkNoBroker("/"); err != nil {
+				return err
+			}
+			set, err := readSettings(path)
+			if err != nil {
+				return err
+			}
+			s, err := open(cmd.Context(), env, set, program.NewLog())
+			if err != nil {
+				return err
+			}
+			listener, err := net.Listen("tcp", set.Listen)
+			if err != nil {
+				return cli.Invalid("change listen in "+path, "%v", err)
+			}
+			return s.serve(cmd.Context(), listener)
+		},
+	}
+	cmd.Flags().StringVar(&path, "config", settingsFile, "read the settings from this `FILE`")
+	return cmd
+}
+
+// checkNoBroker looks for a broker's files below a root. The policy itself refuses a page under a broker's name.
+func checkNoBroker(root string) error {
+	for _, name := range []string{"usr/sbin/pim-brokerd", "etc/pim-ssh/broker.yaml", "var/lib/pim-ssh/broker"} {
+		path := filepath.Join(root, name)
+		if _, err := os.Stat(path); err == nil {
+			return cli.Denied("run it on a machine of its own, without the package pim-ssh-broker",
+				"this machine has %s: a broker that served the page could choose what passkeys sign", path)
+		}
+	}
+	return nil
+}
+
+// open joins the deployment, and reads the certificate and the secret. Brokers need not answer.
+func open(ctx context.Context, env *cli.Env, set settings, log *slog.Logger) (*server, error) {
+	file, err := os.ReadFile(set.Chain)
+	if err != nil {
+		return nil, cli.Invalid("ask a steward for the chain file", "%v", err)
+	}
+	c, err := client.Join(client.Config{Dir: set.State, Now: env.Now, Random: env.Random,
+		Info: func(format string, args ...any) { log.Info(fmt.Sprintf(format, args...)) },
+		Warn: func(format string, args ...any) { log.Warn(fmt.Sprintf(format, args...)) }}, file)
+	if err == nil {
+		err = c.Pin()
+	}
+	if err != nil {
+		return nil, err
+	}
+	s := &server{env: env, log: log, chain: follower{newest: c},
+		certificate: certificate{file: set.Certificate, keyFile: set.Key},
+		readers:     make(turns, maxReaders), strangers: make(turns, maxStrangers)}
+	if err := s.chain.update(ctx); err != nil {
+		log.Warn("cannot follow the policy", "error", err)
+	}
+	doc := s.chain.policy()
+	if doc.Page == "" {
+		return nil, cli.Invalid("the stewards name it under page: man policy.yaml", "policy revision %d names no page", doc.Revision)
+	}
+	if err := s.certificate.load(doc.Page.Host(), env.Now()); err != nil {
+		return nil, cli.Invalid(manual, "%v", err)
+	}
+	s.sealer, err = newSealer(filepath.Join(set.State, "secret"), env.Random)
+	return s, err
+}
+
+// serve answers until the context ends. It speaks only HTTP/1.1, in which a connection has one request at a time.
+func (s *server) serve(ctx context.Context, listener net.Listener) error {
+	web := &http.Server{
+		Handler: s.handler(), ConnState: newConnections().track, MaxHeaderBytes: maxHeader,
+		ReadTimeout: readTimeout, WriteTimeout: writeTimeout, IdleTimeout: idleTimeout,
+		ErrorLog: slog.NewLogLogger(s.log.Handler(), slog.LevelDebug), // any stranger can fail a handshake
+	}
+	listener = tls.NewListener(listener, &tls.Config{MinVersion: tls.VersionTLS13, GetCertificate: s.certificate.get})
+	s.log.Info("serving", "page", s.chain.policy().Page, "listen", listener.Addr().String())
+	failed := make(chan error, 1)
+	go func() { failed <- web.Serve(listener) }()
+	defer web.Close()
+	every := time.NewTicker(refreshEvery)
+	defer every.Stop()
+	for last := ""; ; {
+		select {
+		case err := <-failed:
+			return err
+		case <-ctx.Done():
+			return nil
+		case <-every.C:
+		}
+		problem := ""
+		if err := s.refresh(ctx); err != nil {
+			problem = err.Error()
+		}
+		if problem != last && problem != "" {
+			s.log.Warn("going on with the policy and the certificate from before", "error", problem)
+		}
+		last = problem
+	}
+}
+
+const refreshEvery = time.Minute
+
+// refresh follows the policy, and takes a renewed certificate.
+func (s *server) refresh(ctx context.Context) error {
+	return errors.Join(s.chain.update(ctx), s.certificate.load(s.chain.policy().Page.Host(), s.env.Now()))
+}

@@ -1,0 +1,51 @@
+package phone
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/singleflight"
+
+	"pim-ssh/broker/client"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// updateTimeout is how long somebody waits for brokers to say whether there is a newer policy.
+const updateTimeout = 5 * time.Second
+
+// follower has the newest policy chain that verified.
+type follower struct {
+	mu      sync.Mutex // guards newest, and is never held while a broker is asked
+	newest  *client.Client
+	updates singleflight.Group
+}
+
+// client returns a client for one goroutine.
+func (f *follower) client(person statement.Person) *client.Client {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.newest.For(person)
+}
+
+func (f *follower) policy() *policy.Document {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.newest.Policy()
+}
+
+// update follows the revisions that brokers have. Callers share one question, so one who leaves does not end it.
+func (f *follower) update(ctx context.Context) error {
+	_, err, _ := f.updates.Do("", func() (any, error) {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), updateTimeout)
+		defer cancel()
+		c := f.client("")
+		err := c.Update(ctx)
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		f.newest = c
+		return nil, err
+	})
+	return err
+}

@@ -1,0 +1,129 @@
+package phone
+
+import (
+	"crypto/sha256"
+	"encoding/base64"
+	"fmt"
+	"net/http"
+	"sync"
+	"time"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/client"
+	"pim-ssh/broker/statement"
+)
+
+// invitationLife is how long pim-ssh passkey add waits for the phone.
+const invitationLife = 5 * time.Minute
+
+// An invitation lets whoever has its code make one passkey, which goes to the command that waits for it. It lasts no
+// longer than that command's connection. The passkey counts for nothing until the stewards list it.
+type invitation struct {
+	person statement.Person
+	path   string             // see invitationPath
+	made   chan statement.Key // holds one; closed when a newer invitation takes this one's place
+}
+
+// invitationPath is what the person's listed key signs, as a read. No broker has that route.
+func invitationPath(code string) string {
+	return fmt.Sprintf("/invitation/%x", sha256.Sum256([]byte(code)))
+}
+
+// invitations are those that wait: at most one for each person of the policy.
+type invitations struct {
+	mu sync.Mutex // guards the map; only who removes an invitation from it may use its channel
+	of map[statement.Person]*invitation
+}
+
+func (is *invitations) add(person statement.Person, path string) *invitation {
+	is.mu.Lock()
+	defer is.mu.Unlock()
+	if is.of == nil {
+		is.of = map[statement.Person]*invitation{}
+	}
+	if older := is.of[person]; older != nil {
+		close(older.made)
+	}
+	is.of[person] = &invitation{person: person, path: path, made: make(chan statement.Key, 1)}
+	return is.of[person]
+}
+
+// find returns nil unless an invitation waits under the code.
+func (is *invitations) find(code string) *invitation {
+	is.mu.Lock()
+	defer is.mu.Unlock()
+	path := invitationPath(code)
+	for _, i := range is.of {
+		if i.path == path {
+			return i
+		}
+	}
+	return nil
+}
+
+// remove reports whether the invitation was still waiting.
+func (is *invitations) remove(i *invitation) bool {
+	is.mu.Lock()
+	defer is.mu.Unlock()
+	waits := is.of[i.person] == i
+	if waits {
+		delete(is.of, i.person)
+	}
+	return waits
+}
+
+// invite answers pim-ssh passkey add: with the headers at once, and with the passkey when a phone has made it.
+func (s *server) invite(w http.ResponseWriter, r *http.Request) {
+	person, err := s.inviter(r)
+	if err != nil {
+		s.refuse(w, err)
+		return
+	}
+	i := s.invitations.add(person, r.URL.Path)
+	defer s.invitations.remove(i)
+	w.Header().Set("Content-Type", "text/plain")
+	out := http.NewResponseController(w)
+	if out.SetWriteDeadline(time.Now().Add(invitationLife+writeTimeout)) != nil || out.Flush() != nil {
+		return
+	}
+	select {
+	case key := <-i.made:
+		fmt.Fprint(w, key)
+	case <-time.After(invitationLife):
+	case <-r.Context().Done():
+	}
+}
+
+var errNoInviter = broker.Refusef(broker.Denied, "", "no key of the policy signed this")
+
+// inviter returns whose listed key signed the request.
+func (s *server) inviter(r *http.Request) (statement.Person, error) {
+	release, err := s.admitStranger(r)
+	if err != nil {
+		return "", err
+	}
+	defer release()
+	data, err := base64.StdEncoding.DecodeString(r.Header.Get(api.HeaderProof))
+	if err != nil {
+		return "", errNoInviter
+	}
+	proof, err := statement.ParseProof(data)
+	if err != nil {
+		return "", errNoInviter
+	}
+	opened, err := statement.Open(proof)
+	read, isRead := opened.Body.(statement.Read)
+	if err != nil || !isRead || read.PathAndQuery != r.URL.Path {
+		return "", errNoInviter
+	}
+	_ = s.chain.update(r.Context()) // enrolling needs no broker
+	chain, now := s.chain.client("").Chain(), s.env.Clock()
+	if read.Deployment != chain.Deployment() || !chain.Current().ListsKey(read.Person, opened.Signers[0].Key) {
+		return "", errNoInviter
+	}
+	if read.Created > now.Add(broker.MaxAhead) || now > read.Created.Add(client.FilingLife) {
+		return "", broker.Refusef(broker.Expired, "", "you signed at %s, and the page's clock shows %s", read.Created, now)
+	}
+	return read.Person, nil
+}

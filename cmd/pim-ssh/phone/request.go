@@ -1,0 +1,157 @@
+package phone
+
+import (
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/client"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/requests"
+	"pim-ssh/cmd/pim-ssh/requests/earlier"
+	"pim-ssh/cmd/pim-ssh/term"
+	"pim-ssh/cmd/pim-ssh/web/layout"
+)
+
+// requestView is one request: what has come of it, its card, and what the person can do.
+type requestView struct {
+	ID      broker.RequestID
+	Late    bool
+	Outcome outcome
+	Card    term.Card
+	Folded  term.Card
+	offer
+
+	NeedsReason, NeedsCode bool // of an approval
+}
+
+// offer is what a person's passkey can do about a request now.
+type offer struct {
+	Approve, Deny, Revoke bool
+
+	WhyNot  string // why it cannot approve a pending request
+	Command string // approves it without a passkey
+}
+
+// outcome has no Text while there is nothing to say.
+type outcome struct {
+	Text  string
+	Style string // good, warn or bad, as in the style sheet
+}
+
+func showRequest(r *http.Request, c *cli.Connection) (layout.Page, error) {
+	request, err := c.Find(r.Context(), r.PathValue("id"))
+	if err != nil {
+		return layout.Page{}, err
+	}
+	if request.Grant != nil && request.Grant.Ended != nil {
+		if grant, err := c.Grant(r.Context(), string(request.GrantID())); err == nil { // only that says who ended it
+			request.GrantView = grant.GrantView
+		}
+	}
+	role, offer, card := c.Policy().Roles[request.Role], offerFor(c, request), requests.Card(r.Context(), c, request)
+	if offer.Deny {
+		card = card.With(earlier.Short(c.Earlier(r.Context(), request)))
+	}
+	card, folded := fold(card)
+	body, err := layout.Render(views, "request", requestView{
+		ID: request.ID(), Late: r.URL.Query().Has("late"), Outcome: outcomeOf(c, request), Card: card,
+		Folded: folded, offer: offer,
+		NeedsReason: role.ApproverReason, NeedsCode: role.Factors.Approve == policy.TOTP,
+	})
+	return layout.Page{Title: fmt.Sprintf("%s for %s", request.Role, request.Person), Body: body}, err
+}
+
+// fold takes out of a card the fields that would push the buttons off a phone's screen.
+func fold(card term.Card) (shown, folded term.Card) {
+	shown.Title, folded.Title = card.Title, "from the signed statements"
+	for _, f := range card.Fields {
+		if slices.Contains([]string{"expires", "signed by", "for key", "grant"}, f.Label) {
+			folded.Fields = append(folded.Fields, f)
+		} else {
+			shown.Fields = append(shown.Fields, f)
+		}
+	}
+	return shown, folded
+}
+
+func offerFor(c *cli.Connection, r client.Request) offer {
+	now := c.Clock()
+	if r.State(now) != api.Pending {
+		return offer{Revoke: requests.HowToEnd(c, r) == statement.Revoke}
+	}
+	if err := requests.CheckMayDecide(c, r); err != nil {
+		return offer{WhyNot: err.Error()}
+	}
+	if slices.Contains(deciders(c, r, statement.Approve), you) {
+		return offer{Deny: true}
+	}
+	if err := r.CheckPasskeyApproval(now); err != nil {
+		return offer{Deny: true, WhyNot: err.Error(), Command: "pim-ssh approve " + cli.ShortID(r.ID())}
+	}
+	return offer{Approve: true, Deny: true}
+}
+
+// you stands for the person who is signed in.
+const you = "you"
+
+// deciders names those whose verdict counts. While a request waits, an approval counts only until it lapses.
+func deciders(c *cli.Connection, r client.Request, verdict statement.Verdict) (names []string) {
+	for _, d := range r.Decisions {
+		lapsed := verdict == statement.Approve && r.Grant == nil && d.NotAfter < c.Clock()
+		if name := nameOf(c, d.Person); d.Counts && d.Verdict == verdict && !lapsed && !slices.Contains(names, name) {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+func nameOf(c *cli.Connection, person statement.Person) string {
+	switch person {
+	case c.Person():
+		return you
+	case you: // somebody may have that name
+		return `"you"`
+	}
+	return string(person)
+}
+
+func outcomeOf(c *cli.Connection, r client.Request) outcome {
+	now, approvers := c.Clock(), deciders(c, r, statement.Approve)
+	switch r.State(now) {
+	case api.Pending:
+		if !slices.Contains(approvers, you) {
+			return outcome{}
+		}
+		if len(r.Needs) == 0 {
+			return outcome{"You approved. Brokers have not granted it yet.", "warn"}
+		}
+		return outcome{"You approved. It still needs " + requests.NeedsText(r.Needs) + ".", "warn"}
+	case api.Denied:
+		return outcome{"Denied by " + strings.Join(deciders(c, r, statement.Deny), ", ") + ".", "bad"}
+	case api.Approved:
+		return grantOutcome(c, r, approvers)
+	}
+	return outcome{r.Refusal(now).Error() + ".", "warn"}
+}
+
+func grantOutcome(c *cli.Connection, r client.Request, approvers []string) outcome {
+	now, approved := c.Clock(), "Granted without an approval."
+	if approvers != nil {
+		approved = "Approved by " + strings.Join(approvers, ", ") + "."
+	}
+	switch g, by := r.Grant, r.GrantView.EndedBy; {
+	case g.Ended != nil && g.Ended.How == broker.EndedByRevoke && by != "":
+		return outcome{"Revoked by " + nameOf(c, by) + cli.Unverified + ".", "bad"}
+	case g.Phase(now) == broker.PhaseActive:
+		return outcome{fmt.Sprintf("%s %s has access until %s.", approved, r.Person, cli.Time(g.Until, now)), "good"}
+	case g.Phase(now) == broker.PhaseWaiting:
+		return outcome{fmt.Sprintf("%s It starts at %s.", approved, cli.Time(g.From, now)), "good"}
+	}
+	return outcome{approved + " The grant is over.", "warn"}
+}

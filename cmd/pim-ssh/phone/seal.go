@@ -1,0 +1,57 @@
+package phone
+
+import (
+	"crypto/aes"
+	"crypto/cipher"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+
+	"github.com/go-json-experiment/json"
+
+	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/statement"
+)
+
+// A purpose keeps what was sealed for one use from being opened for another.
+type purpose[T any] string
+
+// newSealer returns the cipher for what browsers keep for the server. It makes the secret in the file at the first start.
+func newSealer(path string, random io.Reader) (cipher.AEAD, error) {
+	secret, err := os.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		secret = make([]byte, 32)
+		if _, err = io.ReadFull(random, secret); err == nil {
+			err = atomicfile.Write(path, secret, 0o600)
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	if len(secret) != 32 {
+		return nil, fmt.Errorf("%s is damaged: remove it, and everybody signs in again", path)
+	}
+	block, err := aes.NewCipher(secret)
+	if err != nil {
+		return nil, err
+	}
+	return cipher.NewGCMWithRandomNonce(block)
+}
+
+func (p purpose[T]) seal(sealer cipher.AEAD, value T) (string, error) {
+	plain, err := json.Marshal(value)
+	return base64.RawURLEncoding.EncodeToString(sealer.Seal(nil, nil, plain, []byte(p))), err
+}
+
+// open parses nothing that the server did not seal.
+func (p purpose[T]) open(sealer cipher.AEAD, text string) (value T, ok bool) {
+	sealed, err := base64.RawURLEncoding.DecodeString(text)
+	if err != nil {
+		return value, false
+	}
+	plain, err := sealer.Open(nil, nil, sealed, []byte(p))
+	return value, err == nil && statement.DecodeStrict(plain, &value) == nil
+}

@@ -1,0 +1,149 @@
+package phone
+
+import (
+	"context"
+	"crypto/cipher"
+	"encoding/base64"
+	"errors"
+	"log/slog"
+	"net/http"
+	"strings"
+
+	"github.com/go-json-experiment/json"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/web/layout"
+)
+
+type server struct {
+	env         *cli.Env
+	log         *slog.Logger
+	chain       follower
+	certificate certificate
+	sealer      cipher.AEAD
+	invitations invitations
+
+	rates              rates
+	readers, strangers turns
+}
+
+func (s *server) handler() http.Handler {
+	routes := http.NewServeMux()
+	// for people who are signed in
+	routes.Handle("GET /{$}", s.view(showInbox))
+	routes.Handle("GET /access", s.view(showAccess))
+	routes.Handle("GET /r/{id}", s.view(showRequest))
+	routes.Handle("POST /r/{id}/draft", s.step(s.draftAnswer))
+	routes.Handle("POST /r/{id}", s.step(s.fileAnswer))
+	// for everybody
+	routes.Handle("POST /sign-in/draft", s.step(s.draftSession))
+	routes.Handle("POST /sign-in", s.step(s.signIn))
+	routes.HandleFunc("POST /sign-out", signOut)
+	layout.Assets(routes, "/")
+	routes.Handle("GET /page.js", http.FileServerFS(files))
+	routes.Handle("GET /page.css", http.FileServerFS(files))
+	// for a listed key, and for whoever has the code that it signed
+	routes.HandleFunc("GET /invitation/{hash}", s.invite)
+	routes.HandleFunc("GET /enrol/{code}", s.showEnrolment)
+	routes.Handle("POST /enrol/{code}/draft", s.step(s.draftEnrolment))
+	routes.Handle("POST /enrol/{code}", s.step(s.enrol))
+	return s.guard(http.NewCrossOriginProtection().Handler(routes))
+}
+
+var errTooFast = broker.Refusef(broker.Unavailable, "", "too many requests came from your address: wait a minute")
+
+// guard sets the headers of every answer, and refuses what is over a limit or for another site.
+func (s *server) guard(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		layout.Headers(w.Header())
+		w.Header().Set("Strict-Transport-Security", "max-age=63072000")
+		switch {
+		case !s.rates.allow(sourceOf(r.RemoteAddr), s.env.Now(), 1):
+			s.refuse(w, errTooFast)
+		case "https://"+strings.ToLower(r.Host) != string(s.chain.policy().Page):
+			http.Error(w, "this is not the address of the page", http.StatusMisdirectedRequest)
+		case r.ContentLength > maxBody:
+			http.Error(w, "the request is too large", http.StatusRequestEntityTooLarge)
+		default:
+			r.Body = http.MaxBytesReader(w, r.Body, maxBody)
+			next.ServeHTTP(w, r)
+		}
+	})
+}
+
+// admitStranger waits for the turn of a signature that anybody may have sent.
+func (s *server) admitStranger(r *http.Request) (release func(), err error) {
+	if !s.rates.allow(sourceOf(r.RemoteAddr), s.env.Now(), signInWeight) {
+		return nil, errTooFast
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
+	defer cancel()
+	return s.strangers.take(ctx)
+}
+
+// reply is what page.js gets for a step of a tap.
+type reply struct {
+	// to a draft
+	Challenge []byte           `json:"challenge,omitzero"`
+	Ticket    string           `json:"ticket,omitzero"` // comes back with the signature
+	Person    statement.Person `json:"person,omitzero"` // whose passkey is to be made
+
+	Reload      bool   `json:"reload,omitzero"`
+	Location    string `json:"location,omitzero"`
+	Message     string `json:"message,omitzero"`
+	Fingerprint string `json:"fingerprint,omitzero"`
+}
+
+// step serves one half of a tap. It reads the whole form first, so that a slow sender holds no turn.
+func (s *server) step(do func(http.ResponseWriter, *http.Request) (reply, error)) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		if err := r.ParseForm(); err != nil {
+			s.refuse(w, broker.Refusef(broker.Invalid, "", "cannot read the form: %w", err))
+			return
+		}
+		ctx, cancel := context.WithTimeout(r.Context(), answerTimeout)
+		defer cancel()
+		switch answer, err := do(w, r.WithContext(ctx)); {
+		case errors.Is(err, errSignedOut):
+			writeReply(w, http.StatusForbidden, reply{Reload: true})
+		case err != nil:
+			s.refuse(w, err)
+		default:
+			writeReply(w, http.StatusOK, answer)
+		}
+	}
+}
+
+func (s *server) refuse(w http.ResponseWriter, err error) {
+	status, message := s.explain(err)
+	if errors.Is(err, errTooFast) {
+		status = http.StatusTooManyRequests
+		w.Header().Set("Retry-After", "60")
+	}
+	writeReply(w, status, reply{Message: message})
+}
+
+// explain returns the status and the words for an error. It leaves out hints, which are for a terminal.
+func (s *server) explain(err error) (status int, message string) {
+	if broker.KindOf(err) == "" {
+		s.log.Error("cannot answer", "error", err)
+		return http.StatusInternalServerError, "the page failed; its log says why"
+	}
+	status, problem := api.ProblemOf(err)
+	return status, problem.Message
+}
+
+func writeReply(w http.ResponseWriter, status int, answer reply) {
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(status)
+	_ = json.MarshalWrite(w, answer) // fails only when the browser has left
+}
+
+// field returns the bytes that a form has in base64. Whoever reads them refuses what is left of bad ones.
+func field(r *http.Request, name string) []byte {
+	data, _ := base64.StdEncoding.DecodeString(r.PostFormValue(name))
+	return data
+}

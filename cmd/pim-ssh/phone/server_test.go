@@ -1,0 +1,241 @@
+package phone
+
+import (
+	"bufio"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"net/http"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"runtime"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"pim-ssh/broker/brokertest"
+)
+
+func TestGuardRefusesOtherSitesAndLargeRequests(t *testing.T) {
+	bob := newSite(t, nil).signedIn("bob")
+	header := func(name, value string) func(*http.Request) {
+		return func(r *http.Request) { r.Header.Set(name, value) }
+	}
+	large := "x=" + strings.Repeat("x", maxBody)
+	for name, test := range map[string]struct {
+		body   string
+		edit   func(*http.Request)
+		status int
+	}{
+		"the page itself":           {large[:maxBody], header("Sec-Fetch-Site", "same-origin"), http.StatusOK},
+		"a subdomain":               {"", header("Sec-Fetch-Site", "same-site"), http.StatusForbidden},
+		"another site":              {"", header("Origin", "https://other.example"), http.StatusForbidden},
+		"another name":              {"", func(r *http.Request) { r.Host = "other.example" }, http.StatusMisdirectedRequest},
+		"a large body":              {large, nil, http.StatusRequestEntityTooLarge},
+		"a large body of no length": {large, func(r *http.Request) { r.ContentLength = -1 }, http.StatusBadRequest},
+	} {
+		response, _ := bob.do(http.MethodPost, "/sign-in/draft", test.body, test.edit)
+		if response.StatusCode != test.status {
+			t.Errorf("%s: %s, want %d", name, response.Status, test.status)
+		}
+		wantText(t, response.Header.Get("Strict-Transport-Security"), "max-age=")
+		wantText(t, response.Header.Get("Content-Security-Policy"), "default-src 'none'", "frame-ancestors 'none'", "!unsafe")
+		wantText(t, response.Header.Get("Cache-Control"), "no-store")
+	}
+	response, _ := bob.do(http.MethodGet, "/", "", header("Padding", strings.Repeat("x", maxHeader+4096)))
+	if response.StatusCode != http.StatusRequestHeaderFieldsTooLarge {
+		t.Errorf("large headers: %s", response.Status)
+	}
+}
+
+func TestPageSpeaksOnlyTLS13(t *testing.T) {
+	s := newSite(t, nil)
+	old := s.transport().TLSClientConfig
+	old.MaxVersion = tls.VersionTLS12
+	if conn, err := tls.Dial("tcp", s.address, old); err == nil {
+		conn.Close()
+		t.Error("TLS 1.2 was accepted")
+	}
+	conn := must(net.Dial("tcp", s.address))
+	defer conn.Close()
+	fmt.Fprintf(conn, "GET / HTTP/1.0\r\nHost: %s\r\n\r\n", brokertest.Page.Host())
+	answer, _ := io.ReadAll(conn) // the connection may be reset
+	wantText(t, string(answer), "!"+signInButton)
+}
+
+func TestSourceIsHeldToItsRate(t *testing.T) {
+	s := newSite(t, nil)
+	s.stopped.Store(new(time.Now()))
+	stranger := s.phone("mallory")
+	draft := stranger.post("/sign-in/draft", nil)
+	for range (sourceBurst - 1) / (1 + signInWeight) {
+		wantText(t, stranger.sign("/sign-in", draft).Message, errUnlisted.Error())
+	}
+	wantText(t, stranger.sign("/sign-in", draft).Message, "too many requests")
+	if response, _ := stranger.do(http.MethodGet, "/", "", nil); response.StatusCode != http.StatusTooManyRequests {
+		t.Error(response.Status)
+	}
+	s.passed.Add(1)
+	wantText(t, stranger.get("/"), signInButton)
+}
+
+func TestRatesCountANetworkAsOneAndRememberFewSources(t *testing.T) {
+	var r rates
+	now := time.Now()
+	if !r.allow(sourceOf("[2001:db8::1]:1"), now, sourceBurst) || r.allow(sourceOf("[2001:db8::2]:2"), now, 1) ||
+		!r.allow(sourceOf("[2001:db8:0:1::1]:1"), now, 1) {
+		t.Error("want one allowance for each /64")
+	}
+	for i := range 2 * maxSources {
+		r.allow(netip.PrefixFrom(netip.AddrFrom4([4]byte{10, 0, byte(i >> 8), byte(i)}), 32), now, 1)
+	}
+	if len(r.buckets) > maxSources {
+		t.Errorf("%d sources are remembered", len(r.buckets))
+	}
+}
+
+func TestSourceIsHeldToItsConnections(t *testing.T) {
+	s := newSite(t, nil)
+	var last net.Conn
+	for range maxSourceConnections {
+		last = must(net.Dial("tcp", s.address))
+		defer last.Close()
+	}
+	config := s.transport().TLSClientConfig
+	if conn, err := tls.Dial("tcp", s.address, config); err == nil {
+		conn.Close()
+		t.Error("one connection more than the limit was served")
+	}
+	s.must(tls.Client(last, config).Handshake())
+}
+
+// Many short headers cost most. The server asks for the body once it holds them all.
+func TestAllConnectionsFitIntoMemory(t *testing.T) {
+	s := newSiteAlone(t, nil)
+	request := fmt.Sprintf("POST /sign-in HTTP/1.1\r\nHost: %s\r\nContent-Type: application/x-www-form-urlencoded\r\n"+
+		"Content-Length: %d\r\nExpect: 100-continue\r\n", brokertest.Page.Host(), maxBody)
+	for n := int64(0); len(request) < maxHeader+4000; n++ {
+		request += strconv.FormatInt(n, 36) + ":\n"
+	}
+	used := func() int64 {
+		var m runtime.MemStats
+		runtime.GC()
+		runtime.ReadMemStats(&m)
+		return int64(m.HeapAlloc + m.StackInuse)
+	}
+	const sample = 8
+	before := used()
+	for range sample {
+		conn := must(tls.Dial("tcp", s.address, s.transport().TLSClientConfig))
+		defer conn.Close()
+		fmt.Fprint(conn, request, "\r\n")
+		wantText(t, must(bufio.NewReader(conn).ReadString('\n')), "100 Continue")
+	}
+	all := ((used()-before)/sample + maxBody) * maxConnections
+	t.Logf("%d connections hold %d MiB", maxConnections, all>>20)
+	if all > 256<<20 {
+		t.Error("that is more than half of the unit's MemoryMax")
+	}
+}
+
+// from is a connection that has only an address.
+type from struct {
+	net.Conn
+	n      int
+	closed bool
+}
+
+func (f *from) RemoteAddr() net.Addr {
+	return &net.TCPAddr{IP: net.IPv4(10, 0, byte(f.n>>8), byte(f.n))}
+}
+func (f *from) Close() error { f.closed = true; return nil }
+
+func TestAllConnectionsAreLimited(t *testing.T) {
+	c := newConnections()
+	connect := func(n int) *from {
+		conn := &from{n: n}
+		c.track(conn, http.StateNew)
+		return conn
+	}
+	var last *from
+	for n := range maxConnections {
+		last = connect(n)
+	}
+	over := connect(maxConnections)
+	c.track(over, http.StateClosed)
+	if last.closed || !over.closed || !connect(maxConnections).closed {
+		t.Error("want all but those over the limit served")
+	}
+	if c.track(last, http.StateClosed); connect(maxConnections).closed {
+		t.Error("a closed connection leaves no room")
+	}
+}
+
+func TestRenewedCertificateIsServedAndABadOneIsNot(t *testing.T) {
+	s := newSite(t, nil)
+	renewed := s.writeCertificate(brokertest.Page.Host(), s.now().Add(time.Hour))
+	s.must(s.page.refresh(t.Context()))
+	for want, spoil := range map[string]func(){
+		"not for the policy's page": func() { s.writeCertificate("other.example", s.now().Add(time.Hour)) },
+		"is valid from":             func() { s.writeCertificate(brokertest.Page.Host(), s.now().Add(-time.Minute)) },
+		"cannot use":                func() { s.must(os.WriteFile(s.settings.Key, nil, 0o600)) },
+	} {
+		spoil()
+		wantText(t, fmt.Sprint(s.page.refresh(t.Context())), want)
+		_, err := open(t.Context(), s.env(), s.settings, slog.New(slog.DiscardHandler))
+		wantText(t, fmt.Sprint(err), want)
+		if response, _ := s.phone("bob").do(http.MethodGet, "/", "", nil); !response.TLS.PeerCertificates[0].Equal(renewed) {
+			t.Errorf("%s: another certificate is served", want)
+		}
+	}
+}
+
+func TestPageRefusesABrokersMachine(t *testing.T) {
+	root := t.TempDir()
+	if err := checkNoBroker(root); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.MkdirAll(filepath.Join(root, "var/lib/pim-ssh/broker"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	wantText(t, fmt.Sprint(checkNoBroker(root)), "could choose what passkeys sign")
+}
+
+func TestSettingsNameTheirMistakes(t *testing.T) {
+	if s, err := readSettings("../../../packaging/examples/page.yaml"); err != nil || s.Listen != ":443" {
+		t.Errorf("the example: %+v, %v", s, err)
+	}
+	for text, want := range map[string]string{
+		"":                          `certificate "": want an absolute path`,
+		"certificat: /a":            `did you mean "certificate"`,
+		"listen: 443":               "want :PORT",
+		"certificate: /a\nkey: key": `key "key": want an absolute path`,
+	} {
+		path := filepath.Join(t.TempDir(), "page.yaml")
+		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		_, err := readSettings(path)
+		wantText(t, fmt.Sprint(err), want)
+	}
+}
+
+func TestStrangersTakeNoTurnOfApprovers(t *testing.T) {
+	s := newSite(t, nil)
+	bob := s.signedIn("bob")
+	for range maxStrangers {
+		defer must(s.page.strangers.take(t.Context()))()
+	}
+	wantText(t, bob.get("/"), "Nothing waits for you")
+	over, cancel := context.WithCancel(t.Context())
+	cancel()
+	if _, err := s.page.strangers.take(over); !errors.Is(err, errBusy) {
+		t.Errorf("one more than the limit: %v", err)
+	}
+}

@@ -1,0 +1,61 @@
+package phone
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net"
+	"os"
+	"path/filepath"
+
+	"pim-ssh/cmd/internal/program"
+	"pim-ssh/cmd/pim-ssh/cli"
+)
+
+const (
+	settingsFile = "/etc/pim-ssh/page.yaml"
+	manual       = "man pim-ssh-page"
+)
+
+// settings is page.yaml; pim-ssh-page(8) describes it.
+type settings struct {
+	Listen      string `yaml:"listen"`
+	Certificate string `yaml:"certificate"`
+	Key         string `yaml:"key"`
+	Chain       string `yaml:"chain"`
+	State       string `yaml:"state"`
+}
+
+func readSettings(path string) (settings, error) {
+	text, err := os.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return settings{}, cli.Invalid(manual, "there is no %s: it names the certificate, its key and the chain file", path)
+	}
+	if err != nil {
+		return settings{}, err
+	}
+	var s settings
+	if err := program.ParseSettings(path, text, []string{"listen", "certificate", "key", "chain", "state"}, &s); err != nil {
+		return settings{}, cli.Invalid(manual, "%v", err)
+	}
+	s.Listen, s.State = cmp.Or(s.Listen, ":443"), cmp.Or(s.State, "/var/lib/pim-ssh-page")
+	if err := s.check(); err != nil {
+		return settings{}, cli.Invalid(manual, "%s: %v", path, err)
+	}
+	return s, nil
+}
+
+func (s settings) check() error {
+	if _, _, err := net.SplitHostPort(s.Listen); err != nil {
+		return fmt.Errorf("listen %q: want :PORT or ADDRESS:PORT", s.Listen)
+	}
+	for _, file := range []struct{ name, path string }{
+		{"certificate", s.Certificate}, {"key", s.Key}, {"chain", s.Chain}, {"state", s.State},
+	} {
+		if !filepath.IsAbs(file.path) {
+			return fmt.Errorf("%s %q: want an absolute path", file.name, file.path)
+		}
+	}
+	return nil
+}

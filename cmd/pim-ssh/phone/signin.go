@@ -1,0 +1,189 @@
+package phone
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net/http"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/client"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/cli"
+)
+
+// A session names its person, so the page must know the name before the tap. It takes it from a cookie. Where there is
+// none, or somebody else's passkey answers, the first tap only says who is there.
+const (
+	sessionCookie purpose[session]          = "__Host-session"
+	personCookie  purpose[statement.Person] = "__Host-person"
+	signInTicket  purpose[ticket]           = "sign-in"
+)
+
+const personCookieLife = 400 * statement.Day // browsers keep none for longer
+
+// session is a session statement with its key for reads, and the tap that signed it.
+type session struct {
+	Person statement.Person `json:"person"`
+	Draft  client.Draft     `json:"draft"`
+	Tap    client.Tap       `json:"tap"`
+}
+
+// ticket is what the page asked a passkey to sign.
+type ticket struct {
+	Person statement.Person `json:"person,omitzero"` // "": the draft is no statement, and the tap says who is there
+	Draft  client.Draft     `json:"draft"`
+	At     statement.Time   `json:"at"`
+}
+
+// tapLife is how many seconds a ticket lasts. Brokers file no statement that is older.
+const tapLife = 60
+
+var (
+	errSignedOut = errors.New("signed out")
+	errSlowTap   = broker.Refusef(broker.Expired, "", "that took more than a minute, so it does not count: tap again")
+	errUnlisted  = broker.Refusef(broker.Denied, "", "the policy does not list this passkey; a new one counts once the stewards have signed")
+)
+
+// ask returns the reply that has the browser sign a draft.
+func (s *server) ask(p purpose[ticket], person statement.Person, d client.Draft) (reply, error) {
+	sealed, err := p.seal(s.sealer, ticket{person, d, s.env.Clock()})
+	return reply{Challenge: d.Challenge(), Ticket: sealed}, err
+}
+
+// tapped returns the ticket that came back, and the tap on it.
+func (s *server) tapped(p purpose[ticket], r *http.Request) (ticket, client.Tap, error) {
+	t, ok := p.open(s.sealer, r.PostFormValue("ticket"))
+	switch {
+	case !ok:
+		return ticket{}, client.Tap{}, broker.Refusef(broker.Invalid, "", "this page did not ask for that: reload it")
+	case s.env.Clock().Sub(t.At) > tapLife:
+		return ticket{}, client.Tap{}, errSlowTap
+	}
+	return t, client.Tap{AuthenticatorData: field(r, "authenticator"), ClientData: field(r, "client"),
+		Signature: field(r, "signature")}, nil
+}
+
+func (s *server) draftSession(_ http.ResponseWriter, r *http.Request) (reply, error) {
+	if person, known := readCookie(s, r, personCookie); known {
+		d, err := s.chain.client(person).DraftSession(statement.MaxSession)
+		if err != nil {
+			return reply{}, err
+		}
+		return s.ask(signInTicket, person, d)
+	}
+	nonce := make([]byte, 32)
+	if _, err := io.ReadFull(s.env.Random, nonce); err != nil {
+		return reply{}, err
+	}
+	return s.ask(signInTicket, "", client.Draft{Kind: statement.KindSession, Payload: nonce})
+}
+
+func (s *server) signIn(w http.ResponseWriter, r *http.Request) (reply, error) {
+	t, tap, err := s.tapped(signInTicket, r)
+	if err != nil {
+		return reply{}, err
+	}
+	person, err := s.whoTapped(r, t, tap)
+	if err != nil {
+		return reply{}, err
+	}
+	if person != t.Person {
+		return reply{Message: "Hello, " + string(person) + ". Tap once more to sign in."}, s.remember(w, person)
+	}
+	signed := session{person, t.Draft, tap}
+	if _, err := s.resume(r.Context(), signed); err != nil {
+		s.log.Info("refused a sign-in", "person", person, "from", r.RemoteAddr, "error", err)
+		return reply{}, err
+	}
+	s.log.Info("signed in", "person", person, "from", r.RemoteAddr)
+	return reply{Reload: true}, errors.Join(s.remember(w, person), writeCookie(s, w, sessionCookie, signed, statement.MaxSession))
+}
+
+// whoTapped gives the same refusal for every tap that is no listed passkey's. The person whom the browser remembers does
+// not wait behind strangers.
+func (s *server) whoTapped(r *http.Request, t ticket, tap client.Tap) (statement.Person, error) {
+	_ = s.chain.update(r.Context()) // if no broker answers, a listed person learns that next
+	if t.Person != "" && s.chain.client(t.Person).StartSession(t.Draft, tap) == nil {
+		return t.Person, nil
+	}
+	release, err := s.admitStranger(r)
+	if err != nil {
+		return "", err
+	}
+	defer release()
+	person, err := client.WhoTapped(s.chain.policy(), t.Draft, tap)
+	if err != nil {
+		return "", errUnlisted
+	}
+	return person, nil
+}
+
+// resume returns a connection that reads under a session, which brokers have just accepted, and has their policy.
+func (s *server) resume(ctx context.Context, signed session) (*cli.Connection, error) {
+	c := s.chain.client(signed.Person)
+	if err := c.StartSession(signed.Draft, signed.Tap); err != nil {
+		return nil, errors.Join(errSignedOut, err)
+	}
+	brokers, err := c.API(ctx)
+	if err != nil {
+		return nil, err
+	}
+	who, err := brokers.Whoami(ctx)
+	if err == nil && who.Policy != c.Chain().Ref() {
+		err = errors.Join(s.chain.update(ctx), c.Update(ctx))
+	}
+	return &cli.Connection{Env: s.env, Client: c}, err
+}
+
+// signedIn returns the connection of the browser's person, in their turn. Without a session that brokers accept now the
+// error is errSignedOut.
+func (s *server) signedIn(r *http.Request) (c *cli.Connection, release func(), err error) {
+	signed, ok := readCookie(s, r, sessionCookie)
+	if !ok {
+		return nil, nil, errSignedOut
+	}
+	if release, err = s.readers.take(r.Context()); err != nil {
+		return nil, nil, err
+	}
+	if c, err = s.resume(r.Context(), signed); err == nil {
+		return c, release, nil
+	}
+	release()
+	if kind := broker.KindOf(err); kind == broker.Denied || kind == broker.Expired { // the next sign-in says why
+		err = errSignedOut
+	}
+	return nil, nil, err
+}
+
+func (s *server) remember(w http.ResponseWriter, person statement.Person) error {
+	return writeCookie(s, w, personCookie, person, personCookieLife)
+}
+
+func signOut(w http.ResponseWriter, r *http.Request) {
+	setCookie(w, string(sessionCookie), "", -1)
+	setCookie(w, string(personCookie), "", -1)
+	http.Redirect(w, r, "/", http.StatusSeeOther)
+}
+
+func readCookie[T any](s *server, r *http.Request, name purpose[T]) (value T, ok bool) {
+	cookie, err := r.Cookie(string(name))
+	if err != nil {
+		return value, false
+	}
+	return name.open(s.sealer, cookie.Value)
+}
+
+func writeCookie[T any](s *server, w http.ResponseWriter, name purpose[T], value T, life statement.Seconds) error {
+	sealed, err := name.seal(s.sealer, value)
+	if err == nil {
+		setCookie(w, string(name), sealed, life)
+	}
+	return err
+}
+
+// setCookie is Lax, because people come by a link in a message. It gives an age, so the phone's clock does not matter.
+func setCookie(w http.ResponseWriter, name, value string, life statement.Seconds) {
+	http.SetCookie(w, &http.Cookie{Name: name, Value: value, Path: "/", MaxAge: int(life), Secure: true, HttpOnly: true,
+		SameSite: http.SameSiteLaxMode})
+}

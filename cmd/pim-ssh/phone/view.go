@@ -1,0 +1,85 @@
+package phone
+
+import (
+	"context"
+	"embed"
+	"errors"
+	"fmt"
+	"net/http"
+
+	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/web/layout"
+)
+
+//go:embed views.html page.js page.css
+var files embed.FS
+
+var views = layout.Parse(files, "views.html")
+
+// A drawer reads what a view shows, and returns its title, body and notes.
+type drawer func(*http.Request, *cli.Connection) (layout.Page, error)
+
+// view serves what only somebody who is signed in may see. Everybody else gets the same bytes for each link.
+func (s *server) view(draw drawer) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		ctx, cancel := context.WithTimeout(r.Context(), answerTimeout)
+		defer cancel()
+		switch page, err := s.drawFor(r.WithContext(ctx), draw); {
+		case errors.Is(err, errSignedOut):
+			s.show(w, "Sign in", "sign-in", nil)
+		case err != nil:
+			s.showProblem(w, "Cannot show this", err, tabs(r)...)
+		default:
+			write(w, http.StatusOK, page)
+		}
+	}
+}
+
+// drawFor gives up the person's turn before a byte is sent, so that a slow phone holds up nobody.
+func (s *server) drawFor(r *http.Request, draw drawer) (layout.Page, error) {
+	c, release, err := s.signedIn(r)
+	if err != nil {
+		return layout.Page{}, err
+	}
+	defer release()
+	page, err := draw(r, c)
+	if err != nil {
+		return layout.Page{}, err
+	}
+	foot, err := layout.Render(views, "foot", c.Clock())
+	page.Person, page.Tabs, page.Body = string(c.Person()), tabs(r), page.Body+foot
+	return page, err
+}
+
+func tabs(r *http.Request) []layout.Tab {
+	return []layout.Tab{{Name: "Inbox", Link: "/", Current: r.URL.Path == "/"},
+		{Name: "Access now", Link: "/access", Current: r.URL.Path == "/access"}}
+}
+
+// show serves a view that needs no session.
+func (s *server) show(w http.ResponseWriter, title, name string, data any) {
+	body, err := layout.Render(views, name, data)
+	if err != nil {
+		s.showProblem(w, title, err)
+		return
+	}
+	write(w, http.StatusOK, layout.Page{Title: title, Body: body})
+}
+
+func (s *server) showProblem(w http.ResponseWriter, title string, err error, tabs ...layout.Tab) {
+	status, message := s.explain(err)
+	write(w, status, layout.Page{Title: title, Tabs: tabs, Problem: &layout.Problem{Text: message}})
+}
+
+func write(w http.ResponseWriter, status int, page layout.Page) {
+	page.Root, page.Styles, page.Scripts = "/", []string{"page.css"}, []string{"page.js"}
+	layout.Write(w, status, page)
+}
+
+// unverifiedNote says how many of the things that brokers list were left out.
+func unverifiedNote(n int, what string) []string {
+	if n == 0 {
+		return nil
+	}
+	return []string{fmt.Sprintf("Left out, because the signatures do not verify: %s. Tell an operator.", cli.Count(n, what))}
+}

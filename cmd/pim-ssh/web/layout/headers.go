@@ -1,0 +1,17 @@
+package layout
+
+import "net/http"
+
+// contentPolicy allows files of the page's own origin and nothing inline, and lets nobody frame the page.
+const contentPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
+	"form-action 'self'; base-uri 'none'; frame-ancestors 'none'"
+
+// Headers sets what every answer needs, so that no other site can embed it, and no cache or Referer passes it on.
+func Headers(h http.Header) {
+	h.Set("Content-Security-Policy", contentPolicy)
+	h.Set("Cache-Control", "no-store")
+	h.Set("Referrer-Policy", "same-origin") // with no-referrer, a form's Origin would be null
+	h.Set("X-Content-Type-Options", "nosniff")
+	h.Set("Cross-Origin-Opener-Policy", "same-origin")
+	h.Set("Cross-Origin-Resource-Policy", "same-origin")
+}

@@ -1,0 +1,85 @@
+// Package layout is what the pages of pim-ssh web and pim-ssh page share: the layout, the style sheet, the headers and the
+// card.
+//
+// Parse templates once with Parse, turn one into a Page's body with Render, and send that with Write. In a template,
+// pass everything that a person, a host or a broker chose through text or brief: html/template keeps it from being
+// markup, and those keep it from hiding or reordering anything. {{template "card" .}} shows a term.Card.
+package layout
+
+import (
+	"embed"
+	"fmt"
+	"html/template"
+	"io/fs"
+	"net/http"
+	"strings"
+
+	"pim-ssh/cmd/pim-ssh/term"
+)
+
+//go:embed layout.html
+var layoutFile embed.FS
+
+//go:embed style.css icon.svg
+var assets embed.FS
+
+var layout = template.Must(template.New("").Funcs(template.FuncMap{
+	"text":  func(v any) string { return term.Escape(fmt.Sprint(v)) },
+	"brief": func(columns int, v any) string { return term.Brief(fmt.Sprint(v), columns) },
+}).ParseFS(layoutFile, "layout.html"))
+
+// pages runs the layout. A template that has run cannot be cloned.
+var pages = template.Must(layout.Clone())
+
+// Parse reads embedded templates, and panics at a mistake in them.
+func Parse(files fs.FS, patterns ...string) *template.Template {
+	return template.Must(template.Must(layout.Clone()).ParseFS(files, patterns...))
+}
+
+// Render runs one template.
+func Render(t *template.Template, name string, data any) (template.HTML, error) {
+	var b strings.Builder
+	if err := t.ExecuteTemplate(&b, name, data); err != nil {
+		return "", fmt.Errorf("drawing the page: %w", err)
+	}
+	return template.HTML(b.String()), nil
+}
+
+// Page is one document.
+type Page struct {
+	Title   string // of the window, and the heading
+	Root    string // where Assets is served: "/", or "" for beside the page
+	Person  string // who is looking; may be ""
+	Tabs    []Tab
+	Problem *Problem
+	Notes   []string // warnings, above the body
+	Body    template.HTML
+	Status  string   // at the foot of the window, such as when this was read
+	Styles  []string // further style sheets, under Root
+	Scripts []string // under Root
+}
+
+// Tab is one link of the navigation.
+type Tab struct {
+	Name, Link string
+	Current    bool
+}
+
+// Problem says what went wrong, and what to do next.
+type Problem struct{ Text, Hint string }
+
+// Write sends a page.
+func Write(w http.ResponseWriter, status int, p Page) {
+	w.Header().Set("Content-Type", "text/html; charset=utf-8")
+	w.WriteHeader(status)
+	_ = pages.ExecuteTemplate(w, "layout", p) // it fails only when the browser has gone
+}
+
+// Assets serves style.css and icon.svg on a mux, under a prefix that ends in a slash.
+func Assets(mux *http.ServeMux, prefix string) {
+	for _, name := range []string{"style.css", "icon.svg"} {
+		mux.HandleFunc("GET "+prefix+name, func(w http.ResponseWriter, r *http.Request) {
+			http.ServeFileFS(w, r, assets, name)
+		})
+	}
+}

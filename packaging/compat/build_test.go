@@ -1,0 +1,132 @@
+package compat
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"sync"
+	"testing"
+
+	"pim-ssh/packaging/testcache"
+)
+
+// release is a released version, with the newest rules that it knows.
+type release struct {
+	version, commit string
+	rules           int
+}
+
+var releases = []release{
+	{"0.1.0", "62820dfe66779d825887c169064811849515cb45", 4},
+	{"0.2.0", "7668ebb802bc16f22ca6ab3fc571bcca80117cf3", 5},
+}
+
+const top = "../.."
+
+// build is a directory with the programs of one version.
+type build string
+
+// program is pim-ssh, pim-brokerd or pim-hostd of that version.
+func (b build) program(ctx context.Context, name string, words ...string) *exec.Cmd {
+	return exec.CommandContext(ctx, filepath.Join(string(b), name), words...)
+}
+
+// example is one of the files that this version came with.
+func (b build) example(name string) string { return filepath.Join(string(b), "examples", name) }
+
+// build builds the released version, or finds it in .cache from an earlier run with the same Go.
+func (r release) build(t *testing.T) build {
+	t.Helper()
+	kept := cache(t, r.commit[:12]+"-"+runtime.Version())
+	if _, err := os.Stat(kept); err == nil {
+		return build(kept)
+	}
+	source := r.source(t)
+	made, err := os.MkdirTemp(filepath.Dir(kept), "new-")
+	must(t, err)
+	defer os.RemoveAll(made)
+	compile(t, source, made)
+	must(t, os.CopyFS(filepath.Join(made, "examples"), os.DirFS(filepath.Join(source, "packaging", "examples"))))
+	if err := os.Rename(made, kept); err != nil { // another run may have built it meanwhile
+		_, err = os.Stat(kept)
+		must(t, err)
+	}
+	return build(kept)
+}
+
+// source unpacks the released version into a temporary directory.
+func (r release) source(t *testing.T) string {
+	t.Helper()
+	source := t.TempDir()
+	archive, err := git("archive", r.commit)
+	if err != nil {
+		t.Fatalf("commit %.12s is not in this repository, and its programs are needed for this test (in a shallow clone: git fetch --unshallow): %v", r.commit, err)
+	}
+	unpack := exec.Command("tar", "-x", "-C", source)
+	unpack.Stdin = bytes.NewReader(archive)
+	must(t, unpack.Run())
+	return source
+}
+
+// buildOnce makes all tests share one build.
+var buildOnce sync.Once
+
+// currentBuild builds this checkout. The go command links only what has changed.
+func currentBuild(t *testing.T) build {
+	t.Helper()
+	must(t, testcache.Module())
+	kept := cache(t, "today")
+	buildOnce.Do(func() { compile(t, top, kept) })
+	return build(kept)
+}
+
+func cache(t *testing.T, name string) string {
+	t.Helper()
+	kept, err := filepath.Abs(filepath.Join(top, ".cache", "released", name))
+	must(t, err)
+	must(t, os.MkdirAll(filepath.Dir(kept), 0o755))
+	return kept
+}
+
+// compile builds the programs as make does, without debug information. Only those of a host need C.
+func compile(t *testing.T, source, into string) {
+	t.Helper()
+	into, err := filepath.Abs(into)
+	must(t, err)
+	withC := "./cmd/pim-hostd"
+	if source == top {
+		withC += " ./cmd/pim-uplink"
+	}
+	for _, one := range []struct{ cgo, packages string }{{"0", "./cmd/pim-ssh ./cmd/pim-brokerd"}, {"1", withC}} {
+		cmd := exec.Command("go", append([]string{"build", "-trimpath", "-buildvcs=false", "-ldflags=-s -w", "-o",
+			into + "/"}, strings.Fields(one.packages)...)...)
+		cmd.Dir, cmd.Env = source, append(os.Environ(), "CGO_ENABLED="+one.cgo)
+		if out, err := cmd.CombinedOutput(); err != nil {
+			t.Fatalf("building in %s: %v\n%s", source, err, out)
+		}
+	}
+}
+
+// git runs git in this checkout, whoever owns it.
+func git(words ...string) ([]byte, error) {
+	cmd := exec.Command("git", append([]string{"-c", "safe.directory=*", "-C", top}, words...)...)
+	var text bytes.Buffer
+	cmd.Stderr = &text
+	out, err := cmd.Output()
+	if err != nil {
+		return nil, fmt.Errorf("git %s: %w: %s", words[0], err, bytes.TrimSpace(text.Bytes()))
+	}
+	return out, nil
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}

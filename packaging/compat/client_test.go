@@ -1,0 +1,71 @@
+package compat
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"pim-ssh/packaging/testcache"
+)
+
+// clientRelease is the release against whose broker/client testdata/job was written.
+var clientRelease = releases[1]
+
+// TestReleasedClientAPIBuilds compiles a file that spells every name of the released broker/client, and of the types
+// that its calls take and return. It compiles against that release too, so the file asks for nothing more.
+func TestReleasedClientAPIBuilds(t *testing.T) {
+	t.Parallel()
+	must(t, testcache.Module())
+	released := clientRelease.source(t)
+	program := spellAPI(t, released)
+	for _, source := range []string{released, top} {
+		goIn(t, moduleOf(t, program, source), "build", "-gcflags=-e", ".")
+	}
+}
+
+// runJob builds testdata/job against this checkout, and runs it as alice and bob.
+func (l *usedDeployment) runJob() {
+	l.t.Helper()
+	dir := moduleOf(l.t, read(l.t, "testdata/job/main.go"), top)
+	got := goIn(l.t, dir, "run", "-ldflags=-s -w", ".", l.people["dave"].file("chain"), dir,
+		l.people["alice"].file("key"), l.people["bob"].file("key"))
+	const want = `eligible: true [bob carol gwen]
+warned of the policy's end: true
+host: true
+own approval: denied
+grant: db-admin [postgres] 10m0s
+principals: 1
+at the end: return
+`
+	if got != want {
+		l.t.Errorf("the job printed\n%swant\n%s", got, want)
+	}
+}
+
+// moduleOf makes a module of one file that uses the pim-ssh in source, as broker/client's comment tells people to.
+func moduleOf(t *testing.T, program, source string) string {
+	t.Helper()
+	source, err := filepath.Abs(source)
+	must(t, err)
+	dir := t.TempDir()
+	requirements := strings.TrimPrefix(read(t, filepath.Join(source, "go.mod")), "module pim-ssh")
+	write(t, filepath.Join(dir, "go.mod"), "module job"+requirements+"require pim-ssh v0.0.0\nreplace pim-ssh => "+source+"\n")
+	write(t, filepath.Join(dir, "go.sum"), read(t, filepath.Join(source, "go.sum")))
+	write(t, filepath.Join(dir, "main.go"), program)
+	return dir
+}
+
+// goIn runs a command of go in a directory, and returns its output.
+func goIn(t *testing.T, dir, command string, words ...string) string {
+	t.Helper()
+	cmd := exec.Command("go", append([]string{command, "-trimpath", "-buildvcs=false"}, words...)...)
+	var messages strings.Builder
+	cmd.Dir, cmd.Env, cmd.Stderr = dir, append(os.Environ(), "CGO_ENABLED=0"), &messages
+	out, err := cmd.Output()
+	if err != nil {
+		t.Fatalf("go %s in %s: %v\n%s%s", command, dir, err, out, &messages)
+	}
+	return string(out)
+}

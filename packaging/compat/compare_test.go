@@ -1,0 +1,134 @@
+package compat
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// answers is what people read of a deployment, by person and command.
+type answers map[string][]any
+
+// changingFields are fields that may differ because of time, the present leader or the build itself.
+var changingFields = []string{"version", "fresh", "last_seen", "reported_at", "leader", "leads", "behind",
+	"clock_ahead", "answers", "now", "signed_by", "spent", "root", "rules", "known", "ready"}
+
+// countFields are counts, which only grow.
+var countFields = []string{"events", "statements", "grants"}
+
+// textFields have sentences. A later build may word them differently, but must not leave them empty.
+var textFields = []string{"what", "verdict", "says", "stops", "changes", "gives", "next", "unseen", "text"}
+
+// readEverything has everybody read what concerns them, with the programs of a build.
+func (l *usedDeployment) readEverything(b build) answers {
+	l.t.Helper()
+	seen := answers{}
+	for person, all := range map[string][]string{
+		"alice": {"whoami", "roles --all", "status --all", "totp status", "inbox", "explain db-admin@db1",
+			"policy show", "host list"},
+		"erin":  {"status --all", "explain rescue@web1"},
+		"carol": {"inbox", "status --all"},
+		"frank": {"audit list", "audit verify", "cluster status", "host list", "standing", "inbox"},
+		"dave":  {"policy log", "policy show --revision 1", "host show db1", "cluster rules"},
+	} {
+		for _, words := range all {
+			seen[person+": "+words] = l.readJSON(b, person, strings.Fields(words)...)
+		}
+	}
+	if l.release.rules >= 5 {
+		for _, words := range []string{"key list", "alerts --all", "eligibility list"} {
+			seen["frank: "+words] = l.readJSON(b, "frank", strings.Fields(words)...)
+		}
+	}
+	for what, stem := range l.stems {
+		if !slices.Contains([]string{"void", "late"}, what) {
+			seen["frank: show "+what] = l.readJSON(b, "frank", "show", "r-"+stem)
+		}
+	}
+	seen["frank: audit show revoked"] = l.readJSON(b, "frank", "audit", "show", "r-"+l.stems["revoked"])
+	return seen
+}
+
+// readJSON returns the JSON values that a command prints.
+func (l *usedDeployment) readJSON(b build, person string, words ...string) []any {
+	l.t.Helper()
+	var all []any
+	text := l.people[person].mustRun(b, 0, append(words, "-o", "json")...)
+	for in := json.NewDecoder(strings.NewReader(text)); ; {
+		var one any
+		err := in.Decode(&one)
+		if errors.Is(err, io.EOF) {
+			return all
+		}
+		if err != nil {
+			l.t.Fatalf("%s: pim-ssh %v prints no JSON: %v\n%s", person, words, err, text)
+		}
+		all = append(all, one)
+	}
+}
+
+// wantAll fails for each value that was there before and is gone or different. New ones are fine.
+func (v answers) wantAll(t *testing.T, before answers, when string) {
+	t.Helper()
+	for _, name := range slices.Sorted(maps.Keys(before)) {
+		for _, lost := range missing(name, before[name], v[name]) {
+			t.Errorf("%s: %s", when, lost)
+		}
+	}
+}
+
+// missing compares two JSON values. Fields may be new, and lists may be longer.
+func missing(where string, before, now any) []string {
+	var lost []string
+	switch was := before.(type) {
+	case map[string]any:
+		is, _ := now.(map[string]any)
+		for name, value := range was {
+			if _, there := is[name]; !there {
+				lost = append(lost, fmt.Sprintf("%s.%s is gone; it was %v", where, name, value))
+			} else if slices.Contains(textFields, name) && sentence(value) {
+				lost = append(lost, wantText(where+"."+name, is[name])...)
+			} else if count, counts := value.(float64); counts && slices.Contains(countFields, name) {
+				if more, _ := is[name].(float64); more < count {
+					lost = append(lost, fmt.Sprintf("%s.%s was %v and is %v", where, name, value, is[name]))
+				}
+			} else if !slices.Contains(changingFields, name) {
+				lost = append(lost, missing(where+"."+name, value, is[name])...)
+			}
+		}
+	case []any:
+		is, _ := now.([]any)
+		if len(is) < len(was) {
+			return []string{fmt.Sprintf("%s had %d entries and has %d", where, len(was), len(is))}
+		}
+		for i := range was {
+			lost = append(lost, missing(fmt.Sprintf("%s[%d]", where, i), was[i], is[i])...)
+		}
+	default:
+		if before != now {
+			lost = append(lost, fmt.Sprintf("%s was %v and is %v", where, before, now))
+		}
+	}
+	return lost
+}
+
+// sentence reports whether a value is text for people, and not a name such as approve.
+func sentence(value any) bool {
+	if list, is := value.([]any); is {
+		return len(list) > 0
+	}
+	text, is := value.(string)
+	return is && strings.Contains(text, " ")
+}
+
+func wantText(where string, now any) []string {
+	if list, is := now.([]any); now == nil || now == "" || is && len(list) == 0 {
+		return []string{where + " says nothing any more"}
+	}
+	return nil
+}

@@ -1,0 +1,282 @@
+package compat
+
+import (
+	"context"
+	"errors"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+
+	"golang.org/x/crypto/ssh"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/audit"
+	"pim-ssh/broker/audit/tiles"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cluster/storage"
+)
+
+// migratedBundles is enough for events.db to be written anew.
+const migratedBundles = 5
+
+// step is the first system call of a kind on a file of the broker's directory.
+type step struct{ call, file string }
+
+// migrationSteps are the calls by which a migration changes the disk, in order.
+var migrationSteps = []step{
+	{"mkdirat", "events"},
+	{"openat", "events/unfinished"},
+	{"write", "events/unfinished"},
+	{"fsync", "events/unfinished"},
+	{"/^renameat", "events/unfinished"},
+	{"fsync", "events"},
+	{"/^renameat", "events/001.gz"}, // the first bundle is in events.db's list by now
+	{"/^renameat", "events/004.gz"},
+	{"openat", "events.db.new"},
+	{"pwrite64", "events.db.new"},
+	{"fdatasync", "events.db.new"},
+	{"ftruncate", "events.db.new"},
+	{"fallocate", "events.db.new"},
+	{"/^renameat", "events.db.new"},
+	{"linkat", "record/tile/entries/000.gz.tmp"},
+	{"/^renameat", "record/tile/entries/000.gz.tmp"},
+	{"unlinkat", "record/tile/entries/000"},
+	{"unlinkat", "record/tile/entries/004"},
+}
+
+// migration is a broker's disk as a released version wrote it, just after the rules were raised.
+type migration struct {
+	*usedDeployment
+	today  build
+	disk   string // a copy that nothing runs on
+	events []string
+}
+
+// TestMigrationLosesNothing has each released version write a disk, and this build compress it. strace kills the broker
+// at each step, and has writes fail for lack of room; then the disk is really full.
+func TestMigrationLosesNothing(t *testing.T) {
+	today := currentBuild(t)
+	for _, r := range releases {
+		t.Run(r.version, func(t *testing.T) {
+			t.Parallel()
+			m := newMigration(t, r, today)
+			for _, at := range migrationSteps {
+				m.resetDisk()
+				m.serveWithFault(at, "signal=KILL")
+				m.awaitKill(at)
+				m.wantEvents()
+				m.serve(today, "b3")
+				m.awaitMigration()
+			}
+			for _, at := range []step{{"write", "events/unfinished"}, {"pwrite64", "events.db.new"}} {
+				m.resetDisk()
+				m.serveWithFault(at, "error=ENOSPC:when=1")
+				m.awaitMigration()
+			}
+			m.migrateOnFullDisk()
+			m.startReleasedByMistake()
+			for _, name := range brokerNames {
+				m.serve(today, name)
+			}
+			m.awaitAnswer(today, "b3")
+			m.verifyRecords(today)
+			m.wantOneRecord(today, nil)
+		})
+	}
+}
+
+func newMigration(t *testing.T, r release, today build) *migration {
+	old := r.build(t)
+	m := &migration{today: today, disk: filepath.Join(t.TempDir(), "b3"),
+		usedDeployment: &usedDeployment{deployment: newDeployment(t, old), release: r}}
+	for _, name := range brokerNames {
+		m.awaitAnswer(old, name)
+	}
+	m.fillRecord()
+	m.verifyRecords(old)
+	m.upgrade(today, "b1")
+	m.upgrade(today, "b2")
+	m.brokers["b3"].stop(t)
+	m.serveWithFault(migrationSteps[0], "signal=KILL")
+	m.awaitAnswer(today, "b3")
+	for rules := r.rules + 1; rules <= event.Rules; rules++ {
+		m.people["dave"].mustRun(today, 0, "cluster", "rules", strconv.Itoa(rules), "--yes")
+	}
+	m.awaitKill(migrationSteps[0])
+	m.brokers["b1"].stop(t) // alone, b3 gets no new events
+	m.brokers["b2"].stop(t)
+	must(t, exec.Command("cp", "-a", m.brokers["b3"].dir, m.disk).Run())
+	m.events = m.readEvents()
+	return m
+}
+
+// fillRecord has people ask for a host that is not enrolled. Each refusal is an event.
+func (m *migration) fillRecord() {
+	proof, err := statement.ParseProof([]byte(strings.TrimSpace(read(m.t, m.people["dave"].file("chain")))))
+	must(m.t, err)
+	chain, err := policy.Genesis(proof)
+	must(m.t, err)
+	c := &users{deployment: m.usedDeployment,
+		keys: &brokertest.Deployment{T: m.t, Chain: chain, Keys: map[statement.Person]ssh.Signer{}}}
+	people := []statement.Person{"alice", "erin", "heidi", "ivan"}
+	clients := map[statement.Person]*api.Client{}
+	for _, person := range people {
+		clients[person] = c.client(person)
+	}
+	for person, client := range clients {
+		c.working.Go(func() {
+			for range migratedBundles*audit.Width/len(people) + 3 {
+				ask := c.keys.Ask(person, "web-deploy", "web1", 60, c.keys.Keys[person], nil)
+				if _, err := client.Submit(m.t.Context(), ask); err == nil || broker.KindOf(err) == broker.Unavailable {
+					m.t.Errorf("%s is not refused: %v", person, err)
+				}
+			}
+		})
+	}
+	c.working.Wait()
+}
+
+func (m *migration) file(name string) string { return filepath.Join(m.brokers["b3"].dir, name) }
+
+func (m *migration) resetDisk() {
+	must(m.t, os.RemoveAll(m.file("")))
+	must(m.t, exec.Command("cp", "-a", m.disk, m.file("")).Run())
+}
+
+// serveWithFault starts b3 with strace beside it, which ends when the broker does.
+func (m *migration) serveWithFault(at step, fault string) {
+	b3 := m.brokers["b3"]
+	b3.log.reset()
+	words := []string{"-D", "-f", "-qq", "-o", os.DevNull, "-P", m.file(at.file), "-e", "trace=" + at.call, "-e",
+		"inject=" + at.call + ":" + fault}
+	run := m.today.program(context.Background(), "pim-brokerd", "run", "--config", b3.config)
+	b3.start(m.t, exec.Command("strace", append(words, run.Args...)...))
+}
+
+func (m *migration) awaitKill(at step) {
+	m.t.Helper()
+	b3 := m.brokers["b3"]
+	waitFor(m.t, "b3 is killed at "+at.call+" of "+at.file, func() bool {
+		return strings.Contains(read(m.t, "/proc/"+strconv.Itoa(b3.cmd.Process.Pid)+"/status"), "(zombie)")
+	})
+	_ = b3.cmd.Wait()
+	status := b3.cmd.ProcessState.Sys().(syscall.WaitStatus)
+	if b3.cmd = nil; status.Signal() != syscall.SIGKILL {
+		m.t.Fatalf("%v: b3 ended by itself", at)
+	}
+}
+
+// readEvents checks b3's disk as a start does, and reads it as export does.
+func (m *migration) readEvents() (events []string) {
+	m.t.Helper()
+	must(m.t, storage.Preflight(m.file("")))
+	salvaged, err := storage.Salvage(m.file(""))
+	must(m.t, err)
+	defer salvaged.Close()
+	for leaf, err := range salvaged.Events() {
+		must(m.t, errors.Join(err, salvaged.RaftError))
+		events = append(events, string(leaf))
+	}
+	return events
+}
+
+// wantEvents checks that b3's disk has every event, and its record every full bundle.
+func (m *migration) wantEvents() {
+	m.t.Helper()
+	if events := m.readEvents(); !slices.Equal(events, m.events) {
+		m.t.Fatalf("%d events were there before; now there are %d, or others", len(m.events), len(events))
+	}
+	for n := range uint64(migratedBundles) {
+		name := tiles.BundlePath(n, audit.Width)
+		data, err := tiles.FromFS(os.DirFS(m.file("record")))(name)
+		if err != nil || string(data) != read(m.t, filepath.Join(m.disk, "record", name)) {
+			m.t.Fatalf("%s is not what it was: %v", name, err)
+		}
+	}
+}
+
+// awaitMigration waits until each full bundle is on b3's disk once, and events.db has given its room back. It stops b3.
+func (m *migration) awaitMigration() {
+	m.t.Helper()
+	before, err := os.Stat(filepath.Join(m.disk, storage.EventsFile))
+	must(m.t, err)
+	waitFor(m.t, "b3's disk is migrated", func() bool {
+		for n := range uint64(migratedBundles) {
+			name := tiles.BundlePath(n, audit.Width)
+			sealed, _ := os.Stat(m.file("events/" + filepath.Base(name) + tiles.GzipSuffix))
+			linked, _ := os.Stat(m.file("record/" + name + tiles.GzipSuffix))
+			if _, err := os.Stat(m.file("record/" + name)); err == nil || !os.SameFile(sealed, linked) {
+				return false
+			}
+		}
+		after, err := os.Stat(m.file(storage.EventsFile))
+		return err == nil && after.Size() < before.Size()/4
+	})
+	m.brokers["b3"].kill()
+	m.wantEvents()
+	for _, pattern := range []string{"events/unfinished", "events.db.new", "record/tile/entries/*.tmp"} {
+		if left, _ := filepath.Glob(m.file(pattern)); left != nil {
+			m.t.Errorf("left behind: %v", left)
+		}
+	}
+}
+
+// migrateOnFullDisk moves b3 to a small file system and fills it. Room comes back bit by bit, and in between the
+// migration goes as far as it can. Then the broker starts on a full disk, and finishes when there is room.
+func (m *migration) migrateOnFullDisk() {
+	b3, small := m.brokers["b3"], brokertest.Partition(m.t, `mount -t tmpfs -o size=48m none "$AT"`)
+	config := strings.ReplaceAll(read(m.t, b3.config), b3.dir, small+"/b3")
+	b3.dir = small + "/b3"
+	write(m.t, b3.config, config)
+	m.resetDisk()
+	filler, refusals := brokertest.Fill(m.t, small), 0
+	for ; m.compactAsFarAsPossible() != nil; refusals++ {
+		m.wantEvents()
+		info, err := os.Stat(filler)
+		must(m.t, err)
+		must(m.t, os.Truncate(filler, info.Size()-256<<10))
+	}
+	if refusals < 10 {
+		m.t.Errorf("the disk was full only %d times", refusals)
+	}
+	must(m.t, os.Remove(filler))
+	m.resetDisk()
+	filler = brokertest.Fill(m.t, small)
+	m.serve(m.today, "b3")
+	waitFor(m.t, "b3 says that its disk is full", func() bool { return strings.Contains(b3.log.String(), "DISK ALMOST FULL") })
+	must(m.t, os.Remove(filler))
+	m.awaitMigration()
+}
+
+// startReleasedByMistake starts the released version on the migrated disk. It must stop, and leave the disk usable.
+func (m *migration) startReleasedByMistake() {
+	ctx, cancel := context.WithTimeout(m.t.Context(), timeout)
+	defer cancel()
+	text, err := m.release.build(m.t).program(ctx, "pim-brokerd", "run", "--config", m.brokers["b3"].config).CombinedOutput()
+	want := map[string]string{"0.1.0": "this is not the disk this broker left", "0.2.0": "written by a newer pim-brokerd"}
+	if err == nil || !strings.Contains(string(text), want[m.release.version]) {
+		m.t.Errorf("%s on a migrated disk: %v\n%s", m.release.version, err, text)
+	}
+	m.wantEvents()
+}
+
+// compactAsFarAsPossible compacts b3's event log as the broker does. Any error but a full disk fails the test.
+func (m *migration) compactAsFarAsPossible() (err error) {
+	log, err := storage.OpenEvents(m.file(""))
+	must(m.t, err)
+	defer log.Close()
+	disk := &storage.FailStop{Dir: m.file(""), Fail: func(err error) { m.t.Error(err) }}
+	for err == nil && log.NeedsCompaction() {
+		err = disk.Do(storage.EventsDir, log.Compact)
+	}
+	return err
+}

@@ -1,0 +1,37 @@
+package compat
+
+import (
+	"path/filepath"
+	"strings"
+)
+
+// fieldsOfVersion4 makes three custodians, and returns the lines of policy.yaml that release 0.2.0 added.
+func (l *usedDeployment) fieldsOfVersion4() string {
+	l.t.Helper()
+	text := read(l.t, "testdata/policy-version-4.yaml")
+	for _, name := range []string{"c1", "c2", "c3"} {
+		custodian := newPerson(l.t, filepath.Join(l.dir, name))
+		text = strings.Replace(text, "@"+name+"@", strings.TrimSpace(read(l.t, custodian.file("key.pub"))), 1)
+		l.custodians = append(l.custodians, "--custodian", custodian.file("key"))
+	}
+	return text
+}
+
+// useOversight stores what rules 5 added: a block, a lifted one, an acknowledgement and a review of eligibility.
+func (l *usedDeployment) useOversight(b build) {
+	l.t.Helper()
+	dave, frank := l.people["dave"], l.people["frank"]
+	dave.mustRun(b, 0, "key", "block", "mallory", "--why", "her laptop was stolen")
+	dave.mustRun(b, 0, "key", "block", "heidi", "--why", "her laptop is missing")
+	dave.mustRun(b, 0, "key", "unblock", "heidi", "--why", "it was in the car")
+	waitFor(l.t, "the emergency is an alert", func() bool {
+		text, _, _ := frank.run(b, "alerts")
+		return strings.Contains(text, "unapproved_grant")
+	})
+	frank.mustRun(b, 0, "alerts", "ack", "unapproved_grant", "--why", "expected")
+	frank.mustRun(b, 0, "eligibility", "accept", "watched", "--why", "the last quarter")
+	waitFor(l.t, "the review is in the record", func() bool {
+		text, _, _ := frank.run(b, "audit", "list", "-o", "json")
+		return strings.Contains(text, "EligibilityReviewed")
+	})
+}

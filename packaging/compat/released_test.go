@@ -1,0 +1,177 @@
+package compat
+
+import (
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/statement"
+)
+
+// TestWhatWasReleasedOpens makes a deployment with each released version, with one of each thing that it stores, and
+// replaces that version by this build: one broker after the other while people go on, then at people's desks and on
+// hosts. Everything that people could read before must be there afterwards, and go on as before.
+func TestWhatWasReleasedOpens(t *testing.T) {
+	today := currentBuild(t)
+	for _, r := range releases {
+		t.Run(r.version, func(t *testing.T) {
+			t.Parallel()
+			upgradeFrom(t, r, today)
+		})
+	}
+}
+
+func upgradeFrom(t *testing.T, r release, today build) {
+	old := r.build(t)
+	l := newUsedDeployment(t, r, old)
+	before := l.readEverything(old)
+	l.machines["web1"].stop(t) // it will have much to catch up with
+	people := l.startUsers()
+	for _, name := range brokerNames {
+		l.upgrade(today, name)
+		people.awaitRequests()
+		if name == "b1" { // old and new brokers, verified by the old build and the new one
+			l.verifyRecords(old)
+			l.verifyRecords(today)
+		}
+	}
+	people.finish()
+	l.wantOneRecord(today, people.acknowledged)
+	l.readEverything(today).wantAll(t, before, "after the upgrade")
+	if t.Failed() {
+		return
+	}
+	t.Logf("%d requests and %d reads while brokers were upgraded, and no error", len(people.acknowledged), people.reads)
+	l.raiseRules(old, today)
+	l.readEverything(today).wantAll(t, before, "under newer rules")
+	l.upgradeHosts(today)
+	l.continueRequests(today)
+	if r == clientRelease {
+		l.runJob()
+	}
+	l.readOldFiles(old, today)
+	l.restoreOldBackup(today)
+}
+
+// verifyRecords has an auditor verify every broker's whole record with this build.
+func (l *usedDeployment) verifyRecords(b build) {
+	l.t.Helper()
+	waitFor(l.t, "every record is published", func() bool {
+		_, _, code := l.people["frank"].run(b, "audit", "verify")
+		return code == 0
+	})
+}
+
+// wantOneRecord checks that all brokers have the same record, with every acknowledged request at its index.
+func (l *usedDeployment) wantOneRecord(b build, kept map[uint64]broker.RequestID) {
+	l.t.Helper()
+	waitFor(l.t, "one root", func() bool {
+		roots := map[any]bool{}
+		for _, one := range l.readJSON(b, "frank", "audit", "verify") {
+			roots[one.(map[string]any)["root"]] = true
+		}
+		return len(roots) == 1
+	})
+	events := l.readJSON(b, "frank", "audit", "list")
+	for index, id := range kept {
+		if int(index) >= len(events) {
+			l.t.Fatalf("event %d was acknowledged, and there are %d", index, len(events))
+		}
+		leaf, err := json.Marshal(events[index])
+		must(l.t, err)
+		var filed struct{ Proof statement.Proof }
+		must(l.t, json.Unmarshal(leaf, &filed))
+		if got := broker.StemOf(filed.Proof.Hash()).Request(); got != id {
+			l.t.Errorf("event %d was acknowledged as %s and is %s", index, id, leaf)
+		}
+	}
+	for _, name := range brokerNames {
+		if text := l.brokers[name].log.String(); strings.Contains(text, "differs") || strings.Contains(text, "panic") {
+			l.t.Errorf("%s says\n%s", name, text)
+		}
+	}
+}
+
+// upgradeHosts runs this build on every machine. db1 also reboots without any contact to brokers: its open grants then
+// follow from its disk alone.
+func (l *usedDeployment) upgradeHosts(b build) {
+	l.t.Helper()
+	refused := map[string][]string{}
+	for name, m := range l.machines {
+		refused[name] = m.names("lib/pim-ssh/host/aside")
+		if m.cmd != nil {
+			m.stop(l.t)
+		}
+		if name == "db1" {
+			m.write("etc/pim-ssh/host.yaml",
+				"exempt: [{account: backup, as: root, commands: [/usr/bin/rsync --server]}]\nbroker: 127.0.0.1:1\n")
+			must(l.t, os.RemoveAll(m.path("run/pim-ssh")))
+			m.systemd.reboot()
+		}
+		m.log.reset()
+		m.runAgent(b)
+	}
+	l.awaitOpen("db1", "open")
+	l.awaitOpen("db1", "coded")
+	l.awaitLog("gone", "removed")
+	for host, ended := range map[string][]string{"db1": {"void", "pending", "scheduled"},
+		"web1": {"revoked", "returned"}, "gone": {"removed"}} {
+		for _, what := range ended {
+			if l.machines[host].isOpen(l.stems[what]) {
+				l.t.Errorf("%s stands on %s under this build", what, host)
+			}
+		}
+	}
+	m := l.machines["db1"]
+	m.stop(l.t)
+	m.write("etc/pim-ssh/host.yaml", "")
+	m.runAgent(b)
+	for name, m := range l.machines {
+		if now := m.names("lib/pim-ssh/host/aside"); !slices.Equal(now, refused[name]) {
+			l.t.Errorf("%s rejected files of its own disk: it set %v aside\n%s", name, now, &m.log)
+		}
+	}
+}
+
+// continueRequests goes on with everything that was begun before the upgrade.
+func (l *usedDeployment) continueRequests(b build) {
+	l.t.Helper()
+	alice := l.people["alice"]
+	alice.mustRun(b, 0, "cert", "g-"+l.stems["open"])
+	alice.mustRun(b, 6, "cert", "g-"+l.stems["revoked"])
+	l.approve(b, "pending", "carol")
+	l.awaitOpen("db1", "pending")
+	l.ask(b, "coded again", "alice", "coded@db1", "--ticket", "INC-43", "--for", "10m", "--totp", l.phone.recovery[0])
+	l.people["bob"].mustRun(b, 0, "revoke", "g-"+l.stems["emergency"], "--no-wait")
+	l.people["bob"].mustRun(b, 0, "review", "g-"+l.stems["emergency"], "--why", "read the log")
+	l.people["erin"].mustRun(b, 0, "return", "g-"+l.stems["scheduled"], "--no-wait")
+	l.enrolMachine(b, "late")
+	l.people["frank"].mustRun(b, 0, "audit", "verify", "--dir", filepath.Join(l.brokers["b1"].dir, "record"))
+}
+
+// readOldFiles reads files that people have: the policy as it was signed, and the examples of the released version.
+func (l *usedDeployment) readOldFiles(old, today build) {
+	l.t.Helper()
+	dave := l.people["dave"]
+	dave.mustRun(today, 0, "policy", "check", "policy.yaml")
+	dave.mustRun(today, 0, "policy", "diff", "policy.yaml")
+	dave.mustRun(today, 0, "policy", "test", old.example("scenarios.yaml"), "--policy", old.example("policy.yaml"))
+	dave.mustRun(today, 2, "policy", "reboot")
+	l.people["erin"].mustRun(today, 5, "request", "db-admin@db1", "--for", "10m", "--why", "nobody answers",
+		"--timeout", "1s")
+}
+
+// restoreOldBackup restores all brokers from a backup by the released version.
+func (l *usedDeployment) restoreOldBackup(b build) {
+	l.t.Helper()
+	l.restore(b, l.backup)
+	l.ask(b, "after the restore", "alice", "db-admin@db1", "--for", "1h")
+	l.approve(b, "after the restore", "bob")
+	l.awaitOpen("db1", "after the restore")
+	l.verifyRecords(b)
+	l.verifyEvidence(b)
+}

@@ -1,0 +1,43 @@
+package compat
+
+import (
+	"context"
+	"strconv"
+	"strings"
+
+	"pim-ssh/broker/event"
+)
+
+// raiseRules has an operator raise the rules to the newest. A broker of the released version does not run under them:
+// it says why, and stays stopped.
+func (l *usedDeployment) raiseRules(old, today build) {
+	l.t.Helper()
+	dave, next := l.people["dave"], strconv.Itoa(l.release.rules+1)
+	refused := func(hint string) {
+		l.t.Helper()
+		out, talk, code := dave.run(today, "cluster", "rules", next, "--yes")
+		if code != 7 || !strings.Contains(talk, hint) {
+			l.t.Errorf("rules %s: exit %d, want a hint %q\n%s%s", next, code, hint, out, talk)
+		}
+	}
+	l.upgrade(old, "b3")
+	refused("upgrade pim-brokerd on b3 first")
+	l.upgrade(today, "b3")
+	l.brokers["b3"].kill()
+	refused("start it, or: pim-ssh cluster remove b3")
+	l.serve(today, "b3")
+	l.awaitAnswer(today, "b3")
+	for rules := l.release.rules + 1; rules <= event.Rules; rules++ {
+		dave.mustRun(today, 0, "cluster", "rules", strconv.Itoa(rules), "--yes")
+	}
+	l.verifyRecords(today)
+	l.brokers["b3"].stop(l.t)
+	ctx, cancel := context.WithTimeout(l.t.Context(), timeout)
+	defer cancel()
+	text, err := old.program(ctx, "pim-brokerd", "run", "--config", l.brokers["b3"].config).CombinedOutput()
+	if err == nil || !strings.Contains(string(text), "written by a newer pim-brokerd") {
+		l.t.Errorf("%s goes on under rules %d: %v\n%s", l.release.version, event.Rules, err, text)
+	}
+	l.serve(today, "b3")
+	l.awaitAnswer(today, "b3")
+}

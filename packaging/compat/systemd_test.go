@@ -1,0 +1,263 @@
+package compat
+
+import (
+	"bufio"
+	"encoding/binary"
+	"fmt"
+	"io"
+	"io/fs"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/godbus/dbus/v5"
+)
+
+// systemd is a fake of PID 1 for a machine. It stores the transient units that an agent starts, gives each service a
+// cgroup, and reports units as systemd does. No timer ever fires: the windows are longer than the test.
+type systemd struct {
+	t     *testing.T
+	roots []string // cgroup hierarchies that systemd tracks processes in
+
+	mu      sync.Mutex
+	units   map[string]*unit
+	jobs    uint32
+	callers map[*caller]bool // connections that get JobRemoved
+}
+
+// unit is a transient unit with the properties it was started with.
+type unit struct {
+	properties map[string]dbus.Variant
+	started    uint64
+}
+
+// caller is one connection.
+type caller struct {
+	net.Conn
+	mu sync.Mutex
+}
+
+const manager = "org.freedesktop.systemd1.Manager"
+
+// newSystemd serves on the socket until the test ends.
+func newSystemd(t *testing.T, socket string) *systemd {
+	t.Helper()
+	s := &systemd{t: t, units: map[string]*unit{}, callers: map[*caller]bool{}}
+	for _, root := range []string{"/sys/fs/cgroup", "/sys/fs/cgroup/unified", "/sys/fs/cgroup/systemd"} {
+		if _, err := os.Stat(filepath.Join(root, "cgroup.procs")); err == nil {
+			s.roots = append(s.roots, root)
+		}
+	}
+	listener, err := net.Listen("unix", socket)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var serving sync.WaitGroup
+	serving.Go(func() {
+		for {
+			conn, err := listener.Accept()
+			if err != nil {
+				return
+			}
+			serving.Go(func() { s.serve(&caller{Conn: conn}) })
+		}
+	})
+	t.Cleanup(func() {
+		listener.Close()
+		s.mu.Lock()
+		for c := range s.callers {
+			c.Close()
+		}
+		s.mu.Unlock()
+		serving.Wait()
+		s.reboot()
+	})
+	return s
+}
+
+// reboot forgets every unit.
+func (s *systemd) reboot() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for name := range s.units {
+		s.removeGroup(name)
+	}
+	clear(s.units)
+}
+
+// serve answers one connection's calls in order.
+func (s *systemd) serve(c *caller) {
+	s.mu.Lock()
+	s.callers[c] = true
+	s.mu.Unlock()
+	defer func() {
+		s.mu.Lock()
+		delete(s.callers, c)
+		s.mu.Unlock()
+		c.Close()
+	}()
+	in := bufio.NewReader(c)
+	if err := authenticate(in, c); err != nil {
+		return
+	}
+	for {
+		call, err := dbus.DecodeMessage(in)
+		if err != nil {
+			return
+		}
+		answer, done, err := s.answer(call)
+		reply := &dbus.Message{Type: dbus.TypeMethodReply, Body: answer}
+		if err != nil {
+			reply.Type, reply.Body = dbus.TypeError, []any{err.Error()}
+		}
+		reply.Headers = map[dbus.HeaderField]dbus.Variant{dbus.FieldReplySerial: dbus.MakeVariant(call.Serial())}
+		if err != nil {
+			reply.Headers[dbus.FieldErrorName] = dbus.MakeVariant("org.freedesktop.systemd1.Refused")
+		}
+		c.send(reply)
+		if done != nil {
+			s.signal(done)
+		}
+	}
+}
+
+// authenticate is the server's half of D-Bus's handshake.
+func authenticate(in *bufio.Reader, out io.Writer) error {
+	for {
+		line, err := in.ReadString('\n')
+		if err != nil {
+			return err
+		}
+		answer := "ERROR\r\n"
+		switch words := strings.Fields(strings.TrimLeft(line, "\x00")); {
+		case len(words) == 1 && words[0] == "AUTH":
+			answer = "REJECTED EXTERNAL\r\n"
+		case len(words) > 1 && words[0] == "AUTH":
+			answer = "DATA\r\n"
+		case len(words) > 0 && words[0] == "DATA":
+			answer = "OK 0123456789abcdef0123456789abcdef\r\n"
+		case len(words) > 0 && words[0] == "BEGIN":
+			return nil
+		}
+		if _, err := io.WriteString(out, answer); err != nil {
+			return err
+		}
+	}
+}
+
+func (c *caller) send(m *dbus.Message) {
+	if len(m.Body) > 0 {
+		m.Headers[dbus.FieldSignature] = dbus.MakeVariant(dbus.SignatureOf(m.Body...))
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	_ = m.EncodeTo(c, binary.LittleEndian) // an error means that the connection is closed
+}
+
+// signal sends JobRemoved to all connections.
+func (s *systemd) signal(done []any) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for c := range s.callers {
+		c.send(&dbus.Message{Type: dbus.TypeSignal, Body: done, Headers: map[dbus.HeaderField]dbus.Variant{
+			dbus.FieldPath:      dbus.MakeVariant(dbus.ObjectPath("/org/freedesktop/systemd1")),
+			dbus.FieldInterface: dbus.MakeVariant(manager), dbus.FieldMember: dbus.MakeVariant("JobRemoved")}})
+	}
+}
+
+// answer handles a call. When it starts a job, done is the body of the JobRemoved signal.
+func (s *systemd) answer(call *dbus.Message) (answer, done []any, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	member, _ := call.Headers[dbus.FieldMember].Value().(string)
+	path, _ := call.Headers[dbus.FieldPath].Value().(dbus.ObjectPath)
+	switch member {
+	case "Get":
+		state := "inactive"
+		if s.units[unitAt(path)] != nil {
+			state = "active"
+		}
+		return []any{dbus.MakeVariant(state)}, nil, nil
+	case "GetAll":
+		return []any{s.read(unitAt(path))}, nil, nil
+	case "ListUnitsByPatterns":
+		return []any{s.list()}, nil, nil
+	case "StartTransientUnit":
+		name := call.Body[0].(string)
+		if err := s.start(name, call.Body[2], call.Body[3]); err != nil {
+			return nil, nil, err
+		}
+		return s.job(name)
+	case "StopUnit":
+		name := call.Body[0].(string)
+		s.removeGroup(name)
+		delete(s.units, name)
+		return s.job(name)
+	default:
+		return nil, nil, nil
+	}
+}
+
+func (s *systemd) job(name string) (answer, done []any, err error) {
+	s.jobs++
+	path := dbus.ObjectPath(fmt.Sprintf("/org/freedesktop/systemd1/job/%d", s.jobs))
+	return []any{path}, []any{s.jobs, path, name, "done"}, nil
+}
+
+// start stores a unit and its auxiliary ones. A service gets a cgroup; a timer's service does not run yet.
+func (s *systemd) start(name string, properties, auxiliary any) error {
+	s.units[name] = &unit{propertiesOf(properties), monotonic()}
+	for _, one := range auxiliary.([][]any) {
+		s.units[one[0].(string)] = &unit{propertiesOf(one[1]), monotonic()}
+	}
+	if strings.HasSuffix(name, ".timer") {
+		return nil
+	}
+	for _, root := range s.roots {
+		if err := os.MkdirAll(root+groupOf(name), 0o755); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func propertiesOf(list any) map[string]dbus.Variant {
+	properties := map[string]dbus.Variant{}
+	for _, one := range list.([][]any) {
+		properties[one[0].(string)] = one[1].(dbus.Variant)
+	}
+	return properties
+}
+
+func groupOf(unit string) string { return "/system.slice/" + unit }
+
+// removeGroup removes a unit's cgroup and those in it. No process is in them, because nobody logs in here.
+func (s *systemd) removeGroup(name string) {
+	for _, root := range s.roots {
+		var dirs []string
+		_ = filepath.WalkDir(root+groupOf(name), func(path string, entry fs.DirEntry, err error) error {
+			if err == nil && entry.IsDir() {
+				dirs = append(dirs, path)
+			}
+			return nil
+		})
+		for _, dir := range slices.Backward(dirs) {
+			if err := os.Remove(dir); err != nil {
+				s.t.Errorf("cgroup of %s: %v", name, err)
+			}
+		}
+	}
+}
+
+func (s *systemd) list() [][]any {
+	list := [][]any{}
+	for name := range s.units {
+		list = append(list, []any{name, "", "loaded", "active", "running", "", dbus.ObjectPath("/"), uint32(0), "",
+			dbus.ObjectPath("/")})
+	}
+	return list
+}

@@ -1,0 +1,87 @@
+package compat
+
+import (
+	"encoding/hex"
+	"path"
+	"strings"
+	"time"
+
+	"github.com/godbus/dbus/v5"
+	"golang.org/x/sys/unix"
+)
+
+// unitAt is the unit of an object path: go-systemd writes every character but letters and digits as _ and two hex
+// digits.
+func unitAt(object dbus.ObjectPath) string {
+	var name strings.Builder
+	for rest := path.Base(string(object)); rest != ""; {
+		if rest[0] == '_' && len(rest) > 2 {
+			if letter, err := hex.DecodeString(rest[1:3]); err == nil {
+				name.Write(letter)
+				rest = rest[3:]
+				continue
+			}
+		}
+		name.WriteByte(rest[0])
+		rest = rest[1:]
+	}
+	return name.String()
+}
+
+// execStart is a command of a service as systemd returns it, with times and exit status, which are 0 before it runs.
+type execStart struct {
+	Path                       string
+	Args                       []string
+	IgnoreFailure              bool
+	Began, BeganAt, Left, Lost uint64
+	PID                        uint32
+	Code, Status               int32
+}
+
+// read returns a unit's properties under the names that systemd uses in its answers.
+func (s *systemd) read(name string) map[string]dbus.Variant {
+	text := map[string]dbus.Variant{}
+	u := s.units[name]
+	if u == nil {
+		return text
+	}
+	for property, value := range u.properties {
+		if _, nested := value.Value().([][]any); !nested { // systemd returns those in another form
+			text[property] = value
+		}
+	}
+	if lines, given := u.properties["ExecStart"]; given {
+		text["ExecStart"] = dbus.MakeVariant(readLines(lines.Value().([][]any)))
+	}
+	if calendar, given := u.properties["TimersCalendar"]; given {
+		at, err := time.Parse("2006-01-02 15:04:05 MST", calendar.Value().([][]any)[0][1].(string))
+		if err != nil {
+			s.t.Errorf("%s: %v", name, err)
+		}
+		text["NextElapseUSecRealtime"] = dbus.MakeVariant(uint64(at.UnixMicro()))
+		text["NextElapseUSecMonotonic"] = dbus.MakeVariant(u.started +
+			u.properties["TimersMonotonic"].Value().([][]any)[0][1].(uint64))
+		text["Unit"] = dbus.MakeVariant(strings.TrimSuffix(name, ".timer") + ".service")
+	} else {
+		text["ControlGroup"] = dbus.MakeVariant(groupOf(name))
+		text["Delegate"], text["SendSIGKILL"] = dbus.MakeVariant(true), dbus.MakeVariant(true)
+	}
+	return text
+}
+
+func readLines(given [][]any) []execStart {
+	var lines []execStart
+	for _, one := range given {
+		lines = append(lines, execStart{Path: one[0].(string), Args: one[1].([]string), IgnoreFailure: one[2].(bool)})
+	}
+	return lines
+}
+
+// monotonic is the clock that timers count, in microseconds.
+func monotonic() uint64 {
+	var now unix.Timespec
+	if err := unix.ClockGettime(unix.CLOCK_MONOTONIC, &now); err != nil {
+		return 0
+	}
+	return uint64(now.Nano() / 1000)
+}

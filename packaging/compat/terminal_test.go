@@ -1,0 +1,85 @@
+package compat
+
+import (
+	"context"
+	"crypto/hmac"
+	"crypto/sha1"
+	"encoding/base32"
+	"encoding/binary"
+	"fmt"
+	"os"
+	"regexp"
+	"strings"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+var shownSecret = regexp.MustCompile(`secret=([A-Z2-7]+)`)
+
+// phone makes a person's codes.
+type phone struct {
+	seed     []byte
+	used     int64    // the step of 30 s whose code was used last
+	recovery []string // recovery codes
+}
+
+// enrolCodes has a person enrol codes on a terminal.
+func (d *person) enrolCodes(b build) *phone {
+	d.t.Helper()
+	near, far := d.terminal()
+	defer near.Close()
+	ctx, cancel := context.WithTimeout(d.t.Context(), timeout)
+	defer cancel()
+	cmd := d.command(ctx, b, "totp", "enrol")
+	var printed, text strings.Builder
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = far, &printed, &text
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
+	must(d.t, cmd.Start())
+	far.Close()
+	var p *phone
+	var shown strings.Builder
+	for buffer := make([]byte, 4096); ; {
+		n, err := near.Read(buffer)
+		shown.Write(buffer[:n])
+		if err != nil {
+			break
+		}
+		if secret := shownSecret.FindStringSubmatch(shown.String()); p == nil && secret != nil &&
+			strings.HasSuffix(shown.String(), "shows now: ") {
+			seed, err := base32.StdEncoding.WithPadding(base32.NoPadding).DecodeString(secret[1])
+			must(d.t, err)
+			p = &phone{seed: seed}
+			fmt.Fprintln(near, p.code())
+		}
+	}
+	if err := cmd.Wait(); err != nil || p == nil {
+		d.t.Fatalf("totp enrol: %v\n%s%s", err, &shown, &text)
+	}
+	p.recovery = strings.Fields(printed.String())
+	return p
+}
+
+// terminal is a pseudo-terminal: the near end is the test's.
+func (d *person) terminal() (near, far *os.File) {
+	d.t.Helper()
+	near, err := os.OpenFile("/dev/ptmx", os.O_RDWR, 0)
+	must(d.t, err)
+	must(d.t, unix.IoctlSetPointerInt(int(near.Fd()), unix.TIOCSPTLCK, 0))
+	n, err := unix.IoctlGetInt(int(near.Fd()), unix.TIOCGPTN)
+	must(d.t, err)
+	far, err = os.OpenFile(fmt.Sprintf("/dev/pts/%d", n), os.O_RDWR|syscall.O_NOCTTY, 0)
+	must(d.t, err)
+	return near, far
+}
+
+// code is the current code, or the next one if that was used, by RFC 6238.
+func (p *phone) code() string {
+	p.used = max(p.used+1, time.Now().Unix()/30)
+	mac := hmac.New(sha1.New, p.seed)
+	_ = binary.Write(mac, binary.BigEndian, p.used)
+	sum := mac.Sum(nil)
+	at := sum[len(sum)-1] & 15
+	return fmt.Sprintf("%06d", binary.BigEndian.Uint32(sum[at:])&0x7fffffff%1000000)
+}

@@ -1,0 +1,218 @@
+package compat
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"filippo.io/age"
+)
+
+// usedDeployment is a deployment with requests in every state.
+type usedDeployment struct {
+	*deployment
+	release    release           // that made it
+	stems      map[string]string // by name, of a request r-STEM and its grant g-STEM
+	phone      *phone            // alice's
+	backup     string            // file; age is the key file for it
+	age        string
+	custodians []string // the flags by which they sign a restore, once the policy has custodians
+}
+
+// newUsedDeployment makes a deployment that has one of each thing that is stored.
+func newUsedDeployment(t *testing.T, r release, b build) *usedDeployment {
+	t.Helper()
+	l := &usedDeployment{deployment: newDeployment(t, b), release: r, stems: map[string]string{}}
+	dave := l.people["dave"]
+	for _, name := range brokerNames {
+		l.awaitAnswer(b, name)
+	}
+	for name, tier := range map[string]string{"db1": "db", "web1": "web", "gone": "db"} {
+		l.enrol(b, name, tier)
+	}
+	l.restoreOnce(b)
+	l.makeRequests(b)
+	l.ask(b, "removed", "erin", "db-admin@gone", "--for", "1h")
+	l.approve(b, "removed", "bob")
+	l.awaitOpen("gone", "removed")
+	dave.mustRun(b, 0, "host", "remove", "gone", "--why", "its disk was stolen", "--yes")
+	l.awaitLog("gone", "removed")
+	// for a machine that enrols after the upgrade
+	dave.mustRun(b, 0, "host", "token", "late", "--label", "tier=db", "-o", "late.token")
+	l.revise(b)
+	if r.rules >= 5 {
+		l.useOversight(b)
+	}
+	waitFor(l.t, "the revision is in the record", func() bool {
+		text, _, _ := l.people["frank"].run(b, "audit", "list")
+		return strings.Contains(text, "policy revision 2")
+	})
+	l.backup = l.backUp(b, "last")
+	return l
+}
+
+// enrol makes a token and enrols a machine with it.
+func (l *usedDeployment) enrol(b build, name, tier string) {
+	l.t.Helper()
+	dave := l.people["dave"]
+	dave.mustRun(b, 0, "host", "token", name, "--label", "tier="+tier, "--address", name, "-o", name+".token")
+	l.enrolMachine(b, name)
+}
+
+// enrolMachine enrols a machine with the token that dave has, by any build.
+func (l *usedDeployment) enrolMachine(b build, name string) {
+	l.t.Helper()
+	m := newMachine(l.t, name)
+	l.machines[name] = m
+	write(l.t, m.path("token"), read(l.t, l.people["dave"].file(name+".token")))
+	m.mustRun(b, "enrol", m.path("token"))
+	m.runAgent(b)
+	l.awaitLog(name, "msg=enrolled host="+name)
+}
+
+// awaitLog waits until a host has logged something.
+func (l *usedDeployment) awaitLog(name, what string) {
+	l.t.Helper()
+	waitFor(l.t, name+" says "+what, func() bool { return strings.Contains(l.machines[name].log.String(), what) })
+}
+
+// awaitOpen waits until a host has opened a grant.
+func (l *usedDeployment) awaitOpen(host, what string) {
+	l.t.Helper()
+	waitFor(l.t, what+" stands on "+host, func() bool { return l.machines[host].isOpen(l.stems[what]) })
+}
+
+// isOpen reports whether the machine has a grant's record, without which nobody gets in.
+func (m *machine) isOpen(stem string) bool {
+	_, err := os.Stat(m.path(filepath.Join("run/pim-ssh/open", stem+".json")))
+	return err == nil
+}
+
+// ask files a request and stores its id under a name.
+func (l *usedDeployment) ask(b build, what, person string, words ...string) {
+	l.t.Helper()
+	text := l.people[person].mustRun(b, 0, append([]string{"request", "--why", what + ", INC-42", "--no-wait"},
+		words...)...)
+	l.addID(what, text)
+}
+
+func (l *usedDeployment) addID(what, text string) {
+	l.t.Helper()
+	id, _, _ := strings.Cut(text, "\n")
+	stem, is := strings.CutPrefix(id, "r-")
+	if !is || len(stem) != 26 {
+		l.t.Fatalf("%s: no id in %q", what, text)
+	}
+	l.stems[what] = stem
+}
+
+func (l *usedDeployment) approve(b build, what, person string) {
+	l.t.Helper()
+	l.people[person].mustRun(b, 0, "approve", "r-"+l.stems[what], "--yes", "--why", "seen")
+}
+
+// restoreOnce leaves a grant open, makes a backup, and restores all three brokers from it, which makes the grant void
+// for ever.
+func (l *usedDeployment) restoreOnce(b build) {
+	l.t.Helper()
+	l.ask(b, "void", "alice", "db-admin@db1", "--for", "2h")
+	l.approve(b, "void", "bob")
+	l.awaitOpen("db1", "void")
+	l.awaitEvent(b, "void", "GrantOpened")
+	l.ageKey()
+	l.restore(b, l.backUp(b, "first"))
+	l.awaitLog("db1", "epoch=1")
+}
+
+// awaitEvent waits until a broker has published an event of a request.
+func (l *usedDeployment) awaitEvent(b build, what, kind string) {
+	l.t.Helper()
+	waitFor(l.t, kind+" of "+what+" is in the record", func() bool {
+		text, _, _ := l.people["frank"].run(b, "audit", "show", "r-"+l.stems[what])
+		return strings.Contains(text, kind)
+	})
+}
+
+// ageKey makes a key as age-keygen does.
+func (l *usedDeployment) ageKey() {
+	l.t.Helper()
+	key, err := age.GenerateX25519Identity()
+	must(l.t, err)
+	l.age = l.people["dave"].file("age.key")
+	write(l.t, l.age, key.String()+"\n")
+	write(l.t, l.age+".pub", key.Recipient().String())
+}
+
+func (l *usedDeployment) backUp(b build, name string) string {
+	l.t.Helper()
+	l.people["dave"].mustRun(b, 0, "cluster", "backup", name, "--to", read(l.t, l.age+".pub"))
+	return name
+}
+
+// restore restores all brokers from a backup that an operator signed.
+func (l *usedDeployment) restore(b build, backup string) {
+	l.t.Helper()
+	dave, next := l.people["dave"], backup+".restore"
+	for _, name := range brokerNames {
+		l.brokers[name].stop(l.t)
+		l.brokerd(b, "quarantine", "--dir", l.brokers[name].dir)
+	}
+	dave.mustRun(b, 0, append([]string{"cluster", "restore", backup, "--identity", l.age, "--why", "a drill",
+		"--despite", "it is one", "--yes", "-o", next}, l.custodians...)...)
+	for _, name := range brokerNames {
+		l.brokerd(b, "restore", dave.file(next), "--dir", l.brokers[name].dir)
+		l.serve(b, name)
+	}
+	for _, name := range brokerNames {
+		l.awaitAnswer(b, name)
+	}
+	begun := time.Now().Unix() // statements count from the next second on
+	waitFor(l.t, "the next second", func() bool { return time.Now().Unix() > begun })
+}
+
+// makeRequests has people make requests of every kind, in every state.
+func (l *usedDeployment) makeRequests(b build) {
+	l.t.Helper()
+	l.ask(b, "open", "alice", "db-admin@db1", "--for", "1h")
+	l.approve(b, "open", "bob")
+	l.people["alice"].mustRun(b, 0, "cert", "g-"+l.stems["open"])
+	l.addID("extension", l.people["alice"].mustRun(b, 0, "extend", "g-"+l.stems["open"], "--for", "1h", "--why",
+		"still copying", "--no-wait"))
+	l.approve(b, "extension", "carol")
+	l.ask(b, "pending", "alice", "root@db1", "--for", "30m")
+	l.approve(b, "pending", "bob")
+	l.ask(b, "scheduled", "erin", "db-admin@db1", "--at", "+2h")
+	l.approve(b, "scheduled", "gwen")
+	l.ask(b, "revoked", "alice", "web-deploy@web1", "--for", "2h")
+	l.people["alice"].mustRun(b, 0, "cert", "g-"+l.stems["revoked"])
+	l.awaitOpen("web1", "revoked")
+	l.people["dave"].mustRun(b, 0, "revoke", "g-"+l.stems["revoked"], "--why", "a drill")
+	l.ask(b, "returned", "erin", "web-deploy@web1", "--for", "2h")
+	l.people["erin"].mustRun(b, 0, "return", "g-"+l.stems["returned"], "--no-wait")
+	l.ask(b, "denied", "erin", "db-admin@db1", "--for", "2h")
+	l.people["carol"].mustRun(b, 0, "deny", "r-"+l.stems["denied"], "--yes", "--why", "not today")
+	l.ask(b, "withdrawn", "erin", "db-admin@db1", "--for", "3h")
+	l.people["erin"].mustRun(b, 0, "withdraw", "r-"+l.stems["withdrawn"])
+	l.ask(b, "emergency", "erin", "rescue@web1")
+	l.people["mallory"].mustRun(b, 4, "request", "db-admin@db1", "--why", "please", "--no-wait")
+	l.phone = l.people["alice"].enrolCodes(b)
+	l.ask(b, "coded", "alice", "coded@db1", "--ticket", "INC-42", "--totp", l.phone.code())
+	l.approve(b, "coded", "gwen")
+	l.awaitOpen("db1", "open")
+	l.awaitOpen("db1", "coded")
+}
+
+// revise has dave publish a second revision of the policy.
+func (l *usedDeployment) revise(b build) {
+	l.t.Helper()
+	dave := l.people["dave"]
+	text := strings.Replace(read(l.t, dave.file("policy.yaml")), "longest: 4h", "longest: 5h", 1)
+	if l.release.rules >= 5 {
+		text += l.fieldsOfVersion4()
+	}
+	write(l.t, dave.file("policy.yaml"), text)
+	dave.mustRun(b, 0, "policy", "sign", "policy.yaml", "-o", "chain2")
+	dave.mustRun(b, 0, "policy", "apply", "chain2")
+}

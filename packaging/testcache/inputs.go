@@ -1,0 +1,74 @@
+// Package testcache makes go test's cache depend on all files of the module. Tests that build programs call it first,
+// because they depend on more than the packages that they import.
+package testcache
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+)
+
+// Module makes a test run again once any file of this module has changed, by reading its directories: the cache stores
+// which directories a test has read, with the times of their files.
+func Module() error {
+	top, err := Top()
+	if err != nil {
+		return err
+	}
+	return read(top)
+}
+
+// Top returns the module's directory, in which go test runs each test. A test's own source path would not do: the
+// Makefile builds with -trimpath.
+func Top() (string, error) {
+	top, err := os.Getwd()
+	for ; err == nil; top = filepath.Dir(top) {
+		if _, err := os.Stat(filepath.Join(top, "go.mod")); err == nil {
+			return top, nil
+		}
+		if top == "/" {
+			return "", errors.New("go.mod: not above this directory")
+		}
+	}
+	return "", err
+}
+
+// read reads everything below top except what builds leave there.
+func read(top string) error {
+	names, err := listUncached(top)
+	if err != nil {
+		return err
+	}
+	for _, name := range names {
+		if name == "build" || strings.HasPrefix(name, ".") {
+			continue
+		}
+		err := filepath.WalkDir(filepath.Join(top, name), func(_ string, _ fs.DirEntry, err error) error { return err })
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// listUncached lists a directory by system calls, which the test cache does not see: the top folder has directories
+// that each build changes.
+func listUncached(dir string) (names []string, err error) {
+	fd, err := syscall.Open(dir, syscall.O_RDONLY|syscall.O_DIRECTORY|syscall.O_CLOEXEC, 0)
+	if err != nil {
+		return nil, &fs.PathError{Op: "open", Path: dir, Err: err}
+	}
+	defer syscall.Close(fd)
+	for buffer := make([]byte, 8192); ; {
+		n, err := syscall.ReadDirent(fd, buffer)
+		if err != nil || n <= 0 {
+			slices.Sort(names)
+			return names, err
+		}
+		_, _, names = syscall.ParseDirent(buffer[:n], -1, names)
+	}
+}
