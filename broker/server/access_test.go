@@ -106,7 +106,7 @@ func newAccessTable(t *testing.T) *accessTable {
 	})
 	s.enrol("db9", "db")
 	s.mustSubmit(s.removalOf("db9"))
-	s.must(s.record.publish())
+	s.must(s.record.Once())
 
 	stranger := brokertest.New(t, nil)
 	foreign := s.reader("alice")

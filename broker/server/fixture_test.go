@@ -20,6 +20,7 @@ import (
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/server/chunks"
+	"pim-ssh/broker/server/publish"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cluster"
 	"pim-ssh/cluster/storage"
@@ -31,7 +32,7 @@ type testBroker struct {
 	deployment *brokertest.Deployment
 	node       *cluster.Node
 	server     *Server
-	record     *Publisher // a test publishes it
+	record     *publish.Publisher // a test publishes it
 	listener   *Listener
 	address    string
 	hosts      map[statement.HostName]ed25519.PrivateKey
@@ -57,7 +58,7 @@ func newTestBroker(t testing.TB, edit func(*policy.Document), adjust func(*Serve
 		}
 	})
 	s.openNode(listener)
-	s.record = &Publisher{Dir: t.TempDir(), Key: s.deployment.LogKey, Events: s.node, Bundles: s.node,
+	s.record = &publish.Publisher{Dir: t.TempDir(), Key: s.deployment.LogKey, Events: s.node, Bundles: s.node,
 		Log: slog.New(slog.NewTextHandler(t.Output(), nil))}
 	store, err := chunks.Open(chunks.Config{Dir: t.TempDir(), Now: brokertest.Now, Log: s.record.Log})
 	s.must(err)

@@ -8,7 +8,7 @@ import (
 
 func TestPeopleDoNotWaitBehindTheHandshakesOfHosts(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
-	s.must(s.record.publish())
+	s.must(s.record.Once())
 	for range cap(s.listener.hostHandshakes) {
 		s.listener.hostHandshakes <- struct{}{}
 	}

@@ -72,13 +72,13 @@ func (h reconnection) measure(t testing.TB) reconnectCost {
 			ends = append(ends, grant("erin", some))
 		}
 	}
-	s.must(s.record.publish())
+	s.must(s.record.Once())
 	known := fleet.Config{Chain: s.deployment.Chain.Proofs()}
 	if h.missed > 0 {
 		after := s.events() - 1
 		known.After, known.Seen = &after, s.newestHead()
 		s.addUnrelatedEvents(h.missed)
-		s.must(s.record.publish())
+		s.must(s.record.Once())
 	}
 	hosts := s.startHosts(known, names)
 	c := reconnectAll(hosts)
@@ -239,7 +239,7 @@ func BenchmarkTenThousandHostsReconnectAtOnce(b *testing.B) {
 func BenchmarkEventWithAThousandHostStreams(b *testing.B) {
 	s := newTestBroker(b, nil, nil)
 	names := s.enrolAll(1000)
-	s.must(s.record.publish())
+	s.must(s.record.Once())
 	const events = 320
 	cost := func() time.Duration {
 		used := fleet.CPUTime()

@@ -188,7 +188,7 @@ func TestReadsBySignIn(t *testing.T) {
 			t.Errorf("%d hosts, want %d: %v", len(hosts.Hosts), want, err)
 		}
 	}
-	d.must(d.record.publish())
+	d.must(d.record.Once())
 	ada := d.signIn("ada@corp", "id-ada", "audit")
 	if d.checkpoint(ada.Client); len(ada.events()) != int(d.events()) {
 		t.Error("an auditor by group does not get every event")

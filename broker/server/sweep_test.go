@@ -10,6 +10,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/audit/replay"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/brokertest/logtest"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
@@ -74,19 +75,22 @@ func TestSweepRecordsOnlyWhatHasEnded(t *testing.T) {
 }
 
 // testCluster decides what is proposed, without other brokers.
-type testCluster struct{ *testLog }
+type testCluster struct {
+	*logtest.Live
+	t *testing.T
+}
 
 func (p testCluster) ReadLinearizableAsLeader(_ context.Context, fn func(*fsm.State)) error {
 	return p.ReadStale(fn)
 }
 
 func (p testCluster) Propose(_ context.Context, command fsm.Command) (fsm.Outcome, error) {
-	decided, err := fsm.Decide(p.state, command.WithRulesOf(p.state))
+	decided, err := fsm.Decide(p.State, command.WithRulesOf(p.State))
 	for _, e := range decided.Events {
 		leaf, err := event.Encode(e)
 		must(p.t, err)
-		p.leaves = append(p.leaves, leaf)
-		fsm.Evolve(p.state, e)
+		p.Leaves = append(p.Leaves, leaf)
+		fsm.Evolve(p.State, e)
 	}
 	return decided.Outcome, err
 }
@@ -109,8 +113,8 @@ func TestSweepChecksTheHoursOfAScheduledStart(t *testing.T) {
 			role.Hours = &policy.Hours{Zone: "Europe/Berlin", Weekly: []policy.Span{{From: from, Until: from + 1}}}
 			doc.Roles["db-admin"] = role
 		})
-		log := newTestLog(t, d)
-		log.file(d.Enrolment("db1", "web", brokertest.Key(t)))
+		log := testCluster{logtest.NewLive(t, d), t}
+		log.File(d.Enrolment("db1", "web", brokertest.Key(t)))
 		ask := d.Ask("alice", "db-admin", "db1", 60, brokertest.Key(t), func(r *statement.Request) { r.At = start })
 		for _, p := range []statement.Proof{ask,
 			d.Ask("erin", "db-admin", "db1", 60, brokertest.Key(t), func(r *statement.Request) { r.At = start })} {
@@ -120,20 +124,20 @@ func TestSweepChecksTheHoursOfAScheduledStart(t *testing.T) {
 		log.fileJudged(d.Ask("alice", "db-admin", "db1", 60, brokertest.Key(t), func(r *statement.Request) {
 			r.Expires = start
 		}), broker.ProposerChecks{Hours: true})
-		sweep := &Sweep{Cluster: testCluster{log}, Now: func() statement.Time { return start + 10 },
+		sweep := &Sweep{Cluster: log, Now: func() statement.Time { return start + 10 },
 			Log: slog.New(slog.DiscardHandler)}
 		sweep.once(t.Context())
-		e, err := event.Decode(log.leaves[len(log.leaves)-1])
+		e, err := event.Decode(log.Leaves[len(log.Leaves)-1])
 		must(t, err)
 		if judged := event.ChecksOf(e); e.Head().Kind != want || judged.Hours != within ||
 			judged.Local != clock.Format("Mon 15:04") {
-			t.Errorf("%t: %s %+v: %s", within, e.Head().Kind, judged, log.leaves[len(log.leaves)-1])
+			t.Errorf("%t: %s %+v: %s", within, e.Head().Kind, judged, log.Leaves[len(log.Leaves)-1])
 		}
-		if log.state.Due(start + 10) {
+		if log.State.Due(start + 10) {
 			t.Error("the start is still due")
 		}
 		auditor := replay.NewReplay(start + 10)
-		for i, leaf := range log.leaves {
+		for i, leaf := range log.Leaves {
 			if _, err := auditor.Take(leaf); err != nil {
 				t.Fatalf("an audit refuses event %d: %v", i, err)
 			}
@@ -142,7 +146,7 @@ func TestSweepChecksTheHoursOfAScheduledStart(t *testing.T) {
 }
 
 // fileJudged files a statement with the results of the proposer's checks.
-func (g *testLog) fileJudged(p statement.Proof, j broker.ProposerChecks) {
+func (g testCluster) fileJudged(p statement.Proof, j broker.ProposerChecks) {
 	g.t.Helper()
 	command, err := fsm.CommandFor(p, brokertest.Now())
 	must(g.t, err)
@@ -150,14 +154,21 @@ func (g *testLog) fileJudged(p statement.Proof, j broker.ProposerChecks) {
 		j.Code.Seed = statement.HashOf([]byte("x")) // the only seed there is
 	}
 	command.Checks = j
-	decided, _ := fsm.Decide(g.state, command.WithRulesOf(g.state))
+	decided, _ := fsm.Decide(g.State, command.WithRulesOf(g.State))
 	if len(decided.Events) == 0 {
 		g.t.Fatal("nothing came of it")
 	}
 	for _, e := range decided.Events {
 		leaf, err := event.Encode(e)
 		must(g.t, err)
-		g.leaves = append(g.leaves, leaf)
-		fsm.Evolve(g.state, e)
+		g.Leaves = append(g.Leaves, leaf)
+		fsm.Evolve(g.State, e)
+	}
+}
+
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"pim-ssh/broker/server"
 	"pim-ssh/broker/server/history"
 	"pim-ssh/broker/server/notify"
+	"pim-ssh/broker/server/publish"
 )
 
 // tileTimeout is how long another broker may take to send a tile. A host may be waiting for it.
@@ -19,7 +20,7 @@ const tileTimeout = 2 * time.Second
 
 // readers are the parts that must be done with events before these are dropped.
 type readers struct {
-	record   *server.Publisher
+	record   *publish.Publisher
 	history  history.Runner
 	notifier *notify.Notifier
 }

@@ -27,6 +27,7 @@ import (
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/server"
 	"pim-ssh/broker/server/chunks"
+	"pim-ssh/broker/server/publish"
 	"pim-ssh/broker/statement"
 	"pim-ssh/certs/signer"
 	"pim-ssh/cluster"
@@ -147,7 +148,7 @@ func (m *member) run(stopSignal context.Context, node *cluster.Node, ready func(
 	defer stop()
 	parts, ctx := errgroup.WithContext(running)
 	published := make(chan struct{})
-	record := &server.Publisher{Dir: filepath.Join(m.config.Dir, recordDir), Key: m.secrets.log, Events: node,
+	record := &publish.Publisher{Dir: filepath.Join(m.config.Dir, recordDir), Key: m.secrets.log, Events: node,
 		Bundles: node, Log: m.log, Others: m.othersTiles, Published: published}
 	oversight, decisions := newOversight(m, os.Getenv("CREDENTIALS_DIRECTORY")), newTimedCluster(node)
 	m.pieces = m.openPieces()

@@ -30,6 +30,7 @@ import (
 	"pim-ssh/pam/doctor/health"
 	"pim-ssh/pam/enforce"
 	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/expiry"
 	"pim-ssh/pam/groups"
 	"pim-ssh/pam/recording/protocol"
 	"pim-ssh/pam/recording/sealing"
@@ -143,7 +144,7 @@ func run(ctx context.Context) error {
 	a, err := agent.New(ctx, agent.Config{
 		Ledger: l, Spool: m.spool, Observer: observers{reporter, sealer}, Recorder: sealer, Connection: follower,
 		Tools: tools, Clock: clocks, Log: log,
-		Units: system.Systemd{Hierarchies: m.cgroups, Monotonic: clockOf(unix.CLOCK_MONOTONIC),
+		Units: expiry.Systemd{Hierarchies: m.cgroups, Monotonic: clockOf(unix.CLOCK_MONOTONIC),
 			Sleep: programs.Sleep, Systemctl: programs.Systemctl, Rm: programs.Rm},
 		Names: groups.NameService{Getent: programs.Getent, ID: programs.ID, Switch: "/etc/nsswitch.conf",
 			Cache: "/run/nscd/socket", UserDB: enforce.UserDBDir},

@@ -17,6 +17,7 @@ import (
 	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/clock"
 	"pim-ssh/pam/doctor/finding"
+	"pim-ssh/pam/expiry"
 	"pim-ssh/pam/groups"
 	"pim-ssh/pam/storage"
 	"pim-ssh/pam/sudoers"
@@ -24,10 +25,10 @@ import (
 )
 
 // Units runs the processes of each grant in a unit and ends them when the window is over, whether or not the agent
-// lives. system.Systemd implements it.
+// lives. expiry.Systemd implements it.
 type Units interface {
 	// Open is idempotent, and keeps a unit that is active already.
-	Open(ctx context.Context, w system.Window) (system.Cgroup, error)
+	Open(ctx context.Context, w expiry.Window) (system.Cgroup, error)
 	// Cgroup finds a unit's cgroup without asking another process.
 	Cgroup(stem broker.Stem) (cgroup system.Cgroup, exists bool)
 	// Close returns when no process in the unit lives.

@@ -14,6 +14,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/watch"
+	"pim-ssh/pam/expiry"
 	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/module/wire"
 	"pim-ssh/pam/storage"
@@ -313,7 +314,7 @@ type wakingUnits struct {
 	a *testAgent
 }
 
-func (u wakingUnits) Open(ctx context.Context, w system.Window) (system.Cgroup, error) {
+func (u wakingUnits) Open(ctx context.Context, w expiry.Window) (system.Cgroup, error) {
 	u.a.wake.Set()
 	return u.Units.Open(ctx, w)
 }
@@ -325,7 +326,7 @@ type slowUnits struct {
 	openedBesideOther int
 }
 
-func (u *slowUnits) Open(ctx context.Context, w system.Window) (system.Cgroup, error) {
+func (u *slowUnits) Open(ctx context.Context, w expiry.Window) (system.Cgroup, error) {
 	if u.Has(u.other) {
 		u.openedBesideOther++
 	}

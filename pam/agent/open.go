@@ -9,6 +9,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/clock"
+	"pim-ssh/pam/expiry"
 	"pim-ssh/pam/system"
 )
 
@@ -81,7 +82,7 @@ func (a *Agent) startUnit(ctx context.Context, w *window, g broker.Grant, sessio
 	if err := a.moveSessions(g.Stem); err != nil {
 		return system.Cgroup{}, err
 	}
-	cgroup, err := a.config.Units.Open(ctx, system.Window{
+	cgroup, err := a.config.Units.Open(ctx, expiry.Window{
 		Stem:         g.Stem,
 		Until:        sessionsEnd.Wall,
 		Remaining:    a.clock.Remaining(sessionsEnd),

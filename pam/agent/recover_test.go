@@ -9,6 +9,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/pam/expiry"
 	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/storage"
 	"pim-ssh/pam/system"
@@ -178,7 +179,7 @@ func TestLeftoversAreRemovedBeforeTheFirstAnswer(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if _, err := m.Units.Open(t.Context(), system.Window{Stem: "bbbbbbbbbbbbbbbbbbbbbbbbbb",
+	if _, err := m.Units.Open(t.Context(), expiry.Window{Stem: "bbbbbbbbbbbbbbbbbbbbbbbbbb",
 		Remaining: time.Hour}); err != nil {
 		t.Fatal(err)
 	}

@@ -12,6 +12,7 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/watch"
+	"pim-ssh/pam/expiry"
 	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/module/wire"
 	"pim-ssh/pam/system"
@@ -23,7 +24,7 @@ type lateUnits struct {
 	clock *hosttest.FakeClock
 }
 
-func (u lateUnits) Open(ctx context.Context, w system.Window) (system.Cgroup, error) {
+func (u lateUnits) Open(ctx context.Context, w expiry.Window) (system.Cgroup, error) {
 	u.clock.Pass(5 * time.Second)
 	return u.CgroupUnits.Open(ctx, w)
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"pim-ssh/broker"
+	"pim-ssh/pam/expiry"
 	"pim-ssh/pam/system"
 )
 
@@ -71,7 +72,7 @@ func MoveProcess(p system.Cgroup, pid int) error {
 func OpenUnit(t *testing.T, u *CgroupUnits, stem broker.Stem) system.Cgroup {
 	t.Helper()
 	u.Sudoers = t.TempDir()
-	cgroup, err := u.Open(t.Context(), system.Window{Stem: stem, Until: 1, Remaining: time.Hour})
+	cgroup, err := u.Open(t.Context(), expiry.Window{Stem: stem, Until: 1, Remaining: time.Hour})
 	if err != nil {
 		t.Fatal(err)
 	}

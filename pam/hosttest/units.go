@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"pim-ssh/broker"
+	"pim-ssh/pam/expiry"
 	"pim-ssh/pam/system"
 )
 
@@ -24,7 +25,7 @@ type CgroupUnits struct {
 	Group     string
 	Sudoers   string // no file of a grant may stand here before its unit does
 	Mu        sync.Mutex
-	Windows   map[broker.Stem]system.Window
+	Windows   map[broker.Stem]expiry.Window
 	OpenError error // what Open says, when set
 }
 
@@ -36,7 +37,7 @@ func NewCgroupUnits(t testing.TB) *CgroupUnits {
 		t.Fatal(err)
 	}
 	u := &CgroupUnits{T: t, Trees: trees, Group: fmt.Sprintf("/pim-test-%d-%d", os.Getpid(), time.Now().UnixNano()),
-		Windows: map[broker.Stem]system.Window{}}
+		Windows: map[broker.Stem]expiry.Window{}}
 	for _, tree := range trees {
 		if err := os.Mkdir(string(tree)+u.Group, 0o755); err != nil {
 			t.Fatal(err)
@@ -74,7 +75,7 @@ func RemoveTree(t testing.TB, dir string) {
 func (u *CgroupUnits) path(stem broker.Stem) string { return u.Group + "/" + stem.Unit() }
 
 // Open makes the cgroup of a grant.
-func (u *CgroupUnits) Open(_ context.Context, w system.Window) (system.Cgroup, error) {
+func (u *CgroupUnits) Open(_ context.Context, w expiry.Window) (system.Cgroup, error) {
 	u.Mu.Lock()
 	defer u.Mu.Unlock()
 	if u.OpenError != nil {

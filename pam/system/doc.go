@@ -1,9 +1,7 @@
-// Package system is how the agent acts on its machine: processes, cgroups, the systemd units and timers of grants,
-// accounts, and other programs.
+// Package system is how the agent acts on its machine: processes, cgroups, accounts and other programs.
 //
 // It decides nothing about grants. The kernel reuses pids, so a process is identified by its pid and start time, and
 // after every step that used only the pid the package checks the process's pidfd.
 //
-// Read systemd.go and windowend.go first (how a window ends without us), then cgroup.go and peer.go. tool.go runs every
-// other program on a host, and passwd.go reads its accounts.
+// Read cgroup.go and peer.go first. tool.go runs every other program on a host, and passwd.go reads its accounts.
 package system

@@ -1,4 +1,4 @@
-package server
+package publish
 
 import (
 	"log/slog"
@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/brokertest/logtest"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 )
@@ -24,25 +25,25 @@ func BenchmarkLoadRecord(b *testing.B) {
 func loadTime(b *testing.B, entries int) time.Duration {
 	b.Helper()
 	d := brokertest.New(b, nil)
-	log := newTestLog(b, d)
-	log.addRefusals(d, 1)
-	last, err := event.Decode(log.leaves[len(log.leaves)-1])
+	log := logtest.NewLive(b, d)
+	log.AddRefusals(d, 1)
+	last, err := event.Decode(log.Leaves[len(log.Leaves)-1])
 	must(b, err)
-	for filler := last.(*event.StatementRefused); len(log.leaves) < entries; {
+	for filler := last.(*event.StatementRefused); len(log.Leaves) < entries; {
 		next := *filler
-		next.Index = log.state.Index()
+		next.Index = log.State.Index()
 		leaf, err := event.Encode(&next)
 		must(b, err)
-		log.leaves = append(log.leaves, leaf)
-		fsm.Evolve(log.state, &next)
+		log.Leaves = append(log.Leaves, leaf)
+		fsm.Evolve(log.State, &next)
 	}
 	record := &Publisher{Dir: b.TempDir(), Key: d.LogKey, Events: log, Log: slog.New(slog.NewTextHandler(b.Output(), nil))}
-	must(b, record.publish())
+	must(b, record.Once())
 	best := time.Hour
 	for range 200 {
 		again := &Publisher{Dir: record.Dir, Key: d.LogKey, Events: log, Log: record.Log}
 		start := time.Now()
-		must(b, again.publish())
+		must(b, again.Once())
 		best = min(best, time.Since(start))
 	}
 	return best

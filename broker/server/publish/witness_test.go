@@ -1,4 +1,4 @@
-package server
+package publish
 
 import (
 	"crypto/ed25519"
@@ -14,19 +14,20 @@ import (
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/brokertest/logtest"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 )
 
 func TestRestoredRecordHasANewOriginForWitnesses(t *testing.T) {
 	d := brokertest.New(t, nil)
-	log := newTestLog(t, d)
+	log := logtest.NewLive(t, d)
 	begun := &event.EpochBegun{Epoch: 2, Rules: event.Rules, Person: "dave", Proof: d.Chain.Proofs()[0]}
-	event.Stamp(begun, log.state.Index(), brokertest.Now())
+	event.Stamp(begun, log.State.Index(), brokertest.Now())
 	leaf, err := event.Encode(begun)
 	must(t, err)
-	log.leaves = append(log.leaves, leaf)
-	fsm.Evolve(log.state, begun)
+	log.Leaves = append(log.Leaves, leaf)
+	fsm.Evolve(log.State, begun)
 	record := &Publisher{Dir: t.TempDir(), Key: d.LogKey, Events: log, Log: slog.New(slog.DiscardHandler)}
 
 	origin := fmt.Sprintf("pim-ssh/%s/epoch-2", d.Chain.Deployment())
@@ -37,14 +38,14 @@ func TestRestoredRecordHasANewOriginForWitnesses(t *testing.T) {
 	must(t, err)
 	source := tiles.FromFS(os.DirFS(record.Dir + "/epoch-2"))
 	for range 2 {
-		log.addRefusals(d, 1)
-		must(t, record.publish())
+		log.AddRefusals(d, 1)
+		must(t, record.Once())
 		text, err := source(audit.PathCheckpoint)
 		must(t, err)
 		opened, err := note.Open(text, note.VerifierList(verifier))
 		must(t, err)
-		if !strings.HasPrefix(opened.Text, fmt.Sprintf("%s\n%d\n", origin, len(log.leaves))) {
-			t.Errorf("of %d events:\n%s", len(log.leaves), text)
+		if !strings.HasPrefix(opened.Text, fmt.Sprintf("%s\n%d\n", origin, len(log.Leaves))) {
+			t.Errorf("of %d events:\n%s", len(log.Leaves), text)
 		}
 		must(t, tiles.CheckEnd(source, record.head))
 	}

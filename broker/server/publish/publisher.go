@@ -1,4 +1,4 @@
-package server
+package publish
 
 import (
 	"context"
@@ -81,7 +81,7 @@ func (r *Publisher) Run(ctx context.Context) {
 		_, grown, err := r.Events.Events(max(r.head.Size, r.Events.First()), 1)
 		if err == nil {
 			begun := time.Now()
-			err = r.publish()
+			err = r.Once()
 			pause = min(max(pause, 50*time.Since(begun)), publishBusy)
 		}
 		if err != nil {
@@ -108,8 +108,8 @@ func (r *Publisher) Run(ctx context.Context) {
 	}
 }
 
-// publish appends to the record what this broker has applied, and signs a checkpoint.
-func (r *Publisher) publish() error {
+// Once appends to the record what this broker has applied, and signs a checkpoint.
+func (r *Publisher) Once() error {
 	var checkpoint audit.Checkpoint
 	err := r.Events.ReadStale(func(state *fsm.State) {
 		checkpoint.Size, checkpoint.Deployment, checkpoint.State = state.Index(), state.Chain().Deployment(),

@@ -1,4 +1,4 @@
-package system
+package expiry
 
 import (
 	"context"
@@ -14,6 +14,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/statement"
+	"pim-ssh/pam/system"
 )
 
 // Window is what a grant's unit and timers are made from.
@@ -29,11 +30,11 @@ type Window struct {
 }
 
 // Systemd runs each grant's processes in a transient unit of PID 1: pim-g-<stem>.service, with a sleeping process. Two
-// timers end the unit; windowend.go has them. Once Open has returned, nothing of ours needs to live for the window to
+// timers end the unit; timers.go has them. Once Open has returned, nothing of ours needs to live for the window to
 // end. Every call makes its own connection to /run/systemd/private, so that it works without dbus-daemon and across a
 // daemon-reexec.
 type Systemd struct {
-	Hierarchies []Hierarchy
+	Hierarchies []system.Hierarchy
 	Monotonic   func() time.Duration // CLOCK_MONOTONIC, which timers count
 
 	Sleep, Systemctl, Rm string // the absolute paths of these programs
@@ -58,21 +59,21 @@ func micro(d time.Duration) uint64 { return uint64(d.Microseconds()) }
 // Open starts the grant's unit and timers, or keeps those that are active already. It returns the unit's cgroup only
 // after it has read all of them back and they are as they must be. One time limit covers all steps, because ends
 // wait meanwhile; the next call goes on where this one stopped.
-func (s Systemd) Open(ctx context.Context, w Window) (Cgroup, error) {
+func (s Systemd) Open(ctx context.Context, w Window) (system.Cgroup, error) {
 	timed := timedWindow{w, s.Monotonic() + w.Remaining}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	c, err := connect(ctx)
 	if err != nil {
-		return Cgroup{}, err
+		return system.Cgroup{}, err
 	}
 	defer c.Close()
 	if err := s.startUnit(ctx, c, w); err != nil {
-		return Cgroup{}, err
+		return system.Cgroup{}, err
 	}
 	for _, t := range timers {
 		if err := s.startTimer(ctx, c, t, t.window(timed)); err != nil {
-			return Cgroup{}, err
+			return system.Cgroup{}, err
 		}
 	}
 	return s.checkUnit(ctx, c, w)
@@ -103,32 +104,32 @@ func (s Systemd) startUnit(ctx context.Context, c *sd.Conn, w Window) error {
 }
 
 // checkUnit reads back that the unit runs, ends as a whole and within a second, and finds its cgroup.
-func (s Systemd) checkUnit(ctx context.Context, c *sd.Conn, w Window) (Cgroup, error) {
+func (s Systemd) checkUnit(ctx context.Context, c *sd.Conn, w Window) (system.Cgroup, error) {
 	unit := w.Stem.Unit()
 	state, err := activeState(ctx, c, unit)
 	if err != nil {
-		return Cgroup{}, err
+		return system.Cgroup{}, err
 	}
 	got, err := c.GetUnitTypePropertiesContext(ctx, unit, "Service")
 	if err != nil {
-		return Cgroup{}, fmt.Errorf("%s: %w", unit, err)
+		return system.Cgroup{}, fmt.Errorf("%s: %w", unit, err)
 	}
 	if state != "active" || got["KillMode"] != "control-group" || got["TimeoutStopUSec"] != micro(time.Second) ||
 		got["Delegate"] != true || got["SendSIGKILL"] != true {
-		return Cgroup{}, fmt.Errorf("%s differs from what we started (%s, KillMode %v, TimeoutStopUSec %v, Delegate %v, SendSIGKILL %v); look for a drop-in: systemctl cat %[1]s",
+		return system.Cgroup{}, fmt.Errorf("%s differs from what we started (%s, KillMode %v, TimeoutStopUSec %v, Delegate %v, SendSIGKILL %v); look for a drop-in: systemctl cat %[1]s",
 			unit, state, got["KillMode"], got["TimeoutStopUSec"], got["Delegate"], got["SendSIGKILL"])
 	}
 	group, _ := got["ControlGroup"].(string)
-	cgroup, err := FindCgroup(s.Hierarchies, group)
+	cgroup, err := system.FindCgroup(s.Hierarchies, group)
 	if err != nil {
-		return Cgroup{}, fmt.Errorf("%s: %w", unit, err)
+		return system.Cgroup{}, fmt.Errorf("%s: %w", unit, err)
 	}
 	return cgroup, nil
 }
 
 // Cgroup finds the cgroup of a grant's unit, without asking systemd.
-func (s Systemd) Cgroup(stem broker.Stem) (Cgroup, bool) {
-	cgroup, err := FindCgroup(s.Hierarchies, "/system.slice/"+stem.Unit())
+func (s Systemd) Cgroup(stem broker.Stem) (system.Cgroup, bool) {
+	cgroup, err := system.FindCgroup(s.Hierarchies, "/system.slice/"+stem.Unit())
 	return cgroup, err == nil
 }
 
@@ -173,7 +174,7 @@ func (s Systemd) killUnit(ctx context.Context, c *sd.Conn, unit string) error {
 		return err
 	}
 	group, _ := got["ControlGroup"].(string)
-	if cgroup, err := FindCgroup(s.Hierarchies, group); group != "" && err == nil {
+	if cgroup, err := system.FindCgroup(s.Hierarchies, group); group != "" && err == nil {
 		if err := cgroup.Kill(ctx); err != nil {
 			return err
 		}

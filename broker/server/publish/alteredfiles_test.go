@@ -1,4 +1,4 @@
-package server
+package publish
 
 import (
 	"bytes"
@@ -10,16 +10,17 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/brokertest/logtest"
 )
 
 // TestAlteredFilesAreNotServed alters one byte at a time under a running record. A reader gets the signed content or an
 // error, and the next Publish repairs the file.
 func TestAlteredFilesAreNotServed(t *testing.T) {
 	d := brokertest.New(t, nil)
-	log := newTestLog(t, d)
-	log.addRefusals(d, 300)
+	log := logtest.NewLive(t, d)
+	log.AddRefusals(d, 300)
 	record := &Publisher{Dir: t.TempDir(), Key: d.LogKey, Events: log, Log: slog.New(slog.DiscardHandler)}
-	must(t, record.publish())
+	must(t, record.Once())
 	want := map[string][]byte{}
 	for _, name := range files(t, record.Dir) {
 		data, err := record.Read(name)
@@ -47,13 +48,13 @@ func TestAlteredFilesAreNotServed(t *testing.T) {
 			if altered == audit.PathCheckpoint {
 				return // the one in memory is handed out, and the next one written over it
 			}
-			must(t, record.publish())
+			must(t, record.Once())
 			if data, err := os.ReadFile(filepath.Join(record.Dir, altered)); err != nil ||
 				!bytes.Equal(data, want[altered]) {
 				t.Errorf("flip %d in %s was not repaired: %v", i, altered, err)
 			}
 		})
-		must(t, record.publish())
+		must(t, record.Once())
 	}
 	if refused < flips/3 {
 		t.Errorf("only %d reads of %d flips were refused", refused, flips)

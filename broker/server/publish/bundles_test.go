@@ -1,4 +1,4 @@
-package server
+package publish
 
 import (
 	"log/slog"
@@ -11,18 +11,20 @@ import (
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/brokertest/logtest"
 	"pim-ssh/cluster/storage"
 )
 
 // sealingLog is a testLog whose events are in a real event log too.
 type sealingLog struct {
-	*testLog
+	*logtest.Live
+	t      testing.TB
 	stored *storage.EventLog
 	dir    string
 }
 
 func newSealingLog(t *testing.T, d *brokertest.Deployment) sealingLog {
-	l := sealingLog{testLog: newTestLog(t, d), dir: t.TempDir()}
+	l := sealingLog{t: t, Live: logtest.NewLive(t, d), dir: t.TempDir()}
 	var err error
 	l.stored, err = storage.OpenEvents(l.dir)
 	must(t, err)
@@ -31,8 +33,8 @@ func newSealingLog(t *testing.T, d *brokertest.Deployment) sealingLog {
 }
 
 func (l sealingLog) growTo(d *brokertest.Deployment, size int) {
-	l.addRefusals(d, size-len(l.leaves))
-	must(l.t, l.stored.Append(0, l.leaves))
+	l.AddRefusals(d, size-len(l.Leaves))
+	must(l.t, l.stored.Append(0, l.Leaves))
 }
 
 func (l sealingLog) seal() {
@@ -42,20 +44,20 @@ func (l sealingLog) seal() {
 }
 
 func (l sealingLog) publisher(d *brokertest.Deployment, dir string) *Publisher {
-	return &Publisher{Dir: dir, Key: d.LogKey, Events: l.testLog, Bundles: l.stored,
+	return &Publisher{Dir: dir, Key: d.LogKey, Events: l.Live, Bundles: l.stored,
 		Log: slog.New(slog.NewTextHandler(l.t.Output(), nil))}
 }
 
 // wantBundles publishes, and checks the record, its copy, and the names of its bundles.
 func (l sealingLog) wantBundles(t *testing.T, record *Publisher, want ...string) {
 	t.Helper()
-	must(t, record.publish())
+	must(t, record.Once())
 	for _, source := range []audit.Source{record.Read, tiles.FromFS(os.DirFS(record.Dir))} {
 		_, err := tiles.Read(source, record.newest.Load().LogHead, func(uint64, []byte) {})
 		must(t, err)
 	}
-	if size := record.newest.Load().Size; size != uint64(len(l.leaves)) {
-		t.Errorf("%d of %d events are published", size, len(l.leaves))
+	if size := record.newest.Load().Size; size != uint64(len(l.Leaves)) {
+		t.Errorf("%d of %d events are published", size, len(l.Leaves))
 	}
 	if got := files(t, filepath.Join(record.Dir, "tile/entries")); !slices.Equal(got, want) {
 		t.Errorf("bundles %v, want %v", got, want)

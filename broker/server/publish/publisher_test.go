@@ -1,4 +1,4 @@
-package server
+package publish
 
 import (
 	"errors"
@@ -13,72 +13,11 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/audit"
-	"pim-ssh/broker/audit/archive/carryover"
 	"pim-ssh/broker/audit/replay"
 	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/brokertest"
-	"pim-ssh/broker/event"
-	"pim-ssh/broker/fsm"
-	"pim-ssh/broker/statement"
+	"pim-ssh/broker/brokertest/logtest"
 )
-
-// testLog is a broker's own log, to which tests add events.
-type testLog struct {
-	t      testing.TB
-	state  *fsm.State
-	leaves [][]byte
-	grown  chan struct{}
-}
-
-func newTestLog(t testing.TB, d *brokertest.Deployment) *testLog {
-	g := &testLog{t: t, state: fsm.NewState(), grown: make(chan struct{})}
-	for _, p := range d.Chain.Proofs() {
-		g.file(p)
-	}
-	return g
-}
-
-func (g *testLog) file(p statement.Proof) {
-	g.t.Helper()
-	command, err := fsm.CommandFor(p, brokertest.Now())
-	if err != nil {
-		g.t.Fatal(err)
-	}
-	decided, err := fsm.Decide(g.state, command.WithRulesOf(g.state))
-	if err != nil && len(decided.Events) == 0 {
-		g.t.Fatal(err)
-	}
-	for _, e := range decided.Events {
-		leaf, err := event.Encode(e)
-		if err != nil {
-			g.t.Fatal(err)
-		}
-		g.leaves = append(g.leaves, leaf)
-		fsm.Evolve(g.state, e)
-	}
-	close(g.grown)
-	g.grown = make(chan struct{})
-}
-
-// addRefusals adds n events: mallory requests a role that she is not eligible for.
-func (g *testLog) addRefusals(d *brokertest.Deployment, n int) {
-	g.t.Helper()
-	key := brokertest.Key(g.t)
-	for range n {
-		g.file(d.Ask("mallory", "root", "db1", 60, key, nil))
-	}
-}
-
-func (g *testLog) ReadStale(fn func(*fsm.State)) error { fn(g.state); return nil }
-
-func (g *testLog) First() uint64 { return 0 }
-
-func (g *testLog) Carryover() (*carryover.Carryover, error) { return nil, nil }
-
-func (g *testLog) Events(index uint64, limit int) ([][]byte, <-chan struct{}, error) {
-	from := min(index, uint64(len(g.leaves)))
-	return g.leaves[from:min(from+uint64(limit), uint64(len(g.leaves)))], g.grown, nil
-}
 
 // verifyRecord verifies a record as an auditor does.
 func verifyRecord(t *testing.T, d *brokertest.Deployment, source audit.Source, others ...audit.Signed) (audit.Signed,
@@ -116,7 +55,7 @@ func files(t *testing.T, dir string) []string {
 // too many, and begins with what was signed before.
 func TestRecordFollowsTheLogAfterRestartsAndDamage(t *testing.T) {
 	d := brokertest.New(t, nil)
-	log := newTestLog(t, d)
+	log := logtest.NewLive(t, d)
 	dir := filepath.Join(t.TempDir(), "record")
 	open := func() *Publisher {
 		return &Publisher{Dir: dir, Key: d.LogKey, Events: log, Log: slog.New(slog.NewTextHandler(t.Output(), nil))}
@@ -136,20 +75,20 @@ func TestRecordFollowsTheLogAfterRestartsAndDamage(t *testing.T) {
 		},
 	}
 	for step, n := range []int{0, 1, 60, 250, 0, 0, 1} {
-		log.addRefusals(d, n)
+		log.AddRefusals(d, n)
 		if harm := damage[step]; harm != nil {
 			harm()
 		}
-		must(t, record.publish())
+		must(t, record.Once())
 		if step == 4 { // a file of long ago is looked at when somebody asks for it
 			if _, err := record.Read("tile/0/000"); broker.KindOf(err) != broker.Unavailable {
 				t.Errorf("rubbish is handed out: %v", err)
 			}
-			must(t, record.publish())
+			must(t, record.Once())
 		}
 		signed, err := verifyRecord(t, d, record.Read, seen...)
-		if err != nil || signed.Size != uint64(len(log.leaves)) {
-			t.Fatalf("step %d: %d of %d events: %v", step, signed.Size, len(log.leaves), err)
+		if err != nil || signed.Size != uint64(len(log.Leaves)) {
+			t.Fatalf("step %d: %d of %d events: %v", step, signed.Size, len(log.Leaves), err)
 		}
 		seen = append(seen, signed)
 		if _, err := verifyRecord(t, d, tiles.FromFS(os.DirFS(dir))); err != nil {
@@ -174,25 +113,25 @@ func must(t testing.TB, err error) {
 // rewritten.
 func TestBrokerSignsNoContradictingLog(t *testing.T) {
 	d := brokertest.New(t, nil)
-	honest, other := newTestLog(t, d), newTestLog(t, d)
-	honest.addRefusals(d, 20)
-	other.addRefusals(d, 40)
+	honest, other := logtest.NewLive(t, d), logtest.NewLive(t, d)
+	honest.AddRefusals(d, 20)
+	other.AddRefusals(d, 40)
 	record := &Publisher{Dir: t.TempDir(), Key: d.LogKey, Events: honest,
 		Log: slog.New(slog.NewTextHandler(t.Output(), nil))}
-	must(t, record.publish())
+	must(t, record.Once())
 	before, err := record.Read(audit.PathCheckpoint)
 	must(t, err)
 	record.Events = other
-	if err := record.publish(); !errors.Is(err, audit.ErrForked) {
+	if err := record.Once(); !errors.Is(err, audit.ErrForked) {
 		t.Errorf("another log: %v", err)
 	}
 	again := &Publisher{Dir: record.Dir, Key: d.LogKey, Events: other, Log: record.Log}
-	if err := again.publish(); !errors.Is(err, audit.ErrForked) {
+	if err := again.Once(); !errors.Is(err, audit.ErrForked) {
 		t.Errorf("another log, after a restart: %v", err)
 	}
-	short := newTestLog(t, d)
+	short := logtest.NewLive(t, d)
 	back := &Publisher{Dir: record.Dir, Key: d.LogKey, Events: short, Log: record.Log}
-	if err := back.publish(); !errors.Is(err, audit.ErrShrunk) {
+	if err := back.Once(); !errors.Is(err, audit.ErrShrunk) {
 		t.Errorf("an older log, put back: %v", err)
 	}
 	after, err := again.Read(audit.PathCheckpoint)
@@ -205,10 +144,10 @@ func TestBrokerSignsNoContradictingLog(t *testing.T) {
 // checkpoint. The fault must name the right file.
 func TestEachOfAThousandFlippedBytesIsNamed(t *testing.T) {
 	d := brokertest.New(t, nil)
-	log := newTestLog(t, d)
-	log.addRefusals(d, 280)
+	log := logtest.NewLive(t, d)
+	log.AddRefusals(d, 280)
 	record := &Publisher{Dir: t.TempDir(), Key: d.LogKey, Events: log, Log: slog.New(slog.NewTextHandler(t.Output(), nil))}
-	must(t, record.publish())
+	must(t, record.Once())
 	named, flips := map[string]int{}, 1000
 	if testing.Short() {
 		flips = 200
@@ -239,18 +178,18 @@ func TestEachOfAThousandFlippedBytesIsNamed(t *testing.T) {
 // A partial tile that was served once comes from memory until the next checkpoint, whatever happens to its file.
 func TestPartialTileIsReadOncePerCheckpoint(t *testing.T) {
 	d := brokertest.New(t, nil)
-	log := newTestLog(t, d)
+	log := logtest.NewLive(t, d)
 	record := &Publisher{Dir: t.TempDir(), Key: d.LogKey, Events: log, Log: slog.New(slog.NewTextHandler(t.Output(), nil))}
-	must(t, record.publish())
-	path := fmt.Sprintf("tile/0/000.p/%d", len(log.leaves))
+	must(t, record.Once())
+	path := fmt.Sprintf("tile/0/000.p/%d", len(log.Leaves))
 	want, err := record.Read(path)
 	must(t, err)
 	must(t, os.WriteFile(filepath.Join(record.Dir, path), make([]byte, len(want)), 0o600))
 	if got, err := record.Read(path); err != nil || !slices.Equal(got, want) {
 		t.Errorf("with its file altered: %x, %v", got, err)
 	}
-	log.addRefusals(d, 1)
-	must(t, record.publish())
+	log.AddRefusals(d, 1)
+	must(t, record.Once())
 	if _, kept := record.partialTiles.Load(path); kept {
 		t.Error("the tile of the last checkpoint is still in memory")
 	}

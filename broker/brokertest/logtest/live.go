@@ -1,0 +1,75 @@
+package logtest
+
+import (
+	"testing"
+
+	"pim-ssh/broker/audit/archive/carryover"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/statement"
+)
+
+// Live is a broker's own log, to which tests add events.
+type Live struct {
+	t      testing.TB
+	State  *fsm.State
+	Leaves [][]byte
+	grown  chan struct{}
+}
+
+// NewLive returns a log that holds the policy of d.
+func NewLive(t testing.TB, d *brokertest.Deployment) *Live {
+	g := &Live{t: t, State: fsm.NewState(), grown: make(chan struct{})}
+	for _, p := range d.Chain.Proofs() {
+		g.File(p)
+	}
+	return g
+}
+
+// File decides a statement and appends its events.
+func (g *Live) File(p statement.Proof) {
+	g.t.Helper()
+	command, err := fsm.CommandFor(p, brokertest.Now())
+	if err != nil {
+		g.t.Fatal(err)
+	}
+	decided, err := fsm.Decide(g.State, command.WithRulesOf(g.State))
+	if err != nil && len(decided.Events) == 0 {
+		g.t.Fatal(err)
+	}
+	for _, e := range decided.Events {
+		leaf, err := event.Encode(e)
+		if err != nil {
+			g.t.Fatal(err)
+		}
+		g.Leaves = append(g.Leaves, leaf)
+		fsm.Evolve(g.State, e)
+	}
+	close(g.grown)
+	g.grown = make(chan struct{})
+}
+
+// AddRefusals adds n events: mallory requests a role that she is not eligible for.
+func (g *Live) AddRefusals(d *brokertest.Deployment, n int) {
+	g.t.Helper()
+	key := brokertest.Key(g.t)
+	for range n {
+		g.File(d.Ask("mallory", "root", "db1", 60, key, nil))
+	}
+}
+
+// ReadStale calls fn with the current state.
+func (g *Live) ReadStale(fn func(*fsm.State)) error { fn(g.State); return nil }
+
+// First is 0, because nothing is archived.
+func (g *Live) First() uint64 { return 0 }
+
+// Carryover is nil, because nothing is archived.
+func (g *Live) Carryover() (*carryover.Carryover, error) { return nil, nil }
+
+// Events returns at most limit events from index on, and a channel that is closed once there are more.
+func (g *Live) Events(index uint64, limit int) ([][]byte, <-chan struct{}, error) {
+	from := min(index, uint64(len(g.Leaves)))
+	return g.Leaves[from:min(from+uint64(limit), uint64(len(g.Leaves)))], g.grown, nil
+}
