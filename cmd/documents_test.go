@@ -19,7 +19,7 @@ func TestEveryTestThatADocumentNamesExists(t *testing.T) {
 			}
 		}
 	}
-	least := map[string]int{"../packaging/doc/threats.md": 80}
+	least := map[string]int{"../packaging/doc/dev/threat-model.md": 80}
 	for _, document := range append(documents(t), "../.ci/repeat") {
 		text, err := os.ReadFile(document)
 		if err != nil {
@@ -41,7 +41,7 @@ func TestEveryTestThatADocumentNamesExists(t *testing.T) {
 func documents(t *testing.T) []string {
 	t.Helper()
 	var all []string
-	for _, pattern := range []string{"../README.md", "../SECURITY.md", "../*/DESIGN.md", "../packaging/doc/*.md",
+	for _, pattern := range []string{"../README.md", "../SECURITY.md", "../packaging/doc/*/*.md",
 		"../packaging/man/*.[1-9]"} {
 		found, err := filepath.Glob(pattern)
 		if err != nil || len(found) == 0 {

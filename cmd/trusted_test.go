@@ -9,7 +9,7 @@ import (
 )
 
 // trustedPage is the auditors' page. The first column of its tables is the list of trusted code.
-const trustedPage = "../packaging/doc/trusted.md"
+const trustedPage = "../packaging/doc/dev/trusted-code.md"
 
 // TestTrustedCodeIsReadFromFilesThatExist checks the column "start at".
 func TestTrustedCodeIsReadFromFilesThatExist(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Attacks of packaging/doc/threats.md that the state machine answers and no table of another test has.
+// Attacks of packaging/doc/dev/threat-model.md that the state machine answers and no table of another test has.
 
 func TestThreatSelfApprovalThroughAGroup(t *testing.T) {
 	dep := newDeployment(t)

@@ -41,7 +41,7 @@ func newArchiveStory(t *testing.T, at string) *archiveStory {
 		doc.Archive = &policy.Archive{At: at, Keep: 1}
 		doc.V = doc.MinVersion()
 	})
-	guide, err := os.ReadFile("../../packaging/doc/archive.md")
+	guide, err := os.ReadFile("../../packaging/doc/operate/archive.md")
 	r.must(err)
 	r.startAll()
 	return &archiveStory{testCluster: r, place: at, guide: strings.ReplaceAll(string(guide), "/srv/pim-ssh-archive", at),

@@ -16,7 +16,7 @@ func TestMetricsShowTheLimitsThatThePageLists(t *testing.T) {
 	_, err := r.submit(r.as("alice"), r.ask("alice"))
 	r.must(err)
 	r.waitFor("alice's grant in the metrics", func() bool { return used("open_requests") > 0.99/fsm.MaxOpen })
-	page, err := os.ReadFile("../../packaging/doc/limits.md")
+	page, err := os.ReadFile("../../packaging/doc/dev/limits.md")
 	r.must(err)
 	_, brokers, _ := strings.Cut(string(page), "\n## Brokers\n")
 	brokers, _, _ = strings.Cut(brokers, "\n## ")

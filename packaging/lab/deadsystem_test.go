@@ -24,7 +24,7 @@ type escape struct {
 	seen    string
 }
 
-// escapes are all ways of packaging/doc/threats.md.
+// escapes are all ways of packaging/doc/dev/threat-model.md.
 var escapes = []escape{
 	{name: "an open shell on a terminal", open: "$S -tt 'exec bash -c \"sleep 7701; true\"'", held: true, tty: true,
 		seen: "sleep 7701"},

@@ -16,7 +16,7 @@ import (
 //	       a part of what it prints, where … stands for anything on that line
 //
 // TestGuides and TestRunbooks type every one of them.
-var guides = []string{"installing.md", "using.md", "approving.md", "auditing.md", "operating.md"}
+var guides = []string{"deploy/production.md", "use/request-access.md", "use/approve.md", "audit/audit-log.md", "operate/runbooks.md"}
 
 // guide is one page.
 type guide struct {

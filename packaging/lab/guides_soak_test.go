@@ -30,7 +30,7 @@ func TestRunbooks(t *testing.T) {
 	}
 	r := runbooks{newGuideReader(t, l), debs}
 	r.install(t, debs)
-	r.followGuide(t, "operating.md", guideChecks{
+	r.followGuide(t, "operate/runbooks.md", guideChecks{
 		"The policy has expired":    r.expired,
 		"Change the policy":         r.change,
 		"Joiner":                    r.joiner,
@@ -158,7 +158,7 @@ func (r runbooks) compromisedBroker(t *testing.T, follow func()) {
 	r.edit = func(policy string) string {
 		return strings.Replace(policy, "\nbrokers:\n", "\nbrokers:\n  "+r.printed["b3"]+"\n", 1)
 	}
-	sections := readGuide(t, "operating.md").sections
+	sections := readGuide(t, "operate/runbooks.md").sections
 	replace := sections[slices.IndexFunc(sections, func(s guideSection) bool { return s.heading == "Replace a broker" })]
 	r.follow(t, guideSection{commands: replace.commands[1:]})
 	labtest.WaitFor(t, "three sound records", time.Minute, func() bool {

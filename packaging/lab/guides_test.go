@@ -23,14 +23,14 @@ func TestGuides(t *testing.T) {
 	r.install(t, debs)
 	r.pim(t, "alice", "return", r.values["r-7k2mq"]).Want(t, 0)
 
-	r.followGuide(t, "using.md", guideChecks{
+	r.followGuide(t, "use/request-access.md", guideChecks{
 		"Work": func(t *testing.T, follow func()) {
 			r.wantRestartOfPostgres(t, follow)
 			r.awaitRefusal(t, "erin")
 		},
 		"Ask from the host": r.wantRestartOfPostgres,
 	})
-	r.followGuide(t, "approving.md", guideChecks{
+	r.followGuide(t, "use/approve.md", guideChecks{
 		"Decide a request": func(t *testing.T, follow func()) {
 			follow()
 			r.awaitLogin(t, "alice")
@@ -43,7 +43,7 @@ func TestGuides(t *testing.T) {
 			}
 		},
 	})
-	r.followGuide(t, "auditing.md", guideChecks{
+	r.followGuide(t, "audit/audit-log.md", guideChecks{
 		"Evidence for others": func(t *testing.T, follow func()) {
 			follow()
 			for file, words := range map[string]string{"report.html": "db-admin", "events.csv": "INC-42 replica lag"} {
@@ -60,12 +60,12 @@ func (r *guideReader) install(t *testing.T, debs map[string]string) {
 	t.Helper()
 	r.givePackages(t, debs, guideMachines...)
 	person := regexp.MustCompile(`(?m)^  ([a-z]+): +\{keys: \["(ssh-ed25519 AAAA…)`)
-	policy := readGuide(t, "installing.md").policy
+	policy := readGuide(t, "deploy/production.md").policy
 	for _, m := range person.FindAllStringSubmatch(policy, -1) {
 		policy = strings.Replace(policy, m[0], strings.Replace(m[0], m[2], r.publicKey(t, m[1]), 1), 1)
 	}
 	r.edit = func(string) string { return r.pastePrinted(policy) }
-	r.followGuide(t, "installing.md", guideChecks{
+	r.followGuide(t, "deploy/production.md", guideChecks{
 		"5. Enrol the host": func(t *testing.T, follow func()) {
 			follow()
 			r.As(t, "dave", "rm", "db1.token").Want(t, 0)

@@ -24,7 +24,7 @@ func TestPlatformRelease(t *testing.T) {
 	t.Parallel()
 	makeLocked(t, "portable", "ARCH=amd64")
 	makeLocked(t, "portable", "ARCH=arm64")
-	page := readGuide(t, "releases.md")
+	page := readGuide(t, "dev/releases.md")
 	first, second := newBuilder(t, page), newBuilder(t, page)
 	// The first keeps what was compiled and packed in the source's own folder. The second has only Go's
 	// cache, and Debian 11's libraries at another path.

@@ -43,7 +43,7 @@ func TestPageRunsByItsUnit(t *testing.T) {
 	for _, name := range []string{"fullchain.pem", "privkey.pem"} {
 		s.Put(t, host, "/root/"+name, 0o600, read(t, filepath.Join(dir, name)))
 	}
-	steps := regexp.MustCompile("(?s)```sh\n(.*?)```").FindSubmatch(read(t, "../doc/phones.md"))[1]
+	steps := regexp.MustCompile("(?s)```sh\n(.*?)```").FindSubmatch(read(t, "../doc/deploy/mobile-approvals.md"))[1]
 	s.root(t, host, "set -e; cd /root\n"+string(steps)).Want(t, 0)
 	awaitJournal := func(words string) {
 		t.Helper()

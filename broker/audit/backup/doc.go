@@ -3,7 +3,7 @@
 //
 // It defines their layout, encrypts all of the record, and refuses a file that was truncated or altered, or is of
 // another kind. Package replay checks whether anybody signed the leaves. The encryption is age's
-// (age-encryption.org/v1), which also proves where a file ends. packaging/doc/formats.md has the layout.
+// (age-encryption.org/v1), which also proves where a file ends. packaging/doc/dev/formats.md has the layout.
 //
 // Read file.go first. directory.go adds parts to a series, find.go reads them, and filing.go checks a carryover.
 package backup

@@ -9,7 +9,7 @@ import (
 )
 
 func TestEachServiceInTheManualHasAMockAndItsLimit(t *testing.T) {
-	manual, err := os.ReadFile("../../../packaging/doc/messages.md")
+	manual, err := os.ReadFile("../../../packaging/doc/integrate/notifications.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -67,7 +67,7 @@ func policyOf(t *testing.T, page string) string {
 var explained = regexp.MustCompile(`^issuers\.corp(: gives nothing|\.account:|\.since:)`)
 
 func TestPolicyExcerptsOfTheManualAreSound(t *testing.T) {
-	pages, _ := filepath.Glob("../../../packaging/doc/sign-in*.md")
+	pages, _ := filepath.Glob("../../../packaging/doc/integrate/sso*.md")
 	if len(pages) < 5 {
 		t.Fatalf("there are only %v", pages)
 	}
@@ -75,7 +75,7 @@ func TestPolicyExcerptsOfTheManualAreSound(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, path := range append(pages, "../../../packaging/doc/pipelines.md") {
+	for _, path := range append(pages, "../../../packaging/doc/integrate/ci.md") {
 		page, err := os.ReadFile(path)
 		if err != nil {
 			t.Fatal(err)
