@@ -37,7 +37,7 @@ SEED ?= 1
 SEEDS ?= $(if $(filter-out 0,$(MINUTES)),1000000000,1000)
 MINUTES ?= 0
 JOBS ?= $(shell nproc)
-.PHONY: help deps build pim-ssh pim-brokerd pim-hostd pim-uplink pim-keyfetch pim-record package portable archives release lint test test-more test-platforms test-s3 unit lab-test stress repeat try demo playground playground-down pictures fuzz bench chaos soak clean
+.PHONY: help deps build pim-ssh pim-brokerd pim-hostd pim-uplink pim-keyfetch pim-record man package portable archives release lint test test-more test-platforms test-s3 unit lab-test stress repeat try demo playground playground-down pictures fuzz bench chaos soak clean
 
 help: ## this list
 	@sed -nE 's/^([a-z-]+):.*## (.*)/\1\t\2/p' Makefile | expand -t 18
@@ -55,14 +55,17 @@ $(OUT)/pam_pim.so: $(addprefix pam/module/,pam_pim.c accounts.c ownaccounts.c bl
 $(OUT)/pim-principals: pam/module/pim_principals.c pam/module/client.c pam/module/client.h Makefile $(TOOLCHAIN)
 	@mkdir -p $(@D) && $(CC) $(CFLAGS) -fPIE -pie -o $@.$$$$ $(filter %.c,$^) && mv $@.$$$$ $@
 
-package: build ## Debian packages for this machine's glibc and processor, into build/: the same bytes for the same commit
+man: ## the man pages, from packaging/doc/reference into build/man
+	@go run ./packaging/manpages -version $(VERSION) -date "$${SOURCE_DATE_EPOCH:-$$(git log -1 --format=%ct)}" packaging/doc/reference build/man
+
+package: build man ## Debian packages for this machine's glibc and processor, into build/: the same bytes for the same commit
 	@VERSION=$(VERSION) ARCH=$$(go env GOARCH) DIR=build packaging/stage/pack.sh deb
 
-portable: pim-ssh ## deb and rpm for glibc 2.31 and later, into build/linux-ARCH/; ARCH=amd64 or arm64
+portable: pim-ssh man ## deb and rpm for glibc 2.31 and later, into build/linux-ARCH/; ARCH=amd64 or arm64
 	@.ci/deps wget rpm
 	VERSION=$(VERSION) ARCH=$(ARCH) packaging/release/portable.sh
 
-archives: ## pim-ssh for macOS and Windows, into build/
+archives: man ## pim-ssh for macOS and Windows, into build/
 	@.ci/deps zip
 	VERSION=$(VERSION) packaging/archives.sh $(GO_BUILD)
 

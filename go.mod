@@ -30,6 +30,12 @@ require (
 	golang.org/x/time v0.16.0
 )
 
+// Dependencies of the build: they write the man pages.
+require (
+	github.com/cpuguy83/go-md2man/v2 v2.0.7
+	github.com/russross/blackfriday/v2 v2.1.0
+)
+
 // Test dependencies.
 require (
 	github.com/anishathalye/porcupine v1.3.1

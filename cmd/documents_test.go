@@ -41,8 +41,7 @@ func TestEveryTestThatADocumentNamesExists(t *testing.T) {
 func documents(t *testing.T) []string {
 	t.Helper()
 	var all []string
-	for _, pattern := range []string{"../README.md", "../SECURITY.md", "../packaging/doc/*/*.md",
-		"../packaging/man/*.[1-9]"} {
+	for _, pattern := range []string{"../README.md", "../SECURITY.md", "../packaging/doc/*/*.md"} {
 		found, err := filepath.Glob(pattern)
 		if err != nil || len(found) == 0 {
 			t.Fatalf("%s: no such document (%v)", pattern, err)

@@ -13,8 +13,8 @@ for target in {darwin,windows}_{amd64,arm64}; do
   mkdir -p "$stage/$name/man"
   CGO_ENABLED=0 GOOS=${target%_*} GOARCH=${target#*_} "$@" -o "$stage/$name/" ./cmd/pim-ssh
   packaging/licences.sh "$stage/$name"/pim-ssh* >"$stage/$name/copyright"
-  install -m 644 LICENSE CHANGELOG.md "$stage/$name/"
-  install -m 644 packaging/man/*.[157] "$stage/$name/man/"
+  packaging/stage/documents.sh "$stage/$name"
+  install -m 644 build/man/*.[157] "$stage/$name/man/"
   find "$stage/$name" -exec touch -d "@$date" {} +
   case $target in
     darwin*) tar -C $stage --sort=name --owner=0 --group=0 --numeric-owner -c "$name" | gzip -n >"build/$name.tar.gz" ;;

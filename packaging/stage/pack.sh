@@ -10,7 +10,7 @@ shopt -s nullglob
 state() {
   {
     echo "$VERSION $ARCH $SOURCE_DATE_EPOCH $*" "$DIR"/*.{deb,rpm}
-    find "$DIR/pam_pim.so" "$DIR"/pim-{brokerd,hostd,keyfetch,principals,record,ssh,uplink} pam/module/enter.sh CHANGELOG.md LICENSE packaging \
+    find "$DIR/pam_pim.so" "$DIR"/pim-{brokerd,hostd,keyfetch,principals,record,ssh,uplink} pam/module/enter.sh {README,SECURITY,CHANGELOG}.md LICENSE packaging \
       -path packaging/lab -prune -o -type f -print0 | LC_ALL=C sort -z | xargs -0 sha256sum
   } | sha256sum
 }

@@ -19,6 +19,7 @@ umask 022
 main() {
   install_files
   install_documents
+  [ "$PACKAGE" != pim-ssh ] || packaging/stage/documents.sh "$TREE/usr/share/doc/pim-ssh"
   [ "$PACKAGE" != pim-ssh ] || install_completions
   find "$TREE" -exec touch -h -d "@$SOURCE_DATE_EPOCH" {} +
 }
@@ -48,7 +49,7 @@ install_documents() { # licences, changelog, and the manuals of the package's pr
   mkdir -p "$doc"
   packaging/licences.sh "${programs[@]}" >"$doc/copyright"
   gzip -9n <CHANGELOG.md >"$doc/changelog.gz"
-  for page in packaging/man/*; do
+  for page in build/man/*; do
     name=${page##*/} section=${page##*.}
     case $name in
       pim-brokerd.* | broker.yaml.*) owner=pim-ssh-broker ;;
