@@ -26,32 +26,32 @@ func renewCommand(env *cli.Env) *cobra.Command {
 	var until, why string
 	cmd := &cobra.Command{
 		Use:   "renew ROLE",
-		Short: "ask the stewards for a later end of your eligibility",
-		Long: "Where the policy says until when you may ask for a role, this asks the stewards for more. They see\n" +
-			"it in their inbox and answer with a new revision of the policy.",
-		Example:           "  pim-ssh renew db-admin --until 2027-06-30 --why \"the project goes on until summer\"",
-		Args:              cli.OneArg("ROLE", "pim-ssh whoami"),
+		Short: "request a later expiry date for your eligibility for a role",
+		Long: "If your eligibility for a role has an expiry date, ask the stewards, who sign the policy, for a\n" +
+			"later one. They see your request in their inbox and grant it by publishing a new policy revision.",
+		Example:           "  pim-ssh access renew db-admin --until 2027-06-30 --why \"the project runs until summer\"",
+		Args:              cli.OneArg("ROLE", "pim-ssh account whoami"),
 		ValidArgsFunction: requests.CompleteRoles(env),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			hint := fmt.Sprintf("pim-ssh renew %s --until DATE --why \"…\"", args[0])
+			hint := fmt.Sprintf("pim-ssh access renew %s --until DATE --why \"…\"", args[0])
 			if until == "" {
-				return cli.Usage(hint, "say until when, with --until")
+				return cli.Usage(hint, "--until is required")
 			}
 			if why == "" {
-				return cli.Usage(hint, "say why, with --why: stewards decide on the reason")
+				return cli.Usage(hint, "a reason is required; stewards read it before they decide")
 			}
 			return renew(cmd.Context(), env, args[0], until, why)
 		},
 	}
-	cmd.Flags().StringVar(&until, "until", "", "the new end, a `DATE`: 2027-06-30, +90d or RFC 3339")
-	cmd.Flags().StringVar(&why, "why", "", "the reason, in a `TEXT` that stewards read")
+	cmd.Flags().StringVar(&until, "until", "", "the new expiry `DATE`: 2027-06-30, +90d or RFC 3339")
+	cmd.Flags().StringVar(&why, "why", "", "the reason for the renewal; stewards see this `TEXT`")
 	return cmd
 }
 
 func renew(ctx context.Context, env *cli.Env, name, typed, why string) error {
 	role, err := statement.ParseRoleName(name)
 	if err != nil {
-		return cli.Usage("pim-ssh whoami", "%v", err)
+		return cli.Usage("pim-ssh account whoami", "%v", err)
 	}
 	until, err := parseDate(typed, env.Now())
 	if err != nil {
@@ -61,15 +61,15 @@ func renew(ctx context.Context, env *cli.Env, name, typed, why string) error {
 	if err != nil {
 		return err
 	}
-	if err := cmp.Or(c.CheckListedKey("pim-ssh renew"), requests.CheckEligible(c, role)); err != nil {
+	if err := cmp.Or(c.CheckListedKey("pim-ssh access renew"), requests.CheckEligible(c, role)); err != nil {
 		return err
 	}
 	switch ends := requests.EligibleUntil(c, role); {
 	case ends == 0:
-		return broker.Refusef(broker.Conflict, "pim-ssh request "+name, "your eligibility for %s has no end", role)
+		return broker.Refusef(broker.Conflict, "pim-ssh request "+name, "your eligibility for %s does not expire", role)
 	case until <= ends:
-		return broker.Refusef(broker.Conflict, "pim-ssh renew "+name+" --until a later DATE",
-			"your eligibility for %s lasts until %s already", role, ends)
+		return broker.Refusef(broker.Conflict, "pim-ssh access renew "+name+" --until LATER-DATE",
+			"your eligibility for %s already lasts until %s", role, ends)
 	}
 	head, err := c.Head(statement.KindRenewal, client.FilingLife)
 	if err != nil {
@@ -82,7 +82,7 @@ func renew(ctx context.Context, env *cli.Env, name, typed, why string) error {
 	if c.JSON() {
 		return c.Term.JSON(renewedJSON{Role: role, Until: until, Index: answer.Index})
 	}
-	c.Term.Info("asked the stewards (%s) for %s until %s", cli.List(c.Policy().Stewards.People), role, until)
+	c.Term.Info("asked the stewards (%s) to renew your eligibility for %s until %s", cli.List(c.Policy().Stewards.People), role, until)
 	return nil
 }
 

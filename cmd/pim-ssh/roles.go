@@ -55,8 +55,12 @@ func rolesCommand(env *cli.Env) *cobra.Command {
 	var all bool
 	cmd := &cobra.Command{
 		Use:   "roles",
-		Short: "list the roles you may ask for, where, and who approves",
-		Args:  cli.NoArgs("pim-ssh roles"),
+		Short: "list the roles that you can request",
+		Long: "List the roles that you can request, with the hosts that each one covers, its maximum duration, who\n" +
+			"approves it, any other requirements, and the access that it gives.",
+		Example: `  pim-ssh roles
+  pim-ssh roles --all`,
+		Args: cli.NoArgs("pim-ssh roles"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := env.Connect(cmd.Context())
 			if err != nil {
@@ -65,7 +69,7 @@ func rolesCommand(env *cli.Env) *cobra.Command {
 			return listRoles(cmd.Context(), c, all)
 		},
 	}
-	cmd.Flags().BoolVar(&all, "all", false, "also the roles you may not ask for")
+	cmd.Flags().BoolVar(&all, "all", false, "include roles that you cannot request")
 	return cmd
 }
 
@@ -80,7 +84,7 @@ func listRoles(ctx context.Context, c *cli.Connection, all bool) error {
 	}
 	views, err := brokers.Roles(ctx)
 	if err != nil {
-		c.Term.Warn("cannot show how much of the budgets is used: %s", err)
+		c.Term.Warn("cannot show budget usage: %s", err)
 	}
 	var rows [][]string
 	for _, name := range cli.RoleNames(c.Policy()) {
@@ -101,11 +105,11 @@ func listRoles(ctx context.Context, c *cli.Connection, all bool) error {
 		return nil
 	}
 	if len(rows) == 0 {
-		c.Term.Info("you may ask for no role; see all with: pim-ssh roles --all")
+		c.Term.Info("you are not eligible for any role; to list all roles, run: pim-ssh roles --all")
 		return nil
 	}
 	c.Term.Table([]string{"ROLE", "HOSTS", "LONGEST", "APPROVALS", "ALSO", "GIVES"}, rows)
-	c.Term.Info("all about one of them: pim-ssh explain ROLE@HOST")
+	c.Term.Info("for the details of a role, run: pim-ssh explain ROLE@HOST")
 	requests.WarnOfEligibilityEnd(c, whoamiOf(c).Eligible...)
 	return nil
 }
@@ -166,10 +170,10 @@ func (r roleJSON) extras(now statement.Time) []string {
 		parts = append(parts, "until "+r.Until.String())
 	}
 	if r.SignIn != "" {
-		parts = append(parts, "sign-in at "+string(r.SignIn))
+		parts = append(parts, "SSO with "+string(r.SignIn))
 	}
 	if r.Factors.Ask == policy.SignInFactor {
-		parts = append(parts, "second factor at sign-in")
+		parts = append(parts, "MFA at SSO login")
 	} else if r.Factors.Ask != policy.NoFactor {
 		parts = append(parts, string(r.Factors.Ask))
 	}
@@ -187,7 +191,7 @@ func (r roleJSON) extras(now statement.Time) []string {
 		parts = append(parts, "some networks")
 	}
 	if len(r.Fallback) > 0 {
-		parts = append(parts, "stand-ins after "+cli.Duration(r.Fallback[0].After))
+		parts = append(parts, "fallback after "+cli.Duration(r.Fallback[0].After))
 	}
 	if r.Record != policy.RecordNone {
 		parts = append(parts, "recorded")

@@ -50,13 +50,13 @@ func ActivityOf(ctx context.Context, c *cli.Connection, id broker.GrantID, grant
 			continue
 		}
 		if _, unsigned := enrolled[r.Host].Report(&proof, r.What); unsigned != nil {
-			err = fmt.Errorf("a report of %s: %w", r.Host, unsigned)
+			err = fmt.Errorf("a report from %s: %w", r.Host, unsigned)
 			continue
 		}
 		all = append(all, some...)
 	}
 	if err != nil {
-		c.Term.Warn("some host reports are missing (%s); auditors see all with: pim-ssh audit show %s", err, id)
+		c.Term.Warn("some host reports are missing (%s); auditors can see all of them with: pim-ssh audit show %s", err, id)
 	}
 	slices.SortStableFunc(all, func(a, b Activity) int { return cmp.Compare(a.At, b.At) })
 	return all
@@ -90,7 +90,7 @@ func readActivity(ctx context.Context, c *cli.Connection, id broker.GrantID) ([]
 		page, err := brokers.Activity(ctx, id, after)
 		if proofs = append(proofs, page.Reports...); err != nil || page.After <= after {
 			if page.Archived {
-				err = errors.New("the oldest may be in the archive")
+				err = errors.New("the oldest may have been archived")
 			}
 			return proofs, err
 		}
@@ -99,8 +99,8 @@ func readActivity(ctx context.Context, c *cli.Connection, id broker.GrantID) ([]
 }
 
 var activityLabels = map[statement.ReportWhat]string{statement.SessionOpened: "logged in",
-	statement.CommandRan: "sudo ran", statement.ReportsSummed: "summed up",
-	statement.SessionRefused: "refused", statement.ResidueFound: "left"}
+	statement.CommandRan: "sudo ran", statement.ReportsSummed: "summary",
+	statement.SessionRefused: "refused", statement.ResidueFound: "leftovers"}
 
 // isActivity leaves out the sessions of sudo, whose commands are shown.
 func isActivity(r statement.Report) bool {

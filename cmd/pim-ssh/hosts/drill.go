@@ -82,11 +82,11 @@ func (e Entry) drillCard(now statement.Time) term.Card {
 		{Label: "how", Lines: []string{"break-glass, announced as a drill" + cli.Unverified}},
 		{Label: "who", Lines: e.credentials()},
 		{Label: "hosts", Lines: []string{summary.Some(e.drill.hosts(), ", ")}},
-		{Label: "logins", Lines: []string{fmt.Sprintf("%d, each signed by its host; all ids: pim-ssh show %s -o json", len(entries), e.ID())}},
+		{Label: "logins", Lines: []string{fmt.Sprintf("%d, each signed by its host; for all IDs: pim-ssh show %s --json", len(entries), e.ID())}},
 		{Label: "first", Lines: []string{cli.Time(e.view.At, now)}},
 		{Label: "last", Lines: []string{cli.Time(entries[len(entries)-1].view.At, now)}},
 		{Label: "longest", Lines: []string{fmt.Sprintf("%d s, in %s", longest.lasted(now), longest.ID())}},
-		{Label: "left out", Lines: []string{"failed hosts and other entries wait by themselves: pim-ssh inbox"}},
+		{Label: "excluded", Lines: []string{"failed hosts and other sessions are reviewed separately: pim-ssh inbox"}},
 	}}
 }
 

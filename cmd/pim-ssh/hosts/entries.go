@@ -126,7 +126,7 @@ func singleEntries(ctx context.Context, c *cli.Connection) ([]Entry, error) {
 	for _, view := range views {
 		one, err := verifyEntry(c, view, hosts)
 		if err != nil {
-			c.Term.Warn("ignored an invalid break-glass or console entry of %s from the broker: %s", view.Host, err)
+			c.Term.Warn("ignored an invalid report of a break-glass or console session on %s from the broker: %s", view.Host, err)
 			continue
 		}
 		all = append(all, one)
@@ -138,7 +138,7 @@ func singleEntries(ctx context.Context, c *cli.Connection) ([]Entry, error) {
 func EntriesOrWarn(ctx context.Context, c *cli.Connection) []Entry {
 	all, err := Entries(ctx, c)
 	if err != nil && ctx.Err() == nil {
-		c.Term.Warn("cannot list break-glass and console entries: %s", err)
+		c.Term.Warn("cannot list break-glass and console sessions: %s", err)
 	}
 	return all
 }
@@ -152,7 +152,7 @@ func verifyEntry(c *cli.Connection, view api.EntryView, hosts map[statement.Host
 	}
 	report, is := opened.Body.(statement.Report)
 	if !is || report.What != statement.HostEntered || report.Host != view.Host {
-		return Entry{}, errors.New("the report is not an entry of that host")
+		return Entry{}, errors.New("the report does not describe a session on that host")
 	}
 	e := Entry{view: view, entered: report}
 	_, e.unverified = hosts[report.Host].Report(&view.Report, statement.HostEntered)
@@ -166,7 +166,7 @@ func verifyEntry(c *cli.Connection, view api.EntryView, hosts map[statement.Host
 	left, is := signedLeft.Body.(statement.Report)
 	if !is || left.What != statement.HostLeft || left.Session != report.Session ||
 		signedLeft.Signers[0].Key != opened.Signers[0].Key {
-		return Entry{}, errors.New("the report of its end is of another session or machine")
+		return Entry{}, errors.New("the logout report belongs to another session or machine")
 	}
 	e.left = left
 	return e, nil
@@ -176,17 +176,17 @@ func verifyEntry(c *cli.Connection, view api.EntryView, hosts map[statement.Host
 func (e Entry) text(now statement.Time) string {
 	when := cli.RoughDuration(now.Sub(e.view.At)) + " ago"
 	if e.drill != nil {
-		return fmt.Sprintf("%s entered %s in a drill%s %s", enteredBy(e.entered), cli.Count(len(e.drill.hosts()), "host"),
+		return fmt.Sprintf("%s logged in to %s in a drill%s %s", enteredBy(e.entered), cli.Count(len(e.drill.hosts()), "host"),
 			cli.Unverified, when)
 	}
 	switch summary.EntryKind(e.entered) {
 	case summary.ByBreakglass:
-		return fmt.Sprintf("%s entered %s by break-glass %s", enteredBy(e.entered), e.entered.Host, when)
+		return fmt.Sprintf("%s logged in to %s with break-glass keys %s", enteredBy(e.entered), e.entered.Host, when)
 	case summary.ByConsole:
 		return fmt.Sprintf("root logged in at the console of %s %s (%s)", e.entered.Host, when,
 			strings.Join(e.entered.Items, "; "))
 	}
-	return fmt.Sprintf("%s may have missed an entry (%s)", e.entered.Host, enteredBy(e.entered))
+	return fmt.Sprintf("%s may have missed a break-glass or console session (%s)", e.entered.Host, enteredBy(e.entered))
 }
 
 // maxWarned is how many entries WarnOfEntries names.
@@ -209,10 +209,10 @@ func newestFirst(all []Entry) []Entry {
 func WarnOfEntries(c *cli.Connection, all []Entry) {
 	for i, e := range newestFirst(all) {
 		if i == maxWarned {
-			c.Term.Warn("%d more entries wait for a review: pim-ssh inbox", len(all)-i)
+			c.Term.Warn("%d more break-glass or console sessions are waiting for review: pim-ssh inbox", len(all)-i)
 			return
 		}
-		c.Term.Warn("%s, and nobody has reviewed it: pim-ssh show %s", e.text(c.Clock()), e.ID())
+		c.Term.Warn("%s; this has not been reviewed: pim-ssh show %s", e.text(c.Clock()), e.ID())
 	}
 }
 
@@ -228,7 +228,7 @@ func (e Entry) Key() string {
 func (e Entry) InboxRow(now statement.Time) []string {
 	if e.drill != nil {
 		return []string{e.ID(), enteredBy(e.entered), "drill" + cli.Unverified, cli.Count(len(e.drill.hosts()), "host"), "review",
-			cli.RoughDuration(now.Sub(e.view.At)) + " ago", cli.Count(len(e.drill.entries), "login") + " by break-glass"}
+			cli.RoughDuration(now.Sub(e.view.At)) + " ago", cli.Count(len(e.drill.entries), "login") + " with break-glass keys"}
 	}
 	credentials := strings.Join(e.credentials(), "; ")
 	if e.unverified != nil {

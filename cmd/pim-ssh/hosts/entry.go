@@ -20,7 +20,7 @@ func (e Entry) Card(now statement.Time) term.Card {
 	if e.drill != nil {
 		return e.drillCard(now)
 	}
-	over := []string{"not yet, as far as the host reported"}
+	over := []string{"the host has not reported a logout yet"}
 	switch {
 	case e.left.At != 0:
 		over = []string{cli.Time(e.left.At, now)}
@@ -29,23 +29,23 @@ func (e Entry) Card(now statement.Time) term.Card {
 	}
 	signed := []string{"the host " + string(e.entered.Host)}
 	if e.unverified != nil {
-		signed = []string{"a machine that is not enrolled as " + string(e.entered.Host) + " now" + cli.Unverified}
+		signed = []string{"a machine that is not currently enrolled as " + string(e.entered.Host) + cli.Unverified}
 	}
 	fields := []term.Field{
 		{Label: "host", Lines: []string{string(e.entered.Host)}},
 		{Label: "how", Lines: []string{summary.EntryKind(e.entered)}},
 		{Label: "who", Lines: e.credentials()},
-		{Label: "entered", Lines: []string{cli.Time(e.view.At, now)}},
-		{Label: "over", Lines: over},
-		{Label: "done", Lines: e.left.Items},
+		{Label: "started", Lines: []string{cli.Time(e.view.At, now)}},
+		{Label: "ended", Lines: over},
+		{Label: "activity", Lines: e.left.Items},
 		{Label: "replay", Lines: e.replays()},
 		{Label: "signed by", Lines: signed},
 	}
 	if e.view.More > 0 {
-		fields = append(fields, term.Field{Label: "after it",
-			Lines: []string{fmt.Sprintf("%d more, which only the record has: pim-ssh audit list", e.view.More)}})
+		fields = append(fields, term.Field{Label: "later",
+			Lines: []string{fmt.Sprintf("%d more sessions, listed only in the audit log: pim-ssh audit list", e.view.More)}})
 	}
-	return term.Card{Title: "entry " + e.ID(), Fields: fields}
+	return term.Card{Title: "session " + e.ID(), Fields: fields}
 }
 
 // plainPath needs no quotes in a shell. The host chose the path, and somebody will type it as root.
@@ -67,7 +67,8 @@ func (e Entry) replays() []string {
 // one name both have it, it returns the older one.
 func findEntry(ctx context.Context, c *cli.Connection, id string) (Entry, error) {
 	if !c.Oversees() {
-		return Entry{}, cli.Missing("pim-ssh inbox", "cannot show %s: only operators, auditors and stewards see entries",
+		return Entry{}, cli.Missing("pim-ssh inbox", "cannot show %s: only operators, auditors and stewards can see "+
+			"break-glass and console sessions",
 			id)
 	}
 	all, err := singleEntries(ctx, c)
@@ -85,7 +86,7 @@ func findEntry(ctx context.Context, c *cli.Connection, id string) (Entry, error)
 	}
 	switch {
 	case len(found) == 0:
-		return Entry{}, cli.Missing("pim-ssh inbox", "no entry %s waits for a review", id)
+		return Entry{}, cli.Missing("pim-ssh inbox", "no break-glass or console session %s is waiting for review", id)
 	case found[0].ID() != found[len(found)-1].ID():
 		return Entry{}, broker.Refusef(broker.Conflict, "pim-ssh inbox", "%s could be %s or %s", id, found[0].ID(),
 			found[len(found)-1].ID())

@@ -63,11 +63,14 @@ const freshFor statement.Seconds = 60
 func listCommand(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "list",
-		Short: "list the enrolled hosts and their state",
-		Long: "SEEN is when a broker last saw the host: fresh, or how long ago. Operators, auditors and stewards\n" +
-			"also see whether it enforces, which pim-hostd it runs, and whether it would start a grant now.\n" +
-			"READY is what the host reports, at most 10 s old; pim-ssh host show HOST names its findings.",
-		Args: cli.NoArgs("pim-ssh host list"),
+		Short: "list enrolled hosts and their state",
+		Long: "List the enrolled hosts. SEEN is \"fresh\" if a broker is in contact with the host, and otherwise\n" +
+			"shows how long ago the last contact was.\n\n" +
+			"Operators, auditors and stewards also see whether the host enforces the policy (MODE), its version\n" +
+			"of pim-hostd, and whether it would accept a grant now (READY). The host reports this itself, at\n" +
+			"least every 10 seconds. Use pim-ssh host show HOST to see its findings.",
+		Example: `  pim-ssh host list`,
+		Args:    cli.NoArgs("pim-ssh host list"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := env.Connect(cmd.Context())
 			if err != nil {
@@ -80,9 +83,10 @@ func listCommand(env *cli.Env) *cobra.Command {
 
 func showCommand(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
-		Use:   "show HOST",
-		Short: "show one host and its findings",
-		Args:  cli.OneArg("HOST", "pim-ssh host show db1"),
+		Use:     "show HOST",
+		Short:   "show the details of a host and any problems found on it",
+		Example: `  pim-ssh host show db1`,
+		Args:    cli.OneArg("HOST", "pim-ssh host show db1"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			name, err := statement.ParseHostName(args[0])
 			if err != nil {
@@ -128,9 +132,9 @@ func list(ctx context.Context, c *cli.Connection) error {
 			"READY"}, rows)
 		WarnOfTrouble(c, shown)
 	} else if !c.JSON() && !c.Oversees() {
-		c.Term.Info("brokers show you no host: the policy gives you no rights, or none is enrolled; see: pim-ssh roles")
+		c.Term.Info("no hosts to show: either none is enrolled, or the policy gives you no access; see: pim-ssh roles")
 	} else if !c.JSON() {
-		c.Term.Info("no host is enrolled; make a token with: pim-ssh host token NAME")
+		c.Term.Info("no hosts are enrolled; to add one, create a token with: pim-ssh host token NAME")
 	}
 	return nil
 }
@@ -152,7 +156,7 @@ func Named(ctx context.Context, c *cli.Connection, name statement.HostName) (Hos
 	}
 	i := slices.IndexFunc(shown, func(h Host) bool { return h.Name == name })
 	if i < 0 {
-		return Host{}, cli.Missing("pim-ssh host list", "no host %s is enrolled", name)
+		return Host{}, cli.Missing("pim-ssh host list", "no such host: %s", name)
 	}
 	if c.Oversees() {
 		err = ReadReadiness(ctx, c, &shown[i])
@@ -166,7 +170,7 @@ func (h Host) Facts(now statement.Time) [][2]string {
 	return [][2]string{
 		{"host", string(h.Name)}, {"labels", cli.Labels(h.Labels)},
 		{"addresses", strings.Join(h.Addresses, ", ")},
-		{"enrolled", h.EnrolledAt.String() + ", by a token of " + h.enrolled.SignedBy()},
+		{"enrolled", h.EnrolledAt.String() + ", with a token from " + h.enrolled.SignedBy()},
 		{"seen", readiness[0]}, {"mode", readiness[1]}, {"version", readiness[2]}, {"ready", readiness[3]},
 		{"keys", summary.KeysText(h.HostKeys)},
 	}
@@ -206,7 +210,7 @@ func show(ctx context.Context, c *cli.Connection, name statement.HostName) error
 		}
 	}
 	if len(host.Findings) > 0 {
-		c.Term.Info("what to do about each, on %s: pim-hostd doctor", host.Name)
+		c.Term.Info("to see how to fix each finding, run on %s: pim-hostd doctor", host.Name)
 	}
 	return nil
 }

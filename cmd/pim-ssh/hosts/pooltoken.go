@@ -16,7 +16,8 @@ const poolTokenHint = "pim-ssh host token web-7 --address 10.1.0.7 --pool-key FI
 // runPoolToken is host token in a provisioning system, which has joined no deployment and asks no broker.
 func runPoolToken(env *cli.Env, flags tokenFlags) error {
 	if flags.poolKey == "" || flags.chain == "" || len(flags.addresses) != 1 || len(flags.labels) > 0 || flags.from != "" {
-		return cli.Usage(poolTokenHint, "a host of a pool needs --pool-key, --chain and one --address; its labels are the pool's")
+		return cli.Usage(poolTokenHint, "a pool host requires --pool-key, --chain and exactly one --address; its "+
+			"labels come from the pool")
 	}
 	body, err := flags.body()
 	if err != nil {
@@ -31,11 +32,12 @@ func runPoolToken(env *cli.Env, flags tokenFlags) error {
 		r.Chain, err = client.ReadChain(data)
 	}
 	if err != nil {
-		return cli.Invalid("ask a steward for the chain file", "cannot read the chain in %s: %v", flags.chain, err)
+		return cli.Invalid("ask a steward for the signed policy file", "cannot read the signed policy file %s: %v", flags.chain, err)
 	}
 	var inPool bool
 	if r.Pool, inPool = r.Chain.Current().PoolOf(string(body.Name)); !inPool {
-		return cli.Invalid("choose another name, or ask a steward for a newer chain file", "no pool in %s has the name %s",
+		return cli.Invalid("choose another name, or ask a steward for a newer signed policy file", "no pool in %s matches "+
+			"the host name %s",
 			flags.chain, body.Name)
 	}
 	key, err := readPoolKey(flags.poolKey)
@@ -55,7 +57,7 @@ func readPoolKey(path string) (key ssh.Signer, err error) {
 		key, err = ssh.ParsePrivateKey(data)
 	}
 	if err != nil {
-		return nil, cli.Invalid("name a private key without a passphrase", "cannot read the key in %s: %v", path, err)
+		return nil, cli.Invalid("use a private key that has no passphrase", "cannot read the key in %s: %v", path, err)
 	}
 	return key, nil
 }

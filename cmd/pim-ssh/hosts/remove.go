@@ -25,11 +25,11 @@ func removeCommand(env *cli.Env) *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
 		Use:   "remove HOST",
-		Short: "remove a host from the deployment; this cannot be undone",
-		Long: "Signs, with your own key, that this machine is no longer enrolled. Its sessions under grants end at\n" +
-			"once if it is connected, or else when it reconnects. It then refuses every grant until root there runs\n" +
-			"pim-hostd release, or enrols it again. Its name is free for another machine. Everybody who may list\n" +
-			"hosts can read the reason.",
+		Short: "remove a host permanently",
+		Long: "Remove a host from the deployment. The removal is signed with your own key and cannot be undone.\n\n" +
+			"Sessions under grants end immediately if the host is connected, or otherwise when it reconnects.\n" +
+			"The host then refuses every grant until root runs pim-hostd release on it or enrols it again. Its\n" +
+			"name can be reused for another machine. Anyone who can list hosts can read the reason.",
 		Example: `  pim-ssh host remove db1 --why "INC-50 its disk was stolen"`,
 		Args:    cli.OneArg("HOST", "pim-ssh host list"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -39,7 +39,7 @@ func removeCommand(env *cli.Env) *cobra.Command {
 			}
 			if why == "" {
 				return cli.Usage(`pim-ssh host remove `+args[0]+` --why "…"`,
-					"say why: everybody who may list hosts can read it")
+					"a reason is required; anyone who can list hosts can read it")
 			}
 			c, err := env.Connect(cmd.Context())
 			if err != nil {
@@ -48,8 +48,8 @@ func removeCommand(env *cli.Env) *cobra.Command {
 			return remove(cmd.Context(), c, name, why, yes)
 		},
 	}
-	cmd.Flags().StringVar(&why, "why", "", "the reason, in a `TEXT` that stays in the record")
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
+	cmd.Flags().StringVar(&why, "why", "", "the reason; this `TEXT` is kept in the audit log")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "skip the confirmation prompt")
 	return cmd
 }
 
@@ -80,10 +80,11 @@ func remove(ctx context.Context, c *cli.Connection, name statement.HostName, why
 	if shown[at].Fresh {
 		c.Term.Info("removed; its sessions under grants end now")
 	} else {
-		c.Term.Info("removed; %s, and ends its sessions under grants when it reconnects",
+		c.Term.Info("removed; %s, and will end its sessions under grants when it reconnects",
 			cli.LastContact(shown[at].LastSeen, c.Clock()))
 	}
-	c.Term.Info("to restore its /etc, run on it: pim-hostd release; to enrol another machine under that name: pim-ssh host token %s",
+	c.Term.Info("to restore the host's /etc, run pim-hostd release on it; to enrol another machine with this name, "+
+		"run: pim-ssh host token %s",
 		name)
 	return nil
 }
@@ -110,7 +111,7 @@ func submitRemoval(ctx context.Context, c *cli.Connection, body statement.Remova
 // removeDropped removes a machine that has left its pool, and could return. Only brokers know its identity, so one of a
 // listed host is refused: that host would obey the removal.
 func removeDropped(ctx context.Context, c *cli.Connection, name statement.HostName, why string, yes bool, listed []Host) error {
-	missing := cli.Missing("pim-ssh host list", "no host %s is enrolled", name)
+	missing := cli.Missing("pim-ssh host list", "no such host: %s", name)
 	pool, inPool := c.Policy().PoolOf(string(name))
 	if !inPool {
 		return missing
@@ -127,7 +128,7 @@ func removeDropped(ctx context.Context, c *cli.Connection, name statement.HostNa
 	if !yes {
 		err = c.Confirm(ctx, term.Card{Title: "remove " + string(name), Fields: []term.Field{
 			{Label: "now", Lines: []string{"it has left pool " + string(pool)}},
-			{Label: "then", Lines: []string{"it cannot return, and ends its sessions under grants when it reconnects"}}}})
+			{Label: "then", Lines: []string{"it cannot rejoin, and will end its sessions under grants when it reconnects"}}}})
 	}
 	if err != nil {
 		return err
@@ -142,8 +143,8 @@ func confirmRemoval(ctx context.Context, c *cli.Connection, host client.Host, ye
 	}
 	return c.Confirm(ctx, term.Card{Title: "remove " + string(host.Token.Name), Fields: []term.Field{
 		{Label: "labels", Lines: []string{cli.Labels(host.Token.Labels)}},
-		{Label: "enrolled", Lines: []string{host.Enrolment.Created.String() + ", by a token of " +
+		{Label: "enrolled", Lines: []string{host.Enrolment.Created.String() + ", with a token from " +
 			host.SignedBy()}},
 		{Label: "then",
-			Lines: []string{"its sessions under grants end, it is no longer enrolled, and its name is free"}}}})
+			Lines: []string{"its sessions under grants end, it is no longer enrolled, and its name can be reused"}}}})
 }

@@ -105,7 +105,7 @@ func readSignedReadiness(ctx context.Context, c *cli.Connection, host Host) (sta
 	}
 	report, err := host.enrolled.Report(shown.Readiness, statement.HostReady)
 	if err != nil {
-		return statement.Report{}, fmt.Errorf("cannot verify the report of %s that a broker sent: %w", host.Name, err)
+		return statement.Report{}, fmt.Errorf("cannot verify the report from %s that a broker sent: %w", host.Name, err)
 	}
 	return report, nil
 }
@@ -134,7 +134,8 @@ func (h *Host) setFindings(state hoststate.State, report statement.Report) {
 // WarnOfSignedOnly says where a host's state, which brokers could forge, differs from the last report that it signed.
 func WarnOfSignedOnly(c *cli.Connection, h Host) {
 	if len(h.onlySigned) > 0 {
-		c.Term.Warn("brokers no longer show these lines of the last report that %s signed; if this persists, run on the host: pim-hostd doctor", h.Name)
+		c.Term.Warn("the last report that %s signed has these lines, but the brokers no longer show them; if this "+
+			"persists, run on the host: pim-hostd doctor", h.Name)
 		c.Term.WarnSome(h.onlySigned, "pim-ssh audit list")
 	}
 }
@@ -195,17 +196,18 @@ func warnOfRefusals(c *cli.Connection, all []Host) bool {
 	for _, h := range firsts[:min(len(firsts), maxRefusals)] {
 		cause := h.Refusals[0]
 		if cause.ID == hoststate.SilentID {
-			c.Term.Warn("%s is silent: %s; try there: %s", h.Name, cause.What, cause.Next)
-			c.Term.Warn("  it may miss new grants and revocations; if its agent runs, the grants that it knows work until their role's offline limit")
+			c.Term.Warn("%s is not responding: %s; on that host, try: %s", h.Name, cause.What, cause.Next)
+			c.Term.Warn("  it may miss new grants and revocations; if its agent is running, existing grants work " +
+				"until their role's offline limit")
 		} else {
-			c.Term.Warn("%s refuses %s: %s; try there: %s", h.Name, refusedText(cause), cause.What, cause.Next)
+			c.Term.Warn("%s refuses %s: %s; on that host, try: %s", h.Name, refusedText(cause), cause.What, cause.Next)
 		}
 		if others := names[cause.ID][1:]; len(others) > 0 {
-			c.Term.Warn("  also %s: %s", cause.ID, summary.Some(others, ", "))
+			c.Term.Warn("  %s also affects: %s", cause.ID, summary.Some(others, ", "))
 		}
 	}
 	if len(firsts) > maxRefusals {
-		c.Term.Info("for the other causes: pim-ssh host list, then pim-ssh host show HOST")
+		c.Term.Info("to see the other causes, run pim-ssh host list, then pim-ssh host show HOST")
 	}
 	return len(firsts) > 0
 }
@@ -241,7 +243,7 @@ func unrecordedLines(all []Host) (lines []string) {
 		}
 	}
 	for _, c := range causes {
-		lines = append(lines, fmt.Sprintf("sessions under %s can run unrecorded on %s: %s; try there: %s", c.roles,
+		lines = append(lines, fmt.Sprintf("sessions under %s can run unrecorded on %s: %s; on the host, try: %s", c.roles,
 			summary.Some(slices.Compact(names[c]), ", "), first[c].What, first[c].Next))
 	}
 	return lines
@@ -263,15 +265,15 @@ func refusedText(c hoststate.Finding) string {
 func (h Host) WhyBlocksFail() string {
 	switch {
 	case h.Mode == "":
-		return "has not reported whether it enforces"
+		return "has not reported whether it enforces the policy"
 	case h.Mode != statement.Enforcing:
-		return "only observes"
+		return "is in observe mode"
 	case hoststate.PolicyVersionOfRelease(h.Version) != 0:
 		return "runs pim-hostd " + h.Version + ", which does not support key blocks"
 	case !h.Fresh:
 		return "has no contact with the brokers"
 	case !h.live:
-		return "may be served by a broker before 0.3.0, which does not send key blocks to hosts"
+		return "may be connected to a broker older than 0.3.0, which does not send key blocks to hosts"
 	}
 	return ""
 }

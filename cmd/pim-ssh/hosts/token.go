@@ -40,10 +40,10 @@ func tokenCommand(env *cli.Env) *cobra.Command {
 	var flags tokenFlags
 	cmd := &cobra.Command{
 		Use:   "token NAME | --from FILE",
-		Short: "write a token file that lets one machine enrol as NAME",
-		Long: "Signs, with your own key, that a machine may enrol as NAME with these labels and addresses, and\n" +
-			"writes the token to a file that only you can read. Move it to the machine and run there: pim-hostd\n" +
-			"enrol FILE",
+		Short: "create a token that lets one machine enrol as a host",
+		Long: "Create a token that lets one machine enrol as NAME, with the given labels and addresses. The token\n" +
+			"is signed with your own key and written to a file that only you can read. Move the file to the\n" +
+			"machine and run pim-hostd enrol FILE there.",
 		Example: "  pim-ssh host token db1 --label tier=db --address db1 -o db1.token\n" +
 			"  pim-ssh host token --from hosts.txt -o tokens    # a line: db1 tier=db 10.0.0.5",
 		Args: func(cmd *cobra.Command, args []string) error {
@@ -64,14 +64,15 @@ func tokenCommand(env *cli.Env) *cobra.Command {
 		},
 	}
 	set := cmd.Flags()
-	set.StringSliceVar(&flags.labels, "label", nil, "a label `k=v` that roles select hosts by; repeat it for more")
+	set.StringSliceVar(&flags.labels, "label", nil, "a label, as `KEY=VALUE`, that roles use to select hosts; can be repeated")
 	set.StringSliceVar(&flags.addresses, "address", nil,
-		"the `ADDRESS` that ssh dials: name or IP address, perhaps with :PORT; repeat it for more (default: NAME)")
+		"the `ADDRESS` that ssh connects to: a name or IP address, with an optional :PORT; can be repeated (default: NAME)")
 	set.StringVar(&flags.from, "from", "",
-		"a `FILE` with a line for each host: name, labels, addresses; -o is a directory")
-	set.StringVar(&flags.poolKey, "pool-key", "", "sign with the provisioning key in this `FILE`, for the pool that has NAME")
-	set.StringVar(&flags.chain, "chain", "", "with --pool-key: the `FILE` with the policy chain")
-	set.StringVar(&flags.expires, "expires", "24h", "the `DURATION` that the machine has to enrol")
+		"create a token for each line of this `FILE` (name, labels, addresses); --out is then a directory")
+	set.StringVar(&flags.poolKey, "pool-key", "", "sign with the provisioning key in this `FILE`, for the pool that "+
+		"matches NAME")
+	set.StringVar(&flags.chain, "chain", "", "the signed policy `FILE`; required with --pool-key")
+	set.StringVar(&flags.expires, "expires", "24h", "how long the token is valid, as a `DURATION`")
 	set.VarP(cli.OutputFlag{Format: &env.Format, File: &flags.file}, "output", "o",
 		"the file to write (default: NAME.token); json or text: how to print the result")
 	return cmd
@@ -88,7 +89,7 @@ func runToken(ctx context.Context, env *cli.Env, flags tokenFlags) error {
 	}
 	enrolled := shownHosts(ctx, c)
 	if slices.ContainsFunc(enrolled, func(host api.HostView) bool { return host.Name == body.Name }) {
-		env.Term.Warn("%s is enrolled already; before a machine can use this token: pim-ssh host remove %[1]s",
+		env.Term.Warn("%s is already enrolled; before another machine can use this token, run: pim-ssh host remove %[1]s",
 			body.Name)
 	}
 	warnOfSharedAddresses(env, enrolled, body)
@@ -96,7 +97,7 @@ func runToken(ctx context.Context, env *cli.Env, flags tokenFlags) error {
 	if err := issueToken(ctx, c, body, life, path); err != nil || env.JSON() {
 		return err
 	}
-	env.Term.Info("%s may enrol until %s; move the file there and run: pim-hostd enrol %s", body.Name,
+	env.Term.Info("%s can enrol until %s; move the file to that machine and run: pim-hostd enrol %s", body.Name,
 		cli.Time(env.Clock().Add(life), env.Clock()), filepath.Base(path))
 	return nil
 }
@@ -145,7 +146,8 @@ func (flags tokenFlags) body() (statement.HostToken, error) {
 	for _, label := range flags.labels {
 		key, value, ok := strings.Cut(label, "=")
 		if _, twice := labels[key]; !ok || twice {
-			return statement.HostToken{}, cli.Usage("--label tier=db", "label %q: want k=v, each name once", label)
+			return statement.HostToken{}, cli.Usage("--label tier=db", "invalid label %q: use KEY=VALUE, and give "+
+				"each key only once", label)
 		}
 		labels[key] = value
 	}
@@ -193,7 +195,7 @@ func writeTokenFile(path string, file pooltoken.File) error {
 	}
 	out, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if errors.Is(err, fs.ErrExist) {
-		return cli.Usage("choose another with -o, or remove it", "%s already exists", path)
+		return cli.Usage("remove it, or choose another file with --out", "%s already exists", path)
 	}
 	if err != nil {
 		return err

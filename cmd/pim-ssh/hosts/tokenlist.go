@@ -18,7 +18,7 @@ import (
 
 const (
 	maxHostList = 16 << 20
-	listHint    = "one host a line, such as: db1 tier=db 10.0.0.5"
+	listHint    = "write one host per line, such as: db1 tier=db 10.0.0.5"
 )
 
 // runTokens is host token --from. It skips hosts that are enrolled or have a token, so it can be typed again after an
@@ -52,7 +52,8 @@ func runTokens(ctx context.Context, env *cli.Env, flags tokenFlags) error {
 		} else if there && maps.Equal(old.Labels, body.Labels) && slices.Equal(old.Addresses, body.Addresses) {
 			continue
 		} else if there {
-			return cli.Invalid("delete that file and every copy of it, then run this again", "%s has other labels or addresses, and is valid until %s",
+			return cli.Invalid("delete that file and every copy of it, then run this again", "%s has different labels "+
+				"or addresses, and is valid until %s",
 				path, old.Expires)
 		}
 		env.Term.Info("%s: labels %s, addresses %s", body.Name, cmp.Or(cli.Labels(body.Labels), "none"),
@@ -62,7 +63,7 @@ func runTokens(ctx context.Context, env *cli.Env, flags tokenFlags) error {
 		}
 		written++
 	}
-	env.Term.Info("%s for %s; hosts skipped because they are enrolled or have a token: %d", cli.Count(written, "new token"),
+	env.Term.Info("created %s, valid for %s; hosts skipped because they are enrolled or have a token: %d", cli.Count(written, "new token"),
 		cli.Duration(life), len(bodies)-written)
 	return nil
 }
@@ -79,7 +80,7 @@ func tokenIn(path string) (token statement.HostToken, there bool) {
 // readHostList reads the whole list before anything is signed. The labels of --label go to every host.
 func readHostList(flags tokenFlags) ([]statement.HostToken, error) {
 	if len(flags.addresses) > 0 {
-		return nil, cli.Usage(listHint, "with --from, each host's addresses are in the file")
+		return nil, cli.Usage(listHint, "--address cannot be used with --from; put each host's addresses in the file")
 	}
 	data, err := cli.ReadFile(flags.from, maxHostList)
 	if err != nil {
@@ -100,12 +101,12 @@ func readHostList(flags tokenFlags) ([]statement.HostToken, error) {
 			return nil, cli.Invalid(listHint, "%s:%d: %v", flags.from, i+1, err)
 		}
 		if first := lineOf[body.Name]; first != 0 {
-			return nil, cli.Invalid(listHint, "%s:%d: %s is in line %d already", flags.from, i+1, body.Name, first)
+			return nil, cli.Invalid(listHint, "%s:%d: %s is already on line %d", flags.from, i+1, body.Name, first)
 		}
 		bodies, lineOf[body.Name] = append(bodies, body), i+1
 	}
 	if len(bodies) == 0 {
-		return nil, cli.Invalid(listHint, "%s names no host", flags.from)
+		return nil, cli.Invalid(listHint, "%s does not list any hosts", flags.from)
 	}
 	return bodies, nil
 }

@@ -15,19 +15,19 @@ func PrintUnready(ctx context.Context, c *cli.Connection, id broker.RequestID) {
 	}
 	unready, _ := brokers.Unready(ctx, id) // brokers of 0.1.0 have no such route
 	if len(unready.Observing) > 0 {
-		c.Term.Info("a grant opens nothing yet on %s: until pim-hostd enforce, log in there as before",
+		c.Term.Info("grants have no effect on %s yet; until pim-hostd enforce is run there, log in as you did before",
 			cli.List(unready.Observing))
 	}
 	for i, r := range unready.Refusing {
 		if i == maxRefusals {
-			c.Term.Warn("and %d more hosts are not ready for it; ask an operator for: pim-ssh host list",
+			c.Term.Warn("and %d more hosts are not ready for this grant; ask an operator to run: pim-ssh host list",
 				len(unready.Refusing)-i)
 			break
 		}
-		c.Term.Warn("%s is not ready for this grant: %s; an operator can try there: %s", r.Host, r.What, r.Next)
+		c.Term.Warn("%s is not ready for this grant: %s; on that host, an operator can try: %s", r.Host, r.What, r.Next)
 	}
 	if len(unready.Findings) > 0 {
-		c.Term.Info("not ready, because of findings: %s; if you are refused there, ask an operator for: pim-ssh host show %s",
+		c.Term.Info("problems were found on %s; if your login is refused, ask an operator to run: pim-ssh host show %s",
 			cli.List(unready.Findings), unready.Findings[0])
 	}
 }

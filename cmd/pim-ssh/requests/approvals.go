@@ -20,14 +20,15 @@ func CheckMayDecide(c *cli.Connection, r client.Request) error {
 	state := r.State(now)
 	switch s := c.SignedIn(); {
 	case s != nil && s.Machine:
-		return cli.Denied("ask one of "+peopleText(r.Needs)+" to run pim-ssh inbox", "%s is a machine, and machines never decide", s.Person)
+		return cli.Denied("ask one of "+peopleText(r.Needs)+" to run pim-ssh inbox", "%s is a workload identity, and "+
+			"only users can approve or deny requests", s.Person)
 	case r.Person == c.Person() || c.Owns(r):
 		return cli.Denied("ask one of "+peopleText(r.Needs)+" to run pim-ssh inbox",
 			"you cannot approve or deny your own request")
 	case !Approves(c.Policy(), c.Person(), r.Role):
 		return cli.Denied(groupsHint(c, "pim-ssh inbox", c.Policy().Roles[r.Role].ApproverNames()), "you are not an approver of %s", r.Role)
 	case state == api.Pending && !c.Policy().Decides(c.Person(), r.Role, now.Sub(r.Created)):
-		return cli.Denied("pim-ssh inbox", "you may decide for the approvers of %s from %s on", r.Role,
+		return cli.Denied("pim-ssh inbox", "you are a fallback approver of %s and cannot decide this request until %s", r.Role,
 			cli.Time(fallbackFrom(c, r), now))
 	case state == api.Expired && (r.Orphaned() || r.OutlivedSignIn(now) != nil):
 		return cli.WithHint(r.Refusal(now), requestCommandLine(r))
@@ -39,7 +40,7 @@ func CheckMayDecide(c *cli.Connection, r client.Request) error {
 	case state != api.Pending:
 		return broker.Refusef(broker.Conflict, "pim-ssh show "+cli.ShortID(r.ID()), "%s", decidedText(r, now))
 	case r.Invalid != nil:
-		return cli.Denied("pim-ssh show "+cli.ShortID(r.ID()), "%s cannot become a grant: %v", r.ID(), r.Invalid)
+		return cli.Denied("pim-ssh show "+cli.ShortID(r.ID()), "%s can no longer be granted: %v", r.ID(), r.Invalid)
 	}
 	return nil
 }
@@ -52,9 +53,9 @@ func decidedText(r client.Request, now statement.Time) string {
 	case api.Denied:
 		return r.Refusal(now).Error()
 	case api.Approved:
-		return fmt.Sprintf("%s is approved already%s; %s has %s", r.ID(), approversText(r), r.Person, r.GrantID())
+		return fmt.Sprintf("%s was already approved%s; %s has grant %s", r.ID(), approversText(r), r.Person, r.GrantID())
 	default:
-		return fmt.Sprintf("%s is %s already", r.ID(), state)
+		return fmt.Sprintf("%s is already %s", r.ID(), state)
 	}
 }
 
@@ -108,7 +109,7 @@ func fallbackText(c *cli.Connection, r client.Request) []string {
 		from := r.Created.Add(f.After)
 		people := othersOf(doc, f.From, r.Person)
 		if from > now && from < r.Expires && len(people) > 0 {
-			lines = append(lines, fmt.Sprintf("%s: also %s", cli.Time(from, now),
+			lines = append(lines, fmt.Sprintf("%s: %s can also approve", cli.Time(from, now),
 				strings.Join(people, ", ")))
 		}
 	}
@@ -141,7 +142,7 @@ func Approves(doc *policy.Document, person statement.Person, role statement.Role
 func ShortApprovals(doc *policy.Document, name statement.RoleName, asker statement.Person) string {
 	role := doc.Roles[name]
 	if role.Emergency {
-		return "none, reviewed after"
+		return "none, reviewed afterwards"
 	}
 	if role.Approvals.None {
 		return "none"

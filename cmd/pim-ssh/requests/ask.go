@@ -24,7 +24,7 @@ func Ask(ctx context.Context, c *cli.Connection, wish Wish, consent cli.Consent)
 		return filed, err
 	}
 	if strings.TrimSpace(wish.Reason) == "" {
-		return filed, cli.Usage("", "say why: approvers decide on the reason")
+		return filed, cli.Usage("", "a reason is required; approvers read it before they decide")
 	}
 	flags := requestFlags{duration: wish.Duration, reason: wish.Reason, ticket: wish.Ticket, at: wish.At, code: wish.Code,
 		filed: func(r client.Request) { filed = r }}
@@ -32,7 +32,7 @@ func Ask(ctx context.Context, c *cli.Connection, wish Wish, consent cli.Consent)
 	if err != nil {
 		return filed, err
 	}
-	question := fmt.Sprintf("ask for %s on %s for %s?", role, summary.Some(summary.Scope(body.Hosts, body.Labels), ", "),
+	question := fmt.Sprintf("request %s on %s for %s?", role, summary.Some(summary.Scope(body.Hosts, body.Labels), ", "),
 		cli.Duration(body.Duration))
 	if err := consent(ctx, draftCard(ctx, c, client.Request{Request: body, Under: c.Policy()}), question); err != nil {
 		return filed, err
@@ -45,7 +45,7 @@ func Ask(ctx context.Context, c *cli.Connection, wish Wish, consent cli.Consent)
 
 func draftCard(ctx context.Context, c *cli.Connection, r client.Request) term.Card {
 	role := r.Under.Roles[r.Role]
-	return term.Card{Title: "new request of " + string(r.Person), Fields: []term.Field{
+	return term.Card{Title: "new request by " + string(r.Person), Fields: []term.Field{
 		{Label: "role", Lines: []string{string(r.Role)}},
 		{Label: "hosts", Lines: hostsLines(ctx, c, r)},
 		{Label: "gives", Lines: cli.RoleGives(role)},

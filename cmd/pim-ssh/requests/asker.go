@@ -78,9 +78,9 @@ func whoText(r client.Request) string {
 	entry, _ := r.Under.Entry(r.Person)
 	switch {
 	case r.SignedIn != nil && r.SignedIn.Machine:
-		return fmt.Sprintf("%s, a machine", r.Person)
+		return fmt.Sprintf("%s, a workload identity", r.Person)
 	case r.SignedIn != nil && entry.Account == "":
-		return fmt.Sprintf("%s, without an own account", r.Person)
+		return fmt.Sprintf("%s, no personal account", r.Person)
 	}
 	return fmt.Sprintf("%s, account %s", r.Person, entry.Account)
 }
@@ -115,23 +115,23 @@ func claimLines(m policy.Machine) []string {
 // KnownByText says who vouches for a key: the policy, or a provider alone.
 func KnownByText(s *policy.SignIn) string {
 	if s.ProvidersWord() {
-		return fmt.Sprintf("the word of %s alone: the policy does not list this key", s.Issuer)
+		return fmt.Sprintf("identity provider %s only; the policy does not list this key", s.Issuer)
 	}
-	return "a key that the policy lists"
+	return "a key listed in the policy"
 }
 
 // SignInFields describes a sign-in, with the groups that it has.
 func SignInFields(s *policy.SignIn, now statement.Time) []term.Field {
-	when := fmt.Sprintf("at %s, %s", s.Issuer, cli.Time(s.At, now))
+	when := fmt.Sprintf("with %s at %s", s.Issuer, cli.Time(s.At, now))
 	if s.SecondFactor {
-		when += ", with a second factor"
+		when += ", with MFA"
 	}
-	end := "until " + cli.Time(s.Until, now)
+	end := "valid until " + cli.Time(s.Until, now)
 	if now >= s.Until {
-		end = "ended " + cli.Time(s.Until, now)
+		end = "expired " + cli.Time(s.Until, now)
 	}
 	return []term.Field{
-		{Label: "signed in", Lines: []string{when, end}},
+		{Label: "SSO login", Lines: []string{when, end}},
 		{Label: "subject", Lines: cli.NonEmpty(s.Subject), Quoted: true},
 		{Label: "member of", Lines: cli.Strings(s.Groups)},
 	}
@@ -142,16 +142,16 @@ func ProvidersWordText(s *policy.SignIn) string {
 	if !s.ProvidersWord() {
 		return ""
 	}
-	return fmt.Sprintf("by the word of %s", s.Issuer)
+	return fmt.Sprintf("identified only by %s", s.Issuer)
 }
 
 // cutShortText says that a sign-in ends the window early, or would.
 func cutShortText(r client.Request, now statement.Time) []string {
 	if s := r.CutShortBy(); s != nil {
-		return []string{fmt.Sprintf("cut short: the sign-in of %s ends then", s.Person)}
+		return []string{fmt.Sprintf("shortened: the SSO session of %s expires at that time", s.Person)}
 	}
 	if s := r.FirstSignInToEnd(); r.Grant == nil && s != nil && IsOpen(r, now) && s.Until < max(now, r.At).Add(r.Duration) {
-		return []string{fmt.Sprintf("cut short at %s, when the sign-in of %s ends", s.Until, s.Person)}
+		return []string{fmt.Sprintf("will end early at %s, when the SSO session of %s expires", s.Until, s.Person)}
 	}
 	return nil
 }

@@ -28,10 +28,10 @@ func hostsLines(ctx context.Context, c *cli.Connection, r client.Request) []stri
 		return cli.Strings(r.Hosts)
 	}
 	lines := []string{"EVERY host of the role with " + cli.Scope(nil, r.Labels) + ",",
-		"however many, also those that enrol during the window"}
+		"with no limit, including hosts that enrol during the window"}
 	switch now, err := requestedHosts(ctx, c, r); {
 	case err != nil:
-		return append(lines, "cannot list those that have them now: "+err.Error())
+		return append(lines, "cannot list the hosts that match now: "+err.Error())
 	case len(now) == 0:
 		return append(lines, "no host has these labels now")
 	default:
@@ -42,7 +42,8 @@ func hostsLines(ctx context.Context, c *cli.Connection, r client.Request) []stri
 // warnOfUnmatchedLabels does not refuse: the hosts may be about to enrol.
 func warnOfUnmatchedLabels(c *cli.Connection, r statement.Request, hosts map[statement.HostName]client.Host) {
 	if len(r.Labels) > 0 && len(reachedByLabel(r, c.Policy().Roles[r.Role], hosts)) == 0 {
-		c.Term.Warn("no host of %s has %s now; if you expect none to enrol, compare the spelling: pim-ssh host list", r.Role,
+		c.Term.Warn("no host of role %s currently has %s; unless you expect one to enrol, check the spelling with: "+
+			"pim-ssh host list", r.Role,
 			cli.Scope(nil, r.Labels))
 	}
 }

@@ -15,12 +15,13 @@ import (
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
-// Card shows a request in full: what was verified, and then, marked as such, what brokers alone say.
+// Card shows a request in full: what was verified, and then, marked as such, what only the brokers report. The web
+// pages style the field "brokers" by its label, and the mobile page folds "expires", "signed by", "for key" and "grant".
 func Card(ctx context.Context, c *cli.Connection, r client.Request) term.Card {
 	card := SignedCard(ctx, c, r)
 	if lines := newUnverifiedJSON(c, r).lines(); len(lines) > 0 {
 		card.Fields = append(card.Fields, term.Field{Label: "brokers",
-			Lines: append([]string{"alone say, and nobody else can check:"}, lines...)})
+			Lines: append([]string{"report the following (unverified):"}, lines...)})
 	}
 	return card
 }
@@ -39,10 +40,10 @@ func SignedCard(ctx context.Context, c *cli.Connection, r client.Request) term.C
 		{Label: "recorded", Lines: cli.NonEmpty(policyfile.Recorded(role.Record))},
 		{Label: "for", Lines: []string{durationText(r, role)}},
 		{Label: "from", Lines: startText(r)},
-		{Label: "goes on", Lines: extendsText(r)},
+		{Label: "extends", Lines: extendsText(r)},
 		{Label: "why", Lines: []string{r.Reason}, Quoted: true},
 		{Label: "ticket", Lines: cli.NonEmpty(r.Ticket), Quoted: true},
-		{Label: "asked", Lines: []string{cli.Time(r.Created, now)}},
+		{Label: "requested", Lines: []string{cli.Time(r.Created, now)}},
 		{Label: "expires", Lines: expiresText(r, now)},
 		{Label: "signed by", Lines: append([]string{cli.Fingerprint(r.Signer.Key)}, touchText(r.Signer)...)},
 		{Label: "for key", Lines: cli.Fingerprints(r.Keys)},
@@ -81,7 +82,7 @@ func expiresText(r client.Request, now statement.Time) []string {
 
 func durationText(r client.Request, role policy.Role) string {
 	if role.Longest > 0 && r.Duration > role.Longest {
-		return fmt.Sprintf("%s (asked for %s, the role allows no more)", cli.Duration(role.Longest),
+		return fmt.Sprintf("%s (the role's maximum; %s was requested)", cli.Duration(role.Longest),
 			cli.Duration(r.Duration))
 	}
 	return cli.Duration(r.Duration)
@@ -91,7 +92,7 @@ func startText(r client.Request) []string {
 	if r.At == 0 {
 		return nil
 	}
-	return []string{r.At.String() + ", checked again then"}
+	return []string{r.At.String() + ", if still allowed then"}
 }
 
 // extendsText names the grant whose sessions go on under this one.
@@ -99,20 +100,20 @@ func extendsText(r client.Request) []string {
 	if r.Extends == "" {
 		return nil
 	}
-	return []string{"the sessions of " + r.Extends}
+	return []string{r.Extends + ", whose sessions stay open"}
 }
 
 // touchText says what the signature of a security key or a passkey shows beside the key.
 func touchText(s statement.Signer) []string {
 	switch {
 	case s.Synced:
-		return []string{"by passkey, synced, on " + s.Origin}
+		return []string{"with a synced passkey, on " + s.Origin}
 	case s.ByPasskey():
-		return []string{"by passkey, on " + s.Origin}
+		return []string{"with a passkey, on " + s.Origin}
 	case !s.Key.SecurityKey():
 		return nil
 	case s.Verified:
-		return []string{"touched, its holder verified"}
+		return []string{"touched, with user verification"}
 	}
 	return []string{"touched"}
 }
@@ -120,26 +121,26 @@ func touchText(s statement.Signer) []string {
 func decisionFields(d client.Decision, pending bool, now statement.Time) []term.Field {
 	if d.Unverified != nil {
 		return []term.Field{{Label: "unverified", Lines: []string{
-			fmt.Sprintf("a decision in the name of %s, which does not count here:", d.Person), d.Unverified.Error()}}}
+			fmt.Sprintf("a decision in the name of %s could not be verified and is ignored:", d.Person), d.Unverified.Error()}}}
 	}
 	verb := map[statement.Verdict]string{statement.Approve: "approved", statement.Deny: "denied"}[d.Verdict]
 	text := append([]string{fmt.Sprintf("%s, %s", d.Person, cli.Time(d.Created, now))}, touchText(d.Signer)...)
 	text = append(text, cli.NonEmpty(ProvidersWordText(d.SignedIn))...)
 	if d.Duration > 0 {
-		text = append(text, "for no longer than "+cli.Duration(d.Duration))
+		text = append(text, "for at most "+cli.Duration(d.Duration))
 	}
 	if d.Hosts != nil {
 		text = append(text, "only on "+cli.List(d.Hosts))
 	}
 	if !d.Counts && d.SignedIn != nil {
-		text = append(text, "does not count: by today's policy, that sign-in is no approver's")
+		text = append(text, "ignored: the current policy does not make this SSO user an approver")
 	} else if !d.Counts && d.Signer.ByPasskey() {
-		text = append(text, "does not count: today's policy does not take that passkey for this role")
+		text = append(text, "ignored: the current policy does not accept this passkey for this role")
 	} else if !d.Counts {
-		text = append(text, "does not count: no approver of this role today")
+		text = append(text, "ignored: this user is no longer an approver of this role")
 	} else if waits := d.NotAfter.Sub(d.Created); pending && d.Verdict == statement.Approve &&
 		waits > client.FilingLife {
-		text = append(text, "waits for others until "+d.NotAfter.String())
+		text = append(text, "this approval is valid until "+d.NotAfter.String())
 	}
 	return []term.Field{
 		{Label: verb, Lines: text},
@@ -155,8 +156,8 @@ func outcomeFields(c *cli.Connection, r client.Request) []term.Field {
 			{Label: "grant", Lines: []string{fmt.Sprintf("%s, %s", r.Grant.ID, r.Grant.Phase(now))}},
 			{Label: "window", Lines: append([]string{windowText(*r.Grant, now)}, cutShortText(r, now)...)},
 			{Label: "ended", Lines: endedText(r)},
-			{Label: "alarm", Lines: alarmText(r)},
-			{Label: "longer", Lines: extendText(c, r)},
+			{Label: "alert", Lines: alarmText(r)},
+			{Label: "to extend", Lines: extendText(c, r)},
 		}
 	case r.Invalid != nil:
 		return []term.Field{{Label: "no grant", Lines: []string{r.Invalid.Error()}}}
@@ -180,9 +181,9 @@ func alarmText(r client.Request) []string {
 	if !r.Grant.RaisesAlarm(r.Under) {
 		return nil
 	}
-	text := []string{"nobody approved it beforehand: every alarm was raised"}
+	text := []string{"granted without approval; this raised an alert"}
 	if r.Under.Roles[r.Role].Emergency {
-		text = append(text, "an emergency: another person reviews it when it is over")
+		text = append(text, "emergency access: another user must review it after it ends")
 	}
 	return text
 }

@@ -21,21 +21,21 @@ func ConfirmCommand(env *cli.Env) *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
 		Use:   "confirm CODE",
-		Short: "ask, with your own key, for what you typed on a host with pim-ssh sudo",
-		Long: "Shows what was typed on the host, as the host itself signed it, asks, and requests the role with\n" +
-			"your key; then it goes on as request does. The command on the host runs by itself once the request\n" +
-			"is granted.\n\n" +
-			"Say yes only if you typed the command there yourself, just now. A code that somebody sends you is an\n" +
-			"attack.",
+		Short: "confirm a request that you started on a host with pim-ssh sudo",
+		Long: "Show the command that was typed on the host, as signed by that host, and ask you to confirm it.\n" +
+			"Then request the role with your own key and wait, as pim-ssh request does. The command on the host\n" +
+			"runs automatically once the request is granted.\n\n" +
+			"Confirm only a command that you have just typed yourself. If someone sends you a code, treat it as\n" +
+			"an attack.",
 		Example:           "  pim-ssh confirm k7m2-9qxt\n  pim-ssh confirm k7m2-9qxt --why \"INC-42 replica lag\" --for 30m",
-		Args:              cli.OneArg("CODE", "pim-ssh sudo COMMAND, on the host, shows it"),
+		Args:              cli.OneArg("CODE", "run pim-ssh sudo COMMAND on the host to get a code"),
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return confirmRequest(cmd.Context(), env, args[0], flags, yes)
 		},
 	}
 	flags.register(cmd)
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "skip the confirmation prompt")
 	return cmd
 }
 
@@ -82,6 +82,7 @@ func confirmRequest(ctx context.Context, env *cli.Env, typed string, flags reque
 	if err := checkLimits(c, body, hosts); err != nil {
 		return err
 	}
+	// This format is signed into the request, and a pending request is resumed only if its reason is identical.
 	body.Reason = fmt.Sprintf("%s [%s]", flags.reason, asked.commandLine())
 	return submitOrResume(ctx, c, body, flags)
 }
@@ -96,7 +97,7 @@ func readHostRequest(ctx context.Context, c *cli.Connection,
 	}
 	proof, err := brokers.Ask(ctx, code)
 	if broker.KindOf(err) == broker.Missing {
-		hint := "pim-ssh sudo COMMAND, on the host; and if somebody sent you this code, tell your security team"
+		hint := "run pim-ssh sudo COMMAND on the host; if someone sent you this code, tell your security team"
 		return hostRequest{}, nil, cli.Missing(hint, "%v", err)
 	}
 	if err != nil {
@@ -116,24 +117,24 @@ func VerifyHostRequest(c *cli.Connection, proof statement.Proof, code statement.
 	const hint = "do not confirm it; tell an operator"
 	opened, err := statement.Open(proof)
 	if err != nil {
-		return hostRequest{}, cli.Denied(hint, "what the broker shows for %s does not verify: %v", code.Display(), err)
+		return hostRequest{}, cli.Denied(hint, "the broker's answer for code %s failed verification: %v", code.Display(), err)
 	}
 	report, is := opened.Body.(statement.Report)
 	if !is || report.What != statement.CommandRequested || report.Asked.Code != code ||
 		report.Deployment != c.Chain().Deployment() {
-		return hostRequest{}, cli.Denied(hint, "the broker shows something else for %s", code.Display())
+		return hostRequest{}, cli.Denied(hint, "the broker's answer does not belong to code %s", code.Display())
 	}
 	host, enrolled := hosts[report.Host]
 	now := c.Clock()
 	switch own := c.OwnAccount(); {
 	case !enrolled || host.Enrolment.Identity != opened.Signers[0].Key:
-		return hostRequest{}, cli.Denied(hint, "what the broker shows for %s is not signed by the enrolled host %s",
+		return hostRequest{}, cli.Denied(hint, "the broker's answer for code %s is not signed by the enrolled host %s",
 			code.Display(), report.Host)
 	case !isOwnAccount(c.Person(), own, report.Account):
 		return hostRequest{}, cli.Denied(hint, "code %s belongs to the account %s on %s, but your account is %s", code.Display(),
 			report.Account, report.Host, cmp.Or(string(own), "none"))
 	case report.At > now.Add(broker.MaxAhead) || now >= report.At.Add(statement.AskCodeLife+broker.MaxAhead):
-		return hostRequest{}, broker.Refusef(broker.Expired, "type it on the host again: pim-ssh sudo COMMAND",
+		return hostRequest{}, broker.Refusef(broker.Expired, "run the command on the host again: pim-ssh sudo COMMAND",
 			"code %s has expired: it was valid for ten minutes from %s",
 			code.Display(), report.At)
 	}
@@ -156,7 +157,8 @@ func (r hostRequest) defaults(flags requestFlags) (requestFlags, error) {
 		return flags, err
 	}
 	if duration > most {
-		return flags, cli.Usage("--for "+cli.Duration(most), "the command asked for %s on %s: confirm that long or shorter",
+		return flags, cli.Usage("--for "+cli.Duration(most), "the command requested %s on %s; you can confirm that "+
+			"duration or a shorter one",
 			cli.Duration(most), r.Host)
 	}
 	if flags.reason == "" {
@@ -172,7 +174,7 @@ func (r hostRequest) commandLine() string { return fmt.Sprintf("sudo -u %s %s", 
 // request.
 func confirmTyped(ctx context.Context, c *cli.Connection, r hostRequest, flags requestFlags, yes bool) (string, error) {
 	noReason := cli.Usage(fmt.Sprintf("pim-ssh confirm %s --why \"…\"", r.Asked.Code.Display()),
-		"say why: approvers decide on the reason")
+		"a reason is required; approvers read it before they decide")
 	card := r.card(c.Policy().Roles[r.Asked.Role], flags, c.Clock())
 	if yes {
 		c.Term.StderrCard(card)
@@ -181,19 +183,19 @@ func confirmTyped(ctx context.Context, c *cli.Connection, r hostRequest, flags r
 		}
 		return flags.reason, nil
 	}
-	question := fmt.Sprintf("did you type this on %s yourself, and ask for %s there for %s?", r.Host, r.Asked.Role,
+	question := fmt.Sprintf("did you type this on %s yourself, and do you want to request %s there for %s?", r.Host, r.Asked.Role,
 		flags.duration)
 	typed, err := c.Term.Confirm(ctx, card, question)
 	if err != nil {
 		return "", err
 	}
 	if !typed {
-		return "", cli.Invalid(fmt.Sprintf("if it was not you, tell your security team: somebody is %s on %s",
-			r.Account, r.Host), "nothing was asked for")
+		return "", cli.Invalid(fmt.Sprintf("if it was not you, tell your security team: someone is logged in as %s on %s",
+			r.Account, r.Host), "nothing was requested")
 	}
 	reason := flags.reason
 	if reason == "" {
-		reason, err = c.Term.Ask(ctx, "reason, for the approvers")
+		reason, err = c.Term.Ask(ctx, "reason (shown to approvers)")
 	}
 	if err == nil && reason == "" {
 		err = noReason
@@ -210,7 +212,7 @@ func (r hostRequest) card(role policy.Role, flags requestFlags, now statement.Ti
 		{Label: "gives", Lines: cli.RoleGives(role)},
 		{Label: "for", Lines: []string{flags.duration}},
 		{Label: "why", Lines: cli.NonEmpty(flags.reason), Quoted: true},
-		{Label: "beware", Lines: []string{"say yes only if you typed it there yourself, just now:",
-			"a code that somebody sends you is an attack"}},
+		{Label: "warning", Lines: []string{"confirm only if you have just typed this command yourself;",
+			"if someone sent you this code, it is an attack"}},
 	}}
 }

@@ -42,39 +42,48 @@ type decisionJSON struct {
 // ApproveCommand is pim-ssh approve.
 func ApproveCommand(env *cli.Env) *cobra.Command {
 	flags := Choice{Verdict: statement.Approve}
-	cmd := decisionCommand(env, &flags, "approve ID", "approve a request, with your own key")
-	cmd.Long += " Approving may leave out hosts or\ntime, never add any."
-	cmd.Flags().StringVar(&flags.Duration, "for", "", "approve a window of no more than `DURATION`")
+	cmd := decisionCommand(env, &flags, "approve ID", "approve a request")
+	cmd.Long += " You can approve fewer hosts or less time than was requested, but never more."
+	cmd.Example = `  pim-ssh approve r-7k2mq
+
+  # Approve less than was requested
+  pim-ssh approve r-7k2mq --for 30m --hosts db1`
+	cmd.Flags().StringVar(&flags.Duration, "for", "", "limit the grant to this `DURATION`")
 	cmd.Flags().StringSliceVar(&flags.Hosts, "hosts", nil,
-		"approve only for these `HOSTS` of the request, with commas between them")
+		"approve only these `HOSTS` from the request (comma-separated)")
 	cmd.Flags().StringVar(&flags.valid, "valid", "",
-		"let the approval wait `DURATION` for those of others (default: until the request expires)")
+		"how long your approval stays valid while others are missing, as a `DURATION` (default: until the request expires)")
 	cmd.Flags().StringVar(&flags.Code, "totp", "",
-		"a `CODE` of your authenticator app, or a recovery code, where the role wants one")
+		"a TOTP `CODE` or recovery code, if the role requires MFA")
 	return cmd
 }
 
 // DenyCommand is pim-ssh deny.
 func DenyCommand(env *cli.Env) *cobra.Command {
-	return decisionCommand(env, &Choice{Verdict: statement.Deny}, "deny ID", "deny a request; that ends it")
+	cmd := decisionCommand(env, &Choice{Verdict: statement.Deny}, "deny ID", "deny a request")
+	cmd.Aliases = []string{"reject"}
+	cmd.Long += "\n\nA single denial ends the request."
+	cmd.Example = `  pim-ssh deny r-7k2mq --why "use the read-only role for this"`
+	return cmd
 }
 
 func decisionCommand(env *cli.Env, flags *Choice, use, short string) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   use,
 		Short: short,
-		Long: "Shows the request exactly as its signed bytes say, verified here, asks, and signs a decision on\n" +
-			"those bytes and no others. Without a terminal --yes is needed.",
+		Long: "Verify the request on this computer, show it, and ask you to confirm. Your decision is signed with\n" +
+			"your own key and applies only to the exact request that you were shown. Without a terminal, --yes\n" +
+			"is required.",
 		Args:              cli.OneArg("ID", "pim-ssh inbox"),
 		ValidArgsFunction: cli.CompleteIDs(env, inboxRequests),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return decide(cmd.Context(), env, args[0], *flags)
 		},
 	}
-	cmd.Flags().StringVar(&flags.Reason, "why", "", "a reason, in a `TEXT` that the person who asked reads")
+	cmd.Flags().StringVar(&flags.Reason, "why", "", "the reason for your decision; the requester sees this `TEXT`")
 	cmd.Flags().StringVar(&flags.key, "key", "",
-		"sign with this key of yours: a `FILE`, or the SHA256:… of one in the ssh-agent")
-	cmd.Flags().BoolVarP(&flags.yes, "yes", "y", false, "do not ask")
+		"the key to sign with: a `FILE`, or the SHA256:… fingerprint of a key in ssh-agent")
+	cmd.Flags().BoolVarP(&flags.yes, "yes", "y", false, "skip the confirmation prompt")
 	return cmd
 }
 
@@ -151,7 +160,7 @@ func newDecision(ctx context.Context, c *cli.Connection, r client.Request,
 	approves := flags.Verdict == statement.Approve
 	if approves && c.Policy().Roles[r.Role].ApproverReason && strings.TrimSpace(flags.Reason) == "" {
 		return decision, cli.Usage(fmt.Sprintf("pim-ssh approve %s --why \"…\"", cli.ShortID(r.ID())),
-			"%s needs a reason from its approvers too", r.Role)
+			"%s requires approvers to give a reason", r.Role)
 	}
 	var err error
 	if flags.Duration != "" {
@@ -160,7 +169,7 @@ func newDecision(ctx context.Context, c *cli.Connection, r client.Request,
 		}
 		if decision.Duration > r.Duration {
 			asked := cli.Duration(r.Duration)
-			return decision, cli.Usage("--for "+asked, "the request is for %s: approve that long or shorter", asked)
+			return decision, cli.Usage("--for "+asked, "the request is for %s; you can approve that duration or a shorter one", asked)
 		}
 	}
 	if len(flags.Hosts) == 0 {
@@ -188,9 +197,10 @@ func chooseHosts(requested []statement.HostName, named []string) ([]statement.Ho
 	}
 	for name := range left {
 		if len(requested) == 0 {
-			return nil, cli.Usage("leave out --hosts", "host %s was not asked for: no host has the labels yet", name)
+			return nil, cli.Usage("leave out --hosts", "host %s is not part of the request: no host has the "+
+				"requested labels yet", name)
 		}
-		return nil, cli.Usage("--hosts "+cli.List(requested), "host %s was not asked for", name)
+		return nil, cli.Usage("--hosts "+cli.List(requested), "host %s is not part of the request", name)
 	}
 	return chosen, nil
 }
@@ -228,7 +238,7 @@ func decisionQuestion(r client.Request, decision statement.Decision) string {
 	if len(hosts) > maxAskedAbout {
 		where = fmt.Sprintf("%d hosts", len(hosts))
 	} else if len(hosts) == 0 {
-		where = "every present and future host with " + cli.Scope(nil, r.Labels)
+		where = "every current and future host with " + cli.Scope(nil, r.Labels)
 	}
 	return fmt.Sprintf("approve %s on %s for %s to %s?", r.Role, where, cli.Duration(duration), r.Person)
 }
@@ -265,9 +275,9 @@ func printDecision(ctx context.Context, c *cli.Connection, r client.Request, ver
 	case verdict == statement.Deny:
 		c.Term.Info("denied")
 	case answer.Grant != nil:
-		c.Term.Info("approved; %s has %s", r.Person, *answer.Grant)
+		c.Term.Info("approved; %s now has grant %s", r.Person, *answer.Grant)
 	default:
-		c.Term.Info("approved; more approvals are needed")
+		c.Term.Info("approved; the request still needs more approvals")
 		printMissing(c, r)
 	}
 	return nil

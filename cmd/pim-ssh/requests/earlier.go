@@ -13,7 +13,7 @@ import (
 // for the person's own request, and for one that no longer waits.
 func earlierOf(ctx context.Context, c *cli.Connection, r client.Request) (client.Earlier, error) {
 	if c.Owns(r) || r.State(c.Clock()) != api.Pending {
-		return client.Earlier{}, broker.Refusef(broker.Missing, "", "%s is not yours to decide", r.ID())
+		return client.Earlier{}, broker.Refusef(broker.Missing, "", "you cannot approve or deny %s", r.ID())
 	}
 	return c.Earlier(ctx, r)
 }

@@ -19,7 +19,7 @@ import (
 	"pim-ssh/cmd/pim-ssh/ssh"
 )
 
-// endJSON is what withdraw, return and revoke print with -o json.
+// endJSON is what cancel, withdraw, return and revoke print with -o json.
 type endJSON struct {
 	Request broker.RequestID `json:"request,omitzero"`
 	Grant   broker.GrantID   `json:"grant,omitzero"`
@@ -31,54 +31,75 @@ type endJSON struct {
 	Unanswered []statement.HostName `json:"unanswered,omitempty"`
 }
 
-// WithdrawCommand is pim-ssh withdraw.
+// WithdrawCommand is pim-ssh withdraw, which cancel has replaced in the help.
 func WithdrawCommand(env *cli.Env) *cobra.Command {
-	return endCommand(env, statement.Withdraw, "withdraw ID", "take back your own pending request",
-		cli.CompleteIDs(env, ownRequests))
+	return endCommand(env, statement.Withdraw, &cobra.Command{
+		Use:               "withdraw ID",
+		Short:             "withdraw your own pending request",
+		Long:              "Withdraw your own pending request. pim-ssh cancel does the same, and also ends grants.",
+		Example:           "  pim-ssh withdraw r-7k2mq",
+		ValidArgsFunction: cli.CompleteIDs(env, ownRequests),
+	})
 }
 
-// ReturnCommand is pim-ssh return.
+// ReturnCommand is pim-ssh return, which cancel has replaced in the help.
 func ReturnCommand(env *cli.Env) *cobra.Command {
-	return endCommand(env, statement.Return, "return ID", "give back your own grant before its window ends",
-		cli.CompleteIDs(env, ssh.OwnGrants))
+	return endCommand(env, statement.Return, &cobra.Command{
+		Use:               "return ID",
+		Short:             "end your own grant early",
+		Long:              endsGrantHelp + "\npim-ssh cancel does the same, and also withdraws pending requests.",
+		Example:           "  pim-ssh return g-7k2mq",
+		ValidArgsFunction: cli.CompleteIDs(env, ssh.OwnGrants),
+	})
 }
 
 // RevokeCommand is pim-ssh revoke.
 func RevokeCommand(env *cli.Env) *cobra.Command {
-	return endCommand(env, statement.Revoke, "revoke ID", "end somebody's grant at once",
-		cli.CompleteIDs(env, ssh.AllGrants))
+	return endCommand(env, statement.Revoke, &cobra.Command{
+		Use:               "revoke ID",
+		Short:             "end another user's grant immediately",
+		Long:              endsGrantHelp + "\nTo refuse a request that is still pending, use pim-ssh deny.",
+		Example:           `  pim-ssh revoke g-7k2mq --why "INC-42 is resolved"`,
+		ValidArgsFunction: cli.CompleteIDs(env, ssh.AllGrants),
+	})
 }
 
-func endCommand(env *cli.Env, how statement.How, use, short string, complete cobra.CompletionFunc) *cobra.Command {
-	var reason string
-	var noWait bool
-	cmd := &cobra.Command{
-		Use:               use,
-		Short:             short,
-		Args:              cli.OneArg("ID", "pim-ssh status"),
-		ValidArgsFunction: complete,
-		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := env.Connect(cmd.Context())
-			if err != nil {
-				return err
-			}
-			return end(cmd.Context(), c, how, args[0], reason, noWait || how == statement.Withdraw)
-		},
+const endsGrantHelp = "End a grant and its sessions immediately. This also ends its extensions, granted or pending."
+
+// endFlags are the flags of cancel, withdraw, return and revoke.
+type endFlags struct {
+	reason string
+	noWait bool
+}
+
+func (f *endFlags) register(cmd *cobra.Command, endsGrants bool) {
+	cmd.Flags().StringVar(&f.reason, "why", "", "the reason; this `TEXT` is kept in the audit log")
+	if endsGrants {
+		cmd.Flags().BoolVar(&f.noWait, "no-wait", false, "do not wait for the hosts to confirm that the grant has ended")
 	}
-	cmd.Flags().StringVar(&reason, "why", "", "a reason, in a `TEXT` that stays in the log")
-	if how != statement.Withdraw {
-		cmd.Long = "Ends a grant and its sessions at once. Its extensions end with it, granted or pending."
-		cmd.Flags().BoolVar(&noWait, "no-wait", false, "do not wait until the hosts report that it has ended there")
+}
+
+// endCommand completes a command that ends a request or a grant in one fixed way.
+func endCommand(env *cli.Env, how statement.How, cmd *cobra.Command) *cobra.Command {
+	var flags endFlags
+	flags.register(cmd, how != statement.Withdraw)
+	cmd.Args = cli.OneArg("ID", "pim-ssh status")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		c, err := env.Connect(cmd.Context())
+		if err != nil {
+			return err
+		}
+		return end(cmd.Context(), c, how, args[0], flags)
 	}
 	return cmd
 }
 
-func end(ctx context.Context, c *cli.Connection, how statement.How, id, reason string, noWait bool) error {
+func end(ctx context.Context, c *cli.Connection, how statement.How, id string, flags endFlags) error {
 	stem, err := resolveID(ctx, c, how, id)
 	if err != nil {
 		return err
 	}
-	body, out := statement.End{How: how, Reason: reason}, endJSON{How: how}
+	body, out := statement.End{How: how, Reason: flags.reason}, endJSON{How: how}
 	if how == statement.Withdraw {
 		body.Request, out.Request = string(stem.Request()), stem.Request()
 	} else {
@@ -86,11 +107,8 @@ func end(ctx context.Context, c *cli.Connection, how statement.How, id, reason s
 	}
 	begun := c.Now()
 	answer, err := c.End(ctx, body)
-	if broker.KindOf(err) == broker.Conflict && how == statement.Withdraw {
-		return suggestReturn(ctx, c, stem, err)
-	}
 	if err != nil {
-		return err
+		return explainFailedEnd(ctx, c, how, stem, err)
 	}
 	out.Index = answer.Index
 	var problem error
@@ -104,7 +122,7 @@ func end(ctx context.Context, c *cli.Connection, how statement.How, id, reason s
 			statement.Revoke: "revoked; its sessions end now",
 		}[how])
 	}
-	if !noWait {
+	if !flags.noWait && how != statement.Withdraw {
 		waitForHosts(ctx, c, stem, begun, &out)
 	}
 	if c.JSON() {
@@ -113,13 +131,26 @@ func end(ctx context.Context, c *cli.Connection, how statement.How, id, reason s
 	return problem
 }
 
-// suggestReturn gives the refusal of a withdrawal the hint to return the grant, when the request has one that lasts.
-func suggestReturn(ctx context.Context, c *cli.Connection, stem broker.Stem, refusal error) error {
-	r, err := c.Find(ctx, string(stem.Request()))
-	if err != nil || r.Grant == nil || !IsOpen(r, c.Clock()) {
+// explainFailedEnd gives the right next command when the ID is of the other kind: a withdrawal of a request that has
+// been granted, or a return or revocation of one that has not.
+func explainFailedEnd(ctx context.Context, c *cli.Connection, how statement.How, stem broker.Stem, refusal error) error {
+	mayBeGranted := how == statement.Withdraw && broker.KindOf(refusal) == broker.Conflict
+	mayBePending := how != statement.Withdraw && broker.KindOf(refusal) == broker.Missing
+	if !mayBeGranted && !mayBePending {
 		return refusal
 	}
-	return broker.Refusef(broker.Conflict, "pim-ssh return "+cli.ShortID(r.GrantID()), "%v", refusal)
+	r, err := c.Find(ctx, string(stem.Request()))
+	switch {
+	case err == nil && mayBeGranted && r.Grant != nil && IsOpen(r, c.Clock()):
+		return broker.Refusef(broker.Conflict, endHint(c, r), "%v", refusal)
+	case err == nil && mayBePending && r.Grant == nil:
+		return notAGrant(c, r)
+	}
+	return refusal
+}
+
+func notAGrant(c *cli.Connection, r client.Request) error {
+	return cli.Missing(endHint(c, r), "%s is not a grant: the request is %s", r.ID(), r.State(c.Clock()))
 }
 
 // resolveID completes the first characters of an id. For a whole id it asks no broker, so that ending works also when
@@ -130,13 +161,13 @@ func resolveID(ctx context.Context, c *cli.Connection, how statement.How, id str
 	}
 	r, err := c.Find(ctx, id)
 	if broker.KindOf(err) == broker.Missing && how != statement.Withdraw {
-		return "", cli.Missing("pim-ssh status", "no grant %s", id)
+		return "", cli.Missing("pim-ssh status", "no such grant: %s", id)
 	}
 	if err != nil {
 		return "", err
 	}
 	if how != statement.Withdraw && r.Grant == nil {
-		return "", cli.Missing("pim-ssh withdraw "+cli.ShortID(r.ID()), "%s is not a grant", r.ID())
+		return "", notAGrant(c, r)
 	}
 	return r.Dossier.Stem(), nil
 }
@@ -164,7 +195,7 @@ func waitForHosts(ctx context.Context, c *cli.Connection, stem broker.Stem, begu
 	}
 	switch {
 	case err != nil:
-		c.Term.Warn("cannot tell on which hosts it has ended: %v", err)
+		c.Term.Warn("cannot check on which hosts the grant has ended: %v", err)
 	case !c.JSON():
 		printReports(c, stem, reports)
 	}
@@ -268,8 +299,9 @@ func printReports(c *cli.Connection, stem broker.Stem, reports hostReports) {
 	if more := len(missing) - maxNamed; more > 0 {
 		c.Term.Info("no report yet from %s", cli.Count(more, "more host"))
 	}
-	c.Term.Info("a host that is cut off starts nothing once the role's offline bound is over. It ends what runs when the window ends, or when it is back")
-	c.Term.Info("later: pim-ssh show %s -o json", stem.Grant())
+	c.Term.Info("a disconnected host stops accepting new sessions after the role's offline limit, and ends running " +
+		"sessions when it reconnects or the grant expires")
+	c.Term.Info("to check again later: pim-ssh show %s --json", stem.Grant())
 }
 
 // End ends a request or a grant as withdraw, return and revoke do, after the person's consent.
@@ -279,7 +311,7 @@ func End(ctx context.Context, c *cli.Connection, r client.Request, how statement
 	if err := consent(ctx, Card(ctx, c, r), question); err != nil {
 		return err
 	}
-	return end(ctx, c, how, string(r.ID()), reason, how == statement.Withdraw)
+	return end(ctx, c, how, string(r.ID()), endFlags{reason: reason})
 }
 
 // HowToEnd returns how the person can end a request or its grant now, and "" if they cannot.

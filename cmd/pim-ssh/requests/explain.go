@@ -54,10 +54,11 @@ func ExplainCommand(env *cli.Env) *cobra.Command {
 	var groups []string
 	cmd := &cobra.Command{
 		Use:   "explain [WHAT]",
-		Short: "say which rule decides: for a role, a request, a grant, a host, or the last refusal",
-		Long: "WHAT is ROLE or ROLE@HOST, a request's or grant's ID, or a HOST; left out, the last refusal that was\n" +
-			"shown here. Says which rules there are and which of them stop you, who can approve, what only brokers\n" +
-			"check, and what to type next. Everything follows from the policy as it was verified here.",
+		Short: "explain why access is allowed or refused",
+		Long: "Explain the rules for a role (ROLE or ROLE@HOST), a request or grant (its ID), or a HOST. With no\n" +
+			"argument, explain the last refusal that you got on this computer.\n\n" +
+			"The output lists the rules that apply, which of them block you, who can approve, which rules only\n" +
+			"the brokers can check, and what to run next. It is based on the policy as verified on this computer.",
 		Example: "  pim-ssh explain db-admin@db1\n  pim-ssh explain db-admin --person erin\n" +
 			"  pim-ssh explain db-admin --person zoe@corp --group corp:dba\n  pim-ssh explain r-7k2mq",
 		Args: cli.AtMostOneArg("ROLE, ID or HOST", "pim-ssh explain ROLE"),
@@ -74,8 +75,9 @@ func ExplainCommand(env *cli.Env) *cobra.Command {
 		},
 		ValidArgsFunction: CompleteRoles(env),
 	}
-	cmd.Flags().StringVar(&person, "person", "", "for this `PERSON` or machine and not for you")
-	cmd.Flags().StringArrayVar(&groups, "group", nil, "as if signed in as a member of this directory `GROUP`, such as corp:dba")
+	cmd.Flags().StringVar(&person, "person", "", "explain for this `USER` or workload identity instead of yourself")
+	cmd.Flags().StringArrayVar(&groups, "group", nil, "assume an SSO session with membership of this directory "+
+		"`GROUP`, such as corp:dba")
 	return cmd
 }
 
@@ -87,7 +89,7 @@ func askerOf(c *cli.Connection, person string, groups []string) (asker, error) {
 	}
 	known := slices.Sorted(slices.Values(slices.AppendSeq(slices.Collect(maps.Keys(doc.People)), maps.Keys(doc.Machines))))
 	if _, err := statement.ParseAnyPerson(string(who.Person)); err != nil || !who.FromDirectory() && !slices.Contains(known, who.Person) {
-		return who, cli.Missing("pim-ssh policy show", "the policy lists no %s%s", person, cli.DidYouMean(person, cli.Strings(known)))
+		return who, cli.Missing("pim-ssh policy show", "no such user in the policy: %s%s", person, cli.DidYouMean(person, cli.Strings(known)))
 	}
 	for _, group := range groups {
 		who.groups = append(who.groups, policy.Name(group))
@@ -131,7 +133,7 @@ func explainSubject(ctx context.Context, c *cli.Connection, what string, who ask
 		return explainRequest(ctx, c, what, hosts)
 	}
 	known := append(cli.RoleNames(c.Policy()), cli.Strings(slices.Sorted(maps.Keys(hosts)))...)
-	return explanation{}, cli.Missing("pim-ssh roles --all", "%s is no role, no host and no id%s", name,
+	return explanation{}, cli.Missing("pim-ssh roles --all", "no such role, host or ID: %s%s", name,
 		cli.DidYouMean(name, known))
 }
 
@@ -170,7 +172,7 @@ func explainRole(ctx context.Context, c *cli.Connection, what string, who asker,
 	}
 	switch {
 	case blocked:
-		e.Next = []string{"a steward lifts it: pim-ssh subject unblock " + text.ShellWord(string(who.Person)) + " --why \"…\""}
+		e.Next = []string{"a steward can remove the block: pim-ssh unblock " + text.ShellWord(string(who.Person)) + " --why \"…\""}
 	case len(e.Problems) > 0 && !who.supposed && signingInMayHelp(q):
 		e.Next = []string{"pim-ssh login", "pim-ssh roles"}
 	case len(e.Problems) > 0 && !q.Policy.Eligible(who.Person, name):
@@ -178,13 +180,13 @@ func explainRole(ctx context.Context, c *cli.Connection, what string, who asker,
 	case len(e.Problems) > 0:
 		e.Next = []string{"pim-ssh roles"}
 	case who.Person != c.Person():
-		e.Next = []string{fmt.Sprintf("%s types: %s", who.Person, next)}
+		e.Next = []string{fmt.Sprintf("%s can run: %s", who.Person, next)}
 	default:
 		e.Next = []string{next}
 	}
 	hasListedKey := !who.supposed && !q.Policy.SignInOf(who.Person).ProvidersWord()
 	if ends := fsm.EligibleUntil(q.Policy, who.Person, name); ends != 0 && hasListedKey {
-		e.Next = append(e.Next, fmt.Sprintf("pim-ssh renew %s --until DATE --why \"…\"", name))
+		e.Next = append(e.Next, fmt.Sprintf("pim-ssh access renew %s --until DATE --why \"…\"", name))
 	}
 	return e, nil
 }
@@ -205,7 +207,7 @@ func (e *explanation) addBlock(ctx context.Context, c *cli.Connection, q policyf
 	blocks, _ := brokers.BlockedSubjects(ctx) // the rules hold without them
 	for _, b := range blocks {
 		if b.Of == q.Person && (!isMachine || b.Subject == "") {
-			e.Problems = append(e.Problems, fmt.Sprintf("brokers say that %s blocked %s", b.By, summary.SubjectText(b.Of, b.Issuer, b.Subject)))
+			e.Problems = append(e.Problems, fmt.Sprintf("%s blocked %s (unverified)", b.By, summary.SubjectText(b.Of, b.Issuer, b.Subject)))
 			stops = true
 		}
 	}
@@ -277,8 +279,8 @@ func explainRequest(ctx context.Context, c *cli.Connection, id string,
 		e.Problems = whyEnded(c, r)
 		e.Next = nextForGrant(c, r, now)
 	case r.Invalid != nil && state == api.Pending:
-		e.Lines, e.Problems = []string{"pending, and nothing can come of it"}, append(e.Problems, r.Invalid.Error())
-		e.Next = []string{"pim-ssh withdraw " + cli.ShortID(r.ID())}
+		e.Lines, e.Problems = []string{"pending, but it can no longer be granted"}, append(e.Problems, r.Invalid.Error())
+		e.Next = []string{"pim-ssh cancel " + cli.ShortID(r.ID())}
 	case state == api.Pending:
 		e.Lines = append([]string{"pending until " + cli.Time(r.Expires, now), "waiting for " + NeedsText(r.Needs)},
 			fallbackText(c, r)...)
@@ -296,7 +298,7 @@ func whyEnded(c *cli.Connection, r client.Request) []string {
 	}
 	// A grant outlives the provider's key that proved it.
 	if _, err := broker.Prove(c.Chain(), r.Dossier); err != nil && !errors.Is(err, idtoken.ErrNoKey) {
-		return []string{"under the policy in force it is none: " + err.Error()}
+		return []string{"the current policy would not grant this: " + err.Error()}
 	}
 	return nil
 }
@@ -307,8 +309,8 @@ func nextForGrant(c *cli.Connection, r client.Request, now statement.Time) []str
 	live := phase == broker.PhaseActive || phase == broker.PhaseWaiting
 	switch {
 	case live && c.Owns(r):
-		return append(loginCommands(*r.Grant, c.GrantedHosts(*r.Grant)), "pim-ssh cert "+cli.ShortID(r.GrantID()), extendCommandLine(r),
-			"pim-ssh return "+cli.ShortID(r.GrantID()))
+		return append(loginCommands(*r.Grant, c.GrantedHosts(*r.Grant)), "pim-ssh access cert "+cli.ShortID(r.GrantID()), extendCommandLine(r),
+			"pim-ssh cancel "+cli.ShortID(r.GrantID()))
 	case live:
 		return []string{"pim-ssh revoke " + cli.ShortID(r.GrantID()) + " --why \"…\""}
 	case c.Owns(r):
@@ -321,7 +323,7 @@ func nextForGrant(c *cli.Connection, r client.Request, now statement.Time) []str
 func nextForPending(c *cli.Connection, r client.Request, now statement.Time) []string {
 	switch {
 	case c.Owns(r):
-		return []string{"pim-ssh status " + cli.ShortID(r.ID()), "pim-ssh withdraw " + cli.ShortID(r.ID())}
+		return []string{"pim-ssh status " + cli.ShortID(r.ID()), "pim-ssh cancel " + cli.ShortID(r.ID())}
 	case CheckMayDecide(c, r) == nil:
 		return []string{"pim-ssh approve " + cli.ShortID(r.ID()), "pim-ssh deny " + cli.ShortID(r.ID()) +
 			" --why \"…\""}
@@ -358,9 +360,9 @@ func explainHost(c *cli.Connection, name statement.HostName, who asker,
 	doc, host := c.Policy(), hosts[name]
 	e := explanation{What: string(name), Person: who.Person}
 	e.Lines = []string{
-		fmt.Sprintf("enrolled under a token of %s's, made at %s", host.SignedBy(), host.Token.Created),
+		fmt.Sprintf("enrolled with a token that %s created at %s", host.SignedBy(), host.Token.Created),
 		"labels: " + cmp.Or(cli.Labels(host.Token.Labels), "none"),
-		"accounts that only grants log in as: " + cli.List(doc.GrantOnlyAccounts(name, host.Token.Labels)),
+		"accounts that require a grant: " + cli.List(doc.GrantOnlyAccounts(name, host.Token.Labels)),
 	}
 	for _, role := range cli.RoleNames(doc) {
 		if !doc.Roles[statement.RoleName(role)].Hosts.Selects(name, host.Token.Labels) {
@@ -381,11 +383,11 @@ func explainHost(c *cli.Connection, name statement.HostName, who asker,
 }
 
 func (e explanation) card() term.Card {
-	fields := []term.Field{{Label: "is", Lines: e.Lines}, {Label: "stopped by", Lines: e.Problems}}
+	fields := []term.Field{{Label: "is", Lines: e.Lines}, {Label: "blocked by", Lines: e.Problems}}
 	for _, r := range e.Rules {
 		text := slices.Clone(r.Lines)
 		if r.CheckedBy == policyfile.OnlyBrokers {
-			text = append(text, "(only brokers check this)")
+			text = append(text, "(checked only by the brokers)")
 		}
 		fields = append(fields, term.Field{Label: strings.ReplaceAll(r.Key, "second_factor", "factor"), Lines: text})
 	}

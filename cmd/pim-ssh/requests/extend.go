@@ -20,10 +20,10 @@ func ExtendCommand(env *cli.Env) *cobra.Command {
 	var hosts []string
 	cmd := &cobra.Command{
 		Use:   "extend ID",
-		Short: "ask for more time before a grant's window ends; its sessions go on",
-		Long: "Asks for the same role on the same hosts (or fewer) from the moment the grant's window ends. It is a\n" +
-			"request like any other: the same people approve, the same limits hold. When it is granted before that\n" +
-			"moment, the sessions that are open go on. When nobody has answered by then, it has expired.",
+		Short: "request more time for a grant, keeping its sessions open",
+		Long: "Request the same role on the same hosts (or fewer), starting when the grant expires. An extension\n" +
+			"needs the same approvals and has the same limits as any other request.\n\n" +
+			"If it is approved before the grant expires, your open sessions continue. Otherwise it expires too.",
 		Example:           "  pim-ssh extend g-7k2mq --for 1h --why \"INC-42 still copying\"",
 		Args:              cli.OneArg("ID", "pim-ssh status"),
 		ValidArgsFunction: cli.CompleteIDs(env, ssh.OwnGrants),
@@ -32,13 +32,14 @@ func ExtendCommand(env *cli.Env) *cobra.Command {
 		},
 	}
 	flags.register(cmd)
-	cmd.Flags().StringSliceVar(&hosts, "hosts", nil, "only on these `HOSTS` of the grant, with commas between them")
+	cmd.Flags().StringSliceVar(&hosts, "hosts", nil, "extend only on these `HOSTS` of the grant (comma-separated)")
 	return cmd
 }
 
 func runExtend(ctx context.Context, env *cli.Env, id string, only []string, flags requestFlags) error {
 	if flags.reason == "" {
-		return cli.Usage(fmt.Sprintf("pim-ssh extend %s --why \"…\"", id), "say why: approvers decide on the reason")
+		return cli.Usage(fmt.Sprintf("pim-ssh extend %s --why \"…\"", id), "a reason is required; approvers read it "+
+			"before they decide")
 	}
 	c, err := env.Connect(ctx)
 	if err != nil {
@@ -105,9 +106,9 @@ func printStartsAndEnds(c *cli.Connection, own []client.Request) {
 		}
 		switch phase := r.Grant.Phase(now); {
 		case phase == broker.PhaseWaiting:
-			c.Term.Info("%s starts at %s; checked again then", cli.ShortID(r.GrantID()), cli.Time(r.Grant.From, now))
+			c.Term.Info("%s starts at %s, if it is still allowed then", cli.ShortID(r.GrantID()), cli.Time(r.Grant.From, now))
 		case phase == broker.PhaseActive && r.Grant.Until.Sub(now) <= extendNotice && !hasOpenExtension(r, own, now):
-			c.Term.Info("%s ends in %s: %s", cli.ShortID(r.GrantID()), cli.RoughDuration(r.Grant.Until.Sub(now)),
+			c.Term.Info("%s expires in %s; to extend it: %s", cli.ShortID(r.GrantID()), cli.RoughDuration(r.Grant.Until.Sub(now)),
 				extendCommandLine(r))
 		}
 	}

@@ -25,10 +25,13 @@ func InboxCommand(env *cli.Env, warnOfBlocks func(context.Context, *cli.Connecti
 	var watch bool
 	cmd := &cobra.Command{
 		Use:   "inbox",
-		Short: "list what waits for you: requests, reviews, renewals, revisions",
-		Long: "Lists the requests you can decide now; emergency grants that wait for your review; and, for\n" +
-			"stewards, a policy revision that needs their signature, and what people ask of them about their\n" +
-			"eligibility. With --watch it goes on, and prints each item once, when it comes.",
+		Short: "list requests and reviews that are waiting for you",
+		Long: "List the requests that you can approve or deny now, and the emergency grants and break-glass\n" +
+			"sessions that you can review. Stewards, who sign the policy, also see policy revisions that need\n" +
+			"their signature and requests to renew eligibility.\n\n" +
+			"With --watch, keep running and print each new item as it arrives.",
+		Example: `  pim-ssh inbox
+  pim-ssh inbox --watch`,
 		Args: cli.NoArgs("pim-ssh inbox"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := env.Connect(cmd.Context())
@@ -44,7 +47,7 @@ func InboxCommand(env *cli.Env, warnOfBlocks func(context.Context, *cli.Connecti
 			return listInbox(cmd.Context(), c, reminded)
 		},
 	}
-	cmd.Flags().BoolVarP(&watch, "watch", "w", false, "go on, and print a line for each new item, until Ctrl-C")
+	cmd.Flags().BoolVarP(&watch, "watch", "w", false, "keep running and print each new item, until you press Ctrl-C")
 	return cmd
 }
 
@@ -56,7 +59,7 @@ type Item struct {
 	Next string // what to type about it
 }
 
-const reviewHint = "see what was done, then: pim-ssh review ID --why …"
+const reviewHint = "check what was done, then run: pim-ssh access review ID --why …"
 
 var inboxHeader = []string{"ID", "WHO", "ROLE", "HOSTS", "FOR", "ASKED", "WHY"}
 
@@ -98,7 +101,7 @@ func listInbox(ctx context.Context, c *cli.Connection, reminded bool) error {
 	}
 	if len(rows) == 0 {
 		if !reminded && whole {
-			c.Term.Info("nothing waits for you")
+			c.Term.Info("nothing is waiting for you")
 		}
 		return nil
 	}
@@ -118,7 +121,7 @@ func watchInbox(ctx context.Context, c *cli.Connection) error {
 	printed := map[string]bool{}
 	changes := c.Changes(nil)
 	changes.Others = true
-	c.Term.Info("watching; decide with: pim-ssh approve ID, or pim-ssh deny ID --why …")
+	c.Term.Info("watching for new items; to decide, run: pim-ssh approve ID, or pim-ssh deny ID --why …")
 	for {
 		err := printNewItems(ctx, c, printed)
 		if ctx.Err() != nil {
@@ -217,7 +220,7 @@ func requestItem(r client.Request, now statement.Time) Item {
 		Row: []string{cli.ShortID(r.ID()), string(r.Person), string(r.Role), cli.Scope(r.Hosts, r.Labels),
 			cli.Duration(r.Duration), asked,
 			start + RiskNotes(r.View) + r.Reason},
-		Next: "decide with: pim-ssh approve ID, or pim-ssh deny ID --why …",
+		Next: "to decide, run: pim-ssh approve ID, or pim-ssh deny ID --why …",
 	}
 }
 
@@ -303,7 +306,8 @@ func renewalItems(ctx context.Context, c *cli.Connection) ([]Item, error) {
 			json: renewalJSON{r.Role, r.Person, r.Until, r.At, r.Reason},
 			Row: []string{"renewal", string(r.Person), string(r.Role), "", "until " + r.Until.String(),
 				cli.RoughDuration(c.Clock().Sub(r.At)) + " ago", r.Reason + cli.Unverified},
-			Next: "answer a renewal with a revision of the policy: pim-ssh policy show >policy.yaml, edit it, then pim-ssh policy propose",
+			Next: "to renew an eligibility, change the policy: run pim-ssh policy show >policy.yaml, edit the file, " +
+				"then run pim-ssh policy propose",
 		})
 	}
 	return items, err
@@ -337,6 +341,6 @@ func proposalItems(ctx context.Context, c *cli.Connection) []Item {
 		Row: []string{fmt.Sprintf("revision %d", p.Next.Revision), string(p.By), "", "", "signature",
 			cli.RoughDuration(c.Clock().Sub(p.At)) + " ago",
 			fmt.Sprintf("%s; %d of %d stewards have signed", cli.Count(len(changes), "change"), len(p.Signed.Stewards), p.Signed.Threshold)},
-		Next: "read and sign the revision with: pim-ssh policy approve; or: pim-ssh policy decline --why …",
+		Next: "to read and sign the revision, run: pim-ssh policy approve; to reject it: pim-ssh policy decline --why …",
 	}}
 }

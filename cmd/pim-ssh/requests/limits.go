@@ -24,7 +24,7 @@ const eligibilityNotice = 14 * statement.Day
 func CheckEligible(c *cli.Connection, role statement.RoleName) error {
 	doc := c.Policy()
 	if _, known := doc.Roles[role]; !known {
-		return cli.Missing("pim-ssh roles", "there is no role %s%s", role,
+		return cli.Missing("pim-ssh roles", "no such role: %s%s", role,
 			cli.DidYouMean(string(role), cli.RoleNames(doc)))
 	}
 	if !doc.Eligible(c.Person(), role) {
@@ -39,15 +39,15 @@ func checkLimits(c *cli.Connection, body statement.Request, hosts map[statement.
 	again := fmt.Sprintf("pim-ssh request %s@%s", body.Role, cli.Scope(body.Hosts, body.Labels))
 	switch length := utf8.RuneCountInString(body.Reason); {
 	case body.Duration > role.Longest:
-		return cli.Usage("--for "+cli.Duration(role.Longest), "%s allows at most %s; you asked for %s", body.Role,
+		return cli.Usage("--for "+cli.Duration(role.Longest), "%s allows at most %s; you requested %s", body.Role,
 			cli.Duration(role.Longest), cli.Duration(body.Duration))
 	case length < role.ReasonLeast:
-		return cli.Usage(again+" --why \"…\"", "%s needs a reason of at least %d characters; yours has %d", body.Role,
+		return cli.Usage(again+" --why \"…\"", "%s requires a reason of at least %d characters; yours has %d", body.Role,
 			role.ReasonLeast, length)
 	case body.Ticket == "" && role.Ticket != "":
-		return cli.Usage(again+" --why \"…\" --ticket T", "%s needs a ticket that matches %s", body.Role, role.Ticket)
+		return cli.Usage(again+" --why \"…\" --ticket T", "%s requires a ticket that matches %s", body.Role, role.Ticket)
 	case !role.TicketFits(body.Ticket):
-		return cli.Usage(again+" --why \"…\" --ticket T", "ticket %s does not match what %s demands: %s", body.Ticket,
+		return cli.Usage(again+" --why \"…\" --ticket T", "ticket %s does not match the pattern that %s requires: %s", body.Ticket,
 			body.Role, role.Ticket)
 	}
 	return checkEligibleOnHosts(c, body, hosts)
@@ -67,7 +67,7 @@ func checkEligibleOnHosts(c *cli.Connection, body statement.Request, hosts map[s
 		}
 	}
 	if end := EligibleUntil(c, body.Role); end != 0 && end < from.Add(body.Duration) {
-		c.Term.Warn("the window ends early, at %s, when your eligibility for %s ends", cli.Time(end, c.Clock()),
+		c.Term.Warn("the grant will end early, at %s, when your eligibility for %s expires", cli.Time(end, c.Clock()),
 			body.Role)
 	}
 	return nil
@@ -83,11 +83,11 @@ func WarnOfEligibilityEnd(c *cli.Connection, roles ...statement.RoleName) {
 	now := c.Clock()
 	for _, role := range roles {
 		if end := EligibleUntil(c, role); end > now && end.Sub(now) <= eligibilityNotice {
-			next := fmt.Sprintf("pim-ssh renew %s --until DATE --why …", role)
+			next := fmt.Sprintf("to renew it, run: pim-ssh access renew %s --until DATE --why …", role)
 			if !c.SignsByListedKey() {
-				next = "ask a steward for more"
+				next = "ask a steward to renew it"
 			}
-			c.Term.Warn("your eligibility for %s ends %s: %s", role, cli.Time(end, now), next)
+			c.Term.Warn("your eligibility for %s expires at %s; %s", role, cli.Time(end, now), next)
 		}
 	}
 }
@@ -110,7 +110,7 @@ func checkBudget(ctx context.Context, c *cli.Connection, body statement.Request)
 		hint = fmt.Sprintf("pim-ssh request %s@%s --for %s --why \"…\"", body.Role, cli.Scope(body.Hosts, body.Labels),
 			cli.Duration(left))
 	}
-	return cli.Denied(hint, "your budget for %s has %s left of %s per %s; you asked for %s", body.Role, cli.Duration(left),
+	return cli.Denied(hint, "your budget for %s has %s left of %s per %s; you requested %s", body.Role, cli.Duration(left),
 		cli.Duration(budget.Time), cli.Duration(budget.Per), cli.Duration(body.Duration))
 }
 

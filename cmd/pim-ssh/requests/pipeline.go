@@ -16,25 +16,29 @@ func PipelineCommand(env *cli.Env) *cobra.Command {
 	var request requestFlags
 	cmd := &cobra.Command{
 		Use:   "pipeline ROLE[@SCOPE]",
-		Short: "in a CI job: get a grant by the job's own token, with no stored secret",
-		Long: "Makes a key, gets a token that commits to it, asks for the role as a machine of the policy, and waits.\n" +
-			"Then plain ssh works, and later commands of the job act as that machine. On GitHub Actions and\n" +
-			"Forgejo it gets the token by itself. Elsewhere --token-command prints one, whose audience must be\n" +
-			"$PIM_SSH_AUDIENCE. On stdout it prints what pim-ssh request does.",
-		Example: "  pim-ssh pipeline web-deploy@tier=web --chain deploy/chain --for 15m --why \"release 7\"",
-		Args:    cli.OneArg("ROLE[@SCOPE]", "pim-ssh pipeline --help"),
+		Short: "get access from a CI job, without a stored secret",
+		Long: "Create a key, get an OIDC token that is bound to it, request the role as one of the policy's\n" +
+			"workload identities (machines), and wait for the grant. After that, plain ssh works, and later\n" +
+			"pim-ssh commands in the job use the same identity. The output is that of pim-ssh request.\n\n" +
+			"On GitHub Actions and Forgejo, the token is fetched automatically. On other systems, use\n" +
+			"--token-command to print a token whose audience is $PIM_SSH_AUDIENCE.",
+		Example: "  pim-ssh access pipeline web-deploy@tier=web --chain deploy/chain --for 15m --why \"release 7\"",
+		Args:    cli.OneArg("ROLE[@SCOPE]", "pim-ssh access pipeline --help"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return runPipeline(cmd.Context(), env, args[0], job, request)
 		},
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&job.ChainFile, "chain", "", "the chain `FILE` that a steward hands out (default: what this account joined)")
-	flags.StringVar((*string)(&job.Machine), "machine", "", "the `MACHINE` that this job is (default: the one whose claims it has)")
+	flags.StringVar(&job.ChainFile, "chain", "", "the signed policy `FILE` from a steward (default: the deployment "+
+		"that this account has joined)")
+	flags.StringVar((*string)(&job.Machine), "machine", "", "the workload identity to use: a `MACHINE` in the policy "+
+		"(default: the one that matches the token's claims)")
 	flags.StringVar(&job.TokenCommand, "token-command", "", "a shell `COMMAND` that prints the job's token")
-	flags.StringVar(&request.duration, "for", "", "how long the window is: a `DURATION` (default: the role's own)")
-	flags.StringVar(&request.reason, "why", "", "the reason, in a `TEXT` that approvers read")
-	flags.StringVar(&request.ticket, "ticket", "", "the ticket `T` that belongs to it")
-	flags.StringVar(&request.timeout, "timeout", "", "stop waiting for approvers after a `DURATION` (default: when the request expires)")
+	flags.StringVar(&request.duration, "for", "", "how long you need access, as a `DURATION` (default: set by the role)")
+	flags.StringVar(&request.reason, "why", "", "the reason for the request; approvers see this `TEXT`")
+	flags.StringVar(&request.ticket, "ticket", "", "the `TICKET` that this request is for")
+	flags.StringVar(&request.timeout, "timeout", "", "stop waiting for approval after this `DURATION` (default: when "+
+		"the request expires)")
 	return cmd
 }
 
@@ -43,7 +47,8 @@ func runPipeline(ctx context.Context, env *cli.Env, subject string, job login.Jo
 		return err
 	}
 	if request.reason == "" {
-		return cli.Usage(fmt.Sprintf("pim-ssh pipeline %s --why \"…\"", subject), "say why: the record keeps the reason")
+		return cli.Usage(fmt.Sprintf("pim-ssh access pipeline %s --why \"…\"", subject), "a reason is required; it is kept "+
+			"in the audit log")
 	}
 	if err := job.SignIn(ctx, env); err != nil {
 		return err

@@ -40,14 +40,14 @@ func Command(env *cli.Env) *cobra.Command {
 	var flags requestFlags
 	cmd := &cobra.Command{
 		Use:   "request ROLE[@SCOPE]",
-		Short: "ask for a role on hosts, for a while, with a reason",
-		Long: "Asks for a role and waits until it is granted. Then ssh finds the certificate until the\n" +
-			"window ends. SCOPE is a host, several with commas, or labels such as tier=db, which are turned into\n" +
-			"host names here and shown. In a role with by_label they stay labels, and cover hosts that enrol later too.\n" +
-			"The first line on stdout is the request's id, the next ones are the ssh commands that work.\n\n" +
-			"With --at the window begins then, and everything is checked once more at that moment. Where the role\n" +
-			"wants a code, this asks for it on the terminal, or takes it from --totp. Where the role wants a\n" +
-			"security key, this finds yours. If the same request of yours is still pending, it waits for that.",
+		Short: "request temporary access to hosts",
+		Long: "Request a role and wait until it is granted. You can then use plain ssh until the grant expires.\n" +
+			"The first line on stdout is the request's ID, followed by the ssh commands that you can run.\n\n" +
+			"SCOPE is a host, a comma-separated list of hosts, or labels such as tier=db. Labels are expanded to\n" +
+			"the hosts that match now. If the role has by_label, they also cover hosts that enrol later.\n\n" +
+			"With --at, access starts at that time, and all rules are checked again then. If the role requires\n" +
+			"MFA, you are prompted for a TOTP code (or pass --totp), or your security key is used. If you already\n" +
+			"have an identical pending request, this command waits for that one instead of creating another.",
 		Example: "  pim-ssh request db-admin@db1 --for 1h --why \"INC-42 replica lag\"\n" +
 			"  pim-ssh request web-deploy@tier=web --at 22:00 --why \"release 7\" --ticket REL-7",
 		Args:              roleAndScope,
@@ -57,22 +57,23 @@ func Command(env *cli.Env) *cobra.Command {
 		},
 	}
 	flags.register(cmd)
-	cmd.Flags().StringVar(&flags.at, "at", "", "start at `TIME` and not at once: 22:00, +2h or RFC 3339")
+	cmd.Flags().StringVar(&flags.at, "at", "", "start at this `TIME` instead of now: 22:00, +2h or RFC 3339")
 	return cmd
 }
 
 func (f *requestFlags) register(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.StringVar(&f.duration, "for", "",
-		"how long the window is: a `DURATION` such as 1h or 90m (default: the role's own)")
-	flags.StringVar(&f.reason, "why", "", "the reason, in a `TEXT` that approvers read")
-	flags.StringVar(&f.ticket, "ticket", "", "the ticket `T` that belongs to it")
+		"how long you need access: a `DURATION` such as 1h or 90m (default: set by the role)")
+	flags.StringVar(&f.reason, "why", "", "the reason for the request; approvers see this `TEXT`")
+	flags.StringVar(&f.ticket, "ticket", "", "the `TICKET` that this request is for")
 	flags.StringVar(&f.code, "totp", "",
-		"a `CODE` of your authenticator app, or a recovery code, where the role wants one")
-	flags.StringVar(&f.key, "key", "", "sign with this key of yours: a `FILE`, or the SHA256:… of one in the ssh-agent")
-	flags.BoolVar(&f.noWait, "no-wait", false, "do not wait for the decision; collect it later with: pim-ssh cert ID")
+		"a TOTP `CODE` or recovery code, if the role requires MFA")
+	flags.StringVar(&f.key, "key", "", "the key to sign with: a `FILE`, or the SHA256:… fingerprint of a key in ssh-agent")
+	flags.BoolVar(&f.noWait, "no-wait", false, "do not wait for a decision; get the certificate later with: pim-ssh "+
+		"access cert ID")
 	flags.StringVar(&f.timeout, "timeout", "",
-		"stop waiting after a `DURATION`; the request stays (default: when it expires)")
+		"stop waiting after this `DURATION`; the request stays open (default: when it expires)")
 }
 
 // roleAndScope holds request to one argument. The likeliest mistake is a blank in place of the @.
@@ -98,7 +99,7 @@ func runRequest(ctx context.Context, env *cli.Env, subject string, flags request
 	}
 	if flags.reason == "" {
 		return cli.Usage(fmt.Sprintf("pim-ssh request %s --why \"…\"", subject),
-			"say why: approvers decide on the reason")
+			"a reason is required; approvers read it before they decide")
 	}
 	c, err := env.Connect(ctx)
 	if err != nil {
@@ -242,7 +243,7 @@ func requestsTheSame(a, b statement.Request) bool {
 
 // resume waits for a request that is pending already.
 func resume(ctx context.Context, c *cli.Connection, r client.Request, flags requestFlags) error {
-	c.Term.Info("you asked for the same %s ago, for %s: it is still pending, and is not changed",
+	c.Term.Info("you made the same request %s ago, for %s; it is still pending, so no new one was created",
 		cli.RoughDuration(c.Clock().Sub(r.Created)), cli.Duration(r.Duration))
 	timeout, err := flags.longestWait(r.Expires.Sub(c.Clock()))
 	if err != nil {
@@ -272,7 +273,7 @@ func printRequest(c *cli.Connection, r client.Request) error {
 		c.Term.Info("%s", recorded)
 	}
 	if r.At > c.Clock() {
-		c.Term.Info("starts at %s; checked again then", cli.Time(r.At, c.Clock()))
+		c.Term.Info("starts at %s, if it is still allowed then", cli.Time(r.At, c.Clock()))
 	}
 	printMissing(c, r)
 	return nil
@@ -287,7 +288,7 @@ func awaitGrant(ctx context.Context, c *cli.Connection, r client.Request, privat
 		return saveKey(c, r, private)
 	}
 	if flags.noWait {
-		c.Term.Info("collect it with: pim-ssh cert %s", cli.ShortID(r.ID()))
+		c.Term.Info("once it is granted, get the certificate with: pim-ssh access cert %s", cli.ShortID(r.ID()))
 		return saveKey(c, r, private)
 	}
 	waiting, cancel := context.WithTimeoutCause(ctx, timeout, &cli.TimedOut{Request: r.ID()})
@@ -320,7 +321,7 @@ func saveKeyIfOpen(c *cli.Connection, reason error, r client.Request, private cr
 		broker.KindOf(reason) != broker.Unavailable {
 		return nil
 	}
-	c.Term.Warn("%s is still open: pim-ssh cert %s once it is granted, or pim-ssh withdraw %s", r.ID(),
+	c.Term.Warn("%s is still open; run pim-ssh access cert %s once it is granted, or pim-ssh cancel %s", r.ID(),
 		cli.ShortID(r.ID()), cli.ShortID(r.ID()))
 	return saveKey(c, r, private)
 }
@@ -358,23 +359,23 @@ func printMissing(c *cli.Connection, r client.Request) {
 // printGrant says until when the grant lasts, and prints the ssh commands that work now.
 func printGrant(ctx context.Context, c *cli.Connection, r client.Request, where string) error {
 	now := c.Clock()
-	c.Term.Info("%s until %s; certificate in: %s", r.Grant.ID, cli.Time(r.Grant.Until, now), where)
+	c.Term.Info("granted %s until %s; certificate in: %s", r.Grant.ID, cli.Time(r.Grant.Until, now), where)
 	if s := r.CutShortBy(); s != nil {
-		c.Term.Warn("the window was cut short to %s: the sign-in of %s ends then", cli.RoughDuration(r.Grant.Until.Sub(r.Grant.From)),
+		c.Term.Warn("the grant was shortened to %s, because the SSO session of %s expires then", cli.RoughDuration(r.Grant.Until.Sub(r.Grant.From)),
 			s.Person)
 	}
 	if r.Grant.From > now {
-		c.Term.Info("it starts at %s; checked again then", cli.Time(r.Grant.From, now))
+		c.Term.Info("it starts at %s, if it is still allowed then", cli.Time(r.Grant.From, now))
 	}
 	if r.Grant.RaisesAlarm(r.Under) {
-		c.Term.Warn("nobody approves it: every alarm is raised")
+		c.Term.Warn("granted without approval; this raises an alert")
 	}
 	if r.Under.Roles[r.Role].Emergency {
-		c.Term.Info("another person reviews it afterwards, with: pim-ssh review %s --why …", cli.ShortID(r.GrantID()))
+		c.Term.Info("another user must review it afterwards with: pim-ssh access review %s --why …", cli.ShortID(r.GrantID()))
 	}
 	granted := c.HostsUnder(ctx, *r.Grant)
 	if len(r.Grant.Hosts) == 0 {
-		c.Term.Info("%s with %s now; it also opens those that enrol later", cli.Count(len(granted), "host"),
+		c.Term.Info("the grant covers %s with %s now, and any that enrol later", cli.Count(len(granted), "host"),
 			cli.Scope(nil, r.Labels))
 	}
 	if c.JSON() {
@@ -386,9 +387,9 @@ func printGrant(ctx context.Context, c *cli.Connection, r client.Request, where 
 	switch {
 	case ssh.IsSetUp(c.Env):
 	case where == keys.InAgent:
-		c.Term.Info("if ssh does not find host or certificate, type once: pim-ssh setup")
+		c.Term.Info("if ssh cannot find the host or the certificate, run this once: pim-ssh account setup")
 	default:
-		c.Term.Warn("no ssh-agent took the key; so that ssh finds it, type once: pim-ssh setup")
+		c.Term.Warn("the key could not be added to an ssh-agent; to let ssh find it, run this once: pim-ssh account setup")
 	}
 	c.Term.Info("for more time: %s", extendCommandLine(r))
 	return nil

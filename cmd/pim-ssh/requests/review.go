@@ -29,19 +29,21 @@ func ReviewCommand(env *cli.Env) *cobra.Command {
 	var why, key string
 	cmd := &cobra.Command{
 		Use:   "review ID...",
-		Short: "close an emergency grant or an entry by break-glass that you have looked into",
-		Long: "A role for emergencies opens at once, without an approval, and stays in the inbox of its approvers\n" +
-			"and of auditors until one of them, and not its holder, signs what they found. Who entered a host\n" +
-			"by break-glass or at its console stays there for operators and auditors, until one who did not\n" +
-			"enter signs the same.",
-		Example: "  pim-ssh review g-7k2mq --why \"read the session's log: only postgresql was restarted\"\n" +
-			"  pim-ssh review d-4711 --why \"the drill of this month\"",
+		Short: "sign off an emergency grant or a break-glass session",
+		Long: "Record that you have checked what was done under an emergency grant, or in a break-glass or console\n" +
+			"session.\n\n" +
+			"An emergency role is granted immediately, without approval. The grant stays in the inbox of the\n" +
+			"role's approvers and of auditors until one of them, other than its holder, reviews it. A break-glass\n" +
+			"or console session stays in the inbox of operators and auditors until one of them who did not take\n" +
+			"part reviews it.",
+		Example: "  pim-ssh access review g-7k2mq --why \"read the session log: only postgresql was restarted\"\n" +
+			"  pim-ssh access review d-4711 --why \"monthly break-glass drill\"",
 		Args:              cli.SomeArgs("ID", "pim-ssh inbox"),
 		ValidArgsFunction: cli.CompleteIDs(env, openReviews),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if why == "" {
-				return cli.Usage(fmt.Sprintf("pim-ssh review %s --why \"…\"", args[0]),
-					"say what you found: it stays in the record")
+				return cli.Usage(fmt.Sprintf("pim-ssh access review %s --why \"…\"", args[0]),
+					"describe what you found with --why; it is kept in the audit log")
 			}
 			c, err := env.Connect(cmd.Context())
 			if err != nil {
@@ -59,9 +61,9 @@ func ReviewCommand(env *cli.Env) *cobra.Command {
 			return nil
 		},
 	}
-	cmd.Flags().StringVar(&why, "why", "", "what you found, in a `TEXT` that stays in the log")
+	cmd.Flags().StringVar(&why, "why", "", "what you found; this `TEXT` is kept in the audit log")
 	cmd.Flags().StringVar(&key, "key", "",
-		"sign with this key of yours: a `FILE`, or the SHA256:… of one in the ssh-agent")
+		"the key to sign with: a `FILE`, or the SHA256:… fingerprint of a key in ssh-agent")
 	return cmd
 }
 
@@ -89,10 +91,10 @@ func ReviewCard(ctx context.Context, c *cli.Connection, stem broker.Stem) (term.
 		}
 		return Card(ctx, c, r).With(hosts.ActivityFields(hosts.ActivityOf(ctx, c, r.GrantID(), granted))), nil
 	} else if broker.KindOf(err) == broker.Missing {
-		c.Term.Warn("brokers no longer hold what was signed for %s; it is in the record: pim-ssh audit show %s",
+		c.Term.Warn("the signed request for %s is now only in the audit log: pim-ssh audit show %s",
 			stem.Grant(), stem.Grant())
 	} else if errors.Is(err, idtoken.ErrNoKey) && broker.KindOf(err) == broker.Denied { // no later try would differ
-		c.Term.Warn("%s; it is in the record: pim-ssh audit show %s", err, stem.Grant())
+		c.Term.Warn("%s; see the audit log: pim-ssh audit show %s", err, stem.Grant())
 	} else {
 		return term.Card{}, err
 	}
@@ -127,7 +129,7 @@ func showOpenReview(ctx context.Context, c *cli.Connection, id string, missing e
 	if c.JSON() {
 		return c.Term.JSON(map[string]any{"review": found[0], "activity": activity})
 	}
-	c.Term.Card(term.Card{Title: string(found[0]) + " is over and waits for a review",
+	c.Term.Card(term.Card{Title: string(found[0]) + " has ended and is waiting for review",
 		Fields: hosts.ActivityFields(activity)})
 	return nil
 }
@@ -163,7 +165,7 @@ func findReview(ctx context.Context, c *cli.Connection, id string) (broker.Stem,
 		if stem, err := broker.ParseStem(client.BareID(id)); err == nil {
 			return stem, nil // brokers refuse it with a reason
 		}
-		return "", cli.Missing("pim-ssh inbox", "no review of %s waits for you", id)
+		return "", cli.Missing("pim-ssh inbox", "%s is not waiting for your review", id)
 	case 1:
 		return broker.ParseStem(client.BareID(string(found[0])))
 	}

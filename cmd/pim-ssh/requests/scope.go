@@ -43,7 +43,7 @@ func parseHosts(text string) (roleScope, error) {
 				s.Labels = map[string]string{}
 			}
 			if earlier, twice := s.Labels[label]; twice && earlier != value {
-				return roleScope{}, cli.Usage(scopeHint, "label %s is given twice: no host carries both", label)
+				return roleScope{}, cli.Usage(scopeHint, "label %s is given twice with different values, so no host can match", label)
 			}
 			s.Labels[label] = value
 			continue
@@ -76,9 +76,10 @@ func (s roleScope) Expand(name statement.RoleName, role policy.Role,
 	case len(reached) == 1:
 		return reached, nil
 	case len(reached) == 0:
-		return nil, cli.Missing("ask an operator: pim-ssh host token NAME", "role %s reaches no enrolled host", name)
+		return nil, cli.Missing("ask an operator: pim-ssh host token NAME", "role %s does not cover any enrolled host", name)
 	}
-	return nil, cli.Usage("pim-ssh request "+string(name)+"@"+cli.List(reached), "role %s reaches %d hosts: say which",
+	return nil, cli.Usage("pim-ssh request "+string(name)+"@"+cli.List(reached), "role %s covers %d hosts; name the "+
+		"ones that you need",
 		name, len(reached))
 }
 
@@ -86,10 +87,10 @@ func (s roleScope) byName(role statement.RoleName, hosts map[statement.HostName]
 	reached []statement.HostName) ([]statement.HostName, error) {
 	for _, name := range s.Names {
 		if _, known := hosts[name]; !known {
-			return nil, cli.Missing("pim-ssh roles", "no host %s is enrolled", name)
+			return nil, cli.Missing("pim-ssh roles", "no such host: %s", name)
 		}
 		if !slices.Contains(reached, name) {
-			return nil, cli.Missing("pim-ssh roles", "role %s does not reach host %s", role, name)
+			return nil, cli.Missing("pim-ssh roles", "role %s does not cover host %s", role, name)
 		}
 	}
 	return slices.Compact(slices.Sorted(slices.Values(s.Names))), nil
@@ -105,7 +106,7 @@ func (s roleScope) byLabel(role statement.RoleName, hosts map[statement.HostName
 		}
 	}
 	if len(chosen) == 0 {
-		return nil, cli.Missing("pim-ssh roles", "role %s reaches no host with these labels", role)
+		return nil, cli.Missing("pim-ssh roles", "role %s does not cover any host with these labels", role)
 	}
 	return chosen, nil
 }

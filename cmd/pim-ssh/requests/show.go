@@ -20,9 +20,11 @@ import (
 func ShowCommand(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "show ID",
-		Short: "show a request or an entry by break-glass in full, as its signed bytes say",
-		Long: "Fetches the request with every statement that belongs to it, verifies them here against the policy\n" +
-			"you pinned, and shows what they say: who asks, for what, where, how long, why, and who decided.",
+		Short: "show the details of a request, grant or break-glass session",
+		Long: "Fetch a request and its approvals, verify their signatures against the policy on this computer, and\n" +
+			"show who requested which role, on which hosts, for how long and why, and who approved or denied it.",
+		Example: `  pim-ssh show r-7k2mq
+  pim-ssh show g-7k2mq --json`,
 		Args:              cli.OneArg("ID", "pim-ssh inbox"),
 		ValidArgsFunction: cli.CompleteIDs(env, anyRequests),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -89,7 +91,7 @@ func withActivity(ctx context.Context, c *cli.Connection, r client.Request) (cli
 		state = api.Approved
 	}
 	if r.View.State != state {
-		c.Term.Warn("the broker says that %s is %s; the signed statements it shows say %s", cli.ShortID(r.ID()),
+		c.Term.Warn("the broker reports %s as %s, but the signed messages show that it is %s", cli.ShortID(r.ID()),
 			r.View.State, state)
 	}
 	var activity []hosts.Activity
@@ -111,7 +113,7 @@ func whyRevoked(ctx context.Context, c *cli.Connection, r client.Request) string
 		revocation, err = brokers.Revocation(ctx, r.GrantID())
 	}
 	if err != nil && broker.KindOf(err) != broker.Missing {
-		c.Term.Warn("cannot read why it was revoked (%s); auditors see it with: pim-ssh audit show %s", err, cli.ShortID(r.ID()))
+		c.Term.Warn("cannot fetch the reason for the revocation (%s); auditors can see it with: pim-ssh audit show %s", err, cli.ShortID(r.ID()))
 	}
 	return revocation.Why
 }

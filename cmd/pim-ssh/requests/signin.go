@@ -95,17 +95,17 @@ func signInFor(ctx context.Context, c *cli.Connection, r statement.Request, mayA
 	if from.Add(r.Duration) <= s.Until {
 		return nil
 	}
-	c.Term.Warn("the window will be cut short: the sign-in of %s ends at %s, so it lasts at most %s, not %s", s.Person,
+	c.Term.Warn("the grant will be shortened: the SSO session of %s expires at %s, so it can last at most %s instead of %s", s.Person,
 		s.Until, cli.RoughDuration(s.Until.Sub(from)), cli.Duration(r.Duration))
 	if s.Machine || now.Sub(s.At) < worthSigningIn {
 		return nil
 	}
 	need := client.SignInNeed{Issuer: s.Issuer, Fresh: true, SecondFactor: s.SecondFactor, Left: from.Sub(now) + r.Duration}
 	if !mayAsk || !c.MaySignIn() {
-		c.Term.Warn("for a longer one, type first: %s", c.LoginCommand(need))
+		c.Term.Warn("for a longer grant, first run: %s", c.LoginCommand(need))
 		return nil
 	}
-	answer, err := c.Term.Ask(ctx, "sign in again first, for a longer one? [y/N]")
+	answer, err := c.Term.Ask(ctx, "log in with SSO again to get a longer grant? [y/N]")
 	if err != nil || !slices.Contains([]string{"y", "yes"}, strings.ToLower(answer)) {
 		return context.Cause(ctx)
 	}
@@ -128,7 +128,7 @@ func groupsHint(c *cli.Connection, hint string, names []policy.Name) string {
 	if len(groups) > 3 {
 		which = "one of the groups"
 	}
-	return fmt.Sprintf("%s; if you are in %s by now: %s", hint, which, c.LoginCommand(again))
+	return fmt.Sprintf("%s; if you are now a member of %s, run: %s", hint, which, c.LoginCommand(again))
 }
 
 // WarnOfEndedSignIn tells a listed person that their inbox lacks what waits for their groups.
@@ -138,7 +138,7 @@ func WarnOfEndedSignIn(c *cli.Connection) {
 		return
 	}
 	if groups := s.Among(allApprovers(c.Policy())).Groups; len(groups) > 0 {
-		c.Term.Warn("your sign-in ended at %s, so what waits for %s is not listed: %s", s.Until, cli.List(groups),
+		c.Term.Warn("your SSO session expired at %s, so requests waiting for %s are not listed; run: %s", s.Until, cli.List(groups),
 			c.LoginCommand(client.SignInNeed{Issuer: s.Issuer}))
 	}
 }

@@ -21,10 +21,13 @@ func StatusCommand(env *cli.Env) *cobra.Command {
 	var all bool
 	cmd := &cobra.Command{
 		Use:   "status [ID]",
-		Short: "show your open requests and grants, or one of them",
-		Long: "Without an ID: your pending requests and your waiting and active grants; with --all also what is\n" +
-			"over. With an ID: that request in full. Certificates that are ready for you are collected on the\n" +
-			"way.",
+		Short: "show your requests and grants",
+		Long: "List your pending requests and your scheduled and active grants. With an ID, show the details of\n" +
+			"that request or grant. Also fetch the certificate of any grant that was approved since you last\n" +
+			"checked.",
+		Example: `  pim-ssh status
+  pim-ssh status --all
+  pim-ssh status r-7k2mq`,
 		Args:              cli.AtMostOneArg("ID", "pim-ssh status"),
 		ValidArgsFunction: cli.CompleteIDs(env, ownRequests),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -41,7 +44,7 @@ func StatusCommand(env *cli.Env) *cobra.Command {
 			return listStatus(cmd.Context(), c, all)
 		},
 	}
-	cmd.Flags().BoolVar(&all, "all", false, "also what is denied, withdrawn, expired or over")
+	cmd.Flags().BoolVar(&all, "all", false, "include requests and grants that have ended")
 	return cmd
 }
 
@@ -82,7 +85,7 @@ func listStatus(ctx context.Context, c *cli.Connection, all bool) error {
 	defer hosts.WarnOfEntries(c, entered)
 	if len(own) == 0 {
 		if len(verified) == len(views) {
-			c.Term.Info("nothing is open; ask with: pim-ssh request ROLE@HOST --for 1h --why …")
+			c.Term.Info("you have no open requests or grants; to request access: pim-ssh request ROLE@HOST --for 1h --why …")
 		}
 		return nil
 	}
@@ -101,7 +104,7 @@ func VerifiedRequests(ctx context.Context, c *cli.Connection, views []api.Reques
 	for _, view := range views {
 		r, err := c.VerifyViewContext(ctx, view)
 		if err != nil {
-			c.Term.Warn("left out: %s", err)
+			c.Term.Warn("skipped a request: %s", err)
 			continue
 		}
 		all = append(all, r)
@@ -159,7 +162,7 @@ func CollectIfReady(ctx context.Context, c *cli.Connection, r client.Request) {
 			return
 		}
 		if err := c.Grants.Remove(r.Dossier.Stem()); err != nil {
-			c.Term.Warn("%s is over, but its key could not be removed: %s", cli.ShortID(r.GrantID()), err)
+			c.Term.Warn("%s has ended, but its key could not be removed: %s", cli.ShortID(r.GrantID()), err)
 		}
 		return
 	}
@@ -176,7 +179,7 @@ func CollectIfReady(ctx context.Context, c *cli.Connection, r client.Request) {
 			return
 		}
 	}
-	c.Term.Warn("%s is granted, but its certificate could not be collected: try pim-ssh cert %s",
+	c.Term.Warn("%s is granted, but its certificate could not be fetched; try: pim-ssh access cert %s",
 		cli.ShortID(r.GrantID()), cli.ShortID(r.GrantID()))
 }
 

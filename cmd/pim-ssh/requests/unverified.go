@@ -46,24 +46,24 @@ func newUnverifiedJSON(c *cli.Connection, r client.Request) unverifiedJSON {
 func (w unverifiedJSON) lines() []string {
 	var lines []string
 	if w.Source != "" {
-		lines = append(lines, "it came from "+w.Source)
+		lines = append(lines, "source address: "+w.Source)
 	}
 	if w.role.Hours != nil && w.Local != "" {
-		lines = append(lines, "it was "+w.Local+" in "+w.role.Hours.Zone)
+		lines = append(lines, "local time: "+w.Local+" in "+w.role.Hours.Zone)
 	}
 	if w.role.Factors.Ask == policy.TOTP {
-		lines = append(lines, map[bool]string{true: "the code was right",
-			false: "a code was right a short while before"}[w.Code])
+		lines = append(lines, map[bool]string{true: "the TOTP code was correct",
+			false: "a correct TOTP code was entered shortly before"}[w.Code])
 	}
 	if w.First {
-		lines = append(lines, fmt.Sprintf("%s never had this role before", w.person))
+		lines = append(lines, fmt.Sprintf("%s has never had this role before", w.person))
 	}
 	if w.Unusual {
-		lines = append(lines, fmt.Sprintf("outside %s's usual hours: it came on %s UTC", w.person,
+		lines = append(lines, fmt.Sprintf("outside %s's usual hours: requested on %s UTC", w.person,
 			w.filed.Std().UTC().Format("Mon 15:04")))
 	}
 	if w.Budget != nil {
-		lines = append(lines, fmt.Sprintf("budget: %s of %s per %s used, and this would be %s",
+		lines = append(lines, fmt.Sprintf("budget: %s of %s per %s used; this request would add %s",
 			cli.Duration(w.Budget.Used),
 			cli.Duration(w.Budget.Time), cli.Duration(w.Budget.Per), cli.Duration(w.asked)))
 	}
@@ -72,7 +72,7 @@ func (w unverifiedJSON) lines() []string {
 			w.Hook))
 	}
 	if w.More > 0 {
-		lines = append(lines, fmt.Sprintf("the hook demands %d more approvals", w.More))
+		lines = append(lines, fmt.Sprintf("the hook requires %d more approvals", w.More))
 	}
 	return lines
 }

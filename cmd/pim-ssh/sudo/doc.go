@@ -1,6 +1,7 @@
-// Package sudo is pim-ssh sudo, which runs on a host and needs no key there. It asks the host's agent whether a command
-// may run, shows the code with which the person asks for the role on their workstation, and becomes sudo once the
-// command may run.
+// Package sudo implements pim-ssh sudo, which runs on a host and needs no key there. It asks the host's agent whether
+// a command may run, shows the code that the user confirms on their workstation, and executes sudo once the request is
+// granted.
 //
-// It decides nothing: the agent answers, and sudo asks it again. Only the answers of an agent that runs as root count.
+// It never decides anything: the agent does, and sudo checks with the agent again. It accepts answers only from an
+// agent that runs as root. Read sudo.go first.
 package sudo

@@ -29,16 +29,17 @@ func Command(env *cli.Env) *cobra.Command {
 	var typed options
 	cmd := &cobra.Command{
 		Use:   "sudo [FLAGS] COMMAND [ARGUMENTS…]",
-		Short: "on a host: ask for the right to run a command, and run it once you have it",
-		Long: "Needs no key and no configuration on the host. It finds the role that would let you run the command\n" +
-			"here, and shows a code. Type the code on your workstation (pim-ssh confirm CODE): there you ask with\n" +
-			"your own key. Once the request is granted the command runs by itself, as sudo runs it, and its exit\n" +
-			"code is passed on. Under a live grant it runs at once.",
+		Short: "request access for a command on this host, then run it",
+		Long: "Run this on a host. It needs no key or configuration there. It finds a role that allows the command\n" +
+			"and shows a code. On your workstation, run pim-ssh confirm CODE to request that role with your own\n" +
+			"key.\n\n" +
+			"Once the request is granted, the command runs through sudo and its exit code is passed on. If you\n" +
+			"already have an active grant that allows the command, it runs immediately.",
 		Example: "  pim-ssh sudo systemctl restart postgresql\n" +
 			"  pim-ssh sudo -u postgres --why \"INC-42 replica lag\" psql -c 'select 1'",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
-				return cli.Usage("pim-ssh sudo systemctl restart postgresql", "name a command")
+				return cli.Usage("pim-ssh sudo systemctl restart postgresql", "a command is required")
 			}
 			return nil
 		},
@@ -50,13 +51,13 @@ func Command(env *cli.Env) *cobra.Command {
 	}
 	flags := cmd.Flags()
 	flags.SetInterspersed(false)
-	flags.StringVarP(&typed.account, "user", "u", "root", "run it as `ACCOUNT`")
-	flags.StringVar(&typed.reason, "why", "", "the reason, in a `TEXT` that approvers read")
-	flags.StringVar(&typed.role, "role", "", "ask for this `ROLE`, and not for the one that fits best")
+	flags.StringVarP(&typed.account, "user", "u", "root", "run the command as this `ACCOUNT`")
+	flags.StringVar(&typed.reason, "why", "", "the reason for the request; approvers see this `TEXT`")
+	flags.StringVar(&typed.role, "role", "", "request this `ROLE` instead of the best match")
 	flags.StringVar(&typed.duration, "for", "",
-		"how long the window is: a `DURATION` such as 1h (default: the role's own)")
+		"how long you need access: a `DURATION` such as 1h (default: set by the role)")
 	flags.StringVar(&typed.timeout, "timeout", "1h",
-		"stop waiting after a `DURATION`, so that a forgotten command does not start later")
+		"stop waiting after this `DURATION`, so that a forgotten command does not start later")
 	return cmd
 }
 
@@ -101,7 +102,7 @@ func awaitPermission(ctx context.Context, env *cli.Env, question wire.Ask) error
 	}
 	code, role, _ := strings.Cut(answer.Text, " ")
 	life := time.Duration(answer.Seconds) * time.Second
-	env.Term.Warn("the role %s allows this; to request it, on your workstation, within %s: pim-ssh confirm %s", role,
+	env.Term.Warn("the role %s allows this; to request it, run this on your workstation within %s: pim-ssh confirm %s", role,
 		cli.Duration(statement.Seconds(answer.Seconds)), statement.AskCode(code).Display())
 	env.Term.Info("waiting …")
 	question.Code = code
@@ -113,7 +114,7 @@ func awaitPermission(ctx context.Context, env *cli.Env, question wire.Ask) error
 func hostRefusal(text string) error {
 	why, hint, _ := strings.Cut(strings.TrimPrefix(text, "pim-ssh: "), "; try: ")
 	if why == "" {
-		why = "the agent of this host refused"
+		why = "the agent on this host refused the command"
 	}
 	return cli.Denied(hint, "%s", why)
 }
@@ -160,7 +161,7 @@ func askHost(env *cli.Env, question wire.Ask) (wire.Answer, error) {
 	answer, err := exchange(env, question)
 	if err != nil {
 		return wire.Answer{}, &broker.Error{Kind: broker.Unavailable,
-			Msg:  fmt.Sprintf("this machine's agent does not answer: %v", err),
+			Msg:  fmt.Sprintf("cannot reach the agent on this machine: %v", err),
 			Hint: "on a host: systemctl status pim-hostd; on a workstation: pim-ssh request", Err: err}
 	}
 	return answer, nil

@@ -21,7 +21,7 @@ const (
 )
 
 var reportLabels = map[statement.ReportWhat]string{statement.CommandRan: "sudo ran", statement.SessionRefused: "refused",
-	statement.ResidueFound: "left"}
+	statement.ResidueFound: "changes left behind"}
 
 // Fields shows the results of client.Earlier in full; nothing if brokers do not show it to this person.
 func Fields(e client.Earlier, err error) []term.Field {
@@ -40,7 +40,7 @@ func Short(e client.Earlier, err error) []term.Field {
 	if err != nil || len(e.Grants) == 0 {
 		return failure(err)
 	}
-	lines := []string{"under this role, as brokers say (pim-ssh show has more):"}
+	lines := []string{"grants of this role (unverified; pim-ssh show has details):"}
 	for _, g := range e.Grants[:min(len(e.Grants), maxShort)] {
 		lines = append(lines, fmt.Sprintf("%s on %s: %s; %s", g.From.Std().UTC().Format("2006-01-02"), where(g), stateOf(g), done(g)))
 	}
@@ -51,34 +51,34 @@ func failure(err error) []term.Field {
 	if err == nil || broker.KindOf(err) == broker.Missing {
 		return nil
 	}
-	return []term.Field{{Label: label, Lines: []string{"not known: brokers did not tell what was done under this role before"}},
+	return []term.Field{{Label: label, Lines: []string{"unknown: the brokers did not return this user's history for this role"}},
 		quoted(err.Error())}
 }
 
 func heading(grants int, more bool) string {
-	period := fmt.Sprintf("under this role in %d days", summary.EarlierPeriod/statement.Day)
+	period := fmt.Sprintf("of this role in the last %d days", summary.EarlierPeriod/statement.Day)
 	switch {
 	case grants == 0 && more:
-		return "no grant among the last requests under this role, brokers say"
+		return "no grants among the latest requests for this role (unverified)"
 	case grants == 0:
-		return "no grant " + period + ", brokers say"
+		return "no grants " + period + " (unverified)"
 	case more:
-		return "the last grants " + period + "; brokers could leave any out"
+		return "the latest grants " + period + " (may be incomplete)"
 	}
-	return cli.Count(grants, "grant") + " " + period + "; brokers could leave any out"
+	return cli.Count(grants, "grant") + " " + period + " (may be incomplete)"
 }
 
 func grantFields(g client.EarlierGrant) []term.Field {
 	what := fmt.Sprintf("%s for %s on %s, approved by %s", g.From, cli.Duration(max(0, g.Until.Sub(g.From))), where(g),
 		cmp.Or(word(summary.Some(g.Approvers, ", ")), "nobody"))
 	if g.Unverified != "" {
-		what = "brokers say: " + what
+		what = "unverified: " + what
 	}
 	fields := []term.Field{{Label: "had", Lines: []string{word(cli.ShortID(string(g.ID))) + ", " + what}}, quoted(g.Reason)}
 	if g.Unverified != "" {
-		fields = append(fields, term.Field{Lines: []string{"that cannot be verified here:"}}, quoted(g.Unverified))
+		fields = append(fields, term.Field{Lines: []string{"verification failed:"}}, quoted(g.Unverified))
 	}
-	fields = append(fields, term.Field{Lines: []string{"brokers say: " + done(g) + "; " + ending(g)}}, quoted(g.EndedWhy))
+	fields = append(fields, term.Field{Lines: []string{"unverified: " + done(g) + "; " + ending(g)}}, quoted(g.EndedWhy))
 	var last string
 	for _, r := range g.Reports {
 		line := reportLabels[r.What] + " on " + word(string(r.Host))
@@ -86,7 +86,7 @@ func grantFields(g client.EarlierGrant) []term.Field {
 			line += " as " + word(string(r.Account))
 		}
 		if !r.Verified {
-			line = "brokers say: " + line
+			line = "unverified: " + line
 		}
 		if line != last {
 			fields, last = append(fields, term.Field{Lines: []string{line + ":"}}), line
@@ -123,10 +123,10 @@ func done(g client.EarlierGrant) string {
 		SummedReports: g.SummedReports, SummedRuns: g.SummedRuns}
 	s := counted.Done()
 	if g.Residues > 0 {
-		s = strings.TrimPrefix(s+", residue left", "nothing reported, ")
+		s = strings.TrimPrefix(s+", changes left behind", new(summary.Access).Done()+", ")
 	}
 	if g.Partial {
-		s += " in the last reports alone"
+		s += " (latest reports only)"
 	}
 	return s
 }

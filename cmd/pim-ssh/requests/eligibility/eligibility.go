@@ -1,7 +1,7 @@
-// Package eligibility is pim-ssh eligibility, the periodic review of who stays eligible for a role.
+// Package eligibility implements pim-ssh access eligibility, the periodic review of who stays eligible for a role.
 //
-// It verifies the signatures of reviewers' answers; the rest is as brokers show it. An answer changes no access until
-// a steward revises the policy with pim-ssh policy prune.
+// It verifies the signatures on reviewers' decisions, and shows everything else as the brokers report it. It never
+// changes anyone's access: a steward does that with pim-ssh policy prune.
 package eligibility
 
 import (
@@ -24,11 +24,17 @@ import (
 
 // Command is pim-ssh eligibility.
 func Command(env *cli.Env) *cobra.Command {
-	cmd := &cobra.Command{Use: "eligibility", Short: "review who should stay eligible for a role"}
+	cmd := &cobra.Command{Use: "eligibility", Short: "review who should stay eligible for a role",
+		Long: "Run a periodic access review: decide which users should stay eligible for a role. A decision\n" +
+			"changes nobody's access until a steward, who signs the policy, runs pim-ssh policy prune.",
+		Example: `  pim-ssh access eligibility list db-admin
+  pim-ssh access eligibility keep db-admin alice --why "still on the database team"`}
 	cmd.AddCommand(&cobra.Command{
 		Use:   "list [ROLE]",
-		Short: "show who is eligible, what they used, and the state of the review",
-		Args:  cli.AtMostOneArg("ROLE", "pim-ssh eligibility list"),
+		Short: "list who is eligible, their usage, and the state of their review",
+		Example: `  pim-ssh access eligibility list
+  pim-ssh access eligibility list db-admin`,
+		Args: cli.AtMostOneArg("ROLE", "pim-ssh access eligibility list"),
 		RunE: func(cmd *cobra.Command, roles []string) error {
 			c, err := env.Connect(cmd.Context())
 			if err != nil {
@@ -37,16 +43,19 @@ func Command(env *cli.Env) *cobra.Command {
 			return list(cmd.Context(), c, roles)
 		},
 	},
-		answerCommand(env, alert.Keep, "keep ROLE PERSON…", "answer that people should stay eligible"),
-		answerCommand(env, alert.Remove, "remove ROLE PERSON…", "answer that people should lose the role"),
-		answerCommand(env, alert.Open, "accept ROLE", "answer as recommended for everybody who has no answer yet"))
+		answerCommand(env, alert.Keep, "keep ROLE PERSON…", "confirm that users should stay eligible for a role",
+			`keep db-admin alice erin --why "still on the database team"`),
+		answerCommand(env, alert.Remove, "remove ROLE PERSON…", "recommend that users lose their eligibility for a role",
+			`remove db-admin erin --why "moved to another team"`),
+		answerCommand(env, alert.Open, "accept ROLE", "accept the recommendation for every user who is not yet reviewed",
+			`accept db-admin --why "quarterly access review"`))
 	return cli.Group(cmd)
 }
 
 // Of returns who is eligible for a role. An answer counts only if a reviewer of the role signed it.
 func Of(ctx context.Context, c *cli.Connection, role statement.RoleName) ([]alert.Eligibility, error) {
 	if _, known := c.Policy().Roles[role]; !known {
-		return nil, cli.Missing("pim-ssh roles", "there is no role %s%s", role,
+		return nil, cli.Missing("pim-ssh roles", "no such role: %s%s", role,
 			cli.DidYouMean(string(role), cli.RoleNames(c.Policy())))
 	}
 	brokers, err := c.API(ctx)
@@ -67,7 +76,7 @@ func Of(ctx context.Context, c *cli.Connection, role statement.RoleName) ([]aler
 		a := signed[e.Answer]
 		if e.By != "" && (a.Person != e.By || a.Keep != (e.Outcome == alert.Keep) ||
 			!slices.Contains(a.People, e.Person)) {
-			c.Term.Warn("the brokers show an answer about %s that no reviewer of %s signed", e.Person, role)
+			c.Term.Warn("ignored a review decision about %s: it is not signed by a reviewer of %s", e.Person, role)
 			shown.People[i].Outcome, shown.People[i].By = alert.Open, ""
 		}
 	}
@@ -95,7 +104,7 @@ func list(ctx context.Context, c *cli.Connection, roles []string) error {
 	}
 	if len(all) == 0 {
 		if !incomplete {
-			c.Term.Info("you have no eligibility to review")
+			c.Term.Info("there is no eligibility for you to review")
 		}
 		return nil
 	}
@@ -106,7 +115,7 @@ func list(ctx context.Context, c *cli.Connection, roles []string) error {
 	}
 	c.Term.WholeTable([]string{"ROLE", "PERSON", "SINCE", "GRANTS", "LAST USED", "RECOMMENDED", "REVIEW"}, rows)
 	if slices.ContainsFunc(all, func(e alert.Eligibility) bool { return e.Outcome == alert.Open }) {
-		c.Term.Info("reviewers answer with: pim-ssh eligibility keep|remove ROLE PERSON…, or: accept ROLE")
+		c.Term.Info("reviewers can run: pim-ssh access eligibility keep|remove ROLE PERSON…, or accept ROLE")
 	}
 	return nil
 }
@@ -135,20 +144,22 @@ func OutcomeText(e alert.Eligibility) string {
 	case e.Outcome == alert.Open:
 		return "open until " + e.Due.String()
 	case e.By == "":
-		return string(e.Outcome) + ", because nobody answered" + cli.Unverified
+		return string(e.Outcome) + ", because no reviewer answered" + cli.Unverified
 	default:
 		return string(e.Outcome) + ", signed by " + string(e.By)
 	}
 }
 
 // answerCommand gives this answer for the people that are named, or for Open the recommended ones.
-func answerCommand(env *cli.Env, answer alert.Outcome, use, short string) *cobra.Command {
+func answerCommand(env *cli.Env, answer alert.Outcome, use, short, example string) *cobra.Command {
 	var why string
-	cmd := &cobra.Command{Use: use, Short: short, Args: cli.SomeArgs("ROLE", "pim-ssh eligibility list")}
+	cmd := &cobra.Command{Use: use, Short: short, Example: "  pim-ssh access eligibility " + example,
+		Args: cli.SomeArgs("ROLE", "pim-ssh access eligibility list")}
 	cli.RequireWhy(cmd, &why)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if (answer == alert.Open) != (len(args) == 1) {
-			return cli.Usage("pim-ssh eligibility "+use, "keep and remove need a role and people; accept needs only a role")
+			return cli.Usage("pim-ssh access eligibility "+use, "keep and remove require a role and at least one user; "+
+				"accept takes only a role")
 		}
 		ctx := cmd.Context()
 		c, err := env.Connect(ctx)
@@ -170,7 +181,7 @@ func answerCommand(env *cli.Env, answer alert.Outcome, use, short string) *cobra
 		}
 		for _, name := range named {
 			if !slices.Contains(people[answer], statement.Person(name)) {
-				return cli.Missing("pim-ssh eligibility list "+args[0], "%s is not eligible for %s", name, role)
+				return cli.Missing("pim-ssh access eligibility list "+args[0], "%s is not eligible for %s", name, role)
 			}
 		}
 		if answer == alert.Open {
@@ -200,9 +211,9 @@ func attest(ctx context.Context, c *cli.Connection, role statement.RoleName,
 	case c.JSON():
 		return c.Term.JSON(people)
 	case len(people) == 0:
-		c.Term.Info("nobody waits for your answer")
+		c.Term.Info("no users are waiting for your review")
 	case len(people[alert.Remove]) > 0:
-		c.Term.Info("they stay eligible until a steward runs: pim-ssh policy prune")
+		c.Term.Info("these users stay eligible until a steward runs: pim-ssh policy prune")
 	}
 	return nil
 }
@@ -220,11 +231,11 @@ func RemindOfReviews(ctx context.Context, c *cli.Connection) (reminded bool) {
 			return slices.ContainsFunc(all, func(e alert.Eligibility) bool { return e.Outcome == outcome })
 		}
 		if reviews && has(alert.Open) {
-			c.Term.Warn("the review of %s is open: pim-ssh eligibility list %s", role, role)
+			c.Term.Warn("the eligibility review of %s is open: pim-ssh access eligibility list %s", role, role)
 			reminded = true
 		}
 		if steward && has(alert.Remove) {
-			c.Term.Warn("the review of %s removes people: pim-ssh policy prune", role)
+			c.Term.Warn("the eligibility review of %s removed users; to update the policy, run: pim-ssh policy prune", role)
 			reminded = true
 		}
 	}

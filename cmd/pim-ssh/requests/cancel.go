@@ -1,0 +1,141 @@
+package requests
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/client"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/cli"
+)
+
+// CancelCommand is pim-ssh cancel.
+func CancelCommand(env *cli.Env) *cobra.Command {
+	var flags endFlags
+	var yes bool
+	cmd := &cobra.Command{
+		Use:   "cancel [ID]",
+		Short: "cancel your own request, or end your own grant early",
+		Long: "Withdraw your request if it is still pending, or end your grant if it has been approved. Ending a\n" +
+			"grant immediately ends its sessions and its extensions, granted or pending.\n\n" +
+			"If you have only one open request or grant, you can leave out the ID and confirm at the prompt.",
+		Example: `  pim-ssh cancel r-7k2mq
+  pim-ssh cancel g-7k2mq --why "finished early"
+
+  # Cancel your only open request or grant
+  pim-ssh cancel`,
+		Args:              cli.AtMostOneArg("ID", "pim-ssh status"),
+		ValidArgsFunction: cli.CompleteIDs(env, ownRequests),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			c, err := env.Connect(cmd.Context())
+			if err != nil {
+				return err
+			}
+			if len(args) == 0 {
+				return cancelOnlyOpen(cmd.Context(), c, flags, yes)
+			}
+			return cancelByID(cmd.Context(), c, args[0], flags)
+		},
+	}
+	flags.register(cmd, true)
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "skip the confirmation prompt that is shown when you give no ID")
+	return cmd
+}
+
+// cancelByID works with a whole ID even if what the broker shows for it fails verification: a user must always be able
+// to give up access.
+func cancelByID(ctx context.Context, c *cli.Connection, id string, flags endFlags) error {
+	r, err := c.Find(ctx, id)
+	if err == nil && !c.Owns(r) {
+		return cli.Denied(endHint(c, r), "%s belongs to %s; you can cancel only your own requests and grants",
+			cli.ShortID(r.ID()), r.Person)
+	}
+	if err == nil {
+		return cancelOwn(ctx, c, r.Dossier.Stem(), r.Grant != nil, flags)
+	}
+	stem, partial := broker.ParseStem(client.BareID(id))
+	if partial != nil || broker.KindOf(err) == broker.Unavailable {
+		return err
+	}
+	return cancelOwn(ctx, c, stem, false, flags)
+}
+
+// cancelOnlyOpen offers to cancel the user's open request or grant, if there is exactly one.
+func cancelOnlyOpen(ctx context.Context, c *cli.Connection, flags endFlags, yes bool) error {
+	own, err := Own(ctx, c)
+	if err != nil {
+		return err
+	}
+	own = slices.DeleteFunc(own, func(r client.Request) bool { return !IsOpen(r, c.Clock()) })
+	switch len(own) {
+	case 0:
+		return cli.Missing("pim-ssh status --all", "you have no open request or grant to cancel")
+	case 1:
+	default:
+		ids := make([]string, len(own))
+		for i, r := range own {
+			ids[i] = currentID(r)
+		}
+		return cli.Usage("pim-ssh status, then pim-ssh cancel ID", "you have %d open requests and grants; name one of: %s",
+			len(own), strings.Join(ids, ", "))
+	}
+	r := own[0]
+	if !yes {
+		question := fmt.Sprintf("cancel %s on %s?", r.Role, cli.Scope(r.Hosts, r.Labels))
+		agreed, err := c.Term.Confirm(ctx, SignedCard(ctx, c, r), question)
+		if err != nil {
+			return err
+		}
+		if !agreed {
+			return cli.Invalid("", "nothing was cancelled")
+		}
+	}
+	return cancelOwn(ctx, c, r.Dossier.Stem(), r.Grant != nil, flags)
+}
+
+// cancelOwn withdraws a request or returns its grant. The request can be approved at any moment before the withdrawal
+// reaches the brokers, so a withdrawal that comes too late is followed by a return.
+func cancelOwn(ctx context.Context, c *cli.Connection, stem broker.Stem, granted bool, flags endFlags) error {
+	if granted {
+		return end(ctx, c, statement.Return, string(stem.Grant()), flags)
+	}
+	notPending := end(ctx, c, statement.Withdraw, string(stem.Request()), flags)
+	if broker.KindOf(notPending) != broker.Conflict {
+		return notPending
+	}
+	if r, err := c.Find(ctx, string(stem.Request())); err == nil && r.Grant == nil && r.State(c.Clock()) != api.Pending {
+		return notPending // it was denied or withdrawn, so there is no grant to return
+	}
+	err := end(ctx, c, statement.Return, string(stem.Grant()), flags)
+	if broker.KindOf(err) == broker.Missing {
+		return notPending
+	}
+	return err
+}
+
+// currentID is the short ID of a request, or of its grant once it has one.
+func currentID(r client.Request) string {
+	if r.Grant != nil {
+		return cli.ShortID(r.GrantID())
+	}
+	return cli.ShortID(r.ID())
+}
+
+// endHint is the command with which this user can end a request or its grant, or else the one that shows it.
+func endHint(c *cli.Connection, r client.Request) string {
+	switch how := HowToEnd(c, r); {
+	case how == statement.Revoke:
+		return "pim-ssh revoke " + currentID(r)
+	case how != "":
+		return "pim-ssh cancel " + currentID(r)
+	case CheckMayDecide(c, r) == nil:
+		return "pim-ssh deny " + currentID(r)
+	}
+	return "pim-ssh show " + currentID(r)
+}
