@@ -66,7 +66,7 @@ func (n *Node) findStatement(c *carryover.Carryover) (statement.Proof, error) {
 		}
 		var leaves [][]byte
 		if leaves, _, err = n.Events(next, catchUpBatch); err == nil && len(leaves) == 0 {
-			err = errors.New("it has not caught up with the statement about its carryover")
+			err = errors.New("this broker has not yet received the signed message that authorises its archive snapshot")
 		}
 		found, next = archivedIn(leaves), next+uint64(len(leaves))
 	}
@@ -104,9 +104,9 @@ func (n *Node) fetchCarryover(snapshot *fsm.State) (*carryover.Carryover, error)
 	}()
 	c, err := n.carryoverFrom(ctx, leader, snapshot)
 	if err != nil {
-		return nil, fmt.Errorf("the carryover of %s: %w", leader, err)
+		return nil, fmt.Errorf("cannot use the archive snapshot of %s: %w", leader, err)
 	}
-	n.log.Info("starting from another broker's carryover", "broker", leader, "events", c.Size())
+	n.log.Info("starting from another broker's archive snapshot", "broker", leader, "events", c.Size())
 	return c, nil
 }
 
@@ -121,7 +121,7 @@ func (n *Node) carryoverFrom(ctx context.Context, leader statement.BrokerName,
 	_ = known.learn(snapshot.Chain().Proofs()) // what does not follow proves no operator
 	c, err := carryover.Open(data, proof, known.chain)
 	if err != nil {
-		n.log.Error("ANOTHER BROKER'S CARRYOVER DOES NOT VERIFY", "broker", leader, "error", err)
+		n.log.Error("another broker's archive snapshot FAILED verification", "broker", leader, "error", err)
 		return nil, err
 	}
 	if c.Size() <= n.machine.log.Len() || c.Size() > snapshot.Index() ||

@@ -56,11 +56,11 @@ func (m *machine) catchUp(snapshot *fsm.State) error {
 			folded, err = m.skipArchived(from, snapshot)
 		}
 		if err != nil {
-			return fmt.Errorf("events from %d: %w", from, err)
+			return fmt.Errorf("cannot fetch the events from index %d: %w", from, err)
 		}
 	}
 	if folded.Digest() != snapshot.Digest() {
-		err := fmt.Errorf("replaying the events up to %d does not give the leader's snapshot: %w", folded.Index(),
+		err := fmt.Errorf("replaying the events up to %d does not reproduce the leader's snapshot: %w", folded.Index(),
 			fsm.ErrDiverged)
 		m.fail(err)
 		return err
@@ -142,7 +142,7 @@ func (n *Node) fetch(index, to uint64, before statement.Hash) ([][]byte, error) 
 				return events, nil
 			}
 			err = errors.New("the events do not match the leader's checksum")
-			n.log.Error("ANOTHER BROKER'S EVENTS WERE ALTERED: it is not asked again", "broker", from, "from", index,
+			n.log.Error("another broker sent ALTERED events; no more events will be fetched from it", "broker", from, "from", index,
 				"leader", leader)
 		}
 		if errors.Is(err, carryover.ErrArchived) && from != leader { // it has dropped more than the leader yet
@@ -177,7 +177,7 @@ func (n *Node) fetchFrom(from statement.BrokerName, index, to uint64) ([][]byte,
 		some, err := n.peers.Events(ctx, from, index+uint64(len(events)))
 		cancel()
 		if err == nil && len(some) == 0 {
-			err = fmt.Errorf("the broker has no events from %d on", index+uint64(len(events)))
+			err = fmt.Errorf("the broker has no events from index %d onwards", index+uint64(len(events)))
 		}
 		if err != nil {
 			return nil, err

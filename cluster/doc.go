@@ -1,10 +1,10 @@
-// Package cluster makes several brokers one: commands go through raft, package fsm decides them, and what it decides
-// is appended to the event log that will be audited.
+// Package cluster replicates the brokers' state with raft. Commands go through the raft log, package fsm decides them,
+// and the resulting events are appended to the audit log.
 //
-// It decides when a command is committed, whether this broker may answer for the cluster, and whether the disk under it
-// is the one it left. It never decides what a command means, never looks into a statement, and serves no routes.
+// It decides when a command is committed, whether this broker may answer for the cluster, and whether its data is
+// intact and its own. It never interprets a command or a signed message, and serves no HTTP routes.
 // cmd/pim-brokerd/wire.go connects it to package server, which it never imports.
 //
-// Read DESIGN.md for the reasons, then node.go and machine.go (the state machine under raft). Package storage has the
-// disk, package transport the connections.
+// Read node.go first, then machine.go (the state machine that raft drives). Package storage manages the disk and
+// package transport the connections. packaging/doc/dev/cluster.md explains the design.
 package cluster

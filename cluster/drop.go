@@ -79,7 +79,7 @@ func (d *dropper) note(err error) {
 		why = err.Error()
 	}
 	if d.WhyNotDropped() != why && why != "" {
-		d.log.Error("ARCHIVED EVENTS ARE NOT DROPPED", "error", err)
+		d.log.Error("cannot drop archived events", "error", err)
 	}
 	d.notDropped.Store(why)
 }
@@ -148,12 +148,12 @@ func (d *dropper) drop(ctx context.Context, a fsm.Archived) (err error) {
 	body := a.Body()
 	if d.built.Size() != body.Size {
 		if d.built, err = d.buildCarryover(ctx, body.Size); err != nil {
-			return fmt.Errorf("cannot build the carryover of %d events: %w", body.Size, err)
+			return fmt.Errorf("cannot build the archive snapshot of %d events: %w", body.Size, err)
 		}
 	}
 	if !d.built.IsNamedBy(body) {
-		d.untrue[a.Index] = fmt.Errorf("the statement of %s in event %d does not fit this broker's first %d events; "+
-			"type pim-ssh audit verify, then archive again", body.Person, a.Index, body.Size)
+		d.untrue[a.Index] = fmt.Errorf("the archive that %s signed in event %d does not match this broker's first %d "+
+			"events; run pim-ssh audit verify, then archive again", body.Person, a.Index, body.Size)
 		return d.untrue[a.Index]
 	}
 	d.spare = 0
@@ -167,7 +167,7 @@ func (d *dropper) drop(ctx context.Context, a fsm.Archived) (err error) {
 		return err
 	}
 	if err := d.machine.drop(d.built); err != nil {
-		return fmt.Errorf("cannot store the carryover: %w", err)
+		return fmt.Errorf("cannot store the archive snapshot: %w", err)
 	}
 	d.built = nil
 	d.log.Info("dropped archived events", "before", body.Size)
@@ -187,7 +187,7 @@ func (n *Node) snapshotBehind(ctx context.Context, size uint64) error {
 	if errors.Is(err, raft.ErrNothingNewToSnapshot) { // the state came from one
 		err = nil
 	} else if err != nil {
-		err = fmt.Errorf("cannot make a snapshot: %w", err)
+		err = fmt.Errorf("cannot create a snapshot: %w", err)
 	}
 	return errors.Join(err, n.raft.ReloadConfig(usual))
 }

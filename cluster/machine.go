@@ -112,7 +112,7 @@ func (m *machine) apply(data []byte) (fsm.Outcome, error) {
 	leaves := make([][]byte, len(decided.Events))
 	for i, e := range decided.Events {
 		if e.Head().Index != m.state.Index()+uint64(i) {
-			return fsm.Outcome{}, fmt.Errorf("event %d where %d is next: %w", e.Head().Index, m.state.Index()+
+			return fsm.Outcome{}, fmt.Errorf("got event %d, but expected event %d: %w", e.Head().Index, m.state.Index()+
 				uint64(i), fsm.ErrDiverged)
 		}
 		if leaves[i], err = event.Encode(e); err != nil {
@@ -215,11 +215,11 @@ func (m *machine) Restore(stored io.ReadCloser) error {
 	defer stored.Close()
 	data, err := io.ReadAll(stored)
 	if err != nil {
-		return fmt.Errorf("snapshot: %w", err)
+		return fmt.Errorf("cannot read the snapshot: %w", err)
 	}
 	state, err := fsm.DecodeState(data)
 	if err != nil {
-		return fmt.Errorf("snapshot: %w", err)
+		return fmt.Errorf("cannot decode the snapshot: %w", err)
 	}
 	if err := m.flush(); err != nil {
 		return err

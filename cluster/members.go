@@ -90,12 +90,13 @@ func (n *Node) removeOne(ctx context.Context, leave, seats []transport.Seat) boo
 		}
 		left := votersWithout(seats, seat)
 		if answer := n.countAnswering(ctx, left); seat.Votes && answer <= len(left)/2 {
-			n.logVoteKept(seat, "a broker keeps the vote that it is to lose: without it no majority would answer",
+			n.logVoteKept(seat, "cannot remove a voting broker yet: without it, a majority of the brokers would not "+
+				"be reachable",
 				len(left), answer)
 			continue
 		}
 		err := n.raft.RemoveServer(seat.ID(), 0, enqueueTimeout).Error()
-		n.logChange(seat, err, "a broker has left the cluster", "cannot remove a broker from the cluster")
+		n.logChange(seat, err, "a broker was removed from the cluster", "cannot remove a broker from the cluster")
 		return true
 	}
 	return false
@@ -125,7 +126,7 @@ func (n *Node) logVoteKept(seat transport.Seat, what string, votes, answer int) 
 // addMember adds a member without a vote.
 func (n *Node) addMember(seat transport.Seat) bool {
 	err := n.raft.AddNonvoter(seat.ID(), raft.ServerAddress(seat.Name), 0, enqueueTimeout).Error()
-	n.logChange(seat, err, "a broker has come into the cluster", "cannot add a broker to the cluster")
+	n.logChange(seat, err, "a broker was added to the cluster", "cannot add a broker to the cluster")
 	return true
 }
 
@@ -147,12 +148,13 @@ func (n *Node) giveVote(ctx context.Context, rise, seats []transport.Seat) bool 
 		}
 		then := append(votersWithout(seats, seat), seat)
 		if answer := n.countAnswering(ctx, then); answer <= len(then)/2 {
-			n.logVoteKept(seat, "a broker does not get its vote yet: no majority of those that would vote answers",
+			n.logVoteKept(seat, "cannot promote a broker to voter yet: a majority of the resulting voters would not "+
+				"be reachable",
 				len(then), answer)
 			continue
 		}
 		err := n.raft.AddVoter(seat.ID(), raft.ServerAddress(seat.Name), 0, enqueueTimeout).Error()
-		n.logChange(seat, err, "a broker has its vote", "cannot give a broker its vote")
+		n.logChange(seat, err, "a broker was promoted to voter", "cannot promote a broker to voter")
 		return true
 	}
 	return true

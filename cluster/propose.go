@@ -84,7 +84,7 @@ func (n *Node) apply(ctx context.Context, command fsm.Command) (fsm.Outcome, err
 	}
 	answer, isAnswer := future.Response().(applied)
 	if !isAnswer {
-		return fsm.Outcome{}, unknown(fmt.Errorf("raft answered %v", future.Response()))
+		return fsm.Outcome{}, unknown(fmt.Errorf("unexpected response from raft: %v", future.Response()))
 	}
 	if command.Kind == fsm.FileRequest && answer.err == nil && answer.outcome.Grant == "" {
 		return answer.outcome, nil // it opens nothing, so raft's log is enough
@@ -114,7 +114,7 @@ func (n *Node) handOverForTime(ahead statement.Time) error {
 	defer n.mu.Unlock()
 	if time.Now().After(n.noHandOverBefore) {
 		n.noHandOverBefore = time.Now().Add(handOverEvery)
-		n.log.Error("CLOCK: the last event's time is ahead of this broker's clock; refusing writes until the clock has reached it",
+		n.log.Error("CLOCK: the last event's time is ahead of this broker's clock; refusing writes until the clock catches up",
 			"log", ahead, "clock", n.now())
 		n.handOverSoon.set()
 	}
@@ -136,11 +136,11 @@ func await(ctx context.Context, future raft.Future) error {
 }
 
 func unavailable(err error) error {
-	return &broker.Error{Kind: broker.Unavailable, Msg: fmt.Sprintf("this broker cannot answer now: %v", err),
+	return &broker.Error{Kind: broker.Unavailable, Msg: fmt.Sprintf("this broker is currently unavailable: %v", err),
 		Hint: "try again in a moment", Err: err}
 }
 
 func unknown(err error) error {
-	return &broker.Error{Kind: broker.Unavailable, Msg: fmt.Sprintf("the statement may or may not have been recorded: %v", err),
-		Hint: "try again: a statement that is sent twice counts once", Err: err}
+	return &broker.Error{Kind: broker.Unavailable, Msg: fmt.Sprintf("the change may or may not have been recorded: %v", err),
+		Hint: "try again; it is safe to repeat, because duplicates are ignored", Err: err}
 }

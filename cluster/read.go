@@ -23,8 +23,8 @@ const (
 )
 
 var (
-	errNoLeader = errors.New("no broker leads")
-	errNothing  = errors.New("the first policy or the restore is not committed yet")
+	errNoLeader = errors.New("the cluster has no leader")
+	errNothing  = errors.New("the first policy or the restore has not been committed yet")
 )
 
 // ReadLinearizable calls fn with a state that holds everything acknowledged before the call, whoever leads: a leader
@@ -44,7 +44,7 @@ func (n *Node) ReadLinearizable(ctx context.Context, fn func(*fsm.State)) error 
 // ReadLinearizableAsLeader is ReadLinearizable on the leader. Any other broker returns fsm.ErrNotLeader at once.
 func (n *Node) ReadLinearizableAsLeader(ctx context.Context, fn func(*fsm.State)) error {
 	if leader := n.Leader(); leader != n.name {
-		return &broker.Error{Kind: broker.Unavailable, Msg: "this broker does not lead", Hint: "try again in a moment",
+		return &broker.Error{Kind: broker.Unavailable, Msg: "this broker is not the leader", Hint: "try again in a moment",
 			Err: fsm.ErrNotLeader}
 	}
 	defer n.announceCommit() // the caller may be a follower that waits for it

@@ -58,7 +58,8 @@ func (n *Node) updateRoom(ctx context.Context) {
 	if low != n.room.warned {
 		n.room.warned = low
 		if low {
-			n.log.Error("DISK ALMOST FULL: requests and approvals are recorded only while a majority of the brokers has free space; revocations still are", "dir", n.machine.disk.Dir)
+			n.log.Error("DISK ALMOST FULL: requests and approvals are accepted only while a majority of the brokers "+
+				"have free space; revocations still work", "dir", n.machine.disk.Dir)
 		} else {
 			n.log.Info("the disk has free space again", "dir", n.machine.disk.Dir)
 		}
@@ -134,7 +135,7 @@ func (n *Node) checkRoom(need fsm.DiskRoom) error {
 		}
 	}
 	return &broker.Error{Kind: broker.Unavailable,
-		Msg:  fmt.Sprintf("the disk is almost full on %s: only what ends access is recorded", names(lows)),
+		Msg:  fmt.Sprintf("the disk is almost full on %s, so only changes that end access are accepted", names(lows)),
 		Hint: "free disk space on those brokers"}
 }
 

@@ -41,7 +41,7 @@ func (n *Node) watchCommits() {
 			// Raft may have refused the entry for a passing reason, and nobody else may try again.
 			n.raft.Barrier(time.Millisecond)
 		case stalled == stallTimeout && !n.alone():
-			n.log.Error("STALLED: this leader cannot commit and steps down; check the brokers' disks",
+			n.log.Error("STALLED: the leader cannot commit and is stepping down; check the brokers' disks",
 				"term", is.term, "for", stalled)
 			n.transport.Resign(is.term)
 		}

@@ -49,7 +49,7 @@ const (
 func (s *Server) activityBeforeRules6(id broker.GrantID, after, first uint64, isArchived bool) (api.Activity, error) {
 	if after == afterLastPage {
 		return api.Activity{}, broker.Refusef(broker.Invalid, "",
-			"some are in batches or in the archive, which this version cannot read: update pim-ssh")
+			"some of the activity is stored in batches or in the archive, which this version cannot read; update pim-ssh")
 	}
 	page, err := s.readActivity(id, max(after&^afterOmission+1, first)-1)
 	isPartial := isArchived || after&afterOmission != 0
@@ -73,7 +73,7 @@ func (a personRead) checkSeesActivity(id broker.GrantID) error {
 	if r, held := a.state.Request(id.Stem().Request()); held && a.concerns(r) || a.state.MayReview(id, a.signer) {
 		return nil
 	}
-	return broker.Refusef(broker.Missing, "pim-ssh status", "there is no grant %.30s", id)
+	return broker.Refusef(broker.Missing, "pim-ssh status", "no such grant: %.30s", id)
 }
 
 func (s *Server) readActivity(id broker.GrantID, after uint64) (api.Activity, error) {

@@ -27,8 +27,8 @@ import (
 
 // refuseArchived answers a question about events that this broker has dropped.
 func (s *Server) refuseArchived(kind broker.Kind) error {
-	return broker.Refusef(kind, "update pim-ssh, which then reads the archive that the policy names",
-		"the events before %d are in the archive: this broker has dropped them", s.cluster.First())
+	return broker.Refusef(kind, "update pim-ssh; newer versions read the archive that the policy names",
+		"the events before %d were moved to the archive and are no longer on this broker", s.cluster.First())
 }
 
 // checkRecordReader accepts auditors and operators, and lets look see the state.
@@ -39,7 +39,7 @@ func (s *Server) checkRecordReader(r *http.Request, look func(*fsm.State)) error
 	}
 	return s.readAs(r.Context(), &shown, func(a personRead) error {
 		if !a.doc.Auditor(a.person) && !a.doc.Operator(a.person) {
-			return broker.Refusef(broker.Denied, "ask an auditor", "%s is neither auditor nor operator", a.person)
+			return broker.Refusef(broker.Denied, "ask an auditor", "%s is not an auditor or an operator", a.person)
 		}
 		look(a.state)
 		return nil
@@ -82,7 +82,8 @@ func (s *Server) sendCarryover(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if proof == nil {
-		return broker.Refusef(broker.Missing, "", "this broker has dropped no events, so it has no carryover")
+		return broker.Refusef(broker.Missing, "", "this broker has not dropped any archived events, so it has no "+
+			"archive snapshot")
 	}
 	signed, err := json.Marshal(proof)
 	if err != nil {
@@ -92,7 +93,7 @@ func (s *Server) sendCarryover(w http.ResponseWriter, r *http.Request) error {
 	return s.sendLarge(w, r, func() ([]byte, error) {
 		c, err := s.cluster.Carryover()
 		if err == nil && c.Size() != size {
-			err = errors.New("more events were dropped meanwhile")
+			err = errors.New("more events were dropped while the archive snapshot was being read")
 		}
 		return c.Bytes(), err
 	})
@@ -108,7 +109,8 @@ func (s *Server) sendLarge(w http.ResponseWriter, r *http.Request, read func() (
 	from, _ := netip.ParseAddrPort(r.RemoteAddr) // not Server.source, which another broker can choose
 	release, err := s.takeShared(r.Context(), s.sending, &s.sendingTo, from.Addr())
 	if err != nil {
-		return broker.Refusef(broker.Unavailable, "try again in a minute", "this broker sends too many large answers at once")
+		return broker.Refusef(broker.Unavailable, "try again in a minute", "this broker is sending too many large "+
+			"responses at the same time")
 	}
 	defer release()
 	control := http.NewResponseController(w)
@@ -181,7 +183,7 @@ func (s *Server) checkArchive(ctx context.Context, body statement.Body) error {
 	if err == nil && chain.Current().Operator(a.Person) &&
 		errors.Is(audit.Extends(s.ownRecord, statement.LogHead{Size: a.Size, Root: a.Root}, own.LogHead), audit.ErrForked) {
 		return broker.Refusef(broker.Conflict, "pim-ssh audit verify",
-			"the first %d events of the leader's record do not have the root %s: nothing is dropped", a.Size, a.Root)
+			"the first %d events of the leader's audit log do not have the root hash %s, so no events were dropped", a.Size, a.Root)
 	}
 	return nil
 }

@@ -27,8 +27,8 @@ func (s *Server) askByCode(w http.ResponseWriter, r *http.Request) (any, error) 
 		found, open = a.state.Ask(code, a.now)
 		caller, _ := a.doc.Entry(a.person)
 		if _, enrolled := a.state.Host(found.Host); !open || !enrolled || !sameAccount(a.signer, caller.Account, found.Account) {
-			return nil, broker.Refusef(broker.Missing, "type it on the host again: pim-ssh sudo COMMAND",
-				"no code %s of yours is open: it is for whoever typed pim-ssh sudo, and for ten minutes",
+			return nil, broker.Refusef(broker.Missing, "run it on the host again: pim-ssh sudo COMMAND",
+				"unknown or expired code %s: a code is valid for ten minutes, and only for the user who ran pim-ssh sudo",
 				code.Display())
 		}
 		return nil, nil

@@ -15,7 +15,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-const hintSign = "let pim-ssh sign the read: pim-ssh whoami"
+const hintSign = "use pim-ssh, which signs its API calls; check your setup with: pim-ssh whoami"
 
 // signedRead is a read whose signatures hold. Whether its signer is a person of the current policy depends on the
 // state: see reader.
@@ -36,16 +36,17 @@ func (s *Server) openRead(r *http.Request) (signedRead, error) {
 		return signedRead{}, err
 	}
 	if opened == nil {
-		return signedRead{}, broker.Refusef(broker.Denied, hintSign, "this request needs a %s header", api.HeaderProof)
+		return signedRead{}, broker.Refusef(broker.Denied, hintSign, "this request requires a %s header", api.HeaderProof)
 	}
 	read, isRead := opened.Body.(statement.Read)
 	if !isRead {
-		return signedRead{}, broker.Refusef(broker.Denied, hintSign, "%s carries a %s statement, not a read",
+		return signedRead{}, broker.Refusef(broker.Denied, hintSign, "%s contains a signed %s message instead of a "+
+			"signed read",
 			api.HeaderProof, opened.Body.Header().Kind)
 	}
 	empty := sha256.Sum256(nil)
 	if read.Method != r.Method || read.PathAndQuery != r.RequestURI || !bytes.Equal(read.BodySHA256[:], empty[:]) {
-		return signedRead{}, broker.Refusef(broker.Denied, hintSign, "the read was signed for %.20q %.200q",
+		return signedRead{}, broker.Refusef(broker.Denied, hintSign, "the signature is for a different API call: %.20q %.200q",
 			read.Method, read.PathAndQuery)
 	}
 	session, err := s.proofIn(r, api.HeaderSession, api.MaxHeaderSession)
@@ -72,7 +73,7 @@ func (s *Server) proofIn(r *http.Request, header string, most int) (*statement.O
 
 func openHeader(values []string, most int) (*statement.Opened, error) {
 	if len(values) > 1 || base64.StdEncoding.DecodedLen(len(values[0])) > most+2 {
-		return nil, broker.Refusef(broker.Invalid, "", "want one header of at most %d bytes", most)
+		return nil, broker.Refusef(broker.Invalid, "", "expected a single header of at most %d bytes", most)
 	}
 	data, err := base64.StdEncoding.Strict().DecodeString(values[0])
 	if err != nil {
@@ -117,7 +118,7 @@ func (e *signedRead) reader(state *fsm.State, arrived, now statement.Time) (fsm.
 	person, key := e.body.Person, e.read.Signers[0].Key
 	if !chain.Current().ListsKey(person, key) {
 		return fsm.Signer{}, broker.Refusef(broker.Denied, "pim-ssh whoami",
-			"the key %s is not %s's in the current policy", key.Fingerprint(), person)
+			"the key %s does not belong to %s in the current policy", key.Fingerprint(), person)
 	}
 	return fsm.Signer{Person: person}, nil
 }
@@ -130,10 +131,11 @@ func (e *signedRead) checkSession(state *fsm.State, now statement.Time) (fsm.Sig
 	session, isSession := e.session.Body.(statement.Session)
 	switch {
 	case !isSession:
-		return fsm.Signer{}, broker.Refusef(broker.Denied, hintSign, "%s carries a %s statement, not a session",
+		return fsm.Signer{}, broker.Refusef(broker.Denied, hintSign, "%s contains a signed %s message instead of a session",
 			api.HeaderSession, e.session.Body.Header().Kind)
 	case session.Person != e.body.Person || session.Key != e.read.Signers[0].Key:
-		return fsm.Signer{}, broker.Refusef(broker.Denied, hintSign, "the session is not for this read's person and key")
+		return fsm.Signer{}, broker.Refusef(broker.Denied, hintSign, "the session belongs to a different user or key "+
+			"than this API call")
 	}
 	signer, err := e.sessionSigner(state, session, now)
 	if err == nil && (session.Created > now.Add(broker.MaxAhead) || now >= session.Until || now > session.NotAfter) {
@@ -148,7 +150,7 @@ func (e *signedRead) sessionSigner(state *fsm.State, session statement.Session, 
 	}
 	if session.SignIn.IsZero() {
 		if !state.Chain().Current().ListsKey(session.Person, e.session.Signers[0].Key) {
-			return fsm.Signer{}, broker.Refusef(broker.Denied, hintSign, "the session was not signed by a key that %s holds",
+			return fsm.Signer{}, broker.Refusef(broker.Denied, hintSign, "the session was not signed by one of %s's keys",
 				session.Person)
 		}
 		return fsm.Signer{Person: session.Person}, nil
@@ -179,16 +181,16 @@ func checkFresh(chain policy.Chain, read statement.Opened, now statement.Time) e
 // checkDeployment checks that a statement is for this deployment and names a policy of its chain.
 func checkDeployment(chain policy.Chain, head statement.Head) error {
 	if head.Deployment != chain.Deployment() || head.Person == "" {
-		return broker.Refusef(broker.Denied, "pim-ssh join", "the %s statement is for another deployment", head.Kind)
+		return broker.Refusef(broker.Denied, "pim-ssh join", "the signed %s message is for a different deployment", head.Kind)
 	}
 	switch chain.Place(head.Policy) {
 	case policy.Known:
 		return nil
 	case policy.Ahead:
 		return broker.Refusef(broker.Unavailable, "try again in a moment",
-			"this broker has not seen policy revision %d yet", head.Policy.Revision)
+			"this broker has not received policy revision %d yet", head.Policy.Revision)
 	default:
-		return broker.Refusef(broker.Denied, "pim-ssh policy log", "this broker has a different policy revision %d",
+		return broker.Refusef(broker.Denied, "pim-ssh policy log", "this broker's policy revision %d differs from yours",
 			head.Policy.Revision)
 	}
 }

@@ -37,6 +37,6 @@ func (l *Listener) logBalancer(from net.Addr, err error) {
 	now := time.Now()
 	if last := l.balancerLogged.Load(); (last == nil || now.Sub(*last) >= balancerLogPause) &&
 		l.balancerLogged.CompareAndSwap(last, &now) {
-		l.log.Warn("refused a connection: a balancer must pass plain TCP", "from", from.String(), "got", sign)
+		l.log.Warn("refused a connection: a load balancer must pass TCP through unchanged", "from", from.String(), "got", sign)
 	}
 }

@@ -76,7 +76,8 @@ func (g *batchGate) awaitTurn(ctx context.Context, size int) (release func(), er
 	ctx, cancel := context.WithTimeout(ctx, batchTurnWait)
 	defer cancel()
 	if g.deciding.Acquire(ctx, int64(size)) != nil {
-		return nil, broker.Refusef(broker.Unavailable, "try again in a moment", "too many batches of reports at once")
+		return nil, broker.Refusef(broker.Unavailable, "try again in a moment", "too many batches of host reports "+
+			"are being processed")
 	}
 	for end := time.Now().Add(batchYield); g.ahead.Load() > 0 && time.Now().Before(end); {
 		time.Sleep(batchYieldCheck)

@@ -63,7 +63,7 @@ func (s *Server) followBlocks() {
 		var again <-chan time.Time
 		switch {
 		case err != nil:
-			s.log.Error("cannot read the events, so hosts get no new key blocks", "index", next, "error", err)
+			s.log.Error("cannot read the audit log, so hosts will not receive newly blocked keys", "index", next, "error", err)
 			end, grown, again = next, nil, time.After(api.BeatEvery*time.Second)
 		case end > next:
 			again = time.After(0)

@@ -33,7 +33,7 @@ func (s *Server) grant(w http.ResponseWriter, r *http.Request) (any, error) {
 	}
 	view, isGrant := answer.(api.GrantView)
 	if !isGrant {
-		return nil, broker.Refusef(broker.Unavailable, "", "no grant to show")
+		return nil, broker.Refusef(broker.Unavailable, "", "the grant is not available")
 	}
 	return s.withCertificates(view, issue)
 }

@@ -93,8 +93,8 @@ func (s *Server) runChecks(q *neededChecks, source netip.Addr) (broker.ProposerC
 	if q.code != "" {
 		var err error
 		if of, err = checkCode(q.sealed, s.identity, q.person, q.code, s.now()); err != nil {
-			return broker.ProposerChecks{}, broker.Refusef(broker.Denied, "pim-ssh totp status says what to do",
-				"the leader cannot check %s's codes: %w", q.person, err)
+			return broker.ProposerChecks{}, broker.Refusef(broker.Denied, "to see what to do, run: pim-ssh totp status",
+				"the leader cannot check %s's TOTP codes: %w", q.person, err)
 		}
 	}
 	if q.enrolment == nil {
@@ -108,8 +108,9 @@ func (s *Server) runChecks(q *neededChecks, source netip.Addr) (broker.ProposerC
 	}
 	first, err := checkCode(q.enrolment.Sealed, s.identity, q.person, q.enrolment.First, s.now())
 	if err != nil {
-		return broker.ProposerChecks{}, broker.Refusef(broker.Denied, "pim-ssh totp enrol, with the newest policy",
-			"the new seed must be encrypted to every broker of the policy: %w", err)
+		return broker.ProposerChecks{}, broker.Refusef(broker.Denied, "run pim-ssh totp enrol again, so that it uses "+
+			"the latest policy",
+			"the new TOTP secret must be encrypted to every broker in the policy: %w", err)
 	}
 	j.Code, j.Old = first, of
 	return j, nil
@@ -142,7 +143,7 @@ func (s *Server) askHook(ctx context.Context, q *neededChecks, command fsm.Comma
 		return nil, err
 	}
 	if err != nil {
-		s.log.Warn("HOOK: the role's hook gave no valid answer, so the statement is refused", "role", q.hook.Role, "person", q.person,
+		s.log.Warn("HOOK: the role's hook did not give a valid answer, so the request or approval was refused", "role", q.hook.Role, "person", q.person,
 			"evaluation", verdict.Evaluation, "error", err)
 	}
 	return verdict, nil

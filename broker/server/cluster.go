@@ -86,7 +86,7 @@ func (s *Server) clusterStatus(w http.ResponseWriter, r *http.Request) (any, err
 	_, err := s.read(func(a personRead) (any, error) {
 		if !a.seesAllHosts() {
 			return nil, broker.Refusef(broker.Denied, "ask an operator or an auditor",
-				"%s is neither operator nor auditor", a.person)
+				"%s is not an operator or an auditor", a.person)
 		}
 		all = clusterStateOf(a.state)
 		return nil, nil
@@ -214,18 +214,20 @@ func unlistedKeys(doc *policy.Document, status api.PeerStatus) string {
 	listed := doc.Brokers[status.Name]
 	var found []string
 	if status.Identity != "" && status.Identity != listed.Identity {
-		found = append(found, "the policy does not list its identity key, so people, hosts and brokers refuse it")
+		found = append(found, "its identity key is not in the policy, so clients, hosts and other brokers refuse to "+
+			"connect to it")
 	}
 	if status.CA != "" && !slices.Contains(doc.CAKeys(), status.CA) { // hosts accept any broker's
-		found = append(found, "the policy does not list its CA key, so it issues no certificates")
+		found = append(found, "its CA key is not in the policy, so it cannot issue certificates")
 	}
 	if status.Log != "" && status.Log != listed.Log {
-		found = append(found, "the policy does not list its log key, so its checkpoints of the record do not verify")
+		found = append(found, "its log key is not in the policy, so its audit log checkpoints fail verification")
 	}
 	if len(found) == 0 {
 		return ""
 	}
-	return strings.Join(found, "; ") + "; if the policy has its new key, run on it: systemctl restart pim-brokerd; otherwise a steward signs the lines that pim-brokerd init prints"
+	return strings.Join(found, "; ") + "; if the policy already lists its new key, run systemctl restart pim-brokerd " +
+		"on that broker; otherwise a steward must sign a policy with the lines that pim-brokerd init prints"
 }
 
 // peerAnswer is a broker's answer about itself, or why there is none.
@@ -262,7 +264,7 @@ func (s *Server) askPeer(ctx context.Context, chain policy.Chain, self api.PeerS
 	case name == self.Name:
 		return peerAnswer{PeerStatus: self}
 	case !listed:
-		return peerAnswer{err: fmt.Errorf("the policy lists no broker %s", name)}
+		return peerAnswer{err: fmt.Errorf("broker %s is not in the policy", name)}
 	case s.peers == nil:
 		return peerAnswer{err: errors.New("this broker has no peers")}
 	}

@@ -53,11 +53,11 @@ func (s *Server) checkRulesKnown(ctx context.Context, chain policy.Chain, seats 
 		answer := answers[name]
 		switch {
 		case answer.err != nil:
-			return broker.Refusef(broker.Conflict, "start it, or: pim-ssh cluster remove "+string(name),
-				"%s does not answer, so its support for rules %d cannot be checked: %w", name, rules, answer.err)
+			return broker.Refusef(broker.Conflict, "start that broker, or remove it: pim-ssh cluster remove "+string(name),
+				"%s is not responding, so its support for rules version %d cannot be checked: %w", name, rules, answer.err)
 		case answer.Rules < rules:
 			return broker.Refusef(broker.Conflict, "upgrade pim-brokerd on "+string(name)+" first",
-				"%s runs pim-brokerd %.40s, which does not know rules %d", name, answer.Version, rules)
+				"%s runs pim-brokerd %.40s, which does not support rules version %d", name, answer.Version, rules)
 		}
 	}
 	return nil
@@ -84,9 +84,9 @@ func (s *Server) checkMajorityRemains(ctx context.Context, chain policy.Chain, s
 	slices.Sort(silent)
 	hint := "add another broker first: pim-ssh cluster add"
 	if len(silent) > 0 {
-		hint = "start " + string(silent[0]) + " first, or remove that one"
+		hint = "start " + string(silent[0]) + " first, or remove that broker instead"
 	}
 	return broker.Refusef(broker.Conflict, hint,
-		"without %s no majority is left: %d of %d brokers that vote would answer", e.Broker, len(left)-len(silent),
-		len(left))
+		"removing %s would leave the cluster without a majority: only %d of the %d remaining voting brokers are responding",
+		e.Broker, len(left)-len(silent), len(left))
 }

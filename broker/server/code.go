@@ -10,7 +10,7 @@ import (
 )
 
 // errOthersSeed says that a seed belongs to another person: with a copy of it somebody could test that person's codes.
-var errOthersSeed = errors.New("the seed belongs to another person")
+var errOthersSeed = errors.New("the TOTP secret belongs to a different user")
 
 // checkCode checks a code against a person's sealed seed, which this broker's identity key opens. A seed that it does
 // not open is an error, not a wrong code.

@@ -1,21 +1,20 @@
-// Package server is everything of a broker between the network and the cluster: it serves the HTTP API, and does the
-// background work that follows from committed events.
+// Package server is the broker's HTTP API, and the background work that follows committed events. It sits between the
+// network and the cluster.
 //
-// It decides who is calling, what they may see, and how much of the broker one caller may use. It does not decide
-// what a statement means: package broker does, inside the cluster. It signs certificates when a grant's holder reads
-// the grant, and only for keys whose CertificateIssued event is committed.
+// It authenticates callers, decides what they may see, and enforces rate and size limits. It never decides whether a
+// request or approval is valid: package broker does that, inside the cluster. It signs certificates when the holder
+// reads a grant, and only for keys whose CertificateIssued event is committed.
 //
-// Where things are:
-//   - where a request arrives: listener.go (TLS, one port), connections.go (limits), server.go (which handler answers
-//     which route), route.go (checks of method, query and size)
-//   - who may call what: the table in api/routes.go. authenticate.go finds out who is calling, requests.go which
-//     requests concern them.
-//   - what happens to a signed statement: statements.go, then checks.go for what the state does not show (hours,
-//     code.go, hook.go). forward.go sends it to the broker that leads.
-//   - how a stream to a host works: stream.go, then hoststream.go. personstream.go is the stream to a person.
-//   - background work, whose failure blocks no decision: sweep.go records that grants and requests have ended,
-//     publish.go writes the record's files and signs its checkpoints, and providerkeys.go fetches the keys of identity
-//     providers.
+// Read server.go first, which maps routes to handlers. Then:
+//   - Accepting a call: listener.go (TLS on one port), connections.go (limits) and route.go (checks of method, query
+//     and size).
+//   - Access control: the table in api/routes.go. authenticate.go identifies the caller, and requests.go selects the
+//     requests that they may see.
+//   - Submitting a signed message: statements.go, then checks.go for the checks that only a broker can make (allowed
+//     hours, totp.go, hook.go). forward.go passes the message to the leader.
+//   - Streams: stream.go, then hoststream.go for hosts and personstream.go for users.
+//   - Background work, whose failure never blocks a decision: sweep.go records expired grants and requests,
+//     providerkeys.go fetches the keys of identity providers, and package publish writes the audit log files.
 //
-// The package does not import the cluster. It uses it through interfaces such as Cluster, Peer and Member.
+// The package does not import package cluster. It uses it through interfaces such as Cluster, Peer and Member.
 package server

@@ -22,5 +22,6 @@ func (a personRead) checkSeesEarlier(id broker.RequestID) error {
 		r.StateAt(a.now) == broker.StatePending && broker.MayDecide(a.doc, r.Body, a.person, a.now)) {
 		return nil
 	}
-	return broker.Refusef(broker.Missing, "pim-ssh inbox", "there is no request %.30s for you to decide", id)
+	return broker.Refusef(broker.Missing, "pim-ssh inbox", "request %.30s was not found among those that you can "+
+		"approve or deny", id)
 }

@@ -27,7 +27,7 @@ func (s *Server) entries(w http.ResponseWriter, r *http.Request) (any, error) {
 		if typed := a.request.URL.Query().Get("after"); typed != "" {
 			var err error
 			if after, err = strconv.ParseUint(typed, 10, 64); err != nil {
-				return nil, broker.Refusef(broker.Invalid, "", "after=%.20q: want the index of an event", typed)
+				return nil, broker.Refusef(broker.Invalid, "", "invalid after=%.20q: expected an event index", typed)
 			}
 		}
 		open = slices.DeleteFunc(a.state.Entries(), func(e fsm.Entry) bool { return e.Index <= after })

@@ -49,7 +49,7 @@ func (s *Server) warnOfFillingDisks(ctx context.Context) (leads bool) {
 		}
 		room := event.Room{Broker: name, Days: *answer.DaysOfRoom}
 		if _, err := s.cluster.Propose(ctx, fsm.WarnOf(room, s.now())); err != nil {
-			s.log.Warn("cannot record that a disk is filling", "broker", name, "days_of_room", room.Days, "error", err)
+			s.log.Warn("cannot record the warning that a broker's disk is filling up", "broker", name, "days_of_room", room.Days, "error", err)
 		}
 	}
 	return true

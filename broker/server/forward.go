@@ -36,8 +36,8 @@ func (s *Server) forward(w http.ResponseWriter, r *http.Request, body []byte) (b
 			continue
 		}
 		if err != nil {
-			return false, broker.Refusef(broker.Unavailable, "try again: a statement that is sent twice counts once",
-				"the leader did not answer: %w", err)
+			return false, broker.Refusef(broker.Unavailable, "try again; it is safe to repeat, because duplicates are ignored",
+				"the leader did not respond: %w", err)
 		}
 		w.Header().Set(api.HeaderLeader, leader.Address)
 		s.logFailure(r, answer.Write(w))
@@ -46,7 +46,7 @@ func (s *Server) forward(w http.ResponseWriter, r *http.Request, body []byte) (b
 }
 
 // errLeaderReplaced says that another broker leads than the one that was asked and has not answered.
-var errLeaderReplaced = errors.New("another broker leads now")
+var errLeaderReplaced = errors.New("another broker has become the leader")
 
 // leaderCheckEvery is how often forwardTo checks that the broker it asked still leads.
 const leaderCheckEvery = 50 * time.Millisecond

@@ -53,8 +53,8 @@ type hookQuestion struct {
 // those that were left out.
 func (q *hookQuestion) setHosts(covered []fsm.EnrolledHost) error {
 	if len(covered) > maxHookHosts {
-		return broker.Refusef(broker.Denied, "name more labels, or hosts",
-			"the labels cover %d hosts; the hook of role %s is asked about at most %d", len(covered), q.Role, maxHookHosts)
+		return broker.Refusef(broker.Denied, "narrow the request with more labels, or name the hosts",
+			"the labels match %d hosts, but the hook of role %s can be asked about at most %d", len(covered), q.Role, maxHookHosts)
 	}
 	for _, host := range covered {
 		q.Hosts = append(q.Hosts, host.Name)
@@ -129,7 +129,8 @@ func (h *hookCaller) ask(ctx context.Context, hook policy.Hook, about hookQuesti
 	}
 }
 
-// answerFault says what is wrong with an answer, without any text of the hook's.
+// answerFault says what is wrong with an answer, without any text from the hook. The text is stored in the audit log as
+// the reason for the refusal, where SIEM rules may match it, so it must not be reworded.
 type answerFault string
 
 func (s answerFault) Error() string { return string(s) }

@@ -29,7 +29,7 @@ func (s *slots) take(person fsm.Holder, url string) (release func(), err error) 
 	defer s.mu.Unlock()
 	if s.total >= hooksAtOnce || s.byPerson[person] >= hooksPerPerson || s.byURL[url] >= hooksPerURL {
 		return nil, broker.Refusef(broker.Unavailable, "try again in a moment",
-			"too many hook calls at once")
+			"too many hook calls are in progress")
 	}
 	if s.byPerson == nil {
 		s.byPerson, s.byURL = map[fsm.Holder]int{}, map[string]int{}

@@ -21,7 +21,7 @@ func (a personRead) seesAllHosts() bool {
 
 // refuseAllHosts is the answer to a caller for whom seesAllHosts is false.
 func (a personRead) refuseAllHosts() error {
-	return broker.Refusef(broker.Denied, "ask an auditor", "%s is neither operator, auditor nor steward", a.person)
+	return broker.Refusef(broker.Denied, "ask an auditor", "%s is not an operator, an auditor or a steward", a.person)
 }
 
 // hostReports answers GET /v1/standing: the newest reports of hosts. The state has only their indexes in the log. The
@@ -61,12 +61,12 @@ func (s *Server) hostReports(w http.ResponseWriter, r *http.Request) (any, error
 func (a personRead) hostPage() ([]fsm.EnrolledHost, error) {
 	query := a.request.URL.Query()
 	if query.Has("host") && query.Has("after") {
-		return nil, broker.Refusef(broker.Invalid, "", "want host or after, not both")
+		return nil, broker.Refusef(broker.Invalid, "", "the parameters host and after cannot be used together")
 	}
 	if query.Has("host") {
 		host, known := a.state.Host(statement.HostName(query.Get("host")))
 		if !known {
-			return nil, broker.Refusef(broker.Missing, "pim-ssh host list", "no host %.80s is enrolled",
+			return nil, broker.Refusef(broker.Missing, "pim-ssh host list", "no such host: %.80s",
 				query.Get("host"))
 		}
 		return []fsm.EnrolledHost{host}, nil
@@ -83,7 +83,7 @@ func (s *Server) report(index uint64) (*statement.Proof, error) {
 		return nil, err
 	}
 	if len(leaves) == 0 {
-		return nil, broker.Refusef(broker.Unavailable, "try again in a moment", "this broker has no event %d yet",
+		return nil, broker.Refusef(broker.Unavailable, "try again in a moment", "this broker has not received event %d yet",
 			index)
 	}
 	e, err := event.Decode(leaves[0])
@@ -92,7 +92,7 @@ func (s *Server) report(index uint64) (*statement.Proof, error) {
 	}
 	reported, is := e.(*event.HostReported)
 	if !is {
-		return nil, broker.Refusef(broker.Unavailable, "pim-ssh audit verify", "event %d is not a host's report", index)
+		return nil, broker.Refusef(broker.Unavailable, "pim-ssh audit verify", "event %d is not a host report", index)
 	}
 	return &reported.Proof, nil
 }

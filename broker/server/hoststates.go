@@ -92,7 +92,8 @@ func withRefusalsOnly(state hoststate.State) hoststate.State {
 func (s *Server) hostWatch(w http.ResponseWriter, r *http.Request) (any, error) {
 	key, shown := hostKey(r)
 	if !shown {
-		return nil, broker.Refusef(broker.Denied, "pim-hostd enrol TOKENFILE", "the caller presented no host key as its TLS certificate")
+		return nil, broker.Refusef(broker.Denied, "pim-hostd enrol TOKENFILE", "the caller did not present a host "+
+			"key as its TLS certificate")
 	}
 	control := http.NewResponseController(w)
 	if err := control.EnableFullDuplex(); err != nil {
@@ -145,7 +146,7 @@ func (s *Server) parseState(line []byte) hoststate.State {
 	}
 	s.malformed.Add(1)
 	return hoststate.State{Findings: []hoststate.Finding{hoststate.RefusesEverything("state_unread",
-		fmt.Sprintf("brokers cannot parse this host's state: %.100q", err), "pim-hostd doctor")}}
+		fmt.Sprintf("the broker cannot parse the status that this host sent: %.100q", err), "pim-hostd doctor")}}
 }
 
 // peerHostStates tells another broker the states that hosts sent to this one. It works without a leader.

@@ -113,10 +113,10 @@ func (g *gathered) view(h fsm.EnrolledHost) (api.HostStateView, bool) {
 	state, why := heard.State, fmt.Sprintf("no broker has heard from it for %d s", heard.AgeMillis/1000)
 	if !has {
 		state = hoststate.State{Mode: h.Readiness.Mode, Version: h.Readiness.Version, More: h.Readiness.Items}
-		why = "it is connected to no broker"
+		why = "it is not connected to any broker"
 	}
 	if len(g.unanswered) > 0 {
-		why += " (no answer from " + strings.Join(g.unanswered, ", ") + ")"
+		why += " (no response from " + strings.Join(g.unanswered, ", ") + ")"
 	}
 	state.Findings = append([]hoststate.Finding{hoststate.Silent(why)}, state.Findings...)
 	return api.HostStateView{Host: h.Name, Silent: true, State: state}, true
@@ -201,7 +201,7 @@ func addUnready(answer *api.Unready, host statement.HostName, state hoststate.St
 			c.What, c.Next = "", ""
 		}
 		answer.Refusing = append(answer.Refusing, api.HostRefusal{Host: host,
-			What: cmp.Or(c.What, "it withholds this role because of a finding"),
+			What: cmp.Or(c.What, "it has disabled this role because of a finding"),
 			Next: cmp.Or(c.Next, "pim-hostd doctor")})
 	case len(state.Findings)+state.More > 0:
 		answer.Findings = append(answer.Findings, host)

@@ -25,7 +25,8 @@ func (s *Server) identityUse(_ http.ResponseWriter, r *http.Request) (any, error
 	identity, shown := hostKey(r)
 	from, err := netip.ParseAddrPort(r.RemoteAddr)
 	if !shown || err != nil {
-		return nil, broker.Refusef(broker.Denied, "pim-hostd enrol TOKENFILE", "the caller presented no host key as its TLS certificate")
+		return nil, broker.Refusef(broker.Denied, "pim-hostd enrol TOKENFILE", "the caller did not present a host "+
+			"key as its TLS certificate")
 	}
 	stream, open := s.hostStreams.byIdentity.LoadAndDelete(identity)
 	if open {

@@ -47,7 +47,8 @@ func (s *Server) keyPipe(w http.ResponseWriter, r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	tooMany := broker.Refusef(broker.Unavailable, "try again in a moment", "too many fetches of providers' keys at once")
+	tooMany := broker.Refusef(broker.Unavailable, "try again in a moment", "too many hosts are fetching identity "+
+		"provider keys at the same time")
 	if s.keyPipes.byHost.take(keyFiler(identity), s.now(), keyPipeWeight) != nil {
 		return nil, tooMany
 	}
@@ -59,11 +60,13 @@ func (s *Server) keyPipe(w http.ResponseWriter, r *http.Request) (any, error) {
 	defer release()
 	proxy, err := http.ProxyFromEnvironment(&http.Request{URL: keys})
 	if err != nil { // its text would show the proxy's password to the host
-		return nil, broker.Refusef(broker.Unavailable, "on the broker: systemctl edit pim-brokerd", "the broker's HTTPS_PROXY is no URL")
+		return nil, broker.Refusef(broker.Unavailable, "on the broker: systemctl edit pim-brokerd", "the broker's "+
+			"HTTPS_PROXY is not a valid URL")
 	}
 	provider, err := dialProvider(r.Context(), keys, proxy)
 	if err != nil {
-		return nil, broker.Refusef(broker.Unavailable, "check the provider, and the brokers' route to it",
+		return nil, broker.Refusef(broker.Unavailable, "check that the identity provider is up and that the brokers "+
+			"can reach it",
 			"the broker cannot connect to %s: %v", keys.Host, err)
 	}
 	defer provider.Close()
@@ -92,11 +95,13 @@ func (s *Server) keyPipe(w http.ResponseWriter, r *http.Request) (any, error) {
 func (s *Server) addressOfKeys(ctx context.Context, identity statement.Key, name statement.IssuerName) (keys *url.URL, err error) {
 	err = s.readState(ctx, func(state *fsm.State) (err error) {
 		if _, enrolled := state.HostOf(identity); !enrolled {
-			return broker.Refusef(broker.Denied, "pim-hostd enrol TOKENFILE", "only enrolled hosts get a pipe to a provider")
+			return broker.Refusef(broker.Denied, "pim-hostd enrol TOKENFILE", "only enrolled hosts can connect to an "+
+				"identity provider through a broker")
 		}
 		address := state.Chain().Current().Issuers[name].KeysURL
 		if address == "" {
-			return broker.Refusef(broker.Missing, "pim-ssh policy show", "the policy has no issuer %.40q whose keys are fetched", name)
+			return broker.Refusef(broker.Missing, "pim-ssh policy show", "the policy has no identity provider %.40q "+
+				"whose keys are fetched from a URL", name)
 		}
 		keys, err = url.Parse(address)
 		return err
@@ -132,7 +137,7 @@ func dialProxy(ctx context.Context, proxy *url.URL) (net.Conn, error) {
 	case "https":
 		return new(tls.Dialer).DialContext(ctx, "tcp", net.JoinHostPort(proxy.Hostname(), cmp.Or(proxy.Port(), "443")))
 	}
-	return nil, fmt.Errorf("HTTPS_PROXY has the scheme %s: want http or https", proxy.Scheme)
+	return nil, fmt.Errorf("HTTPS_PROXY has the unsupported scheme %s; use http or https", proxy.Scheme)
 }
 
 // requestTunnel asks a proxy for a tunnel. Nothing follows its answer until the host has begun TLS, so the buffer
@@ -148,7 +153,7 @@ func requestTunnel(proxy net.Conn, address string, user *url.Userinfo) error {
 	}
 	answer, err := http.ReadResponse(bufio.NewReader(io.LimitReader(proxy, maxHeader)), request)
 	if err == nil && answer.StatusCode != http.StatusOK {
-		err = fmt.Errorf("it answered %d %s", answer.StatusCode, http.StatusText(answer.StatusCode))
+		err = fmt.Errorf("it responded with %d %s", answer.StatusCode, http.StatusText(answer.StatusCode))
 	}
 	return err
 }

@@ -75,7 +75,7 @@ func (l *Listener) limitHandshakes(hello *tls.ClientHelloInfo) (*tls.Config, err
 	case <-hello.Context().Done():
 		return nil, hello.Context().Err()
 	case <-wait.C:
-		return nil, errors.New("too many TLS handshakes at once")
+		return nil, errors.New("too many TLS handshakes are in progress")
 	}
 	conn.releaseSlot = sync.OnceFunc(func() { <-slots })
 	if hungUp(conn.Conn) { // it gave up while it waited, and has probably dialled again

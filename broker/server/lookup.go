@@ -17,7 +17,7 @@ func (s *Server) eventsFor(_ http.ResponseWriter, r *http.Request) (any, error) 
 	query := r.URL.Query()
 	person, err := base64.RawURLEncoding.DecodeString(query.Get("person"))
 	if err != nil {
-		return nil, broker.Refusef(broker.Invalid, "", "person: want base64url without padding")
+		return nil, broker.Refusef(broker.Invalid, "", "the parameter person must be base64url without padding")
 	}
 	read := func(name string) uint64 {
 		n, _, failed := number(r, name)

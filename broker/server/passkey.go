@@ -23,6 +23,6 @@ func checkPasskeyRoute(r *http.Request) error {
 			return nil
 		}
 	}
-	return broker.Refusef(broker.Denied, "read it with the command line and your SSH key",
-		"a passkey reads only requests, grants and hosts")
+	return broker.Refusef(broker.Denied, "use the pim-ssh command with your SSH key instead",
+		"a passkey can only be used to read requests, grants and hosts")
 }

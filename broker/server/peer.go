@@ -38,7 +38,7 @@ func (s *Server) peerSum(_ http.ResponseWriter, r *http.Request) (any, error) {
 			return nil, err
 		}
 		if len(last) == 0 {
-			return nil, broker.Refusef(broker.Missing, "", "there is no event %d yet", of-1)
+			return nil, broker.Refusef(broker.Missing, "", "event %d does not exist yet", of-1)
 		}
 	}
 	sum, err := s.cluster.Sum(of)
@@ -64,7 +64,7 @@ func (s *Server) peerEvents(_ http.ResponseWriter, r *http.Request) (any, error)
 // checkPeer refuses callers that have not proved the key of a broker in the newest policy that this broker knows.
 func (s *Server) checkPeer(r *http.Request) error {
 	if key, shown := hostKey(r); !shown || !listsBroker(s.member.Chain().Current(), key) {
-		return broker.Refusef(broker.Denied, "", "only a broker of the policy may call this route")
+		return broker.Refusef(broker.Denied, "", "only brokers listed in the policy may call this route")
 	}
 	return nil
 }
@@ -72,7 +72,7 @@ func (s *Server) checkPeer(r *http.Request) error {
 // readForPeer calls fn with the state for a caller that has proved the key of a broker in the current policy. Only the
 // leader answers: two brokers that both asked on would ask each other for ever.
 func (s *Server) readForPeer(r *http.Request, fn func(*fsm.State)) error {
-	denied := broker.Refusef(broker.Denied, "", "only a broker of the policy may call this route")
+	denied := broker.Refusef(broker.Denied, "", "only brokers listed in the policy may call this route")
 	key, shown := hostKey(r)
 	if !shown {
 		return denied

@@ -27,8 +27,8 @@ const (
 // keepEvery is how often a broker deletes expired pieces and copies missing ones.
 const keepEvery = 2 * time.Second
 
-var errNoStore = broker.Refusef(broker.Unavailable, "an operator finds the cause in the broker's journal",
-	"this broker cannot use its directory of recordings")
+var errNoStore = broker.Refusef(broker.Unavailable, "ask an operator to check the broker's journal for the cause",
+	"this broker cannot use its recordings directory")
 
 // newPieces joins a store to the other members of the cluster. It is nil without a store.
 func (s *Server) newPieces(store *chunks.Store) *chunks.Cluster {
@@ -73,17 +73,19 @@ func (s *Server) putPiece(_ http.ResponseWriter, r *http.Request) (any, error) {
 	if err := s.readState(r.Context(), func(state *fsm.State) error {
 		var enrolled bool
 		if host, enrolled = state.HostOf(key); !enrolled {
-			return broker.Refusef(broker.Denied, "pim-hostd enrol TOKENFILE", "only an enrolled host may send pieces")
+			return broker.Refusef(broker.Denied, "pim-hostd enrol TOKENFILE", "only enrolled hosts may upload "+
+				"session recordings")
 		}
 		if deployment = state.Chain().Deployment(); state.Chain().KeepRecordings() == 0 {
-			return broker.Refusef(broker.Denied, "ask a steward", "the policy has no recordings")
+			return broker.Refusef(broker.Denied, "ask a steward", "session recording is not enabled in the policy")
 		}
 		return nil
 	}); err != nil {
 		return nil, err
 	}
 	if !s.putting.take(host.Name) {
-		return nil, broker.Refusef(broker.Unavailable, "try again in a moment", "too many pieces are being stored at once")
+		return nil, broker.Refusef(broker.Unavailable, "try again in a moment", "too many recording chunks are being "+
+			"stored at the same time")
 	}
 	defer s.putting.release(host.Name)
 	piece, err := s.readPiece(r)
@@ -92,7 +94,8 @@ func (s *Server) putPiece(_ http.ResponseWriter, r *http.Request) (any, error) {
 	}
 	if piece.Signer != key || piece.Header.Host != host.Name || piece.Header.Deployment != deployment {
 		s.malformed.Add(1)
-		return nil, broker.Refusef(broker.Invalid, "", "%s sent a piece of another host, key or deployment", host.Name)
+		return nil, broker.Refusef(broker.Invalid, "", "%s sent a recording chunk that belongs to a different host, "+
+			"key or deployment", host.Name)
 	}
 	return struct{}{}, s.pieces.Put(r.Context(), piece)
 }
@@ -100,7 +103,8 @@ func (s *Server) putPiece(_ http.ResponseWriter, r *http.Request) (any, error) {
 func (s *Server) readPiece(r *http.Request) (chunks.Verified, error) {
 	body, err := io.ReadAll(r.Body)
 	if err != nil { // not Invalid: the host would drop a piece for a slow network
-		return chunks.Verified{}, broker.Refusef(broker.Unavailable, "try again in a moment", "cannot read the piece: %w", err)
+		return chunks.Verified{}, broker.Refusef(broker.Unavailable, "try again in a moment", "cannot read the "+
+			"recording chunk: %w", err)
 	}
 	piece, err := chunks.Verify(body)
 	if err != nil {
@@ -246,7 +250,7 @@ func (s *Server) KeepPieces(ctx context.Context) {
 		}
 		err := s.keepPieces(ctx)
 		if err != nil && !failing && ctx.Err() == nil {
-			s.log.Warn("cannot expire or copy recordings; trying again", "error", err)
+			s.log.Warn("cannot expire or replicate recordings; retrying", "error", err)
 		}
 		failing = err != nil
 	}

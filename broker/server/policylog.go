@@ -69,7 +69,7 @@ func readPolicies(read func(index uint64, limit int) ([][]byte, <-chan struct{},
 		}
 		if len(leaves) == 0 {
 			return nil, broker.Refusef(broker.Unavailable, "try again in a moment",
-				"this broker has no event %d yet", from)
+				"this broker has not received event %d yet", from)
 		}
 		for i, leaf := range leaves {
 			proof, is, err := policyIn(leaf)

@@ -56,7 +56,7 @@ func (s *Server) lookForPoolHosts(ctx context.Context, before silences, pause ti
 	}
 	for some := range slices.Chunk(due, fsm.MaxDropsAtOnce) {
 		if _, err := s.cluster.Propose(ctx, fsm.DropSilent(some, s.now())); err != nil {
-			s.log.Warn("cannot drop silent hosts of pools; retrying", "error", err)
+			s.log.Warn("cannot remove pool hosts that have stopped responding; retrying", "error", err)
 			break
 		}
 		for _, dropped := range some {

@@ -8,7 +8,7 @@ import (
 // proposals answers GET /v1/proposals: the policy revision that waits for stewards' signatures.
 func proposals(a personRead) (any, error) {
 	if !a.seesAllHosts() {
-		return nil, broker.Refusef(broker.Denied, "ask a steward", "%s is neither operator, auditor nor steward", a.person)
+		return nil, broker.Refusef(broker.Denied, "ask a steward", "%s is not an operator, an auditor or a steward", a.person)
 	}
 	answer := api.Proposals{Rules: a.state.Rules()}
 	if p, waits := a.state.Proposal(a.now); waits {

@@ -118,14 +118,15 @@ func (s *Server) fetchKeys(ctx context.Context, from policy.KeySource, source *k
 	set, err := issuer.Fetch(ctx, from, nil)
 	if err == nil {
 		if _, err = s.cluster.Propose(ctx, fsm.SetKeys(set, s.now())); err != nil {
-			err = fmt.Errorf("record the keys at %s: %w", from.URL, err)
+			err = fmt.Errorf("cannot store the keys fetched from %s: %w", from.URL, err)
 		}
 	}
 	s.providers.mu.Lock()
 	defer s.providers.mu.Unlock()
 	if err != nil && source.failure == nil && ctx.Err() == nil {
-		s.log.Warn("PROVIDER: cannot get the keys of an identity provider; sign-ins work only with its known keys",
-			"error", err, "hint", "see SIGN-INS in pim-brokerd(8)")
+		s.log.Warn("PROVIDER: cannot fetch the keys of an identity provider; SSO logins work only with the keys that "+
+			"are already known",
+			"error", err, "hint", "see SSO in pim-brokerd(8)")
 	}
 	source.running, source.failure, source.nextAt = false, err, s.now().Add(keysRetryEvery)
 	if err == nil {
@@ -200,7 +201,8 @@ func (s *Server) awaitKeys(ctx context.Context, name statement.IssuerName, issue
 	}
 	if s.providers.waiters.Add(1) > maxKeysWaiters {
 		s.providers.waiters.Add(-1)
-		return broker.Refusef(broker.Unavailable, "try again in a moment", "too many sign-ins wait for the keys of %s", name)
+		return broker.Refusef(broker.Unavailable, "try again in a moment", "too many SSO logins are waiting for the "+
+			"keys of %s", name)
 	}
 	defer s.providers.waiters.Add(-1)
 	fetch, err := s.providers.ask(from, issued, s.now())
@@ -209,7 +211,7 @@ func (s *Server) awaitKeys(ctx context.Context, name statement.IssuerName, issue
 		case <-fetch.done:
 			err = fetch.err
 		case <-time.After(keysWaitTimeout):
-			err = fmt.Errorf("%s did not answer in %s", from.URL, keysWaitTimeout)
+			err = fmt.Errorf("%s did not respond within %s", from.URL, keysWaitTimeout)
 		case <-ctx.Done():
 			return broker.Refusef(broker.Unavailable, "try again in a moment", "waiting for the keys of %s: %w", name, ctx.Err())
 		}
@@ -217,15 +219,17 @@ func (s *Server) awaitKeys(ctx context.Context, name statement.IssuerName, issue
 	switch {
 	case errors.Is(err, errKeysJustFetched):
 		return api.ProviderRefusal("try again in a minute; if it fails again: pim-ssh login",
-			fmt.Sprintf("none of the known keys of %s signed the token, and %v", name, err))
+			fmt.Sprintf("the SSO token is not signed by any known key of %s, and %v", name, err))
 	case err != nil:
-		return api.ProviderRefusal("try again in a minute; keys that the policy lists work without the provider",
-			fmt.Sprintf("the identity provider %s is down, or brokers cannot reach it, and they do not know the key of this sign-in: %v", name, err))
+		return api.ProviderRefusal("try again in a minute; SSH keys that are listed in the policy work without the "+
+			"identity provider",
+			fmt.Sprintf("the identity provider %s is down or unreachable from the brokers, and they do not have the "+
+				"key that signed this SSO token: %v", name, err))
 	}
 	return nil
 }
 
-var errKeysJustFetched = errors.New("brokers fetch them again in a minute at the earliest")
+var errKeysJustFetched = errors.New("the brokers will not fetch its keys again for at least a minute")
 
 // ask returns the fetch to wait for, and asks for one if none is due. It returns none if that cannot help, or with an
 // error if the allowance is used up.

@@ -50,7 +50,7 @@ func (s *Server) allowanceOf(state *fsm.State, command fsm.Command, key statemen
 	_, isHost := state.HostOf(key)
 	switch {
 	case !signer.Listed() && !signer.HasRights(doc) && !state.HasOpenRequests(signer):
-		return &s.signedIn, filer("everybody of " + signer.SignIn.Issuer + " who has no rights")
+		return &s.signedIn, filer("the group of all users from " + signer.SignIn.Issuer + " who have no access in the policy")
 	case !signer.Listed() && ends:
 		return &s.signedInEnds, filer(signer.Holder())
 	case !signer.Listed():
@@ -128,7 +128,7 @@ func (p *rateLimiter) take(key filer, now statement.Time, weight int) error {
 		p.buckets[key] = b
 	}
 	if b.at = max(b.at, now); !b.tokens.AllowN(b.at.Std(), weight) {
-		return broker.Refusef(broker.Unavailable, "wait a minute", "%s is over its rate limit for statements", key)
+		return broker.Refusef(broker.Unavailable, "wait a minute", "%s has exceeded the rate limit for signed messages", key)
 	}
 	return nil
 }

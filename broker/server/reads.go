@@ -124,7 +124,7 @@ func number(r *http.Request, name string) (uint64, bool, error) {
 	}
 	n, err := strconv.ParseUint(query.Get(name), 10, 64)
 	if err != nil || strconv.FormatUint(n, 10) != query.Get(name) {
-		return 0, false, broker.Refusef(broker.Invalid, "", "%s: want a decimal number without a sign or leading zeros", name)
+		return 0, false, broker.Refusef(broker.Invalid, "", "%s must be a decimal number without a sign or leading zeros", name)
 	}
 	return n, true, nil
 }

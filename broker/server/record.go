@@ -34,7 +34,7 @@ func (s *Server) recordFile(w http.ResponseWriter, r *http.Request) (any, error)
 	}
 	data, err := s.record(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, broker.Refusef(broker.Missing, "pim-ssh audit verify", "the record has no %s", path)
+		return nil, broker.Refusef(broker.Missing, "pim-ssh audit verify", "the audit log has no file %s", path)
 	}
 	if err != nil {
 		return nil, err
@@ -55,7 +55,7 @@ func (s *Server) checkRecordAccess(r *http.Request, entries bool) error {
 		return s.readState(r.Context(), func(state *fsm.State) error {
 			if _, enrolled := state.HostOf(key); !enrolled || entries {
 				return broker.Refusef(broker.Denied, "pim-hostd enrol TOKENFILE",
-					"no host with the key %s may read this", key.Fingerprint())
+					"the host key %s is not allowed to read this", key.Fingerprint())
 			}
 			return nil
 		})

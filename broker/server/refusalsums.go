@@ -66,7 +66,7 @@ func (s *Server) SumRefusals(ctx context.Context) {
 func (s *Server) recordRefusalSums(ctx context.Context) {
 	for _, sum := range s.refusalSums.take() {
 		if _, err := s.cluster.Propose(ctx, fsm.SumUp(sum, s.now())); err != nil {
-			s.log.Warn("cannot record a sum of refusals; retrying", "person", sum.Person, "host", sum.Host,
+			s.log.Warn("cannot record the count of repeated refusals; retrying", "person", sum.Person, "host", sum.Host,
 				"refusals", sum.Count, "error", err)
 			s.refusalSums.add(sum)
 		}

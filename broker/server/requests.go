@@ -35,7 +35,7 @@ func (a personRead) includesEnded() (bool, error) {
 	case "true":
 		return true, nil
 	default:
-		return false, broker.Refusef(broker.Invalid, "", "all=%.20q: want true or false", value)
+		return false, broker.Refusef(broker.Invalid, "", "invalid all=%.20q: expected true or false", value)
 	}
 }
 
@@ -43,7 +43,7 @@ func (a personRead) includesEnded() (bool, error) {
 // concern the caller is reported as missing, so that nobody learns that it exists.
 func (a personRead) find(what string, find func(string) (fsm.Request, error), grant bool) (fsm.Request, error) {
 	typed := a.request.PathValue("id")
-	missing := broker.Refusef(broker.Missing, "pim-ssh status", "no %s %.40s", what, typed)
+	missing := broker.Refusef(broker.Missing, "pim-ssh status", "no such %s: %.40s", what, typed)
 	r, err := find(typed)
 	switch {
 	case err == nil && a.concerns(r):
@@ -63,7 +63,8 @@ func (a personRead) find(what string, find func(string) (fsm.Request, error), gr
 	case 1:
 		return found[0], nil
 	default:
-		return fsm.Request{}, broker.Refusef(broker.Conflict, "type more of the id", "%s %.40s could be %s or %s", what,
+		return fsm.Request{}, broker.Refusef(broker.Conflict, "type more characters of the ID", "%s %.40s is ambiguous: it "+
+			"matches %s and %s", what,
 			typed, found[0].ID, found[1].ID)
 	}
 }

@@ -61,7 +61,7 @@ func (s *Server) ResealSeeds(ctx context.Context) {
 			pause = resealRetryEvery
 		}
 		if left > 0 && left != logged {
-			s.log.Warn("CODES: some TOTP seeds are not encrypted to every broker", "people", left, "error", err, "hint",
+			s.log.Warn("CODES: some TOTP secrets are not encrypted to every broker", "people", left, "error", err, "hint",
 				"see CHANGING BROKERS in pim-brokerd(8)")
 		}
 		logged = left
@@ -85,7 +85,7 @@ func (s *Server) resealOnce(ctx context.Context) (left int, why error) {
 		return 0, nil // another broker leads, or nothing is to do
 	}
 	if rules < event.ResealRules {
-		return len(stale), errors.New("re-encrypting seeds needs rules 6; run: pim-ssh cluster rules 6")
+		return len(stale), errors.New("re-encrypting TOTP secrets requires rules version 6; run: pim-ssh cluster rules 6")
 	}
 	answering := maps.Clone(doc.Brokers)
 	for people := range slices.Chunk(slices.Sorted(maps.Keys(stale)), event.MaxResealed) {
@@ -140,7 +140,7 @@ func (s *Server) askToReseal(ctx context.Context, doc *policy.Document,
 			return seed, nil
 		}
 	}
-	return event.ResealedSeed{}, errors.New("no reachable broker can decrypt the seed of " + string(of))
+	return event.ResealedSeed{}, errors.New("no reachable broker can decrypt the TOTP secret of " + string(of))
 }
 
 // peerSeed seals a seed again for the leader. The caller chooses neither the seed nor the recipients: both come from
@@ -160,7 +160,7 @@ func (s *Server) peerSeed(_ http.ResponseWriter, r *http.Request) (any, error) {
 	}
 	seed, err := s.reseal(doc, person, sealed)
 	if err != nil {
-		return nil, broker.Refusef(broker.Missing, "", "this broker cannot decrypt that person's seed: %w", err)
+		return nil, broker.Refusef(broker.Missing, "", "this broker cannot decrypt that user's TOTP secret: %w", err)
 	}
 	return seed, nil
 }

@@ -55,7 +55,7 @@ func (g checkedRoute) check(r *http.Request) error {
 func (g checkedRoute) checkQuery(raw string) error {
 	values, err := url.ParseQuery(raw)
 	if err != nil || strings.ContainsAny(raw, "%+") {
-		return broker.Refusef(broker.Invalid, "", "the query is malformed or has escapes")
+		return broker.Refusef(broker.Invalid, "", "the query string is malformed or contains escapes")
 	}
 	for name, given := range values {
 		if !slices.Contains(g.route.Query, name) || len(given) != 1 {
@@ -81,7 +81,7 @@ func answerWith(w http.ResponseWriter, status int, body any) error {
 	var encoded bytes.Buffer
 	if err := json.MarshalWrite(&encoded, body, json.Deterministic(true)); err != nil {
 		w.WriteHeader(http.StatusInternalServerError)
-		return fmt.Errorf("answer: %w", err)
+		return fmt.Errorf("cannot encode the response: %w", err)
 	}
 	encoded.WriteByte('\n')
 	w.Header().Set("Content-Type", "application/json")

@@ -53,7 +53,7 @@ func (s *Server) statements(w http.ResponseWriter, r *http.Request) (any, error)
 	proof, err := statement.ParseProof(body)
 	if err != nil {
 		s.malformed.Add(1)
-		return nil, broker.Refusef(broker.Invalid, "let pim-ssh sign it", "%w", err)
+		return nil, broker.Refusef(broker.Invalid, "use pim-ssh to create and sign the message", "%w", err)
 	}
 	command, err := fsm.CommandFor(proof, s.now())
 	if err != nil {
@@ -61,7 +61,7 @@ func (s *Server) statements(w http.ResponseWriter, r *http.Request) (any, error)
 		return nil, err
 	}
 	if command.Kind == fsm.BeginEpoch {
-		return nil, broker.Refusef(broker.Denied, "pim-brokerd restore FILE, on each broker",
+		return nil, broker.Refusef(broker.Denied, "run this on each broker: pim-brokerd restore FILE",
 			"a restore cannot be sent to a running broker")
 	}
 	if isBatch {
@@ -116,7 +116,7 @@ func (s *Server) propose(ctx context.Context, proof statement.Proof, command fsm
 	key, body, err := firstSigner(proof, command)
 	if err != nil {
 		s.malformed.Add(1)
-		return filed{}, broker.Refusef(broker.Invalid, "let pim-ssh sign it", "%w", err)
+		return filed{}, broker.Refusef(broker.Invalid, "use pim-ssh to create and sign the message", "%w", err)
 	}
 	signer, err := s.identify(ctx, command, body)
 	if err != nil {
@@ -146,7 +146,7 @@ func (s *Server) propose(ctx context.Context, proof statement.Proof, command fsm
 	if large && !signsPolicies {
 		s.malformed.Add(1)
 		return filed{}, broker.Refusef(broker.Denied, "pim-ssh policy sign",
-			"key %s is neither a steward's nor a custodian's", key.Fingerprint())
+			"key %s does not belong to a steward or a custodian", key.Fingerprint())
 	}
 	if fsm.EnrolsInPool(body) { // a machine of a pool can sign with a new key each time
 		command.Checks.Source, who = source.String(), filer("the address "+source.String())
@@ -241,8 +241,8 @@ func checkReviewable(state *fsm.State, body statement.Body, signer fsm.Signer, n
 			signer.Person) {
 		return nil
 	}
-	return broker.Refusef(broker.Conflict, "wait, or: pim-ssh revoke "+review.Grant,
-		"%s lasts until %s, and is reviewed when it is over", review.Grant, r.Grant.Until)
+	return broker.Refusef(broker.Conflict, "wait until it ends, or end it now: pim-ssh revoke "+review.Grant,
+		"%s lasts until %s and cannot be reviewed before it ends", review.Grant, r.Grant.Until)
 }
 
 // policyKeys returns the keys of stewards and custodians, in the newest revision and in the one before. The latter
@@ -268,7 +268,7 @@ func (s *Server) checkSignatureCount(ctx context.Context, proof statement.Proof)
 		}
 		s.malformed.Add(1)
 		return broker.Refusef(broker.Denied, "pim-ssh policy sign",
-			"the policy has more signatures than stewards and custodians have keys")
+			"the policy has more signatures than there are steward and custodian keys")
 	})
 }
 
@@ -296,7 +296,7 @@ func (s *Server) takeSlot(ctx context.Context, slots chan struct{}) error {
 	case slots <- struct{}{}:
 		return nil
 	case <-ctx.Done():
-		return broker.Refusef(broker.Unavailable, "try again in a moment", "too many statements at once")
+		return broker.Refusef(broker.Unavailable, "try again in a moment", "too many signed messages are being processed")
 	}
 }
 

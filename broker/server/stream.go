@@ -43,7 +43,7 @@ func (w *streamCounts) add(name string, signedIn bool) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.total >= watchersTotal || w.by[name] >= watchersPerName || signedIn && w.signedIn >= watchersSignedIn {
-		return broker.Refusef(broker.Unavailable, "close another watch, or try another broker",
+		return broker.Refusef(broker.Unavailable, "close another watch stream, or try another broker",
 			"too many watch streams")
 	}
 	if w.by == nil {

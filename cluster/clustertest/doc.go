@@ -1,12 +1,12 @@
-// Package clustertest is a cluster of brokers in one process, to be broken: real raft, real bbolt, the real server and
-// the real watch stream, on a network, disks and clocks that fail as a seed says; people and hosts who use it
-// meanwhile; and the judge of what came of it.
+// Package clustertest runs a whole broker cluster in one process for chaos tests. It uses the real raft, bbolt, server
+// and watch stream on a simulated network, disks and clocks, which fail according to a seed. Simulated users and hosts
+// use the cluster meanwhile, and a checker then compares the history with the documented guarantees.
 //
-// It decides whether a history is one that the promises allow. It never reaches a program (the layout test sees to
-// that) and knows the rules only from the manuals: its model of who may what shares no code with package broker.
+// It is never linked into a program, which the layout test enforces. Its model of the access rules is written from the
+// manual and shares no code with package broker.
 //
-// All of it runs inside testing/synctest: timeouts, elections and clocks are virtual, so a minute costs a second. A
-// seed fixes the faults and what people try; which goroutine runs first is the scheduler's.
+// Everything runs inside testing/synctest, so timeouts, elections and clocks are virtual and a minute takes about a
+// second. A seed fixes the faults and the users' actions, but not the order in which goroutines run.
 //
-// Read chaos.go first, then cluster.go (brokers and how they die), people.go and model.go.
+// Read chaos.go first, then cluster.go (starting and killing brokers), people.go and model.go.
 package clustertest

@@ -39,7 +39,7 @@ const keptRowBytes = 8 + 8 + 8 + 32 + 4
 
 func readArchived(tx *bbolt.Tx) (a archived, err error) {
 	if stored := tx.Bucket(bucketDisk).Get(keyArchived); stored != nil && !decodeChecked(keyArchived, stored, &a) {
-		err = fmt.Errorf("the checksums of the carryover were altered: %w", ErrDamaged)
+		err = fmt.Errorf("the checksums of the archive snapshot were altered: %w", ErrDamaged)
 	}
 	return a, err
 }
@@ -207,7 +207,7 @@ func (l *EventLog) checkStandsFor(c *carryover.Carryover) error {
 	}
 	sum, err := l.Sum(c.Size())
 	if err == nil && sum != c.Sum() {
-		err = fmt.Errorf("the carryover stands for other events than the first %d here: %w", c.Size(), errDiffers)
+		err = fmt.Errorf("the archive snapshot does not match the first %d events on this broker: %w", c.Size(), errDiffers)
 	}
 	return l.noting(err)
 }

@@ -36,7 +36,7 @@ type Founding struct {
 
 func newFounding(proofs []statement.Proof) (Founding, error) {
 	if len(proofs) == 0 {
-		return Founding{}, errors.New("the chain file has no policy")
+		return Founding{}, errors.New("the signed policy file is empty")
 	}
 	chain, err := policy.Genesis(proofs[0])
 	for _, proof := range proofs[1:] {
@@ -110,11 +110,11 @@ func Bootstrap(config Options, chain []statement.Proof) error {
 // disk.
 func (f Founding) checkTarget(config Options) error {
 	if _, listed := f.Chain.Current().Brokers[config.Name]; !listed {
-		return fmt.Errorf("the policy lists no broker %s", config.Name)
+		return fmt.Errorf("broker %s is not in the policy", config.Name)
 	}
 	found, err := existingParts(config.Dir)
 	if err == nil && len(found) > 0 {
-		err = fmt.Errorf("%s holds %s: %w", config.Dir, strings.Join(found, ", "), ErrUsed)
+		err = fmt.Errorf("%s contains %s: %w", config.Dir, strings.Join(found, ", "), ErrUsed)
 	}
 	return err
 }
@@ -207,11 +207,11 @@ func noTransport() raft.Transport {
 func ReadFounding(store *raftboltdb.BoltStore) (Founding, error) {
 	data, err := store.Get(foundingKey)
 	if err != nil {
-		return Founding{}, fmt.Errorf("%s: the founding chain: %w: %w", RaftFile, ErrDamaged, err)
+		return Founding{}, fmt.Errorf("%s: cannot read the initial policy: %w: %w", RaftFile, ErrDamaged, err)
 	}
 	var proofs []statement.Proof
 	if err := json.UnmarshalRead(bytes.NewReader(data), &proofs); err != nil {
-		return Founding{}, fmt.Errorf("%s: the founding chain: %w: %w", RaftFile, ErrDamaged, err)
+		return Founding{}, fmt.Errorf("%s: cannot read the initial policy: %w: %w", RaftFile, ErrDamaged, err)
 	}
 	begin, err := newFounding(proofs)
 	if err == nil {

@@ -48,7 +48,7 @@ func DecodeEntry(data []byte) (fsm.Command, error) {
 		return c, err
 	}
 	if len(c.Proof.Payload) > 0 || !mayCompress(c) {
-		return fsm.Command{}, errors.New("command: it has a compressed payload, which no broker gives such a command")
+		return fsm.Command{}, errors.New("command: this kind of command must not have a compressed payload")
 	}
 	leaf, err := tiles.Inflate(data[len(text):], lengthBytes+statement.MaxPayload)
 	if err != nil {

@@ -55,7 +55,7 @@ var (
 	ErrUsed = errors.New("already bootstrapped")
 	// ErrDamaged means that parts of the directory are missing, altered or cut short, or come from another disk. A
 	// broker that went on could lose what was acknowledged, or vote twice.
-	ErrDamaged = errors.New("this is not the disk this broker left")
+	ErrDamaged = errors.New("the broker's data is damaged or was replaced")
 )
 
 // existingParts lists which of the directory's parts exist.
@@ -77,7 +77,7 @@ func existingParts(dir string) ([]string, error) {
 func newID() (string, error) {
 	var raw [16]byte
 	if _, err := rand.Read(raw[:]); err != nil {
-		return "", fmt.Errorf("disk id: %w", err)
+		return "", fmt.Errorf("cannot generate a disk ID: %w", err)
 	}
 	return hex.EncodeToString(raw[:]), nil
 }
@@ -124,10 +124,10 @@ func ReadID(dir string) (string, error) {
 		return "", fmt.Errorf("%s: %w", dir, ErrEmpty)
 	}
 	if why, err := os.ReadFile(filepath.Join(dir, damagedFile)); err == nil {
-		return "", fmt.Errorf("%s was found damaged: %.400q: %w", dir, strings.TrimSpace(string(why)), ErrDamaged)
+		return "", fmt.Errorf("%s was marked as damaged earlier: %.400q: %w", dir, strings.TrimSpace(string(why)), ErrDamaged)
 	}
 	if slices.ContainsFunc(parts, func(name string) bool { return !slices.Contains(found, name) }) {
-		return "", fmt.Errorf("%s is incomplete and has only %s: %w", dir, strings.Join(found, ", "), ErrDamaged)
+		return "", fmt.Errorf("%s is incomplete and contains only %s: %w", dir, strings.Join(found, ", "), ErrDamaged)
 	}
 	mark, err := os.ReadFile(filepath.Join(dir, idFile))
 	if err != nil {
@@ -161,14 +161,14 @@ func CheckID(mark string, store *raftboltdb.BoltStore, log *EventLog) error {
 		return err
 	}
 	if string(inRaft) != mark {
-		return fmt.Errorf("%s belongs to another disk: %w", RaftFile, ErrDamaged)
+		return fmt.Errorf("%s has a different disk ID: %w", RaftFile, ErrDamaged)
 	}
 	inEvents, err := log.diskID()
 	if err != nil {
 		return err
 	}
 	if inEvents != mark {
-		return fmt.Errorf("%s belongs to another disk: %w", EventsFile, ErrDamaged)
+		return fmt.Errorf("%s has a different disk ID: %w", EventsFile, ErrDamaged)
 	}
 	return nil
 }

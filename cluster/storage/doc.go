@@ -1,7 +1,7 @@
-// Package storage is what a broker keeps on its disk: raft's log, term and vote (raft.db), every event (events.db),
-// snapshots, and the disk's own id. It makes such a disk (Bootstrap, Join, Restore), checks one before it is used
-// (Preflight), reads what a damaged one still holds (Salvage) and moves one aside (Quarantine).
+// Package storage manages a broker's data on disk: raft's log, term and vote (raft.db), all events (events.db),
+// snapshots, and the disk ID. It creates that data (Bootstrap, Join, Restore), checks it before use (Preflight),
+// recovers events from damaged data (Salvage) and moves it aside (Quarantine).
 //
-// It decides whether a disk is whole and is the one that this broker left. It talks to no other broker and never
-// decides what is committed. Read disk.go first, then events.go and log.go.
+// It decides whether the data is intact and is the same data that this broker last used. It never contacts another
+// broker and never decides what is committed. Read disk.go first, then events.go and log.go.
 package storage

@@ -46,7 +46,8 @@ func (f *FailStop) end(why error) {
 }
 
 // errLogCut is why a broker ends whose raft expects more entries than the disk holds.
-var errLogCut = errors.New("the disk became full while raft replaced the end of its log: free disk space and start pim-brokerd again")
+var errLogCut = errors.New("the disk filled up while raft was replacing the end of its log; free disk space and " +
+	"start pim-brokerd again")
 
 // failStopLog is raft's log on a disk that may fail. Raft cuts what another leader contradicts and then writes what
 // that one sends; when the second fails it goes on as if nothing had been cut, promises entries that it has not, and

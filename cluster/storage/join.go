@@ -65,7 +65,7 @@ func JoinedDisk(store *raftboltdb.BoltStore, mark string) (statement.Disk, error
 	case err != nil:
 		return "", err
 	case string(joined) != mark:
-		return "", fmt.Errorf("%s joined the cluster under another disk id: %w", RaftFile, ErrDamaged)
+		return "", fmt.Errorf("%s joined the cluster with a different disk ID: %w", RaftFile, ErrDamaged)
 	}
 	return statement.Disk(mark), nil
 }

@@ -22,7 +22,7 @@ func (k KnownDisks) Find(name statement.BrokerName) (statement.Disk, error) {
 		return "", nil
 	}
 	if err != nil {
-		return "", fmt.Errorf("%s: the disk of %s: %w", RaftFile, name, err)
+		return "", fmt.Errorf("%s: cannot read the disk ID of %s: %w", RaftFile, name, err)
 	}
 	return statement.Disk(disk), nil
 }

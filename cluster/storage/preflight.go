@@ -37,7 +37,7 @@ func preflightRaft(dir, mark string) error {
 		err = checkValues(values)
 	}
 	if err == nil && string(values[string(idKey)]) != mark {
-		err = fmt.Errorf("%s belongs to another disk: %w", path, ErrDamaged)
+		err = fmt.Errorf("%s has a different disk ID: %w", path, ErrDamaged)
 	}
 	if err != nil {
 		return err
@@ -96,7 +96,7 @@ func preflightEvents(dir, mark string) (have uint64, err error) {
 	defer log.Close()
 	own, err := log.diskID()
 	if err == nil && own != mark {
-		err = fmt.Errorf("%s belongs to another disk: %w", EventsFile, ErrDamaged)
+		err = fmt.Errorf("%s has a different disk ID: %w", EventsFile, ErrDamaged)
 	}
 	return log.Len(), err
 }

@@ -216,7 +216,7 @@ func freeBytes(dir string) uint64 {
 }
 
 // errNoRoom means that a file was not made, and that nothing else has changed.
-var errNoRoom = errors.New("there is no room for another file")
+var errNoRoom = errors.New("not enough disk space or file descriptors to create a file")
 
 // isFull reports whether a write failed for lack of room and nothing else: what was there before is whole, and it may
 // be tried again when there is room.

@@ -49,7 +49,7 @@ func Restore(config Options, r Restored) error {
 		return err
 	}
 	if len(found) > 0 {
-		return fmt.Errorf("%s holds %s: %w", config.Dir, strings.Join(found, ", "), ErrUsed)
+		return fmt.Errorf("%s contains %s: %w", config.Dir, strings.Join(found, ", "), ErrUsed)
 	}
 	if err := formatRestored(config, r); err != nil {
 		for _, name := range []string{idFile, RaftFile, EventsFile, EventsDir, SnapshotsDir} {
@@ -85,7 +85,7 @@ func formatRestored(config Options, r Restored) error {
 		return err
 	}
 	if _, listed := begin.Chain.Current().Brokers[config.Name]; !listed {
-		return fmt.Errorf("the policy in the record lists no broker %s", config.Name)
+		return fmt.Errorf("broker %s is not in the restored policy", config.Name)
 	}
 	if err := dryRunRestore(state, r.Proof, config.Now()); err != nil {
 		return err
@@ -125,7 +125,7 @@ func writeEvents(log *EventLog, from *carryover.Carryover, events iter.Seq2[[]by
 		}
 		event, err := event.Decode(leaf)
 		if err != nil || event.Head().Index != state.Index() {
-			return nil, errors.Join(err, fmt.Errorf("the restore file has no valid event %d", state.Index()))
+			return nil, errors.Join(err, fmt.Errorf("event %d in the restore file is missing or invalid", state.Index()))
 		}
 		fsm.Evolve(state, event)
 		if batch = append(batch, leaf); len(batch) < restoreBatch {
@@ -145,7 +145,7 @@ func dryRunRestore(state *fsm.State, proof statement.Proof, now statement.Time) 
 		return err
 	}
 	if command.Kind != fsm.BeginEpoch {
-		return fmt.Errorf("want a restore, got a %s command", command.Kind)
+		return fmt.Errorf("expected a restore, but got a %s command", command.Kind)
 	}
 	_, err = fsm.Decide(state, command.WithRulesOf(state))
 	return err
@@ -214,7 +214,7 @@ func (f Founding) readRestore(store *raftboltdb.BoltStore) (Founding, error) {
 	}
 	proof, err := statement.ParseProof(data)
 	if err != nil {
-		return f, fmt.Errorf("the restore statement: %w", err)
+		return f, fmt.Errorf("cannot read the signed restore message: %w", err)
 	}
 	return f.restoredBy(proof)
 }

@@ -191,7 +191,7 @@ func (l *EventLog) Bundle(n, width uint64) (data []byte, path string, err error)
 	case index < l.tail:
 		return nil, l.bundlePath(n), nil
 	case index+width > l.Len():
-		return nil, "", fmt.Errorf("the event log ends at %d, before event %d", l.Len(), index+width)
+		return nil, "", fmt.Errorf("the event database ends at %d, before event %d", l.Len(), index+width)
 	}
 	values, err := l.values(bucketEvents, n*audit.Width, n*audit.Width+width)
 	size := 0

@@ -32,7 +32,7 @@ func (f sealedFile) read(offset, length int64) ([]byte, error) {
 	data := make([]byte, length)
 	_, err := f.ReadAt(data, offset)
 	if errors.Is(err, io.EOF) {
-		return nil, fmt.Errorf("%s is cut short: %w", f.Name(), ErrDamaged)
+		return nil, fmt.Errorf("%s is truncated: %w", f.Name(), ErrDamaged)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", err, ErrDamaged)

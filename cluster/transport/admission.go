@@ -23,17 +23,18 @@ import (
 // logEvery is how often the same message about one broker is logged.
 const logEvery = time.Minute
 
-// Why this broker refuses another one that holds a broker's key.
+// Why this broker refuses another one that holds a broker's key. Only the first 255 bytes reach the other broker.
 var (
-	errOtherName     = errors.New("its name or disk id does not match its identity key")
-	errCopied        = errors.New("its disk is a copy of this broker's")
-	errOtherFounding = errors.New("it was bootstrapped from another chain file, or only one of the two was restored; on the broker with the old data: pim-brokerd quarantine, then pim-brokerd restore FILE")
-	errOldEpoch      = errors.New("its data is from before a restore, or from another restore")
-	errOtherDisk     = errors.New("it came back with another disk, which lacks its earlier log and votes")
+	errOtherName     = errors.New("its name or disk ID does not match its identity key")
+	errCopied        = errors.New("its data directory is a copy of this broker's")
+	errOtherFounding = errors.New("it was bootstrapped from a different signed policy file, or only one of the two " +
+		"brokers was restored; on the broker with the old data, run pim-brokerd quarantine, then pim-brokerd restore FILE")
+	errOldEpoch  = errors.New("its data is from before a restore, or from a different restore")
+	errOtherDisk = errors.New("it came back with a different disk, without its earlier log and votes")
 )
 
 // howToRejoin is what to type on a broker that is to come back with an empty disk.
-const howToRejoin = "type pim-brokerd quarantine, then pim-brokerd join CHAINFILE"
+const howToRejoin = "run pim-brokerd quarantine, then pim-brokerd join CHAINFILE"
 
 // Admission decides which brokers this one speaks raft with: those whose key TLS has checked, on the disk that they
 // must have.
@@ -163,7 +164,7 @@ func (d *Admission) checkMembership(seat Seat, g Hello) (why error) {
 		case membership == fsm.Removed:
 			why = removedError(state.RemovedDisk(seat.Name, seat.Disk))
 		case seat.Disk == "" && len(seats) > 0:
-			why = fmt.Errorf("%s is no longer a member: on it, %s", seat.Name, howToRejoin)
+			why = fmt.Errorf("%s is no longer a member; on that broker, %s", seat.Name, howToRejoin)
 		case seat.Disk == "", membership == fsm.Voter, membership == fsm.Watching, added:
 		default:
 			why = d.notAddedError(seat, membership)
@@ -191,9 +192,9 @@ func (d *Admission) showsAddition(seat Seat, g Hello) bool {
 func removedError(r fsm.RemovedDisk, _ bool) error {
 	by := r.By
 	if by == "" {
-		by = "a policy"
+		by = "a policy change"
 	}
-	return fmt.Errorf("%s was removed by %s at %s and cannot rejoin with this disk: on it, %s", r.Name, by, r.At,
+	return fmt.Errorf("%s was removed by %s at %s and cannot rejoin with this disk; on that broker, %s", r.Name, by, r.At,
 		howToRejoin)
 }
 
@@ -203,7 +204,7 @@ func (d *Admission) notAddedError(seat Seat, membership fsm.Membership) error {
 	if membership == fsm.OtherDisk || slices.ContainsFunc(d.Seats(), func(s Seat) bool { return s.Name == seat.Name }) {
 		first = fmt.Sprintf("pim-ssh cluster remove %s, then ", seat.Name)
 	}
-	return fmt.Errorf("%s is not a member with this disk: an operator types %spim-ssh cluster add %s --disk %s", seat.Name,
+	return fmt.Errorf("%s is not a member with this disk; an operator must run %spim-ssh cluster add %s --disk %s", seat.Name,
 		first, seat.Name, seat.Disk)
 }
 
@@ -216,7 +217,7 @@ func (d *Admission) rememberDisk(name statement.BrokerName, disk statement.Disk)
 	case before == "":
 		return d.knownDisks.Add(name, disk)
 	case before != disk:
-		return fmt.Errorf("%w: put its old disk back, or on it, %s; an operator types pim-ssh cluster remove %s",
+		return fmt.Errorf("%w; put the old disk back, or on that broker, %s; an operator must run pim-ssh cluster remove %s",
 			errOtherDisk, howToRejoin, name)
 	}
 	return nil
@@ -275,7 +276,7 @@ func (d *Admission) AcceptHandshake(name statement.BrokerName, denied error, con
 // logRefused logs, at most once a minute, why this broker refuses another one.
 func (d *Admission) logRefused(name statement.BrokerName, why error) {
 	if why != nil && d.MayLog("here", name) {
-		d.log.Error("a broker is not spoken to", "broker", name, "why", why)
+		d.log.Error("refused a connection from a broker", "broker", name, "why", why)
 	}
 }
 
@@ -283,7 +284,7 @@ func (d *Admission) logRefused(name statement.BrokerName, why error) {
 func (d *Admission) recordRefusal(name statement.BrokerName, err error) {
 	var refused refusedError
 	if is := errors.As(err, &refused); is && d.MayLog("there", name) {
-		d.log.Error("another broker does not speak to this one", "broker", name, "why", refused)
+		d.log.Error("another broker refused a connection from this one", "broker", name, "why", refused)
 	} else if !is && err != nil {
 		return
 	}
@@ -322,5 +323,6 @@ func otherFoundingError(f storage.Founding) error {
 	if f.Restore == nil {
 		return errOtherFounding
 	}
-	return fmt.Errorf("%w, and this one began epoch %d; on the other: pim-brokerd quarantine, then pim-brokerd restore FILE", errOldEpoch, f.Epoch)
+	return fmt.Errorf("%w, and this broker is in epoch %d; on the other broker, run pim-brokerd quarantine, then "+
+		"pim-brokerd restore FILE", errOldEpoch, f.Epoch)
 }

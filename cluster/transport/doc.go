@@ -1,6 +1,7 @@
-// Package transport is how brokers speak raft with each other: it dials and accepts, and checks who the other side is.
+// Package transport carries raft traffic between brokers. It dials and accepts connections, and authenticates the other
+// side.
 //
-// It decides which broker may connect (its key, its disk and its cluster must be the right ones), that a message names
-// its own sender, and that a leader's clock is not ahead of most others. It never decides what is committed. Read
-// transport.go first, then admission.go, which says whom a broker talks to.
+// It checks that a connecting broker has the right key, disk ID and cluster, that each message names its real sender,
+// and that a leader's clock is not ahead of most other brokers. It never decides what is committed. Read transport.go
+// first, then admission.go, which decides which brokers are accepted.
 package transport

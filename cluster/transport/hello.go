@@ -21,7 +21,7 @@ const handshakeTimeout = 5 * time.Second
 // diskIDLength is how many hex digits a disk's id has.
 const diskIDLength = 32
 
-var errNoHello = errors.New("it sent no valid hello")
+var errNoHello = errors.New("it did not send a valid hello message")
 
 // Hello is what each side of a raft connection sends first: which founding its log goes back to, its disk, and its id
 // in raft. It holds no name, because TLS has proved one, with which the id must agree.
@@ -74,7 +74,7 @@ func (g *Hello) readStatement(r io.Reader, what string) error {
 		return err
 	}
 	if binary.BigEndian.Uint32(length[:]) > 2*statement.MaxPayload {
-		return errors.New("its statement is too long")
+		return errors.New("the signed message after its hello is too long")
 	}
 	data := make([]byte, binary.BigEndian.Uint32(length[:]))
 	if _, err := io.ReadFull(r, data); err != nil {
@@ -91,7 +91,7 @@ func (g *Hello) readStatement(r io.Reader, what string) error {
 		g.Restore = &proof
 		return nil
 	default:
-		return errors.New("its statement does not match its hello")
+		return errors.New("the signed message after its hello does not match the hello")
 	}
 }
 

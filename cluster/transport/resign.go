@@ -10,7 +10,7 @@ import (
 // abstainFor is how long a leader that resigned does not stand for election: longer than the others need to elect one.
 const abstainFor = 3 * time.Second
 
-var errResigned = errors.New("this broker has resigned as leader")
+var errResigned = errors.New("this broker has stepped down as leader")
 
 // resignation is the newest term that this broker gave up, and when.
 type resignation struct {

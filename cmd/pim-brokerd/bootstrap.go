@@ -45,7 +45,7 @@ func bootstrapCommand(words *flag.FlagSet, args []string) error {
 	fmt.Fprintf(stdout, "deployment %s, policy revision %d; %s\n", chain.Deployment(), chain.Ref().Revision, next)
 	if all := chain.Current().Brokers; len(all) > 1 {
 		fmt.Fprintf(stdout,
-			"the policy lists %d brokers: type the same on each, with the same file; %d of them must run\n",
+			"the policy lists %d brokers: run the same command with the same file on each; at least %d must be running\n",
 			len(all), len(all)/2+1)
 	}
 	return nil
@@ -59,7 +59,8 @@ func bootstrap(c config, proofs []statement.Proof, chain policy.Chain) error {
 	}
 	listed, known := chain.Current().Brokers[name]
 	if !known {
-		return fmt.Errorf("the policy lists no broker %s; add what pim-brokerd init printed and sign again", name)
+		return fmt.Errorf("broker %s is not in the policy; add the lines that pim-brokerd init printed, and sign the "+
+			"policy again", name)
 	}
 	if err := checkKeys(c, listed); err != nil {
 		return explainKeyError(name, err)
@@ -76,13 +77,13 @@ type otherKeyError struct{ which, place string }
 
 // Error names the place, which broker.yaml may have set.
 func (o otherKeyError) Error() string {
-	return fmt.Sprintf("the policy lists another %s key than that of %s", o.which, o.place)
+	return fmt.Sprintf("the %s key in the policy does not match %s", o.which, o.place)
 }
 
 // explainKeyError adds the broker's name to an error and, where the policy lists other keys, what to do.
 func explainKeyError(name statement.BrokerName, err error) error {
 	if errors.As(err, new(otherKeyError)) {
-		return fmt.Errorf("broker %s: %w; add what pim-brokerd init prints and sign again", name, err)
+		return fmt.Errorf("broker %s: %w; add the lines that pim-brokerd init prints to the policy, and sign it again", name, err)
 	}
 	return fmt.Errorf("broker %s: %w", name, err)
 }

@@ -46,11 +46,12 @@ func exportCommand(words *flag.FlagSet, args []string) error {
 	}
 	if found.RaftError != nil {
 		fmt.Fprintf(os.Stderr,
-			"pim-brokerd: cannot read raft.db, so the backup lacks events that were only there: %v\n", found.RaftError)
+			"pim-brokerd: cannot read raft.db, so any events that were stored only there are missing from the backup: %v\n", found.RaftError)
 	}
 	if found.FromRaftLog > 0 {
 		fmt.Fprintf(os.Stderr,
-			"pim-brokerd: the last %d events were only in raft.db; the backup has them, because the leader may have acknowledged them\n",
+			"pim-brokerd: the last %d events were only in raft.db; they are included in the backup, because the "+
+				"leader may have acknowledged them\n",
 			found.FromRaftLog)
 	}
 	if found.Carryover != nil {
@@ -66,7 +67,7 @@ func exportCommand(words *flag.FlagSet, args []string) error {
 func export(c config, path string, keys []age.Recipient) (audit.Signed, *storage.Salvaged, error) {
 	found, err := storage.Salvage(c.Dir)
 	if err != nil {
-		return audit.Signed{}, nil, fmt.Errorf("%w; if the broker is running, first: systemctl stop pim-brokerd", err)
+		return audit.Signed{}, nil, fmt.Errorf("%w; if the broker is running, stop it first: systemctl stop pim-brokerd", err)
 	}
 	defer found.Close()
 	log, err := signer.Open(c.Log)
@@ -123,12 +124,12 @@ func signRecord(c config, found *storage.Salvaged, log ssh.Signer) (audit.Signed
 	whole, err := backup.Verify(replay.Leaves{All: found.Events(), Checkpoint: text, Before: before,
 		Pinned: chain, Now: endOfTime, From: found.Carryover})
 	if err != nil {
-		return audit.Signed{}, fmt.Errorf("the events on this disk do not verify, so they cannot be restored: %w", err)
+		return audit.Signed{}, fmt.Errorf("the events on this disk failed verification, so they cannot be restored: %w", err)
 	}
 	for _, signed := range before {
 		if signed.Size > whole.Signed.Size {
 			return audit.Signed{},
-				fmt.Errorf("this broker signed %d events before, and its disk holds %d: events are missing",
+				fmt.Errorf("events are missing: this broker has signed %d events, but its disk contains only %d",
 					signed.Size, whole.Signed.Size)
 		}
 	}
@@ -153,7 +154,7 @@ func signedBefore(dir string, deployment statement.Hash, log ssh.Signer) ([]repl
 	}
 	signed, err := audit.Open(text, deployment, map[statement.BrokerName]statement.Key{"": own})
 	if err != nil {
-		fmt.Fprintf(os.Stderr, "pim-brokerd: the last checkpoint is damaged, so the backup is not compared with it: %v\n", err)
+		fmt.Fprintf(os.Stderr, "pim-brokerd: the last checkpoint is damaged, so the backup was not compared with it: %v\n", err)
 		return nil, nil
 	}
 	return []replay.Seen{{Signed: signed}}, nil

@@ -50,7 +50,7 @@ func initialise(out io.Writer, c config, called, address string, caType statemen
 		return err
 	}
 	if _, port, err := net.SplitHostPort(address); err != nil || port == "" {
-		return fmt.Errorf("address %q: want HOST:PORT", address)
+		return fmt.Errorf("invalid address %q: expected HOST:PORT", address)
 	}
 	listed, err := makeKeys(c.Dir, name, cmp.Or(caType, statement.Ed25519))
 	if err != nil {
@@ -60,7 +60,8 @@ func initialise(out io.Writer, c config, called, address string, caType statemen
 		return err
 	}
 	if caType != "" && listed.CA.Type() != caType.Algorithm() {
-		return fmt.Errorf("the CA key %s exists already, and is %s: to replace it, move it away and type this again", c.CA,
+		return fmt.Errorf("the CA key %s already exists and has the type %s; to replace it, move it away and run "+
+			"this command again", c.CA,
 			listed.CA.Type())
 	}
 	if listed.Log, err = openPublic(c.Log); err != nil {
@@ -78,7 +79,7 @@ func makeKeys(dir string, name statement.BrokerName, caType statement.KeyType) (
 	}
 	switch known, err := readName(dir); {
 	case err == nil && known != name:
-		return listed, fmt.Errorf("%s belongs to broker %s already", dir, known)
+		return listed, fmt.Errorf("%s already belongs to broker %s", dir, known)
 	case err != nil:
 		if err := os.WriteFile(filepath.Join(dir, nameFile), []byte(name+"\n"), 0o600); err != nil {
 			return listed, err
@@ -120,7 +121,7 @@ func readIdentity(path string) (ed25519.PrivateKey, statement.Key, error) {
 	}
 	private, isEd25519 := raw.(*ed25519.PrivateKey)
 	if !isEd25519 {
-		return nil, "", fmt.Errorf("%s: a broker's identity is an ed25519 key", path)
+		return nil, "", fmt.Errorf("%s: a broker's identity key must be an ed25519 key", path)
 	}
 	return *private, public, nil
 }

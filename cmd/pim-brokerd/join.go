@@ -47,14 +47,16 @@ func joinCommand(words *flag.FlagSet, args []string) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(stdout, "deployment %s; %s\nand an operator: pim-ssh cluster add %s --disk %s\n", chain.Deployment(), next, name, disk)
+	fmt.Fprintf(stdout, "deployment %s; %s\n"+
+		"then, as an operator: pim-ssh cluster add %s --disk %s\n", chain.Deployment(), next, name, disk)
 	return nil
 }
 
 func join(c config, name statement.BrokerName, proofs []statement.Proof, chain policy.Chain) (statement.Disk, error) {
 	listed, known := chain.Current().Brokers[name]
 	if !known {
-		return "", fmt.Errorf("the policy in the chain file lists no broker %s; add what pim-brokerd init printed, and once that revision is in force, use the file that pim-ssh policy chain -o chain writes", name)
+		return "", fmt.Errorf("broker %s is not in this signed policy file; add the lines that pim-brokerd init "+
+			"printed to the policy, and once that revision is in effect, get a new file with: pim-ssh policy chain -o chain", name)
 	}
 	if err := checkKeys(c, listed); err != nil {
 		return "", explainKeyError(name, err)
@@ -66,7 +68,7 @@ func join(c config, name statement.BrokerName, proofs []statement.Proof, chain p
 	if disk, again := storage.Joined(c.Dir); again == nil {
 		return disk, nil
 	}
-	return "", fmt.Errorf("%w: to discard this broker's data and join again, type: pim-brokerd quarantine", err)
+	return "", fmt.Errorf("%w; to set this broker's data aside and join again, first run: pim-brokerd quarantine", err)
 }
 
 // quarantineCommand moves this broker's disk aside.
@@ -77,15 +79,15 @@ func quarantineCommand(words *flag.FlagSet, args []string) error {
 	}
 	to, err := storage.Quarantine(*dir, filepath.Join(*dir, quarantineDir), clock())
 	if errors.Is(err, storage.ErrEmpty) {
-		return fmt.Errorf("%s has no broker data: nothing to move", *dir)
+		return fmt.Errorf("%s contains no broker data, so there is nothing to move", *dir)
 	}
 	if errors.Is(err, storage.ErrHeld) {
-		return fmt.Errorf("%w; first: systemctl stop pim-brokerd", err)
+		return fmt.Errorf("%w; stop the broker first: systemctl stop pim-brokerd", err)
 	}
 	if err != nil {
 		return err
 	}
 	fmt.Fprintf(stdout,
-		"moved the data to %s, and nothing was deleted; next: pim-brokerd join CHAINFILE, or pim-brokerd restore FILE\n", to)
+		"moved the data to %s; nothing was deleted; next: pim-brokerd join CHAINFILE, or pim-brokerd restore FILE\n", to)
 	return nil
 }

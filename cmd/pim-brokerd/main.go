@@ -34,7 +34,7 @@ var errUsage = errors.New("usage")
 // missingFlag is a flag that a command needs, with its argument. It is an errUsage.
 type missingFlag struct{ command, flag string }
 
-func (e *missingFlag) Error() string { return e.command + " needs " + e.flag }
+func (e *missingFlag) Error() string { return e.command + " requires " + e.flag }
 func (e *missingFlag) Unwrap() error { return errUsage }
 
 // stdout takes all results. The program fails if one was not written.
@@ -70,7 +70,7 @@ func finish(err error) int {
 func printError(err error) {
 	fmt.Fprintln(os.Stderr, "pim-brokerd:", err)
 	if errors.Is(err, fs.ErrPermission) && os.Geteuid() != 0 {
-		fmt.Fprintln(os.Stderr, "  try: the same as root (sudo)")
+		fmt.Fprintln(os.Stderr, "  try: run the same command as root (sudo)")
 	}
 }
 

@@ -25,9 +25,9 @@ type eventMetrics struct {
 func newEventMetrics() eventMetrics {
 	e := eventMetrics{
 		prometheus.NewCounterVec(prometheus.CounterOpts{Name: "pim_broker_events_total",
-			Help: "Events since this broker started. Each report in a batch counts."}, []string{"kind"}),
+			Help: "Audit log events since this broker started. Each report in a batch counts as one event."}, []string{"kind"}),
 		prometheus.NewCounterVec(prometheus.CounterOpts{Name: "pim_broker_alerts_total",
-			Help: "Alerts since this broker started."}, []string{"rule"}),
+			Help: "Alerts raised since this broker started."}, []string{"rule"}),
 	}
 	for _, kind := range event.Kinds() { // a series that begins at 1 has no increase
 		e.events.WithLabelValues(string(kind))
@@ -54,7 +54,7 @@ type timedCluster struct {
 
 func newTimedCluster(c server.Cluster) timedCluster {
 	return timedCluster{c, prometheus.NewHistogram(prometheus.HistogramOpts{Name: "pim_broker_decision_seconds",
-		Help:    "Time from a verified statement to its committed answer, on the leader.",
+		Help:    "Time from verifying a signed message to committing its result, measured on the leader.",
 		Buckets: prometheus.ExponentialBuckets(0.001, 2, 14)})}
 }
 
@@ -67,22 +67,24 @@ func (c timedCluster) Propose(ctx context.Context, command fsm.Command) (fsm.Out
 func (o *oversight) metrics(config metrics.Config, srv *server.Server, decisions timedCluster) metrics.Server {
 	node := o.node.Load()
 	scrape := func(s metrics.Scrape) {
-		s.Add("pim_broker_build_info", "The version.", 1, "version", version)
-		s.Flag("pim_broker_leader", "This broker leads.", o.Leads())
-		s.Flag("pim_broker_disk_low", "The disk is almost full.", node.Low())
+		s.Add("pim_broker_build_info", "The version of pim-brokerd.", 1, "version", version)
+		s.Flag("pim_broker_leader", "Whether this broker is the leader.", o.Leads())
+		s.Flag("pim_broker_disk_low", "Whether the disk is almost full.", node.Low())
 		if room, known := o.disk.Forecast(); known {
-			s.Add("pim_broker_disk_room_seconds", "Time until the disk is full if it fills as in the last week, in whole days.",
+			s.Add("pim_broker_disk_room_seconds", "Time until the disk is full at last week's growth rate, rounded "+
+				"to whole days.",
 				float64(room.Days())*float64(statement.Day))
-			s.Add("pim_broker_disk_growth_bytes", "By how much it fills in a day.", float64(room.PerDay))
+			s.Add("pim_broker_disk_growth_bytes", "Daily growth of disk usage.", float64(room.PerDay))
 		}
-		s.Add("pim_broker_record_first_event", "This broker holds the record from this event on.", float64(node.First()))
-		s.Flag("pim_broker_drop_failing", "This broker cannot drop events that are archived.", node.WhyNotDropped() != "")
-		s.Add("pim_broker_hosts_connected", "Hosts that this broker serves.", float64(srv.ConnectedHosts()))
-		s.Add("pim_broker_malformed_total", "Calls without a well-signed statement.", float64(srv.Malformed()))
+		s.Add("pim_broker_record_first_event", "Index of the oldest audit log event that this broker still stores.", float64(node.First()))
+		s.Flag("pim_broker_drop_failing", "Whether this broker is failing to drop archived events.", node.WhyNotDropped() != "")
+		s.Add("pim_broker_hosts_connected", "Hosts connected to this broker.", float64(srv.ConnectedHosts()))
+		s.Add("pim_broker_malformed_total", "API calls that were malformed or had an invalid signature.", float64(srv.Malformed()))
 		s.Add("pim_broker_signatures_total", "Signatures verified.", float64(statement.Verifications()))
 		_ = node.ReadStaleUnsynced(func(state *fsm.State) { scrapeState(s, state) }) // a failed node is about to stop
 		for name, failing := range srv.FailingIssuers() {
-			s.Flag("pim_broker_issuer_failing", "The leader's last fetch of the issuer's keys failed.", failing, "issuer", string(name))
+			s.Flag("pim_broker_issuer_failing", "Whether the leader's last attempt to fetch the identity provider's "+
+				"keys failed.", failing, "issuer", string(name))
 		}
 		o.scrapeHosts(s, srv)
 		o.scrapeAlerts(s)
@@ -111,17 +113,17 @@ func scrapeState(s metrics.Scrape, state *fsm.State) {
 			enforcing, findings = enforcing+1, findings+float64(min(h.Readiness.Items, 1))
 		}
 	}
-	s.Add("pim_broker_record_events", "Events in the record.", float64(state.Index()))
+	s.Add("pim_broker_record_events", "Events in the audit log.", float64(state.Index()))
 	s.Add("pim_broker_policy_expiry_timestamp_seconds", "When the policy expires.",
 		float64(state.Chain().Current().Expires))
-	s.Add("pim_broker_requests_pending", "Requests that wait for approval.", pending)
-	s.Add("pim_broker_oldest_request_seconds", "How long the oldest of them has waited.", oldest)
-	s.Add("pim_broker_grants_active", "Open windows.", active)
-	s.Add("pim_broker_reviews_open", "Grants and entries that wait for a review.",
+	s.Add("pim_broker_requests_pending", "Requests waiting for approval.", pending)
+	s.Add("pim_broker_oldest_request_seconds", "How long the oldest pending request has been waiting.", oldest)
+	s.Add("pim_broker_grants_active", "Active grants.", active)
+	s.Add("pim_broker_reviews_open", "Grants, break-glass sessions and console sessions waiting for review.",
 		float64(len(state.Reviews())+len(state.Entries())))
-	s.Add("pim_broker_hosts_enrolled", "Hosts of the deployment.", float64(len(hosts)))
-	s.Add("pim_broker_hosts_enforcing", "Hosts that enforce, by their last report.", enforcing)
-	s.Add("pim_broker_hosts_with_findings", "Enforcing hosts with findings.", findings)
+	s.Add("pim_broker_hosts_enrolled", "Enrolled hosts.", float64(len(hosts)))
+	s.Add("pim_broker_hosts_enforcing", "Hosts in enforce mode, according to their last report.", enforcing)
+	s.Add("pim_broker_hosts_with_findings", "Hosts in enforce mode that have findings.", findings)
 }
 
 // scrapeHosts adds what hosts say about themselves to any broker.
@@ -145,9 +147,9 @@ func (o *oversight) scrapeHosts(s metrics.Scrape, srv *server.Server) {
 			granting++
 		}
 	}
-	s.Add("pim_broker_hosts_granting", "Hosts that report that they would start a grant now.", granting)
+	s.Add("pim_broker_hosts_granting", "Hosts that report that they are ready to start a grant.", granting)
 	for id, n := range refusing {
-		s.Add("pim_broker_hosts_refusing", "Hosts that would refuse a grant now, by the first cause.", n, "id", id)
+		s.Add("pim_broker_hosts_refusing", "Hosts that would currently refuse a grant, by primary cause.", n, "id", id)
 	}
 }
 
@@ -161,11 +163,11 @@ func (o *oversight) scrapeAlerts(s metrics.Scrape) {
 		}
 	})
 	for severity, n := range open {
-		s.Add("pim_broker_alerts_open", "Alerts that nobody has acknowledged.", n, "severity", string(severity))
+		s.Add("pim_broker_alerts_open", "Unacknowledged alerts.", n, "severity", string(severity))
 	}
 	for name, d := range o.notifier.Deliveries() {
-		s.Add("pim_broker_notify_sent_total", "Messages delivered.", float64(d.Sent), "address", name)
-		s.Add("pim_broker_notify_given_up_total", "Messages never delivered.", float64(d.Lost), "address", name)
-		s.Flag("pim_broker_notify_failing", "The last attempt failed.", d.Error != "", "address", name)
+		s.Add("pim_broker_notify_sent_total", "Notifications delivered.", float64(d.Sent), "address", name)
+		s.Add("pim_broker_notify_given_up_total", "Notifications dropped because they could not be delivered.", float64(d.Lost), "address", name)
+		s.Flag("pim_broker_notify_failing", "Whether the last delivery attempt failed.", d.Error != "", "address", name)
 	}
 }

@@ -37,7 +37,7 @@ func newOversight(m *member, credentials string) *oversight {
 	o.history = history.Runner{History: history.New(node, o.tell), File: filepath.Join(m.config.Dir, historyFile),
 		Cluster: node, Others: m.othersHistories, Now: clock, Log: m.log}
 	if err := o.history.Load(o.history.File); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		m.log.Warn("cannot use the history file; making it again", "error", err)
+		m.log.Warn("cannot use the history file; rebuilding it", "error", err)
 	}
 	o.notifier = notify.New(notify.Config{Addresses: m.config.Notify, Feeds: m.config.Feed, Credentials: credentials,
 		File: filepath.Join(m.config.Dir, cursorsFile), History: o.history.History, Cluster: m, Now: clock, Log: m.log})

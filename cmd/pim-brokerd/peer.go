@@ -70,18 +70,19 @@ func (m *member) identify(conn net.Conn) (statement.BrokerName, error) {
 				return name, nil
 			default:
 				return name,
-					fmt.Errorf("policy %d lists no broker %s with this key: a steward must sign the lines that pim-brokerd init prints", newest, name)
+					fmt.Errorf("policy revision %d does not list broker %s with this key; a steward must sign a "+
+						"policy with the lines that pim-brokerd init prints", newest, name)
 			}
 		}
 	}
-	return "", errors.New("no policy lists that key")
+	return "", errors.New("that key is not in any policy revision")
 }
 
 // listedBroker finds another broker in the policy.
 func (m *member) listedBroker(name statement.BrokerName) (policy.Broker, error) {
 	listed, known := m.listed()[name]
 	if !known {
-		return policy.Broker{}, fmt.Errorf("the policy lists no broker %s", name)
+		return policy.Broker{}, fmt.Errorf("broker %s is not in the policy", name)
 	}
 	return listed, nil
 }
@@ -172,7 +173,7 @@ func (m *member) Leader(ctx context.Context) (policy.Broker, bool, error) {
 		case <-retry.C:
 		case <-ctx.Done():
 			return policy.Broker{}, false, broker.Refusef(broker.Unavailable, "try again in a moment",
-				"no broker leads: %w", errors.Join(fsm.ErrNotLeader, ctx.Err()))
+				"the cluster has no leader: %w", errors.Join(fsm.ErrNotLeader, ctx.Err()))
 		}
 	}
 }

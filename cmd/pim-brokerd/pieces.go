@@ -16,8 +16,8 @@ func (m *member) openPieces() *chunks.Store {
 	store, err := chunks.Open(chunks.Config{Dir: filepath.Join(m.config.Dir, piecesDir), Limits: m.config.Recordings,
 		Now: clock, Log: m.log})
 	if err != nil {
-		m.log.Error("this broker takes no recordings", "error", err, "hint",
-			"repair that directory or move it away, then: systemctl restart pim-brokerd")
+		m.log.Error("this broker cannot store session recordings", "error", err, "hint",
+			"repair that directory or move it away, then run: systemctl restart pim-brokerd")
 	}
 	return store
 }
@@ -32,13 +32,13 @@ func (m *member) scrapePieces(s metrics.Scrape, srv *server.Server, used map[str
 		usage = m.pieces.Usage()
 	}
 	used["recordings"] = 1 - float64(usage.Room)/float64(max(1, usage.Used+usage.Room))
-	s.Add("pim_broker_recordings_bytes", "What recordings take on this disk.", float64(usage.Used))
-	s.Add("pim_broker_recordings_room_bytes", "What recordings may still take.", float64(usage.Room))
-	s.Add("pim_broker_pieces_stored_total", "Pieces of recordings that were stored.", float64(usage.Stored))
-	s.Add("pim_broker_pieces_damaged_total", "Reads that met damage in a file of recordings.", float64(usage.Damaged))
+	s.Add("pim_broker_recordings_bytes", "Disk space used by recordings.", float64(usage.Used))
+	s.Add("pim_broker_recordings_room_bytes", "Disk space still available for recordings.", float64(usage.Room))
+	s.Add("pim_broker_pieces_stored_total", "Recording chunks stored.", float64(usage.Stored))
+	s.Add("pim_broker_pieces_damaged_total", "Reads that found damage in a recording file.", float64(usage.Damaged))
 	for name, behind := range srv.PiecesBehind() {
 		s.Add("pim_broker_pieces_behind_bytes",
-			"What is left to copy of another broker's journals of pieces; -1 if it does not answer.",
+			"Bytes of another broker's chunk journal that are still to be copied, or -1 if that broker is not responding.",
 			float64(behind), "broker", string(name))
 	}
 }

@@ -60,5 +60,7 @@ func withAdvice(err error) error {
 	if !errors.Is(err, storage.ErrDamaged) {
 		return err
 	}
-	return fmt.Errorf("%w; if other brokers run, type pim-brokerd quarantine, then pim-brokerd join CHAINFILE; if this is the only broker, type pim-brokerd export FILE --to KEY, or take the last backup, then pim-ssh cluster restore FILE --identity KEYFILE --why TEXT", err)
+	return fmt.Errorf("%w; if other brokers are running, run pim-brokerd quarantine, then pim-brokerd join "+
+		"CHAINFILE; if this is the only broker, run pim-brokerd export FILE --to KEY or use the latest backup, then "+
+		"run pim-ssh cluster restore FILE --identity KEYFILE --why TEXT", err)
 }

@@ -39,21 +39,21 @@ func restoreCommand(words *flag.FlagSet, args []string) error {
 		return err
 	}
 	if _, err := os.ReadDir(filepath.Join(*archive, "tile")); *archive != "" && err != nil {
-		return fmt.Errorf("--archive: %w; name the directory of the archive, or a copy of it", err)
+		return fmt.Errorf("--archive: %w; give the archive directory, or a copy of it", err)
 	}
 	body, brokers, err := restore(c, files[0], *archive)
 	if errors.Is(err, storage.ErrUsed) {
-		return fmt.Errorf("%w; move the old disk aside first: pim-brokerd quarantine", err)
+		return fmt.Errorf("%w; move the old data aside first: pim-brokerd quarantine", err)
 	}
 	if err != nil {
 		return fmt.Errorf("%s: %w", files[0], err)
 	}
 	fmt.Fprintf(stdout,
-		"epoch %d begins with %d events, by %s: %s; next: systemctl start pim-brokerd\n", body.Epoch, body.Size,
+		"epoch %d begins with %d events, restored by %s: %s; next: systemctl start pim-brokerd\n", body.Epoch, body.Size,
 		body.Person, body.Why)
 	if brokers > 1 {
 		fmt.Fprintf(stdout,
-			"the policy lists %d brokers: type the same on each, with the same file; %d of them must run\n",
+			"the policy lists %d brokers: run the same command with the same file on each; at least %d must be running\n",
 			brokers, brokers/2+1)
 	}
 	return nil
@@ -115,7 +115,8 @@ func openRestoreFile(file *os.File, key age.Identity) (storage.Restored, error) 
 	}
 	head, entries, err := backup.Open(file, backup.Restore, key)
 	if errors.Is(err, backup.ErrKey) {
-		err = errors.New("this broker cannot decrypt the file: the file's policy does not list this broker's identity key")
+		err = errors.New("this broker cannot decrypt the file, because its identity key is not in the policy that " +
+			"the file was created for")
 	}
 	if err != nil {
 		return storage.Restored{}, err
@@ -150,7 +151,7 @@ func checkRestore(file storage.Restored) (statement.Restore, *fsm.State, error) 
 		return none, nil, err
 	}
 	if head, _ := tree.Head(tree.Size()); head != body.RestoredHead() {
-		return none, nil, fmt.Errorf("it holds %d events with root %s, and %s signed %d with root %s", head.Size,
+		return none, nil, fmt.Errorf("the file contains %d events with root %s, but %s signed %d events with root %s", head.Size,
 			head.Root, body.Person, body.Size, body.Root)
 	}
 	return body, log.State(), nil
@@ -169,7 +170,7 @@ func checkedEntries(from tiles.Edge, entries iter.Seq2[[]byte, error], head stat
 			}
 		}
 		if own, _ := tree.Head(tree.Size()); own != head {
-			yield(nil, errors.New("the file changed while it was read"))
+			yield(nil, errors.New("the file changed while it was being read"))
 		}
 	}
 }

@@ -26,7 +26,8 @@ func checkEpochIsNew(dir string, proof statement.Proof, epoch uint64) error {
 	if epoch > newest || epoch == newest && !another {
 		return nil
 	}
-	return fmt.Errorf("it begins epoch %d, and this broker has been in epoch %d already; sign it again: pim-ssh cluster restore BACKUP --epoch %d", epoch, newest, newest+1)
+	return fmt.Errorf("this restore starts epoch %d, but this broker has already been in epoch %d; sign it again: "+
+		"pim-ssh cluster restore BACKUP --epoch %d", epoch, newest, newest+1)
 }
 
 // newestEpoch returns the highest epoch in this broker's record and in those that were moved aside.

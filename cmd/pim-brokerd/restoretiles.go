@@ -44,9 +44,9 @@ func copyOldTiles(dir, archive string, edge tiles.Edge) error {
 		}
 	}
 	if missing > 0 {
-		fmt.Fprintf(os.Stderr, "pim-brokerd: tiles of archived events are missing or altered: %d, first %s; "+
-			"audits and backups need them. Unless another broker has them, restore with --archive DIR, "+
-			"or later copy the archive's tile directory, without entries, into %s\n", missing, first, record)
+		fmt.Fprintf(os.Stderr, "pim-brokerd: hash tiles of archived events are missing or altered (%d, starting with "+
+			"%s). Audits and backups require them. If no other broker has them, restore with --archive DIR, or later "+
+			"copy the archive's tile directory, without its entries subdirectory, into %s\n", missing, first, record)
 	}
 	return nil
 }

@@ -13,7 +13,7 @@ const startLine = "systemctl enable --now pim-brokerd"
 // checkStart refuses --start with --dir, before anything is written: the unit takes its directory from broker.yaml.
 func checkStart(start bool, dir string) error {
 	if start && dir != brokerDir {
-		return errors.New("--start and --dir exclude each other: name the directory in broker.yaml, then: " + startLine)
+		return errors.New("--start and --dir cannot be used together; set dir in broker.yaml, then run: " + startLine)
 	}
 	return nil
 }
@@ -25,7 +25,7 @@ func startOrHint(start bool) (string, error) {
 	}
 	words := strings.Fields(startLine)
 	if out, err := exec.Command(words[0], words[1:]...).CombinedOutput(); err != nil {
-		return "", fmt.Errorf("the broker's disk is ready, but %s failed (%w): %s; see: journalctl -u pim-brokerd",
+		return "", fmt.Errorf("the broker's data is ready, but %s failed (%w): %s; see: journalctl -u pim-brokerd",
 			startLine, err, strings.TrimSpace(string(out)))
 	}
 	return "pim-brokerd is started and enabled", nil

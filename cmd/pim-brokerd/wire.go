@@ -81,7 +81,8 @@ type secrets struct {
 
 func readSecrets(c config) (secrets, error) {
 	if info, err := os.Stat(c.Dir); err != nil || info.Mode().Perm()&0o077 != 0 {
-		return secrets{}, errors.Join(err, fmt.Errorf("%s must be a directory that only its owner can access; type: chmod 700 %s", c.Dir, c.Dir))
+		return secrets{}, errors.Join(err, fmt.Errorf("%s must be a directory that only its owner can access; run: "+
+			"chmod 700 %s", c.Dir, c.Dir))
 	}
 	private, identity, err := readIdentity(filepath.Join(c.Dir, identityFile))
 	if err != nil {
@@ -132,7 +133,8 @@ func serve(ctx context.Context, c config, listener net.Listener, ready func() er
 		Network: transport.Network{Listener: m.front.Raft(), Dial: m.dial, Identify: m.identify, Peers: m},
 	})
 	if errors.Is(err, storage.ErrEmpty) {
-		return fmt.Errorf("%w; type: pim-brokerd bootstrap CHAINFILE, or pim-brokerd join CHAINFILE where a cluster exists", err)
+		return fmt.Errorf("%w; run pim-brokerd bootstrap CHAINFILE to start a new cluster, or pim-brokerd join "+
+			"CHAINFILE to join an existing one", err)
 	}
 	if err != nil {
 		return withAdvice(err)
@@ -221,11 +223,11 @@ func (m *member) announce(ctx context.Context, node *cluster.Node, ready func() 
 	ca, _ := statement.KeyOf(m.secrets.ca.PublicKey())
 	log, _ := statement.KeyOf(m.secrets.log.PublicKey())
 	if listed.Identity != m.secrets.identity || listed.CA != ca || listed.Log != log {
-		m.log.Error("the policy lists other keys for this broker", "broker", m.name, "hint",
+		m.log.Error("this broker's keys do not match the ones in the policy", "broker", m.name, "hint",
 			"a steward must sign a policy with the lines that pim-brokerd init prints")
 	}
 	if err != nil {
-		m.log.Warn("serving, but no majority of the brokers is there yet", "broker", m.name, "error", err,
+		m.log.Warn("listening, but a majority of the brokers is not reachable yet", "broker", m.name, "error", err,
 			"hint", m.waitingHint(node))
 	}
 	m.log.Info("ready", "broker", m.name, "address", m.front.HTTP().Addr(), "deployment", chain.Deployment(), "policy",
@@ -238,7 +240,7 @@ func (m *member) waitingHint(node *cluster.Node) string {
 	for name, refusal := range node.Refusals() {
 		return fmt.Sprintf("%s says: %s", name, refusal.Why)
 	}
-	return "start the other brokers; each needs pim-brokerd bootstrap, or restore, with the same file"
+	return "start the other brokers; each must be bootstrapped or restored from the same file"
 }
 
 // reportStatus shows in `systemctl status` who leads, as far as this broker knows.
@@ -264,6 +266,7 @@ func (m *member) reportStatus(ctx context.Context) {
 	}
 }
 
+// statusOf returns the unit's StatusText. Scripts compare it with "leads" to find the leader, so its words stay.
 func statusOf(own, leader statement.BrokerName, refusals map[statement.BrokerName]transport.Refusal) string {
 	status := "follows " + string(leader)
 	switch leader {

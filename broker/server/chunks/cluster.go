@@ -51,8 +51,8 @@ func (c *Cluster) Put(ctx context.Context, piece Verified) error {
 		}
 		failed = fmt.Errorf("%s: %w", names[at], err)
 	}
-	return broker.Refusef(broker.Unavailable, "an operator finds the cause with pim-ssh cluster status",
-		"no second broker took the piece: %v", failed)
+	return broker.Refusef(broker.Unavailable, "ask an operator to find the cause with: pim-ssh cluster status",
+		"the recording chunk could not be stored on a second broker: %v", failed)
 }
 
 // Recordings returns one page of the recordings that any broker has.
@@ -90,7 +90,7 @@ func (c *Cluster) Pieces(ctx context.Context, r api.Recording, after api.PieceKe
 	}
 	all := merge(lists, func(a, b api.StoredPiece) int { return a.Key.Compare(b.Key) })
 	if err := c.Store.putCopies(r, all.items); err != nil {
-		c.Store.config.Log.Warn("cannot store pieces that other brokers have", "recording", r, "error", err)
+		c.Store.config.Log.Warn("cannot store recording chunks copied from other brokers", "recording", r, "error", err)
 	}
 	return api.Pieces{Pieces: all.items, More: all.more, Unanswered: unanswered}, err
 }
@@ -118,8 +118,8 @@ func askAll[P api.Recordings | api.Pieces](ctx context.Context, c *Cluster, here
 	ask(c.Name, here)
 	asking.Wait()
 	if len(pages) == 0 {
-		return nil, nil, broker.Refusef(broker.Unavailable, "an operator finds the cause in the brokers' journals",
-			"no broker could read its recordings: %v", err)
+		return nil, nil, broker.Refusef(broker.Unavailable, "ask an operator to check the brokers' journals for the cause",
+			"none of the brokers could read its recordings: %v", err)
 	}
 	slices.Sort(unanswered)
 	return pages, unanswered, nil

@@ -1,15 +1,16 @@
-// Package chunks keeps the pieces of recordings on brokers' disks, outside raft.
+// Package chunks stores the encrypted chunks of session recordings on the brokers' disks, outside raft.
 //
 // A Store is one broker's directory:
 //
-//	days/DAY/HOST/GRANT/SECONDS.ID   a recording, one piece a line; the host says on which day it began
-//	grants/GRANT/DAY/HOST            empty: that folder of days/ exists
-//	journal/DAY.RANDOM               one line for each piece that was received on that day, by the brokers' clocks
-//	keep.json, copied.json           how long pieces are kept, and how far other brokers' journals are copied
+//	days/DAY/HOST/GRANT/SECONDS.ID   one recording, one chunk per line; DAY is the start date that the host reported
+//	grants/GRANT/DAY/HOST            an empty file that marks the matching folder in days/
+//	journal/DAY.RANDOM               one line for each chunk received on that day, by the brokers' clocks
+//	keep.json, copied.json           the retention period, and how far other brokers' journals have been copied
 //
-// Lists read only the folders of their answer. Expiry and repair read the journals, so their work follows what
-// arrives and what leaves, and no time in a header has a part in them.
+// A listing reads only the folders that it returns. Expiry and repair read the journals, so their cost depends on what
+// was added or removed, and they never rely on a time in a chunk's header.
 //
-// A Cluster is a Store with the other brokers: it puts a piece on two disks, answers for all, and copies what is
-// missing. Nothing here gives access or is believed: readers verify pieces against the record.
+// A Cluster combines a Store with the other brokers. It writes each chunk to two disks, answers queries from all of
+// them, and copies missing chunks. Nothing here grants access or is trusted: readers verify chunks against their hashes
+// in the audit log. Read store.go first, then cluster.go.
 package chunks

@@ -113,7 +113,7 @@ func (s *Store) forgetIdle() {
 
 func (s *Store) noteDamage(path string) {
 	s.damaged.Add(1)
-	s.config.Log.Warn("a file of recordings has a torn or damaged line; its other lines are used", "file", path)
+	s.config.Log.Warn("a recording file has an incomplete or damaged line; using the remaining lines", "file", path)
 }
 
 func (f *file) find(key api.PieceKey) (at int, found bool) {

@@ -35,7 +35,7 @@ func (s *Size) UnmarshalText(text []byte) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("size %.40q: want a whole number and MiB, GiB or TiB, such as 500GiB", text)
+	return fmt.Errorf("invalid size %.40q: expected a whole number followed by MiB, GiB or TiB, such as 500GiB", text)
 }
 
 const (
@@ -88,14 +88,15 @@ func (s *Store) checkRoom(cost int64, host statement.HostName) error {
 	u := s.Usage()
 	if cost > u.Room {
 		return broker.Refusef(broker.Unavailable, "give the broker a larger disk, or raise recordings.quota in broker.yaml",
-			"this broker has no room for recordings: they take %d MiB", u.Used>>20)
+			"this broker has no space left for recordings, which already use %d MiB", u.Used>>20)
 	}
 	if host == "" {
 		return nil
 	}
 	share, hint := int(cmp.Or(s.config.Limits.HostShare, 1<<30)), "raise recordings.host_share in broker.yaml"
 	if u.Room < u.Used/4 {
-		cost, hint = cost*tightFactor, "shares are smaller while the room for recordings is almost used: make more"
+		cost, hint = cost*tightFactor, "each host's share is reduced while space for recordings is almost full; add "+
+			"disk space or raise recordings.quota"
 	}
 	s.sharesMu.Lock()
 	defer s.sharesMu.Unlock()
@@ -103,7 +104,7 @@ func (s *Store) checkRoom(cost int64, host statement.HostName) error {
 		s.shares[host] = rate.NewLimiter(rate.Limit(share)/rate.Limit(statement.Day), share)
 	}
 	if !s.shares[host].AllowN(s.config.Now().Std(), min(int(cost), share)) {
-		return broker.Refusef(broker.Unavailable, hint, "%s has used its share of the room for recordings", host)
+		return broker.Refusef(broker.Unavailable, hint, "%s has used up its share of the space for recordings", host)
 	}
 	return nil
 }

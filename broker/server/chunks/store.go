@@ -54,7 +54,7 @@ func Open(config Config) (*Store, error) {
 	}
 	err := s.journals.open(filepath.Join(config.Dir, "journal"))
 	if err = cmp.Or(err, atomicfile.SyncDir(config.Dir), atomicfile.SyncDir(filepath.Dir(config.Dir))); err != nil {
-		return nil, fmt.Errorf("cannot open the recordings: %w", err)
+		return nil, fmt.Errorf("cannot open the recordings directory: %w", err)
 	}
 	return s, nil
 }
@@ -98,7 +98,7 @@ func (s *Store) Put(piece Verified) error {
 			return syncFile(f.path) // the process that wrote it may have been killed before its sync
 		}
 		if len(f.pieces) >= maxPieces {
-			return broker.Refusef(broker.Invalid, "", "recording %s has %d pieces, and takes no more", r.ID, len(f.pieces))
+			return broker.Refusef(broker.Invalid, "", "recording %s has reached the limit of %d chunks", r.ID, len(f.pieces))
 		}
 		cost := f.cost(piece)
 		if err := s.checkRoom(cost, r.Host); err != nil {
@@ -121,7 +121,7 @@ func (s *Store) putCopies(r api.Recording, copies []api.StoredPiece) error {
 			}
 			piece, err := verify(c.Piece)
 			if err != nil || piece.key != c.Key || api.RecordingOf(piece.Header) != r {
-				s.config.Log.Warn("another broker offered a false piece", "recording", r, "number", c.Key.Number, "error", err)
+				s.config.Log.Warn("another broker sent an invalid recording chunk", "recording", r, "number", c.Key.Number, "error", err)
 				continue
 			}
 			piece.received, seen[c.Key] = min(c.Received, s.arrival()), true

@@ -30,7 +30,7 @@ const (
 func (r *Publisher) Release(ctx context.Context, size uint64) error {
 	newest := r.newest.Load()
 	if newest == nil || newest.Size <= size {
-		return errors.New("they are not published yet")
+		return errors.New("the events have not been published yet")
 	}
 	dirs := map[string]bool{".": true}
 	for name := range tiles.FullTiles(r.Events.First(), size) {
@@ -134,7 +134,7 @@ func (r *Publisher) fetchTile(name string, check func([]byte) error) ([]byte, er
 		}
 	}
 	return nil, broker.Refusef(broker.Unavailable, "ask an operator to copy the archive's tiles into "+r.Dir,
-		"%s is missing or damaged here, and no other broker has sent it", name)
+		"%s is missing or damaged on this broker, and no other broker could provide it", name)
 }
 
 // FetchOldTiles gets the old tiles that this broker lacks from the others, until ctx ends.
@@ -153,8 +153,8 @@ func (r *Publisher) FetchOldTiles(ctx context.Context) {
 		if err := r.fetchMissing(ctx, complete, first); err == nil {
 			complete, pause = first, oldTilesEvery
 		} else if pause = min(2*pause, oldTilesRetry); pause == oldTilesRetry {
-			r.Log.Warn("old checkpoints cannot be verified with this broker", "error", err,
-				"hint", "copy the archive's tile directory, without entries, into "+r.Dir)
+			r.Log.Warn("this broker lacks the tiles that are needed to verify old checkpoints", "error", err,
+				"hint", "copy the archive's tile directory, without its entries subdirectory, into "+r.Dir)
 		}
 	}
 }

@@ -1,5 +1,5 @@
-// Package publish writes a broker's audit log as files that nobody can change unnoticed: the tiles of a Merkle tree,
-// and a signed checkpoint over them.
+// Package publish writes a broker's audit log as tamper-evident files: the tiles of a Merkle tree, and a signed
+// checkpoint that covers them.
 //
-// It follows committed events in the background, so a failure here blocks no decision. Read publisher.go first.
+// It follows committed events in the background, so a failure here never blocks a decision. Read publisher.go first.
 package publish

@@ -85,7 +85,7 @@ func (r *Publisher) Run(ctx context.Context) {
 			pause = min(max(pause, 50*time.Since(begun)), publishBusy)
 		}
 		if err != nil {
-			r.Log.Error("THE RECORD IS NOT PUBLISHED", "error", err)
+			r.Log.Error("cannot publish the audit log", "error", err)
 			grown, pause = nil, publishRetry
 		}
 		if r.newest.Load() == nil {
@@ -139,7 +139,7 @@ func (r *Publisher) grow(size uint64) error {
 	before := r.head
 	err := r.growTo(size)
 	if err != nil && before.Size > 0 {
-		r.Log.Warn("the record's files are damaged; rebuilding them from the event log", "error", err)
+		r.Log.Warn("the published audit log files are damaged; rebuilding them from the event database", "error", err)
 		err = errors.Join(r.clear(), r.growTo(size))
 	}
 	return err
@@ -150,7 +150,7 @@ func (r *Publisher) grow(size uint64) error {
 func (r *Publisher) restore(signed statement.LogHead) error {
 	last, _, err := r.Events.Events(signed.Size-1, 1)
 	if err == nil && len(last) == 0 {
-		err = fmt.Errorf("this broker signed a checkpoint of %d events, but the event log has fewer: %w", signed.Size,
+		err = fmt.Errorf("this broker signed a checkpoint of %d events, but its event database has fewer: %w", signed.Size,
 			audit.ErrShrunk)
 	}
 	if err != nil || r.head == signed {
@@ -191,7 +191,7 @@ func (r *Publisher) load(deployment statement.Hash) error {
 	case errors.Is(err, fs.ErrNotExist) && r.newest.Load() == nil: // a new broker
 		return r.clear()
 	case err != nil:
-		r.Log.Warn("the record's files are damaged; rebuilding them from the event log", "dir", r.Dir, "error", err)
+		r.Log.Warn("the published audit log files are damaged; rebuilding them from the event database", "dir", r.Dir, "error", err)
 		return r.clear()
 	}
 	return r.removeLeftovers()
@@ -217,7 +217,7 @@ func (r *Publisher) growTo(size uint64) error {
 			return err
 		}
 		if r.head == before {
-			return fmt.Errorf("the event log ends at %d, before event %d", before.Size, size)
+			return fmt.Errorf("the event database ends at %d, before event %d", before.Size, size)
 		}
 		if before == begun {
 			continue // the checkpoint is over them
@@ -313,7 +313,7 @@ func (r *Publisher) read(path string, ask bool) ([]byte, error) {
 	newest := r.newest.Load()
 	switch {
 	case newest == nil:
-		return nil, fmt.Errorf("nothing is published yet: %w", fs.ErrNotExist)
+		return nil, fmt.Errorf("the audit log has not been published yet: %w", fs.ErrNotExist)
 	case path == audit.PathCheckpoint:
 		return newest.Text, nil
 	}
@@ -321,7 +321,7 @@ func (r *Publisher) read(path string, ask bool) ([]byte, error) {
 		return nil, fmt.Errorf("%w: %w", err, fs.ErrNotExist)
 	}
 	if first := r.Events.First(); newest.Size <= first {
-		return nil, broker.Refusef(broker.Unavailable, "try again in a moment", "this broker's record is catching up")
+		return nil, broker.Refusef(broker.Unavailable, "try again in a moment", "this broker's audit log is still catching up")
 	} else if tiles.IsBefore(first, path) {
 		return r.withOldTiles(newest.LogHead, r.ReadOwn, ask)(path)
 	}
@@ -347,9 +347,9 @@ func (r *Publisher) read(path string, ask bool) ([]byte, error) {
 // markDamaged has all files written again, and refuses the one that was read.
 func (r *Publisher) markDamaged(err error) error {
 	if !r.damaged.Swap(true) {
-		r.Log.Warn("the record's files are damaged; rebuilding them from the event log", "dir", r.Dir, "error", err)
+		r.Log.Warn("the published audit log files are damaged; rebuilding them from the event database", "dir", r.Dir, "error", err)
 	}
-	return broker.Refusef(broker.Unavailable, "try again in a moment", "this broker's record is being repaired: %w",
+	return broker.Refusef(broker.Unavailable, "try again in a moment", "this broker's audit log is being repaired: %w",
 		err)
 }
 

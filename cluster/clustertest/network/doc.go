@@ -1,5 +1,5 @@
-// Package network is a network between the brokers of a test: in memory, on the clock of testing/synctest, with links
-// that are cut, slow or lossy one by one.
+// Package network simulates the network between brokers in a test. It runs in memory on the clock of testing/synctest,
+// and each link can be cut, slowed down or made lossy.
 //
-// It decides when bytes arrive, and never looks into them. Test code only. Read network.go.
+// It decides when bytes arrive and never inspects them. Only tests use it. Read network.go.
 package network

@@ -1,8 +1,5 @@
-// Package forecast says in how many days a broker's disk is full, if its file system goes on filling as in the last
-// week.
+// Package forecast estimates how many days remain until a broker's disk is full, at the growth rate of the last week.
 //
-// It looks at the whole file system, because the broker stops granting whoever has filled it. It frees nothing and
-// refuses nothing: package storage knows when the disk is almost full.
-//
-// forecast.go is the whole package.
+// It measures the whole file system, because the broker stops granting access no matter which program filled it. It
+// never frees space or refuses a write: package storage handles a disk that is almost full. Read forecast.go.
 package forecast

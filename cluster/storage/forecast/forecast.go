@@ -69,7 +69,7 @@ func Open(dir string, now func() statement.Time) *Disk {
 func (d *Disk) Run(ctx context.Context, log *slog.Logger) {
 	for {
 		if err := d.takeSample(); err != nil {
-			log.Warn("cannot note how much of the disk is used; the days of room may be wrong after a restart", "error", err)
+			log.Warn("cannot save disk usage; the forecast of when the disk will be full may be wrong after a restart", "error", err)
 		}
 		select {
 		case <-ctx.Done():

@@ -1,4 +1,4 @@
-// Package metrics serves a daemon's Prometheus metrics, /healthz and /readyz on an address of their own.
+// Package metrics serves a daemon's Prometheus metrics, /healthz and /readyz on a separate address.
 //
-// It asks for no authentication, so no metric names a person, a host or a request.
+// The endpoint has no authentication, so a metric never names a user, a host or a request. Read server.go first.
 package metrics

@@ -89,7 +89,7 @@ func Serve(ctx context.Context, listen string, certificate *tls.Certificate, han
 		return server.ServeTLS(listener, "", "")
 	}
 	if !listener.Addr().(*net.TCPAddr).IP.IsLoopback() {
-		return errors.New("an address beyond loopback needs TLS: add cert and key, or listen at 127.0.0.1")
+		return errors.New("a non-loopback address requires TLS: set cert and key, or listen on 127.0.0.1")
 	}
 	return server.Serve(listener)
 }

@@ -3,7 +3,7 @@ package program
 import "golang.org/x/sys/unix"
 
 // LimitHelp describes a daemon's metric of its limits, of which the disk is one.
-const LimitHelp = "How much of a limit is used, from 0 to 1: by all together, or by the person or host that uses most."
+const LimitHelp = "Fraction of a limit that is in use, from 0 to 1: in total, or by the user or host that uses the most."
 
 // DiskUsed returns how much of the disk with a directory is used, from 0 to 1: of its blocks or inodes, whichever is
 // more.

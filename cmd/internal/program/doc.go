@@ -1,3 +1,7 @@
-// Package program is what every program of pim-ssh needs in order to be one: the commit that it was built from, a
-// standard output that remembers a failed write, a log for the journal, and a strict reader of YAML settings.
+// Package program has the plumbing that pim-ssh's programs share: the daemons' command line (commandline.go), the
+// reader of YAML settings (settings.go), logging to the journal (journal.go), the commit that a program was built from
+// (commit.go), and a standard output that remembers a failed write (output.go).
+//
+// It makes no access decisions. It is linked into programs that run as root on hosts, so it never imports a CLI
+// framework or a terminal library.
 package program

@@ -31,20 +31,25 @@ func backupCommand(env *cli.Env) *cobra.Command {
 	var to []string
 	cmd := &cobra.Command{
 		Use:   "backup FILE|DIRECTORY --to KEY",
-		Short: "copy the record, verified, into an encrypted file, or add what is new to a directory",
-		Long: "Reads one broker's record while the brokers run, verifies it as pim-ssh audit verify does, and\n" +
-			"writes it up to one signed checkpoint. The file is encrypted to the public keys that --to names: make\n" +
-			"them with age-keygen, and keep the private keys away from the brokers. The file holds no broker's\n" +
-			"private key. Of events that brokers have dropped it holds the carryover; only the archive has them.\n\n" +
-			"In a directory, each backup adds one part with the events that are new. It begins a new series of parts\n" +
-			"when it has to, says which older files are no longer needed, and deletes none.",
+		Short: "write a verified, encrypted backup of the audit log",
+		Long: `Back up the audit log, which contains everything that the brokers need for a restore. The brokers
+keep running. The command reads the audit log from one broker up to a signed checkpoint, and
+verifies it in the same way as pim-ssh audit verify. You must be an operator or an auditor.
+
+The backup is encrypted to the public keys given with --to. Create them with age-keygen, and do not
+store the private keys on the brokers. A backup does not contain the brokers' private keys. If the
+brokers have dropped archived events, it contains only their archive snapshot, so keep the archive.
+
+If you give a directory, backups are incremental: each run adds one part with the new events. When
+necessary it starts a new series of parts and lists the older files that are no longer needed. It
+never deletes files.`,
 		Example: "  pim-ssh cluster backup /backups/pim-ssh-2026-11-23 --to age1…\n" +
 			"  pim-ssh cluster backup /backups/pim-ssh/ --to age1…",
 		Args: cli.OneArg("FILE", backupHint),
 		RunE: func(cmd *cobra.Command, args []string) error { return writeBackup(cmd.Context(), env, args[0], to) },
 	}
 	cmd.Flags().StringSliceVar(&to, "to", nil,
-		"a public `KEY`, age1…, whose holder can decrypt the file; repeat it for more")
+		"encrypt to this age public `KEY` (age1…); can be repeated")
 	return cmd
 }
 
@@ -65,7 +70,7 @@ type backupJSON struct {
 func writeBackup(ctx context.Context, env *cli.Env, path string, to []string) error {
 	keys, err := backup.ParseKeys(to)
 	if err != nil || len(keys) == 0 {
-		return cli.Usage(backupHint, "%v", cmp.Or(err, errors.New("a backup is encrypted: name a key with --to")))
+		return cli.Usage(backupHint, "%v", cmp.Or(err, errors.New("backups are always encrypted, so --to KEY is required")))
 	}
 	write := func(r brokerRecord) (backupJSON, error) { return writeFile(r, path, keys) }
 	if info, err := os.Stat(path); err == nil && info.IsDir() {
@@ -78,14 +83,14 @@ func writeBackup(ctx context.Context, env *cli.Env, path string, to []string) er
 	} else if strings.HasSuffix(path, "/") {
 		return cli.Usage("mkdir "+path, "%s is not a directory", path)
 	} else if _, err := os.Lstat(path); err == nil {
-		return cli.Usage("choose another name, or remove it; a directory takes one backup after another", "%s already exists", path)
+		return cli.Usage("choose another name or remove the file; for repeated backups, give a directory", "%s already exists", path)
 	}
 	c, err := env.Connect(ctx)
 	if err != nil {
 		return err
 	}
 	if doc := c.Policy(); !doc.Operator(c.Person()) && !doc.Auditor(c.Person()) {
-		return cli.Denied("ask one of: "+cli.List(doc.Operators), "%s is neither operator nor auditor", c.Person())
+		return cli.Denied("ask one of: "+cli.List(doc.Operators), "%s is not an operator or an auditor", c.Person())
 	}
 	all, err := audit.BrokerRecords(ctx, c)
 	if err == nil {
@@ -109,14 +114,15 @@ func writeBackup(ctx context.Context, env *cli.Env, path string, to []string) er
 			return errors.Join(audit.SaveCheckpoint(env, r.Signed, written.Epoch, saved), printBackup(env, written, path))
 		}
 		if errors.Is(err, backup.ErrOtherDeployment) {
-			return cli.Invalid("give each deployment a directory of its own", "%s: %v", path, err)
+			return cli.Invalid("use a separate directory for each deployment", "%s: %v", path, err)
 		}
 		if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
-			return cli.Invalid("the same command once there is room; earlier backups are as they were", "nothing was backed up: %v", err)
+			return cli.Invalid("free some disk space and run the command again; earlier backups are unchanged", "nothing was backed up: %v", err)
 		}
-		env.Term.Warn("cannot back up the record of %s: %v", r.Name, err)
+		env.Term.Warn("cannot back up the audit log from %s: %v", r.Name, err)
 	}
-	return cli.Invalid("pim-ssh audit verify", "nothing was backed up: no broker's record could be verified and saved")
+	return cli.Invalid("pim-ssh audit verify", "nothing was backed up: the audit log could not be verified and saved "+
+		"from any broker")
 }
 
 // brokerRecord is one broker's record, and what it is verified against.
@@ -174,7 +180,8 @@ const noLimit = statement.Time(1) << 40
 // warnOfFuture warns when the newest event is stamped later than now.
 func warnOfFuture(env *cli.Env, newest statement.Time) {
 	if now := env.Clock(); newest > now.Add(broker.MaxAhead) {
-		env.Term.Warn("the record's newest event is stamped %s, and it is %s here: a broker's clock ran ahead, or yours is behind", newest, now)
+		env.Term.Warn("the newest event in the audit log is dated %s, but the time here is %s; either a broker's "+
+			"clock was ahead or yours is behind", newest, now)
 	}
 }
 
@@ -199,10 +206,11 @@ func printBackup(env *cli.Env, b backupJSON, path string) error {
 		return env.Term.JSON(b)
 	}
 	env.Term.Result("%s", b.File)
-	env.Term.Info("%d events, root %s, signed by %s; verified, and readable only with the key: pim-ssh cluster restore %s --identity KEYFILE --why TEXT",
+	env.Term.Info("verified and encrypted %d events, root %s, signed by %s; to restore: pim-ssh cluster restore %s "+
+		"--identity KEYFILE --why TEXT",
 		b.Events, b.Root, b.SignedBy, filepath.Base(path))
 	if b.Added != nil {
-		env.Term.Info("added %s; a restore needs the whole series, now %s", cli.Count(int(*b.Added), "event"), cli.Count(b.Parts, "part"))
+		env.Term.Info("added %s; a restore requires the whole series, which now has %s", cli.Count(int(*b.Added), "event"), cli.Count(b.Parts, "part"))
 	}
 	if b.Archived > 0 {
 		env.Term.Info("%s", backup.OnlyArchived(b.Archived))
@@ -211,7 +219,7 @@ func printBackup(env *cli.Env, b backupJSON, path string) error {
 		env.Term.Info("no longer needed for a restore: %s, %s", cli.Count(n, "older part"),
 			strings.Join(slices.Compact([]string{b.Unneeded[0], b.Unneeded[n-1]}), " to "))
 		if b.Archived > 0 {
-			env.Term.Info("they may have archived events: keep them until pim-ssh audit verify has found the archive sound")
+			env.Term.Info("they may contain archived events, so keep them until pim-ssh audit verify has verified the archive")
 		}
 	}
 	return nil

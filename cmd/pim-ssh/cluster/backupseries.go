@@ -57,10 +57,10 @@ func (s series) add(r brokerRecord) (backupJSON, error) {
 		return backupJSON{}, err
 	}
 	if err := verified.save(); err != nil {
-		s.env.Term.Warn("the next backup has to verify these events again: %v", err)
+		s.env.Term.Warn("the next backup will have to verify these events again: %v", err)
 	}
 	if plan.why != "" {
-		s.env.Term.Warn("began series %d: %s", plan.Number, plan.why)
+		s.env.Term.Warn("started series %d: %s", plan.Number, plan.why)
 	}
 	result := r.result(filepath.Join(s.dir.Path, plan.Last()), plan.Epoch, plan.Archived)
 	added := r.Signed.Size - max(plan.after.Size, plan.Archived)
@@ -110,16 +110,17 @@ func (s series) plan(r *brokerRecord) (partPlan, error) {
 	r.checks.Before = append(slices.Clone(r.checks.Before), replay.Seen{Signed: end, Epoch: newest.Epoch})
 	switch err := audit.Extends(r.Source, end.LogHead, r.Signed.LogHead); {
 	case errors.Is(err, audit.ErrShrunk) || errors.Is(err, audit.ErrForked):
-		next.why = fmt.Sprintf("the brokers were restored; keep series %d, which has events that they have lost", newest.Number)
+		next.why = fmt.Sprintf("the brokers were restored from a backup; keep series %d, which contains events that "+
+			"they no longer have", newest.Number)
 		return next, nil
 	case err != nil:
 		return next, err
 	case s.dir.Broken != nil:
 		next.why = s.dir.Broken.Error()
 	case !slices.Equal(newest.To, next.To):
-		next.why = "the keys have changed"
+		next.why = "the encryption keys have changed"
 	case r.First() > end.Size || 2*r.First() > newest.Archived+r.Signed.Size:
-		next.why = fmt.Sprintf("most of series %d is archived", newest.Number)
+		next.why = fmt.Sprintf("most of series %d has been archived", newest.Number)
 	default:
 		return partPlan{Series: newest, after: end.LogHead}, nil
 	}

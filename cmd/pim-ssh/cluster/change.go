@@ -19,7 +19,7 @@ import (
 
 // Command is pim-ssh cluster.
 func Command(env *cli.Env) *cobra.Command {
-	cmd := &cobra.Command{Use: "cluster", Short: "show, change, back up and restore the cluster of brokers"}
+	cmd := &cobra.Command{Use: "cluster", Short: "check, change, back up and restore the broker cluster"}
 	cmd.AddCommand(statusCommand(env), addCommand(env), removeCommand(env), rulesCommand(env), backupCommand(env),
 		restoreCommand(env))
 	return cli.Group(cmd)
@@ -40,17 +40,19 @@ func addCommand(env *cli.Env) *cobra.Command {
 	flags := changeFlags{change: statement.AddBroker}
 	cmd := &cobra.Command{
 		Use:   "add NAME --disk DISK",
-		Short: "add a broker that the policy lists to the cluster, with its present disk",
-		Long: "Signs that broker NAME, with this disk and no other, is a member of the cluster. pim-brokerd join on\n" +
-			"that broker prints the command to type. The broker first copies the record, and votes once it has all\n" +
-			"of it.",
+		Short: "add a broker to the cluster",
+		Long: `Add a broker that is listed in the policy to the cluster. First run pim-brokerd join on the new
+broker, which prints this command with the right disk ID. The broker is a member only with that
+disk. It copies the audit log and then starts voting. You must be an operator.`,
 		Example:           "  pim-ssh cluster add b4 --disk 1f2e3d4c5b6a79880f1e2d3c4b5a6978",
 		Args:              cli.OneArg("NAME", "pim-ssh cluster add b4 --disk DISK"),
 		ValidArgsFunction: completeBrokers(env),
 		RunE:              flags.run(env, func(f *changeFlags, name string) { f.name = name }),
 	}
-	cmd.Flags().StringVar(&flags.disk, "disk", "", "the `DISK` that pim-brokerd join printed there: 32 hex digits")
-	cmd.Flags().BoolVar(&flags.watching, "watching", false, "add it as a non-voter: it replicates and serves, and never votes")
+	cmd.Flags().StringVar(&flags.disk, "disk", "", "the `DISK` ID (32 hex digits) that pim-brokerd join printed on "+
+		"that broker")
+	cmd.Flags().BoolVar(&flags.watching, "watching", false, "add it as a non-voting broker, which replicates the "+
+		"audit log and serves clients but never votes")
 	flags.register(cmd, false)
 	return cmd
 }
@@ -59,10 +61,13 @@ func removeCommand(env *cli.Env) *cobra.Command {
 	flags := changeFlags{change: statement.RemoveBroker}
 	cmd := &cobra.Command{
 		Use:   "remove NAME",
-		Short: "remove a broker from the cluster; its present disk can never rejoin",
-		Long: "Signs that broker NAME leaves the cluster. Its present disk can never rejoin. To replace a lost or\n" +
-			"damaged disk: run this, then pim-brokerd quarantine and pim-brokerd join on the broker, then pim-ssh\n" +
-			"cluster add.",
+		Short: "remove a broker from the cluster",
+		Long: `Remove a broker from the cluster. It can never rejoin with its current disk. You must be an
+operator.
+
+To replace a lost or damaged disk, remove the broker, run pim-brokerd quarantine and pim-brokerd
+join on it, and then run pim-ssh cluster add.`,
+		Example:           `  pim-ssh cluster remove b3 --why "the disk failed"`,
 		Args:              cli.OneArg("NAME", "pim-ssh cluster remove b3"),
 		ValidArgsFunction: completeBrokers(env),
 		RunE:              flags.run(env, func(f *changeFlags, name string) { f.name = name }),
@@ -75,9 +80,18 @@ func rulesCommand(env *cli.Env) *cobra.Command {
 	flags := changeFlags{change: statement.SetRulesVersion}
 	cmd := &cobra.Command{
 		Use:   "rules [N]",
-		Short: "print the rules that brokers decide under, or raise them once every broker is upgraded",
-		Long: "Without N: which rules are in force, and which each broker supports. With N: signs that all brokers\n" +
-			"decide under rules N from now on. There is no way back: an older pim-brokerd stops then.",
+		Short: "show the cluster's rules version, or raise it after an upgrade",
+		Long: `The rules version selects the logic that all brokers use to decide requests, so that brokers of
+different releases agree during an upgrade. Without N, show the current version and whether the
+brokers support a newer one.
+
+With N, switch all brokers to version N. Upgrade every broker first: this cannot be undone, and a
+pim-brokerd that does not support N stops. You must be an operator.`,
+		Example: `  # Show the current version
+  pim-ssh cluster rules
+
+  # Raise it after upgrading every broker
+  pim-ssh cluster rules 6`,
 		Args: cli.AtMostOneArg("N", "pim-ssh cluster rules 5"),
 		RunE: flags.run(env, func(f *changeFlags, rules string) { f.rules = rules }),
 	}
@@ -86,9 +100,9 @@ func rulesCommand(env *cli.Env) *cobra.Command {
 }
 
 func (flags *changeFlags) register(cmd *cobra.Command, asks bool) {
-	cmd.Flags().StringVar(&flags.why, "why", "", "a reason, in a `TEXT` that stays in the record")
+	cmd.Flags().StringVar(&flags.why, "why", "", "the reason, as `TEXT` that is kept in the audit log")
 	if asks {
-		cmd.Flags().BoolVarP(&flags.yes, "yes", "y", false, "do not ask")
+		cmd.Flags().BoolVarP(&flags.yes, "yes", "y", false, "do not ask for confirmation")
 	}
 }
 
@@ -123,7 +137,7 @@ func (flags changeFlags) body() (statement.Cluster, error) {
 	var err error
 	if flags.change == statement.SetRulesVersion {
 		if body.Rules, err = strconv.Atoi(flags.rules); err != nil || body.Rules < 2 {
-			return body, cli.Usage("pim-ssh cluster rules", "rules %.20q: want a number of at least 2", flags.rules)
+			return body, cli.Usage("pim-ssh cluster rules", "invalid rules version %.20q: expected a number of at least 2", flags.rules)
 		}
 		return body, nil
 	}
@@ -132,7 +146,7 @@ func (flags changeFlags) body() (statement.Cluster, error) {
 	}
 	if flags.change == statement.AddBroker {
 		if body.Disk, err = statement.ParseDisk(flags.disk); err != nil {
-			return body, cli.Usage("on "+flags.name+": pim-brokerd join prints the whole line", "%v", err)
+			return body, cli.Usage("on "+flags.name+", run pim-brokerd join, which prints the complete command", "%v", err)
 		}
 	}
 	return body, nil
@@ -199,7 +213,7 @@ func diskOf(ctx context.Context, c *cli.Connection, name statement.BrokerName) (
 			return b.Disk, nil
 		}
 	}
-	return "", cli.Missing("pim-ssh cluster status", "there is no broker %s%s", name,
+	return "", cli.Missing("pim-ssh cluster status", "no such broker: %s%s", name,
 		cli.DidYouMean(string(name), names(shown)))
 }
 
@@ -218,18 +232,18 @@ func confirmChange(ctx context.Context, c *cli.Connection, body statement.Cluste
 	}
 	card := term.Card{Title: "remove " + string(body.Broker), Fields: []term.Field{
 		{Label: "disk", Lines: []string{diskText(body.Disk)}},
-		{Label: "then", Lines: []string{"that disk can never rejoin; the broker may join again with a new disk"}}}}
+		{Label: "then", Lines: []string{"that disk can never rejoin, but the broker can join again with a new disk"}}}}
 	if body.Action == statement.SetRulesVersion {
-		card = term.Card{Title: fmt.Sprintf("rules %d", body.Rules), Fields: []term.Field{
+		card = term.Card{Title: fmt.Sprintf("raise the rules version to %d", body.Rules), Fields: []term.Field{
 			{Label: "then",
-				Lines: []string{"every broker decides under them; an older pim-brokerd stops, and there is no way back"}}}}
+				Lines: []string{"all brokers use this version; an older pim-brokerd will stop, and this cannot be undone"}}}}
 	}
 	return c.Confirm(ctx, card)
 }
 
 func diskText(disk statement.Disk) string {
 	if disk == "" {
-		return "the one it was founded with"
+		return "the disk it was bootstrapped with"
 	}
 	return string(disk)
 }
@@ -242,16 +256,17 @@ func printChange(c *cli.Connection, body statement.Cluster, answer api.Answer) e
 	case statement.AddBroker:
 		c.Term.Result("%s", body.Broker)
 		if body.Watching {
-			c.Term.Info("added; it follows without a vote: pim-ssh cluster status")
+			c.Term.Info("added as a non-voting broker; check with: pim-ssh cluster status")
 		} else {
-			c.Term.Info("added; it votes once it has the whole record: pim-ssh cluster status")
+			c.Term.Info("added; it will start voting once it has copied the audit log; check with: pim-ssh cluster status")
 		}
 	case statement.RemoveBroker:
 		c.Term.Result("%s", body.Broker)
-		c.Term.Info("removed; its disk can never rejoin. To add the broker again, on %s: pim-brokerd quarantine, then pim-brokerd join", body.Broker)
+		c.Term.Info("removed; its disk can never rejoin. To add %s again, run pim-brokerd quarantine on it, then "+
+			"pim-brokerd join", body.Broker)
 	default:
 		c.Term.Result("%d", body.Rules)
-		c.Term.Info("every broker decides under rules %d now", body.Rules)
+		c.Term.Info("all brokers now use rules version %d", body.Rules)
 	}
 	return nil
 }
@@ -278,11 +293,11 @@ func showRules(ctx context.Context, env *cli.Env) error {
 	env.Term.Result("%d", shown.Rules)
 	for _, b := range shown.Brokers {
 		if b.Reachable && b.Rules < event.Rules {
-			env.Term.Info("%s supports rules up to %d: upgrade it before you raise the rules", b.Name, b.Rules)
+			env.Term.Info("%s supports only rules version %d and below; upgrade it before you raise the version", b.Name, b.Rules)
 		}
 	}
 	if newest > shown.Rules {
-		env.Term.Info("every broker supports rules %d; raise them with: pim-ssh cluster rules %d", newest, shown.Rules+
+		env.Term.Info("all brokers support rules version %d; to raise it, run: pim-ssh cluster rules %d", newest, shown.Rules+
 			1)
 	}
 	return nil

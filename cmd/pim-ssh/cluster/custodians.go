@@ -61,8 +61,8 @@ func (r *restoration) custodians(ctx context.Context) ([]custodian, error) {
 	}
 	if missing := b.Needed - len(found); missing > 0 {
 		who := cli.SomeOf(missing, slices.Sorted(maps.Keys(left)))
-		return nil, cli.Denied("--custodian KEYFILE for "+who+", or their keys in the ssh-agent",
-			"a restore needs the keys of %d custodians; found %d", b.Needed, len(found))
+		return nil, cli.Denied("--custodian KEYFILE for "+who+", or add their keys to the ssh-agent",
+			"a restore requires the keys of %d custodians; found %d", b.Needed, len(found))
 	}
 	return found, nil
 }

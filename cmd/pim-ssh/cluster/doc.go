@@ -1,8 +1,8 @@
-// Package cluster is pim-ssh cluster: it shows the brokers' state, adds and removes them, raises the rules they decide
-// under, writes backups of their record, and signs restores from them.
+// Package cluster implements pim-ssh cluster, which shows the status of the brokers, adds and removes brokers, raises
+// the rules version, backs up the audit log, and signs restores.
 //
-// It decides nothing: operators sign, and the brokers decide on what they signed. A backup and a restore verify every
-// event themselves.
+// It never changes the cluster itself: an operator signs a change, and the brokers decide whether to accept it. Backup
+// and restore verify every event on their own.
 //
-// Read change.go first, then restore.go.
+// Read change.go first, then backup.go and restore.go.
 package cluster

@@ -47,20 +47,25 @@ func restoreCommand(env *cli.Env) *cobra.Command {
 	var flags restoreFlags
 	cmd := &cobra.Command{
 		Use:   "restore BACKUP --identity KEYFILE --why TEXT",
-		Short: "sign a restore from a backup, and write the file that the brokers restore from",
-		Long: "Decrypts and verifies a backup, and compares it with the checkpoints that you have seen and those that\n" +
-			"--seen names. Then signs, with your own key, that the deployment continues from it, and writes a file\n" +
-			"that only the policy's brokers can decrypt. On each broker, run: pim-brokerd restore FILE.\n\n" +
-			"A restore begins a new epoch. It ends every earlier grant and request, on brokers and hosts: people\n" +
-			"must ask again. The record's time continues from your clock. What was recorded after the backup is\n" +
-			"lost; the restore says so, and hosts and auditors accept that. A backup that contradicts what you have\n" +
-			"seen, or lacks a checkpoint that --seen names, is refused unless --despite gives a reason. The command\n" +
-			"contacts no broker, and uses the newest policy that this machine has.\n\n" +
-			"BACKUP is a file, or a directory that cluster backup adds to, or one part in it: the backup then ends\n" +
-			"with that part.\n\n" +
-			"If the policy has custodians, as many of them as break-glass needs must sign too.",
-		Example: "  pim-ssh cluster restore pim-ssh-2026-11-23 --identity backup.key --why 'INC-77 all three disks lost' -o epoch",
-		Args:    cli.OneArg("BACKUP", restoreHint),
+		Short: "verify a backup and sign the file that brokers restore from",
+		Long: `Decrypt and verify a backup, sign the restore with your key, and write a file that only the brokers
+in the policy can decrypt. Then run pim-brokerd restore FILE on each broker. The command does not
+contact any broker, and uses the latest policy on this computer. You must be an operator. If the
+policy has custodians, the same number of them that break-glass requires must also sign.
+
+BACKUP is a backup file or a directory of incremental backups. If you name one part in such a
+directory, the restore ends with that part.
+
+A restore starts a new epoch, which ends all earlier grants and requests on brokers and hosts, so
+users must request access again. Time in the audit log continues from your clock. Events after the
+backup are lost. The restore records this, so hosts and auditors accept the gap.
+
+The backup is compared with the checkpoints saved on this computer and those given with --seen. If
+it contradicts one of them, or lacks one given with --seen, it is refused unless you give a reason
+with --despite.`,
+		Example: `  pim-ssh cluster restore pim-ssh-2026-11-23 --identity backup.key --why "INC-77 disks lost"
+  pim-ssh cluster restore /backups/pim-ssh/ --identity backup.key --why INC-77 --out epoch`,
+		Args: cli.OneArg("BACKUP", restoreHint),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			flags.backup = args[0]
 			return runRestore(cmd.Context(), env, flags)
@@ -69,16 +74,19 @@ func restoreCommand(env *cli.Env) *cobra.Command {
 	set := cmd.Flags()
 	set.StringVar(&flags.identity, "identity", "",
 		"the `KEYFILE` with the private age key that decrypts the backup")
-	set.StringVar(&flags.why, "why", "", "the reason, in a `TEXT` that everybody can read")
+	set.StringVar(&flags.why, "why", "", "the reason, as `TEXT` that all users can read")
 	set.StringVar(&flags.despite, "despite", "",
-		"why the backup may contradict what was seen, or lack --seen, in a `TEXT` that everybody can read")
+		"restore even if the backup contradicts a saved checkpoint or lacks one given with --seen; `TEXT` is the "+
+			"reason, which all users can read")
 	set.StringSliceVar(&flags.custodians, "custodian", nil,
-		"the `KEY` of a custodian, who signs too: a file, or SHA256:… in the ssh-agent (default: what is there)")
+		"also sign with this custodian's `KEY`: a file, or SHA256:… for a key in the ssh-agent (default: the "+
+			"custodians' keys in the ssh-agent)")
 	set.StringSliceVar(&flags.seen, "seen", nil,
-		"a `CHECKPOINT` that must be in the backup too: a host's /var/lib/pim-ssh/host/checkpoint, a broker's record/checkpoint")
+		"a `CHECKPOINT` file that the backup must include, such as a host's /var/lib/pim-ssh/host/checkpoint or a "+
+			"broker's record/checkpoint")
 	set.Uint64Var(&flags.epoch, "epoch", 0,
-		"begin the epoch of this `NUMBER` (default: the next): when brokers or hosts say that they know a later one")
-	set.BoolVarP(&flags.yes, "yes", "y", false, "do not ask")
+		"start the epoch with this `NUMBER` (default: the next one); use it if brokers or hosts report a later epoch")
+	set.BoolVarP(&flags.yes, "yes", "y", false, "do not ask for confirmation")
 	set.VarP(cli.OutputFlag{Format: &env.Format, File: &flags.file}, "output", "o",
 		"the file to write (default: restore); json or text: how to print the result")
 	return cmd
@@ -99,14 +107,14 @@ type restoreJSON struct {
 
 func runRestore(ctx context.Context, env *cli.Env, flags restoreFlags) error {
 	if flags.identity == "" {
-		return cli.Usage(restoreHint, "--identity is missing: name the private key that decrypts the backup")
+		return cli.Usage(restoreHint, "--identity is required: give the private key that decrypts the backup")
 	}
 	if strings.TrimSpace(flags.why) == "" {
-		return cli.Usage(restoreHint, "say why, with --why: the reason stays in the record")
+		return cli.Usage(restoreHint, "--why is required: the reason is kept in the audit log")
 	}
 	flags.file = cmp.Or(flags.file, "restore")
 	if _, err := os.Lstat(flags.file); err == nil {
-		return cli.Usage("choose another with -o, or remove it", "%s already exists", flags.file)
+		return cli.Usage("choose another name with --out, or remove the file", "%s already exists", flags.file)
 	}
 	c, err := env.Offline()
 	if err != nil {
@@ -137,7 +145,7 @@ func readIdentities(path string) ([]age.Identity, error) {
 	}
 	keys, err := age.ParseIdentities(bytes.NewReader(data))
 	if err != nil {
-		return nil, cli.Invalid("name the file that age-keygen -o made", "%s holds no secret key: %v", path, err)
+		return nil, cli.Invalid("give the file that age-keygen -o created", "%s does not contain an age private key: %v", path, err)
 	}
 	return keys, nil
 }
@@ -154,7 +162,8 @@ func (r *restoration) nextEpoch() (uint64, error) {
 	}
 	epoch := cmp.Or(r.flags.epoch, max(newest, signed)+1)
 	if epoch <= newest {
-		return 0, cli.Usage(fmt.Sprintf("--epoch %d, or leave it out", newest+1), "--epoch must be above %d, the newest epoch that has begun", newest)
+		return 0, cli.Usage(fmt.Sprintf("use --epoch %d, or omit the flag", newest+1), "--epoch must be greater than %d, "+
+			"the latest known epoch", newest)
 	}
 	return epoch, nil
 }
@@ -234,10 +243,10 @@ func (r *restoration) confirm(ctx context.Context, body statement.Restore, custo
 		r.Term.StderrCard(card)
 		return nil
 	}
-	agreed, err := r.Term.Confirm(ctx, card, "end every grant and request, and restore this record?")
+	agreed, err := r.Term.Confirm(ctx, card, "end all grants and requests, and restore from this backup?")
 	if err == nil && !agreed {
 		r.Term.Info("nothing was written")
-		return cli.Invalid("", "not restored")
+		return cli.Invalid("", "restore cancelled")
 	}
 	return err
 }
@@ -258,9 +267,9 @@ func (r *restoration) losses() []string {
 	}
 	return []string{
 		fmt.Sprintf("everything recorded after %s%s, such as:", cli.Time(r.record.Last, r.Clock()), known),
-		"key blocks, removals and enrolments of hosts, second factors, reviews,",
-		"and the record of grants, logins and commands",
-		"hosts report break-glass and console entries again, and hand in newer policy revisions",
+		"key blocks, host enrolments and removals, MFA changes, reviews,",
+		"and the audit log of grants, logins and commands",
+		"hosts will report break-glass and console sessions again, and send back newer policy revisions",
 	}
 }
 
@@ -300,7 +309,7 @@ func (r *restoration) write(proof statement.Proof, head statement.LogHead) error
 			}
 		}
 		if own, _ := tree.Head(tree.Size()); own != head {
-			return cli.Invalid("try again", "%s changed while it was read", r.flags.backup)
+			return cli.Invalid("try again", "%s changed while it was being read", r.flags.backup)
 		}
 		return nil
 	})
@@ -314,17 +323,19 @@ func (r *restoration) print(body statement.Restore) error {
 	}
 	name := filepath.Base(r.flags.file)
 	r.Term.Result("%s", r.flags.file)
-	r.Term.Info("signed; valid until %s. Move the file to %s, stop pim-brokerd on all of them, and on each type:",
+	r.Term.Info("signed; valid until %s. Copy the file to %s, stop pim-brokerd on all of them, then run on each:",
 		cli.Time(body.NotAfter, r.Clock()), cli.List(r.brokers()))
 	r.Term.Info("  pim-brokerd quarantine; pim-brokerd restore %s; systemctl start pim-brokerd", name)
 	if r.backup.From != nil {
-		r.Term.Info("on new machines add --archive DIR, a copy of the archive, on at least one: it has the old tiles of hashes")
+		r.Term.Info("if the machines are new, add --archive DIR (a copy of the archive) on at least one, so that it " +
+			"has the old hash tiles")
 	}
-	r.Term.Info("then repeat what was done after %s:", cli.Time(r.record.Last, r.Clock()))
-	r.Term.Info("  remove hosts, reset second factors, and block the keys of block_forgotten in: pim-ssh alerts")
-	r.Term.Info("  a host that is missing in pim-ssh host list enrols again by itself, or needs a new token if its own has expired")
+	r.Term.Info("then repeat the changes that were made after %s:", cli.Time(r.record.Last, r.Clock()))
+	r.Term.Info("  remove hosts, reset MFA, and block the keys that pim-ssh alerts lists under block_forgotten")
+	r.Term.Info("  a host that is missing from pim-ssh host list enrols again automatically, unless its token has " +
+		"expired; then it needs a new token")
 	if rules := r.record.State.Rules(); rules < event.Rules {
-		r.Term.Info("  the backup is under rules %d; if they were raised since: pim-ssh cluster rules", rules)
+		r.Term.Info("  the backup uses rules version %d; if you raised the version since then, run: pim-ssh cluster rules", rules)
 	}
 	return nil
 }

@@ -70,9 +70,9 @@ func (r *restoration) read(ctx context.Context, keys []age.Identity) (err error)
 func otherBackupHint(err error) string {
 	var bad *backup.BadPart
 	if errors.As(err, &bad) && bad.Before != "" && !errors.Is(err, backup.ErrKey) {
-		return "put that part back from a copy, or restore the parts before it: name " + bad.Before
+		return "recover that part from a copy, or restore only the parts before it by naming " + bad.Before
 	}
-	return "name another backup"
+	return "use a different backup"
 }
 
 // raiseRules puts in force the rules that the next policy revision needs. If the backup lacks them, they were raised
@@ -92,7 +92,7 @@ func (r *restoration) raiseRules(ctx context.Context, state *fsm.State) error {
 			err = r.add(state, proof, head.Created)
 		}
 		if err != nil {
-			return fmt.Errorf("policy revision %d needs rules %d: %w", next.Revision, needed, err)
+			return fmt.Errorf("policy revision %d requires rules version %d: %w", next.Revision, needed, err)
 		}
 	}
 	return nil
@@ -106,7 +106,8 @@ func (r *restoration) adoptAnnounced(state *fsm.State) error {
 		return nil
 	}
 	if r.Clock() < announced.From {
-		return cli.Denied("the same command after that time", "custodians signed policy revision %d, and it takes effect only at %s",
+		return cli.Denied("run the command again after that time", "custodians signed policy revision %d, but it does not "+
+			"take effect until %s",
 			announced.Revision, cli.Time(announced.From, r.Clock()))
 	}
 	return r.add(state, announced.Proof, announced.From)
@@ -119,7 +120,9 @@ func (r *restoration) withoutVoters(revision uint64, err error) error {
 		return err
 	}
 	dir, _ := r.StateDir()
-	return cli.Denied(fmt.Sprintf("sign it again with one of these names, from the revision before it: pim-ssh policy sign FILE --chain CHAINFILE; then rm %s, and join with the new file", filepath.Join(dir, "chain")),
+	return cli.Denied(fmt.Sprintf("sign the revision again with one of these broker names, starting from the "+
+		"previous revision: pim-ssh policy sign FILE --chain CHAINFILE; then rm %s, and run pim-ssh account join "+
+		"with the new file", filepath.Join(dir, "chain")),
 		"revision %d: %v", revision, err)
 }
 
@@ -170,7 +173,7 @@ func (r *restoration) compare() (err error) {
 		if !end.Lacks(lost.Epoch, lost.Size) {
 			wrong = append(wrong, r.describe(lost))
 		} else if lost.Epoch > end.Epoch {
-			r.Term.Warn("the backup is from before epoch %d: all that %s signed in that epoch is lost", lost.Epoch, lost.Broker)
+			r.Term.Warn("the backup is from before epoch %d, so everything that %s signed in that epoch will be lost", lost.Epoch, lost.Broker)
 		}
 	}
 	for _, lost := range r.record.Missing(demanded) {
@@ -180,13 +183,16 @@ func (r *restoration) compare() (err error) {
 	switch {
 	case len(wrong) > 0 && r.flags.despite == "":
 		return broker.Refusef(broker.Conflict,
-			"take another backup, or pim-brokerd export on a broker whose disk survived; if there is none, give a reason with --despite TEXT",
-			"the backup has %d events and does not match a checkpoint: %s; a restore would undo what it lacks, revocations too",
+			"use a different backup, or run pim-brokerd export on a broker whose disk survived; if neither is "+
+				"possible, give a reason with --despite TEXT",
+			"the backup has %d events and does not match a checkpoint: %s; restoring it would undo the missing "+
+				"events, including revocations",
 			end.Events, strings.Join(wrong, ", "))
 	case len(wrong) > 0:
-		r.Term.Warn("what the backup lacks will be undone: %s", strings.Join(wrong, ", "))
+		r.Term.Warn("events that are missing from the backup will be undone: %s", strings.Join(wrong, ", "))
 	case r.flags.despite != "":
-		r.Term.Info("this restore needs no --despite; with it, auditors accept a backup that contradicts what they saw")
+		r.Term.Info("this restore does not require --despite; the flag makes auditors accept a backup that " +
+			"contradicts their saved checkpoints")
 	}
 	return nil
 }
@@ -200,10 +206,10 @@ func (r *restoration) demandedCheckpoints() (all []replay.Seen, err error) {
 		}
 		signed, err := replay.OpenCheckpoint(r.Chain(), text)
 		if err != nil {
-			return nil, cli.Invalid("name a checkpoint of this deployment", "%s: %v", path, err)
+			return nil, cli.Invalid("give a checkpoint file from this deployment", "%s: %v", path, err)
 		}
 		if !r.record.Tree.Covers(signed.Size) {
-			r.Term.Warn("%s is not compared with the backup: it signs %d events, which are all archived", path, signed.Size)
+			r.Term.Warn("%s cannot be compared with the backup: the %d events that it covers are all archived", path, signed.Size)
 		}
 		all = append(all, replay.Seen{Signed: signed, Epoch: r.record.Epoch})
 	}

@@ -21,9 +21,14 @@ import (
 func statusCommand(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "status",
-		Short: "show which brokers lead, vote and answer, and how far behind each is",
-		Long: "For operators and auditors. If no broker can answer for the cluster, it lists those that can be\n" +
-			"reached, and exits with 69.",
+		Short: "show the leader, and whether each broker is up and in sync",
+		Long: `Show which broker is the leader, which brokers vote and respond, and how many events each is behind.
+You must be an operator, an auditor or a steward.
+
+If the cluster is unavailable, show which brokers are reachable and which to start, and exit with
+status 69.`,
+		Example: `  pim-ssh cluster status
+  pim-ssh cluster status --json`,
 		Args: cli.NoArgs("pim-ssh cluster status"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			shown, err := readCluster(cmd.Context(), env)
@@ -78,9 +83,9 @@ func printCluster(env *cli.Env, shown api.Cluster) error {
 		}
 	}
 	if shown.Leader == "" {
-		env.Term.Info("no broker leads")
+		env.Term.Info("the cluster has no leader")
 	}
-	env.Term.Info("%d events under rules %d, as %s sees it", shown.Events, shown.Rules, shown.AnsweredBy)
+	env.Term.Info("%d events, rules version %d (reported by %s)", shown.Events, shown.Rules, shown.AnsweredBy)
 	if shown.Epoch > 0 {
 		env.Term.Info("epoch %d: the brokers were restored from a backup", shown.Epoch)
 	}
@@ -96,12 +101,12 @@ func notes(b api.BrokerView) []string {
 	var all []string
 	switch b.Membership {
 	case api.MembershipRemoved:
-		all = append(all, "to bring it back, on it: pim-brokerd quarantine, then pim-brokerd join")
+		all = append(all, "to add it again, run pim-brokerd quarantine on it, then pim-brokerd join")
 	case api.MembershipListed:
-		all = append(all, "to make it a member, on it: pim-brokerd join")
+		all = append(all, "to add it to the cluster, run pim-brokerd join on it")
 	}
 	if b.First > 0 {
-		all = append(all, fmt.Sprintf("holds the record from event %d on; earlier ones are in the archive", b.First))
+		all = append(all, fmt.Sprintf("stores the audit log from event %d onwards; earlier events are in the archive", b.First))
 	}
 	if b.NotDropped != "" {
 		all = append(all, "has not dropped archived events: "+b.NotDropped)
@@ -109,13 +114,13 @@ func notes(b api.BrokerView) []string {
 	if b.DiskLow {
 		all = append(all, "disk almost full")
 	} else if b.DaysOfRoom != nil && *b.DaysOfRoom < yearOfRoom {
-		all = append(all, fmt.Sprintf("days of room on its disk: %d", *b.DaysOfRoom))
+		all = append(all, fmt.Sprintf("days until its disk is full: %d", *b.DaysOfRoom))
 	}
 	if b.ClockAhead > event.MaxSkew || b.ClockAhead < -event.MaxSkew {
-		all = append(all, "its clock differs from the other brokers'; on it: timedatectl")
+		all = append(all, "its clock differs from the other brokers' clocks; run timedatectl on it")
 	}
 	for _, name := range slices.Sorted(maps.Keys(b.RefusedBy)) {
-		all = append(all, fmt.Sprintf("%s refuses it: %s", name, b.RefusedBy[name]))
+		all = append(all, fmt.Sprintf("%s refuses its connections: %s", name, b.RefusedBy[name]))
 	}
 	if b.Why != "" {
 		all = append(all, b.Why)
@@ -172,7 +177,7 @@ func checkBroker(ctx context.Context, doc policy.Document, name statement.Broker
 	result.Reachable = err == nil
 	switch {
 	case errors.Is(err, api.ErrNotReady):
-		result.Reachable, result.Why = true, "it runs, but is not ready to serve"
+		result.Reachable, result.Why = true, "running, but not ready to serve"
 	case err != nil:
 		result.Why = err.Error()
 	}
