@@ -48,6 +48,8 @@ var dependencies = map[string]string{
 	"github.com/hashicorp/raft":           "consensus; pinned, as later versions do not build with raft-boltdb",
 	"github.com/hashicorp/raft-boltdb/v2": "raft's log store; pinned with raft",
 	"github.com/hiddeco/sshsig":           "SSHSIG format; ssh-keygen -Y is its oracle here",
+	"github.com/jedib0t/go-pretty/v6":     "tables and colours on a terminal, in the CLI alone",
+	"github.com/schollz/progressbar/v3":   "progress on a terminal, in the CLI alone; it draws without a goroutine, so messages can clear it",
 	"github.com/msteinert/pam/v2":         "drives real libpam in tests and doctor",
 	"github.com/boombuler/barcode":        "the QR code of a new secret; otp brings it along anyway",
 	"github.com/nicholas-fedor/shoutrrr":  "the rarer chats and pagers of released settings; the newest for Go 1.26",

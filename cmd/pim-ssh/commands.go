@@ -7,6 +7,7 @@ import (
 
 	"pim-ssh/cmd/pim-ssh/alerts"
 	"pim-ssh/cmd/pim-ssh/audit"
+	"pim-ssh/cmd/pim-ssh/block"
 	"pim-ssh/cmd/pim-ssh/breakglass"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/cluster"
@@ -25,17 +26,86 @@ import (
 	"pim-ssh/cmd/pim-ssh/web"
 )
 
-// commands returns every command, grouped by the people who type it.
+// topHelp is the help of pim-ssh itself. It must fit one screen, and name exactly the commands that are not hidden.
+const topHelp = `Just-in-time SSH and sudo access: request a role, get it approved, and it expires by itself.
+
+  pim-ssh request db-admin@db1 --for 1h --why "INC-42 replica lag"
+  ssh postgres@db1
+
+Everyday commands:
+  roles, request    see the roles that you are eligible for, and request one
+  status, show      see your requests and grants, or one of them in full
+  extend, cancel    ask for more time, or end your own request or grant
+  sudo, confirm     request a sudo command on a host, and confirm it on your own computer
+  inbox             see the requests that are waiting for you
+  approve, deny     answer a request
+  explain           find out why something was refused
+  login, web        log in with SSO, or do all of this in your browser
+
+More commands:
+  account           set up this computer, ssh and MFA
+  access            certificates, CI jobs, eligibility and reviews
+  revoke, block     end someone's grant, or lock out a key or a user (unblock undoes that)
+  host, cluster     manage hosts, and the cluster of brokers
+  policy            edit, check and publish the access policy
+  audit, alerts     read and verify the audit log and recordings, and handle alerts
+  breakglass        get into a host when nothing else works
+Run "pim-ssh COMMAND --help" for examples and flags. Add --json to any command for JSON.`
+
+// constructor makes a command. A cobra command has one parent, so one with two spellings is made twice.
+type constructor func(*cli.Env) *cobra.Command
+
+// commands returns the tree of all commands.
 func commands(env *cli.Env) *cobra.Command {
 	env.SignIn = login.OnDemand
+	root := rootCommand(env)
+	inbox := requests.InboxCommand(env, block.WarnStewards)
+	status := requests.StatusCommand(env)
+	roles := rolesCommand(env)
+	for _, lists := range []*cobra.Command{inbox, status, roles} {
+		lists.SuggestFor = append(lists.SuggestFor, "list", "ls")
+	}
+	root.AddCommand(roles, requests.Command(env), status, requests.ShowCommand(env),
+		requests.ExtendCommand(env), sudo.Command(env), requests.ConfirmCommand(env),
+		inbox, requests.ApproveCommand(env), requests.DenyCommand(env), requests.ExplainCommand(env), login.Command(env),
+		requests.RevokeCommand(env), block.Command(env), block.UnblockCommand(env),
+		breakglass.WithKitWarning(env, hosts.Command(env)), cluster.Command(env), policy.Command(env), breakglass.Command(env))
+
+	// Released versions had all of these at the top level, where they keep working.
+	for noun, members := range map[*cobra.Command][]constructor{
+		accountCommand(): {joinCommand, ssh.SetupCommand, whoamiCommand, login.LogoutCommand, totp.Command, phone.PasskeyCommand},
+		accessCommand(): {ssh.Command, ssh.CertCommand, requests.PipelineCommand, renewCommand, requests.ReviewCommand,
+			eligibility.Command},
+		audit.Command(env):  {play.Command, evidence.Command, standing.Command, audit.ReportCommand},
+		alerts.Command(env): {alerts.NotifyCommand},
+	} {
+		root.AddCommand(noun)
+		for _, member := range members {
+			noun.AddCommand(member(env))
+			root.AddCommand(hidden(member(env)))
+		}
+	}
+	mobile, browser := phone.Command(env), web.Command(env)
+	mobile.Use = "mobile"
+	browser.AddCommand(mobile)
+	root.AddCommand(browser, hidden(phone.Command(env)))
+
+	for _, cmd := range []*cobra.Command{requests.WithdrawCommand(env), requests.ReturnCommand(env), block.KeyCommand(env),
+		block.SubjectCommand(env), versionCommand(env), ssh.KnownHostsCommand(env), ssh.MatchCommand(env, requests.Requester(env))} {
+		root.AddCommand(hidden(cmd))
+	}
+	cli.Finish(root, env)
+	return root
+}
+
+func rootCommand(env *cli.Env) *cobra.Command {
 	root := &cobra.Command{
-		Use:     "pim-ssh",
-		Version: versionText(),
-		Short:   "ask for a role on Linux hosts, for one window, approved by people's own signatures",
-		Long: "Nobody is root by default. Ask for a role with a reason. The right people approve with their own SSH\n" +
-			"keys, and for one window ssh and sudo work. Then they stop by themselves.",
-		SilenceErrors: true,
-		SilenceUsage:  true,
+		Use:               "pim-ssh",
+		Version:           versionText(),
+		Long:              topHelp,
+		SilenceErrors:     true,
+		SilenceUsage:      true,
+		CompletionOptions: cobra.CompletionOptions{DisableNoDescFlag: true, HiddenDefaultCmd: true},
 		PersistentPreRun: func(cmd *cobra.Command, args []string) {
 			env.OpenTerminal()
 			if cmd.Name() == cobra.ShellCompRequestCmd {
@@ -47,42 +117,32 @@ func commands(env *cli.Env) *cobra.Command {
 	root.SetVersionTemplate("{{.Version}}\n")
 	root.SetOut(&env.Results)
 	root.SetErr(env.Stderr)
-	root.SetFlagErrorFunc(cli.FlagError)
 	flags := root.PersistentFlags()
-	flags.VarP(cli.OutputFlag{Format: &env.Format}, "output", "o", "how to print results: text or json")
-	flags.BoolVarP(&env.Quiet, "quiet", "q", false, "only results, warnings and questions")
-	flags.BoolVar(&env.NoInput, "no-input", false, "never ask anything")
-	for _, group := range []struct {
-		id, title string
-		commands  []*cobra.Command
-	}{
-		{"everybody", "For everybody:", []*cobra.Command{joinCommand(env), login.Command(env), login.LogoutCommand(env),
-			whoamiCommand(env), rolesCommand(env),
-			ssh.SetupCommand(env), requests.ExplainCommand(env), totp.Command(env), web.Command(env), versionCommand(env)}},
-		{"engineers", "For engineers:", []*cobra.Command{requests.Command(env), requests.ConfirmCommand(env), sudo.Command(env),
-			requests.StatusCommand(env),
-			requests.ExtendCommand(env), requests.WithdrawCommand(env), requests.ReturnCommand(env), renewCommand(env), ssh.Command(env),
-			ssh.CertCommand(env), requests.PipelineCommand(env)}},
-		{"approvers", "For approvers:", []*cobra.Command{requests.InboxCommand(env, warnStewardsOfBlocks), requests.ShowCommand(env), requests.ApproveCommand(env),
-			requests.DenyCommand(env),
-			requests.RevokeCommand(env), requests.ReviewCommand(env), eligibility.Command(env), phone.PasskeyCommand(env)}},
-		{"operators", "For operators:", []*cobra.Command{breakglass.WithKitWarning(env, hosts.Command(env)),
-			cluster.Command(env),
-			breakglass.Command(env), keyCommand(env), subjectCommand(env), alerts.Command(env),
-			alerts.NotifyCommand(env), phone.Command(env)}},
-		{"stewards", "For stewards:", []*cobra.Command{policy.Command(env)}},
-		{"auditors", "For auditors:", []*cobra.Command{audit.Command(env), play.Command(env), evidence.Command(env),
-			standing.Command(env), audit.ReportCommand(env)}},
-		{"ssh", "For ssh itself:", []*cobra.Command{ssh.KnownHostsCommand(env), ssh.MatchCommand(env, requests.Requester(env))}},
-	} {
-		root.AddGroup(&cobra.Group{ID: group.id, Title: group.title})
-		for _, cmd := range group.commands {
-			cmd.GroupID = group.id
-			root.AddCommand(cmd)
-		}
-	}
-	root.CompletionOptions.DisableNoDescFlag = true
-	root.SetHelpCommandGroupID("everybody")
-	root.SetCompletionCommandGroupID("everybody")
+	cli.FormatFlags(flags, env)
+	flags.BoolVarP(&env.Quiet, "quiet", "q", false, "print only results, warnings and prompts")
+	flags.BoolVar(&env.NoInput, "no-input", false, "never prompt")
 	return cli.Group(root)
+}
+
+func accountCommand() *cobra.Command {
+	return cli.Group(&cobra.Command{
+		Use:   "account",
+		Short: "set up this computer, ssh and MFA",
+		Example: `  pim-ssh account join chain --setup
+  pim-ssh account whoami`,
+	})
+}
+
+func accessCommand() *cobra.Command {
+	return cli.Group(&cobra.Command{
+		Use:   "access",
+		Short: "work with certificates, CI jobs, eligibility and reviews",
+		Example: `  pim-ssh access ssh postgres@db1
+  pim-ssh access eligibility list`,
+	})
+}
+
+func hidden(cmd *cobra.Command) *cobra.Command {
+	cmd.Hidden = true
+	return cmd
 }

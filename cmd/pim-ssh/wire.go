@@ -9,6 +9,7 @@ import (
 	"os/signal"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -35,8 +36,7 @@ func run(env *cli.Env, args []string) int {
 	defer stop()
 	env.OpenTerminal()
 	root := commands(env)
-	cli.CheckTopics(root)
-	root.SetArgs(ssh.HostFirst(args))
+	root.SetArgs(hostFirst(args))
 	finished := make(chan error, 1)
 	go func() { finished <- root.ExecuteContext(ctx) }() // ends with the process at the latest
 	err := cmp.Or(cli.Cause(await(ctx, finished)), env.Results.Err())
@@ -44,6 +44,15 @@ func run(env *cli.Env, args []string) int {
 	env.SaveRefusal(err)
 	ssh.UpdateHostList(env)
 	return cli.ExitCode(err)
+}
+
+// hostFirst is ssh.HostFirst for both spellings, "ssh" and "access ssh".
+func hostFirst(args []string) []string {
+	command := slices.IndexFunc(args, func(arg string) bool { return !strings.HasPrefix(arg, "-") })
+	if command >= 0 && args[command] == "access" {
+		return slices.Concat(args[:command+1], ssh.HostFirst(args[command+1:]))
+	}
+	return ssh.HostFirst(args)
 }
 
 // cleanupTime is how long a command may tidy up after Ctrl-C. An ssh-agent that waits for a touch cannot be

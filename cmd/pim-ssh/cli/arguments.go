@@ -4,58 +4,10 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"pim-ssh/broker/text"
 )
-
-// Group makes a command that only has subcommands say which ones it has when an unknown one is typed.
-func Group(cmd *cobra.Command) *cobra.Command {
-	cmd.Args = cobra.ArbitraryArgs
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if len(args) == 0 {
-			return cmd.Help()
-		}
-		return unknownCommand(cmd, args[0])
-	}
-	return cmd
-}
-
-// CheckTopics makes help and completion, which cobra adds, refuse what is no command and no shell.
-func CheckTopics(root *cobra.Command) {
-	root.InitDefaultHelpCmd()
-	root.InitDefaultCompletionCmd()
-	for _, cmd := range root.Commands() {
-		switch cmd.Name() {
-		case "completion":
-			Group(cmd)
-		case "help":
-			cmd.Args = func(_ *cobra.Command, typed []string) error {
-				found, rest, err := root.Find(typed)
-				if err == nil && found.HasSubCommands() && len(rest) > 0 {
-					return unknownCommand(found, rest[0])
-				}
-				return err
-			}
-		}
-	}
-}
-
-func unknownCommand(cmd *cobra.Command, typed string) error {
-	cmd.SuggestionsMinimumDistance = 2
-	if near := cmd.SuggestionsFor(typed); len(near) > 0 {
-		return Usage(cmd.CommandPath()+" "+near[0], "there is no %s %s: did you mean %s?", cmd.CommandPath(), typed,
-			strings.Join(near, " or "))
-	}
-	return Usage(cmd.CommandPath()+" --help", "there is no %s %s", cmd.CommandPath(), typed)
-}
-
-// FlagError turns an unknown flag into a usage error; a mistyped subcommand before it is the likelier mistake.
-func FlagError(cmd *cobra.Command, err error) error {
-	if typed := cmd.Flags().Args(); cmd.HasSubCommands() && len(typed) > 0 {
-		return unknownCommand(cmd, typed[0])
-	}
-	return Usage(cmd.CommandPath()+" --help", "%v", err)
-}
 
 // OneArg, SomeArgs, AtMostOneArg, AtMostTwoArgs and NoArgs hold a command to its arguments.
 func OneArg(name, hint string) cobra.PositionalArgs {
@@ -64,7 +16,7 @@ func OneArg(name, hint string) cobra.PositionalArgs {
 
 // SomeArgs wants one argument or more.
 func SomeArgs(name, hint string) cobra.PositionalArgs {
-	return checkArgs(hint, "one "+name+" or more", func(n int) bool { return n > 0 })
+	return checkArgs(hint, "at least one "+name, func(n int) bool { return n > 0 })
 }
 
 // AtMostOneArg wants none or one.
@@ -79,16 +31,57 @@ func AtMostTwoArgs(name, hint string) cobra.PositionalArgs {
 
 // NoArgs wants none.
 func NoArgs(hint string) cobra.PositionalArgs {
-	return checkArgs(hint, "no argument", func(n int) bool { return n == 0 })
+	return checkArgs(hint, "no arguments", func(n int) bool { return n == 0 })
 }
 
 func checkArgs(hint, wanted string, fits func(n int) bool) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
-		if !fits(len(args)) {
-			return Usage(hint, "%s wants %s", CommandWords(cmd), wanted)
+		if fits(len(args)) {
+			return nil
 		}
-		return nil
+		for n := len(args) - 1; n >= 0 && cmd.Flags().Changed("why"); n-- {
+			if fits(n) {
+				return Usage(withQuotedReason(cmd, args[:n], args[n:]), "put the reason in quotes: --why takes one argument")
+			}
+		}
+		return Usage(hint, "%s takes %s", CommandWords(cmd), wanted)
 	}
+}
+
+// withQuotedReason returns the command that was typed, with the stray words as the rest of its reason.
+func withQuotedReason(cmd *cobra.Command, args, stray []string) string {
+	words := []string{cmd.CommandPath()}
+	for _, arg := range args {
+		words = append(words, shellWord(arg))
+	}
+	cmd.Flags().Visit(func(flag *pflag.Flag) {
+		values := []string{flag.Value.String()}
+		if list, isList := flag.Value.(pflag.SliceValue); isList {
+			values = list.GetSlice()
+		}
+		for _, value := range values {
+			switch {
+			case flag.Name == "why":
+			case flag.NoOptDefVal != "":
+				words = append(words, "--"+flag.Name)
+			case value != "":
+				words = append(words, "--"+flag.Name, shellWord(value))
+			}
+		}
+	})
+	reason := cmd.Flag("why").Value.String() + " " + strings.Join(stray, " ")
+	return strings.Join(words, " ") + " --why " + shellWord(reason)
+}
+
+// shellWord quotes a word for a shell if it needs that, with double quotes if they are enough.
+func shellWord(word string) string {
+	switch {
+	case strings.ContainsAny(word, "\"$`\\!"):
+		return "'" + strings.ReplaceAll(word, "'", `'"'"'`) + "'"
+	case strings.ContainsAny(word, " \t'*?[]{}()<>|&;#~"):
+		return `"` + word + `"`
+	}
+	return word
 }
 
 // CommandWords returns what names a command behind pim-ssh: "policy sign".

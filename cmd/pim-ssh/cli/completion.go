@@ -2,6 +2,9 @@ package cli
 
 import (
 	"context"
+	"io"
+	"maps"
+	"slices"
 	"strings"
 	"time"
 
@@ -9,6 +12,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"pim-ssh/broker/client"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/term"
 )
 
 // completionTimeout is how long a completion may take before it gives up in silence.
@@ -25,30 +30,104 @@ func PlainFlagTexts(cmd *cobra.Command) {
 	}
 }
 
-// CompleteIDs completes ids of the requests that list returns. It never asks anything and never shows text that people
-// wrote.
-func CompleteIDs(env *Env, list func(context.Context, *Connection) ([]client.Request, error)) cobra.CompletionFunc {
-	return func(cmd *cobra.Command, args []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
+// Candidates returns what can complete a word. The connection has not contacted a broker, and ctx ends soon.
+type Candidates func(ctx context.Context, c *Connection, typed string) []string
+
+// Complete completes any argument or the value of a flag, also after a comma. It never prompts and never prints an error.
+func Complete(env *Env, candidates ...Candidates) cobra.CompletionFunc {
+	return func(cmd *cobra.Command, _ []string, typed string) ([]cobra.Completion, cobra.ShellCompDirective) {
+		before := typed[:strings.LastIndexByte(typed, ',')+1]
+		typed = typed[len(before):]
+		var found []cobra.Completion
+		env.Quietly(cmd.Context(), func(ctx context.Context, c *Connection) {
+			for _, list := range candidates {
+				for _, word := range list(ctx, c, typed) {
+					if strings.HasPrefix(word, typed) {
+						found = append(found, before+word)
+					}
+				}
+			}
+		})
+		return found, cobra.ShellCompDirectiveNoFileComp
+	}
+}
+
+// CompleteFirst is Complete for the first argument only.
+func CompleteFirst(env *Env, candidates ...Candidates) cobra.CompletionFunc {
+	return func(cmd *cobra.Command, args []string, typed string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		if len(args) > 0 {
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
-		env.Quiet, env.NoInput = true, true
-		env.OpenTerminal()
-		ctx, cancel := context.WithTimeout(cmd.Context(), completionTimeout)
-		defer cancel()
-		c, err := env.Connect(ctx)
-		if err != nil {
-			return nil, cobra.ShellCompDirectiveNoFileComp
+		return Complete(env, candidates...)(cmd, args, typed)
+	}
+}
+
+// Quietly runs the work of a completion: with the saved policy, without prompts or messages, and for a short time. It
+// does nothing if the user has not joined a deployment.
+func (e *Env) Quietly(ctx context.Context, work func(context.Context, *Connection)) {
+	e.Quiet, e.NoInput = true, true
+	e.Term = term.New(io.Discard, io.Discard, term.Options{Quiet: true, NoInput: true})
+	ctx, cancel := context.WithTimeout(ctx, completionTimeout)
+	defer cancel()
+	if c, err := e.Offline(); err == nil {
+		work(ctx, c)
+	}
+}
+
+// Roles are the roles of the policy.
+func Roles(_ context.Context, c *Connection, _ string) []string { return RoleNames(c.Policy()) }
+
+// Users are the users and workload identities that the policy lists.
+func Users(_ context.Context, c *Connection, _ string) []string {
+	doc := c.Policy()
+	return Strings(slices.Concat(slices.Sorted(maps.Keys(doc.People)), slices.Sorted(maps.Keys(doc.Machines))))
+}
+
+// Hosts are the names of HostsToComplete.
+func Hosts(ctx context.Context, c *Connection, typed string) []string {
+	return Strings(slices.Sorted(maps.Keys(c.HostsToComplete(ctx, typed))))
+}
+
+// HostsToComplete returns the saved hosts. It asks a broker only if none of their names starts with what was typed.
+func (c *Connection) HostsToComplete(ctx context.Context, typed string) map[statement.HostName]client.Host {
+	saved, _ := c.KnownHosts("") // without saved hosts, a broker is asked
+	for name := range saved {
+		if strings.HasPrefix(string(name), typed) {
+			return saved
 		}
-		requests, err := list(ctx, c)
-		if err != nil {
-			return nil, cobra.ShellCompDirectiveNoFileComp
+	}
+	if fetched, err := c.Hosts(ctx); err == nil {
+		return fetched
+	}
+	return saved
+}
+
+// completeNames makes the flags that name a host, a user or a role complete, unless the command has its own completion.
+func completeNames(cmd *cobra.Command, env *Env) {
+	for name, candidates := range map[string]Candidates{"host": Hosts, "person": Users, "role": Roles} {
+		if cmd.Flags().Lookup(name) != nil || cmd.PersistentFlags().Lookup(name) != nil {
+			_ = cmd.RegisterFlagCompletionFunc(name, Complete(env, candidates)) // fails if it has one
 		}
+	}
+	for _, child := range cmd.Commands() {
+		completeNames(child, env)
+	}
+}
+
+// CompleteIDs completes the ids of the requests that list returns. It never shows text that users wrote.
+func CompleteIDs(env *Env, list func(context.Context, *Connection) ([]client.Request, error)) cobra.CompletionFunc {
+	return func(cmd *cobra.Command, args []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		var found []cobra.Completion
-		for _, r := range requests {
-			found = append(found, cobra.CompletionWithDesc(string(r.ID()), string(r.Person)+" "+string(r.Role)+"@"+
-				Scope(r.Hosts, r.Labels)))
-		}
+		env.Quietly(cmd.Context(), func(ctx context.Context, c *Connection) {
+			if len(args) > 0 || c.Update(ctx) != nil {
+				return
+			}
+			requests, _ := list(ctx, c) // a completion has no way to show an error
+			for _, r := range requests {
+				found = append(found, cobra.CompletionWithDesc(string(r.ID()), string(r.Person)+" "+string(r.Role)+"@"+
+					Scope(r.Hosts, r.Labels)))
+			}
+		})
 		return found, cobra.ShellCompDirectiveNoFileComp
 	}
 }

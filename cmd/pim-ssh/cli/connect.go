@@ -55,7 +55,7 @@ func (e *Env) ConnectOrOffline(ctx context.Context) (*Connection, error) {
 	if broker.KindOf(err) != broker.Unavailable {
 		return c, err
 	}
-	e.Term.Warn("no broker answers: this is the newest revision seen here")
+	e.Term.Warn("no broker is reachable; using the last policy revision saved on this computer")
 	return e.Offline()
 }
 
@@ -106,7 +106,7 @@ func (e *Env) ReadSettings() (Settings, error) {
 	path := filepath.Join(dir, "config.json")
 	data, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return Settings{}, Invalid(client.ErrNotJoined.Hint, "there is no %s", path)
+		return Settings{}, Invalid(client.ErrNotJoined.Hint, "this computer has not joined a deployment: %s does not exist", path)
 	}
 	if err != nil {
 		return Settings{}, err

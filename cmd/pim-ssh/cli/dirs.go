@@ -31,7 +31,7 @@ func (e *Env) xdgDir(variable, underHome string) (string, error) {
 	}
 	home := e.Getenv("HOME")
 	if !filepath.IsAbs(home) {
-		return "", Invalid("export HOME=…", "neither %s nor HOME names a directory", variable)
+		return "", Invalid("export HOME=…", "neither %s nor HOME is set to an absolute path", variable)
 	}
 	return filepath.Join(home, underHome, programDir), nil
 }
@@ -70,8 +70,8 @@ func (e *Env) CheckPrivate(dir string) error {
 		return fmt.Errorf("runtime directory: %w", err)
 	}
 	if !info.IsDir() || !isPrivate(info, e.UID) {
-		return Invalid("export XDG_RUNTIME_DIR=a directory of yours with mode 0700",
-			"%s is not a directory that only you can enter", dir)
+		return Invalid("set XDG_RUNTIME_DIR to a directory that you own, with mode 0700",
+			"%s is not a private directory: you must own it, and its mode must be 0700", dir)
 	}
 	return nil
 }

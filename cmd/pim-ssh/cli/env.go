@@ -50,8 +50,13 @@ func (e *Env) OpenTerminal() {
 	if e.Stdout == nil {
 		e.Results.To = io.Discard
 	}
-	e.Term = term.New(&e.Results, e.Stderr, term.Options{Quiet: e.Quiet, NoInput: e.NoInput,
-		Colour: term.Colour(term.IsTerminal(e.Stderr), e.Getenv)})
+	options := term.Options{Quiet: e.Quiet, NoInput: e.NoInput, Colour: term.Colour(term.IsTerminal(e.Stderr), e.Getenv),
+		ShowProgress: term.IsTerminal(e.Stderr) && e.Getenv("TERM") != "dumb"}
+	if !e.JSON() {
+		options.Columns = term.Columns(e.Stdout, e.Getenv)
+		options.ColourResults = term.Colour(options.Columns > 0, e.Getenv)
+	}
+	e.Term = term.New(&e.Results, e.Stderr, options)
 }
 
 // With returns the same environment with another terminal, and text as its format. Another goroutine may use it.
@@ -69,7 +74,7 @@ func (e *Env) Clock() statement.Time { return statement.TimeOf(e.Now()) }
 
 // Confirm shows what will be signed, and asks whether to sign and file it. No is an error.
 func (e *Env) Confirm(ctx context.Context, card term.Card) error {
-	agreed, err := e.Term.Confirm(ctx, card, "sign and file it?")
+	agreed, err := e.Term.Confirm(ctx, card, "sign and submit it?")
 	if err == nil && !agreed {
 		e.Term.Info("nothing was signed")
 		return Invalid("", "not changed")
@@ -80,55 +85,11 @@ func (e *Env) Confirm(ctx context.Context, card term.Card) error {
 // Consent shows the person what is about to be signed, with a question. It returns nil if they agree.
 type Consent func(ctx context.Context, card term.Card, question string) error
 
-// Format is how results are printed.
-type Format string
-
-// The closed set of formats. The zero value is text.
-const (
-	Text Format = "text"
-	JSON Format = "json"
-)
-
-// OutputFlag is -o: a format everywhere and, for the commands that write a file, also that file's name.
-type OutputFlag struct {
-	Format *Format
-	File   *string // nil: the command writes no file
-}
-
-// Set takes json and text as formats and anything else as a file.
-func (o OutputFlag) Set(text string) error {
-	switch f := Format(text); {
-	case f == JSON || f == Text:
-		*o.Format = f
-	case o.File != nil && text != "":
-		*o.File = text
-	default:
-		return fmt.Errorf("%q: want json or text", text)
-	}
-	return nil
-}
-
-// String returns what stands there without the flag.
-func (o OutputFlag) String() string {
-	if o.File != nil {
-		return *o.File
-	}
-	return ""
-}
-
-// Type names the value in help texts.
-func (o OutputFlag) Type() string {
-	if o.File != nil {
-		return "FILE"
-	}
-	return "text|json"
-}
-
 // Exec replaces this program by another, so that signals, terminal and exit code are those of the other.
 func Exec(name, hint string, args []string) error {
 	path, err := exec.LookPath(name)
 	if err != nil {
-		return Invalid(hint, "there is no %s here: %v", name, err)
+		return Invalid(hint, "cannot find the program %s: %v", name, err)
 	}
 	return fmt.Errorf("starting %s: %w", path, replaceProcess(path, append([]string{name}, args...)))
 }

@@ -61,7 +61,7 @@ func WithHint(err error, hint string) error {
 type TimedOut struct{ Request broker.RequestID }
 
 func (e *TimedOut) Error() string {
-	return fmt.Sprintf("nobody answered %s in time", cmp.Or(string(e.Request), "you"))
+	return fmt.Sprintf("timed out waiting for an approver to answer %s", cmp.Or(string(e.Request), "your request"))
 }
 
 // ErrNo makes a command exit with 1 and print nothing: the program that ran it asked a question.
@@ -134,9 +134,9 @@ func (e *Env) showWayIn() {
 	switch {
 	case err != nil:
 	case c.Policy().Breakglass == nil:
-		e.Term.Warn("  if a host cannot wait: use its console; the policy names no custodians for break-glass")
+		e.Term.Warn("  for emergency access, use the host's console; the policy has no break-glass custodians")
 	default:
-		e.Term.Warn("  if a host cannot wait: %s open it by break-glass, without brokers: pim-ssh breakglass open HOST",
+		e.Term.Warn("  for emergency access without brokers, %s can use break-glass: pim-ssh breakglass open HOST",
 			SomeOf(c.Policy().Breakglass.Needed, slices.Sorted(maps.Keys(c.Policy().Custodians()))))
 	}
 }

@@ -10,7 +10,7 @@ import (
 
 // PublicKeys reads an argument that is a file of public keys, or the line of one.
 func PublicKeys(argument string) ([]policyfile.PublicKey, error) {
-	const hint = "name a file such as id_ed25519.pub"
+	const hint = "give a public key file, such as id_ed25519.pub"
 	data, err := ReadFile(argument, statement.MaxPayload)
 	if err != nil && strings.Contains(argument, "AAAA") { // the base64 of every key begins so
 		data, argument, err = []byte(argument), "the key", nil

@@ -58,7 +58,7 @@ func (e *Env) LastRefusal() (Refusal, error) {
 	}
 	data, err := os.ReadFile(filepath.Join(state, refusalFile))
 	if errors.Is(err, fs.ErrNotExist) {
-		return Refusal{}, Missing("pim-ssh explain ROLE", "nothing was refused here yet")
+		return Refusal{}, Missing("pim-ssh explain ROLE", "no command has been refused on this computer yet")
 	}
 	if err != nil {
 		return Refusal{}, err

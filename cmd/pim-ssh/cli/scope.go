@@ -17,7 +17,7 @@ func Scope(hosts []statement.HostName, labels map[string]string) string {
 func (c *Connection) HostsUnder(ctx context.Context, g broker.Grant) []statement.HostName {
 	if len(g.Hosts) == 0 {
 		if _, err := c.Hosts(ctx); err != nil {
-			c.Term.Warn("hosts that enrolled lately may be missing: %s", Cause(err))
+			c.Term.Warn("recently enrolled hosts may be missing: %s", Cause(err))
 		}
 	}
 	return c.GrantedHosts(g)

@@ -20,7 +20,7 @@ func (e *Env) ConnectToSignIn(ctx context.Context, chainFile string) (*Connectio
 		return nil, err
 	}
 	if err = c.Update(ctx); broker.KindOf(err) == broker.Unavailable && ctx.Err() == nil {
-		e.Term.Warn("no broker answers: going by policy revision %d", c.Chain().Ref().Revision)
+		e.Term.Warn("no broker is reachable; using the saved policy revision %d", c.Chain().Ref().Revision)
 		return c, nil
 	}
 	return c, err
@@ -32,7 +32,7 @@ func (e *Env) offlineOrJoin(chainFile string) (*Connection, error) {
 	}
 	data, err := os.ReadFile(chainFile)
 	if err != nil {
-		return nil, Invalid("ask a steward for the chain file", "chain file: %v", err)
+		return nil, Invalid("ask a steward for the signed policy file", "cannot read the signed policy file: %v", err)
 	}
 	settings, _ := e.ReadSettings() // joining makes them
 	config, err := e.ClientConfig(settings)
@@ -89,6 +89,7 @@ func (e *Env) showSigner(err error) {
 	doc := c.Policy()
 	_, listed := doc.People[c.Person()]
 	if s := doc.SignInOf(c.Person()); listed && s.ProvidersWord() {
-		e.Term.Warn("  you sign by the word of %s: what the policy gives to %s by name needs a key that it lists", s.Issuer, s.Person)
+		e.Term.Warn("  you are logged in through %s without a key that the policy lists; rights given to %s by name "+
+			"require such a key", s.Issuer, s.Person)
 	}
 }

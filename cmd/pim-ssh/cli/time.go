@@ -7,6 +7,7 @@ import (
 
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/text"
+	"pim-ssh/cmd/pim-ssh/term"
 )
 
 const durationHint = "write it like 1h, 90m, 1h30m or 2d"
@@ -75,4 +76,62 @@ func Time(t, now statement.Time) string {
 		return fmt.Sprintf("%s (in %s)", t, RoughDuration(t.Sub(now)))
 	}
 	return fmt.Sprintf("%s (%s ago)", t, RoughDuration(now.Sub(t)))
+}
+
+// Time writes an instant with its distance from now: in local time on a terminal, and in UTC for a pipe or a web page.
+func (e *Env) Time(t statement.Time) string {
+	if t == 0 || e.Term.Columns() == 0 {
+		return Time(t, e.Clock())
+	}
+	return e.Instant(t) + " (" + distance(t, e.Clock(), "in %s") + ")"
+}
+
+// Until is Time for the end of something that is running: on a terminal, "14:05 CET (57m left)".
+func (e *Env) Until(t statement.Time) string {
+	if t == 0 || e.Term.Columns() == 0 {
+		return Time(t, e.Clock())
+	}
+	return e.Instant(t) + " (" + distance(t, e.Clock(), "%s left") + ")"
+}
+
+// Instant writes an instant alone: RFC 3339 in UTC for a pipe, and local time on a terminal, with the date unless it is today.
+func (e *Env) Instant(t statement.Time) string {
+	if e.Term.Columns() == 0 {
+		return t.String()
+	}
+	now := e.Now()
+	local := t.Std().In(now.Location())
+	if local.Format(time.DateOnly) == now.Format(time.DateOnly) {
+		return local.Format("15:04 MST")
+	}
+	return local.Format("2006-01-02 15:04 MST")
+}
+
+// TimeCell is an instant in a table: "3m ago" or "in 2h" on a terminal, and inPipe in a pipe.
+func (e *Env) TimeCell(t statement.Time, inPipe string) term.Cell {
+	return e.timeCell(t, inPipe, "in %s")
+}
+
+// UntilCell is TimeCell for the end of something that is running: "57m left".
+func (e *Env) UntilCell(t statement.Time, inPipe string) term.Cell {
+	return e.timeCell(t, inPipe, "%s left")
+}
+
+func (e *Env) timeCell(t statement.Time, inPipe, future string) term.Cell {
+	if t == 0 {
+		return term.Cell{Text: inPipe}
+	}
+	return term.Cell{Text: inPipe, OnTerminal: distance(t, e.Clock(), future)}
+}
+
+// distance says how far t is from now, without seconds from one minute on.
+func distance(t, now statement.Time, future string) string {
+	d, format := now.Sub(t), "%s ago"
+	if t > now {
+		d, format = t.Sub(now), future
+	}
+	if d >= 60 {
+		d -= d % 60
+	}
+	return fmt.Sprintf(format, RoughDuration(d))
 }

@@ -7,18 +7,19 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strconv"
 	"strings"
 
 	xterm "golang.org/x/term"
 )
 
 // ErrNoInput means that a question had to be asked and nobody can be: --no-input, or no terminal.
-var ErrNoInput = errors.New("there is no terminal to ask on")
+var ErrNoInput = errors.New("cannot prompt for input without a terminal")
 
 // Confirm shows the card on /dev/tty, asks the question there and reports whether the answer was y or yes. Anything
 // else, an end of input included, is no. When the context ends first, its cause is returned.
 func (t *Terminal) Confirm(ctx context.Context, c Card, question string) (bool, error) {
-	answer, err := t.ask(ctx, c.text()+Escape(question)+" [y/N] ", readLine)
+	answer, err := t.ask(ctx, c.text(0, t.opt.Colour)+Escape(question)+" [y/N] ", readLine)
 	if err != nil {
 		return false, err
 	}
@@ -45,6 +46,7 @@ func (t *Terminal) ask(ctx context.Context, prompt string, read func(*os.File) (
 	if t.opt.NoInput {
 		return "", ErrNoInput
 	}
+	t.clearProgress()
 	tty, err := os.OpenFile(ttyInput, os.O_RDWR, 0)
 	if err != nil {
 		return "", fmt.Errorf("%w (%s)", ErrNoInput, err)
@@ -101,3 +103,20 @@ func writeTTY(text string) error {
 
 // IsTerminal reports whether a file is a terminal.
 func IsTerminal(file *os.File) bool { return xterm.IsTerminal(int(file.Fd())) }
+
+// Columns returns the width of the terminal that a file is, or 0 if it is not one. COLUMNS overrides the width.
+func Columns(file *os.File, getenv func(string) string) int {
+	if !IsTerminal(file) {
+		return 0
+	}
+	if columns, err := strconv.Atoi(getenv("COLUMNS")); err == nil && columns > 0 {
+		return columns
+	}
+	if columns, _, err := xterm.GetSize(int(file.Fd())); err == nil && columns > 0 {
+		return columns
+	}
+	return unknownColumns
+}
+
+// unknownColumns is assumed for a terminal that reports no width, such as a serial console.
+const unknownColumns = 80

@@ -1,9 +1,8 @@
 // Package term is the only code of pim-ssh that writes to a terminal.
 //
-// It decides how anything is shown: results go to stdout, messages to stderr, questions to /dev/tty; every argument is
-// escaped on its way out, so that text signed by one person or sent by a broker cannot move the cursor, reorder,
-// hide or imitate what pim-ssh itself says. It never decides what is said, and never reads anything but answers to
-// its own questions.
+// Results go to stdout, messages and progress to stderr, and questions to /dev/tty. Every argument is escaped, so text
+// from another user or from a broker cannot move the cursor, or hide or imitate what pim-ssh says. On a terminal, tables
+// fit the width and have colour. In a pipe they keep one fixed layout, which scripts depend on.
 //
 // Read escape.go first, then terminal.go.
 package term

@@ -6,6 +6,7 @@ import (
 	"io"
 	"reflect"
 	"strings"
+	"sync/atomic"
 
 	"github.com/go-json-experiment/json"
 )
@@ -14,7 +15,11 @@ import (
 type Options struct {
 	Quiet   bool // no Info: only results, warnings and questions
 	NoInput bool // never ask: every question is ErrNoInput
-	Colour  bool // Strong and Bad text carries SGR colours
+	Colour  bool // messages and questions may have colour
+
+	Columns       int  // the width of stdout if it is a terminal; 0 for a pipe, whose layout is released and never changes
+	ColourResults bool // results may have colour
+	ShowProgress  bool // stderr is a terminal that can redraw a line
 }
 
 // Terminal prints what one command has to say, and asks. Every argument of its printing methods is escaped; only the
@@ -22,6 +27,7 @@ type Options struct {
 type Terminal struct {
 	out, messages io.Writer
 	opt           Options
+	progress      atomic.Pointer[Progress] // the one on screen, if any
 }
 
 // New returns a terminal that writes results to out and everything else to messages.
@@ -36,7 +42,12 @@ type (
 )
 
 // Result writes to stdout what was asked for.
-func (t *Terminal) Result(format string, args ...any) { t.write(t.out, false, format, args) }
+func (t *Terminal) Result(format string, args ...any) {
+	t.write(t.out, t.opt.ColourResults, format, args)
+}
+
+// Columns returns the width of stdout, or 0 if it is not a terminal.
+func (t *Terminal) Columns() int { return t.opt.Columns }
 
 // Info writes a message to stderr; --quiet silences it.
 func (t *Terminal) Info(format string, args ...any) {
@@ -51,6 +62,7 @@ func (t *Terminal) Warn(format string, args ...any) { t.write(t.messages, t.opt.
 // Bytes writes to stdout bytes meant for a program (known_hosts lines, a public certificate, YAML): line breaks and
 // tabs stay, everything else unsafe is escaped.
 func (t *Terminal) Bytes(text []byte) {
+	t.clearProgress()
 	for line := range strings.Lines(string(text)) {
 		whole, broken := strings.CutSuffix(line, "\n")
 		fields := strings.Split(whole, "\t")
@@ -78,6 +90,7 @@ func (t *Terminal) JSON(v any) error {
 	if err != nil {
 		return fmt.Errorf("encoding the result: %w", err)
 	}
+	t.clearProgress()
 	_, err = t.out.Write(append(escapeJSON(encoded), '\n'))
 	return err
 }
@@ -115,16 +128,24 @@ func (t *Terminal) write(w io.Writer, colour bool, format string, args []any) {
 	if !bytes.HasSuffix(b.Bytes(), []byte("\n")) {
 		b.WriteByte('\n')
 	}
-	w.Write(b.Bytes())
+	t.print(w, b.String())
+}
+
+// print writes text that is already escaped.
+func (t *Terminal) print(w io.Writer, safe string) {
+	t.clearProgress()
+	io.WriteString(w, safe)
 }
 
 // clean escapes whatever text arg prints as; numbers and booleans pass.
 func (t *Terminal) clean(arg any, colour bool) any {
 	switch arg := arg.(type) {
 	case Strong:
-		return paint(Escape(string(arg)), "1", colour)
+		return Bold.paint(Escape(string(arg)), colour)
 	case Bad:
-		return paint(Escape(string(arg)), "1;31", colour)
+		return Danger.paint(Escape(string(arg)), colour)
+	case Cell:
+		return arg.Tone.paint(Escape(t.textOf(arg)), colour)
 	case nil:
 		return ""
 	case error:
@@ -141,16 +162,4 @@ func (t *Terminal) clean(arg any, colour bool) any {
 	default:
 		return Escape(fmt.Sprint(arg))
 	}
-}
-
-func paint(safe, sgr string, colour bool) string {
-	if !colour {
-		return safe
-	}
-	return "\x1b[" + sgr + "m" + safe + "\x1b[0m"
-}
-
-// Colour decides whether to colour: on a terminal, unless NO_COLOR is set to anything or TERM is dumb.
-func Colour(isTerminal bool, getenv func(string) string) bool {
-	return isTerminal && getenv("NO_COLOR") == "" && getenv("TERM") != "dumb"
 }

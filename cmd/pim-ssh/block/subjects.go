@@ -1,4 +1,4 @@
-package main
+package block
 
 import (
 	"context"
@@ -16,46 +16,40 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// subjectCommand is pim-ssh subject.
-func subjectCommand(env *cli.Env) *cobra.Command {
-	cmd := &cobra.Command{Use: "subject", Short: "block the sign-ins of a person or a machine, at once"}
+// SubjectCommand is pim-ssh subject, the older command for SSO identities alone.
+func SubjectCommand(env *cli.Env) *cobra.Command {
+	cmd := &cobra.Command{Use: "subject", Short: "block, unblock or list SSO identities (the older form of pim-ssh block)"}
 	cmd.AddCommand(subjectChangeCommand(env, false, &cobra.Command{
-		Use:   "block PERSON|MACHINE",
-		Short: "make brokers refuse somebody's sign-ins, and end what rests on them",
-		Long: "Ends the requests and grants that rest on such a sign-in, and takes its approvals from pending requests.\n" +
-			"The block is of the subject, the provider's id of the person, so a new name does not evade it.\n" +
-			"For somebody who has never asked or approved, give that id with --subject. For operators and stewards.",
+		Use:   "block USER",
+		Short: "block the SSO identity of a user or a CI job",
+		Long:  "Does what pim-ssh block does, but leaves the keys that the policy lists alone.",
 		Example: "  pim-ssh subject block zoe@corp --why \"left on 31 March\"\n" +
 			"  pim-ssh subject block deploy --why \"INC-52 runner compromised\"",
 	}), subjectChangeCommand(env, true, &cobra.Command{
-		Use:   "unblock PERSON|MACHINE",
-		Short: "for stewards: lift such a block",
+		Use:     "unblock USER",
+		Short:   "unblock an SSO identity (stewards only)",
+		Example: `  pim-ssh subject unblock zoe@corp --why "blocked by mistake"`,
 	}), &cobra.Command{
-		Use:   "list",
-		Short: "list the blocked subjects and machines",
-		Args:  cli.NoArgs("pim-ssh subject list"),
-		RunE:  func(cmd *cobra.Command, _ []string) error { return listSubjects(cmd.Context(), env) },
+		Use:     "list",
+		Short:   "list the blocked SSO identities and workload identities",
+		Example: "  pim-ssh subject list",
+		Args:    cli.NoArgs("pim-ssh subject list"),
+		RunE:    connected(env, listSubjects),
 	})
 	return cli.Group(cmd)
 }
 
 func subjectChangeCommand(env *cli.Env, lift bool, cmd *cobra.Command) *cobra.Command {
-	typed := statement.SubjectBlock{Lift: lift}
-	cmd.Args = cli.OneArg("PERSON or MACHINE", "pim-ssh subject block zoe@corp --why \"…\"")
-	cmd.Flags().StringVar(&typed.Why, "why", "", "the reason, in a `TEXT` that stays in the record")
-	cmd.Flags().StringVar(&typed.Subject, "subject", "", "the provider's `ID` of the person, as the issuer's subject claim has it")
-	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
-		if typed.Of, err = statement.ParseAnyPerson(strings.ToLower(args[0])); err != nil {
-			return cli.Usage("name a person such as zoe@corp, or a machine", "%v", err)
+	typed := change{lift: lift}
+	cmd.Args = cli.OneArg("USER", `pim-ssh block zoe@corp --why "…"`)
+	typed.subjectFlag(cmd)
+	typed.attach(cmd, env, func(ctx context.Context, c *cli.Connection) error {
+		err := typed.subjects(ctx, c)
+		if _, listed := c.Policy().People[typed.user()]; err == nil && listed && !lift && !c.JSON() {
+			c.Term.Warn("the SSH keys of %s in the policy still work; to block them too: pim-ssh block %[1]s", typed.user())
 		}
-		switch {
-		case typed.Why == "":
-			return cli.Usage(cmd.CommandPath()+" "+string(typed.Of)+" --why \"…\"", "say why: it stays in the record")
-		case typed.Subject == "" && cmd.Flags().Changed("subject"):
-			return cli.Usage("give the id, or leave out --subject", "--subject is empty")
-		}
-		return changeSubjects(cmd.Context(), env, typed)
-	}
+		return err
+	})
 	return cmd
 }
 
@@ -67,11 +61,16 @@ type subjectChangedJSON struct {
 	Index   uint64               `json:"index"`
 }
 
-func changeSubjects(ctx context.Context, env *cli.Env, typed statement.SubjectBlock) error {
-	c, err := env.Connect(ctx)
+// subjects blocks or unblocks the SSO identities that the name means.
+func (typed change) subjects(ctx context.Context, c *cli.Connection) error {
+	of, err := statement.ParseAnyPerson(string(typed.user()))
 	if err != nil {
-		return err
+		return cli.Usage("give a user such as zoe@corp, or a workload identity", "%v", err)
 	}
+	return submitSubjects(ctx, c, statement.SubjectBlock{Of: of, Subject: typed.subject, Lift: typed.lift, Why: typed.why})
+}
+
+func submitSubjects(ctx context.Context, c *cli.Connection, typed statement.SubjectBlock) error {
 	find := subjectsToBlock
 	if typed.Lift {
 		find = subjectsToUnblock
@@ -84,29 +83,26 @@ func changeSubjects(ctx context.Context, env *cli.Env, typed statement.SubjectBl
 	for _, one := range found {
 		body := typed
 		body.Issuer, body.Subject = one.Issuer, one.Subject
-		if err := fileSubjectBlock(ctx, c, body); err != nil {
+		if err := submitSubject(ctx, c, body); err != nil {
 			return err
 		}
 	}
 	switch {
-	case env.JSON():
+	case c.JSON():
 	case typed.Lift:
-		c.Term.Info("unblocked %s; what the block ended stays ended", typed.Of)
+		c.Term.Info("unblocked %s; requests and grants that the block ended are not restored", typed.Of)
 	default:
 		printEnded(ctx, c, open, typed.Of, false)
 		whose := string(typed.Of)
 		if typed.Subject != "" {
 			whose = fmt.Sprintf("subject %q", typed.Subject)
 		}
-		c.Term.Info("brokers refuse the sign-ins of %s now; no grant or request that rests on one is open any more", whose)
-		if _, listed := c.Policy().People[typed.Of]; listed {
-			c.Term.Warn("the listed keys of %s still work; to block them: pim-ssh key block %[1]s", typed.Of)
-		}
+		c.Term.Info("blocked the SSO sessions of %s, and ended every request and grant that depends on them", whose)
 	}
 	return nil
 }
 
-func fileSubjectBlock(ctx context.Context, c *cli.Connection, body statement.SubjectBlock) (err error) {
+func submitSubject(ctx context.Context, c *cli.Connection, body statement.SubjectBlock) (err error) {
 	if body.Head, err = c.Head(statement.KindSubjectBlock, client.FilingLife); err != nil {
 		return err
 	}
@@ -136,8 +132,8 @@ func subjectsToBlock(ctx context.Context, c *cli.Connection, of statement.Person
 	case !of.FromDirectory():
 		return listedSubjects(c, of, subject)
 	case !isIssuer:
-		return nil, cli.Missing("write the name and the issuer, such as zoe@corp: pim-ssh policy show",
-			"the policy has no issuer %s", issuer)
+		return nil, cli.Missing("write the user as NAME@ISSUER; to see the issuers: pim-ssh policy show",
+			"no such identity provider in the policy: %s", issuer)
 	}
 	brokers, err := c.API(ctx)
 	if err != nil {
@@ -149,8 +145,9 @@ func subjectsToBlock(ctx context.Context, c *cli.Connection, of statement.Person
 		return []api.SeenSubject{{Issuer: issuer, Subject: subject}}, nil
 	}
 	if err == nil && len(seen) == 0 {
-		err = cli.Missing(fmt.Sprintf("look up the claim %s of the person at %s, then: pim-ssh subject block %s --subject ID --why \"…\"",
-			doc.Issuers[issuer].Subject, issuer, of), "brokers hold no statement of %s, so they do not know the subject", of)
+		err = cli.Missing(fmt.Sprintf("look up the user's %s claim in %s, then: pim-ssh block %s --subject ID --why \"…\"",
+			doc.Issuers[issuer].Subject, issuer, of), "%s has never made a request or an approval, so the brokers do "+
+			"not know the user's subject", of)
 	}
 	if err != nil {
 		return nil, err
@@ -162,13 +159,14 @@ func subjectsToBlock(ctx context.Context, c *cli.Connection, of statement.Person
 func warnOfUnseenSubject(c *cli.Connection, of statement.Person, subject string, seen []api.SeenSubject, unread error) {
 	switch {
 	case unread != nil:
-		c.Term.Warn("cannot compare subject %q with the record: %s", subject, unread)
+		c.Term.Warn("cannot compare subject %q with the audit log: %s", subject, unread)
 	case len(seen) == 0:
-		c.Term.Warn("brokers hold no statement of %s, so nothing confirms subject %q: if it is mistyped, %[1]s is not blocked",
+		c.Term.Warn("%s has never made a request or an approval, so subject %q cannot be confirmed; if it is "+
+			"mistyped, %[1]s is not blocked",
 			of, subject)
 	case !slices.ContainsFunc(seen, func(s api.SeenSubject) bool { return s.Subject == subject }):
-		c.Term.Warn("%s was never seen with subject %q, but with %q, which this does NOT block; for that one: "+
-			"pim-ssh subject block %[1]s --why \"…\"", of, subject, seen[0].Subject)
+		c.Term.Warn("%s has never used subject %q, only %q, which this does NOT block; to block that one: pim-ssh "+
+			"block %[1]s --why \"…\"", of, subject, seen[0].Subject)
 	}
 }
 
@@ -176,8 +174,8 @@ func warnOfUnseenSubject(c *cli.Connection, of statement.Person, subject string,
 func listedSubjects(c *cli.Connection, of statement.Person, only string) (found []api.SeenSubject, _ error) {
 	entry, listed := c.Policy().People[of]
 	if !listed {
-		return nil, cli.Missing("for somebody from a directory, add the issuer, such as "+string(of)+"@corp",
-			"the policy has no person or machine %s", of)
+		return nil, cli.Missing("for an SSO user, add the identity provider, as in "+string(of)+"@corp",
+			"no such user or workload identity in the policy: %s", of)
 	}
 	for _, issuer := range slices.Sorted(maps.Keys(entry.Subjects)) {
 		if subject := entry.Subjects[issuer]; subject != "" && (only == "" || only == subject) {
@@ -185,7 +183,7 @@ func listedSubjects(c *cli.Connection, of statement.Person, only string) (found 
 		}
 	}
 	if len(found) == 0 {
-		return nil, cli.Missing("pim-ssh key block "+string(of), "the policy names no such subject for %s", of)
+		return nil, cli.Missing("pim-ssh block "+string(of), "the policy lists no such SSO subject for %s", of)
 	}
 	return found, nil
 }
@@ -202,7 +200,7 @@ func subjectsToUnblock(ctx context.Context, c *cli.Connection, of statement.Pers
 		}
 	}
 	if len(found) == 0 {
-		return nil, cli.Missing("pim-ssh subject list", "%s is not blocked", of)
+		return nil, cli.Missing("pim-ssh block --list", "%s is not blocked", of)
 	}
 	if !of.FromDirectory() {
 		return found, nil
@@ -219,7 +217,7 @@ func checkOneSubject(of statement.Person, found []api.SeenSubject) error {
 	for _, one := range found {
 		each = append(each, fmt.Sprintf("%q (%s)", one.Subject, one.At))
 	}
-	return cli.Usage("say which one with --subject ID", "several subjects have had the name %s: %s", of, summary.Some(each, ", "))
+	return cli.Usage("choose one with --subject ID", "several users have had the name %s: %s", of, summary.Some(each, ", "))
 }
 
 func blockedSubjects(ctx context.Context, c *cli.Connection) ([]api.BlockedSubject, error) {
@@ -230,22 +228,18 @@ func blockedSubjects(ctx context.Context, c *cli.Connection) ([]api.BlockedSubje
 	return brokers.BlockedSubjects(ctx)
 }
 
-func listSubjects(ctx context.Context, env *cli.Env) error {
-	c, err := env.Connect(ctx)
-	if err != nil {
-		return err
-	}
+func listSubjects(ctx context.Context, c *cli.Connection) error {
 	blocked, err := blockedSubjects(ctx, c)
 	if err != nil {
 		return err
 	}
 	if len(blocked) == 0 {
-		env.Term.Info("no subject is blocked")
+		c.Term.Info("no SSO identity is blocked")
 	}
 	for _, b := range blocked {
-		if !env.JSON() {
-			env.Term.Result("%s, by %s at %s: %s", summary.SubjectText(b.Of, b.Issuer, b.Subject), b.By, b.At, b.Why)
-		} else if err := env.Term.JSON(b); err != nil {
+		if !c.JSON() {
+			c.Term.Result("%s, by %s at %s: %s", summary.SubjectText(b.Of, b.Issuer, b.Subject), b.By, c.Instant(b.At), b.Why)
+		} else if err := c.Term.JSON(b); err != nil {
 			return err
 		}
 	}

@@ -1,4 +1,4 @@
-package main
+package block
 
 import (
 	"context"
@@ -16,40 +16,38 @@ import (
 	"pim-ssh/cmd/pim-ssh/standing"
 )
 
-// keyCommand is pim-ssh key.
-func keyCommand(env *cli.Env) *cobra.Command {
-	cmd := &cobra.Command{Use: "key", Short: "block a key that may be stolen, at once"}
-	cmd.AddCommand(changeCommand(env, false, &cobra.Command{
-		Use:   "block KEY|PERSON",
-		Short: "make brokers and hosts refuse a key, or all keys of a person, and end what they signed",
-		Long: "Ends every grant and request that the key asked for or approved, and makes all brokers refuse it.\n" +
-			"On hosts that enforce it opens no account any more. A key that has left the policy can be blocked too.\n" +
-			"KEY is SHA256:… or a public key's file; whoami shows the SHA256:… of a passkey. PERSON means keys and passkeys.\n" +
-			"Operators and stewards block anybody's, everybody their own.",
-		Example: "  pim-ssh key block alice --why \"INC-51 laptop stolen\"",
-	}), changeCommand(env, true, &cobra.Command{
-		Use:   "unblock KEY|PERSON",
-		Short: "for stewards: lift the block of somebody else's keys",
+// KeyCommand is pim-ssh key, the older command for keys alone.
+func KeyCommand(env *cli.Env) *cobra.Command {
+	cmd := &cobra.Command{Use: "key", Short: "block, unblock or list keys (the older form of pim-ssh block)"}
+	cmd.AddCommand(keyChangeCommand(env, false, &cobra.Command{
+		Use:     "block KEY|USER",
+		Short:   "block a key, or all keys of a user",
+		Long:    "Does what pim-ssh block does, but leaves the user's SSO sessions alone.",
+		Example: `  pim-ssh key block alice --why "INC-51 laptop stolen"`,
+	}), keyChangeCommand(env, true, &cobra.Command{
+		Use:     "unblock KEY|USER",
+		Short:   "unblock a key, or all keys of another user (stewards only)",
+		Example: `  pim-ssh key unblock alice --why "INC-51 laptop found"`,
 	}), &cobra.Command{
-		Use:   "list",
-		Short: "list the blocked keys",
-		Args:  cli.NoArgs("pim-ssh key list"),
-		RunE:  func(cmd *cobra.Command, _ []string) error { return list(cmd.Context(), env) },
+		Use:     "list",
+		Short:   "list the blocked keys",
+		Example: "  pim-ssh key list",
+		Args:    cli.NoArgs("pim-ssh key list"),
+		RunE:    connected(env, listKeys),
 	})
 	return cli.Group(cmd)
 }
 
-func changeCommand(env *cli.Env, lift bool, cmd *cobra.Command) *cobra.Command {
-	body := statement.Block{Lift: lift}
-	hint := func(name string) string { return cmd.CommandPath() + " " + name + " --why \"…\"" }
-	cmd.Args = cli.OneArg("KEY or PERSON", "pim-ssh policy show")
-	cmd.Flags().StringVar(&body.Why, "why", "", "the reason, in a `TEXT` that stays in the record")
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if body.Why == "" {
-			return cli.Usage(hint(args[0]), "say why: it stays in the record")
+func keyChangeCommand(env *cli.Env, lift bool, cmd *cobra.Command) *cobra.Command {
+	typed := change{lift: lift}
+	cmd.Args = cli.OneArg("KEY or USER", "pim-ssh policy show")
+	typed.attach(cmd, env, func(ctx context.Context, c *cli.Connection) error {
+		of, err := typed.keys(ctx, c)
+		if _, noSubject := listedSubjects(c, of, ""); err == nil && noSubject == nil && !lift && !c.JSON() {
+			c.Term.Warn("%s can still log in with SSO and another key; to block that too: pim-ssh block %[1]s", of)
 		}
-		return change(cmd.Context(), env, args[0], body)
-	}
+		return err
+	})
 	return cmd
 }
 
@@ -60,14 +58,16 @@ type changedJSON struct {
 	Index uint64           `json:"index"`
 }
 
-func change(ctx context.Context, env *cli.Env, name string, body statement.Block) error {
-	c, err := env.Connect(ctx)
+// keys blocks or unblocks the keys that the name means, and returns their owner.
+func (typed change) keys(ctx context.Context, c *cli.Connection) (statement.Person, error) {
+	of, keys, err := findKeys(ctx, c, typed.name, typed.lift)
 	if err != nil {
-		return err
+		return "", err
 	}
-	if body.Of, body.Keys, err = findKeys(ctx, c, name, body.Lift); err != nil {
-		return err
-	}
+	return of, submitKeys(ctx, c, statement.Block{Of: of, Keys: keys, Lift: typed.lift, Why: typed.why})
+}
+
+func submitKeys(ctx context.Context, c *cli.Connection, body statement.Block) (err error) {
 	if body.Lift {
 		// Hosts take a lift only if it is newer than the block, and statements count whole seconds.
 		time.Sleep(time.Second)
@@ -80,8 +80,8 @@ func change(ctx context.Context, env *cli.Env, name string, body statement.Block
 	if err != nil {
 		return err
 	}
-	if env.JSON() {
-		return env.Term.JSON(changedJSON{body.Of, body.Keys, answer.Index})
+	if c.JSON() {
+		return c.Term.JSON(changedJSON{body.Of, body.Keys, answer.Index})
 	}
 	printEnded(ctx, c, open, body.Of, body.Lift)
 	printChange(c, body)
@@ -97,29 +97,26 @@ func printChange(c *cli.Connection, body statement.Block) {
 	}
 	keys := cli.Count(len(body.Keys), "key")
 	if body.Lift {
-		c.Term.Info("unblocked %s of %s; what the block ended stays ended", keys, body.Of)
+		c.Term.Info("unblocked %s of %s; requests and grants that the block ended are not restored", keys, body.Of)
 		return
 	}
-	c.Term.Info("blocked %s of %s; no grant or request that depends on it is open any more", keys, body.Of)
+	c.Term.Info("blocked %s of %s, and ended every request and grant that depends on it", keys, body.Of)
 	for _, key := range body.Keys {
 		if c.Policy().ListsPasskey(body.Of, key) {
-			c.Term.Info("a steward removes the passkey with: %s", replaceCommand(body.Of, key))
+			c.Term.Info("next, a steward removes the passkey from the policy: %s", replaceCommand(body.Of, key))
 		}
 	}
 	if !slices.ContainsFunc(body.Keys, func(key statement.Key) bool { return !key.IsPasskey() }) {
 		return // a passkey opens no account, and signs no revision
 	}
-	c.Term.Info("hosts that enforce refuse it as soon as they hear of it; logins from before go on, without sudo")
-	if _, err := listedSubjects(c, body.Of, ""); err == nil {
-		c.Term.Warn("%s can still sign in with another key; to stop that: pim-ssh subject block %[1]s", body.Of)
-	}
+	c.Term.Info("enforcing hosts refuse it as soon as they receive the block; existing logins continue, but cannot use sudo")
 	listed := slices.IndexFunc(body.Keys, func(key statement.Key) bool { return c.Policy().HoldsKey(body.Of, key) })
 	if listed < 0 {
 		return
 	}
-	c.Term.Info("a steward goes on with: %s", replaceCommand(body.Of, body.Keys[listed]))
+	c.Term.Info("next, a steward replaces the key in the policy: %s", replaceCommand(body.Of, body.Keys[listed]))
 	if c.Policy().Steward(body.Of) {
-		c.Term.Warn("%s is a steward: a blocked key still signs policy revisions, until one removes it", body.Of)
+		c.Term.Warn("%s is a steward: a blocked key can still sign policy revisions until it is removed from the policy", body.Of)
 	}
 }
 
@@ -127,7 +124,7 @@ func printChange(c *cli.Connection, body statement.Block) {
 func printStillOpen(ctx context.Context, c *cli.Connection, body statement.Block) {
 	uses, err := standing.ReadKeyUses(ctx, c)
 	if err != nil {
-		c.Term.Warn("it still opens accounts on hosts that only observe; an operator sees which: pim-ssh host list")
+		c.Term.Warn("the key still works on hosts in observe mode; an operator can see which: pim-ssh host list")
 		return
 	}
 	for _, key := range body.Keys {
@@ -163,17 +160,17 @@ func findKeys(ctx context.Context, c *cli.Connection, name string,
 	keys := slices.DeleteFunc(slices.Sorted(maps.Keys(owners)), func(key statement.Key) bool { return !matches(key) })
 	switch {
 	case len(keys) == 0 && blocked:
-		return "", nil, cli.Missing("pim-ssh key list", "%s is not blocked", name)
+		return "", nil, cli.Missing("pim-ssh block --list", "%s is not blocked", name)
 	case len(keys) == 0 && slices.ContainsFunc(broker.Unblockable(c.Policy()), cli.KeyNamed(name)):
-		return "", nil, cli.Denied("replace it in a revision: pim-ssh policy propose",
-			"%s is a custodian's key or a CA's, and cannot be blocked", name)
+		return "", nil, cli.Denied("replace it in the policy: pim-ssh policy propose",
+			"%s is a break-glass key or a CA key, and cannot be blocked", name)
 	case len(keys) == 0 && (isMachine || statement.Person(name).FromDirectory()):
-		return "", nil, cli.Missing("pim-ssh subject block "+name+" --why \"…\"", "the policy lists no key of %s", name)
+		return "", nil, cli.Missing("pim-ssh block "+name+" --why \"…\"", "the policy lists no key for %s", name)
 	case len(keys) == 0:
-		return "", nil, cli.Missing("pim-ssh policy show", "the policy lists no person or key %s%s", name,
+		return "", nil, cli.Missing("pim-ssh policy show", "no such user or key in the policy: %s%s", name,
 			cli.DidYouMean(name, cli.Strings(slices.Compact(slices.Sorted(maps.Values(owners))))))
 	case slices.ContainsFunc(keys, func(key statement.Key) bool { return owners[key] != owners[keys[0]] }):
-		return "", nil, cli.Usage("one command for each person", "%s has keys of several people", name)
+		return "", nil, cli.Usage("run the command once for each user", "%s contains keys of several users", name)
 	}
 	return owners[keys[0]], keys, nil
 }
@@ -220,7 +217,7 @@ func printEnded(ctx context.Context, c *cli.Connection, before []api.GrantView, 
 	}
 	for _, g := range now {
 		if g.Person == of && !lift {
-			c.Term.Warn("%s of %s goes on, because another key signed it, and so does what runs under it; to end it: pim-ssh revoke %[1]s", cli.ShortID(g.ID), g.Person)
+			c.Term.Warn("%s of %s and its sessions continue, because another key signed it; to end it: pim-ssh revoke %[1]s", cli.ShortID(g.ID), g.Person)
 		}
 	}
 }
@@ -233,8 +230,8 @@ func blockedKeys(ctx context.Context, c *cli.Connection) ([]broker.BlockedKey, e
 	return brokers.BlockedKeys(ctx)
 }
 
-// warnStewardsOfBlocks tells a steward of the blocked keys that the policy still lists.
-func warnStewardsOfBlocks(ctx context.Context, c *cli.Connection) {
+// WarnStewards tells a steward of the blocked keys that the policy still lists.
+func WarnStewards(ctx context.Context, c *cli.Connection) {
 	if !c.Policy().Steward(c.Person()) {
 		return
 	}
@@ -247,22 +244,18 @@ func warnStewardsOfBlocks(ctx context.Context, c *cli.Connection) {
 	}
 }
 
-func list(ctx context.Context, env *cli.Env) error {
-	c, err := env.Connect(ctx)
-	if err != nil {
-		return err
-	}
+func listKeys(ctx context.Context, c *cli.Connection) error {
 	blocked, err := blockedKeys(ctx, c)
 	if err != nil {
 		return err
 	}
 	if len(blocked) == 0 {
-		env.Term.Info("no key is blocked")
+		c.Term.Info("no key is blocked")
 	}
 	for _, b := range blocked {
-		if !env.JSON() {
-			env.Term.Result("%s of %s, by %s at %s: %s", b.Key.Fingerprint(), b.Of, b.By, b.At, b.Why)
-		} else if err := env.Term.JSON(b); err != nil {
+		if !c.JSON() {
+			c.Term.Result("%s of %s, by %s at %s: %s", b.Key.Fingerprint(), b.Of, b.By, c.Instant(b.At), b.Why)
+		} else if err := c.Term.JSON(b); err != nil {
 			return err
 		}
 	}

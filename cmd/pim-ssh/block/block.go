@@ -1,0 +1,163 @@
+// Package block is pim-ssh block and unblock, with which an operator locks out a stolen key or a user immediately.
+//
+// A user has up to two kinds of credential: SSH keys that the policy lists (keys.go), and identities at SSO providers
+// (subjects.go). Blocking a user blocks both. Read block.go first.
+package block
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/cli"
+)
+
+// Command is pim-ssh block.
+func Command(env *cli.Env) *cobra.Command {
+	cmd := changeCommand(env, false, &cobra.Command{
+		Use:   "block KEY|USER --why TEXT",
+		Short: "block a stolen key or a user immediately",
+		Long: `Brokers refuse what is blocked, and every request and grant that depends on it ends. Enforcing
+hosts also refuse a blocked key for ordinary logins.
+
+KEY is a fingerprint (SHA256:…) or a public key file. USER means all of that user's SSH keys,
+passkeys and SSO sessions, or all jobs of a workload identity. An SSO user is blocked by their ID
+at the identity provider, so a new name does not evade the block. If they have never made a request
+or an approval, give that ID with --subject.
+
+Operators and stewards can block anyone. Every user can block their own keys.`,
+		Example: `  pim-ssh block alice --why "INC-51 laptop stolen"
+  pim-ssh block zoe@corp --why "left on 31 March"
+  pim-ssh block ~/.ssh/id_ed25519.pub --why "pasted my private key into a chat"
+  pim-ssh block --list`,
+	})
+	list := cmd.Flags().Bool("list", false, "list what is blocked")
+	oneName, checkWhy, block := cmd.Args, cmd.PreRunE, cmd.RunE
+	cmd.PreRunE = nil
+	cmd.Args = func(cmd *cobra.Command, args []string) error {
+		if *list {
+			return cli.NoArgs("pim-ssh block --list")(cmd, args)
+		}
+		if len(args) == 1 && args[0] == "list" && !cmd.Flags().Changed("why") {
+			return cli.Usage("pim-ssh block --list", "to list what is blocked, use --list")
+		}
+		if err := oneName(cmd, args); err != nil {
+			return err
+		}
+		return checkWhy(cmd, args)
+	}
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if *list {
+			return connected(env, listAll)(cmd, args)
+		}
+		return block(cmd, args)
+	}
+	return cmd
+}
+
+// UnblockCommand is pim-ssh unblock.
+func UnblockCommand(env *cli.Env) *cobra.Command {
+	return changeCommand(env, true, &cobra.Command{
+		Use:   "unblock KEY|USER --why TEXT",
+		Short: "unblock a key or a user (stewards only)",
+		Long: `USER means all of that user's blocked keys and SSO identities. To unblock one of them only, give the
+key, or --subject. Requests and grants that the block ended are not restored, and stewards cannot
+unblock themselves.`,
+		Example: `  pim-ssh unblock alice --why "INC-51 laptop found"`,
+	})
+}
+
+func changeCommand(env *cli.Env, lift bool, cmd *cobra.Command) *cobra.Command {
+	typed := change{lift: lift}
+	cmd.Args = cli.OneArg("KEY or USER", "pim-ssh "+cmd.Name()+" --help")
+	typed.subjectFlag(cmd)
+	typed.attach(cmd, env, func(ctx context.Context, c *cli.Connection) error { return typed.all(ctx, c) })
+	return cmd
+}
+
+// change is a block or an unblock as it was typed.
+type change struct {
+	name, subject, why string
+	lift               bool
+}
+
+func (typed change) user() statement.Person { return statement.Person(strings.ToLower(typed.name)) }
+
+func (typed *change) subjectFlag(cmd *cobra.Command) {
+	cmd.Flags().StringVar(&typed.subject, "subject", "", "only the SSO identity with this `ID`, from the provider's subject claim")
+}
+
+// attach makes cmd fill in the change and then run.
+func (typed *change) attach(cmd *cobra.Command, env *cli.Env, run func(context.Context, *cli.Connection) error) {
+	cli.RequireWhy(cmd, &typed.why)
+	cmd.ValidArgsFunction = cli.CompleteFirst(env, cli.Users)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if typed.subject == "" && cmd.Flags().Changed("subject") {
+			return cli.Usage("give the ID, or leave out --subject", "--subject is empty")
+		}
+		typed.name = args[0]
+		return connected(env, run)(cmd, args)
+	}
+}
+
+// all changes each kind of credential that the name means. If one kind fails, the other is still tried.
+func (typed change) all(ctx context.Context, c *cli.Connection) error {
+	keys := func() error {
+		_, err := typed.keys(ctx, c)
+		return err
+	}
+	switch hasKeys, hasSubjects, err := typed.kinds(ctx, c); {
+	case err != nil:
+		return err
+	case !hasSubjects:
+		return keys()
+	case !hasKeys:
+		return typed.subjects(ctx, c)
+	case typed.user() == c.Person() && c.SignedIn() != nil: // the SSO session that signs must be blocked last
+		return errors.Join(keys(), typed.subjects(ctx, c))
+	}
+	return errors.Join(typed.subjects(ctx, c), keys())
+}
+
+// kinds reports whether the name means keys, SSO identities or both.
+func (typed change) kinds(ctx context.Context, c *cli.Connection) (hasKeys, hasSubjects bool, err error) {
+	_, isMachine := c.Policy().Machines[typed.user()]
+	_, notUser := statement.ParseAnyPerson(string(typed.user()))
+	if typed.subject != "" || isMachine {
+		return false, true, nil
+	}
+	_, _, noKeys := findKeys(ctx, c, typed.name, typed.lift)
+	hasKeys = broker.KindOf(noKeys) != broker.Missing
+	if notUser != nil {
+		return true, false, nil
+	}
+	if typed.lift {
+		blocked, err := blockedSubjects(ctx, c)
+		return hasKeys, slices.ContainsFunc(blocked, func(b api.BlockedSubject) bool { return b.Of == typed.user() }), err
+	}
+	_, noSubjects := listedSubjects(c, typed.user(), "")
+	return hasKeys, noSubjects == nil || !hasKeys && typed.user().FromDirectory(), nil
+}
+
+func listAll(ctx context.Context, c *cli.Connection) error {
+	if err := listKeys(ctx, c); err != nil {
+		return err
+	}
+	return listSubjects(ctx, c)
+}
+
+func connected(env *cli.Env, run func(context.Context, *cli.Connection) error) func(*cobra.Command, []string) error {
+	return func(cmd *cobra.Command, _ []string) error {
+		c, err := env.Connect(cmd.Context())
+		if err != nil {
+			return err
+		}
+		return run(cmd.Context(), c)
+	}
+}

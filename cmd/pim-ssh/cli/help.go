@@ -1,0 +1,104 @@
+package cli
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+	"unicode"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+)
+
+// helpColumns is the longest line of help.
+const helpColumns = 100
+
+// Help returns the help page of a command. The root's page is its Long text alone, which fits one screen.
+func Help(cmd *cobra.Command) string {
+	if !cmd.HasParent() {
+		return cmd.Long + "\n"
+	}
+	var b strings.Builder
+	section := func(title, body string) {
+		if body = strings.TrimRightFunc(body, unicode.IsSpace); body != "" {
+			fmt.Fprintf(&b, "\n%s:\n%s\n", title, body)
+		}
+	}
+	b.WriteString(strings.ToUpper(cmd.Short[:1]) + cmd.Short[1:] + ".\n")
+	if cmd.Long != "" {
+		b.WriteString("\n" + strings.TrimSpace(cmd.Long) + "\n")
+	}
+	section("Usage", usageLines(cmd))
+	section("Commands", commandLines(cmd))
+	section("Examples", cmd.Example)
+	section("Flags", ownFlags(cmd).FlagUsagesWrapped(helpColumns))
+	section("Global flags", globalFlags(cmd).FlagUsagesWrapped(helpColumns))
+	return b.String()
+}
+
+func usageLines(cmd *cobra.Command) string {
+	var b strings.Builder
+	if cmd.Annotations[onlyGroup] == "" {
+		b.WriteString("  " + cmd.UseLine() + "\n")
+	}
+	if cmd.HasAvailableSubCommands() {
+		b.WriteString("  " + cmd.CommandPath() + " COMMAND [flags]\n")
+	}
+	return b.String()
+}
+
+func commandLines(cmd *cobra.Command) string {
+	var b strings.Builder
+	for _, child := range cmd.Commands() {
+		if child.IsAvailableCommand() {
+			fmt.Fprintf(&b, "  %-*s  %s\n", child.NamePadding(), child.Name(), child.Short)
+		}
+	}
+	return b.String()
+}
+
+// ownFlags are all flags of a command but the global ones and --help.
+func ownFlags(cmd *cobra.Command) *pflag.FlagSet { return flagsOf(cmd, false) }
+
+func globalFlags(cmd *cobra.Command) *pflag.FlagSet { return flagsOf(cmd, true) }
+
+func flagsOf(cmd *cobra.Command, global bool) *pflag.FlagSet {
+	chosen := pflag.NewFlagSet(cmd.Name(), pflag.ContinueOnError)
+	add := func(flag *pflag.Flag) {
+		if isGlobal := cmd.Root().PersistentFlags().Lookup(flag.Name) == flag; isGlobal == global && flag.Name != "help" {
+			chosen.AddFlag(flag)
+		}
+	}
+	cmd.LocalFlags().VisitAll(add)
+	cmd.InheritedFlags().VisitAll(add)
+	return chosen
+}
+
+// describeHelp completes the help command that cobra adds, and makes it refuse an unknown topic.
+func describeHelp(cmd *cobra.Command) {
+	cmd.Use, cmd.Short, cmd.Long = "help [COMMAND…]", "show the help of a command", ""
+	cmd.Example = "  pim-ssh help policy propose"
+	cmd.Args = func(_ *cobra.Command, typed []string) error {
+		found, rest, err := cmd.Root().Find(typed)
+		if err == nil && found.HasSubCommands() && len(rest) > 0 {
+			return unknownCommand(found, rest[0])
+		}
+		return err
+	}
+}
+
+// describeCompletion replaces the long texts of the completion command that cobra adds.
+func describeCompletion(cmd *cobra.Command) {
+	cmd.Short = "print the script that sets up Tab completion in a shell"
+	cmd.Long = "The deb and rpm packages install these scripts for bash, zsh and fish."
+	cmd.Example = "  source <(pim-ssh completion bash)"
+	examples := map[string]string{
+		"fish":       "  pim-ssh completion fish | source",
+		"powershell": "  pim-ssh completion powershell | Out-String | Invoke-Expression",
+	}
+	for _, shell := range cmd.Commands() {
+		shell.Short = "print the completion script for " + shell.Name()
+		shell.Long = "Add the line below to your shell's startup file."
+		shell.Example = cmp.Or(examples[shell.Name()], "  source <(pim-ssh completion "+shell.Name()+")")
+	}
+}

@@ -1,0 +1,117 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+)
+
+// Format is how results are printed.
+type Format string
+
+// The closed set of formats. The zero value is text.
+const (
+	Text Format = "text"
+	JSON Format = "json"
+)
+
+// formatNames are words that users give to -o in other programs. Nobody means a file by them.
+var formatNames = []string{"csv", "html", "json", "jsonl", "markdown", "md", "ndjson", "ocsf", "pdf", "table", "text", "toml",
+	"tsv", "txt", "wide", "xml", "yaml", "yml"}
+
+// FormatFlags adds --json and -o, which every command takes.
+func FormatFlags(flags *pflag.FlagSet, env *Env) {
+	flags.BoolFunc("json", "print results as JSON", func(value string) error {
+		wanted, err := strconv.ParseBool(value)
+		if wanted {
+			env.Format = JSON
+		}
+		return err
+	})
+	flags.VarP(OutputFlag{Format: &env.Format}, "output", "o", "the format of results")
+}
+
+// OutFlag adds --out to a command that writes a file. The usage names its argument, as in "write the token to `FILE`".
+// There -o takes a file name too, as it always has.
+func OutFlag(cmd *cobra.Command, env *Env, file *string, usage string) {
+	cmd.Flags().StringVar(file, "out", *file, usage)
+	cmd.Flags().VarP(OutputFlag{Format: &env.Format, File: file}, "output", "o", "the same as --out; -o json is the same as --json")
+}
+
+// RedirectFlag adds --out to a command that prints its results. The file is replaced only if the command succeeds. Call
+// it after setting RunE.
+func RedirectFlag(cmd *cobra.Command, env *Env) {
+	path := cmd.Flags().String("out", "", "write to `FILE` instead of standard output")
+	run := cmd.RunE
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if *path == "" || *path == "-" {
+			return run(cmd, args)
+		}
+		return env.redirect(*path, func() error { return run(cmd, args) })
+	}
+}
+
+func (e *Env) redirect(path string, run func() error) error {
+	if info, err := os.Lstat(path); err == nil && !info.Mode().IsRegular() {
+		return Invalid("leave out --out, and redirect the output with >", "%s is not a regular file", path)
+	}
+	file, err := os.CreateTemp(filepath.Dir(path), ".pim-ssh-*")
+	if err != nil {
+		return Invalid("choose a directory that you can write to", "cannot write %s: %v", path, errors.Unwrap(err))
+	}
+	defer os.Remove(file.Name()) // it is gone after the rename
+	defer file.Close()
+	stdout := e.Stdout
+	defer func() {
+		e.Stdout = stdout
+		e.OpenTerminal()
+	}()
+	e.Stdout = file
+	e.OpenTerminal()
+	if err := run(); err != nil {
+		return err
+	}
+	if err := errors.Join(e.Results.Err(), file.Sync(), file.Close()); err != nil {
+		return fmt.Errorf("writing %s: %w", path, err)
+	}
+	return os.Rename(file.Name(), path)
+}
+
+// OutputFlag is -o: a format for every command, and also a file name for the commands that write a file.
+type OutputFlag struct {
+	Format *Format
+	File   *string // nil: the command writes no file
+}
+
+// Set takes json and text as formats. It takes anything else as a file name, unless it looks like another format.
+func (o OutputFlag) Set(text string) error {
+	switch f := Format(text); {
+	case f == JSON || f == Text:
+		*o.Format = f
+	case o.File == nil || text == "":
+		return errors.New("the formats are text and json")
+	case slices.Contains(formatNames, strings.ToLower(text)):
+		return fmt.Errorf("did you mean a format? The formats are text and json. To write a file named %s, use --out %[1]s", text)
+	default:
+		*o.File = text
+	}
+	return nil
+}
+
+// String returns the default, which --out shows instead.
+func (o OutputFlag) String() string { return "" }
+
+// Type names the value in help texts.
+func (o OutputFlag) Type() string {
+	if o.File != nil {
+		return "FILE"
+	}
+	return "text|json"
+}

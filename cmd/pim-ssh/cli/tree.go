@@ -1,0 +1,109 @@
+package cli
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"pim-ssh/broker/text"
+)
+
+// onlyGroup is the annotation of a command that does nothing but hold subcommands.
+const onlyGroup = "group"
+
+// maxSuggestions is how many commands an error suggests.
+const maxSuggestions = 4
+
+// flagSynonyms are names that users expect from other programs, and the flags that they mean.
+var flagSynonyms = map[string]string{"reason": "why", "duration": "for"}
+
+// Group makes a command that only has subcommands say which ones it has when an unknown one is typed.
+func Group(cmd *cobra.Command) *cobra.Command {
+	cmd.Args = cobra.ArbitraryArgs
+	cmd.Annotations = map[string]string{onlyGroup: "yes"}
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if len(args) == 0 {
+			return cmd.Help()
+		}
+		return unknownCommand(cmd, args[0])
+	}
+	return cmd
+}
+
+// Finish gives a complete tree of commands what they all share: help, suggestions, synonyms of flags and completion.
+func Finish(root *cobra.Command, env *Env) {
+	root.SetFlagErrorFunc(flagError)
+	root.SetGlobalNormalizationFunc(func(_ *pflag.FlagSet, name string) pflag.NormalizedName {
+		return pflag.NormalizedName(cmp.Or(flagSynonyms[name], name))
+	})
+	root.SetHelpFunc(func(cmd *cobra.Command, _ []string) { cmd.Print(Help(cmd)) })
+	root.InitDefaultHelpCmd()
+	root.InitDefaultCompletionCmd()
+	for _, cmd := range root.Commands() {
+		switch cmd.Name() {
+		case "completion":
+			describeCompletion(Group(cmd))
+		case "help":
+			describeHelp(cmd)
+		}
+	}
+	completeNames(root, env)
+}
+
+func unknownCommand(cmd *cobra.Command, typed string) error {
+	near := suggestions(cmd, typed)
+	if len(near) == 0 {
+		return Usage(cmd.CommandPath()+" --help", "unknown command \"%s %s\"", cmd.CommandPath(), typed)
+	}
+	return Usage(cmd.CommandPath()+" "+near[0], "unknown command \"%s %s\": did you mean %s?", cmd.CommandPath(), typed,
+		strings.Join(near[:min(len(near), maxSuggestions)], " or "))
+}
+
+// suggestions returns the commands that a word may mean: those of cmd, or else those one level further down.
+func suggestions(cmd *cobra.Command, typed string) []string {
+	cmd.SuggestionsMinimumDistance = 2
+	var meant, below []string
+	for _, child := range cmd.Commands() {
+		if slices.Contains(child.SuggestFor, typed) {
+			meant = append(meant, child.Name())
+		}
+		for _, inner := range child.Commands() {
+			if inner.Name() == typed && !child.Hidden && !inner.Hidden {
+				below = append(below, child.Name()+" "+typed)
+			}
+		}
+	}
+	if exact := append(meant, below...); len(exact) > 0 {
+		return exact
+	}
+	near := cmd.SuggestionsFor(typed)
+	for _, child := range cmd.Commands() {
+		if len(near) == 0 && !child.Hidden {
+			child.SuggestionsMinimumDistance = 1
+			for _, inner := range child.SuggestionsFor(typed) {
+				below = append(below, child.Name()+" "+inner)
+			}
+		}
+	}
+	return append(near, below...)
+}
+
+// flagError turns an error about a flag into a usage error. A mistyped subcommand before it is the likelier mistake.
+func flagError(cmd *cobra.Command, err error) error {
+	if typed := cmd.Flags().Args(); cmd.HasSubCommands() && len(typed) > 0 {
+		return unknownCommand(cmd, typed[0])
+	}
+	meant := ""
+	if unknown := new(pflag.NotExistError); errors.As(err, &unknown) && unknown.GetSpecifiedShortnames() == "" {
+		var names []string
+		cmd.Flags().VisitAll(func(flag *pflag.Flag) { names = append(names, flag.Name) })
+		if near, found := text.Nearest(unknown.GetSpecifiedName(), names); found {
+			meant = ": did you mean --" + near + "?"
+		}
+	}
+	return Usage(cmd.CommandPath()+" --help", "%v%s", err, meant)
+}

@@ -1,0 +1,175 @@
+package term
+
+import (
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/jedib0t/go-pretty/v6/table"
+)
+
+const (
+	columnGap = "  "
+	// minColumn is the narrowest that a column is made in order to fit a terminal.
+	minColumn = 6
+	// In a pipe, cells are cut at these widths. Scripts depend on that layout.
+	pipeColumn, pipeLastColumn = 40, 80
+)
+
+// Cell is a value in a table. It can also be an argument of Result, Info and Warn.
+type Cell struct {
+	Text       string
+	OnTerminal string // shown instead of Text on a terminal, if set
+	Tone       Tone
+}
+
+// Cells returns plain cells.
+func Cells(texts ...string) []Cell {
+	cells := make([]Cell, len(texts))
+	for i, text := range texts {
+		cells[i].Text = text
+	}
+	return cells
+}
+
+func (t *Terminal) textOf(c Cell) string {
+	if t.opt.Columns > 0 && c.OnTerminal != "" {
+		return c.OnTerminal
+	}
+	return c.Text
+}
+
+// Table is rows under a header. On a terminal it is made to fit the width: optional columns are left out, and then the
+// widest columns are narrowed. The first column, which identifies a row, is never narrowed.
+type Table struct {
+	Header   []string
+	Rows     [][]Cell
+	Optional []string // headers of columns that a narrow terminal may leave out, the least important first
+	Whole    bool     // never cut a cell: wrap it on a terminal, and print all of it to a pipe
+}
+
+// Table prints rows of plain text.
+func (t *Terminal) Table(header []string, rows [][]string) {
+	t.PrintTable(plainTable(header, rows, false))
+}
+
+// WholeTable is Table without cutting, for auditors.
+func (t *Terminal) WholeTable(header []string, rows [][]string) {
+	t.PrintTable(plainTable(header, rows, true))
+}
+
+func plainTable(header []string, rows [][]string, whole bool) Table {
+	plain := Table{Header: header, Whole: whole}
+	for _, row := range rows {
+		plain.Rows = append(plain.Rows, Cells(row...))
+	}
+	return plain
+}
+
+// PrintTable writes a table to stdout.
+func (t *Terminal) PrintTable(tab Table) {
+	if t.opt.Columns == 0 {
+		t.print(t.out, tab.forPipe())
+	} else {
+		t.print(t.out, t.fitted(tab))
+	}
+}
+
+func (tab Table) forPipe() string {
+	widths := make([]int, len(tab.Header))
+	var lines [][]string
+	for _, row := range slices.Concat([][]Cell{Cells(tab.Header...)}, tab.Rows) {
+		line := make([]string, len(row))
+		for i, cell := range row {
+			line[i] = Brief(cell.Text, tab.pipeLimit(i == len(row)-1))
+			widths[i] = max(widths[i], width(line[i]))
+		}
+		lines = append(lines, line)
+	}
+	var b strings.Builder
+	for _, line := range lines {
+		last := len(line) - 1
+		for i, cell := range line[:last] {
+			b.WriteString(pad(cell, widths[i]) + columnGap)
+		}
+		b.WriteString(strings.TrimRight(line[last], " ") + "\n")
+	}
+	return b.String()
+}
+
+func (tab Table) pipeLimit(last bool) int {
+	switch {
+	case tab.Whole:
+		return math.MaxInt32
+	case last:
+		return pipeLastColumn
+	}
+	return pipeColumn
+}
+
+func (t *Terminal) fitted(tab Table) string {
+	header := Cells(tab.Header...)
+	for i := range header {
+		header[i].Tone = Bold
+	}
+	rows := slices.Concat([][]Cell{header}, tab.Rows)
+	widths := t.columnWidths(tab, rows)
+	w := table.NewWriter()
+	w.SetStyle(table.Style{Box: table.BoxStyle{MiddleVertical: columnGap}, Options: table.Options{SeparateColumns: true}})
+	w.SuppressTrailingSpaces()
+	for _, row := range rows {
+		var shown table.Row
+		for i, cell := range row {
+			if widths[i] > 0 {
+				shown = append(shown, t.fittedCell(cell, widths[i], tab.Whole))
+			}
+		}
+		w.AppendRow(shown)
+	}
+	return w.Render() + "\n"
+}
+
+func (t *Terminal) fittedCell(cell Cell, columns int, whole bool) string {
+	lines := []string{Brief(t.textOf(cell), columns)}
+	if whole {
+		lines = Block(t.textOf(cell), columns)
+	}
+	for i, line := range lines {
+		lines[i] = cell.Tone.paint(line, t.opt.ColourResults)
+	}
+	return strings.Join(lines, "\n")
+}
+
+// columnWidths returns how wide each column may be; 0 for one that is left out.
+func (t *Terminal) columnWidths(tab Table, rows [][]Cell) []int {
+	widths := make([]int, len(tab.Header))
+	for _, row := range rows {
+		for i, cell := range row {
+			widths[i] = max(widths[i], min(width(Escape(t.textOf(cell))), t.opt.Columns), 1)
+		}
+	}
+	for _, optional := range tab.Optional {
+		if at := slices.Index(tab.Header, optional); at > 0 && totalWidth(widths) > t.opt.Columns {
+			widths[at] = 0
+		}
+	}
+	for len(widths) > 1 && totalWidth(widths) > t.opt.Columns {
+		rest := widths[1:]
+		widest := slices.Index(rest, slices.Max(rest))
+		if rest[widest] <= minColumn {
+			break
+		}
+		rest[widest]--
+	}
+	return widths
+}
+
+func totalWidth(widths []int) int {
+	total := -len(columnGap)
+	for _, w := range widths {
+		if w > 0 {
+			total += w + len(columnGap)
+		}
+	}
+	return total
+}
