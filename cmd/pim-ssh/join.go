@@ -33,35 +33,38 @@ func joinCommand(env *cli.Env) *cobra.Command {
 	var setup bool
 	cmd := &cobra.Command{
 		Use:   "join CHAINFILE",
-		Short: "pin a deployment from the file a steward handed out",
-		Long: "Verifies the policy chain in CHAINFILE from its first revision, pins that deployment for ever, and\n" +
-			"finds who you are by the keys in your ssh-agent. Compare the deployment's id with the one your steward\n" +
-			"tells you. Only if the file does not list you, it asks the brokers for newer revisions. Join again with\n" +
-			"a newer file of the same deployment to follow it. If the policy lists no key of yours and has an issuer,\n" +
-			"go on with pim-ssh login.",
-		Args: cli.OneArg("CHAINFILE", "ask a steward for the chain file"),
+		Short: "connect this computer to your company's pim-ssh",
+		Long: "Connects this computer to a pim-ssh deployment. CHAINFILE is the signed policy file, which you get\n" +
+			"from a steward (one of the users who sign the policy). The command verifies every revision in the\n" +
+			"file, pins the deployment permanently, and identifies you by the keys in your ssh-agent. Check that\n" +
+			"the deployment ID it prints matches the one your steward gave you.\n\n" +
+			"The brokers are only contacted if the file does not list you, to look for newer revisions. You can\n" +
+			"join again with a newer file from the same deployment. If the policy has no key for you and your\n" +
+			"company uses SSO, run pim-ssh login next.",
+		Args: cli.OneArg("CHAINFILE", "ask a steward for the signed policy file"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			person, err := join(cmd.Context(), env, args[0], settings)
 			if err != nil {
 				return err
 			}
 			if person == "" {
-				defer env.Term.Info("go on with: pim-ssh login; but if the policy lists you: %s", keys.Hint)
+				defer env.Term.Info("next, log in with SSO: pim-ssh login. If the policy should list your key, try: %s", keys.Hint)
 			}
 			if setup {
 				return ssh.Setup(cmd.Context(), env, false)
 			}
 			if person != "" {
-				env.Term.Info("go on with: pim-ssh whoami, and for plain ssh: pim-ssh setup")
+				env.Term.Info("next, run pim-ssh account whoami to check your access, and pim-ssh account setup to " +
+					"use grants with plain ssh")
 			}
 			return nil
 		},
 	}
 	cmd.Flags().StringVar((*string)(&settings.Person), "person", "",
-		"the `PERSON` you are in the policy (default: whose keys the ssh-agent holds)")
+		"your `USER` name in the policy (default: the owner of the keys in the ssh-agent)")
 	cmd.Flags().StringVar(&settings.Key, "key", "",
-		"the `KEY` that signs for you: a file, or SHA256:… in the ssh-agent (default: any of yours)")
-	cmd.Flags().BoolVar(&setup, "setup", false, "then do what pim-ssh setup does")
+		"sign with `KEY`: a file, or the SHA256:… fingerprint of a key in the ssh-agent (default: any of your keys)")
+	cmd.Flags().BoolVar(&setup, "setup", false, "also configure ssh, as pim-ssh account setup does")
 	return cmd
 }
 
@@ -69,7 +72,7 @@ func joinCommand(env *cli.Env) *cobra.Command {
 func join(ctx context.Context, env *cli.Env, file string, settings cli.Settings) (statement.Person, error) {
 	data, err := os.ReadFile(file)
 	if err != nil {
-		return "", cli.Invalid("ask a steward for the chain file", "chain file: %v", err)
+		return "", cli.Invalid("ask a steward for the signed policy file", "cannot read the signed policy file: %v", err)
 	}
 	config, err := env.ClientConfig(settings)
 	if err != nil {
@@ -111,7 +114,7 @@ func join(ctx context.Context, env *cli.Env, file string, settings cli.Settings)
 	if person != "" {
 		joined += " as " + string(person)
 	}
-	env.Term.Info("%s, policy revision %d; compare the deployment's id above with your steward's", joined, ref.Revision)
+	env.Term.Info("%s, policy revision %d; check that the deployment ID above matches the one your steward gave you", joined, ref.Revision)
 	return person, nil
 }
 
@@ -139,8 +142,9 @@ func joinNewer(ctx context.Context, env *cli.Env, config client.Config, old *cli
 	}
 	if err != nil {
 		env.Term.Warn("%s", err)
-		return nil, "", broker.Refusef(broker.KindOf(unlisted), "ask a steward for the present file, which this writes: pim-ssh policy chain -o chain. Or: "+keys.Hint,
-			"%v; the file ends with revision %d, and no broker showed a newer one", unlisted, known)
+		return nil, "", broker.Refusef(broker.KindOf(unlisted), "ask a steward for the current file (from pim-ssh "+
+			"policy chain -o chain), or: "+keys.Hint,
+			"%v; the file ends at revision %d, and no broker provided a newer one", unlisted, known)
 	}
 	person, err := findPerson(ctx, env, newer.Current(), settings)
 	if err != nil && (errors.Is(err, client.ErrArgument) || !maySignIn(env, newer.Current(), settings)) {
@@ -151,13 +155,14 @@ func joinNewer(ctx context.Context, env *cli.Env, config client.Config, old *cli
 		return nil, "", err
 	}
 	if person != "" {
-		env.Term.Info("the file ends with revision %d, which does not list you; the brokers have revision %d, which follows from it", known, newer.Ref().Revision)
+		env.Term.Info("the file ends at revision %d, which does not list you; fetched and verified revision %d from "+
+			"the brokers", known, newer.Ref().Revision)
 	}
 	c, err := client.Join(config, data)
 	return c, person, err
 }
 
-const unlistedHint = keys.Hint + "; if you are new, give a steward your public key"
+const unlistedHint = keys.Hint + "; if you are a new user, send your public key to a steward"
 
 // findPerson finds who joins: the person that was named, who must hold the key, or the only one whose key is here.
 func findPerson(ctx context.Context, env *cli.Env, doc *policy.Document,
@@ -166,11 +171,12 @@ func findPerson(ctx context.Context, env *cli.Env, doc *policy.Document,
 	if settings.Person != "" {
 		entry, known := doc.People[settings.Person]
 		if settings.Person.FromDirectory() {
-			return "", cli.Usage("pim-ssh join CHAINFILE, then pim-ssh login", "%s is a person of a directory: the sign-in says who you are",
+			return "", cli.Usage("pim-ssh account join CHAINFILE, then pim-ssh login", "%s is an SSO user, who is identified "+
+				"by logging in and not by --person",
 				settings.Person)
 		}
 		if !known {
-			return "", cli.Missing("ask a steward to add you", "the policy lists no %s%s", settings.Person,
+			return "", cli.Missing("ask a steward to add you", "no such user in the policy: %s%s", settings.Person,
 				cli.DidYouMean(string(settings.Person), peopleOf(doc)))
 		}
 		_, err := finder.Find(ctx, settings.Key, entry.Keys)
@@ -182,11 +188,11 @@ func findPerson(ctx context.Context, env *cli.Env, doc *policy.Document,
 				return statement.Person(person), nil
 			}
 		}
-		return "", cli.Denied(unlistedHint, "the policy does not list key %s, or it cannot be read", settings.Key)
+		return "", cli.Denied(unlistedHint, "key %s is not listed in the policy, or cannot be read", settings.Key)
 	}
 	held, err := finder.InAgent()
 	if err != nil {
-		return "", cli.Invalid("pim-ssh join CHAINFILE --person YOU --key FILE", "%v", err)
+		return "", cli.Invalid("pim-ssh account join CHAINFILE --person YOU --key FILE", "%v", err)
 	}
 	var found []statement.Person
 	for key := range held {
@@ -201,8 +207,8 @@ func findPerson(ctx context.Context, env *cli.Env, doc *policy.Document,
 	case 0:
 		return "", cli.Denied(unlistedHint, "the policy lists none of the keys in the ssh-agent")
 	}
-	return "", cli.Usage("pim-ssh join CHAINFILE --person "+string(found[0]),
-		"the ssh-agent holds keys of several people: %s", cli.List(found))
+	return "", cli.Usage("pim-ssh account join CHAINFILE --person "+string(found[0]),
+		"the ssh-agent has keys for several users: %s", cli.List(found))
 }
 
 func peopleOf(doc *policy.Document) []string {

@@ -20,7 +20,7 @@ func versionText() string {
 func versionCommand(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "version",
-		Short: "print which pim-ssh this is",
+		Short: "print the version of pim-ssh",
 		Args:  cli.NoArgs("pim-ssh version"),
 		RunE: func(*cobra.Command, []string) error {
 			if env.JSON() {

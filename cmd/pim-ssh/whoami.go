@@ -44,8 +44,8 @@ type endingJSON struct {
 func whoamiCommand(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "whoami",
-		Short: "show who you are here, and check that the brokers know you",
-		Args:  cli.NoArgs("pim-ssh whoami"),
+		Short: "show who you are, and check that the brokers recognise you",
+		Args:  cli.NoArgs("pim-ssh account whoami"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := env.Connect(cmd.Context())
 			if err != nil {
@@ -66,7 +66,8 @@ func showWhoami(ctx context.Context, c *cli.Connection) error {
 		return err
 	}
 	if known.Person != c.Person() || known.Deployment != c.Chain().Deployment() {
-		return cli.Denied("tell an operator", "the broker answered for %s of deployment %s", known.Person,
+		return cli.Denied("tell an operator", "the broker identified you as %s in deployment %s, which is not who "+
+			"you joined as", known.Person,
 			known.Deployment)
 	}
 	me := whoamiOf(c)

@@ -1,6 +1,6 @@
 //go:build browser
 
-// Package browser tests both pages from outside: the real programs, in Debian's Chromium. It draws the pictures of
-// `make pictures` and has the pages' benchmarks. It boots no machine; the tests that need a host are in packaging/lab.
-// Read deployment_test.go first.
+// Package browser contains end-to-end tests of the web UI and the mobile approval server, which run the real programs
+// against Debian's Chromium. It also takes the screenshots for `make pictures` and has the benchmarks for the pages.
+// It never boots a machine; tests that require a host are in packaging/lab. Read deployment_test.go first.
 package browser

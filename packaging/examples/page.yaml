@@ -1,4 +1,4 @@
-# /etc/pim-ssh/page.yaml: see pim-ssh-page(8).
-certificate: /etc/pim-ssh/page.crt # for the host name of the policy's page, with its intermediates
-key: /etc/pim-ssh/page.key         # root:pim-ssh-page, mode 0640
-chain: /etc/pim-ssh/page.chain     # the chain file that a steward hands out
+# /etc/pim-ssh/page.yaml: settings for the mobile approval server. See pim-ssh-page(8).
+certificate: /etc/pim-ssh/page.crt # TLS certificate and intermediates, for the host under page: in the policy
+key: /etc/pim-ssh/page.key         # its private key: owner root:pim-ssh-page, mode 0640
+chain: /etc/pim-ssh/page.chain     # the signed policy file, from a steward

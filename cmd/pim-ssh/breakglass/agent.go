@@ -74,8 +74,8 @@ func (a *custodianAgent) socket() string { return filepath.Join(a.dir, "agent") 
 
 func (a *custodianAgent) listen() error {
 	if a.Windows {
-		return cli.Invalid("pim-ssh breakglass kit, and the ssh command on its page",
-			"ssh for Windows cannot use the socket on which this command offers the custodians' keys")
+		return cli.Invalid("pim-ssh breakglass kit, then use the ssh command in page.txt",
+			"this command does not work on Windows: ssh there cannot use the socket that provides the custodians' keys")
 	}
 	listener, err := net.Listen("unix", a.socket())
 	if err != nil {
@@ -109,11 +109,11 @@ func (a *custodianAgent) gather(ctx context.Context, files []string) error {
 		if len(a.identities) >= a.kit.Needed {
 			return nil
 		}
-		a.Term.Info("%d of %d custodians are here%s. A remote custodian types: ssh -A %s@THIS-MACHINE, and stays logged in",
+		a.Term.Info("%d of %d custodians are present%s. A remote custodian can run ssh -A %s@THIS-MACHINE and stay logged in",
 			len(a.identities), a.kit.Needed, a.present(), a.Getenv("USER"))
-		path, err := a.Term.Ask(ctx, "another custodian's key file, or Enter to search the ssh-agents again")
+		path, err := a.Term.Ask(ctx, "enter another custodian's key file, or press Enter to search the ssh-agents again")
 		if errors.Is(err, term.ErrNoInput) {
-			return cli.Usage("name more with --key FILE", "%d of %d custodians are here%s, and %v", len(a.identities),
+			return cli.Usage("add more keys with --key FILE", "%d of %d custodians are present%s, and %v", len(a.identities),
 				a.kit.Needed, a.present(), err)
 		}
 		if err != nil {
@@ -170,7 +170,7 @@ func (a *custodianAgent) addFile(ctx context.Context, path string) error {
 	}
 	data, err := os.ReadFile(file.Path)
 	if err != nil {
-		return cli.Invalid("name the private key, not its .pub", "%v", err)
+		return cli.Invalid("specify the private key, not the .pub file", "%v", err)
 	}
 	private, err := ssh.ParseRawPrivateKey(data)
 	var locked *ssh.PassphraseMissingError
@@ -191,7 +191,7 @@ const passphraseAttempts = 3
 
 func (a *custodianAgent) decrypt(ctx context.Context, name policy.CustodianName, data []byte) (any, error) {
 	for range passphraseAttempts {
-		passphrase, err := a.Term.Passphrase(ctx, fmt.Sprintf("passphrase of %s", name))
+		passphrase, err := a.Term.Passphrase(ctx, fmt.Sprintf("passphrase for %s", name))
 		if err != nil {
 			return nil, err
 		}

@@ -11,11 +11,12 @@ import (
 func Command(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "breakglass",
-		Short: "log in to hosts with several custodians' keys, when nothing else works",
-		Long: "The policy names custodians, and how many of them are needed. Their keys together open the account\n" +
-			"breakglass on every host that enforces. sshd alone checks them, so this works when brokers, agents,\n" +
-			"DNS or clocks have failed. Nobody uses these keys for daily work. pim-ssh-breakglass(7) says how to\n" +
-			"make, store and test them.",
+		Short: "get emergency access to hosts when nothing else works",
+		Long: "Break-glass access is for emergencies. The policy lists custodians, who each hold a break-glass\n" +
+			"key, and sets how many of them must be present. Together, their keys can log in to the breakglass\n" +
+			"account on every host that is in enforce mode.\n\n" +
+			"Only sshd checks these keys, so they work even when the brokers, agents, DNS or clocks have failed.\n" +
+			"Do not use them for everyday work. See pim-ssh-breakglass(7) for how to create, store and test them.",
 	}
 	cmd.AddCommand(keygenCommand(env), kitCommand(env), openCommand(env), drillCommand(env))
 	return cli.Group(cmd)
@@ -28,8 +29,8 @@ type entryFlags struct {
 }
 
 func (f *entryFlags) addTo(cmd *cobra.Command) {
-	cmd.Flags().StringArrayVar(&f.keys, "key", nil, "a custodian's key `FILE`; may be given several times")
-	cmd.Flags().StringVar(&f.via, "via", "", "go through a `BASTION`: YOU@HOST with your own login there")
+	cmd.Flags().StringArrayVar(&f.keys, "key", nil, "use the custodian's key in `FILE` (repeatable)")
+	cmd.Flags().StringVar(&f.via, "via", "", "connect through `BASTION`; write YOU@HOST to use your own login there")
 }
 
 // custodiansOf returns the section of the pinned policy that names custodians.
@@ -37,6 +38,7 @@ func custodiansOf(c *cli.Connection) (*policy.Breakglass, error) {
 	if b := c.Policy().Breakglass; b != nil {
 		return b, nil
 	}
-	return nil, cli.Missing("pim-ssh breakglass keygen NAME, and its line in policy.yaml under breakglass:",
-		"the policy names no custodians, so no host allows break-glass")
+	return nil, cli.Missing("pim-ssh breakglass keygen NAME, then add the line that it prints to policy.yaml under "+
+		"breakglass:",
+		"break-glass access is not configured: the policy has no custodians")
 }

@@ -1,9 +1,8 @@
-// Package breakglass is pim-ssh breakglass: the way into hosts when nothing else works, with the keys of several
-// custodians together. It makes their keys, writes the kit and the page that they need, opens a host with them, and
-// proves in a drill that this works.
+// Package breakglass implements pim-ssh breakglass: emergency access to hosts with the keys of several custodians. It
+// creates their keys, writes the kit and its printed instructions, logs in to a host, and runs drills that test this.
 //
-// It needs no broker, and it drives stock ssh with the same files as the printed page, so that a drill proves the page
-// too. sshd on the host decides whether the keys are enough.
+// It never depends on a broker, and never decides whether the keys are sufficient: sshd on the host does. It runs the
+// system's ssh with the same files as the printed instructions, so a drill tests those instructions too.
 //
 // Read kit.go first, then agent.go.
 package breakglass

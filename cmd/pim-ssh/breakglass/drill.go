@@ -33,25 +33,30 @@ func drillCommand(env *cli.Env) *cobra.Command {
 	var all bool
 	cmd := &cobra.Command{
 		Use:   "drill HOST... | --all",
-		Short: "prove that custodians get in, with the host's agent stopped",
-		Long: "Logs in to each host with the custodians' keys, stops pim-hostd there, logs in again, becomes root,\n" +
-			"and starts pim-hostd. If the drill dies, the host starts pim-hostd itself after five minutes. The\n" +
-			"drill also checks that one key alone is refused. The result goes into the record, and a host reports a\n" +
-			"finding when its last drill is older than 90 days. While pim-hostd is stopped, no new session starts\n" +
-			"under a grant on that host; running sessions continue.",
-		Example: "  pim-ssh breakglass drill --all --key /media/usb/c1 --key /media/usb2/c2",
+		Short: "test that break-glass access works with the host's agent stopped",
+		Long: "Logs in to each host with the custodians' keys, stops pim-hostd, logs in again, becomes root, and\n" +
+			"restarts pim-hostd. It also checks that a single key is refused. If the drill is interrupted, the\n" +
+			"host restarts pim-hostd by itself after five minutes.\n\n" +
+			"While pim-hostd is stopped, grants cannot start new sessions on that host; running sessions\n" +
+			"continue. The result is saved in the audit log. A host reports a finding if its last drill was\n" +
+			"more than 90 days ago.",
+		Example: "  # Test one host\n" +
+			"  pim-ssh breakglass drill db1 --key /media/usb/c1 --key /media/usb2/c2\n\n" +
+			"  # Test every host\n" +
+			"  pim-ssh breakglass drill --all --key /media/usb/c1 --key /media/usb2/c2",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if all == (len(args) > 0) {
-				return cli.Usage("pim-ssh breakglass drill HOST, or --all", "give either host names or --all")
+				return cli.Usage("pim-ssh breakglass drill HOST, or --all", "specify either host names or --all")
 			}
 			if flags.via != "" && !strings.Contains(flags.via, "@") {
 				return cli.Usage("--via YOU@"+flags.via,
-					"a drill needs your own login on the bastion: entering it by break-glass raises a real alert")
+					"a drill requires your own login on the bastion, because break-glass access to it would raise a "+
+						"real alert")
 			}
 			return drill(cmd.Context(), env, args, flags)
 		},
 	}
-	cmd.Flags().BoolVar(&all, "all", false, "every host")
+	cmd.Flags().BoolVar(&all, "all", false, "test every host")
 	flags.addTo(cmd)
 	return cmd
 }
@@ -63,10 +68,12 @@ func drill(ctx context.Context, env *cli.Env, names []string, flags entryFlags) 
 		return err
 	}
 	if k.hosts = onlyEnforcing(env, k.hosts, seen); len(k.hosts) == 0 {
-		return cli.Denied("pim-hostd enforce, on the host", "there is nothing to drill: break-glass works only on hosts that enforce")
+		return cli.Denied("pim-hostd enforce, on the host", "no hosts to test: break-glass access only works on "+
+			"hosts in enforce mode")
 	}
 	if !warnOfStaleKit(env) {
-		env.Term.Info("the drill does not use the custodians' kits; check one with: pim-ssh breakglass kit --check --dir FOLDER")
+		env.Term.Info("the drill does not test the custodians' kits; to check one, run: pim-ssh breakglass kit " +
+			"--check --dir FOLDER")
 	}
 	c, err := env.Offline()
 	if err != nil {
@@ -83,7 +90,7 @@ func drill(ctx context.Context, env *cli.Env, names []string, flags entryFlags) 
 	for _, host := range k.hosts {
 		if announcing {
 			if err := announce(ctx, c, host.name, a.chosen()); err != nil {
-				env.Term.Warn("the alerts for these entries will not say that they are a drill: %s", err)
+				env.Term.Warn("the alerts for these break-glass sessions will not be marked as a drill: %s", err)
 				announcing = false
 			}
 		}
@@ -109,10 +116,10 @@ func drill(ctx context.Context, env *cli.Env, names []string, flags entryFlags) 
 		}
 	}
 	if len(failed) > 0 {
-		return fmt.Errorf("break-glass does not work on %s of %d: %s", cli.Count(len(failed), "host"), len(k.hosts),
+		return fmt.Errorf("the break-glass drill failed on %s of %d: %s", cli.Count(len(failed), "host"), len(k.hosts),
 			strings.Join(failed, " "))
 	}
-	env.Term.Info("the drill waits for a review: pim-ssh inbox")
+	env.Term.Info("the drill is waiting for review; see: pim-ssh inbox")
 	return nil
 }
 
@@ -142,7 +149,7 @@ func onlyEnforcing(env *cli.Env, all []kitHost, seen []hosts.Host) []kitHost {
 	}
 	return slices.DeleteFunc(all, func(host kitHost) bool {
 		if observing[host.name] {
-			env.Term.Info("%s: skipped: it only observes", host.name)
+			env.Term.Info("%s: skipped: the host is in observe mode", host.name)
 		}
 		return observing[host.name]
 	})
@@ -170,7 +177,7 @@ const stepTimeout = time.Minute
 func (a *custodianAgent) drill(ctx context.Context, host statement.HostName) []string {
 	for _, name := range a.chosen() {
 		if a.kit.Custodians[name].SecurityKey() {
-			a.Term.Info("%s: %s touches their security key whenever it blinks: two or three times", host, name)
+			a.Term.Info("%s: %s must touch their security key each time it blinks (two or three times)", host, name)
 		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, 4*stepTimeout)
@@ -206,7 +213,8 @@ func (a *custodianAgent) drill(ctx context.Context, host statement.HostName) []s
 	return failures
 }
 
-// withoutAgent logs in while the host's agent is stopped.
+// withoutAgent logs in while the host's agent is stopped. The host signs the failures that it returns into its report,
+// and they are stored in the audit log.
 func (a *custodianAgent) withoutAgent(ctx context.Context, host statement.HostName) []string {
 	var failures []string
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)

@@ -33,11 +33,12 @@ func keygenCommand(env *cli.Env) *cobra.Command {
 	keyType := statement.Ed25519
 	cmd := &cobra.Command{
 		Use:   "keygen NAME",
-		Short: "make a custodian's key, and a card to print",
-		Long: "Writes the private key to the file NAME, the public key to NAME.pub, and a card to print to NAME.html.\n" +
-			"The card has the fingerprint and the line for policy.yaml, also as a QR code. The command needs no\n" +
-			"network: run it on an offline machine. It asks twice for a passphrase. With --security-key, the secret\n" +
-			"stays in the security key that is plugged in.",
+		Short: "create a custodian's key and a printable card",
+		Long: "Creates a custodian's key. The private key is written to the file NAME, the public key to NAME.pub,\n" +
+			"and a printable card to NAME.html. The card shows the fingerprint and the line to add to\n" +
+			"policy.yaml, both as text and as a QR code.\n\n" +
+			"The command does not use the network; run it on an offline machine. It prompts twice for a\n" +
+			"passphrase. With --security-key, the secret stays in the security key that is plugged in.",
 		Example: "  pim-ssh breakglass keygen c1\n  pim-ssh breakglass keygen c2 --security-key",
 		Args:    cli.OneArg("NAME", "pim-ssh breakglass keygen c1"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -48,7 +49,7 @@ func keygenCommand(env *cli.Env) *cobra.Command {
 			files := []string{args[0], args[0] + ".pub", args[0] + ".html"}
 			for _, path := range files {
 				if _, err := os.Lstat(path); err == nil {
-					return cli.Usage("another directory, or another name", "%s already exists", path)
+					return cli.Usage("a different directory or name", "%s already exists", path)
 				}
 			}
 			var key statement.Key
@@ -69,9 +70,9 @@ func keygenCommand(env *cli.Env) *cobra.Command {
 		},
 	}
 	cmd.Flags().BoolVar(&security, "security-key", false,
-		"keep the secret in the security key that is plugged in: PIN and touch open it")
-	cmd.Flags().BoolVar(&bare, "no-passphrase", false, "do not encrypt the key: whoever has the file can use it")
-	cmd.Flags().Var(&keyType, "key-type", "the `TYPE` of the key: ed25519, or ecdsa for hosts under FIPS")
+		"keep the secret in the plugged-in security key, protected by its PIN and a touch")
+	cmd.Flags().BoolVar(&bare, "no-passphrase", false, "do not encrypt the key; anyone who has the file can use it")
+	cmd.Flags().Var(&keyType, "key-type", "the key `TYPE`: ed25519, or ecdsa for hosts in FIPS mode")
 	cmd.MarkFlagsMutuallyExclusive("security-key", "no-passphrase")
 	return cmd
 }
@@ -97,7 +98,7 @@ func makeKeyFile(ctx context.Context, env *cli.Env, name policy.CustodianName, k
 		block, err = ssh.MarshalPrivateKeyWithPassphrase(private, comment, passphrase)
 	}
 	if err != nil {
-		return "", fmt.Errorf("encoding the key: %w", err)
+		return "", fmt.Errorf("cannot encode the key: %w", err)
 	}
 	if err := cli.WriteFile(string(name), pem.EncodeToMemory(block), 0o600); err != nil {
 		return "", err
@@ -107,21 +108,21 @@ func makeKeyFile(ctx context.Context, env *cli.Env, name policy.CustodianName, k
 
 // askNewPassphrase asks twice. Otherwise a typing mistake would show on the day when the key is needed.
 func askNewPassphrase(ctx context.Context, env *cli.Env) ([]byte, error) {
-	first, err := env.Term.Passphrase(ctx, fmt.Sprintf("new passphrase, %d characters or more", minPassphrase))
+	first, err := env.Term.Passphrase(ctx, fmt.Sprintf("new passphrase (at least %d characters)", minPassphrase))
 	if errors.Is(err, term.ErrNoInput) {
-		return nil, cli.Usage("on a terminal, or with --no-passphrase for a file that stays in a safe",
-			"the key needs a passphrase: %v", err)
+		return nil, cli.Usage("run this in a terminal, or add --no-passphrase if the file will be kept in a safe",
+			"the key requires a passphrase: %v", err)
 	}
 	if err != nil {
 		return nil, err
 	}
 	if len([]rune(string(first))) < minPassphrase {
-		return nil, cli.Invalid("choose four words that have nothing to do with each other",
+		return nil, cli.Invalid("choose four unrelated words",
 			"the passphrase is shorter than %d characters: nothing was written", minPassphrase)
 	}
-	again, err := env.Term.Passphrase(ctx, "the same again")
+	again, err := env.Term.Passphrase(ctx, "repeat the passphrase")
 	if err == nil && !bytes.Equal(first, again) {
-		err = cli.Invalid("type both again", "the two passphrases differ: nothing was written")
+		err = cli.Invalid("run the command again", "the passphrases do not match: nothing was written")
 	}
 	return first, err
 }
@@ -130,13 +131,13 @@ func askNewPassphrase(ctx context.Context, env *cli.Env) ([]byte, error) {
 // who finds it cannot use it.
 func makeSecurityKey(ctx context.Context, env *cli.Env, name policy.CustodianName,
 	keyType statement.KeyType) (statement.Key, error) {
-	env.Term.Info("type its PIN and touch the security key")
+	env.Term.Info("enter the security key's PIN, then touch it")
 	cmd := exec.CommandContext(ctx, "ssh-keygen", "-q", "-t", string(keyType)+"-sk", "-O", "verify-required",
 		"-O", "application=ssh:break-glass",
 		"-N", "", "-C", "break-glass "+string(name), "-f", string(name))
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, env.Stderr, env.Stderr
 	if err := cmd.Run(); err != nil {
-		return "", cli.Invalid("plug in a FIDO2 security key that has a PIN, or leave out --security-key",
+		return "", cli.Invalid("plug in a FIDO2 security key that has a PIN, or omit --security-key",
 			"ssh-keygen failed: %v", err)
 	}
 	file, err := keys.OpenFile(ctx, env.Term, string(name))
@@ -153,15 +154,15 @@ func writeKeyCard(env *cli.Env, name policy.CustodianName, key statement.Key) er
 	if err != nil {
 		return err
 	}
-	card := sheet{title: "Break-glass key of " + string(name), picture: picture, parts: []sheetPart{
-		{"FINGERPRINT", []string{"  " + key.Fingerprint(), "  made " + env.Clock().String()}},
-		{"FOR POLICY.YAML, UNDER breakglass: custodians: (ALSO AS A QR CODE)", []string{"\t" + line}},
-		{"KEEP", []string{
-			"  the key in a place of its own: no two custodians' keys in one safe, building or pocket",
-			"  its passphrase or PIN elsewhere, where the custodian's deputy finds it",
-			"  neither on a computer that anybody works at. Nobody logs in with this key on an ordinary day",
+	card := sheet{title: "Break-glass key for " + string(name), picture: picture, parts: []sheetPart{
+		{"FINGERPRINT", []string{"  " + key.Fingerprint(), "  created " + env.Clock().String()}},
+		{"ADD TO POLICY.YAML, UNDER breakglass: custodians: (ALSO IN THE QR CODE)", []string{"\t" + line}},
+		{"HOW TO STORE IT", []string{
+			"  Store the key on its own. Never keep two custodians' keys in the same safe, building or pocket.",
+			"  Store its passphrase or PIN somewhere else, where the custodian's deputy can find it.",
+			"  Keep both off any computer that people work on. Never use this key for everyday logins.",
 		}},
-		{"TRY IT", []string{"  every 90 days: pim-ssh breakglass drill HOST"}},
+		{"HOW TO TEST IT", []string{"  Every 90 days, run: pim-ssh breakglass drill HOST"}},
 	}}
 	path := string(name) + ".html"
 	if err := cli.WriteFile(path, []byte(card.html()), 0o644); err != nil {
@@ -171,7 +172,8 @@ func writeKeyCard(env *cli.Env, name policy.CustodianName, key statement.Key) er
 		return env.Term.JSON(keygenJSON{name, key, key.Fingerprint(), string(name), path})
 	}
 	env.Term.Result("%s", line)
-	env.Term.Info("%s is the key, %s a card to print. The line above is for policy.yaml, under breakglass: custodians:",
+	env.Term.Info("wrote the key to %s and a printable card to %s. Add the line above to policy.yaml, under "+
+		"breakglass: custodians:",
 		name, path)
 	return nil
 }

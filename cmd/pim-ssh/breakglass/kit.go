@@ -51,12 +51,16 @@ func kitCommand(env *cli.Env) *cobra.Command {
 	var check bool
 	cmd := &cobra.Command{
 		Use:   "kit [HOST...]",
-		Short: "write a folder for a USB stick, and a page to print: all that custodians need beside their keys",
-		Long: "The folder has the hosts' addresses and keys for stock ssh, and a page that says what to type:\n" +
-			"page.txt and page.html. It needs no DNS, and nobody needs pim-ssh. It holds no\n" +
-			"secret. Without a HOST it has all but those of pools. Make it anew when hosts or custodians\n" +
-			"change: --check says whether a folder is stale, and pim-ssh host list warns of the last one made here.",
-		Example: "  pim-ssh breakglass kit --dir /media/usb/break-glass",
+		Short: "create the custodians' emergency kit, with printable instructions",
+		Long: "Writes a folder to copy to each custodian's USB stick. It contains the hosts' addresses and keys\n" +
+			"for standard ssh, and printable instructions (page.txt and page.html). Apart from their keys, it is\n" +
+			"all that custodians need: it works without DNS or pim-ssh. It contains no secrets.\n\n" +
+			"If you name no HOST, the kit covers all hosts except those in pools. Create a new kit whenever\n" +
+			"hosts or custodians change. --check reports whether a kit is stale, and pim-ssh host list warns you\n" +
+			"when the last kit created on this computer is stale.",
+		Example: "  pim-ssh breakglass kit --dir /media/usb/break-glass\n\n" +
+			"  # Check whether that kit is still up to date\n" +
+			"  pim-ssh breakglass kit --check --dir /media/usb/break-glass",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			refreshHosts(cmd.Context(), env)
 			k, err := newKit(cmd.Context(), env, args)
@@ -83,12 +87,13 @@ func kitCommand(env *cli.Env) *cobra.Command {
 			if env.JSON() {
 				return env.Term.JSON(kitJSON{dir, slices.Sorted(maps.Keys(files)), k.names()})
 			}
-			env.Term.Info("print page.html or page.txt, and put the folder on a stick for each custodian; try it once the host enforces: pim-ssh breakglass drill HOST")
+			env.Term.Info("print page.html or page.txt, and copy the folder to a USB stick for each custodian. Once " +
+				"a host is in enforce mode, test it with: pim-ssh breakglass drill HOST")
 			return nil
 		},
 	}
-	cmd.Flags().StringVar(&dir, "dir", "break-glass", "write into this `DIRECTORY`")
-	cmd.Flags().BoolVar(&check, "check", false, "write nothing, and exit with 1 if the kit in the directory is stale")
+	cmd.Flags().StringVar(&dir, "dir", "break-glass", "write the kit to `DIRECTORY`")
+	cmd.Flags().BoolVar(&check, "check", false, "only check the kit in the directory, and exit with status 1 if it is stale")
 	return cmd
 }
 
@@ -116,7 +121,7 @@ func refreshHosts(ctx context.Context, env *cli.Env) []hosts.Host {
 		seen, err = hosts.Seen(ctx, c)
 	}
 	if err != nil && ctx.Err() == nil {
-		env.Term.Warn("cannot update policy and hosts, so the kit has those that were saved last: %s", err)
+		env.Term.Warn("cannot update the policy and the host list, so the kit uses the last saved copies: %s", err)
 	}
 	return seen
 }
@@ -136,8 +141,9 @@ func newKit(ctx context.Context, env *cli.Env, names []string) (kit, error) {
 		return kit{}, err
 	}
 	if len(known) == 0 {
-		return kit{}, cli.Missing("pim-ssh host list; while no broker answers, the page of a kit says what to type",
-			"this machine knows no enrolled host yet")
+		return kit{}, cli.Missing("pim-ssh host list; if no broker is reachable, follow the printed instructions of "+
+			"an existing kit",
+			"this computer does not know of any enrolled hosts yet")
 	}
 	chosen := lastingHosts(known)
 	if len(names) > 0 {
@@ -151,7 +157,8 @@ func newKit(ctx context.Context, env *cli.Env, names []string) (kit, error) {
 		}
 	}
 	if len(chosen) == 0 {
-		return kit{}, cli.Usage("pim-ssh breakglass kit HOST", "every host is in a pool, and a kit has those only if you name them")
+		return kit{}, cli.Usage("pim-ssh breakglass kit HOST", "all hosts are in pools, and a kit only includes pool "+
+			"hosts that you name")
 	}
 	k := kit{revision: c.Chain().Ref().Revision, made: env.Clock(), console: c.Policy().Console, Breakglass: *b,
 		keyType: c.Policy().GrantKeyType()}
@@ -213,7 +220,7 @@ func resolveAddresses(ctx context.Context, env *cli.Env, host client.Host, known
 		case len(known[name]) > 0:
 			resolved = known[name]
 		default:
-			env.Term.Warn("the kit needs DNS to reach %s: cannot resolve %s: %s",
+			env.Term.Warn("the kit will depend on DNS to reach %s: cannot resolve %s: %s",
 				host.Token.Name, name, err)
 			resolved = []string{name}
 		}
@@ -248,7 +255,7 @@ func (k kit) filesForSSH() map[string]string {
 // sshConfig is for ssh -F, so that the person's own configuration does not count.
 func (k kit) sshConfig() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "# Break-glass, policy revision %d, %s. page.txt says how to use it, from this directory.\n",
+	fmt.Fprintf(&b, "# Break-glass kit, policy revision %d, %s. Use it from this directory; see page.txt.\n",
 		k.revision, k.made)
 	for _, host := range k.hosts {
 		address, port := hostaddr.Split(host.addresses[0])

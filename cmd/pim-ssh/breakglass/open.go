@@ -16,14 +16,16 @@ func openCommand(env *cli.Env) *cobra.Command {
 	var flags entryFlags
 	cmd := &cobra.Command{
 		Use:   "open HOST",
-		Short: "enter a host with custodians' keys, from one workstation",
-		Long: "Says which custodians are still missing, takes their key files, security keys and ssh-agents, and\n" +
-			"opens a shell on the host once it has enough keys. A remote custodian logs in to this workstation with\n" +
-			"ssh -A and stays logged in. No broker is contacted. Everybody who is logged in on the host is told,\n" +
-			"and the session is recorded. With --via HOST, an enrolled host without YOU@, the custodians enter that\n" +
-			"bastion by break-glass too.",
-		Example: "  pim-ssh breakglass open db1 --key /media/usb/c1",
-		Args:    cli.OneArg("HOST", "pim-ssh breakglass open db1"),
+		Short: "log in to a host with the custodians' keys",
+		Long: "Collects the custodians' keys on this workstation from key files, security keys and ssh-agents, and\n" +
+			"shows who is still missing. Once it has enough keys, it opens a shell on the host. No broker is\n" +
+			"contacted. All users who are logged in to the host are notified, and the session is recorded.\n\n" +
+			"A remote custodian can take part by logging in to this workstation with ssh -A and staying logged\n" +
+			"in. If --via names an enrolled host without YOU@, break-glass access is used on that bastion too.",
+		Example: "  pim-ssh breakglass open db1 --key /media/usb/c1 --key /media/usb2/c2\n\n" +
+			"  # Connect through a bastion, using your own login there\n" +
+			"  pim-ssh breakglass open db1 --via alice@bastion --key /media/usb/c1",
+		Args: cli.OneArg("HOST", "pim-ssh breakglass open db1"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return open(cmd.Context(), env, args[0], flags)
 		},
@@ -49,7 +51,7 @@ func open(ctx context.Context, env *cli.Env, host string, flags entryFlags) erro
 		return err
 	}
 	defer a.close()
-	env.Term.Info("%s open %s. Become root with: sudo -i. The session ends after %s at the latest",
+	env.Term.Info("using the keys of %s to log in to %s. To become root, run: sudo -i. The session is limited to %s",
 		cli.List(a.chosen()),
 		k.hosts[0].name, cli.Duration(k.Longest))
 	cmd := a.ssh(ctx, a.chosen(), k.hosts[0].name)
@@ -57,7 +59,7 @@ func open(ctx context.Context, env *cli.Env, host string, flags entryFlags) erro
 	err = cmd.Run()
 	var ended *exec.ExitError
 	if errors.As(err, &ended) && ended.ExitCode() == sshFailed {
-		return cli.Denied("the kit's page.txt explains ssh's errors: pim-ssh breakglass kit "+host,
+		return cli.Denied("see page.txt in the kit for what ssh's errors mean: pim-ssh breakglass kit "+host,
 			"ssh could not log in, or lost the connection")
 	}
 	if errors.As(err, &ended) {

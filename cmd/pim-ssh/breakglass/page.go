@@ -16,26 +16,26 @@ import (
 
 // page returns the sheet to print, and a second one with custodians and hosts when the first has no room for them.
 func (k kit) page() (sheet, *sheet) {
-	page := sheet{title: "BREAK-GLASS: into a server when nothing else works"}
+	page := sheet{title: "BREAK-GLASS: emergency access to a server when nothing else works"}
 	page.parts = []sheetPart{
-		{"", wrapped(k.quorum() + " log in together, and may do everything as root. " +
-			"That needs no DNS, and no pim-ssh. Whoever is logged in there is told; it is recorded and reviewed.")},
-		{"HAVE AT HAND", k.atHand()},
-		{fmt.Sprintf("TYPE THIS, for your server in place of %s", k.hosts[0].name), k.steps()},
-		{"IT WORKS WHEN YOU SEE", k.success()},
-		{"WHEN YOU SEE SOMETHING ELSE", k.refusals()},
-		{"IF THE SERVER IS NEWER THAN THIS PAGE, OR THIS FOLDER IS LOST", k.withoutTheFolder()},
-		{"THROUGH A BASTION, in place of step 2", append(
+		{"", wrapped(k.quorum() + " (key holders) can log in together and become root. " +
+			"You do not need DNS or pim-ssh. Users on the server are notified, and the session is recorded and reviewed.")},
+		{"WHAT YOU NEED", k.atHand()},
+		{fmt.Sprintf("WHAT TO TYPE (replace %s with the name of your server)", k.hosts[0].name), k.steps()},
+		{"IT WORKED IF YOU SEE", k.success()},
+		{"IF YOU SEE AN ERROR", k.refusals()},
+		{"IF THE SERVER IS NEWER THAN THIS PAGE, OR YOU DO NOT HAVE THE FOLDER", k.withoutTheFolder()},
+		{"TO CONNECT THROUGH A BASTION, type this instead of step 2", append(
 			typedLine(k.line("sh via YOU@BASTION")+" "+string(k.hosts[0].name)),
-			"  If your own login there fails and BASTION is in the list, leave out YOU@.")},
+			"  If your own login there fails and BASTION is a listed server, omit YOU@.")},
 	}
-	footer := fmt.Sprintf("Policy revision %d, %s. Renew with: pim-ssh breakglass kit", k.revision, k.made)
+	footer := fmt.Sprintf("Policy revision %d, %s. To update: pim-ssh breakglass kit", k.revision, k.made)
 	lists := []sheetPart{{"CUSTODIANS", k.custodians()}, {"SERVERS", k.servers()}, {"", []string{footer}}}
 	whole := sheet{title: page.title, parts: slices.Concat(page.parts, lists)}
 	if strings.Count(whole.text(), "\n") <= sheetLines {
 		return whole, nil
 	}
-	page.parts = append(page.parts, sheetPart{"CUSTODIANS AND SERVERS are on the other sheet, hosts.txt",
+	page.parts = append(page.parts, sheetPart{"CUSTODIANS AND SERVERS are listed on the other sheet, hosts.txt",
 		[]string{footer}})
 	return page, &sheet{title: "BREAK-GLASS: custodians and servers", parts: lists}
 }
@@ -51,12 +51,12 @@ func (k kit) quorum() string {
 func (k kit) withoutTheFolder() []string {
 	return slices.Concat(
 		[]string{
-			"  Get its ADDRESS and SHA256:… from the list, from its console or boot log, or",
-			"  from an operator: \"pim-ssh breakglass kit SERVER\" needs no broker. Then:"},
+			"  Get the server's ADDRESS and SHA256:… fingerprint from the list, its console",
+			"  or boot log, or an operator (\"pim-ssh breakglass kit SERVER\" works offline)."},
 		typedLine(k.line("ssh -F none -o IdentitiesOnly=yes -o HostKeyAlias=new-server -o UserKnownHostsFile=/dev/null")+" "+string(policy.BreakglassAccount)+"@ADDRESS"),
 		[]string{
-			"  When ssh asks, type that SHA256:…, not yes. If nobody has it, yes gives away",
-			"  no key, but the server may be a false one: type no password or secret there."})
+			"  When ssh asks, type the fingerprint instead of yes. Without it, typing yes",
+			"  reveals no key, but the server could be fake: enter no passwords or secrets."})
 }
 
 // typedLine returns the lines of a command to type. Where the sheet is too narrow, it goes on behind a backslash.
@@ -87,8 +87,8 @@ func (k kit) sorted() []policy.CustodianName { return slices.Sorted(maps.Keys(k.
 
 func (k kit) atHand() []string {
 	return []string{
-		"  this folder, on a computer that has \"ssh\" and reaches the server",
-		fmt.Sprintf("  %d custodians, with their key files, and their passphrases or security keys", k.Needed),
+		"  The break-glass folder, on a computer that has ssh and can reach the server.",
+		fmt.Sprintf("  %d custodians, each with their key file and its passphrase or security key.", k.Needed),
 	}
 }
 
@@ -114,44 +114,45 @@ func (k kit) steps() []string {
 		files = append(files, "/media/…/"+string(name))
 	}
 	return slices.Concat(
-		[]string{"  1  Go to this folder. Copy the key files to where nobody else can read them:",
+		[]string{"  1  Go to the folder, and copy the key files to a private directory:",
 			"\tcd /media/…/break-glass; umask 077; mkdir ~/bg"},
 		typedLine("cp "+strings.Join(files, " ")+" ~/bg"),
-		[]string{"  2  Log in. Each custodian types their own passphrase, or touches their key:"},
+		[]string{"  2  Log in. Each custodian types their passphrase or touches their key:"},
 		typedLine(k.line("ssh -F ssh_config")+" "+string(k.hosts[0].name)),
 		[]string{
-			"  3  Become root and repair; exit twice to leave. After " + cli.Duration(k.Longest) + " the session ends:",
+			"  3  Become root and fix the problem. Exit twice to log out. Time limit: " + cli.Duration(k.Longest) + " .",
 			"\tsudo -i",
-			"  4  Remove the copies:", "\trm -r ~/bg",
+			"  4  Delete the copies of the keys:", "\trm -r ~/bg",
 		})
 }
 
 func (k kit) success() []string {
 	return []string{
-		"  Authenticated using \"publickey\" with partial success.   (a key was right)",
-		fmt.Sprintf("  %s@%s:/$   (you are in)", policy.BreakglassAccount, k.hosts[0].name),
+		"  Authenticated using \"publickey\" with partial success.   (one key accepted)",
+		fmt.Sprintf("  %s@%s:/$   (you are logged in)", policy.BreakglassAccount, k.hosts[0].name),
 	}
 }
 
 func (k kit) refusals() []string {
-	console := "Root's password works at the machine's own console."
+	console := "Log in at its console with the root password."
 	if k.console == policy.ConsoleRefuses {
-		console = "Start the machine from a rescue system."
+		console = "Boot the server from a rescue system."
 	}
 	return []string{
-		"  Permission denied (publickey)   (and Load key …: that file is damaged)",
-		fmt.Sprintf("      Fewer than %d different keys were right. This prints whose a file is:", k.Needed),
+		"  Permission denied (publickey)   (\"Load key …\" means that file is damaged)",
+		fmt.Sprintf("      Fewer than %d different keys were accepted. To see whose key a file is:", k.Needed),
 		"\tssh-keygen -lf ~/bg/" + string(k.sorted()[0]),
 		"  UNPROTECTED PRIVATE KEY FILE, bad permissions",
-		"      The copies can be read by others: do step 1 as it stands there.",
+		"      Other users can read the copies. Repeat step 1 exactly as shown.",
 		"  REMOTE HOST IDENTIFICATION HAS CHANGED, Host key verification failed",
-		"      It is newer than this page, or a false one. See the next section.",
-		"  Could not resolve hostname: use the name in the list, or see the next section",
+		"      The server is newer than this page, or is fake. See the next section.",
+		"  Could not resolve hostname: use a listed name, or see the next section.",
 		"  Connection timed out, No route to host",
-		"      It is off, or not reached from here. Other addresses: -o HostName=ADDRESS",
+		"      The server is off or unreachable. To try another of its addresses, add",
+		"      -o HostName=ADDRESS to the ssh command.",
 		"  Connection refused, Connection closed",
-		"      ssh is down there. " + console,
-		"  Can't open user config file ssh_config: do step 1, you are not in this folder",
+		"      sshd is down. " + console,
+		"  Can't open user config file ssh_config: go to the folder, as in step 1.",
 	}
 }
 

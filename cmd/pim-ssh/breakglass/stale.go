@@ -51,10 +51,10 @@ func (k kit) changes(dir string, allHosts bool) ([]string, error) {
 	if allHosts {
 		gone = slices.Sorted(maps.Keys(linesOf))
 	}
-	found := slices.Concat(named("it lacks", added), named("it has old keys or addresses of", changed),
-		named("it still has the removed", gone))
+	found := slices.Concat(named("it is missing", added), named("it has outdated keys or addresses for", changed),
+		named("it still includes the removed", gone))
 	if !k.custodiansAreIn(files["page.txt"] + files["hosts.txt"]) {
-		found = append(found, "it names other custodians")
+		found = append(found, "the custodians have changed")
 	}
 	return found, nil
 }
@@ -107,7 +107,7 @@ type checkJSON struct {
 func checkKit(env *cli.Env, k kit, dir string, allHosts bool) error {
 	changes, err := k.changes(dir, allHosts)
 	if err != nil {
-		return cli.Invalid("name the kit's folder with --dir", "%s is not a break-glass kit: %v", dir, err)
+		return cli.Invalid("specify the kit's folder with --dir", "%s is not a break-glass kit: %v", dir, err)
 	}
 	if env.JSON() {
 		err = env.Term.JSON(checkJSON{dir, append([]string{}, changes...)})
@@ -115,7 +115,7 @@ func checkKit(env *cli.Env, k kit, dir string, allHosts bool) error {
 		env.Term.Result("%s: up to date", dir)
 	}
 	if len(changes) > 0 {
-		return cli.Invalid("pim-ssh breakglass kit --dir "+dir+", for each custodian, and print its page",
+		return cli.Invalid("pim-ssh breakglass kit --dir "+dir+", for each custodian, and print the new instructions",
 			"the kit in %s is stale: %s", dir, strings.Join(changes, "; "))
 	}
 	return err
@@ -164,7 +164,8 @@ func warnOfStaleKit(env *cli.Env) bool {
 	}
 	changes, err := k.changes(dir, true)
 	if len(changes) > 0 {
-		env.Term.Warn("the last break-glass kit that you made is stale: %s. Make a new one: pim-ssh breakglass kit",
+		env.Term.Warn("the last break-glass kit that you created is stale: %s. To create a new one, run: pim-ssh "+
+			"breakglass kit",
 			strings.Join(changes, "; "))
 	}
 	return err == nil

@@ -1,8 +1,8 @@
 #!/bin/sh
-# via: ssh from the break-glass folder through a bastion. It takes the place of "ssh -F ssh_config":
+# via: connect through a bastion. Run it in the break-glass folder instead of "ssh -F ssh_config":
 #
-#   sh via YOU@BASTION -i KEY -i KEY SERVER    with your own login on the bastion
-#   sh via BASTION -i KEY -i KEY SERVER        with the custodians' keys there too: BASTION is a server of the kit
+#   sh via YOU@BASTION -i KEY -i KEY SERVER    use your own login on the bastion
+#   sh via BASTION -i KEY -i KEY SERVER        use the custodians' keys there too (BASTION must be in the kit)
 #
 # The keys stay on this computer, and ssh checks the server's own key.
 if [ $# -lt 2 ]; then

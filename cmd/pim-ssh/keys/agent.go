@@ -25,7 +25,7 @@ type Agent struct {
 	connection io.Closer
 }
 
-var errNoAgent = errors.New("no ssh-agent is running here")
+var errNoAgent = errors.New("no ssh-agent is running")
 
 // DialAgent connects to the ssh-agent that listens on a socket. The caller closes the connection.
 func DialAgent(socket string) (*Agent, error) {
@@ -60,7 +60,7 @@ func (a *Agent) Close() error { return a.connection.Close() }
 func (a *Agent) signers() (map[statement.Key]ssh.Signer, error) {
 	listed, err := a.Signers()
 	if err != nil {
-		return nil, fmt.Errorf("listing the ssh-agent's keys: %w", err)
+		return nil, fmt.Errorf("cannot list the ssh-agent's keys: %w", err)
 	}
 	found := map[statement.Key]ssh.Signer{}
 	for _, signer := range listed {
@@ -113,7 +113,8 @@ func (e *AgentRefusal) Error() string {
 // Hint is what to type next.
 func (e *AgentRefusal) Hint() string {
 	if isSecurityKey(e.key) {
-		return "plug the key in and touch it; if it has a PIN: the same command with --key FILE, or pim-ssh join with it"
+		return "plug in the security key and touch it; if it has a PIN, add --key FILE to this command or to pim-ssh " +
+			"account join"
 	}
 	return "ssh-add -l; if it is locked: ssh-add -X"
 }
@@ -130,7 +131,7 @@ func (a *Agent) load(private crypto.Signer, certificate *ssh.Certificate, commen
 	err := a.Add(agent.AddedKey{PrivateKey: private, Certificate: certificate, Comment: comment,
 		LifetimeSecs: uint32(left)})
 	if err != nil {
-		return fmt.Errorf("loading the certificate into the ssh-agent: %w", err)
+		return fmt.Errorf("cannot load the certificate into the ssh-agent: %w", err)
 	}
 	return nil
 }
@@ -162,7 +163,7 @@ func (a *Agent) grantPrincipals(chain policy.Chain) (map[string]bool, error) {
 func (a *Agent) allCertificates() ([]*ssh.Certificate, error) {
 	listed, err := a.List()
 	if err != nil {
-		return nil, fmt.Errorf("listing the ssh-agent's keys: %w", err)
+		return nil, fmt.Errorf("cannot list the ssh-agent's keys: %w", err)
 	}
 	var found []*ssh.Certificate
 	for _, held := range listed {

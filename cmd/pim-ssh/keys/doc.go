@@ -1,9 +1,9 @@
-// Package keys finds and uses the ssh keys of a person: in an ssh-agent, in files, and in security keys. It also keeps
-// the keys and certificates of grants where ssh finds them.
+// Package keys finds a user's SSH keys in an ssh-agent, in files and on security keys, and signs with them. It also
+// stores the keys and certificates of grants where ssh can find them.
 //
-// It decides which of the keys that the policy lists signs a statement, and never what is signed. No private key of a
-// person leaves its place; the keys that pim-ssh makes for certificates are kept in memory, in the ssh-agent and in the
-// runtime directory, and nowhere else.
+// It chooses which of the keys in the policy signs a message, but never what is signed. It never copies a user's
+// private key. The keys that pim-ssh creates for certificates are kept only in memory, in the ssh-agent and in the
+// runtime directory.
 //
 // Read find.go first, then grants.go.
 package keys

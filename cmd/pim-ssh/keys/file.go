@@ -40,7 +40,7 @@ func OpenFile(ctx context.Context, terminal *term.Terminal, path string) (*File,
 	}
 	data, err := os.ReadFile(f.Path)
 	if err != nil {
-		return nil, broker.Refusef(broker.Invalid, "--key FILE, with a file that you can read", "reading the key: %w", err)
+		return nil, broker.Refusef(broker.Invalid, "--key FILE, with a file that you can read", "cannot read the key: %w", err)
 	}
 	signer, err := ssh.ParsePrivateKey(data)
 	var locked *ssh.PassphraseMissingError
@@ -84,7 +84,7 @@ func (f *File) SignWithAlgorithm(random io.Reader, data []byte, algorithm string
 func (f *File) decrypt() error {
 	data, err := os.ReadFile(f.Path)
 	if err != nil {
-		return broker.Refusef(broker.Invalid, Hint, "reading the key: %w", err)
+		return broker.Refusef(broker.Invalid, Hint, "cannot read the key: %w", err)
 	}
 	signer, err := ssh.ParsePrivateKey(data)
 	var locked *ssh.PassphraseMissingError
@@ -96,7 +96,7 @@ func (f *File) decrypt() error {
 	}
 	algorithmic, fits := signer.(ssh.AlgorithmSigner)
 	if !fits || string(signer.PublicKey().Marshal()) != string(f.public.Marshal()) {
-		return broker.Refusef(broker.Invalid, Hint, "key %s does not match its .pub file, or cannot sign here",
+		return broker.Refusef(broker.Invalid, Hint, "key %s does not match its .pub file, or cannot be used for signing",
 			f.Path)
 	}
 	f.signer = algorithmic
@@ -106,7 +106,7 @@ func (f *File) decrypt() error {
 func (f *File) askPassphrase(data []byte) (ssh.Signer, error) {
 	passphrase, err := f.term.Passphrase(f.ctx(), "passphrase for "+f.Path)
 	if errors.Is(err, term.ErrNoInput) {
-		return nil, broker.Refusef(broker.Invalid, "ssh-add "+f.Path, "key %s needs its passphrase: %w", f.Path, err)
+		return nil, broker.Refusef(broker.Invalid, "ssh-add "+f.Path, "key %s requires a passphrase: %w", f.Path, err)
 	}
 	if err != nil {
 		return nil, err

@@ -47,7 +47,7 @@ func (f Finder) Signer(ctx context.Context, name string, accepted []statement.Ke
 	signer, err := f.Find(ctx, name, accepted)
 	if err == nil && touch != client.NoTouch && !isSecurityKey(signer.PublicKey()) {
 		return nil, broker.Refusef(broker.Denied, "ssh-add YOUR-SECURITY-KEY",
-			"a security key must sign this, and %s is not one", name)
+			"this must be signed with a security key, and %s is not one", name)
 	}
 	return signer, err
 }
@@ -67,11 +67,12 @@ func (f Finder) Find(ctx context.Context, name string, accepted []statement.Key)
 			agentErr)
 	}
 	if name != "" {
-		return nil, broker.Refusef(broker.Denied, Hint, "key %s is not in the ssh-agent, or not yours in the policy",
+		return nil, broker.Refusef(broker.Denied, Hint, "key %s is not in the ssh-agent, or the policy does not list "+
+			"it for you",
 			name)
 	}
 	return nil,
-		broker.Refusef(broker.Denied, Hint, "the ssh-agent holds none of the keys that the policy lists for you")
+		broker.Refusef(broker.Denied, Hint, "the ssh-agent has none of the keys that the policy lists for you")
 }
 
 // firstInAgent returns a signer for the first of the keys that an ssh-agent holds, or nil.
@@ -125,7 +126,7 @@ func (f Finder) fromFile(ctx context.Context, path string, accepted []statement.
 	}
 	if !slices.Contains(accepted, file.Key) {
 		return nil, broker.Refusef(broker.Denied, "ask a steward to add it to the policy",
-			"key %s in %s is not yours in the policy",
+			"the policy does not list key %s (in %s) for you",
 			file.Key.Fingerprint(), path)
 	}
 	signer, _ := f.firstInAgent([]statement.Key{file.Key}) // without an ssh-agent the file signs
@@ -146,8 +147,8 @@ func (f Finder) securityKey(ctx context.Context, accepted []statement.Key) (ssh.
 	if len(keys) == 0 {
 		return nil,
 			broker.Refusef(broker.Denied,
-				"ask a steward to add a key made with: ssh-keygen -t ed25519-sk -O verify-required",
-				"a security key must sign this, and the policy lists none for you")
+				"create one with ssh-keygen -t ed25519-sk -O verify-required, and ask a steward to add it to the policy",
+				"this must be signed with a security key, but the policy lists none for you")
 	}
 	names := []string{f.Default, ""}
 	inHome, _ := filepath.Glob(filepath.Join(f.Home, ".ssh", "*.pub"))
@@ -156,8 +157,8 @@ func (f Finder) securityKey(ctx context.Context, accepted []statement.Key) (ssh.
 			return signer, nil
 		}
 	}
-	return nil, broker.Refusef(broker.Denied, "plug it in and: ssh-add FILE, or name the file with --key FILE",
-		"a security key must sign this: neither the ssh-agent nor ~/.ssh has one of yours")
+	return nil, broker.Refusef(broker.Denied, "plug it in and run ssh-add FILE, or specify the file with --key FILE",
+		"this must be signed with a security key, but none of yours is in the ssh-agent or in ~/.ssh")
 }
 
 func isSecurityKey(public ssh.PublicKey) bool {

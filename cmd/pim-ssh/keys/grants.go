@@ -54,7 +54,7 @@ func (g Grants) SaveKey(stem broker.Stem, private crypto.Signer) error {
 	}
 	block, err := ssh.MarshalPrivateKey(private, "pim-ssh "+string(stem.Grant()))
 	if err != nil {
-		return fmt.Errorf("encoding the key: %w", err)
+		return fmt.Errorf("cannot encode the key: %w", err)
 	}
 	return atomicfile.WriteNoDirSync(path, pem.EncodeToMemory(block), 0o600)
 }
@@ -87,7 +87,7 @@ func (g Grants) SaveDossier(dossier broker.Dossier) error {
 	}
 	data, err := json.Marshal(dossier)
 	if err != nil {
-		return fmt.Errorf("encoding the dossier: %w", err)
+		return fmt.Errorf("cannot encode the grant proof: %w", err)
 	}
 	return atomicfile.WriteNoDirSync(path+dossierSuffix, data, 0o600)
 }

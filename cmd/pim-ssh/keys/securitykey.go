@@ -62,7 +62,7 @@ func (k *keygenSigner) SignPayload(ctx context.Context, kind statement.Kind, pay
 	}
 	signature, err := sshsig.Unarmor(armoured.Bytes())
 	if err != nil {
-		return statement.Proof{}, fmt.Errorf("cannot parse the signature that ssh-keygen made with %s: %w", k.path, err)
+		return statement.Proof{}, fmt.Errorf("cannot parse the signature that ssh-keygen created with %s: %w", k.path, err)
 	}
 	proof := statement.Proof{Payload: payload, Signatures: [][]byte{signature.Marshal()}}
 	_, err = statement.OpenPayload(kind, proof)

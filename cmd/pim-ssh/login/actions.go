@@ -28,10 +28,11 @@ func actionsToken(ctx context.Context, getenv func(string) string, p *provider, 
 	address, bearer := getenv(actionsURL), getenv(actionsBearer)
 	switch {
 	case address == "" || bearer == "":
-		return "", cli.Usage("on GitHub give the job permissions: {id-token: write}; on Forgejo enable-openid-connect: true; elsewhere add --token-command",
-			"this job gets no token: %s or %s is not set", actionsURL, actionsBearer)
+		return "", cli.Usage("on GitHub, give the job permissions: {id-token: write}; on Forgejo, set "+
+			"enable-openid-connect: true; on other CI systems, add --token-command",
+			"cannot get an OIDC token for this job: %s or %s is not set", actionsURL, actionsBearer)
 	case !isHTTPS(address):
-		return "", cli.Invalid("serve the CI over TLS", "%s is no https address", actionsURL)
+		return "", cli.Invalid("configure the CI server to use TLS", "%s is not an https URL", actionsURL)
 	}
 	separator := "?"
 	if strings.Contains(address, "?") {
@@ -50,7 +51,7 @@ func actionsToken(ctx context.Context, getenv func(string) string, p *provider, 
 		token, err = readActionsAnswer(answer)
 	}
 	if err != nil {
-		return "", p.failure("gave this job no token", err)
+		return "", p.failure("did not issue a token for this job", err)
 	}
 	return token, nil
 }
@@ -70,13 +71,13 @@ func doPatiently(client *http.Client, request *http.Request) (*http.Response, er
 
 func readActionsAnswer(answer *http.Response) (string, error) {
 	if answer.StatusCode != http.StatusOK {
-		return "", fmt.Errorf("it answers %d %s", answer.StatusCode, http.StatusText(answer.StatusCode))
+		return "", fmt.Errorf("the server returned %d %s", answer.StatusCode, http.StatusText(answer.StatusCode))
 	}
 	var body struct {
 		Token string `json:"value"`
 	}
 	if err := json.UnmarshalRead(answer.Body, &body); err != nil || body.Token == "" {
-		return "", errors.New("its answer is no JSON object with a value")
+		return "", errors.New("the response is not a JSON object with a \"value\" field")
 	}
 	return body.Token, nil
 }

@@ -45,8 +45,8 @@ func listen(port int, state string) (*callback, error) {
 			return serve(listener, state), nil
 		}
 	}
-	return nil, cli.Invalid("end the program that has the port, or name another with --port",
-		"cannot wait for the browser: %w", err)
+	return nil, cli.Invalid("stop the program that is using the port, or choose another port with --port",
+		"cannot listen for the browser's redirect: %w", err)
 }
 
 func serve(listener net.Listener, state string) *callback {
@@ -69,7 +69,8 @@ func (c *callback) address() string {
 func (c *callback) receive(w http.ResponseWriter, r *http.Request) {
 	answer := r.URL.Query()
 	if subtle.ConstantTimeCompare([]byte(answer.Get("state")), []byte(c.state)) != 1 {
-		show(w, http.StatusBadRequest, "This is not the sign-in that your terminal waits for. Open the address that it shows last.")
+		show(w, http.StatusBadRequest, "This is not the login that your terminal is waiting for. Open the most "+
+			"recent URL that it printed.")
 		return
 	}
 	select {

@@ -41,12 +41,12 @@ func check(ctx context.Context, env *cli.Env, o options) error {
 		r.print(env)
 	}
 	if len(r.Problems) > 0 {
-		return cli.Invalid("", "the set-up of %s has %s", name, cli.Count(len(r.Problems), "problem"))
+		return cli.Invalid("", "the SSO configuration for %s has %s", name, cli.Count(len(r.Problems), "problem"))
 	}
 	if len(r.Warnings) > 0 {
-		env.Term.Info("the set-up of %s has %s; nothing was saved", name, cli.Count(len(r.Warnings), "warning"))
+		env.Term.Info("the SSO configuration for %s has %s; nothing was saved", name, cli.Count(len(r.Warnings), "warning"))
 	} else {
-		env.Term.Info("the set-up of %s is sound; nothing was saved", name)
+		env.Term.Info("the SSO configuration for %s is valid; nothing was saved", name)
 	}
 	return err
 }
@@ -70,7 +70,7 @@ func policyToCheck(ctx context.Context, env *cli.Env, file string) (*policy.Docu
 	}
 	chain, err := client.ReadChain(data)
 	if err != nil {
-		return nil, cli.Invalid("ask a steward for the chain file", "%s: %v", file, err)
+		return nil, cli.Invalid("ask a steward for the signed policy file", "%s: %v", file, err)
 	}
 	return chain.Current(), nil
 }
@@ -96,13 +96,13 @@ func (r *report) examine(ctx context.Context, env *cli.Env, doc *policy.Document
 	return flow.run(ctx, env, func(token string) (string, error) {
 		t.head.SignIn.Token, t.head.Created, t.took = token, env.Clock(), env.Clock().Sub(began)
 		r.checkToken(t)
-		return fmt.Sprintf("The check found %s, and saved nothing.", cli.Count(len(r.Problems), "problem")), nil
+		return fmt.Sprintf("The check found %s. Nothing was saved.", cli.Count(len(r.Problems), "problem")), nil
 	})
 }
 
 // refused makes a problem of an error and its hint.
 func (r *report) refused(about string, err error) {
-	cure := "show this to the provider's administrator"
+	cure := "send this error to the identity provider's administrator"
 	if refusal := new(*broker.Error); errors.As(err, refusal) && (*refusal).Hint != checkHint {
 		cure = (*refusal).Hint
 	}
@@ -110,7 +110,7 @@ func (r *report) refused(about string, err error) {
 }
 
 func (r *report) print(env *cli.Env) {
-	card := term.Card{Title: "issuer " + string(r.Issuer)}
+	card := term.Card{Title: "identity provider " + string(r.Issuer)}
 	add := func(label, line string) {
 		card.Fields = append(card.Fields, term.Field{Label: label, Lines: cli.NonEmpty(line)})
 	}
@@ -126,7 +126,7 @@ func (r *report) print(env *cli.Env) {
 		add("person", string(s.Person))
 		add("account", string(s.Account))
 		add("groups", strings.Join(cli.Strings(s.Groups), " "))
-		add("factor", map[bool]string{true: "a second factor is shown", false: "no second factor is shown"}[s.SecondFactor])
+		add("factor", map[bool]string{true: "the token shows MFA", false: "the token does not show MFA"}[s.SecondFactor])
 		add("lasts", "from "+cli.Time(s.At, env.Clock())+" until "+cli.Time(s.Until, env.Clock()))
 	}
 	env.Term.Card(card)
@@ -137,6 +137,6 @@ func (r *report) print(env *cli.Env) {
 		env.Term.Result("warning: %s: %s\n  try: %s", one.About, one.Text, one.Cure)
 	}
 	if r.Subject != "" {
-		env.Term.Info("if the policy lists you, a steward adds to your entry: subjects: {%s: %s}", r.Issuer, policyfile.Word(r.Subject))
+		env.Term.Info("if you are listed in the policy, ask a steward to add this to your entry: subjects: {%s: %s}", r.Issuer, policyfile.Word(r.Subject))
 	}
 }

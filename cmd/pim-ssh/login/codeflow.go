@@ -48,7 +48,7 @@ func (f codeFlow) run(ctx context.Context, env *cli.Env, accept func(token strin
 	}
 	defer back.close()
 	if f.port == 0 && !slices.Contains(usualPorts, back.port) {
-		env.Term.Warn("ports %v are taken, perhaps by other logins; the provider may refuse port %d", usualPorts, back.port)
+		env.Term.Warn("ports %v are in use, possibly by other logins; the identity provider may reject port %d", usualPorts, back.port)
 	}
 	config := f.config(back.address())
 	address := config.AuthCodeURL(state, oauth2.S256ChallengeOption(verifier), oidc.Nonce(f.nonce),
@@ -63,9 +63,9 @@ func (f codeFlow) run(ctx context.Context, env *cli.Env, accept func(token strin
 		page, err = accept(token)
 	}
 	if err != nil {
-		page = "You are not signed in: " + err.Error() + "."
+		page = "Login failed: " + err.Error() + "."
 	}
-	back.reply("pim-ssh: " + page + "\nClose this page, and go back to the terminal.")
+	back.reply("pim-ssh: " + page + "\nYou can close this page and return to the terminal.")
 	return err
 }
 
@@ -83,7 +83,7 @@ func (f codeFlow) config(redirect string) *oauth2.Config {
 
 // await opens the address and returns what the browser brings back.
 func (f codeFlow) await(ctx context.Context, env *cli.Env, back *callback, address string) (url.Values, error) {
-	env.Term.Warn("sign in at %s, in your browser:\n  %s", f.name, address)
+	env.Term.Warn("to log in with %s, open this URL in your browser:\n  %s", f.name, address)
 	var failed <-chan error
 	if command := browserCommand(env.Getenv, runtime.GOOS, address); command != nil && !f.noBrowser {
 		failed = startBrowser(command)
@@ -99,14 +99,15 @@ func (f codeFlow) await(ctx context.Context, env *cli.Env, back *callback, addre
 			return answer, nil
 		case err := <-failed:
 			if strings.TrimSpace(env.Getenv("BROWSER")) != "" {
-				return nil, cli.Invalid("correct BROWSER, or open the address yourself after: pim-ssh login --no-browser", "%v", err)
+				return nil, cli.Invalid("fix the BROWSER variable, or run pim-ssh login --no-browser and open the "+
+					"URL yourself", "%v", err)
 			}
-			env.Term.Warn("%s; open the address yourself", err)
+			env.Term.Warn("%s; open the URL yourself", err)
 			sayForwarding(env, back.port)
 		case <-late.C:
 			return nil, broker.Refusef(broker.Expired,
-				"pim-ssh login; if the provider's page refused the redirect address, its administrator registers "+back.address(),
-				"no browser came back from %s within %s", f.name, cli.Duration(timeout))
+				"pim-ssh login; if the identity provider rejected the redirect URI, ask its administrator to register "+back.address(),
+				"the browser did not return from %s within %s", f.name, cli.Duration(timeout))
 		case <-ctx.Done():
 			return nil, context.Cause(ctx)
 		}
@@ -114,30 +115,30 @@ func (f codeFlow) await(ctx context.Context, env *cli.Env, back *callback, addre
 }
 
 func sayForwarding(env *cli.Env, port int) {
-	env.Term.Warn("if the browser is on another computer, first type there: ssh -N -L %d:127.0.0.1:%d THIS-HOST", port, port)
+	env.Term.Warn("if your browser is on another computer, first run this there: ssh -N -L %d:127.0.0.1:%d THIS-HOST", port, port)
 }
 
 // redeem exchanges the code in the provider's answer for the ID token, and drops the other tokens.
 func (f codeFlow) redeem(ctx context.Context, config *oauth2.Config, answer url.Values, verifier string) (string, error) {
 	switch {
 	case answer.Has("iss") && answer.Get("iss") != f.URL: // RFC 9207: never show one provider another's code
-		return "", cli.Denied(checkHint, "the browser came back from %q, and not from %s", quoted(answer.Get("iss")), f.name)
+		return "", cli.Denied(checkHint, "the browser returned from %q instead of %s", quoted(answer.Get("iss")), f.name)
 	case answer.Has("error"):
-		return "", f.refusal("the sign-in", answer.Get("error"), answer.Get("error_description"))
+		return "", f.refusal("the login", answer.Get("error"), answer.Get("error_description"))
 	case answer.Get("code") == "":
-		return "", cli.Invalid(checkHint, "the browser came back from %s without a code", f.name)
+		return "", cli.Invalid(checkHint, "the browser returned from %s without an authorisation code", f.name)
 	}
 	tokens, err := config.Exchange(oidc.ClientContext(ctx, f.client), answer.Get("code"), oauth2.VerifierOption(verifier))
 	var refused *oauth2.RetrieveError
 	if errors.As(err, &refused) && refused.ErrorCode != "" {
-		return "", f.refusal("its own code", refused.ErrorCode, refused.ErrorDescription)
+		return "", f.refusal("the authorisation code that it issued", refused.ErrorCode, refused.ErrorDescription)
 	}
 	if err != nil {
-		return "", f.failure("gave no tokens for its code", err)
+		return "", f.failure("did not exchange the authorisation code for tokens", err)
 	}
 	token, _ := tokens.Extra("id_token").(string)
 	if token == "" {
-		return "", cli.Invalid("ask its administrator to allow the scope openid for client "+f.Client, "%s gave no ID token", f.name)
+		return "", cli.Invalid("ask the identity provider's administrator to allow the openid scope for client "+f.Client, "%s did not return an ID token", f.name)
 	}
 	return token, nil
 }
@@ -145,16 +146,17 @@ func (f codeFlow) redeem(ctx context.Context, config *oauth2.Config, answer url.
 // refusal explains an error of RFC 6749.
 func (f codeFlow) refusal(what, code, description string) error {
 	said := quoted(strings.TrimSuffix(code+": "+description, ": "))
-	hint := "show this to the provider's administrator"
+	hint := "send this error to the identity provider's administrator"
 	switch code {
 	case "server_error", "temporarily_unavailable":
 		return providerDown(f.name, f.URL, errors.New(said))
 	case "access_denied":
-		hint = "ask the provider's administrator whether you may use client " + f.Client
+		hint = "ask the identity provider's administrator whether you are allowed to use client " + f.Client
 	case "invalid_client", "unauthorized_client":
-		hint = "have client " + f.Client + " registered as a native, public client with the code flow; Google needs client_secret in the policy"
+		hint = "ask the identity provider's administrator to register client " + f.Client + " as a native, public client that uses the authorisation code flow; " +
+			"Google also requires client_secret in the policy"
 	case "invalid_scope":
-		hint = "ask a steward to correct the issuer's scopes in the policy"
+		hint = "ask a steward to correct scopes for this identity provider in the policy"
 	}
 	return cli.Denied(hint, "%s refused %s: %s", f.name, what, said)
 }

@@ -45,42 +45,46 @@ func (r *report) warning(about, cure, format string, args ...any) {
 // checkDiscovery compares what the provider says of itself with the policy, and returns the keys that hosts would use.
 func (r *report) checkDiscovery(ctx context.Context, p *provider) []idtoken.Key {
 	if offered := p.says.Algorithms; len(offered) > 0 && !slices.Contains(offered, "RS256") && !slices.Contains(offered, "ES256") {
-		r.problem("provider", algorithmCure, "the provider signs with %s only", quoted(cli.List(offered)))
+		r.problem("provider", algorithmCure, "the identity provider only signs with %s", quoted(cli.List(offered)))
 	}
 	if offered := p.says.ChallengeMethods; p.Client != "" && len(offered) > 0 && !slices.Contains(offered, "S256") {
-		r.problem("provider", "switch PKCE with S256 on", "the provider offers PKCE with %s only", quoted(cli.List(offered)))
+		r.problem("provider", "enable PKCE with S256 at the identity provider", "the identity provider only supports PKCE with %s", quoted(cli.List(offered)))
 	}
 	if p.KeysURL == "" {
 		r.checkListedKeys(ctx, p)
 		return p.Keys
 	}
 	if p.KeysURL != p.says.KeysURL {
-		r.problem("keys", "write the provider's address under keys", "the policy has the keys at %s, and the provider at %s",
+		r.problem("keys", "set keys in the policy to the identity provider's URL", "the policy's key set URL is %s, but the "+
+			"identity provider's is %s",
 			p.KeysURL, quoted(p.says.KeysURL))
 	}
 	set, err := issuer.Fetch(ctx, p.KeySource(), nil)
 	if err != nil {
-		r.problem("keys", "correct keys in the policy, or the provider's key set", "%v", err)
+		r.problem("keys", "correct keys in the policy, or fix the identity provider's key set", "%v", err)
 	}
 	return set.Keys
 }
 
-const algorithmCure = "have the provider sign this client's ID tokens with RS256 or ES256"
+const algorithmCure = "configure the identity provider to sign this client's ID tokens with RS256 or ES256"
 
 func (r *report) checkListedKeys(ctx context.Context, p *provider) {
 	set, err := issuer.Fetch(ctx, policy.KeySource{URL: p.says.KeysURL, CA: p.CA}, nil)
 	if err != nil {
-		r.warning("keys", "compare them yourself", "the keys in the policy were not compared with the provider's: %s", quoted(err.Error()))
+		r.warning("keys", "compare them manually", "cannot compare the keys in the policy with the identity "+
+			"provider's keys: %s", quoted(err.Error()))
 		return
 	}
 	for _, key := range set.Keys {
 		if !slices.Contains(p.Keys, key) {
-			r.warning("keys", "list it before the provider signs with it", "the policy lacks the provider's key %q", key.ID)
+			r.warning("keys", "add it to the policy before the identity provider starts signing with it", "the identity provider's key %q is not in "+
+				"the policy", key.ID)
 		}
 	}
 	for _, key := range p.Keys {
 		if !slices.Contains(set.Keys, key) {
-			r.problem("keys", "remove it from the policy", "the provider has withdrawn key %q, and hosts still believe it", key.ID)
+			r.problem("keys", "remove it from the policy", "the identity provider has retired key %q, but hosts "+
+				"still trust it", key.ID)
 		}
 	}
 }
@@ -102,19 +106,21 @@ func (r *report) checkToken(t trial) {
 	token, err := idtoken.Parse(t.head.SignIn.Token)
 	switch {
 	case r.TokenBytes > statement.MaxToken:
-		r.problem("token", groupsCure, "the token has %d bytes: at most %d", r.TokenBytes, statement.MaxToken)
+		r.problem("token", groupsCure, "the token is %d bytes; the limit is %d", r.TokenBytes, statement.MaxToken)
 		return
 	case err != nil:
-		r.problem("token", algorithmCure+", and not encrypt them", "the token cannot be read: %v", err)
+		r.problem("token", algorithmCure+", without encrypting them", "cannot parse the token: %v", err)
 		return
 	case r.TokenBytes > statement.MaxToken/2:
-		r.warning("token", groupsCure, "the token has %d of at most %d bytes: somebody in more groups could not sign in",
+		r.warning("token", groupsCure, "the token is %d bytes and the limit is %d: a user with more groups might not "+
+			"be able to log in",
 			r.TokenBytes, statement.MaxToken)
 	}
 	r.Claims, r.Subject = slices.Sorted(maps.Keys(token.Claims)), token.Text(entry.Subject)
 	_, unsigned := token.Verify(t.providerKeys)
 	if unsigned != nil && len(t.providerKeys) > 0 {
-		r.problem("keys", "correct keys in the policy", "none of the policy's keys for %s signed the token", r.Issuer)
+		r.problem("keys", "correct keys in the policy", "the token is not signed by any of the keys that the policy "+
+			"has for %s", r.Issuer)
 	}
 	r.checkAddressee(entry, token.Claims, statement.Commitment(t.head.Deployment, t.key, t.head.SignIn.Salt))
 	r.checkTimes(entry, token.Claims, t.head.Created, t.took)
@@ -130,26 +136,27 @@ func (r *report) checkToken(t trial) {
 	}
 }
 
-const groupsCure = "have the provider send only the groups or app roles that are assigned to this client"
+const groupsCure = "configure the identity provider to send only the groups or app roles that are assigned to this client"
 
 // checkAddressee checks who made the token, for whom, and for which key.
 func (r *report) checkAddressee(entry policy.Issuer, claims idtoken.Claims, nonce string) {
 	if got := claims.Text("iss"); got != entry.URL {
-		r.problem("iss", "write that as url", "the token is from %q, and url is %q", quoted(got), entry.URL)
+		r.problem("iss", "set url in the policy to the token's issuer", "the token's issuer is %q, but url in the policy is %q", quoted(got), entry.URL)
 	}
 	switch audience := claims.Texts("aud"); {
 	case !slices.Contains(audience, entry.Client):
-		r.problem("aud", "have the provider name the client id as the audience", "the token is for %q, and client is %q",
+		r.problem("aud", "configure the identity provider to use the client ID as the audience", "the token's audience is %q, but "+
+			"client in the policy is %q",
 			quoted(cli.List(audience)), entry.Client)
 	case len(audience) > 1:
 		r.problem("aud", "remove the other audiences from this client's ID tokens", "the token has several audiences: %q",
 			quoted(cli.List(audience)))
 	}
-	const nonceCure = "have the provider copy the nonce into the ID token unchanged"
+	const nonceCure = "configure the identity provider to copy the nonce into the ID token unchanged"
 	if !claims.Has("nonce") {
-		r.problem("nonce", nonceCure, "the provider dropped the nonce, so the token commits to no key")
+		r.problem("nonce", nonceCure, "the identity provider dropped the nonce, so the token is not bound to an SSH key")
 	} else if claims.Text("nonce") != nonce {
-		r.problem("nonce", nonceCure, "the provider changed the nonce, so the token commits to no key")
+		r.problem("nonce", nonceCure, "the identity provider changed the nonce, so the token is not bound to an SSH key")
 	}
 }
 
@@ -157,23 +164,25 @@ func (r *report) checkAddressee(entry policy.Issuer, claims idtoken.Claims, nonc
 const maxBehind statement.Seconds = 10 * 60
 
 func (r *report) checkTimes(entry policy.Issuer, claims idtoken.Claims, now statement.Time, took statement.Seconds) {
-	const clockCure = "set the clock that is wrong, here or at the provider"
+	const clockCure = "correct the clock on this machine or at the identity provider"
 	issued, authenticated := claims.Time("iat"), claims.Time("auth_time")
 	switch ahead := max(issued, claims.Time("nbf")).Sub(now); {
 	case issued == 0:
-		r.problem("iat", "have the provider send it", "the token has no iat")
+		r.problem("iat", "configure the identity provider to send the iat claim", "the token has no iat claim")
 	case ahead > broker.MaxAhead:
-		r.problem("clock", clockCure, "the provider's clock is %s ahead of this machine's", cli.RoughDuration(ahead))
+		r.problem("clock", clockCure, "the identity provider's clock is %s ahead of this machine's", cli.RoughDuration(ahead))
 	case now.Sub(issued) > maxBehind:
-		r.problem("clock", clockCure, "the provider's clock is %s behind this machine's", cli.RoughDuration(now.Sub(issued)))
+		r.problem("clock", clockCure, "the identity provider's clock is %s behind this machine's", cli.RoughDuration(now.Sub(issued)))
 	}
 	switch {
 	case entry.SinceIssued:
 	case authenticated == 0:
-		r.problem("auth_time", "switch the claim on at the provider; if it has none, write since: iat", "the token has no auth_time")
+		r.problem("auth_time", "enable the claim at the identity provider; if it is not supported, set since: iat in "+
+			"the policy", "the token has no "+
+			"auth_time claim")
 	case issued.Sub(authenticated) > took+maxBehind:
-		r.problem("auth_time", "have the provider obey max_age; if it cannot, write since: iat",
-			"the provider ignored max_age: it did not ask who you are, and last did so %s ago",
+		r.problem("auth_time", "configure the identity provider to honour max_age; if it cannot, set since: iat in the policy",
+			"the identity provider ignored max_age: it did not authenticate you again, and last did so %s ago",
 			cli.RoughDuration(issued.Sub(authenticated)))
 	}
 }
@@ -182,29 +191,31 @@ func (r *report) checkTimes(entry policy.Issuer, claims idtoken.Claims, now stat
 func (r *report) checkNamedClaims(entry policy.Issuer, claims idtoken.Claims) {
 	for _, named := range [][2]string{{"subject", entry.Subject}, {"name", entry.Name}, {"account", entry.Account}} {
 		if key, claim := named[0], named[1]; claim != "" && claims.Text(claim) == "" {
-			r.problem(key, claimCure, "the token lacks the claim %s", claim)
+			r.problem(key, claimCure, "the token has no %s claim", claim)
 		}
 	}
 	for _, claim := range slices.Sorted(maps.Keys(entry.Claims)) {
 		if !claims.Has(claim) {
-			r.problem("claims", claimCure, "the token lacks the claim %s", claim)
+			r.problem("claims", claimCure, "the token has no %s claim", claim)
 		} else if got := claims.Text(claim); got != entry.Claims[claim] {
-			r.problem("claims", "sign in with another account, or correct claims", "the token has %s %q, and the policy wants %q",
+			r.problem("claims", "log in with a different account, or correct claims in the policy", "the token's %s claim is %q, but "+
+				"the policy requires %q",
 				claim, quoted(got), entry.Claims[claim])
 		}
 	}
 }
 
-const claimCure = "add its scope to scopes, have the provider put it into the ID token, or name a claim that the token has"
+const claimCure = "add the claim's scope to scopes in the policy, configure the identity provider to include the " +
+	"claim in the ID token, or use a claim that the token has"
 
 func (r *report) checkGroups(entry policy.Issuer, claims idtoken.Claims) {
 	switch {
 	case entry.Groups == "":
 	case claims.Has("_claim_names."+entry.Groups) || entry.Groups == "groups" && claims.Has("hasgroups"):
-		r.problem("groups", groupsCure, "you are in too many groups, so the provider left out the claim %s", entry.Groups)
+		r.problem("groups", groupsCure, "you are in too many groups, so the identity provider omitted the %s claim", entry.Groups)
 	case !claims.Has(entry.Groups):
-		r.problem("groups", "if you are in no group, have a member of one run this check; else "+claimCure,
-			"the token lacks the claim %s, so nothing shows that groups work", entry.Groups)
+		r.problem("groups", "if you are not in any group, ask a group member to run this check; otherwise "+claimCure,
+			"the token has no %s claim, so groups could not be checked", entry.Groups)
 	}
 }
 
@@ -216,15 +227,17 @@ func (r *report) checkUse(doc *policy.Document, claims idtoken.Claims) {
 		for _, claim := range slices.Sorted(maps.Keys(entry.SecondFactor)) {
 			shown = append(shown, fmt.Sprintf("%s is [%s]", claim, quoted(cli.List(claims.Texts(claim)))))
 		}
-		r.warning("second_factor", "have the provider demand one for this client and send the claim, or correct second_factor",
-			"the token shows no second factor: %s", strings.Join(shown, ", "))
+		r.warning("second_factor", "configure the identity provider to require MFA for this client and to send the "+
+			"claim, or correct second_factor in the policy",
+			"the token does not show MFA: %s", strings.Join(shown, ", "))
 	}
 	if slices.Contains([]string{"email", "preferred_username", "upn", "name"}, entry.Subject) {
-		r.warning("subject", "name a claim that is never given out again, such as sub or oid",
-			"%s can change, and can pass to somebody else", entry.Subject)
+		r.warning("subject", "use a claim that is never reassigned, such as sub or oid",
+			"%s can change, and can be reassigned to another user", entry.Subject)
 	}
 	if named := namedGroups(doc, r.Issuer); len(named) > 0 && len(r.SignIn.Groups) > 0 && len(r.SignIn.Among(named).Groups) == 0 {
-		r.warning("groups", "if you should be in one, compare the spellings", "you are in none of the groups that the policy names: %s",
+		r.warning("groups", "if you should be in one of them, check that the names are spelled the same", "you are not in any of the groups that "+
+			"the policy uses: %s",
 			quoted(cli.List(named)))
 	}
 }

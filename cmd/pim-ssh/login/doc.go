@@ -1,7 +1,9 @@
-// Package login gets a provider's token that commits to an SSH key: for a person through their browser, for a job from
-// its CI. It has the commands login and logout, and the diagnosis of a provider's set-up.
+// Package login obtains an OIDC token that is bound to an SSH key: through the browser for a user, or from the CI
+// system for a job. It implements pim-ssh login and pim-ssh account logout, and the SSO configuration check of
+// pim-ssh login --check.
 //
-// It believes no token: broker/client verifies each as a host would, and saves it. It keeps no access or refresh token.
+// It never trusts a token itself: broker/client verifies each one as a host would, and then saves it. Access tokens
+// and refresh tokens are never stored.
 //
-// Read login.go first, then codeflow.go; machine.go is the way of a job.
+// Read login.go first, then codeflow.go. CI jobs are in machine.go.
 package login

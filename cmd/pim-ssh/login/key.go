@@ -105,7 +105,7 @@ func ownKey(ctx context.Context, c *cli.Connection) (client.SignIn, error) {
 	if _, err := os.Stat(path); !errors.Is(err, fs.ErrNotExist) {
 		own, err := fileKey(ctx, c, path)
 		if err != nil {
-			return own, cli.Invalid("remove it, and sign in again: rm "+path, "%v", err)
+			return own, cli.Invalid("delete the key and log in again: rm "+path, "%v", err)
 		}
 		return own, nil
 	}
@@ -114,7 +114,7 @@ func ownKey(ctx context.Context, c *cli.Connection) (client.SignIn, error) {
 		err = save()
 	}
 	if err == nil {
-		c.Term.Info("made a key for you: %s", path)
+		c.Term.Info("created an SSH key for you: %s", path)
 	}
 	return own, err
 }

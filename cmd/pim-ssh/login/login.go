@@ -38,14 +38,22 @@ func Command(env *cli.Env) *cobra.Command {
 	var timeout string
 	cmd := &cobra.Command{
 		Use:   "login [ISSUER] [CHAINFILE]",
-		Short: "sign in at your company's identity provider",
-		Long: "Opens your browser at the provider that the policy names. The provider then vouches for one SSH key of\n" +
-			"yours: a key that the policy lists for you, or else one that this makes. The first time, name the\n" +
-			"CHAINFILE that a steward hands out. Name the ISSUER if the policy has several.\n\n" +
-			"With --check it saves nothing, names what is wrong with the provider's set-up, and prints your subject.\n" +
-			"The file may then be a policy.yaml that is not signed yet.",
-		Example: "  pim-ssh login chain --setup\n  pim-ssh login\n  pim-ssh login --check policy.yaml",
-		Args:    cli.AtMostTwoArgs("argument", "pim-ssh login --help"),
+		Short: "log in with SSO",
+		Long: "Opens your browser to log in at the identity provider (OIDC) that the policy specifies. The\n" +
+			"resulting SSO token is bound to one of your SSH keys: a key that the policy lists for you, or\n" +
+			"otherwise one that this command creates.\n\n" +
+			"The first time, pass CHAINFILE, the signed policy file. You get it from a steward, one of the\n" +
+			"users who sign the policy. If the policy has several identity providers, name one as ISSUER.\n\n" +
+			"With --check, the command tests the SSO configuration, reports any problems and prints your\n" +
+			"subject (your ID at the identity provider). It saves nothing, and also accepts an unsigned\n" +
+			"policy.yaml as the file.",
+		Example: "  # Log in for the first time, and configure ssh\n" +
+			"  pim-ssh login chain --setup\n\n" +
+			"  # Log in again when your SSO session has expired\n" +
+			"  pim-ssh login\n\n" +
+			"  # Test the SSO settings of a policy before it is signed\n" +
+			"  pim-ssh login --check policy.yaml",
+		Args: cli.AtMostTwoArgs("argument", "pim-ssh login --help"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := o.read(env, args, timeout); err != nil {
 				return err
@@ -57,13 +65,15 @@ func Command(env *cli.Env) *cobra.Command {
 		},
 	}
 	flags := cmd.Flags()
-	flags.BoolVar(&o.check, "check", false, "save nothing, and name what is wrong with the provider's set-up")
-	flags.BoolVar(&o.fresh, "fresh", false, "have the provider ask who you are, also if your browser is signed in")
-	flags.StringVar(&o.key, "key", "", "the `KEY` to vouch for: a file, or SHA256:… in the ssh-agent")
-	flags.BoolVar(&o.noBrowser, "no-browser", false, "only print the address")
-	flags.IntVar(&o.port, "port", 0, "the `PORT` on 127.0.0.1 to which the browser comes back (default: 7480, 7481 or 7482)")
-	flags.BoolVar(&o.setup, "setup", false, "then do what pim-ssh setup does")
-	flags.StringVar(&timeout, "timeout", "", "stop waiting for the browser after a `DURATION` (default: 5m)")
+	flags.BoolVar(&o.check, "check", false, "test the SSO configuration and report problems, without saving anything")
+	flags.BoolVar(&o.fresh, "fresh", false, "authenticate again, even if your browser is already logged in")
+	flags.StringVar(&o.key, "key", "", "bind the SSO token to `KEY`: a file, or the SHA256:… fingerprint of a key in "+
+		"the ssh-agent")
+	flags.BoolVar(&o.noBrowser, "no-browser", false, "print the URL without opening a browser")
+	flags.IntVar(&o.port, "port", 0, "listen for the browser's redirect on this `PORT` of 127.0.0.1 (default: 7480, "+
+		"7481 or 7482)")
+	flags.BoolVar(&o.setup, "setup", false, "also configure ssh, as pim-ssh account setup does")
+	flags.StringVar(&timeout, "timeout", "", "stop waiting for the browser after `DURATION` (default: 5m)")
 	return cmd
 }
 
@@ -79,9 +89,9 @@ func (o *options) read(env *cli.Env, args []string, timeout string) (err error) 
 	}
 	switch {
 	case o.port < 0 || o.port > math.MaxUint16:
-		return cli.Usage("pim-ssh login --port 7480", "--port %d: want 1 to 65535", o.port)
+		return cli.Usage("pim-ssh login --port 7480", "invalid --port %d: must be between 1 and 65535", o.port)
 	case o.check && (o.setup || o.key != ""):
-		return cli.Usage(checkHint, "--check saves nothing, so it takes neither --setup nor --key")
+		return cli.Usage(checkHint, "--check saves nothing, so it cannot be combined with --setup or --key")
 	case timeout != "":
 		o.timeout, err = cli.ParseDuration(timeout)
 	}
@@ -116,7 +126,7 @@ func login(ctx context.Context, env *cli.Env, o options) error {
 		return err
 	}
 	if o.file != "" {
-		env.Term.Info("joined deployment %s; compare this id with your steward's", c.Chain().Deployment())
+		env.Term.Info("joined deployment %s; check that this ID matches the one your steward gave you", c.Chain().Deployment())
 	}
 	if err := checkNotBlocked(ctx, c, s); err != nil {
 		return err
@@ -132,9 +142,9 @@ func login(ctx context.Context, env *cli.Env, o options) error {
 	case o.setup:
 		return ssh.Setup(ctx, env, false)
 	case ssh.IsSetUp(env):
-		env.Term.Info("go on with: pim-ssh roles")
+		env.Term.Info("next, list the roles you can request: pim-ssh roles")
 	default:
-		env.Term.Info("go on with: pim-ssh roles, and for plain ssh: pim-ssh setup")
+		env.Term.Info("next, run pim-ssh roles to list your roles, and pim-ssh account setup to use grants with plain ssh")
 	}
 	return nil
 }
@@ -155,7 +165,7 @@ func checkNotBlocked(ctx context.Context, c *cli.Connection, s *policy.SignIn) e
 	soon, cancel := context.WithTimeout(ctx, blockTimeout)
 	defer cancel()
 	if _, err := brokers.Whoami(soon); broker.KindOf(err) == broker.Denied {
-		return fmt.Errorf("brokers refuse this sign-in: %w", err)
+		return fmt.Errorf("the brokers rejected this SSO session: %w", err)
 	}
 	return nil
 }
@@ -164,7 +174,7 @@ func checkNotBlocked(ctx context.Context, c *cli.Connection, s *policy.SignIn) e
 func connect(ctx context.Context, env *cli.Env, chainFile, command string) (*cli.Connection, error) {
 	c, err := env.ConnectToSignIn(ctx, chainFile)
 	if errors.Is(err, client.ErrNotJoined) {
-		return nil, cli.Invalid(command+", with the file that a steward hands out", "%v", client.ErrNotJoined)
+		return nil, cli.Invalid(command+", using the signed policy file from a steward", "%v", client.ErrNotJoined)
 	}
 	return c, err
 }
@@ -183,7 +193,8 @@ func signIn(ctx context.Context, c *cli.Connection, o options, least statement.S
 		return nil, err
 	}
 	if doc.Issuers[name].Client == "" {
-		return nil, cli.Invalid("pim-ssh pipeline --help", "issuer %s has no client, so only machines sign in there", name)
+		return nil, cli.Invalid("pim-ssh access pipeline --help", "identity provider %s has no client in the policy, so "+
+			"only workload identities can use it", name)
 	}
 	p, err := discover(ctx, name, doc.Issuers[name])
 	if err != nil {
@@ -208,7 +219,7 @@ func signIn(ctx context.Context, c *cli.Connection, o options, least statement.S
 		if s, err = finish(ctx, c, made); err != nil {
 			return "", err
 		}
-		return fmt.Sprintf("You are signed in as %s.", s.Person), nil
+		return fmt.Sprintf("You are logged in as %s.", s.Person), nil
 	})
 	if err == nil {
 		describe(c, s)
@@ -220,7 +231,8 @@ func signIn(ctx context.Context, c *cli.Connection, o options, least statement.S
 func finish(ctx context.Context, c *cli.Connection, made client.SignIn) (*policy.SignIn, error) {
 	s, err := c.FinishSignIn(ctx, made)
 	if errors.As(err, new(*client.SignInError)) {
-		return nil, broker.Refusef(broker.Expired, "sign out of the provider in your browser, and in again; then: "+checkHint,
+		return nil, broker.Refusef(broker.Expired, "log out of the identity provider in your browser and log in "+
+			"again; then run: "+checkHint,
 			"%v: %s ignored max_age, or a clock is wrong", err, made.Issuer)
 	}
 	doc := c.Policy()
@@ -228,8 +240,10 @@ func finish(ctx context.Context, c *cli.Connection, made client.SignIn) (*policy
 	token, _ := idtoken.Parse(made.Token) // err says what is wrong with it
 	subject := quoted(token.Text(doc.Issuers[made.Issuer].Subject))
 	if err != nil && isListed && subject != "" && subject != doc.People[owner].Subjects[made.Issuer] {
-		return nil, cli.Denied(fmt.Sprintf("sign in as yourself, with --fresh; if you did, ask a steward to add to your entry: subjects: {%s: %s}",
-			made.Issuer, policyfile.Word(subject)), "the key is %s's, and the policy does not name subject %s of %s for them", owner, subject, made.Issuer)
+		return nil, cli.Denied(fmt.Sprintf("log in as yourself with --fresh; if you already did, ask a steward to "+
+			"add this to your entry: subjects: {%s: %s}",
+			made.Issuer, policyfile.Word(subject)), "the key belongs to %s, but the policy does not link that user "+
+			"to subject %s at %s", owner, subject, made.Issuer)
 	}
 	return s, err
 }
@@ -246,18 +260,20 @@ func chooseIssuer(doc *policy.Document, named statement.IssuerName) (statement.I
 	forPeople := slices.DeleteFunc(slices.Clone(all), func(n statement.IssuerName) bool { return doc.Issuers[n].Client == "" })
 	switch {
 	case len(all) == 0:
-		return "", cli.Missing("with a key that the policy lists: pim-ssh join CHAINFILE", "the policy names no issuer to sign in at")
+		return "", cli.Missing("if the policy lists your key: pim-ssh account join CHAINFILE", "SSO is not configured: "+
+			"the policy has no identity provider")
 	case slices.Contains(all, named):
 		return named, nil
 	case named != "":
 		return "", cli.Missing("pim-ssh login "+string(append(forPeople, all...)[0]),
-			"the policy has no issuer %s; it has %s", named, cli.List(all))
+			"unknown identity provider %s; the policy has %s", named, cli.List(all))
 	case len(forPeople) == 1:
 		return forPeople[0], nil
 	case len(all) == 1:
 		return all[0], nil
 	}
-	return "", cli.Usage("pim-ssh login "+string(append(forPeople, all...)[0]), "the policy has several issuers: name one of %s",
+	return "", cli.Usage("pim-ssh login "+string(append(forPeople, all...)[0]), "the policy has several identity "+
+		"providers; specify one of: %s",
 		cli.List(all))
 }
 
@@ -276,23 +292,25 @@ func maxAge(doc *policy.Document, issuer statement.IssuerName, least statement.S
 }
 
 func describe(c *cli.Connection, s *policy.SignIn) {
-	c.Term.Info("signed in at %s as %s, until %s", s.Issuer, s.Person, cli.Time(s.Until, c.Clock()))
+	c.Term.Info("logged in with %s as %s, until %s", s.Issuer, s.Person, cli.Time(s.Until, c.Clock()))
 	groups := s.Among(namedGroups(c.Policy(), s.Issuer)).Groups
 	_, isListed := c.Policy().People[s.Person]
 	switch {
 	case len(groups) > 0:
-		c.Term.Info("your groups that the policy names: %s", cli.List(groups))
+		c.Term.Info("your groups that the policy uses: %s", cli.List(groups))
 	case !s.Listed:
-		c.Term.Warn("%s has you in no group that the policy names; once it does, type again: pim-ssh login --fresh", s.Issuer)
+		c.Term.Warn("%s does not list you in any group that the policy uses; after you are added to one, run: "+
+			"pim-ssh login --fresh", s.Issuer)
 	}
 	switch roles := rolesNeedingFactor(c.Policy(), s); {
 	case len(roles) > 0 && s.SecondFactor:
-		c.Term.Info("the sign-in shows a second factor")
+		c.Term.Info("this SSO session used MFA")
 	case len(roles) > 0:
-		c.Term.Warn("the sign-in shows no second factor, which you need for %s: %s", cli.List(roles), c.FactorAdvice(s.Issuer))
+		c.Term.Warn("this SSO session did not use MFA, which is required for %s: %s", cli.List(roles), c.FactorAdvice(s.Issuer))
 	}
 	if isListed && !s.Listed {
-		c.Term.Warn("the policy does not list key %s for %s, so only your groups at %s count; with a listed key: pim-ssh login --key FILE",
+		c.Term.Warn("the policy does not list key %s for %s, so you only get the roles of your groups at %s; to use "+
+			"a listed key, run: pim-ssh login --key FILE",
 			s.Key.Fingerprint(), s.Person, s.Issuer)
 	}
 }

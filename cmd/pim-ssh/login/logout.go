@@ -15,16 +15,18 @@ import (
 func LogoutCommand(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "logout",
-		Short: "forget your sign-in on this computer",
-		Long: "Removes the provider's token, the key that login made for it, and the keys of the grants that it asked for.\n" +
-			"If you joined with a listed key, your grants keep theirs. It asks nobody: running sessions go on, and your\n" +
-			"browser stays signed in at the provider. To end a grant, first type: pim-ssh return",
-		Args: cli.NoArgs("pim-ssh logout"),
+		Short: "end your SSO session on this computer",
+		Long: "Deletes your SSO token, the key that pim-ssh login created for it, and the keys of the grants\n" +
+			"that you requested with it. If you joined with a key that the policy lists, the keys of your\n" +
+			"grants are kept.\n\n" +
+			"This command does not contact any server. Running SSH sessions continue, and your browser stays\n" +
+			"logged in at the identity provider. To end a grant, run pim-ssh cancel ID first.",
+		Args: cli.NoArgs("pim-ssh account logout"),
 		RunE: func(*cobra.Command, []string) error { return logout(env) },
 	}
 }
 
-const notSignedIn = "you were not signed in"
+const notSignedIn = "you were not logged in"
 
 // logout removes our keys too: the record holds the token, so whoever reads it and has the key could go on.
 func logout(env *cli.Env) error {
@@ -48,12 +50,12 @@ func logout(env *cli.Env) error {
 		return err
 	}
 	if signedIn {
-		env.Term.Info("signed out of %s on this computer", last.Issuer)
+		env.Term.Info("logged out of %s on this computer", last.Issuer)
 	} else {
 		env.Term.Info(notSignedIn)
 	}
 	for _, id := range removed {
-		env.Term.Info("removed the key of %s, so no new login from here uses it; sessions that run go on", cli.ShortID(id))
+		env.Term.Info("deleted the key for %s, so this computer cannot use it for new logins; running sessions continue", cli.ShortID(id))
 	}
 	return nil
 }

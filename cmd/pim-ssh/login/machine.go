@@ -36,8 +36,8 @@ func (j Job) SignIn(ctx context.Context, env *cli.Env) error {
 		return err
 	}
 	if s := c.SignedIn(); s != nil && !s.Machine && c.Clock() < s.Until {
-		return cli.Denied("run the job under an account of its own, or first: pim-ssh logout",
-			"%s is signed in under this account, and a job would replace that sign-in", s.Person)
+		return cli.Denied("run the job under a separate account, or first run: pim-ssh account logout",
+			"%s is logged in under this account, and the job would replace that SSO session", s.Person)
 	}
 	machines, err := j.candidates(c.Policy())
 	if err != nil {
@@ -66,7 +66,7 @@ func (j Job) SignIn(ctx context.Context, env *cli.Env) error {
 	if err != nil {
 		return err
 	}
-	env.Term.Info("signed in at %s as machine %s, until %s", s.Issuer, s.Person, cli.Time(s.Until, c.Clock()))
+	env.Term.Info("logged in with %s as workload identity %s, until %s", s.Issuer, s.Person, cli.Time(s.Until, c.Clock()))
 	return saveKey()
 }
 
@@ -76,20 +76,22 @@ func (j Job) candidates(doc *policy.Document) ([]statement.Person, error) {
 	role, known := doc.Roles[j.Role]
 	switch {
 	case !known:
-		return nil, cli.Missing("pim-ssh policy show", "the policy has no role %s%s", j.Role, cli.DidYouMean(string(j.Role), cli.RoleNames(doc)))
+		return nil, cli.Missing("pim-ssh policy show", "no such role: %s%s", j.Role, cli.DidYouMean(string(j.Role), cli.RoleNames(doc)))
 	case slices.Contains(machines, j.Machine):
 		return []statement.Person{j.Machine}, nil
 	case j.Machine != "":
-		return nil, cli.Missing("ask a steward to add it under machines", "the policy has no machine %s%s", j.Machine,
+		return nil, cli.Missing("ask a steward to add it under machines in the policy", "no such workload identity: %s%s", j.Machine,
 			cli.DidYouMean(string(j.Machine), cli.Strings(machines)))
 	}
 	askers := role.AskerNames()
 	machines = slices.DeleteFunc(machines, func(m statement.Person) bool { return !slices.Contains(askers, policy.Name(m)) })
 	if len(machines) == 0 {
-		return nil, cli.Denied("ask a steward to add yours under machines, and to the role's eligible", "no machine may ask for %s", j.Role)
+		return nil, cli.Denied("ask a steward to add this job under machines in the policy, and to the role's eligible list", "no workload identity is "+
+			"eligible for %s", j.Role)
 	}
 	if slices.ContainsFunc(machines, func(m statement.Person) bool { return doc.Machines[m].Issuer != doc.Machines[machines[0]].Issuer }) {
-		return nil, cli.Usage("add --machine NAME", "machines of several issuers may ask for %s: %s", j.Role, cli.List(machines))
+		return nil, cli.Usage("add --machine NAME", "workload identities from several identity providers are "+
+			"eligible for %s: %s", j.Role, cli.List(machines))
 	}
 	return machines, nil
 }
@@ -98,7 +100,7 @@ func (j Job) token(ctx context.Context, c *cli.Connection, issuer statement.Issu
 	if j.TokenCommand != "" {
 		token, err := tokencommand.Run(ctx, j.TokenCommand, audience)
 		if err != nil {
-			return "", cli.Invalid("have it print a token whose audience is $"+tokencommand.AudienceVariable, "%w", err)
+			return "", cli.Invalid("make the command print a token whose audience is $"+tokencommand.AudienceVariable, "%w", err)
 		}
 		return token, nil
 	}
@@ -113,31 +115,32 @@ func (j Job) token(ctx context.Context, c *cli.Connection, issuer statement.Issu
 func matchMachine(c *cli.Connection, s client.SignIn, machines []statement.Person) (statement.Person, error) {
 	token, err := idtoken.Parse(s.Token)
 	if err != nil {
-		return "", cli.Invalid("the token must be a JWT, signed with RS256 or ES256", "the job's token is refused: %v", err)
+		return "", cli.Invalid("use a JWT that is signed with RS256 or ES256", "invalid job token: %v", err)
 	}
 	audience := statement.Commitment(c.Chain().Deployment(), s.Key, s.Salt)
 	if got := token.Texts("aud"); !slices.Equal(got, []string{audience}) {
-		return "", cli.Denied("have the token command ask for the audience $"+tokencommand.AudienceVariable+" alone; a CI that cannot needs a listed key",
-			"the job's token has the audience %q, which does not commit to the job's key", quoted(cli.List(got)))
+		return "", cli.Denied("make the token command request only the audience $"+tokencommand.AudienceVariable+" ; if your CI cannot do "+
+			"that, use a key that is listed in the policy",
+			"the job's token has the audience %q, so it is not bound to the job's key", quoted(cli.List(got)))
 	}
 	var matched []statement.Person
 	var causes []string
 	for _, machine := range machines {
 		head := statement.Head{Deployment: c.Chain().Deployment(), Person: machine, Created: c.Clock(), SignIn: s.SignIn}
 		if _, err := broker.ReadSignIn(c.Policy(), head, s.Key); err != nil {
-			causes = append(causes, "not machine "+string(machine)+": "+err.Error())
+			causes = append(causes, "not workload identity "+string(machine)+": "+err.Error())
 		} else {
 			matched = append(matched, machine)
 		}
 	}
 	switch len(matched) {
 	case 0:
-		return "", cli.Denied("run the job where the policy allows it, or ask a steward to correct machines", "this job is %s",
+		return "", cli.Denied("run the job where the policy allows it, or ask a steward to correct machines in the policy", "this job is %s",
 			strings.Join(causes, "; "))
 	case 1:
 		return matched[0], nil
 	}
-	return "", cli.Usage("add --machine "+string(matched[0]), "this job has the claims of several machines: %s", cli.List(matched))
+	return "", cli.Usage("add --machine "+string(matched[0]), "this job's claims match several workload identities: %s", cli.List(matched))
 }
 
 // SetUpJob is pim-ssh setup, of which only warnings are shown.
@@ -148,7 +151,8 @@ func SetUpJob(ctx context.Context, env *cli.Env) error {
 	home := filepath.Clean(env.Getenv("HOME"))
 	// A job in a container often has such a HOME.
 	if account, err := user.LookupId(strconv.Itoa(env.UID)); err == nil && filepath.Clean(account.HomeDir) != home {
-		env.Term.Warn("HOME is %s, and ssh reads its configuration below %s: log in with pim-ssh ssh, or with ssh -F %s",
+		env.Term.Warn("HOME is %s, but ssh reads its configuration from %s; connect with pim-ssh access ssh, or with "+
+			"ssh -F %s",
 			home, account.HomeDir, filepath.Join(home, ".ssh", "config"))
 	}
 	return ssh.Setup(ctx, env, false)

@@ -64,13 +64,14 @@ func discover(ctx context.Context, name statement.IssuerName, entry policy.Issue
 	var other *oidc.IssuerMismatchError
 	switch {
 	case errors.As(err, &other):
-		return nil, cli.Invalid("ask a steward to correct url in the policy", "%s calls itself %q, and its url in the policy is %q",
+		return nil, cli.Invalid("ask a steward to correct url in the policy", "%s reports its issuer as %q, but its "+
+			"url in the policy is %q",
 			name, quoted(other.Discovered), entry.URL)
 	case err != nil:
-		return nil, p.failure("has no openid-configuration below its url", err)
+		return nil, p.failure("does not serve an openid-configuration at its url", err)
 	case entry.Client != "" && !(isHTTPS(p.says.AuthURL) && isHTTPS(p.says.TokenURL)):
-		return nil, cli.Invalid("ask its administrator to correct the provider's own address",
-			"%s names endpoints that are not https: %q and %q", name, quoted(p.says.AuthURL), quoted(p.says.TokenURL))
+		return nil, cli.Invalid("ask the identity provider's administrator to correct its base URL",
+			"%s advertises endpoints that do not use https: %q and %q", name, quoted(p.says.AuthURL), quoted(p.says.TokenURL))
 	}
 	return p, nil
 }
@@ -89,19 +90,20 @@ func (p *provider) failure(otherwise string, err error) error {
 	)
 	switch {
 	case errors.As(err, &certificate):
-		return cli.Denied("check this machine's clock and proxy; for a private CA, stewards add ca to the issuer",
-			"the TLS certificate of %s is refused: %v", p.name, certificate.Err)
+		return cli.Denied("check this machine's clock and proxy; if the identity provider uses a private CA, ask a "+
+			"steward to set ca for it in the policy",
+			"cannot verify the TLS certificate of %s: %v", p.name, certificate.Err)
 	case errors.As(err, &unanswered):
 		return providerDown(p.name, p.URL, unanswered.Err)
 	}
-	return cli.Invalid("ask a steward to compare the issuer in the policy with the provider's set-up", "%s %s: %s", p.name,
+	return cli.Invalid("ask a steward to compare the policy's issuers section with the identity provider's configuration", "%s %s: %s", p.name,
 		otherwise, quoted(err.Error()))
 }
 
 func providerDown(name statement.IssuerName, address string, cause error) error {
 	return broker.Refusef(broker.Unavailable,
-		"again when it answers; running grants, a sign-in that has not ended, and keys that the policy lists work without it",
-		"the provider %s at %s %w: %s", name, address, cli.ErrProviderDown, quoted(cause.Error()))
+		"again later; active grants, unexpired SSO sessions and keys listed in the policy still work in the meantime",
+		"identity provider %s at %s %w: %s", name, address, cli.ErrProviderDown, quoted(cause.Error()))
 }
 
 func quoted(answer string) string {
@@ -118,7 +120,7 @@ func (b bounded) RoundTrip(request *http.Request) (*http.Response, error) {
 	}
 	if status := answer.StatusCode; status >= http.StatusInternalServerError || status == http.StatusTooManyRequests {
 		answer.Body.Close()
-		return nil, fmt.Errorf("it answers %d %s", status, http.StatusText(status))
+		return nil, fmt.Errorf("the server returned %d %s", status, http.StatusText(status))
 	}
 	answer.Body = http.MaxBytesReader(nil, answer.Body, maxAnswer)
 	return answer, nil

@@ -30,7 +30,7 @@ func (s *server) draftAnswer(_ http.ResponseWriter, r *http.Request) (reply, err
 		return reply{}, err
 	}
 	if r.PathValue("id") != string(request.ID()) { // brokers choose what a shorter id stands for
-		return reply{}, broker.Refusef(broker.Invalid, "", "an answer needs the whole id")
+		return reply{}, broker.Refusef(broker.Invalid, "", "the full request ID is required")
 	}
 	offer, action := offerFor(c, request), r.PostFormValue("action")
 	reason := strings.Join(strings.Fields(r.PostFormValue("reason")), " ")
@@ -54,12 +54,12 @@ func (s *server) draftAnswer(_ http.ResponseWriter, r *http.Request) (reply, err
 func draftApproval(c *cli.Connection, r client.Request, reason, code string) (client.Draft, error) {
 	role, approval := c.Policy().Roles[r.Role], statement.Decision{Verdict: statement.Approve, Reason: reason}
 	if role.ApproverReason && reason == "" {
-		return client.Draft{}, broker.Refusef(broker.Invalid, "", "%s needs a reason from its approvers too", r.Role)
+		return client.Draft{}, broker.Refusef(broker.Invalid, "", "%s requires approvers to give a reason", r.Role)
 	}
 	if role.Factors.Approve == policy.TOTP {
 		approval.Code = strings.ToLower(strings.ReplaceAll(code, " ", ""))
 		if approval.Code == "" && role.Factors.Fresh == 0 { // otherwise brokers know whether the last code is still enough
-			return client.Draft{}, broker.Refusef(broker.Invalid, "", "%s needs a code from your authenticator app", r.Role)
+			return client.Draft{}, broker.Refusef(broker.Invalid, "", "%s requires a TOTP code from your authenticator app", r.Role)
 		}
 	}
 	return c.DraftDecision(r, approval)
@@ -85,7 +85,8 @@ func (s *server) fileAnswer(_ http.ResponseWriter, r *http.Request) (reply, erro
 	case broker.KindOf(err) == broker.Conflict:
 		return late(r), nil
 	case broker.KindOf(err) == broker.Unavailable || errors.Is(err, context.DeadlineExceeded):
-		return reply{}, broker.Refusef(broker.Unavailable, "", "reload to see whether your answer arrived: %w", err)
+		return reply{}, broker.Refusef(broker.Unavailable, "", "reload the page to check whether your decision was "+
+			"received: %w", err)
 	}
 	return reply{}, err
 }

@@ -21,10 +21,10 @@ func (c *certificate) load(host string, now time.Time) error {
 		return fmt.Errorf("cannot use %s with the key %s: %w", c.file, c.keyFile, err)
 	}
 	if err := pair.Leaf.VerifyHostname(host); err != nil {
-		return fmt.Errorf("%s is not for the policy's page: %w", c.file, err)
+		return fmt.Errorf("%s does not match the host name under page: in the policy: %w", c.file, err)
 	}
 	if leaf := pair.Leaf; now.Before(leaf.NotBefore) || now.After(leaf.NotAfter) {
-		return fmt.Errorf("%s is valid from %s to %s, and this machine's clock shows %s", c.file,
+		return fmt.Errorf("%s is only valid from %s to %s, but this machine's clock shows %s", c.file,
 			leaf.NotBefore.Format(time.RFC3339), leaf.NotAfter.Format(time.RFC3339), now.UTC().Format(time.RFC3339))
 	}
 	c.served.Store(&pair)

@@ -24,11 +24,13 @@ func Command(env *cli.Env) *cobra.Command {
 	var path string
 	cmd := &cobra.Command{
 		Use:   "page",
-		Short: "serve the page on which approvers answer from a phone",
-		Long: "Serves the policy's page over TLS, until it is stopped. Approvers read verified requests there, and\n" +
-			"approve, deny and revoke with a passkey. Whoever controls this machine chooses what their taps sign,\n" +
-			"so it must be one of its own, and never a broker. The package's unit pim-ssh-page.service runs this.",
-		Args: cli.NoArgs("pim-ssh page --config FILE"),
+		Short: "run the mobile approval server",
+		Long: "Runs the mobile approval server over TLS, at the URL under page: in the policy, until it is\n" +
+			"stopped. Approvers use it to read verified requests on their phones, and to approve, deny or\n" +
+			"revoke with a passkey.\n\n" +
+			"Anyone who controls this machine can choose what those passkeys sign. Run the server on a\n" +
+			"dedicated machine, and never on a broker. The packaged unit pim-ssh-page.service runs this command.",
+		Args: cli.NoArgs("pim-ssh web mobile --config FILE"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := checkNoBroker("/"); err != nil {
 				return err
@@ -48,7 +50,7 @@ func Command(env *cli.Env) *cobra.Command {
 			return s.serve(cmd.Context(), listener)
 		},
 	}
-	cmd.Flags().StringVar(&path, "config", settingsFile, "read the settings from this `FILE`")
+	cmd.Flags().StringVar(&path, "config", settingsFile, "read the settings from `FILE`")
 	return cmd
 }
 
@@ -57,8 +59,8 @@ func checkNoBroker(root string) error {
 	for _, name := range []string{"usr/sbin/pim-brokerd", "etc/pim-ssh/broker.yaml", "var/lib/pim-ssh/broker"} {
 		path := filepath.Join(root, name)
 		if _, err := os.Stat(path); err == nil {
-			return cli.Denied("run it on a machine of its own, without the package pim-ssh-broker",
-				"this machine has %s: a broker that served the page could choose what passkeys sign", path)
+			return cli.Denied("run it on a dedicated machine that does not have the pim-ssh-broker package",
+				"found %s: the mobile approval server must not run on a broker, which could then choose what passkeys sign", path)
 		}
 	}
 	return nil
@@ -68,7 +70,7 @@ func checkNoBroker(root string) error {
 func open(ctx context.Context, env *cli.Env, set settings, log *slog.Logger) (*server, error) {
 	file, err := os.ReadFile(set.Chain)
 	if err != nil {
-		return nil, cli.Invalid("ask a steward for the chain file", "%v", err)
+		return nil, cli.Invalid("ask a steward for the signed policy file", "%v", err)
 	}
 	c, err := client.Join(client.Config{Dir: set.State, Now: env.Now, Random: env.Random,
 		Info: func(format string, args ...any) { log.Info(fmt.Sprintf(format, args...)) },
@@ -83,11 +85,12 @@ func open(ctx context.Context, env *cli.Env, set settings, log *slog.Logger) (*s
 		certificate: certificate{file: set.Certificate, keyFile: set.Key},
 		readers:     make(turns, maxReaders), strangers: make(turns, maxStrangers)}
 	if err := s.chain.update(ctx); err != nil {
-		log.Warn("cannot follow the policy", "error", err)
+		log.Warn("cannot update the policy", "error", err)
 	}
 	doc := s.chain.policy()
 	if doc.Page == "" {
-		return nil, cli.Invalid("the stewards name it under page: man policy.yaml", "policy revision %d names no page", doc.Revision)
+		return nil, cli.Invalid("ask a steward to set page: in the policy; see man policy.yaml", "policy revision %d does not "+
+			"configure a mobile approval server", doc.Revision)
 	}
 	if err := s.certificate.load(doc.Page.Host(), env.Now()); err != nil {
 		return nil, cli.Invalid(manual, "%v", err)
@@ -123,7 +126,7 @@ func (s *server) serve(ctx context.Context, listener net.Listener) error {
 			problem = err.Error()
 		}
 		if problem != last && problem != "" {
-			s.log.Warn("going on with the policy and the certificate from before", "error", problem)
+			s.log.Warn("update failed; continuing with the previous policy and certificate", "error", problem)
 		}
 		last = problem
 	}

@@ -1,10 +1,10 @@
-// Package phone is pim-ssh page, the server on which approvers answer from a phone, and pim-ssh passkey, which enrols a
-// phone there.
+// Package phone implements the mobile approval server (pim-ssh web mobile), on which approvers decide requests from a
+// phone, and pim-ssh account passkey, which enrols a phone's passkey.
 //
-// The server holds no key that can grant. It drafts the ordinary statements, a passkey signs them, and brokers and hosts
-// verify them. A tap is two HTTP requests: one for the draft, one with the signature. Between them, and for a session's
-// twelve hours, the browser keeps all state, sealed by the server. So a stranger can fill no table, and a restart signs
-// nobody out.
+// The server never holds a key that can grant access. It drafts ordinary signed messages, a passkey signs them, and
+// brokers and hosts verify them. Each tap is two HTTP requests: one fetches the draft, and one submits the signature.
+// Between the two, and for the twelve hours of a session, the browser holds all state, encrypted by the server. An
+// anonymous client therefore cannot fill the server's memory, and a restart does not log users out.
 //
 // Read server.go first, then signin.go and answer.go.
 package phone

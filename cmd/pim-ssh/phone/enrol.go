@@ -18,7 +18,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-var errNoInvitation = broker.Refusef(broker.Missing, "", "this link was used, or it is too old: run pim-ssh passkey add again")
+var errNoInvitation = broker.Refusef(broker.Missing, "", "this link has expired or was already used; run pim-ssh "+
+	"account passkey add again")
 
 // enrolView is the view that the QR code leads to.
 type enrolView struct {
@@ -29,10 +30,10 @@ type enrolView struct {
 func (s *server) showEnrolment(w http.ResponseWriter, r *http.Request) {
 	i := s.invitations.find(r.PathValue("code"))
 	if i == nil {
-		s.showProblem(w, "Make a passkey", errNoInvitation)
+		s.showProblem(w, "Create a passkey", errNoInvitation)
 		return
 	}
-	s.show(w, "Make a passkey", "enrol", enrolView{i.person, r.URL.EscapedPath()})
+	s.show(w, "Create a passkey", "enrol", enrolView{i.person, r.URL.EscapedPath()})
 }
 
 func (s *server) draftEnrolment(_ http.ResponseWriter, r *http.Request) (reply, error) {
@@ -52,13 +53,13 @@ func (s *server) enrol(w http.ResponseWriter, r *http.Request) (reply, error) {
 	made := credential{field(r, "authenticator"), field(r, "client"), field(r, "key")}
 	key, err := made.passkey(s.chain.policy().Page, []byte(i.path))
 	if err != nil {
-		return reply{}, broker.Refusef(broker.Invalid, "", "this passkey will not do: %w", err)
+		return reply{}, broker.Refusef(broker.Invalid, "", "cannot use this passkey: %w", err)
 	}
 	if !s.invitations.remove(i) {
 		return reply{}, errNoInvitation
 	}
 	i.made <- key
-	s.log.Info("made a passkey", "person", i.person, "key", key.Fingerprint(), "from", r.RemoteAddr)
+	s.log.Info("created a passkey", "person", i.person, "key", key.Fingerprint(), "from", r.RemoteAddr)
 	return reply{Fingerprint: key.Fingerprint()}, s.remember(w, i.person)
 }
 
@@ -86,13 +87,13 @@ func (c credential) passkey(page policy.Page, challenge []byte) (statement.Key, 
 	switch {
 	case json.Unmarshal(c.clientData, &browser) != nil || browser.Type != "webauthn.create" ||
 		browser.Challenge != base64.RawURLEncoding.EncodeToString(challenge):
-		return "", errors.New("it was not made for this link")
+		return "", errors.New("it was not created for this link")
 	case browser.Origin != page || !forPage:
-		return "", errors.New("it was made for another site")
+		return "", errors.New("it was created for a different site")
 	case len(state) == 0 || state[0]&presentAndVerified != presentAndVerified:
-		return "", errors.New("it does not verify its user by PIN, face or finger")
+		return "", errors.New("it does not verify the user with a PIN, face or fingerprint")
 	case !isECDSA || public.Curve != elliptic.P256():
-		return "", errors.New("it is no ES256 key")
+		return "", errors.New("it is not an ES256 key")
 	}
 	point, err := public.Bytes()
 	if err != nil {

@@ -95,7 +95,7 @@ func (s *server) invite(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-var errNoInviter = broker.Refusef(broker.Denied, "", "no key of the policy signed this")
+var errNoInviter = broker.Refusef(broker.Denied, "", "the request is not signed by a key that is listed in the policy")
 
 // inviter returns whose listed key signed the request.
 func (s *server) inviter(r *http.Request) (statement.Person, error) {
@@ -123,7 +123,8 @@ func (s *server) inviter(r *http.Request) (statement.Person, error) {
 		return "", errNoInviter
 	}
 	if read.Created > now.Add(broker.MaxAhead) || now > read.Created.Add(client.FilingLife) {
-		return "", broker.Refusef(broker.Expired, "", "you signed at %s, and the page's clock shows %s", read.Created, now)
+		return "", broker.Refusef(broker.Expired, "", "the request was signed at %s, but the mobile approval "+
+			"server's clock shows %s", read.Created, now)
 	}
 	return read.Person, nil
 }

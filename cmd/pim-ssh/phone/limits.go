@@ -111,4 +111,4 @@ func (t turns) take(ctx context.Context) (release func(), err error) {
 	}
 }
 
-var errBusy = broker.Refusef(broker.Unavailable, "", "this page is busy")
+var errBusy = broker.Refusef(broker.Unavailable, "", "the server is busy; try again shortly")

@@ -41,15 +41,15 @@ func showInbox(r *http.Request, c *cli.Connection) (layout.Page, error) {
 	if err != nil {
 		return layout.Page{}, err
 	}
-	inbox, unverified := list{Empty: "Nothing waits for you."}, 0
+	inbox, unverified := list{Empty: "No requests are waiting for you."}, 0
 	for _, view := range shown {
 		request, err := c.VerifyViewContext(r.Context(), view)
 		if err != nil {
 			unverified++
 		} else if requests.CheckMayDecide(c, request) == nil {
-			when := "for " + cli.Duration(request.Duration) + ", asked " + cli.RoughDuration(c.Clock().Sub(request.Created)) + " ago"
+			when := "for " + cli.Duration(request.Duration) + ", requested " + cli.RoughDuration(c.Clock().Sub(request.Created)) + " ago"
 			if request.Extends != "" {
-				when = "an extension " + when
+				when = "extension " + when
 			}
 			inbox.Rows = append(inbox.Rows, rowOf(request, cli.Scope(request.Hosts, request.Labels), when))
 		}
@@ -66,7 +66,7 @@ func showAccess(r *http.Request, c *cli.Connection) (layout.Page, error) {
 	if err != nil {
 		return layout.Page{}, err
 	}
-	access, unverified, now := list{Empty: "Brokers show no grant that concerns you."}, 0, c.Clock()
+	access, unverified, now := list{Empty: "The brokers report no grants that involve you."}, 0, c.Clock()
 	for _, view := range shown {
 		request, err := c.VerifyGrantView(r.Context(), view)
 		if err != nil {
@@ -79,7 +79,7 @@ func showAccess(r *http.Request, c *cli.Connection) (layout.Page, error) {
 			access.Rows = append(access.Rows, rowOf(request, cli.Scope(g.Hosts, request.Labels), when))
 		}
 	}
-	return access.page("Access now", unverifiedNote(unverified, "grant"))
+	return access.page("Current access", unverifiedNote(unverified, "grant"))
 }
 
 func rowOf(r client.Request, hosts, when string) row {

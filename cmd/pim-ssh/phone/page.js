@@ -5,7 +5,7 @@
 const decode = (text) => Uint8Array.from(atob(text), (c) => c.charCodeAt(0));
 const encode = (bytes) => btoa(String.fromCharCode(...new Uint8Array(bytes)));
 const shownAt = Date.now();
-const notAllowed = "The passkey did not answer, and nothing was signed. Tap again. Inside a chat app, open the link in Safari or Chrome.";
+const notAllowed = "The passkey did not respond, so nothing was signed. Tap again. If you are in a chat app, open the link in Safari or Chrome.";
 let busy = false;
 
 async function post(address, fields) {
@@ -13,9 +13,9 @@ async function post(address, fields) {
   try {
     response = await fetch(address, { method: "POST", body: new URLSearchParams(fields) });
   } catch {
-    throw new Error("The page did not answer. Reload it to see where things stand.");
+    throw new Error("The server did not respond. Reload the page to see the current state.");
   }
-  const answer = await response.json().catch(() => ({ message: `The page answered ${response.status}. Reload it.` }));
+  const answer = await response.json().catch(() => ({ message: `The server returned status ${response.status}. Reload the page.` }));
   if (answer.location) {
     location.replace(answer.location);
   } else if (answer.reload) {
@@ -71,7 +71,7 @@ for (const form of document.querySelectorAll("form[data-tap]")) {
     form.setAttribute("aria-busy", "true");
     message.textContent = "";
     try {
-      if (!window.PublicKeyCredential) throw new Error("This browser has no passkeys. Open the link in Safari or Chrome.");
+      if (!window.PublicKeyCredential) throw new Error("This browser does not support passkeys. Open the link in Safari or Chrome.");
       if (kept?.fields !== String(fields) || Date.now() - kept.at > 20000) {
         kept = { fields: String(fields), at: Date.now(), draft: await post(action + "/draft", fields) };
       }

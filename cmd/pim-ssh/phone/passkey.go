@@ -30,13 +30,14 @@ type passkeyJSON struct {
 
 // PasskeyCommand is pim-ssh passkey.
 func PasskeyCommand(env *cli.Env) *cobra.Command {
-	cmd := &cobra.Command{Use: "passkey", Short: "answer requests from your phone"}
+	cmd := &cobra.Command{Use: "passkey", Short: "set up a passkey to approve requests from your phone"}
 	cmd.AddCommand(&cobra.Command{
 		Use:   "add",
-		Short: "make a passkey on your phone, with a QR code",
-		Long: "Shows a link to the policy's page as a QR code. The phone that opens it makes a passkey, and this\n" +
-			"prints its public key. The passkey counts once the stewards have listed it in the policy.",
-		Args: cli.NoArgs("pim-ssh passkey add"),
+		Short: "create a passkey on your phone by scanning a QR code",
+		Long: "Shows a QR code that links to the mobile approval server. Open the link on your phone to create\n" +
+			"a passkey; this command then prints its public key.\n\n" +
+			"You can use the passkey once the stewards, who sign the policy, have added it to the policy.",
+		Args: cli.NoArgs("pim-ssh account passkey add"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := env.Connect(cmd.Context())
 			if err != nil {
@@ -51,13 +52,14 @@ func PasskeyCommand(env *cli.Env) *cobra.Command {
 func addPasskey(ctx context.Context, c *cli.Connection, transport http.RoundTripper) error {
 	page := c.Policy().Page
 	if page == "" {
-		return cli.Missing("the stewards name it under page: man pim-ssh-page", "the policy names no page for phones")
+		return cli.Missing("ask a steward to set page: in the policy; see man pim-ssh-page", "the policy does not configure a "+
+			"mobile approval server")
 	}
 	if err := c.CheckListedKey("enrolling a passkey"); err != nil {
 		return err
 	}
 	if len(c.Policy().People[c.Person()].Passkeys) >= policy.MaxPasskeys {
-		return cli.Denied("ask a steward to remove one", "you have %d passkeys, and nobody may have more", policy.MaxPasskeys)
+		return cli.Denied("ask a steward to remove one", "you already have %d passkeys, which is the maximum", policy.MaxPasskeys)
 	}
 	secret := make([]byte, 16)
 	if _, err := io.ReadFull(c.Random, secret); err != nil {
@@ -76,11 +78,11 @@ func addPasskey(ctx context.Context, c *cli.Connection, transport http.RoundTrip
 	}
 	text, err := io.ReadAll(io.LimitReader(answer, maxBody))
 	if err != nil || len(text) == 0 {
-		return broker.Refusef(broker.Expired, "pim-ssh passkey add", "the link ended before a phone made a passkey")
+		return broker.Refusef(broker.Expired, "pim-ssh account passkey add", "the link expired before a passkey was created")
 	}
 	key, err := statement.ParsePasskey(string(text))
 	if err != nil || key.RelyingParty() != page.Host() {
-		return cli.Denied("tell an operator", "%s answered with no passkey for itself", page)
+		return cli.Denied("tell an operator", "%s did not return a passkey that is valid for its own host name", page)
 	}
 	return printPasskey(c, key)
 }
@@ -108,9 +110,9 @@ func openInvitation(ctx context.Context, c *cli.Connection, transport http.Round
 	request.Header.Set(api.HeaderProof, base64.StdEncoding.EncodeToString(encoded))
 	response, err := transport.RoundTrip(request)
 	if err != nil {
-		hint := "ask an operator whether the page runs"
+		hint := "ask an operator whether the mobile approval server is running"
 		if errors.As(err, new(*tls.CertificateVerificationError)) {
-			hint = "tell an operator: this computer must trust the page's certificate too"
+			hint = "tell an operator: this computer must also trust the mobile approval server's TLS certificate"
 		}
 		return nil, broker.Refusef(broker.Unavailable, hint, "%s %w: %v", page, cli.ErrProviderDown, err)
 	}
@@ -120,7 +122,7 @@ func openInvitation(ctx context.Context, c *cli.Connection, transport http.Round
 	defer response.Body.Close()
 	refusal := reply{Message: response.Status}
 	_ = json.UnmarshalRead(io.LimitReader(response.Body, maxBody), &refusal) // otherwise the status says it
-	return nil, cli.Denied("pim-ssh whoami", "%s refuses: %s", page, refusal.Message)
+	return nil, cli.Denied("pim-ssh account whoami", "%s refused the request: %s", page, refusal.Message)
 }
 
 func showLink(c *cli.Connection, link string) error {
@@ -128,9 +130,9 @@ func showLink(c *cli.Connection, link string) error {
 	if err != nil {
 		return err
 	}
-	const advice = "open this on your phone within 5 minutes:"
+	const advice = "open this link on your phone within 5 minutes:"
 	if err = c.Term.Picture(dark, advice+" "+link); errors.Is(err, term.ErrNoInput) {
-		c.Term.Warn("no terminal for a QR code; %s %s", advice, link)
+		c.Term.Warn("cannot show a QR code without a terminal; %s %s", advice, link)
 		return nil
 	}
 	return err
@@ -141,7 +143,7 @@ func printPasskey(c *cli.Connection, key statement.Key) error {
 		return c.Term.JSON(passkeyJSON{c.Person(), key, key.Fingerprint()})
 	}
 	c.Term.Result("%s", key)
-	c.Term.Info("your phone must show %s; if it does not, somebody else used the link: throw this key away", key.Fingerprint())
-	c.Term.Info("then a steward lists it: pim-ssh policy person passkey %s --add %q", c.Person(), string(key))
+	c.Term.Info("check that your phone shows %s; if it does not, someone else used the link and you must discard this key", key.Fingerprint())
+	c.Term.Info("then ask a steward to run: pim-ssh policy person passkey %s --add %q", c.Person(), string(key))
 	return nil
 }

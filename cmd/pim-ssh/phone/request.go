@@ -69,7 +69,7 @@ func showRequest(r *http.Request, c *cli.Connection) (layout.Page, error) {
 
 // fold takes out of a card the fields that would push the buttons off a phone's screen.
 func fold(card term.Card) (shown, folded term.Card) {
-	shown.Title, folded.Title = card.Title, "from the signed statements"
+	shown.Title, folded.Title = card.Title, "From the signed messages"
 	for _, f := range card.Fields {
 		if slices.Contains([]string{"expires", "signed by", "for key", "grant"}, f.Label) {
 			folded.Fields = append(folded.Fields, f)
@@ -129,9 +129,9 @@ func outcomeOf(c *cli.Connection, r client.Request) outcome {
 			return outcome{}
 		}
 		if len(r.Needs) == 0 {
-			return outcome{"You approved. Brokers have not granted it yet.", "warn"}
+			return outcome{"You approved this request. The brokers have not issued the grant yet.", "warn"}
 		}
-		return outcome{"You approved. It still needs " + requests.NeedsText(r.Needs) + ".", "warn"}
+		return outcome{"You approved this request. It is still waiting for " + requests.NeedsText(r.Needs) + ".", "warn"}
 	case api.Denied:
 		return outcome{"Denied by " + strings.Join(deciders(c, r, statement.Deny), ", ") + ".", "bad"}
 	case api.Approved:
@@ -141,7 +141,7 @@ func outcomeOf(c *cli.Connection, r client.Request) outcome {
 }
 
 func grantOutcome(c *cli.Connection, r client.Request, approvers []string) outcome {
-	now, approved := c.Clock(), "Granted without an approval."
+	now, approved := c.Clock(), "Granted without approval."
 	if approvers != nil {
 		approved = "Approved by " + strings.Join(approvers, ", ") + "."
 	}
@@ -151,7 +151,7 @@ func grantOutcome(c *cli.Connection, r client.Request, approvers []string) outco
 	case g.Phase(now) == broker.PhaseActive:
 		return outcome{fmt.Sprintf("%s %s has access until %s.", approved, r.Person, cli.Time(g.Until, now)), "good"}
 	case g.Phase(now) == broker.PhaseWaiting:
-		return outcome{fmt.Sprintf("%s It starts at %s.", approved, cli.Time(g.From, now)), "good"}
+		return outcome{fmt.Sprintf("%s Access starts at %s.", approved, cli.Time(g.From, now)), "good"}
 	}
-	return outcome{approved + " The grant is over.", "warn"}
+	return outcome{approved + " The grant has ended.", "warn"}
 }

@@ -32,7 +32,7 @@ func newSealer(path string, random io.Reader) (cipher.AEAD, error) {
 		return nil, err
 	}
 	if len(secret) != 32 {
-		return nil, fmt.Errorf("%s is damaged: remove it, and everybody signs in again", path)
+		return nil, fmt.Errorf("%s is corrupt; delete it to create a new one (all users will have to log in again)", path)
 	}
 	block, err := aes.NewCipher(secret)
 	if err != nil {

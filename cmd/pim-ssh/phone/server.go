@@ -53,7 +53,7 @@ func (s *server) handler() http.Handler {
 	return s.guard(http.NewCrossOriginProtection().Handler(routes))
 }
 
-var errTooFast = broker.Refusef(broker.Unavailable, "", "too many requests came from your address: wait a minute")
+var errTooFast = broker.Refusef(broker.Unavailable, "", "too many requests from your IP address; try again in a minute")
 
 // guard sets the headers of every answer, and refuses what is over a limit or for another site.
 func (s *server) guard(next http.Handler) http.Handler {
@@ -64,7 +64,7 @@ func (s *server) guard(next http.Handler) http.Handler {
 		case !s.rates.allow(sourceOf(r.RemoteAddr), s.env.Now(), 1):
 			s.refuse(w, errTooFast)
 		case "https://"+strings.ToLower(r.Host) != string(s.chain.policy().Page):
-			http.Error(w, "this is not the address of the page", http.StatusMisdirectedRequest)
+			http.Error(w, "this is not the mobile approval server's URL", http.StatusMisdirectedRequest)
 		case r.ContentLength > maxBody:
 			http.Error(w, "the request is too large", http.StatusRequestEntityTooLarge)
 		default:
@@ -129,8 +129,8 @@ func (s *server) refuse(w http.ResponseWriter, err error) {
 // explain returns the status and the words for an error. It leaves out hints, which are for a terminal.
 func (s *server) explain(err error) (status int, message string) {
 	if broker.KindOf(err) == "" {
-		s.log.Error("cannot answer", "error", err)
-		return http.StatusInternalServerError, "the page failed; its log says why"
+		s.log.Error("cannot handle a request", "error", err)
+		return http.StatusInternalServerError, "internal error; see the mobile approval server's log for details"
 	}
 	status, problem := api.ProblemOf(err)
 	return status, problem.Message

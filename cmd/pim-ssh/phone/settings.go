@@ -30,7 +30,8 @@ type settings struct {
 func readSettings(path string) (settings, error) {
 	text, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return settings{}, cli.Invalid(manual, "there is no %s: it names the certificate, its key and the chain file", path)
+		return settings{}, cli.Invalid(manual, "%s not found; it must specify the TLS certificate, its key and the "+
+			"signed policy file", path)
 	}
 	if err != nil {
 		return settings{}, err
@@ -48,13 +49,13 @@ func readSettings(path string) (settings, error) {
 
 func (s settings) check() error {
 	if _, _, err := net.SplitHostPort(s.Listen); err != nil {
-		return fmt.Errorf("listen %q: want :PORT or ADDRESS:PORT", s.Listen)
+		return fmt.Errorf("invalid listen %q: expected :PORT or ADDRESS:PORT", s.Listen)
 	}
 	for _, file := range []struct{ name, path string }{
 		{"certificate", s.Certificate}, {"key", s.Key}, {"chain", s.Chain}, {"state", s.State},
 	} {
 		if !filepath.IsAbs(file.path) {
-			return fmt.Errorf("%s %q: want an absolute path", file.name, file.path)
+			return fmt.Errorf("invalid %s %q: expected an absolute path", file.name, file.path)
 		}
 	}
 	return nil

@@ -40,9 +40,10 @@ type ticket struct {
 const tapLife = 60
 
 var (
-	errSignedOut = errors.New("signed out")
-	errSlowTap   = broker.Refusef(broker.Expired, "", "that took more than a minute, so it does not count: tap again")
-	errUnlisted  = broker.Refusef(broker.Denied, "", "the policy does not list this passkey; a new one counts once the stewards have signed")
+	errSignedOut = errors.New("not logged in")
+	errSlowTap   = broker.Refusef(broker.Expired, "", "the passkey prompt expired after one minute; tap again")
+	errUnlisted  = broker.Refusef(broker.Denied, "", "this passkey is not in the policy; a new passkey works once "+
+		"the stewards have signed the change")
 )
 
 // ask returns the reply that has the browser sign a draft.
@@ -56,7 +57,8 @@ func (s *server) tapped(p purpose[ticket], r *http.Request) (ticket, client.Tap,
 	t, ok := p.open(s.sealer, r.PostFormValue("ticket"))
 	switch {
 	case !ok:
-		return ticket{}, client.Tap{}, broker.Refusef(broker.Invalid, "", "this page did not ask for that: reload it")
+		return ticket{}, client.Tap{}, broker.Refusef(broker.Invalid, "", "the server did not request this "+
+			"signature; reload the page")
 	case s.env.Clock().Sub(t.At) > tapLife:
 		return ticket{}, client.Tap{}, errSlowTap
 	}
@@ -89,14 +91,14 @@ func (s *server) signIn(w http.ResponseWriter, r *http.Request) (reply, error) {
 		return reply{}, err
 	}
 	if person != t.Person {
-		return reply{Message: "Hello, " + string(person) + ". Tap once more to sign in."}, s.remember(w, person)
+		return reply{Message: "Hello, " + string(person) + ". Tap once more to log in."}, s.remember(w, person)
 	}
 	signed := session{person, t.Draft, tap}
 	if _, err := s.resume(r.Context(), signed); err != nil {
-		s.log.Info("refused a sign-in", "person", person, "from", r.RemoteAddr, "error", err)
+		s.log.Info("refused a login", "person", person, "from", r.RemoteAddr, "error", err)
 		return reply{}, err
 	}
-	s.log.Info("signed in", "person", person, "from", r.RemoteAddr)
+	s.log.Info("user logged in", "person", person, "from", r.RemoteAddr)
 	return reply{Reload: true}, errors.Join(s.remember(w, person), writeCookie(s, w, sessionCookie, signed, statement.MaxSession))
 }
 

@@ -26,9 +26,9 @@ func (s *server) view(draw drawer) http.HandlerFunc {
 		defer cancel()
 		switch page, err := s.drawFor(r.WithContext(ctx), draw); {
 		case errors.Is(err, errSignedOut):
-			s.show(w, "Sign in", "sign-in", nil)
+			s.show(w, "Log in", "sign-in", nil)
 		case err != nil:
-			s.showProblem(w, "Cannot show this", err, tabs(r)...)
+			s.showProblem(w, "Cannot show this page", err, tabs(r)...)
 		default:
 			write(w, http.StatusOK, page)
 		}
@@ -53,7 +53,7 @@ func (s *server) drawFor(r *http.Request, draw drawer) (layout.Page, error) {
 
 func tabs(r *http.Request) []layout.Tab {
 	return []layout.Tab{{Name: "Inbox", Link: "/", Current: r.URL.Path == "/"},
-		{Name: "Access now", Link: "/access", Current: r.URL.Path == "/access"}}
+		{Name: "Current access", Link: "/access", Current: r.URL.Path == "/access"}}
 }
 
 // show serves a view that needs no session.
@@ -81,5 +81,5 @@ func unverifiedNote(n int, what string) []string {
 	if n == 0 {
 		return nil
 	}
-	return []string{fmt.Sprintf("Left out, because the signatures do not verify: %s. Tell an operator.", cli.Count(n, what))}
+	return []string{fmt.Sprintf("Not shown because signature verification failed: %s. Tell an operator.", cli.Count(n, what))}
 }

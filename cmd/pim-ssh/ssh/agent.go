@@ -41,7 +41,7 @@ func chooseAgent(c *cli.Connection, use bool) error {
 		}
 	}
 	if err != nil {
-		c.Term.Warn("cannot remove certificates from the ssh-agent; they stay until their windows end: %s", err)
+		c.Term.Warn("cannot remove certificates from the ssh-agent, so they stay there until they expire: %s", err)
 	}
 	return nil
 }

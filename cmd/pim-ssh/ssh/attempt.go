@@ -78,11 +78,11 @@ func (a *attempt) confirmed(ctx context.Context, choose func() (identity, error)
 			continue
 		}
 		if expires := a.Policy().Expires; expires <= a.Clock() {
-			a.warn("the policy expired at %s: hosts refuse every grant until the stewards renew it", expires)
+			a.warn("the policy expired at %s; hosts refuse all grants until the stewards renew it", expires)
 		}
 		return id, nil
 	}
-	return identity{}, cli.Missing("pim-ssh status", "brokers report that every grant for this login has ended")
+	return identity{}, cli.Missing("pim-ssh status", "the brokers report that all grants for this login have ended")
 }
 
 // takeNews asks brokers about the grants of an identity, and brings up to date what is known here. It reports whether
@@ -106,7 +106,7 @@ func (a *attempt) takeNews(ctx context.Context, id identity) (changed bool, err 
 		}
 	}
 	if r := news.Refusal; r.What != "" {
-		a.warn("%s may refuse this login: %s; ask an operator to try there: %s", a.host.Token.Name, r.What, r.Next)
+		a.warn("%s may refuse this login: %s; ask an operator to try this on the host: %s", a.host.Token.Name, r.What, r.Next)
 	}
 	return false, nil
 }
@@ -115,13 +115,13 @@ func (a *attempt) takeNews(ctx context.Context, id identity) (changed bool, err 
 func (a *attempt) takeEnd(grant broker.Grant, news api.Login) (ended bool, err error) {
 	switch id := cli.ShortID(grant.ID); {
 	case news.Phase == "":
-		a.warn("brokers no longer know %s: it was ended over an hour ago, or they were restored from a backup", id)
+		a.warn("the brokers no longer know %s: it ended more than an hour ago, or they were restored from a backup", id)
 	case news.Restored:
-		a.warn("%s has ended: the brokers were restored from a backup, which ends every earlier grant", id)
+		a.warn("%s has ended: the brokers were restored from a backup, which ends all earlier grants", id)
 	case news.Phase == broker.PhaseRevoked, news.Phase == broker.PhaseReturned:
-		a.warn("%s was %s; more with: pim-ssh show %[1]s", id, news.Phase)
+		a.warn("%s was %s; for details, run: pim-ssh show %[1]s", id, news.Phase)
 	case news.Phase == broker.PhaseLapsed: // the host goes by its own clock
-		a.warn("%s has expired by the brokers' clock: check the clock of this machine", id)
+		a.warn("%s has expired according to the brokers' clock; check this machine's clock", id)
 		return false, nil
 	default:
 		return false, nil
@@ -165,7 +165,8 @@ func (a *attempt) takeHost(ctx context.Context, news api.Login) (changed bool) {
 	err := a.allowQuestions(ctx)
 	enrolled, errHosts := a.Hosts(ctx)
 	if err = cmp.Or(err, errHosts); err != nil {
-		a.warn("brokers say that %s was removed or enrolled anew, and fetching the hosts failed: %s; try: pim-ssh status", name, cli.Cause(err))
+		a.warn("the brokers report that %s was removed or enrolled again, but the host list could not be fetched: "+
+			"%s; try: pim-ssh status", name, cli.Cause(err))
 		return false
 	}
 	host, is := enrolled[name]

@@ -26,11 +26,12 @@ type certJSON struct {
 func CertCommand(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "cert ID",
-		Short: "make sure a grant's certificate is where ssh finds it",
-		Long: "Collects the certificate of a granted request, checks it against what was granted, and puts it with\n" +
-			"its key into the runtime directory. Before pim-ssh setup, it also puts them into the ssh-agent. When\n" +
-			"the key made for the request is gone, it makes a new one and signs for it. Prints the public\n" +
-			"certificate.",
+		Short: "fetch a grant's SSH certificate and save it for ssh",
+		Long: "Fetches the SSH certificate for a grant, verifies it against the grant, and saves it with its key\n" +
+			"in the runtime directory. If you have not run pim-ssh account setup, both are also added to the\n" +
+			"ssh-agent. The public certificate is printed.\n\n" +
+			"If the key that was created for the request is lost, this creates a new key and signs a request\n" +
+			"for a new certificate.",
 		Args:              cli.OneArg("ID", "pim-ssh status"),
 		ValidArgsFunction: cli.CompleteIDs(env, OwnGrants),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -63,7 +64,7 @@ func printCertificate(ctx context.Context, c *cli.Connection, id string) error {
 			r.Grant.Until, where)
 		return nil
 	}
-	c.Term.Info("%s is usable until %s, from: %s", r.GrantID(), cli.Time(r.Grant.Until, c.Clock()), where)
+	c.Term.Info("%s is valid until %s; certificate in: %s", r.GrantID(), cli.Time(r.Grant.Until, c.Clock()), where)
 	return nil
 }
 
@@ -89,7 +90,7 @@ func whyNoGrant(ctx context.Context, c *cli.Connection, id string, missing error
 }
 
 func pendingError(r client.Request) error {
-	return cli.Missing("pim-ssh status "+cli.ShortID(r.ID()), "%s is pending: it waits for approvals", r.ID())
+	return cli.Missing("pim-ssh status "+cli.ShortID(r.ID()), "%s is still waiting for approval", r.ID())
 }
 
 // Collect makes sure that a certificate of a grant is where ssh finds it, and returns it with that place.

@@ -70,7 +70,7 @@ func (id identity) withSpare(c *cli.Connection, saved []client.Request, host cli
 	return id
 }
 
-var errNoCertificate = errors.New("there is no certificate here")
+var errNoCertificate = errors.New("no certificate found on this computer")
 
 // savedIdentity finds the identity among the certificates that were collected. It asks no broker.
 func savedIdentity(c *cli.Connection, host client.Host, account statement.Account) (identity, error) {
@@ -165,7 +165,8 @@ func outdatedIdentity(c *cli.Connection, id identity) (identity, error) {
 	if err := c.CheckCertificate(*id.grant, certificate, id.grant.Keys...); err != nil {
 		return identity{}, cli.Denied("pim-ssh cert "+short, "hosts would refuse %s: %v", short, err)
 	}
-	return id, cli.Denied("pim-ssh cert "+short, "the certificate of %s lacks what the role permits now", short)
+	return id, cli.Denied("pim-ssh cert "+short, "the certificate for %s does not include everything that the role "+
+		"now permits", short)
 }
 
 // chooseGrant finds the live grant that lets the person log in on the host. It returns none for their own account,
@@ -201,13 +202,13 @@ func chooseGrant(c *cli.Connection, live []client.Request, host client.Host,
 		}
 	}
 	if account == "" {
-		return nil, "", cli.Missing("pim-ssh roles", "no live grant lets you log in on %s, and %s has no own account",
+		return nil, "", cli.Missing("pim-ssh roles", "no active grant lets you log in to %s, and %s has no account of their own",
 			host.Token.Name, c.Person())
 	}
 	if account == own && (isListed(c) || roleFor(c, host, own) == "") {
 		return nil, own, nil
 	}
-	return nil, "", cli.Missing(requestFor(c, host, account), "no live grant lets you log in as %s on %s%s", account,
+	return nil, "", cli.Missing(requestFor(c, host, account), "no active grant lets you log in as %s on %s%s", account,
 		host.Token.Name, strings.Join(reasons, ""))
 }
 
@@ -229,9 +230,9 @@ func checkOpens(grant broker.Grant, host client.Host, now statement.Time) error 
 func WarnOfVoidHosts(c *cli.Connection, grant broker.Grant, enrolled map[statement.HostName]client.Host) {
 	for _, name := range grant.Hosts {
 		if host, is := enrolled[name]; !is {
-			c.Term.Warn("%s does not open %s, which is no longer enrolled", cli.ShortID(grant.ID), name)
+			c.Term.Warn("%s does not give access to %s, which is no longer enrolled", cli.ShortID(grant.ID), name)
 		} else if err := checkOpens(grant, host, c.Clock()); err != nil {
-			c.Term.Warn("%s does not open %s: %s", cli.ShortID(grant.ID), name, err)
+			c.Term.Warn("%s does not give access to %s: %s", cli.ShortID(grant.ID), name, err)
 		}
 	}
 }
@@ -251,8 +252,8 @@ func onlyAccount(here []client.Request, own statement.Account, host statement.Ho
 	case len(opened) == 1:
 		return opened[0], nil
 	}
-	return "", cli.Usage("pim-ssh ssh "+text.ShellWord(fmt.Sprintf("%s@%s", opened[0], host)),
-		"your grants open several accounts on %s: %s", host, cli.List(opened))
+	return "", cli.Usage("pim-ssh access ssh "+text.ShellWord(fmt.Sprintf("%s@%s", opened[0], host)),
+		"your grants give access to several accounts on %s: %s", host, cli.List(opened))
 }
 
 // requestFor returns the request that would open an account, when there is a role for it.
@@ -308,7 +309,7 @@ func grantsOf(ctx context.Context, c *cli.Connection, wanted func(statement.Pers
 		if r, err := c.VerifyGrantView(ctx, view); err == nil {
 			found = append(found, r)
 		} else if errors.Is(err, idtoken.ErrNoKey) {
-			c.Term.Warn("left out: %s", err)
+			c.Term.Warn("skipped: %s", err)
 		}
 	}
 	return found, err

@@ -26,6 +26,7 @@ func includedPath(env *cli.Env) (string, error) {
 	return filepath.Join(state, "ssh_config"), nil
 }
 
+// writtenBySetup starts the files that setup writes, including those of earlier releases. It must not change.
 const writtenBySetup = "# Written by pim-ssh setup.\n"
 
 // probeHost is no host. The included file names itself as its IdentityFile, so ssh -G shows whether ssh reads the file.
@@ -62,7 +63,7 @@ func writeIncluded(ctx context.Context, env *cli.Env) (string, error) {
 	}
 	if _, err := askSSH(ctx, "-F", path, probeHost); err != nil {
 		os.Remove(path)
-		return "", cli.Invalid("install OpenSSH 8.4 or later", "ssh does not accept the settings: %v", err)
+		return "", cli.Invalid("install OpenSSH 8.4 or later", "ssh rejected the generated configuration: %v", err)
 	}
 	return path, nil
 }
@@ -131,7 +132,7 @@ func UpdateHostList(env *cli.Env) {
 		return
 	}
 	if err := replaceHostList(path); err != nil {
-		env.Term.Warn("cannot add new hosts to ssh's configuration: %s; try: pim-ssh setup", err)
+		env.Term.Warn("cannot add new hosts to the ssh configuration: %s; try: pim-ssh account setup", err)
 		return
 	}
 	_ = os.Chtimes(path, time.Time{}, seenAt) // else the next command reads the hosts again
@@ -146,7 +147,7 @@ func replaceHostList(path string) error {
 	before, rest, _ := strings.Cut(string(data), start)
 	old, after, found := strings.Cut(rest, `"`)
 	if !found {
-		return fmt.Errorf("%s has no list of hosts", path)
+		return fmt.Errorf("no host list found in %s", path)
 	}
 	if list := hostList(client.SeenHostNames(filepath.Dir(path))); list != old {
 		return cli.WriteFile(path, []byte(before+start+list+`"`+after), 0o600)
@@ -157,8 +158,8 @@ func replaceHostList(path string) error {
 func checkPaths(special string, paths ...string) error {
 	for _, path := range paths {
 		if at := strings.IndexAny(filepath.ToSlash(path), special); at >= 0 {
-			return cli.Invalid("move it to a path without that character, or log in with pim-ssh ssh",
-				"ssh_config cannot name %s, because the path contains %q", path, path[at:at+1])
+			return cli.Invalid("move it to a path without that character, or connect with pim-ssh access ssh",
+				"cannot use %s in ssh_config, because the path contains %q", path, path[at:at+1])
 		}
 	}
 	return nil

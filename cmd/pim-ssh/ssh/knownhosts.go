@@ -14,10 +14,11 @@ import (
 func KnownHostsCommand(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "known-hosts HOST",
-		Short: "print the ssh keys of an enrolled host (for ssh's KnownHostsCommand)",
-		Long: "Answers offline from the enrolments seen last, each verified here: signed by the host under a token\n" +
-			"that an operator of this deployment signed. Prints nothing for a host that is not enrolled. After\n" +
-			"pim-ssh setup, ssh runs this.",
+		Short: "print an enrolled host's SSH keys (used by KnownHostsCommand)",
+		Long: "Prints a host's keys in known_hosts format. After pim-ssh account setup, ssh runs this for you.\n\n" +
+			"It works offline, from the most recently fetched enrolments, and verifies each one: it must be\n" +
+			"signed by the host, under a token that an operator of this deployment signed. Nothing is printed\n" +
+			"for a host that is not enrolled.",
 		Args: cli.OneArg("HOST", "pim-ssh known-hosts db1"),
 		RunE: func(_ *cobra.Command, args []string) error {
 			// ssh asks for every host, also for those that are not ours, and refuses the host if this command fails.

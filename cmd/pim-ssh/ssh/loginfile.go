@@ -48,7 +48,7 @@ var (
 func (d destination) check() error {
 	_, err := statement.ParseAccount(string(d.account))
 	if err != nil || !plainHost.MatchString(d.host) || !plainPort.MatchString(d.port) {
-		return fmt.Errorf("%q on %q is not a login to an enrolled host", d.account, d.host)
+		return fmt.Errorf("%q on %q is not a valid account and host for a login", d.account, d.host)
 	}
 	return nil
 }

@@ -30,17 +30,18 @@ func MatchCommand(env *cli.Env, request Requester) *cobra.Command {
 	var port string
 	cmd := &cobra.Command{
 		Use:   "match ACCOUNT@HOST",
-		Short: "prepare a login to an enrolled host (for ssh's Match exec)",
-		Long: "After pim-ssh setup, ssh runs this before each connection. For an enrolled host it writes address\n" +
-			"and certificate where ssh reads them next. For another host it prints nothing and exits with 1.",
-		Args: cli.OneArg("ACCOUNT@HOST", "pim-ssh setup"),
+		Short: "prepare a login to an enrolled host (used by Match exec)",
+		Long: "After pim-ssh account setup, ssh runs this before each connection. For an enrolled host, it writes\n" +
+			"the address and the certificate to a file that ssh reads next. For any other host, it prints\n" +
+			"nothing and exits with status 1.",
+		Args: cli.OneArg("ACCOUNT@HOST", "pim-ssh account setup"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			account, host := splitLogin(unquoteLogin(env, args[0]))
 			env.Stdout = nil // on Windows it is that of ssh, which carries the data of scp and git
 			return match(cmd.Context(), env, destination{statement.Account(account), host, port}, request)
 		},
 	}
-	cmd.Flags().StringVar(&port, "port", defaultPort, "the `PORT` that ssh is about to dial")
+	cmd.Flags().StringVar(&port, "port", defaultPort, "the `PORT` that ssh is about to connect to")
 	return cmd
 }
 
@@ -151,7 +152,7 @@ func (a *attempt) learnPoolHost(ctx context.Context, d destination) error {
 	}
 	enrolled, err := a.Hosts(ctx)
 	if _, is := enrolled[d.hostName()]; err == nil && !is {
-		return cli.Missing("pim-ssh host list", "pool %s has no host %s now", pool, d.hostName())
+		return cli.Missing("pim-ssh host list", "pool %s currently has no host named %s", pool, d.hostName())
 	}
 	return err
 }
@@ -240,7 +241,7 @@ func offerRequest(ctx context.Context, c *cli.Connection, name statement.RoleNam
 		return "", ""
 	}
 	reason, err := c.Term.Ask(ctx,
-		fmt.Sprintf("pim-ssh: no grant. To request %s@%s for %s, type a reason (or only Enter)",
+		fmt.Sprintf("pim-ssh: you have no grant. To request %s@%s for %s, enter a reason (or press Enter to skip)",
 			name, host.Token.Name, cli.Duration(role.Default)))
 	if err == nil && reason != "" && role.Ticket != "" {
 		ticket, err = c.Term.Ask(ctx, "ticket")

@@ -20,12 +20,13 @@ func SetupCommand(env *cli.Env) *cobra.Command {
 	var remove, agent bool
 	cmd := &cobra.Command{
 		Use:   "setup",
-		Short: "make ssh, scp, rsync, git, ansible and editors use your grants",
-		Long: "Adds one Include to the end of ~/.ssh/config. Then ssh knows addresses and keys of enrolled hosts,\n" +
-			"finds the certificate of a grant with any ssh-agent or none, and offers to request a grant. Other\n" +
-			"hosts stay as they are. Certificates stay out of the ssh-agent from now on, because ssh would offer\n" +
-			"them to every host.",
-		Args: cli.NoArgs("pim-ssh setup"),
+		Short: "configure ssh, scp, rsync, git and Ansible to use your grants",
+		Long: "Adds one Include to the end of ~/.ssh/config. After that, ssh knows the addresses and keys of\n" +
+			"enrolled hosts, finds your grant's certificate with or without an ssh-agent, and offers to request\n" +
+			"a grant if you have none. This also applies to programs that run ssh, such as scp, rsync, git,\n" +
+			"Ansible and editors. Connections to other hosts are not affected.\n\n" +
+			"Certificates are no longer added to the ssh-agent, because ssh would offer them to every host.",
+		Args: cli.NoArgs("pim-ssh account setup"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if remove {
 				return removeSetup(env)
@@ -34,7 +35,7 @@ func SetupCommand(env *cli.Env) *cobra.Command {
 		},
 	}
 	cmd.Flags().BoolVar(&remove, "remove", false, "remove the Include from ~/.ssh/config")
-	cmd.Flags().BoolVar(&agent, "agent", false, "keep putting certificates into the ssh-agent, for agent forwarding")
+	cmd.Flags().BoolVar(&agent, "agent", false, "keep adding certificates to the ssh-agent, for agent forwarding")
 	return cmd
 }
 
@@ -52,7 +53,7 @@ func Setup(ctx context.Context, env *cli.Env, agent bool) error {
 		return err
 	}
 	if _, err := c.Hosts(ctx); err != nil {
-		env.Term.Warn("cannot fetch the hosts; ssh learns them with your next pim-ssh request: %s", err)
+		env.Term.Warn("cannot fetch the host list, so ssh will get it on your next pim-ssh request: %s", err)
 	}
 	keys, err := env.RuntimeDir()
 	if err != nil {
@@ -70,16 +71,17 @@ func Setup(ctx context.Context, env *cli.Env, agent bool) error {
 		return err
 	}
 	if err := checkShell(env); err != nil {
-		env.Term.Warn("%s: until you correct it, log in to enrolled hosts with pim-ssh ssh", err)
+		env.Term.Warn("%s; until you fix this, connect to enrolled hosts with pim-ssh access ssh", err)
 	}
 	if env.JSON() {
 		return env.Term.JSON(setupJSON{configPath(env), included, keys})
 	}
 	env.Term.Result("%s", configPath(env))
-	env.Term.Info("ssh uses your grants now; programs that read no ssh_config find the key in %s",
+	env.Term.Info("ssh now uses your grants; for programs that do not read ssh_config, the key is in %s",
 		filepath.Join(keys, "ACCOUNT@HOST"))
 	if !agent {
-		env.Term.Info("certificates stay out of the ssh-agent; if you need them there: pim-ssh setup --agent")
+		env.Term.Info("certificates are not added to the ssh-agent; if you need them there, run: pim-ssh account " +
+			"setup --agent")
 	}
 	return nil
 }
@@ -110,8 +112,8 @@ func addInclude(ctx context.Context, env *cli.Env, included string) error {
 	})
 	switch {
 	case err != nil && !isRead:
-		return cli.Invalid("end your ssh_config with two lines yourself: Host *, and Include "+ours+
-			"; then: pim-ssh setup", "%v", err)
+		return cli.Invalid("add two lines to the end of your ssh_config yourself: Host *, and Include "+ours+
+			"; then run: pim-ssh account setup", "%v", err)
 	case changed:
 		return os.RemoveAll(former)
 	}
@@ -126,7 +128,8 @@ func (s sshSettings) shows(included string) bool {
 // warnIfUnread asks ssh whether it follows the Include: it passes over a file that it does not find, without a word.
 func warnIfUnread(ctx context.Context, env *cli.Env, included string) {
 	if settings, err := askSSH(ctx, "-F", configPath(env), probeHost); err == nil && !settings.shows(included) {
-		env.Term.Warn("the ssh in PATH does not find %s by the Include in %s: log in with pim-ssh ssh, or use another ssh",
+		env.Term.Warn("the ssh in your PATH does not read %s through the Include in %s; connect with pim-ssh access "+
+			"ssh, or use a different ssh",
 			included, configPath(env))
 	}
 }
@@ -139,10 +142,11 @@ func checkConfig(ctx context.Context, env *cli.Env) (sshSettings, error) {
 	}
 	settings, err := askSSH(ctx, "-F", configPath(env), probeHost)
 	if err != nil {
-		return nil, cli.Invalid("correct it, and save it as UTF-8", "ssh cannot read %s: %v", configPath(env), err)
+		return nil, cli.Invalid("fix the file, and save it as UTF-8", "ssh cannot read %s: %v", configPath(env), err)
 	}
 	if settings.first("stricthostkeychecking") == "false" {
-		env.Term.Warn("StrictHostKeyChecking no in your ssh_config overrides pim-ssh: ssh accepts any key for enrolled hosts too; limit that line to other hosts")
+		env.Term.Warn("StrictHostKeyChecking no in your ssh_config overrides pim-ssh, so ssh accepts any host key, " +
+			"even for enrolled hosts; restrict that setting to other hosts")
 	}
 	return settings, nil
 }
@@ -158,10 +162,10 @@ func removeSetup(env *cli.Env) error {
 		return withInclude(config, "", includeArgument(env, included), quotePath(former))
 	})
 	if err != nil {
-		env.Term.Warn("cannot remove the Include from %s, but it has no effect any more: %s", configPath(env), err)
+		env.Term.Warn("cannot remove the Include from %s, but it no longer has any effect: %s", configPath(env), err)
 		return nil
 	}
-	env.Term.Info("removed the Include from %s; pim-ssh cert ID puts a certificate into the ssh-agent", configPath(env))
+	env.Term.Info("removed the Include from %s; to add a certificate to the ssh-agent, run: pim-ssh access cert ID", configPath(env))
 	return nil
 }
 
@@ -197,6 +201,7 @@ func includeArgument(env *cli.Env, path string) string {
 	return quotePath(path)
 }
 
+// includeComment is in users' ssh_config files, where every release finds its lines by it. It must not change.
 const includeComment = "# pim-ssh setup: keep this last, so that it sees your own HostName and User."
 
 // includeLines matches what setup added.

@@ -22,15 +22,19 @@ import (
 func Command(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "ssh [ACCOUNT@]HOST [SSH-ARGUMENTS…]",
-		Short: "ssh to a host under a live grant",
-		Long: "Finds the live grant for ACCOUNT on HOST, makes sure that ssh finds its certificate, and becomes\n" +
-			"ssh, which checks the host's key against the one that operators signed for. ssh's own options go\n" +
-			"before or after the host. Plain ssh does the same after pim-ssh setup.",
-		Example: "  pim-ssh ssh postgres@db1\n  pim-ssh ssh postgres@db1 -v -- psql -l\n" +
-			"  rsync -e 'pim-ssh ssh' dump.sql postgres@db1:",
+		Short: "connect to a host with ssh, using an active grant",
+		Long: "Finds your active grant for ACCOUNT on HOST, makes its certificate available to ssh, and runs ssh.\n" +
+			"The host's key is checked against the key that was signed when the host was enrolled. You can put\n" +
+			"ssh's own options before or after the host.\n\n" +
+			"After pim-ssh account setup, plain ssh does the same.",
+		Example: "  pim-ssh access ssh postgres@db1\n\n" +
+			"  # Pass an option to ssh, and run a command\n" +
+			"  pim-ssh access ssh postgres@db1 -v -- psql -l\n\n" +
+			"  # Copy a file\n" +
+			"  rsync -e 'pim-ssh access ssh' dump.sql postgres@db1:",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
-				return cli.Usage("pim-ssh ssh postgres@db1", "name a host")
+				return cli.Usage("pim-ssh access ssh postgres@db1", "a host is required")
 			}
 			return nil
 		},
@@ -72,7 +76,7 @@ func login(ctx context.Context, env *cli.Env, destination string, rest []string)
 	args := sshArguments(a.host, id.account, knownHosts, options)
 	UpdateHostList(env)
 	_ = a.logins.notePrepared(a.ssh.pid, id.account) // else ssh's Match exec asks the brokers once more
-	return cli.Exec("ssh", "install OpenSSH's client; on Debian: apt install openssh-client", append(args, rest...))
+	return cli.Exec("ssh", "install the OpenSSH client; on Debian: apt install openssh-client", append(args, rest...))
 }
 
 // checkShell reports why ssh cannot run Match exec: it does not look for SHELL in PATH.
@@ -82,7 +86,7 @@ func checkShell(env *cli.Env) error {
 		return nil
 	}
 	if _, err := exec.LookPath(shell); err != nil || !filepath.IsAbs(shell) {
-		return fmt.Errorf("SHELL is %s, and ssh needs the absolute path of a shell there", shell)
+		return fmt.Errorf("SHELL is %s, but ssh requires it to be the absolute path of a shell", shell)
 	}
 	return nil
 }

@@ -25,7 +25,7 @@ func askCode(ctx context.Context, c *cli.Connection, typed string, role statemen
 	wanted bool) (string, error) {
 	switch {
 	case !wanted && typed != "":
-		c.Term.Info("%s needs no code, so yours is not sent", role)
+		c.Term.Info("%s does not require a TOTP code, so yours was not sent", role)
 		return "", nil
 	case !wanted || typed != "":
 		return plainCode(typed), nil
@@ -34,27 +34,28 @@ func askCode(ctx context.Context, c *cli.Connection, typed string, role statemen
 		return "", err
 	}
 	fresh := c.Policy().Roles[role].Factors.Fresh // for so long an earlier code is enough
-	prompt := string(role) + " needs a code from your authenticator app, or a recovery code"
+	prompt := string(role) + " requires a TOTP code from your authenticator app, or a recovery code"
 	if fresh > 0 {
-		prompt += " (or only Enter, if you typed one within " + cli.Duration(fresh) + ")"
+		prompt += " (or press Enter if you entered one in the last " + cli.Duration(fresh) + ")"
 	}
 	answer, err := c.Term.Ask(ctx, prompt)
 	if errors.Is(err, term.ErrNoInput) && fresh > 0 {
 		return "", nil // brokers know whether the last code is still enough
 	}
 	if errors.Is(err, term.ErrNoInput) {
-		return "", cli.Usage("the same command with --totp CODE", "%s needs a code from your authenticator app, and %v",
+		return "", cli.Usage("the same command with --totp CODE", "%s requires a TOTP code from your authenticator "+
+			"app, and %v",
 			role, err)
 	}
 	if answer = plainCode(answer); err == nil && answer == "" && fresh == 0 {
-		return "", cli.Usage("the same command with --totp CODE", "%s needs a code from your authenticator app", role)
+		return "", cli.Usage("the same command with --totp CODE", "%s requires a TOTP code from your authenticator app", role)
 	}
 	return answer, err
 }
 
 // checkEnrolled says early why the brokers would take no code of the person's.
 func checkEnrolled(ctx context.Context, c *cli.Connection, role statement.RoleName) error {
-	if err := c.CheckListedKey("the code that " + string(role) + " wants"); err != nil {
+	if err := c.CheckListedKey("the TOTP code for " + string(role)); err != nil {
 		return err
 	}
 	factor, err := readFactor(ctx, c)
@@ -62,13 +63,13 @@ func checkEnrolled(ctx context.Context, c *cli.Connection, role statement.RoleNa
 	case err != nil:
 		return err
 	case !factor.Enrolled:
-		return cli.Denied("pim-ssh totp enrol",
-			"%s needs a code from your authenticator app, and you have not enrolled one", role)
+		return cli.Denied("pim-ssh account totp enrol",
+			"%s requires a TOTP code, but you have not enrolled an authenticator app", role)
 	case noBrokerReads(c, factor):
-		return cli.Denied(unreadableHint(c, factor), "%s needs a code, and no broker can check yours", role)
+		return cli.Denied(unreadableHint(c, factor), "%s requires a TOTP code, but no broker can verify your codes", role)
 	case factor.LockedUntil > now:
-		return cli.Denied("wait, or ask an operator: pim-ssh totp reset "+string(c.Person())+" --why TEXT",
-			"your codes are locked until %s: too many were wrong", cli.Time(factor.LockedUntil, now))
+		return cli.Denied("wait, or ask an operator to run: pim-ssh account totp reset "+string(c.Person())+" --why TEXT",
+			"TOTP is locked for you until %s after too many wrong codes", cli.Time(factor.LockedUntil, now))
 	}
 	return nil
 }

@@ -1,8 +1,8 @@
-// Package totp is pim-ssh totp, which enrols, shows and resets the codes of an authenticator app. It also asks for a
-// code where a role wants one with a request or an approval.
+// Package totp implements pim-ssh account totp, which enrols an authenticator app for MFA, shows its status and resets
+// it. It also prompts for a TOTP code when a role requires one for a request or an approval.
 //
-// Brokers check codes; this package only says early why they would take none. A new secret is shown on the terminal and
-// nowhere else.
+// The brokers verify codes. This package only explains in advance why they would reject one. A new TOTP secret is
+// shown in the terminal and is never written anywhere else.
 //
 // Read code.go first.
 package totp

@@ -27,10 +27,11 @@ type enrolledJSON struct {
 func Command(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "totp",
-		Short: "use an authenticator app as your second factor",
-		Long: "Some roles need a code as well as your signature. Brokers check the codes, and store your secret\n" +
-			"encrypted to their own keys. Hosts cannot check codes, so a role that must not rely on brokers needs a\n" +
-			"security key.",
+		Short: "manage MFA with an authenticator app (TOTP)",
+		Long: "Some roles require a TOTP code in addition to your signature. The brokers verify the codes, and\n" +
+			"store your TOTP secret encrypted with their own keys.\n\n" +
+			"Hosts cannot verify TOTP codes. If MFA for a role must not depend on the brokers, require a\n" +
+			"security key instead.",
 	}
 	cmd.AddCommand(enrolCommand(env), statusCommand(env), resetCommand(env))
 	return cli.Group(cmd)
@@ -40,12 +41,12 @@ func enrolCommand(env *cli.Env) *cobra.Command {
 	var old string
 	cmd := &cobra.Command{
 		Use:   "enrol",
-		Short: "set up an authenticator app with a QR code",
-		Long: "Makes a new secret, shows it on the terminal as a QR code and as text, asks for your app's first code,\n" +
-			"and sends the secret to the brokers, encrypted. Then prints ten recovery codes: each works once in\n" +
-			"place of a code, and none is ever shown again. To replace the secret, enrol again and enter a code\n" +
-			"from the old one.",
-		Args: cli.NoArgs("pim-ssh totp enrol"),
+		Short: "set up an authenticator app by scanning a QR code",
+		Long: "Creates a TOTP secret and shows it in the terminal, as a QR code and as text. After you enter the\n" +
+			"first code from your app, the secret is encrypted and sent to the brokers.\n\n" +
+			"The command then prints ten recovery codes. Each can be used once instead of a TOTP code, and they\n" +
+			"are never shown again. To replace your secret, enrol again and enter a code from the old one.",
+		Args: cli.NoArgs("pim-ssh account totp enrol"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := env.Connect(cmd.Context())
 			if err != nil {
@@ -54,12 +55,12 @@ func enrolCommand(env *cli.Env) *cobra.Command {
 			return enrol(cmd.Context(), c, plainCode(old))
 		},
 	}
-	cmd.Flags().StringVar(&old, "code", "", "a `CODE` from your old secret, or a recovery code")
+	cmd.Flags().StringVar(&old, "code", "", "a TOTP `CODE` from your old secret, or a recovery code")
 	return cmd
 }
 
 func enrol(ctx context.Context, c *cli.Connection, old string) error {
-	if err := c.CheckListedKey("an authenticator app"); err != nil {
+	if err := c.CheckListedKey("enrolling an authenticator app"); err != nil {
 		return err
 	}
 	var brokers []statement.Key
@@ -94,7 +95,8 @@ func enrol(ctx context.Context, c *cli.Connection, old string) error {
 		Code: old}); err != nil {
 		return err
 	}
-	c.Term.Info("enrolled; keep these recovery codes somewhere other than your phone: each works once, and they are never shown again")
+	c.Term.Info("enrolled. Store these recovery codes somewhere other than your phone. Each works once, and they " +
+		"will not be shown again")
 	if err := printRecoveryCodes(c, seed); err != nil {
 		return errors.Join(err, c.Term.Picture(nil, seed.Recovery...)) // they exist nowhere else
 	}
@@ -121,10 +123,10 @@ func showSeed(c *cli.Connection, seed totp.Seed) error {
 	if err != nil {
 		return err
 	}
-	err = c.Term.Picture(dark, "scan this with your authenticator app, or type: "+seed.Text(), uri)
+	err = c.Term.Picture(dark, "scan this with your authenticator app, or enter this secret: "+seed.Text(), uri)
 	if errors.Is(err, term.ErrNoInput) {
-		return cli.Usage("pim-ssh totp enrol, on a terminal",
-			"the secret is shown only on a terminal, and %v", err)
+		return cli.Usage("pim-ssh account totp enrol, in a terminal",
+			"the TOTP secret can only be shown in a terminal, and %v", err)
 	}
 	return err
 }
@@ -136,7 +138,7 @@ const attempts = 3
 // askFirstCode asks for the first code that the app makes, and checks it before it is filed.
 func askFirstCode(ctx context.Context, c *cli.Connection, seed totp.Seed) (string, error) {
 	for range attempts {
-		answer, err := c.Term.Ask(ctx, "the code that the app shows now")
+		answer, err := c.Term.Ask(ctx, "enter the code that your app shows now")
 		if err != nil {
 			return "", err
 		}
@@ -146,15 +148,15 @@ func askFirstCode(ctx context.Context, c *cli.Connection, seed totp.Seed) (strin
 		}
 		c.Term.Warn("wrong code; this machine's clock says %s", c.Clock())
 	}
-	return "", cli.Invalid("check the clocks of the phone and of this machine, then: pim-ssh totp enrol",
+	return "", cli.Invalid("check the clocks on your phone and this machine, then run: pim-ssh account totp enrol",
 		"too many wrong codes: nothing was enrolled")
 }
 
 func statusCommand(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "status",
-		Short: "show whether you have enrolled an app, and whether brokers can check its codes",
-		Args:  cli.NoArgs("pim-ssh totp status"),
+		Short: "show whether you are enrolled and brokers can verify your codes",
+		Args:  cli.NoArgs("pim-ssh account totp status"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := env.Connect(cmd.Context())
 			if err != nil {
@@ -168,15 +170,17 @@ func statusCommand(env *cli.Env) *cobra.Command {
 func resetCommand(env *cli.Env) *cobra.Command {
 	var why string
 	cmd := &cobra.Command{
-		Use:   "reset PERSON",
-		Short: "delete a person's secret, so that they can enrol again (operators)",
-		Long: "For somebody who lost both phone and recovery codes, or whose codes are locked. Check first that the\n" +
-			"request comes from that person. Until they enrol again, they can do nothing that needs a code.",
-		Args: cli.OneArg("PERSON", "pim-ssh totp reset PERSON --why \"…\""),
+		Use:   "reset USER",
+		Short: "delete a user's TOTP secret so they can enrol again (operators)",
+		Long: "Deletes a user's TOTP secret. Use this when a user has lost both their phone and their recovery\n" +
+			"codes, or is locked out after too many wrong codes. Only operators can run this command.\n\n" +
+			"First make sure that the request really comes from that user. Until they enrol again, they cannot\n" +
+			"do anything that requires a TOTP code.",
+		Args: cli.OneArg("USER", "pim-ssh account totp reset USER --why \"…\""),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if why == "" {
-				return cli.Usage(fmt.Sprintf("pim-ssh totp reset %s --why \"…\"", args[0]),
-					"say why: it stays in the record")
+				return cli.Usage(fmt.Sprintf("pim-ssh account totp reset %s --why \"…\"", args[0]),
+					"a reason is required; it is saved in the audit log")
 			}
 			c, err := env.Connect(cmd.Context())
 			if err != nil {
@@ -185,14 +189,14 @@ func resetCommand(env *cli.Env) *cobra.Command {
 			return reset(cmd.Context(), c, statement.Person(args[0]), why)
 		},
 	}
-	cmd.Flags().StringVar(&why, "why", "", "a reason, in a `TEXT` that stays in the record")
+	cmd.Flags().StringVar(&why, "why", "", "the reason, as `TEXT` that is saved in the audit log")
 	return cmd
 }
 
 func reset(ctx context.Context, c *cli.Connection, of statement.Person, why string) error {
 	doc := c.Policy()
 	if _, known := doc.People[of]; !known {
-		return cli.Missing("pim-ssh policy show", "the policy lists no person %s%s", of,
+		return cli.Missing("pim-ssh policy show", "no such user: %s%s", of,
 			cli.DidYouMean(string(of), cli.Strings(slices.Sorted(maps.Keys(doc.People)))))
 	}
 	if !doc.Operator(c.Person()) {
@@ -209,7 +213,7 @@ func reset(ctx context.Context, c *cli.Connection, of statement.Person, why stri
 	if c.JSON() {
 		return c.Term.JSON(filedJSON{Index: answer.Index})
 	}
-	c.Term.Info("%s has no second factor now, and can enrol a new one: pim-ssh totp enrol", of)
+	c.Term.Info("deleted the TOTP secret of %s, who can now enrol again with: pim-ssh account totp enrol", of)
 	return nil
 }
 
@@ -222,14 +226,15 @@ type filedJSON struct {
 func askOldCode(ctx context.Context, c *cli.Connection, typed string) (string, error) {
 	factor, err := readFactor(ctx, c)
 	if err == nil && noBrokerReads(c, factor) {
-		return "", cli.Denied(unreadableHint(c, factor), "no broker can check a code from your old secret")
+		return "", cli.Denied(unreadableHint(c, factor), "no broker can verify codes from your old TOTP secret")
 	}
 	if err != nil || typed != "" || !factor.Enrolled {
 		return typed, err
 	}
-	answer, err := c.Term.Ask(ctx, "you have enrolled before: a code from your old secret, or a recovery code")
+	answer, err := c.Term.Ask(ctx, "you are already enrolled; enter a code from your old TOTP secret, or a recovery code")
 	if errors.Is(err, term.ErrNoInput) {
-		return "", cli.Usage("pim-ssh totp enrol --code CODE, on a terminal", "you have enrolled before, and %v", err)
+		return "", cli.Usage("pim-ssh account totp enrol --code CODE, in a terminal", "you are already enrolled, so a code "+
+			"from your old secret is required, and %v", err)
 	}
 	return plainCode(answer), err
 }
@@ -268,7 +273,7 @@ func showStatus(ctx context.Context, c *cli.Connection) error {
 	}
 	c.Term.Result("%s", StatusText(factor, c.Clock()))
 	if !factor.Enrolled {
-		c.Term.Info("enrol with: pim-ssh totp enrol")
+		c.Term.Info("enrol with: pim-ssh account totp enrol")
 	}
 	if len(factor.UnreadableBy) > 0 {
 		c.Term.Info("%s", unreadableHint(c, factor))
@@ -283,11 +288,13 @@ func noBrokerReads(c *cli.Connection, factor *StatusJSON) bool {
 
 // unreadableHint says what to do about a seed that is not sealed to every broker.
 func unreadableHint(c *cli.Connection, factor *StatusJSON) string {
-	reset := "pim-ssh totp reset " + string(c.Person()) + " --why TEXT; then you: pim-ssh totp enrol"
+	reset := "pim-ssh account totp reset " + string(c.Person()) + " --why TEXT; then enrol again: pim-ssh account totp enrol"
 	if noBrokerReads(c, factor) {
-		return "every broker has a new key since you enrolled; an operator gives one of them an old key (CHANGING BROKERS in pim-brokerd(8)), or types: " + reset
+		return "every broker's key has changed since you enrolled; ask an operator to restore an old key on one " +
+			"broker (see CHANGING BROKERS in pim-brokerd(8)), or to run: " + reset
 	}
-	return "brokers share your secret within a minute; if this persists, an operator checks that all brokers run and that pim-ssh cluster rules is 6 or more, or types: " + reset
+	return "wait a minute for the brokers to share your secret; if this persists, ask an operator to check that all " +
+		"brokers are running and that pim-ssh cluster rules shows 6 or later, or to run: " + reset
 }
 
 // StatusText says whether a person has enrolled codes, and whether those are locked.
@@ -296,9 +303,9 @@ func StatusText(factor *StatusJSON, now statement.Time) string {
 	case !factor.Enrolled:
 		return "not enrolled"
 	case len(factor.UnreadableBy) > 0:
-		return "enrolled, but " + cli.List(factor.UnreadableBy) + " cannot check your codes"
+		return "enrolled, but " + cli.List(factor.UnreadableBy) + " cannot verify your codes"
 	case factor.LockedUntil > now:
-		return "enrolled, and locked until " + cli.Time(factor.LockedUntil, now) + ": too many were wrong"
+		return "enrolled, but locked until " + cli.Time(factor.LockedUntil, now) + " after too many wrong codes"
 	}
 	return "enrolled"
 }

@@ -42,7 +42,7 @@ func readAccess(ctx context.Context, c *cli.Connection, _ url.Values) (content, 
 	for _, view := range grants {
 		switch r, err := c.VerifyGrantView(ctx, view); {
 		case err != nil:
-			c.Term.Warn("left out: %s", err)
+			c.Term.Warn("not shown: %s", err)
 			p.Whole = false
 		case !requests.IsOpen(r, now):
 		case c.Owns(r):
@@ -52,7 +52,7 @@ func readAccess(ctx context.Context, c *cli.Connection, _ url.Values) (content, 
 		}
 	}
 	hosts.WarnOfEntries(c, hosts.EntriesOrWarn(ctx, c))
-	return content{"Access right now", "access", p}, nil
+	return content{"Current access", "access", p}, nil
 }
 
 func accessRow(c *cli.Connection, r client.Request) requestRow {
@@ -60,7 +60,7 @@ func accessRow(c *cli.Connection, r client.Request) requestRow {
 	row.End = requests.HowToEnd(c, r)
 	switch {
 	case r.Grant == nil:
-		row.When = "waits for " + requests.NeedsText(r.Needs)
+		row.When = "waiting for " + requests.NeedsText(r.Needs)
 		return row
 	case r.Grant.Phase(now) == broker.PhaseWaiting:
 		row.When = "starts in " + span(r.Grant.From.Sub(now))
@@ -68,7 +68,7 @@ func accessRow(c *cli.Connection, r client.Request) requestRow {
 		row.When = span(r.Grant.Until.Sub(now)) + " left"
 	}
 	if r.Grant.RaisesAlarm(r.Under) {
-		row.Notes = append(row.Notes, "nobody approved it")
+		row.Notes = append(row.Notes, "granted without approval")
 	}
 	return row
 }

@@ -88,7 +88,7 @@ func (all *actions) get(id string) (action, bool) {
 // to the action's page.
 func (s *server) post(ctx context.Context, w http.ResponseWriter, r *http.Request, f form) {
 	if err := r.ParseForm(); err != nil {
-		s.refuse(w, http.StatusBadRequest, fmt.Sprintf("cannot read the form, which may have %d bytes: %v", maxForm, err))
+		s.refuse(w, http.StatusBadRequest, fmt.Sprintf("cannot read the form (the limit is %d bytes): %v", maxForm, err))
 		return
 	}
 	fields, back := r.PostForm, backTo(f, r.PostForm)
@@ -130,7 +130,7 @@ func (s *server) act(ctx context.Context, id int, f form, fields url.Values, set
 	env := s.env.With(term.New(io.Discard, io.MultiWriter(&said, s.env.Stderr), term.Options{NoInput: s.env.NoInput}))
 	next, err := func() (link, error) {
 		if err := statement.CheckText(fields.Get("why"), statement.MaxReason); err != nil {
-			return link{}, cli.Usage("", "the reason: %v", err)
+			return link{}, cli.Usage("", "invalid reason: %v", err)
 		}
 		c, err := env.Connect(ctx)
 		if err != nil {
@@ -172,13 +172,14 @@ func (s *server) consent(ctx context.Context, card term.Card, question string, t
 	agreed, err := s.env.Term.Confirm(ctx, card, question)
 	switch {
 	case errors.Is(err, term.ErrNoInput):
-		return cli.Denied("start pim-ssh web in a terminal, without --no-input", "nothing was signed: %v", err)
+		return cli.Denied("run pim-ssh web in a terminal, without --no-input", "nothing was signed: %v", err)
 	case err != nil:
 		return err
 	case !agreed:
-		return cli.Denied("", "nothing was signed: the answer in the terminal was no")
+		return cli.Denied("", "nothing was signed: you answered no in the terminal")
 	case s.env.Clock().Sub(asked).Std() > answerWithin:
-		return broker.Refusef(broker.Expired, "", "nothing was signed: the yes came more than %s after the question",
+		return broker.Refusef(broker.Expired, "", "nothing was signed: the prompt expired because it was not "+
+			"answered within %s",
 			cli.Duration(statement.Seconds(answerWithin.Seconds())))
 	}
 	return nil
@@ -188,13 +189,13 @@ func (s *server) consent(ctx context.Context, card term.Card, question string, t
 func (s *server) showAction(w http.ResponseWriter, r *http.Request) {
 	a, known := s.actions.get(r.URL.Query().Get("n"))
 	if !known {
-		s.refuse(w, http.StatusNotFound, "this step is too old to show")
+		s.refuse(w, http.StatusNotFound, "The result of this action is no longer available.")
 		return
 	}
-	p := s.page("Waiting for you", "")
+	p := s.page("Waiting for confirmation", "")
 	switch {
 	case a.Problem != nil:
-		p.Title = "Not done"
+		p.Title = "Not completed"
 	case a.Done:
 		p.Title = "Done"
 	}
@@ -202,14 +203,14 @@ func (s *server) showAction(w http.ResponseWriter, r *http.Request) {
 	if err != nil {
 		p.Problem = problemOf(err)
 	}
-	p.Body, p.Scripts, p.Status = body, []string{"live.js"}, "The terminal of pim-ssh web shows the same."
+	p.Body, p.Scripts, p.Status = body, []string{"live.js"}, "The terminal running pim-ssh web shows the same information."
 	layout.Write(w, http.StatusOK, p)
 }
 
 // formProblem returns why the form that led back to a view was not taken, or nil.
 func (s *server) formProblem(query url.Values) *layout.Problem {
 	if a, known := s.actions.get(query.Get("busy")); known && !a.Done {
-		return &layout.Problem{Text: "Nothing was sent: first answer the question that waits in the terminal. " + a.Question}
+		return &layout.Problem{Text: "Nothing was sent. First answer the prompt that is waiting in the terminal: " + a.Question}
 	}
 	a, _ := s.actions.get(query.Get("failed"))
 	if a.Problem == nil {
@@ -219,7 +220,7 @@ func (s *server) formProblem(query url.Values) *layout.Problem {
 }
 
 func (s *server) refuse(w http.ResponseWriter, status int, text string) {
-	p := s.page("Not done", "")
+	p := s.page("Not completed", "")
 	p.Problem = &layout.Problem{Text: text}
 	layout.Write(w, status, p)
 }
@@ -227,7 +228,7 @@ func (s *server) refuse(w http.ResponseWriter, status int, text string) {
 // withReason adds to every card the reason that is signed with it.
 func withReason(consent cli.Consent, reason string) cli.Consent {
 	return func(ctx context.Context, card term.Card, question string) error {
-		return consent(ctx, card.With([]term.Field{{Label: "you say", Lines: cli.NonEmpty(reason), Quoted: true}}), question)
+		return consent(ctx, card.With([]term.Field{{Label: "your reason", Lines: cli.NonEmpty(reason), Quoted: true}}), question)
 	}
 }
 

@@ -19,7 +19,7 @@ func notForAlerts(c *cli.Connection) string {
 	if doc := c.Policy(); doc.Operator(c.Person()) || doc.Auditor(c.Person()) {
 		return ""
 	}
-	return "Alerts are for operators and auditors, and you are neither."
+	return "Only operators and auditors can view alerts."
 }
 
 type alertRow struct {
@@ -56,7 +56,7 @@ func readAlerts(ctx context.Context, c *cli.Connection, query url.Values) (conte
 func acknowledge(ctx context.Context, c *cli.Connection, fields url.Values, consent cli.Consent) (link, error) {
 	why := strings.TrimSpace(fields.Get("why"))
 	if why == "" || len(fields["alert"]) == 0 {
-		return link{}, cli.Usage("", "tick the alerts that you have looked into, and say what you found")
+		return link{}, cli.Usage("", "select the alerts that you have investigated, and describe what you found")
 	}
 	open, err := openAlerts(ctx, c)
 	if err != nil {
@@ -72,7 +72,7 @@ func acknowledge(ctx context.Context, c *cli.Connection, fields url.Values, cons
 		}
 	}
 	if len(ids) == 0 {
-		return link{}, cli.Missing("", "none of these alerts is open and about somebody else")
+		return link{}, cli.Missing("", "nothing to acknowledge: the selected alerts are no longer open, or are about you")
 	}
 	count := cli.Count(len(ids), "alert")
 	if err := withReason(consent, why)(ctx, card, "acknowledge "+count+"?"); err != nil {
@@ -82,5 +82,5 @@ func acknowledge(ctx context.Context, c *cli.Connection, fields url.Values, cons
 		return link{}, err
 	}
 	c.Term.Info("acknowledged %s", count)
-	return link{"Back to the alerts", "alerts"}, nil
+	return link{"Back to Alerts", "alerts"}, nil
 }

@@ -30,7 +30,7 @@ func notAsker(c *cli.Connection) string {
 	if len(eligibleRoles(c)) > 0 {
 		return ""
 	}
-	return "The policy lets you ask for no role. A steward can change that."
+	return "You are not eligible for any role. Ask a steward to add you to one in the policy."
 }
 
 // roleOffer is a role that the person may ask for.
@@ -44,7 +44,7 @@ type roleOffer struct {
 
 func newRoleOffer(c *cli.Connection, name statement.RoleName, enrolled map[statement.HostName]client.Host) roleOffer {
 	role := c.Policy().Roles[name]
-	offer := roleOffer{Name: name, Role: role, Reached: requests.Reached(role, enrolled), Hosts: "none is enrolled",
+	offer := roleOffer{Name: name, Role: role, Reached: requests.Reached(role, enrolled), Hosts: "none enrolled",
 		Longest: cli.Duration(role.Longest), Approvals: requests.ShortApprovals(c.Policy(), name, c.Person()),
 		Gives: cli.RoleGives(role)}
 	if len(offer.Reached) > 0 {
@@ -77,7 +77,7 @@ func readAsk(ctx context.Context, c *cli.Connection, query url.Values) (content,
 		for _, name := range eligibleRoles(c) {
 			offers = append(offers, newRoleOffer(c, name, enrolled))
 		}
-		return content{"Ask for a role", "roles", offers}, nil
+		return content{"Request a role", "roles", offers}, nil
 	}
 	if err := requests.CheckEligible(c, name); err != nil {
 		return content{}, err
@@ -97,16 +97,16 @@ func readAsk(ctx context.Context, c *cli.Connection, query url.Values) (content,
 			p.Ticks[host] = len(p.Reached) == 1 || slices.Contains(query["hosts"], string(host))
 		}
 	}
-	return content{"Ask for " + string(name), "ask", p}, nil
+	return content{"Request " + string(name), "ask", p}, nil
 }
 
 func (s *server) ask(ctx context.Context, c *cli.Connection, fields url.Values, consent cli.Consent) (link, error) {
 	hosts := hostWords(fields)
 	if len(hosts) == 0 {
-		return link{}, cli.Usage("", "say on which hosts you need the role")
+		return link{}, cli.Usage("", "specify the hosts on which you need the role")
 	}
 	if err := statement.CheckText(fields.Get("ticket"), statement.MaxTicket); err != nil {
-		return link{}, cli.Usage("", "the ticket: %v", err)
+		return link{}, cli.Usage("", "invalid ticket: %v", err)
 	}
 	typed := func(name string) string { return strings.TrimSpace(fields.Get(name)) }
 	r, err := requests.Ask(ctx, c, requests.Wish{Subject: typed("role") + "@" + strings.Join(hosts, ","),
@@ -118,7 +118,7 @@ func (s *server) ask(ctx context.Context, c *cli.Connection, fields url.Values, 
 	case s.asked <- struct{}{}:
 	default:
 	}
-	return link{"Follow the request", "request?id=" + string(r.ID())}, nil
+	return link{"View the request", "request?id=" + string(r.ID())}, nil
 }
 
 // collectEvery is how often brokers are asked while a request of the person's waits.
@@ -179,7 +179,7 @@ func collectCertificate(ctx context.Context, c *cli.Connection, r client.Request
 	}
 	key, _ := statement.KeyOfPublic(private.Public())
 	if key.Type() != c.Policy().GrantKeyType().Algorithm() || !slices.Contains(r.Grant.Keys, key) {
-		c.Term.Warn("a certificate needs another key, and that takes your signature: pim-ssh cert %s", cli.ShortID(r.GrantID()))
+		c.Term.Warn("the certificate requires a new key, which you must sign for; run: pim-ssh access cert %s", cli.ShortID(r.GrantID()))
 		return false
 	}
 	requests.CollectIfReady(ctx, c, r)

@@ -28,16 +28,17 @@ func Command(env *cli.Env) *cobra.Command {
 	var identityFiles []string
 	cmd := &cobra.Command{
 		Use:   "web",
-		Short: "open your inbox, access, hosts and alerts in a browser",
-		Long: "Serves pages on 127.0.0.1 until Ctrl-C, prints their address and opens it in your browser. The address\n" +
-			"is a secret. The pages verify what they show as the commands do. Before anything is signed, this\n" +
-			"terminal shows it, and waits for your yes or for a touch of your security key.",
+		Short: "view requests, grants, hosts and alerts in your browser",
+		Long: "Starts a web server on 127.0.0.1, prints its URL and opens it in your browser. Press Ctrl-C to\n" +
+			"stop it. The URL contains a secret, so do not share it.\n\n" +
+			"The pages verify what they show in the same way as the commands. Before anything is signed,\n" +
+			"this terminal shows it and waits for you to confirm or to touch your security key.",
 		Args: cli.NoArgs("pim-ssh web"),
 		RunE: func(cmd *cobra.Command, _ []string) error { return run(cmd.Context(), env, noBrowser, identityFiles) },
 	}
-	cmd.Flags().BoolVar(&noBrowser, "no-browser", false, "only print the address")
+	cmd.Flags().BoolVar(&noBrowser, "no-browser", false, "print the URL without opening a browser")
 	cmd.Flags().StringArrayVarP(&identityFiles, "identity", "i", nil,
-		"a `FILE` with a recipient's secret key of age, to play recordings; may be repeated")
+		"decrypt session recordings with the age private key in `FILE` (repeatable)")
 	audit.AddArchiveFlag(cmd, env)
 	return cmd
 }
@@ -49,7 +50,7 @@ func run(ctx context.Context, env *cli.Env, noBrowser bool, identityFiles []stri
 	}
 	listener, err := net.Listen("tcp4", "127.0.0.1:0")
 	if err != nil {
-		return fmt.Errorf("listening on 127.0.0.1: %w", err)
+		return fmt.Errorf("cannot listen on 127.0.0.1: %w", err)
 	}
 	defer listener.Close()
 	s, err := newServer(ctx, env, listener.Addr().(*net.TCPAddr).AddrPort(), rand.Text())
@@ -64,11 +65,11 @@ func run(ctx context.Context, env *cli.Env, noBrowser bool, identityFiles []stri
 	} else {
 		env.Term.Result("%s", s.address())
 	}
-	env.Term.Info("keep this address to yourself, and this terminal open: it asks before anything is signed. Ctrl-C stops")
+	env.Term.Info("do not share this URL. Keep this terminal open to confirm anything that you sign. Press Ctrl-C to stop")
 	if !noBrowser {
 		remove, err := openBrowser(env, s.address())
 		if err != nil {
-			env.Term.Warn("%s; open the address yourself", err)
+			env.Term.Warn("%s; open the URL yourself", err)
 		} else {
 			defer remove()
 		}
@@ -92,7 +93,7 @@ func openBrowser(env *cli.Env, address string) (remove func(), err error) {
 	file := url.URL{Scheme: "file", Path: "/" + strings.TrimPrefix(filepath.ToSlash(path), "/")}
 	if !login.OpenBrowser(env, file.String()) {
 		remove()
-		return nil, errors.New("there is no browser here")
+		return nil, errors.New("no browser found")
 	}
 	return remove, nil
 }

@@ -102,7 +102,8 @@ func (l *connection) renew(ctx context.Context) error {
 	}
 	select {
 	case <-ctx.Done():
-		return broker.Refusef(broker.Unavailable, "", "the terminal of pim-ssh web may wait for your passphrase or a touch")
+		return broker.Refusef(broker.Unavailable, "", "pim-ssh web may be waiting in its terminal for your "+
+			"passphrase or a touch of your security key")
 	case err := <-l.renewing:
 		l.renewing, l.renewed = nil, l.env.Now()
 		if err == nil && l.c != nil {

@@ -1,8 +1,9 @@
-// Package web is pim-ssh web: the person's own program serves pages on loopback. They show what the commands show,
-// verified by the same code, and they sign with the person's own key.
+// Package web implements pim-ssh web, a web UI that the user's own client serves on the loopback interface. The pages
+// show the same data as the commands, verify it with the same code, and sign with the user's own key. Nothing is ever
+// signed until the user has confirmed it outside the browser.
 //
-// guard.go keeps other sites and accounts out. view.go draws a view; views.go lists them. action.go runs what a form
-// asks for, and signs nothing before the person has agreed outside the browser.
+// Read guard.go first: it keeps other sites and local accounts out. view.go renders a view, views.go lists the views,
+// and action.go runs what a form submits.
 //
-// All pages lie side by side under one secret path, so every link is relative: "request?id=r-…".
+// All pages are directly under one secret path, so every link is relative: "request?id=r-…".
 package web

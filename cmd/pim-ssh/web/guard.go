@@ -22,9 +22,9 @@ func (s *server) guard(next http.Handler) http.Handler {
 		secret, _, under := strings.Cut(strings.TrimPrefix(r.URL.Path, "/"), "/")
 		switch {
 		case r.Host != s.at.String(): // a foreign name that resolves to 127.0.0.1
-			http.Error(w, "Open the address that pim-ssh web printed, with 127.0.0.1.", http.StatusMisdirectedRequest)
+			http.Error(w, "Open the URL that pim-ssh web printed, using 127.0.0.1 as the host.", http.StatusMisdirectedRequest)
 		case subtle.ConstantTimeCompare([]byte(secret), []byte(s.secret)) != 1 || !under:
-			http.Error(w, "Open the whole address that pim-ssh web printed. It is new at each start.", http.StatusForbidden)
+			http.Error(w, "Open the full URL that pim-ssh web printed. It changes every time pim-ssh web starts.", http.StatusForbidden)
 		default:
 			next.ServeHTTP(w, r)
 		}

@@ -29,7 +29,7 @@ func notApprover(c *cli.Connection) string {
 	if approves(c) || c.Policy().Steward(c.Person()) {
 		return ""
 	}
-	return "You approve no role, so nothing waits for you. Your own requests are under Access."
+	return "You are not an approver for any role, so you have no inbox. Your own requests are on the Access tab."
 }
 
 // requestRow is a request or a grant in a list.

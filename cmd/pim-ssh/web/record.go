@@ -39,7 +39,7 @@ func newAuditViews(env *cli.Env, k *keyboard) *auditViews {
 
 func (a *auditViews) views() []view {
 	all := []view{
-		{path: "record", tab: "Record", read: readRecord, reader: a.reader},
+		{path: "record", tab: "Audit log", read: readRecord, reader: a.reader},
 		{path: "record-grant", under: "record", read: readRecordedGrant, reader: a.reader},
 		{path: "recordings", under: "record", read: a.readRecordings, reader: a.player, scripts: []string{"playback.js"}},
 	}
@@ -53,7 +53,7 @@ func unlessAuditor(c *cli.Connection) string {
 	if c.Policy().Auditor(c.Person()) {
 		return ""
 	}
-	return "Only auditors read the record. pim-ssh policy show names them."
+	return "Only auditors can read the audit log. To see who they are, run pim-ssh policy show."
 }
 
 func (a *auditViews) routes(mux *http.ServeMux) { mux.HandleFunc("GET /record.csv", a.saveGrants) }
@@ -161,7 +161,7 @@ func readRecord(ctx context.Context, c *cli.Connection, query url.Values) (conte
 	s, found, err := p.Filter.find(ctx, c)
 	if kind := broker.KindOf(err); kind == broker.Invalid || kind == broker.Missing {
 		p.Problem = problemOf(err)
-		return content{"Record", "record", p}, nil
+		return content{"Audit log", "record", p}, nil
 	}
 	if err != nil {
 		return content{}, err
@@ -173,7 +173,7 @@ func readRecord(ctx context.Context, c *cli.Connection, query url.Values) (conte
 	}
 	p.Pager = newPager("record", p.Filter.query(), skip, len(p.Rows), grantsPerPage, len(found))
 	p.CSV, p.Broker, p.Events = "record.csv?"+p.Filter.query().Encode(), s.Signed.Broker, s.Signed.Size
-	return content{"Record", "record", p}, nil
+	return content{"Audit log", "record", p}, nil
 }
 
 // saveGrants sends what pim-ssh audit grants --format csv prints.

@@ -42,7 +42,7 @@ type anchored struct {
 func openAccess(ctx context.Context, c *cli.Connection, query url.Values) (*audit.Selection, error) {
 	s := &audit.Selection{Question: summary.Question{ID: query.Get("id")}}
 	if s.ID == "" {
-		return nil, cli.Missing("", "this address names no grant")
+		return nil, cli.Missing("", "the URL does not specify a grant")
 	}
 	return s, s.OpenWith(ctx, c)
 }
@@ -83,7 +83,7 @@ func readRecordedGrant(ctx context.Context, c *cli.Connection, query url.Values)
 	p.Card = p.card(p.approvals(ctx, c, dossier))
 	title := "Grant "
 	if p.Kind != summary.ByGrant {
-		title = "Entry "
+		title = "Session "
 	}
 	return content{title + p.Short, "record-grant", p}, err
 }
@@ -107,21 +107,21 @@ func (p *recordedGrantPage) approvals(ctx context.Context, c *cli.Connection, d 
 	case err != nil:
 		p.Unverified = err.Error()
 	case r.Grant == nil:
-		p.Unverified = "they prove no grant"
+		p.Unverified = "they do not prove a valid grant"
 	case string(r.Grant.ID) != p.ID || r.Grant.Person != p.Person || r.Grant.Role != p.Role:
-		p.Unverified = "they prove another grant"
+		p.Unverified = "they belong to a different grant"
 	}
 	if p.Unverified != "" {
-		return []term.Field{{Label: "brokers", Lines: []string{"say that it was approved by " + cmp.Or(p.ApprovedBy, "nobody")}}}
+		return []term.Field{{Label: "brokers", Lines: []string{"report (unverified) that it was approved by " + cmp.Or(p.ApprovedBy, "nobody")}}}
 	}
 	for _, d := range r.Decisions {
 		if d.Counts && d.Verdict == statement.Approve {
 			fields = append(fields, term.Field{Label: "approved", Lines: []string{string(d.Person) + ", " + d.Created.String(),
-				"signature holds: " + cli.Fingerprint(d.Signer.Key)}}, term.Field{Lines: cli.NonEmpty(d.Reason), Quoted: true})
+				"signature verified: " + cli.Fingerprint(d.Signer.Key)}}, term.Field{Lines: cli.NonEmpty(d.Reason), Quoted: true})
 		}
 	}
 	if len(fields) == 0 {
-		return []term.Field{{Label: "approved", Lines: []string{"by nobody: the policy asked for no approval"}}}
+		return []term.Field{{Label: "approved", Lines: []string{"no approval was required by the policy"}}}
 	}
 	return fields
 }

@@ -68,7 +68,7 @@ func readRequest(ctx context.Context, c *cli.Connection, query url.Values) (cont
 		collectCertificate(ctx, c, r)
 		p.Logins = requests.Logins(ctx, c, r)
 	case r.State(c.Clock()) == api.Pending:
-		p.Earlier = term.Card{Title: "Under this role before", Fields: earlier.Fields(c.Earlier(ctx, r))}
+		p.Earlier = term.Card{Title: "Previous use of this role", Fields: earlier.Fields(c.Earlier(ctx, r))}
 		err := requests.CheckMayDecide(c, r)
 		if p.Decide = err == nil; err != nil {
 			p.Cannot = err.Error()
@@ -85,7 +85,7 @@ func findShown(ctx context.Context, c *cli.Connection, fields url.Values) (clien
 	r, err := c.Find(ctx, fields.Get("id"))
 	if err == nil && fields.Get("shown") != shownAs(c, r) {
 		err = broker.Refusef(broker.Conflict, "",
-			"nothing was signed: the request or the policy is not the one that the page showed; read it again")
+			"nothing was signed: the request or the policy changed after the page was loaded; review the request again")
 	}
 	return r, err
 }
@@ -104,7 +104,7 @@ func decide(ctx context.Context, c *cli.Connection, fields url.Values, consent c
 	default:
 		return link{}, cli.Usage("", "choose Approve or Deny")
 	}
-	return link{"Back to the inbox", "inbox"}, requests.Decide(ctx, c, r, choice, withReason(consent, choice.Reason))
+	return link{"Back to Inbox", "inbox"}, requests.Decide(ctx, c, r, choice, withReason(consent, choice.Reason))
 }
 
 // hostWords returns the hosts or labels of a form: ticked, or typed with commas or blanks between them.

@@ -17,7 +17,7 @@ func notReviewer(c *cli.Connection) string {
 	if doc := c.Policy(); approves(c) || doc.Auditor(c.Person()) || doc.Operator(c.Person()) {
 		return ""
 	}
-	return "Reviews are for approvers, operators and auditors, and you are none of them."
+	return "Only approvers, operators and auditors can view reviews."
 }
 
 func readReviews(ctx context.Context, c *cli.Connection, _ url.Values) (content, error) {
@@ -53,7 +53,7 @@ func findReviewed(ctx context.Context, c *cli.Connection, id string) (reviewed, 
 			return reviewed{e.Card(c.Clock()), e.Sum().String(), func(why string) error { return e.Review(ctx, c, why, "") }}, nil
 		}
 	}
-	return reviewed{}, cli.Missing("", "this waits for no review of yours; somebody may have closed it")
+	return reviewed{}, cli.Missing("", "this is not waiting for your review; another reviewer may have closed it")
 }
 
 func readReview(ctx context.Context, c *cli.Connection, query url.Values) (content, error) {
@@ -68,17 +68,18 @@ func readReview(ctx context.Context, c *cli.Connection, query url.Values) (conte
 func review(ctx context.Context, c *cli.Connection, fields url.Values, consent cli.Consent) (link, error) {
 	why := strings.TrimSpace(fields.Get("why"))
 	if why == "" {
-		return link{}, cli.Usage("", "say what you found: it stays in the record")
+		return link{}, cli.Usage("", "describe what you found; it is saved in the audit log")
 	}
 	found, err := findReviewed(ctx, c, fields.Get("id"))
 	if err != nil {
 		return link{}, err
 	}
 	if fields.Get("shown") != found.shown {
-		return link{}, broker.Refusef(broker.Conflict, "", "nothing was signed: these are not the entries that the page showed; read it again")
+		return link{}, broker.Refusef(broker.Conflict, "", "nothing was signed: the sessions under review changed "+
+			"after the page was loaded; review them again")
 	}
 	if err := withReason(consent, why)(ctx, found.card, "close this review?"); err != nil {
 		return link{}, err
 	}
-	return link{"Back to the reviews", "reviews"}, found.sign(why)
+	return link{"Back to Reviews", "reviews"}, found.sign(why)
 }

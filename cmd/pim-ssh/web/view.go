@@ -84,7 +84,7 @@ func (s *server) show(w http.ResponseWriter, r *http.Request, v view) {
 	if timeout == 0 {
 		ctx, timeout = context.WithoutCancel(ctx), readTimeout
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, timeout, broker.Refusef(broker.Unavailable, "", "no answer within %s", timeout))
+	ctx, cancel := context.WithTimeoutCause(ctx, timeout, broker.Refusef(broker.Unavailable, "", "no response within %s", timeout))
 	defer cancel()
 	var shown content
 	var body template.HTML
@@ -92,18 +92,18 @@ func (s *server) show(w http.ResponseWriter, r *http.Request, v view) {
 	notes, err := cmp.Or(v.reader, s.reader).use(ctx, func(c *cli.Connection) (err error) {
 		s.setFrame(c)
 		if sentence := v.refuses(c); sentence != "" {
-			shown, status = content{cmp.Or(v.tab, "Not for you"), "sentence", sentence}, http.StatusForbidden
+			shown, status = content{cmp.Or(v.tab, "Access denied"), "sentence", sentence}, http.StatusForbidden
 		} else if shown, err = v.read(ctx, c, r.URL.Query()); err != nil {
 			return err
 		}
 		body, err = layout.Render(templates, shown.template, shown.data)
 		return err
 	})
-	p := s.page(cmp.Or(shown.title, v.tab, "Cannot show this"), cmp.Or(v.under, v.path))
+	p := s.page(cmp.Or(shown.title, v.tab, "Cannot show this page"), cmp.Or(v.under, v.path))
 	p.Body, p.Notes, p.Styles, p.Scripts = body, someOf(notes), v.styles, v.scripts
-	p.Status = "Read at " + s.env.Now().UTC().Format("15:04:05") + " UTC."
+	p.Status = "Updated at " + s.env.Now().UTC().Format("15:04:05") + " UTC."
 	if p.Problem = s.formProblem(r.URL.Query()); err != nil {
-		status, p.Problem, p.Status = statusOf(err), problemOf(err), "Nothing could be read."
+		status, p.Problem, p.Status = statusOf(err), problemOf(err), "Could not load any data."
 	}
 	if !v.still {
 		p.Scripts = append(slices.Clip(p.Scripts), "live.js")

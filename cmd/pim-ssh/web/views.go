@@ -8,7 +8,7 @@ func (s *server) views() []view {
 	return slices.Concat([]view{
 		{path: "inbox", tab: "Inbox", refusal: notApprover, read: readInbox},
 		{path: "access", tab: "Access", read: readAccess},
-		{path: "ask", tab: "Ask", refusal: notAsker, read: readAsk},
+		{path: "ask", tab: "Request", refusal: notAsker, read: readAsk},
 		{path: "reviews", tab: "Reviews", refusal: notReviewer, read: readReviews},
 		{path: "alerts", tab: "Alerts", refusal: notForAlerts, read: readAlerts},
 		{path: "hosts", tab: "Hosts", read: readHosts},

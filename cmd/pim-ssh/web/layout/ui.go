@@ -1,9 +1,9 @@
-// Package layout is what the pages of pim-ssh web and pim-ssh page share: the layout, the style sheet, the headers and the
-// card.
+// Package layout contains what the web UI and the mobile approval server share: the page layout, the style sheet, the
+// HTTP headers and the card. It never reads from a broker. Read ui.go first.
 //
 // Parse templates once with Parse, turn one into a Page's body with Render, and send that with Write. In a template,
-// pass everything that a person, a host or a broker chose through text or brief: html/template keeps it from being
-// markup, and those keep it from hiding or reordering anything. {{template "card" .}} shows a term.Card.
+// pass everything that comes from a user, a host or a broker through text or brief: html/template escapes markup, and
+// those two stop it from hiding or reordering other text. {{template "card" .}} shows a term.Card.
 package layout
 
 import (
@@ -40,7 +40,7 @@ func Parse(files fs.FS, patterns ...string) *template.Template {
 func Render(t *template.Template, name string, data any) (template.HTML, error) {
 	var b strings.Builder
 	if err := t.ExecuteTemplate(&b, name, data); err != nil {
-		return "", fmt.Errorf("drawing the page: %w", err)
+		return "", fmt.Errorf("cannot render the page: %w", err)
 	}
 	return template.HTML(b.String()), nil
 }

@@ -92,7 +92,7 @@
     say("", "");
   }
 
-  const show = Object.assign(document.createElement("a"), { href: "", textContent: "Show it now" });
+  const show = Object.assign(document.createElement("a"), { href: "", textContent: "Show changes" });
   show.addEventListener("click", (event) => {
     event.preventDefault();
     apply(true);
@@ -102,7 +102,7 @@
   function hold() {
     for (const e of main.querySelectorAll("tr[id], form[id]")) e.classList.toggle("gone", !waiting.getElementById(e.id));
     if (!show.isConnected) read.after(" ", show);
-    say("held", "This has changed.");
+    say("held", "This page has changed.");
   }
 
   async function fetchPage() {
@@ -111,7 +111,7 @@
       answer = await fetch(location.href, { signal: AbortSignal.timeout(45000) });
       text = await answer.text();
     } catch {
-      throw new Error("pim-ssh web does not answer; look at its terminal");
+      throw new Error("pim-ssh web is not responding; check its terminal");
     }
     const fresh = new DOMParser().parseFromString(text, "text/html");
     const problem = fresh.querySelector("#problem p");
@@ -125,7 +125,7 @@
     reading = true;
     clearTimeout(timer);
     const begun = performance.now();
-    const late = setTimeout(() => say("stale", "Not current: still waiting for an answer."), 5000);
+    const late = setTimeout(() => say("stale", "Out of date: still waiting for a response."), 5000);
     let pause = 2000;
     try {
       waiting = await fetchPage();
@@ -136,7 +136,7 @@
     } catch (error) {
       waiting = null;
       show.remove();
-      say("stale", `Not current: ${error.message}.`);
+      say("stale", `Out of date: ${error.message}.`);
     }
     clearTimeout(late);
     reading = false;
