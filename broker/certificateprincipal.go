@@ -24,7 +24,7 @@ func ParsePrincipal(s string) (Stem, error) { return cutID(s, unitPrefix) }
 func ParseUnit(s string) (Stem, error) {
 	principal, ok := strings.CutSuffix(s, unitSuffix)
 	if !ok {
-		return "", fmt.Errorf("unit %.60q: want %s<stem>%s", s, unitPrefix, unitSuffix)
+		return "", fmt.Errorf("unit %.60q: expected %s<stem>%s", s, unitPrefix, unitSuffix)
 	}
 	return cutID(principal, unitPrefix)
 }

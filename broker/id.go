@@ -37,7 +37,7 @@ func StemOf(request statement.Hash) Stem {
 // ParseStem reads exactly 26 characters of a–z 2–7.
 func ParseStem(s string) (Stem, error) {
 	if len(s) != stemLength || strings.Trim(s, stemAlphabet) != "" {
-		return "", fmt.Errorf("stem %.40q: want %d of a-z 2-7", s, stemLength)
+		return "", fmt.Errorf("stem %.40q: expected %d characters from a-z and 2-7", s, stemLength)
 	}
 	return Stem(s), nil
 }
@@ -46,7 +46,7 @@ func ParseStem(s string) (Stem, error) {
 func ParseRequestID(s string) (RequestID, error) {
 	stem, err := cutID(s, requestPrefix)
 	if err != nil {
-		return "", fmt.Errorf("request %.40q: want r- and %d of a-z 2-7", s, stemLength)
+		return "", fmt.Errorf("request %.40q: expected r- followed by %d characters from a-z and 2-7", s, stemLength)
 	}
 	return stem.Request(), nil
 }
@@ -55,7 +55,7 @@ func ParseRequestID(s string) (RequestID, error) {
 func ParseGrantID(s string) (GrantID, error) {
 	stem, err := cutID(s, grantPrefix)
 	if err != nil {
-		return "", fmt.Errorf("grant %.40q: want g- and %d of a-z 2-7", s, stemLength)
+		return "", fmt.Errorf("grant %.40q: expected g- followed by %d characters from a-z and 2-7", s, stemLength)
 	}
 	return stem.Grant(), nil
 }
@@ -63,7 +63,7 @@ func ParseGrantID(s string) (GrantID, error) {
 func cutID(s, prefix string) (Stem, error) {
 	stem, ok := strings.CutPrefix(s, prefix)
 	if !ok {
-		return "", fmt.Errorf("id %.40q: want %s<stem>", s, prefix)
+		return "", fmt.Errorf("id %.40q: expected %s<stem>", s, prefix)
 	}
 	return ParseStem(stem)
 }

@@ -35,11 +35,11 @@ type Want struct {
 // comment. Call Check before trusting the result.
 func Parse(line []byte) (*ssh.Certificate, error) {
 	if len(line) > maxLine {
-		return nil, fmt.Errorf("certificate: %d bytes: at most %d", len(line), maxLine)
+		return nil, fmt.Errorf("certificate: %d bytes is over the limit of %d", len(line), maxLine)
 	}
 	name, text, ok := bytes.Cut(bytes.TrimSuffix(line, []byte("\n")), []byte(" "))
 	if !ok {
-		return nil, errors.New("certificate: want type and base64")
+		return nil, errors.New("certificate: expected a type and base64 data")
 	}
 	blob, err := base64.StdEncoding.Strict().DecodeString(string(text))
 	if err != nil {
@@ -70,7 +70,7 @@ func Parse(line []byte) (*ssh.Certificate, error) {
 // its window opens passes the window's start.
 func Check(cert *ssh.Certificate, want Want, now statement.Time) error {
 	if cert == nil || cert.Key == nil || cert.SignatureKey == nil || cert.Signature == nil {
-		return errors.New("certificate: none given")
+		return errors.New("the certificate is missing")
 	}
 	if err := want.checkContents(cert); err != nil {
 		return err
@@ -104,10 +104,10 @@ func (w Want) checkContents(cert *ssh.Certificate) error {
 		return fmt.Errorf("certificate: principal: %w", err)
 	}
 	if cert.CertType != ssh.UserCert {
-		return fmt.Errorf("certificate: type %d: want a user certificate", cert.CertType)
+		return fmt.Errorf("certificate: type %d: expected a user certificate", cert.CertType)
 	}
 	if len(cert.ValidPrincipals) != 1 || cert.ValidPrincipals[0] != w.Principal {
-		return fmt.Errorf("certificate: principals %.120q: want exactly %s", cert.ValidPrincipals, w.Principal)
+		return fmt.Errorf("certificate: principals %.120q: expected exactly %s", cert.ValidPrincipals, w.Principal)
 	}
 	key, err := statement.KeyOf(cert.Key)
 	if err != nil {
@@ -144,7 +144,7 @@ func checkAlgorithm(ca statement.Key, sig *ssh.Signature) error {
 		fits = []string{ssh.KeyAlgoRSASHA512, ssh.KeyAlgoRSASHA256}
 	}
 	if !slices.Contains(fits, sig.Format) {
-		return fmt.Errorf("certificate: signature algorithm %.40q does not fit a ca of type %s", sig.Format, ca.Type())
+		return fmt.Errorf("certificate: signature algorithm %.40q does not match a CA of type %s", sig.Format, ca.Type())
 	}
 	if !ca.SecurityKey() && len(sig.Rest) != 0 {
 		return errors.New("certificate: data after the signature")

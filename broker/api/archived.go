@@ -96,7 +96,8 @@ func readCarryover(response *http.Response) (answer UnverifiedCarryover, err err
 		answer.Statement, err = statement.ParseProof(proof)
 	}
 	if err != nil {
-		return answer, broker.Refusef(broker.Invalid, "", "the broker's carryover comes without a statement: %w", err)
+		return answer, broker.Refusef(broker.Invalid, "", "the broker sent its archive snapshot without the "+
+			"operator's signed message: %w", err)
 	}
 	return answer, nil
 }

@@ -15,8 +15,8 @@ import (
 // passes the bytes on as they are. This file recognises what the other kinds look like to a client.
 
 // PlainTCPHint is the next step after an error for which MayBeBalancer is true.
-const PlainTCPHint = "a balancer before a broker must pass plain TCP: no PROXY protocol, no TLS of its own; " +
-	"without one, check the address, and there: journalctl -u pim-brokerd"
+const PlainTCPHint = "a load balancer in front of a broker must pass plain TCP, without the PROXY protocol or TLS " +
+	"termination; if there is no load balancer, check the address, and on the broker run: journalctl -u pim-brokerd"
 
 // handshakeError means that something accepted the connection, and did not shake hands as a broker does.
 type handshakeError string
@@ -24,8 +24,9 @@ type handshakeError string
 func (e handshakeError) Error() string { return string(e) }
 
 const (
-	errHungUp   handshakeError = "it closed the connection in the TLS handshake, as behind a balancer that sends PROXY"
-	errOtherTLS handshakeError = "it is no broker, or a balancer that ends TLS"
+	errHungUp handshakeError = "it closed the connection during the TLS handshake, which happens behind a load " +
+		"balancer that uses the PROXY protocol"
+	errOtherTLS handshakeError = "it is not a broker, or a load balancer terminates TLS"
 )
 
 // MayBeBalancer reports whether an error is what a balancer causes that sends a PROXY header or ends TLS.

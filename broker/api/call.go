@@ -28,7 +28,7 @@ func (c *Client) get(ctx context.Context, pathAndQuery string, into any) error {
 func (c *Client) post(ctx context.Context, path string, body, into any) error {
 	encoded, err := json.Marshal(body)
 	if err != nil {
-		return &broker.Error{Kind: broker.Invalid, Msg: "cannot encode the statement: " + err.Error(), Err: err}
+		return &broker.Error{Kind: broker.Invalid, Msg: "cannot encode the signed message: " + err.Error(), Err: err}
 	}
 	return c.call(ctx, http.MethodPost, path, encoded, into)
 }
@@ -115,7 +115,7 @@ func (c *Client) newRequest(ctx context.Context, address, method, pathAndQuery s
 	error) {
 	request, err := http.NewRequestWithContext(ctx, method, "https://"+address+pathAndQuery, body)
 	if err != nil {
-		return nil, fmt.Errorf("cannot make the request for %s: %w", pathAndQuery, err)
+		return nil, fmt.Errorf("cannot create the HTTP request for %s: %w", pathAndQuery, err)
 	}
 	if method == http.MethodGet && c.reader != nil {
 		headers, err := c.reader.Sign(method, pathAndQuery)
@@ -154,7 +154,7 @@ func readAnswer(response *http.Response, into any) error {
 		return nil
 	}
 	if err := statement.DecodeStrict(data, into); err != nil {
-		return &broker.Error{Kind: broker.Invalid, Msg: "the broker's answer is not understood", Hint: "update pim-ssh",
+		return &broker.Error{Kind: broker.Invalid, Msg: "cannot parse the broker's answer", Hint: "update pim-ssh",
 			Err: err}
 	}
 	return nil

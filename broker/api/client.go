@@ -110,7 +110,10 @@ func NewClient(config Config) (*Client, error) {
 		DisableCompression:    true,
 	}
 	httpClient := &http.Client{Transport: explainingTransport{transport},
-		CheckRedirect: func(*http.Request, []*http.Request) error { return errors.New("brokers never redirect") }}
+		CheckRedirect: func(*http.Request, []*http.Request) error {
+			return errors.New("unexpected redirect: brokers " +
+				"never send one")
+		}}
 	c := &Client{addresses: addresses, first: new(atomic.Int32), timeout: answer, blocks: config.Blocks,
 		reader: config.Reader,
 		http:   httpClient, transport: transport, hinted: new(atomic.Int32), isHost: config.Identity != nil}
@@ -289,7 +292,7 @@ func (c *Client) Hosts(ctx context.Context) (Hosts, error) {
 		}
 		if len(page.Hosts) == 0 || pages == maxHostPages {
 			return Hosts{}, &broker.Error{Kind: broker.Invalid, Hint: "try another broker: PIM_SSH_BROKER=HOST:PORT",
-				Msg: fmt.Sprintf("the broker's list of hosts has no end after %d hosts", len(all))}
+				Msg: fmt.Sprintf("the broker's list of hosts did not end after %d hosts", len(all))}
 		}
 	}
 }
@@ -317,7 +320,7 @@ func (c *Client) HostReports(ctx context.Context, host statement.HostName) (Host
 	}
 	if len(answer.Hosts) != 1 {
 		return HostReport{}, &broker.Error{Kind: broker.Invalid,
-			Msg: fmt.Sprintf("the broker answered for %d hosts", len(answer.Hosts))}
+			Msg: fmt.Sprintf("the broker returned reports for %d hosts instead of one", len(answer.Hosts))}
 	}
 	return answer.Hosts[0], nil
 }
@@ -387,7 +390,7 @@ func (c *Client) Health(ctx context.Context) error {
 const UnlistedCA = "this broker's CA key is not in the policy"
 
 // UnlistedCAHint is the next step after UnlistedCA.
-const UnlistedCAHint = "ask an operator: pim-ssh cluster status names the broker and what to do"
+const UnlistedCAHint = "ask an operator: pim-ssh cluster status shows which broker it is and what to do"
 
 // unreachable is the error when no broker gave an answer.
 func (c *Client) unreachable(causes []error) error {
@@ -398,9 +401,10 @@ func (c *Client) unreachable(causes []error) error {
 	all := errors.Join(causes...)
 	hint := "check the network, or set PIM_SSH_BROKER=HOST:PORT"
 	if answer, reached := errors.AsType[*broker.Error](all); reached {
-		hint = cmp.Or(answer.Hint, "try again in a moment; an operator finds the cause with pim-ssh cluster status")
+		hint = cmp.Or(answer.Hint, "try again in a moment; an operator can find the cause with pim-ssh cluster status")
 	} else if IsWrongBroker(all) {
-		hint = "check the broker's address; if brokers got new keys, ask a steward for the present chain and type pim-ssh join CHAINFILE"
+		hint = "check the broker's address; if the brokers have new keys, ask a steward for the current signed " +
+			"policy file and run pim-ssh join CHAINFILE"
 	} else if MayBeBalancer(all) {
 		hint = PlainTCPHint
 	}

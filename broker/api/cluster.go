@@ -102,7 +102,7 @@ func (p *Peers) Status(ctx context.Context, name statement.BrokerName, to policy
 	}
 	if answer.Name != name {
 		return PeerStatus{}, broker.Refusef(broker.Invalid, "check the brokers' addresses in the policy",
-			"broker %.70q answers at the address of %s", answer.Name, name)
+			"broker %.70q answered at the address of %s", answer.Name, name)
 	}
 	return answer, nil
 }

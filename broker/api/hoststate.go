@@ -86,7 +86,7 @@ func (p *Peers) HostStates(ctx context.Context, from policy.Broker, hosts []stat
 	}
 	var answer PeerHostStates
 	if err := json.Unmarshal(data, &answer); err != nil {
-		return nil, &broker.Error{Kind: broker.Invalid, Msg: "cannot decode the other broker's states of hosts: " + err.Error(), Err: err}
+		return nil, &broker.Error{Kind: broker.Invalid, Msg: "cannot decode the host states from the other broker: " + err.Error(), Err: err}
 	}
 	return answer.Hosts, nil
 }

@@ -37,7 +37,7 @@ func (c *Client) KeyPipe(ctx context.Context, issuer statement.IssuerName) (pipe
 		if err := readAnswer(response, new([]byte)); err != nil {
 			return err
 		}
-		return errors.New("the broker opened no pipe")
+		return errors.New("the broker did not open a tunnel to the identity provider")
 	})
 	if answer, reached := errors.AsType[*broker.Error](errors.Unwrap(err)); reached {
 		return nil, answer

@@ -30,7 +30,7 @@ func (p *Peers) PutPiece(ctx context.Context, to policy.Broker, piece []byte) er
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, "https://"+to.Address+"/v1/peer/pieces",
 		bytes.NewReader(piece))
 	if err != nil {
-		return fmt.Errorf("cannot make a request to %s: %w", to.Address, err)
+		return fmt.Errorf("cannot create the HTTP request to %s: %w", to.Address, err)
 	}
 	request.Header["Idempotency-Key"] = nil // net/http sends it again if the idle connection was closed
 	response, err := p.client(to.Identity).Do(request)

@@ -146,7 +146,7 @@ func (p *Peers) get(ctx context.Context, to policy.Broker, pathAndQuery string, 
 func (p *Peers) send(ctx context.Context, to policy.Broker, pathAndQuery string) (*http.Response, error) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "https://"+to.Address+pathAndQuery, nil)
 	if err != nil {
-		return nil, fmt.Errorf("cannot make a request to %s: %w", to.Address, err)
+		return nil, fmt.Errorf("cannot create the HTTP request to %s: %w", to.Address, err)
 	}
 	request.Header.Set(HeaderRules, strconv.Itoa(event.Rules))
 	return p.client(to.Identity).Do(request)

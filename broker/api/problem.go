@@ -24,7 +24,7 @@ func ProblemOf(err error) (status int, problem Problem) {
 	var known *broker.Error
 	if !errors.As(err, &known) {
 		known = &broker.Error{Kind: broker.Unavailable, Msg: "the broker failed with an internal error",
-			Hint: "try again in a moment; an operator finds the cause in the broker's journal"}
+			Hint: "try again in a moment; an operator can find the cause in the broker's journal"}
 	}
 	return known.Kind.HTTPStatus(), Problem{Kind: string(known.Kind), Message: known.Msg, Hint: known.Hint,
 		Provider: errors.Is(err, ErrProvider)}
@@ -34,12 +34,12 @@ func ProblemOf(err error) (status int, problem Problem) {
 func problem(status int, data []byte) error {
 	var answer Problem
 	if err := statement.DecodeStrict(data, &answer); err != nil {
-		return &broker.Error{Kind: broker.Unavailable, Msg: fmt.Sprintf("the broker answered %d", status), Err: err}
+		return &broker.Error{Kind: broker.Unavailable, Msg: fmt.Sprintf("the broker answered with HTTP status %d", status), Err: err}
 	}
 	kind := broker.Kind(answer.Kind)
 	if kind.HTTPStatus() != status {
 		return &broker.Error{Kind: broker.Unavailable,
-			Msg: fmt.Sprintf("the broker answered %d with kind %.40q", status, answer.Kind)}
+			Msg: fmt.Sprintf("the broker answered with HTTP status %d and error kind %.40q", status, answer.Kind)}
 	}
 	if answer.Provider {
 		return ProviderRefusal(truncate(answer.Hint), truncate(answer.Message))

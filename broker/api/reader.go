@@ -33,7 +33,7 @@ type Reader struct {
 func (r *Reader) Sign(method, pathAndQuery string) (http.Header, error) {
 	nonce := make([]byte, 16)
 	if _, err := io.ReadFull(r.Random, nonce); err != nil {
-		return nil, fmt.Errorf("cannot make a nonce: %w", err)
+		return nil, fmt.Errorf("cannot generate a nonce: %w", err)
 	}
 	now := r.Now()
 	read := statement.Read{
@@ -46,7 +46,7 @@ func (r *Reader) Sign(method, pathAndQuery string) (http.Header, error) {
 	}
 	proof, err := statement.Sign(read, r.Signer)
 	if err != nil {
-		return nil, fmt.Errorf("cannot sign the read of %s: %w", pathAndQuery, err)
+		return nil, fmt.Errorf("cannot sign the request to read %s: %w", pathAndQuery, err)
 	}
 	headers := http.Header{}
 	if err := setProof(headers, HeaderProof, proof); err != nil {

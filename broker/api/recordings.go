@@ -41,7 +41,7 @@ func (r Recording) String() string {
 func ParseRecording(s string) (r Recording, err error) {
 	parts := strings.SplitN(s, "/", 5)
 	if len(parts) != 4 {
-		return r, fmt.Errorf("recording %.80q: want HOST/GRANT/SECONDS/ID", s)
+		return r, fmt.Errorf("recording %.80q: expected HOST/GRANT/SECONDS/ID", s)
 	}
 	var errHost, errGrant, errID error
 	r.Host, errHost = statement.ParseHostName(parts[0])
@@ -52,7 +52,7 @@ func ParseRecording(s string) (r Recording, err error) {
 	r.Began = statement.Time(seconds)
 	r.ID, errID = statement.ParseRecordingID(parts[3])
 	if err = errors.Join(errHost, errGrant, errID); err == nil && (seconds == 0 || r.String() != s) {
-		err = fmt.Errorf("recording %.80q: want the seconds since 1970 at which it began", s)
+		err = fmt.Errorf("recording %.80q: expected its start time in seconds since 1970", s)
 	}
 	return r, err
 }
@@ -123,7 +123,7 @@ type Pieces struct {
 func (c *Client) PutPiece(ctx context.Context, piece recording.Piece) error {
 	body, err := piece.Encode()
 	if err != nil {
-		return broker.Refusef(broker.Invalid, "", "cannot encode the piece: %w", err)
+		return broker.Refusef(broker.Invalid, "", "cannot encode the chunk: %w", err)
 	}
 	return c.tryAll(ctx, http.MethodPost, "/v1/pieces", body, &struct{}{})
 }

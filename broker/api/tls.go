@@ -51,7 +51,7 @@ func certificate(random io.Reader, identity, issuer crypto.Signer) (tls.Certific
 	}
 	der, err := x509.CreateCertificate(random, template, template, identity.Public(), issuer)
 	if err != nil {
-		return tls.Certificate{}, fmt.Errorf("cannot make a TLS certificate: %w", err)
+		return tls.Certificate{}, fmt.Errorf("cannot create a TLS certificate: %w", err)
 	}
 	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: identity}, nil
 }
@@ -98,13 +98,13 @@ func checkPeer(state tls.ConnectionState, protocol string, pins []statement.Key)
 	case shown && slices.Contains(pins, key):
 		return nil
 	case len(state.PeerCertificates) > 0 && state.PeerCertificates[0].Subject.CommonName != commonName:
-		return fmt.Errorf("%w (it shows another program's certificate)", errOtherTLS)
+		return fmt.Errorf("%w (it presented another program's certificate)", errOtherTLS)
 	}
 	return errWrongBroker
 }
 
 // ErrNoProtocol is a broker's error for a caller that is no program of ours.
-var ErrNoProtocol = errors.New("the TLS client offered no ALPN protocol of ours")
+var ErrNoProtocol = errors.New("the TLS client did not offer a pim-ssh ALPN protocol")
 
 // ServerTLS serves both protocols with one identity. Callers of raft must have one of the keys that brokers returns at
 // that time. HTTP callers may show a key or not; package server looks it up.

@@ -1,10 +1,9 @@
-// Package atomicfile replaces files whole or not at all: a reader sees the old content or the new one, never a torn
-// file.
+// Package atomicfile replaces files atomically: a reader sees either the old content or the new content, never a partly
+// written file. Hosts, brokers and the client all replace files through this package.
 //
-// Write and Remove return once the change is on the disk, so that it outlives a crash of the machine. The variants
-// whose names say so leave a sync out: WriteNoSync for /run, which is gone after a crash anyway, and WriteNoDirSync for
-// many files at once, after which the caller calls SyncDir. Hosts, brokers and the client all replace files through
-// this package.
+// Write and Remove return once the change is on disk, so it survives a crash of the machine. Two variants skip a sync:
+// WriteNoSync is for /run, which does not survive a crash anyway, and WriteNoDirSync is for writing many files, after
+// which the caller calls SyncDir.
 package atomicfile
 
 import (

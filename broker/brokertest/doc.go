@@ -1,6 +1,6 @@
-// Package brokertest is a deployment for tests: people and their keys, a policy that its stewards signed, and signed
-// statements and dossiers as an honest program makes them.
+// Package brokertest builds a deployment for tests: users and their keys, a policy signed by its stewards, and the
+// signed messages and grant proofs that an honest client would create.
 //
-// It runs no broker and decides nothing: what a test builds here is judged by the code under test. No program imports
-// it, which the layout test checks. Read deployment.go first; packaging/lab/forger attacks such a deployment.
+// It runs no broker and makes no decisions: the code under test checks what is built here. The layout test ensures that
+// no program imports it. Read deployment.go first; packaging/lab/forger attacks such a deployment.
 package brokertest

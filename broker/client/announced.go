@@ -55,7 +55,7 @@ func (c *Client) firstSeen(revision statement.Hash) (statement.Time, error) {
 	return noted.Seen, c.write(announcedFile, append(data, '\n'))
 }
 
-var errDelayed = errors.New("its delay is not over")
+var errDelayed = errors.New("its delay has not ended yet")
 
 // followAnnounced returns the chain with a revision that custodians signed, or errDelayed.
 func (c *Client) followAnnounced(proof statement.Proof, from origin) (policy.Chain, error) {
@@ -92,13 +92,14 @@ func (c *Client) noteAnnounced(proof *statement.Proof, inForce bool) error {
 	if inForce && c.announced.From <= c.Clock() {
 		return nil // the person was warned a whole delay ago, and follows it now
 	}
-	when := fmt.Sprintf("It counts here from %s, unless the stewards sign another", c.announced.From)
+	when := fmt.Sprintf("It takes effect on this computer at %s, unless the stewards sign a different one", c.announced.From)
 	if inForce {
-		when = fmt.Sprintf("The brokers follow it. It counts here from %s, or after pim-ssh join CHAINFILE with a file from the custodians or a steward", c.announced.From)
+		when = fmt.Sprintf("The brokers already use it. It takes effect on this computer at %s, or when you run "+
+			"pim-ssh join CHAINFILE with a file from the custodians or a steward", c.announced.From)
 	}
-	c.config.Warn("POLICY: custodians %s signed revision %d in place of the stewards. %s", commaList(next.By),
+	c.config.Warn("POLICY: custodians %s signed revision %d instead of the stewards. %s", commaList(next.By),
 		next.Revision, when)
-	c.config.Warn("what it changes: pim-ssh policy log; if the stewards are not lost, tell them now")
+	c.config.Warn("to see what it changes, run pim-ssh policy log; if the stewards still have their keys, tell them now")
 	return nil
 }
 
@@ -111,7 +112,7 @@ func (c *Client) refuseWhileBehind(id string, err error) error {
 	}
 	return broker.Refusef(broker.Denied,
 		fmt.Sprintf("wait until %s, or: pim-ssh join CHAINFILE, with a file from the custodians or a steward", a.From),
-		"%s cannot be verified before this account follows policy revision %d: %v", id, a.Revision, err)
+		"%s cannot be verified until policy revision %d takes effect on this computer: %v", id, a.Revision, err)
 }
 
 func commaList(names []policy.CustodianName) string {

@@ -21,7 +21,7 @@ func ParseChainFile(data []byte) ([]statement.Proof, error) {
 		}
 		proof, err := statement.ParseProof(line)
 		if err != nil {
-			return nil, fmt.Errorf("line %d: %w; pass it on as a file, because pasting breaks its lines",
+			return nil, fmt.Errorf("line %d: %w; transfer it as a file, because copying and pasting breaks its lines",
 				number+1, err)
 		}
 		proofs = append(proofs, proof)
@@ -35,7 +35,7 @@ func FormatChainFile(proofs []statement.Proof) ([]byte, error) {
 	for _, proof := range proofs {
 		line, err := json.Marshal(proof)
 		if err != nil {
-			return nil, fmt.Errorf("chain file: %w", err)
+			return nil, fmt.Errorf("signed policy file: %w", err)
 		}
 		b.Write(append(line, '\n'))
 	}
@@ -46,7 +46,7 @@ func FormatChainFile(proofs []statement.Proof) ([]byte, error) {
 // place of the stewards counts at once.
 func VerifyChain(proofs []statement.Proof) (policy.Chain, error) {
 	if len(proofs) == 0 {
-		return policy.Chain{}, errors.New("it holds no policy")
+		return policy.Chain{}, errors.New("it does not contain a policy")
 	}
 	chain, err := policy.Genesis(proofs[0])
 	for _, proof := range proofs[1:] {

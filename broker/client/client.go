@@ -118,10 +118,12 @@ func (c *Client) warnOfExpiry() {
 	}
 	c.warnedOf = c.chain.Ref()
 	if expires <= c.Clock() {
-		c.config.Warn("the policy expired at %s: nothing starts until the stewards renew it with: pim-ssh policy renew", expires)
+		c.config.Warn("the policy expired at %s: no new access can start until the stewards renew it with: pim-ssh "+
+			"policy renew", expires)
 		return
 	}
-	c.config.Warn("the policy expires at %s, and then nothing starts; the stewards %s renew it with: pim-ssh policy renew", expires, c.Policy().Stewards.People)
+	c.config.Warn("the policy expires at %s, and no new access can start after that; the stewards %s can renew it "+
+		"with: pim-ssh policy renew", expires, c.Policy().Stewards.People)
 }
 
 // brokers returns the connection that signs no reads.

@@ -1,29 +1,31 @@
-// Package client lets a Go program do what pim-ssh does for a person: join a deployment, ask for a role, approve or
-// deny, wait for the decision, collect the certificate, and end a request or a grant.
+// Package client lets a Go program do what pim-ssh does for a user: join a deployment, request a role, approve or deny
+// a request, wait for the decision, fetch the certificate, and end a request or a grant.
 //
-// Everything it returns was verified against the policy chain that the program joined with: a
-// request is what its person signed, a grant is computed from signed statements, a host is one that an operator signed
-// for, and a certificate that says anything else than the grant is an error. What brokers alone say is in the fields of
-// type api.RequestView and api.GrantView. It reads no flags, no environment and no terminal, and decides nothing about
-// access: brokers and hosts do.
+// Everything it returns has been verified against the signed policy that the program joined with. A request is exactly
+// what its requester signed, a grant is computed from signed messages, a host has a token that an operator signed, and
+// a certificate that does not match its grant is an error. Unverified information from the brokers is in the fields of
+// type api.RequestView and api.GrantView. The package never reads flags, the environment or the terminal, and it makes
+// no access decisions: brokers and hosts do.
 //
-// A program joins once with the file that a steward hands out, and connects from then on:
+// A program joins once, with the signed policy file from a steward, and connects from then on:
 //
 //	c, err := client.Join(client.Config{Dir: dir, Person: "alice", Signer: signer}, chainFile)
 //	err = c.Pin()
 //	…
 //	c, err := client.Connect(ctx, client.Config{Dir: dir, Person: "alice", Signer: signer})
 //
-// Somebody whom the policy does not list, and a machine, leave Config.Person empty and pass a provider's token to
-// UseSignIn. The client verifies tokens by keys that it fetches from the provider itself.
+// For an SSO user whom the policy does not list, or for a workload identity, leave Config.Person empty and pass the
+// identity provider's token to UseSignIn. The client verifies tokens with keys that it fetches from the provider
+// itself.
 //
-// A program that serves passkeys begins at Client.For: a browser signs, so each statement is a Draft and then a Tap.
+// A program that supports passkeys starts with Client.For. The browser signs, so each message is first a Draft and then
+// a Tap.
 //
-// The module's path is pim-ssh, which no proxy serves. So a program's go.mod names a copy of this repository:
+// The module path is pim-ssh, which no proxy serves, so a program's go.mod must point to a copy of this repository:
 //
 //	require pim-ssh v0.0.0
 //	replace pim-ssh => ../pim-ssh
 //
-// Errors are of type *broker.Error, whose Kind says whether something was denied, is missing, came too late or may be
-// tried again. Read client.go first, then request.go, which verifies what brokers show.
+// Errors have the type *broker.Error, whose Kind says whether something was denied, was not found, has expired or can
+// be retried. Read client.go first, then request.go, which verifies what the brokers return.
 package client

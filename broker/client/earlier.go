@@ -115,9 +115,9 @@ func (c *Client) proveOutline(o *summary.Outline, d broker.Dossier, like Request
 	case err != nil:
 		return nil, err
 	case r.Person != like.Person || r.Role != like.Role || r.Person.FromDirectory() && !r.SignedIn.SameSubject(like.SignedIn):
-		return nil, fmt.Errorf("it is of another person or role: %s, %s", r.Person, r.Role)
+		return nil, fmt.Errorf("it belongs to another user or role: %s, %s", r.Person, r.Role)
 	case r.Grant == nil:
-		return nil, cmp.Or(r.unverified(), errors.New("its statements prove no grant"))
+		return nil, cmp.Or(r.unverified(), errors.New("its signed messages do not prove a grant"))
 	}
 	g := r.Grant
 	o.ID, o.Where, o.From, o.Until = g.ID, summary.Scope(g.Hosts, g.Labels), g.From, g.Until

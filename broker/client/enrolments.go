@@ -35,7 +35,7 @@ func openEnrolment(proof statement.Proof) openedEnrolment {
 	}
 	token, fits := signed.Body.(statement.HostToken)
 	if !fits {
-		return openedEnrolment{err: errors.New("it holds no token")}
+		return openedEnrolment{err: errors.New("it does not contain an enrolment token")}
 	}
 	return openedEnrolment{proof: proof, enrolment: enrolment, token: token, tokenSigner: signed.Signers[0].Key}
 }

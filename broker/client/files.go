@@ -27,7 +27,7 @@ func (c *Client) lock() (unlock func(), err error) {
 	}
 	file, err := lockedfile.OpenFile(filepath.Join(dir, "lock"), os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
-		return nil, fmt.Errorf("locking %s: %w", dir, err)
+		return nil, fmt.Errorf("cannot lock %s: %w", dir, err)
 	}
 	return func() { file.Close() }, nil
 }

@@ -62,7 +62,9 @@ func (c *Client) checkNotDisputed(body statement.Body) error {
 		return nil
 	}
 	return broker.Refusef(broker.Denied,
-		"show the file to the stewards; if they go on from the other revision, remove it and the file chain beside it, and join again",
-		"the policy forked at revision %d: until the stewards publish the next revision, this program signs nothing that gives access; the evidence is %s",
+		"show the file to the stewards; if they continue from the other revision, delete it and the file named chain "+
+			"in the same directory, and join again",
+		"the policy forked at revision %d: this program will not sign anything that gives access until the stewards "+
+			"publish the next revision; the evidence is in %s",
 		c.chain.Ref().Revision, filepath.Join(c.config.Dir, forkFile))
 }

@@ -44,9 +44,9 @@ func (o openedEnrolment) verify(chain policy.Chain) (Host, error) {
 	case o.err != nil:
 		return Host{}, o.err
 	case token.Deployment != chain.Deployment():
-		return Host{}, errors.New("its token is of another deployment")
+		return Host{}, errors.New("its token is for another deployment")
 	case chain.Place(token.Policy) != policy.Known:
-		return Host{}, fmt.Errorf("its token names policy revision %d, which is not this deployment's",
+		return Host{}, fmt.Errorf("its token refers to a policy revision %d that does not belong to this deployment",
 			token.Policy.Revision)
 	}
 	host := Host{Token: token, Enrolment: enrolment, Keys: enrolment.HostKeys, proof: proof}
@@ -181,7 +181,7 @@ func (c *Client) verifyHosts(ctx context.Context, shown api.Hosts) (map[statemen
 			verified[name] = known[name]
 			continue
 		}
-		c.config.Warn("ignoring host %s, which a broker shows: an operator removed it; to have it back, enrol it again", name)
+		c.config.Warn("ignoring host %s, listed by a broker: an operator removed it; to use it, enrol it again", name)
 	}
 	if len(shown.Hosts) > 0 { // somebody who has lost their rights for a while is shown none
 		forgetDropped(known, verified)
@@ -219,7 +219,7 @@ func (c *Client) addHosts(ctx context.Context, known map[statement.HostName]Host
 		}
 		switch {
 		case err != nil:
-			c.config.Warn("ignoring host %s, which a broker shows: %s", view.Name, err)
+			c.config.Warn("ignoring host %s, listed by a broker: %s", view.Name, err)
 		case host.Token.Pool != "":
 			pooled = append(pooled, shownHost{host, view.Rekeyed})
 		case host.signed().backing(c.chain) == policy.Backed:
@@ -250,7 +250,7 @@ func (c *Client) addEach(known map[statement.HostName]Host, hosts []shownHost, l
 		if err == nil {
 			known[name] = c.newerHost(known, host.Host, host.rekeyed)
 		} else {
-			c.config.Warn("ignoring host %s, which a broker shows: %s", name, err)
+			c.config.Warn("ignoring host %s, listed by a broker: %s", name, err)
 		}
 		if err == nil || seen {
 			names = append(names, name)
@@ -292,7 +292,7 @@ func (c *Client) newerHost(known map[statement.HostName]Host, host Host, keys *s
 	case seen && host.isSameMachine(older):
 		host = older.withEnrolmentOf(host)
 	case seen && !host.isNewerThan(older):
-		c.config.Warn("the broker shows another machine as %s, without a newer token: it is ignored; tell an operator",
+		c.config.Warn("ignoring a different machine that the broker lists as %s without a newer token; tell an operator",
 			name)
 		return older
 	}
@@ -324,7 +324,7 @@ func (c *Client) removeHost(known map[statement.HostName]Host, proof statement.P
 		err = c.checkNewStatement(signed, listed)
 	}
 	if err != nil {
-		c.config.Warn("ignoring a removal of %s that a broker shows: %s", named.Name, err)
+		c.config.Warn("ignoring a removal of %s, reported by a broker: %s", named.Name, err)
 		return
 	}
 	known[named.Name] = host

@@ -69,9 +69,10 @@ func signedRemoval(chain policy.Chain, proof statement.Proof) (signedByOperator,
 func (c *Client) checkNewStatement(w signedByOperator, listed uint64) error {
 	switch backing := w.backing(c.chain); {
 	case backing == policy.LeftOut:
-		return errors.New("a former operator's key signed it, and the stewards have not pinned it; if it is genuine, an operator removes the host, and enrols it anew if it is to stay")
+		return errors.New("a former operator's key signed it, and the stewards have not pinned it; if it is genuine, " +
+			"ask an operator to remove the host, and to enrol it again if it is still needed")
 	case backing == policy.Unpinned && listed > w.revision && !c.chain.Until(listed).Current().OperatorKey(w.key):
-		return c.unpinned("it was not there when you first listed the hosts without that operator")
+		return c.unpinned("it was not listed when you first fetched the hosts after that operator left")
 	}
 	return nil
 }
@@ -100,16 +101,16 @@ func (c *Client) checkNewHost(h Host, known map[statement.HostName]Host, limits 
 		return err
 	}
 	if older, seen := known[h.Token.Name]; seen && older.removal == nil {
-		return c.unpinned("you know another machine by that name")
+		return c.unpinned("you already know a different machine by that name")
 	}
 	for i, name := range h.Names() {
 		whole, bare := spellings(name)
 		if _, isTaken := limits.names[whole]; isTaken || limits.names[bare] {
-			return c.unpinned("another host answers to " + name)
+			return c.unpinned("another host already uses the name " + name)
 		}
 		_, notIP := netip.ParseAddr(bare)
 		if domain := domainOf(bare); limits.domains != nil && !limits.domains[domain] && (i == 0 || notIP != nil) {
-			return c.unpinned("you know no other host in " + domain)
+			return c.unpinned("you do not know any other host in " + domain)
 		}
 	}
 	return nil
@@ -167,8 +168,8 @@ func (c *Client) Pins(ctx context.Context, keys []statement.Key) (map[statement.
 			continue
 		}
 		if name := host.Token.Name; believed[name].proof.Hash() != host.proof.Hash() {
-			return nil, broker.Refusef(broker.Conflict, "if pim-ssh audit verify finds the record sound: rm "+
-				filepath.Join(c.config.Dir, hostsFile), "the brokers show a host %s that this account does not trust", name)
+			return nil, broker.Refusef(broker.Conflict, "if pim-ssh audit verify passes, run: rm "+
+				filepath.Join(c.config.Dir, hostsFile), "the brokers list a host %s that this computer does not trust", name)
 		}
 		pins[host.operatorKey] = append(pins[host.operatorKey], policy.PinOf(host.proof))
 	}

@@ -104,7 +104,7 @@ func (c *Client) fetchFor(ctx context.Context, token statement.SignIn) {
 		soon, cancel := context.WithTimeout(ctx, refreshLimit)
 		defer cancel()
 		if c.fetch(soon, entry, source) && source.err != nil && ctx.Err() == nil {
-			c.config.Warn("%s does not answer, so its keys of %s verify sign-ins: %s", token.Issuer, source.Fetched, source.err)
+			c.config.Warn("identity provider %s is not answering, so SSO tokens are verified with the keys fetched at %s: %s", token.Issuer, source.Fetched, source.err)
 		}
 	}
 }
@@ -141,16 +141,19 @@ func (c *Client) explainNoKey(name statement.IssuerName, err error) error {
 	if !errors.Is(err, idtoken.ErrNoKey) {
 		return err
 	}
-	refusal := broker.Refusef(broker.Denied, "whoever signed in signs in again, with pim-ssh login, and repeats it",
+	refusal := broker.Refusef(broker.Denied, "the user who signed it must log in again with pim-ssh login, and "+
+		"repeat the command",
 		"%s does not list the key that signed the token: it has withdrawn that key, or the token is forged", name)
 	if entry.KeysURL == "" {
-		refusal = broker.Refusef(broker.Denied, "if the provider has a new key, ask a steward to list it",
+		refusal = broker.Refusef(broker.Denied, "if the identity provider has a new key, ask a steward to add it to "+
+			"the policy",
 			"none of the keys that the policy lists for %s signed the token", name)
 	} else if source := c.sourceOf(entry); source.err != nil {
-		refusal = broker.Refusef(broker.Unavailable, "try again when it answers; listed keys work without it",
-			"the provider %s does not answer, and no key that is saved here signed its token: %v", name, source.err)
+		refusal = broker.Refusef(broker.Unavailable, "try again when it answers; keys that the policy lists work without it",
+			"identity provider %s is not answering, and the token is not signed by any key saved on this computer: %v", name, source.err)
 	} else if source.fetches == 0 {
-		refusal = broker.Refusef(broker.Unavailable, "pim-ssh status", "no key of %s that is saved here signed the token", name)
+		refusal = broker.Refusef(broker.Unavailable, "pim-ssh status", "the token is not signed by any key of %s "+
+			"that is saved on this computer", name)
 	}
 	refusal.Err = idtoken.ErrNoKey
 	return refusal
@@ -220,7 +223,7 @@ func (c *Client) saveKeys(name string, keys savedKeys) {
 		err = c.write(filepath.Join(keysDir, name), data)
 	}
 	if err != nil {
-		c.config.Warn("cannot save a provider's keys: %s", err)
+		c.config.Warn("cannot save an identity provider's keys: %s", err)
 	}
 }
 

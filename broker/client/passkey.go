@@ -100,7 +100,7 @@ func (c *Client) StartSession(d Draft, tap Tap) error {
 	}
 	session, isSession := opened.Body.(statement.Session)
 	if !isSession || len(d.Seed) != ed25519.SeedSize {
-		return fmt.Errorf("%w: the draft is not one of DraftSession", ErrArgument)
+		return fmt.Errorf("%w: the draft was not created by DraftSession", ErrArgument)
 	}
 	reads, err := ssh.NewSignerFromKey(ed25519.NewKeyFromSeed(d.Seed))
 	if err != nil {
@@ -143,7 +143,7 @@ func (c *Client) signed(d Draft, tap Tap) (statement.Proof, statement.Opened, er
 // passkeyReader returns what signs reads under the session of a passkey.
 func (c *Client) passkeyReader() (*api.Reader, statement.Time, error) {
 	if c.Clock() >= c.passkey.until {
-		return nil, 0, broker.Refusef(broker.Expired, "use your passkey again", "the session ended at %s", c.passkey.until)
+		return nil, 0, broker.Refusef(broker.Expired, "use your passkey again", "the session expired at %s", c.passkey.until)
 	}
 	reader := c.readerWith(c.passkey.reads)
 	reader.Session = &c.passkey.proof

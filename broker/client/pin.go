@@ -17,7 +17,7 @@ import (
 // chainFile, in Config.Dir, is what Pin fixed. It never goes back.
 const chainFile = "chain"
 
-const joinHint = "pim-ssh join CHAINFILE, with the file a steward hands out"
+const joinHint = "pim-ssh join CHAINFILE, with the signed policy file from a steward"
 
 // ErrNotJoined says that Config.Dir holds no deployment.
 var ErrNotJoined = broker.Refusef(broker.Invalid, joinHint, "this account has not joined a deployment")
@@ -28,12 +28,12 @@ var ErrNotJoined = broker.Refusef(broker.Invalid, joinHint, "this account has no
 func Join(config Config, file []byte) (*Client, error) {
 	proofs, err := ParseChainFile(file)
 	if err != nil {
-		return nil, broker.Refusef(broker.Invalid, "ask a steward for the chain file", "this is not a chain file: %w", err)
+		return nil, broker.Refusef(broker.Invalid, "ask a steward for the signed policy file", "this is not a signed policy file: %w", err)
 	}
 	chain, err := VerifyChain(proofs)
 	if err != nil {
 		return nil, broker.Refusef(broker.Denied, "do not join; show the file to a steward",
-			"the chain does not verify: %w", err)
+			"the signed policy file failed verification: %w", err)
 	}
 	data, err := os.ReadFile(filepath.Join(config.Dir, chainFile))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -46,11 +46,11 @@ func Join(config Config, file []byte) (*Client, error) {
 	if err != nil {
 		path := filepath.Join(config.Dir, chainFile)
 		return nil, broker.Refusef(broker.Invalid, "remove it and join again: rm "+path,
-			"the saved policy chain is damaged: %w", err)
+			"the saved policy history is damaged: %w", err)
 	}
 	if pinned.Deployment() != chain.Deployment() {
-		return nil, broker.Refusef(broker.Denied, "to leave it for good: rm -r "+config.Dir,
-			"this account has joined deployment %s, and the file is of %s", pinned.Deployment(), chain.Deployment())
+		return nil, broker.Refusef(broker.Denied, "to leave it permanently: rm -r "+config.Dir,
+			"this account has joined deployment %s, but the file is for deployment %s", pinned.Deployment(), chain.Deployment())
 	}
 	c := newClient(config, pinned)
 	return c, c.Adopt(proofs)
@@ -67,7 +67,7 @@ func readPinned(dir string) (policy.Chain, error) {
 	}
 	chain, err := ReadChain(data)
 	if err != nil {
-		return policy.Chain{}, broker.Refusef(broker.Invalid, joinHint, "the policy chain saved in %s is damaged: %w",
+		return policy.Chain{}, broker.Refusef(broker.Invalid, joinHint, "the policy history saved in %s is damaged: %w",
 			dir, err)
 	}
 	return chain, nil
@@ -146,7 +146,7 @@ func (c *Client) NewerChain(ctx context.Context) (policy.Chain, error) {
 		}
 		for _, proof := range shown.Policies {
 			if chain, err = chain.Advance(proof); err != nil {
-				return policy.Chain{}, fmt.Errorf("cannot follow the brokers' policy: %w", err)
+				return policy.Chain{}, fmt.Errorf("cannot update to the brokers' policy: %w", err)
 			}
 		}
 	}
@@ -202,9 +202,9 @@ func (c *Client) refusal(proof statement.Proof, err error) error {
 	// Somebody joined with the custodians' file before it counted, or with the stewards' after that. The client cannot
 	// switch by itself: the keys of lost stewards may be stolen.
 	return broker.Refusef(broker.Denied,
-		"ask stewards and custodians which one counts; to follow the other: rm "+
+		"ask the stewards and custodians which one is valid; to switch to the other: rm "+
 			filepath.Join(c.config.Dir, chainFile)+", then pim-ssh join CHAINFILE with their file",
-		"stewards and custodians each signed a revision %d: this account follows %s, and was shown %s", newest,
+		"the stewards and the custodians each signed a revision %d: this computer uses %s, and received %s", newest,
 		c.chain.Ref().Hash, proof.Hash())
 }
 
@@ -212,11 +212,11 @@ func (c *Client) pinMoved(before statement.PolicyRef) error {
 	if c.chain.Ref() == before {
 		return nil
 	}
-	c.config.Info("policy revision %d is now in force (was %d)", c.chain.Ref().Revision, before.Revision)
+	c.config.Info("policy revision %d is now in effect (was %d)", c.chain.Ref().Revision, before.Revision)
 	return c.Pin()
 }
 
 func foreignPolicy(err error) error {
-	return broker.Refusef(broker.Denied, "pim-ssh join CHAINFILE, if a steward handed out a newer file",
-		"a policy revision does not follow the chain of this deployment: %w", err)
+	return broker.Refusef(broker.Denied, "pim-ssh join CHAINFILE, if a steward has given you a newer file",
+		"a policy revision does not continue this deployment's policy history: %w", err)
 }

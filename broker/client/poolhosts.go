@@ -90,9 +90,10 @@ func (c *Client) addPoolHosts(ctx context.Context, known map[statement.HostName]
 		var err error
 		switch {
 		case isTaken:
-			err = errors.New("a host that an operator enrolled answers to that name; tell a steward")
+			err = errors.New("a host that an operator enrolled already uses that name; tell a steward")
 		case !isKnown && (seen && !host.isNewerThan(older) || host.Enrolment.Created.Add(maxTokenAhead) < listed):
-			err = fmt.Errorf("it is older than hosts that you have seen, so its machine may have left; if an operator confirms it: rm %s",
+			err = fmt.Errorf("it is older than hosts that you have already seen, so its machine may have left the "+
+				"pool; if an operator confirms that it is genuine, run: rm %s",
 				filepath.Join(c.config.Dir, poolsListedFile))
 		case isNew(host):
 			err = checkProvidersWord(chain, host.Host, unfetched)
@@ -100,7 +101,7 @@ func (c *Client) addPoolHosts(ctx context.Context, known map[statement.HostName]
 		if err == nil {
 			known[name] = c.newerHost(known, host.Host, host.rekeyed)
 		} else {
-			c.config.Warn("ignoring the enrolment of %s that a broker shows: %s", name, err)
+			c.config.Warn("ignoring the enrolment of %s, listed by a broker: %s", name, err)
 		}
 		if err == nil || isKnown {
 			names = append(names, name)

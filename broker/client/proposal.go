@@ -27,7 +27,7 @@ type Proposal struct {
 }
 
 // ErrNoProposals says that the brokers cannot hold a revision that lacks signatures.
-var ErrNoProposals = errors.New("revisions cannot wait at these brokers: that needs version 0.3.0 and rules 6")
+var ErrNoProposals = errors.New("these brokers cannot hold policy proposals: that requires release 0.3.0 and rules version 6")
 
 // proposalRules is the version of the rules from which brokers hold such revisions.
 const proposalRules = 6
@@ -48,7 +48,7 @@ func (c *Client) Proposal(ctx context.Context) (*Proposal, error) {
 	p, err := c.verifyProposal(*shown.Waiting)
 	if err != nil {
 		return nil, broker.Refusef(broker.Denied, "pim-ssh policy log; if that shows nothing new, tell the other stewards and an operator",
-			"a broker shows a proposed revision that does not verify against revision %d: %w", c.chain.Ref().Revision, err)
+			"a broker returned a proposed revision that fails verification against revision %d: %w", c.chain.Ref().Revision, err)
 	}
 	return p, nil
 }
@@ -56,7 +56,7 @@ func (c *Client) Proposal(ctx context.Context) (*Proposal, error) {
 func (c *Client) verifyProposal(view api.ProposalView) (*Proposal, error) {
 	switch _, err := c.chain.Adopt(view.Proof); {
 	case err == nil:
-		return nil, errors.New("it has all its signatures, and is not published")
+		return nil, errors.New("it has all its signatures but has not been published")
 	case !errors.Is(err, policy.ErrUnsigned):
 		return nil, err
 	}
@@ -65,7 +65,7 @@ func (c *Client) verifyProposal(view api.ProposalView) (*Proposal, error) {
 		return nil, err
 	}
 	if next.Revision != c.chain.Ref().Revision+1 {
-		return nil, fmt.Errorf("it has the number %d", next.Revision)
+		return nil, fmt.Errorf("its revision number is %d", next.Revision)
 	}
 	signers, err := statement.OpenPayload(statement.KindPolicy, view.Proof)
 	if err != nil {
@@ -76,7 +76,7 @@ func (c *Client) verifyProposal(view api.ProposalView) (*Proposal, error) {
 		return nil, err
 	}
 	if !slices.Contains(p.Signed.Stewards, view.By) {
-		return nil, fmt.Errorf("%s is said to have proposed it, and has not signed it", view.By)
+		return nil, fmt.Errorf("the broker says that %s proposed it, but they have not signed it", view.By)
 	}
 	for _, signer := range signers {
 		p.Keys = append(p.Keys, signer.Key)
@@ -105,7 +105,7 @@ func (c *Client) Decline(ctx context.Context, p *Proposal, reason string) error 
 	}
 	_, err = c.Submit(ctx, statement.Decision{Head: head, Request: p.Proof.Hash(), Verdict: statement.Deny, Reason: reason})
 	if broker.KindOf(err) == broker.Missing { // brokers took it for the denial of a request
-		return broker.Refusef(broker.Conflict, "pim-ssh policy log", "revision %d no longer waits", p.Next.Revision)
+		return broker.Refusef(broker.Conflict, "pim-ssh policy log", "revision %d is no longer waiting for signatures", p.Next.Revision)
 	}
 	return err
 }

@@ -26,8 +26,8 @@ func (c *Client) PublishPolicy(ctx context.Context,
 	var waiting *Announced
 	for _, proof := range chain.Proofs()[held:] {
 		if waiting != nil {
-			return newest, filed, broker.Refusef(broker.Conflict, "apply the file again once it counts",
-				"revision %d, which custodians signed, is still in its delay, so the brokers accept no later one yet",
+			return newest, filed, broker.Refusef(broker.Conflict, "apply the file again once that revision is in effect",
+				"revision %d, which custodians signed, has not taken effect yet, so the brokers cannot accept a later one",
 				waiting.Revision)
 		}
 		// The client may know the same payload with the custodians' signatures alone.
@@ -111,12 +111,12 @@ func taken(before policy.Chain, theirs statement.Proof) error {
 	case err == nil:
 		return Overtaken(revision)
 	case errors.As(err, &early):
-		return broker.Refusef(broker.Denied, "pim-ssh join CHAINFILE, with the file that the custodians hand out",
-			"custodians %s signed another revision %d, and the brokers follow it", commaList(early.By), revision)
+		return broker.Refusef(broker.Denied, "pim-ssh join CHAINFILE, with the signed policy file from the custodians",
+			"custodians %s signed a different revision %d, and the brokers use it", commaList(early.By), revision)
 	default:
 		return broker.Refusef(broker.Denied,
-			"update this program if the brokers are newer; else ask another broker with PIM_SSH_BROKER=HOST:PORT",
-			"a broker has another revision %d, which does not verify here: %w", revision, err)
+			"update this program if the brokers are newer; otherwise try another broker with PIM_SSH_BROKER=HOST:PORT",
+			"a broker has a different revision %d, which fails verification on this computer: %w", revision, err)
 	}
 }
 
@@ -141,6 +141,6 @@ func extended(chain policy.Chain, proofs []statement.Proof) (policy.Chain, error
 // signatures, anybody could show it to brokers and hosts as evidence of a fork.
 func Overtaken(revision uint64) error {
 	return broker.Refusef(broker.Conflict,
-		"delete the file; add to policy.yaml what pim-ssh policy log shows, and sign it again",
-		"this revision %d was overtaken: another one was published first", revision)
+		"delete the file, add the changes that pim-ssh policy log shows to policy.yaml, and sign it again",
+		"a different revision %d was published before this one", revision)
 }

@@ -75,7 +75,7 @@ func (c *Client) VerifyDossier(d broker.Dossier) (Request, error) {
 			return Request{}, fmt.Errorf("a decision on %s: %w", r.ID(), err)
 		}
 		if decision.Request != r.Hash {
-			return Request{}, fmt.Errorf("a decision of %s names another request, not %s", decision.Person, r.ID())
+			return Request{}, fmt.Errorf("a decision by %s is for another request, not %s", decision.Person, r.ID())
 		}
 		r.Decisions = append(r.Decisions, Decision{Decision: decision, Signer: by.signer, SignedIn: by.signIn,
 			Unverified: c.explainNoKey(decision.SignIn.Issuer, err), opened: by.opened})
@@ -183,16 +183,16 @@ func openStatement[B statement.Body](chain policy.Chain, proof statement.Proof) 
 	body, fits := opened.Body.(B)
 	head := opened.Body.Header()
 	if !fits {
-		return none, author{}, fmt.Errorf("it is a %s statement", head.Kind)
+		return none, author{}, fmt.Errorf("it is a signed message of kind %s", head.Kind)
 	}
 	if head.Deployment != chain.Deployment() {
-		return none, author{}, fmt.Errorf("it is of another deployment")
+		return none, author{}, fmt.Errorf("it is for another deployment")
 	}
 	switch chain.Place(head.Policy) {
 	case policy.Ahead:
-		return none, author{}, fmt.Errorf("it names policy revision %d, which is newer than the one known here", head.Policy.Revision)
+		return none, author{}, fmt.Errorf("it refers to policy revision %d, which is newer than the one known here", head.Policy.Revision)
 	case policy.Foreign:
-		return none, author{}, fmt.Errorf("it names a policy revision %d that differs from the one known here", head.Policy.Revision)
+		return none, author{}, fmt.Errorf("it refers to a policy revision %d that differs from the one known here", head.Policy.Revision)
 	case policy.Known:
 	}
 	if !head.SignIn.IsZero() {
@@ -202,7 +202,7 @@ func openStatement[B statement.Body](chain policy.Chain, proof statement.Proof) 
 	signer := opened.Signers[0]
 	then, _ := chain.At(head.Policy.Revision)
 	if !signsFor(then, head.Person, signer) && !signsFor(chain.Current(), head.Person, signer) {
-		return none, author{}, fmt.Errorf("key %s is not %s's", signer.Key.Fingerprint(), head.Person)
+		return none, author{}, fmt.Errorf("key %s does not belong to %s", signer.Key.Fingerprint(), head.Person)
 	}
 	return body, author{signer: signer}, nil
 }
@@ -257,11 +257,11 @@ func (c *Client) verifyNamed(d broker.Dossier, id string) (Request, error) {
 	}
 	if err != nil {
 		return r, cmp.Or(c.refuseWhileBehind(id, err), error(broker.Refusef(broker.Denied,
-			"decide nothing on it; tell an operator", "what the broker shows of %s does not verify: %v", id, err)))
+			"do not approve or deny it; tell an operator", "the broker's copy of %s failed verification: %v", id, err)))
 	}
 	if stem := BareID(id); stem == "" || !strings.HasPrefix(string(d.Stem()), stem) {
-		return r, broker.Refusef(broker.Denied, "do not decide anything; tell an operator",
-			"asked for %s, and the broker showed %s", id, r.ID())
+		return r, broker.Refusef(broker.Denied, "do not approve or deny anything; tell an operator",
+			"asked the broker for %s, but it returned %s", id, r.ID())
 	}
 	return r, nil
 }
@@ -280,7 +280,7 @@ func BareID(id string) string {
 func CheckID(id string) error {
 	if stem := BareID(id); stem == "" || strings.Trim(stem, "abcdefghijklmnopqrstuvwxyz234567") != "" {
 		return &broker.Error{Kind: broker.Invalid, Hint: "pim-ssh status", Err: ErrArgument,
-			Msg: fmt.Sprintf("%q is not an id: want r-… or g-…, or the first characters of one", id)}
+			Msg: fmt.Sprintf("%q is not an id: expected r-… or g-…, or the first characters of one", id)}
 	}
 	return nil
 }
@@ -342,17 +342,17 @@ func (r Request) Refusal(now statement.Time) *broker.Error {
 	case api.Expired:
 		if r.Orphaned() {
 			return broker.Refusef(broker.Expired, "",
-				"%s is over: %s, which it was to extend, was ended, or a key that signed it was blocked", r.ID(),
+				"%s has ended: either %s, which it would have extended, was ended, or a key that signed it was blocked", r.ID(),
 				r.Extends)
 		}
 		if ended := r.Dossier.Ended; ended != nil && ended.How == broker.EndedByRevoke {
-			return broker.Refusef(broker.Expired, "", "%s is over: a key that signed or approved it was blocked",
+			return broker.Refusef(broker.Expired, "", "%s has ended: a key that signed or approved it was blocked",
 				r.ID())
 		}
 		if s := r.OutlivedSignIn(now); s != nil {
-			return broker.Refusef(broker.Expired, "", "%s expired at %s, with the sign-in of %s", r.ID(), s.Until, s.Person)
+			return broker.Refusef(broker.Expired, "", "%s expired at %s, together with the SSO session of %s", r.ID(), s.Until, s.Person)
 		}
-		return broker.Refusef(broker.Expired, "", "%s expired unanswered", r.ID())
+		return broker.Refusef(broker.Expired, "", "%s expired without a decision", r.ID())
 	default:
 		return broker.Refusef("", "", "%s is in state %q, which this program does not know", r.ID(), state)
 	}
@@ -403,7 +403,7 @@ func (c *Client) verifyGrant(ctx context.Context, view api.GrantView, id string)
 	}
 	if err == nil && r.Grant == nil {
 		err = broker.Refusef(broker.Missing, "pim-ssh show "+string(r.ID()),
-			"%s is not a grant: the statements that the broker shows do not prove one", r.ID())
+			"%s is not a grant: the signed messages from the broker do not prove one", r.ID())
 	}
 	r.GrantView = view
 	return r, err

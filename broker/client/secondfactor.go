@@ -17,7 +17,7 @@ import (
 func (c *Client) FactorAdvice(name statement.IssuerName) string {
 	wanted := c.chain.Current().Issuers[name].SecondFactor
 	if len(wanted) == 0 {
-		return fmt.Sprintf("the policy names no second_factor for %s", name)
+		return fmt.Sprintf("the policy does not set second_factor for %s", name)
 	}
 	var each []string
 	for _, claim := range slices.Sorted(maps.Keys(wanted)) {
@@ -28,9 +28,9 @@ func (c *Client) FactorAdvice(name statement.IssuerName) string {
 
 func (c *Client) withoutFactor(role statement.RoleName, need SignInNeed) error {
 	refusal := broker.Refuse(broker.Denied, "sign-in-without-factor", role)
-	refusal.Msg += ", and yours shows none: " + c.FactorAdvice(need.Issuer)
+	refusal.Msg += ", but your SSO token does not show MFA: " + c.FactorAdvice(need.Issuer)
 	err := c.needSignIn(refusal, need)
-	refusal.Hint += "; if that asks for no second factor, tell the provider's administrator"
+	refusal.Hint += "; if you are not prompted for MFA, tell the identity provider's administrator"
 	return err
 }
 

@@ -97,7 +97,7 @@ func (c *Client) brokersAccept(ctx context.Context, reader *api.Reader) bool {
 		_, err = brokers.As(reader).Whoami(ctx)
 	}
 	if err != nil && ctx.Err() == nil {
-		c.config.Warn("going on with your listed key alone, because brokers do not take your sign-in: %s", err)
+		c.config.Warn("continuing with only your key from the policy, because the brokers do not accept your SSO session: %s", err)
 		return false
 	}
 	return true
@@ -147,7 +147,7 @@ func (c *Client) sessionEnd(head statement.Head) statement.Time {
 	return min(head.Created.Add(sessionLife), c.SignedIn().Until)
 }
 
-var errStaleSession = errors.New("the saved session has expired or belongs to somebody else")
+var errStaleSession = errors.New("the saved session has expired or belongs to another user")
 
 // readSession reads a session file, and checks that it has the person, deployment and sign-in of a new one with this
 // head, and is good for another minute or as long as that would be.

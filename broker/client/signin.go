@@ -59,29 +59,31 @@ func (c *Client) UseSignIn(ctx context.Context, s SignIn) (*policy.SignIn, error
 func (c *Client) readSignIn(s SignIn) (*policy.SignIn, error) {
 	doc := c.chain.Current()
 	if _, known := doc.Machines[s.Machine]; !known && s.Machine != "" {
-		return nil, broker.Refusef(broker.Missing, "pim-ssh policy show", "the policy has no machine %s", s.Machine)
+		return nil, broker.Refusef(broker.Missing, "pim-ssh policy show", "workload identity %s is not listed under "+
+			"machines in the policy", s.Machine)
 	}
 	if s.SignIn.IsZero() {
-		return nil, broker.Refusef(broker.Invalid, "pim-ssh login", "the sign-in has no token")
+		return nil, broker.Refusef(broker.Invalid, "pim-ssh login", "the SSO session has no token")
 	}
 	head := statement.Head{Deployment: c.chain.Deployment(), Person: s.Machine, Created: c.Clock(), SignIn: s.SignIn}
 	says, err := broker.ReadSignIn(doc, head, s.Key)
 	if err != nil || !c.joinedAsListed() || says.Person == c.config.Person {
 		return says, err
 	}
-	hint := fmt.Sprintf("sign in as yourself; if you did, ask a steward to add to your entry: subjects: { %s: %q }",
+	hint := fmt.Sprintf("log in as yourself; if you did, ask a steward to add this to your entry in the policy: "+
+		"subjects: { %s: %q }",
 		says.Issuer, says.Subject)
 	if says.Machine {
-		hint = "give the machine directories of its own, with XDG_CONFIG_HOME and XDG_STATE_HOME"
+		hint = "give the workload its own directories with XDG_CONFIG_HOME and XDG_STATE_HOME"
 	}
-	return nil, broker.Refusef(broker.Denied, hint, "this account has joined as %s, and the sign-in is that of %s",
+	return nil, broker.Refusef(broker.Denied, hint, "this account has joined as %s, but the SSO token belongs to %s",
 		c.config.Person, says.Person)
 }
 
 // SaveSignIn saves the sign-in that UseSignIn took, for Open.
 func (c *Client) SaveSignIn() error {
 	if c.signIn == nil {
-		return errors.New("there is no sign-in to save")
+		return errors.New("no SSO session to save")
 	}
 	data, err := json.Marshal(c.signIn.SignIn)
 	if err != nil {
@@ -102,7 +104,7 @@ func (c *Client) loadSignIn() {
 		err = statement.DecodeStrict(data, &s)
 	}
 	if err != nil {
-		c.config.Warn("ignoring the sign-in saved in %s: %s; sign in again with: pim-ssh login", path, err)
+		c.config.Warn("ignoring the SSO session saved in %s: %s; log in again with: pim-ssh login", path, err)
 		return
 	}
 	c.signIn = &ownSignIn{SignIn: s}

@@ -22,7 +22,7 @@ type SignInNeed struct {
 // SignInError is wrapped by each refusal that a new sign-in can mend.
 type SignInError struct{ Need SignInNeed }
 
-func (*SignInError) Error() string { return "a sign-in is needed" }
+func (*SignInError) Error() string { return "an SSO login is required" }
 
 // LoginCommand returns what a person types to get such a sign-in.
 func (c *Client) LoginCommand(need SignInNeed) string {
@@ -57,7 +57,7 @@ func (c *Client) needSignIn(refusal *broker.Error, need SignInNeed) error {
 func (c *Client) signInOver(s *policy.SignIn, need SignInNeed) error {
 	over := broker.Refuse(broker.Expired, "sign-in-over", s.Person, s.Until)
 	if s.Machine {
-		over.Hint = "run the job again, for a new token"
+		over.Hint = "run the job again to get a new token"
 		return over
 	}
 	return c.needSignIn(over, need)
@@ -70,7 +70,7 @@ func (c *Client) liveSignIn(need SignInNeed) (*policy.SignIn, error) {
 		return nil, c.notListed()
 	}
 	if c.signIn == nil {
-		return nil, c.needSignIn(broker.Refusef(broker.Denied, "", "you have not signed in"), need)
+		return nil, c.needSignIn(broker.Refusef(broker.Denied, "", "you are not logged in with SSO"), need)
 	}
 	if need.Issuer == "" && slices.Contains(c.PeoplesIssuers(), c.signIn.Issuer) {
 		need.Issuer = c.signIn.Issuer
@@ -79,7 +79,7 @@ func (c *Client) liveSignIn(need SignInNeed) (*policy.SignIn, error) {
 	case s == nil && c.signIn.Machine != "":
 		return nil, c.signIn.err
 	case s == nil:
-		return nil, c.needSignIn(broker.Refusef(broker.Denied, "", "your sign-in no longer counts: %v", c.signIn.err), need)
+		return nil, c.needSignIn(broker.Refusef(broker.Denied, "", "your SSO session is no longer valid: %v", c.signIn.err), need)
 	case c.Clock() >= s.Until:
 		return nil, c.signInOver(s, need)
 	}
@@ -104,7 +104,8 @@ func (c *Client) notListed() error {
 		hint = "pim-ssh login, or " + hint
 	}
 	if c.Person() == "" {
-		return broker.Refusef(broker.Denied, hint, "the policy has no issuer, and you have joined without a key that it lists")
+		return broker.Refusef(broker.Denied, hint, "the policy has no identity provider, and you joined without a "+
+			"key that it lists")
 	}
 	return broker.Refusef(broker.Denied, hint, "the policy no longer lists %s", c.Person())
 }
@@ -119,7 +120,7 @@ func (c *Client) SignInToAsk(r statement.Request) (*policy.SignIn, error) {
 	if c.SignsByListedKey() && !demanded && !c.groupsAddTo(r) {
 		if !byName.Eligible(r.Person, r.Role) {
 			return nil, c.suggestSignIn(role.AskerNames(), broker.Refusef(broker.Missing, "",
-				"you are not eligible for %s by name, and have not signed in as a member of a group", r.Role))
+				"you are not eligible for %s by name, and you are not logged in with SSO as a member of an eligible group", r.Role))
 		}
 		return nil, nil
 	}
@@ -137,8 +138,8 @@ func (c *Client) signInForWindow(r statement.Request, factor policy.FactorKind, 
 	if err != nil || r.At < s.Until {
 		return s, err
 	}
-	late := broker.Refusef(broker.Denied, "try again nearer to that time",
-		"the window would begin at %s, and your sign-in ends at %s",
+	late := broker.Refusef(broker.Denied, "try again closer to that time",
+		"the window would begin at %s, but your SSO session expires at %s",
 		r.At, s.Until)
 	if s.Machine || c.Clock().Add(s.Until.Sub(s.At)) <= r.At {
 		return nil, late
@@ -207,8 +208,9 @@ func (c *Client) signInFor(name statement.RoleName, factor policy.FactorKind, at
 	role, asFactor := c.Policy().Roles[name], factor == policy.SignInFactor
 	need := SignInNeed{Issuer: role.SignIn, SecondFactor: asFactor, Fresh: asFactor && role.Factors.Fresh > 0, Left: left}
 	if c.SignsByListedKey() && !canMeetDemands(c.Policy(), c.Person(), role, factor) {
-		return nil, broker.Refusef(broker.Denied, "if you have an account at the provider, give a steward the subject from: pim-ssh login --check",
-			"role %s needs a sign-in that you cannot make: the policy names no subject of %s that fits it", name, c.Person())
+		return nil, broker.Refusef(broker.Denied, "if you have an account at the identity provider, give a steward "+
+			"the subject that this prints: pim-ssh login --check",
+			"role %s requires an SSO login, but the policy does not link %s to a suitable account at the identity provider", name, c.Person())
 	}
 	s := c.SignedIn()
 	if role.SignIn != "" && (s == nil || !s.Machine && s.Issuer != role.SignIn) {
@@ -224,12 +226,13 @@ func (c *Client) signInFor(name statement.RoleName, factor policy.FactorKind, at
 	need.Issuer, need.Fresh = s.Issuer, true
 	switch fresh := role.Factors.Fresh; {
 	case s.Machine:
-		return nil, broker.Refusef(broker.Denied, "pim-ssh roles", "role %s needs a second factor, and a machine has none", name)
+		return nil, broker.Refusef(broker.Denied, "pim-ssh roles", "role %s requires MFA, which a workload identity "+
+			"cannot provide", name)
 	case !s.SecondFactor:
 		return nil, c.withoutFactor(name, need)
 	case fresh > 0 && at > c.Clock().Add(fresh):
-		return nil, broker.Refusef(broker.Denied, "ask nearer to that time",
-			"role %s needs a sign-in that is at most %s old when the window begins", name, fresh.Std())
+		return nil, broker.Refusef(broker.Denied, "make the request closer to that time",
+			"role %s requires an SSO login at most %s before the window begins", name, fresh.Std())
 	case fresh > 0 && at > s.At.Add(fresh):
 		return nil, c.needSignIn(broker.Refuse(broker.Denied, "sign-in-not-fresh", name, fresh.Std(), s.At), need)
 	}
@@ -281,10 +284,11 @@ func (c *Client) CheckListedKey(what string) error {
 	if !s.ProvidersWord() {
 		return c.CheckCanSign()
 	}
-	hint := "ask a steward to list a key of yours, then: pim-ssh join CHAINFILE"
+	hint := "ask a steward to add your key to the policy, then: pim-ssh join CHAINFILE"
 	if c.joinedAsListed() {
-		hint = "pim-ssh logout, to sign with your listed key again"
+		hint = "pim-ssh logout, to sign with your key from the policy again"
 	}
-	return broker.Refusef(broker.Denied, hint, "%s needs a key that the policy lists; %s signs with one that only %s vouches for",
+	return broker.Refusef(broker.Denied, hint, "%s requires a key that the policy lists, but %s signs with a key "+
+		"that only the identity provider %s vouches for",
 		what, s.Person, s.Issuer)
 }

@@ -26,7 +26,7 @@ import (
 func (c *Client) NewRequest(name statement.RoleName, hosts ...statement.HostName) (statement.Request, error) {
 	role, known := c.Policy().Roles[name]
 	if !known {
-		return statement.Request{}, broker.Refusef(broker.Missing, "pim-ssh roles", "there is no role %s", name)
+		return statement.Request{}, broker.Refusef(broker.Missing, "pim-ssh roles", "no such role: %s", name)
 	}
 	head, err := c.Head(statement.KindRequest, FilingLife)
 	return statement.Request{Head: head, Role: name, Hosts: hosts, Duration: role.Default,
@@ -131,12 +131,12 @@ func (c *Client) Certificate(ctx context.Context, r *Request, key statement.Key)
 		}
 		if err != nil {
 			return nil, broker.Refusef(broker.Denied, "do not use it; tell an operator",
-				"the broker's certificate for %s is not what was granted: %w", r.GrantID(), err)
+				"the broker's certificate for %s does not match the grant: %w", r.GrantID(), err)
 		}
 		return certificate, nil
 	}
 	if r.GrantView.Phase == broker.PhaseRevoked {
-		return nil, broker.Refusef(broker.Denied, "an operator sees why: pim-ssh alerts", "%s was revoked", r.GrantID())
+		return nil, broker.Refusef(broker.Denied, "an operator can see why with: pim-ssh alerts", "%s was revoked", r.GrantID())
 	}
 	return nil, broker.Refusef(broker.Missing, "pim-ssh cert "+string(r.GrantID()),
 		"the broker has no certificate for this key under %s",
@@ -191,7 +191,7 @@ func (c *Client) SignWith(key string) *Client { return &Client{shared: c.shared,
 func (c *Client) Head(kind statement.Kind, life statement.Seconds) (statement.Head, error) {
 	nonce := make([]byte, 16)
 	if _, err := io.ReadFull(c.config.Random, nonce); err != nil {
-		return statement.Head{}, fmt.Errorf("nonce for a %s: %w", kind, err)
+		return statement.Head{}, fmt.Errorf("cannot generate a nonce for the %s: %w", kind, err)
 	}
 	now := c.Clock()
 	return statement.Head{
@@ -256,7 +256,7 @@ func (c *Client) Sign(ctx context.Context, body statement.Body, touch Touch) (st
 func (c *Client) encode(body statement.Body) ([]byte, error) {
 	payload, err := statement.Encode(body)
 	if err != nil {
-		return nil, &broker.Error{Kind: broker.Invalid, Hint: "correct that, and type the command again",
+		return nil, &broker.Error{Kind: broker.Invalid, Hint: "correct that, and run the command again",
 			Msg: err.Error(), Err: ErrArgument}
 	}
 	return payload, c.checkNotDisputed(body)
@@ -286,10 +286,10 @@ func SignPayload(ctx context.Context, kind statement.Kind, payload []byte, signe
 // checkMaySign reports why no key of the client's would count under this head.
 func (c *Client) checkMaySign(head statement.Head) error {
 	if c.passkey != nil {
-		return broker.Refusef(broker.Denied, "use the command line with your SSH key", "the session of a passkey only reads")
+		return broker.Refusef(broker.Denied, "use the command line with your SSH key", "a passkey session is read-only")
 	}
 	if head.SignIn.IsZero() || !head.Kind.TakesSignIn() {
-		return c.CheckListedKey("a statement of the kind " + string(head.Kind))
+		return c.CheckListedKey("signing a message of kind " + string(head.Kind))
 	}
 	_, err := c.liveSignIn(SignInNeed{})
 	return err
@@ -316,7 +316,7 @@ func (c *Client) signerOfSignIn(ctx context.Context, touch Touch) (ssh.Signer, e
 	again := c.LoginCommand(SignInNeed{Issuer: s.Issuer}) + " --key FILE"
 	if touch != NoTouch && (!s.Listed || !s.Key.SecurityKey()) {
 		return nil, broker.Refusef(broker.Denied, "with such a key: "+again,
-			"a security key that the policy lists must sign this, and your sign-in is for key %s", s.Key.Fingerprint())
+			"this must be signed by a security key that the policy lists, but your SSO session is for key %s", s.Key.Fingerprint())
 	}
 	if c.config.Keys == nil {
 		return c.config.Signer, nil
@@ -328,7 +328,7 @@ func (c *Client) signerOfSignIn(ctx context.Context, touch Touch) (ssh.Signer, e
 	signer, err := c.config.Keys.Signer(ctx, cmp.Or(c.key, c.signIn.KeyName), []statement.Key{s.Key}, touch)
 	if err != nil {
 		return nil, broker.Refusef(broker.Denied, "ssh-add that key, or: "+again,
-			"key %s, which your sign-in is for, cannot sign here: %w", s.Key.Fingerprint(), err)
+			"cannot sign with key %s, which your SSO session is for: %w", s.Key.Fingerprint(), err)
 	}
 	if usual {
 		c.signIn.signer = signer
@@ -393,8 +393,8 @@ func (t Touch) shownBy(proof statement.Proof) error {
 			signer.Key.Fingerprint())
 	case t == Verified && !signer.Verified:
 		return broker.Refusef(broker.Denied,
-			"ask a steward to add one made with: ssh-keygen -t ed25519-sk -O verify-required",
-			"the security key %s was touched, but did not verify its holder: this role wants a PIN or a finger",
+			"ask a steward to add a key created with: ssh-keygen -t ed25519-sk -O verify-required",
+			"the security key %s was touched, but did not verify its user: this role requires a PIN or a fingerprint",
 			signer.Key.Fingerprint())
 	}
 	return nil
@@ -409,7 +409,7 @@ func (c *Client) NewGrantKey() (crypto.Signer, statement.Key, error) {
 func NewKey(random io.Reader) (ed25519.PrivateKey, statement.Key, error) {
 	_, private, err := ed25519.GenerateKey(random)
 	if err != nil {
-		return nil, "", fmt.Errorf("making a key: %w", err)
+		return nil, "", fmt.Errorf("cannot create a key: %w", err)
 	}
 	key, err := PublicKey(private)
 	return private, key, err

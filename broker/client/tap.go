@@ -39,13 +39,13 @@ func (t Tap) sshSignature() (*ssh.Signature, error) {
 	}
 	data := t.AuthenticatorData
 	if len(data) < extensionsAt {
-		return nil, errors.New("its authenticator data are cut short")
+		return nil, errors.New("its authenticator data is truncated")
 	}
 	if rest, err := asn1.Unmarshal(t.Signature, &numbers); err != nil || len(rest) > 0 {
-		return nil, errors.New("its signature is not one of ECDSA")
+		return nil, errors.New("its signature is not an ECDSA signature")
 	}
 	if json.Unmarshal(t.ClientData, &client) != nil {
-		return nil, errors.New("its client data are not JSON")
+		return nil, errors.New("its client data is not JSON")
 	}
 	return &ssh.Signature{Format: statement.PasskeyFormat, Blob: ssh.Marshal(numbers),
 		Rest: ssh.Marshal(statement.Assertion{Flags: data[flagsAt], Counter: binary.BigEndian.Uint32(data[counterAt:]),
@@ -58,7 +58,7 @@ func (t Tap) proof(d Draft, person statement.Person, doc *policy.Document) (stat
 	if err != nil {
 		return statement.Proof{}, statement.Signer{}, broker.Refusef(broker.Invalid, "try again", "cannot read the browser's answer: %w", err)
 	}
-	err = errors.New("the policy lists none")
+	err = errors.New("the policy does not list any")
 	for _, key := range doc.People[person].Passkeys {
 		blob := sshsig.Signature{Version: 1, PublicKey: key.Public(), Namespace: d.Kind.Namespace(),
 			HashAlgorithm: sshsig.HashSHA512, Signature: signature}
@@ -69,7 +69,7 @@ func (t Tap) proof(d Draft, person statement.Person, doc *policy.Document) (stat
 		}
 	}
 	return statement.Proof{}, statement.Signer{}, broker.Refusef(broker.Denied, "see your passkeys with: pim-ssh whoami",
-		"no passkey of %s signed this: %w", person, err)
+		"this was not signed by a passkey of %s: %w", person, err)
 }
 
 // WhoTapped returns the person whose passkey signed a draft on the policy's page. The payload may be any bytes. It costs

@@ -41,7 +41,7 @@ func (c *Client) Wait(ctx context.Context, r Request, progress func(Request)) (R
 		}
 		switch {
 		case ctx.Err() != nil && c.Clock() >= expires:
-			return r, broker.Refusef(broker.Expired, "", "%s expired unanswered", id)
+			return r, broker.Refusef(broker.Expired, "", "%s expired without a decision", id)
 		case ctx.Err() != nil:
 			return r, context.Cause(ctx)
 		case err != nil:

@@ -147,7 +147,7 @@ func checkRulesIn(e Event) error {
 			return nil
 		}
 		if e.Index > 0 || e.Founding == 0 {
-			return fmt.Errorf("event %d begins a deployment under rules %d, founded on policy revision %d", e.Index,
+			return fmt.Errorf("event %d cannot start a deployment with rules version %d and founding policy revision %d", e.Index,
 				e.Rules, e.Founding)
 		}
 		rules, least = e.Rules, OldestRules
@@ -160,9 +160,9 @@ func checkRulesIn(e Event) error {
 	}
 	switch {
 	case rules > Rules:
-		return fmt.Errorf("rules %d: %w", rules, ErrUnknownVersion)
+		return fmt.Errorf("rules version %d: %w", rules, ErrUnknownVersion)
 	case rules < least:
-		return fmt.Errorf("puts rules %d in force", rules)
+		return fmt.Errorf("sets the invalid rules version %d", rules)
 	}
 	return nil
 }
@@ -180,7 +180,7 @@ func checkStatementKind(e Event) error {
 		return err
 	}
 	if want := statementKind(e); head.Kind != want {
-		return fmt.Errorf("carries a %.20q statement: want %s", head.Kind, want)
+		return fmt.Errorf("carries a signed message of kind %.20q: expected %s", head.Kind, want)
 	}
 	return nil
 }

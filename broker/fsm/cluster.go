@@ -144,7 +144,7 @@ func (s *State) checkRules(c Command) error {
 	inForce := s.Rules()
 	switch {
 	case c.Rules > event.Rules:
-		return fmt.Errorf("rules %d: %w", c.Rules, event.ErrUnknownVersion)
+		return fmt.Errorf("rules version %d: %w", c.Rules, event.ErrUnknownVersion)
 	case s.index == 0 && c.Rules >= event.OldestRules, c.Rules == inForce,
 		c.Kind == RaiseRules && c.Rules == inForce+1:
 		return nil
@@ -344,7 +344,7 @@ func (s *State) removeUnlisted(before map[statement.BrokerName]policy.Broker, e 
 // validate checks that a decoded value is in its only valid form, under rules that this code knows.
 func (c cluster) validate(index uint64) error {
 	if c.Rules > event.Rules {
-		return fmt.Errorf("state under rules %d: %w", c.Rules, event.ErrUnknownVersion)
+		return fmt.Errorf("state under rules version %d: %w", c.Rules, event.ErrUnknownVersion)
 	}
 	ordered := isSorted(c.Members, func(a, b Member) int { return compareMember(a, b.Name) }) &&
 		isSorted(c.Removed, compareRemovals)

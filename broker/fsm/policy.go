@@ -40,7 +40,8 @@ func (t *transition) adoptPolicy(c Command) (Outcome, error) {
 	}
 	if t.rules == 4 && next.Current().V > 3 { // brokers of release 0.1.0 in the same cluster cannot read it
 		return Outcome{}, policyRefusal(
-			errors.New("a policy with on_finding, console, breakglass, permit, alerts, on_alert, review or a directory account needs rules 5: pim-ssh cluster rules 5"))
+			errors.New("a policy with on_finding, console, breakglass, permit, alerts, on_alert, review or a " +
+				"directory account requires rules version 5: pim-ssh cluster rules 5"))
 	}
 	adopted := &event.PolicyAdopted{Revision: next.Ref().Revision, Proof: p}
 	if t.state.index == 0 {

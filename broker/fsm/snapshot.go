@@ -176,7 +176,7 @@ func (form snapshot) state() (*State, error) {
 	slices.SortFunc(form.Requests, func(a, b *Request) int { return cmp.Compare(a.Index, b.Index) })
 	for _, r := range form.Requests {
 		if r.ID != r.Dossier.Stem().Request() {
-			return nil, fmt.Errorf("state: request %s differs from its signed statement", r.ID)
+			return nil, fmt.Errorf("state: request %s differs from its signed message", r.ID)
 		}
 		s.loadRequest(r)
 	}

@@ -55,7 +55,7 @@ const SilentID = "silent"
 // Silent returns the finding of a host that brokers do not hear from. It may not learn of a new grant.
 func Silent(why string) Finding {
 	return RefusesEverything(SilentID, why,
-		"pim-hostd doctor; if no grant gives you root, enter by break-glass or at the console")
+		"pim-hostd doctor; if no grant gives you root, log in with break-glass or at the console")
 }
 
 // FromReport returns what a report says of a host that sends no state. The policy in force has the given version.
@@ -64,7 +64,7 @@ func FromReport(r broker.Readiness, policyVersion int) State {
 		More: r.Items}
 	if state.PolicyVersion != 0 && state.PolicyVersion < policyVersion {
 		state.Findings = []Finding{RefusesEverything("policy_refused",
-			fmt.Sprintf("pim-hostd %s cannot read the policy in force, which has version %d", r.Version,
+			fmt.Sprintf("pim-hostd %s cannot read the current policy, which has format version %d", r.Version,
 				policyVersion), "upgrade the package pim-ssh-host")}
 	}
 	return state
@@ -118,9 +118,10 @@ func (s State) Granting() bool {
 func (s State) Check() error {
 	switch {
 	case s.Mode != statement.Observing && s.Mode != statement.Enforcing:
-		return fmt.Errorf("mode %.20q: want observing or enforcing", s.Mode)
+		return fmt.Errorf("mode %.20q: expected observing or enforcing", s.Mode)
 	case len(s.Findings) > MaxFindings || s.More < 0:
-		return fmt.Errorf("%d findings and %d more: want at most %d, and a count", len(s.Findings), s.More,
+		return fmt.Errorf("%d findings and %d more: at most %d findings are allowed, and the count of the rest must "+
+			"not be negative", len(s.Findings), s.More,
 			MaxFindings)
 	}
 	errs := []error{statement.CheckText(s.Version, MaxFindingText)}

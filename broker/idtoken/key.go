@@ -42,7 +42,7 @@ func KeyOf(id string, public crypto.PublicKey) (Key, error) {
 // Compare orders keys by their ids.
 func Compare(a, b Key) int { return cmp.Or(cmp.Compare(a.ID, b.ID), cmp.Compare(a.Public, b.Public)) }
 
-var errKeyType = errors.New("want RSA with 2048 to 8192 bits, or ECDSA on P-256")
+var errKeyType = errors.New("expected an RSA key of 2048 to 8192 bits, or an ECDSA key on P-256")
 
 // Parse returns the key as package crypto has it. It refuses a key that may not sign tokens.
 func (k Key) Parse() (crypto.PublicKey, error) {

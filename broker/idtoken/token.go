@@ -1,7 +1,7 @@
-// Package idtoken checks the signature of an identity provider's token, and reads its claims.
+// Package idtoken verifies the signature of an OpenID Connect token from an identity provider, and reads its claims.
 //
-// It is trusted code, and pure. The caller brings the keys: nothing in a token names a key or an address that is used.
-// What the claims must say is decided in package broker.
+// It is trusted code and does no I/O. The caller supplies the keys: a key or URL inside a token is never used. Package
+// broker decides which claims are required. Read token.go first.
 package idtoken
 
 import (
@@ -15,7 +15,7 @@ import (
 )
 
 // ErrNoKey says that none of the given keys signed a token. The provider may have a new one.
-var ErrNoKey = errors.New("none of its known keys signed the token")
+var ErrNoKey = errors.New("the token is not signed by any known key of the identity provider")
 
 // Token is a well-formed token. Its claims are anybody's word until Verify has succeeded.
 type Token struct {
@@ -26,20 +26,21 @@ type Token struct {
 // Parse reads a token in compact form that is signed with RS256 or ES256. It refuses a claim that is there twice.
 func Parse(compact string) (Token, error) {
 	if len(compact) > statement.MaxToken {
-		return Token{}, fmt.Errorf("it has %d bytes: at most %d; have the provider send fewer groups", len(compact),
+		return Token{}, fmt.Errorf("it has %d bytes, and the limit is %d; configure the identity provider to send "+
+			"fewer groups", len(compact),
 			statement.MaxToken)
 	}
 	signed, err := jose.ParseSignedCompact(compact, []jose.SignatureAlgorithm{jose.RS256, jose.ES256})
 	var other *jose.ErrUnexpectedSignatureAlgorithm
 	if errors.As(err, &other) {
-		return Token{}, fmt.Errorf("its algorithm is %.20q: want RS256 or ES256", string(other.Got))
+		return Token{}, fmt.Errorf("its algorithm is %.20q, but must be RS256 or ES256", string(other.Got))
 	}
 	if err != nil {
-		return Token{}, fmt.Errorf("it is no signed JWT: %.200q", err.Error())
+		return Token{}, fmt.Errorf("it is not a signed JWT: %.200q", err.Error())
 	}
 	t := Token{signed: signed}
 	if err := json.Unmarshal(signed.UnsafePayloadWithoutVerification(), &t.Claims); err != nil {
-		return Token{}, fmt.Errorf("its claims: %.200q", err.Error())
+		return Token{}, fmt.Errorf("cannot parse its claims: %.200q", err.Error())
 	}
 	return t, nil
 }

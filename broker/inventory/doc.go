@@ -1,6 +1,7 @@
-// Package inventory describes who is privileged on a host without a grant, in the forms in which that leaves the host.
+// Package inventory describes standing privileges, that is, who has privileged access to a host without a grant, in the
+// formats in which a host exports them. It also has the format for changes that a grant left behind.
 //
-// A Privilege becomes an item of the host's report, from which brokers raise alerts and `pim-ssh standing` prints its
-// table. A Host is what `pim-ssh policy draft` reads; its methods say what sudo allows there.
-// pam/privileges finds both on the machine; this package reads no file, and builds on every system.
+// A Privilege becomes an item in the host's report, from which brokers raise alerts and `pim-ssh audit standing` prints
+// its table. A Host is the input of `pim-ssh policy draft`, and its methods say what sudo allows there. Package
+// pam/privileges collects both; this package reads no files and builds on every system. Read privilege.go first.
 package inventory

@@ -51,9 +51,9 @@ func (h Host) Judge(i int, run Run) (password bool, whyNot string) {
 	})
 	switch {
 	case len(limits) > 0:
-		return false, "a role cannot limit it by " + strings.Join(limits, "; ")
+		return false, "a role cannot express the restriction " + strings.Join(limits, "; ")
 	case both(rule.Names(run.Caller), h.matchTarget(rule, run)) != Yes:
-		return false, "it may not count for this caller as " + run.As.Name
+		return false, "the rule may not apply when this user runs it as " + run.As.Name
 	}
 	rule.Commands = rule.Commands[slices.Index(rule.Commands, run.Command):]
 	for _, r := range append([]SudoRule{rule}, h.Sudo[i+1:]...) { // the last rule that matches decides
@@ -66,7 +66,7 @@ func (h Host) Judge(i int, run Run) (password bool, whyNot string) {
 				continue
 			}
 			if negated {
-				return false, r.File + " makes exceptions"
+				return false, r.File + " has exceptions to it"
 			}
 			password = password || h.asksPassword(r, run) != No
 			if whyNot = h.narrowing(r, run); whyNot != "" {
@@ -82,10 +82,10 @@ func (h Host) narrowing(r SudoRule, run Run) string {
 	for _, option := range Confinements {
 		switch {
 		case slices.Contains(r.Limits, option):
-			return r.File + " limits it by " + option
+			return r.File + " restricts it with " + option
 		case option == "noexec" && slices.Contains(r.Tags, "EXEC"):
 		case h.isOn(option, "", run) != No:
-			return "a role cannot limit it by Defaults " + option
+			return "a role cannot express the restriction Defaults " + option
 		}
 	}
 	if run.As.UnlistedShell && h.isOn("runas_check_shell", "", run) != No {
@@ -96,11 +96,12 @@ func (h Host) narrowing(r SudoRule, run Run) string {
 	}
 	for _, option := range othersPasswords {
 		if h.isOn(option, "", run) != No {
-			return fmt.Sprintf("by Defaults %s sudo asks for another account's password: add those who know it yourself", option)
+			return fmt.Sprintf("Defaults %s makes sudo ask for another account's password: add the users who know "+
+				"that password yourself", option)
 		}
 	}
 	if run.Caller.NoPassword || slices.Contains(h.values("passwd_tries", "3", run), "0") {
-		return "sudo asks for a password, and none can be given"
+		return "sudo asks for a password, and the user cannot give one"
 	}
 	return ""
 }

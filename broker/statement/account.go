@@ -25,8 +25,8 @@ func ParseAccount(s string) (Account, error) {
 		return "", fmt.Errorf("account %.40q has a control character: in YAML, a backslash needs single quotes", s)
 	}
 	if !Account(s).IsPlain() && (len(s) > maxAccount || !accountName.MatchString(s) || only(s, digits) || s == "ALL") {
-		return "", fmt.Errorf(`account %.40q: want a login such as alice, Alice.Smith, alice@corp.example or CORP\alice, `+
-			"without spaces and of at most %d bytes", s, maxAccount)
+		return "", fmt.Errorf("account %.40q: expected a login name such as alice, Alice.Smith, alice@corp.example "+
+			"or CORP\\alice, without spaces and at most %d bytes long", s, maxAccount)
 	}
 	return Account(s), nil
 }

@@ -11,7 +11,7 @@ type RecordingID string
 // ParseRecordingID reads the id of a recording.
 func ParseRecordingID(s string) (RecordingID, error) {
 	if len(s) != 26 || !only(s, lower+"234567") {
-		return "", fmt.Errorf("recording %.40q: want 26 of a-z and 2-7", s)
+		return "", fmt.Errorf("recording %.40q: expected 26 characters from a-z and 2-7", s)
 	}
 	return RecordingID(s), nil
 }
@@ -28,15 +28,15 @@ type Anchor struct {
 func (r Report) checkAnchor() error {
 	switch {
 	case r.What != SessionRecorded && r.Anchor != nil:
-		return fmt.Errorf("%s: has fields of another report", r.What)
+		return fmt.Errorf("%s: has fields that belong to another kind of report", r.What)
 	case r.What != SessionRecorded:
 		return nil
 	case r.Anchor == nil || r.Session == "":
-		return errors.New("recorded: want a session and an anchor")
+		return errors.New("recorded: the fields session and anchor are required")
 	case (r.Anchor.Pieces == 0) != r.Anchor.Newest.IsZero():
-		return errors.New("recorded: want a hash if there are pieces, and none otherwise")
+		return errors.New("recorded: a hash is required if there are chunks, and not allowed otherwise")
 	case r.Anchor.Pieces > maxPieces || r.Anchor.Gaps > maxPieces:
-		return fmt.Errorf("recorded: want at most %d pieces and gaps", maxPieces)
+		return fmt.Errorf("recorded: at most %d chunks and gaps are allowed", maxPieces)
 	}
 	_, err := ParseRecordingID(string(r.Anchor.ID))
 	return err

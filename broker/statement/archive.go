@@ -21,9 +21,9 @@ type Archive struct {
 func (a Archive) check() error {
 	switch {
 	case a.Size == 0 || a.Size%ArchiveStep != 0:
-		return fmt.Errorf("size %d: want a multiple of %d", a.Size, ArchiveStep)
+		return fmt.Errorf("size %d: must be a multiple of %d", a.Size, ArchiveStep)
 	case a.Root.IsZero() || a.Carryover.IsZero():
-		return errors.New("root and carryover: the statement does not name what was archived")
+		return errors.New("root and carryover are required, to identify what was archived")
 	}
 	return firstError(a.Head.check(KindArchive, byPerson), checkBetween("until", a.Until, 1, maxTime))
 }

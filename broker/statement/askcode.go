@@ -43,7 +43,7 @@ func NewAskCode(random [5]byte) AskCode {
 // ParseAskCode reads a code in its canonical form.
 func ParseAskCode(s string) (AskCode, error) {
 	if len(s) != codeLength || !only(s, codeLetters) {
-		return "", fmt.Errorf("code %.20q: want eight letters and digits such as k7m2-9qxt", s)
+		return "", fmt.Errorf("code %.20q: expected eight letters and digits such as k7m2-9qxt", s)
 	}
 	return AskCode(s), nil
 }
@@ -61,12 +61,12 @@ func (c *AskCode) UnmarshalText(b []byte) error { return parseInto(c, b, ParseAs
 func (r Report) checkCommandRequest() error {
 	if r.What != CommandRequested {
 		if r.Asked != nil {
-			return fmt.Errorf("%s: has fields of another report", r.What)
+			return fmt.Errorf("%s: has fields that belong to another kind of report", r.What)
 		}
 		return nil
 	}
 	if r.Asked == nil || r.Account == "" || r.Command == "" || r.Grant != "" || r.Session != "" {
-		return errors.New("asked: want an account, a command and what was asked for, and no grant")
+		return errors.New("asked: requires an account, a command and the details of the request, and must not name a grant")
 	}
 	a := r.Asked
 	return firstError(checkParses("code", a.Code, ParseAskCode), checkParses("role", a.Role, ParseRoleName),

@@ -52,17 +52,17 @@ func (r Report) part(one Routine) Report {
 func (r Report) checkBatch() error {
 	switch {
 	case r.What != ReportsBatched && len(r.Batch) > 0:
-		return fmt.Errorf("%s: has fields of another report", r.What)
+		return fmt.Errorf("%s: has fields that belong to another kind of report", r.What)
 	case r.What != ReportsBatched:
 		return nil
 	case r.Grant == "" || len(r.Batch) == 0 || len(r.Batch) > MaxBatch:
-		return fmt.Errorf("batch: want a grant, and 1 to %d reports", MaxBatch)
+		return fmt.Errorf("batch: requires a grant and 1 to %d reports", MaxBatch)
 	case r.Session != "" || r.Account != "" || r.Why != "":
-		return errors.New("batch: has fields of another report")
+		return errors.New("batch: has fields that belong to another kind of report")
 	}
 	for i, one := range r.Batch {
 		if !one.What.IsRoutine() {
-			return fmt.Errorf("batch: report %d: what %.20q: want opened, closed, ran or recorded", i+1, one.What)
+			return fmt.Errorf("batch: report %d: what %.20q: expected opened, closed, ran or recorded", i+1, one.What)
 		}
 		if err := r.part(one).checkContent(); err != nil {
 			return fmt.Errorf("batch: report %d: %w", i+1, err)

@@ -19,7 +19,7 @@ const maxBlockedKeys = 256
 
 func (b Block) check() error {
 	if strings.Trim(b.Why, " ") == "" {
-		return errors.New("why: none given: give a reason with --why")
+		return errors.New("a reason is required: give one with --why")
 	}
 	return firstError(
 		b.Head.check(KindBlock, byPerson),

@@ -55,15 +55,15 @@ func (h Head) check(kind Kind, author authorKind) error {
 	}
 	switch {
 	case h.V != Version:
-		return fmt.Errorf("version %d: this program reads %d", h.V, Version)
+		return fmt.Errorf("unsupported version %d: this program reads version %d", h.V, Version)
 	case h.Kind != kind:
-		return fmt.Errorf("kind is %.20q", h.Kind)
+		return fmt.Errorf("unexpected kind %.20q", h.Kind)
 	case h.Deployment.IsZero():
-		return errors.New("no deployment")
+		return errors.New("the deployment is missing")
 	case h.Policy.Revision == 0 || h.Policy.Hash.IsZero():
-		return errors.New("no policy revision")
+		return errors.New("the policy revision is missing")
 	case len(h.Nonce) != 32 || !only(h.Nonce, hexDigits):
-		return errors.New("nonce: want 32 lower-case hex digits")
+		return errors.New("nonce: expected 32 lower-case hex digits")
 	}
 	return firstError(
 		h.checkAuthor(author),
@@ -76,11 +76,11 @@ func (h Head) check(kind Kind, author authorKind) error {
 func (h Head) checkAuthor(author authorKind) error {
 	switch {
 	case (h.Person == "") == (h.Host == ""):
-		return errors.New("want exactly one of person and host")
+		return errors.New("exactly one of the fields person and host is required")
 	case h.Person != "" && author == byHost:
-		return errors.New("want a host, not a person")
+		return errors.New("must come from a host, not from a user")
 	case h.Host != "" && author == byPerson:
-		return errors.New("want a person, not a host")
+		return errors.New("must come from a user, not from a host")
 	case h.Person != "":
 		return checkParses("person", h.Person, ParseAnyPerson)
 	default:
@@ -109,7 +109,7 @@ func (r Request) checkHosts() error {
 	case len(r.Labels) == 0:
 		return checkSorted("hosts", r.Hosts, 1, MaxHosts, ParseHostName)
 	case len(r.Hosts) > 0:
-		return errors.New("want hosts or labels, not both")
+		return errors.New("hosts and labels cannot both be given")
 	}
 	return CheckLabels(r.Labels)
 }
@@ -126,7 +126,7 @@ func (d Decision) check() error {
 		return err
 	}
 	if d.Request.IsZero() {
-		return errors.New("request: no hash")
+		return errors.New("request: the hash is missing")
 	}
 	if err := checkReason(d.Reason, false); err != nil {
 		return err
@@ -140,11 +140,11 @@ func (d Decision) check() error {
 		return checkOptionalDuration(d.Duration)
 	case Deny:
 		if d.Hosts != nil || d.Duration != 0 {
-			return errors.New("a denial has no hosts and no duration")
+			return errors.New("a denial cannot have hosts or a duration")
 		}
 		return nil
 	default:
-		return fmt.Errorf("verdict %.20q: want approve or deny", d.Verdict)
+		return fmt.Errorf("verdict %.20q: expected approve or deny", d.Verdict)
 	}
 }
 
@@ -163,16 +163,16 @@ func (e End) check() error {
 	switch e.How {
 	case Withdraw:
 		if e.Grant != "" {
-			return errors.New("withdraw names a request, not a grant")
+			return errors.New("withdraw applies to a request, not to a grant")
 		}
 		return checkID("request", e.Request, "r-")
 	case Return, Revoke:
 		if e.Request != "" {
-			return fmt.Errorf("%s names a grant, not a request", e.How)
+			return fmt.Errorf("%s applies to a grant, not to a request", e.How)
 		}
 		return checkID("grant", e.Grant, "g-")
 	default:
-		return fmt.Errorf("how %.20q: want withdraw, return or revoke", e.How)
+		return fmt.Errorf("how %.20q: expected withdraw, return or revoke", e.How)
 	}
 }
 
@@ -189,10 +189,10 @@ func (r Read) check() error {
 		return err
 	}
 	if r.Method != "GET" {
-		return fmt.Errorf("method %.20q: want GET", r.Method)
+		return fmt.Errorf("method %.20q: expected GET", r.Method)
 	}
 	if !strings.HasPrefix(r.PathAndQuery, "/") || len(r.PathAndQuery) > maxPath || !only(r.PathAndQuery, printable) {
-		return fmt.Errorf("path_and_query %.40q: want / and printable ASCII", r.PathAndQuery)
+		return fmt.Errorf("path_and_query %.40q: must start with / and contain only printable ASCII", r.PathAndQuery)
 	}
 	return nil
 }
@@ -210,15 +210,15 @@ func (r Report) checkContent() error {
 	}
 	switch {
 	case r.Sequence == 0:
-		return errors.New("sequence: want 1 or more")
+		return errors.New("sequence: must be at least 1")
 	case r.Log.Size == 0 && !r.Log.Root.IsZero():
-		return errors.New("log: a root without a size")
+		return errors.New("log: has a root hash but no size")
 	case r.Epoch > maxEpoch:
 		return errors.New("epoch: too large")
 	case r.Service == "" || !matches(r.Service, lower, lower+digits+"-_", 32):
-		return fmt.Errorf("service %.40q: want a PAM service such as sshd or sudo", r.Service)
+		return fmt.Errorf("service %.40q: expected a PAM service such as sshd or sudo", r.Service)
 	case r.Session != "" && (len(r.Session) > 64 || !only(r.Session, lower+digits+"-")):
-		return fmt.Errorf("session %.80q: want at most 64 of a-z 0-9 -", r.Session)
+		return fmt.Errorf("session %.80q: expected at most 64 characters from a-z 0-9 -", r.Session)
 	case r.Grant != "" && checkID("grant", r.Grant, "g-") != nil:
 		return checkID("grant", r.Grant, "g-")
 	case r.Account != "" && checkParses("account", r.Account, ParseAccount) != nil:
@@ -248,7 +248,7 @@ func checkParses[T ~string](field string, v T, parse func(string) (T, error)) er
 // checkSorted checks a list's length, its order and the grammar of its members.
 func checkSorted[T ~string](field string, list []T, least, most int, parse func(string) (T, error)) error {
 	if len(list) < least || len(list) > most {
-		return fmt.Errorf("%s: %d given: want %d to %d", field, len(list), least, most)
+		return fmt.Errorf("%s: %d given, but %d to %d are required", field, len(list), least, most)
 	}
 	for i, v := range list {
 		if err := checkParses(field, v, parse); err != nil {
@@ -263,7 +263,7 @@ func checkSorted[T ~string](field string, list []T, least, most int, parse func(
 
 func checkBetween(field string, t, least, most Time) error {
 	if t < least || t > most {
-		return fmt.Errorf("%s: %s is not within %s and %s", field, t, least, most)
+		return fmt.Errorf("%s: %s is not between %s and %s", field, t, least, most)
 	}
 	return nil
 }
@@ -277,7 +277,7 @@ func checkOptional(field string, t, least, most Time) error {
 
 func checkDuration(d Seconds) error {
 	if d < 1 || d > MaxLifetime {
-		return fmt.Errorf("duration: %d s: want 1 to %d", d, MaxLifetime)
+		return fmt.Errorf("duration: %d seconds: must be between 1 and %d", d, MaxLifetime)
 	}
 	return nil
 }
@@ -291,7 +291,7 @@ func checkOptionalDuration(d Seconds) error {
 
 func checkReason(reason string, required bool) error {
 	if required && strings.Trim(reason, " ") == "" {
-		return errors.New("reason: none given: give one with --why")
+		return errors.New("a reason is required: give one with --why")
 	}
 	return inField("reason", CheckText(reason, MaxReason))
 }
@@ -300,7 +300,7 @@ func checkReason(reason string, required bool) error {
 func checkID(field, id, prefix string) error {
 	stem, ok := strings.CutPrefix(id, prefix)
 	if !ok || len(stem) != 26 || !only(stem, lower+"234567") {
-		return fmt.Errorf("%s %.40q: want %s and 26 of a-z 2-7", field, id, prefix)
+		return fmt.Errorf("%s %.40q: expected %s followed by 26 characters from a-z and 2-7", field, id, prefix)
 	}
 	return nil
 }

@@ -37,7 +37,7 @@ func (c Cluster) check() error {
 			c.checkNoRules())
 	case RemoveBroker:
 		if c.Watching {
-			return errors.New("watching: only with add")
+			return errors.New("watching: allowed only when adding a broker")
 		}
 		if c.Disk != "" {
 			return firstError(checkParses("broker", c.Broker, ParseBrokerName), checkParses("disk", c.Disk, ParseDisk),
@@ -46,14 +46,14 @@ func (c Cluster) check() error {
 		return firstError(checkParses("broker", c.Broker, ParseBrokerName), c.checkNoRules())
 	case SetRulesVersion:
 		if c.Broker != "" || c.Disk != "" || c.Watching {
-			return errors.New("rules: they are raised for all brokers, so do not name one")
+			return errors.New("rules: the version is raised for all brokers, so no broker may be named")
 		}
 		if c.Rules < 2 || c.Rules > maxRules {
-			return fmt.Errorf("rules %d: want 2 to %d", c.Rules, maxRules)
+			return fmt.Errorf("rules %d: must be between 2 and %d", c.Rules, maxRules)
 		}
 		return nil
 	default:
-		return fmt.Errorf("action %.20q: want add, remove or rules", c.Action)
+		return fmt.Errorf("action %.20q: expected add, remove or rules", c.Action)
 	}
 }
 
@@ -62,7 +62,7 @@ const maxRules = 1 << 20
 
 func (c Cluster) checkNoRules() error {
 	if c.Rules != 0 {
-		return fmt.Errorf("rules: not with %s", c.Action)
+		return fmt.Errorf("rules: not allowed with %s", c.Action)
 	}
 	return nil
 }

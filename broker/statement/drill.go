@@ -37,12 +37,12 @@ func (s EntrySpan) Has(index uint64) bool {
 
 func (s EntrySpan) check() error {
 	if s.Last < s.First || len(s.Except) > MaxListed {
-		return fmt.Errorf("review: span: want first <= last, and at most %d exceptions", MaxListed)
+		return fmt.Errorf("review: span: first must not be greater than last, and at most %d exceptions are allowed", MaxListed)
 	}
 	before := s.First
 	for _, index := range s.Except {
 		if index <= before || index >= s.Last {
-			return fmt.Errorf("review: span: except %d: want rising indexes between first and last", index)
+			return fmt.Errorf("review: span: except %d: the indexes must be in ascending order and between first and last", index)
 		}
 		before = index
 	}

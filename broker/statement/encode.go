@@ -17,7 +17,7 @@ func DecodeStrict(data []byte, into any) error {
 // Encode checks a body and returns its canonical payload.
 func Encode(b Body) ([]byte, error) {
 	if b == nil {
-		return nil, errors.New("statement: no body")
+		return nil, errors.New("the signed message has no body")
 	}
 	kind := b.Header().Kind
 	if err := b.check(); err != nil {
@@ -28,7 +28,7 @@ func Encode(b Body) ([]byte, error) {
 		return nil, fmt.Errorf("%.20s: %w", kind, err)
 	}
 	if len(payload) > MaxPayload {
-		return nil, fmt.Errorf("%.20s: %d bytes: at most %d", kind, len(payload), MaxPayload)
+		return nil, fmt.Errorf("%.20s: %d bytes is over the limit of %d", kind, len(payload), MaxPayload)
 	}
 	return payload, nil
 }
@@ -36,7 +36,7 @@ func Encode(b Body) ([]byte, error) {
 // decode reads a payload of any kind, and refuses every encoding but the canonical one.
 func decode(payload []byte) (Body, error) {
 	if len(payload) > MaxPayload {
-		return nil, fmt.Errorf("%d bytes: at most %d", len(payload), MaxPayload)
+		return nil, fmt.Errorf("%d bytes is over the limit of %d", len(payload), MaxPayload)
 	}
 	var head struct {
 		Kind Kind `json:"kind"`
@@ -115,7 +115,8 @@ func decodeKind(kind Kind, payload []byte) (Body, error) {
 	case KindArchive:
 		return decodeAs[Archive](payload)
 	case KindPolicy:
-		return nil, errors.New("policy: a revision is verified by the policy chain, not as a statement")
+		return nil, errors.New("policy: a revision must be verified against the policy history, not as an ordinary " +
+			"signed message")
 	default:
 		return nil, fmt.Errorf("unknown kind %.20q", kind)
 	}

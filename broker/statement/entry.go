@@ -61,12 +61,12 @@ func (r Report) checkEntry() error {
 	}
 	if r.What == HostDrilled {
 		if r.Service != serviceAgent || r.Account != "" || r.Session != "" {
-			return errors.New("drilled: want service pim-hostd, and no account or session")
+			return errors.New("drilled: the service must be pim-hostd, with no account or session")
 		}
 		return nil
 	}
 	if number, is := strings.CutPrefix(r.Session, "e-"); !is || !matches(number, digits[1:], digits, 18) {
-		return fmt.Errorf("%s: session %.80q: want e- and a number from 1 on", r.What, r.Session)
+		return fmt.Errorf("%s: session %.80q: expected e- followed by a positive number", r.What, r.Session)
 	}
 	allowed, err := r.entryItems()
 	if err != nil {
@@ -86,7 +86,7 @@ func (r Report) checkEntry() error {
 // entryItems returns the kinds of items that the report may have, which depend on its service and account.
 func (r Report) entryItems() ([]string, error) {
 	if r.What == HostEntered && (len(r.Items) == 0 || len(r.Items) > maxEntered) {
-		return nil, fmt.Errorf("entered: %d items: want 1 to %d", len(r.Items), maxEntered)
+		return nil, fmt.Errorf("entered: has %d items, but 1 to %d are required", len(r.Items), maxEntered)
 	}
 	var entered string
 	switch {
@@ -97,7 +97,7 @@ func (r Report) entryItems() ([]string, error) {
 	case r.Service == serviceAgent && r.Account == "" && r.What == HostEntered:
 		return []string{ItemMissing}, nil
 	default:
-		return nil, fmt.Errorf("%s: %.40q as %.40q: want sshd as breakglass, login as root, or pim-hostd for a gap",
+		return nil, fmt.Errorf("%s: %.40q as %.40q: expected sshd as breakglass, login as root, or pim-hostd for a gap",
 			r.What, r.Service, r.Account)
 	}
 	if r.What == HostLeft {
@@ -111,7 +111,7 @@ func checkEntryItem(item string, allowed []string) error {
 		return strings.HasPrefix(item, kind) && len(item) > len(kind)
 	})
 	if at < 0 {
-		return fmt.Errorf("want %q", allowed)
+		return fmt.Errorf("must start with one of %q", allowed)
 	}
 	text := item[len(allowed[at]):]
 	switch allowed[at] {
@@ -119,12 +119,12 @@ func checkEntryItem(item string, allowed []string) error {
 		name, fingerprint, _ := strings.Cut(text, ": ")
 		hash, is := strings.CutPrefix(fingerprint, "SHA256:")
 		if _, err := ParsePerson(name); err != nil || !is || len(hash) != 43 || !only(hash, versionLetters+"+/") {
-			return errors.New("want a custodian's name and the SHA256:… of the key")
+			return errors.New("expected a custodian's name and the key's fingerprint (SHA256:…)")
 		}
 	case ItemRecording:
 		end := strings.LastIndex(text, ": ")
 		if end < 1 {
-			return errors.New("want a path and a hash")
+			return errors.New("expected a path and a hash")
 		}
 		_, err := ParseHash(text[end+2:])
 		return err

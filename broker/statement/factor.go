@@ -36,19 +36,19 @@ func (f Factor) check() error {
 	switch f.Action {
 	case EnrolFactor:
 		if len(f.Sealed) == 0 || len(f.Sealed) > MaxSealed {
-			return fmt.Errorf("sealed: %d bytes: want 1 to %d", len(f.Sealed), MaxSealed)
+			return fmt.Errorf("sealed: has %d bytes, but must have 1 to %d", len(f.Sealed), MaxSealed)
 		}
 		if f.Of != "" || f.First == "" {
-			return errors.New("enrol: wants the first code of the new seed, and no person")
+			return errors.New("enrol: requires the first code of the new TOTP secret, and must not name a user")
 		}
 		return firstError(checkCode("first", f.First), checkCode("code", f.Code))
 	case ResetFactor:
 		if len(f.Sealed) != 0 || f.First != "" || f.Code != "" {
-			return errors.New("reset: wants a person and a reason, and no codes")
+			return errors.New("reset: requires a user and a reason, and must not have TOTP codes")
 		}
 		return checkParses("of", f.Of, ParsePerson)
 	default:
-		return fmt.Errorf("action %.20q: want enrol or reset", f.Action)
+		return fmt.Errorf("action %.20q: expected enrol or reset", f.Action)
 	}
 }
 
@@ -58,7 +58,7 @@ func checkCode(field, code string) error {
 	case code == "", len(code) == 6 && only(code, digits), RecoveryCode(code):
 		return nil
 	default:
-		return fmt.Errorf("%s: want six digits, or a recovery code such as abcde-fgh23", field)
+		return fmt.Errorf("%s: expected six digits, or a recovery code such as abcde-fgh23", field)
 	}
 }
 
@@ -83,13 +83,13 @@ func (r Review) check() error {
 	}
 	switch {
 	case r.Span != nil && (r.Entry.IsZero() || r.Grant != ""):
-		return errors.New("review: span: want entry, and no grant")
+		return errors.New("review: span: requires the field entry, and must not name a grant")
 	case r.Span != nil:
 		return r.Span.check()
 	case r.Entry.IsZero():
 		return checkID("grant", r.Grant, "g-")
 	case r.Grant != "":
-		return errors.New("review: names a grant and an entry: want one")
+		return errors.New("review: must name either a grant or a break-glass session, not both")
 	}
 	return nil
 }

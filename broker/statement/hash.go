@@ -22,7 +22,7 @@ func ParseHash(s string) (Hash, error) {
 			return h, nil
 		}
 	}
-	return Hash{}, fmt.Errorf("hash %.80q: want %d lower-case hex digits", s, 2*len(h))
+	return Hash{}, fmt.Errorf("hash %.80q: expected %d lower-case hex digits", s, 2*len(h))
 }
 
 // String returns 64 lower-case hex digits.

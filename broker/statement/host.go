@@ -28,7 +28,7 @@ func (e Enrolment) check() error {
 		return err
 	}
 	if e.MachineID.IsZero() {
-		return errors.New("machine_id: none given")
+		return errors.New("machine_id is missing")
 	}
 	return firstError(
 		inField("token", e.Token.checkSize()),
@@ -46,7 +46,7 @@ func (e Enrolment) checkToken(signers []Signer) error {
 	}
 	token, ok := b.(HostToken)
 	if !ok {
-		return fmt.Errorf("token: a %s statement is not a token", b.Header().Kind)
+		return fmt.Errorf("token: a signed %s message is not an enrolment token", b.Header().Kind)
 	}
 	if _, err := Open(e.Token); err != nil {
 		return fmt.Errorf("token: %w", err)
@@ -55,13 +55,13 @@ func (e Enrolment) checkToken(signers []Signer) error {
 	case token.Deployment != e.Deployment:
 		return errors.New("token: it is for another deployment")
 	case token.Name != e.Host:
-		return fmt.Errorf("token: for host %s, not %s", token.Name, e.Host)
+		return fmt.Errorf("token: it is for host %s, not %s", token.Name, e.Host)
 	case e.Created > token.Expires && token.Pool == "": // a host that brokers dropped comes back with its old token
 		return fmt.Errorf("token: expired at %s: ask an operator for a new one with pim-ssh host token", token.Expires)
 	case len(signers) != 2 || signers[0].Key != token.Key:
-		return errors.New("first signature: not by the token's key")
+		return errors.New("the first signature was not made by the token's key")
 	case signers[1].Key != e.Identity:
-		return errors.New("second signature: not by the host's identity")
+		return errors.New("the second signature was not made by the host's identity key")
 	}
 	return nil
 }
@@ -78,7 +78,7 @@ func checkKeyOf(field string, k Key, types ...KeyType) error {
 		algorithms = append(algorithms, t.Algorithm())
 	}
 	if !slices.Contains(algorithms, k.Type()) {
-		return fmt.Errorf("%s: %s: want %s", field, k.Type(), strings.Join(algorithms, " or "))
+		return fmt.Errorf("%s: the key type is %s, but must be %s", field, k.Type(), strings.Join(algorithms, " or "))
 	}
 	return nil
 }
@@ -87,15 +87,15 @@ func checkKeyOf(field string, k Key, types ...KeyType) error {
 // . _ -.
 func CheckLabels(labels map[string]string) error {
 	if len(labels) > MaxLabels {
-		return fmt.Errorf("labels: %d given: at most %d", len(labels), MaxLabels)
+		return fmt.Errorf("labels: %d given, but at most %d are allowed", len(labels), MaxLabels)
 	}
 	for _, name := range slices.Sorted(maps.Keys(labels)) {
 		value := labels[name]
 		if !matches(name, lower, lower+digits+"._-", 63) {
-			return fmt.Errorf("label %.80q: want a lower-case letter, then at most 62 of a-z 0-9 . _ -", name)
+			return fmt.Errorf("label %.80q: expected a lower-case letter followed by at most 62 characters from a-z 0-9 . _ -", name)
 		}
 		if value == "" || len(value) > 63 || !only(value, labelValue) {
-			return fmt.Errorf("label %s: value %.80q: want 1 to 63 letters, digits and . _ -", name, value)
+			return fmt.Errorf("label %s: value %.80q: expected 1 to 63 characters from letters, digits and . _ -", name, value)
 		}
 	}
 	return nil
@@ -106,7 +106,7 @@ const labelValue = lower + "ABCDEFGHIJKLMNOPQRSTUVWXYZ" + digits + "._-"
 // ParseAddress accepts addresses that ssh clients can dial: names, IPv4, IPv6 and [host]:port, in lower case.
 func ParseAddress(s string) (string, error) {
 	if !matches(s, lower+digits+":[", lower+digits+".:-]", 253) {
-		return "", fmt.Errorf("%.80q: want a lower-case name, an address or [host]:port", s)
+		return "", fmt.Errorf("%.80q: expected a lower-case host name, an IP address or [host]:port", s)
 	}
 	return s, nil
 }

@@ -30,7 +30,7 @@ const keyHint = "use ed25519, ecdsa-p256, rsa of 3072 to 8192 bits, or a securit
 func ParseKey(s string) (Key, error) {
 	_, text, ok := strings.Cut(s, " ")
 	if !ok || len(s) > maxKeyText {
-		return "", fmt.Errorf("key %.40q: want type and base64 as in a .pub file, without comment", s)
+		return "", fmt.Errorf("key %.40q: expected the key type and base64 data as in a .pub file, without a comment", s)
 	}
 	blob, err := base64.StdEncoding.Strict().DecodeString(text)
 	if err != nil {
@@ -53,7 +53,7 @@ func ParseKey(s string) (Key, error) {
 // KeyOf returns the canonical form of a public key, or an error if its type or strength is not accepted.
 func KeyOf(public ssh.PublicKey) (Key, error) {
 	if public == nil {
-		return "", errors.New("key: none given")
+		return "", errors.New("the key is missing")
 	}
 	if err := checkKeyType(public); err != nil {
 		return "", fmt.Errorf("key of type %.60q: %w", public.Type(), err)
@@ -162,7 +162,7 @@ func checkRSA(public ssh.PublicKey) error {
 		return fmt.Errorf("%d bits: %s", n, keyHint)
 	}
 	if key.N.Sign() < 0 || key.N.Bit(0) == 0 || key.E < 65537 || key.E%2 == 0 {
-		return errors.New("an odd modulus and an odd exponent of at least 65537 wanted: " + keyHint)
+		return errors.New("the modulus must be odd, and the exponent odd and at least 65537: " + keyHint)
 	}
 	return nil
 }
@@ -170,7 +170,7 @@ func checkRSA(public ssh.PublicKey) error {
 // checkApplication accepts the applications that ssh-keygen makes: "ssh:" or "ssh:name".
 func checkApplication(application string) error {
 	if !strings.HasPrefix(application, "ssh:") || len(application) > 64 || !only(application, printable) {
-		return fmt.Errorf("application %.80q: want ssh: and a short name", application)
+		return fmt.Errorf("application %.80q: expected ssh: followed by an optional short name", application)
 	}
 	return nil
 }

@@ -24,7 +24,7 @@ const (
 // Set parses a key type.
 func (t *KeyType) Set(name string) error {
 	if KeyType(name) != Ed25519 && KeyType(name) != ECDSA {
-		return fmt.Errorf("%.40q is no key type: want ed25519 or ecdsa", name)
+		return fmt.Errorf("unknown key type %.40q: expected ed25519 or ecdsa", name)
 	}
 	*t = KeyType(name)
 	return nil
@@ -55,7 +55,7 @@ func (t KeyType) NewKey(random io.Reader) (private crypto.Signer, public Key, er
 		err = fmt.Errorf("unknown key type %q", t)
 	}
 	if err != nil {
-		return nil, "", fmt.Errorf("making a key: %w", err)
+		return nil, "", fmt.Errorf("cannot create a key: %w", err)
 	}
 	public, err = KeyOfPublic(private.Public())
 	return private, public, err

@@ -29,7 +29,8 @@ const (
 // ParsePerson reads a name that the policy can list.
 func ParsePerson(s string) (Person, error) {
 	if !matches(s, lower+"_", lower+digits+"_-", 31) {
-		return "", fmt.Errorf("person %.40q: want a lower-case letter or _, then at most 30 of a-z 0-9 _ -", s)
+		return "", fmt.Errorf("user name %.40q: expected a lower-case letter or _ followed by at most 30 characters "+
+			"from a-z 0-9 _ -", s)
 	}
 	return Person(s), nil
 }
@@ -37,7 +38,7 @@ func ParsePerson(s string) (Person, error) {
 // ParseRoleName reads the name of a role.
 func ParseRoleName(s string) (RoleName, error) {
 	if !matches(s, lower, lower+digits+"-", 63) {
-		return "", fmt.Errorf("role %.80q: want a lower-case letter, then at most 62 of a-z 0-9 -", s)
+		return "", fmt.Errorf("role %.80q: expected a lower-case letter followed by at most 62 characters from a-z 0-9 -", s)
 	}
 	return RoleName(s), nil
 }
@@ -45,7 +46,7 @@ func ParseRoleName(s string) (RoleName, error) {
 // ParseBrokerName reads the name of a broker.
 func ParseBrokerName(s string) (BrokerName, error) {
 	if !matches(s, lower, lower+digits+"-", 63) {
-		return "", fmt.Errorf("broker %.80q: want a lower-case letter, then at most 62 of a-z 0-9 -", s)
+		return "", fmt.Errorf("broker %.80q: expected a lower-case letter followed by at most 62 characters from a-z 0-9 -", s)
 	}
 	return BrokerName(s), nil
 }
@@ -53,7 +54,7 @@ func ParseBrokerName(s string) (BrokerName, error) {
 // ParseDisk reads the id of a broker's disk.
 func ParseDisk(s string) (Disk, error) {
 	if len(s) != 32 || !only(s, hexDigits) {
-		return "", fmt.Errorf("disk %.40q: want 32 lower-case hex digits, as pim-brokerd join prints them", s)
+		return "", fmt.Errorf("disk %.40q: expected 32 lower-case hex digits, as printed by pim-brokerd join", s)
 	}
 	return Disk(s), nil
 }
@@ -61,16 +62,16 @@ func ParseDisk(s string) (Disk, error) {
 // ParseHostName reads a host's name. It refuses a last label of digits only, because that is an address.
 func ParseHostName(s string) (HostName, error) {
 	if s == "" || len(s) > 253 {
-		return "", fmt.Errorf("host %.80q: want 1 to 253 bytes", s)
+		return "", fmt.Errorf("host %.80q: must be 1 to 253 bytes long", s)
 	}
 	labels := strings.Split(s, ".")
 	for _, label := range labels {
 		if !matches(label, lower+digits, lower+digits+"-", 63) || strings.HasSuffix(label, "-") {
-			return "", fmt.Errorf("host %.80q: want lower-case DNS labels such as db1 or db1.example.org", s)
+			return "", fmt.Errorf("host %.80q: expected a lower-case DNS name such as db1 or db1.example.org", s)
 		}
 	}
 	if strings.Trim(labels[len(labels)-1], digits) == "" {
-		return "", fmt.Errorf("host %.80q: want a name, not an address", s)
+		return "", fmt.Errorf("host %.80q: expected a name, not an IP address", s)
 	}
 	return HostName(s), nil
 }

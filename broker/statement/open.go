@@ -37,11 +37,11 @@ func Open(p Proof) (Opened, error) {
 func open(p Proof) (Opened, error) {
 	b, err := decode(p.Payload)
 	if err != nil {
-		return Opened{}, fmt.Errorf("statement: %w", err)
+		return Opened{}, fmt.Errorf("signed message: %w", err)
 	}
 	kind := b.Header().Kind
 	if want, more := kind.signatures(); len(p.Signatures) < want || len(p.Signatures) > want+more {
-		return Opened{}, fmt.Errorf("%s: %d signatures: want %d", kind, len(p.Signatures), want)
+		return Opened{}, fmt.Errorf("%s: has %d signatures, expected %d", kind, len(p.Signatures), want)
 	}
 	signers, err := OpenPayload(kind, p)
 	if err != nil {
@@ -92,16 +92,16 @@ func verify(kind Kind, payload, blob []byte) (Signer, error) {
 		return Signer{}, errors.New("not in canonical form")
 	}
 	if sig.Namespace != kind.Namespace() {
-		return Signer{}, fmt.Errorf("made for namespace %.40q, not %q", sig.Namespace, kind.Namespace())
+		return Signer{}, fmt.Errorf("signed for namespace %.40q, not %q", sig.Namespace, kind.Namespace())
 	}
 	if sig.HashAlgorithm != sshsig.HashSHA512 {
-		return Signer{}, fmt.Errorf("hash %s: want sha512", sig.HashAlgorithm)
+		return Signer{}, fmt.Errorf("hash %s: expected sha512", sig.HashAlgorithm)
 	}
 	if sig.Signature.Format == PasskeyFormat {
 		return verifyPasskey(kind, payload, sig)
 	}
 	if !slices.Contains(formats(key), sig.Signature.Format) {
-		return Signer{}, fmt.Errorf("algorithm %.40q does not fit a key of type %s", sig.Signature.Format, key.Type())
+		return Signer{}, fmt.Errorf("algorithm %.40q does not match a key of type %s", sig.Signature.Format, key.Type())
 	}
 	s, err := readSecurityKeyFlags(key, sig.Signature.Rest)
 	if err != nil {
@@ -128,16 +128,16 @@ func formats(k Key) []string {
 func readSecurityKeyFlags(k Key, rest []byte) (Signer, error) {
 	if !k.SecurityKey() {
 		if len(rest) != 0 {
-			return Signer{}, fmt.Errorf("%d bytes after the signature", len(rest))
+			return Signer{}, fmt.Errorf("%d unexpected bytes after the signature", len(rest))
 		}
 		return Signer{Key: k}, nil
 	}
 	if len(rest) != 5 {
-		return Signer{}, fmt.Errorf("%d bytes after the signature: want flags and counter, 5", len(rest))
+		return Signer{}, fmt.Errorf("%d bytes after the signature: expected 5, for the flags and the counter", len(rest))
 	}
 	s := Signer{Key: k, Presence: rest[0]&flagPresence != 0, Verified: rest[0]&flagVerification != 0}
 	if !s.Presence {
-		return Signer{}, errors.New("made without touching the security key")
+		return Signer{}, errors.New("the security key was not touched when it signed")
 	}
 	return s, nil
 }

@@ -14,7 +14,7 @@ type AlertID struct {
 // ParseAlertID reads the form that String writes.
 func ParseAlertID(text string) (id AlertID, err error) {
 	if _, err := fmt.Sscanf(text, "a-%d.%d", &id.Event, &id.N); err != nil || id.N < 1 || id.String() != text {
-		return AlertID{}, fmt.Errorf("alert %.40q: want an id such as a-4711.1", text)
+		return AlertID{}, fmt.Errorf("alert %.40q: expected an id such as a-4711.1", text)
 	}
 	return id, nil
 }
@@ -44,7 +44,7 @@ type Acknowledgement struct {
 
 func (a Acknowledgement) check() error {
 	if len(a.Alerts) == 0 || len(a.Alerts) > MaxListed {
-		return fmt.Errorf("alerts: %d given: want 1 to %d", len(a.Alerts), MaxListed)
+		return fmt.Errorf("alerts: %d given, but 1 to %d are required", len(a.Alerts), MaxListed)
 	}
 	return firstError(a.Head.check(KindAcknowledgement, byPerson), checkReason(a.Reason, true))
 }

@@ -27,7 +27,7 @@ const PasskeyFormat = "webauthn-" + ssh.KeyAlgoSKECDSA256
 
 var passkeyKinds = []Kind{KindDecision, KindEnd, KindSession}
 
-var errNotByPasskey = errors.New("a passkey only approves, denies, revokes and reads")
+var errNotByPasskey = errors.New("a passkey can only be used to approve, deny, revoke and read")
 
 // Flags that only WebAuthn has.
 const (
@@ -39,7 +39,7 @@ const (
 // ParsePasskey is ParseKey for a passkey.
 func ParsePasskey(s string) (Key, error) {
 	if len(s) > maxKeyText || Key(s).RelyingParty() == "" || textOf(Key(s).Public()) != Key(s) {
-		return "", fmt.Errorf("passkey %.40q: want a key of type %s for a page's host name", s, ssh.KeyAlgoSKECDSA256)
+		return "", fmt.Errorf("passkey %.40q: expected a key of type %s for the host name of a mobile approval server", s, ssh.KeyAlgoSKECDSA256)
 	}
 	return Key(s), nil
 }
@@ -129,15 +129,15 @@ func (a Assertion) check(challenge []byte) error {
 	}
 	switch {
 	case a.Flags&flagPresence == 0 || a.Flags&flagVerification == 0:
-		return errors.New("the passkey did not verify its user, by PIN, face or finger")
+		return errors.New("the passkey did not verify its user by PIN, face or fingerprint")
 	case a.Flags&flagCredentialData != 0 || (a.Flags&flagExtensions != 0) != (len(a.Extensions) > 0):
-		return errors.New("the passkey's flags do not fit its data")
+		return errors.New("the passkey's flags do not match its data")
 	case !strings.HasPrefix(a.page(), "https://") || !only(a.page(), lower+digits+".-:/"):
-		return fmt.Errorf("the passkey signed on %.80q, which is no https origin", a.Origin)
+		return fmt.Errorf("the passkey was used on %.80q, which is not an https origin", a.Origin)
 	case !bytes.HasPrefix(a.ClientData, []byte(begin)) || json.Unmarshal(a.ClientData, &rest) != nil:
-		return errors.New("the passkey signed other bytes")
+		return errors.New("the passkey signed a different message")
 	case rest.CrossOrigin || rest.TopOrigin != "":
-		return errors.New("the passkey signed in a frame of another site")
+		return errors.New("the passkey was used inside a frame of another site")
 	}
 	return nil
 }

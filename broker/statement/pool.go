@@ -15,7 +15,7 @@ const MaxPoolToken = 7 * Day
 // ParsePoolName reads the name of a pool.
 func ParsePoolName(s string) (PoolName, error) {
 	if !matches(s, lower, lower+digits+"-", 31) {
-		return "", fmt.Errorf("pool %.40q: want a lower-case letter, then at most 30 of a-z 0-9 -", s)
+		return "", fmt.Errorf("pool %.40q: expected a lower-case letter followed by at most 30 characters from a-z 0-9 -", s)
 	}
 	return PoolName(s), nil
 }
@@ -29,13 +29,13 @@ func (t HostToken) AdmittedAt() Time { return cmp.Or(t.Admitted, t.Created) }
 func (t HostToken) checkPool() error {
 	switch {
 	case t.Pool == "" && (t.Admitted != 0 || !t.SignIn.IsZero()):
-		return errors.New("only the token of a pool has admitted or sign_in")
+		return errors.New("only a pool's token may have the fields admitted and sign_in")
 	case t.Pool == "":
 		return nil
 	case len(t.Labels) > 0:
-		return errors.New("labels: a host of a pool has those of the policy")
+		return errors.New("labels: not allowed, because a host in a pool gets its labels from the policy")
 	case len(t.Addresses) != 1:
-		return errors.New("addresses: a host of a pool has one")
+		return errors.New("addresses: a host in a pool must have exactly one")
 	}
 	return firstError(
 		checkParses("pool", t.Pool, ParsePoolName),

@@ -45,7 +45,7 @@ type Opened struct {
 // ParseProof reads a proof's JSON strictly. It verifies no signature; Open does.
 func ParseProof(data []byte) (Proof, error) {
 	if len(data) > MaxProof {
-		return Proof{}, fmt.Errorf("proof: %d bytes: at most %d", len(data), MaxProof)
+		return Proof{}, fmt.Errorf("proof: %d bytes is over the limit of %d", len(data), MaxProof)
 	}
 	var p Proof
 	if err := DecodeStrict(data, &p); err != nil {
@@ -74,14 +74,14 @@ func (p Proof) Add(signatures ...[]byte) Proof {
 // checkSize checks the limits that all kinds share.
 func (p Proof) checkSize() error {
 	if len(p.Payload) == 0 || len(p.Payload) > MaxPolicy {
-		return fmt.Errorf("proof: payload of %d bytes: want 1 to %d", len(p.Payload), MaxPolicy)
+		return fmt.Errorf("proof: the payload has %d bytes, but must have 1 to %d", len(p.Payload), MaxPolicy)
 	}
 	if n := len(p.Signatures); n == 0 || n > MaxSignatures {
-		return fmt.Errorf("proof: %d signatures: want 1 to %d", n, MaxSignatures)
+		return fmt.Errorf("proof: has %d signatures, but must have 1 to %d", n, MaxSignatures)
 	}
 	for _, s := range p.Signatures {
 		if len(s) == 0 || len(s) > maxSignature {
-			return fmt.Errorf("proof: signature of %d bytes: want 1 to %d", len(s), maxSignature)
+			return fmt.Errorf("proof: a signature has %d bytes, but must have 1 to %d", len(s), maxSignature)
 		}
 	}
 	return nil

@@ -16,7 +16,7 @@ type Removal struct {
 
 func (r Removal) check() error {
 	if strings.Trim(r.Why, " ") == "" {
-		return errors.New("why: none given: give a reason with --why")
+		return errors.New("a reason is required: give one with --why")
 	}
 	return firstError(
 		r.Head.check(KindRemoval, byPerson),

@@ -23,25 +23,25 @@ func (r Report) checkWhat() error {
 		ReportsSummed:
 	case GrantEnded:
 		if r.Grant == "" || r.Sessions < 0 || r.Sessions > maxCount || r.Processes < 0 || r.Processes > maxCount {
-			return fmt.Errorf("ended: want a grant, and 0 to %d sessions and processes", maxCount)
+			return fmt.Errorf("ended: requires a grant, and counts of sessions and processes between 0 and %d", maxCount)
 		}
 		rest.Sessions, rest.Processes = r.Sessions, r.Processes
 	case CommandRan:
 		if r.Account == "" || r.Command == "" {
-			return errors.New("ran: want an account and a command")
+			return errors.New("ran: requires an account and a command")
 		}
 		rest.Command = r.Command
 	case ResidueFound:
 		if r.Grant == "" || len(r.Items) == 0 {
-			return errors.New("residue: want a grant and items")
+			return errors.New("residue: requires a grant and items")
 		}
 		rest.Items = r.Items
 	case HostReady:
 		if r.Mode != Observing && r.Mode != Enforcing {
-			return fmt.Errorf("mode %.20q: want observing or enforcing", r.Mode)
+			return fmt.Errorf("mode %.20q: expected observing or enforcing", r.Mode)
 		}
 		if !matches(r.Version, versionLetters, versionLetters+".+~-", maxSoftware) {
-			return fmt.Errorf("version %.80q: want 1 to %d letters, digits and . + ~ -", r.Version, maxSoftware)
+			return fmt.Errorf("version %.80q: expected 1 to %d characters from letters, digits and . + ~ -", r.Version, maxSoftware)
 		}
 		rest.Mode, rest.Version, rest.Items = r.Mode, r.Version, r.Items
 	case HostPrivileges, HostEntered, HostLeft, HostDrilled:
@@ -49,11 +49,12 @@ func (r Report) checkWhat() error {
 	case CommandRequested:
 		rest.Command = r.Command
 	default:
-		return fmt.Errorf("what %.20q: want opened, closed, refused, log-refused, ended, ran, residue, readiness, standing, asked, entered, left, drilled, recorded, batch or summed", r.What)
+		return fmt.Errorf("what %.20q: expected opened, closed, refused, log-refused, ended, ran, residue, "+
+			"readiness, standing, asked, entered, left, drilled, recorded, batch or summed", r.What)
 	}
 	if rest.Sessions != r.Sessions || rest.Processes != r.Processes || rest.Command != r.Command ||
 		rest.Mode != r.Mode || rest.Version != r.Version || len(rest.Items) != len(r.Items) {
-		return fmt.Errorf("%s: has fields of another report", r.What)
+		return fmt.Errorf("%s: has fields that belong to another kind of report", r.What)
 	}
 	return firstError(inField("command", CheckText(r.Command, MaxCommand)), checkItems(r.Items), r.checkHostKeys(),
 		r.checkCommandRequest(), r.checkEntry(), r.checkAnchor(), r.checkBatch(), r.checkSum())
@@ -64,7 +65,7 @@ func (r Report) checkHostKeys() error {
 		return checkSorted("host_keys", r.HostKeys, 1, MaxKeys, ParseKey)
 	}
 	if len(r.HostKeys) > 0 {
-		return fmt.Errorf("%s: has fields of another report", r.What)
+		return fmt.Errorf("%s: has fields that belong to another kind of report", r.What)
 	}
 	return nil
 }
@@ -73,11 +74,11 @@ const versionLetters = lower + digits + "ABCDEFGHIJKLMNOPQRSTUVWXYZ"
 
 func checkItems(items []string) error {
 	if len(items) > MaxItems {
-		return fmt.Errorf("items: %d given: at most %d", len(items), MaxItems)
+		return fmt.Errorf("items: %d given, but at most %d are allowed", len(items), MaxItems)
 	}
 	for _, item := range items {
 		if item == "" {
-			return errors.New("items: an empty one")
+			return errors.New("items: an item is empty")
 		}
 		if err := inField("items", CheckText(item, MaxItem)); err != nil {
 			return err

@@ -27,12 +27,12 @@ func (r Restore) RestoredHead() LogHead { return LogHead{Size: r.Size, Root: r.R
 func (r Restore) check() error {
 	switch {
 	case r.Epoch == 0 || r.Epoch > maxEpoch:
-		return errors.New("epoch: want 1 or more")
+		return errors.New("epoch: must be at least 1")
 	case r.Size == 0 || r.Root.IsZero():
-		return errors.New("size and root: the restore does not name a record")
+		return errors.New("size and root are required, to identify the audit log that is restored")
 	}
 	if strings.Trim(r.Why, " ") == "" {
-		return errors.New("why: none given: give a reason with --why")
+		return errors.New("a reason is required: give one with --why")
 	}
 	return firstError(
 		r.Head.check(KindRestore, byPerson),

@@ -47,7 +47,7 @@ func signAll(kind Kind, payload []byte, signers ...ssh.Signer) (Proof, error) {
 	for _, s := range signers {
 		blob, err := signOne(kind, payload, s)
 		if err != nil {
-			return Proof{}, fmt.Errorf("%.20s: signing: %w", kind, err)
+			return Proof{}, fmt.Errorf("%.20s: cannot sign: %w", kind, err)
 		}
 		p.Signatures = append(p.Signatures, blob)
 	}

@@ -17,7 +17,7 @@ type IssuerName string
 // ParseIssuerName reads the name of an issuer.
 func ParseIssuerName(s string) (IssuerName, error) {
 	if !matches(s, lower, lower+digits+"-", 31) {
-		return "", fmt.Errorf("issuer %.40q: want a lower-case letter, then at most 30 of a-z 0-9 -", s)
+		return "", fmt.Errorf("issuer %.40q: expected a lower-case letter followed by at most 30 characters from a-z 0-9 -", s)
 	}
 	return IssuerName(s), nil
 }
@@ -54,18 +54,19 @@ func (h Head) checkSignIn() error {
 	s := h.SignIn
 	switch {
 	case s.IsZero() && h.Person.FromDirectory() && h.Kind != KindRead: // a read has it in its session
-		return fmt.Errorf("person %s: the policy lists nobody with @, and there is no sign-in", h.Person)
+		return fmt.Errorf("user %s: a name with @ requires an SSO token, because the policy cannot list such a user", h.Person)
 	case s.IsZero():
 		return nil
 	case !h.Kind.TakesSignIn():
-		return errors.New("sign_in: this statement needs a key that the policy lists")
+		return errors.New("sign_in: this kind of message requires a key that the policy lists")
 	case len(s.Token) > MaxToken:
-		return fmt.Errorf("sign_in: the token has %d bytes: at most %d; have the provider send fewer groups", len(s.Token),
+		return fmt.Errorf("sign_in: the token has %d bytes, and the limit is %d; configure the identity provider to "+
+			"send fewer groups", len(s.Token),
 			MaxToken)
 	case s.Token == "" || !only(s.Token, labelValue):
-		return errors.New("sign_in: the token is no JWT in compact form")
+		return errors.New("sign_in: the token is not a JWT in compact form")
 	case len(s.Salt) != 32 || !only(s.Salt, hexDigits):
-		return errors.New("sign_in: salt: want 32 lower-case hex digits")
+		return errors.New("sign_in: salt: expected 32 lower-case hex digits")
 	}
 	return checkParses("sign_in", s.Issuer, ParseIssuerName)
 }
@@ -74,7 +75,7 @@ func (h Head) checkSignIn() error {
 // issuer may give it to somebody else later.
 func DirectoryPerson(name string, issuer IssuerName) (Person, error) {
 	if !matches(name, lower+digits+"_", lower+digits+"._-+'@", 100) {
-		return "", fmt.Errorf("name %.40q: want at most 100 of a-z 0-9 . _ - + ' @", name)
+		return "", fmt.Errorf("name %.40q: expected at most 100 characters from a-z 0-9 . _ - + ' @", name)
 	}
 	return Person(name + "@" + string(issuer)), nil
 }
@@ -90,7 +91,7 @@ func ParseAnyPerson(s string) (Person, error) {
 	}
 	issuer, err := ParseIssuerName(s[at+1:])
 	if err != nil {
-		return "", fmt.Errorf("person %.140q: %w", s, err)
+		return "", fmt.Errorf("user name %.140q: %w", s, err)
 	}
 	return DirectoryPerson(s[:at], issuer)
 }

@@ -22,7 +22,7 @@ type SubjectBlock struct {
 
 func (b SubjectBlock) check() error {
 	if strings.Trim(b.Why, " ") == "" {
-		return errors.New("why: none given: give a reason with --why")
+		return errors.New("a reason is required: give one with --why")
 	}
 	return firstError(b.Head.check(KindSubjectBlock, byPerson), b.checkSubject(), inField("why", CheckText(b.Why, MaxReason)))
 }
@@ -32,7 +32,7 @@ func (b SubjectBlock) checkSubject() error {
 	case b.Issuer == "" && b.Subject == "":
 		return checkParses("of", b.Of, ParsePerson)
 	case b.Subject == "":
-		return errors.New("subject: none given")
+		return errors.New("the subject is missing")
 	}
 	return firstError(checkParses("of", b.Of, ParseAnyPerson), checkParses("issuer", b.Issuer, ParseIssuerName),
 		inField("subject", CheckText(b.Subject, MaxSubject)))

@@ -53,15 +53,15 @@ func (s Sum) With(r Report) Sum {
 func (r Report) checkSum() error {
 	switch s := r.Sum; {
 	case r.What != ReportsSummed && s != nil:
-		return fmt.Errorf("%s: has fields of another report", r.What)
+		return fmt.Errorf("%s: has fields that belong to another kind of report", r.What)
 	case r.What != ReportsSummed:
 		return nil
 	case s == nil || s.Reports < 1 || s.Reports > maxSummed:
-		return fmt.Errorf("summed: want a sum of 1 to %d reports", maxSummed)
+		return fmt.Errorf("summed: must cover 1 to %d reports", maxSummed)
 	case s.Logins < 0 || s.Runs < 0 || s.Logins > s.Reports || s.Runs > s.Reports-s.Logins:
-		return errors.New("summed: want no more logins and runs than reports")
+		return errors.New("summed: logins and runs must not add up to more than reports")
 	case r.Session != "" || r.Account != "" || r.Why != "":
-		return errors.New("summed: has fields of another report")
+		return errors.New("summed: has fields that belong to another kind of report")
 	}
 	return firstError(checkBetween("from", r.Sum.From, 1, r.At),
 		checkSorted("accounts", r.Sum.Accounts, 0, maxSummedAccounts, ParseAccount))

@@ -14,13 +14,13 @@ const printable = lower + digits + "ABCDEFGHIJKLMNOPQRSTUVWXYZ" + "!\"#$%&'()*+,
 // escape included. It accepts bidirectional marks; programs escape them when they display text.
 func CheckText(s string, limit int) error {
 	if len(s) > limit {
-		return fmt.Errorf("%d bytes: at most %d", len(s), limit)
+		return fmt.Errorf("%d bytes is over the limit of %d", len(s), limit)
 	}
 	if !utf8.ValidString(s) {
-		return fmt.Errorf("%.40q: not UTF-8", s)
+		return fmt.Errorf("%.40q is not valid UTF-8", s)
 	}
 	if i := strings.IndexFunc(s, unicode.IsControl); i >= 0 {
-		return fmt.Errorf("%.40q: a control character at byte %d: write it on one line", s, i)
+		return fmt.Errorf("%.40q has a control character at byte %d: write it on one line", s, i)
 	}
 	return nil
 }

@@ -26,7 +26,7 @@ func ParseTime(s string) (Time, error) {
 	std, err := time.Parse(canonicalTime, s)
 	t := Time(std.Unix())
 	if err != nil || t <= 0 || t > maxTime || t.String() != s {
-		return 0, fmt.Errorf("time %.40q: want UTC in whole seconds such as 2026-11-23T08:00:00Z", s)
+		return 0, fmt.Errorf("time %.40q: expected UTC in whole seconds, such as 2026-11-23T08:00:00Z", s)
 	}
 	return t, nil
 }

@@ -1,3 +1,4 @@
-// Package text converts between programs and what people read and type: files as editors and shells save them,
-// durations, and strings from outside that must be safe to show on a terminal or in a log. It decides nothing.
+// Package text handles text that users read and type. It decodes files as editors and shells save them, parses and
+// formats durations, and escapes untrusted strings so that they are safe to show on a terminal or in a log. It makes no
+// access decisions. Read display.go first.
 package text

@@ -1,10 +1,10 @@
-// Package totp is the second factor that brokers check: seeds, their codes by RFC 6238, recovery codes, and the
-// encrypted form in which brokers store a seed.
+// Package totp implements the MFA method that brokers check: TOTP secrets ("seeds"), their codes as in RFC 6238,
+// recovery codes, and the encrypted form in which brokers store a secret.
 //
-// It decides whether a seed gives a code, and in which step. Package broker decides whether the code may be used,
-// because the state holds used codes and wrong ones. This package stores nothing and reads no clock. Only a broker's
-// identity key opens a sealed seed.
+// It decides whether a code matches a secret, and in which time step. Package fsm decides whether the code may be used,
+// because its state tracks used codes and failed attempts. This package stores nothing and reads no clock. Only a
+// broker's identity key can decrypt a secret.
 //
-// A leaf beside statement: the CLI makes and seals seeds, package edge opens them and checks codes. Read seed.go, then
-// seal.go and reseal.go.
+// The CLI creates and encrypts secrets; brokers decrypt them and check codes. Read seed.go first, then seal.go and
+// reseal.go.
 package totp

@@ -34,7 +34,7 @@ func Reseal(sealed []byte, of statement.Person, keys []ed25519.PrivateKey, broke
 		case err != nil:
 			return nil, err
 		case seed.Person != of:
-			return nil, errors.New("the seed is somebody else's")
+			return nil, errors.New("the TOTP secret belongs to another user")
 		}
 		return Seal(seed, brokers...)
 	}

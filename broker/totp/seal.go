@@ -18,7 +18,7 @@ import (
 const maxPlain = 4 << 10
 
 // ErrForeign means that a seed was sealed to other keys than the given one.
-var ErrForeign = errors.New("the seed was not sealed to this broker")
+var ErrForeign = errors.New("the TOTP secret was not encrypted for this broker")
 
 // Seal encrypts a seed to brokers' identity keys, which are ssh-ed25519. Each of them opens the resulting age file.
 func Seal(s Seed, brokers ...statement.Key) ([]byte, error) {
@@ -29,27 +29,27 @@ func Seal(s Seed, brokers ...statement.Key) ([]byte, error) {
 	for _, key := range brokers {
 		recipient, err := agessh.NewEd25519Recipient(key.Public())
 		if err != nil {
-			return nil, fmt.Errorf("sealing to %s: %w", key.Fingerprint(), err)
+			return nil, fmt.Errorf("cannot encrypt the TOTP secret for %s: %w", key.Fingerprint(), err)
 		}
 		to = append(to, recipient)
 	}
 	plain, err := json.Marshal(s)
 	if err != nil {
-		return nil, fmt.Errorf("sealing: %w", err)
+		return nil, fmt.Errorf("cannot encrypt the TOTP secret: %w", err)
 	}
 	var sealed bytes.Buffer
 	out, err := age.Encrypt(&sealed, to...)
 	if err != nil {
-		return nil, fmt.Errorf("sealing: %w", err)
+		return nil, fmt.Errorf("cannot encrypt the TOTP secret: %w", err)
 	}
 	if _, err := out.Write(plain); err != nil {
-		return nil, fmt.Errorf("sealing: %w", err)
+		return nil, fmt.Errorf("cannot encrypt the TOTP secret: %w", err)
 	}
 	if err := out.Close(); err != nil {
-		return nil, fmt.Errorf("sealing: %w", err)
+		return nil, fmt.Errorf("cannot encrypt the TOTP secret: %w", err)
 	}
 	if sealed.Len() > statement.MaxSealed {
-		return nil, fmt.Errorf("sealed to %d brokers the seed has %d bytes: at most %d", len(brokers), sealed.Len(),
+		return nil, fmt.Errorf("the TOTP secret, encrypted for %d brokers, has %d bytes, and the limit is %d", len(brokers), sealed.Len(),
 			statement.MaxSealed)
 	}
 	return sealed.Bytes(), nil
@@ -59,7 +59,7 @@ func Seal(s Seed, brokers ...statement.Key) ([]byte, error) {
 func Unseal(sealed []byte, broker ed25519.PrivateKey) (Seed, error) {
 	identity, err := agessh.NewEd25519Identity(broker)
 	if err != nil {
-		return Seed{}, fmt.Errorf("seed: %w", err)
+		return Seed{}, fmt.Errorf("cannot decrypt the TOTP secret: %w", err)
 	}
 	in, err := age.Decrypt(bytes.NewReader(sealed), identity)
 	var foreign *age.NoIdentityMatchError
@@ -67,15 +67,15 @@ func Unseal(sealed []byte, broker ed25519.PrivateKey) (Seed, error) {
 		return Seed{}, ErrForeign
 	}
 	if err != nil {
-		return Seed{}, fmt.Errorf("seed: %w", err)
+		return Seed{}, fmt.Errorf("cannot decrypt the TOTP secret: %w", err)
 	}
 	plain, err := io.ReadAll(io.LimitReader(in, maxPlain))
 	if err != nil {
-		return Seed{}, fmt.Errorf("seed: %w", err)
+		return Seed{}, fmt.Errorf("cannot decrypt the TOTP secret: %w", err)
 	}
 	var s Seed
 	if err := statement.DecodeStrict(plain, &s); err != nil {
-		return Seed{}, errors.New("seed: what is sealed is no seed") // without the content
+		return Seed{}, errors.New("the decrypted data is not a TOTP secret") // without the content
 	}
 	return s, s.check()
 }

@@ -36,12 +36,12 @@ type Seed struct {
 func Generate(random io.Reader, person statement.Person) (Seed, error) {
 	s := Seed{V: version, Person: person, Secret: make([]byte, Bytes)}
 	if _, err := io.ReadFull(random, s.Secret); err != nil {
-		return Seed{}, fmt.Errorf("seed: %w", err)
+		return Seed{}, fmt.Errorf("cannot generate a TOTP secret: %w", err)
 	}
 	for range Recovery {
 		raw := make([]byte, 7)
 		if _, err := io.ReadFull(random, raw); err != nil {
-			return Seed{}, fmt.Errorf("recovery code: %w", err)
+			return Seed{}, fmt.Errorf("cannot generate a recovery code: %w", err)
 		}
 		text := strings.ToLower(base32.StdEncoding.WithPadding(base32.NoPadding).EncodeToString(raw))
 		s.Recovery = append(s.Recovery, text[:5]+"-"+text[5:10])
@@ -51,15 +51,15 @@ func Generate(random io.Reader, person statement.Person) (Seed, error) {
 
 func (s Seed) check() error {
 	if s.V != version || len(s.Secret) != Bytes || len(s.Recovery) != Recovery {
-		return fmt.Errorf("seed of version %d: want version %d, %d bytes and %d recovery codes", s.V, version, Bytes,
+		return fmt.Errorf("invalid TOTP secret of version %d: expected version %d, %d bytes and %d recovery codes", s.V, version, Bytes,
 			Recovery)
 	}
 	if _, err := statement.ParsePerson(string(s.Person)); err != nil {
-		return fmt.Errorf("seed: %w", err)
+		return fmt.Errorf("invalid TOTP secret: %w", err)
 	}
 	for _, code := range s.Recovery {
 		if !statement.RecoveryCode(code) {
-			return errors.New("seed: a recovery code is not such as abcde-fgh23")
+			return errors.New("invalid TOTP secret: a recovery code does not have the form abcde-fgh23")
 		}
 	}
 	return nil
@@ -75,7 +75,7 @@ func (s Seed) URI(issuer string, person statement.Person) (string, error) {
 	key, err := library.Generate(library.GenerateOpts{Issuer: issuer, AccountName: string(person), Secret: s.Secret,
 		Period: uint(Step), Digits: otp.DigitsSix, Algorithm: otp.AlgorithmSHA1})
 	if err != nil {
-		return "", fmt.Errorf("seed: %w", err)
+		return "", fmt.Errorf("cannot create the URI of the TOTP secret: %w", err)
 	}
 	return key.URL(), nil
 }

@@ -1,7 +1,7 @@
-// Package watch is the frames that a broker sends on a watch stream, and their parser.
+// Package watch defines and parses the frames that a broker sends on a watch stream.
 //
-// It is trusted code, because root decodes frames with it. It assumes nothing about its input, and proves nothing: a
-// frame that parses is still only what a broker or the uplink says.
+// It is trusted code, because the host's agent decodes frames with it as root. It makes no assumptions about its input
+// and verifies no signatures: a frame that parses is still unverified data from a broker or the uplink.
 package watch
 
 import (

@@ -62,7 +62,7 @@ func (r agentKey) Sign(rand io.Reader, data []byte) (*ssh.Signature, error) {
 func (r agentKey) SignWithAlgorithm(_ io.Reader, data []byte, algorithm string) (*ssh.Signature, error) {
 	want := r.Algorithms()[0]
 	if algorithm != "" && algorithm != want {
-		return nil, fmt.Errorf("private key: algorithm %s: want %s", algorithm, want)
+		return nil, fmt.Errorf("private key: algorithm %s: expected %s", algorithm, want)
 	}
 	var flags agent.SignatureFlags
 	if want == ssh.KeyAlgoRSASHA512 {

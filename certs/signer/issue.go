@@ -66,7 +66,7 @@ func Sign(rand io.Reader, s Spec, ca ssh.Signer) ([]byte, error) {
 		return nil, err
 	}
 	if err := cert.SignCert(rand, ca); err != nil {
-		return nil, fmt.Errorf("certificate: signing: %w", err)
+		return nil, fmt.Errorf("certificate: cannot sign: %w", err)
 	}
 	line := ssh.MarshalAuthorizedKey(cert)
 	again, err := certs.Parse(line)
@@ -92,9 +92,9 @@ func (s Spec) check() error {
 	case s.Until.Sub(s.From) > statement.MaxLifetime:
 		return fmt.Errorf("the window from %s until %s is longer than a year", s.From, s.Until)
 	case s.Serial == 0:
-		return errors.New("no serial: the record has no event for this certificate")
+		return errors.New("the serial number is missing: the audit log has no event for this certificate")
 	case s.KeyID == "" || len(s.KeyID) > maxKeyID || strings.Trim(s.KeyID, keyIDSet) != "":
-		return fmt.Errorf("key id %.40q: want 1 to %d letters, digits and . _ - : @ = + '", s.KeyID, maxKeyID)
+		return fmt.Errorf("key id %.40q: expected 1 to %d characters from letters, digits and . _ - : @ = + '", s.KeyID, maxKeyID)
 	}
 	return nil
 }

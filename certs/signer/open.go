@@ -23,7 +23,8 @@ func Open(place string) (ssh.Signer, error) {
 	if rest, ok := strings.CutPrefix(place, "agent:"); ok {
 		socket, fingerprint, ok := strings.Cut(rest, "#")
 		if !ok || socket == "" || !strings.HasPrefix(fingerprint, "SHA256:") {
-			return nil, fmt.Errorf("private key %q: want agent:SOCKET#SHA256:FINGERPRINT (ssh-add -l shows it)", place)
+			return nil, fmt.Errorf("private key %q: expected agent:SOCKET#SHA256:FINGERPRINT (ssh-add -l shows the "+
+				"fingerprint)", place)
 		}
 		return openAgent(socket, fingerprint)
 	}

@@ -54,11 +54,11 @@ func Parse(typed string) (string, error) {
 	host, port := Split(typed)
 	_, noIP := netip.ParseAddr(host)
 	if !addressForm.MatchString(typed) || noIP != nil && !dnsName.MatchString(host) {
-		return "", fmt.Errorf("%.80q: want a lower-case name or an IP address, alone or as host:port or [host]:port",
+		return "", fmt.Errorf("%.80q: expected a lower-case name or an IP address, alone or as host:port or [host]:port",
 			typed)
 	}
 	if _, err := strconv.ParseUint(port, 10, 16); port != "" && (err != nil || port[0] == '0') {
-		return "", fmt.Errorf("%.80q: want a port from 1 to 65535", typed)
+		return "", fmt.Errorf("%.80q: the port must be between 1 and 65535", typed)
 	}
 	return statement.ParseAddress(Canonical(typed))
 }

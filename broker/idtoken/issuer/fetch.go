@@ -32,7 +32,7 @@ func HTTPClient(ca string, dial Dial) (*http.Client, error) {
 	if ca != "" {
 		transport.TLSClientConfig.RootCAs = x509.NewCertPool()
 		if !transport.TLSClientConfig.RootCAs.AppendCertsFromPEM([]byte(ca)) {
-			return nil, errors.New("the issuer's ca has no certificate")
+			return nil, errors.New("the identity provider's ca setting does not contain a certificate")
 		}
 	}
 	stay := func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
@@ -47,7 +47,7 @@ func Fetch(ctx context.Context, from policy.KeySource, dial Dial) (policy.KeySet
 		set.Keys, err = ParseKeySet(data)
 	}
 	if err != nil {
-		return policy.KeySet{}, fmt.Errorf("get the keys at %s: %w", from.URL, err)
+		return policy.KeySet{}, fmt.Errorf("cannot fetch the keys from %s: %w", from.URL, err)
 	}
 	return set, nil
 }
@@ -62,7 +62,7 @@ func get(ctx context.Context, from policy.KeySource, dial Dial) ([]byte, error) 
 		return nil, err
 	}
 	if request.URL.Scheme != "https" {
-		return nil, errors.New("it is no https address")
+		return nil, errors.New("it is not an https URL")
 	}
 	response, err := client.Do(request)
 	var withAddress *url.Error
@@ -74,7 +74,7 @@ func get(ctx context.Context, from policy.KeySource, dial Dial) ([]byte, error) 
 	}
 	defer response.Body.Close()
 	if response.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("the provider answers %d %s", response.StatusCode, http.StatusText(response.StatusCode))
+		return nil, fmt.Errorf("the identity provider answered %d %s", response.StatusCode, http.StatusText(response.StatusCode))
 	}
 	return io.ReadAll(io.LimitReader(response.Body, MaxKeySet+1))
 }

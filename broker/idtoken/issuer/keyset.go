@@ -1,7 +1,7 @@
-// Package issuer gets the keys of an identity provider, for brokers, hosts and people alike.
+// Package issuer fetches the signing keys of an identity provider. Brokers, hosts and the client all use it.
 //
-// It decides which server is the provider, by TLS alone, and which of its keys may sign tokens. It never reads a token,
-// and keeps nothing: each caller decides how long it believes a key. Read fetch.go first.
+// It authenticates the provider by TLS alone, and selects the keys that may sign tokens. It never reads a token and
+// caches nothing: each caller decides how long to trust a key. Read fetch.go first.
 package issuer
 
 import (
@@ -29,10 +29,11 @@ func ParseKeySet(data []byte) ([]idtoken.Key, error) {
 		Keys []jsontext.Value `json:"keys"`
 	}
 	if err := json.Unmarshal(data, &set); err != nil || set.Keys == nil {
-		return nil, errors.New("it is no JSON Web Key Set: the address is jwks_uri in the provider's openid-configuration")
+		return nil, errors.New("it is not a JSON Web Key Set: use the URL that the identity provider's " +
+			"openid-configuration gives as jwks_uri")
 	}
 	if len(set.Keys) > idtoken.MaxKeys {
-		return nil, fmt.Errorf("the key set has %d keys: at most %d", len(set.Keys), idtoken.MaxKeys)
+		return nil, fmt.Errorf("the key set has %d keys, and the limit is %d", len(set.Keys), idtoken.MaxKeys)
 	}
 	var keys []idtoken.Key
 	for _, value := range set.Keys {

@@ -1,6 +1,6 @@
-// Package tokencommand gets a machine's token from a command that its operator named, so that no program links a
-// cloud's SDK. It bounds the command's time and output, and verifies nothing. pim-ssh and pim-hostd both use it, so it
-// imports nothing of the network.
+// Package tokencommand gets a workload identity token by running a configured command, so that no program has to link a
+// cloud provider's SDK. It limits the command's run time and output, and does not verify the token. Both pim-ssh and
+// pim-hostd use it, so it imports no network code. Read run.go first.
 package tokencommand
 
 import (
@@ -24,7 +24,7 @@ const (
 	maxShown  = 500
 )
 
-var errTimeout = errors.New("it did not end within a minute")
+var errTimeout = errors.New("it did not finish within a minute")
 
 // Run runs the command in the system's shell, and returns the one word that it prints. No error quotes that output.
 func Run(ctx context.Context, command, audience string) (token string, err error) {
@@ -45,7 +45,7 @@ func Run(ctx context.Context, command, audience string) (token string, err error
 	case err != nil && !errors.Is(err, exec.ErrWaitDelay): // a daemon that it started may keep the output open
 		return "", fmt.Errorf("the token command failed: %w%s", err, stderr.quoted())
 	case len(words) != 1:
-		return "", fmt.Errorf("the token command must print the token alone, and printed %d words%s", len(words),
+		return "", fmt.Errorf("the token command must print only the token, but it printed %d words%s", len(words),
 			stderr.quoted())
 	}
 	return words[0], nil

@@ -1,6 +1,6 @@
-// Package signtest makes keys for tests: the same ones on every run, of every type that statements accept. Its FIDO2
-// security keys are software, so that tests can set their flags to anything.
+// Package signtest creates deterministic keys for tests, of every type that signed messages accept. Its FIDO2 security
+// keys are implemented in software, so tests can set their flags freely.
 //
-// The real packages and ssh-keygen check what it signs. It is test support: the layout test keeps it out of programs.
-// Read key.go first, then security.go, then agent.go.
+// Its signatures are checked by the real packages and by ssh-keygen. The layout test ensures that no program imports
+// it. Read key.go first, then security.go, then agent.go.
 package signtest

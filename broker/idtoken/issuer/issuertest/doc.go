@@ -1,5 +1,5 @@
-// Package issuertest runs the issuers of tokens in a test's process, over TLS: an OpenID provider for people, which is
-// zitadel/oidc with a directory in memory, and the token service of GitHub Actions.
+// Package issuertest runs identity providers inside a test's process, over TLS: an OpenID provider for users, built on
+// zitadel/oidc with an in-memory directory, and a stand-in for the token service of GitHub Actions.
 //
-// It verifies no token, and no program links it. Read provider.go first, then server.go.
+// It does not verify tokens, and no program links it. Read provider.go first, then server.go.
 package issuertest
