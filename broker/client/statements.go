@@ -16,6 +16,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/client/rolehint"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/certs"
@@ -26,11 +27,23 @@ import (
 func (c *Client) NewRequest(name statement.RoleName, hosts ...statement.HostName) (statement.Request, error) {
 	role, known := c.Policy().Roles[name]
 	if !known {
-		return statement.Request{}, broker.Refusef(broker.Missing, "pim-ssh roles", "no such role: %s", name)
+		return statement.Request{}, c.noSuchRole(name, hosts)
 	}
 	head, err := c.Head(statement.KindRequest, FilingLife)
 	return statement.Request{Head: head, Role: name, Hosts: hosts, Duration: role.Default,
 		Expires: head.Created.Add(role.Pending)}, err
+}
+
+// noSuchRole is the error for an unknown role. If the name is that of an account, it names the roles that give it.
+func (c *Client) noSuchRole(name statement.RoleName, names []statement.HostName) error {
+	hosts := make([]broker.Host, len(names))
+	for i, host := range names {
+		hosts[i].Name = host
+	}
+	if err := rolehint.ForAccount(c.Policy(), c.Person(), name, hosts...); err != nil {
+		return err
+	}
+	return broker.Refusef(broker.Missing, "pim-ssh roles", "no such role: %s", name)
 }
 
 // Request signs and files a request that NewRequest drafted. One that rests on a sign-in expires with that.

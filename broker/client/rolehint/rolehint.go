@@ -1,0 +1,71 @@
+// Package rolehint helps a user who requested an account, as in postgres@db1, where a role is expected. It names the
+// roles that give the account, and the command to type instead.
+//
+// It only reads the policy and words an error. It never requests a role for the user and makes no access decision.
+package rolehint
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// ForAccount returns the error for a name that is not a role, but an account that roles give on all of the hosts, by
+// login or by sudo. If the person is eligible for some of these roles, it names only those. It returns nil if there is
+// no such role. The Labels of a host are nil if the caller does not know them.
+func ForAccount(doc *policy.Document, person statement.Person, typed statement.RoleName,
+	hosts ...broker.Host) *broker.Error {
+	roles := slices.DeleteFunc(doc.RolesGiving(statement.Account(typed), policy.Selector{Any: true}),
+		func(name statement.RoleName) bool { return !mayReachAll(doc.Roles[name].Hosts, hosts) })
+	if len(roles) == 0 {
+		return nil
+	}
+	eligible := slices.DeleteFunc(slices.Clone(roles),
+		func(name statement.RoleName) bool { return !doc.Eligible(person, name) })
+	if len(eligible) == 0 {
+		return broker.Refusef(broker.Missing, "pim-ssh roles, or ask a steward to make you eligible",
+			"%s is an account, not a role: %s access to it, but you are not eligible", typed, rolesGive(roles))
+	}
+	return broker.Refusef(broker.Missing, fmt.Sprintf(`pim-ssh request %s@%s --why "…"`, eligible[0], hostList(hosts)),
+		"%s is an account, not a role: %s access to it", typed, rolesGive(eligible))
+}
+
+// mayReachAll assumes that a host whose labels are unknown has those that the selector requires.
+func mayReachAll(reach policy.Selector, hosts []broker.Host) bool {
+	for _, host := range hosts {
+		if host.Labels == nil {
+			host.Labels = reach.Labels
+		}
+		if !reach.Selects(host.Name, host.Labels) {
+			return false
+		}
+	}
+	return true
+}
+
+func rolesGive(roles []statement.RoleName) string {
+	if len(roles) == 1 {
+		return fmt.Sprintf("role %s gives", roles[0])
+	}
+	names := make([]string, len(roles))
+	for i, role := range roles {
+		names[i] = string(role)
+	}
+	last := len(names) - 1
+	return fmt.Sprintf("roles %s and %s give", strings.Join(names[:last], ", "), names[last])
+}
+
+func hostList(hosts []broker.Host) string {
+	if len(hosts) == 0 {
+		return "HOST"
+	}
+	names := make([]string, len(hosts))
+	for i, host := range hosts {
+		names[i] = string(host.Name)
+	}
+	return strings.Join(names, ",")
+}
