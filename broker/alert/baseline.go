@@ -86,7 +86,7 @@ func (u *usualHours) describe() string {
 	for hours := 1; ; hours++ {
 		for from := range 24 {
 			if n := u.count(weekend, from, hours); 10*n >= 9*u.count(weekend, 0, 24) {
-				return fmt.Sprintf("%d of %d activations %s between %02d and %02d h UTC", n, u.total(), days, from,
+				return fmt.Sprintf("%d of %d activations were %s between %02d:00 and %02d:00 UTC", n, u.total(), days, from,
 					(from+hours)%24)
 			}
 		}

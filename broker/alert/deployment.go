@@ -21,17 +21,19 @@ func (d *Detector) observeDeployment(ev event.Event, row summary.Event) {
 	case *event.PolicyAdopted:
 		d.adoptPolicy(e)
 	case *event.PolicyAnnounced:
-		d.occurred(policy.PolicyContested, Alert{Next: "if the stewards still have their keys, they must sign another revision before then: pim-ssh policy sign"}, "custodians signed a policy revision in place of the stewards: revision %d comes into force at %s", e.Revision, e.From)
+		d.occurred(policy.PolicyContested,
+			Alert{Next: "if the stewards still have their keys, they must sign another revision before then: pim-ssh policy sign"},
+			"custodians signed a policy revision instead of the stewards: revision %d takes effect at %s", e.Revision, e.From)
 	case *event.PolicyForked:
 		d.occurred(policy.PolicyContested, Alert{Next: "pim-ssh policy sign"},
-			"stewards signed two policies as revision %d: nothing is granted until they sign the next", e.Revision)
+			"stewards signed two different policies as revision %d: no access is granted until they sign the next revision", e.Revision)
 	case *event.BrokerAdded, *event.BrokerRemoved, *event.RulesRaised, *event.EpochBegun, *event.RecordArchived:
 		d.occurred(policy.ClusterChange, by("pim-ssh cluster status"), "%s", row.Sentence())
 	case *event.DiskFilling:
-		d.raise(policy.DiskFilling, Alert{Next: "make the disk larger, or: pim-ssh audit archive --drop"}, "%s", row.What)
+		d.raise(policy.DiskFilling, Alert{Next: "enlarge the disk, or free space with: pim-ssh audit archive --drop"}, "%s", row.What)
 	case *event.FactorEnrolled:
-		d.occurred(policy.FactorChange, Alert{Person: e.Person, Next: "if it was somebody else: pim-ssh totp reset " +
-			string(e.Person)}, "a second factor was enrolled with a key of %s", e.Person)
+		d.occurred(policy.FactorChange, Alert{Person: e.Person, Next: "if the user did not do this: pim-ssh totp reset " +
+			string(e.Person)}, "a TOTP secret was enrolled with a key of %s", e.Person)
 	case *event.FactorReset:
 		d.occurred(policy.FactorChange, by("pim-ssh totp enrol"), "%s", row.Sentence())
 	case *event.KeysBlocked, *event.KeysUnblocked:
@@ -41,16 +43,17 @@ func (d *Detector) observeDeployment(ev event.Event, row summary.Event) {
 	case *event.StatementRefused:
 		if e.Why.Code == "subject-blocked" {
 			d.occurred(policy.KeyBlock, Alert{Person: e.Person, Next: "pim-ssh subject list"},
-				"a blocked sign-in was used: %s", e.Why)
+				"a blocked SSO identity was used: %s", e.Why)
 		}
 		if e.Why.Code == "key-blocked" {
 			d.occurred(policy.KeyBlock, Alert{Person: e.Person, Next: "pim-ssh key list"},
 				"a blocked key was used: %s", e.Why)
 		}
 	case *event.BudgetSpent:
-		about := Alert{Person: e.Person, Host: e.Host, Next: "stop the loop; if the key may be stolen: pim-ssh key block"}
+		about := Alert{Person: e.Person, Host: e.Host,
+			Next: "stop the script that is repeating the request; if the key may be stolen: pim-ssh key block"}
 		if e.Host != "" {
-			about.Next = "on the host: journalctl -u pim-hostd has every run"
+			about.Next = "to see every sudo run, on the host: journalctl -u pim-hostd"
 		}
 		d.occurred(policy.DailyBudgetSpent, about, "%s", row.Sentence())
 	case *event.HostEnrolled:
@@ -95,7 +98,7 @@ func (d *Detector) adoptPolicy(e *event.PolicyAdopted) {
 			}
 		}
 		d.occurred(policy.PolicyChange, about, "policy revision %d: %s", e.Revision,
-			cmp.Or(summary.Some(changes, "; "), "nothing changes"))
+			cmp.Or(summary.Some(changes, "; "), "no changes"))
 	}
 	d.observeKeep(next, about.Actors)
 	d.doc, d.Policy = next, e.Proof.Payload

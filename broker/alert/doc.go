@@ -1,5 +1,9 @@
-// Package alert finds unusual use in the record. It is a pure function: the same events give every broker the same
-// alerts with the same ids. It decides no access; the leader proposes what a role does about an alert.
+// Package alert detects unusual activity in the audit log. It is deterministic: given the same events, every broker
+// raises the same alerts with the same ids. It never decides about access; the leader proposes how a role responds to
+// an alert.
+//
+// An alert's text is written once, when it is raised, and is then saved and copied between brokers of different
+// releases. Never compare it, except with DrillPrefix.
 //
 // Read detector.go first. The rules are in requests.go, hosts.go, deployment.go and hourly.go, their defaults in
 // broker/policy/alerts.go, and their description in pim-ssh-alerts(7).

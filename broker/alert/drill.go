@@ -11,9 +11,11 @@ import (
 
 // A drill rings once, at its first entry, with the rule and severity of a real one. Its entries wait for a review.
 // Neither the host nor the custodians can call an entry a drill, because a thief has the same keys.
-const drillText = DrillPrefix + "%s: custodians entered %s by break-glass: %s; its other entries raise no alert, and are reviewed together as %s"
+const drillText = DrillPrefix + "%s: custodians logged in to %s by break-glass: %s; the drill's other sessions raise " +
+	"no alert, and are reviewed together as %s"
 
-// DrillPrefix begins the text of a drill's alert, and of no other alert for an entry.
+// DrillPrefix begins the text of a drill's alert, and of no other alert for an entry. Do not reword it: notify looks
+// for it in alerts that earlier releases raised and saved.
 const DrillPrefix = "drill, announced by "
 
 const (
@@ -97,7 +99,7 @@ func (d *Detector) observeDrilled(h *host, about Alert, failures []string) {
 	}
 	if len(failures) > 0 {
 		d.setApart(h.Drill.Series, about.Host)
-		d.occurred(policy.DrillFailed, about, "custodians tried break-glass on %s, and it failed: %s", about.Host,
+		d.occurred(policy.DrillFailed, about, "the break-glass drill on %s failed: %s", about.Host,
 			summary.Some(failures, "; "))
 	}
 }
@@ -115,7 +117,7 @@ func (d *Detector) findLongLogins() {
 			u.Drill = 0
 		}
 		d.occurred(policy.BreakglassEntry, Alert{Host: l.Host, Actors: l.Actors, Next: "pim-ssh show " + id},
-			"somebody entered %s by break-glass during a drill, and the host reported no end within %d minutes: %s",
+			"a break-glass session on %s began during a drill, and the host did not report its end within %d minutes: %s",
 			l.Host, drillLife/60, l.Items)
 	}
 }
@@ -137,7 +139,8 @@ func (d *Detector) endDrills() {
 			about.Host = s.Silent[0]
 		}
 		d.setApart(index, s.Silent...)
-		d.occurred(policy.DrillFailed, about, "%d of %d hosts reported no result of the drill by %s, so break-glass may not work there: %s",
+		d.occurred(policy.DrillFailed, about, "%d of %d hosts reported no result for the drill by %s, so break-glass "+
+			"may not work on them: %s",
 			len(s.Silent), s.Hosts, s.By, summary.Join(s.Silent, ", "))
 	}
 }
@@ -167,7 +170,7 @@ func (d *Detector) remindOfDrill(one *unreviewed) {
 			u.Reminded = d.Now
 		}
 	}
-	d.raise(policy.ReviewOverdue, Alert{Next: "pim-ssh inbox"}, "nobody has reviewed the drill %s for %d hours",
+	d.raise(policy.ReviewOverdue, Alert{Next: "pim-ssh inbox"}, "the drill %s has been waiting for a review for %d hours",
 		summary.DrillID(one.Drill), d.Now.Sub(one.Since)/hour)
 }
 

@@ -29,9 +29,9 @@ type host struct {
 }
 
 var entryTexts = map[string]string{
-	summary.ByBreakglass: "somebody entered %s by break-glass: %s",
+	summary.ByBreakglass: "a break-glass session began on %s: %s",
 	summary.ByConsole:    "root logged in at the console of %s: %s",
-	summary.ByGap:        "%s has a gap in its log of break-glass and console entries: %s",
+	summary.ByGap:        "%s has a gap in its log of break-glass and console sessions: %s",
 }
 
 // observeRestore keeps a restore from raising reports_missing for each host: every backup lacks reports.
@@ -47,7 +47,7 @@ func (d *Detector) observeReport(e *event.HostReported, row summary.Event) {
 	h.Reported, h.Silent = e.At, false
 	about, items := Alert{Host: e.Host, Next: "on the host: pim-hostd doctor"}, summary.Some(report.Items, "; ")
 	if e.Missed > 0 && !h.Restored {
-		d.occurred(policy.ReportsMissing, about, "reports of a host never came: %d of %s", e.Missed, e.Host)
+		d.occurred(policy.ReportsMissing, about, "host reports are missing: %d from %s", e.Missed, e.Host)
 	}
 	h.Restored = false
 	d.checkClock(h, about, report)
@@ -57,7 +57,7 @@ func (d *Detector) observeReport(e *event.HostReported, row summary.Event) {
 			d.occurred(policy.HostFinding, about, "%s has findings: %s", e.Host, items)
 		}
 		if report.Mode == statement.Observing && h.Enforcing {
-			d.occurred(policy.HostObserving, about, "%s stopped enforcing grants and only observes", e.Host)
+			d.occurred(policy.HostObserving, about, "%s stopped enforcing grants and is now in observe mode", e.Host)
 		}
 		h.Enforcing = report.Mode == statement.Enforcing
 	case statement.HostPrivileges:
@@ -78,7 +78,7 @@ func (d *Detector) observeReport(e *event.HostReported, row summary.Event) {
 		}
 	case statement.LogRefused:
 		about.Next = "pim-ssh audit verify"
-		d.occurred(policy.RecordContradicted, about, "a broker showed %s a record that contradicts an earlier one: %s", e.Host, report.Why)
+		d.occurred(policy.RecordContradicted, about, "a broker showed %s an audit log that contradicts an earlier one: %s", e.Host, report.Why)
 	}
 }
 
@@ -92,14 +92,14 @@ func (d *Detector) observeResidue(about Alert, row summary.Event, report stateme
 			about.Person, about.Role, about.Request = row.Person, row.Role, row.Request
 		}
 	}
-	what := "something was left behind on %s after a grant"
+	what := "changes were left behind on %s after a grant"
 	switch {
 	case residue.IsUnknown():
-		what = "%s could not check everything after a grant"
+		what = "%s could not complete its check for changes left behind after a grant"
 	case residue.Cleared != "":
-		what = "something privileged changed on %s during a grant, but not under it"
+		what = "a privileged change was made on %s during a grant, but not by that grant's sessions"
 	case residue.Beside != "":
-		what = "something was left behind on %s under this grant or another that was in use; the host cannot tell which"
+		what = "changes were left behind on %s by this grant or by another that was in use; the host cannot tell which"
 	}
 	if residue.Beside == "" {
 		d.occurred(policy.Residue, about, what+": %s", about.Host, residue.Summary())
@@ -122,7 +122,7 @@ func (d *Detector) checkClock(h *host, about Alert, report statement.Report) {
 	skewed := max(skew, -skew) >= d.duration(policy.ClockSkew)
 	if skewed && !h.Skewed {
 		about.Next = "on the host and on the brokers: timedatectl"
-		d.raise(policy.ClockSkew, about, "the clock of %s is %+d s from the brokers' clock", about.Host, skew)
+		d.raise(policy.ClockSkew, about, "the clock of %s differs from the brokers' clock by %+d s", about.Host, skew)
 	}
 	h.Skewed = skewed || h.Skewed && report.What != statement.HostReady
 }
@@ -139,7 +139,7 @@ func (d *Detector) comparePrivileges(h *host, name statement.HostName, items []s
 	}
 	if len(appeared) > 0 {
 		d.occurred(policy.StandingPrivilege, Alert{Host: name, Next: "pim-ssh standing"},
-			"privileges without a grant on %s: %d, of which %d new: %s", name, len(hashes), len(appeared),
+			"standing privileges (access without a grant) on %s: %d, of which %d new: %s", name, len(hashes), len(appeared),
 			summary.Some(inventory.WorstFirst(appeared), "; "))
 	}
 	h.Listed, h.Privileges = true, hashes

@@ -49,7 +49,7 @@ func (d *Detector) findSilentHosts() {
 		}
 	}
 	if slices.Sort(silent); len(silent) > 0 {
-		d.raise(policy.HostSilent, Alert{Next: "pim-ssh host list"}, "%d of %d hosts reported nothing for %s: %s",
+		d.raise(policy.HostSilent, Alert{Next: "pim-ssh host list"}, "%d of %d hosts have not reported for %s: %s",
 			len(silent), len(d.Hosts), text.Duration(limit), summary.Some(silent, ", "))
 	}
 }
@@ -68,7 +68,7 @@ func (d *Detector) findUnusedRoles() {
 		}
 		if slices.Sort(idle); len(idle) > 0 {
 			d.raise(policy.UnusedRole, Alert{Role: role, Next: "pim-ssh eligibility list " + string(role)},
-				"%s was not used for %s by %d of %d eligible people: %s%s", role, text.Duration(limit), len(idle),
+				"%s was not used for %s by %d of %d eligible users: %s%s", role, text.Duration(limit), len(idle),
 				len(d.doc.EligiblePeople(role, d.Now)), summary.Some(idle, ", "), d.notReviewed(role))
 		}
 	}
@@ -104,7 +104,7 @@ func (d *Detector) findOverdueReviews() {
 		default:
 			u.Reminded = d.Now
 			about := Alert{Person: u.Person, Role: u.Role, Host: u.Host, Next: "pim-ssh review " + id}
-			d.raise(policy.ReviewOverdue, about, "nobody has reviewed %s for %d hours", id, d.Now.Sub(u.Since)/hour)
+			d.raise(policy.ReviewOverdue, about, "%s has been waiting for a review for %d hours", id, d.Now.Sub(u.Since)/hour)
 		}
 	}
 }

@@ -31,7 +31,7 @@ func (d *Detector) observeAnchor(report statement.Report, about Alert, row summa
 	}
 	if !d.hasOpenGap(about) {
 		d.occurred(policy.RecordingGap, about, "%s %s session %s as %s: %s", about.Host, what, report.Session,
-			report.Account, cmp.Or(report.Why, "it gives no reason"))
+			report.Account, cmp.Or(report.Why, "no reason given"))
 	}
 }
 
@@ -54,9 +54,10 @@ func (d *Detector) observeKeep(next *policy.Document, stewards []statement.Perso
 		return
 	}
 	if keep := next.Recordings.Keep; keep < d.Keep {
-		about := Alert{Actors: stewards, Next: "to keep them, stewards must raise keep again before then: pim-ssh policy sign"}
+		about := Alert{Actors: stewards, Next: "to keep them, stewards must raise recordings.keep again before then: " +
+			"pim-ssh policy sign"}
 		d.occurred(policy.RecordingsShortened, about,
-			"policy revision %d keeps recordings for %s in place of %s: brokers delete older ones from %s on",
+			"policy revision %d keeps recordings for %s instead of %s: brokers will delete older recordings from %s",
 			next.Revision, text.DurationInOneUnit(keep), text.DurationInOneUnit(d.Keep),
 			d.Now.Add(policy.ShorterKeepDelay))
 	}

@@ -51,13 +51,13 @@ func (d *Detector) observeFiled(e *event.RequestFiled) {
 		from = " from " + r.Network
 	}
 	if from != "" && !d.isLearning() && usual.Located >= d.threshold(policy.NewNetwork) && !slices.Contains(usual.Networks, r.Network) {
-		from += ", first seen"
-		d.raise(policy.NewNetwork, about, "%s: %d activations from %s; this one%s", r.Person, usual.Located,
+		from += ", a new network"
+		d.raise(policy.NewNetwork, about, "%s: %d earlier activations came from %s; this one came%s", r.Person, usual.Located,
 			summary.Some(usual.Networks, ", "), from)
 	}
 	r.UnusualHour = usual.Hours.total() >= d.threshold(policy.UnusualHour) && usual.Hours.near(e.At) == 0 && !d.isLearning()
 	if r.UnusualHour {
-		d.raise(policy.UnusualHour, about, "%s: %s; this one on %s%s", r.Person, usual.Hours.describe(),
+		d.raise(policy.UnusualHour, about, "%s: %s; this one was on %s%s", r.Person, usual.Hours.describe(),
 			e.At.Std().Format("Monday at 15:04"), from)
 	}
 }
@@ -91,7 +91,8 @@ func (d *Detector) observeApproval(by statement.Person, id broker.RequestID, r *
 	about := r.alert(id)
 	about.Actors = []statement.Person{by}
 	if took := d.Now.Sub(r.At); took < d.duration(policy.FastApproval) {
-		d.raise(policy.FastApproval, about, "%s approved %s for %s %d s after the request; %d s is the least expected", by, r.Role, r.Person, took, d.duration(policy.FastApproval))
+		d.raise(policy.FastApproval, about, "%s approved %s for %s only %d s after the request; a review is expected "+
+			"to take at least %d s", by, r.Role, r.Person, took, d.duration(policy.FastApproval))
 	}
 	if r.Approvals++; r.Approvals > 1 {
 		return
@@ -105,9 +106,10 @@ func (d *Detector) observeApproval(by statement.Person, id broker.RequestID, r *
 	}
 	able := slices.DeleteFunc(d.doc.Approvers(r.Role), func(p statement.Person) bool { return p == r.Person })
 	if len(able) > policy.Slots(d.doc.Roles[r.Role].Quorum()) {
-		d.raise(policy.SamePair, about, "%s approved the last %d requests of %s for %s, although %d people can approve them", by, use.InARow, r.Person, r.Role, len(able))
+		d.raise(policy.SamePair, about, "%s approved the last %d requests by %s for %s, although %d users can approve them", by, use.InARow, r.Person, r.Role, len(able))
 	} else if groups := policy.DirectoryGroups(d.doc.Roles[r.Role].ApproverNames()); len(groups) > 0 {
-		d.raise(policy.SamePair, about, "%s approved the last %d requests of %s for %s, although anybody in %s can approve them", by, use.InARow, r.Person, r.Role, summary.Some(groups, ", "))
+		d.raise(policy.SamePair, about, "%s approved the last %d requests by %s for %s, although any member of %s "+
+			"can approve them", by, use.InARow, r.Person, r.Role, summary.Some(groups, ", "))
 	}
 }
 
@@ -128,11 +130,11 @@ func (d *Detector) observeGrant(g broker.Grant, r *Request) {
 		d.awaitReview(string(g.ID), r.alert(id))
 	}
 	if g.From > d.Now {
-		d.occurred(rule, r.alert(id), "a grant is scheduled that nobody approved: %s has %s on %s from %s to %s",
+		d.occurred(rule, r.alert(id), "a grant was scheduled without approval: %s has %s on %s from %s to %s",
 			g.Person, g.Role, hosts, g.From, g.Until)
 		return
 	}
-	d.occurred(rule, r.alert(id), "a grant opened that nobody approved: %s has %s on %s for %s", g.Person, g.Role,
+	d.occurred(rule, r.alert(id), "access was granted without approval: %s has %s on %s for %s", g.Person, g.Role,
 		hosts, text.Duration(g.Until.Sub(g.From)))
 }
 
@@ -169,7 +171,7 @@ func (d *Detector) countGrant(id broker.RequestID, r *Request) {
 	beyond := use.OnLastDay - d.threshold(policy.ManyActivations)*max(use.BusiestDay, quietDay)
 	action := d.doc.Roles[r.Role].OnAlert[policy.ManyActivations]
 	if beyond == 1 || beyond > 1 && action != "" {
-		d.raise(policy.ManyActivations, r.alert(id), "%s: %d activations of %s today; the busiest day before had %d",
+		d.raise(policy.ManyActivations, r.alert(id), "%s: %d activations of %s today; the previous daily maximum was %d",
 			r.Person, use.OnLastDay, r.Role, use.BusiestDay)
 	}
 	if beyond > 0 && action == policy.EndGrant {
@@ -197,7 +199,7 @@ func (d *Detector) observeCodes(checks broker.ProposerChecks, person statement.P
 	if usual.WrongCodes++; code.Right {
 		usual.WrongCodes = 0
 	} else if usual.WrongCodes%d.threshold(policy.FactorFailures) == 0 {
-		d.raise(policy.FactorFailures, Alert{Person: person, Next: "if it was somebody else: pim-ssh key block " +
-			string(person)}, "%s: %d wrong codes in a row, signed with this person's key", person, usual.WrongCodes)
+		d.raise(policy.FactorFailures, Alert{Person: person, Next: "if the user did not do this: pim-ssh key block " +
+			string(person)}, "%s: %d wrong TOTP codes in a row, signed with this user's key", person, usual.WrongCodes)
 	}
 }

@@ -96,7 +96,7 @@ func verifier(origin string, key statement.Key) (note.Verifier, error) {
 	}
 	raw, isEd25519 := public.CryptoPublicKey().(ed25519.PublicKey)
 	if !isEd25519 || key.Type() != ssh.KeyAlgoED25519 {
-		return nil, fmt.Errorf("log key %s: want ssh-ed25519", key.Type())
+		return nil, fmt.Errorf("log key has type %s: expected ssh-ed25519", key.Type())
 	}
 	text, err := note.NewEd25519VerifierKey(origin, raw)
 	if err != nil {
@@ -109,7 +109,7 @@ func verifier(origin string, key statement.Key) (note.Verifier, error) {
 // these brokers, and be byte for byte in the form that Sign writes.
 func Open(text []byte, deployment statement.Hash, keys map[statement.BrokerName]statement.Key) (Signed, error) {
 	if len(text) > MaxCheckpoint {
-		return Signed{}, fmt.Errorf("checkpoint: %d bytes, at most %d", len(text), MaxCheckpoint)
+		return Signed{}, fmt.Errorf("checkpoint is too large: %d bytes, and the limit is %d", len(text), MaxCheckpoint)
 	}
 	var why error = errors.New("no broker's log key is known")
 	for name, key := range keys {
@@ -120,7 +120,7 @@ func Open(text []byte, deployment statement.Hash, keys map[statement.BrokerName]
 		}
 		opened, err := note.Open(text, note.VerifierList(known))
 		if err != nil {
-			why = fmt.Errorf("not signed by the log key of a broker: %w", err)
+			why = fmt.Errorf("not signed by any broker's log key: %w", err)
 			continue
 		}
 		checkpoint, err := parse(opened.Text, deployment)
@@ -147,17 +147,17 @@ func canonical(text string) bool {
 func parse(text string, deployment statement.Hash) (Checkpoint, error) {
 	lines := strings.Split(text, "\n")
 	if len(lines) != 5 || lines[0] != origin(deployment) {
-		return Checkpoint{}, errors.New("want origin, size, root and state of this deployment, a line each")
+		return Checkpoint{}, errors.New("expected four lines: this deployment's origin, the size, the root and the state")
 	}
 	c := Checkpoint{Deployment: deployment}
 	var err error
 	if c.Size, err = strconv.ParseUint(lines[1], 10, 64); err != nil || c.Size > MaxSize {
-		return Checkpoint{}, fmt.Errorf("size %.40q: want a number of events", lines[1])
+		return Checkpoint{}, fmt.Errorf("invalid size %.40q: expected a number of events", lines[1])
 	}
 	root, errRoot := base64.StdEncoding.DecodeString(lines[2])
 	state, errState := hex.DecodeString(strings.TrimPrefix(lines[3], stateLine))
 	if errRoot != nil || errState != nil || len(root) != len(c.Root) || len(state) != len(c.State) {
-		return Checkpoint{}, errors.New("root and state: want a sha256 each")
+		return Checkpoint{}, errors.New("the root and the state must each be a SHA-256 hash")
 	}
 	copy(c.Root[:], root)
 	copy(c.State[:], state)

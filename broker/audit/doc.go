@@ -1,13 +1,13 @@
-// Package audit checks that the record, the brokers' Merkle log, only ever grows: whether a broker signed a checkpoint
-// (Open), and whether a newer tree begins with an older one (Extends).
+// Package audit checks that the audit log, a Merkle tree of events, is only ever appended to. Open verifies that a
+// broker signed a checkpoint, and Extends verifies that a newer tree begins with an older one.
 //
-// A checkpoint is a signed note whose origin and key name are pim-ssh/DEPLOYMENT. One line follows the root, "state
-// HEX": the digest of the state that the events lead to. The tree is the same on every broker, and each signs it with
-// its own log key.
+// A checkpoint is a signed note whose origin and key name are pim-ssh/DEPLOYMENT. The root is followed by one more
+// line, "state HEX", with the digest of the state that the events lead to. The tree is the same on every broker, and
+// each broker signs it with its own log key.
 //
-// The package assumes that its caller has the log keys from a verified policy. It trusts nothing that a Source returns,
-// and reads no disk or network itself. Package tiles writes and reads the record's files, and package replay decides
-// its events again.
+// The caller must take the log keys from a verified policy. The package trusts nothing that a Source returns, and never
+// uses the disk or the network itself. Package tiles writes and reads the audit log's files, and package replay replays
+// its decisions.
 //
 // Read checkpoint.go first, then extend.go.
 package audit

@@ -11,9 +11,9 @@ import (
 
 // Errors for two heads, or a head and its tiles, that contradict each other; test with errors.Is.
 var (
-	ErrForked = errors.New("the record was rewritten: two signed heads contradict each other")
-	ErrShrunk = errors.New("the record has become shorter")
-	ErrForged = errors.New("the tiles do not belong to the signed head")
+	ErrForked = errors.New("the audit log was rewritten: two signed checkpoints contradict each other")
+	ErrShrunk = errors.New("the audit log has become shorter")
+	ErrForged = errors.New("the tiles do not match the signed checkpoint")
 )
 
 // Extends checks that the newer tree begins with the older one, by tiles that the newer head authenticates. ErrShrunk,
@@ -21,7 +21,7 @@ var (
 func Extends(source Source, older, newer statement.LogHead) error {
 	switch {
 	case newer.Size < older.Size:
-		return fmt.Errorf("%w: it has %d events, and had %d", ErrShrunk, newer.Size, older.Size)
+		return fmt.Errorf("%w: it has %d events, but had %d before", ErrShrunk, newer.Size, older.Size)
 	case newer.Size == older.Size && newer.Root != older.Root:
 		return fmt.Errorf("%w: %d events have both root %s and root %s", ErrForked, newer.Size, older.Root, newer.Root)
 	case newer.Size == older.Size || older.Size == 0:
@@ -32,7 +32,7 @@ func Extends(source Source, older, newer statement.LogHead) error {
 		return fmt.Errorf("tree of %d events: %w", newer.Size, err)
 	}
 	if statement.Hash(root) != older.Root {
-		return fmt.Errorf("%w: the first %d of %d events have root %s, and had root %s", ErrForked, older.Size,
+		return fmt.Errorf("%w: the first %d of %d events have root %s, but had root %s", ErrForked, older.Size,
 			newer.Size, statement.Hash(root), older.Root)
 	}
 	return nil

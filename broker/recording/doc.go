@@ -1,9 +1,9 @@
-// Package recording is the format of recorded sessions.
+// Package recording defines the format of session recordings.
 //
-// A recording is what passed through one terminal or command: a list of events. A host cuts the list into pieces. It
-// seals each piece with age for the recipients in the policy, and signs a header with the hash of the sealed bytes and
-// the hash of the header before. Its reports put the newest hash into the record (statement.Anchor). So brokers can lose
-// pieces, which shows, and can neither read nor alter them.
+// A recording is a list of events: everything that passed through one terminal or command. The host splits it into
+// chunks (Piece). It encrypts each chunk with age for the recipients in the policy, and signs a header with the hashes
+// of the encrypted data and of the previous header. Its reports put the newest hash into the audit log
+// (statement.Anchor). Brokers can therefore neither read nor alter chunks, and the loss of one is detected.
 //
-// Nothing here gives access. Read event.go first, then piece.go.
+// Nothing in this package grants access. Read event.go first, then piece.go.
 package recording

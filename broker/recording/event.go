@@ -97,7 +97,7 @@ func ReadEvent(r io.Reader) (Event, error) {
 	}
 	length := binary.BigEndian.Uint32(head[5:])
 	if length > MaxData {
-		return Event{}, fmt.Errorf("an event of %d bytes: at most %d", length, MaxData)
+		return Event{}, fmt.Errorf("an event is too large: %d bytes, and the limit is %d", length, MaxData)
 	}
 	e := Event{Kind(head[0]), time.Duration(binary.BigEndian.Uint32(head[1:])) * time.Millisecond, make([]byte, length)}
 	_, err := io.ReadFull(r, e.Data)

@@ -55,11 +55,11 @@ type Piece struct {
 // Seal makes a piece of encoded events. It sets the header's V and Sealed.
 func Seal(h Header, events []byte, recipients []policy.Recipient, host ssh.Signer) (Piece, error) {
 	if len(events) > MaxEvents {
-		return Piece{}, fmt.Errorf("a piece with %d bytes of events: at most %d", len(events), MaxEvents)
+		return Piece{}, fmt.Errorf("a chunk has %d bytes of events, and the limit is %d", len(events), MaxEvents)
 	}
 	sealed, err := encrypt(events, recipients)
 	if err != nil {
-		return Piece{}, fmt.Errorf("cannot seal a piece: %w", err)
+		return Piece{}, fmt.Errorf("cannot encrypt a chunk: %w", err)
 	}
 	h.V, h.Sealed = 1, statement.HashOf(sealed)
 	if err := h.check(); err != nil {
@@ -100,10 +100,10 @@ func (p Piece) Encode() ([]byte, error) { return json.Marshal(p) }
 // ParsePiece reads a piece's JSON. It verifies nothing.
 func ParsePiece(data []byte) (p Piece, err error) {
 	if len(data) > MaxPiece {
-		return p, fmt.Errorf("a piece of %d bytes: at most %d", len(data), MaxPiece)
+		return p, fmt.Errorf("a chunk is too large: %d bytes, and the limit is %d", len(data), MaxPiece)
 	}
 	if err := statement.DecodeStrict(data, &p); err != nil {
-		return Piece{}, fmt.Errorf("not a piece of a recording: %w", err)
+		return Piece{}, fmt.Errorf("not a recording chunk: %w", err)
 	}
 	return p, nil
 }
@@ -111,10 +111,10 @@ func ParsePiece(data []byte) (p Piece, err error) {
 // Claimed returns the header without verifying who signed it.
 func (p Piece) Claimed() (h Header, err error) {
 	if len(p.Proof.Payload) > maxHeader {
-		return h, fmt.Errorf("a piece's header of %d bytes: at most %d", len(p.Proof.Payload), maxHeader)
+		return h, fmt.Errorf("a chunk's header is too large: %d bytes, and the limit is %d", len(p.Proof.Payload), maxHeader)
 	}
 	if err := statement.DecodeStrict(p.Proof.Payload, &h); err != nil {
-		return Header{}, fmt.Errorf("a piece's header: %w", err)
+		return Header{}, fmt.Errorf("invalid chunk header: %w", err)
 	}
 	if err := h.check(); err != nil {
 		return Header{}, err
@@ -123,7 +123,7 @@ func (p Piece) Claimed() (h Header, err error) {
 }
 
 // ErrAltered is Verify's error for sealed bytes that are not those of a valid header.
-var ErrAltered = errors.New("the sealed bytes are not those that were signed")
+var ErrAltered = errors.New("the encrypted data does not match what was signed")
 
 // Verify checks the signature and the sealed bytes, and returns the header with the key that signed it. The caller must
 // compare that key with the identity of the header's host, and the deployment with its own.
@@ -133,7 +133,7 @@ func (p Piece) Verify() (Header, statement.Key, error) {
 		return Header{}, "", err
 	}
 	if len(p.Proof.Signatures) != 1 {
-		return Header{}, "", fmt.Errorf("a piece with %d signatures: want its host's", len(p.Proof.Signatures))
+		return Header{}, "", fmt.Errorf("a chunk has %d signatures: expected only its host's", len(p.Proof.Signatures))
 	}
 	signers, err := statement.OpenPayload(signedAs, p.Proof)
 	if err != nil {
@@ -155,15 +155,16 @@ func (h Header) check() error {
 	}
 	switch {
 	case err != nil:
-		return fmt.Errorf("a piece's header: %w", err)
+		return fmt.Errorf("invalid chunk header: %w", err)
 	case h.V != 1:
-		return fmt.Errorf("a piece of version %d: this build reads version 1", h.V)
+		return fmt.Errorf("a chunk has version %d, but this program reads version 1", h.V)
 	case !word.MatchString(h.Session) || !word.MatchString(h.Service):
-		return errors.New("a piece's header: want a session and a service of a-z, 0-9 and -")
+		return errors.New("invalid chunk header: the session and the service may contain only a-z, 0-9 and -")
 	case h.Number == 0 || (h.Number == 1) != h.Previous.IsZero():
-		return errors.New("a piece's header: want a number, and after the first piece the hash of the one before")
+		return errors.New("invalid chunk header: it requires a number and, after the first chunk, the hash of the " +
+			"previous chunk")
 	case h.Began <= 0 || h.Until <= 0:
-		return errors.New("a piece's header: want its times")
+		return errors.New("invalid chunk header: its times are missing")
 	}
 	return nil
 }

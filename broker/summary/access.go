@@ -120,16 +120,16 @@ func (a *Access) Done() string {
 	add(a.Logins, "login", "logins")
 	add(a.SudoRuns, "sudo run", "sudo runs")
 	if a.SummedReports > 0 { // a host's last sum comes minutes later
-		parts = append(parts, "maybe more: "+count(a.SummedReports, "report", "reports")+" with "+
-			count(a.SummedRuns, "sudo run", "sudo runs")+" were only summed up")
+		parts = append(parts, "possibly more: "+count(a.SummedReports, "report", "reports")+" with "+
+			count(a.SummedRuns, "sudo run", "sudo runs")+" were only counted, not itemised")
 	}
 	add(a.Refusals, "refusal", "refusals")
 	add(a.Recordings, "recording", "recordings")
-	add(a.Incomplete, "session not wholly recorded", "sessions not wholly recorded")
-	add(len(a.Residue), "report of residue", "reports of residue")
-	add(a.Unchecked, "incomplete check for residue", "incomplete checks for residue")
+	add(a.Incomplete, "session not fully recorded", "sessions not fully recorded")
+	add(len(a.Residue), "report of changes left behind", "reports of changes left behind")
+	add(a.Unchecked, "incomplete check for changes left behind", "incomplete checks for changes left behind")
 	if a.Extends != "" { // hosts report a session under the grant in which it began
-		parts = append(parts, "extends "+string(a.Extends)+" (sessions that went on from it are counted there)")
+		parts = append(parts, "extends "+string(a.Extends)+" (sessions that continued from that grant are counted there)")
 	}
 	return cmp.Or(strings.Join(parts, ", "), "nothing reported")
 }

@@ -16,23 +16,24 @@ func SumText(r statement.Report) string {
 	if len(sum.Accounts) > 0 {
 		as = " as " + Some(sum.Accounts, ", ")
 	}
-	return fmt.Sprintf("%s and %s%s from %s to %s, in %s past the host's daily budget; only its journal has each",
+	return fmt.Sprintf("%s and %s%s from %s to %s, in %s over the host's daily budget; the details are only in the "+
+		"host's journal",
 		count(sum.Logins, "login", "logins"), count(sum.Runs, "sudo run", "sudo runs"), as, sum.From, r.At,
 		count(sum.Reports, "report", "reports"))
 }
 
 func describeSpent(e *event.BudgetSpent) Description {
-	what := "refused statements"
+	what := "refused messages"
 	if e.Host != "" {
 		what = "sessions and sudo runs"
 	}
 	return Description{Who: string(e.Person) + string(e.Host), What: fmt.Sprintf(
-		"has spent the daily budget of %s%s: until %s %s are only summed up", text.Size(e.Bytes), withText(e.Spender), e.Until, what)}
+		"has used up the daily budget of %s%s: until %s, %s are only counted, not itemised", text.Size(e.Bytes), withText(e.Spender), e.Until, what)}
 }
 
 func describeRefusals(e *event.RefusalsSummed) Description {
 	return Description{Who: string(e.Person) + string(e.Host), What: fmt.Sprintf(
-		"had at least %s refused%s from %s to %s, past the daily budget", count(e.Count, "statement", "statements"),
+		"had at least %s refused%s from %s to %s, over the daily budget", count(e.Count, "message", "messages"),
 		withText(e.Spender), e.From, e.Until)}
 }
 

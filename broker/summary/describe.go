@@ -23,7 +23,7 @@ type Description struct {
 func Describe(ev event.Event) Description {
 	switch e := ev.(type) {
 	case *event.RequestFiled:
-		return Description{string(e.Person), e.Request.Stem(), "asks for " + string(e.Role)}
+		return Description{string(e.Person), e.Request.Stem(), "requests " + string(e.Role)}
 	case *event.DecisionFiled:
 		return Description{string(e.Person), e.Request.Stem(), string(e.Verdict)}
 	case *event.RequestApproved:
@@ -31,14 +31,14 @@ func Describe(ev event.Event) Description {
 	case *event.RequestDenied:
 		return Description{string(e.Person), e.Request.Stem(), "denied"}
 	case *event.RequestWithdrawn:
-		return Description{string(e.Person), e.Request.Stem(), "withdraws it"}
+		return Description{string(e.Person), e.Request.Stem(), "withdraws the request"}
 	case *event.RequestExpired:
 		return Description{"", e.Request.Stem(), "expired"}
 	case *event.PolicyAdopted:
 		return Description{"", "", fmt.Sprintf("policy revision %d", e.Revision)}
 	case *event.PolicyAnnounced:
 		return Description{"", "",
-			fmt.Sprintf("custodians sign policy revision %d in place of the stewards; it comes into force at %s", e.Revision,
+			fmt.Sprintf("custodians sign policy revision %d instead of the stewards; it takes effect at %s", e.Revision,
 				e.From)}
 	case *event.PolicyForked:
 		return Description{"", "", fmt.Sprintf("a second, different policy was signed as revision %d", e.Revision)}
@@ -75,16 +75,16 @@ func Describe(ev event.Event) Description {
 	case *event.BrokerAdded:
 		as := "as a voter"
 		if e.Watching {
-			as = "without a vote"
+			as = "as a non-voting broker"
 		}
 		return Description{string(e.Person), "", fmt.Sprintf("adds broker %s, disk %s, %s", e.Broker, e.Disk, as)}
 	case *event.BrokerRemoved:
 		return Description{string(e.Person), "", fmt.Sprintf("removes broker %s, disk %s", e.Broker,
-			cmp.Or(string(e.Disk), "from the cluster's founding"))}
+			cmp.Or(string(e.Disk), "of a founding member"))}
 	case *event.RulesRaised:
-		return Description{string(e.Person), "", fmt.Sprintf("raises the rules to %d", e.Rules)}
+		return Description{string(e.Person), "", fmt.Sprintf("raises the cluster's rules version to %d", e.Rules)}
 	case *event.EpochBegun:
-		return Description{string(e.Person), "", fmt.Sprintf("restores the brokers, epoch %d begins: %s", e.Epoch,
+		return Description{string(e.Person), "", fmt.Sprintf("restores the brokers from a backup, starting epoch %d: %s", e.Epoch,
 			Body[statement.Restore](e.Proof).Why)}
 	case *event.StatementRefused:
 		return Description{string(e.Person) + string(e.Host), "",
@@ -93,7 +93,7 @@ func Describe(ev event.Event) Description {
 		return Description{string(e.Grant.Person), e.Grant.Stem,
 			fmt.Sprintf("may use %s on %s until %s", e.Grant.Role, Join(Scope(e.Grant.Hosts, e.Grant.Labels), ","), e.Grant.Until)}
 	case *event.GrantReturned:
-		return Description{string(e.Person), e.Grant.Stem(), "gives it back"}
+		return Description{string(e.Person), e.Grant.Stem(), "ends the grant early"}
 	case *event.GrantRevoked:
 		return Description{string(e.Person), e.Grant.Stem(), "revoked"}
 	case *event.GrantReviewed:
@@ -103,20 +103,20 @@ func Describe(ev event.Event) Description {
 	case *event.GrantStarted:
 		return Description{"", e.Grant.Stem(), "started"}
 	case *event.RenewalAsked:
-		return Description{string(e.Person), "", fmt.Sprintf("asks to be eligible for %s until %s", e.Role, e.Until)}
+		return Description{string(e.Person), "", fmt.Sprintf("requests eligibility for %s until %s", e.Role, e.Until)}
 	case *event.FactorEnrolled:
-		return Description{string(e.Person), "", "enrols a second factor"}
+		return Description{string(e.Person), "", "enrols a TOTP secret"}
 	case *event.FactorReset:
-		return Description{string(e.Person), "", "resets the second factor of " + string(e.Of)}
+		return Description{string(e.Person), "", "resets the TOTP secret of " + string(e.Of)}
 	case *event.DiskFilling:
-		return Description{"", "", fmt.Sprintf("the disk of broker %s has room for %s", e.Broker, count(int(e.Days), "day", "days"))}
+		return Description{"", "", fmt.Sprintf("broker %s has disk space left for %s", e.Broker, count(int(e.Days), "day", "days"))}
 	case *event.FactorsResealed:
-		return Description{"", "", fmt.Sprintf("the TOTP seeds of %s are encrypted again, for the current brokers",
-			count(len(e.Seeds), "person", "people"))}
+		return Description{"", "", fmt.Sprintf("the TOTP secrets of %s were re-encrypted for the current brokers",
+			count(len(e.Seeds), "user", "users"))}
 	case *event.ProviderKeysChanged:
 		return Description{"", "", providerKeysText(e.Set)}
 	case *event.GrantAlerted:
-		return Description{"", e.Grant.Stem(), fmt.Sprintf("the role acts on the alert %s: %s", e.Rule, e.Action)}
+		return Description{"", e.Grant.Stem(), fmt.Sprintf("the role responds to the alert %s: %s", e.Rule, e.Action)}
 	case *event.AlertsAcknowledged:
 		ids := fmt.Sprint(Body[statement.Acknowledgement](e.Proof).Alerts)
 		return Description{string(e.Person), "", "acknowledges " + strings.Trim(ids, "[]")}
@@ -132,16 +132,16 @@ func Describe(ev event.Event) Description {
 			Join(d.Custodians, ","), d.On)}
 	case *event.RecordArchived:
 		a := Body[statement.Archive](e.Proof)
-		return Description{string(e.Person), "", fmt.Sprintf("has archived the first %d events, until %s; brokers may drop them",
-			a.Size, a.Until)}
+		return Description{string(e.Person), "", fmt.Sprintf(
+			"archived the first %d events, up to %s; brokers may now drop them", a.Size, a.Until)}
 	case *event.BudgetSpent:
 		return describeSpent(e)
 	case *event.RefusalsSummed:
 		return describeRefusals(e)
 	case *event.NotifyTested:
-		return Description{string(e.Person), "", "tests the notifications"}
+		return Description{string(e.Person), "", "sends a test notification"}
 	case *event.GrantLapsed:
-		return Description{"", e.Grant.Stem(), "lapsed"}
+		return Description{"", e.Grant.Stem(), "lapsed"} // a released one-word value, which scripts and SIEM rules match
 	case *event.CertificateIssued:
 		return Description{"", e.Grant.Stem(), "certificate for " + e.Key.Label()}
 	default:
@@ -152,15 +152,15 @@ func Describe(ev event.Event) Description {
 func providerKeysText(set policy.KeySet) string {
 	var ids []string
 	for _, key := range set.Keys {
-		ids = append(ids, cmp.Or(key.ID, "one without an id"))
+		ids = append(ids, cmp.Or(key.ID, "a key without an id"))
 	}
-	return fmt.Sprintf("the provider's keys at %s are now: %s", set.From.URL, Some(ids, ", "))
+	return fmt.Sprintf("the identity provider's keys at %s are now: %s", set.From.URL, Some(ids, ", "))
 }
 
 // SubjectText names what a statement.SubjectBlock is about.
 func SubjectText(of statement.Person, issuer statement.IssuerName, subject string) string {
 	if subject == "" {
-		return "machine " + string(of)
+		return "workload identity " + string(of)
 	}
 	return fmt.Sprintf("%s, subject %s at %s", of, subject, issuer)
 }
@@ -184,7 +184,7 @@ func describeReport(report statement.Report, missed uint64) string {
 		what += " for " + string(report.Account)
 	}
 	if missed > 0 {
-		what = count(missed, "report", "reports") + " before it never came; " + what
+		what = count(missed, "report", "reports") + " before this one never arrived; " + what
 	}
 	return what
 }
@@ -193,7 +193,7 @@ func describeReport(report statement.Report, missed uint64) string {
 func reportText(r statement.Report) string {
 	switch r.What {
 	case statement.LogRefused:
-		return "refused a broker's record: " + r.Why
+		return "rejected a broker's audit log: " + r.Why
 	case statement.GrantEnded:
 		if r.IsCaughtUp() {
 			return r.Why
@@ -205,7 +205,7 @@ func reportText(r statement.Report) string {
 	case statement.ReportsBatched:
 		return batchText(r)
 	case statement.ReportsSummed:
-		return "summed up " + SumText(r)
+		return "counted " + SumText(r)
 	case statement.CommandRan:
 		return "sudo ran: " + r.Command
 	case statement.ResidueFound:
@@ -213,20 +213,20 @@ func reportText(r statement.Report) string {
 	case statement.HostReady:
 		return fmt.Sprintf("%s, version %s: %s", r.Mode, r.Version, cmp.Or(strings.Join(r.Items, "; "), "ready"))
 	case statement.HostKeysChanged:
-		return "now shows " + KeysText(r.HostKeys)
+		return "now presents " + KeysText(r.HostKeys)
 	case statement.CommandRequested:
 		if r.Asked == nil { // only in a forged record
-			return "asked for: sudo " + r.Command
+			return "requested: sudo " + r.Command
 		}
-		return fmt.Sprintf("asked for %s: sudo -u %s %s", r.Asked.Role, r.Asked.As, r.Command)
+		return fmt.Sprintf("requested %s: sudo -u %s %s", r.Asked.Role, r.Asked.As, r.Command)
 	case statement.HostEntered:
-		return fmt.Sprintf("%s: entered, %s: %s", r.Session, EntryKind(r), strings.Join(r.Items, "; "))
+		return fmt.Sprintf("%s: session began, %s: %s", r.Session, EntryKind(r), strings.Join(r.Items, "; "))
 	case statement.HostLeft:
-		return fmt.Sprintf("%s: over: %s", r.Session, cmp.Or(strings.Join(r.Items, "; "), "sudo ran nothing"))
+		return fmt.Sprintf("%s: session ended: %s", r.Session, cmp.Or(strings.Join(r.Items, "; "), "no sudo commands"))
 	case statement.HostDrilled:
 		return "break-glass drill: " + cmp.Or(strings.Join(r.Items, "; "), "passed")
 	case statement.HostPrivileges:
-		return "privileged without a grant: " + cmp.Or(strings.Join(r.Items, "; "), "nothing")
+		return "standing privileges: " + cmp.Or(strings.Join(r.Items, "; "), "none")
 	default:
 		return "session " + string(r.What)
 	}
@@ -235,9 +235,9 @@ func reportText(r statement.Report) string {
 // anchorText says how far a recording has come.
 func anchorText(r statement.Report) string {
 	if r.Anchor == nil || r.Anchor.Pieces == 0 {
-		return fmt.Sprintf("session %s is not recorded: %s", r.Session, cmp.Or(r.Why, "the host gives no reason"))
+		return fmt.Sprintf("session %s is not recorded: %s", r.Session, cmp.Or(r.Why, "the host gave no reason"))
 	}
-	text := fmt.Sprintf("recorded session %s in %s", r.Session, count(r.Anchor.Pieces, "piece", "pieces"))
+	text := fmt.Sprintf("recorded session %s in %s", r.Session, count(r.Anchor.Pieces, "chunk", "chunks"))
 	if !r.Anchor.Last {
 		text += " so far"
 	}
@@ -262,7 +262,7 @@ func residueText(r inventory.Residue) string {
 	if r.Cleared != "" {
 		return "found changes, " + items
 	}
-	return "found left behind: " + items
+	return "found changes left behind: " + items
 }
 
 // The kinds of entry.
@@ -296,7 +296,7 @@ func KeysText(keys []statement.Key) string {
 		all = append(all, key.Fingerprint())
 	}
 	if len(all) == 1 {
-		return "the ssh host key " + all[0]
+		return "the SSH host key " + all[0]
 	}
-	return "the ssh host keys " + strings.Join(all, ", ")
+	return "the SSH host keys " + strings.Join(all, ", ")
 }

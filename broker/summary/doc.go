@@ -1,10 +1,10 @@
-// Package summary turns an event into one flat row: who did what, to which request, and why. Lists, exports, feeds,
-// notifications and the journal all show these rows, so they use the same words.
+// Package summary turns an audit log event into one flat row: who did what, to which request, and why. Lists, exports,
+// SIEM exports, notifications and the journal all show these rows, so they use the same words.
 //
-// A Follower reads events in order, and gives each row what only earlier events know. Accesses sums up the rows of each
-// grant and entry. A Question selects among both.
+// A Follower reads events in order, and adds to each row what only earlier events can tell. Accesses summarises the
+// rows of each grant and break-glass session. A Question filters both.
 //
-// It verifies nothing. What and Why hold text of people and hosts, which each format must escape.
+// The package verifies nothing. What and Why contain text from users and hosts, which each output format must escape.
 //
 // Read event.go first.
 package summary

@@ -27,11 +27,11 @@ func NotReviewed(doc *policy.Document, name statement.RoleName, now statement.Ti
 	all := EligibleByProvider(doc, name, now)
 	var parts []string
 	if groups := policy.DirectoryGroups(all); len(groups) > 0 {
-		parts = append(parts, Some(groups, ", ")+" (review the members at the provider)")
+		parts = append(parts, Some(groups, ", ")+" (review the members in the identity provider)")
 	}
 	isGroup := func(n policy.Name) bool { _, is := n.Issuer(); return is }
 	if machines := slices.DeleteFunc(all, isGroup); len(machines) > 0 {
-		parts = append(parts, Some(machines, ", ")+" (review under machines in policy.yaml)")
+		parts = append(parts, Some(machines, ", ")+" (review them under machines in policy.yaml)")
 	}
 	if len(parts) == 0 {
 		return ""

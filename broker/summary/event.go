@@ -134,7 +134,7 @@ func (e *Event) addReport(reported *event.HostReported) {
 	r, isRead := statement.Remembered(reported.Proof).(statement.Report)
 	if !isRead && statement.DecodeStrict(reported.Proof.Payload, &r) != nil {
 		e.setReport(Body[statement.Report](reported.Proof))
-		e.What, e.Why, e.report.Batch = "sent a report that cannot be read", "", nil
+		e.What, e.Why, e.report.Batch = "sent an unreadable report", "", nil
 		return
 	}
 	if e.setReport(r); e.grant() != "" {
@@ -206,7 +206,7 @@ func (e Event) WithRequest(filed Event) Event {
 
 // WithoutGrant returns the row of a report that names a grant which is not its host's. The row is about the host alone.
 func (e Event) WithoutGrant() Event {
-	e.What, e.Request = "is not a host of "+string(e.Request.Stem().Grant())+", and reported: "+e.What, ""
+	e.What, e.Request = "is not covered by "+string(e.Request.Stem().Grant())+", but reported: "+e.What, ""
 	return e
 }
 

@@ -30,14 +30,14 @@ func poolText(enrolment statement.Proof) string {
 
 func renewalText(e *event.HostRenewed) string {
 	if e.Returned {
-		return "returns to" + poolText(e.Proof)
+		return "rejoins" + poolText(e.Proof)
 	}
 	return "renews its enrolment in" + poolText(e.Proof)
 }
 
 func dropText(e *event.HostDropped) string {
 	if e.Why.IsZero() {
-		return fmt.Sprintf("host %s leaves pool %s: it fell silent", e.Host, e.Pool)
+		return fmt.Sprintf("host %s leaves pool %s: it stopped reporting", e.Host, e.Pool)
 	}
 	return fmt.Sprintf("host %s leaves pool %s: %s", e.Host, e.Pool, e.Why)
 }

@@ -36,13 +36,14 @@ func Reason(ev event.Event) string {
 	return ""
 }
 
-// foreignKey matches the refusal key-foreign by its words, because rules 4 recorded no codes.
+// foreignKey matches the refusal key-foreign by its words, because rules 4 recorded no codes. Do not reword it:
+// these words are in the audit logs of release 0.1.0.
 var foreignKey = regexp.MustCompile(`the \w+ statement names (\S+) but key (\S+) is not theirs`)
 
 // endReason words why the rules ended a request or a grant. They accepted its statements before, so a key that is
 // foreign now was removed, and not forged.
 func endReason(why broker.Reason) string {
-	return foreignKey.ReplaceAllString(why.String(), "a policy change removed $1, or their key $2")
+	return foreignKey.ReplaceAllString(why.String(), "a policy change removed $1 or their key $2")
 }
 
 // listedReason is Reason, with the events whose why is empty in the JSON of release 0.1.0.

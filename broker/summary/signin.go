@@ -46,14 +46,14 @@ func SignInOf(ev event.Event, policyFor func(revision uint64) *policy.Document) 
 
 // Text describes the sign-in.
 func (s *SignIn) Text() string {
-	as, key := "", "with a listed key"
+	as, key := "", "with a key listed in the policy"
 	if s.Subject != "" {
 		as = fmt.Sprintf(" as subject %q", s.Subject)
 	}
 	if s.ProvidersWord {
-		key = "on the provider's word alone"
+		key = "verified only by the identity provider"
 	}
-	return fmt.Sprintf("signed in at %s%s, %s", s.Issuer, as, key)
+	return fmt.Sprintf("logged in with SSO at %s%s, %s", s.Issuer, as, key)
 }
 
 // WithSignIn returns the row with the sign-in of its own statement, which may be nil.

@@ -19,7 +19,7 @@ import (
 )
 
 // ErrTaken is the error for a file of a period without a manifest that is not what the record has in its place.
-var ErrTaken = errors.New("it is there already, with other content")
+var ErrTaken = errors.New("the file already exists with different content")
 
 // Append closes a period at one of the Ends of a verified record, which begins with the archive. Each file is proved
 // against the checkpoint before it is written, and read back afterwards. If another writer closes the period first, the
@@ -50,7 +50,7 @@ func (a *Archive) Append(ctx context.Context, record audit.Source, signed audit.
 func (a *Archive) begin(record audit.Source, signed audit.Signed, size uint64, isLost bool) (writer, Period, error) {
 	before := a.Newest()
 	if size <= before.Size || size-before.Size > maxSpan && !isLost {
-		return writer{}, Period{}, fmt.Errorf("a period cannot reach from event %d to %d", before.Size, size)
+		return writer{}, Period{}, fmt.Errorf("a period cannot span the events %d to %d", before.Size, size)
 	}
 	return writer{a, cached(record), signed.LogHead, sums{}}, Period{Format: format, Deployment: a.chain.Deployment(),
 		Number: before.Number + 1, First: before.Size, Lost: isLost, LogHead: statement.LogHead{Size: size},
@@ -116,7 +116,7 @@ func (w writer) finish(ctx context.Context, p Period, c *carryover.Carryover, fi
 	}
 	p.Root, p.Until, p.Carryover = c.Edge().Root, c.Until(), statement.HashOf(c.Bytes())
 	if err := p.checkProof(w.chain); err != nil {
-		return fmt.Errorf("the record does not begin with the archive: %w", audit.ErrForked)
+		return fmt.Errorf("the archived events are not the start of this audit log: %w", audit.ErrForked)
 	}
 	for _, base := range p.derivedFiles() {
 		stored, err := w.put(ctx, p.file(base), files[base])
@@ -150,7 +150,7 @@ func (a *Archive) put(ctx context.Context, name string, content []byte) ([]byte,
 	case wasThere:
 		return nil, Damage{faultIn(name, ErrTaken)}
 	}
-	return nil, Damage{faultIn(name, errors.New("what was read back is not what was written"))}
+	return nil, Damage{faultIn(name, errors.New("the data read back differs from the data written"))}
 }
 
 // create returns what the file holds afterwards, whoever made it.

@@ -133,7 +133,7 @@ func (a *Archive) add(manifest []byte, number int) error {
 		return err
 	}
 	if before := a.Newest(); before.Number == number-1 && before.Size != p.First {
-		return fmt.Errorf("it was altered: it begins at event %d, and not at %d", p.First, before.Size)
+		return fmt.Errorf("it was altered: it begins at event %d instead of %d", p.First, before.Size)
 	}
 	a.periods = append(a.periods, p)
 	return nil
@@ -170,7 +170,8 @@ func (a *Archive) Around(at statement.Time) (before, first Period) {
 // CheckHas returns Damage unless the periods reach as far as brokers have dropped events.
 func (a *Archive) CheckHas(dropped uint64) error {
 	if newest := a.Newest(); newest.Size < dropped {
-		return Damage{faultIn(ManifestName(newest.Number+1), fmt.Errorf("%w: the archive has %d events, and the first %d were dropped",
+		return Damage{faultIn(ManifestName(newest.Number+1), fmt.Errorf("%w: the archive has %d events, but brokers "+
+			"have dropped the first %d",
 			errMissing, newest.Size, dropped))}
 	}
 	return nil
@@ -260,7 +261,8 @@ func (p Period) parseCarryover(data []byte, blamed string) (*carryover.Carryover
 		return nil, Damage{faultIn(p.file(carryoverFile), err)}
 	}
 	if !c.IsNamedBy(p.Statement(statement.Head{})) {
-		return nil, Damage{faultIn(blamed, fmt.Errorf("it was altered: manifest and carryover of period %d differ", p.Number))}
+		return nil, Damage{faultIn(blamed, fmt.Errorf("it was altered: the manifest and the archive snapshot of "+
+			"period %d do not match", p.Number))}
 	}
 	return c, nil
 }

@@ -1,11 +1,11 @@
-// Package archive keeps closed periods of a record in files that never change, and reads them again.
+// Package archive stores closed periods of the audit log in immutable files, and reads them back.
 //
-// The bundles and the full tiles have the names that they have in a record. Each period adds its carryover, an index,
-// a list of its files' hashes and, last of all, a manifest: a period without one does not exist yet. So a writer can be
-// killed at any moment, and of two writers one closes the period and the other goes on behind it.
+// Bundles and full tiles have the same names as in a broker's audit log. Each period adds an archive snapshot, an
+// index, a list of file hashes and, last, a manifest. A period does not exist until its manifest does, so a writer can
+// be killed at any time. If two writers race, one closes the period and the other continues after it.
 //
-// Nothing rests on the place that holds the files. A manifest's root is under a broker's signed checkpoint, and all
-// other files follow from the events under that root. The list of hashes only tells which files are damaged.
+// The archive location is never trusted. A manifest's root is covered by a broker's signed checkpoint, and all other
+// files are derived from the events under that root. The list of hashes only identifies damaged files.
 //
 // Operators and auditors use this package; brokers never do. Read archive.go first, then append.go and verify.go.
 package archive

@@ -98,7 +98,7 @@ func parseIndex[T links | []*thread](data []byte, threads func(T) []*thread) (in
 		return index, err
 	}
 	if slices.ContainsFunc(threads(index), func(t *thread) bool { return t == nil || len(t.Events) == 0 }) {
-		return index, errors.New("it has a thread without events")
+		return index, errors.New("it lists a request or session that has no events")
 	}
 	return index, nil
 }

@@ -19,7 +19,7 @@ import (
 var ErrLost = errors.New("they are lost")
 
 func (p Period) lostFault() *tiles.Fault {
-	return faultIn(ManifestName(p.Number), fmt.Errorf("brokers dropped the events %d to %d, until %s, and %w", p.First, p.Size-1, p.Until, ErrLost))
+	return faultIn(ManifestName(p.Number), fmt.Errorf("brokers dropped the events %d to %d, up to %s, and %w", p.First, p.Size-1, p.Until, ErrLost))
 }
 
 // AppendLost closes a lost period up to a carryover for which an operator has signed.

@@ -112,17 +112,18 @@ func parsePeriod(data []byte, number int, chain policy.Chain) (p Period, err err
 		Format int `json:"format"`
 	}
 	if json.Unmarshal(data, &version) == nil && version.Format > format {
-		return p, fmt.Errorf("it has format %d, and this program reads %d: it was altered, or needs a newer pim-ssh",
+		return p, fmt.Errorf("it has format %d, but this program reads format %d: it was altered, or it requires a "+
+			"newer pim-ssh",
 			version.Format, format)
 	}
 	if err := statement.DecodeStrict(data, &p); err != nil {
-		return p, fmt.Errorf("it was altered or cut: %w", err)
+		return p, fmt.Errorf("it was altered or truncated: %w", err)
 	}
 	again, err := p.encode()
 	switch {
 	case err != nil || !bytes.Equal(again, data) || p.Format != format || p.Number != number || p.First >= p.Size ||
 		p.Size-p.First > maxSpan && !p.Lost || p.First%audit.Width != 0 || p.Size%audit.Width != 0:
-		return p, fmt.Errorf("it was altered or cut: it is not a manifest of period %d", number)
+		return p, fmt.Errorf("it was altered or truncated: it is not a valid manifest for period %d", number)
 	case p.Deployment != chain.Deployment():
 		return p, fmt.Errorf("%w, %s", ErrForeign, p.Deployment)
 	}
@@ -140,7 +141,7 @@ func (p Period) checkProof(chain policy.Chain) error {
 	}
 	if p.Size > signed.Size || string(signed.Text) != p.Checkpoint ||
 		tlog.CheckTree(proof, int64(signed.Size), tlog.Hash(signed.Root), int64(p.Size), tlog.Hash(p.Root)) != nil {
-		return fmt.Errorf("it was altered: its root is not under the checkpoint of broker %s", signed.Broker)
+		return fmt.Errorf("it was altered: its root does not match the checkpoint of broker %s", signed.Broker)
 	}
 	return nil
 }

@@ -16,7 +16,7 @@ import (
 // sums are the hashes of a period's files as they are stored, by name.
 type sums map[string]statement.Hash
 
-var errAltered = errors.New("it was altered or cut")
+var errAltered = errors.New("it was altered or truncated")
 
 // encode writes what sha256sum --check reads.
 func (s sums) encode(p Period) (text []byte) {
@@ -88,7 +88,7 @@ func (a *Archive) findDamage(ctx context.Context, p Period) (damage Damage, err 
 	switch {
 	case listed != nil || failures[len(names)-1] != nil:
 	case bytes.Equal(found.encode(p), text):
-		damage = append(damage, faultIn(ManifestName(p.Number), fmt.Errorf("it was altered: it does not name %s", p.file(sumsFile))))
+		damage = append(damage, faultIn(ManifestName(p.Number), fmt.Errorf("it was altered: it does not match %s", p.file(sumsFile))))
 	default:
 		damage = append(damage, faultIn(p.file(sumsFile), errAltered))
 	}

@@ -105,7 +105,7 @@ func (p Period) record(read reader) (replay.Record, error) {
 		Signed: audit.Signed{Checkpoint: audit.Checkpoint{LogHead: p.LogHead, State: state.Digest()}}}, nil
 }
 
-var errNotDerived = errors.New("it was altered: it does not follow from the period's events")
+var errNotDerived = errors.New("it was altered: it does not match the period's events")
 
 func (p Period) compare(read reader, derived map[string][]byte) error {
 	var damage Damage

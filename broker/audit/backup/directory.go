@@ -30,7 +30,7 @@ const (
 )
 
 // ErrOtherDeployment means that a directory is taken.
-var ErrOtherDeployment = errors.New("it holds the backups of another deployment")
+var ErrOtherDeployment = errors.New("it contains the backups of another deployment")
 
 // Series is what the writer knows of its parts, which it cannot read. It is not encrypted, and a restore believes
 // nothing of it but that the last part must be there.
@@ -94,7 +94,7 @@ func readSeries(path string) (Series, error) {
 
 func decodeSeries(in io.Reader) (s Series, err error) {
 	if err = json.UnmarshalRead(io.LimitReader(in, maxSeries), &s); err == nil && (s.Number < 1 || len(s.Bytes) == 0) {
-		err = errors.New("it names no part")
+		err = errors.New("it lists no backup parts")
 	}
 	return s, err
 }
@@ -168,11 +168,11 @@ func (d *Directory) checkParts() error {
 			return err
 		}
 		if info.Size() != bytes {
-			return fmt.Errorf("%s has %d bytes, and had %d", name, info.Size(), bytes)
+			return fmt.Errorf("%s has %d bytes, but was written with %d", name, info.Size(), bytes)
 		}
 	}
 	if last := d.parts[len(d.parts)-1]; last != d.Newest.last() {
-		return fmt.Errorf("%s is newer than what the file %s says", last, newestFile)
+		return fmt.Errorf("%s is newer than the last part listed in the file %s", last, newestFile)
 	}
 	return nil
 }

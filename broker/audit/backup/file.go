@@ -36,11 +36,11 @@ const (
 // Errors of Open; test with errors.Is.
 var (
 	// ErrKey means that the file is encrypted to other keys.
-	ErrKey = errors.New("none of these keys opens it")
+	ErrKey = errors.New("none of these keys can decrypt it")
 	// ErrDamaged means that the file was truncated or altered.
 	ErrDamaged = errors.New("it is damaged")
 	// ErrForeign means that it is another kind of file, or of another version.
-	ErrForeign = errors.New("it is another kind of file")
+	ErrForeign = errors.New("it is a different kind of file")
 )
 
 // Head is what a file holds before its leaves. Nothing in it is verified.
@@ -69,7 +69,7 @@ type Writer struct {
 // NewWriter begins a file that only the holders of these keys can read.
 func NewWriter(out io.Writer, kind Kind, head Head, to ...age.Recipient) (*Writer, error) {
 	if len(to) == 0 || len(head.Signed) > maxHead {
-		return nil, fmt.Errorf("%s: %d keys to encrypt to, a head of %d bytes", kind, len(to), len(head.Signed))
+		return nil, fmt.Errorf("cannot write the %s: %d encryption keys and a header of %d bytes", kind, len(to), len(head.Signed))
 	}
 	sealed, err := age.Encrypt(out, to...)
 	if err != nil {
@@ -93,7 +93,7 @@ func NewWriter(out io.Writer, kind Kind, head Head, to ...age.Recipient) (*Write
 // Add appends one leaf.
 func (w *Writer) Add(leaf []byte) error {
 	if len(leaf) > maxLeaf {
-		return fmt.Errorf("an event of %d bytes: at most %d", len(leaf), maxLeaf)
+		return fmt.Errorf("an event is too large: %d bytes, and the limit is %d", len(leaf), maxLeaf)
 	}
 	return w.frame(leaf)
 }
@@ -125,7 +125,7 @@ func Open(in io.Reader, kind Kind, keys ...age.Identity) (Head, iter.Seq2[[]byte
 	case errors.As(err, &none):
 		return Head{}, nil, ErrKey
 	case err != nil:
-		return Head{}, nil, fmt.Errorf("%w, or is not a %s of pim-ssh: %w", ErrDamaged, kind, err)
+		return Head{}, nil, fmt.Errorf("%w, or is not a pim-ssh %s: %w", ErrDamaged, kind, err)
 	}
 	return openDecrypted(opened, kind)
 }
@@ -140,7 +140,7 @@ func openDecrypted(in io.Reader, kind Kind) (head Head, _ iter.Seq2[[]byte, erro
 	case string(line) == kind.line(compressed):
 		head, err = r.inflate()
 	default:
-		return Head{}, nil, fmt.Errorf("%w: it begins with %.40q, want %q", ErrForeign, strings.TrimSuffix(string(line), "\n"),
+		return Head{}, nil, fmt.Errorf("%w: it begins with %.40q instead of %q", ErrForeign, strings.TrimSuffix(string(line), "\n"),
 			strings.TrimSuffix(kind.line(plain), "\n"))
 	}
 	if err != nil {
@@ -176,7 +176,7 @@ func (r *reader) inflate() (Head, error) {
 	switch {
 	case err != nil || len(from) == 0:
 	case head.After.Size > 0:
-		err = errors.New("a later part has a carryover")
+		err = errors.New("a part other than the first contains an archive snapshot")
 	default:
 		head.From, err = carryover.Parse(from)
 	}
@@ -210,7 +210,7 @@ func (r reader) frame(most uint32) ([]byte, error) {
 	}
 	n := binary.BigEndian.Uint32(length[:])
 	if n > most {
-		return nil, fmt.Errorf("a frame of %d bytes: at most %d", n, most)
+		return nil, fmt.Errorf("a frame is too large: %d bytes, and the limit is %d", n, most)
 	}
 	data := make([]byte, min(n, maxLeaf))
 	if _, err := io.ReadFull(r.in, data); err != nil || n <= maxLeaf {
@@ -223,7 +223,7 @@ func (r reader) frame(most uint32) ([]byte, error) {
 
 func damaged(err error) error {
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-		return fmt.Errorf("%w: it is cut short: %w", ErrDamaged, err)
+		return fmt.Errorf("%w: it is truncated: %w", ErrDamaged, err)
 	}
 	return fmt.Errorf("%w: %w", ErrDamaged, err)
 }
@@ -234,10 +234,10 @@ func ParseKeys(texts []string) ([]age.Recipient, error) {
 	for _, text := range texts {
 		found, err := age.ParseRecipients(strings.NewReader(text + "\n"))
 		if strings.HasPrefix(strings.ToUpper(text), "AGE-SECRET-KEY") {
-			return nil, errors.New("that is a secret key: encrypt to its public key, which age-keygen -y prints")
+			return nil, errors.New("this is a secret key: use its public key instead, which age-keygen -y prints")
 		}
 		if err != nil || len(found) != 1 {
-			return nil, fmt.Errorf("%.80q: want a public key from age-keygen, age1…", text)
+			return nil, fmt.Errorf("invalid key %.80q: expected a public key from age-keygen, age1…", text)
 		}
 		keys = append(keys, found[0])
 	}

@@ -38,7 +38,7 @@ func (f *Filing) Check(chain policy.Chain) error {
 		return nil
 	}
 	if f.proof == nil {
-		return errors.New("no statement of an operator among its events names its carryover")
+		return errors.New("none of its events contains an operator's signature for its archive snapshot")
 	}
 	_, err := carryover.OpenStatement(*f.proof, chain)
 	return err
@@ -64,5 +64,5 @@ func Verify(leaves replay.Leaves) (replay.Sound, error) {
 
 // OnlyArchived tells people what a backup lacks that begins with the carryover of so many events.
 func OnlyArchived(events uint64) string {
-	return fmt.Sprintf("only the archive has the first %d events: the backup has the state after them", events)
+	return fmt.Sprintf("the first %d events are only in the archive: the backup contains the state after them", events)
 }

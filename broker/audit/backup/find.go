@@ -103,7 +103,7 @@ func (b *Backup) lastPart(dir string) (part, error) {
 		parts = append(parts, newest.last())
 	}
 	if len(parts) == 0 {
-		return part{}, fmt.Errorf("it holds no part of a backup, such as %s", part{1, 1})
+		return part{}, fmt.Errorf("it contains no backup parts (files such as %s)", part{1, 1})
 	}
 	return slices.MaxFunc(parts, part.compare), nil
 }
@@ -128,7 +128,7 @@ func (b *Backup) read(i int, use func(Head, iter.Seq2[[]byte, error]) error) err
 	defer file.Close()
 	head, leaves, err := Open(file, Record, b.keys...)
 	if err == nil && i == 0 && head.After.Size > 0 {
-		err = fmt.Errorf("it is a later part of a series, and lacks the first %d events: name its directory", head.After.Size)
+		err = fmt.Errorf("it is a later part of a backup series and lacks the first %d events: specify its directory instead", head.After.Size)
 	}
 	if err == nil {
 		err = use(head, leaves)
@@ -144,7 +144,7 @@ func (b *Backup) Leaves(yield func([]byte, error) bool) {
 	for b.reading = 0; b.reading < len(b.paths); b.reading++ {
 		err := b.read(b.reading, func(head Head, leaves iter.Seq2[[]byte, error]) error {
 			if own, _ := tree.Head(tree.Size()); b.reading > 0 && own != head.After {
-				return fmt.Errorf("it does not go on from %s: one of the two belongs to another series",
+				return fmt.Errorf("it does not continue from %s: the two parts belong to different backup series",
 					filepath.Base(b.paths[b.reading-1]))
 			}
 			for leaf, err := range leaves {

@@ -32,7 +32,7 @@ func (f *Folder) checkBelonging() {
 			}
 		}
 		if id := subjectOf(e); id == "" || !ids[id] {
-			f.files.fault(eventName(index)+".json", "it is about no grant or entry of this folder")
+			f.files.fault(eventName(index)+".json", "it does not belong to any grant or break-glass session in this folder")
 		}
 	}
 }

@@ -1,10 +1,11 @@
-// Package evidence writes and verifies a folder that proves grants and entries to somebody who has only the
-// deployment's id: no key, no broker and no network.
+// Package evidence writes and verifies evidence folders. A folder proves grants and break-glass sessions to a reader
+// who has only the deployment's id, and needs no key, broker or network.
 //
-// The id is the hash of the first policy revision. The chain from there gives the keys of people, of operators and so
-// of hosts, and of the brokers who sign checkpoints. An auditor signs the list of the folder's files. That signature
-// shows that nobody changed the folder since; what the folder says of a grant never rests on it, unless Limits says so.
+// The id is the hash of the first policy revision. The policy history that starts there gives the keys of users, of
+// operators (and through them of hosts), and of the brokers that sign checkpoints. An auditor signs the list of the
+// folder's files. That signature shows that the folder has not changed since. What the folder proves about a grant
+// never depends on it, except as listed in Verdict.Limits.
 //
-// Open trusts no byte of a folder and never takes the id from it. The package asks no broker and reads no clock.
+// Open trusts nothing in a folder and never takes the id from it. The package never contacts a broker or reads a clock.
 // Read format.go first, then open.go and judge.go.
 package evidence

@@ -86,7 +86,7 @@ func (f *files) list(dir string) error {
 	defer file.Close()
 	entries, isDir := file.(fs.ReadDirFile)
 	if !isDir {
-		return errors.New("it is no directory")
+		return errors.New("it is not a directory")
 	}
 	for seen := 0; ; {
 		some, err := entries.ReadDir(1024)
@@ -135,7 +135,7 @@ func (f *files) copy(to io.Writer, name string, limit int64) bool {
 	defer file.Close()
 	info, err := file.Stat()
 	if err == nil && (!info.Mode().IsRegular() || info.Size() > limit) {
-		f.fault(name, "it was altered: it has %d bytes, and may have %d", info.Size(), limit)
+		f.fault(name, "it was altered: it has %d bytes, and the limit is %d", info.Size(), limit)
 		return false
 	}
 	if err == nil {
@@ -151,7 +151,7 @@ func (f *files) copy(to io.Writer, name string, limit int64) bool {
 func (f *files) readUnlisted(name string, limit int64) ([]byte, bool) {
 	f.used[name] = true
 	if f.held > maxHeld {
-		f.fault(".", "it has more than %d bytes beside its recordings", maxHeld)
+		f.fault(".", "it contains more than %d bytes apart from its recordings", maxHeld)
 		return nil, false
 	}
 	var data bytes.Buffer
@@ -172,7 +172,7 @@ func (f *files) compare(name string, hash statement.Hash) bool {
 	case !is:
 		f.fault(name, "it was added: %s does not list it", fileSums)
 	case listed != hash:
-		f.fault(name, "it was altered, or is from another folder: its sha256 is not the one in %s", fileSums)
+		f.fault(name, "it was altered, or comes from another folder: its SHA-256 hash does not match %s", fileSums)
 	}
 	return is && listed == hash
 }
@@ -183,7 +183,7 @@ func (f *files) expect(name string, data []byte) {
 	if listed, is := f.sums[name]; !is {
 		f.fault(name, "it is missing from %s", fileSums)
 	} else if listed != statement.HashOf(data) {
-		f.fault(name, "it was altered: it does not follow from the policy and the events")
+		f.fault(name, "it was altered: it does not match the policy and the events")
 	}
 }
 

@@ -119,7 +119,7 @@ func parseSums(text []byte) (sums, error) {
 		hash, err := statement.ParseHash(digits)
 		switch {
 		case err != nil || !listedName.MatchString(name) || name <= previous:
-			return nil, fmt.Errorf("line %d: want a sha256 and the name of a file of evidence, sorted by name", len(s)+1)
+			return nil, fmt.Errorf("line %d: expected a SHA-256 hash and the name of an evidence file, sorted by name", len(s)+1)
 		case len(s) == maxFiles:
 			return nil, fmt.Errorf("it lists more than %d files", maxFiles)
 		}
@@ -141,32 +141,34 @@ func parseHashes(text []byte) (hashes []tlog.Hash, err error) {
 	for line := range strings.Lines(string(text)) {
 		hash, err := tlog.ParseHash(strings.TrimSuffix(line, "\n"))
 		if err != nil {
-			return nil, errors.New("want a hash in base64 on each line")
+			return nil, errors.New("expected a base64 hash on each line")
 		}
 		hashes = append(hashes, hash)
 	}
 	return hashes, nil
 }
 
-const readme = `This folder is evidence from pim-ssh. This text is only for reading, and proves nothing.
+const readme = `This folder contains evidence exported from pim-ssh. This README is only informative, and proves nothing.
 
-Verify the folder, with no key and no network:
+To verify the folder, which requires no key and no network:
 
     pim-ssh evidence verify FOLDER --deployment ID
 
-Get ID from a steward of the deployment, or from a contract or an earlier audit, and get the program yourself.
-Never take either from this folder or from whoever handed it over: a forger would bring their own.
+ID is the deployment's id. Get it from one of the stewards who sign the deployment's policy, or from a contract or an
+earlier audit, and download pim-ssh yourself. Never take either from this folder or from the person who sent it: a
+forger would supply their own.
 
-With the key of a recipient of recordings:
+To play the session recordings, with the secret key of one of their recipients:
 
     pim-ssh evidence play FOLDER --deployment ID --identity FILE
 
-Without pim-ssh, check the files and any one statement:
+To check the files and a single signed message without pim-ssh:
 
     sha256sum -c SHA256SUMS
     ssh-keygen -Y verify -f allowed_signers -I alice -n request@pim-ssh \
         -s statements/12.request.1.sig < statements/12.request.json
 
-The name after -I is the statement's "person", or host:NAME. That shows which key signed. Whose key it is follows
-from policy/: the sha256 of policy/1.json is ID, and each later revision names the one before it.
+The name after -I is the message's "person" field, or host:NAME. This shows which key signed the message. The files in
+policy/ show who owns that key: ID is the SHA-256 hash of policy/1.json, and each later revision contains the hash of
+the previous one.
 `

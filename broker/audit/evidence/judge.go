@@ -68,7 +68,8 @@ func (f *Folder) judge(listed listedAccess) *Access {
 		}
 	}
 	if f.contents.Disputed {
-		a.remark(verify.Unconfirmed, "the policy is forked: %s has seen two revisions %d that stewards signed", f.manifest.Person,
+		a.remark(verify.Unconfirmed, "the policy history is forked: %s has seen two different revisions %d, both "+
+			"signed by stewards", f.manifest.Person,
 			f.chain.Ref().Revision)
 	}
 	if a.From == 0 { // Remarks says why
@@ -104,21 +105,21 @@ func (f *Folder) tellGrant(a *Access, own []event.Event) {
 		}
 	}
 	if opened == nil {
-		a.remark(verify.Unapproved, "the folder lacks the event by which brokers opened %s", a.ID)
+		a.remark(verify.Unapproved, "the folder lacks the event in which brokers opened %s", a.ID)
 		return
 	}
 	then, err := f.policyOf(d, opened.Grant)
 	if err != nil {
-		a.remark(verify.Unapproved, "the signed statements do not prove %s as brokers opened it: %v", a.ID, err)
+		a.remark(verify.Unapproved, "the signed request and approvals do not prove %s as brokers opened it: %v", a.ID, err)
 		return
 	}
 	checked, _ := broker.CheckDossier(then, d) // the first half of what has passed
 	r, g := checked.Request, opened.Grant
-	a.say("%s asked for %s on %s at %s, and signed with %s: %q", r.Person, r.Role,
+	a.say("%s requested %s on %s at %s, signing with %s: %q", r.Person, r.Role,
 		strings.Join(summary.Scope(r.Hosts, r.Labels), ", "), r.Created, signedWith(r.Signer.Key, r.SignedIn), r.Reason)
 	f.doubtSignIn(then, r.Head)
 	if r.Ticket != "" {
-		a.say("The request names the ticket %q.", r.Ticket)
+		a.say("The request refers to the ticket %q.", r.Ticket)
 	}
 	if r.Extends != "" {
 		a.say("It extends %s.", r.Extends)
@@ -126,15 +127,16 @@ func (f *Folder) tellGrant(a *Access, own []event.Event) {
 	f.tellApprovals(a, then, d, checked)
 	a.say("Revision %d of the policy proves the grant: %s may use %s on %s from %s until %s.", then.Ref().Revision, g.Person,
 		g.Role, strings.Join(summary.Scope(g.Hosts, g.Labels), ", "), g.From, g.Until)
-	a.say("The role gave: %s.", strings.Join(policyfile.Gives(checked.Role), "; "))
+	a.say("The role allowed: %s.", strings.Join(policyfile.Gives(checked.Role), "; "))
 	if _, err := broker.Prove(f.chain, d); err != nil {
-		a.say("The newest revision here, %d, would no longer give it: %v.", f.chain.Ref().Revision, err)
+		a.say("The newest revision in this folder, %d, would no longer grant it: %v.", f.chain.Ref().Revision, err)
 	}
 	if !isEnded {
-		a.remark(verify.Running, "the folder has no end of %s: more may have happened", a.ID)
+		a.remark(verify.Running, "the folder does not contain the end of %s: more may have happened afterwards", a.ID)
 	}
 	if len(g.Hosts) == 0 {
-		f.doubt("That it has every host of a grant by label. It has those whose reports or recordings brokers showed.")
+		f.doubt("That it covers every host of a grant by label. It covers the hosts whose reports or recordings the " +
+			"brokers provided.")
 	}
 }
 
@@ -151,7 +153,7 @@ func (f *Folder) policyOf(d broker.Dossier, opened broker.Grant) (policy.Chain, 
 			return f.chain.Until(revision), nil
 		}
 		if first == nil || broker.KindOf(first) == broker.Unavailable { // a decision names a later revision
-			first = cmp.Or(err, errors.New("they give another person, role, hosts or window"))
+			first = cmp.Or(err, errors.New("they prove a different user, role, hosts or time window"))
 		}
 	}
 	return policy.Chain{}, first
@@ -159,9 +161,9 @@ func (f *Folder) policyOf(d broker.Dossier, opened broker.Grant) (policy.Chain, 
 
 func (f *Folder) tellApprovals(a *Access, then policy.Chain, d broker.Dossier, checked broker.CheckedDossier) {
 	if checked.Role.Emergency && checked.NeedsNoApproval() {
-		a.say("Nobody approved: the role is for emergencies, and is reviewed afterwards.")
+		a.say("It was granted without approval: this is an emergency role, which is reviewed afterwards.")
 	} else if checked.NeedsNoApproval() {
-		a.say("The policy asked for no approval.")
+		a.say("The policy required no approval.")
 	}
 	var counted []broker.Approval
 	checked.DropApprovals(func(approval broker.Approval) bool {
@@ -174,7 +176,7 @@ func (f *Folder) tellApprovals(a *Access, then policy.Chain, d broker.Dossier, c
 		if err != nil {
 			continue
 		}
-		a.say("%s approved at %s, and signed with %s%s", approval.Person, approval.Created,
+		a.say("%s approved at %s, signing with %s%s", approval.Person, approval.Created,
 			signedWith(o.Signers[0].Key, approval.SignIn), because(decision.Reason))
 		f.doubtSignIn(then, decision.Head)
 	}
@@ -187,7 +189,7 @@ func signedWith(key statement.Key, s *policy.SignIn) string {
 	if s == nil {
 		return key.Fingerprint()
 	}
-	return fmt.Sprintf("%s, signed in at %s as %q", key.Fingerprint(), s.Issuer, s.Subject)
+	return fmt.Sprintf("%s, logged in with SSO at %s as %q", key.Fingerprint(), s.Issuer, s.Subject)
 }
 
 func because(reason string) string {
@@ -201,8 +203,8 @@ func because(reason string) string {
 func (f *Folder) doubtSignIn(then policy.Chain, head statement.Head) {
 	issuer := then.Current().Issuers[head.SignIn.Issuer]
 	if key, err := broker.KeyOfToken(then, head.SignIn); err == nil && issuer.KeysURL != "" {
-		f.doubt("That the key %q, on which the sign-in of %s rests, was a key of %s. Brokers fetched it from %s, and the folder "+
-			"has only their word; the provider can confirm it.", key.ID, head.Person, head.SignIn.Issuer, issuer.KeysURL)
+		f.doubt("That the key %q, which signed the SSO token of %s, belonged to %s. The brokers report that they "+
+			"fetched it from %s (unverified); the identity provider can confirm this.", key.ID, head.Person, head.SignIn.Issuer, issuer.KeysURL)
 	}
 }
 
@@ -211,14 +213,14 @@ func (f *Folder) tellEnd(a *Access, e event.Event, own []event.Event) {
 	p, isSigned := event.ProofOf(e)
 	switch e := e.(type) {
 	case *event.GrantLapsed:
-		a.say("Brokers say that it ran to its end.")
+		a.say("It expired at the end of its window (reported by the brokers, unverified).")
 		return
 	case *event.GrantAlerted:
-		a.say("Brokers say that the alert %s fired for it at %s.", e.Rule, e.At)
+		a.say("The alert %s was raised for it at %s (reported by the brokers, unverified).", e.Rule, e.At)
 		return
 	case *event.GrantRevoked:
 		if !isSigned {
-			a.say("Brokers say that it was revoked at %s%s", e.At, because(summary.Reason(e)))
+			a.say("The brokers report (unverified) that it was revoked at %s%s", e.At, because(summary.Reason(e)))
 			return
 		}
 	case *event.GrantReturned, *event.GrantReviewed, *event.EntryReviewed, *event.CertificateIssued:
@@ -229,7 +231,7 @@ func (f *Folder) tellEnd(a *Access, e event.Event, own []event.Event) {
 		return
 	}
 	if err := f.tellSigned(a, p, own); err != nil {
-		a.remark(verify.Forged, "the statement in event %d is forged: %v", e.Head().Index, err)
+		a.remark(verify.Forged, "the signed message in event %d is forged: %v", e.Head().Index, err)
 	}
 }
 
@@ -255,7 +257,7 @@ func (f *Folder) tellSigned(a *Access, p statement.Proof, own []event.Event) err
 	certificate, _ := o.Body.(statement.Certificate)
 	switch isHolder := string(head.Person) == a.Who; {
 	case end.Grant == a.ID && end.How == statement.Return && isHolder:
-		a.say("%s signed its return at %s%s", head.Person, head.Created, because(end.Reason))
+		a.say("%s ended it early with a signed message at %s%s", head.Person, head.Created, because(end.Reason))
 	case end.Grant == a.ID && end.How == statement.Revoke:
 		a.say("%s signed its revocation at %s%s", head.Person, head.Created, because(end.Reason))
 	case isReview && (review.Grant == a.ID || isOwn(review.Entry)):
@@ -264,12 +266,12 @@ func (f *Folder) tellSigned(a *Access, p statement.Proof, own []event.Event) err
 		row := summary.Of(e)
 		return row.Entry != "" && row.BeginsThread() && review.Span.Has(row.Index)
 	}):
-		a.say("%s signed one review of the entries in the events %d to %d at %s%s", head.Person, review.Span.First,
+		a.say("%s signed one review for all break-glass and console sessions in the events %d to %d at %s%s", head.Person, review.Span.First,
 			review.Span.Last, head.Created, because(review.Reason))
 	case certificate.Grant == a.ID && isHolder:
 		a.say("%s added the key %s at %s.", head.Person, certificate.Key.Fingerprint(), head.Created)
 	default:
-		return fmt.Errorf("this %s of %s is not one of %s", head.Kind, head.Person, a.ID)
+		return fmt.Errorf("this %s by %s does not belong to %s", head.Kind, head.Person, a.ID)
 	}
 	return nil
 }
@@ -279,7 +281,7 @@ func (a *Access) tellReport(r statement.Report) {
 	var what string
 	switch items := strings.Join(r.Items, "; "); r.What {
 	case statement.SessionOpened:
-		what = fmt.Sprintf("session %s began, by %s as %s", r.Session, r.Service, r.Account)
+		what = fmt.Sprintf("session %s began, through %s as %s", r.Session, r.Service, r.Account)
 	case statement.SessionClosed:
 		what = fmt.Sprintf("session %s ended", r.Session)
 	case statement.SessionRefused:
@@ -287,22 +289,22 @@ func (a *Access) tellReport(r statement.Report) {
 	case statement.CommandRan:
 		what = fmt.Sprintf("sudo ran as %s: %s", r.Account, r.Command)
 	case statement.ReportsSummed:
-		what = "it summed up " + summary.SumText(r)
+		what = "it counted " + summary.SumText(r)
 	case statement.GrantEnded:
 		if r.IsCaughtUp() {
-			a.say("%s signed that no report from before the end was waiting any more.", r.Host)
+			a.say("%s signed a report that it had sent all reports from before the end.", r.Host)
 			return
 		}
-		what = fmt.Sprintf("the grant was over; sessions that it ended: %d", r.Sessions)
+		what = fmt.Sprintf("the grant ended; sessions terminated: %d", r.Sessions)
 	case statement.ResidueFound:
-		what = "this was left behind: " + items
+		what = "these changes were left behind: " + items
 	case statement.HostEntered:
-		what = strings.TrimSuffix(fmt.Sprintf("an entry without a grant (%s) began as %s: %s", summary.EntryKind(r), r.Account,
+		what = strings.TrimSuffix(fmt.Sprintf("a session without a grant (%s) began as %s: %s", summary.EntryKind(r), r.Account,
 			items), ": ")
 	case statement.HostLeft:
-		what = strings.TrimSuffix("the entry ended: "+items, ": ")
+		what = strings.TrimSuffix("the session ended: "+items, ": ")
 	default:
 		return
 	}
-	a.say("%s signed that at %s %s", r.Host, r.At, what)
+	a.say("%s signed a report that at %s %s", r.Host, r.At, what)
 }

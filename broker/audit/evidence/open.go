@@ -68,7 +68,7 @@ func Open(dir fs.FS, deployment statement.Hash) (*Folder, error) {
 }
 
 // ErrNoFolder is the error for a directory that has neither of the files with which evidence begins.
-var ErrNoFolder = errors.New("it is no folder of evidence: it has no " + fileManifest)
+var ErrNoFolder = errors.New("it is not an evidence folder: it has no " + fileManifest)
 
 // readManifest compares every file with the signed list. Who signed that is known only with the policy.
 func (f *Folder) readManifest(deployment statement.Hash) bool {
@@ -93,17 +93,17 @@ func (f *Folder) readManifest(deployment statement.Hash) bool {
 	if f.signers, err = statement.OpenPayload(Kind, statement.Proof{Payload: payload, Signatures: [][]byte{signature}}); err != nil {
 		f.files.fault(fileManifest, "it or %s was altered: %v", fileSignature, err)
 	} else if json.Unmarshal(payload, &version) == nil && version.Format > format {
-		f.files.fault(fileManifest, "it has format %d, and this program reads %d: get a newer pim-ssh", version.Format, format)
+		f.files.fault(fileManifest, "it has format %d, but this program reads format %d: upgrade pim-ssh", version.Format, format)
 	} else if err = statement.DecodeStrict(payload, &f.manifest); err != nil || f.manifest.Format != format || f.manifest.Kind != Kind {
-		f.files.fault(fileManifest, "it is no manifest of evidence")
+		f.files.fault(fileManifest, "it is not an evidence manifest")
 	} else if f.manifest.Deployment != deployment { // its own id is not shown, lest somebody type that
-		f.files.fault(fileManifest, "it is of another deployment than %s", deployment)
+		f.files.fault(fileManifest, "it does not belong to deployment %s", deployment)
 	}
 	if _, isWrong := f.files.faults[fileManifest]; isWrong {
 		return false
 	}
 	if statement.HashOf(list) != f.manifest.Sums {
-		f.files.fault(fileSums, "it was altered: it is not the list that %s names", fileManifest)
+		f.files.fault(fileSums, "it was altered: its hash does not match %s", fileManifest)
 	}
 	list = bytes.ReplaceAll(list, []byte("\r\n"), []byte("\n")) // to name the other files whose line endings were changed
 	if f.files.sums, err = parseSums(list); err != nil {
@@ -117,7 +117,7 @@ func (f *Folder) readManifest(deployment statement.Hash) bool {
 func unarmour(text []byte) ([]byte, error) {
 	block, _ := pem.Decode(text)
 	if block == nil || !bytes.Equal(armour(block.Bytes), text) {
-		return nil, errors.New("it is not one armoured SSH signature")
+		return nil, errors.New("it is not a single ASCII-armoured SSH signature")
 	}
 	return block.Bytes, nil
 }
@@ -131,12 +131,13 @@ func (f *Folder) readChain(deployment statement.Hash) bool {
 			return false
 		}
 		if err := f.advance(p, deployment); err != nil {
-			f.files.fault(name, "the policy chain breaks or forks here: %v", err)
+			f.files.fault(name, "the policy history is broken or forked at this revision: %v", err)
 			return false
 		}
 	}
 	if f.chain.Ref() != f.manifest.Policy {
-		f.files.fault(policyName(f.chain.Ref().Revision)+".json", "the policy chain is forked: %s names another revision %d",
+		f.files.fault(policyName(f.chain.Ref().Revision)+".json", "the policy history is forked: %s refers to a "+
+			"different revision %d",
 			fileManifest, f.manifest.Policy.Revision)
 	}
 	return f.chain.Ref() == f.manifest.Policy
@@ -166,8 +167,8 @@ func (f *Folder) advance(p statement.Proof, deployment statement.Hash) (err erro
 	next, err := f.chain.Advance(p)
 	if errors.As(err, new(*policy.Announced)) {
 		next, err = f.chain.Adopt(p)
-		f.doubt("That revision %d of the policy came into force. Custodians signed it in place of the stewards, who could "+
-			"overtake it during a delay.", next.Ref().Revision)
+		f.doubt("That policy revision %d took effect. Custodians signed it instead of the stewards, who could "+
+			"override it during a waiting period.", next.Ref().Revision)
 	}
 	if err == nil {
 		f.chain = next
@@ -188,7 +189,7 @@ func (f *Folder) readContents() bool {
 	}
 	err := statement.DecodeStrict(data, &f.contents)
 	if err == nil && (f.contents.Checkpoints < 1 || len(f.contents.Accesses) == 0) {
-		err = errors.New("it names no checkpoint, or no grant or entry")
+		err = errors.New("it lists no checkpoint, or no grant or break-glass session")
 	}
 	if err != nil {
 		f.files.fault(fileContents, "%v", err)
@@ -206,7 +207,7 @@ func (f *Folder) readCheckpoints() bool {
 		}
 		signed, err := replay.OpenCheckpoint(f.chain, text)
 		if err == nil && slices.ContainsFunc(f.checkpoints, func(c audit.Signed) bool { return c.Broker == signed.Broker }) {
-			err = fmt.Errorf("it is a second one of broker %s", signed.Broker)
+			err = fmt.Errorf("it is a second checkpoint from broker %s", signed.Broker)
 		}
 		if err == nil && n > 1 {
 			err = f.checkAgrees(checkpointName(n)+".proof", signed)
@@ -216,7 +217,8 @@ func (f *Folder) readCheckpoints() bool {
 			return false
 		}
 		if _, err := audit.Open(text, f.chain.Deployment(), f.chain.Current().LogKeys()); err != nil {
-			f.doubt("That broker %s signed its checkpoint while its key counted. The newest policy here no longer lists that key.",
+			f.doubt("That broker %s signed its checkpoint while its key was valid. The newest policy in this folder "+
+				"no longer lists that key.",
 				signed.Broker)
 		}
 		f.checkpoints = append(f.checkpoints, signed)
@@ -231,7 +233,7 @@ func (f *Folder) checkAgrees(name string, newer audit.Signed) error {
 	}
 	proof, read := f.readHashes(name)
 	if read && tlog.CheckTree(proof, int64(newer.Size), tlog.Hash(newer.Root), int64(older.Size), tlog.Hash(older.Root)) != nil {
-		return fmt.Errorf("%s does not show that brokers %s and %s signed the same record", name, older.Broker, newer.Broker)
+		return fmt.Errorf("%s does not prove that brokers %s and %s signed the same audit log", name, older.Broker, newer.Broker)
 	}
 	return nil
 }
@@ -253,7 +255,7 @@ func (f *Folder) readEvents() {
 		case *event.ProviderKeysChanged:
 			keys = append(keys, e.Set)
 		default:
-			f.files.fault(eventName(index)+".json", "it has no keys of a provider")
+			f.files.fault(eventName(index)+".json", "it does not contain an identity provider's keys")
 		}
 	}
 	f.chain = f.chain.WithKeys(keys)
@@ -286,12 +288,12 @@ func (f *Folder) readEvent(index uint64) event.Event {
 	first := f.checkpoints[0]
 	if slices.ContainsFunc(f.checkpoints, func(c audit.Signed) bool { return c.Size <= index }) ||
 		tlog.CheckRecord(proof, int64(first.Size), tlog.Hash(first.Root), int64(index), tlog.RecordHash(leaf)) != nil {
-		f.files.fault(name, "its proof does not show it as event %d of the record that the brokers signed", index)
+		f.files.fault(name, "its proof does not show that it is event %d of the audit log that the brokers signed", index)
 		return nil
 	}
 	e, err := event.Decode(leaf)
 	if err == nil && e.Head().Index != index {
-		err = fmt.Errorf("it calls itself event %d", e.Head().Index)
+		err = fmt.Errorf("it claims to be event %d", e.Head().Index)
 	}
 	if err != nil {
 		f.files.fault(name, "%v", err)
@@ -311,9 +313,9 @@ func (f *Folder) checkPlace(e event.Event) {
 	}
 	switch name := policyName(head.Policy.Revision) + ".json"; f.chain.Place(head.Policy) {
 	case policy.Ahead:
-		f.files.fault(name, "the policy chain is cut: event %d was made under this revision", e.Head().Index)
+		f.files.fault(name, "the policy history is incomplete: event %d refers to this revision", e.Head().Index)
 	case policy.Foreign:
-		f.files.fault(name, "the policy chain is forked: event %d was made under another revision %d", e.Head().Index,
+		f.files.fault(name, "the policy history is forked: event %d refers to a different revision %d", e.Head().Index,
 			head.Policy.Revision)
 	case policy.Known:
 	}
@@ -324,9 +326,9 @@ func (f *Folder) checkWriter() {
 	then, signIn, err := identify(f.chain, signedBy(f.manifest.Head, f.signers))
 	switch {
 	case err != nil:
-		f.files.fault(fileSignature, "no auditor signed the folder: %v", err)
+		f.files.fault(fileSignature, "the folder is not signed by an auditor: %v", err)
 	case !then.Current().As(signIn).Auditor(f.manifest.Person):
-		f.files.fault(fileSignature, "%s signed the folder, and is no auditor", f.manifest.Person)
+		f.files.fault(fileSignature, "%s signed the folder, but is not an auditor", f.manifest.Person)
 	default:
 		f.doubtSignIn(then, f.manifest.Head)
 	}
@@ -347,14 +349,14 @@ func (f *Folder) checkRest() {
 		for _, rec := range listed.Recordings {
 			name := recordingFile(rec.File)
 			if _, has := f.files.sums[name]; rec.File != 0 && (!has || f.files.used[name]) {
-				f.files.fault(name, "it is missing, or stands for two recordings")
+				f.files.fault(name, "it is missing, or is listed for two recordings")
 			}
 			f.files.used[name] = rec.File != 0
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(f.files.sums)) {
 		if !f.files.used[name] {
-			f.files.fault(name, "it was added: it belongs to nothing in %s", fileContents)
+			f.files.fault(name, "it was added: nothing in %s refers to it", fileContents)
 		}
 	}
 	f.checkBelonging()

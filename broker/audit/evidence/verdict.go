@@ -60,7 +60,8 @@ func (a *Access) verdict() AccessVerdict {
 			return nil
 		})
 		if result.Sound > 0 {
-			v.Holds = append(v.Holds, fmt.Sprintf("%s signed a sealed recording of %s from %s to %s; pieces here: %d", rec.Host,
+			v.Holds = append(v.Holds, fmt.Sprintf("%s signed an encrypted recording of %s from %s to %s; chunks in "+
+				"this folder: %d", rec.Host,
 				rec.Session, rec.Began, result.Until, result.Sound))
 		}
 	}
@@ -70,19 +71,22 @@ func (a *Access) verdict() AccessVerdict {
 
 func (f *Folder) limits() []string {
 	auditor := f.manifest.Person
-	all := []string{fmt.Sprintf("That it is complete. %s chose the grants and events, and could have left out an end, a review or "+
-		"a whole grant. The time of the copy, by which a recording counts as expired, is their word too.", auditor)}
+	all := []string{fmt.Sprintf("That it is complete. %s chose the grants and events, and could have left out the "+
+		"end of a grant, a review or a whole grant. The time of the copy, which determines whether a recording has "+
+		"expired, is also unverified.", auditor)}
 	if !f.contents.AllReports {
-		all = append(all, fmt.Sprintf("That it has every report of the hosts. Those about other people are left out, so only %s "+
-			"has seen whether their numbers have holes. A folder written with --all-reports shows that.", auditor))
+		all = append(all, fmt.Sprintf("That it contains every report from the hosts. Reports about other users are "+
+			"left out, so only %s could check their sequence numbers for gaps. A folder written with --all-reports "+
+			"proves that there are none.", auditor))
 	}
 	all = append(all,
-		"That the brokers signed no other record. Brokers who all lie together can hide events and change the times and ends "+
-			"that are their word. They cannot forge what people, stewards or hosts signed. After a restore from a backup "+
-			"the record lacks what came after that backup.",
-		fmt.Sprintf("That revision %d of the policy is the newest, or the only one of its number. Ask a steward whether its hash "+
-			"is %s. Whoever keeps a key that a later revision removed can still sign under an earlier one.",
+		"That the brokers signed no other audit log. If all brokers collude, they can hide events and change the "+
+			"times and endings that only they report. They cannot forge what users, stewards or hosts signed. After "+
+			"a restore from a backup, the audit log lacks the events that came after that backup.",
+		fmt.Sprintf("That policy revision %d is the newest, or the only one with that number. Ask a steward whether "+
+			"its hash is %s. A user who keeps a key that a later revision removed can still sign under an earlier revision.",
 			f.chain.Ref().Revision, f.chain.Ref().Hash),
-		"That hosts saw everything. Root on a host has its key, and can stop or falsify what it reports and records from then on.")
+		"That the hosts saw everything. A user with root on a host has the host's key, and from then on can stop or "+
+			"falsify its reports and recordings.")
 	return append(all, f.doubts...)
 }

@@ -77,7 +77,7 @@ func Create(dir string, c Config) (*Writer, error) {
 	}
 	temp, err := os.MkdirTemp(filepath.Dir(dir), "unfinished-evidence-")
 	if err != nil {
-		return nil, fmt.Errorf("cannot write beside %s: %w", dir, err)
+		return nil, fmt.Errorf("cannot create a temporary folder next to %s: %w", dir, err)
 	}
 	w := &Writer{config: c, dir: dir, temp: temp, sums: sums{}, removals: map[statement.Hash]int{},
 		hashes:   audit.ProvenHashes(c.Record.Signed.LogHead, cached(c.Record.Source)),
@@ -258,7 +258,7 @@ func (w *Writer) Finish(others []Record, sign Signer) (Verdict, error) {
 	}
 	folder, err := Open(os.DirFS(w.temp), w.config.Chain.Deployment())
 	if err != nil {
-		return Verdict{}, fmt.Errorf("the folder would not verify: %w", err)
+		return Verdict{}, fmt.Errorf("the new folder failed verification: %w", err)
 	}
 	verdict := folder.Verdict()
 	return verdict, w.commit()
@@ -337,7 +337,7 @@ func (w *Writer) put(name string, data []byte) {
 
 func (w *Writer) putStream(name string, fill func(io.Writer) error) {
 	if len(w.sums) >= maxFiles {
-		w.fail(fmt.Errorf("a folder holds at most %d files: ask for a shorter period, or for one host", maxFiles))
+		w.fail(fmt.Errorf("a folder can contain at most %d files: choose a shorter period or a single host", maxFiles))
 	}
 	if w.err != nil {
 		return

@@ -78,7 +78,8 @@ func openCheckpoint(e Leaves, own policy.Chain) (audit.Signed, *tiles.Fault) {
 	}
 	if own.Ref().Revision == 0 || longer.Place(own.Ref()) == policy.Foreign ||
 		longer.Deployment() != e.Pinned.Deployment() {
-		return audit.Signed{}, &tiles.Fault{Index: tiles.NoIndex, Why: "it is empty or belongs to another deployment"}
+		return audit.Signed{}, &tiles.Fault{Index: tiles.NoIndex, Why: "the audit log is empty or belongs to another " +
+			"deployment"}
 	}
 	signed, err := OpenCheckpoint(longer, e.Checkpoint)
 	if err != nil {
@@ -110,7 +111,7 @@ func checkHead(tree *tiles.Tree, signed audit.Signed) *tiles.Fault {
 		return nil
 	}
 	return &tiles.Fault{Where: audit.PathCheckpoint, Index: tiles.NoIndex, Err: audit.ErrForged,
-		Why: "it does not sign these events: some were removed, added or altered"}
+		Why: "the checkpoint does not match these events: some were removed, added or altered"}
 }
 
 // withinSize are the checkpoints that a record of this size can be compared with.

@@ -115,7 +115,7 @@ func (r *Replay) Done() error {
 	if len(r.due) == 0 {
 		return nil
 	}
-	return fmt.Errorf("the record ends before the %s that follows from its last statement: it was cut",
+	return fmt.Errorf("the audit log was truncated: it ends before the %s event that must follow its last signed message",
 		r.due[0].Head().Kind)
 }
 
@@ -128,13 +128,15 @@ func (r *Replay) checkPlace(e event.Event) error {
 	}
 	switch {
 	case head.Index != r.state.Index():
-		return fmt.Errorf("says that it is event %d: events were removed, inserted or moved", head.Index)
+		return fmt.Errorf("claims to be event %d: events were removed, inserted or reordered", head.Index)
 	case head.At < r.state.Now() && !begins:
-		return fmt.Errorf("is stamped %s, earlier than the event before it (%s): brokers never let time go back", head.At,
+		return fmt.Errorf("has the timestamp %s, earlier than the previous event (%s), but brokers never write "+
+			"decreasing timestamps", head.At,
 			r.state.Now())
 	case head.At > r.now.Add(broker.MaxAhead) && r.future == nil:
 		r.future = &futureEvent{head.Index,
-			fmt.Errorf("is stamped %s, which is in the future (it is %s here): the leading broker's clock was ahead, or this machine's is behind", head.At, r.now)}
+			fmt.Errorf("has the timestamp %s, which is in the future (the local time is %s): the leader's clock was "+
+				"ahead, or this computer's is behind", head.At, r.now)}
 	}
 	return nil
 }
@@ -165,7 +167,7 @@ func (r *Replay) decide(e event.Event) error {
 	if carries {
 		var err error
 		if command, err = fsm.CommandFor(proof, head.At); err != nil {
-			return fmt.Errorf("%s: the statement in it is invalid: %w", head.Kind, err)
+			return fmt.Errorf("%s: its signed message is invalid: %w", head.Kind, err)
 		}
 	}
 	decided, err := fsm.Decide(r.state, r.withRules(command, e))
@@ -174,11 +176,11 @@ func (r *Replay) decide(e event.Event) error {
 		r.due = decided.Events
 		return nil
 	case carries && err != nil:
-		return fmt.Errorf("%s: the rules refuse the statement in it at %s: %w", head.Kind, head.At, err)
+		return fmt.Errorf("%s: its signed message should have been refused at %s: %w", head.Kind, head.At, err)
 	case carries:
-		return fmt.Errorf("%s: the statement in it was already accepted: it is recorded twice", head.Kind)
+		return fmt.Errorf("%s: its signed message was already accepted, so it appears twice in the audit log", head.Kind)
 	default:
-		return fmt.Errorf("%s: neither a statement nor the passing of time causes this event: it was forged", head.Kind)
+		return fmt.Errorf("%s: this event was forged: neither a signed message nor an expiry causes it", head.Kind)
 	}
 }
 
@@ -218,14 +220,14 @@ func checkSame(want, have event.Event, leaf []byte) error {
 	kind := have.Head().Kind
 	switch {
 	case isRefused && !hasRefusal:
-		return fmt.Errorf("%s: the rules refuse the statement in it: %s", kind, refused.Why)
+		return fmt.Errorf("%s: its signed message should have been refused: %s", kind, refused.Why)
 	case hasRefusal && !isRefused:
-		return fmt.Errorf("%s: the rules do not refuse that statement: the event must be a %s", kind, want.Head().Kind)
+		return fmt.Errorf("%s: its signed message should not have been refused: expected a %s event", kind, want.Head().Kind)
 	case want.Head().Kind != kind:
-		return fmt.Errorf("%s: a %s was expected here: an event was removed, inserted or forged", kind,
+		return fmt.Errorf("%s: expected a %s event here: an event was removed, inserted or forged", kind,
 			want.Head().Kind)
 	default:
-		return fmt.Errorf("%s: it differs from what follows from the signed statements: it was forged", kind)
+		return fmt.Errorf("%s: this event was forged: it does not match the signed messages", kind)
 	}
 }
 

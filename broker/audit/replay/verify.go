@@ -228,13 +228,14 @@ func (run *verification) checkEnd(r Record) *tiles.Fault {
 	}
 	if r.Signed.Size > 0 && state.Digest() != r.Signed.State {
 		return &tiles.Fault{Where: audit.PathCheckpoint, Index: tiles.NoIndex,
-			Why: fmt.Sprintf("broker %s signed state %s, but the events lead to state %s: the broker did not follow its own record",
+			Why: fmt.Sprintf("broker %s signed state %s, but the events lead to state %s: the broker's state does "+
+				"not match its own audit log",
 				r.Signed.Broker, r.Signed.State, state.Digest())}
 	}
 	own, pinned := state.Chain().Ref(), r.Pinned.Ref()
 	if r.Signed.Size > 0 && r.Pinned.Place(own) == policy.Foreign || state.Chain().Place(pinned) == policy.Foreign {
 		return &tiles.Fault{Index: tiles.NoIndex,
-			Why: fmt.Sprintf("the policy in this record (revision %d) is not the one you pinned (revision %d)",
+			Why: fmt.Sprintf("the policy in this audit log (revision %d) is not the one that you pinned (revision %d)",
 				own.Revision, pinned.Revision)}
 	}
 	return nil
@@ -248,15 +249,17 @@ func checkOthers(tree *tiles.Tree, others []audit.Signed) *tiles.Fault {
 		case !tree.Covers(other.Size):
 		case !reaches && other.Size <= tree.Size():
 			return &tiles.Fault{Where: audit.PathCheckpoint, Index: tiles.NoIndex, Why: fmt.Sprintf(
-				"broker %s signed a record of %d events, and the tiles of that part of the tree are missing or were changed",
+				"broker %s signed an audit log of %d events, but the tiles for that part of the tree are missing or "+
+					"were changed",
 				other.Broker, other.Size)}
 		case !reaches:
 			return &tiles.Fault{Where: audit.PathCheckpoint, Index: tree.Size(), Err: audit.ErrShrunk,
-				Why: fmt.Sprintf("the record ends here, but broker %s signed one of %d events: it was truncated",
+				Why: fmt.Sprintf("the audit log was truncated: it ends here, but broker %s signed a checkpoint of %d events",
 					other.Broker, other.Size)}
 		case other.Size > 0 && own.Root != other.Root:
 			return &tiles.Fault{Where: audit.PathCheckpoint, Index: tiles.NoIndex, Err: audit.ErrForked,
-				Why: fmt.Sprintf("one of the first %d events was changed: broker %s signed root %s, and they have root %s: the record was forked or rewritten",
+				Why: fmt.Sprintf("one of the first %d events was changed: broker %s signed root %s, but the events "+
+					"have root %s: the audit log was forked or rewritten",
 					other.Size, other.Broker, other.Root, own.Root)}
 		}
 	}
@@ -283,7 +286,8 @@ func (run *verification) checkClaims(tree *tiles.Tree) *tiles.Fault {
 			continue
 		}
 		return &tiles.Fault{Index: c.index, Err: audit.ErrForked,
-			Why: fmt.Sprintf("host %s was shown a record of %d events with root %s, which this record contradicts: a broker showed it a different record, or the host lies",
+			Why: fmt.Sprintf("host %s was shown an audit log of %d events with root %s, which contradicts this one: "+
+				"either a broker showed it a different log, or the host's report is false",
 				c.host, c.head.Size, c.head.Root)}
 	}
 	return nil

@@ -39,7 +39,7 @@ func CheckFile(source audit.Source, head statement.LogHead, name string, data []
 	}
 	if !bytes.Equal(data, want) {
 		return &Fault{name, firstCovered(tile, data, want),
-			"the tile was changed: it no longer leads to the signed root", nil}
+			"the tile was changed: it no longer matches the signed root", nil}
 	}
 	return nil
 }
@@ -51,7 +51,7 @@ func CheckSize(size uint64, name string) error {
 		return err
 	}
 	if n := uint64(tile.N); n > audit.MaxSize || n*audit.Width+uint64(tile.W) > size>>(audit.TileHeight*max(tile.L, 0)) {
-		return fmt.Errorf("%s: the record ends at %d", name, size)
+		return fmt.Errorf("%s: the audit log has only %d events", name, size)
 	}
 	return nil
 }

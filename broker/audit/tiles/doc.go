@@ -1,11 +1,12 @@
-// Package tiles writes and reads the files of a record: bundles of leaves, and the tiles of hashes above them.
+// Package tiles writes and reads the files of an audit log: bundles of events (the leaves of the Merkle tree), and
+// tiles with the hashes above them.
 //
-// Brokers use Grow to learn which files a longer record needs. Auditors use Read, which checks all files against a
-// signed head and names the first fault, or Reader for single leaves. The package touches no disk and no network, only
-// an audit.Source. Hosts do not use it.
+// Brokers call Grow to learn which files a longer log needs. Auditors call Read, which checks all files against a
+// signed checkpoint and reports the first fault, or use a Reader for single events. The package never uses the disk or
+// the network, only an audit.Source. Hosts do not use it.
 //
-// The layout is C2SP tlog-tiles of height 8 with one difference: a leaf may be longer than 64 KiB, so in a bundle each
-// follows its length in four bytes, big-endian, where C2SP has two.
+// The layout is C2SP tlog-tiles of height 8, with one difference. A leaf can be longer than 64 KiB, so its big-endian
+// length prefix in a bundle has four bytes instead of two.
 //
 // Read grow.go first, then read.go.
 package tiles

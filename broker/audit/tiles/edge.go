@@ -20,7 +20,7 @@ type Edge struct {
 // Edge returns the edge of a tree that ends with a full bundle.
 func (t *Tree) Edge() (Edge, error) {
 	if t.size%audit.Width != 0 {
-		return Edge{}, fmt.Errorf("%d events are not a number of whole bundles", t.size)
+		return Edge{}, fmt.Errorf("%d events are not a whole number of bundles", t.size)
 	}
 	head, _ := t.Head(t.size)
 	return edgeOf(head, t)
@@ -53,7 +53,7 @@ func edgeOf(head statement.LogHead, hashes tlog.HashReader) (Edge, error) {
 // Check returns nil if the tiles are those of the head.
 func (e Edge) Check() error {
 	if e.Size == 0 || e.Size%audit.Width != 0 || e.Size > audit.MaxSize || len(e.Tiles) != len(Partials(e.Size)) {
-		return fmt.Errorf("%d events with %d tiles are not the edge of a record", e.Size, len(e.Tiles))
+		return fmt.Errorf("%d events with %d tiles do not form a valid edge of an audit log", e.Size, len(e.Tiles))
 	}
 	for _, name := range Partials(e.Size) {
 		if err := CheckFile(e.Over(nil), e.LogHead, name, e.Tiles[name]); err != nil {

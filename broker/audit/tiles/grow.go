@@ -33,7 +33,7 @@ func Grow(old statement.LogHead, source audit.Source, leaves [][]byte) (statemen
 func GrowTiles(old statement.LogHead, source audit.Source, first uint64, leaves [][]byte) (statement.LogHead, []File, error) {
 	size := first + uint64(len(leaves))
 	if first > old.Size || size < old.Size || size > audit.MaxSize {
-		return old, nil, fmt.Errorf("a record of %d events cannot grow to %d", old.Size, size)
+		return old, nil, fmt.Errorf("an audit log of %d events cannot grow to %d", old.Size, size)
 	}
 	g := grownTree{old: audit.ProvenHashes(old, source), freshFrom: tlog.StoredHashCount(int64(old.Size))}
 	if err := g.checkKnown(first, leaves[:old.Size-first]); err != nil {
@@ -102,7 +102,7 @@ func (g grownTree) checkKnown(first uint64, leaves [][]byte) error {
 	held, err := g.ReadHashes(indexes)
 	for i, hash := range held {
 		if hash != tlog.RecordHash(leaves[i]) {
-			return fmt.Errorf("event %d differs from the one in the record: %w", first+uint64(i), audit.ErrForked)
+			return fmt.Errorf("event %d differs from the one in the audit log: %w", first+uint64(i), audit.ErrForked)
 		}
 	}
 	return err

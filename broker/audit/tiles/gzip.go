@@ -63,7 +63,7 @@ func Inflate(data []byte, limit int) ([]byte, error) {
 		return nil, fmt.Errorf("the compressed data is damaged: %w", err)
 	}
 	if out.Len() > limit {
-		return nil, fmt.Errorf("the compressed data holds more than %d bytes", limit)
+		return nil, fmt.Errorf("the compressed data expands to more than %d bytes", limit)
 	}
 	return out.Bytes(), nil
 }

@@ -46,7 +46,8 @@ func Read(source audit.Source, head statement.LogHead, take func(index uint64, l
 func ReadAfter(from Edge, source audit.Source, head statement.LogHead, take func(index uint64, leaf []byte)) (*Tree, error) {
 	tree := TreeAfter(from, source)
 	if head.Size < from.Size {
-		return tree, &Fault{audit.PathCheckpoint, head.Size, fmt.Sprintf("the record ends here, but %d events were archived",
+		return tree, &Fault{audit.PathCheckpoint, head.Size, fmt.Sprintf("the audit log ends here, but %d events "+
+			"were archived",
 			from.Size), audit.ErrShrunk}
 	}
 	for first := from.Size; first < head.Size; first += audit.Width {
@@ -102,7 +103,7 @@ func readLeafHashes(source audit.Source, from, size uint64) ([]tlog.Hash, error)
 			return nil, &Fault{audit.TilePath(tile), covers, "cannot be read: " + err.Error(), err}
 		}
 		if len(data) != tile.W*tlog.HashSize {
-			return nil, &Fault{audit.TilePath(tile), covers, fmt.Sprintf("%d bytes, want %d", len(data), tile.W*tlog.HashSize),
+			return nil, &Fault{audit.TilePath(tile), covers, fmt.Sprintf("has %d bytes instead of %d", len(data), tile.W*tlog.HashSize),
 				nil}
 		}
 		for ; len(data) > 0; data = data[tlog.HashSize:] {
@@ -129,10 +130,11 @@ func findFault(tree *Tree, stored []tlog.Hash, head statement.LogHead) error {
 				"it was changed after it was signed", nil}
 		}
 		return &Fault{audit.TilePath(levelTiles(index, head.Size, 0)[0]), index,
-			"neither the event nor its tile is what was signed", nil}
+			"neither the event nor its tile matches what was signed", nil}
 	}
 	own, _ := tree.Head(head.Size)
-	return &Fault{audit.PathCheckpoint, NoIndex, fmt.Sprintf("it signs root %s over %d events, whose root is %s", head.Root,
+	return &Fault{audit.PathCheckpoint, NoIndex, fmt.Sprintf("the checkpoint signs root %s for %d events, but their "+
+		"root is %s", head.Root,
 		head.Size, own.Root), nil}
 }
 
@@ -151,7 +153,7 @@ func checkTiles(source audit.Source, tree *Tree) error {
 			}
 			if !bytes.Equal(have, want) {
 				return &Fault{audit.TilePath(tile), firstCovered(tile, have, want),
-					"the tile was changed: it no longer leads to the signed root", nil}
+					"the tile was changed: it no longer matches the signed root", nil}
 			}
 		}
 	}

@@ -73,13 +73,13 @@ func Open(in Input) *Access {
 	if isEntry {
 		a.entry, in.Host = session, statement.HostName(host)
 	} else if err := a.proveGrant(in.Events); err != nil {
-		a.remark(Remark{}.saying(Unapproved, "the signed statements in the record do not prove %s: %v", in.ID, err))
+		a.remark(Remark{}.saying(Unapproved, "the signed messages in the audit log do not prove %s: %v", in.ID, err))
 		return a
 	}
 	a.readMachines(in)
 	a.readReports(in)
 	if isEntry && !a.proveEntry(in.Host) {
-		a.remark(Remark{Host: in.Host}.saying(Unapproved, "the record has no report of %s that %s signed", in.ID, host))
+		a.remark(Remark{Host: in.Host}.saying(Unapproved, "the audit log has no report of %s signed by %s", in.ID, host))
 		return a
 	}
 	for _, host := range a.hosts(in) {
@@ -111,7 +111,7 @@ func (a *Access) proveGrant(events []event.Event) error {
 		}
 	}
 	if g.Extends != "" {
-		a.remark(Remark{}.saying(Elsewhere, "%s extends %s: sessions that began there are recorded under that grant",
+		a.remark(Remark{}.saying(Elsewhere, "%s extends %s: sessions that began earlier are recorded under that grant",
 			g.ID, g.Extends))
 	}
 	return nil

@@ -1,8 +1,10 @@
-// Package verify decides what recordings prove, for a reader who trusts nothing but the policy chain.
+// Package verify determines what session recordings prove to a reader who trusts only the signed policy history.
 //
-// Open takes events of the record and checks every signature in them: the grant's request and approvals, the enrolment
-// of each host, and the hosts' reports, whose numbers must have no hole. Access.Read then takes a recording's pieces from
-// any number of stores, passes on what is sound, and names what is not. One honest store is enough.
+// Open takes events from the audit log and checks every signature in them: the grant's request and approvals, each
+// host's enrolment, and the hosts' reports, whose sequence numbers must have no gaps. Access.Read then reads a
+// recording's chunks from any number of stores, passes on the valid ones and reports the others. One honest store is
+// enough.
 //
-// The package reads no files, network or clock, and holds a few pieces at a time. Read access.go first, then read.go.
+// The package never uses files, the network or a clock, and keeps only a few chunks in memory. Read access.go first,
+// then read.go.
 package verify

@@ -134,13 +134,15 @@ func (a *Access) checkOperator(m *machine, token statement.HostToken, o statemen
 	isVouched bool) error {
 	then, key := a.chain.Until(token.Policy.Revision).Current(), o.Signers[0].Key
 	if broker.CheckSigner(then, o) != nil || !then.Operator(token.Person) {
-		return fmt.Errorf("its token is signed by %s, which is no operator's key", key.Fingerprint())
+		return fmt.Errorf("its enrolment token is signed by %s, which does not belong to any operator", key.Fingerprint())
 	}
 	switch backing := a.chain.BackingOf(p, key, token.Policy.Revision); {
 	case backing == policy.LeftOut && !isVouched:
-		return errors.New("a former operator's key signed its token, and the stewards have not pinned it")
+		return errors.New("its enrolment token was signed by a former operator's key, and the stewards have not " +
+			"pinned the host")
 	case backing == policy.Unpinned:
-		m.doubt = errors.New("a former operator's key signed its token; stewards can confirm it with pim-ssh policy sign --pin-hosts")
+		m.doubt = errors.New("its enrolment token was signed by a former operator's key; stewards can confirm the " +
+			"host with pim-ssh policy sign --pin-hosts")
 	}
 	return broker.CheckOutsidePools(then, token)
 }
@@ -155,10 +157,10 @@ func (a *Access) checkPool(m *machine, token statement.HostToken, o statement.Op
 		if _, err := broker.CheckPoolToken(then.WithKeys(a.recordedKeys), token, o); err != nil {
 			return err
 		}
-		m.doubt = fmt.Errorf("only brokers say that the key which signed its token was a key of %s", token.SignIn.Issuer)
+		m.doubt = fmt.Errorf("the brokers report that the key which signed its token belonged to %s, but this is unverified", token.SignIn.Issuer)
 	}
 	if broker.CheckPoolMember(a.chain.Current(), token, o.Signers[0].Key) != nil {
-		m.doubt = fmt.Errorf("pool %s no longer admits its token, so it may have been signed at any time", token.Pool)
+		m.doubt = fmt.Errorf("pool %s no longer accepts its token, so the token could have been signed at any time", token.Pool)
 	}
 	m.pool = token.Pool
 	return nil
@@ -180,7 +182,7 @@ func (a *Access) machinesOf(name statement.HostName) (all []*machine) {
 // checkCovers refuses a machine on which the grant gave no access.
 func (a *Access) checkCovers(m *machine) error {
 	if m.retired != 0 && m.retired.Add(Slack) < a.From {
-		return fmt.Errorf("that machine was removed or replaced at %s, before %s began", m.retired, a.ID)
+		return fmt.Errorf("that host was removed or replaced at %s, before %s began", m.retired, a.ID)
 	}
 	if a.Grant == nil {
 		return nil

@@ -112,13 +112,13 @@ func (r *reader) takeNumber(twins []piece) {
 	case h.Number > r.Pieces+1:
 		r.tellMissing(r.aboutPieces(r.Pieces+1, h.Number-1, h.Until), "")
 	case r.isLast:
-		r.remark(about.saying(Replaced, "piece %d comes after the last piece", h.Number))
+		r.remark(about.saying(Replaced, "chunk %d comes after the last chunk", h.Number))
 	case h.Number > 1 && !slices.ContainsFunc(twins, follows):
-		r.remark(about.saying(Replaced, "piece %d does not follow this piece %d: the key of %s signed another one",
+		r.remark(about.saying(Replaced, "chunk %d does not continue from this chunk %d: the key of %s signed a different one",
 			h.Number, r.Pieces, h.Host))
 	}
 	if len(twins) > 1 {
-		r.remark(about.saying(Twice, "the key of %s signed %d different pieces %d (%s); all of them follow", h.Host,
+		r.remark(about.saying(Twice, "the key of %s signed %d different versions of chunk %d (%s); all of them are shown", h.Host,
 			len(twins), h.Number, period(about.From, about.Until)))
 	}
 	r.previous, r.isLast = r.previous[:0], true
@@ -137,13 +137,13 @@ func (r *reader) checkBeginning(h recording.Header) {
 	about.From = h.Began
 	if h.Began < a.From.Add(-Slack) || a.Until != 0 && h.Began > a.Until.Add(Slack) {
 		r.isLate = true
-		r.remark(about.saying(OutsideGrant, "the recording began at %s, and %s lasted from %s to %s", h.Began, a.ID, a.From, a.Until))
+		r.remark(about.saying(OutsideGrant, "the recording began at %s, but %s lasted from %s to %s", h.Began, a.ID, a.From, a.Until))
 	}
 	if a.Grant != nil && h.Service == serviceLogin && !slices.Contains(a.Grant.Logins(), h.Account) && !a.laterOpens(h.Account) {
-		r.remark(about.saying(OutsideGrant, "the login is as %s, which %s does not open", h.Account, a.ID))
+		r.remark(about.saying(OutsideGrant, "the login is as %s, which %s does not allow", h.Account, a.ID))
 	}
 	if !slices.ContainsFunc(r.rec.machines, func(m *machine) bool { return m.retired == 0 || h.Began <= m.retired.Add(Slack) }) {
-		r.remark(about.saying(OutsideGrant, "the recording began at %s, after that machine was removed or replaced", h.Began))
+		r.remark(about.saying(OutsideGrant, "the recording began at %s, after that host was removed or replaced", h.Began))
 	}
 }
 
@@ -163,8 +163,9 @@ func (r *reader) checkAnchors() {
 		if !slices.Contains(r.previous, report.Anchor.Newest) {
 			about := r.about()
 			about.First, about.Last, about.Until = min(r.confirmed+1, r.Pieces), r.Pieces, r.Until
-			pieces, _ := numbered("piece", about.First, about.Last)
-			r.remark(about.saying(Replaced, "piece %d is not the one that %s anchored at %s: its key signed another, so distrust %s",
+			pieces, _ := numbered("chunk", about.First, about.Last)
+			r.remark(about.saying(Replaced, "chunk %d does not match the hash that %s put in the audit log at %s: "+
+				"the host's key signed two versions, so do not trust %s",
 				r.Pieces, r.rec.Host, report.At, pieces))
 		}
 		r.confirmed = r.Pieces
@@ -204,7 +205,7 @@ func (r *reader) open(p piece, about Remark) {
 	step.Events = events
 	r.step(step)
 	if err != nil && r.locked.First == 0 {
-		r.remark(about.saying(Unreadable, "the host signed piece %d, and it cannot be read to its end: %v", p.Number, err))
+		r.remark(about.saying(Unreadable, "the host signed chunk %d, but it cannot be read to the end: %v", p.Number, err))
 	}
 }
 
@@ -217,7 +218,7 @@ func (r *reader) checkWindow(at statement.Time, isActivity bool) {
 	if a := r.access; isActivity && !r.isLate && a.Grant != nil && at > a.Until.Add(Slack) {
 		about := r.about()
 		about.From, about.Until, r.isLate = a.Until, at, true
-		r.remark(about.saying(OutsideGrant, "the session went on at %s, and %s ended at %s", at, a.ID, a.Until))
+		r.remark(about.saying(OutsideGrant, "the session was still active at %s, but %s ended at %s", at, a.ID, a.Until))
 	}
 }
 
@@ -229,20 +230,20 @@ func (r *reader) tellGap(about Remark, at statement.Time, e recording.Event) {
 	}
 	about.From, about.Until = at, at
 	r.gaps++
-	r.remark(about.saying(Gap, "the host left out %s at %s, in piece %d: %.300s", what, at, about.First, gap.Why))
+	r.remark(about.saying(Gap, "the host did not record %s at %s, in chunk %d: %.300s", what, at, about.First, gap.Why))
 }
 
 func (r *reader) tellLocked() {
 	if l := r.locked; l.First != 0 {
-		pieces, are := numbered("piece", l.First, l.Last)
+		pieces, are := numbered("chunk", l.First, l.Last)
 		r.locked, l.Recipients = Remark{}, r.access.recipients(r.rec)
-		r.remark(l.saying(Unreadable, "%s (%s) %s sealed for other keys: the recipients of that time are %s", pieces,
+		r.remark(l.saying(Unreadable, "%s (%s) %s encrypted for other keys: the recipients at that time were %s", pieces,
 			period(l.From, l.Until), are, strings.Join(l.Recipients, ", ")))
 	}
 }
 
 func (r *reader) tellMissing(about Remark, more string) {
-	pieces, are := numbered("piece", about.First, about.Last)
+	pieces, are := numbered("chunk", about.First, about.Last)
 	sealed := about.From // the last of them was not sealed before
 	for _, report := range r.rec.anchors {
 		if report.Anchor.Pieces < about.Last {
@@ -252,7 +253,8 @@ func (r *reader) tellMissing(about Remark, more string) {
 	if keep := r.access.keep(r.rec); keep != 0 && sealed.Add(keep) <= r.access.now {
 		today, doubt := r.access.chain.KeepRecordings(), ""
 		if sealed.Add(today) > r.access.now {
-			doubt = fmt.Sprintf(", and an earlier one for %d; nothing proves that brokers deleted under that one", keep/statement.Day)
+			doubt = fmt.Sprintf(", and an earlier revision kept them for %d; it cannot be proved that brokers "+
+				"deleted under that revision", keep/statement.Day)
 		}
 		r.remark(about.saying(Expired, "%s (%s) %s deleted: the policy keeps recordings for %d days%s", pieces,
 			period(about.From, about.Until), are, today/statement.Day, doubt))
@@ -267,7 +269,7 @@ func (r *reader) checkEnd() {
 	about := r.about()
 	switch {
 	case len(r.rec.anchors) == 0 && r.Pieces == 0:
-		r.remark(about.saying(Missing, "recording %s is listed, but it has no anchor and no sound piece", r.rec.ID))
+		r.remark(about.saying(Missing, "recording %s is listed, but it has no hash in the audit log and no valid chunk", r.rec.ID))
 		return
 	case anchor.Last && anchor.Pieces == 0:
 		about.From = r.rec.Began
@@ -276,9 +278,9 @@ func (r *reader) checkEnd() {
 		r.remark(about.saying(Gap, "%s reports gaps in this recording, %d in all: %s", r.rec.Host, anchor.Gaps, report.Why))
 	}
 	if anchor.Pieces > r.Pieces {
-		more := fmt.Sprintf(": the record anchors %d", anchor.Pieces)
+		more := fmt.Sprintf(": according to the audit log there are %d", anchor.Pieces)
 		if r.access.now < report.At.Add(reportDelay) {
-			more += ", since a moment ago"
+			more += ", reported only a moment ago"
 		}
 		r.tellMissing(r.aboutPieces(r.Pieces+1, anchor.Pieces, report.At), more)
 	}
@@ -287,9 +289,11 @@ func (r *reader) checkEnd() {
 	switch {
 	case anchor.Last || isOver && r.isLast:
 	case isOver:
-		r.remark(about.saying(Cut, "the recording stops at %s without an end: the host lost power or its network, or the rest is withheld", about.From))
+		r.remark(about.saying(Cut, "the recording stops at %s without an end: the host lost power or its network, or "+
+			"the rest is being withheld", about.From))
 	default:
-		r.remark(about.saying(Running, "the recording is not finished at %s: it is still running, or the host has not been heard since", about.From))
+		r.remark(about.saying(Running, "the recording is not finished at %s: the session is still running, or the "+
+			"host has not reported since", about.From))
 	}
 	if r.Pieces > anchor.Pieces {
 		r.tellUnanchored(anchor.Pieces+1, cmp.Or(report.At, r.rec.Began), isOver)
@@ -317,7 +321,7 @@ func (r *reader) tellUnanchored(first uint64, from statement.Time, isOver bool) 
 	if !isOver {
 		kind, yet = Running, " yet"
 	}
-	pieces, are := numbered("piece", first, r.Pieces)
-	r.remark(about.saying(kind, "%s (%s) %s signed by %s, but no anchor in the record covers that%s", pieces,
+	pieces, are := numbered("chunk", first, r.Pieces)
+	r.remark(about.saying(kind, "%s (%s) %s signed by %s, but not covered by a hash in the audit log%s", pieces,
 		period(from, r.Until), are, r.rec.Host, yet))
 }

@@ -54,7 +54,7 @@ func (a *Access) addListed(host statement.HostName, machines []*machine, listed 
 		}
 		if seen[key] = true; len(machines) == 0 {
 			a.remark(Remark{Host: host, Session: l.Session, Recording: l.ID}.saying(OutsideGrant,
-				"recording %s of %s is listed for %s, and is not shown: no machine of that name had this access", l.ID, host, a.ID))
+				"recording %s of %s is listed for %s, but is not shown: the access did not cover any host of that name", l.ID, host, a.ID))
 			continue
 		}
 		rec := &Recording{Listed: l, machines: machines, revision: a.revision}

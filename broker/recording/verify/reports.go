@@ -91,7 +91,7 @@ func (a *Access) judgeHost(host statement.HostName, listed []Listed) {
 	a.addListed(host, covered, listed)
 	if !isAccountedFor {
 		a.remark(Remark{Host: host}.saying(ReportsMissing,
-			"the record has no sound enrolment of %s for the time of %s, so nothing is known of it", host, a.ID))
+			"the audit log has no valid enrolment of %s for the time of %s, so nothing is known about that host", host, a.ID))
 	}
 	for _, m := range covered {
 		if m.doubt != nil {
@@ -131,7 +131,7 @@ func (a *Access) checkNumbers(m *machine) {
 		if r.Sequence > previous.Sequence+1 {
 			hole := Remark{Host: m.Name, First: previous.Sequence + 1, Last: r.Sequence - 1, From: previous.At, Until: r.At}
 			reports, are := numbered("report", hole.First, hole.Last)
-			a.remark(hole.saying(ReportsMissing, "%s of %s %s not in the record (%s): whole sessions may be missing",
+			a.remark(hole.saying(ReportsMissing, "%s of %s %s not in the audit log (%s): whole sessions may be missing",
 				reports, m.Name, are, period(hole.From, hole.Until)))
 		}
 		previous = r
@@ -141,14 +141,16 @@ func (a *Access) checkNumbers(m *machine) {
 	case isEnded:
 	case isBehind && a.isOver():
 		a.remark(Remark{Host: m.Name}.saying(ReportsMissing,
-			"%s reported the end of %s ahead of earlier reports, which have not all come: whole sessions may be missing", m.Name, a.ID))
+			"%s reported the end of %s ahead of earlier reports, some of which have not arrived: whole sessions may "+
+				"be missing", m.Name, a.ID))
 	case isBehind:
-		a.remark(silent.saying(Running, "%s reported the end of %s ahead of earlier reports: more may come", m.Name, a.ID))
+		a.remark(silent.saying(Running, "%s reported the end of %s ahead of earlier reports: more may arrive", m.Name, a.ID))
 	case a.isOver():
-		a.remark(silent.saying(ReportsMissing, "%s has reported nothing since %s, and not the end of %s: whole sessions may be missing",
+		a.remark(silent.saying(ReportsMissing, "%s has not reported since %s, and never reported the end of %s: "+
+			"whole sessions may be missing",
 			m.Name, previous.At, a.ID))
 	default:
-		a.remark(silent.saying(Running, "%s has not reported the end of %s: more may come", m.Name, a.ID))
+		a.remark(silent.saying(Running, "%s has not reported the end of %s: more may arrive", m.Name, a.ID))
 	}
 }
 
@@ -182,8 +184,8 @@ func (a *Access) checkSessions(m *machine) {
 				m.Name, r.At, r.Command))
 		case r.What == statement.ReportsSummed:
 			about.From, about.Until = r.Sum.From, r.At
-			a.remark(about.saying(Summed, "%s had spent its daily budget, and only summed up its reports %s (logins: %d, sudo runs: %d): "+
-				"a session without a recording would not show", m.Name, period(about.From, about.Until), r.Sum.Logins, r.Sum.Runs))
+			a.remark(about.saying(Summed, "%s had used up its daily budget, and sent only totals %s (logins: %d, "+
+				"sudo runs: %d): a session without a recording would not be detected", m.Name, period(about.From, about.Until), r.Sum.Logins, r.Sum.Runs))
 		case r.What == statement.HostLeft && a.chain.Until(r.Policy.Revision).Current().Recordings != nil:
 			a.checkEntry(about, m, r)
 		}
@@ -225,7 +227,7 @@ func (a *Access) withoutRecording(about Remark, opened, closed placed) Remark {
 	case opened.Service != serviceLogin:
 		return about.saying(Unrecorded, "%s has no recording", what)
 	case slices.Contains(a.Grant.Permit, policy.PortForwarding):
-		return about.saying(NoCommand, "%s has no recording: a login that only forwards ports has none", what)
+		return about.saying(NoCommand, "%s has no recording: a login that only forwards ports is not recorded", what)
 	default:
 		return about.saying(Unrecorded, "%s has no recording: it ran no command, or the host could not record it", what)
 	}
@@ -239,7 +241,7 @@ func (a *Access) checkEntry(about Remark, m *machine, left placed) {
 			made++
 		}
 		if what, is := strings.CutPrefix(item, statement.ItemMissing); is {
-			a.remark(about.saying(Gap, "%s says that something of %s is missing: %s", m.Name, a.ID, what))
+			a.remark(about.saying(Gap, "%s reports that part of %s is missing: %s", m.Name, a.ID, what))
 		}
 	}
 	shared := map[statement.RecordingID]string{} // sudo cannot tell entries apart that overlap
@@ -251,7 +253,8 @@ func (a *Access) checkEntry(about Remark, m *machine, left placed) {
 	switch sent := a.countRecordings(m, left); {
 	case sent >= made:
 	case sent+len(shared) >= made:
-		a.remark(about.saying(Elsewhere, "%d of the %d recordings of %s are recorded under an entry of the same time: %s",
+		a.remark(about.saying(Elsewhere, "%d of the %d recordings of %s are stored under another session that was "+
+			"open at the same time: %s",
 			made-sent, made, a.ID, strings.Join(slices.Compact(slices.Sorted(maps.Values(shared))), ", ")))
 	case a.now < left.At.Add(reportDelay):
 		a.remark(about.saying(Running, "%s has not sent all recordings of %s yet", m.Name, a.ID))

@@ -55,10 +55,10 @@ func (r *reader) fill(s *stream) {
 	for s.next != nil && len(s.held) < lookAhead {
 		data, err, more := s.next()
 		if err == nil && more && s.unsound >= maxUnsound {
-			err = fmt.Errorf("it sent %d pieces that are of no use", maxUnsound)
+			err = fmt.Errorf("it sent %d unusable chunks", maxUnsound)
 		}
 		if err != nil {
-			r.remark(r.about().saying(Unavailable, "cannot get all pieces from %s: %v", s.name, err))
+			r.remark(r.about().saying(Unavailable, "cannot get all chunks from %s: %v", s.name, err))
 		}
 		if err != nil || !more {
 			s.next = nil
@@ -75,7 +75,7 @@ func (r *reader) hold(s *stream, data []byte) bool {
 	p, kind, err := r.check(data)
 	switch {
 	case err != nil && p.Number == 0:
-		r.complain(s, kind, s.highest+1, fmt.Sprintf("is altered beyond reading: %v", err))
+		r.complain(s, kind, s.highest+1, fmt.Sprintf("is altered and cannot be read: %v", err))
 		return false
 	case err != nil:
 		r.complain(s, kind, p.Number, err.Error())
@@ -83,10 +83,10 @@ func (r *reader) hold(s *stream, data []byte) bool {
 	case slices.ContainsFunc(s.held, func(q piece) bool { return q.hash == p.hash }) || slices.Contains(r.previous, p.hash):
 		return false
 	case p.Number <= r.Pieces:
-		r.complain(s, Reordered, p.Number, fmt.Sprintf("comes after piece %d, too late to be played from there", s.highest))
+		r.complain(s, Reordered, p.Number, fmt.Sprintf("arrived after chunk %d, too late to be played from this source", s.highest))
 		return false
 	case p.Number < s.highest:
-		r.complain(s, Reordered, p.Number, fmt.Sprintf("comes after piece %d", s.highest))
+		r.complain(s, Reordered, p.Number, fmt.Sprintf("arrived after chunk %d", s.highest))
 	}
 	s.held, s.highest = append(s.held, p), max(s.highest, p.Number)
 	slices.SortStableFunc(s.held, func(x, y piece) int { return cmp.Compare(x.Number, y.Number) })
@@ -106,10 +106,10 @@ func (r *reader) check(data []byte) (p piece, kind Kind, err error) {
 	case errors.Is(err, recording.ErrAltered):
 		return p, Altered, fmt.Errorf("is altered: %w", err)
 	case err != nil:
-		return p, Altered, errors.New("is altered: the signature does not fit its header")
+		return p, Altered, errors.New("is altered: the signature does not match its header")
 	}
 	if other := r.belongsTo(p.Header); other != "" {
-		return p, Foreign, fmt.Errorf("is of %s", other)
+		return p, Foreign, fmt.Errorf("belongs to %s", other)
 	}
 	if !slices.ContainsFunc(r.rec.machines, func(m *machine) bool { return m.identity == key }) {
 		return p, Forged, fmt.Errorf("is forged: it is signed by %s, not by %s", key.Fingerprint(), r.rec.Host)
@@ -126,7 +126,7 @@ func (r *reader) belongsTo(h recording.Header) string {
 	case h.Host != r.rec.Host:
 		return "another host, " + string(h.Host)
 	case !r.access.isAbout(placed{Report: statement.Report{Grant: string(h.Grant), Session: h.Session}}):
-		return "another grant or entry, " + cmp.Or(string(h.Grant), h.Session)
+		return "another grant or break-glass session, " + cmp.Or(string(h.Grant), h.Session)
 	case h.Recording != r.rec.ID:
 		return "another recording, " + string(h.Recording)
 	case h.Session != r.rec.Session:
@@ -151,7 +151,7 @@ func (r *reader) tellComplaints(upTo uint64) {
 	for ; len(r.complaints) > 0 && r.complaints[0].number <= upTo; r.complaints = r.complaints[1:] {
 		c, about := r.complaints[0], r.about()
 		about.First, about.Last = c.number, c.number
-		r.remark(about.saying(c.kind, "piece %d %s (from %s)", c.number, c.what, strings.Join(c.stores, ", ")))
+		r.remark(about.saying(c.kind, "chunk %d %s (from %s)", c.number, c.what, strings.Join(c.stores, ", ")))
 	}
 }
 

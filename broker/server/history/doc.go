@@ -1,12 +1,13 @@
-// Package history is what a broker derives from its whole event log: alerts, and an index of the events by person,
-// host, role and time. The state cannot tell, because it drops what ended an hour ago.
+// Package history holds what a broker derives from its whole audit log: alerts, and an index of events by user, host,
+// role and time. The replicated state cannot provide these, because it forgets everything an hour after it ends.
 //
-// Every broker follows its own log, behind the decisions. Its file only shortens the next start: one that is missing or
-// damaged is made again. Once events are archived and dropped, the indexes forget them (archived.go), and what the rules
-// remember of them comes from another broker if the file is lost (restart.go).
+// Each broker follows its own log asynchronously, so the history never delays a decision. The history file only speeds
+// up the next start, and is rebuilt if it is missing or damaged. When events are archived and dropped, the indexes
+// forget them (archived.go). If the file is lost after that, the alert baselines are copied from another broker
+// (restart.go).
 //
-// The rules are in package alert, which clients import for its types. They are apart because this package links the
-// state machine.
+// The alert rules are in package alert, which clients import for its types. They are separate because this package
+// links the state machine.
 //
 // Read history.go first, then run.go.
 package history

@@ -48,10 +48,10 @@ func (h *History) Load(path string) error {
 	var file saved
 	if len(data) < size || statement.HashOf(data[size:]) != statement.Hash(data) ||
 		json.Unmarshal(data[size:], &file) != nil || file.Version != fileVersion {
-		return fmt.Errorf("%s is damaged, or of another version", path)
+		return fmt.Errorf("%s is damaged, or was written by a different version", path)
 	}
 	if sum, err := h.log.Sum(file.Derived.Detector.Events); err != nil || sum != file.Sum {
-		return fmt.Errorf("%s was built from other events; this is normal after a restore", path)
+		return fmt.Errorf("%s was built from different events; this is normal after a restore", path)
 	}
 	if err := file.Derived.Detector.Resume(policyfile.Difference); err != nil {
 		return err

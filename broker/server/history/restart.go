@@ -32,7 +32,7 @@ const (
 	patience = time.Minute
 )
 
-var errStillReading = broker.Refusef(broker.Unavailable, "try again in a minute", "this broker is still reading its record")
+var errStillReading = broker.Refusef(broker.Unavailable, "try again in a minute", "this broker is still loading its audit log")
 
 // exported is what one broker gives another.
 type exported struct {
@@ -81,7 +81,7 @@ func parseExport(data []byte) (exported, error) {
 	}
 	theirs := exported{Detector: alert.New(policyfile.Difference)}
 	if json.Unmarshal(data, &theirs) != nil || theirs.Version != fileVersion {
-		return exported{}, errors.New("it is malformed, or of another version")
+		return exported{}, errors.New("it is malformed, or comes from a different version")
 	}
 	return theirs, theirs.Detector.Resume(policyfile.Difference)
 }
@@ -98,7 +98,7 @@ func (r Runner) restart(ctx context.Context) {
 			if err = r.restartOnce(ctx, time.Since(working) >= patience); err == nil {
 				return
 			}
-			r.Log.Debug("cannot go on with the history yet", "error", err)
+			r.Log.Debug("cannot rebuild the history yet", "error", err)
 		}
 		select {
 		case <-ctx.Done():
@@ -112,7 +112,7 @@ func (r Runner) restartOnce(ctx context.Context, isLastTry bool) error {
 	for data, err := range r.Others(ctx, r.First()) {
 		if err == nil {
 			if err = r.restartFrom(ctx, data); err == nil {
-				r.Log.Info("took the alerts and baselines from another broker")
+				r.Log.Info("copied the alerts and baselines from another broker")
 				return nil
 			}
 		}
@@ -127,7 +127,7 @@ func (r Runner) restartOnce(ctx context.Context, isLastTry bool) error {
 	if err != nil {
 		return err
 	}
-	r.Log.Warn("no broker has the alerts, baselines and reviewers' answers from before the archive's end; they begin again",
+	r.Log.Warn("no broker has the alerts, baselines and access review answers for the archived events; starting without them",
 		"event", next.First, "error", errors.Join(failures...))
 	r.replace(next)
 	return nil
@@ -147,7 +147,7 @@ func (r Runner) restartFrom(ctx context.Context, data []byte) error {
 		var leaves [][]byte
 		leaves, _, err = r.log.Events(next.Detector.Events, int(min(batchSize, theirs.Detector.Events-next.Detector.Events)))
 		if err == nil && len(leaves) == 0 {
-			err = errors.New("it is of more events than there are")
+			err = errors.New("it covers more events than this broker has")
 		}
 		if err == nil {
 			_, err = next.read(leaves)
@@ -158,7 +158,7 @@ func (r Runner) restartFrom(ctx context.Context, data []byte) error {
 		return err
 	}
 	if sum, err := r.log.Sum(next.Detector.Events); err != nil || sum != theirs.Sum || !theirs.Detector.Fits(next.Detector) {
-		return errors.New("it is of other events")
+		return errors.New("it was built from different events")
 	}
 	next.Detector = theirs.Detector
 	r.replace(next)

@@ -18,7 +18,8 @@ func (n *Notifier) Needs(size uint64) error {
 			next = n.History.FirstAt(cursors[name].Since)
 		}
 		if next < size {
-			return fmt.Errorf("%q in its broker.yaml has yet to get some of them; see pim-ssh notify status", name)
+			return fmt.Errorf("the destination %q in its broker.yaml has not received all of them yet; see pim-ssh "+
+				"notify status", name)
 		}
 	}
 	return nil
@@ -31,7 +32,7 @@ func (q *queue) skipArchived() {
 	if q.read.Events >= first {
 		return
 	}
-	q.Log.Error("NOTIFY: events were archived before this address got them; pim-ssh audit export has them",
+	q.Log.Error("NOTIFY: events were archived before this destination received them; get them with pim-ssh audit export",
 		"address", q.name, "from", q.read.Events, "before", first)
 	lost := first - q.read.Events
 	q.read = history.Position{Events: first}

@@ -107,7 +107,8 @@ func urlFor(address string, to statement.Person) (*url.URL, error) {
 	}
 	u, err := url.Parse(strings.ReplaceAll(address, personMark, string(to)))
 	if err != nil {
-		return nil, errors.New("the URL is malformed: paste it without quotes or <>, and write special characters of a password as %XX")
+		return nil, errors.New("the URL is malformed: paste it without quotes or <>, and encode special characters " +
+			"in a password as %XX")
 	}
 	return u, nil
 }
@@ -120,10 +121,10 @@ func newChat(e Endpoint, address string, dir credentials) (sender, error) {
 	}
 	o := optionsOf(u)
 	if o.has("usehtml") || o.has("parsemode") {
-		return nil, errors.New("usehtml and parsemode would turn people's text into markup: remove them")
+		return nil, errors.New("usehtml and parsemode would let text from users be interpreted as markup: remove them")
 	}
 	if mark := otherMark.FindString(strings.ReplaceAll(address, personMark, "")); mark != "" {
-		return nil, fmt.Errorf("unknown placeholder %s in the URL: want %s", mark, personMark)
+		return nil, fmt.Errorf("unknown placeholder %s in the URL: only %s is supported", mark, personMark)
 	}
 	name, _, _ := strings.Cut(u.Scheme, "+")
 	p, known := protocols[strings.TrimSuffix(strings.TrimSuffix(u.Scheme, "https"), "http")]
@@ -131,17 +132,17 @@ func newChat(e Endpoint, address string, dir credentials) (sender, error) {
 	case libraryLimits[name] != 0:
 		return newService(e, address, u)
 	case name == "logger":
-		return nil, errors.New("logger:// sends to nobody: the journal has every event already")
+		return nil, errors.New("logger:// is not supported: every event is already in the journal")
 	case u.Scheme == "mailto" || u.Scheme == "" && strings.Contains(address, "@"):
-		return nil, errors.New("mail needs a server: want smtp://HOST/?from=ADDRESS&to=ADDRESS")
+		return nil, errors.New("mail requires a server: use smtp://HOST/?from=ADDRESS&to=ADDRESS")
 	case !known:
 		names := slices.AppendSeq([]string{"https", "smtp"}, maps.Keys(libraryLimits))
 		names = slices.DeleteFunc(slices.AppendSeq(names, maps.Keys(protocols)),
 			func(name string) bool { return strings.HasSuffix(name, "+") })
 		slices.Sort(names)
-		return nil, fmt.Errorf("want a URL of %s", strings.Join(names, ", "))
+		return nil, fmt.Errorf("unsupported URL: the supported services are %s", strings.Join(names, ", "))
 	case e.SigningKey != "":
-		return nil, fmt.Errorf("signing_key is for webhooks, and %s checks no signature: remove it", name)
+		return nil, fmt.Errorf("signing_key is only for webhooks, and %s does not check signatures: remove it", name)
 	}
 	if err := o.check(p.options); err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
@@ -158,7 +159,7 @@ func newChat(e Endpoint, address string, dir credentials) (sender, error) {
 func (c *chat) send(ctx context.Context, batch []message) (int, error) {
 	u, err := urlFor(c.address, batch[0].to)
 	if err != nil {
-		return 0, fmt.Errorf("%w: this person's name does not fit into the URL", errRejected)
+		return 0, fmt.Errorf("%w: this user's name cannot be used in the URL", errRejected)
 	}
 	o := optionsOf(u)
 	ch, err := c.open(c.caller, u, o)

@@ -69,13 +69,14 @@ func (dir credentials) read(key, name string) (string, error) {
 		return text, nil
 	}
 	// The name is not quoted: somebody may have written the secret itself there.
-	return "", fmt.Errorf("%s names no systemd credential: add LoadCredential=NAME:FILE by systemctl edit pim-brokerd",
+	return "", fmt.Errorf("%s is not the name of a systemd credential: add LoadCredential=NAME:FILE with systemctl "+
+		"edit pim-brokerd",
 		key)
 }
 
 func (e Endpoint) url(dir credentials) (string, error) {
 	if (e.URL == "") == (e.URLCredential == "") {
-		return "", errors.New("want either url or url_credential")
+		return "", errors.New("set exactly one of url and url_credential")
 	}
 	secret, err := dir.read("url_credential", e.URLCredential)
 	return cmp.Or(e.URL, secret), err
@@ -97,14 +98,14 @@ func (a Address) route(dir credentials) (r route, err error) {
 		return r, err
 	}
 	if r.giveUp, err = time.ParseDuration(cmp.Or(a.GiveUp, "24h")); err != nil || r.giveUp < time.Second {
-		return r, fmt.Errorf("give_up %q: want hours or minutes, such as 48h", a.GiveUp)
+		return r, fmt.Errorf("invalid give_up %q: expected hours or minutes, such as 48h", a.GiveUp)
 	}
 	r.giveUp += r.longestHold()
 	address, r.batch = withService(address, a.SigningKey != ""), 1
 	switch {
 	case isHTTP(address) && a.SigningKey == "":
-		return r, errors.New("this is no known service's webhook: check https:// and the host, or write the service first, " +
-			"as in mattermost+https://; a webhook of your own needs signing_key")
+		return r, errors.New("this is not the webhook URL of a known service: check https:// and the host, or prefix " +
+			"the service, as in mattermost+https://; your own webhook requires signing_key")
 	case isHTTP(address):
 		client, err := newPoster(a.Endpoint, address, dir)
 		r.sender = webhook{client, "application/json", rowJSON,
@@ -127,7 +128,7 @@ func (e Endpoint) tls(dir credentials) (*tls.Config, error) {
 	if e.CA != "" {
 		pem, err := os.ReadFile(e.CA)
 		if config.RootCAs = x509.NewCertPool(); !config.RootCAs.AppendCertsFromPEM(pem) {
-			return nil, fmt.Errorf("ca: %w", cmp.Or(err, fmt.Errorf("%s has no certificate in PEM", e.CA)))
+			return nil, fmt.Errorf("ca: %w", cmp.Or(err, fmt.Errorf("%s contains no PEM certificate", e.CA)))
 		}
 	}
 	pem, err := dir.read("client_cert", e.ClientCert)

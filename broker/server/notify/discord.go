@@ -23,7 +23,7 @@ const suppressEmbeds = 1 << 2
 // openDiscord reads discord://TOKEN@ID.
 func openDiscord(c *caller, u *url.URL, o options) (channel, error) {
 	if u.User.Username() == "" || u.Host == "" || u.Path != "" || o.yes("json") {
-		return channel{}, errors.New("want Discord's own URL, or discord://TOKEN@ID without /raw and json")
+		return channel{}, errors.New("expected Discord's own webhook URL, or discord://TOKEN@ID without /raw and json")
 	}
 	hook := &url.URL{Scheme: "https", Host: "discord.com", Path: "/api/webhooks/" + u.Host + "/" + u.User.Username()}
 	return discordChannel(c, hook, o), nil
@@ -34,7 +34,7 @@ func openDiscordHook(c *caller, u *url.URL, o options) (channel, error) {
 	if err != nil {
 		return channel{}, err
 	} else if !strings.Contains(u.Path, "/webhooks/") {
-		return channel{}, errors.New("want the URL of a Discord webhook, https://discord.com/api/webhooks/ID/TOKEN")
+		return channel{}, errors.New("expected a Discord webhook URL, https://discord.com/api/webhooks/ID/TOKEN")
 	}
 	return discordChannel(c, hook, o), nil
 }

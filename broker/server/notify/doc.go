@@ -1,7 +1,8 @@
-// Package notify sends events and alerts to the addresses of broker.yaml: people, webhooks and SIEMs.
+// Package notify sends events and alerts to the destinations in broker.yaml: chat, mail, webhooks and SIEMs.
 //
-// The event log is the queue, and each address has a cursor in it. So a dead receiver delays no decision and no other
-// address. Only the leader sends. The others copy its cursors, and the next leader repeats what was sent since.
+// The audit log serves as the queue, and each destination has its own cursor in it, so an unreachable receiver never
+// delays a decision or another destination. Only the leader sends. The other brokers copy its cursors, and a new leader
+// resends what was sent after the last copy.
 //
-// Read config.go, notifier.go and queue.go first, and feed.go for SIEMs.
+// Read config.go, notifier.go and queue.go first, and feed.go for SIEM exports.
 package notify

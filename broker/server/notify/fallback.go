@@ -91,7 +91,7 @@ func (q *queue) fallbackMessages(doc *policy.Document, filed message, fallback p
 	}
 	row := filed.Event
 	row.Kind, row.At, row.ID = kindFallback, filed.created.Add(fallback.After), fmt.Sprintf("%d-after-%d", row.Index, fallback.After)
-	row.Happened, row.What = row.At, fmt.Sprintf("has waited %s for %s; %s may decide now", text.Duration(fallback.After),
+	row.Happened, row.What = row.At, fmt.Sprintf("has waited %s for %s; %s can now approve or deny it", text.Duration(fallback.After),
 		row.Role, summary.Some(standIns, ", "))
 	m := q.newMessage(row, q.read, q.deployment())
 	m.circumstances = filed.circumstances

@@ -53,21 +53,21 @@ func (f Feed) route(dir credentials) (route, error) {
 func (f Feed) check(address string) error {
 	switch isSyslog := strings.HasPrefix(address, syslogScheme); {
 	case formats[f.Format] == nil && receivers[f.Format] != nil:
-		return fmt.Errorf("format %q: want jsonl or ocsf; write receiver: %[1]s", f.Format)
+		return fmt.Errorf("invalid format %q: expected jsonl or ocsf; did you mean receiver: %[1]s?", f.Format)
 	case formats[f.Format] == nil:
-		return fmt.Errorf("format %q: want jsonl or ocsf", f.Format)
+		return fmt.Errorf("invalid format %q: expected jsonl or ocsf", f.Format)
 	case receivers[f.Receiver] == nil:
-		return fmt.Errorf("receiver %q: want splunk, elasticsearch, opensearch, loki or datadog", f.Receiver)
+		return fmt.Errorf("invalid receiver %q: expected splunk, elasticsearch, opensearch, loki or datadog", f.Receiver)
 	case !isSyslog && !isHTTP(address):
-		return errors.New("want a URL that begins with https:// or " + syslogScheme)
+		return errors.New("the URL must begin with https:// or " + syslogScheme)
 	case isSyslog && f.Receiver != "":
-		return fmt.Errorf("receiver %s wants a URL that begins with https://", f.Receiver)
+		return fmt.Errorf("receiver %s requires a URL that begins with https://", f.Receiver)
 	case f.Receiver == "datadog" && f.Authorization == "":
-		return errors.New("receiver datadog needs authorization: a credential with the API key")
+		return errors.New("receiver datadog requires authorization: a credential that contains the API key")
 	case f.Tenant != "" && f.Receiver != "loki":
-		return errors.New("tenant is for receiver loki: remove it")
+		return errors.New("tenant is only for receiver loki: remove it")
 	case f.MaxLine != 0 && !isSyslog:
-		return errors.New("max_line is for " + syslogScheme + ": remove it")
+		return errors.New("max_line is only for " + syslogScheme + ": remove it")
 	}
 	return nil
 }

@@ -54,11 +54,11 @@ func newFilter(a Address) (f filter, err error) {
 	}
 	for _, word := range f.topics {
 		if !slices.Contains([]string{requests, outcomes, ends, alerts, everything}, word) {
-			return f, fmt.Errorf("events %q: want requests, outcomes, ends, alerts or all", word)
+			return f, fmt.Errorf("invalid events %q: expected requests, outcomes, ends, alerts or all", word)
 		}
 	}
 	if f.severity, err = policy.ParseSeverity(cmp.Or(a.Severity, "warning")); err != nil || f.severity == policy.Off {
-		return f, fmt.Errorf("severity %q: want info, warning or critical", a.Severity)
+		return f, fmt.Errorf("invalid severity %q: expected info, warning or critical", a.Severity)
 	}
 	return f, nil
 }

@@ -47,7 +47,7 @@ func fit(row summary.Event, most int, line func(summary.Event) ([]byte, error)) 
 		}
 		written, _ := line(part)
 		if len(written) > most {
-			return nil, fmt.Errorf("%w: the row has %d bytes even when cut: raise max_line", errRejected, len(written))
+			return nil, fmt.Errorf("%w: the row has %d bytes even after truncation: increase max_line", errRejected, len(written))
 		}
 		lines = append(lines, written)
 	}

@@ -36,7 +36,7 @@ func openGeneric(c *caller, u *url.URL, _ options) (channel, error) {
 		}
 	}
 	if u.Host == "" || !slices.Contains([]string{"", "json", "JSON"}, o["template"]) {
-		return channel{}, errors.New("want generic+https://HOST/PATH, with no template or template=json")
+		return channel{}, errors.New("expected generic+https://HOST/PATH, with no template or with template=json")
 	}
 	hook := url.URL{Scheme: "https", User: u.User, Host: u.Host, Path: u.Path, RawPath: u.RawPath, RawQuery: query.Encode()}
 	if u.Scheme == "generic+http" || u.Scheme == "generic" && o.yes("disabletls") {

@@ -29,7 +29,7 @@ type mailer struct {
 
 func newMail(a Address, address string, dir credentials) (sender, error) {
 	if a.SigningKey != "" || a.Authorization != "" {
-		return nil, errors.New("signing_key and authorization are for https addresses: remove them")
+		return nil, errors.New("signing_key and authorization are only for https destinations: remove them")
 	}
 	m := &mailer{address: address, requireTLS: a.CA != "" || a.ClientCert != ""}
 	u, err := m.urlFor("x")
@@ -37,7 +37,7 @@ func newMail(a Address, address string, dir credentials) (sender, error) {
 	case err != nil:
 		return nil, err
 	case m.requireTLS && !u.startTLS && !u.implicitTLS:
-		return nil, errors.New("ca and client_cert need TLS: remove starttls=no from the URL")
+		return nil, errors.New("ca and client_cert require TLS: remove starttls=no from the URL")
 	case a.CA != "" && u.skipVerify:
 		return nil, errors.New("skiptlsverify would ignore ca: remove it from the URL")
 	}
@@ -67,7 +67,8 @@ func (m *mailer) send(ctx context.Context, batch []message) (int, error) {
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
 	taken, err := m.sendOver(conn, u, batch)
 	if err != nil && ctx.Err() != nil {
-		return 0, fmt.Errorf("no answer from %s in time: check the port, and write smtps:// if it begins with TLS", u.server())
+		return 0, fmt.Errorf("timed out waiting for %s: check the port, and use smtps:// if the server expects TLS "+
+			"from the start", u.server())
 	}
 	return taken, u.explain(err, u.to[batch[0].mailbox])
 }

@@ -38,10 +38,10 @@ const maxFromName = 200 // bytes
 func parseMailURL(address string) (mailURL, error) {
 	parsed, err := url.Parse(address)
 	if err != nil || strings.Contains(parsed.Path+parsed.Fragment, "@") {
-		return mailURL{}, errors.New("the URL is malformed: write special characters of a password as %XX")
+		return mailURL{}, errors.New("the URL is malformed: encode special characters in a password as %XX")
 	}
 	if otherMark.MatchString(address) {
-		return mailURL{}, errors.New("unknown placeholder in the URL: want " + personMark)
+		return mailURL{}, errors.New("unknown placeholder in the URL: the only supported one is " + personMark)
 	}
 	u := mailURL{host: parsed.Hostname(), port: cmp.Or(parsed.Port(), "25"), user: parsed.User.Username(),
 		startTLS: true, dialTimeout: 10 * time.Second}
@@ -67,7 +67,7 @@ func (u *mailURL) set(key, value string) (err error) {
 	yes := slices.Contains([]string{"yes", "y", "true", "1"}, word)
 	setFlag := func(flag *bool) {
 		if *flag = yes; !yes && !slices.Contains([]string{"no", "n", "false", "0"}, word) {
-			err = fmt.Errorf("%s in the URL: want yes or no", key)
+			err = fmt.Errorf("%s in the URL must be yes or no", key)
 		}
 	}
 	switch key {
@@ -88,24 +88,24 @@ func (u *mailURL) set(key, value string) (err error) {
 		setFlag(&u.skipVerify)
 	case "auth":
 		if !slices.Contains([]string{"none", "plain", "login", "crammd5", "oauth2", "unknown"}, word) {
-			return errors.New("auth in the URL: want none, plain, login, crammd5 or oauth2")
+			return errors.New("auth in the URL must be none, plain, login, crammd5 or oauth2")
 		} else if word != "unknown" {
 			u.auth = word
 		}
 	case "encryption":
 		if !slices.Contains([]string{"auto", "none", "explicittls", "implicittls"}, word) {
-			return errors.New("encryption in the URL: want auto, none, explicittls or implicittls")
+			return errors.New("encryption in the URL must be auto, none, explicittls or implicittls")
 		} else if word != "auto" {
 			u.implicitTLS = word == "implicittls"
 		}
 	case "timeout":
 		if u.dialTimeout, err = time.ParseDuration(value); err != nil || u.dialTimeout <= 0 {
-			return errors.New("timeout in the URL: want a duration, such as 10s")
+			return errors.New("timeout in the URL must be a duration, such as 10s")
 		}
 	case "usehtml":
-		return errors.New("usehtml would turn people's text into markup: remove it")
+		return errors.New("usehtml would let text from users be interpreted as markup: remove it")
 	default:
-		return errors.New("unknown option in the URL: want from, fromname, to, auth, encryption, starttls, " +
+		return errors.New("unknown option in the URL: expected from, fromname, to, auth, encryption, starttls, " +
 			"requirestarttls, skiptlsverify, clienthost or timeout")
 	}
 	return err
@@ -115,17 +115,17 @@ func (u mailURL) check() error {
 	_, portErr := strconv.ParseUint(u.port, 10, 16)
 	switch {
 	case u.host == "" || u.from == "" || len(u.to) == 0:
-		return errors.New("want smtp://HOST/?from=ADDRESS&to=ADDRESS, with commas between several addresses")
+		return errors.New("expected smtp://HOST/?from=ADDRESS&to=ADDRESS, with commas between several addresses")
 	case portErr != nil:
-		return errors.New("the port in the URL is above 65535: mail has 25, 465 or 587")
+		return errors.New("the port in the URL is above 65535: mail servers use 25, 465 or 587")
 	case !mailAddress.MatchString(u.from):
-		return errors.New("from in the URL: want one address, such as pim@corp.example; a name goes in fromname")
+		return errors.New("from in the URL must be one address, such as pim@corp.example; put a display name in fromname")
 	case slices.ContainsFunc(u.to, func(to string) bool { return !mailAddress.MatchString(to) }):
-		return errors.New("to in the URL: want addresses without names, with commas between them")
+		return errors.New("to in the URL must be addresses without display names, separated by commas")
 	case len(u.fromName) > maxFromName:
-		return fmt.Errorf("fromname in the URL: want at most %d bytes", maxFromName)
+		return fmt.Errorf("fromname in the URL must be at most %d bytes", maxFromName)
 	case u.clientHost != "" && !helloName.MatchString(u.clientHost):
-		return errors.New("clienthost in the URL: want this machine's name")
+		return errors.New("clienthost in the URL must be this machine's host name")
 	}
 	return nil
 }

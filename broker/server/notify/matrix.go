@@ -40,11 +40,11 @@ func openMatrix(c *caller, u *url.URL, o options) (channel, error) {
 	m := matrix{c, o.origin(u) + "/_matrix/client/v3/", u.User.Username(), password}
 	rooms := o.list("rooms", "room")
 	if u.Host == "" || password == "" || len(rooms) == 0 && (o.has("rooms") || o.has("room")) {
-		return channel{}, errors.New("want matrix://USER:PASSWORD@HOST/?rooms=ROOM, or matrix://:TOKEN@HOST/?rooms=ROOM")
+		return channel{}, errors.New("expected matrix://USER:PASSWORD@HOST/?rooms=ROOM, or matrix://:TOKEN@HOST/?rooms=ROOM")
 	}
 	for i, room := range rooms {
 		if room[0] != '!' && !strings.Contains(room, ":") {
-			return channel{}, errors.New("a room's alias needs its server: want rooms=#ROOM:SERVER")
+			return channel{}, errors.New("a room alias must include its server: use rooms=#ROOM:SERVER")
 		} else if room[0] != '!' && room[0] != '#' {
 			rooms[i] = "#" + room
 		}
@@ -94,7 +94,7 @@ func (m matrix) joinedRooms(ctx context.Context) ([]string, error) {
 	if err := m.verdict(r, err, r.Rooms != nil); err != nil {
 		return nil, err
 	} else if len(r.Rooms) == 0 {
-		return nil, errors.New("the account is in no room: invite it, and add rooms= to the URL")
+		return nil, errors.New("the account is not in any room: invite it, and add rooms= to the URL")
 	}
 	for _, id := range r.Rooms {
 		m.learned.Store(id, id)

@@ -17,7 +17,7 @@ type mattermostMessage struct {
 func openMattermost(c *caller, u *url.URL, o options) (channel, error) {
 	path := append(strings.Split(strings.Trim(u.Path, "/"), "/"), "")
 	if u.Host == "" || path[0] == "" || path[0] == "hooks" {
-		return channel{}, errors.New("want mattermost+https://HOST/hooks/TOKEN, or mattermost://HOST/TOKEN/CHANNEL")
+		return channel{}, errors.New("expected mattermost+https://HOST/hooks/TOKEN, or mattermost://HOST/TOKEN/CHANNEL")
 	}
 	return mattermostChannel(c, o.origin(u)+"/hooks/"+path[0], newPoseAs(path[1], u.User.Username(), o)), nil
 }

@@ -62,7 +62,7 @@ func New(c Config) *Notifier {
 		}
 		if names = append(names, name); err != nil {
 			n.invalid[name] = err
-			c.Log.Error("NOTIFY: this address in broker.yaml is invalid and gets no messages", "address", name, "error", err)
+			c.Log.Error("NOTIFY: this destination in broker.yaml is invalid and will receive no messages", "address", name, "error", err)
 			return
 		}
 		n.routes[name] = r
@@ -86,7 +86,7 @@ func (n *Notifier) Deliveries() api.Deliveries {
 	n.History.WithDetector(func(d *alert.Detector) {
 		for name, r := range n.routes {
 			if _, known := d.Document().Issuers[statement.IssuerName(r.issuer)]; r.issuer != "" && !r.perPerson {
-				invalid[name] = errors.New("issuer needs {person} in the URL")
+				invalid[name] = errors.New("issuer requires {person} in the URL")
 			} else if r.issuer != "" && !known && d.Events > 0 {
 				invalid[name] = fmt.Errorf("issuer: the policy has no issuer %q", r.issuer)
 			}

@@ -24,7 +24,7 @@ func optionsOf(u *url.URL) options {
 func (o options) check(known string) error {
 	for name := range o {
 		if known != "" && !slices.Contains(strings.Fields(known), name) {
-			return fmt.Errorf("the URL has an unknown option: want %s", strings.ReplaceAll(known, " ", ", "))
+			return fmt.Errorf("the URL has an unknown option: expected %s", strings.ReplaceAll(known, " ", ", "))
 		}
 	}
 	return nil

@@ -45,11 +45,11 @@ func openPagerDuty(c *caller, u *url.URL, o options) (channel, error) {
 	severity := cmp.Or(o["severity"], "error")
 	switch {
 	case key < 0:
-		return channel{}, errors.New("want PagerDuty's integration key of 32 characters, alone or as pagerduty://HOST/KEY")
+		return channel{}, errors.New("expected a PagerDuty integration key of 32 characters, alone or as pagerduty://HOST/KEY")
 	case cmp.Or(o["action"], "trigger") != "trigger":
-		return channel{}, errors.New("PagerDuty drops every action but trigger for a new alert: remove action")
+		return channel{}, errors.New("PagerDuty ignores every action except trigger for a new alert: remove action")
 	case !slices.Contains([]string{"info", "warning", "error", "critical"}, severity):
-		return channel{}, errors.New("the URL's severity is unknown: want info, warning, error or critical")
+		return channel{}, errors.New("unknown severity in the URL: expected info, warning, error or critical")
 	}
 	address := "https://" + cmp.Or(u.Host, "events.pagerduty.com") + "/v2/enqueue"
 	return channel{markup: unlinked, post: func(ctx context.Context, _ string, p post) error {

@@ -37,7 +37,7 @@ func ownURL(u *url.URL) (*url.URL, error) {
 	own := *u
 	_, own.Scheme, _ = strings.Cut(u.Scheme, "+")
 	if own.Host == "" {
-		return nil, errors.New("the URL has no host: want SERVICE+https://HOST/PATH")
+		return nil, errors.New("the URL has no host: expected SERVICE+https://HOST/PATH")
 	}
 	return &own, checkLoopback(&own)
 }

@@ -38,7 +38,7 @@ const (
 func newPoster(e Endpoint, address string, dir credentials) (*poster, error) {
 	parsed, err := url.Parse(address)
 	if err != nil || parsed.Host == "" {
-		return nil, errors.New("the URL is malformed: want https://HOST/PATH")
+		return nil, errors.New("the URL is malformed: expected https://HOST/PATH")
 	}
 	if err := checkLoopback(parsed); err != nil {
 		return nil, err
@@ -62,14 +62,14 @@ func newPoster(e Endpoint, address string, dir credentials) (*poster, error) {
 		p.key, err = base64.StdEncoding.DecodeString(encoded)
 	}
 	if key != "" && (err != nil || len(p.key) < minKey) {
-		return nil, fmt.Errorf("signing_key: want %d bytes or more, plain or as whsec_BASE64", minKey)
+		return nil, fmt.Errorf("signing_key must be at least %d bytes, either plain or as whsec_BASE64", minKey)
 	}
 	return p, nil
 }
 
 func checkLoopback(u *url.URL) error {
 	if host := u.Hostname(); u.Scheme == "http" && host != "localhost" && !net.ParseIP(host).IsLoopback() {
-		return errors.New("http is for loopback only: use https")
+		return errors.New("http is allowed only for loopback addresses: use https")
 	}
 	return nil
 }

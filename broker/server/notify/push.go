@@ -22,7 +22,7 @@ import (
 // openNtfy reads ntfy://USER:PASSWORD@HOST/TOPIC.
 func openNtfy(c *caller, u *url.URL, o options) (channel, error) {
 	if u.Host == "" || strings.Trim(u.Path, "/") == "" {
-		return channel{}, errors.New("want ntfy://HOST/TOPIC")
+		return channel{}, errors.New("expected ntfy://HOST/TOPIC")
 	}
 	return channel{markup: unlinked, post: func(ctx context.Context, _ string, p post) error {
 		header := http.Header{"Content-Type": {"text/plain; charset=utf-8"}, "Title": {p.title},
@@ -67,7 +67,7 @@ func openGotify(c *caller, u *url.URL, o options) (channel, error) {
 		m.Extras, k = jsontext.Value(o["extras"]), markdown // they can turn Markdown on
 	}
 	if u.Host == "" || token == "" || err != nil || m.Extras != nil && !m.Extras.IsValid() {
-		return channel{}, errors.New("want gotify://HOST/TOKEN; priority is a number, and extras are JSON")
+		return channel{}, errors.New("expected gotify://HOST/TOKEN; priority must be a number, and extras must be JSON")
 	}
 	return channel{markup: k, post: func(ctx context.Context, _ string, p post) error {
 		if m.Title, m.Message = p.title, p.body; o["priority"] == "" && p.severity() == policy.Critical {
@@ -82,7 +82,7 @@ func openGotify(c *caller, u *url.URL, o options) (channel, error) {
 func openJoin(c *caller, u *url.URL, o options) (channel, error) {
 	key, _ := u.User.Password()
 	if key == "" || o["devices"] == "" {
-		return channel{}, errors.New("want join://:KEY@join/?devices=DEVICE")
+		return channel{}, errors.New("expected join://:KEY@join/?devices=DEVICE")
 	}
 	return channel{markup: unlinked, post: func(ctx context.Context, _ string, p post) error {
 		query := url.Values{"apikey": {key}, "deviceIds": {o["devices"]}, "title": {p.title}, "text": {p.body}}

@@ -331,7 +331,7 @@ func (q *queue) finish(batch []message, err error) {
 			tested = m.Index
 		}
 		if err != nil {
-			q.Log.Error("NOTIFY: delivery failed; message given up", "address", q.name, "id", m.ID, "to", m.to, "error", errorText(err))
+			q.Log.Error("NOTIFY: delivery failed; giving up on this message", "address", q.name, "id", m.ID, "to", m.to, "error", errorText(err))
 			lost = append(lost, api.GivenUp{ID: m.ID, Index: m.Index, At: m.At, To: m.to, Error: errorText(err)})
 		}
 	}

@@ -25,7 +25,8 @@ func (r route) mailboxes() int {
 	return 1
 }
 
-// recipients describes how the address's messages are divided among recipients.
+// recipients describes how the address's messages are divided among recipients. Do not reword it: it is saved in
+// deliveries.json, and compared with what other brokers and earlier releases wrote.
 func (r route) recipients() string {
 	return fmt.Sprintf("per_person=%t issuer=%s mailboxes=%d", r.perPerson, r.issuer, r.mailboxes())
 }
@@ -33,7 +34,7 @@ func (r route) recipients() string {
 // addressable matches the names that mean nothing else in a URL or a mail's header. A provider can give any other.
 var addressable = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.@-]*$`)
 
-var errUnaddressable = errors.New("this name cannot stand for {person}: want letters, digits and _ . @ -")
+var errUnaddressable = errors.New("this name cannot replace {person}: it may contain only letters, digits and _ . @ -")
 
 // forEachMailbox returns a copy of each message for each mailbox. It gives up those whose person cannot be put into the
 // URL.

@@ -31,7 +31,7 @@ func (p *poster) refusal(a answer, rejected bool) error {
 	case a.status/100 == 2:
 		return explain(words+", which does not confirm the rows (check url and receiver)", a, false, p.secrets)
 	case p.isPlainKey && slices.Contains([]int{http.StatusBadRequest, http.StatusUnauthorized, http.StatusForbidden}, a.status):
-		return explain(words+" (a Standard Webhooks library wants this signing_key as whsec_ and its base64)", a, false, p.secrets)
+		return explain(words+" (a Standard Webhooks library expects this signing_key in base64, prefixed with whsec_)", a, false, p.secrets)
 	}
 	return refuse(a, rejected, p.secrets)
 }

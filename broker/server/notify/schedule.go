@@ -21,7 +21,7 @@ const day = 24 * time.Hour
 
 func newSchedule(digest, quiet string) (s schedule, err error) {
 	if s.digest, err = time.ParseDuration(cmp.Or(digest, "0")); err != nil || s.digest < 0 || s.digest > day {
-		return s, fmt.Errorf("digest %q: want a duration such as 15m, at most 24h", digest)
+		return s, fmt.Errorf("invalid digest %q: expected a duration such as 15m, at most 24h", digest)
 	}
 	if quiet == "" {
 		return s, nil
@@ -32,7 +32,7 @@ func newSchedule(digest, quiet string) (s schedule, err error) {
 	until, errUntil := time.Parse("15:04", last)
 	s.zone, err = time.LoadLocation(zone)
 	if cmp.Or(errFrom, errUntil, err) != nil || zone == "" || from.Equal(until) {
-		return s, fmt.Errorf("quiet %q: want hours and a zone such as 22:00-07:00 Europe/Berlin", quiet)
+		return s, fmt.Errorf("invalid quiet %q: expected hours and a time zone, such as 22:00-07:00 Europe/Berlin", quiet)
 	}
 	s.from, s.until = sinceMidnight(from), sinceMidnight(until)
 	return s, nil

@@ -33,7 +33,7 @@ const maxCalls = 64
 func newService(e Endpoint, address string, u *url.URL) (sender, error) {
 	scheme, _, _ := strings.Cut(u.Scheme, "+")
 	if e != (Endpoint{Name: e.Name, URL: e.URL, URLCredential: e.URLCredential}) {
-		return nil, fmt.Errorf("%s takes no signing_key, authorization, client_cert and ca: remove them", scheme)
+		return nil, fmt.Errorf("%s does not support signing_key, authorization, client_cert or ca: remove them", scheme)
 	}
 	secrets := append(secretsOfURL(u, true), urlWord.FindAllString(u.User.Username(), -1)...)
 	if host := u.Hostname(); !strings.Contains(host, ".") && host != "localhost" { // some have their key there
@@ -48,7 +48,7 @@ func newService(e Endpoint, address string, u *url.URL) (sender, error) {
 
 func (s *service) send(ctx context.Context, batch []message) (int, error) {
 	if s.calls.Load() >= maxCalls {
-		return 0, errors.New("the receiver keeps connections open without an answer: restart it")
+		return 0, errors.New("the receiver keeps connections open without answering: restart it")
 	}
 	k := markdown
 	if slices.Contains([]string{"opsgenie", "signal", "pushover"}, s.scheme) {
@@ -79,7 +79,7 @@ var quotedURL = regexp.MustCompile(`[a-z+]+://[^\s"]+`)
 func (s *service) call(to statement.Person, fn func(types.Service) error) (err error) {
 	defer func() {
 		if recover() != nil { // a fault in the library must not stop the broker; for Zulip, each failed connection is one
-			err = fmt.Errorf("the %s client failed without a cause: check the URL, and that the server can be reached", s.scheme)
+			err = fmt.Errorf("the %s client failed without giving a reason: check the URL, and that the server is reachable", s.scheme)
 		} else if err != nil {
 			err = errors.New(s.secrets.Replace(quotedURL.ReplaceAllString(err.Error(), "URL")))
 		}

@@ -11,7 +11,7 @@ import (
 // they do not hold up everybody else's. Alerts have no such limit, and neither have feeds.
 const maxWaitingOfOne = maxWaiting / 4
 
-var errShareUsed = errors.New("too many messages about this person or host are queued; pim-ssh audit list shows the events")
+var errShareUsed = errors.New("too many messages about this user or host are queued; pim-ssh audit list shows the events")
 
 // subjectOf returns the person or host whose share a row counts for; "" for none.
 func subjectOf(row summary.Event) string {

@@ -75,11 +75,12 @@ func openSlack(c *caller, u *url.URL, o options) (channel, error) {
 	case len(u.Path) <= 1 && strings.HasPrefix(token, "xox") && room != "":
 		return slackBot(c, strings.NewReplacer(":", "-", ",", "-").Replace(token), m), nil
 	case parts == nil:
-		return channel{}, errors.New("want Slack's own URL, https://hooks.slack.com/services/…, or slack://xoxb-TOKEN@CHANNEL")
+		return channel{}, errors.New("expected Slack's own webhook URL, https://hooks.slack.com/services/…, or " +
+			"slack://xoxb-TOKEN@CHANNEL")
 	case parts[1] == "" || parts[1] == "hook":
 		return slackChannel(c, "https://hooks.slack.com/services/"+strings.Join(parts[2:], "/"), nil, m), nil
 	default:
-		return channel{}, errors.New("a bot's token needs a channel: want slack://xoxb-TOKEN@CHANNEL")
+		return channel{}, errors.New("a bot token requires a channel: use slack://xoxb-TOKEN@CHANNEL")
 	}
 }
 
@@ -93,7 +94,8 @@ func openSlackHook(c *caller, u *url.URL, _ options) (channel, error) {
 	if err != nil {
 		return channel{}, err
 	} else if strings.HasPrefix(u.Path, "/triggers/") || strings.HasPrefix(u.Path, "/workflows/") {
-		return channel{}, errors.New("this URL starts a Slack workflow: want an incoming webhook, whose path begins with /services/")
+		return channel{}, errors.New("this URL starts a Slack workflow: use an incoming webhook, whose path begins " +
+			"with /services/")
 	}
 	return slackChannel(c, own.String(), nil, slackMessage{}), nil
 }

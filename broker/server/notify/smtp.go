@@ -51,7 +51,7 @@ func openSMTP(conn net.Conn, u mailURL, config *tls.Config, hostname string) (*s
 	}
 	client, err := smtp.NewClient(conn, u.host)
 	if errors.As(err, new(tls.RecordHeaderError)) {
-		return nil, errors.New("this port does not begin with TLS: write smtp:// without encryption, for STARTTLS")
+		return nil, errors.New("this port does not use implicit TLS: for STARTTLS, use smtp:// without the encryption option")
 	} else if err != nil {
 		return nil, inStep("the connection", err)
 	}
@@ -64,7 +64,7 @@ func openSMTP(conn net.Conn, u mailURL, config *tls.Config, hostname string) (*s
 				return nil, inStep("STARTTLS", err)
 			}
 		} else if u.requireTLS {
-			return nil, errors.New("the server offers no STARTTLS, which this address requires: try port 587 or 465")
+			return nil, errors.New("the server does not offer STARTTLS, which this destination requires: try port 587 or 465")
 		}
 	}
 	s := &smtpSession{conn, client}
@@ -131,7 +131,7 @@ func (m *mechanism) Next(_ []byte, more bool) ([]byte, error) {
 	if !more {
 		return nil, nil
 	} else if len(m.answers) == 0 {
-		return nil, fmt.Errorf("the server asks for more than %s has: set auth in the URL", m.name)
+		return nil, fmt.Errorf("the server sent more challenges than %s authentication supports: set auth in the URL", m.name)
 	}
 	answer := m.answers[0]
 	m.answers = m.answers[1:]
@@ -191,7 +191,7 @@ func inStep(step string, err error) error {
 	if reply, is := errors.AsType[*textproto.Error](err); is {
 		return &smtpReply{step, reply.Code, reply.Msg}
 	} else if errors.Is(err, io.EOF) {
-		return fmt.Errorf("the server hung up in answer to %s", step)
+		return fmt.Errorf("the server closed the connection in response to %s", step)
 	} else if err != nil {
 		return fmt.Errorf("%s: %w", step, err)
 	}

@@ -37,11 +37,11 @@ type syslog struct {
 func newSyslog(e Feed, address string, dir credentials, f format) (*syslog, error) {
 	parsed, err := url.Parse(address)
 	if err != nil || parsed.Hostname() == "" {
-		return nil, errors.New("the URL is malformed: want " + syslogScheme + "HOST:PORT")
+		return nil, errors.New("the URL is malformed: expected " + syslogScheme + "HOST:PORT")
 	}
 	maxLine := cmp.Or(e.MaxLine, usualMaxLine)
 	if maxLine < leastMaxLine {
-		return nil, fmt.Errorf("max_line %d: want %d bytes or more", maxLine, leastMaxLine)
+		return nil, fmt.Errorf("max_line %d is too small: the minimum is %d bytes", maxLine, leastMaxLine)
 	}
 	config, err := e.tls(dir)
 	hostname, _ := os.Hostname()

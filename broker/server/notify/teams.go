@@ -59,7 +59,8 @@ func openTeams(c *caller, u *url.URL, o options) (channel, error) {
 	case strings.HasSuffix(u.Hostname(), ".office.com"):
 		return channel{}, errConnector
 	case !o.has("sig") && c.authorization == "":
-		return channel{}, errors.New("the workflow's URL has no sig=: copy all of it, with & and not &amp;, and let Anyone trigger the workflow")
+		return channel{}, errors.New("the workflow's URL has no sig=: copy the whole URL, with & instead of &amp;, " +
+			"and allow Anyone to trigger the workflow")
 	}
 	return channel{markup: teamsMarkup, post: func(ctx context.Context, _ string, p post) error {
 		r, err := c.callJSON(ctx, http.MethodPost, own.String(), nil, teamsMessage{"message", p.title,

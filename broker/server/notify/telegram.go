@@ -26,7 +26,7 @@ func openTelegram(c *caller, u *url.URL, o options) (channel, error) {
 	password, _ := u.User.Password()
 	token, chats := u.User.Username()+":"+password, o.list("chats", "channels")
 	if !telegramToken.MatchString(token) || len(chats) == 0 {
-		return channel{}, errors.New("want telegram://TOKEN@telegram?chats=CHAT")
+		return channel{}, errors.New("expected telegram://TOKEN@telegram?chats=CHAT")
 	}
 	rooms := func(context.Context) ([]string, error) { return chats, nil }
 	return channel{tagged, rooms, func(ctx context.Context, room string, p post) error {

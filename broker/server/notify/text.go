@@ -35,19 +35,20 @@ func (m message) note() note {
 		n.lines = append(n.lines, line{text: m.Sentence()})
 	}
 	if m.link == "" {
-		n.lines = append(n.lines, line{label: "why: ", text: cmp.Or(m.Why, m.denial)}, line{label: "ticket: ", text: m.Ticket})
+		n.lines = append(n.lines, line{label: "reason: ", text: cmp.Or(m.Why, m.denial)}, line{label: "ticket: ", text: m.Ticket})
 	} else { // the asker must not be able to put a link that works beside ours
 		inert := strings.NewReplacer("://", "[:]//")
-		n.lines = append(n.lines, line{label: "why, by the asker: ", text: inert.Replace(m.Why)},
-			line{label: "ticket, by the asker: ", text: inert.Replace(m.Ticket)})
+		n.lines = append(n.lines, line{label: "reason (written by the requester): ", text: inert.Replace(m.Why)},
+			line{label: "ticket (written by the requester): ", text: inert.Replace(m.Ticket)})
 	}
 	n.lines = append(n.lines, line{"extends: ", m.extends, true}, line{"next: ", m.Next, true})
 	if m.passkey != "" {
 		n.lines = append(n.lines, line{"passkey: ", m.passkey, true},
-			line{"if it was somebody else: ", "pim-ssh key block " + m.Actor, true})
+			line{"if the user did not do this: ", "pim-ssh key block " + m.Actor, true})
 	}
 	if m.link != "" {
-		n.lines = append(n.lines, line{text: "or decide on our page, and trust no other link here:", ours: true})
+		n.lines = append(n.lines, line{text: "or approve or deny it at this link, and do not trust any other link in " +
+			"this message:", ours: true})
 	}
 	return n
 }
@@ -61,18 +62,18 @@ func (m message) title() string {
 	}
 	switch topic := topics[m.Kind]; {
 	case m.Kind == kindTest:
-		return "test by " + m.Actor
+		return "test notification from " + m.Actor
 	case m.Kind == kindProposed || m.Kind == kindDeclined:
 		return m.Sentence()
 	case topic == alerts:
 		return m.alertTitle(cmp.Or(string(m.Person), hosts, string(m.Role)))
 	case m.Kind == kindFallback:
-		return fmt.Sprintf("%s still waits for %s for %s; %s may decide now", m.Person, access, text.Duration(m.Duration),
+		return fmt.Sprintf("%s is still waiting for %s for %s; %s can now approve or deny it", m.Person, access, text.Duration(m.Duration),
 			summary.Some(m.standIns, ", "))
 	case topic == requests:
-		return fmt.Sprintf("%s asks for %s for %s", m.Actor, access, text.Duration(m.Duration))
+		return fmt.Sprintf("%s requests %s for %s", m.Actor, access, text.Duration(m.Duration))
 	case m.passkey != "" && m.Kind == "StatementRefused":
-		return fmt.Sprintf("a passkey of %s signed something that brokers refused", m.Actor)
+		return fmt.Sprintf("the brokers refused a message signed by a passkey of %s", m.Actor)
 	case m.passkey != "":
 		return fmt.Sprintf("a passkey of %s %s %s for %s", m.Actor,
 			cmp.Or(results[m.Kind], verdicts[statement.Verdict(m.Detail)]), access, m.Person)
@@ -85,7 +86,7 @@ func (m message) title() string {
 
 func (m message) alertTitle(about string) string {
 	if m.Detail == string(policy.BreakglassEntry) && strings.HasPrefix(m.What, alert.DrillPrefix) {
-		return fmt.Sprintf("%s: drill of break-glass, which began on %s", m.Severity, about)
+		return fmt.Sprintf("%s: break-glass drill, started on %s", m.Severity, about)
 	}
 	return strings.TrimSuffix(fmt.Sprintf("%s: %s, %s", m.Severity, m.Detail, about), ", ")
 }
@@ -102,7 +103,7 @@ func (m message) outcomeTitle(outcome string) string {
 	case topics[m.Kind] != outcomes || m.toAsker:
 		return outcome + by
 	case by == "":
-		return "no longer waits: " + outcome
+		return "no longer pending: " + outcome
 	default:
 		return "already handled" + by + ": " + outcome
 	}

@@ -24,17 +24,18 @@ func Command(env *cli.Env) *cobra.Command {
 	least := string(policy.Info)
 	cmd := &cobra.Command{
 		Use:   "alerts",
-		Short: "list the alerts that nobody has acknowledged",
+		Short: "list and acknowledge alerts, and check notifications",
 		Args:  cli.NoArgs("pim-ssh alerts ack ID --why TEXT"),
 		RunE: connected(env, func(ctx context.Context, c connection, _ []string) error {
 			return c.listAlerts(ctx, all, least)
 		}),
 	}
 	cmd.Flags().BoolVar(&all, "all", false, "also list acknowledged alerts")
-	cmd.Flags().StringVar(&least, "severity", least, "list only alerts of this `SEVERITY` and above: warning, critical")
+	cmd.Flags().StringVar(&least, "severity", least, "list only alerts of this `SEVERITY` or higher: info, warning "+
+		"or critical")
 	ack := &cobra.Command{
 		Use:     "ack ID|RULE…",
-		Short:   "acknowledge alerts, or all open ones of a rule",
+		Short:   "acknowledge alerts by id, or all open alerts of a rule",
 		Example: "  pim-ssh alerts ack a-4711.1 --why \"she is on call this week\"",
 		Args:    cli.SomeArgs("ID", "pim-ssh alerts"),
 		RunE: connected(env, func(ctx context.Context, c connection, names []string) error {
@@ -66,7 +67,7 @@ func (c connection) listAlerts(ctx context.Context, all bool, least string) erro
 		}
 	}
 	if len(alerts) > 0 && !all {
-		c.Term.Info("when you have looked: pim-ssh alerts ack ID --why TEXT")
+		c.Term.Info("after you have investigated: pim-ssh alerts ack ID --why TEXT")
 	}
 	// The record cannot have these: a silent host reports nothing.
 	refusing := policy.Warning.AtLeast(severity) && hosts.WarnOfRefusingHosts(ctx, c.Connection)

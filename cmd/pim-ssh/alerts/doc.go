@@ -1,5 +1,6 @@
-// Package alerts is the commands with which operators hear of unusual use: pim-ssh alerts lists and acknowledges
-// alerts, and pim-ssh notify checks the addresses to which brokers send them.
+// Package alerts implements pim-ssh alerts, which lists and acknowledges alerts about unusual activity, and pim-ssh
+// alerts notify, which checks the destinations that brokers send them to.
 //
-// Nobody can verify what these commands show, and none of it gives access.
+// Everything that these commands show is reported by the brokers and unverified, and none of it grants access. Read
+// alerts.go first.
 package alerts

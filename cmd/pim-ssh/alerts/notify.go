@@ -17,16 +17,16 @@ import (
 
 // NotifyCommand is pim-ssh notify.
 func NotifyCommand(env *cli.Env) *cobra.Command {
-	cmd := &cobra.Command{Use: "notify", Short: "check the addresses to which brokers send events and alerts"}
+	cmd := &cobra.Command{Use: "notify", Short: "check the destinations of notifications and SIEM exports"}
 	cmd.AddCommand(&cobra.Command{
 		Use:   "test",
-		Short: "send one message to each address, and say whether it arrived",
-		Args:  cli.NoArgs("pim-ssh notify test"),
+		Short: "send a test message to each destination, and report the result",
+		Args:  cli.NoArgs("pim-ssh alerts notify test"),
 		RunE:  connected(env, testAddresses),
 	}, &cobra.Command{
 		Use:   "status",
-		Short: "show the pending and failed messages of each address",
-		Args:  cli.NoArgs("pim-ssh notify status"),
+		Short: "show the pending and failed messages for each destination",
+		Args:  cli.NoArgs("pim-ssh alerts notify status"),
 		RunE:  connected(env, showDeliveries),
 	})
 	return cli.Group(cmd)
@@ -36,7 +36,7 @@ func (c connection) deliveries(ctx context.Context) (api.Deliveries, error) {
 	all, err := c.brokers.Deliveries(ctx)
 	if err == nil && len(all) == 0 {
 		err = cli.Missing("add notify to every broker.yaml and restart the brokers: see broker.yaml(5)",
-			"the leading broker has no notify addresses")
+			"the leader has no notification destinations")
 	}
 	return all, err
 }
@@ -100,7 +100,8 @@ func testAddresses(ctx context.Context, c connection, _ []string) error {
 		}
 	}
 	if failed > 0 {
-		return cli.Invalid("correct notify in broker.yaml and restart the brokers, then: pim-ssh notify test", "%d of %d addresses did not get the test message", failed,
+		return cli.Invalid("fix notify in broker.yaml and restart the brokers, then run: pim-ssh alerts notify test", "%d of %d destinations "+
+			"did not receive the test message", failed,
 			len(before))
 	}
 	return nil
@@ -124,5 +125,5 @@ func (c connection) awaitDelivery(ctx context.Context, name string, index, failu
 			return testResult{name, false, d.Error}, nil
 		}
 	}
-	return testResult{name, false, "not delivered within a minute: see pim-ssh notify status"}, nil
+	return testResult{name, false, "not delivered within a minute: see pim-ssh alerts notify status"}, nil
 }

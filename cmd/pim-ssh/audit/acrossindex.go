@@ -159,7 +159,7 @@ func (x *acrossIndex) around(at statement.Time, isLate func(index uint64) bool,
 			return 0, 0, err
 		}
 		if last.Head().At != next.Until {
-			return 0, 0, cli.Invalid("pim-ssh audit verify", "%s in the archive was altered: the period ends at %s, and not at %s",
+			return 0, 0, cli.Invalid("pim-ssh audit verify", "%s in the archive was altered: the period ends at %s, not at %s",
 				archive.ManifestName(next.Number), last.Head().At, next.Until)
 		}
 	}

@@ -25,10 +25,13 @@ func archiveCommand(env *cli.Env) *cobra.Command {
 	var drop, declaresLost bool
 	cmd := &cobra.Command{
 		Use:   "archive",
-		Short: "copy old events into the archive, and let brokers drop them",
-		Long: "Verifies the record behind the archive, writes the events that are older than the policy's keep as\n" +
-			"closed periods, and reads every file back. With --drop it then verifies in the archive all that brokers\n" +
-			"still have of it, and signs that they may drop that. It is safe to repeat, also after it was killed.",
+		Short: "copy old events to the archive, so that brokers can drop them",
+		Long: `Verifies the events that are not yet archived, writes those older than the policy's archive.keep
+to the archive as closed periods, and reads every file back.
+
+With --drop, it then verifies the archived copy of every event that the brokers still hold, and
+signs a message that lets them delete those events. It is safe to run again, even after it was
+killed. Only operators can run it.`,
 		Example: "  pim-ssh audit archive\n  pim-ssh audit archive --before 2026-01 --drop",
 		Args:    cli.NoArgs("pim-ssh audit archive"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -44,9 +47,10 @@ func archiveCommand(env *cli.Env) *cobra.Command {
 			return run.explain(run.do(cmd.Context(), drop))
 		},
 	}
-	cmd.Flags().StringVar(&before, "before", "", "only events before this `TIME`: 2026-01, 2026-01-15 or 400d")
-	cmd.Flags().BoolVar(&drop, "drop", false, "let brokers drop what is in the archive")
-	cmd.Flags().BoolVar(&declaresLost, "declare-lost", false, "go on although the archive lacks events that brokers have dropped; it says so for ever")
+	cmd.Flags().StringVar(&before, "before", "", "archive only events before this `TIME`: 2026-01, 2026-01-15 or 400d")
+	cmd.Flags().BoolVar(&drop, "drop", false, "let brokers drop the events that are in the archive")
+	cmd.Flags().BoolVar(&declaresLost, "declare-lost", false, "continue even though the archive lacks events that "+
+		"brokers have dropped, and mark them as lost permanently")
 	AddArchiveFlag(cmd, env)
 	return cmd
 }
@@ -82,10 +86,10 @@ func newArchiveRun(ctx context.Context, env *cli.Env, before statement.Time, dro
 	case !doc.Operator(c.Person()):
 		return nil, cli.Denied("ask one of: "+cli.List(doc.Operators), "%s is not an operator", c.Person())
 	case doc.Archive == nil:
-		return nil, cli.Denied("add archive: {at: PLACE} to policy.yaml, and sign it", "the policy names no archive")
+		return nil, cli.Denied("add archive: {at: LOCATION} to policy.yaml, and have the stewards sign it", "the policy does not define an archive")
 	case drop && archivePlace(c) != doc.Archive.At:
-		return nil, cli.Denied("leave out --archive, or have stewards name that place in the policy",
-			"brokers drop only what is in %s, where auditors will look for it", doc.Archive.At)
+		return nil, cli.Denied("omit --archive, or have the stewards set that location in the policy",
+			"brokers drop only events that are archived in %s, where auditors will look for them", doc.Archive.At)
 	}
 	run := &archiveRun{Connection: c, latest: c.Clock().Add(-doc.Archive.Keep), result: archiveJSON{Archive: archivePlace(c)}}
 	if before != 0 {
@@ -111,7 +115,7 @@ func (r *archiveRun) do(ctx context.Context, drop bool) error {
 			return err
 		}
 		p := r.archive.Newest()
-		r.Term.Info("period %d: events %d to %d, until %s, written and read back", p.Number, p.First, p.Size-1, p.Until)
+		r.Term.Info("period %d: wrote and checked events %d to %d, up to %s", p.Number, p.First, p.Size-1, p.Until)
 	}
 	if err := r.archive.CheckHas(r.result.Dropped); err != nil { // closeGap counted on this run
 		return err
@@ -136,7 +140,7 @@ func (r *archiveRun) open(ctx context.Context) (err error) {
 		return err
 	}
 	if r.record = longest(r.all); r.record.Err != nil {
-		return cli.Invalid("pim-ssh audit verify", "the record of %s: %v", r.record.Name, r.record.Err)
+		return cli.Invalid("pim-ssh audit verify", "the audit log of %s: %v", r.record.Name, r.record.Err)
 	}
 	for _, one := range r.all {
 		r.result.Dropped = max(r.result.Dropped, one.dropped.Size)
@@ -160,21 +164,22 @@ func (r *archiveRun) closeGap(ctx context.Context) error {
 	}
 	r.record = leastDropped(r.all, r.result.Dropped)
 	if r.record.First() < r.result.Dropped {
-		r.Term.Warn("the archive lacks events that brokers have dropped; %s still has those from %d on", r.record.Name, r.record.First())
+		r.Term.Warn("the archive lacks events that brokers have dropped; %s still has the events from %d onwards", r.record.Name, r.record.First())
 	}
 	lacking := r.archive.CheckHas(r.record.First())
 	if lacking == nil {
 		return nil
 	}
 	if !r.declaresLost {
-		return cli.Invalid("mount it, or put the missing periods back from a copy; if there is none: pim-ssh audit archive --declare-lost",
+		return cli.Invalid("mount the archive, or restore the missing periods from a copy; if there is no copy: "+
+			"pim-ssh audit archive --declare-lost",
 			"the archive %s: %v", r.result.Archive, lacking)
 	}
 	from, err := r.record.Carryover()
 	if err != nil {
 		return err
 	}
-	r.Term.Warn("declaring the events %d to %d lost", r.archive.Newest().Size, from.Size()-1)
+	r.Term.Warn("marking the events %d to %d as lost", r.archive.Newest().Size, from.Size()-1)
 	return r.archive.AppendLost(ctx, r.record.Source, r.record.Signed, from)
 }
 
@@ -214,7 +219,7 @@ func (r *archiveRun) chooseEnds(ctx context.Context) ([]uint64, error) {
 	found, err := replay.Verify(replay.Record{Source: r.record.Source, Signed: r.record.Signed, From: from,
 		Others: CheckpointsBeside(r.all, r.record), Before: saved, Pinned: r.Chain(), Now: r.Clock()}, ends.Add)
 	if err != nil {
-		return nil, cli.Invalid("pim-ssh audit verify", "nothing was archived: the record of %s is not sound: %v", r.record.Name, err)
+		return nil, cli.Invalid("pim-ssh audit verify", "nothing was archived: the audit log of %s failed verification: %v", r.record.Name, err)
 	}
 	return ends.Sizes, SaveCheckpoint(r.Env, r.record.Signed, found.Epoch, saved)
 }
@@ -276,23 +281,25 @@ func (r *archiveRun) explain(err error) error {
 	case err == nil || broker.KindOf(err) != "":
 		return err
 	case errors.Is(err, archive.ErrForeign):
-		return broker.Refusef(broker.Conflict, "give each deployment a directory or prefix of its own", "the archive %s: %v", at, err)
+		return broker.Refusef(broker.Conflict, "give each deployment its own directory or prefix", "the archive %s: %v", at, err)
 	case errors.Is(err, audit.ErrForked) || errors.Is(err, archive.ErrTaken):
-		return broker.Refusef(broker.Conflict, r.newPlaceHint(), "the archive %s has another record than the brokers: %v", at, err)
+		return broker.Refusef(broker.Conflict, r.newPlaceHint(), "the archive %s contains a different audit log from "+
+			"the brokers': %v", at, err)
 	case errors.As(err, new(archive.Damage)):
-		return cli.Invalid("ask an auditor for pim-ssh audit verify, which names every such file; put them back from a copy",
-			"nothing more is dropped: the archive %s: %v", at, err)
+		return cli.Invalid("ask an auditor to run pim-ssh audit verify, which lists every damaged file, and restore "+
+			"those files from a copy",
+			"no more events were dropped: the archive %s: %v", at, err)
 	}
-	return cli.Invalid("the same command again once that is mended; nothing more was dropped", "the archive %s: %v", at, err)
+	return cli.Invalid("fix the problem and run the command again; no more events were dropped", "the archive %s: %v", at, err)
 }
 
 func (r *archiveRun) newPlaceHint() string {
 	if r.result.Dropped == 0 {
-		return "keep this archive as evidence, and name a new, empty place in the policy"
+		return "keep this archive as evidence, and set a new, empty archive location in the policy"
 	}
 	number := r.archive.Within(r.result.Dropped).Number
-	return fmt.Sprintf("keep this archive as evidence, and name a new place in the policy; copy there the manifests up to %s, "+
-		"their folders in span/, and the files that the SHA256SUMS in those list", archive.ManifestName(number))
+	return fmt.Sprintf("keep this archive as evidence, and set a new archive location in the policy; copy to it the "+
+		"manifests up to %s, their folders in span/, and the files listed in each folder's SHA256SUMS", archive.ManifestName(number))
 }
 
 func (r *archiveRun) print() error {
@@ -302,18 +309,18 @@ func (r *archiveRun) print() error {
 		return r.Term.JSON(r.result)
 	}
 	if r.result.Added == 0 {
-		none := "nothing is old enough"
+		none := "no events are old enough to archive"
 		if newest.Size > 0 { // this run may have dropped what an earlier one archived
-			none = "nothing more is old enough to archive"
+			none = "no more events are old enough to archive"
 		}
-		r.Term.Info("%s: a period takes at least %d events from before %s", none, audit.Width, r.latest+1)
+		r.Term.Info("%s: a period requires at least %d events from before %s", none, audit.Width, r.latest+1)
 	}
 	r.Term.Result("%s: %d events in %s", r.result.Archive, newest.Size, cli.Count(newest.Number, "period"))
 	if r.result.Dropped > 0 {
-		r.Term.Info("brokers may drop the first %d events; pim-ssh cluster status shows how far each has", r.result.Dropped)
+		r.Term.Info("brokers may now drop the first %d events; pim-ssh cluster status shows each broker's progress", r.result.Dropped)
 	}
 	if r.result.Dropped < newest.Size {
-		r.Term.Info("brokers keep the events from %d on until you type: pim-ssh audit archive --drop", r.result.Dropped)
+		r.Term.Info("brokers keep the events from %d onwards until you run: pim-ssh audit archive --drop", r.result.Dropped)
 	}
 	return nil
 }

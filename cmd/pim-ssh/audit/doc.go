@@ -1,10 +1,9 @@
-// Package audit is the commands that read the record: pim-ssh audit and pim-ssh report. It reads the brokers' records,
-// or a copy of one, checks every signature, decides every event again, and shows what happened. It also saves the
-// checkpoints that it verified, so that a later audit notices a record that was changed since.
+// Package audit implements the pim-ssh audit commands that read, verify, export and archive the audit log, and the
+// monthly report. They read the brokers' audit logs or a copy of one, check every signature, replay every decision and
+// show what happened. Verified checkpoints are saved, so that a later audit detects a log that has been changed since.
 //
-// It verifies everything that a broker shows. broker/audit has the trees and checkpoints, broker/audit/replay decides
-// the events again.
+// Nothing that a broker returns is used unverified. broker/audit checks trees and checkpoints, and broker/audit/replay
+// replays the decisions.
 //
-// It sits above cmd/pim-ssh/hosts, whose entries it names, and below cmd/pim-ssh. Read records.go first, then
-// verify.go.
+// The package imports cmd/pim-ssh/hosts for the ids of break-glass sessions. Read records.go first, then verify.go.
 package audit

@@ -27,7 +27,8 @@ import (
 
 // AddArchiveFlag adds --archive to a command that reads the record.
 func AddArchiveFlag(cmd *cobra.Command, env *cli.Env) {
-	cmd.Flags().StringVar(&env.Archive, "archive", "", "the archive is at this `PLACE`, a directory or s3://BUCKET/PREFIX (default: the policy's)")
+	cmd.Flags().StringVar(&env.Archive, "archive", "", "the archive's `LOCATION`, a directory or s3://BUCKET/PREFIX "+
+		"(default: from the policy)")
 }
 
 // archivePlace returns where the archive is; "" if there is none. One that has left the policy still has its events.
@@ -69,7 +70,7 @@ func (r *Record) askDropped(ctx context.Context, c *cli.Connection, one *api.Cli
 	}
 	signed, err := ask()
 	if err == nil && signed.Size > r.Signed.Size {
-		err = broker.Refusef(broker.Unavailable, "", "it has dropped %d events, and has signed only %d", signed.Size, r.Signed.Size)
+		err = broker.Refusef(broker.Unavailable, "", "it has dropped %d events, but has signed only %d", signed.Size, r.Signed.Size)
 	}
 	if err != nil {
 		return err
@@ -101,7 +102,8 @@ func (r *Record) askDropped(ctx context.Context, c *cli.Connection, one *api.Cli
 	return nil
 }
 
-var errDroppedMeanwhile = broker.Refusef(broker.Conflict, "the same command again", "the broker has dropped events meanwhile")
+var errDroppedMeanwhile = broker.Refusef(broker.Conflict, "run the command again", "the broker dropped events while "+
+	"they were being read")
 
 // findDropped looks for the first bundle of a copy.
 func (r *Record) findDropped(ctx context.Context, c *cli.Connection) {
@@ -162,7 +164,7 @@ func (r *Record) joinArchive(ctx context.Context, c *cli.Connection) {
 func warnOfLost(c *cli.Connection, a *archive.Archive) {
 	for _, p := range a.Periods() {
 		if p.Lost {
-			c.Term.Warn("the events %d to %d, until %s, are lost: what they said of older grants is not shown", p.First, p.Size-1, p.Until)
+			c.Term.Warn("the events %d to %d, up to %s, are lost, so details of older grants may be missing", p.First, p.Size-1, p.Until)
 		}
 	}
 }
@@ -176,14 +178,14 @@ func (d dropped) has(name string) bool {
 	return tiles.IsBefore(size, name)
 }
 
-var errNeedsArchive = errors.New("this needs events that are only in the archive")
+var errNeedsArchive = errors.New("this requires events that are only in the archive")
 
 // needsArchive is never of kind Missing: callers take that for an answer.
 func needsArchive(c *cli.Connection, err error) error {
 	if err == nil {
 		return nil
 	}
-	hint := "get access to it, or name a copy with --archive; a question with a later --since may not need it"
+	hint := "get access to the archive, or specify a copy with --archive; a later --since may avoid the need for it"
 	if errors.As(err, new(archive.Damage)) {
 		if hint = "pim-ssh audit verify"; c.Archive != "" {
 			hint += " --archive " + c.Archive
@@ -201,11 +203,12 @@ func (r Record) Carryover() (*carryover.Carryover, error) {
 		return nil, nil
 	}
 	if r.dropped.carryover == nil {
-		return nil, cli.Invalid("name the archive with --archive", "the copy %s begins at event %d, and has no carryover", r.Name, r.dropped.Size)
+		return nil, cli.Invalid("specify the archive with --archive", "the copy %s begins at event %d, but has no "+
+			"archive snapshot", r.Name, r.dropped.Size)
 	}
 	from, err := r.dropped.carryover()
 	if err != nil && cmp.Or(broker.KindOf(err), broker.Missing) == broker.Missing {
-		return nil, cli.Invalid("pim-ssh audit verify", "the carryover of %s: %v", r.Name, err)
+		return nil, cli.Invalid("pim-ssh audit verify", "the archive snapshot of %s: %v", r.Name, err)
 	}
 	return from, err
 }

@@ -21,12 +21,12 @@ func exportCommand(env *cli.Env, dir *string) *cobra.Command {
 	var format string
 	cmd := &cobra.Command{
 		Use:     "export",
-		Short:   "print events for a spreadsheet, a script or a SIEM",
+		Short:   "export events for a spreadsheet, a script or a SIEM",
 		Example: "  pim-ssh audit export --since 2026-12-01 --person alice --format csv >alice.csv",
 		Args:    cli.NoArgs("pim-ssh audit export >FILE"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if !slices.Contains([]string{"jsonl", "csv", "ocsf"}, format) {
-				return cli.Usage("--format jsonl, csv or ocsf", "%q is not a format", format)
+				return cli.Usage("--format jsonl, csv or ocsf", "unknown format %q", format)
 			}
 			s, err := flags.open(cmd.Context(), env, *dir)
 			if err != nil {

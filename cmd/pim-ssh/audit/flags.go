@@ -25,12 +25,13 @@ func Filters(since, until, person, host, role string) SelectionFlags {
 
 // Add adds the flags to a command.
 func (f *SelectionFlags) Add(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&f.since, "since", "", "only from this `TIME` on: 2026-12-01, today (both UTC) or 7d")
+	cmd.Flags().StringVar(&f.since, "since", "", "only from this `TIME` onwards: 2026-12-01, today (both UTC) or 7d")
 	cmd.Flags().StringVar(&f.until, "until", "", "only before this `TIME`")
-	cmd.Flags().StringVar(&f.person, "person", "", "only what concerns this `PERSON`")
-	cmd.Flags().StringVar(&f.host, "host", "", "only what concerns this `HOST`")
-	cmd.Flags().StringVar(&f.role, "role", "", "only what concerns this `ROLE`")
-	cmd.Flags().BoolVar(&f.noIndex, "no-index", false, "read the record itself: a broker's index could leave events out")
+	cmd.Flags().StringVar(&f.person, "person", "", "only activity by or about this `USER`")
+	cmd.Flags().StringVar(&f.host, "host", "", "only activity on this `HOST`")
+	cmd.Flags().StringVar(&f.role, "role", "", "only activity involving this `ROLE`")
+	cmd.Flags().BoolVar(&f.noIndex, "no-index", false, "scan the audit log itself instead of trusting a broker's "+
+		"index, which could omit events")
 }
 
 // Selection returns what the flags select. The caller opens it.
@@ -41,10 +42,11 @@ func (f SelectionFlags) Selection(env *cli.Env) (*Selection, error) {
 		return nil, err
 	}
 	if until != 0 && until <= since {
-		return nil, cli.Usage("give a later --until; events at exactly that time are left out", "--until is not after --since")
+		return nil, cli.Usage("use a later --until; events at exactly that time are excluded", "--until must be later "+
+			"than --since")
 	}
 	if _, err := statement.ParseHostName(f.host); err != nil && f.host != "" {
-		return nil, cli.Usage("name one host, as pim-ssh host list does", "--host: %v", err)
+		return nil, cli.Usage("use one host name, as shown by pim-ssh host list", "--host: %v", err)
 	}
 	return &Selection{NoIndex: f.noIndex, Question: summary.Question{Since: since, Until: until,
 		Person: statement.Person(f.person), Host: statement.HostName(f.host), Role: statement.RoleName(f.role)}}, nil
@@ -75,5 +77,5 @@ func parsePast(text string, now statement.Time) (statement.Time, error) {
 	if ago, err := cli.ParseDuration(text); err == nil {
 		return max(1, now.Add(-ago)), nil
 	}
-	return 0, cli.Usage("write it like 2026-12-01, 2026-12-01T08:00:00Z, yesterday or 7d", "%q is not a time", text)
+	return 0, cli.Usage("use a time such as 2026-12-01, 2026-12-01T08:00:00Z, yesterday or 7d", "%q is not a valid time", text)
 }

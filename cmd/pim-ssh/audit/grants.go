@@ -20,15 +20,17 @@ func grantsCommand(env *cli.Env, dir *string) *cobra.Command {
 	var format, account string
 	cmd := &cobra.Command{
 		Use:   "grants",
-		Short: "list who had access, why, who approved it, how it ended and what was done",
-		Long: "One line for each grant that was open in the period, also if it began before it, and for each entry by\n" +
-			"break-glass or at a console. --host also finds the grants by label that covered the host, and counts\n" +
-			"only what that host reported. --person is the holder or a custodian, not an approver.",
+		Short: "list who had access, why, who approved it and what they did",
+		Long: `Prints one line for each grant that was open during the period, even if it began earlier, and one
+for each break-glass or console session.
+
+--host also finds grants by label that covered the host, and counts only what that host reported.
+--person matches the holder of a grant or a break-glass custodian, not an approver.`,
 		Example: "  pim-ssh audit grants --host db1 --since 2026-12-01 --until 2026-12-02",
 		Args:    cli.NoArgs("pim-ssh audit grants --host HOST"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if !slices.Contains([]string{"", "text", "csv", "json"}, format) {
-				return cli.Usage("--format text, csv or json", "%q is not a format", format)
+				return cli.Usage("--format text, csv or json", "unknown format %q", format)
 			}
 			if _, err := statement.ParseAccount(account); err != nil && cmd.Flags().Changed("account") {
 				return cli.Usage("--account root", "--account: %v", err)
@@ -54,8 +56,9 @@ func grantsCommand(env *cli.Env, dir *string) *cobra.Command {
 		},
 	}
 	flags.Add(cmd)
-	cmd.Flags().StringVar(&account, "account", "", "only the grants that give this `ACCOUNT`, by login or sudo; entries stay")
-	cmd.Flags().StringVar(&format, "format", "", "`text|csv|json` (default: text)")
+	cmd.Flags().StringVar(&account, "account", "", "only grants for this `ACCOUNT`, by login or sudo; break-glass "+
+		"and console sessions are always listed")
+	cmd.Flags().StringVar(&format, "format", "", "the output `FORMAT`: text, csv or json (default: text)")
 	return cmd
 }
 
@@ -73,7 +76,7 @@ func KeepAccount(t *term.Terminal, all []*summary.Access, account statement.Acco
 		}
 	}
 	if slices.Sort(given); len(given) > 0 && !slices.Contains(given, account) { // a mistyped name looks like a clean answer
-		t.Warn("none of these grants gives %s; they give %s", account, summary.Some(slices.Compact(given), ", "))
+		t.Warn("none of these grants gives access to %s; they give access to %s", account, summary.Some(slices.Compact(given), ", "))
 	}
 	return kept
 }
@@ -101,7 +104,7 @@ const widestCell = 100
 
 func printGrants(t *term.Terminal, found []*summary.Access) {
 	if len(found) == 0 {
-		t.Info("no grant or entry fits")
+		t.Info("no matching grants or break-glass sessions")
 		return
 	}
 	var rows [][]string

@@ -28,7 +28,7 @@ import (
 func showCommand(env *cli.Env, dir *string) *cobra.Command {
 	return &cobra.Command{
 		Use:   "show ID",
-		Short: "show everything that happened to one request, and whether each signature holds",
+		Short: "show the full history of one request, and verify its signatures",
 		Args:  cli.OneArg("ID", "pim-ssh audit list"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if !hosts.IsEntry(args[0]) {
@@ -79,7 +79,7 @@ func openLongest(ctx context.Context, env *cli.Env, dir string) (*cli.Connection
 	}
 	r := longest(all)
 	if r.Err != nil {
-		return nil, r, cli.Invalid("pim-ssh audit verify", "the record of %s: %v", r.Name, r.Err)
+		return nil, r, cli.Invalid("pim-ssh audit verify", "the audit log of %s: %v", r.Name, r.Err)
 	}
 	return c, r, nil
 }
@@ -100,7 +100,7 @@ func readLogOf(ctx context.Context, env *cli.Env, dir, id string) (eventLog, err
 			return log, err
 		}
 		if slices.ContainsFunc(log.events, func(e loggedEvent) bool { return e.row.BeginsThread() }) {
-			env.Term.Info("the record was verified from event %d on, without the archive", from.Size())
+			env.Term.Info("the audit log was verified from event %d onwards, without the archive", from.Size())
 			return log, nil
 		}
 	}
@@ -145,7 +145,7 @@ func replayRecord(c *cli.Connection, r Record, from *carryover.Carryover, each f
 		return result, refusal
 	}
 	if err != nil {
-		err = cli.Invalid("pim-ssh audit verify", "the record of %s is not sound: %v", r.Name, err)
+		err = cli.Invalid("pim-ssh audit verify", "the audit log of %s failed verification: %v", r.Name, err)
 	}
 	return result, err
 }
@@ -215,7 +215,7 @@ func (l eventLog) printEntry(env *cli.Env, id string) error {
 		if !strings.Contains(id, "@") {
 			hint = "pim-ssh audit show " + id + "@HOST"
 		}
-		return cli.Missing(hint, "the record has no entry %s", id)
+		return cli.Missing(hint, "no such break-glass or console session in the audit log: %s", id)
 	}
 	return l.print(env, history)
 }
@@ -298,7 +298,7 @@ func stemOf(events []loggedEvent, id string) (broker.Stem, error) {
 	}
 	switch len(found) {
 	case 0:
-		return "", cli.Missing("pim-ssh audit list", "the record has no request %s", id)
+		return "", cli.Missing("pim-ssh audit list", "no such request in the audit log: %s", id)
 	case 1:
 		return found[0], nil
 	}

@@ -22,16 +22,19 @@ type keygenJSON struct {
 func keygenCommand(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "keygen FILE",
-		Short: "make a key that opens recordings",
-		Long: "Writes a secret key of age to FILE, and prints its public key for recordings.recipients in policy.yaml.\n" +
-			"Whoever has FILE reads every secret that was on a recorded screen; without any such file nobody can.\n" +
-			"The command needs no network. age-keygen makes the same kind of key, and age -p gives it a passphrase.",
+		Short: "create a key that decrypts session recordings",
+		Long: `Writes an age secret key to FILE, and prints its public key for recordings.recipients in
+policy.yaml. Anyone who has FILE can read every secret that appeared in a recorded session.
+Without a recipient's key, the recordings cannot be decrypted.
+
+The command needs no network. age-keygen creates the same kind of key, and age -p protects it with
+a passphrase.`,
 		Example: "  pim-ssh audit keygen recordings.key",
 		Args:    cli.OneArg("FILE", "pim-ssh audit keygen recordings.key"),
 		RunE: func(_ *cobra.Command, args []string) error {
 			recipient, err := writeIdentity(args[0])
 			if errors.Is(err, fs.ErrExist) {
-				return cli.Usage("another name", "%s already exists", args[0])
+				return cli.Usage("choose another file name", "%s already exists", args[0])
 			}
 			if err != nil {
 				return err
@@ -40,7 +43,8 @@ func keygenCommand(env *cli.Env) *cobra.Command {
 				return env.Term.JSON(keygenJSON{recipient, args[0]})
 			}
 			env.Term.Result("%s", recipient)
-			env.Term.Info("the secret key is in %s: keep a copy; give a steward the line above for recordings.recipients", args[0])
+			env.Term.Info("the secret key is in %s: back it up, and give the public key above to a steward for "+
+				"recordings.recipients", args[0])
 			return nil
 		},
 	}

@@ -23,7 +23,7 @@ func listCommand(env *cli.Env, dir *string) *cobra.Command {
 	var flags SelectionFlags
 	cmd := &cobra.Command{
 		Use:     "list",
-		Short:   "list every event, or those of a time, person, host or role, one a line",
+		Short:   "list events, optionally filtered by time, user, host or role",
 		Example: "  pim-ssh audit list --host db1 --since 2026-12-01 --until 2026-12-02",
 		Args:    cli.NoArgs("pim-ssh audit list"),
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -159,7 +159,7 @@ func (s *Selection) leaf(index uint64) ([]byte, error) {
 	}
 	leaf, err := s.Record.Leaf(index)
 	if err != nil && broker.KindOf(err) == "" {
-		err = cli.Invalid("pim-ssh audit verify", "the record is not sound: %v", err)
+		err = cli.Invalid("pim-ssh audit verify", "the audit log failed verification: %v", err)
 	}
 	return leaf, err
 }

@@ -31,15 +31,16 @@ func Command(env *cli.Env) *cobra.Command {
 	var dir string
 	cmd := &cobra.Command{
 		Use:   "audit",
-		Short: "read the record of everything, and prove that nobody rewrote it",
-		Long: "Every event is in a log that each broker signs and no broker can change unseen. These\n" +
-			"commands read the brokers' records, or a copy of one (a broker's DIR/record) without any broker. They\n" +
-			"check every signature and decide every event again, unless only a part of the record is read.",
+		Short: "search and verify the audit log and session recordings",
+		Long: `Every event goes into an audit log that each broker signs, so no broker can change it undetected.
+These commands read the audit log from the brokers or, with --dir, from a copy of a broker's
+DIR/record folder without contacting any broker. Commands that read the whole log also check every
+signature and replay every decision.`,
 	}
 	for _, sub := range []*cobra.Command{verifyCommand(env, &dir), grantsCommand(env, &dir), listCommand(env, &dir),
 		showCommand(env, &dir), exportCommand(env, &dir)} {
 		sub.Flags().StringVar(&dir, "dir", "",
-			"read the copy of a broker's record in this `DIRECTORY`, and ask no broker")
+			"read a copy of a broker's audit log in this `DIRECTORY` instead of contacting brokers")
 		AddArchiveFlag(sub, env)
 		cmd.AddCommand(sub)
 	}
@@ -73,7 +74,7 @@ func openRecords(ctx context.Context, env *cli.Env, dir string) (*cli.Connection
 
 func auditorsRecords(ctx context.Context, c *cli.Connection) ([]Record, error) {
 	if !c.Policy().Auditor(c.Person()) {
-		return nil, cli.Denied("ask one of the auditors that pim-ssh policy show names", "%s is not an auditor", c.Person())
+		return nil, cli.Denied("ask one of the auditors listed by pim-ssh policy show", "%s is not an auditor", c.Person())
 	}
 	return BrokerRecords(ctx, c)
 }
@@ -86,7 +87,7 @@ func openCopy(ctx context.Context, env *cli.Env, dir string) (*cli.Connection, [
 	r := Record{Name: dir, Source: tiles.FromFS(os.DirFS(dir))}
 	err = r.readCheckpoint(c.Chain(), "")
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil, cli.Missing("name a copy of a broker's /var/lib/pim-ssh/broker/record",
+		return nil, nil, cli.Missing("specify a copy of a broker's /var/lib/pim-ssh/broker/record",
 			"%s has no checkpoint: %v", dir, err)
 	}
 	if archivePlace(c) != "" {
@@ -123,7 +124,7 @@ func BrokerRecords(ctx context.Context, c *cli.Connection) ([]Record, error) {
 			err = r.askDropped(ctx, c, one)
 		}
 		if broker.KindOf(err) == broker.Unavailable {
-			c.Term.Warn("broker %s does not answer: its record is not audited", name)
+			c.Term.Warn("broker %s is not responding, so its audit log is not checked", name)
 			unreachable = err
 			continue
 		}
@@ -177,14 +178,14 @@ func AwaitNewest(ctx context.Context, c *cli.Connection, all []Record) error {
 	}
 	cluster, err := brokers.Cluster(ctx)
 	if err != nil {
-		c.Term.Warn("the newest events may be left out: %s", err)
+		c.Term.Warn("the newest events may be missing: %s", err)
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, 4*publishTimeout)
 	defer cancel()
 	for !slices.ContainsFunc(all, func(r Record) bool { return r.Err != nil || r.Signed.Size >= cluster.Events }) {
 		if !pause(ctx) {
-			c.Term.Warn("no broker has signed all %d events: the newest are left out", cluster.Events)
+			c.Term.Warn("no broker has signed all %d events yet, so the newest are missing", cluster.Events)
 			break
 		}
 		for i := range all {
@@ -246,7 +247,7 @@ func SavedCheckpoints(c *cli.Connection) ([]replay.Seen, error) {
 		}
 		signed, err := replay.OpenCheckpoint(c.Chain(), text)
 		if err != nil {
-			c.Term.Warn("cannot compare the record with the saved checkpoint %s: %v", filepath.Join(dir, entry.Name()), err)
+			c.Term.Warn("cannot compare the audit log with the saved checkpoint %s: %v", filepath.Join(dir, entry.Name()), err)
 			continue
 		}
 		_, suffix, _ := strings.Cut(entry.Name(), ".")

@@ -17,19 +17,20 @@ func ReportCommand(env *cli.Env) *cobra.Command {
 	var name, dir, file string
 	cmd := &cobra.Command{
 		Use:     "report",
-		Short:   "write one month of privileged access as a page to read or print",
+		Short:   "write a monthly report of privileged access as an HTML page",
 		Example: "  pim-ssh report --month 2026-12 -o report.html",
-		Args:    cli.NoArgs("pim-ssh report --month 2026-12"),
+		Args:    cli.NoArgs("pim-ssh audit report --month 2026-12"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			start, err := time.Parse("2006-01", cmp.Or(name, env.Clock().Std().Format("2006-01")))
 			if err != nil || start.After(env.Now()) || start.Unix() <= 0 {
-				return cli.Usage("write it like 2026-12", "%q is not this month or an earlier one", name)
+				return cli.Usage("use a month such as 2026-12", "%q is not the current month or an earlier one", name)
 			}
 			return writeReport(cmd.Context(), env, newMonth(start), dir, cmp.Or(file, start.Format("report-2006-01.html")))
 		},
 	}
-	cmd.Flags().StringVar(&name, "month", "", "the `MONTH` in UTC, such as 2026-12 (default: this one)")
-	cmd.Flags().StringVar(&dir, "dir", "", "read the copy of a broker's record in this `DIRECTORY`, and ask no broker")
+	cmd.Flags().StringVar(&name, "month", "", "the `MONTH` in UTC, such as 2026-12 (default: the current month)")
+	cmd.Flags().StringVar(&dir, "dir", "", "read a copy of a broker's audit log in this `DIRECTORY` instead of "+
+		"contacting brokers")
 	AddArchiveFlag(cmd, env)
 	cmd.Flags().VarP(cli.OutputFlag{Format: &env.Format, File: &file}, "output", "o",
 		"the file to write (default: report-MONTH.html); json or text: how to print the result")
@@ -47,7 +48,7 @@ func writeReport(ctx context.Context, env *cli.Env, m *month, dir, file string) 
 		return err
 	}
 	if m.Events == 0 {
-		return cli.Missing("another --month", "the record has no events in %s", m.Name())
+		return cli.Missing("choose another --month", "the audit log has no events in %s", m.Name())
 	}
 	events.Since = m.since
 	if m.Accesses, err = events.Grants(); err != nil {

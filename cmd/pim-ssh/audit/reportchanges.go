@@ -34,7 +34,7 @@ func (m *month) noteOversight(ev event.Event, row summary.Event) {
 	case *event.GrantReviewed:
 		review.What = fmt.Sprintf("%s, %s of %s: %s", e.Grant, row.Role, row.Person, row.Why)
 	case *event.EntryReviewed:
-		review.What = fmt.Sprintf("entry %s: %s", row.Entry, row.Why)
+		review.What = fmt.Sprintf("session %s: %s", row.Entry, row.Why)
 	case *event.EligibilityReviewed:
 		review.What = row.What + ": " + row.Why
 	}
@@ -47,7 +47,7 @@ func (m *month) revisionOf(e *event.PolicyAdopted) revision {
 	r := revision{At: e.At, Number: e.Revision}
 	doc, known := m.chain.At(e.Revision)
 	if !known {
-		r.Changes = []string{"this computer has not verified the revision; type pim-ssh policy log while a broker answers"}
+		r.Changes = []string{"this computer has not verified the revision; run pim-ssh policy log while a broker is reachable"}
 		return r
 	}
 	before, _ := m.chain.At(e.Revision - 1)

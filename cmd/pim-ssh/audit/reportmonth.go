@@ -185,7 +185,7 @@ func (m *month) countReport(report statement.Report, row summary.Event) {
 	case statement.ResidueFound:
 		residue := inventory.ParseResidue(report.Items)
 		if one.What = residue.Summary(); residue.Cleared != "" {
-			one.Who = "not known"
+			one.Who = "unknown"
 		} else if residue.Beside != "" {
 			one.Who += ", or the holder of " + residue.Beside
 		}

@@ -73,7 +73,7 @@ func (s *Selection) OpenWith(ctx context.Context, c *cli.Connection) error {
 
 func (s *Selection) use(c *cli.Connection, r Record) error {
 	if r.Err != nil {
-		return cli.Invalid("pim-ssh audit verify", "the record of %s: %v", r.Name, r.Err)
+		return cli.Invalid("pim-ssh audit verify", "the audit log of %s: %v", r.Name, r.Err)
 	}
 	s.Record, s.Signed = tiles.Reader{Source: r.Source, Head: r.Signed.LogHead}, r.Signed
 	s.chain, s.now = c.Chain(), c.Clock()
@@ -102,7 +102,7 @@ func checkID(id string) error {
 	}
 	session, host, _ := strings.Cut(id, "@")
 	if _, err := statement.ParseHostName(host); err != nil || strings.Trim(session[len("e-"):], "0123456789") != "" {
-		return cli.Usage("pim-ssh audit grants", "%.80q is not the id of an entry: want e-N@HOST", id)
+		return cli.Usage("pim-ssh audit grants", "%.80q is not the id of a break-glass or console session: expected e-N@HOST", id)
 	}
 	return nil
 }
@@ -120,9 +120,9 @@ func (s *Selection) checkNames() error {
 	}
 	switch {
 	case !hasPerson:
-		return cli.Missing("pim-ssh policy show", "no revision of the policy has a person %s", s.Person)
+		return cli.Missing("pim-ssh policy show", "no such user in any policy revision: %s", s.Person)
 	case !hasRole:
-		return cli.Missing("pim-ssh policy show", "no revision of the policy has a role %s%s", s.Role,
+		return cli.Missing("pim-ssh policy show", "no such role in any policy revision: %s%s", s.Role,
 			cli.DidYouMean(string(s.Role), cli.RoleNames(s.chain.Current())))
 	}
 	return nil
@@ -177,7 +177,7 @@ func (s *Selection) Each(take func(event.Event, summary.Event) error) error {
 	return s.checkEmpty(f)
 }
 
-var errReadEarlier = errors.New("an event needs one from before the first that was read")
+var errReadEarlier = errors.New("an event refers to one before the first that was read")
 
 // Grants returns the grants and entries that fit and were open in the period, oldest first. With an ID it returns one.
 func (s *Selection) Grants() ([]*summary.Access, error) {
@@ -209,21 +209,22 @@ func (s *Selection) Grants() ([]*summary.Access, error) {
 func (s *Selection) explainMissing() error {
 	alone := *s
 	if alone.Question = (summary.Question{ID: s.ID}); alone.Question == s.Question {
-		return cli.Missing("pim-ssh audit grants", "the record has no grant or entry %s", s.ID)
+		return cli.Missing("pim-ssh audit grants", "no such grant or break-glass session in the audit log: %s", s.ID)
 	}
 	found, err := alone.Grants()
 	if err != nil {
 		return err
 	}
 	a := found[0]
-	return cli.Missing("leave out --host, --person, --role, --since and --until", "the options rule out %s, which is on %s from %s",
+	return cli.Missing("omit --host, --person, --role, --since and --until", "the filters exclude %s, which is "+
+		"on %s from %s",
 		s.ID, summary.Some(a.Scope(), ","), a.From)
 }
 
 // checkEmpty finds the mistyped names that only the record can tell: no policy lists hosts, or people of a directory.
 func (s *Selection) checkEmpty(f *summary.Follower) error {
 	if s.Host != "" && !f.Knows(s.Host) {
-		return cli.Missing("pim-ssh host list", "no host %s was ever enrolled", s.Host)
+		return cli.Missing("pim-ssh host list", "no host named %s was ever enrolled", s.Host)
 	}
 	if !s.Person.FromDirectory() {
 		return nil
@@ -242,5 +243,5 @@ func (s *Selection) checkEmpty(f *summary.Follower) error {
 	if errors.Is(err, errFound) {
 		return nil
 	}
-	return cmp.Or(err, cli.Missing("pim-ssh audit list", "the record has no event by or about %s", s.Person))
+	return cmp.Or(err, cli.Missing("pim-ssh audit list", "the audit log has no events by or about %s", s.Person))
 }

@@ -14,16 +14,16 @@ func signatures(e replay.Event, failed uint64) (text string, holds bool) {
 	proof, signed := event.ProofOf(e.Event)
 	switch {
 	case e.Index == failed:
-		return "NOT SOUND", false
+		return "FAILED", false
 	case !signed && e.Index > failed:
-		return "follows an event that is not sound", false
+		return "follows an event that failed verification", false
 	case !signed:
-		return "follows from the statements", true
+		return "derived from the signed messages", true
 	}
 	var keys []string
 	signers, err := openSigners(proof, e.Event)
 	if err != nil {
-		return "DOES NOT HOLD: " + err.Error(), false
+		return "INVALID: " + err.Error(), false
 	}
 	for _, signer := range signers {
 		name := signer.Key.Fingerprint()
@@ -32,9 +32,9 @@ func signatures(e replay.Event, failed uint64) (text string, holds bool) {
 		}
 		keys = append(keys, name)
 	}
-	text = "holds: " + strings.Join(keys, "; ")
+	text = "valid: " + strings.Join(keys, "; ")
 	if e.Index > failed {
-		return text + "; but what came before it is not sound", false
+		return text + "; but an earlier event failed verification", false
 	}
 	return text, true
 }

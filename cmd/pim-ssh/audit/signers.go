@@ -36,7 +36,7 @@ func (s *Selection) Enrolment(host statement.HostName, before uint64) (*event.Ho
 			return e, nil
 		}
 	}
-	return nil, cli.Missing("pim-ssh audit verify", "the record has no enrolment of %s before event %d", host, before)
+	return nil, cli.Missing("pim-ssh audit verify", "the audit log has no enrolment of %s before event %d", host, before)
 }
 
 // ProviderKeys returns every change of a provider's keys, in order. It reads nothing if no policy ever had an issuer.

@@ -17,18 +17,21 @@ func verifyCommand(env *cli.Env, dir *string) *cobra.Command {
 	var withoutArchive bool
 	cmd := &cobra.Command{
 		Use:   "verify",
-		Short: "check the whole record, and name the first thing wrong with it",
-		Long: "Reads every broker's record whole: events, tiles and the signed checkpoint must fit each other,\n" +
-			"what the other brokers signed, what this program found sound before, and what hosts say they were\n" +
-			"shown. Then every event is decided again from its signed statements, every grant under the policy\n" +
-			"in force at that moment. The first thing that is wrong is named, with the event it concerns; the\n" +
-			"exit code is 1. An archive is verified first, and each of its files that is altered, cut or missing is named.",
+		Short: "verify the whole audit log, and report the first problem",
+		Long: `Reads every broker's whole audit log. Its events, Merkle tree tiles and signed checkpoint must
+match each other, the other brokers' checkpoints, the checkpoints that this computer verified
+before, and those that hosts report having seen. Every decision is then replayed from its signed
+messages, and every grant is checked against the policy that was in effect at the time.
+
+The first problem is reported with the event that it concerns, and the exit code is 1. If there is
+an archive, it is verified first, and every altered, truncated or missing file is listed.`,
 		Args: cli.NoArgs("pim-ssh audit verify"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return verifyRecords(cmd.Context(), env, *dir, withoutArchive)
 		},
 	}
-	cmd.Flags().BoolVar(&withoutArchive, "without-archive", false, "verify only what brokers have, from the carryover that an operator signed")
+	cmd.Flags().BoolVar(&withoutArchive, "without-archive", false, "verify only the events on the brokers, starting "+
+		"from the archive snapshot that an operator signed")
 	return cmd
 }
 
@@ -152,7 +155,7 @@ func (x *verifier) verify(ctx context.Context, r Record) (verdictJSON, error) {
 		return v, nil
 	}
 	v.blame(err)
-	return v, cli.Invalid("save a copy of this record, and give it to the stewards with this message", "the record of %s: %v", r.Name,
+	return v, cli.Invalid("save a copy of this audit log, and send it to the stewards with this message", "the audit log of %s: %v", r.Name,
 		err)
 }
 
@@ -173,7 +176,7 @@ func (x *verifier) replay(ctx context.Context, r Record, v *verdictJSON) error {
 
 func printVerdict(env *cli.Env, v verdictJSON) error {
 	for _, complaint := range v.Complaints {
-		env.Term.Warn("host %s reported (event %d) that it refused a broker's record: %s", complaint.Host,
+		env.Term.Warn("host %s reported (event %d) that it rejected a broker's audit log: %s", complaint.Host,
 			complaint.Index, complaint.Why)
 	}
 	for _, restored := range v.Epochs {
@@ -185,9 +188,9 @@ func printVerdict(env *cli.Env, v verdictJSON) error {
 	if v.Sound {
 		part := ""
 		if v.From > 0 {
-			part = fmt.Sprintf(" from event %d on (earlier ones are not verified)", v.From)
+			part = fmt.Sprintf(" from event %d onwards (earlier events were not checked)", v.From)
 		}
-		env.Term.Result("%s: sound%s: %d events, root %s, signed by %s", v.Record, part, v.Events, v.Root, v.SignedBy)
+		env.Term.Result("%s: verified%s: %d events, root %s, signed by %s", v.Record, part, v.Events, v.Root, v.SignedBy)
 		refused := "none refused"
 		if v.Refused > 0 {
 			refused = fmt.Sprintf("%d refused", v.Refused)
@@ -195,11 +198,11 @@ func printVerdict(env *cli.Env, v verdictJSON) error {
 		if v.ByPasskey > 0 {
 			refused += fmt.Sprintf(", %d by passkey", v.ByPasskey)
 		}
-		env.Term.Info("%s", fmt.Sprintf("  %s verified, %s; %s computed again", cli.Count(int(v.Statements), "statement"),
+		env.Term.Info("%s", fmt.Sprintf("  %s verified, %s; %s recomputed", cli.Count(int(v.Statements), "signed message"),
 			refused, cli.Count(int(v.Grants), "grant")))
 		return nil
 	}
-	env.Term.Result("%s: NOT SOUND", v.Record)
+	env.Term.Result("%s: FAILED", v.Record)
 	return nil
 }
 
@@ -210,6 +213,7 @@ func warnOfRestore(env *cli.Env, r replay.Restored) {
 			r.Person, r.Why)
 		return
 	}
-	env.Term.Warn("epoch %d begins at event %d: %s restored the brokers from a backup: %s; it leaves out what was recorded after that backup: %s",
+	env.Term.Warn("epoch %d begins at event %d: %s restored the brokers from a backup: %s; events logged after that "+
+		"backup are missing: %s",
 		r.Epoch, r.Index, r.Person, r.Why, r.Despite)
 }

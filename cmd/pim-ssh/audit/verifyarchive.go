@@ -34,10 +34,11 @@ func verifyArchive(ctx context.Context, c *cli.Connection, all []Record, isCopy 
 	var damage archive.Damage
 	if !errors.As(err, &damage) && err != nil {
 		if dropped == 0 && c.Archive == "" {
-			c.Term.Warn("the archive %s is not verified: %v; no event has been dropped", at, err)
+			c.Term.Warn("the archive %s was not verified: %v; the brokers still have every event", at, err)
 			return soundPeriods{}, nil
 		}
-		return soundPeriods{}, []error{cli.Invalid("name a copy of it with --archive, or verify the rest with --without-archive",
+		return soundPeriods{}, []error{cli.Invalid("specify a copy of it with --archive, or verify the rest with "+
+			"--without-archive",
 			"cannot read the archive %s: %v", at, err)}
 	}
 	sound, sum := soundPeriods{a, map[uint64]replay.Verified{}}, replay.Verified{}
@@ -52,7 +53,7 @@ func verifyArchive(ctx context.Context, c *cli.Connection, all []Record, isCopy 
 	}
 	var more, lacking archive.Damage
 	if !errors.As(err, &more) && err != nil {
-		return sound, []error{cli.Invalid("the same command again once that is mended", "cannot read the archive %s: %v", at, err)}
+		return sound, []error{cli.Invalid("fix the problem and run the command again", "cannot read the archive %s: %v", at, err)}
 	}
 	if errors.As(a.CheckHas(dropped), &lacking) && !slices.ContainsFunc(damage, func(f *tiles.Fault) bool { return f.Where >= lacking[0].Where }) {
 		more = append(more, lacking...)
@@ -65,8 +66,8 @@ func verifyArchive(ctx context.Context, c *cli.Connection, all []Record, isCopy 
 
 func warnOfUnfinished(ctx context.Context, c *cli.Connection, a *archive.Archive) {
 	if is, _ := a.HasUnfinished(ctx); is { // every other call to the place has worked
-		c.Term.Warn("the archive has a period without its %s: that is missing, or is still being written; brokers have its events, "+
-			"and pim-ssh audit archive writes it", archive.ManifestName(a.Newest().Number+1))
+		c.Term.Warn("the archive has a period whose %s is missing or still being written; the brokers still have its "+
+			"events, and pim-ssh audit archive will write it", archive.ManifestName(a.Newest().Number+1))
 	}
 }
 
@@ -80,7 +81,8 @@ func checkBelongs(a *archive.Archive, r Record, isCopy bool) error {
 		for _, p := range a.Periods() {
 			if audit.Extends(r.Source, p.LogHead, r.Signed.LogHead) != nil {
 				return archive.Damage{{Where: archive.ManifestName(p.Number), Index: tiles.NoIndex, Err: audit.ErrForked,
-					Why: "this period is not in the record of " + r.Name + ": that was restored from an older backup, or rewritten"}}
+					Why: "this period is not in the audit log of " + r.Name + ", which was restored from an older " +
+						"backup or rewritten"}}
 			}
 		}
 	}
@@ -100,7 +102,7 @@ func printArchiveVerdict(c *cli.Connection, newest archive.Period, sum replay.Ve
 	v.count(sum)
 	for _, fault := range damage {
 		v.Damaged = append(v.Damaged, damagedJSON{fault.Where, fault.Why})
-		problems = append(problems, cli.Invalid("put these files back from a copy of the archive, and tell the stewards",
+		problems = append(problems, cli.Invalid("restore these files from a copy of the archive, and tell the stewards",
 			"the archive %s: %v", v.Record, fault))
 	}
 	if len(damage) > 0 {
@@ -110,9 +112,9 @@ func printArchiveVerdict(c *cli.Connection, newest archive.Period, sum replay.Ve
 	case c.JSON():
 		problems = append(problems, c.Term.JSON(v))
 	case v.Sound:
-		c.Term.Result("%s: sound: %d events in %s", v.Record, v.Events, cli.Count(newest.Number, "period"))
+		c.Term.Result("%s: verified: %d events in %s", v.Record, v.Events, cli.Count(newest.Number, "period"))
 	default:
-		c.Term.Result("%s: NOT SOUND", v.Record)
+		c.Term.Result("%s: FAILED", v.Record)
 	}
 	return problems
 }
@@ -124,7 +126,7 @@ func (s soundPeriods) before(ctx context.Context, r Record) (*carryover.Carryove
 		p := s.archive.Within(r.dropped.Size)
 		if sum, isSound := s.upTo[p.Size]; isSound && !errors.Is(audit.Extends(r.Source, p.LogHead, r.Signed.LogHead), audit.ErrForked) {
 			if r.dropped.carryover != nil && p.Size == r.dropped.Size && p.Statement(r.dropped.Head) != r.dropped.Archive {
-				return nil, sum, errors.New("the broker holds another carryover than follows from the archived events")
+				return nil, sum, errors.New("the broker's archive snapshot does not match the archived events")
 			}
 			from, err := s.archive.Carryover(ctx, p)
 			return from, sum, err

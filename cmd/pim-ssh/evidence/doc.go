@@ -1,5 +1,6 @@
-// Package evidence is pim-ssh evidence. An auditor gathers a folder from the brokers (write.go), and anybody verifies
-// or plays it (verify.go). Those two commands read no setting, key or state of the person, and ask no broker.
+// Package evidence implements pim-ssh audit evidence. An auditor exports a folder from the brokers (write.go), and
+// anyone can verify or play it (verify.go). Verifying and playing never read the user's settings, keys or state, and
+// never contact a broker.
 //
-// Package broker/audit/evidence has the format and decides what a folder proves.
+// Package broker/audit/evidence defines the format and determines what a folder proves. Read write.go first.
 package evidence

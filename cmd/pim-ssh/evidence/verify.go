@@ -19,9 +19,10 @@ import (
 )
 
 const (
-	verifyExample = "pim-ssh evidence verify INC-42 --deployment ID"
-	playExample   = "pim-ssh evidence play INC-42 --deployment ID --identity recordings.key"
-	whereFrom     = "ask a steward, to whom pim-ssh whoami shows it; never take it from the folder or from whoever brought that"
+	verifyExample = "pim-ssh audit evidence verify INC-42 --deployment ID"
+	playExample   = "pim-ssh audit evidence play INC-42 --deployment ID --identity recordings.key"
+	whereFrom     = "get the id from a steward (pim-ssh account whoami shows it), never from the folder or from the " +
+		"person who sent it"
 )
 
 // verdictJSON is what -o json prints of an intact folder.
@@ -38,17 +39,20 @@ type damageJSON struct {
 }
 
 func addDeployment(cmd *cobra.Command, id *string) {
-	cmd.Flags().StringVar(id, "deployment", "", "the deployment's `ID`, which you have from a steward and not from the folder")
+	cmd.Flags().StringVar(id, "deployment", "", "the deployment's `ID`; get it from a steward, not from the folder")
 }
 
 func verifyCommand(env *cli.Env) *cobra.Command {
 	var id string
 	cmd := &cobra.Command{
 		Use:   "verify FOLDER --deployment ID",
-		Short: "verify a folder of evidence, with no key and no network",
-		Long: "Checks every file, proves each grant again from its signed statements under the policy of its time, and says\n" +
-			"what holds and what no folder can prove. A file that is altered, missing or added is named.\n\n" +
-			"Everything rests on the deployment's id:\n" + whereFrom + ".",
+		Short: "verify an evidence folder offline, without any key",
+		Long: `Checks every file, and proves each grant again from its signed request and approvals under the
+policy in effect at the time. Prints what the folder proves and what it cannot prove, and lists
+every file that was altered, removed or added.
+
+The result depends on the deployment's id. Get it from a steward (stewards sign the policy;
+pim-ssh account whoami shows the id), never from the folder or from the person who sent it.`,
 		Example: "  " + verifyExample,
 		Args:    cli.OneArg("FOLDER", verifyExample),
 		RunE: func(_ *cobra.Command, args []string) error {
@@ -62,15 +66,15 @@ func verifyCommand(env *cli.Env) *cobra.Command {
 // withFolder calls use for a folder that is intact, and names the files of any other.
 func withFolder(env *cli.Env, dir, id string, use func(*evidence.Folder) error) error {
 	if id == "" {
-		return cli.Usage(whereFrom, "--deployment is missing: without the deployment's id a folder proves nothing")
+		return cli.Usage(whereFrom, "--deployment is required: without the deployment's id, a folder proves nothing")
 	}
 	deployment, err := statement.ParseHash(strings.ToLower(strings.TrimSpace(id)))
 	if err != nil {
-		return cli.Usage(whereFrom, "--deployment wants the whole id: 64 digits and letters from a to f")
+		return cli.Usage(whereFrom, "--deployment requires the full id of 64 hexadecimal digits")
 	}
 	root, err := os.OpenRoot(dir)
 	if err != nil {
-		return cli.Missing("name the folder itself; unpack an archive first", "%v", err)
+		return cli.Missing("specify the folder itself; unpack a zip or tar file first", "%v", err)
 	}
 	defer root.Close()
 	folder, err := evidence.Open(root.FS(), deployment)
@@ -79,7 +83,7 @@ func withFolder(env *cli.Env, dir, id string, use func(*evidence.Folder) error) 
 	case errors.As(err, &damage):
 		return tellDamage(env, dir, damage)
 	case err != nil:
-		return cli.Invalid("name the folder that has manifest.json; an archive may have put it one level down", "%s: %v", dir, err)
+		return cli.Invalid("specify the folder that contains manifest.json; after unpacking, it may be one level down", "%s: %v", dir, err)
 	}
 	return use(folder)
 }
@@ -91,14 +95,14 @@ func tellDamage(env *cli.Env, dir string, damage *evidence.Damage) error {
 		}
 	}
 	if damage.IsForeign {
-		return cli.Invalid("compare the id with a steward's: it may be mistyped",
-			"NOT OF THIS DEPLOYMENT: %s proves nothing for the id that you gave", dir)
+		return cli.Invalid("check the id with a steward: it may be mistyped",
+			"WRONG DEPLOYMENT: %s proves nothing for the id that you gave", dir)
 	}
 	for _, fault := range damage.Faults {
 		env.Term.Warn("%s: %s", fault.File, fault.Why)
 	}
-	return cli.Invalid("compare the id with a steward's, and ask for the folder again, in a zip file",
-		"NOT INTACT: %s proves nothing: %s wrong", dir, cli.Count(len(damage.Faults), "file"))
+	return cli.Invalid("check the id with a steward, and ask for the folder again as a zip file",
+		"NOT INTACT: %s proves nothing: %s failed verification", dir, cli.Count(len(damage.Faults), "file"))
 }
 
 func tellVerdict(env *cli.Env, v evidence.Verdict) error {
@@ -108,19 +112,19 @@ func tellVerdict(env *cli.Env, v evidence.Verdict) error {
 		return err
 	}
 	if !v.Sound {
-		return cli.Invalid("", "NOT SOUND: the folder is as %s wrote it, but what it shows has faults", v.Auditor)
+		return cli.Invalid("", "FAILED: the folder is unchanged since %s wrote it, but its contents show faults", v.Auditor)
 	}
 	return nil
 }
 
 func tellSentences(env *cli.Env, v evidence.Verdict) {
 	t := env.Term
-	t.Result("The folder is of deployment %s.", v.Deployment)
-	t.Result("%s, an auditor, copied it at %s and signed the list of its files. None is altered, missing or added.", v.Auditor,
+	t.Result("The folder belongs to deployment %s.", v.Deployment)
+	t.Result("%s, an auditor, wrote it at %s and signed the list of its files. No file has been altered, removed or added.", v.Auditor,
 		v.Copied)
-	t.Result("Its %d events are among the %d of the record that these brokers signed: %s.", v.Events, v.Record.Size,
+	t.Result("Its %d events are among the %d in the audit log that these brokers signed: %s.", v.Events, v.Record.Size,
 		strings.Join(cli.Strings(v.Brokers), ", "))
-	t.Result("%s asked for: %s.", v.Auditor, asked(v.Question))
+	t.Result("%s selected: %s.", v.Auditor, asked(v.Question))
 	for _, a := range v.Accesses {
 		t.Result("\n%s", a.ID)
 		for _, line := range a.Holds {
@@ -138,18 +142,19 @@ func tellSentences(env *cli.Env, v evidence.Verdict) {
 	for _, line := range v.Limits {
 		t.Result("  - %s", line)
 	}
-	t.Result("\nOnly for reading, or added by an operating system; nothing in these is verified:")
+	t.Result("\n" +
+		"These files are only informative, or were added by an operating system, and are not verified:")
 	for _, name := range v.Unverified[:min(len(v.Unverified), 10)] {
 		t.Result("  %s", name)
 	}
 	if more := len(v.Unverified) - 10; more > 0 {
-		t.Result("  and %d more, which -o json lists", more)
+		t.Result("  and %d more; use --json to list them all", more)
 	}
 	switch {
 	case v.Sound && slices.ContainsFunc(v.Accesses, wasRunning):
-		t.Result("\nsound so far, but copied before the end: %s", counted(v))
+		t.Result("\nverified so far, but written before the access ended: %s", counted(v))
 	case v.Sound:
-		t.Result("\nsound: %s", counted(v))
+		t.Result("\nverified: %s", counted(v))
 	}
 }
 
@@ -177,13 +182,13 @@ func playCommand(env *cli.Env) *cobra.Command {
 	var o play.Options
 	cmd := &cobra.Command{
 		Use:     "play FOLDER [GRANT] --deployment ID",
-		Short:   "verify a folder of evidence, and play or search its recordings",
-		Long:    "Does what pim-ssh play does, with the recordings of a folder and with no network.",
+		Short:   "verify an evidence folder, and play or search its recordings",
+		Long:    "Works like pim-ssh audit play, but reads the recordings from an evidence folder and needs no network.",
 		Example: "  " + playExample + "\n  " + playExample + " --search 'DROP TABLE'",
 		Args:    cli.AtMostTwoArgs("FOLDER and GRANT", playExample),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
-				return cli.Usage(playExample, "evidence play wants a FOLDER")
+				return cli.Usage(playExample, "evidence play requires a FOLDER")
 			}
 			q := summary.Question{ID: strings.Join(args[1:], "")}
 			return withFolder(env, args[0], id, func(f *evidence.Folder) error {
@@ -194,7 +199,7 @@ func playCommand(env *cli.Env) *cobra.Command {
 				if err := o.Prepare(cmd, env, q); err != nil {
 					return err
 				}
-				env.Term.Info("the folder is intact; pim-ssh evidence verify says what it cannot prove")
+				env.Term.Info("the folder is intact; pim-ssh audit evidence verify lists what it cannot prove")
 				return show(cmd.Context(), play.NewShow(env, o), accesses)
 			})
 		},
@@ -214,7 +219,7 @@ func choose(f *evidence.Folder, q summary.Question) ([]*evidence.Access, error) 
 	})
 	switch {
 	case len(found) == 0:
-		return nil, cli.Missing("pim-ssh evidence verify lists them", "the folder has no grant or entry %s", q.ID)
+		return nil, cli.Missing("pim-ssh audit evidence verify lists them", "no such grant or break-glass session in the folder: %s", q.ID)
 	case q.ID != "" && found[0].ID != found[len(found)-1].ID:
 		return nil, broker.Refusef(broker.Conflict, "type more of the id", "%s could be %s or %s", q.ID, found[0].ID,
 			found[len(found)-1].ID)

@@ -29,11 +29,14 @@ func Command(env *cli.Env) *cobra.Command {
 	var allReports bool
 	cmd := &cobra.Command{
 		Use:   "evidence [GRANT] -o FOLDER",
-		Short: "write a folder that proves a grant or a period to somebody who never joined",
-		Long: "Writes the signed statements, the policy, the hosts' enrolments, proofs that the events are in the record,\n" +
-			"and the sealed recordings of a grant, a break-glass entry (e-N@HOST) or a period. You sign the list of its files.\n" +
-			"Anybody verifies it offline, given the deployment's id.\n\n" +
-			"The folder discloses every revision of the whole policy, and the reasons and sudo commands of its grants.",
+		Short: "export evidence of a grant or a period for an external auditor",
+		Long: `Writes a folder that proves a grant, a break-glass session (e-N@HOST) or a period. It contains the
+signed messages, the policy, the hosts' enrolments, proofs that the events are in the audit log,
+and the encrypted recordings. You sign the list of its files. Anyone who knows the deployment's id
+can verify it offline, without joining the deployment.
+
+The folder discloses every revision of the whole policy, and the reasons and sudo commands of its
+grants.`,
 		Example: "  " + example + "\n  pim-ssh evidence --host db1 --since 2026-12-01 --until 2027-01-01 -o db1-december\n" +
 			"  " + verifyExample,
 		Args: cli.AtMostOneArg("GRANT", example),
@@ -43,7 +46,7 @@ func Command(env *cli.Env) *cobra.Command {
 				return err
 			}
 			if s.ID = strings.Join(args, ""); s.ID == "" && s.Since == 0 {
-				return cli.Usage(example, "evidence wants a GRANT, or a period from --since on")
+				return cli.Usage(example, "evidence requires a GRANT, or a period that starts with --since")
 			}
 			if dir == "" {
 				return cli.Usage(example, "name the new folder with -o")
@@ -52,7 +55,7 @@ func Command(env *cli.Env) *cobra.Command {
 				err = write(cmd.Context(), env, s, dir, allReports)
 			}
 			if errors.Is(err, fs.ErrExist) {
-				return cli.Invalid("name a new folder with -o", "%s exists, and evidence is never written over anything", dir)
+				return cli.Invalid("name a new folder with -o", "%s already exists, and evidence never overwrites anything", dir)
 			}
 			return err
 		},
@@ -61,7 +64,7 @@ func Command(env *cli.Env) *cobra.Command {
 	audit.AddArchiveFlag(cmd, env)
 	cmd.Flags().VarP(cli.OutputFlag{Format: &env.Format, File: &dir}, "output", "o", "the new `FOLDER`; json also prints the verdict")
 	cmd.Flags().BoolVar(&allReports, "all-reports", false,
-		"add what the hosts reported of other people meanwhile, which proves that no report is left out")
+		"include the hosts' reports about other users in that time, to prove that no report is missing")
 	cmd.AddCommand(verifyCommand(env), playCommand(env))
 	return cmd
 }
@@ -88,7 +91,8 @@ func write(ctx context.Context, env *cli.Env, s *audit.Selection, dir string, al
 		return err
 	}
 	if len(accesses) == 0 {
-		return cli.Missing("pim-ssh audit grants", "no grant or entry fits, and no folder can prove that there was none")
+		return cli.Missing("pim-ssh audit grants", "no matching grants or break-glass sessions; a folder cannot "+
+			"prove that there were none")
 	}
 	x := &export{c: c, record: s, added: map[string]bool{}}
 	if x.source, err = play.NewSource(ctx, c, s); err != nil {
@@ -190,7 +194,7 @@ func (x *export) finish(ctx context.Context) (evidence.Verdict, error) {
 	var others []evidence.Record
 	for _, r := range records {
 		if r.Err != nil {
-			x.c.Term.Warn("the checkpoint of broker %s is left out: %v", r.Name, r.Err)
+			x.c.Term.Warn("omitting the checkpoint of broker %s: %v", r.Name, r.Err)
 			continue
 		}
 		others = append(others, evidence.Record{Signed: r.Signed, Source: r.Source})
@@ -205,26 +209,27 @@ func tellWritten(env *cli.Env, dir string, v evidence.Verdict, allReports bool) 
 	var faults, unfinished []string
 	for _, a := range v.Accesses {
 		if wasRunning(a) {
-			unfinished = append(unfinished, fmt.Sprintf("more of %s may come: write a new folder later", a.ID))
+			unfinished = append(unfinished, fmt.Sprintf("more events of %s may arrive: write a new folder later", a.ID))
 		}
 		for _, r := range a.Findings {
 			if r.Kind.IsFault() {
-				faults = append(faults, fmt.Sprintf("whoever verifies it will see a fault of %s: %s", a.ID, r.Text))
+				faults = append(faults, fmt.Sprintf("verification will show a fault in %s: %s", a.ID, r.Text))
 			}
 		}
 	}
-	command := fmt.Sprintf("pim-ssh evidence verify %s --deployment %s", dir, v.Deployment)
+	command := fmt.Sprintf("pim-ssh audit evidence verify %s --deployment %s", dir, v.Deployment)
 	env.Term.WarnSome(append(faults, unfinished...), command)
 	if env.JSON() {
 		return env.Term.JSON(verdictJSON{Intact: true, Verdict: v})
 	}
 	env.Term.Result("wrote %s: %s, %s", dir, counted(v), cli.Count(v.Events, "event"))
-	env.Term.Info("it discloses the whole policy in %s, and the reasons and sudo commands of its grants; recordings stay sealed",
+	env.Term.Info("it discloses the whole policy (%s), and the reasons and sudo commands of its grants; recordings "+
+		"stay encrypted",
 		cli.Count(int(v.Policy.Revision), "revision"))
 	if allReports {
-		env.Term.Info("it also discloses what other people did on these hosts meanwhile")
+		env.Term.Info("it also discloses what other users did on these hosts in that time")
 	}
-	env.Term.Info("the reader gets the deployment's id from a steward, not with the folder, and types:")
+	env.Term.Info("the recipient should get the deployment's id from a steward, separately from the folder, and run:")
 	env.Term.Info("  %s", command)
 	return nil
 }
@@ -233,5 +238,5 @@ func counted(v evidence.Verdict) string {
 	if len(v.Accesses) == 1 {
 		return v.Accesses[0].ID
 	}
-	return fmt.Sprintf("%d grants or entries", len(v.Accesses))
+	return fmt.Sprintf("%d grants or break-glass sessions", len(v.Accesses))
 }

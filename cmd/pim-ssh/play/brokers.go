@@ -87,7 +87,7 @@ func (s *Source) listedGrants(ctx context.Context) map[string]bool {
 // leave asks a broker no more after an error.
 func (s *Source) leave(ctx context.Context, b *brokerStore, err error) {
 	if b.err = err; err != nil && ctx.Err() == nil {
-		s.c.Term.Warn("going on without the recordings of broker %s: %s", b.name, err)
+		s.c.Term.Warn("continuing without the recordings of broker %s: %s", b.name, err)
 	}
 }
 
@@ -113,7 +113,7 @@ func (b *brokerStore) list(ctx context.Context, query api.RecordingQuery, g *gat
 	_, err = b.client.Recordings(ctx, query, func(r api.Recording) error {
 		key := recordingKey{r.Host, r.ID}
 		if seen++; seen > maxListed || unanchored > maxUnanchored {
-			return fmt.Errorf("it lists too many for %s", g.ID)
+			return fmt.Errorf("it lists too many recordings for %s", g.ID)
 		}
 		if r.Grant != query.Grant || len(b.places[key]) == maxPlaces {
 			return nil

@@ -1,6 +1,6 @@
-// Package play has pim-ssh play, which shows, lists and searches recordings.
+// Package play implements pim-ssh audit play, which plays, lists and searches session recordings.
 //
-// source.go gathers events and pieces from brokers, package verify judges them, and show.go hands what is sound to one
-// of the views: a terminal, text, a cast, a list or a search. Package screen keeps recordings from reaching the person's
-// terminal. Read play.go first.
+// source.go fetches events and chunks from the brokers, package verify checks them, and show.go passes the valid ones
+// to a view: a terminal, text, an asciicast, a list or a search. A recording's escape sequences never reach the user's
+// terminal; package screen interprets them. Read play.go first.
 package play

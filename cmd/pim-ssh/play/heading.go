@@ -56,7 +56,7 @@ func (h *heading) complete(first verify.Step) {
 // tellWhole passes on the recording's command if the record has only its beginning.
 func (h *heading) tellWhole(t *transcript) {
 	if strings.HasSuffix(h.Command, "…") && h.asRecorded != "" && h.asRecorded != h.Command {
-		t.event(recording.Event{Kind: recording.KindNote, Data: []byte("the whole command: " + h.asRecorded)})
+		t.event(recording.Event{Kind: recording.KindNote, Data: []byte("the full command: " + h.asRecorded)})
 	}
 }
 
@@ -71,7 +71,7 @@ func (h *heading) what() string {
 	}
 	switch {
 	case h.Transfer != "":
-		return fmt.Sprintf("%s for a transfer by %s, whose bytes are not recorded: %s", how, h.Transfer, h.Command)
+		return fmt.Sprintf("%s for a transfer by %s, whose data is not recorded: %s", how, h.Transfer, h.Command)
 	case h.Command != "":
 		return how + ": " + h.Command
 	case h.isOpened:

@@ -17,7 +17,7 @@ import (
 
 const (
 	maxIdentityFile = 1 << 20
-	identityHint    = "name the file that pim-ssh audit keygen or age-keygen wrote"
+	identityHint    = "specify the file that pim-ssh audit keygen or age-keygen wrote"
 )
 
 // ReadIdentities reads files with secret keys of age. It asks for the passphrase of one that age -p has encrypted.
@@ -27,7 +27,7 @@ func ReadIdentities(ctx context.Context, env *cli.Env, paths []string) (all []ag
 		if err != nil {
 			return nil, cli.Invalid(identityHint, "cannot read the key: %v", err)
 		}
-		data, err = decrypted(path, data, func() ([]byte, error) { return env.Term.Passphrase(ctx, "passphrase of "+path) })
+		data, err = decrypted(path, data, func() ([]byte, error) { return env.Term.Passphrase(ctx, "passphrase for "+path) })
 		if err != nil {
 			return nil, err
 		}
@@ -50,7 +50,7 @@ func decrypted(path string, data []byte, ask func() ([]byte, error)) ([]byte, er
 	}
 	passphrase, err := ask()
 	if errors.Is(err, term.ErrNoInput) {
-		return nil, cli.Usage("run it on a terminal", "%s has a passphrase, and there is no terminal to ask on", path)
+		return nil, cli.Usage("run the command in a terminal", "%s requires a passphrase, but there is no terminal to prompt on", path)
 	}
 	if err != nil {
 		return nil, err
@@ -60,13 +60,13 @@ func decrypted(path string, data []byte, ask func() ([]byte, error)) ([]byte, er
 		sealed, err = age.Decrypt(sealed, identity)
 	}
 	if _, isWrong := errors.AsType[*age.NoIdentityMatchError](err); isWrong || len(passphrase) == 0 {
-		return nil, cli.Denied("", "that passphrase does not open %s", path)
+		return nil, cli.Denied("", "wrong passphrase for %s", path)
 	}
 	if err == nil {
 		data, err = io.ReadAll(sealed)
 	}
 	if err != nil {
-		return nil, cli.Invalid(identityHint, "%s is encrypted, and damaged: %v", path, err)
+		return nil, cli.Invalid(identityHint, "the encrypted key file %s is damaged: %v", path, err)
 	}
 	return data, nil
 }
@@ -83,15 +83,17 @@ func parseIdentities(path string, data []byte) (all []age.Identity, err error) {
 		case err == nil:
 			all = append(all, identities...)
 		case strings.HasPrefix(line, "age1"):
-			return nil, cli.Invalid(identityHint, "%s, line %d: this is a public key; the secret one begins with AGE-SECRET-KEY-1", path, i+1)
+			return nil, cli.Invalid(identityHint, "%s, line %d: this is a public key; a secret key begins with "+
+				"AGE-SECRET-KEY-1", path, i+1)
 		case strings.HasPrefix(line, "AGE-PLUGIN-"):
-			return nil, cli.Invalid(identityHint, "%s, line %d: keys of age's plugins cannot open recordings", path, i+1)
+			return nil, cli.Invalid(identityHint, "%s, line %d: age plugin keys cannot decrypt recordings", path, i+1)
 		default:
-			return nil, cli.Invalid(identityHint, "%s, line %d: want a whole secret key of age, which begins with AGE-SECRET-KEY-1", path, i+1)
+			return nil, cli.Invalid(identityHint, "%s, line %d: expected a complete age secret key, which begins "+
+				"with AGE-SECRET-KEY-1", path, i+1)
 		}
 	}
 	if len(all) == 0 {
-		return nil, cli.Invalid(identityHint, "%s holds no secret key", path)
+		return nil, cli.Invalid(identityHint, "%s contains no secret key", path)
 	}
 	return all, nil
 }

@@ -33,14 +33,16 @@ type Options struct {
 // AddFlags adds the flags that set the options to a command.
 func (o *Options) AddFlags(cmd *cobra.Command) {
 	flags := cmd.Flags()
-	flags.StringArrayVarP(&o.identityFiles, "identity", "i", nil, "a `FILE` with a recipient's secret key of age; may be repeated")
-	flags.BoolVar(&o.List, "list", false, "verify and list the recordings; needs no key")
-	flags.StringVar(&o.Recording, "recording", "", "only the recording whose `ID` begins so, or that of a session such as s-3")
-	flags.BoolVar(&o.Text, "text", false, "print lines for grep; the default where output is no terminal")
+	flags.StringArrayVarP(&o.identityFiles, "identity", "i", nil, "a `FILE` with a recipient's age secret key; can "+
+		"be repeated")
+	flags.BoolVar(&o.List, "list", false, "verify and list the recordings; requires no key")
+	flags.StringVar(&o.Recording, "recording", "", "only the recording with this `ID` or id prefix, or that of a "+
+		"session such as s-3")
+	flags.BoolVar(&o.Text, "text", false, "print plain lines for grep (the default when output is not a terminal)")
 	flags.BoolVar(&o.Cast, "cast", false, "print asciicast v2, for asciinema")
-	flags.StringVar(&o.Search, "search", "", "list the lines that have this `TEXT`, in upper or lower case")
-	flags.Float64Var(&o.Speed, "speed", 1, "play this `FACTOR` faster")
-	flags.DurationVar(&o.Idle, "idle", 2*time.Second, "cut pauses to this `DURATION`")
+	flags.StringVar(&o.Search, "search", "", "list the lines that contain this `TEXT`, ignoring case")
+	flags.Float64Var(&o.Speed, "speed", 1, "multiply the playback speed by this `FACTOR`")
+	flags.DurationVar(&o.Idle, "idle", 2*time.Second, "shorten pauses to this `DURATION`")
 }
 
 // Prepare checks the flags and reads the keys. Of the question, the period and the ID count.
@@ -49,15 +51,16 @@ func (o *Options) Prepare(cmd *cobra.Command, env *cli.Env, q summary.Question) 
 	views := slices.DeleteFunc([]bool{o.List, o.Text, o.Cast, searches}, func(chosen bool) bool { return !chosen })
 	switch {
 	case len(views) > 1:
-		return cli.Usage(cmd.CommandPath()+" --help", "give only one of --list, --text, --cast and --search")
+		return cli.Usage(cmd.CommandPath()+" --help", "use only one of --list, --text, --cast and --search")
 	case o.Cast && env.JSON():
-		return cli.Usage("leave out -o json", "--cast has a format of its own")
+		return cli.Usage("omit --json", "--cast has its own output format")
 	case searches && checkSearch(o.Search) != nil:
 		return checkSearch(o.Search)
 	case len(o.identityFiles) == 0 && !o.List:
-		return cli.Usage(cmd.CommandPath()+" --help", "recordings are sealed: name a recipient's key with --identity, or use --list")
+		return cli.Usage(cmd.CommandPath()+" --help", "recordings are encrypted: specify a recipient's key with "+
+			"--identity, or use --list")
 	case !(o.Speed >= 0.01) || math.IsInf(o.Speed, 0):
-		return cli.Usage("--speed 2", "--speed wants a number from 0.01 on")
+		return cli.Usage("--speed 2", "--speed must be a number of at least 0.01")
 	case o.Idle < 0:
 		return cli.Usage("--idle 1s", "--idle cannot be negative")
 	}

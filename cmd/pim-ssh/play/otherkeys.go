@@ -35,10 +35,10 @@ func (o *otherKeys) add(r verify.Remark, identities []age.Identity) bool {
 
 // sentence says how many of all pieces stayed sealed, and for whom.
 func (o *otherKeys) sentence(all uint64) string {
-	opens := fmt.Sprintf("do not open %d", o.pieces)
+	opens := fmt.Sprintf("cannot decrypt %d", o.pieces)
 	if o.pieces == all {
-		opens = "open none"
+		opens = "cannot decrypt any"
 	}
-	return fmt.Sprintf("your keys %s of %s: the recipients of that time are %s", opens, cli.Count(int(all), "piece"),
+	return fmt.Sprintf("your keys %s of %s: the recipients at that time were %s", opens, cli.Count(int(all), "chunk"),
 		summary.Some(o.recipients, ", "))
 }

@@ -130,7 +130,7 @@ type pageView struct {
 	frameBytes int
 }
 
-var errTwoRecordings = errors.New("more than one recording has this id: pim-ssh play shows them all")
+var errTwoRecordings = errors.New("more than one recording has this id: pim-ssh audit play shows them all")
 
 func (v *pageView) begin(h *heading) error {
 	if v.want.Recording != "" && v.heading != nil {

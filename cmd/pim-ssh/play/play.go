@@ -16,7 +16,7 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-const example = "pim-ssh play g-k7q2 --identity recordings.key"
+const example = "pim-ssh audit play g-k7q2 --identity recordings.key"
 
 // Command is pim-ssh play.
 func Command(env *cli.Env) *cobra.Command {
@@ -24,14 +24,22 @@ func Command(env *cli.Env) *cobra.Command {
 	var o Options
 	cmd := &cobra.Command{
 		Use:   "play [GRANT]",
-		Short: "verify and play what was done under a grant, or search recordings for a text",
-		Long: "Plays the recordings of a grant or of a break-glass entry (e-N@HOST), or those of a period. Each piece must be\n" +
-			"signed by its host, anchored in the record, and within the grant that people signed. What is missing or\n" +
-			"altered is named, the rest is played, and the exit code is 1.\n\n" +
-			"Lines that begin with == are this program's. A recording's lines begin with | for output, ! for errors,\n" +
-			"< for piped input, * for a note on a transfer, and in --text with ~ for what was overwritten or erased.",
-		Example: "  " + example + "\n  pim-ssh play g-k7q2 --list\n" +
-			"  pim-ssh play --search 'DROP TABLE' --since 7d --identity recordings.key",
+		Short: "verify and play session recordings, or search them",
+		Long: `Plays the recordings of a grant, a break-glass session (e-N@HOST) or a period. Each chunk of a
+recording must be signed by its host, match its hash in the audit log, and fall within the grant
+that users signed. If anything is missing or altered, it is reported, the rest is played, and the
+exit code is 1.
+
+The start of each line shows where it comes from:
+
+  ==  pim-ssh itself
+  |   the session's output
+  !   the session's error output
+  <   piped input
+  *   a note about a file transfer
+  ~   text that was overwritten or erased (only with --text)`,
+		Example: "  " + example + "\n  pim-ssh audit play g-k7q2 --list\n" +
+			"  pim-ssh audit play --search 'DROP TABLE' --since 7d --identity recordings.key",
 		Args: cli.AtMostOneArg("GRANT", example),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			s, err := selection.Selection(env)
@@ -39,7 +47,7 @@ func Command(env *cli.Env) *cobra.Command {
 				return err
 			}
 			if s.ID = strings.Join(args, ""); s.ID == "" && s.Since == 0 {
-				return cli.Usage("pim-ssh audit grants", "play wants a GRANT, or a period from --since on")
+				return cli.Usage("pim-ssh audit grants", "play requires a GRANT, or a period that starts with --since")
 			}
 			if err := o.Prepare(cmd, env, s.Question); err != nil {
 				return err

@@ -37,7 +37,7 @@ func newSearchView(env *cli.Env, text string) *searchView {
 
 func checkSearch(text string) error {
 	if strings.TrimSpace(text) == "" || len(text) > maxSearch || strings.ContainsAny(text, "\r\n") {
-		return cli.Usage("--search 'DROP TABLE'", "--search wants a text of one line, and of at most %d bytes", maxSearch)
+		return cli.Usage("--search 'DROP TABLE'", "--search requires one line of text of at most %d bytes", maxSearch)
 	}
 	return nil
 }

@@ -218,14 +218,15 @@ func (s *Show) Finish(failed error) error {
 	failed = cmp.Or(failed, s.view.close())
 	warn(s.env, s.repeated)
 	if s.omitted > 0 {
-		s.env.Term.Warn("%sand %d more, which -o json lists", ownLine, s.omitted)
+		s.env.Term.Warn("%sand %d more; use --json to list them all", ownLine, s.omitted)
 	}
 	if s.folded > 0 {
-		s.env.Term.Warn("%s%s on what is still running or was extended: --list in place of --search shows each", ownLine,
+		s.env.Term.Warn("%s%s about sessions that are still running or were extended: use --list instead of --search "+
+			"to see them", ownLine,
 			cli.Count(s.folded, "note"))
 	}
 	if failed != nil {
-		s.env.Term.Warn("%sno verdict: play stopped before it had verified everything", ownLine)
+		s.env.Term.Warn("%sno verdict: playback stopped before everything was verified", ownLine)
 		return failed
 	}
 	if s.env.JSON() {
@@ -259,17 +260,19 @@ type Verdict struct {
 	Omitted int      // remarks
 }
 
-const soundWord = "sound:"
+const soundWord = "verified:"
 
 func (s *Show) judge() Verdict {
 	id, v := s.options.question.ID, Verdict{Remarks: s.repeated, Omitted: s.omitted}
-	counted := fmt.Sprintf("%s, %s", cli.Count(s.Recordings, "recording"), cli.Count(int(s.Pieces), "piece"))
+	counted := fmt.Sprintf("%s, %s", cli.Count(s.Recordings, "recording"), cli.Count(int(s.Pieces), "chunk"))
 	if s.NotRecorded > 0 && (id == "" || s.Recordings > 0) {
-		v.Notes = append(v.Notes, fmt.Sprintf("note: the policy recorded nothing of %d of the grants and entries: pim-ssh audit grants",
+		v.Notes = append(v.Notes, fmt.Sprintf("note: the policy did not require recording for %d of the grants and "+
+			"break-glass sessions: pim-ssh audit grants",
 			s.NotRecorded))
 	}
 	if s.byLabel > 0 {
-		v.Notes = append(v.Notes, fmt.Sprintf("note: %s by label: if brokers hide all of one host there, that does not show",
+		v.Notes = append(v.Notes, fmt.Sprintf("note: %s by label: if the brokers hide everything from one of the "+
+			"hosts, this cannot be detected",
 			cli.Count(s.byLabel, "grant")))
 	}
 	switch {
@@ -279,19 +282,19 @@ func (s *Show) judge() Verdict {
 		if s.locked.faults > 0 {
 			v.Notes = append(v.Notes, s.locked.sentence(s.Pieces))
 		}
-		v.Err = cli.Invalid("pim-ssh(1) says under Recordings what each fault means", "NOT SOUND: %s in %s", cli.Count(s.Faults, "fault"), counted)
+		v.Err = cli.Invalid("see Recordings in pim-ssh(1) for what each fault means", "FAILED: %s in %s", cli.Count(s.Faults, "fault"), counted)
 	case s.Recordings == 0 && s.options.Recording != "":
-		v.Err = cli.Missing("--list in place of --recording", "there is no recording %s", s.options.Recording)
+		v.Err = cli.Missing("--list instead of --recording", "no such recording: %s", s.options.Recording)
 	case s.NotRecorded > 0 && s.Recordings == 0 && id != "":
-		v.Err = cli.Missing("pim-ssh audit show "+id, "%s has no recordings: the policy of its time did not ask for any", id)
+		v.Err = cli.Missing("pim-ssh audit show "+id, "%s has no recordings: the policy at that time did not require any", id)
 	case s.State == running:
-		v.Text = "sound so far, but not finished: " + counted
+		v.Text = "verified so far, but not finished: " + counted
 	case s.State == expired:
-		v.Text = "sound as far as it is kept: " + counted
+		v.Text = "verified, except for what has expired: " + counted
 	case s.Recordings == 0:
 		v.Text = "no recordings"
 	default:
-		v.IsSound, v.Text = true, soundWord+" "+counted+", signed by their hosts and anchored in the record"
+		v.IsSound, v.Text = true, soundWord+" "+counted+", signed by their hosts and matching the hashes in the audit log"
 	}
 	return v
 }

@@ -31,7 +31,7 @@ func NewSource(ctx context.Context, c *cli.Connection, record *audit.Selection) 
 		return nil, err
 	}
 	if err := s.learnHosts(ctx); err != nil {
-		c.Term.Warn("cannot list the hosts of today, which would confirm their keys: %s", err)
+		c.Term.Warn("cannot list the current hosts to confirm their keys: %s", err)
 	}
 	s.shared.Chain = c.Chain()
 	changes, err := record.ProviderKeys()
@@ -162,7 +162,7 @@ func (s *Source) addExtensions(g *gathering) error {
 }
 
 var (
-	errEnough   = errors.New("that was read far enough")
+	errEnough   = errors.New("enough events were read")
 	errTooShort = errors.New("the host's last report before the grant is older")
 )
 

@@ -22,7 +22,7 @@ type KeyUses struct {
 // ReadKeyUses asks the brokers for the reports of all hosts.
 func ReadKeyUses(ctx context.Context, c *cli.Connection) (KeyUses, error) {
 	if !c.Oversees() {
-		return KeyUses{}, errors.New("only operators, auditors and stewards see what hosts report")
+		return KeyUses{}, errors.New("only operators, auditors and stewards can see host reports")
 	}
 	seen, err := hosts.Seen(ctx, c)
 	if err != nil {
@@ -45,19 +45,19 @@ func (u KeyUses) Print(env *cli.Env, key statement.Key, isBlocked bool) {
 		if !p.read.IsKey(key.Fingerprint()) || isBlocked && u.notRefused[p.Host] == "" {
 			continue
 		}
-		lines = append(lines, fmt.Sprintf("%s opens %s on %s, in %s", key.Fingerprint(), p.Subject, p.Host,
+		lines = append(lines, fmt.Sprintf("%s can log in as %s on %s, through %s", key.Fingerprint(), p.Subject, p.Host,
 			cmp.Or(p.read.KeyFile(), "an authorized_keys file")))
 	}
-	env.Term.WarnSome(lines, "pim-ssh standing")
+	env.Term.WarnSome(lines, "pim-ssh audit standing")
 }
 
 // PrintGaps names the hosts where a block does not help, and those whose reports are missing.
 func (u KeyUses) PrintGaps(env *cli.Env) {
 	var lines []string
 	for name, why := range u.notRefused {
-		lines = append(lines, fmt.Sprintf("%s %s: remove the key from every authorized_keys on that host", name, why))
+		lines = append(lines, fmt.Sprintf("%s %s: remove the key from every authorized_keys file on that host", name, why))
 	}
 	slices.Sort(lines)
 	env.Term.WarnSome(lines, "pim-ssh host list")
-	env.Term.WarnSome(u.reported.gaps, "pim-ssh standing --check")
+	env.Term.WarnSome(u.reported.gaps, "pim-ssh audit standing --check")
 }

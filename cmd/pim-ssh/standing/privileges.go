@@ -84,7 +84,7 @@ func readPrivileges(ctx context.Context, c *cli.Connection, name statement.HostN
 	}
 	err = brokers.AllHostReports(ctx, add)
 	for _, left := range slices.Sorted(maps.Keys(hosts)) {
-		found.gaps = append(found.gaps, fmt.Sprintf("the broker sent no report of %s", left))
+		found.gaps = append(found.gaps, fmt.Sprintf("the broker sent no report from %s", left))
 	}
 	return found, err
 }
@@ -95,7 +95,7 @@ func (s *reported) add(c *cli.Connection, shown api.HostReport, host client.Host
 	report, standingErr := host.Report(shown.StandingPrivilege, statement.HostPrivileges)
 	switch err := errors.Join(err, standingErr); {
 	case err != nil:
-		s.gaps = append(s.gaps, fmt.Sprintf("cannot verify the report of %s that a broker sent: %v", shown.Host,
+		s.gaps = append(s.gaps, fmt.Sprintf("cannot verify the report from %s that a broker sent: %v", shown.Host,
 			err))
 		return
 	case shown.StandingPrivilege == nil:

@@ -1,8 +1,9 @@
-// Package standing finds privilege that needs no approval: the policy's exceptions, and what hosts report as
-// privileged without a grant. It is pim-ssh standing, and tells commands that block or remove a key where that key
-// still opens an account.
+// Package standing finds standing privileges: access that the policy gives without approval, and privileges that hosts
+// report outside any grant. It implements pim-ssh audit standing, and tells the commands that block or remove a key
+// where that key can still log in.
 //
-// Each report is signed by its host: a broker can withhold one, or show an older one, and no more.
+// Each report is signed by its host, so a broker can omit one or return an older one, but never forge one. Read
+// standing.go first, then privileges.go.
 package standing
 
 import (
@@ -51,13 +52,15 @@ func Command(env *cli.Env) *cobra.Command {
 	var flags standingFlags
 	cmd := &cobra.Command{
 		Use:   "standing",
-		Short: "list what is privileged without an approval: by the policy, and on hosts",
-		Long: "Lists every exception in the verified policy: roles that stewards approved beforehand (active), roles\n" +
-			"that need no approval, and emergency roles. Operators, auditors and stewards also see who is\n" +
-			"privileged on each host without a grant, as the host last reported it, and which request could replace\n" +
-			"that privilege.",
+		Short: "list standing privileges: access that requires no approval",
+		Long: `Lists every way to get access without approval in the verified policy: roles that the stewards,
+who sign the policy, approved in advance (active), roles that require no approval, and emergency
+roles.
+
+Operators, auditors and stewards also see who has privileges on each host without a grant, as the
+host last reported, and which request could replace each privilege.`,
 		Example: "  pim-ssh standing --host db1\n  pim-ssh standing --check",
-		Args:    cli.NoArgs("pim-ssh standing"),
+		Args:    cli.NoArgs("pim-ssh audit standing"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := env.Connect(cmd.Context())
 			if err != nil {
@@ -68,7 +71,7 @@ func Command(env *cli.Env) *cobra.Command {
 	}
 	cmd.Flags().StringVar(&flags.host, "host", "", "show only what this `HOST` reported")
 	cmd.Flags().BoolVar(&flags.check, "check", false,
-		"exit with 1 when a host has a standing privilege other than break-glass, or has not reported")
+		"exit with status 1 if a host has a standing privilege other than break-glass, or has not reported")
 	return cmd
 }
 
@@ -113,7 +116,7 @@ func printExceptions(c *cli.Connection) error {
 		return term.JSONLines(c.Term, all)
 	}
 	if len(all) == 0 {
-		c.Term.Info("none: every role of policy revision %d needs an approval", c.Chain().Ref().Revision)
+		c.Term.Info("none: every role in policy revision %d requires approval", c.Chain().Ref().Revision)
 		return nil
 	}
 	rows := make([][]string, len(all))

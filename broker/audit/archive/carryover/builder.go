@@ -52,7 +52,7 @@ func (b *Builder) Add(leaf []byte) error {
 		return fmt.Errorf("event %d: %w", b.Size(), err)
 	}
 	if e.Head().Index != b.Size() {
-		return fmt.Errorf("event %d says that it is event %d", b.Size(), e.Head().Index)
+		return fmt.Errorf("event %d claims to be event %d", b.Size(), e.Head().Index)
 	}
 	fsm.Evolve(b.state, e)
 	b.tree.Add(leaf)

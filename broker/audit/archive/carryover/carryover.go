@@ -73,7 +73,7 @@ func (b *Carryover) State() (*fsm.State, error) {
 	}
 	state, err := fsm.DecodeState(b.state)
 	if err == nil && state.Index() != b.Size() {
-		err = fmt.Errorf("the carryover of %d events has the state after %d", b.Size(), state.Index())
+		err = fmt.Errorf("the archive snapshot of %d events contains the state after %d events", b.Size(), state.Index())
 	}
 	return state, err
 }
@@ -103,34 +103,34 @@ func encode(h head, state []byte, leaves [][]byte) ([]byte, error) {
 func Parse(data []byte) (*Carryover, error) {
 	parts, err := split(data)
 	if err != nil {
-		return nil, fmt.Errorf("carryover: %w", err)
+		return nil, fmt.Errorf("archive snapshot: %w", err)
 	}
 	b := &Carryover{state: parts[1], encoded: data}
 	if err = statement.DecodeStrict(parts[0], &b.head); err == nil {
 		err = b.head.Edge.Check()
 	}
 	if err != nil {
-		return nil, fmt.Errorf("carryover: %w", err)
+		return nil, fmt.Errorf("archive snapshot: %w", err)
 	}
 	if len(parts)-2 != len(b.head.Kept) {
-		return nil, fmt.Errorf("carryover: it names %d events and has %d", len(b.head.Kept), len(parts)-2)
+		return nil, fmt.Errorf("archive snapshot: it lists %d events but contains %d", len(b.head.Kept), len(parts)-2)
 	}
 	for i, index := range b.head.Kept {
 		if index >= b.Size() || i > 0 && index <= b.head.Kept[i-1] {
-			return nil, fmt.Errorf("carryover: event %d is out of order", index)
+			return nil, fmt.Errorf("archive snapshot: event %d is out of order", index)
 		}
 		b.kept = append(b.kept, Kept{index, parts[2+i]})
 	}
 	return b, nil
 }
 
-var errCut = errors.New("it is cut off")
+var errCut = errors.New("it is truncated")
 
 // split returns two parts or more.
 func split(data []byte) (parts [][]byte, err error) {
 	data, found := bytes.CutPrefix(data, []byte(firstLine))
 	if !found {
-		return nil, errors.New("it is none, or of a later version of pim-ssh")
+		return nil, errors.New("it is not a snapshot, or a newer version of pim-ssh wrote it")
 	}
 	for len(data) > 0 || len(parts) < 2 {
 		if len(data) < 4 {

@@ -1,11 +1,13 @@
-// Package carryover is what stands for the archived events of a record: the state that they lead to, the edge of their
-// tree, and the few of them that are still needed.
+// Package carryover builds and reads archive snapshots. A snapshot (a Carryover) replaces the archived events of an
+// audit log. It holds the state that they lead to, the right edge of their Merkle tree, and the few events that are
+// still needed.
 //
-// A carryover follows from the events alone. An operator's program builds it from a verified record and signs its hash. Each
-// broker builds it again from its own events, and drops them only if the hashes are equal. A new broker, a backup and
-// the verification of the next period begin with it.
+// A snapshot depends only on the events. The operator's client builds it from a verified audit log and signs its hash.
+// Each broker rebuilds it from its own events, and drops them only if the hashes match. New brokers, backups and the
+// verification of the next period all start from it.
 //
-// So its bytes, and which events it keeps, never change. Something else needs another first line, and new rules.
+// Its encoding and the choice of events that it keeps must therefore never change. Any change requires a new first line
+// and a new rules version.
 //
 // Read carryover.go first, then builder.go.
 package carryover

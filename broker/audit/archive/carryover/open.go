@@ -18,7 +18,7 @@ func Open(data []byte, p statement.Proof, chain policy.Chain) (*Carryover, error
 	}
 	c, err := Parse(data)
 	if err == nil && !c.IsNamedBy(body) {
-		return nil, errors.New("the carryover is not the one that the operator signed")
+		return nil, errors.New("the archive snapshot is not the one that the operator signed")
 	}
 	return c, err
 }
@@ -28,12 +28,12 @@ func Open(data []byte, p statement.Proof, chain policy.Chain) (*Carryover, error
 func OpenStatement(p statement.Proof, chain policy.Chain) (statement.Archive, error) {
 	body, opened, err := broker.OpenStatement[statement.Archive](chain, p)
 	if err != nil {
-		return body, fmt.Errorf("the statement about the archive: %w", err)
+		return body, fmt.Errorf("the operator's signed message about the archive: %w", err)
 	}
 	for revision := body.Policy.Revision; revision <= chain.Ref().Revision; revision++ {
 		if doc, _ := chain.At(revision); doc.Operator(body.Person) && broker.CheckSigner(doc, opened) == nil {
 			return body, nil
 		}
 	}
-	return body, fmt.Errorf("the statement about the archive is not signed by a key of an operator %s", body.Person)
+	return body, fmt.Errorf("the message about the archive is not signed by a key of an operator named %s", body.Person)
 }

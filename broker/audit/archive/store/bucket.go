@@ -39,7 +39,8 @@ type bucket struct {
 // openBucket takes only names that need no escaping: servers differ in how they sign others.
 func openBucket(at string, getenv func(string) string, now func() time.Time) (*bucket, error) {
 	if !regexp.MustCompile(`^[a-z0-9][a-z0-9.-]+[a-z0-9](/[\w-][\w.-]*)*/?$`).MatchString(at) {
-		return nil, fmt.Errorf("s3://%.80s: want s3://BUCKET/PREFIX, with only letters, digits and . _ - / in it", at)
+		return nil, fmt.Errorf("invalid location s3://%.80s: expected s3://BUCKET/PREFIX, using only letters, digits "+
+			"and . _ - /", at)
 	}
 	name, prefix, _ := strings.Cut(strings.TrimSuffix(at, "/")+"/", "/")
 	s, err := readSettings(getenv)
@@ -86,7 +87,7 @@ func (b *bucket) List(ctx context.Context, folder string) (names []string, err e
 		}
 		var page listing
 		if err := xml.Unmarshal(answer, &page); err != nil {
-			return nil, fmt.Errorf("%s does not answer as S3 does: %w", b.root.Host, err)
+			return nil, fmt.Errorf("%s did not return a valid S3 response: %w", b.root.Host, err)
 		}
 		for _, key := range page.Keys {
 			names = append(names, strings.TrimPrefix(key, b.prefix))
@@ -95,7 +96,7 @@ func (b *bucket) List(ctx context.Context, folder string) (names []string, err e
 			return names, nil
 		}
 		if page.Next == query.Get("continuation-token") || page.Next == "" {
-			return nil, fmt.Errorf("%s cuts its list of files, and does not say where it goes on", b.root.Host)
+			return nil, fmt.Errorf("%s returned a truncated file list without a valid continuation token", b.root.Host)
 		}
 		query.Set("continuation-token", page.Next)
 	}
@@ -171,10 +172,10 @@ func (b *bucket) refusal(r request, status int, text []byte) error {
 	case status == http.StatusPreconditionFailed:
 		return fs.ErrExist
 	case status == http.StatusForbidden:
-		advice = "; check the keys, and that they have s3:ListBucket, s3:GetObject and, to write, s3:PutObject"
+		advice = "; check the credentials, and that they allow s3:ListBucket, s3:GetObject and, for writing, s3:PutObject"
 	case status/100 == 3:
 		advice = "; set AWS_REGION to the bucket's region"
 	}
 	why := strings.TrimSuffix(cmp.Or(said.Code, http.StatusText(status))+": "+said.Message, ": ")
-	return fmt.Errorf("%s answers %s /%s with %d %.200q%s", b.root.Host, r.method, r.key, status, why, advice)
+	return fmt.Errorf("%s answered %s /%s with %d %.200q%s", b.root.Host, r.method, r.key, status, why, advice)
 }

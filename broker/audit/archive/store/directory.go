@@ -22,7 +22,7 @@ func openDirectory(at string) (directory, error) {
 	info, err := os.Stat(at)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return "", fmt.Errorf("there is no directory %s", at)
+		return "", fmt.Errorf("no such directory: %s", at)
 	case err == nil && !info.IsDir():
 		return "", fmt.Errorf("%s is not a directory", at)
 	}
@@ -40,7 +40,7 @@ func (d directory) Read(ctx context.Context, name string, limit int) ([]byte, er
 		return nil, err
 	}
 	if !info.Mode().IsRegular() {
-		return nil, fmt.Errorf("%s is not a plain file", d.path(name))
+		return nil, fmt.Errorf("%s is not a regular file", d.path(name))
 	}
 	file, err := os.Open(d.path(name))
 	if err != nil {
@@ -83,7 +83,7 @@ func createFile(at string, data []byte) error {
 	defer os.Remove(temporary)
 	err := os.Link(temporary, at)
 	if err != nil && !errors.Is(err, fs.ErrExist) {
-		return fmt.Errorf("an archive needs a file system with hard links: %w", err)
+		return fmt.Errorf("an archive requires a file system with hard links: %w", err)
 	}
 	return err
 }

@@ -1,8 +1,8 @@
-// Package store keeps files that never change: in a directory, or in an S3-compatible bucket. It knows nothing of what
-// is in them, and can neither replace nor delete one.
+// Package store keeps immutable files in an archive location, which is a directory or an S3-compatible bucket. It does
+// not interpret their content, and can neither replace nor delete a file.
 //
-// A bucket's endpoint, region and keys come from the variables and files that the AWS command line reads. No instance
-// metadata service is asked, and no redirect is followed.
+// A bucket's endpoint, region and credentials come from the same variables and files as for the AWS CLI. The package
+// never contacts an instance metadata service and never follows a redirect.
 //
 // Read place.go first.
 package store

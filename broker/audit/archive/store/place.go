@@ -20,7 +20,7 @@ type Place interface {
 }
 
 // ErrTooLarge is the error for a file past the reader's limit.
-var ErrTooLarge = errors.New("it is larger than such a file can be")
+var ErrTooLarge = errors.New("it exceeds the size limit for this kind of file")
 
 // Open returns the place at a path or at s3://BUCKET/PREFIX.
 func Open(at string, getenv func(string) string, now func() time.Time) (Place, error) {

@@ -44,12 +44,12 @@ func readSettings(getenv func(string) string) (settings, error) {
 	switch {
 	case err != nil:
 	case s.keys.AccessKeyID == "" || s.keys.SecretAccessKey == "":
-		err = fmt.Errorf("no keys for the bucket: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, "+
-			"or put them into the profile %.40q of ~/.aws/credentials", name)
+		err = fmt.Errorf("no credentials for the bucket: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or add "+
+			"them to the profile %.40q in ~/.aws/credentials", name)
 	case !regexp.MustCompile(`^[\w-]+$`).MatchString(s.region):
 		err = fmt.Errorf("%.40q is not a region: set AWS_REGION to one such as eu-central-1", s.region)
 	case s.endpoint == "" && profile["services"] != "":
-		err = fmt.Errorf("the profile %.40q has services, which pim-ssh does not read: set AWS_ENDPOINT_URL_S3", name)
+		err = fmt.Errorf("the profile %.40q uses a services section, which pim-ssh does not support: set AWS_ENDPOINT_URL_S3", name)
 	}
 	return s, err
 }
@@ -106,7 +106,7 @@ func (s settings) addressOf(bucket string) (url.URL, error) {
 	}
 	u, err := url.Parse(s.endpoint)
 	if err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Host == "" || u.User != nil {
-		return url.URL{}, errors.New("the endpoint of the bucket is not an address: set AWS_ENDPOINT_URL_S3 to https://HOST")
+		return url.URL{}, errors.New("the bucket's endpoint is not a valid URL: set AWS_ENDPOINT_URL_S3 to https://HOST")
 	}
 	return url.URL{Scheme: u.Scheme, Host: u.Host, Path: strings.TrimSuffix(u.Path, "/") + "/" + bucket}, nil
 }
@@ -121,7 +121,7 @@ func (s settings) newClient() (*http.Client, error) {
 		}
 		transport.TLSClientConfig = &tls.Config{RootCAs: x509.NewCertPool()}
 		if !transport.TLSClientConfig.RootCAs.AppendCertsFromPEM(text) {
-			return nil, fmt.Errorf("AWS_CA_BUNDLE: %s has no certificate", s.caBundle)
+			return nil, fmt.Errorf("AWS_CA_BUNDLE: %s contains no certificate", s.caBundle)
 		}
 	}
 	return &http.Client{Transport: transport, Timeout: requestTimeout,

@@ -1,9 +1,9 @@
-// Package screen reads what a hostile program wrote to a terminal.
+// Package screen safely interprets the terminal output of an untrusted program.
 //
-// No escape sequence of a recording is ever passed on. A grid keeps the terminal's cells in memory, and obeys a list of
-// sequences for colours, cursor movement and erasing. Screen draws those cells behind a margin, so a recording cannot
-// reach the lines above it or write one that looks like the player's. Buffer hands the
-// cells to a page, as text and classes. Lines turns the same bytes into text for a search.
+// It never passes on an escape sequence from a recording. A grid keeps the terminal's cells in memory, and supports a
+// fixed list of sequences for colours, cursor movement and erasing. Screen draws those cells behind a margin, so a
+// recording can neither overwrite earlier lines nor imitate the player's own. Buffer provides the cells to a web page
+// as text and CSS classes. Lines turns the same bytes into searchable text.
 //
-// Memory is bounded whatever the input is. Read parser.go first, then grid.go.
+// Memory use is bounded for any input. Read parser.go first, then grid.go.
 package screen

@@ -1,4 +1,4 @@
-// Package s3test runs a real S3 server for tests: SeaweedFS, on loopback, with authentication on.
+// Package s3test runs a real S3 server for tests: SeaweedFS, on loopback, with authentication enabled.
 //
-// It is test support. packaging/doc/dev/testing.md says where the server comes from.
+// No shipped program imports it. packaging/doc/dev/testing.md explains how to get the server. The code is in server.go.
 package s3test
