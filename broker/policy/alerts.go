@@ -70,7 +70,7 @@ func (s Severity) AtLeast(other Severity) bool {
 // ParseSeverity reads a severity.
 func ParseSeverity(text string) (Severity, error) {
 	if !slices.Contains(severities, Severity(text)) {
-		return "", fmt.Errorf("severity %.40q: want off, info, warning or critical", text)
+		return "", fmt.Errorf("invalid severity %.40q: must be off, info, warning or critical", text)
 	}
 	return Severity(text), nil
 }
@@ -153,7 +153,7 @@ func (c *checker) checkAlerts() {
 			c.checkVersion(path, 5)
 		}
 		if alertRules[rule].ofRecordings && c.doc.Recordings == nil {
-			c.report(path, "the policy has no recordings: remove this rule too")
+			c.report(path, "this rule is about session recordings, but the policy has no recordings section: remove the rule")
 		}
 		if _, err := ParseSeverity(string(set.Severity)); set.Severity != "" && err != nil {
 			c.report(path, "%v", err)
@@ -171,7 +171,7 @@ func (c *checker) checkAlerts() {
 func (c *checker) checkAlertRule(path []string, rule AlertRule) bool {
 	_, known := alertRules[rule]
 	if !known {
-		c.report(path, "pim-ssh-alerts(7) has no rule %.40q", rule)
+		c.report(path, "unknown alert rule %.40q (see pim-ssh-alerts(7))", rule)
 	}
 	return known
 }
@@ -184,11 +184,11 @@ func (c *checker) checkOnAlert(path []string, role Role) {
 		case action != DemandReview && action != EndGrant:
 			c.report(path, "must be review or end, not %.40q", action)
 		case !alertRules[rule].ofGrant:
-			c.report(path, "a role cannot act on this rule, because its alerts are not about one grant: remove it")
+			c.report(path, "a role cannot act on this rule, because its alerts are not about a single grant: remove it")
 		case action == EndGrant && (role.Emergency || rule == UnapprovedGrant || rule == FirstUse):
-			c.report(path, "end would lock people out of this role: write review")
+			c.report(path, "end would lock users out of this role: use review instead")
 		case severity == Off || severity == "" && alertRules[rule].offByDefault:
-			c.report(path, "the rule is off: give it a severity under alerts")
+			c.report(path, "this alert rule is off: set its severity under alerts")
 		}
 	}
 }

@@ -27,7 +27,7 @@ const (
 )
 
 // ErrAnnounced refuses a revision whose delay is not over; errors.As gives the *Announced.
-var ErrAnnounced = errors.New("custodians signed it in place of the stewards, and its delay is not over")
+var ErrAnnounced = errors.New("it was signed by custodians instead of stewards, and its delay has not passed yet")
 
 // Announced is a next revision that custodians signed in place of the stewards.
 type Announced struct {
@@ -39,7 +39,7 @@ type Announced struct {
 
 // Error names who signed, and the delay.
 func (a *Announced) Error() string {
-	return fmt.Sprintf("policy revision %d: %v: %s signed, and it counts %s after it was first seen",
+	return fmt.Sprintf("policy revision %d: %v: %s signed it, and it takes effect %s after it was first seen",
 		a.Revision, ErrAnnounced, list(a.By), duration(a.Delay))
 }
 
@@ -66,15 +66,16 @@ func (d *Document) authorize(next *Document, signers []statement.Signer) (author
 	case s.Complete():
 		return byStewards, nil
 	case enoughStewards:
-		return unsigned, fmt.Errorf("it changes breakglass, and %d of %d needed custodians signed: %w",
+		return unsigned, fmt.Errorf("it changes breakglass, and only %d of the %d required custodians have signed: %w",
 			len(s.Custodians), s.Needed, ErrUnsigned)
 	case enoughCustodians && s.Needed == 0 && next.Revision > 1:
 		return byCustodians, nil
 	case enoughCustodians && s.Needed > 0:
-		return unsigned, fmt.Errorf("it changes breakglass, which custodians cannot do alone; %d of %d needed stewards signed: %w",
+		return unsigned, fmt.Errorf("it changes breakglass, which custodians cannot do alone, and only %d of the %d "+
+			"required stewards have signed: %w",
 			len(s.Stewards), s.Threshold, ErrUnsigned)
 	}
-	return unsigned, fmt.Errorf("%d of %d needed stewards signed: %w", len(s.Stewards), s.Threshold, ErrUnsigned)
+	return unsigned, fmt.Errorf("%d of the %d required stewards have signed: %w", len(s.Stewards), s.Threshold, ErrUnsigned)
 }
 
 // Signatures says who signed the next revision, and how many signatures it needs.
@@ -106,9 +107,9 @@ func (d *Document) Signatures(next *Document, signers []statement.Signer) (Signa
 		case isCustodian:
 			s.Custodians = append(s.Custodians, custodian)
 		case d.Breakglass == nil:
-			return Signatures{}, fmt.Errorf("key %s belongs to no steward: %w", signer.Key.Fingerprint(), ErrUnsigned)
+			return Signatures{}, fmt.Errorf("key %s does not belong to a steward: %w", signer.Key.Fingerprint(), ErrUnsigned)
 		default:
-			return Signatures{}, fmt.Errorf("key %s belongs to no steward and no custodian: %w",
+			return Signatures{}, fmt.Errorf("key %s does not belong to a steward or a custodian: %w",
 				signer.Key.Fingerprint(), ErrUnsigned)
 		}
 	}

@@ -29,7 +29,8 @@ type CustodianName string
 // ParseCustodianName reads the name of a custodian.
 func ParseCustodianName(s string) (CustodianName, error) {
 	if _, err := statement.ParsePerson(s); err != nil {
-		return "", fmt.Errorf("custodian %.40q: want a lower-case letter or _, then at most 30 of a-z 0-9 _ -", s)
+		return "", fmt.Errorf("invalid custodian name %.40q: must be a lower-case letter or _, followed by at most "+
+			"30 of a-z 0-9 _ -", s)
 	}
 	return CustodianName(s), nil
 }
@@ -103,14 +104,16 @@ func (c *checker) checkBreakglass() {
 	c.checkVersion(path, 4)
 	switch number := len(b.Custodians); {
 	case number > MaxCustodians:
-		c.report(below(path, "custodians"), "has %d custodians: at most %d, because sshd limits how many keys one login may try", number, MaxCustodians)
+		c.report(below(path, "custodians"), "has %d custodians, but the limit is %d, because sshd limits how many "+
+			"keys one login may try", number, MaxCustodians)
 	case b.Needed < 2:
-		c.report(below(path, "needed"), "is %d, must be at least 2: one stolen key would open every host", b.Needed)
+		c.report(below(path, "needed"), "is %d, but must be at least 2: otherwise one stolen key would open every host", b.Needed)
 	case b.Needed > number:
-		c.report(below(path, "needed"), "is %d, but custodians has only %d: nobody could log in", b.Needed, number)
+		c.report(below(path, "needed"), "is %d, but custodians lists only %d, so nobody could log in", b.Needed, number)
 	}
 	if signatures := c.doc.Stewards.Threshold + b.Needed; signatures > statement.MaxSignatures {
-		c.report(below(path, "needed"), "together with stewards.threshold needs %d signatures, more than the %d a revision can carry", signatures,
+		c.report(below(path, "needed"), "together with stewards.threshold, this requires %d signatures, but a "+
+			"revision can carry at most %d", signatures,
 			statement.MaxSignatures)
 	}
 	for _, name := range slices.Sorted(maps.Keys(b.Custodians)) {
@@ -130,11 +133,12 @@ func (c *checker) checkCustodian(path []string, name CustodianName, key statemen
 		return
 	}
 	if owner, held := c.doc.KeyOwner(key); held {
-		c.report(path, "is a key of %s, and a custodian needs a key for break-glass only: pim-ssh breakglass keygen %s",
+		c.report(path, "is a key of %s, but a custodian's key must be used for break-glass only: create one with "+
+			"pim-ssh breakglass keygen %s",
 			owner, name)
 	}
 	if other, taken := c.machineKeys[key]; taken {
-		c.report(path, "is already the %s: every key has one purpose", other)
+		c.report(path, "is already the %s: use a separate key for each purpose", other)
 	}
 	c.machineKeys[key] = "key of custodian " + string(name)
 }

@@ -14,7 +14,7 @@ var (
 	ErrKnown    = errors.New("this policy revision is already known")
 	ErrGap      = errors.New("an earlier policy revision is missing")
 	ErrUnsigned = errors.New("not signed by enough stewards")
-	ErrForeign  = errors.New("does not follow this policy")
+	ErrForeign  = errors.New("not part of this policy history")
 )
 
 // Fork proves that the stewards of one revision signed two different next ones. A program that receives it shows both
@@ -27,7 +27,7 @@ type Fork struct {
 
 // Error names the revision and both hashes.
 func (f *Fork) Error() string {
-	return fmt.Sprintf("policy revision %d: %v: %s and %s; stop and ask the stewards", f.Revision, ErrFork,
+	return fmt.Sprintf("policy revision %d: %v: %s and %s; stop and contact the stewards", f.Revision, ErrFork,
 		f.Known.Hash(), f.Other.Hash())
 }
 
@@ -83,7 +83,7 @@ func Genesis(p statement.Proof) (Chain, error) {
 		return Chain{}, err
 	}
 	if doc.Revision != 1 {
-		return Chain{}, fmt.Errorf("policy revision %d: a chain starts at revision 1: %w", doc.Revision, ErrGap)
+		return Chain{}, fmt.Errorf("policy revision %d: the policy history must start at revision 1: %w", doc.Revision, ErrGap)
 	}
 	if _, err := doc.authorize(doc, signers); err != nil {
 		return Chain{}, fmt.Errorf("policy revision 1: %w", err)
@@ -115,7 +115,7 @@ func (c Chain) Advance(p statement.Proof) (Chain, error) {
 // revision was in force here before, the replicated log says so, or the chain comes from a trusted source.
 func (c Chain) Adopt(p statement.Proof) (Chain, error) {
 	if len(c.links) == 0 {
-		return Chain{}, fmt.Errorf("the chain has no first policy revision: %w", ErrGap)
+		return Chain{}, fmt.Errorf("the policy history has no first revision: %w", ErrGap)
 	}
 	doc, signers, err := open(p)
 	if err != nil {
@@ -142,10 +142,11 @@ func (c Chain) follows(doc *Document, signers []statement.Signer, p statement.Pr
 	}
 	before := c.links[doc.Revision-2]
 	if doc.Previous != before.hash.String() {
-		return unsigned, fmt.Errorf("it follows a different revision %d than this chain has: %w", doc.Revision-1, ErrForeign)
+		return unsigned, fmt.Errorf("it is based on a different revision %d than the one known here: %w", doc.Revision-1, ErrForeign)
 	}
 	if doc.V < before.doc.V {
-		return unsigned, fmt.Errorf("it has policy version %d after version %d, and the version never goes down: %w",
+		return unsigned, fmt.Errorf("it uses signed format %d after a revision that used format %d, and the format "+
+			"cannot be downgraded: %w",
 			doc.V, before.doc.V, ErrForeign)
 	}
 	by, err := before.doc.authorize(doc, signers)
@@ -163,9 +164,9 @@ func (l link) conflict(by authority, other statement.Proof) error {
 	case l.by == byStewards && by == byStewards:
 		return &Fork{Revision: l.doc.Revision, Known: l.proof, Other: other}
 	case l.by == byStewards:
-		return fmt.Errorf("the stewards signed a different revision of this number, which is in force: %w", ErrForeign)
+		return fmt.Errorf("the stewards signed a different revision with this number, which is already in effect: %w", ErrForeign)
 	}
-	return fmt.Errorf("custodians signed a different revision of this number, which is in force: %w", ErrForeign)
+	return fmt.Errorf("custodians signed a different revision with this number, which is already in effect: %w", ErrForeign)
 }
 
 // Deployment returns the hash of the first revision; zero for the zero Chain.

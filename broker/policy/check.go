@@ -23,7 +23,7 @@ var nameGrammar = sync.OnceValue(func() *regexp.Regexp {
 var reserved = map[statement.Account]string{
 	"root":            "uid 0",
 	BreakglassAccount: "the break-glass account",
-	"pim-principals":  "sshd's helper",
+	"pim-principals":  "sshd's helper account",
 }
 
 // Check returns nil or every rule that the document breaks, as Problems. A document that passes cannot lock its people
@@ -71,7 +71,7 @@ func (c *checker) report(path []string, format string, args ...any) {
 // checkVersion reports something that only documents of a later version have.
 func (c *checker) checkVersion(path []string, since int) {
 	if since > OldestVersion && c.doc.V < since {
-		c.report(path, "needs a document of version %d, not %d", since, c.doc.V)
+		c.report(path, "requires signed policy format %d, but this revision uses format %d", since, c.doc.V)
 	}
 }
 
@@ -84,16 +84,16 @@ func (c *checker) checkDuration(path []string, d statement.Seconds) {
 func (c *checker) checkHeader() {
 	d := c.doc
 	if d.V < OldestVersion || d.V > Version {
-		c.report(at("v"), "is %d, but this build reads only versions %d to %d: upgrade it", d.V, OldestVersion, Version)
+		c.report(at("v"), "is %d, but this release reads only signed policy formats %d to %d: upgrade pim-ssh", d.V, OldestVersion, Version)
 	}
 	if d.Kind != statement.KindPolicy {
 		c.report(at("kind"), "is %q, not %q", d.Kind, statement.KindPolicy)
 	}
 	if d.Revision == 0 {
-		c.report(at("revision"), "starts at 1")
+		c.report(at("revision"), "must be at least 1")
 	}
 	if _, err := statement.ParseTime(d.Expires.String()); err != nil {
-		c.report(at("expires"), "is not given: %v", err)
+		c.report(at("expires"), "is missing or invalid: %v", err)
 	}
 	if d.Revision <= 1 && d.Previous != "" {
 		c.report(at("previous"), "must be empty in the first revision")
@@ -128,7 +128,7 @@ func (c *checker) checkRules() {
 
 func (c *checker) checkPeople() {
 	if len(c.doc.People) == 0 {
-		c.report(at("people"), "names nobody")
+		c.report(at("people"), "is empty: add at least one user")
 	}
 	accounts := map[statement.Account]statement.Person{}
 	owners := map[statement.Key]string{}
@@ -143,7 +143,7 @@ func (c *checker) checkPeople() {
 		c.checkOwnAccount(path, entry.Account, grantOnly)
 		c.checkSubjects(path, person, entry)
 		if other, taken := accounts[entry.Account.Folded()]; taken {
-			c.report(below(path, "account"), "%s is already the account of %s: every person needs their own",
+			c.report(below(path, "account"), "%s is already the account of %s: two users cannot share an account",
 				entry.Account, other)
 		}
 		accounts[entry.Account.Folded()] = person
@@ -153,7 +153,7 @@ func (c *checker) checkPeople() {
 func (c *checker) checkKeys(path []string, keys []statement.Key, person string, owners map[statement.Key]string) {
 	path = below(path, "keys")
 	if len(keys) == 0 {
-		c.report(path, "%s has no key, so nobody could act as %s", person, person)
+		c.report(path, "%s has no key, so nobody could act as %s: add a public key", person, person)
 	}
 	checkSet(c, path, keys)
 	for _, key := range keys {
@@ -161,7 +161,7 @@ func (c *checker) checkKeys(path []string, keys []statement.Key, person string, 
 			c.report(below(path, string(key)), "%v", err)
 		}
 		if other, taken := owners[key]; taken && other != person {
-			c.report(below(path, string(key)), "is already a key of %s: a key belongs to one person", other)
+			c.report(below(path, string(key)), "is already a key of %s: two users cannot share a key", other)
 		}
 		owners[key] = person
 	}
@@ -172,11 +172,11 @@ func (c *checker) checkOwnAccount(path []string, account statement.Account,
 	path = below(path, "account")
 	c.checkAccountName(path, account)
 	if why, is := reserved[account.Folded()]; is {
-		c.report(path, "%s is %s, so it cannot be a person's own account", account, why)
+		c.report(path, "%s is %s, so it cannot be a user's own account", account, why)
 		return
 	}
 	if role, is := grantOnly[account.Folded()]; is {
-		c.report(path, "%s is given by role %s, so it cannot be a person's own account", account, role)
+		c.report(path, "%s is granted by role %s, so it cannot be a user's own account", account, role)
 	}
 }
 
@@ -206,10 +206,10 @@ func (c *checker) checkGroups() {
 			c.report(path, "group %q must be lower-case letters, digits and -, starting with a letter", group)
 		}
 		if _, clash := c.doc.People[statement.Person(group)]; clash {
-			c.report(path, "%s is also a person: rename the group", group)
+			c.report(path, "%s is also the name of a user: rename the group", group)
 		}
 		if len(c.doc.Groups[group]) == 0 {
-			c.report(path, "is empty: add people, or remove the group")
+			c.report(path, "is empty: add users, or remove the group")
 		}
 		c.checkKnown(path, c.doc.Groups[group])
 	}
@@ -219,21 +219,21 @@ func (c *checker) checkStewards() {
 	people, threshold := c.doc.Stewards.People, c.doc.Stewards.Threshold
 	c.checkOffice(at("stewards", "people"), people)
 	if threshold < 1 {
-		c.report(at("stewards", "threshold"), "is %d, must be at least 1", threshold)
+		c.report(at("stewards", "threshold"), "is %d, but must be at least 1", threshold)
 	}
 	if threshold > statement.MaxSignatures {
-		c.report(at("stewards", "threshold"), "is %d, more signatures than the %d a revision can carry", threshold,
+		c.report(at("stewards", "threshold"), "is %d, but a revision can carry at most %d signatures", threshold,
 			statement.MaxSignatures)
 	}
 	if len(people) > 0 && threshold > len(people) {
-		c.report(at("stewards", "threshold"), "is %d, but people has only %d: nobody could change the policy again", threshold, len(people))
+		c.report(at("stewards", "threshold"), "is %d, but people lists only %d, so the policy could never be changed again", threshold, len(people))
 	}
 }
 
 // checkOffice checks a list of people that must not be empty.
 func (c *checker) checkOffice(path []string, people []statement.Person) {
 	if len(people) == 0 {
-		c.report(path, "names nobody: at least one person is needed")
+		c.report(path, "is empty: add at least one user")
 	}
 	c.checkKnown(path, people)
 }
@@ -256,9 +256,9 @@ func below(path []string, more ...string) []string { return slices.Concat(path, 
 func checkSet[T cmp.Ordered](c *checker, path []string, list []T) {
 	for i := 1; i < len(list); i++ {
 		if member := fmt.Sprint(list[i]); list[i] == list[i-1] {
-			c.report(below(path, member), "is in the list twice")
+			c.report(below(path, member), "is listed twice")
 		} else if list[i] < list[i-1] {
-			c.report(below(path, member), "is out of order: lists are sorted")
+			c.report(below(path, member), "is out of order: lists must be sorted")
 		}
 	}
 }
@@ -280,6 +280,6 @@ func (c *checker) checkName(path []string, name Name) bool {
 	if isGroup || isPerson {
 		return true
 	}
-	c.report(path, "%q is neither a group nor a person", name)
+	c.report(path, "unknown user or group %q", name)
 	return false
 }

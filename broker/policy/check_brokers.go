@@ -14,7 +14,7 @@ import (
 
 func (c *checker) checkBrokers() {
 	if len(c.doc.Brokers) == 0 {
-		c.report(at("brokers"), "names no broker: nobody could ask for anything")
+		c.report(at("brokers"), "is empty: at least one broker is required to handle requests")
 	}
 	c.machineKeys = map[statement.Key]string{}
 	addresses := map[string]statement.BrokerName{}
@@ -68,16 +68,16 @@ func (c *checker) checkMachineKey(path []string, key statement.Key) {
 		c.report(path, "must be an ssh-ed25519 key, because it is the broker's TLS key")
 	}
 	if path[2] == "log" && key.Type() != ssh.KeyAlgoED25519 {
-		c.report(path, "must be an ssh-ed25519 key, because it signs checkpoints")
+		c.report(path, "must be an ssh-ed25519 key, because it signs audit log checkpoints")
 	}
 	if key.SecurityKey() {
-		c.report(path, "is a security key: a broker cannot use a key that needs a touch")
+		c.report(path, "is a security key, but a broker cannot use a key that requires a touch")
 	}
 	if owner, held := c.doc.KeyOwner(key); held {
-		c.report(path, "is a key of %s: people and brokers never share one", owner)
+		c.report(path, "is a key of %s: a user and a broker cannot share a key", owner)
 	}
 	if other, taken := c.machineKeys[key]; taken {
-		c.report(path, "is already the %s: every key has one purpose", other)
+		c.report(path, "is already the %s: use a separate key for each purpose", other)
 	}
 	c.machineKeys[key] = path[2] + " of broker " + path[1]
 }

@@ -25,7 +25,7 @@ const (
 func (c *checker) checkEligible(path []string, role Role) {
 	c.checkNames(path, role.Eligible, c.checkAsker)
 	if len(role.Eligible)+len(role.Dated)+len(role.Active) == 0 {
-		c.report(path, "names nobody who may ask")
+		c.report(path, "is empty: list the users or groups who may request this role")
 	}
 	c.checkEligibility(path, role.Dated, true)
 }
@@ -33,7 +33,7 @@ func (c *checker) checkEligible(path []string, role Role) {
 // checkEligibility checks dated or active eligibilities: each needs a known name and a time span that is not empty.
 func (c *checker) checkEligibility(path []string, eligibilities []Eligibility, dated bool) {
 	if len(eligibilities) > maxEligibilities {
-		c.report(path, "has %d items with dates or hosts: at most %d; use groups", len(eligibilities), maxEligibilities)
+		c.report(path, "has %d items with dates or hosts, but the limit is %d: use groups", len(eligibilities), maxEligibilities)
 		return
 	}
 	if !slices.IsSortedFunc(eligibilities, compareEligibilities) {
@@ -43,13 +43,13 @@ func (c *checker) checkEligibility(path []string, eligibilities []Eligibility, d
 		one := below(path, e.String())
 		c.checkAsker(below(one, "who"), e.Who)
 		if dated && e.From == 0 && e.Until == 0 && e.Hosts == nil {
-			c.report(one, "has no from, until or hosts: write the name alone")
+			c.report(one, "has no from, until or hosts: write just the name")
 		}
 		if e.Until != 0 && e.Until <= e.From {
 			c.report(below(one, "until"), "ends before it begins")
 		}
 		if i > 0 && compareEligibilities(eligibilities[i-1], e) == 0 {
-			c.report(one, "is given twice")
+			c.report(one, "is listed twice")
 		}
 		if e.Hosts == nil {
 			continue
@@ -67,31 +67,31 @@ func (c *checker) checkFactors(path []string, role Role) {
 	kinds := []FactorKind{role.Factors.Ask, role.Factors.Approve}
 	for _, kind := range kinds {
 		if kind != NoFactor && kind != SecurityKey && kind != TOTP && kind != SignInFactor {
-			c.report(path, "%q is not a second factor: write security-key, totp or sign-in", kind)
+			c.report(path, "unknown MFA method %q: use security-key, totp or sign-in", kind)
 		}
 	}
 	if slices.Contains(kinds, SignInFactor) {
 		c.checkSomebodyShowsFactor(path)
 	}
 	if role.Factors.Approve != NoFactor && role.NeedsNoApproval() {
-		c.report(path, "asks approvers for a second factor, but the role opens without approval")
+		c.report(path, "requires MFA from approvers, but the role is granted without approval")
 	}
 	if fresh := role.Factors.Fresh; fresh < 0 || fresh > MaxWindow ||
 		fresh > 0 && !slices.Contains(kinds, TOTP) && !slices.Contains(kinds, SignInFactor) {
-		c.report(below(path, "fresh"), "must be at most 7d, and needs totp or sign-in for ask or approve")
+		c.report(below(path, "fresh"), "must be at most 7d, and only applies if ask or approve is totp or sign-in")
 	}
 	if role.Factors.Ask == SecurityKey {
-		c.checkSecurityKeys(path, role, "ask")
+		c.checkSecurityKeys(path, role, "request it")
 	} else if role.NeedsTouch() {
-		c.checkSecurityKeys(beside(path, "approvals"), role, "open it without approval")
+		c.checkSecurityKeys(beside(path, "approvals"), role, "request it without approval")
 	}
 }
 
 func (c *checker) checkSecurityKeys(path []string, role Role, do string) {
 	names := slices.DeleteFunc(role.RequesterNames(), func(n Name) bool { return c.doc.IssuerOf(n) != "" }) // see checkTrusts
 	if len(names) > 0 && len(c.doc.FindMembers(names, 1, c.doc.HasSecurityKey)) == 0 {
-		c.report(path, "needs a security key, and nobody who may %s has one: enrol sk- keys%s", do,
-			map[bool]string{true: ", or write plain_key: true"}[role.NeedsNoApproval()])
+		c.report(path, "requires a security key, but no user who may %s has one: add their sk- keys under people%s", do,
+			map[bool]string{true: ", or set plain_key: true"}[role.NeedsNoApproval()])
 	}
 }
 
@@ -103,29 +103,29 @@ func (c *checker) checkReason(path []string, role Role) {
 
 func (c *checker) checkApproverReason(path []string, role Role) {
 	if role.ApproverReason && role.NeedsNoApproval() {
-		c.report(path, "has no effect: the role opens without approval")
+		c.report(path, "has no effect, because the role is granted without approval")
 	}
 }
 
 func (c *checker) checkBudget(path []string, role Role) {
 	b := role.Budget
 	if b != (Budget{}) && (b.Time < 1 || b.Per <= b.Time || b.Per > MaxPer) {
-		c.report(path, "must be a duration per a longer one of at most 30d, such as 8h per 7d")
+		c.report(path, "must be a duration per longer period of at most 30d, such as 8h per 7d")
 	}
 	if b.Time > 0 && b.Time < role.Default {
-		c.report(path, "allows %s, less than the default window of %s: raise budget, or lower default", duration(b.Time), duration(role.Default))
+		c.report(path, "allows %s, which is less than the default duration of %s: raise budget, or lower default", duration(b.Time), duration(role.Default))
 	}
 }
 
 func (c *checker) checkEmergency(path []string, role Role) {
 	if role.Emergency && role.Approvals.None {
-		c.report(path, "needs approvals: the approvers review afterwards what was done")
+		c.report(path, "requires approvals: the approvers review each emergency grant afterwards")
 	}
 }
 
 func (c *checker) checkPlainKey(path []string, role Role) {
 	if role.PlainKey && !role.NeedsNoApproval() {
-		c.report(path, "is only for roles that open without approval")
+		c.report(path, "only applies to roles that are granted without approval")
 	}
 }
 
@@ -134,7 +134,7 @@ func (c *checker) checkPlainKey(path []string, role Role) {
 func (c *checker) checkTicket(path []string, role Role) {
 	pattern := role.Ticket
 	if len(pattern) > maxTicket {
-		c.report(path, "is %d characters long: at most %d", len(pattern), maxTicket)
+		c.report(path, "is %d characters long, but the limit is %d", len(pattern), maxTicket)
 		return
 	}
 	parsed, err := syntax.Parse(pattern, syntax.Perl)
@@ -143,10 +143,11 @@ func (c *checker) checkTicket(path []string, role Role) {
 		return
 	}
 	if program, err := syntax.Compile(parsed.Simplify()); err != nil || len(program.Inst) > maxProgram {
-		c.report(path, "repeats too much to be matched quickly")
+		c.report(path, "has too many repetitions to be matched quickly: simplify the pattern")
 	}
 	if strings.Contains(pattern, `\p`) || strings.Contains(pattern, `\P`) {
-		c.report(path, "names a Unicode class, which two builds may read differently: write the letters, such as [A-Za-z]")
+		c.report(path, "uses a Unicode class, which different releases may interpret differently: list the letters "+
+			"instead, such as [A-Za-z]")
 	}
 }
 
@@ -159,7 +160,7 @@ func (c *checker) checkHours(path []string, role Role) {
 		c.report(below(path, "zone"), "%.40q is not the name of a time zone, such as Europe/Berlin", hours.Zone)
 	}
 	if len(hours.Weekly) == 0 || len(hours.Weekly) > maxSpans {
-		c.report(below(path, "weekly"), "has %d spans: it needs 1 to %d", len(hours.Weekly), maxSpans)
+		c.report(below(path, "weekly"), "has %d time ranges, but must have 1 to %d", len(hours.Weekly), maxSpans)
 	}
 	for i, span := range hours.Weekly {
 		one := below(path, "weekly", span.String())
@@ -201,9 +202,9 @@ func (c *checker) checkHook(path []string, role Role) {
 		c.report(below(path, "key"), "%v", err)
 	}
 	if owner, held := c.doc.KeyOwner(hook.Key); held {
-		c.report(below(path, "key"), "is a key of %s: people and hooks never share one", owner)
+		c.report(below(path, "key"), "is a key of %s: a user and a hook cannot share a key", owner)
 	}
 	if owner, held := c.machineKeys[hook.Key]; held {
-		c.report(below(path, "key"), "is already the %s: every key has one purpose", owner)
+		c.report(below(path, "key"), "is already the %s: use a separate key for each purpose", owner)
 	}
 }

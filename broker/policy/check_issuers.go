@@ -27,7 +27,7 @@ func (c *checker) checkIssuers() {
 		c.checkVersion(at("issuers"), 5)
 	}
 	if len(c.doc.Issuers) > MaxIssuers {
-		c.report(at("issuers"), "has %d issuers: at most %d", len(c.doc.Issuers), MaxIssuers)
+		c.report(at("issuers"), "has %d identity providers, but the limit is %d", len(c.doc.Issuers), MaxIssuers)
 	}
 	urls := map[string]statement.IssuerName{}
 	for _, name := range slices.Sorted(maps.Keys(c.doc.Issuers)) {
@@ -37,7 +37,8 @@ func (c *checker) checkIssuers() {
 		}
 		c.checkHTTPS(below(path, "url"), issuer.URL)
 		if other, taken := urls[issuer.URL]; taken {
-			c.report(below(path, "url"), "is already the url of %s, and one human would be two people: use one issuer", other)
+			c.report(below(path, "url"), "is already the url of %s, so one user could count as two: list each "+
+				"identity provider once", other)
 		}
 		urls[issuer.URL] = name
 		c.checkIssuerKeys(path, issuer)
@@ -63,13 +64,14 @@ func (c *checker) checkHTTPS(path []string, address string) {
 func (c *checker) checkIssuerKeys(path []string, issuer Issuer) {
 	switch keys := below(path, "keys"); {
 	case (issuer.KeysURL == "") == (len(issuer.Keys) == 0):
-		c.report(keys, "must be the address of the provider's keys (jwks_uri in its openid-configuration), or a list of keys")
+		c.report(keys, "must be the URL of the identity provider's keys (jwks_uri in its openid-configuration), or a "+
+			"list of keys")
 	case issuer.KeysURL != "":
 		c.checkHTTPS(keys, issuer.KeysURL)
 	case len(issuer.Keys) > idtoken.MaxKeys:
-		c.report(keys, "has %d keys: at most %d", len(issuer.Keys), idtoken.MaxKeys)
+		c.report(keys, "has %d keys, but the limit is %d", len(issuer.Keys), idtoken.MaxKeys)
 	case !slices.IsSortedFunc(issuer.Keys, idtoken.Compare) || len(slices.Compact(slices.Clone(issuer.Keys))) < len(issuer.Keys):
-		c.report(keys, "is out of order, or has a key twice")
+		c.report(keys, "is out of order, or lists a key twice")
 	}
 	for _, key := range issuer.Keys {
 		if _, err := key.Parse(); err != nil {
@@ -77,7 +79,7 @@ func (c *checker) checkIssuerKeys(path []string, issuer Issuer) {
 		}
 	}
 	if issuer.CA != "" && (len(issuer.CA) > maxCA || !x509.NewCertPool().AppendCertsFromPEM([]byte(issuer.CA))) {
-		c.report(below(path, "ca"), "must be certificates in PEM, of at most %d bytes", maxCA)
+		c.report(below(path, "ca"), "must be PEM certificates of at most %d bytes in total", maxCA)
 	}
 }
 
@@ -86,7 +88,8 @@ func (c *checker) checkIssuerClaims(path []string, issuer Issuer) {
 	if issuer.Client == "" {
 		issuer.URL, issuer.KeysURL, issuer.Keys, issuer.CA = "", "", nil, ""
 		if !reflect.ValueOf(issuer).IsZero() {
-			c.report(below(path, "client"), "is missing: an issuer for people needs one, and one for machines has only url, keys and ca")
+			c.report(below(path, "client"), "is missing: SSO for users requires a client, and a provider that is "+
+				"only for workload identities takes only url, keys and ca")
 		}
 		return
 	}
@@ -102,7 +105,7 @@ func (c *checker) checkIssuerClaims(path []string, issuer Issuer) {
 	for _, claim := range slices.Sorted(maps.Keys(issuer.SecondFactor)) {
 		one := below(path, "second_factor", claim)
 		if claim != "amr" && claim != "acr" && claim != "acrs" || len(issuer.SecondFactor[claim]) == 0 {
-			c.report(one, "must be amr, acr or acrs, with the values that show a second factor")
+			c.report(one, "must be amr, acr or acrs, with the values that indicate MFA")
 		}
 		c.checkClaimTexts(one, issuer.SecondFactor[claim])
 	}
@@ -126,7 +129,7 @@ func (c *checker) checkClaimTexts(path []string, texts []string) {
 
 func (c *checker) checkClaims(path []string, claims map[string]string) {
 	if len(claims) > maxClaims {
-		c.report(path, "has %d claims: at most %d", len(claims), maxClaims)
+		c.report(path, "has %d claims, but the limit is %d", len(claims), maxClaims)
 	}
 	for _, claim := range slices.Sorted(maps.Keys(claims)) {
 		c.checkClaimText(below(path, claim), claim, true)
@@ -141,13 +144,14 @@ func (c *checker) checkMachine(name statement.Person, m Machine) {
 	}
 	_, isPerson := c.doc.People[name]
 	if _, isGroup := c.doc.Groups[GroupName(name)]; isPerson || isGroup {
-		c.report(path, "%s is also a person or a group: rename the machine", name)
+		c.report(path, "%s is also the name of a user or a group: rename the workload identity", name)
 	}
 	if _, known := c.doc.Issuers[m.Issuer]; !known {
 		c.report(below(path, "issuer"), "%q is not listed under issuers", m.Issuer)
 	}
 	if len(m.Claims) == 0 {
-		c.report(below(path, "claims"), "names none, so that every customer of the provider would be this machine")
+		c.report(below(path, "claims"), "is empty, so any customer of the identity provider could act as this "+
+			"workload identity")
 	}
 	c.checkClaims(below(path, "claims"), m.Claims)
 	c.checkDuration(below(path, "lasts"), m.Lasts)
@@ -160,7 +164,7 @@ func (c *checker) checkSubjects(path []string, person statement.Person, entry Pe
 		c.checkIssuerOfPeople(one, issuer)
 		c.checkClaimText(one, subject, false)
 		if owner, named := c.doc.SubjectOwner(issuer, subject); named && owner != person {
-			c.report(one, "is already the subject of %s: one human is one person", owner)
+			c.report(one, "is already the subject of %s: two users cannot share an SSO identity", owner)
 		}
 	}
 }
@@ -170,7 +174,7 @@ func (c *checker) checkIssuerOfPeople(path []string, name statement.IssuerName) 
 	if !known {
 		c.report(path, "%q is not listed under issuers", name)
 	} else if issuer.Client == "" {
-		c.report(path, "issuer %s has no client, so it speaks for machines only", name)
+		c.report(path, "identity provider %s has no client, so it can only be used for workload identities", name)
 	}
 	return issuer.Client != ""
 }
@@ -179,11 +183,11 @@ func (c *checker) checkDirectoryGroup(path []string, group Name) bool {
 	before := len(c.problems)
 	issuer, inDirectory := group.Issuer()
 	if !inDirectory {
-		c.report(path, "%q is no group of a directory, such as corp:dba", group)
+		c.report(path, "%q is not an SSO group such as corp:dba", group)
 	} else if c.checkIssuerOfPeople(path, issuer) {
 		c.checkClaimText(path, string(group[len(issuer)+1:]), true)
 		if c.doc.Issuers[issuer].Groups == "" {
-			c.report(path, "issuer %s names no claim for groups: add groups to it", issuer)
+			c.report(path, "identity provider %s has no groups claim: set groups for it under issuers", issuer)
 		}
 	}
 	return len(c.problems) == before

@@ -18,7 +18,7 @@ func (c *checker) checkQuorum(path []string, role Role) {
 			c.report(path, "must be either none, or count and from")
 		}
 		if len(role.Fallback) > 0 {
-			c.report(beside(path, "fallback"), "has no effect: the role needs no approval")
+			c.report(beside(path, "fallback"), "has no effect, because the role does not require approval")
 		}
 		return
 	}
@@ -37,7 +37,7 @@ func (c *checker) checkQuorum(path []string, role Role) {
 	}
 	sound = c.checkFallback(beside(path, "fallback"), role) && sound
 	if slots := Slots(parts); sound && slots > maxSlots {
-		c.report(below(path, "count"), "needs %d approvals in all: at most %d", slots, maxSlots)
+		c.report(below(path, "count"), "requires %d approvals in total, but the limit is %d", slots, maxSlots)
 	} else if sound {
 		c.checkReachable(path, role, slices.DeleteFunc(parts, Part.namesDirectory))
 	}
@@ -48,12 +48,13 @@ func (c *checker) checkPart(path []string, part Part) bool {
 		return false
 	}
 	if part.Count < 1 {
-		c.report(below(path, "count"), "is %d, must be at least 1: write approvals: none if nobody needs to approve",
+		c.report(below(path, "count"), "is %d, but must be at least 1: write approvals: none if the role does not "+
+			"require approval",
 			part.Count)
 		return false
 	}
 	if people := c.doc.FindMembers(part.From, part.Count, anybody); len(people) < part.Count && !part.namesDirectory() {
-		c.report(below(path, "count"), "is %d, but from names only %d people: nobody could ever be approved", part.Count,
+		c.report(below(path, "count"), "is %d, but from covers only %d users, so no request could ever be approved", part.Count,
 			len(people))
 		return false
 	}
@@ -68,14 +69,14 @@ func (c *checker) checkFallback(path []string, role Role) bool {
 	for i, f := range role.Fallback {
 		one := below(path, f.String())
 		if f.After < 1 || f.After >= role.Pending {
-			c.report(below(one, "after"), "is %s: must be at least 1s and less than pending, %s", duration(f.After),
+			c.report(below(one, "after"), "is %s, but must be at least 1s and less than pending (%s)", duration(f.After),
 				duration(role.Pending))
 		}
 		if i > 0 && role.Fallback[i-1].After >= f.After {
-			c.report(below(one, "after"), "is %s, as in another fallback: merge them", duration(f.After))
+			c.report(below(one, "after"), "is %s, the same as in another fallback: merge them", duration(f.After))
 		}
 		if len(f.From) == 0 {
-			c.report(one, "names nobody")
+			c.report(one, "lists no approvers")
 		}
 		c.checkNames(below(one, "from"), f.From, c.checkApprover)
 	}
@@ -95,7 +96,7 @@ func (c *checker) checkReachable(path []string, role Role, parts []Part) {
 	approvers := c.candidates(parts, able)
 	m := fill(parts, approvers, fits)
 	if m.filled < Slots(parts) {
-		c.report(at, "needs %s by different people%s, but at most %d can be given", count(Slots(parts), "approval"),
+		c.report(at, "requires %s from different users%s, but at most %d can be given", count(Slots(parts), "approval"),
 			with, m.filled)
 		return
 	}
@@ -105,7 +106,7 @@ func (c *checker) checkReachable(path []string, role Role, parts []Part) {
 		}
 		others := slices.DeleteFunc(slices.Clone(approvers), func(p statement.Person) bool { return p == asker })
 		if most := Filled(parts, others, fits); most < Slots(parts) {
-			c.report(at, "needs %s by different people%s, but when %s asks, at most %d can be given",
+			c.report(at, "requires %s from different users%s, but when %s is the requester, at most %d can be given",
 				count(Slots(parts), "approval"), with, asker, most)
 		}
 	}

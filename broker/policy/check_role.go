@@ -12,7 +12,7 @@ func (c *checker) checkRole(name statement.RoleName, role Role) {
 		c.report(path, "%v", err)
 	}
 	if !role.HasLogins() && len(role.Sudo) == 0 && len(role.Groups) == 0 {
-		c.report(path, "gives nothing: it needs accounts, sudo or groups")
+		c.report(path, "grants nothing: add accounts, sudo or groups")
 	}
 	for _, f := range roleFields {
 		path := below(path, f.key)
@@ -35,7 +35,7 @@ func (c *checker) checkGivenAccounts(path []string, accounts []statement.Account
 	for _, account := range accounts {
 		c.checkAccountName(below(path, string(account)), account)
 		if why, is := reserved[account.Folded()]; is && account != "root" {
-			c.report(below(path, string(account)), "%s is %s, so no role may give it", account, why)
+			c.report(below(path, string(account)), "%s is %s, so a role cannot grant it", account, why)
 		}
 	}
 }
@@ -46,10 +46,10 @@ func (c *checker) checkSudo(path []string, role Role) {
 		runAs[i] = rule.As
 		commands := below(path, string(rule.As), "commands")
 		if len(rule.Commands) == 0 {
-			c.report(commands, "names no command: write ALL or exact commands")
+			c.report(commands, "is empty: write ALL, or list exact commands")
 		}
 		if slices.Contains(rule.Commands, All) && len(rule.Commands) > 1 {
-			c.report(commands, "ALL covers the other commands: remove them")
+			c.report(commands, "ALL already covers the other commands: remove them")
 		}
 		checkSet(c, commands, rule.Commands)
 		for _, command := range rule.Commands {
@@ -65,7 +65,7 @@ func (c *checker) checkOffline(path []string, role Role) {
 	switch offline := role.Offline; offline.Mode {
 	case OfflineStrict, OfflineWindow:
 		if offline.Grace != 0 {
-			c.report(path, "only grace has a duration")
+			c.report(path, "only grace takes a duration")
 		}
 	case OfflineGrace:
 		if offline.Grace < 1 || offline.Grace > MaxWindow {

@@ -21,7 +21,7 @@ func (c *checker) checkApprover(path []string, name Name) bool {
 		return c.checkDirectoryGroup(path, name)
 	}
 	if _, isMachine := c.doc.Machines[statement.Person(name)]; isMachine {
-		c.report(path, "%s is a machine, and machines never approve", name)
+		c.report(path, "%s is a workload identity, and workload identities cannot approve", name)
 		return false
 	}
 	return c.checkName(path, name)
@@ -38,7 +38,8 @@ func (c *checker) checkTrusts(path []string, role Role) {
 	exposure := c.doc.Exposure(roleAt(path))
 	for _, issuer := range slices.Sorted(maps.Keys(exposure)) {
 		if exposure[issuer].Opens && !slices.Contains(role.Trusts, issuer) {
-			c.report(path, "whoever controls %s could open this role alone: have listed people approve, or write trusts: [%s]",
+			c.report(path, "anyone who controls %s could obtain this role alone: require approval from users listed "+
+				"in the policy, or accept the risk with trusts: [%s]",
 				issuer, issuer)
 		}
 	}
@@ -57,14 +58,15 @@ func (c *checker) checkSignIn(path []string, role Role) {
 	}
 	for _, person := range c.doc.Members(role.Names()) {
 		if c.doc.People[person].Subjects[role.SignIn] == "" {
-			c.report(path, "%s could not sign in: add subjects: {%s: …} to the person; pim-ssh login --check shows it",
+			c.report(path, "%s cannot log in with SSO: add subjects: {%s: …} to the user (pim-ssh login --check "+
+				"shows the subject)",
 				person, role.SignIn)
 			return
 		}
 	}
 	for _, issuer := range issuersOfGroups(role.Names()) {
 		if issuer != role.SignIn {
-			c.report(path, "the role also names groups of %s, whose people cannot sign in at %s", issuer, role.SignIn)
+			c.report(path, "the role also lists groups of %s, whose users cannot log in at %s", issuer, role.SignIn)
 		}
 	}
 }
@@ -78,7 +80,8 @@ func (c *checker) checkOneHuman(path []string, role Role) {
 	}
 	issuers := issuersOfGroups(append(role.ApproverNames(), role.RequesterNames()...))
 	if len(approving) > 0 && len(issuers) > 1 {
-		c.report(path, "one human may be in the directories of both %s and %s, and would count twice: use one", issuers[0],
+		c.report(path, "a user who has an account at both %s and %s would count twice: use groups of only one "+
+			"identity provider", issuers[0],
 			issuers[1])
 	}
 	for _, issuer := range issuers {
@@ -87,7 +90,8 @@ func (c *checker) checkOneHuman(path []string, role Role) {
 			return !says
 		})
 		if len(silent) > 0 {
-			c.report(path, "%s could also sign in at %s, and would count twice: add subjects: {%s: …} to each, or {%s: none} for somebody who is not there",
+			c.report(path, "%s could also log in at %s and would then count twice: add subjects: {%s: …} to each "+
+				"user, or {%s: none} if they have no account there",
 				list(silent), issuer, issuer, issuer)
 		}
 	}
@@ -101,13 +105,15 @@ func (c *checker) checkSignedInAskers(path []string, role Role) {
 		_, isMachine := c.doc.Machines[statement.Person(name)]
 		switch eligible := beside(path, "eligible"); {
 		case needsAccount && isMachine:
-			c.report(eligible, "machine %s has no account of its own for sudo or groups: write sudo_from, or give it a role of its own", name)
+			c.report(eligible, "workload identity %s has no own account for sudo or groups: set sudo_from, or give "+
+				"it a separate role", name)
 		case needsAccount && inDirectory && c.doc.Issuers[issuer].Groups != "" && c.doc.Issuers[issuer].Account == "":
-			c.report(eligible, "people of %s have no account of their own for sudo or groups: add account to issuer %s", name, issuer)
+			c.report(eligible, "members of %s have no own account for sudo or groups: set account for %s under issuers", name, issuer)
 		}
 	}
 	if groups := DirectoryGroups(role.RequesterNames()); len(groups) > 0 && role.NeedsTouch() {
-		c.report(beside(path, "approvals"), "without approval a listed security key must ask, and people of %s have none: write second_factor: sign-in, or plain_key: true", groups[0])
+		c.report(beside(path, "approvals"), "a role without approval requires a security key that is listed in the "+
+			"policy, and members of %s have none: set second_factor: sign-in, or plain_key: true", groups[0])
 	}
 }
 
@@ -118,11 +124,12 @@ func (c *checker) checkSignedInFactor(path []string, kind FactorKind, names []Na
 		switch {
 		case kind == NoFactor || c.doc.IssuerOf(name) == "":
 		case !inDirectory:
-			c.report(path, "machine %s has no second factor: list it under active, or give it a role of its own", name)
+			c.report(path, "workload identity %s cannot use MFA: list it under active, or give it a separate role", name)
 		case kind != SignInFactor:
-			c.report(path, "%s is for listed people, and the role names %s: write sign-in", kind, name)
+			c.report(path, "%s only works for users listed in the policy, but the role lists %s: use sign-in instead", kind, name)
 		case len(c.doc.Issuers[issuer].SecondFactor) == 0:
-			c.report(path, "issuer %s names no claim that shows one: add second_factor to it, such as {amr: [mfa]}", issuer)
+			c.report(path, "identity provider %s has no claim that indicates MFA: set second_factor for it under "+
+				"issuers, such as {amr: [mfa]}", issuer)
 		}
 	}
 }
@@ -145,5 +152,5 @@ func (c *checker) checkSomebodyShowsFactor(path []string) {
 			return
 		}
 	}
-	c.report(path, "sign-in needs an issuer with second_factor, such as {amr: [mfa]}")
+	c.report(path, "sign-in requires an entry under issuers that sets second_factor, such as {amr: [mfa]}")
 }

@@ -52,29 +52,29 @@ func checkPath(path string) error {
 	steps := strings.Split(path[1:], "/")
 	for _, step := range steps {
 		if step == "" || step == "." || step == ".." {
-			return fmt.Errorf("path %q must name one file, without empty, . or .. steps", path)
+			return fmt.Errorf("path %q must name one file, without empty, . or .. components", path)
 		}
 		if odd, found := firstOutside(step, pathAlpha); found {
-			return fmt.Errorf("path %q holds %q: only letters, digits and _ . + - are understood", path, odd)
+			return fmt.Errorf("path %q contains %q: only letters, digits and _ . + - are allowed", path, odd)
 		}
 	}
 	if steps[len(steps)-1] == "sudoedit" {
-		return errors.New("sudoedit is not a command: it edits files by sudo's own rules")
+		return errors.New("sudoedit is not supported: it is a sudoers keyword with its own rules, not a command")
 	}
 	return nil
 }
 
 func checkArgument(word string) error {
 	if word == "" {
-		return errors.New("arguments are separated by exactly one space, with none at the end")
+		return errors.New("arguments must be separated by exactly one space, with no space at the end")
 	}
 	if odd, found := firstOutside(word, argsAlpha); found {
-		return fmt.Errorf("argument %q holds %q: only letters, digits and _ . + - / @ %% : = , are understood", word,
+		return fmt.Errorf("argument %q contains %q: only letters, digits and _ . + - / @ %% : = , are allowed", word,
 			odd)
 	}
 	for step := range strings.FieldsFuncSeq(word, isSeparator) {
 		if step == ".." {
-			return fmt.Errorf("argument %q must not contain .. as a step", word)
+			return fmt.Errorf("argument %q must not contain .. as a path component", word)
 		}
 	}
 	return nil

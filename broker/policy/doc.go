@@ -1,13 +1,13 @@
-// Package policy is the signed document that says who may do what, and the chain of its revisions.
+// Package policy defines the signed document that says who may request which access, and the history of its revisions.
 //
-// It is trusted code: it decodes a document strictly (Parse), decides whether it is valid (Check), verifies that a
-// revision follows the one before it (Chain), and answers who is a member, an approver or a steward. It assumes that
-// package statement verifies signatures, and that the caller of Genesis compares the first revision's hash with one
-// that it trusts. It reads no YAML, clock, disk or network. Whether a grant is valid is decided in package broker. What
-// people read and write is in policyfile, and warnings are in lint.
+// It is trusted code. It decodes a document strictly (Parse), decides whether it is valid (Check), verifies that each
+// revision follows the previous one (Chain), and answers who is a member, an approver or a steward. It relies on package
+// statement to verify signatures, and on the caller of Genesis to compare the first revision's hash with a trusted one.
+// It never reads YAML, the clock, the disk or the network. Package broker decides whether a grant is valid, policyfile
+// reads and writes policy.yaml, and lint produces the warnings.
 //
-// The zero value denies, everywhere: a zero Document has no people, a zero Selector selects no host, a zero Chain has
-// no revision, and an empty list means nobody.
+// Every zero value denies: a zero Document has no users, a zero Selector selects no host, a zero Chain has no revision,
+// and an empty list means nobody.
 //
 // Read document.go and role.go first, then payload.go, check.go and chain.go.
 //

@@ -47,7 +47,7 @@ func (c *checker) checkEligibilityReview(path []string, role Role) {
 	}
 	switch by := c.doc.Members(review.By); {
 	case len(by) == 0:
-		c.report(below(path, "by"), "names nobody")
+		c.report(below(path, "by"), "lists no reviewers")
 	case len(by) == 1 && c.doc.Eligible(by[0], roleAt(path)):
 		c.report(below(path, "by"), "%s is the only reviewer, and cannot review their own eligibility: add another reviewer", by[0])
 	}

@@ -36,15 +36,15 @@ func ParseExemptKey(account, key, command, from string) (ExemptKey, error) {
 	switch {
 	case err != nil:
 	case name == BreakglassAccount:
-		err = fmt.Errorf("only custodians use %s: remove it", name)
+		err = fmt.Errorf("the account %s is reserved for break-glass custodians: remove it", name)
 	case strings.TrimSpace(command) == "":
-		err = errors.New("the key has no command: name the one command that it runs")
+		err = errors.New("the key has no command: specify the one command that it may run")
 	case len(command) > maxKeyOption || len(from) > maxKeyOption:
 		err = fmt.Errorf("command or from is longer than %d bytes", maxKeyOption)
 	case !printableLine.MatchString(command) || strings.HasSuffix(command, `\`):
 		err = fmt.Errorf("command %q must be one line of printable ASCII that does not end in a backslash", command)
 	case from != "" && !addressList.MatchString(from):
-		err = fmt.Errorf("from %q: want addresses or networks separated by commas, such as 10.0.0.5,10.1.0.0/16", from)
+		err = fmt.Errorf("invalid from %q: must be addresses or networks separated by commas, such as 10.0.0.5,10.1.0.0/16", from)
 	}
 	if err != nil {
 		return ExemptKey{}, err

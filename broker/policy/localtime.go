@@ -12,7 +12,7 @@ import (
 func (h Hours) At(at statement.Time, loadZone func(name string) (*time.Location, error)) (within bool, local string) {
 	zone, err := loadZone(h.Zone)
 	if err != nil || h.Zone == "Local" { // differs from broker to broker
-		return false, "an unknown time"
+		return false, "an unknown time" // stored in the audit log as an argument of a refusal, and compared on replay
 	}
 	clock := at.Std().In(zone)
 	return h.Holds(clock), clock.Format("Mon 15:04")

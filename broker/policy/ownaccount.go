@@ -23,7 +23,7 @@ func ParseOwnAccount(s string) (OwnAccount, error) {
 	if o := OwnAccount(s); o == OwnAccountOpen || o == OwnAccountCreate {
 		return o, nil
 	}
-	return "", fmt.Errorf("own_account %.40q: want %s or %s", s, OwnAccountOpen, OwnAccountCreate)
+	return "", fmt.Errorf("invalid own_account %.40q: must be %s or %s", s, OwnAccountOpen, OwnAccountCreate)
 }
 
 // HasLogins reports whether the role's grants log in to some account.
@@ -39,9 +39,9 @@ func (c *checker) checkRoleOwnAccount(path []string, role Role) {
 	for _, name := range slices.Compact(sorted(role.AskerNames())) {
 		_, isMachine := c.doc.Machines[statement.Person(name)]
 		if issuer, inDirectory := name.Issuer(); inDirectory && c.doc.Issuers[issuer].Account == "" {
-			c.report(path, "people in %s have no own account: give the issuer %s an account claim", name, issuer)
+			c.report(path, "members of %s have no own account: set account for %s under issuers", name, issuer)
 		} else if isMachine {
-			c.report(path, "%s is a machine, and has no own account: give it a role of its own", name)
+			c.report(path, "%s is a workload identity and has no own account: give it a separate role", name)
 		}
 	}
 }

@@ -25,8 +25,8 @@ func ParsePage(s string) (Page, error) {
 			return Page(s), nil
 		}
 	}
-	return "", fmt.Errorf("page %.80q: want https:// and a host name in lower case, with a port unless it is 443, and no path: "+
-		"no IP address, and no / at the end", s)
+	return "", fmt.Errorf("invalid page %.80q: must be https:// and a lower-case host name, with a port unless it is "+
+		"443, and with no IP address, path or trailing /", s)
 }
 
 // Host returns the page's host name, which is the relying party of its passkeys; "" if there is no page.
@@ -78,7 +78,8 @@ func (c *checker) checkPage() {
 	}
 	for _, name := range slices.Sorted(maps.Keys(c.doc.Brokers)) {
 		if strings.HasPrefix(strings.ToLower(c.doc.Brokers[name].Address), c.doc.Page.Host()+":") {
-			c.report(at("page"), "is on the broker %s, which could then choose what passkeys sign: give the page a machine of its own", name)
+			c.report(at("page"), "is on the same host as broker %s, which could then choose what passkeys sign: run "+
+				"the mobile approval server on a separate machine", name)
 		}
 	}
 }
@@ -87,7 +88,7 @@ func (c *checker) checkPasskeys(path []string, keys []statement.Key, person stri
 	path = below(path, "passkeys")
 	checkSet(c, path, keys)
 	if len(keys) > MaxPasskeys {
-		c.report(path, "has %d keys: at most %d", len(keys), MaxPasskeys)
+		c.report(path, "has %d keys, but the limit is %d", len(keys), MaxPasskeys)
 	}
 	for _, key := range keys {
 		_, err := statement.ParsePasskey(string(key))
@@ -95,11 +96,11 @@ func (c *checker) checkPasskeys(path []string, keys []statement.Key, person stri
 		case err != nil:
 			c.report(path, "%v", err)
 		case c.doc.Page == "":
-			c.report(path, "sign only on a page: name it under page")
+			c.report(path, "passkeys require a mobile approval server: set its URL under page")
 		case key.RelyingParty() != c.doc.Page.Host():
-			c.report(path, "%s was made for %s, not for %s: enrol a new one", key.Fingerprint(), key.RelyingParty(), c.doc.Page.Host())
+			c.report(path, "%s was created for %s, not for %s: enrol a new passkey", key.Fingerprint(), key.RelyingParty(), c.doc.Page.Host())
 		case taken && other != person:
-			c.report(path, "%s is already a passkey of %s: a key belongs to one person", key.Fingerprint(), other)
+			c.report(path, "%s is already a passkey of %s: two users cannot share a key", key.Fingerprint(), other)
 		}
 		owners[key] = person
 	}
@@ -109,12 +110,14 @@ func (c *checker) checkRolePasskeys(path []string, role Role) {
 	switch slots := Slots(role.Quorum()); {
 	case role.Passkeys == 0:
 	case role.Passkeys < 0 || role.Passkeys > slots:
-		c.report(path, "must be between 0 and the number of approvals that the role needs, which is %d", slots)
+		c.report(path, "must be between 0 and the number of approvals that the role requires, which is %d", slots)
 	case c.doc.Page == "":
-		c.report(path, "sign only on a page: name it under page")
+		c.report(path, "passkeys require a mobile approval server: set its URL under page")
 	case len(role.Networks) > 0:
-		c.report(path, "cannot go with networks: brokers see the page's address, and not the phone's")
+		c.report(path, "cannot be combined with networks, because brokers see the address of the mobile approval "+
+			"server, not of the phone")
 	case role.SignIn != "" || role.Factors.Approve == SignInFactor:
-		c.report(path, "cannot go with a sign-in of approvers: the page could choose its key")
+		c.report(path, "cannot be combined with SSO for approvers, because the mobile approval server could choose "+
+			"the SSO session's key")
 	}
 }

@@ -23,7 +23,8 @@ func ParsePattern(text string) (Pattern, error) {
 		return "", fmt.Errorf("pattern is longer than %d bytes", MaxCommand)
 	}
 	if !wildcard.MatchString(args) {
-		return "", errors.New("a pattern needs *, ? or a set such as [a-z] in its arguments: list an exact command under commands")
+		return "", errors.New("a pattern must have *, ? or a set such as [a-z] in its arguments: list an exact " +
+			"command under commands instead")
 	}
 	if _, err := ParseCommand(path + " " + wildcard.ReplaceAllString(args, "x")); err != nil {
 		return "", fmt.Errorf("pattern %q, with x for each wildcard: %w", text, err)
@@ -45,9 +46,9 @@ func (p Pattern) OnlyLastStar() bool {
 func (p Pattern) Warning() string {
 	switch {
 	case strings.Contains(string(p), "*"):
-		return "* also matches blanks, slashes and .., so it allows further options and any file"
+		return "* also matches spaces, slashes and .., so it allows extra options and any file"
 	case strings.Contains(string(p), "?"):
-		return "? also matches a blank, a slash or a dot"
+		return "? also matches a space, a slash or a dot"
 	}
 	return ""
 }

@@ -27,7 +27,7 @@ func Draft(doc Document) ([]byte, error) {
 		return nil, err
 	}
 	if len(payload) > statement.MaxPolicy {
-		return nil, fmt.Errorf("the policy has %d bytes: at most %d", len(payload), statement.MaxPolicy)
+		return nil, fmt.Errorf("the policy is %d bytes, but the limit is %d", len(payload), statement.MaxPolicy)
 	}
 	return payload, nil
 }

@@ -16,7 +16,7 @@ func ParsePermission(s string) (Permission, error) {
 	if p := Permission(s); p == AgentForwarding || p == PortForwarding {
 		return p, nil
 	}
-	return "", fmt.Errorf("permit %.40q: want %s or %s", s, PortForwarding, AgentForwarding)
+	return "", fmt.Errorf("invalid permit %.40q: must be %s or %s", s, PortForwarding, AgentForwarding)
 }
 
 func (c *checker) checkPermit(path []string, role Role) {

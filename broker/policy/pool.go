@@ -114,7 +114,7 @@ func (c *checker) checkPoolNames(path []string, pattern NamePattern, earlier []s
 	}
 	for _, other := range earlier {
 		if theirs := c.doc.Pools[other].Names; pattern.overlaps(theirs) {
-			c.report(path, "%s overlaps %s of pool %s: a name belongs to one pool", pattern, theirs, other)
+			c.report(path, "%s overlaps %s of pool %s: a host name can belong to only one pool", pattern, theirs, other)
 		}
 	}
 }
@@ -124,7 +124,7 @@ func (c *checker) checkPoolLimits(path []string, pool Pool) {
 		c.report(below(path, "labels"), "%v", err)
 	}
 	if len(pool.Networks) == 0 {
-		c.report(below(path, "networks"), "names no network: no host could enrol")
+		c.report(below(path, "networks"), "is empty, so no host could enrol")
 	}
 	c.checkNetworks(below(path, "networks"), Role{Networks: pool.Networks})
 	if pool.Most < 1 || pool.Most > MaxPoolHosts {
@@ -138,13 +138,14 @@ func (c *checker) checkPoolLimits(path []string, pool Pool) {
 func (c *checker) checkPoolSigners(path []string, pool Pool) {
 	switch _, isMachine := c.doc.Machines[pool.By]; {
 	case (pool.By == "") == (len(pool.Keys) == 0):
-		c.report(path, "needs exactly one of by, a machine that signs in, and keys, those of a provisioning system")
+		c.report(path, "requires exactly one of by (a workload identity) and keys (the keys of a provisioning system)")
 	case pool.By != "" && !isMachine:
 		c.report(below(path, "by"), "%q is not listed under machines", pool.By)
 	case pool.By != "" && pool.Instance == "":
-		c.report(path, "needs instance: the claim of the machine's token that makes the host's name")
+		c.report(path, "requires instance: the claim in the workload identity's token from which the host name is built")
 	case pool.By == "" && pool.Instance != "":
-		c.report(below(path, "instance"), "has no meaning without by: a provisioning system chooses the names")
+		c.report(below(path, "instance"), "only applies together with by: with keys, the provisioning system chooses "+
+			"the host names")
 	}
 	c.checkClaimText(below(path, "instance"), pool.Instance, false)
 	checkSet(c, below(path, "keys"), pool.Keys)
@@ -156,9 +157,9 @@ func (c *checker) checkPoolSigners(path []string, pool Pool) {
 		case err != nil:
 			c.report(keyPath, "%v", err)
 		case isPersons:
-			c.report(keyPath, "is a key of %s: make a key for the pool alone", owner)
+			c.report(keyPath, "is a key of %s: create a separate key for the pool", owner)
 		case isCustodians || c.machineKeys[key] != "":
-			c.report(keyPath, "is a key of a custodian or a broker: make a key for the pool alone")
+			c.report(keyPath, "is a key of a custodian or a broker: create a separate key for the pool")
 		}
 	}
 }

@@ -39,11 +39,12 @@ func (c *checker) checkRecord(path []string, role Role) {
 	switch {
 	case role.Record == RecordNone:
 	case role.Record != RecordOn && role.Record != RecordRequired:
-		c.report(path, "%.40q: want true or required", role.Record)
+		c.report(path, "must be true or required, not %.40q", role.Record)
 	case c.doc.Recordings == nil:
-		c.report(path, "nobody could read the recordings: list their recipients under recordings")
+		c.report(path, "nobody could decrypt the recordings: list their recipients under recordings")
 	case role.Record == RecordRequired && len(role.Groups) > 0:
-		c.report(path, "groups work in the holder's ordinary logins, which are not recorded: give them a role of their own")
+		c.report(path, "groups apply to the user's ordinary logins, which are not recorded: move the groups to a "+
+			"separate role")
 	}
 }
 
@@ -59,7 +60,7 @@ func (c *checker) checkRecordings() {
 	}
 	for _, recipient := range r.Recipients {
 		if !recipientForm.MatchString(string(recipient)) {
-			c.report(below(path, "recipients"), "must be public keys of age, which begin with age1") // it may be a secret
+			c.report(below(path, "recipients"), "must be age public keys, which begin with age1") // it may be a secret
 		}
 	}
 	if r.Keep < MinKeep || r.Keep > MaxKeep {

@@ -88,7 +88,7 @@ func (c *checker) checkSelector(path []string, s Selector) {
 		}
 	}
 	if len(s.Labels) > statement.MaxLabels {
-		c.report(below(path, "labels"), "has %d labels: at most %d", len(s.Labels), statement.MaxLabels)
+		c.report(below(path, "labels"), "has %d labels, but the limit is %d", len(s.Labels), statement.MaxLabels)
 	}
 	for _, label := range slices.Sorted(maps.Keys(s.Labels)) {
 		if err := statement.CheckLabels(map[string]string{label: s.Labels[label]}); err != nil {

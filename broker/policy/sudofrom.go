@@ -16,7 +16,7 @@ func (c *checker) checkSudoFrom(path []string, role Role) {
 	case len(role.Sudo) == 0:
 		c.report(path, "has no effect, because the role has no sudo: add sudo rules, or remove sudo_from")
 	case role.SudoFrom == "root":
-		c.report(path, "is root, who needs no sudo: remove sudo_from")
+		c.report(path, "is root, which does not need sudo: remove sudo_from")
 	case !slices.Contains(role.Accounts, role.SudoFrom):
 		c.report(path, "%s is not among the role's accounts: add it there", role.SudoFrom)
 	}
@@ -24,7 +24,8 @@ func (c *checker) checkSudoFrom(path []string, role Role) {
 	for _, otherName := range c.doc.RolesGiving(role.SudoFrom, role.Hosts) {
 		other := c.doc.Roles[otherName]
 		if otherName < roleAt(path) && other.SudoFrom == role.SudoFrom && !slices.EqualFunc(role.Sudo, other.Sudo, sameRule) {
-			c.report(path, "%s gives %s other sudo rules on some of the same hosts, and sudo cannot tell their holders apart: give both roles the same rules, or different accounts", otherName, role.SudoFrom)
+			c.report(path, "%s gives %s different sudo rules on some of the same hosts, and sudo cannot tell the "+
+				"users of the two roles apart: give both roles the same rules, or different accounts", otherName, role.SudoFrom)
 			return
 		}
 	}

@@ -19,15 +19,15 @@ const maxUnixGroups = 32
 // must accept the same policies, and newer builds judge old records again.
 var rootEquivalent = map[UnixGroup]string{
 	"admin":       "sudo's default rules make its members root",
-	"disk":        "its members read and write every file of the host's disks",
-	"docker":      "its members start containers that are root over the host's files",
-	"incus":       "its members start containers, and may have the host's files in them",
-	"incus-admin": "its members start containers that are root over the host's files",
-	"kmem":        "its members read the kernel's memory",
-	"libvirt":     "its members start machines that have the host's disks",
-	"lxd":         "its members start containers that are root over the host's files",
-	"root":        "files of the group root may be writable for it",
-	"shadow":      "its members read everybody's password hashes, root's too",
+	"disk":        "its members can read and write every file on the host's disks",
+	"docker":      "its members can start containers with root access to the host's files",
+	"incus":       "its members can start containers that may mount the host's files",
+	"incus-admin": "its members can start containers with root access to the host's files",
+	"kmem":        "its members can read the kernel's memory",
+	"libvirt":     "its members can start virtual machines with access to the host's disks",
+	"lxd":         "its members can start containers with root access to the host's files",
+	"root":        "its members may be able to write files that belong to the group root",
+	"shadow":      "its members can read all password hashes, including root's",
 	"sudo":        "sudo's default rules make its members root",
 	"wheel":       "sudo's and su's default rules make its members root",
 }
@@ -41,7 +41,8 @@ func RootEquivalents() []UnixGroup { return slices.Sorted(maps.Keys(rootEquivale
 // ParseUnixGroup reads the name of a host's group.
 func ParseUnixGroup(s string) (UnixGroup, error) {
 	if !statement.Account(s).IsPlain() {
-		return "", fmt.Errorf("group %.40q: want a lower-case letter or _, then at most 30 of a-z 0-9 _ -", s)
+		return "", fmt.Errorf("invalid group name %.40q: must be a lower-case letter or _, followed by at most 30 of "+
+			"a-z 0-9 _ -", s)
 	}
 	return UnixGroup(s), nil
 }
@@ -57,7 +58,7 @@ func (g *UnixGroup) UnmarshalText(b []byte) error {
 
 func (c *checker) checkUnixGroups(path []string, role Role) {
 	if len(role.Groups) > maxUnixGroups {
-		c.report(path, "has %d groups: at most %d", len(role.Groups), maxUnixGroups)
+		c.report(path, "has %d groups, but the limit is %d", len(role.Groups), maxUnixGroups)
 		return
 	}
 	checkSet(c, path, role.Groups)
@@ -66,13 +67,13 @@ func (c *checker) checkUnixGroups(path []string, role Role) {
 			c.report(below(path, string(group)), "%v", err)
 		}
 		if how := RootEquivalent(group); how != "" && !role.RootEquivalent {
-			c.report(below(path, string(group)), "%s equals root: %s; write root_equivalent: true if that is meant", group, how)
+			c.report(below(path, string(group)), "%s is equivalent to root: %s; set root_equivalent: true if that is intended", group, how)
 		}
 	}
 }
 
 func (c *checker) checkRootEquivalent(path []string, role Role) {
 	if role.RootEquivalent && !slices.ContainsFunc(role.Groups, func(g UnixGroup) bool { return RootEquivalent(g) != "" }) {
-		c.report(path, "has no effect, because none of the role's groups equals root: leave it out")
+		c.report(path, "has no effect, because none of the role's groups is equivalent to root: remove it")
 	}
 }

@@ -1,28 +1,29 @@
-# Default tiers to start from: who may ask for what, who must say yes, and who may change these rules.
+# An example policy with three tiers of access. It says who may request which role, who must approve, and who may change
+# these rules.
 #
-#     tier 0   root         everything, everywhere: security keys, and a yes from two groups
-#     tier 1   db-admin     one kind of host: one yes, a code, in working hours
-#     tier 2   web-deploy   nobody needs to agree: a touched security key, recorded and timed
-#     rescue                root at once, when nobody can be reached: alarms, and is reviewed afterwards
-#     db-backup             a service's own, approved beforehand by the stewards
+#     tier 0   root         root on every host: requires security keys, and approval from two groups
+#     tier 1   db-admin     database hosts only: requires one approval and a TOTP code, during working hours
+#     tier 2   web-deploy   no approval: requires a security key, and is logged and time-limited
+#     rescue                immediate root for emergencies: raises an alert, and is reviewed afterwards
+#     db-backup             for a service account, preapproved by the stewards
 #
-# scenarios.yaml beside this file says who gets what, when, with whose yes: pim-ssh policy test scenarios.yaml --policy policy.yaml
+# scenarios.yaml in this folder tests this policy: pim-ssh policy test scenarios.yaml --policy policy.yaml
 #
-# Nothing here takes effect by being saved. A steward checks, signs and applies it:
+# Saving this file changes nothing. A steward (a user who signs the policy) must check, sign and publish it:
 #
-#     pim-ssh policy check policy.yaml      its mistakes, with line and column
-#     pim-ssh policy sign  policy.yaml      shows what changes, in words, and signs it (--first for a new deployment)
+#     pim-ssh policy check policy.yaml      reports errors with their line and column
+#     pim-ssh policy sign  policy.yaml      shows what changes and signs it (add --first for a new deployment)
 #     pim-ssh policy apply policy.chain     sends it to the brokers
 #
-# An unknown or misspelt key is an error, never ignored. Nothing is open by default: "any" and "none" must be written.
-# Every field is explained in policy.yaml(5). Replace all keys below: nobody holds their private halves.
+# An unknown or misspelt key is an error. Nothing is allowed by default: you must write "any" and "none" explicitly.
+# policy.yaml(5) explains every field. Replace all the keys below: nobody has their private keys.
 
-version: 1
-expires: 90d                        # from the day it is signed; past it nothing new starts. The default.
+version: 1                          # the format of this file; always 1
+expires: 90d                        # counted from signing; after that, no new access starts (default: 90d)
 
 people:
   alice:
-    account: alice                  # her own login on every host; the person's name is the default
+    account: alice                  # her own account on every host (default: the user's name)
     keys:
       - ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIJoNpHR29pi8SDe4Fa63NiyEM6FBJvXqNBd5MY1Kuokv alice@laptop
       - sk-ssh-ed25519@openssh.com AAAAGnNrLXNzaC1lZDI1NTE5QG9wZW5zc2guY29tAAAAIJ8rxl9ZLXLO0YdwlklQe1ntzolHXhvF97y4NZRG+ErIAAAABHNzaDo= alice's security key
@@ -43,7 +44,7 @@ people:
       - ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIIdSgFurRPyHQb+uVFinvSfzaQrdR21Xkrls8dfIqRe8 gwen@laptop
       - sk-ssh-ed25519@openssh.com AAAAGnNrLXNzaC1lZDI1NTE5QG9wZW5zc2guY29tAAAAIBKVsOMUYNL00zRyLbmFnCJICxmIiBJO0VfOBXAP0iPOAAAABHNzaDo= gwen's security key
   dave:
-    account: dave_ops               # where the login name on the hosts is another one
+    account: dave_ops               # his account on the hosts has a different name
     keys: ["ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAILsRJIz+FlNobq3MJRyWFG32PCfF1RxsoH3yjw8UAZEO dave@laptop"]
   frank:
     keys:
@@ -53,7 +54,7 @@ people:
     keys:
       - ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIM2Zdt73rSBvR0qVrIXNZtgafVj81pHoU9crxknSm+3B heidi@laptop
       - sk-ssh-ed25519@openssh.com AAAAGnNrLXNzaC1lZDI1NTE5QG9wZW5zc2guY29tAAAAIORDYVmw+uCHbfjqjLJ5j3IYaaweQ3kPVzZ+No3y3KWuAAAABHNzaDo= heidi's security key
-  backup:                           # a service; its key stays on the machine that makes backups
+  backup:                           # a service account; its key stays on the backup server
     account: backup_job
     keys: ["ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIJxGLOZzkYiwCltQu63OXJrBcqEKqtVJMN965saQWwOD backup@vault"]
 
@@ -62,15 +63,15 @@ groups:
   sre: [bob, carol, gwen]
   security: [frank, heidi]
 
-# Any two of these three must sign the next revision of this file: two people, not two keys.
+# Any two of these three users must sign the next revision. Two keys of the same user count once.
 stewards:
   threshold: 2
   people: [carol, dave, frank]
 
 operators: [dave]                   # may enrol hosts and revoke grants
-auditors: [frank]                   # may read everything
+auditors: [frank]                   # may read the whole audit log
 
-# Made by `pim-brokerd init` on each broker, which prints these lines.
+# Run `pim-brokerd init` on each broker to create its keys and print these lines.
 brokers:
   b1:
     address: b1.example.org:7443
@@ -88,24 +89,25 @@ brokers:
     ca: ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIBwVFqG8Md7sK8UGlSWGo1FA3jbCvt63InZX+gJtrmh2
     log: ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIM7Nxv4g/+P8AqifPlbGwYpAYJ8TJ/ff6qbY/A5jj6C2
 
-# The way into every host that enforces when nothing else works: any two of three keys that nobody works with, by sshd alone.
-# Make them with `pim-ssh breakglass keygen NAME`, and keep each in another safe.
+# Break-glass: when nothing else works, any two of these three offline keys can log in to an enforcing host, using only sshd.
+# Create them with `pim-ssh breakglass keygen NAME`, and keep each in a different safe.
 breakglass:
   needed: 2
   custodians:
     safe-berlin: ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIH4qQRL3Fbn48ZEdBtBf9HYt7gFcXRR+7n7vGVdSiceb
     safe-zurich: ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIJfklY38JaiqZDcmS4pSWrBBQjnIi1b84m1RrfEz+TVY
     notary: ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIPH9IG6uF4Yx8e/XGxbzC99Gpv/QFWSIv3AvbKu+2R86
-  longest: 4h                       # a session's hard end. The default.
-  delay: 1h                         # before a revision counts that custodians sign in place of lost stewards. The default.
+  longest: 4h                       # the maximum length of a break-glass session (default: 4h)
+  delay: 1h                         # how long a revision signed by custodians instead of stewards waits (default: 1h)
 
-# What one runaway may add to the record in a day. Past it a host's sessions and sudo runs, or a key's refused statements, are
-# only summed up, and the alert daily_budget rings. 100MB are about 250 000 sudo runs. Without it there is no budget.
+# How much one host or key may add to the audit log per day. Above the limit, a host's sessions and sudo runs, or a key's
+# refused messages, are only summarised, and the daily_budget alert is raised. 100MB is about 250 000 sudo runs. By default
+# there is no limit.
 daily_budget: {host: 100MB, key: 5MB}
 
 roles:
-  # Tier 0. Everything, anywhere, for at most an hour. One of the SREs and one of security must agree, each with a security key,
-  # and the asker is never one of them: bob may ask and may approve for others, which leaves carol and gwen to approve for him.
+  # Tier 0. Root on every host, for at most an hour. One member of sre and one of security must approve, each with a security
+  # key. Users cannot approve their own requests, so when bob requests it, the sre approval must come from carol or gwen.
   root:
     hosts: any
     accounts: [root]
@@ -113,46 +115,46 @@ roles:
       - as: root
         commands: [ALL]
     eligible: [sre]
-    approvals:                      # every part must be full, by different people
+    approvals:                      # all of these are required, each from a different user
       - {count: 1, from: [sre]}
       - {count: 1, from: [security]}
-    second_factor: security-key     # of who asks and who approves; hosts check it
+    second_factor: security-key     # MFA for the requester and the approvers; checked by hosts
     reason: {least: 20}             # characters
-    approver_reason: true           # an approval says why, too
-    ticket: "(INC|CHG)-[0-9]+"      # the whole ticket matches
-    budget: 4h per 7d               # for each person. Only brokers check it
+    approver_reason: true           # approvers must also give a reason
+    ticket: "(INC|CHG)-[0-9]+"      # must match the whole ticket
+    budget: 4h per 7d               # per user; checked only by brokers
     longest: 1h
-    offline: strict                 # without a fresh word from a broker nothing starts
+    offline: strict                 # a host that cannot reach a broker accepts no new sessions
 
   # Tier 1. Log in as postgres on the database hosts, become postgres, restart the server. One approver is enough.
   db-admin:
-    hosts: {labels: {tier: db}}     # hosts that carry every label listed
+    hosts: {labels: {tier: db}}     # hosts that have all of these labels
     accounts: [postgres]
-    sudo:                           # works from one's own account; with "sudo_from: postgres", from that login instead
+    sudo:                           # works from the user's own account, or from postgres with "sudo_from: postgres"
       - as: postgres
         commands: [ALL]
       - as: root
-        commands:                   # exact: no wildcards, and no arguments means none may be given
+        commands:                   # matched exactly: no wildcards, and no extra arguments
           - /usr/bin/systemctl restart postgresql
           - /usr/bin/systemctl status postgresql
     eligible:
       - engineers
-      - {who: gwen, until: 2027-03-31T22:00:00Z}                       # for a while; also "from"
-      - {who: heidi, hosts: {names: [db1]}}                            # on some of the hosts
+      - {who: gwen, until: 2027-03-31T22:00:00Z}                       # temporary; you can also set "from"
+      - {who: heidi, hosts: {names: [db1]}}                            # only on some hosts
     approvals: {count: 1, from: [sre]}
-    fallback:                       # who may say yes as well once nobody has for a while
+    fallback:                       # additional approvers for a request that has waited too long
       - {after: 1h, from: [security]}
-    second_factor: {ask: totp, approve: none, fresh: 15m}              # one code counts for 15 minutes. Only brokers check it
-    hours: {zone: Europe/Berlin, weekly: ["mon-fri 07:00-20:00"]}      # Only brokers check them
-    networks: ["10.0.0.0/8", "2001:db8::/32"]                          # Only brokers check them
+    second_factor: {ask: totp, approve: none, fresh: 15m}              # one TOTP code is valid for 15m; checked only by brokers
+    hours: {zone: Europe/Berlin, weekly: ["mon-fri 07:00-20:00"]}      # checked only by brokers
+    networks: ["10.0.0.0/8", "2001:db8::/32"]                          # checked only by brokers
     longest: 4h
-    default: 1h                     # when a request names no duration; 1h, or longest if that is less, is the default
-    pending: 24h                    # an unanswered request expires after this; the default
-    offline: {grace: 15m}           # a host cut off from every broker starts nothing new after this; the default
-    permit: []                      # no forwarding, the default; editors need [port-forwarding]
+    default: 1h                     # for a request without a duration (default: 1h, or longest if that is less)
+    pending: 24h                    # an unanswered request expires after this time (default: 24h)
+    offline: {grace: 15m}           # how long a host accepts new sessions without a broker (default: 15m)
+    permit: []                      # no forwarding (the default); remote editors require [port-forwarding]
 
-  # Tier 2. Deploying is not gated, only recorded and timed. Without approval it wants a security key's touch; "plain_key: true"
-  # would let any key of theirs open it.
+  # Tier 2. Deploying needs no approval, but is logged and time-limited. A role without approval requires a security key;
+  # "plain_key: true" would allow any of the user's keys.
   web-deploy:
     hosts: {names: [web1, web2]}
     accounts: [deploy]
@@ -160,10 +162,10 @@ roles:
     approvals: none
     plain_key: false                # the default
     longest: 8h
-    offline: window                 # a cut-off host goes on to the window's end
+    offline: window                 # without a broker, a host accepts new sessions until the grant expires
 
-  # When nobody can be reached. It opens at once, raises every alarm, on the host too, and those named under approvals, or an auditor,
-  # must review what was done.
+  # For emergencies, when no approver can be reached. It is granted immediately and raises an alert, on the host as well.
+  # Afterwards, the users under approvals or an auditor must review what was done.
   rescue:
     hosts: any
     accounts: [root]
@@ -178,8 +180,8 @@ roles:
     longest: 1h
     default: 30m
 
-  # A service that cannot ask anybody: the stewards' signatures under this file are its approval, until then and there.
-  # `pim-ssh policy check` warns of it, and `pim-ssh standing` lists it.
+  # A service account cannot wait for approval, so the stewards preapprove it by signing this file, until a date and on one host.
+  # `pim-ssh policy check` warns about it, and `pim-ssh audit standing` lists it.
   db-backup:
     hosts: {labels: {tier: db}}
     sudo:

@@ -1,13 +1,13 @@
-# What the tiers of policy.yaml come to: who gets what, when, with whose yes. Each scenario is played by itself:
+# Tests for policy.yaml: who gets which role, when, and with whose approval. Each scenario runs separately:
 #
 #     pim-ssh policy test scenarios.yaml --policy policy.yaml
 #
-# It exits with 1 when one of them ends in another way than it says: run it in the pipeline that reviews your policy.
+# The command exits with 1 if a scenario does not have the expected result, so you can run it in CI.
 # See SCENARIOS in policy.yaml(5).
 
-at: 2026-12-01T09:00:00Z            # when they ask, unless a scenario says otherwise: a Tuesday, 10:00 in Berlin
+at: 2026-12-01T09:00:00Z            # the time of each request, unless a scenario sets its own: a Tuesday, 10:00 in Berlin
 
-hosts:                              # every machine named below, with the labels it carries
+hosts:                              # every host used below, with its labels
   db1: {tier: db}
   db2: {tier: db}
   web1: {tier: web}
@@ -24,7 +24,7 @@ scenarios:
       - {who: carol, after: 2m, why: "seen in the incident channel", key: security-key}
       - {who: heidi, after: 9m, why: "agreed, watch it", key: security-key}
     then: granted
-    until: 2026-12-01T10:09:00Z     # from the last yes, for an hour at most
+    until: 2026-12-01T10:09:00Z     # one hour after the last approval
   - name: two SREs are not two groups
     person: bob
     asks: root
@@ -89,7 +89,7 @@ scenarios:
   - {name: "deploying needs nobody", person: erin, asks: web-deploy, hosts: [web1], key: security-key, then: granted, until: 2026-12-01T10:00:00Z}
   - {name: "but a touch", person: erin, asks: web-deploy, hosts: [web1], key: plain, then: refused, because: security key}
 
-  # When nobody can be reached, and services
+  # Emergencies and service accounts
   - {name: "rescue opens at once", person: carol, asks: rescue, hosts: [db1], key: security-key, then: granted, until: 2026-12-01T09:30:00Z}
   - {name: "rescue is not for everybody", person: alice, asks: rescue, hosts: [db1], key: security-key, then: refused, because: not eligible}
   - {name: "the backup asks nobody", person: backup, asks: db-backup, hosts: [db1], then: granted}

@@ -7,6 +7,7 @@ const shortKeep = 30 * statement.Day
 
 func (l *linter) archive() {
 	if a := l.doc.Archive; a != nil && a.Keep < shortKeep {
-		l.warn([]string{"archive", "keep"}, "is short: one stolen operator's key can make brokers forget what is older; set it to 30d or more")
+		l.warn([]string{"archive", "keep"}, "is short: with one stolen operator key, an attacker can make brokers "+
+			"delete all older events; set it to 30d or more")
 	}
 }

@@ -11,11 +11,11 @@ import (
 // Reasons why a sudo rule for a well-known program gives everything, even with fixed arguments.
 const (
 	givesShell    = "can start a shell"
-	runsOthers    = "runs what its arguments or files name"
-	writesFiles   = "writes or replaces files, and so decides what runs next"
-	changesRights = "changes who owns, writes or runs a file"
-	installs      = "runs the scripts of what it installs"
-	loads         = "loads code into the kernel, or mounts a file system over this one"
+	runsOthers    = "can run other programs named in its arguments or files"
+	writesFiles   = "can write or replace files, and so control what runs later"
+	changesRights = "can change owners, permissions or accounts"
+	installs      = "runs the scripts of the packages that it installs"
+	loads         = "can load code into the kernel or mount a file system over an existing one"
 )
 
 // programsThatGiveEverything turn a rule for one command into a rule for all. The list has common programs and is not
@@ -62,7 +62,7 @@ func givesEverything(command string) string {
 // PatternWarning says what the pattern of an exemption allows that its reader may not expect, or is "".
 func PatternWarning(p policy.Pattern) string {
 	if why := givesEverything(string(p)); why != "" {
-		return "that gives everything, because " + why
+		return "this allows any command, because " + why
 	}
 	return p.Warning()
 }

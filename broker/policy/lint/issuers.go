@@ -58,7 +58,7 @@ func (l *linter) issuers() {
 	for _, name := range slices.Sorted(maps.Keys(l.doc.Issuers)) {
 		path := []string{"issuers", string(name)}
 		if !used[name] {
-			l.warn(path, "gives nothing: name its groups in a role, or remove it")
+			l.warn(path, "is not used: list one of its groups in a role, or remove it")
 		}
 		l.issuer(path, l.doc.Issuers[name])
 	}
@@ -66,19 +66,24 @@ func (l *linter) issuers() {
 
 func (l *linter) issuer(path []string, i policy.Issuer) {
 	if len(i.Keys) > 0 && slices.ContainsFunc(rotating, func(domain string) bool { return isAt(i, domain) }) {
-		l.warn(below(path, "keys"), "lists the keys of a provider that changes them by itself, and nobody can sign in after that: write the address of its keys")
+		l.warn(below(path, "keys"), "lists fixed keys, but this identity provider rotates its keys, and SSO logins "+
+			"will then fail: use the URL of its keys instead")
 	}
 	if i.SinceIssued {
-		l.warn(below(path, "since"), "is iat: a leaver gets new tokens while their browser stays signed in, and no sign-in is known to be fresh; have the provider send auth_time")
+		l.warn(below(path, "since"), "is iat, so a user who has left gets new tokens while their browser stays "+
+			"logged in, and no login is known to be recent: configure the identity provider to send auth_time")
 	}
 	if slices.Contains(changeableClaims, i.Subject) {
-		l.warn(below(path, "subject"), "is %s, which can pass to somebody else, who is then the same person here: take an id, such as sub or oid", i.Subject)
+		l.warn(below(path, "subject"), "is %s, which can be reassigned to someone else, who would then be treated as "+
+			"the same user: use a permanent ID such as sub or oid", i.Subject)
 	}
 	if slices.Contains(changeableClaims, i.Account) {
-		l.warn(below(path, "account"), "is %s: whoever can edit theirs at the provider chooses their account on hosts; take a claim that only administrators set", i.Account)
+		l.warn(below(path, "account"), "is %s, so users who can edit it at the identity provider can choose their "+
+			"account on hosts: use a claim that only administrators can set", i.Account)
 	}
 	if i.Client != "" && isAt(i, google) && i.Claims["hd"] == "" {
-		l.warn(below(path, "claims"), "lacks hd, so accounts outside your organisation can sign in: write claims: {hd: YOUR-DOMAIN}")
+		l.warn(below(path, "claims"), "does not include hd, so accounts outside your organisation can log in: add "+
+			"claims: {hd: YOUR-DOMAIN}")
 	}
 	l.claimValues(below(path, "claims"), i.Claims)
 }
@@ -94,9 +99,9 @@ func (l *linter) claimValues(path []string, claims map[string]string) {
 	for _, claim := range slices.Sorted(maps.Keys(claims)) {
 		switch value := claims[claim]; {
 		case strings.Contains(value, "*"):
-			l.warn(below(path, claim), "has a *, which is no pattern here: a token must have exactly this text")
+			l.warn(below(path, claim), "contains *, which is not a wildcard here: a token must have exactly this value")
 		case slices.Contains([]string{"True", "TRUE", "False", "FALSE"}, value):
-			l.warn(below(path, claim), "is compared as typed: write %s", strings.ToLower(value))
+			l.warn(below(path, claim), "is compared case-sensitively: write %s", strings.ToLower(value))
 		}
 	}
 }
@@ -107,11 +112,12 @@ func (l *linter) machines(used []policy.Name) {
 	for _, name := range slices.Sorted(maps.Keys(l.doc.Machines)) {
 		m, path := l.doc.Machines[name], []string{"machines", string(name)}
 		if !slices.Contains(used, policy.Name(name)) {
-			l.warn(path, "gives nothing: name it in a role or a pool, or remove it")
+			l.warn(path, "is not used: list it in a role or a pool, or remove it")
 		}
 		token := fmt.Sprintf("%s %q", m.Issuer, m.Claims) // fmt sorts a map
 		if other, same := firstWith[token]; same {
-			l.warn(below(path, "claims"), "are those of %s, so a job of one is also the other: add a claim that tells them apart", other)
+			l.warn(below(path, "claims"), "are the same as those of %s, so a job can act as either: add a claim that "+
+				"tells them apart", other)
 		} else {
 			firstWith[token] = name
 		}
@@ -127,15 +133,16 @@ func (l *linter) claimsOfJobs(path []string, m policy.Machine) {
 	}
 	atGitHub := isAt(l.doc.Issuers[m.Issuer], github)
 	if atGitHub && !hasAny(branchClaims...) {
-		l.warn(path, "name no branch: whoever can push any branch is this machine; add ref or environment")
+		l.warn(path, "do not restrict the branch, so anyone who can push any branch can act as this workload "+
+			"identity: add ref or environment")
 	}
 	for _, claim := range slices.Sorted(maps.Keys(m.Claims)) {
 		if ids := idClaims[claim]; ids != nil && !hasAny(ids...) {
-			l.warn(below(path, claim), "is a name, which somebody else can take once it is free: add %s", ids[0])
+			l.warn(below(path, claim), "is a name that someone else can register once it is free: add %s", ids[0])
 			return
 		}
 	}
 	if atGitHub && !hasAny("repository_id") {
-		l.warn(path, "lack repository_id: a job of another repository can have the same; add it")
+		l.warn(path, "do not include repository_id, so a job in another repository could match them: add it")
 	}
 }

@@ -1,8 +1,7 @@
-// Package lint finds what a valid policy allows but is probably a mistake.
+// Package lint warns about settings that are valid in a policy but are probably mistakes.
 //
-// It decides nothing: stewards may sign a policy with warnings, and no broker or host links this package. It reads no
-// file, so broker/client can import it without a YAML parser; package policyfile finds each warning's line. Read
-// lint.go first.
+// It never refuses anything: stewards may sign a policy that has warnings. It reads no files, so broker/client can import
+// it without a YAML parser; package policyfile finds the line of each warning. Read lint.go first.
 package lint
 
 import (
@@ -35,11 +34,13 @@ func Risks(doc *policy.Document, now statement.Time) policy.Problems {
 		l.noApproval(path, role)
 		for _, group := range role.Groups {
 			if how := policy.RootEquivalent(group); how != "" {
-				l.warn(below(path, "groups", string(group)), "equals root: %s; what its holder changes as root outlasts the window", how)
+				l.warn(below(path, "groups", string(group)), "is equivalent to root: %s; changes made as root can "+
+					"outlive the grant", how)
 			}
 		}
 		if slices.Contains(role.Permit, policy.AgentForwarding) {
-			l.warn(below(path, "permit"), "root on a host can use a forwarded ssh-agent to ask and approve as the agent's owner")
+			l.warn(below(path, "permit"), "root on a host can use a forwarded ssh-agent to request and approve "+
+				"access as the agent's owner")
 		}
 		l.unrecorded(path, role)
 		l.fewApprovers(path, role)
@@ -87,7 +88,8 @@ func (l *linter) stewards() {
 	case stewards.Threshold == 1:
 		l.warn(path, "is 1: one stolen key can change the whole policy; set it to 2 or more")
 	case stewards.Threshold == len(stewards.People):
-		l.warn(path, "is all of the stewards: if one leaves or loses their key, the others cannot change the policy; name one more steward")
+		l.warn(path, "requires every steward: if one leaves or loses their key, the others cannot change the policy; "+
+			"add another steward")
 	}
 }
 
@@ -98,7 +100,8 @@ func (l *linter) mixedCAs() {
 	}
 	for _, name := range slices.Sorted(maps.Keys(l.doc.Brokers)) {
 		if l.doc.Brokers[name].CA.Type() == statement.Ed25519.Algorithm() {
-			l.warn([]string{"brokers", string(name), "ca"}, "is Ed25519 beside a CA that is ECDSA: hosts under FIPS refuse this broker's certificates; replace it with pim-brokerd init --ca-type ecdsa")
+			l.warn([]string{"brokers", string(name), "ca"}, "is Ed25519 while another CA is ECDSA: hosts in FIPS "+
+				"mode refuse this broker's certificates; replace it with pim-brokerd init --ca-type ecdsa")
 		}
 	}
 }
@@ -111,12 +114,14 @@ func (l *linter) breakglass() {
 	b, path := l.doc.Breakglass, []string{"breakglass"}
 	switch {
 	case b == nil && l.doc.Console == policy.ConsoleRefuses:
-		l.warn(path, "is missing, and console refuses root: if brokers or agents fail or the policy expires, nobody can become root on a host that enforces; name custodians")
+		l.warn(path, "is missing, and console refuses root: if brokers or agents fail or the policy expires, nobody "+
+			"can become root on an enforcing host; add custodians")
 		return
 	case b == nil:
 		return // no policy of 0.1.0 has the section, and `policy check --strict` must not fail in existing scripts
 	case b.Needed == len(b.Custodians):
-		l.warn(below(path, "needed"), "is all of the custodians: one lost key locks all of them out; name one more custodian")
+		l.warn(below(path, "needed"), "requires every custodian: one lost key would make break-glass unusable; add "+
+			"another custodian")
 	}
 	if b.Delay < shortDelay {
 		l.warn(below(path, "delay"), "is short: custodians can replace the stewards before the stewards notice; set it to 15m or more")
@@ -127,12 +132,15 @@ func (l *linter) breakglass() {
 func (l *linter) noApproval(path []string, role policy.Role) {
 	switch {
 	case role.PlainKey && role.Emergency:
-		l.warn(below(path, "plain_key"), "lets anybody with a copy of one person's key file open an emergency role")
+		l.warn(below(path, "plain_key"), "lets anyone who has a copy of an eligible user's key file obtain this "+
+			"emergency role")
 	case role.PlainKey:
-		l.warn(below(path, "plain_key"), "lets anybody with a copy of one person's key file open this role, without approval or touch")
+		l.warn(below(path, "plain_key"), "lets anyone who has a copy of an eligible user's key file obtain this "+
+			"role, without approval or a security key")
 	}
 	for _, e := range role.Active {
-		l.warn(below(path, "active", e.String()), "needs neither approval nor second factor: pim-ssh standing lists it as standing access")
+		l.warn(below(path, "active", e.String()), "requires neither approval nor MFA, so pim-ssh audit standing "+
+			"lists it as standing access")
 	}
 }
 
@@ -151,10 +159,11 @@ func (l *linter) fewApprovers(path []string, role policy.Role) {
 		switch {
 		case len(policy.DirectoryGroups(part.From)) > 0: // the policy cannot count them
 		case len(people) == 1:
-			l.warn(below(one, "from"), "is %s alone: nobody can answer when %s is away; name a second person, or a fallback", people[0],
+			l.warn(below(one, "from"), "is only %s, so requests cannot be approved while %s is away: add a second "+
+				"approver or a fallback", people[0],
 				people[0])
 		case len(people) <= part.Count:
-			l.warn(below(one, "from"), "needs every one of %s: name more people, or a fallback", list(people))
+			l.warn(below(one, "from"), "requires every one of %s: add more approvers or a fallback", list(people))
 		}
 	}
 }
@@ -162,10 +171,10 @@ func (l *linter) fewApprovers(path []string, role policy.Role) {
 // securityKeys warns of people who may ask or approve only with a security key and have none.
 func (l *linter) securityKeys(path []string, role policy.Role) {
 	if role.Factors.Ask == policy.SecurityKey || role.NeedsTouch() {
-		l.withoutSecurityKey(below(path, "eligible"), role.RequesterNames(), "ask")
+		l.withoutSecurityKey(below(path, "eligible"), role.RequesterNames(), "request it")
 	}
 	if role.Factors.Approve == policy.SecurityKey {
-		l.withoutSecurityKey(below(path, "approvals"), role.ApproverNames(), "approve")
+		l.withoutSecurityKey(below(path, "approvals"), role.ApproverNames(), "approve it")
 	}
 }
 
@@ -178,9 +187,9 @@ func (l *linter) withoutSecurityKey(path []string, names []policy.Name, what str
 	})
 	switch {
 	case len(people) > mostNames:
-		l.warn(path, "needs a security key: %s and others have none, and cannot %s", list(people[:mostNames]), what)
+		l.warn(path, "requires a security key, but %s and others have none, so they cannot %s", list(people[:mostNames]), what)
 	case len(people) > 0:
-		l.warn(path, "needs a security key: %s cannot %s until the policy lists one for them", list(people), what)
+		l.warn(path, "requires a security key, so %s cannot %s until the policy lists one for them", list(people), what)
 	}
 }
 
@@ -194,13 +203,14 @@ func (l *linter) ended(path []string, role policy.Role, now statement.Time) {
 		}
 		if e.Until != 0 && e.Until <= now {
 			over++
-			l.warn(one, "has ended: remove it")
+			l.warn(one, "has expired: remove it")
 		} else if i < len(role.Dated) && slices.Contains(role.Eligible, e.Who) {
-			l.warn(one, "changes nothing: %s is eligible without it", e.Who)
+			l.warn(one, "has no effect, because %s is already eligible", e.Who)
 		}
 	}
 	if over > 0 && len(role.Eligible) == 0 && over == len(role.Dated)+len(role.Active) {
-		l.warn(below(path, "eligible"), "has ended for everybody, so nobody can ask for this role: add somebody, or remove the role")
+		l.warn(below(path, "eligible"), "has expired for every user, so nobody can request this role: add a user, or "+
+			"remove the role")
 	}
 }
 
@@ -208,7 +218,7 @@ func (l *linter) ended(path []string, role policy.Role, now statement.Time) {
 func (l *linter) commands(at []string, rule policy.SudoRule) {
 	for _, command := range rule.Commands {
 		if command == policy.All && rule.As == "root" {
-			l.warn(below(at, string(policy.All)), "makes its holder root, and what root changes outlasts the window")
+			l.warn(below(at, string(policy.All)), "gives full root access, and changes made as root can outlive the grant")
 		}
 		if why := givesEverything(string(command)); why != "" {
 			l.warn(below(at, string(command)), "allows any command as %s: %s", rule.As, why)
@@ -224,7 +234,8 @@ func (l *linter) sudoFrom(path []string, role policy.Role) {
 	}
 	for _, name := range l.doc.RolesGiving(role.SudoFrom, role.Hosts) {
 		if l.doc.Roles[name].SudoFrom != role.SudoFrom {
-			l.warn(path, "%s gives %s too: its holders can get this role's sudo by changing the account's files, such as .bashrc", name, role.SudoFrom)
+			l.warn(path, "%s also grants %s, so its users can gain this role's sudo rules by changing the account's "+
+				"files, such as .bashrc", name, role.SudoFrom)
 			return
 		}
 	}

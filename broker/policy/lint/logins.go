@@ -17,7 +17,7 @@ func RefusedBySSH(account statement.Account) bool { return strings.Contains(stri
 func (l *linter) logins() {
 	check := func(account statement.Account, path ...string) {
 		if RefusedBySSH(account) {
-			l.warn(path, `ssh refuses the ' in %s on its command line: use a name without it, or put User "%[1]s" into each person's ssh_config`, account)
+			l.warn(path, `ssh refuses the ' in %s on its command line: use a name without it, or add User "%[1]s" to each user's ssh_config`, account)
 		}
 	}
 	for _, person := range slices.Sorted(maps.Keys(l.doc.People)) {

@@ -17,12 +17,15 @@ func (l *linter) passkeys(path []string, name statement.RoleName) {
 		l.warn(path, "has no effect yet: no approver of this role has a passkey")
 	}
 	for _, issuer := range l.doc.OpenersWithPage(name) {
-		l.warn(path, "lets %s and the page open this role together, without anybody's SSH key: lower it, or keep the two under different administrators", issuer)
+		l.warn(path, "lets %s and the mobile approval server together obtain this role without any user's SSH key: "+
+			"lower it, or give the two systems different administrators", issuer)
 	}
 	if slots := policy.Slots(role.Quorum()); slots > 1 && role.Passkeys == slots {
-		l.warn(path, "is all %d approvals: one compromised page could turn taps into all of them; set it to %d", slots, slots-1)
+		l.warn(path, "allows all %d approvals by passkey, so a compromised mobile approval server could misuse "+
+			"passkey taps for all of them: set it to %d", slots, slots-1)
 	}
 	if role.Factors.Approve == policy.SecurityKey {
-		l.warn(path, "weakens second_factor: a passkey that is not synced counts as a security key, and the page chooses what it signs")
+		l.warn(path, "weakens second_factor: a passkey that is not synced counts as a security key, and the mobile "+
+			"approval server chooses what it signs")
 	}
 }

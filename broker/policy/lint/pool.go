@@ -14,7 +14,8 @@ func (l *linter) pools() {
 		pool, path := l.doc.Pools[name], []string{"pools", string(name)}
 		for _, network := range pool.Networks {
 			if strings.HasSuffix(network, "/0") {
-				l.warn(below(path, "networks", network), "is every address: who steals the pool's right enrols from anywhere, and leads ssh there")
+				l.warn(below(path, "networks", network), "matches every address: an attacker who steals the pool's "+
+					"credential can enrol a host from anywhere and direct ssh to it")
 			}
 		}
 		for _, role := range slices.Sorted(maps.Keys(l.doc.Roles)) {
@@ -26,10 +27,11 @@ func (l *linter) pools() {
 func (l *linter) poolAndRole(path []string, pool policy.Pool, name string, role policy.Role) {
 	for _, host := range role.Hosts.Names {
 		if pool.Names.Matches(string(host)) {
-			l.warn(below(path, "names"), "has %s, which role %s names: any machine of the pool may be that host", host, name)
+			l.warn(below(path, "names"), "matches %s, which role %s lists by name: any machine in the pool could "+
+				"claim to be that host", host, name)
 		}
 	}
 	if pool.By != "" && slices.Contains(role.Eligible, policy.Name(pool.By)) {
-		l.warn(below(path, "by"), "%s is eligible for role %s: every host of the pool may ask for it", pool.By, name)
+		l.warn(below(path, "by"), "%s is eligible for role %s, so every host in the pool can request it", pool.By, name)
 	}
 }

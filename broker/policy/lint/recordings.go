@@ -11,7 +11,8 @@ import (
 // recipients warns if all recordings depend on one key.
 func (l *linter) recipients() {
 	if r := l.doc.Recordings; r != nil && len(r.Recipients) == 1 {
-		l.warn([]string{"recordings", "recipients"}, "has one key: if it is lost, nobody can read the recordings; add a second one from pim-ssh audit keygen")
+		l.warn([]string{"recordings", "recipients"}, "has only one key: if it is lost, nobody can decrypt the "+
+			"recordings; create a second one with pim-ssh audit keygen")
 	}
 }
 
@@ -21,13 +22,15 @@ func (l *linter) unrecorded(path []string, role policy.Role) {
 		return
 	}
 	if len(role.Groups) > 0 {
-		l.warn(below(path, "record"), "does not cover groups: they work in the holder's ordinary logins, which are not recorded")
+		l.warn(below(path, "record"), "does not cover groups: they apply to the user's ordinary logins, which are "+
+			"not recorded")
 	}
 	if role.OwnAccount == policy.OwnAccountOpen {
-		l.warn(below(path, "record"), "covers only logins by the grant's certificate: a holder's own key opens their own account unrecorded")
+		l.warn(below(path, "record"), "covers only logins with the grant's certificate: users can still log in to "+
+			"their own account unrecorded with their own key")
 	}
 	if slices.Contains(role.Permit, policy.PortForwarding) {
-		l.warn(below(path, "record"), "does not cover port-forwarding: what passes through a forwarded port is not recorded")
+		l.warn(below(path, "record"), "does not cover port-forwarding: traffic through a forwarded port is not recorded")
 	}
 }
 
@@ -40,7 +43,8 @@ func (l *linter) unrecordedRoles() {
 		}
 		for _, account := range role.GrantOnlyAccounts() {
 			if other := l.unrecordedWay(account, role); other != "" {
-				l.warn([]string{"roles", string(name), "record"}, "can be avoided: %s gives %s to some of the same people and hosts, and is not recorded",
+				l.warn([]string{"roles", string(name), "record"}, "can be bypassed: %s grants %s to some of the same "+
+					"users on the same hosts, and is not recorded",
 					other, account)
 				break
 			}

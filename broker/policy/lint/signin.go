@@ -15,21 +15,25 @@ func (l *linter) signIns(path []string, name statement.RoleName) {
 	role, openers := l.doc.Roles[name], openersOf(l.doc, name)
 	for _, issuer := range role.Trusts {
 		if !slices.Contains(openers, issuer) {
-			l.warn(below(path, "trusts", string(issuer)), "has no effect now, and would let a later revision give %s the role unasked: remove it", issuer)
+			l.warn(below(path, "trusts", string(issuer)), "has no effect now, but would let a later revision expose "+
+				"this role to %s without an error: remove it", issuer)
 		} else if how := givesRoot(role); how != "" {
-			l.warn(below(path, "trusts", string(issuer)), "makes whoever controls %s root on %s, by %s; that outlasts the window, and reaches every other role there",
+			l.warn(below(path, "trusts", string(issuer)), "lets anyone who controls %s become root on %s through %s; "+
+				"such access can outlive the grant and affects every other role on those hosts",
 				issuer, role.Hosts.Describe(), how)
 		} else if role.OwnAccount != policy.OwnAccountNone {
-			l.warn(below(path, "trusts", string(issuer)), "lets whoever controls %s log in to the account of anybody in its directory, with all that the account can do on %s",
+			l.warn(below(path, "trusts", string(issuer)), "lets anyone who controls %s log in to the account of any "+
+				"of its users, with all of that account's privileges on %s",
 				issuer, role.Hosts.Describe())
 		}
 	}
 	l.shortSignIns(path, name)
-	l.withoutSignInFactor(below(path, "eligible"), role.Factors.Ask, role.RequesterNames(), "ask")
-	l.withoutSignInFactor(below(path, "approvals"), role.Factors.Approve, role.ApproverNames(), "approve")
+	l.withoutSignInFactor(below(path, "eligible"), role.Factors.Ask, role.RequesterNames(), "request it")
+	l.withoutSignInFactor(below(path, "approvals"), role.Factors.Approve, role.ApproverNames(), "approve it")
 	needsProvider := role.SignIn != "" || role.Factors.Ask == policy.SignInFactor || len(l.doc.Members(role.AskerNames())) == 0
 	if role.Emergency && needsProvider {
-		l.warn(below(path, "emergency"), "opens only after a sign-in, so not while the provider is down: let some people open it by listed keys alone")
+		l.warn(below(path, "emergency"), "requires SSO, so it cannot be used while the identity provider is down: "+
+			"let some users request it with only a key listed in the policy")
 	}
 	l.partialReview(below(path, "review"), role)
 }
@@ -39,7 +43,7 @@ func (l *linter) partialReview(path []string, role policy.Role) {
 	var left []string
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(role.AskerNames()))) {
 		if _, isGroup := name.Issuer(); isGroup {
-			left = append(left, string(name)+" at the provider")
+			left = append(left, string(name)+" at the identity provider")
 		} else if l.doc.IssuerOf(name) != "" {
 			left = append(left, string(name)+" under machines")
 		}
@@ -47,9 +51,9 @@ func (l *linter) partialReview(path []string, role policy.Role) {
 	switch {
 	case role.Review == nil || len(left) == 0:
 	case len(l.doc.Members(role.AskerNames())) == 0:
-		l.warn(path, "covers nobody, as no listed person is eligible: review %s", strings.Join(left, ", "))
+		l.warn(path, "covers no users, because no user listed in the policy is eligible: review %s", strings.Join(left, ", "))
 	default:
-		l.warn(path, "covers listed people only: review %s", strings.Join(left, ", "))
+		l.warn(path, "covers only users listed in the policy: also review %s", strings.Join(left, ", "))
 	}
 }
 
@@ -63,7 +67,7 @@ func openersOf(doc *policy.Document, name statement.RoleName) []statement.Issuer
 // givesRoot says by what a role's holder is root, or is "".
 func givesRoot(role policy.Role) string {
 	if slices.Contains(role.Accounts, "root") {
-		return "the login"
+		return "a root login"
 	}
 	for _, rule := range role.Sudo {
 		for _, command := range rule.Commands {
@@ -87,10 +91,11 @@ func (l *linter) shortSignIns(path []string, name statement.RoleName) {
 	check := func(what string, lasts statement.Seconds, waits bool) {
 		switch {
 		case lasts < role.Longest:
-			l.warn(below(path, "longest"), "is never reached by %s, which lasts %s: lower it, or raise lasts", what,
+			l.warn(below(path, "longest"), "can never be reached with %s, which lasts %s: lower longest, or raise lasts", what,
 				text.DurationInOneUnit(lasts))
 		case waits && !role.NeedsNoApproval() && lasts < role.Pending+role.Longest:
-			l.warn(below(path, "pending"), "is %s, and %s lasts %s: an approval after more than %s gives a shorter window or none; lower pending, or raise lasts",
+			l.warn(below(path, "pending"), "is %s, but %s lasts %s, so an approval after more than %s gives a "+
+				"shorter grant or none: lower pending, or raise lasts",
 				text.DurationInOneUnit(role.Pending), what, text.DurationInOneUnit(lasts), text.Duration(lasts-role.Longest))
 		}
 	}
@@ -102,7 +107,7 @@ func (l *linter) shortSignIns(path []string, name statement.RoleName) {
 				(role.SignIn == issuer || factor == policy.SignInFactor && len(entry.SecondFactor) > 0)
 		}
 		if needed(role.AskerNames(), role.Factors.Ask) || needed(role.ApproverNames(), role.Factors.Approve) {
-			check("a sign-in at "+string(issuer), entry.Lasts, needed(role.RequesterNames(), role.Factors.Ask))
+			check("an SSO session at "+string(issuer), entry.Lasts, needed(role.RequesterNames(), role.Factors.Ask))
 		}
 	}
 	for _, asker := range slices.Compact(slices.Sorted(slices.Values(role.AskerNames()))) {
@@ -126,6 +131,6 @@ func (l *linter) withoutSignInFactor(path []string, factor policy.FactorKind, na
 		return true
 	})
 	if len(people) > 0 {
-		l.warn(path, "needs a sign-in with a second factor: people without subjects, such as %s, cannot %s", list(people), what)
+		l.warn(path, "requires SSO with MFA, so users without subjects, such as %s, cannot %s", list(people), what)
 	}
 }

@@ -64,9 +64,9 @@ func (g source) requirement() string {
 	switch g.factor {
 	case policy.NoFactor:
 	case policy.TOTP:
-		needs += " and a totp code"
+		needs += " and a TOTP code"
 	case policy.SignInFactor:
-		needs += " and a sign-in with a second factor"
+		needs += " and SSO with MFA"
 	case policy.SecurityKey:
 		needs += " and a security key with touch and verification"
 	}
@@ -107,11 +107,13 @@ func (l *linter) weakerRole(p privilege, weak source, providers []source,
 			return
 		}
 		if opener != "" {
-			l.warn([]string{"roles", string(weak.name), "trusts", string(opener)}, "lets %s alone give %s, but %s does not trust %[1]s for that on some of the same hosts: give this role an account of its own",
+			l.warn([]string{"roles", string(weak.name), "trusts", string(opener)}, "lets %s alone grant %s, but %s "+
+				"does not trust %[1]s for that on some of the same hosts: give this role a separate account",
 				opener, p, strong.name)
 			continue
 		}
-		l.warn([]string{"roles", string(weak.name), "approvals"}, "needs %s for %s, but %s needs %s for that on some of the same hosts",
+		l.warn([]string{"roles", string(weak.name), "approvals"}, "requires %s for %s, but %s requires %s for the "+
+			"same access on some of the same hosts",
 			weak.requirement(), p, strong.name, strong.requirement())
 	}
 }

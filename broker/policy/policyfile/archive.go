@@ -30,16 +30,16 @@ func (c *changes) archive() {
 	switch before, after := c.old.Archive, c.new.Archive; {
 	case before == nil && after == nil:
 	case after == nil:
-		c.add("archive is gone: brokers drop no more events; those that they dropped stay only in %s", before.At)
+		c.add("archive is removed: brokers stop deleting events; those already deleted exist only in %s", before.At)
 	case before == nil:
-		c.add("one operator can make brokers drop events older than %s; those are then only in the archive %s",
+		c.add("a single operator can make brokers delete events older than %s; they then exist only in the archive %s",
 			text.DurationInOneUnit(after.Keep), after.At)
 	default:
 		if before.At != after.At {
-			c.add("the archive is at %s%s: copy all its files there first", after.At, was(before.At))
+			c.add("the archive location is %s%s: copy all its files there first", after.At, was(before.At))
 		}
 		if before.Keep != after.Keep {
-			c.add("one operator can make brokers drop events older than %s%s", text.DurationInOneUnit(after.Keep),
+			c.add("a single operator can make brokers delete events older than %s%s", text.DurationInOneUnit(after.Keep),
 				was(text.DurationInOneUnit(before.Keep)))
 		}
 	}

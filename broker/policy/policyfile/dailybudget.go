@@ -48,12 +48,12 @@ func (c *changes) dailyBudget() {
 		switch {
 		case before == after:
 		case after == 0:
-			c.add("%s has no daily budget any more: all its %s are recorded one by one", who, what)
+			c.add("%s no longer has a daily budget: all its %s are logged individually", who, what)
 		default:
-			c.add("past %s a day%s, the %s of %s are only summed up in the record", text.Size(after),
+			c.add("above %s a day%s, the %s of %s are only summarised in the audit log", text.Size(after),
 				when(before > 0, was(text.Size(before))), what, who)
 		}
 	}
 	change(c.old.DailyBudget.Host, c.new.DailyBudget.Host, "a host", "sessions and sudo runs")
-	change(c.old.DailyBudget.Key, c.new.DailyBudget.Key, "a key", "refused statements")
+	change(c.old.DailyBudget.Key, c.new.DailyBudget.Key, "a key", "refused messages")
 }

@@ -79,7 +79,7 @@ func (c *changes) people() {
 		case !known:
 			c.add("%s is new, with the account %s%s", person, after.Account, loginNote(after.Account))
 		case !stays:
-			c.add("%s is gone, with the account %s", person, before.Account)
+			c.add("%s is removed, with the account %s", person, before.Account)
 		case before.Account != after.Account:
 			c.add("%s has the account %s%s%s", person, after.Account, loginNote(after.Account), was(string(before.Account)))
 		}
@@ -102,7 +102,7 @@ func (c *changes) group(group policy.GroupName) {
 		c.add("group %s is new", group)
 	}
 	if !stays {
-		c.add("group %s is gone", group)
+		c.add("group %s is removed", group)
 	}
 	removed, added := removedAndAdded(before, after)
 	for _, person := range added {
@@ -130,7 +130,7 @@ func (c *changes) broker(name statement.BrokerName) {
 		c.add("broker %s is new", name)
 	}
 	if !stays {
-		c.add("broker %s is gone, and hosts no longer accept its certificates", name)
+		c.add("broker %s is removed, and hosts no longer accept its certificates", name)
 		return
 	}
 	if before.Address != after.Address {
@@ -143,7 +143,7 @@ func (c *changes) broker(name statement.BrokerName) {
 		c.add("broker %s signs certificates with %s%s", name, describeKey(after.CA), was(describeKey(before.CA)))
 	}
 	if before.Log != after.Log {
-		c.add("broker %s signs the record with %s%s", name, describeKey(after.Log), was(describeKey(before.Log)))
+		c.add("broker %s signs the audit log with %s%s", name, describeKey(after.Log), was(describeKey(before.Log)))
 	}
 }
 
@@ -189,9 +189,9 @@ func (c *changes) console() {
 	switch before, after := c.old.Console, c.new.Console; {
 	case before == after:
 	case after == policy.ConsoleOpens:
-		c.add("root's password opens the console of every host that enforces, and raises every alarm")
+		c.add("root's password works on the console of every enforcing host, and using it raises an alert")
 	case after == policy.ConsoleRefuses:
-		c.add("root's password no longer opens the console of any host that enforces")
+		c.add("root's password no longer works on the console of any enforcing host")
 	default:
 		c.add("the console is %q", after)
 	}
@@ -204,24 +204,24 @@ func (c *changes) breakglass() {
 	case before == nil && after == nil:
 		return
 	case after == nil:
-		c.add("break-glass is gone: custodians can no longer log in")
+		c.add("break-glass is removed: custodians can no longer log in")
 		return
 	case before == nil:
-		c.add("break-glass is new: custodians get in where nothing else works")
+		c.add("break-glass is new: custodians can log in when nothing else works")
 		before = &policy.Breakglass{}
 	}
 	for _, name := range keysOfBoth(before.Custodians, after.Custodians) {
 		c.custodian(name, before.Custodians[name], after.Custodians[name])
 	}
 	if before.Needed != after.Needed || len(before.Custodians) != len(after.Custodians) {
-		c.add("break-glass needs %d of %s%s", after.Needed, count(len(after.Custodians), "custodian"),
+		c.add("break-glass requires %d of %s%s", after.Needed, count(len(after.Custodians), "custodian"),
 			was(custodianQuorum(before)))
 	}
 	if before.Longest != after.Longest {
 		c.add("a break-glass session lasts at most %s%s", duration(after.Longest), was(duration(before.Longest)))
 	}
 	if before.Delay != after.Delay {
-		c.add("a revision that custodians sign in place of the stewards counts after %s%s", duration(after.Delay),
+		c.add("a revision signed by custodians instead of stewards takes effect after %s%s", duration(after.Delay),
 			was(duration(before.Delay)))
 	}
 }
@@ -260,7 +260,7 @@ func custodianQuorum(b *policy.Breakglass) string {
 func (c *changes) pins() {
 	for _, key := range slices.Sorted(maps.Keys(c.new.Pins)) {
 		if old, had := c.old.Pins[key]; !had || !slices.Equal(old, c.new.Pins[key]) {
-			c.add("the former operator's key %s is pinned: only %d listed enrolments and removals of hosts count", describeKey(key), len(c.new.Pins[key]))
+			c.add("the former operator's key %s is pinned: only the %d listed host enrolments and removals remain valid", describeKey(key), len(c.new.Pins[key]))
 		}
 	}
 }

@@ -14,7 +14,7 @@ import (
 // groups are resolved; a directory's group and a machine each count as one person.
 func (c *changes) eligibility(role statement.RoleName) {
 	before, after := c.old.Roles[role], c.new.Roles[role]
-	c.rights(role, "can now ask for", "can no longer ask for", right{before.Eligible, before.Dated},
+	c.rights(role, "can now request", "can no longer request", right{before.Eligible, before.Dated},
 		right{after.Eligible, after.Dated})
 	c.rights(role, "is now preapproved for", "is no longer preapproved for", right{nil, before.Active},
 		right{nil, after.Active})
@@ -78,7 +78,7 @@ func bounds(d *policy.Document, eligibilities []policy.Eligibility) map[string][
 
 // membersInWords returns, sorted, the listed people, the directory groups and the machines that names stand for.
 func membersInWords(d *policy.Document, names []policy.Name) []string {
-	words := append(texts(d.Members(names)), signedInNames(d, names, "people in ")...)
+	words := append(texts(d.Members(names)), signedInNames(d, names, "members of ")...)
 	slices.Sort(words)
 	return words
 }
@@ -122,7 +122,7 @@ func wasBound(removed []string) string {
 		words = append(words, strings.TrimPrefix(bound, " "))
 	}
 	if slices.Contains(words, "") {
-		return ", was always and everywhere"
+		return ", was unrestricted"
 	}
 	return was(strings.Join(words, " and "))
 }

@@ -30,10 +30,10 @@ func (c *changes) issuers() {
 	}
 	removed, added := removedAndAdded(c.old.AuditorGroups, c.new.AuditorGroups)
 	for _, group := range added {
-		c.addMarked(true, "everybody in %s becomes an auditor", group)
+		c.addMarked(true, "every member of %s becomes an auditor", group)
 	}
 	for _, group := range removed {
-		c.add("people in %s are no longer auditors", group)
+		c.add("members of %s are no longer auditors", group)
 	}
 }
 
@@ -66,20 +66,20 @@ func (c *changes) issuer(name statement.IssuerName) {
 	before, known := c.old.Issuers[name]
 	after, stays := c.new.Issuers[name]
 	if !stays {
-		c.add("issuer %s is gone, and its tokens no longer count", name)
+		c.add("identity provider %s is removed, and its tokens are no longer accepted", name)
 		return
 	}
 	if !known {
-		c.addMarked(true, "issuer %s is new: its tokens count for %smachines", name, when(after.Client != "", "people and "))
+		c.addMarked(true, "identity provider %s is new: its tokens are accepted for %sworkload identities", name, when(after.Client != "", "users and "))
 	}
-	t := tokenChange{c, "issuer " + string(name), !known}
+	t := tokenChange{c, "identity provider " + string(name), !known}
 	t.value("has the url %s", "has no url", before.URL, after.URL)
-	t.value("has its keys at %s", "no longer has its keys fetched", before.KeysURL, after.KeysURL)
+	t.value("publishes its keys at %s", "no longer has its keys fetched", before.KeysURL, after.KeysURL)
 	t.keys(before.Keys, after.Keys)
 	if before.CA != after.CA {
-		t.say(true, "is checked in TLS by %s%s", describeCA(after.CA), when(known, was(describeCA(before.CA))))
+		t.say(true, "has its TLS certificate verified against %s%s", describeCA(after.CA), when(known, was(describeCA(before.CA))))
 	}
-	t.value("signs people in for the client %s", "no longer signs people in", before.Client, after.Client)
+	t.value("logs users in with the client %s", "no longer logs users in", before.Client, after.Client)
 	if before.ClientSecret != after.ClientSecret { // changes are also sent to chat and mail
 		t.say(false, "has %s client_secret", cmp.Or(when(after.ClientSecret != "", "a new"), "no"))
 	}
@@ -87,9 +87,9 @@ func (c *changes) issuer(name statement.IssuerName) {
 	t.claims(before.Claims, after.Claims)
 	t.secondFactor(before.SecondFactor, after.SecondFactor)
 	if before.SinceIssued != after.SinceIssued {
-		t.say(after.SinceIssued, "dates a sign-in from %s%s", sinceClaim(after), when(known, was(sinceClaim(before))))
+		t.say(after.SinceIssued, "takes the login time from %s%s", sinceClaim(after), when(known, was(sinceClaim(before))))
 	}
-	t.lasts("a sign-in", before.Lasts, after.Lasts)
+	t.lasts("an SSO login", before.Lasts, after.Lasts)
 }
 
 func (c tokenChange) keys(before, after []idtoken.Key) {
@@ -107,11 +107,11 @@ func (c tokenChange) keys(before, after []idtoken.Key) {
 
 // people reports how tokens speak of people.
 func (c tokenChange) people(before, after policy.Issuer) {
-	c.value("tells people apart by the claim %s", "has no claim for subjects", before.Subject, after.Subject)
-	c.value("names people by the claim %s", "has no claim for names", before.Name, after.Name)
-	c.value("gives people the account in the claim %s", "no longer gives people an account", before.Account, after.Account)
-	c.value("has people's groups in the claim %s", "no longer says people's groups", before.Groups, after.Groups)
-	c.value("has the domain %s cut from names and accounts", "has no domain cut from names and accounts", before.Domain,
+	c.value("identifies users by the claim %s", "has no claim for subjects", before.Subject, after.Subject)
+	c.value("takes user names from the claim %s", "has no claim for names", before.Name, after.Name)
+	c.value("takes users' accounts from the claim %s", "no longer gives users an account", before.Account, after.Account)
+	c.value("takes users' groups from the claim %s", "no longer provides users' groups", before.Groups, after.Groups)
+	c.value("has the domain %s stripped from names and accounts", "has no domain stripped from names and accounts", before.Domain,
 		after.Domain)
 	removed, added := removedAndAdded(before.Scopes, after.Scopes)
 	for _, scope := range added {
@@ -127,9 +127,9 @@ func (c tokenChange) claims(before, after map[string]string) {
 		old, had := before[claim]
 		switch value, has := after[claim]; {
 		case !has:
-			c.say(true, "takes tokens with any %s%s", claim, was(quoted(old)))
+			c.say(true, "accepts tokens with any %s%s", claim, was(quoted(old)))
 		case !had || old != value:
-			c.say(had, "takes only tokens whose %s is %q%s", claim, value, was(quoted(old)))
+			c.say(had, "accepts only tokens whose %s is %q%s", claim, value, was(quoted(old)))
 		}
 	}
 }
@@ -138,10 +138,10 @@ func (c tokenChange) secondFactor(before, after map[string][]string) {
 	for _, claim := range keysOfBoth(before, after) {
 		removed, added := removedAndAdded(before[claim], after[claim])
 		for _, value := range added {
-			c.say(true, "shows a second factor by %s %q", claim, value)
+			c.say(true, "indicates MFA with %s %q", claim, value)
 		}
 		for _, value := range removed {
-			c.say(false, "no longer shows a second factor by %s %q", claim, value)
+			c.say(false, "no longer indicates MFA with %s %q", claim, value)
 		}
 	}
 }
@@ -156,15 +156,15 @@ func (c *changes) machine(name statement.Person) {
 	before, known := c.old.Machines[name]
 	after, stays := c.new.Machines[name]
 	if !stays {
-		c.add("machine %s is gone", name)
+		c.add("workload identity %s is removed", name)
 		return
 	}
 	if !known {
-		c.addMarked(true, "machine %s is new", name)
+		c.addMarked(true, "workload identity %s is new", name)
 	}
-	t := tokenChange{c, "machine " + string(name), !known}
+	t := tokenChange{c, "workload identity " + string(name), !known}
 	if before.Issuer != after.Issuer {
-		t.say(true, "shows tokens of %s%s", after.Issuer, was(string(before.Issuer)))
+		t.say(true, "uses tokens from %s%s", after.Issuer, was(string(before.Issuer)))
 	}
 	t.claims(before.Claims, after.Claims)
 	t.lasts("its token was issued", before.Lasts, after.Lasts)
@@ -184,11 +184,11 @@ func (c *changes) subjects(person statement.Person) {
 			c.addMarked(true, "%s is the subject %q at %s%s", person, subject, issuer, was(quoted(old)))
 		case old != "":
 			c.addMarked(stays && issuerStays, "%s is no longer the subject %q at %s%s", person, old, issuer,
-				when(issuerStays, "; that subject can still sign in, with what its groups give"))
+				when(issuerStays, "; that subject can still log in with SSO and keeps the access of its groups"))
 		case has:
-			c.add("%s is nobody at %s", person, issuer)
+			c.add("%s has no account at %s", person, issuer)
 		default:
-			c.add("the policy no longer says that %s is nobody at %s", person, issuer)
+			c.add("the policy no longer says that %s has no account at %s", person, issuer)
 		}
 	}
 }
@@ -197,10 +197,10 @@ func (c *changes) subjects(person statement.Person) {
 func (c roleChange) trusts() {
 	removed, added := removedAndAdded(c.before.Trusts, c.after.Trusts)
 	for _, issuer := range added {
-		c.addMarked(true, "%s now trusts %s to open it alone", c.name, issuer)
+		c.addMarked(true, "%s now trusts %s to grant it alone", c.name, issuer)
 	}
 	for _, issuer := range removed {
-		c.add("%s no longer trusts %s to open it alone", c.name, issuer)
+		c.add("%s no longer trusts %s to grant it alone", c.name, issuer)
 	}
 	before, after := c.old.Exposure(c.name), c.new.Exposure(c.name)
 	for _, issuer := range slices.Sorted(maps.Keys(after)) {
@@ -216,8 +216,8 @@ func (c roleChange) signIn() {
 	switch before, after := c.before.SignIn, c.after.SignIn; {
 	case before == after:
 	case after == "":
-		c.addMarked(true, "%s no longer needs a sign-in at %s", c.name, before)
+		c.addMarked(true, "%s no longer requires an SSO session at %s", c.name, before)
 	default:
-		c.addMarked(before != "", "%s needs a sign-in at %s to ask and to approve%s", c.name, after, was(string(before)))
+		c.addMarked(before != "", "%s requires an SSO session at %s to request and to approve%s", c.name, after, was(string(before)))
 	}
 }

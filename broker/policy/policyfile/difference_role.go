@@ -20,7 +20,7 @@ func (c *changes) role(name statement.RoleName) {
 	before, known := c.old.Roles[name]
 	after, stays := c.new.Roles[name]
 	if !stays {
-		c.add("role %s is gone", name)
+		c.add("role %s is removed", name)
 		c.eligibility(name)
 		return
 	}
@@ -114,7 +114,7 @@ func (c roleChange) sudoFrom() {
 // sudoCaller says from which account the role's sudo rules work.
 func sudoCaller(role policy.Role) string {
 	if role.SudoFrom == "" {
-		return "the holder's own account"
+		return "the user's own account"
 	}
 	return "the account " + string(role.SudoFrom)
 }
@@ -122,27 +122,27 @@ func sudoCaller(role policy.Role) string {
 // eligible reports how the role names those who may ask. For a new role the lines about each person are enough.
 func (c roleChange) eligible() {
 	if !c.isNew {
-		c.value("may be asked for by %s", "may be asked for by nobody", describeEligible)
+		c.value("can be requested by %s", "cannot be requested by anyone", describeEligible)
 	}
 }
 
 func (c roleChange) unixGroups() {
 	removed, added := removedAndAdded(c.before.Groups, c.after.Groups)
 	for _, group := range added {
-		c.add("%s now puts its holder into the group %s%s", c.name, group, when(policy.RootEquivalent(group) != "", ", which equals root"))
+		c.add("%s now adds the user to the group %s%s", c.name, group, when(policy.RootEquivalent(group) != "", ", which is equivalent to root"))
 	}
 	for _, group := range removed {
-		c.add("%s no longer puts its holder into the group %s", c.name, group)
+		c.add("%s no longer adds the user to the group %s", c.name, group)
 	}
 }
 
 func (c roleChange) secondFactor() {
-	c.value("asks requesters for %s", "asks requesters for no second factor", func(r policy.Role) string { return describeFactor(r.Factors.Ask) })
-	c.value("asks approvers for %s", "asks approvers for no second factor", func(r policy.Role) string { return describeFactor(r.Factors.Approve) })
-	c.value("accepts the same totp code for %s", "needs a new totp code every time", func(r policy.Role) string {
+	c.value("requires requesters to use %s", "does not require MFA from requesters", func(r policy.Role) string { return describeFactor(r.Factors.Ask) })
+	c.value("requires approvers to use %s", "does not require MFA from approvers", func(r policy.Role) string { return describeFactor(r.Factors.Approve) })
+	c.value("accepts the same TOTP code for %s", "requires a new TOTP code every time", func(r policy.Role) string {
 		return when(usesFactor(r, policy.TOTP) || !usesFactor(r, policy.SignInFactor), duration(r.Factors.Fresh))
 	})
-	c.value("takes a sign-in as a second factor for %s", "no longer needs a fresh sign-in", func(r policy.Role) string {
+	c.value("accepts an SSO login as MFA for %s", "no longer requires a recent SSO login", func(r policy.Role) string {
 		return when(usesFactor(r, policy.SignInFactor), duration(r.Factors.Fresh))
 	})
 }
@@ -158,9 +158,9 @@ func describeFactor(kind policy.FactorKind) string {
 	case policy.SecurityKey:
 		return "a security key with touch and verification"
 	case policy.TOTP:
-		return "a totp code"
+		return "a TOTP code"
 	case policy.SignInFactor:
-		return "a sign-in with a second factor"
+		return "SSO with MFA"
 	}
 	return string(kind)
 }
@@ -182,9 +182,9 @@ func describeOffline(r policy.Role) string {
 	case o == policy.Offline{}:
 		return ""
 	case o == policy.Offline{Mode: policy.OfflineStrict}:
-		return "no session"
+		return "no sessions"
 	case o == policy.Offline{Mode: policy.OfflineWindow}:
-		return "sessions until the window ends"
+		return "sessions until the grant expires"
 	case o.Mode == policy.OfflineGrace:
 		return "sessions for " + duration(o.Grace)
 	}
@@ -192,7 +192,7 @@ func describeOffline(r policy.Role) string {
 }
 
 func (c roleChange) openingKeys() {
-	c.texts("opens without approval for %s", "no longer opens without approval", describeOpeningKeys(c.old, c.before),
+	c.texts("is granted without approval for %s", "is no longer granted without approval", describeOpeningKeys(c.old, c.before),
 		describeOpeningKeys(c.new, c.after))
 }
 
@@ -202,11 +202,11 @@ func describeOpeningKeys(d *policy.Document, r policy.Role) string {
 	case !r.NeedsNoApproval():
 		return ""
 	case r.NeedsTouch() && len(signedInNames(d, r.RequesterNames(), "")) > 0: // Check allows no directory group here
-		return "a machine's token, or a person's touched security key"
+		return "a workload identity's token, or a user's security key with a touch"
 	case r.NeedsTouch():
-		return "a touched security key only"
+		return "a security key with a touch only"
 	case !r.PlainKey:
-		return "any key after a sign-in with a second factor"
+		return "any key after an SSO login with MFA"
 	}
 	return "any key"
 }
@@ -243,7 +243,7 @@ func describeHook(r policy.Role) string {
 	if r.Hook == nil {
 		return ""
 	}
-	return fmt.Sprintf("%s, which answers with the key %s", r.Hook.URL, describeKey(r.Hook.Key))
+	return fmt.Sprintf("%s, which signs its answers with the key %s", r.Hook.URL, describeKey(r.Hook.Key))
 }
 
 func describeReview(r policy.Role) string {
@@ -251,5 +251,5 @@ func describeReview(r policy.Role) string {
 	if v == nil {
 		return ""
 	}
-	return fmt.Sprintf("every %s by %s, within %s; silence means %s", duration(v.Every), list(v.By), duration(v.Within), v.Silence())
+	return fmt.Sprintf("every %s by %s, within %s; the default if nobody answers is %s", duration(v.Every), list(v.By), duration(v.Within), v.Silence())
 }

@@ -1,11 +1,11 @@
-// Package policyfile turns a policy into what people read and write, and back: policy.yaml, the changes between two
-// revisions, and the rules of a role in words.
+// Package policyfile converts between a policy and the text that users read and write: policy.yaml, scenario files, the
+// list of changes between two revisions, and the explanation of a role's rules.
 //
-// Its reader refuses unknown and repeated keys, values of the wrong kind, and YAML that people may misread: anchors,
-// aliases, tags, merges, directives, several documents and text over several lines (but for an issuer's ca). It reports every problem as
-// file:line:column, with the nearest valid word, and also runs the policy's own rules (policy.Document.Check). It reads
-// scenario files the same way. It never signs, numbers or dates a revision, and hosts do not link it.
+// The reader refuses unknown and duplicate keys, values of the wrong type, and YAML features that a reviewer could
+// misread: anchors, aliases, tags, merge keys, directives, multiple documents and multi-line text (except for an identity
+// provider's ca). It reports each problem as file:line:column with the nearest valid word, and also applies the policy's
+// own rules (policy.Document.Check). It never signs, numbers or dates a revision, and hosts do not link it.
 //
-// Read rolefields.go first: read*.go, write*.go, difference*.go and explain.go all follow that table. scan.go has the
-// refused YAML, and editor*.go change a file in place.
+// Read rolefields.go first: read*.go, write*.go, difference*.go and explain.go all follow that table. The editor*.go
+// files change a policy.yaml in place.
 package policyfile

@@ -46,7 +46,7 @@ func (e *Editor) load(text string) {
 		written := strings.TrimSpace(t.Origin)
 		gap, _, found := strings.Cut(e.text[end:], written)
 		if !found || strings.TrimSpace(gap) != "" {
-			e.err = fmt.Errorf("%s:%d: cannot edit the file without changing how this line is written", e.name, t.Position.Line)
+			e.err = fmt.Errorf("%s:%d: cannot edit the file without changing the formatting of this line", e.name, t.Position.Line)
 			return
 		}
 		e.spans[t] = span{end + len(gap), end + len(gap) + len(written)}

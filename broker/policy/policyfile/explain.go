@@ -117,7 +117,7 @@ func givesUnixGroups(role policy.Role) []string {
 	var lines []string
 	for _, group := range role.Groups {
 		how := policy.RootEquivalent(group)
-		lines = append(lines, "be in group "+string(group)+when(how != "", ", which equals root: "+how))
+		lines = append(lines, "join the group "+string(group)+when(how != "", ", which is equivalent to root: "+how))
 	}
 	return lines
 }
@@ -132,7 +132,7 @@ func (q Query) Eligibility() Rule {
 	}
 	switch {
 	case len(r.Lines) == 0:
-		r.Lines = []string{fmt.Sprintf("%s is not: %s", q.Person, q.howToBecomeEligible())}
+		r.Lines = []string{fmt.Sprintf("%s is not eligible: %s", q.Person, q.howToBecomeEligible())}
 		r.Stops = fmt.Sprintf("%s is not eligible for %s", q.Person, q.Name)
 	case !held && q.Host != "":
 		r.Stops = fmt.Sprintf("%s is not eligible for %s on %s now", q.Person, q.Name, q.Host)
@@ -151,7 +151,7 @@ func (q Query) eligibilityText(e policy.Eligibility, now statement.Time) string 
 	}
 	words += when(e.From > now, " from "+q.FormatTime(e.From, now))
 	if e.Until == 0 {
-		words += ", without an end"
+		words += ", with no end date"
 	} else {
 		words += " until " + q.FormatTime(e.Until, now)
 	}
@@ -181,7 +181,7 @@ func (q Query) isPreapproved() bool {
 }
 
 func (q Query) active(policy.Role) Rule {
-	return says(when(q.isPreapproved(), "the stewards approved it beforehand: no approval and no second factor is needed here"))
+	return says(when(q.isPreapproved(), "preapproved by the stewards: neither approval nor MFA is required here"))
 }
 
 // Hosts describes which hosts the role reaches.
@@ -190,9 +190,9 @@ func (q Query) Hosts() Rule {
 	switch {
 	case q.Host == "":
 	case !q.Enrolled:
-		r.Stops = fmt.Sprintf("no host %s is enrolled", q.Host)
+		r.Stops = fmt.Sprintf("host %s is not enrolled", q.Host)
 	case !q.Role().Hosts.Selects(q.Host, q.Labels):
-		r.Stops = fmt.Sprintf("%s does not reach %s", q.Name, q.Host)
+		r.Stops = fmt.Sprintf("%s does not apply to %s", q.Name, q.Host)
 	}
 	return r
 }
@@ -208,14 +208,14 @@ func (q Query) Approvals() Rule {
 		lines = append(lines, fmt.Sprintf("%d of %s", part.Count, q.approversOf(part.From)))
 	}
 	if len(lines) > 1 {
-		lines = append(lines, "these are different people")
+		lines = append(lines, "each approval must come from a different user")
 	}
 	for _, f := range role.Fallback {
 		lines = append(lines, fmt.Sprintf("after %s also %s", text.Duration(f.After), q.approversOf(f.From)))
 	}
 	if role.Emergency {
 		lines[0] = "reviewed afterwards by " + lines[0]
-		lines = slices.Insert(lines, 0, "opens at once and raises every alarm")
+		lines = slices.Insert(lines, 0, "granted immediately, and raises an alert")
 	}
 	return says(lines...)
 }
@@ -227,20 +227,20 @@ func (q Query) secondFactor(role policy.Role) Rule {
 	for _, side := range []struct {
 		does string
 		kind policy.FactorKind
-	}{{"asking", f.Ask}, {"approving", f.Approve}} {
+	}{{"a request", f.Ask}, {"an approval", f.Approve}} {
 		switch side.kind {
 		case policy.NoFactor:
 		case policy.SecurityKey:
-			r.Lines = append(r.Lines, side.does+" wants a security key that verifies its holder")
+			r.Lines = append(r.Lines, side.does+" requires a security key with user verification")
 		case policy.TOTP:
-			r.Lines, r.CheckedBy = append(r.Lines, side.does+" wants a code of an authenticator app"), OnlyBrokers
+			r.Lines, r.CheckedBy = append(r.Lines, side.does+" requires a TOTP code"), OnlyBrokers
 		case policy.SignInFactor:
-			r.Lines = append(r.Lines, side.does+" wants a sign-in with a second factor"+
+			r.Lines = append(r.Lines, side.does+" requires an SSO login with MFA"+
 				when(f.Fresh > 0, ", at most "+text.Duration(f.Fresh)+" old"))
 		}
 	}
 	if f.Fresh > 0 && usesFactor(role, policy.TOTP) {
-		r.Lines = append(r.Lines, "one code serves for "+text.Duration(f.Fresh))
+		r.Lines = append(r.Lines, "one TOTP code is valid for "+text.Duration(f.Fresh))
 	}
 	if !q.isPreapproved() {
 		r.Stops = when(f.Ask == policy.SecurityKey, q.lacksSecurityKey()) +
@@ -251,9 +251,9 @@ func (q Query) secondFactor(role policy.Role) Rule {
 
 func (q Query) lacksSecurityKey() string {
 	if q.Policy.SignInOf(q.Person).ProvidersWord() {
-		return "the policy does not list the key of " + string(q.Person) + ", so it cannot count as a security key"
+		return "the policy does not list the key of " + string(q.Person) + ", so it cannot be used as a security key"
 	}
-	return when(!q.Policy.HasSecurityKey(q.Person), "the policy lists no security key of "+string(q.Person))
+	return when(!q.Policy.HasSecurityKey(q.Person), "the policy lists no security key for "+string(q.Person))
 }
 
 // plainKey describes which key may open the role without an approval.
@@ -262,13 +262,13 @@ func (q Query) plainKey(role policy.Role) Rule {
 	case role.Factors.Ask == policy.SecurityKey:
 		return Rule{}
 	case role.PlainKey:
-		return says("opens for any key of the person's: no touch is needed, and every alarm is raised")
+		return says("granted for any of the user's keys, without a touch; this raises an alert")
 	case !role.NeedsTouch():
 		return Rule{}
 	case q.isMachine():
-		return says("opens without approval for the machine's token")
+		return says("granted without approval for the workload identity's token")
 	}
-	r := says("opens without approval, so a security key must sign; every alarm is raised")
+	r := says("granted without approval, so a security key must sign the request; this raises an alert")
 	r.Stops = q.lacksSecurityKey()
 	return r
 }
@@ -280,7 +280,7 @@ func (q Query) budget(role policy.Role) Rule {
 	r := says(text.Duration(role.Budget.Time) + " per " + text.Duration(role.Budget.Per))
 	if used := q.BudgetUsed; used != nil {
 		r.Lines[0] += fmt.Sprintf(", of which %s are used", text.Duration(*used))
-		r.Stops = when(*used >= role.Budget.Time, fmt.Sprintf("nothing is left for %s of the budget", q.Name))
+		r.Stops = when(*used >= role.Budget.Time, fmt.Sprintf("the budget for %s is used up", q.Name))
 	}
 	return r
 }
@@ -295,7 +295,7 @@ func (q Query) hours(role policy.Role) Rule {
 	if err != nil {
 		r.Lines = append(r.Lines, "this machine does not know the time zone "+role.Hours.Zone)
 	} else if there := q.Now.In(zone); !role.Hours.Holds(there) {
-		r.Stops = fmt.Sprintf("it is %s there, outside the hours of %s", there.Format("Mon 15:04"), q.Name)
+		r.Stops = fmt.Sprintf("it is %s in the role's time zone, outside the allowed hours of %s", there.Format("Mon 15:04"), q.Name)
 	}
 	return r
 }
@@ -304,17 +304,17 @@ func (Query) hook(role policy.Role) Rule {
 	if role.Hook == nil {
 		return Rule{}
 	}
-	return says(role.Hook.URL + " is asked first: it may refuse, or demand more approvals")
+	return says(role.Hook.URL + " is called first, and may refuse the request or require more approvals")
 }
 
 func (Query) offline(role policy.Role) Rule {
 	switch role.Offline.Mode {
 	case policy.OfflineGrace:
-		return says("a host that is cut off goes on opening sessions for " + text.Duration(role.Offline.Grace))
+		return says("a host that cannot reach a broker keeps accepting new sessions for " + text.Duration(role.Offline.Grace))
 	case policy.OfflineWindow:
-		return says("a host that is cut off goes on opening sessions until the window ends")
+		return says("a host that cannot reach a broker keeps accepting new sessions until the grant expires")
 	default:
-		return says("a host that is cut off opens no session")
+		return says("a host that cannot reach a broker accepts no new sessions")
 	}
 }
 
@@ -324,7 +324,7 @@ func (Query) onAlert(role policy.Role) Rule {
 		if role.OnAlert[rule] == policy.EndGrant {
 			r.Lines = append(r.Lines, fmt.Sprintf("the alert %s ends the grant", rule))
 		} else {
-			r.Lines = append(r.Lines, fmt.Sprintf("after the alert %s somebody must review the grant", rule))
+			r.Lines = append(r.Lines, fmt.Sprintf("the alert %s requires a review of the grant", rule))
 		}
 	}
 	return r

@@ -17,27 +17,28 @@ func (q Query) trusts(role policy.Role) Rule {
 	if len(lines) == 0 && len(q.Policy.Issuers) > 0 {
 		lines = []string{NoExposure + " to this role"}
 	}
-	return says(append(lines, when(len(role.Trusts) > 0, "the stewards accept that "+list(role.Trusts)+" could open it alone"))...)
+	return says(append(lines, when(len(role.Trusts) > 0, "the stewards accept that "+list(role.Trusts)+" could grant it alone"))...)
 }
 
 // signIn describes whether the person must sign in, and when a window that rests on their sign-in ends.
 func (q Query) signIn(role policy.Role) Rule {
 	s := q.Policy.SignInOf(q.Person)
-	r := says(when(role.SignIn != "", fmt.Sprintf("people ask and approve only after a sign-in at %s", role.SignIn)))
+	r := says(when(role.SignIn != "", fmt.Sprintf("requesting and approving require an SSO session at %s", role.SignIn)))
 	if role.SignIn != "" && (s == nil || !s.Machine && s.Issuer != role.SignIn) {
-		r.Stops = fmt.Sprintf("%s has not signed in at %s", q.Person, role.SignIn)
+		r.Stops = fmt.Sprintf("%s has not logged in with SSO at %s", q.Person, role.SignIn)
 	}
 	if q.supposed && !s.Machine {
-		r.Lines = append(r.Lines, fmt.Sprintf("supposed here: a fresh sign-in at %s%s, in %s", s.Issuer,
-			when(s.SecondFactor, " with a second factor"), cmp.Or(list(s.Groups), "no group")))
+		r.Lines = append(r.Lines, fmt.Sprintf("assuming a new SSO session at %s%s, in %s", s.Issuer,
+			when(s.SecondFactor, " with MFA"), cmp.Or(list(s.Groups), "no group")))
 	}
 	switch {
 	case s == nil:
 	case s.Machine:
-		r.Lines = append(r.Lines, fmt.Sprintf("a window ends at the latest %s after %s issued the token",
+		r.Lines = append(r.Lines, fmt.Sprintf("a grant expires at most %s after %s issued the token",
 			text.Duration(q.Policy.Machines[q.Person].Lasts), s.Issuer))
 	default:
-		r.Lines = append(r.Lines, fmt.Sprintf("a window that rests on a sign-in at %s ends at the latest %s after it", s.Issuer,
+		r.Lines = append(r.Lines, fmt.Sprintf("a grant that depends on an SSO session at %s expires at most %s after "+
+			"the login", s.Issuer,
 			text.Duration(q.Policy.Issuers[s.Issuer].Lasts)))
 	}
 	return r
@@ -47,9 +48,9 @@ func (q Query) signIn(role policy.Role) Rule {
 func (q Query) lacksSignInFactor(fresh statement.Seconds) string {
 	switch s := q.Policy.SignInOf(q.Person); {
 	case s == nil || !s.SecondFactor:
-		return fmt.Sprintf("%s has not signed in with a second factor", q.Person)
+		return fmt.Sprintf("%s has not logged in with SSO and MFA", q.Person)
 	case fresh > 0 && cmp.Or(q.Asked, statement.TimeOf(q.Now)) > s.At.Add(fresh):
-		return fmt.Sprintf("the sign-in of %s is older than %s", q.Person, text.Duration(fresh))
+		return fmt.Sprintf("the SSO login of %s is older than %s", q.Person, text.Duration(fresh))
 	}
 	return ""
 }
@@ -71,15 +72,15 @@ func (q Query) eligibleGroups() []policy.Name {
 func (q Query) howToBecomeEligible() string {
 	groups := policy.DirectoryGroups(q.Role().AskerNames())
 	if len(groups) == 0 || q.isMachine() {
-		return "a steward changes that with a new revision of the policy"
+		return "ask a steward to change the policy"
 	}
-	return "that takes a sign-in as a member of " + list(groups) + ", or a new revision of the policy"
+	return "log in with SSO as a member of " + list(groups) + ", or ask a steward to change the policy"
 }
 
 // approversOf lists who of the names may approve a request of the person.
 func (q Query) approversOf(names []policy.Name) string {
 	people := without(q.Policy.Members(names), []statement.Person{q.Person})
-	return list(slices.Concat(texts(people), each("people in ", policy.DirectoryGroups(names))))
+	return list(slices.Concat(texts(people), each("members of ", policy.DirectoryGroups(names))))
 }
 
 // Supposing returns the query for somebody whose token is not known here: as if they had just signed in wherever the

@@ -19,7 +19,7 @@ type Exposure struct {
 }
 
 // NoExposure is what to say of a role that rests on no provider, in a policy that has some.
-const NoExposure = "a compromised provider could do nothing"
+const NoExposure = "a compromised identity provider could do nothing"
 
 // Exposures returns what each provider that a role rests on could do to it, sorted by issuer.
 func Exposures(doc *policy.Document, name statement.RoleName) []Exposure {
@@ -44,22 +44,22 @@ func ExposureLines(doc *policy.Document, name statement.RoleName) []string {
 func exposureText(doc *policy.Document, role policy.Role, issuer statement.IssuerName, e policy.Exposure) string {
 	could := fmt.Sprintf("a compromised %s could ", issuer)
 	askers := slices.DeleteFunc(role.AskerNames(), func(n policy.Name) bool { return doc.IssuerOf(n) != issuer })
-	asks := "ask as " + strings.Join(signedInNames(doc, askers, "anybody in "), " or ")
+	asks := "request it as " + strings.Join(signedInNames(doc, askers, "any member of "), " or ")
 	switch {
 	case e.Opens:
-		return could + "open this role alone"
+		return could + "obtain this role alone"
 	case e.Asks && e.Approves:
-		return could + asks + ", and give some of the approvals; somebody else must give the rest"
+		return could + asks + ", and give some of the approvals; someone else must give the rest"
 	case e.Asks:
-		return could + asks + "; somebody else must still approve"
+		return could + asks + "; someone else must still approve"
 	case e.Approves && approvesAlone(doc, role, issuer):
-		return could + "give every approval; somebody else must still ask"
+		return could + "give every approval; someone else must still request it"
 	case e.Approves:
-		return could + "give some of the approvals; somebody else must ask, and give the rest"
+		return could + "give some of the approvals; someone else must request it and give the rest"
 	case usesFactor(role, policy.SignInFactor):
-		return could + "keep people out, or fake their second factor; it could neither ask nor approve"
+		return could + "lock users out or fake their MFA; it could neither request nor approve"
 	}
-	return could + "keep people out; it could neither ask nor approve"
+	return could + "lock users out; it could neither request nor approve"
 }
 
 // approvesAlone reports whether groups of an issuer can fill every part of a role's quorum.
@@ -77,7 +77,7 @@ func signedInNames(doc *policy.Document, names []policy.Name, prefix string) []s
 	words := each(prefix, policy.DirectoryGroups(names))
 	for _, name := range names {
 		if _, is := doc.Machines[statement.Person(name)]; is {
-			words = append(words, "machine "+string(name))
+			words = append(words, "workload identity "+string(name))
 		}
 	}
 	slices.Sort(words)

@@ -17,10 +17,11 @@ type PageExposure struct {
 }
 
 // PageDenies is what a compromised page could do to every role.
-const PageDenies = "a compromised page could turn a tap into a denial or a revocation, and read the requests and grants of whoever taps"
+const PageDenies = "a compromised mobile approval server could turn a passkey tap into a denial or a revocation, and " +
+	"read the requests and grants of the user who taps"
 
 // PageApprovesNothing is what to say of a role that takes no passkeys.
-const PageApprovesNothing = "a compromised page could approve nothing"
+const PageApprovesNothing = "a compromised mobile approval server could not approve anything"
 
 // PageExposureOf returns what a compromised page could do to a role, beside PageDenies.
 func PageExposureOf(doc *policy.Document, name statement.RoleName) PageExposure {
@@ -28,19 +29,22 @@ func PageExposureOf(doc *policy.Document, name statement.RoleName) PageExposure 
 	e := PageExposure{Role: name, Approvals: policy.Slots(role.Quorum()), Passkeys: role.Passkeys,
 		OpensWith: doc.OpenersWithPage(name), Lines: []string{pageExposureText(role)}}
 	for _, issuer := range e.OpensWith {
-		e.Lines = append(e.Lines, fmt.Sprintf("a compromised %s and a compromised page could open this role together", issuer))
+		e.Lines = append(e.Lines, fmt.Sprintf("a compromised %s and a compromised mobile approval server could "+
+			"obtain this role together", issuer))
 	}
 	return e
 }
 
 func pageExposureText(role policy.Role) string {
-	const could = "a compromised page could "
+	const could = "a compromised mobile approval server could "
 	switch slots := policy.Slots(role.Quorum()); {
 	case role.Passkeys == 0:
 		return PageApprovesNothing
 	case role.Passkeys < slots:
-		return fmt.Sprintf(could+"turn taps into %d of the %d approvals; somebody else must ask, and give the rest",
+		return fmt.Sprintf(could+"turn passkey taps into %d of the %d approvals; someone else must request the role "+
+			"and give the rest",
 			role.Passkeys, slots)
 	}
-	return could + "turn taps into every approval of a request of its choice; somebody eligible must still ask"
+	return could + "turn passkey taps into every approval for a request of its choice; an eligible user must still " +
+		"make the request"
 }

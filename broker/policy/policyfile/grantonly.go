@@ -33,8 +33,9 @@ func NewlyGrantOnly(old, new *policy.Document) []string {
 	if len(lines) == 0 {
 		return nil
 	}
-	return append(lines, "keys and passwords no longer open a grant-only account",
-		"its systemd user services keep running, and grants cannot use it until root stops or accepts them: see pim-hostd doctor")
+	return append(lines, "keys and passwords no longer work for a grant-only account",
+		"its systemd user services keep running, and grants cannot use the account until root stops or accepts them: "+
+			"see pim-hostd doctor")
 }
 
 // isWithin reports whether other surely selects every host that s does.

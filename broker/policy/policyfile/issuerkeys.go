@@ -26,18 +26,19 @@ func (r *reader) issuerKeys(n ast.Node) (address string, keys []idtoken.Key) {
 	if written, is := n.(*ast.StringNode); is {
 		return written.Value, nil
 	}
-	return "", items(r, n, "keys", "JSON Web Keys, or the address of the provider's keys", r.webKey)
+	return "", items(r, n, "keys", "JSON Web Keys, or the URL of the identity provider's keys", r.webKey)
 }
 
 // webKey reads one JSON Web Key, which is YAML as the provider serves it.
 func (r *reader) webKey(n ast.Node) idtoken.Key {
 	before, members := len(r.problems), map[string]string{}
-	r.eachKey(n, "each of an issuer's keys", func(e keyValue) {
+	r.eachKey(n, "each key of an identity provider", func(e keyValue) {
 		switch e.key {
 		case "kty", "kid", "use", "crv", "x", "y", "n", "e":
 			members[e.key] = r.typed(e.value, e.key)
 		case "d", "k":
-			r.report(e.at, "this is a private key, which nobody else may see: use the key that the provider publishes")
+			r.report(e.at, "this is a private key and must stay secret: use the public key that the identity "+
+				"provider publishes")
 		}
 	})
 	if len(r.problems) > before {
@@ -49,7 +50,7 @@ func (r *reader) webKey(n ast.Node) idtoken.Key {
 		key, err = issuer.ParseKey(data)
 	}
 	if err != nil {
-		r.report(placeOf(n), "this is no JSON Web Key that may sign tokens: %v", err)
+		r.report(placeOf(n), "this is not a JSON Web Key that can sign tokens: %v", err)
 	}
 	return key
 }
@@ -97,7 +98,7 @@ func (r *reader) certificates(n ast.Node) string {
 
 func parseCertificates(text string) ([]*x509.Certificate, error) {
 	if strings.Contains(text, "PRIVATE KEY") {
-		return nil, errors.New("ca has a private key, and everybody can read the policy: keep only the certificates")
+		return nil, errors.New("ca contains a private key, but every user can read the policy: keep only the certificates")
 	}
 	var certificates []*x509.Certificate
 	for block, rest := pem.Decode([]byte(text)); block != nil; block, rest = pem.Decode(rest) {
@@ -108,7 +109,8 @@ func parseCertificates(text string) ([]*x509.Certificate, error) {
 		certificates = append(certificates, c)
 	}
 	if len(certificates) == 0 || len(certificates) != strings.Count(text, "-----BEGIN") {
-		return nil, errors.New("ca must be whole certificates in PEM: write ca: | and paste the content of their file below it, indented")
+		return nil, errors.New("ca must be complete PEM certificates: write ca: | and paste the file's content below " +
+			"it, indented")
 	}
 	return certificates, nil
 }

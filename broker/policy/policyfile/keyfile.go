@@ -29,7 +29,7 @@ type PublicKey struct {
 func ReadKeys(data []byte) ([]PublicKey, error) {
 	text := string(text.Decode(data))
 	if strings.Contains(text, "PRIVATE KEY") || strings.Contains(text, "PuTTY-User-Key-File") {
-		return nil, errors.New("this is a private key, which nobody else may see: use its public half")
+		return nil, errors.New("this is a private key and must stay secret: use its public key instead")
 	}
 	if public, err := otherFormat(text); err != nil {
 		return nil, err
@@ -48,7 +48,7 @@ func ReadKeys(data []byte) ([]PublicKey, error) {
 		keys = append(keys, PublicKey{key, commentOf(line)})
 	}
 	if len(keys) == 0 {
-		return nil, errors.New("there is no key in it")
+		return nil, errors.New("no public key found")
 	}
 	return keys, nil
 }

@@ -84,11 +84,11 @@ func (r *reader) keyValues(n ast.Node, what string) ([]keyValue, bool) {
 		at := position(pair.Key.GetToken())
 		key, is := pair.Key.(*ast.StringNode)
 		if !is {
-			r.report(at, "key %s is %s: put names in quotes", shorten(pair.Key.GetToken().Value), kindOf(pair.Key))
+			r.report(at, "key %s is %s: put it in quotes", shorten(pair.Key.GetToken().Value), kindOf(pair.Key))
 			continue
 		}
 		if first, twice := firsts[key.Value]; twice {
-			r.report(at, "%q is there twice: first in line %d", shorten(key.Value), first)
+			r.report(at, "duplicate key %q: it is already defined on line %d", shorten(key.Value), first)
 			continue
 		}
 		firsts[key.Value] = at.line
@@ -109,7 +109,7 @@ func (r *reader) eachKey(n ast.Node, what string, read func(e keyValue)) {
 func (r *reader) text(n ast.Node, what string) (string, bool) {
 	scalar, is := n.(*ast.StringNode)
 	if !is {
-		r.report(placeOf(n), "%s must be text, not %s: put names in quotes", what, kindOf(n))
+		r.report(placeOf(n), "%s must be text, not %s: put it in quotes", what, kindOf(n))
 		return "", false
 	}
 	return scalar.Value, true
@@ -133,7 +133,7 @@ func textList[T ~string](r *reader, n ast.Node, what string, parse func(string) 
 		case err != nil:
 			r.report(placeOf(item), "%v", err)
 		case held[member]:
-			r.report(placeOf(item), "%q is in %s twice", shorten(string(member)), what)
+			r.report(placeOf(item), "%q is listed twice in %s", shorten(string(member)), what)
 		default:
 			list, held[member] = append(list, member), true
 		}

@@ -21,9 +21,9 @@ var ownAccountField = roleField{
 		switch before, after := c.before.OwnAccount, c.after.OwnAccount; {
 		case before == after:
 		case after == policy.OwnAccountNone:
-			c.add("%s no longer logs in to the holder's own account", c.name)
+			c.add("%s no longer logs in to the user's own account", c.name)
 		case before == policy.OwnAccountCreate:
-			c.add("%s no longer makes the holder's own account; those that it made stay", c.name)
+			c.add("%s no longer creates the user's own account; accounts that it already created remain", c.name)
 		default:
 			c.add("%s now logs in to %s", c.name, describeOwnAccount(c.after))
 		}
@@ -37,7 +37,8 @@ var ownAccountField = roleField{
 }
 
 func describeOwnAccount(r policy.Role) string {
-	return "the holder's own account" + when(r.OwnAccount == policy.OwnAccountCreate, ", which a host makes if it has none")
+	return "the user's own account" + when(r.OwnAccount == policy.OwnAccountCreate, ", which the host creates if "+
+		"it does not exist")
 }
 
 func (r *reader) listedKeysOnly(n ast.Node) *policy.ListedKeysOnly {
@@ -60,15 +61,16 @@ func (c *changes) listedKeysOnly() {
 	before, after := c.old.ListedKeysOnly, c.new.ListedKeysOnly
 	switch {
 	case after == nil && before != nil:
-		c.addMarked(true, "own accounts take passwords and every authorized key again, those of leavers too")
+		c.addMarked(true, "users' own accounts accept passwords and all authorized keys again, including those of "+
+			"users who have left")
 		return
 	case after == nil:
 		return
 	case before == nil:
-		c.add("own accounts take only listed keys on %s", after.Hosts.Describe())
+		c.add("users' own accounts accept only keys listed in the policy on %s", after.Hosts.Describe())
 		before = &policy.ListedKeysOnly{}
 	case before.Hosts.Describe() != after.Hosts.Describe():
-		c.addMarked(!isWithin(before.Hosts, after.Hosts), "own accounts take only listed keys on %s%s",
+		c.addMarked(!isWithin(before.Hosts, after.Hosts), "users' own accounts accept only keys listed in the policy on %s%s",
 			after.Hosts.Describe(), was(before.Hosts.Describe()))
 	}
 	removed, added := removedAndAdded(before.Except, after.Except)
@@ -91,8 +93,8 @@ func NewlyRefused(before policy.Chain, doc *policy.Document) (lines []string) {
 	isNew := was == nil || !isWithin(only.Hosts, was.Hosts)
 	where := "on " + only.Hosts.Describe()
 	if isNew {
-		lines = append(lines, where+" a listed person's own account opens by ssh with each key that the policy lists "+
-			"for them, and by no password or other key")
+		lines = append(lines, where+" each listed user's own account accepts ssh logins with the keys that the policy lists "+
+			"for them, and no password or other key")
 	}
 	has, had := accountsOfPeople(doc), accountsOfPeople(old)
 	var closed []statement.Account
@@ -103,13 +105,15 @@ func NewlyRefused(before policy.Chain, doc *policy.Document) (lines []string) {
 		}
 	}
 	if len(closed) > 0 {
-		lines = append(lines, where+" no key or password opens these accounts of people who are no longer listed: "+list(texts(closed)))
+		lines = append(lines, where+" no key or password works for these accounts of users who are no longer listed: "+list(texts(closed)))
 	}
 	if doc.HasDirectoryAccounts() && (isNew || !old.HasDirectoryAccounts()) {
-		lines = append(lines, where+" every other account from a directory opens by grant only; name those of services under except")
+		lines = append(lines, where+" every other account from a directory requires a grant; list service accounts "+
+			"under except")
 	}
 	if isNew {
-		lines = append(lines, "to see which recent logins that refuses, on a host that observes: pim-hostd observe")
+		lines = append(lines, "to see which recent logins this would refuse, run this on a host in observe mode: "+
+			"pim-hostd observe")
 	}
 	return lines
 }

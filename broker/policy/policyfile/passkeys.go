@@ -20,18 +20,18 @@ var passkeysField = roleField{
 		switch after := Passkeys(c.after); {
 		case c.before.Passkeys == c.after.Passkeys && Passkeys(c.before) == after:
 		case after == "":
-			c.add("%s no longer takes approvals by passkey; grants that need one end", c.name)
+			c.add("%s no longer accepts approvals by passkey; grants that depend on one will end", c.name)
 		case c.after.Passkeys < c.before.Passkeys:
-			c.add("%s takes %s; grants that need more end", c.name, after)
+			c.add("%s accepts %s; grants that depend on more will end", c.name, after)
 		default:
-			c.add("%s takes %s: %s", c.name, after, pageExposureText(c.after))
+			c.add("%s accepts %s: %s", c.name, after, pageExposureText(c.after))
 		}
 	},
 	explain: func(q Query, r policy.Role) Rule {
 		if r.Passkeys == 0 {
 			return Rule{}
 		}
-		return says(fmt.Sprintf("takes %s, on %s", Passkeys(r), q.Policy.Page), pageExposureText(r))
+		return says(fmt.Sprintf("accepts %s, on %s", Passkeys(r), q.Policy.Page), pageExposureText(r))
 	},
 }
 
@@ -50,7 +50,8 @@ func Passkeys(role policy.Role) string {
 func ParsePasskey(written string) (PublicKey, error) {
 	key, comment := splitKey(written)
 	if _, err := statement.ParsePasskey(string(key)); err != nil {
-		return PublicKey{}, fmt.Errorf("%.40q is not a passkey: copy the whole line that the page shows after enrolment", written)
+		return PublicKey{}, fmt.Errorf("%.40q is not a passkey: copy the whole line that the mobile approval server "+
+			"shows after enrolment", written)
 	}
 	return PublicKey{Key: key, Comment: comment}, nil
 }
@@ -84,11 +85,12 @@ func (c *changes) page() {
 	switch before, after := c.old.Page, c.new.Page; {
 	case before == after:
 	case after == "":
-		c.add("the page %s is gone: passkeys sign nothing, and grants that need one end", before)
+		c.add("the mobile approval server %s is removed: passkeys stop working, and grants that depend on one will end", before)
 	case before == "":
-		c.add("passkeys sign on the page %s: whoever serves it chooses what a tap signs", after)
+		c.add("passkeys are used on the mobile approval server %s: its administrator controls what a passkey tap signs", after)
 	default:
-		c.add("passkeys sign on the page %s%s: grants that need a tap on the old page end", after, was(string(before)))
+		c.add("passkeys are used on the mobile approval server %s%s: grants that depend on an approval from the old "+
+			"server will end", after, was(string(before)))
 	}
 }
 

@@ -15,12 +15,13 @@ var pastedTexts = []struct {
 	{regexp.MustCompile(`BEGIN [A-Z ]*PRIVATE KEY`),
 		"this is a private key: remove it, and put the line that `ssh-keygen -y -f FILE` prints here"},
 	{regexp.MustCompile(`PuTTY-User-Key-File`),
-		"this is a private key of PuTTY: remove it, and put the line that `puttygen -L FILE` prints here"},
+		"this is a PuTTY private key: remove it, and put the line that `puttygen -L FILE` prints here"},
 	{regexp.MustCompile(`BEGIN SSH2 PUBLIC KEY`),
 		"this key is in SSH2 format: put the line that `ssh-keygen -i -f FILE` prints here"},
 	{regexp.MustCompile(`BEGIN PUBLIC KEY`),
 		"this key is in PEM format: put the line that `ssh-keygen -i -m PKCS8 -f FILE` prints here"},
-	{regexp.MustCompile(`[^\P{Zs} ]`), "this looks like a space but is a no-break or wide one: type a plain space"},
+	{regexp.MustCompile(`[^\P{Zs} ]`), "this looks like a space, but it is a no-break or wide space: replace it with " +
+		"a plain space"},
 	{regexp.MustCompile(`[“”„‘]`), `YAML does not read this typographic quote as a quote: type "`},
 }
 

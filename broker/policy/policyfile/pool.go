@@ -69,7 +69,7 @@ func (c *changes) pools() {
 		before, known := c.old.Pools[name]
 		after, stays := c.new.Pools[name]
 		if !stays {
-			c.add("pool %s is gone: its hosts leave the list, and nobody gets a grant there", name)
+			c.add("pool %s is removed: its hosts are removed too, and can no longer be granted", name)
 			continue
 		}
 		if !known {
@@ -86,12 +86,12 @@ func (c *changes) poolLimits(name statement.PoolName, before, after policy.Pool,
 			c.add("pool %s "+format+"%s%s", name, new, was(when(known, old)), when(known, then))
 		}
 	}
-	const othersLeave = ": its hosts that do not fit leave the list"
-	changed("has the names %s", othersLeave, string(before.Names), string(after.Names))
-	changed("gives its hosts %s", ": also those that are enrolled", describeLabels(before.Labels), describeLabels(after.Labels))
+	const othersLeave = ": hosts that no longer match are removed"
+	changed("has the host names %s", othersLeave, string(before.Names), string(after.Names))
+	changed("gives its hosts %s", ": this includes hosts that are already enrolled", describeLabels(before.Labels), describeLabels(after.Labels))
 	changed("is in the networks %s", othersLeave, list(before.Networks), list(after.Networks))
 	changed("has at most %s hosts", "", strconv.Itoa(before.Most), strconv.Itoa(after.Most))
-	changed("drops a host that is silent for %s", "", duration(before.Silence), duration(after.Silence))
+	changed("removes a host that has been silent for %s", "", duration(before.Silence), duration(after.Silence))
 }
 
 func (c *changes) poolSigners(name statement.PoolName, before, after policy.Pool) {
@@ -100,16 +100,16 @@ func (c *changes) poolSigners(name statement.PoolName, before, after policy.Pool
 		c.add("the key %s may enrol hosts in pool %s", describeKey(key), name)
 	}
 	for _, key := range removed {
-		c.add("the key %s may no longer enrol hosts in pool %s: its hosts leave the list", describeKey(key), name)
+		c.add("the key %s may no longer enrol hosts in pool %s: the hosts that it enrolled are removed", describeKey(key), name)
 	}
 	if before.By == after.By && before.Instance == after.Instance {
 		return
 	}
 	if after.By != "" {
-		c.add("machine %s may enrol in pool %s, named by its claim %s", after.By, name, after.Instance)
+		c.add("workload identity %s may enrol hosts in pool %s, named after its claim %s", after.By, name, after.Instance)
 	}
 	if before.By != "" {
-		c.add("machine %s may no longer enrol in pool %s by its claim %s: those hosts leave the list", before.By, name,
+		c.add("workload identity %s may no longer enrol hosts in pool %s by its claim %s: those hosts are removed", before.By, name,
 			before.Instance)
 	}
 }

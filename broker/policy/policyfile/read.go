@@ -157,7 +157,7 @@ func (r *reader) reportSyntax(err error) {
 			p = place{token.Position.Line, token.Position.Column}
 		}
 	}
-	r.report(p, "not YAML: %s", msg)
+	r.report(p, "invalid YAML: %s", msg)
 }
 
 // checkRules applies the policy's own rules and reports each problem with its place.
@@ -174,7 +174,8 @@ func (r *reader) checkRules(root ast.Node, doc *policy.Document) {
 	}
 	if size := doc.Size(); len(r.problems) == 0 && size > statement.MaxPolicy {
 		r.report(place{1, 1},
-			"%d people and %d roles make a policy of %d bytes, and one is at most %d: every host keeps it in memory",
+			"the policy is too large: %d users and %d roles take %d bytes, but the limit is %d, because every host "+
+				"keeps the policy in memory",
 			len(doc.People), len(doc.Roles), size, statement.MaxPolicy)
 	}
 }

@@ -39,7 +39,7 @@ func (r *reader) issuers(n ast.Node) map[statement.IssuerName]policy.Issuer {
 
 func (r *reader) issuer(n ast.Node) policy.Issuer {
 	var i policy.Issuer
-	r.object(n, "an issuer", nil,
+	r.object(n, "an identity provider", nil,
 		field{"url", true, func(n ast.Node) { i.URL, _ = r.text(n, "url") }},
 		field{"keys", true, func(n ast.Node) { i.KeysURL, i.Keys = r.issuerKeys(n) }},
 		field{"ca", false, func(n ast.Node) { i.CA = r.certificates(n) }},
@@ -71,7 +71,7 @@ func (r *reader) typed(n ast.Node, what string) string {
 	switch n.(type) {
 	case *ast.StringNode, *ast.IntegerNode, *ast.FloatNode, *ast.BoolNode, *ast.InfinityNode, *ast.NanNode:
 	default:
-		r.report(placeOf(n), "%s must be one value, not %s", what, kindOf(n))
+		r.report(placeOf(n), "%s must be a single value, not %s", what, kindOf(n))
 		return ""
 	}
 	written := n.GetToken().Value
@@ -83,21 +83,22 @@ func (r *reader) typed(n ast.Node, what string) string {
 
 func parseScope(written string) (string, error) {
 	if strings.Contains(written, " ") {
-		return "", errors.New("a scope has no space: put commas between scopes")
+		return "", errors.New("a scope cannot contain a space: separate scopes with commas")
 	}
 	return written, nil
 }
 
 func parseDomain(written string) (string, error) {
 	if written == "" || strings.ContainsAny(written, "@/ ") {
-		return "", errors.New("domain must be what follows the @ of people's names, such as corp.example")
+		return "", errors.New("domain must be the part of user names after the @, such as corp.example")
 	}
 	return written, nil
 }
 
 func (r *reader) groupsClaim(n ast.Node) string {
 	if _, is := n.(*ast.SequenceNode); is {
-		r.report(placeOf(n), "groups must be the name of the claim that lists them: roles name the groups, such as corp:dba")
+		r.report(placeOf(n), "groups must be the name of the claim that lists a user's groups; the groups themselves "+
+			"go into roles, such as corp:dba")
 		return ""
 	}
 	return r.typed(n, "groups")
@@ -107,7 +108,7 @@ func (r *reader) claims(n ast.Node) map[string]string {
 	claims := map[string]string{}
 	r.eachKey(n, "claims", func(e keyValue) {
 		if _, is := e.value.(*ast.MappingNode); is {
-			r.report(e.at, "claim %q must be one value: name a claim inside it by its path, such as a.b", shorten(e.key))
+			r.report(e.at, "claim %q must be a single value: refer to a nested claim by its path, such as a.b", shorten(e.key))
 			return
 		}
 		claims[e.key] = r.typed(e.value, "claim "+shorten(e.key))
@@ -118,7 +119,8 @@ func (r *reader) claims(n ast.Node) map[string]string {
 // factorClaims reads {amr: [mfa, hwk]}. One value needs no list.
 func (r *reader) factorClaims(n ast.Node) map[string][]string {
 	if _, is := n.(*ast.MappingNode); !is {
-		r.report(placeOf(n), "second_factor of an issuer must be claims with their values, such as {amr: [mfa]}, not %s", kindOf(n))
+		r.report(placeOf(n), "second_factor of an identity provider must be claims with their values, such as {amr: "+
+			"[mfa]}, not %s", kindOf(n))
 		return nil
 	}
 	claims := map[string][]string{}
@@ -147,11 +149,11 @@ func (r *reader) machines(n ast.Node) map[statement.Person]policy.Machine {
 	r.eachKey(n, "machines", func(e keyValue) {
 		name, err := statement.ParsePerson(e.key)
 		if err != nil {
-			r.report(e.at, "a machine is named like a %v", err)
+			r.report(e.at, "workload identities follow the rules for user names: %v", err)
 			return
 		}
 		m := policy.Machine{Lasts: defaultMachineLasts}
-		r.object(e.value, "a machine", nil,
+		r.object(e.value, "a workload identity", nil,
 			field{"issuer", true, func(n ast.Node) { parseInto(r, n, "issuer", &m.Issuer, statement.ParseIssuerName) }},
 			field{"claims", true, func(n ast.Node) { m.Claims = r.claims(n) }},
 			field{"lasts", false, func(n ast.Node) { m.Lasts = r.duration(n, "lasts") }},

@@ -72,11 +72,11 @@ func (r *reader) people(n ast.Node) map[statement.Person]policy.PersonEntry {
 	r.eachKey(n, "people", func(e keyValue) {
 		person, err := statement.ParsePerson(e.key)
 		if err != nil {
-			r.report(e.at, "%v; a login that is spelled otherwise goes into account", err)
+			r.report(e.at, "%v; if the user's login name is spelled differently, put it in account", err)
 			return
 		}
 		one := policy.PersonEntry{Account: statement.Account(person)}
-		r.object(e.value, "a person", notYetInPerson,
+		r.object(e.value, "a user", notYetInPerson,
 			field{"keys", true, func(n ast.Node) { one.Keys = textList(r, n, "keys", public) }},
 			field{"account", false, func(n ast.Node) {
 				parseInto(r, n, "account", &one.Account, statement.ParseAccount)
@@ -107,12 +107,12 @@ func parseKey(written string) (statement.Key, error) {
 			written)
 	}
 	if len(options) > 0 {
-		return "", fmt.Errorf("key %.40q: remove the options before the key's type: pim-ssh does not enforce them",
+		return "", fmt.Errorf("key %.40q: remove the options before the key type, because pim-ssh does not enforce them",
 			written)
 	}
 	key, _ := splitKey(written)
 	if key.IsPasskey() {
-		return "", fmt.Errorf("%s is a passkey: it belongs under a person's passkeys", key.Fingerprint())
+		return "", fmt.Errorf("%s is a passkey: list it under the user's passkeys", key.Fingerprint())
 	}
 	return statement.ParseKey(string(key))
 }
@@ -194,7 +194,7 @@ func (r *reader) roles(n ast.Node) map[statement.RoleName]policy.Role {
 func (r *reader) console(n ast.Node) policy.ConsoleMode {
 	written, is := r.text(n, "console")
 	if is && policy.ConsoleMode(written) != policy.ConsoleRefuses {
-		r.report(placeOf(n), "console must be refuse, not %q: without console, root's password opens the console",
+		r.report(placeOf(n), "console must be refuse, not %q: leave it out to let root's password work on the console",
 			shorten(written))
 	}
 	return policy.ConsoleMode(written)

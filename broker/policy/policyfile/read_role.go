@@ -128,7 +128,7 @@ func (r *reader) unixGroups(n ast.Node) []policy.UnixGroup {
 func (r *reader) onFinding(n ast.Node) policy.OnFinding {
 	written, is := r.text(n, "on_finding")
 	if is && policy.OnFinding(written) != policy.OnFindingWithhold {
-		r.report(placeOf(n), "on_finding must be withhold, not %q: without on_finding, grants continue",
+		r.report(placeOf(n), "on_finding must be withhold, not %q: leave it out to let grants continue",
 			shorten(written))
 	}
 	return policy.OnFinding(written)
@@ -145,7 +145,7 @@ func items[T any](r *reader, n ast.Node, what, shape string, one func(ast.Node) 
 		return nil
 	}
 	if len(sequence.Values) == 0 {
-		r.report(placeOf(n), "%s is empty: it needs at least one item", what)
+		r.report(placeOf(n), "%s is empty: add at least one item", what)
 	}
 	var list []T
 	for _, item := range sequence.Values {
@@ -173,7 +173,7 @@ func (r *reader) eligible(n ast.Node) ([]policy.Name, []policy.Eligibility) {
 		switch name := policy.Name(written); {
 		case !is:
 		case slices.Contains(names, name):
-			r.report(placeOf(item), "%q is in eligible twice", shorten(written))
+			r.report(placeOf(item), "%q is listed twice in eligible", shorten(written))
 		default:
 			names = append(names, name)
 		}
@@ -197,7 +197,7 @@ func (r *reader) eligibility(n ast.Node) policy.Eligibility {
 	if pair, is := n.(*ast.MappingNode); is && len(pair.Values) == 1 {
 		key, value := pair.Values[0].Key.GetToken().Value, pair.Values[0].Value
 		if _, isText := value.(*ast.StringNode); isText && !slices.Contains([]string{"who", "from", "until", "hosts"}, key) {
-			r.report(placeOf(n), "write {who: NAME, …}, or a directory's group without a space: %q",
+			r.report(placeOf(n), "write {who: NAME, …}, or write an SSO group without a space: %q",
 				shorten(key+":"+value.GetToken().Value))
 			return e
 		}
@@ -268,7 +268,7 @@ func (r *reader) secondFactor(n ast.Node) policy.Factors {
 		field{"fresh", false, func(n ast.Node) { factors.Fresh = r.duration(n, "fresh") }},
 	)
 	if factors == (policy.Factors{}) && len(r.problems) == 0 {
-		r.report(placeOf(n), "second_factor asks for nothing: write none, or leave it out")
+		r.report(placeOf(n), "second_factor is empty: write none, or leave it out")
 	}
 	return factors
 }
@@ -333,7 +333,7 @@ func (r *reader) budget(n ast.Node) policy.Budget {
 		b.Per, also = text.ParseDurationInOneUnit(per)
 	}
 	if !also {
-		r.report(placeOf(n), "budget must be a duration per a longer one, such as 8h per 7d")
+		r.report(placeOf(n), "budget must be a duration per longer period, such as 8h per 7d")
 		return policy.Budget{}
 	}
 	return b
@@ -353,7 +353,7 @@ func (r *reader) hours(n ast.Node) *policy.Hours {
 	r.object(n, "hours", nil,
 		field{"zone", true, func(n ast.Node) { hours.Zone = r.zone(n) }},
 		field{"weekly", true, func(n ast.Node) {
-			for _, spans := range items(r, n, "weekly", `spans such as "mon-fri 08:00-18:00"`, r.spans) {
+			for _, spans := range items(r, n, "weekly", `time ranges such as "mon-fri 08:00-18:00"`, r.spans) {
 				hours.Weekly = append(hours.Weekly, spans...)
 			}
 		}},
@@ -365,7 +365,7 @@ func (r *reader) hours(n ast.Node) *policy.Hours {
 func (r *reader) zone(n ast.Node) string {
 	name, is := r.text(n, "zone")
 	if _, err := time.LoadLocation(name); is && (err != nil || name == "Local" || name == "") {
-		r.report(placeOf(n), "%q is not a time zone: write one such as Europe/Berlin or UTC", shorten(name))
+		r.report(placeOf(n), "unknown time zone %q: use a name such as Europe/Berlin or UTC", shorten(name))
 	}
 	return name
 }
@@ -385,7 +385,7 @@ func (r *reader) spans(n ast.Node) []policy.Span {
 	}
 	spans, hint := parseSpans(written)
 	if hint != "" {
-		r.report(placeOf(n), "%q is not a weekly span: %s", shorten(written), hint)
+		r.report(placeOf(n), "invalid time range %q: %s", shorten(written), hint)
 	}
 	return spans
 }
@@ -418,7 +418,7 @@ func parseSpans(written string) (spans []policy.Span, hint string) {
 	from, fits := parseClock(parts[3])
 	until, also := parseClock(parts[4])
 	if !fits || !also || from == day || from == until {
-		return nil, "start and end must differ, and be 00:00 to 24:00"
+		return nil, "start and end must differ, and must be between 00:00 and 24:00"
 	}
 	if until < from {
 		until += day

@@ -26,7 +26,7 @@ var recordField = roleField{
 		case after == policy.RecordNone:
 			c.add("%s is no longer recorded", c.name)
 		case after == policy.RecordRequired:
-			c.add("%s is now recorded, and hosts refuse and end what they cannot record", c.name)
+			c.add("%s is now recorded, and hosts refuse or end sessions that they cannot record", c.name)
 		case before == policy.RecordRequired:
 			c.add("%s is still recorded, but now also works where hosts cannot record", c.name)
 		default:
@@ -41,8 +41,8 @@ func Recorded(record policy.Record) string {
 	if record == policy.RecordNone {
 		return ""
 	}
-	return "logins and sudo runs are recorded: what a terminal shows, and what commands read and print" +
-		when(record == policy.RecordRequired, "; what cannot be recorded is refused")
+	return "logins and sudo commands are recorded, including terminal output and the input and output of commands" +
+		when(record == policy.RecordRequired, "; a session that cannot be recorded is refused")
 }
 
 func (r *reader) record(n ast.Node) policy.Record {
@@ -68,11 +68,13 @@ func (r *reader) recordings(n ast.Node) *policy.Recordings {
 // parseRecipient also verifies the key's checksum. Its errors do not repeat the text, which may be a secret.
 func parseRecipient(s string) (policy.Recipient, error) {
 	if strings.Contains(strings.ToUpper(s), "AGE-SECRET-KEY-") {
-		return "", errors.New("this recipient is a secret key: make a new one with pim-ssh audit keygen, and list its public key")
+		return "", errors.New("this recipient is a secret key: create a new key with pim-ssh audit keygen, and list " +
+			"its public key")
 	}
 	recipient, err := age.ParseX25519Recipient(s)
 	if err != nil {
-		return "", errors.New("a recipient must be a whole X25519 public key of age, age1…, as pim-ssh audit keygen prints it")
+		return "", errors.New("a recipient must be a complete age X25519 public key (age1…), as printed by pim-ssh " +
+			"audit keygen")
 	}
 	return policy.Recipient(recipient.String()), nil
 }
@@ -87,22 +89,22 @@ func (c *changes) recordings() {
 	before, after := c.old.Recordings, c.new.Recordings
 	switch {
 	case after == nil && before != nil:
-		c.add("recordings is gone: hosts send no more recordings, also none of break-glass")
+		c.add("recordings is removed: hosts stop sending recordings, including those of break-glass sessions")
 		return
 	case after == nil:
 		return
 	case before == nil:
-		c.add("brokers keep recordings for %s, also those of break-glass", text.DurationInOneUnit(after.Keep))
+		c.add("brokers keep recordings for %s, including those of break-glass sessions", text.DurationInOneUnit(after.Keep))
 		before = &policy.Recordings{}
 	case before.Keep != after.Keep:
 		c.add("brokers keep recordings for %s%s%s", text.DurationInOneUnit(after.Keep),
-			was(text.DurationInOneUnit(before.Keep)), when(after.Keep < before.Keep, ": they delete older ones"))
+			was(text.DurationInOneUnit(before.Keep)), when(after.Keep < before.Keep, ": older recordings will be deleted"))
 	}
 	removed, added := removedAndAdded(before.Recipients, after.Recipients)
 	for _, recipient := range added {
-		c.add("whoever has the key %s reads all new recordings, with every secret in them", recipient)
+		c.add("anyone who has the key %s can read all new recordings, including any secrets in them", recipient)
 	}
 	for _, recipient := range removed {
-		c.add("the key %s opens no new recordings; it still opens earlier ones", recipient)
+		c.add("the key %s cannot decrypt new recordings; it can still decrypt earlier ones", recipient)
 	}
 }

@@ -43,7 +43,7 @@ var roleFields = []roleField{
 		key: "hosts", required: true,
 		read:  func(r *reader, n ast.Node, role *policy.Role) { role.Hosts = r.selector(n) },
 		write: func(s style, r policy.Role) string { return s.selector(r.Hosts) },
-		diff: diffValue("reaches %s", "reaches no host",
+		diff: diffValue("applies to %s", "applies to no host",
 			func(r policy.Role) string { return r.Hosts.Describe() }),
 		explain: func(q Query, _ policy.Role) Rule { return q.Hosts() },
 	},
@@ -83,14 +83,14 @@ var roleFields = []roleField{
 		key: "approvals", required: true, people: "from",
 		read:    func(r *reader, n ast.Node, role *policy.Role) { role.Approvals, role.And = r.approvals(n) },
 		write:   style.approvals,
-		diff:    diffValue("needs %s", "names no approvers", describeQuorum),
+		diff:    diffValue("requires %s", "lists no approvers", describeQuorum),
 		explain: func(q Query, _ policy.Role) Rule { return q.Approvals() },
 	},
 	{
 		key: "longest", required: true,
 		read:  func(r *reader, n ast.Node, role *policy.Role) { role.Longest = r.duration(n, "longest") },
 		write: func(_ style, r policy.Role) string { return duration(r.Longest) },
-		diff: diffValue("lasts at most %s", "has no longest window",
+		diff: diffValue("lasts at most %s", "has no maximum duration",
 			func(r policy.Role) string { return duration(r.Longest) }),
 		explain: func(_ Query, r policy.Role) Rule { return says(text.Duration(r.Longest)) },
 	},
@@ -99,7 +99,7 @@ var roleFields = []roleField{
 		read:     func(r *reader, n ast.Node, role *policy.Role) { role.Default = r.duration(n, "default") },
 		complete: func(r *policy.Role, _ ast.Node) { r.Default = cmp.Or(r.Default, min(defaultWindow, r.Longest)) },
 		write:    func(_ style, r policy.Role) string { return duration(r.Default) },
-		diff: diffValue("lasts by default %s", "has no default window",
+		diff: diffValue("lasts by default %s", "has no default duration",
 			func(r policy.Role) string { return duration(r.Default) }),
 		explain: func(_ Query, r policy.Role) Rule { return says(text.Duration(r.Default)) },
 	},
@@ -119,7 +119,7 @@ var roleFields = []roleField{
 		read:     func(r *reader, n ast.Node, role *policy.Role) { role.Offline = r.offline(n) },
 		complete: func(r *policy.Role, _ ast.Node) { r.Offline = cmp.Or(r.Offline, defaultOffline) },
 		write:    style.offline,
-		diff:     diffValue("lets a host without brokers start %s", "has no offline mode", describeOffline),
+		diff:     diffValue("lets a host that cannot reach a broker start %s", "has no offline mode", describeOffline),
 		explain:  Query.offline,
 	},
 	{
@@ -134,7 +134,7 @@ var roleFields = []roleField{
 			role.Fallback = items(r, n, "fallback", "{after: 1h, from: [a, b]}", r.fallback)
 		},
 		write: style.fallback,
-		diff:  diffValue("takes approvals %s", "has no fallback approvers", describeFallback),
+		diff:  diffValue("accepts approvals %s", "has no fallback approvers", describeFallback),
 	},
 	{
 		key: "second_factor", onlyBrokers: true, // of totp codes
@@ -150,25 +150,25 @@ var roleFields = []roleField{
 		write: func(_ style, r policy.Role) string {
 			return when(r.ReasonLeast > 0, fmt.Sprintf("{least: %d}", r.ReasonLeast))
 		},
-		diff: diffValue("needs a reason of at least %s", "accepts a reason of any length",
+		diff: diffValue("requires a reason of at least %s", "accepts a reason of any length",
 			func(r policy.Role) string { return when(r.ReasonLeast != 0, count(r.ReasonLeast, "character")) }),
 		explain: func(_ Query, r policy.Role) Rule {
-			return says(when(r.ReasonLeast > 0, fmt.Sprintf("of %d characters or more", r.ReasonLeast)),
-				when(r.ApproverReason, "approvers give one too"))
+			return says(when(r.ReasonLeast > 0, fmt.Sprintf("at least %d characters", r.ReasonLeast)),
+				when(r.ApproverReason, "approvers must also give a reason"))
 		},
 	},
 	{
 		key:   "approver_reason", // reason explains it
 		read:  func(r *reader, n ast.Node, role *policy.Role) { role.ApproverReason = r.boolean(n, "approver_reason") },
 		write: func(_ style, r policy.Role) string { return when(r.ApproverReason, "true") },
-		diff: diffFlag("now needs a reason from each approver", "no longer needs a reason from approvers",
+		diff: diffFlag("now requires a reason from each approver", "no longer requires a reason from approvers",
 			func(r policy.Role) bool { return r.ApproverReason }),
 	},
 	{
 		key:   "emergency", // approvals explains it
 		read:  func(r *reader, n ast.Node, role *policy.Role) { role.Emergency = r.boolean(n, "emergency") },
 		write: func(_ style, r policy.Role) string { return when(r.Emergency, "true") },
-		diff: diffFlag("is now an emergency role: it opens at once, raises an alarm, and is reviewed afterwards", "is no longer an emergency role",
+		diff: diffFlag("is now an emergency role: it is granted immediately, raises an alert, and is reviewed afterwards", "is no longer an emergency role",
 			func(r policy.Role) bool { return r.Emergency }),
 	},
 	{
@@ -182,15 +182,15 @@ var roleFields = []roleField{
 		key:   "ticket",
 		read:  func(r *reader, n ast.Node, role *policy.Role) { role.Ticket = r.ticket(n) },
 		write: func(s style, r policy.Role) string { return when(r.Ticket != "", scalar(s, r.Ticket)) },
-		diff: diffValue("needs a ticket that matches %s", "no longer needs a ticket",
+		diff: diffValue("requires a ticket that matches %s", "no longer requires a ticket",
 			func(r policy.Role) string { return r.Ticket }),
-		explain: func(_ Query, r policy.Role) Rule { return says(when(r.Ticket != "", "such as "+r.Ticket)) },
+		explain: func(_ Query, r policy.Role) Rule { return says(when(r.Ticket != "", "must match "+r.Ticket)) },
 	},
 	{
 		key: "budget", onlyBrokers: true,
 		read:    func(r *reader, n ast.Node, role *policy.Role) { role.Budget = r.budget(n) },
 		write:   func(_ style, r policy.Role) string { return budgetText(r) },
-		diff:    diffValue("gives each person at most %s", "no longer has a budget", budgetText),
+		diff:    diffValue("gives each user at most %s", "no longer has a budget", budgetText),
 		explain: Query.budget,
 	},
 	{
@@ -204,7 +204,7 @@ var roleFields = []roleField{
 		key: "networks", onlyBrokers: true,
 		read:  func(r *reader, n ast.Node, role *policy.Role) { role.Networks = r.networks(n) },
 		write: func(s style, r policy.Role) string { return flowList(s, r.Networks) },
-		diff: diffValue("is limited to people in the networks %s", "is no longer limited to networks",
+		diff: diffValue("is limited to users in the networks %s", "is no longer limited to networks",
 			func(r policy.Role) string { return list(r.Networks) }),
 		explain: func(_ Query, r policy.Role) Rule { return says(list(r.Networks)) },
 	},
@@ -219,7 +219,7 @@ var roleFields = []roleField{
 		key:   "root_equivalent", // it only confirms what groups gives
 		read:  func(r *reader, n ast.Node, role *policy.Role) { role.RootEquivalent = r.boolean(n, "root_equivalent") },
 		write: func(_ style, r policy.Role) string { return when(r.RootEquivalent, "true") },
-		diff: diffFlag("may now give groups that equal root", "may no longer give groups that equal root",
+		diff: diffFlag("may now grant groups that are equivalent to root", "may no longer grant groups that are equivalent to root",
 			func(r policy.Role) bool { return r.RootEquivalent }),
 	},
 	{
@@ -236,10 +236,11 @@ var roleFields = []roleField{
 		key:   "on_finding",
 		read:  func(r *reader, n ast.Node, role *policy.Role) { role.OnFinding = r.onFinding(n) },
 		write: func(_ style, r policy.Role) string { return string(r.OnFinding) },
-		diff: diffValue("acts on a finding of another way to get privileges on a host: %s", "no longer acts on findings",
+		diff: diffValue("acts when a host finds another way to gain privileges: %s", "no longer acts on findings",
 			func(r policy.Role) string { return string(r.OnFinding) }),
 		explain: func(_ Query, r policy.Role) Rule {
-			return says(when(r.OnFinding == policy.OnFindingWithhold, "a host that finds another way to get privileges ends the grant, and starts none until root fixes or accepts the finding"))
+			return says(when(r.OnFinding == policy.OnFindingWithhold, "a host that finds another way to gain "+
+				"privileges ends the grant, and starts no new one until root fixes or accepts the finding"))
 		},
 	},
 	{
@@ -262,7 +263,7 @@ var roleFields = []roleField{
 		key: "hook", onlyBrokers: true,
 		read:    func(r *reader, n ast.Node, role *policy.Role) { role.Hook = r.hook(n) },
 		write:   style.hook,
-		diff:    diffValue("asks the hook %s", "no longer asks a hook", describeHook),
+		diff:    diffValue("calls the hook %s", "no longer calls a hook", describeHook),
 		explain: Query.hook,
 	},
 	{
@@ -287,10 +288,12 @@ var roleFields = []roleField{
 		key:   "by_label",
 		read:  func(r *reader, n ast.Node, role *policy.Role) { role.ByLabel = r.boolean(n, "by_label") },
 		write: func(_ style, r policy.Role) string { return when(r.ByLabel, "true") },
-		diff: diffFlag("may now be asked for by label: one grant then covers any number of hosts, also later ones"+widening,
-			"may no longer be asked for by label", func(r policy.Role) bool { return r.ByLabel }),
+		diff: diffFlag("can now be requested by label: one grant then covers any number of hosts, including hosts "+
+			"enrolled later"+widening,
+			"can no longer be requested by label", func(r policy.Role) bool { return r.ByLabel }),
 		explain: func(_ Query, r policy.Role) Rule {
-			return says(when(r.ByLabel, "a request may name labels: it then covers every such host, also one that enrols during the window"))
+			return says(when(r.ByLabel, "a request may use labels: it then covers every matching host, including "+
+				"hosts that enrol during the grant"))
 		},
 	},
 	ownAccountField,

@@ -23,23 +23,24 @@ const (
 // checkText refuses files that are too long, not UTF-8, or have invisible characters.
 func (r *reader) checkText(text []byte) bool {
 	if len(text) > maxFile {
-		r.report(place{1, 1}, "the file has %d bytes: at most %d", len(text), maxFile)
+		r.report(place{1, 1}, "the file is %d bytes, but the limit is %d", len(text), maxFile)
 		return false
 	}
 	for number, line := range bytes.Split(text, []byte("\n")) {
 		line = bytes.TrimSuffix(line, []byte("\r"))
 		if !utf8.Valid(line) {
-			r.report(place{number + 1, 1}, "not UTF-8: save the file as UTF-8")
+			r.report(place{number + 1, 1}, "invalid UTF-8: save the file as UTF-8")
 			continue
 		}
 		if bytes.ContainsRune(line, '\r') {
-			r.report(place{number + 1, 1}, "a CR without LF can hide text on a terminal: save the file with LF or CRLF")
+			r.report(place{number + 1, 1}, "a CR without LF can hide text on a terminal: save the file with LF or "+
+				"CRLF line endings")
 			continue
 		}
 		if at := bytes.IndexFunc(line, invisible); at >= 0 {
 			odd, _ := utf8.DecodeRune(line[at:])
 			r.report(place{number + 1, utf8.RuneCount(line[:at]) + 1},
-				"%U is a tab, a control or an invisible character: use spaces and visible text", odd)
+				"%U is a tab, a control character or an invisible character: use only spaces and visible text", odd)
 		}
 	}
 	return len(r.problems) == 0
@@ -52,21 +53,21 @@ func invisible(c rune) bool {
 
 // refusedTokens are YAML features that a policy may not use, with the alternative.
 var refusedTokens = map[token.Type]string{
-	token.AnchorType:     "anchors (&) are refused: write the value out",
-	token.AliasType:      "aliases (*) are refused: write the value out",
-	token.TagType:        "tags (!) are refused: every key has one kind of value",
-	token.MergeKeyType:   "merging (<<) is refused: write the keys out",
-	token.DirectiveType:  "directives (%) are refused",
-	token.MappingKeyType: "complex keys (?) are refused",
-	token.LiteralType:    "block text (|) is refused: write it on one line",
-	token.FoldedType:     "folded text (>) is refused: write it on one line",
+	token.AnchorType:     "anchors (&) are not allowed: write the value out",
+	token.AliasType:      "aliases (*) are not allowed: write the value out",
+	token.TagType:        "tags (!) are not allowed: remove the tag",
+	token.MergeKeyType:   "merge keys (<<) are not allowed: write the keys out",
+	token.DirectiveType:  "directives (%) are not allowed",
+	token.MappingKeyType: "complex keys (?) are not allowed",
+	token.LiteralType:    "block text (|) is not allowed: write it on one line",
+	token.FoldedType:     "folded text (>) is not allowed: write it on one line",
 }
 
 // checkTokens refuses everything but mappings, lists and one-line scalars before the file is parsed. So nothing is ever
 // expanded.
 func (r *reader) checkTokens(tokens token.Tokens) bool {
 	if len(tokens) > maxTokens {
-		r.report(place{1, 1}, "the file has %d YAML tokens: at most %d", len(tokens), maxTokens)
+		r.report(place{1, 1}, "the file has %d YAML tokens, but the limit is %d", len(tokens), maxTokens)
 		return false
 	}
 	nested, headers := 0, 0
@@ -74,7 +75,7 @@ func (r *reader) checkTokens(tokens token.Tokens) bool {
 	for i, t := range tokens {
 		p := place{t.Position.Line, t.Position.Column}
 		if found.add(t, nested) > maxMissing {
-			r.report(p, "not YAML: commas or lines are missing")
+			r.report(p, "invalid YAML: commas or line breaks are missing")
 			return false
 		}
 		switch t.Type {
@@ -85,12 +86,12 @@ func (r *reader) checkTokens(tokens token.Tokens) bool {
 		case token.DocumentHeaderType:
 			headers++
 			if headers > 1 || !onlyComments(tokens[:i]) {
-				r.report(p, "a second document is refused: one file, one policy")
+				r.report(p, "a second YAML document (---) is not allowed: remove this line")
 			}
 		case token.DocumentEndType:
-			r.report(p, "the end of a document (...) is refused: one file, one policy")
+			r.report(p, "the document end marker (...) is not allowed: remove this line")
 		case token.InvalidType:
-			r.report(p, "not YAML: %s", t.Error)
+			r.report(p, "invalid YAML: %s", t.Error)
 		case token.SequenceEntryType:
 			if t.Position.Column > maxIndent {
 				r.report(p, "lists and mappings are nested too deeply")
@@ -98,7 +99,7 @@ func (r *reader) checkTokens(tokens token.Tokens) bool {
 			}
 		case token.StringType, token.SingleQuoteType, token.DoubleQuoteType:
 			if strings.Contains(strings.TrimSpace(t.Origin), "\n") && !afterBlock(tokens, i) {
-				r.report(p, "text over several lines is refused: write it on one line")
+				r.report(p, "text that spans several lines is not allowed: write it on one line")
 			}
 		}
 		if why, is := refusedTokens[t.Type]; is && !beginsCertificates(tokens, i) {

@@ -116,7 +116,7 @@ func (s *scenarios) file(root ast.Node) Scenarios {
 	read := Scenarios{Hosts: s.hosts, List: items(s.reader, list, "scenarios",
 		"{name: …, person: …, asks: …, hosts: […], then: …}", s.scenario)}
 	if len(read.List) > maxScenarios {
-		s.report(placeOf(list), "the file has %d scenarios: at most %d", len(read.List), maxScenarios)
+		s.report(placeOf(list), "the file has %d scenarios, but the limit is %d", len(read.List), maxScenarios)
 	}
 	return read
 }
@@ -153,7 +153,7 @@ func (s *scenarios) scenario(n ast.Node) Scenario {
 		field{"sign_in", false, func(n ast.Node) { one.SignIn = s.signIn(n) }},
 		field{"from", false, func(n ast.Node) { parseInto(s.reader, n, "from", &one.From, parseAddress) }},
 		field{"approved_by", false, func(n ast.Node) {
-			one.Approvals = items(s.reader, n, "approved_by", "people and {who: bob, after: 10m}", s.approval)
+			one.Approvals = items(s.reader, n, "approved_by", "users and {who: bob, after: 10m}", s.approval)
 		}},
 		field{"then", true, func(n ast.Node) { one.Then = s.ending(n) }},
 		field{"until", false, func(n ast.Node) { parseInto(s.reader, n, "until", &one.Until, statement.ParseTime) }},
@@ -161,7 +161,7 @@ func (s *scenarios) scenario(n ast.Node) Scenario {
 	)
 	slices.SortStableFunc(one.Approvals, func(a, b Approval) int { return int(a.After - b.After) })
 	if one.Until != 0 && one.Then != Granted {
-		s.report(placeOf(n), "until is only for then: granted, not %s", one.Then)
+		s.report(placeOf(n), "until only applies to then: granted, not %s", one.Then)
 	}
 	if one.Starts != 0 && one.Starts < one.At {
 		s.report(placeOf(n), "starts is before the request, which is at %s", one.At)
@@ -207,7 +207,7 @@ func (s *scenarios) uniqueName(n ast.Node) string {
 	case strings.TrimSpace(name) == "":
 		s.report(placeOf(n), "name is empty")
 	case slices.Contains(s.names, name):
-		s.report(placeOf(n), "%q is the name of another scenario", shorten(name))
+		s.report(placeOf(n), "another scenario is already named %q", shorten(name))
 	}
 	s.names = append(s.names, name)
 	return name
@@ -241,7 +241,7 @@ func (s *scenarios) hostList(n ast.Node) []statement.HostName {
 		}
 	}
 	if _, is := n.(*ast.SequenceNode); is && len(hosts) == 0 {
-		s.report(placeOf(n), "hosts is empty: it needs at least one host")
+		s.report(placeOf(n), "hosts is empty: add at least one host")
 	}
 	return hosts
 }
@@ -279,6 +279,6 @@ func (s *scenarios) checkKey(n ast.Node, person statement.Person, word KeyKind) 
 	entry := s.doc.People[person]
 	kind := func(key statement.Key) bool { return key.SecurityKey() == (word == TouchKey) }
 	if word != AnyKey && !slices.ContainsFunc(entry.Keys, kind) {
-		s.report(placeOf(n), "the policy lists no %s key of %s", strings.TrimSuffix(string(word), "-key"), person)
+		s.report(placeOf(n), "the policy lists no %s key for %s", strings.TrimSuffix(string(word), "-key"), person)
 	}
 }

@@ -26,7 +26,7 @@ type SignIn struct {
 func (s SignIn) Of(doc *policy.Document, person statement.Person) (SignIn, error) {
 	if m, is := doc.Machines[person]; is {
 		if len(s.Groups) > 0 || s.SecondFactor || cmp.Or(s.Issuer, m.Issuer) != m.Issuer {
-			return s, fmt.Errorf("machine %s has only a token of %s, without groups or a second factor", person, m.Issuer)
+			return s, fmt.Errorf("workload identity %s only has a token from %s, without groups or MFA", person, m.Issuer)
 		}
 		s.Issuer = m.Issuer
 		return s, nil
@@ -36,10 +36,10 @@ func (s SignIn) Of(doc *policy.Document, person statement.Person) (SignIn, error
 	case person.FromDirectory():
 		own := statement.IssuerName(person[strings.LastIndexByte(string(person), '@')+1:])
 		if s.Issuer = cmp.Or(s.Issuer, own); s.Issuer != own {
-			return s, fmt.Errorf("%s signs in at %s, not at %s", person, own, s.Issuer)
+			return s, fmt.Errorf("%s logs in at %s, not at %s", person, own, s.Issuer)
 		}
 	case !listed:
-		return s, fmt.Errorf("the policy has no person %q%s", person,
+		return s, fmt.Errorf("the policy has no user %q%s", person,
 			cmp.Or(suggestKey(string(person), doc.People), suggestKey(string(person), doc.Machines)))
 	case s.Issuer == "" && len(s.Groups) == 0 && s.Ago == 0 && !s.SecondFactor:
 		return s, nil
@@ -47,7 +47,7 @@ func (s SignIn) Of(doc *policy.Document, person statement.Person) (SignIn, error
 		s.Issuer = cmp.Or(s.Issuer, doc.IssuerOf(s.Groups[0]))
 	}
 	if s.Issuer = cmp.Or(s.Issuer, firstIssuerOf(entry)); listed && entry.Subjects[s.Issuer] == "" {
-		return s, fmt.Errorf("%s cannot sign in: the policy has no subject of theirs%s", person,
+		return s, fmt.Errorf("%s cannot log in with SSO: the policy lists no subject for them%s", person,
 			when(s.Issuer != "", " at "+string(s.Issuer)))
 	}
 	return s, s.check(doc)
@@ -68,15 +68,15 @@ func (s SignIn) check(doc *policy.Document) error {
 	issuer := doc.Issuers[s.Issuer]
 	switch {
 	case issuer.Client == "":
-		return fmt.Errorf("the policy has no issuer %q for people%s", s.Issuer, suggestKey(string(s.Issuer), doc.Issuers))
+		return fmt.Errorf("the policy has no identity provider %q for users%s", s.Issuer, suggestKey(string(s.Issuer), doc.Issuers))
 	case len(s.Groups) > 0 && issuer.Groups == "":
-		return fmt.Errorf("issuer %s names no claim for groups", s.Issuer)
+		return fmt.Errorf("identity provider %s has no groups claim", s.Issuer)
 	case s.SecondFactor && len(issuer.SecondFactor) == 0:
-		return fmt.Errorf("issuer %s names no claim that shows a second factor", s.Issuer)
+		return fmt.Errorf("identity provider %s has no claim that indicates MFA", s.Issuer)
 	}
 	for _, group := range s.Groups {
 		if at, inDirectory := group.Issuer(); !inDirectory || at != s.Issuer {
-			return fmt.Errorf("%q is no group of %s: write it like %[2]s:dba", shorten(string(group)), s.Issuer)
+			return fmt.Errorf("%q is not a group of %s: write it like %[2]s:dba", shorten(string(group)), s.Issuer)
 		}
 	}
 	return nil
@@ -108,7 +108,7 @@ func (s *scenarios) checkSigner(n ast.Node, person statement.Person, key KeyKind
 	case err != nil:
 		s.report(placeOf(n), "%v", err)
 	case key == UnlistedKey && signIn.Issuer == "":
-		s.report(placeOf(n), "an unlisted key needs a sign_in")
+		s.report(placeOf(n), "an unlisted key requires sign_in")
 	case key != UnlistedKey:
 		s.checkKey(n, person, key)
 	}

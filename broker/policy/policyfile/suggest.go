@@ -56,7 +56,7 @@ func suggest(doc *policy.Document, root ast.Node, path []string) string {
 	case strings.Contains(word, ":"):
 		return suggestDirectoryGroup(word, issuers)
 	case strings.Contains(word, "@") && len(issuers) > 0:
-		return fmt.Sprintf(": a role names people of a directory by their group, such as %s:dba", slices.Min(issuers))
+		return fmt.Sprintf(": a role refers to SSO users by their group, such as %s:dba", slices.Min(issuers))
 	}
 	return cmp.Or(didYouMean(word, groups), didYouMean(word, people), didYouMean(word, machines))
 }

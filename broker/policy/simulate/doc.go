@@ -1,11 +1,10 @@
-// Package simulate runs scenarios against a policy before anybody signs it: who asks for what, when, who approves, and
-// what the result is. It is behind `pim-ssh policy test`.
+// Package simulate runs scenarios against a policy before it is signed, for `pim-ssh policy test`. A scenario says who
+// requests which role, when, who approves it, and what the result should be.
 //
-// It has no rules of its own. It replaces people's and providers' keys with throw-away keys, signs the policy, the
-// hosts' enrolments, tokens, requests and approvals with them, and lets package broker decide and judge these as
-// brokers and hosts do. It cannot simulate codes, hooks and budgets already spent, and lists them in
-// Result.NotSimulated. It never reads YAML (package policyfile does), a clock, a disk or the network. Nothing that it
-// signs is valid anywhere else.
+// The package has no access rules of its own. It replaces the keys of users and identity providers with temporary keys,
+// signs the policy, host enrolments, tokens, requests and approvals with them, and lets package broker decide as brokers
+// and hosts would. It cannot simulate TOTP codes, hooks or budget already spent, and lists those in Result.NotSimulated.
+// It never reads YAML, the clock, the disk or the network, and nothing that it signs is valid anywhere else.
 //
 // Read simulate.go first, then deployment.go.
 package simulate

@@ -140,7 +140,8 @@ func advance(state *fsm.State, at statement.Time) {
 	_, _ = evolve(state, command) // a tick without a digest is never refused
 }
 
-// fillResult sets the outcome of a request. A grant counts only if each of its hosts accepts it.
+// fillResult sets the outcome of a request. A grant counts only if each of its hosts accepts it. Users' scenario files
+// quote the explanations here and in run after `because`, so their wording must not change.
 func (d *deployment) fillResult(p *Result, state *fsm.State, r fsm.Request, now statement.Time) {
 	switch {
 	case r.Grant == nil && r.StateAt(now) == broker.StatePending:
@@ -202,7 +203,7 @@ func (d *deployment) notSimulated(s policyfile.Scenario) []string {
 	role := d.doc.Roles[s.Role]
 	var words []string
 	if role.Factors.Ask == policy.TOTP || role.Factors.Approve == policy.TOTP {
-		words = append(words, "totp codes")
+		words = append(words, "TOTP codes")
 	}
 	if role.Hook != nil {
 		words = append(words, "the hook")
@@ -211,10 +212,10 @@ func (d *deployment) notSimulated(s policyfile.Scenario) []string {
 		words = append(words, "budget already spent")
 	}
 	if len(role.Networks) > 0 && !s.From.IsValid() {
-		words = append(words, "networks, as the scenario has no from:")
+		words = append(words, "networks (the scenario has no from:)")
 	}
 	if s.SignIn.Issuer != "" || slices.ContainsFunc(s.Approvals, func(a policyfile.Approval) bool { return a.SignIn.Issuer != "" }) {
-		words = append(words, "the real provider's tokens")
+		words = append(words, "real SSO tokens")
 	}
 	return words
 }

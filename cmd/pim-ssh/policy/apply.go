@@ -26,9 +26,9 @@ type appliedJSON struct {
 
 func applyCommand(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
-		Use:   "apply CHAINFILE",
-		Short: "hand signed revisions to the brokers; what stewards signed is in force at once",
-		Args:  cli.OneArg("CHAINFILE", "pim-ssh policy sign policy.yaml"),
+		Use:   "apply SIGNEDFILE",
+		Short: "publish a signed policy file to the brokers",
+		Args:  cli.OneArg("SIGNEDFILE", "pim-ssh policy sign policy.yaml"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return apply(cmd.Context(), env, args[0])
 		},
@@ -45,10 +45,10 @@ func apply(ctx context.Context, env *cli.Env, path string) error {
 	}
 	proofs, err := client.ParseChainFile(data)
 	if err != nil && isPolicy.Match(data) {
-		return cli.Invalid("pim-ssh policy sign "+path, "%s is a policy, not a signed chain", path)
+		return cli.Invalid("pim-ssh policy sign "+path, "%s is an unsigned policy, not a signed policy file", path)
 	}
 	if err != nil {
-		return cli.Invalid("pim-ssh policy sign policy.yaml", "%s is not a chain file: %v", path, err)
+		return cli.Invalid("pim-ssh policy sign policy.yaml", "%s is not a signed policy file: %v", path, err)
 	}
 	c, err := env.Connect(ctx)
 	if err != nil {
@@ -62,7 +62,7 @@ func apply(ctx context.Context, env *cli.Env, path string) error {
 	}
 	newest, filed, err := c.PublishPolicy(ctx, proofs)
 	if errors.Is(err, policy.ErrUnsigned) && strings.HasSuffix(path, partialSuffix) {
-		return cli.Denied("who is missing signs it: pim-ssh policy sign "+path, "%s lacks signatures", path)
+		return cli.Denied("ask the remaining signers to run: pim-ssh policy sign "+path, "%s does not have enough signatures", path)
 	}
 	if err != nil {
 		return err
@@ -84,12 +84,12 @@ func printApplied(c *cli.Connection, newest statement.PolicyRef, filed int) erro
 	c.Term.Result("%d", newest.Revision)
 	switch {
 	case announced:
-		c.Term.Info("the brokers announce revision %d, and follow it after %s", newest.Revision,
+		c.Term.Info("the brokers have announced revision %d, and it takes effect after %s", newest.Revision,
 			text.DurationInOneUnit(c.Announced().Delay))
 	case filed == 0:
-		c.Term.Info("the brokers had revision %d already", newest.Revision)
+		c.Term.Info("the brokers already have revision %d", newest.Revision)
 	default:
-		c.Term.Info("revision %d is in force", newest.Revision)
+		c.Term.Info("revision %d is now in effect", newest.Revision)
 	}
 	return nil
 }

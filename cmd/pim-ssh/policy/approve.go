@@ -19,15 +19,17 @@ func approveCommand(env *cli.Env) *cobra.Command {
 	var second bool
 	cmd := &cobra.Command{
 		Use:   "approve [HASH]",
-		Short: "read the revision that another steward proposed, and sign it",
-		Long: "Verifies the revision that waits against the chain that you joined, shows all that it changes and who\n" +
-			"has signed, and asks. The last signature publishes it. With HASH it signs only that revision; --yes\n" +
-			"needs the whole hash, because nobody reads what is signed then.",
+		Short: "review and sign a revision that another steward proposed",
+		Long: "Verifies the proposed revision against the policy history on this computer, shows what it changes\n" +
+			"and who has signed it, and asks you to confirm. The last required signature publishes it.\n\n" +
+			"With HASH, only that revision is signed. --yes requires the full hash, because you do not review\n" +
+			"the revision before signing it.",
 		Args: cli.AtMostOneArg("HASH", "pim-ssh policy approve"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			hash := strings.Join(args, "")
 			if _, err := statement.ParseHash(hash); err != nil && flags.yes {
-				return cli.Usage("pim-ssh policy approve, which shows the revision and asks", "--yes needs the whole hash of the revision")
+				return cli.Usage("pim-ssh policy approve, which shows the revision and asks you to confirm", "--yes requires the full "+
+					"hash of the revision")
 			}
 			c, p, err := connectToProposal(cmd.Context(), env, hash)
 			if err != nil {
@@ -37,11 +39,12 @@ func approveCommand(env *cli.Env) *cobra.Command {
 		},
 	}
 	set := cmd.Flags()
-	set.BoolVarP(&flags.yes, "yes", "y", false, "sign without asking")
+	set.BoolVarP(&flags.yes, "yes", "y", false, "sign without asking for confirmation")
 	set.StringVar(&flags.key, "key", "", keyUsage)
 	set.StringVar(&flags.custodian, "custodian", "", custodianUsage)
 	set.BoolVar(&flags.unreadable, "allow-unreadable", false, unreadableUsage)
-	set.BoolVar(&second, "allow-second", false, "with --yes: sign although you signed another revision of this number")
+	set.BoolVar(&second, "allow-second", false, "with --yes, sign even if you already signed another revision with "+
+		"this number")
 	return cmd
 }
 
@@ -54,13 +57,14 @@ func connectToProposal(ctx context.Context, env *cli.Env, hash string) (*cli.Con
 	p, err := c.Proposal(ctx)
 	switch {
 	case errors.Is(err, client.ErrNoProposals):
-		return nil, nil, cli.Invalid("ask the steward for the file, and sign it: pim-ssh policy sign FILE", "%v", err)
+		return nil, nil, cli.Invalid("ask the steward for the signed policy file, then run: pim-ssh policy sign FILE", "%v", err)
 	case err != nil:
 		return nil, nil, err
 	case p == nil:
-		return nil, nil, cli.Missing("pim-ssh policy log", "no revision waits for signatures; revision %d is in force", c.Chain().Ref().Revision)
+		return nil, nil, cli.Missing("pim-ssh policy log", "no revision is waiting for signatures; the current revision is %d", c.Chain().Ref().Revision)
 	case !strings.HasPrefix(p.Proof.Hash().String(), hash):
-		return nil, nil, cli.Missing("pim-ssh inbox", "%s does not wait; the revision that waits is %s, which %s proposed", hash, p.Proof.Hash(), p.By)
+		return nil, nil, cli.Missing("pim-ssh inbox", "%s is not waiting for signatures; the pending revision is %s, "+
+			"proposed by %s", hash, p.Proof.Hash(), p.By)
 	}
 	return c, p, nil
 }
@@ -86,8 +90,9 @@ func approve(ctx context.Context, c *cli.Connection, p *client.Proposal, flags s
 		return err
 	}
 	if second && flags.yes && !allowSecond {
-		return broker.Refusef(broker.Conflict, "ask the other stewards whether they will sign the other one; if not, add --allow-second",
-			"this would be your second signature on a revision %d", r.doc.Revision)
+		return broker.Refusef(broker.Conflict, "ask the other stewards whether they will sign the other revision; if "+
+			"not, add --allow-second",
+			"you have already signed a different revision %d", r.doc.Revision)
 	}
 	return signAndSend(ctx, c, r, flags)
 }
@@ -102,7 +107,8 @@ func checkStillWaits(ctx context.Context, c *cli.Connection, r revision) error {
 		return err
 	}
 	if p == nil || p.Proof.Hash() != r.proof.Hash() {
-		return broker.Refusef(broker.Conflict, "pim-ssh inbox", "the proposed revision %d no longer waits; nothing was signed", r.doc.Revision)
+		return broker.Refusef(broker.Conflict, "pim-ssh inbox", "the proposed revision %d is no longer pending; "+
+			"nothing was signed", r.doc.Revision)
 	}
 	return checkNoSignerIsBlocked(ctx, c, p)
 }
@@ -116,7 +122,7 @@ func checkNoSignerIsBlocked(ctx context.Context, c *cli.Connection, p *client.Pr
 	blocked, err := brokers.BlockedKeys(ctx)
 	for _, b := range blocked {
 		if slices.Contains(p.Keys, b.Key) {
-			return cli.Denied(declineIt, "key %s of %s signed the proposed revision %d, and is blocked", b.Key.Fingerprint(), b.Of, p.Next.Revision)
+			return cli.Denied(declineIt, "key %s of %s signed the proposed revision %d, and has since been blocked", b.Key.Fingerprint(), b.Of, p.Next.Revision)
 		}
 	}
 	return err
@@ -126,11 +132,11 @@ func declineCommand(env *cli.Env) *cobra.Command {
 	var why string
 	cmd := &cobra.Command{
 		Use:   "decline [HASH] --why TEXT",
-		Short: "end the wait of a proposed revision",
+		Short: "reject a proposed revision",
 		Args:  cli.AtMostOneArg("HASH", declineIt),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if strings.TrimSpace(why) == "" {
-				return cli.Usage(declineIt, "tell the other stewards why, with --why")
+				return cli.Usage(declineIt, "--why is required: tell the other stewards why you decline")
 			}
 			c, p, err := connectToProposal(cmd.Context(), env, strings.Join(args, ""))
 			if err != nil {
@@ -139,14 +145,14 @@ func declineCommand(env *cli.Env) *cobra.Command {
 			return decline(cmd.Context(), c, p, why)
 		},
 	}
-	cmd.Flags().StringVar(&why, "why", "", "the reason, as `TEXT` for the record and the other stewards")
+	cmd.Flags().StringVar(&why, "why", "", "the reason, as `TEXT` for the audit log and the other stewards")
 	return cmd
 }
 
 func withdrawCommand(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "withdraw",
-		Short: "take back the revision that you proposed",
+		Short: "withdraw the revision that you proposed",
 		Args:  cli.NoArgs("pim-ssh policy withdraw"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, p, err := connectToProposal(cmd.Context(), env, "")
@@ -169,13 +175,14 @@ func decline(ctx context.Context, c *cli.Connection, p *client.Proposal, why str
 		return err
 	}
 	if a := c.Announced(); a != nil && a.Proof.Hash() == p.Proof.Hash() {
-		c.Term.Warn("custodians signed it too, so it still comes into force, unless the stewards publish another revision %d first", a.Revision)
+		c.Term.Warn("custodians also signed it, so it will still take effect unless the stewards publish another "+
+			"revision %d first", a.Revision)
 	}
 	if c.JSON() {
 		return c.Term.JSON(proposedJSON{p.Next.Revision, p.Proof.Hash(), "declined", len(p.Signed.Stewards), p.Signed.Threshold,
 			len(p.Signed.Custodians), p.Signed.Needed})
 	}
 	c.Term.Result("%s", p.Proof.Hash())
-	c.Term.Info("revision %d, which %s proposed, no longer waits", p.Next.Revision, p.By)
+	c.Term.Info("revision %d, proposed by %s, is no longer pending", p.Next.Revision, p.By)
 	return nil
 }

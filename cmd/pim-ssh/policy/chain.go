@@ -22,16 +22,18 @@ func chainCommand(env *cli.Env) *cobra.Command {
 	var proposed bool
 	cmd := &cobra.Command{
 		Use:   "chain",
-		Short: "write the present chain file, for a newcomer or a new broker",
-		Long: "Writes every revision up to the one in force, as `pim-ssh join` reads it. The file is no secret. Tell\n" +
-			"the newcomer the deployment's id by another way, so that they can compare it.",
+		Short: "export the signed policy file for a new user or broker",
+		Long: "Writes every revision up to the current one, in the format that `pim-ssh account join` reads. The\n" +
+			"file is not secret. Send the deployment ID to the new user over a separate channel, so that they\n" +
+			"can compare it.",
 		Example: "  pim-ssh policy chain -o chain",
 		Args:    cli.NoArgs("pim-ssh policy chain -o chain"),
 		RunE:    func(cmd *cobra.Command, _ []string) error { return writeChain(cmd.Context(), env, path, proposed) },
 	}
 	cmd.Flags().VarP(cli.OutputFlag{Format: &env.Format, File: &path}, "output", "o",
 		"the file to write (default: stdout); json or text: how to print the result")
-	cmd.Flags().BoolVar(&proposed, "proposed", false, "add the revision that waits for signatures, for custodians who sign a file")
+	cmd.Flags().BoolVar(&proposed, "proposed", false, "include the revision that is waiting for signatures, for "+
+		"custodians who sign a file")
 	return cmd
 }
 
@@ -66,10 +68,10 @@ func writeChain(ctx context.Context, env *cli.Env, path string, proposed bool) (
 	}
 	env.Term.Result("%s", path)
 	if proposed {
-		env.Term.Info("whoever is missing signs it with: pim-ssh policy sign %s", path)
+		env.Term.Info("the remaining signers can sign it with: pim-ssh policy sign %s", path)
 		return nil
 	}
-	env.Term.Info("it holds revisions 1 to %d; the newcomer types: pim-ssh join %s --setup", c.Chain().Ref().Revision, path)
-	env.Term.Info("tell them the deployment's id by another way: %s", c.Chain().Deployment())
+	env.Term.Info("the file contains revisions 1 to %d; the new user runs: pim-ssh account join %s --setup", c.Chain().Ref().Revision, path)
+	env.Term.Info("send them the deployment ID over a separate channel: %s", c.Chain().Deployment())
 	return nil
 }

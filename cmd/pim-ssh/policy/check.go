@@ -34,18 +34,18 @@ func checkCommand(env *cli.Env) *cobra.Command {
 	strict := false
 	cmd := &cobra.Command{
 		Use:   "check FILE",
-		Short: "say what is wrong with a policy.yaml, and what you may regret",
-		Long: "Says the mistakes in FILE with their lines and columns: first unknown keys and values of a wrong\n" +
-			"form; once there are none, names that are not defined and rules that contradict each other. It also\n" +
-			"warns of rules that are valid but may surprise: commands that give a shell, roles that undercut each\n" +
-			"other, quorums and stewards that hang on one person. With issuers or a page, it says for each\n" +
-			"role what a compromised provider or page could do to it.",
+		Short: "check a policy.yaml for errors and risky settings",
+		Long: "Reports errors in FILE with their line and column. Unknown keys and malformed values are reported\n" +
+			"first. Once those are fixed, it reports undefined names and rules that contradict each other.\n\n" +
+			"It also warns about valid but risky settings: commands that can start a shell, roles that undercut\n" +
+			"each other, and approvals or stewards that depend on one user. If the policy has identity providers\n" +
+			"or a mobile approval server, it shows what each could do to each role if it were compromised.",
 		Args: cli.OneArg("FILE", "pim-ssh policy check policy.yaml"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return check(cmd.Context(), env, args[0], strict)
 		},
 	}
-	cmd.Flags().BoolVar(&strict, "strict", false, "fail on warnings too")
+	cmd.Flags().BoolVar(&strict, "strict", false, "treat warnings as errors")
 	return cmd
 }
 
@@ -69,11 +69,13 @@ func check(ctx context.Context, env *cli.Env, path string, strict bool) error {
 		printExposures(env, &file.Document)
 		printPageExposures(env, &file.Document)
 		printWarnings(env, warnings)
-		env.Term.Info("%s is sound: %d people, %d roles%s; go on with: pim-ssh policy propose %s; for a new deployment: pim-ssh policy sign FILE --first", path, people, roles,
+		env.Term.Info("%s is valid: %d users, %d roles%s. Publish it with: pim-ssh policy propose %s (for a new "+
+			"deployment: pim-ssh policy sign FILE --first)", path, people, roles,
 			warningCount(warnings), path)
 		checkNewlyGrantOnly(ctx, env, &file.Document)
 		if file.Document.Breakglass == nil {
-			env.Term.Info("it names no custodians: when brokers, policy or agents fail, a host that enforces has no way in but its own console")
+			env.Term.Info("the policy has no break-glass custodians: if the brokers, the policy or the agent fail, " +
+				"an enforcing host can only be reached through its console")
 		}
 	}
 	for _, host := range findings {
@@ -87,7 +89,7 @@ func check(ctx context.Context, env *cli.Env, path string, strict bool) error {
 		}
 	}
 	if strict && len(warnings) > 0 {
-		return cli.Invalid("correct the file, or check without --strict", "%s has %s", path, cli.Count(len(warnings), "warning"))
+		return cli.Invalid("fix the warnings, or run without --strict", "%s has %s", path, cli.Count(len(warnings), "warning"))
 	}
 	return nil
 }
@@ -96,7 +98,8 @@ func check(ctx context.Context, env *cli.Env, path string, strict bool) error {
 func checkNewlyGrantOnly(ctx context.Context, env *cli.Env, doc *policy.Document) {
 	c, err := env.Offline()
 	if err != nil {
-		env.Term.Info("no earlier revision is known here; to see which accounts become grant-only: pim-ssh policy diff OLDFILE FILE")
+		env.Term.Info("this computer has no earlier revision to compare with; to see which accounts become " +
+			"grant-only, run: pim-ssh policy diff OLDFILE FILE")
 		return
 	}
 	ctx, stop := context.WithTimeout(ctx, hostsTimeout)

@@ -21,10 +21,12 @@ type diffJSON struct {
 func diffCommand(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "diff [[OLDFILE] FILE]",
-		Short: "say in words what a policy.yaml would change",
-		Long: "Compares FILE (default: policy.yaml) with the newest revision, or two files with each other. Like\n" +
-			"diff, it exits with 0 when they say the same and with 1 when they differ.",
-		Example: "  pim-ssh policy diff                    # policy.yaml against the revision in force\n" +
+		Short: "show what a policy.yaml would change",
+		Long: "Compares FILE (default: policy.yaml) with the latest revision, or compares two files. Like diff,\n" +
+			"it exits with 0 if they are equivalent and with 1 if they differ.",
+		Example: "  # Compare policy.yaml with the current revision\n" +
+			"  pim-ssh policy diff\n\n" +
+			"  # Compare two files\n" +
 			"  pim-ssh policy diff before.yaml after.yaml",
 		Args: cli.AtMostTwoArgs("FILE", "pim-ssh policy diff policy.yaml"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -84,7 +86,7 @@ func printDifference(env *cli.Env, from, to string, before, after *policy.Docume
 	if len(changes) > 0 {
 		return fmt.Errorf("%s differs from %s: %s", to, from, cli.Count(len(changes), "change"))
 	}
-	env.Term.Info("%s says the same as %s", to, from)
+	env.Term.Info("%s is equivalent to %s", to, from)
 	return nil
 }
 

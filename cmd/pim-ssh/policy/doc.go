@@ -1,8 +1,8 @@
-// Package policy is pim-ssh policy: it writes a policy.yaml to start from, checks, compares and tries one, signs it as
-// the next revision, to a file or into the other stewards' inbox, and publishes and shows revisions.
+// Package policy implements `pim-ssh policy`. Its commands create, check, compare and test a policy.yaml, sign it as the
+// next revision (into a file or the other stewards' inbox), and publish and show revisions.
 //
-// It decides nothing about access: broker/policy has the rules, and broker/policy/policyfile reads the file. It signs
-// only what it has shown.
+// It makes no access decisions: broker/policy has the rules, and broker/policy/policyfile reads the file. It never signs
+// a revision without showing what it changes.
 //
-// It sits above cmd/pim-ssh/cli and below cmd/pim-ssh. Read policy.go first, then sign.go.
+// It uses cmd/pim-ssh/cli and is used by cmd/pim-ssh. Read policy.go first, then sign.go.
 package policy

@@ -45,21 +45,23 @@ func draftCommand(env *cli.Env) *cobra.Command {
 	var flags draftFlags
 	cmd := &cobra.Command{
 		Use:   "draft FILE...",
-		Short: "write a policy.yaml from the access that hosts give today",
-		Long: "Reads what `pim-hostd standing -o json` printed on hosts. It writes people with their keys, roles\n" +
-			"for sudo rules, groups and shared accounts, and for each host the commands that its services run.\n" +
-			"Comments say where each came from. It lists what it could not map.",
+		Short: "generate a policy.yaml from the access that hosts allow today",
+		Long: "Reads the output of `pim-hostd standing -o json` from your hosts. It writes a policy with users and\n" +
+			"their keys, and with roles for sudo rules, groups and shared accounts. For each host, it also writes\n" +
+			"the commands that service accounts run. Comments say where each item came from, and anything that\n" +
+			"could not be converted is listed.",
 		Example: "  pim-ssh policy draft standing/*.json --brokers brokers.yaml --steward dave,gwen",
 		Args:    cli.SomeArgs("FILE", inventoryHint),
 		RunE:    func(_ *cobra.Command, args []string) error { return runDraft(env, args, flags) },
 	}
 	set := cmd.Flags()
-	set.StringVar(&flags.dir, "dir", "draft", "the new `DIRECTORY` to write")
-	set.StringVar(&flags.brokers, "brokers", "", "a `FILE` with what pim-brokerd init printed on each broker")
+	set.StringVar(&flags.dir, "dir", "draft", "the `DIRECTORY` to create")
+	set.StringVar(&flags.brokers, "brokers", "", "a `FILE` with the output of pim-brokerd init from each broker")
 	set.StringSliceVar(&flags.stewards, "steward", nil,
-		"a `PERSON` who signs policies (default: two who are root today)")
-	set.StringSliceVar(&flags.Services, "service", nil, "an `ACCOUNT` that is shared or a program's, and no person's")
-	set.StringSliceVar(&flags.People, "person", nil, "an `ACCOUNT` that is a person's, despite its name or uid")
+		"a `USER` who signs the policy (default: two users who have root today)")
+	set.StringSliceVar(&flags.Services, "service", nil, "treat this `ACCOUNT` as a shared or service account")
+	set.StringSliceVar(&flags.People, "person", nil, "treat this `ACCOUNT` as a user's own account, regardless of "+
+		"its name or uid")
 	return cmd
 }
 
@@ -78,7 +80,7 @@ func runDraft(env *cli.Env, paths []string, flags draftFlags) error {
 		return err
 	}
 	if err := os.Mkdir(flags.dir, 0o755); err != nil {
-		return cli.Usage("--dir with a new name", "%v", err)
+		return cli.Usage("--dir with a directory that does not exist yet", "%v", err)
 	}
 	files := []string{filepath.Join(flags.dir, "policy.yaml")}
 	err = cli.WriteFile(files[0], []byte(d.Policy(stewards, brokers)), 0o644)
@@ -100,7 +102,7 @@ func runDraft(env *cli.Env, paths []string, flags draftFlags) error {
 	for _, sentence := range d.Unmapped() {
 		env.Term.Warn("%s", sentence)
 	}
-	env.Term.Info("read the top of %s, then: pim-ssh policy check %[1]s", files[0])
+	env.Term.Info("read the notes at the top of %s, then run: pim-ssh policy check %[1]s", files[0])
 	return nil
 }
 
@@ -119,12 +121,12 @@ func checkAccounts(hosts []inventory.Host, named []string) error {
 func chooseStewards(people, named []string) ([]string, error) {
 	if len(people) == 0 {
 		return nil, cli.Invalid("--person ACCOUNT, or: pim-ssh policy init",
-			"no person's account on these hosts has a key")
+			"no user account on these hosts has an SSH key")
 	}
 	for _, name := range named {
 		if !slices.Contains(people, name) {
-			return nil, cli.Missing("leave --steward out, and add them with: pim-ssh policy person add",
-				"these hosts have no key of %s%s", name, cli.DidYouMean(name, people))
+			return nil, cli.Missing("leave out --steward, and add the user later with: pim-ssh policy person add",
+				"no key found for %s on these hosts%s", name, cli.DidYouMean(name, people))
 		}
 	}
 	if len(named) == 0 {
@@ -148,7 +150,7 @@ func readBrokers(path string) ([]string, error) {
 	}
 	if len(lines) == 0 {
 		return nil, cli.Invalid("on each broker: pim-brokerd init --name b1 --address b1:7443", "%v",
-			cmp.Or(err, errors.New(path+" has no broker's line")))
+			cmp.Or(err, errors.New(path+" contains no output of pim-brokerd init")))
 	}
 	return lines, nil
 }
@@ -178,13 +180,13 @@ func addHosts(hosts map[string]inventory.Host, data []byte) error {
 		case errors.Is(err, io.EOF) && read > 0:
 			return nil
 		case err != nil || len(host.Accounts) == 0:
-			return fmt.Errorf("want one whole JSON object for each host, and nothing else; it stops at: %.40s", rest)
+			return fmt.Errorf("expected one complete JSON object per host and nothing else, but found: %.40s", rest)
 		}
 		if _, err := statement.ParseHostName(host.Host); err != nil {
 			return err
 		}
 		if _, twice := hosts[host.Host]; twice {
-			return fmt.Errorf("host %s is there twice", host.Host)
+			return fmt.Errorf("host %s appears twice", host.Host)
 		}
 		hosts[host.Host] = host
 	}

@@ -35,7 +35,7 @@ func printExposures(env *cli.Env, doc *policy.Document) {
 		env.Term.Result("%s: %s", someOf(cli.Strings(untouched)), policyfile.NoExposure)
 	}
 	for _, group := range doc.AuditorGroups {
-		env.Term.Result("auditors: a compromised %s could do all that an auditor may, as anybody in %s", doc.IssuerOf(group), group)
+		env.Term.Result("auditors: a compromised %s could act as an auditor by impersonating any member of %s", doc.IssuerOf(group), group)
 	}
 }
 

@@ -21,7 +21,7 @@ func warnOfUndoing(env *cli.Env, chain policy.Chain, next *policy.Document) {
 	stays := policyfile.Difference(earlier, next)
 	for _, change := range policyfile.Difference(earlier, &newest) {
 		if !slices.Contains(stays, change) {
-			env.Term.Warn("this replaces a change of revision %d: %s", chain.Ref().Revision, change)
+			env.Term.Warn("this overrides a change made in revision %d: %s", chain.Ref().Revision, change)
 		}
 	}
 }
@@ -31,7 +31,7 @@ func warnOfReturningKeys(env *cli.Env, chain policy.Chain, next *policy.Document
 	for _, person := range slices.Sorted(maps.Keys(next.People)) {
 		for _, key := range next.People[person].Keys {
 			if _, last := chain.LastOwner(key); last > 0 && last < chain.Ref().Revision {
-				env.Term.Warn("this brings back key %s of %s, which revision %d removed", key.Fingerprint(), person,
+				env.Term.Warn("this restores key %s of %s, which revision %d removed", key.Fingerprint(), person,
 					last+1)
 			}
 		}

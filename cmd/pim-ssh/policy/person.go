@@ -34,23 +34,24 @@ type personChange struct {
 
 func personCommand(env *cli.Env) *cobra.Command {
 	var c personChange
-	add := c.command(env, c.add, "add NAME", "add a person to policy.yaml, or to groups",
+	add := c.command(env, c.add, "add NAME", "add a user to policy.yaml or to groups",
 		"  pim-ssh policy person add hana --key hana.pub --group engineers\n"+
 			"  pim-ssh policy person add erin --group approvers --leave engineers\n"+
 			"  pim-ssh policy person add bob --subject corp=6f1c2a9e")
-	add.Flags().StringArrayVar(&c.subjects, "subject", nil, "`ISSUER=SUBJECT`: who the person is at an issuer, or ISSUER=none")
-	add.Flags().StringArrayVar(&c.addKeys, "key", nil, "a `FILE` with public keys of a new person, or the line of one")
-	add.Flags().StringVar(&c.account, "account", "", "a new person's own `ACCOUNT` on hosts (default: NAME)")
-	add.Flags().StringSliceVar(&c.join, "group", nil, "a `GROUP` that the person joins")
-	add.Flags().StringSliceVar(&c.leave, "leave", nil, "a `GROUP` that the person leaves")
-	remove := c.command(env, c.remove, "remove NAME", "remove a person from all of policy.yaml, or from groups",
+	add.Flags().StringArrayVar(&c.subjects, "subject", nil, "the user's identity at an identity provider, as "+
+		"`ISSUER=SUBJECT` or ISSUER=none")
+	add.Flags().StringArrayVar(&c.addKeys, "key", nil, "a `FILE` with the new user's public keys, or one public key")
+	add.Flags().StringVar(&c.account, "account", "", "the new user's own `ACCOUNT` on hosts (default: NAME)")
+	add.Flags().StringSliceVar(&c.join, "group", nil, "add the user to this `GROUP`")
+	add.Flags().StringSliceVar(&c.leave, "leave", nil, "remove the user from this `GROUP`")
+	remove := c.command(env, c.remove, "remove NAME", "remove a user from policy.yaml or from groups",
 		"  pim-ssh policy person remove erin")
-	remove.Flags().StringSliceVar(&c.leave, "group", nil, "only from this `GROUP`")
-	key := c.command(env, c.changeKeys, "key NAME", "add or remove keys of a person in policy.yaml",
+	remove.Flags().StringSliceVar(&c.leave, "group", nil, "remove the user only from this `GROUP`")
+	key := c.command(env, c.changeKeys, "key NAME", "add or remove a user's SSH keys in policy.yaml",
 		"  pim-ssh policy person key alice --remove all --add new.pub")
-	key.Flags().StringArrayVar(&c.addKeys, "add", nil, "a `FILE` with public keys, or the line of one")
-	key.Flags().StringArrayVar(&c.removeKeys, "remove", nil, "a `KEY`: SHA256:…, a file, or all")
-	cmd := &cobra.Command{Use: "person", Short: "prepare the revision for somebody who joins, leaves or has a new key"}
+	key.Flags().StringArrayVar(&c.addKeys, "add", nil, "a `FILE` with public keys to add, or one public key")
+	key.Flags().StringArrayVar(&c.removeKeys, "remove", nil, "the `KEY` to remove: SHA256:…, a file, or all")
+	cmd := &cobra.Command{Use: "person", Short: "add or remove users and their keys"}
 	cmd.AddCommand(add, remove, key, c.passkeyCommand(env))
 	return cli.Group(cmd)
 }
@@ -60,13 +61,14 @@ func (c *personChange) command(env *cli.Env, edit func() error, use, short, exam
 		Args: cli.OneArg("NAME", "pim-ssh policy person add --help"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if c.propose && cmd.Flags().Changed("policy") {
-				return cli.Usage("the same without --propose, then: pim-ssh policy propose "+c.path, "--propose changes the policy in force, and no file")
+				return cli.Usage("the same command without --propose, then: pim-ssh policy propose "+c.path, "--propose changes the "+
+					"current policy, so it cannot be combined with --policy")
 			}
 			return c.run(cmd.Context(), env, args[0], edit)
 		}}
-	cmd.Flags().BoolVar(&c.propose, "propose", false, "change the policy in force instead of a file, as pim-ssh policy propose does")
-	cmd.Flags().BoolVarP(&c.yes, "yes", "y", false, "with --propose: sign without asking")
-	cmd.Flags().StringVar(&c.path, "policy", "policy.yaml", "the `FILE` to change")
+	cmd.Flags().BoolVar(&c.propose, "propose", false, "propose the change to the current policy instead of editing a file")
+	cmd.Flags().BoolVarP(&c.yes, "yes", "y", false, "with --propose, sign without asking for confirmation")
+	cmd.Flags().StringVar(&c.path, "policy", "policy.yaml", "the policy `FILE` to edit")
 	return cmd
 }
 
@@ -78,11 +80,12 @@ type editedJSON struct {
 
 func (c *personChange) run(ctx context.Context, env *cli.Env, name string, edit func() error) (err error) {
 	if person, err := statement.ParseAnyPerson(name); err == nil && person.FromDirectory() {
-		return cli.Usage("change their groups at the provider; to list somebody, use a plain name, and the login with --account",
-			"the policy lists no name with @: that is a person of a directory")
+		return cli.Usage("change their groups at the identity provider; to list a user in the policy, use a name "+
+			"without @ and give their login with --account",
+			"a name with @ belongs to an SSO user, and SSO users are not listed in the policy")
 	}
 	if c.person, err = statement.ParsePerson(name); err != nil {
-		return cli.Usage("a plain name, and the login with --account", "%v", err)
+		return cli.Usage("a simpler name, and give the user's login with --account", "%v", err)
 	}
 	if c.propose {
 		return c.proposeChange(ctx, env, edit)
@@ -132,7 +135,7 @@ func (c *personChange) editFile(env *cli.Env, edit func() error) error {
 	for _, change := range changes {
 		env.Term.Result("%s", change)
 	}
-	env.Term.Info("%s is changed; go on with: pim-ssh policy propose %s", c.path, c.path)
+	env.Term.Info("updated %s; publish it with: pim-ssh policy propose %s", c.path, c.path)
 	return nil
 }
 
@@ -152,10 +155,10 @@ func (c *personChange) change(before []byte, edit func() error) (text []byte, ch
 	var mistakes policyfile.Errors
 	if errors.As(err, &mistakes) {
 		return nil, nil, cli.Invalid(fmt.Sprintf("see near line %d, and make this change in an editor", mistakes[0].Line),
-			"%s is not changed, because then %s", c.path, mistakes[0].Msg)
+			"%s was not changed, because the result would be invalid: %s", c.path, mistakes[0].Msg)
 	}
 	if changes = policyfile.Difference(&c.before, &c.after); len(changes) == 0 {
-		return nil, nil, cli.Usage("pim-ssh policy person add --help", "that changes nothing in %s", c.path)
+		return nil, nil, cli.Usage("pim-ssh policy person add --help", "nothing to change in %s", c.path)
 	}
 	return text, changes, err
 }
@@ -164,10 +167,10 @@ func (c *personChange) add() error {
 	_, known := c.before.People[c.person]
 	switch {
 	case known && (len(c.addKeys) > 0 || c.account != ""):
-		return cli.Usage("pim-ssh policy person key "+string(c.person)+" --add FILE, if it is the same person",
-			"%s is in %s already", c.person, c.path)
+		return cli.Usage("pim-ssh policy person key "+string(c.person)+" --add FILE, if this is the same user",
+			"%s is already in %s", c.person, c.path)
 	case !known && len(c.addKeys) == 0:
-		return cli.Usage("the same with --key FILE", "%s is new, and needs a public key", c.person)
+		return cli.Usage("the same command with --key FILE", "%s is a new user and requires a public key", c.person)
 	case !known:
 		c.editor.AddPerson(c.person, statement.Account(c.account))
 	}
@@ -229,10 +232,11 @@ func (c *personChange) setSubjects() error {
 		issuer, known := statement.IssuerName(name), cli.Strings(slices.Sorted(maps.Keys(c.before.Issuers)))
 		switch {
 		case subject == "" || statement.CheckText(subject, policy.MaxClaim) != nil:
-			return cli.Usage("ask the person for what pim-ssh login --check prints", "--subject %.60q: want ISSUER=SUBJECT or ISSUER=%s",
+			return cli.Usage("ask the user for the output of pim-ssh login --check", "invalid --subject %.60q: must "+
+				"be ISSUER=SUBJECT or ISSUER=%s",
 				argument, policyfile.NoSubject)
 		case !slices.Contains(known, name):
-			return cli.Missing("pim-ssh policy show", "%s has no issuer %.40q%s", c.path, name, cli.DidYouMean(name, known))
+			return cli.Missing("pim-ssh policy show", "%s has no identity provider %.40q%s", c.path, name, cli.DidYouMean(name, known))
 		}
 		c.editor.SetSubject(c.person, issuer, subject)
 	}
@@ -245,7 +249,7 @@ func (c *personChange) changeGroups() error {
 		members, known := c.before.Groups[group]
 		switch member := slices.Contains(members, c.person); {
 		case strings.Contains(name, ":"):
-			return cli.Usage("change it at the provider; that needs no revision", "%s is a group of a directory", name)
+			return cli.Usage("change the membership at the identity provider; the policy does not need to change", "%s is an SSO group", name)
 		case !known:
 			return cli.Missing("one of: "+cli.List(slices.Sorted(maps.Keys(c.before.Groups))), "%s has no group %s",
 				c.path,
@@ -265,6 +269,6 @@ func (c *personChange) checkKnown() error {
 	if _, known := c.before.People[c.person]; known {
 		return nil
 	}
-	return cli.Missing("pim-ssh policy show", "%s has no person %s%s", c.path, c.person,
+	return cli.Missing("pim-ssh policy show", "%s has no user %s%s", c.path, c.person,
 		cli.DidYouMean(string(c.person), cli.Strings(slices.Sorted(maps.Keys(c.before.People)))))
 }

@@ -11,11 +11,11 @@ import (
 )
 
 func (c *personChange) passkeyCommand(env *cli.Env) *cobra.Command {
-	cmd := c.command(env, c.changePasskeys, "passkey NAME", "add or remove passkeys of a person in policy.yaml",
+	cmd := c.command(env, c.changePasskeys, "passkey NAME", "add or remove a user's passkeys in policy.yaml",
 		"  pim-ssh policy person passkey bob --add \"sk-ecdsa-sha2-nistp256@openssh.com AAAA…\" --propose\n"+
 			"  pim-ssh policy person passkey bob --remove all")
-	cmd.Flags().StringArrayVar(&c.addKeys, "add", nil, "the `LINE` of a passkey, as its owner got it at enrolment")
-	cmd.Flags().StringArrayVar(&c.removeKeys, "remove", nil, "a `PASSKEY`: SHA256:…, or all")
+	cmd.Flags().StringArrayVar(&c.addKeys, "add", nil, "the passkey to add: the `LINE` that the user was shown at enrolment")
+	cmd.Flags().StringArrayVar(&c.removeKeys, "remove", nil, "the `PASSKEY` to remove: SHA256:…, or all")
 	return cmd
 }
 
@@ -30,7 +30,7 @@ func (c *personChange) changePasskeys() error {
 		case err != nil:
 			return cli.Invalid("for an SSH key: pim-ssh policy person key "+string(c.person)+" --add FILE", "%v", err)
 		case slices.Contains(held, key.Key):
-			return cli.Usage("pim-ssh policy show", "%s has the passkey %s already", c.person, key.Key.Fingerprint())
+			return cli.Usage("pim-ssh policy show", "%s already has the passkey %s", c.person, key.Key.Fingerprint())
 		}
 		c.editor.AddPasskey(c.person, key)
 	}

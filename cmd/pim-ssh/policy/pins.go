@@ -24,28 +24,29 @@ func (j joined) pinHosts(ctx context.Context, env *cli.Env, chain policy.Chain, 
 	if !asked { // an older key may have been misused since: only a steward decides to pin that
 		keys = slices.DeleteFunc(keys, func(key statement.Key) bool { return !chain.Current().OperatorKey(key) })
 	}
-	err := errors.New("that needs policy version 5")
+	err := errors.New("pinning requires release 0.3.0 on all hosts and brokers")
 	if asked || next.V >= 5 {
 		err = j.addPins(ctx, next, keys)
 	}
 	if err == nil || asked {
 		return err
 	}
-	env.Term.Warn("an operator's key leaves, and its hosts are not pinned (%v): with that key, a lying broker can show a false host to people who have not listed the hosts since", err)
-	env.Term.Warn("  in this revision or a later one: pim-ssh policy sign --pin-hosts")
+	env.Term.Warn("an operator's key is being removed, but its hosts are not pinned (%v): with that key, a "+
+		"compromised broker could present a fake host to users who have not listed the hosts since", err)
+	env.Term.Warn("  to pin them, in this revision or a later one: pim-ssh policy sign --pin-hosts")
 	return nil
 }
 
 func (j joined) addPins(ctx context.Context, next *policy.Document, keys []statement.Key) (err error) {
 	if !j.online {
-		return cli.Invalid("pim-ssh cluster status", "only the brokers know which hosts to pin, and none answers")
+		return cli.Invalid("pim-ssh cluster status", "cannot list the hosts to pin, because no broker answered")
 	}
 	pinned := *next
 	if pinned.Pins, err = j.c.Pins(ctx, keys); err != nil {
 		return err
 	}
 	if pinned.V = max(pinned.V, pinned.MinVersion()); pinned.Size() > statement.MaxPolicy {
-		return cli.Invalid("remove hosts that are gone: pim-ssh host list", "with its pins the policy is too large")
+		return cli.Invalid("remove hosts that no longer exist: pim-ssh host list", "the pinned hosts would make the policy too large")
 	}
 	*next = pinned
 	return nil
@@ -68,7 +69,7 @@ func checkPinsAreComplete(ctx context.Context, c *cli.Connection, proofs []state
 				_, listed := slices.BinarySearch(next.Pins[key], p)
 				return !listed
 			}) {
-				return cli.Denied("look at pim-ssh host list; then sign policy.yaml again",
+				return cli.Denied("check pim-ssh host list, then sign policy.yaml again",
 					"key %s has enrolled or removed a host since revision %d was signed, so the revision's pins are incomplete",
 					key.Fingerprint(), next.Revision)
 			}

@@ -13,7 +13,7 @@ import (
 
 // Command is pim-ssh policy.
 func Command(env *cli.Env) *cobra.Command {
-	cmd := &cobra.Command{Use: "policy", Short: "write, sign and publish who may what"}
+	cmd := &cobra.Command{Use: "policy", Short: "edit, check and publish the access policy"}
 	cmd.AddCommand(initCommand(env), checkCommand(env), diffCommand(env), testCommand(env), signCommand(env),
 		proposeCommand(env), renewCommand(env), approveCommand(env), declineCommand(env), withdrawCommand(env),
 		chainCommand(env), applyCommand(env), showCommand(env), logCommand(env), personCommand(env), draftCommand(env), pruneCommand(env))
@@ -23,9 +23,9 @@ func Command(env *cli.Env) *cobra.Command {
 func initCommand(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "init [FILE]",
-		Short: "write a policy.yaml to start from",
-		Long: "Writes a small policy with every part explained, to FILE or to stdout. Fill in keys, then: pim-ssh\n" +
-			"policy check",
+		Short: "create a starter policy.yaml",
+		Long: "Writes a small, commented policy to FILE or to stdout. Fill in the keys, then check the file with\n" +
+			"`pim-ssh policy check`.",
 		Args: cli.AtMostOneArg("FILE", "pim-ssh policy init policy.yaml"),
 		RunE: func(_ *cobra.Command, args []string) error {
 			if len(args) == 0 {
@@ -50,18 +50,25 @@ func writeTemplate(env *cli.Env, path string) error {
 		return err
 	}
 	env.Term.Result("%s", path)
-	env.Term.Info("fill in people and keys, append what pim-brokerd init prints on each broker, then: pim-ssh policy sign %s --first -o chain", path)
+	env.Term.Info("fill in the users and their keys, append the output of pim-brokerd init from each broker, then "+
+		"run: pim-ssh policy sign %s --first --out chain", path)
 	return nil
 }
 
 // template has no valid keys, so that nobody signs it by accident.
-const template = `# Who may what. Every key is known to pim-ssh, and an unknown one is an error. Nothing is open by default:
-# "any" and "none" have to be written out.
-# A steward begins a deployment with: pim-ssh policy sign policy.yaml --first; and changes it with: pim-ssh policy propose
-version: 1
-expires: 90d                 # from signing; past it nothing new starts, so in time: pim-ssh policy renew
+const template = `# The pim-ssh access policy: who may request which role, and who must approve. See policy.yaml(5).
+# Nothing is allowed by default, and an unknown or misspelt key is an error.
+#
+#   Check this file:          pim-ssh policy check policy.yaml
+#   Start a new deployment:   pim-ssh policy sign policy.yaml --first
+#   Publish a later change:   pim-ssh policy propose policy.yaml
 
-people:                      # keys as in ~/.ssh/id_ed25519.pub; account defaults to the name
+version: 1                   # the format of this file; always 1
+expires: 90d                 # counted from signing; run "pim-ssh policy renew" before then, or new access stops
+
+# Users and their SSH public keys, such as the line in ~/.ssh/id_ed25519.pub.
+# A user's own account on hosts has the same name, unless you set "account".
+people:
   alice: {keys: ["ssh-ed25519 …"]}
   bob:   {keys: ["ssh-ed25519 …"]}
   carol: {keys: ["ssh-ed25519 …"]}
@@ -71,18 +78,18 @@ groups:
   engineers: [alice]
   approvers: [bob, carol]
 
-stewards:  {threshold: 1, people: [dave]}     # how many distinct people must sign a revision
-operators: [dave]                             # may enrol hosts and revoke
-auditors:  [carol]                            # may read everything
+stewards:  {threshold: 1, people: [dave]}     # stewards sign the policy; threshold is how many must sign a change
+operators: [dave]                             # operators enrol hosts and revoke grants
+auditors:  [carol]                            # auditors can read the whole audit log
 
-# Sign-in: roles can then name groups of the company's directory, such as "corp:dba". See policy.yaml(5).
+# SSO: with an identity provider, roles can refer to its groups, such as "corp:dba".
 # issuers:
 #   corp: {url: "https://id.corp.example", keys: "https://id.corp.example/jwks", client: pim-ssh, groups: groups}
 
-# Brokers: add to the end of this file the two lines that pim-brokerd init prints, for each broker.
+# Brokers: run "pim-brokerd init" on each broker, and append the two lines that it prints to this file.
 
-# The way into hosts when nothing else works: any two of three keys that nobody works with.
-# pim-ssh breakglass keygen c1 makes one.
+# Break-glass: any two of three offline keys can log in to a host when nothing else works.
+# Create each key with "pim-ssh breakglass keygen NAME".
 # breakglass:
 #   needed: 2
 #   custodians: {c1: "ssh-ed25519 …", c2: "ssh-ed25519 …", c3: "ssh-ed25519 …"}
@@ -90,17 +97,17 @@ auditors:  [carol]                            # may read everything
 roles:
   db-admin:
     hosts: {labels: {tier: db}}               # or {names: [db1]}, or any
-    accounts: [postgres]                      # ssh logins
+    accounts: [postgres]                      # the accounts that the user can log in to with ssh
     sudo:
       - {as: root, commands: ["/usr/bin/systemctl restart postgresql"]}
       - {as: postgres, commands: [ALL]}
-    eligible: [engineers]                     # who may ask
-    approvals: {count: 1, from: [approvers]}  # or a list of those, all needed; or none: a security key's touch then opens it
-    longest: 4h
-    default: 1h
-    pending: 24h                              # an unanswered request lives this long
-    offline: {grace: 15m}                     # how long a cut-off host goes on starting: strict, grace or window
-    # second factors, dated eligibility, tickets, budgets, hours and more: policy.yaml(5), and the tiers in its example
+    eligible: [engineers]                     # who may request this role
+    approvals: {count: 1, from: [approvers]}  # or a list, all required; or none, which requires a security key instead
+    longest: 4h                               # the maximum duration of a grant
+    default: 1h                               # the duration if the request does not give one
+    pending: 24h                              # an unanswered request expires after this time
+    offline: {grace: 15m}                     # how long a host accepts new sessions without a broker; or strict, or window
+    # For MFA, temporary eligibility, tickets, budgets, working hours and more, see policy.yaml(5).
 `
 
 func readFile(path string) (policyfile.File, error) {
@@ -115,7 +122,7 @@ func readFile(path string) (policyfile.File, error) {
 func readText(path string) ([]byte, error) {
 	text, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, cli.Invalid("pim-ssh policy init "+path+", for a new policy", "there is no file %s", path)
+		return nil, cli.Invalid("pim-ssh policy init "+path+", to create a new policy", "no such file: %s", path)
 	}
 	if err != nil {
 		return nil, cli.Invalid("", "%v", err)

@@ -20,7 +20,7 @@ func checkPoolNamesAreFree(ctx context.Context, c *cli.Connection, proofs []stat
 	}
 	hosts, err := c.Hosts(ctx)
 	if err != nil {
-		c.Term.Warn("cannot check whether the names of revision %d's pools are free: %v", next.Revision, err)
+		c.Term.Warn("cannot check whether the pool host names in revision %d are unused: %v", next.Revision, err)
 	}
 	for name, host := range hosts {
 		if host.Token.Pool != "" || broker.CheckOutsidePools(c.Policy(), host.Token) != nil {
@@ -28,7 +28,7 @@ func checkPoolNamesAreFree(ctx context.Context, c *cli.Connection, proofs []stat
 		}
 		if err := broker.CheckOutsidePools(next, host.Token); err != nil {
 			return cli.Denied("choose another pattern, or: pim-ssh host remove "+string(name),
-				"host %s is enrolled, and under revision %d %v", name, next.Revision, err)
+				"host %s is already enrolled, and under revision %d %v", name, next.Revision, err)
 		}
 	}
 	return nil

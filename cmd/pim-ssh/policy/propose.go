@@ -15,16 +15,18 @@ import (
 )
 
 // signAFile is the hint for a revision that cannot wait at the brokers.
-const signAFile = "use a file: pim-ssh policy sign policy.yaml (pim-ssh policy show >policy.yaml writes one); the next steward signs the file that it names"
+const signAFile = "sign a file instead: pim-ssh policy sign policy.yaml (create it with pim-ssh policy show " +
+	">policy.yaml), and pass the result to the next steward"
 
 func proposeCommand(env *cli.Env) *cobra.Command {
 	var flags signFlags
 	cmd := &cobra.Command{
 		Use:   "propose [FILE]",
-		Short: "sign a policy.yaml and publish it, or put it in the other stewards' inbox",
-		Long: "Reads FILE (default: policy.yaml), shows what changes, asks, signs it with your steward's key and\n" +
-			"hands it to the brokers. If your signature is enough, it is in force at once. Otherwise it waits in\n" +
-			"the other stewards' inbox, for 7 days at most, and they sign it with `pim-ssh policy approve`.",
+		Short: "sign a policy.yaml and publish it, or send it to other stewards",
+		Long: "Reads FILE (default: policy.yaml), shows what changes, asks you to confirm, signs it with your\n" +
+			"steward key and sends it to the brokers. Stewards are the users who sign the policy.\n\n" +
+			"If your signature is enough, the revision takes effect immediately. Otherwise it waits in the other\n" +
+			"stewards' inbox for up to 7 days, and they sign it with `pim-ssh policy approve`.",
 		Example: "  pim-ssh policy show >policy.yaml && $EDITOR policy.yaml && pim-ssh policy propose",
 		Args:    cli.AtMostOneArg("FILE", "pim-ssh policy propose policy.yaml"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -34,10 +36,11 @@ func proposeCommand(env *cli.Env) *cobra.Command {
 			}
 			data, err := cli.ReadFile(path, 2*statement.MaxPolicy)
 			if err != nil {
-				return cli.Invalid("pim-ssh policy show >"+path+" writes the policy in force", "%v", err)
+				return cli.Invalid("pim-ssh policy show >"+path+" , to export the current policy", "%v", err)
 			}
 			if isChainFile(data) {
-				return cli.Invalid("pim-ssh policy sign "+path+", or pim-ssh policy apply "+path, "%s is a signed chain, not a policy.yaml", path)
+				return cli.Invalid("pim-ssh policy sign "+path+", or pim-ssh policy apply "+path, "%s is a signed policy "+
+					"file, not a policy.yaml", path)
 			}
 			file, err := policyfile.Parse(path, data)
 			if err != nil {
@@ -59,9 +62,10 @@ func renewCommand(env *cli.Env) *cobra.Command {
 	var expires string
 	cmd := &cobra.Command{
 		Use:   "renew",
-		Short: "propose the policy in force again, with a new expiry",
-		Long:  "Does what `pim-ssh policy propose` does, and changes nothing but the expiry. It also works once the\npolicy has expired.",
-		Args:  cli.NoArgs("pim-ssh policy renew"),
+		Short: "propose the current policy again with a new expiry date",
+		Long: "Works like `pim-ssh policy propose`, but changes only the expiry date. You can also use it after the\n" +
+			"policy has expired.",
+		Args: cli.NoArgs("pim-ssh policy renew"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			lifetime, err := cli.ParseDuration(expires)
 			if err != nil {
@@ -76,14 +80,15 @@ func renewCommand(env *cli.Env) *cobra.Command {
 			return propose(cmd.Context(), c, file, flags)
 		},
 	}
-	cmd.Flags().StringVar(&expires, "expires", text.DurationInOneUnit(policyfile.Lifetime), "the policy lasts for this `DURATION` from now")
+	cmd.Flags().StringVar(&expires, "expires", text.DurationInOneUnit(policyfile.Lifetime), "how long the policy "+
+		"stays valid, as a `DURATION` from now")
 	flags.addProposeFlags(cmd)
 	return cmd
 }
 
 func (f *signFlags) addProposeFlags(cmd *cobra.Command) {
 	set := cmd.Flags()
-	set.BoolVarP(&f.yes, "yes", "y", false, "sign without asking")
+	set.BoolVarP(&f.yes, "yes", "y", false, "sign without asking for confirmation")
 	set.StringVar(&f.key, "key", "", keyUsage)
 	set.BoolVar(&f.unreadable, "allow-unreadable", false, unreadableUsage)
 	set.BoolVar(&f.pinHosts, "pin-hosts", false, pinHostsUsage)
@@ -107,16 +112,17 @@ func propose(ctx context.Context, c *cli.Connection, file policyfile.File, flags
 	switch waiting, err := c.Proposal(ctx); {
 	case errors.Is(err, client.ErrNoProposals):
 		if need.Threshold > 1 || need.Needed > 0 {
-			return cli.Invalid(signAFile, "revision %d needs more signatures than yours, and %v", r.doc.Revision, err)
+			return cli.Invalid(signAFile, "revision %d requires more signatures than yours, and %v", r.doc.Revision, err)
 		}
 	case err != nil:
 		return err
 	case waiting != nil && waiting.By == c.Person():
-		return broker.Refusef(broker.Conflict, "pim-ssh policy withdraw, then the same again",
-			"your earlier revision %d still waits for signatures", waiting.Next.Revision)
+		return broker.Refusef(broker.Conflict, "pim-ssh policy withdraw, then run this command again",
+			"your earlier revision %d is still waiting for signatures", waiting.Next.Revision)
 	case waiting != nil:
-		return broker.Refusef(broker.Conflict, "pim-ssh policy approve; or pim-ssh policy decline --why \"…\"; then the same again",
-			"%s has proposed another revision %d, which waits for signatures", waiting.By, waiting.Next.Revision)
+		return broker.Refusef(broker.Conflict, "pim-ssh policy approve, or pim-ssh policy decline --why \"…\"; then "+
+			"run this command again",
+			"%s has proposed another revision %d, which is waiting for signatures", waiting.By, waiting.Next.Revision)
 	}
 	return signAndSend(ctx, c, r, flags)
 }
@@ -172,7 +178,8 @@ func signAndSend(ctx context.Context, c *cli.Connection, r revision, flags signF
 		return err
 	}
 	if j.knowsAnother(r) {
-		return broker.Refusef(broker.Conflict, "pim-ssh policy log", "another revision %d was published meanwhile; nothing was signed", r.doc.Revision)
+		return broker.Refusef(broker.Conflict, "pim-ssh policy log", "another revision %d was published in the "+
+			"meantime; nothing was signed", r.doc.Revision)
 	}
 	if len(r.proof.Signatures) > 0 { // somebody else proposed it
 		if err := checkStillWaits(ctx, c, r); err != nil {
@@ -217,17 +224,18 @@ func printProposed(c *cli.Connection, r revision) error {
 	c.Term.Result("%s", r.proof.Hash())
 	switch state {
 	case "in-force":
-		c.Term.Info("revision %d is in force", r.doc.Revision)
+		c.Term.Info("revision %d is now in effect", r.doc.Revision)
 	case "announced":
-		c.Term.Info("the brokers announce revision %d, and follow it after %s", r.doc.Revision, text.DurationInOneUnit(announced.Delay))
+		c.Term.Info("the brokers have announced revision %d, and it takes effect after %s", r.doc.Revision, text.DurationInOneUnit(announced.Delay))
 	default:
-		c.Term.Info("revision %d waits in the stewards' inbox: %d of %d stewards have signed", r.doc.Revision, len(have.Stewards), have.Threshold)
+		c.Term.Info("revision %d is waiting in the stewards' inbox: %d of %d stewards have signed", r.doc.Revision, len(have.Stewards), have.Threshold)
 		if missing := have.Threshold - len(have.Stewards); missing > 0 {
 			c.Term.Info("%s: pim-ssh policy approve", cli.SomeOf(missing, without(r.signedBy().Stewards.People, have.Stewards)))
 		}
 		if missing := have.Needed - len(have.Custodians); missing > 0 {
-			c.Term.Info("it changes breakglass, so %s must sign too. At a steward's desk: pim-ssh policy approve --custodian NAME --key FILE", cli.Count(missing, "more custodian"))
-			c.Term.Info("elsewhere they sign a file, which this writes: pim-ssh policy chain --proposed -o chain.partial")
+			c.Term.Info("it changes breakglass, so %s must also sign. On a steward's computer, they run: pim-ssh "+
+				"policy approve --custodian NAME --key FILE", cli.Count(missing, "more custodian"))
+			c.Term.Info("to let them sign elsewhere, export a file with: pim-ssh policy chain --proposed --out chain.partial")
 		}
 	}
 	return nil

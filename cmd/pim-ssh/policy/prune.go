@@ -21,7 +21,7 @@ func pruneCommand(env *cli.Env) *cobra.Command {
 	var change personChange
 	cmd := &cobra.Command{
 		Use:   "prune",
-		Short: "prepare the revision that reviews of eligibility ask for",
+		Short: "remove the eligibility that access reviews have rejected",
 		Args:  cli.NoArgs("pim-ssh policy prune --policy FILE"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := env.Connect(cmd.Context())
@@ -30,13 +30,13 @@ func pruneCommand(env *cli.Env) *cobra.Command {
 			}
 			err = change.editFile(env, func() error { return change.prune(cmd.Context(), c) })
 			if errors.Is(err, errNothingToPrune) {
-				env.Term.Info("no review removes anybody from %s", change.path)
+				env.Term.Info("no review removes any user from %s", change.path)
 				return nil
 			}
 			return err
 		},
 	}
-	cmd.Flags().StringVar(&change.path, "policy", "policy.yaml", "the `FILE` to change")
+	cmd.Flags().StringVar(&change.path, "policy", "policy.yaml", "the policy `FILE` to edit")
 	return cmd
 }
 
@@ -60,10 +60,11 @@ func (c *personChange) prune(ctx context.Context, to *cli.Connection) error {
 		}
 		othersStay := slices.ContainsFunc(c.before.Roles[role].AskerNames(), func(n policy.Name) bool { return c.before.IssuerOf(n) != "" })
 		if len(people) > 0 && len(people) == len(c.before.EligiblePeople(role, 0)) && !othersStay {
-			to.Term.Warn("nobody would be left for %s, so it stays as it is: remove the role in an editor", role)
+			to.Term.Warn("no eligible user would be left for %s, so it was not changed: remove the role in an editor", role)
 		} else if len(people) > 0 {
 			for _, group := range c.editor.RemoveEligibility(&c.before, role, people) {
-				to.Term.Warn("warning: %s no longer names the group %s, only the members who stay: whoever joins %[2]s later is not eligible for %[1]s", role, group)
+				to.Term.Warn("warning: %s now lists the remaining members instead of the group %s: users who join "+
+					"%[2]s later will not be eligible for %[1]s", role, group)
 			}
 			result = nil
 		}

@@ -46,21 +46,23 @@ func warnOfRemovedKeys(ctx context.Context, env *cli.Env, c *cli.Connection, bef
 	for _, r := range removed {
 		isBlocked := slices.ContainsFunc(blocked, func(b broker.BlockedKey) bool { return b.Key == r.key })
 		if isBlocked {
-			env.Term.Info("key %s of %s is blocked: hosts that enforce refuse it", r.key.Fingerprint(), r.of)
+			env.Term.Info("key %s of %s is blocked, so enforcing hosts refuse it", r.key.Fingerprint(), r.of)
 		} else if only := after.ListedKeysOnly; only != nil && only.Hosts.Any && !slices.Contains(only.Except, before.People[r.of].Account) {
-			env.Term.Warn("key %s of %s leaves the policy, but still opens any shared account whose authorized_keys list it", r.key.Fingerprint(), r.of)
+			env.Term.Warn("key %s of %s is removed from the policy, but still works for any shared account that "+
+				"lists it in authorized_keys", r.key.Fingerprint(), r.of)
 		} else {
-			env.Term.Warn("key %s of %s leaves the policy, but still opens %s and any other account whose authorized_keys list it", r.key.Fingerprint(), r.of, before.People[r.of].Account)
+			env.Term.Warn("key %s of %s is removed from the policy, but still works for %s and any other account "+
+				"that lists it in authorized_keys", r.key.Fingerprint(), r.of, before.People[r.of].Account)
 		}
 		uses.Print(env, r.key, isBlocked)
 		if !isBlocked {
-			env.Term.Warn("  to refuse it on every host that enforces: pim-ssh key block %s --why \"…\"",
+			env.Term.Warn("  to refuse it on every enforcing host: pim-ssh block %s --why \"…\"",
 				r.key.Fingerprint())
 		}
 	}
 	uses.PrintGaps(env)
 	if unknown != "" {
-		env.Term.Warn("  cannot read which keys hosts report (%s): pim-ssh standing", unknown)
+		env.Term.Warn("  cannot read which keys the hosts report (%s): pim-ssh audit standing", unknown)
 	}
 }
 
@@ -75,7 +77,7 @@ func (j joined) connection() *cli.Connection {
 // readKeyUses also returns why hosts' reports are not known, or "".
 func readKeyUses(ctx context.Context, c *cli.Connection) (standing.KeyUses, []broker.BlockedKey, string) {
 	if c == nil {
-		return standing.KeyUses{}, nil, "no broker was asked"
+		return standing.KeyUses{}, nil, "no broker was contacted"
 	}
 	brokers, err := c.API(ctx)
 	if err != nil {

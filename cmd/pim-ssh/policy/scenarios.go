@@ -34,18 +34,20 @@ func testCommand(env *cli.Env) *cobra.Command {
 	path := ""
 	cmd := &cobra.Command{
 		Use:   "test SCENARIOS",
-		Short: "play scenarios against a policy: who gets what, when, with whose yes",
-		Long: "Plays each scenario by itself, by the rules of brokers and hosts, with throw-away keys in place of\n" +
-			"people's. It needs no broker but to learn the newest revision, and exits with 1 when a scenario ends\n" +
-			"in another way than it says. TOTP codes, hooks and budgets already spent are not tried; each line says\n" +
-			"what else was not.",
-		Example: "  pim-ssh policy test scenarios.yaml --policy policy.yaml   # before signing, and in a pipeline",
-		Args:    cli.OneArg("SCENARIOS", "pim-ssh policy test scenarios.yaml --policy policy.yaml"),
+		Short: "test a policy against scenarios of requests and approvals",
+		Long: "Runs each scenario separately, using the same rules as brokers and hosts, with temporary keys\n" +
+			"instead of the users' keys. It contacts a broker only to fetch the latest revision, and exits with 1\n" +
+			"if a scenario does not have the expected result.\n\n" +
+			"TOTP codes, hooks and budget already spent are not simulated. The output lists everything that was\n" +
+			"not tested.",
+		Example: "  # Run this before you sign, and in CI\n" +
+			"  pim-ssh policy test scenarios.yaml --policy policy.yaml",
+		Args: cli.OneArg("SCENARIOS", "pim-ssh policy test scenarios.yaml --policy policy.yaml"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return test(cmd.Context(), env, args[0], path)
 		},
 	}
-	cmd.Flags().StringVar(&path, "policy", "", "the policy.yaml `FILE` to try (default: the newest revision)")
+	cmd.Flags().StringVar(&path, "policy", "", "the policy `FILE` to test (default: the latest revision)")
 	return cmd
 }
 
@@ -79,12 +81,12 @@ func test(ctx context.Context, env *cli.Env, path, policyPath string) error {
 		}
 	}
 	if len(untried) > 0 {
-		env.Term.Info("not tried: %s", strings.Join(slices.Sorted(maps.Keys(untried)), ", "))
+		env.Term.Info("not tested: %s", strings.Join(slices.Sorted(maps.Keys(untried)), ", "))
 	}
 	if wrong > 0 {
-		return fmt.Errorf("%d of %s did not end as %s says", wrong, cli.Count(len(played), "scenario"), path)
+		return fmt.Errorf("%d of %s in %s failed", wrong, cli.Count(len(played), "scenario"), path)
 	}
-	env.Term.Info("%s: all as %s says", cli.Count(len(played), "scenario"), path)
+	env.Term.Info("%s in %s passed", cli.Count(len(played), "scenario"), path)
 	return nil
 }
 

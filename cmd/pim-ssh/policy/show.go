@@ -18,7 +18,7 @@ func showCommand(env *cli.Env) *cobra.Command {
 	var shape string
 	cmd := &cobra.Command{
 		Use:   "show",
-		Short: "print the policy in force as YAML, or the signed JSON",
+		Short: "print the current policy as YAML or as the signed JSON",
 		Args:  cli.NoArgs("pim-ssh policy show"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := env.ConnectOrOffline(cmd.Context())
@@ -28,21 +28,21 @@ func showCommand(env *cli.Env) *cobra.Command {
 			return show(c, number, shape)
 		},
 	}
-	cmd.Flags().Uint64Var(&number, "revision", 0, "show revision `N` (default: the one in force)")
-	cmd.Flags().VarP(cli.OutputFlag{Format: &env.Format, File: &shape}, "output", "o", "print it as `yaml|json`")
+	cmd.Flags().Uint64Var(&number, "revision", 0, "show revision `N` (default: the current one)")
+	cmd.Flags().VarP(cli.OutputFlag{Format: &env.Format, File: &shape}, "output", "o", "the output format: `yaml|json`")
 	return cmd
 }
 
 func show(c *cli.Connection, number uint64, shape string) error {
 	if shape != "" && shape != "yaml" {
-		return cli.Usage("pim-ssh policy show -o yaml", "-o %s: want yaml or json", shape)
+		return cli.Usage("pim-ssh policy show -o yaml", "unknown format -o %s: must be yaml or json", shape)
 	}
 	if number == 0 {
 		number = c.Chain().Ref().Revision
 	}
 	doc, known := c.Chain().At(number)
 	if !known {
-		return cli.Missing("pim-ssh policy log", "there is no policy revision %d", number)
+		return cli.Missing("pim-ssh policy log", "no such policy revision: %d", number)
 	}
 	if c.JSON() {
 		return c.Term.JSON(jsontext.Value(c.Chain().Proofs()[number-1].Payload))
@@ -67,7 +67,7 @@ type revisionJSON struct {
 func logCommand(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "log",
-		Short: "show every revision: who signed it and what it changed",
+		Short: "list all revisions, who signed them and what they changed",
 		Args:  cli.NoArgs("pim-ssh policy log"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := env.ConnectOrOffline(cmd.Context())
@@ -101,7 +101,7 @@ func printLog(c *cli.Connection) error {
 		}
 		title := fmt.Sprintf("revision %d", entry.Revision)
 		if entry.From != 0 {
-			title += ", announced: it counts from " + cli.Time(entry.From, c.Clock())
+			title += ", announced: takes effect " + cli.Time(entry.From, c.Clock())
 		}
 		c.Term.Card(term.Card{Title: title, Fields: []term.Field{
 			{Label: "signed by", Lines: cli.Strings(entry.Signers)},

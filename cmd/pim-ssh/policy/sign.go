@@ -28,9 +28,10 @@ const partialSuffix = ".partial"
 // Help texts of the flags that several commands have.
 const (
 	keyUsage        = "the `KEY` to sign with: a file, or SHA256:… in the ssh-agent"
-	custodianUsage  = "sign as the custodian `NAME`, with their break-glass key"
-	unreadableUsage = "sign a newer policy version although hosts or brokers may not be able to read it"
-	pinHostsUsage   = "list the hosts that former operators enrolled, so that their keys can add none (policy version 5)"
+	custodianUsage  = "sign as the custodian `NAME`, using their break-glass key"
+	unreadableUsage = "sign even if some hosts or brokers may be too old to read the revision"
+	pinHostsUsage   = "pin the hosts that former operators enrolled, so that their keys cannot add more (requires " +
+		"release 0.3.0 everywhere)"
 )
 
 // signFlags are those of policy sign, and its argument. The commands that propose and approve have some of them.
@@ -57,15 +58,20 @@ func signCommand(env *cli.Env) *cobra.Command {
 	var flags signFlags
 	cmd := &cobra.Command{
 		Use:   "sign FILE",
-		Short: "compile a policy.yaml, show what changes in words, and sign the next revision",
-		Long: "Reads FILE strictly, shows what changes, signs the compiled policy with your steward's key and\n" +
-			"writes the chain file that `policy apply` and `join` read. While more stewards must sign, the file\n" +
-			"ends in .partial: the next one runs `pim-ssh policy sign FILE.partial`, sees the same change and is\n" +
-			"asked. Once brokers run, `pim-ssh policy propose` does the same without a file.\n\n" +
-			"What changes breakglass needs custodians too, who sign the same file with --custodian. When stewards\n" +
-			"are lost, as many custodians as open a host sign in their place: that counts after the policy's delay.",
-		Example: "  pim-ssh policy sign policy.yaml --first -o chain      # a new deployment\n" +
-			"  pim-ssh policy sign policy.yaml -o chain && pim-ssh policy apply chain\n" +
+		Short: "sign a policy.yaml and write the signed policy file",
+		Long: "Checks FILE, shows what changes, signs the policy with your steward key, and writes the signed\n" +
+			"policy file that `pim-ssh policy apply` and `pim-ssh account join` read. Stewards are the users who\n" +
+			"sign the policy. Once brokers are running, `pim-ssh policy propose` does the same without a file.\n\n" +
+			"If more stewards must sign, the file name ends in .partial. The next steward runs\n" +
+			"`pim-ssh policy sign FILE.partial`, reviews the same changes and confirms.\n\n" +
+			"A change to breakglass must also be signed by custodians, who sign the same file with --custodian.\n" +
+			"If the stewards' keys are lost, the number of custodians required for break-glass can sign instead.\n" +
+			"Such a revision takes effect after the delay set in the policy.",
+		Example: "  # Start a new deployment\n" +
+			"  pim-ssh policy sign policy.yaml --first --out chain\n\n" +
+			"  # Sign and publish the next revision\n" +
+			"  pim-ssh policy sign policy.yaml --out chain && pim-ssh policy apply chain\n\n" +
+			"  # Add a custodian's signature\n" +
 			"  pim-ssh policy sign chain.partial --custodian c1 --key /media/usb/c1",
 		Args: cli.OneArg("FILE", "pim-ssh policy init policy.yaml"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -74,13 +80,16 @@ func signCommand(env *cli.Env) *cobra.Command {
 		},
 	}
 	set := cmd.Flags()
-	set.BoolVar(&flags.first, "first", false, "begin a new deployment with this as its first revision")
-	set.StringVar(&flags.chain, "chain", "", "the `CHAINFILE` to follow (default: the joined deployment's)")
+	set.BoolVar(&flags.first, "first", false, "start a new deployment with this file as its first revision")
+	set.StringVar(&flags.chain, "chain", "", "the `SIGNEDFILE` that the new revision follows (default: that of the "+
+		"deployment you joined)")
 	set.StringVar(&flags.person, "person", "",
-		"the `PERSON` who signs, a steward (default: who joined, else whose key the ssh-agent holds)")
+		"sign as this `USER`, who must be a steward (default: the user who joined, or else the steward whose key is "+
+			"in the ssh-agent)")
 	set.StringVar(&flags.custodian, "custodian", "", custodianUsage)
 	set.StringVar(&flags.key, "key", "", keyUsage)
-	set.BoolVarP(&flags.yes, "yes", "y", false, "do not ask before adding to another steward's revision")
+	set.BoolVarP(&flags.yes, "yes", "y", false, "add your signature to another steward's revision without asking for "+
+		"confirmation")
 	set.BoolVar(&flags.unreadable, "allow-unreadable", false, unreadableUsage)
 	set.BoolVar(&flags.pinHosts, "pin-hosts", false, pinHostsUsage)
 	set.VarP(cli.OutputFlag{Format: &env.Format, File: &flags.out}, "output", "o",
@@ -147,13 +156,14 @@ func chainToFollow(ctx context.Context, env *cli.Env, flags signFlags) (policy.C
 	switch {
 	case flags.first && flags.chain != "":
 		return policy.Chain{}, joined{}, cli.Usage("pim-ssh policy sign FILE --first",
-			"--first and --chain exclude each other")
+			"--first and --chain cannot be used together")
 	case flags.first:
 		return policy.Chain{}, joined{}, nil
 	case flags.chain == "":
 		c, err := env.Offline()
 		if errors.Is(err, client.ErrNotJoined) {
-			err = cli.Invalid("pim-ssh policy sign FILE --first, for a new deployment; else pim-ssh join CHAINFILE, with the file a steward hands out",
+			err = cli.Invalid("pim-ssh policy sign FILE --first for a new deployment, or pim-ssh account join "+
+				"SIGNEDFILE with the file from a steward",
 				"%v", err)
 		}
 		if err != nil {
@@ -164,12 +174,12 @@ func chainToFollow(ctx context.Context, env *cli.Env, flags signFlags) (policy.C
 	}
 	data, err := os.ReadFile(flags.chain)
 	if err != nil {
-		return policy.Chain{}, joined{}, cli.Invalid("pim-ssh policy sign FILE --chain CHAINFILE", "%v", err)
+		return policy.Chain{}, joined{}, cli.Invalid("pim-ssh policy sign FILE --chain SIGNEDFILE", "%v", err)
 	}
 	chain, err := client.ReadChain(data)
 	if err != nil {
-		return policy.Chain{}, joined{}, cli.Denied("ask a steward for the chain file",
-			"the chain in %s does not verify: %v", flags.chain, err)
+		return policy.Chain{}, joined{}, cli.Denied("ask a steward for the signed policy file",
+			"the signed policy file %s failed verification: %v", flags.chain, err)
 	}
 	if c, err := env.Offline(); err == nil && c.Chain().Deployment() == chain.Deployment() {
 		return chain, update(ctx, c), nil
@@ -229,7 +239,7 @@ func (r revision) change() term.Card {
 	lines := append(policyfile.Difference(r.before.Current(), r.doc), policyfile.NewlyGrantOnly(r.before.Current(), r.doc)...)
 	lines = append(lines, policyfile.NewlyRefused(r.before, r.doc)...)
 	if len(lines) == 0 {
-		lines = []string{"nothing but number and expiry"}
+		lines = []string{"only the revision number and the expiry date"}
 	}
 	return term.Card{Title: fmt.Sprintf("policy revision %d", r.doc.Revision), Fields: []term.Field{
 		{Label: "changes", Lines: lines}, {Label: "hash", Lines: []string{r.proof.Hash().String()}},
@@ -240,12 +250,12 @@ func (r revision) change() term.Card {
 func cosign(ctx context.Context, env *cli.Env, flags signFlags, data []byte) error {
 	proofs, err := client.ParseChainFile(data)
 	if err != nil {
-		return cli.Invalid("ask the steward for the file again", "%s is not a chain file: %v", flags.file, err)
+		return cli.Invalid("ask the steward for the file again", "%s is not a signed policy file: %v", flags.file, err)
 	}
 	r := revision{proof: proofs[len(proofs)-1]}
 	if len(proofs) > 1 {
 		if r.before, err = client.VerifyChain(proofs[:len(proofs)-1]); err != nil {
-			return cli.Denied("do not sign; show the file to the other stewards", "%s does not verify: %v", flags.file,
+			return cli.Denied("do not sign; show the file to the other stewards", "%s failed verification: %v", flags.file,
 				err)
 		}
 	}
@@ -300,8 +310,8 @@ func (r revision) checkBrokers() error {
 	}) {
 		return nil
 	}
-	return cli.Invalid(fmt.Sprintf("give a new machine one of their names: pim-brokerd init --name %s --address HOST:PORT", before[0]),
-		"the policy lists no broker of the revision before it (%s), so none would have a vote", before)
+	return cli.Invalid(fmt.Sprintf("give a new broker one of the old names: pim-brokerd init --name %s --address HOST:PORT", before[0]),
+		"the policy keeps none of the brokers of the previous revision (%s), so no broker could vote", before)
 }
 
 var errNotSigned = errors.New("nothing was signed")
@@ -378,12 +388,13 @@ func printSigned(env *cli.Env, r revision, path string, complete bool, announced
 	case !complete:
 		r.printMissing(env, have, path)
 	case r.doc.Revision == 1:
-		env.Term.Info("the deployment is %s; start it with: pim-brokerd bootstrap %s", r.proof.Hash(), path)
+		env.Term.Info("the deployment ID is %s; start the deployment with: pim-brokerd bootstrap %s", r.proof.Hash(), path)
 	case announced != nil:
-		env.Term.Info("custodians %s signed it in place of the stewards: it counts %s after the brokers have it, unless the stewards sign another",
+		env.Term.Info("custodians %s signed it instead of the stewards: it takes effect %s after the brokers receive "+
+			"it, unless the stewards sign another revision",
 			cli.List(announced.By), text.DurationInOneUnit(announced.Delay))
-		env.Term.Info("hand it to the brokers with: pim-ssh policy apply %s", path)
-		env.Term.Info("once it counts, new stewards go on from it with: pim-ssh join %s", path)
+		env.Term.Info("send it to the brokers with: pim-ssh policy apply %s", path)
+		env.Term.Info("once it is in effect, the new stewards join with: pim-ssh account join %s", path)
 	default:
 		env.Term.Info("publish it with: pim-ssh policy apply %s", path)
 	}

@@ -42,31 +42,31 @@ func custodianKey(ctx context.Context, env *cli.Env, flags signFlags, r revision
 	have policy.Signatures) (ssh.Signer, error) {
 	if flags.person != "" {
 		return nil, cli.Usage("--custodian "+flags.custodian,
-			"--person and --custodian exclude each other: whoever is both signs twice")
+			"--person and --custodian cannot be used together: if you are both a steward and a custodian, sign twice")
 	}
 	if r.doc.Revision == 1 {
-		return nil, cli.Usage("pim-ssh policy sign FILE --first", "the first revision is signed by its stewards alone")
+		return nil, cli.Usage("pim-ssh policy sign FILE --first", "the first revision can only be signed by its stewards")
 	}
 	custodians := r.signedBy().Custodians()
 	key, is := custodians[policy.CustodianName(flags.custodian)]
 	switch {
 	case len(custodians) == 0:
-		return nil, cli.Denied("a steward signs", "revision %d has no custodians", r.doc.Revision-1)
+		return nil, cli.Denied("ask a steward to sign", "revision %d has no custodians", r.doc.Revision-1)
 	case !is:
 		return nil, cli.Denied("ask one of: "+cli.List(slices.Sorted(maps.Keys(custodians))),
 			"%s is not a custodian in revision %d",
 			flags.custodian, r.doc.Revision-1)
 	case slices.Contains(have.Custodians, policy.CustodianName(flags.custodian)):
-		return nil, cli.Denied("the next custodian signs", "%s has signed this revision already", flags.custodian)
+		return nil, cli.Denied("ask another custodian to sign", "%s has already signed this revision", flags.custodian)
 	}
 	signer, err := env.Keys("").Find(ctx, flags.key, []statement.Key{key})
 	switch {
 	case err != nil && flags.key == "":
-		return nil, cli.Denied("the same with --key FILE, the one from the safe",
-			"the ssh-agent has no key of custodian %s",
+		return nil, cli.Denied("the same command with --key FILE, using the custodian's break-glass key",
+			"the key of custodian %s is not in the ssh-agent",
 			flags.custodian)
 	case broker.KindOf(err) == broker.Denied:
-		return nil, cli.Denied("ssh-keygen -lf FILE says which key a file has", "%s is not the key of custodian %s, %s",
+		return nil, cli.Denied("ssh-keygen -lf FILE, to see which key a file contains", "%s is not the key of custodian %s, %s",
 			flags.key,
 			flags.custodian, key.Fingerprint())
 	}
@@ -88,7 +88,7 @@ func stewardKey(ctx context.Context, env *cli.Env, flags signFlags, r revision,
 		return nil, cli.Denied("ask one of: "+cli.List(doc.Stewards.People), "%s is not a steward", person)
 	}
 	if slices.Contains(have.Stewards, person) {
-		return nil, cli.Denied("the next steward signs", "%s has signed this revision already", person)
+		return nil, cli.Denied("ask another steward to sign", "%s has already signed this revision", person)
 	}
 	accepted := []statement.Key{}
 	for _, steward := range doc.Stewards.People {
@@ -111,7 +111,7 @@ func (r revision) printMissing(env *cli.Env, have policy.Signatures, path string
 	env.Term.Info("%d of %d stewards and %d of %d custodians have signed", len(have.Stewards), have.Threshold,
 		len(have.Custodians), needed)
 	if have.Needed == 0 {
-		env.Term.Info("it counts once %s signed, or, after %s, once %d custodians have in their place",
+		env.Term.Info("it takes effect once %s signed, or %s after %d custodians have signed instead",
 			countHave(have.Threshold, "steward"), text.DurationInOneUnit(doc.Breakglass.Delay), needed)
 	}
 	stewards := without(doc.Stewards.People, have.Stewards)

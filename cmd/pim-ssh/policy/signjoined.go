@@ -22,7 +22,7 @@ type joined struct {
 func update(ctx context.Context, c *cli.Connection) joined {
 	err := c.Update(ctx)
 	if err != nil {
-		c.Term.Warn("revision %d is the newest seen here, and the brokers do not confirm it: %s",
+		c.Term.Warn("revision %d is the latest one known on this computer, but the brokers did not confirm it: %s",
 			c.Chain().Ref().Revision, err)
 	}
 	return joined{c, broker.KindOf(err) != broker.Unavailable}
@@ -40,7 +40,7 @@ func (j joined) checkFollows(r revision, file string) error {
 		return nil
 	case r.before.Deployment() != j.c.Chain().Deployment() || j.c.Chain().Place(r.before.Ref()) == policy.Foreign:
 		return cli.Denied("do not sign; show the file to the other stewards",
-			"%s does not follow the deployment you joined", file)
+			"%s is not based on the policy of the deployment that you joined", file)
 	case j.knowsAnother(r):
 		return client.Overtaken(r.doc.Revision)
 	}
@@ -58,7 +58,7 @@ func (j joined) checkNumberIsFree(ctx context.Context, r revision) error {
 		if broker.KindOf(err) == broker.Conflict {
 			return broker.Refusef(broker.Conflict,
 				"pim-ssh policy log; add those changes to policy.yaml, and sign it without --chain",
-				"the brokers have a revision %d already: a second one would be a fork", r.doc.Revision)
+				"the brokers already have a revision %d: signing a second one would fork the policy", r.doc.Revision)
 		}
 		if err != nil && broker.KindOf(err) != broker.Unavailable {
 			return err
@@ -66,9 +66,11 @@ func (j joined) checkNumberIsFree(ctx context.Context, r revision) error {
 	}
 	switch a := j.c.Announced(); {
 	case j.knowsAnother(r):
-		j.c.Term.Warn("this account has joined with another revision %d; if brokers or hosts ever got that one, two are a fork", r.doc.Revision)
+		j.c.Term.Warn("you joined with a different revision %d; if any broker or host ever received that one, "+
+			"signing this one forks the policy", r.doc.Revision)
 	case a != nil && a.Revision == r.doc.Revision && a.Proof.Hash() != r.proof.Hash():
-		j.c.Term.Info("if stewards sign and apply this before the brokers follow the custodians' revision %d, that one never counts; to accept it, sign the custodians' file", a.Revision)
+		j.c.Term.Info("if stewards sign and apply this before the custodians' revision %d takes effect, that "+
+			"revision is discarded; to accept it instead, sign the custodians' file", a.Revision)
 	}
 	return nil
 }
@@ -89,7 +91,8 @@ func (j joined) warnOfSecondSignature(r revision) (second bool, err error) {
 	for _, other := range signed {
 		if other.Revision == r.doc.Revision && other != r.ref() {
 			second = true
-			j.c.Term.Warn("you signed another revision %d, %s. That signature stays valid: if stewards complete both, the policy forks", other.Revision, other.Hash)
+			j.c.Term.Warn("you already signed a different revision %d, %s. That signature stays valid: if both "+
+				"revisions get enough signatures, the policy forks", other.Revision, other.Hash)
 		}
 	}
 	return second, err

@@ -33,7 +33,7 @@ func (j joined) checkReadable(ctx context.Context, env *cli.Env, r revision, all
 	obstacles, err := j.obstacles(ctx, version)
 	if err != nil && raises {
 		obstacles = []obstacle{{"cannot check which hosts and brokers can read it: " + err.Error(),
-			"sign as a steward who has joined, while brokers answer"}}
+			"sign as a steward who has joined the deployment, while the brokers are reachable"}}
 		allowed = allowed || len(r.proof.Signatures) > 0 // whoever signed first has asked, or has decided
 	}
 	for _, o := range obstacles {
@@ -56,9 +56,9 @@ func (j joined) checkReadable(ctx context.Context, env *cli.Env, r revision, all
 func (j joined) obstacles(ctx context.Context, version int) ([]obstacle, error) {
 	switch {
 	case j.c == nil:
-		return nil, errors.New("this account has not joined the deployment")
+		return nil, errors.New("you have not joined the deployment on this computer")
 	case !j.online:
-		return nil, errors.New("no broker answers")
+		return nil, errors.New("no broker answered")
 	case !j.c.Oversees():
 		return nil, fmt.Errorf("%s is not a steward, operator or auditor", j.c.Person())
 	}
@@ -73,8 +73,8 @@ func (j joined) obstacles(ctx context.Context, version int) ([]obstacle, error) 
 	cluster, err := brokers.Cluster(ctx)
 	if err != nil { // brokers of 0.2.0 do not show stewards the cluster
 		return append(hostObstacles(seen, version), obstacle{
-			"the brokers do not say which rules they know: " + err.Error(),
-			"an operator sees it with pim-ssh cluster status; upgrade pim-ssh-broker where it is old"}), nil
+			"the brokers did not report which rules they support: " + err.Error(),
+			"ask an operator to check pim-ssh cluster status, and upgrade pim-ssh-broker where it is old"}), nil
 	}
 	return append(brokerObstacles(cluster, policy.RulesFor(version)), hostObstacles(seen, version)...), nil
 }
@@ -91,11 +91,11 @@ func brokerObstacles(cluster api.Cluster, rules int) []obstacle {
 	var found []obstacle
 	if len(old) > 0 {
 		found = append(found, obstacle{cli.Count(len(old), "broker") + " cannot read it: " + someOf(old),
-			"upgrade pim-ssh-broker there"})
+			"upgrade pim-ssh-broker on those brokers"})
 	}
 	if cluster.Rules < rules {
-		found = append(found, obstacle{fmt.Sprintf("it needs rules %d, and the brokers decide by rules %d", rules,
-			cluster.Rules), fmt.Sprintf("an operator types: pim-ssh cluster rules %d", cluster.Rules+1)})
+		found = append(found, obstacle{fmt.Sprintf("it requires rules %d, but the cluster still uses rules %d", rules,
+			cluster.Rules), fmt.Sprintf("ask an operator to finish the upgrade with: pim-ssh cluster rules %d", cluster.Rules+1)})
 	}
 	return found
 }
@@ -113,11 +113,11 @@ func hostObstacles(seen []hosts.Host, version int) []obstacle {
 	var found []obstacle
 	if len(old) > 0 {
 		found = append(found, obstacle{cli.Count(len(old), "host") + " cannot read it: " + someOf(old),
-			"upgrade pim-ssh-host there; pim-ssh host list shows each host's version"})
+			"upgrade pim-ssh-host on those hosts; pim-ssh host list shows each host's version"})
 	}
 	if len(silent) > 0 {
-		found = append(found, obstacle{"it is not known whether " + cli.Count(len(silent), "host") +
-			" can read it: " + someOf(silent), "upgrade and start pim-hostd there, or: pim-ssh host remove HOST"})
+		found = append(found, obstacle{"cannot tell whether " + cli.Count(len(silent), "host") +
+			" can read it: " + someOf(silent), "upgrade and start pim-hostd on those hosts, or run: pim-ssh host remove HOST"})
 	}
 	return found
 }

@@ -62,7 +62,7 @@ func (d *Draft) exemptionFor(host, account string, a allowance) *exemption {
 func (d *Draft) reviewExemptions(host string) {
 	d.exempt[host] = slices.DeleteFunc(d.exempt[host], func(e *exemption) bool {
 		if d.inPolicy(e.account) {
-			d.note(host, "%s: %s has a role, so it cannot be exempt: give it a role for this too", e.source, e.account)
+			d.note(host, "%s: %s has a role, so it cannot be exempt: give it a role for this command too", e.source, e.account)
 		}
 		return d.inPolicy(e.account)
 	})
@@ -88,7 +88,7 @@ func (d *Draft) mapOtherKeys(host inventory.Host) {
 			}
 			key, err := d.exemptKeyOf(a, line)
 			if err != nil {
-				d.note(host.Host, "%s: key %q stops working where a role gives %s: %v", line.File, line.Comment, a.Name, err)
+				d.note(host.Host, "%s: key %q will stop working on hosts where a role grants %s: %v", line.File, line.Comment, a.Name, err)
 			} else if !slices.ContainsFunc(d.exemptKeys[host.Host], func(k exemptKey) bool { return k.ExemptKey == key }) {
 				d.exemptKeys[host.Host] = append(d.exemptKeys[host.Host], exemptKey{key, line.File + " " + line.Comment})
 			}
@@ -104,7 +104,7 @@ func (d *Draft) noteNarrowedKey(host string, a inventory.Account, line inventory
 	if _, err := usableKey(a, line); err != nil {
 		d.note(host, "%s: key %q: %v", line.File, line.Comment, err)
 	} else if len(line.Limits) > 0 {
-		d.note(host, "%s: key %q: a policy cannot limit it by %s", line.File, line.Comment, strings.Join(line.Limits, "; "))
+		d.note(host, "%s: key %q: a policy cannot restrict it by %s", line.File, line.Comment, strings.Join(line.Limits, "; "))
 	}
 }
 
@@ -123,15 +123,15 @@ func (d *Draft) exemptKeyOf(a inventory.Account, line inventory.Key) (policy.Exe
 		case (name == "command" || name == "from") && isQuoted && !twice:
 			values[name] = strings.ReplaceAll(quoted[1:len(quoted)-1], `\"`, `"`)
 		case !slices.Contains(coveredByRestrict, name) && !isAsForRoles(name):
-			return policy.ExemptKey{}, fmt.Errorf("neither a role nor an exemption can limit it by %s", option)
+			return policy.ExemptKey{}, fmt.Errorf("neither a role nor an exemption can restrict it by %s", option)
 		}
 	}
 	key, err := policy.ParseExemptKey(a.Name, line.Key, values["command"], values["from"])
 	switch {
 	case len(line.Limits) > 0:
-		err = fmt.Errorf("neither a role nor an exemption can limit it by %s", strings.Join(line.Limits, "; "))
+		err = fmt.Errorf("neither a role nor an exemption can restrict it by %s", strings.Join(line.Limits, "; "))
 	case values["command"] == "":
-		err = errors.New("it has options or belongs to no person, and has no forced command")
+		err = errors.New("it has options or does not belong to any user, and it has no forced command")
 	case err == nil && d.owners[key.Key] != nil && d.inPolicy(d.owners[key.Key].account):
 		err = fmt.Errorf("it belongs to %s, so it cannot be exempt", d.owners[key.Key].name)
 	}

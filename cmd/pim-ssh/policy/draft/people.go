@@ -110,7 +110,8 @@ func (d *Draft) findHolders(hosts []inventory.Host, services bool) {
 			}
 			if users := usersOf(a); !services && !d.isService(a) && len(users) > 1 && !slices.Contains(d.People, a.Name) &&
 				!slices.ContainsFunc(a.Keys, func(line inventory.Key) bool { return !strings.Contains(line.Comment, "@") }) {
-				d.note(host.Host, "%s has keys of %s, and is one person in the draft; if it is shared: --service %[1]s", a.Name,
+				d.note(host.Host, "%s has keys of %s, but the draft treats it as one user; if it is a shared "+
+					"account, use --service %[1]s", a.Name,
 					strings.Join(users, ", "))
 			}
 		}
@@ -129,7 +130,8 @@ func (d *Draft) addKeys(host string, a inventory.Account) {
 			d.note(host, "%s: key %q: %v", line.File, line.Comment, err)
 		case owner.account != a.Name:
 			d.note(host,
-				"key %q opens the accounts %s and %s, and the draft gives it to %[2]s; if one of them is shared, name it with --service", line.Comment, owner.account, a.Name)
+				"key %q works for the accounts %s and %s, and the draft assigns it to %[2]s; if one of them is a "+
+					"shared account, name it with --service", line.Comment, owner.account, a.Name)
 		}
 	}
 }
@@ -150,10 +152,10 @@ func usableKey(a inventory.Account, line inventory.Key) (statement.Key, error) {
 		return "", err
 	}
 	if line.Refused != "" {
-		return "", fmt.Errorf("it does not open %s: %s", a.Name, line.Refused)
+		return "", fmt.Errorf("it does not work for %s: %s", a.Name, line.Refused)
 	}
 	if slices.ContainsFunc(line.Options, func(option string) bool { return !isAsForRoles(option) }) {
-		return "", fmt.Errorf("a policy cannot limit it by %s", strings.Join(line.Options, ","))
+		return "", fmt.Errorf("a policy cannot restrict it by %s", strings.Join(line.Options, ","))
 	}
 	return statement.ParseKey(line.Key)
 }

@@ -80,7 +80,7 @@ func (d *Draft) mapGroups(host inventory.Host) {
 				continue
 			}
 			if a.UID != 0 {
-				d.note(host.Host, "%s stays in group %s, which equals root, until: gpasswd -d %[1]s %[2]s",
+				d.note(host.Host, "%s stays in group %s, which is equivalent to root, until you run: gpasswd -d %[1]s %[2]s",
 					a.Name, group)
 			}
 			if d.isPersonal(a.Name) {
@@ -100,6 +100,6 @@ func (d *Draft) listRest(host inventory.Host) {
 		}
 	}
 	for _, why := range host.Unknown {
-		d.note(host.Host, "not read: %s", why)
+		d.note(host.Host, "could not be read: %s", why)
 	}
 }

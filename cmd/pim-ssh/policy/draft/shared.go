@@ -93,7 +93,8 @@ func (d *Draft) findTeams(hosts []inventory.Host) {
 				h := &holder{name: statement.Person(name), account: name, guessed: true,
 					keys: map[statement.Key]string{key: placeOf(host.Host, line)}}
 				d.holders[name], d.owners[key] = h, h
-				d.note(host.Host, "%s is shared, and its key %q became the person %s: correct the name, and make one person of those who are one",
+				d.note(host.Host, "%s is a shared account, and its key %q became the user %s: correct the name, and "+
+					"merge users who are the same person",
 					a.Name, line.Comment, name)
 			}
 		}
@@ -108,7 +109,8 @@ func (d *Draft) findLogins(host inventory.Host) {
 			continue
 		}
 		if d.sharedByKeys[a.Name] {
-			d.note(host.Host, "%s has the keys of several accounts, and is shared in the draft; if it is a person's: --person %[1]s", a.Name)
+			d.note(host.Host, "%s has the keys of several accounts, so the draft treats it as shared; if it belongs "+
+				"to one user, use --person %[1]s", a.Name)
 		}
 		for _, line := range a.Keys {
 			if person := d.personWith(a, line); person != "" {

@@ -31,7 +31,8 @@ func sourceOf(rule *inventory.SudoRule) string {
 // judgeSudo finds what sudo allows each account of a host, and notes what its rules name and it may not allow.
 func (d *Draft) judgeSudo(host inventory.Host) {
 	if host.Format < inventory.Format {
-		d.note(host.Host, "its pim-hostd reads neither sudo's Defaults nor sshd's limits on keys, so the draft may give too much: upgrade it, and draft again")
+		d.note(host.Host, "this host's pim-hostd is too old to read sudo's Defaults and sshd's key restrictions, so "+
+			"the draft may grant too much: upgrade it and run the draft again")
 	}
 	judged, named := map[string][]allowance{}, map[int]bool{}
 	for _, a := range host.Accounts {
@@ -47,7 +48,7 @@ func (d *Draft) judgeSudo(host inventory.Host) {
 	}
 	for i, rule := range host.Sudo {
 		if !named[i] {
-			d.note(host.Host, "%s: names no account of /etc/passwd; add the people of a directory yourself", sourceOf(&rule))
+			d.note(host.Host, "%s: matches no account in /etc/passwd; add directory users yourself", sourceOf(&rule))
 		}
 	}
 	d.allowed[host.Host] = map[string][]allowance{}
@@ -75,7 +76,7 @@ func (a allowance) isWithin(other allowance) bool {
 	return a.as == other.as && (a.command == other.command || other.command == "ALL")
 }
 
-const namedTargets = "a role can run commands only as a named account that belongs to no person"
+const namedTargets = "a role can only run commands as a named account that does not belong to a user"
 
 func judgeRule(host inventory.Host, i int, caller inventory.Account) []allowance {
 	var all []allowance
@@ -145,7 +146,7 @@ func (d *Draft) mapSudo(host inventory.Host) {
 				roles[key].people = append(roles[key].people, string(h.name))
 			}
 		case d.shared[account.Name]:
-			d.note(host.Host, "%s: %s is an account that roles give, so it gets no sudo rules of its own", allowed[0].source(),
+			d.note(host.Host, "%s: %s is an account that roles grant, so it gets no sudo rules of its own", allowed[0].source(),
 				account.Name)
 		case d.isService(account) && !d.mayRunAnything(host.Host, account.Name):
 			d.addExemptions(host.Host, account.Name, allowed)
@@ -154,7 +155,8 @@ func (d *Draft) mapSudo(host inventory.Host) {
 		default:
 			d.addRole(host.Host, role{name: account.Name, people: []string{string(h.name)}, active: true,
 				gives: policyfile.RoleLines(policy.Role{Sudo: d.sudoRules(host.Host, allowed)}), source: allowed[0].source()})
-			d.note(host.Host, "%s may run anything, which no exemption allows: each of its jobs must begin with pim-ssh request, for its role with \"active\"", account.Name)
+			d.note(host.Host, "%s may run any command, which an exemption cannot allow: the draft gives it a role "+
+				"with \"active\", and each of its jobs must start with pim-ssh request", account.Name)
 		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(roles)) {
@@ -173,11 +175,13 @@ func (d *Draft) usable(host string, account inventory.Account) []allowance {
 		case d.isPersonal(a.as):
 			d.noteLeftOut(host, a, account.Name, namedTargets)
 		case a.password && d.isService(account) && !d.isPersonal(account.Name):
-			d.note(host, "%s: %s must type its password for this, so it cannot be a job; if it is a person: --person %[2]s",
+			d.note(host, "%s: %s must type its password for this, so it cannot be an automated job; if it is a user, "+
+				"use --person %[2]s",
 				a.source(), account.Name)
 		default:
 			if slices.Contains(a.rule.As, "ALL") {
-				d.note(host, "rules with (ALL) run as root only in the draft: add each other account that is used with sudo -u or become_user")
+				d.note(host, "rules with (ALL) only run as root in the draft: add every other account that is used "+
+					"with sudo -u or become_user")
 			}
 			return false
 		}
@@ -187,9 +191,9 @@ func (d *Draft) usable(host string, account inventory.Account) []allowance {
 
 func (d *Draft) noteNoKey(host string, a inventory.Account, source string) {
 	if len(a.Keys) > 0 {
-		d.note(host, "%s: left out, because no key of %s can stand for it in a policy: add it with another key", source, a.Name)
+		d.note(host, "%s: left out, because none of the keys of %s can be used in a policy: add the user with another key", source, a.Name)
 	} else {
-		d.note(host, "%s: %s has no key of its own; if it is a service: --service %[2]s", source, a.Name)
+		d.note(host, "%s: %s has no key of its own; if it is a service account, use --service %[2]s", source, a.Name)
 	}
 }
 
@@ -230,7 +234,7 @@ func (d *Draft) sudoRules(host string, allowed []allowance) []policy.SudoRule {
 			d.noteInexact(host, a)
 			continue
 		case !strings.Contains(a.command, " "):
-			d.note(host, "%s: %s runs %s with any arguments, and in the draft with none", a.rule.File, a.rule.Who, a.command)
+			d.note(host, "%s: %s may run %s with any arguments today, but the draft allows it only without arguments", a.rule.File, a.rule.Who, a.command)
 		}
 		commands[a.as] = append(commands[a.as], string(command))
 	}
@@ -247,5 +251,5 @@ func isExact(written string, command policy.Command) bool {
 }
 
 func (d *Draft) noteInexact(host string, a allowance) {
-	d.note(host, "%s: %s runs %s: write each exact command that is needed", a.rule.File, a.rule.Who, a.command)
+	d.note(host, "%s: %s may run %s: list each exact command that is needed", a.rule.File, a.rule.Who, a.command)
 }

@@ -26,10 +26,11 @@ func comment(s string) string { return "# " + text.Printable(s) }
 // Policy returns policy.yaml. The brokers are lines that pim-brokerd init printed.
 func (d *Draft) Policy(stewards, brokers []string) string {
 	var b strings.Builder
-	b.WriteString("# Drafted from today's access. Before you sign, ask each person whether these keys are theirs,\n" +
-		"# choose stewards and approvers, and add breakglass: see policy.yaml(5).\n")
+	b.WriteString("# Generated from the access that hosts allow today. Before you sign, ask each user to confirm " +
+		"their keys,\n" +
+		"# choose stewards and approvers, and add breakglass. See policy.yaml(5).\n")
 	if len(d.unmapped) > 0 {
-		b.WriteString("#\n# Not mapped, or left to you:\n")
+		b.WriteString("#\n# Not converted, or needs your decision:\n")
 	}
 	for _, sentence := range d.Unmapped() {
 		b.WriteString(comment("- "+sentence) + "\n")
@@ -88,7 +89,7 @@ func (d *Draft) groupsAndRoles(stewards []string) (groups, roles string) {
 	}
 	humans := d.Humans()
 	approvers := group("approvers", set(slices.Concat(stewards, humans[:min(3, len(humans))])),
-		"a guess: the stewards, and those who are root on most hosts")
+		"a guess: the stewards, and the users who have root on the most hosts")
 	for _, key := range slices.Sorted(maps.Keys(d.roles)) {
 		r := *d.roles[key]
 		if r.group != "" {
@@ -113,7 +114,7 @@ func (r role) yaml(approvers string) string {
 			service.Active = append(service.Active, policy.Eligibility{Who: policy.Name(name)})
 		}
 		who = policyfile.RoleLines(service)
-		who[0] += "  # a service: its requests need no approval"
+		who[0] += "  # a service account: its requests do not require approval"
 	}
 	return "\n  " + strings.Join(slices.Concat(
 		[]string{policyfile.Word(r.name) + ":  " + comment(r.source)},
@@ -162,5 +163,5 @@ func (d *Draft) Settings(host string) string {
 	if b.Len() == 0 {
 		return ""
 	}
-	return comment("/etc/pim-ssh/host.yaml of "+host+": what services run without a grant.") + "\n" + b.String()
+	return comment("/etc/pim-ssh/host.yaml of "+host+": the commands that service accounts may run without a grant.") + "\n" + b.String()
 }
