@@ -21,10 +21,10 @@ func runCheck(ctx context.Context, args []string) error {
 		return errUsage
 	}
 	if os.Geteuid() != 0 {
-		return fmt.Errorf("check reads the files of sshd and sudo: %w", fs.ErrPermission)
+		return fmt.Errorf("check must run as root, because it reads the configuration of sshd and sudo: %w", fs.ErrPermission)
 	}
 	if _, err := os.Stat(runDir); err != nil {
-		return fmt.Errorf("check needs the package %s installed, which changes nobody's access: %w",
+		return fmt.Errorf("check requires the package %s; installing it does not change anyone's access: %w",
 			platform.Packages.Host, err)
 	}
 	var trial doctor.Outcome
@@ -48,7 +48,8 @@ func runCheck(ctx context.Context, args []string) error {
 func printVerdict(w io.Writer, v doctor.Verdict, enforcing bool) error {
 	var b strings.Builder
 	if v.Policy == 0 && !enforcing {
-		b.WriteString("not enrolled, so this assumes a policy with custodians and a role with sudo as root\n")
+		b.WriteString("this host is not enrolled, so the check assumes a policy with break-glass custodians and a " +
+			"role that allows sudo as root\n")
 	}
 	if len(v.Changes) > 0 {
 		b.WriteString("pim-hostd enforce would change:\n")
@@ -65,9 +66,9 @@ func printVerdict(w io.Writer, v doctor.Verdict, enforcing bool) error {
 	}
 	switch {
 	case !v.CanEnforce:
-		b.WriteString("this machine cannot enforce as it is; nothing was changed\n")
+		b.WriteString("this machine cannot enforce grants until the problems above are fixed; nothing was changed\n")
 	case enforcing:
-		b.WriteString("this machine enforces already; to see whether all is well: pim-hostd doctor\n")
+		b.WriteString("this machine already enforces grants; to check its health, run: pim-hostd doctor\n")
 	default:
 		b.WriteString("this machine can enforce; nothing was changed\n")
 	}

@@ -74,7 +74,7 @@ func parseConfig(path string, data []byte) (config, error) {
 	}
 	for _, name := range w.Accept {
 		if id, where, _ := strings.Cut(name, " "); id == "" || where == "" {
-			return config{}, fmt.Errorf("%s: accept %q: want \"ID WHERE\", as pim-hostd doctor prints it", path, name)
+			return config{}, fmt.Errorf("%s: accept %q: expected \"ID WHERE\", exactly as pim-hostd doctor prints it", path, name)
 		}
 		c.Accept = append(c.Accept, name)
 	}
@@ -84,7 +84,8 @@ func parseConfig(path string, data []byte) (config, error) {
 			return config{}, fmt.Errorf("%s: exempt %d: %w", path, i+1, err)
 		}
 		if account == policy.BreakglassAccount {
-			return config{}, fmt.Errorf("%s: exempt %d: custodians need no exemption, and only they use %s: remove it",
+			return config{}, fmt.Errorf("%s: exempt %d: the account %s is reserved for break-glass custodians, who "+
+				"need no exemption: remove this item",
 				path, i+1, account)
 		}
 		if e.As == "" {
@@ -120,7 +121,8 @@ func parseConfig(path string, data []byte) (config, error) {
 			return config{}, fmt.Errorf("%s: exempt_keys %d: %w", path, i+1, err)
 		}
 		if slices.ContainsFunc(c.ExemptKeys, func(k policy.ExemptKey) bool { return k.Account == key.Account && k.Key == key.Key }) {
-			return config{}, fmt.Errorf("%s: exempt_keys %d: %s has this key twice: give each command a key of its own",
+			return config{}, fmt.Errorf("%s: exempt_keys %d: this key is listed twice for %s: use a separate key for "+
+				"each command",
 				path, i+1, key.Account)
 		}
 		c.ExemptKeys = append(c.ExemptKeys, key)

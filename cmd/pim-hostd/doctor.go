@@ -152,7 +152,7 @@ func printReport(w io.Writer, r doctor.Report) error {
 		printFinding(&b, f)
 	}
 	if len(r.Findings) == 0 {
-		b.WriteString("no finding\n")
+		b.WriteString("no problems found\n")
 	}
 	_, err := io.WriteString(w, b.String())
 	return err
@@ -174,7 +174,7 @@ const configFileHint = configFile + " (after mkdir -p /etc/pim-ssh)"
 // printAccept prints the line of host.yaml that accepts a finding, if it can be accepted.
 func printAccept(w io.Writer, f finding.Finding) {
 	if f.IsAcceptable() {
-		fmt.Fprintf(w, "  or, if it is intended, in %s: accept: [%q]\n", configFileHint, f.Name())
+		fmt.Fprintf(w, "  or, if this is intended, add to %s: accept: [%q]\n", configFileHint, f.Name())
 	}
 }
 

@@ -36,7 +36,8 @@ func enforceHere(ctx context.Context, stopServices bool) error {
 	saveOwnWrites := thisMachine().WatchOwnWrites(ctx, ownWritesFile, enforce.Touched)
 	left, err := host.Apply(ctx, doctor.Findings)
 	if err := saveOwnWrites(); err != nil {
-		fmt.Fprintln(os.Stderr, "pim-hostd: cannot save what enforce wrote, so it may be reported as residue:", err)
+		fmt.Fprintln(os.Stderr, "pim-hostd: cannot save the list of files that enforce wrote, so they may be "+
+			"reported as changes left behind by a grant:", err)
 	}
 	for _, found := range left {
 		fmt.Fprintf(os.Stderr, "pim-hostd: enforce cannot repair %s: %s\n  try: %s\n", found.ID, found.What, found.Next)
@@ -45,7 +46,7 @@ func enforceHere(ctx context.Context, stopServices bool) error {
 		return err
 	}
 	fmt.Fprintf(stdout,
-		"%s enforces policy revision %d: sudo needs a grant, and so do logins as %s\n", f.host, f.doc.Revision,
+		"%s enforces policy revision %d: a grant is required for sudo, and for logins as %s\n", f.host, f.doc.Revision,
 		grantOnlyNames(f.plan))
 	if fitted, _, err := host.WithSudo(ctx); err == nil { // Apply has just asked sudo the same
 		host = fitted
@@ -55,7 +56,7 @@ func enforceHere(ctx context.Context, stopServices bool) error {
 		f.printFirstEnforce(ctx, stdout, os.Stderr)
 	}
 	if why != nil {
-		fmt.Fprintf(os.Stderr, "pim-hostd: %v; its last valid content still counts\n", why)
+		fmt.Fprintf(os.Stderr, "pim-hostd: %v; the last valid version of the file stays in effect\n", why)
 		return nil
 	}
 	return saveConfig(configFile, lastConfig)
@@ -82,7 +83,7 @@ func grantOnlyNames(p plan.Plan) string {
 		names = append(names, string(a))
 	}
 	if len(names) == 0 {
-		return "nobody: no role reaches this host"
+		return "no account (no role applies to this host)"
 	}
 	return strings.Join(names, ", ")
 }
@@ -92,17 +93,17 @@ func observeHere(ctx context.Context) error {
 	if err := enforce.Observe(ctx, platform); err != nil {
 		return err
 	}
-	fmt.Fprintln(stdout, "this host observes: it refuses nothing, and logs what it would refuse")
+	fmt.Fprintln(stdout, "this host is in observe mode: it refuses nothing, and logs what it would refuse")
 	printEffectiveAgain(back)
 	config, why := currentConfig(configFile, lastConfig)
 	if why != nil {
 		fmt.Fprintln(os.Stderr, "pim-hostd:", why)
 	}
 	if f, err := planHere(config); err == nil { // a host that is not enrolled has no policy yet
-		f.printRefused(stdout, "by enforce", recentSudoCommands(ctx), recentLogins(ctx))
-		f.printUnlistedLogins(ctx, stdout, "by enforce")
+		f.printRefused(stdout, "after enforce", recentSudoCommands(ctx), recentLogins(ctx))
+		f.printUnlistedLogins(ctx, stdout, "after enforce")
 		printUserServices(stdout, "enforce would refuse", f.plan)
-		fmt.Fprintln(stdout, "to see whether enforce would work here: pim-hostd doctor")
+		fmt.Fprintln(stdout, "to check whether enforce would work on this host, run: pim-hostd doctor")
 	}
 	return nil
 }
@@ -112,7 +113,7 @@ func releaseHere(ctx context.Context) error {
 	if err := enforce.Release(ctx, platform); err != nil {
 		return err
 	}
-	fmt.Fprintln(stdout, "all changes in /etc are undone: logins and sudo work as before")
+	fmt.Fprintln(stdout, "all changes to /etc have been undone: logins and sudo work as they did before pim-ssh")
 	printEffectiveAgain(back)
 	return nil
 }
@@ -121,6 +122,6 @@ func releaseHere(ctx context.Context) error {
 // meanwhile.
 func printEffectiveAgain(rules []string) {
 	for _, rule := range rules {
-		fmt.Fprintln(stdout, "counts again:", rule)
+		fmt.Fprintln(stdout, "in effect again:", rule)
 	}
 }

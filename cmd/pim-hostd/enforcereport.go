@@ -38,17 +38,19 @@ func (f hostPlan) printFirstEnforce(ctx context.Context, w, warn io.Writer) {
 	}
 	f.printRefused(w, "from now on", recentSudoCommands(ctx), recentLogins(ctx))
 	f.printUnlistedLogins(ctx, w, "from now on")
-	fmt.Fprintln(w, "\nto get back in:")
+	fmt.Fprintln(w, "\nif you are locked out:")
 	if b := f.plan.Breakglass; b != nil {
-		fmt.Fprintf(w, "  %d of the custodians %s: ssh breakglass@%s, then: sudo -i\n", b.Needed,
+		fmt.Fprintf(w, "  break-glass, with the keys of %d of the custodians %s: ssh breakglass@%s, then: sudo -i\n", b.Needed,
 			custodianNames(b.Custodians), f.host)
 	}
 	if f.plan.Console != policy.ConsoleRefuses {
-		fmt.Fprintln(w, "  root's password at this machine's own console")
+		fmt.Fprintln(w, "  log in with root's password at this machine's console")
 	}
 	fmt.Fprintln(w, "  as root, to undo all of this: pim-hostd observe")
 	if f.plan.Breakglass == nil {
-		fmt.Fprintf(warn, "pim-hostd: the policy has no custodians: while brokers or the agent are dead, %s\n  try: pim-ssh breakglass keygen NAME, for each of them\n", f.lockedOut())
+		fmt.Fprintf(warn, "pim-hostd: the policy has no break-glass custodians, so while the brokers or the agent "+
+			"are down, %s\n"+
+			"  try: pim-ssh breakglass keygen NAME, once for each custodian\n", f.lockedOut())
 	}
 	for _, closed := range doctor.CheckConsole(ctx, f.plan, time.Now()) {
 		fmt.Fprintf(warn, "pim-hostd: %s\n  try: %s\n", closed.What, closed.Next)
@@ -58,9 +60,9 @@ func (f hostPlan) printFirstEnforce(ctx context.Context, w, warn io.Writer) {
 // lockedOut says who has no way in if the policy has no custodians.
 func (f hostPlan) lockedOut() string {
 	if f.plan.Console == policy.ConsoleRefuses {
-		return fmt.Sprintf("nobody becomes root on %s, not even at its console", f.host)
+		return fmt.Sprintf("nobody can become root on %s, not even at its console", f.host)
 	}
-	return fmt.Sprintf("ssh gives nobody root on %s", f.host)
+	return fmt.Sprintf("nobody can become root on %s over ssh", f.host)
 }
 
 func custodianNames(custodians map[policy.CustodianName]statement.Key) string {
@@ -92,11 +94,16 @@ func (f hostPlan) printRefused(w io.Writer, when string, ran map[sudoCommand]int
 		}
 	}
 	if len(people) > 0 {
-		fmt.Fprintf(w, "\nseen here (some may have had a grant), and refused %s without a grant:\n%s\n", when,
+		fmt.Fprintf(w, "\n"+
+			"recent activity on this host that requires a grant %s (some of it may have had one):\n"+
+			"%s\n", when,
 			strings.Join(people[:min(len(people), maxShown)], "\n"))
 	}
 	if len(exempt) > 0 {
-		fmt.Fprintf(w, "\nservice accounts ran commands that are refused %s; to allow them, write into %s:\nexempt:\n%s\n", when, configFileHint, strings.Join(exempt[:min(len(exempt), maxShown)], "\n"))
+		fmt.Fprintf(w, "\n"+
+			"service accounts ran commands that are refused %s; to allow them, add this to %s:\n"+
+			"exempt:\n"+
+			"%s\n", when, configFileHint, strings.Join(exempt[:min(len(exempt), maxShown)], "\n"))
 	}
 }
 

@@ -156,7 +156,8 @@ func enrol(tokenFile string, keyType statement.KeyType) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(stdout, "enrolled as %s%s, once brokers accept the token; next: %s; then: pim-hostd doctor\n",
+	fmt.Fprintf(stdout, "enrolled as %s%s; the enrolment is complete when a broker accepts the token\n"+
+		"next: %s; then: pim-hostd doctor\n",
 		host.Name, labels(host.Labels), next)
 	return nil
 }

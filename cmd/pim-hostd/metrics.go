@@ -86,31 +86,31 @@ func (s *samples) addLimits(name string, used map[string]float64) {
 // scrapeState adds what is wrong on this host. A critical rule rings for pim_host_granting, so it is 0 only while the
 // host itself has halted, and not while brokers are away.
 func scrapeState(s *samples, halt error, findings []finding.Finding, state hoststate.State) {
-	s.flag("pim_host_granting", "Grants may start here.", halt == nil)
+	s.flag("pim_host_granting", "Whether grants can be used on this host.", halt == nil)
 	_, refuses := state.Refusal()
-	s.flag("pim_host_granting_all_roles", "A new grant of every role would start here now.", !refuses)
+	s.flag("pim_host_granting_all_roles", "Whether a new grant of any role would work on this host now.", !refuses)
 	var ways float64
 	for _, f := range findings {
 		if f.IsWayPast() {
 			ways++
 		}
 	}
-	s.add("pim_host_findings", "Ways past the grants that nobody has accepted.", ways)
+	s.add("pim_host_findings", "Number of ways to bypass grants that host.yaml does not accept.", ways)
 	byID := map[string]float64{}
 	for _, c := range state.Findings {
 		byID[c.ID]++
 	}
 	for id, n := range byID {
-		s.add("pim_host_conditions", "What is wrong here, by the ids of pim-hostd doctor.", n, "id", id)
+		s.add("pim_host_conditions", "Problems on this host, by the finding id that pim-hostd doctor shows.", n, "id", id)
 	}
 }
 
 func (s *samples) addRecordings(r sealing.Stats) {
-	s.add("pim_host_recorders", "Recorders that are connected.", float64(r.Streams))
-	s.add("pim_host_pieces_waiting_bytes", "Pieces of recordings that no broker has yet.", float64(r.WaitingBytes))
-	s.add("pim_host_pieces_sealed_total", "Pieces of recordings that were sealed.", float64(r.Sealed))
-	s.add("pim_host_pieces_refused_total", "Pieces that brokers refused for good.", float64(r.Refused))
-	s.add("pim_host_recording_gaps_total", "Places in which a recording lacks something.", float64(r.Gaps))
+	s.add("pim_host_recorders", "Number of connected session recorders.", float64(r.Streams))
+	s.add("pim_host_pieces_waiting_bytes", "Bytes of recording chunks that are waiting to be sent to a broker.", float64(r.WaitingBytes))
+	s.add("pim_host_pieces_sealed_total", "Recording chunks that were encrypted and signed.", float64(r.Sealed))
+	s.add("pim_host_pieces_refused_total", "Recording chunks that the brokers refused permanently.", float64(r.Refused))
+	s.add("pim_host_recording_gaps_total", "Gaps in session recordings.", float64(r.Gaps))
 }
 
 // scrapeAgent is ready while grants may start on this host.
@@ -119,17 +119,17 @@ func scrapeAgent(a *agent.Agent, reports report.Stats, recordings sealing.Stats,
 	now := a.Snapshot()
 	used := a.LimitsUsed()
 	used["reports"], used["recordings"] = reports.Used, recordings.Used
-	s.add("pim_host_build_info", "The version.", 1, "version", version)
-	s.flag("pim_host_enforcing", "This host enforces grants.", enforce.Enforcing())
+	s.add("pim_host_build_info", "The version of pim-hostd.", 1, "version", version)
+	s.flag("pim_host_enforcing", "Whether this host enforces grants.", enforce.Enforcing())
 	scrapeState(s, now.Stopped, now.Findings.All, state)
-	s.add("pim_host_grants_open", "Open windows.", float64(a.OpenGrants()))
-	s.add("pim_host_policy_revision", "The revision in force here.", float64(now.Chain.Ref().Revision))
-	s.add("pim_host_contact_timestamp_seconds", "When a broker was last heard.", float64(now.Contact.Wall))
-	s.add("pim_host_clock_skew_seconds", "How far this clock is ahead of that broker's.", float64(now.Skew))
-	s.add("pim_host_reports_waiting", "Reports that no broker has yet.", float64(reports.Waiting))
+	s.add("pim_host_grants_open", "Number of grants that are active on this host.", float64(a.OpenGrants()))
+	s.add("pim_host_policy_revision", "The policy revision in effect on this host.", float64(now.Chain.Ref().Revision))
+	s.add("pim_host_contact_timestamp_seconds", "Time of the last contact with a broker.", float64(now.Contact.Wall))
+	s.add("pim_host_clock_skew_seconds", "How far this host's clock is ahead of the last broker that answered.", float64(now.Skew))
+	s.add("pim_host_reports_waiting", "Reports that are waiting to be sent to a broker.", float64(reports.Waiting))
 	s.addLimits("pim_host_limit_used_ratio", used)
 	s.add("pim_host_sessions_total", "Logins and sudo runs under grants.", float64(reports.Sessions))
-	s.add("pim_host_refusals_total", "Refusals of the agent.", float64(reports.Refusals))
+	s.add("pim_host_refusals_total", "Logins and sudo runs that the agent refused.", float64(reports.Refusals))
 	s.addRecordings(recordings)
 	s.addProcess()
 	return link.Metrics{Ready: now.Stopped == nil, Samples: *s}

@@ -59,12 +59,12 @@ func makeAccount(ctx context.Context) error {
 		err = statement.DecodeStrict(data, &order)
 	}
 	if err != nil {
-		return fmt.Errorf("only the agent runs make-account: %w", err)
+		return fmt.Errorf("make-account is an internal command that only the agent runs: %w", err)
 	}
 	maker := accounts.Maker{Files: accounts.Machine, Homes: "/home",
 		NameService: accounts.NameService{Switch: "/etc/nsswitch.conf", SSSD: "/etc/sssd"}}
 	if err := maker.Make(ctx, order.Account, order.Owners); err != nil {
-		fmt.Fprintln(stdout, "cannot make it:", err)
+		fmt.Fprintln(stdout, "cannot create the account:", err)
 	}
 	if enforce.Enforcing() {
 		return enforce.RemoveKeysOfMade(order.Account)

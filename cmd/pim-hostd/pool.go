@@ -52,11 +52,11 @@ func (w *poolYAML) settings() (*pool.Settings, error) {
 	}
 	switch {
 	case !filepath.IsAbs(w.Chain):
-		return nil, errors.New("chain: want the absolute path of the policy's chain file")
+		return nil, errors.New("chain: expected the absolute path of the signed policy file")
 	case (w.Key == "") == (w.TokenCommand == ""):
-		return nil, errors.New("want exactly one of key and token_command")
+		return nil, errors.New("set exactly one of key and token_command")
 	case w.Key != "" && !filepath.IsAbs(w.Key):
-		return nil, errors.New("key: want the absolute path of the provisioning key")
+		return nil, errors.New("key: expected the absolute path of the provisioning key")
 	}
 	if w.Address != "" {
 		if s.Address, err = hostaddr.Parse(w.Address); err != nil {
@@ -102,7 +102,7 @@ func poolMachine() (*pool.Machine, error) {
 		return nil, err
 	}
 	if config.Pool == nil {
-		return nil, fmt.Errorf("%s names no pool: see host.yaml(5)", configFile)
+		return nil, fmt.Errorf("%s has no pool section: see host.yaml(5)", configFile)
 	}
 	m := &pool.Machine{Settings: *config.Pool, Uplink: uplink, Broker: config.Broker, Addresses: doctor.OwnAddresses,
 		HostKeys: (&sshd.HostKeys{Server: sshd.Server{SSH: platform.SSH}}).Read, Random: random, Log: program.NewLog(),

@@ -88,7 +88,7 @@ func (r *refusedLogins) parse(journal string) []string {
 	}
 	var all []string
 	end := func(from string) {
-		text := []string{"custodians' login from " + strings.Fields(from)[0] + " without enough keys"}
+		text := []string{"break-glass login from " + strings.Fields(from)[0] + " without enough keys"}
 		if one := r.connections[from]; one != nil {
 			text = append(text, one.keys...)
 		}
@@ -123,9 +123,9 @@ func (r *refusedLogins) try(how, from, key string) {
 		one = &connection{}
 		r.connections[from] = one
 	}
-	text, at := "not taken "+key, len(one.keys)
+	text, at := "rejected "+key, len(one.keys)
 	if how == "Partial" {
-		text, at = "taken "+key, 0 // first, because long reports are cut at the end
+		text, at = "accepted "+key, 0 // first, because long reports are cut at the end
 	}
 	if !slices.Contains(one.keys, text) {
 		one.keys = slices.Insert(one.keys, at, text)

@@ -84,7 +84,7 @@ func (e *exemptions) read() {
 	e.seen = system.StateOf(e.path)
 	c, why := currentConfig(e.path, e.last)
 	if why != nil {
-		e.log.Error("cannot read host.yaml; its last valid content still counts", "error", why)
+		e.log.Error("cannot read host.yaml; its last valid version stays in effect", "error", why)
 		if !first {
 			return
 		}

@@ -38,7 +38,8 @@ func (f hostPlan) printUnlistedLogins(ctx context.Context, w io.Writer, when str
 		return local && notNoted != nil
 	}
 	seen := countUnlistedLogins(readJournal(ctx, "sshd", "sshd-session"), f.plan, isLocal)
-	fmt.Fprintf(w, "\nown accounts take only listed keys; logins seen here that are refused %s: %d\n", when, len(seen))
+	fmt.Fprintf(w, "\n"+
+		"users' own accounts accept only keys that the policy lists; recent logins that are refused %s: %d\n", when, len(seen))
 	for _, login := range byCount(seen)[:min(len(seen), maxShown)] {
 		fmt.Fprintf(w, "  ssh as %s by %s, %s\n", login.account, login.how, countText(seen[login]))
 	}

@@ -106,7 +106,7 @@ func run(ctx context.Context) error {
 	config, unread := currentConfig(configFile, lastConfig) // doctor names a mistake
 	if unread == nil {
 		if err := saveConfig(configFile, lastConfig); err != nil {
-			log.Error("cannot save a copy of host.yaml, which is used while the file cannot be read", "error", err)
+			log.Error("cannot save the fallback copy of host.yaml", "error", err)
 		}
 	}
 	clocks := clock.Clock{Wall: time.Now, Boot: clockOf(unix.CLOCK_BOOTTIME), After: time.After}
@@ -121,7 +121,7 @@ func run(ctx context.Context) error {
 	name.Store(string(l.Host().Name))
 	recorders, err := agent.Listen(protocol.Socket, -1, 0o666)
 	if err != nil {
-		log.Error("cannot listen for pim-record; nothing is recorded", "error", err)
+		log.Error("cannot listen for pim-record; sessions are not recorded", "error", err)
 	}
 	sealer, err := sealing.New(sealing.Config{Host: l, Identity: l.Enrolment().Identity, Spool: m.spool, Socket: recorders,
 		BootID: m.bootID, Clock: clocks, Log: log})
@@ -232,7 +232,7 @@ func readMachine(log *slog.Logger) (m machine, err error) {
 		return m, err
 	}
 	if m.helper, err = m.users.Lookup(helperAccount); err != nil {
-		return m, fmt.Errorf("%s: %w: run systemd-sysusers, which makes that account", helperAccount, err)
+		return m, fmt.Errorf("cannot find the account %s: %w: run systemd-sysusers to create it", helperAccount, err)
 	}
 	return m, nil
 }
@@ -247,7 +247,7 @@ func notify(log *slog.Logger, state string) {
 func listen(log *slog.Logger) (agent.Sockets, error) {
 	given, err := passedListeners()
 	if err != nil {
-		return agent.Sockets{}, fmt.Errorf("sockets from systemd: %w", err)
+		return agent.Sockets{}, fmt.Errorf("cannot use the sockets that systemd passed: %w", err)
 	}
 	if len(given) == 0 {
 		group, err := user.LookupGroup(helperAccount)
@@ -258,7 +258,7 @@ func listen(log *slog.Logger) (agent.Sockets, error) {
 		if err != nil {
 			return agent.Sockets{}, err
 		}
-		log.Warn("systemd passed no sockets; listening on sockets of our own")
+		log.Warn("systemd passed no sockets, so pim-hostd creates its own")
 		return agent.ListenOwn(pamSocket, principalsSocket, gid)
 	}
 	var s agent.Sockets
@@ -270,12 +270,12 @@ func listen(log *slog.Logger) (agent.Sockets, error) {
 		case ok && l.Addr().String() == principalsSocket:
 			s.Principals = unixListener
 		default:
-			return agent.Sockets{}, fmt.Errorf("systemd gave an unknown socket %s", l.Addr())
+			return agent.Sockets{}, fmt.Errorf("systemd passed an unknown socket: %s", l.Addr())
 		}
 	}
 	if s.PAM == nil || s.Principals == nil {
 		return agent.Sockets{},
-			errors.New("systemd gave only one of the two sockets: systemctl restart pim-hostd.socket")
+			errors.New("systemd passed only one of the two sockets; run: systemctl restart pim-hostd.socket")
 	}
 	s.PAM.SetUnlinkOnClose(false)
 	s.Principals.SetUnlinkOnClose(false)

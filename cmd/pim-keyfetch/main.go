@@ -1,7 +1,8 @@
-// Command pim-keyfetch fetches an identity provider's keys for a host's agent, by TLS through a pipe that the agent
-// passes it. systemd starts it for each connection to its socket. It has no settings and no files; see pim-keyfetch(8).
+// Command pim-keyfetch fetches an identity provider's signing keys for a host's agent. It speaks TLS through a pipe
+// that the agent passes to it. systemd starts one process for each connection to its socket. It has no settings and no
+// files; see pim-keyfetch(8).
 //
-// pam/uplink/keyfetch has the work.
+// The implementation is in pam/uplink/keyfetch.
 package main
 
 import (
@@ -31,7 +32,7 @@ func main() {
 func run(root *net.UnixConn) error {
 	// The process that reads another provider's answer has the same account.
 	if err := unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0); err != nil {
-		return fmt.Errorf("cannot forbid ptrace: %w", err)
+		return fmt.Errorf("cannot disable ptrace: %w", err)
 	}
 	return keyfetch.Answer(context.Background(), root)
 }

@@ -1,7 +1,8 @@
-// Command pim-record records a login or a sudo run for the host's agent. sshd starts it as a forced command, and
-// pam_pim.so starts it inside sudo. It has no privilege of its own, no settings and no files; see pim-record(8).
+// Command pim-record records an SSH session or a sudo run and sends the recording to the host's agent. sshd starts it
+// as a forced command, and pam_pim.so starts it inside sudo. It has no privileges of its own, no settings and no files;
+// see pim-record(8).
 //
-// pam/recording/recorder has the work.
+// The implementation is in pam/recording/recorder.
 package main
 
 import (
@@ -54,7 +55,7 @@ func parse(args []string) (mode string, o recorder.Options, ok bool) {
 func run(mode string, o recorder.Options) (syscall.WaitStatus, error) {
 	// A login's recorder has the account of the command that it records.
 	if err := unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0); err != nil {
-		return 0, fmt.Errorf("cannot forbid ptrace: %w", err)
+		return 0, fmt.Errorf("cannot disable ptrace: %w", err)
 	}
 	// Each stream waits in a system call. With fewer processors than streams, an echo would wait for Go's scheduler.
 	runtime.GOMAXPROCS(8)

@@ -1,7 +1,8 @@
-// Command pim-uplink is the network side of a host's agent: it talks to brokers and serves metrics, without privilege.
-// systemd starts it when pim-hostd connects to its socket. It has no settings and no files; see pim-uplink(8).
+// Command pim-uplink is the unprivileged process through which a host's agent uses the network: it connects to the
+// brokers and serves metrics. systemd starts it when pim-hostd connects to its socket. It has no settings and no files;
+// see pim-uplink(8).
 //
-// pam/uplink has the calls to brokers, and metrics.go the endpoint.
+// The calls to the brokers are in pam/uplink, and the metrics endpoint is in metrics.go.
 package main
 
 import (
@@ -44,7 +45,7 @@ func run(log *slog.Logger) error {
 	runtime.GOMAXPROCS(1) // it only passes bytes on, and each further thread would wake for each of them
 	// Another process of this account must not take over the connections to root.
 	if err := unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0); err != nil {
-		return fmt.Errorf("cannot forbid ptrace: %w", err)
+		return fmt.Errorf("cannot disable ptrace: %w", err)
 	}
 	listeners, err := activation.Listeners()
 	if err != nil || len(listeners) != 1 || listeners[0] == nil {

@@ -21,7 +21,7 @@ func (m metricsServer) serve(ctx context.Context, at link.Endpoint, scrape func(
 	if at.Cert != nil {
 		pair, err := tls.X509KeyPair(at.Cert, at.Key)
 		if err != nil {
-			return fmt.Errorf("cert and key of metrics in host.yaml: %w", err)
+			return fmt.Errorf("cannot load the metrics cert and key from host.yaml: %w", err)
 		}
 		certificate = &pair
 	}

@@ -1,18 +1,23 @@
-# /etc/pim-ssh/host.yaml, see host.yaml(5). Everything is optional; these are the defaults.
+# /etc/pim-ssh/host.yaml: see host.yaml(5). Every setting is optional, and the values below are the defaults.
+# After editing this file, check it with: pim-hostd check-config
 
-exempt: []          # service accounts that may run named commands without a grant; no role may reach them. For example:
+# Service accounts that may run specific commands with sudo, without a grant. No role may give these accounts.
+exempt: []          # For example:
 #  - account: backup
-#    as: root                                      # root when absent
-#    commands: ["/usr/bin/rsync --server"]         # exactly these words; never ALL
-#    patterns: ["/usr/bin/du -s /srv/[a-z]"]       # with sudo's wildcards in the arguments
+#    as: root                                      # the default is root
+#    commands: ["/usr/bin/rsync --server"]         # matched exactly; ALL is not allowed
+#    patterns: ["/usr/bin/du -s /srv/[a-z]"]       # arguments may contain sudo's wildcards
 
-# Keys of programs that run one command as an account that a role gives. Default: none.
+# SSH keys of automated jobs. Each may run one command, without a grant, as an account that a role gives. Default: none.
 # exempt_keys: [{account: postgres, key: "ssh-ed25519 AAAA…", command: /usr/bin/pg_dumpall, from: 10.0.0.5}]
 
-accept: []          # findings that are intended here, as pim-hostd doctor names them, so that they raise no alarm. For example:
+# Findings that are intended on this host and should not raise an alert. Copy each one from pim-hostd doctor.
+accept: []          # For example:
 #  - "sshd_not_included /etc/ssh/sshd_backup"
 
-broker: ""          # host:port to dial in place of the addresses in the policy, a forwarder for example; the keys stay pinned
+# A host:port to connect to instead of the broker addresses in the policy, such as a TCP forwarder. The host still
+# verifies the brokers' keys.
+broker: ""
 
 # Prometheus metrics, /healthz and /readyz: see pim-ssh-alerts(7).
 # metrics: {listen: "127.0.0.1:9444"}

@@ -71,7 +71,7 @@ func (f Files) readBinding(uid uint32) (b Binding, err error) {
 		err = statement.DecodeStrict(data, &b)
 	}
 	if err != nil {
-		return b, fmt.Errorf("cannot tell whom uid %d belongs to; restore %s: %w", uid, f.bindingPath(uid), err)
+		return b, fmt.Errorf("cannot tell which user owns uid %d; restore %s: %w", uid, f.bindingPath(uid), err)
 	}
 	return b, nil
 }
@@ -140,9 +140,9 @@ func (f Files) CheckOwner(chain policy.Chain, g broker.Grant, account statement.
 }
 
 func (f Files) boundToAnother(account statement.Account, uid uint32, owner Owner, holder []Owner) error {
-	err := fmt.Errorf("the account %s was made here for somebody else, whom %s names", account, f.bindingPath(uid))
+	err := fmt.Errorf("the account %s was created on this host for a different user, who is named in %s", account, f.bindingPath(uid))
 	if len(holder) > 0 && owner.Person != "" && owner.Person == holder[0].Person {
-		return fmt.Errorf("%w; if the same %s has come back, root sets since to %d there", err, owner.Person, holder[0].Since)
+		return fmt.Errorf("%w; if %s is the same user and was added to the policy again, set since to %d in that file as root", err, owner.Person, holder[0].Since)
 	}
 	return err
 }

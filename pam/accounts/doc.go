@@ -1,7 +1,10 @@
-// Package accounts makes the own account of a grant's holder, and knows for ever whom each was made for.
+// Package accounts creates a user's own account on a host when a grant calls for it, and remembers permanently which
+// user each account was created for.
 //
-// A file in /etc, named after the uid, binds account and uid to their owner. It outlasts the account, the agent's state
-// and the package. The PAM module reads the same files to keep such an account closed (pam/module/ownaccounts.c).
+// A file in /etc, named after the uid, binds the account and the uid to their owner. That file stays when the account,
+// the agent's state or the package is removed. The PAM module reads the same files to refuse logins to such an account
+// without a grant (pam/module/ownaccounts.c).
 //
-// The agent may not write /etc, so Make runs in a unit of its own. Nothing here gives a grant or a login.
+// The agent cannot write to /etc, so Make runs in a separate systemd unit. This package never grants access. Read
+// make.go first, then binding.go.
 package accounts

@@ -28,6 +28,7 @@ const (
 	uidLimit = FirstUID + uidCount + 1_000_000 // a uid that is taken yields to the next
 )
 
+// madeComment is stored in /etc/passwd, where pam/module/ownaccounts.c searches for it. It must not be reworded.
 const madeComment = "made by pim-ssh"
 
 // looksMade tells a made account in passwd whose binding is lost. The uid alone does not: an administrator may have given
@@ -55,7 +56,8 @@ type Maker struct {
 // was interrupted, and never by two at once.
 func (m Maker) Make(ctx context.Context, account statement.Account, owners []Owner) error {
 	if !isPortable(account) || len(owners) == 0 {
-		return fmt.Errorf("%q cannot be made: want a letter or _, then at most 31 letters, digits, _ - and dots", account)
+		return fmt.Errorf("cannot create the account %q: a name must be a letter or _, followed by at most 31 "+
+			"letters, digits, _, - or dots", account)
 	}
 	if known, err := m.NameService.Knows(ctx, account); known || err != nil {
 		return err
@@ -66,14 +68,15 @@ func (m Maker) Make(ctx context.Context, account statement.Account, owners []Own
 	}
 	name, id, home := string(account), fmt.Sprint(uid), filepath.Join(m.Homes, string(account))
 	if info, err := os.Lstat(home); !errors.Is(err, fs.ErrNotExist) && (err != nil || info.Sys().(*syscall.Stat_t).Uid != uid) {
-		return fmt.Errorf("%s exists and belongs to somebody else: move it away", home)
+		return fmt.Errorf("%s already exists and has a different owner: move it out of the way", home)
 	}
 	group, err := m.NameService.entry(ctx, "group", name)
 	if err != nil {
 		return err
 	}
 	if fields := strings.Split(group, ":"); group != "" && (len(fields) < 3 || fields[2] != id) {
-		return fmt.Errorf("there is a group %s here already, which the account must not join: rename the group", name)
+		return fmt.Errorf("a group named %s already exists on this host, and the new account must not join it: "+
+			"rename the group", name)
 	}
 	if !isBound { // first, because it keeps the account closed
 		if err := m.saveBinding(uid, Binding{account, owners[0]}); err != nil {
@@ -118,7 +121,8 @@ func (m Maker) chooseUID(ctx context.Context, account statement.Account, owners 
 		}
 	}
 	if len(bound) >= MaxAccounts {
-		return 0, false, fmt.Errorf("this host has made %d accounts, which is its limit: let a directory supply them", len(bound))
+		return 0, false, fmt.Errorf("this host has reached its limit of %d created accounts: provide accounts from a "+
+			"directory service instead", len(bound))
 	}
 	for uid = owners[0].preferredUID(); ; uid++ {
 		if bound[uid] {

@@ -33,7 +33,7 @@ func (n NameService) Knows(ctx context.Context, account statement.Account) (bool
 		before = n.checkSources(ctx)
 	}
 	if before != nil {
-		return false, fmt.Errorf("cannot tell whether a directory has the account %s: %w", account, before)
+		return false, fmt.Errorf("cannot tell whether the account %s exists in a directory service: %w", account, before)
 	}
 	return false, nil
 }
@@ -69,7 +69,8 @@ func (n NameService) checkSources(ctx context.Context) error {
 					return err
 				}
 			default:
-				return fmt.Errorf("%s names the source %.40q, which does not say when it is down: make the account there",
+				return fmt.Errorf("%s lists the source %.40q, and pim-hostd cannot tell whether that source is "+
+					"online: create the account there instead",
 					n.Switch, source)
 			}
 		}
@@ -96,7 +97,7 @@ func (n NameService) checkSSSD(ctx context.Context) error {
 			return err
 		}
 		if !strings.Contains(string(status), "Online status: Online") {
-			return fmt.Errorf("sssd's domain %s is offline: sssctl domain-status %[1]s", domain)
+			return fmt.Errorf("the sssd domain %s is offline; check it with: sssctl domain-status %[1]s", domain)
 		}
 	}
 	return nil

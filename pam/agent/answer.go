@@ -82,7 +82,7 @@ func (a *Agent) answer(ctx context.Context, q wire.Question, p *system.Peer) (wi
 		case "sudo", "sudo-i":
 			r = a.openSudo(ctx, q, p)
 		default:
-			r = deny(fmt.Errorf("%s opens no sessions under a grant", q.Service), "sudo")
+			r = deny(fmt.Errorf("%s cannot start a session under a grant", q.Service), "sudo")
 		}
 		return a.toAnswer(q.Service, q.User, p, r), r
 	default:
@@ -95,13 +95,15 @@ func (a *Agent) refuseService(service string, account statement.Account) verdict
 	host, doc := a.ledger.Host().Name, a.Policy()
 	switch {
 	case a.isPersonal(account):
-		return deny(fmt.Errorf("%s cannot start anything as %q while a grant puts it in a Unix group: only ssh and sudo can", service, account),
+		return deny(fmt.Errorf("%s cannot be used as %q while a grant adds that account to a Unix group: only ssh "+
+			"and sudo can", service, account),
 			"ssh "+text.ShellWord(fmt.Sprintf("%s@%s", account, host)))
 	case service == "login" && account == "root" && doc.Console == policy.ConsoleRefuses && doc.Breakglass != nil:
-		return deny(errors.New("the policy refuses root at this machine's console"),
-			fmt.Sprintf("with the custodians: ssh %s@%s", policy.BreakglassAccount, host))
+		return deny(errors.New("the policy does not allow root to log in at this machine's console"),
+			fmt.Sprintf("break-glass, with the custodians' keys: ssh %s@%s", policy.BreakglassAccount, host))
 	default:
-		return deny(fmt.Errorf("%s cannot enter the grant-only account %q: roles work through ssh and sudo", service, account),
+		return deny(fmt.Errorf("%s cannot be used to become %q: that account requires a grant, and grants work only "+
+			"with ssh and sudo", service, account),
 			a.suggestCommand(account, ""))
 	}
 }
@@ -121,7 +123,7 @@ func (a *Agent) toAnswer(service, user string, p *system.Peer, r verdict) wire.A
 	if !a.IsEnforcing() {
 		// An enforcing host asks about no other login.
 		if service != "sshd" || invalid != nil || a.isGrantOnly(account) {
-			log.Info("would refuse: this host only observes")
+			log.Info("would refuse, but this host is in observe mode")
 		}
 		return wire.Answer{Allow: true}
 	}
@@ -133,7 +135,8 @@ func (a *Agent) toAnswer(service, user string, p *system.Peer, r verdict) wire.A
 // maxText keeps an answer well below wire.MaxAnswer.
 const maxText = 600
 
-// refusalText is one line: why not, and what to type next.
+// refusalText is one line: why not, and what to type next. `pim-ssh sudo` of every release splits it at the prefix and
+// at "; try: ", so those must not change.
 func refusalText(r verdict) string {
 	s := "pim-ssh: " + r.why.Error()
 	if r.hint != "" {
@@ -156,12 +159,12 @@ func (a *Agent) timeLeft(s ledger.Snapshot, g broker.Grant, part finding.Part) (
 		return 0, fmt.Errorf("grant %s: %w", g.ID, errNotOpen)
 	}
 	if s.Remaining(open.end) <= 0 {
-		return 0, fmt.Errorf("grant %s lapsed", g.ID)
+		return 0, fmt.Errorf("grant %s has expired", g.ID)
 	}
 	return s.Remaining(open.sessionsEnd), nil
 }
 
-var errNotOpen = errors.New("its unit, timers and sudo rules are not ready yet: try again in a moment")
+var errNotOpen = errors.New("this host is still setting up the grant: try again in a moment")
 
 // retryWhenOpen calls ask, and calls it once more after the loop's next round when a grant is just being opened:
 // somebody approved at this moment, or this agent has just started.

@@ -18,7 +18,7 @@ func (a *Agent) applyPolicies(ctx context.Context) {
 				a.observer.PrivilegesChanged()
 			}
 			if err != nil && ctx.Err() == nil {
-				a.log.Error("this machine is not in step with policy, trying again", "revision", ref.Revision, "error", err)
+				a.log.Error("cannot apply the current policy to this host's configuration; trying again", "revision", ref.Revision, "error", err)
 				retry = a.clock.After(longPause)
 			}
 		}

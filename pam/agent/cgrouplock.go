@@ -75,5 +75,5 @@ func OwnProcs(trees []system.Hierarchy) (string, error) {
 			}
 		}
 	}
-	return "", fmt.Errorf("own cgroup not found in %v", trees)
+	return "", fmt.Errorf("cannot find the cgroup of pim-hostd in %v", trees)
 }

@@ -1,16 +1,16 @@
-// Package agent opens and ends grants on this host, and answers sshd and sudo whether something may start.
+// Package agent activates and ends grants on this host, and tells sshd and sudo whether a session may start.
 //
-// pam/agent/ledger says which grants are proved and may start. The agent makes the machine agree: for each grant a unit, the
-// timers that kill it, sudo rules and groups, which together are the grant's window. It puts whatever starts into that
-// unit. Everything that ends a window exists before the first start, so killing the agent takes access away and gives
-// none.
+// pam/agent/ledger says which grants are valid. For each of them the agent sets up a window: a systemd unit, the timers
+// that kill it, sudo rules and group memberships. It moves every new session into that unit. Everything that ends a
+// window is in place before the first session starts, so killing the agent can remove access but never add any.
 //
-// The agent assumes that the kernel tells the truth about who asks, that systemd's timers fire, and that only root can
-// write /run/pim-ssh. What a question says is only the caller's claim. The Observer and the Connection are not trusted:
-// nothing that they do or return allows a start.
+// The agent assumes that the kernel identifies callers correctly, that systemd's timers fire, and that only root can
+// write to /run/pim-ssh. The fields of a query are unverified claims of the caller. The Observer and the Connection are
+// not trusted: nothing they do or return can allow a session.
 //
-// One goroutine, the loop, opens and ends windows. Answers only read, and move a process into a unit that exists.
+// A single goroutine, the loop, opens and closes windows. Answering a query only reads state and moves a process into
+// an existing unit.
 //
-// Read login.go first (a login), then sudo.go and session.go (a start), window.go (the state and its locks), loop.go,
-// open.go and end.go.
+// Read login.go first (an SSH login), then sudo.go and session.go (starting a session), window.go (the state and its
+// locks), loop.go, open.go and end.go.
 package agent

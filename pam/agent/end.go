@@ -67,7 +67,7 @@ func (a *Agent) endIfOver(ctx context.Context, s ledger.Snapshot, w *window) tim
 // endOrContinue ends everything of a grant that may start nothing more, or leaves what runs to the grant's extension.
 // It returns how long until the loop must look at the grant again.
 func (a *Agent) endOrContinue(ctx context.Context, w *window, g ledger.Grant, refused error) (time.Duration, error) {
-	why := "its window is over"
+	why := "the grant has expired"
 	switch {
 	case g.EndedEarly():
 		why = "ended by " + string(g.Tombstone.How)
@@ -98,10 +98,10 @@ func (a *Agent) endOrContinue(ctx context.Context, w *window, g ledger.Grant, re
 // again, its window is no longer than it was.
 func (a *Agent) withhold(ctx context.Context, w *window, why error) error {
 	if err := a.endAllButWindowFile(ctx, w); err != nil {
-		return fmt.Errorf("withheld, %w", err)
+		return fmt.Errorf("cannot end the sessions of a blocked grant: %w", err)
 	}
 	w.withheld, w.timersFor = true, 0
-	a.log.Warn("grant withheld, and what ran under it ended", "grant", w.stem.Grant(), "why", why)
+	a.log.Warn("blocked a grant on this host and ended its sessions", "grant", w.stem.Grant(), "why", why)
 	return nil
 }
 
@@ -148,7 +148,7 @@ func (a *Agent) killSessionsInOtherUnits(ctx context.Context, stem broker.Stem) 
 			continue
 		}
 		if cgroup, exists := a.cgroupOf(s.Stem); exists {
-			a.log.Info("session ended with one of its grants", "session", s.Name(), "grant", stem.Grant(), "in", s.Stem.Unit())
+			a.log.Info("ended a session because one of its grants ended", "session", s.Name(), "grant", stem.Grant(), "in", s.Stem.Unit())
 			cgroups[s.Name()] = cgroup.Child(s.Name())
 		}
 	}

@@ -36,7 +36,7 @@ func (a *Agent) sessionsEnd(s ledger.Snapshot, g broker.Grant, end clock.Deadlin
 	}
 	last, err := a.deadlineOf(*extension)
 	if err != nil {
-		a.log.Error("cannot use an extension; sessions end with the grant before it", "grant", g.ID, "extension", extension.ID, "error", err)
+		a.log.Error("cannot use an extension; sessions end when the original grant expires", "grant", g.ID, "extension", extension.ID, "error", err)
 		return end, nil
 	}
 	if latest := g.From.Add(maxUnitLife); last.Wall > latest {
@@ -111,7 +111,7 @@ func (a *Agent) continueUnderExtension(ctx context.Context, w *window, g broker.
 	}
 	if w.open != nil {
 		w.timersFor = 0 // until its rules are gone
-		a.log.Info("grant lapsed; what runs goes on under its extension", "grant", g.ID, "extension", extension.ID,
+		a.log.Info("grant expired; its sessions continue under the extension", "grant", g.ID, "extension", extension.ID,
 			"until", sessionsEnd.Wall)
 	}
 	if w.timersFor == sessionsEnd.Wall {
@@ -135,12 +135,12 @@ func (a *Agent) moveSessions(stem broker.Stem) error {
 		from, fromExists := a.cgroupOf(s.Stem)
 		to, toExists := a.cgroupOf(first)
 		if !fromExists || !toExists {
-			return fmt.Errorf("cannot move session %s to the unit of %s: that unit or the session's own is missing", s.Name(), first.Grant())
+			return fmt.Errorf("cannot move session %s to the unit of %s: the old or the new unit is missing", s.Name(), first.Grant())
 		}
 		if err := from.Child(s.Name()).MoveAllTo(to.Child(s.Name())); err != nil {
 			return fmt.Errorf("cannot move session %s to the unit of %s: %w", s.Name(), first.Grant(), err)
 		}
-		a.log.Info("session moved to the grant that now ends first", "session", s.Name(), "from", s.Stem.Grant(), "to", first.Grant())
+		a.log.Info("moved a session to the unit of the grant that now expires first", "session", s.Name(), "from", s.Stem.Grant(), "to", first.Grant())
 		if err := a.sessions.setUnit(s.N, first); err != nil {
 			return err
 		}

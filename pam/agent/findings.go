@@ -27,11 +27,11 @@ func (a *Agent) SetFindings(findings []finding.Finding) {
 		return
 	}
 	if was, is := before.Parts(), now.Parts(); !slices.Equal(was, is) {
-		a.log.Error("what starts nothing under grants on this host until it is repaired",
-			"withheld", cmp.Or(strings.Join(is, ", "), "nothing any more"))
+		a.log.Error("the kinds of access that are blocked on this host have changed; see pim-hostd doctor",
+			"withheld", cmp.Or(strings.Join(is, ", "), "nothing"))
 	}
 	if before.Past != nil && now.Past == nil {
-		a.log.Warn("no way past the grants is left, except those that root accepted")
+		a.log.Warn("no bypass of grants remains, except those accepted in host.yaml")
 	}
 	if err := a.writeFindings(findings); err != nil {
 		a.log.Error("cannot save findings", "error", err)

@@ -42,7 +42,7 @@ func (a *Agent) joinGroups(ctx context.Context, s ledger.Snapshot, w *window, g 
 	}
 	w.lateLoginsUntil = s.Boot + loginDelay
 	a.groups.KillOutsideUnits(w.membership)
-	a.log.Info("groups given", "grant", g.ID, "account", g.Account, "groups", w.membership.ScriptArguments())
+	a.log.Info("added an account to the groups of a grant", "grant", g.ID, "account", g.Account, "groups", w.membership.ScriptArguments())
 }
 
 // leaveGroups takes a grant's groups back from its account: sessions that begin now do not have them.
@@ -81,7 +81,7 @@ func (a *Agent) reportRefusedGroups(w *window, g broker.Grant, err error) {
 	}
 	w.refusedGroups = err.Error()
 	for why := range strings.Lines(err.Error()) {
-		a.log.Error("group refused", "grant", g.ID, "person", g.Person, "why", strings.TrimSpace(why))
+		a.log.Error("cannot add an account to a group of its grant", "grant", g.ID, "person", g.Person, "why", strings.TrimSpace(why))
 	}
 	a.observer.Refused("groups", g.Account, g.Stem, strings.ReplaceAll(err.Error(), "\n", "; "))
 }

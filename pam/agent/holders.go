@@ -30,7 +30,7 @@ const (
 )
 
 // errAccountTaken is wrapped by each refusal of a claim. Other errors say only that it could not be checked.
-var errAccountTaken = errors.New("the provider must name the person's own account")
+var errAccountTaken = errors.New("the identity provider must supply the user's own account name")
 
 // claimCheck is the last check of a grant's claim.
 type claimCheck struct {
@@ -102,7 +102,7 @@ func (a *Agent) checkDueClaims(ctx context.Context, before map[broker.Stem]claim
 			}
 		}
 		if account == "" && check.reported != last.reported {
-			why := fmt.Sprintf("%s gets nothing as the account %s: %v", g.Person, g.Claim.Account, err)
+			why := fmt.Sprintf("%s cannot use the account %s: %v", g.Person, g.Claim.Account, err)
 			a.log.Error("account refused", "grant", g.ID, "why", why)
 			a.observer.Refused("accounts", "", g.Stem, why)
 		}
@@ -120,7 +120,7 @@ type otherAccounts struct {
 }
 
 func (a *Agent) otherAccounts(ctx context.Context, doc *policy.Document) *otherAccounts {
-	whose := map[statement.Account]string{policy.BreakglassAccount: "the custodians'"}
+	whose := map[statement.Account]string{policy.BreakglassAccount: "reserved for break-glass"}
 	for _, account := range a.config.Exempt() {
 		whose[account] = "exempt in host.yaml"
 	}
@@ -131,15 +131,15 @@ func (a *Agent) otherAccounts(ctx context.Context, doc *policy.Document) *otherA
 	}
 	if doc.ListedKeysOnly != nil {
 		for _, account := range doc.ListedKeysOnly.Except {
-			whose[account] = "excepted from listed_keys_only"
+			whose[account] = "an exception to listed_keys_only"
 		}
 	}
 	for _, person := range doc.People {
-		whose[person.Account] = "a listed person's"
+		whose[person.Account] = "assigned to a user in the policy"
 	}
 	for _, role := range doc.Roles {
 		for _, account := range role.GrantOnlyAccounts() {
-			whose[account] = "a role's"
+			whose[account] = "used by a role"
 		}
 	}
 	delete(whose, "")
@@ -169,7 +169,7 @@ func (a *Agent) resolveClaim(ctx context.Context, claimed statement.Account, oth
 		return "", fmt.Errorf("it is the system account %s (uid %d, shell %s); %w", found.Name, found.UID, found.Shell, errAccountTaken)
 	}
 	if slices.ContainsFunc(others.found, func(other system.Account) bool { return other.UID == found.UID }) {
-		return "", fmt.Errorf("it has uid %d, as has an account that the policy or host.yaml names; %w", found.UID, errAccountTaken)
+		return "", fmt.Errorf("it shares uid %d with an account that the policy or host.yaml names; %w", found.UID, errAccountTaken)
 	}
 	account, err := statement.ParseAccount(found.Name)
 	if err != nil {

@@ -185,7 +185,7 @@ func (c *Conn) moveToShare(uid uint32) error {
 			select {
 			case places <- struct{}{}:
 			case <-limit:
-				return errors.New("too many sudo processes are asking at once")
+				return errors.New("too many sudo processes are waiting for pim-hostd")
 			}
 		}
 		before := c.release

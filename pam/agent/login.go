@@ -69,11 +69,11 @@ func (a *Agent) awaitLogin(ctx context.Context, account statement.Account, cert 
 func (a *Agent) checkLogin(account statement.Account, cert *ssh.Certificate) (ledger.Grant, error) {
 	// The certificate names a grant that people's signatures prove, and that has not ended.
 	if len(cert.ValidPrincipals) != 1 {
-		return ledger.Grant{}, fmt.Errorf("the certificate has %d principals; that of a grant has one", len(cert.ValidPrincipals))
+		return ledger.Grant{}, fmt.Errorf("the certificate has %d principals, but a grant's certificate has exactly one", len(cert.ValidPrincipals))
 	}
 	stem, err := broker.ParsePrincipal(cert.ValidPrincipals[0])
 	if err != nil {
-		return ledger.Grant{}, fmt.Errorf("the certificate's principal %.60q names no grant", cert.ValidPrincipals[0])
+		return ledger.Grant{}, fmt.Errorf("the certificate's principal %.60q is not a grant", cert.ValidPrincipals[0])
 	}
 	g, err := a.ledger.Proved(stem)
 	if err != nil {
@@ -106,7 +106,8 @@ func authCertificate(info string) (*ssh.Certificate, error) {
 	line, rest, _ := strings.Cut(info, "\n")
 	method, key, _ := strings.Cut(line, " ")
 	if method != "publickey" || rest != "" {
-		return nil, errors.New("a grant-only account accepts one certificate and no other authentication")
+		return nil, errors.New("this account requires a grant, so it accepts exactly one certificate and no other " +
+			"authentication method")
 	}
 	return certs.Parse([]byte(key))
 }
@@ -137,7 +138,7 @@ func (a *Agent) answerPrincipals(ctx context.Context, q *wire.Principals, p *sys
 	a.log.Warn("certificate refused", "account", q.Account, "pid", p.PID, "why", err)
 	why := err.Error()
 	if errors.Is(err, ledger.ErrUnknownGrant) || errors.Is(err, errOtherAccount) {
-		why = "ssh offered a certificate that does not fit (it offers each that it has): " + why
+		why = "ssh offered a certificate that is not for this login (ssh tries every certificate it has): " + why
 	}
 	a.observer.Refused("sshd", account, g.Stem, why)
 	return wire.Answer{Text: refusalText(deny(err, a.suggestCommand("", account)))}
@@ -177,7 +178,7 @@ func (a *Agent) judgePrincipals(ctx context.Context, q *wire.Principals) (ledger
 	ca, err := statement.KeyOf(cert.SignatureKey)
 	_, blob, _ := strings.Cut(string(ca), " ") // sshd's %K is the base64, with or without a type before it
 	if err != nil || q.CA != blob && q.CA != string(ca) {
-		return ledger.Grant{}, errors.New("sshd names another CA than the certificate")
+		return ledger.Grant{}, errors.New("the CA that sshd passed is not the CA that signed the certificate")
 	}
 	return a.awaitLogin(ctx, statement.Account(q.Account), cert)
 }
@@ -204,7 +205,7 @@ func (a *Agent) judgeLoginNow(account statement.Account) verdict {
 	fits := func(g broker.Grant) bool {
 		return slices.Contains(g.Accounts, account) && ledger.CheckHost(g, s.Host) == nil
 	}
-	why := fmt.Errorf("nobody holds a live grant for %q on %s", account, s.Host.Name)
+	why := fmt.Errorf("no active grant allows logging in as %q on %s", account, s.Host.Name)
 	firstLive := func(grants []ledger.Grant) verdict {
 		for _, g := range grants {
 			left, err := a.timeLeft(s, g.Grant, finding.Logins)
@@ -238,13 +239,13 @@ func (a *Agent) judgePersonalLogin(account statement.Account) ([]ledger.Grant, v
 	s := a.Snapshot()
 	command := "ssh " + text.ShellWord(string(account)+"@"+string(s.Host.Name))
 	if len(grants) == 0 {
-		return nil, deny(fmt.Errorf("a grant is changing the groups of %q at this moment", account), command)
+		return nil, deny(fmt.Errorf("a grant is changing the groups of %q right now", account), command)
 	}
 	r := verdict{allow: true}
 	for i, g := range grants {
 		left, err := a.timeLeft(s, g.Grant, "")
 		if err != nil {
-			return nil, deny(fmt.Errorf("the groups that a grant gave %q are being removed: %w", account, err), command)
+			return nil, deny(fmt.Errorf("the groups that a grant added %q to are being removed: %w", account, err), command)
 		}
 		if i == 0 || left < r.left {
 			r.left, r.grant = left, g.Stem

@@ -51,7 +51,7 @@ func (a *Agent) runLoop(ctx context.Context) {
 		case <-a.wake:
 		case <-a.reload:
 			if err := a.ledger.Reload(); err != nil {
-				a.log.Error("cannot reload the spool; the grants and the policy in memory stay in force", "error", err)
+				a.log.Error("cannot reload the state directory; the grants and the policy in memory stay in effect", "error", err)
 			}
 		case <-a.clock.After(pause):
 			a.loop.isIdle = pause >= shortPause // else it is time for something

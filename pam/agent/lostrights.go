@@ -52,7 +52,8 @@ func (a *Agent) readCheckedRevision() (checked statement.PolicyRef) {
 		err = statement.DecodeStrict(data, &checked)
 	}
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
-		a.log.Error("cannot read under which policy revision the running sessions began; they are not checked against later revisions", "error", err)
+		a.log.Error("cannot read which policy revision the running sessions started under; they are not checked "+
+			"against later revisions", "error", err)
 		return statement.PolicyRef{}
 	}
 	return checked
@@ -104,7 +105,7 @@ func (a *Agent) withdrawRights(before, now *policy.Document) {
 		w := a.windows.of(stem)
 		w.timersFor = 0
 		if err := a.stopStarts(w); err != nil {
-			a.log.Error("cannot remove sudo rules that a policy change took away; they stay until the grant opens again",
+			a.log.Error("cannot remove sudo rules that the policy no longer allows; they stay until the grant is set up again",
 				"grant", stem.Grant(), "error", err)
 		}
 	}

@@ -43,7 +43,7 @@ func (a *Agent) open(ctx context.Context, w *window, g broker.Grant) error {
 		return err
 	}
 	if err := a.makeSocketDir(g); err != nil {
-		a.log.Warn("cannot make the directory for tmux and screen", "grant", g.ID, "error", err)
+		a.log.Warn("cannot create the socket directory for tmux and screen", "grant", g.ID, "error", err)
 	}
 	sudo := *a.sudo.Load()
 	rulesHidden, err := a.openRules(ctx, w, g, sudo)
@@ -113,7 +113,7 @@ func (a *Agent) openIfDue(ctx context.Context, w *window) time.Duration {
 	if a.progress.unopened.Store(&grantFailure{g.Stem, err}); err != nil {
 		w.failedOpens++
 		w.nextOpenAt = s.Boot + backoff(w.failedOpens) // the time spent waiting for systemd is part of the pause
-		a.log.Error("cannot open a grant; trying again", "grant", g.ID, "person", g.Person, "role", g.Role, "error", err)
+		a.log.Error("cannot activate a grant; trying again", "grant", g.ID, "person", g.Person, "role", g.Role, "error", err)
 		return shortPause
 	}
 	w.failedOpens, w.nextOpenAt = 0, 0

@@ -58,7 +58,7 @@ func (a *Agent) checkGivesLogin(g ledger.Grant, account statement.Account) error
 	return fmt.Errorf("grant %s %w %q", g.ID, errOtherAccount, account)
 }
 
-var errOtherAccount = errors.New("does not log in as")
+var errOtherAccount = errors.New("does not allow logging in as")
 
 // grantCertificates returns the keys in sshd's SSH_AUTH_INFO_0 that may name a grant. It must find all that
 // pim_used_grant_certificate finds, or the module would take the answer about another login for a yes to them.
@@ -79,7 +79,7 @@ func grantCertificates(info string) (found []string) {
 func (a *Agent) openOwnLogin(ctx context.Context, keys []string, session system.Session, p *system.Peer) verdict {
 	cert, err := certs.Parse([]byte(keys[0]))
 	if len(keys) > 1 {
-		err = errors.New("a login takes the certificate of one grant")
+		err = errors.New("a login can use the certificate of only one grant")
 	}
 	if err != nil {
 		return deny(err, "")
@@ -131,9 +131,10 @@ func (a *Agent) resolveOwn(ctx context.Context, chain policy.Chain, g broker.Gra
 	}
 	if g.OwnAccount != policy.OwnAccountNone || doc.ListedKeysOnly != nil {
 		if isNew, err := own.Note(account); err != nil {
-			a.log.Error("cannot save that an account is a directory person's; it may take unlisted keys", "account", account, "error", err)
+			a.log.Error("cannot save that an account belongs to an SSO user; it may still accept keys that the "+
+				"policy does not list", "account", account, "error", err)
 		} else if isNew {
-			a.log.Warn("a local account now counts as a directory person's, and listed_keys_only covers it", "account", account,
+			a.log.Warn("a local account is now treated as an SSO user's own account, so listed_keys_only applies to it", "account", account,
 				"person", g.Person, "grant", g.ID, "undo", "see directory-accounts in pim-hostd(8)")
 		}
 	}

@@ -40,7 +40,7 @@ func (a *Agent) stuckFinding() []finding.Finding {
 		return nil
 	}
 	return []finding.Finding{{ID: finding.AgentStuck, Where: "agent", Kind: finding.Connection, Fails: finding.EveryPart,
-		What: "the agent opens and ends no grant, because it waits for systemd, sudo's tools or the disk",
+		What: "the agent is stuck waiting for systemd, sudo's tools or the disk, so it cannot activate or end grants",
 		Next: "systemctl status; journalctl -u pim-hostd"}}
 }
 
@@ -67,7 +67,7 @@ func (a *Agent) unopenedFinding() []finding.Finding {
 		return nil
 	}
 	return []finding.Finding{{ID: finding.GrantNotOpened, Where: "agent", Kind: finding.Unfit, Fails: finding.EveryPart,
-		What: fmt.Sprintf("it could not open its last grant (%s): %v", g.ID, failure.err), Next: "journalctl -u pim-hostd -p err"}}
+		What: fmt.Sprintf("the agent could not activate its most recent grant (%s): %v", g.ID, failure.err), Next: "journalctl -u pim-hostd -p err"}}
 }
 
 // unwrittenFinding lasts while a grant is open without the sudo rules that could not be written.
@@ -81,5 +81,5 @@ func (a *Agent) unwrittenFinding() []finding.Finding {
 		return nil
 	}
 	return []finding.Finding{{ID: finding.GrantNotOpened, Where: "sudo", Kind: finding.Unfit, Fails: finding.Parts(finding.Sudo),
-		What: fmt.Sprintf("grant %s has no sudo rules: %v", g.ID, failure.err), Next: "journalctl -u pim-hostd -p err"}}
+		What: fmt.Sprintf("the sudo rules of grant %s are missing: %v", g.ID, failure.err), Next: "journalctl -u pim-hostd -p err"}}
 }

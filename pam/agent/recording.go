@@ -31,7 +31,7 @@ func (a *Agent) SessionOf(p *system.Peer) (system.Session, error) {
 	if s, known := a.sessions.byName(name); known && in != "" {
 		return s, nil
 	}
-	return system.Session{}, errors.New("the process is in no session of a grant")
+	return system.Session{}, errors.New("the process is not in a session that belongs to a grant")
 }
 
 // Sessions returns the sessions in which processes may live, by number.
@@ -65,7 +65,7 @@ func (a *Agent) recordOfSudo(caller statement.Account, grants []ledger.Grant) (r
 	return record
 }
 
-var errCannotRecord = errors.New("the role requires a recording, and this host cannot make it")
+var errCannotRecord = errors.New("the role requires session recording, and this host cannot record")
 
 // checkRecording refuses a session whose recording is required and would not be whole. Otherwise it sets Unrecorded if
 // pim-record cannot start: a login that sshd forced through it would fail.
@@ -101,7 +101,7 @@ func recorderOf(s system.Session) string {
 
 // recorderFinding says why the Recorder takes nothing, on a host that a role records on.
 func (a *Agent) recorderFinding() []finding.Finding {
-	err, host := errors.New("this agent takes no recordings"), a.ledger.Host()
+	err, host := errors.New("session recording is not available in this agent"), a.ledger.Host()
 	if a.config.Recorder != nil {
 		err = a.config.Recorder.CanRecord()
 	}
@@ -126,13 +126,13 @@ func (a *Agent) raiseRecording() {
 			}
 		}
 		if before == policy.RecordNone && s.Record != before {
-			s.Unrecorded = "it began before a policy change turned recording on"
+			s.Unrecorded = "the session started before a policy change turned recording on"
 			if a.config.Recorder != nil && !s.IsPending() {
 				a.config.Recorder.Missed(s)
 			}
 		}
 		if s.Record == policy.RecordRequired && s.Unrecorded != "" {
-			a.loop.lostRights.add(s.N, "a policy change requires a recording, and it has none")
+			a.loop.lostRights.add(s.N, "the policy now requires recording, and this session is not recorded")
 		}
 		if s.Record == before {
 			continue

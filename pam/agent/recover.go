@@ -19,7 +19,7 @@ import (
 func (a *Agent) recover(ctx context.Context) error {
 	stems, err := a.findLeftovers(ctx)
 	if err != nil {
-		return fmt.Errorf("cannot list what an earlier agent left: %w", err)
+		return fmt.Errorf("cannot list the grants that were set up before the agent restarted: %w", err)
 	}
 	a.loop.extensions = a.ledger.Extensions()
 	for _, stem := range stems {
@@ -59,7 +59,7 @@ func (a *Agent) findLeftovers(ctx context.Context) ([]broker.Stem, error) {
 				continue
 			}
 			path := filepath.Join(a.config.RunDir, dir, f.Name()) // it is not the agent's
-			a.log.Warn("stray file removed", "file", path, "error", os.RemoveAll(path))
+			a.log.Warn("removed a file that does not belong to any grant", "file", path, "error", os.RemoveAll(path))
 		}
 	}
 	members, _ := filepath.Glob(filepath.Join(a.config.RunDir, groups.MembersDir, "*", "*", "*")) // the pattern is well formed
@@ -75,7 +75,7 @@ func (a *Agent) findLeftovers(ctx context.Context) ([]broker.Stem, error) {
 // again) and ends the rest.
 func (a *Agent) keepOrEnd(ctx context.Context, w *window) error {
 	g, known := a.ledger.Lookup(w.stem)
-	end, why := clock.Deadline{}, errors.New("this host has no dossier for it")
+	end, why := clock.Deadline{}, errors.New("this host has no proof of the grant")
 	if known {
 		end, why = a.keepUntil(g)
 	}
@@ -86,9 +86,9 @@ func (a *Agent) keepOrEnd(ctx context.Context, w *window) error {
 		w.setSessionsEnd(a.sessionsEnd(a.Snapshot(), g.Grant, end))
 		return a.adoptSessions(ctx, w.stem)
 	}
-	a.log.Warn("removing what is left of a grant that is not live", "grant", w.stem.Grant(), "why", why)
+	a.log.Warn("cleaning up a grant that is no longer active", "grant", w.stem.Grant(), "why", why)
 	if err := a.endGrant(ctx, w); err != nil {
-		return fmt.Errorf("grant %s is over and could not be ended: %w", w.stem.Grant(), err)
+		return fmt.Errorf("grant %s is no longer active, but cleaning it up failed: %w", w.stem.Grant(), err)
 	}
 	w.onMachine = false
 	a.reportEndOnce(w)
@@ -116,7 +116,7 @@ func (a *Agent) keepUntil(g ledger.Grant) (clock.Deadline, error) {
 	if last, extension := a.sessionsEnd(a.Snapshot(), g.Grant, end); extension != nil && a.clock.Remaining(last) > 0 {
 		return end, ledger.CheckHost(g.Grant, a.ledger.Host())
 	}
-	return clock.Deadline{}, errors.New("its window is over")
+	return clock.Deadline{}, errors.New("the grant has expired")
 }
 
 // adoptSessions makes sure that no number of a running session is given again, and ends sessions without a file: their

@@ -83,7 +83,7 @@ func readSession(path string) (system.Session, error) {
 		return system.Session{}, err
 	}
 	if filepath.Base(path) != s.Name()+".json" {
-		return system.Session{}, fmt.Errorf("holds %s", s.Name())
+		return system.Session{}, fmt.Errorf("the file describes a different session, %s", s.Name())
 	}
 	return s, nil
 }
@@ -206,7 +206,7 @@ func (r *registry) markRunning(n uint64, account statement.Account, at statement
 	defer r.mu.Unlock()
 	s, known := r.all[n]
 	if !known || !s.IsPending() {
-		return system.Session{N: n}, errors.New("it is not pending")
+		return system.Session{N: n}, errors.New("the session is not waiting to start")
 	}
 	s.Account, s.Opened = account, at
 	r.all[n] = s

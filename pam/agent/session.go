@@ -36,7 +36,7 @@ func (a *Agent) moveIntoUnit(grants []ledger.Grant, s system.Session, p *system.
 	now := a.clock.Moment()
 	for _, w := range held {
 		if w.open == nil || now.Remaining(w.open.end) <= 0 {
-			return deny(fmt.Errorf("grant %s ended at this moment: try again", w.stem.Grant()), "").under(w.stem)
+			return deny(fmt.Errorf("grant %s has just ended: try again", w.stem.Grant()), "").under(w.stem)
 		}
 	}
 	first := slices.MinFunc(held, func(x, y *window) int {
@@ -91,7 +91,7 @@ func (a *Agent) sessionBegan(s system.Session, q *wire.Begun) {
 		s, err = a.sessions.markRunning(s.N, account, a.clock.Now())
 	}
 	if err != nil {
-		a.log.Warn("ignored sudo's message that a session has begun", "session", s.Name(), "grant", s.Stem.Grant(),
+		a.log.Warn("ignored a session start message from sudo", "session", s.Name(), "grant", s.Stem.Grant(),
 			"account", q.User, "why", err)
 		return
 	}

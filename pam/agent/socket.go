@@ -93,7 +93,7 @@ func (a *Agent) handler(ctx context.Context, d *Listener,
 	return func(t *Conn) {
 		r, err := a.answerQuestion(ctx, t, may)
 		if err != nil {
-			d.log.Warn("refused a malformed or unauthorised question", "error", err)
+			d.log.Warn("refused a malformed or unauthorised query", "error", err)
 		}
 		if !r.placed.Connected {
 			return
@@ -184,13 +184,13 @@ func (a *Agent) watchSession(ctx context.Context, line io.ReadCloser, s system.S
 // the same; this check does not rely on it.
 func (a *Agent) mayAskPAM(q wire.Question, p *system.Peer) error {
 	if p.EffectiveUID != 0 {
-		return fmt.Errorf("uid %d asked on PAM's socket, which is for root only", p.EffectiveUID)
+		return fmt.Errorf("uid %d connected to the PAM socket, which only root may use", p.EffectiveUID)
 	}
 	switch q.(type) {
 	case *wire.Account, *wire.Open, *wire.Close, *wire.Status:
 		return nil
 	default:
-		return fmt.Errorf("a question of type %T is not answered on PAM's socket", q)
+		return fmt.Errorf("the PAM socket does not accept queries of type %T", q)
 	}
 }
 
@@ -198,10 +198,10 @@ func (a *Agent) mayAskPAM(q wire.Question, p *system.Peer) error {
 // the helper's one.
 func (a *Agent) mayAskPrincipals(q wire.Question, p *system.Peer) error {
 	if p.EffectiveUID != 0 && p.EffectiveUID != a.config.Helper {
-		return fmt.Errorf("uid %d asked on the principals socket", p.EffectiveUID)
+		return fmt.Errorf("uid %d may not use the principals socket", p.EffectiveUID)
 	}
 	if _, right := q.(*wire.Principals); !right {
-		return errors.New("only pim-principals' question is answered on its socket")
+		return errors.New("the principals socket accepts only queries from pim-principals")
 	}
 	return nil
 }

@@ -66,6 +66,6 @@ func (a *Agent) removeSocketDir(stem broker.Stem) {
 		return
 	}
 	if err = errors.Join(err, os.Remove(link)); err != nil {
-		a.log.Warn("cannot remove the directory for tmux and screen", "grant", stem.Grant(), "error", err)
+		a.log.Warn("cannot remove the socket directory for tmux and screen", "grant", stem.Grant(), "error", err)
 	}
 }

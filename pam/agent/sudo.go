@@ -76,7 +76,7 @@ func (a *Agent) openSudo(ctx context.Context, q *wire.Open, p *system.Peer) verd
 		if err := a.Snapshot().Findings.WhyAccountWithheld(as, live[0].Grant); err != nil {
 			return deny(err, "").under(r.grant)
 		}
-		return deny(fmt.Errorf("no live grant runs commands as %q", as), a.suggestCommand(c.account, "")).under(r.grant)
+		return deny(fmt.Errorf("you have no active grant that allows running commands as %q", as), a.suggestCommand(c.account, "")).under(r.grant)
 	}
 	if run, known := sudoers.ParseCmdline(p.Cmdline()); known {
 		run.As = as
@@ -109,7 +109,7 @@ func (a *Agent) sudoCaller(name string, p *system.Peer) (caller, error) {
 	case uid != p.RealUID:
 		return caller{}, fmt.Errorf("account %s has uid %d, but the caller's real uid is %d", account, uid, p.RealUID)
 	case uid == 0:
-		return caller{}, fmt.Errorf("account %s is uid 0, which holds no grants", account)
+		return caller{}, fmt.Errorf("account %s has uid 0, and grants do not apply to uid 0", account)
 	}
 	// An account of a person or a role is never exempt, also when host.yaml exempted it before the policy named it:
 	// what grants start from it would be in no unit.
@@ -177,7 +177,7 @@ func (a *Agent) liveSudo(s ledger.Snapshot, grants []ledger.Grant, name statemen
 		live = append(live, g)
 	}
 	if len(live) == 0 && refusal.why == nil {
-		refusal.why = fmt.Errorf("%s holds no live grant with sudo on %s", name, s.Host.Name)
+		refusal.why = fmt.Errorf("%s has no active grant that allows sudo on %s", name, s.Host.Name)
 	}
 	return live, left, refusal
 }
@@ -272,7 +272,7 @@ func (a *Agent) addGroupGrants(live []ledger.Grant, account statement.Account, p
 	}
 	for _, stem := range s.Grants {
 		if live = a.addLoginGrant(live, stem); !a.isAmong(stem, live...) {
-			return nil, fmt.Errorf("this session belongs to grant %s, which is over: log in again", stem.Grant())
+			return nil, fmt.Errorf("this session belongs to grant %s, which has ended: log in again", stem.Grant())
 		}
 	}
 	return live, nil

@@ -26,7 +26,7 @@ func (a *Agent) keepCallersGrants(live []ledger.Grant, r verdict, name statement
 		return g.SudoFrom != "" && (!inside || !ledger.SameHolder(g.Grant, login.Grant))
 	})
 	if len(live) == 0 {
-		return nil, deny(fmt.Errorf("sudo from %s works only in a login of somebody whose grant gives it", name),
+		return nil, deny(fmt.Errorf("sudo from the shared account %s works only in a session of a user whose grant allows it", name),
 			a.suggestCommand(name, ""))
 	}
 	r.grant = live[0].Stem
@@ -80,7 +80,7 @@ func (a *Agent) wayToSudoCaller(g broker.Grant) string {
 	_, listed := a.Policy().People[g.Person]
 	opens := func(other broker.Grant) bool { return ledger.SameHolder(g, other) && other.OpensOwn(g.Account) }
 	if !listed && g.SudoFrom == "" && len(a.ledger.FindAmong(a.openGrants.forHolder(g.Account), opens)) == 0 {
-		return "pim-ssh roles (no grant of yours opens that account)"
+		return "pim-ssh roles (none of your grants allows logging in to that account)"
 	}
 	return "ssh " + text.ShellWord(fmt.Sprintf("%s@%s", g.SudoCaller(), a.ledger.Host().Name))
 }

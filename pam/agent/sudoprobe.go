@@ -29,19 +29,19 @@ func (a *Agent) probeSudo(ctx context.Context) {
 	sudo, unfit := a.config.Tools.Probe(ctx)
 	if errors.Is(unfit, sudoers.ErrNoAnswer) {
 		if !a.throttle.Recently("fit", clock.LogPause) {
-			a.log.Error("sudo gives no answer; its last one still counts", "error", unfit)
+			a.log.Error("cannot check which features sudo supports; using the previous result", "error", unfit)
 		}
 		return
 	}
 	if unfit == nil && *a.sudo.Swap(&sudo) != sudo {
-		a.log.Info("the rules of grants follow this host's sudo", "notafter", !sudo.Basic, "commands_from_log", sudo.Log != "")
+		a.log.Info("adapted the sudo rules of grants to this host's version of sudo", "notafter", !sudo.Basic, "commands_from_log", sudo.Log != "")
 	}
 	before := a.ledger.SetSudoError(unfit)
 	switch {
 	case unfit != nil && before == nil:
-		a.log.Error("sudo starts nothing under grants on this host", "why", unfit)
+		a.log.Error("sudo cannot be used with grants on this host", "why", unfit)
 	case unfit == nil && before != nil:
-		a.log.Warn("sudo works under grants again")
+		a.log.Warn("sudo can be used with grants again")
 	}
 }
 

@@ -96,9 +96,9 @@ func (a *Agent) updateRules(ctx context.Context, s ledger.Snapshot, w *window, g
 	open.rulesHidden, open.sudo = hide, sudo
 	w.setOpen(&open)
 	if hide {
-		a.log.Info("removed the sudo rules of a grant that may start nothing now", "grant", g.ID)
+		a.log.Info("removed the sudo rules of a grant that cannot be used at the moment", "grant", g.ID)
 	} else {
-		a.log.Info("wrote the sudo rules of a grant again", "grant", g.ID)
+		a.log.Info("rewrote the sudo rules of a grant", "grant", g.ID)
 	}
 }
 
@@ -206,10 +206,11 @@ func (a *Agent) checkRulesUsed(live []ledger.Grant, c caller, p *system.Peer) er
 			continue
 		}
 		if opened.grant.SudoFrom != "" && a.Snapshot().MayStartPart(finding.Sudo, opened.grant) == nil {
-			return fmt.Errorf("role %s gives %s more sudo rules just now, and sudo cannot tell its holder from you: ask a steward to give the roles different accounts", opened.grant.Role, c.account)
+			return fmt.Errorf("another user's grant of role %s currently gives %s more sudo rules, and sudo cannot "+
+				"tell that user from you: ask a steward to give the roles different accounts", opened.grant.Role, c.account)
 		}
 		a.wake.Set() // the loop removes them
-		return fmt.Errorf("grant %s may start nothing now, and its sudo rules are not removed yet: try again in a moment",
+		return fmt.Errorf("grant %s can no longer be used, and its sudo rules are still being removed: try again in a moment",
 			opened.grant.ID)
 	}
 	last := a.removedRules.lastRemoval(c.account, has)
@@ -221,7 +222,7 @@ func (a *Agent) checkRulesUsed(live []ledger.Grant, c caller, p *system.Peer) er
 		return err
 	}
 	if process.Start <= last {
-		return errors.New("this sudo began before your sudo rules changed: type it again, without exec")
+		return errors.New("your sudo rules changed after this process started: run the command again, without exec")
 	}
 	return nil
 }

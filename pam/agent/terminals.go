@@ -45,7 +45,7 @@ func (t device) path() (string, bool) {
 func (t device) write(line string) error {
 	path, known := t.path()
 	if !known {
-		return fmt.Errorf("device %d:%d is no terminal", unix.Major(uint64(t)), unix.Minor(uint64(t)))
+		return fmt.Errorf("device %d:%d is not a terminal", unix.Major(uint64(t)), unix.Minor(uint64(t)))
 	}
 	fd, err := unix.Open(path, unix.O_WRONLY|unix.O_NOCTTY|unix.O_NONBLOCK|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {
@@ -57,7 +57,7 @@ func (t device) write(line string) error {
 		return fmt.Errorf("%s: %w", path, err)
 	}
 	if info.Mode&unix.S_IFMT != unix.S_IFCHR || info.Rdev != uint64(t) {
-		return fmt.Errorf("%s is another device", path)
+		return fmt.Errorf("%s is not the expected device", path)
 	}
 	// sudo sets its terminal to raw mode, so the line needs its own carriage returns
 	if _, err := unix.Write(fd, []byte("\r\n"+text.Printable(line)+"\r\n")); err != nil {
@@ -161,7 +161,7 @@ func (n *notifier) write(cgroups []system.Cgroup, line string) {
 	all := processesIn(cgroups)
 	for _, d := range devicesOf(all) {
 		if !d.belongsTo(all) {
-			n.log.Debug("skipped a terminal that belongs to somebody else", "device", uint32(d))
+			n.log.Debug("skipped a terminal that belongs to another session", "device", uint32(d))
 			continue
 		}
 		if err := d.write(line); err != nil {

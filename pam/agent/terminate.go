@@ -69,7 +69,7 @@ func (a *Agent) terminateBeforeEnd(m clock.Moment, w *window) time.Duration {
 	case left <= 0:
 		return shortPause // the timers are at work
 	}
-	a.terminate(a.sessionCgroups(w.stem), &w.termination, left, fmt.Sprintf("%s ends now: its window is over", w.stem.Grant()))
+	a.terminate(a.sessionCgroups(w.stem), &w.termination, left, fmt.Sprintf("%s ends now: the grant has expired", w.stem.Grant()))
 	return min(left, recheckPause)
 }
 

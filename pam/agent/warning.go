@@ -51,6 +51,6 @@ func (a *Agent) warnBeforeEnd(m clock.Moment, w *window) {
 	}
 	if cgroup, exists := a.cgroupOf(w.stem); exists {
 		a.terminals.notify([]system.Cgroup{cgroup},
-			fmt.Sprintf(`pim-ssh: %s left: pim-ssh extend %s --why "..."`, left, cmp.Or(w.extension, w.stem.Grant())))
+			fmt.Sprintf(`pim-ssh: %s left; to extend, run: pim-ssh extend %s --why "..."`, left, cmp.Or(w.extension, w.stem.Grant())))
 	}
 }

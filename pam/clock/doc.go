@@ -1,7 +1,7 @@
-// Package clock is time for the host's programs: the wall clock, which root may set, and the boottime clock, which
-// nobody can set.
+// Package clock provides the two clocks of the host's programs: the wall clock, which root can set, and the boottime
+// clock, which nobody can set.
 //
-// A window ends as soon as either clock has passed its end (Moment.Remaining), so setting a clock back prolongs no
-// window. Event and Throttle help loops to wait and to log. The package decides nothing about grants and saves no time.
-// Read clock.go first.
+// A grant expires as soon as either clock passes its deadline (Moment.Remaining), so setting the clock back does not
+// extend a grant. Event and Throttle help loops to wait and to limit their logging. The package makes no decisions
+// about grants and stores nothing. Read clock.go first.
 package clock

@@ -31,11 +31,12 @@ func checkAccounts(ctx context.Context, p HostState) []Finding {
 	for _, account := range accounts {
 		name := string(account)
 		why, next := readLogin(ctx, name).refusal(dayOf(p.Now()))
-		what := "no grant can log in as "
+		what := "grants cannot be used to log in as "
 		if r := bySSHD[account]; why == "" {
-			why, next = r.why, cmp.Or(r.next, "change that in /etc/ssh/sshd_config or sshd_config.d; systemctl reload "+p.Platform.SSH.ShortName())
+			why, next = r.why, cmp.Or(r.next, "change that setting in /etc/ssh/sshd_config or sshd_config.d; then: "+
+				"systemctl reload "+p.Platform.SSH.ShortName())
 			if r.partial {
-				what = "some grants cannot log in as "
+				what = "some grants cannot be used to log in as "
 			}
 		}
 		if why == "" {
@@ -84,7 +85,7 @@ func (l login) refusal(today int) (why, next string) {
 	case len(accounts) == 0:
 		return "the account does not exist", "create it, or remove this host from the role"
 	case accounts[0].Name != l.name:
-		return "this host spells it " + accounts[0].Name, "use that spelling in policy.yaml"
+		return "on this host the name is spelled " + accounts[0].Name, "use that spelling in policy.yaml"
 	case privileges.RefusesLogins(accounts[0].Shell):
 		return "its shell is " + accounts[0].Shell, "usermod --shell /bin/bash " + l.name
 	case accounts[0].Shell != "" && !isProgram(accounts[0].Shell): // no shell means /bin/sh

@@ -19,7 +19,7 @@ type refusal struct {
 }
 
 // seeFIPS is the next step for an sshd that takes no Ed25519.
-const seeFIPS = "allow it in sshd's settings; where FIPS forbids that, see fips.md in the manual"
+const seeFIPS = "allow that algorithm in sshd's configuration; if FIPS mode forbids it, see FIPS in the manual"
 
 // accepts reports whether one of sshd's lists of algorithms has one for a key. Those of RSA have other names than the key.
 func accepts(have sshd.Settings, keyword string, key statement.Key) bool {
@@ -32,7 +32,8 @@ func accepts(have sshd.Settings, keyword string, key statement.Key) bool {
 func (p checker) refusalOfAlgorithms(have sshd.Settings) refusal {
 	certificate := p.GrantKeys.CertificateAlgorithm()
 	if !slices.Contains(strings.Split(have.Get("PubkeyAcceptedAlgorithms"), ","), certificate) {
-		return refusal{why: "sshd's PubkeyAcceptedAlgorithms does not have " + certificate + ", the type of grants' keys",
+		return refusal{why: "sshd's PubkeyAcceptedAlgorithms does not include " + certificate + ", which grants' " +
+			"certificates use",
 			next: seeFIPS}
 	}
 	refused := slices.DeleteFunc(slices.Clone(p.CAs),
@@ -40,7 +41,7 @@ func (p checker) refusalOfAlgorithms(have sshd.Settings) refusal {
 	if len(refused) == 0 {
 		return refusal{}
 	}
-	return refusal{fmt.Sprintf("sshd's CASignatureAlgorithms does not have %s, the type of the CA %s", refused[0].Type(),
+	return refusal{fmt.Sprintf("sshd's CASignatureAlgorithms does not include %s, which the CA %s uses", refused[0].Type(),
 		refused[0].Fingerprint()), seeFIPS, len(refused) < len(p.CAs)}
 }
 
@@ -54,7 +55,7 @@ func refusalOfHostKeys(ctx context.Context, s sshd.Server, have sshd.Settings) r
 	if err != nil || slices.ContainsFunc(keys, func(key statement.Key) bool { return accepts(have, "HostKeyAlgorithms", key) }) {
 		return refusal{}
 	}
-	return refusal{why: "sshd's HostKeyAlgorithms has the type of none of the host keys that people's ssh knows",
+	return refusal{why: "sshd's HostKeyAlgorithms excludes every host key that users' ssh clients know for this host",
 		next: "ssh-keygen -t ecdsa -b 256 -N '' -f /etc/ssh/ssh_host_ecdsa_key; then reload sshd"}
 }
 

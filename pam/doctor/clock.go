@@ -27,7 +27,7 @@ func checkClock(_ context.Context, p HostState) []Finding {
 	if err == nil && state != unix.TIME_ERROR && t.Status&unsynchronised == 0 {
 		return nil
 	}
-	what := "this machine's clock is not synchronised, and windows begin and end by it"
+	what := "this machine's clock is not synchronised, so grants may start and expire at the wrong time"
 	if err != nil {
 		what = "adjtimex: " + err.Error()
 	}

@@ -69,14 +69,14 @@ func checkAgent(ctx context.Context, p HostState) []Finding {
 	for _, unit := range []string{"pim-uplink.socket", "pim-uplink.service"} {
 		if unmask, masked := unmaskCommands[atBoot(ctx, unit)]; masked {
 			found = append(found, finding.New(finding.AgentNotEnabled, unit,
-				unit+" is masked, and without it the agent reaches no broker", unmask+unit+"; systemctl restart pim-hostd"))
+				unit+" is masked, so the agent cannot reach any broker", unmask+unit+"; systemctl restart pim-hostd"))
 		}
 	}
 	status, err := askAgent(p.PAMSocket)
 	if err != nil {
 		return append(found, finding.New(finding.AgentSilent, p.PAMSocket,
-			"the agent does not answer, so nothing starts under a grant: "+oneLine(err.Error()), enable+
-				"; why: journalctl -u pim-hostd"))
+			"the agent does not answer, so every login and sudo run that requires a grant is refused: "+oneLine(err.Error()), enable+
+				"; for the cause: journalctl -u pim-hostd"))
 	}
 	if status.Removed {
 		return append(found, finding.New(finding.HostRemoved, "agent", oneLine(status.Why), storage.RemovedHint))
@@ -89,22 +89,22 @@ func checkAgent(ctx context.Context, p HostState) []Finding {
 	if p.Unread == nil && status.Revision < p.Chain.Ref().Revision {
 		// an agent that is ahead got a revision after the spool was read
 		found = append(found, finding.New(finding.AgentBehind, "agent",
-			fmt.Sprintf("the agent judges by policy revision %d, the spool holds %d", status.Revision,
+			fmt.Sprintf("the agent uses policy revision %d, but its state directory has revision %d", status.Revision,
 				p.Chain.Ref().Revision), "systemctl reload pim-hostd"))
 	}
 	if status.CopyAt != "" {
 		found = append(found, finding.New(finding.MachineCopied, status.CopyAt,
-			"a copy of this machine runs at "+status.CopyAt+", with this host's keys",
-			"stop the copy, or enrol it by its own token: see THE LIFE OF A HOST in pim-hostd(8)"))
+			"a clone of this machine is running at "+status.CopyAt+", with this host's keys",
+			"stop the clone, or enrol it with its own token: see pim-hostd(8)"))
 	}
 	if status.Skew > maxClockSkew || status.Skew < -maxClockSkew {
 		found = append(found, finding.New(finding.ClockSkew, "clock",
 			fmt.Sprintf(hoststate.SkewText, status.Skew),
-			"set the clock that is wrong: timedatectl, on both"))
+			"run timedatectl on this host and on the brokers, and correct the clock that is wrong"))
 	}
 	if now.Sub(status.Heard) > maxSilence {
 		found = append(found, finding.New(finding.BrokersUnheard, "agent", lastContact(now, status.Heard),
-			"for the cause: journalctl -u pim-hostd | grep 'not following'"))
+			"for the cause: journalctl -u pim-hostd | grep 'not connected'"))
 	}
 	return withAgentFindings(p, found)
 }
@@ -113,7 +113,7 @@ func lastContact(now, heard statement.Time) string {
 	if heard == 0 {
 		return "no broker has answered the agent yet"
 	}
-	return fmt.Sprintf("a broker last answered the agent %d s ago: revocations do not arrive", now.Sub(heard))
+	return fmt.Sprintf("a broker last answered the agent %d s ago, so this host is not receiving revocations", now.Sub(heard))
 }
 
 func askAgent(socket string) (health.Status, error) {
@@ -153,12 +153,12 @@ func checkBrokers(ctx context.Context, p HostState) []Finding {
 		switch err, address := errs[i], all[name].Address; {
 		case errors.Is(err, link.ErrDown):
 			return []Finding{finding.New(finding.UplinkDown, "agent",
-				err.Error()+"; grants and revocations do not arrive", link.DownHint)}
+				err.Error()+"; this host is not receiving grants or revocations", link.DownHint)}
 		case err != nil:
 			found = append(found, finding.New(finding.BrokerUnreachable, string(name),
 				fmt.Sprintf("broker %s at %s: %v", name, address, err),
 				cmp.Or(link.BalancerHint(err),
-					"from here: nc -vz "+strings.ReplaceAll(address, ":", " ")+"; there: systemctl status pim-brokerd")))
+					"on this host: nc -vz "+strings.ReplaceAll(address, ":", " ")+"; on the broker: systemctl status pim-brokerd")))
 		}
 	}
 	return found

@@ -39,7 +39,8 @@ func (l login) consoleRefusal(today int) (why, next string) {
 	case len(fields) < 2:
 		return "", ""
 	case fields[1] == "" || strings.ContainsAny(fields[1][:1], "!*"):
-		return "root has no password here", "passwd root, and keep it in a safe; or in policy.yaml: console: refuse"
+		return "root has no password on this host", "passwd root, and store the password safely; or set console: refuse in " +
+			"policy.yaml"
 	case expires >= 0 && today >= expires:
 		return "root's account has expired", "chage -E -1 root"
 	}

@@ -30,15 +30,15 @@ func (p checker) verifyCustodianLogin(ctx context.Context, servers []sshd.Server
 		}
 	}
 	if found == nil {
-		return custodiansRefused("no sshd here reads "+plan.SSHDDropIn, sshd.Server{}, sshd.Remote())
+		return custodiansRefused("no sshd on this host reads "+plan.SSHDDropIn, sshd.Server{}, sshd.Remote())
 	}
 	return found
 }
 
 func custodiansRefused(why string, s sshd.Server, c sshd.Connection) []Finding {
 	return []Finding{finding.New(finding.BreakglassSSHD, "sshd",
-		"custodians cannot enter by ssh, only at the machine's own console: "+why,
-		"see what overrules "+plan.SSHDDropIn+": "+s.SettingsCommand(string(policy.BreakglassAccount), c))}
+		"break-glass login over ssh does not work, which leaves only the machine's console: "+why,
+		"find the setting that overrides "+plan.SSHDDropIn+": "+s.SettingsCommand(string(policy.BreakglassAccount), c))}
 }
 
 // checkCustodianLogin returns the first setting of an sshd that would keep custodians out, for any connection.
@@ -80,7 +80,7 @@ func (p checker) checkCustodianLogin(ctx context.Context, s sshd.Server) []Findi
 	}
 	return []Finding{finding.New(finding.BreakglassSSHD, finding.FromSomeAddresses,
 		"custodians cannot enter by ssh as "+account+" from some addresses: "+first,
-		"add User *,!"+account+" to that Match; to see it: "+s.SettingsCommand(account, firstFrom))}
+		"add User *,!"+account+" to that Match block; to see the settings: "+s.SettingsCommand(account, firstFrom))}
 }
 
 // listKeywords add up: sshd uses the values of every Match block that matches. Settings.Refusal judges them.
@@ -106,7 +106,7 @@ func (p checker) verifyCustodiansRule(rules []sudoers.Spec) []Finding {
 	}
 	found := func(what, next string) []Finding {
 		return []Finding{finding.New(finding.BreakglassSudo, plan.SudoersFile,
-			"custodians could enter but not become root: "+what, next)}
+			"custodians could log in by break-glass, but could not become root: "+what, next)}
 	}
 	ours := -1
 	for i, rule := range rules {

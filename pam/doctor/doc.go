@@ -1,8 +1,11 @@
-// Package doctor finds what is wrong with a host, and says what to do about it.
+// Package doctor contains the checks of `pim-hostd doctor` and `pim-hostd check`. Each check examines the host once and
+// returns the problems it finds, each with a suggested fix.
 //
-// It changes nothing. Findings (enforcement.go) lists every way to get privileges without a grant, as sshd's and sudo's
-// own parsers see it; CheckHealth covers the rest: versions, clock, agent, brokers, policy, logins and disk.
-// ChangeDetector tells the agent cheaply when to ask again.
+// Findings (enforcement.go) lists every way to get privileges without a grant, using sshd's and sudo's own parsers.
+// CheckHealth covers the rest: versions, clock, agent, brokers, policy, logins and disk. ChangeDetector tells the
+// caller cheaply when the checks are worth repeating. The package never changes the host.
 //
-// Read doctor.go first, then the file of the check in question.
+// Add a new check here. Its id and its effect on grants belong in doctor/finding, which only defines the results.
+// doctor/health runs these checks continuously inside the agent. Read doctor.go first, then the file of the check in
+// question.
 package doctor

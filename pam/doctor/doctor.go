@@ -95,7 +95,7 @@ func checkLoginsUnlessSkipped(ctx context.Context, p HostState) []Finding {
 
 func (p HostState) notEnrolled() Finding {
 	return finding.New(finding.NotEnrolled, p.Spool, oneLine(p.Unread.Error()),
-		"on an operator's machine: pim-ssh host token NAME; here: pim-hostd enrol NAME.token")
+		"on an operator's machine: pim-ssh host token NAME; then on this host: pim-hostd enrol NAME.token")
 }
 
 // CheckEnforcement returns Findings, and checks that settings and enrolment can be read. On a host that only observes
@@ -124,7 +124,7 @@ func (p HostState) checkSettings() []Finding {
 		return nil
 	}
 	return []Finding{finding.New(finding.SettingsUnread, "/etc/pim-ssh/host.yaml",
-		oneLine(p.Settings.Error())+"; its last valid content still counts", "repair that line; then: pim-hostd doctor")}
+		oneLine(p.Settings.Error())+"; the last valid version of the file stays in effect", "fix the file; then: pim-hostd check-config")}
 }
 
 // checkPAM asks libpam for an account that must not open without a grant.
@@ -219,7 +219,7 @@ func checkPolicyExpiry(_ context.Context, p HostState) []Finding {
 	switch {
 	case now >= expires:
 		return []Finding{finding.New(finding.PolicyExpired, "policy",
-			fmt.Sprintf("policy revision %d expired at %s, so nothing new starts", revision, expires), next)}
+			fmt.Sprintf("policy revision %d expired at %s, so new sessions are refused", revision, expires), next)}
 	case now.Add(near) >= expires:
 		return []Finding{finding.New(finding.PolicyExpiresSoon, "policy",
 			fmt.Sprintf("policy revision %d expires at %s", revision, expires), next)}

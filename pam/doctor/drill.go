@@ -23,8 +23,8 @@ func checkDrills(_ context.Context, p HostState) []Finding {
 	next := "with the custodians: pim-ssh breakglass drill " + string(p.Host.Name)
 	last := p.Entries.LastDrill()
 	if len(last.Failed) > 0 {
-		what := fmt.Sprintf("the drill of %s failed: %s", last.At, oneLine(strings.Join(last.Failed, "; ")))
-		return []Finding{finding.New(finding.BreakglassDrillFailed, "drill", what, "repair that; then "+next)}
+		what := fmt.Sprintf("the break-glass drill at %s failed: %s", last.At, oneLine(strings.Join(last.Failed, "; ")))
+		return []Finding{finding.New(finding.BreakglassDrillFailed, "drill", what, "fix that; then, "+next)}
 	}
 	since, what := last.At, fmt.Sprintf("the last break-glass drill was at %s", last.At)
 	if since == 0 {
@@ -32,7 +32,7 @@ func checkDrills(_ context.Context, p HostState) []Finding {
 		if err != nil {
 			return nil // not set up yet, which is a finding of its own
 		}
-		since, what = statement.TimeOf(info.ModTime()), "custodians have never tested break-glass"
+		since, what = statement.TimeOf(info.ModTime()), "break-glass has never been tested on this host"
 	}
 	if statement.TimeOf(p.Now()) < since.Add(drillEvery) {
 		return nil

@@ -39,15 +39,16 @@ func checkListening(ctx context.Context, p HostState) []Finding {
 	case err != nil: // another finding says that /proc cannot be read
 		return nil
 	case len(at) == 0:
-		return []Finding{finding.New(finding.SSHDNotListening, "sshd", "no sshd listens here, so nobody can log in",
-			fmt.Sprintf("systemctl start %s; why: journalctl -u %[1]s", p.Platform.SSH.ShortName()))}
+		return []Finding{finding.New(finding.SSHDNotListening, "sshd", "sshd is not listening on this host, so "+
+			"nobody can log in",
+			fmt.Sprintf("systemctl start %s; for the cause: journalctl -u %[1]s", p.Platform.SSH.ShortName()))}
 	case len(p.Addresses) == 0 || slices.ContainsFunc(p.Addresses, func(a string) bool { return reaches(a, at, own) }):
 		return nil
 	}
 	known := strings.Join(p.Addresses, ",")
 	f := finding.New(finding.SSHDPort, known,
-		fmt.Sprintf("this host is enrolled with the address %s (port 22 unless it names one), but sshd listens at %v", known, at),
-		"let sshd listen there too, or enrol this host again: pim-ssh host token "+string(p.Host.Name)+" --address [HOST]:PORT")
+		fmt.Sprintf("this host is enrolled with the address %s (port 22 by default), but sshd listens on %v", known, at),
+		"configure sshd to listen on that address too, or enrol this host again: pim-ssh host token "+string(p.Host.Name)+" --address [HOST]:PORT")
 	if p.host().Accepts(f) {
 		return nil // a gateway forwards the port, which is no privilege that operators must see
 	}

@@ -25,11 +25,12 @@ func checkGroupLookup(_ context.Context, p HostState) []Finding {
 	var found []Finding
 	if libraries, _ := filepath.Glob(p.Platform.NSSSystemd); len(libraries) == 0 { // the pattern is valid
 		found = append(found, finding.New(finding.UserDBMissing, packages.NSSSystemd,
-			packages.NSSSystemd+" is not installed, so grants cannot give Unix groups",
+			packages.NSSSystemd+" is not installed, so grants cannot add users to Unix groups",
 			packages.Install(packages.NSSSystemd)))
 	} else if role := p.roleWithGroups(); role != "" && !slices.ContainsFunc(libraries, readsMemberships) {
 		found = append(found, finding.New(finding.UserDBMissing, packages.NSSSystemd,
-			"this "+packages.NSSSystemd+" does not read /run/userdb, so the role "+string(role)+" cannot give Unix groups here",
+			"this version of "+packages.NSSSystemd+" does not read /run/userdb, so the role "+string(role)+" cannot add users to "+
+				"Unix groups on this host",
 			"upgrade to a system with systemd 249 or later, or give this host a role without groups"))
 	}
 	text, err := os.ReadFile(conf)
@@ -45,13 +46,13 @@ func checkGroupLookup(_ context.Context, p HostState) []Finding {
 		if files, systemd := slices.Index(words, "files"), slices.Index(words, "systemd"); files < 0 ||
 			systemd < files {
 			found = append(found, finding.New(finding.UserDBGroup, conf,
-				fmt.Sprintf("%s: %q lacks systemd after files, so grants cannot give Unix groups", conf, strings.Join(words, " ")),
-				"write into "+conf+": group: files systemd"))
+				fmt.Sprintf("%s: %q does not list systemd after files, so grants cannot add users to Unix groups", conf, strings.Join(words, " ")),
+				"set this line in "+conf+": group: files systemd"))
 		}
 		return found
 	}
 	return append(found, finding.New(finding.UserDBGroup, conf, conf+" has no line for group",
-		"write into "+conf+": group: files systemd"))
+		"add this line to "+conf+": group: files systemd"))
 }
 
 // roleWithGroups returns the first role that gives Unix groups on this host; "" if none does.
@@ -94,7 +95,7 @@ func checkPackageFiles(ctx context.Context, p HostState) []Finding {
 			err = nil // rpm fails for them
 			continue
 		}
-		found = append(found, finding.New(finding.FileAltered, file, file+" is not what the package installed",
+		found = append(found, finding.New(finding.FileAltered, file, file+" differs from the file that the package installed",
 			packages.Reinstall(packages.Host)))
 	}
 	if err != nil && len(found) == 0 && len(out) > 0 {
@@ -117,7 +118,7 @@ func checkDiskSpace(_ context.Context, p HostState) []Finding {
 		if free >= leastBytes && (fs.Files == 0 || fs.Ffree >= leastFiles) {
 			continue
 		}
-		what := fmt.Sprintf("%s has only %d MB and %d inodes free; nothing starts once revocations cannot be saved",
+		what := fmt.Sprintf("%s has only %d MB and %d inodes free; new sessions are refused once revocations cannot be saved",
 			dir, free>>20, fs.Ffree)
 		found = append(found, finding.New(finding.DiskFull, dir, what, "free some space: df -h "+dir))
 	}

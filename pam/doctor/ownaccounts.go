@@ -17,8 +17,8 @@ import (
 func checkBindings() (found []Finding) {
 	unbound := accounts.Machine.Unbound()
 	for _, name := range slices.Sorted(maps.Keys(unbound)) {
-		found = append(found, finding.New(finding.BindingLost, name, "nothing opens the account "+name+": "+unbound[name].Error(),
-			"restore that file; or remove it and run userdel "+name+": its owner's next grant makes the account again"))
+		found = append(found, finding.New(finding.BindingLost, name, "nobody can log in to the account "+name+": "+unbound[name].Error(),
+			"restore that file; or remove it and run userdel "+name+"; the account is created again at its owner's next grant"))
 	}
 	return found
 }
@@ -97,16 +97,16 @@ func (p checker) ownRefusals(ctx context.Context, servers []sshd.Server, h ownHo
 		}
 	}
 	closed := func(where, which string, r refusal) []Finding {
-		return []Finding{finding.New(finding.OwnAccountsClosed, where, "no grant can open "+which+": "+r.why,
-			cmp.Or(r.next, "change that in /etc/ssh/sshd_config or sshd_config.d; systemctl reload "+p.Platform.SSH.ShortName()))}
+		return []Finding{finding.New(finding.OwnAccountsClosed, where, "grants cannot be used to log in to "+which+": "+r.why,
+			cmp.Or(r.next, "change that setting in /etc/ssh/sshd_config or sshd_config.d; then: systemctl reload "+p.Platform.SSH.ShortName()))}
 	}
 	knowsAll := !h.inDirectory && len(h.listed) <= maxOwnAccounts
 	switch {
 	case ctx.Err() != nil:
 	case knowsAll && refusesAll(ofListed) && (len(ofMade) == 0 || refusesAll(ofMade)):
-		return closed("sshd", "an own account", ofListed[0])
+		return closed("sshd", "users' own accounts", ofListed[0])
 	case refusesAll(ofMade):
-		return closed(finding.MadeAccounts, "an account that this host makes", ofMade[0])
+		return closed(finding.MadeAccounts, "accounts that this host creates", ofMade[0])
 	}
 	return nil
 }

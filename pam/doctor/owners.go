@@ -79,7 +79,7 @@ func verifySecrets() []Finding {
 		return nil
 	}
 	return []Finding{finding.New(finding.ReadableByOthers, spoolDir,
-		fmt.Sprintf("%s has mode %04o, and holds this host's private key", spoolDir, info.Mode().Perm()),
+		fmt.Sprintf("%s has mode %04o, so other users can access it, and it contains this host's private key", spoolDir, info.Mode().Perm()),
 		"chmod 700 "+spoolDir)}
 }
 

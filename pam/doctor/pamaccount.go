@@ -76,12 +76,12 @@ func (p HostState) pamRefusal(account string) (why, next string) {
 func (r pamRule) hint(pam plan.PAM, account string) string {
 	switch filepath.Base(r.module) {
 	case "pam_access.so":
-		return "write +:" + account + ":ALL, or people's networks, before the line that refuses it in " +
+		return "write +:" + account + ":ALL (or your users' networks) before the line that refuses it in " +
 			r.accessFiles()[0]
 	case "pam_nologin.so":
 		return "rm -f /etc/nologin /run/nologin"
 	}
-	return "let " + account + " pass that line of /etc/pam.d/sshd or " + pam.AccountStack + "; see: man " +
+	return "allow " + account + " in that line of /etc/pam.d/sshd or " + pam.AccountStack + "; see: man " +
 		strings.TrimSuffix(filepath.Base(r.module), ".so")
 }
 

@@ -76,7 +76,7 @@ func verifyPhase(pam plan.PAM, service, phase string, lines []pamLine) []Finding
 		if plan.MayEnd(line.text, phase) {
 			return []Finding{finding.NewAbout(finding.Subject(service), finding.PAMEndsBeforeOurs, line.file,
 				line.file+": \""+line.text+"\" may end "+service+"'s "+phase+" phase before pam_pim.so is called",
-				"move it in "+line.file+" after the line that includes "+pam.SharedStack(phase))}
+				"move that line in "+line.file+" below the line that includes "+pam.SharedStack(phase))}
 		}
 	}
 	file := "/etc/pam.d/" + service

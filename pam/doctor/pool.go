@@ -25,7 +25,8 @@ func checkPool(_ context.Context, p HostState) (found []Finding) {
 	pool := p.Pool
 	if pool.TokenCommand != "" && pool.TokenCreated != 0 && statement.TimeOf(p.Now()).Sub(pool.TokenCreated) > statement.Day {
 		found = append(found, finding.New(finding.PoolTokenOld, "pool",
-			fmt.Sprintf("this host's token is from %s, so its renewal fails; people cannot verify it once the provider drops that key",
+			fmt.Sprintf("this host's pool token dates from %s, so renewal is failing; users cannot verify this host "+
+				"once the identity provider retires the key that signed the token",
 				pool.TokenCreated), "pim-hostd enrol --pool --renew; journalctl -u pim-hostd-pool"))
 	}
 	seen := map[string]bool{}
@@ -36,8 +37,8 @@ func checkPool(_ context.Context, p HostState) (found []Finding) {
 	}
 	if info, err := os.Stat(pool.Key); err == nil && info.Mode().Perm()&0o044 != 0 {
 		found = append(found, finding.New(finding.ReadableByOthers, pool.Key,
-			fmt.Sprintf("%s has mode %04o, and holds the pool's provisioning key", pool.Key, info.Mode().Perm()),
-			"chmod 600 "+pool.Key+"; if somebody may have read it, replace the key in the policy"))
+			fmt.Sprintf("%s has mode %04o, so other users can read the pool's provisioning key", pool.Key, info.Mode().Perm()),
+			"chmod 600 "+pool.Key+"; if anyone may have read it, replace the key in the policy"))
 	}
 	for i, f := range found {
 		found[i].Accepted = f.IsAcceptable() && slices.Contains(p.Accept, f.Name())

@@ -68,7 +68,7 @@ func checkRecording(ctx context.Context, p HostState) (found []Finding) {
 		return nil
 	}
 	if !isProgram(program) {
-		return []Finding{finding.New(finding.RecorderMissing, program, "nothing is recorded: "+program+" is missing or cannot be run",
+		return []Finding{finding.New(finding.RecorderMissing, program, "sessions are not recorded: "+program+" is missing or cannot be run",
 			p.Platform.Packages.Reinstall(p.Platform.Packages.Host))}
 	}
 	if r.sudo {
@@ -98,15 +98,16 @@ func checkRecording(ctx context.Context, p HostState) (found []Finding) {
 }
 
 func checkTerminalLog(ctx context.Context, p HostState) []Finding {
-	const what = "the terminals of sudo runs are not recorded: "
+	const what = "terminal output of sudo runs is not recorded: "
 	switch sudo, err := p.Tools.Probe(ctx); {
 	case err != nil || sudo.TerminalLog != "": // checkVersions reports the error
 		return nil
 	case sudo.Basic:
-		return []Finding{finding.New(finding.RecordingSudo, "sudo", what+"this sudo keeps no log of them", "use classic sudo")}
+		return []Finding{finding.New(finding.RecordingSudo, "sudo", what+"this sudo does not support I/O logging", "use classic sudo "+
+			"instead of sudo-rs")}
 	}
 	return []Finding{finding.New(finding.RecordingSudo, plan.SudoersFile,
-		what+"sudoers has an I/O log of its own, or cannot be read",
+		what+"sudoers configures its own I/O log, or cannot be read",
 		"remove log_input, log_output and log_servers from its Defaults; to see them: cvtsudoers -s privileges -f sudoers "+plan.SudoersFile)}
 }
 
@@ -120,7 +121,7 @@ func checkRecordedLogins(ctx context.Context, s sshd.Server, logins []statement.
 	if !all.MatchesByUser() {
 		logins = logins[:1]
 	}
-	next := "change that in " + s.ConfigFile() + " or the files that it includes; systemctl reload " + s.SSH.ShortName()
+	next := "change that setting in " + s.ConfigFile() + " or the files that it includes; then: systemctl reload " + s.SSH.ShortName()
 	for _, account := range logins {
 		name := string(account)
 		if account == finding.OwnAccounts {
@@ -142,7 +143,7 @@ func checkRecordedLogins(ctx context.Context, s sshd.Server, logins []statement.
 			if setting := overrulesRecorder(have); setting != "" {
 				add(finding.RecorderOverruled, " are not recorded: sshd has "+setting)
 			} else if setting := letsCodeRunFirst(have); setting != "" {
-				add(finding.RecordingEvadable, " can run code before their recording begins: sshd has "+setting)
+				add(finding.RecordingEvadable, " can run code before recording starts: sshd has "+setting)
 			}
 		}
 	}
@@ -160,7 +161,7 @@ func checkRecordedShell(l login) []Finding {
 	account := statement.Account(l.name)
 	f := finding.New(finding.RecorderOverruled, l.name,
 		describeLogins(account)+" are not recorded: the shell "+passwd[0].Shell+" refuses to start pim-record",
-		"give the account another shell, or move it to a role without record")
+		"give the account a different shell, or move it to a role that does not set record")
 	f.Account = account
 	return []Finding{f}
 }
@@ -196,7 +197,7 @@ func describeLogins(account statement.Account) string {
 	case "":
 		return "logins"
 	case finding.OwnAccounts:
-		return "logins to own accounts"
+		return "logins to users' own accounts"
 	}
 	return "logins as " + string(account)
 }
@@ -251,7 +252,7 @@ func leadsHome(line string) bool {
 func checkPAMEnv(stack []pamLine) (found []Finding) {
 	add := func(file, what, next string) {
 		found = append(found, finding.New(finding.RecordingEvadable, file,
-			"logins can run code before their recording begins: "+file+" "+what, next))
+			"logins can run code before recording starts: "+file+" "+what, next))
 	}
 	for _, line := range stack {
 		words := strings.Fields(line.text)

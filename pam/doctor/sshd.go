@@ -33,7 +33,7 @@ func (p checker) readSSHDConfigs(servers sshd.Found) (worth []sshd.Server, found
 		all, err := sshd.ReadConfig(s.ConfigFile())
 		if err != nil {
 			found = append(found, finding.New(finding.SSHDUnread, s.String(), s.String()+": "+err.Error(),
-				"stop that sshd, or repair "+s.ConfigFile()))
+				"stop that sshd, or fix "+s.ConfigFile()))
 			continue
 		}
 		found = append(found, p.verifyCA(all)...)
@@ -113,8 +113,9 @@ func (p checker) verifyOthers(ctx context.Context, s sshd.Server, others []state
 			}
 			if p.hasOurCA(have.Get("TrustedUserCAKeys")) && !(p.OpensOwnAccounts() && p.asksAgent(have)) {
 				found = append(found, finding.New(finding.SSHDCAForOthers, s.String()+" "+name,
-					s.String()+": "+name+" accepts certificates of our CA, but no role gives that account here",
-					"find what overrules "+plan.SSHDDropIn+": "+s.SettingsCommand(name, c)))
+					s.String()+": "+name+" accepts certificates from the pim-ssh CA, but no role gives that account "+
+						"on this host",
+					"find the setting that overrides "+plan.SSHDDropIn+": "+s.SettingsCommand(name, c)))
 				break
 			}
 		}
@@ -131,7 +132,7 @@ func (p checker) asksAgent(have sshd.Settings) bool {
 
 func sshdRefuses(s sshd.Server, err error) Finding {
 	return finding.New(finding.SSHDRefuses, s.String(), err.Error(),
-		"repair "+s.ConfigFile()+"; to see what is wrong: "+s.String()+" -t")
+		"fix "+s.ConfigFile()+"; to see what is wrong: "+s.String()+" -t")
 }
 
 // verifyGrantOnly compares sshd's settings for a grant-only account with our keywords. UsePAM holds for the whole
@@ -143,7 +144,7 @@ func (p checker) verifyGrantOnly(s sshd.Server, account string, c sshd.Connectio
 			found = append(found, finding.NewAbout(aboutKeyword(want.Keyword), finding.SSHDOverruled,
 				s.String()+" "+want.Keyword+" "+account,
 				fmt.Sprintf("%s: %s for %s is %q, not %q", s, want.Keyword, account, got, want.Value),
-				"find what overrules "+plan.SSHDDropIn+": "+s.SettingsCommand(account, c)))
+				"find the setting that overrides "+plan.SSHDDropIn+": "+s.SettingsCommand(account, c)))
 		}
 	}
 	return append(found, verifyUsesPAM(s, have)...)
@@ -152,12 +153,12 @@ func (p checker) verifyGrantOnly(s sshd.Server, account string, c sshd.Connectio
 func verifyUsesPAM(s sshd.Server, have sshd.Settings) (found []Finding) {
 	if have.Get("UsePAM") != "yes" {
 		found = append(found, finding.New(finding.SSHDWithoutPAM, s.String(),
-			s.String()+": UsePAM is off, so sessions would not end with their window",
+			s.String()+": UsePAM is off, so sessions would not end when their grant expires",
 			"set UsePAM yes in "+s.ConfigFile()+", and remove UsePAM from sshd's command line"))
 	}
 	if service := have.Get("PAMServiceName"); service != "" && service != "sshd" { // since OpenSSH 9.8
 		found = append(found, finding.New(finding.SSHDWithoutPAM, s.String(),
-			s.String()+": PAMServiceName is "+service+", not sshd, so sessions would not end with their window",
+			s.String()+": PAMServiceName is "+service+", not sshd, so sessions would not end when their grant expires",
 			"remove PAMServiceName from "+s.ConfigFile()+" and from sshd's command line"))
 	}
 	return found
@@ -204,7 +205,7 @@ func (p checker) verifyFirst(config string, all sshd.Config) []Finding {
 				d.Where(), d.Keyword, d.Value, d.Match, plan.SSHDDropIn)
 			where := d.File + " Match " + d.Match + " " + d.Keyword // no line number, so that host.yaml can accept it
 			found = append(found, finding.NewAbout(aboutKeyword(d.Keyword), finding.SSHDMatchBeforeOurs, where, what,
-				"remove the line from "+d.File+", or move that Match after "+plan.SSHDDropIn))
+				"remove the line from "+d.File+", or move that Match block after "+plan.SSHDDropIn))
 		}
 	}
 	return found
@@ -217,8 +218,9 @@ func (p checker) verifyCA(all sshd.Config) []Finding {
 	for _, d := range all {
 		if d.Keyword == "trustedusercakeys" && d.File != plan.SSHDDropIn && p.hasOurCA(d.Value) {
 			found = append(found, finding.New(finding.SSHDCAElsewhere, d.Where(),
-				d.Where()+": TrustedUserCAKeys "+d.Value+" lets certificates of our CA open accounts that no role gives here",
-				"remove the line from "+d.File+", or our key from "+d.Value))
+				d.Where()+": TrustedUserCAKeys "+d.Value+" lets certificates from the pim-ssh CA log in to accounts "+
+					"that no role gives on this host",
+				"remove the line from "+d.File+", or remove the pim-ssh CA key from "+d.Value))
 		}
 	}
 	return found

@@ -48,7 +48,7 @@ func (p checker) refusalWithGroups(ctx context.Context, servers []sshd.Server, a
 			why, _ := have.Refusal(account, groups)
 			if methods := have.Get("AuthenticationMethods"); why == "" && !slices.Contains(p.GrantOnly, statement.Account(account)) &&
 				methods != "any" && methods != "" && !strings.Contains(methods, "publickey") {
-				why = "sshd's AuthenticationMethods " + methods + " takes no key"
+				why = "sshd's AuthenticationMethods " + methods + " does not allow public keys"
 			}
 			found := cmp.Or(refusal{why: why}, refusal{why: refusalOfCertificates(have)}, p.refusalOfAlgorithms(have),
 				refusalOfHostKeys(ctx, s, have))
@@ -75,7 +75,7 @@ func refusalOfCertificates(have sshd.Settings) string {
 	}
 	switch {
 	case !strings.Contains(have.Get("PubkeyAcceptedAlgorithms"), "-cert-"):
-		return "sshd's PubkeyAcceptedAlgorithms has no algorithm for certificates"
+		return "sshd's PubkeyAcceptedAlgorithms includes no certificate algorithm"
 	case slices.ContainsFunc(strings.Fields(have.Get("RevokedKeys")), unreadable):
 		return "sshd's RevokedKeys " + have.Get("RevokedKeys") + " is missing, so sshd refuses every key"
 	case have.Get("MaxSessions") == "0":

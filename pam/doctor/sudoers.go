@@ -75,7 +75,7 @@ func verifyOneSudoers(ours, own string) []Finding {
 	if first, err := os.Stat(ours); err == nil && os.SameFile(first, other) {
 		return nil
 	}
-	return []Finding{finding.New(finding.SudoersSources, own, "sudo-rs reads "+own+" in place of "+ours,
+	return []Finding{finding.New(finding.SudoersSources, own, "sudo-rs reads "+own+" instead of "+ours,
 		"move its lines into "+ours+"; then: rm "+own)}
 }
 
@@ -88,8 +88,8 @@ func verifySudoSource(nsswitch string, sources [][]string) []Finding {
 		if last := strings.Fields(list); ours &&
 			(len(last) == 0 || last[len(last)-1] != "files" || strings.Contains(list, "[")) {
 			found = append(found, finding.New(finding.SudoersSources, nsswitch,
-				nsswitch+": \""+line+"\" lets rules from another source override the rule that denies everything",
-				"write into /etc/nsswitch.conf: sudoers: files"))
+				nsswitch+": \""+line+"\" lets sudo rules from another source override pim-ssh's default deny rule",
+				"set this line in /etc/nsswitch.conf: sudoers: files"))
 		}
 	}
 	return found
@@ -103,8 +103,8 @@ func verifySudoPlugins(conf string, plugins [][]string) []Finding {
 		switch {
 		case strings.HasSuffix(line, "\\"), keyword == "plugin" && !isSudoPlugin(words[1:]):
 			found = append(found, finding.New(finding.SudoConfPlugin, conf,
-				conf+": \""+line+"\" could make sudo ignore our rules",
-				"write into /etc/sudo.conf: Plugin sudoers_policy sudoers.so"))
+				conf+": \""+line+"\" could make sudo ignore pim-ssh's rules",
+				"set this line in /etc/sudo.conf: Plugin sudoers_policy sudoers.so"))
 		case keyword == "path" && len(words) > 1 && strings.EqualFold(words[1], "plugin_dir"):
 			found = append(found, finding.New(finding.SudoConfPluginDir, conf,
 				conf+": \""+line+"\" makes sudo load plugins from another directory",

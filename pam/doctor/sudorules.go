@@ -48,7 +48,7 @@ func refusedLine(sudo sudoers.Tools, why error) Finding {
 	if sudo.Basic {
 		about = finding.AboutSkippedLine
 	}
-	return finding.NewAbout(about, finding.SudoersRefused, plan.SudoersFile, why.Error(), "repair that line; then: visudo -c")
+	return finding.NewAbout(about, finding.SudoersRefused, plan.SudoersFile, why.Error(), "fix that line; then: visudo -c")
 }
 
 // asksPAM are the options that make sudo ask PAM, with the values that they must have.
@@ -122,7 +122,7 @@ func (p checker) verifyOrder(rules []sudoers.Spec) []Finding {
 	}
 	if deny < 0 {
 		return []Finding{finding.New(finding.SudoersNoDeny, plan.SudoersFile,
-			"sudo does not read "+plan.SudoersDropIn+", so the rule that denies everything is missing",
+			"sudo does not read "+plan.SudoersDropIn+", so pim-ssh's default deny rule is missing",
 			enforce.RunEnforce)}
 	}
 	var found []Finding
@@ -195,7 +195,7 @@ func verifyOptions(option sudoers.Item) []Finding {
 			continue
 		}
 		found = append(found, finding.New(finding.SudoersDefaults, w.option,
-			fmt.Sprintf("Defaults %s (%v) in sudoers lets the holder of a grant turn an allowed command into another", w.option, value),
+			fmt.Sprintf("Defaults %s (%v) in sudoers lets a user with a grant run other commands than the grant allows", w.option, value),
 			"find the line and remove it: grep -rn "+w.option+" /etc/sudoers /etc/sudoers.d"))
 	}
 	return found
@@ -233,7 +233,7 @@ func verifyRuleFiles(rules, windows string) []Finding {
 			continue
 		}
 		found = append(found, finding.New(finding.SudoersOfNoGrant, path,
-			path+" belongs to no open grant, and sudo reads it after the rule that denies everything", "rm "+path))
+			path+" does not belong to an active grant, and it overrides pim-ssh's default deny rule", "rm "+path))
 	}
 	return found
 }

@@ -41,7 +41,7 @@ func TryEnforce(ctx context.Context, p HostState) (Outcome, error) {
 	outcome.Logins = CheckLogins(ctx, p) // this process now sees a host that enforces
 	for _, rule := range IneffectiveRules(ctx, p.Platform.Sudo) {
 		outcome.Changes = append(outcome.Changes,
-			enforce.Change{Kind: enforce.SudoRule, Where: plan.SudoersFile, What: "no longer counts: " + oneLine(rule)})
+			enforce.Change{Kind: enforce.SudoRule, Where: plan.SudoersFile, What: "no longer has any effect: " + oneLine(rule)})
 	}
 	return outcome, nil
 }

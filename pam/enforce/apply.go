@@ -122,7 +122,7 @@ func (h Host) checkAgent(ctx context.Context) error {
 	for _, ask := range [][]string{{"is-active", "pim-hostd.socket"}, {"is-active", "pim-hostd.service"},
 		{"is-enabled", "pim-hostd.socket"}, {"is-enabled", "pim-hostd.service"}} {
 		if _, err := h.run(ctx, "systemctl", ask...); err != nil {
-			return withHint("the agent must be running and enabled, or only root could use sudo: "+err.Error(),
+			return withHint("the agent must be running and enabled first, or only root could use sudo: "+err.Error(),
 				"systemctl enable --now pim-hostd.socket pim-hostd.service")
 		}
 	}
@@ -189,7 +189,7 @@ func removeModuleNames(keep []statement.Account) error {
 
 func (h Host) writeSSHD(ctx context.Context) error {
 	if _, err := os.Stat(plan.SSHDConfig); err != nil {
-		return withHint("this host has no sshd: "+err.Error(), h.Platform.Packages.Install(h.Platform.Packages.SSHD))
+		return withHint("sshd is not installed on this host: "+err.Error(), h.Platform.Packages.Install(h.Platform.Packages.SSHD))
 	}
 	if err := WriteFile(plan.CAFile, h.CAKeys(), 0o644); err != nil {
 		return err
@@ -202,7 +202,7 @@ func (h Host) writeSSHD(ctx context.Context) error {
 
 func (h Host) checkSSHD(ctx context.Context) error {
 	if err := (sshd.Server{SSH: h.Platform.SSH}).Check(ctx); err != nil {
-		return withHint(err.Error(), "sshd refuses its configuration; run: sshd -t")
+		return withHint(err.Error(), "sshd rejects its configuration; run: sshd -t")
 	}
 	return nil
 }

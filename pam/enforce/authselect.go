@@ -124,7 +124,7 @@ func (h Host) updateOurProfile(s selection, inside bool) error {
 	ours, err := readProfile(ourProfile)
 	if err != nil {
 		return withHint("the selected authselect profile cannot be read: "+err.Error(),
-			"select another: authselect select PROFILE "+strings.Join(s.features, " "))
+			"select a different profile: authselect select PROFILE "+strings.Join(s.features, " "))
 	}
 	return h.writeOurProfile(ours, inside)
 }
@@ -179,7 +179,7 @@ func (h Host) verifyAuthselect() []finding.Finding {
 	found := h.verifyUserManagerLine()
 	for _, file := range h.lackingOurChanges(true) {
 		found = append(found, finding.New(finding.FileChanged, file,
-			file+" lacks our changes: somebody edited it, or selected another authselect profile", RunEnforce))
+			file+" is missing pim-ssh's changes: the file was edited, or a different authselect profile was selected", RunEnforce))
 	}
 	if s := readSelection(); s.profile == ourProfile {
 		if name, _, outdated := s.newBase(); outdated {

@@ -29,7 +29,7 @@ func (h Host) verifyCustodianKeys() []finding.Finding {
 			"cannot read the custodians' keys: "+err.Error(), RunEnforce)}
 	case string(text) != h.CustodianKeys():
 		return []finding.Finding{finding.New(finding.BreakglassKeys, plan.CustodianKeysFile,
-			plan.CustodianKeysFile+" does not have the custodians' keys of the policy", RunEnforce)}
+			plan.CustodianKeysFile+" does not match the custodians' keys in the policy", RunEnforce)}
 	}
 	return nil
 }
@@ -40,12 +40,12 @@ func (h Host) verifyEntryFiles() []finding.Finding {
 	enter, packages := h.Platform.EnterProgram(), h.Platform.Packages
 	if info, err := os.Stat(enter); err != nil || info.Mode()&0o100 == 0 {
 		found = append(found, finding.New(finding.BreakglassProgram, enter,
-			enter+" is missing or cannot be run, so custodians cannot enter", packages.Reinstall(packages.Host)))
+			enter+" is missing or cannot be run, so break-glass login does not work", packages.Reinstall(packages.Host)))
 	}
 	for _, dir := range []string{plan.EntriesDir, plan.RecordingsDir} {
 		if info, err := os.Stat(dir); err != nil || !info.IsDir() {
 			found = append(found, finding.New(finding.BreakglassEntries, dir,
-				dir+" is missing, so break-glass and console entries cannot be saved there", RunEnforce))
+				dir+" is missing, so break-glass and console sessions cannot be logged there", RunEnforce))
 		}
 	}
 	return found
@@ -55,7 +55,7 @@ func (h Host) verifyEntryFiles() []finding.Finding {
 func (h Host) verifySessionUnit(ctx context.Context) []finding.Finding {
 	found := func(why string) []finding.Finding {
 		return []finding.Finding{finding.New(finding.BreakglassUnit, plan.BreakglassUnitFile,
-			"break-glass sessions would have no fixed end: "+why, RunEnforce)}
+			"break-glass sessions would have no time limit: "+why, RunEnforce)}
 	}
 	text, err := os.ReadFile(plan.BreakglassUnitFile)
 	if err != nil {
@@ -70,12 +70,12 @@ func (h Host) verifySessionUnit(ctx context.Context) []finding.Finding {
 	}
 	overruled := func(why, next string) []finding.Finding {
 		return []finding.Finding{finding.NewAbout(finding.AboutOthersFiles, finding.BreakglassUnit,
-			plan.BreakglassUnitFile, "systemd has not loaded "+plan.BreakglassUnitFile+" as we wrote it: "+why, next)}
+			plan.BreakglassUnitFile, "systemd has not loaded "+plan.BreakglassUnitFile+" as pim-hostd wrote it: "+why, next)}
 	}
 	dropIns, _ := unit["DropInPaths"].([]string)
 	if lines := overrulingLines(h.BreakglassUnit(), dropIns); len(lines) > 0 {
-		return overruled(strings.Join(lines, "; "), "remove those lines, or hide a drop-in for all services by an empty "+
-			"file of its name in "+plan.BreakglassUnitFile+".d; then: systemctl daemon-reload")
+		return overruled(strings.Join(lines, "; "), "remove those lines, or override a drop-in that applies to all "+
+			"services with an empty file of the same name in "+plan.BreakglassUnitFile+".d; then: systemctl daemon-reload")
 	}
 	if unit["FragmentPath"] != plan.BreakglassUnitFile || unit["NeedDaemonReload"] != false {
 		return overruled(fmt.Sprintf("unit file %v, reload needed: %v", unit["FragmentPath"], unit["NeedDaemonReload"]),

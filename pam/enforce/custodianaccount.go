@@ -9,7 +9,8 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// accountNote marks the account breakglass as made by pim-ssh.
+// accountNote marks the account breakglass as made by pim-ssh. It is read back from /etc/passwd, so it must not be
+// reworded.
 const accountNote = "pim-ssh break-glass"
 
 const accountShell = "/bin/bash"
@@ -68,13 +69,13 @@ func (h Host) verifyAccount() []finding.Finding {
 	switch {
 	case h.accountTaken:
 		return []finding.Finding{finding.NewAbout(finding.AboutOthersFiles, finding.BreakglassAccount, name,
-			"there is an account "+name+" here that is not pim-ssh's, so custodians cannot enter",
+			"an account named "+name+" exists that pim-ssh did not create, so break-glass login does not work",
 			"rename it: usermod --login NAME "+name+"; then: pim-hostd enforce")}
 	case h.Breakglass == nil:
 		return nil
 	case !there:
 		return []finding.Finding{finding.New(finding.BreakglassAccount, name,
-			"there is no account "+name+" here, so custodians cannot enter", RunEnforce)}
+			"the account "+name+" does not exist, so break-glass login does not work", RunEnforce)}
 	case account.Shell != accountShell:
 		return []finding.Finding{finding.New(finding.BreakglassAccount, name,
 			"the shell of "+name+" is "+account.Shell+", not "+accountShell, RunEnforce)}

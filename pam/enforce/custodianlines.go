@@ -76,7 +76,8 @@ func (h Host) verifyCustodianStacks() []finding.Finding {
 		for _, phase := range s.phases {
 			if i := h.firstOf(phase, lines); i < 0 || lines[i] != plan.CustodianLine(phase) {
 				found = append(found, finding.New(finding.BreakglassPAM, s.file+" "+phase,
-					s.file+" does not begin its "+phase+" phase with pam_pim.so breakglass: other lines may keep custodians out",
+					s.file+" does not begin its "+phase+" phase with pam_pim.so breakglass, so other lines may block "+
+						"break-glass logins",
 					RunEnforce))
 			}
 		}

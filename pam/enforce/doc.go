@@ -1,8 +1,9 @@
-// Package enforce writes a plan into a host's /etc, verifies that it is still there, and takes it back.
+// Package enforce writes the configuration for enforcement into a host's /etc, verifies that it is still in place, and
+// removes it again.
 //
-// It replaces files by rename only, lets each tool check its own file, and undoes a first enforcement if a check fails.
-// Of others' files it changes only lines in cron.deny, at.deny and PAM services. Package plan says what to write;
-// package doctor finds what else opens the host.
+// It replaces files only by renaming, has each tool validate its own file, and rolls back a first enforcement if a
+// check fails. In files that belong to others, it changes only lines in cron.deny, at.deny and PAM services. Package
+// plan says what to write, and package doctor finds other ways into the host.
 //
-// Read host.go first, then apply.go (the order of changes, and how they are undone) and verify.go.
+// Read host.go first, then apply.go (the order of the changes, and how they are undone) and verify.go.
 package enforce

@@ -56,16 +56,16 @@ func (h Host) overrides(own sshd.Config) []Change {
 			for _, d := range own {
 				if strings.EqualFold(d.Keyword, s.Keyword) && s.Value != "no" && !sshd.SameValue(d.Value, s.Value) {
 					changes = append(changes, Change{SSHDSetting, d.File,
-						fmt.Sprintf("%s %s does not hold for %s", s.Keyword, d.Value, accounts)})
+						fmt.Sprintf("%s %s is overridden for %s", s.Keyword, d.Value, accounts)})
 				}
 			}
 		}
 	}
-	compare(h.GlobalSettings(), "any account: it becomes VERBOSE")
+	compare(h.GlobalSettings(), "all accounts: it becomes VERBOSE")
 	if len(h.GrantOnly) > 0 {
-		compare(h.GrantOnlySettings(), "accounts that only a grant opens")
+		compare(h.GrantOnlySettings(), "accounts that require a grant")
 	}
-	compare(h.ListedKeySettings(), "people's own accounts")
+	compare(h.ListedKeySettings(), "users' own accounts")
 	if h.Breakglass != nil {
 		compare(h.CustodianSettings(), "the account "+string(policy.BreakglassAccount))
 	}

@@ -27,7 +27,8 @@ func probePidfds() []finding.Finding {
 		return nil
 	}
 	return []finding.Finding{finding.New(finding.VersionKernel, "Linux",
-		"pidfds do not work here ("+err.Error()+"), so the agent cannot tell which process asks, and would refuse every session",
+		"pidfds do not work on this host ("+err.Error()+"), so the agent cannot identify calling processes and would refuse "+
+			"every session",
 		"boot Linux 5.10 or later; in a container, allow pidfd_open and pidfd_send_signal")}
 }
 
@@ -38,12 +39,12 @@ func probeUnits(ctx context.Context) []finding.Finding {
 	known, err := units.ServiceProperties(ctx, "pim-hostd.service")
 	if err != nil {
 		return []finding.Finding{finding.New(finding.VersionSystemd, "systemd",
-			"systemd does not answer, and only its timers can end a window: "+err.Error(), "systemctl status")}
+			"systemd does not answer, and grants rely on its timers to expire: "+err.Error(), "systemctl status")}
 	}
 	for _, name := range unitProperties {
 		if _, has := known[name]; !has {
 			return []finding.Finding{finding.New(finding.VersionSystemd, "systemd",
-				"this systemd has no "+name+", so it cannot start the unit that ends a window",
+				"this version of systemd does not support "+name+", so it cannot start the unit that ends a grant",
 				"upgrade to a system with systemd 247 or later")}
 		}
 	}
@@ -57,8 +58,9 @@ func checkMergedUsr() error {
 		outer, errOuter := os.Stat(dir)
 		inner, errInner := os.Stat("/usr" + dir)
 		if errors.Join(errOuter, errInner) != nil || !os.SameFile(outer, inner) {
-			return withHint(dir+" is not a link to /usr"+dir+", so PAM would not find our module, or timers their programs",
-				"merge /usr; the package usrmerge does that")
+			return withHint(dir+" is not a link to /usr"+dir+", so PAM would not find pam_pim.so, or the expiry "+
+				"timers would not find their programs",
+				"merge /usr, for example by installing the package usrmerge")
 		}
 	}
 	return nil

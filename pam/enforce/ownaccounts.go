@@ -74,13 +74,15 @@ func methodsWithoutKey(own sshd.Config) string {
 func (h Host) VerifyOwnLogins() []finding.Finding {
 	if h.keylessMethods != "" && len(h.ListedKeyAccounts()) > 0 {
 		return []finding.Finding{finding.New(finding.OwnAccountsClosed, "sshd",
-			"nobody can log in to their own account: it takes only listed keys, and "+h.keylessMethods+" takes no key",
+			"users cannot log in to their own accounts: those accept only keys that the policy lists, and "+h.keylessMethods+" does not allow public keys",
 			"add publickey to AuthenticationMethods, or remove this host from listed_keys_only")}
 	}
 	if !h.OwnLogins || h.OpensOwnAccounts() {
 		return nil
 	}
 	return []finding.Finding{finding.New(finding.OwnAccountsClosed, "sshd",
-		"no grant can open an own account: "+h.OwnCertificates+" sets up other certificates, and sshd takes one such set-up",
-		"name that CA by cert-authority lines in an AuthorizedKeysFile instead, or remove this host from roles with own_account")}
+		"grants cannot be used to log in to users' own accounts: "+h.OwnCertificates+" configures another certificate authority, and sshd "+
+			"supports only one such configuration",
+		"trust that CA with cert-authority lines in an AuthorizedKeysFile instead, or remove this host from roles "+
+			"with own_account")}
 }

@@ -18,7 +18,7 @@ func makeMountsReadOnly() error {
 	}
 	// Linux before 5.12 lacks that call, and a container's filter may refuse it with any error.
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
-		return fmt.Errorf("make mounts private: %w", err)
+		return fmt.Errorf("cannot make mounts private: %w", err)
 	}
 	table, err := os.ReadFile("/proc/self/mountinfo")
 	if err != nil {
@@ -27,7 +27,7 @@ func makeMountsReadOnly() error {
 	for _, m := range parseMounts(string(table)) {
 		err := unix.Mount("", m.point, "", unix.MS_REMOUNT|unix.MS_BIND|unix.MS_RDONLY|m.flags, "")
 		if err != nil && !slices.ContainsFunc(unreachable, func(e error) bool { return errors.Is(err, e) }) {
-			return fmt.Errorf("make %s read-only: %w", m.point, err)
+			return fmt.Errorf("cannot make %s read-only: %w", m.point, err)
 		}
 	}
 	return nil

@@ -79,7 +79,7 @@ func (h Host) denyIn(file string, u *undo) error {
 	if text, err := os.ReadFile(allow); err == nil {
 		for _, a := range grantOnly {
 			if a != "root" && slices.Contains(strings.Fields(string(text)), string(a)) {
-				return withHint(allow+" lets "+string(a)+" schedule jobs that outlive a window",
+				return withHint(allow+" lets "+string(a)+" schedule jobs that outlive a grant",
 					"remove "+string(a)+" from "+allow)
 			}
 		}
@@ -269,7 +269,7 @@ func readUndo() (undo, error) {
 	}
 	if err := statement.DecodeStrict(text, &u); err != nil {
 		return u, withHint(undoFile+": "+err.Error(),
-			"restore it from a backup, or undo by hand: "+strings.Join(denyFiles, ", "))
+			"restore it from a backup, or undo pim-ssh's changes by hand in: "+strings.Join(denyFiles, ", "))
 	}
 	return u, nil
 }
@@ -332,7 +332,7 @@ func (h Host) verifyDenied(deny, account string) []finding.Finding {
 	}
 	if err != nil || !slices.Contains(strings.Fields(string(text)), account) {
 		return []finding.Finding{finding.New(finding.SchedulerOpen, deny+" "+account,
-			deny+" does not name "+account+", who could schedule jobs that outlive a window", RunEnforce)}
+			deny+" does not list "+account+", so that account could schedule jobs that outlive a grant", RunEnforce)}
 	}
 	return nil
 }

@@ -32,7 +32,8 @@ func (h Host) VerifySELinux() []finding.Finding {
 	}
 	if lacksType(socketType) {
 		f := finding.New(finding.SELinuxModule, "pim-ssh",
-			"SELinux enforces without the module pim-ssh, so sshd refuses grants and custodians, and ignores blocked keys",
+			"SELinux is enforcing but the module pim-ssh is not loaded, so sshd refuses grants and break-glass "+
+				"logins, and ignores blocked keys",
 			selinuxScript+" load")
 		f.Fails = finding.Parts(finding.Logins)
 		return []finding.Finding{f}

@@ -74,7 +74,7 @@ func (h Host) writeSudoers(ctx context.Context, first bool) error {
 		return err
 	}
 	if err := CheckSudoers(ctx, sudo.Tools, trial); err != nil {
-		return fmt.Errorf("visudo refuses the rules that pim-hostd generated: %w", err)
+		return fmt.Errorf("visudo rejects the rules that pim-hostd generated: %w", err)
 	}
 	if err := WriteFile(plan.SudoersDropIn, h.Sudoers(), 0o440); err != nil {
 		return err
@@ -89,7 +89,7 @@ func checkOthersSudoers(ctx context.Context, sudo sudoers.Tools, first bool) err
 		return nil
 	}
 	if err := CheckSudoers(ctx, sudo, sudo.Sudoers); err != nil {
-		return withHint(err.Error(), "sudoers has an error outside pim-ssh; run: visudo -c")
+		return withHint(err.Error(), "sudoers has an error in a file that pim-ssh did not write; run: visudo -c")
 	}
 	return nil
 }

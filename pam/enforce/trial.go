@@ -66,7 +66,7 @@ func (h Host) Trial(ctx context.Context, check Check) (Outcome, error) {
 func asFindings(errs []error) []finding.Finding {
 	var found []finding.Finding
 	for _, err := range errs {
-		f := finding.New(finding.EnforceRefuses, "enforce", "", "repair that; then: pim-hostd doctor")
+		f := finding.New(finding.EnforceRefuses, "enforce", "", "fix that; then: pim-hostd doctor")
 		if known := new(Error); errors.As(err, &known) {
 			f = known.Finding
 		}
@@ -94,7 +94,7 @@ func (h Host) mountCopies() error {
 	parents, unknown := os.Readlink("/proc/" + strconv.Itoa(os.Getppid()) + "/ns/mnt")
 	inits, unread := os.Readlink("/proc/1/ns/mnt")
 	if errors.Join(err, unknown, unread) != nil || own == parents || own == inits {
-		return errors.New("a trial needs a mount namespace of its own: pim-hostd doctor starts one")
+		return errors.New("a dry run requires its own mount namespace: run pim-hostd doctor, which creates one")
 	}
 	if err := os.MkdirAll(h.Platform.SSH.PrivsepDir, 0o755); err != nil { // sshd -t needs it
 		return err
@@ -103,11 +103,11 @@ func (h Host) mountCopies() error {
 		return err
 	}
 	if err := unix.Mount("trial", trialLayers, "tmpfs", 0, "mode=0700"); err != nil {
-		return fmt.Errorf("mount tmpfs on %s: %w", trialLayers, err)
+		return fmt.Errorf("cannot mount tmpfs on %s: %w", trialLayers, err)
 	}
 	for _, dir := range h.trialDirs() {
 		if err := mountOverlay(dir, layerOf(dir)); err != nil {
-			return fmt.Errorf("mount an overlay on %s: %w", dir, err)
+			return fmt.Errorf("cannot mount an overlay on %s: %w", dir, err)
 		}
 	}
 	return os.Unsetenv("TMPDIR")

@@ -74,10 +74,10 @@ func (h Host) verifyManager(unit, account string) []finding.Finding {
 		return nil
 	case !units.IsMasked(unit):
 		return []finding.Finding{finding.New(finding.UserManager, unit,
-			unit+" is not masked, so processes that it starts for "+account+" would outlive a window", RunEnforce)}
+			unit+" is not masked, so processes that it starts for "+account+" would outlive a grant", RunEnforce)}
 	case units.ManagerRuns(unit) && !h.trial: // a trial stops nothing
 		return []finding.Finding{finding.New(finding.UserManager, unit,
-			unit+" is masked but still running, so processes that it starts for "+account+" would outlive a window",
+			unit+" is masked but still running, so processes that it starts for "+account+" would outlive a grant",
 			RunEnforce)}
 	}
 	return nil

@@ -17,6 +17,7 @@ import (
 const userManagerStack = plan.PAMDir + "/systemd-user"
 
 // userManagerOverride returns the file that hides the vendor's. It includes that, so upgrades of systemd count.
+// Its first line identifies the file that an earlier release wrote, so it must not be reworded.
 func (h Host) userManagerOverride() string {
 	text := "# Written by pim-hostd enforce; pim-hostd observe takes it away.\n\n"
 	for _, phase := range []string{"auth", "account", "session"} {

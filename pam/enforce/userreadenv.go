@@ -43,5 +43,5 @@ func (h Host) verifyUserReadenv() []finding.Finding {
 		return nil
 	}
 	return []finding.Finding{finding.New(finding.RecordingReadenv, sshdStack,
-		sshdStack+" reads ~/.pam_environment, which can run code before a login's recording begins", RunEnforce)}
+		sshdStack+" reads ~/.pam_environment, which can run code before a login's recording starts", RunEnforce)}
 }

@@ -38,7 +38,7 @@ func (h Host) userServices() []finding.Finding {
 		if !kept[unit] {
 			continue
 		}
-		about, effect := finding.Subject(""), "grants start nothing as "+account+" meanwhile"
+		about, effect := finding.Subject(""), "grants cannot be used as "+account+" until it is stopped"
 		if unit == "user@0.service" {
 			about, effect = finding.AboutRoot, "its services keep running"
 		}
@@ -47,7 +47,7 @@ func (h Host) userServices() []finding.Finding {
 			what = account + " keeps its user manager; services that a session starts in it outlive the window"
 		}
 		f := finding.NewAbout(about, finding.UserServices, account, what,
-			"move them to system services with User="+account+", or stop them: pim-hostd enforce --stop-services")
+			"convert them to system services with User="+account+", or stop them: pim-hostd enforce --stop-services")
 		f.Accepted = h.acceptsManager(account)
 		found = append(found, f)
 	}
@@ -66,5 +66,5 @@ func (h Host) ManagersInUse() []string {
 }
 
 func describeManager(account, unit string) string {
-	return fmt.Sprintf("%s has a user manager, which %s", account, units.ReadManager(account, unit))
+	return fmt.Sprintf("%s has a systemd user manager, which %s", account, units.ReadManager(account, unit))
 }

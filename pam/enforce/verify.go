@@ -18,15 +18,15 @@ const RunEnforce = "pim-hostd enforce"
 
 // Changes lists for people what a first enforcement changes.
 func (h Host) Changes() []string {
-	files := []string{plan.SSHDDropIn, plan.CAFile, plan.SudoersDropIn, "PAM's stacks in /etc/pam.d", strings.Join(denyFiles, " and "),
-		"user managers of accounts that only a grant opens (masked)"}
+	files := []string{plan.SSHDDropIn, plan.CAFile, plan.SudoersDropIn, "the PAM stacks in /etc/pam.d", strings.Join(denyFiles, " and "),
+		"the systemd user managers of accounts that require a grant (masked)"}
 	for _, file := range []string{plan.NeedrestartDropIn, plan.PenaltiesDropIn, plan.ExemptKeysDir, plan.OwnKeysDir} {
 		if _, err := os.Lstat(file); err == nil {
 			files = append(files, file)
 		}
 	}
 	if h.Breakglass != nil {
-		files = append(files, "an account breakglass", plan.CustodianKeysFile, plan.BreakglassUnitFile)
+		files = append(files, "the account breakglass", plan.CustodianKeysFile, plan.BreakglassUnitFile)
 	}
 	return files
 }
@@ -62,7 +62,7 @@ func (h Host) Verify() []finding.Finding {
 			found = append(found, finding.New(finding.FileGone, file.path, err.Error(), RunEnforce))
 		} else if string(text) != file.content {
 			found = append(found, finding.New(finding.FileChanged, file.path,
-				file.path+" differs from what the policy needs", RunEnforce))
+				file.path+" differs from what the policy requires", RunEnforce))
 		}
 	}
 	marker := filepath.Join(plan.EnforcingDir, plan.ConsoleRefused)
@@ -74,7 +74,7 @@ func (h Host) Verify() []finding.Finding {
 		path := filepath.Join(plan.EnforcingDir, string(a))
 		if _, err := os.Lstat(path); err != nil && a != plan.ConsoleRefused {
 			found = append(found, finding.New(finding.AccountNotGoverned, string(a),
-				"the PAM module does not know that "+string(a)+" needs a grant: "+err.Error(), RunEnforce))
+				"the PAM module does not know that "+string(a)+" requires a grant: "+err.Error(), RunEnforce))
 		}
 	}
 	return slices.Concat(found, h.exemptKeys().verify(), h.ownKeys().verify(), h.verifyAuthselect(), h.verifyOwnStacks(),
@@ -96,7 +96,8 @@ func (h Host) verifyOwnStacks() []finding.Finding {
 		}
 		if plan.WithInsideLines(string(text)) != string(text) {
 			found = append(found, finding.New(finding.PAMMovesSessions, path,
-				path+" lacks our line before pam_systemd, which would move a session out of its grant's unit",
+				path+" is missing the pam_pim.so line before pam_systemd, so sessions would be moved out of their "+
+					"grant's unit",
 				RunEnforce))
 		}
 	}

@@ -1,5 +1,6 @@
-// Package expiry makes a grant expire on a host without any pim-ssh process running.
+// Package expiry makes a grant expire on time even if no pim-ssh process is running.
 //
-// Each grant gets a transient systemd unit that holds all its processes, and two timers that kill the unit when the
-// window ends. Read unit.go first, then timers.go.
+// It creates a transient systemd unit for each grant, which holds all of the grant's processes, and two timers that
+// kill the unit when the grant expires. It handles only these units: pam/system/units reads the host's other units, and
+// pam/system moves processes between cgroups. Read unit.go first, then timers.go.
 package expiry

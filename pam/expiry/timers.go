@@ -143,7 +143,8 @@ func (s Systemd) checkTimer(ctx context.Context, c *sd.Conn, t timer, w timedWin
 	stopwatch, _ := got["NextElapseUSecMonotonic"].(uint64)
 	if state != "active" || got["Unit"] != service || got["NextElapseUSecRealtime"] != uint64(w.Until)*1e6 ||
 		stopwatch == 0 || stopwatch > latest {
-		return fmt.Errorf("%s is not armed as we asked: it is %s and starts %v at realtime %v and monotonic %d; want %s at %d and by %d",
+		return fmt.Errorf("the timer %s is not set as requested: it is %s and starts %v at realtime %v and monotonic "+
+			"%d; expected %s at %d and by %d",
 			timer, state, got["Unit"], got["NextElapseUSecRealtime"], stopwatch, service, uint64(w.Until)*1e6, latest)
 	}
 	runs, err := c.GetUnitTypePropertiesContext(ctx, service, "Service")
@@ -151,7 +152,7 @@ func (s Systemd) checkTimer(ctx context.Context, c *sd.Conn, t timer, w timedWin
 		return fmt.Errorf("%s: %w", service, err)
 	}
 	if lines := execLines(runs["ExecStart"]); !slices.EqualFunc(lines, s.commands(w.Window), slices.Equal) {
-		return fmt.Errorf("%s does not run the commands that we asked for, but %q", service, lines)
+		return fmt.Errorf("%s does not run the commands that pim-hostd configured; it runs %q", service, lines)
 	}
 	return nil
 }

@@ -116,7 +116,8 @@ func (s Systemd) checkUnit(ctx context.Context, c *sd.Conn, w Window) (system.Cg
 	}
 	if state != "active" || got["KillMode"] != "control-group" || got["TimeoutStopUSec"] != micro(time.Second) ||
 		got["Delegate"] != true || got["SendSIGKILL"] != true {
-		return system.Cgroup{}, fmt.Errorf("%s differs from what we started (%s, KillMode %v, TimeoutStopUSec %v, Delegate %v, SendSIGKILL %v); look for a drop-in: systemctl cat %[1]s",
+		return system.Cgroup{}, fmt.Errorf("%s does not have the settings that pim-hostd started it with (%s, "+
+			"KillMode %v, TimeoutStopUSec %v, Delegate %v, SendSIGKILL %v); check for a drop-in: systemctl cat %[1]s",
 			unit, state, got["KillMode"], got["TimeoutStopUSec"], got["Delegate"], got["SendSIGKILL"])
 	}
 	group, _ := got["ControlGroup"].(string)

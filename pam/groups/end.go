@@ -74,7 +74,8 @@ func (r *Memberships) KillOutsideUnits(m Membership) {
 			continue // gone
 		}
 		if m.carries(p) && !inUnit(p) { // checked again: the pid may belong to another process by now
-			r.Log.Warn("killing a process that got a grant's group outside of its unit; its owner must log in again", "pid", p,
+			r.Log.Warn("killing a process that has a grant's group but runs outside the grant's unit; its user must "+
+				"log in again", "pid", p,
 				"account", m.Account)
 			if err := unix.PidfdSendSignal(held, unix.SIGKILL, nil, 0); err != nil {
 				r.Log.Warn("SIGKILL failed", "pid", p, "error", err)

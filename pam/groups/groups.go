@@ -71,12 +71,12 @@ type Memberships struct {
 func (n NameService) gid(ctx context.Context, group policy.UnixGroup) (uint32, error) {
 	out, err := system.Runner{Timeout: system.AgentTimeout}.Run(ctx, n.Getent, "group", string(group))
 	if err != nil {
-		return 0, fmt.Errorf("there is no group %s here: groupadd --system %s, or remove it from the role", group,
+		return 0, fmt.Errorf("no such group on this host: %s; run groupadd --system %s, or remove it from the role", group,
 			group)
 	}
 	fields := strings.Split(strings.TrimSpace(string(out)), ":")
 	if len(fields) < 3 || fields[0] != string(group) {
-		return 0, fmt.Errorf("getent group %s prints %.80q, which is not that group: check /etc/group", group, out)
+		return 0, fmt.Errorf("getent group %s returned %.80q, which is a different group: check /etc/group", group, out)
 	}
 	gid, err := strconv.ParseUint(fields[2], 10, 32)
 	return uint32(gid), err
@@ -102,7 +102,7 @@ func (n NameService) groupsOf(ctx context.Context, account statement.Account) ([
 // check returns an error if a userdb file would have no effect, or would still have one after it is removed.
 func (n NameService) check() error {
 	if _, err := os.Lstat(n.Cache); !errors.Is(err, fs.ErrNotExist) {
-		return errors.New("nscd would cache a membership after its grant has ended: systemctl disable --now nscd")
+		return errors.New("nscd would cache a group membership after its grant has ended; run: systemctl disable --now nscd")
 	}
 	text, err := os.ReadFile(n.Switch)
 	if err != nil {
@@ -115,7 +115,7 @@ func (n NameService) check() error {
 			continue
 		}
 		if !slices.Contains(words, "systemd") {
-			return fmt.Errorf("%s: %q does not name systemd: install nss-systemd, and change the line to: %s files systemd", n.Switch, strings.Join(words, " "), words[0])
+			return fmt.Errorf("%s: %q does not list systemd: install nss-systemd, and change the line to: %s files systemd", n.Switch, strings.Join(words, " "), words[0])
 		}
 	}
 	return nil
@@ -129,7 +129,8 @@ func (r *Memberships) Resolve(ctx context.Context, g broker.Grant) (Membership, 
 		return Membership{}, nil
 	}
 	if _, err := statement.ParseAccount(string(g.Account)); err != nil || r.IsShared(g.Account) {
-		return Membership{}, fmt.Errorf("%q is shared through a role here, and groups go only to a person's own account",
+		return Membership{}, fmt.Errorf("%q is an account that a role shares on this host, and only a user's own "+
+			"account can be added to groups",
 			g.Account)
 	}
 	if err := r.Names.check(); err != nil {
@@ -137,10 +138,10 @@ func (r *Memberships) Resolve(ctx context.Context, g broker.Grant) (Membership, 
 	}
 	uid, err := r.Lookup(g.Account)
 	if err != nil {
-		return Membership{}, fmt.Errorf("%s has no account %s here (%w): useradd -m %[2]s", g.Person, g.Account, err)
+		return Membership{}, fmt.Errorf("the user %s has no account %s on this host (%w); run: useradd -m %[2]s", g.Person, g.Account, err)
 	}
 	if uid == 0 {
-		return Membership{}, fmt.Errorf("the account %s has uid 0, which gets no groups by grant", g.Account)
+		return Membership{}, fmt.Errorf("the account %s has uid 0, so a grant cannot add it to groups", g.Account)
 	}
 	has, err := r.Names.groupsOf(ctx, g.Account)
 	if err != nil {
@@ -151,7 +152,7 @@ func (r *Memberships) Resolve(ctx context.Context, g broker.Grant) (Membership, 
 	for _, name := range g.Groups {
 		gid, err := r.resolveGroup(ctx, g, name)
 		if err == nil && slices.Contains(has, gid) && !r.isGiven(g.Account, name) {
-			err = fmt.Errorf("%s is in %s without any grant: gpasswd --delete %s %s", g.Account, name, g.Account, name)
+			err = fmt.Errorf("%s is already a permanent member of %s; to remove it, run: gpasswd --delete %s %s", g.Account, name, g.Account, name)
 		}
 		if err != nil {
 			refused = append(refused, err)
@@ -181,11 +182,12 @@ func (r *Memberships) resolveGroup(ctx context.Context, g broker.Grant, name pol
 			break
 		}
 		if same, err := r.Names.gid(ctx, other); err == nil && same == gid {
-			how = fmt.Sprintf("it has the gid of %s: %s", other, policy.RootEquivalent(other))
+			how = fmt.Sprintf("it has the same gid as %s: %s", other, policy.RootEquivalent(other))
 		}
 	}
 	if how != "" {
-		return 0, fmt.Errorf("group %s equals root here, and the role lacks root_equivalent (%s): remove it from the role, or give it another gid with groupmod --gid", name, how)
+		return 0, fmt.Errorf("group %s is equivalent to root on this host (%s), and the role does not set "+
+			"root_equivalent: remove the group from the role, or change its gid with groupmod --gid", name, how)
 	}
 	return gid, nil
 }
@@ -249,7 +251,8 @@ func (r *Memberships) Add(ctx context.Context, stem broker.Stem, m Membership) e
 	}
 	for _, g := range m.Groups {
 		if !slices.Contains(has, g.GID) {
-			return fmt.Errorf("the name service ignores the userdb file that adds %s to %s: install nss-systemd 249 or later, and write into %s: group: files systemd", m.Account, g.Name, r.Names.Switch)
+			return fmt.Errorf("the name service ignores the userdb file that adds %s to %s: install nss-systemd 249 "+
+				"or later, and set this line in %s: group: files systemd", m.Account, g.Name, r.Names.Switch)
 		}
 	}
 	return nil

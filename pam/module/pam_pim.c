@@ -353,8 +353,8 @@ static bool refuses_own_account(pam_handle_t *pamh, const struct settings *s, ch
 		return false;
 	if (by == PIM_BY_LISTED_KEYS && (!enters || (kind == SERVICE_SSHD && pim_used_listed_key(pamh, keys))))
 		return false;
-	why = by == PIM_BY_LISTED_KEYS ? "only ssh opens this account, with a key that the policy lists or a grant" :
-					 "this account was made for grants, and only ssh with a grant opens it";
+	why = by == PIM_BY_LISTED_KEYS ? "this account accepts only ssh logins with a grant or a key in the policy" :
+					 "this account was created by pim-ssh, and accepts only ssh logins with a grant";
 	pam_syslog(pamh, LOG_WARNING, "refused %s: %s", item(pamh, PAM_USER), why);
 	if (enters)
 		(void)pam_error(pamh, "pim-ssh: %s; try: pim-ssh roles", why);

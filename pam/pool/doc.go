@@ -1,6 +1,6 @@
-// Package pool enrols this machine in a pool with nobody typing, and keeps its token new.
+// Package pool enrols this machine in a host pool without an operator, and renews its enrolment token.
 //
-// It runs in `pim-hostd enrol --pool`, beside the agent, because the command that fetches a provider's token needs a
-// network. It reaches brokers through the uplink. The first revisions of the policy come from a file of the machine;
-// of brokers it takes only later ones that stewards signed. Read enrol.go first.
+// It runs in `pim-hostd enrol --pool`, outside the agent, because the command that fetches a token from the identity
+// provider needs the network. It reaches the brokers through the uplink. It reads the first policy revisions from a
+// file on the machine, and accepts later ones from the brokers only if stewards signed them. Read enrol.go first.
 package pool

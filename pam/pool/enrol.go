@@ -56,7 +56,7 @@ const (
 const renewAfter = statement.Day / 2
 
 // imageHint is the next step on a copy of an enrolled machine.
-const imageHint = "its image was made from an enrolled machine: see POOLS in pim-hostd(8)"
+const imageHint = "its image was created from an enrolled machine: see POOLS in pim-hostd(8)"
 
 // Enrol returns when brokers have taken this machine's enrolment, or refuse it. The first time it waits for brokers,
 // network and provider. Later it does nothing unless the token is due or renew is set, and an error then leaves the host
@@ -119,12 +119,13 @@ func (m *Machine) load() (storage.Enrolment, policy.Chain, error) {
 	switch {
 	case err != nil:
 	case m.Spool.CheckMachine(m.ID) != nil:
-		err = fmt.Errorf("this machine has the spool of host %s, which has another machine-id; %s", held.Host.Name, imageHint)
+		err = fmt.Errorf("this machine has the state directory of host %s, which has a different machine-id; %s", held.Host.Name, imageHint)
 	case held.TokenBody.Pool != m.Name:
-		err = fmt.Errorf("this machine is enrolled as %s, and not in pool %s: remove pool from host.yaml, or replace the machine",
+		err = fmt.Errorf("this machine is already enrolled as %s, which is not in pool %s: remove pool from "+
+			"host.yaml, or replace the machine",
 			held.Host.Name, m.Name)
 	case m.Spool.Has(storage.RemovalFile):
-		err = fmt.Errorf("an operator removed host %s, so it does not enrol again: replace the machine", held.Host.Name)
+		err = fmt.Errorf("an operator removed host %s, so it cannot enrol again: replace the machine", held.Host.Name)
 	}
 	if err != nil {
 		return storage.Enrolment{}, policy.Chain{}, err
@@ -168,7 +169,7 @@ func (m *Machine) saveFirst(held storage.Enrolment, file tokenFile) (storage.Enr
 // renew saves a token after brokers have it: until then a host that they drop comes back with the one before.
 func (m *Machine) renew(ctx context.Context, held storage.Enrolment, chain policy.Chain, file tokenFile) error {
 	if file.name != held.Host.Name {
-		return fmt.Errorf("this machine is enrolled as %s, but would now be %s; it was renamed, or %s", held.Host.Name,
+		return fmt.Errorf("this machine is enrolled as %s, but its name would now be %s; either it was renamed, or %s", held.Host.Name,
 			file.name, imageHint)
 	}
 	held.Token, held.Secret = file.token, file.secret

@@ -52,7 +52,8 @@ func (m *Machine) newToken(ctx context.Context, chain policy.Chain, admitted sta
 func (m *Machine) sign(ctx context.Context, pool policy.Pool, r pooltoken.Request) (pooltoken.File, error) {
 	switch {
 	case pool.By != "" && m.TokenCommand == "":
-		return pooltoken.File{}, fmt.Errorf("pool %s takes the token of machine %s: write token_command in host.yaml", m.Name, pool.By)
+		return pooltoken.File{}, fmt.Errorf("pool %s requires a token of the workload identity %s: set token_command "+
+			"in host.yaml", m.Name, pool.By)
 	case pool.By != "":
 		return r.ByMachine(func(audience string) (string, error) {
 			token, err := tokencommand.Run(ctx, m.TokenCommand, audience)
@@ -62,7 +63,7 @@ func (m *Machine) sign(ctx context.Context, pool policy.Pool, r pooltoken.Reques
 			return token, nil
 		})
 	case m.Key == "":
-		return pooltoken.File{}, fmt.Errorf("pool %s takes a provisioning key: write key in host.yaml", m.Name)
+		return pooltoken.File{}, fmt.Errorf("pool %s requires a provisioning key: set key in host.yaml", m.Name)
 	}
 	name, err := m.nameIn(pool)
 	if err != nil {
@@ -70,11 +71,11 @@ func (m *Machine) sign(ctx context.Context, pool policy.Pool, r pooltoken.Reques
 	}
 	data, err := os.ReadFile(m.Key)
 	if err != nil {
-		return pooltoken.File{}, fmt.Errorf("the pool's provisioning key: %w", err)
+		return pooltoken.File{}, fmt.Errorf("cannot read the pool's provisioning key: %w", err)
 	}
 	key, err := ssh.ParsePrivateKey(data)
 	if err != nil {
-		return pooltoken.File{}, fmt.Errorf("%s: %w: want a private key without a passphrase", m.Key, err)
+		return pooltoken.File{}, fmt.Errorf("%s: %w: expected a private key without a passphrase", m.Key, err)
 	}
 	return r.ByKey(name, key)
 }
@@ -89,7 +90,8 @@ func (m *Machine) nameIn(pool policy.Pool) (statement.HostName, error) {
 	}
 	name, fits := pool.Names.With(short)
 	if !fits {
-		return "", fmt.Errorf("the hostname %.80q makes no name in %s: hostnamectl set-hostname NAME", m.Hostname, pool.Names)
+		return "", fmt.Errorf("the hostname %.80q does not give a valid name for the pattern %s; run: hostnamectl "+
+			"set-hostname NAME", m.Hostname, pool.Names)
 	}
 	return name, nil
 }
@@ -112,7 +114,8 @@ func (m *Machine) addressIn(pool policy.Pool) (string, error) {
 func readChain(path string) (policy.Chain, error) {
 	data, err := os.ReadFile(path)
 	if err != nil {
-		return policy.Chain{}, fmt.Errorf("the policy chain must come with the image or the user data: %w", err)
+		return policy.Chain{}, fmt.Errorf("cannot read the signed policy file, which the image or the user data must "+
+			"provide: %w", err)
 	}
 	var proofs []statement.Proof
 	for line := range bytes.Lines(bytes.TrimSpace(text.Decode(data))) {

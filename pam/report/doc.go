@@ -1,10 +1,11 @@
-// Package report tells the brokers what happened on this host: sessions, sudo runs, refusals, ended grants, entries by
-// break-glass or console, what a grant left behind, and what is privileged without a grant.
+// Package report tells the brokers what happened on this host: sessions, sudo runs, refusals, ended grants, break-glass
+// and console sessions, changes left behind by a grant, and privileges that exist without a grant.
 //
-// Each report is numbered and signed, and stays in the spool until a broker has taken it. A gap in the numbers shows
-// brokers that a report is missing. The package never decides about access, and nothing that decides waits for it.
+// It decides what to report, numbers and signs each report, and queues it until a broker accepts it. A gap in the
+// numbers tells the brokers that a report is missing. The directory that holds the queue belongs to pam/storage. This
+// package never decides about access, and no access decision waits for it.
 //
-// Read reporter.go first. outbox.go signs and saves reports, and batches.go joins routine ones. room.go and shares.go
-// say which are dropped when too many wait, send.go in which order they leave, and sums.go what becomes of those past
-// the daily budget. sudoruns.go, entries.go and residue.go each watch one source of reports.
+// Read reporter.go first. outbox.go signs and saves reports, and batches.go combines routine ones. capacity.go and
+// shares.go choose what to drop when the queue is full, send.go sets the order of sending, and sums.go summarises
+// reports beyond the daily budget. sudoruns.go, breakglass.go and leftovers.go each watch one source of reports.
 package report

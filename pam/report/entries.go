@@ -93,7 +93,8 @@ func (w *entryWatcher) reportRefusedCustodians(ctx context.Context) {
 func (w *entryWatcher) saveProgress(p entryProgress) {
 	w.out.Flush()
 	if err := w.Spool.PutJSON(p, storage.EntriesFile); err != nil {
-		w.Log.Error("cannot save which entries were reported; they are reported again after a restart", "error", err)
+		w.Log.Error("cannot save which break-glass and console sessions were reported; they are reported again after "+
+			"a restart", "error", err)
 	}
 }
 
@@ -112,13 +113,13 @@ func (w *entryWatcher) reportNew(p entryProgress, known bool) entryProgress {
 			if w.out.logged.Recently("entries\x00uncounted", time.Hour) {
 				return p // it was reported, and would be reported again at each poll
 			}
-			w.Log.Error("cannot save the number of the last break-glass or console entry", "error", err)
+			w.Log.Error("cannot save the number of the last break-glass or console session", "error", err)
 		}
 	}
 	for end := min(last, p.Last+maxAtOnce); p.Last < end; {
 		p.Last++
 		if p.Last == taken {
-			w.reportGap(taken, "files of entries were taken away; those that are left are in "+w.Entries.Spool)
+			w.reportGap(taken, "files of break-glass or console sessions were removed; the remaining ones are in "+w.Entries.Spool)
 		} else if w.reportEntry(p.Last) {
 			p.Open = append(slices.Clone(p.Open), p.Last)
 		}
@@ -132,7 +133,7 @@ func (w *entryWatcher) reportEntry(number uint64) bool {
 	e, err := w.Entries.readEntry(number)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		w.reportGap(number, "its file was taken away")
+		w.reportGap(number, "its file was removed")
 		return false
 	case err != nil:
 		w.reportGap(number, "its file cannot be read: "+err.Error())
@@ -144,7 +145,7 @@ func (w *entryWatcher) reportEntry(number uint64) bool {
 		report.What, report.Session = statement.HostDrilled, ""
 	}
 	if err := w.checkReport(report); err != nil { // the person who entered is root, and may have changed the file
-		w.reportGap(number, "its file is not a valid entry: "+err.Error())
+		w.reportGap(number, "its file is not valid: "+err.Error())
 		return false
 	}
 	w.out.Put(report)
@@ -165,7 +166,7 @@ func (w *entryWatcher) checkReport(report statement.Report) error {
 func entryName(number uint64) string { return fmt.Sprintf("e-%d", number) }
 
 func (w *entryWatcher) reportGap(number uint64, why string) {
-	w.Log.Error("THE FILE OF A BREAK-GLASS OR CONSOLE ENTRY IS MISSING OR DAMAGED", "entry", entryName(number), "why", why)
+	w.Log.Error("THE FILE OF A BREAK-GLASS OR CONSOLE SESSION IS MISSING OR DAMAGED", "entry", entryName(number), "why", why)
 	missing := statement.ItemMissing + text.Shorten(why, statement.MaxItem-len(statement.ItemMissing))
 	w.out.Put(statement.Report{What: statement.HostEntered, Service: drillService, Session: entryName(number),
 		At: w.Clock.Now(), Items: []string{missing}})
@@ -194,13 +195,13 @@ func (w *entryWatcher) reportEnd(number uint64) bool {
 		Session: entryName(number), At: min(cmp.Or(left.at, now), now)}
 	switch {
 	case err != nil:
-		report.Items = []string{statement.ItemMissing + "its file was taken away meanwhile"}
+		report.Items = []string{statement.ItemMissing + "its file was removed during the session"}
 	case e.service == "sshd":
 		report.Items = w.Entries.recordings(e.lastRecording, left.lastRecording)
 	}
 	if w.checkReport(report) != nil {
 		report.Service, report.Account, report.At = "sshd", policy.BreakglassAccount, now
-		report.Items = []string{statement.ItemMissing + "its file, or what sudo recorded, was changed meanwhile"}
+		report.Items = []string{statement.ItemMissing + "its file, or sudo's recording, was changed during the session"}
 	}
 	w.out.Put(report)
 	return true

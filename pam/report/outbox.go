@@ -63,7 +63,7 @@ type outbox struct {
 func newOutbox(c Config) (*outbox, error) {
 	signer, err := ssh.NewSignerFromKey(c.Identity)
 	if err != nil {
-		return nil, fmt.Errorf("cannot sign with this host's identity: %w", err)
+		return nil, fmt.Errorf("cannot sign with this host's identity key: %w", err)
 	}
 	names, err := c.Spool.List(storage.ReportDir)
 	if err != nil {
@@ -251,7 +251,7 @@ func (o *outbox) read(name string) (statement.Report, error) {
 	}
 	report, ok := opened.Body.(statement.Report)
 	if !ok {
-		return statement.Report{}, errors.New("the file holds no report")
+		return statement.Report{}, errors.New("the file does not contain a report")
 	}
 	return report, nil
 }

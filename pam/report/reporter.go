@@ -156,7 +156,7 @@ const levelAlert = slog.LevelError + 4
 // anything can start, so no broker can keep the line out of the journal.
 func (r *Reporter) GrantOpening(g broker.Grant, under *policy.Document) {
 	if g.RaisesAlarm(under) {
-		r.log.Log(context.Background(), levelAlert, "A GRANT OPENS THAT NOBODY APPROVED", "grant", g.ID, "person", g.Person,
+		r.log.Log(context.Background(), levelAlert, "A GRANT WAS ACTIVATED WITHOUT APPROVAL", "grant", g.ID, "person", g.Person,
 			"account", g.Account, "role", g.Role, "asked", g.Asked, "until", g.Until)
 	}
 }

@@ -212,7 +212,7 @@ func (w *residueWatcher) load() {
 	idle := w.takeIdle()
 	names, err := w.Spool.List(storage.PrivilegesDir)
 	if err != nil {
-		w.Log.Error("cannot list the saved privilege scans; the residue of open grants is not reported", "error", err)
+		w.Log.Error("cannot list the saved privilege scans; changes left behind by active grants are not reported", "error", err)
 	}
 	for _, name := range names {
 		stem, isBase := strings.CutSuffix(name, ".base")
@@ -337,11 +337,11 @@ func (w *residueWatcher) report(stem broker.Stem, after privileges.Scan, unknown
 	enforced := cmp.Or(b.Before, b.First).Enforcing && w.agent.IsEnforcing()
 	own, others := w.attribute(b, enforced, found, w.escapes.find(stem, b), gaps)
 	if len(own.Findings) > 0 {
-		w.Log.Warn("RESIDUE: a grant left privileged files or processes behind", "grant", stem.Grant(), "person", b.Person,
+		w.Log.Warn("CHANGES LEFT BEHIND: a grant left privileged files or processes behind", "grant", stem.Grant(), "person", b.Person,
 			"items", w.put(stem, own))
 	}
 	if len(others.Findings) > 0 {
-		w.Log.Warn("RESIDUE: privileged files changed during a grant, but not under it", "grant", stem.Grant(),
+		w.Log.Warn("CHANGES LEFT BEHIND: privileged files changed during a grant, but that grant did not change them", "grant", stem.Grant(),
 			"items", w.put(stem, others))
 	}
 	w.mu.Lock()
@@ -351,7 +351,7 @@ func (w *residueWatcher) report(stem broker.Stem, after privileges.Scan, unknown
 	w.mu.Unlock()
 	w.escapes.forget(stem)
 	if err := atomicfile.Remove(w.Spool.Path(storage.PrivilegesDir, string(stem)+".base")); err != nil {
-		w.Log.Error("cannot delete a grant's baseline; its residue may be reported again", "grant", stem.Grant(), "error", err)
+		w.Log.Error("cannot delete a grant's baseline scan; the changes it left behind may be reported again", "grant", stem.Grant(), "error", err)
 	}
 }
 
@@ -475,7 +475,7 @@ func (w *residueWatcher) saveBaselines() {
 	w.mu.Unlock()
 	for stem, b := range changed {
 		if err := w.Spool.PutJSON(b, storage.PrivilegesDir, string(stem)+".base"); err != nil {
-			w.Log.Error("cannot save a grant's baseline; after a restart its residue is not reported", "grant", stem.Grant(), "error", err)
+			w.Log.Error("cannot save a grant's baseline scan; after a restart, changes it leaves behind are not reported", "grant", stem.Grant(), "error", err)
 		}
 	}
 }

@@ -16,7 +16,7 @@ import (
 // dropped first. Reports of ends stay: those of the closed sessions of one grant are merged into one
 // report that has their number.
 
-var errNoRoom = errors.New("no room for more reports")
+var errNoRoom = errors.New("the queue of reports is full")
 
 // isKept reports whether a report is not dropped, and others are dropped to make room for it.
 func isKept(what statement.ReportWhat) bool {
@@ -43,7 +43,7 @@ func (o *outbox) checkRoom(what statement.ReportWhat) error {
 		return nil
 	}
 	if !o.isFull {
-		o.log.Error("dropping reports: too many wait for a broker; run pim-hostd doctor", "waiting", o.count)
+		o.log.Error("dropping reports: too many are waiting for a broker; run pim-hostd doctor", "waiting", o.count)
 	}
 	logged := o.isFull
 	o.isFull = true

@@ -186,7 +186,7 @@ func (o *outbox) Send(ctx context.Context, submit func(context.Context, statemen
 			return err
 		})
 		if err != nil && ctx.Err() == nil && !o.logged.Recently("send", clock.LogPause) {
-			o.log.Warn("cannot send reports; they wait in the spool", "error", err)
+			o.log.Warn("cannot send reports; they stay queued on disk", "error", err)
 		}
 		if pause = min(2*pause, maxSendPause); taken && err != nil {
 			pause = firstSendPause
@@ -233,7 +233,7 @@ func (o *outbox) sendAll(ctx context.Context, submit func(context.Context, state
 }
 
 // errChanged means that the listing is out of date: makeRoom removed a report, or a batch was split.
-var errChanged = errors.New("the waiting reports changed meanwhile")
+var errChanged = errors.New("the queue of reports has changed")
 
 // sendNext sends the report at a position of the listing, and takes it out of the listing once a broker has answered.
 func (o *outbox) sendNext(ctx context.Context, l *listing, at int,

@@ -50,7 +50,7 @@ func (o *outbox) checkShare(report statement.Report) error {
 		return errNoRoom
 	default:
 		used.dropping = true
-		o.log.Error("dropping one person's reports: too many wait for a broker; run pim-hostd doctor", "account", who, "waiting", o.count)
+		o.log.Error("dropping one user's reports: too many are waiting for a broker; run pim-hostd doctor", "account", who, "waiting", o.count)
 		_, err := o.spool.NextSequence(1)
 		return errors.Join(errNoRoom, err)
 	}

@@ -142,7 +142,7 @@ func (r *sudoRuns) read(now time.Duration) {
 	text, lost, err := r.file.Take()
 	if err == nil && lost > 0 {
 		err = errors.Join(r.out.skipNumber(), // brokers see that commands are missing
-			fmt.Errorf("dropped %d bytes: sudo logged more than is read at once", lost))
+			fmt.Errorf("dropped %d bytes: sudo logged more than the agent reads at a time", lost))
 	}
 	if len(text) > 0 {
 		r.taken = true
@@ -293,7 +293,7 @@ func (r *sudoRuns) reportUnmatched(l logLine) {
 	if err == nil && (found || r.out.host.BrokerRules() >= batchRules) {
 		r.out.Put(report)
 	} else if err := r.out.skipNumber(); err != nil {
-		r.journal.Error("cannot show brokers that a sudo run is not reported", "error", err)
+		r.journal.Error("cannot tell the brokers that a sudo run is missing from the reports", "error", err)
 	}
 }
 

@@ -72,7 +72,7 @@ func (o *outbox) addToSum(name file, refused error) error {
 		return err
 	}
 	if !o.host.HasDailyBudget() || !report.MayBeSummed() {
-		return fmt.Errorf("the policy does not let this host sum up the report: %s", refused.Error())
+		return fmt.Errorf("the policy does not allow this host to replace the report with a summary: %s", refused.Error())
 	}
 	next := o.sums
 	next.Unused, next.Added, next.Grants = next.Unused+1, name.number(), slices.Clone(next.Grants)
@@ -85,7 +85,8 @@ func (o *outbox) addToSum(name file, refused error) error {
 		g.Sum, g.Until = g.Sum.With(r), max(g.Until, r.At)
 	}
 	if !o.logged.Recently("sum", clock.LogPause) {
-		o.log.Warn("summing up sessions and sudo runs; only this journal has each of them", "why", refused)
+		o.log.Warn("the daily budget is used up, so only totals of sessions and sudo runs are reported; the details "+
+			"are in this journal", "why", refused)
 	}
 	return o.putSums(next)
 }
@@ -106,7 +107,7 @@ func (o *outbox) signDueSum(number uint64) error {
 		}
 		next.Grants[at], next.Unused = grantSum{Grant: g.Grant, Sent: now}, max(next.Unused, 1)-1
 		if proof, err := statement.Sign(report, o.signer); err != nil {
-			o.log.Error("cannot sign a sum of reports; it is lost", "grant", g.Grant, "error", err)
+			o.log.Error("cannot sign a summary of reports; it is lost", "grant", g.Grant, "error", err)
 		} else {
 			next.Sending = &proof
 		}
@@ -127,7 +128,7 @@ func (o *outbox) sendSum(ctx context.Context, submit func(context.Context, state
 	case broker.KindOf(err) == broker.Unavailable || err != nil && ctx.Err() != nil:
 		return err
 	case err != nil:
-		o.log.Warn("the broker refused a sum of reports; it is not sent again", "error", err)
+		o.log.Warn("the broker refused a summary of reports; it is not sent again", "error", err)
 	}
 	next := o.sums
 	next.Sending = nil

@@ -88,7 +88,7 @@ func (w *residueWatcher) saveIdle() {
 		return
 	}
 	if err := w.Spool.PutJSON(idle, storage.PrivilegesDir, idleFile); err != nil {
-		w.Log.Error("cannot save which grants are unused; they count as used", "error", err)
+		w.Log.Error("cannot save which grants are unused; they are treated as used", "error", err)
 	}
 }
 

@@ -1,6 +1,7 @@
-// Package sshd finds the SSH servers of this machine and reads their settings, without connecting to them.
+// Package sshd finds the SSH servers on this machine and reads their settings, without connecting to them.
 //
-// Only sshd knows which setting holds for a login, so settings.go asks `sshd -T`. That answers for one connection:
-// config.go reads the files, and connections.go derives from them which connections are worth asking about. servers.go
-// finds the servers, listen.go their addresses, and hostkeys.go their keys. The package judges nothing; doctor does.
+// Only sshd knows which setting applies to a login, so settings.go runs `sshd -T`. That answers for a single
+// connection, so config.go reads the configuration files and connections.go works out which connections are worth
+// checking. servers.go finds the servers, listen.go their addresses, and hostkeys.go their keys. The package does not
+// decide whether a setting is a problem; package doctor does.
 package sshd

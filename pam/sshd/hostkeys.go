@@ -75,7 +75,7 @@ func (h *HostKeys) Read(ctx context.Context) ([]statement.Key, error) {
 	}
 	slices.Sort(keys)
 	if keys = slices.Compact(keys); len(keys) == 0 || len(keys) > statement.MaxKeys {
-		return nil, fmt.Errorf("sshd has %d host keys of accepted types; it needs 1 to %d", len(keys), statement.MaxKeys)
+		return nil, fmt.Errorf("sshd has %d host keys of supported types, but pim-ssh requires 1 to %d", len(keys), statement.MaxKeys)
 	}
 	if !slices.ContainsFunc(files, func(file string) bool { return !slices.Contains(h.files, file) }) { // all are watched
 		h.seen = now

@@ -1,11 +1,13 @@
-// Package storage is the directory in which a host saves what it must remember: its enrolment, the policy, dossiers,
-// ended grants, and reports that no broker has taken yet.
+// Package storage manages a host's state directory, /var/lib/pim-ssh/host (the Spool type). It holds the enrolment, the
+// policy, grant proofs, markers of ended grants (tombstones), and queued reports. This package only stores files:
+// pam/report decides what to report and when to send it.
 //
-// Every file is either a signed proof, which is verified again when it is read, or a note that can only take access
-// away (tombstones and what stands in for deleted ones, the newest policy revision, the newest time seen). A file that
-// fails verification is set aside: that can cost access, but never gives any. One thing is believed as it is
-// read: the providers' keys that are saved with a dossier, for that dossier. The package assumes that only root can
-// write the directory. It never decides whether a dossier proves a grant: pam/agent/ledger does, with broker.Prove.
+// Every file is either a signed message, which is verified again when it is read, or a note that can only remove access
+// (tombstones and the summary of deleted ones, the newest policy revision, the newest time seen). A file that fails
+// verification is moved aside, which can remove access but never add any. There is one exception: the identity
+// provider's keys that are saved with a grant proof are trusted as read, for that proof only. The package assumes that
+// only root can write to the directory. It never decides whether a grant is valid; pam/agent/ledger does that with
+// broker.Prove.
 //
-// Read spool.go first, then load.go (what an agent starts with) and enrol.go.
+// Read spool.go first, then load.go (what the agent reads at startup) and enrol.go.
 package storage

@@ -52,18 +52,18 @@ func checkTokenFile(file TokenFile) (Enrolment, error) {
 	}
 	token, ok := opened.Body.(statement.HostToken)
 	if !ok {
-		return fail(errors.New("holds no host token"))
+		return fail(errors.New("it does not contain a host token"))
 	}
 	if err := checkTokenSigner(chain, token, opened.Signers); err != nil {
 		return fail(err)
 	}
 	seed, err := base64.StdEncoding.Strict().DecodeString(file.Secret)
 	if err != nil || len(seed) != ed25519.SeedSize {
-		return fail(errors.New("the secret is not a base64 ed25519 seed"))
+		return fail(errors.New("its secret is not an ed25519 seed in base64"))
 	}
 	secret := ed25519.NewKeyFromSeed(seed)
 	if key, err := PublicKey(secret); err != nil || key != token.Key {
-		return fail(errors.New("the secret is not the one the token names"))
+		return fail(errors.New("its secret does not match the token"))
 	}
 	host := broker.Host{Name: token.Name, Labels: token.Labels, Admitted: token.AdmittedAt()}
 	if token.Pool != "" {
@@ -88,7 +88,7 @@ func (e Enrolment) Sign(head statement.Head, machineID statement.Hash, hostKeys 
 // VerifyChain verifies a policy chain that root put on this machine: what custodians signed in it counts at once.
 func VerifyChain(proofs []statement.Proof) (policy.Chain, error) {
 	if len(proofs) == 0 {
-		return policy.Chain{}, errors.New("holds no policy")
+		return policy.Chain{}, errors.New("it does not contain a policy")
 	}
 	chain, err := policy.Genesis(proofs[0])
 	if err != nil {
@@ -107,9 +107,9 @@ func VerifyChain(proofs []statement.Proof) (policy.Chain, error) {
 func checkTokenSigner(chain policy.Chain, token statement.HostToken, signers []statement.Signer) error {
 	switch {
 	case token.Deployment != chain.Deployment():
-		return errors.New("the token is for another deployment than its chain")
+		return errors.New("the token and the policy in the file are for different deployments")
 	case chain.Place(token.Policy) != policy.Known:
-		return errors.New("the token names a policy revision that is not in its chain")
+		return errors.New("the token refers to a policy revision that is not in the file")
 	case token.Pool != "":
 		return broker.CheckPoolMember(chain.Current(), token, signers[0].Key)
 	}
@@ -140,7 +140,7 @@ func (s *Spool) Enrol(data []byte, machineID statement.Hash, keyType statement.K
 	token := enrolment.TokenBody
 	if now := statement.TimeOf(s.now()); now > token.Expires || now > token.NotAfter {
 		return broker.Host{},
-			fmt.Errorf("the token expired at %s: ask an operator for a new one with pim-ssh host token %s",
+			fmt.Errorf("the token expired at %s: ask an operator to create a new one with pim-ssh host token %s",
 				token.Expires, token.Name)
 	}
 	if err := s.removeHostFiles(s.filesReplacedBy(enrolment)); err != nil {
@@ -165,25 +165,26 @@ func (s *Spool) Enrol(data []byte, machineID statement.Hash, keyType statement.K
 // the whole spool, because the tombstones have to stay.
 func (s *Spool) enrolledAlready() error {
 	if !s.Has(EnrolledFile) {
-		return fmt.Errorf("this host is enrolled already, but no broker has answered yet: it accepts a new token once brokers refuse the old one (see pim-hostd doctor); if no broker will ever answer, delete %s first",
+		return fmt.Errorf("this host is already enrolled, but no broker has answered yet; it accepts a new token "+
+			"once the brokers refuse the old one (see pim-hostd doctor); if no broker will ever answer, delete %s first",
 			s.Path(EnrolmentFile))
 	}
 	name := "NAME"
 	if _, host, err := s.Policy(); err == nil {
 		name = string(host.Name)
 	}
-	return fmt.Errorf("this host is enrolled already: an operator must remove it first: pim-ssh host remove %s --why TEXT",
+	return fmt.Errorf("this host is already enrolled; an operator must remove it first: pim-ssh host remove %s --why TEXT",
 		name)
 }
 
 func (s *Spool) newIdentity(keyType statement.KeyType, random io.Reader) error {
 	private, _, err := keyType.NewKey(random)
 	if err != nil {
-		return fmt.Errorf("identity: %w", err)
+		return fmt.Errorf("identity key: %w", err)
 	}
 	block, err := ssh.MarshalPrivateKey(private, "pim-ssh host")
 	if err != nil {
-		return fmt.Errorf("identity: %w", err)
+		return fmt.Errorf("identity key: %w", err)
 	}
 	return s.Put(pem.EncodeToMemory(block), identityFile)
 }
@@ -195,7 +196,7 @@ func (s *Spool) LoadEnrolment() (Enrolment, error) {
 		return Enrolment{}, ErrNotEnrolled
 	}
 	if err != nil {
-		return Enrolment{}, fmt.Errorf("spool: %w", err)
+		return Enrolment{}, fmt.Errorf("state directory: %w", err)
 	}
 	var file TokenFile
 	if err := statement.DecodeStrict(data, &file); err != nil {
@@ -212,11 +213,11 @@ func (s *Spool) LoadEnrolment() (Enrolment, error) {
 func (s *Spool) loadIdentity() (crypto.Signer, error) {
 	data, err := s.Read(identityFile)
 	if err != nil {
-		return nil, fmt.Errorf("identity: %w", err)
+		return nil, fmt.Errorf("identity key: %w", err)
 	}
 	key, err := statement.ParsePrivateKey(data)
 	if err != nil {
-		return nil, fmt.Errorf("identity: %w", err)
+		return nil, fmt.Errorf("identity key: %w", err)
 	}
 	return key, nil
 }
@@ -229,9 +230,10 @@ func (s *Spool) CheckMachine(machineID statement.Hash) error {
 	case errors.Is(err, fs.ErrNotExist):
 		return s.Put([]byte(machineID.String()+"\n"), machineFile)
 	case err != nil:
-		return fmt.Errorf("spool: %w", err)
+		return fmt.Errorf("state directory: %w", err)
 	case string(data) != machineID.String()+"\n":
-		return errors.New("this spool belongs to another machine-id: enrol this machine with its own token (pim-ssh host token)")
+		return errors.New("the state directory was copied from a machine with a different machine-id: enrol this " +
+			"machine with its own token (pim-ssh host token)")
 	}
 	return nil
 }

@@ -57,10 +57,11 @@ func (s *Spool) loadEpoch() (Epoch, error) {
 		err = statement.DecodeStrict(proof.Payload, &body)
 	}
 	if err == nil && body.Epoch == 0 {
-		err = errors.New("it names no epoch")
+		err = errors.New("it has no epoch number")
 	}
 	if err != nil {
-		return Epoch{}, fmt.Errorf("%s is damaged; this host waits for a broker to send the last restore again: %w",
+		return Epoch{}, fmt.Errorf("%s is damaged; this host is waiting for a broker to send the last restore "+
+			"message again: %w",
 			s.Path(EpochFile), err)
 	}
 	return Epoch{body, proof}, nil

@@ -92,7 +92,7 @@ func (s *Spool) loadForgotten(newest statement.Time) Forgotten {
 		return f
 	}
 	f = Forgotten{Anybody: broker.WidestSpan(max(newest, statement.TimeOf(s.now())))}
-	s.log.Error("a spool file is damaged; requests made before now that this host does not hold yet must be made again", "file",
+	s.log.Error("a state file is damaged; earlier requests that this host has not received yet must be submitted again", "file",
 		s.Path(ForgottenFile), "why", err, "error", s.PutForgotten(f))
 	return f
 }

@@ -163,7 +163,7 @@ func (s *Spool) readDossier(name string) (dossierFile, error) {
 		return dossierFile{}, err
 	}
 	if want := string(d.Stem()) + ".json"; name != want {
-		return dossierFile{}, fmt.Errorf("holds the dossier of %s", want)
+		return dossierFile{}, fmt.Errorf("the file contains the grant proof that belongs in %s", want)
 	}
 	return d, nil
 }
@@ -193,7 +193,7 @@ func (s *Spool) readTombstone(name string) Tombstone {
 		err = statement.DecodeStrict(data, &t)
 	}
 	if err != nil {
-		s.log.Error("a tombstone is damaged; its grant stays ended", "file", name, "error", err)
+		s.log.Error("the file that marks a grant as ended is damaged; the grant stays ended", "file", name, "error", err)
 		return Tombstone{How: EndedByRevoke}
 	}
 	return t
@@ -215,7 +215,8 @@ func (s *Spool) CheckNewest(chain policy.Chain) error {
 		return fmt.Errorf("the file that names the newest policy revision is damaged: %w", err)
 	}
 	if chain.Place(newest) != policy.Known {
-		return fmt.Errorf("policy revision %d was verified here before and is missing now: restore %s, or let a broker send it again",
+		return fmt.Errorf("this host has verified policy revision %d before, but its file is now missing: restore "+
+			"%s, or wait for a broker to send it again",
 			newest.Revision, s.Path(PolicyDir, PolicyName(newest.Revision)))
 	}
 	if newest.Revision < chain.Ref().Revision {
@@ -253,7 +254,7 @@ func (s *Spool) CheckForks(chain policy.Chain) error {
 }
 
 // ErrNotEnrolled means that the spool has no enrolment. One that is damaged gives another error.
-var ErrNotEnrolled = errors.New("this host is not enrolled: pim-hostd enrol TOKENFILE")
+var ErrNotEnrolled = errors.New("this host is not enrolled; run: pim-hostd enrol TOKENFILE")
 
 // ReadPolicy is Policy for the spool in dir. Unlike NewSpool it makes no directories and changes no modes.
 func ReadPolicy(dir string, log *slog.Logger) (policy.Chain, broker.Host, error) {
@@ -279,7 +280,7 @@ func (s *Spool) Policy() (policy.Chain, broker.Host, error) {
 			chain, err = chain.Adopt(proof)
 		}
 		if err != nil {
-			return policy.Chain{}, broker.Host{}, fmt.Errorf("spool %s: %w", next, err)
+			return policy.Chain{}, broker.Host{}, fmt.Errorf("state file %s: %w", next, err)
 		}
 	}
 }

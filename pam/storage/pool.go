@@ -47,9 +47,9 @@ func (s *Spool) ReplaceToken(data []byte) error {
 	case err != nil:
 		return err
 	case token.Pool == "" || token.Pool != old.TokenBody.Pool || next.Chain.Place(old.Chain.Ref()) != policy.Known:
-		return errors.New("the new token is of another pool or an older policy")
+		return errors.New("the new token is for a different pool or an older policy")
 	case s.Has(EnrolledFile) && (token.AdmittedAt() < old.Host.Admitted || token.Name != old.Host.Name):
-		return errors.New("the new token is of another host")
+		return errors.New("the new token is for a different host")
 	}
 	return s.Put(data, EnrolmentFile)
 }

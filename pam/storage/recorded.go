@@ -27,7 +27,7 @@ func (r Recorded) fileName() string { return fmt.Sprintf(recordedFormat, r.Epoch
 // PutRecorded saves a report that brokers have taken.
 func (s *Spool) PutRecorded(at Recorded, report statement.Proof) error {
 	if err := os.MkdirAll(s.Path(recordedDir), 0o700); err != nil {
-		return fmt.Errorf("spool: %w", err)
+		return fmt.Errorf("state directory: %w", err)
 	}
 	all, err := s.ListRecorded()
 	for _, old := range all[:max(0, len(all)+1-maxRecorded)] {

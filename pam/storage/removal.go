@@ -73,7 +73,7 @@ func (s *Spool) removeHostFiles(names []string) error {
 	}
 	for _, name := range names {
 		if err := os.RemoveAll(s.Path(name)); err != nil {
-			return fmt.Errorf("spool: %w", err)
+			return fmt.Errorf("state directory: %w", err)
 		}
 	}
 	_, err := NewSpool(s.dir, s.log, s.now)
@@ -93,7 +93,7 @@ func (s *Spool) loadRemoval(identity crypto.Signer) error {
 	}
 	switch {
 	case err != nil:
-		s.log.Error("the removal file is damaged; this host still counts as removed", "file", s.Path(RemovalFile), "error", err)
+		s.log.Error("the removal file is damaged; this host is still treated as removed", "file", s.Path(RemovalFile), "error", err)
 		return RemovedError{}
 	case !IsRemovalOf(identity, body):
 		s.SetAside(errors.New("it belongs to an earlier enrolment of this machine"), RemovalFile)
@@ -118,7 +118,7 @@ func (s *Spool) forgetReportedEntries() error {
 		return nil
 	}
 	if err := errors.Join(os.RemoveAll(s.Path(EntriesFile)), os.RemoveAll(s.Path(recordedDir))); err != nil {
-		return fmt.Errorf("spool: %w", err)
+		return fmt.Errorf("state directory: %w", err)
 	}
 	return nil
 }

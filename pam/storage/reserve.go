@@ -47,7 +47,7 @@ func (s *Spool) Reserve() {
 		err = errors.Join(err, f.Close())
 	}
 	if err != nil && !IsFull(err) {
-		s.log.Warn("cannot reserve disk space for ended grants; no grant will open if the disk fills up", "error", err)
+		s.log.Warn("cannot reserve disk space for saving revocations; new grants will not work if the disk fills up", "error", err)
 	}
 }
 

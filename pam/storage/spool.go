@@ -80,7 +80,7 @@ type Spool struct {
 func NewSpool(dir string, log *slog.Logger, now func() time.Time) (*Spool, error) {
 	for _, sub := range []string{"", PolicyDir, DossierDir, TombstoneDir, ReportDir, PrivilegesDir, forkDir, AsideDir} {
 		if err := os.MkdirAll(filepath.Join(dir, sub), 0o700); err != nil {
-			return nil, fmt.Errorf("spool: %w", err)
+			return nil, fmt.Errorf("state directory: %w", err)
 		}
 	}
 	info, err := os.Stat(dir)
@@ -88,7 +88,7 @@ func NewSpool(dir string, log *slog.Logger, now func() time.Time) (*Spool, error
 		err = os.Chmod(dir, 0o700)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("spool: %w", err)
+		return nil, fmt.Errorf("state directory: %w", err)
 	}
 	return &Spool{dir: dir, log: log, now: now}, nil
 }
@@ -152,10 +152,10 @@ func (s *Spool) PutTime(name string, t statement.Time) error {
 func (s *Spool) PutJSON(v any, parts ...string) error {
 	data, err := json.Marshal(v)
 	if err != nil {
-		return fmt.Errorf("spool %s: %w", filepath.Join(parts...), err)
+		return fmt.Errorf("state file %s: %w", filepath.Join(parts...), err)
 	}
 	if err := s.Put(data, parts...); err != nil {
-		return fmt.Errorf("spool: %w", err)
+		return fmt.Errorf("state directory: %w", err)
 	}
 	return nil
 }
@@ -166,7 +166,7 @@ func (s *Spool) SetAside(why error, parts ...string) {
 	from := s.Path(parts...)
 	to := s.Path(AsideDir, fmt.Sprintf("%s.%d", strings.Join(parts, "-"), s.now().UnixNano()))
 	err := errors.Join(os.Rename(from, to), atomicfile.SyncDir(filepath.Dir(from)))
-	s.log.Error("spool file refused and set aside", "file", from, "moved_to", to, "why", why, "error", err)
+	s.log.Error("moved an invalid state file to the aside directory", "file", from, "moved_to", to, "why", why, "error", err)
 }
 
 // List lists the files of one directory, sorted, and removes the temporary files of interrupted writes.
@@ -175,13 +175,13 @@ func (s *Spool) List(dir string) ([]string, error) {
 	defer s.writing.Unlock()
 	entries, err := os.ReadDir(s.Path(dir))
 	if err != nil {
-		return nil, fmt.Errorf("spool: %w", err)
+		return nil, fmt.Errorf("state directory: %w", err)
 	}
 	var names []string
 	for _, e := range entries {
 		if atomicfile.IsTemporary(e.Name()) {
 			if err := os.Remove(s.Path(dir, e.Name())); err != nil {
-				return nil, fmt.Errorf("spool: %w", err)
+				return nil, fmt.Errorf("state directory: %w", err)
 			}
 			continue
 		}
@@ -244,11 +244,11 @@ func (s *Spool) ReadNumber(name string) (uint64, error) {
 		return 0, nil
 	}
 	if err != nil {
-		return 0, fmt.Errorf("spool: %w", err)
+		return 0, fmt.Errorf("state directory: %w", err)
 	}
 	n, err := strconv.ParseUint(strings.TrimSpace(string(data)), 10, 63)
 	if err != nil {
-		return 0, fmt.Errorf("spool %s: %w", name, err)
+		return 0, fmt.Errorf("state file %s: %w", name, err)
 	}
 	return n, nil
 }

@@ -34,7 +34,8 @@ func HowEnded(how broker.EndedHow) EndedHow {
 	}
 }
 
-// PastTense returns the past tense, for messages: "revoked".
+// PastTense returns the past tense, for messages: "revoked". It is the Why of a signed report of a grant's end,
+// so these words must not change.
 func (how EndedHow) PastTense() string {
 	switch how {
 	case EndedByLapse:

@@ -40,7 +40,7 @@ const (
 )
 
 // ErrNoAnswer means that visudo does not work just now, for example during an upgrade.
-var ErrNoAnswer = errors.New("cannot ask sudo what it understands")
+var ErrNoAnswer = errors.New("cannot check which features sudo supports")
 
 // Probe returns the tools as this machine's sudo needs them, or why that sudo cannot enforce grants. It asks visudo,
 // which comes from the same build: sudo itself does not start in a process that, like ours, may not change its uid.
@@ -50,7 +50,7 @@ func (t Tools) Probe(ctx context.Context) (Tools, error) {
 		if _, silent := t.understands(ctx, ""); silent != nil || !isRefusal(err) {
 			return t, fmt.Errorf("%w: %w", ErrNoAnswer, err)
 		}
-		return t, fmt.Errorf("this sudo does not understand the rules that pim-ssh needs: %w", err)
+		return t, fmt.Errorf("this version of sudo does not support the rules that pim-ssh requires: %w", err)
 	}
 	classic, err := t.understands(ctx, classicSyntax)
 	if t.Basic = !classic; err != nil {
@@ -151,7 +151,7 @@ func (t Tools) CheckNames(ctx context.Context, names ...statement.Account) error
 			return err
 		}
 		if !known {
-			return fmt.Errorf("this sudo would take the account %s for another", name)
+			return fmt.Errorf("this version of sudo would confuse the account %s with a different account", name)
 		}
 	}
 	return nil
@@ -169,7 +169,7 @@ func (t Tools) CheckPatterns(ctx context.Context, patterns []policy.Pattern) err
 	}
 	for _, p := range patterns {
 		if asLetters || !p.OnlyLastStar() {
-			return fmt.Errorf("this sudo does not have the wildcards of %q", p)
+			return fmt.Errorf("this version of sudo does not support the wildcards in %q", p)
 		}
 	}
 	return nil

@@ -144,7 +144,7 @@ func single(items []Item, kind string) (string, error) {
 			return value, nil
 		}
 	}
-	return "", fmt.Errorf("got %v, want one %s", items, kind)
+	return "", fmt.Errorf("got %v, expected one %s", items, kind)
 }
 
 // notAfterOf returns the end of a command. It refuses options other than those of our rules: an end, no password, and
@@ -196,10 +196,10 @@ func (t Tools) verify(ctx context.Context, text []byte, want []Rule, terminal []
 	}
 	got, err := readBack(parsed, t.Log, terminal)
 	if err != nil {
-		return fmt.Errorf("%s reads our rules back differently: %w", t.Cvtsudoers, err)
+		return fmt.Errorf("%s does not read the generated rules as intended: %w", t.Cvtsudoers, err)
 	}
 	if !slices.Equal(got, want) {
-		return fmt.Errorf("%s reads our rules back as %v, want %v", t.Cvtsudoers, got, want)
+		return fmt.Errorf("%s reads the generated rules as %v, expected %v", t.Cvtsudoers, got, want)
 	}
 	return nil
 }

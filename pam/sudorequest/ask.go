@@ -65,13 +65,13 @@ const (
 func (s *Server) answer(q *wire.Ask, p *system.Peer) wire.Answer {
 	refuse := func(why error, hint string) wire.Answer { return wire.Answer{Text: agent.RefusalText(why, hint)} }
 	if p.EffectiveUID != p.RealUID {
-		return refuse(errors.New("a setuid program cannot ask for a command"), "")
+		return refuse(errors.New("a setuid program cannot request a command"), "")
 	}
 	now := s.c.Agent.Snapshot()
 	uid, hint, err := s.c.Agent.CheckSudoCaller(q.User, p)
 	switch {
 	case uid != 0 && !s.c.Agent.IsEnforcing():
-		return refuse(fmt.Errorf("%s only observes, so sudo needs no grant here", now.Host.Name), "sudo COMMAND")
+		return refuse(fmt.Errorf("%s is in observe mode, so sudo does not require a grant here", now.Host.Name), "sudo COMMAND")
 	case err != nil:
 		return refuse(err, hint)
 	}
@@ -117,10 +117,10 @@ func readRequest(q *wire.Ask, uid uint32) (r request, err error) {
 		r.Duration = statement.Seconds(seconds)
 	}
 	if !filepath.IsAbs(r.command) {
-		return r, fmt.Errorf("command %.40q: want an absolute path", r.command)
+		return r, fmt.Errorf("command %.40q: expected an absolute path", r.command)
 	}
 	if err := statement.CheckText(r.command, maxAskedCommand); err != nil {
-		return r, fmt.Errorf("command: %w; approvers have to read it, so put it into a script", err)
+		return r, fmt.Errorf("command: %w; approvers have to read it, so put it in a script", err)
 	}
 	if err := statement.CheckText(r.why, maxAskedWhy); err != nil {
 		return r, fmt.Errorf("reason: %w", err)
@@ -176,9 +176,9 @@ func chooseRole(s ledger.Snapshot, r *request) (hint string, err error) {
 	role, fits := roleFor(s, *r)
 	switch {
 	case !fits && r.Role != "":
-		return listRoles, fmt.Errorf("%s does not let you run that as %s on %s", r.Role, r.As, s.Host.Name)
+		return listRoles, fmt.Errorf("the role %s does not allow that command as %s on %s", r.Role, r.As, s.Host.Name)
 	case !fits:
-		return listRoles, fmt.Errorf("no role that you may ask for lets you run that as %s on %s", r.As, s.Host.Name)
+		return listRoles, fmt.Errorf("none of the roles that you can request allows that command as %s on %s", r.As, s.Host.Name)
 	}
 	rule := s.Chain.Current().Roles[role]
 	r.Role = role
@@ -186,7 +186,7 @@ func chooseRole(s ledger.Snapshot, r *request) (hint string, err error) {
 		r.Duration = rule.Default
 	}
 	if r.Duration > rule.Longest {
-		return "--for " + text.Duration(rule.Longest), fmt.Errorf("%s is for %s at most", role, text.Duration(rule.Longest))
+		return "--for " + text.Duration(rule.Longest), fmt.Errorf("the role %s can be requested for at most %s", role, text.Duration(rule.Longest))
 	}
 	if s.Stopped != nil {
 		return "", fmt.Errorf("granting has stopped on this host: %w", s.Stopped)
@@ -196,7 +196,7 @@ func chooseRole(s ledger.Snapshot, r *request) (hint string, err error) {
 		return "", err
 	}
 	if s.Contact.CheckFresh(policy.Offline{Mode: policy.OfflineStrict}, s.Moment) != nil {
-		return ledger.StaleHint, fmt.Errorf("%s is cut off from the brokers: no approver would see the request", s.Host.Name)
+		return ledger.StaleHint, fmt.Errorf("%s cannot reach the brokers, so no approver would see the request", s.Host.Name)
 	}
 	return "", nil
 }

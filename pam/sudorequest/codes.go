@@ -48,7 +48,7 @@ func (c *codes) codeFor(r request) (statement.AskCode, time.Duration, error) {
 	}
 	var random [5]byte
 	if _, err := io.ReadFull(c.Random, random[:]); err != nil {
-		return "", 0, fmt.Errorf("cannot make a code: %w", err)
+		return "", 0, fmt.Errorf("cannot generate a confirmation code: %w", err)
 	}
 	life := statement.AskCodeLife.Std()
 	made := openCode{statement.NewAskCode(random), now + life}
@@ -84,7 +84,7 @@ func (c *codes) checkLimits(uid uint32) error {
 	case own >= maxOpenPerUID:
 		return fmt.Errorf("you have %d unconfirmed codes on this host: confirm one, or wait ten minutes", own)
 	case len(c.madeAt[uid]) >= maxPerHour:
-		return fmt.Errorf("you asked %d times within an hour, which is the limit on a host: use pim-ssh request on your workstation", maxPerHour)
+		return fmt.Errorf("you have reached this host's limit of %d requests an hour: use pim-ssh request on your workstation", maxPerHour)
 	case len(c.open) >= maxOpen:
 		return errors.New("this host has too many unconfirmed codes: wait ten minutes")
 	}

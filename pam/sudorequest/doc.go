@@ -1,8 +1,8 @@
-// Package sudorequest lets people ask on the host for a sudo command: it answers `pim-ssh sudo` with a code, which they confirm
-// on their workstation.
+// Package sudorequest is the host's side of `pim-ssh sudo`. It answers a request for a command with a code, which the
+// user confirms on their workstation.
 //
-// It chooses the role, reports the request to the brokers, and says when a grant covers the command. It gives no
-// access: the person signs an ordinary request, and sudo asks the agent again through PAM.
+// It chooses the role, reports the request to the brokers, and says when a grant covers the command. It never grants
+// access: the user signs an ordinary request, and sudo checks with the agent again through PAM.
 //
-// Read ask.go first. codes.go and socket.go limit what every account of the host can cause.
+// Read request.go first. codes.go and socket.go limit the load that any account on the host can cause.
 package sudorequest

@@ -71,7 +71,7 @@ func (s *Server) Serve(ctx context.Context, l *net.UnixListener) {
 		}
 	})
 	if err != nil {
-		s.c.Log.Error("the socket of pim-ssh sudo failed; restart pim-hostd", "error", err)
+		s.c.Log.Error("the socket for pim-ssh sudo failed; restart pim-hostd", "error", err)
 	}
 }
 
@@ -91,7 +91,7 @@ func (s *Server) answerRequest(t *agent.Conn, active *requestsByUID) error {
 	}
 	question, right := q.(*wire.Ask)
 	if !right {
-		return errors.Join(fmt.Errorf("unexpected question %T", q), wire.WriteAnswer(t, wire.Answer{}))
+		return errors.Join(fmt.Errorf("unexpected query %T", q), wire.WriteAnswer(t, wire.Answer{}))
 	}
 	return errors.Join(wire.WriteAnswer(t, s.answer(question, p)), t.CloseWrite())
 }

@@ -28,7 +28,7 @@ func Hierarchies(root string) ([]Hierarchy, error) {
 		}
 	}
 	if len(found) == 0 {
-		return nil, fmt.Errorf("no cgroup hierarchy of systemd under %s", root)
+		return nil, fmt.Errorf("no systemd cgroup hierarchy found under %s", root)
 	}
 	return found, nil
 }

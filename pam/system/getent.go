@@ -18,7 +18,7 @@ import (
 const NameServiceTimeout = 10 * time.Second
 
 // ErrNoAccount means that the name service knows no account of a name. It also says so when its directory is down.
-var ErrNoAccount = errors.New("this host has no such account")
+var ErrNoAccount = errors.New("no such account on this host")
 
 // Getent is the path of getent(1), which asks the name service as sshd and sudo do.
 type Getent string
@@ -64,7 +64,7 @@ func (g Getent) passwd(ctx context.Context, keys []string) (Passwd, error) {
 	case hasRun && !exit.Exited():
 		return nil, fmt.Errorf("the name service did not answer within %s: check sssd and its directory", NameServiceTimeout)
 	default:
-		return nil, fmt.Errorf("cannot ask the name service: %w", errors.Unwrap(err))
+		return nil, fmt.Errorf("cannot query the name service: %w", errors.Unwrap(err))
 	}
 	var found Passwd
 	for line := range strings.Lines(string(out)) { // by line: two sources may have one name with different uids

@@ -32,7 +32,7 @@ func SocketPeer(fd int) (*Peer, error) {
 		return nil, err
 	}
 	if cred.Pid <= 0 {
-		return nil, errors.New("the caller has no pid here, because it is in another pid namespace")
+		return nil, errors.New("the caller is in a different pid namespace, so its pid is unknown")
 	}
 	pidfd, err := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_PEERPIDFD)
 	if err != nil { // Linux before 6.5

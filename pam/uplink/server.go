@@ -1,9 +1,10 @@
-// Package uplink talks to brokers for a host's root agent, in a process without privilege.
+// Package uplink talks to the brokers on behalf of a host's agent, in a process without privileges.
 //
-// It has all of the host's TLS and HTTP, and no secret of the deployment: root signs each handshake for it. It saves
-// nothing, decides nothing and does not decode frames. Root verifies what it delivers, so it is not trusted code.
+// It contains all of the host's TLS and HTTP code, and holds none of the deployment's secrets: the agent signs each
+// handshake for it. It stores nothing, decides nothing and does not decode frames. The agent verifies everything it
+// delivers, so it is not trusted code.
 //
-// pam/uplink/link has the protocol and root's end. Read server.go first.
+// The protocol and the agent's end are in pam/uplink/link. Read server.go first.
 package uplink
 
 import (
@@ -83,7 +84,7 @@ func (s *Server) answer(ctx context.Context, conn net.Conn) error {
 	}
 	var call link.Call
 	if kind != link.KindCall || statement.DecodeStrict(body, &call) != nil || call.Version != link.Version {
-		return errors.New("pim-uplink and pim-hostd are of different versions: systemctl restart pim-hostd")
+		return errors.New("pim-uplink and pim-hostd have different versions; run: systemctl restart pim-hostd")
 	}
 	switch call.Op {
 	case link.OpOpen:
@@ -193,7 +194,7 @@ func relay(ctx context.Context, root io.Writer, brokers *api.Client, call link.C
 		}
 		return err
 	default:
-		return fmt.Errorf("pim-uplink does not know the call %q", call.Op)
+		return fmt.Errorf("pim-uplink does not support the call %q", call.Op)
 	}
 }
 

@@ -35,9 +35,9 @@ func (r *Receiver) takeAnnounced(p statement.Proof, inForce bool) error {
 	if r.announced == nil || r.announced.Proof.Hash() != p.Hash() {
 		r.announced = l.firstSeen(p)
 		r.announced.delay = early.Delay.Std()
-		l.log.Error("POLICY: custodians signed a revision in place of the stewards", "revision", early.Revision,
+		l.log.Error("POLICY RECOVERY: a policy revision was signed by break-glass custodians instead of the stewards", "revision", early.Revision,
 			"custodians", early.By, "counts from", statement.TimeOf(l.clock.Wall().Add(r.announced.remaining(l.clock))),
-			"hint", "if the stewards are not lost, tell them now")
+			"hint", "unless the stewards have lost their keys, tell them immediately")
 	}
 	r.announced.inForce = r.announced.inForce || inForce
 	return r.followAnnounced()
@@ -51,7 +51,8 @@ func (l *Ledger) firstSeen(p statement.Proof) *announced {
 	if err != nil || statement.DecodeStrict(data, &noted) != nil || noted.Proof.Hash() != p.Hash() {
 		noted = announced{Proof: p, Seen: l.clock.Now(), Boot: l.config.BootID, Since: wholeSeconds(l.clock.Boot())}
 		if err := l.spool.PutJSON(noted, storage.AnnouncedFile); err != nil {
-			l.log.Error("cannot save when the custodians' revision was first seen; a restart begins its delay again", "error", err)
+			l.log.Error("cannot save when the custodians' policy revision was first seen; its waiting period starts "+
+				"again after a restart", "error", err)
 		}
 	}
 	if noted.Boot != l.config.BootID {

@@ -46,7 +46,7 @@ func readLogins(c blockConfig) (logins earlierLogins) {
 		return logins
 	}
 	if err := statement.DecodeStrict(data, &logins); err != nil {
-		c.Log.Error("cannot read which logins began before a key was blocked; assuming that all did", "error", err)
+		c.Log.Error("cannot read which logins started before a key was blocked; assuming that all did", "error", err)
 		return earlierLogins{Observed: true}
 	}
 	return logins
@@ -140,11 +140,11 @@ func (l *blockList) checkCaller(chain policy.Chain, account statement.Account, u
 	why := fmt.Sprintf("the key %s is blocked, and", key.Fingerprint())
 	switch {
 	case m.hasRunning(slice):
-		return fmt.Sprintf("loginctl kill-user -s KILL %d, which ends all your processes here; then log in again", uid),
-			fmt.Errorf("%s a login as %s from before the block still runs", why, account)
+		return fmt.Sprintf("loginctl kill-user -s KILL %d, which ends all your processes on this host; then log in again", uid),
+			fmt.Errorf("%s a session of %s that started before the block is still running", why, account)
 	case !isBelow(pid, slice) && !m.isBeforeLoginOf(pid, uid):
-		return "log in again, and type sudo outside of tmux and screen",
-			errors.New(why + " this process may come from a login before the block")
+		return "log in again, and run sudo outside tmux and screen",
+			errors.New(why + " this process may belong to a session that started before the block")
 	}
 	return "", nil
 }

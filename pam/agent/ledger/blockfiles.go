@@ -78,7 +78,7 @@ func parseList(text []byte) (blocked map[statement.Key]block, damaged bool) {
 func parseLine(line string) (key statement.Key, b block, err error) {
 	words := strings.Split(strings.TrimSuffix(line, "\n"), " ")
 	if len(words) != 5 {
-		return "", block{}, errors.New("want five words")
+		return "", block{}, errors.New("expected five fields")
 	}
 	var errs [4]error
 	key, errs[0] = statement.ParseKeyOrPasskey(words[0] + " " + words[1])
@@ -129,7 +129,7 @@ func (l *blockList) dropUnblockable(doc *policy.Document) {
 	defer l.mu.Unlock()
 	for _, key := range broker.Unblockable(doc) {
 		if _, isBlocked := l.blocked[key]; isBlocked {
-			l.config.Log.Warn("block dropped: the key is now a custodian's or a CA's", "key", key.Fingerprint())
+			l.config.Log.Warn("unblocked a key because the policy now lists it as a custodian's key or a CA key", "key", key.Fingerprint())
 			l.remove(key)
 		}
 	}
@@ -192,7 +192,7 @@ func replace(path string, there fs.FileInfo, text []byte) error {
 }
 
 func (l *blockList) noteRepair(f *listFile) {
-	l.config.Log.Error("the list of blocked keys is missing or was changed: writing it again", "file", f.path)
+	l.config.Log.Error("the list of blocked keys is missing or was changed; restoring it", "file", f.path)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.repaired, l.repairedAt = f.path, l.config.Clock.Boot()

@@ -100,7 +100,7 @@ func (l *blockList) lift(key statement.Key, b statement.Block, signer statement.
 	case invalid != nil:
 		l.notLifted[key] = invalid
 	case b.Of != known.of:
-		l.notLifted[key] = fmt.Errorf("it names %s, and the key was blocked as one of %s", b.Of, known.of)
+		l.notLifted[key] = fmt.Errorf("it names the user %s, but the blocked key belongs to %s", b.Of, known.of)
 	case signerIsBlocked:
 		l.notLifted[key] = fmt.Errorf("%s signed it with a blocked key", b.Person)
 	case !broker.OrderOf(b).After(known.order):
@@ -183,23 +183,27 @@ func (l *blockList) findings() []finding.Finding {
 		found = append(found, finding.New(id, where, what, next))
 	}
 	if l.unwritten != nil {
-		add(finding.BlockedKeysUnwritten, l.config.StateDir, "cannot save the list of blocked keys, so a blocked key may open accounts now or after a reboot: "+l.unwritten.Error(), "df "+l.config.StateDir)
+		add(finding.BlockedKeysUnwritten, l.config.StateDir, "cannot save the list of blocked keys, so a blocked key "+
+			"may be able to log in, now or after a reboot: "+l.unwritten.Error(), "df "+l.config.StateDir)
 	}
 	if l.lost > 0 {
-		add(finding.BlockedKeysLost, l.config.StateDir, fmt.Sprintf("the list has lost %d of its blocked keys, which open accounts until a broker sends them again", l.lost), "pim-hostd doctor")
+		add(finding.BlockedKeysLost, l.config.StateDir, fmt.Sprintf("the list of blocked keys has lost %d keys, "+
+			"which can log in until a broker sends the list again", l.lost), "pim-hostd doctor")
 	}
 	if l.repaired != "" && l.config.Clock.Boot()-l.repairedAt < repairShownFor {
-		add(finding.BlockedKeysRepaired, l.repaired, "the list of blocked keys was missing or changed, and was written again", "find out who changed it: journalctl -u pim-hostd")
+		add(finding.BlockedKeysRepaired, l.repaired, "the list of blocked keys was missing or changed, and has been restored", "find out who changed it: journalctl -u pim-hostd")
 	}
 	if len(l.notLifted) > 0 {
 		key := slices.Min(slices.Collect(maps.Keys(l.notLifted)))
 		name := key.Fingerprint()
-		add(finding.BlockNotLifted, name, fmt.Sprintf("this key of %s stays blocked here, because this host refused the statement that unblocks it: %v", l.blocked[key].of, l.notLifted[key]),
-			"pim-ssh key block "+name+" --why …; then, if it is to be lifted: pim-ssh key unblock "+name+" --why …")
+		add(finding.BlockNotLifted, name, fmt.Sprintf("this key of %s is still blocked on this host, because the "+
+			"signed message that unblocks it was refused: %v", l.blocked[key].of, l.notLifted[key]),
+			"pim-ssh key block "+name+" --why …; then, to unblock it: pim-ssh key unblock "+name+" --why …")
 	}
 	if len(l.forgotten) > 0 {
 		key := slices.Min(slices.Collect(maps.Keys(l.forgotten)))
-		add(finding.BlockForgotten, key.Fingerprint(), fmt.Sprintf("this key of %s is blocked here, but the brokers do not know that, as after a restore; such keys: %d", l.blocked[key].of, len(l.forgotten)),
+		add(finding.BlockForgotten, key.Fingerprint(), fmt.Sprintf("this key of %s is blocked on this host but not "+
+			"on the brokers, which can happen after a restore; keys affected: %d", l.blocked[key].of, len(l.forgotten)),
 			"pim-ssh key block "+key.Fingerprint()+" --why …")
 	}
 	return found

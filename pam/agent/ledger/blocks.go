@@ -16,7 +16,7 @@ func (r *Receiver) takeBlocks(frame watch.BlocksFrame) {
 	l, chain := r.ledger, r.ledger.Chain()
 	for _, s := range frame.Keys {
 		if err := l.blocks.take(chain, s.Key, s.Proof); err != nil && !r.throttle.Recently("block", clock.LogPause) {
-			l.log.Error("refused a statement that blocks or unblocks a key", "key", s.Key.Fingerprint(), "error", err)
+			l.log.Error("refused a signed message that blocks or unblocks a key", "key", s.Key.Fingerprint(), "error", err)
 		}
 	}
 	if !frame.More {

@@ -25,8 +25,8 @@ const provePause = time.Minute
 
 // Reasons why a beat does not count as contact, although the broker may be honest.
 var (
-	errBehind       = errors.New("its record is shorter than one that another broker showed")
-	errNoCheckpoint = errors.New("it sent no checkpoint, though this host has seen one before")
+	errBehind       = errors.New("its audit log is shorter than the one that another broker showed")
+	errNoCheckpoint = errors.New("it sent no audit log checkpoint, although this host has received one before")
 )
 
 var checkpointErrors = []error{audit.ErrForked, audit.ErrShrunk, audit.ErrForged, errBehind, errNoCheckpoint}
@@ -128,10 +128,10 @@ func (r *Receiver) logRefusedCheckpoint(shown audit.Signed, why error) {
 	}
 	log := l.log.With("broker", shown.Broker, "error", why, "cause", cause)
 	if !isContradiction(why) {
-		log.Warn("cannot verify the broker's record; its beats do not count as contact")
+		log.Warn("cannot verify the broker's audit log; treating this broker as unreachable")
 		return
 	}
-	log.Error("A BROKER'S RECORD CONTRADICTS WHAT THIS HOST HAS SEEN: its beats do not count as contact")
+	log.Error("A BROKER'S AUDIT LOG CONTRADICTS AN EARLIER CHECKPOINT; treating this broker as unreachable")
 	if err := l.spool.Put(shown.Text, storage.AsideDir, storage.CheckpointFile+"-"+string(shown.Broker)); err != nil {
 		l.log.Error("cannot save the contradicting checkpoint as evidence", "error", err)
 	}

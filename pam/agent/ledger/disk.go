@@ -30,15 +30,16 @@ func (l *Ledger) diskFailed(err error) {
 	before := l.disk
 	l.disk, l.stops[diskUnwritable] = now, nil
 	if !now.hasReserve {
-		l.stops[diskUnwritable] = fmt.Errorf("its spool cannot be written: %w", err)
+		l.stops[diskUnwritable] = fmt.Errorf("its state directory cannot be written: %w", err)
 	}
 	l.mu.Unlock()
 	switch {
 	case now.hasReserve && !before.hasReserve:
-		l.log.Error("the spool's disk is full; grants open only until the reserved space is used up: free some space", "error", err,
+		l.log.Error("the disk that holds the state directory is full; new grants work only until the reserved space "+
+			"is used up: free some space", "error", err,
 			"left", reserve-storage.MinReserve)
 	case !now.hasReserve && (before.err == nil || before.hasReserve):
-		l.log.Error("granting has stopped on this host until its spool can be written", "error", err)
+		l.log.Error("granting has stopped on this host until its state directory can be written", "error", err)
 	}
 }
 
@@ -49,7 +50,7 @@ func (l *Ledger) diskWorks() {
 	l.disk, l.stops[diskUnwritable] = diskState{}, nil
 	l.mu.Unlock()
 	if hadFailed {
-		l.log.Info("the spool can be written again")
+		l.log.Info("the state directory can be written again")
 		l.saveMissedFiles()
 	}
 }

@@ -1,14 +1,15 @@
-// Package ledger is what this host believes: it verifies what brokers send, saves it in the spool, and answers whether
-// a grant may start something here and now.
+// Package ledger holds this host's verified view of the policy and the grants. It verifies what the brokers send, saves
+// it through pam/storage, and answers whether a grant may start a session on this host now.
 //
-// It assumes nothing about a frame or who delivers it. Only signed statements give access, and broker.Prove alone turns
-// them into a grant. What has no signature (an end, a beat, a list that lacks a grant) can only take access away, or
-// keep a role's offline limit from doing so. The ledger does assume that only root can write the spool and
-// /run/pim-ssh, and that nobody can set the boottime clock.
+// It trusts neither a frame from a broker nor whoever delivers it. Only signed messages give access, and only
+// broker.Prove turns them into a grant. Unsigned input (the end of a grant, a heartbeat, a list that omits a grant) can
+// only remove access, or keep a role's offline limit from removing it. The ledger does assume that only root can write
+// to the state directory and /run/pim-ssh, and that nobody can set the boottime clock.
 //
-// The package starts no process and kills none, and its only connection is to pim-keyfetch, from which alone it takes
-// providers' keys. pam/uplink/follow hands it frames through a Receiver. pam/agent asks it, and makes the machine agree with it.
+// The package never starts or kills a process. Its only connection is to pim-keyfetch, its only source of identity
+// providers' keys. pam/uplink/follow passes frames to it through a Receiver, and pam/agent applies its answers to the
+// machine.
 //
 // Read ledger.go first (the state and its locks), then maystart.go (the rule), stream.go (what each frame does) and
-// ends.go. Grants by sign-in add providerkeys.go, signin.go and account.go.
+// ends.go. Grants of SSO users also involve providerkeys.go, signin.go and account.go.
 package ledger

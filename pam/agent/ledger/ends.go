@@ -116,7 +116,7 @@ func (l *Ledger) saveTombstone(request statement.Hash, t storage.Tombstone) erro
 		return nil
 	}
 	stem := broker.StemOf(request)
-	l.log.Error("cannot save the end of a grant; deleting its dossier to make room", "grant", stem.Grant(), "error", err)
+	l.log.Error("cannot save the end of a grant; deleting its grant proof to free disk space", "grant", stem.Grant(), "error", err)
 	if err = errors.Join(l.spool.DropDossier(stem), l.spool.PutTombstone(request, t)); err != nil {
 		l.diskFailed(err)
 	}

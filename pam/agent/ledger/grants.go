@@ -70,7 +70,7 @@ func (l *Ledger) hold(d broker.Dossier, proved Grant) *heldDossier {
 func (l *Ledger) logIfRefused(h *heldDossier) {
 	why := h.grant.Refused
 	if t := h.grant.Tombstone; t != nil {
-		why = fmt.Errorf("it is over: %s", t.How)
+		why = fmt.Errorf("it has ended (%s)", t.How)
 	} else if why == nil {
 		why = h.grant.LiveOn(l.host, l.clock.Now())
 	}
@@ -79,7 +79,7 @@ func (l *Ledger) logIfRefused(h *heldDossier) {
 	}
 	if why != nil && h.loggedReason != why.Error() {
 		h.loggedReason = why.Error()
-		l.log.Warn("dossier opens nothing", "grant", h.grant.ID, "why", why)
+		l.log.Warn("grant cannot be used on this host", "grant", h.grant.ID, "why", why)
 	}
 }
 
@@ -143,7 +143,7 @@ func (l *Ledger) Proved(stem broker.Stem) (Grant, error) {
 	case !known:
 		return Grant{}, unknownGrant(stem)
 	case g.Tombstone != nil:
-		return Grant{}, fmt.Errorf("grant %s is over: %s", g.ID, g.Tombstone.How)
+		return Grant{}, fmt.Errorf("grant %s has ended (%s)", g.ID, g.Tombstone.How)
 	case g.awaits != "" && !g.isAhead:
 		l.mu.RLock()
 		defer l.mu.RUnlock()
@@ -203,7 +203,7 @@ func (l *Ledger) extensions() map[broker.GrantID][]broker.Stem {
 }
 
 // ErrUnknownGrant ends the error about a grant of which the ledger holds nothing.
-var ErrUnknownGrant = errors.New("is not known here")
+var ErrUnknownGrant = errors.New("is not known to this host")
 
 func unknownGrant(stem broker.Stem) error {
 	return fmt.Errorf("grant %s %w", stem.Grant(), ErrUnknownGrant)

@@ -146,7 +146,8 @@ func lockOutOtherAgents(runDir string) (*os.File, error) {
 		return nil, err
 	}
 	if err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
-		return nil, errors.Join(fmt.Errorf("another pim-hostd runs on this machine: systemctl status pim-hostd: %w", err),
+		return nil, errors.Join(fmt.Errorf("another pim-hostd is already running on this machine (see systemctl "+
+			"status pim-hostd): %w", err),
 			f.Close())
 	}
 	return f, nil
@@ -157,7 +158,7 @@ func (l *Ledger) Close() error {
 	return errors.Join(unix.Flock(int(l.lockFile.Fd()), unix.LOCK_UN), l.lockFile.Close())
 }
 
-var errNotInSpool = errors.New("its dossier is no longer in the spool")
+var errNotInSpool = errors.New("its grant proof is no longer in the state directory")
 
 // Reload takes the spool's present content into the ledger. It never walks the policy back and never forgets an end.
 func (l *Ledger) Reload() error {
@@ -169,7 +170,7 @@ func (l *Ledger) Reload() error {
 		return err
 	}
 	if onDisk, known := saved.Chain.Ref().Revision, l.Chain().Ref().Revision; onDisk < known {
-		return fmt.Errorf("the spool holds policy revision %d, which is older than revision %d in use", onDisk, known)
+		return fmt.Errorf("the state directory has policy revision %d, which is older than the current revision %d", onDisk, known)
 	}
 	proved := map[broker.Stem]Grant{}
 	for stem, d := range saved.Dossiers {
@@ -196,7 +197,7 @@ func (l *Ledger) Reload() error {
 	if saved.PolicyError != nil {
 		l.log.Error("granting has stopped on this host", "why", saved.PolicyError)
 	}
-	l.log.Info("spool read", "policy", l.chain.Ref().Revision, "dossiers", len(saved.Dossiers))
+	l.log.Info("loaded the state directory", "policy", l.chain.Ref().Revision, "dossiers", len(saved.Dossiers))
 	return nil
 }
 

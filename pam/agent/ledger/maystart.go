@@ -78,9 +78,9 @@ func (s Snapshot) MayExtend(extension broker.Grant) error {
 	}
 	switch {
 	case s.Now() >= extension.Expires:
-		return errors.New("the policy expired")
+		return errors.New("the policy has expired")
 	case extension.Newest > s.Now().Add(broker.MaxAhead):
-		return errors.New("one of its statements is dated in the future")
+		return errors.New("its request or one of its approvals is dated in the future")
 	}
 	return s.WhyRoleWithheld(extension)
 }
@@ -98,8 +98,9 @@ func (s Snapshot) checkGranting() error {
 
 // Reasons to refuse that callers tell apart.
 var (
-	ErrClockBehind = errors.New("this machine's clock is behind the newest time it has seen: set the clock (or, if that time was wrong, delete /var/lib/pim-ssh/host/floor and restart pim-hostd)")
-	ErrCopy        = errors.New("this machine is a copy of a host that is running")
+	ErrClockBehind = errors.New("this machine's clock is earlier than a time it has already seen: correct the clock " +
+		"(or, if that later time was wrong, delete /var/lib/pim-ssh/host/floor and restart pim-hostd)")
+	ErrCopy = errors.New("this machine is a clone of another running host")
 )
 
 // stopReason is a reason why this host starts nothing. Sessions that run are not affected.
@@ -150,7 +151,7 @@ type StaleError string
 func (s StaleError) Error() string { return string(s) }
 
 // StaleHint says what a person can do about a StaleError.
-const StaleHint = "pim-ssh host list, and tell an operator that this host is cut off"
+const StaleHint = "pim-ssh host list, and tell an operator that this host cannot reach the brokers"
 
 // Contact is when this host last had a valid beat from a broker, on both clocks, so that setting the wall clock back
 // does not make a contact newer. The zero value means never.
@@ -175,10 +176,11 @@ func (c Contact) CheckFresh(offline policy.Offline, m clock.Moment) error {
 		limit = offline.Grace.Std()
 	}
 	if c.Wall == 0 {
-		return StaleError(fmt.Sprintf("this host has not heard from a broker yet (offline: %s)", offline.Mode))
+		return StaleError(fmt.Sprintf("this host has not reached a broker yet (offline: %s)", offline.Mode))
 	}
 	if age := max(m.Wall.Sub(c.Wall.Std()), m.Boot-c.Boot); age > limit {
-		return StaleError(fmt.Sprintf("this host last heard from a broker %s ago and may start nothing after %s (offline: %s)",
+		return StaleError(fmt.Sprintf("this host last reached a broker %s ago, and the role allows no new sessions "+
+			"after %s without contact (offline: %s)",
 			age.Round(time.Second), limit, offline.Mode))
 	}
 	return nil

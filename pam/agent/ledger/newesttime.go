@@ -73,7 +73,7 @@ func (l *Ledger) advanceCertainTime() {
 		s.Wall.Sub(s.Contact.Wall.Std()).Abs() <= strictLimit
 	if latest := s.Now().Add(clock.MaxBehind); agrees && c.time <= latest && latest < s.NewestTime {
 		lowered := max(s.Now(), c.time)
-		l.log.Warn("this machine's clock was ahead and agrees with the brokers again", "was", s.NewestTime, "now", lowered)
+		l.log.Warn("this machine's clock was ahead, and now matches the brokers' clocks again", "was", s.NewestTime, "now", lowered)
 		l.mu.Lock()
 		l.newestTime = lowered
 		l.mu.Unlock()

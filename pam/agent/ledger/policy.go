@@ -27,7 +27,7 @@ func (r *Receiver) takePolicy(p statement.Proof) error {
 		return nil // it follows the announced revision, and is requested again after that one
 	case errors.As(err, &fork):
 		if !r.throttle.Recently("fork", clock.LogPause) {
-			l.log.Error("GRANTING STOPS: policy forked", "error", err)
+			l.log.Error("GRANTING HAS STOPPED: two different signed policies have the same revision number", "error", err)
 		}
 		l.saving.Lock()
 		defer l.saving.Unlock()
@@ -81,7 +81,7 @@ func (r *Receiver) followPolicy(next policy.Chain) error {
 	l.revokeEach("the new policy revision does not allow it", lost)
 	l.proveWaiting()
 	r.forgetRefusedPolicy()
-	l.log.Info("policy followed", "revision", next.Ref().Revision)
+	l.log.Info("now using a new policy revision", "revision", next.Ref().Revision)
 	l.policyChanged.Set()
 	return nil
 }

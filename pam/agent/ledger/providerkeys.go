@@ -111,7 +111,7 @@ func (l *Ledger) saveKeyCopies() {
 		err = atomicfile.Write(filepath.Join(l.config.RunDir, keysFile), data, 0o600)
 	}
 	if err != nil {
-		l.log.Error("cannot save the copy of providers' keys; the next agent fetches them again", "error", err)
+		l.log.Error("cannot cache the identity providers' keys; they are fetched again after a restart", "error", err)
 	}
 }
 
@@ -122,7 +122,7 @@ func (l *Ledger) loadKeyCopies() map[statement.IssuerName]keyCopy {
 		err = statement.DecodeStrict(data, &saved)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		l.log.Error("cannot read the saved copy of providers' keys; fetching them again", "error", err)
+		l.log.Error("cannot read the cached keys of the identity providers; fetching them again", "error", err)
 	}
 	if err != nil || saved.BootID != l.config.BootID || saved.Copies == nil {
 		return map[statement.IssuerName]keyCopy{}
@@ -133,7 +133,8 @@ func (l *Ledger) loadKeyCopies() map[statement.IssuerName]keyCopy {
 // whyWaiting says why a dossier waits for an issuer's keys. The caller holds mu.
 func (l *Ledger) whyWaiting(name statement.IssuerName) error {
 	if err := l.keyErrors[name]; err != nil {
-		return fmt.Errorf("this host cannot get the keys of the provider %s: %w", name, err)
+		return fmt.Errorf("this host cannot fetch the signing keys of the identity provider %s: %w", name, err)
 	}
-	return fmt.Errorf("this host has not found the key of its sign-in at the provider %s yet: try again in a minute", name)
+	return fmt.Errorf("this host has not yet fetched the key that signed the SSO token from the identity provider "+
+		"%s: try again in a minute", name)
 }

@@ -57,7 +57,7 @@ func (l *Ledger) forgetEnds(onMachine []broker.Stem) {
 	if len(ends) < forgetAtOnce && m.Boot >= l.nextExpiryAt {
 		l.nextExpiryAt = m.Boot + expiryPause
 		if err := l.spool.DropOldAside(now); err != nil {
-			l.log.Error("cannot delete old files that were set aside", "error", err)
+			l.log.Error("cannot delete old files from the aside directory", "error", err)
 		}
 	}
 	if len(ends) == 0 {
@@ -79,7 +79,7 @@ func (l *Ledger) forgetEnds(onMachine []broker.Stem) {
 		err = l.spool.DropRequests(requests)
 	}
 	if err != nil {
-		l.log.Error("cannot delete old tombstones; the next start of pim-hostd tries again", "error", err)
+		l.log.Error("cannot delete the files of old ended grants; trying again when pim-hostd next starts", "error", err)
 	}
 	if crowded || len(ends) == forgetAtOnce {
 		l.changed.Set() // there may be more
@@ -164,7 +164,7 @@ func (l *Ledger) dropIdleDossiers(onMachine []broker.Stem) {
 		delete(l.dossiers, stem)
 		l.mu.Unlock()
 		if err := l.spool.DropDossier(stem); err != nil {
-			l.log.Error("cannot delete a dossier that opens nothing", "grant", stem.Grant(), "error", err)
+			l.log.Error("cannot delete the proof of an unusable grant", "grant", stem.Grant(), "error", err)
 		}
 	}
 }

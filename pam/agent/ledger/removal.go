@@ -22,7 +22,7 @@ func (r *Receiver) takeRemoval(p statement.Proof) error {
 		return ErrStartOver
 	}
 	if err == nil && !storage.IsRemovalOf(l.enrolment.Identity, body) {
-		err = fmt.Errorf("it names another machine, %s", body.Name)
+		err = fmt.Errorf("it is for a different machine, %s", body.Name)
 	}
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrInvalidRemoval, err)
@@ -33,7 +33,7 @@ func (r *Receiver) takeRemoval(p statement.Proof) error {
 	if r.removalSaved = err == nil; err != nil {
 		l.diskFailed(err)
 	}
-	l.log.Warn("THIS HOST WAS REMOVED FROM THE DEPLOYMENT: what runs under grants ends, and nothing starts any more",
+	l.log.Warn("THIS HOST WAS REMOVED FROM THE DEPLOYMENT: sessions under grants are being ended, and new ones are refused",
 		"operator", body.Person, "signed", body.Created, "why", body.Why, "try", storage.RemovedHint)
 	l.RevokeAll("this host was removed")
 	return errors.Join(removed, err)

@@ -19,7 +19,7 @@ func HashMachineID(id string) statement.Hash { return statement.HashOf([]byte(st
 func (l *Ledger) NewHead(kind statement.Kind, life statement.Seconds) (statement.Head, error) {
 	nonce := make([]byte, 16)
 	if _, err := io.ReadFull(l.config.Random, nonce); err != nil {
-		return statement.Head{}, fmt.Errorf("cannot make a nonce: %w", err)
+		return statement.Head{}, fmt.Errorf("cannot generate a nonce: %w", err)
 	}
 	s := l.Snapshot()
 	return statement.Head{V: statement.Version, Kind: kind, Deployment: s.Chain.Deployment(), Policy: s.Chain.Ref(),

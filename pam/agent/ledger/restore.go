@@ -28,11 +28,12 @@ func (r *Receiver) takeRestore(p statement.Proof) error {
 	case broker.KindOf(err) == broker.Unavailable:
 		return ErrStartOver
 	case err == nil && body.Created > s.Now().Add(clock.MaxBehind):
-		err = fmt.Errorf("it was signed at %s, and it is %s here: check this machine's clock, and the operator's",
+		err = fmt.Errorf("it was signed at %s, but the time on this host is %s: check the clocks of this machine and "+
+			"of the operator's",
 			body.Created, s.Now())
 	}
 	if err != nil {
-		return fmt.Errorf("the broker sent an invalid restore: %w: %w", err, ErrOldEpoch)
+		return fmt.Errorf("the broker sent an invalid restore message: %w: %w", err, ErrOldEpoch)
 	}
 	mustBeShown := s.Epoch.MustBeShown(s.Chain)
 	switch {
@@ -40,7 +41,7 @@ func (r *Receiver) takeRestore(p statement.Proof) error {
 		r.beforeRestore(body, s.Epoch.Epoch)
 		return r.beginEpoch(storage.Epoch{Restore: body, Proof: p}, isOperator)
 	case mustBeShown:
-		return fmt.Errorf("it shows epoch %d, signed at %s: %w", body.Epoch, body.Created, ErrOldEpoch)
+		return fmt.Errorf("the broker is in epoch %d, signed at %s: %w", body.Epoch, body.Created, ErrOldEpoch)
 	}
 	return nil
 }
@@ -73,7 +74,7 @@ func (r *Receiver) beginEpoch(e storage.Epoch, isOperator bool) error {
 	}
 	if isOperator && e.Despite != "" {
 		if l.spool.Has(storage.CheckpointFile) {
-			l.spool.SetAside(fmt.Errorf("the record that was restored for epoch %d does not contain it: %s", e.Epoch, e.Despite),
+			l.spool.SetAside(fmt.Errorf("the audit log that was restored for epoch %d does not contain this checkpoint: %s", e.Epoch, e.Despite),
 				storage.CheckpointFile)
 		}
 		l.setCheckpoint(nil)
@@ -83,8 +84,8 @@ func (r *Receiver) beginEpoch(e storage.Epoch, isOperator bool) error {
 	l.epoch, l.stops[epochDamaged] = e, nil
 	l.host.Restored = max(l.host.Restored, e.Created)
 	l.mu.Unlock()
-	l.log.Warn("THE BROKERS WERE RESTORED: every grant from before is void", "epoch", e.Epoch, "operator", e.Person,
+	l.log.Warn("THE BROKERS WERE RESTORED FROM A BACKUP: all earlier grants are now invalid", "epoch", e.Epoch, "operator", e.Person,
 		"signed", e.Created, "why", e.Why, "despite", e.Despite)
-	l.revoke("it is from before the restore", func(g Grant) bool { return g.Refused == nil && g.Asked <= e.Created })
+	l.revoke("it was requested before the brokers were restored from a backup", func(g Grant) bool { return g.Refused == nil && g.Asked <= e.Created })
 	return ErrStartOver
 }

@@ -48,7 +48,7 @@ func (s *Stream) skipIfFailed(err error, mayBeEnd bool) error {
 		l.warnOfSkipped(err)
 		l.diskFailed(err)
 		if !r.throttle.Recently("unsaved", clock.LogPause) {
-			l.log.Error("cannot save what a broker sent; it is requested again once the disk works", "error", err)
+			l.log.Error("cannot save an update from a broker; it is requested again once the disk works", "error", err)
 		}
 	default:
 		s.skip(err, mayBeEnd)
@@ -67,7 +67,7 @@ func (s *Stream) skip(why error, mayBeEnd bool) {
 	}
 	l.warnOfSkipped(why)
 	if !r.throttle.Recently("skipped", clock.LogPause) {
-		l.log.Error("skipped a frame from the broker; later frames are still read", "error", why)
+		l.log.Error("skipped an update from the broker; later updates are still processed", "error", why)
 	}
 }
 

@@ -83,9 +83,10 @@ func (s *Stream) HasList() bool { return s.listDone }
 // Reasons to leave a stream. After ErrStartOver the next one begins from the beginning; after the others it goes to
 // another broker.
 var (
-	ErrStartOver      = errors.New("asking the broker for the whole list of grants again")
-	ErrOldEpoch       = errors.New("the broker still uses the record from before a restore; on it: pim-brokerd quarantine, then pim-brokerd restore FILE")
-	ErrInvalidRemoval = errors.New("the broker sent an invalid removal")
+	ErrStartOver = errors.New("requesting the full list of grants from the broker again")
+	ErrOldEpoch  = errors.New("the broker still uses the audit log from before a restore; on that broker, run " +
+		"pim-brokerd quarantine, then pim-brokerd restore FILE")
+	ErrInvalidRemoval = errors.New("the broker sent an invalid message that removes this host")
 )
 
 // Take verifies one frame and applies it. It returns an error only if the stream has to end: a frame that is refused or
@@ -158,9 +159,9 @@ func (r *Receiver) takeDossier(d broker.Dossier) error {
 	}
 	forgotten, err := l.addDossier(d)
 	if forgotten && d.Ended == nil && !r.throttle.Recently("forgotten\x00"+string(stem), clock.LogPause) {
-		const why = "the request is older than ended ones that this host has forgotten: ask again"
+		const why = "the request is too old for this host to tell whether it has already ended: submit a new request"
 		r.reports.Refused("pim-hostd", "", stem, why)
-		l.log.Warn("dossier opens nothing", "grant", stem.Grant(), "why", why)
+		l.log.Warn("grant cannot be used on this host", "grant", stem.Grant(), "why", why)
 	}
 	return err
 }
@@ -259,7 +260,7 @@ func (s *Stream) takeBeat(frame watch.Frame) error {
 	if isContact {
 		r.saveContact(now)
 	} else if !r.throttle.Recently("skew", writePause) {
-		l.log.Error("the broker's clock and ours differ too much; its beats do not count as contact", "broker", frame.Beat, "host", now)
+		l.log.Error("the clocks of this host and the broker differ too much; treating this broker as unreachable", "broker", frame.Beat, "host", now)
 	}
 	return nil
 }

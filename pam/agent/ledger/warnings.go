@@ -27,7 +27,7 @@ func (l *Ledger) Warnings() []finding.Finding {
 	found = append(found, l.crowdedEnds()...)
 	if isFull {
 		found = append(found, finding.New(finding.DiskFull, l.spool.Path(),
-			"the disk is full; grants open only until the reserved space is used up", "free some space"))
+			"the disk is full; new grants work only until the reserved space is used up", "free some space"))
 	}
 	return found
 }
@@ -46,16 +46,16 @@ func (l *Ledger) clearWarning(id finding.ID) {
 
 func (l *Ledger) warnOfSkipped(why error) {
 	l.setWarning(finding.New(finding.FrameSkipped, "agent",
-		"a grant may be unknown here, because this host could not take what a broker sent: "+why.Error(),
+		"this host may be missing a grant, because it could not process an update from a broker: "+why.Error(),
 		"systemctl restart pim-hostd; if it happens again, upgrade the package pim-ssh-host"))
 }
 
 // warnOfPolicy says that this host has refused a revision. New requests name it, so their grants open nothing here.
 func (l *Ledger) warnOfPolicy(payload []byte, why error) {
-	f := finding.New(finding.PolicyRefused, "policy", "this host refused a policy revision that brokers follow: "+why.Error(),
+	f := finding.New(finding.PolicyRefused, "policy", "this host refused the policy revision that the brokers use: "+why.Error(),
 		"systemctl restart pim-hostd; if it happens again, tell the stewards")
 	if version := policy.VersionOf(payload); version > policy.Version {
-		f.What = fmt.Sprintf("brokers follow a policy of version %d, and this pim-hostd reads up to version %d", version, policy.Version)
+		f.What = fmt.Sprintf("the brokers use policy format version %d, but this pim-hostd supports only up to version %d", version, policy.Version)
 		f.Next = "upgrade the package pim-ssh-host"
 	}
 	f.Fails = finding.EveryPart
@@ -70,7 +70,7 @@ func (r *Receiver) warnOfDelay() {
 		return
 	}
 	f := finding.New(finding.PolicyDelayed, "policy",
-		fmt.Sprintf("brokers follow a revision that custodians signed; this host follows it in %s",
+		fmt.Sprintf("the brokers use a policy revision that custodians signed; it takes effect on this host in %s",
 			r.announced.remaining(l.clock).Round(time.Minute)), "wait")
 	f.Fails = finding.EveryPart
 	l.setWarning(f)
@@ -89,19 +89,21 @@ func (l *Ledger) warnOfRecord(why error, s Snapshot) {
 	case !s.Epoch.IsZero() && s.Epoch.Despite == "":
 		next = "pim-ssh audit verify; if the last restore was from an older backup, restore again with pim-ssh 0.3.0 or later"
 	case !s.Epoch.IsZero() && !s.Epoch.MustBeShown(s.Chain):
-		next = "pim-ssh audit verify; if it is sound, this host missed a restore by a former operator; here: rm " +
+		next = "pim-ssh audit verify; if that succeeds, this host missed a restore that a former operator signed; on " +
+			"this host: rm " +
 			l.spool.Path(storage.CheckpointFile) + "; systemctl restart pim-hostd"
 	}
 	l.setWarning(finding.New(finding.RecordNotBelieved, "record",
-		"this host cannot verify a broker's record, so its beats do not count as contact: "+why.Error(), next))
+		"this host cannot verify a broker's audit log, so it treats that broker as unreachable: "+why.Error(), next))
 }
 
 // warnOfOldEpoch says that this host left a broker because of its epoch.
 func (l *Ledger) warnOfOldEpoch(why error) {
 	epoch := l.Snapshot().Epoch.Epoch
 	l.setWarning(finding.New(finding.RecordNotBelieved, "record",
-		fmt.Sprintf("this host is in epoch %d, and left a broker: %v", epoch, why),
-		fmt.Sprintf("restore that broker from the same file as the others; if all were restored from an older backup, sign it again: pim-ssh cluster restore BACKUP --epoch %d", epoch+1)))
+		fmt.Sprintf("this host is in epoch %d, and disconnected from a broker: %v", epoch, why),
+		fmt.Sprintf("restore that broker from the same file as the others; if all brokers were restored from an "+
+			"older backup, sign the restore again: pim-ssh cluster restore BACKUP --epoch %d", epoch+1)))
 }
 
 // recentEnds counts the tombstones of requests that were made within the time that a request can wait, in all and by
@@ -135,10 +137,11 @@ func (l *Ledger) crowdedEnds() []finding.Finding {
 	}
 	most := slices.MaxFunc(slices.Sorted(maps.Keys(byPerson)), func(a, b statement.Person) int { return byPerson[a] - byPerson[b] })
 	f := finding.New(finding.EndsCrowded, "tombstones",
-		fmt.Sprintf("requests that ended early fill over half of the %d places here; most are %s's", limit, most),
+		fmt.Sprintf("requests that ended early use over half of the %d slots that this host has for them; most are from %s", limit, most),
 		"pim-ssh audit list --person "+string(most))
 	if most == "" {
-		f.What = fmt.Sprintf("requests that ended early fill over half of the %d places here; brokers do not say whose", limit)
+		f.What = fmt.Sprintf("requests that ended early use over half of the %d slots that this host has for them; "+
+			"the brokers do not report whose they are", limit)
 		f.Next = "upgrade the brokers; pim-ssh audit list shows who withdraws requests"
 	}
 	return []finding.Finding{f}

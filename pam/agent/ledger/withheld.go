@@ -15,8 +15,8 @@ import (
 // (on_finding).
 
 // partNames names what does not start while a part is withheld.
-var partNames = map[finding.Part]string{finding.Logins: "logins by certificate", finding.Sudo: "sudo", finding.SudoRules: "sudo",
-	finding.Groups: "groups by grant"}
+var partNames = map[finding.Part]string{finding.Logins: "certificate login", finding.Sudo: "sudo", finding.SudoRules: "sudo",
+	finding.Groups: "group membership by grant"}
 
 // Findings is this host's findings, and what they withhold. It is never changed once NewFindings has made it.
 type Findings struct {
@@ -32,7 +32,7 @@ func NewFindings(findings []finding.Finding) Findings {
 	for _, h := range findings {
 		why := FindingError{h}
 		if h.IsWayPast() && f.Past == nil {
-			f.Past = fmt.Errorf("there is a way past the grants here: %w", why)
+			f.Past = fmt.Errorf("grants can be bypassed on this host: %w", why)
 		}
 		for part := range partNames {
 			if h.Kind != finding.Unread && h.Withholds.Has(part) && f.Withheld[part] == nil {
@@ -90,7 +90,7 @@ func (s Snapshot) WhyWithheld(part finding.Part, g broker.Grant) error {
 	if why == nil {
 		return nil
 	}
-	return fmt.Errorf("%s: withheld on this host: %w", partNames[part], why)
+	return fmt.Errorf("%s is blocked on this host: %w", partNames[part], why)
 }
 
 func allowsAll(g broker.Grant) bool {
@@ -101,13 +101,13 @@ func allowsAll(g broker.Grant) bool {
 // FindingError is the reason why a finding withholds something.
 type FindingError struct{ Finding finding.Finding }
 
-func (e FindingError) Error() string { return e.Finding.What + " (pim-hostd doctor)" }
+func (e FindingError) Error() string { return e.Finding.What + " (see pim-hostd doctor)" }
 
 // WhyAccountWithheld returns an error if a grant may start nothing as an account.
 func (f Findings) WhyAccountWithheld(account statement.Account, g broker.Grant) error {
 	for _, h := range f.All {
 		if withholdsAccount(h, account, g) {
-			return fmt.Errorf("withheld on this host: %s (pim-hostd doctor)", h.What)
+			return fmt.Errorf("this account is blocked on this host: %s (see pim-hostd doctor)", h.What)
 		}
 	}
 	return nil

@@ -1,8 +1,11 @@
-// Package finding says what doctor and the agent can find wrong with a host, and what each finding withholds from
-// grants.
+// Package finding defines the result of a host check: the Finding type, the finding ids, and which kinds of access each
+// finding blocks.
 //
-// A finding raises an alarm and ends nothing. Only the part of grants that would give more than they say is withheld.
-// The package looks at nothing itself. id.go has the ids, meaning.go their kinds; pim-hostd(8) explains each.
+// It contains no checks and never examines the host: package doctor has the checks, and doctor/health schedules them. A
+// finding raises an alert but does not end a grant. It blocks only the kinds of access (logins, sudo or groups) that
+// would otherwise give more than the grant says.
+//
+// Read id.go for the ids and meaning.go for their effects. pim-hostd(8) explains each id.
 package finding
 
 import (
@@ -15,8 +18,8 @@ import (
 // Finding is one thing that is wrong with a host. Its JSON is that of `pim-hostd doctor -o json`.
 type Finding struct {
 	ID        ID     `json:"id"`
-	Where     string `json:"where"` // the file, program or account concerned
-	What      string `json:"what"`  // for people
+	Where     string `json:"where"` // the file, program or account concerned; host.yaml names it, so never reword it
+	What      string `json:"what"`  // for people; brokers compare that of an accepted finding, so never reword those
 	Next      string `json:"next"`  // for people: what to do
 	Kind      Kind   `json:"kind,omitzero"`
 	Withholds Parts  `json:"withholds,omitzero"` // what the agent refuses because of it

@@ -1,9 +1,10 @@
-// Package health finds out what is wrong on this host, and tells the agent, the brokers and doctor.
+// Package health is the monitor inside the running agent. It repeats the checks of package doctor, restores the files
+// that enforce wrote, and reports the result to the agent and the brokers.
 //
-// It runs doctor's checks again and again and repairs what enforce wrote. It hands the findings to the agent, where
-// they can only withhold, and computes the host's state: whether a new grant would work here, and if not, why. No
-// access depends on that state.
+// It has no checks of its own, and the ids that it reports are defined in doctor/finding. Findings that it passes to
+// the agent can only block access. It also computes the state that `pim-ssh host list` shows: whether a new grant would
+// work on this host, and if not, why. No access decision depends on that state.
 //
-// Read monitor.go first. watch.go, doctor.go and trial.go each run one kind of check. state.go and effects.go compute
-// the state, record.go says when it becomes a report, and status.go is the answer to doctor.
+// Read monitor.go first. watch.go, doctor.go and trial.go each schedule one kind of check. state.go and effects.go
+// compute the state, report.go decides when to send it, and status.go answers `pim-hostd doctor`.
 package health

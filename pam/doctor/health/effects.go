@@ -164,9 +164,9 @@ func findingOf(s ledger.Snapshot, err error, found []finding.Finding) finding.Fi
 	case errors.Is(err, ledger.ErrClockBehind):
 		f.Next = "timedatectl"
 	case errors.Is(err, ledger.ErrCopy):
-		f.Next = "see THE LIFE OF A HOST in pim-hostd(8)"
+		f.Next = "stop the clone, or enrol it with its own token: see pim-hostd(8)"
 	case s.Stopped != nil && storage.IsDiskError(err):
-		f.Next = "make room on the disk of /var/lib/pim-ssh, or mount it for writing"
+		f.Next = "free some space on the disk that holds /var/lib/pim-ssh, or mount it read-write"
 	case s.Stopped != nil:
 	case s.SudoError != nil && errors.Is(err, s.SudoError):
 		f.ID, f.Where, f.Next = finding.VersionSudo, "sudo", "pim-hostd doctor"

@@ -47,7 +47,7 @@ func (w *accessWatch) poll(ctx context.Context) time.Duration {
 	if err != nil {
 		findings = append(slices.DeleteFunc(slices.Clone(known), isUnread), finding.Finding{
 			ID: finding.Unreadable, Where: "pim-hostd doctor", Kind: finding.Unread, Next: "pim-hostd doctor",
-			What: "cannot check this host, so the last findings still apply: " + err.Error(),
+			What: "cannot check this host, so the previous findings still apply: " + err.Error(),
 		})
 	} else {
 		findings = append(findings, stillCounted(known, findings)...)
@@ -108,12 +108,12 @@ func (w *accessWatch) findAndRepair(ctx context.Context) ([]finding.Finding, err
 			return findings, err
 		}
 		tried = append(tried, findings...)
-		w.m.logFindings("A WAY PAST THE GRANTS: mending it",
+		w.m.logFindings("GRANTS CAN BE BYPASSED: restoring the configuration",
 			slices.DeleteFunc(slices.Clone(findings), func(f finding.Finding) bool { return f.Kind != finding.Written }))
-		w.m.logFindings("a file that enforce wrote has changed: mending it",
+		w.m.logFindings("a file that enforce wrote has changed; restoring it",
 			slices.DeleteFunc(slices.Clone(findings), func(f finding.Finding) bool { return f.Kind != finding.Mended }))
 		if err := w.m.c.Checks.Repair(ctx); err != nil {
-			w.m.c.Log.Error("cannot repair the files that enforce wrote; run pim-hostd enforce", "error", err)
+			w.m.c.Log.Error("cannot restore the files that enforce wrote; run pim-hostd enforce", "error", err)
 		}
 		w.fingerprint = w.m.fingerprint()
 	}
@@ -133,9 +133,9 @@ func (m *Monitor) logFindings(what string, findings []finding.Finding) {
 // logNew writes findings to the journal, each kind with its own message.
 func (m *Monitor) logNew(found []finding.Finding) {
 	for what, is := range map[string]func(finding.Finding) bool{
-		"A WAY PAST THE GRANTS": finding.Finding.IsWayPast,
-		"cannot check a part of this host, so its last findings still apply": isUnread,
-		"a way past the grants that root accepted":                           func(f finding.Finding) bool { return f.Accepted },
+		"GRANTS CAN BE BYPASSED": finding.Finding.IsWayPast,
+		"cannot check part of this host, so the previous findings for that part still apply": isUnread,
+		"a bypass of grants is accepted in host.yaml":                                        func(f finding.Finding) bool { return f.Accepted },
 		"a check of this host failed": func(f finding.Finding) bool {
 			return f.Kind == finding.Unfit || f.Kind == finding.Mended
 		},
@@ -145,6 +145,9 @@ func (m *Monitor) logNew(found []finding.Finding) {
 }
 
 // AcceptedPrivileges returns those findings that root accepts, as standing privileges.
+//
+// Brokers of every release keep a hash of each item and raise an alert for one that is new. So the What of a finding
+// that host.yaml can accept must not be reworded, and neither must the format here.
 func AcceptedPrivileges(findings []finding.Finding) []inventory.Privilege {
 	var items []inventory.Privilege
 	for _, f := range findings {

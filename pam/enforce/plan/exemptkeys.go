@@ -43,7 +43,7 @@ func (p Plan) keysOfNoPerson() (kept []policy.ExemptKey, refused []finding.Findi
 			continue
 		}
 		refused = append(refused, finding.New(finding.ExemptionRefused, string(k.Account)+" "+k.Key.Fingerprint(),
-			"host.yaml: exempt key "+k.Key.Fingerprint()+" of "+string(k.Account)+" belongs to a person",
+			"host.yaml: exempt key "+k.Key.Fingerprint()+" of "+string(k.Account)+" belongs to a user in the policy",
 			"remove it from host.yaml, and give the job a key of its own"))
 	}
 	return kept, refused

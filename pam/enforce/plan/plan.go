@@ -113,9 +113,9 @@ func (p Plan) WithoutRefusedExemptions() (Plan, []finding.Finding) {
 		var why, next string
 		switch {
 		case slices.Contains(p.People, e.Account):
-			why, next = "belongs to a person", "remove it from host.yaml, and give that person a role with the command"
+			why, next = "belongs to a user in the policy", "remove it from host.yaml, and give that user a role that allows the command"
 		case slices.Contains(p.GrantOnly, e.Account):
-			why, next = "is given by a role here", "remove it from host.yaml, or from the role's accounts"
+			why, next = "is given by a role on this host", "remove it from host.yaml, or from the role's accounts"
 		case len(e.Commands)+len(e.Patterns) == 0 || slices.Contains(e.Commands, policy.All):
 			why, next = "must list exact commands, never ALL", "name each command with its arguments"
 		default:
@@ -134,7 +134,8 @@ func (p Plan) Accepts(f finding.Finding) bool {
 	return f.IsAcceptable() && slices.Contains(p.Accept, f.Name())
 }
 
-// header is the first line of our files.
+// header is the first line of our files. It must not be reworded: Verify compares the files that an earlier release
+// wrote byte for byte.
 const header = "# Written by pim-hostd enforce from the signed policy; pim-hostd observe takes it away. Changes here are undone.\n"
 
 // NeedrestartDropIn is the path of Needrestart.

@@ -105,7 +105,7 @@ func (p Plan) defaults(scope string, settings []string) string {
 
 // Texts of sudo if no rule matches. sudo then runs PAM's auth phase (see NoPasswordLine) before it refuses. Grants'
 // rules need no password, so on an enforcing host whoever is asked for one has no grant, and no password helps.
-// `sudo -n` does not ask, and a prompt set with -p stays.
+// `sudo -n` does not ask, and a prompt set with -p stays. Both texts are written to /etc, so they must not be reworded.
 const (
 	noGrantPrompt  = "pim-ssh: no grant lets you do this. To ask for one: pim-ssh sudo COMMAND (no password helps: press Enter) "
 	noGrantFailure = "no grant; to ask for one: pim-ssh sudo COMMAND"

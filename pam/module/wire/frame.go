@@ -17,8 +17,8 @@ const (
 var order = binary.LittleEndian
 
 var (
-	errShort = errors.New("ends too early")
-	errLong  = errors.New("has bytes left over")
+	errShort = errors.New("is truncated")
+	errLong  = errors.New("has trailing bytes")
 	errNUL   = errors.New("has a NUL in a field")
 	errSize  = errors.New("is over the size limit")
 	errMagic = errors.New("does not begin with " + magic)

@@ -1,7 +1,7 @@
-// Package pooltoken makes the token with which a machine enrols in a pool: on the machine itself, or in a provisioning
-// system.
+// Package pooltoken creates the token with which a machine enrols in a host pool. It runs on the machine itself or in a
+// provisioning system.
 //
-// It decides nothing, and uses no network: brokers and clients check each token with broker.CheckPoolToken.
+// It makes no decisions and does not use the network: brokers and clients verify each token with broker.CheckPoolToken.
 package pooltoken
 
 import (
@@ -119,7 +119,7 @@ func NewHead(kind statement.Kind, chain policy.Chain, now statement.Time, life s
 func randomHex(random io.Reader) (string, error) {
 	b := make([]byte, 16)
 	if _, err := io.ReadFull(random, b); err != nil {
-		return "", fmt.Errorf("cannot make a nonce: %w", err)
+		return "", fmt.Errorf("cannot generate a nonce: %w", err)
 	}
 	return hex.EncodeToString(b), nil
 }

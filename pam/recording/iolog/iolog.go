@@ -1,8 +1,9 @@
-// Package iolog reads an I/O log of sudo as the events of a recording, also while sudo writes it.
+// Package iolog converts one of sudo's I/O logs into the events of a session recording, even while sudo is still
+// writing it.
 //
-// A log is a directory. log.json says what ran, a file for each stream has its bytes, and each line of the file timing
-// says which stream went on, when, and by how many bytes: see "I/O LOG FILES" in sudoers(5). The log must not be
-// compressed. The package never reads keystrokes (ttyin), and changes no file.
+// A log is a directory. log.json describes the command, one file for each stream holds its bytes, and each line of the
+// timing file says which stream produced how many bytes, and when: see "I/O LOG FILES" in sudoers(5). The log must not
+// be compressed. The package never reads keystrokes (ttyin) and never changes a file.
 package iolog
 
 import (
@@ -66,7 +67,7 @@ func (r *Reader) Next() (recording.Event, error) {
 	data := make([]byte, min(r.entry.Bytes, recording.MaxData))
 	if _, err := io.ReadFull(f, data); err != nil {
 		// sudo writes the bytes before their line, so this is no io.EOF.
-		return recording.Event{}, fmt.Errorf("%s lacks bytes that timing names: %v", f.Name(), err)
+		return recording.Event{}, fmt.Errorf("%s is shorter than the timing file says: %v", f.Name(), err)
 	}
 	r.entry.Bytes -= len(data)
 	return recording.Event{Kind: r.entry.Kind, At: r.at.Truncate(time.Millisecond), Data: data}, nil
@@ -94,7 +95,7 @@ func (r *Reader) readLine() (string, error) {
 	}
 	more, err := r.timing.ReadSlice('\n')
 	if r.partial = append(r.partial, more...); len(r.partial) > maxLine {
-		return "", fmt.Errorf("%s: timing has a line of more than %d bytes", r.dir, maxLine)
+		return "", fmt.Errorf("%s: the timing file has a line of more than %d bytes", r.dir, maxLine)
 	}
 	if err != nil {
 		return "", err

@@ -29,7 +29,9 @@ var streams = map[string]Entry{
 
 // ParseEntry reads a line of timing.
 func ParseEntry(line string) (Entry, error) {
-	bad := func() (Entry, error) { return Entry{}, fmt.Errorf("%.40q is no line of sudo's timing", line) }
+	bad := func() (Entry, error) {
+		return Entry{}, fmt.Errorf("%.40q is not a valid line of sudo's timing file", line)
+	}
 	fields := strings.Fields(line)
 	if len(fields) < 3 {
 		return bad()

@@ -1,10 +1,10 @@
-// Package protocol is the protocol by which pim-record hands a recording to the agent, with both its ends.
+// Package protocol implements both ends of the connection over which pim-record sends a session recording to the agent.
 //
-// A recorder connects and says Hello. The agent accepts or stops it. Then the recorder sends events, and keeps each
-// until the agent acknowledges it. If the connection breaks, the recorder connects again with the same Hello.ID and
-// sends what the agent lacks. Every message has the form of a recording.Event.
+// A recorder connects and sends Hello, and the agent accepts or stops it. The recorder then sends events and keeps each
+// one until the agent acknowledges it. If the connection breaks, the recorder reconnects with the same Hello.ID and
+// resends what the agent is missing. Every message has the form of a recording.Event.
 //
-// Nothing here gives access, and the agent believes nothing that a recorder says of itself: the kernel says in which
-// session it is. Read protocol.go first,
-// then receiver.go for the agent and sender.go for recorders.
+// The package never grants access. The agent does not trust what a recorder says about itself: it asks the kernel which
+// session the recorder is in. Read protocol.go first, then receiver.go for the agent's end and sender.go for the
+// recorder's.
 package protocol

@@ -26,22 +26,22 @@ func Receive(conn io.ReadWriter) (*Receiver, error) {
 	r := &Receiver{in: bufio.NewReader(conn), out: conn}
 	e, err := recording.ReadEvent(r.in)
 	if err != nil {
-		return nil, fmt.Errorf("no hello from a recorder: %w", err)
+		return nil, fmt.Errorf("the recorder sent no hello message: %w", err)
 	}
 	if e.Kind != kindHello {
-		return nil, errors.New("a recorder's first message is no hello")
+		return nil, errors.New("the recorder's first message is not a hello message")
 	}
 	if err := json.Unmarshal(e.Data, &r.Hello); err != nil {
-		return nil, fmt.Errorf("a recorder's hello: %w", err)
+		return nil, fmt.Errorf("invalid hello message from a recorder: %w", err)
 	}
 	if r.Hello.V != version {
-		return nil, fmt.Errorf("a recorder of version %d: this build reads version %d", r.Hello.V, version)
+		return nil, fmt.Errorf("the recorder uses protocol version %d, but this pim-hostd supports version %d", r.Hello.V, version)
 	}
 	if _, err := statement.ParseRecordingID(string(r.Hello.ID)); err != nil {
-		return nil, fmt.Errorf("a recorder's hello: %w", err)
+		return nil, fmt.Errorf("invalid hello message from a recorder: %w", err)
 	}
 	if r.Hello.Age < 0 || r.Hello.Age >= 1<<32 {
-		return nil, fmt.Errorf("a recorder's hello: an age of %d ms", r.Hello.Age)
+		return nil, fmt.Errorf("invalid hello message from a recorder: its age is %d ms", r.Hello.Age)
 	}
 	return r, nil
 }
@@ -63,7 +63,7 @@ func (r *Receiver) Next() (recording.Event, error) {
 		recording.KindGap, recording.KindEnd:
 		return e, nil
 	}
-	return recording.Event{}, fmt.Errorf("a recorder sent an event of kind %q", byte(e.Kind))
+	return recording.Event{}, fmt.Errorf("the recorder sent an event of unexpected kind %q", byte(e.Kind))
 }
 
 // Ack says that the agent has dealt with that many events, counted over all connections. A required recording ends if an

@@ -66,7 +66,7 @@ func Start(o Options) (*Sender, error) {
 	s.changed = sync.NewCond(&s.mu)
 	if command := o.Begin.Command; len(command) > maxCommand {
 		s.options.Begin.Command = command[:maxCommand]
-		s.Add(recording.KindNote, []byte("the command goes on: "+command[maxCommand:]))
+		s.Add(recording.KindNote, []byte("the rest of the command: "+command[maxCommand:]))
 	}
 	s.options.Begin.Terminal = o.Begin.Terminal[:min(len(o.Begin.Terminal), 64)]
 	go s.keepConnected()
@@ -184,9 +184,9 @@ func (s *Sender) add(e recording.Event) {
 		}
 		s.releaseLater(b)
 	}
-	why := "more bytes than the recorder's budget"
+	why := "the output exceeded the recorder's rate limit"
 	if !s.hasRoom(budgetRate) {
-		why = "pim-hostd did not take the recording in time"
+		why = "pim-hostd did not accept the recording in time"
 	}
 	e.Data = bytes.Clone(e.Data)
 	b.hold(e, why)
@@ -230,8 +230,8 @@ func (s *Sender) watch(progress bool) {
 		s.watchdog = time.AfterFunc(s.options.Patience, func() {
 			s.mu.Lock()
 			defer s.mu.Unlock()
-			s.fail(fmt.Errorf("pim-hostd took nothing of the recording for %v; ask an operator to run `pim-hostd doctor` "+
-				"on this host", s.options.Patience))
+			s.fail(fmt.Errorf("pim-hostd has not accepted any of the recording for %v; ask an operator to run "+
+				"`pim-hostd doctor` on this host", s.options.Patience))
 		})
 	}
 }

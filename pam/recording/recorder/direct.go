@@ -22,13 +22,13 @@ func (l *login) runTransfer(t transfer) (syscall.WaitStatus, error) {
 	if !strings.HasPrefix(l.command, internalSFTP) { // sshd uses no shell for that
 		var err error
 		if t, err = l.expand(); err != nil {
-			l.sender.Add(recording.KindNote, fmt.Appendf(nil, "recorded as a command: %v", err))
+			l.sender.Add(recording.KindNote, fmt.Appendf(nil, "recorded as an ordinary command, not as a file transfer: %v", err))
 			return l.runOnPipes()
 		}
 	}
 	errs, err := newPipe()
 	if err != nil {
-		return 0, fmt.Errorf("cannot make pipes: %w", err)
+		return 0, fmt.Errorf("cannot create pipes: %w", err)
 	}
 	messages := stream{errs.read, stderr, l.recordAs(recording.KindError)}
 	if filepath.Base(t.path) == "sftp-server" {
@@ -52,7 +52,7 @@ func (l *login) expand() (transfer, error) {
 	case "csh", "fish", "tcsh": // they have another syntax
 		shell = "/bin/sh"
 	default:
-		return transfer{}, fmt.Errorf("the shell %s may decide what the account runs", shell)
+		return transfer{}, fmt.Errorf("the shell %s may restrict what the account runs", shell)
 	}
 	answer, err := l.ask(program{shell, []string{filepath.Base(shell), "-c", `{ umask; printf '\000%s' "$PWD" ` + l.command + "; } >&3"}})
 	if err != nil {
@@ -61,11 +61,11 @@ func (l *login) expand() (transfer, error) {
 	fields := strings.Split(answer, "\x00")
 	umask, err := strconv.ParseUint(strings.TrimSpace(fields[0]), 8, 9)
 	if err != nil || len(fields) < 3 {
-		return transfer{}, errors.New("the shell did not expand it")
+		return transfer{}, errors.New("the shell did not expand the command")
 	}
 	t, found := transferIn(fields[2:])
 	if !found {
-		return transfer{}, errors.New("it is no transfer once the shell has expanded it")
+		return transfer{}, errors.New("after shell expansion the command is not a file transfer")
 	}
 	if typed, _ := splitWords(l.command); !slices.Equal(typed, fields[2:]) {
 		l.sender.Add(recording.KindNote, fmt.Appendf(nil, "expanded to %q", fields[2:]))

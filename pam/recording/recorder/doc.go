@@ -1,8 +1,8 @@
-// Package recorder is the work of pim-record: it stands between a command and its terminal or pipes, passes every byte
-// on unchanged, and hands a copy to the agent through package record.
+// Package recorder implements pim-record. It sits between a command and its terminal or pipes, passes every byte on
+// unchanged, and sends a copy to the agent through pam/recording/protocol.
 //
-// It gives no access and holds no key. It never copies keystrokes, or the bytes of a file transfer. It owns the
-// standard descriptors of its process, so Login and Sudo are called once, and the process exits after them.
+// It never grants access, holds no key, and never copies keystrokes or the contents of a file transfer. It takes over
+// the standard file descriptors of its process, so Login or Sudo is called once, and the process then exits.
 //
-// Read login.go for sshd's forced command, sudo.go for what pam_pim.so starts, and stream.go for what both rest on.
+// Read login.go for sshd's forced command, sudo.go for what pam_pim.so starts, and stream.go for the code they share.
 package recorder

@@ -38,11 +38,11 @@ func (o Options) start(sudo bool, begin recording.Begin) (*protocol.Sender, erro
 }
 
 func refused(why error) error {
-	return fmt.Errorf("refused: this must be recorded, and cannot be: %w", why)
+	return fmt.Errorf("refused: the role requires session recording, and recording cannot start: %w", why)
 }
 
 func ended(why error) error {
-	return fmt.Errorf("ended: this must be recorded, and no longer can be: %w", why)
+	return fmt.Errorf("session ended: the role requires session recording, and recording has failed: %w", why)
 }
 
 // login is one session of sshd: a shell, a command or a subsystem.
@@ -89,7 +89,7 @@ func Login(o Options) (syscall.WaitStatus, error) {
 	}
 	status, err := l.supervise(run)
 	if lost := l.sender.Close(endOf(status, err)); lost != nil && err == nil {
-		fmt.Fprintln(os.Stderr, "pim-ssh: the end of this session is not recorded:", lost)
+		fmt.Fprintln(os.Stderr, "pim-ssh: the end of this session was not recorded:", lost)
 	}
 	return status, err
 }
@@ -210,7 +210,7 @@ func (l *login) runOnPipes() (syscall.WaitStatus, error) {
 	errs, errErrs := newPipe()
 	exited, errExited := newLatch()
 	if err := errors.Join(errIn, errOut, errErrs, errExited); err != nil {
-		return 0, fmt.Errorf("cannot make pipes: %w", err)
+		return 0, fmt.Errorf("cannot create pipes: %w", err)
 	}
 	pid, err := l.start(l.inShell(), in.read, out.write, errs.write)
 	if err != nil {

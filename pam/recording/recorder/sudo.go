@@ -40,7 +40,7 @@ func Sudo(o Options) error {
 	signal.Ignore(unix.SIGHUP, unix.SIGINT, unix.SIGTERM)
 	peer, err := unix.GetsockoptUcred(module, unix.SOL_SOCKET, unix.SO_PEERCRED)
 	if err != nil {
-		return errors.New("only pam_pim.so starts pim-record sudo; see pim-record(8)")
+		return errors.New("pim-record sudo can only be started by pam_pim.so; see pim-record(8)")
 	}
 	sudo, errProcess := readProcess(int(peer.Pid))
 	line, errLine := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", peer.Pid))
@@ -59,12 +59,13 @@ func Sudo(o Options) error {
 		return err
 	}
 	if r.terminal != 0 && !log.hasTerminal() {
-		why := errors.New("sudo keeps no log of the terminal for pim-ssh; ask an operator to run `pim-hostd doctor` on this host")
+		why := errors.New("sudo is not logging terminal output for pim-ssh; ask an operator to run `pim-hostd " +
+			"doctor` on this host")
 		if o.Required {
 			_ = r.sender.Close(recording.End{Why: refused(why).Error()})
 			return refused(why)
 		}
-		r.sender.Gap("the terminal is not recorded: sudo keeps no log of it for pim-ssh")
+		r.sender.Gap("terminal output is not recorded, because sudo is not logging it for pim-ssh")
 	}
 	tellSudo(args)
 	if err = errors.Join(r.pipeLog(log), r.pipeStreams(begin.Transfer != ""), dropRights()); err == nil {
@@ -189,7 +190,7 @@ func (r *run) handOver() error {
 		release(fd)
 	}
 	if !hearModule() {
-		return errors.New("sudo did not take the recorder's pipes")
+		return errors.New("sudo did not accept the recorder's pipes")
 	}
 	return nil
 }

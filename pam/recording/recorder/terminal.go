@@ -25,7 +25,7 @@ type terminal struct {
 func openTerminal() (*terminal, error) {
 	t := &terminal{resized: make(chan os.Signal, 1)}
 	if err := t.open(); err != nil {
-		return nil, fmt.Errorf("cannot open a terminal to record: %w; `ssh -T` needs none", err)
+		return nil, fmt.Errorf("cannot open a terminal for recording: %w; `ssh -T` works without one", err)
 	}
 	signal.Notify(t.resized, unix.SIGWINCH)
 	return t, nil

@@ -55,7 +55,7 @@ func (s *Sealer) saveAnchors(reports []statement.Report) {
 	now := s.c.Clock.Boot()
 	if err != nil {
 		s.anchorsFrom = now + anchorRetry
-		s.logRarely("cannot save the anchor of a recording; it waits", err)
+		s.logRarely("cannot save the report of a recording's hash; trying again later", err)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -14,7 +14,7 @@ import (
 // Spool.DropOldAside expects, which deletes the file in time.
 func (s *Sealer) setAside(encoded []byte) {
 	if err := s.appendAside(encoded); err != nil {
-		s.logRarely("cannot keep a piece that brokers do not take; it is lost", err)
+		s.logRarely("cannot save a recording chunk that the brokers refused; it is lost", err)
 	}
 }
 
@@ -28,7 +28,7 @@ func (s *Sealer) appendAside(encoded []byte) error {
 		}
 	}
 	if size > s.limits.spool {
-		return fmt.Errorf("%s* hold too many already", prefix)
+		return fmt.Errorf("the files %s* have reached their size limit", prefix)
 	}
 	if err := s.checkDisk(false); err != nil {
 		return err

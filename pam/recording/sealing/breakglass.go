@@ -131,15 +131,15 @@ func (f *logFollower) follow(c *chain) (isOver bool) {
 	case err == nil, errors.Is(err, io.EOF) && !isComplete && !isEntryOver:
 		return false
 	case !errors.Is(err, io.EOF):
-		f.logRarely("cannot read on in sudo's log of a break-glass session", err)
-		f.abort(c, "sudo's log on the host was cut or changed", true)
+		f.logRarely("cannot read the rest of sudo's log of a break-glass session", err)
+		f.abort(c, "sudo's log on the host was truncated or changed", true)
 		return true
 	case isComplete:
 	case !exists(dir):
-		f.abort(c, "sudo's log was taken away from the host", true)
+		f.abort(c, "sudo's log was removed from the host", true)
 		return true
 	default:
-		end.Why = "the entry ended before sudo closed its log"
+		end.Why = "the break-glass session ended before sudo closed its log"
 	}
 	return f.seal(c, new(recording.NewEvent(c.lastAt(), end))) == nil
 }

@@ -1,12 +1,12 @@
-// Package sealing is the agent's part in recording. It takes events from pim-record, seals and signs them as pieces,
-// keeps the pieces on disk until brokers have them, and anchors them in the record. It does the same with what sudo
-// recorded of break-glass sessions.
+// Package sealing is the agent's side of session recording. It receives events from pim-record, encrypts and signs them
+// in chunks, keeps the chunks on disk until the brokers have them, and reports their hashes to the audit log. It does
+// the same with sudo's logs of break-glass sessions.
 //
-// Three rules order its work. A recorder's events are acknowledged once their piece is written, so an agent that is
-// killed loses none. A piece or an anchor leaves the host only once it is synced, so a host that loses power never
-// shows two pieces of one number. Whatever is left out is counted as a gap.
+// It follows three rules. A recorder's events are acknowledged only after their chunk is written, so killing the agent
+// loses none. A chunk or its hash leaves the host only after it is synced to disk, so a host that loses power never
+// sends two chunks with the same number. Anything that is left out is counted as a gap.
 //
-// Nothing here gives access, and no plain text is written. Read sealer.go first, then serve.go and seal.go. journal.go
-// has the files, ship.go and anchor.go what leaves the host, and recover.go what an agent does when it starts.
-// sessions.go, logins.go and gone.go notice recorders that never came or left early.
+// It never grants access and never writes plaintext to disk. Read sealer.go first, then serve.go and seal.go.
+// journal.go has the files on disk, ship.go and anchor.go send chunks and hashes, and recover.go runs when the agent
+// starts. sessions.go, logins.go and gone.go detect recorders that never connected or exited early.
 package sealing

@@ -17,9 +17,9 @@ import (
 const returnWait = 45 * time.Second
 
 var (
-	errRecorderGone  = errors.New("its recorder ended without a word")
-	errRecorderAway  = errors.New("its recorder did not connect again")
-	errGoneMeanwhile = errors.New("its recorder ended while pim-hostd did not run")
+	errRecorderGone  = errors.New("its recorder exited unexpectedly")
+	errRecorderAway  = errors.New("its recorder did not reconnect")
+	errGoneMeanwhile = errors.New("its recorder exited while pim-hostd was not running")
 )
 
 // recorderLeft ends a recording whose recorder has closed its connection without an End. What a required one leaves

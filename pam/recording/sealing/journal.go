@@ -74,7 +74,7 @@ func encodeLine(st state, piece []byte) ([]byte, error) {
 	return fmt.Appendf(nil, "%c %08x %s\n", mark, crc32.ChecksumIEEE(body), body), err
 }
 
-var errDamaged = errors.New("a damaged line in the spool of recordings")
+var errDamaged = errors.New("a line in the queue of recordings is damaged")
 
 // parseLine returns the state in a line, and its piece if that still waits.
 func parseLine(line []byte) (st state, piece []byte, err error) {

@@ -12,7 +12,7 @@ import (
 // recorder is fine while it has only processes of sshd, as for ssh -N. PAM modules run programs too, so others count
 // only after recorderWait.
 
-const bypassed = "the login runs programs, and sshd started no recorder"
+const bypassed = "the session is running programs, but sshd did not start a recorder"
 
 // checkLogins looks into the logins that have had no recorder, and reports whether any is left.
 func (s *Sealer) checkLogins() (more bool) {

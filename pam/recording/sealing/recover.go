@@ -73,7 +73,7 @@ func (s *Sealer) loadSegment(number uint64, name string, states map[statement.Re
 		seg.size += p.size
 		st, encoded, err := parseLine(line)
 		if err != nil {
-			s.logRarely("a part of the spool of recordings is damaged, as after a crash", err)
+			s.logRarely("part of the queue of recordings is damaged, possibly by a crash", err)
 			continue
 		}
 		id := st.Header.Recording
@@ -105,12 +105,12 @@ func (s *Sealer) resume(st state, pieces []*piece, mayBeOld bool) {
 	case c.Over:
 	case mayBeOld: // its next number may have been used
 		c.Over = true
-		c.countGap("the host's spool was damaged")
+		c.countGap("the host's queue of recordings was damaged")
 		s.note(c)
 	case c.Log != "":
 		s.newLogs.Set()
 	case c.Boot != s.c.BootID:
-		s.abort(c, "the host stopped", true)
+		s.abort(c, "the host shut down or crashed", true)
 	}
 }
 
@@ -124,7 +124,7 @@ func (s *Sealer) resumeForeign(c *chain, pieces []*piece, isSameHost bool) {
 		p.markDone()
 	}
 	if len(pieces) > 0 {
-		s.logRarely("pieces of recordings were set aside", errEnrolledAnew)
+		s.logRarely("moved recording chunks to the aside directory", errEnrolledAnew)
 	}
 	s.remember(c)
 	if !isSameHost {
@@ -138,4 +138,5 @@ func (s *Sealer) resumeForeign(c *chain, pieces []*piece, isSameHost bool) {
 	s.note(c)
 }
 
-var errEnrolledAnew = errors.New("the host enrolled anew before brokers had everything; the rest is in its spool, under aside")
+var errEnrolledAnew = errors.New("the host was enrolled again before the whole recording was sent; the rest is in " +
+	"its state directory, under aside")

@@ -58,10 +58,10 @@ func (s *shares) used() int64 {
 
 // Why something is not recorded.
 var (
-	errSpoolFull = errors.New("too much that was recorded waits for the brokers")
-	errDiskFull  = errors.New("the disk that holds the spool is full")
-	errNoPolicy  = errors.New("the policy names no recipients of recordings")
-	errFIPS      = errors.New("pim-hostd runs with fips140=only, which forbids the ciphers of age")
+	errSpoolFull = errors.New("the queue of recordings waiting for the brokers is full")
+	errDiskFull  = errors.New("the disk that holds the queue of recordings is full")
+	errNoPolicy  = errors.New("the policy lists no recipients to encrypt recordings for")
+	errFIPS      = errors.New("pim-hostd runs with fips140=only, which forbids the ciphers that age uses")
 )
 
 // anyGrant stands for a grant that has nothing yet.
@@ -92,11 +92,11 @@ func (s *Sealer) checkStart(grant broker.GrantID) error {
 		return err
 	}
 	if s.c.Socket == nil {
-		return errors.New("pim-hostd could not make the socket for recorders")
+		return errors.New("pim-hostd could not create the socket for recorders")
 	}
 	for _, r := range s.recipients() {
 		if _, err := age.ParseX25519Recipient(string(r)); err != nil {
-			return fmt.Errorf("a recipient in the policy is no key of age: %w", err)
+			return fmt.Errorf("a recipient in the policy is not a valid age key: %w", err)
 		}
 	}
 	if !s.recordings.fits(grant, 1, s.limits.recordings) {
@@ -122,7 +122,7 @@ func (s *Sealer) checkRoom(grant broker.GrantID, size int64, isSmall bool) error
 func (s *Sealer) checkDisk(isSmall bool) error {
 	var disk unix.Statfs_t
 	if err := unix.Statfs(s.c.Spool.Path(), &disk); err != nil {
-		return fmt.Errorf("the disk that holds the spool: %w", err)
+		return fmt.Errorf("cannot check the disk that holds the queue of recordings: %w", err)
 	}
 	keep := s.limits.keepFree
 	if isSmall {

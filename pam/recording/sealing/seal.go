@@ -38,7 +38,7 @@ func (s *Sealer) endIfUnwanted(c *chain) bool {
 		c.recipients = now
 		return false
 	}
-	s.abort(c, "the policy no longer records", false)
+	s.abort(c, "the policy no longer has recording turned on", false)
 	if st := c.stream; st != nil {
 		c.stream, st.chain, st.skipped = nil, nil, c.Have
 		st.news.Set()
@@ -68,9 +68,10 @@ func (s *Sealer) add(c *chain, e recording.Event) {
 // describeRecorders stands in for a recorder's own words. They are sealed with the rest, and stay out of the record.
 func describeRecorders(gap recording.Gap) string {
 	if gap.Bytes == 0 {
-		return "its recorder could not record a part, such as sudo's terminal; play says which"
+		return "part of the session could not be recorded, such as sudo's terminal; pim-ssh play shows which part"
 	}
-	return describe(recording.Gap{Bytes: gap.Bytes, Why: "more than the recorder's budget, or than pim-hostd took in time"})
+	return describe(recording.Gap{Bytes: gap.Bytes, Why: "the output exceeded the recorder's rate limit, or " +
+		"pim-hostd did not accept it in time"})
 }
 
 func describe(gap recording.Gap) string {
@@ -130,7 +131,7 @@ func (s *Sealer) seal(c *chain, end *recording.Event) error {
 		return errDiskFull
 	}
 	if err != nil {
-		return fmt.Errorf("cannot write the spool: %w", err)
+		return fmt.Errorf("cannot write to the queue of recordings: %w", err)
 	}
 	c.state, c.begin = next, nil
 	s.dropEvents(c, c.taken)

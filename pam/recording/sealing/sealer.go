@@ -93,7 +93,7 @@ type Sealer struct {
 func New(c Config) (*Sealer, error) {
 	signer, err := ssh.NewSignerFromKey(c.Identity)
 	if err != nil {
-		return nil, fmt.Errorf("cannot sign with this host's identity: %w", err)
+		return nil, fmt.Errorf("cannot sign with this host's identity key: %w", err)
 	}
 	identity, err := storage.PublicKey(c.Identity)
 	if err != nil {
@@ -117,8 +117,8 @@ func (s *Sealer) Run(ctx context.Context, a Agent, reports Reports) {
 	s.agent, s.reports = a, reports
 	socket, err := s.c.Socket, s.load()
 	if err != nil { // without the states, a piece could get a number that was used
-		s.c.Log.Error("cannot read the spool of recordings; nothing is recorded until pim-hostd restarts", "error", err)
-		s.broken.Store(new(fmt.Errorf("pim-hostd could not read its spool when it started: %w", err)))
+		s.c.Log.Error("cannot read the queue of recordings; sessions are not recorded until pim-hostd restarts", "error", err)
+		s.broken.Store(new(fmt.Errorf("pim-hostd could not read its queue of recordings when it started: %w", err)))
 	}
 	if close(s.loaded); err != nil {
 		if socket != nil {
@@ -166,7 +166,7 @@ func (s *Sealer) tick() (more bool) {
 	anchors, isIdle := s.dueAnchors(), len(s.unsynced) == 0
 	s.mu.Unlock()
 	if err := s.sync(); err != nil {
-		s.logRarely("cannot sync recordings to disk; they wait", err)
+		s.logRarely("cannot sync recordings to disk; they are not sent until that succeeds", err)
 		return true
 	}
 	s.saveAnchors(anchors)
@@ -254,7 +254,7 @@ func (s *Sealer) tidy(isIdle bool) (more bool) {
 	s.mu.Unlock()
 	if needed {
 		if err := s.checkpoint(); err != nil {
-			s.logRarely("cannot save the states of recordings; their files stay", err)
+			s.logRarely("cannot save the state of recordings; keeping their files", err)
 		}
 	}
 	s.mu.Lock()
@@ -263,7 +263,7 @@ func (s *Sealer) tidy(isIdle bool) (more bool) {
 	s.mu.Unlock()
 	for _, path := range done {
 		if err := os.Remove(path); err != nil {
-			s.logRarely("cannot delete pieces that brokers have", err)
+			s.logRarely("cannot delete recording chunks that the brokers have stored", err)
 		}
 	}
 	return more

@@ -23,7 +23,7 @@ const (
 	pendingWait = 900 * time.Millisecond
 )
 
-var errTooMany = errors.New("the session starts too many recordings")
+var errTooMany = errors.New("the session has started too many recordings")
 
 // stream is the connection of one recorder.
 type stream struct {
@@ -217,16 +217,16 @@ func (s *Sealer) attach(st *stream) (have uint64, err error) {
 		}
 		return hello.Acked, s.begin(st, header, hello.Acked)
 	case c.Recorder != st.process:
-		return 0, errors.New("another process claimed the id of a recording")
+		return 0, errors.New("another process tried to use the id of a recording")
 	}
 	if c.stream != nil {
-		c.stream.stop(errors.New("the recorder has connected again"))
+		c.stream.stop(errors.New("the recorder has reconnected"))
 	}
 	s.dropEvents(c, c.Have) // the recorder sends them again
 	c.connect(st)
 	if hello.Acked > c.Have {
 		s.dropEvents(c, hello.Acked)
-		s.addGap(c, recording.Gap{Why: "pim-hostd could not save how far it had come"})
+		s.addGap(c, recording.Gap{Why: "pim-hostd could not save its position in the recording"})
 	}
 	s.wake.Set()
 	return c.Have, nil
@@ -255,7 +255,7 @@ func (s *Sealer) begin(st *stream, header recording.Header, skipped uint64) erro
 	c := s.newChain(state{Header: header, Source: st.source(), Have: skipped, Session: st.session.N, Recorder: st.process})
 	c.connect(st)
 	if skipped > 0 {
-		s.addGap(c, recording.Gap{Why: "what came before is in another recording, or was not recorded"})
+		s.addGap(c, recording.Gap{Why: "earlier output is in another recording, or was not recorded"})
 	}
 	return nil
 }

@@ -105,7 +105,7 @@ func (s *Sealer) SessionOpened(opened system.Session) {
 // Missed notes a session that ran already when the policy began to record it. It does not wait.
 func (s *Sealer) Missed(running system.Session) {
 	s.sessions.with(running, s.c.Clock.Boot(), func(e *session) {
-		e.missed = cmp.Or(running.Unrecorded, "it began before the policy recorded it")
+		e.missed = cmp.Or(running.Unrecorded, "the session started before the policy turned recording on")
 	})
 	s.wake.Set()
 }

@@ -39,7 +39,7 @@ func (s *Sealer) Ship(ctx context.Context, put putFunc) {
 			continue
 		}
 		if ctx.Err() == nil && !s.logged.Recently("ship", clock.LogPause) {
-			s.c.Log.Warn("cannot send recordings; they wait in the spool", "error", err)
+			s.c.Log.Warn("cannot send recordings; they stay queued on disk", "error", err)
 		}
 		s.pause(ctx, pause)
 		width, pause = 1, min(2*pause, maxShipPause)
@@ -86,7 +86,7 @@ func (s *Sealer) shipAll(ctx context.Context, pieces []*piece, put putFunc) (fai
 func (s *Sealer) ship(ctx context.Context, p *piece, put putFunc) (lost, err error) {
 	encoded, err := p.read()
 	if errors.Is(err, errDamaged) || errors.Is(err, fs.ErrNotExist) {
-		return errors.New("a piece was damaged on the host's disk"), nil
+		return errors.New("a chunk was damaged on the host's disk"), nil
 	}
 	if err != nil {
 		return nil, err
@@ -97,7 +97,7 @@ func (s *Sealer) ship(ctx context.Context, p *piece, put putFunc) (lost, err err
 	case broker.KindOf(err) == broker.Invalid:
 		s.refusedCount.Add(1)
 		s.setAside(encoded)
-		return errors.New("brokers refused a piece: " + err.Error()), nil
+		return errors.New("the brokers refused a chunk: " + err.Error()), nil
 	}
 	return nil, err
 }
@@ -106,7 +106,7 @@ func (s *Sealer) ship(ctx context.Context, p *piece, put putFunc) (lost, err err
 func (s *Sealer) shipped(p *piece, lost error) {
 	c := p.chain
 	if lost != nil {
-		s.logRarely("a piece of a recording does not reach the brokers", lost)
+		s.logRarely("a recording chunk cannot be delivered to the brokers", lost)
 		s.gapCount.Add(1)
 		c.countGap(text.Shorten(lost.Error(), maxWhy))
 		s.note(c)

@@ -95,7 +95,7 @@ func (p *parser) needSign(sign string) {
 
 func (p *parser) fail(want string) {
 	if p.mistake == "" {
-		p.mistake = "want " + want
+		p.mistake = "expected " + want
 	}
 }
 
@@ -125,7 +125,7 @@ func (p *parser) definitions(kind listKind) {
 		switch _, defined := p.aliases[alias{kind, name}]; {
 		case p.mistake != "":
 		case defined:
-			p.mistake = "the alias " + name + " is defined already"
+			p.mistake = "the alias " + name + " is already defined"
 		default:
 			p.aliases[alias{kind, name}] = members
 		}

@@ -1,7 +1,8 @@
-// Package sudoersfile reads sudoers as classic sudo does, into the form of `cvtsudoers -e -f json`.
+// Package sudoersfile parses sudoers the way classic sudo does, and returns it in the form of `cvtsudoers -e -f json`.
 //
-// cvtsudoers itself does not do: sudo-rs has none, it refuses files that sudo takes with a warning, and its JSON loses
-// options and the scope of Defaults. No grant rests on this package. Read read.go first, then parse.go.
+// cvtsudoers itself is not enough: sudo-rs does not include it, it rejects files that sudo accepts with a warning, and
+// its JSON omits options and the scope of Defaults. No grant depends on this package. Read read.go first, then
+// parse.go.
 package sudoersfile
 
 import (
@@ -67,7 +68,7 @@ type reader struct {
 	failed       []error
 }
 
-var errNotRoots = errors.New("sudo does not read it, because others than root can write it")
+var errNotRoots = errors.New("sudo ignores it, because users other than root can write to it")
 
 func (r *reader) readFile(path string, depth int) error {
 	if r.files++; r.files > maxFiles || depth > maxDepth {
@@ -78,7 +79,7 @@ func (r *reader) readFile(path string, depth int) error {
 		return err
 	}
 	if !info.Mode().IsRegular() {
-		return fmt.Errorf("%s is no regular file: %w", path, fs.ErrNotExist)
+		return fmt.Errorf("%s is not a regular file: %w", path, fs.ErrNotExist)
 	}
 	if stat, _ := info.Sys().(*syscall.Stat_t); stat.Uid != 0 || info.Mode()&0o002 != 0 || info.Mode()&0o020 != 0 && stat.Gid != 0 {
 		return fmt.Errorf("%s: %w", path, errNotRoots)

@@ -1,5 +1,5 @@
-// Package filewatch tells a loop that polls files when it need not look at them.
+// Package filewatch lets a loop that polls files skip the polls in which nothing has changed.
 //
-// Call Changed at each poll. If it returns true, list the files, pass them to Add, and then read them. It never says
-// what changed, and says "changed" whenever it is in doubt: a Watch can only save work.
+// Call Changed at each poll. If it returns true, list the files, pass them to Add, and then read them. A Watch never
+// says what changed, and reports a change whenever it is unsure, so it can only save work.
 package filewatch

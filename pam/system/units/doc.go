@@ -1,4 +1,5 @@
-// Package units reads what systemd knows about the units that are not grants': services, sockets and user managers.
+// Package units reads the state of the host's ordinary systemd units: services, sockets and user managers.
 //
-// It changes nothing. Packages enforce, doctor and sshd call it. The units of grants are package system's.
+// It never changes anything. Packages enforce, doctor and sshd use it. The units and timers of grants belong to
+// pam/expiry, and processes and cgroups to pam/system. Read systemd.go first.
 package units

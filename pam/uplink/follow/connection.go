@@ -35,12 +35,13 @@ const quietLimit = (watch.BeatEvery + 2) * time.Second
 
 // Errors after which this host connects again of its own accord.
 var (
-	errPolicyChanged = errors.New("the policy changed; connecting again with its list of brokers")
-	errQuiet         = errors.New("the stream was silent when somebody was refused; connecting again")
+	errPolicyChanged = errors.New("the policy changed; reconnecting with its list of brokers")
+	errQuiet         = errors.New("a login or sudo run was refused while the broker was silent; reconnecting")
 )
 
 // newTokenHint is the cure for an enrolment that brokers refuse.
-const newTokenHint = "on an operator's machine: pim-ssh host token NAME, with a name that pim-ssh host list does not show; here: pim-hostd enrol NAME.token; systemctl restart pim-hostd"
+const newTokenHint = "on an operator's machine: pim-ssh host token NAME, with a name that pim-ssh host list does not " +
+	"show; then on this host: pim-hostd enrol NAME.token; systemctl restart pim-hostd"
 
 // connection is how the follower is connected, for the goroutines that answer questions.
 type connection struct {
@@ -189,23 +190,25 @@ func (f *Follower) disconnected() []finding.Finding {
 	case f.ledger.IsRemoved(), failure == nil && !quiet:
 		return nil
 	case quiet:
-		found.What = "its stream from a broker is silent"
+		found.What = "the broker has stopped sending heartbeats to this host"
 	case errors.Is(failure, link.ErrDown):
 		found.ID, found.What, found.Next = finding.UplinkDown, failure.Error(), link.DownHint
 	case isRefusedEnrolment(failure):
-		found.ID, found.What = finding.BrokersRefuse, "brokers refuse this machine's enrolment: "+refusal.Msg
+		found.ID, found.What = finding.BrokersRefuse, "the brokers refuse this machine's enrolment: "+refusal.Msg
 		if found.Next = newTokenHint; f.isInPool() {
 			found.Next = cmp.Or(refusal.Hint, poolHint)
 		}
 	case errors.Is(failure, ledger.ErrOldEpoch), errors.Is(failure, ledger.ErrInvalidRemoval):
-		found.ID, found.What, found.Next = finding.NotFollowing, failure.Error(), "journalctl -u pim-hostd | grep 'not following'"
+		found.ID, found.What, found.Next = finding.NotFollowing, failure.Error(), "journalctl -u pim-hostd | grep "+
+			"'not connected'"
 	case refusal != nil:
-		found.ID, found.What = finding.BrokersRefuse, "brokers refuse this host: "+refusal.Msg
+		found.ID, found.What = finding.BrokersRefuse, "the brokers refuse this host: "+refusal.Msg
 		found.Next = cmp.Or(refusal.Hint, "on an operator's machine: pim-ssh host list")
 	case broker.KindOf(failure) == broker.Unavailable:
-		found.What, found.Next = "it reaches no broker: "+failure.Error(), cmp.Or(link.BalancerHint(failure), found.Next)
+		found.What, found.Next = "this host cannot reach any broker: "+failure.Error(), cmp.Or(link.BalancerHint(failure), found.Next)
 	default:
-		found.ID, found.What, found.Next = finding.NotFollowing, failure.Error(), "journalctl -u pim-hostd | grep 'not following'"
+		found.ID, found.What, found.Next = finding.NotFollowing, failure.Error(), "journalctl -u pim-hostd | grep "+
+			"'not connected'"
 	}
 	return []finding.Finding{found}
 }

@@ -35,9 +35,11 @@ func (f *Follower) waitUntilUnique(ctx context.Context, client *link.Client) err
 		pause, patience := time.Second, reconnectTime
 		if r.streams >= copyStreams {
 			pause, patience = time.Minute, rebootTime
-			f.log.Error("granting has stopped on this host", "why", ledger.ErrCopy, "hint", "if this is the original, stop the other machine and restart pim-hostd; else see THE LIFE OF A HOST in pim-hostd(8)")
+			f.log.Error("granting has stopped on this host", "why", ledger.ErrCopy, "hint", "if this is the "+
+				"original, stop the other machine and restart pim-hostd; otherwise enrol this machine with its own "+
+				"token: see pim-hostd(8)")
 			f.ledger.SetCopied(true)
-			f.ledger.RevokeAll("a copy of a host would not hear of a revocation")
+			f.ledger.RevokeAll("this machine is a clone of another host, so it would not receive revocations")
 		}
 		if r.isGone = r.streams == 0 || f.clock.Boot()-r.seenAt >= patience; r.isGone {
 			f.ledger.SetCopied(false)

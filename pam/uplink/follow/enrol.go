@@ -63,7 +63,7 @@ func (f *Follower) enrol(ctx context.Context, submit func(context.Context, state
 // enrolAgainPause is the time between two enrolments that brokers refuse, because each refusal stays in their record.
 const enrolAgainPause = 5 * time.Minute
 
-const unknownHostReason = "the brokers do not know this host, so it would not hear of a revocation"
+const unknownHostReason = "the brokers do not know this host, so it would not receive revocations"
 
 // enrolAgain enrols a host that the brokers have forgotten, with the token and the identity that it has. If they
 // refuse that, root may enrol it with a new token.
@@ -82,12 +82,13 @@ func (f *Follower) enrolAgain(ctx context.Context, client *link.Client) {
 		err = f.enrol(ctx, f.newSubmitter(client).submit)
 	}
 	if err == nil {
-		f.log.Warn("the brokers had forgotten this host: enrolled again", "host", name)
+		f.log.Warn("the brokers no longer knew this host, so it enrolled again", "host", name)
 		return
 	}
-	next := fmt.Sprintf("an operator: pim-ssh host token %s, after pim-ssh host remove %s if that name is listed; here: pim-hostd enrol %s.token; systemctl restart pim-hostd", name, name, name)
+	next := fmt.Sprintf("as an operator: pim-ssh host token %s, after pim-ssh host remove %s if that name is listed; "+
+		"then on this host: pim-hostd enrol %s.token; systemctl restart pim-hostd", name, name, name)
 	f.warnings.set(finding.New(finding.HostUnknown, "agent",
-		"the brokers do not know this host, as after a restore from an older backup: "+err.Error(), next))
+		"the brokers do not know this host, possibly because they were restored from an older backup: "+err.Error(), next))
 	if broker.KindOf(err) == broker.Unavailable {
 		return
 	}
@@ -102,7 +103,7 @@ func (f *Follower) allowNewToken() {
 		return
 	}
 	if err := f.spool.PutTime(storage.UnknownHostFile, f.clock.Now()); err != nil {
-		f.log.Error("cannot save that brokers refuse this host's enrolment; pim-hostd enrol will refuse a new token", "error", err)
+		f.log.Error("cannot save that the brokers refuse this host's enrolment; pim-hostd enrol will refuse a new token", "error", err)
 	}
 }
 

@@ -116,7 +116,7 @@ func (f *Follower) follow(ctx context.Context) {
 			pause = firstPause
 		}
 		if why := fmt.Sprint(err, causeOf(err)); why != logged || f.clock.Boot() > logAgainAt {
-			f.log.Warn("not following a broker", "error", err, "cause", causeOf(err))
+			f.log.Warn("not connected to a broker", "error", err, "cause", causeOf(err))
 			logged, logAgainAt = why, f.clock.Boot()+clock.LogPause
 		}
 		pause = f.waitToDial(ctx, pause, err)

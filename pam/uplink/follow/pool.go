@@ -45,5 +45,5 @@ func (f *Follower) returnToPool(ctx context.Context, client *link.Client) {
 	if refusal := refusalIn(err); refusal != nil {
 		hint = cmp.Or(refusal.Hint, hint)
 	}
-	f.warnings.set(finding.New(finding.HostUnknown, "agent", "this host has left its pool, and cannot return: "+err.Error(), hint))
+	f.warnings.set(finding.New(finding.HostUnknown, "agent", "this host was dropped from its pool, and cannot rejoin: "+err.Error(), hint))
 }

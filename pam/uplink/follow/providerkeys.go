@@ -164,7 +164,7 @@ func (f *Follower) noteUnlisted(name statement.IssuerName, p *provider, waiting 
 		return
 	}
 	if grant != "" && grant != p.unlisted {
-		f.log.Error("THE PROVIDER DOES NOT LIST THE KEY OF A TOKEN THAT BROKERS ACCEPTED", "issuer", name, "grant", grant)
+		f.log.Error("THE BROKERS ACCEPTED A TOKEN WHOSE SIGNING KEY THE IDENTITY PROVIDER DOES NOT PUBLISH", "issuer", name, "grant", grant)
 	}
 	p.unlisted = grant
 }
@@ -180,9 +180,9 @@ func (f *Follower) endFetch(ctx context.Context, name statement.IssuerName, p *p
 		return
 	}
 	if err != nil && !f.throttle.Recently("keys\x00"+string(name), clock.LogPause) {
-		f.log.Warn("cannot get a provider's keys", "issuer", name, "error", err)
+		f.log.Warn("cannot fetch an identity provider's keys", "issuer", name, "error", err)
 	} else if err == nil {
-		f.log.Info("got a provider's keys", "issuer", name)
+		f.log.Info("fetched an identity provider's keys", "issuer", name)
 		ps.succeeded = now
 	}
 	pause := min(firstFetchPause<<min(p.misses, 10), lastFetchPause)
@@ -233,22 +233,25 @@ func (f *Follower) providerFindings() (found []finding.Finding) {
 		p := f.providers.byName[name]
 		if p.unlisted != "" {
 			found = append(found, finding.New(finding.ProviderKeyUnlisted, string(name),
-				fmt.Sprintf("brokers accepted a token for %s whose key the provider %s does not list: the key was withdrawn, or the token is forged", p.unlisted, name),
+				fmt.Sprintf("the brokers accepted a token for %s whose signing key the identity provider %s does not "+
+					"publish: the key was withdrawn, or the token is forged", p.unlisted, name),
 				fmt.Sprintf("pim-ssh show %s; pim-ssh audit verify; pim-ssh revoke %[1]s", p.unlisted)))
 		}
 		if p.failure == nil {
 			continue
 		}
-		effect := "new grants by its sign-in wait"
+		effect := "new grants that rely on it are on hold"
 		if left := ledger.KeysLife - f.ledger.KeysAge(name); left > 0 {
-			effect = fmt.Sprintf("its copy counts for under %d h more", left/time.Hour+1)
+			effect = fmt.Sprintf("the cached keys are valid for less than %d h", left/time.Hour+1)
 		}
-		id, next := finding.ProviderUnreachable, "check the provider, and the brokers' route to it: man pim-keyfetch"
+		id, next := finding.ProviderUnreachable, "check the identity provider, and that the brokers can reach it: "+
+			"see pim-keyfetch(8)"
 		if errors.Is(p.failure, link.ErrKeyFetcherDown) {
 			id, next = finding.KeyfetchDown, "systemctl restart pim-keyfetch.socket; for the cause: journalctl -u 'pim-keyfetch@*'"
 		}
 		found = append(found, finding.New(id, string(name),
-			fmt.Sprintf("this host cannot get the keys of the provider %s (%s; listed keys work): %v", name, effect, p.failure), next))
+			fmt.Sprintf("this host cannot fetch the keys of the identity provider %s (%s; keys listed in the policy "+
+				"still work): %v", name, effect, p.failure), next))
 	}
 	return found
 }

@@ -92,7 +92,8 @@ func (s *submitter) submit(ctx context.Context, p statement.Proof) error {
 	f.warnings.clear(finding.BrokersBehind)
 	if isEntry {
 		if err := f.spool.PutRecorded(storage.Recorded{Epoch: known.Epoch.Epoch, Index: index}, p); err != nil {
-			f.log.Error("cannot save the report of an entry; a restore of the brokers may lose it", "error", err)
+			f.log.Error("cannot save the report of a break-glass or console session; restoring the brokers from a "+
+				"backup may lose it", "error", err)
 		}
 	}
 	return nil
@@ -118,7 +119,7 @@ func (f *Follower) reportLostEntries(restore statement.Restore, known uint64) {
 		err = errors.Join(err, f.spool.DropRecorded(at))
 	}
 	if err != nil {
-		f.log.Error("cannot report again all break-glass and console entries that the restore lost", "error", err)
+		f.log.Error("cannot resend all break-glass and console sessions that the restore lost", "error", err)
 	}
 }
 
@@ -151,12 +152,12 @@ func (f *Follower) handInPolicies(ctx context.Context, client *link.Client) erro
 	}
 	for i, proof := range proofs[held:] {
 		if _, err := client.Submit(ctx, proof); err != nil {
-			err = fmt.Errorf("the brokers lack policy revision %d, and refuse it from this host: %w", held+i+1, err)
+			err = fmt.Errorf("the brokers do not have policy revision %d, and refuse to accept it from this host: %w", held+i+1, err)
 			f.warnings.set(finding.New(finding.BrokersBehind, "policy", err.Error(),
-				"an operator: pim-ssh cluster rules; a steward: pim-ssh policy apply CHAINFILE"))
+				"as an operator: pim-ssh cluster rules; as a steward: pim-ssh policy apply CHAINFILE"))
 			return err
 		}
-		f.log.Warn("handed in a policy revision that the brokers lacked", "revision", held+i+1)
+		f.log.Warn("submitted a policy revision that the brokers did not have", "revision", held+i+1)
 	}
 	return nil
 }

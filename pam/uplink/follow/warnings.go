@@ -46,7 +46,7 @@ func (w *warnings) list(now time.Duration) []finding.Finding {
 	found := slices.SortedFunc(maps.Values(w.byID), func(a, b finding.Finding) int { return cmp.Compare(a.ID, b.ID) })
 	if w.copyAt.IsValid() && now-w.copySeenAt <= rebootTime {
 		found = append(found, finding.New(finding.MachineCopied, w.copyAt.String(),
-			"a copy of this machine runs there, with this host's keys", "stop the copy, or enrol it with its own token"))
+			"a clone of this machine is running at that address, with this host's keys", "stop the clone, or enrol it with its own token"))
 	}
 	return found
 }

@@ -1,9 +1,11 @@
-// Package keyfetch fetches a provider's keys for a host's root agent, in a process without privilege or network.
+// Package keyfetch fetches an identity provider's signing keys for the agent, in a process that has no privileges and
+// no network.
 //
-// Root names the address and passes it a pipe, whose other end a broker or the uplink may hold. TLS is what keeps them
-// from answering, and root believes the result: so grants by sign-in rest on this package and broker/idtoken/issuer.
+// The agent supplies the address and a pipe, whose other end may be held by a broker or the uplink. Only TLS keeps them
+// from forging the answer, and the agent trusts the result, so grants of SSO users depend on this package and on
+// broker/idtoken/issuer.
 //
-// pam/uplink/link/keyfetch.go is root's end.
+// The agent's end is pam/uplink/link/keyfetch.go.
 package keyfetch
 
 import (
@@ -43,12 +45,12 @@ func Answer(ctx context.Context, root *net.UnixConn) error {
 func fetch(ctx context.Context, root *net.UnixConn) ([]idtoken.Key, error) {
 	pipe, err := receivePipe(root)
 	if err != nil {
-		return nil, fmt.Errorf("pim-keyfetch got no pipe: %w", err)
+		return nil, fmt.Errorf("pim-keyfetch did not receive a pipe: %w", err)
 	}
 	defer pipe.Close()
 	var from policy.KeySource
 	if kind, body, err := link.Read(root, maxCall); err != nil || kind != link.KindCall || statement.DecodeStrict(body, &from) != nil {
-		return nil, errors.New("pim-keyfetch and pim-hostd are of different versions: systemctl restart pim-hostd")
+		return nil, errors.New("pim-keyfetch and pim-hostd have different versions; run: systemctl restart pim-hostd")
 	}
 	set, err := issuer.Fetch(ctx, from, func(context.Context, string, string) (net.Conn, error) { return pipe, nil })
 	return set.Keys, err
@@ -63,7 +65,7 @@ func receivePipe(root *net.UnixConn) (net.Conn, error) {
 	}
 	messages, err := unix.ParseSocketControlMessage(control[:length])
 	if err != nil || len(messages) != 1 {
-		return nil, errors.Join(err, errors.New("the call has no descriptor"))
+		return nil, errors.Join(err, errors.New("the call has no file descriptor"))
 	}
 	descriptors, err := unix.ParseUnixRights(&messages[0])
 	if err != nil {

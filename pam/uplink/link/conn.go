@@ -85,7 +85,7 @@ func (c *conn) read(limit int, timeout time.Duration) (Kind, []byte, error) {
 func (c *conn) expect(want Kind, limit int, timeout time.Duration) ([]byte, error) {
 	kind, body, err := c.read(limit, timeout)
 	if err == nil && kind != want {
-		return nil, down(fmt.Errorf("it sent a message of kind %q in place of %q", kind, want))
+		return nil, down(fmt.Errorf("it sent a message of kind %q instead of %q", kind, want))
 	}
 	return body, err
 }

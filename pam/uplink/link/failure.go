@@ -15,7 +15,7 @@ import (
 )
 
 // ErrDown is wrapped by each error whose cause is the uplink itself: it is not there, hangs, or breaks the protocol.
-var ErrDown = errors.New("pim-uplink does not work")
+var ErrDown = errors.New("pim-uplink is not working")
 
 // DownHint is the next step after ErrDown.
 const DownHint = "systemctl restart pim-uplink.socket pim-hostd; for the cause: journalctl -u pim-uplink"
@@ -83,7 +83,7 @@ func down(err error) error {
 	dialling, _ := errors.AsType[*net.OpError](err)
 	switch {
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		why = "it hangs"
+		why = "it is not responding"
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE):
 		why = "it closed the connection"
 	case dialling != nil && dialling.Op == "dial":

@@ -37,7 +37,7 @@ type KeyFetcher struct {
 }
 
 // ErrKeyFetcherDown is wrapped by each error whose cause is pim-keyfetch itself.
-var ErrKeyFetcherDown = errors.New("pim-keyfetch does not work")
+var ErrKeyFetcherDown = errors.New("pim-keyfetch is not working")
 
 // maxKeys is the largest answer of pim-keyfetch in bytes.
 const maxKeys = 256 << 10
