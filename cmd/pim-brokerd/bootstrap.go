@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"flag"
 	"fmt"
@@ -13,42 +14,40 @@ import (
 	"pim-ssh/broker/text"
 	"pim-ssh/certs/signer"
 	"pim-ssh/cluster/storage"
+	"pim-ssh/cmd/internal/program"
 )
 
 // bootstrapCommand starts a deployment on this broker. If the policy lists several brokers, run it on each with the
 // same file.
-func bootstrapCommand(words *flag.FlagSet, args []string) error {
-	dir := words.String("dir", brokerDir, "")
-	start := words.Bool("start", false, "")
-	files, err := parse(words, args, 1)
-	if err != nil {
-		return err
+func bootstrapCommand(flags *flag.FlagSet) program.Action {
+	dir, start := dirFlag(flags), startFlag(flags)
+	return func(_ context.Context, files []string) error {
+		if err := checkStart(*start, *dir); err != nil {
+			return err
+		}
+		proofs, chain, err := readChainFile(files[0])
+		if err != nil {
+			return err
+		}
+		c, err := keyPlaces(*dir, configFile)
+		if err != nil {
+			return err
+		}
+		if err := bootstrap(c, proofs, chain); err != nil {
+			return err
+		}
+		next, err := startOrHint(*start)
+		if err != nil {
+			return err
+		}
+		fmt.Fprintf(stdout, "deployment %s, policy revision %d; %s\n", chain.Deployment(), chain.Ref().Revision, next)
+		if all := chain.Current().Brokers; len(all) > 1 {
+			fmt.Fprintf(stdout,
+				"the policy lists %d brokers: run the same command with the same file on each; at least %d must be running\n",
+				len(all), len(all)/2+1)
+		}
+		return nil
 	}
-	if err := checkStart(*start, *dir); err != nil {
-		return err
-	}
-	proofs, chain, err := readChainFile(files[0])
-	if err != nil {
-		return err
-	}
-	c, err := keyPlaces(*dir, configFile)
-	if err != nil {
-		return err
-	}
-	if err := bootstrap(c, proofs, chain); err != nil {
-		return err
-	}
-	next, err := startOrHint(*start)
-	if err != nil {
-		return err
-	}
-	fmt.Fprintf(stdout, "deployment %s, policy revision %d; %s\n", chain.Deployment(), chain.Ref().Revision, next)
-	if all := chain.Current().Brokers; len(all) > 1 {
-		fmt.Fprintf(stdout,
-			"the policy lists %d brokers: run the same command with the same file on each; at least %d must be running\n",
-			len(all), len(all)/2+1)
-	}
-	return nil
 }
 
 // bootstrap files a verified chain that names this broker's own keys.

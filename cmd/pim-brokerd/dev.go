@@ -20,6 +20,7 @@ import (
 	"pim-ssh/broker/policy/policyfile"
 	"pim-ssh/broker/statement"
 	"pim-ssh/certs/signer"
+	"pim-ssh/cmd/internal/program"
 )
 
 //go:embed dev.yaml
@@ -50,37 +51,36 @@ var devPeople = []statement.Person{"alice", "erin", "bob", "carol", "gwen", "dav
 
 // devCommand runs a whole deployment of one broker. It prints one line each: CHAIN=path of the chain file,
 // ADDRESS=host:port, KEYS=directory with everybody's private key, and READY=1 last. DIR/ready holds the same lines.
-func devCommand(ctx context.Context, words *flag.FlagSet, args []string) error {
-	dir := words.String("dir", "", "")
-	listen := words.String("listen", "127.0.0.1:0", "")
-	if _, err := parse(words, args, 0); err != nil {
-		return err
-	}
-	if *dir == "" {
-		made, err := os.MkdirTemp("", "pim-ssh-dev-")
+func devCommand(flags *flag.FlagSet) program.Action {
+	dir := flags.String("dir", "", "keep the trial in `DIR` (default: a temporary directory that is removed on exit)")
+	listen := flags.String("listen", "127.0.0.1:0", "listen on `HOST:PORT`; port 0 picks a free port")
+	return func(ctx context.Context, _ []string) error {
+		if *dir == "" {
+			made, err := os.MkdirTemp("", "pim-ssh-dev-")
+			if err != nil {
+				return err
+			}
+			defer os.RemoveAll(made)
+			*dir = made
+		}
+		whole, err := filepath.Abs(*dir)
 		if err != nil {
 			return err
 		}
-		defer os.RemoveAll(made)
-		*dir = made
+		d := deployment{dir: whole}
+		if err := d.listenAndMakeKeys(*listen); err != nil {
+			return err
+		}
+		defer d.listener.Close()
+		if err := d.bootstrapOnce(); err != nil {
+			return err
+		}
+		c, err := config{Dir: d.brokerDir()}.withName()
+		if err != nil {
+			return err
+		}
+		return serve(ctx, c, d.listener, func() error { return d.enrolAndPrint(ctx) })
 	}
-	whole, err := filepath.Abs(*dir)
-	if err != nil {
-		return err
-	}
-	d := deployment{dir: whole}
-	if err := d.listenAndMakeKeys(*listen); err != nil {
-		return err
-	}
-	defer d.listener.Close()
-	if err := d.bootstrapOnce(); err != nil {
-		return err
-	}
-	c, err := config{Dir: d.brokerDir()}.withName()
-	if err != nil {
-		return err
-	}
-	return serve(ctx, c, d.listener, func() error { return d.enrolAndPrint(ctx) })
 }
 
 // deployment is everything dev keeps under one directory.

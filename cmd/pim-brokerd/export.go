@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"flag"
 	"fmt"
@@ -18,49 +19,51 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/certs/signer"
 	"pim-ssh/cluster/storage"
+	"pim-ssh/cmd/internal/program"
 )
 
 // exportCommand makes a backup from the disk of a stopped broker, for the case that all other brokers are lost.
-func exportCommand(words *flag.FlagSet, args []string) error {
-	config := words.String("config", "", "")
+func exportCommand(flags *flag.FlagSet) program.Action {
+	config := configFlag(flags)
 	var to []string
-	words.Func("to", "", func(key string) error { to = append(to, key); return nil })
-	files, err := parse(words, args, 1)
-	if err != nil {
-		return err
+	flags.Func("to", "encrypt to this age public `KEY` (age1…); can be repeated", func(key string) error {
+		to = append(to, key)
+		return nil
+	})
+	return func(_ context.Context, files []string) error {
+		if len(to) == 0 {
+			return program.Usagef("export requires --to KEY")
+		}
+		keys, err := backup.ParseKeys(to)
+		if err != nil {
+			return fmt.Errorf("--to: %w", err)
+		}
+		c, err := readConfig(*config)
+		if err != nil {
+			return err
+		}
+		signed, found, err := export(c, files[0], keys)
+		if err != nil {
+			return err
+		}
+		if found.RaftError != nil {
+			fmt.Fprintf(os.Stderr,
+				"pim-brokerd: cannot read raft.db, so any events that were stored only there are missing from the backup: %v\n", found.RaftError)
+		}
+		if found.FromRaftLog > 0 {
+			fmt.Fprintf(os.Stderr,
+				"pim-brokerd: the last %d events were only in raft.db; they are included in the backup, because the "+
+					"leader may have acknowledged them\n",
+				found.FromRaftLog)
+		}
+		if found.Carryover != nil {
+			fmt.Fprintln(os.Stderr, "pim-brokerd:", backup.OnlyArchived(found.Carryover.Size()))
+		}
+		fmt.Fprintf(stdout,
+			"%s: %d events, root %s; next, as an operator: pim-ssh cluster restore %s --identity KEYFILE --why TEXT -o restore\n",
+			files[0], signed.Size, signed.Root, filepath.Base(files[0]))
+		return nil
 	}
-	if len(to) == 0 {
-		return &missingFlag{"export", "--to KEY"}
-	}
-	keys, err := backup.ParseKeys(to)
-	if err != nil {
-		return fmt.Errorf("--to: %w", err)
-	}
-	c, err := readConfig(*config)
-	if err != nil {
-		return err
-	}
-	signed, found, err := export(c, files[0], keys)
-	if err != nil {
-		return err
-	}
-	if found.RaftError != nil {
-		fmt.Fprintf(os.Stderr,
-			"pim-brokerd: cannot read raft.db, so any events that were stored only there are missing from the backup: %v\n", found.RaftError)
-	}
-	if found.FromRaftLog > 0 {
-		fmt.Fprintf(os.Stderr,
-			"pim-brokerd: the last %d events were only in raft.db; they are included in the backup, because the "+
-				"leader may have acknowledged them\n",
-			found.FromRaftLog)
-	}
-	if found.Carryover != nil {
-		fmt.Fprintln(os.Stderr, "pim-brokerd:", backup.OnlyArchived(found.Carryover.Size()))
-	}
-	fmt.Fprintf(stdout,
-		"%s: %d events, root %s; next, as an operator: pim-ssh cluster restore %s --identity KEYFILE --why TEXT -o restore\n",
-		files[0], signed.Size, signed.Root, filepath.Base(files[0]))
-	return nil
 }
 
 // export writes what the disk holds to a new file, signed with this broker's log key and verified as an auditor would.

@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"crypto/ed25519"
 	"crypto/rand"
 	"errors"
@@ -18,29 +19,29 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/certs/signer"
+	"pim-ssh/cmd/internal/program"
 )
 
 // initCommand makes this broker's keys, once, and prints its lines for policy.yaml, as often as asked.
-func initCommand(words *flag.FlagSet, args []string) error {
-	name := words.String("name", "", "")
-	address := words.String("address", "", "")
-	dir := words.String("dir", brokerDir, "")
+func initCommand(flags *flag.FlagSet) program.Action {
+	name := flags.String("name", "", "this broker's `NAME` in the policy")
+	address := flags.String("address", "", "the `HOST:PORT` at which users, hosts and other brokers reach this broker")
+	dir := dirFlag(flags)
 	var caType statement.KeyType
-	words.Var(&caType, "ca-type", "")
-	if _, err := parse(words, args, 0); err != nil {
-		return err
+	flags.Var(&caType, "ca-type", "the `TYPE` of a new CA key: ed25519 (the default) or ecdsa")
+	return func(_ context.Context, _ []string) error {
+		if *name == "" {
+			return program.Usagef("init requires --name NAME")
+		}
+		if *address == "" {
+			return program.Usagef("init requires --address HOST:PORT")
+		}
+		c, err := keyPlaces(*dir, configFile)
+		if err != nil {
+			return err
+		}
+		return initialise(stdout, c, *name, *address, caType)
 	}
-	if *name == "" {
-		return &missingFlag{"init", "--name NAME"}
-	}
-	if *address == "" {
-		return &missingFlag{"init", "--address HOST:PORT"}
-	}
-	c, err := keyPlaces(*dir, configFile)
-	if err != nil {
-		return err
-	}
-	return initialise(stdout, c, *name, *address, caType)
 }
 
 // initialise keeps a CA key that is there. Without a caType that may be of any type, and a new one is Ed25519.

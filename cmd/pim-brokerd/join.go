@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"flag"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cluster/storage"
+	"pim-ssh/cmd/internal/program"
 )
 
 // quarantineDir holds, each in a directory of its own, disks that are not used any more.
@@ -17,39 +19,36 @@ const quarantineDir = "quarantine"
 
 // joinCommand makes this broker's disk for a cluster that exists, and prints what an operator types to let it in. Typed
 // again it prints the same.
-func joinCommand(words *flag.FlagSet, args []string) error {
-	dir := words.String("dir", brokerDir, "")
-	start := words.Bool("start", false, "")
-	files, err := parse(words, args, 1)
-	if err != nil {
-		return err
+func joinCommand(flags *flag.FlagSet) program.Action {
+	dir, start := dirFlag(flags), startFlag(flags)
+	return func(_ context.Context, files []string) error {
+		if err := checkStart(*start, *dir); err != nil {
+			return err
+		}
+		proofs, chain, err := readChainFile(files[0])
+		if err != nil {
+			return err
+		}
+		c, err := keyPlaces(*dir, configFile)
+		if err != nil {
+			return err
+		}
+		name, err := readName(*dir)
+		if err != nil {
+			return err
+		}
+		disk, err := join(c, name, proofs, chain)
+		if err != nil {
+			return err
+		}
+		next, err := startOrHint(*start)
+		if err != nil {
+			return err
+		}
+		fmt.Fprintf(stdout, "deployment %s; %s\n"+
+			"then, as an operator: pim-ssh cluster add %s --disk %s\n", chain.Deployment(), next, name, disk)
+		return nil
 	}
-	if err := checkStart(*start, *dir); err != nil {
-		return err
-	}
-	proofs, chain, err := readChainFile(files[0])
-	if err != nil {
-		return err
-	}
-	c, err := keyPlaces(*dir, configFile)
-	if err != nil {
-		return err
-	}
-	name, err := readName(*dir)
-	if err != nil {
-		return err
-	}
-	disk, err := join(c, name, proofs, chain)
-	if err != nil {
-		return err
-	}
-	next, err := startOrHint(*start)
-	if err != nil {
-		return err
-	}
-	fmt.Fprintf(stdout, "deployment %s; %s\n"+
-		"then, as an operator: pim-ssh cluster add %s --disk %s\n", chain.Deployment(), next, name, disk)
-	return nil
 }
 
 func join(c config, name statement.BrokerName, proofs []statement.Proof, chain policy.Chain) (statement.Disk, error) {
@@ -72,22 +71,21 @@ func join(c config, name statement.BrokerName, proofs []statement.Proof, chain p
 }
 
 // quarantineCommand moves this broker's disk aside.
-func quarantineCommand(words *flag.FlagSet, args []string) error {
-	dir := words.String("dir", brokerDir, "")
-	if _, err := parse(words, args, 0); err != nil {
-		return err
+func quarantineCommand(flags *flag.FlagSet) program.Action {
+	dir := dirFlag(flags)
+	return func(_ context.Context, _ []string) error {
+		to, err := storage.Quarantine(*dir, filepath.Join(*dir, quarantineDir), clock())
+		if errors.Is(err, storage.ErrEmpty) {
+			return fmt.Errorf("%s contains no broker data, so there is nothing to move", *dir)
+		}
+		if errors.Is(err, storage.ErrHeld) {
+			return fmt.Errorf("%w; stop the broker first: systemctl stop pim-brokerd", err)
+		}
+		if err != nil {
+			return err
+		}
+		fmt.Fprintf(stdout,
+			"moved the data to %s; nothing was deleted; next: pim-brokerd join CHAINFILE, or pim-brokerd restore FILE\n", to)
+		return nil
 	}
-	to, err := storage.Quarantine(*dir, filepath.Join(*dir, quarantineDir), clock())
-	if errors.Is(err, storage.ErrEmpty) {
-		return fmt.Errorf("%s contains no broker data, so there is nothing to move", *dir)
-	}
-	if errors.Is(err, storage.ErrHeld) {
-		return fmt.Errorf("%w; stop the broker first: systemctl stop pim-brokerd", err)
-	}
-	if err != nil {
-		return err
-	}
-	fmt.Fprintf(stdout,
-		"moved the data to %s; nothing was deleted; next: pim-brokerd join CHAINFILE, or pim-brokerd restore FILE\n", to)
-	return nil
 }

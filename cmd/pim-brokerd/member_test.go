@@ -398,7 +398,7 @@ func joinAndQuarantineMessages(t *testing.T, r *testCluster) {
 		words []string
 		says  string
 	}{
-		"join without a file": {2, []string{"join"}, "usage:"},
+		"join without a file": {2, []string{"join"}, "Usage:"},
 		"join from no file": {1, []string{"join", filepath.Join(fresh, "chain"), "--dir", fresh},
 			"no such file"},
 		"join of a broker not listed": {1, []string{"join", r.chain, "--dir", fresh},
@@ -408,7 +408,7 @@ func joinAndQuarantineMessages(t *testing.T, r *testCluster) {
 		"join where bootstrap was typed": {1, []string{"join", r.chain, "--dir", r.brokers["b1"].dir},
 			"type: pim-brokerd quarantine"},
 		"quarantine of nothing":  {1, []string{"quarantine", "--dir", fresh}, "has no broker data"},
-		"quarantine with a word": {2, []string{"quarantine", "now"}, "usage:"},
+		"quarantine with a word": {2, []string{"quarantine", "now"}, "Usage:"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if said := runProgram(t, try.exit, try.words...); !strings.Contains(said, try.says) {

@@ -10,18 +10,18 @@ import (
 	"time"
 
 	"pim-ssh/cluster/storage"
+	"pim-ssh/cmd/internal/program"
 )
 
 // preflightTimeout is how long reading the disk may take before it counts as hanging.
 const preflightTimeout = time.Minute
 
 // preflightCommand checks the disk; run starts it as a process of its own.
-func preflightCommand(words *flag.FlagSet, args []string) error {
-	dir := words.String("dir", brokerDir, "")
-	if _, err := parse(words, args, 0); err != nil {
-		return err
+func preflightCommand(flags *flag.FlagSet) program.Action {
+	dir := dirFlag(flags)
+	return func(_ context.Context, _ []string) error {
+		return storage.Preflight(*dir)
 	}
-	return storage.Preflight(*dir)
 }
 
 // preflight starts this program as a process that reads the disk first: a damaged disk may kill or block its reader. If

@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"flag"
 	"fmt"
@@ -23,40 +24,39 @@ import (
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cluster/storage"
+	"pim-ssh/cmd/internal/program"
 )
 
 // restoreCommand makes this broker's disk anew, from the file that an operator signed. Where policy lists several
 // brokers, the same file goes to each.
-func restoreCommand(words *flag.FlagSet, args []string) error {
-	dir := words.String("dir", brokerDir, "")
-	archive := words.String("archive", "", "")
-	files, err := parse(words, args, 1)
-	if err != nil {
-		return err
-	}
-	c, err := keyPlaces(*dir, configFile)
-	if err != nil {
-		return err
-	}
-	if _, err := os.ReadDir(filepath.Join(*archive, "tile")); *archive != "" && err != nil {
-		return fmt.Errorf("--archive: %w; give the archive directory, or a copy of it", err)
-	}
-	body, brokers, err := restore(c, files[0], *archive)
-	if errors.Is(err, storage.ErrUsed) {
-		return fmt.Errorf("%w; move the old data aside first: pim-brokerd quarantine", err)
-	}
-	if err != nil {
-		return fmt.Errorf("%s: %w", files[0], err)
-	}
-	fmt.Fprintf(stdout,
-		"epoch %d begins with %d events, restored by %s: %s; next: systemctl start pim-brokerd\n", body.Epoch, body.Size,
-		body.Person, body.Why)
-	if brokers > 1 {
+func restoreCommand(flags *flag.FlagSet) program.Action {
+	dir := dirFlag(flags)
+	archive := flags.String("archive", "", "copy the hash tiles of archived events from the archive in `DIR`")
+	return func(_ context.Context, files []string) error {
+		c, err := keyPlaces(*dir, configFile)
+		if err != nil {
+			return err
+		}
+		if _, err := os.ReadDir(filepath.Join(*archive, "tile")); *archive != "" && err != nil {
+			return fmt.Errorf("--archive: %w; give the archive directory, or a copy of it", err)
+		}
+		body, brokers, err := restore(c, files[0], *archive)
+		if errors.Is(err, storage.ErrUsed) {
+			return fmt.Errorf("%w; move the old data aside first: pim-brokerd quarantine", err)
+		}
+		if err != nil {
+			return fmt.Errorf("%s: %w", files[0], err)
+		}
 		fmt.Fprintf(stdout,
-			"the policy lists %d brokers: run the same command with the same file on each; at least %d must be running\n",
-			brokers, brokers/2+1)
+			"epoch %d begins with %d events, restored by %s: %s; next: systemctl start pim-brokerd\n", body.Epoch, body.Size,
+			body.Person, body.Why)
+		if brokers > 1 {
+			fmt.Fprintf(stdout,
+				"the policy lists %d brokers: run the same command with the same file on each; at least %d must be running\n",
+				brokers, brokers/2+1)
+		}
+		return nil
 	}
-	return nil
 }
 
 // restore verifies the whole file and then makes the disk.

@@ -50,24 +50,23 @@ const heapFloor = 32 << 20
 func clock() statement.Time { return statement.TimeOf(time.Now()) }
 
 // runCommand serves until it is stopped, or until the node fails.
-func runCommand(ctx context.Context, words *flag.FlagSet, args []string) error {
-	file := words.String("config", "", "")
-	if _, err := parse(words, args, 0); err != nil {
-		return err
+func runCommand(flags *flag.FlagSet) program.Action {
+	file := configFlag(flags)
+	return func(ctx context.Context, _ []string) error {
+		c, err := readConfig(*file)
+		if err != nil {
+			return err
+		}
+		listener, err := listenAt(ctx, c.Listen)
+		if err != nil {
+			return err
+		}
+		defer listener.Close()
+		return serve(ctx, c, listener, func() error {
+			_, err := daemon.SdNotify(false, daemon.SdNotifyReady)
+			return err
+		})
 	}
-	c, err := readConfig(*file)
-	if err != nil {
-		return err
-	}
-	listener, err := listenAt(ctx, c.Listen)
-	if err != nil {
-		return err
-	}
-	defer listener.Close()
-	return serve(ctx, c, listener, func() error {
-		_, err := daemon.SdNotify(false, daemon.SdNotifyReady)
-		return err
-	})
 }
 
 // secrets are this broker's private keys.

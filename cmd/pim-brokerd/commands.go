@@ -1,0 +1,92 @@
+package main
+
+import (
+	"flag"
+
+	"pim-ssh/cmd/internal/program"
+)
+
+// commandLine lists the commands and their help. Flags are declared next to each command's code.
+func commandLine() program.CommandLine {
+	return program.CommandLine{
+		Name: "pim-brokerd", Version: version + " " + program.Commit(commit), PrintError: printError,
+		Description: `pim-brokerd is the pim-ssh server, called a broker. Brokers collect requests and approvals,
+			issue SSH certificates and keep the audit log. To set one up, run init and then bootstrap.`,
+		Commands: []program.Command{{
+			Name: "init", Setup: initCommand,
+			Usage: []string{"--name NAME --address HOST:PORT [--dir DIR] [--ca-type TYPE]"},
+			Short: "create this broker's keys and print its entry for policy.yaml",
+			Long: `Create this broker's identity, CA and log keys, and print the lines to add to policy.yaml. Existing
+				keys are kept, so you can run the command again to print the same lines.`,
+			Example: "sudo pim-brokerd init --name b1 --address b1.corp.example:7443",
+		}, {
+			Name: "bootstrap", Setup: bootstrapCommand, Args: []string{"CHAINFILE"},
+			Usage: []string{"CHAINFILE [--start | --dir DIR]"},
+			Short: "set up this broker as part of a new cluster",
+			Long: `Set up this broker as part of a new cluster. CHAINFILE is the signed policy file, which must list the
+				keys that init printed. Run the command with the same file on every broker that the policy lists. To add
+				a broker to an existing cluster, use join instead.`,
+			Example: "sudo pim-brokerd bootstrap acme.chain --start",
+		}, {
+			Name: "join", Setup: joinCommand, Args: []string{"CHAINFILE"}, SuggestFor: []string{"add"},
+			Usage: []string{"CHAINFILE [--start | --dir DIR]"},
+			Short: "prepare this broker to join an existing cluster",
+			Long: `Prepare this broker to join an existing cluster, and print the pim-ssh cluster add command that an
+				operator must then run. CHAINFILE is a signed policy file that lists this broker's keys.`,
+			Example: "sudo pim-brokerd join acme.chain --start",
+		}, {
+			Name: "run", Setup: runCommand, SuggestFor: []string{"serve", "server", "start"},
+			Usage: []string{"[--config FILE]"},
+			Short: "run the broker; systemd starts this command",
+			Long: `Run the broker in the foreground until it receives SIGTERM or SIGINT. Normally systemd runs this
+				command as pim-brokerd.service.`,
+			Example: "sudo pim-brokerd run --config /etc/pim-ssh/broker.yaml",
+		}, {
+			Name: "export", Setup: exportCommand, Args: []string{"FILE"}, SuggestFor: []string{"backup"},
+			Usage: []string{"FILE --to KEY [--config FILE]"},
+			Short: "write an encrypted backup from the data of a stopped broker",
+			Long: `Verify the audit log on this broker's disk and write it to FILE as an encrypted backup, for
+				pim-ssh cluster restore. Stop the broker first. Use this command when the cluster is lost; while it is
+				running, use pim-ssh cluster backup instead.`,
+			Example: `sudo pim-brokerd export /root/b1.backup --to "$(age-keygen -y backup.key)"`,
+		}, {
+			Name: "quarantine", Setup: quarantineCommand, SuggestFor: []string{"reset"},
+			Usage: []string{"[--dir DIR]"},
+			Short: "move this broker's data aside, without deleting anything",
+			Long: `Move this broker's raft log, events and snapshots into a subdirectory, so that the broker can join
+				again or be restored. Its keys stay in place and nothing is deleted. Stop the broker first.`,
+			Example: "sudo systemctl stop pim-brokerd\nsudo pim-brokerd quarantine",
+		}, {
+			Name: "restore", Setup: restoreCommand, Args: []string{"FILE"},
+			Usage: []string{"FILE [--dir DIR] [--archive DIR]"},
+			Short: "restore this broker from the file that pim-ssh cluster restore wrote",
+			Long: `Verify the FILE that an operator signed with pim-ssh cluster restore, and create this broker's data
+				from it. Run the command with the same file on every broker that the policy lists. If this broker still
+				has old data, run quarantine first.`,
+			Example: "sudo pim-brokerd quarantine\nsudo pim-brokerd restore restore\nsudo systemctl start pim-brokerd",
+		}, {
+			Name: "dev", Setup: devCommand, SuggestFor: []string{"try", "demo"},
+			Usage: []string{"[--dir DIR] [--listen HOST:PORT]"},
+			Short: "start a trial with one broker and sample users, roles and hosts",
+			Long: `Start a trial deployment with one broker and sample users, roles and hosts, and print commands to
+				try. It does not require root, and keeps all of its files in one directory. The hosts are simulated, so
+				you cannot log in to them. Press Ctrl-C to stop it.`,
+			Example: "pim-brokerd dev\n\n# Keep the data between runs\npim-brokerd dev --dir /tmp/pim-trial",
+		}, {
+			Name: "preflight", Setup: preflightCommand, Hidden: true, Usage: []string{"[--dir DIR]"},
+			Long: "Check this broker's data. The run command starts this check in a separate process.",
+		}},
+	}
+}
+
+func dirFlag(flags *flag.FlagSet) *string {
+	return flags.String("dir", brokerDir, "the `DIR` with this broker's keys and data")
+}
+
+func configFlag(flags *flag.FlagSet) *string {
+	return flags.String("config", "", "read the settings from `FILE` (default: "+configFile+", if it exists)")
+}
+
+func startFlag(flags *flag.FlagSet) *bool {
+	return flags.Bool("start", false, "also enable and start pim-brokerd.service")
+}
