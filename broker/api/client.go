@@ -228,23 +228,14 @@ func (c *Client) Reviews(ctx context.Context) ([]broker.Review, error) {
 
 // Entries returns who entered hosts without a grant, and was not reviewed yet: to an operator, an auditor or a steward.
 func (c *Client) Entries(ctx context.Context) ([]EntryView, error) {
-	var all []EntryView
-	for after := uint64(0); ; {
-		var answer Entries
-		if err := c.get(ctx, fmt.Sprintf("/v1/entries?after=%d", after), &answer); err != nil {
-			return nil, err
-		}
-		for _, one := range answer.Entries {
-			if one.Index <= after {
-				return nil, &broker.Error{Kind: broker.Invalid, Msg: "the broker's answer is out of order"}
-			}
-			after = one.Index
-		}
-		all = append(all, answer.Entries...)
-		if !answer.More || len(answer.Entries) == 0 {
-			return all, nil
-		}
-	}
+	return pagedList[EntryView, uint64]{
+		fetch: func(after uint64) ([]EntryView, bool, error) {
+			var page Entries
+			err := c.get(ctx, fmt.Sprintf("/v1/entries?after=%d", after), &page)
+			return page.Entries, page.More, err
+		},
+		key: func(e EntryView) uint64 { return e.Index }, compare: cmp.Compare[uint64],
+	}.all()
 }
 
 // BlockedKeys returns the caller's blocked keys, or, to operators, auditors and stewards, everybody's.
@@ -280,21 +271,29 @@ const maxHostPages = 25
 
 // Hosts returns the enrolled hosts, and the removals of those that were.
 func (c *Client) Hosts(ctx context.Context) (Hosts, error) {
-	var all []HostView
-	for query, pages := "", 1; ; query, pages = "?after="+string(all[len(all)-1].Name), pages+1 {
-		var page Hosts
-		if err := c.get(ctx, "/v1/hosts"+query, &page); err != nil {
-			return Hosts{}, err
-		}
-		if all = append(all, page.Hosts...); !page.More {
-			page.Hosts = all
-			return page, nil
-		}
-		if len(page.Hosts) == 0 || pages == maxHostPages {
-			return Hosts{}, &broker.Error{Kind: broker.Invalid, Hint: "try another broker: PIM_SSH_BROKER=HOST:PORT",
-				Msg: fmt.Sprintf("the broker's list of hosts did not end after %d hosts", len(all))}
-		}
+	var last Hosts // the removals are on the last page
+	pages := 0
+	all, err := pagedList[HostView, statement.HostName]{
+		fetch: func(after statement.HostName) ([]HostView, bool, error) {
+			if pages++; pages > maxHostPages {
+				return nil, false, &broker.Error{Kind: broker.Invalid, Hint: errOutOfOrder.Hint,
+					Msg: fmt.Sprintf("the broker's list of hosts has more than %d pages", maxHostPages)}
+			}
+			query := ""
+			if after != "" { // brokers of older releases take no query
+				query = "?after=" + string(after)
+			}
+			last = Hosts{}
+			err := c.get(ctx, "/v1/hosts"+query, &last)
+			return last.Hosts, last.More, err
+		},
+		key: func(h HostView) statement.HostName { return h.Name }, compare: cmp.Compare[statement.HostName],
+	}.all()
+	if err != nil {
+		return Hosts{}, err
 	}
+	last.Hosts = all
+	return last, nil
 }
 
 // DroppedHost returns the identity of the machine that was last dropped from a pool under a name, or "". Only brokers
@@ -327,24 +326,14 @@ func (c *Client) HostReports(ctx context.Context, host statement.HostName) (Host
 
 // AllHostReports is HostReports for every host. It passes them to take, sorted by name, until take returns an error.
 func (c *Client) AllHostReports(ctx context.Context, take func(HostReport) error) error {
-	for after := statement.HostName(""); ; {
-		var answer HostReports
-		if err := c.get(ctx, "/v1/standing?after="+string(after), &answer); err != nil {
-			return err
-		}
-		for _, one := range answer.Hosts {
-			if one.Host <= after {
-				return &broker.Error{Kind: broker.Invalid, Msg: "the broker's answer is out of order"}
-			}
-			if err := take(one); err != nil {
-				return err
-			}
-			after = one.Host
-		}
-		if !answer.More || len(answer.Hosts) == 0 {
-			return nil
-		}
-	}
+	return pagedList[HostReport, statement.HostName]{
+		fetch: func(after statement.HostName) ([]HostReport, bool, error) {
+			var page HostReports
+			err := c.get(ctx, "/v1/standing?after="+string(after), &page)
+			return page.Hosts, page.More, err
+		},
+		key: func(r HostReport) statement.HostName { return r.Host }, compare: cmp.Compare[statement.HostName],
+	}.each("", take)
 }
 
 // Record reads a broker's record, for auditors; hosts may read all of it but the events. What is not there is also

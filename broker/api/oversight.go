@@ -17,18 +17,20 @@ type Alerts struct {
 
 // Alerts returns the alerts that nobody has acknowledged, or all.
 func (c *Client) Alerts(ctx context.Context, all bool) ([]alert.Alert, error) {
-	var found []alert.Alert
-	for after := ""; len(found) <= alert.MaxAlerts; {
-		var page Alerts
-		if err := c.get(ctx, fmt.Sprintf("/v1/alerts?all=%t%s", all, after), &page); err != nil {
-			return nil, err
-		}
-		if found = append(found, page.Alerts...); !page.More || len(page.Alerts) == 0 {
-			break
-		}
-		after = "&after=" + found[len(found)-1].ID.String()
-	}
-	return found, nil
+	fetched := 0
+	return pagedList[alert.Alert, statement.AlertID]{
+		fetch: func(after statement.AlertID) ([]alert.Alert, bool, error) {
+			query := fmt.Sprintf("?all=%t", all)
+			if after != (statement.AlertID{}) {
+				query += "&after=" + after.String()
+			}
+			var page Alerts
+			err := c.get(ctx, "/v1/alerts"+query, &page)
+			fetched += len(page.Alerts)
+			return page.Alerts, page.More && fetched <= alert.MaxAlerts, err // no broker keeps more
+		},
+		key: func(a alert.Alert) statement.AlertID { return a.ID }, compare: statement.AlertID.Compare,
+	}.all()
 }
 
 // Eligibilities is who is eligible for one role.

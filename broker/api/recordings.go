@@ -132,25 +132,25 @@ func (c *Client) PutPiece(ctx context.Context, piece recording.Piece) error {
 // take returns an error. It returns the brokers that did not answer. Only auditors and operators may ask.
 func (c *Client) Recordings(ctx context.Context, query RecordingQuery,
 	take func(Recording) error) (unanswered []statement.BrokerName, err error) {
-	for {
-		var page Recordings
-		if err := c.get(ctx, "/v1/recordings"+query.encode(), &page); err != nil {
-			return nil, err
+	err = pagedList[Recording, Recording]{
+		fetch: func(after Recording) ([]Recording, bool, error) {
+			var page Recordings
+			query.After = after
+			err := c.get(ctx, "/v1/recordings"+query.encode(), &page)
+			unanswered = union(unanswered, page.Unanswered)
+			return page.Recordings, page.More, err
+		},
+		key: func(r Recording) Recording { return r }, compare: Recording.Compare,
+	}.each(query.After, func(one Recording) error {
+		if _, err := ParseRecording(one.String()); err != nil {
+			return errOutOfOrder
 		}
-		unanswered = union(unanswered, page.Unanswered)
-		for _, one := range page.Recordings {
-			if _, err := ParseRecording(one.String()); err != nil || one.Compare(query.After) <= 0 {
-				return nil, errOutOfOrder
-			}
-			if err := take(one); err != nil {
-				return nil, err
-			}
-			query.After = one
-		}
-		if !page.More || len(page.Recordings) == 0 {
-			return unanswered, nil
-		}
+		return take(one)
+	})
+	if err != nil {
+		return nil, err
 	}
+	return unanswered, nil
 }
 
 // Pieces passes the pieces that any broker has of a recording to take, by rising number, until take returns an error.
@@ -158,28 +158,20 @@ func (c *Client) Recordings(ctx context.Context, query RecordingQuery,
 // not answer. Only auditors and operators may ask.
 func (c *Client) Pieces(ctx context.Context, of Recording,
 	take func(recording.Piece) error) (unanswered []statement.BrokerName, err error) {
-	for after := (PieceKey{}); ; {
-		var page Pieces
-		if err := c.get(ctx, "/v1/pieces/"+of.String()+after.encode(), &page); err != nil {
-			return nil, err
-		}
-		unanswered = union(unanswered, page.Unanswered)
-		for _, one := range page.Pieces {
-			if one.Key.Compare(after) <= 0 {
-				return nil, errOutOfOrder
-			}
-			if err := take(one.Piece); err != nil {
-				return nil, err
-			}
-			after = one.Key
-		}
-		if !page.More || len(page.Pieces) == 0 {
-			return unanswered, nil
-		}
+	err = pagedList[StoredPiece, PieceKey]{
+		fetch: func(after PieceKey) ([]StoredPiece, bool, error) {
+			var page Pieces
+			err := c.get(ctx, "/v1/pieces/"+of.String()+after.encode(), &page)
+			unanswered = union(unanswered, page.Unanswered)
+			return page.Pieces, page.More, err
+		},
+		key: func(p StoredPiece) PieceKey { return p.Key }, compare: PieceKey.Compare,
+	}.each(PieceKey{}, func(one StoredPiece) error { return take(one.Piece) })
+	if err != nil {
+		return nil, err
 	}
+	return unanswered, nil
 }
-
-var errOutOfOrder = &broker.Error{Kind: broker.Invalid, Msg: "the broker's answer is malformed or out of order"}
 
 func union(a, b []statement.BrokerName) []statement.BrokerName {
 	return slices.Compact(slices.Sorted(slices.Values(append(a, b...))))
