@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"pim-ssh/broker/audit/archive/carryover"
+	"pim-ssh/broker/backoff"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cluster/storage"
@@ -51,15 +52,11 @@ type dropper struct {
 // only if this broker's own events give the carryover that it names. ctx must end before the node is closed.
 func (n *Node) DropArchived(ctx context.Context, readers Readers) {
 	d := &dropper{Node: n, readers: readers, untrue: map[uint64]error{}}
-	for pause := dropEvery; ; {
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(pause):
-		}
+	pauses := backoff.Pauses{First: dropEvery, Max: dropRetry}
+	for backoff.Sleep(ctx, pauses.Next()) {
 		err := d.dropDue(ctx)
-		if pause = min(2*pause, dropRetry); err == nil {
-			pause = dropEvery
+		if err == nil {
+			pauses.Reset()
 		}
 		if ctx.Err() == nil {
 			d.note(err)

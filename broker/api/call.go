@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"net/http"
 	"slices"
 	"strconv"
@@ -17,6 +16,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/audit"
+	"pim-ssh/broker/backoff"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
 )
@@ -40,14 +40,13 @@ func (c *Client) call(ctx context.Context, method, pathAndQuery string, body []b
 	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
 	defer cancel()
 	again := time.Now().Add(electionTime)
-	for pause := firstPause; ; pause = min(2*pause, lastPause) {
+	pauses := backoff.Pauses{First: firstPause, Max: lastPause}
+	for {
 		err := c.tryAll(ctx, method, pathAndQuery, body, into)
 		if !unavailable(err) || errors.As(err, new(*signError)) || len(c.addresses) == 1 || time.Now().After(again) {
 			return err
 		}
-		select {
-		case <-time.After(pause/2 + rand.N(pause)):
-		case <-ctx.Done():
+		if !backoff.Sleep(ctx, backoff.Jitter(pauses.Next())) {
 			return err
 		}
 	}

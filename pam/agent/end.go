@@ -56,7 +56,7 @@ func (a *Agent) endIfOver(ctx context.Context, s ledger.Snapshot, w *window) tim
 	}
 	if err != nil {
 		w.failedEnds++
-		w.nextEndAt = a.clock.Boot() + backoff(w.failedEnds)
+		w.nextEndAt = a.clock.Boot() + pauseAfter(w.failedEnds)
 		a.log.Error("cannot end a grant; trying again", "grant", g.ID, "error", err)
 		return shortPause
 	}

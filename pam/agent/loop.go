@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/backoff"
 	"pim-ssh/broker/statement"
 )
 
@@ -27,8 +28,10 @@ const (
 	longPause  = 30 * time.Second
 )
 
-// backoff is the pause after so many failures in a row: PID 1 must not pay for what does not work.
-func backoff(failures int) time.Duration { return min(longPause, shortPause<<min(failures, 5)) }
+// pauseAfter is the pause after so many failures in a row: PID 1 must not pay for what does not work.
+func pauseAfter(failures int) time.Duration {
+	return backoff.Pauses{First: shortPause, Max: longPause}.After(failures)
+}
 
 // In a round that only the timer started, the loop pauses after each batch of grants. A start that comes meanwhile then
 // shares its CPU with less than a millisecond of the loop's work, also beside ten thousand grants.

@@ -207,7 +207,7 @@ func (a *Agent) endSessionsWithoutRights(ctx context.Context) time.Duration {
 	}
 	if err := killAll(ctx, cgroups); err != nil {
 		n.failedKills++
-		wait := backoff(n.failedKills)
+		wait := pauseAfter(n.failedKills)
 		n.nextStepAt = now + wait
 		a.log.Error("cannot kill the sessions that lost their access; trying again", "why", why, "error", err)
 		return wait

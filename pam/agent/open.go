@@ -112,7 +112,7 @@ func (a *Agent) openIfDue(ctx context.Context, w *window) time.Duration {
 	err := a.open(ctx, w, g)
 	if a.progress.unopened.Store(&grantFailure{g.Stem, err}); err != nil {
 		w.failedOpens++
-		w.nextOpenAt = s.Boot + backoff(w.failedOpens) // the time spent waiting for systemd is part of the pause
+		w.nextOpenAt = s.Boot + pauseAfter(w.failedOpens) // the time spent waiting for systemd is part of the pause
 		a.log.Error("cannot activate a grant; trying again", "grant", g.ID, "person", g.Person, "role", g.Role, "error", err)
 		return shortPause
 	}

@@ -106,7 +106,7 @@ func (a *Agent) updateRules(ctx context.Context, s ledger.Snapshot, w *window, g
 func (a *Agent) retryRules(w *window, g broker.Grant, err error) {
 	a.progress.unwritten.Store(&grantFailure{g.Stem, err})
 	w.failedOpens++
-	w.nextOpenAt = a.clock.Boot() + backoff(w.failedOpens)
+	w.nextOpenAt = a.clock.Boot() + pauseAfter(w.failedOpens)
 	a.log.Error("cannot update a grant's sudo rules; trying again", "grant", g.ID, "error", err)
 }
 

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"pim-ssh/broker/backoff"
 	"pim-ssh/broker/client/hostaddr"
 	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/sshd"
@@ -26,11 +27,10 @@ func checkListening(ctx context.Context, p HostState) []Finding {
 		return nil
 	}
 	at, err := sshd.Addresses(ctx, p.Platform.SSH)
-	for pause := listenWait / 16; err == nil && len(at) == 0 && pause < listenWait; pause *= 2 {
-		select {
-		case <-ctx.Done():
+	pauses := backoff.Pauses{First: listenWait / 16, Max: listenWait}
+	for pause := pauses.Next(); err == nil && len(at) == 0 && pause < listenWait; pause = pauses.Next() {
+		if !backoff.Sleep(ctx, pause) {
 			return nil
-		case <-time.After(pause):
 		}
 		at, err = sshd.Addresses(ctx, p.Platform.SSH)
 	}

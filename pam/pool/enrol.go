@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/backoff"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/clock"
@@ -62,7 +63,8 @@ const imageHint = "its image was created from an enrolled machine: see POOLS in 
 // network and provider. Later it does nothing unless the token is due or renew is set, and an error then leaves the host
 // as it is.
 func (m *Machine) Enrol(ctx context.Context, renew bool) error {
-	for pause := firstPause; ; pause = min(2*pause, lastPause) {
+	pauses := backoff.Pauses{First: firstPause, Max: lastPause}
+	for {
 		first := !m.Spool.Has(storage.EnrolledFile)
 		err := m.attempt(ctx, first, renew)
 		if !first || broker.KindOf(err) != broker.Unavailable {
@@ -72,7 +74,7 @@ func (m *Machine) Enrol(ctx context.Context, renew bool) error {
 		select {
 		case <-ctx.Done():
 			return err
-		case <-m.Clock.After(pause):
+		case <-m.Clock.After(pauses.Next()):
 		}
 	}
 }

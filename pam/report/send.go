@@ -14,6 +14,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/backoff"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/clock"
 	"pim-ssh/pam/storage"
@@ -178,7 +179,9 @@ const (
 // Send submits the reports in the spool to a broker, and each new one, until ctx ends. One goroutine calls it at a
 // time.
 func (o *outbox) Send(ctx context.Context, submit func(context.Context, statement.Proof) error) {
-	for pause := firstSendPause; ; {
+	pauses := backoff.Pauses{First: firstSendPause, Max: maxSendPause}
+	pauses.Next() // only a round that follows a report starts with the shortest pause
+	for {
 		taken := false
 		err := o.sendAll(ctx, func(ctx context.Context, p statement.Proof) error {
 			err := submit(ctx, p)
@@ -188,15 +191,15 @@ func (o *outbox) Send(ctx context.Context, submit func(context.Context, statemen
 		if err != nil && ctx.Err() == nil && !o.logged.Recently("send", clock.LogPause) {
 			o.log.Warn("cannot send reports; they stay queued on disk", "error", err)
 		}
-		if pause = min(2*pause, maxSendPause); taken && err != nil {
-			pause = firstSendPause
+		if taken && err != nil {
+			pauses.Reset()
 		}
 		select {
 		case <-ctx.Done():
 			return
 		case <-o.saved:
-			pause = firstSendPause / 2
-		case <-o.clock.After(pause):
+			pauses.Reset()
+		case <-o.clock.After(pauses.Next()):
 		}
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/audit"
+	"pim-ssh/broker/backoff"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/hoststate"
 	"pim-ssh/broker/policy"
@@ -71,7 +72,8 @@ func newHost(c Config, chain policy.Chain, enrolled Host, number int, turns chan
 
 // retry calls try until it succeeds, with the agent's pauses.
 func (h *host) retry(try func() error) {
-	for pause, n := firstPause, 1; ; pause, n = min(2*pause, lastPause), n+1 {
+	pauses := backoff.Pauses{First: firstPause, Max: lastPause}
+	for n := 1; ; n++ {
 		h.attempts.Add(1)
 		err := try()
 		if err == nil {
@@ -80,7 +82,7 @@ func (h *host) retry(try func() error) {
 		if n == maxAttempts {
 			exitIf(fmt.Errorf("%s: %w", h.Name, err))
 		}
-		time.Sleep(pause/2 + rand.N(pause))
+		time.Sleep(backoff.Jitter(pauses.Next()))
 	}
 }
 

@@ -23,7 +23,7 @@ type critical struct {
 	sending bool
 }
 
-func (c *critical) hasFailed() bool { return c.retry.pause > 0 }
+func (c *critical) hasFailed() bool { return c.retry.failures > 0 }
 
 func isCritical(row summary.Event) bool {
 	return row.Kind == summary.KindAlert && row.Severity == policy.Critical

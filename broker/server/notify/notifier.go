@@ -12,6 +12,7 @@ import (
 
 	"pim-ssh/broker/alert"
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/backoff"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/server/history"
 	"pim-ssh/broker/statement"
@@ -118,7 +119,7 @@ func (n *Notifier) Run(ctx context.Context) {
 			n.serve(ctx, epoch)
 		}
 		n.save()
-		sleep(ctx, copyEvery)
+		backoff.Sleep(ctx, copyEvery)
 	}
 }
 
@@ -137,19 +138,12 @@ func (n *Notifier) serve(ctx context.Context, epoch fsm.Epoch) {
 	}
 	for ctx.Err() == nil && n.Cluster.Leads() {
 		n.save()
-		sleep(ctx, copyEvery)
+		backoff.Sleep(ctx, copyEvery)
 	}
 }
 
 func (n *Notifier) save() {
 	if err := n.cursors.save(n.File); err != nil {
 		n.Log.Warn("NOTIFY: cannot save deliveries.json; messages may be sent twice after a restart", "error", err)
-	}
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"pim-ssh/broker/alert"
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/backoff"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
@@ -53,9 +54,9 @@ type queue struct {
 }
 
 type retry struct {
-	pause time.Duration
-	at    time.Time
-	asked time.Time // by the receiver: it holds for critical alerts too
+	failures int // in a row
+	at       time.Time
+	asked    time.Time // by the receiver: it holds for critical alerts too
 }
 
 // isFeed reports whether the address gets the record as it is: every row, in order, and nothing else.
@@ -66,7 +67,7 @@ func (q *queue) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		q.fill()
 		if !q.sendIfDue(ctx) {
-			sleep(ctx, readEvery)
+			backoff.Sleep(ctx, readEvery)
 		}
 	}
 	for _, c := range q.calls {
@@ -302,8 +303,8 @@ func (q *queue) retryLater(to recipient, err error) {
 
 // failed reports a failure, and returns when to try again.
 func (q *queue) failed(last retry, longest time.Duration, err error) retry {
-	now, next := time.Now(), retry{pause: min(max(2*last.pause, firstPause), longest)}
-	wait := next.pause
+	now, next := time.Now(), retry{failures: last.failures + 1}
+	wait := backoff.Pauses{First: firstPause, Max: longest}.After(last.failures)
 	if refused, is := errors.AsType[*refusal](err); is && refused.retryAfter > 0 {
 		asked := min(refused.retryAfter, longestAsked)
 		wait, next.asked = max(wait, asked), now.Add(asked)

@@ -62,9 +62,9 @@ func (q *testQueue) after(t *testing.T, d time.Duration, pattern string) {
 	}
 	q.fill()
 	for to, r := range q.retries {
-		q.retries[to] = retry{pause: r.pause, at: time.Now().Add(time.Hour)}
+		q.retries[to] = retry{failures: r.failures, at: time.Now().Add(time.Hour)}
 		if d > 0 {
-			q.retries[to] = retry{pause: r.pause}
+			q.retries[to] = retry{failures: r.failures}
 		}
 	}
 	for _, c := range q.critical {
@@ -113,8 +113,8 @@ func TestRetriesKeepTheOrderUntilTheyGiveUp(t *testing.T) {
 	q.after(t, 0, "one")
 	q.after(t, 59*time.Minute, "one")
 	q.ask("two")
-	if q.after(t, time.Second, "one"); q.retries[""].pause != 4*time.Second {
-		t.Errorf("the third pause is %v", q.retries)
+	if q.after(t, time.Second, "one"); q.retries[""].failures != 3 {
+		t.Errorf("after three failures: %v", q.retries)
 	}
 	q.after(t, time.Minute, "one")
 	q.status.Store(http.StatusOK)

@@ -191,7 +191,7 @@ func TestNoFailingMessageHoldsUpACriticalOne(t *testing.T) {
 
 func TestACriticalAlertPassesAFullQueue(t *testing.T) {
 	s := newStory(t, Address{}, nil)
-	s.waiting, s.retries["gone"] = slices.Repeat([]message{{to: "gone"}}, maxWaiting), retry{pause: time.Hour}
+	s.waiting, s.retries["gone"] = slices.Repeat([]message{{to: "gone"}}, maxWaiting), retry{failures: 100}
 	s.file("alice", nil)
 	s.enter("web1", "e-1")
 	s.want("critical: breakglass, web1.*next: pim-ssh show e-1@web1")

@@ -14,6 +14,7 @@ import (
 	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/audit/tiles"
+	"pim-ssh/broker/backoff"
 	"pim-ssh/broker/statement"
 )
 
@@ -140,19 +141,16 @@ func (r *Publisher) fetchTile(name string, check func([]byte) error) ([]byte, er
 // FetchOldTiles gets the old tiles that this broker lacks from the others, until ctx ends.
 func (r *Publisher) FetchOldTiles(ctx context.Context) {
 	complete := uint64(0)
-	for pause := oldTilesEvery; ; {
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(pause):
-		}
+	retries := backoff.Pauses{First: 2 * oldTilesEvery, Max: oldTilesRetry}
+	for pause := oldTilesEvery; backoff.Sleep(ctx, pause); {
 		first, newest := r.Events.First(), r.newest.Load()
 		if first == complete || newest == nil || newest.Size <= first {
 			continue
 		}
 		if err := r.fetchMissing(ctx, complete, first); err == nil {
 			complete, pause = first, oldTilesEvery
-		} else if pause = min(2*pause, oldTilesRetry); pause == oldTilesRetry {
+			retries.Reset()
+		} else if pause = retries.Next(); pause == oldTilesRetry {
 			r.Log.Warn("this broker lacks the tiles that are needed to verify old checkpoints", "error", err,
 				"hint", "copy the archive's tile directory, without its entries subdirectory, into "+r.Dir)
 		}

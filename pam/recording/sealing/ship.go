@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/backoff"
 	"pim-ssh/broker/text"
 	"pim-ssh/pam/clock"
 )
@@ -24,7 +25,8 @@ type putFunc = func(ctx context.Context, piece []byte) error
 // Ship sends the pieces that wait, and each new one, until ctx ends. One goroutine calls it at a time. put
 // returns nil once brokers have a piece on their disks, and an error of kind Invalid if they never will.
 func (s *Sealer) Ship(ctx context.Context, put putFunc) {
-	for width, pause := 1, firstShipPause; ctx.Err() == nil; {
+	pauses := backoff.Pauses{First: firstShipPause, Max: maxShipPause}
+	for width := 1; ctx.Err() == nil; {
 		pieces := s.nextPieces(width)
 		if len(pieces) == 0 {
 			select {
@@ -35,14 +37,15 @@ func (s *Sealer) Ship(ctx context.Context, put putFunc) {
 		}
 		err := s.shipAll(ctx, pieces, put)
 		if err == nil {
-			width, pause = min(2*width, maxAtOnce), firstShipPause
+			width = min(2*width, maxAtOnce)
+			pauses.Reset()
 			continue
 		}
 		if ctx.Err() == nil && !s.logged.Recently("ship", clock.LogPause) {
 			s.c.Log.Warn("cannot send recordings; they stay queued on disk", "error", err)
 		}
-		s.pause(ctx, pause)
-		width, pause = 1, min(2*pause, maxShipPause)
+		s.pause(ctx, pauses.Next())
+		width = 1
 	}
 }
 

@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"math/rand/v2"
 	"sync"
 	"time"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/backoff"
 	"pim-ssh/broker/watch"
 	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/doctor/finding"
@@ -156,17 +156,17 @@ func (c *connection) settle() {
 	}
 }
 
-// waitToDial waits for about so long, or until somebody needs a stream now. It returns the next pause.
-func (f *Follower) waitToDial(ctx context.Context, pause time.Duration, why error) time.Duration {
+// waitToDial waits for about the next pause, or until somebody needs a stream now.
+func (f *Follower) waitToDial(ctx context.Context, pauses *backoff.Pauses, why error) {
+	pauses.Max = lastPause
+	if isRefusedEnrolment(why) {
+		pauses.Max = lastEnrolPause
+	}
 	select {
 	case <-ctx.Done():
 	case <-f.connection.ended(why):
-	case <-f.clock.After(pause/2 + rand.N(pause)):
+	case <-f.clock.After(backoff.Jitter(pauses.Next())):
 	}
-	if isRefusedEnrolment(why) {
-		return min(2*pause, lastEnrolPause)
-	}
-	return min(2*pause, lastPause)
 }
 
 // refusalIn returns what brokers answered when they were reached and said no, or nil.

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/backoff"
 	"pim-ssh/broker/hoststate"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -98,7 +99,7 @@ func (f *Follower) Connected() clock.Event { return f.connected }
 
 // follow keeps one stream open until ctx ends or the host is removed.
 func (f *Follower) follow(ctx context.Context) {
-	pause := firstPause
+	pauses := backoff.Pauses{First: firstPause, Max: lastPause}
 	var logged string
 	var logAgainAt time.Duration
 	defer f.connection.stop()
@@ -113,13 +114,13 @@ func (f *Follower) follow(ctx context.Context) {
 		}
 		f.regainContact(ctx, err)
 		if f.position != before { // a broker sent something: the next attempt comes soon
-			pause = firstPause
+			pauses.Reset()
 		}
 		if why := fmt.Sprint(err, causeOf(err)); why != logged || f.clock.Boot() > logAgainAt {
 			f.log.Warn("not connected to a broker", "error", err, "cause", causeOf(err))
 			logged, logAgainAt = why, f.clock.Boot()+clock.LogPause
 		}
-		pause = f.waitToDial(ctx, pause, err)
+		f.waitToDial(ctx, &pauses, err)
 	}
 }
 

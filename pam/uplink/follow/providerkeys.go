@@ -14,6 +14,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/backoff"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/watch"
@@ -185,7 +186,7 @@ func (f *Follower) endFetch(ctx context.Context, name statement.IssuerName, p *p
 		f.log.Info("fetched an identity provider's keys", "issuer", name)
 		ps.succeeded = now
 	}
-	pause := min(firstFetchPause<<min(p.misses, 10), lastFetchPause)
+	pause := backoff.Pauses{First: firstFetchPause, Max: lastFetchPause}.After(p.misses)
 	if err != nil && isAwaited {
 		pause = min(pause, fetchEvery)
 	}

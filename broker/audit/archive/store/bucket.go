@@ -16,6 +16,8 @@ import (
 	"strings"
 	"time"
 
+	"pim-ssh/broker/backoff"
+
 	"github.com/aws/smithy-go/aws-http-auth/sigv4"
 	v4 "github.com/aws/smithy-go/aws-http-auth/v4"
 )
@@ -112,15 +114,14 @@ type request struct {
 
 // do repeats a request that may succeed later. All of them can be sent twice.
 func (b *bucket) do(ctx context.Context, r request) ([]byte, error) {
+	pauses := backoff.Pauses{First: firstPause, Max: firstPause << attempts}
 	for attempt := 1; ; attempt++ {
 		answer, mayPass, err := b.send(ctx, r)
 		if err == nil || !mayPass || attempt == attempts {
 			return answer, err
 		}
-		select {
-		case <-ctx.Done():
+		if !backoff.Sleep(ctx, pauses.Next()) {
 			return nil, context.Cause(ctx)
-		case <-time.After(firstPause << (attempt - 1)):
 		}
 	}
 }

@@ -1,0 +1,52 @@
+// Package backoff computes the growing pauses between attempts at something that keeps failing.
+//
+// Brokers, hosts and clients all use it. It does not decide what is worth retrying, and only Sleep reads a clock, so a
+// caller with a clock of its own can wait on that.
+package backoff
+
+import (
+	"context"
+	"math/rand/v2"
+	"time"
+)
+
+// Pauses start at First and double up to Max. A variable of this type counts the failures of one loop.
+type Pauses struct {
+	First, Max time.Duration
+
+	failures int
+}
+
+// After returns the pause that follows the given number of earlier pauses: First for 0.
+func (p Pauses) After(earlier int) time.Duration {
+	pause := p.First
+	for ; earlier > 0 && pause < p.Max; earlier-- {
+		pause *= 2
+	}
+	return min(pause, p.Max)
+}
+
+// Next returns the next pause, and makes the one after it longer.
+func (p *Pauses) Next() time.Duration {
+	pause := p.After(p.failures)
+	if pause < p.Max {
+		p.failures++
+	}
+	return pause
+}
+
+// Reset makes the next pause the first again.
+func (p *Pauses) Reset() { p.failures = 0 }
+
+// Jitter returns between a half and one and a half times the pause, so that many callers do not retry at the same moment.
+func Jitter(pause time.Duration) time.Duration { return pause/2 + rand.N(pause) }
+
+// Sleep waits for the pause, and reports whether ctx lasted that long.
+func Sleep(ctx context.Context, pause time.Duration) bool {
+	select {
+	case <-ctx.Done():
+		return false
+	case <-time.After(pause):
+		return true
+	}
+}
