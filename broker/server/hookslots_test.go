@@ -34,7 +34,7 @@ func TestNoPersonAndNoHookTakesEverySlot(t *testing.T) {
 	for _, release := range releases {
 		release()
 	}
-	if h.used() != 0 || len(h.slots.byPerson)+len(h.slots.byURL) != 0 {
-		t.Errorf("%v and %v stay", h.slots.byPerson, h.slots.byURL)
+	if h.used() != 0 || h.slots.byPerson.Total() != 0 {
+		t.Errorf("%v of the limit and %d slots stay taken", h.used(), h.slots.byPerson.Total())
 	}
 }

@@ -3,9 +3,7 @@ package server
 // LimitsUsed returns for each limit of the server how much of it is used, from 0 to 1. For a limit of each key it is
 // the share of the one that uses most.
 func (s *Server) LimitsUsed() map[string]float64 {
-	s.streams.mu.Lock()
-	streams, signedIn := s.streams.total, s.streams.signedIn
-	s.streams.mu.Unlock()
+	streams, signedIn := s.streams.all.Total(), s.streams.signedIn.Total()
 	return map[string]float64{
 		"streams":          max(float64(streams)/watchersTotal, float64(signedIn)/watchersSignedIn),
 		"statements":       float64(len(s.filing)) / maxFiling,

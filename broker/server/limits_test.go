@@ -60,7 +60,8 @@ func TestAllStreamsTogetherAreLimited(t *testing.T) {
 	s.must(err)
 	defer stream.Close()
 	for n := 2; n <= watchersTotal; n++ {
-		if s.must(s.server.streams.add(string(rune(n)), false)); n == watchersTotal*3/4 {
+		_, err := s.server.streams.add(string(rune(n)), false)
+		if s.must(err); n == watchersTotal*3/4 {
 			s.wantUsed("streams", 0.75)
 		}
 	}

@@ -5,7 +5,6 @@ import (
 	"context"
 	"io"
 	"net/http"
-	"sync"
 	"time"
 
 	"golang.org/x/time/rate"
@@ -14,6 +13,7 @@ import (
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/quota"
 	"pim-ssh/broker/server/chunks"
 	"pim-ssh/broker/statement"
 )
@@ -83,11 +83,12 @@ func (s *Server) putPiece(_ http.ResponseWriter, r *http.Request) (any, error) {
 	}); err != nil {
 		return nil, err
 	}
-	if !s.putting.take(host.Name) {
+	release, ok := s.putting.Take(host.Name, quota.Limits{Total: maxPutting, PerKey: maxPuttingByHost})
+	if !ok {
 		return nil, broker.Refusef(broker.Unavailable, "try again in a moment", "too many recording chunks are being "+
 			"stored at the same time")
 	}
-	defer s.putting.release(host.Name)
+	defer release()
 	piece, err := s.readPiece(r)
 	if err != nil {
 		return nil, err
@@ -111,36 +112,6 @@ func (s *Server) readPiece(r *http.Request) (chunks.Verified, error) {
 		s.malformed.Add(1)
 	}
 	return piece, err
-}
-
-// puttingSlots counts the pieces that are being stored.
-type puttingSlots struct {
-	mu     sync.Mutex // guards all below
-	total  int
-	byHost map[statement.HostName]int
-}
-
-func (p *puttingSlots) take(host statement.HostName) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.total == maxPutting || p.byHost[host] == maxPuttingByHost {
-		return false
-	}
-	if p.byHost == nil {
-		p.byHost = map[statement.HostName]int{}
-	}
-	p.total++
-	p.byHost[host]++
-	return true
-}
-
-func (p *puttingSlots) release(host statement.HostName) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.total--
-	if p.byHost[host]--; p.byHost[host] == 0 {
-		delete(p.byHost, host)
-	}
 }
 
 // checkReadsRecordings accepts those who may read the record. Holders and approvers may not: they could keep sealed

@@ -119,22 +119,6 @@ func TestPiecesAreTakenOnceAPolicyHasHadRecordings(t *testing.T) {
 	}
 }
 
-func TestOneHostTakesFewOfTheSlotsForPieces(t *testing.T) {
-	var slots puttingSlots
-	taken := 0
-	for host := range maxPutting {
-		for slots.take(statement.HostName(fmt.Sprint("h", host))) {
-			taken++
-		}
-	}
-	if taken != maxPutting || slots.byHost["h0"] != maxPuttingByHost {
-		t.Errorf("%d slots, %d of one host", taken, slots.byHost["h0"])
-	}
-	if slots.release("h0"); !slots.take("late") {
-		t.Error("a released slot is not free")
-	}
-}
-
 func TestActivityHasAnchorsOnlyForClientsThatKnowThem(t *testing.T) {
 	s := newTestBroker(t, brokertest.WithRecordings, nil)
 	grant := s.grant("alice", "db-admin", "db1", brokertest.Key(t), "bob")

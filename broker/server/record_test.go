@@ -115,9 +115,7 @@ func TestAHostsFirstBeatWaitsForTheFirstCheckpoint(t *testing.T) {
 			if s.record.Published = published; publishes {
 				publisher.Go(func() {
 					for isAsked := false; !isAsked && ctx.Err() == nil; <-time.After(time.Millisecond) {
-						s.server.streams.mu.Lock()
-						isAsked = s.server.streams.total > 0
-						s.server.streams.mu.Unlock()
+						isAsked = s.server.streams.all.Total() > 0
 					}
 					s.record.Run(ctx)
 				})

@@ -319,7 +319,8 @@ func TestSignInsLeaveStreamsForHosts(t *testing.T) {
 	t.Parallel()
 	d := newDirectoryBroker(t)
 	for n := range watchersSignedIn {
-		d.must(d.server.streams.add(fmt.Sprint(n), true))
+		_, err := d.server.streams.add(fmt.Sprint(n), true)
+		d.must(err)
 	}
 	if _, err := d.signIn("zoe@corp", "id-zoe").Watch(t.Context(), nil); broker.KindOf(err) != broker.Unavailable ||
 		errors.Is(err, api.ErrProvider) {

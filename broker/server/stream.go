@@ -12,6 +12,7 @@ import (
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/quota"
 	"pim-ssh/broker/statement"
 )
 
@@ -31,42 +32,22 @@ const (
 var errGone = errors.New("the stream's reader disconnected")
 
 // streamCounts counts open streams by their readers' names.
-type streamCounts struct {
-	mu       sync.Mutex // guards total, signedIn and by
-	total    int
-	signedIn int
-	by       map[string]int
-}
+type streamCounts struct{ all, signedIn quota.Counter[string] }
 
-// add counts one more stream, or refuses it.
-func (w *streamCounts) add(name string, signedIn bool) error {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.total >= watchersTotal || w.by[name] >= watchersPerName || signedIn && w.signedIn >= watchersSignedIn {
-		return broker.Refusef(broker.Unavailable, "close another watch stream, or try another broker",
-			"too many watch streams")
+// add counts one more stream, or refuses it. The caller calls release when the stream has ended.
+func (w *streamCounts) add(name string, signedIn bool) (release func(), err error) {
+	release, ok := w.all.Take(name, quota.Limits{Total: watchersTotal, PerKey: watchersPerName})
+	if ok && !signedIn {
+		return release, nil
 	}
-	if w.by == nil {
-		w.by = map[string]int{}
+	if ok {
+		if releaseSSO, ok := w.signedIn.Take(name, quota.Limits{Total: watchersSignedIn, PerKey: watchersPerName}); ok {
+			return func() { releaseSSO(); release() }, nil
+		}
+		release()
 	}
-	if signedIn {
-		w.signedIn++
-	}
-	w.total++
-	w.by[name]++
-	return nil
-}
-
-func (w *streamCounts) remove(name string, signedIn bool) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if signedIn {
-		w.signedIn--
-	}
-	w.total--
-	if w.by[name]--; w.by[name] == 0 {
-		delete(w.by, name)
-	}
+	return nil, broker.Refusef(broker.Unavailable, "close another watch stream, or try another broker",
+		"too many watch streams")
 }
 
 // eventCache caches the newest decoded events, because all streams read the same ones at about the same time. Nobody
@@ -161,10 +142,11 @@ func (s *Server) serveStream(w http.ResponseWriter, r *http.Request, who streamR
 	}
 	person, isPerson := who.(*personReader)
 	name, signedIn := who.name(), isPerson && !person.signer.Listed() // after authorise, which proves both
-	if err := s.streams.add(name, signedIn); err != nil {
+	release, err := s.streams.add(name, signedIn)
+	if err != nil {
 		return err
 	}
-	defer s.streams.remove(name, signedIn)
+	defer release()
 	defer keepConnection(r.Context())()
 	if host, is := who.(*hostReader); is && host.knownRules >= 5 {
 		var remove func()

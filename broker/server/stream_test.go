@@ -257,9 +257,7 @@ func (n smallBuffers) Accept() (net.Conn, error) {
 
 // openStreams is how many streams are open.
 func (s *testBroker) openStreams() int {
-	s.server.streams.mu.Lock()
-	defer s.server.streams.mu.Unlock()
-	return s.server.streams.total
+	return s.server.streams.all.Total()
 }
 
 // rawWatch opens a person's stream on a connection with small buffers, reads the status line, and then nothing.
@@ -299,9 +297,7 @@ func TestThreatForgedWatchCountsForNobody(t *testing.T) {
 	taken := 0
 	s := newTestBroker(t, nil, func(server *Server, _ *Listener) {
 		server.cluster = viewHook{server.cluster, func() {
-			server.streams.mu.Lock()
-			defer server.streams.mu.Unlock()
-			taken += server.streams.total
+			taken += server.streams.all.Total()
 		}}
 	})
 	forged := s.reader("alice")

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"sync"
 	"time"
 
+	"pim-ssh/broker/quota"
 	"pim-ssh/pam/agent"
 	"pim-ssh/pam/module/wire"
 	"pim-ssh/pam/system"
@@ -27,31 +27,6 @@ const (
 // runs, and whoever typed the command sees that.
 func Listen(path string) (*net.UnixListener, error) { return agent.Listen(path, -1, 0o666) }
 
-// requestsByUID counts the questions of each account that are being answered.
-type requestsByUID struct {
-	mu    sync.Mutex // guards taken
-	taken map[uint32]int
-}
-
-// start gives an account one more place, if it may have one.
-func (s *requestsByUID) start(uid uint32) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.taken[uid] >= maxRequestsPerUID {
-		return false
-	}
-	s.taken[uid]++
-	return true
-}
-
-func (s *requestsByUID) done(uid uint32) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.taken[uid]--; s.taken[uid] <= 0 {
-		delete(s.taken, uid)
-	}
-}
-
 // Serve answers on a socket of Listen until ctx ends, and removes it. Errors of a question are logged for debugging
 // only: anybody can cause them.
 func (s *Server) Serve(ctx context.Context, l *net.UnixListener) {
@@ -59,7 +34,7 @@ func (s *Server) Serve(ctx context.Context, l *net.UnixListener) {
 	defer os.Remove(path) // so that a connection fails at once
 	d := agent.NewListener(l, s.c.Clock, s.c.Log.With("socket", path))
 	d.MaxAtOnce = maxRequests
-	active := requestsByUID{taken: map[uint32]int{}}
+	var active quota.Counter[uint32] // by uid
 	err := d.Serve(ctx, func(t *agent.Conn) {
 		if err := s.answerRequest(t, &active); err != nil {
 			s.c.Log.Debug("cannot answer pim-ssh sudo", "error", err)
@@ -75,16 +50,17 @@ func (s *Server) Serve(ctx context.Context, l *net.UnixListener) {
 	}
 }
 
-func (s *Server) answerRequest(t *agent.Conn, active *requestsByUID) error {
+func (s *Server) answerRequest(t *agent.Conn, active *quota.Counter[uint32]) error {
 	p, err := system.SocketPeer(t.FD)
 	if err != nil {
 		return fmt.Errorf("peer: %w", err)
 	}
 	defer p.Close()
-	if !active.start(p.RealUID) {
+	release, ok := active.Take(p.RealUID, quota.Limits{Total: maxRequests, PerKey: maxRequestsPerUID})
+	if !ok {
 		return fmt.Errorf("uid %d has too many connections", p.RealUID)
 	}
-	defer active.done(p.RealUID)
+	defer release()
 	q, err := wire.ReadQuestion(t)
 	if err != nil {
 		return fmt.Errorf("pid %d: %w", p.PID, err)

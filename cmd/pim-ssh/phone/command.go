@@ -102,7 +102,7 @@ func open(ctx context.Context, env *cli.Env, set settings, log *slog.Logger) (*s
 // serve answers until the context ends. It speaks only HTTP/1.1, in which a connection has one request at a time.
 func (s *server) serve(ctx context.Context, listener net.Listener) error {
 	web := &http.Server{
-		Handler: s.handler(), ConnState: newConnections().track, MaxHeaderBytes: maxHeader,
+		Handler: s.handler(), ConnState: new(connections).track, MaxHeaderBytes: maxHeader,
 		ReadTimeout: readTimeout, WriteTimeout: writeTimeout, IdleTimeout: idleTimeout,
 		ErrorLog: slog.NewLogLogger(s.log.Handler(), slog.LevelDebug), // any stranger can fail a handshake
 	}

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/quota"
 )
 
 // The limits that pim-ssh-page(8) states.
@@ -67,33 +68,23 @@ func (r *rates) allow(source netip.Prefix, now time.Time, weight int) bool {
 
 // connections closes those that are over a limit, before their handshake.
 type connections struct {
-	mu       sync.Mutex // guards both maps
-	open     map[net.Conn]netip.Prefix
-	bySource map[netip.Prefix]int
-}
-
-func newConnections() *connections {
-	return &connections{open: map[net.Conn]netip.Prefix{}, bySource: map[netip.Prefix]int{}}
+	bySource quota.Counter[netip.Prefix]
+	releases sync.Map // for each open net.Conn, the func that releases its slot
 }
 
 // track is an http.Server's ConnState.
 func (c *connections) track(conn net.Conn, state http.ConnState) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	source, counted := c.open[conn]
-	switch {
-	case state == http.StateNew:
-		source = sourceOf(conn.RemoteAddr().String())
-		if len(c.open) >= maxConnections || c.bySource[source] >= maxSourceConnections {
+	switch state {
+	case http.StateNew:
+		limits := quota.Limits{Total: maxConnections, PerKey: maxSourceConnections}
+		if release, ok := c.bySource.Take(sourceOf(conn.RemoteAddr().String()), limits); ok {
+			c.releases.Store(conn, release)
+		} else {
 			conn.Close()
-			return
 		}
-		c.open[conn] = source
-		c.bySource[source]++
-	case state == http.StateClosed && counted:
-		delete(c.open, conn)
-		if c.bySource[source]--; c.bySource[source] == 0 {
-			delete(c.bySource, source)
+	case http.StateClosed:
+		if release, counted := c.releases.LoadAndDelete(conn); counted {
+			release.(func())()
 		}
 	}
 }

@@ -157,7 +157,7 @@ func (f *from) RemoteAddr() net.Addr {
 func (f *from) Close() error { f.closed = true; return nil }
 
 func TestAllConnectionsAreLimited(t *testing.T) {
-	c := newConnections()
+	c := new(connections)
 	connect := func(n int) *from {
 		conn := &from{n: n}
 		c.track(conn, http.StateNew)
