@@ -60,6 +60,13 @@ var prohibitions = []prohibition{{
 	what: []string{"github.com/coreos/go-oidc/...", "golang.org/x/oauth2/...", "github.com/zitadel/..."},
 	why:  "only login talks OAuth; broker/idtoken verifies every token",
 }, {
+	who: []string{"..."}, except: []string{"cmd/pim-ssh/term"},
+	what: []string{"github.com/jedib0t/...", "github.com/schollz/..."},
+	why:  "tables, colour and progress are for the CLI's terminal, and term escapes what goes into them",
+}, {
+	who: []string{"..."}, except: []string{"broker/server/...", "cmd/pim-brokerd"}, what: []string{"broker/server/..."},
+	why: "broker/server and everything below it is what only pim-brokerd runs",
+}, {
 	who: []string{"..."}, what: testSupport,
 	why: "test support, the forger's tools included, stays out of programs",
 }}

@@ -29,6 +29,9 @@ func Help(cmd *cobra.Command) string {
 		b.WriteString("\n" + strings.TrimSpace(cmd.Long) + "\n")
 	}
 	section("Usage", usageLines(cmd))
+	if len(cmd.Aliases) > 0 {
+		section("Aliases", "  "+cmd.NameAndAliases())
+	}
 	section("Commands", commandLines(cmd))
 	section("Examples", cmd.Example)
 	section("Flags", ownFlags(cmd).FlagUsagesWrapped(helpColumns))
@@ -38,7 +41,7 @@ func Help(cmd *cobra.Command) string {
 
 func usageLines(cmd *cobra.Command) string {
 	var b strings.Builder
-	if cmd.Annotations[onlyGroup] == "" {
+	if !IsGroup(cmd) {
 		b.WriteString("  " + cmd.UseLine() + "\n")
 	}
 	if cmd.HasAvailableSubCommands() {

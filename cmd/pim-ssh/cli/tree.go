@@ -34,6 +34,9 @@ func Group(cmd *cobra.Command) *cobra.Command {
 	return cmd
 }
 
+// IsGroup reports whether a command was made by Group.
+func IsGroup(cmd *cobra.Command) bool { return cmd.Annotations[onlyGroup] != "" }
+
 // Finish gives a complete tree of commands what they all share: help, suggestions, synonyms of flags and completion.
 func Finish(root *cobra.Command, env *Env) {
 	root.SetFlagErrorFunc(flagError)

@@ -149,7 +149,7 @@ func TestAQuotedFieldCannotImitateAnotherField(t *testing.T) {
 			Quoted: true},
 		{Label: "role", Lines: []string{"root"}},
 	}}
-	for _, line := range strings.Split(strings.TrimSuffix(card.text(), "\n"), "\n")[1:] {
+	for _, line := range strings.Split(strings.TrimSuffix(card.text(0, false), "\n"), "\n")[1:] {
 		if strings.Contains(line, "nothing") && !strings.HasPrefix(line[12:], "  │ ") {
 			t.Errorf("a line of the quoted text stands without its bar: %q", line)
 		}

@@ -1,0 +1,89 @@
+package main
+
+import (
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"unicode/utf8"
+
+	"github.com/spf13/cobra"
+
+	"pim-ssh/cmd/pim-ssh/cli"
+)
+
+// eachCommand visits every command below cmd, also groups and hidden ones.
+func eachCommand(cmd *cobra.Command, visit func(*cobra.Command)) {
+	for _, child := range cmd.Commands() {
+		visit(child)
+		eachCommand(child, visit)
+	}
+}
+
+func TestTopHelpFitsOneScreenAndNamesEveryVisibleCommand(t *testing.T) {
+	root := commands(realEnv())
+	if lines := strings.Count(cli.Help(root), "\n"); lines > 24 {
+		t.Errorf("the top help has %d lines", lines)
+	}
+	listed := map[string]bool{"unblock": true} // named beside block
+	for _, row := range regexp.MustCompile(`(?m)^  ([a-z]+(?:, [a-z]+)*)  +[a-z]`).FindAllStringSubmatch(topHelp, -1) {
+		for name := range strings.SplitSeq(row[1], ", ") {
+			listed[name] = true
+		}
+	}
+	var visible []string
+	for _, cmd := range root.Commands() {
+		if cmd.IsAvailableCommand() {
+			visible = append(visible, cmd.Name())
+		}
+	}
+	if names := slices.Sorted(maps.Keys(listed)); !slices.Equal(names, visible) {
+		t.Errorf("the help names %v, and the commands are %v", names, visible)
+	}
+}
+
+func TestNoHelpLineIsOver100Columns(t *testing.T) {
+	check := func(cmd *cobra.Command) {
+		for line := range strings.SplitSeq(cli.Help(cmd), "\n") {
+			if utf8.RuneCountInString(line) > 100 {
+				t.Errorf("%s: %s", cmd.CommandPath(), line)
+			}
+		}
+	}
+	root := commands(realEnv())
+	check(root)
+	eachCommand(root, check)
+}
+
+// exampleCall matches one use of pim-ssh in an example, up to a pipe, a redirection or a comment.
+var exampleCall = regexp.MustCompile(`(?m)(?:^ +|[(|;&] *|=\S+ +|Command )pim-ssh ((?:"[^"]*"|'[^']*'|[^|;&<>#)\n])+)`)
+
+var shellWords = regexp.MustCompile(`(?:"[^"]*"|'[^']*'|\S)+`)
+
+// An example must use its own command, and the command must accept its flags and its number of arguments.
+func TestEveryCommandHasAnExampleThatItAccepts(t *testing.T) {
+	eachCommand(commands(realEnv()), func(cmd *cobra.Command) {
+		usesItself := false
+		for _, call := range exampleCall.FindAllStringSubmatch(strings.ReplaceAll(cmd.Example, "\\\n", " "), -1) {
+			words := hostFirst(shellWords.FindAllString(call[1], -1))
+			found, rest, err := commands(realEnv()).Find(words)
+			if err == nil {
+				err = found.ParseFlags(rest)
+			}
+			if err == nil {
+				err = found.ValidateArgs(found.Flags().Args())
+			}
+			if err != nil || !found.HasParent() || cli.IsGroup(found) {
+				t.Errorf("%s: the example %q is not a command: %v", cmd.CommandPath(), call[1], err)
+				continue
+			}
+			for at := found; at != nil; at = at.Parent() {
+				usesItself = usesItself || at.Short == cmd.Short // both spellings of a command have the same Short
+			}
+		}
+		if !usesItself {
+			t.Errorf("%s has no example of itself", cmd.CommandPath())
+		}
+	})
+}
