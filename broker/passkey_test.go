@@ -63,14 +63,14 @@ func TestThreatPasskeyCountsOnlyOnThePolicysPage(t *testing.T) {
 		"the page":                  {func(*signtest.Passkey) {}, "<nil>"},
 		"a browser that says less":  {func(k *signtest.Passkey) { k.After = "}" }, "<nil>"},
 		"a browser that says more":  {func(k *signtest.Passkey) { k.After = `,"crossOrigin":false,"other":"x"}` }, "<nil>"},
-		"a subdomain":               {func(k *signtest.Passkey) { k.Origin = strings.Replace(k.Origin, "//", "//x.", 1) }, "the policy's page is"},
-		"another port":              {func(k *signtest.Passkey) { k.Origin += ":8443" }, "the policy's page is"},
-		"without TLS":               {func(k *signtest.Passkey) { k.Origin = strings.Replace(k.Origin, "s:", ":", 1) }, "no https origin"},
-		"in a frame":                {func(k *signtest.Passkey) { k.After = `,"crossOrigin":true}` }, "in a frame"},
-		"a second origin":           {func(k *signtest.Passkey) { k.After = `,"origin":"https://x.example"}` }, "other bytes"},
+		"a subdomain":               {func(k *signtest.Passkey) { k.Origin = strings.Replace(k.Origin, "//", "//x.", 1) }, "the mobile approval server in the policy is"},
+		"another port":              {func(k *signtest.Passkey) { k.Origin += ":8443" }, "the mobile approval server in the policy is"},
+		"without TLS":               {func(k *signtest.Passkey) { k.Origin = strings.Replace(k.Origin, "s:", ":", 1) }, "not an https origin"},
+		"in a frame":                {func(k *signtest.Passkey) { k.After = `,"crossOrigin":true}` }, "inside a frame"},
+		"a second origin":           {func(k *signtest.Passkey) { k.After = `,"origin":"https://x.example"}` }, "a different message"},
 		"without the user's PIN":    {func(k *signtest.Passkey) { k.Flags = signtest.Presence }, "did not verify its user"},
 		"synced, as a security key": {func(k *signtest.Passkey) { k.Flags |= signtest.Synced }, "security key"},
-		"carol's":                   {func(k *signtest.Passkey) { *k = brokertest.Passkey("carol") }, "is not theirs"},
+		"carol's":                   {func(k *signtest.Passkey) { *k = brokertest.Passkey("carol") }, "does not belong to them"},
 	} {
 		key := brokertest.Passkey("bob")
 		c.change(&key)
@@ -95,7 +95,7 @@ func TestThreatPasskeySignsNoRequestCertificateOrPolicy(t *testing.T) {
 	_, errCertificate := broker.Prove(d.Chain, certified)
 	_, errPolicy := policy.Genesis(d.Tap(brokertest.Passkey("carol"), statement.KindPolicy, d.Chain.Proofs()[0].Payload))
 	for _, err := range []error{errRequest, errCertificate, errPolicy} {
-		if err == nil || !strings.Contains(err.Error(), "a passkey only approves") {
+		if err == nil || !strings.Contains(err.Error(), "a passkey can only be used to approve") {
 			t.Errorf("got %v", err)
 		}
 	}

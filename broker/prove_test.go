@@ -32,7 +32,7 @@ func TestProveRefusesForgedDossiers(t *testing.T) {
 			func(a attacker) broker.Dossier {
 				p := a.sign(a.deployment.draftRequest("alice", "db-admin", "db1"), key("mallory"))
 				return a.dossier(p, a.signApproval("bob", p))
-			}, broker.Denied, "not theirs"},
+			}, broker.Denied, "does not belong to them"},
 		"a request of somebody who is not eligible": {
 			func(a attacker) broker.Dossier {
 				p := a.signRequest("mallory", "db-admin", "db1")
@@ -42,13 +42,13 @@ func TestProveRefusesForgedDossiers(t *testing.T) {
 			func(a attacker) broker.Dossier {
 				p := a.signRequest("alice", "db-owner", "db1")
 				return a.dossier(p, a.signApproval("bob", p))
-			}, broker.Missing, "no role"},
+			}, broker.Missing, "no such role"},
 		"a request changed after approval": {
 			func(a attacker) broker.Dossier {
 				wider := a.signEditedRequest(key("alice"), a.deployment.draftRequest("alice", "db-admin", "db1"),
 					func(r *statement.Request) { r.Duration = 7200 })
 				return a.dossier(wider, a.yes)
-			}, broker.Denied, "bob decided"},
+			}, broker.Denied, "the decision by bob is for"},
 		"a request whose bytes were changed": {
 			func(a attacker) broker.Dossier {
 				p := a.request
@@ -59,11 +59,11 @@ func TestProveRefusesForgedDossiers(t *testing.T) {
 			func(a attacker) broker.Dossier {
 				return a.dossier(a.request, a.sign(a.draftDecision("bob", statement.Approve, a.request),
 					key("mallory")))
-			}, broker.Denied, "not theirs"},
+			}, broker.Denied, "does not belong to them"},
 		"a forged approval: bob's name, alice's key": {
 			func(a attacker) broker.Dossier {
 				return a.dossier(a.request, a.sign(a.draftDecision("bob", statement.Approve, a.request), key("alice")))
-			}, broker.Denied, "not theirs"},
+			}, broker.Denied, "does not belong to them"},
 		"a forged approval: bob's signature under other bytes": {
 			func(a attacker) broker.Dossier {
 				p := a.yes
@@ -79,29 +79,29 @@ func TestProveRefusesForgedDossiers(t *testing.T) {
 		"an approval of another request": {
 			func(a attacker) broker.Dossier {
 				return a.dossier(a.request, a.signApproval("bob", a.signRequest("alice", "db-admin", "db1")))
-			}, broker.Denied, "bob decided"},
+			}, broker.Denied, "the decision by bob is for"},
 		"an unknown approver": {
 			func(a attacker) broker.Dossier {
 				return a.dossier(a.request, a.sign(a.draftDecision("nobody", statement.Approve, a.request),
 					key("nobody")))
-			}, broker.Denied, "not theirs"},
+			}, broker.Denied, "does not belong to them"},
 		"a known person who is no approver": {
 			func(a attacker) broker.Dossier { return a.dossier(a.request, a.signApproval("mallory", a.request)) },
-			broker.Denied, "no approver"},
+			broker.Denied, "not an approver"},
 		"a steward, who is no approver": {
 			func(a attacker) broker.Dossier { return a.dossier(a.request, a.signApproval("dave", a.request)) },
-			broker.Denied, "no approver"},
+			broker.Denied, "not an approver"},
 		"the asker as approver": {
 			func(a attacker) broker.Dossier {
 				p := a.signRequest("bob", "root", "db1")
 				return a.dossier(p, a.signApproval("bob", p), a.signApproval("carol", p))
-			}, broker.Denied, "of their own"},
+			}, broker.Denied, "your own request"},
 		"the asker as approver with a second key": {
 			func(a attacker) broker.Dossier {
 				p := a.signRequest("bob", "root", "db1")
 				return a.dossier(p, a.sign(a.draftDecision("bob", statement.Approve, p), key("bob 2")),
 					a.signApproval("carol", p))
-			}, broker.Denied, "of their own"},
+			}, broker.Denied, "your own request"},
 		"one person with two keys": {
 			func(a attacker) broker.Dossier {
 				p := a.signRequest("alice", "root", "db1")
@@ -127,7 +127,7 @@ func TestProveRefusesForgedDossiers(t *testing.T) {
 					a.draftDecision("bob", statement.Approve, a.request), func(d *statement.Decision) {
 						d.Duration = 1801
 					}))
-			}, broker.Invalid, "were asked"},
+			}, broker.Invalid, "were requested"},
 		"an approval made after the request expired": {
 			func(a attacker) broker.Dossier {
 				a.now += 3601
@@ -171,7 +171,7 @@ func TestProveRefusesForgedDossiers(t *testing.T) {
 				d := a.dossier(a.request, a.yes)
 				d.Certificates = []statement.Proof{a.signCertificate("mallory", a.request, "mallory laptop")}
 				return d
-			}, broker.Denied, "mallory asks for a certificate"},
+			}, broker.Denied, "mallory requested a certificate"},
 		"a certificate statement in alice's name by another": {
 			func(a attacker) broker.Dossier {
 				d := a.dossier(a.request, a.yes)
@@ -180,7 +180,7 @@ func TestProveRefusesForgedDossiers(t *testing.T) {
 					Key: publicKeyOf("mallory laptop"),
 				}, key("mallory"))}
 				return d
-			}, broker.Denied, "not theirs"},
+			}, broker.Denied, "does not belong to them"},
 		"a certificate statement for another grant": {
 			func(a attacker) broker.Dossier {
 				d := a.dossier(a.request, a.yes)
@@ -193,7 +193,7 @@ func TestProveRefusesForgedDossiers(t *testing.T) {
 				a.now += 1800
 				d.Certificates = []statement.Proof{a.signCertificate("alice", a.request, "alice desk")}
 				return d
-			}, broker.Expired, "lapsed"},
+			}, broker.Expired, "expired at"},
 		"a certificate for the key of another person": {
 			func(a attacker) broker.Dossier {
 				d := a.dossier(a.request, a.yes)
@@ -207,15 +207,15 @@ func TestProveRefusesForgedDossiers(t *testing.T) {
 				return a.dossier(p, a.signApproval("bob", p))
 			}, broker.Denied, "belongs to mallory"},
 		"an approval where the request belongs": {
-			func(a attacker) broker.Dossier { return a.dossier(a.yes, a.yes) }, broker.Invalid, "another kind"},
+			func(a attacker) broker.Dossier { return a.dossier(a.yes, a.yes) }, broker.Invalid, "a different kind"},
 		"a request where an approval belongs": {
-			func(a attacker) broker.Dossier { return a.dossier(a.request, a.request) }, broker.Invalid, "another kind"},
+			func(a attacker) broker.Dossier { return a.dossier(a.request, a.request) }, broker.Invalid, "a different kind"},
 		"an approval where a certificate statement belongs": {
 			func(a attacker) broker.Dossier {
 				d := a.dossier(a.request, a.yes)
 				d.Certificates = []statement.Proof{a.yes}
 				return d
-			}, broker.Invalid, "another kind"},
+			}, broker.Invalid, "a different kind"},
 		"a request of another deployment": {
 			func(a attacker) broker.Dossier {
 				p := a.signEditedRequest(key("alice"), a.deployment.draftRequest("alice", "db-admin", "db1"),
@@ -241,7 +241,7 @@ func TestProveRefusesForgedDossiers(t *testing.T) {
 					a.draftDecision("bob", statement.Approve, a.request), func(d *statement.Decision) {
 						d.Policy.Revision = 2
 					}))
-			}, broker.Unavailable, "the newest known here"},
+			}, broker.Unavailable, "the newest revision known here"},
 	}
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {
@@ -268,24 +268,24 @@ func TestAGrantIsNotLiveOnOtherHostsOrAtOtherTimes(t *testing.T) {
 	}{
 		"inside its window on its host":        {db1, 0, "", ""},
 		"in the window's last second":          {db1, 1799, "", ""},
-		"later window: at its end":             {db1, 1800, broker.Expired, "lapsed"},
-		"later window: a day later":            {db1, 86400, broker.Expired, "lapsed"},
+		"later window: at its end":             {db1, 1800, broker.Expired, "expired at"},
+		"later window: a day later":            {db1, 86400, broker.Expired, "expired at"},
 		"a second before it was approved":      {db1, -1, broker.Denied, "starts at"},
 		"on a clock more than a minute behind": {db1, -61, broker.Denied, "in the future"},
 		"on a clock at 1970": {db1, -statement.Seconds(brokertest.Now()), broker.Denied,
 			"in the future"},
 		"after the policy expired": {db1, 90 * statement.Day, broker.Denied, "policy expired"},
 		"wider hosts: one it does not name": {broker.Host{Name: "web1", Labels: db1.Labels}, 0, broker.Denied,
-			"does not name"},
+			"does not cover host"},
 		"another host with the same labels": {broker.Host{Name: "db9", Labels: db1.Labels}, 0, broker.Denied,
-			"does not name"},
+			"does not cover host"},
 		"its host with labels that do not match": {broker.Host{Name: "db1", Labels: map[string]string{"tier": "web"}},
 			0, broker.Denied, "does not reach"},
 		"its host without labels": {broker.Host{Name: "db1"}, 0, broker.Denied, "does not reach"},
 		"a host without a name": {broker.Host{Labels: db1.Labels}, 0, broker.Denied,
-			"does not name"},
+			"does not cover host"},
 		"its host by a name of the same beginning": {broker.Host{Name: "db", Labels: db1.Labels}, 0, broker.Denied,
-			"does not name"},
+			"does not cover host"},
 	}
 	dep := newDeployment(t)
 	p := dep.signRequest("alice", "db-admin", "db1")

@@ -95,7 +95,8 @@ func (r Reason) fill(text string) string {
 }
 
 // Refuse makes a refusal that may be recorded. The arguments are those of the code, in order; an error after them is
-// the cause.
+// the cause. The audit log stores each argument as fmt.Sprint prints it, so that form must not change for any type that
+// is passed here.
 func Refuse(kind Kind, code Code, args ...any) *Error {
 	e := &Error{Kind: kind, Reason: Reason{Code: code}}
 	for _, arg := range args {

@@ -63,7 +63,7 @@ func TestTextsNameOnlyTheArgumentsOfTheirCode(t *testing.T) {
 
 func TestACodeOfALaterReleaseIsShownWithItsArguments(t *testing.T) {
 	later := Reason{Code: "moon-wrong", Args: []string{"full", "new"}, Cause: &Reason{Code: "code-wrong"}}
-	if got := later.String(); got != "moon-wrong full new: the code is wrong" {
+	if got := later.String(); got != "moon-wrong full new: the TOTP code is wrong" {
 		t.Error(got)
 	}
 }

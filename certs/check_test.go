@@ -36,8 +36,8 @@ func TestWrongCertificateIsRefused(t *testing.T) {
 		cert *cert
 		want string
 	}{
-		"none":                 {nil, "none given"},
-		"the zero certificate": {&cert{}, "none given"},
+		"none":                 {nil, "is missing"},
+		"the zero certificate": {&cert{}, "is missing"},
 		"a foreign ca's": {signCertificate(t, signtest.Ed25519("foreign"), func(*cert) {}),
 			"not the CA of a broker"},
 		"the holder's own": {signCertificate(t, laptop, func(*cert) {}), "not the CA of a broker"},
@@ -99,11 +99,11 @@ func TestWrongCertificateIsRefused(t *testing.T) {
 			"not valid before"},
 		"edited after signing":            {altered(func(c *cert) { c.Serial++ }), "does not verify"},
 		"given a later end after signing": {altered(func(c *cert) { c.ValidBefore-- }), "does not verify"},
-		"without signature":               {altered(func(c *cert) { c.Signature = nil }), "none given"},
+		"without signature":               {altered(func(c *cert) { c.Signature = nil }), "is missing"},
 		"with data after the signature": {altered(func(c *cert) { c.Signature.Rest = []byte("x") }),
 			"after the signature"},
 		"of another algorithm": {altered(func(c *cert) { c.Signature.Format = "ssh-rsa" }),
-			"does not fit"},
+			"does not match"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			err := certs.Check(c.cert, want(), from+1800)
@@ -127,7 +127,7 @@ func TestSHA1SignatureByAnRSACAIsRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := certs.Check(signCertificate(t, old, func(*ssh.Certificate) {}), w, from); err == nil ||
-		!strings.Contains(err.Error(), "does not fit") {
+		!strings.Contains(err.Error(), "does not match") {
 		t.Errorf("got %v", err)
 	}
 }
@@ -268,7 +268,7 @@ func TestCheckOfCertificatesBySSHKeygen(t *testing.T) {
 	}{
 		"our options":                  {exact, ""},
 		"no pty":                       {append([]string{"-O", "clear"}, base...), ""},
-		"a host certificate":           {with("-h"), "want a user certificate"},
+		"a host certificate":           {with("-h"), "expected a user certificate"},
 		"permits by default":           {base, "extensions"},
 		"agent forwarding":             {with("-O", "permit-agent-forwarding"), "extensions"},
 		"an extension of its own":      {with("-O", "extension:sudo@pim"), "extensions"},

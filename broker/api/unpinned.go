@@ -10,7 +10,8 @@ import (
 	"pim-ssh/broker"
 )
 
-// HintUnknownHost is the hint with which brokers of every release refuse the stream of a key that no host has.
+// HintUnknownHost is the hint with which brokers of every release refuse the stream of a key that no host has. Hosts
+// compare it, so its text must not change.
 const HintUnknownHost = "pim-hostd enrol TOKENFILE"
 
 // IsUnknownHost reports whether a broker refused a stream because no host has the caller's key. Released brokers say so

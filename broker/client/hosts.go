@@ -137,7 +137,7 @@ func withoutPort(name string) string {
 //
 // A host that was seen before keeps its identity, with the newest keys that it reported, until an operator signs its
 // removal or a newer token for its name. So an old token, or a broker that hides what it showed before, cannot redirect
-// ssh to another machine. hostsformer.go says what counts of a former operator.
+// ssh to another machine. formeroperators.go says what counts of a former operator.
 func (c *Client) Hosts(ctx context.Context) (map[statement.HostName]Host, error) {
 	_, verified, err := c.fetchHosts(ctx)
 	return verified, err

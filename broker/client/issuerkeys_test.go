@@ -58,7 +58,7 @@ func TestKeysCountForADayWhileTheProviderIsDown(t *testing.T) {
 	}
 	d.later = 25 * time.Hour
 	_, err = d.shows(bob, dossier)
-	if broker.KindOf(err) != broker.Unavailable || !strings.Contains(err.Error(), "the provider corp does not answer") {
+	if broker.KindOf(err) != broker.Unavailable || !strings.Contains(err.Error(), "identity provider corp is not answering") {
 		t.Errorf("after a day: %v", err)
 	}
 	d.corp.Up()
@@ -135,7 +135,7 @@ func TestPendingRequestExpiresWithTheSignInOfAnApproval(t *testing.T) {
 	r, err := d.shows(d.join("alice"), dossier)
 	d.must(err)
 	if now := r.Created; r.Refusal(now) != nil || r.State(now.Add(7200)) != api.Expired ||
-		!strings.Contains(r.Refusal(now.Add(7200)).Msg, "with the sign-in of frank") {
+		!strings.Contains(r.Refusal(now.Add(7200)).Msg, "with the SSO session of frank") {
 		t.Errorf("it is %s, and two hours later %s", r.State(now), r.State(now.Add(7200)))
 	}
 }

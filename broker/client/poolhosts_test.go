@@ -74,7 +74,7 @@ func TestBrokersCannotInventAHostOfAPool(t *testing.T) {
 		"may not enrol hosts":  p.Enrol(byBrokersKey, "app-1", theirs, 0),
 		"aud":                  p.Enrol(underSeenToken, "web-1", theirs, 0),
 		"cloud":                p.Enrol(p.ByInstance(brokertest.NewProvider(t, "cloud"), "1"), "web-1", theirs, 0),
-		"no other host may ha": p.Enrol(p.HostTokenBy("dave", p.Keys["dave"], "web-1", nil, nil), "web-1", theirs, 0),
+		"is reserved for host": p.Enrol(p.HostTokenBy("dave", p.Keys["dave"], "web-1", nil, nil), "web-1", theirs, 0),
 	} {
 		if c.show("", proof); !strings.Contains(c.warnings, want) {
 			t.Errorf("warned %q, want %q", c.warnings, want)

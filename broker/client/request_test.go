@@ -38,16 +38,16 @@ func TestVerifyDossierRefusesWhatItsPeopleDidNotSign(t *testing.T) {
 		"no signature": {broker.Dossier{Request: statement.Proof{Payload: honest.Payload}},
 			"signatures"},
 		"a request of another deployment":    {broker.Dossier{Request: ask(other, nil)}, "another deployment"},
-		"a request signed by another person": {broker.Dossier{Request: signedBy("mallory", honest)}, "not alice's"},
+		"a request signed by another person": {broker.Dossier{Request: signedBy("mallory", honest)}, "does not belong to alice"},
 		"a decision in a request's place": {broker.Dossier{Request: d.Approve("bob", honest, nil)},
-			"it is a decision statement"},
+			"it is a signed message of kind decision"},
 		"a policy revision yet to come": {broker.Dossier{
 			Request: ask(d, func(r *statement.Request) { r.Policy.Revision = 9 })}, "newer than the one known"},
 		"a policy revision of another chain": {broker.Dossier{
 			Request: ask(d, func(r *statement.Request) { r.Policy.Hash = statement.HashOf([]byte("x")) })}, "differs from the one known"},
 		"an approval of another request": {approved(d.Approve("bob", ask(d, nil), nil)), "another request"},
 		"an approval signed by another person": {approved(signedBy("mallory", d.Approve("bob", honest, nil))),
-			"not bob's"},
+			"does not belong to bob"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, err := join(t, d, "bob").VerifyDossier(c.dossier)

@@ -140,7 +140,7 @@ func TestSignInIsSavedAndMakesThePerson(t *testing.T) {
 	head, err := c.Head(statement.KindRenewal, FilingLife)
 	d.must(err)
 	_, err = c.Sign(t.Context(), statement.Renewal{Head: head, Role: "db-admin", Until: head.NotAfter, Reason: "x"}, NoTouch)
-	if err == nil || !strings.Contains(err.Error(), "needs a key that the policy lists") {
+	if err == nil || !strings.Contains(err.Error(), "requires a key that the policy lists") {
 		t.Errorf("a renewal: %v", err)
 	}
 	d.must(c.ForgetSignIn())
@@ -157,11 +157,11 @@ func TestUseSignInRefuses(t *testing.T) {
 	otherKey := d.token("alice", d.Keys["alice"], nil)
 	otherKey.Key = d.token("alice", brokertest.Key(t), nil).Key
 	for want, s := range map[string]SignIn{
-		"has joined as alice, and the sign-in is that of zoe@corp": d.token("zoe", brokertest.Key(t), nil),
-		"does not list the key that signed the token":              withdrawn,
-		"does not commit to key":                                   otherKey,
-		"the sign-in of alice ended":                               d.token("alice", d.Keys["alice"], issuertest.Claims{"auth_time": 1e9}),
-		"has no token":                                             {},
+		"has joined as alice, but the SSO token belongs to zoe@corp": d.token("zoe", brokertest.Key(t), nil),
+		"does not list the key that signed the token":                withdrawn,
+		"was not issued for key":                                     otherKey,
+		"the SSO session of alice expired":                           d.token("alice", d.Keys["alice"], issuertest.Claims{"auth_time": 1e9}),
+		"has no token":                                               {},
 	} {
 		c := d.join("alice")
 		if _, err := c.UseSignIn(t.Context(), s); err == nil || !strings.Contains(err.Error(), want) || c.SignedIn() != nil {
@@ -180,7 +180,7 @@ func TestDamagedSignInLeavesAListedKeyWorking(t *testing.T) {
 }
 
 func TestSignInToAsk(t *testing.T) {
-	const orTell = "; if that asks for no second factor, tell the provider's administrator"
+	const orTell = "; if you are not prompted for MFA, tell the identity provider's administrator"
 	demanded := func(r *policy.Role) { r.SignIn = "corp" }
 	factor := func(r *policy.Role) { r.Factors = policy.Factors{Ask: policy.SignInFactor, Fresh: 600} }
 	mfa := issuertest.Claims{"groups": "dba", "amr": "mfa"}
@@ -204,7 +204,7 @@ func TestSignInToAsk(t *testing.T) {
 		"it lacks the second factor":             {role: factor, claims: in("dba"), want: "pim-ssh login --fresh" + orTell},
 		"it is not fresh":                        {role: factor, claims: mfa, later: time.Hour, want: "pim-ssh login --fresh"},
 		"it ends before the window":              {claims: in("dba"), later: 71 * time.Hour, at: 7200, want: "pim-ssh login --fresh"},
-		"a new one would end before it, as well": {claims: in("dba"), at: 4 * statement.Day, want: "try again nearer to that time"},
+		"a new one would end before it, as well": {claims: in("dba"), at: 4 * statement.Day, want: "try again closer to that time"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			d := newDirectory(t, test.role)

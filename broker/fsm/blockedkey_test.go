@@ -25,7 +25,7 @@ func addBlocks(dep *deployment) {
 func TestBlocksNeedRules5(t *testing.T) {
 	dep := newDeploymentUnder(t, 4)
 	before := len(dep.events)
-	refuseBecause(t, dep, broker.Invalid, dep.signBlock("dave", "alice", false), "rules 5")
+	refuseBecause(t, dep, broker.Invalid, dep.signBlock("dave", "alice", false), "rules version 5")
 	if len(dep.events) != before {
 		t.Error("the refusal is in the record")
 	}

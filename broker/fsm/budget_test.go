@@ -21,7 +21,7 @@ func TestABudgetLimitsTheTimeOfAllGrants(t *testing.T) {
 	first := dep.signRequestFor(3600)
 	dep.fileAndApprove(first, "bob")
 	refuseBecause(t, dep, broker.Denied, dep.signRequestFor(3601),
-		"1h0m0s left: role db-admin allows 2h0m0s per 24h0m0s, alice used 1h0m0s and asks for 1h0m1s more")
+		"only 1h0m0s of the time budget is left: role db-admin allows 2h0m0s per 24h0m0s, and alice has used 1h0m0s and requests 1h0m1s more")
 	dep.now += 1800
 	dep.accept(dep.signEnd("alice", statement.Return, first)) // half of it was not used
 	if used := dep.state.Used(Signer{Person: "alice"}, "db-admin", statement.Day, dep.now); used != 1800 {
@@ -37,7 +37,7 @@ func TestABudgetLimitsTheTimeOfAllGrants(t *testing.T) {
 	dep.accept(dep.signRequestFor(900))
 	refuseBecause(t, dep, broker.Denied, dep.signRequestWith(func(r *statement.Request) {
 		r.Duration, r.Hosts = 901, []statement.HostName{"db2"}
-	}), "15m0s left")
+	}), "only 15m0s of the time budget is left")
 	if used := dep.state.Used(Signer{Person: "erin"}, "db-admin", statement.Day, dep.now); used != 0 {
 		t.Errorf("erin used %d s", used)
 	}

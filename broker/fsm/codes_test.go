@@ -115,7 +115,7 @@ func TestAScheduledStartMustBeWithinTheRolesHours(t *testing.T) {
 		dep.now += 600
 		d := verdict(dep, false)
 		wantKinds(t, d.Events, "GrantRevoked")
-		if why := d.Events[0].(*event.GrantRevoked).Why.String(); why != "role db-admin is only available at its "+
+		if why := d.Events[0].(*event.GrantRevoked).Why.String(); why != "role db-admin is only available during its configured "+
 			"hours, and it is Mon 09:10 in Europe/Berlin" {
 			t.Errorf("why %q", why)
 		}

@@ -14,11 +14,11 @@ func TestRefusedCertificateStatements(t *testing.T) {
 		"by another person": {func(dep *deployment) statement.Proof {
 			return dep.signCertificate("erin", dep.openGrant(), "erin desk")
 		},
-			broker.Missing, "no grant", true},
+			broker.Missing, "no such grant", true},
 		"by who approved it": {func(dep *deployment) statement.Proof {
 			return dep.signCertificate("bob", dep.openGrant(), "bob desk")
 		},
-			broker.Denied, "which is alice's", true},
+			broker.Denied, "which belongs to alice", true},
 		"for another person's key": {func(dep *deployment) statement.Proof {
 			return dep.signCertificate("alice", dep.openGrant(), "bob")
 		},
@@ -26,7 +26,7 @@ func TestRefusedCertificateStatements(t *testing.T) {
 		"for a request that is no grant": {decisionOnRoot(func(dep *deployment, p statement.Proof) statement.Proof {
 			return dep.signCertificate("alice", p, "alice desk")
 		}),
-			broker.Missing, "no grant", true},
+			broker.Missing, "no such grant", true},
 		"after the return": {func(dep *deployment) statement.Proof {
 			p := dep.openGrant()
 			dep.accept(dep.signEnd("alice", statement.Return, p))
@@ -41,14 +41,14 @@ func TestRefusedCertificateStatements(t *testing.T) {
 			p := dep.openGrant()
 			dep.now += 1800
 			return dep.signCertificate("alice", p, "alice desk")
-		}, broker.Expired, "lapsed", true},
+		}, broker.Expired, "expired at", true},
 		"without end": {func(dep *deployment) statement.Proof {
 			p := dep.openGrant()
 			for range broker.MaxCertificates {
 				dep.accept(dep.signCertificate("alice", p, "alice desk"))
 			}
 			return dep.signCertificate("alice", p, "alice desk")
-		}, broker.Denied, "at most 32", true},
+		}, broker.Denied, "the limit is 32", true},
 	}
 	for name, c := range cases {
 		t.Run(name, c.run)
@@ -85,7 +85,7 @@ func TestRefusedEnrolments(t *testing.T) {
 	cases := map[string]refusal{
 		"with a token signed by an unknown key": {enrolmentWith("db3",
 			func(_ *deployment, _ *statement.HostToken) string { return "stranger" }),
-			broker.Denied, "not theirs", false},
+			broker.Denied, "does not belong to them", false},
 		"with a token signed by a person who is no operator": {enrolmentWith("db3",
 			func(_ *deployment, token *statement.HostToken) string {
 				token.Person = "alice"
@@ -100,7 +100,7 @@ func TestRefusedEnrolments(t *testing.T) {
 			func(_ *deployment, token *statement.HostToken) string {
 				token.Policy.Revision = 2
 				return "dave"
-			}), broker.Unavailable, "the newest known here", false},
+			}), broker.Unavailable, "the newest revision known here", false},
 		"with a token from the future": {enrolmentWith("db3", func(_ *deployment, token *statement.HostToken) string {
 			token.Created += 61
 			token.NotAfter += 61
@@ -116,13 +116,13 @@ func TestRefusedEnrolments(t *testing.T) {
 			token := dep.signToken("db3", "db", "dave")
 			dep.accept(dep.signEnrolmentWith("db3", "one machine", token))
 			return dep.signEnrolmentWith("db3", "another machine", token)
-		}, broker.Conflict, "was used by host db3", true},
+		}, broker.Conflict, "has already been used by host db3", true},
 		"under a name that another machine has": {func(dep *deployment) statement.Proof {
 			return dep.signEnrolmentWith("db1", "another machine", dep.signToken("db1", "db", "dave"))
 		}, broker.Conflict, "enrolled as db1", true},
 		"with the identity of another host": {func(dep *deployment) statement.Proof {
 			return dep.signEnrolmentWith("db3", "db1", dep.signToken("db3", "db", "dave"))
-		}, broker.Conflict, "host db1 has the same identity", true},
+		}, broker.Conflict, "host db1 is already enrolled with the same identity", true},
 		"after the operator was removed": {func(dep *deployment) statement.Proof {
 			token := dep.signToken("db3", "db", "dave")
 			dep.accept(dep.signRevision(func(doc *policy.Document) { doc.Operators = []statement.Person{"frank"} }))
@@ -207,11 +207,11 @@ func TestRefusedPolicies(t *testing.T) {
 		"signed by somebody who is no steward": {func(dep *deployment) statement.Proof {
 			return signPolicy(dep.t, dep.draftRevision(longer), "mallory")
 		},
-			broker.Denied, "no steward", false},
+			broker.Denied, "does not belong to a steward", false},
 		"signed by a steward and a stranger": {func(dep *deployment) statement.Proof {
 			return signPolicy(dep.t, dep.draftRevision(longer), "dave", "mallory")
 		},
-			broker.Denied, "no steward", false},
+			broker.Denied, "does not belong to a steward", false},
 		"that skips a revision": {func(dep *deployment) statement.Proof {
 			doc := dep.draftRevision(longer)
 			doc.Revision = 3
@@ -221,7 +221,7 @@ func TestRefusedPolicies(t *testing.T) {
 			doc := dep.draftRevision(longer)
 			doc.Previous = statement.HashOf(nil).String()
 			return signPolicy(dep.t, doc, "dave")
-		}, broker.Conflict, "follows a different revision", false},
+		}, broker.Conflict, "is based on a different revision", false},
 		"that is another first policy": {func(dep *deployment) statement.Proof {
 			doc := labPolicy()
 			doc.Expires--
@@ -233,7 +233,7 @@ func TestRefusedPolicies(t *testing.T) {
 				doc.Stewards.People = []statement.Person{"frank"}
 			}))
 			return signPolicy(dep.t, doc, "frank")
-		}, broker.Denied, "no steward", false},
+		}, broker.Denied, "does not belong to a steward", false},
 	}
 	for name, c := range cases {
 		t.Run(name, c.run)

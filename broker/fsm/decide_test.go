@@ -53,14 +53,14 @@ func requestWith(change func(*statement.Request)) func(dep *deployment) statemen
 func TestRefusedRequests(t *testing.T) {
 	cases := map[string]refusal{
 		"for a role that does not exist": {requestWith(func(r *statement.Request) { r.Role = "db-owner" }),
-			broker.Missing, "no role", true},
+			broker.Missing, "no such role", true},
 		"by somebody not eligible": {func(dep *deployment) statement.Proof {
 			return dep.signRequest("mallory", "db-admin", "db1")
 		},
 			broker.Missing, "not eligible", true},
 		"for a host that is not enrolled": {requestWith(func(r *statement.Request) {
 			r.Hosts = []statement.HostName{"db9"}
-		}), broker.Missing, "no host db9", true},
+		}), broker.Missing, "host db9 is not enrolled", true},
 		"for a host the role does not reach": {requestWith(func(r *statement.Request) {
 			r.Hosts = []statement.HostName{"db1", "web1"}
 		}),
@@ -69,7 +69,7 @@ func TestRefusedRequests(t *testing.T) {
 			broker.Denied, "4h0m0s, the longest", true},
 		"that would stay open too long": {requestWith(func(r *statement.Request) {
 			r.Expires = r.Created.Add(statement.Day + 1)
-		}), broker.Denied, "stay open", true},
+		}), broker.Denied, "stay pending", true},
 		"that has expired": {requestWith(func(r *statement.Request) {
 			r.Created -= 30
 			r.Expires = r.Created + 30
@@ -81,7 +81,7 @@ func TestRefusedRequests(t *testing.T) {
 			r.Policy.Hash = statement.HashOf(nil)
 		}), broker.Denied, "differs from the one known", true},
 		"under a policy nobody here has seen": {requestWith(func(r *statement.Request) { r.Policy.Revision = 2 }),
-			broker.Unavailable, "the newest known here", false},
+			broker.Unavailable, "the newest revision known here", false},
 		"of another deployment": {requestWith(func(r *statement.Request) {
 			r.Deployment = statement.HashOf(nil)
 		}), broker.Denied, "another deployment", false},
@@ -97,10 +97,10 @@ func TestRefusedRequests(t *testing.T) {
 		}), broker.Expired, "too old", false},
 		"signed by another person": {func(dep *deployment) statement.Proof {
 			return dep.sign(dep.draftRequest("alice", "db-admin", "db1"), key("erin"))
-		}, broker.Denied, "not theirs", false},
+		}, broker.Denied, "does not belong to them", false},
 		"signed by an unknown key": {func(dep *deployment) statement.Proof {
 			return dep.sign(dep.draftRequest("alice", "db-admin", "db1"), key("stranger"))
-		}, broker.Denied, "not theirs", false},
+		}, broker.Denied, "does not belong to them", false},
 		"while the same one is pending": {func(dep *deployment) statement.Proof {
 			dep.accept(dep.signRequest("alice", "db-admin", "db1"))
 			return dep.signRequest("alice", "db-admin", "db1")
@@ -143,50 +143,50 @@ func TestRefusedDecisions(t *testing.T) {
 		"on a request nobody filed": {func(dep *deployment) statement.Proof {
 			return dep.signApproval("bob", dep.signRequest("alice", "root", "db1"))
 		},
-			broker.Missing, "no request", true},
+			broker.Missing, "no such request", true},
 		"by the asker": {func(dep *deployment) statement.Proof {
 			p := dep.signRequest("bob", "root", "db1")
 			dep.accept(p)
 			return dep.signApproval("bob", p)
-		}, broker.Denied, "of their own", true},
+		}, broker.Denied, "your own request", true},
 		"by the asker with a second key": {func(dep *deployment) statement.Proof {
 			p := dep.signRequest("bob", "root", "db1")
 			dep.accept(p)
 			return dep.sign(dep.draftDecision("bob", statement.Approve, p), key("bob 2"))
-		}, broker.Denied, "of their own", true},
+		}, broker.Denied, "your own request", true},
 		"by an unrelated person": {decisionOnRoot(func(dep *deployment,
 			p statement.Proof) statement.Proof {
 			return dep.signApproval("mallory", p)
-		}), broker.Missing, "no request", true},
+		}), broker.Missing, "no such request", true},
 		"as a denial by an unrelated person": {decisionOnRoot(func(dep *deployment,
 			p statement.Proof) statement.Proof {
 			return dep.signDenial("mallory", p)
-		}), broker.Missing, "no request", true},
+		}), broker.Missing, "no such request", true},
 		"by an operator who approves nothing": {decisionOnRoot(func(dep *deployment,
 			p statement.Proof) statement.Proof {
 			return dep.signApproval("dave", p)
-		}), broker.Denied, "no approver", true},
+		}), broker.Denied, "not an approver", true},
 		"as a denial by an auditor we never ask": {decisionOnRoot(func(dep *deployment,
 			p statement.Proof) statement.Proof {
 			return dep.signDenial("frank", p)
-		}), broker.Denied, "no approver", true},
+		}), broker.Denied, "not an approver", true},
 		"by the same person again": {decisionOnRoot(func(dep *deployment, p statement.Proof) statement.Proof {
 			dep.accept(dep.signApproval("bob", p))
 			return dep.signApproval("bob", p)
-		}), broker.Conflict, "bob has already decided", true},
+		}), broker.Conflict, "bob has already approved or denied", true},
 		"by the same person with a second key": {decisionOnRoot(func(dep *deployment,
 			p statement.Proof) statement.Proof {
 			dep.accept(dep.signApproval("bob", p))
 			return dep.sign(dep.draftDecision("bob", statement.Approve, p), key("bob 2"))
-		}), broker.Conflict, "bob has already decided", true},
+		}), broker.Conflict, "bob has already approved or denied", true},
 		"as a denial after the same person's approval": {decisionOnRoot(func(dep *deployment,
 			p statement.Proof) statement.Proof {
 			dep.accept(dep.signApproval("bob", p))
 			return dep.signDenial("bob", p)
-		}), broker.Conflict, "bob has already decided", true},
+		}), broker.Conflict, "bob has already approved or denied", true},
 		"in another's name": {decisionOnRoot(func(dep *deployment, p statement.Proof) statement.Proof {
 			return dep.sign(dep.draftDecision("bob", statement.Approve, p), key("mallory"))
-		}), broker.Denied, "not theirs", false},
+		}), broker.Denied, "does not belong to them", false},
 		"after the request expired": {decisionOnRoot(func(dep *deployment, p statement.Proof) statement.Proof {
 			dep.now += 3601
 			return dep.signApproval("bob", p)
@@ -222,7 +222,7 @@ func TestRefusedDecisions(t *testing.T) {
 				func(d *statement.Decision) { d.Duration = 10 })
 			dep.now += 10
 			return late
-		}), broker.Expired, "was over", true},
+		}), broker.Expired, "ended at", true},
 		"once the asker lost eligibility": {decisionOnRoot(func(dep *deployment, p statement.Proof) statement.Proof {
 			dep.accept(dep.signRevision(changeRole("root", func(r *policy.Role) { r.Eligible = []policy.Name{"bob"} })))
 			return dep.signApproval("bob", p)
@@ -232,7 +232,7 @@ func TestRefusedDecisions(t *testing.T) {
 				doc.Groups["approvers"] = []statement.Person{"carol", "erin", "gwen"}
 			}))
 			return dep.signApproval("bob", p)
-		}), broker.Missing, "no request", true},
+		}), broker.Missing, "no such request", true},
 	}
 	for name, c := range cases {
 		t.Run(name, c.run)
@@ -250,18 +250,18 @@ func TestRefusedEnds(t *testing.T) {
 		"a withdrawal by another": {decisionOnRoot(func(dep *deployment, p statement.Proof) statement.Proof {
 			return dep.signEnd("erin", statement.Withdraw, p)
 		}),
-			broker.Missing, "no request", true},
+			broker.Missing, "no such request", true},
 		"a withdrawal by an approver": {decisionOnRoot(func(dep *deployment, p statement.Proof) statement.Proof {
 			return dep.signEnd("bob", statement.Withdraw, p)
 		}),
 			broker.Denied, "only alice", true},
 		"a withdrawal after the grant": {by("alice", statement.Withdraw), broker.Conflict, "already approved",
 			true},
-		"a return by another":                 {by("erin", statement.Return), broker.Missing, "no grant", true},
+		"a return by another":                 {by("erin", statement.Return), broker.Missing, "no such grant", true},
 		"a return by an operator":             {by("dave", statement.Return), broker.Denied, "only alice", true},
-		"a revocation by an unrelated person": {by("mallory", statement.Revoke), broker.Missing, "no grant", true},
+		"a revocation by an unrelated person": {by("mallory", statement.Revoke), broker.Missing, "no such grant", true},
 		"a revocation by an auditor":          {by("frank", statement.Revoke), broker.Denied, "may not revoke", true},
-		"a revocation by another engineer":    {by("erin", statement.Revoke), broker.Missing, "no grant", true},
+		"a revocation by another engineer":    {by("erin", statement.Revoke), broker.Missing, "no such grant", true},
 		"a revocation of what was returned": {after(func(dep *deployment, p statement.Proof) statement.Proof {
 			dep.accept(dep.signEnd("alice", statement.Return, p))
 			return dep.signEnd("bob", statement.Revoke, p)
@@ -273,15 +273,15 @@ func TestRefusedEnds(t *testing.T) {
 		"a return after the window": {after(func(dep *deployment, p statement.Proof) statement.Proof {
 			dep.now += 1800
 			return dep.signEnd("alice", statement.Return, p)
-		}), broker.Expired, "lapsed at", true},
+		}), broker.Expired, "expired at", true},
 		"of a grant that is none": {decisionOnRoot(func(dep *deployment, p statement.Proof) statement.Proof {
 			return dep.signEnd("bob", statement.Revoke, p)
 		}),
-			broker.Missing, "no grant", true},
+			broker.Missing, "no such grant", true},
 		"of what nobody filed": {func(dep *deployment) statement.Proof {
 			return dep.signEnd("bob", statement.Revoke, dep.signRequest("alice", "root", "db1"))
 		},
-			broker.Missing, "no grant", true},
+			broker.Missing, "no such grant", true},
 	}
 	for name, c := range cases {
 		t.Run(name, c.run)

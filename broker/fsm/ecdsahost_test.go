@@ -28,8 +28,8 @@ func TestECDSAHostsNeedRules6(t *testing.T) {
 	removal := dep.draftRemoval("dave", "db1")
 	removal.Identity = signtest.Public(identity)
 	before := dep.state.index
-	refuseBecause(t, dep, broker.Invalid, dep.signECDSAEnrolment(identity), "rules 6")
-	refuseBecause(t, dep, broker.Invalid, dep.sign(removal, key("dave")), "rules 6")
+	refuseBecause(t, dep, broker.Invalid, dep.signECDSAEnrolment(identity), "rules version 6")
+	refuseBecause(t, dep, broker.Invalid, dep.sign(removal, key("dave")), "rules version 6")
 	if dep.state.index != before {
 		t.Error("a refusal was recorded")
 	}

@@ -118,11 +118,11 @@ func TestReasonAndTicketThatARoleDemands(t *testing.T) {
 		why    string
 	}{
 		"a reason that is too short": {func(r *policy.Role) { r.ReasonLeast = 19 }, func(*statement.Request) {},
-			"the reason has 18 characters: role db-admin demands at least 19"},
+			"role db-admin requires a reason of at least 19 characters; this one has 18"},
 		"a reason of the least": {func(r *policy.Role) { r.ReasonLeast = 18 }, func(*statement.Request) {}, ""},
 		"letters count, not bytes": {func(r *policy.Role) { r.ReasonLeast = 5 }, func(r *statement.Request) {
 			r.Reason = "äöüß"
-		}, "the reason has 4 characters"},
+		}, "characters; this one has 4"},
 		"no ticket": {func(r *policy.Role) { r.Ticket = "INC-[0-9]+" }, func(*statement.Request) {},
 			`ticket "" does not match`},
 		"no ticket where any would do": {func(r *policy.Role) { r.Ticket = ".*" }, func(*statement.Request) {},
@@ -186,7 +186,7 @@ func TestThreatMFAASecurityKeyMustVerifyItsHolder(t *testing.T) {
 		t.Run("the request by "+name, func(t *testing.T) {
 			dep := begin(t)
 			p := dep.sign(dep.draftRequest("alice", "db-admin", "db1"), signer)
-			refuseBecause(t, dep, broker.Denied, p, "must be signed by a security key that verified its holder")
+			refuseBecause(t, dep, broker.Denied, p, "must be signed by a security key with user verification")
 			yes := dep.sign(dep.draftDecision("bob", statement.Approve, p), keys["bob"])
 			if _, err := broker.Prove(dep.chain, broker.Dossier{Request: p,
 				Decisions: []statement.Proof{yes}}); broker.KindOf(err) != broker.Denied {
@@ -235,7 +235,7 @@ func TestThreatARoleWithoutApprovalNeedsASecurityKey(t *testing.T) {
 		changeRole("web-deploy", func(r *policy.Role) { r.PlainKey = false })(doc)
 	})
 	plain := dep.signRequest("alice", "web-deploy", "web1")
-	refuseBecause(t, dep, broker.Denied, plain, "opens without approval, so a security key must sign the request")
+	refuseBecause(t, dep, broker.Denied, plain, "is granted without approval, so a security key must sign the request")
 	if _, err := checkOnHost(dep.chain, broker.Dossier{Request: plain}, hostNamed("web1"),
 		dep.now); broker.KindOf(err) != broker.Denied {
 		t.Errorf("a host says %v", err)
@@ -271,11 +271,11 @@ func TestAnActivePersonNeedsNoApproval(t *testing.T) {
 	}
 	// not all of it was approved beforehand
 	refuseBecause(t, dep, broker.Denied, dep.signRequest("alice", "db-admin", "db1", "db2"),
-		"enrolled no second factor")
-	refuseBecause(t, dep, broker.Denied, dep.signRequest("erin", "db-admin", "db1"), "enrolled no second factor")
+		"has not enrolled TOTP")
+	refuseBecause(t, dep, broker.Denied, dep.signRequest("erin", "db-admin", "db1"), "has not enrolled TOTP")
 	dep.now = startTime.Add(3601)
 	// eligible, and no longer active
-	refuseBecause(t, dep, broker.Denied, dep.signRequest("alice", "db-admin", "db1"), "enrolled no second factor")
+	refuseBecause(t, dep, broker.Denied, dep.signRequest("alice", "db-admin", "db1"), "has not enrolled TOTP")
 }
 
 func contains(err error, why string) bool {

@@ -66,7 +66,7 @@ func TestOnePersonsEndedRequestsAreLimited(t *testing.T) {
 	}
 	for _, dep.state = range []*State{dep.fromSnapshot(), dep.state} {
 		if _, err := dep.decideOnly(dep.command(dep.signRequest("alice", "db-admin", "db1"))); err == nil ||
-			!strings.Contains(err.Error(), "alice has 2000 requests that were withdrawn") {
+			!strings.Contains(err.Error(), "alice has too many requests (2000) that were withdrawn") {
 			t.Fatalf("one more: %v", err)
 		}
 	}

@@ -39,10 +39,10 @@ func TestFallbackApproversCountAfterTheirDelay(t *testing.T) {
 	p := dep.signRequest("alice", "db-admin", "db1")
 	dep.accept(p)
 	dep.now += 599
-	refuseBecause(t, dep, broker.Denied, dep.signApproval("dave", p), "dave is no approver of db-admin")
-	refuseBecause(t, dep, broker.Denied, dep.signDenial("dave", p), "dave is no approver of db-admin")
+	refuseBecause(t, dep, broker.Denied, dep.signApproval("dave", p), "dave is not an approver of role db-admin")
+	refuseBecause(t, dep, broker.Denied, dep.signDenial("dave", p), "dave is not an approver of role db-admin")
 	dep.now++
-	refuseBecause(t, dep, broker.Denied, dep.signApproval("frank", p), "frank is no approver of db-admin")
+	refuseBecause(t, dep, broker.Denied, dep.signApproval("frank", p), "frank is not an approver of role db-admin")
 	if needs := dep.state.Needs(dep.requestOf(p).ID, dep.now); len(needs) != 1 ||
 		needs[0].String() != "1 of bob, carol, dave, gwen" {
 		t.Errorf("needs %v", needs)
@@ -61,7 +61,7 @@ func TestAnApprovalCountsUntilItsNotAfter(t *testing.T) {
 	p := dep.signRequestWith(func(r *statement.Request) { r.Expires = dep.now.Add(3600) })
 	dep.accept(p)
 	dep.accept(dep.signApproval("bob", p)) // for five minutes
-	refuseBecause(t, dep, broker.Conflict, dep.signApproval("bob", p), "bob has already decided")
+	refuseBecause(t, dep, broker.Conflict, dep.signApproval("bob", p), "bob has already approved or denied")
 	dep.now += 301
 	dep.accept(dep.signApproval("gwen", p))
 	if dep.requestOf(p).Grant != nil {

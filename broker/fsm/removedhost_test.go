@@ -49,9 +49,9 @@ func TestRefusedRemovals(t *testing.T) {
 		}, broker.Denied, "not an operator", true},
 		"in another person's name": {func(dep *deployment) statement.Proof {
 			return dep.sign(dep.draftRemoval("dave", "db1"), key("mallory"))
-		}, broker.Denied, "not theirs", false},
+		}, broker.Denied, "does not belong to them", false},
 		"of a host that is none": {func(dep *deployment) statement.Proof { return dep.signRemoval("dave", "db9") },
-			broker.Missing, "no host db9", true},
+			broker.Missing, "host db9 is not enrolled", true},
 		"of another machine": {func(dep *deployment) statement.Proof {
 			r := dep.draftRemoval("dave", "db1")
 			r.Identity = publicKeyOf("db2 identity")
@@ -120,7 +120,7 @@ func TestThreatARemovedHostsTokenAndIdentityStayTaken(t *testing.T) {
 	}
 	if refusal := dep.refuse(broker.Conflict,
 		dep.signEnrolmentWith("db3", "another identity", token)); !strings.Contains(refusal.Msg,
-		"was used by host db3") {
+		"has already been used by host db3") {
 		t.Errorf("%+v", refusal)
 	}
 

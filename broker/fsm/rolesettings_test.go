@@ -74,14 +74,14 @@ func TestAnExtensionNeedsALiveGrantOfTheSameRole(t *testing.T) {
 		}, broker.Missing, "alice has no grant"},
 		"another role's": {func(_ *deployment, r *statement.Request, _ *broker.Grant) {
 			r.Role, r.Hosts, r.Expires = "root", []statement.HostName{"db1"}, r.Created.Add(600)
-		}, broker.Invalid, "is a grant of role db-admin, not of root"},
+		}, broker.Invalid, "is a grant for role db-admin, not for root"},
 		"a grant that was returned": {func(dep *deployment, _ *statement.Request, g *broker.Grant) {
 			dep.accept(dep.signEnd("alice", statement.Return, dep.state.requests[g.Stem].Dossier.Request))
 		}, broker.Conflict, "was already returned"},
 		"a grant that lapsed": {func(dep *deployment, r *statement.Request, g *broker.Grant) {
 			dep.now = g.Until
 			r.Created, r.NotAfter, r.At, r.Expires = dep.now, dep.now.Add(60), 0, dep.now.Add(600)
-		}, broker.Expired, "lapsed at"},
+		}, broker.Expired, "expired at"},
 	}
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {
@@ -130,10 +130,10 @@ func TestAnEmergencyRoleOpensAtOnceAndDemandsAReview(t *testing.T) {
 		dep.now += 3600
 		dep.tick() // the grant's end does not close it
 	}
-	refuseBecause(t, dep, broker.Denied, dep.signReview("alice", p), "you cannot review what you did yourself")
-	refuseBecause(t, dep, broker.Missing, dep.signReview("erin", p), "no review of")
+	refuseBecause(t, dep, broker.Denied, dep.signReview("alice", p), "you cannot review your own access")
+	refuseBecause(t, dep, broker.Missing, dep.signReview("erin", p), "is not waiting for a review")
 	dep.accept(dep.signReview("gwen", p))
-	refuseBecause(t, dep, broker.Missing, dep.signReview("carol", p), "no review of")
+	refuseBecause(t, dep, broker.Missing, dep.signReview("carol", p), "is not waiting for a review")
 	if open := dep.state.Reviews(); len(open) != 0 {
 		t.Errorf("reviews %+v", open)
 	}
@@ -156,7 +156,7 @@ func TestAPolicyAnswersARenewal(t *testing.T) {
 	refuseBecause(t, dep, broker.Conflict, dep.signRenewal("erin", "db-admin", startTime.Add(2*statement.Day)),
 		"has no end date")
 	refuseBecause(t, dep, broker.Conflict, dep.signRenewal("alice", "db-admin", startTime.Add(statement.Day)),
-		"until 2026-11-24T08:00:00Z already")
+		"already eligible for role db-admin until 2026-11-24T08:00:00Z")
 	dep.accept(dep.signRenewal("alice", "db-admin", startTime.Add(2*statement.Day)))
 	dep.now++
 	dep.accept(dep.signRenewal("alice", "db-admin", startTime.Add(3*statement.Day)))
@@ -203,7 +203,7 @@ func TestConditionsUseTheProposersChecks(t *testing.T) {
 			broker.ProposerChecks{Hook: &broker.HookVerdict{Evaluation: "e1"}}, ""},
 		"the hook refuses": {func(r *policy.Role) { r.Hook = &policy.Hook{URL: "https://hook/", Key: key} },
 			broker.ProposerChecks{Hook: &broker.HookVerdict{Evaluation: "e1", Refused: true, Why: "freeze"}},
-			"refuses (evaluation e1): freeze"},
+			"refused it (evaluation e1): freeze"},
 		"nobody asked the hook": {func(r *policy.Role) { r.Hook = &policy.Hook{URL: "https://hook/", Key: key} },
 			broker.ProposerChecks{}, "did not call the hook"},
 	}
@@ -294,7 +294,7 @@ func TestARequestExpiresWithTheWindowOfItsQuorum(t *testing.T) {
 			wantKinds(t, dep.tick().Events)
 			dep.now++
 			if c.yes != nil {
-				if err := c.yes(dep, p); !contains(err, "could become a grant only until 2026-11-23T08:30:00Z") {
+				if err := c.yes(dep, p); !contains(err, "the deadline was 2026-11-23T08:30:00Z") {
 					t.Error(err)
 				}
 			}

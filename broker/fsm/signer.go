@@ -21,6 +21,7 @@ func subjectHolder(issuer statement.IssuerName, subject string) Holder {
 	return Holder(string(issuer) + ":" + subject)
 }
 
+// machineHolder returns a key of the state. Snapshots and digests contain it, so its text must not change.
 func machineHolder(name statement.Person) Holder { return Holder("machine " + name) }
 
 // Holder returns whom the signer's limits are counted for.

@@ -137,13 +137,13 @@ func TestThreatMFAARecoveryCodeTypedWhileLockedIsUsedUp(t *testing.T) {
 	}
 	third := broker.ProposerChecks{Code: &broker.CodeCheck{Right: true, Recovery: 3}}
 	refuseBecause(t, dep, broker.Denied, dep.signRequestWithCode("alice", "db-admin", "abcde-fgh23", "db1"),
-		"locked until", withChecks(third))
+		"TOTP is locked for alice until", withChecks(third))
 	if f := dep.state.factors["alice"]; f.Failures != MaxFailures || f.LockedUntil == 0 {
 		t.Errorf("it unlocked them: %+v", f)
 	}
 	dep.now = dep.state.factors["alice"].LockedUntil
 	refuseBecause(t, dep, broker.Denied, dep.signRequestWithCode("alice", "db-admin", "abcde-fgh23", "db1"),
-		"recovery code 3 was used before", withChecks(third))
+		"recovery code 3 has already been used", withChecks(third))
 }
 
 // Hosts cannot help here: only honest brokers prove when a statement was made. If all brokers are compromised, a

@@ -28,21 +28,21 @@ func newDeploymentWithCodes(t tester, fresh statement.Seconds) *deployment {
 func TestThreatMFAEachCodeWorksOnce(t *testing.T) {
 	dep := newDeploymentWithCodes(t, 0)
 	asks := func(code string) statement.Proof { return dep.signRequestWithCode("alice", "db-admin", code, "db1") }
-	refuseBecause(t, dep, broker.Denied, dep.signRequest("alice", "db-admin", "db1"), "a code is needed",
+	refuseBecause(t, dep, broker.Denied, dep.signRequest("alice", "db-admin", "db1"), "a TOTP code is required",
 		withChecks(broker.ProposerChecks{}))
-	refuseBecause(t, dep, broker.Denied, asks("000001"), "the code is wrong", withChecks(wrongCode()))
+	refuseBecause(t, dep, broker.Denied, asks("000001"), "the TOTP code is wrong", withChecks(wrongCode()))
 	// nobody judged it
-	refuseBecause(t, dep, broker.Denied, asks("000002"), "the code is wrong", withChecks(broker.ProposerChecks{}))
-	refuseBecause(t, dep, broker.Denied, asks("000003"), "the code was used before", withChecks(rightCode(100)))
+	refuseBecause(t, dep, broker.Denied, asks("000002"), "the TOTP code is wrong", withChecks(broker.ProposerChecks{}))
+	refuseBecause(t, dep, broker.Denied, asks("000003"), "the TOTP code has already been used", withChecks(rightCode(100)))
 	p := asks("000004")
 	dep.accept(p, withChecks(rightCode(101)))
 	again := dep.signRequestWith(func(r *statement.Request) { r.Code, r.Hosts = "000004", []statement.HostName{"db2"} })
-	refuseBecause(t, dep, broker.Denied, again, "the code was used before", withChecks(rightCode(101)))
+	refuseBecause(t, dep, broker.Denied, again, "the TOTP code has already been used", withChecks(rightCode(101)))
 	older := dep.signRequestWith(func(r *statement.Request) { r.Code, r.Hosts = "000005", []statement.HostName{"db2"} })
-	refuseBecause(t, dep, broker.Denied, older, "the code was used before", withChecks(rightCode(99)))
+	refuseBecause(t, dep, broker.Denied, older, "the TOTP code has already been used", withChecks(rightCode(99)))
 
 	yes := dep.draftDecision("bob", statement.Approve, p)
-	refuseBecause(t, dep, broker.Denied, dep.sign(yes, key("bob")), "a code is needed")
+	refuseBecause(t, dep, broker.Denied, dep.sign(yes, key("bob")), "a TOTP code is required")
 	yes.Code, yes.Nonce = "000006", "00000000000000000000000000000000"
 	dep.accept(dep.sign(yes, key("bob")), withChecks(rightCode(101)))
 	if dep.requestOf(p).Grant == nil {
@@ -58,7 +58,7 @@ func TestARefusedStatementUsesUpItsCode(t *testing.T) {
 	long := dep.signRequestWith(func(r *statement.Request) { r.Code, r.Duration = "000001", 5*3600 })
 	refuseBecause(t, dep, broker.Denied, long, "longer than", withChecks(rightCode(101)))
 	refuseBecause(t, dep, broker.Denied, dep.signRequestWithCode("alice", "db-admin", "000001", "db1"),
-		"the code was used before", withChecks(rightCode(101)))
+		"the TOTP code has already been used", withChecks(rightCode(101)))
 }
 
 func TestARecentCodeIsNotDemandedAgain(t *testing.T) {
@@ -66,7 +66,7 @@ func TestARecentCodeIsNotDemandedAgain(t *testing.T) {
 	dep.now += 599
 	dep.accept(dep.signRequest("alice", "db-admin", "db1")) // enrolled with a code just now
 	dep.now += 1
-	refuseBecause(t, dep, broker.Denied, dep.signRequest("alice", "db-admin", "db2"), "a code is needed")
+	refuseBecause(t, dep, broker.Denied, dep.signRequest("alice", "db-admin", "db2"), "a TOTP code is required")
 }
 
 func TestThreatMFAWrongCodesLockAndForLongerEachTime(t *testing.T) {
@@ -94,7 +94,7 @@ func TestThreatMFAWrongCodesLockAndForLongerEachTime(t *testing.T) {
 			r.Code, r.Hosts = "000002", []statement.HostName{"db1", "db2"}
 		})
 		// a right one does not help while it lasts
-		refuseBecause(t, dep, broker.Denied, other, "locked until", withChecks(rightCode(uint64(200+i))))
+		refuseBecause(t, dep, broker.Denied, other, "TOTP is locked for alice until", withChecks(rightCode(uint64(200+i))))
 		dep.accept(dep.sign(statement.Request{
 			Head: dep.head(statement.KindRequest, "erin"), Role: "web-deploy", Hosts: []statement.HostName{"web1"},
 			Duration: 60, Reason: "release", Expires: dep.now.Add(60),
@@ -122,7 +122,7 @@ func TestARecoveryCodeWorksOnce(t *testing.T) {
 	second := dep.signRequestWith(func(r *statement.Request) {
 		r.Code, r.Hosts = "abcde-fgh23", []statement.HostName{"db2"}
 	})
-	refuseBecause(t, dep, broker.Denied, second, "recovery code 3 was used before", withChecks(recovery(3)))
+	refuseBecause(t, dep, broker.Denied, second, "recovery code 3 has already been used", withChecks(recovery(3)))
 	third := dep.signRequestWith(func(r *statement.Request) {
 		r.Code, r.Hosts = "abcde-fgh24", []statement.HostName{"db2"}
 	})
@@ -134,25 +134,25 @@ func TestThreatMFAAStolenKeyDoesNotReplaceASeed(t *testing.T) {
 	both := func(first, old broker.CodeCheck) broker.ProposerChecks {
 		return broker.ProposerChecks{Code: &first, Old: &old}
 	}
-	refuseBecause(t, dep, broker.Denied, dep.signFactor("alice", "123456", ""), "replacing it needs one of its codes",
+	refuseBecause(t, dep, broker.Denied, dep.signFactor("alice", "123456", ""), "replacing it requires a current TOTP code",
 		withChecks(rightCode(500)))
-	refuseBecause(t, dep, broker.Denied, dep.signFactor("alice", "123457", "000000"), "the code is wrong",
+	refuseBecause(t, dep, broker.Denied, dep.signFactor("alice", "123457", "000000"), "the TOTP code is wrong",
 		withChecks(both(broker.CodeCheck{Right: true, Step: 501}, broker.CodeCheck{})))
 	if f := dep.state.factors["alice"]; f.Failures != 1 {
 		t.Errorf("it is not counted: %+v", f)
 	}
-	refuseBecause(t, dep, broker.Denied, dep.signFactor("alice", "123458", "000001"), "the code does not match the new seed",
+	refuseBecause(t, dep, broker.Denied, dep.signFactor("alice", "123458", "000001"), "the TOTP code does not match the new secret",
 		withChecks(both(broker.CodeCheck{}, broker.CodeCheck{Right: true, Step: 502})))
-	refuseBecause(t, dep, broker.Denied, dep.signFactor("alice", "123459", "000001"), "used before",
+	refuseBecause(t, dep, broker.Denied, dep.signFactor("alice", "123459", "000001"), "has already been used",
 		withChecks(both(broker.CodeCheck{Right: true, Step: 503}, broker.CodeCheck{Right: true, Step: 100})))
 	dep.accept(dep.signFactor("alice", "123450", "000002"),
 		withChecks(both(broker.CodeCheck{Right: true, Step: 504}, broker.CodeCheck{Right: true, Step: 504})))
 
 	refuseBecause(t, dep, broker.Denied, dep.signFactorReset("bob", "alice"), "only operators")
-	refuseBecause(t, dep, broker.Missing, dep.signFactorReset("dave", "erin"), "enrolled no second factor")
+	refuseBecause(t, dep, broker.Missing, dep.signFactorReset("dave", "erin"), "has not enrolled TOTP")
 	dep.accept(dep.signFactorReset("dave", "alice"))
 	refuseBecause(t, dep, broker.Denied, dep.signRequestWithCode("alice", "db-admin", "000009", "db1"),
-		"enrolled no second factor", withChecks(rightCode(600)))
+		"has not enrolled TOTP", withChecks(rightCode(600)))
 	dep.accept(dep.signFactor("alice", "123451", ""), withChecks(rightCode(601)))
 }
 
@@ -181,7 +181,7 @@ func TestThreatMFAAnEarlierRequestNeedsACodeToo(t *testing.T) {
 				}
 				return
 			}
-			refuseBecause(t, dep, broker.Denied, dep.signApproval("bob", p), "came without a code")
+			refuseBecause(t, dep, broker.Denied, dep.signApproval("bob", p), "was submitted without a TOTP code")
 		})
 	}
 }

@@ -29,11 +29,11 @@ func TestResealedSeedKeepsItsUsedCodes(t *testing.T) {
 	asks := func(host statement.HostName) statement.Proof {
 		return dep.signRequestWithCode("alice", "db-admin", "000001", host)
 	}
-	refuseBecause(t, dep, broker.Denied, asks("db1"), "the code was used before", withChecks(rightCode(100)))
+	refuseBecause(t, dep, broker.Denied, asks("db1"), "the TOTP code has already been used", withChecks(rightCode(100)))
 	checkedJustBefore := rightCode(101)
 	checkedJustBefore.Code.Seed = seed.Was
 	dep.accept(asks("db1"), withChecks(checkedJustBefore))
-	refuseBecause(t, dep, broker.Denied, asks("db2"), "the code was used before", withChecks(rightCode(101)))
+	refuseBecause(t, dep, broker.Denied, asks("db2"), "the TOTP code has already been used", withChecks(rightCode(101)))
 }
 
 func TestResealReplacesOnlyTheSeedInForce(t *testing.T) {

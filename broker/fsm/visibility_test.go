@@ -47,23 +47,23 @@ func TestThreatAStrangerLearnsNoState(t *testing.T) {
 		what string
 	}{
 		"approve": {func(dep *deployment, p statement.Proof) statement.Proof { return dep.signApproval("mallory", p) },
-			"no request r-"},
+			"no such request: r-"},
 		"deny": {func(dep *deployment, p statement.Proof) statement.Proof { return dep.signDenial("mallory", p) },
-			"no request r-"},
+			"no such request: r-"},
 		"withdraw": {func(dep *deployment, p statement.Proof) statement.Proof {
 			return dep.signEnd("mallory", statement.Withdraw, p)
-		}, "no request r-"},
+		}, "no such request: r-"},
 		"return": {func(dep *deployment, p statement.Proof) statement.Proof {
 			return dep.signEnd("mallory", statement.Return, p)
-		}, "no grant g-"},
+		}, "no such grant: g-"},
 		"revoke": {func(dep *deployment, p statement.Proof) statement.Proof {
 			return dep.signEnd("mallory", statement.Revoke, p)
-		}, "no grant g-"},
+		}, "no such grant: g-"},
 		"certify": {func(dep *deployment, p statement.Proof) statement.Proof {
 			return dep.signCertificate("mallory", p, "mallory laptop")
-		}, "no grant g-"},
+		}, "no such grant: g-"},
 		"erin's no": {func(dep *deployment, p statement.Proof) statement.Proof { return dep.signDenial("erin", p) },
-			"no request r-"},
+			"no such request: r-"},
 	}
 	for state, reach := range states {
 		for name, try := range tries {

@@ -43,8 +43,8 @@ func TestMalformedTokensAreRefused(t *testing.T) {
 	for token, want := range map[string]string{
 		unsigned(`{"sub":"a","sub":"b"}`): "duplicate",
 		unsigned(`[]`):                    "its claims",
-		"a.b":                             "no signed JWT",
-		strings.Repeat("a", statement.MaxToken+1): "at most 16384; have the provider send fewer groups",
+		"a.b":                             "not a signed JWT",
+		strings.Repeat("a", statement.MaxToken+1): "the limit is 16384; configure the identity provider to send fewer groups",
 	} {
 		if _, err := idtoken.Parse(token); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%.40s: %v; want %s", token, err, want)

@@ -16,6 +16,8 @@ type Residue struct {
 	Beside   string   // other grants that may have caused them
 }
 
+// These marks are in signed reports and in the audit log, and brokers and clients of every release parse them, so their
+// text must not change.
 const (
 	clearedMark = "not by this grant: "
 	besideMark  = "beside: "

@@ -14,6 +14,7 @@ type BackupEnd struct {
 	Epoch  uint64 // 0: before the first restore
 }
 
+// This sentence is signed, and hosts and auditors of every release parse it, so its text must not change.
 const (
 	backupEndStart  = "the backup ends after "
 	backupEndFormat = backupEndStart + "%d events, in epoch %d; later events are lost"

@@ -14,7 +14,7 @@ import (
 // maxEntered limits the items of an entry report, because brokers keep them until somebody reviews the entry.
 const maxEntered = 20
 
-// Prefixes of the items of such reports.
+// Prefixes of the items of such reports. Brokers of every release refuse any other, so their text must not change.
 const (
 	ItemCustodian = "custodian: " // entered: NAME: SHA256:… of a key that sshd accepted
 	ItemTTY       = "tty: "       // entered: the terminal at which root logged in

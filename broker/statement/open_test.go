@@ -30,13 +30,13 @@ func TestValidlySignedWrongPayloadIsRefused(t *testing.T) {
 		payload []byte
 		want    string
 	}{
-		"nothing":                       {nil, "payload of 0 bytes"},
+		"nothing":                       {nil, "the payload has 0 bytes"},
 		"no JSON":                       {[]byte("approve"), "invalid"},
 		"an array":                      {[]byte("[]"), "statement"},
 		"null":                          {[]byte("null"), "unknown kind"},
 		"no kind":                       {[]byte("{}"), "unknown kind"},
 		"an unknown kind":               {swap(`"request"`, `"requests"`), "unknown kind"},
-		"a policy":                      {swap(`"kind":"request"`, `"kind":"policy"`), "chain"},
+		"a policy":                      {swap(`"kind":"request"`, `"kind":"policy"`), "policy history"},
 		"another version":               {swap(`"v":1`, `"v":2`), "version 2"},
 		"an unknown member":             {swap(`{"v":1`, `{"v":1,"sudo":true`), "unknown"},
 		"an unknown member deep inside": {swap(`{"revision":3`, `{"revision":3,"x":0`), "unknown"},
@@ -87,12 +87,12 @@ func TestValidlySignedWrongPayloadIsRefused(t *testing.T) {
 		"a C1 control in the reason":       {swap(`INC-42`, "INC\u009b42"), "control character"},
 		"a delete in the reason":           {swap(`INC-42`, "INC\x7f42"), "control character"},
 		"more than 64 KiB": {swap(`INC-42`, strings.Repeat("x", statement.MaxPayload)),
-			"at most 65536"},
+			"over the limit of 65536"},
 		"a thousand brackets":               {bytes.Repeat([]byte("["), 20000), "statement"},
 		"an upper-case person":              {swap(`"alice"`, `"Alice"`), "person"},
 		"an empty person":                   {swap(`"alice"`, `""`), "person"},
 		"a person and a host":               {swap(`"person":"alice"`, `"person":"alice","host":"db1"`), "exactly one"},
-		"a host asking":                     {swap(`"person":"alice"`, `"host":"db1"`), "want a person"},
+		"a host asking":                     {swap(`"person":"alice"`, `"host":"db1"`), "must come from a user"},
 		"a full-width digit in a host name": {swap(`"db1"`, `"db１"`), "host"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -120,15 +120,15 @@ func TestWrongSignatureIsRefused(t *testing.T) {
 		want  string
 	}{
 		"none":         {by(), "0 signatures"},
-		"an empty one": {by(nil), "signature of 0 bytes"},
+		"an empty one": {by(nil), "signature has 0 bytes"},
 		"a huge one": {by(bytes.Repeat([]byte("x"), statement.MaxSignature+1)),
-			"signature of 4097"},
+			"signature has 4097"},
 		"too many": {by(bytes.SplitAfter(bytes.Repeat([]byte("x"), 65), []byte("x"))[:65]...),
 			"65 signatures"},
 		"rubbish": {by([]byte("SSHSIG")), "short read"},
 		"two where one is wanted": {by(right, signWithEdits(t, good, requestNS, "sha512", bob)),
-			"2 signatures: want 1"},
-		"the same one twice": {by(right, right), "2 signatures: want 1"},
+			"2 signatures, expected 1"},
+		"the same one twice": {by(right, right), "2 signatures, expected 1"},
 		"of another payload": {by(signWithEdits(t, append(good, ' '), requestNS, "sha512", alice)),
 			"did not verify"},
 		"for another kind": {by(signWithEdits(t, good, "decision@pim-ssh", "sha512", alice)),
@@ -138,7 +138,7 @@ func TestWrongSignatureIsRefused(t *testing.T) {
 			"namespace"},
 		"for git, relabelled": {by(signWithEdits(t, good, "git", "sha512", alice,
 			func(f *signatureFields) { f.Namespace = requestNS })), "did not verify"},
-		"over sha256": {by(signWithEdits(t, good, requestNS, "sha256", alice)), "want sha512"},
+		"over sha256": {by(signWithEdits(t, good, requestNS, "sha256", alice)), "expected sha512"},
 		"over sha256, relabelled": {by(signWithEdits(t, good, requestNS, "sha256", alice,
 			func(f *signatureFields) { f.Hash = "sha512" })), "did not verify"},
 		"over md5":                          {edited(func(f *signatureFields) { f.Hash = "md5" }), "hash"},
@@ -154,9 +154,9 @@ func TestWrongSignatureIsRefused(t *testing.T) {
 			f.Public = string(bob.PublicKey().Marshal())
 		}), "did not verify"},
 		"untouched": {by(signWithEdits(t, good, requestNS, "sha512", touched.WithFlags(0))),
-			"without touching"},
+			"was not touched"},
 		"untouched but with a PIN": {by(signWithEdits(t, good, requestNS, "sha512",
-			touched.WithFlags(signtest.Verification))), "without touching"},
+			touched.WithFlags(signtest.Verification))), "was not touched"},
 		"touched afterwards": {by(signWithEdits(t, good, requestNS, "sha512", touched.WithFlags(0),
 			func(f *signatureFields) {
 				f.Signature = f.Signature[:len(f.Signature)-5] + "\x05" + f.Signature[len(f.Signature)-4:]
@@ -164,11 +164,11 @@ func TestWrongSignatureIsRefused(t *testing.T) {
 		"of a security key without Rest": {by(signWithEdits(t, good, requestNS, "sha512", touched,
 			func(f *signatureFields) {
 				f.Signature = f.Signature[:len(f.Signature)-5]
-			})), "want flags and counter"},
+			})), "for the flags and the counter"},
 		"of a security key with longer Rest": {by(signWithEdits(t, good, requestNS, "sha512", touched,
 			func(f *signatureFields) {
 				f.Signature = tail(f.Signature)
-			})), "want flags and counter"},
+			})), "for the flags and the counter"},
 	} {
 		t.Run(name, func(t *testing.T) { checkRefused(t, c.proof, c.want) })
 	}

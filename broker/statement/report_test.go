@@ -61,13 +61,13 @@ func TestReportsHaveOnlyTheirFields(t *testing.T) {
 			r.Grant, r.Why = grantID, "lapsed"
 		}), ""},
 		"an end of no grant": {report(statement.GrantEnded, func(r *statement.Report) { r.Sessions = 1 }),
-			"want a grant"},
+			"requires a grant"},
 		"an end of less than nothing": {report(statement.GrantEnded, func(r *statement.Report) {
 			r.Grant, r.Processes = grantID, -1
-		}), "0 to"},
+		}), "between 0 and"},
 		"an end with items": {report(statement.GrantEnded, func(r *statement.Report) {
 			r.Grant, r.Items = grantID, []string{"a"}
-		}), "another report"},
+		}), "another kind of report"},
 		"a command": {report(statement.CommandRan, func(r *statement.Report) {
 			r.Grant, r.Account, r.Command = grantID, "alice", "/usr/bin/id"
 		}), ""},
@@ -79,23 +79,23 @@ func TestReportsHaveOnlyTheirFields(t *testing.T) {
 		}), "command"},
 		"no command": {report(statement.CommandRan, func(r *statement.Report) {
 			r.Grant, r.Account = grantID, "alice"
-		}), "want an account and a command"},
+		}), "requires an account and a command"},
 		"a command of nobody": {report(statement.CommandRan, func(r *statement.Report) {
 			r.Grant, r.Command = grantID, "id"
-		}), "want an account and a command"},
-		"a sum of nothing": {report(statement.ReportsSummed, func(*statement.Report) {}), "want a sum"},
+		}), "requires an account and a command"},
+		"a sum of nothing": {report(statement.ReportsSummed, func(*statement.Report) {}), "must cover 1 to"},
 		"a sum of more runs than reports": {report(statement.ReportsSummed, func(r *statement.Report) {
 			r.Sum = &statement.Sum{Reports: 2, Logins: 1, Runs: 2, From: r.At}
-		}), "no more logins and runs"},
+		}), "logins and runs must not add up to more"},
 		"a sum in another report": {report(statement.SessionOpened, func(r *statement.Report) {
 			r.Sum = &statement.Sum{Reports: 1, From: r.At}
-		}), "has fields of another report"},
+		}), "has fields that belong to another kind of report"},
 		"the most residue there is": {report(statement.ResidueFound, func(r *statement.Report) {
 			r.Grant, r.Items = grantID, full
 		}), ""},
 		"residue of nothing": {report(statement.ResidueFound, func(r *statement.Report) {
 			r.Grant = grantID
-		}), "want a grant and items"},
+		}), "requires a grant and items"},
 		"residue with an escape": {report(statement.ResidueFound, func(r *statement.Report) {
 			r.Grant, r.Items = grantID, []string{"file: \x1b[2J"}
 		}), "items"},
@@ -131,16 +131,16 @@ func TestReportsHaveOnlyTheirFields(t *testing.T) {
 		}), ""},
 		"standing privileges with a mode": {report(statement.HostPrivileges, func(r *statement.Report) {
 			r.Mode = statement.Enforcing
-		}), "another report"},
+		}), "another kind of report"},
 		"a command request": {commandReport(func(*statement.Report) {}), ""},
 		"a command request of nobody": {commandReport(func(r *statement.Report) { r.Account = "" }),
-			"want an account"},
+			"requires an account"},
 		"a command request for no command": {commandReport(func(r *statement.Report) { r.Command = "" }),
-			"want an account"},
+			"requires an account"},
 		"a command request for nothing": {commandReport(func(r *statement.Report) { r.Asked = nil }),
-			"want an account"},
+			"requires an account"},
 		"a command request under a grant": {commandReport(func(r *statement.Report) { r.Grant = grantID }),
-			"no grant"},
+			"must not name a grant"},
 		"a command request with an escape": {commandReport(func(r *statement.Report) {
 			r.Command = "/usr/bin/id \x1b[2K"
 		}), "command"},
@@ -152,9 +152,9 @@ func TestReportsHaveOnlyTheirFields(t *testing.T) {
 			"code"},
 		"a command with a request": {report(statement.CommandRan, func(r *statement.Report) {
 			r.Grant, r.Account, r.Command, r.Asked = grantID, "alice", "id", commandRequest()
-		}), "another report"},
+		}), "another kind of report"},
 		"a session with items": {report(statement.SessionOpened, func(r *statement.Report) { r.Items = full }),
-			"another report"},
+			"another kind of report"},
 		"a host's new keys": {report(statement.HostKeysChanged, func(r *statement.Report) {
 			r.HostKeys = enrolment(t).HostKeys
 		}), ""},
@@ -164,9 +164,9 @@ func TestReportsHaveOnlyTheirFields(t *testing.T) {
 		}), "order"},
 		"a session with host keys": {report(statement.SessionOpened, func(r *statement.Report) {
 			r.HostKeys = enrolment(t).HostKeys
-		}), "another report"},
+		}), "another kind of report"},
 		"a refusal with a command": {report(statement.SessionRefused, func(r *statement.Report) { r.Command = "id" }),
-			"another report"},
+			"another kind of report"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			p, err := statement.Sign(c.report, signtest.Ed25519("db1"))

@@ -53,7 +53,7 @@ func TestInvalidBodyCannotBeSigned(t *testing.T) {
 	}{
 		"no body at all":           {nil, "no body"},
 		"the zero request":         {req{}, "version 0"},
-		"a kind that lies":         {edit(r, func(r *req) { r.Kind = statement.KindEnd }), "kind is"},
+		"a kind that lies":         {edit(r, func(r *req) { r.Kind = statement.KindEnd }), "unexpected kind"},
 		"no deployment":            {edit(r, func(r *req) { r.Deployment = statement.Hash{} }), "deployment"},
 		"no policy revision":       {edit(r, func(r *req) { r.Policy.Revision = 0 }), "policy"},
 		"no policy hash":           {edit(r, func(r *req) { r.Policy.Hash = statement.Hash{} }), "policy"},
@@ -103,10 +103,10 @@ func TestInvalidBodyCannotBeSigned(t *testing.T) {
 		"an approval of no hosts":        {edit(d, func(d *dec) { d.Hosts = []statement.HostName{} }), "hosts"},
 		"an approval for less than none": {edit(d, func(d *dec) { d.Duration = -1 }), "duration"},
 		"a denial that narrows": {edit(d, func(d *dec) { d.Verdict = statement.Deny }),
-			"no hosts and no duration"},
+			"cannot have hosts or a duration"},
 		"an end of nothing":       {edit(e, func(e *end) { e.Grant = "" }), "grant"},
-		"an end of two things":    {edit(e, func(e *end) { e.Request = sentID }), "not a request"},
-		"a withdrawal of a grant": {edit(e, func(e *end) { e.How = statement.Withdraw }), "not a grant"},
+		"an end of two things":    {edit(e, func(e *end) { e.Request = sentID }), "not to a request"},
+		"a withdrawal of a grant": {edit(e, func(e *end) { e.How = statement.Withdraw }), "not to a grant"},
 		"an end in no way":        {edit(e, func(e *end) { e.How = "" }), "how"},
 		"an id with a path in it": {edit(e, func(e *end) { e.Grant = "g-../../../../etc/passwd000000" }),
 			"grant"},
@@ -128,7 +128,7 @@ func TestInvalidBodyCannotBeSigned(t *testing.T) {
 			"path_and_query"},
 		"a read by both": {edit(bodyOfType[read](t), func(r *read) { r.Host = "db1" }), "exactly one"},
 		"a token by a host": {edit(token(), func(k *tok) { k.Head = hostHead(statement.KindHostToken) }),
-			"want a person"},
+			"must come from a user"},
 		"a token for no host": {edit(token(), func(k *tok) { k.Name = "" }), "name"},
 		"a token with an odd label": {edit(token(), func(k *tok) { k.Labels = map[string]string{"Tier": "db"} }),
 			"label"},
@@ -141,18 +141,18 @@ func TestInvalidBodyCannotBeSigned(t *testing.T) {
 		"a token with two in one address": {edit(token(), func(k *tok) { k.Addresses = []string{"a,b"} }), "addresses"},
 		"a token with an option": {edit(token(), func(k *tok) { k.Addresses = []string{"-oproxycommand"} }),
 			"addresses"},
-		"a token by an rsa key":     {edit(token(), func(k *tok) { k.Key = rsa }), "want ssh-ed25519"},
+		"a token by an rsa key":     {edit(token(), func(k *tok) { k.Key = rsa }), "must be ssh-ed25519"},
 		"a token expired when made": {edit(token(), func(k *tok) { k.Expires = k.Created }), "expires"},
 		"an enrolment by a person": {edit(enrolment(t), func(e *enr) { e.Head = head(statement.KindEnrolment) }),
-			"want a host"},
+			"must come from a host"},
 		"an enrolment of no machine": {edit(enrolment(t), func(e *enr) { e.MachineID = statement.Hash{} }),
 			"machine_id"},
 		"an enrolment without host keys":  {edit(enrolment(t), func(e *enr) { e.HostKeys = nil }), "host_keys"},
 		"an enrolment without token":      {edit(enrolment(t), func(e *enr) { e.Token = statement.Proof{} }), "token"},
-		"an enrolment of an rsa identity": {edit(enrolment(t), func(e *enr) { e.Identity = rsa }), "want ssh-ed25519"},
+		"an enrolment of an rsa identity": {edit(enrolment(t), func(e *enr) { e.Identity = rsa }), "must be ssh-ed25519"},
 		"a report by a person": {edit(bodyOfType[rep](t), func(r *rep) {
 			r.Head = head(statement.KindReport)
-		}), "want a host"},
+		}), "must come from a host"},
 		"a report out of count": {edit(bodyOfType[rep](t), func(r *rep) { r.Sequence = 0 }), "sequence"},
 		"a report of nothing":   {edit(bodyOfType[rep](t), func(r *rep) { r.What = "" }), "what"},
 		"a report of a path for service": {edit(bodyOfType[rep](t), func(r *rep) { r.Service = "../sshd" }),
@@ -163,7 +163,7 @@ func TestInvalidBodyCannotBeSigned(t *testing.T) {
 		"a report of an odd account":     {edit(bodyOfType[rep](t), func(r *rep) { r.Account = "%adm" }), "account"},
 		"a cluster changed by a host": {edit(bodyOfType[clu](t), func(c *clu) {
 			c.Head = hostHead(statement.KindCluster)
-		}), "want a person"},
+		}), "must come from a user"},
 		"a cluster changed in no way":   {edit(bodyOfType[clu](t), func(c *clu) { c.Action = "" }), "action"},
 		"a broker added without a name": {edit(bodyOfType[clu](t), func(c *clu) { c.Broker = "" }), "broker"},
 		"a broker by a hand-made name":  {edit(bodyOfType[clu](t), func(c *clu) { c.Broker = "b4/x" }), "broker"},
@@ -193,12 +193,12 @@ func TestInvalidBodyCannotBeSigned(t *testing.T) {
 			Action: statement.SetRulesVersion, Rules: 1}, "rules 1"},
 		"a restore by a host": {edit(bodyOfType[res](t), func(r *res) {
 			r.Head = hostHead(statement.KindRestore)
-		}), "want a person"},
+		}), "must come from a user"},
 		"a restore of no epoch":         {edit(bodyOfType[res](t), func(r *res) { r.Epoch = 0 }), "epoch"},
 		"a restore past the last epoch": {edit(bodyOfType[res](t), func(r *res) { r.Epoch = 1<<20 + 1 }), "epoch"},
-		"a restore of nothing":          {edit(bodyOfType[res](t), func(r *res) { r.Size = 0 }), "does not name a record"},
+		"a restore of nothing":          {edit(bodyOfType[res](t), func(r *res) { r.Size = 0 }), "to identify the audit log"},
 		"a restore of no tree": {edit(bodyOfType[res](t), func(r *res) { r.Root = statement.Hash{} }),
-			"does not name a record"},
+			"to identify the audit log"},
 		"a restore without a reason": {edit(bodyOfType[res](t), func(r *res) { r.Why = " " }), "why"},
 		"a restore for a long reason": {edit(bodyOfType[res](t), func(r *res) {
 			r.Why = strings.Repeat("x", 1001)
@@ -207,7 +207,7 @@ func TestInvalidBodyCannotBeSigned(t *testing.T) {
 		"a report of the last epoch":  {edit(bodyOfType[rep](t), func(r *rep) { r.Epoch = 1<<20 + 1 }), "epoch"},
 		"a host removed by a host": {edit(bodyOfType[rem](t), func(r *rem) {
 			r.Head = hostHead(statement.KindRemoval)
-		}), "want a person"},
+		}), "must come from a user"},
 		"a host removed without a name":   {edit(bodyOfType[rem](t), func(r *rem) { r.Name = "" }), "name"},
 		"a host removed by its name only": {edit(bodyOfType[rem](t), func(r *rem) { r.Identity = "" }), "identity"},
 		"a host removed for no reason":    {edit(bodyOfType[rem](t), func(r *rem) { r.Why = " " }), "why"},
@@ -237,7 +237,7 @@ func TestEnrolmentMustMatchItsToken(t *testing.T) {
 		by    []signtest.Key
 		wants string
 	}{
-		"signed by the identity only":       {good, []signtest.Key{identity}, "want 2"},
+		"signed by the identity only":       {good, []signtest.Key{identity}, "expected 2"},
 		"signed in the other order":         {good, []signtest.Key{identity, once}, "first signature"},
 		"signed without the token's secret": {good, []signtest.Key{alice, identity}, "first signature"},
 		"signed by another identity":        {good, []signtest.Key{once, alice}, "second signature"},
@@ -249,9 +249,9 @@ func TestEnrolmentMustMatchItsToken(t *testing.T) {
 			e.Created, e.NotAfter = day.Add(901), day.Add(961)
 		}), []signtest.Key{once, identity}, "expired"},
 		"with a request for a token": {edit(good, func(e *enr) { e.Token = sign(t, request(), alice) }),
-			[]signtest.Key{once, identity}, "is not a token"},
+			[]signtest.Key{once, identity}, "is not an enrolment token"},
 		"with an enrolment for a token": {edit(good, func(e *enr) { e.Token = sign(t, good, once, identity) }),
-			[]signtest.Key{once, identity}, "is not a token"},
+			[]signtest.Key{once, identity}, "is not an enrolment token"},
 		"with a token signed for other uses": {edit(good, func(e *enr) { e.Token = spoilt }),
 			[]signtest.Key{once, identity}, "namespace"},
 	} {

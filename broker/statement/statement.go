@@ -237,7 +237,7 @@ type Report struct {
 	Command   string `json:"command,omitzero"`   // ran: the command line, in one line
 	Mode      Mode   `json:"mode,omitzero"`      // readiness
 	Version   string `json:"version,omitzero"`   // readiness: of pim-hostd
-	// "kind: subject: detail", or see entry.go; the last item may count those left out
+	// "kind: subject: detail", or see breakglass.go; the last item may count those left out
 	Items    []string        `json:"items,omitempty"`
 	HostKeys []Key           `json:"host_keys,omitempty"` // host-keys: sorted, unique, 1–8
 	Asked    *CommandRequest `json:"asked,omitzero"`      // asked: the report also has the command and the reason

@@ -216,9 +216,9 @@ func TestUnusableAgentIsRefused(t *testing.T) {
 	socket := signtest.Agent(t, weak)
 	hangsUp := signtest.Serve(t, func(net.Conn) {})
 	for name, c := range map[string]struct{ place, want string }{
-		"no socket":              {"agent:", "want agent:SOCKET"},
-		"no fingerprint":         {"agent:" + socket, "want agent:SOCKET"},
-		"an md5 fingerprint":     {"agent:" + socket + "#MD5:00", "want agent:SOCKET"},
+		"no socket":              {"agent:", "expected agent:SOCKET"},
+		"no fingerprint":         {"agent:" + socket, "expected agent:SOCKET"},
+		"an md5 fingerprint":     {"agent:" + socket + "#MD5:00", "expected agent:SOCKET"},
 		"nobody listening":       {agentPlace("/nonexistent/sock", ca), "no such file"},
 		"another key":            {agentPlace(socket, ca), "ssh-add"},
 		"a key of rsa 2048":      {agentPlace(socket, weak), "2048 bits"},

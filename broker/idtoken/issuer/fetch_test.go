@@ -66,8 +66,8 @@ func TestKeysComeOnlyFromTheProvidersServer(t *testing.T) {
 	for from, want := range map[policy.KeySource]string{
 		{URL: server.URL + "/keys"}:               "unknown authority",
 		{URL: "https://corp.test/keys", CA: ca}:   "not corp.test", // the pipe leads to another server
-		{URL: "http://corp.test/keys", CA: ca}:    "no https address",
-		{URL: server.URL + "/many", CA: ca}:       "65 keys: at most 64",
+		{URL: "http://corp.test/keys", CA: ca}:    "not an https URL",
+		{URL: server.URL + "/many", CA: ca}:       "65 keys, and the limit is 64",
 		{URL: server.URL + "/encryption", CA: ca}: "no key for RS256 or ES256",
 		{URL: server.URL + "/endless", CA: ca}:    "more than 262144 bytes",
 		{URL: server.URL + "/moved", CA: ca}:      "302 Found",

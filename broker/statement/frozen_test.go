@@ -1,0 +1,20 @@
+package statement
+
+import "testing"
+
+// These texts are signed, and programs of earlier releases parse them.
+func TestTextsInsideSignedMessagesAreFrozen(t *testing.T) {
+	for _, c := range []struct{ got, want string }{
+		{WhyAhead, "; earlier reports follow"},
+		{WhyCaughtUp, "no earlier report waits any more"},
+		{BackupEnd{Events: 7, Epoch: 2}.Despite(""), "the backup ends after 7 events, in epoch 2; later events are lost"},
+		{ItemCustodian, "custodian: "},
+		{ItemTTY, "tty: "},
+		{ItemRecording, "recording: "},
+		{ItemMissing, "missing: "},
+	} {
+		if c.got != c.want {
+			t.Errorf("got %q, want %q", c.got, c.want)
+		}
+	}
+}
