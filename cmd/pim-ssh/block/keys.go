@@ -18,7 +18,8 @@ import (
 
 // KeyCommand is pim-ssh key, the older command for keys alone.
 func KeyCommand(env *cli.Env) *cobra.Command {
-	cmd := &cobra.Command{Use: "key", Short: "block, unblock or list keys (the older form of pim-ssh block)"}
+	cmd := &cobra.Command{Use: "key", Example: "  pim-ssh key list",
+		Short: "block, unblock or list keys (the older form of pim-ssh block)"}
 	cmd.AddCommand(keyChangeCommand(env, false, &cobra.Command{
 		Use:     "block KEY|USER",
 		Short:   "block a key, or all keys of a user",

@@ -18,7 +18,8 @@ import (
 
 // SubjectCommand is pim-ssh subject, the older command for SSO identities alone.
 func SubjectCommand(env *cli.Env) *cobra.Command {
-	cmd := &cobra.Command{Use: "subject", Short: "block, unblock or list SSO identities (the older form of pim-ssh block)"}
+	cmd := &cobra.Command{Use: "subject", Example: "  pim-ssh subject list",
+		Short: "block, unblock or list SSO identities (the older form of pim-ssh block)"}
 	cmd.AddCommand(subjectChangeCommand(env, false, &cobra.Command{
 		Use:   "block USER",
 		Short: "block the SSO identity of a user or a CI job",
