@@ -8,9 +8,10 @@ BROWSER_PACKAGES := chromium fonts-dejavu-core
 RELEASE_PACKAGES := gcc gcc-aarch64-linux-gnu wget rpm zip apt-utils createrepo-c
 PLATFORM_PACKAGES := $(RELEASE_PACKAGES) qemu-user gpg gpg-agent cpio unzip qemu-system-x86 e2fsprogs
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
-VERSION := 0.3.0
+VERSION := 0.4.0
 CC := gcc
 OUT := build
+PREFIX ?= $(if $(filter 0,$(shell id -u)),/usr/local,$(HOME)/.local)
 ARCH = $(shell go env GOHOSTARCH)
 CFLAGS := -std=c11 -O2 -g -Wall -Wextra -Werror -Wshadow -Wconversion -Wcast-qual -Wstrict-prototypes -Wvla -fvisibility=hidden \
   -D_FORTIFY_SOURCE=2 -fstack-protector-strong -fstack-clash-protection -Wl,-z,relro,-z,now,-z,noexecstack -ffile-prefix-map=$(CURDIR)=.
@@ -37,7 +38,7 @@ SEED ?= 1
 SEEDS ?= $(if $(filter-out 0,$(MINUTES)),1000000000,1000)
 MINUTES ?= 0
 JOBS ?= $(shell nproc)
-.PHONY: help deps build pim-ssh pim-brokerd pim-hostd pim-uplink pim-keyfetch pim-record man package portable archives release lint test test-more test-platforms test-s3 unit lab-test stress repeat try demo playground playground-down pictures fuzz bench chaos soak clean
+.PHONY: help deps build install pim-ssh pim-brokerd pim-hostd pim-uplink pim-keyfetch pim-record man package portable archives release lint test test-more test-platforms test-s3 unit lab-test stress repeat try demo playground playground-down pictures fuzz bench chaos soak clean
 
 help: ## this list
 	@sed -nE 's/^([a-z-]+):.*## (.*)/\1\t\2/p' Makefile | expand -t 18
@@ -56,7 +57,10 @@ $(OUT)/pim-principals: pam/module/pim_principals.c pam/module/client.c pam/modul
 	@mkdir -p $(@D) && $(CC) $(CFLAGS) -fPIE -pie -o $@.$$$$ $(filter %.c,$^) && mv $@.$$$$ $@
 
 man: ## the man pages, from packaging/doc/reference into build/man
-	@go run ./packaging/manpages -version $(VERSION) -date "$${SOURCE_DATE_EPOCH:-$$(git log -1 --format=%ct)}" packaging/doc/reference build/man
+	@go run ./packaging/manpages -version $(VERSION) -date "$${SOURCE_DATE_EPOCH:-$$(git log -1 --format=%ct)}" packaging/doc/reference $(OUT)/man
+
+install: pim-ssh man ## the client with its man pages and completions, into PREFIX (/usr/local for root, else ~/.local)
+	@packaging/install.sh '$(OUT)' '$(DESTDIR)' '$(PREFIX)'
 
 package: build man ## Debian packages for this machine's glibc and processor, into build/: the same bytes for the same commit
 	@VERSION=$(VERSION) ARCH=$$(go env GOARCH) DIR=build packaging/stage/pack.sh deb
