@@ -15,7 +15,7 @@ import (
 
 func manual(t *testing.T, page string) string {
 	t.Helper()
-	text, err := os.ReadFile("../../packaging/man/" + page)
+	text, err := os.ReadFile("../../packaging/doc/reference/" + page)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -23,44 +23,45 @@ func manual(t *testing.T, page string) string {
 }
 
 func TestManualNamesEveryCommandAndFlag(t *testing.T) {
-	synopsis, _, _ := strings.Cut(manual(t, "pim-brokerd.8"), ".Sh DESCRIPTION")
-	commands := allMatches(synopsis, `(?m)^\.Cm ([a-z]+)`)
-	if want := allMatches(usage, `(?m)^  pim-brokerd ([a-z]+)`); !slices.Equal(commands, want) {
-		t.Errorf("the manual names %v, usage %v", commands, want)
+	const flag = `(--[a-z-]+)`
+	want := map[string][]string{"help": nil, "version": nil}
+	for _, c := range commandLine().Commands {
+		if !c.Hidden {
+			want[c.Name] = allMatches(strings.Join(c.Usage, " "), flag)
+		}
 	}
-	flags := allMatches(synopsis, `Fl -([a-z]+)`)
-	if want := allMatches(usage, `--([a-z]+)`); !slices.Equal(slices.DeleteFunc(flags, func(f string) bool {
-		return f == "help"
-	}), want) {
-		t.Errorf("the manual names the flags %v, usage %v", flags, want)
+	documented := map[string][]string{}
+	command := regexp.MustCompile("### pim-brokerd (.*)\n\n(```text[^`]*```)?")
+	for _, found := range command.FindAllStringSubmatch(manual(t, "pim-brokerd.md"), -1) {
+		documented[found[1]] = allMatches(found[2], flag)
+	}
+	if diff := cmp.Diff(want, documented); diff != "" {
+		t.Errorf("pim-brokerd(8) differs from the commands (-code +manual):\n%s", diff)
 	}
 }
 
 func TestManualDescribesEverySettingOnce(t *testing.T) {
-	parents := map[string][]string{"SETTINGS": {""}, "ADDRESSES": {"notify.", "feed."}, "NOTIFY": {"notify."},
-		"FEED": {"feed."}, "METRICS": {"metrics."}, "RECORDINGS": {"recordings."}}
 	var listed []string
-	section, depth := "", 0
-	for line := range strings.Lines(manual(t, "broker.yaml.5")) {
-		switch macro, rest, _ := strings.Cut(strings.TrimSpace(line), " "); {
-		case macro == ".Sh":
-			section = rest
-		case macro == ".Bl":
-			depth++
-		case macro == ".El":
-			depth--
-		case macro == ".It" && depth == 1: // deeper lists have values
-			for key := range strings.SplitSeq(strings.TrimPrefix(rest, "Cm "), " , ") {
-				for _, parent := range parents[section] {
-					listed = append(listed, parent+key)
-				}
-			}
+	for line := range strings.Lines(manual(t, "broker.yaml.md")) {
+		if keys, isHeading := strings.CutPrefix(strings.TrimSpace(line), "### "); isHeading {
+			listed = append(listed, strings.Split(keys, ", ")...)
 		}
 	}
 	slices.Sort(listed)
 	want := slices.Sorted(slices.Values(settingNames(reflect.TypeFor[config]())))
 	if diff := cmp.Diff(want, listed); diff != "" || !slices.Contains(want, "feed.url") {
 		t.Errorf("broker.yaml(5) differs from the settings (-code +manual):\n%s", diff)
+	}
+}
+
+func TestManualExampleIsValid(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "broker.yaml")
+	example := allMatches(manual(t, "broker.yaml.md"), "```yaml\n([^`]*)```")[0]
+	if err := os.WriteFile(file, []byte(example), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if c, err := readConfig(file); err != nil || len(c.Notify) == 0 {
+		t.Errorf("the example: %+v, %v", c, err)
 	}
 }
 
@@ -81,12 +82,12 @@ func TestManualListsEveryMetricOnce(t *testing.T) {
 		}
 	}
 	var listed []string
-	for _, item := range regexp.MustCompile(`(?m)^\.It Li (pim_\w+)`).FindAllStringSubmatch(manual(t, "pim-ssh-alerts.7"), -1) {
+	for _, item := range regexp.MustCompile(`(?m)^### (.*)`).FindAllStringSubmatch(manual(t, "metrics.md"), -1) {
 		listed = append(listed, item[1])
 	}
 	slices.Sort(listed)
 	if diff := cmp.Diff(allMatches(string(source), `"(pim_(?:broker|host|uplink|process)_\w+)"`), listed); diff != "" {
-		t.Errorf("pim-ssh-alerts(7) differs from the metrics (-code +manual):\n%s", diff)
+		t.Errorf("metrics.md differs from the metrics (-code +manual):\n%s", diff)
 	}
 }
 
