@@ -28,6 +28,8 @@ type footer struct {
 var (
 	manReference = regexp.MustCompile(`^\S+\([1-8]\)$`)
 	blankLines   = regexp.MustCompile(`\n{2,}`)
+	// emptyParagraph is a paragraph break straight after a heading, which already starts one.
+	emptyParagraph = regexp.MustCompile(`(?m)^(\.S[HS] .*\n)\.PP\n`)
 	// literal keeps groff from replacing characters that a reader may copy into a shell with typographic ones.
 	literal = strings.NewReplacer("-", `\-`, "'", `\(aq`, "`", `\(ga`, "~", `\(ti`, "^", `\(ha`)
 )
@@ -36,14 +38,15 @@ func (p page) roff(f footer) []byte {
 	var out strings.Builder
 	fmt.Fprintf(&out, "'\\\" t\n.TH %s %s %s \"pim-ssh %s\"\n", strings.ToUpper(p.name), p.section,
 		f.date.UTC().Format(time.DateOnly), f.version)
-	// groff resets the adjustment from the string AD.
-	fmt.Fprintf(&out, ".nh\n.ds AD l\n.ad l\n.SH NAME\n%s \\- %s\n", p.name, p.summary)
+	// No hyphenation, which would split names and paths, and no justification. groff resets both from HY and AD.
+	fmt.Fprintf(&out, ".nr HY 0\n.nh\n.ds AD l\n.ad l\n.SH NAME\n%s \\- %s\n", p.name, p.summary)
 	r := renderer{md2man.NewRoffRenderer()}
 	document := blackfriday.New(blackfriday.WithExtensions(extensions)).Parse([]byte(p.body))
 	document.Walk(func(n *blackfriday.Node, entering bool) blackfriday.WalkStatus {
 		return r.RenderNode(&out, n, entering)
 	})
-	return []byte(toASCII(blankLines.ReplaceAllString(out.String(), "\n")))
+	roff := blankLines.ReplaceAllString(out.String(), "\n")
+	return []byte(toASCII(emptyParagraph.ReplaceAllString(roff, "$1")))
 }
 
 // renderer is go-md2man's, except for the nodes that it lays out badly for a reference.
