@@ -41,7 +41,8 @@ func TestEveryTestThatADocumentNamesExists(t *testing.T) {
 func documents(t *testing.T) []string {
 	t.Helper()
 	var all []string
-	for _, pattern := range []string{"../README.md", "../SECURITY.md", "../packaging/doc/*/*.md"} {
+	for _, pattern := range []string{"../README.md", "../SECURITY.md", "../packaging/doc/*.md",
+		"../packaging/doc/*/*.md"} {
 		found, err := filepath.Glob(pattern)
 		if err != nil || len(found) == 0 {
 			t.Fatalf("%s: no such document (%v)", pattern, err)
@@ -51,10 +52,9 @@ func documents(t *testing.T) []string {
 	return all
 }
 
-// TestEveryPathThatADocumentNamesExists holds `pam/module/wire/` and [links](CHANGELOG.md) to the files that there are.
+// TestEveryPathThatADocumentNamesExists checks source paths such as `pam/module/wire/`. links_test.go checks links.
 func TestEveryPathThatADocumentNamesExists(t *testing.T) {
 	path := regexp.MustCompile("`((?:broker|certs|cluster|cmd|packaging|pam)/[A-Za-z0-9_./-]+)`")
-	link := regexp.MustCompile(`\]\(([A-Za-z0-9_./-]+)\)`)
 	for _, document := range documents(t) {
 		text, err := os.ReadFile(document)
 		if err != nil {
@@ -63,11 +63,6 @@ func TestEveryPathThatADocumentNamesExists(t *testing.T) {
 		for _, m := range path.FindAllStringSubmatch(string(text), -1) {
 			if _, err := os.Stat(filepath.Join("..", m[1])); err != nil {
 				t.Errorf("%s names %s, which is gone", document, m[1])
-			}
-		}
-		for _, m := range link.FindAllStringSubmatch(string(text), -1) {
-			if _, err := os.Stat(filepath.Join(filepath.Dir(document), m[1])); err != nil {
-				t.Errorf("%s links to %s, which is gone", document, m[1])
 			}
 		}
 	}

@@ -3,8 +3,8 @@
 # with ARCH, SOURCE_DATE_EPOCH, and DIR, the folder with the programs.
 #
 # PACKAGE.install beside this file lists what both formats hold, and packaging/FORMAT/PACKAGE.install what only one
-# holds. A line is a mode or "link", a source and a place; build/ stands for DIR. Manuals, licences, changelog and
-# completions are added here.
+# holds. A line is a mode or "link", a source and a place; build/ stands for DIR. The manual, the man pages from
+# `make man`, licences, changelog and completions are added here.
 set -euo pipefail
 : "${ARCH:?}" "${DIR:?}" "${SOURCE_DATE_EPOCH:?}"
 FORMAT=$1 PACKAGE=$2 TREE=$3
@@ -21,6 +21,7 @@ main() {
   install_documents
   [ "$PACKAGE" != pim-ssh ] || packaging/stage/documents.sh "$TREE/usr/share/doc/pim-ssh"
   [ "$PACKAGE" != pim-ssh ] || install_completions
+  [ "$PACKAGE" != pim-ssh-broker ] || relink_limits
   find "$TREE" -exec touch -h -d "@$SOURCE_DATE_EPOCH" {} +
 }
 
@@ -60,6 +61,10 @@ install_documents() { # licences, changelog, and the manuals of the package's pr
     mkdir -p "$TREE/usr/share/man/man$section"
     gzip -9n <"$page" >"$TREE/usr/share/man/man$section/$name.gz"
   done
+}
+
+relink_limits() { # the Prometheus rules name a limits.md next to them; its relative links must lead into the manual
+  sed -i -E 's,\]\(([^#):][^):]*)\),](../../doc/pim-ssh/packaging/doc/dev/\1),g' "$TREE/usr/share/pim-ssh/monitoring/limits.md"
 }
 
 install_completions() { # by build/pim-ssh, since the one in DIR may be for another processor

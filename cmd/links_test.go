@@ -1,0 +1,289 @@
+package cmd
+
+import (
+	"fmt"
+	"io/fs"
+	"net/url"
+	"os"
+	"os/exec"
+	"path"
+	"path/filepath"
+	"regexp"
+	"runtime"
+	"slices"
+	"strings"
+	"testing"
+	"testing/fstest"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/yuin/goldmark"
+	"github.com/yuin/goldmark/ast"
+	"github.com/yuin/goldmark/extension"
+	"github.com/yuin/goldmark/text"
+
+	"pim-ssh/packaging/testcache"
+)
+
+func TestLinksInTheRepository(t *testing.T) {
+	checkLinks(t, "..", "README.md", "SECURITY.md", "CHANGELOG.md", "packaging")
+}
+
+func TestLinksInThePackages(t *testing.T) {
+	top := packagingTree(t)
+	for _, format := range []string{"deb", "rpm"} {
+		t.Run(format, func(t *testing.T) {
+			root := t.TempDir()
+			for _, name := range []string{"pim-ssh", "pim-ssh-broker", "pim-ssh-host"} {
+				runIn(t, top, "packaging/stage/stage.sh", format, name, root)
+			}
+			checkLinks(t, root, "usr/share/doc/pim-ssh", "usr/share/pim-ssh/monitoring/limits.md", "usr")
+			checkInstalledPaths(t, top, root)
+		})
+	}
+}
+
+func TestLinksInTheArchives(t *testing.T) {
+	top := packagingTree(t)
+	// archives.sh calls its build command with "-o FOLDER PACKAGE".
+	runIn(t, top, "packaging/archives.sh", "sh", "-c", `cp programs/pim-ssh "$2"`, "build")
+	for archive, unpack := range map[string][]string{
+		"pim-ssh_0_darwin_arm64.tar.gz": {"tar", "-xzf"},
+		"pim-ssh_0_windows_amd64.zip":   {"unzip", "-q"},
+	} {
+		root := t.TempDir()
+		runIn(t, root, unpack[0], unpack[1], filepath.Join(top, "build", archive))
+		folder, _, _ := strings.Cut(archive, ".")
+		checkLinks(t, filepath.Join(root, folder), "README.md", "packaging/doc", ".")
+	}
+}
+
+func TestLinkCheckerFindsWhatIsBroken(t *testing.T) {
+	files := fstest.MapFS{
+		"doc/b.md":  {Data: []byte("# The `host.yaml` file_name: why?\n\n## Twice\n\n## Twice\n\n<a id=\"own\"></a>\n")},
+		"doc/c.png": {},
+		"a.md": {Data: []byte(`# Here
+
+[1](doc/b.md#the-hostyaml-file_name-why) [2](doc/b.md#twice-1) [3](doc/b.md#own) [4](#here) [5](doc/) ![6](doc/c.png)
+[7](https://example.com/x#y) ` + "`[8](code.md)`" + `
+
+| [a](doc/b.md#twice-2) | [b](#there) |
+|---|---|
+| ![c](gone.png) | [d][reference] <img src="gone.svg"> [e](../a.md) [f](/a.md) [g]() |
+
+[reference]: gone.md
+`)},
+	}
+	want := []string{
+		"a.md links to doc/b.md#twice-2: no such heading",
+		"a.md links to #there: no such heading",
+		"a.md links to gone.png: no such file",
+		"a.md links to gone.md: no such file",
+		"a.md links to gone.svg: no such file",
+		"a.md links to ../a.md: no such file",
+		"a.md links to /a.md: the path must be relative",
+		"a.md links to : the link is empty",
+	}
+	if diff := cmp.Diff(want, linkChecker{files, map[string]markdown{}}.broken(t, "a.md")); diff != "" {
+		t.Errorf("(-want +got):\n%s", diff)
+	}
+}
+
+// checkLinks checks the Markdown files in the given files and folders of root, each of which must contain some.
+func checkLinks(t *testing.T, root string, places ...string) {
+	t.Helper()
+	checker := linkChecker{os.DirFS(root), map[string]markdown{}}
+	var pages []string
+	for _, place := range places {
+		before := len(pages)
+		err := fs.WalkDir(checker.files, place, func(name string, _ fs.DirEntry, err error) error {
+			if path.Ext(name) == ".md" {
+				pages = append(pages, name)
+			}
+			return err
+		})
+		if err != nil || len(pages) == before {
+			t.Fatalf("no Markdown files in %s: %v", place, err)
+		}
+	}
+	slices.Sort(pages)
+	for _, page := range slices.Compact(pages) {
+		for _, problem := range checker.broken(t, page) {
+			t.Error(problem)
+		}
+	}
+}
+
+// checkInstalledPaths checks the paths under /usr/share that the manual and the man pages tell readers to open.
+func checkInstalledPaths(t *testing.T, top, root string) {
+	t.Helper()
+	manPages, _ := filepath.Glob(filepath.Join(top, "build/man/*")) // the pattern is valid
+	installed := regexp.MustCompile(`/usr/share/(doc/)?pim-ssh[\w./-]*\w`)
+	for _, document := range append(documents(t), manPages...) {
+		content, err := os.ReadFile(document)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, name := range installed.FindAllString(strings.ReplaceAll(string(content), `\-`, "-"), -1) {
+			if _, err := os.Stat(root + name); err != nil {
+				t.Errorf("%s names %s, which no package installs", document, name)
+			}
+		}
+	}
+}
+
+// packagingTree returns a folder in which the real packaging scripts can run. To save building the programs, the test's
+// own executable stands in for each of them.
+func packagingTree(t *testing.T) string {
+	t.Helper()
+	if err := testcache.Module(); err != nil {
+		t.Fatal(err)
+	}
+	source, err := filepath.Abs("..")
+	if err != nil {
+		t.Fatal(err)
+	}
+	self, err := os.Executable()
+	if err != nil {
+		t.Fatal(err)
+	}
+	top := t.TempDir()
+	runIn(t, source, "go", "run", "./packaging/manpages", "packaging/doc/reference", filepath.Join(top, "build/man"))
+	runIn(t, top, "bash", "-ec", `
+		cp "$0"/{*.md,LICENSE,go.mod,go.sum} .
+		ln -s "$0"/{packaging,pam} .
+		ln -s /bin/true build/pim-ssh
+		mkdir programs
+		for name in pim-{ssh,brokerd,hostd,uplink,keyfetch,record}; do ln -s "$1" "programs/$name"; done
+		for name in pim-principals pam_pim.so; do ln -s /bin/true "programs/$name"; done`, source, self)
+	return top
+}
+
+func runIn(t *testing.T, dir, program string, args ...string) {
+	t.Helper()
+	cmd := exec.Command(program, args...)
+	cmd.Dir = dir
+	cmd.Env = append(cmd.Environ(), "VERSION=0", "ARCH="+runtime.GOARCH, "DIR=programs", "SOURCE_DATE_EPOCH=1000000000")
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("%s %q: %v\n%s", program, args, err, out)
+	}
+}
+
+// linkChecker follows relative links within one tree of files. It never opens a link to another site.
+type linkChecker struct {
+	files  fs.FS
+	parsed map[string]markdown
+}
+
+// broken describes each link in a page that leads nowhere.
+func (c linkChecker) broken(t *testing.T, page string) []string {
+	var problems []string
+	for _, link := range c.parse(t, page).links {
+		if problem := c.follow(t, page, link); problem != "" {
+			problems = append(problems, fmt.Sprintf("%s links to %s: %s", page, link, problem))
+		}
+	}
+	return problems
+}
+
+func (c linkChecker) follow(t *testing.T, page, link string) (problem string) {
+	u, err := url.Parse(link)
+	switch {
+	case err != nil:
+		return err.Error()
+	case link == "":
+		return "the link is empty"
+	case u.Scheme != "":
+		return ""
+	case path.IsAbs(u.Path):
+		return "the path must be relative"
+	}
+	target := page
+	if u.Path != "" {
+		target = path.Join(path.Dir(page), u.Path)
+	}
+	if _, err := fs.Stat(c.files, target); err != nil {
+		return "no such file"
+	}
+	if u.Fragment != "" && (path.Ext(target) != ".md" || !c.parse(t, target).anchors[u.Fragment]) {
+		return "no such heading"
+	}
+	return ""
+}
+
+func (c linkChecker) parse(t *testing.T, page string) markdown {
+	if _, done := c.parsed[page]; !done {
+		source, err := fs.ReadFile(c.files, page)
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.parsed[page] = parseMarkdown(source)
+	}
+	return c.parsed[page]
+}
+
+// markdown is what a page links to, and the anchors that links to the page can name.
+type markdown struct {
+	links   []string
+	anchors map[string]bool
+}
+
+var (
+	htmlAttribute = regexp.MustCompile(`\s(href|src|id|name)="([^"]*)"`)
+	notInAnchors  = regexp.MustCompile(`[^\pL\pN_ -]`)
+)
+
+func parseMarkdown(source []byte) markdown {
+	m := markdown{anchors: map[string]bool{}}
+	document := goldmark.New(goldmark.WithExtensions(extension.Table)).Parser().Parse(text.NewReader(source))
+	var visit func(ast.Node)
+	visit = func(node ast.Node) {
+		switch n := node.(type) {
+		case *ast.Link:
+			m.links = append(m.links, string(n.Destination))
+		case *ast.Image:
+			m.links = append(m.links, string(n.Destination))
+		case *ast.Heading:
+			m.addHeading(plainText(n, source))
+		case *ast.RawHTML:
+			m.addHTML(n.Segments.Value(source))
+		case *ast.HTMLBlock:
+			m.addHTML(n.Lines().Value(source))
+		}
+		for child := node.FirstChild(); child != nil; child = child.NextSibling() {
+			visit(child)
+		}
+	}
+	visit(document)
+	return m
+}
+
+// addHeading adds the anchor that GitHub gives a heading. A repeated heading gets -1, -2 and so on.
+func (m *markdown) addHeading(heading string) {
+	first := strings.ReplaceAll(notInAnchors.ReplaceAllString(strings.ToLower(heading), ""), " ", "-")
+	anchor := first
+	for n := 1; m.anchors[anchor]; n++ {
+		anchor = fmt.Sprintf("%s-%d", first, n)
+	}
+	m.anchors[anchor] = true
+}
+
+func (m *markdown) addHTML(html []byte) {
+	for _, attribute := range htmlAttribute.FindAllStringSubmatch(string(html), -1) {
+		if name, value := attribute[1], attribute[2]; name == "href" || name == "src" {
+			m.links = append(m.links, value)
+		} else {
+			m.anchors[value] = true
+		}
+	}
+}
+
+func plainText(node ast.Node, source []byte) string {
+	if n, is := node.(*ast.Text); is {
+		return string(n.Segment.Value(source))
+	}
+	var all strings.Builder
+	for child := node.FirstChild(); child != nil; child = child.NextSibling() {
+		all.WriteString(plainText(child, source))
+	}
+	return all.String()
+}
