@@ -36,15 +36,15 @@ type streamCounts struct{ all, signedIn quota.Counter[string] }
 
 // add counts one more stream, or refuses it. The caller calls release when the stream has ended.
 func (w *streamCounts) add(name string, signedIn bool) (release func(), err error) {
-	release, ok := w.all.Take(name, quota.Limits{Total: watchersTotal, PerKey: watchersPerName})
+	releaseAll, ok := w.all.Take(name, quota.Limits{Total: watchersTotal, PerKey: watchersPerName})
 	if ok && !signedIn {
-		return release, nil
+		return releaseAll, nil
 	}
 	if ok {
 		if releaseSSO, ok := w.signedIn.Take(name, quota.Limits{Total: watchersSignedIn, PerKey: watchersPerName}); ok {
-			return func() { releaseSSO(); release() }, nil
+			return func() { releaseSSO(); releaseAll() }, nil
 		}
-		release()
+		releaseAll()
 	}
 	return nil, broker.Refusef(broker.Unavailable, "close another watch stream, or try another broker",
 		"too many watch streams")
