@@ -113,8 +113,9 @@ stress: deps ## make test RUNS (5) times without cached results, beside two busy
 repeat: deps ## each test that .ci/repeat lists COUNT (50) times, beside two busy processes
 	@.ci/busy .ci/repeat $(COUNT)
 
-try: pim-ssh pim-brokerd ## a deployment of one broker to type at; needs no root, only Go; Ctrl-C ends it
-	@build/pim-brokerd dev
+try: ## start a trial with one broker and sample users; requires only Go, not root; Ctrl-C stops it
+	@CGO_ENABLED=0 packaging/try.sh $(GO_BUILD) -v -o $(OUT)/ ./cmd/pim-ssh ./cmd/pim-brokerd
+	@$(OUT)/pim-brokerd dev
 demo: deps ## the story, told on real machines
 	@packaging/lab/demo
 playground: deps ## the demo's machines, left running to type in

@@ -19,6 +19,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/policy/policyfile"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/text"
 	"pim-ssh/certs/signer"
 	"pim-ssh/cmd/internal/program"
 )
@@ -31,14 +32,11 @@ var devPolicy string
 //go:embed as.sh
 var asScript []byte
 
-// devHint is printed once everything runs. The hosts do not exist, so the example ends with the certificate.
-const devHint = `to try it, in another terminal (nothing of yours is touched; the hosts are names only, so there is nothing to ssh to):
-  %[1]s alice pim-ssh request db-admin@db1 --for 1h --why "first try"
-and, while that waits, in a third one:
-  %[1]s bob pim-ssh inbox
-  %[1]s bob pim-ssh approve ID
-Ctrl-C here ends it.
-`
+// devTour is printed once everything runs, with the trial's directory in place of DIR. The hosts do not exist, so the
+// tour has no ssh. Indented lines are commands, and a test runs them.
+//
+//go:embed devtour.txt
+var devTour string
 
 // devName is the name of the one broker.
 const devName = "dev"
@@ -160,11 +158,11 @@ func (d *deployment) firstPolicy() (statement.Proof, error) {
 		fill = append(fill, "@"+string(person)+"@",
 			strings.TrimSpace(string(ssh.MarshalAuthorizedKey(held.PublicKey()))))
 	}
-	text := strings.NewReplacer(fill...).Replace(devPolicy)
-	if err := os.WriteFile(filepath.Join(d.dir, "policy.yaml"), []byte(text), 0o600); err != nil {
+	filled := strings.NewReplacer(fill...).Replace(devPolicy)
+	if err := os.WriteFile(filepath.Join(d.dir, "policy.yaml"), []byte(filled), 0o600); err != nil {
 		return statement.Proof{}, err
 	}
-	doc, err := policyfile.Read("dev.yaml", []byte(text))
+	doc, err := policyfile.Read("dev.yaml", []byte(filled))
 	if err != nil {
 		return statement.Proof{}, err
 	}
@@ -206,9 +204,9 @@ func (d *deployment) enrolAndPrint(ctx context.Context) error {
 	if err := d.linkCLI(); err != nil {
 		return err
 	}
-	fmt.Fprintf(os.Stderr, devHint, as)
 	if _, err := stdout.Write(said.Bytes()); err != nil {
 		return err
 	}
+	fmt.Fprint(os.Stderr, "\n", strings.ReplaceAll(devTour, "DIR", text.CommandLine([]string{d.dir})))
 	return atomicfile.WriteNoSync(filepath.Join(d.dir, "ready"), said.Bytes())
 }
