@@ -29,12 +29,13 @@ const backupHint = "pim-ssh cluster backup FILE --to age1…"
 
 func backupCommand(env *cli.Env) *cobra.Command {
 	var to []string
+	var out string
 	cmd := &cobra.Command{
 		Use:   "backup FILE|DIRECTORY --to KEY",
 		Short: "write a verified, encrypted backup of the audit log",
-		Long: `Back up the audit log, which contains everything that the brokers need for a restore. The brokers
-keep running. The command reads the audit log from one broker up to a signed checkpoint, and
-verifies it in the same way as pim-ssh audit verify. You must be an operator or an auditor.
+		Long: `The audit log contains the whole state of the cluster. It is read from one broker while the brokers
+keep running, and verified in the same way as by pim-ssh audit verify. You must be an operator or an
+auditor.
 
 The backup is encrypted to the public keys given with --to. Create them with age-keygen, and do not
 store the private keys on the brokers. A backup does not contain the brokers' private keys. If the
@@ -43,13 +44,31 @@ brokers have dropped archived events, it contains only their archive snapshot, s
 If you give a directory, backups are incremental: each run adds one part with the new events. When
 necessary it starts a new series of parts and lists the older files that are no longer needed. It
 never deletes files.`,
-		Example: "  pim-ssh cluster backup /backups/pim-ssh-2026-11-23 --to age1…\n" +
-			"  pim-ssh cluster backup /backups/pim-ssh/ --to age1…",
-		Args: cli.OneArg("FILE", backupHint),
-		RunE: func(cmd *cobra.Command, args []string) error { return writeBackup(cmd.Context(), env, args[0], to) },
+		Example: `  # Create a key once, and keep backup.key somewhere safe
+  age-keygen -o backup.key
+
+  pim-ssh cluster backup pim-ssh-2026-11-23 --to "$(age-keygen -y backup.key)"
+
+  # Add only the new events to a directory
+  pim-ssh cluster backup /backups/pim-ssh/ --to "$(age-keygen -y backup.key)"`,
+		Args: func(cmd *cobra.Command, args []string) error {
+			if out != "" && len(args) > 0 {
+				return cli.Usage(backupHint, "give the backup's location either as an argument or with --out, not both")
+			}
+			if out != "" {
+				return nil
+			}
+			return cli.OneArg("FILE", backupHint)(cmd, args)
+		},
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(args) > 0 {
+				out = args[0]
+			}
+			return writeBackup(cmd.Context(), env, out, to)
+		},
 	}
-	cmd.Flags().StringSliceVar(&to, "to", nil,
-		"encrypt to this age public `KEY` (age1…); can be repeated")
+	cmd.Flags().StringSliceVar(&to, "to", nil, "encrypt to this age public `KEY` (age1…); can be repeated")
+	cli.OutFlag(cmd, env, &out, "write the backup to this `FILE` or directory, instead of giving it as an argument")
 	return cmd
 }
 
@@ -137,7 +156,10 @@ type brokerRecord struct {
 func (r brokerRecord) verify(from *carryover.Carryover, take func(replay.Event, []byte) error) (replay.Verified, error) {
 	var failed error
 	r.checks.From = from
+	progress := r.env.Term.Progress("backing up the audit log", r.Signed.Size-min(from.Size(), r.Signed.Size))
+	defer progress.Done()
 	found, err := replay.Verify(r.checks, func(e replay.Event) {
+		progress.Add(1)
 		leaf, err := event.Encode(e.Event)
 		if failed = cmp.Or(failed, err); failed == nil {
 			failed = take(e, leaf)
@@ -181,7 +203,7 @@ const noLimit = statement.Time(1) << 40
 func warnOfFuture(env *cli.Env, newest statement.Time) {
 	if now := env.Clock(); newest > now.Add(broker.MaxAhead) {
 		env.Term.Warn("the newest event in the audit log is dated %s, but the time here is %s; either a broker's "+
-			"clock was ahead or yours is behind", newest, now)
+			"clock was ahead or yours is behind", env.Instant(newest), env.Instant(now))
 	}
 }
 

@@ -19,7 +19,12 @@ import (
 
 // Command is pim-ssh cluster.
 func Command(env *cli.Env) *cobra.Command {
-	cmd := &cobra.Command{Use: "cluster", Short: "check, change, back up and restore the broker cluster"}
+	cmd := &cobra.Command{
+		Use:   "cluster",
+		Short: "check, change, back up and restore the broker cluster",
+		Example: `  pim-ssh cluster status
+  pim-ssh cluster backup /backups/pim-ssh/ --to "$(age-keygen -y backup.key)"`,
+	}
 	cmd.AddCommand(statusCommand(env), addCommand(env), removeCommand(env), rulesCommand(env), backupCommand(env),
 		restoreCommand(env))
 	return cli.Group(cmd)
@@ -41,9 +46,9 @@ func addCommand(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "add NAME --disk DISK",
 		Short: "add a broker to the cluster",
-		Long: `Add a broker that is listed in the policy to the cluster. First run pim-brokerd join on the new
-broker, which prints this command with the right disk ID. The broker is a member only with that
-disk. It copies the audit log and then starts voting. You must be an operator.`,
+		Long: `The broker must be listed in the policy. First run pim-brokerd join on it, which prints this command
+with the right disk ID. The broker is a member only with that disk. It copies the audit log and then
+starts voting. You must be an operator.`,
 		Example:           "  pim-ssh cluster add b4 --disk 1f2e3d4c5b6a79880f1e2d3c4b5a6978",
 		Args:              cli.OneArg("NAME", "pim-ssh cluster add b4 --disk DISK"),
 		ValidArgsFunction: completeBrokers(env),
@@ -62,8 +67,7 @@ func removeCommand(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "remove NAME",
 		Short: "remove a broker from the cluster",
-		Long: `Remove a broker from the cluster. It can never rejoin with its current disk. You must be an
-operator.
+		Long: `The broker can never rejoin with its current disk. You must be an operator.
 
 To replace a lost or damaged disk, remove the broker, run pim-brokerd quarantine and pim-brokerd
 join on it, and then run pim-ssh cluster add.`,
@@ -146,7 +150,7 @@ func (flags changeFlags) body() (statement.Cluster, error) {
 	}
 	if flags.change == statement.AddBroker {
 		if body.Disk, err = statement.ParseDisk(flags.disk); err != nil {
-			return body, cli.Usage("on "+flags.name+", run pim-brokerd join, which prints the complete command", "%v", err)
+			return body, cli.Usage("run pim-brokerd join on "+flags.name+", which prints the complete command", "%v", err)
 		}
 	}
 	return body, nil

@@ -48,10 +48,10 @@ func restoreCommand(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "restore BACKUP --identity KEYFILE --why TEXT",
 		Short: "verify a backup and sign the file that brokers restore from",
-		Long: `Decrypt and verify a backup, sign the restore with your key, and write a file that only the brokers
-in the policy can decrypt. Then run pim-brokerd restore FILE on each broker. The command does not
-contact any broker, and uses the latest policy on this computer. You must be an operator. If the
-policy has custodians, the same number of them that break-glass requires must also sign.
+		Long: `The file is signed with your key and encrypted to the brokers in the policy. Copy it to each broker
+and run pim-brokerd restore FILE there. This command does not contact any broker, and uses the
+latest policy on this computer. You must be an operator. If the policy has custodians (the holders
+of break-glass keys), as many of them as break-glass requires must also sign.
 
 BACKUP is a backup file or a directory of incremental backups. If you name one part in such a
 directory, the restore ends with that part.
@@ -87,8 +87,7 @@ with --despite.`,
 	set.Uint64Var(&flags.epoch, "epoch", 0,
 		"start the epoch with this `NUMBER` (default: the next one); use it if brokers or hosts report a later epoch")
 	set.BoolVarP(&flags.yes, "yes", "y", false, "do not ask for confirmation")
-	set.VarP(cli.OutputFlag{Format: &env.Format, File: &flags.file}, "output", "o",
-		"the file to write (default: restore); json or text: how to print the result")
+	cli.OutFlag(cmd, env, &flags.file, "write the signed restore to `FILE` (default: restore)")
 	return cmd
 }
 
@@ -230,7 +229,7 @@ func (r *restoration) confirm(ctx context.Context, body statement.Restore, custo
 	card := term.Card{Title: fmt.Sprintf("restore, epoch %d", body.Epoch), Fields: []term.Field{
 		{Label: "events", Lines: []string{fmt.Sprintf("%d, root %s", body.Size, body.Root)}},
 		{Label: "archived", Lines: r.archived()},
-		{Label: "newest", Lines: []string{cli.Time(r.record.Last, now)}},
+		{Label: "newest", Lines: []string{r.Time(r.record.Last)}},
 		{Label: "policy", Lines: []string{fmt.Sprintf("revision %d", state.Chain().Ref().Revision)}},
 		{Label: "brokers", Lines: []string{cli.List(r.brokers())}},
 		{Label: "custodians", Lines: custodianNames(custodians)},
@@ -266,7 +265,7 @@ func (r *restoration) losses() []string {
 		known = fmt.Sprintf(" (at least %d events)", r.lacks)
 	}
 	return []string{
-		fmt.Sprintf("everything recorded after %s%s, such as:", cli.Time(r.record.Last, r.Clock()), known),
+		fmt.Sprintf("everything recorded after %s%s, such as:", r.Time(r.record.Last), known),
 		"key blocks, host enrolments and removals, MFA changes, reviews,",
 		"and the audit log of grants, logins and commands",
 		"hosts will report break-glass and console sessions again, and send back newer policy revisions",
@@ -324,13 +323,13 @@ func (r *restoration) print(body statement.Restore) error {
 	name := filepath.Base(r.flags.file)
 	r.Term.Result("%s", r.flags.file)
 	r.Term.Info("signed; valid until %s. Copy the file to %s, stop pim-brokerd on all of them, then run on each:",
-		cli.Time(body.NotAfter, r.Clock()), cli.List(r.brokers()))
+		r.Time(body.NotAfter), cli.List(r.brokers()))
 	r.Term.Info("  pim-brokerd quarantine; pim-brokerd restore %s; systemctl start pim-brokerd", name)
 	if r.backup.From != nil {
 		r.Term.Info("if the machines are new, add --archive DIR (a copy of the archive) on at least one, so that it " +
 			"has the old hash tiles")
 	}
-	r.Term.Info("then repeat the changes that were made after %s:", cli.Time(r.record.Last, r.Clock()))
+	r.Term.Info("then repeat the changes that were made after %s:", r.Time(r.record.Last))
 	r.Term.Info("  remove hosts, reset MFA, and block the keys that pim-ssh alerts lists under block_forgotten")
 	r.Term.Info("  a host that is missing from pim-ssh host list enrols again automatically, unless its token has " +
 		"expired; then it needs a new token")

@@ -108,7 +108,7 @@ func (r *restoration) adoptAnnounced(state *fsm.State) error {
 	if r.Clock() < announced.From {
 		return cli.Denied("run the command again after that time", "custodians signed policy revision %d, but it does not "+
 			"take effect until %s",
-			announced.Revision, cli.Time(announced.From, r.Clock()))
+			announced.Revision, r.Time(announced.From))
 	}
 	return r.add(state, announced.Proof, announced.From)
 }

@@ -2,31 +2,29 @@ package cluster
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
-	"sync"
 
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/event"
-	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/term"
 )
 
 func statusCommand(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "status",
 		Short: "show the leader, and whether each broker is up and in sync",
-		Long: `Show which broker is the leader, which brokers vote and respond, and how many events each is behind.
-You must be an operator, an auditor or a steward.
+		Long: `BEHIND is the number of events that a broker has not received yet, and CLOCK is how far its clock is
+ahead. You must be an operator, an auditor or a steward.
 
-If the cluster is unavailable, show which brokers are reachable and which to start, and exit with
-status 69.`,
+If the cluster is unavailable, the command shows which brokers are reachable and which to start, and
+exits with status 69. It then assumes that every broker in the policy is a voter.`,
 		Example: `  pim-ssh cluster status
   pim-ssh cluster status --json`,
 		Args: cli.NoArgs("pim-ssh cluster status"),
@@ -63,20 +61,17 @@ func printCluster(env *cli.Env, shown api.Cluster) error {
 	if env.JSON() {
 		return env.Term.JSON(shown)
 	}
-	var rows [][]string
+	table := term.Table{Header: []string{"BROKER", "STANDING", "ANSWERS", "BEHIND", "RULES", "VERSION", "CLOCK"},
+		Optional: []string{"RULES", "VERSION", "CLOCK"}}
 	for _, b := range shown.Brokers {
-		place := string(b.Membership)
-		if b.Name == shown.Leader {
-			place += ", leads"
-		}
-		row := []string{string(b.Name), place, "no", "-", "-", "-", "-"}
+		details := term.Cells("-", "-", "-", "-")
 		if b.Reachable {
-			row = []string{string(b.Name), place, "yes", fmt.Sprint(b.Behind), fmt.Sprint(b.Rules), b.Version,
-				fmt.Sprintf("%+d s", b.ClockAhead)}
+			details = term.Cells(fmt.Sprint(b.Behind), fmt.Sprint(b.Rules), b.Version, fmt.Sprintf("%+d s", b.ClockAhead))
 		}
-		rows = append(rows, row)
+		row := []term.Cell{{Text: string(b.Name)}, membershipCell(b, shown.Leader), answersCell(b.Reachable)}
+		table.Rows = append(table.Rows, append(row, details...))
 	}
-	env.Term.Table([]string{"BROKER", "STANDING", "ANSWERS", "BEHIND", "RULES", "VERSION", "CLOCK"}, rows)
+	env.Term.PrintTable(table)
 	for _, b := range shown.Brokers {
 		for _, note := range notes(b) {
 			env.Term.Info("%s: %s", b.Name, note)
@@ -128,58 +123,27 @@ func notes(b api.BrokerView) []string {
 	return all
 }
 
-// reachableJSON is one broker in `cluster status -o json` when none answers for the cluster.
-type reachableJSON struct {
-	Name      statement.BrokerName `json:"name"`
-	Address   string               `json:"address"`
-	Reachable bool                 `json:"reachable"`
-	Why       string               `json:"why"`
-}
-
-// showReachable prints which brokers can be reached when none answers for the cluster. It
-// checks that each proves its key of the pinned policy, and whether it says that it is ready.
-func showReachable(ctx context.Context, env *cli.Env, cause error) error {
-	c, err := env.Offline()
-	if err != nil {
-		return err
-	}
-	brokers := checkAll(ctx, c.Policy())
-	if env.JSON() {
-		return errors.Join(env.Term.JSON(map[string]any{"brokers": brokers}), cause)
-	}
-	var rows [][]string
-	for _, b := range brokers {
-		rows = append(rows, []string{string(b.Name), map[bool]string{true: "yes", false: "no"}[b.Reachable], b.Why})
-	}
-	env.Term.Table([]string{"BROKER", "ANSWERS", "NOTE"}, rows)
-	return cause
-}
-
-// checkAll asks every broker at the same time whether it is ready.
-func checkAll(ctx context.Context, doc *policy.Document) []reachableJSON {
-	results := make([]reachableJSON, len(doc.Brokers))
-	var checks sync.WaitGroup
-	for i, name := range slices.Sorted(maps.Keys(doc.Brokers)) {
-		checks.Go(func() { results[i] = checkBroker(ctx, *doc, name) })
-	}
-	checks.Wait()
-	return results
-}
-
-func checkBroker(ctx context.Context, doc policy.Document, name statement.BrokerName) reachableJSON {
-	result := reachableJSON{Name: name, Address: doc.Brokers[name].Address}
-	doc.Brokers = map[statement.BrokerName]policy.Broker{name: doc.Brokers[name]}
-	one, err := api.NewClient(api.Config{Policy: &doc})
-	if err == nil {
-		defer one.Close()
-		err = one.Health(ctx)
-	}
-	result.Reachable = err == nil
+// membershipCell shows a broker's place in the cluster. A pipe gets the released words.
+func membershipCell(b api.BrokerView, leader statement.BrokerName) term.Cell {
+	cell := term.Cell{Text: string(b.Membership)}
 	switch {
-	case errors.Is(err, api.ErrNotReady):
-		result.Reachable, result.Why = true, "running, but not ready to serve"
-	case err != nil:
-		result.Why = err.Error()
+	case b.Name == leader:
+		cell = term.Cell{Text: cell.Text + ", leads", OnTerminal: "leader", Tone: term.Bold}
+	case b.Membership == api.MembershipWatching:
+		cell.OnTerminal = "non-voting"
+	case b.Membership == api.MembershipCatchingUp, b.Membership == api.MembershipLeaving:
+		cell.Tone = term.Waiting
+	case b.Membership == api.MembershipListed:
+		cell.OnTerminal, cell.Tone = "not added", term.Faint
+	case b.Membership == api.MembershipRemoved:
+		cell.Tone = term.Faint
 	}
-	return result
+	return cell
+}
+
+func answersCell(reachable bool) term.Cell {
+	if reachable {
+		return term.Cell{Text: "yes", Tone: term.Good}
+	}
+	return term.Cell{Text: "no", Tone: term.Danger}
 }

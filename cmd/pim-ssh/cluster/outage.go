@@ -1,0 +1,126 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/term"
+)
+
+// reachableJSON is one broker in `cluster status -o json` when none answers for the cluster.
+type reachableJSON struct {
+	Name      statement.BrokerName `json:"name"`
+	Address   string               `json:"address"`
+	Reachable bool                 `json:"reachable"`
+	Why       string               `json:"why"`
+
+	ready bool // it can answer for the cluster
+}
+
+// showReachable prints which brokers can be reached when none answers for the cluster. It
+// checks that each proves its key of the pinned policy, and whether it says that it is ready.
+func showReachable(ctx context.Context, env *cli.Env, cause error) error {
+	c, err := env.Offline()
+	if err != nil {
+		return err
+	}
+	brokers := checkAll(ctx, c.Policy())
+	cause = explainOutage(brokers, cause)
+	if env.JSON() {
+		return errors.Join(env.Term.JSON(map[string]any{"brokers": brokers}), cause)
+	}
+	table := term.Table{Header: []string{"BROKER", "ANSWERS", "NOTE"}}
+	for _, b := range brokers {
+		table.Rows = append(table.Rows, []term.Cell{{Text: string(b.Name)}, answersCell(b.Reachable), {Text: b.Why}})
+	}
+	env.Term.PrintTable(table)
+	return cause
+}
+
+// explainOutage says which brokers to start when some are running but none is ready. Otherwise it returns cause, which
+// knows more about a wrong address or key. Only a working cluster can say who votes, so every broker counts as a voter.
+func explainOutage(brokers []reachableJSON, cause error) error {
+	var down []statement.BrokerName
+	for _, b := range brokers {
+		if b.ready {
+			return cause
+		}
+		if !b.Reachable {
+			down = append(down, b.Name)
+		}
+	}
+	up, majority := len(brokers)-len(down), len(brokers)/2+1
+	outage := &broker.Error{Kind: broker.Unavailable, Err: cause}
+	switch {
+	case up == 0:
+		return cause
+	case up < majority:
+		outage.Msg = fmt.Sprintf("the cluster is unavailable: %d of %d brokers are needed, but only %d can be reached",
+			majority, len(brokers), up)
+		outage.Hint = "start " + anyOf(majority-up, down) + ": systemctl start pim-brokerd"
+	default:
+		outage.Msg = fmt.Sprintf("the cluster has no leader, although %d of %d brokers can be reached", up, len(brokers))
+		outage.Hint = "wait a few seconds for an election; then check that the brokers can reach each other, and read " +
+			"journalctl -u pim-brokerd on them"
+		if len(down) > 0 {
+			outage.Hint = "start " + strings.Join(cli.Strings(down), " and ") + ", or " + outage.Hint
+		}
+	}
+	return outage
+}
+
+// anyOf describes a choice of count brokers: "b1 or b3", or "2 of b1, b3, b4".
+func anyOf(count int, names []statement.BrokerName) string {
+	if count == 1 {
+		return strings.Join(cli.Strings(names), " or ")
+	}
+	return fmt.Sprintf("%d of %s", count, strings.Join(cli.Strings(names), ", "))
+}
+
+// checkAll asks every broker at the same time whether it is ready.
+func checkAll(ctx context.Context, doc *policy.Document) []reachableJSON {
+	results := make([]reachableJSON, len(doc.Brokers))
+	var checks sync.WaitGroup
+	for i, name := range slices.Sorted(maps.Keys(doc.Brokers)) {
+		checks.Go(func() { results[i] = checkBroker(ctx, *doc, name) })
+	}
+	checks.Wait()
+	return results
+}
+
+func checkBroker(ctx context.Context, doc policy.Document, name statement.BrokerName) reachableJSON {
+	result := reachableJSON{Name: name, Address: doc.Brokers[name].Address}
+	doc.Brokers = map[statement.BrokerName]policy.Broker{name: doc.Brokers[name]}
+	one, err := api.NewClient(api.Config{Policy: &doc})
+	if err == nil {
+		defer one.Close()
+		err = one.Health(ctx)
+	}
+	result.Reachable, result.ready = err == nil, err == nil
+	switch {
+	case errors.Is(err, api.ErrNotReady):
+		result.Reachable, result.Why = true, "running, but not ready to serve"
+	case err != nil:
+		result.Why = whyUnreachable(err)
+	}
+	return result
+}
+
+// whyUnreachable returns the cause behind the client's "no broker answered", which is about the whole cluster.
+func whyUnreachable(err error) string {
+	if all, is := errors.AsType[*broker.Error](err); is && all.Err != nil {
+		err = all.Err
+	}
+	first, _, _ := strings.Cut(err.Error(), "\n")
+	return first
+}
