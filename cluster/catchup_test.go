@@ -114,7 +114,7 @@ func TestCatchUpTakesEventsFromAnyBroker(t *testing.T) {
 				}
 				r.Start(away)
 				r.CheckAgreement()
-				convicted := r.Logged(away, "EVENTS WERE ALTERED")
+				convicted := r.Logged(away, "sent ALTERED events")
 				r.Stop(away)
 				r.Start(away)
 				r.Ready(away)
@@ -142,7 +142,7 @@ func TestCatchUpRejectsAlteredEvents(t *testing.T) {
 		away := leftBehind(r)
 		sent.set(r.Members()...)
 		r.Start(away)
-		r.WaitFor("it is said", func() bool { return r.Logged(away, "EVENTS WERE ALTERED") })
+		r.WaitFor("it is said", func() bool { return r.Logged(away, "sent ALTERED events") })
 		if have := r.Node(away).Held(); have > 2 {
 			t.Errorf("%d events were taken", have)
 		}

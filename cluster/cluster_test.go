@@ -145,7 +145,7 @@ func TestWipedBrokerIsRefused(t *testing.T) {
 		})
 		leader := r.Leader()
 		r.Start(wiped)
-		r.WaitFor("the leader refuses it", func() bool { return r.Logged(leader, "another disk") })
+		r.WaitFor("the leader refuses it", func() bool { return r.Logged(leader, "a different disk") })
 		r.File(leader)
 		if events := r.Node(wiped).Status().Events; events != 0 {
 			t.Errorf("it was told %d events", events)

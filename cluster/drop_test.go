@@ -80,7 +80,7 @@ func TestBrokersGoOnFromACarryover(t *testing.T) {
 		t.Log("an untrue statement drops nothing, and a true one after it does")
 		r.Decide(r.Deployment.Archive(first, func(a *statement.Archive) { a.Carryover[0] ^= 1 }))
 		leader := r.Node(r.Leader())
-		r.WaitFor("it is said", func() bool { return strings.Contains(leader.WhyNotDropped(), "does not fit") })
+		r.WaitFor("it is said", func() bool { return strings.Contains(leader.WhyNotDropped(), "does not match") })
 		if leader.First() != 0 {
 			t.Fatal("it has dropped events")
 		}
@@ -91,7 +91,7 @@ func TestBrokersGoOnFromACarryover(t *testing.T) {
 		t.Log("a broker that was away takes no altered carryover")
 		altered.Store(true)
 		r.Start(away)
-		r.WaitFor("it is said", func() bool { return r.Logged(away, "CARRYOVER DOES NOT VERIFY") })
+		r.WaitFor("it is said", func() bool { return r.Logged(away, "archive snapshot FAILED verification") })
 		if r.Node(away).First() != 0 {
 			t.Fatal("it took it")
 		}
@@ -180,7 +180,7 @@ func TestALeaderThatNeverInstalledTheSnapshotAdmitsNewBrokers(t *testing.T) {
 		silent.Store(true)
 		r.Start(away)
 		r.WaitFor("the carryover is stored", func() bool {
-			return r.Logged(away, "starting from another broker's carryover") && r.Node(away).First() == c.Size()
+			return r.Logged(away, "starting from another broker's archive snapshot") && r.Node(away).First() == c.Size()
 		})
 		lead(keeper)
 		r.CheckAgreement()

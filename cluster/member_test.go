@@ -30,7 +30,7 @@ func TestAFourthBrokerJoins(t *testing.T) {
 		disk := r.Join("b4")
 		r.WaitFor("it is told what an operator types", func() bool {
 			for _, refusal := range r.Node("b4").Refusals() {
-				if strings.Contains(refusal.Why, "an operator types pim-ssh cluster add b4 --disk "+string(disk)) {
+				if strings.Contains(refusal.Why, "an operator must run pim-ssh cluster add b4 --disk "+string(disk)) {
 					return true
 				}
 			}
@@ -135,7 +135,7 @@ func TestAVoteStaysWhileItIsNeeded(t *testing.T) {
 		r.Stop(others[0])
 		r.ChangeMember(statement.RemoveBroker, others[1], "", false)
 		r.WaitFor("it says why nothing happens", func() bool {
-			return r.Logged(leader, "without it no majority would answer")
+			return r.Logged(leader, "without it, a majority of the brokers would not be reachable")
 		})
 		r.File(leader)
 		if n := len(r.Node(leader).Seats()); n != 3 {
@@ -184,11 +184,11 @@ func TestAWipedBrokerComesBackUnderLoad(t *testing.T) {
 			}
 		}
 		r.WaitFor("it is told what comes first",
-			told("an operator types pim-ssh cluster remove "+string(lost)+", then pim-ssh cluster add "+string(lost)+
+			told("an operator must run pim-ssh cluster remove "+string(lost)+", then pim-ssh cluster add "+string(lost)+
 				" --disk "+string(disk)))
 		r.ChangeMember(statement.RemoveBroker, lost, "", false)
 		r.WaitFor("two members", func() bool { return len(r.Node(r.Leader()).Seats()) == 2 })
-		r.WaitFor("it is told what is next", told("an operator types pim-ssh cluster add "+string(lost)+" --disk "+
+		r.WaitFor("it is told what is next", told("an operator must run pim-ssh cluster add "+string(lost)+" --disk "+
 			string(disk)))
 		r.ChangeMember(statement.AddBroker, lost, disk, false)
 		r.WaitFor("it votes", func() bool {
@@ -296,7 +296,7 @@ func TestBrokerOfAnotherDeploymentIsRefused(t *testing.T) {
 		disk := r.Join("b4")
 		r.Deployment = own
 		r.ChangeMember(statement.AddBroker, "b4", disk, false)
-		r.WaitFor("the others refuse it", func() bool { return r.Logged(r.Leader(), "bootstrapped from another chain file") })
+		r.WaitFor("the others refuse it", func() bool { return r.Logged(r.Leader(), "bootstrapped from a different signed policy file") })
 		r.WaitFor("it is let in by raft alone", func() bool { return len(r.Node(r.Leader()).Seats()) == 4 })
 		r.File(r.Leader())
 		if events := r.Node("b4").Status().Events; events != 0 {

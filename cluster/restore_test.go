@@ -54,23 +54,23 @@ func TestFailedRestoreLeavesTheDirectoryEmpty(t *testing.T) {
 		says   string
 	}{
 		"an event is missing": {Restoring(l.deployment, size, nil), Listed(leaves[:size-1]), 0, "b1",
-			"the record has 2"},
+			"the audit log has 2"},
 		"one in the middle": {Restoring(l.deployment, size-1, nil),
-			Listed(append(leaves[:1:1], leaves[2:]...)), 0, "b1", "no valid event 1"},
+			Listed(append(leaves[:1:1], leaves[2:]...)), 0, "b1", "event 1 in the restore file is missing or invalid"},
 		"the file breaks off": {Restoring(l.deployment, size, nil), func(yield func([]byte, error) bool) {
 			yield(nil, broken)
 		}, 0, "b1", "cut short"},
-		"nothing is in it": {Restoring(l.deployment, 1, nil), Listed(nil), 0, "b1", "no policy"},
+		"nothing is in it": {Restoring(l.deployment, 1, nil), Listed(nil), 0, "b1", "the signed policy file is empty"},
 		"it is signed by mallory": {Restoring(l.deployment, size, func(r *statement.Restore) {
 			r.Person = "mallory"
 		}), Listed(leaves), 0, "b1", "not an operator"},
 		"it is another deployment's": {Restoring(other, size, nil), Listed(leaves), 0, "b1", "another deployment"},
 		"it was signed yesterday": {Restoring(l.deployment, size, nil), Listed(leaves), brokertest.Now() + 86400,
-			"b1", "valid until"},
+			"b1", "restore expired at"},
 		"the clock here is behind": {Restoring(l.deployment, size, nil), Listed(leaves), brokertest.Now() - 86400,
-			"b1", "the restore was signed at"},
+			"b1", "which is in the future"},
 		"the policy lists no b9": {Restoring(l.deployment, size, nil), Listed(leaves), 0, "b9",
-			"lists no broker b9"},
+			"broker b9 is not in the restored policy"},
 		"it is no restore at all": {l.refusal(), Listed(leaves), 0, "b1", "request"},
 	} {
 		config := Config{Name: try.name, Dir: t.TempDir(), Log: io.Discard, Now: brokertest.Now}

@@ -25,7 +25,7 @@ func TestThreatPhishedAskCodeServesOnlyItsAccount(t *testing.T) {
 	for _, person := range []statement.Person{"alice", "bob", "dave", "frank"} {
 		_, err := s.clientOf(person).Ask(t.Context(), askCode)
 		if broker.KindOf(err) != broker.Missing ||
-			!strings.Contains(err.Error(), "no code k7m2-9qxt of yours is open") {
+			!strings.Contains(err.Error(), "unknown or expired code k7m2-9qxt") {
 			t.Errorf("%s: %v", person, err)
 		}
 		if same := strings.ReplaceAll(guessed.Error(), "0000-0000", "k7m2-9qxt"); err.Error() != same {

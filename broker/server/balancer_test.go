@@ -68,11 +68,11 @@ func TestBalancersThatDoNotPassPlainTCPAreNamed(t *testing.T) {
 		pass         pass
 		told, logged string
 	}{
-		"PROXY, version 1": {sends("PROXY TCP4 10.0.0.1 10.0.0.2 1 2\r\n"), "sends PROXY", "a PROXY header"},
-		"PROXY, version 2": {sends("\r\n\r\n\x00\r\nQUIT\n\x20\x00\x00\x00"), "sends PROXY", "a PROXY header"},
-		"TLS with ALPN":    {endsTLS(tls.VersionTLS13, []string{"http/1.1"}, plainCheck), "ends TLS", "HTTP without TLS"},
-		"TLS without ALPN": {endsTLS(tls.VersionTLS13, nil, tlsCheck), "ends TLS", "TLS without ALPN"},
-		"TLS 1.2":          {endsTLS(tls.VersionTLS12, nil, plainCheck), "ends TLS", "HTTP without TLS"},
+		"PROXY, version 1": {sends("PROXY TCP4 10.0.0.1 10.0.0.2 1 2\r\n"), "uses the PROXY protocol", "a PROXY header"},
+		"PROXY, version 2": {sends("\r\n\r\n\x00\r\nQUIT\n\x20\x00\x00\x00"), "uses the PROXY protocol", "a PROXY header"},
+		"TLS with ALPN":    {endsTLS(tls.VersionTLS13, []string{"http/1.1"}, plainCheck), "terminates TLS", "HTTP without TLS"},
+		"TLS without ALPN": {endsTLS(tls.VersionTLS13, nil, tlsCheck), "terminates TLS", "TLS without ALPN"},
+		"TLS 1.2":          {endsTLS(tls.VersionTLS12, nil, plainCheck), "terminates TLS", "HTTP without TLS"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			d, lines := brokertest.New(t, nil), make(lineChannel, 8)

@@ -119,7 +119,7 @@ func TestThreatMFACodeServesOnce(t *testing.T) {
 		*view.Judged.Code != (broker.CodeCheck{Right: true, Step: view.Judged.Code.Step}) {
 		t.Errorf("the person who asks gets %+v", view.Judged.Code)
 	}
-	j.mustRefuseWith(j.requestWithCode("alice", used), "used before")
+	j.mustRefuseWith(j.requestWithCode("alice", used), "already been used")
 	if again := j.mustSubmit(first); again.Grant == nil {
 		t.Error("the same statement, sent again, is another one")
 	}
@@ -139,8 +139,8 @@ func TestThreatMFACodeServesOnce(t *testing.T) {
 	if n := taken.Load(); n != 1 {
 		t.Errorf("one code was taken %d times", n)
 	}
-	j.mustRefuseWith(j.requestWithCode("alice", ""), "a code is needed")
-	j.mustRefuseWith(j.requestWithCode("erin", "123456"), "has enrolled no second factor")
+	j.mustRefuseWith(j.requestWithCode("alice", ""), "a TOTP code is required")
+	j.mustRefuseWith(j.requestWithCode("erin", "123456"), "has not enrolled TOTP")
 }
 
 // A used recovery code, which the record shows, must not reset the count of wrong codes.
@@ -151,11 +151,11 @@ func TestThreatMFARecoveryCodeServesOnceAndForgivesNothing(t *testing.T) {
 		t.Fatal("a recovery code does not serve")
 	}
 	for range fsm.MaxFailures - 1 {
-		j.mustRefuseWith(j.requestWithCode("alice", j.wrongCode(seed)), "the code is wrong")
-		j.mustRefuseWith(j.requestWithCode("alice", seed.Recovery[4]), "recovery code 5 was used before")
+		j.mustRefuseWith(j.requestWithCode("alice", j.wrongCode(seed)), "the TOTP code is wrong")
+		j.mustRefuseWith(j.requestWithCode("alice", seed.Recovery[4]), "recovery code 5 has already been used")
 	}
-	j.mustRefuseWith(j.requestWithCode("alice", j.wrongCode(seed)), "the code is wrong")
-	j.mustRefuseWith(j.requestWithCode("alice", j.code(seed)), "locked until")
+	j.mustRefuseWith(j.requestWithCode("alice", j.wrongCode(seed)), "the TOTP code is wrong")
+	j.mustRefuseWith(j.requestWithCode("alice", j.code(seed)), "TOTP is locked for")
 }
 
 // TestThreatMFABruteForceIsCountedByPerson files many wrong codes at once: five are checked, and nobody else is locked
@@ -171,9 +171,9 @@ func TestThreatMFABruteForceIsCountedByPerson(t *testing.T) {
 			switch _, err := j.clientOf("").Submit(t.Context(), p); {
 			case err == nil:
 				t.Error("a wrong code was taken")
-			case strings.Contains(err.Error(), "the code is wrong"):
+			case strings.Contains(err.Error(), "the TOTP code is wrong"):
 				wrong.Add(1)
-			case strings.Contains(err.Error(), "locked until"):
+			case strings.Contains(err.Error(), "TOTP is locked for"):
 				locked.Add(1)
 			default:
 				t.Error(err)
@@ -185,8 +185,8 @@ func TestThreatMFABruteForceIsCountedByPerson(t *testing.T) {
 		t.Errorf("%d were refused as wrong, %d as locked out", wrong.Load(), locked.Load())
 	}
 	before := j.events()
-	j.mustRefuseWith(j.requestWithCode("erin", j.code(erins)), "locked until")
-	j.mustRefuseWith(j.requestWithCode("erin", erins.Recovery[0]), "locked until")
+	j.mustRefuseWith(j.requestWithCode("erin", j.code(erins)), "TOTP is locked for")
+	j.mustRefuseWith(j.requestWithCode("erin", erins.Recovery[0]), "TOTP is locked for")
 	for _, refused := range j.refusalsSince(before) {
 		if code := refused.Checks.Code; code != nil && code.Recovery == 0 {
 			t.Errorf("a code was checked while codes were locked: %+v", refused.Checks)
@@ -220,22 +220,22 @@ func TestThreatMFAASeedIsReplacedOnlyWithItsOwnCode(t *testing.T) {
 	j.must(err)
 	j.mustRefuseWith(j.codesEnrolment("alice", first, j.server.now(), func(f *statement.Factor) {
 		f.First = j.wrongCode(first)
-	}), "the code does not match the new seed")
+	}), "the TOTP code does not match the new secret")
 	as := statement.Factor{Head: j.deployment.Head(statement.KindFactor, "alice"), Action: statement.EnrolFactor,
 		Sealed: []byte("nothing that opens"), First: "123456"}
-	j.mustRefuseWith(j.deployment.Sign(as, "mallory"), "is not theirs")
+	j.mustRefuseWith(j.deployment.Sign(as, "mallory"), "does not belong to them")
 	seed := j.enrolCodes("alice")
 	next, err := totp.Generate(rand.Reader, "alice")
 	j.must(err)
 	enrol := func(code string) statement.Proof {
 		return j.codesEnrolment("alice", next, j.server.now(), func(f *statement.Factor) { f.Code = code })
 	}
-	j.mustRefuseWith(enrol(""), "replacing it needs one of its codes")
-	j.mustRefuseWith(enrol(j.code(next)), "the code is wrong")
-	j.mustRefuseWith(enrol(next.Recovery[0]), "the code is wrong")
+	j.mustRefuseWith(enrol(""), "replacing it requires a current TOTP code")
+	j.mustRefuseWith(enrol(j.code(next)), "the TOTP code is wrong")
+	j.mustRefuseWith(enrol(next.Recovery[0]), "the TOTP code is wrong")
 	j.mustSubmit(enrol(j.code(seed)))
 	j.clockAhead.Add(30)
-	j.mustRefuseWith(j.requestWithCode("alice", j.code(seed)), "the code is wrong")
+	j.mustRefuseWith(j.requestWithCode("alice", j.code(seed)), "the TOTP code is wrong")
 	if answer := j.mustSubmit(j.requestWithCode("alice", j.code(next))); answer.Grant == nil {
 		t.Error("the new seed does not serve")
 	}
@@ -261,11 +261,11 @@ func TestSeedThatTheLeaderCannotOpenIsNoWrongCode(t *testing.T) {
 	before := j.events()
 	for range fsm.MaxFailures + 1 {
 		says(j.requestWithCode("alice", j.code(seed)),
-			"the leader cannot check alice's codes: the seed was not sealed to this broker")
+			"the leader cannot check alice's TOTP codes: the TOTP secret was not encrypted for this broker")
 	}
 	fresh, err := totp.Generate(rand.Reader, "erin")
 	j.must(err)
-	says(j.codesEnrolment("erin", fresh, j.server.now(), nil), "the new seed must be encrypted to every broker of the policy")
+	says(j.codesEnrolment("erin", fresh, j.server.now(), nil), "the new TOTP secret must be encrypted to every broker in the policy")
 	if after := j.events(); after != before {
 		t.Errorf("%d events of codes that were never checked", after-before)
 	}
@@ -286,8 +286,8 @@ func TestApproversNeedACode(t *testing.T) {
 	yes := func(code string) statement.Proof {
 		return j.deployment.Approve("bob", ask, func(d *statement.Decision) { d.Code = code })
 	}
-	j.mustRefuseWith(yes(""), "a code is needed")
-	j.mustRefuseWith(yes(j.code(carolSeed)), "the code is wrong")
+	j.mustRefuseWith(yes(""), "a TOTP code is required")
+	j.mustRefuseWith(yes(j.code(carolSeed)), "the TOTP code is wrong")
 	if answer := j.mustSubmit(yes(j.code(bobSeed))); answer.Grant == nil {
 		t.Error("no grant")
 	}
@@ -305,7 +305,7 @@ func TestHoursApplyToTheStartOfTheWindow(t *testing.T) {
 	j := newLimitedBroker(t, func(r *policy.Role) {
 		r.Hours = &policy.Hours{Zone: "Etc/UTC", Weekly: []policy.Span{{From: begins, Until: min(begins+60, 7*24*60)}}}
 	})
-	j.mustRefuseWith(j.requestWithCode("alice", ""), "role web-deploy is only available at its hours, and it is ")
+	j.mustRefuseWith(j.requestWithCode("alice", ""), "role web-deploy is only available during its configured hours, and it is ")
 	later := j.deployment.Ask("alice", "web-deploy", "web1", 60, j.deployment.Keys["alice"],
 		func(r *statement.Request) {
 			r.At = statement.TimeOf(now.Truncate(time.Minute).Add(2 * time.Hour))
@@ -365,12 +365,12 @@ func TestThreatMFARecoveryCodeInTheRecordIsUsedUp(t *testing.T) {
 		r.Code = seed.Recovery[2]
 	})
 	_, _ = j.clientOf("").Submit(t.Context(), p) // accepted or refused: db-admin needs no code
-	j.mustRefuseWith(j.requestWithCode("alice", seed.Recovery[2]), "recovery code 3 was used before")
+	j.mustRefuseWith(j.requestWithCode("alice", seed.Recovery[2]), "recovery code 3 has already been used")
 	for range fsm.MaxFailures {
-		j.mustRefuseWith(j.requestWithCode("alice", j.wrongCode(seed)), "the code is wrong")
+		j.mustRefuseWith(j.requestWithCode("alice", j.wrongCode(seed)), "the TOTP code is wrong")
 	}
 	before := j.events()
-	j.mustRefuseWith(j.requestWithCode("alice", seed.Recovery[5]), "locked until")
+	j.mustRefuseWith(j.requestWithCode("alice", seed.Recovery[5]), "TOTP is locked for")
 	if refused := j.refusalsSince(before); len(refused) != 1 || refused[0].Checks.Code == nil ||
 		refused[0].Checks.Code.Recovery != 6 {
 		t.Errorf("typed while codes were locked, it is not used up: %+v", refused)

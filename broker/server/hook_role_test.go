@@ -66,7 +66,7 @@ func TestHookRefusesOrDemandsApprovals(t *testing.T) {
 	h.setAnswer(`"verdict":"refuse","why":"freeze"`)
 	before := h.events()
 	refused := h.requestWithCode("alice", h.code(seed))
-	h.limitedBroker.mustRefuseWith(refused, "the hook of role web-deploy refuses (evaluation ")
+	h.limitedBroker.mustRefuseWith(refused, "the hook of role web-deploy refused it (evaluation ")
 	last := h.last.Load()
 	if events := h.refusalsSince(before); len(events) != 1 || events[0].Checks.Hook.Evaluation != last.Evaluation ||
 		!strings.Contains(events[0].Why.String(), last.Evaluation+"): freeze") {
@@ -90,7 +90,7 @@ func TestHookRefusesOrDemandsApprovals(t *testing.T) {
 		t.Errorf("it was asked %+v", *last)
 	}
 	h.setAnswer(`"verdict":"refuse"`)
-	h.limitedBroker.mustRefuseWith(h.deployment.Approve("carol", ask, nil), "the hook of role web-deploy refuses")
+	h.limitedBroker.mustRefuseWith(h.deployment.Approve("carol", ask, nil), "the hook of role web-deploy refused it")
 	h.setAnswer(`"verdict":"allow"`)
 	if answer := h.mustSubmit(h.deployment.Approve("carol", ask, nil)); answer.Grant == nil {
 		t.Error("two approvals are not enough")
@@ -102,7 +102,7 @@ func TestThreatHookIsAskedLast(t *testing.T) {
 	h := newHookedBroker(t)
 	seed := h.enrolCodes("alice")
 	h.setAnswer(`"verdict":"allow"`)
-	h.limitedBroker.mustRefuseWith(h.requestWithCode("alice", h.wrongCode(seed)), "the code is wrong")
+	h.limitedBroker.mustRefuseWith(h.requestWithCode("alice", h.wrongCode(seed)), "the TOTP code is wrong")
 	h.limitedBroker.mustRefuseWith(h.requestWithCode("mallory", ""), "not eligible")
 	h.limitedBroker.mustRefuseWith(h.deployment.Ask("alice", "web-deploy", "web1", 365*24*3600,
 		h.deployment.Keys["alice"], nil), "longest")

@@ -106,9 +106,9 @@ func TestAHostWithoutAState(t *testing.T) {
 		"one of 0.1.0 is shown from its reports":   {host: reported("0.1.0")},
 		"one of 0.2.0 is shown from its reports":   {host: reported("0.2.0")},
 		"a later one may be at an older broker":    {host: reported("0.3.0"), heard: gathered{older: true}},
-		"a later one is silent":                    {host: reported("0.3.0"), silent: "it is connected to no broker"},
+		"a later one is silent":                    {host: reported("0.3.0"), silent: "it is not connected to any broker"},
 		"a broker that gave no answer is named": {reported("0.3.0"), gathered{unanswered: []string{"b2"}},
-			"it is connected to no broker (no answer from b2)"},
+			"it is not connected to any broker (no response from b2)"},
 	} {
 		view, known := c.heard.view(c.host)
 		if cause, _ := view.State.Refusal(); known != (c.silent != "") || cause.What != c.silent {
@@ -137,7 +137,7 @@ func TestARequestLearnsWhyItsHostWouldRefuse(t *testing.T) {
 			Next: "the cure"}}},
 		{refusing("of another role", "web-deploy", false), nil},
 		{refusing("a way past the grants", "db-admin", true), []api.HostRefusal{{Host: "db1",
-			What: "it withholds this role because of a finding", Next: "pim-hostd doctor"}}},
+			What: "it has disabled this role because of a finding", Next: "pim-hostd doctor"}}},
 	} {
 		s.publish("db1", feed, readyState(c.condition), c.condition.ID)
 		got, err := s.clientOf("alice").Unready(t.Context(), id)

@@ -72,7 +72,7 @@ func TestKeyPipeLeadsToTheIssuersKeysWithinItsLimits(t *testing.T) {
 	}
 
 	for issuer, want := range map[statement.IssuerName]string{"down": "the broker cannot connect to " + down.Addr().String(),
-		"listed": "the policy has no issuer", "other": "the policy has no issuer"} {
+		"listed": "the policy has no identity provider", "other": "the policy has no identity provider"} {
 		if _, err := host.KeyPipe(t.Context(), issuer); err == nil || !strings.HasPrefix(err.Error(), want) {
 			t.Errorf("%s: %v; want %s", issuer, err, want)
 		}
@@ -87,7 +87,7 @@ func TestKeyPipeLeadsToTheIssuersKeysWithinItsLimits(t *testing.T) {
 		}
 		pipe.Close()
 	}
-	if err == nil || !strings.Contains(err.Error(), "too many fetches") {
+	if err == nil || !strings.Contains(err.Error(), "too many hosts are fetching") {
 		t.Errorf("a host that asks all the time: %v", err)
 	}
 	host = s.hostClient("web1")

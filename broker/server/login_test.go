@@ -54,7 +54,7 @@ func TestLoginLearnsWhyItsHostWouldRefuse(t *testing.T) {
 		"logins under its role":     {"logins", "db-admin", false, "the cause"},
 		"sudo alone":                {"sudo", "db-admin", false, ""},
 		"another role":              {"logins", "web-deploy", false, ""},
-		"a way past is kept secret": {"logins", "db-admin", true, "it withholds this role because of a finding"},
+		"a way past is kept secret": {"logins", "db-admin", true, "it has disabled this role because of a finding"},
 	} {
 		s.publish("db1", feed, readyState(hoststate.Finding{ID: sentence, What: "the cause",
 			Refuses: []string{c.refuses}, Roles: []statement.RoleName{c.role}, WayPast: c.wayPast}), sentence)

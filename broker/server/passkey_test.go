@@ -65,7 +65,7 @@ func TestPhoneApprovesAndRevokesUntilItIsBlocked(t *testing.T) {
 	s.must(err)
 	d, err := phone.DraftDecision(r, statement.Decision{Verdict: statement.Approve})
 	s.must(err)
-	if _, err := phone.File(ctx, d, tapOf("erin", d)); !strings.Contains(fmt.Sprint(err), "no passkey of bob") {
+	if _, err := phone.File(ctx, d, tapOf("erin", d)); !strings.Contains(fmt.Sprint(err), "not signed by a passkey of bob") {
 		t.Errorf("another's tap: %v", err)
 	}
 	_, err = phone.File(ctx, d, tapOf("bob", d))
@@ -119,7 +119,7 @@ func TestThreatPageReadsNoRecordWithAnAuditorsPasskey(t *testing.T) {
 		s.must(err)
 		s.server.mux.ServeHTTP(answer, request)
 		status, body := answer.Code, answer.Body.String()
-		refused := status == http.StatusForbidden && strings.Contains(body, "a passkey reads only")
+		refused := status == http.StatusForbidden && strings.Contains(body, "a passkey can only be used to read")
 		if refused == slices.Contains(passkeyRoutes, route.Name) || strings.Contains(body, string(id)) && status == http.StatusOK {
 			t.Errorf("%s: %d %s", route.Path, status, body)
 		}

@@ -83,10 +83,10 @@ func TestThreatUnknownKeysCauseFewFetches(t *testing.T) {
 	}
 	d.corp = genuine
 	d.corp.Rotate(t)
-	d.mustRefuseWith(d.startJob().asks(), "in a minute at the earliest")
+	d.mustRefuseWith(d.startJob().asks(), "again for at least a minute")
 	d.clockAhead.Store(int64(keysAskedEvery.Seconds()))
 	d.server.providers.waiters.Store(maxKeysWaiters)
-	d.mustRefuseWith(d.startJob().asks(), "too many sign-ins wait")
+	d.mustRefuseWith(d.startJob().asks(), "too many SSO logins are waiting")
 	d.server.providers.waiters.Store(0)
 	d.mustSubmit(d.startJob().asks())
 }

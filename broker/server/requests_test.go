@@ -119,7 +119,7 @@ func TestWhoamiShowsTheStateOfCodes(t *testing.T) {
 		t.Errorf("enrolled: %+v", f)
 	}
 	for range fsm.MaxFailures {
-		j.mustRefuseWith(j.requestWithCode("alice", j.wrongCode(seed)), "the code is wrong")
+		j.mustRefuseWith(j.requestWithCode("alice", j.wrongCode(seed)), "the TOTP code is wrong")
 	}
 	if f := factor(); !f.Enrolled || f.LockedUntil <= brokertest.Now() {
 		t.Errorf("locked: %+v", f)

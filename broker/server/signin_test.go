@@ -236,12 +236,12 @@ func TestAStreamEndsWithItsSignIn(t *testing.T) {
 		cause   func(subject string)
 	}{
 		{"were blocked by dave", func(subject string) { d.blockSubject("zoe@corp", subject) }},
-		{"none of the known keys", func(string) {
+		{"not signed by any known key", func(string) {
 			d.corp.Rotate(t)
 			d.corp.Withdraw()
 			d.mustSubmit(d.signIn("max@corp", "id-max", "dba").asks())
 		}},
-		{"ended at", func(string) { d.clockAhead.Store(3600) }},
+		{"expired at", func(string) { d.clockAhead.Store(3600) }},
 	} {
 		subject := fmt.Sprint("id-", n)
 		zoe := d.signIn("zoe@corp", subject, "dba")
@@ -285,12 +285,12 @@ func TestTheRateOfSignInsIsCountedBySubject(t *testing.T) {
 	id := d.signIn("zoe@corp", "id-zoe", "dba").granted()
 	d.mustRefuse(d.signIn("yann@corp", "id-yann").asks(), broker.Missing)
 	later := brokertest.Now().Add(600)
-	for _, who := range []filer{"corp:id-zoe", "everybody of corp who has no rights"} {
+	for _, who := range []filer{"corp:id-zoe", "the group of all users from corp who have no access in the policy"} {
 		d.must(d.server.signedIn.take(who, later, rateBurst))
 	}
 	zoe := d.signIn("zoe.new@corp", "id-zoe", "dba")
-	d.mustRefuseWith(zoe.asks(), "over its rate limit")
-	d.mustRefuseWith(d.signIn("yves@corp", "id-yves").asks(), "over its rate limit")
+	d.mustRefuseWith(zoe.asks(), "exceeded the rate limit")
+	d.mustRefuseWith(d.signIn("yves@corp", "id-yves").asks(), "exceeded the rate limit")
 	d.mustSubmit(zoe.sign(statement.End{Head: zoe.headOf(statement.KindEnd), Grant: string(id), How: statement.Return}))
 	d.mustSubmit(d.signIn("max@corp", "id-max", "dba").asks())
 }

@@ -108,7 +108,7 @@ func TestChecksReportInjectedBugs(t *testing.T) {
 		"a leader that does not ask whether it still leads": {NoVerify, []string{"stalled and alone"},
 			[]string{"stale"}, -1},
 		"a raft log that is not synced": {NoSync, []string{"kill all", "kill"},
-			[]string{"lost", "this is not the disk", "differs from the leader's", "different events"}, -1},
+			[]string{"lost", "data is damaged or was replaced", "differs from the leader's", "different events"}, -1},
 		"an event that is applied twice": {ApplyTwice, []string{"kill", "alone"},
 			[]string{"audit verify"}, -1},
 		"an end that is forgotten": {ForgetEnds, []string{"kill", "alone"},

@@ -171,7 +171,7 @@ func TestEverythingWorksAfterDropsAndOnNewBrokers(t *testing.T) {
 	r.start("b4")
 	r.add("b4", disk, true)
 	r.waitForDrop(away, "b4")
-	r.waitForLog("b4", "starting from another broker's carryover")
+	r.waitForLog("b4", "starting from another broker's archive snapshot")
 	r.waitFor("the old tiles come by themselves", func() bool {
 		_, err := os.Stat(filepath.Join(r.brokers["b4"].dir, recordDir, "tile/0/001"))
 		return err == nil
@@ -192,7 +192,7 @@ func TestEverythingWorksAfterDropsAndOnNewBrokers(t *testing.T) {
 		return err == nil && deliveries["siem"].Events > newest && deliveries["siem"].Lost == 0 && len(feed()) > 0
 	})
 	said := r.person("dave").mustRun(0, "cluster", "status")
-	if !strings.Contains(said, "b4: holds the record from event 512 on") {
+	if !strings.Contains(said, "b4: stores the audit log from event 512 onwards") {
 		t.Errorf("cluster status says\n%s", said)
 	}
 }

@@ -173,7 +173,7 @@ func (s *archiveStory) wantSame(before map[string]string) {
 
 // archiveTwice drops two periods. One grant is in the first, one reaches through both to the brokers, and one is there.
 func (s *archiveStory) archiveTwice() (old, young, since string) {
-	s.want(s.dave, 0, "audit archive --drop", "nothing is old enough")
+	s.want(s.dave, 0, "audit archive --drop", "no events are old enough")
 	s.want(s.frank, 3, "audit archive", "frank is not an operator")
 	asked := s.ask("alice")
 	s.file(asked)
@@ -181,7 +181,7 @@ func (s *archiveStory) archiveTwice() (old, young, since string) {
 	s.ran(old, 3)
 	s.file(s.returnOf("alice", asked))
 	first := s.fillTo(260, long)
-	s.want(s.dave, 0, "audit archive --before 2026-01", "nothing is old enough")
+	s.want(s.dave, 0, "audit archive --before 2026-01", "no events are old enough")
 	s.follow("Turn it on")
 	before := s.answers("audit grants -o json", "audit export --until "+first, "audit show "+old)
 	s.follow("Let brokers drop events")
@@ -204,7 +204,7 @@ func (s *archiveStory) archiveTwice() (old, young, since string) {
 	s.follow("Read it")
 	s.want(s.frank, 0, "audit verify -o json", `"events":512,…"archive":true`, `"record":"b3","sound":true,…"grants":3,`)
 	s.want(s.dave, 0, "audit archive --drop -o json", `"added":0,"dropped":512`)
-	s.want(s.frank, 0, "alerts", "dave has archived the first")
+	s.want(s.frank, 0, "alerts", "dave archived the first")
 	return old, young, since
 }
 
@@ -226,12 +226,12 @@ func TestTheGuideToTheArchive(t *testing.T) {
 		return err == nil && len(left) == 0
 	})
 	copied := " --dir " + filepath.Join(s.brokers["b2"].dir, "record")
-	s.want(s.frank, 0, "audit verify"+copied, "record: sound: ")
+	s.want(s.frank, 0, "audit verify"+copied, "record: verified: ")
 	s.want(s.frank, 0, "audit grants"+copied, old[:9], young[:9])
 
 	move := func(from, to string) { s.must(os.Rename(filepath.Join(s.place, from), filepath.Join(s.place, to))) }
 	move("tile/entries/000.gz", "aside")
-	s.want(s.frank, 1, "audit verify", "NOT SOUND", "tile/entries/000.gz: it is missing")
+	s.want(s.frank, 1, "audit verify", "FAILED", "tile/entries/000.gz: it is missing")
 	s.want(s.frank, 1, "audit grants", "only in the archive … tile/entries/000.gz: it is missing")
 	s.want(s.frank, 1, "audit grants --archive "+s.place, "try: pim-ssh audit verify --archive "+s.place)
 	s.want(s.dave, 3, "audit archive --drop --archive "+t.TempDir(), "where auditors will look")
@@ -321,6 +321,6 @@ func TestAnArchiveOutlivesAKillAndIsRefusedAfterAnOlderRestore(t *testing.T) {
 
 	s.want(s.dave, 0, "cluster restore backup --identity "+secret+" --why fire-in-the-machine-room --despite no-newer-backup-is-left --yes -o epoch")
 	s.restoreAll(s.dave.file("epoch"), s.names...)
-	s.want(s.dave, 7, "audit archive --drop", "has another record than the brokers", "name a new, empty place")
-	s.want(s.frank, 1, "audit verify", "period/000001.json: this period is not in the record", "b1: sound: ")
+	s.want(s.dave, 7, "audit archive --drop", "contains a different audit log from the brokers'", "set a new, empty archive location")
+	s.want(s.frank, 1, "audit verify", "period/000001.json: this period is not in the audit log", "b1: sound: ")
 }

@@ -69,7 +69,7 @@ func TestABrokerWhoseDiskFailsEndsAtOnce(t *testing.T) {
 	again := brokerd(t.Context(), "run", "--config", b.config)
 	out, err := again.CombinedOutput()
 	if err == nil || !strings.Contains(string(out), "the disk failed: input/output error") ||
-		!strings.Contains(string(out), "type pim-brokerd quarantine") {
+		!strings.Contains(string(out), "run pim-brokerd quarantine") {
 		t.Errorf("the next start ends with %v and says\n%s", err, out)
 	}
 	if err := r.shows(r.as("alice"), answer); err != nil {

@@ -129,7 +129,7 @@ func codeIsTakenOnce(t *testing.T, r *testCluster, seed totp.Seed, step uint64) 
 		for _, one := range answers {
 			if one.err == nil {
 				taken++
-			} else if !strings.Contains(one.err.Error(), "used before") {
+			} else if !strings.Contains(one.err.Error(), "already been used") {
 				t.Errorf("code %s: %v", code, one.err)
 			}
 		}
@@ -189,21 +189,21 @@ func lockoutHoldsEverywhere(t *testing.T, r *testCluster, alices totp.Seed) {
 		}
 	}
 	for i := range 10 {
-		words := "the code is wrong"
+		words := "the TOTP code is wrong"
 		if i >= fsm.MaxFailures {
-			words = "locked until"
+			words = "TOTP is locked for"
 		}
 		tries(r.names[i%3], r.askWithCode("erin", r.wrongCode(erins)), words)
 		if i == 3 {
 			r.restart()
 		}
 	}
-	tries("b2", r.askWithCode("erin", erins.Recovery[0]), "locked until")
+	tries("b2", r.askWithCode("erin", erins.Recovery[0]), "TOTP is locked for")
 	r.restart()
 	step := totp.StepAt(brokertest.Now())
 	right, err := erins.Code(step)
 	r.must(err)
-	tries("b3", r.askWithCode("erin", right), "locked until")
+	tries("b3", r.askWithCode("erin", right), "TOTP is locked for")
 	who, err := r.at("b1", "erin").Whoami(t.Context())
 	r.must(err)
 	if !who.Factor.Enrolled || who.Factor.LockedUntil < brokertest.Now() {
@@ -215,7 +215,7 @@ func lockoutHoldsEverywhere(t *testing.T, r *testCluster, alices totp.Seed) {
 	}
 	for _, name := range r.names {
 		r.waitFor("the alarm in the journal of "+string(name), func() bool {
-			return strings.Contains(r.brokers[name].output.String(), "ALARM: erin: 3 wrong codes in a row")
+			return strings.Contains(r.brokers[name].output.String(), "ALARM: erin: 3 wrong TOTP codes in a row")
 		})
 	}
 }
@@ -233,7 +233,7 @@ func recoveryCodesWorkOnce(t *testing.T, r *testCluster, seed totp.Seed) {
 		}
 		for _, name := range r.names {
 			if _, err := r.submit(r.at(name, ""), r.askWithCode("alice", code)); err == nil ||
-				!strings.Contains(err.Error(), fmt.Sprintf("recovery code %d was used before", i+1)) {
+				!strings.Contains(err.Error(), fmt.Sprintf("recovery code %d has already been used", i+1)) {
 				t.Errorf("%s takes recovery code %d again: %v", name, i+1, err)
 			}
 		}

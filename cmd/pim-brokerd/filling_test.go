@@ -22,11 +22,11 @@ func TestOperatorsHearOfAFillingDiskWhileRequestsAreStillTaken(t *testing.T) {
 	dave := r.person("dave")
 	r.waitFor("the alert", func() bool {
 		out, _, _ := dave.run("alerts")
-		return strings.Contains(out, "disk_filling") && strings.Contains(out, "the disk of broker b2 has room for")
+		return strings.Contains(out, "disk_filling") && strings.Contains(out, "broker b2 has disk space left for")
 	})
 	r.waitFor("the status", func() bool {
 		_, talk, _ := dave.run("cluster", "status")
-		return strings.Count(talk, "days of room") == 1 && strings.Contains(talk, "b2: days of room on its disk: ")
+		return strings.Count(talk, "days until its disk is full") == 1 && strings.Contains(talk, "b2: days until its disk is full: ")
 	})
 	_, err := r.submit(r.as("erin"), r.ask("erin"))
 	r.must(err)

@@ -139,7 +139,7 @@ func unlistedBrokerIsRefused(t *testing.T, r *testCluster) {
 	r.must(err)
 	if said := refusalSentence(t, leader.Address,
 		api.ClientTLS(api.ProtocolRaft, []statement.Key{leader.Identity}, &own), string(gone)); !strings.HasPrefix(said,
-		fmt.Sprintf("policy %d lists no broker %s", doc.Revision, gone)) {
+		fmt.Sprintf("policy revision %d does not list broker %s", doc.Revision, gone)) {
 		t.Errorf("greeting again, it hears %q", said)
 	}
 }

@@ -28,7 +28,7 @@ func TestCAKeyMayBeInAnSSHAgent(t *testing.T) {
 		t.Fatal(err)
 	}
 	err = explainKeyError("b1", checkKeys(c, listed))
-	if want := "another ca key than that of " + place + "; add what pim-brokerd init prints"; err == nil ||
+	if want := "the ca key in the policy does not match " + place + "; add the lines that pim-brokerd init prints"; err == nil ||
 		!strings.Contains(err.Error(), want) {
 		t.Errorf("with the policy of before: %v, want %q", err, want)
 	}
@@ -46,7 +46,7 @@ func TestCAKeyMayBeInAnSSHAgent(t *testing.T) {
 		t.Errorf("a broker of another directory has %s, %v", elsewhere.CA, err)
 	}
 	c.CA = filepath.Join(dir, "gone")
-	if err := explainKeyError("b1", checkKeys(c, listed)); err == nil || strings.Contains(err.Error(), "sign again") {
+	if err := explainKeyError("b1", checkKeys(c, listed)); err == nil || strings.Contains(err.Error(), "sign it again") {
 		t.Errorf("without its file: %v", err)
 	}
 }

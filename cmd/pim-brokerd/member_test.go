@@ -53,7 +53,7 @@ func (r *testCluster) submitUntilTaken(proof statement.Proof) {
 	r.must(err)
 }
 
-var addLine = regexp.MustCompile(`(?m)^and an operator: pim-ssh cluster add (\S+) --disk ([0-9a-f]{32})$`)
+var addLine = regexp.MustCompile(`(?m)^then, as an operator: pim-ssh cluster add (\S+) --disk ([0-9a-f]{32})$`)
 
 // join types pim-brokerd join, and returns the disk in the line that it prints for the operator.
 func (r *testCluster) join(name statement.BrokerName) statement.Disk {
@@ -149,7 +149,7 @@ func TestAFourthBrokerIsAddedUnderLoad(t *testing.T) {
 		t.Errorf("join, typed again, says %s, before %s", again, disk)
 	}
 	r.start("b4")
-	r.waitForLog("b4", "an operator types pim-ssh cluster add b4 --disk "+string(disk))
+	r.waitForLog("b4", "an operator must run pim-ssh cluster add b4 --disk "+string(disk))
 	r.add("b4", disk, true)
 	r.waitForPlace("b4", api.MembershipWatching)
 	r.must(r.waitUntilAnswers("b4"))
@@ -196,7 +196,7 @@ func removedBrokerNeedsNewDisk(t *testing.T, r *testCluster) {
 	r.waitForLog(gone, "pim-brokerd quarantine, then pim-brokerd join CHAINFILE")
 	r.stop(gone)
 	if said := runProgram(t, 1, "join", r.chain, "--dir", dir); !strings.Contains(said,
-		"type: pim-brokerd quarantine") {
+		"first run: pim-brokerd quarantine") {
 		t.Errorf("join on a disk that was removed says %s", said)
 	}
 	mark, err := os.ReadFile(filepath.Join(dir, "disk"))
@@ -250,17 +250,17 @@ func wipedBrokerRejoins(t *testing.T, r *testCluster) {
 	r.must(err)
 	runProgram(t, 0, "bootstrap", r.chainFile(t.TempDir(), other), "--dir", dir)
 	r.start(wiped)
-	r.waitForLog(wiped, "it was bootstrapped from another chain file")
+	r.waitForLog(wiped, "it was bootstrapped from a different signed policy file")
 	r.wipe(wiped)
 	runProgram(t, 0, "bootstrap", r.chain, "--dir", dir)
 	r.start(wiped)
-	r.waitForLog(wiped, "it came back with another disk")
+	r.waitForLog(wiped, "it came back with a different disk")
 	r.stop(wiped)
 	runProgram(t, 0, "quarantine", "--dir", dir)
 	disk := r.join(wiped)
 	r.start(wiped)
 	r.waitForLog(wiped,
-		fmt.Sprintf("an operator types pim-ssh cluster remove %s, then pim-ssh cluster add %s --disk %s", wiped, wiped,
+		fmt.Sprintf("an operator must run pim-ssh cluster remove %s, then pim-ssh cluster add %s --disk %s", wiped, wiped,
 			disk))
 	r.remove(wiped)
 	r.add(wiped, disk, false)
@@ -366,10 +366,10 @@ func foreignBrokerIsRefused(t *testing.T, r *testCluster) {
 	disk := r.join("b4")
 	r.deployment.Chain = ours
 	r.start("b4")
-	r.waitForLog("b4", "it was bootstrapped from another chain file")
+	r.waitForLog("b4", "it was bootstrapped from a different signed policy file")
 	r.add("b4", disk, false)
 	r.waitForPlace("b4", api.MembershipCatchingUp)
-	r.waitForLog("b4", "it was bootstrapped from another chain file")
+	r.waitForLog("b4", "it was bootstrapped from a different signed policy file")
 	client := r.as("frank")
 	r.waitFor("the cluster's view", func() bool {
 		shown, err := client.Cluster(t.Context())
@@ -402,12 +402,12 @@ func joinAndQuarantineMessages(t *testing.T, r *testCluster) {
 		"join from no file": {1, []string{"join", filepath.Join(fresh, "chain"), "--dir", fresh},
 			"no such file"},
 		"join of a broker not listed": {1, []string{"join", r.chain, "--dir", fresh},
-			"lists no broker b9; add what pim-brokerd init printed"},
+			"broker b9 is not in this signed policy file; add the lines that pim-brokerd init printed"},
 		"join with other keys": {1, []string{"join", r.chain, "--dir", other},
-			"the policy lists another identity key"},
+			"the identity key in the policy does not match"},
 		"join where bootstrap was typed": {1, []string{"join", r.chain, "--dir", r.brokers["b1"].dir},
-			"type: pim-brokerd quarantine"},
-		"quarantine of nothing":  {1, []string{"quarantine", "--dir", fresh}, "has no broker data"},
+			"first run: pim-brokerd quarantine"},
+		"quarantine of nothing":  {1, []string{"quarantine", "--dir", fresh}, "contains no broker data"},
 		"quarantine with a word": {2, []string{"quarantine", "now"}, "Usage:"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -138,7 +138,7 @@ func TestNotifyTellsEachPersonWhatConcernsThem(t *testing.T) {
 	awaitMail("To: alice", "Subject: pim-ssh: root on web1 for alice is granted")
 	awaitMail("To: bob", "already handled")
 	awaitMail("To: frank", "critical: fast_approval, alice")
-	awaitMail("To: alice", "is revoked", "root ends a grant on the alert fast_approval")
+	awaitMail("To: alice", "is revoked", "role root ends a grant when the alert fast_approval is raised")
 
 	frank := r.person("frank")
 	said := frank.mustRun(1, "notify", "test") + frank.mustRun(0, "notify", "status")

@@ -201,7 +201,7 @@ func TestRecordingsLeaveRoomForRaft(t *testing.T) {
 		number++
 		refused = r.piece(h, number, recording.MaxEvents)
 		err = host.PutPiece(t.Context(), refused)
-		return broker.KindOf(err) == broker.Unavailable && strings.Contains(err.Error(), "no room for recordings")
+		return broker.KindOf(err) == broker.Unavailable && strings.Contains(err.Error(), "no space left for recordings")
 	})
 	_, err = r.submit(r.as("alice"), r.ask("alice"))
 	r.must(err)
@@ -223,7 +223,7 @@ func TestABrokerRunsWithoutItsRecordings(t *testing.T) {
 	r.must(os.RemoveAll(filepath.Join(r.brokers["b1"].dir, piecesDir)))
 	write(t, r.brokers["b1"].dir, piecesDir, "no directory")
 	r.startAll()
-	r.waitForLog("b1", "this broker takes no recordings")
+	r.waitForLog("b1", "this broker cannot store session recordings")
 	r.wantPieces("", r.record("", 2), 2, "b1")
 }
 

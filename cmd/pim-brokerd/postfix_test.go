@@ -219,7 +219,7 @@ func TestPostfix(t *testing.T) {
 		}
 	}
 	awaitStatus("team .*rejected: mail to gone@corp.test: .*550", "team .*mail to (full|grey)@corp.test: .* 45[02] ",
-		"untrusted .*set ca", "stripped .*offers no STARTTLS", "mistyped .*535")
+		"untrusted .*set ca", "stripped .*does not offer STARTTLS", "mistyped .*535")
 
 	// The mailboxes that wait hold up no other.
 	ask()

@@ -78,7 +78,7 @@ func TestTheRealBrokerRefusesADamagedDisk(t *testing.T) {
 			continue
 		}
 		started, err := brokerd(t.Context(), "dev", "--dir", p.dir).CombinedOutput()
-		if err == nil || !strings.Contains(string(started), "type pim-brokerd quarantine, then pim-brokerd join") ||
+		if err == nil || !strings.Contains(string(started), "run pim-brokerd quarantine, then pim-brokerd join") ||
 			strings.Contains(string(started), "goroutine") {
 			t.Errorf("preflight said %s; the start ended with %v:\n%s", out, err, started)
 		}

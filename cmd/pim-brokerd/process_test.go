@@ -312,7 +312,7 @@ func TestBrokerWithoutRaftDBIsRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	out, err := brokerd(t.Context(), "dev", "--dir", p.dir).CombinedOutput()
-	if err == nil || !strings.Contains(string(out), "this is not the disk this broker left") {
+	if err == nil || !strings.Contains(string(out), "the broker's data is damaged or was replaced") {
 		t.Errorf("%v:\n%s", err, out)
 	}
 }
@@ -346,7 +346,7 @@ func TestCommandLine(t *testing.T) {
 		"init without an address": {2, []string{"init", "--name", "b1"}, "init requires --address HOST:PORT"},
 		"export without a key":    {2, []string{"export", "file"}, "export requires --to KEY"},
 		"init under another name": {1, []string{"init", "--name", "b2", "--address", "b2:7443", "--dir", used},
-			"belongs to broker b1"},
+			"already belongs to broker b1"},
 		"init with an odd address": {1, []string{"init", "--name", "b3", "--address", "b3", "--dir",
 			filepath.Join(dir, "b3")}, "HOST:PORT"},
 		"init with an odd name": {1, []string{"init", "--name", "B 3", "--address", "b3:7443", "--dir",
@@ -379,7 +379,7 @@ func TestBootstrapRefusesAPolicyOfOtherKeys(t *testing.T) {
 	file := write(t, dir, "chain", fmt.Sprintf(`{"payload":%q,"signatures":[%q]}`+"\n",
 		base64.StdEncoding.EncodeToString(proof.Payload), base64.StdEncoding.EncodeToString(proof.Signatures[0])))
 	if said := runProgram(t, 1, "bootstrap", file, "--dir", filepath.Join(dir, "b1")); !strings.Contains(said,
-		"another identity key") {
+		"the identity key in the policy does not match") {
 		t.Errorf("it says %s", said)
 	}
 }

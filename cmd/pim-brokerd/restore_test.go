@@ -87,7 +87,7 @@ func TestBackedUpUnderLoadAndRestored(t *testing.T) {
 		"--yes", "-o", "epoch"}
 	seen := frank.file("state/pim-ssh/checkpoints/b1") + "," + frank.file("state/pim-ssh/checkpoints/b2") + "," +
 		frank.file("state/pim-ssh/checkpoints/b3")
-	if said := dave.mustRun(7, append(restore, "--seen", seen)...); !strings.Contains(said, "revocations too") ||
+	if said := dave.mustRun(7, append(restore, "--seen", seen)...); !strings.Contains(said, "including revocations") ||
 		!strings.Contains(said, "--despite") {
 		t.Errorf("an older head: %s", said)
 	}

@@ -62,7 +62,7 @@ func (r *backingUp) backUp(to string, says ...string) {
 // archiveAndDrop archives the period that was closed last.
 func (r *backingUp) archiveAndDrop() {
 	r.t.Helper()
-	r.wantSaid(r.dave.mustRun(0, "audit", "archive", "--drop"), fmt.Sprint("may drop the first ", r.carryover.Size()))
+	r.wantSaid(r.dave.mustRun(0, "audit", "archive", "--drop"), fmt.Sprint("may now drop the first ", r.carryover.Size()))
 	r.waitForDrop(r.names...)
 }
 
@@ -117,19 +117,19 @@ func TestBackupAndRestoreBesideAnArchive(t *testing.T) {
 	r.closePeriod()
 	r.backUp("backups", "0001-000002.age")
 	r.archiveAndDrop()
-	r.backUp("single", "only the archive has the first 256 events")
-	r.backUp("backups", "began series 2: most of series 1 is archived", "0001-000001.age to 0001-000002.age")
+	r.backUp("single", "the first 256 events are only in the archive")
+	r.backUp("backups", "started series 2: most of series 1 has been archived", "0001-000001.age to 0001-000002.age")
 	r.report(statement.Report{What: statement.SessionRefused, Account: "deploy", Why: "no grant", Log: early.LogHead})
-	r.backUp("backups", "0002-000002.age", "only the archive has the first 256 events")
+	r.backUp("backups", "0002-000002.age", "the first 256 events are only in the archive")
 	r.wantForgeriesRefused("single")
 
 	t.Log("the series goes onto new machines, of which one is shown the archive")
 	file, said := r.sign("backups", "--seen", write(t, r.dave.dir, "seen", string(early.Text)))
-	r.wantSaid(said, "only the archive has", "seen is not compared with the backup", "--archive DIR")
+	r.wantSaid(said, "are only in the archive", "seen cannot be compared with the backup", "--archive DIR")
 	r.quarantine(true)
 	r.wantSaid(r.restoreOn("b1", file), "missing or altered: 1, first tile/0/000")
 	r.restoreOn("b2", file)
-	r.wantSaid(runProgram(t, 1, "restore", file, "--dir", r.brokers["b3"].dir, "--archive", t.TempDir()), "name the directory of the archive")
+	r.wantSaid(runProgram(t, 1, "restore", file, "--dir", r.brokers["b3"].dir, "--archive", t.TempDir()), "give the archive directory")
 	if said := r.restoreOn("b3", file, "--archive", r.archive); strings.Contains(said, "missing") {
 		t.Error(said)
 	}
@@ -142,12 +142,12 @@ func TestBackupAndRestoreBesideAnArchive(t *testing.T) {
 	r.backUp("backups", "0002-000003.age")
 	r.closePeriod()
 	r.archiveAndDrop()
-	r.backUp("backups", "began series 3", "the first 512 events")
+	r.backUp("backups", "started series 3", "the first 512 events")
 
 	t.Log("an export from the last disk goes onto the same machines, which have the old tiles")
 	r.kill("b2")
 	r.wantSaid(runProgram(t, 0, "export", r.dave.file("survivor"), "--to", r.public, "--config", r.brokers["b2"].config),
-		"only the archive has the first 512 events")
+		"the first 512 events are only in the archive")
 	file, _ = r.sign("survivor")
 	r.quarantine(false)
 	r.restoreOn("b1", file)
@@ -167,7 +167,7 @@ func TestBackupAndRestoreBesideAnArchive(t *testing.T) {
 	if events := r.log("b1"); events[0].Head().Index != 0 {
 		t.Errorf("the record begins at %d", events[0].Head().Index)
 	}
-	r.backUp("backups", "began series 4: the brokers were restored; keep series 3")
+	r.backUp("backups", "started series 4: the brokers were restored from a backup; keep series 3")
 	if said := r.dave.mustRun(0, "cluster", "backup", "backups", "--to", r.public); strings.Contains(said, "no longer needed") {
 		t.Error(said)
 	}
@@ -205,7 +205,7 @@ func (r *backingUp) wantForgeriesRefused(name string) {
 	}
 	r.must(out.Close())
 	r.wantSaid(r.dave.mustRun(1, "cluster", "restore", write(r.t, r.dave.dir, "forged", forged.String()), "--identity", r.secret,
-		"--why", "fire", "--yes"), "no statement of an operator among its events names its carryover")
+		"--why", "fire", "--yes"), "none of its events contains an operator's signature for its archive snapshot")
 }
 
 func TestAStoppedRestoreOrBackupCanBeRepeated(t *testing.T) {
@@ -222,7 +222,7 @@ func TestAStoppedRestoreOrBackupCanBeRepeated(t *testing.T) {
 	for code := 1; code != 0; r.shrink(filler, 4096) {
 		var said string
 		if _, said, code = r.dave.run("cluster", "backup", backups, "--to", r.public); code != 0 {
-			r.wantSaid(said, "no space left", "once there is room")
+			r.wantSaid(said, "no space left", "free some disk space")
 		}
 	}
 	file, _ := r.sign(backups)

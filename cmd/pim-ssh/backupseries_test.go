@@ -47,11 +47,11 @@ func TestBackupsAddToTheOneBefore(t *testing.T) {
 	}
 
 	want(2, "mkdir", "cluster", "backup", dir+"/none/", "--to", key.Recipient().String())
-	restore(1, "holds no part", dir)
+	restore(1, "contains no backup parts", dir)
 	grow(b, audit.Width)
 	first := len(b.leaves)
 	want(0, "0001-000001.age", backUp...)
-	want(0, "added 0 events; a restore needs the whole series, now 1 part", backUp...)
+	want(0, "added 0 events; a restore requires the whole series, which now has 1 part", backUp...)
 
 	t.Log("the second night neither reads nor writes the first bundle")
 	grow(b, 2)
@@ -72,7 +72,7 @@ func TestBackupsAddToTheOneBefore(t *testing.T) {
 	three.must(os.RemoveAll(filepath.Join(dave.env["XDG_STATE_HOME"], "pim-ssh", "checkpoints")))
 	shorter := b.fork(first)
 	publish(shorter)
-	want(1, "it was truncated", backUp...)
+	want(1, "the audit log was truncated", backUp...)
 	grow(shorter, len(b.leaves)-first)
 	want(1, "forked or rewritten", backUp...)
 
@@ -83,7 +83,7 @@ func TestBackupsAddToTheOneBefore(t *testing.T) {
 	want(0, "no longer needed for a restore: 2 older parts, 0001-000001.age to 0001-000003.age", backUp...)
 	other, err := age.GenerateX25519Identity()
 	three.must(err)
-	want(0, "began series 3: the keys have changed", append(backUp, "--to", other.Recipient().String())...)
+	want(0, "started series 3: the encryption keys have changed", append(backUp, "--to", other.Recipient().String())...)
 	restore(0, fmt.Sprintf(`"events":%d,`, len(b.leaves)), dir)
 
 	another := startThreeBrokers(t)

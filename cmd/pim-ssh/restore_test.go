@@ -101,7 +101,7 @@ func TestRestoreUsesTheOperatorsClock(t *testing.T) {
 	made := filepath.Join(dave.dir, "made")
 	out, stderr, code := dave.run("cluster", "restore", file, "--identity", identity, "--why", "a clock ran ahead",
 		"--yes", "-o", made)
-	if code != 0 || !strings.Contains(stderr, "a broker's clock ran ahead") {
+	if code != 0 || !strings.Contains(stderr, "a broker's clock was ahead") {
 		t.Fatalf("exit %d\n%s%s", code, out, stderr)
 	}
 	body, events := s.openRestore(made)
@@ -251,12 +251,12 @@ func TestRestoreRefusesAForgedBackup(t *testing.T) {
 			b := s.newRecord()
 			text := b.checkpoint()
 			return b.fork(len(b.leaves) - 1), text
-		}, "does not sign these events"},
+		}, "does not match these events"},
 		"signs as a broker with a key of its own": {func() (*record, []byte) {
 			b := s.newRecord()
 			b.deployment = &deployment{t: t, chain: s.chain, log: brokertest.Key(t)}
 			return b, b.checkpoint()
-		}, "not signed by the log key of a broker"},
+		}, "not signed by any broker's log key"},
 		"is another deployment's": {func() (*record, []byte) {
 			b := other.newRecord()
 			return b, b.checkpoint()
@@ -298,7 +298,7 @@ func TestBackupUsesASoundRecord(t *testing.T) {
 	dave := three.user("dave")
 	path := filepath.Join(dave.dir, "backup")
 	out, stderr, code := dave.run("cluster", "backup", path, "--to", key.Recipient().String())
-	if code != 0 || !strings.Contains(stderr, "cannot back up the record of b2") ||
+	if code != 0 || !strings.Contains(stderr, "cannot back up the audit log from b2") ||
 		!strings.Contains(stderr, "signed by b1") {
 		t.Fatalf("exit %d\n%s%s", code, out, stderr)
 	}

@@ -361,7 +361,7 @@ func TestABrokerWithoutRoomFetchesNoPiece(t *testing.T) {
 	c, has := &Cluster{Store: s.Store}, s.page(h)[0].Key // it has no way to call a broker
 	s.must(c.copyPieces(t.Context(), policy.Broker{}, api.RecordingOf(h), []api.PieceKey{has}))
 	err := c.copyPieces(t.Context(), policy.Broker{}, api.RecordingOf(h), []api.PieceKey{has, {Number: 2}})
-	if !strings.Contains(fmt.Sprint(err), "no room") {
+	if !strings.Contains(fmt.Sprint(err), "no space left") {
 		t.Errorf("got %v", err)
 	}
 }
@@ -382,16 +382,16 @@ func (s *testStore) fill(host statement.HostName, refusal string) (stored int) {
 
 func TestAHostsShareRefillsAndHindersNoOtherHost(t *testing.T) {
 	s := newTestStore(t, Limits{HostShare: 1 << 20})
-	first, other := s.fill("db1", "db1 has used its share"), s.fill("web1", "web1 has used its share")
+	first, other := s.fill("db1", "db1 has used up its share"), s.fill("web1", "web1 has used up its share")
 	s.expireAt(noon+oneDay/2, month)
-	if later := s.fill("db1", "db1 has used its share"); first != 9 || other != 9 || later != 5 {
+	if later := s.fill("db1", "db1 has used up its share"); first != 9 || other != 9 || later != 5 {
 		t.Errorf("db1 stored %d pieces, web1 %d, and db1 half a day later %d", first, other, later)
 	}
 }
 
 func TestTheLastFifthOfTheQuotaIsForHostsThatSendLittle(t *testing.T) {
 	s := newTestStore(t, Limits{Quota: 2 << 20, HostShare: 4 << 20})
-	s.fill("db1", "db1 has used its share")
+	s.fill("db1", "db1 has used up its share")
 	if room := s.Usage().Room; room < 300<<10 || room > 2<<20/5 {
 		t.Errorf("%d bytes are left", room)
 	}
@@ -400,11 +400,11 @@ func TestTheLastFifthOfTheQuotaIsForHostsThatSendLittle(t *testing.T) {
 
 func TestTheQuotaHoldsAfterARestartUntilPiecesExpire(t *testing.T) {
 	s := newTestStore(t, Limits{Quota: 1 << 20})
-	first := s.fill("db1", "no room")
+	first := s.fill("db1", "no space left")
 	s.restart()
-	second := s.fill("web1", "no room")
+	second := s.fill("web1", "no space left")
 	s.expireAt(noon+31*oneDay, month)
-	if third := s.fill("web1", "no room"); first != 9 || second != 0 || third != 9 {
+	if third := s.fill("web1", "no space left"); first != 9 || second != 0 || third != 9 {
 		t.Errorf("stored %d, after a restart %d, and after expiry %d", first, second, third)
 	}
 }
