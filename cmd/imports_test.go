@@ -52,9 +52,16 @@ var prohibitions = []prohibition{{
 	who: []string{"..."}, except: []string{"broker/server", "cmd/pim-brokerd"}, what: []string{"certs/signer"},
 	why: "only a broker holds a CA key",
 }, {
-	who: []string{"..."}, except: []string{"broker/policy/policyfile", "cmd/internal/program"},
+	who: []string{"..."}, except: []string{"broker/yamlfile", "broker/policy/policyfile"},
 	what: []string{"github.com/goccy/go-yaml/..."},
-	why:  "YAML is for files that people write; what is signed or sent is strict JSON",
+	why:  "YAML is only for files that users write, and broker/yamlfile reads them; what is signed or sent is strict JSON",
+}, {
+	who:  []string{"broker/policy/policyfile"},
+	what: []string{"github.com/goccy/go-yaml", "github.com/goccy/go-yaml/lexer", "github.com/goccy/go-yaml/parser"},
+	why:  "only broker/yamlfile parses YAML, so that every file gets the same limits",
+}, {
+	who: []string{"broker/yamlfile"}, linked: true, what: []string{"broker/policy/..."},
+	why: "pim-hostd reads host.yaml with it",
 }, {
 	who: []string{"..."}, except: []string{"cmd/pim-ssh/login"},
 	what: []string{"github.com/coreos/go-oidc/...", "golang.org/x/oauth2/...", "github.com/zitadel/..."},

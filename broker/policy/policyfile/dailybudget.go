@@ -25,7 +25,7 @@ func (r *reader) size(n ast.Node, what string) int64 {
 	}
 	bytes, fits := text.ParseSize(written)
 	if !fits {
-		r.report(placeOf(n), "%s must be a number with a unit, such as 500kB, 100MB or 2GB", what)
+		r.Report(n, "%s must be a number with a unit, such as 500kB, 100MB or 2GB", what)
 	}
 	return bytes
 }

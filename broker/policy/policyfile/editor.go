@@ -34,15 +34,15 @@ func (e *Editor) Text() ([]byte, error) { return []byte(e.text), e.err }
 
 // load parses a text and finds each token in it: the lexer's own offsets drift after comments.
 func (e *Editor) load(text string) {
-	r := &reader{name: e.name}
-	root := r.parseYAML([]byte(text))
-	if len(r.problems) > 0 {
-		e.err = r.problems
+	r := newReader(e.name)
+	root := r.Parse([]byte(text))
+	if r.Problems() > 0 {
+		e.err = r.Err()
 		return
 	}
-	e.text, e.root, e.spans = r.source, root, map[*token.Token]span{}
+	e.text, e.root, e.spans = r.Source, root, map[*token.Token]span{}
 	end := 0
-	for _, t := range r.tokens {
+	for _, t := range r.Tokens {
 		written := strings.TrimSpace(t.Origin)
 		gap, _, found := strings.Cut(e.text[end:], written)
 		if !found || strings.TrimSpace(gap) != "" {

@@ -17,6 +17,7 @@ import (
 
 	"pim-ssh/broker/idtoken"
 	"pim-ssh/broker/idtoken/issuer"
+	"pim-ssh/broker/yamlfile"
 )
 
 // This file reads, writes and describes an issuer's keys and certificates.
@@ -31,17 +32,17 @@ func (r *reader) issuerKeys(n ast.Node) (address string, keys []idtoken.Key) {
 
 // webKey reads one JSON Web Key, which is YAML as the provider serves it.
 func (r *reader) webKey(n ast.Node) idtoken.Key {
-	before, members := len(r.problems), map[string]string{}
-	r.eachKey(n, "each key of an identity provider", func(e keyValue) {
-		switch e.key {
+	before, members := r.Problems(), map[string]string{}
+	r.eachKey(n, "each key of an identity provider", func(e yamlfile.Pair) {
+		switch e.Key {
 		case "kty", "kid", "use", "crv", "x", "y", "n", "e":
-			members[e.key] = r.typed(e.value, e.key)
+			members[e.Key] = r.typed(e.Value, e.Key)
 		case "d", "k":
-			r.report(e.at, "this is a private key and must stay secret: use the public key that the identity "+
+			r.ReportAt(e.At, "this is a private key and must stay secret: use the public key that the identity "+
 				"provider publishes")
 		}
 	})
-	if len(r.problems) > before {
+	if r.Problems() > before {
 		return idtoken.Key{}
 	}
 	var key idtoken.Key
@@ -50,7 +51,7 @@ func (r *reader) webKey(n ast.Node) idtoken.Key {
 		key, err = issuer.ParseKey(data)
 	}
 	if err != nil {
-		r.report(placeOf(n), "this is not a JSON Web Key that can sign tokens: %v", err)
+		r.Report(n, "this is not a JSON Web Key that can sign tokens: %v", err)
 	}
 	return key
 }
@@ -87,7 +88,7 @@ func (r *reader) certificates(n ast.Node) string {
 	}
 	certificates, err := parseCertificates(text)
 	if err != nil {
-		r.report(placeOf(n), "%v", err)
+		r.Report(n, "%v", err)
 	}
 	var encoded []byte
 	for _, c := range certificates {

@@ -8,15 +8,16 @@ import (
 	"github.com/goccy/go-yaml/ast"
 
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/yamlfile"
 )
 
 // locate returns the place of a problem's path: the value if it is a scalar, else its key. If the file does not have
 // the whole path, it returns the place of the last step that the file has.
-func locate(root ast.Node, path []string) place {
-	found := placeOf(root)
+func locate(root ast.Node, path []string) yamlfile.Place {
+	found := yamlfile.PlaceOf(root)
 	node := root
 	for _, step := range path {
-		var next place
+		var next yamlfile.Place
 		node, next = descend(node, step)
 		if node == nil {
 			break
@@ -35,7 +36,7 @@ func nodeAt(node ast.Node, path ...string) ast.Node {
 }
 
 // descend takes one step of a path and returns the child with its place, or nil.
-func descend(node ast.Node, step string) (ast.Node, place) {
+func descend(node ast.Node, step string) (ast.Node, yamlfile.Place) {
 	switch node := node.(type) {
 	case *ast.MappingNode:
 		for _, pair := range node.Values {
@@ -47,19 +48,19 @@ func descend(node ast.Node, step string) (ast.Node, place) {
 		for _, means := range []func(ast.Node, string) bool{sameText, sameKey, sameAccount, sameEligibility, samePart,
 			sameFallback, sameSpan} {
 			if i := slices.IndexFunc(node.Values, func(item ast.Node) bool { return means(item, step) }); i >= 0 {
-				return node.Values[i], placeOf(node.Values[i])
+				return node.Values[i], yamlfile.PlaceOf(node.Values[i])
 			}
 		}
 	}
-	return nil, place{}
+	return nil, yamlfile.Place{}
 }
 
 // placeOfValue returns the place of a pair's value if it is a scalar, else of its key.
-func placeOfValue(pair *ast.MappingValueNode) place {
+func placeOfValue(pair *ast.MappingValueNode) yamlfile.Place {
 	if _, is := pair.Value.(ast.ScalarNode); is {
-		return placeOf(pair.Value)
+		return yamlfile.PlaceOf(pair.Value)
 	}
-	return position(pair.Key.GetToken())
+	return yamlfile.PlaceOf(pair.Key)
 }
 
 // A path names a member of a list by its text, a key without its comment, the account of a sudo rule, or the String of

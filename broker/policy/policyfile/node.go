@@ -4,13 +4,12 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/goccy/go-yaml/ast"
-	"github.com/goccy/go-yaml/token"
 
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/text"
+	"pim-ssh/broker/yamlfile"
 )
 
 // field is a key that a mapping may have, with the function that reads its value.
@@ -20,20 +19,13 @@ type field struct {
 	read     func(value ast.Node)
 }
 
-// keyValue is a key of a mapping in the file, with its value.
-type keyValue struct {
-	key   string
-	at    place
-	value ast.Node
-}
-
 // whereFrom says for a missing key where its value comes from.
 var whereFrom = map[string]string{"brokers": ": append what pim-brokerd init prints on each broker"}
 
 // object reads a mapping with a closed set of keys. It reports unknown keys, repeated keys, missing required keys, and
 // keys in later, which are not enforced yet.
 func (r *reader) object(n ast.Node, what string, later []string, fields ...field) {
-	keyValues, ok := r.keyValues(n, what)
+	pairs, ok := r.Pairs(n, what)
 	if !ok {
 		return
 	}
@@ -41,66 +33,29 @@ func (r *reader) object(n ast.Node, what string, later []string, fields ...field
 	for _, f := range fields {
 		names = append(names, f.name)
 	}
-	for _, e := range keyValues {
-		given = append(given, e.key)
-		known := slices.Index(names, e.key)
+	for _, e := range pairs {
+		given = append(given, e.Key)
+		known := slices.Index(names, e.Key)
 		switch {
 		case known >= 0:
-			fields[known].read(e.value)
-		case slices.Contains(later, e.key):
-			r.report(e.at, "%s is not supported by this release: remove it", e.key)
+			fields[known].read(e.Value)
+		case slices.Contains(later, e.Key):
+			r.ReportAt(e.At, "%s is not supported by this release: remove it", e.Key)
 		default:
-			given = append(given, r.unknown(e, names))
+			given = append(given, r.ReportUnknown(e, names)) // the key that was meant is not reported as missing
 		}
 	}
 	for _, f := range fields {
 		if f.required && !slices.Contains(given, f.name) {
-			r.report(placeOf(n), "missing key %q in %s%s", f.name, what, whereFrom[f.name])
+			r.Report(n, "missing key %q in %s%s", f.name, what, whereFrom[f.name])
 		}
 	}
-}
-
-// unknown reports an unknown key. It returns the key that was probably meant, which is then not reported as missing.
-func (r *reader) unknown(e keyValue, names []string) string {
-	name, found := text.Nearest(e.key, names)
-	if found {
-		r.report(e.at, "unknown key %q: did you mean %q?", shorten(e.key), name)
-		return name
-	}
-	r.report(e.at, "unknown key %q: the keys allowed here are %s", shorten(e.key), strings.Join(names, ", "))
-	return ""
-}
-
-// keyValues returns a mapping's keys in the order written, each once.
-func (r *reader) keyValues(n ast.Node, what string) ([]keyValue, bool) {
-	mapping, is := n.(*ast.MappingNode)
-	if !is {
-		r.report(placeOf(n), "%s must be a mapping (key: value), not %s", what, kindOf(n))
-		return nil, false
-	}
-	var list []keyValue
-	firsts := map[string]int{}
-	for _, pair := range mapping.Values {
-		at := position(pair.Key.GetToken())
-		key, is := pair.Key.(*ast.StringNode)
-		if !is {
-			r.report(at, "key %s is %s: put it in quotes", shorten(pair.Key.GetToken().Value), kindOf(pair.Key))
-			continue
-		}
-		if first, twice := firsts[key.Value]; twice {
-			r.report(at, "duplicate key %q: it is already defined on line %d", shorten(key.Value), first)
-			continue
-		}
-		firsts[key.Value] = at.line
-		list = append(list, keyValue{key: key.Value, at: at, value: pair.Value})
-	}
-	return list, true
 }
 
 // eachKey reads a mapping whose keys are free names.
-func (r *reader) eachKey(n ast.Node, what string, read func(e keyValue)) {
-	keyValues, _ := r.keyValues(n, what)
-	for _, e := range keyValues {
+func (r *reader) eachKey(n ast.Node, what string, read func(e yamlfile.Pair)) {
+	pairs, _ := r.Pairs(n, what)
+	for _, e := range pairs {
 		read(e)
 	}
 }
@@ -109,7 +64,9 @@ func (r *reader) eachKey(n ast.Node, what string, read func(e keyValue)) {
 func (r *reader) text(n ast.Node, what string) (string, bool) {
 	scalar, is := n.(*ast.StringNode)
 	if !is {
-		r.report(placeOf(n), "%s must be text, not %s: put it in quotes", what, kindOf(n))
+		_, isScalar := n.(ast.ScalarNode)
+		r.Report(n, "%s must be text, not %s%s", what, yamlfile.KindOf(n),
+			when(isScalar && n.Type() != ast.NullType && n.Type() != ast.LiteralType, ": put it in quotes"))
 		return "", false
 	}
 	return scalar.Value, true
@@ -119,7 +76,7 @@ func (r *reader) text(n ast.Node, what string) (string, bool) {
 func textList[T ~string](r *reader, n ast.Node, what string, parse func(string) (T, error)) []T {
 	sequence, is := n.(*ast.SequenceNode)
 	if !is {
-		r.report(placeOf(n), "%s must be a list such as [a, b], not %s", what, kindOf(n))
+		r.Report(n, "%s must be a list such as [a, b], not %s", what, yamlfile.KindOf(n))
 		return nil
 	}
 	list, held := []T{}, map[T]bool{}
@@ -131,9 +88,9 @@ func textList[T ~string](r *reader, n ast.Node, what string, parse func(string) 
 		member, err := parse(written)
 		switch {
 		case err != nil:
-			r.report(placeOf(item), "%v", err)
+			r.Report(item, "%v", err)
 		case held[member]:
-			r.report(placeOf(item), "%q is listed twice in %s", shorten(string(member)), what)
+			r.Report(item, "%q is listed twice in %s", yamlfile.Shorten(string(member)), what)
 		default:
 			list, held[member] = append(list, member), true
 		}
@@ -150,7 +107,7 @@ func parseInto[T any](r *reader, n ast.Node, what string, into *T, parse func(st
 	}
 	value, err := parse(written)
 	if err != nil {
-		r.report(placeOf(n), "%v", err)
+		r.Report(n, "%v", err)
 		return
 	}
 	*into = value
@@ -165,12 +122,12 @@ func (r *reader) number(n ast.Node, what string) int {
 		written = scalar.GetToken().Value
 	}
 	if !numberGrammar.MatchString(written) {
-		r.report(placeOf(n), "%s must be a whole number such as 2", what)
+		r.Report(n, "%s must be a whole number such as 2", what)
 		return 0
 	}
 	value, err := strconv.Atoi(written)
 	if err != nil {
-		r.report(placeOf(n), "%s: %v", what, err)
+		r.Report(n, "%s: %v", what, err)
 	}
 	return value
 }
@@ -183,51 +140,7 @@ func (r *reader) duration(n ast.Node, what string) statement.Seconds {
 	}
 	length, fits := text.ParseDurationInOneUnit(written)
 	if !fits {
-		r.report(placeOf(n), "%s must be a number with a unit, such as 90s, 15m, 4h or 7d", what)
+		r.Report(n, "%s must be a number with a unit, such as 90s, 15m, 4h or 7d", what)
 	}
 	return length
-}
-
-// kindOf names the kind of a value in messages.
-func kindOf(n ast.Node) string {
-	switch n.(type) {
-	case nil, *ast.NullNode:
-		return "nothing"
-	case *ast.MappingNode:
-		return "a mapping"
-	case *ast.SequenceNode:
-		return "a list"
-	case *ast.StringNode:
-		return "text"
-	case *ast.LiteralNode:
-		return "block text"
-	case *ast.BoolNode:
-		return "true or false"
-	case *ast.IntegerNode, *ast.FloatNode, *ast.InfinityNode, *ast.NanNode:
-		return "a number"
-	}
-	return "something else"
-}
-
-func position(t *token.Token) place { return place{t.Position.Line, t.Position.Column} }
-
-// placeOf returns where a value begins: the first key of a block mapping, the bracket of a flow mapping or list.
-func placeOf(n ast.Node) place {
-	switch n := n.(type) {
-	case *ast.MappingNode:
-		if !n.IsFlowStyle && len(n.Values) > 0 {
-			return position(n.Values[0].Key.GetToken())
-		}
-		return position(n.Start)
-	case *ast.SequenceNode:
-		return position(n.Start)
-	}
-	return position(n.GetToken())
-}
-
-func shorten(s string) string {
-	if len(s) > 60 {
-		return s[:60] + "…"
-	}
-	return s
 }

@@ -10,17 +10,18 @@ import (
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/yamlfile"
 )
 
 func (r *reader) pools(n ast.Node) map[statement.PoolName]policy.Pool {
 	pools := map[statement.PoolName]policy.Pool{}
-	r.eachKey(n, "pools", func(e keyValue) {
-		name, err := statement.ParsePoolName(e.key)
+	r.eachKey(n, "pools", func(e yamlfile.Pair) {
+		name, err := statement.ParsePoolName(e.Key)
 		if err != nil {
-			r.report(e.at, "%v", err)
+			r.ReportAt(e.At, "%v", err)
 			return
 		}
-		pools[name] = r.pool(e.value)
+		pools[name] = r.pool(e.Value)
 	})
 	return pools
 }

@@ -10,6 +10,7 @@ import (
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/yamlfile"
 )
 
 // Defaults of an issuer for people, and of a machine.
@@ -26,13 +27,13 @@ const NoSubject = "none"
 
 func (r *reader) issuers(n ast.Node) map[statement.IssuerName]policy.Issuer {
 	issuers := map[statement.IssuerName]policy.Issuer{}
-	r.eachKey(n, "issuers", func(e keyValue) {
-		name, err := statement.ParseIssuerName(e.key)
+	r.eachKey(n, "issuers", func(e yamlfile.Pair) {
+		name, err := statement.ParseIssuerName(e.Key)
 		if err != nil {
-			r.report(e.at, "%v", err)
+			r.ReportAt(e.At, "%v", err)
 			return
 		}
-		issuers[name] = r.issuer(e.value)
+		issuers[name] = r.issuer(e.Value)
 	})
 	return issuers
 }
@@ -71,12 +72,12 @@ func (r *reader) typed(n ast.Node, what string) string {
 	switch n.(type) {
 	case *ast.StringNode, *ast.IntegerNode, *ast.FloatNode, *ast.BoolNode, *ast.InfinityNode, *ast.NanNode:
 	default:
-		r.report(placeOf(n), "%s must be a single value, not %s", what, kindOf(n))
+		r.Report(n, "%s must be a single value, not %s", what, yamlfile.KindOf(n))
 		return ""
 	}
 	written := n.GetToken().Value
 	if written == "" {
-		r.report(placeOf(n), "%s is empty", what)
+		r.Report(n, "%s is empty", what)
 	}
 	return written
 }
@@ -97,7 +98,7 @@ func parseDomain(written string) (string, error) {
 
 func (r *reader) groupsClaim(n ast.Node) string {
 	if _, is := n.(*ast.SequenceNode); is {
-		r.report(placeOf(n), "groups must be the name of the claim that lists a user's groups; the groups themselves "+
+		r.Report(n, "groups must be the name of the claim that lists a user's groups; the groups themselves "+
 			"go into roles, such as corp:dba")
 		return ""
 	}
@@ -106,12 +107,12 @@ func (r *reader) groupsClaim(n ast.Node) string {
 
 func (r *reader) claims(n ast.Node) map[string]string {
 	claims := map[string]string{}
-	r.eachKey(n, "claims", func(e keyValue) {
-		if _, is := e.value.(*ast.MappingNode); is {
-			r.report(e.at, "claim %q must be a single value: refer to a nested claim by its path, such as a.b", shorten(e.key))
+	r.eachKey(n, "claims", func(e yamlfile.Pair) {
+		if _, is := e.Value.(*ast.MappingNode); is {
+			r.ReportAt(e.At, "claim %q must be a single value: refer to a nested claim by its path, such as a.b", yamlfile.Shorten(e.Key))
 			return
 		}
-		claims[e.key] = r.typed(e.value, "claim "+shorten(e.key))
+		claims[e.Key] = r.typed(e.Value, "claim "+yamlfile.Shorten(e.Key))
 	})
 	return claims
 }
@@ -119,17 +120,17 @@ func (r *reader) claims(n ast.Node) map[string]string {
 // factorClaims reads {amr: [mfa, hwk]}. One value needs no list.
 func (r *reader) factorClaims(n ast.Node) map[string][]string {
 	if _, is := n.(*ast.MappingNode); !is {
-		r.report(placeOf(n), "second_factor of an identity provider must be claims with their values, such as {amr: "+
-			"[mfa]}, not %s", kindOf(n))
+		r.Report(n, "second_factor of an identity provider must be claims with their values, such as {amr: "+
+			"[mfa]}, not %s", yamlfile.KindOf(n))
 		return nil
 	}
 	claims := map[string][]string{}
-	r.eachKey(n, "second_factor", func(e keyValue) {
-		value := func(n ast.Node) string { return r.typed(n, "a value of "+shorten(e.key)) }
-		if _, is := e.value.(*ast.SequenceNode); is {
-			claims[e.key] = items(r, e.value, shorten(e.key), "values", value)
+	r.eachKey(n, "second_factor", func(e yamlfile.Pair) {
+		value := func(n ast.Node) string { return r.typed(n, "a value of "+yamlfile.Shorten(e.Key)) }
+		if _, is := e.Value.(*ast.SequenceNode); is {
+			claims[e.Key] = items(r, e.Value, yamlfile.Shorten(e.Key), "values", value)
 		} else {
-			claims[e.key] = []string{value(e.value)}
+			claims[e.Key] = []string{value(e.Value)}
 		}
 	})
 	return claims
@@ -139,21 +140,21 @@ func (r *reader) factorClaims(n ast.Node) map[string][]string {
 func (r *reader) since(n ast.Node) bool {
 	written, is := r.text(n, "since")
 	if words := []string{"auth_time", "iat"}; is && !slices.Contains(words, written) {
-		r.report(placeOf(n), "since must be auth_time or iat, not %q%s", shorten(written), didYouMean(written, words))
+		r.Report(n, "since must be auth_time or iat, not %q%s", yamlfile.Shorten(written), didYouMean(written, words))
 	}
 	return written == "iat"
 }
 
 func (r *reader) machines(n ast.Node) map[statement.Person]policy.Machine {
 	machines := map[statement.Person]policy.Machine{}
-	r.eachKey(n, "machines", func(e keyValue) {
-		name, err := statement.ParsePerson(e.key)
+	r.eachKey(n, "machines", func(e yamlfile.Pair) {
+		name, err := statement.ParsePerson(e.Key)
 		if err != nil {
-			r.report(e.at, "workload identities follow the rules for user names: %v", err)
+			r.ReportAt(e.At, "workload identities follow the rules for user names: %v", err)
 			return
 		}
 		m := policy.Machine{Lasts: defaultMachineLasts}
-		r.object(e.value, "a workload identity", nil,
+		r.object(e.Value, "a workload identity", nil,
 			field{"issuer", true, func(n ast.Node) { parseInto(r, n, "issuer", &m.Issuer, statement.ParseIssuerName) }},
 			field{"claims", true, func(n ast.Node) { m.Claims = r.claims(n) }},
 			field{"lasts", false, func(n ast.Node) { m.Lasts = r.duration(n, "lasts") }},
@@ -165,13 +166,13 @@ func (r *reader) machines(n ast.Node) map[statement.Person]policy.Machine {
 
 func (r *reader) subjects(n ast.Node) map[statement.IssuerName]string {
 	subjects := map[statement.IssuerName]string{}
-	r.eachKey(n, "subjects", func(e keyValue) {
-		issuer, err := statement.ParseIssuerName(e.key)
+	r.eachKey(n, "subjects", func(e yamlfile.Pair) {
+		issuer, err := statement.ParseIssuerName(e.Key)
 		if err != nil {
-			r.report(e.at, "%v", err)
+			r.ReportAt(e.At, "%v", err)
 			return
 		}
-		subject := r.typed(e.value, "the subject at "+e.key)
+		subject := r.typed(e.Value, "the subject at "+e.Key)
 		subjects[issuer] = when(subject != NoSubject, subject)
 	})
 	return subjects

@@ -11,6 +11,7 @@ import (
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/yamlfile"
 )
 
 // Keys of later releases. They are refused until something enforces them.
@@ -54,14 +55,14 @@ func (r *reader) policy(root ast.Node) File {
 
 func (r *reader) version(n ast.Node) {
 	if version := r.number(n, "version"); version != statement.Version {
-		r.report(placeOf(n), "version must be %d", statement.Version)
+		r.Report(n, "version must be %d", statement.Version)
 	}
 }
 
 func (r *reader) lifetime(n ast.Node) statement.Seconds {
 	lifetime := r.duration(n, "expires")
 	if lifetime > 366*statement.Day {
-		r.report(placeOf(n), "expires must be at most 366d from signing")
+		r.Report(n, "expires must be at most 366d from signing")
 	}
 	return lifetime
 }
@@ -69,14 +70,14 @@ func (r *reader) lifetime(n ast.Node) statement.Seconds {
 func (r *reader) people(n ast.Node) map[statement.Person]policy.PersonEntry {
 	people := map[statement.Person]policy.PersonEntry{}
 	public := keyFrom("the line of ~/.ssh/id_ed25519.pub")
-	r.eachKey(n, "people", func(e keyValue) {
-		person, err := statement.ParsePerson(e.key)
+	r.eachKey(n, "people", func(e yamlfile.Pair) {
+		person, err := statement.ParsePerson(e.Key)
 		if err != nil {
-			r.report(e.at, "%v; if the user's login name is spelled differently, put it in account", err)
+			r.ReportAt(e.At, "%v; if the user's login name is spelled differently, put it in account", err)
 			return
 		}
 		one := policy.PersonEntry{Account: statement.Account(person)}
-		r.object(e.value, "a user", notYetInPerson,
+		r.object(e.Value, "a user", notYetInPerson,
 			field{"keys", true, func(n ast.Node) { one.Keys = textList(r, n, "keys", public) }},
 			field{"account", false, func(n ast.Node) {
 				parseInto(r, n, "account", &one.Account, statement.ParseAccount)
@@ -119,8 +120,8 @@ func parseKey(written string) (statement.Key, error) {
 
 func (r *reader) groups(n ast.Node) map[policy.GroupName][]statement.Person {
 	groups := map[policy.GroupName][]statement.Person{}
-	r.eachKey(n, "groups", func(e keyValue) {
-		groups[policy.GroupName(e.key)] = textList(r, e.value, "group "+e.key, statement.ParsePerson)
+	r.eachKey(n, "groups", func(e yamlfile.Pair) {
+		groups[policy.GroupName(e.Key)] = textList(r, e.Value, "group "+e.Key, statement.ParsePerson)
 	})
 	return groups
 }
@@ -158,15 +159,15 @@ func mergeBrokers(root ast.Node) {
 
 func (r *reader) brokers(n ast.Node) map[statement.BrokerName]policy.Broker {
 	brokers := map[statement.BrokerName]policy.Broker{}
-	r.eachKey(n, "brokers", func(e keyValue) {
-		name, err := statement.ParseBrokerName(e.key)
+	r.eachKey(n, "brokers", func(e yamlfile.Pair) {
+		name, err := statement.ParseBrokerName(e.Key)
 		if err != nil {
-			r.report(e.at, "%v", err)
+			r.ReportAt(e.At, "%v", err)
 			return
 		}
 		var one policy.Broker
 		printed := keyFrom("what pim-brokerd init printed")
-		r.object(e.value, "a broker", nil,
+		r.object(e.Value, "a broker", nil,
 			field{"address", true, func(n ast.Node) { one.Address, _ = r.text(n, "address") }},
 			field{"identity", true, func(n ast.Node) { parseInto(r, n, "identity", &one.Identity, printed) }},
 			field{"ca", true, func(n ast.Node) { parseInto(r, n, "ca", &one.CA, printed) }},
@@ -179,13 +180,13 @@ func (r *reader) brokers(n ast.Node) map[statement.BrokerName]policy.Broker {
 
 func (r *reader) roles(n ast.Node) map[statement.RoleName]policy.Role {
 	roles := map[statement.RoleName]policy.Role{}
-	r.eachKey(n, "roles", func(e keyValue) {
-		name, err := statement.ParseRoleName(e.key)
+	r.eachKey(n, "roles", func(e yamlfile.Pair) {
+		name, err := statement.ParseRoleName(e.Key)
 		if err != nil {
-			r.report(e.at, "%v", err)
+			r.ReportAt(e.At, "%v", err)
 			return
 		}
-		roles[name] = r.role(e.value)
+		roles[name] = r.role(e.Value)
 	})
 	return roles
 }
@@ -194,8 +195,8 @@ func (r *reader) roles(n ast.Node) map[statement.RoleName]policy.Role {
 func (r *reader) console(n ast.Node) policy.ConsoleMode {
 	written, is := r.text(n, "console")
 	if is && policy.ConsoleMode(written) != policy.ConsoleRefuses {
-		r.report(placeOf(n), "console must be refuse, not %q: leave it out to let root's password work on the console",
-			shorten(written))
+		r.Report(n, "console must be refuse, not %q: leave it out to let root's password work on the console",
+			yamlfile.Shorten(written))
 	}
 	return policy.ConsoleMode(written)
 }
@@ -213,14 +214,14 @@ func (r *reader) breakglass(n ast.Node) *policy.Breakglass {
 
 func (r *reader) custodians(n ast.Node) map[policy.CustodianName]statement.Key {
 	custodians := map[policy.CustodianName]statement.Key{}
-	r.eachKey(n, "custodians", func(e keyValue) {
-		name, err := policy.ParseCustodianName(e.key)
+	r.eachKey(n, "custodians", func(e yamlfile.Pair) {
+		name, err := policy.ParseCustodianName(e.Key)
 		if err != nil {
-			r.report(e.at, "%v", err)
+			r.ReportAt(e.At, "%v", err)
 			return
 		}
 		var key statement.Key
-		parseInto(r, e.value, "the key of custodian "+e.key, &key,
+		parseInto(r, e.Value, "the key of custodian "+e.Key, &key,
 			keyFrom("what pim-ssh breakglass keygen printed"))
 		custodians[name] = key
 	})
@@ -229,9 +230,9 @@ func (r *reader) custodians(n ast.Node) map[policy.CustodianName]statement.Key {
 
 func (r *reader) alerts(n ast.Node) map[policy.AlertRule]policy.AlertSetting {
 	settings := map[policy.AlertRule]policy.AlertSetting{}
-	r.eachKey(n, "alerts", func(e keyValue) {
-		rule, set := policy.AlertRule(e.key), policy.AlertSetting{}
-		r.object(e.value, "an alert, such as {severity: off},", nil,
+	r.eachKey(n, "alerts", func(e yamlfile.Pair) {
+		rule, set := policy.AlertRule(e.Key), policy.AlertSetting{}
+		r.object(e.Value, "an alert, such as {severity: off},", nil,
 			field{"severity", false, func(n ast.Node) {
 				parseInto(r, n, "severity", &set.Severity, policy.ParseSeverity)
 			}},

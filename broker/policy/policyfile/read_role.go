@@ -14,6 +14,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/text"
+	"pim-ssh/broker/yamlfile"
 )
 
 func (r *reader) role(n ast.Node) policy.Role {
@@ -39,7 +40,7 @@ func (r *reader) selector(n ast.Node) policy.Selector {
 	var selector policy.Selector
 	if word, is := n.(*ast.StringNode); is {
 		if word.Value != "any" {
-			r.report(placeOf(n), "hosts must be any, {names: […]} or {labels: {…}}, not %q", shorten(word.Value))
+			r.Report(n, "hosts must be any, {names: […]} or {labels: {…}}, not %q", yamlfile.Shorten(word.Value))
 		}
 		selector.Any = word.Value == "any"
 		return selector
@@ -53,14 +54,14 @@ func (r *reader) selector(n ast.Node) policy.Selector {
 
 func (r *reader) labels(n ast.Node) map[string]string {
 	labels := map[string]string{}
-	r.eachKey(n, "labels", func(e keyValue) { labels[e.key], _ = r.text(e.value, "label "+e.key) })
+	r.eachKey(n, "labels", func(e yamlfile.Pair) { labels[e.Key], _ = r.text(e.Value, "label "+e.Key) })
 	return labels
 }
 
 func (r *reader) sudo(n ast.Node) []policy.SudoRule {
 	sequence, is := n.(*ast.SequenceNode)
 	if !is {
-		r.report(placeOf(n), "sudo must be a list of {as: ACCOUNT, commands: […]}, not %s", kindOf(n))
+		r.Report(n, "sudo must be a list of {as: ACCOUNT, commands: […]}, not %s", yamlfile.KindOf(n))
 		return nil
 	}
 	rules := []policy.SudoRule{}
@@ -81,7 +82,7 @@ func (r *reader) offline(n ast.Node) policy.Offline {
 	if word, is := n.(*ast.StringNode); is {
 		mode := policy.OfflineMode(word.Value)
 		if mode != policy.OfflineStrict && mode != policy.OfflineWindow {
-			r.report(placeOf(n), "offline must be strict, {grace: DURATION} or window, not %q", shorten(word.Value))
+			r.Report(n, "offline must be strict, {grace: DURATION} or window, not %q", yamlfile.Shorten(word.Value))
 		}
 		return policy.Offline{Mode: mode}
 	}
@@ -92,9 +93,9 @@ func (r *reader) offline(n ast.Node) policy.Offline {
 
 func (r *reader) onAlert(n ast.Node) map[policy.AlertRule]policy.AlertAction {
 	actions := map[policy.AlertRule]policy.AlertAction{}
-	r.eachKey(n, "on_alert", func(e keyValue) {
-		written, _ := r.text(e.value, e.key)
-		actions[policy.AlertRule(e.key)] = policy.AlertAction(written)
+	r.eachKey(n, "on_alert", func(e yamlfile.Pair) {
+		written, _ := r.text(e.Value, e.Key)
+		actions[policy.AlertRule(e.Key)] = policy.AlertAction(written)
 	})
 	return actions
 }
@@ -108,7 +109,7 @@ func (r *reader) eligibilityReview(n ast.Node) *policy.EligibilityReview {
 		field{"silence", true, func(n ast.Node) {
 			written, is := r.text(n, "silence")
 			if review.SilenceRemoves = written == "remove"; is && written != review.Silence() {
-				r.report(placeOf(n), "silence must be keep or remove, not %q", shorten(written))
+				r.Report(n, "silence must be keep or remove, not %q", yamlfile.Shorten(written))
 			}
 		}},
 	)
@@ -118,8 +119,8 @@ func (r *reader) eligibilityReview(n ast.Node) *policy.EligibilityReview {
 
 func (r *reader) unixGroups(n ast.Node) []policy.UnixGroup {
 	list := textList(r, n, "groups", policy.ParseUnixGroup)
-	if _, is := n.(*ast.SequenceNode); is && len(list) == 0 && len(r.problems) == 0 {
-		r.report(placeOf(n), "groups is empty: leave it out")
+	if _, is := n.(*ast.SequenceNode); is && len(list) == 0 && r.Problems() == 0 {
+		r.Report(n, "groups is empty: leave it out")
 	}
 	return list
 }
@@ -128,8 +129,8 @@ func (r *reader) unixGroups(n ast.Node) []policy.UnixGroup {
 func (r *reader) onFinding(n ast.Node) policy.OnFinding {
 	written, is := r.text(n, "on_finding")
 	if is && policy.OnFinding(written) != policy.OnFindingWithhold {
-		r.report(placeOf(n), "on_finding must be withhold, not %q: leave it out to let grants continue",
-			shorten(written))
+		r.Report(n, "on_finding must be withhold, not %q: leave it out to let grants continue",
+			yamlfile.Shorten(written))
 	}
 	return policy.OnFinding(written)
 }
@@ -141,11 +142,11 @@ func anyText(written string) (string, error) { return written, nil }
 func items[T any](r *reader, n ast.Node, what, shape string, one func(ast.Node) T) []T {
 	sequence, is := n.(*ast.SequenceNode)
 	if !is {
-		r.report(placeOf(n), "%s must be a list of %s, not %s", what, shape, kindOf(n))
+		r.Report(n, "%s must be a list of %s, not %s", what, shape, yamlfile.KindOf(n))
 		return nil
 	}
 	if len(sequence.Values) == 0 {
-		r.report(placeOf(n), "%s is empty: add at least one item", what)
+		r.Report(n, "%s is empty: add at least one item", what)
 	}
 	var list []T
 	for _, item := range sequence.Values {
@@ -158,8 +159,8 @@ func items[T any](r *reader, n ast.Node, what, shape string, one func(ast.Node) 
 func (r *reader) eligible(n ast.Node) ([]policy.Name, []policy.Eligibility) {
 	sequence, is := n.(*ast.SequenceNode)
 	if !is {
-		r.report(placeOf(n), "eligible must be a list such as [a, {who: b, until: 2027-01-31T00:00:00Z}], not %s",
-			kindOf(n))
+		r.Report(n, "eligible must be a list such as [a, {who: b, until: 2027-01-31T00:00:00Z}], not %s",
+			yamlfile.KindOf(n))
 		return nil, nil
 	}
 	names := []policy.Name{}
@@ -173,7 +174,7 @@ func (r *reader) eligible(n ast.Node) ([]policy.Name, []policy.Eligibility) {
 		switch name := policy.Name(written); {
 		case !is:
 		case slices.Contains(names, name):
-			r.report(placeOf(item), "%q is listed twice in eligible", shorten(written))
+			r.Report(item, "%q is listed twice in eligible", yamlfile.Shorten(written))
 		default:
 			names = append(names, name)
 		}
@@ -197,8 +198,8 @@ func (r *reader) eligibility(n ast.Node) policy.Eligibility {
 	if pair, is := n.(*ast.MappingNode); is && len(pair.Values) == 1 {
 		key, value := pair.Values[0].Key.GetToken().Value, pair.Values[0].Value
 		if _, isText := value.(*ast.StringNode); isText && !slices.Contains([]string{"who", "from", "until", "hosts"}, key) {
-			r.report(placeOf(n), "write {who: NAME, …}, or write an SSO group without a space: %q",
-				shorten(key+":"+value.GetToken().Value))
+			r.Report(n, "write {who: NAME, …}, or write an SSO group without a space: %q",
+				yamlfile.Shorten(key+":"+value.GetToken().Value))
 			return e
 		}
 	}
@@ -216,8 +217,8 @@ func (r *reader) approvals(n ast.Node) (policy.Approvals, []policy.Part) {
 	switch node := n.(type) {
 	case *ast.StringNode:
 		if node.Value != "none" {
-			r.report(placeOf(n), "approvals must be none, {count: N, from: […]} or a list of those, not %q",
-				shorten(node.Value))
+			r.Report(n, "approvals must be none, {count: N, from: […]} or a list of those, not %q",
+				yamlfile.Shorten(node.Value))
 		}
 		return policy.Approvals{None: node.Value == "none"}, nil
 	case *ast.SequenceNode:
@@ -228,7 +229,7 @@ func (r *reader) approvals(n ast.Node) (policy.Approvals, []policy.Part) {
 		return policy.Approvals{Count: parts[0].Count, From: parts[0].From}, parts[1:]
 	}
 	if _, is := n.(*ast.MappingNode); !is {
-		r.report(placeOf(n), "approvals must be none, {count: N, from: […]} or a list of those, not %s", kindOf(n))
+		r.Report(n, "approvals must be none, {count: N, from: […]} or a list of those, not %s", yamlfile.KindOf(n))
 		return policy.Approvals{}, nil
 	}
 	part := r.part(n)
@@ -238,7 +239,7 @@ func (r *reader) approvals(n ast.Node) (policy.Approvals, []policy.Part) {
 func (r *reader) part(n ast.Node) policy.Part {
 	var part policy.Part
 	if _, is := n.(*ast.MappingNode); !is {
-		r.report(placeOf(n), "each of approvals must be {count: N, from: […]}, not %s", kindOf(n))
+		r.Report(n, "each of approvals must be {count: N, from: […]}, not %s", yamlfile.KindOf(n))
 		return part
 	}
 	r.object(n, "approvals", nil,
@@ -267,8 +268,8 @@ func (r *reader) secondFactor(n ast.Node) policy.Factors {
 		field{"approve", false, func(n ast.Node) { factors.Approve = r.factor(n, "approve") }},
 		field{"fresh", false, func(n ast.Node) { factors.Fresh = r.duration(n, "fresh") }},
 	)
-	if factors == (policy.Factors{}) && len(r.problems) == 0 {
-		r.report(placeOf(n), "second_factor is empty: write none, or leave it out")
+	if factors == (policy.Factors{}) && r.Problems() == 0 {
+		r.Report(n, "second_factor is empty: write none, or leave it out")
 	}
 	return factors
 }
@@ -288,7 +289,7 @@ func (r *reader) factor(n ast.Node, what string) policy.FactorKind {
 	written, is := r.text(n, what)
 	kind, known := factorWords[written]
 	if is && !known {
-		r.report(placeOf(n), "%s must be none, security-key, totp or sign-in, not %q%s", what, shorten(written),
+		r.Report(n, "%s must be none, security-key, totp or sign-in, not %q%s", what, yamlfile.Shorten(written),
 			didYouMean(written, []string{"none", "security-key", "totp", "sign-in"}))
 	}
 	return kind
@@ -298,7 +299,7 @@ func (r *reader) reason(n ast.Node) int {
 	least := 0
 	r.object(n, "reason", nil, field{"least", true, func(n ast.Node) {
 		if least = r.number(n, "least"); least == 0 {
-			r.report(placeOf(n), "least must be at least 1: leave reason out to accept any length")
+			r.Report(n, "least must be at least 1: leave reason out to accept any length")
 		}
 	}})
 	return least
@@ -309,14 +310,14 @@ func (r *reader) boolean(n ast.Node, what string) bool {
 	if scalar, is := n.(*ast.BoolNode); is {
 		return scalar.Value
 	}
-	r.report(placeOf(n), "%s must be true or false", what)
+	r.Report(n, "%s must be true or false", what)
 	return false
 }
 
 func (r *reader) ticket(n ast.Node) string {
 	pattern, is := r.text(n, "ticket")
 	if is && pattern == "" {
-		r.report(placeOf(n), "ticket is empty: leave it out")
+		r.Report(n, "ticket is empty: leave it out")
 	}
 	return pattern
 }
@@ -333,7 +334,7 @@ func (r *reader) budget(n ast.Node) policy.Budget {
 		b.Per, also = text.ParseDurationInOneUnit(per)
 	}
 	if !also {
-		r.report(placeOf(n), "budget must be a duration per longer period, such as 8h per 7d")
+		r.Report(n, "budget must be a duration per longer period, such as 8h per 7d")
 		return policy.Budget{}
 	}
 	return b
@@ -365,7 +366,7 @@ func (r *reader) hours(n ast.Node) *policy.Hours {
 func (r *reader) zone(n ast.Node) string {
 	name, is := r.text(n, "zone")
 	if _, err := time.LoadLocation(name); is && (err != nil || name == "Local" || name == "") {
-		r.report(placeOf(n), "unknown time zone %q: use a name such as Europe/Berlin or UTC", shorten(name))
+		r.Report(n, "unknown time zone %q: use a name such as Europe/Berlin or UTC", yamlfile.Shorten(name))
 	}
 	return name
 }
@@ -373,7 +374,7 @@ func (r *reader) zone(n ast.Node) string {
 func (r *reader) networks(n ast.Node) []string {
 	list := textList(r, n, "networks", anyText)
 	if _, is := n.(*ast.SequenceNode); is && len(list) == 0 {
-		r.report(placeOf(n), "networks is empty: leave it out")
+		r.Report(n, "networks is empty: leave it out")
 	}
 	return list
 }
@@ -385,7 +386,7 @@ func (r *reader) spans(n ast.Node) []policy.Span {
 	}
 	spans, hint := parseSpans(written)
 	if hint != "" {
-		r.report(placeOf(n), "invalid time range %q: %s", shorten(written), hint)
+		r.Report(n, "invalid time range %q: %s", yamlfile.Shorten(written), hint)
 	}
 	return spans
 }

@@ -52,7 +52,7 @@ func (r *reader) record(n ast.Node) policy.Record {
 	if word, is := n.(*ast.StringNode); is && policy.Record(word.Value) == policy.RecordRequired {
 		return policy.RecordRequired
 	}
-	r.report(placeOf(n), "record must be true, false or required")
+	r.Report(n, "record must be true, false or required")
 	return policy.RecordNone
 }
 

@@ -23,11 +23,11 @@ type use struct {
 func usesOf(t *testing.T, f roleField) []use {
 	t.Helper()
 	r := &reader{}
-	roles, _ := r.keyValues(nodeAt(r.parseYAML(content(t, "testdata/good/every_field.yaml")), "roles"), "roles")
+	roles, _ := r.Pairs(nodeAt(r.Parse(content(t, "testdata/good/every_field.yaml")), "roles"), "roles")
 	var uses []use
 	for _, role := range roles {
-		if value := nodeAt(role.value, f.key); value != nil {
-			u := use{name: statement.RoleName(role.key)}
+		if value := nodeAt(role.Value, f.key); value != nil {
+			u := use{name: statement.RoleName(role.Key)}
 			if f.read(r, value, &u.alone); !reflect.ValueOf(u.alone).IsZero() {
 				uses = append(uses, u)
 			}

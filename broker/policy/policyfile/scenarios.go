@@ -10,6 +10,7 @@ import (
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/yamlfile"
 )
 
 // Scenarios is the content of a scenario file.
@@ -79,17 +80,15 @@ const maxScenarios = 1000
 // ParseScenarios reads a scenario file as strictly as Parse reads a policy, and checks its names against the policy.
 // Scenarios without a time are asked at now. Errors are of type Errors and begin with the name.
 func ParseScenarios(name string, text []byte, doc *policy.Document, now statement.Time) (Scenarios, error) {
-	r := &reader{name: name}
-	root := r.parseYAML(text)
+	r := newReader(name)
+	root := r.Parse(text)
 	var read Scenarios
-	if len(r.problems) == 0 {
+	if r.Problems() == 0 {
 		s := &scenarios{reader: r, doc: doc, at: now}
 		read = s.file(root)
 	}
-	if len(r.problems) > 0 {
-		r.explainPasted()
-		r.problems.sort()
-		return Scenarios{}, r.problems
+	if err := r.Err(); err != nil {
+		return Scenarios{}, err
 	}
 	return read, nil
 }
@@ -116,28 +115,28 @@ func (s *scenarios) file(root ast.Node) Scenarios {
 	read := Scenarios{Hosts: s.hosts, List: items(s.reader, list, "scenarios",
 		"{name: …, person: …, asks: …, hosts: […], then: …}", s.scenario)}
 	if len(read.List) > maxScenarios {
-		s.report(placeOf(list), "the file has %d scenarios, but the limit is %d", len(read.List), maxScenarios)
+		s.Report(list, "the file has %d scenarios, but the limit is %d", len(read.List), maxScenarios)
 	}
 	return read
 }
 
 func (s *scenarios) hostLabels(n ast.Node) {
 	s.hosts = map[statement.HostName]map[string]string{}
-	s.eachKey(n, "hosts", func(e keyValue) {
-		name, err := statement.ParseHostName(e.key)
+	s.eachKey(n, "hosts", func(e yamlfile.Pair) {
+		name, err := statement.ParseHostName(e.Key)
 		if err != nil {
-			s.report(e.at, "%v", err)
+			s.ReportAt(e.At, "%v", err)
 			return
 		}
-		s.hosts[name] = s.labels(e.value)
+		s.hosts[name] = s.labels(e.Value)
 		if err := statement.CheckLabels(s.hosts[name]); err != nil {
-			s.report(placeOf(e.value), "%v", err)
+			s.Report(e.Value, "%v", err)
 		}
 	})
 }
 
 func (s *scenarios) scenario(n ast.Node) Scenario {
-	one := Scenario{At: s.at, Line: placeOf(n).line}
+	one := Scenario{At: s.at, Line: yamlfile.PlaceOf(n).Line}
 	s.object(n, "a scenario", nil,
 		field{"name", true, func(n ast.Node) { one.Name = s.uniqueName(n) }},
 		field{"person", true, func(n ast.Node) { one.Person = s.person(n, "person") }},
@@ -161,10 +160,10 @@ func (s *scenarios) scenario(n ast.Node) Scenario {
 	)
 	slices.SortStableFunc(one.Approvals, func(a, b Approval) int { return int(a.After - b.After) })
 	if one.Until != 0 && one.Then != Granted {
-		s.report(placeOf(n), "until only applies to then: granted, not %s", one.Then)
+		s.Report(n, "until only applies to then: granted, not %s", one.Then)
 	}
 	if one.Starts != 0 && one.Starts < one.At {
-		s.report(placeOf(n), "starts is before the request, which is at %s", one.At)
+		s.Report(n, "starts is before the request, which is at %s", one.At)
 	}
 	one.SignIn = s.checkSigner(n, one.Person, one.Key, one.SignIn)
 	return one
@@ -205,9 +204,9 @@ func (s *scenarios) uniqueName(n ast.Node) string {
 	switch {
 	case !is:
 	case strings.TrimSpace(name) == "":
-		s.report(placeOf(n), "name is empty")
+		s.Report(n, "name is empty")
 	case slices.Contains(s.names, name):
-		s.report(placeOf(n), "another scenario is already named %q", shorten(name))
+		s.Report(n, "another scenario is already named %q", yamlfile.Shorten(name))
 	}
 	s.names = append(s.names, name)
 	return name
@@ -217,7 +216,7 @@ func (s *scenarios) person(n ast.Node, what string) statement.Person {
 	var person statement.Person
 	parseInto(s.reader, n, what, &person, statement.ParseAnyPerson)
 	if _, err := (SignIn{}).Of(s.doc, person); err != nil && person != "" {
-		s.report(placeOf(n), "%v", err)
+		s.Report(n, "%v", err)
 		return ""
 	}
 	return person
@@ -227,7 +226,7 @@ func (s *scenarios) role(n ast.Node) statement.RoleName {
 	var role statement.RoleName
 	parseInto(s.reader, n, "asks", &role, statement.ParseRoleName)
 	if _, known := s.doc.Roles[role]; !known && role != "" {
-		s.report(placeOf(n), "the policy has no role %q%s", role, suggestKey(string(role), s.doc.Roles))
+		s.Report(n, "the policy has no role %q%s", role, suggestKey(string(role), s.doc.Roles))
 	}
 	return role
 }
@@ -237,11 +236,11 @@ func (s *scenarios) hostList(n ast.Node) []statement.HostName {
 	hosts := textList(s.reader, n, "hosts", statement.ParseHostName)
 	for _, host := range hosts {
 		if _, known := s.hosts[host]; !known {
-			s.report(placeOf(n), "host %q is not listed under hosts at the top of the file%s", host, suggestKey(string(host), s.hosts))
+			s.Report(n, "host %q is not listed under hosts at the top of the file%s", host, suggestKey(string(host), s.hosts))
 		}
 	}
 	if _, is := n.(*ast.SequenceNode); is && len(hosts) == 0 {
-		s.report(placeOf(n), "hosts is empty: add at least one host")
+		s.Report(n, "hosts is empty: add at least one host")
 	}
 	return hosts
 }
@@ -258,7 +257,7 @@ func (s *scenarios) key(n ast.Node) KeyKind {
 	written, is := s.text(n, "key")
 	word := KeyKind(written)
 	if is && word != PlainKey && word != TouchKey && word != UnlistedKey {
-		s.report(placeOf(n), "key must be plain, security-key or unlisted, not %q%s", shorten(written),
+		s.Report(n, "key must be plain, security-key or unlisted, not %q%s", yamlfile.Shorten(written),
 			didYouMean(written, []string{string(PlainKey), string(TouchKey), string(UnlistedKey)}))
 	}
 	return word
@@ -268,7 +267,7 @@ func (s *scenarios) ending(n ast.Node) Ending {
 	written, is := s.text(n, "then")
 	ending := Ending(written)
 	if words := []Ending{Granted, Pending, Refused}; is && !slices.Contains(words, ending) {
-		s.report(placeOf(n), "then must be granted, pending or refused, not %q%s", shorten(written),
+		s.Report(n, "then must be granted, pending or refused, not %q%s", yamlfile.Shorten(written),
 			didYouMean(written, []string{"granted", "pending", "refused"}))
 	}
 	return ending
@@ -279,6 +278,6 @@ func (s *scenarios) checkKey(n ast.Node, person statement.Person, word KeyKind) 
 	entry := s.doc.People[person]
 	kind := func(key statement.Key) bool { return key.SecurityKey() == (word == TouchKey) }
 	if word != AnyKey && !slices.ContainsFunc(entry.Keys, kind) {
-		s.report(placeOf(n), "the policy lists no %s key for %s", strings.TrimSuffix(string(word), "-key"), person)
+		s.Report(n, "the policy lists no %s key for %s", strings.TrimSuffix(string(word), "-key"), person)
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/yamlfile"
 )
 
 // SignIn is a sign-in that a scenario or `pim-ssh explain` supposes. The zero value is none.
@@ -76,7 +77,7 @@ func (s SignIn) check(doc *policy.Document) error {
 	}
 	for _, group := range s.Groups {
 		if at, inDirectory := group.Issuer(); !inDirectory || at != s.Issuer {
-			return fmt.Errorf("%q is not a group of %s: write it like %[2]s:dba", shorten(string(group)), s.Issuer)
+			return fmt.Errorf("%q is not a group of %s: write it like %[2]s:dba", yamlfile.Shorten(string(group)), s.Issuer)
 		}
 	}
 	return nil
@@ -106,9 +107,9 @@ func (s *scenarios) checkSigner(n ast.Node, person statement.Person, key KeyKind
 	signIn, err := given.Of(s.doc, person)
 	switch {
 	case err != nil:
-		s.report(placeOf(n), "%v", err)
+		s.Report(n, "%v", err)
 	case key == UnlistedKey && signIn.Issuer == "":
-		s.report(placeOf(n), "an unlisted key requires sign_in")
+		s.Report(n, "an unlisted key requires sign_in")
 	case key != UnlistedKey:
 		s.checkKey(n, person, key)
 	}

@@ -15,6 +15,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/policy/policyfile"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/yamlfile"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
@@ -112,7 +113,7 @@ func (c *personChange) proposeChange(ctx context.Context, env *cli.Env, edit fun
 }
 
 func (c *personChange) editFile(env *cli.Env, edit func() error) error {
-	before, err := cli.ReadFile(c.path, 2*statement.MaxPolicy)
+	before, err := cli.ReadFile(c.path, yamlfile.MaxSize)
 	if err != nil {
 		return cli.Invalid("--policy FILE, or: pim-ssh policy show -o yaml >policy.yaml", "%v", err)
 	}

@@ -11,6 +11,7 @@ import (
 	"pim-ssh/broker/policy/policyfile"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/text"
+	"pim-ssh/broker/yamlfile"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
@@ -34,7 +35,7 @@ func proposeCommand(env *cli.Env) *cobra.Command {
 			if len(args) > 0 {
 				path = args[0]
 			}
-			data, err := cli.ReadFile(path, 2*statement.MaxPolicy)
+			data, err := cli.ReadFile(path, yamlfile.MaxSize)
 			if err != nil {
 				return cli.Invalid("pim-ssh policy show >"+path+" , to export the current policy", "%v", err)
 			}

@@ -29,4 +29,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:4:18: people.bob.account: breakglass is the break-glass account, so it cannot be a person's own account
+# want: policy.yaml:4:18: people.bob.account: breakglass is the break-glass account, so it cannot be a user's own account

@@ -29,4 +29,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:4:3: people.bob.account: bob is given by role db-admin, so it cannot be a person's own account
+# want: policy.yaml:4:3: people.bob.account: bob is granted by role db-admin, so it cannot be a user's own account

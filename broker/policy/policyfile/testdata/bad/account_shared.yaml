@@ -29,4 +29,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:4:18: people.bob.account: alice is already the account of alice: every person needs their own
+# want: policy.yaml:4:18: people.bob.account: alice is already the account of alice: two users cannot share an account

@@ -30,4 +30,4 @@ roles:
     active: []
     longest: 4h
     default: 1h
-# want: policy.yaml:30:13: active is empty: it needs at least one item
+# want: policy.yaml:30:13: active is empty: add at least one item

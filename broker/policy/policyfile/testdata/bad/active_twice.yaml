@@ -30,4 +30,4 @@ roles:
     active: [bob, alice, bob]
     longest: 4h
     default: 1h
-# want: policy.yaml:30:14: roles.db-admin.active.bob: is given twice
+# want: policy.yaml:30:14: roles.db-admin.active.bob: is listed twice

@@ -30,4 +30,4 @@ roles:
     active: [alise]
     longest: 4h
     default: 1h
-# want: policy.yaml:30:14: roles.db-admin.active.alise.who: "alise" is neither a group nor a person: did you mean "alice"?
+# want: policy.yaml:30:14: roles.db-admin.active.alise.who: unknown user or group "alise": did you mean "alice"?

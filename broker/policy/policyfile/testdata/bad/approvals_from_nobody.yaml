@@ -29,4 +29,4 @@ roles:
       from: []
     longest: 4h
     default: 1h
-# want: policy.yaml:28:14: roles.db-admin.approvals.count: is 1, but from names only 0 people: nobody could ever be approved
+# want: policy.yaml:28:14: roles.db-admin.approvals.count: is 1, but from covers only 0 users, so no request could ever be approved

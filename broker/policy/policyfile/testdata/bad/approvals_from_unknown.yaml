@@ -29,4 +29,4 @@ roles:
       from: [aprovers]
     longest: 4h
     default: 1h
-# want: policy.yaml:29:14: roles.db-admin.approvals.from.aprovers: "aprovers" is neither a group nor a person: did you mean "approvers"?
+# want: policy.yaml:29:14: roles.db-admin.approvals.from.aprovers: unknown user or group "aprovers": did you mean "approvers"?

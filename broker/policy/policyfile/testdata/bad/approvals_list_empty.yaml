@@ -27,4 +27,4 @@ roles:
     approvals: []
     longest: 4h
     default: 1h
-# want: policy.yaml:27:16: approvals is empty: it needs at least one item
+# want: policy.yaml:27:16: approvals is empty: add at least one item

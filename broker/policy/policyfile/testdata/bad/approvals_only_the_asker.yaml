@@ -29,4 +29,4 @@ roles:
       from: [alice]
     longest: 4h
     default: 1h
-# want: policy.yaml:28:14: roles.db-admin.approvals.count: needs 1 approval by different people, but when alice asks, at most 0 can be given
+# want: policy.yaml:28:14: roles.db-admin.approvals.count: requires 1 approval from different users, but when alice is the requester, at most 0 can be given

@@ -29,4 +29,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:28:14: roles.db-admin.approvals.count: is 3, but from names only 2 people: nobody could ever be approved
+# want: policy.yaml:28:14: roles.db-admin.approvals.count: is 3, but from covers only 2 users, so no request could ever be approved

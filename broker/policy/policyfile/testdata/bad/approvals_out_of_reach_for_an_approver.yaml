@@ -29,4 +29,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:28:14: roles.db-admin.approvals.count: needs 2 approvals by different people, but when bob asks, at most 1 can be given
+# want: policy.yaml:28:14: roles.db-admin.approvals.count: requires 2 approvals from different users, but when bob is the requester, at most 1 can be given

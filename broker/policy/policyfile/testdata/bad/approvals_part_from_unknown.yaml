@@ -29,4 +29,4 @@ roles:
       - {count: 1, from: [carol, securty]}
     longest: 4h
     default: 1h
-# want: policy.yaml:29:34: roles.db-admin.approvals.1 of carol, securty.from.securty: "securty" is neither a group nor a person
+# want: policy.yaml:29:34: roles.db-admin.approvals.1 of carol, securty.from.securty: unknown user or group "securty"

@@ -29,4 +29,4 @@ roles:
       - {count: 3, from: [approvers]}
     longest: 4h
     default: 1h
-# want: policy.yaml:29:17: roles.db-admin.approvals.3 of approvers.count: is 3, but from names only 2 people: nobody could ever be approved
+# want: policy.yaml:29:17: roles.db-admin.approvals.3 of approvers.count: is 3, but from covers only 2 users, so no request could ever be approved

@@ -29,4 +29,4 @@ roles:
       - {count: 0, from: [carol]}
     longest: 4h
     default: 1h
-# want: policy.yaml:29:17: roles.db-admin.approvals.0 of carol.count: is 0, must be at least 1: write approvals: none if nobody needs to approve
+# want: policy.yaml:29:17: roles.db-admin.approvals.0 of carol.count: is 0, but must be at least 1: write approvals: none if the role does not require approval

@@ -31,4 +31,4 @@ roles:
       - {count: 1, from: [carol]}
     longest: 4h
     default: 1h
-# want: policy.yaml:29:5: roles.db-admin.approvals.count: needs 2 approvals by different people, but when bob asks, at most 1 can be given
+# want: policy.yaml:29:5: roles.db-admin.approvals.count: requires 2 approvals from different users, but when bob is the requester, at most 1 can be given

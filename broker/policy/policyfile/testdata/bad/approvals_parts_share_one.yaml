@@ -29,4 +29,4 @@ roles:
       - {count: 1, from: [carol]}
     longest: 4h
     default: 1h
-# want: policy.yaml:27:5: roles.db-admin.approvals.count: needs 2 approvals by different people, but at most 1 can be given
+# want: policy.yaml:27:5: roles.db-admin.approvals.count: requires 2 approvals from different users, but at most 1 can be given

@@ -29,4 +29,4 @@ roles:
       - {count: 1, from: [bob, carol]}
     longest: 4h
     default: 1h
-# want: policy.yaml:27:5: roles.db-admin.approvals.count: needs 3 approvals by different people, but at most 2 can be given
+# want: policy.yaml:27:5: roles.db-admin.approvals.count: requires 3 approvals from different users, but at most 2 can be given

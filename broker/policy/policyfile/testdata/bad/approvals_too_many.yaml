@@ -27,4 +27,4 @@ roles:
     approvals: {count: 21, from: [approvers]}
     longest: 4h
     default: 1h
-# want: policy.yaml:27:24: roles.db-admin.approvals.count: is 21, but from names only 2 people: nobody could ever be approved
+# want: policy.yaml:27:24: roles.db-admin.approvals.count: is 21, but from covers only 2 users, so no request could ever be approved

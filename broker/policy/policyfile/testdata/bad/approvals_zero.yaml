@@ -29,4 +29,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:28:14: roles.db-admin.approvals.count: is 0, must be at least 1: write approvals: none if nobody needs to approve
+# want: policy.yaml:28:14: roles.db-admin.approvals.count: is 0, but must be at least 1: write approvals: none if the role does not require approval

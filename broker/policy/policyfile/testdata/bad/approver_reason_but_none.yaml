@@ -29,4 +29,4 @@ roles:
     approver_reason: true
     longest: 4h
     default: 1h
-# want: policy.yaml:29:22: roles.db-admin.approver_reason: has no effect: the role opens without approval
+# want: policy.yaml:29:22: roles.db-admin.approver_reason: has no effect, because the role is granted without approval

@@ -32,4 +32,4 @@ roles:
     approvals: {count: 1, from: [approvers]}
     longest: 4h
     default: 1h
-# want: policy.yaml:23:9: breakglass.custodians.c2: is already the identity of broker b1: every key has one purpose
+# want: policy.yaml:23:9: breakglass.custodians.c2: is already the identity of broker b1: use a separate key for each purpose

@@ -33,4 +33,4 @@ roles:
     approvals: {count: 1, from: [approvers]}
     longest: 4h
     default: 1h
-# want: policy.yaml:24:12: breakglass.custodians.alice: is a key of alice, and a custodian needs a key for break-glass only: pim-ssh breakglass keygen alice
+# want: policy.yaml:24:12: breakglass.custodians.alice: is a key of alice, but a custodian's key must be used for break-glass only: create one with pim-ssh breakglass keygen alice

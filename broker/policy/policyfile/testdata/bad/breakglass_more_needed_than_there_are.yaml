@@ -33,4 +33,4 @@ roles:
     approvals: {count: 1, from: [approvers]}
     longest: 4h
     default: 1h
-# want: policy.yaml:20:11: breakglass.needed: is 4, but custodians has only 3: nobody could log in
+# want: policy.yaml:20:11: breakglass.needed: is 4, but custodians lists only 3, so nobody could log in

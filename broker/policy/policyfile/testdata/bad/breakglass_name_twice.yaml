@@ -30,4 +30,4 @@ roles:
     approvals: {count: 1, from: [approvers]}
     longest: 4h
     default: 1h
-# want: policy.yaml:21:102: "c1" is there twice: first in line 21
+# want: policy.yaml:21:102: duplicate key "c1": it is already defined on line 21

@@ -33,4 +33,4 @@ roles:
     approvals: {count: 1, from: [approvers]}
     longest: 4h
     default: 1h
-# want: policy.yaml:24:9: breakglass.custodians.c3: is already the key of custodian c1: every key has one purpose
+# want: policy.yaml:24:9: breakglass.custodians.c3: is already the key of custodian c1: use a separate key for each purpose

@@ -33,4 +33,4 @@ roles:
     approvals: {count: 1, from: [approvers]}
     longest: 4h
     default: 1h
-# want: policy.yaml:20:11: breakglass.needed: is 1, must be at least 2: one stolen key would open every host
+# want: policy.yaml:20:11: breakglass.needed: is 1, but must be at least 2: otherwise one stolen key would open every host

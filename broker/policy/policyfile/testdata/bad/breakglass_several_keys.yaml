@@ -30,4 +30,4 @@ roles:
     approvals: {count: 1, from: [approvers]}
     longest: 4h
     default: 1h
-# want: policy.yaml:21:20: the key of custodian c1 must be text, not a list: put names in quotes
+# want: policy.yaml:21:20: the key of custodian c1 must be text, not a list

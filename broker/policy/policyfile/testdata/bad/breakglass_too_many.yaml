@@ -47,4 +47,4 @@ roles:
     approvals: {count: 1, from: [approvers]}
     longest: 4h
     default: 1h
-# want: policy.yaml:21:3: breakglass.custodians: has 17 custodians: at most 16, because sshd limits how many keys one login may try
+# want: policy.yaml:21:3: breakglass.custodians: has 17 custodians, but the limit is 16, because sshd limits how many keys one login may try

@@ -24,4 +24,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:13:1: brokers: names no broker: nobody could ask for anything
+# want: policy.yaml:13:1: brokers: is empty: at least one broker is required to handle requests

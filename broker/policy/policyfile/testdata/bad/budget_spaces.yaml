@@ -30,4 +30,4 @@ roles:
     budget: 8h  per  7d
     longest: 4h
     default: 1h
-# want: policy.yaml:30:13: budget must be a duration per a longer one, such as 8h per 7d
+# want: policy.yaml:30:13: budget must be a duration per longer period, such as 8h per 7d

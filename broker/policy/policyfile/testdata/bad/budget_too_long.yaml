@@ -30,4 +30,4 @@ roles:
     budget: 8h per 31d
     longest: 4h
     default: 1h
-# want: policy.yaml:30:13: roles.db-admin.budget: must be a duration per a longer one of at most 30d, such as 8h per 7d
+# want: policy.yaml:30:13: roles.db-admin.budget: must be a duration per longer period of at most 30d, such as 8h per 7d

@@ -29,4 +29,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:25:9: roles.db-admin.sudo.root.commands: ALL covers the other commands: remove them
+# want: policy.yaml:25:9: roles.db-admin.sudo.root.commands: ALL already covers the other commands: remove them

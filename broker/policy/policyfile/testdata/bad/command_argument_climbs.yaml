@@ -29,4 +29,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:25:20: argument "/var/log/../../etc/shadow" must not contain .. as a step
+# want: policy.yaml:25:20: argument "/var/log/../../etc/shadow" must not contain .. as a path component

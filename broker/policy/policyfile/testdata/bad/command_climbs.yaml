@@ -29,4 +29,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:25:20: path "/usr/bin/../sbin/visudo" must name one file, without empty, . or .. steps
+# want: policy.yaml:25:20: path "/usr/bin/../sbin/visudo" must name one file, without empty, . or .. components

@@ -29,4 +29,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:25:9: roles.db-admin.sudo.root.commands: names no command: write ALL or exact commands
+# want: policy.yaml:25:9: roles.db-admin.sudo.root.commands: is empty: write ALL, or list exact commands

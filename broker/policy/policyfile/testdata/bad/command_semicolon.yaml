@@ -29,4 +29,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:25:20: path "/usr/bin/id;sh" holds ';': only letters, digits and _ . + - are understood
+# want: policy.yaml:25:20: path "/usr/bin/id;sh" contains ';': only letters, digits and _ . + - are allowed

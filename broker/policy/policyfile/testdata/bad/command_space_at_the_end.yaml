@@ -29,4 +29,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:25:20: arguments are separated by exactly one space, with none at the end
+# want: policy.yaml:25:20: arguments must be separated by exactly one space, with no space at the end

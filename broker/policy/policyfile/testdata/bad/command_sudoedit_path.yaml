@@ -29,4 +29,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:25:20: sudoedit is not a command: it edits files by sudo's own rules
+# want: policy.yaml:25:20: sudoedit is not supported: it is a sudoers keyword with its own rules, not a command

@@ -29,4 +29,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:25:61: "/usr/bin/systemctl restart postgresql" is in commands twice
+# want: policy.yaml:25:61: "/usr/bin/systemctl restart postgresql" is listed twice in commands

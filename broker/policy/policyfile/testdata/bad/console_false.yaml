@@ -28,4 +28,4 @@ roles:
     approvals: {count: 1, from: [approvers]}
     longest: 4h
     default: 1h
-# want: policy.yaml:19:10: console must be text, not true or false: put names in quotes
+# want: policy.yaml:19:10: console must be text, not true or false: put it in quotes

@@ -28,4 +28,4 @@ roles:
     approvals: {count: 1, from: [approvers]}
     longest: 4h
     default: 1h
-# want: policy.yaml:19:10: console must be refuse, not "allow": without console, root's password opens the console
+# want: policy.yaml:19:10: console must be refuse, not "allow": leave it out to let root's password work on the console

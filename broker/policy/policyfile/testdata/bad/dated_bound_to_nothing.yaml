@@ -31,4 +31,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:28:9: roles.db-admin.eligible.bob: has no from, until or hosts: write the name alone
+# want: policy.yaml:28:9: roles.db-admin.eligible.bob: has no from, until or hosts: write just the name

@@ -31,4 +31,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:28:41: roles.db-admin.eligible.bob on hosts with =db.hosts.labels.: label "": want a lower-case letter, then at most 62 of a-z 0-9 . _ -
+# want: policy.yaml:28:41: roles.db-admin.eligible.bob on hosts with =db.hosts.labels.: label "": expected a lower-case letter followed by at most 62 characters from a-z 0-9 . _ -

@@ -31,4 +31,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:28:41: host "db*": want lower-case DNS labels such as db1 or db1.example.org
+# want: policy.yaml:28:41: host "db*": expected a lower-case DNS name such as db1 or db1.example.org

@@ -30,4 +30,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:27:29: until must be text, not a number: put names in quotes
+# want: policy.yaml:27:29: until must be text, not a number: put it in quotes

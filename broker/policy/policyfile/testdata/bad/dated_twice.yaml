@@ -32,4 +32,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:27:9: roles.db-admin.eligible.bob until 2027-01-31T00:00:00Z: is given twice
+# want: policy.yaml:27:9: roles.db-admin.eligible.bob until 2027-01-31T00:00:00Z: is listed twice

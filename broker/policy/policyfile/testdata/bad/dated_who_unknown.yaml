@@ -31,4 +31,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:28:15: roles.db-admin.eligible.bop until 2027-01-31T00:00:00Z.who: "bop" is neither a group nor a person: did you mean "bob"?
+# want: policy.yaml:28:15: roles.db-admin.eligible.bop until 2027-01-31T00:00:00Z.who: unknown user or group "bop": did you mean "bob"?

@@ -28,4 +28,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:20:3: roles.db-admin.eligible: names nobody who may ask
+# want: policy.yaml:20:3: roles.db-admin.eligible: is empty: list the users or groups who may request this role

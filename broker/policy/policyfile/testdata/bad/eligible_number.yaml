@@ -29,4 +29,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:26:23: each of eligible must be text, not a number: put names in quotes
+# want: policy.yaml:26:23: each of eligible must be text, not a number: put it in quotes

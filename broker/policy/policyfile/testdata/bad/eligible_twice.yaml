@@ -29,4 +29,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:26:28: "alice" is in eligible twice
+# want: policy.yaml:26:28: "alice" is listed twice in eligible

@@ -29,4 +29,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:26:16: roles.db-admin.eligible.alise: "alise" is neither a group nor a person: did you mean "alice"?
+# want: policy.yaml:26:16: roles.db-admin.eligible.alise: unknown user or group "alise": did you mean "alice"?

@@ -29,4 +29,4 @@ roles:
     emergency: true
     longest: 4h
     default: 1h
-# want: policy.yaml:29:16: roles.db-admin.emergency: needs approvals: the approvers review afterwards what was done
+# want: policy.yaml:29:16: roles.db-admin.emergency: requires approvals: the approvers review each emergency grant afterwards

@@ -32,4 +32,4 @@ roles:
     plain_key: true
     longest: 4h
     default: 1h
-# want: policy.yaml:30:5: roles.db-admin.second_factor: asks approvers for a second factor, but the role opens without approval
+# want: policy.yaml:30:5: roles.db-admin.second_factor: requires MFA from approvers, but the role is granted without approval

@@ -32,4 +32,4 @@ roles:
     second_factor: {approve: security-key}
     longest: 4h
     default: 1h
-# want: policy.yaml:32:5: roles.db-admin.second_factor: needs 1 approval by different people with security keys, but when bob asks, at most 0 can be given
+# want: policy.yaml:32:5: roles.db-admin.second_factor: requires 1 approval from different users with security keys, but when bob is the requester, at most 0 can be given

@@ -30,4 +30,4 @@ roles:
     second_factor: {ask: security-key}
     longest: 4h
     default: 1h
-# want: policy.yaml:30:5: roles.db-admin.second_factor: needs a security key, and nobody who may ask has one: enrol sk- keys
+# want: policy.yaml:30:5: roles.db-admin.second_factor: requires a security key, but no user who may request it has one: add their sk- keys under people

@@ -30,4 +30,4 @@ roles:
     second_factor: {ask: totp, fresh: 8d}
     longest: 4h
     default: 1h
-# want: policy.yaml:30:39: roles.db-admin.second_factor.fresh: must be at most 7d, and needs totp or sign-in for ask or approve
+# want: policy.yaml:30:39: roles.db-admin.second_factor.fresh: must be at most 7d, and only applies if ask or approve is totp or sign-in

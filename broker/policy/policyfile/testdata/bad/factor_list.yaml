@@ -30,4 +30,4 @@ roles:
     second_factor: [totp]
     longest: 4h
     default: 1h
-# want: policy.yaml:30:20: second_factor must be text, not a list: put names in quotes
+# want: policy.yaml:30:20: second_factor must be text, not a list

@@ -30,4 +30,4 @@ roles:
     second_factor: {}
     longest: 4h
     default: 1h
-# want: policy.yaml:30:20: second_factor asks for nothing: write none, or leave it out
+# want: policy.yaml:30:20: second_factor is empty: write none, or leave it out

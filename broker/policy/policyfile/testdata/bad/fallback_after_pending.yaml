@@ -32,4 +32,4 @@ roles:
       - {after: 24h, from: [bob]}
     longest: 4h
     default: 1h
-# want: policy.yaml:32:17: roles.db-admin.fallback.after 1d bob.after: is 1d: must be at least 1s and less than pending, 1d
+# want: policy.yaml:32:17: roles.db-admin.fallback.after 1d bob.after: is 1d, but must be at least 1s and less than pending (1d)

@@ -30,4 +30,4 @@ roles:
     fallback: []
     longest: 4h
     default: 1h
-# want: policy.yaml:30:15: fallback is empty: it needs at least one item
+# want: policy.yaml:30:15: fallback is empty: add at least one item

@@ -30,4 +30,4 @@ roles:
     fallback: [{after: 1h, from: []}]
     longest: 4h
     default: 1h
-# want: policy.yaml:30:16: roles.db-admin.fallback.after 1h : names nobody
+# want: policy.yaml:30:16: roles.db-admin.fallback.after 1h : lists no approvers

@@ -32,4 +32,4 @@ roles:
       - {after: 1h, from: [bob]}
     longest: 4h
     default: 1h
-# want: policy.yaml:32:17: roles.db-admin.fallback.after 1h bob.after: is 1h, as in another fallback: merge them
+# want: policy.yaml:32:17: roles.db-admin.fallback.after 1h bob.after: is 1h, the same as in another fallback: merge them

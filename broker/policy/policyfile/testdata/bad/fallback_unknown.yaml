@@ -32,4 +32,4 @@ roles:
       - {after: 2h, from: [bob, caroll]}
     longest: 4h
     default: 1h
-# want: policy.yaml:32:33: roles.db-admin.fallback.after 2h bob, caroll.from.caroll: "caroll" is neither a group nor a person: did you mean "carol"?
+# want: policy.yaml:32:33: roles.db-admin.fallback.after 2h bob, caroll.from.caroll: unknown user or group "caroll": did you mean "carol"?

@@ -29,4 +29,4 @@ roles:
     fallback: [{after: 1h, from: [carol]}]
     longest: 4h
     default: 1h
-# want: policy.yaml:29:5: roles.db-admin.fallback: has no effect: the role needs no approval
+# want: policy.yaml:29:5: roles.db-admin.fallback: has no effect, because the role does not require approval

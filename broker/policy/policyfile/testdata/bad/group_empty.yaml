@@ -30,4 +30,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:8:3: groups.nobody: is empty: add people, or remove the group
+# want: policy.yaml:8:3: groups.nobody: is empty: add users, or remove the group

@@ -30,4 +30,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:8:3: groups.alice: alice is also a person: rename the group
+# want: policy.yaml:8:3: groups.alice: alice is also the name of a user: rename the group

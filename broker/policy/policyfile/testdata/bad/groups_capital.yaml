@@ -30,4 +30,4 @@ roles:
     groups: [www-data, Adm]
     longest: 4h
     default: 1h
-# want: policy.yaml:30:24: group "Adm": want a lower-case letter or _, then at most 30 of a-z 0-9 _ -
+# want: policy.yaml:30:24: invalid group name "Adm": must be a lower-case letter or _, followed by at most 30 of a-z 0-9 _ -

@@ -30,4 +30,4 @@ roles:
     groups: [www-data, docker]
     longest: 4h
     default: 1h
-# want: policy.yaml:30:24: roles.db-admin.groups.docker: docker equals root: its members start containers that are root over the host's files; write root_equivalent: true if that is meant
+# want: policy.yaml:30:24: roles.db-admin.groups.docker: docker is equivalent to root: its members can start containers with root access to the host's files; set root_equivalent: true if that is intended

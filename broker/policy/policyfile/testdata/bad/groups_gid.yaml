@@ -30,4 +30,4 @@ roles:
     groups: ["%#33"]
     longest: 4h
     default: 1h
-# want: policy.yaml:30:14: group "%#33": want a lower-case letter or _, then at most 30 of a-z 0-9 _ -
+# want: policy.yaml:30:14: invalid group name "%#33": must be a lower-case letter or _, followed by at most 30 of a-z 0-9 _ -

@@ -30,4 +30,4 @@ roles:
     groups: [33]
     longest: 4h
     default: 1h
-# want: policy.yaml:30:14: each of groups must be text, not a number: put names in quotes
+# want: policy.yaml:30:14: each of groups must be text, not a number: put it in quotes

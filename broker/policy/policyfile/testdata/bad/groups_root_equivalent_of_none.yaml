@@ -31,4 +31,4 @@ roles:
     root_equivalent: true
     longest: 4h
     default: 1h
-# want: policy.yaml:31:22: roles.db-admin.root_equivalent: has no effect, because none of the role's groups equals root: leave it out
+# want: policy.yaml:31:22: roles.db-admin.root_equivalent: has no effect, because none of the role's groups is equivalent to root: remove it

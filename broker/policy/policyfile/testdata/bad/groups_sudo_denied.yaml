@@ -33,4 +33,4 @@ roles:
     root_equivalent: false
     longest: 4h
     default: 1h
-# want: policy.yaml:32:9: roles.db-admin.groups.sudo: sudo equals root: sudo's default rules make its members root; write root_equivalent: true if that is meant
+# want: policy.yaml:32:9: roles.db-admin.groups.sudo: sudo is equivalent to root: sudo's default rules make its members root; set root_equivalent: true if that is intended

@@ -30,4 +30,4 @@ roles:
     groups: [g00, g01, g02, g03, g04, g05, g06, g07, g08, g09, g10, g11, g12, g13, g14, g15, g16, g17, g18, g19, g20, g21, g22, g23, g24, g25, g26, g27, g28, g29, g30, g31, g32]
     longest: 4h
     default: 1h
-# want: policy.yaml:30:5: roles.db-admin.groups: has 33 groups: at most 32
+# want: policy.yaml:30:5: roles.db-admin.groups: has 33 groups, but the limit is 32

@@ -30,4 +30,4 @@ roles:
     groups: [www-data, adm, www-data]
     longest: 4h
     default: 1h
-# want: policy.yaml:30:29: "www-data" is in groups twice
+# want: policy.yaml:30:29: "www-data" is listed twice in groups

@@ -30,4 +30,4 @@ roles:
     groups: ["www data"]
     longest: 4h
     default: 1h
-# want: policy.yaml:30:14: group "www data": want a lower-case letter or _, then at most 30 of a-z 0-9 _ -
+# want: policy.yaml:30:14: invalid group name "www data": must be a lower-case letter or _, followed by at most 30 of a-z 0-9 _ -

@@ -32,4 +32,4 @@ roles:
       key: ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAID0hKbg0g0EMi70ck3E/O5Wxb4E8Mp2AWWtRURFeza1I
     longest: 4h
     default: 1h
-# want: policy.yaml:32:12: roles.db-admin.hook.key: is already the identity of broker b1: every key has one purpose
+# want: policy.yaml:32:12: roles.db-admin.hook.key: is already the identity of broker b1: use a separate key for each purpose

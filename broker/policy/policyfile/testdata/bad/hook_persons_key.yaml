@@ -32,4 +32,4 @@ roles:
       key: ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIPUUcjXsf2+/B35btz21Pme8wWDRfLNFo81vlue1KSKz
     longest: 4h
     default: 1h
-# want: policy.yaml:32:12: roles.db-admin.hook.key: is a key of bob: people and hooks never share one
+# want: policy.yaml:32:12: roles.db-admin.hook.key: is a key of bob: a user and a hook cannot share a key

@@ -29,4 +29,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:21:21: host "10.0.0.1": want a name, not an address
+# want: policy.yaml:21:21: host "10.0.0.1": expected a name, not an IP address

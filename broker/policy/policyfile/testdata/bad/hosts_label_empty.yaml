@@ -29,4 +29,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:21:28: roles.db-admin.hosts.labels.tier: label tier: value "": want 1 to 63 letters, digits and . _ -
+# want: policy.yaml:21:28: roles.db-admin.hosts.labels.tier: label tier: value "": expected 1 to 63 characters from letters, digits and . _ -

@@ -29,4 +29,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:21:21: host "*": want lower-case DNS labels such as db1 or db1.example.org
+# want: policy.yaml:21:21: host "*": expected a lower-case DNS name such as db1 or db1.example.org

@@ -30,4 +30,4 @@ roles:
     hours: {zone: Europe/Berlin, weekly: ["mon-fri 8am-6pm"]}
     longest: 4h
     default: 1h
-# want: policy.yaml:30:43: "mon-fri 8am-6pm" is not a weekly span: write it like "mon-fri 08:00-18:00" or "sat 22:00-06:00"
+# want: policy.yaml:30:43: invalid time range "mon-fri 8am-6pm": write it like "mon-fri 08:00-18:00" or "sat 22:00-06:00"

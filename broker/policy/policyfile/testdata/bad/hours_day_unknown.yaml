@@ -30,4 +30,4 @@ roles:
     hours: {zone: Europe/Berlin, weekly: ["mon-fry 08:00-18:00"]}
     longest: 4h
     default: 1h
-# want: policy.yaml:30:43: "mon-fry 08:00-18:00" is not a weekly span: days are mon, tue, wed, thu, fri, sat, sun
+# want: policy.yaml:30:43: invalid time range "mon-fry 08:00-18:00": days are mon, tue, wed, thu, fri, sat, sun

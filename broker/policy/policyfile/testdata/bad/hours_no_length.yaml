@@ -30,4 +30,4 @@ roles:
     hours: {zone: Europe/Berlin, weekly: ["mon 08:00-08:00"]}
     longest: 4h
     default: 1h
-# want: policy.yaml:30:43: "mon 08:00-08:00" is not a weekly span: start and end must differ, and be 00:00 to 24:00
+# want: policy.yaml:30:43: invalid time range "mon 08:00-08:00": start and end must differ, and must be between 00:00 and 24:00

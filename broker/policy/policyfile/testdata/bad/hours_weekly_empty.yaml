@@ -30,4 +30,4 @@ roles:
     hours: {zone: Europe/Berlin, weekly: []}
     longest: 4h
     default: 1h
-# want: policy.yaml:30:42: weekly is empty: it needs at least one item
+# want: policy.yaml:30:42: weekly is empty: add at least one item

@@ -30,4 +30,4 @@ roles:
     hours: {zone: Europe/Berlin, weekly: "mon 08:00-18:00"}
     longest: 4h
     default: 1h
-# want: policy.yaml:30:42: weekly must be a list of spans such as "mon-fri 08:00-18:00", not text
+# want: policy.yaml:30:42: weekly must be a list of time ranges such as "mon-fri 08:00-18:00", not text

@@ -36,4 +36,4 @@ roles:
     approvals: {count: 1, from: [approvers]}
     longest: 30m
     pending: 30m
-# want: policy.yaml:26:11: claim ca must be one value, not block text
+# want: policy.yaml:26:11: claim ca must be a single value, not block text

@@ -34,4 +34,4 @@ roles:
     approvals: {count: 1, from: [approvers]}
     longest: 30m
     pending: 30m
-# want: policy.yaml:23:13: block text (|) is refused: write it on one line
+# want: policy.yaml:23:13: block text (|) is not allowed: write it on one line

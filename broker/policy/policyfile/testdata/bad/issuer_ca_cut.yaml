@@ -48,4 +48,4 @@ roles:
     approvals: {count: 1, from: [approvers]}
     longest: 30m
     pending: 30m
-# want: policy.yaml:25:9: ca must be whole certificates in PEM: write ca: | and paste the content of their file below it, indented
+# want: policy.yaml:25:9: ca must be complete PEM certificates: write ca: | and paste the file's content below it, indented

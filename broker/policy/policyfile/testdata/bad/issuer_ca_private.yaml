@@ -34,5 +34,5 @@ roles:
     approvals: {count: 1, from: [approvers]}
     longest: 30m
     pending: 30m
-# want: policy.yaml:25:9: ca has a private key, and everybody can read the policy: keep only the certificates
+# want: policy.yaml:25:9: ca contains a private key, but every user can read the policy: keep only the certificates
 # want: policy.yaml:25:15: this is a private key: remove it, and put the line that `ssh-keygen -y -f FILE` prints here

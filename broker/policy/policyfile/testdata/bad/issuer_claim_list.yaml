@@ -34,4 +34,4 @@ roles:
     approvals: {count: 1, from: [approvers]}
     longest: 30m
     pending: 30m
-# want: policy.yaml:25:18: claim hd must be one value, not a list
+# want: policy.yaml:25:18: claim hd must be a single value, not a list

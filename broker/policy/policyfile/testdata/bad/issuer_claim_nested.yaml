@@ -34,4 +34,4 @@ roles:
     approvals: {count: 1, from: [approvers]}
     longest: 30m
     pending: 30m
-# want: policy.yaml:25:14: claim "org" must be one value: name a claim inside it by its path, such as a.b
+# want: policy.yaml:25:14: claim "org" must be a single value: refer to a nested claim by its path, such as a.b

@@ -34,4 +34,4 @@ roles:
     approvals: {count: 1, from: [approvers]}
     longest: 30m
     pending: 30m
-# want: policy.yaml:25:13: domain must be what follows the @ of people's names, such as corp.example
+# want: policy.yaml:25:13: domain must be the part of user names after the @, such as corp.example

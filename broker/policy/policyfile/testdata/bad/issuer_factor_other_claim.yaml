@@ -34,4 +34,4 @@ roles:
     approvals: {count: 1, from: [approvers]}
     longest: 30m
     pending: 30m
-# want: policy.yaml:25:28: issuers.corp.second_factor.level: must be amr, acr or acrs, with the values that show a second factor
+# want: policy.yaml:25:28: issuers.corp.second_factor.level: must be amr, acr or acrs, with the values that indicate MFA

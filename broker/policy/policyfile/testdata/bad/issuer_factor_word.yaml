@@ -34,4 +34,4 @@ roles:
     approvals: {count: 1, from: [approvers]}
     longest: 30m
     pending: 30m
-# want: policy.yaml:25:20: second_factor of an issuer must be claims with their values, such as {amr: [mfa]}, not text
+# want: policy.yaml:25:20: second_factor of an identity provider must be claims with their values, such as {amr: [mfa]}, not text

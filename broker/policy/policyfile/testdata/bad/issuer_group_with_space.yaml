@@ -33,4 +33,4 @@ roles:
     approvals: {count: 1, from: [approvers]}
     longest: 30m
     pending: 30m
-# want: policy.yaml:32:16: write {who: NAME, …}, or a directory's group without a space: "corp:dba"
+# want: policy.yaml:32:16: write {who: NAME, …}, or write an SSO group without a space: "corp:dba"

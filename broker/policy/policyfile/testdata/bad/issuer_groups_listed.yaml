@@ -33,4 +33,4 @@ roles:
     approvals: {count: 1, from: [approvers]}
     longest: 30m
     pending: 30m
-# want: policy.yaml:24:13: groups must be the name of the claim that lists them: roles name the groups, such as corp:dba
+# want: policy.yaml:24:13: groups must be the name of the claim that lists a user's groups; the groups themselves go into roles, such as corp:dba

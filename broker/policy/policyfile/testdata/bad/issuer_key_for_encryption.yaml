@@ -33,4 +33,4 @@ roles:
     approvals: {count: 1, from: [approvers]}
     longest: 30m
     pending: 30m
-# want: policy.yaml:22:12: this is no JSON Web Key that may sign tokens: its use is "enc", not sig
+# want: policy.yaml:22:12: this is not a JSON Web Key that can sign tokens: its use is "enc", not sig

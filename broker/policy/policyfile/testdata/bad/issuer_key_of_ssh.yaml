@@ -33,4 +33,4 @@ roles:
     approvals: {count: 1, from: [approvers]}
     longest: 30m
     pending: 30m
-# want: policy.yaml:22:12: each of an issuer's keys must be a mapping (key: value), not text
+# want: policy.yaml:22:12: each key of an identity provider must be a mapping (key: value), not text

@@ -33,4 +33,4 @@ roles:
     approvals: {count: 1, from: [approvers]}
     longest: 30m
     pending: 30m
-# want: policy.yaml:22:134: this is a private key, which nobody else may see: use the key that the provider publishes
+# want: policy.yaml:22:134: this is a private key and must stay secret: use the public key that the identity provider publishes

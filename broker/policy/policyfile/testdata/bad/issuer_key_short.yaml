@@ -33,4 +33,4 @@ roles:
     approvals: {count: 1, from: [approvers]}
     longest: 30m
     pending: 30m
-# want: policy.yaml:22:12: this is no JSON Web Key that may sign tokens: want RSA with 2048 to 8192 bits, or ECDSA on P-256
+# want: policy.yaml:22:12: this is not a JSON Web Key that can sign tokens: expected an RSA key of 2048 to 8192 bits, or an ECDSA key on P-256

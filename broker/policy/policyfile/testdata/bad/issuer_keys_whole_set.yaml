@@ -33,4 +33,4 @@ roles:
     approvals: {count: 1, from: [approvers]}
     longest: 30m
     pending: 30m
-# want: policy.yaml:22:11: keys must be a list of JSON Web Keys, or the address of the provider's keys, not a mapping
+# want: policy.yaml:22:11: keys must be a list of JSON Web Keys, or the URL of the identity provider's keys, not a mapping

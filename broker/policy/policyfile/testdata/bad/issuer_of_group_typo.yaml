@@ -34,4 +34,4 @@ roles:
     longest: 30m
     pending: 30m
 # want: policy.yaml:32:16: roles.db-admin.eligible.copr:dba: "copr" is not listed under issuers: did you mean "corp:dba"?
-# want: policy.yaml:33:5: roles.db-admin.approvals: bob, carol could also sign in at copr, and would count twice: add subjects: {copr: …} to each, or {copr: none} for somebody who is not there
+# want: policy.yaml:33:5: roles.db-admin.approvals: bob, carol could also log in at copr and would then count twice: add subjects: {copr: …} to each user, or {copr: none} if they have no account there

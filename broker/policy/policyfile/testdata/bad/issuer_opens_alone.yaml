@@ -34,4 +34,4 @@ roles:
     approvals: {count: 1, from: [approvers]}
     longest: 30m
     pending: 30m
-# want: policy.yaml:29:3: roles.db-admin.trusts: whoever controls corp could open this role alone: have listed people approve, or write trusts: [corp]
+# want: policy.yaml:29:3: roles.db-admin.trusts: anyone who controls corp could obtain this role alone: require approval from users listed in the policy, or accept the risk with trusts: [corp]

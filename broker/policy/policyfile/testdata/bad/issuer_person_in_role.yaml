@@ -33,4 +33,4 @@ roles:
     approvals: {count: 1, from: [approvers]}
     longest: 30m
     pending: 30m
-# want: policy.yaml:32:16: roles.db-admin.eligible.zoe@corp: "zoe@corp" is neither a group nor a person: a role names people of a directory by their group, such as corp:dba
+# want: policy.yaml:32:16: roles.db-admin.eligible.zoe@corp: unknown user or group "zoe@corp": a role refers to SSO users by their group, such as corp:dba

@@ -34,4 +34,4 @@ roles:
     approvals: {count: 1, from: [approvers]}
     longest: 30m
     pending: 30m
-# want: policy.yaml:25:14: a scope has no space: put commas between scopes
+# want: policy.yaml:25:14: a scope cannot contain a space: separate scopes with commas

@@ -33,4 +33,4 @@ roles:
     approvals: {count: 1, from: [approvers]}
     longest: 30m
     pending: 30m
-# want: policy.yaml:33:5: roles.db-admin.approvals: bob could also sign in at corp, and would count twice: add subjects: {corp: …} to each, or {corp: none} for somebody who is not there
+# want: policy.yaml:33:5: roles.db-admin.approvals: bob could also log in at corp and would then count twice: add subjects: {corp: …} to each user, or {corp: none} if they have no account there

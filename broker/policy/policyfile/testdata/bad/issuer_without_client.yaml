@@ -32,7 +32,7 @@ roles:
     approvals: {count: 1, from: [approvers]}
     longest: 30m
     pending: 30m
-# want: policy.yaml:4:118: people.bob.subjects.corp: issuer corp has no client, so it speaks for machines only
-# want: policy.yaml:5:120: people.carol.subjects.corp: issuer corp has no client, so it speaks for machines only
-# want: policy.yaml:20:3: issuers.corp.client: is missing: an issuer for people needs one, and one for machines has only url, keys and ca
-# want: policy.yaml:31:16: roles.db-admin.eligible.corp:dba: issuer corp has no client, so it speaks for machines only
+# want: policy.yaml:4:118: people.bob.subjects.corp: identity provider corp has no client, so it can only be used for workload identities
+# want: policy.yaml:5:120: people.carol.subjects.corp: identity provider corp has no client, so it can only be used for workload identities
+# want: policy.yaml:20:3: issuers.corp.client: is missing: SSO for users requires a client, and a provider that is only for workload identities takes only url, keys and ca
+# want: policy.yaml:31:16: roles.db-admin.eligible.corp:dba: identity provider corp has no client, so it can only be used for workload identities

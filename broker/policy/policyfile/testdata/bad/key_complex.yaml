@@ -30,4 +30,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:12:1: complex keys (?) are refused
+# want: policy.yaml:12:1: complex keys (?) are not allowed

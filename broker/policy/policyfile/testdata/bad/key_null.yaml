@@ -30,4 +30,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:13:1: key ~ is nothing: put names in quotes
+# want: policy.yaml:13:1: key ~ is nothing: put it in quotes

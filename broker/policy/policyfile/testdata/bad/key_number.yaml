@@ -29,4 +29,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:4:3: key 1 is a number: put names in quotes
+# want: policy.yaml:4:3: key 1 is a number: put it in quotes

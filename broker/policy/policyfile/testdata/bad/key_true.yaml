@@ -29,4 +29,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:4:3: key true is true or false: put names in quotes
+# want: policy.yaml:4:3: key true is true or false: put it in quotes

@@ -29,4 +29,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:21:32: "tier" is there twice: first in line 21
+# want: policy.yaml:21:32: duplicate key "tier": it is already defined on line 21

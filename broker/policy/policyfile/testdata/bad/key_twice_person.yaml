@@ -30,4 +30,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:5:3: "bob" is there twice: first in line 4
+# want: policy.yaml:5:3: duplicate key "bob": it is already defined on line 4

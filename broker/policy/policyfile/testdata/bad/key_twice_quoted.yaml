@@ -30,4 +30,4 @@ roles:
     longest: 4h
     "longest": 7d
     default: 1h
-# want: policy.yaml:31:5: "longest" is there twice: first in line 30
+# want: policy.yaml:31:5: duplicate key "longest": it is already defined on line 30

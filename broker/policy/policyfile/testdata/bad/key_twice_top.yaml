@@ -30,4 +30,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:13:1: "operators" is there twice: first in line 11
+# want: policy.yaml:13:1: duplicate key "operators": it is already defined on line 11

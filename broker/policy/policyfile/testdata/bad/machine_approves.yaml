@@ -33,5 +33,5 @@ roles:
     approvals: {count: 1, from: [approvers, deploy]}
     longest: 30m
     pending: 30m
-# want: policy.yaml:29:3: roles.db-admin.trusts: whoever controls github could open this role alone: have listed people approve, or write trusts: [github]
-# want: policy.yaml:33:45: roles.db-admin.approvals.from.deploy: deploy is a machine, and machines never approve
+# want: policy.yaml:29:3: roles.db-admin.trusts: anyone who controls github could obtain this role alone: require approval from users listed in the policy, or accept the risk with trusts: [github]
+# want: policy.yaml:33:45: roles.db-admin.approvals.from.deploy: deploy is a workload identity, and workload identities cannot approve

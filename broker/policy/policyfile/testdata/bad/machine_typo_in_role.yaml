@@ -33,4 +33,4 @@ roles:
     approvals: {count: 1, from: [approvers]}
     longest: 30m
     pending: 30m
-# want: policy.yaml:32:28: roles.db-admin.eligible.deplyo: "deplyo" is neither a group nor a person: did you mean "deploy"?
+# want: policy.yaml:32:28: roles.db-admin.eligible.deplyo: unknown user or group "deplyo": did you mean "deploy"?

@@ -33,4 +33,4 @@ roles:
     approvals: {count: 1, from: [approvers]}
     longest: 30m
     pending: 30m
-# want: policy.yaml:27:28: machines.deploy.claims: names none, so that every customer of the provider would be this machine
+# want: policy.yaml:27:28: machines.deploy.claims: is empty, so any customer of the identity provider could act as this workload identity

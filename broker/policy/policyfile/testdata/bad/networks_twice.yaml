@@ -30,4 +30,4 @@ roles:
     networks: ["10.0.0.0/8", "10.0.0.0/8"]
     longest: 4h
     default: 1h
-# want: policy.yaml:30:30: "10.0.0.0/8" is in networks twice
+# want: policy.yaml:30:30: "10.0.0.0/8" is listed twice in networks

@@ -27,4 +27,4 @@ roles:
     approvals: none
     longest: 4h
     default: 1h
-# want: policy.yaml:27:16: roles.db-admin.approvals: needs a security key, and nobody who may open it without approval has one: enrol sk- keys, or write plain_key: true
+# want: policy.yaml:27:16: roles.db-admin.approvals: requires a security key, but no user who may request it without approval has one: add their sk- keys under people, or set plain_key: true

@@ -28,4 +28,4 @@ roles:
     on_finding: alarm
     longest: 4h
     default: 1h
-# want: policy.yaml:28:17: on_finding must be withhold, not "alarm": without on_finding, grants continue
+# want: policy.yaml:28:17: on_finding must be withhold, not "alarm": leave it out to let grants continue

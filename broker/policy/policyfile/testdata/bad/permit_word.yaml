@@ -30,4 +30,4 @@ roles:
     permit: [forwarding]
     longest: 4h
     default: 1h
-# want: policy.yaml:30:14: permit "forwarding": want port-forwarding or agent-forwarding
+# want: policy.yaml:30:14: invalid permit "forwarding": must be port-forwarding or agent-forwarding

@@ -29,4 +29,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:11:20: "carol" is in operators twice
+# want: policy.yaml:11:20: "carol" is listed twice in operators

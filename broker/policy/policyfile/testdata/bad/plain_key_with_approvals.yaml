@@ -30,4 +30,4 @@ roles:
     plain_key: true
     longest: 4h
     default: 1h
-# want: policy.yaml:30:16: roles.db-admin.plain_key: is only for roles that open without approval
+# want: policy.yaml:30:16: roles.db-admin.plain_key: only applies to roles that are granted without approval

@@ -29,4 +29,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:22:16: roles.db-admin.accounts.breakglass: breakglass is the break-glass account, so no role may give it
+# want: policy.yaml:22:16: roles.db-admin.accounts.breakglass: breakglass is the break-glass account, so a role cannot grant it

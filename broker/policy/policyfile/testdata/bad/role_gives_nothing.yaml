@@ -25,4 +25,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:20:3: roles.db-admin: gives nothing: it needs accounts, sudo or groups
+# want: policy.yaml:20:3: roles.db-admin: grants nothing: add accounts, sudo or groups

@@ -29,4 +29,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:20:3: role "DB-Admin": want a lower-case letter, then at most 62 of a-z 0-9 -
+# want: policy.yaml:20:3: role "DB-Admin": expected a lower-case letter followed by at most 62 characters from a-z 0-9 -

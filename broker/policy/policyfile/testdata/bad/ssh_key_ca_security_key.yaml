@@ -29,4 +29,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:17:9: brokers.b1.ca: is a security key: a broker cannot use a key that needs a touch
+# want: policy.yaml:17:9: brokers.b1.ca: is a security key, but a broker cannot use a key that requires a touch

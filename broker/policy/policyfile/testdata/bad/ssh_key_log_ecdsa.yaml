@@ -29,4 +29,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:18:10: brokers.b1.log: must be an ssh-ed25519 key, because it signs checkpoints
+# want: policy.yaml:18:10: brokers.b1.log: must be an ssh-ed25519 key, because it signs audit log checkpoints

@@ -29,4 +29,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:18:10: brokers.b1.log: is already the ca of broker b1: every key has one purpose
+# want: policy.yaml:18:10: brokers.b1.log: is already the ca of broker b1: use a separate key for each purpose

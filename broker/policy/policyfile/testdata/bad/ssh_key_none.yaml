@@ -29,4 +29,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:4:9: people.bob.keys: bob has no key, so nobody could act as bob
+# want: policy.yaml:4:9: people.bob.keys: bob has no key, so nobody could act as bob: add a public key

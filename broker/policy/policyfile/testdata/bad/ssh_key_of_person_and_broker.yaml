@@ -29,4 +29,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:16:15: brokers.b1.identity: is a key of alice: people and brokers never share one
+# want: policy.yaml:16:15: brokers.b1.identity: is a key of alice: a user and a broker cannot share a key

@@ -29,4 +29,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:4:16: people.bob.keys.SHA256:/eQuULNNuNjuAdqTnKOXn4WtazgrM8m61kcWe3LqsDE: is already a key of alice: a key belongs to one person
+# want: policy.yaml:4:16: people.bob.keys.SHA256:/eQuULNNuNjuAdqTnKOXn4WtazgrM8m61kcWe3LqsDE: is already a key of alice: two users cannot share a key

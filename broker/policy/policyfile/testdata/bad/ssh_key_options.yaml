@@ -29,4 +29,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:4:16: key "from='10.0.0.0/8' ssh-ed25519 AAAAC3NzaC": remove the options before the key's type: pim-ssh does not enforce them
+# want: policy.yaml:4:16: key "from='10.0.0.0/8' ssh-ed25519 AAAAC3NzaC": remove the options before the key type, because pim-ssh does not enforce them

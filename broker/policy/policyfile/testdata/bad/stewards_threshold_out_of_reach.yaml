@@ -29,4 +29,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:9:14: stewards.threshold: is 2, but people has only 1: nobody could change the policy again
+# want: policy.yaml:9:14: stewards.threshold: is 2, but people lists only 1, so the policy could never be changed again

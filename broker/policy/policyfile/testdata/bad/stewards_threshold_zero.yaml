@@ -29,4 +29,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:9:14: stewards.threshold: is 0, must be at least 1
+# want: policy.yaml:9:14: stewards.threshold: is 0, but must be at least 1

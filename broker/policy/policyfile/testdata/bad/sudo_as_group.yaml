@@ -29,4 +29,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:24:13: account "%root": want a login such as alice, Alice.Smith, alice@corp.example or CORP\alice, without spaces and of at most 128 bytes
+# want: policy.yaml:24:13: account "%root": expected a login name such as alice, Alice.Smith, alice@corp.example or CORP\alice, without spaces and at most 128 bytes long

@@ -31,4 +31,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:24:9: roles.db-admin.sudo.root: is in the list twice
+# want: policy.yaml:24:9: roles.db-admin.sudo.root: is listed twice

@@ -30,4 +30,4 @@ roles:
     ticket: "INC|INC|INC|INC|INC|INC|INC|INC|INC|INC|INC|INC|INC|INC|INC|INC|INC|INC|INC|INC|INC|INC|INC|INC|INC|INC|INC|INC|INC|INC|INC|INC|INC|INC|INC|INC|INC|INC|INC|INC|INC|INC|INC|INC|INC|INC|INC|INC|INC|INC|INC|INC|INC|INC|INC|INC|INC|INC|INC|INC|"
     longest: 4h
     default: 1h
-# want: policy.yaml:30:13: roles.db-admin.ticket: is 240 characters long: at most 200
+# want: policy.yaml:30:13: roles.db-admin.ticket: is 240 characters long, but the limit is 200

@@ -30,4 +30,4 @@ roles:
     ticket: 42
     longest: 4h
     default: 1h
-# want: policy.yaml:30:13: ticket must be text, not a number: put names in quotes
+# want: policy.yaml:30:13: ticket must be text, not a number: put it in quotes

@@ -29,4 +29,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:11:12: aliases (*) are refused: write the value out
+# want: policy.yaml:11:12: aliases (*) are not allowed: write the value out

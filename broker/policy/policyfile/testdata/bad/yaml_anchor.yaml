@@ -29,4 +29,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:7:14: anchors (&) are refused: write the value out
+# want: policy.yaml:7:14: anchors (&) are not allowed: write the value out

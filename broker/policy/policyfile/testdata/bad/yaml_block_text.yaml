@@ -31,4 +31,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:26:13: block text (|) is refused: write it on one line
+# want: policy.yaml:26:13: block text (|) is not allowed: write it on one line

@@ -29,4 +29,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:8:1: not YAML: ',' or ']' must be specified
+# want: policy.yaml:8:1: invalid YAML: ',' or ']' must be specified

@@ -29,4 +29,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:12:11: tags (!) are refused: every key has one kind of value
+# want: policy.yaml:12:11: tags (!) are not allowed: remove the tag

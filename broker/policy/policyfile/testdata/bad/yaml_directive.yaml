@@ -31,5 +31,5 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:1:1: directives (%) are refused
-# want: policy.yaml:2:1: a second document is refused: one file, one policy
+# want: policy.yaml:1:1: directives (%) are not allowed
+# want: policy.yaml:2:1: a second YAML document (---) is not allowed: remove this line

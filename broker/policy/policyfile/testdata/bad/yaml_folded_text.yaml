@@ -32,4 +32,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:26:13: folded text (>) is refused: write it on one line
+# want: policy.yaml:26:13: folded text (>) is not allowed: write it on one line

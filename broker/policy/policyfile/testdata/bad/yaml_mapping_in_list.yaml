@@ -29,4 +29,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:11:13: each of operators must be text, not a mapping: put names in quotes
+# want: policy.yaml:11:13: each of operators must be text, not a mapping

@@ -30,4 +30,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:21:5: merging (<<) is refused: write the keys out
+# want: policy.yaml:21:5: merge keys (<<) are not allowed: write the keys out

@@ -29,4 +29,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:11:1: not UTF-8: save the file as UTF-8
+# want: policy.yaml:11:1: invalid UTF-8: save the file as UTF-8

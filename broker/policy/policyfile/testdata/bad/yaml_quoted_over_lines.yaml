@@ -30,4 +30,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:25:20: text over several lines is refused: write it on one line
+# want: policy.yaml:25:20: text that spans several lines is not allowed: write it on one line

@@ -29,4 +29,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:9:14: not YAML: mapping value is not allowed in this context
+# want: policy.yaml:9:14: invalid YAML: mapping value is not allowed in this context

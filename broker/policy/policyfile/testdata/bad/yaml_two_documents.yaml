@@ -30,4 +30,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:19:1: a second document is refused: one file, one policy
+# want: policy.yaml:19:1: a second YAML document (---) is not allowed: remove this line

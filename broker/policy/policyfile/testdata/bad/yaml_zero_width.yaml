@@ -29,4 +29,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:11:16: U+200B is a tab, a control or an invisible character: use spaces and visible text
+# want: policy.yaml:11:16: U+200B is a tab, a control character or an invisible character: use only spaces and visible text

@@ -8,4 +8,4 @@ scenarios:
     hosts: [db1]
     approved_by: [{who: bob, after: 5m}]
     then: granted
-# want: scenarios.yaml:3:8: anchors (&) are refused: write the value out
+# want: scenarios.yaml:3:8: anchors (&) are not allowed: write the value out

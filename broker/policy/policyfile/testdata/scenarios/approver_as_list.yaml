@@ -8,4 +8,4 @@ scenarios:
     hosts: [db1]
     approved_by: bob
     then: granted
-# want: scenarios.yaml:9:18: approved_by must be a list of people and {who: bob, after: 10m}, not text
+# want: scenarios.yaml:9:18: approved_by must be a list of users and {who: bob, after: 10m}, not text

@@ -8,4 +8,4 @@ scenarios:
     hosts: [db1]
     approved_by: [{who: bop, after: 5m}]
     then: granted
-# want: scenarios.yaml:9:25: the policy has no person "bop": did you mean "bob"?
+# want: scenarios.yaml:9:25: the policy has no user "bop": did you mean "bob"?

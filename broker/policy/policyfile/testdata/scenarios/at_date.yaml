@@ -8,4 +8,4 @@ scenarios:
     hosts: [db1]
     approved_by: [{who: bob, after: 5m}]
     then: granted
-# want: scenarios.yaml:1:5: time "2026-12-01": want UTC in whole seconds such as 2026-11-23T08:00:00Z
+# want: scenarios.yaml:1:5: time "2026-12-01": expected UTC in whole seconds, such as 2026-11-23T08:00:00Z

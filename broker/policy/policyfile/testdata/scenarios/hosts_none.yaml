@@ -8,4 +8,4 @@ scenarios:
     hosts: []
     approved_by: [{who: bob, after: 5m}]
     then: granted
-# want: scenarios.yaml:8:12: hosts is empty: it needs at least one host
+# want: scenarios.yaml:8:12: hosts is empty: add at least one host

@@ -9,4 +9,4 @@ scenarios:
     approved_by: [{who: bob, after: 5m}]
     key: security-key
     then: granted
-# want: scenarios.yaml:5:5: the policy lists no security key of alice
+# want: scenarios.yaml:5:5: the policy lists no security key for alice

@@ -9,4 +9,4 @@ scenarios:
     approved_by: [{who: bob, after: 5m}]
     then: granted
     then: pending
-# want: scenarios.yaml:11:5: "then" is there twice: first in line 10
+# want: scenarios.yaml:11:5: duplicate key "then": it is already defined on line 10

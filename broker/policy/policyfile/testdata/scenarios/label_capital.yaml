@@ -8,4 +8,4 @@ scenarios:
     hosts: [db1]
     approved_by: [{who: bob, after: 5m}]
     then: granted
-# want: scenarios.yaml:3:8: label "Tier": want a lower-case letter, then at most 62 of a-z 0-9 . _ -
+# want: scenarios.yaml:3:8: label "Tier": expected a lower-case letter followed by at most 62 characters from a-z 0-9 . _ -

@@ -14,4 +14,4 @@ scenarios:
     hosts: [db1]
     approved_by: [{who: bob, after: 5m}]
     then: granted
-# want: scenarios.yaml:11:11: "one yes is enough" is the name of another scenario
+# want: scenarios.yaml:11:11: another scenario is already named "one yes is enough"

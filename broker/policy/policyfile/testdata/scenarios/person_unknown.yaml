@@ -8,4 +8,4 @@ scenarios:
     hosts: [db1]
     approved_by: [{who: bob, after: 5m}]
     then: granted
-# want: scenarios.yaml:6:13: the policy has no person "alise": did you mean "alice"?
+# want: scenarios.yaml:6:13: the policy has no user "alise": did you mean "alice"?

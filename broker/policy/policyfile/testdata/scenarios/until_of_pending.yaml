@@ -9,4 +9,4 @@ scenarios:
     approved_by: [{who: bob, after: 5m}]
     then: pending
     until: 2026-12-01T10:00:00Z
-# want: scenarios.yaml:5:5: until is only for then: granted, not pending
+# want: scenarios.yaml:5:5: until only applies to then: granted, not pending

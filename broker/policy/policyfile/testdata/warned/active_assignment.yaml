@@ -32,5 +32,5 @@ roles:
       - alice
     longest: 4h
     default: 1h
-# want: policy.yaml:31:9: roles.db-admin.active.bob on the hosts db1: needs neither approval nor second factor: pim-ssh standing lists it as standing access
-# want: policy.yaml:32:9: roles.db-admin.active.alice: needs neither approval nor second factor: pim-ssh standing lists it as standing access
+# want: policy.yaml:31:9: roles.db-admin.active.bob on the hosts db1: requires neither approval nor MFA, so pim-ssh audit standing lists it as standing access
+# want: policy.yaml:32:9: roles.db-admin.active.alice: requires neither approval nor MFA, so pim-ssh audit standing lists it as standing access

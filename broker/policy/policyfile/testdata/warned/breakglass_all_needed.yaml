@@ -33,4 +33,4 @@ roles:
     longest: 4h
     default: 1h
 # want: policy.yaml:9:14: stewards.threshold: is 1: one stolen key can change the whole policy; set it to 2 or more
-# want: policy.yaml:20:11: breakglass.needed: is all of the custodians: one lost key locks all of them out; name one more custodian
+# want: policy.yaml:20:11: breakglass.needed: requires every custodian: one lost key would make break-glass unusable; add another custodian

@@ -33,4 +33,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:29:9: roles.db-admin.eligible.bob until 2026-01-31T00:00:00Z: has ended: remove it
+# want: policy.yaml:29:9: roles.db-admin.eligible.bob until 2026-01-31T00:00:00Z: has expired: remove it

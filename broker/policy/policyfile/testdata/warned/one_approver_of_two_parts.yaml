@@ -29,4 +29,4 @@ roles:
       - {count: 1, from: [carol]}
     longest: 4h
     default: 1h
-# want: policy.yaml:29:20: roles.db-admin.approvals.1 of carol.from: is carol alone: nobody can answer when carol is away; name a second person, or a fallback
+# want: policy.yaml:29:20: roles.db-admin.approvals.1 of carol.from: is only carol, so requests cannot be approved while carol is away: add a second approver or a fallback

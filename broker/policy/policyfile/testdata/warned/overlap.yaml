@@ -36,5 +36,5 @@ roles:
     approvals: none
     plain_key: true
     longest: 1h
-# want: policy.yaml:36:16: roles.db-anything.approvals: needs no approval for logging in as postgres, but db-admin needs 1 approval for that on some of the same hosts
-# want: policy.yaml:37:16: roles.db-anything.plain_key: lets anybody with a copy of one person's key file open this role, without approval or touch
+# want: policy.yaml:36:16: roles.db-anything.approvals: requires no approval for logging in as postgres, but db-admin requires 1 approval for the same access on some of the same hosts
+# want: policy.yaml:37:16: roles.db-anything.plain_key: lets anyone who has a copy of an eligible user's key file obtain this role, without approval or a security key

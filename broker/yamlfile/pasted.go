@@ -1,4 +1,4 @@
-package policyfile
+package yamlfile
 
 import (
 	"regexp"
@@ -7,7 +7,9 @@ import (
 	"unicode/utf8"
 )
 
-// pastedTexts are what people paste from mail, wikis and key files, each with the way out.
+const oddSpaceAdvice = "this looks like a space, but it is a no-break or wide space: replace it with a plain space"
+
+// pastedTexts are what users paste from mail, wikis and key files, each with its fix.
 var pastedTexts = []struct {
 	pattern *regexp.Regexp
 	advice  string
@@ -20,16 +22,16 @@ var pastedTexts = []struct {
 		"this key is in SSH2 format: put the line that `ssh-keygen -i -f FILE` prints here"},
 	{regexp.MustCompile(`BEGIN PUBLIC KEY`),
 		"this key is in PEM format: put the line that `ssh-keygen -i -m PKCS8 -f FILE` prints here"},
-	{regexp.MustCompile(`[^\P{Zs} ]`), "this looks like a space, but it is a no-break or wide space: replace it with " +
-		"a plain space"},
+	{regexp.MustCompile(`[^\P{Zs} ]`), oddSpaceAdvice},
+	{regexp.MustCompile(`[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]`), "this is " + invisibleAdvice},
 	{regexp.MustCompile(`[“”„‘]`), `YAML does not read this typographic quote as a quote: type "`},
 }
 
-// explainPasted adds the probable cause to problems that are near pasted text: the parser reports only what follows
+// pastedCauses returns the probable causes of problems that are near pasted text: the parser reports only what follows
 // from it. Elsewhere such text is allowed, for example in a key's comment.
-func (r *reader) explainPasted() {
+func (r *Reader) pastedCauses() Errors {
 	var causes Errors
-	for i, line := range strings.Split(r.source, "\n") {
+	for i, line := range strings.Split(r.Source, "\n") {
 		line, _, _ = strings.Cut(line, "#")
 		// The parser may notice the problem one line earlier or later.
 		if !slices.ContainsFunc(r.problems, func(e Error) bool { return e.Line >= i && e.Line <= i+2 }) {
@@ -37,10 +39,13 @@ func (r *reader) explainPasted() {
 		}
 		for _, pasted := range pastedTexts {
 			if at := pasted.pattern.FindStringIndex(line); at != nil {
-				causes = append(causes, Error{r.name, i + 1, utf8.RuneCountInString(line[:at[0]]) + 1, pasted.advice})
+				cause := Error{r.Name, i + 1, utf8.RuneCountInString(line[:at[0]]) + 1, pasted.advice}
+				if !slices.ContainsFunc(r.problems, func(e Error) bool { return e.Line == cause.Line && e.Msg == cause.Msg }) {
+					causes = append(causes, cause)
+				}
 				break
 			}
 		}
 	}
-	r.problems = append(causes, r.problems...)
+	return causes
 }

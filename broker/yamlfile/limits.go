@@ -1,0 +1,181 @@
+package yamlfile
+
+import (
+	"strings"
+
+	"github.com/goccy/go-yaml/token"
+)
+
+// MaxSize is the size of the largest file, in bytes. It leaves room for the indentation and comments of a policy that
+// is 1 MiB once signed.
+const MaxSize = 4 << 20
+
+// The library's parser is recursive, and its time or memory grows with the square of several things. Each has a limit
+// that is checked before the parser runs, and that a policy of the largest size does not reach.
+const (
+	maxTokens  = 400_000 // words and punctuation: about 15 for each user
+	maxNested  = 16      // brackets and braces inside each other
+	maxDepth   = 32      // keys inside each other
+	maxIndent  = 100     // columns of a list item in block style
+	maxPath    = 512     // bytes of a key and the keys above it: the parser copies them for every value
+	maxKeys    = 15_000  // in one mapping: the parser copies all later keys for every key
+	maxMissing = 100     // places where a comma or a newline is missing
+	maxEmpty   = 5000    // empty values, anchors and tags: the parser may move all later tokens for each
+)
+
+const nestedTooDeeply = "lists and mappings are nested too deeply"
+
+// checkPunctuation bounds the memory of the lexer, which has no limit of its own. Every token is punctuation or follows
+// some. Not all punctuation is a token, so this limit is higher than maxTokens.
+func (r *Reader) checkPunctuation() bool {
+	marks := 0
+	for _, mark := range strings.Split("[]{},:-?&*!#|>%\"'\n\r", "") {
+		marks += strings.Count(r.Source, mark)
+	}
+	if marks > 2*maxTokens {
+		r.ReportAt(Start, "the file has %d lines and punctuation marks, but the limit is %d", marks, 2*maxTokens)
+	}
+	return len(r.problems) == 0
+}
+
+// checkLimits reports the first token at which the file exceeds a limit.
+func (r *Reader) checkLimits() bool {
+	if len(r.Tokens) > maxTokens {
+		r.ReportAt(Start, "the file has %d YAML tokens, but the limit is %d", len(r.Tokens), maxTokens)
+		return false
+	}
+	var shape outline
+	var found separators
+	for _, t := range r.Tokens {
+		if t.Type == token.CommentType {
+			continue
+		}
+		found.add(t, len(shape.brackets))
+		shape.add(t)
+		key, at := shape.innermost(), placeOfToken(t)
+		switch {
+		case found.missing > maxMissing:
+			r.ReportAt(at, "invalid YAML: commas or line breaks are missing")
+		case len(shape.brackets) > maxNested, len(shape.keys) > maxDepth && found.missing == 0,
+			(t.Type == token.SequenceEntryType || t.Type == token.MappingKeyType) && at.Column > maxIndent:
+			r.ReportAt(at, nestedTooDeeply)
+		case key.path > maxPath:
+			r.ReportAt(key.at, "this key and the keys above it are %d bytes long, but the limit is %d", key.path, maxPath)
+		case key.number > maxKeys:
+			r.ReportAt(key.at, "this mapping has more than %d keys", maxKeys)
+		case shape.empty > maxEmpty:
+			r.ReportAt(at, "the file has more than %d empty values, anchors and tags", maxEmpty)
+		default:
+			continue
+		}
+		return false
+	}
+	return true
+}
+
+// outline follows the nesting of a file token by token, without recursion.
+type outline struct {
+	last, beforeLast *token.Token
+	brackets         []token.Type // those that are open
+	keys             []openKey    // from the top of the file down to the present value
+	empty            int
+}
+
+// openKey is a key whose value has not ended yet.
+type openKey struct {
+	at       Place
+	brackets int // open around it
+	number   int // 1 for the first key of its mapping
+	path     int // bytes of it and the keys above it
+}
+
+func (o *outline) innermost() openKey {
+	if len(o.keys) == 0 {
+		return openKey{}
+	}
+	return o.keys[len(o.keys)-1]
+}
+
+func (o *outline) add(t *token.Token) {
+	if o.followsEmptyValue(t) || t.Type == token.AnchorType || t.Type == token.TagType || t.Type == token.MappingKeyType {
+		o.empty++
+	}
+	switch t.Type {
+	case token.MappingStartType, token.SequenceStartType:
+		o.brackets = append(o.brackets, t.Type)
+	case token.MappingEndType, token.SequenceEndType:
+		o.brackets = o.brackets[:max(len(o.brackets)-1, 0)]
+		o.closeKeys(func(k openKey) bool { return k.brackets > len(o.brackets) })
+	case token.SequenceEntryType:
+		o.closeKeys(func(k openKey) bool { return k.at.Column > t.Position.Column })
+	case token.MappingValueType:
+		if o.last != nil {
+			o.openKey(o.last)
+		}
+	}
+	o.beforeLast, o.last = o.last, t
+}
+
+func (o *outline) openKey(t *token.Token) {
+	key := openKey{at: placeOfToken(t), brackets: len(o.brackets)}
+	previous := o.closeKeys(func(k openKey) bool {
+		return k.brackets == key.brackets && (key.brackets > 0 || k.at.Column >= key.at.Column)
+	})
+	key.number, key.path = previous.number+1, o.innermost().path+len(t.Value)
+	o.keys = append(o.keys, key)
+}
+
+// closeKeys removes the innermost keys while they have ended, and returns the last one removed.
+func (o *outline) closeKeys(ended func(openKey) bool) (last openKey) {
+	for len(o.keys) > 0 && ended(o.innermost()) {
+		last = o.innermost()
+		o.keys = o.keys[:len(o.keys)-1]
+	}
+	return last
+}
+
+// followsEmptyValue reports whether a value is missing just before a token: after a colon, after a dash, or in {a, b}.
+func (o *outline) followsEmptyValue(t *token.Token) bool {
+	if o.last == nil {
+		return false
+	}
+	endsItem := t.Type == token.CollectEntryType || t.Type == token.MappingEndType || t.Type == token.SequenceEndType
+	onLaterLine := t.Position.Line > o.last.Position.Line
+	switch o.last.Type {
+	case token.MappingValueType:
+		indent := t.Position.Column - o.innermost().at.Column
+		return endsItem || onLaterLine && (indent < 0 || indent == 0 && t.Type != token.SequenceEntryType)
+	case token.SequenceEntryType:
+		return onLaterLine && t.Position.Column <= o.last.Position.Column
+	}
+	inBraces := len(o.brackets) > 0 && o.brackets[len(o.brackets)-1] == token.MappingStartType
+	return inBraces && endsItem && o.beforeLast != nil && o.last.Type != token.MappingEndType &&
+		o.last.Type != token.SequenceEndType &&
+		(o.beforeLast.Type == token.CollectEntryType || o.beforeLast.Type == token.MappingStartType)
+}
+
+// separators counts missing commas and newlines: a second key without anything between, or a bracket that opens right
+// after another closes. This is not valid YAML, and the parser's time grows with the square of their number. The parser
+// handles a few itself, because its message is better.
+type separators struct {
+	last    *token.Token
+	key     *token.Token // the last colon, until a comma, a bracket, a dash or a new line follows
+	missing int
+}
+
+func (w *separators) add(t *token.Token, nested int) {
+	opens := t.Type == token.MappingStartType || t.Type == token.SequenceStartType
+	closed := w.last != nil && (w.last.Type == token.MappingEndType || w.last.Type == token.SequenceEndType)
+	w.last = t
+	switch {
+	case opens && closed:
+		w.missing++
+	case opens, t.Type == token.CollectEntryType, t.Type == token.SequenceEntryType:
+		w.key = nil
+	case t.Type == token.MappingValueType:
+		if w.key != nil && (nested > 0 || w.key.Position.Line == t.Position.Line) {
+			w.missing++
+		}
+		w.key = t
+	}
+}

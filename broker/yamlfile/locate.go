@@ -1,0 +1,45 @@
+package yamlfile
+
+import (
+	"fmt"
+
+	"github.com/goccy/go-yaml/ast"
+)
+
+// Locate returns "NAME:LINE:COLUMN" of a setting, for a mistake that the program finds after Decode. Each step of the
+// path is a key (a string) or the index of a list item (an int, from 0). If the file does not have the whole path, the
+// place is that of the last step it has; if it has none, Locate returns only the name.
+func Locate(name string, data []byte, path ...any) string {
+	r := &Reader{Name: name}
+	source, ok := r.decodeText(data)
+	if !ok || !r.tokenize(source) {
+		return name
+	}
+	node, found := r.parseTokens(), name
+	tree := r.checkTree(node)
+	for _, step := range path {
+		var at Place
+		if node, at = child(tree.resolve(node), step); node == nil {
+			break
+		}
+		found = fmt.Sprintf("%s:%d:%d", name, at.Line, at.Column)
+	}
+	return found
+}
+
+// child returns the value that one step leads to, with the place of its key or item, or nil.
+func child(n ast.Node, step any) (ast.Node, Place) {
+	switch n := n.(type) {
+	case *ast.MappingNode:
+		for _, pair := range n.Values {
+			if step == pair.Key.GetToken().Value {
+				return pair.Value, PlaceOf(pair.Key)
+			}
+		}
+	case *ast.SequenceNode:
+		if i, is := step.(int); is && i >= 0 && i < len(n.Values) {
+			return n.Values[i], PlaceOf(n.Values[i])
+		}
+	}
+	return nil, Place{}
+}

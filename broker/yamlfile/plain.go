@@ -1,0 +1,98 @@
+package yamlfile
+
+import (
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/goccy/go-yaml/token"
+)
+
+// checkCharacters refuses text that is not UTF-8 or has invisible characters.
+func (r *Reader) checkCharacters(source string) bool {
+	for i, line := range strings.Split(source, "\n") {
+		line = strings.TrimSuffix(line, "\r")
+		switch at := strings.IndexFunc(line, invisible); {
+		case !utf8.ValidString(line):
+			r.ReportAt(Place{i + 1, 1}, "invalid UTF-8: save the file as UTF-8")
+		case strings.Contains(line, "\r"):
+			r.ReportAt(Place{i + 1, 1}, "a CR without LF can hide text on a terminal: save the file with LF or CRLF line endings")
+		case at >= 0:
+			odd, _ := utf8.DecodeRuneInString(line[at:])
+			r.ReportAt(Place{i + 1, utf8.RuneCountInString(line[:at]) + 1}, "%U is %s", odd, invisibleAdvice)
+		}
+	}
+	return len(r.problems) == 0
+}
+
+const invisibleAdvice = "a tab, a control character or an invisible character: use only spaces and visible text"
+
+// invisible reports control and format characters, which can make text look different from its bytes.
+func invisible(c rune) bool {
+	return unicode.In(c, unicode.Cc, unicode.Cf, unicode.Zl, unicode.Zp)
+}
+
+// refusedTokens are YAML features that Parse refuses, with the alternative.
+var refusedTokens = map[token.Type]string{
+	token.AnchorType:     "anchors (&) are not allowed: write the value out",
+	token.AliasType:      "aliases (*) are not allowed: write the value out",
+	token.TagType:        "tags (!) are not allowed: remove the tag",
+	token.MergeKeyType:   "merge keys (<<) are not allowed: write the keys out",
+	token.DirectiveType:  "directives (%) are not allowed",
+	token.MappingKeyType: "complex keys (?) are not allowed",
+	token.LiteralType:    "block text (|) is not allowed: write it on one line",
+	token.FoldedType:     "folded text (>) is not allowed: write it on one line",
+}
+
+// checkPlain refuses everything but one document of mappings, lists and one-line scalars.
+func (r *Reader) checkPlain() bool {
+	for i, t := range r.Tokens {
+		at := placeOfToken(t)
+		switch t.Type {
+		case token.DocumentHeaderType:
+			if !onlyComments(r.Tokens[:i]) {
+				r.ReportAt(at, secondDocument)
+			}
+		case token.DocumentEndType:
+			r.ReportAt(at, endOfDocument)
+		case token.InvalidType:
+			r.ReportAt(at, "invalid YAML: %s", t.Error)
+		case token.StringType, token.SingleQuoteType, token.DoubleQuoteType:
+			if strings.Contains(strings.TrimSpace(t.Origin), "\n") && !afterBlock(r.Tokens, i) {
+				r.ReportAt(at, "text that spans several lines is not allowed: write it on one line")
+			}
+		}
+		if why, is := refusedTokens[t.Type]; is && !beginsCertificates(r.Tokens, i) {
+			r.ReportAt(at, "%s", why)
+		}
+		if r.Full() {
+			break
+		}
+	}
+	return len(r.problems) == 0
+}
+
+const (
+	secondDocument = "a second YAML document (---) is not allowed: remove this line"
+	endOfDocument  = "the document end marker (...) is not allowed: remove this line"
+)
+
+func onlyComments(tokens token.Tokens) bool {
+	for _, t := range tokens {
+		if t.Type != token.CommentType {
+			return false
+		}
+	}
+	return true
+}
+
+// beginsCertificates reports whether a token is the | of "ca: |". The caller decides where block text is valid.
+func beginsCertificates(tokens token.Tokens, i int) bool {
+	return i >= 2 && tokens[i].Type == token.LiteralType && tokens[i-1].Type == token.MappingValueType &&
+		tokens[i-2].Value == "ca"
+}
+
+// afterBlock reports whether the text follows | or >, which are refused separately.
+func afterBlock(tokens token.Tokens, i int) bool {
+	return i > 0 && (tokens[i-1].Type == token.LiteralType || tokens[i-1].Type == token.FoldedType)
+}
