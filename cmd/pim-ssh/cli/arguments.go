@@ -39,13 +39,18 @@ func checkArgs(hint, wanted string, fits func(n int) bool) cobra.PositionalArgs 
 		if fits(len(args)) {
 			return nil
 		}
-		for n := len(args) - 1; n >= 0 && cmd.Flags().Changed("why"); n-- {
+		for n := len(args) - 1; n >= 0 && hasOneWordReason(cmd); n-- {
 			if fits(n) {
 				return Usage(withQuotedReason(cmd, args[:n], args[n:]), "put the reason in quotes: --why takes one argument")
 			}
 		}
 		return Usage(hint, "%s takes %s", CommandWords(cmd), wanted)
 	}
+}
+
+// hasOneWordReason reports whether --why may have lost the rest of its words for want of quotes.
+func hasOneWordReason(cmd *cobra.Command) bool {
+	return cmd.Flags().Changed("why") && !strings.Contains(cmd.Flag("why").Value.String(), " ")
 }
 
 // withQuotedReason returns the command that was typed, with the stray words as the rest of its reason.
