@@ -22,19 +22,19 @@ func SumText(r statement.Report) string {
 		count(sum.Reports, "report", "reports"))
 }
 
-func describeSpent(e *event.BudgetSpent) Description {
+func describeSpent(e *event.BudgetSpent) string {
 	what := "refused messages"
 	if e.Host != "" {
 		what = "sessions and sudo runs"
 	}
-	return Description{Who: string(e.Person) + string(e.Host), What: fmt.Sprintf(
-		"has used up the daily budget of %s%s: until %s, %s are only counted, not itemised", text.Size(e.Bytes), withText(e.Spender), e.Until, what)}
+	return fmt.Sprintf(
+		"has used up the daily budget of %s%s: until %s, %s are only counted, not itemised", text.Size(e.Bytes), withText(e.Spender), e.Until, what)
 }
 
-func describeRefusals(e *event.RefusalsSummed) Description {
-	return Description{Who: string(e.Person) + string(e.Host), What: fmt.Sprintf(
+func describeRefusals(e *event.RefusalsSummed) string {
+	return fmt.Sprintf(
 		"had at least %s refused%s from %s to %s, over the daily budget", count(e.Count, "message", "messages"),
-		withText(e.Spender), e.From, e.Until)}
+		withText(e.Spender), e.From, e.Until)
 }
 
 func withText(who event.Spender) string {
@@ -45,10 +45,4 @@ func withText(who event.Spender) string {
 		return " (" + who.With + ", blocked)"
 	}
 	return " (" + who.With + ")"
-}
-
-func (e *Event) setSpender(who event.Spender) {
-	if e.Person = who.Person; who.Host != "" {
-		e.Hosts = []statement.HostName{who.Host}
-	}
 }

@@ -5,147 +5,134 @@ import (
 	"fmt"
 	"strings"
 
-	"pim-ssh/broker"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/inventory"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
 
-// Description is one event in words: who did what.
-type Description struct {
-	Who  string
-	Stem broker.Stem // of the request or grant it is about; "" for none
-	What string
-}
-
-// Describe describes an event. It leaves out the reasons that people wrote: Reason has them.
-func Describe(ev event.Event) Description {
+// describe says what happened, in words that follow the actor's name. It leaves out the reasons that users wrote, which
+// Reason returns, and hosts' reports, which describeReport handles.
+func describe(ev event.Event) string {
 	switch e := ev.(type) {
 	case *event.RequestFiled:
-		return Description{string(e.Person), e.Request.Stem(), "requests " + string(e.Role)}
+		return "requests " + string(e.Role)
 	case *event.DecisionFiled:
-		return Description{string(e.Person), e.Request.Stem(), string(e.Verdict)}
+		return string(e.Verdict)
 	case *event.RequestApproved:
-		return Description{"", e.Request.Stem(), "approved"}
+		return "approved"
 	case *event.RequestDenied:
-		return Description{string(e.Person), e.Request.Stem(), "denied"}
+		return "denied"
 	case *event.RequestWithdrawn:
-		return Description{string(e.Person), e.Request.Stem(), "withdraws the request"}
+		return "withdraws the request"
 	case *event.RequestExpired:
-		return Description{"", e.Request.Stem(), "expired"}
+		return "expired"
 	case *event.PolicyAdopted:
-		return Description{"", "", fmt.Sprintf("policy revision %d", e.Revision)}
+		return fmt.Sprintf("policy revision %d", e.Revision)
 	case *event.PolicyAnnounced:
-		return Description{"", "",
-			fmt.Sprintf("custodians sign policy revision %d instead of the stewards; it takes effect at %s", e.Revision,
-				e.From)}
+		return fmt.Sprintf("custodians sign policy revision %d instead of the stewards; it takes effect at %s", e.Revision,
+			e.From)
 	case *event.PolicyForked:
-		return Description{"", "", fmt.Sprintf("a second, different policy was signed as revision %d", e.Revision)}
+		return fmt.Sprintf("a second, different policy was signed as revision %d", e.Revision)
 	case *event.RevisionProposed:
-		return Description{string(e.Person), "", fmt.Sprintf("proposes policy revision %d", e.Revision)}
+		return fmt.Sprintf("proposes policy revision %d", e.Revision)
 	case *event.RevisionSigned:
-		return Description{"", "", fmt.Sprintf("the proposed policy revision %d has %s", e.Revision,
-			count(len(e.Proof.Signatures), "signature", "signatures"))}
+		return fmt.Sprintf("the proposed policy revision %d has %s", e.Revision,
+			count(len(e.Proof.Signatures), "signature", "signatures"))
 	case *event.RevisionDeclined:
 		if e.Withdrawn {
-			return Description{string(e.Person), "", fmt.Sprintf("withdraws the proposed policy revision %d", e.Revision)}
+			return fmt.Sprintf("withdraws the proposed policy revision %d", e.Revision)
 		}
-		return Description{string(e.Person), "", fmt.Sprintf("declines the proposed policy revision %d", e.Revision)}
+		return fmt.Sprintf("declines the proposed policy revision %d", e.Revision)
 	case *event.HostEnrolled:
-		return Description{string(e.Host), "", "joins" + poolText(e.Proof)}
+		return "joins" + poolText(e.Proof)
 	case *event.HostRenewed:
-		return Description{string(e.Host), "", renewalText(e)}
+		return renewalText(e)
 	case *event.HostDropped:
-		return Description{"", "", dropText(e)}
+		return dropText(e)
 	case *event.HostRemoved:
-		return Description{string(e.Person), "", fmt.Sprintf("removes host %s: %s", e.Host,
-			Body[statement.Removal](e.Proof).Why)}
+		return fmt.Sprintf("removes host %s: %s", e.Host,
+			Body[statement.Removal](e.Proof).Why)
 	case *event.KeysBlocked:
-		return Description{string(e.Person), "", "blocks " + blockText(Body[statement.Block](e.Proof))}
+		return "blocks " + blockText(Body[statement.Block](e.Proof))
 	case *event.KeysUnblocked:
-		return Description{string(e.Person), "", "unblocks " + blockText(Body[statement.Block](e.Proof))}
+		return "unblocks " + blockText(Body[statement.Block](e.Proof))
 	case *event.SubjectBlocked:
-		return Description{string(e.Person), "", "blocks " + subjectBlockText(e.Proof)}
+		return "blocks " + subjectBlockText(e.Proof)
 	case *event.SubjectUnblocked:
-		return Description{string(e.Person), "", "unblocks " + subjectBlockText(e.Proof)}
-	case *event.HostReported:
-		row := Of(e)
-		return Description{row.Actor, row.Request.Stem(), row.What}
+		return "unblocks " + subjectBlockText(e.Proof)
 	case *event.BrokerAdded:
 		as := "as a voter"
 		if e.Watching {
 			as = "as a non-voting broker"
 		}
-		return Description{string(e.Person), "", fmt.Sprintf("adds broker %s, disk %s, %s", e.Broker, e.Disk, as)}
+		return fmt.Sprintf("adds broker %s, disk %s, %s", e.Broker, e.Disk, as)
 	case *event.BrokerRemoved:
-		return Description{string(e.Person), "", fmt.Sprintf("removes broker %s, disk %s", e.Broker,
-			cmp.Or(string(e.Disk), "of a founding member"))}
+		return fmt.Sprintf("removes broker %s, disk %s", e.Broker,
+			cmp.Or(string(e.Disk), "of a founding member"))
 	case *event.RulesRaised:
-		return Description{string(e.Person), "", fmt.Sprintf("raises the cluster's rules version to %d", e.Rules)}
+		return fmt.Sprintf("raises the cluster's rules version to %d", e.Rules)
 	case *event.EpochBegun:
-		return Description{string(e.Person), "", fmt.Sprintf("restores the brokers from a backup, starting epoch %d: %s", e.Epoch,
-			Body[statement.Restore](e.Proof).Why)}
+		return fmt.Sprintf("restores the brokers from a backup, starting epoch %d: %s", e.Epoch,
+			Body[statement.Restore](e.Proof).Why)
 	case *event.StatementRefused:
-		return Description{string(e.Person) + string(e.Host), "",
-			fmt.Sprintf("refused: %s: %s", e.Statement, e.Why)}
+		return fmt.Sprintf("refused: %s: %s", e.Statement, e.Why)
 	case *event.GrantOpened:
-		return Description{string(e.Grant.Person), e.Grant.Stem,
-			fmt.Sprintf("may use %s on %s until %s", e.Grant.Role, Join(Scope(e.Grant.Hosts, e.Grant.Labels), ","), e.Grant.Until)}
+		return fmt.Sprintf("may use %s on %s until %s", e.Grant.Role, Join(Scope(e.Grant.Hosts, e.Grant.Labels), ","), e.Grant.Until)
 	case *event.GrantReturned:
-		return Description{string(e.Person), e.Grant.Stem(), "ends the grant early"}
+		return "ends the grant early"
 	case *event.GrantRevoked:
-		return Description{string(e.Person), e.Grant.Stem(), "revoked"}
+		return "revoked"
 	case *event.GrantReviewed:
-		return Description{string(e.Person), e.Grant.Stem(), "reviewed"}
+		return "reviewed"
 	case *event.EntryReviewed:
-		return Description{string(e.Person), "", "reviewed " + EntryID(e.Session, e.Host)}
+		return "reviewed " + EntryID(e.Session, e.Host)
 	case *event.GrantStarted:
-		return Description{"", e.Grant.Stem(), "started"}
+		return "started"
 	case *event.RenewalAsked:
-		return Description{string(e.Person), "", fmt.Sprintf("requests eligibility for %s until %s", e.Role, e.Until)}
+		return fmt.Sprintf("requests eligibility for %s until %s", e.Role, e.Until)
 	case *event.FactorEnrolled:
-		return Description{string(e.Person), "", "enrols a TOTP secret"}
+		return "enrols a TOTP secret"
 	case *event.FactorReset:
-		return Description{string(e.Person), "", "resets the TOTP secret of " + string(e.Of)}
+		return "resets the TOTP secret of " + string(e.Of)
 	case *event.DiskFilling:
-		return Description{"", "", fmt.Sprintf("broker %s has disk space left for %s", e.Broker, count(int(e.Days), "day", "days"))}
+		return fmt.Sprintf("broker %s has disk space left for %s", e.Broker, count(int(e.Days), "day", "days"))
 	case *event.FactorsResealed:
-		return Description{"", "", fmt.Sprintf("the TOTP secrets of %s were re-encrypted for the current brokers",
-			count(len(e.Seeds), "user", "users"))}
+		return fmt.Sprintf("the TOTP secrets of %s were re-encrypted for the current brokers",
+			count(len(e.Seeds), "user", "users"))
 	case *event.ProviderKeysChanged:
-		return Description{"", "", providerKeysText(e.Set)}
+		return providerKeysText(e.Set)
 	case *event.GrantAlerted:
-		return Description{"", e.Grant.Stem(), fmt.Sprintf("the role responds to the alert %s: %s", e.Rule, e.Action)}
+		return fmt.Sprintf("the role responds to the alert %s: %s", e.Rule, e.Action)
 	case *event.AlertsAcknowledged:
 		ids := fmt.Sprint(Body[statement.Acknowledgement](e.Proof).Alerts)
-		return Description{string(e.Person), "", "acknowledges " + strings.Trim(ids, "[]")}
+		return "acknowledges " + strings.Trim(ids, "[]")
 	case *event.EligibilityReviewed:
 		a, answer := Body[statement.Attestation](e.Proof), "remove"
 		if a.Keep {
 			answer = "keep"
 		}
-		return Description{string(e.Person), "", fmt.Sprintf("reviews %s: %s %s", a.Role, answer, Join(a.People, ","))}
+		return fmt.Sprintf("reviews %s: %s %s", a.Role, answer, Join(a.People, ","))
 	case *event.DrillAnnounced:
 		d := Body[statement.Drill](e.Proof)
-		return Description{string(e.Person), "", fmt.Sprintf("announces a break-glass drill of %s on %s",
-			Join(d.Custodians, ","), d.On)}
+		return fmt.Sprintf("announces a break-glass drill of %s on %s",
+			Join(d.Custodians, ","), d.On)
 	case *event.RecordArchived:
 		a := Body[statement.Archive](e.Proof)
-		return Description{string(e.Person), "", fmt.Sprintf(
-			"archived the first %d events, up to %s; brokers may now drop them", a.Size, a.Until)}
+		return fmt.Sprintf(
+			"archived the first %d events, up to %s; brokers may now drop them", a.Size, a.Until)
 	case *event.BudgetSpent:
 		return describeSpent(e)
 	case *event.RefusalsSummed:
 		return describeRefusals(e)
 	case *event.NotifyTested:
-		return Description{string(e.Person), "", "sends a test notification"}
+		return "sends a test notification"
 	case *event.GrantLapsed:
-		return Description{"", e.Grant.Stem(), "lapsed"} // a released one-word value, which scripts and SIEM rules match
+		return "lapsed" // a released one-word value, which scripts and SIEM rules match
 	case *event.CertificateIssued:
-		return Description{"", e.Grant.Stem(), "certificate for " + e.Key.Label()}
+		return "certificate for " + e.Key.Label()
 	default:
-		return Description{What: string(ev.Head().Kind)}
+		return string(ev.Head().Kind)
 	}
 }
 

@@ -58,14 +58,12 @@ func Of(ev event.Event) Event {
 	head := ev.Head()
 	row := Event{ID: strconv.FormatUint(head.Index, 10), Index: head.Index, At: head.At, Kind: head.Kind,
 		Severity: policy.Info, Source: event.ChecksOf(ev).Source, Happened: head.At}
+	row.setSubject(SubjectOf(ev))
 	if reported, is := ev.(*event.HostReported); is {
 		row.addReport(reported)
 		return row
 	}
-	text := Describe(ev)
-	if row.Actor, row.What = text.Who, text.What; text.Stem != "" {
-		row.Request = text.Stem.Request()
-	}
+	row.What = describe(ev)
 	if proof, signed := event.ProofOf(ev); signed {
 		if signer := event.PasskeyOf(proof); signer.ByPasskey() {
 			row.Passkey = signer.Key.Fingerprint()
@@ -84,53 +82,33 @@ func Of(ev event.Event) Event {
 		row.Detail = string(e.Verdict)
 	case *event.GrantOpened:
 		g := e.Grant
-		row.Person, row.Role, row.Hosts, row.Duration = g.Person, g.Role, g.Hosts, g.Until.Sub(g.From)
-		row.Labels = g.Labels
-	case *event.EntryReviewed:
-		row.Hosts, row.Entry = []statement.HostName{e.Host}, EntryID(e.Session, e.Host)
+		row.Role, row.Hosts, row.Labels, row.Duration = g.Role, g.Hosts, g.Labels, g.Until.Sub(g.From)
 	case *event.DrillAnnounced:
 		row.Hosts = []statement.HostName{Body[statement.Drill](e.Proof).On}
 	case *event.EligibilityReviewed:
 		row.Role = Body[statement.Attestation](e.Proof).Role
-	case *event.HostEnrolled:
-		row.Hosts = []statement.HostName{e.Host}
-	case *event.HostRenewed:
-		row.Hosts = []statement.HostName{e.Host}
-	case *event.HostDropped:
-		row.Hosts = []statement.HostName{e.Host}
-	case *event.HostRemoved:
-		row.Hosts = []statement.HostName{e.Host}
 	case *event.StatementRefused:
-		row.Person, row.Detail = e.Person, string(e.Statement)
-		if e.Host != "" {
-			row.Hosts = []statement.HostName{e.Host}
-		}
-	case *event.BudgetSpent:
-		row.setSpender(e.Spender)
-	case *event.RefusalsSummed:
-		row.setSpender(e.Spender)
+		row.Detail = string(e.Statement)
 	case *event.RenewalAsked:
-		row.Person, row.Role = e.Person, e.Role
-	case *event.FactorEnrolled:
-		row.Person = e.Person
-	case *event.FactorReset:
-		row.Person = e.Of
-	case *event.KeysBlocked:
-		row.Person = e.Of
-	case *event.SubjectBlocked:
-		row.Person = e.Of
-	case *event.SubjectUnblocked:
-		row.Person = e.Of
-	case *event.KeysUnblocked:
-		row.Person = e.Of
+		row.Role = e.Role
 	}
 	row.Why = listedReason(ev)
 	return row
 }
 
+func (e *Event) setSubject(s Subject) {
+	e.Actor, e.Person, e.Entry = s.Actor(), s.Person, s.Entry
+	if s.Host != "" {
+		e.Hosts = []statement.HostName{s.Host}
+	}
+	if s.Stem != "" {
+		e.Request = s.Stem.Request()
+	}
+}
+
 // addReport decodes the report once: a batch is large.
 func (e *Event) addReport(reported *event.HostReported) {
-	e.Actor, e.Hosts, e.missed = string(reported.Host), []statement.HostName{reported.Host}, reported.Missed
+	e.missed = reported.Missed
 	r, isRead := statement.Remembered(reported.Proof).(statement.Report)
 	if !isRead && statement.DecodeStrict(reported.Proof.Payload, &r) != nil {
 		e.setReport(Body[statement.Report](reported.Proof))
@@ -160,7 +138,7 @@ func (e *Event) setReport(r statement.Report) {
 		e.Why = r.Why
 	}
 	if r.Grant == "" && strings.HasPrefix(r.Session, "e-") {
-		e.Entry = EntryID(r.Session, e.Hosts[0])
+		e.Entry = EntryID(r.Session, statement.HostName(e.Actor))
 	}
 	if r.Asked != nil {
 		e.Role = r.Asked.Role

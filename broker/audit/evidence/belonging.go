@@ -9,6 +9,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
 )
 
 // checkBelonging names the events that are in the record, but are about no grant or entry of the folder. A request to
@@ -21,7 +22,7 @@ func (f *Folder) checkBelonging() {
 	for _, index := range slices.Sorted(maps.Keys(f.events)) {
 		e := f.events[index]
 		if extended := Extended(e); extended != "" && ids[extended] {
-			ids[subjectOf(e)] = true
+			ids[accessOf(e)] = true
 		}
 		switch e.(type) {
 		case *event.HostEnrolled, *event.HostRenewed, *event.HostRemoved, *event.ProviderKeysChanged:
@@ -31,7 +32,7 @@ func (f *Folder) checkBelonging() {
 				continue
 			}
 		}
-		if id := subjectOf(e); id == "" || !ids[id] {
+		if id := accessOf(e); id == "" || !ids[id] {
 			f.files.fault(eventName(index)+".json", "it does not belong to any grant or break-glass session in this folder")
 		}
 	}
@@ -46,42 +47,25 @@ func Extended(e event.Event) string {
 	return request.Extends
 }
 
-// subjectOf returns the id of the grant or entry that an event claims to be about; "" if there is none.
-func subjectOf(e event.Event) string {
-	var stem broker.Stem
+// accessOf returns the id of the grant or entry that an event claims to be about; "" if there is none.
+func accessOf(e event.Event) string {
 	switch e := e.(type) {
-	case *event.RequestFiled:
-		stem = broker.StemOf(e.Proof.Hash())
-	case *event.DecisionFiled:
-		stem = e.Request.Stem()
-	case *event.RequestApproved:
-		stem = e.Request.Stem()
+	case *event.RequestFiled: // the signed bytes determine its id, whatever the broker wrote beside them
+		return string(broker.StemOf(e.Proof.Hash()).Grant())
 	case *event.GrantOpened:
-		stem = e.Grant.ID.Stem()
-	case *event.CertificateIssued:
-		stem = e.Grant.Stem()
-	case *event.GrantStarted:
-		stem = e.Grant.Stem()
-	case *event.GrantAlerted:
-		stem = e.Grant.Stem()
-	case *event.GrantReturned:
-		stem = e.Grant.Stem()
-	case *event.GrantRevoked:
-		stem = e.Grant.Stem()
-	case *event.GrantLapsed:
-		stem = e.Grant.Stem()
-	case *event.GrantReviewed:
-		stem = e.Grant.Stem()
-	case *event.EntryReviewed:
-		return e.Session + "@" + string(e.Host)
+		return string(e.Grant.ID.Stem().Grant())
 	case *event.HostReported:
 		var r statement.Report
 		if json.Unmarshal(e.Proof.Payload, &r) == nil && r.Grant != "" {
 			return r.Grant
 		}
-		return r.Session + "@" + string(e.Host)
-	default:
+		return summary.EntryID(r.Session, e.Host)
+	case *event.RequestDenied, *event.RequestWithdrawn, *event.RequestExpired: // there was no grant
 		return ""
 	}
-	return string(stem.Grant())
+	subject := summary.SubjectOf(e)
+	if subject.Stem == "" {
+		return subject.Entry
+	}
+	return string(subject.Stem.Grant())
 }

@@ -47,7 +47,7 @@ func (f *Folder) judge(listed listedAccess) *Access {
 	var own []event.Event
 	for _, index := range slices.Concat(f.contents.ProviderKeys, listed.Events) {
 		e := f.events[index]
-		if in.Events = append(in.Events, e); subjectOf(e) == listed.ID {
+		if in.Events = append(in.Events, e); accessOf(e) == listed.ID {
 			own = append(own, e)
 		}
 	}

@@ -161,16 +161,16 @@ func (w *Writer) Add(g Gathered) (ofStores []verify.Remark, err error) {
 
 // needed returns, in order, the events that a verifier needs. What anybody was refused is not among them.
 func (w *Writer) needed(g Gathered) []event.Event {
-	all := slices.DeleteFunc(slices.Clone(g.Own), func(e event.Event) bool { return subjectOf(e) != g.Input.ID })
+	all := slices.DeleteFunc(slices.Clone(g.Own), func(e event.Event) bool { return accessOf(e) != g.Input.ID })
 	continued := map[string]bool{g.Input.ID: true}
 	for _, e := range g.Input.Events {
 		if continued[Extended(e)] {
-			continued[subjectOf(e)] = true
+			continued[accessOf(e)] = true
 		}
 		isNeeded := false
 		switch e.(type) {
 		case *event.RequestFiled, *event.DecisionFiled:
-			isNeeded = continued[subjectOf(e)]
+			isNeeded = continued[accessOf(e)]
 		case *event.HostEnrolled, *event.HostRenewed, *event.HostRemoved:
 			isNeeded = true
 		case *event.HostReported:

@@ -288,7 +288,7 @@ func stemOf(events []loggedEvent, id string) (broker.Stem, error) {
 	var found []broker.Stem
 	for _, logged := range events {
 		e := logged.Event
-		stem := summary.Describe(e.Event).Stem
+		stem := summary.Of(e.Event).Request.Stem()
 		if refused, is := e.Event.(*event.StatementRefused); is && refused.Statement == statement.KindRequest {
 			stem = broker.StemOf(refused.Hash)
 		}
