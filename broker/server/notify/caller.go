@@ -1,15 +1,10 @@
 package notify
 
 import (
-	"bytes"
 	"context"
-	"crypto/x509"
-	"errors"
-	"fmt"
 	"net/http"
 	"net/url"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -17,13 +12,11 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// caller makes the requests of one chat. Its errors hold no secret.
+// caller makes the requests of one chat, and reads the answers of chat services.
 type caller struct {
-	name          string
-	client        *http.Client
-	authorization string
-	secrets       *strings.Replacer
-	learned       sync.Map // what a service said once, and need not be asked again
+	httpSender
+	name    string
+	learned sync.Map // what a service said once, and need not be asked again
 }
 
 func newCaller(e Endpoint, u *url.URL, dir credentials) (*caller, error) {
@@ -38,47 +31,11 @@ func newCaller(e Endpoint, u *url.URL, dir credentials) (*caller, error) {
 	o := optionsOf(u)
 	config.InsecureSkipVerify = u.Scheme == "ntfy" && o.yes("disabletlsverification") ||
 		u.Scheme == "gotify" && o.yes("insecureskipverify")
-	secrets := append(secretsOfURL(u, true), secretsOfHeader(authorization)...)
+	secrets := secretsOfURL(u, true)
 	if u.Scheme == "slack" { // one form has a part of the token there
 		secrets = append(secrets, u.Host)
 	}
-	return &caller{name: e.Name, authorization: authorization, secrets: mask(secrets), client: &http.Client{
-		Transport:     &http.Transport{TLSClientConfig: config, Proxy: http.ProxyFromEnvironment, IdleConnTimeout: time.Minute},
-		CheckRedirect: keepsTheMessage,
-	}}, nil
-}
-
-// keepsTheMessage follows a redirect only with the same method, which keeps the body, and never from https to http.
-func keepsTheMessage(next *http.Request, via []*http.Request) error {
-	if len(via) > 3 || next.Method != via[0].Method || next.URL.Scheme != "https" && via[len(via)-1].URL.Scheme == "https" {
-		return http.ErrUseLastResponse
-	}
-	next.Header.Del("Referer") // the URL has the key
-	return nil
-}
-
-func (c *caller) call(ctx context.Context, method, address string, header http.Header, body []byte) (answer, error) {
-	request, err := http.NewRequestWithContext(ctx, method, address, bytes.NewReader(body))
-	if err != nil {
-		return answer{}, errors.New("the URL is malformed")
-	}
-	request.Header.Set("User-Agent", "pim-brokerd")
-	request.Header.Set("Content-Type", "application/json")
-	if c.authorization != "" {
-		request.Header.Set("Authorization", c.authorization)
-	}
-	for name, values := range header {
-		request.Header.Set(name, values[0])
-	}
-	a, err := exchange(c.client, request)
-	switch {
-	case err == nil, errors.As(err, new(x509.UnknownAuthorityError)):
-		return a, err
-	case errors.Is(err, context.DeadlineExceeded):
-		return a, fmt.Errorf("no answer within %v", sendTimeout)
-	default:
-		return a, errors.New(c.secrets.Replace(err.Error()))
-	}
+	return &caller{httpSender: newHTTPSender(config, authorization, secrets), name: e.Name}, nil
 }
 
 // reply has the fields that we read in the services' answers. They are empty if the answer is no JSON.

@@ -230,9 +230,9 @@ func TestAPageAfterARedirectIsNoDelivery(t *testing.T) {
 			chat.with(func() {
 				chat.intercept = func(w http.ResponseWriter, r *http.Request) {
 					if r.URL.Path != "/next" {
-						http.Redirect(w, r, "https://other.corp.example/next", http.StatusTemporaryRedirect)
+						http.Redirect(w, r, "/next", http.StatusTemporaryRedirect)
 					} else if io.WriteString(w, said); strings.Contains(r.Referer(), "secret") {
-						t.Errorf("%s tells the next host its URL: %s", name, r.Referer())
+						t.Errorf("%s passes its URL on: %s", name, r.Referer())
 					}
 				}
 			})
@@ -435,7 +435,7 @@ func FuzzChatReply(f *testing.F) {
 	f.Add(200, `{"id":"1","joined_rooms":[]}`)
 	f.Fuzz(func(t *testing.T, status int, body string) {
 		r := readReply(answer{status: status, body: []byte(body)})
-		err := (&caller{secrets: mask([]string{chatKey})}).verdict(r, nil, r.OK)
+		err := (&caller{httpSender: httpSender{secrets: mask([]string{chatKey})}}).verdict(r, nil, r.OK)
 		if r.retryAfter < 0 || r.retryAfter > longestAsked || err == nil && status/100 != 2 ||
 			err != nil && (len(err.Error()) > maxError || strings.Contains(err.Error(), chatKey)) {
 			t.Error(r.retryAfter, err)

@@ -398,7 +398,7 @@ func TestAMistakeInAFeedIsNamed(t *testing.T) {
 func FuzzAnswer(f *testing.F) {
 	f.Add(200, `{"code":0,"items":[{"create":{"status":201}},{"create":{"status":400,"error":{"reason":"x"}}}]}`, "5")
 	f.Add(400, `{"text":"`+token+`","code":6}`, "Sat, 26 Dec 2026 09:00:00 GMT")
-	p := &poster{secrets: mask([]string{token})}
+	p := &poster{httpSender: httpSender{secrets: mask([]string{token})}}
 	f.Fuzz(func(t *testing.T, status int, body, header string) {
 		a := answer{status: status, body: []byte(body), retryAfter: retryAfter(header, time.Now())}
 		for _, read := range []func(answer, int) (int, error){splunk{poster: p}.taken, bulk{poster: p}.taken} {

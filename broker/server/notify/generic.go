@@ -59,7 +59,6 @@ func openGeneric(c *caller, u *url.URL, _ options) (channel, error) {
 		}
 		a, err := c.call(ctx, cmp.Or(o["method"], http.MethodPost), hook.String(), header, body)
 		// After 302 and 303 the receiver may have the message, and each retry would be a copy.
-		return c.verdict(reply{answer: a}, err, !a.redirected || !a.isPage(),
-			http.StatusFound, http.StatusSeeOther, http.StatusRequestEntityTooLarge)
+		return c.verdict(reply{answer: a}, err, true, http.StatusFound, http.StatusSeeOther, http.StatusRequestEntityTooLarge)
 	}}, nil
 }

@@ -1,7 +1,6 @@
 package notify
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"crypto/hmac"
@@ -9,7 +8,6 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"net/http"
 	"net/url"
@@ -21,19 +19,14 @@ import (
 
 // poster posts to one URL. With a key it signs as the Standard Webhooks specification says.
 type poster struct {
-	url     *url.URL
-	header  http.Header
-	key     []byte
-	secrets *strings.Replacer
-	client  *http.Client
+	httpSender
+	url *url.URL
+	key []byte
 	// The key does not begin with whsec_, and is used as it is. The standard libraries would decode it as base64.
 	isPlainKey bool
 }
 
-const (
-	minKey    = 16      // bytes
-	maxAnswer = 4 << 20 // bytes; a bulk answer has an item for each row
-)
+const minKey = 16 // bytes
 
 func newPoster(e Endpoint, address string, dir credentials) (*poster, error) {
 	parsed, err := url.Parse(address)
@@ -49,14 +42,11 @@ func newPoster(e Endpoint, address string, dir credentials) (*poster, error) {
 	if err := cmp.Or(errTLS, errKey, err); err != nil {
 		return nil, err
 	}
-	p := &poster{parsed, http.Header{"User-Agent": {"pim-brokerd"}}, []byte(key),
-		mask(append(secretsOfURL(parsed, e.URLCredential != ""), append(secretsOfHeader(authorization), key)...)),
-		&http.Client{
-			Transport:     &http.Transport{TLSClientConfig: config, Proxy: http.ProxyFromEnvironment},
-			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
-		}, key != "" && !strings.HasPrefix(key, "whsec_")}
-	if authorization != "" {
-		p.header.Set("Authorization", authorization)
+	p := &poster{
+		httpSender: newHTTPSender(config, authorization, append(secretsOfURL(parsed, e.URLCredential != ""), key)),
+		url:        parsed,
+		key:        []byte(key),
+		isPlainKey: key != "" && !strings.HasPrefix(key, "whsec_"),
 	}
 	if encoded, is := strings.CutPrefix(key, "whsec_"); is {
 		p.key, err = base64.StdEncoding.DecodeString(encoded)
@@ -94,38 +84,11 @@ func (p *poster) defaultScheme(scheme string) {
 	}
 }
 
-// answer is what a receiver said.
-type answer struct {
-	status     int
-	body       []byte
-	retryAfter time.Duration
-	redirected bool
-}
-
-// isPage reports whether the answer is HTML, as that of a proxy or a login is.
-func (a answer) isPage() bool { return strings.HasPrefix(http.DetectContentType(a.body), "text/html") }
-
 // post sends a body that holds these messages.
 func (p *poster) post(ctx context.Context, batch []message, contentType string, body []byte) (answer, error) {
-	request, err := http.NewRequestWithContext(ctx, http.MethodPost, p.url.String(), bytes.NewReader(body))
-	if err != nil {
-		return answer{}, errors.Unwrap(err) // without the URL, which may be secret
-	}
-	request.Header = p.header.Clone()
-	request.Header.Set("Content-Type", contentType)
-	p.sign(request.Header, batch, body)
-	return exchange(p.client, request)
-}
-
-func exchange(client *http.Client, request *http.Request) (answer, error) {
-	response, err := client.Do(request)
-	if err != nil {
-		return answer{}, errors.Unwrap(err)
-	}
-	defer response.Body.Close()
-	said, _ := io.ReadAll(io.LimitReader(response.Body, maxAnswer)) // the status counts, also if the rest is cut
-	return answer{response.StatusCode, said, retryAfter(response.Header.Get("Retry-After"), time.Now()),
-		response.Request.Response != nil}, nil
+	header := http.Header{"Content-Type": {contentType}}
+	p.sign(header, batch, body)
+	return p.call(ctx, http.MethodPost, p.url.String(), header, body)
 }
 
 func (p *poster) sign(header http.Header, batch []message, body []byte) {
@@ -140,15 +103,4 @@ func (p *poster) sign(header http.Header, batch []message, body []byte) {
 		fmt.Fprintf(mac, "%s.%s.%s", id, now, body)
 		header.Set("Webhook-Signature", "v1,"+base64.StdEncoding.EncodeToString(mac.Sum(nil)))
 	}
-}
-
-// retryAfter reads that header, which has seconds or a date. It returns 0 for anything else.
-func retryAfter(value string, now time.Time) time.Duration {
-	if seconds, err := strconv.ParseUint(value, 10, 32); err == nil {
-		return time.Duration(seconds) * time.Second
-	}
-	if at, err := http.ParseTime(value); err == nil {
-		return max(0, at.Sub(now))
-	}
-	return 0
 }

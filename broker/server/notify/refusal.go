@@ -37,7 +37,11 @@ func (p *poster) refusal(a answer, rejected bool) error {
 }
 
 func (a answer) String() string {
-	return fmt.Sprintf("the receiver answered %d %s", a.status, http.StatusText(a.status))
+	words := fmt.Sprintf("the receiver answered %d %s", a.status, http.StatusText(a.status))
+	if a.movedTo != "" {
+		words += " (redirects to another server are not followed; if you trust " + a.movedTo + ", use it in url)"
+	}
+	return words
 }
 
 func refuse(a answer, rejected bool, secrets *strings.Replacer) error {

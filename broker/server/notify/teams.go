@@ -58,7 +58,7 @@ func openTeams(c *caller, u *url.URL, o options) (channel, error) {
 		return channel{}, err
 	case strings.HasSuffix(u.Hostname(), ".office.com"):
 		return channel{}, errConnector
-	case !o.has("sig") && c.authorization == "":
+	case !o.has("sig") && c.header.Get("Authorization") == "":
 		return channel{}, errors.New("the workflow's URL has no sig=: copy the whole URL, with & instead of &amp;, " +
 			"and allow Anyone to trigger the workflow")
 	}

@@ -1,0 +1,24 @@
+package notify
+
+import (
+	"testing"
+
+	"pim-ssh/broker/alert"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/summary"
+)
+
+func TestADrillAlertThatAnEarlierReleaseSavedIsStillADrill(t *testing.T) {
+	saved := alert.Alert{Rule: policy.BreakglassEntry, Severity: policy.Critical, Host: "db1",
+		Text: "drill, announced by dave: custodians entered db1 by break-glass"}
+	m := message{Event: saved.Summary()}
+	if got := m.title(); m.Kind != summary.KindAlert || got != "critical: break-glass drill, started on db1" {
+		t.Error(got)
+	}
+}
+
+func TestRecipientsAreDescribedAsEarlierReleasesSavedThem(t *testing.T) {
+	if got := (route{perPerson: true}).recipients(); got != "per_person=true issuer= mailboxes=0" {
+		t.Error(got)
+	}
+}
