@@ -25,7 +25,11 @@ func Command(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "alerts",
 		Short: "list and acknowledge alerts, and check notifications",
-		Args:  cli.NoArgs("pim-ssh alerts ack ID --why TEXT"),
+		Long:  "Without a subcommand, lists the alerts that have not been acknowledged.",
+		Example: `  pim-ssh alerts
+  pim-ssh alerts --severity critical
+  pim-ssh alerts ack a-4711.1 --why "she is on call this week"`,
+		Args: cli.NoArgs("pim-ssh alerts ack ID --why TEXT"),
 		RunE: connected(env, func(ctx context.Context, c connection, _ []string) error {
 			return c.listAlerts(ctx, all, least)
 		}),
@@ -33,11 +37,15 @@ func Command(env *cli.Env) *cobra.Command {
 	cmd.Flags().BoolVar(&all, "all", false, "also list acknowledged alerts")
 	cmd.Flags().StringVar(&least, "severity", least, "list only alerts of this `SEVERITY` or higher: info, warning "+
 		"or critical")
+	_ = cmd.RegisterFlagCompletionFunc("severity", cobra.FixedCompletions([]string{"info", "warning", "critical"},
+		cobra.ShellCompDirectiveNoFileComp)) // the flag exists
 	ack := &cobra.Command{
-		Use:     "ack ID|RULE…",
-		Short:   "acknowledge alerts by id, or all open alerts of a rule",
-		Example: "  pim-ssh alerts ack a-4711.1 --why \"she is on call this week\"",
-		Args:    cli.SomeArgs("ID", "pim-ssh alerts"),
+		Use:   "ack ID|RULE…",
+		Short: "acknowledge alerts by id, or all open alerts of a rule",
+		Example: `  pim-ssh alerts ack a-4711.1 --why "she is on call this week"
+  # All open alerts of one rule
+  pim-ssh alerts ack unusual-hour --why "planned night maintenance"`,
+		Args: cli.SomeArgs("ID", "pim-ssh alerts"),
 		RunE: connected(env, func(ctx context.Context, c connection, names []string) error {
 			return c.acknowledge(ctx, names, why)
 		}),
@@ -46,6 +54,8 @@ func Command(env *cli.Env) *cobra.Command {
 	cmd.AddCommand(ack)
 	return cmd
 }
+
+var tones = map[policy.Severity]term.Tone{policy.Warning: term.Waiting, policy.Critical: term.Danger}
 
 func (c connection) listAlerts(ctx context.Context, all bool, least string) error {
 	severity, err := policy.ParseSeverity(least)
@@ -58,7 +68,7 @@ func (c connection) listAlerts(ctx context.Context, all bool, least string) erro
 		return cmp.Or(err, term.JSONLines(c.Term, alerts))
 	}
 	for _, a := range alerts {
-		c.Term.Result("%s  %s  %s  %s", a.ID, a.At, a.Severity, a.Rule)
+		c.Term.Result("%s  %s  %s  %s", a.ID, c.Instant(a.At), term.Cell{Text: string(a.Severity), Tone: tones[a.Severity]}, a.Rule)
 		c.Term.Result("  %s", a.Text)
 		if a.AcknowledgedBy != "" {
 			c.Term.Result("  acknowledged by %s", a.AcknowledgedBy)

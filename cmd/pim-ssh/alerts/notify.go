@@ -1,7 +1,6 @@
 package alerts
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -13,21 +12,29 @@ import (
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/term"
 )
 
 // NotifyCommand is pim-ssh notify.
 func NotifyCommand(env *cli.Env) *cobra.Command {
-	cmd := &cobra.Command{Use: "notify", Short: "check the destinations of notifications and SIEM exports"}
+	cmd := &cobra.Command{
+		Use:   "notify",
+		Short: "check the destinations of notifications and SIEM exports",
+		Example: `  pim-ssh alerts notify test
+  pim-ssh alerts notify status`,
+	}
 	cmd.AddCommand(&cobra.Command{
-		Use:   "test",
-		Short: "send a test message to each destination, and report the result",
-		Args:  cli.NoArgs("pim-ssh alerts notify test"),
-		RunE:  connected(env, testAddresses),
+		Use:     "test",
+		Short:   "send a test message to each destination, and report the result",
+		Example: `  pim-ssh alerts notify test`,
+		Args:    cli.NoArgs("pim-ssh alerts notify test"),
+		RunE:    connected(env, testAddresses),
 	}, &cobra.Command{
-		Use:   "status",
-		Short: "show the pending and failed messages for each destination",
-		Args:  cli.NoArgs("pim-ssh alerts notify status"),
-		RunE:  connected(env, showDeliveries),
+		Use:     "status",
+		Short:   "show the pending and failed messages for each destination",
+		Example: `  pim-ssh alerts notify status`,
+		Args:    cli.NoArgs("pim-ssh alerts notify status"),
+		RunE:    connected(env, showDeliveries),
 	})
 	return cli.Group(cmd)
 }
@@ -49,15 +56,17 @@ func showDeliveries(ctx context.Context, c connection, _ []string) error {
 	if c.JSON() {
 		return c.Term.JSON(all)
 	}
-	var rows, lost [][]string
+	var rows [][]term.Cell
+	var lost [][]string
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		d := all[name]
-		rows = append(rows, []string{name, fmt.Sprint(d.Sent), fmt.Sprint(d.Lost), d.Waiting.String(), d.Error})
+		rows = append(rows, append(term.Cells(name, fmt.Sprint(d.Sent), fmt.Sprint(d.Lost)),
+			c.TimeCell(d.Waiting, d.Waiting.String()), term.Cell{Text: d.Error, Tone: term.Danger}))
 		for _, m := range d.GivenUp {
-			lost = append(lost, []string{m.ID, m.At.String(), name, string(m.To), m.Error})
+			lost = append(lost, []string{m.ID, c.Instant(m.At), name, string(m.To), m.Error})
 		}
 	}
-	c.Term.WholeTable([]string{"ADDRESS", "SENT", "GIVEN UP", "WAITING SINCE", "ERROR"}, rows)
+	c.Term.PrintTable(term.Table{Header: []string{"ADDRESS", "SENT", "GIVEN UP", "WAITING SINCE", "ERROR"}, Rows: rows, Whole: true})
 	if len(lost) > 0 {
 		c.Term.Result("")
 		c.Term.WholeTable([]string{"GIVEN UP", "AT", "ADDRESS", "TO", "ERROR"}, lost)
@@ -70,6 +79,13 @@ type testResult struct {
 	Address   string `json:"address"`
 	Delivered bool   `json:"delivered"`
 	Error     string `json:"error,omitzero"`
+}
+
+func (r testResult) cell() term.Cell {
+	if r.Delivered {
+		return term.Cell{Text: "delivered", Tone: term.Good}
+	}
+	return term.Cell{Text: r.Error, Tone: term.Danger}
 }
 
 const testTimeout = time.Minute
@@ -94,15 +110,14 @@ func testAddresses(ctx context.Context, c connection, _ []string) error {
 			failed++
 		}
 		if !c.JSON() {
-			c.Term.Result("%s: %s", name, cmp.Or(result.Error, "delivered"))
+			c.Term.Result("%s: %s", name, result.cell())
 		} else if err := c.Term.JSON(result); err != nil {
 			return err
 		}
 	}
 	if failed > 0 {
-		return cli.Invalid("fix notify in broker.yaml and restart the brokers, then run: pim-ssh alerts notify test", "%d of %d destinations "+
-			"did not receive the test message", failed,
-			len(before))
+		return cli.Invalid("fix notify in broker.yaml and restart the brokers, then run: pim-ssh alerts notify test",
+			"%d of %d destinations did not receive the test message", failed, len(before))
 	}
 	return nil
 }

@@ -32,8 +32,10 @@ to the archive as closed periods, and reads every file back.
 With --drop, it then verifies the archived copy of every event that the brokers still hold, and
 signs a message that lets them delete those events. It is safe to run again, even after it was
 killed. Only operators can run it.`,
-		Example: "  pim-ssh audit archive\n  pim-ssh audit archive --before 2026-01 --drop",
-		Args:    cli.NoArgs("pim-ssh audit archive"),
+		Example: `  pim-ssh audit archive
+  # Also let the brokers delete what is archived from before 2026
+  pim-ssh audit archive --before 2026-01 --drop`,
+		Args: cli.NoArgs("pim-ssh audit archive"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			end, err := parsePast(before, env.Clock())
 			if err != nil {
@@ -111,11 +113,11 @@ func (r *archiveRun) do(ctx context.Context, drop bool) error {
 		if size <= r.archive.Newest().Size { // another run was faster
 			continue
 		}
-		if err := r.archive.Append(ctx, r.record.Source, r.record.Signed, size); err != nil {
+		if err := r.appendPeriod(ctx, size); err != nil {
 			return err
 		}
 		p := r.archive.Newest()
-		r.Term.Info("period %d: wrote and checked events %d to %d, up to %s", p.Number, p.First, p.Size-1, p.Until)
+		r.Term.Info("period %d: wrote and checked events %d to %d, up to %s", p.Number, p.First, p.Size-1, r.Instant(p.Until))
 	}
 	if err := r.archive.CheckHas(r.result.Dropped); err != nil { // closeGap counted on this run
 		return err
@@ -126,6 +128,13 @@ func (r *archiveRun) do(ctx context.Context, drop bool) error {
 		}
 	}
 	return r.print()
+}
+
+func (r *archiveRun) appendPeriod(ctx context.Context, size uint64) error {
+	before := r.archive.Newest()
+	progress := r.Term.Progress(fmt.Sprintf("writing period %d", before.Number+1), size-before.Size)
+	defer progress.Done()
+	return r.archive.Append(ctx, withProgress(r.record.Source, progress), r.record.Signed, size)
 }
 
 // open reads the archive before the brokers, so that it cannot be newer than their checkpoints.
@@ -216,7 +225,9 @@ func (r *archiveRun) chooseEnds(ctx context.Context) ([]uint64, error) {
 		return nil, err
 	}
 	ends := archive.NewEnds(newest.Size, r.latest)
-	found, err := replay.Verify(replay.Record{Source: r.record.Source, Signed: r.record.Signed, From: from,
+	progress := r.Term.Progress("verifying the audit log", r.record.Signed.Size-newest.Size)
+	defer progress.Done()
+	found, err := replay.Verify(replay.Record{Source: withProgress(r.record.Source, progress), Signed: r.record.Signed, From: from,
 		Others: CheckpointsBeside(r.all, r.record), Before: saved, Pinned: r.Chain(), Now: r.Clock()}, ends.Add)
 	if err != nil {
 		return nil, cli.Invalid("pim-ssh audit verify", "nothing was archived: the audit log of %s failed verification: %v", r.record.Name, err)
@@ -257,7 +268,7 @@ func (r *archiveRun) verifyUndropped(ctx context.Context) error {
 		after = archive.Period{} // no operator has signed for its carryover
 	}
 	return cmp.Or(r.archive.CheckAgrees(r.record.Source, r.record.Signed.LogHead),
-		r.archive.Verify(ctx, after, r.Clock(), func(archive.Period, replay.Verified) {}))
+		verifyPeriods(ctx, r.Connection, r.archive, after, func(archive.Period, replay.Verified) {}))
 }
 
 // isFiled reports whether brokers have a statement about the period, and have only not acted on it yet.
@@ -313,7 +324,7 @@ func (r *archiveRun) print() error {
 		if newest.Size > 0 { // this run may have dropped what an earlier one archived
 			none = "no more events are old enough to archive"
 		}
-		r.Term.Info("%s: a period requires at least %d events from before %s", none, audit.Width, r.latest+1)
+		r.Term.Info("%s: a period requires at least %d events from before %s", none, audit.Width, r.Instant(r.latest+1))
 	}
 	r.Term.Result("%s: %d events in %s", r.result.Archive, newest.Size, cli.Count(newest.Number, "period"))
 	if r.result.Dropped > 0 {

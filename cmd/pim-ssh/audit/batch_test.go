@@ -3,6 +3,7 @@ package audit
 import (
 	"bytes"
 	"fmt"
+	"io"
 	"reflect"
 	"regexp"
 	"slices"
@@ -78,7 +79,7 @@ func TestBatchesGiveTheSameRowsAsSingleReports(t *testing.T) {
 				t.Errorf("%+v: %d rows, want the four late reports of that day", q, len(rows))
 			}
 			for _, row := range rows {
-				fmt.Fprintln(&told[i], whatOf(row))
+				fmt.Fprintln(&told[i], whatOf(&cli.Env{Term: term.New(io.Discard, io.Discard, term.Options{})}, row))
 			}
 			grants, err := r.selection(q).Grants()
 			if err != nil || len(grants) != 1 || grants[0].SudoRuns != 5 {

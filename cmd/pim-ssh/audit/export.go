@@ -16,16 +16,19 @@ import (
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
+var exportFormats = []string{"jsonl", "csv", "ocsf"}
+
 func exportCommand(env *cli.Env, dir *string) *cobra.Command {
 	var flags SelectionFlags
 	var format string
 	cmd := &cobra.Command{
-		Use:     "export",
-		Short:   "export events for a spreadsheet, a script or a SIEM",
-		Example: "  pim-ssh audit export --since 2026-12-01 --person alice --format csv >alice.csv",
-		Args:    cli.NoArgs("pim-ssh audit export >FILE"),
+		Use:   "export",
+		Short: "export events for a spreadsheet, a script or a SIEM",
+		Example: `  pim-ssh audit export --since 2026-12-01 --person alice --format csv --out alice.csv
+  pim-ssh audit export --since 7d --format ocsf --out events.jsonl`,
+		Args: cli.NoArgs("pim-ssh audit export --out FILE"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if !slices.Contains([]string{"jsonl", "csv", "ocsf"}, format) {
+			if !slices.Contains(exportFormats, format) {
 				return cli.Usage("--format jsonl, csv or ocsf", "unknown format %q", format)
 			}
 			s, err := flags.open(cmd.Context(), env, *dir)
@@ -36,7 +39,9 @@ func exportCommand(env *cli.Env, dir *string) *cobra.Command {
 		},
 	}
 	flags.Add(cmd)
-	cmd.Flags().StringVar(&format, "format", "jsonl", "`jsonl|csv|ocsf`")
+	cmd.Flags().StringVar(&format, "format", "jsonl", "the output `FORMAT`: jsonl, csv or ocsf")
+	_ = cmd.RegisterFlagCompletionFunc("format", cobra.FixedCompletions(exportFormats, cobra.ShellCompDirectiveNoFileComp)) // the flag exists
+	cli.RedirectFlag(cmd, env)
 	return cmd
 }
 

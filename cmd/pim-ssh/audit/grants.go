@@ -1,7 +1,6 @@
 package audit
 
 import (
-	"cmp"
 	"encoding/csv"
 	"io"
 	"slices"
@@ -10,7 +9,6 @@ import (
 
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
-	"pim-ssh/broker/text"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/term"
 )
@@ -26,8 +24,11 @@ for each break-glass or console session.
 
 --host also finds grants by label that covered the host, and counts only what that host reported.
 --person matches the holder of a grant or a break-glass custodian, not an approver.`,
-		Example: "  pim-ssh audit grants --host db1 --since 2026-12-01 --until 2026-12-02",
-		Args:    cli.NoArgs("pim-ssh audit grants --host HOST"),
+		Example: `  # Who had access to db1 on 1 December?
+  pim-ssh audit grants --host db1 --since 2026-12-01 --until 2026-12-02
+  # All access as root in the last 90 days, for a spreadsheet
+  pim-ssh audit grants --account root --since 90d --format csv --out root.csv`,
+		Args: cli.NoArgs("pim-ssh audit grants --host HOST"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if !slices.Contains([]string{"", "text", "csv", "json"}, format) {
 				return cli.Usage("--format text, csv or json", "unknown format %q", format)
@@ -51,7 +52,7 @@ for each break-glass or console session.
 			case format == "json" || format == "" && env.JSON():
 				return term.JSONLines(env.Term, found)
 			}
-			printGrants(env.Term, found)
+			printGrants(env, found)
 			return nil
 		},
 	}
@@ -59,6 +60,9 @@ for each break-glass or console session.
 	cmd.Flags().StringVar(&account, "account", "", "only grants for this `ACCOUNT`, by login or sudo; break-glass "+
 		"and console sessions are always listed")
 	cmd.Flags().StringVar(&format, "format", "", "the output `FORMAT`: text, csv or json (default: text)")
+	_ = cmd.RegisterFlagCompletionFunc("format", cobra.FixedCompletions([]string{"text", "csv", "json"},
+		cobra.ShellCompDirectiveNoFileComp)) // the flag exists
+	cli.RedirectFlag(cmd, env)
 	return cmd
 }
 
@@ -97,34 +101,4 @@ func AccountsOf(a *summary.Access) []string {
 		as = append(as, "sudo:"+string(account))
 	}
 	return as
-}
-
-// widestCell is where the table cuts what people wrote: one long text would widen every line.
-const widestCell = 100
-
-func printGrants(t *term.Terminal, found []*summary.Access) {
-	if len(found) == 0 {
-		t.Info("no matching grants or break-glass sessions")
-		return
-	}
-	var rows [][]string
-	for _, a := range found {
-		id, until := a.ID, ""
-		if a.Kind == summary.ByGrant {
-			id, until = cli.ShortID(a.ID), a.Until.String()
-		}
-		done := a.Done()
-		if ran := a.Ran(); ran != "" {
-			done += "; ran: " + ran
-		}
-		row := []string{id, cli.List(a.People()), cmp.Or(string(a.Role), "("+a.Kind+")"), summary.Some(a.Scope(), ","),
-			cli.List(AccountsOf(a)), a.From.String(), until, cmp.Or(cli.List(a.Approvers), "nobody"), text.Shorten(a.Ticket, widestCell),
-			text.Shorten(a.Reason, widestCell), text.Shorten(a.Ending(), 2*widestCell), done}
-		for i := range row {
-			row[i] = cmp.Or(row[i], "-")
-		}
-		rows = append(rows, row)
-	}
-	t.WholeTable([]string{"ID", "PERSON", "ROLE", "HOSTS", "AS", "FROM", "UNTIL", "APPROVERS", "TICKET", "REASON", "STATE",
-		"DONE"}, rows)
 }

@@ -29,7 +29,10 @@ func showCommand(env *cli.Env, dir *string) *cobra.Command {
 	return &cobra.Command{
 		Use:   "show ID",
 		Short: "show the full history of one request, and verify its signatures",
-		Args:  cli.OneArg("ID", "pim-ssh audit list"),
+		Example: `  pim-ssh audit show r-k7q2
+  # A break-glass or console session
+  pim-ssh audit show e-1@db1`,
+		Args: cli.OneArg("ID", "pim-ssh audit list"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if !hosts.IsEntry(args[0]) {
 				if err := client.CheckID(args[0]); err != nil {
@@ -245,13 +248,18 @@ func (l eventLog) print(env *cli.Env, history historyJSON) error {
 		if e.SignIn != nil {
 			signer = append(signer, e.SignIn.Text())
 		}
-		when := fmt.Sprintf("%s %s", e.At, e.Kind)
+		when := fmt.Sprintf("%s %s", env.Instant(e.At), e.Kind)
 		if e.Happened != e.At {
-			when += fmt.Sprintf(", happened at %s", e.Happened)
+			when += ", happened at " + env.Instant(e.Happened)
 		}
+		tone := term.Faint
+		if !e.Holds {
+			tone = term.Danger
+		}
+		e.What = shownWhat(env, e.Kind, e.What)
 		card.Fields = append(card.Fields,
 			term.Field{Label: "event " + e.ID, Lines: []string{when, e.sentence()}},
-			term.Field{Lines: cli.NonEmpty(e.Why), Quoted: true}, term.Field{Lines: signer})
+			term.Field{Lines: cli.NonEmpty(e.Why), Quoted: true}, term.Field{Lines: signer, Tone: tone})
 	}
 	env.Term.Card(card)
 	return l.err

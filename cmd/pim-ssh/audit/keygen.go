@@ -20,7 +20,8 @@ type keygenJSON struct {
 }
 
 func keygenCommand(env *cli.Env) *cobra.Command {
-	return &cobra.Command{
+	var out string
+	cmd := &cobra.Command{
 		Use:   "keygen FILE",
 		Short: "create a key that decrypts session recordings",
 		Long: `Writes an age secret key to FILE, and prints its public key for recordings.recipients in
@@ -30,24 +31,35 @@ Without a recipient's key, the recordings cannot be decrypted.
 The command needs no network. age-keygen creates the same kind of key, and age -p protects it with
 a passphrase.`,
 		Example: "  pim-ssh audit keygen recordings.key",
-		Args:    cli.OneArg("FILE", "pim-ssh audit keygen recordings.key"),
-		RunE: func(_ *cobra.Command, args []string) error {
-			recipient, err := writeIdentity(args[0])
-			if errors.Is(err, fs.ErrExist) {
-				return cli.Usage("choose another file name", "%s already exists", args[0])
+		Args:    cli.AtMostOneArg("FILE", "pim-ssh audit keygen recordings.key"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if out != "" {
+				args = append(args, out)
 			}
-			if err != nil {
+			if err := cli.OneArg("FILE", "pim-ssh audit keygen recordings.key")(cmd, args); err != nil {
 				return err
 			}
-			if env.JSON() {
-				return env.Term.JSON(keygenJSON{recipient, args[0]})
-			}
-			env.Term.Result("%s", recipient)
-			env.Term.Info("the secret key is in %s: back it up, and give the public key above to a steward for "+
-				"recordings.recipients", args[0])
-			return nil
+			return keygen(env, args[0])
 		},
 	}
+	cmd.Flags().StringVar(&out, "out", "", "write the secret key to `FILE`, instead of giving it as an argument")
+	return cmd
+}
+
+func keygen(env *cli.Env, path string) error {
+	recipient, err := writeIdentity(path)
+	if errors.Is(err, fs.ErrExist) {
+		return cli.Usage("choose another file name", "%s already exists", path)
+	}
+	if err != nil {
+		return err
+	}
+	if env.JSON() {
+		return env.Term.JSON(keygenJSON{recipient, path})
+	}
+	env.Term.Result("%s", recipient)
+	env.Term.Info("the secret key is in %s: back it up, and give the public key above to a steward for recordings.recipients", path)
+	return nil
 }
 
 // writeIdentity never replaces a file: recordings may depend on the key in it.

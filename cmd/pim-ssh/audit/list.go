@@ -11,21 +11,25 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 	"github.com/spf13/cobra"
 
+	"pim-ssh/broker"
 	"pim-ssh/broker/audit/replay"
 	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/term"
 )
 
 func listCommand(env *cli.Env, dir *string) *cobra.Command {
 	var flags SelectionFlags
 	cmd := &cobra.Command{
-		Use:     "list",
-		Short:   "list events, optionally filtered by time, user, host or role",
-		Example: "  pim-ssh audit list --host db1 --since 2026-12-01 --until 2026-12-02",
-		Args:    cli.NoArgs("pim-ssh audit list"),
+		Use:   "list",
+		Short: "list events, optionally filtered by time, user, host or role",
+		Example: `  pim-ssh audit list --since today
+  pim-ssh audit list --person alice --since 7d
+  pim-ssh audit list --host db1 --since 2026-12-01 --until 2026-12-02`,
+		Args: cli.NoArgs("pim-ssh audit list"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			list := listing{env: env}
 			if flags == (SelectionFlags{noIndex: flags.noIndex}) {
@@ -35,6 +39,7 @@ func listCommand(env *cli.Env, dir *string) *cobra.Command {
 		},
 	}
 	flags.Add(cmd)
+	cli.RedirectFlag(cmd, env)
 	return cmd
 }
 
@@ -52,7 +57,7 @@ type listing struct {
 type listedRow struct {
 	index   uint64
 	unsound bool
-	cells   []string
+	cells   []term.Cell
 }
 
 // printAll prints every event. It returns why the record is not sound.
@@ -95,8 +100,8 @@ func (l *listing) add(e replay.Event, row summary.Event) error {
 		l.last = e.Event
 		return printJSON(l.env, e.Event, row, isFirst)
 	}
-	l.waiting = append(l.waiting, listedRow{e.Index, e.Unsound,
-		[]string{idOf(e, row), row.At.String(), string(row.Kind), row.Actor, cli.ShortID(row.Request), whatOf(row)}})
+	l.waiting = append(l.waiting, listedRow{e.Index, e.Unsound, term.Cells(idOf(e, row), l.env.Instant(row.At),
+		string(row.Kind), row.Actor, cli.ShortID(row.Request), whatOf(l.env, row))})
 	if len(l.waiting) == alignedRows {
 		l.flush(tiles.NoIndex)
 	}
@@ -108,17 +113,20 @@ func (l *listing) flush(failed uint64) {
 	if len(l.waiting) == 0 {
 		return
 	}
-	var rows [][]string
-	if !l.hasBegun {
-		rows = append(rows, []string{"EVENT", "AT", "KIND", "WHO", "ABOUT", "WHAT"})
-	}
+	table := term.Table{Header: []string{"EVENT", "AT", "KIND", "WHO", "ABOUT", "WHAT"}, Optional: []string{"KIND"}, Whole: true}
 	for _, row := range l.waiting {
 		if row.unsound || row.index >= failed {
-			row.cells[0] += "!"
+			row.cells[0] = term.Cell{Text: row.cells[0].Text + "!", Tone: term.Danger}
 		}
-		rows = append(rows, row.cells)
+		table.Rows = append(table.Rows, row.cells)
 	}
-	l.env.Term.WholeTable(rows[0], rows[1:])
+	if l.hasBegun && l.env.Term.Columns() == 0 { // a pipe gets the header only once
+		for i, cell := range table.Rows[0] {
+			table.Header[i] = cell.Text
+		}
+		table.Rows = table.Rows[1:]
+	}
+	l.env.Term.PrintTable(table)
 	l.waiting, l.hasBegun = nil, true
 }
 
@@ -163,18 +171,26 @@ func encodeForRow(e event.Event, row summary.Event, isFirst bool) ([]byte, error
 
 // whatOf returns the last cell of a row. It ends with whom the event is about, unless that is who acted, and for a report
 // with when it happened: scripts count on the columns and words before it.
-func whatOf(row summary.Event) string {
-	what, notes := row.What+row.ByPasskey(), cli.NonEmpty(cli.List(row.About()))
+func whatOf(env *cli.Env, row summary.Event) string {
+	what, notes := shownWhat(env, row.Kind, row.What)+row.ByPasskey(), cli.NonEmpty(cli.List(row.About()))
 	if row.Why != "" {
 		what += ": " + row.Why
 	}
 	if row.Kind == "HostReported" {
 		what += sessionOf(row.Report())
-		notes = append(notes, "at "+row.When().String())
+		notes = append(notes, "at "+env.Instant(row.When()))
 	} else if len(notes) == 0 || notes[0] == row.Actor {
 		return what
 	}
 	return what + " [" + strings.Join(notes, " ") + "]"
+}
+
+// shownWhat replaces the word "lapsed", which scripts may match, with the usual one on a terminal.
+func shownWhat(env *cli.Env, kind broker.EventKind, what string) string {
+	if kind == "GrantLapsed" && env.Term.Columns() > 0 {
+		return "expired"
+	}
+	return what
 }
 
 // sessionOf tells a login from a sudo run, and gives the name by which a recording refers to it.

@@ -36,6 +36,9 @@ func Command(env *cli.Env) *cobra.Command {
 These commands read the audit log from the brokers or, with --dir, from a copy of a broker's
 DIR/record folder without contacting any broker. Commands that read the whole log also check every
 signature and replay every decision.`,
+		Example: `  pim-ssh audit grants --host db1 --since 7d
+  pim-ssh audit show r-k7q2
+  pim-ssh audit verify`,
 	}
 	for _, sub := range []*cobra.Command{verifyCommand(env, &dir), grantsCommand(env, &dir), listCommand(env, &dir),
 		showCommand(env, &dir), exportCommand(env, &dir)} {

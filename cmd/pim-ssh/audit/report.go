@@ -16,10 +16,11 @@ import (
 func ReportCommand(env *cli.Env) *cobra.Command {
 	var name, dir, file string
 	cmd := &cobra.Command{
-		Use:     "report",
-		Short:   "write a monthly report of privileged access as an HTML page",
-		Example: "  pim-ssh report --month 2026-12 -o report.html",
-		Args:    cli.NoArgs("pim-ssh audit report --month 2026-12"),
+		Use:   "report",
+		Short: "write a monthly report of privileged access as an HTML page",
+		Example: `  pim-ssh audit report
+  pim-ssh audit report --month 2026-12 --out report.html`,
+		Args: cli.NoArgs("pim-ssh audit report --month 2026-12"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			start, err := time.Parse("2006-01", cmp.Or(name, env.Clock().Std().Format("2006-01")))
 			if err != nil || start.After(env.Now()) || start.Unix() <= 0 {
@@ -32,8 +33,7 @@ func ReportCommand(env *cli.Env) *cobra.Command {
 	cmd.Flags().StringVar(&dir, "dir", "", "read a copy of a broker's audit log in this `DIRECTORY` instead of "+
 		"contacting brokers")
 	AddArchiveFlag(cmd, env)
-	cmd.Flags().VarP(cli.OutputFlag{Format: &env.Format, File: &file}, "output", "o",
-		"the file to write (default: report-MONTH.html); json or text: how to print the result")
+	cli.OutFlag(cmd, env, &file, "write the report to `FILE` (default: report-MONTH.html)")
 	return cmd
 }
 

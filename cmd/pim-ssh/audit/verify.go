@@ -11,6 +11,7 @@ import (
 	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/term"
 )
 
 func verifyCommand(env *cli.Env, dir *string) *cobra.Command {
@@ -25,6 +26,9 @@ messages, and every grant is checked against the policy that was in effect at th
 
 The first problem is reported with the event that it concerns, and the exit code is 1. If there is
 an archive, it is verified first, and every altered, truncated or missing file is listed.`,
+		Example: `  pim-ssh audit verify
+  # Verify a copy of a broker's audit log, without contacting any broker
+  pim-ssh audit verify --dir ./record`,
 		Args: cli.NoArgs("pim-ssh audit verify"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return verifyRecords(cmd.Context(), env, *dir, withoutArchive)
@@ -167,12 +171,20 @@ func (x *verifier) replay(ctx context.Context, r Record, v *verdictJSON) error {
 	if hash := statement.HashOf(from.Bytes()); hash != x.lastFrom {
 		x.last, x.lastFrom = replay.Verified{}, hash
 	}
-	x.last, err = replay.Verify(replay.Record{Source: r.Source, Signed: r.Signed, Others: CheckpointsBeside(x.all, r),
-		Before: x.saved, Pinned: x.Chain(), Now: x.Clock(), From: from, Earlier: x.last}, nil)
+	progress := x.Term.Progress("verifying the audit log of "+r.Name, r.Signed.Size-from.Size())
+	defer progress.Done()
+	x.last, err = replay.Verify(replay.Record{Source: withProgress(r.Source, progress), Signed: r.Signed,
+		Others: CheckpointsBeside(x.all, r), Before: x.saved, Pinned: x.Chain(), Now: x.Clock(), From: from, Earlier: x.last}, nil)
 	v.From = from.Size() - before.Events
 	v.count(addVerified(before, x.last))
 	return err
 }
+
+// The verdicts on an audit log or an archive.
+var (
+	verifiedWord = term.Cell{Text: "verified", Tone: term.Good}
+	failedWord   = term.Cell{Text: "FAILED", Tone: term.Danger}
+)
 
 func printVerdict(env *cli.Env, v verdictJSON) error {
 	for _, complaint := range v.Complaints {
@@ -190,7 +202,7 @@ func printVerdict(env *cli.Env, v verdictJSON) error {
 		if v.From > 0 {
 			part = fmt.Sprintf(" from event %d onwards (earlier events were not checked)", v.From)
 		}
-		env.Term.Result("%s: verified%s: %d events, root %s, signed by %s", v.Record, part, v.Events, v.Root, v.SignedBy)
+		env.Term.Result("%s: %s%s: %d events, root %s, signed by %s", v.Record, verifiedWord, part, v.Events, v.Root, v.SignedBy)
 		refused := "none refused"
 		if v.Refused > 0 {
 			refused = fmt.Sprintf("%d refused", v.Refused)
@@ -202,7 +214,7 @@ func printVerdict(env *cli.Env, v verdictJSON) error {
 			refused, cli.Count(int(v.Grants), "grant")))
 		return nil
 	}
-	env.Term.Result("%s: FAILED", v.Record)
+	env.Term.Result("%s: %s", v.Record, failedWord)
 	return nil
 }
 

@@ -42,7 +42,7 @@ func verifyArchive(ctx context.Context, c *cli.Connection, all []Record, isCopy 
 			"cannot read the archive %s: %v", at, err)}
 	}
 	sound, sum := soundPeriods{a, map[uint64]replay.Verified{}}, replay.Verified{}
-	err = a.Verify(ctx, archive.Period{}, c.Clock(), func(p archive.Period, found replay.Verified) {
+	err = verifyPeriods(ctx, c, a, archive.Period{}, func(p archive.Period, found replay.Verified) {
 		if sum = addVerified(sum, found); p.Lost {
 			sum = found
 		}
@@ -62,6 +62,17 @@ func verifyArchive(ctx context.Context, c *cli.Connection, all []Record, isCopy 
 		warnOfUnfinished(ctx, c, a)
 	}
 	return sound, printArchiveVerdict(c, a.Newest(), sum, damage)
+}
+
+// verifyPeriods is Archive.Verify with a progress bar.
+func verifyPeriods(ctx context.Context, c *cli.Connection, a *archive.Archive, after archive.Period,
+	each func(archive.Period, replay.Verified)) error {
+	progress := c.Term.Progress("verifying the archive", a.Newest().Size-after.Size)
+	defer progress.Done()
+	return a.Verify(ctx, after, c.Clock(), func(p archive.Period, found replay.Verified) {
+		progress.Add(int(p.Size - p.First))
+		each(p, found)
+	})
 }
 
 func warnOfUnfinished(ctx context.Context, c *cli.Connection, a *archive.Archive) {
@@ -112,9 +123,9 @@ func printArchiveVerdict(c *cli.Connection, newest archive.Period, sum replay.Ve
 	case c.JSON():
 		problems = append(problems, c.Term.JSON(v))
 	case v.Sound:
-		c.Term.Result("%s: verified: %d events in %s", v.Record, v.Events, cli.Count(newest.Number, "period"))
+		c.Term.Result("%s: %s: %d events in %s", v.Record, verifiedWord, v.Events, cli.Count(newest.Number, "period"))
 	default:
-		c.Term.Result("%s: FAILED", v.Record)
+		c.Term.Result("%s: %s", v.Record, failedWord)
 	}
 	return problems
 }

@@ -16,6 +16,7 @@ import (
 	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/play"
+	"pim-ssh/cmd/pim-ssh/term"
 )
 
 const (
@@ -132,7 +133,7 @@ func tellSentences(env *cli.Env, v evidence.Verdict) {
 		}
 		for _, r := range a.Findings {
 			if r.Kind.IsFault() {
-				t.Result("  FAULT: %s", r.Text)
+				t.Result("  %s: %s", term.Cell{Text: "FAULT", Tone: term.Danger}, r.Text)
 			} else {
 				t.Result("  note: %s", r.Text)
 			}
@@ -142,8 +143,7 @@ func tellSentences(env *cli.Env, v evidence.Verdict) {
 	for _, line := range v.Limits {
 		t.Result("  - %s", line)
 	}
-	t.Result("\n" +
-		"These files are only informative, or were added by an operating system, and are not verified:")
+	t.Result("\nThese files are only informative, or were added by an operating system, and are not verified:")
 	for _, name := range v.Unverified[:min(len(v.Unverified), 10)] {
 		t.Result("  %s", name)
 	}
@@ -152,9 +152,9 @@ func tellSentences(env *cli.Env, v evidence.Verdict) {
 	}
 	switch {
 	case v.Sound && slices.ContainsFunc(v.Accesses, wasRunning):
-		t.Result("\nverified so far, but written before the access ended: %s", counted(v))
+		t.Result("\n%s, but written before the access ended: %s", term.Cell{Text: "verified so far", Tone: term.Waiting}, counted(v))
 	case v.Sound:
-		t.Result("\nverified: %s", counted(v))
+		t.Result("\n%s: %s", term.Cell{Text: "verified", Tone: term.Good}, counted(v))
 	}
 }
 
@@ -184,7 +184,7 @@ func playCommand(env *cli.Env) *cobra.Command {
 		Use:     "play FOLDER [GRANT] --deployment ID",
 		Short:   "verify an evidence folder, and play or search its recordings",
 		Long:    "Works like pim-ssh audit play, but reads the recordings from an evidence folder and needs no network.",
-		Example: "  " + playExample + "\n  " + playExample + " --search 'DROP TABLE'",
+		Example: "  " + playExample + "\n  pim-ssh audit evidence play INC-42 --deployment ID -i recordings.key --search 'DROP TABLE'",
 		Args:    cli.AtMostTwoArgs("FOLDER and GRANT", playExample),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {

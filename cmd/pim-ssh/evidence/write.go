@@ -18,9 +18,10 @@ import (
 	"pim-ssh/cmd/pim-ssh/audit"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/play"
+	"pim-ssh/cmd/pim-ssh/term"
 )
 
-const example = "pim-ssh evidence g-k7q2 -o INC-42"
+const example = "pim-ssh audit evidence g-k7q2 --out INC-42"
 
 // Command is pim-ssh evidence.
 func Command(env *cli.Env) *cobra.Command {
@@ -28,7 +29,7 @@ func Command(env *cli.Env) *cobra.Command {
 	var dir string
 	var allReports bool
 	cmd := &cobra.Command{
-		Use:   "evidence [GRANT] -o FOLDER",
+		Use:   "evidence [GRANT] --out FOLDER",
 		Short: "export evidence of a grant or a period for an external auditor",
 		Long: `Writes a folder that proves a grant, a break-glass session (e-N@HOST) or a period. It contains the
 signed messages, the policy, the hosts' enrolments, proofs that the events are in the audit log,
@@ -37,8 +38,10 @@ can verify it offline, without joining the deployment.
 
 The folder discloses every revision of the whole policy, and the reasons and sudo commands of its
 grants.`,
-		Example: "  " + example + "\n  pim-ssh evidence --host db1 --since 2026-12-01 --until 2027-01-01 -o db1-december\n" +
-			"  " + verifyExample,
+		Example: `  pim-ssh audit evidence g-k7q2 --out INC-42
+  pim-ssh audit evidence --host db1 --since 2026-12-01 --until 2027-01-01 --out db1-december
+  # What the recipient runs
+  pim-ssh audit evidence verify INC-42 --deployment ID`,
 		Args: cli.AtMostOneArg("GRANT", example),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			s, err := selection.Selection(env)
@@ -49,20 +52,20 @@ grants.`,
 				return cli.Usage(example, "evidence requires a GRANT, or a period that starts with --since")
 			}
 			if dir == "" {
-				return cli.Usage(example, "name the new folder with -o")
+				return cli.Usage(example, "specify the new folder with --out")
 			}
 			if err = evidence.CheckAbsent(dir); err == nil {
 				err = write(cmd.Context(), env, s, dir, allReports)
 			}
 			if errors.Is(err, fs.ErrExist) {
-				return cli.Invalid("name a new folder with -o", "%s already exists, and evidence never overwrites anything", dir)
+				return cli.Invalid("specify a new folder with --out", "%s already exists, and evidence never overwrites anything", dir)
 			}
 			return err
 		},
 	}
 	selection.Add(cmd)
 	audit.AddArchiveFlag(cmd, env)
-	cmd.Flags().VarP(cli.OutputFlag{Format: &env.Format, File: &dir}, "output", "o", "the new `FOLDER`; json also prints the verdict")
+	cli.OutFlag(cmd, env, &dir, "write the evidence to this new `FOLDER`")
 	cmd.Flags().BoolVar(&allReports, "all-reports", false,
 		"include the hosts' reports about other users in that time, to prove that no report is missing")
 	cmd.AddCommand(verifyCommand(env), playCommand(env))
@@ -102,10 +105,8 @@ func write(ctx context.Context, env *cli.Env, s *audit.Selection, dir string, al
 		return err
 	}
 	defer x.writer.Discard()
-	for _, a := range accesses {
-		if err := x.add(ctx, a); err != nil {
-			return err
-		}
+	if err := x.addAll(ctx, accesses); err != nil {
+		return err
 	}
 	verdict, err := x.finish(ctx)
 	if err != nil {
@@ -127,6 +128,18 @@ func (x *export) create(dir string, allReports bool) (*evidence.Writer, error) {
 		return nil, err
 	}
 	return evidence.Create(dir, config)
+}
+
+func (x *export) addAll(ctx context.Context, accesses []*summary.Access) error {
+	progress := x.c.Term.Progress("collecting evidence", uint64(len(accesses)))
+	defer progress.Done()
+	for _, a := range accesses {
+		if err := x.add(ctx, a); err != nil {
+			return err
+		}
+		progress.Add(1)
+	}
+	return nil
 }
 
 // add adds a grant or entry, after the grant that it extends and before those that extend it: sessions go on from one to
@@ -199,8 +212,12 @@ func (x *export) finish(ctx context.Context) (evidence.Verdict, error) {
 		}
 		others = append(others, evidence.Record{Signed: r.Signed, Source: r.Source})
 	}
+	var progress *term.Progress // starts only after the signature, which may need a prompt
+	defer func() { progress.Done() }()
 	return x.writer.Finish(others, func(encode func(statement.Head) ([]byte, error)) (statement.Proof, error) {
-		return x.c.SignAsReader(ctx, evidence.Kind, encode)
+		proof, err := x.c.SignAsReader(ctx, evidence.Kind, encode)
+		progress = x.c.Term.Progress("verifying the new folder", 0)
+		return proof, err
 	})
 }
 

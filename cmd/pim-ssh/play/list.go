@@ -7,13 +7,14 @@ import (
 	"pim-ssh/broker/recording/verify"
 	"pim-ssh/broker/text"
 	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/term"
 )
 
 // listView prints a line for each recording.
 type listView struct {
 	env     *cli.Env
 	heading *heading
-	rows    [][]string
+	rows    [][]term.Cell
 }
 
 func (v *listView) begin(h *heading) error {
@@ -34,14 +35,34 @@ func (v *listView) end(s state) error {
 	if h.Until != 0 {
 		lasted = cli.Duration(max(0, h.Until.Sub(h.Began)))
 	}
-	v.rows = append(v.rows, []string{shortID(h.Recording), shortGrant(h.Grant), h.Person, string(h.Host), h.Session,
-		string(h.Account), h.Began.String(), lasted, string(s), text.Shorten(h.what(), 200)})
+	account := term.Cell{Text: string(h.Account)}
+	if h.Account == "root" {
+		account.Tone = term.Danger
+	}
+	row := term.Cells(shortID(h.Recording), shortGrant(h.Grant), h.Person, string(h.Host), h.Session)
+	v.rows = append(v.rows, append(row, account, term.Cell{Text: v.env.Instant(h.Began)}, term.Cell{Text: lasted}, s.cell(),
+		term.Cell{Text: text.Shorten(h.what(), 200)}))
 	return nil
+}
+
+// cell keeps the released word for a pipe.
+func (s state) cell() term.Cell {
+	switch s {
+	case sound:
+		return term.Cell{Text: string(s), OnTerminal: "verified", Tone: term.Good}
+	case notSound:
+		return term.Cell{Text: string(s), OnTerminal: "FAILED", Tone: term.Danger}
+	case running:
+		return term.Cell{Text: string(s), Tone: term.Waiting}
+	}
+	return term.Cell{Text: string(s), Tone: term.Faint}
 }
 
 func (v *listView) close() error {
 	if len(v.rows) > 0 {
-		v.env.Term.WholeTable([]string{"RECORDING", "GRANT", "PERSON", "HOST", "SESSION", "AS", "BEGAN", "LASTED", "STATE", "WHAT"}, v.rows)
+		v.env.Term.PrintTable(term.Table{
+			Header: []string{"RECORDING", "GRANT", "PERSON", "HOST", "SESSION", "AS", "BEGAN", "LASTED", "STATE", "WHAT"},
+			Rows:   v.rows, Optional: []string{"SESSION", "LASTED"}, Whole: true})
 	}
 	return nil
 }

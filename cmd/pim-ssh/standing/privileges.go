@@ -14,6 +14,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/term"
 )
 
 // privilege is something that hosts reported as privileged without a grant, as `standing -o json` prints it.
@@ -102,7 +103,7 @@ func (s *reported) add(c *cli.Connection, shown api.HostReport, host client.Host
 		s.gaps = append(s.gaps, fmt.Sprintf("%s has never reported its standing privileges", shown.Host))
 		return
 	case now > report.At.Add(maxReportAge):
-		s.gaps = append(s.gaps, fmt.Sprintf("%s last reported its standing privileges %s", shown.Host, cli.Time(report.At, now)))
+		s.gaps = append(s.gaps, fmt.Sprintf("%s last reported its standing privileges %s", shown.Host, c.Time(report.At)))
 	}
 	for _, item := range report.Items {
 		p := parsePrivilege(item, readiness.Mode)
@@ -121,13 +122,14 @@ func (p privilege) counts() bool { return !p.Void && !p.BreakGlass }
 func (s reported) print(c *cli.Connection) {
 	for _, part := range []struct {
 		title   string
+		tone    term.Tone
 		include func(privilege) bool
 	}{
-		{"WITHOUT A GRANT", privilege.counts},
-		{"VOID", func(p privilege) bool { return p.Void && !p.BreakGlass }},
-		{"BREAK-GLASS", func(p privilege) bool { return p.BreakGlass }},
+		{"WITHOUT A GRANT", term.Danger, privilege.counts},
+		{"VOID", term.Faint, func(p privilege) bool { return p.Void && !p.BreakGlass }},
+		{"BREAK-GLASS", term.Normal, func(p privilege) bool { return p.BreakGlass }},
 	} {
-		var rows [][]string
+		var rows [][]term.Cell
 		for _, p := range s.privileges {
 			if !part.include(p) {
 				continue
@@ -136,11 +138,12 @@ func (s reported) print(c *cli.Connection) {
 			if p.Seen {
 				since = "≤ " + since
 			}
-			rows = append(rows, []string{string(p.Host), string(p.Kind), p.Subject, p.read.Detail,
-				since, p.Used, p.Instead})
+			row := []term.Cell{{Text: string(p.Host)}, {Text: string(p.Kind), Tone: part.tone}}
+			rows = append(rows, append(row, term.Cells(p.Subject, p.read.Detail, since, p.Used, p.Instead)...))
 		}
 		if len(rows) > 0 {
-			c.Term.WholeTable([]string{"HOST", part.title, "WHO", "HOW", "SINCE", "USED", "INSTEAD"}, rows)
+			c.Term.PrintTable(term.Table{Header: []string{"HOST", part.title, "WHO", "HOW", "SINCE", "USED", "INSTEAD"},
+				Rows: rows, Whole: true})
 		}
 	}
 }

@@ -59,8 +59,11 @@ roles.
 
 Operators, auditors and stewards also see who has privileges on each host without a grant, as the
 host last reported, and which request could replace each privilege.`,
-		Example: "  pim-ssh standing --host db1\n  pim-ssh standing --check",
-		Args:    cli.NoArgs("pim-ssh audit standing"),
+		Example: `  pim-ssh audit standing
+  pim-ssh audit standing --host db1
+  # Fail a scheduled job if any host has a standing privilege
+  pim-ssh audit standing --check`,
+		Args: cli.NoArgs("pim-ssh audit standing"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := env.Connect(cmd.Context())
 			if err != nil {
@@ -119,11 +122,11 @@ func printExceptions(c *cli.Connection) error {
 		c.Term.Info("none: every role in policy revision %d requires approval", c.Chain().Ref().Revision)
 		return nil
 	}
-	rows := make([][]string, len(all))
+	rows := make([][]term.Cell, len(all))
 	for i, one := range all {
-		until := "for ever"
+		until := term.Cell{Text: "for ever", OnTerminal: "forever"}
 		if one.Until != 0 {
-			until = one.Until.String()
+			until = term.Cell{Text: c.Instant(one.Until)}
 		}
 		who := cli.Strings(one.People)
 		for _, name := range one.Who {
@@ -131,10 +134,11 @@ func printExceptions(c *cli.Connection) error {
 				who = append(who, string(name))
 			}
 		}
-		rows[i] = []string{string(one.Exception), string(one.Role), cli.List(who), one.Hosts, until, one.Signed,
-			strings.Join(one.Gives, "; ")}
+		rows[i] = append(term.Cells(string(one.Exception), string(one.Role), cli.List(who), one.Hosts), until,
+			term.Cell{Text: one.Signed, OnTerminal: signedOnTerminal[one.Signed]}, term.Cell{Text: strings.Join(one.Gives, "; ")})
 	}
-	c.Term.WholeTable([]string{"EXCEPTION", "ROLE", "WHO", "HOSTS", "UNTIL", "SIGNED BY", "GIVES"}, rows)
+	c.Term.PrintTable(term.Table{Header: []string{"EXCEPTION", "ROLE", "WHO", "HOSTS", "UNTIL", "SIGNED BY", "GIVES"},
+		Rows: rows, Whole: true})
 	return nil
 }
 
@@ -178,13 +182,18 @@ func hostsText(role policy.Role, e policy.Eligibility) string {
 	return cli.Selector(*e.Hosts)
 }
 
+// signedWithMFA is a released value of standingJSON.Signed, so only a terminal shows other words for it.
+const signedWithMFA = "sign-in with a second factor"
+
+var signedOnTerminal = map[string]string{signedWithMFA: "SSO with MFA"}
+
 // signedBy says what the signature on a request must show where it needs no approval.
 func signedBy(doc *policy.Document, role policy.Role) string {
 	switch {
 	case role.Factors.Ask == policy.SecurityKey:
 		return "security key, holder verified"
 	case role.Factors.Ask == policy.SignInFactor:
-		return "sign-in with a second factor"
+		return signedWithMFA
 	case role.NeedsTouch():
 		return "security key, touched"
 	}

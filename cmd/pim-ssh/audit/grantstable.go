@@ -1,0 +1,104 @@
+package audit
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/summary"
+	"pim-ssh/broker/text"
+	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/term"
+)
+
+const (
+	// widestCell is where the table cuts what users wrote: one long text would widen every line.
+	widestCell = 100
+	// minTableWidth is the narrowest terminal in which all columns are readable. A narrower one gets a card for each grant,
+	// because an auditor cannot do without any of them.
+	minTableWidth = 160
+)
+
+var grantsHeader = []string{"ID", "PERSON", "ROLE", "HOSTS", "AS", "FROM", "UNTIL", "APPROVERS", "TICKET", "REASON", "STATE", "DONE"}
+
+func printGrants(env *cli.Env, found []*summary.Access) {
+	if len(found) == 0 {
+		env.Term.Info("no matching grants or break-glass sessions")
+		return
+	}
+	table := term.Table{Header: grantsHeader, Whole: true}
+	for _, a := range found {
+		table.Rows = append(table.Rows, grantCells(env, a))
+	}
+	if columns := env.Term.Columns(); columns == 0 || columns >= minTableWidth {
+		env.Term.PrintTable(table)
+		return
+	}
+	for i, row := range table.Rows {
+		if i > 0 {
+			env.Term.Result("")
+		}
+		env.Term.Card(grantCard(row))
+	}
+}
+
+// grantCells returns a cell for each column of grantsHeader.
+func grantCells(env *cli.Env, a *summary.Access) []term.Cell {
+	id, until := a.ID, ""
+	if a.Kind == summary.ByGrant {
+		id, until = cli.ShortID(a.ID), env.Instant(a.Until)
+	}
+	done := a.Done()
+	if ran := a.Ran(); ran != "" {
+		done += "; ran: " + ran
+	}
+	as := term.Cell{Text: cli.List(AccountsOf(a))}
+	if slices.Contains(a.Accounts, "root") || slices.Contains(a.SudoAs, "root") {
+		as.Tone = term.Danger
+	}
+	row := []term.Cell{
+		{Text: id},
+		{Text: cli.List(a.People())},
+		{Text: cmp.Or(string(a.Role), "("+a.Kind+")")},
+		{Text: summary.Some(a.Scope(), ",")},
+		as,
+		{Text: env.Instant(a.From)},
+		{Text: until},
+		{Text: cmp.Or(cli.List(a.Approvers), "nobody")},
+		{Text: text.Shorten(a.Ticket, widestCell)},
+		{Text: text.Shorten(a.Reason, widestCell)},
+		endingCell(a),
+		{Text: done},
+	}
+	for i := range row {
+		row[i].Text = cmp.Or(row[i].Text, "-")
+	}
+	return row
+}
+
+func endingCell(a *summary.Access) term.Cell {
+	cell := term.Cell{Text: text.Shorten(a.Ending(), 2*widestCell), Tone: term.Faint}
+	switch a.State {
+	case string(broker.PhaseLapsed):
+		cell.OnTerminal = "expired" + strings.TrimPrefix(cell.Text, a.State)
+	case string(broker.PhaseRevoked):
+		cell.Tone = term.Danger
+	case string(broker.PhaseActive):
+		cell.Tone = term.Good
+	case string(broker.PhaseWaiting), summary.EntryOpen:
+		cell.Tone = term.Waiting
+	}
+	return cell
+}
+
+func grantCard(row []term.Cell) term.Card {
+	card := term.Card{Title: row[0].Text}
+	for i, cell := range row {
+		if header := grantsHeader[i]; i > 0 && cell.Text != "-" {
+			card.Fields = append(card.Fields, term.Field{Label: strings.ToLower(header), Tone: cell.Tone,
+				Lines: []string{cmp.Or(cell.OnTerminal, cell.Text)}, Quoted: header == "REASON"})
+		}
+	}
+	return card
+}

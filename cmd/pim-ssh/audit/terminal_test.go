@@ -1,0 +1,92 @@
+package audit
+
+import (
+	"bytes"
+	"strings"
+	"testing"
+	"time"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/audit"
+	"pim-ssh/broker/audit/replay"
+	"pim-ssh/broker/audit/tiles"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/term"
+)
+
+var noon = time.Date(2026, 12, 1, 12, 0, 0, 0, time.UTC)
+
+// inBerlin returns an environment one hour east of UTC, and what it prints.
+func inBerlin(options term.Options) (*cli.Env, *bytes.Buffer) {
+	var out bytes.Buffer
+	now := func() time.Time { return noon.In(time.FixedZone("CET", 3600)) }
+	return &cli.Env{Term: term.New(&out, &out, options), Now: now}, &out
+}
+
+// checkShown checks that a text has these words, apart from spacing, and fits a terminal.
+func checkShown(t *testing.T, got string, columns int, want ...string) {
+	t.Helper()
+	for _, words := range want {
+		if !strings.Contains(strings.Join(strings.Fields(got), " "), words) {
+			t.Errorf("in %d columns, %q is missing from:\n%s", columns, words, got)
+		}
+	}
+	for line := range strings.SplitSeq(got, "\n") {
+		if columns > 0 && len([]rune(line)) > columns {
+			t.Errorf("wider than %d columns: %s", columns, line)
+		}
+	}
+}
+
+func TestGrantsShowEveryColumnAtAnyWidth(t *testing.T) {
+	until := statement.TimeOf(noon)
+	grant := &summary.Access{ID: "g-k7q2", Kind: summary.ByGrant, Person: "alice", Role: "dba", Hosts: []statement.HostName{"db1"},
+		Accounts: []statement.Account{"root"}, From: until - 3600, Until: until, Approvers: []statement.Person{"bob"},
+		Ticket: "INC-42", Reason: "replica lag", State: string(broker.PhaseLapsed)}
+	for columns, want := range map[int][]string{
+		0:   {"g-k7q2 alice dba db1 root 2026-12-01T11:00:00Z 2026-12-01T12:00:00Z bob INC-42 replica lag lapsed"},
+		200: {"g-k7q2 alice dba db1 root 12:00 CET 13:00 CET bob INC-42 replica lag expired"},
+		60:  {"g-k7q2", "alice", "dba", "db1", "root", "12:00 CET", "13:00 CET", "bob", "INC-42", "replica lag", "expired"},
+	} {
+		env, out := inBerlin(term.Options{Columns: columns})
+		printGrants(env, []*summary.Access{grant})
+		checkShown(t, out.String(), columns, want...)
+	}
+	env, _ := inBerlin(term.Options{})
+	if as := grantCells(env, grant)[4]; as.Tone != term.Danger {
+		t.Errorf("access as root is not marked: %+v", as)
+	}
+}
+
+func TestListShowsLocalTimesOnlyOnATerminal(t *testing.T) {
+	for columns, want := range map[int]string{
+		0:  "7 2026-12-01T12:00:00Z GrantLapsed r-k7q2 lapsed",
+		80: "7 13:00 CET GrantLapsed r-k7q2 expired",
+	} {
+		env, out := inBerlin(term.Options{Columns: columns})
+		list := listing{env: env}
+		row := summary.Event{Index: 7, At: statement.TimeOf(noon), Kind: "GrantLapsed", Request: "r-k7q2", What: "lapsed"}
+		if err := list.add(replay.Event{Index: 7}, row); err != nil {
+			t.Fatal(err)
+		}
+		list.flush(tiles.NoIndex)
+		checkShown(t, out.String(), columns, want)
+	}
+}
+
+func TestProgressCountsTheEventsOfBundles(t *testing.T) {
+	env, out := inBerlin(term.Options{ShowProgress: true})
+	progress := env.Term.Progress("verifying", 2*audit.Width)
+	defer progress.Done()
+	source := withProgress(func(string) ([]byte, error) { return nil, nil }, progress)
+	for _, name := range []string{"checkpoint", "tile/0/000", "tile/entries/000"} {
+		source(name)
+	}
+	for deadline := time.Now().Add(time.Minute); !strings.Contains(out.String(), "256/512"); progress.Add(0) { // it redraws at intervals
+		if time.Now().After(deadline) {
+			t.Fatalf("it shows %q", out)
+		}
+	}
+}
