@@ -117,9 +117,9 @@ func TestFalseAlertsOfAThousandPeople(t *testing.T) {
 		}
 		byRule[a.Rule] = counts
 	}
-	manual, _ := os.ReadFile("../../packaging/man/pim-ssh-alerts.7")
+	manual, _ := os.ReadFile("../../packaging/doc/reference/alerts.md")
 	for month := range grants {
-		row := fmt.Sprintf(".It %d Ta %d Ta %.1f Ta %.1f\n", month+1, grants[month]/30, float64(warnings[month])/30,
+		row := fmt.Sprintf("| %d | %d | %.1f | %.1f |\n", month+1, grants[month]/30, float64(warnings[month])/30,
 			float64(infos[month])/30)
 		if !strings.Contains(string(manual), row) {
 			t.Errorf("the manual lacks %s by rule: %v", row, byRule)

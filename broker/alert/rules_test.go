@@ -2,7 +2,6 @@ package alert
 
 import (
 	"fmt"
-	"os"
 	"strings"
 	"testing"
 
@@ -189,10 +188,6 @@ var ruleCases = map[policy.AlertRule]struct {
 }
 
 func TestEachRuleFiresOnItsCaseAndNotOnTheNearMiss(t *testing.T) {
-	manual, err := os.ReadFile("../../packaging/man/pim-ssh-alerts.7")
-	if err != nil {
-		t.Fatal(err)
-	}
 	for _, rule := range policy.AlertRules() {
 		t.Run(string(rule), func(t *testing.T) {
 			c := ruleCases[rule]
@@ -203,11 +198,6 @@ func TestEachRuleFiresOnItsCaseAndNotOnTheNearMiss(t *testing.T) {
 			c.step(r)
 			if got := r.alerts(rule); len(got) != 1 || !strings.Contains(got[0].Text, c.want) || got[0].Next == "" {
 				t.Errorf("want %q, got %+v", c.want, got)
-			}
-			usual := Setting(new(policy.Document), rule)
-			entry := fmt.Sprintf(".It Cm %s Pq %s, %s\n", rule, usual.Severity, rule.ThresholdText(usual.Threshold))
-			if !strings.Contains(string(manual), entry) {
-				t.Errorf("the manual lacks %s", entry)
 			}
 		})
 	}

@@ -1,6 +1,7 @@
 package summary
 
 import (
+	"math"
 	"regexp"
 
 	"pim-ssh/broker"
@@ -43,7 +44,9 @@ var foreignKey = regexp.MustCompile(`the \w+ statement names (\S+) but key (\S+)
 // endReason words why the rules ended a request or a grant. They accepted its statements before, so a key that is
 // foreign now was removed, and not forged.
 func endReason(why broker.Reason) string {
-	return foreignKey.ReplaceAllString(why.String(), "a policy change removed $1 or their key $2")
+	worded := why.WordedBy(math.MaxInt, map[broker.Code]broker.Wording{
+		"key-foreign": {Text: "a policy change removed {person} or their key {key}"}})
+	return foreignKey.ReplaceAllString(worded.Text, "a policy change removed $1 or their key $2")
 }
 
 // listedReason is Reason, with the events whose why is empty in the JSON of release 0.1.0.

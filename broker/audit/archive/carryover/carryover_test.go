@@ -17,7 +17,7 @@ import (
 // the last bundle on the next day.
 func threeBundles(t testing.TB) [][]byte {
 	t.Helper()
-	data, err := os.ReadFile("../../fsm/testdata/rules5/log.ndjson")
+	data, err := os.ReadFile("../../../fsm/testdata/rules5/log.ndjson")
 	must(t, err)
 	leaves := bytes.Split(bytes.TrimSpace(data), []byte("\n"))
 	last, err := event.Decode(leaves[len(leaves)-1])
