@@ -26,7 +26,7 @@ func TestSamePairFiresWhereADirectoryGroupApproves(t *testing.T) {
 	for range 20 {
 		r.Open(r.Ask("zoe@corp", "db-admin", "db1", office, "work"), "lena@corp")
 	}
-	if all := r.alerts(policy.SamePair); len(all) != 1 || !strings.Contains(all[0].Summary().What, "anybody in corp:leads") {
+	if all := r.alerts(policy.SamePair); len(all) != 1 || !strings.Contains(all[0].Summary().What, "any member of corp:leads") {
 		t.Errorf("alerts: %+v", all)
 	}
 }
@@ -35,7 +35,7 @@ func TestEachRoundNamesTheGroupsThatItDoesNotReview(t *testing.T) {
 	r := newDirectoryRecord(t)
 	r.Now += 45 * day
 	all := r.alerts(policy.EligibilityDue)
-	if len(all) != 2 || !strings.Contains(all[1].Summary().What, "not reviewed here: corp:dba (review the members at the provider)") {
+	if len(all) != 2 || !strings.Contains(all[1].Summary().What, "not reviewed here: corp:dba (review the members in the identity provider)") {
 		t.Errorf("alerts: %+v", all)
 	}
 }

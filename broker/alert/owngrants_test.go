@@ -43,7 +43,7 @@ func TestAHostSpeaksOfItsOwnGrantsOnly(t *testing.T) {
 				r.Report(c.host, statement.Report{What: what, Grant: string(g.ID), Items: []string{"x"}})
 				row := r.detector.Observe(r.Events[len(r.Events)-1])
 				if (row.Person == "alice") != c.counts || (row.Request != "") != c.counts ||
-					strings.Contains(row.What, "is not a host of "+string(g.ID)) == c.counts {
+					strings.Contains(row.What, "is not covered by "+string(g.ID)) == c.counts {
 					t.Errorf("%s: %+v", what, row)
 				}
 			}

@@ -29,8 +29,8 @@ func TestResidueAlertAccusesOnlyWhoMayHaveDoneIt(t *testing.T) {
 	}{
 		{append(programs, rule), true, "left behind on db1 after a grant: " + rule},
 		{[]string{rule, "beside: g-b: open in the same time"}, true, "cannot tell which: " + rule + "; also in use: g-b"},
-		{[]string{"not by this grant: nothing ran", rule}, false, "changed on db1 during a grant, but not under it: " + rule},
-		{[]string{"unknown: surface: no memory"}, true, "db1 could not check everything after a grant: unknown"},
+		{[]string{"not by this grant: nothing ran", rule}, false, "change was made on db1 during a grant, but not by that grant's sessions: " + rule},
+		{[]string{"unknown: surface: no memory"}, true, "db1 could not complete its check for changes left behind after a grant: unknown"},
 	} {
 		r := newRecord(t, changeRole("db-admin", func(role *policy.Role) {
 			role.OnAlert = map[policy.AlertRule]policy.AlertAction{policy.Residue: policy.DemandReview}

@@ -35,12 +35,12 @@ var ruleCases = map[policy.AlertRule]struct {
 	policy.NewNetwork: {nil,
 		func(r *record) { r.activate(4, "bob"); r.ask("192.0.2.1"); r.activate(1, "bob"); r.ask("10.1.1.200") },
 		func(r *record) { r.ask("203.0.113.9") },
-		"alice: 5 activations from 10.1.1.0/24; this one from 203.0.113.0/24, first seen"},
+		"alice: 5 earlier activations came from 10.1.1.0/24; this one came from 203.0.113.0/24, a new network"},
 	policy.UnusualHour: {nil,
 		func(r *record) { r.activate(10, "bob"); r.Now = monday + 3*hour - 1; r.ask(office) },
 		func(r *record) { r.Now++; r.ask("2001:db8:1:2::3") },
-		"alice: 10 of 10 activations on working days between 09 and 10 h UTC; this one on Monday at 12:00 from " +
-			"2001:db8:1::/48, first seen"},
+		"alice: 10 of 10 activations were on working days between 09:00 and 10:00 UTC; this one was on Monday at 12:00 from " +
+			"2001:db8:1::/48, a new network"},
 	policy.FirstUse: {nil,
 		func(r *record) {
 			r.activate(1, "bob")
@@ -50,13 +50,13 @@ var ruleCases = map[policy.AlertRule]struct {
 		func(r *record) { r.Ask("alice", "root", "db1", "", "x") }, "alice requested root, and was granted it 0 times before"},
 	policy.ManyActivations: {nil,
 		func(r *record) { r.activate(5, "bob"); r.Now += day; r.activate(15, "bob") },
-		func(r *record) { r.activate(3, "bob") }, "16 activations of db-admin today; the busiest day before had 5"},
+		func(r *record) { r.activate(3, "bob") }, "16 activations of db-admin today; the previous daily maximum was 5"},
 	policy.SamePair: {nil,
 		func(r *record) { r.activate(19, "bob"); r.activate(1, "carol"); r.activate(19, "bob") },
-		func(r *record) { r.activate(2, "bob") }, "bob approved the last 20 requests of alice for db-admin, although 3"},
+		func(r *record) { r.activate(2, "bob") }, "bob approved the last 20 requests by alice for db-admin, although 3"},
 	policy.FastApproval: {nil,
 		func(r *record) { g := r.ask(office); r.Now += 5; r.Open(g, "bob") },
-		func(r *record) { g := r.ask(office); r.Now += 4; r.Open(g, "bob") }, "for alice 4 s after the request"},
+		func(r *record) { g := r.ask(office); r.Now += 4; r.Open(g, "bob") }, "for alice only 4 s after the request"},
 	policy.Denials: {nil,
 		func(r *record) { r.deny(2); r.activate(1, "bob"); r.deny(2) },
 		func(r *record) { r.deny(1) }, "alice: 3 requests denied in a row"},
@@ -67,13 +67,13 @@ var ruleCases = map[policy.AlertRule]struct {
 			}
 			r.Code("erin", false)
 		},
-		func(r *record) { r.Code("alice", false) }, "alice: 3 wrong codes in a row"},
+		func(r *record) { r.Code("alice", false) }, "alice: 3 wrong TOTP codes in a row"},
 	policy.UnusedRole: {func(doc *policy.Document) { delete(doc.Roles, "root"); delete(doc.Roles, "web-deploy") },
 		func(r *record) { r.Now += 89 * day; r.activate(1, "bob"); r.Now += day - hour },
-		func(r *record) { r.Now += 5 * day }, "db-admin was not used for 90d by 1 of 2 eligible people: erin"},
+		func(r *record) { r.Now += 5 * day }, "db-admin was not used for 90d by 1 of 2 eligible users: erin"},
 	policy.EmergencyGrant: {emergency,
 		func(r *record) { r.Open(r.Ask("alice", "web-deploy", "web1", "", "x")) },
-		func(r *record) { r.Open(r.ask(office)) }, "nobody approved: alice has db-admin on db1 for 1h"},
+		func(r *record) { r.Open(r.ask(office)) }, "without approval: alice has db-admin on db1 for 1h"},
 	policy.UnapprovedGrant: {
 		changeRole("db-admin", func(r *policy.Role) {
 			r.Active = []policy.Eligibility{{Who: "mallory", Until: 1 << 31}}
@@ -82,7 +82,7 @@ var ruleCases = map[policy.AlertRule]struct {
 		func(r *record) { r.Open(r.Ask("alice", "web-deploy", "web1", "", "x")) }, "alice has web-deploy"},
 	policy.BreakglassEntry: {nil,
 		func(r *record) { r.report(statement.HostDrilled, ""); r.report(statement.HostLeft, "") },
-		func(r *record) { r.report(statement.HostEntered, "", "custodian: a") }, "entered db1 by break-glass"},
+		func(r *record) { r.report(statement.HostEntered, "", "custodian: a") }, "a break-glass session began on db1"},
 	policy.Residue: {setting(policy.Residue, "", 2),
 		func(r *record) { r.report(statement.ResidueFound, "", "a"); r.Now += day; r.report("residue", "", "a") },
 		func(r *record) { r.report(statement.ResidueFound, "", "%d") }, "after a grant: %d; 2 times today"},
@@ -101,7 +101,7 @@ var ruleCases = map[policy.AlertRule]struct {
 			r.report(statement.HostReady, statement.Enforcing)
 			r.Now += 26*hour - 1
 		},
-		func(r *record) { r.Now += day }, "1 of 1 hosts reported nothing for 1d2h: db1"},
+		func(r *record) { r.Now += day }, "1 of 1 hosts have not reported for 1d2h: db1"},
 	policy.HostObserving: {nil,
 		func(r *record) {
 			r.report(statement.HostReady, "observing")
@@ -123,7 +123,7 @@ var ruleCases = map[policy.AlertRule]struct {
 			r.Add(&event.EpochBegun{Epoch: 1, Person: "dave"})
 			r.Add(&event.HostReported{Host: "db1", Missed: 40}) // the backup lacks them
 		},
-		func(r *record) { r.Add(&event.HostReported{Host: "db1", Missed: 2}) }, "never came: 2 of db1"},
+		func(r *record) { r.Add(&event.HostReported{Host: "db1", Missed: 2}) }, "are missing: 2 from db1"},
 	policy.ClockSkew: {nil,
 		func(r *record) {
 			r.Report("db1", statement.Report{Head: statement.Head{Created: r.Now + 29}})
@@ -132,7 +132,7 @@ var ruleCases = map[policy.AlertRule]struct {
 		func(r *record) {
 			r.report(statement.HostReady, "", fmt.Sprintf("clock_skew: clock: "+hoststate.SkewText, -30))
 			r.Report("db1", statement.Report{Head: statement.Head{Created: r.Now + 40}})
-		}, "the clock of db1 is -30 s"},
+		}, "the clock of db1 differs from the brokers' clock by -30 s"},
 	policy.PolicyChange: {nil,
 		func(*record) {}, // the first policy
 		func(r *record) { r.revise(setting(policy.PolicyChange, policy.Off, 0)); r.revise(emergency) },
@@ -156,23 +156,23 @@ var ruleCases = map[policy.AlertRule]struct {
 		func(r *record) { r.report(statement.LogRefused, "") }, "a broker showed db1"},
 	policy.DrillFailed: {nil,
 		func(r *record) { r.report(statement.HostDrilled, "") },
-		func(r *record) { r.report(statement.HostDrilled, "", "sudo") }, "it failed: sudo"},
+		func(r *record) { r.report(statement.HostDrilled, "", "sudo") }, "on db1 failed: sudo"},
 	policy.RecordingGap: {keep(400),
 		func(r *record) { r.anchor("db1", "", statement.Anchor{Pieces: 1}) },
 		func(r *record) { r.anchor("db1", "", statement.Anchor{Pieces: 2, Gaps: 1}) },
 		"db1 has a gap in the recording of session s-1 as root: the spool is full"},
 	policy.RecordingsShortened: {keep(30),
 		func(r *record) { r.revise(keep(400)); r.revise(func(doc *policy.Document) { doc.Recordings = nil }) },
-		func(r *record) { r.revise(keep(399)) }, "keeps recordings for 399d in place of 400d"},
+		func(r *record) { r.revise(keep(399)) }, "keeps recordings for 399d instead of 400d"},
 	policy.DiskFilling: {nil, func(*record) {},
 		func(r *record) { r.Add(&event.DiskFilling{Room: event.Room{Broker: "b1", Days: 12}}) },
-		"the disk of broker b1 has room for 12 days"},
+		"broker b1 has disk space left for 12 days"},
 	policy.DailyBudgetSpent: {nil,
 		func(r *record) {
 			r.Add(&event.RefusalsSummed{RefusalSum: event.RefusalSum{Spender: event.Spender{Host: "db1"}, Count: 9}})
 		},
 		func(r *record) { r.Add(&event.BudgetSpent{Spender: event.Spender{Host: "db1"}, Bytes: 1e8}) },
-		"db1 has spent the daily budget of 100MB"},
+		"db1 has used up the daily budget of 100MB"},
 	policy.ReviewOverdue: {emergency,
 		func(r *record) {
 			g := r.ask(office)
@@ -181,10 +181,10 @@ var ruleCases = map[policy.AlertRule]struct {
 			r.Now += day - 1
 			r.Add(&event.GrantReviewed{Grant: g.ID})
 		},
-		func(r *record) { r.Now += day }, "nobody has reviewed e-1@db1 for 24 hours"},
+		func(r *record) { r.Now += day }, "e-1@db1 has been waiting for a review for 24 hours"},
 	policy.EligibilityDue: {nil,
 		func(r *record) { r.revise(emergency) },
-		func(r *record) { r.revise(reviewed); r.Now += 7*day - 1 }, "people without an answer: 2"},
+		func(r *record) { r.revise(reviewed); r.Now += 7*day - 1 }, "users not yet reviewed: 2"},
 }
 
 func TestEachRuleFiresOnItsCaseAndNotOnTheNearMiss(t *testing.T) {

@@ -3,7 +3,7 @@ package summary
 import "testing"
 
 func TestExtensionDoesNotLookUnused(t *testing.T) {
-	const extends = "extends g-a (sessions that went on from it are counted there)"
+	const extends = "extends g-a (sessions that continued from that grant are counted there)"
 	for want, a := range map[string]Access{
 		"nothing reported":    {},
 		extends:               {Extends: "g-a"},

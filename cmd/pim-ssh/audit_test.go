@@ -120,7 +120,7 @@ func TestVerifyNamesEachOfAThousandFlippedBytes(t *testing.T) {
 	frank, dir := s.user("frank"), filepath.Join(t.TempDir(), "copy")
 	s.newRecord().publish(dir, s.log)
 	if out, stderr, code := frank.run("audit", "verify", "--dir", dir); code != 0 ||
-		!strings.Contains(out, ": sound: ") {
+		!strings.Contains(out, ": verified: ") {
 		t.Fatalf("exit %d\n%s%s", code, out, stderr)
 	}
 	var names []string
@@ -143,7 +143,7 @@ func TestVerifyNamesEachOfAThousandFlippedBytes(t *testing.T) {
 		data[at] ^= by
 		s.must(os.WriteFile(path, data, 0o600))
 		out, stderr, code := frank.run("audit", "verify", "--dir", dir)
-		if code != 1 || !strings.Contains(stderr, name+":") || strings.Contains(out, ": sound") {
+		if code != 1 || !strings.Contains(stderr, name+":") || strings.Contains(out, ": verified") {
 			t.Errorf("flip %d, byte %d of %s: exit %d\n%s%s", i, at, name, code, out, stderr)
 		}
 		data[at] ^= by
@@ -230,14 +230,14 @@ func TestAnOwnedBrokerAmongThreeIsNamed(t *testing.T) {
 	}{
 		"is honest":           {honest, "b2", false, 0, ""},
 		"is one event behind": {shorter, "b2", false, 0, ""},
-		"does not answer":     {honest, "b2", true, 0, "broker b2 does not answer"},
+		"does not answer":     {honest, "b2", true, 0, "broker b2 is not responding"},
 		"is one event ahead":  {longer, "b2", false, 0, ""},
-		"forks its log":       {other, "b2", false, 1, "the record of b2: checkpoint: one of the first"},
+		"forks its log":       {other, "b2", false, 1, "the audit log of b2: checkpoint: one of the first"},
 		"signs with another key": {honest, "none", false, 1,
-			"the record of b2: checkpoint: not signed by the log key of a broker"},
+			"the audit log of b2: checkpoint: not signed by any broker's log key"},
 		"shows another broker's signature": {other, "b1", false, 1, "broker b2 serves a checkpoint that broker b1 signed"},
 		"shows no record at all": {nil, "b2", false, 1,
-			"the record of b2: cannot read the broker's checkpoint"},
+			"the audit log of b2: cannot read the broker's checkpoint"},
 	} {
 		t.Run(does, func(t *testing.T) {
 			three.logs["none"] = brokertest.Key(t)
@@ -253,7 +253,7 @@ func TestAnOwnedBrokerAmongThreeIsNamed(t *testing.T) {
 				t.Errorf("exit %d, want %d and %q\n%s%s", code, c.code, c.named, out, stderr)
 			}
 			for _, name := range []string{"b1", "b3"} {
-				if c.code == 0 && !strings.Contains(out, name+": sound: ") {
+				if c.code == 0 && !strings.Contains(out, name+": verified: ") {
 					t.Errorf("%s was not found sound\n%s%s", name, out, stderr)
 				}
 			}
@@ -270,7 +270,7 @@ func TestAuditWaitsForABrokerThatJustStarted(t *testing.T) {
 	}
 	three.late["b2"].Store(3)
 	if out, stderr, code := three.user("frank").run("audit", "verify"); code != 0 ||
-		!strings.Contains(out, "b2: sound: ") {
+		!strings.Contains(out, "b2: verified: ") {
 		t.Errorf("exit %d\n%s%s", code, out, stderr)
 	}
 }
@@ -288,8 +288,8 @@ func TestAuditDetectsARecordRewrittenSinceTheLastOne(t *testing.T) {
 		log   *record
 		named string
 	}{
-		"truncates": {honest.fork(before), "it was truncated"},
-		"rewrites":  {rewritten, "the record was forked or rewritten"},
+		"truncates": {honest.fork(before), "was truncated: it ends here"},
+		"rewrites":  {rewritten, "the audit log was forked or rewritten"},
 	} {
 		frank := three.user("frank")
 		for _, name := range []string{"b1", "b2", "b3"} {

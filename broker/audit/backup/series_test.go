@@ -100,7 +100,7 @@ func TestABadPartIsNamed(t *testing.T) {
 		"one is missing":      {second, "missing", os.Remove},
 		"the last is missing": {third, "missing", os.Remove},
 		"one is cut":          {second, "damaged", func(path string) error { return os.Truncate(path, 300) }},
-		"one is foreign":      {second, "another series", func(path string) error { return os.Rename(other.path(second), path) }},
+		"one is foreign":      {second, "different backup series", func(path string) error { return os.Rename(other.path(second), path) }},
 	} {
 		t.Run(fault, func(t *testing.T) {
 			s := newSeries(t, key, leaves(), 3)
@@ -114,7 +114,7 @@ func TestABadPartIsNamed(t *testing.T) {
 			d, err := Lock(s.dir)
 			s.must(err)
 			defer d.Close()
-			if d.Broken == nil && c.says != "another series" { // which may have the same length
+			if d.Broken == nil && c.says != "different backup series" { // which may have the same length
 				t.Error("the next backup would add to it")
 			}
 		})
@@ -219,10 +219,10 @@ func TestCompressedLayoutAndItsLimits(t *testing.T) {
 		t.Errorf("%+v, %q, %v", head, all, err)
 	}
 	for says, content := range map[string][]byte{
-		"at most 4194304":    frames(nil, after, nil, make([]byte, maxLeaf+1)),
-		"at most 2147483648": binary.BigEndian.AppendUint32(frames(nil, after), carryover.MaxBytes+1),
-		"cut short":          binary.BigEndian.AppendUint32(frames(nil, after), carryover.MaxBytes),
-		"a later part":       frames(nil, after, []byte("carryover")),
+		"the limit is 4194304":    frames(nil, after, nil, make([]byte, maxLeaf+1)),
+		"the limit is 2147483648": binary.BigEndian.AppendUint32(frames(nil, after), carryover.MaxBytes+1),
+		"truncated":          binary.BigEndian.AppendUint32(frames(nil, after), carryover.MaxBytes),
+		"a part other than the first":       frames(nil, after, []byte("carryover")),
 	} {
 		if _, _, err := readInside(inside(content)); !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), says) {
 			t.Errorf("got %v, want %q", err, says)

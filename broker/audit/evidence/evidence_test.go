@@ -37,18 +37,18 @@ func TestAFolderSaysWhatHoldsAndWhatDoesNot(t *testing.T) {
 		sound  bool
 		want   string
 	}{
-		"a recorded login": {func(*story) {}, true, `(?s)That it is complete.*all lie together.*alice asked for db-admin on db1.*` +
-			`bob approved.*Revision 2 of the policy proves.*s-1 began, by sshd as postgres.*alice signed its return.*pieces here: 3`},
+		"a recorded login": {func(*story) {}, true, `(?s)That it is complete.*all brokers collude.*alice requested db-admin on db1.*` +
+			`bob approved.*Revision 2 of the policy proves.*s-1 began, through sshd as postgres.*alice ended it early.*chunks in this folder: 3`},
 		"the holder was removed since": {func(s *story) {
 			s.revise(func(doc *policy.Document) {
 				delete(doc.People, "alice")
 				delete(doc.Roles, "root")
 				doc.Groups["engineers"] = []statement.Person{"erin"}
 			})
-		}, true, `(?s)Revision 2 of the policy proves.*newest revision here, 3, would no longer give it.*alice signed its return`},
+		}, true, `(?s)Revision 2 of the policy proves.*newest revision in this folder, 3, would no longer grant it.*alice ended it early`},
 		"the broker was removed since": {func(s *story) {
 			s.revise(func(doc *policy.Document) { delete(doc.Brokers, "b1") })
-		}, true, `That broker b1 signed its checkpoint while its key counted`},
+		}, true, `That broker b1 signed its checkpoint while its key was valid`},
 		"the broker has a new log key": {func(s *story) {
 			s.LogKey = brokertest.Key(s.T)
 			s.revise(func(doc *policy.Document) {
@@ -58,7 +58,7 @@ func TestAFolderSaysWhatHoldsAndWhatDoesNot(t *testing.T) {
 			})
 		}, true, `Revision 2 of the policy proves`},
 		"the recording expired": {func(s *story) { s.pieces, s.config.Now = nil, s.grant.From.Add(40*statement.Day) }, true, `expired: `},
-		"a piece is lost":       {func(s *story) { s.pieces = slices.Delete(s.pieces, 1, 2) }, false, `missing: .*piece 2`},
+		"a piece is lost":       {func(s *story) { s.pieces = slices.Delete(s.pieces, 1, 2) }, false, `missing: .*chunk 2`},
 		"brokers hide a report": {func(s *story) { s.Events = slices.Delete(s.Events, atErins, atErins+1) }, false,
 			`reports-missing: report 2 of db1`},
 		"brokers hide a report, and the folder has all others": {func(s *story) {
@@ -67,12 +67,12 @@ func TestAFolderSaysWhatHoldsAndWhatDoesNot(t *testing.T) {
 		"brokers open a grant that nobody approved": {func(s *story) { s.Events = slices.Delete(s.Events, atRequest+1, atRequest+2) },
 			false, `unapproved: `},
 		"brokers open a longer window": {func(s *story) { s.Events[atOpened].(*event.GrantOpened).Grant.Until++ }, false,
-			`unapproved: .*another person, role, hosts or window`},
+			`unapproved: .*a different user, role, hosts or time window`},
 		"brokers record a return that mallory signed": {func(s *story) {
 			s.Events[atReturn].(*event.GrantReturned).Proof = s.Sign(statement.End{Head: s.Head(statement.KindEnd, "alice"),
 				Grant: string(s.grant.ID), How: statement.Return}, "mallory")
-		}, false, `forged: the statement in event 12`},
-		"the stewards signed two policies": {func(s *story) { s.config.Disputed = true }, false, `unconfirmed: the policy is forked`},
+		}, false, `forged: the signed message in event 12`},
+		"the stewards signed two policies": {func(s *story) { s.config.Disputed = true }, false, `unconfirmed: the policy history is forked`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newStory(t)
@@ -96,7 +96,7 @@ func TestAnAuditorFromADirectorySignsAFolder(t *testing.T) {
 		t.Errorf("%v: %+v", err, v)
 	}
 	_, err = s.writeTo(filepath.Join(t.TempDir(), "new"), s.signer(s.Join(corp, "yan", "canteen")))
-	if err == nil || !strings.Contains(err.Error(), "yan@corp signed the folder, and is no auditor") {
+	if err == nil || !strings.Contains(err.Error(), "yan@corp signed the folder, but is not an auditor") {
 		t.Errorf("somebody of another group signed: %v", err)
 	}
 }
@@ -147,7 +147,7 @@ func TestEachFileThatIsAlteredMissingSwappedOrAddedIsNamed(t *testing.T) {
 		files[added] = &fstest.MapFile{}
 		wantNamed(t, files, id, named, "added")
 	}
-	wantNamed(t, foreign, id, fileManifest, "another deployment")
+	wantNamed(t, foreign, id, fileManifest, "does not belong to deployment")
 	mailed, changed := maps.Clone(whole), []string{fileSignature, fileSums, fileContents, "recordings/1.jsonl"}
 	for _, name := range changed {
 		mailed[name] = &fstest.MapFile{Data: bytes.ReplaceAll(whole[name].Data, []byte("\n"), []byte("\r\n"))}
@@ -168,35 +168,35 @@ func TestAnAuditorsKeyForgesNothing(t *testing.T) {
 		policy    statement.PolicyRef
 		file, why string
 	}{
-		"somebody else signs": {func(fstest.MapFS) {}, "alice", s.Chain.Ref(), fileSignature, "no auditor"},
+		"somebody else signs": {func(fstest.MapFS) {}, "alice", s.Chain.Ref(), fileSignature, "is not an auditor"},
 		"an event is changed": {func(f fstest.MapFS) {
 			put(f, "events/6.json", bytes.Replace(f["events/6.json"].Data, []byte("bob"), []byte("eve"), 1))
 		}, "frank", s.Chain.Ref(), "events/6.json", "its proof does not show"},
 		"an event of another grant takes its place": {func(f fstest.MapFS) { put(f, "events/6.json", must(event.Encode(s.Events[3]))) },
 			"frank", s.Chain.Ref(), "events/6.json", "its proof does not show"},
 		"a statement is changed": {func(f fstest.MapFS) { put(f, "statements/5.request.json", []byte("{}")) },
-			"frank", s.Chain.Ref(), "statements/5.request.json", "does not follow"},
+			"frank", s.Chain.Ref(), "statements/5.request.json", "does not match the policy and the events"},
 		"a signer is added": {func(f fstest.MapFS) { put(f, fileSigners, []byte("bob ssh-ed25519 AAAA\n")) },
-			"frank", s.Chain.Ref(), fileSigners, "does not follow"},
+			"frank", s.Chain.Ref(), fileSigners, "does not match the policy and the events"},
 		"a statement is added": {func(f fstest.MapFS) { put(f, "statements/4.decision.json", nil) },
-			"frank", s.Chain.Ref(), "statements/4.decision.json", "belongs to nothing"},
+			"frank", s.Chain.Ref(), "statements/4.decision.json", "nothing in contents.json refers to it"},
 		"the events are given to another grant": {func(f fstest.MapFS) {
 			put(f, fileContents, bytes.ReplaceAll(f[fileContents].Data, []byte(s.grant.ID), []byte("g-other")))
-		}, "frank", s.Chain.Ref(), "events/5.json", "about no grant"},
+		}, "frank", s.Chain.Ref(), "events/5.json", "does not belong to any grant"},
 		"no broker signed the checkpoint": {func(f fstest.MapFS) { put(f, "checkpoints/1.txt", s.record("b1", s.Keys["frank"]).Signed.Text) },
 			"frank", s.Chain.Ref(), "checkpoints/1.txt", "not signed"},
 		"the chain is cut": {func(f fstest.MapFS) {
 			delete(f, "policy/2.json")
 			delete(f, "policy/2.1.sig")
-		}, "frank", first.Ref(), "policy/2.json", "chain is cut"},
+		}, "frank", first.Ref(), "policy/2.json", "history is incomplete"},
 		"the chain is forked": {func(f fstest.MapFS) {
 			put(f, "policy/2.json", sibling.Payload)
 			put(f, "policy/2.1.sig", armour(sibling.Signatures[0]))
-		}, "frank", statement.PolicyRef{Revision: 2, Hash: sibling.Hash()}, "policy/2.json", "chain is forked"},
+		}, "frank", statement.PolicyRef{Revision: 2, Hash: sibling.Hash()}, "policy/2.json", "history is forked"},
 		"no steward signed a revision": {func(f fstest.MapFS) {
 			put(f, "policy/2.1.sig", armour(must(statement.SignPayload(statement.KindPolicy, f["policy/2.json"].Data,
 				s.Keys["frank"])).Signatures[0]))
-		}, "frank", s.Chain.Ref(), "policy/2.json", "breaks or forks"},
+		}, "frank", s.Chain.Ref(), "policy/2.json", "broken or forked"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			files := maps.Clone(whole)
@@ -208,7 +208,7 @@ func TestAnAuditorsKeyForgesNothing(t *testing.T) {
 	lines := bytes.SplitAfter(whole["recordings/1.jsonl"].Data, []byte("\n"))
 	put(whole, "recordings/1.jsonl", slices.Concat(lines[0], lines[2]))
 	s.signAgain(whole, "frank", s.Chain.Ref())
-	if v := must(Open(whole, id)).Verdict(); v.Sound || !strings.Contains(textOf(v), "piece 2") {
+	if v := must(Open(whole, id)).Verdict(); v.Sound || !strings.Contains(textOf(v), "chunk 2") {
 		t.Errorf("a piece was cut out:\n%s", textOf(v))
 	}
 }
@@ -295,7 +295,7 @@ func TestAFolderLeadsNowhereElseAndIsBounded(t *testing.T) {
 		wantNamed(t, os.DirFS(dir), s.Chain.Deployment(), name, "link")
 	}
 	must(0, os.Truncate(filepath.Join(dir, "recordings/1.jsonl"), 1<<36))
-	wantNamed(t, os.DirFS(dir), s.Chain.Deployment(), "recordings/1.jsonl", "and may have")
+	wantNamed(t, os.DirFS(dir), s.Chain.Deployment(), "recordings/1.jsonl", "and the limit is")
 	for _, name := range []string{"../x", "/etc/passwd", "events/../1.json", `events\1.json`, "events/1.json\r", "events/con.json"} {
 		if _, err := parseSums(sums{name: {1}}.encode()); err == nil {
 			t.Errorf("%s may list %q", fileSums, name)

@@ -154,7 +154,7 @@ func (o *ownedBroker) report(what statement.ReportWhat, head statement.LogHead) 
 		Head: statement.Head{V: statement.Version, Kind: statement.KindReport, Deployment: state.Chain().Deployment(),
 			Policy: state.Chain().Ref(), Host: "web1",
 			Nonce: fmt.Sprintf("%032x", 7), Created: state.Now(), NotAfter: state.Now() + 3600},
-		Sequence: host.Sequence + 1, What: what, Service: "pim-hostd", At: state.Now(), Why: "the record was forked",
+		Sequence: host.Sequence + 1, What: what, Service: "pim-hostd", At: state.Now(), Why: "the audit log was forked",
 		Log: head,
 	}, signtest.Ed25519("web1 identity"))
 	if err != nil {

@@ -62,14 +62,14 @@ func TestAlteredBackupIsRefused(t *testing.T) {
 			b := whole().backup()
 			b.All = leavesOf(recorded(t)[:len(recorded(t))-1])
 			return b
-		}, "does not sign these events"},
+		}, "does not match these events"},
 		"it was cut and signed again by nobody": {func() Leaves {
 			o := whole()
 			cut := &ownedBroker{t, o.leaves[:grant]}
 			b := cut.backup()
 			b.Checkpoint = []byte(strings.Replace(string(b.Checkpoint), "— ", "— x", 1))
 			return b
-		}, "not signed by the log key of a broker"},
+		}, "not signed by any broker's log key"},
 		"one event was altered": {func() Leaves {
 			o := whole()
 			b := o.backup()

@@ -36,12 +36,12 @@ func TestForgedClusterChangesAreNamed(t *testing.T) {
 			i := o.first("BrokerAdded")
 			o.edit(i, `"disk":"e9`, `"disk":"e8`)
 			return i
-		}, "differs from what follows"},
+		}, "does not match the signed messages"},
 		"gives a watcher a vote": {func(o *ownedBroker) int {
 			i := o.first("BrokerAdded")
 			o.edit(i, `"watching":true`, `"watching":false`)
 			return i
-		}, "differs from what follows"},
+		}, "does not match the signed messages"},
 		"forgets a removal": {func(o *ownedBroker) int {
 			i := later(o, "BrokerRemoved", 2)
 			o.leaves = slices.Delete(o.leaves, i, i+1)
@@ -51,19 +51,19 @@ func TestForgedClusterChangesAreNamed(t *testing.T) {
 		"begins under later rules": {func(o *ownedBroker) int {
 			o.edit(0, `"rules":4`, `"rules":5`)
 			return o.first("StatementRefused")
-		}, "differs from what follows"},
+		}, "does not match the signed messages"},
 		"forgets that the rules were raised": {func(o *ownedBroker) int {
 			i := o.first("RulesRaised")
 			o.leaves = slices.Delete(o.leaves, i, i+1)
 			o.renumber(i)
 			return i + o.next("StatementRefused", i)
-		}, "differs from what follows"},
+		}, "does not match the signed messages"},
 		"refuses for another reason": {func(o *ownedBroker) int {
 			i := o.first("RulesRaised")
 			i += o.next("StatementRefused", i)
 			o.edit(i, `"code":"request-missing"`, `"code":"grant-missing"`)
 			return i
-		}, "differs from what follows"},
+		}, "does not match the signed messages"},
 	} {
 		t.Run(does, func(t *testing.T) {
 			o := &ownedBroker{t: t, leaves: recorded(t)}

@@ -41,29 +41,29 @@ func TestForgedEventsAreNamed(t *testing.T) {
 			i := o.first("GrantOpened")
 			o.edit(i, `"until":"2026`, `"until":"2027`)
 			return i
-		}, "differs from what follows"},
+		}, "does not match the signed messages"},
 		"opens a grant that nobody approved": {func(o *ownedBroker) int {
 			i := o.first("DecisionFiled")
 			o.leaves = append(o.leaves[:i], o.leaves[o.first("GrantOpened"):]...)
 			o.renumber(i)
 			return i
-		}, "neither a statement nor the passing of time causes"},
+		}, "neither a signed message nor an expiry causes"},
 		"forges an approver's signature": {func(o *ownedBroker) int {
 			i := o.first("DecisionFiled")
 			o.edit(i, `"signatures":["U1NIU0lHAAAA`, `"signatures":["U1NIU0lHAAAB`)
 			return i
-		}, "the statement in it is invalid"},
+		}, "its signed message is invalid"},
 		"puts another person's name beside a decision": {func(o *ownedBroker) int {
 			i := o.first("DecisionFiled")
 			o.edit(i, `"person":"bob"`, `"person":"gwen"`)
 			return i
-		}, "differs from what follows"},
+		}, "does not match the signed messages"},
 		"keeps back what follows from a decision": {func(o *ownedBroker) int {
 			i := o.first("CertificateIssued")
 			o.leaves = slices.Delete(o.leaves, i, i+1)
 			o.renumber(i)
 			return i
-		}, "differs from what follows"},
+		}, "does not match the signed messages"},
 		"signs for bob with a key of its own": {func(o *ownedBroker) int {
 			i := o.first("DecisionFiled")
 			e, err := event.Decode(o.leaves[i])
@@ -79,7 +79,7 @@ func TestForgedEventsAreNamed(t *testing.T) {
 				o.t.Fatal(err)
 			}
 			return i
-		}, "the rules refuse the statement in it"},
+		}, "its signed message should have been refused"},
 		"ends a request before its time": {func(o *ownedBroker) int {
 			i := o.first("RequestFiled") + 1
 			id := o.leaves[i-1][strings.Index(string(o.leaves[i-1]), `"r-`)+1:][:28]
@@ -88,7 +88,7 @@ func TestForgedEventsAreNamed(t *testing.T) {
 			copyTime(o, i, i-1)
 			o.renumber(i)
 			return i
-		}, "neither a statement nor the passing of time causes"},
+		}, "neither a signed message nor an expiry causes"},
 		"records a statement twice": {func(o *ownedBroker) int {
 			i := o.first("HostReported") + 1
 			o.leaves = slices.Insert(o.leaves, i, o.leaves[i-1])
@@ -99,12 +99,12 @@ func TestForgedEventsAreNamed(t *testing.T) {
 			i := o.first("HostEnrolled")
 			o.leaves[i], o.leaves[i+1] = o.leaves[i+1], o.leaves[i]
 			return i
-		}, "removed, inserted or moved"},
+		}, "removed, inserted or reordered"},
 		"stamps a time before the last": {func(o *ownedBroker) int {
 			i := len(o.leaves) - 1
 			o.edit(i, `"at":"2026-11-23`, `"at":"2026-11-22`)
 			return i
-		}, "never let time go back"},
+		}, "never write decreasing timestamps"},
 		"stamps a time far ahead": {func(o *ownedBroker) int {
 			i := len(o.leaves) - 1
 			o.edit(i, `"at":"2026`, `"at":"2036`)
@@ -114,11 +114,11 @@ func TestForgedEventsAreNamed(t *testing.T) {
 			i := o.first("StatementRefused")
 			o.edit(i, `"hint":"pim-ssh roles",`, "")
 			return i
-		}, "differs from what follows"},
+		}, "does not match the signed messages"},
 		"cuts the log inside a command": {func(o *ownedBroker) int {
 			o.leaves = o.leaves[:o.first("GrantOpened")]
 			return len(o.leaves)
-		}, "it was cut"},
+		}, "it ends before the"},
 	} {
 		t.Run(does, func(t *testing.T) {
 			o := &ownedBroker{t: t, leaves: recorded(t)}
@@ -169,15 +169,15 @@ func TestRecordMustAgreeWithEarlierCheckpoints(t *testing.T) {
 		named  string
 	}{
 		"truncated since": {shortRecord, []audit.Signed{wholeRecord.Signed},
-			"it was truncated"},
+			"was truncated: it ends here"},
 		"forked since": {wholeRecord, []audit.Signed{forkedRecord.Signed},
 			"forked or rewritten"},
 		"a fork beside the honest one": {forkedRecord,
 			[]audit.Signed{shortRecord.Signed, whole.at(len(short.leaves) + 1)}, "forked or rewritten"},
-		"shown to a host as another":                   {split.record(), nil, "a broker showed it a different record"},
-		"shown to a host longer than it is":            {ahead.record(), nil, "a broker showed it a different record"},
-		"signed with a state that it does not lead to": {unlike, nil, "did not follow its own record"},
-		"under a policy that is not the pinned one":    {foreign, nil, "not the one you pinned"},
+		"shown to a host as another":                   {split.record(), nil, "a broker showed it a different log"},
+		"shown to a host longer than it is":            {ahead.record(), nil, "a broker showed it a different log"},
+		"signed with a state that it does not lead to": {unlike, nil, "does not match its own audit log"},
+		"under a policy that is not the pinned one":    {foreign, nil, "not the one that you pinned"},
 	} {
 		c.record.Others = c.others
 		_, err := Verify(c.record, nil)

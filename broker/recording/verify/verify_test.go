@@ -297,7 +297,7 @@ func TestExpiryByAnEarlierKeepIsTheBrokersWord(t *testing.T) {
 		doc.Recordings = &policy.Recordings{Recipients: []policy.Recipient{recipient}, Keep: 400 * statement.Day}
 	}), "dave"))
 	s.pieces, s.in.Now = nil, s.at(31*statement.Day)
-	if _, _, texts := s.read(); len(texts) != 1 || !strings.Contains(texts[0], "keeps recordings for 400 days, and an earlier one for 30") {
+	if _, _, texts := s.read(); len(texts) != 1 || !strings.Contains(texts[0], "keeps recordings for 400 days, and an earlier revision kept them for 30") {
 		t.Error(texts)
 	}
 }
@@ -408,8 +408,8 @@ func TestRemarksHaveNumbersTimesAndRecipients(t *testing.T) {
 	dropPieces(2, 3)(s)
 	s.identities = []age.Identity{must(age.GenerateX25519Identity())}
 	want := []string{
-		fmt.Sprintf("pieces 2 to 3 (between %s and %s) are missing", s.at(20), s.at(50)),
-		fmt.Sprintf("pieces 1 to 5 (between %s and %s) are sealed for other keys: the recipients of that time are %s", s.at(10), s.at(60), recipient),
+		fmt.Sprintf("chunks 2 to 3 (between %s and %s) are missing", s.at(20), s.at(50)),
+		fmt.Sprintf("chunks 1 to 5 (between %s and %s) are encrypted for other keys: the recipients at that time were %s", s.at(10), s.at(60), recipient),
 	}
 	if _, _, texts := s.read(); !slices.Equal(texts, want) {
 		t.Errorf("got %q\nwant %q", texts, want)

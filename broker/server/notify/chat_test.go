@@ -98,7 +98,7 @@ func eachChat(t *testing.T, test func(*testing.T, chatCase, testChat)) {
 
 func asking(id int, why string) message {
 	return message{deployment: "d1", Event: summary.Event{ID: fmt.Sprint(id), Kind: "RequestFiled", Actor: "alice", Person: "alice",
-		What: "asks for db-admin", Role: "db-admin", Hosts: []statement.HostName{"db1"}, Duration: 600, Why: why,
+		What: "requests db-admin", Role: "db-admin", Hosts: []statement.HostName{"db1"}, Duration: 600, Why: why,
 		Next: toType}}
 }
 
@@ -131,7 +131,7 @@ func TestEachFormOfURLDeliversWithAPreview(t *testing.T) {
 	for _, c := range chatCases {
 		for _, address := range c.urls {
 			got := newTestChat(t, c, address).deliver(m)
-			if len(got) != 1 || !strings.HasPrefix(got[0].preview, "pim-ssh: alice asks for db-admin on db1") ||
+			if len(got) != 1 || !strings.HasPrefix(got[0].preview, "pim-ssh: alice requests db-admin on db1") ||
 				!strings.Contains(got[0].text, "INC-1") || !strings.Contains(got[0].text, toType) ||
 				!strings.Contains(got[0].text, m.link) {
 				t.Errorf("%s shows %q", address, got)
@@ -142,7 +142,7 @@ func TestEachFormOfURLDeliversWithAPreview(t *testing.T) {
 
 func TestAReasonIsTextInEachService(t *testing.T) {
 	eachChat(t, func(t *testing.T, c chatCase, chat testChat) {
-		if got := chat.deliver(asking(1, hostileReason)); !strings.Contains(got[0].text, "why: "+c.why) {
+		if got := chat.deliver(asking(1, hostileReason)); !strings.Contains(got[0].text, "reason: "+c.why) {
 			t.Errorf("want %s in %s", c.why, got[0].text)
 		}
 	})
@@ -307,7 +307,7 @@ func TestMatrixLogsInAndJoinsOnce(t *testing.T) {
 	chat.fail(false, asking(2, ""))
 	wantRooms(t, chat.deliver(asking(2, "")), "!ops:corp.example=1")
 	chat.with(func() { chat.refuses = true })
-	if err := chat.fail(false, asking(3, "")); !strings.Contains(err.Error(), "in no room") {
+	if err := chat.fail(false, asking(3, "")); !strings.Contains(err.Error(), "not in any room") {
 		t.Error(err)
 	}
 }
@@ -354,27 +354,27 @@ func TestAnAddressThatCannotWorkSaysWhy(t *testing.T) {
 		"teams+https://corp.webhook.office.com/webhookb2/secret":   "Microsoft has retired",
 		"https://corp.webhook.office.com/webhookb2/secret":         "Microsoft has retired",
 		"https://prod-1.westeurope.logic.azure.com/secret":         "no sig=",
-		"https://hooks.slack.com/triggers/T0/1/secret":             "want an incoming webhook",
-		"https://hooks.slack.com.corp.example/services/secret":     "needs signing_key",
-		"slack://secret@webhook":                                   "Slack's own URL",
-		"slack://xoxb-123456789-987654321-" + chatKey + "@webhook": "needs a channel",
-		"slack+http://corp.example/secret":                         "loopback only",
+		"https://hooks.slack.com/triggers/T0/1/secret":             "use an incoming webhook",
+		"https://hooks.slack.com.corp.example/services/secret":     "requires signing_key",
+		"slack://secret@webhook":                                   "Slack's own webhook URL",
+		"slack://xoxb-123456789-987654321-" + chatKey + "@webhook": "requires a channel",
+		"slack+http://corp.example/secret":                         "only for loopback",
 		"https://events.pagerduty.com/v2/enqueue":                  "integration key",
 		"pagerduty:///" + chatKey + "?action=resolve":              "remove action",
 		"telegram://1:secret@telegram":                             "chats=CHAT",
-		"telegram://1:secret@telegram?chats=1&ParseMode=HTML":      "into markup",
+		"telegram://1:secret@telegram?chats=1&ParseMode=HTML":      "as markup",
 		"discord://secret@1/raw":                                   "without /raw",
 		"mattermost://corp.example/hooks/secret":                   "mattermost+https",
-		"matrix://pim:secret@corp.example?roms=a:b":                "unknown option: want rooms",
-		"matrix://pim:secret@corp.example?rooms=ops":               "needs its server",
+		"matrix://pim:secret@corp.example?roms=a:b":                "unknown option: expected rooms",
+		"matrix://pim:secret@corp.example?rooms=ops":               "must include its server",
 		"ntfy://secret": "HOST/TOPIC",
 		"gotify://corp.example/secret?priority=high": "a number",
 		"generic://corp.example/secret?template=x":   "template=json",
 		"pushover://secret":                          "shoutrrr's manual",
-		"secret@corp.example":                        "mail needs a server",
-		"mailto:secret@corp.example":                 "mail needs a server",
-		"logger://":                                  "sends to nobody",
-		"secret":                                     "want a URL of",
+		"secret@corp.example":                        "mail requires a server",
+		"mailto:secret@corp.example":                 "mail requires a server",
+		"logger://":                                  "is not supported",
+		"secret":                                     "unsupported URL",
 	} {
 		var journal bytes.Buffer
 		n := New(Config{Addresses: []Address{{Endpoint: Endpoint{Name: "a", URL: address}}}, Log: slog.New(slog.NewTextHandler(&journal, nil)),
@@ -411,7 +411,7 @@ func TestAPlainSigningKeyIsExplainedAndVerifiesInItsStandardForm(t *testing.T) {
 			return http.StatusOK, ""
 		}})
 		_, err := r.sender.send(t.Context(), []message{asking(1, "")})
-		if verifies != (err == nil) || err != nil && !strings.Contains(err.Error(), "as whsec_ and its base64") {
+		if verifies != (err == nil) || err != nil && !strings.Contains(err.Error(), "in base64, prefixed with whsec_") {
 			t.Errorf("%s: %v", given, err)
 		}
 	}

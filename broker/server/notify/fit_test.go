@@ -56,7 +56,7 @@ func TestARowThatCannotFitIsRejected(t *testing.T) {
 	name := strings.Repeat("x", 253)
 	_, err := s.send(t.Context(), []message{{Event: summary.Event{Kind: "HostReported", Detail: "opened", Actor: name,
 		Person: statement.Person(name), Hosts: []statement.HostName{statement.HostName(name)}}}})
-	if !errors.Is(err, errRejected) || !strings.Contains(err.Error(), "raise max_line") {
+	if !errors.Is(err, errRejected) || !strings.Contains(err.Error(), "increase max_line") {
 		t.Error(err)
 	}
 }

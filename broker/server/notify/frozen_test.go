@@ -18,7 +18,7 @@ func TestADrillAlertThatAnEarlierReleaseSavedIsStillADrill(t *testing.T) {
 }
 
 func TestRecipientsAreDescribedAsEarlierReleasesSavedThem(t *testing.T) {
-	if got := (route{perPerson: true}).recipients(); got != "per_person=true issuer= mailboxes=0" {
+	if got := (route{filter: filter{perPerson: true}}).recipients(); got != "per_person=true issuer= mailboxes=1" {
 		t.Error(got)
 	}
 }

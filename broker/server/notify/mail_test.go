@@ -89,7 +89,7 @@ func TestMailFollowsTheServersReplies(t *testing.T) {
 		"released options": {options: "&UseStartTLS=No&Auth=Unknown&encryption=None&subject=x&timeout=5s&clienthost=b1.test",
 			want: "^1 <nil>\nEHLO b1.test\n"},
 		"no goodbye":      {script: smtpScript{"QUIT": "hang up"}, want: "^1 <nil>"},
-		"no confirmation": {script: smtpScript{".": "hang up"}, want: "^0 mail to .*hung up"},
+		"no confirmation": {script: smtpScript{".": "hang up"}, want: "^0 mail to .*closed the connection"},
 		"busy":            {script: smtpScript{"": "421 busy"}, want: "^0 mail to .*421 busy"},
 		"greylisted":      {script: smtpScript{"RCPT": "450 4.2.0 greylisted"}, want: "^0 mail to .*greylisted"},
 		"full":            {script: smtpScript{"RCPT": "552 5.2.2 full"}, want: "^0 mail to .*full"},
@@ -101,11 +101,11 @@ func TestMailFollowsTheServersReplies(t *testing.T) {
 		"spam in part":    {script: smtpScript{".": "554 5.7.1 spam|250 ok"}, count: 4, want: "^2 <nil>"},
 		"too large":       {script: smtpScript{".": "552 too much|250 ok"}, count: 10, want: "^5 <nil>"},
 		"SIZE parts":      {script: smtpScript{"EHLO": "250-x\r\n250 SIZE 1100"}, count: 10, why: long, want: `^2 <nil>.* SIZE=\d+`},
-		"SIZE cuts":       {script: smtpScript{"EHLO": "250-x\r\n250 SIZE 1000"}, why: long, want: "^1 <nil>.*why: > xxx"},
+		"SIZE cuts":       {script: smtpScript{"EHLO": "250-x\r\n250 SIZE 1000"}, why: long, want: "^1 <nil>.*reason: > xxx"},
 		"SIZE too small":  {script: smtpScript{"EHLO": "250-x\r\n250 SIZE 100"}, want: "^0 rejected: .*SIZE is 100 bytes"},
 		"endless reply":   {script: smtpScript{"": strings.Repeat("220-"+strings.Repeat("x", 999)+"\r\n", 1100)}, want: "^0 mail to"},
-		"TLS required":    {options: "&requirestarttls=yes", want: `^0 .*offers no STARTTLS[^\n]*\nEHLO \S+\n$`},
-		"TLS at once":     {options: "&encryption=ImplicitTLS", want: "^0 .*does not begin with TLS"},
+		"TLS required":    {options: "&requirestarttls=yes", want: `^0 .*does not offer STARTTLS[^\n]*\nEHLO \S+\n$`},
+		"TLS at once":     {options: "&encryption=ImplicitTLS", want: "^0 .*does not use implicit TLS"},
 		"PLAIN":           {user: login, want: "^1 <nil>.*AUTH PLAIN AHBpbQBodW50ZXIyIQ==\n"},
 		"LOGIN": {user: login, script: smtpScript{"EHLO": "250-x\r\n250 AUTH LOGIN", "AUTH": "334 VQ==|334 UA==|235 ok"},
 			want: "^1 <nil>.*AUTH LOGIN\ncGlt\naHVudGVyMiE=\n"},
@@ -149,7 +149,7 @@ func TestMailGivesUpOnASilentServer(t *testing.T) {
 			io.Copy(io.Discard, conn)
 		}
 	}()
-	if _, err := to.send(ctx, mailBatch(1, "")); err == nil || !strings.Contains(err.Error(), "no answer from") {
+	if _, err := to.send(ctx, mailBatch(1, "")); err == nil || !strings.Contains(err.Error(), "timed out waiting for") {
 		t.Errorf("got %v", err)
 	}
 }
@@ -192,12 +192,12 @@ func TestAMistakeInAMailURLIsNamed(t *testing.T) {
 		"smtp://x/?from=A%20<a@b>&to=b":    "fromname",
 		good + "%0D%0ABcc:e@f":             "to in the URL",
 		good + ",":                         "to in the URL",
-		good + "&auth=secret":              "want none, plain",
-		good + "&encryption=secret":        "want auto",
-		good + "&starttls=secret":          "want yes or no",
+		good + "&auth=secret":              "must be none, plain",
+		good + "&encryption=secret":        "must be auto",
+		good + "&starttls=secret":          "must be yes or no",
 		good + "&timeout=10":               "such as 10s",
 		good + "&clienthost=a%0Ab":         "clienthost",
-		good + "&starttls=no":              "need TLS",
+		good + "&starttls=no":              "require TLS",
 		good + "&skiptlsverify=yes":        "ignore ca",
 	} {
 		_, err := newMail(Address{Endpoint: Endpoint{CA: "file"}}, address, "")
@@ -224,7 +224,7 @@ func FuzzLetter(f *testing.F) {
 	f.Add("", strings.Repeat("ü", 900), "", true)
 	f.Fuzz(func(t *testing.T, name, preview, why string, eightBit bool) {
 		l := letter{from: "pim@test", fromName: name[:min(len(name), maxFromName)], to: "a@test", date: time.Unix(1e9, 0)}
-		l.subject, l.body = plain.write([]note{{preview: preview, lines: []line{{label: "why: ", text: why}}}}, longestLine)
+		l.subject, l.body = plain.write([]note{{preview: preview, lines: []line{{label: "reason: ", text: why}}}}, longestLine)
 		written := l.bytes(eightBit)
 		for line := range strings.SplitSeq(string(written), "\r\n") {
 			if len(line) > longestMailLine || strings.ContainsAny(line, "\r\n") || !eightBit && !isASCII(line) {

@@ -128,7 +128,7 @@ func TestRolesAndSeverityLeaveRowsOut(t *testing.T) {
 	q := newTestQueue(t, Address{Roles: []string{"root"}})
 	q.ask("another role")
 	q.log.Open(q.log.Ask("alice", "root", "db1", "", "x"), "bob") // fast_approval is info
-	q.after(t, 0, "asks for root")
+	q.after(t, 0, "requests root")
 	q.after(t, 0, "already handled by bob: root on db1 for alice is granted")
 	q.after(t, 0, nothing)
 }
@@ -146,24 +146,24 @@ func TestARestoreMovesTheCursorBackAndChangesTheIDs(t *testing.T) {
 func TestTextIsNoMarkupInChats(t *testing.T) {
 	q := newTestQueue(t, Address{})
 	q.ask("` <!channel> @here [ok](https://x)\nnext: rm \\")
-	q.after(t, 0, regexp.QuoteMeta("why: `' ‹!channel› ＠here [ok] (https://x) next: rm \\ `\nnext: pim-ssh approve"))
+	q.after(t, 0, regexp.QuoteMeta("reason: `' ‹!channel› ＠here [ok] (https://x) next: rm \\ `\nnext: pim-ssh approve"))
 }
 
 func TestAMistakeInAnAddressIsNamed(t *testing.T) {
 	mail := Endpoint{URL: "smtp://x"}
 	for want, a := range map[string]Address{
-		"either url":        {},
-		"want a URL of":     {Endpoint: Endpoint{URL: "slak://secret"}},
+		"exactly one of url":        {},
+		"unsupported URL":     {Endpoint: Endpoint{URL: "slak://secret"}},
 		"malformed":         {Endpoint: Endpoint{URL: "smtp://a:secret%@x"}},
 		"usehtml":           {Endpoint: Endpoint{URL: "smtp://x/?useHTML=yes"}},
-		"needs signing_key": {Endpoint: Endpoint{URL: "https://x"}},
+		"requires signing_key": {Endpoint: Endpoint{URL: "https://x"}},
 		"to=ADDRESS":        {Endpoint: mail},
 		"want {person}":     {Endpoint: Endpoint{URL: "smtp://x/?from=a&to={user}"}},
-		"loopback only":     {Endpoint: Endpoint{URL: "http://x", SigningKey: "k"}},
+		"only for loopback":     {Endpoint: Endpoint{URL: "http://x", SigningKey: "k"}},
 		"LoadCredential":    {Endpoint: Endpoint{URL: "https://x", SigningKey: "secret"}},
-		"want requests":     {Endpoint: mail, Events: []string{"request"}},
-		"want info":         {Endpoint: mail, Severity: "high"},
-		"and a zone":        {Endpoint: mail, Quiet: "22:00-07:00"},
+		"expected requests":     {Endpoint: mail, Events: []string{"request"}},
+		"expected info":         {Endpoint: mail, Severity: "high"},
+		"and a time zone":        {Endpoint: mail, Quiet: "22:00-07:00"},
 		"such as 15m":       {Endpoint: mail, Digest: "15"},
 	} {
 		if _, err := a.route(""); err == nil || !strings.Contains(err.Error(), want) ||

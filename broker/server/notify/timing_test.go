@@ -293,7 +293,7 @@ func TestAFallbackApproverIsToldWhenTheirTimeComes(t *testing.T) {
 	s.want()
 	s.answers(nil)
 	s.elect(nil)
-	s.want("^carol: .*alice still waits for db-admin on db1 for 1h; carol may decide now.*approve " + string(waits.Stem.Request()))
+	s.want("^carol: .*alice is still waiting for db-admin on db1 for 1h; carol can now approve or deny it.*approve " + string(waits.Stem.Request()))
 	s.log.Now++
 	s.elect(nil)
 	s.want()
@@ -323,7 +323,7 @@ func TestAFallbacksMessageIsDroppedOnceTheRequestIsDecided(t *testing.T) {
 func TestAnExtensionIsCalledOne(t *testing.T) {
 	s := newStory(t, Address{}, nil)
 	s.log.Open(s.file("alice", func(r *statement.Request) { r.Extends = "g-first" }), "bob", "carol")
-	s.want("alice asks for an extension of db-admin on db1 for 1h.*extends: g-first",
+	s.want("alice requests an extension of db-admin on db1 for 1h.*extends: g-first",
 		"already handled by bob, carol: an extension of db-admin on db1 for alice is granted")
 }
 
@@ -334,19 +334,19 @@ func TestALeaversRevocationNamesThePolicy(t *testing.T) {
 		g := s.file("erin", nil)
 		s.log.Open(g, "bob")
 		s.log.Add(&event.GrantRevoked{Grant: g.ID, Why: recorded})
-		s.want("for erin is revoked.*why: .a policy change removed erin, or their key SHA256:abc ")
+		s.want("for erin is revoked.*reason: .a policy change removed erin or their key SHA256:abc ")
 	}
 }
 
 func TestOnlyApproversGetTheLinkToThePage(t *testing.T) {
 	s := newStory(t, eachPerson, func(doc *policy.Document) { approvedByBob(doc); brokertest.AddPasskeys(doc, "bob") })
 	g := s.file("alice", func(r *statement.Request) { r.Reason = "open https://approve.evil/r/1" })
-	link := "by the asker: .open https\\[:\\]//approve.evil.*our page.*https://approve.example/r/" + string(g.Stem.Request())
+	link := "written by the requester\\): .open https\\[:\\]//approve.evil.*at this link.*https://approve.example/r/" + string(g.Stem.Request())
 	s.want("^bob: .*" + link)
 	s.log.Now += 3601
 	s.want("^carol: .*" + link)
 	s.log.Add(&event.RequestExpired{Request: g.Stem.Request()})
-	s.want("^alice: [^/]*$", "^bob: .*no longer waits[^/]*$", "^carol: [^/]*$")
+	s.want("^alice: [^/]*$", "^bob: .*no longer pending[^/]*$", "^carol: [^/]*$")
 }
 
 func TestTheOwnerOfAPasskeyIsToldOfEachUse(t *testing.T) {
@@ -359,7 +359,7 @@ func TestTheOwnerOfAPasskeyIsToldOfEachUse(t *testing.T) {
 			&event.DecisionFiled{Request: id, Person: "bob", Verdict: statement.Approve, Proof: tapped},
 			&event.StatementRefused{Person: "bob", Statement: statement.KindDecision, Why: broker.Reason{Text: "late"}, Proof: tapped})
 		s.want("^"+to+": .*a passkey of bob approved db-admin on db1 for alice.*passkey: SHA256:.*key block bob",
-			"^"+to+": .*a passkey of bob signed something that brokers refused")
+			"^"+to+": .*the brokers refused a message signed by a passkey of bob")
 	}
 }
 
@@ -395,7 +395,7 @@ func TestADrillOf600HostsIsOneMessage(t *testing.T) {
 		}
 		switch s.log.Report(host, result); n {
 		case 0:
-			s.want("critical: drill of break-glass, which began on h0.*announced by dave.*d-2")
+			s.want("critical: break-glass drill, started on h0.*announced by dave.*d-2")
 		case 300:
 			s.enter("h5", "e-3", c1, c2)
 			s.enter("h77", "e-1", c1, c3)
@@ -407,7 +407,7 @@ func TestADrillOf600HostsIsOneMessage(t *testing.T) {
 	s.want()
 	s.log.Now += 601
 	s.log.Report("h0", statement.Report{What: statement.HostReady, Mode: statement.Enforcing})
-	s.want("2 of 600 hosts reported no result of the drill by dave.*: h77, h78 ")
+	s.want("2 of 600 hosts reported no result for the drill by dave.*: h77, h78 ")
 	s.log.Now += statement.Time(statement.Day) + 3600
 	s.log.Report("h0", statement.Report{What: statement.HostReady, Mode: statement.Enforcing})
 	s.readLog()

@@ -129,7 +129,7 @@ func TestWhoHadAccessOnTuesday(t *testing.T) {
 			"alice; revoked while cut off; " + revoked + "; 1 sudo run [unheard]",
 			"alice; since Monday; lapsed; nothing reported []",
 			"alice; by label; lapsed; nothing reported []",
-			"alice; scheduled; lapsed; 1 login, 1 sudo run, 1 recording, 2 sessions not wholly recorded, 1 report of residue [on db1]",
+			"alice; scheduled; lapsed; 1 login, 1 sudo run, 1 recording, 2 sessions not fully recorded, 1 report of changes left behind [on db1]",
 			"c1,c2; ; left at 2026-06-23T21:00:00Z; 1 login, 1 sudo run []"},
 		"db2": {
 			"; ; no end reported; 1 login []",
@@ -265,8 +265,8 @@ func TestSessionsWithoutAWholeRecordingAreCounted(t *testing.T) {
 	}
 	r := newMemoryRecord(t, d, s.Log)
 	for now, want := range map[statement.Time]string{
-		firstDay + hour - 1: "4 logins, 2 recordings, 1 session not wholly recorded",
-		firstDay + hour:     "4 logins, 2 recordings, 3 sessions not wholly recorded",
+		firstDay + hour - 1: "4 logins, 2 recordings, 1 session not fully recorded",
+		firstDay + hour:     "4 logins, 2 recordings, 3 sessions not fully recorded",
 	} {
 		selection := r.selection(summary.Question{})
 		selection.now = now

@@ -54,7 +54,7 @@ func TestFiguresOfAMonth(t *testing.T) {
 	log.Report("db1", statement.Report{What: statement.HostPrivileges, Items: []string{"key: a: x"}})
 	log.Open(log.Ask("alice", "web-deploy", "web1", "", "work"))
 	m, page := pageOf(t, d, log)
-	for _, want := range []string{"<b>21</b>activations", "<b>10m</b>to approve (p95: 19m)", `title="0 h: 10"`,
+	for _, want := range []string{"<b>21</b>activations", "<b>10m</b>median time to approve (p95: 19m)", `title="0 h: 10"`,
 		`db-admin<td class="n">1 of 2`, `"names">erin<`} {
 		if !strings.Contains(page, want) {
 			t.Errorf("the page lacks %s", want)
@@ -77,7 +77,7 @@ func TestTheReportNamesWhatItDoesNotCount(t *testing.T) {
 	log := d.NewLog(statement.TimeOf(december))
 	log.Open(log.Ask("zoe@corp", "db-admin", "db1", "", "work"), "bob")
 	_, page := pageOf(t, d, log)
-	for text, want := range map[string]bool{"db-admin<td>corp:dba, deploy": true, "<b>1</b>with a role: 0 of ": true,
+	for text, want := range map[string]bool{"db-admin<td>corp:dba, deploy": true, "<b>1</b>activated a role: 0 of ": true,
 		"<b>unknown</b>": true, "All of it was used": false, "0 of 0": false} {
 		if strings.Contains(page, text) != want {
 			t.Errorf("the page has %q: %v", text, !want)

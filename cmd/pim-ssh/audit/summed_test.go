@@ -23,13 +23,13 @@ func TestRunsPastTheDailyBudgetAreShownAsSummedUp(t *testing.T) {
 		t.Fatalf("%v, %v", grants, err)
 	}
 	a, cells := grants[0], grants[0].CSV()
-	if want := "2 logins, 41 sudo runs, maybe more: 124 reports with 40 sudo runs were only summed up"; a.Done() != want ||
+	if want := "2 logins, 41 sudo runs, possibly more: 124 reports with 40 sudo runs were only counted, not itemised"; a.Done() != want ||
 		len(a.Commands) != 1 || strings.Join(cells[len(cells)-2:], " ") != "124 40" {
 		t.Errorf("%s; %v; %q", a.Done(), a.Commands, cells)
 	}
 	var rows strings.Builder
 	if err := export(r.selection(summary.Question{Person: "alice"}), "csv", &rows); err != nil ||
-		!strings.Contains(rows.String(), "summed up 2 logins and 40 sudo runs as root") {
+		!strings.Contains(rows.String(), "counted 2 logins and 40 sudo runs as root") {
 		t.Errorf("%v:\n%s", err, &rows)
 	}
 }

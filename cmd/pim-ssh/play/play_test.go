@@ -70,10 +70,10 @@ func TestAnIdentityIsReadAsPeopleSaveIt(t *testing.T) {
 		}
 	}
 	for file, want := range map[string]string{
-		"# nothing\n":                 "holds no secret key",
+		"# nothing\n":                 "contains no secret key",
 		identity.Recipient().String(): "line 1: this is a public key",
-		"\n" + key[:len(key)-1]:       "line 2: want a whole secret key",
-		encrypted(key, false):         "that passphrase does not open f",
+		"\n" + key[:len(key)-1]:       "line 2: expected a complete age secret key",
+		encrypted(key, false):         "wrong passphrase for f",
 		"age-encryption.org/v1\n":     "damaged",
 	} {
 		if _, err := readIdentities(file, "wrong"); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), key[20:30]) {
@@ -89,7 +89,7 @@ func TestAPieceThatARecipientCannotOpenIsNoWrongKey(t *testing.T) {
 	if o.add(locked, []age.Identity{other, listed}) || o.add(verify.Remark{Kind: verify.Unreadable}, []age.Identity{other}) {
 		t.Error("a host's fault counts as a wrong key")
 	}
-	if !o.add(locked, []age.Identity{other}) || !strings.HasPrefix(o.sentence(5), "your keys do not open 2 of 5 pieces") {
+	if !o.add(locked, []age.Identity{other}) || !strings.HasPrefix(o.sentence(5), "your keys cannot decrypt 2 of 5 chunks") {
 		t.Error(o.sentence(5))
 	}
 }

@@ -30,7 +30,7 @@ func TestTheVerdictOnAGrantByLabelSaysWhatItCannotSee(t *testing.T) {
 	env, written := newEnv(t)
 	a := &verify.Access{ID: "g-1", Grant: &broker.Grant{Labels: map[string]string{"tier": "db"}}}
 	show := NewShow(env, Options{List: true})
-	if err := show.Finish(show.Access(t.Context(), a, noStores)); err != nil || !strings.Contains(written(), "hide all of one host") {
+	if err := show.Finish(show.Access(t.Context(), a, noStores)); err != nil || !strings.Contains(written(), "hide everything from one of the hosts") {
 		t.Errorf("%v:\n%s", err, written())
 	}
 }
@@ -50,7 +50,7 @@ func TestASudoCommandIsSearchedAsTheRecordingHasIt(t *testing.T) {
 			must(0, v.close())
 		}
 		got := written()
-		if !strings.Contains(got, "found in 1 of 1") || strings.Contains(got, "* the whole command: "+whole) != strings.HasSuffix(inRecord, "…") {
+		if !strings.Contains(got, "found in 1 of 1") || strings.Contains(got, "* the full command: "+whole) != strings.HasSuffix(inRecord, "…") {
 			t.Error(got)
 		}
 	}

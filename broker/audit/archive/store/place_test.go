@@ -98,14 +98,14 @@ func TestOpenSaysWhatIsWrong(t *testing.T) {
 		env  []string
 		want string
 	}{
-		{filepath.Join(t.TempDir(), "unmounted"), nil, "there is no directory"},
+		{filepath.Join(t.TempDir(), "unmounted"), nil, "no such directory"},
 		{"gs://bucket", nil, "neither a directory nor s3://"},
 		{"s3://bucket/a b", keys, "only letters, digits"},
 		{"s3://bucket/../other", keys, "only letters, digits"},
 		{"s3://bucket", nil, "set AWS_ACCESS_KEY_ID"},
 		{"s3://bucket", append([]string{"AWS_REGION", "example.com/"}, keys...), "is not a region"},
 		{"s3://bucket", append([]string{"AWS_ENDPOINT_URL", "localhost:9000"}, keys...), "to https://HOST"},
-		{"s3://bucket", append([]string{"AWS_CA_BUNDLE", os.DevNull}, keys...), "has no certificate"},
+		{"s3://bucket", append([]string{"AWS_CA_BUNDLE", os.DevNull}, keys...), "contains no certificate"},
 	} {
 		if _, err := Open(c.at, environment(c.env...), time.Now); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: got %v, want %q", c.at, err, c.want)
@@ -150,7 +150,7 @@ func TestABucketIsAskedAgainOnlyWhereThatCanHelp(t *testing.T) {
 		asked      int32
 	}{
 		{http.StatusServiceUnavailable, "SlowDown", "<nil>", 2},
-		{http.StatusForbidden, "AccessDenied", "check the keys", 1},
+		{http.StatusForbidden, "AccessDenied", "check the credentials", 1},
 		{http.StatusNotFound, "NoSuchBucket", "NoSuchBucket", 1},
 		{http.StatusTemporaryRedirect, "TemporaryRedirect", "set AWS_REGION", 1},
 	} {
