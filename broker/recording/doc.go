@@ -5,5 +5,5 @@
 // of the encrypted data and of the previous header. Its reports put the newest hash into the audit log
 // (statement.Anchor). Brokers can therefore neither read nor alter chunks, and the loss of one is detected.
 //
-// Nothing in this package grants access. Read event.go first, then piece.go.
+// Nothing in this package grants access. Read event.go first, then chunk.go.
 package recording

@@ -5,6 +5,6 @@
 // checks who signed the events; package replay does. Encryption uses age (age-encryption.org/v1), which also detects
 // truncation. packaging/doc/dev/formats.md describes the layout.
 //
-// Read file.go first. directory.go adds parts to a series, find.go reads them, and filing.go checks an archive
+// Read file.go first. directory.go adds parts to a series, find.go reads them, and snapshot.go checks an archive
 // snapshot.
 package backup

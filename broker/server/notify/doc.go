@@ -4,5 +4,5 @@
 // delays a decision or another destination. Only the leader sends. The other brokers copy its cursors, and a new leader
 // resends what was sent after the last copy.
 //
-// Read config.go, notifier.go and queue.go first, and feed.go for SIEM exports.
+// Read config.go, notifier.go and queue.go first, and siem.go for SIEM exports.
 package notify

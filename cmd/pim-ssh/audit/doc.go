@@ -5,5 +5,5 @@
 // Nothing that a broker returns is used unverified. broker/audit checks trees and checkpoints, and broker/audit/replay
 // replays the decisions.
 //
-// The package imports cmd/pim-ssh/hosts for the ids of break-glass sessions. Read records.go first, then verify.go.
+// The package imports cmd/pim-ssh/hosts for the ids of break-glass sessions. Read auditlog.go first, then verify.go.
 package audit

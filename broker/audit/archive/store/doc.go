@@ -4,5 +4,5 @@
 // A bucket's endpoint, region and credentials come from the same variables and files as for the AWS CLI. The package
 // never contacts an instance metadata service and never follows a redirect.
 //
-// Read place.go first.
+// Read location.go first.
 package store
