@@ -158,7 +158,7 @@ func TestAMistakeInAnAddressIsNamed(t *testing.T) {
 		"usehtml":           {Endpoint: Endpoint{URL: "smtp://x/?useHTML=yes"}},
 		"requires signing_key": {Endpoint: Endpoint{URL: "https://x"}},
 		"to=ADDRESS":        {Endpoint: mail},
-		"want {person}":     {Endpoint: Endpoint{URL: "smtp://x/?from=a&to={user}"}},
+		"only supported one is {person}":     {Endpoint: Endpoint{URL: "smtp://x/?from=a&to={user}"}},
 		"only for loopback":     {Endpoint: Endpoint{URL: "http://x", SigningKey: "k"}},
 		"LoadCredential":    {Endpoint: Endpoint{URL: "https://x", SigningKey: "secret"}},
 		"expected requests":     {Endpoint: mail, Events: []string{"request"}},

@@ -183,7 +183,7 @@ func TestNoFailingMessageHoldsUpACriticalOne(t *testing.T) {
 	}
 	s.answers(nil)
 	s.retryNow()
-	s.want("critical: breakglass, db1", "alice asks")
+	s.want("critical: breakglass, db1", "alice requests")
 	if d := s.Deliveries()["a"]; d.Sent != 3 || d.Error != "" || d.Waiting != 0 || positionOf(d) != s.History.End() {
 		t.Errorf("%+v", d)
 	}
@@ -196,7 +196,7 @@ func TestACriticalAlertPassesAFullQueue(t *testing.T) {
 	s.enter("web1", "e-1")
 	s.want("critical: breakglass, web1.*next: pim-ssh show e-1@web1")
 	s.elect(nil)
-	s.want("alice asks")
+	s.want("alice requests")
 }
 
 func TestACallThatHangsHoldsUpNoCriticalAlert(t *testing.T) {
@@ -242,7 +242,7 @@ func TestANewLeaderSendsWhatIsLeft(t *testing.T) {
 		change func(*api.Delivery)
 		want   []string
 	}{
-		"and nothing else": {nil, []string{"^bob: .*alice asks", "^bob: .*erin asks"}},
+		"and nothing else": {nil, []string{"^bob: .*alice requests", "^bob: .*erin requests"}},
 		"and all since, with a cursor of 0.2.0": {func(d *api.Delivery) { d.Ahead, d.Reminded = nil, 0 }, []string{"^dave: .*critical", "^frank: .*critical",
 			"^bob: .*alice", "^carol: .*alice", "^gwen: .*alice", "^bob: .*erin", "^carol: .*erin", "^gwen: .*erin"}},
 	} {
@@ -282,7 +282,7 @@ func TestANewLeaderSendsTheDigestAndTheCriticalAlertThatWait(t *testing.T) {
 func TestAFallbackApproverIsToldWhenTheirTimeComes(t *testing.T) {
 	s := newStory(t, eachPerson, approvedByBob)
 	waits, decided := s.file("alice", nil), s.file("erin", nil)
-	s.want("^bob: .*alice asks", "^bob: .*erin asks")
+	s.want("^bob: .*alice requests", "^bob: .*erin requests")
 	s.log.Now += 3599
 	s.log.Open(decided, "bob")
 	s.want("^bob: .*already handled by bob: ", "^erin: .*db-admin on db1 for erin is granted by bob")
@@ -307,10 +307,10 @@ func TestAFallbacksMessageIsDroppedOnceTheRequestIsDecided(t *testing.T) {
 	s := newStory(t, Address{Events: []string{requests}, Digest: "15m"}, approvedByBob)
 	s.file("alice", nil)
 	s.log.Now += 3601
-	s.want("2 messages.*alice asks.*alice still waits")
+	s.want("2 messages.*alice requests.*alice is still waiting")
 	g := s.file("erin", nil)
 	s.log.Now += 900
-	s.want("erin asks")
+	s.want("erin requests")
 	s.log.Now += 2701
 	s.want()
 	s.log.Open(g, "bob")
@@ -329,7 +329,7 @@ func TestAnExtensionIsCalledOne(t *testing.T) {
 
 func TestALeaversRevocationNamesThePolicy(t *testing.T) {
 	why := broker.Refuse(broker.Denied, "key-foreign", "request", "erin", "SHA256:abc").Reason
-	for _, recorded := range []broker.Reason{why, {Text: why.String()}} {
+	for _, recorded := range []broker.Reason{why, {Text: "the request statement names erin but key SHA256:abc is not theirs"}} {
 		s := newStory(t, Address{Events: []string{ends}}, nil)
 		g := s.file("erin", nil)
 		s.log.Open(g, "bob")

@@ -183,7 +183,7 @@ func playCommand(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "play FOLDER [GRANT] --deployment ID",
 		Short:   "verify an evidence folder, and play or search its recordings",
-		Long:    "Works like pim-ssh audit play, but reads the recordings from an evidence folder and needs no network.",
+		Long:    "Works like pim-ssh audit play, but reads the recordings from the folder and needs no network.",
 		Example: "  " + playExample + "\n  pim-ssh audit evidence play INC-42 --deployment ID -i recordings.key --search 'DROP TABLE'",
 		Args:    cli.AtMostTwoArgs("FOLDER and GRANT", playExample),
 		RunE: func(cmd *cobra.Command, args []string) error {
