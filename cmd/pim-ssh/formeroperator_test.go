@@ -127,7 +127,7 @@ func TestThreatPinnedHostsOfAFormerOperator(t *testing.T) {
 	o.removed = o.forgeRemoval()
 	for what, u := range map[string]*user{"joins later": late, "was deceived": deceived, "was away": away} {
 		o.show(u, forged...)
-		if said := o.show(u, db1); strings.Contains(said, "calls db1") {
+		if said := o.show(u, db1); strings.Contains(said, "lists as db1") {
 			t.Errorf("%s: %s", what, said)
 		}
 		o.wantRealHosts(what, u)
