@@ -282,7 +282,7 @@ func (s *Show) judge() Verdict {
 		if s.locked.faults > 0 {
 			v.Notes = append(v.Notes, s.locked.sentence(s.Pieces))
 		}
-		v.Err = cli.Invalid("see Recordings in pim-ssh(1) for what each fault means", "FAILED: %s in %s", cli.Count(s.Faults, "fault"), counted)
+		v.Err = cli.Invalid("pim-ssh(1) explains each fault under pim-ssh audit play", "FAILED: %s in %s", cli.Count(s.Faults, "fault"), counted)
 	case s.Recordings == 0 && s.options.Recording != "":
 		v.Err = cli.Missing("--list instead of --recording", "no such recording: %s", s.options.Recording)
 	case s.NotRecorded > 0 && s.Recordings == 0 && id != "":
