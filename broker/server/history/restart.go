@@ -127,7 +127,7 @@ func (r Runner) restartOnce(ctx context.Context, isLastTry bool) error {
 	if err != nil {
 		return err
 	}
-	r.Log.Warn("no broker has the alerts, baselines and access review answers for the archived events; starting without them",
+	r.Log.Warn("no broker has the alerts, baselines and eligibility review answers for the archived events; starting without them",
 		"event", next.First, "error", errors.Join(failures...))
 	r.replace(next)
 	return nil
