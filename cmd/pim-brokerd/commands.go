@@ -42,6 +42,18 @@ func commandLine() program.CommandLine {
 				command as pim-brokerd.service.`,
 			Example: "sudo pim-brokerd run --config /etc/pim-ssh/broker.yaml",
 		}, {
+			Name: "check-config", Setup: program.NoFlags(checkConfig), Args: []string{"[FILE]"},
+			SuggestFor: []string{"validate", "config", "configtest"},
+			Usage:      []string{"[FILE]"},
+			Short:      "check broker.yaml for mistakes",
+			Long: `Check FILE (default: ` + configFile + `), and print each mistake with its line. The command also
+				reads the keys and certificates that the file names. It does not change or contact anything. The exit
+				status is 1 if there are mistakes.
+
+				Destinations that use systemd credentials are checked completely only if CREDENTIALS_DIRECTORY names a
+				directory with those credentials. Names of roles and identity providers are not compared with the policy.`,
+			Example: "sudo pim-brokerd check-config\npim-brokerd check-config new-broker.yaml",
+		}, {
 			Name: "export", Setup: exportCommand, Args: []string{"FILE"}, SuggestFor: []string{"backup"},
 			Usage: []string{"FILE --to KEY [--config FILE]"},
 			Short: "write an encrypted backup from the data of a stopped broker",

@@ -54,14 +54,3 @@ func TestVersionFlagAndSuggestions(t *testing.T) {
 		}
 	}
 }
-
-// usage has one line for each command with its flags, for comparison with the manual.
-var usage = func() string {
-	lines := "  pim-brokerd version\n"
-	for _, c := range commandLine().Commands {
-		if !c.Hidden {
-			lines += "  pim-brokerd " + c.Name + " " + strings.Join(c.Usage, " ") + "\n"
-		}
-	}
-	return lines
-}()

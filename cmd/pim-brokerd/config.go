@@ -102,6 +102,11 @@ func readFile(path string) (config, error) {
 	if err != nil {
 		return config{}, err
 	}
+	return parseConfig(path, data)
+}
+
+// parseConfig parses the content of a settings file.
+func parseConfig(path string, data []byte) (config, error) {
 	var c config
 	keys := settingNames(reflect.TypeFor[config]())
 	for i, key := range keys {

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"os/signal"
+	"strings"
 	"syscall"
 
 	"pim-ssh/cmd/internal/program"
@@ -22,9 +23,11 @@ func main() {
 	os.Exit(code)
 }
 
-// printError prints an error and, where only root may do this, what to try.
+// printError prints each line of an error after the program's name, and a hint if the command requires root.
 func printError(err error) {
-	fmt.Fprintln(os.Stderr, "pim-brokerd:", err)
+	for line := range strings.SplitSeq(err.Error(), "\n") {
+		fmt.Fprintln(os.Stderr, "pim-brokerd:", line)
+	}
 	if errors.Is(err, fs.ErrPermission) && os.Geteuid() != 0 {
 		fmt.Fprintln(os.Stderr, "  try: run the same command as root (sudo)")
 	}

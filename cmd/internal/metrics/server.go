@@ -1,7 +1,6 @@
 package metrics
 
 import (
-	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -50,13 +49,9 @@ func (s Server) Run(ctx context.Context) {
 }
 
 func (s Server) serve(ctx context.Context) error {
-	var certificate *tls.Certificate
-	if s.Cert != "" {
-		pair, err := tls.LoadX509KeyPair(s.Cert, cmp.Or(s.Key, s.Cert))
-		if err != nil {
-			return err
-		}
-		certificate = &pair
+	certificate, err := s.certificate()
+	if err != nil {
+		return err
 	}
 	process := collectors.NewProcessCollector(collectors.ProcessCollectorOpts{Namespace: "pim"})
 	return Serve(ctx, s.Listen, certificate, Handler(s.Ready, append(slices.Clip(s.Collectors), process)...), s.Log)
@@ -89,7 +84,7 @@ func Serve(ctx context.Context, listen string, certificate *tls.Certificate, han
 		return server.ServeTLS(listener, "", "")
 	}
 	if !listener.Addr().(*net.TCPAddr).IP.IsLoopback() {
-		return errors.New("a non-loopback address requires TLS: set cert and key, or listen on 127.0.0.1")
+		return errNeedsTLS
 	}
 	return server.Serve(listener)
 }
