@@ -12,9 +12,8 @@ func TestClusterStatusSaysWhichBrokersToStart(t *testing.T) {
 	r.kill("b3")
 	for _, format := range []string{"text", "json"} {
 		said := dave.mustRun(69, "cluster", "status", "-o", format)
-		t.Log(said)
 		if !strings.Contains(said, "2 of 3 brokers are needed") || !strings.Contains(said, "try: start b1 or b3") ||
-			strings.Contains(said, "no broker answered") {
+			!strings.Contains(said, "connection refused") || strings.Contains(said, "no broker answered") {
 			t.Errorf("with only b2 running, cluster status says:\n%s", said)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net"
 	"slices"
 	"strings"
 	"sync"
@@ -118,6 +119,9 @@ func checkBroker(ctx context.Context, doc policy.Document, name statement.Broker
 
 // whyUnreachable returns the cause behind the client's "no broker answered", which is about the whole cluster.
 func whyUnreachable(err error) string {
+	if network, is := errors.AsType[*net.OpError](err); is && network.Op == "dial" {
+		return network.Error()
+	}
 	if all, is := errors.AsType[*broker.Error](err); is && all.Err != nil {
 		err = all.Err
 	}
