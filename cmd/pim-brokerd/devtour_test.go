@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 )
 
 // newcomer is someone who starts the trial and pastes commands into a shell.
@@ -109,6 +110,10 @@ func TestTheTrialsCommandsWorkAsPrinted(t *testing.T) {
 		}
 		// --yes stands for the answer that a terminal would ask for.
 		out := run(strings.Replace(command, " approve ID", " approve "+id+" --yes", 1))
+		for end := time.Now().Add(time.Minute); steps[i].command == "audit list" && time.Now().Before(end) &&
+			!strings.Contains(out, steps[i].shows); {
+			out = run(command) // the audit log is published in the background
+		}
 		if !strings.Contains(command, steps[i].command) || !strings.Contains(out, steps[i].shows) {
 			t.Errorf("want %+v, got %s:\n%s", steps[i], command, out)
 		}

@@ -131,7 +131,7 @@ func TestNotifyTellsEachPersonWhatConcernsThem(t *testing.T) {
 	filed, err := r.submit(r.as("alice"), asked)
 	r.must(err)
 	for _, approver := range []statement.Person{"bob", "carol"} {
-		awaitMail("To: "+string(approver), "Subject: pim-ssh: alice asks for root on web1 for 10m", "> größer <b>",
+		awaitMail("To: "+string(approver), "Subject: pim-ssh: alice requests root on web1 for 10m", "> größer <b>",
 			"next: pim-ssh approve "+string(filed.Request))
 		r.person(approver).mustRun(0, "approve", string(filed.Request), "--yes")
 	}

@@ -356,7 +356,7 @@ func TestCommandLine(t *testing.T) {
 			"no such file"},
 		"run with a key that is wrong": {1, []string{"run", "--config",
 			write(t, dir, "a.yaml", "name: b1\nlisen: :1\n")},
-			`a.yaml:2:1: unknown field "lisen": did you mean "listen"?`},
+			`a.yaml:2:1: unknown key "lisen": did you mean "listen"?`},
 		"run before bootstrap": {1, []string{"run", "--config",
 			write(t, dir, "b.yaml", fmt.Sprintf("dir: %s\nlisten: 127.0.0.1:0\n", used))}, "pim-brokerd bootstrap"},
 		"run before init": {1, []string{"run", "--config",

@@ -33,7 +33,7 @@ func neededBrokerIsNotRemoved(t *testing.T, r *testCluster) {
 		}
 		_, err := r.submit(dave, r.removal(name))
 		if broker.KindOf(err) != broker.Conflict ||
-			!strings.Contains(err.Error(), "without "+string(name)+" would leave the cluster without a majority: only 1 of the 2") {
+			!strings.Contains(err.Error(), "removing "+string(name)+" would leave the cluster without a majority: only 1 of the 2") {
 			t.Errorf("removing %s while %s is dead: %v", name, dead, err)
 		}
 	}
