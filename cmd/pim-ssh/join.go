@@ -34,13 +34,17 @@ func joinCommand(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "join CHAINFILE",
 		Short: "connect this computer to your company's pim-ssh",
-		Long: "Connects this computer to a pim-ssh deployment. CHAINFILE is the signed policy file, which you get\n" +
-			"from a steward (one of the users who sign the policy). The command verifies every revision in the\n" +
-			"file, pins the deployment permanently, and identifies you by the keys in your ssh-agent. Check that\n" +
-			"the deployment ID it prints matches the one your steward gave you.\n\n" +
+		Long: "CHAINFILE is the signed policy file, which you get from a steward (one of the users who sign the\n" +
+			"policy). The command verifies every revision in the file, pins the deployment permanently, and\n" +
+			"identifies you by the keys in your ssh-agent. Check that the deployment ID it prints matches the\n" +
+			"one your steward gave you.\n\n" +
 			"The brokers are only contacted if the file does not list you, to look for newer revisions. You can\n" +
 			"join again with a newer file from the same deployment. If the policy has no key for you and your\n" +
 			"company uses SSO, run pim-ssh login next.",
+		Example: "  # Join, and configure ssh to use your grants\n" +
+			"  pim-ssh account join chain --setup\n\n" +
+			"  # Sign with a key file instead of the ssh-agent\n" +
+			"  pim-ssh account join chain --key ~/.ssh/id_ed25519",
 		Args: cli.OneArg("CHAINFILE", "ask a steward for the signed policy file"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			person, err := join(cmd.Context(), env, args[0], settings)

@@ -21,7 +21,9 @@ func versionCommand(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "version",
 		Short: "print the version of pim-ssh",
-		Args:  cli.NoArgs("pim-ssh version"),
+		Example: "  pim-ssh version\n" +
+			"  pim-ssh version --json",
+		Args: cli.NoArgs("pim-ssh version"),
 		RunE: func(*cobra.Command, []string) error {
 			if env.JSON() {
 				return env.Term.JSON(map[string]string{"version": version, "commit": program.Commit(commit),

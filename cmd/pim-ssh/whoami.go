@@ -45,7 +45,9 @@ func whoamiCommand(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "whoami",
 		Short: "show who you are, and check that the brokers recognise you",
-		Args:  cli.NoArgs("pim-ssh account whoami"),
+		Example: "  pim-ssh account whoami\n" +
+			"  pim-ssh account whoami --json",
+		Args: cli.NoArgs("pim-ssh account whoami"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := env.Connect(cmd.Context())
 			if err != nil {
@@ -71,10 +73,10 @@ func showWhoami(ctx context.Context, c *cli.Connection) error {
 			known.Deployment)
 	}
 	me := whoamiOf(c)
-	var codes []string
+	var codes term.Cell
 	if c.SignsByListedKey() {
 		me.Codes = totp.StatusOf(c.Person(), known)
-		codes = []string{totp.StatusText(me.Codes, c.Clock())}
+		codes = totp.Status(c, me.Codes)
 	}
 	if c.JSON() {
 		return c.Term.JSON(me)
@@ -85,14 +87,14 @@ func showWhoami(ctx context.Context, c *cli.Connection) error {
 		card = card.With([]term.Field{known}).With(requests.SignInFields(me.SignIn, c.Clock()))
 	}
 	c.Term.Card(card.With([]term.Field{
-		{Label: "may ask", Lines: me.mayAsk(c.Clock())},
+		{Label: "may ask", Lines: me.mayAsk(c)},
 		{Label: "approves", Lines: cli.Strings(me.Approves)},
 		{Label: "also", Lines: me.duties()},
 		{Label: "keys", Lines: cli.Fingerprints(me.Keys)},
 		{Label: "passkeys", Lines: cli.Fingerprints(me.Passkeys)},
-		{Label: "codes", Lines: codes},
+		{Label: "codes", Lines: cli.NonEmpty(codes.Text), Tone: codes.Tone},
 		{Label: "policy", Lines: []string{fmt.Sprintf("revision %d, expires %s", me.Policy.Revision,
-			cli.Time(me.Expires, c.Clock()))}},
+			c.Time(me.Expires))}},
 		{Label: "deployment", Lines: []string{me.Deployment.String()}},
 	}))
 	requests.WarnOfEligibilityEnd(c, me.Eligible...)
@@ -128,12 +130,12 @@ func whoamiOf(c *cli.Connection) whoamiJSON {
 }
 
 // mayAsk returns the roles that the person may ask for, each with its end.
-func (w whoamiJSON) mayAsk(now statement.Time) []string {
+func (w whoamiJSON) mayAsk(c *cli.Connection) []string {
 	lines := cli.Strings(w.Eligible)
 	for i, role := range w.Eligible {
 		for _, ends := range w.Ends {
 			if ends.Role == role {
-				lines[i] += ", until " + cli.Time(ends.Until, now)
+				lines[i] += ", until " + c.Until(ends.Until)
 			}
 		}
 	}

@@ -17,6 +17,11 @@ func Command(env *cli.Env) *cobra.Command {
 			"account on every host that is in enforce mode.\n\n" +
 			"Only sshd checks these keys, so they work even when the brokers, agents, DNS or clocks have failed.\n" +
 			"Do not use them for everyday work. See pim-ssh-breakglass(7) for how to create, store and test them.",
+		Example: "  # In an emergency\n" +
+			"  pim-ssh breakglass open db1 --key /media/usb/c1 --key /media/usb2/c2\n\n" +
+			"  # To prepare for one\n" +
+			"  pim-ssh breakglass keygen c1\n" +
+			"  pim-ssh breakglass kit --out /media/usb/break-glass",
 	}
 	cmd.AddCommand(keygenCommand(env), kitCommand(env), openCommand(env), drillCommand(env))
 	return cli.Group(cmd)
@@ -28,9 +33,10 @@ type entryFlags struct {
 	via  string
 }
 
-func (f *entryFlags) addTo(cmd *cobra.Command) {
+func (f *entryFlags) addTo(cmd *cobra.Command, env *cli.Env) {
 	cmd.Flags().StringArrayVar(&f.keys, "key", nil, "use the custodian's key in `FILE` (repeatable)")
 	cmd.Flags().StringVar(&f.via, "via", "", "connect through `BASTION`; write YOU@HOST to use your own login there")
+	_ = cmd.RegisterFlagCompletionFunc("via", cli.Complete(env, bastions)) // fails only for an unknown flag
 }
 
 // custodiansOf returns the section of the pinned policy that names custodians.

@@ -18,6 +18,7 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/hosts"
+	"pim-ssh/cmd/pim-ssh/term"
 )
 
 // drillJSON is one host's line of `breakglass drill -o json`.
@@ -44,6 +45,7 @@ func drillCommand(env *cli.Env) *cobra.Command {
 			"  pim-ssh breakglass drill db1 --key /media/usb/c1 --key /media/usb2/c2\n\n" +
 			"  # Test every host\n" +
 			"  pim-ssh breakglass drill --all --key /media/usb/c1 --key /media/usb2/c2",
+		ValidArgsFunction: cli.Complete(env, savedHosts),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if all == (len(args) > 0) {
 				return cli.Usage("pim-ssh breakglass drill HOST, or --all", "specify either host names or --all")
@@ -57,7 +59,7 @@ func drillCommand(env *cli.Env) *cobra.Command {
 		},
 	}
 	cmd.Flags().BoolVar(&all, "all", false, "test every host")
-	flags.addTo(cmd)
+	flags.addTo(cmd, env)
 	return cmd
 }
 
@@ -109,10 +111,10 @@ func drill(ctx context.Context, env *cli.Env, names []string, flags entryFlags) 
 			continue
 		}
 		if len(failures) == 0 {
-			env.Term.Result("%s: passed", host.name)
+			env.Term.Result("%s: %s", host.name, term.Cell{Text: "passed", Tone: term.Good})
 		}
 		for _, failure := range failures {
-			env.Term.Result("%s: %s", host.name, failure)
+			env.Term.Result("%s: %s", host.name, term.Cell{Text: failure, Tone: term.Danger})
 		}
 	}
 	if len(failed) > 0 {

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 
 	"github.com/spf13/cobra"
 	"golang.org/x/crypto/ssh"
@@ -30,23 +31,28 @@ type keygenJSON struct {
 
 func keygenCommand(env *cli.Env) *cobra.Command {
 	var security, bare bool
+	var out string
 	keyType := statement.Ed25519
 	cmd := &cobra.Command{
 		Use:   "keygen NAME",
 		Short: "create a custodian's key and a printable card",
-		Long: "Creates a custodian's key. The private key is written to the file NAME, the public key to NAME.pub,\n" +
-			"and a printable card to NAME.html. The card shows the fingerprint and the line to add to\n" +
-			"policy.yaml, both as text and as a QR code.\n\n" +
+		Long: "Writes the private key to the file NAME, the public key to NAME.pub, and a printable card to\n" +
+			"NAME.html. The card shows the fingerprint and the line to add to policy.yaml, which it also has as\n" +
+			"a QR code.\n\n" +
 			"The command does not use the network; run it on an offline machine. It prompts twice for a\n" +
 			"passphrase. With --security-key, the secret stays in the security key that is plugged in.",
-		Example: "  pim-ssh breakglass keygen c1\n  pim-ssh breakglass keygen c2 --security-key",
+		Example: "  pim-ssh breakglass keygen c1 --out /media/usb/c1\n  pim-ssh breakglass keygen c2 --security-key",
 		Args:    cli.OneArg("NAME", "pim-ssh breakglass keygen c1"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			name, err := policy.ParseCustodianName(args[0])
 			if err != nil {
 				return cli.Usage("pim-ssh breakglass keygen c1", "%v", err)
 			}
-			files := []string{args[0], args[0] + ".pub", args[0] + ".html"}
+			file, err := keyPath(name, out)
+			if err != nil {
+				return err
+			}
+			files := []string{file, file + ".pub", file + ".html"}
 			for _, path := range files {
 				if _, err := os.Lstat(path); err == nil {
 					return cli.Usage("a different directory or name", "%s already exists", path)
@@ -54,12 +60,12 @@ func keygenCommand(env *cli.Env) *cobra.Command {
 			}
 			var key statement.Key
 			if security {
-				key, err = makeSecurityKey(cmd.Context(), env, name, keyType)
+				key, err = makeSecurityKey(cmd.Context(), env, name, file, keyType)
 			} else {
-				key, err = makeKeyFile(cmd.Context(), env, name, keyType, bare)
+				key, err = makeKeyFile(cmd.Context(), env, name, file, keyType, bare)
 			}
 			if err == nil {
-				err = writeKeyCard(env, name, key)
+				err = writeKeyCard(env, name, file, key)
 			}
 			if err != nil { // on a full stick a key without its card would keep the name
 				for _, path := range files {
@@ -73,14 +79,28 @@ func keygenCommand(env *cli.Env) *cobra.Command {
 		"keep the secret in the plugged-in security key, protected by its PIN and a touch")
 	cmd.Flags().BoolVar(&bare, "no-passphrase", false, "do not encrypt the key; anyone who has the file can use it")
 	cmd.Flags().Var(&keyType, "key-type", "the key `TYPE`: ed25519, or ecdsa for hosts in FIPS mode")
+	cli.OutFlag(cmd, env, &out, "write the private key to `FILE`, or into that directory, with the other two files beside it")
 	cmd.MarkFlagsMutuallyExclusive("security-key", "no-passphrase")
 	return cmd
+}
+
+// keyPath returns the path of the private key, given the value of --out.
+func keyPath(name policy.CustodianName, out string) (string, error) {
+	switch info, err := os.Stat(out); {
+	case out == "":
+		return string(name), nil
+	case out == "-":
+		return "", cli.Usage("--out FILE", "a private key cannot be written to standard output")
+	case err == nil && info.IsDir(), os.IsPathSeparator(out[len(out)-1]):
+		return filepath.Join(out, string(name)), nil
+	}
+	return out, nil
 }
 
 // minPassphrase is how many characters a passphrase has at least: a stolen copy of the file can be tried for years.
 const minPassphrase = 12
 
-func makeKeyFile(ctx context.Context, env *cli.Env, name policy.CustodianName, keyType statement.KeyType,
+func makeKeyFile(ctx context.Context, env *cli.Env, name policy.CustodianName, file string, keyType statement.KeyType,
 	bare bool) (statement.Key, error) {
 	private, key, err := keyType.NewKey(env.Random)
 	if err != nil {
@@ -100,10 +120,10 @@ func makeKeyFile(ctx context.Context, env *cli.Env, name policy.CustodianName, k
 	if err != nil {
 		return "", fmt.Errorf("cannot encode the key: %w", err)
 	}
-	if err := cli.WriteFile(string(name), pem.EncodeToMemory(block), 0o600); err != nil {
+	if err := cli.WriteFile(file, pem.EncodeToMemory(block), 0o600); err != nil {
 		return "", err
 	}
-	return key, cli.WriteFile(string(name)+".pub", fmt.Appendf(nil, "%s %s\n", key, comment), 0o644)
+	return key, cli.WriteFile(file+".pub", fmt.Appendf(nil, "%s %s\n", key, comment), 0o644)
 }
 
 // askNewPassphrase asks twice. Otherwise a typing mistake would show on the day when the key is needed.
@@ -129,26 +149,29 @@ func askNewPassphrase(ctx context.Context, env *cli.Env) ([]byte, error) {
 
 // makeSecurityKey has ssh-keygen make a key in the security key. It verifies its holder at each use, so that somebody
 // who finds it cannot use it.
-func makeSecurityKey(ctx context.Context, env *cli.Env, name policy.CustodianName,
+func makeSecurityKey(ctx context.Context, env *cli.Env, name policy.CustodianName, file string,
 	keyType statement.KeyType) (statement.Key, error) {
+	if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
+		return "", err
+	}
 	env.Term.Info("enter the security key's PIN, then touch it")
 	cmd := exec.CommandContext(ctx, "ssh-keygen", "-q", "-t", string(keyType)+"-sk", "-O", "verify-required",
 		"-O", "application=ssh:break-glass",
-		"-N", "", "-C", "break-glass "+string(name), "-f", string(name))
+		"-N", "", "-C", "break-glass "+string(name), "-f", file)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, env.Stderr, env.Stderr
 	if err := cmd.Run(); err != nil {
 		return "", cli.Invalid("plug in a FIDO2 security key that has a PIN, or omit --security-key",
 			"ssh-keygen failed: %v", err)
 	}
-	file, err := keys.OpenFile(ctx, env.Term, string(name))
+	created, err := keys.OpenFile(ctx, env.Term, file)
 	if err != nil {
 		return "", err
 	}
-	return file.Key, nil
+	return created.Key, nil
 }
 
 // writeKeyCard writes what is printed and goes into the safe beside the key, and prints the line for the policy.
-func writeKeyCard(env *cli.Env, name policy.CustodianName, key statement.Key) error {
+func writeKeyCard(env *cli.Env, name policy.CustodianName, file string, key statement.Key) error {
 	line := fmt.Sprintf("%s: %q", name, string(key))
 	picture, err := cli.QRCode(line)
 	if err != nil {
@@ -164,16 +187,15 @@ func writeKeyCard(env *cli.Env, name policy.CustodianName, key statement.Key) er
 		}},
 		{"HOW TO TEST IT", []string{"  Every 90 days, run: pim-ssh breakglass drill HOST"}},
 	}}
-	path := string(name) + ".html"
+	path := file + ".html"
 	if err := cli.WriteFile(path, []byte(card.html()), 0o644); err != nil {
 		return err
 	}
 	if env.JSON() {
-		return env.Term.JSON(keygenJSON{name, key, key.Fingerprint(), string(name), path})
+		return env.Term.JSON(keygenJSON{name, key, key.Fingerprint(), file, path})
 	}
 	env.Term.Result("%s", line)
 	env.Term.Info("wrote the key to %s and a printable card to %s. Add the line above to policy.yaml, under "+
-		"breakglass: custodians:",
-		name, path)
+		"breakglass: custodians:", file, path)
 	return nil
 }

@@ -58,9 +58,10 @@ func kitCommand(env *cli.Env) *cobra.Command {
 			"If you name no HOST, the kit covers all hosts except those in pools. Create a new kit whenever\n" +
 			"hosts or custodians change. --check reports whether a kit is stale, and pim-ssh host list warns you\n" +
 			"when the last kit created on this computer is stale.",
-		Example: "  pim-ssh breakglass kit --dir /media/usb/break-glass\n\n" +
+		Example: "  pim-ssh breakglass kit --out /media/usb/break-glass\n\n" +
 			"  # Check whether that kit is still up to date\n" +
 			"  pim-ssh breakglass kit --check --dir /media/usb/break-glass",
+		ValidArgsFunction: cli.Complete(env, savedHosts),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			refreshHosts(cmd.Context(), env)
 			k, err := newKit(cmd.Context(), env, args)
@@ -92,7 +93,8 @@ func kitCommand(env *cli.Env) *cobra.Command {
 			return nil
 		},
 	}
-	cmd.Flags().StringVar(&dir, "dir", "break-glass", "write the kit to `DIRECTORY`")
+	cmd.Flags().StringVar(&dir, "dir", "break-glass", "the kit's `DIRECTORY`, to write or to check")
+	cli.OutFlag(cmd, env, &dir, "write the kit to `DIRECTORY`; the same as --dir")
 	cmd.Flags().BoolVar(&check, "check", false, "only check the kit in the directory, and exit with status 1 if it is stale")
 	return cmd
 }

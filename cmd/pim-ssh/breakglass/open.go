@@ -25,12 +25,13 @@ func openCommand(env *cli.Env) *cobra.Command {
 		Example: "  pim-ssh breakglass open db1 --key /media/usb/c1 --key /media/usb2/c2\n\n" +
 			"  # Connect through a bastion, using your own login there\n" +
 			"  pim-ssh breakglass open db1 --via alice@bastion --key /media/usb/c1",
-		Args: cli.OneArg("HOST", "pim-ssh breakglass open db1"),
+		Args:              cli.OneArg("HOST", "pim-ssh breakglass open db1"),
+		ValidArgsFunction: cli.CompleteFirst(env, savedHosts),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return open(cmd.Context(), env, args[0], flags)
 		},
 	}
-	flags.addTo(cmd)
+	flags.addTo(cmd, env)
 	return cmd
 }
 

@@ -14,6 +14,7 @@ import (
 
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/term"
 )
 
 // A kit is stale when hosts or custodians have changed since it was made. Its own files say what it has, so kits of
@@ -112,7 +113,7 @@ func checkKit(env *cli.Env, k kit, dir string, allHosts bool) error {
 	if env.JSON() {
 		err = env.Term.JSON(checkJSON{dir, append([]string{}, changes...)})
 	} else if len(changes) == 0 {
-		env.Term.Result("%s: up to date", dir)
+		env.Term.Result("%s: %s", dir, term.Cell{Text: "up to date", Tone: term.Good})
 	}
 	if len(changes) > 0 {
 		return cli.Invalid("pim-ssh breakglass kit --dir "+dir+", for each custodian, and print the new instructions",

@@ -127,14 +127,14 @@ func (r *report) print(env *cli.Env) {
 		add("account", string(s.Account))
 		add("groups", strings.Join(cli.Strings(s.Groups), " "))
 		add("factor", map[bool]string{true: "the token shows MFA", false: "the token does not show MFA"}[s.SecondFactor])
-		add("lasts", "from "+cli.Time(s.At, env.Clock())+" until "+cli.Time(s.Until, env.Clock()))
+		add("lasts", "from "+env.Time(s.At)+" until "+env.Until(s.Until))
 	}
 	env.Term.Card(card)
 	for _, one := range r.Problems {
-		env.Term.Result("problem: %s: %s\n  try: %s", one.About, one.Text, one.Cure)
+		env.Term.Result("%s %s: %s\n  try: %s", term.Cell{Text: "problem:", Tone: term.Danger}, one.About, one.Text, one.Cure)
 	}
 	for _, one := range r.Warnings {
-		env.Term.Result("warning: %s: %s\n  try: %s", one.About, one.Text, one.Cure)
+		env.Term.Result("%s %s: %s\n  try: %s", term.Cell{Text: "warning:", Tone: term.Waiting}, one.About, one.Text, one.Cure)
 	}
 	if r.Subject != "" {
 		env.Term.Info("if you are listed in the policy, ask a steward to add this to your entry: subjects: {%s: %s}", r.Issuer, policyfile.Word(r.Subject))

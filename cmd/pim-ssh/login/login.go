@@ -39,7 +39,7 @@ func Command(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "login [ISSUER] [CHAINFILE]",
 		Short: "log in with SSO",
-		Long: "Opens your browser to log in at the identity provider (OIDC) that the policy specifies. The\n" +
+		Long: "Opens your browser at the identity provider (OIDC) that the policy specifies. After you log in, the\n" +
 			"resulting SSO token is bound to one of your SSH keys: a key that the policy lists for you, or\n" +
 			"otherwise one that this command creates.\n\n" +
 			"The first time, pass CHAINFILE, the signed policy file. You get it from a steward, one of the\n" +
@@ -292,7 +292,7 @@ func maxAge(doc *policy.Document, issuer statement.IssuerName, least statement.S
 }
 
 func describe(c *cli.Connection, s *policy.SignIn) {
-	c.Term.Info("logged in with %s as %s, until %s", s.Issuer, s.Person, cli.Time(s.Until, c.Clock()))
+	c.Term.Info("logged in with %s as %s, until %s", s.Issuer, s.Person, c.Until(s.Until))
 	groups := s.Among(namedGroups(c.Policy(), s.Issuer)).Groups
 	_, isListed := c.Policy().People[s.Person]
 	switch {

@@ -7,11 +7,13 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"pim-ssh/broker"
 	"pim-ssh/broker/client"
+	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// LogoutCommand is pim-ssh logout.
+// LogoutCommand is pim-ssh account logout.
 func LogoutCommand(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "logout",
@@ -21,9 +23,24 @@ func LogoutCommand(env *cli.Env) *cobra.Command {
 			"grants are kept.\n\n" +
 			"This command does not contact any server. Running SSH sessions continue, and your browser stays\n" +
 			"logged in at the identity provider. To end a grant, run pim-ssh cancel ID first.",
-		Args: cli.NoArgs("pim-ssh account logout"),
-		RunE: func(*cobra.Command, []string) error { return logout(env) },
+		Example: "  pim-ssh account logout",
+		Args:    cli.NoArgs("pim-ssh account logout"),
+		RunE:    func(*cobra.Command, []string) error { return logout(env) },
 	}
+}
+
+// logoutJSON is what `logout --json` prints.
+type logoutJSON struct {
+	Issuer statement.IssuerName `json:"issuer,omitzero"` // none: the user was not logged in
+	Grants []broker.GrantID     `json:"grants"`          // whose keys were deleted
+}
+
+func (l logoutJSON) print(env *cli.Env) error {
+	if !env.JSON() {
+		return nil
+	}
+	l.Grants = append([]broker.GrantID{}, l.Grants...)
+	return env.Term.JSON(l)
 }
 
 const notSignedIn = "you were not logged in"
@@ -33,7 +50,7 @@ func logout(env *cli.Env) error {
 	c, err := env.Offline()
 	if errors.Is(err, client.ErrNotJoined) { // a job that cleans up after a failure
 		env.Term.Info(notSignedIn)
-		return nil
+		return logoutJSON{}.print(env)
 	}
 	if err != nil {
 		return err
@@ -57,5 +74,5 @@ func logout(env *cli.Env) error {
 	for _, id := range removed {
 		env.Term.Info("deleted the key for %s, so this computer cannot use it for new logins; running sessions continue", cli.ShortID(id))
 	}
-	return nil
+	return logoutJSON{last.Issuer, removed}.print(env)
 }

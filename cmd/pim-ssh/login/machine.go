@@ -66,7 +66,7 @@ func (j Job) SignIn(ctx context.Context, env *cli.Env) error {
 	if err != nil {
 		return err
 	}
-	env.Term.Info("logged in with %s as workload identity %s, until %s", s.Issuer, s.Person, cli.Time(s.Until, c.Clock()))
+	env.Term.Info("logged in with %s as workload identity %s, until %s", s.Issuer, s.Person, c.Until(s.Until))
 	return saveKey()
 }
 

@@ -19,18 +19,18 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// Command is pim-ssh page.
+// Command is pim-ssh web mobile. The systemd unit runs it by its old name, pim-ssh page.
 func Command(env *cli.Env) *cobra.Command {
 	var path string
 	cmd := &cobra.Command{
 		Use:   "page",
 		Short: "run the mobile approval server",
-		Long: "Runs the mobile approval server over TLS, at the URL under page: in the policy, until it is\n" +
-			"stopped. Approvers use it to read verified requests on their phones, and to approve, deny or\n" +
-			"revoke with a passkey.\n\n" +
-			"Anyone who controls this machine can choose what those passkeys sign. Run the server on a\n" +
-			"dedicated machine, and never on a broker. The packaged unit pim-ssh-page.service runs this command.",
-		Args: cli.NoArgs("pim-ssh web mobile --config FILE"),
+		Long: "Approvers use this server to read verified requests on their phones, and to approve, deny or revoke\n" +
+			"with a passkey. It serves the URL under page: in the policy, over TLS, until it is stopped.\n\n" +
+			"Anyone who controls this machine can choose what those passkeys sign. Run the server on a dedicated\n" +
+			"machine, and never on a broker. The packaged unit pim-ssh-page.service runs this command.",
+		Example: "  pim-ssh web mobile --config /etc/pim-ssh/page.yaml",
+		Args:    cli.NoArgs("pim-ssh web mobile --config FILE"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := checkNoBroker("/"); err != nil {
 				return err

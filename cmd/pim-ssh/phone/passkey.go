@@ -28,16 +28,21 @@ type passkeyJSON struct {
 	Fingerprint string           `json:"fingerprint"`
 }
 
-// PasskeyCommand is pim-ssh passkey.
+// PasskeyCommand is pim-ssh account passkey.
 func PasskeyCommand(env *cli.Env) *cobra.Command {
-	cmd := &cobra.Command{Use: "passkey", Short: "set up a passkey to approve requests from your phone"}
+	cmd := &cobra.Command{
+		Use:     "passkey",
+		Short:   "set up a passkey to approve requests from your phone",
+		Example: "  pim-ssh account passkey add",
+	}
 	cmd.AddCommand(&cobra.Command{
 		Use:   "add",
 		Short: "create a passkey on your phone by scanning a QR code",
 		Long: "Shows a QR code that links to the mobile approval server. Open the link on your phone to create\n" +
 			"a passkey; this command then prints its public key.\n\n" +
 			"You can use the passkey once the stewards, who sign the policy, have added it to the policy.",
-		Args: cli.NoArgs("pim-ssh account passkey add"),
+		Example: "  pim-ssh account passkey add",
+		Args:    cli.NoArgs("pim-ssh account passkey add"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := env.Connect(cmd.Context())
 			if err != nil {

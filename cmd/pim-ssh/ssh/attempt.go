@@ -78,7 +78,7 @@ func (a *attempt) confirmed(ctx context.Context, choose func() (identity, error)
 			continue
 		}
 		if expires := a.Policy().Expires; expires <= a.Clock() {
-			a.warn("the policy expired at %s; hosts refuse all grants until the stewards renew it", expires)
+			a.warn("the policy expired at %s; hosts refuse all grants until the stewards renew it", a.Instant(expires))
 		}
 		return id, nil
 	}

@@ -22,16 +22,19 @@ type certJSON struct {
 	Certificate string         `json:"certificate"`
 }
 
-// CertCommand is pim-ssh cert.
+// CertCommand is pim-ssh access cert.
 func CertCommand(env *cli.Env) *cobra.Command {
-	return &cobra.Command{
+	cmd := &cobra.Command{
 		Use:   "cert ID",
 		Short: "fetch a grant's SSH certificate and save it for ssh",
-		Long: "Fetches the SSH certificate for a grant, verifies it against the grant, and saves it with its key\n" +
-			"in the runtime directory. If you have not run pim-ssh account setup, both are also added to the\n" +
-			"ssh-agent. The public certificate is printed.\n\n" +
+		Long: "The certificate is verified against the grant, and saved with its key in the runtime directory. If\n" +
+			"you have not run pim-ssh account setup, both are also added to the ssh-agent. The public certificate\n" +
+			"is printed.\n\n" +
 			"If the key that was created for the request is lost, this creates a new key and signs a request\n" +
 			"for a new certificate.",
+		Example: "  pim-ssh access cert g-7k2mq4x\n\n" +
+			"  # Also save a copy of the public certificate\n" +
+			"  pim-ssh access cert g-7k2mq4x --out db1-cert.pub",
 		Args:              cli.OneArg("ID", "pim-ssh status"),
 		ValidArgsFunction: cli.CompleteIDs(env, OwnGrants),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -42,6 +45,8 @@ func CertCommand(env *cli.Env) *cobra.Command {
 			return printCertificate(cmd.Context(), c, args[0])
 		},
 	}
+	cli.RedirectFlag(cmd, env)
+	return cmd
 }
 
 func printCertificate(ctx context.Context, c *cli.Connection, id string) error {
@@ -59,12 +64,12 @@ func printCertificate(ctx context.Context, c *cli.Connection, id string) error {
 			Certificate: line[:len(line)-1]})
 	}
 	c.Term.Bytes([]byte(line))
-	if now := c.Clock(); r.Grant.From > now {
-		c.Term.Info("%s starts at %s and ends at %s; certificate in: %s", r.GrantID(), cli.Time(r.Grant.From, now),
-			r.Grant.Until, where)
+	if r.Grant.From > c.Clock() {
+		c.Term.Info("%s starts at %s and ends at %s; certificate in: %s", r.GrantID(), c.Time(r.Grant.From),
+			c.Instant(r.Grant.Until), where)
 		return nil
 	}
-	c.Term.Info("%s is valid until %s; certificate in: %s", r.GrantID(), cli.Time(r.Grant.Until, c.Clock()), where)
+	c.Term.Info("%s is valid until %s; certificate in: %s", r.GrantID(), c.Until(r.Grant.Until), where)
 	return nil
 }
 

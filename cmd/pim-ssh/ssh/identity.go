@@ -196,7 +196,7 @@ func chooseGrant(c *cli.Connection, live []client.Request, host client.Host,
 			reasons = append(reasons, "; "+void.Error())
 		case r.Grant.Phase(now) == broker.PhaseWaiting:
 			reasons = append(reasons,
-				fmt.Sprintf("; %s starts %s", cli.ShortID(r.GrantID()), cli.Time(r.Grant.From, now)))
+				fmt.Sprintf("; %s starts %s", cli.ShortID(r.GrantID()), c.Time(r.Grant.From)))
 		default:
 			return &r, account, nil
 		}

@@ -15,11 +15,12 @@ func KnownHostsCommand(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "known-hosts HOST",
 		Short: "print an enrolled host's SSH keys (used by KnownHostsCommand)",
-		Long: "Prints a host's keys in known_hosts format. After pim-ssh account setup, ssh runs this for you.\n\n" +
+		Long: "After pim-ssh account setup, ssh runs this for you. The output is in known_hosts format.\n\n" +
 			"It works offline, from the most recently fetched enrolments, and verifies each one: it must be\n" +
 			"signed by the host, under a token that an operator of this deployment signed. Nothing is printed\n" +
 			"for a host that is not enrolled.",
-		Args: cli.OneArg("HOST", "pim-ssh known-hosts db1"),
+		Example: "  pim-ssh known-hosts db1",
+		Args:    cli.OneArg("HOST", "pim-ssh known-hosts db1"),
 		RunE: func(_ *cobra.Command, args []string) error {
 			// ssh asks for every host, also for those that are not ours, and refuses the host if this command fails.
 			if err := printKnownHosts(env, args[0]); err != nil && isOurs(env, args[0]) {

@@ -34,7 +34,8 @@ func MatchCommand(env *cli.Env, request Requester) *cobra.Command {
 		Long: "After pim-ssh account setup, ssh runs this before each connection. For an enrolled host, it writes\n" +
 			"the address and the certificate to a file that ssh reads next. For any other host, it prints\n" +
 			"nothing and exits with status 1.",
-		Args: cli.OneArg("ACCOUNT@HOST", "pim-ssh account setup"),
+		Example: "  pim-ssh match --port 22 postgres@db1",
+		Args:    cli.OneArg("ACCOUNT@HOST", "pim-ssh account setup"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			account, host := splitLogin(unquoteLogin(env, args[0]))
 			env.Stdout = nil // on Windows it is that of ssh, which carries the data of scp and git

@@ -15,7 +15,7 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// SetupCommand is pim-ssh setup.
+// SetupCommand is pim-ssh account setup.
 func SetupCommand(env *cli.Env) *cobra.Command {
 	var remove, agent bool
 	cmd := &cobra.Command{
@@ -26,6 +26,9 @@ func SetupCommand(env *cli.Env) *cobra.Command {
 			"a grant if you have none. This also applies to programs that run ssh, such as scp, rsync, git,\n" +
 			"Ansible and editors. Connections to other hosts are not affected.\n\n" +
 			"Certificates are no longer added to the ssh-agent, because ssh would offer them to every host.",
+		Example: "  pim-ssh account setup\n\n" +
+			"  # Undo it\n" +
+			"  pim-ssh account setup --remove",
 		Args: cli.NoArgs("pim-ssh account setup"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if remove {
@@ -151,6 +154,12 @@ func checkConfig(ctx context.Context, env *cli.Env) (sshSettings, error) {
 	return settings, nil
 }
 
+// removedJSON is what `setup --remove --json` prints.
+type removedJSON struct {
+	Config  string `json:"config"`
+	Removed bool   `json:"removed"` // false: the Include is still in Config, without any effect
+}
+
 func removeSetup(env *cli.Env) error {
 	included, errIncluded := includedPath(env)
 	former, errFormer := formerIncludedPath(env)
@@ -163,9 +172,13 @@ func removeSetup(env *cli.Env) error {
 	})
 	if err != nil {
 		env.Term.Warn("cannot remove the Include from %s, but it no longer has any effect: %s", configPath(env), err)
-		return nil
+	} else {
+		env.Term.Info("removed the Include from %s; to add a certificate to the ssh-agent, run: pim-ssh access cert ID",
+			configPath(env))
 	}
-	env.Term.Info("removed the Include from %s; to add a certificate to the ssh-agent, run: pim-ssh access cert ID", configPath(env))
+	if env.JSON() {
+		return env.Term.JSON(removedJSON{configPath(env), err == nil})
+	}
 	return nil
 }
 

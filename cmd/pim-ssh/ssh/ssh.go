@@ -18,7 +18,7 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// Command is pim-ssh ssh.
+// Command is pim-ssh access ssh.
 func Command(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "ssh [ACCOUNT@]HOST [SSH-ARGUMENTS…]",
@@ -32,6 +32,7 @@ func Command(env *cli.Env) *cobra.Command {
 			"  pim-ssh access ssh postgres@db1 -v -- psql -l\n\n" +
 			"  # Copy a file\n" +
 			"  rsync -e 'pim-ssh access ssh' dump.sql postgres@db1:",
+		ValidArgsFunction: cli.CompleteFirst(env, destinations),
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
 				return cli.Usage("pim-ssh access ssh postgres@db1", "a host is required")

@@ -69,7 +69,7 @@ func checkEnrolled(ctx context.Context, c *cli.Connection, role statement.RoleNa
 		return cli.Denied(unreadableHint(c, factor), "%s requires a TOTP code, but no broker can verify your codes", role)
 	case factor.LockedUntil > now:
 		return cli.Denied("wait, or ask an operator to run: pim-ssh account totp reset "+string(c.Person())+" --why TEXT",
-			"TOTP is locked for you until %s after too many wrong codes", cli.Time(factor.LockedUntil, now))
+			"TOTP is locked for you until %s after too many wrong codes", c.Time(factor.LockedUntil))
 	}
 	return nil
 }

@@ -23,7 +23,7 @@ type enrolledJSON struct {
 	Recovery []string         `json:"recovery"`
 }
 
-// Command is pim-ssh totp.
+// Command is pim-ssh account totp.
 func Command(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "totp",
@@ -32,6 +32,7 @@ func Command(env *cli.Env) *cobra.Command {
 			"store your TOTP secret encrypted with their own keys.\n\n" +
 			"Hosts cannot verify TOTP codes. If MFA for a role must not depend on the brokers, require a\n" +
 			"security key instead.",
+		Example: "  pim-ssh account totp enrol\n  pim-ssh account totp status",
 	}
 	cmd.AddCommand(enrolCommand(env), statusCommand(env), resetCommand(env))
 	return cli.Group(cmd)
@@ -40,12 +41,16 @@ func Command(env *cli.Env) *cobra.Command {
 func enrolCommand(env *cli.Env) *cobra.Command {
 	var old string
 	cmd := &cobra.Command{
-		Use:   "enrol",
-		Short: "set up an authenticator app by scanning a QR code",
+		Use:     "enrol",
+		Aliases: []string{"enroll"},
+		Short:   "set up an authenticator app by scanning a QR code",
 		Long: "Creates a TOTP secret and shows it in the terminal, as a QR code and as text. After you enter the\n" +
 			"first code from your app, the secret is encrypted and sent to the brokers.\n\n" +
 			"The command then prints ten recovery codes. Each can be used once instead of a TOTP code, and they\n" +
 			"are never shown again. To replace your secret, enrol again and enter a code from the old one.",
+		Example: "  pim-ssh account totp enrol\n\n" +
+			"  # Move to a new phone, using a code from the old one\n" +
+			"  pim-ssh account totp enrol --code 123456",
 		Args: cli.NoArgs("pim-ssh account totp enrol"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := env.Connect(cmd.Context())
@@ -154,9 +159,10 @@ func askFirstCode(ctx context.Context, c *cli.Connection, seed totp.Seed) (strin
 
 func statusCommand(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
-		Use:   "status",
-		Short: "show whether you are enrolled and brokers can verify your codes",
-		Args:  cli.NoArgs("pim-ssh account totp status"),
+		Use:     "status",
+		Short:   "show whether you are enrolled and brokers can verify your codes",
+		Example: "  pim-ssh account totp status",
+		Args:    cli.NoArgs("pim-ssh account totp status"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := env.Connect(cmd.Context())
 			if err != nil {
@@ -172,11 +178,13 @@ func resetCommand(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "reset USER",
 		Short: "delete a user's TOTP secret so they can enrol again (operators)",
-		Long: "Deletes a user's TOTP secret. Use this when a user has lost both their phone and their recovery\n" +
-			"codes, or is locked out after too many wrong codes. Only operators can run this command.\n\n" +
+		Long: "Use this when a user has lost both their phone and their recovery codes, or is locked out after too\n" +
+			"many wrong codes. Only operators can run this command.\n\n" +
 			"First make sure that the request really comes from that user. Until they enrol again, they cannot\n" +
 			"do anything that requires a TOTP code.",
-		Args: cli.OneArg("USER", "pim-ssh account totp reset USER --why \"…\""),
+		Example:           "  pim-ssh account totp reset alice --why \"lost phone, confirmed by video call\"",
+		ValidArgsFunction: cli.CompleteFirst(env, listedUsers),
+		Args:              cli.OneArg("USER", "pim-ssh account totp reset USER --why \"…\""),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if why == "" {
 				return cli.Usage(fmt.Sprintf("pim-ssh account totp reset %s --why \"…\"", args[0]),
@@ -193,11 +201,16 @@ func resetCommand(env *cli.Env) *cobra.Command {
 	return cmd
 }
 
+// listedUsers are the users who can have a TOTP secret. Workload identities cannot.
+func listedUsers(_ context.Context, c *cli.Connection, _ string) []string {
+	return cli.Strings(slices.Sorted(maps.Keys(c.Policy().People)))
+}
+
 func reset(ctx context.Context, c *cli.Connection, of statement.Person, why string) error {
 	doc := c.Policy()
 	if _, known := doc.People[of]; !known {
 		return cli.Missing("pim-ssh policy show", "no such user: %s%s", of,
-			cli.DidYouMean(string(of), cli.Strings(slices.Sorted(maps.Keys(doc.People)))))
+			cli.DidYouMean(string(of), listedUsers(ctx, c, "")))
 	}
 	if !doc.Operator(c.Person()) {
 		return cli.Denied("ask one of: "+cli.List(doc.Operators), "you are not an operator")
@@ -271,7 +284,7 @@ func showStatus(ctx context.Context, c *cli.Connection) error {
 	if c.JSON() {
 		return c.Term.JSON(factor)
 	}
-	c.Term.Result("%s", StatusText(factor, c.Clock()))
+	c.Term.Result("%s", Status(c, factor))
 	if !factor.Enrolled {
 		c.Term.Info("enrol with: pim-ssh account totp enrol")
 	}
@@ -297,15 +310,16 @@ func unreadableHint(c *cli.Connection, factor *StatusJSON) string {
 		"brokers are running and that pim-ssh cluster rules shows 6 or later, or to run: " + reset
 }
 
-// StatusText says whether a person has enrolled codes, and whether those are locked.
-func StatusText(factor *StatusJSON, now statement.Time) string {
+// Status says whether a user has enrolled an authenticator app, and whether their codes work.
+func Status(c *cli.Connection, factor *StatusJSON) term.Cell {
 	switch {
 	case !factor.Enrolled:
-		return "not enrolled"
+		return term.Cell{Text: "not enrolled"}
 	case len(factor.UnreadableBy) > 0:
-		return "enrolled, but " + cli.List(factor.UnreadableBy) + " cannot verify your codes"
-	case factor.LockedUntil > now:
-		return "enrolled, but locked until " + cli.Time(factor.LockedUntil, now) + " after too many wrong codes"
+		return term.Cell{Text: "enrolled, but " + cli.List(factor.UnreadableBy) + " cannot verify your codes", Tone: term.Waiting}
+	case factor.LockedUntil > c.Clock():
+		return term.Cell{Text: "enrolled, but locked until " + c.Time(factor.LockedUntil) + " after too many wrong codes",
+			Tone: term.Danger}
 	}
-	return "enrolled"
+	return term.Cell{Text: "enrolled", Tone: term.Good}
 }

@@ -33,6 +33,9 @@ func Command(env *cli.Env) *cobra.Command {
 			"stop it. The URL contains a secret, so do not share it.\n\n" +
 			"The pages verify what they show in the same way as the commands. Before anything is signed,\n" +
 			"this terminal shows it and waits for you to confirm or to touch your security key.",
+		Example: "  pim-ssh web\n\n" +
+			"  # Auditors: also play session recordings\n" +
+			"  pim-ssh web --identity ~/recordings.key",
 		Args: cli.NoArgs("pim-ssh web"),
 		RunE: func(cmd *cobra.Command, _ []string) error { return run(cmd.Context(), env, noBrowser, identityFiles) },
 	}

@@ -1,0 +1,46 @@
+package ssh
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"pim-ssh/cmd/pim-ssh/cli"
+)
+
+// destinations completes [ACCOUNT@]HOST: host names, and the logins of the grants that are saved on this computer.
+func destinations(ctx context.Context, c *cli.Connection, typed string) []string {
+	account, name := splitLogin(typed)
+	if account != "" {
+		hosts := cli.Hosts(ctx, c, name)
+		for i, host := range hosts {
+			hosts[i] = account + "@" + host
+		}
+		return hosts
+	}
+	logins := savedLogins(c)
+	if slices.ContainsFunc(logins, func(login string) bool { return strings.HasPrefix(login, typed) }) {
+		name = "" // the start of an account is no reason to ask a broker for more hosts
+	}
+	return append(logins, cli.Hosts(ctx, c, name)...)
+}
+
+// savedLogins returns ACCOUNT@HOST for each account and host of the saved grants, sorted.
+func savedLogins(c *cli.Connection) []string {
+	// A completion has no way to show an error.
+	grants, _ := c.Grants.Saved()
+	hosts, _ := c.KnownHosts("")
+	var logins []string
+	for _, r := range grants {
+		for name, host := range hosts {
+			if !covers(*r.Grant, host) {
+				continue
+			}
+			for _, account := range r.Grant.Logins() {
+				logins = append(logins, string(account)+"@"+string(name))
+			}
+		}
+	}
+	slices.Sort(logins)
+	return slices.Compact(logins)
+}
