@@ -5,5 +5,5 @@
 // It never trusts a token itself: broker/client verifies each one as a host would, and then saves it. Access tokens
 // and refresh tokens are never stored.
 //
-// Read login.go first, then codeflow.go. CI jobs are in machine.go.
+// Read login.go first, then codeflow.go. CI jobs are in job.go.
 package login

@@ -6,5 +6,5 @@
 // Between the two, and for the twelve hours of a session, the browser holds all state, encrypted by the server. An
 // anonymous client therefore cannot fill the server's memory, and a restart does not log users out.
 //
-// Read server.go first, then signin.go and answer.go.
+// Read server.go first, then session.go and decision.go.
 package phone
