@@ -73,9 +73,9 @@ func TestTheInboxUpdatesByItselfAndApprovesByKeyboard(t *testing.T) {
 	tab.Open(web.address + "access")
 	tab.WaitText("alice")
 	brokerd.kill()
-	tab.WaitText("Not current")
+	tab.WaitText("Out of date")
 	d.startBroker()
-	tab.Wait(`!document.body.innerText.includes("Not current")`)
+	tab.Wait(`!document.body.innerText.includes("Out of date")`)
 }
 
 func TestThePhonePageApprovesByKeyboard(t *testing.T) {

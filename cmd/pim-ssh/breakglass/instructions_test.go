@@ -92,7 +92,7 @@ func TestThePageNamesEachRefusalOfSSH(t *testing.T) {
 	}
 	refusing := kitOf(t, 2, 3, 2)
 	refusing.console = policy.ConsoleRefuses
-	if page, _ := refusing.page(); strings.Contains(page.text(), "Root's password works") {
+	if page, _ := refusing.page(); strings.Contains(page.text(), "root password") {
 		t.Error("it names a console that is refused")
 	}
 }

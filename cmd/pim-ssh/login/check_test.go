@@ -28,8 +28,8 @@ func TestCheckOfAnUnsignedPolicyPrintsTheSubjectAndSavesNothing(t *testing.T) {
 	c := newComputer(t, nil)
 	file := filepath.Join(t.TempDir(), "policy.yaml")
 	c.must(os.WriteFile(file, []byte(policyfile.Write(c.deployment.Chain.Current())), 0o600))
-	sound := c.login("--check", file).want(0, "subjects: {corp: id-zoe}", "zoe@corp", "corp:all corp:dba", "is sound")
-	c.login("--check", "github", file).want(0, "the set-up of github is sound")
+	sound := c.login("--check", file).want(0, "subjects: {corp: id-zoe}", "zoe@corp", "corp:all corp:dba", "is valid")
+	c.login("--check", "github", file).want(0, "the SSO configuration for github is valid")
 	env := c.env()
 	env.Format = cli.JSON
 	c.run(t.Context(), env, Command, "--check", c.chain).want(0, `"subject":"id-zoe"`, `"problems":[]`)
@@ -65,39 +65,39 @@ func TestCheckNamesWhatIsWrong(t *testing.T) {
 		edit func(*computer, *policy.Document)
 		says []string
 	}{
-		"a slash after url": {withCorp(func(corp *policy.Issuer) { corp.URL += "/" }), []string{"problem: provider: corp calls itself"}},
+		"a slash after url": {withCorp(func(corp *policy.Issuer) { corp.URL += "/" }), []string{"problem: provider: corp reports its issuer as"}},
 		"keys elsewhere": {withCorp(func(corp *policy.Issuer) { corp.KeysURL += "2" }),
-			[]string{"problem: keys: the policy has the keys at", "problem: keys: get the keys at"}},
+			[]string{"problem: keys: the policy's key set URL is", "problem: keys: cannot fetch the keys from"}},
 		"too many keys": {func(c *computer, _ *policy.Document) {
 			for range idtoken.MaxKeys {
 				c.corp.Rotate(c.t)
 			}
-		}, []string{"problem: keys: get the keys at"}},
+		}, []string{"problem: keys: cannot fetch the keys from"}},
 		"listed keys that are outdated": {listed(func(c *computer) { c.corp.Rotate(c.t); c.corp.Withdraw() }),
-			[]string{"problem: keys: the provider has withdrawn", "problem: keys: none of", "warning: keys: the policy lacks"}},
+			[]string{"problem: keys: the identity provider has retired", "problem: keys: the token is not signed by any", "warning: keys: the identity provider's key"}},
 		"another algorithm": {func(c *computer, _ *policy.Document) {
 			c.corp.RotateTo(jose.SigningKey{Algorithm: jose.EdDSA, Key: ed25519.NewKeyFromSeed(make([]byte, 32))})
-		}, []string{"problem: provider: the provider signs with EdDSA", `problem: token: the token cannot be read: its algorithm is "EdDSA"`}},
-		"the provider is down": {func(c *computer, _ *policy.Document) { c.corp.Down() }, []string{"problem: provider: the provider corp at"}},
+		}, []string{"problem: provider: the identity provider only signs with EdDSA", `problem: token: cannot parse the token: its algorithm is "EdDSA"`}},
+		"the provider is down": {func(c *computer, _ *policy.Document) { c.corp.Down() }, []string{"problem: provider: identity provider corp at"}},
 		"another issuer":       {set("iss", "https://sts.example"), []string{"problem: iss:"}},
-		"another audience":     {set("aud", "wiki"), []string{`problem: aud: the token is for "wiki"`}},
+		"another audience":     {set("aud", "wiki"), []string{`problem: aud: the token's audience is "wiki"`}},
 		"a second audience":    {set("aud", []string{"pim-ssh", "wiki"}), []string{"problem: aud: the token has several"}},
-		"another party":        {set("azp", "wiki"), []string{"problem: token: the token of corp has azp"}},
-		"a changed nonce":      {set("nonce", "x"), []string{"problem: nonce: the provider changed"}},
-		"several at once": {drop("nonce", "auth_time", "preferred_username"), []string{"problem: nonce: the provider dropped",
-			"problem: auth_time: the token has no", "problem: name: the token lacks the claim preferred_username", "problem: account:"}},
+		"another party":        {set("azp", "wiki"), []string{"problem: token: the token from corp has the claim azp"}},
+		"a changed nonce":      {set("nonce", "x"), []string{"problem: nonce: the identity provider changed"}},
+		"several at once": {drop("nonce", "auth_time", "preferred_username"), []string{"problem: nonce: the identity provider dropped",
+			"problem: auth_time: the token has no", "problem: name: the token has no preferred_username claim", "problem: account:"}},
 		"a claim that the policy wants": {withCorp(func(corp *policy.Issuer) { corp.Claims = map[string]string{"hd": "corp.example"} }),
-			[]string{"problem: claims: the token lacks the claim hd"}},
+			[]string{"problem: claims: the token has no hd claim"}},
 		"the account of a role": {set("preferred_username", "postgres"), []string{"problem: token: corp gives postgres@corp the account"}},
-		"max_age is ignored":    {set("auth_time", time.Now().Add(-3*time.Hour).Unix()), []string{"problem: auth_time: the provider ignored max_age"}},
-		"a clock ahead":         {skew(5 * time.Minute), []string{"problem: clock: the provider's clock is"}},
-		"a clock behind":        {skew(-time.Hour), []string{"problem: clock: the provider's clock is"}},
+		"max_age is ignored":    {set("auth_time", time.Now().Add(-3*time.Hour).Unix()), []string{"problem: auth_time: the identity provider ignored max_age"}},
+		"a clock ahead":         {skew(5 * time.Minute), []string{"problem: clock: the identity provider's clock is"}},
+		"a clock behind":        {skew(-time.Hour), []string{"problem: clock: the identity provider's clock is"}},
 		"overage":               {set("_claim_names", map[string]string{"groups": "src1"}), []string{"problem: groups: you are in too many"}},
-		"a token too large":     {set("groups", strings.Repeat("g", statement.MaxToken)), []string{"problem: token: the token has"}},
-		"a large token":         {set("more", strings.Repeat("g", statement.MaxToken/2)), []string{"warning: token: the token has"}},
-		"no groups":             {drop("groups"), []string{"problem: groups: the token lacks"}},
-		"groups spelt as paths": {set("groups", []string{"/dba"}), []string{"warning: groups: you are in none"}},
-		"a password alone":      {set("amr", []string{"pwd"}), []string{"warning: second_factor: the token shows no second factor: amr is [pwd]"}},
+		"a token too large":     {set("groups", strings.Repeat("g", statement.MaxToken)), []string{"problem: token: the token is"}},
+		"a large token":         {set("more", strings.Repeat("g", statement.MaxToken/2)), []string{"warning: token: the token is"}},
+		"no groups":             {drop("groups"), []string{"problem: groups: the token has no"}},
+		"groups spelt as paths": {set("groups", []string{"/dba"}), []string{"warning: groups: you are not in any"}},
+		"a password alone":      {set("amr", []string{"pwd"}), []string{"warning: second_factor: the token does not show MFA: amr is [pwd]"}},
 		"a subject that changes": {withCorp(func(corp *policy.Issuer) { corp.Subject = "preferred_username" }),
 			[]string{"warning: subject:"}},
 	} {
@@ -109,8 +109,8 @@ func TestCheckNamesWhatIsWrong(t *testing.T) {
 			}
 			output := c.login("--check", c.chain).want(code, test.says...).output
 			if remarks := strings.Count(output, "\nproblem: ") + strings.Count(output, "\nwarning: "); remarks != len(test.says) ||
-				strings.Contains(output, "is sound") {
-				t.Errorf("want %d remarks, and not sound:\n%s", len(test.says), output)
+				strings.Contains(output, "is valid") {
+				t.Errorf("want %d remarks, and not valid:\n%s", len(test.says), output)
 			}
 		})
 	}

@@ -45,7 +45,7 @@ func TestEachJobSignsInWithANewKeyAsTheMachineOfItsClaims(t *testing.T) {
 	var keys []statement.Key
 	for ref, machine := range map[string]statement.Person{"refs/heads/main": "deploy", "refs/heads/next": "staging"} {
 		c.github.FailNext(1)
-		c.job(Job{}, issuertest.Claims{"ref": ref}).want(0, "as machine "+string(machine))
+		c.job(Job{}, issuertest.Claims{"ref": ref}).want(0, "as workload identity "+string(machine))
 		s := c.signedIn()
 		if s.Person != machine || slices.Contains(keys, s.Key) || !slices.Contains(c.files(), jobKeyFile) {
 			t.Errorf("%s: %+v, after keys %v", ref, s, keys)
@@ -79,15 +79,15 @@ func TestJobThatIsRefusedSaysWhyAndSavesNoSignIn(t *testing.T) {
 		says   string
 	}{
 		"another branch":   {claims: issuertest.Claims{"ref": "refs/heads/try"}, code: 3, says: `has ref "refs/heads/try"`},
-		"a fork":           {claims: issuertest.Claims{"repository_id": "43"}, code: 3, says: "not machine deploy"},
-		"a fixed audience": {claims: issuertest.Claims{"aud": "https://gitlab.example"}, code: 3, says: "needs a listed key"},
+		"a fork":           {claims: issuertest.Claims{"repository_id": "43"}, code: 3, says: "not workload identity deploy"},
+		"a fixed audience": {claims: issuertest.Claims{"aud": "https://gitlab.example"}, code: 3, says: "use a key that is listed"},
 		"two machines fit": {edit: withStaging(map[string]string{"repository_id": "42"}), code: 2, says: "try: add --machine deploy"},
 		"a misspelt name":  {job: Job{Machine: "depoly"}, code: 4, says: "did you mean deploy?"},
 		"a command fails":  {job: Job{TokenCommand: "echo no credentials >&2; false"}, code: 1, says: "no credentials"},
-		"no JWT":           {job: Job{TokenCommand: "echo token"}, code: 1, says: "no signed JWT"},
+		"no JWT":           {job: Job{TokenCommand: "echo token"}, code: 1, says: "not a signed JWT"},
 		"another bearer": {edit: func(c *computer, _ *policy.Document) { c.variables[actionsBearer] = "wrong:" }, code: 1,
 			says: "401 Unauthorized"},
-		"no TLS": {edit: func(c *computer, _ *policy.Document) { c.variables[actionsURL] = "wrong:" }, code: 1, says: "no https address"},
+		"no TLS": {edit: func(c *computer, _ *policy.Document) { c.variables[actionsURL] = "wrong:" }, code: 1, says: "not an https URL"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -111,7 +111,7 @@ func TestJobDoesNotReplaceAPersonsSignIn(t *testing.T) {
 	t.Parallel()
 	c := newComputer(t, nil)
 	c.login(c.chain).want(0)
-	c.job(Job{}, nil).want(3, "zoe@corp is signed in under this account")
+	c.job(Job{}, nil).want(3, "zoe@corp is logged in under this account")
 }
 
 func FuzzActionsAnswer(f *testing.F) {

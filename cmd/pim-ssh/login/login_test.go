@@ -29,8 +29,8 @@ func TestJoinerSignsInWithOneCommandAndKeepsTheKey(t *testing.T) {
 	t.Parallel()
 	c := newComputer(t, nil)
 	c.login().want(1, "try: pim-ssh login CHAINFILE")
-	c.run(t.Context(), c.env(), LogoutCommand).want(0, "you were not signed in")
-	c.login(c.chain).want(0, "made a key for you", c.corp.URL+"/authorize?", "\nzoe@corp\n", "names: corp:dba\n",
+	c.run(t.Context(), c.env(), LogoutCommand).want(0, "you were not logged in")
+	c.login(c.chain).want(0, "created an SSH key for you", c.corp.URL+"/authorize?", "\nzoe@corp\n", "uses: corp:dba\n",
 		"joined deployment "+c.deployment.Chain.Deployment().String())
 	first := c.signedIn()
 	info, err := os.Stat(filepath.Join(c.variables["HOME"], ".local/state/pim-ssh", personKeyFile))
@@ -40,16 +40,16 @@ func TestJoinerSignsInWithOneCommandAndKeepsTheKey(t *testing.T) {
 
 	c.corp.Rotate(t)
 	c.corp.Add(issuertest.User{Name: "zoe"})
-	c.login("corp").want(0, "corp has you in no group that the policy names")
+	c.login("corp").want(0, "corp does not list you in any group that the policy uses")
 	if second := c.signedIn(); second.Key != first.Key || len(second.Groups) != 0 {
 		t.Errorf("the first sign-in is %+v, and the second %+v", first, second)
 	}
 
-	c.run(t.Context(), c.env(), LogoutCommand).want(0, "signed out of corp")
+	c.run(t.Context(), c.env(), LogoutCommand).want(0, "logged out of corp")
 	if c.signedIn() != nil || slices.Contains(c.files(), personKeyFile) {
 		t.Errorf("after logout there are %v", c.files())
 	}
-	c.run(t.Context(), c.env(), LogoutCommand).want(0, "you were not signed in")
+	c.run(t.Context(), c.env(), LogoutCommand).want(0, "you were not logged in")
 }
 
 func TestLoginPrefersAListedKey(t *testing.T) {
@@ -57,7 +57,7 @@ func TestLoginPrefersAListedKey(t *testing.T) {
 	c := newComputer(t, nil)
 	c.corp.Add(issuertest.User{Name: "robert", Subject: "id-bob"})
 	c.variables["BROWSER"] = c.corp.BrowserCommand(t, "robert")
-	c.login(c.chain).want(0, "\nbob\n", "so only your groups at corp count")
+	c.login(c.chain).want(0, "\nbob\n", "so you only get the roles of your groups at corp")
 
 	c.startAgent("bob")
 	c.login().want(0, "\nbob\n")
@@ -66,7 +66,7 @@ func TestLoginPrefersAListedKey(t *testing.T) {
 	}
 
 	c.variables["BROWSER"] = c.corp.BrowserCommand(t, "zoe")
-	c.login().want(3, "the key is bob's", "subjects: {corp: id-zoe}")
+	c.login().want(3, "the key belongs to bob", "subjects: {corp: id-zoe}")
 	if c.signedIn().Person != "bob" {
 		t.Errorf("zoe's token replaced bob's: %+v", c.signedIn())
 	}
@@ -154,8 +154,8 @@ func TestLoginThatFailsSaysWhyAndSavesNoSignIn(t *testing.T) {
 		code int
 		says string
 	}{
-		"a leaver":        {func(c *computer, _ *policy.Document) { c.corp.Remove("zoe") }, nil, 3, "corp refused the sign-in: access_denied"},
-		"a dropped nonce": {amending(func(c issuertest.Claims) { delete(c, "nonce") }), nil, 3, "does not commit to key"},
+		"a leaver":        {func(c *computer, _ *policy.Document) { c.corp.Remove("zoe") }, nil, 3, "corp refused the login: access_denied"},
+		"a dropped nonce": {amending(func(c issuertest.Claims) { delete(c, "nonce") }), nil, 3, "was not issued for key"},
 		"a session that is over": {amending(func(c issuertest.Claims) { c["auth_time"] = time.Now().AddDate(0, 0, -2).Unix() }),
 			nil, 6, "corp ignored max_age"},
 		"keys of somebody else": {func(c *computer, doc *policy.Document) {
@@ -163,13 +163,13 @@ func TestLoginThatFailsSaysWhyAndSavesNoSignIn(t *testing.T) {
 		}, nil, 3, "does not list the key that signed the token"},
 		"another CA": {func(c *computer, doc *policy.Document) {
 			withCorp(func(corp *policy.Issuer) { corp.CA = c.github.CA })(c, doc)
-		}, nil, 3, "the TLS certificate of corp is refused"},
-		"the provider is down": {func(c *computer, _ *policy.Document) { c.corp.Down() }, nil, 69, "keys that the policy lists work"},
+		}, nil, 3, "cannot verify the TLS certificate of corp"},
+		"the provider is down": {func(c *computer, _ *policy.Document) { c.corp.Down() }, nil, 69, "keys listed in the policy still work"},
 		"the browser fails": {func(c *computer, _ *policy.Document) { c.variables["BROWSER"] = "ls -d /no-display %s" }, nil, 1,
 			"/no-display"},
 		"nobody comes back":  {nil, []string{"--no-browser", "--timeout", "1s"}, 6, "ssh -N -L"},
-		"a key that is gone": {nil, []string{"--key", "/no/key"}, 1, "reading the key"},
-		"no port":            {nil, []string{"--port", "70000"}, 2, "want 1 to 65535"},
+		"a key that is gone": {nil, []string{"--key", "/no/key"}, 1, "cannot read the key"},
+		"no port":            {nil, []string{"--port", "70000"}, 2, "between 1 and 65535"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -187,7 +187,7 @@ func TestOutageOfTheProviderKeepsTheSignInAndNamesNoBreakGlass(t *testing.T) {
 	c := newComputer(t, nil)
 	c.login(c.chain).want(0)
 	c.corp.Down()
-	down := c.login().want(69, "the provider corp at "+c.corp.URL+" is down")
+	down := c.login().want(69, "identity provider corp at "+c.corp.URL+" is down")
 	if c.signedIn() == nil || strings.Contains(down.output, "break-glass") {
 		t.Errorf("signed in: %v, after:\n%s", c.signedIn(), down.output)
 	}
@@ -196,14 +196,14 @@ func TestOutageOfTheProviderKeepsTheSignInAndNamesNoBreakGlass(t *testing.T) {
 func TestLoginNamesTheIssuersThatThereAre(t *testing.T) {
 	t.Parallel()
 	c := newComputer(t, func(c *computer, doc *policy.Document) { doc.Issuers["partner"] = issuertest.New(t).Issuer() })
-	c.login(c.chain).want(2, "several issuers", "try: pim-ssh login corp")
-	c.login("copr", c.chain).want(4, "no issuer copr")
-	c.login("github", c.chain).want(1, "only machines sign in there")
-	c.login("corp").want(1, "chain file")
+	c.login(c.chain).want(2, "several identity providers", "try: pim-ssh login corp")
+	c.login("copr", c.chain).want(4, "unknown identity provider copr")
+	c.login("github", c.chain).want(1, "only workload identities can use it")
+	c.login("corp").want(1, "signed policy file")
 	c.login("corp", c.chain).want(0)
-	c.login("Corp").want(4, "no issuer Corp; it has corp,github,partner")
-	c.login("zoe@corp").want(4, "no issuer zoe@corp; it has corp")
-	c.login("./chain").want(1, "chain file")
+	c.login("Corp").want(4, "unknown identity provider Corp; the policy has corp,github,partner")
+	c.login("zoe@corp").want(4, "unknown identity provider zoe@corp; the policy has corp")
+	c.login("./chain").want(1, "signed policy file")
 }
 
 // begin starts a login, and returns the address that it prints and how it will end.
@@ -240,11 +240,11 @@ func TestOnlyAnAnswerWithOurStateCounts(t *testing.T) {
 	if query.Get("code_challenge_method") != "S256" || !strings.HasPrefix(query.Get("redirect_uri"), "http://127.0.0.1:") {
 		t.Errorf("it asks with %v", query)
 	}
-	c.browse(query.Get("redirect_uri")+"?error=access_denied", "not the sign-in that your terminal waits for")
+	c.browse(query.Get("redirect_uri")+"?error=access_denied", "not the login that your terminal is waiting for")
 	query.Set("state", "of another sign-in")
 	other.RawQuery = query.Encode()
-	c.browse(other.String(), "not the sign-in that your terminal waits for")
-	c.browse(address.String(), "You are signed in as zoe@corp.")
+	c.browse(other.String(), "not the login that your terminal is waiting for")
+	c.browse(address.String(), "You are logged in as zoe@corp.")
 	(<-ended).want(0)
 }
 
@@ -252,14 +252,14 @@ func TestBrowserIsToldOfARefusal(t *testing.T) {
 	t.Parallel()
 	c := newComputer(t, nil)
 	for answer, want := range map[string]string{
-		"code=1&iss=https://other.example": `the browser came back from "https://other.example"`,
-		"code=made-up":                     "corp refused its own code: invalid_grant",
-		"":                                 "the browser came back from corp without a code",
-		"error=temporarily_unavailable":    "the provider corp at",
+		"code=1&iss=https://other.example": `the browser returned from "https://other.example"`,
+		"code=made-up":                     "corp refused the authorisation code that it issued: invalid_grant",
+		"":                                 "the browser returned from corp without an authorisation code",
+		"error=temporarily_unavailable":    "identity provider corp at",
 	} {
 		address, ended := c.begin(t.Context())
 		query := address.Query()
-		c.browse(query.Get("redirect_uri")+"?state="+query.Get("state")+"&"+answer, "You are not signed in: "+want)
+		c.browse(query.Get("redirect_uri")+"?state="+query.Get("state")+"&"+answer, "Login failed: "+want)
 		if r := <-ended; r.code == 0 {
 			t.Errorf("%s: %s", answer, r.output)
 		}
@@ -272,7 +272,7 @@ func TestCtrlCEndsLoginAndFreesItsPort(t *testing.T) {
 	free, err := net.Listen("tcp", "127.0.0.1:0")
 	c.must(err)
 	port := fmt.Sprint(free.Addr().(*net.TCPAddr).Port)
-	c.login(c.chain, "--port", port).want(1, "cannot wait for the browser")
+	c.login(c.chain, "--port", port).want(1, "cannot listen for the browser")
 	free.Close()
 	ctx, interrupt := context.WithCancelCause(t.Context())
 	_, ended := c.begin(ctx, "--port", port)
@@ -284,12 +284,12 @@ func TestCtrlCEndsLoginAndFreesItsPort(t *testing.T) {
 func TestDiscoveryThatWillNotDoIsRefused(t *testing.T) {
 	t.Parallel()
 	for want, answer := range map[string]func(w http.ResponseWriter, self string){
-		"endpoints that are not https": func(w http.ResponseWriter, self string) {
+		"endpoints that do not use https": func(w http.ResponseWriter, self string) {
 			fmt.Fprintf(w, `{"issuer":%q,"authorization_endpoint":"file:///etc/passwd","token_endpoint":%[1]q}`, self)
 		},
 		"body too large":                   func(w http.ResponseWriter, _ string) { w.Write(make([]byte, maxAnswer+1)) },
-		"is down or cannot be reached: it": func(w http.ResponseWriter, _ string) { w.WriteHeader(http.StatusBadGateway) },
-		"no openid-configuration": func(w http.ResponseWriter, _ string) {
+		"is down or cannot be reached: the server returned": func(w http.ResponseWriter, _ string) { w.WriteHeader(http.StatusBadGateway) },
+		"does not serve an openid-configuration": func(w http.ResponseWriter, _ string) {
 			http.Error(w, strings.Repeat("long ", 1000), http.StatusNotFound)
 		},
 	} {

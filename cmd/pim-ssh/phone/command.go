@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"net"
 	"net/http"
@@ -17,6 +18,7 @@ import (
 	"pim-ssh/broker/client"
 	"pim-ssh/cmd/internal/program"
 	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/term"
 )
 
 // Command is pim-ssh web mobile. The systemd unit runs it by its old name, pim-ssh page.
@@ -81,6 +83,8 @@ func open(ctx context.Context, env *cli.Env, set settings, log *slog.Logger) (*s
 	if err != nil {
 		return nil, err
 	}
+	// Pages show UTC, even if the server was started on a terminal, where cards would have its local time.
+	env = env.With(term.New(io.Discard, env.Stderr, term.Options{Quiet: true, NoInput: true}))
 	s := &server{env: env, log: log, chain: follower{newest: c},
 		certificate: certificate{file: set.Certificate, keyFile: set.Key},
 		readers:     make(turns, maxReaders), strangers: make(turns, maxStrangers)}

@@ -22,7 +22,7 @@ func TestPhoneApprovesAndRevokes(t *testing.T) {
 		t.Error("the reason is markup")
 	}
 	wantText(t, bob.press(link, "approve"), "Approved by you", "alice has access until", revokeButton, "!"+approveButton)
-	wantText(t, bob.get("/"), "Nothing waits for you")
+	wantText(t, bob.get("/"), "No requests are waiting for you")
 	wantText(t, bob.get("/access"), link, "alice")
 	wantText(t, bob.press(link, "revoke", "reason", "wrong\r\nhost"), "Revoked by you", "!"+revokeButton)
 	wantText(t, bob.get("/access"), "!"+link)
@@ -48,7 +48,7 @@ func TestRoleWithoutPasskeysSaysSoAndTakesDenialsAndRevocations(t *testing.T) {
 func TestSecondPasskeyIsToldBeforeTheTapThatTheRoleTakesNoMore(t *testing.T) {
 	s := newSite(t, nil)
 	request, link := s.ask("root", "INC-42 the disk of db1 is full")
-	wantText(t, s.signedIn("bob").press(link, "approve"), "You approved", "still needs", "carol", "!"+approveButton)
+	wantText(t, s.signedIn("bob").press(link, "approve"), "You approved", "still waiting for", "carol", "!"+approveButton)
 	carol := s.signedIn("carol")
 	wantText(t, carol.get(link), "pim-ssh approve", "!"+approveButton, denyButton)
 	s.file(s.Approve("gwen", request, nil))
@@ -61,8 +61,8 @@ func TestLateTapSaysWhoWasFirst(t *testing.T) {
 	bob := s.signedIn("bob")
 	draft := bob.post(link+"/draft", url.Values{"action": {"approve"}})
 	s.signedIn("carol").press(link, "deny")
-	wantText(t, bob.follow(bob.sign(link, draft)), "Denied by carol", "Your last tap changed nothing")
-	wantText(t, bob.press(link, "approve"), "Denied by carol", "Your last tap changed nothing")
+	wantText(t, bob.follow(bob.sign(link, draft)), "Denied by carol", "Your last action had no effect")
+	wantText(t, bob.press(link, "approve"), "Denied by carol", "Your last action had no effect")
 }
 
 func TestApprovalNeedsTheReasonAndCodeThatTheRoleWants(t *testing.T) {
@@ -76,8 +76,8 @@ func TestApprovalNeedsTheReasonAndCodeThatTheRoleWants(t *testing.T) {
 	s.passed.Add(90)
 	bob := s.signedIn("bob")
 	wantText(t, bob.get(link), `id="code"`)
-	wantText(t, bob.press(link, "approve"), "needs a reason")
-	wantText(t, bob.press(link, "approve", "reason", "called her"), "needs a code")
+	wantText(t, bob.press(link, "approve"), "requires approvers to give a reason")
+	wantText(t, bob.press(link, "approve", "reason", "called her"), "requires a TOTP code")
 	wantText(t, bob.press(link, "approve", "reason", strings.Repeat("x", 1001), "code", "123456"), "1000")
 	wantText(t, bob.press(link, "approve", "reason", "called her", "code", codeAt(seed, s.clock()+3600)), "code", "!Approved")
 	code := codeAt(seed, s.clock())
@@ -90,10 +90,10 @@ func TestTapCountsOnlyForItsRequestItsPersonAndAMinute(t *testing.T) {
 	_, other := s.ask("root", "INC-42 the disk of db1 is full")
 	bob, approve := s.signedIn("bob"), url.Values{"action": {"approve"}}
 	draft := bob.post(link+"/draft", approve)
-	wantText(t, bob.sign(other, draft).Message, "did not ask for that")
-	wantText(t, bob.sign("/sign-in", draft).Message, "did not ask for that")
+	wantText(t, bob.sign(other, draft).Message, "did not request this signature")
+	wantText(t, bob.sign("/sign-in", draft).Message, "did not request this signature")
 	wantText(t, s.signedIn("carol").sign(link, draft).Message, "bob")
-	wantText(t, bob.post(link[:10]+"/draft", approve).Message, "whole id")
+	wantText(t, bob.post(link[:10]+"/draft", approve).Message, "full request ID")
 	s.passed.Add(tapLife + 1)
 	wantText(t, bob.sign(link, draft).Message, "tap again")
 	wantText(t, bob.get(link), approveButton)

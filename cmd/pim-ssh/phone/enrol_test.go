@@ -74,7 +74,7 @@ func TestEnrolledPasskeyCountsOnceTheStewardsListIt(t *testing.T) {
 	wantText(t, gwen.tap("/sign-in", nil).Message, errUnlisted.Error())
 	s.listPasskeys("gwen", key)
 	gwen.tap("/sign-in", nil)
-	wantText(t, gwen.get("/"), "Nothing waits for you")
+	wantText(t, gwen.get("/"), "No requests are waiting for you")
 }
 
 func TestOnlyAListedKeyInvitesAndOnlyItsNewestLinkWorks(t *testing.T) {
@@ -93,13 +93,13 @@ func TestOnlyAListedKeyInvitesAndOnlyItsNewestLinkWorks(t *testing.T) {
 	gwen := s.phone("gwen")
 	wantText(t, gwen.get("/enrol/first"), errNoInvitation.Error()[1:])
 	gwen.key.Flags = signtest.Presence
-	wantText(t, gwen.enrol("/enrol/second").Message, "does not verify its user")
+	wantText(t, gwen.enrol("/enrol/second").Message, "does not verify the user")
 	gwen.key = signtest.NewPasskey("gwen", "https://other.example")
 	wantText(t, gwen.enrol("/enrol/second").Message, "another site")
 
 	s.skew.Store(600)
 	_, err = invite(s.Keys["gwen"], "third")
-	wantText(t, fmt.Sprint(err), "the page's clock")
+	wantText(t, fmt.Sprint(err), "server's clock")
 }
 
 func FuzzCredential(f *testing.F) {

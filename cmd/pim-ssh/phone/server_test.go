@@ -182,8 +182,8 @@ func TestRenewedCertificateIsServedAndABadOneIsNot(t *testing.T) {
 	renewed := s.writeCertificate(brokertest.Page.Host(), s.now().Add(time.Hour))
 	s.must(s.page.refresh(t.Context()))
 	for want, spoil := range map[string]func(){
-		"not for the policy's page": func() { s.writeCertificate("other.example", s.now().Add(time.Hour)) },
-		"is valid from":             func() { s.writeCertificate(brokertest.Page.Host(), s.now().Add(-time.Minute)) },
+		"does not match the host name": func() { s.writeCertificate("other.example", s.now().Add(time.Hour)) },
+		"is only valid from":             func() { s.writeCertificate(brokertest.Page.Host(), s.now().Add(-time.Minute)) },
 		"cannot use":                func() { s.must(os.WriteFile(s.settings.Key, nil, 0o600)) },
 	} {
 		spoil()
@@ -204,7 +204,7 @@ func TestPageRefusesABrokersMachine(t *testing.T) {
 	if err := os.MkdirAll(filepath.Join(root, "var/lib/pim-ssh/broker"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	wantText(t, fmt.Sprint(checkNoBroker(root)), "could choose what passkeys sign")
+	wantText(t, fmt.Sprint(checkNoBroker(root)), "could then choose what passkeys sign")
 }
 
 func TestSettingsNameTheirMistakes(t *testing.T) {
@@ -212,10 +212,10 @@ func TestSettingsNameTheirMistakes(t *testing.T) {
 		t.Errorf("the example: %+v, %v", s, err)
 	}
 	for text, want := range map[string]string{
-		"":                          `certificate "": want an absolute path`,
+		"":                          `certificate "": expected an absolute path`,
 		"certificat: /a":            `did you mean "certificate"`,
-		"listen: 443":               "want :PORT",
-		"certificate: /a\nkey: key": `key "key": want an absolute path`,
+		"listen: 443":               "expected :PORT",
+		"certificate: /a\nkey: key": `key "key": expected an absolute path`,
 	} {
 		path := filepath.Join(t.TempDir(), "page.yaml")
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
@@ -232,7 +232,7 @@ func TestStrangersTakeNoTurnOfApprovers(t *testing.T) {
 	for range maxStrangers {
 		defer must(s.page.strangers.take(t.Context()))()
 	}
-	wantText(t, bob.get("/"), "Nothing waits for you")
+	wantText(t, bob.get("/"), "No requests are waiting for you")
 	over, cancel := context.WithCancel(t.Context())
 	cancel()
 	if _, err := s.page.strangers.take(over); !errors.Is(err, errBusy) {
