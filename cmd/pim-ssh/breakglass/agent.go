@@ -1,6 +1,7 @@
 package breakglass
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -110,10 +111,10 @@ func (a *custodianAgent) gather(ctx context.Context, files []string) error {
 			return nil
 		}
 		a.Term.Info("%d of %d custodians are present%s. A remote custodian can run ssh -A %s@THIS-MACHINE and stay logged in",
-			len(a.identities), a.kit.Needed, a.present(), a.Getenv("USER"))
+			len(a.identities), a.kit.Needed, a.present(), cmp.Or(a.Getenv("USER"), "USER"))
 		path, err := a.Term.Ask(ctx, "enter another custodian's key file, or press Enter to search the ssh-agents again")
 		if errors.Is(err, term.ErrNoInput) {
-			return cli.Usage("add more keys with --key FILE", "%d of %d custodians are present%s, and %v", len(a.identities),
+			return cli.Usage("add more keys with --key FILE", "%d of %d custodians are present%s: %v", len(a.identities),
 				a.kit.Needed, a.present(), err)
 		}
 		if err != nil {

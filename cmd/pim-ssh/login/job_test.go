@@ -78,7 +78,7 @@ func TestJobThatIsRefusedSaysWhyAndSavesNoSignIn(t *testing.T) {
 		code   int
 		says   string
 	}{
-		"another branch":   {claims: issuertest.Claims{"ref": "refs/heads/try"}, code: 3, says: `has ref "refs/heads/try"`},
+		"another branch":   {claims: issuertest.Claims{"ref": "refs/heads/try"}, code: 3, says: `has the claim ref set to "refs/heads/try"`},
 		"a fork":           {claims: issuertest.Claims{"repository_id": "43"}, code: 3, says: "not workload identity deploy"},
 		"a fixed audience": {claims: issuertest.Claims{"aud": "https://gitlab.example"}, code: 3, says: "use a key that is listed"},
 		"two machines fit": {edit: withStaging(map[string]string{"repository_id": "42"}), code: 2, says: "try: add --machine deploy"},

@@ -3,6 +3,7 @@ package phone
 import (
 	"crypto/rand"
 	"net/url"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -10,6 +11,15 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/totp"
 )
+
+func TestPagesShowUTCAndNotTheTimeOfTheServersTerminal(t *testing.T) {
+	s := newSite(t, nil)
+	_, link := s.ask("db-admin", "INC-42 replica lag")
+	view := s.signedIn("bob").get(link)
+	if !regexp.MustCompile(`<dt>requested</dt><dd><div>\d{4}-\d\d-\d\dT[\d:]+Z`).MatchString(view) {
+		t.Errorf("the request has no time in UTC:\n%s", view)
+	}
+}
 
 func TestPhoneApprovesAndRevokes(t *testing.T) {
 	s := newSite(t, nil)

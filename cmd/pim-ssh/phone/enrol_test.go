@@ -95,7 +95,7 @@ func TestOnlyAListedKeyInvitesAndOnlyItsNewestLinkWorks(t *testing.T) {
 	gwen.key.Flags = signtest.Presence
 	wantText(t, gwen.enrol("/enrol/second").Message, "does not verify the user")
 	gwen.key = signtest.NewPasskey("gwen", "https://other.example")
-	wantText(t, gwen.enrol("/enrol/second").Message, "another site")
+	wantText(t, gwen.enrol("/enrol/second").Message, "a different site")
 
 	s.skew.Store(600)
 	_, err = invite(s.Keys["gwen"], "third")

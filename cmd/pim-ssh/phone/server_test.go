@@ -183,8 +183,8 @@ func TestRenewedCertificateIsServedAndABadOneIsNot(t *testing.T) {
 	s.must(s.page.refresh(t.Context()))
 	for want, spoil := range map[string]func(){
 		"does not match the host name": func() { s.writeCertificate("other.example", s.now().Add(time.Hour)) },
-		"is only valid from":             func() { s.writeCertificate(brokertest.Page.Host(), s.now().Add(-time.Minute)) },
-		"cannot use":                func() { s.must(os.WriteFile(s.settings.Key, nil, 0o600)) },
+		"is only valid from":           func() { s.writeCertificate(brokertest.Page.Host(), s.now().Add(-time.Minute)) },
+		"cannot use":                   func() { s.must(os.WriteFile(s.settings.Key, nil, 0o600)) },
 	} {
 		spoil()
 		wantText(t, fmt.Sprint(s.page.refresh(t.Context())), want)

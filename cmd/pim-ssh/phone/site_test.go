@@ -41,6 +41,7 @@ import (
 	"pim-ssh/cluster/storage"
 	"pim-ssh/cluster/transport"
 	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/term"
 )
 
 // site is a real broker and a page on loopback, with a clock that the test can move. bob and carol have passkeys.
@@ -158,7 +159,9 @@ func (s *site) env() *cli.Env {
 }
 
 func (s *site) startPage() {
-	page := must(open(s.t.Context(), s.env(), s.settings, slog.New(slog.DiscardHandler)))
+	env := s.env()
+	env.Term = term.New(io.Discard, io.Discard, term.Options{NoInput: true, Columns: 80}) // as if started on a terminal
+	page := must(open(s.t.Context(), env, s.settings, slog.New(slog.DiscardHandler)))
 	listener := must(net.Listen("tcp", "127.0.0.1:0"))
 	s.page, s.address = page, listener.Addr().String()
 	s.stopPage = s.background(func(ctx context.Context) { page.serve(ctx, listener) })

@@ -22,7 +22,7 @@ func TestAndroidsEscapedOriginSignsInAndApproves(t *testing.T) {
 	wantText(t, bob.press(link, "approve"), "Approved by you")
 
 	bob.key.Origin = `https:\/\/sub.` + brokertest.Page.Host()
-	wantText(t, bob.press(link, "revoke"), "the policy's page is")
+	wantText(t, bob.press(link, "revoke"), "the mobile approval server in the policy is")
 }
 
 // The page has no button for these, but whoever controls it drafts what they like.
@@ -38,7 +38,7 @@ func TestTapNeitherWithdrawsNorReturns(t *testing.T) {
 		var tap client.Tap
 		tap.AuthenticatorData, tap.ClientData, tap.Signature = brokertest.Passkey("alice").Get(d.Challenge())
 		_, err := c.File(t.Context(), d, tap)
-		wantText(t, fmt.Sprint(err), "a passkey only")
+		wantText(t, fmt.Sprint(err), "a passkey can only be used")
 	}
 }
 

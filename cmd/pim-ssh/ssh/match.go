@@ -242,7 +242,7 @@ func offerRequest(ctx context.Context, c *cli.Connection, name statement.RoleNam
 		return "", ""
 	}
 	reason, err := c.Term.Ask(ctx,
-		fmt.Sprintf("pim-ssh: you have no grant. To request %s@%s for %s, enter a reason (or press Enter to skip)",
+		fmt.Sprintf("pim-ssh: you have no grant. To request %s@%s for %s, enter a reason (to skip, press Enter)",
 			name, host.Token.Name, cli.Duration(role.Default)))
 	if err == nil && reason != "" && role.Ticket != "" {
 		ticket, err = c.Term.Ask(ctx, "ticket")

@@ -44,7 +44,7 @@ func askCode(ctx context.Context, c *cli.Connection, typed string, role statemen
 	}
 	if errors.Is(err, term.ErrNoInput) {
 		return "", cli.Usage("the same command with --totp CODE", "%s requires a TOTP code from your authenticator "+
-			"app, and %v",
+			"app: %v",
 			role, err)
 	}
 	if answer = plainCode(answer); err == nil && answer == "" && fresh == 0 {

@@ -131,7 +131,7 @@ func showSeed(c *cli.Connection, seed totp.Seed) error {
 	err = c.Term.Picture(dark, "scan this with your authenticator app, or enter this secret: "+seed.Text(), uri)
 	if errors.Is(err, term.ErrNoInput) {
 		return cli.Usage("pim-ssh account totp enrol, in a terminal",
-			"the TOTP secret can only be shown in a terminal, and %v", err)
+			"the TOTP secret can only be shown in a terminal (%v)", err)
 	}
 	return err
 }
@@ -247,7 +247,7 @@ func askOldCode(ctx context.Context, c *cli.Connection, typed string) (string, e
 	answer, err := c.Term.Ask(ctx, "you are already enrolled; enter a code from your old TOTP secret, or a recovery code")
 	if errors.Is(err, term.ErrNoInput) {
 		return "", cli.Usage("pim-ssh account totp enrol --code CODE, in a terminal", "you are already enrolled, so a code "+
-			"from your old secret is required, and %v", err)
+			"from your old secret is required: %v", err)
 	}
 	return plainCode(answer), err
 }

@@ -144,7 +144,7 @@ func (p *recordedGrantPage) card(approvals []term.Field) term.Card {
 	}, approvals, []term.Field{
 		{Label: "state", Lines: []string{ended.Ending()}},
 		{Lines: cli.NonEmpty(p.EndedWhy), Quoted: true},
-		{Label: "done", Lines: []string{p.Done()}},
+		{Label: "activity", Lines: []string{p.Done()}},
 		{Label: "reviewed", Lines: cli.NonEmpty(string(p.ReviewedBy))},
 		{Lines: cli.NonEmpty(p.Review), Quoted: true},
 	})}
