@@ -26,7 +26,7 @@ func includedPath(env *cli.Env) (string, error) {
 	return filepath.Join(state, "ssh_config"), nil
 }
 
-// writtenBySetup starts the files that setup writes, including those of earlier releases. It must not change.
+// writtenBySetup is the first line of the files that setup writes.
 const writtenBySetup = "# Written by pim-ssh setup.\n"
 
 // probeHost is no host. The included file names itself as its IdentityFile, so ssh -G shows whether ssh reads the file.
