@@ -7,8 +7,8 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// recordDrill saves that custodians tested break-glass, and what failed. The agent reports it to the brokers.
-func recordDrill(ctx context.Context, failed []string) error {
+// saveDrill saves that custodians tested break-glass, and what failed. The agent reports it to the brokers.
+func saveDrill(ctx context.Context, failed []string) error {
 	for _, what := range failed {
 		if err := statement.CheckText(what, statement.MaxItem); err != nil || what == "" {
 			return errUsage

@@ -99,7 +99,7 @@ func dispatch(ctx context.Context, args []string) error {
 	case len(args) > 0 && args[0] == "doctor":
 		return runDoctor(ctx, args[1:])
 	case len(args) > 0 && args[0] == "drilled":
-		return recordDrill(ctx, args[1:])
+		return saveDrill(ctx, args[1:])
 	case slices.Equal(args, []string{"standing", "-o", "json"}):
 		return printInventory(ctx)
 	case slices.Equal(args, []string{"enforce", "--stop-services"}):

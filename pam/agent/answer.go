@@ -23,8 +23,8 @@ type verdict struct {
 	left  time.Duration // of the window, on an allowance under a grant
 	grant broker.Stem   // the grant that allows it, or that a refused caller is known to hold
 	// the session that the asking process was put into; its Stem is empty when it was put nowhere
-	placed      system.Session
-	runAs       string // beside placed, under account: what its grants run commands as
+	started     system.Session
+	runAs       string // beside started, under account: what its grants run commands as
 	afterAnswer func() // what is left to do once the answer is given; may be nil
 	why         error  // for the journal, on a denial
 	hint        string // for the person, on a denial: the next thing to type
@@ -112,9 +112,9 @@ func (a *Agent) refuseService(service string, account statement.Account) verdict
 // refuse.
 func (a *Agent) toAnswer(service, user string, p *system.Peer, r verdict) wire.Answer {
 	if r.allow {
-		answer := wire.Answer{Allow: true, Seconds: uint32(max(0, r.left/time.Second)), Record: recorderOf(r.placed)}
-		if r.runAs != "" && r.placed.Stem != "" {
-			answer.Session, answer.RunAs = r.placed.CgroupPath(), r.runAs
+		answer := wire.Answer{Allow: true, Seconds: uint32(max(0, r.left/time.Second)), Record: recorderOf(r.started)}
+		if r.runAs != "" && r.started.Stem != "" {
+			answer.Session, answer.RunAs = r.started.CgroupPath(), r.runAs
 		}
 		return answer
 	}

@@ -44,7 +44,7 @@ func TestSudoNeedsALiveGrant(t *testing.T) {
 		before func(m *machine) // before the agent starts
 		then   func(s *serving) // once the grant has settled
 		why    string           // in the journal and before the person; "" means allowed
-		unsaid bool             // allowed without being placed
+		unsaid bool             // allowed without starting a session
 	}{
 		"alice, inside her window": {ask: hosttest.DBAdminDossier("alice", "db1"), real: hosttest.AliceUID, user: "alice",
 			as: "postgres"},
@@ -121,7 +121,7 @@ func TestSudoNeedsALiveGrant(t *testing.T) {
 			sudo := hosttest.NewCaller(t, c.real, 0)
 			inside := func() bool { return strings.Contains(sudo.Cgroups(), stem.Unit()+"/s-") }
 			got := sudo.Ask(s.pam, sudoAccount(c.user))
-			if placed := got.Allow && !c.unsaid; inside() != placed || (got.Session != "") != placed {
+			if started := got.Allow && !c.unsaid; inside() != started || (got.Session != "") != started {
 				t.Errorf("account: %+v, in the unit %v", got, inside())
 			}
 			if got.Allow {

@@ -119,8 +119,8 @@ func TestRoleThatWithholdsOnFindingsEnds(t *testing.T) {
 			a.SetFindings(wayPast)
 			for range 2 {
 				a.reconcile(t.Context())
-				if unit, sudoers, record := m.Present(stem); unit || sudoers || !record {
-					t.Fatalf("unit %v, sudoers %v, record %v", unit, sudoers, record)
+				if unit, sudoers, windowFile := m.Present(stem); unit || sudoers || !windowFile {
+					t.Fatalf("unit %v, sudoers %v, record %v", unit, sudoers, windowFile)
 				}
 			}
 			m.Clock.Set(meanwhile.wall, meanwhile.boot)

@@ -36,8 +36,8 @@ func newDeploymentWithGroups(t *testing.T, edit func(*policy.Role), groups ...po
 	})
 }
 
-// memberRecords lists the membership records on the machine.
-func (m *machine) memberRecords() []string {
+// membershipFiles lists the membership records on the machine.
+func (m *machine) membershipFiles() []string {
 	m.T.Helper()
 	found, err := filepath.Glob(filepath.Join(m.Dir, "userdb", "*"))
 	if err != nil {
@@ -51,7 +51,7 @@ func (m *machine) memberRecords() []string {
 
 func (m *machine) wantMembers(when string, want ...string) {
 	m.T.Helper()
-	if got := m.memberRecords(); !slices.Equal(got, want) {
+	if got := m.membershipFiles(); !slices.Equal(got, want) {
 		m.T.Errorf("%s: members %q, want %q\n%s", when, got, want, m.Log)
 	}
 	if _, err := os.Stat(filepath.Join(m.Dir, "run", groups.MembersDir,
@@ -104,7 +104,7 @@ func TestGroupLastsAsLongAsItsGrant(t *testing.T) {
 	m.Clock.Pass(601 * time.Second)
 	a.reconcile(t.Context())
 	m.wantMembers("lapsed")
-	if _, _, record := m.Present(stem); record {
+	if _, _, windowFile := m.Present(stem); windowFile {
 		t.Error("its record stands")
 	}
 }
@@ -244,15 +244,15 @@ func TestLeftoverMembershipsAreRemoved(t *testing.T) {
 	d := newDeploymentWithGroups(t, nil, "www")
 	m := newMachine(t, d)
 	m.Enforce()
-	records := m.NameService().UserDB
-	for _, dir := range []string{records, filepath.Join(m.Dir, "run", groups.MembersDir, "alice", "www"),
+	userDB := m.NameService().UserDB
+	for _, dir := range []string{userDB, filepath.Join(m.Dir, "run", groups.MembersDir, "alice", "www"),
 		filepath.Join(m.Dir, "run", groups.MembersDir, "erin", "logs")} {
 		if err := os.MkdirAll(dir, 0o755); err != nil {
 			t.Fatal(err)
 		}
 	}
 	for _, name := range []string{"alice:www", "erin:logs", "carol:logs"} {
-		m.WriteFile(filepath.Join(records, name+".membership"), "{}", 0o644)
+		m.WriteFile(filepath.Join(userDB, name+".membership"), "{}", 0o644)
 	}
 	lost := d.Dossier("alice", "web-deploy", "db1", 600, brokertest.Key(t)).Stem()
 	m.WriteFile(filepath.Join(m.Dir, "run", groups.MembersDir, "alice", "www", string(lost)), "", 0o600)

@@ -44,14 +44,14 @@ func (l *Listener) Serve(ctx context.Context, answer func(*Conn)) error {
 	stop := context.AfterFunc(ctx, func() { _ = l.socket.Close() })
 	defer stop()
 	var answering sync.WaitGroup
-	room := make(chan struct{}, l.MaxAtOnce)
+	slots := make(chan struct{}, l.MaxAtOnce)
 	for ctx.Err() == nil {
-		room <- struct{}{}
+		slots <- struct{}{}
 		conn := l.accept(ctx)
 		if conn == nil {
 			break
 		}
-		conn.listener, conn.release = l, func() { <-room }
+		conn.listener, conn.release = l, func() { <-slots }
 		answering.Go(func() {
 			answer(conn)
 			conn.Close()
@@ -104,7 +104,7 @@ type Conn struct {
 	deadline time.Time
 	detached bool
 	listener *Listener
-	release  func() // gives up its place among those that are answered at once
+	release  func() // gives up its slot among those that are answered at once
 }
 
 func newConn(socket *net.UnixConn) (*Conn, error) {
@@ -145,7 +145,7 @@ func (c *Conn) Close() error {
 	return c.UnixConn.Close()
 }
 
-// Any account can make setuid sudo connect and then stop it. So the questions of accounts have places of their own,
+// Any account can make setuid sudo connect and then stop it. So the questions of accounts have slots of their own,
 // apart from those of sshd and root, and one account gets a quarter of them.
 const (
 	accountsAtOnce = 64
@@ -154,7 +154,7 @@ const (
 	shareWait = 1600 * time.Millisecond
 )
 
-// shares are the places of accounts.
+// shares are the slots of accounts.
 type shares struct {
 	all chan struct{}
 
@@ -163,11 +163,11 @@ type shares struct {
 }
 
 type share struct {
-	places  chan struct{}
-	callers int // that have a place or wait for one
+	slots   chan struct{}
+	callers int // that have a slot or wait for one
 }
 
-// moveToShare gives up the connection's place among those that the listener answers at once, and waits for one of an
+// moveToShare gives up the connection's slot among those that the listener answers at once, and waits for one of an
 // account's. The time for the question begins again if it had to wait.
 func (c *Conn) moveToShare(uid uint32) error {
 	c.release()
@@ -175,21 +175,21 @@ func (c *Conn) moveToShare(uid uint32) error {
 	own := s.join(uid)
 	c.release = func() { s.leave(uid) }
 	var limit <-chan time.Time // made only when needed: a timer wakes another thread
-	for _, places := range []chan struct{}{own, s.all} {
+	for _, slots := range []chan struct{}{own, s.all} {
 		select {
-		case places <- struct{}{}:
+		case slots <- struct{}{}:
 		default:
 			if limit == nil {
 				limit = c.listener.clock.After(shareWait)
 			}
 			select {
-			case places <- struct{}{}:
+			case slots <- struct{}{}:
 			case <-limit:
 				return errors.New("too many sudo processes are waiting for pim-hostd")
 			}
 		}
 		before := c.release
-		c.release = func() { <-places; before() }
+		c.release = func() { <-slots; before() }
 	}
 	if limit == nil {
 		return nil
@@ -201,10 +201,10 @@ func (s *shares) join(uid uint32) chan struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.by[uid] == nil {
-		s.by[uid] = &share{places: make(chan struct{}, perAccount)}
+		s.by[uid] = &share{slots: make(chan struct{}, perAccount)}
 	}
 	s.by[uid].callers++
-	return s.by[uid].places
+	return s.by[uid].slots
 }
 
 func (s *shares) leave(uid uint32) {

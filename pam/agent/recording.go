@@ -50,9 +50,9 @@ func stricter(a, b policy.Record) policy.Record {
 	return a
 }
 
-// recordOfSudo returns the strictest that the grants of a sudo run ask. sudo logs the terminal by the caller's account,
+// recordingOfSudo returns the strictest that the grants of a sudo run ask. sudo logs the terminal by the caller's account,
 // whichever rule matched, and only a recorder empties that log. So any open grant of the account can turn recording on.
-func (a *Agent) recordOfSudo(caller statement.Account, grants []ledger.Grant) (record policy.Record) {
+func (a *Agent) recordingOfSudo(caller statement.Account, grants []ledger.Grant) (record policy.Record) {
 	for _, g := range grants {
 		record = stricter(record, g.Record)
 	}

@@ -157,7 +157,7 @@ func TestRunsUnderASecondGrantAreRecordedToo(t *testing.T) {
 	x.takeDossiers(x.deployment.Dossier("alice", "root", "db1", 900, brokertest.Key(t), "bob", "carol"))
 	x.settle()
 	root := x.ledger.Find(func(g broker.Grant) bool { return g.Role == "root" })
-	if got := x.recordOfSudo("alice", root); got != policy.RecordOn {
+	if got := x.recordingOfSudo("alice", root); got != policy.RecordOn {
 		t.Errorf("a run under root alone: %q", got)
 	}
 	x.endDossier(x.first, broker.EndedByRevoke)

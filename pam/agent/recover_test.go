@@ -148,7 +148,7 @@ func TestRestartProlongsNothing(t *testing.T) {
 }
 
 // Another boot's record says nothing about this boot's clock.
-func TestRecordOfAnotherBootIsIgnored(t *testing.T) {
+func TestWindowFileOfAnotherBootIsIgnored(t *testing.T) {
 	d := brokertest.New(t, nil)
 	m := newMachine(t, d)
 	stem := m.StoreDossier(hosttest.DBAdminDossier("alice", "db1")(d))

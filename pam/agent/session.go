@@ -19,7 +19,7 @@ func (a *Agent) moveIntoUnit(grants []ledger.Grant, s system.Session, p *system.
 		return verdict{allow: true} // an observing host moves nobody
 	}
 	if s.Caller != "" && a.Policy().Recordings != nil {
-		s.Record = a.recordOfSudo(s.Caller, grants)
+		s.Record = a.recordingOfSudo(s.Caller, grants)
 	}
 	if err := a.checkRecording(&s); err != nil {
 		demands := slices.IndexFunc(grants, func(g ledger.Grant) bool { return g.Record == s.Record })
@@ -52,7 +52,7 @@ func (a *Agent) moveIntoUnit(grants []ledger.Grant, s system.Session, p *system.
 		a.sessions.markDisconnected(s.N)
 		return deny(fmt.Errorf("cannot move the process into the unit of grant %s: %w", first.stem.Grant(), err), "").under(first.stem)
 	}
-	return verdict{allow: true, left: now.Remaining(first.open.sessionsEnd), grant: first.stem, placed: s,
+	return verdict{allow: true, left: now.Remaining(first.open.sessionsEnd), grant: first.stem, started: s,
 		afterAnswer: func() { a.finishStart(first, s, p) }}
 }
 

@@ -18,7 +18,7 @@ func TestRunningSessionIsRecorded(t *testing.T) {
 	a, stem, cgroup := m.startWithGrant(d)
 	for _, lives := range []bool{true, false} {
 		sudo := hosttest.NewCaller(t, hosttest.AliceUID, 0)
-		placed, err := a.sessions.start(system.Session{Stem: stem, Grants: []broker.Stem{stem},
+		started, err := a.sessions.start(system.Session{Stem: stem, Grants: []broker.Stem{stem},
 			Process: system.Process{PID: sudo.Cmd.Process.Pid}, Service: "sudo"}, cgroup)
 		if err != nil {
 			t.Fatal(err)
@@ -26,10 +26,10 @@ func TestRunningSessionIsRecorded(t *testing.T) {
 		if !lives {
 			sudo.Kill()
 		}
-		if err := a.sessions.finishStart(placed, 0); err != nil {
+		if err := a.sessions.finishStart(started, 0); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := os.Stat(filepath.Join(a.config.RunDir, sessionsDir, placed.Name()+".json")); (err == nil) != lives {
+		if _, err := os.Stat(filepath.Join(a.config.RunDir, sessionsDir, started.Name()+".json")); (err == nil) != lives {
 			t.Errorf("alive %t: its record: %v", lives, err)
 		}
 	}

@@ -95,12 +95,12 @@ func (a *Agent) handler(ctx context.Context, d *Listener,
 		if err != nil {
 			d.log.Warn("refused a malformed or unauthorised query", "error", err)
 		}
-		if !r.placed.Connected {
+		if !r.started.Connected {
 			return
 		}
 		line := t.detach()
 		d.sessions.Go(func() {
-			if recorderOf(r.placed) == "" { // a recording waits for sudo's message, and sudo for the recording
+			if recorderOf(r.started) == "" { // a recording waits for sudo's message, and sudo for the recording
 				select {
 				case <-ctx.Done():
 				case <-a.clock.After(quietTime):
@@ -110,7 +110,7 @@ func (a *Agent) handler(ctx context.Context, d *Listener,
 			if !over {
 				r.afterAnswer()
 			}
-			a.watchSession(ctx, line, r.placed)
+			a.watchSession(ctx, line, r.started)
 			if over { // then nothing is saved if no process is left
 				r.afterAnswer()
 			}
@@ -151,7 +151,7 @@ func (a *Agent) answerQuestion(ctx context.Context, t *Conn,
 	}
 	answer, r := a.answer(ctx, q, p)
 	err = errors.Join(wire.WriteAnswer(t, answer), t.CloseWrite()) // the other side reads to the end
-	if r.afterAnswer != nil && !r.placed.Connected {
+	if r.afterAnswer != nil && !r.started.Connected {
 		r.afterAnswer()
 	}
 	return r, err

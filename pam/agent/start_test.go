@@ -58,8 +58,8 @@ func (s *serving) waitNothingLeft(stem broker.Stem) {
 	cgroup, _ := s.cgroupOf(stem)
 	hosttest.WaitFor(s.m.T, "nothing left", func() bool {
 		s.settle()
-		records, err := os.ReadDir(filepath.Join(s.config.RunDir, sessionsDir))
-		return err == nil && len(records) == 0 && len(s.sessions.ofGrant(stem)) == 0 &&
+		files, err := os.ReadDir(filepath.Join(s.config.RunDir, sessionsDir))
+		return err == nil && len(files) == 0 && len(s.sessions.ofGrant(stem)) == 0 &&
 			len(cgroup.SessionNames()) <= maxPrepared
 	})
 }
@@ -114,26 +114,26 @@ func TestShortRunIsReported(t *testing.T) {
 	m.Enforce()
 	a, stem, cgroup := m.startWithGrant(deployment)
 	sudo := hosttest.NewCaller(t, hosttest.AliceUID, 0)
-	placed, err := a.sessions.start(system.Session{Stem: stem, Grants: []broker.Stem{stem},
+	started, err := a.sessions.start(system.Session{Stem: stem, Grants: []broker.Stem{stem},
 		Process: system.Process{PID: sudo.Cmd.Process.Pid}, Service: "sudo", Connected: true}, cgroup)
-	if err = errors.Join(err, a.sessions.finishStart(placed, 0)); err != nil {
+	if err = errors.Join(err, a.sessions.finishStart(started, 0)); err != nil {
 		t.Fatal(err)
 	}
 	sudo.Kill()
 	hosttest.WaitFor(t, "its cgroup gone", func() bool {
 		a.reconcile(t.Context())
-		return !slices.Contains(cgroup.SessionNames(), placed.Name())
+		return !slices.Contains(cgroup.SessionNames(), started.Name())
 	})
 	ours, theirs := socketPair(t)
 	if err := errors.Join(wire.WriteQuestion(theirs, &wire.Begun{User: "postgres"}), theirs.Close()); err != nil {
 		t.Fatal(err)
 	}
-	a.watchSession(t.Context(), ours, placed)
+	a.watchSession(t.Context(), ours, started)
 	for i, want := range []statement.ReportWhat{statement.SessionOpened, statement.SessionClosed} {
 		if len(m.reportsOf(a)) <= i {
 			t.Fatalf("nobody reports %s\n%s", want, m.Log)
 		}
-		if got := m.reportsOf(a)[i]; got.What != want || got.Account != "postgres" || got.Session != placed.Name() {
+		if got := m.reportsOf(a)[i]; got.What != want || got.Account != "postgres" || got.Session != started.Name() {
 			t.Errorf("%+v, want %s", got, want)
 		}
 	}
@@ -330,13 +330,13 @@ func TestNextAgentAdoptsSessions(t *testing.T) {
 			a.reconcile(t.Context())
 			sudo := hosttest.NewCaller(t, hosttest.AliceUID, 0)
 			cgroup, _ := a.cgroupOf(stem)
-			placed, err := a.sessions.start(system.Session{Stem: stem, Grants: []broker.Stem{stem},
+			started, err := a.sessions.start(system.Session{Stem: stem, Grants: []broker.Stem{stem},
 				Process: system.Process{PID: sudo.Cmd.Process.Pid}, Service: "sudo", Connected: true}, cgroup)
-			if err = errors.Join(err, a.sessions.finishStart(placed, 0)); err != nil {
+			if err = errors.Join(err, a.sessions.finishStart(started, 0)); err != nil {
 				t.Fatal(err)
 			}
 			if begun {
-				a.sessionBegan(placed, &wire.Begun{User: "postgres"})
+				a.sessionBegan(started, &wire.Begun{User: "postgres"})
 			}
 			if err := a.Close(); err != nil {
 				t.Fatal(err)

@@ -136,7 +136,7 @@ func (s *removedRules) add(g broker.Grant) {
 		s.byAccount = map[statement.Account]map[right]uint64{}
 	}
 	if s.byAccount[g.SudoCaller()] == nil {
-		s.makeRoom()
+		s.evictOldest()
 		s.byAccount[g.SudoCaller()] = map[right]uint64{}
 	}
 	for _, r := range commands(g.Sudo) {
@@ -147,9 +147,9 @@ func (s *removedRules) add(g broker.Grant) {
 // maxRemovedAccounts bounds removedRules, to which everybody in a directory may add an account.
 const maxRemovedAccounts = 1024
 
-// makeRoom forgets the account whose rules were removed longest ago, if there are too many. That removal then counts
+// evictOldest forgets the account whose rules were removed longest ago, if there are too many. That removal then counts
 // for everybody, which refuses only `exec sudo` in a shell that is older. The caller holds mu.
-func (s *removedRules) makeRoom() {
+func (s *removedRules) evictOldest() {
 	if len(s.byAccount) < maxRemovedAccounts {
 		return
 	}

@@ -16,12 +16,12 @@ import (
 // Grants end while the host is checked. A rule file whose window file is gone meanwhile is no finding; a finding would
 // end everybody's sessions.
 func TestThreatGrantsThatEndDuringACheckAreNoFinding(t *testing.T) {
-	rules, records := t.TempDir(), t.TempDir()
+	rules, windows := t.TempDir(), t.TempDir()
 	file := func(n int) string { return filepath.Join(rules, fmt.Sprintf("g-%04d", n)) }
-	record := func(n int) string { return filepath.Join(records, fmt.Sprintf("%04d.json", n)) }
+	window := func(n int) string { return filepath.Join(windows, fmt.Sprintf("%04d.json", n)) }
 	const many = 2000
 	for n := range many {
-		if err := errors.Join(os.WriteFile(record(n), nil, 0o600), os.WriteFile(file(n), nil, 0o600)); err != nil {
+		if err := errors.Join(os.WriteFile(window(n), nil, 0o600), os.WriteFile(file(n), nil, 0o600)); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -29,12 +29,12 @@ func TestThreatGrantsThatEndDuringACheckAreNoFinding(t *testing.T) {
 	go func() {
 		var err error
 		for n := many - 1; n >= 0; n-- {
-			err = errors.Join(err, os.Remove(file(n)), os.Remove(record(n)))
+			err = errors.Join(err, os.Remove(file(n)), os.Remove(window(n)))
 		}
 		ended <- err
 	}()
 	for {
-		if found := verifyRuleFiles(rules, records); len(found) > 0 {
+		if found := verifyRuleFiles(rules, windows); len(found) > 0 {
 			t.Fatalf("%d findings, the first: %s", len(found), found[0].What)
 		}
 		select {
@@ -45,7 +45,7 @@ func TestThreatGrantsThatEndDuringACheckAreNoFinding(t *testing.T) {
 			if err := os.WriteFile(file(1), nil, 0o600); err != nil {
 				t.Fatal(err)
 			}
-			if found := verifyRuleFiles(rules, records); len(found) != 1 || found[0].ID != "sudoers_of_no_grant" {
+			if found := verifyRuleFiles(rules, windows); len(found) != 1 || found[0].ID != "sudoers_of_no_grant" {
 				t.Errorf("a file without a grant: %v", found)
 			}
 			return

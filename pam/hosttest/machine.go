@@ -98,7 +98,7 @@ func (m *Machine) StoreDossier(d broker.Dossier) broker.Stem {
 }
 
 // Present returns which parts of a grant are on the machine.
-func (m *Machine) Present(stem broker.Stem) (unit, sudoers, record bool) {
+func (m *Machine) Present(stem broker.Stem) (unit, sudoers, windowFile bool) {
 	exists := func(path string) bool { _, err := os.Stat(path); return err == nil }
 	return m.Units.Has(stem), exists(filepath.Join(m.Dir, "run", "sudoers.d", stem.SudoersFile())),
 		exists(filepath.Join(m.Dir, "run", "open", string(stem)+".json"))
@@ -116,8 +116,8 @@ func (m *Machine) WantPresent(stem broker.Stem, want bool) {
 func (m *Machine) WaitPresent(stem broker.Stem, want bool) {
 	m.T.Helper()
 	WaitFor(m.T, string(stem)+" stands whole, or not at all", func() bool {
-		unit, sudoers, record := m.Present(stem)
-		return unit == want && sudoers == want && record == want
+		unit, sudoers, windowFile := m.Present(stem)
+		return unit == want && sudoers == want && windowFile == want
 	})
 }
 

@@ -11,12 +11,12 @@ import (
 )
 
 // Routine reports of one grant that are saved together become one batch: one file, one number and one signature. A
-// batch takes a place in the spool for each placeBytes of it, and only in the three quarters that anybody may use. So
-// it displaces nothing, and what shares.go and room.go say of the last quarter holds for single reports.
+// batch takes a slot in the spool for each slotBytes of it, and only in the three quarters that anybody may use. So
+// it displaces nothing, and what shares.go and capacity.go say of the last quarter holds for single reports.
 
 const (
 	batchRules = 6 // from this version of the rules on, brokers take batches
-	placeBytes = 4096
+	slotBytes  = 4096
 	// maxLead is how much later than the first of its batch a report may have happened that passes those of other
 	// grants. Readers take a report from a minute after a grant's end to show that all of that grant has come.
 	maxLead statement.Seconds = 20
@@ -64,14 +64,14 @@ func (o *outbox) writeGroup(reports []statement.Report, coming int, writeOne fun
 	batch.Sequence = 1 // it gets its number once it is known to be sound
 	payload, err := statement.Encode(batch)
 	size := len(payload) + len("9007199254740991")
-	if err != nil || size > statement.MaxPayload || o.count+placesFor(size) > o.maxWaiting*3/4 {
+	if err != nil || size > statement.MaxPayload || o.count+slotsFor(size) > o.maxWaiting*3/4 {
 		half := len(reports) / 2
 		return errors.Join(o.writeGroup(reports[:half], coming+1, writeOne), o.writeGroup(reports[half:], coming, writeOne))
 	}
-	return o.write(batch, coming, fmt.Sprintf("%s%d", markBatch, placesFor(size)))
+	return o.write(batch, coming, fmt.Sprintf("%s%d", markBatch, slotsFor(size)))
 }
 
-func placesFor(size int) int { return 1 + size/placeBytes }
+func slotsFor(size int) int { return 1 + size/slotBytes }
 
 func batchOf(reports []statement.Report, now statement.Time) statement.Report {
 	batch := statement.Report{What: statement.ReportsBatched, Grant: reports[0].Grant, Service: "pim-hostd"}
@@ -94,11 +94,11 @@ func (o *outbox) splitBatch(name file) error {
 	if err != nil {
 		return err
 	}
-	for place, r := range batch.Each() { // a file that an interrupted split has replaced yields the place 0
+	for position, r := range batch.Each() { // a file that an interrupted split has replaced yields position 0
 		switch {
-		case place == 0:
-		case place < len(batch.Batch):
-			err = o.write(r, len(batch.Batch)-place, name.partMark())
+		case position == 0:
+		case position < len(batch.Batch):
+			err = o.write(r, len(batch.Batch)-position, name.partMark())
 		default:
 			err = atomicfile.SyncDir(o.spool.Path(storage.ReportDir))
 			if err == nil {
@@ -113,7 +113,7 @@ func (o *outbox) splitBatch(name file) error {
 	if err := o.renameLocked(name, single); err != nil {
 		return err
 	}
-	o.count -= name.places() - 1
+	o.count -= name.slots() - 1
 	return nil
 }
 

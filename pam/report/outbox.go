@@ -35,7 +35,7 @@ type outbox struct {
 	log    *slog.Logger
 
 	maxQueued  int // reports that wait to be signed; those that must not be lost may be half as many again
-	maxWaiting int // places for reports that wait for a broker; see room.go
+	maxWaiting int // slots for reports that wait for a broker; see capacity.go
 	maxRefused int // reports that brokers refused, and that stay on disk
 
 	logged   *clock.Throttle // so that no loop floods the journal or the record
@@ -53,7 +53,7 @@ type outbox struct {
 	dropped int // how many reports came while the queue was full, since it was last saved
 
 	filesMu sync.Mutex // guards the spool's directory of reports, their numbers, and the fields below
-	count   int        // places that the files in that directory take
+	count   int        // slots that the files in that directory take
 	isFull  bool       // it was logged that there is no room
 	shares  map[statement.Account]*share
 
@@ -74,7 +74,7 @@ func newOutbox(c Config) (*outbox, error) {
 		maxQueued: 32768, maxWaiting: 8192, maxRefused: 1024,
 		logged: clock.NewThrottle(c.Clock), refusals: refusalLimiter{clock: c.Clock, same: clock.NewThrottle(c.Clock)},
 		queued: clock.NewEvent(), saveNow: clock.NewEvent(),
-		saved: clock.NewEvent(), count: placesOf(names), shares: map[statement.Account]*share{}, sums: loadSums(c.Spool),
+		saved: clock.NewEvent(), count: slotsOf(names), shares: map[statement.Account]*share{}, sums: loadSums(c.Spool),
 	}, nil
 }
 
@@ -148,7 +148,7 @@ func (o *outbox) save(reports ...statement.Report) {
 	for i, g := range groups {
 		o.logSessions(g.reports)
 		o.filesMu.Lock()
-		err := o.writeGroup(g.reports, len(groups)-i, o.writeIfRoom)
+		err := o.writeGroup(g.reports, len(groups)-i, o.writeUnlessFull)
 		o.filesMu.Unlock()
 		if err != nil {
 			first := g.reports[0]
@@ -169,14 +169,14 @@ func (o *outbox) logSessions(reports []statement.Report) {
 	}
 }
 
-// writeIfRoom is writeSingle for a report that may find no room, which is no error.
-func (o *outbox) writeIfRoom(report statement.Report, coming int) error {
+// writeUnlessFull is writeSingle for a report that may find no room, which is no error.
+func (o *outbox) writeUnlessFull(report statement.Report, coming int) error {
 	err := o.checkShare(report)
 	if err == nil {
-		err = o.checkRoom(report.What)
+		err = o.checkCapacity(report.What)
 	}
 	switch {
-	case errors.Is(err, errNoRoom):
+	case errors.Is(err, errQueueFull):
 		return nil
 	case err != nil:
 		return err
@@ -220,7 +220,7 @@ func (o *outbox) write(report statement.Report, coming int, mark string) (err er
 	if err := o.writeSigned(name, report); err != nil {
 		return err
 	}
-	o.count += name.places()
+	o.count += name.slots()
 	if isUrgent(report) {
 		o.urgentSaved.Store(true)
 	}

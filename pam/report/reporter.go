@@ -181,7 +181,7 @@ func (r *Reporter) PrivilegesChanged() { r.residue.requestScan() }
 
 // Stats are the figures of a Reporter, for metrics.
 type Stats struct {
-	Waiting            int     // places of the reports that no broker has taken yet
+	Waiting            int     // slots of the reports that no broker has taken yet
 	Used               float64 // Waiting as a part of its limit, from 0 to 1
 	Sessions, Refusals uint64  // since the agent started
 }

@@ -40,7 +40,7 @@ const (
 	markUrgent      = "-urgent"
 	markEnd         = "-end"        // of a grant or an entry
 	markKept        = "-kept"       // never dropped to make room
-	markBatch       = "-batch"      // with the number of its places
+	markBatch       = "-batch"      // with the number of its slots
 	markPart        = "-part"       // with the number of the batch that it was split from
 	markOvertaking  = "-overtaking" // it is being sent ahead of others
 	markPlaceholder = "-sent"       // it was sent ahead of others
@@ -93,20 +93,20 @@ func (f file) isPlaceholder() bool { return f.has(markPlaceholder) }
 
 func (f file) partMark() string { return fmt.Sprintf("%s%016d", markPart, f.number()) }
 
-// places returns how many places of the spool a file takes.
-func (f file) places() int {
-	places := 1
+// slots returns how many slots of the spool a file takes.
+func (f file) slots() int {
+	slots := 1
 	if _, rest, isBatch := strings.Cut(string(f), markBatch); isBatch {
-		_, _ = fmt.Sscanf(rest, "%d", &places) // without a number it takes one
+		_, _ = fmt.Sscanf(rest, "%d", &slots) // without a number it takes one
 	}
-	return places
+	return slots
 }
 
-func placesOf(names []string) (places int) {
+func slotsOf(names []string) (slots int) {
 	for _, name := range names {
-		places += file(name).places()
+		slots += file(name).slots()
 	}
-	return places
+	return slots
 }
 
 // listing is the files in the spool, in the order of their numbers.
@@ -235,7 +235,7 @@ func (o *outbox) sendAll(ctx context.Context, submit func(context.Context, state
 	return err
 }
 
-// errChanged means that the listing is out of date: makeRoom removed a report, or a batch was split.
+// errChanged means that the listing is out of date: freeSlots removed a report, or a batch was split.
 var errChanged = errors.New("the queue of reports has changed")
 
 // sendNext sends the report at a position of the listing, and takes it out of the listing once a broker has answered.
@@ -346,7 +346,7 @@ func (o *outbox) removeFile(name file) error {
 	if err := atomicfile.Remove(o.spool.Path(storage.ReportDir, string(name))); err != nil {
 		return err
 	}
-	o.count = max(0, o.count-name.places())
+	o.count = max(0, o.count-name.slots())
 	return nil
 }
 

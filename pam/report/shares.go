@@ -8,7 +8,7 @@ import (
 	"pim-ssh/pam/storage"
 )
 
-// Anybody may use the first three quarters of the places for waiting reports. Of the rest each person gets an eighth,
+// Anybody may use the first three quarters of the slots for waiting reports. Of the rest each person gets an eighth,
 // so one person's sudo runs neither keep out nor displace the reports about others.
 
 // share is what one person has used of the last quarter.
@@ -47,12 +47,12 @@ func (o *outbox) checkShare(report statement.Report) error {
 	case used.routine < size:
 		used.routine++
 	case used.dropping:
-		return errNoRoom
+		return errQueueFull
 	default:
 		used.dropping = true
 		o.log.Error("dropping one user's reports: too many are waiting for a broker; run pim-hostd doctor", "account", who, "waiting", o.count)
 		_, err := o.spool.NextSequence(1)
-		return errors.Join(errNoRoom, err)
+		return errors.Join(errQueueFull, err)
 	}
 	return nil
 }

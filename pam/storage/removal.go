@@ -117,7 +117,7 @@ func (s *Spool) forgetReportedEntries() error {
 	if !s.Has(UnknownHostFile) {
 		return nil
 	}
-	if err := errors.Join(os.RemoveAll(s.Path(EntriesFile)), os.RemoveAll(s.Path(recordedDir))); err != nil {
+	if err := errors.Join(os.RemoveAll(s.Path(EntriesFile)), os.RemoveAll(s.Path(submittedDir))); err != nil {
 		return fmt.Errorf("state directory: %w", err)
 	}
 	return nil

@@ -171,10 +171,10 @@ func relay(ctx context.Context, root io.Writer, brokers *api.Client, call link.C
 	case link.OpClaimIdentity:
 		inUse, err := brokers.ClaimIdentity(ctx)
 		return done(root, inUse, err)
-	case link.OpRecord:
+	case link.OpAuditLog:
 		file, err := brokers.Record(ctx)(call.Path)
 		return done(root, file, err)
-	case link.OpRecordOnce:
+	case link.OpAuditLogOnce:
 		file, err := brokers.RecordOnce(ctx)(call.Path)
 		return done(root, file, err)
 	case link.OpHealth:

@@ -105,7 +105,7 @@ func TestRefusalsReachRoot(t *testing.T) {
 	if _, err := h.Watch(t.Context(), nil, new(hoststate.Feed)); !link.IsUnknownHost(err) || broker.KindOf(err) != broker.Denied {
 		t.Errorf("a stream: %v", err)
 	}
-	if _, err := h.Record(t.Context())("tile/0/000"); !errors.Is(err, fs.ErrNotExist) || link.IsUnknownHost(err) {
+	if _, err := h.AuditLog(t.Context())("tile/0/000"); !errors.Is(err, fs.ErrNotExist) || link.IsUnknownHost(err) {
 		t.Errorf("a tile: %v", err)
 	}
 }

@@ -58,7 +58,7 @@ func (r *Receiver) takeCheckpoint(text string, source audit.Source) error {
 		err = errNoCheckpoint
 	}
 	if err != nil {
-		l.warnOfRecord(err, s)
+		l.warnOfAuditLog(err, s)
 		r.logRefusedCheckpoint(shown, err)
 		return err
 	}
@@ -75,7 +75,7 @@ func (r *Receiver) checkContinues(seen, shown audit.Signed, source audit.Source)
 	switch {
 	case shown.Size < seen.Size && shown.Broker != seen.Broker:
 		return errBehind
-	case shown.Size > seen.Size && r.recordProvedAt != 0 && l.clock.Boot()-r.recordProvedAt < provePause:
+	case shown.Size > seen.Size && r.auditLogProvedAt != 0 && l.clock.Boot()-r.auditLogProvedAt < provePause:
 		return nil
 	}
 	if err := audit.Extends(source, seen.LogHead, shown.LogHead); err != nil {
@@ -84,7 +84,7 @@ func (r *Receiver) checkContinues(seen, shown audit.Signed, source audit.Source)
 	if shown.Size == seen.Size {
 		return nil
 	}
-	r.recordProvedAt = l.clock.Boot()
+	r.auditLogProvedAt = l.clock.Boot()
 	return l.saveCheckpoint(shown)
 }
 
@@ -105,7 +105,7 @@ func (r *Receiver) ProveNewRecord(source audit.Source) {
 	shown, err := audit.Open(text, chain.Deployment(), chain.Current().LogKeys())
 	if err == nil && shown.Size > seen.Size && audit.Extends(source, seen.LogHead, shown.LogHead) == nil &&
 		l.saveCheckpoint(shown) == nil {
-		r.recordProvedAt = l.clock.Boot()
+		r.auditLogProvedAt = l.clock.Boot()
 	}
 }
 

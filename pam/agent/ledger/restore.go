@@ -79,7 +79,7 @@ func (r *Receiver) beginEpoch(e storage.Epoch, isOperator bool) error {
 		}
 		l.setCheckpoint(nil)
 	}
-	r.reachedIndex, r.recordProvedAt, r.restoreProved = 0, 0, false
+	r.reachedIndex, r.auditLogProvedAt, r.restoreProved = 0, 0, false
 	l.mu.Lock()
 	l.epoch, l.stops[epochDamaged] = e, nil
 	l.host.Restored = max(l.host.Restored, e.Created)

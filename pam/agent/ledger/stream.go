@@ -35,13 +35,13 @@ type Receiver struct {
 	beforeRestore func(restore statement.Restore, known uint64)
 	throttle      *clock.Throttle // of log lines, because a broker chooses how often it causes them
 
-	reachedIndex   uint64        // the newest log index that a broker of the present policy named here
-	contactSavedAt time.Duration // boottime; 0 before the first
-	recordProvedAt time.Duration // boottime at which new events of the record were last proved
-	restoreProved  bool          // it was proved that the record continues the restored one
-	announced      *announced    // nil: no revision is announced
-	skipped        skipped
-	removalSaved   bool
+	reachedIndex     uint64        // the newest log index that a broker of the present policy named here
+	contactSavedAt   time.Duration // boottime; 0 before the first
+	auditLogProvedAt time.Duration // boottime at which new events of the record were last proved
+	restoreProved    bool          // it was proved that the record continues the restored one
+	announced        *announced    // nil: no revision is announced
+	skipped          skipped
+	removalSaved     bool
 }
 
 // NewReceiver returns the receiver of a ledger.
@@ -60,7 +60,7 @@ func (l *Ledger) NewReceiver(reports Reports, beforeRestore func(restore stateme
 // not on it has ended while this host had no stream.
 type Stream struct {
 	receiver *Receiver
-	record   audit.Source // the broker's
+	auditLog audit.Source // the broker's
 	beganAt  time.Duration
 
 	fromBeginning bool
@@ -72,8 +72,8 @@ type Stream struct {
 }
 
 // NewStream begins a stream. record reads the record of the same broker.
-func (r *Receiver) NewStream(fromBeginning bool, record audit.Source) *Stream {
-	return &Stream{receiver: r, record: record, beganAt: r.ledger.clock.Boot(), fromBeginning: fromBeginning,
+func (r *Receiver) NewStream(fromBeginning bool, auditLog audit.Source) *Stream {
+	return &Stream{receiver: r, auditLog: auditLog, beganAt: r.ledger.clock.Boot(), fromBeginning: fromBeginning,
 		listed: map[broker.Stem]bool{}}
 }
 
@@ -244,7 +244,7 @@ func (s *Stream) takeBeat(frame watch.Frame) error {
 		return err
 	}
 	r.warnOfDelay()
-	if r.skipped.mayLackEnd || r.takeCheckpoint(frame.Checkpoint, s.record) != nil {
+	if r.skipped.mayLackEnd || r.takeCheckpoint(frame.Checkpoint, s.auditLog) != nil {
 		return nil // both were logged
 	}
 

@@ -79,9 +79,9 @@ func (r *Receiver) warnOfDelay() {
 // lagPatience is how old the contact may grow behind a broker that lags, before this host's state says so.
 const lagPatience = 12 * time.Second
 
-// warnOfRecord says why this host refuses the record that a broker showed last. A broker may lag or show no checkpoint
+// warnOfAuditLog says why this host refuses the record that a broker showed last. A broker may lag or show no checkpoint
 // for a moment, so that counts only when the contact has grown old.
-func (l *Ledger) warnOfRecord(why error, s Snapshot) {
+func (l *Ledger) warnOfAuditLog(why error, s Snapshot) {
 	next := "pim-ssh audit verify; pim-ssh cluster status"
 	switch {
 	case !isContradiction(why) && l.clock.Boot()-s.Contact.Boot < lagPatience:

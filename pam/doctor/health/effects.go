@@ -164,7 +164,7 @@ func findingOf(s ledger.Snapshot, err error, found []finding.Finding) finding.Fi
 	case errors.Is(err, ledger.ErrClockBehind):
 		f.Next = "timedatectl"
 	case errors.Is(err, ledger.ErrCopy):
-		f.Next = "stop the clone, or enrol it with its own token: see pim-hostd(8)"
+		f.Next = "stop the clone, or enrol it with its own token: see HOST LIFECYCLE in pim-hostd(8)"
 	case s.Stopped != nil && storage.IsDiskError(err):
 		f.Next = "free some space on the disk that holds /var/lib/pim-ssh, or mount it read-write"
 	case s.Stopped != nil:

@@ -169,10 +169,10 @@ func (s *Sender) budgetOf(kind recording.Kind) *budget {
 	return &s.output
 }
 
-func (s *Sender) hasRoom(bytes int) bool { return s.queueSize+bytes <= Burst }
+func (s *Sender) fitsInQueue(bytes int) bool { return s.queueSize+bytes <= Burst }
 
 func (s *Sender) admit(b *budget, bytes int) bool {
-	return s.hasRoom(bytes) && b.take(time.Since(s.began), bytes)
+	return s.fitsInQueue(bytes) && b.take(time.Since(s.began), bytes)
 }
 
 func (s *Sender) add(e recording.Event) {
@@ -185,7 +185,7 @@ func (s *Sender) add(e recording.Event) {
 		s.releaseLater(b)
 	}
 	why := "the output exceeded the recorder's rate limit"
-	if !s.hasRoom(budgetRate) {
+	if !s.fitsInQueue(budgetRate) {
 		why = "pim-hostd did not accept the recording in time"
 	}
 	e.Data = bytes.Clone(e.Data)

@@ -106,7 +106,7 @@ func (s *Sealer) seal(c *chain, end *recording.Event) error {
 		return errNoPolicy
 	}
 	isSmall := end != nil && len(c.events) == 0
-	if err := s.checkRoom(c.Header.Grant, int64(len(events))*4/3+2<<10, isSmall); err != nil {
+	if err := s.checkCapacity(c.Header.Grant, int64(len(events))*4/3+2<<10, isSmall); err != nil {
 		return err
 	}
 	if err := s.cannotSeal(); err != nil {

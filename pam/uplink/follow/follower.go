@@ -156,7 +156,7 @@ func (f *Follower) followOnce(ctx context.Context) error {
 		return fmt.Errorf("%w: %w", errEnrolment, err)
 	}
 	proveCtx, cancelProve := context.WithTimeout(ctx, proveTimeout)
-	f.receiver.ProveNewRecord(client.RecordOnce(proveCtx))
+	f.receiver.ProveNewRecord(client.AuditLogOnce(proveCtx))
 	cancelProve()
 
 	frames, err := client.Watch(ctx, f.position, &f.states)
@@ -172,7 +172,7 @@ func (f *Follower) followOnce(ctx context.Context) error {
 	defer sending.Wait()
 	defer stop()
 
-	stream, limiter := f.receiver.NewStream(f.position == nil, client.Record(ctx)), newFrameLimiter(f.clock)
+	stream, limiter := f.receiver.NewStream(f.position == nil, client.AuditLog(ctx)), newFrameLimiter(f.clock)
 	for {
 		limiter.wait(ctx)
 		frame, err := frames.Next()

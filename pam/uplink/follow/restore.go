@@ -91,7 +91,7 @@ func (s *submitter) submit(ctx context.Context, p statement.Proof) error {
 	}
 	f.warnings.clear(finding.BrokersBehind)
 	if isEntry {
-		if err := f.spool.PutRecorded(storage.Recorded{Epoch: known.Epoch.Epoch, Index: index}, p); err != nil {
+		if err := f.spool.PutSubmitted(storage.LogPosition{Epoch: known.Epoch.Epoch, Index: index}, p); err != nil {
 			f.log.Error("cannot save the report of a break-glass or console session; restoring the brokers from a "+
 				"backup may lose it", "error", err)
 		}
@@ -103,20 +103,20 @@ func (s *submitter) submit(ctx context.Context, p statement.Proof) error {
 // are unreviewed in the restored record. The new reports are on disk before the old ones are removed. known is this
 // host's epoch before the restore.
 func (f *Follower) reportLostEntries(restore statement.Restore, known uint64) {
-	all, err := f.spool.ListRecorded()
-	var lost []storage.Recorded
+	all, err := f.spool.ListSubmitted()
+	var lost []storage.LogPosition
 	for _, at := range all {
 		if !mayBeLost(at, restore, known) {
 			continue
 		}
-		report, unread := f.spool.ReadRecorded(at)
+		report, unread := f.spool.ReadSubmitted(at)
 		if err, lost = errors.Join(err, unread), append(lost, at); unread == nil {
 			f.config.Reports.Put(report)
 		}
 	}
 	f.config.Reports.Flush()
 	for _, at := range lost {
-		err = errors.Join(err, f.spool.DropRecorded(at))
+		err = errors.Join(err, f.spool.DropSubmitted(at))
 	}
 	if err != nil {
 		f.log.Error("cannot resend all break-glass and console sessions that the restore lost", "error", err)
@@ -124,7 +124,7 @@ func (f *Follower) reportLostEntries(restore statement.Restore, known uint64) {
 }
 
 // mayBeLost reports whether a restored record may lack a report. When in doubt it says yes.
-func mayBeLost(at storage.Recorded, restore statement.Restore, known uint64) bool {
+func mayBeLost(at storage.LogPosition, restore statement.Restore, known uint64) bool {
 	end, said := restore.BackupEnd()
 	if !said {
 		end = statement.BackupEnd{Events: restore.Size, Epoch: known}

@@ -12,9 +12,9 @@ func TestWhichEntriesARestoreMayHaveLost(t *testing.T) {
 		return statement.Restore{Epoch: 3, Size: events + 2, // a policy revision was added to the backup
 			Despite: statement.BackupEnd{Events: events, Epoch: epoch}.Despite("")}
 	}
-	at := func(epoch, index uint64) storage.Recorded { return storage.Recorded{Epoch: epoch, Index: index} }
+	at := func(epoch, index uint64) storage.LogPosition { return storage.LogPosition{Epoch: epoch, Index: index} }
 	for sentence, c := range map[string]struct {
-		at      storage.Recorded
+		at      storage.LogPosition
 		restore statement.Restore
 		known   uint64
 		want    bool

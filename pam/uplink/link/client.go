@@ -126,13 +126,15 @@ func (c *Client) ClaimIdentity(ctx context.Context) (inUse bool, err error) {
 	return callFor[bool](ctx, c, Call{Op: OpClaimIdentity}, maxShort)
 }
 
-// Record reads checkpoints and hashes of a broker's record.
-func (c *Client) Record(ctx context.Context) audit.Source { return c.record(ctx, OpRecord) }
+// AuditLog reads checkpoints and hashes of a broker's audit log.
+func (c *Client) AuditLog(ctx context.Context) audit.Source { return c.auditLog(ctx, OpAuditLog) }
 
-// RecordOnce is Record, but asks no broker twice.
-func (c *Client) RecordOnce(ctx context.Context) audit.Source { return c.record(ctx, OpRecordOnce) }
+// AuditLogOnce is AuditLog, but asks no broker twice.
+func (c *Client) AuditLogOnce(ctx context.Context) audit.Source {
+	return c.auditLog(ctx, OpAuditLogOnce)
+}
 
-func (c *Client) record(ctx context.Context, op Op) audit.Source {
+func (c *Client) auditLog(ctx context.Context, op Op) audit.Source {
 	return func(path string) ([]byte, error) { return callFor[[]byte](ctx, c, Call{Op: op, Path: path}, maxTile) }
 }
 

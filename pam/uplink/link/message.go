@@ -42,8 +42,8 @@ const (
 	OpPolicies           Op = "policies"            // Done with a list of proofs
 	OpUnverifiedPolicies Op = "unverified-policies" // an Item with such a list for each address that answers, then Done
 	OpClaimIdentity      Op = "claim-identity"      // Done with whether the identity was in use
-	OpRecord             Op = "record"              // Done with a file of the record
-	OpRecordOnce         Op = "record-once"         // the same, but no broker is asked twice
+	OpAuditLog           Op = "record"              // Done with a file of the record
+	OpAuditLogOnce       Op = "record-once"         // the same, but no broker is asked twice
 	OpHealth             Op = "health"              // Done
 	OpWatch              Op = "watch"               // Done, then an Item for each frame; root sends lines with its state
 	OpKeyPipe            Op = "key-pipe"            // Done, then the bytes of a provider, without messages
@@ -60,7 +60,7 @@ type Call struct {
 	Identity  statement.Key   `json:"identity,omitzero"`  // OpOpen; without it the uplink shows brokers no key
 	Statement statement.Proof `json:"statement,omitzero"` // OpSubmit
 	After     *uint64         `json:"after,omitzero"`     // a policy revision, or for OpWatch an index of the record
-	Path      string          `json:"path,omitzero"`      // OpRecord, OpRecordOnce
+	Path      string          `json:"path,omitzero"`      // OpAuditLog, OpAuditLogOnce
 	Endpoint  Endpoint        `json:"endpoint,omitzero"`  // OpMetrics
 
 	Issuer statement.IssuerName `json:"issuer,omitzero"` // OpKeyPipe

@@ -29,7 +29,7 @@ type stateReporter struct {
 	m *Monitor
 
 	mode     statement.Mode // of the last report; "" before the first
-	summary  string         // its ids and places
+	summary  string         // its ids and names
 	sentAt   time.Duration  // its boottime
 	reported []string       // the ids in the last rationed report and in all since
 
@@ -54,12 +54,12 @@ func (r *ration) take(now time.Duration, most int) bool {
 func (r *stateReporter) report(state assessment) {
 	now := r.m.c.Clock.Boot()
 	found := r.lasting(state, now)
-	var ids, places []string
+	var ids, names []string
 	for _, f := range found {
-		ids, places = append(ids, string(f.ID)), append(places, f.Name())
+		ids, names = append(ids, string(f.ID)), append(names, f.Name())
 	}
-	slices.Sort(places)
-	summary := strings.Join(places, "\n")
+	slices.Sort(names)
+	summary := strings.Join(names, "\n")
 	switch {
 	case r.mode == statement.Enforcing && state.mode == statement.Observing:
 	case r.mode == statement.Observing && state.mode == statement.Enforcing && r.enforcing.take(now, maxModeReports):

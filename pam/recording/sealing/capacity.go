@@ -102,12 +102,12 @@ func (s *Sealer) checkStart(grant broker.GrantID) error {
 	if !s.recordings.fits(grant, 1, s.limits.recordings) {
 		return errSpoolFull
 	}
-	return s.checkRoom(grant, s.limits.spool/256, false)
+	return s.checkCapacity(grant, s.limits.spool/256, false)
 }
 
-// checkRoom returns why a piece of that size cannot be kept. The piece that ends a recording with a gap is small, and
+// checkCapacity returns why a piece of that size cannot be kept. The piece that ends a recording with a gap is small, and
 // gets some room more.
-func (s *Sealer) checkRoom(grant broker.GrantID, size int64, isSmall bool) error {
+func (s *Sealer) checkCapacity(grant broker.GrantID, size int64, isSmall bool) error {
 	limit := s.limits.spool
 	if isSmall {
 		limit += limit / 16

@@ -11,12 +11,12 @@ import (
 	"pim-ssh/pam/storage"
 )
 
-// Reports that wait for a broker have maxWaiting places, one for each single report. When there are more,
+// Reports that wait for a broker have maxWaiting slots, one for each single report. When there are more,
 // reports of what started, ran or was refused are
 // dropped first. Reports of ends stay: those of the closed sessions of one grant are merged into one
 // report that has their number.
 
-var errNoRoom = errors.New("the queue of reports is full")
+var errQueueFull = errors.New("the queue of reports is full")
 
 // isKept reports whether a report is not dropped, and others are dropped to make room for it.
 func isKept(what statement.ReportWhat) bool {
@@ -35,9 +35,9 @@ const keptFactor = 4
 // dropAtOnce is how many reports are dropped at a time: each search reads the whole directory.
 const dropAtOnce = 256
 
-// checkRoom makes room for one more report, or refuses it. The first refused report still uses a number, so that
+// checkCapacity makes room for one more report, or refuses it. The first refused report still uses a number, so that
 // brokers see a gap, and only that one is logged. The caller holds filesMu.
-func (o *outbox) checkRoom(what statement.ReportWhat) error {
+func (o *outbox) checkCapacity(what statement.ReportWhat) error {
 	if o.count < o.maxWaiting {
 		o.isFull = false
 		return nil
@@ -49,21 +49,21 @@ func (o *outbox) checkRoom(what statement.ReportWhat) error {
 	o.isFull = true
 	switch {
 	case isKept(what) && o.count < keptFactor*o.maxWaiting:
-		return o.makeRoom()
+		return o.freeSlots()
 	case what == statement.HostEntered, what == statement.HostLeft:
 		return nil
 	case logged && !isKept(what):
-		return errNoRoom
+		return errQueueFull
 	}
 	_, err := o.spool.NextSequence(1)
-	return errors.Join(errNoRoom, err)
+	return errors.Join(errQueueFull, err)
 }
 
 // HasRoom reports whether one more report may wait without another being dropped.
 func (o *outbox) HasRoom() bool { return o.waiting() < o.maxWaiting }
 
 // SaveIfRoom saves reports whose source can hold them back, and returns how many of the first are on disk. They use only
-// the first quarter of the places, so none is dropped to make room for them.
+// the first quarter of the slots, so none is dropped to make room for them.
 func (o *outbox) SaveIfRoom(reports []statement.Report) (saved int, err error) {
 	if o.hasQueued() { // what came earlier has a lower number
 		o.Flush()
@@ -100,14 +100,14 @@ func (o *outbox) skipNumber() error {
 	return err
 }
 
-// makeRoom drops the oldest reports that may be dropped. If there are none, it merges those of closed sessions.
-func (o *outbox) makeRoom() error {
+// freeSlots drops the oldest reports that may be dropped. If there are none, it merges those of closed sessions.
+func (o *outbox) freeSlots() error {
 	names, err := o.spool.List(storage.ReportDir)
 	if err != nil {
 		return err
 	}
 	gone := 0
-	o.count = placesOf(names)
+	o.count = slotsOf(names)
 	for _, name := range names {
 		if gone == dropAtOnce {
 			break
@@ -118,7 +118,7 @@ func (o *outbox) makeRoom() error {
 		if err := atomicfile.Remove(o.spool.Path(storage.ReportDir, name)); err != nil {
 			return err
 		}
-		gone, o.count = gone+1, o.count-file(name).places()
+		gone, o.count = gone+1, o.count-file(name).slots()
 	}
 	if gone > 0 {
 		return nil

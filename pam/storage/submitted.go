@@ -1,0 +1,67 @@
+package storage
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+
+	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/statement"
+)
+
+const (
+	// submittedDir holds the newest reports of entries that brokers have taken, in case a restore loses them.
+	submittedDir = "recorded"
+	// maxSubmitted is how many it holds; then the oldest goes. An entry has two reports: its start and its end.
+	maxSubmitted = 256
+)
+
+// LogPosition is the position of a report in the audit log.
+type LogPosition struct{ Epoch, Index uint64 }
+
+const submittedFormat = "%08d-%020d.json"
+
+func (r LogPosition) fileName() string { return fmt.Sprintf(submittedFormat, r.Epoch, r.Index) }
+
+// PutSubmitted saves a report that brokers have taken.
+func (s *Spool) PutSubmitted(at LogPosition, report statement.Proof) error {
+	if err := os.MkdirAll(s.Path(submittedDir), 0o700); err != nil {
+		return fmt.Errorf("state directory: %w", err)
+	}
+	all, err := s.ListSubmitted()
+	for _, old := range all[:max(0, len(all)+1-maxSubmitted)] {
+		err = errors.Join(err, s.DropSubmitted(old))
+	}
+	return errors.Join(err, s.PutJSON(report, submittedDir, at.fileName()))
+}
+
+// ListSubmitted lists what PutSubmitted saved, the oldest first.
+func (s *Spool) ListSubmitted() ([]LogPosition, error) {
+	names, err := s.List(submittedDir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	var all []LogPosition
+	for _, name := range names {
+		var at LogPosition
+		if _, err := fmt.Sscanf(name, submittedFormat, &at.Epoch, &at.Index); err == nil && at.fileName() == name {
+			all = append(all, at)
+		}
+	}
+	return all, err
+}
+
+// ReadSubmitted reads a report that PutSubmitted saved.
+func (s *Spool) ReadSubmitted(at LogPosition) (report statement.Report, err error) {
+	proof, err := s.ReadProof(submittedDir, at.fileName())
+	if err == nil {
+		err = statement.DecodeStrict(proof.Payload, &report)
+	}
+	return report, err
+}
+
+// DropSubmitted removes a report that PutSubmitted saved.
+func (s *Spool) DropSubmitted(at LogPosition) error {
+	return atomicfile.Remove(s.Path(submittedDir, at.fileName()))
+}
