@@ -1,0 +1,59 @@
+package yamlfile
+
+import (
+	"reflect"
+	"strings"
+	"testing"
+
+	"github.com/goccy/go-yaml"
+)
+
+type savedSettings struct {
+	Broker string   `yaml:"broker"`
+	Accept []string `yaml:"accept"`
+}
+
+// onlyReleasesAccept are files that 0.3.0 accepts and Decode refuses.
+var onlyReleasesAccept = []string{
+	"broker: a:1\n---\nbroker: b:1\n",
+	"---\nbroker: a:1\n---\nunknown: 1\n---\naccept: [x]\n",
+	"broker: a:1\n...\naccept: [x]\n",
+	"# a comment\n---\n# another\n---\nbroker: a:1\n",
+	"broker: a:1\naccept:\n  - x\u00a0\n",
+}
+
+func TestDecodeSavedReadsWhatReleasesAccepted(t *testing.T) {
+	for _, file := range onlyReleasesAccept {
+		var got, released savedSettings
+		if err := yaml.NewDecoder(strings.NewReader(file), yaml.Strict()).Decode(&released); err != nil {
+			t.Logf("%q: the released decoder: %v", file, err)
+		}
+		if err := DecodeSaved("a.yaml", []byte(file), &got); err != nil || !reflect.DeepEqual(got, released) {
+			t.Errorf("%q: got %+v, %v; want %+v", file, got, err, released)
+		}
+		if Decode("a.yaml", []byte(file), nil, new(savedSettings)) == nil {
+			t.Errorf("Decode accepts %q", file)
+		}
+	}
+}
+
+func TestDecodeSavedRefusesMistakesAndKeepsTheLimits(t *testing.T) {
+	for _, file := range []string{"unknown: 1\n", "broker: a\nbroker: b\n", "accept: " + strings.Repeat("[", 100_000)} {
+		if err := DecodeSaved("a.yaml", []byte(file), new(savedSettings)); err == nil {
+			t.Errorf("accepted %.40q", file)
+		}
+	}
+}
+
+func FuzzDecodeSaved(f *testing.F) {
+	for _, file := range onlyReleasesAccept {
+		f.Add([]byte(file))
+	}
+	f.Fuzz(func(t *testing.T, data []byte) {
+		var saved, strict savedSettings
+		err := DecodeSaved("a.yaml", data, &saved)
+		if Decode("a.yaml", data, nil, &strict) == nil && (err != nil || !reflect.DeepEqual(saved, strict)) {
+			t.Fatalf("got %+v, %v; Decode gives %+v", saved, err, strict)
+		}
+	})
+}
