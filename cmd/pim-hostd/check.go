@@ -7,7 +7,6 @@ import (
 	"io"
 	"io/fs"
 	"os"
-	"slices"
 	"strings"
 
 	"pim-ssh/pam/doctor"
@@ -15,11 +14,7 @@ import (
 )
 
 // runCheck prints whether this machine can enforce, and what would change. It takes no lock, which would be a file.
-func runCheck(ctx context.Context, args []string) error {
-	asJSON := slices.Equal(args, []string{"-o", "json"})
-	if len(args) > 0 && !asJSON && !slices.Equal(args, []string{"-o", "text"}) {
-		return errUsage
-	}
+func runCheck(ctx context.Context, asJSON bool) error {
 	if os.Geteuid() != 0 {
 		return fmt.Errorf("check must run as root, because it reads the configuration of sshd and sudo: %w", fs.ErrPermission)
 	}
@@ -29,7 +24,7 @@ func runCheck(ctx context.Context, args []string) error {
 	}
 	var trial doctor.Outcome
 	if !enforce.Enforcing() {
-		trial = tryEnforce(ctx, checkTrialArguments)
+		trial = tryEnforce(ctx, checkTrialFlag)
 	}
 	v := doctor.Judge(ctx, hostState(), trial)
 	var err error

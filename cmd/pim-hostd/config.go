@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"slices"
@@ -10,6 +11,7 @@ import (
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/yamlfile"
 	"pim-ssh/cmd/internal/program"
 	"pim-ssh/pam/enforce/plan"
 	"pim-ssh/pam/pool"
@@ -52,7 +54,7 @@ var configKeys = []string{"exempt", "account", "as", "commands", "patterns", "ex
 // readConfig is strict. Unknown or repeated keys, commands that are not exact, and invalid accounts are errors with
 // file and line.
 func readConfig(path string) (config, error) {
-	data, err := os.ReadFile(path)
+	data, err := readConfigFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return config{}, nil
 	}
@@ -62,54 +64,75 @@ func readConfig(path string) (config, error) {
 	return parseConfig(path, data)
 }
 
+// readConfigFile reads no more than the YAML reader accepts.
+func readConfigFile(path string) ([]byte, error) {
+	file, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer file.Close()
+	data, err := io.ReadAll(io.LimitReader(file, yamlfile.MaxSize+1))
+	if len(data) > yamlfile.MaxSize {
+		return nil, fmt.Errorf("%s: the file is larger than the limit of %d bytes", path, yamlfile.MaxSize)
+	}
+	return data, err
+}
+
 func parseConfig(path string, data []byte) (config, error) {
 	var w configYAML
 	if err := program.ParseSettings(path, data, configKeys, &w); err != nil {
 		return config{}, err
 	}
+	return w.config(path, data)
+}
+
+// config checks the values. It uses the file's path and data only to locate a mistake.
+func (w configYAML) config(path string, data []byte) (config, error) {
+	at := func(setting ...any) string { return yamlfile.Locate(path, data, setting...) }
 	c := config{Broker: w.Broker, Metrics: w.Metrics}
 	var err error
 	if c.Pool, err = w.Pool.settings(); err != nil {
-		return config{}, fmt.Errorf("%s: pool: %w", path, err)
+		return config{}, fmt.Errorf("%s: pool: %w", at("pool"), err)
 	}
-	for _, name := range w.Accept {
+	for i, name := range w.Accept {
 		if id, where, _ := strings.Cut(name, " "); id == "" || where == "" {
-			return config{}, fmt.Errorf("%s: accept %q: expected \"ID WHERE\", exactly as pim-hostd doctor prints it", path, name)
+			return config{}, fmt.Errorf("%s: accept %q: expected \"ID WHERE\", exactly as pim-hostd doctor prints it",
+				at("accept", i), name)
 		}
 		c.Accept = append(c.Accept, name)
 	}
 	for i, e := range w.Exempt {
 		account, err := statement.ParseAccount(e.Account)
 		if err != nil {
-			return config{}, fmt.Errorf("%s: exempt %d: %w", path, i+1, err)
+			return config{}, fmt.Errorf("%s: exempt %d: %w", at("exempt", i, "account"), i+1, err)
 		}
 		if account == policy.BreakglassAccount {
 			return config{}, fmt.Errorf("%s: exempt %d: the account %s is reserved for break-glass custodians, who "+
 				"need no exemption: remove this item",
-				path, i+1, account)
+				at("exempt", i, "account"), i+1, account)
 		}
 		if e.As == "" {
 			e.As = "root"
 		}
 		as, err := statement.ParseAccount(e.As)
 		if err != nil {
-			return config{}, fmt.Errorf("%s: exempt %s: as: %w", path, account, err)
+			return config{}, fmt.Errorf("%s: exempt %s: as: %w", at("exempt", i, "as"), account, err)
 		}
 		exempt := plan.Exempt{Account: account, As: as}
-		for _, text := range e.Commands {
+		for j, text := range e.Commands {
 			command, err := policy.ParseCommand(text)
 			if _, notPattern := policy.ParsePattern(text); notPattern == nil {
 				err = fmt.Errorf("command %q has a wildcard: list it under patterns", text)
 			}
 			if err != nil {
-				return config{}, fmt.Errorf("%s: exempt %s: %w", path, account, err)
+				return config{}, fmt.Errorf("%s: exempt %s: %w", at("exempt", i, "commands", j), account, err)
 			}
 			exempt.Commands = append(exempt.Commands, command)
 		}
-		for _, text := range e.Patterns {
+		for j, text := range e.Patterns {
 			pattern, err := policy.ParsePattern(text)
 			if err != nil {
-				return config{}, fmt.Errorf("%s: exempt %s: %w", path, account, err)
+				return config{}, fmt.Errorf("%s: exempt %s: %w", at("exempt", i, "patterns", j), account, err)
 			}
 			exempt.Patterns = append(exempt.Patterns, pattern)
 		}
@@ -118,12 +141,12 @@ func parseConfig(path string, data []byte) (config, error) {
 	for i, e := range w.ExemptKeys {
 		key, err := policy.ParseExemptKey(e.Account, e.Key, e.Command, e.From)
 		if err != nil {
-			return config{}, fmt.Errorf("%s: exempt_keys %d: %w", path, i+1, err)
+			return config{}, fmt.Errorf("%s: exempt_keys %d: %w", at("exempt_keys", i), i+1, err)
 		}
 		if slices.ContainsFunc(c.ExemptKeys, func(k policy.ExemptKey) bool { return k.Account == key.Account && k.Key == key.Key }) {
 			return config{}, fmt.Errorf("%s: exempt_keys %d: this key is listed twice for %s: use a separate key for "+
 				"each command",
-				path, i+1, key.Account)
+				at("exempt_keys", i), i+1, key.Account)
 		}
 		c.ExemptKeys = append(c.ExemptKeys, key)
 	}

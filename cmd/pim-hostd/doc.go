@@ -2,6 +2,6 @@
 // answers PAM and sshd, `enforce` makes the host refuse access without a grant, `observe` makes it only log what it
 // would refuse, `doctor` diagnoses problems, and `release` undoes all changes.
 //
-// It contains no access rules: pam/agent decides at run time, and pam/enforce writes /etc. Read main.go first, then
+// It contains no access rules: pam/agent decides at run time, and pam/enforce writes /etc. Read commands.go first, then
 // wire.go (the paths on a host, and how the agent is assembled), then config.go (host.yaml).
 package main

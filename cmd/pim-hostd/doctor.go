@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"flag"
 	"fmt"
 	"io"
 	"os"
@@ -39,38 +40,33 @@ type doctorOptions struct {
 	trial       bool // only what enforce would refuse, for the agent
 }
 
-func parseDoctorOptions(args []string) (e doctorOptions, err error) {
-	for len(args) > 0 {
-		switch {
-		case args[0] == "--holes":
-			e.enforcement, args = true, args[1:]
-		case args[0] == "--logins":
-			e.logins, args = true, args[1:]
-		case args[0] == "--no-logins":
-			e.noLogins, args = true, args[1:]
-		case args[0] == "--no-package":
-			e.noPackage, args = true, args[1:]
-		case args[0] == "--trial":
-			e.trial, args = true, args[1:]
-		case args[0] == "--rest":
-			e.rest, args = true, args[1:]
-		case args[0] == "-o" && len(args) > 1 && (args[1] == "json" || args[1] == "text"):
-			e.json, args = args[1] == "json", args[2:]
-		default:
-			return e, errUsage
-		}
+// declare adds the flags that set the options.
+func (e *doctorOptions) declare(flags *flag.FlagSet) {
+	formatFlags(flags, &e.json)
+	flags.BoolVar(&e.enforcement, "holes", false, "check only for ways to bypass grants")
+	flags.BoolVar(&e.logins, "logins", false, "with --holes: also check that logins with a grant would work")
+	flags.BoolVar(&e.rest, "rest", false, "check everything except ways to bypass grants")
+	flags.BoolVar(&e.noLogins, "no-logins", false, "with --rest: skip the check of logins")
+	flags.BoolVar(&e.noPackage, "no-package", false, "with --rest: skip comparing installed files with the package")
+	flags.BoolVar(&e.trial, "trial", false, "in observe mode, check only whether enforce would succeed")
+}
+
+// validate refuses the combinations of flags that make no sense.
+func (e doctorOptions) validate() error {
+	switch {
+	case e.enforcement && e.rest, e.trial && (e.enforcement || e.rest):
+		return program.Usagef("use only one of --holes, --rest and --trial")
+	case e.logins && !e.enforcement:
+		return program.Usagef("--logins requires --holes")
+	case (e.noLogins || e.noPackage) && !e.rest:
+		return program.Usagef("--no-logins and --no-package require --rest")
 	}
-	if e.enforcement && e.rest || e.logins && !e.enforcement || e.trial && (e.enforcement || e.rest) ||
-		(e.noLogins || e.noPackage) && !e.rest {
-		return e, errUsage
-	}
-	return e, nil
+	return nil
 }
 
 // runDoctor checks the host and prints the findings.
-func runDoctor(ctx context.Context, args []string) error {
-	e, err := parseDoctorOptions(args)
-	if err != nil {
+func runDoctor(ctx context.Context, e doctorOptions) error {
+	if err := e.validate(); err != nil {
 		return err
 	}
 	p := hostState()
@@ -105,7 +101,7 @@ func (e doctorOptions) check(ctx context.Context, p doctor.HostState) (doctor.Re
 	err := withLock(ctx, func(ctx context.Context) error {
 		r = doctor.CheckEnforcement(ctx, p)
 		if !e.enforcement && p.Unread == nil && !enforce.Enforcing() {
-			r.Findings = append(r.Findings, tryEnforce(ctx, doctorTrialArguments).Refusals...)
+			r.Findings = append(r.Findings, tryEnforce(ctx, doctorTrialFlag).Refusals...)
 		}
 		return nil
 	})

@@ -1,26 +1,41 @@
 package main
 
 import (
-	"errors"
+	"context"
+	"flag"
+	"io"
 	"strings"
 	"testing"
 
+	"pim-ssh/cmd/internal/program"
 	"pim-ssh/pam/doctor"
 )
 
+// parseDoctorOptions returns the options with which doctor would run, and the exit code so far.
+func parseDoctorOptions(args []string) (o doctorOptions, exit int) {
+	line, command := commandLine(), doctorCommand
+	command.Setup = func(flags *flag.FlagSet) program.Action {
+		o.declare(flags)
+		return func(context.Context, []string) error { return o.validate() }
+	}
+	line.Commands = []program.Command{command}
+	exit = line.Main(context.Background(), append([]string{"doctor"}, args...), &program.Output{To: io.Discard}, io.Discard)
+	return o, exit
+}
+
 func TestParseDoctorOptions(t *testing.T) {
-	for line, want := range map[string]doctorOptions{"": {}, "-o json": {json: true}, "-o text": {},
+	for line, want := range map[string]doctorOptions{"": {}, "-o json": {json: true}, "-o text": {}, "--json": {json: true},
 		"--holes -o json": {enforcement: true, json: true}, "--rest": {rest: true},
 		"--holes --logins": {enforcement: true, logins: true}, "--trial": {trial: true},
 		"--rest --no-logins --no-package": {rest: true, noLogins: true, noPackage: true}} {
-		if got, err := parseDoctorOptions(strings.Fields(line)); err != nil || got != want {
-			t.Errorf("%q: %+v, %v", line, got, err)
+		if got, exit := parseDoctorOptions(strings.Fields(line)); exit != 0 || got != want {
+			t.Errorf("%q: %+v, exit code %d", line, got, exit)
 		}
 	}
 	for _, line := range []string{"-o", "-o yaml", "--holes --rest", "--logins", "db1", "--all", "--trial --rest",
 		"--no-package", "--holes --no-logins"} {
-		if _, err := parseDoctorOptions(strings.Fields(line)); !errors.Is(err, errUsage) {
-			t.Errorf("%q: %v", line, err)
+		if _, exit := parseDoctorOptions(strings.Fields(line)); exit != 2 {
+			t.Errorf("%q: exit code %d", line, exit)
 		}
 	}
 }
@@ -28,7 +43,7 @@ func TestParseDoctorOptions(t *testing.T) {
 func TestPrintReportHasTheNextStep(t *testing.T) {
 	var b strings.Builder
 	r := doctor.Report{Host: "db1", Mode: "enforcing", Version: "0.1.0", Policy: 3}
-	if err := printReport(&b, r); err != nil || !strings.HasSuffix(b.String(), "\nno finding\n") {
+	if err := printReport(&b, r); err != nil || !strings.HasSuffix(b.String(), "\nno problems found\n") {
 		t.Errorf("%v, %q", err, b.String())
 	}
 	b.Reset()

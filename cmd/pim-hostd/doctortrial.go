@@ -10,19 +10,19 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// These arguments make pim-hostd the process in which doctor or check tries enforce. People do not type them.
-var (
-	doctorTrialArguments = []string{"enforce", "--trial-for-doctor"}
-	checkTrialArguments  = []string{"enforce", "--trial-for-check"}
+// These hidden flags of enforce make pim-hostd the process in which doctor or check tries enforce.
+const (
+	doctorTrialFlag = "trial-for-doctor"
+	checkTrialFlag  = "trial-for-check"
 )
 
 // tryEnforce starts that process in a mount namespace of its own. A trial that fails is a refusal too.
-func tryEnforce(ctx context.Context, arguments []string) doctor.Outcome {
+func tryEnforce(ctx context.Context, trialFlag string) doctor.Outcome {
 	ctx, cancel := context.WithTimeout(ctx, enforceLimit)
 	defer cancel()
 	runner := system.Runner{Attr: &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNS}}
 	var outcome doctor.Outcome
-	out, err := runner.Run(ctx, "/proc/self/exe", arguments...)
+	out, err := runner.Run(ctx, "/proc/self/exe", "enforce", "--"+trialFlag)
 	if err == nil {
 		err = json.Unmarshal(out, &outcome)
 	}

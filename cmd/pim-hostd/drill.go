@@ -2,8 +2,10 @@ package main
 
 import (
 	"context"
+	"slices"
 
 	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/internal/program"
 	"pim-ssh/pam/system"
 )
 
@@ -11,9 +13,19 @@ import (
 func saveDrill(ctx context.Context, failed []string) error {
 	for _, what := range failed {
 		if err := statement.CheckText(what, statement.MaxItem); err != nil || what == "" {
-			return errUsage
+			return program.Usagef("each FAILURE must be one line of 1 to %d bytes", statement.MaxItem)
 		}
 	}
 	_, err := system.Run(ctx, nil, platform.EnterProgram(), append([]string{"drilled"}, failed...)...)
 	return err
+}
+
+// withLiteralFailures keeps the arguments of drilled from being parsed as flags. `pim-ssh breakglass drill` of every
+// release passes a failure without "--", and its text may begin with a dash.
+func withLiteralFailures(args []string) []string {
+	isSyntax := func(arg string) bool { return arg == "--help" || arg == "-h" || arg == "--" }
+	if len(args) == 0 || args[0] != drilledCommand.Name || slices.ContainsFunc(args, isSyntax) {
+		return args
+	}
+	return slices.Concat([]string{args[0], "--"}, args[1:])
 }

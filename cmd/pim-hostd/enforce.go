@@ -56,7 +56,7 @@ func enforceHere(ctx context.Context, stopServices bool) error {
 		f.printFirstEnforce(ctx, stdout, os.Stderr)
 	}
 	if why != nil {
-		fmt.Fprintf(os.Stderr, "pim-hostd: %v; the last valid version of the file stays in effect\n", why)
+		warnOfFallback(os.Stderr, why)
 		return nil
 	}
 	return saveConfig(configFile, lastConfig)

@@ -35,11 +35,11 @@ pam_unix(sudo:session): session opened for user root(uid=0) by alice(uid=1001)
 	var output strings.Builder
 	f.printRefused(&output, "from now on", countSudoCommands(sudo), countLogins(sshd))
 	want := `
-seen here (some may have had a grant), and refused from now on without a grant:
+recent activity on this host that requires a grant from now on (some of it may have had one):
   alice as root, once: /usr/bin/systemctl restart nginx
   ssh as root, once
 
-service accounts ran commands that are refused from now on; to allow them, write into /etc/pim-ssh/host.yaml (after mkdir -p /etc/pim-ssh):
+service accounts ran commands that are refused from now on; to allow them, add this to /etc/pim-ssh/host.yaml (after mkdir -p /etc/pim-ssh):
 exempt:
   - {account: backup, as: root, commands: ["/usr/bin/rsync --server"]}  # 2 times
 `
@@ -57,7 +57,7 @@ func TestFirstEnforceWarnsIfNobodyCanBecomeRoot(t *testing.T) {
 	f := hostPlan{host: "db1", plan: plan.Plan{Console: policy.ConsoleRefuses}, doc: &policy.Document{}}
 	var output, warnings strings.Builder
 	f.printFirstEnforce(t.Context(), &output, &warnings)
-	if !strings.Contains(warnings.String(), "nobody becomes root on db1, not even at its console") ||
+	if !strings.Contains(warnings.String(), "nobody can become root on db1, not even at its console") ||
 		strings.Contains(output.String(), "root's password") {
 		t.Errorf("%s\n%s", &output, &warnings)
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"time"
@@ -96,13 +97,23 @@ func enrolInPool(ctx context.Context, renew bool) error {
 	return errors.Join(os.WriteFile(poolBootFile, nil, 0o600), enforceOnce(ctx))
 }
 
+// poolConfig returns settings that have a pool. Like the agent it falls back to the saved copy, so that a mistake in
+// host.yaml does not stop the renewal of the host's token.
+func poolConfig(warn io.Writer, path, last string) (config, error) {
+	c, why := currentConfig(path, last)
+	if c.Pool == nil {
+		return config{}, cmp.Or(why, fmt.Errorf("%s has no pool section: see host.yaml(5)", path))
+	}
+	if why != nil {
+		warnOfFallback(warn, why)
+	}
+	return c, nil
+}
+
 func poolMachine() (*pool.Machine, error) {
-	config, err := readConfig(configFile)
+	config, err := poolConfig(os.Stderr, configFile, lastConfig)
 	if err != nil {
 		return nil, err
-	}
-	if config.Pool == nil {
-		return nil, fmt.Errorf("%s has no pool section: see host.yaml(5)", configFile)
 	}
 	m := &pool.Machine{Settings: *config.Pool, Uplink: uplink, Broker: config.Broker, Addresses: doctor.OwnAddresses,
 		HostKeys: (&sshd.HostKeys{Server: sshd.Server{SSH: platform.SSH}}).Read, Random: random, Log: program.NewLog(),

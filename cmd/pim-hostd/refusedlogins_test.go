@@ -20,7 +20,7 @@ Connection closed by authenticating user alice 192.0.2.7 port 47553 [preauth]
 Connection closed by invalid user breakglass 192.0.2.1 port 1 192.0.2.9 port 2 [preauth]
 Disconnected from user breakglass 192.0.2.8 port 1
 `
-	want := []string{"custodians' login from 192.0.2.7 without enough keys; taken ED25519 SHA256:one; not taken " +
+	want := []string{"break-glass login from 192.0.2.7 without enough keys; accepted ED25519 SHA256:one; rejected " +
 		"ED25519 SHA256:other"}
 	if diff := cmp.Diff(want, new(refusedLogins).parse(journal)); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
@@ -30,7 +30,7 @@ Disconnected from user breakglass 192.0.2.8 port 1
 // A custodian's key must also be reported if sshd ends the connection after too many other keys, or after its timeout.
 func TestRefusedLoginsWithoutAProperEndAreNamed(t *testing.T) {
 	const taken = "Partial publickey for breakglass from 192.0.2.7 port 40322 ssh2: ED25519 SHA256:one\n"
-	want := []string{"custodians' login from 192.0.2.7 without enough keys; taken ED25519 SHA256:one"}
+	want := []string{"break-glass login from 192.0.2.7 without enough keys; accepted ED25519 SHA256:one"}
 	var r refusedLogins
 	if got := r.parse(taken); len(got) > 0 {
 		t.Errorf("while it goes on: %q", got)

@@ -2,6 +2,8 @@ package main
 
 import (
 	"errors"
+	"fmt"
+	"io"
 	"io/fs"
 	"log/slog"
 	"os"
@@ -9,6 +11,7 @@ import (
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/yamlfile"
 	"pim-ssh/pam/enforce"
 	"pim-ssh/pam/system"
 )
@@ -23,10 +26,31 @@ func currentConfig(path, last string) (c config, why error) {
 	if why == nil {
 		return c, nil
 	}
-	if c, err := readConfig(last); err == nil {
-		return c, why
+	c, err := readSavedConfig(last)
+	if errors.Is(err, fs.ErrNotExist) {
+		c, _ = readSavedConfig(path) // release 0.1.0 saved no copy, and may have accepted the file itself
 	}
-	return config{}, why
+	return c, why
+}
+
+// readSavedConfig reads the copy. An earlier release may have saved a file that this one refuses, such as one with a
+// second YAML document. The copy then keeps the meaning that it had, or an upgrade would remove the host's exemptions
+// and its route to the brokers.
+func readSavedConfig(last string) (config, error) {
+	data, err := readConfigFile(last)
+	if err != nil {
+		return config{}, err
+	}
+	var w configYAML
+	if err := yamlfile.DecodeSaved(last, data, &w); err != nil {
+		return config{}, err
+	}
+	return w.config(last, data)
+}
+
+// warnOfFallback says that the copy is used because of a mistake in host.yaml.
+func warnOfFallback(warn io.Writer, why error) {
+	fmt.Fprintf(warn, "pim-hostd: %v; the last valid version of the file stays in effect\n", why)
 }
 
 // saveConfig updates the copy, or removes it with the file.
