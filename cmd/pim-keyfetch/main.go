@@ -13,10 +13,30 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"pim-ssh/cmd/internal/about"
 	"pim-ssh/pam/uplink/keyfetch"
 )
 
+// version and commit are set by the Makefile.
+var version, commit = "dev", ""
+
+const help = `pim-keyfetch fetches an identity provider's signing keys for the pim-ssh agent, which uses them to
+verify SSO tokens.
+
+Usage:
+  pim-keyfetch [--help | --version]
+
+systemd starts pim-keyfetch once for each fetch, so you do not run it yourself.
+
+Examples:
+  # See why a fetch failed
+  journalctl -u 'pim-keyfetch@*'
+
+For the manual, run "man pim-keyfetch".
+`
+
 func main() {
+	about.Program{Name: "pim-keyfetch", Version: version, Commit: commit, Help: help}.ExitIfAsked(os.Args[1:])
 	conn, _ := net.FileConn(os.Stdin)
 	root, isSocket := conn.(*net.UnixConn)
 	if len(os.Args) > 1 || !isSocket {

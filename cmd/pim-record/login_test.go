@@ -151,7 +151,7 @@ func TestHugeOutputHidesNothingAfterIt(t *testing.T) {
 	h := newHost(t, "--required")
 	wantOutput(t, h.sh(t, `echo 'head -c 30M /dev/zero; echo afterwards' | ssh -T h | wc -c`), "31457291\n")
 	r := h.ended(t)
-	r.want(t, recording.KindGap, "budget")
+	r.want(t, recording.KindGap, "rate limit")
 	r.want(t, recording.KindOutput, "afterwards\n")
 	if got := len(r.text(recording.KindOutput)); got > protocol.Burst {
 		t.Errorf("recorded %d bytes", got)
@@ -166,7 +166,7 @@ func TestWithoutAnAgentOnlyRequiredRefuses(t *testing.T) {
 		h := newHost(t, "--required")
 		h.stop("the spool is full")
 		wantOutput(t, h.sh(t, `ssh h 'touch $D/ran' || echo $?; test ! -e ran`),
-			"pim-ssh: refused: this must be recorded, and cannot be: the spool is full\n125\n")
+			"pim-ssh: refused: the role requires session recording, and recording cannot start: the spool is full\n125\n")
 	})
 }
 
@@ -186,7 +186,7 @@ func TestAgentsStopEndsOnlyARequiredSession(t *testing.T) {
 		if got := s.outcome(t); got != "125" {
 			t.Errorf("it ended with %s", got)
 		}
-		s.screen.expect(t, "pim-ssh: ended: this must be recorded, and no longer can be: the spool is full\r\n")
+		s.screen.expect(t, "pim-ssh: session ended: the role requires session recording, and recording has failed: the spool is full\r\n")
 		h.wantGone(t, "job")
 	})
 }
@@ -235,7 +235,7 @@ func TestTransferDoesNotGoPastARestrictingShell(t *testing.T) {
 	cmd := d.command(t, "sh", "-c", `../pim-record login --socket record.sock`)
 	cmd.Env = []string{"SHELL=/bin/echo", "SSH_ORIGINAL_COMMAND=scp -t ."}
 	wantOutput(t, cmd, "-c scp -t .\n")
-	d.ended(t).want(t, recording.KindNote, "recorded as a command")
+	d.ended(t).want(t, recording.KindNote, "recorded as an ordinary command")
 }
 
 func TestSFTPStillLogsToSyslog(t *testing.T) {
@@ -280,5 +280,5 @@ func TestUsageIsAnError(t *testing.T) {
 	d := newDesk(t)
 	wantOutput(t, d.command(t, "sh", "-c", `../pim-record login now || echo $?; ../pim-record sudo || echo $?`),
 		"usage: pim-record login|sudo [--required] [--socket PATH]; sshd and sudo start it; see pim-record(8)\n2\n"+
-			"pim-ssh: only pam_pim.so starts pim-record sudo; see pim-record(8)\n125\n")
+			"pim-ssh: pim-record sudo can only be started by pam_pim.so; see pim-record(8)\n125\n")
 }

@@ -16,6 +16,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"pim-ssh/cmd/internal/about"
 	"pim-ssh/pam/recording/protocol"
 	"pim-ssh/pam/recording/recorder"
 )
@@ -23,7 +24,30 @@ import (
 // exitFailed says that the recorder refused or ended the command. env and timeout use it for their own failures too.
 const exitFailed = 125
 
+// version and commit are set by the Makefile.
+var version, commit = "dev", ""
+
+const help = `pim-record records an SSH session or a sudo run and sends the recording to the pim-ssh agent.
+
+Usage:
+  pim-record login|sudo [--required] [--socket PATH]
+  pim-record --help | --version
+
+Flags:
+  --required      refuse or end the session if it cannot be recorded
+  --socket PATH   the agent's socket (default: ` + protocol.Socket + `)
+
+sshd and sudo start pim-record for roles that set record, so you do not run it yourself.
+
+Examples:
+  # See why sessions on this host are not recorded
+  pim-hostd doctor
+
+For the manual, run "man pim-record".
+`
+
 func main() {
+	about.Program{Name: "pim-record", Version: version, Commit: commit, Help: help}.ExitIfAsked(os.Args[1:])
 	mode, options, ok := parse(os.Args[1:])
 	if !ok {
 		fmt.Fprintln(os.Stderr, "usage: pim-record login|sudo [--required] [--socket PATH]; sshd and sudo start it; see pim-record(8)")

@@ -195,12 +195,12 @@ func TestSudoWithoutItsLogShowsAGapOrRefuses(t *testing.T) {
 	_, shown := s.onTerminal(t, `sudo echo piped | cat`)
 	shown.expect(t, "piped")
 	r := s.ended(t)
-	r.want(t, recording.KindGap, "the terminal is not recorded")
+	r.want(t, recording.KindGap, "terminal output is not recorded")
 	r.want(t, recording.KindOutput, "piped")
 	t.Run("required", func(t *testing.T) {
 		s := newSudoer(t, "required", "!log_output")
 		_, shown := s.onTerminal(t, `sudo touch ran || ls ran`)
-		shown.expect(t, "refused: this must be recorded, and cannot be: sudo keeps no log")
+		shown.expect(t, "refused: the role requires session recording, and recording cannot start: sudo is not logging")
 		shown.expect(t, "No such file")
 	})
 }
@@ -214,7 +214,7 @@ func TestSudoGoesOnWithoutAnAgentUnlessRequired(t *testing.T) {
 		_, shown := s.onTerminal(t, `sudo sh -c 'trap "" HUP TERM; echo $$ >pid; echo ready; exec sleep 600' || echo status $?`)
 		shown.expect(t, "ready")
 		s.stop("the spool is full")
-		shown.expect(t, "pim-ssh: ended: this must be recorded, and no longer can be: the spool is full\r\nstatus 1")
+		shown.expect(t, "pim-ssh: session ended: the role requires session recording, and recording has failed: the spool is full\r\nstatus 1")
 		s.wantGone(t, "pid")
 	})
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/coreos/go-systemd/v22/daemon"
 	"golang.org/x/sys/unix"
 
+	"pim-ssh/cmd/internal/about"
 	"pim-ssh/cmd/internal/program"
 	"pim-ssh/pam/uplink"
 )
@@ -27,7 +28,24 @@ import (
 // version and commit are set by the Makefile.
 var version, commit = "dev", ""
 
+const help = `pim-uplink connects the pim-ssh agent to the brokers and serves the agent's metrics. It runs without
+privileges, so that the agent, which runs as root, needs no network access.
+
+Usage:
+  pim-uplink [--help | --version]
+
+systemd starts pim-uplink when the agent needs it, so you do not run it yourself.
+
+Examples:
+  # See why this host cannot reach the brokers
+  pim-hostd doctor
+  journalctl -u pim-uplink
+
+For the manual, run "man pim-uplink".
+`
+
 func main() {
+	about.Program{Name: "pim-uplink", Version: version, Commit: program.Commit(commit), Help: help}.ExitIfAsked(os.Args[1:])
 	if len(os.Args) > 1 {
 		fmt.Fprintln(os.Stderr, "usage: pim-uplink takes no arguments; systemd starts it with pim-hostd; see pim-uplink(8)")
 		os.Exit(2)

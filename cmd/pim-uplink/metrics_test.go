@@ -83,8 +83,8 @@ func TestMetricsAreTheAgentsAndEndWithIt(t *testing.T) {
 
 func TestRootIsToldWhyMetricsAreNotServed(t *testing.T) {
 	for want, at := range map[string]link.Endpoint{
-		"needs TLS":                       {Listen: ":0"},
-		"cert and key of metrics in host": {Listen: ":0", Cert: []byte("no PEM")},
+		"requires TLS":                   {Listen: ":0"},
+		"metrics cert and key from host": {Listen: ":0", Cert: []byte("no PEM")},
 	} {
 		if err := start(t).ServeMetrics(t.Context(), at, nil); !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)
