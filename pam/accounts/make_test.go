@@ -68,20 +68,20 @@ func TestMakeRefuses(t *testing.T) {
 		prepare func(testMaker)
 		want    string
 	}{
-		{"zoe@corp.example", nil, "cannot be made"},
+		{"zoe@corp.example", nil, "cannot create the account"},
 		{"zoe", func(m testMaker) { m.write("nsswitch.conf", "passwd:files ldap\n") }, `the source "ldap"`},
 		{"zoe", func(m testMaker) { m.write("sssd/conf.d/corp.conf", "") }, "install sssd-tools"},
 		{"zoe", func(m testMaker) { m.withSSSD("Offline") }, "domain corp is offline"},
-		{"zoe", func(m testMaker) { m.write("home/zoe/notes", "") }, "belongs to somebody else"},
-		{"tty", nil, "there is a group tty"},
-		{"Zoe", func(m testMaker) { m.must(m.saveBinding(7, Binding{"zoe", Owner{Person: "zoe"}})) }, "made here for somebody else"},
-		{"zoe", func(m testMaker) { m.write("bindings/7", "{") }, "cannot tell whom uid 7 belongs to"},
+		{"zoe", func(m testMaker) { m.write("home/zoe/notes", "") }, "has a different owner"},
+		{"tty", nil, "a group named tty already exists"},
+		{"Zoe", func(m testMaker) { m.must(m.saveBinding(7, Binding{"zoe", Owner{Person: "zoe"}})) }, "created on this host for a different user"},
+		{"zoe", func(m testMaker) { m.write("bindings/7", "{") }, "cannot tell which user owns uid 7"},
 		{"zoe", func(m testMaker) {
 			m.must(m.saveBinding(0, Binding{"yann", Owner{Person: "yann"}}))
 			for uid := range uint32(MaxAccounts - 1) {
 				m.must(os.Link(m.bindingPath(0), m.bindingPath(uid+1)))
 			}
-		}, "which is its limit"},
+		}, "has reached its limit"},
 	} {
 		t.Run(c.want, func(t *testing.T) {
 			m := newMaker(t)
@@ -166,7 +166,7 @@ func TestAccountDoesNotPassToTheNextPersonOfItsName(t *testing.T) {
 	m.must(m.CheckOwner(d.Chain, g, "zoe"))
 	d.Chain = hosttest.NextRevision(d, func(doc *policy.Document) { doc.People = others })
 	d.Chain = hosttest.NextRevision(d, list)
-	if err := m.CheckOwner(d.Chain, g, "zoe"); err == nil || !strings.Contains(err.Error(), "sets since to 5") {
+	if err := m.CheckOwner(d.Chain, g, "zoe"); err == nil || !strings.Contains(err.Error(), "set since to 5") {
 		t.Errorf("after a gap: %v", err)
 	}
 	m.write(fmt.Sprint("bindings/", FirstUID), `{"account":"zoe","owner":{"person":"zoe","since":5}}`)

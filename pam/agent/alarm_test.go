@@ -42,7 +42,7 @@ func TestUnapprovedGrantRaisesAlert(t *testing.T) {
 			a = m.startAgent()
 			a.reconcile(t.Context())
 			lines := strings.Split(m.Log.String(), "\n")
-			ring := func(line string) bool { return strings.Contains(line, "NOBODY APPROVED") }
+			ring := func(line string) bool { return strings.Contains(line, "WITHOUT APPROVAL") }
 			rang := 0
 			for _, line := range lines {
 				if ring(line) {

@@ -51,9 +51,9 @@ func TestSudoNeedsALiveGrant(t *testing.T) {
 		"alice, as root by the other rule": {ask: hosttest.DBAdminDossier("alice", "db1"), real: hosttest.AliceUID, user: "alice",
 			as: "root"},
 		"alice, without a grant": {real: hosttest.AliceUID, user: "alice", as: "root",
-			why: "holds no live grant"},
+			why: "has no active grant"},
 		"erin, while only alice has a grant": {ask: hosttest.DBAdminDossier("alice", "db1"), real: hosttest.ErinUID, user: "erin",
-			as: "postgres", why: "holds no live grant"},
+			as: "postgres", why: "has no active grant"},
 		"erin, who says she is alice": {ask: hosttest.DBAdminDossier("alice", "db1"), real: hosttest.ErinUID, user: "alice",
 			as: "postgres", why: "real uid is 61002"},
 		"somebody unknown": {ask: hosttest.DBAdminDossier("alice", "db1"), real: 4711, user: "mallory",
@@ -71,15 +71,15 @@ func TestSudoNeedsALiveGrant(t *testing.T) {
 		"an alias of uid 0": {ask: hosttest.DBAdminDossier("alice", "db1"), real: 0, user: "toor", as: "postgres",
 			why: "uid 0"},
 		"a grant for another host": {ask: hosttest.DBAdminDossier("alice", "db2"), real: hosttest.AliceUID, user: "alice",
-			as: "postgres", why: "holds no live grant"},
+			as: "postgres", why: "has no active grant"},
 		"a role whose labels do not reach this host": {ask: webDeployDossier, real: hosttest.AliceUID, user: "alice",
 			as:  "postgres",
-			why: "holds no live grant"},
+			why: "has no active grant"},
 		"a grant with logins but no sudo": {ask: loginOnlyDossier, real: hosttest.AliceUID, user: "alice", as: "postgres",
-			why: "holds no live grant"},
+			why: "has no active grant"},
 		"a request nobody approved": {ask: func(d *brokertest.Deployment) broker.Dossier {
 			return d.Dossier("alice", "db-admin", "db1", 600, d.Keys["alice"])
-		}, real: hosttest.AliceUID, user: "alice", as: "postgres", why: "holds no live grant"},
+		}, real: hosttest.AliceUID, user: "alice", as: "postgres", why: "has no active grant"},
 		"a window that has not begun": {ask: laterDossier, real: hosttest.AliceUID, user: "alice", as: "postgres",
 			why: "starts at"},
 		"a window that is over": {ask: hosttest.DBAdminDossier("alice", "db1"), real: hosttest.AliceUID, user: "alice", as: "postgres",
@@ -88,17 +88,17 @@ func TestSudoNeedsALiveGrant(t *testing.T) {
 			as:   "postgres",
 			then: func(s *serving) { s.m.Clock.Set(0, 601*time.Second) }, why: "db-admin@db1"},
 		"a clock set back an hour": {ask: hosttest.DBAdminDossier("alice", "db1"), real: hosttest.AliceUID, user: "alice", as: "postgres",
-			then: func(s *serving) { s.m.Clock.Set(-time.Hour, 0) }, why: "clock is behind"},
+			then: func(s *serving) { s.m.Clock.Set(-time.Hour, 0) }, why: "clock is earlier"},
 		"a broker silent under strict": {ask: hosttest.StrictDossier, real: hosttest.AliceUID, user: "alice", as: "postgres",
-			why: "has not heard from a broker"},
+			why: "has not reached a broker"},
 		"an expired policy": {ask: hosttest.DBAdminDossier("alice", "db1"), real: hosttest.AliceUID, user: "alice", as: "postgres",
 			then: func(s *serving) { s.expirePolicy() }, why: "the policy expired"},
 		"a unit that cannot be made": {ask: hosttest.DBAdminDossier("alice", "db1"), real: hosttest.AliceUID, user: "alice",
 			as:     "postgres",
-			before: func(m *machine) { m.Units.OpenError = fmt.Errorf("no systemd") }, why: "are not ready yet"},
+			before: func(m *machine) { m.Units.OpenError = fmt.Errorf("no systemd") }, why: "still setting up the grant"},
 		"an account that no rule runs as": {ask: hosttest.DBAdminDossier("alice", "db1"), real: hosttest.AliceUID, user: "alice",
 			as:  "mallory",
-			why: "runs commands as"},
+			why: "allows running commands as"},
 		"an exempt service account": {ask: hosttest.DBAdminDossier("alice", "db1"), real: 61020, user: "backup", as: "root",
 			unsaid: true},
 	} {
@@ -373,7 +373,7 @@ func TestConsoleRefusalNamesTheCustodians(t *testing.T) {
 	s := m.serve()
 	s.settle()
 	got := hosttest.NewCaller(t, 0, 0).Ask(s.pam, &wire.Account{Service: "login", User: "root"})
-	if got.Allow || !strings.Contains(got.Text, "console; try: with the custodians: ssh breakglass@db1") {
+	if got.Allow || !strings.Contains(got.Text, "console; try: break-glass, with the custodians' keys: ssh breakglass@db1") {
 		t.Errorf("%+v", got)
 	}
 }

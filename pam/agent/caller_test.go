@@ -77,8 +77,9 @@ func (s *serving) settle() {
 // reloadSpool makes the agent read its spool, and waits until the loop has handled it.
 func (s *serving) reloadSpool() {
 	s.m.T.Helper()
-	n := strings.Count(s.m.Log.String(), `msg="spool read"`)
+	const loaded = `msg="loaded the state directory"`
+	n := strings.Count(s.m.Log.String(), loaded)
 	s.Reload()
-	hosttest.WaitFor(s.m.T, "the spool read", func() bool { return strings.Count(s.m.Log.String(), `msg="spool read"`) > n })
+	hosttest.WaitFor(s.m.T, "the reload", func() bool { return strings.Count(s.m.Log.String(), loaded) > n })
 	s.settle()
 }

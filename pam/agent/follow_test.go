@@ -46,7 +46,7 @@ func TestStreamOpensAndRevokesGrants(t *testing.T) {
 	}
 	m.Clock.Pass(16 * time.Second) // strict, and no beat for longer than three
 	if got := hosttest.NewCaller(t, hosttest.AliceUID, 0).Ask(s.pam, sudoAccount("alice")); got.Allow ||
-		!strings.Contains(got.Text, "last heard") {
+		!strings.Contains(got.Text, "last reached a broker") {
 		t.Errorf("stale: %+v", got)
 	}
 	b.SendFrame(watch.Frame{Index: hosttest.Index(7), Beat: statement.TimeOf(m.Clock.Wall())})
@@ -101,7 +101,7 @@ func TestFramesOfACompromisedBroker(t *testing.T) {
 		"a grant nobody approved": {func(deployment *brokertest.Deployment, b *hosttest.ScriptedBroker) {
 			d := deployment.Dossier("alice", "db-admin", "db1", 600, brokertest.Key(deployment.T))
 			b.SendFrame(watch.Frame{Index: hosttest.Index(1), Dossier: &d})
-		}, "dossier opens nothing"},
+		}, "grant cannot be used on this host"},
 		"another deployment's policy": {func(deployment *brokertest.Deployment, b *hosttest.ScriptedBroker) {
 			b.SendFrame(watch.Frame{Index: hosttest.Index(1), Policy: &brokertest.New(deployment.T, nil).Chain.Proofs()[0]})
 		}, "policy revision refused"},
@@ -121,11 +121,11 @@ func TestFramesOfACompromisedBroker(t *testing.T) {
 				})
 				b.SendFrame(watch.Frame{Index: hosttest.Index(1), Policy: proofOf(chain.Proofs()[1])})
 			}
-		}, "GRANTING STOPS"},
+		}, "GRANTING HAS STOPPED"},
 		"no frame at all": {func(_ *brokertest.Deployment, b *hosttest.ScriptedBroker) {
 			b.Lines <- []byte(`{"open":"sesame"}`)
 		},
-			"skipped a frame"},
+			"skipped an update"},
 		"a beat from next year": {func(deployment *brokertest.Deployment, b *hosttest.ScriptedBroker) {
 			b.SendFrame(watch.Frame{Index: hosttest.Index(1), Beat: brokertest.Now() + 365*24*3600})
 		}, "clock"},
@@ -173,10 +173,10 @@ func TestForkedBrokersBeatIsNoContact(t *testing.T) {
 	m.Clock.Pass(16 * time.Second)
 	beat(b.Record.Signed(t, deployment, deployment.LogKey))
 	hosttest.WaitFor(t, "the fork told", func() bool {
-		return strings.Contains(m.Log.String(), "A BROKER'S RECORD CONTRADICTS")
+		return strings.Contains(m.Log.String(), "A BROKER'S AUDIT LOG CONTRADICTS")
 	})
 	if got := hosttest.NewCaller(t, hosttest.AliceUID, 0).Ask(s.pam, sudoAccount("alice")); got.Allow ||
-		!strings.Contains(got.Text, "last heard") {
+		!strings.Contains(got.Text, "last reached a broker") {
 		t.Errorf("under a forked broker's beat: %+v", got)
 	}
 	hosttest.WaitFor(t, "the fork reported", func() bool {

@@ -187,7 +187,7 @@ func TestRefusedGroupIsLoggedWithItsReason(t *testing.T) {
 		still  []string
 	}{
 		"a group that is not there": {groups: []policy.UnixGroup{"gone", "www"},
-			want: "there is no group gone here", still: []string{"alice:www"}},
+			want: "no such group on this host: gone", still: []string{"alice:www"}},
 		"a name service that does not obey": {groups: []policy.UnixGroup{"www"}, want: "ignores the userdb file",
 			spoil: func(m *machine) { m.WriteFile(m.NameService().ID, "#!/bin/sh\necho 61001\n", 0o755) }},
 	} {
@@ -211,7 +211,7 @@ func TestRefusedGroupIsLoggedWithItsReason(t *testing.T) {
 			}
 			before := len(m.Log.String())
 			a.reconcile(t.Context())
-			if more := m.Log.String()[before:]; strings.Contains(more, "group refused") {
+			if more := m.Log.String()[before:]; strings.Contains(more, "cannot add an account to a group") {
 				t.Errorf("said again:\n%s", more)
 			}
 		})

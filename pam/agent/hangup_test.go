@@ -92,7 +92,7 @@ func TestSessionsAreTerminatedBeforeTheTimersKill(t *testing.T) {
 	}
 	x.m.Clock.Stop()
 	x.passTime(grant.Until.Std().Sub(x.m.Clock.Wall()) - grace)
-	hosttest.WaitFor(t, "she is told", func() bool { return strings.Contains(s.output(), "ends now: its window is over") })
+	hosttest.WaitFor(t, "she is told", func() bool { return strings.Contains(s.output(), "ends now: the grant has expired") })
 	x.passTime(hangUpAfter)
 	hosttest.WaitFor(t, "hung up", func() bool { _, err := os.Stat(filepath.Join(dir, "hup")); return err == nil })
 	if _, sudoers, _ := x.m.Present(x.first.Stem()); !sudoers {

@@ -78,7 +78,7 @@ func TestClaimedAccountCountsOnlyIfItsUIDIsNobodyElses(t *testing.T) {
 		if g.Account != want || (g.Sudo != nil) != (want != "") || (g.Groups != nil) != (want != "") || len(g.Accounts) == 0 {
 			t.Errorf("%s: %+v; want the account %q", claimed, g, want)
 		}
-		if isLogged := strings.Contains(m.Log.String(), "as the account "+claimed+":"); isLogged != (want == "") {
+		if isLogged := strings.Contains(m.Log.String(), "cannot use the account "+claimed+":"); isLogged != (want == "") {
 			t.Errorf("%s:\n%s", claimed, m.Log)
 		}
 		if err := a.ledger.EndLapsed(d.Stem()); err != nil {

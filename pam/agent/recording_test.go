@@ -105,7 +105,7 @@ func TestFindingsDecideHowASessionIsRecorded(t *testing.T) {
 		for sentence, c := range cases {
 			x.SetFindings(c.found)
 			read := func(a wire.Answer) string {
-				if !a.Allow && strings.Contains(a.Text, "requires a recording") && strings.Contains(a.Text, c.found[0].What) {
+				if !a.Allow && strings.Contains(a.Text, "requires session recording") && strings.Contains(a.Text, c.found[0].What) {
 					return refused
 				} else if !a.Allow {
 					return a.Text
@@ -142,7 +142,7 @@ func TestFindingsDecideHowASessionIsRecorded(t *testing.T) {
 func TestRequiredRecordingNeedsSomethingThatTakesIt(t *testing.T) {
 	t.Parallel()
 	x := newRecordedHost(t, policy.RecordRequired, false)
-	if _, got := x.logIn(); got.Allow || !strings.Contains(got.Text, "takes no recordings") {
+	if _, got := x.logIn(); got.Allow || !strings.Contains(got.Text, "recording is not available") {
 		t.Errorf("%+v", got)
 	}
 	if got := x.refusesFor(); !slices.Equal(got, []string{"logins", "sudo"}) {

@@ -40,8 +40,8 @@ func TestRefusalNamesTheGrantOfACheckedCertificate(t *testing.T) {
 	grant := string(stem.Grant())
 	want := []statement.Report{
 		{Service: "sshd", Why: "holder did not name"},
-		{Service: "sshd", Grant: grant, Why: "requires a recording"},
-		{Service: "sudo", Grant: grant, Why: "requires a recording"},
+		{Service: "sshd", Grant: grant, Why: "requires session recording"},
+		{Service: "sudo", Grant: grant, Why: "requires session recording"},
 		{Service: "sshd", Grant: grant, Why: "changed a file"},
 		{Service: "sudo", Grant: grant, Why: "changed a file"},
 	}
@@ -54,7 +54,7 @@ func TestRefusalNamesTheGrantOfACheckedCertificate(t *testing.T) {
 
 func TestCertificateOfAnotherGrantIsReportedAsOffered(t *testing.T) {
 	t.Parallel()
-	const offered = "ssh offered a certificate that does not fit (it offers each that it has): grant "
+	const offered = "ssh offered a certificate that is not for this login (ssh tries every certificate it has): grant "
 	x := newRecordedHost(t, policy.RecordOn, true)
 	d, key := x.deployment, brokertest.Key(t)
 	other := recordedHost{x.grantHost, d.Certificate(d.Dossier("alice", "db-admin", "db2", 600, key, "bob"), key, nil)}
@@ -67,7 +67,7 @@ func TestCertificateOfAnotherGrantIsReportedAsOffered(t *testing.T) {
 	if len(got) != 3 {
 		t.Fatalf("%+v", got)
 	}
-	for i, cause := range []string{"is not known here", `does not log in as "root"`, "holder did not name"} {
+	for i, cause := range []string{"is not known to this host", `does not allow logging in as "root"`, "holder did not name"} {
 		isForged := i == 2
 		if r := got[i]; r.Grant != "" || !strings.HasSuffix(r.Why, cause) || strings.HasPrefix(r.Why, offered) == isForged {
 			t.Errorf("%s: grant %q, %s", cause, r.Grant, r.Why)

@@ -144,7 +144,7 @@ func TestDossierWaitsWhileTheProviderIsDownAndListedKeysWork(t *testing.T) {
 	if state := h.monitor().State(); !slices.ContainsFunc(state.Findings, isOfCorp) || !state.Granting() {
 		t.Errorf("brokers are told %+v", state)
 	}
-	if got := h.logIn(zoe, d); got.Allow || !strings.Contains(got.Text, "cannot get the keys of the provider corp: no route") {
+	if got := h.logIn(zoe, d); got.Allow || !strings.Contains(got.Text, "cannot fetch the signing keys of the identity provider corp: no route") {
 		t.Errorf("%+v", got)
 	}
 	h.waitOpen(h.approve("alice"))
@@ -158,7 +158,7 @@ func TestDossierWaitsWhileTheProviderIsDownAndListedKeysWork(t *testing.T) {
 	h.broker.PipeTo.Store(new(h.keys.Address()))
 	h.waitFinding(finding.ProviderUnreachable, "", 5*time.Second)
 	h.waitOpen(d)
-	if log := h.m.Log.String(); strings.Contains(log, "DOES NOT LIST") {
+	if log := h.m.Log.String(); strings.Contains(log, "DOES NOT PUBLISH") {
 		t.Errorf("an outage raised the alarm:\n%s", log)
 	}
 }
@@ -171,7 +171,7 @@ func TestTokenWhoseKeyTheProviderDoesNotListRaisesAnAlarm(t *testing.T) {
 	for range 10 {
 		d = h.approve(mallory)
 	}
-	h.waitFinding(finding.ProviderKeyUnlisted, "does not list", 5*time.Second)
+	h.waitFinding(finding.ProviderKeyUnlisted, "does not publish", 5*time.Second)
 	if _, err := h.ledger.Proved(d.Stem()); err == nil {
 		t.Error("it proves a grant")
 	}

@@ -64,7 +64,7 @@ func TestALoginWaitsForAnOldGrantThatIsBeingOpened(t *testing.T) {
 		t.Errorf("at first: %+v", got)
 	}
 	m.Clock.Pass(10 * time.Second)
-	if got := s.answerPrincipals(t.Context(), q, &system.Peer{}); got.Allow || got.Seconds != 0 || !strings.Contains(got.Text, "not ready yet") {
+	if got := s.answerPrincipals(t.Context(), q, &system.Peer{}); got.Allow || got.Seconds != 0 || !strings.Contains(got.Text, "still setting up the grant") {
 		t.Errorf("10 s later: %+v", got)
 	}
 }
@@ -101,7 +101,7 @@ func TestALoginWaitsBrieflyForADossierThatIsUnderWay(t *testing.T) {
 		return got.Allow
 	})
 	m.Clock.Pass(dossierDelay.Std())
-	if got := ask(ofNever); got.Allow || got.Seconds != 0 || !strings.Contains(got.Text, "not known here") {
+	if got := ask(ofNever); got.Allow || got.Seconds != 0 || !strings.Contains(got.Text, "not known to this host") {
 		t.Errorf("later: %+v", got)
 	}
 }

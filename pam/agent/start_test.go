@@ -181,11 +181,11 @@ func TestOnlyItsOwnConnectionBeginsASession(t *testing.T) {
 			return sudo
 		}, reports: 1, said: "unexpected message from a session"},
 		"as nobody": {say: func(_ *serving, sudo *hosttest.Caller) *hosttest.Caller { sudo.BeginSession(""); return sudo },
-			said: "ignored sudo's message"},
+			said: "ignored a session start message"},
 		"as two lines": {say: func(_ *serving, sudo *hosttest.Caller) *hosttest.Caller {
 			sudo.BeginSession("root\nroot")
 			return sudo
-		}, said: "ignored sudo's message"},
+		}, said: "ignored a session start message"},
 		"another question": {say: func(_ *serving, sudo *hosttest.Caller) *hosttest.Caller {
 			sudo.Ask("line", sudoOpen("alice", "postgres"))
 			return sudo
@@ -194,7 +194,7 @@ func TestOnlyItsOwnConnectionBeginsASession(t *testing.T) {
 			root := hosttest.NewCaller(s.m.T, 0, 0)
 			root.Ask(s.pam, &wire.Begun{User: "postgres"})
 			return root
-		}, said: "on PAM's socket"},
+		}, said: "the PAM socket"},
 		"the same, on a connection that placed nobody": {say: func(s *serving, _ *hosttest.Caller) *hosttest.Caller {
 			erin := hosttest.NewCaller(s.m.T, hosttest.ErinUID, 0)
 			erin.Ask(s.pam, sudoAccount("erin"))

@@ -155,7 +155,7 @@ func TestTheDoctorGetsWhatBrokersRefused(t *testing.T) {
 		return append(own, finding.Finding{})[max(i, 0)], i >= 0
 	}
 	hosttest.WaitFor(t, "the refusal", func() bool { _, has := refusal(); return has })
-	if f, _ := refusal(); f.What != "brokers refuse this machine's enrolment: no" ||
+	if f, _ := refusal(); f.What != "the brokers refuse this machine's enrolment: no" ||
 		!strings.Contains(f.Next, "pim-ssh host token") {
 		t.Errorf("%+v", f)
 	}

@@ -70,7 +70,7 @@ func TestThreatSudoStartedUnderRevokedRulesIsRefused(t *testing.T) {
 	s.reloadSpool()
 	m.WaitPresent(lesser, true)
 	s.settle()
-	if got := waiting.Ask(s.pam, sudoAccount("alice")); got.Allow || !strings.Contains(got.Text, "type it again") {
+	if got := waiting.Ask(s.pam, sudoAccount("alice")); got.Allow || !strings.Contains(got.Text, "run the command again, without exec") {
 		t.Errorf("%+v, in %s", got, waiting.Cgroups())
 	}
 	if got := hosttest.NewCaller(t, hosttest.AliceUID, 0).Ask(s.pam, sudoAccount("alice")); !got.Allow {

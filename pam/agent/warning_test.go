@@ -74,7 +74,7 @@ func TestPeopleAreWarnedOnTheirTerminals(t *testing.T) {
 	want := ""
 	wantWarning := func(minutes string, by broker.GrantID) {
 		t.Helper()
-		want += fmt.Sprintf("\r\npim-ssh: %s left: pim-ssh extend %s --why \"...\"\r\n", minutes, by)
+		want += fmt.Sprintf("\r\npim-ssh: %s left; to extend, run: pim-ssh extend %s --why \"...\"\r\n", minutes, by)
 		hosttest.WaitFor(t, minutes, func() bool { return s.output() == want })
 	}
 	x.passSeconds(250) // of 600 seconds: at 10 minutes nothing is said

@@ -14,7 +14,7 @@ func TestLoginsThatTheHostRefuses(t *testing.T) {
 		{passwd, "pg:*:40:0:60:7::101:", ""},
 		{"pg:x:9:9::/:", "", ""},
 		{"", "", "does not exist"},
-		{"PG:x:9:9::/:/bin/sh", "", "spells it PG"},
+		{"PG:x:9:9::/:/bin/sh", "", "is spelled PG"},
 		{"pg:x:9:9::/:/usr/sbin/nologin", "", "its shell"},
 		{"pg:x:9:9::/:/bin/no-such-shell", "", "is missing"},
 		{"pg:x:9:9::/:/etc/passwd", "", "cannot be run"},

@@ -35,13 +35,13 @@ func TestSSHDWithoutAnAlgorithmRefusesLogins(t *testing.T) {
 		want            string
 		partial         bool
 	}{
-		"the defaults under FIPS":    {[]statement.Key{edKey}, "p256", withoutEd25519, "not have ssh-ed25519-cert", false},
+		"the defaults under FIPS":    {[]statement.Key{edKey}, "p256", withoutEd25519, "not include ssh-ed25519-cert", false},
 		"ECDSA under FIPS":           {[]statement.Key{ecdsaKey, rsaKey}, "p256", withoutEd25519, "", false},
-		"one CA was forgotten":       {[]statement.Key{ecdsaKey, edKey}, "p256", withoutEd25519, "CASignatureAlgorithms does not have ssh-ed25519", true},
+		"one CA was forgotten":       {[]statement.Key{ecdsaKey, edKey}, "p256", withoutEd25519, "CASignatureAlgorithms does not include ssh-ed25519", true},
 		"no host key that we report": {[]statement.Key{ecdsaKey}, "p384", withoutEd25519, "HostKeyAlgorithms", false},
 		"ECDSA without NIST's curves": {[]statement.Key{ecdsaKey}, "p256", "PubkeyAcceptedAlgorithms -ecdsa*",
-			"not have ecdsa-sha2-nistp256-cert", false},
-		"an RSA CA without RSA": {[]statement.Key{rsaKey}, "p256", "CASignatureAlgorithms ssh-ed25519", "not have ssh-rsa", false},
+			"not include ecdsa-sha2-nistp256-cert", false},
+		"an RSA CA without RSA": {[]statement.Key{rsaKey}, "p256", "CASignatureAlgorithms ssh-ed25519", "not include ssh-rsa", false},
 	} {
 		doc := &policy.Document{Brokers: map[statement.BrokerName]policy.Broker{}}
 		for _, ca := range c.cas {

@@ -68,12 +68,12 @@ func TestGroupsThatAHostRefuses(t *testing.T) {
 		spoil          func(NameService) error
 		want, given    string
 	}{
-		"a group that is missing":          {groups: []policy.UnixGroup{"gone", "www"}, want: "there is no group gone here", given: "alice:www"},
-		"gid 0 by another name":            {groups: []policy.UnixGroup{"heaven", "www"}, want: "heaven equals root here", given: "alice:www"},
-		"docker's gid by another name":     {groups: []policy.UnixGroup{"helpers"}, want: "it has the gid of docker"},
+		"a group that is missing":          {groups: []policy.UnixGroup{"gone", "www"}, want: "no such group on this host: gone", given: "alice:www"},
+		"gid 0 by another name":            {groups: []policy.UnixGroup{"heaven", "www"}, want: "heaven is equivalent to root", given: "alice:www"},
+		"docker's gid by another name":     {groups: []policy.UnixGroup{"helpers"}, want: "it has the same gid as docker"},
 		"one that equals root, as meant":   {groups: []policy.UnixGroup{"docker"}, rootEquivalent: true, given: "alice:docker"},
 		"one that the account has already": {groups: []policy.UnixGroup{"staff", "www"}, want: "gpasswd --delete alice staff", given: "alice:www"},
-		"a shared account":                 {account: "postgres", want: "is shared through a role"},
+		"a shared account":                 {account: "postgres", want: "an account that a role shares"},
 		"a name service without systemd": {want: "install nss-systemd",
 			spoil: func(n NameService) error { return os.WriteFile(n.Switch, []byte("group: files\n"), 0) }},
 		"another line for initgroups": {want: "initgroups: files", spoil: func(n NameService) error {

@@ -130,7 +130,7 @@ func revise(p *brokertest.Pools, change func(*policy.Document)) {
 func TestAnOldImageCatchesUpAndEnrolsOnce(t *testing.T) {
 	p := brokertest.NewWithPools(t, func(doc *policy.Document) { doc.Pools = nil })
 	b := boot(t, p)
-	b.wantError(false, "the policy has no pool app")
+	b.wantError(false, "no such pool in the policy: app")
 	newKey, _ := brokertest.PrivateKey(t)
 	revise(p, p.AddTo)
 	revise(p, func(doc *policy.Document) {

@@ -84,7 +84,7 @@ func TestStandingListsTheRestBesideALineThatSudoSkips(t *testing.T) {
 	writeFile(t, m, "/etc/sudoers", "Cmnd_Alias A = /bin/a\nCmnd_Alias A = ALL\nbob ALL=A\n", 0o440)
 	items, err := m.StandingPrivileges(t.Context(), Configuration{EqualsRoot: func(string) bool { return false }}, Snapshot{})
 	if len(items) != 1 || items[0].String() != "sudo rule: bob: (root) /bin/a, in /etc/sudoers" ||
-		err == nil || !strings.Contains(err.Error(), "/etc/sudoers line 2: the alias A is defined already") {
+		err == nil || !strings.Contains(err.Error(), "/etc/sudoers line 2: the alias A is already defined") {
 		t.Errorf("%v, %v", items, err)
 	}
 }

@@ -71,7 +71,7 @@ func TestThreatRemovedEntriesAreReportedAsOneGap(t *testing.T) {
 	if last, counted := a.entries.Entries.last(); reported.Last != 1 || last != 1 || !counted {
 		t.Errorf("told up to %d, the last is %d, counted %v", reported.Last, last, counted)
 	}
-	if n := strings.Count(a.Log.String(), "files of entries were taken away"); n != 1 {
+	if n := strings.Count(a.Log.String(), "files of break-glass or console sessions were removed"); n != 1 {
 		t.Errorf("told %d times\n%s", n, a.Log)
 	}
 }

@@ -104,7 +104,7 @@ func TestTornDossierOpensNothingAndIsKept(t *testing.T) {
 	if countSetAside(t, s) != torn {
 		t.Errorf("%d of %d torn files were kept", countSetAside(t, s), torn)
 	}
-	if n := strings.Count(journal.String(), "refused and set aside"); n != torn {
+	if n := strings.Count(journal.String(), "moved an invalid state file"); n != torn {
 		t.Errorf("%d of %d were said", n, torn)
 	}
 	writeSpoolFile(t, s, whole, DossierDir, name)

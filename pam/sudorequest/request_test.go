@@ -137,29 +137,29 @@ func TestIneligibleRequestIsNotReported(t *testing.T) {
 	}{
 		"not eligible for what would let them": {hosttest.ErinUID, hosttest.ErinUID,
 			&wire.Ask{User: "erin", As: "root", Command: "/usr/bin/id"},
-			"no role that you may ask for lets you run that as root on db1; try: pim-ssh roles"},
+			"none of the roles that you can request allows that command as root on db1; try: pim-ssh roles"},
 		"eligible, but not for this role": {hosttest.ErinUID, hosttest.ErinUID,
-			&wire.Ask{User: "erin", As: "root", Command: restart, Role: "root"}, "root does not let you run that"},
+			&wire.Ask{User: "erin", As: "root", Command: restart, Role: "root"}, "root does not allow that command"},
 		"no person at all": {hosttest.PostgresUID, hosttest.PostgresUID,
-			&wire.Ask{User: "postgres", As: "root", Command: restart}, "no role that you may ask for"},
+			&wire.Ask{User: "postgres", As: "root", Command: restart}, "none of the roles that you can request"},
 		"who says to be alice": {hosttest.ErinUID, hosttest.ErinUID,
 			&wire.Ask{User: "alice", As: "root", Command: restart},
 			"account alice has uid 61001, but the caller's real uid is 61002"},
 		"a setuid program that alice started": {hosttest.AliceUID, hosttest.ErinUID,
-			&wire.Ask{User: "alice", As: "root", Command: restart}, "a setuid program cannot ask"},
+			&wire.Ask{User: "alice", As: "root", Command: restart}, "a setuid program cannot request"},
 		"root": {0, 0, &wire.Ask{User: "root", As: "root", Command: restart}, "uid 0"},
 		"longer than the role allows": {hosttest.AliceUID, hosttest.AliceUID,
 			&wire.Ask{User: "alice", As: "root", Command: restart, For: "99999"},
-			"db-admin is for 4h at most; try: --for 4h"},
+			"db-admin can be requested for at most 4h; try: --for 4h"},
 		"no duration": {hosttest.AliceUID, hosttest.AliceUID,
 			&wire.Ask{User: "alice", As: "root", Command: restart, For: "-1"}, "not a positive number of seconds"},
 		"a command without its path": {hosttest.AliceUID, hosttest.AliceUID,
-			&wire.Ask{User: "alice", As: "root", Command: "systemctl restart postgresql"}, "want an absolute path"},
+			&wire.Ask{User: "alice", As: "root", Command: "systemctl restart postgresql"}, "expected an absolute path"},
 		"a command with an escape": {hosttest.AliceUID, hosttest.AliceUID,
 			&wire.Ask{User: "alice", As: "root", Command: "/usr/bin/id \x1b[2J"}, "control character"},
 		"a command nobody would read": {hosttest.AliceUID, hosttest.AliceUID,
 			&wire.Ask{User: "alice", As: "root", Command: "/usr/bin/id " + strings.Repeat("x", 600)},
-			"put it into a script"},
+			"put it in a script"},
 		"a reason nobody would read": {hosttest.AliceUID, hosttest.AliceUID,
 			&wire.Ask{User: "alice", As: "root", Command: restart, Why: strings.Repeat("x", 301)}, "reason: 301 bytes"},
 		"an account that is none": {hosttest.AliceUID, hosttest.AliceUID,
@@ -218,14 +218,14 @@ func TestRequestIsRefusedWhileCutOff(t *testing.T) {
 		if err := os.Remove(filepath.Join(s.m.Dir, "enforcing")); err != nil {
 			t.Fatal(err)
 		}
-		if got := hosttest.NewCaller(t, hosttest.AliceUID, hosttest.AliceUID).Ask(s.asks, q); !strings.Contains(got.Text, "db1 only observes") {
+		if got := hosttest.NewCaller(t, hosttest.AliceUID, hosttest.AliceUID).Ask(s.asks, q); !strings.Contains(got.Text, "db1 is in observe mode") {
 			t.Errorf("%+v", got)
 		}
 	})
 	t.Run("it is cut off", func(t *testing.T) {
 		s := newAskedHost(t, nil)
 		s.m.Clock.Pass(time.Minute)
-		if got := hosttest.NewCaller(t, hosttest.AliceUID, hosttest.AliceUID).Ask(s.asks, q); !strings.Contains(got.Text, "cut off") {
+		if got := hosttest.NewCaller(t, hosttest.AliceUID, hosttest.AliceUID).Ask(s.asks, q); !strings.Contains(got.Text, "cannot reach the brokers") {
 			t.Errorf("%+v", got)
 		}
 	})

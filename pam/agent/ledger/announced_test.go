@@ -45,7 +45,7 @@ func TestThreatHostileBrokersShortenNoDelay(t *testing.T) {
 	a := openLedger(m)
 	a.handleFrames(t, nil, watch.Frame{Policy: &rescue}, beatOf(m))
 	if logged := m.Log.String(); !strings.Contains(logged,
-		"POLICY: custodians signed a revision in place of the stewards") ||
+		"a policy revision was signed by break-glass custodians") ||
 		!strings.Contains(logged, "c1 c3") {
 		t.Errorf("it is not said:\n%s", logged)
 	}

@@ -108,7 +108,7 @@ func TestBrokersRecordIsComparedWithTheKnownCheckpoint(t *testing.T) {
 				}
 				return
 			}
-			if !errors.Is(err, c.loud) || !strings.Contains(m.Log.String(), "A BROKER'S RECORD CONTRADICTS") ||
+			if !errors.Is(err, c.loud) || !strings.Contains(m.Log.String(), "A BROKER'S AUDIT LOG CONTRADICTS") ||
 				len(a.reported()) != 1 {
 				t.Fatalf("%v, %d reports\n%s", err, len(a.reported()), m.Log)
 			}
@@ -213,7 +213,7 @@ func TestCheckpointSurvivesARestart(t *testing.T) {
 	}
 	m.WriteSpoolFile(whole[:100], storage.CheckpointFile)
 	a = openLedger(m)
-	if a.logHead().Size != 0 || !strings.Contains(m.Log.String(), "set aside") {
+	if a.logHead().Size != 0 || !strings.Contains(m.Log.String(), "moved an invalid state file") {
 		t.Errorf("torn: %+v\n%s", a.logHead(), m.Log)
 	}
 }
@@ -281,11 +281,11 @@ func TestThreatFalseFramesAreLoggedAtALimitedRate(t *testing.T) {
 		"records that contradict what was seen": {func(i int, now statement.Time) watch.Frame {
 			return watch.Frame{Beat: now, Checkpoint: hosttest.NewRecord(t, 299-i, hosttest.Unchanged).Signed(t, deployment,
 				deployment.LogKey)}
-		}, "A BROKER'S RECORD CONTRADICTS", clock.LogPause},
+		}, "A BROKER'S AUDIT LOG CONTRADICTS", clock.LogPause},
 		"longer records without their tiles": {func(i int, now statement.Time) watch.Frame {
 			return watch.Frame{Beat: now, Checkpoint: hosttest.NewRecord(t, 700+i, hosttest.Unchanged).Signed(t, deployment,
 				deployment.LogKey)}
-		}, "cannot verify the broker's record", clock.LogPause},
+		}, "cannot verify the broker's audit log", clock.LogPause},
 		"clocks far from ours": {func(i int, now statement.Time) watch.Frame {
 			return watch.Frame{Beat: now.Add(statement.Seconds(1000 + i)),
 				Checkpoint: first.Signed(t, deployment, deployment.LogKey)}

@@ -246,7 +246,7 @@ func TestRestoredRecordIsComparedWithTheKnownCheckpoint(t *testing.T) {
 				t.Errorf("%v, want %v", err, c.want)
 			}
 			if alerted := strings.Contains(m.Log.String(),
-				"A BROKER'S RECORD CONTRADICTS"); alerted != (c.want != nil) {
+				"A BROKER'S AUDIT LOG CONTRADICTS"); alerted != (c.want != nil) {
 				t.Errorf("loud: %v\n%s", alerted, m.Log)
 			}
 			if warned := slices.ContainsFunc(a.Warnings(), func(f finding.Finding) bool {

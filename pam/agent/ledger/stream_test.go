@@ -56,7 +56,7 @@ func TestRepeatedFramesWriteNothing(t *testing.T) {
 			if len(a.changed) != 0 {
 				t.Error("the loop was woken again")
 			}
-			if n := strings.Count(m.Log.String(), "opens nothing"); n > 1 {
+			if n := strings.Count(m.Log.String(), "cannot be used on this host"); n > 1 {
 				t.Errorf("said %d times", n)
 			}
 		})

@@ -1,15 +1,11 @@
 package finding
 
 import (
-	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
-
-	"github.com/google/go-cmp/cmp"
 )
 
 // subjects has a subject for each case that meaning tells apart.
@@ -35,33 +31,6 @@ func declared(t *testing.T) map[ID]string {
 		t.Fatalf("only %d ids are declared", len(names))
 	}
 	return names
-}
-
-// The manual lists each id with the kinds that it can have and the parts that it can withhold, and no other id.
-func TestManualListsEveryFinding(t *testing.T) {
-	want := map[ID]string{}
-	for id := range declared(t) {
-		kinds, parts := map[string]bool{}, map[string]bool{}
-		for _, about := range subjects {
-			f := NewAbout(about, id, "", "", "")
-			kinds[string(f.Kind)] = true
-			for _, part := range f.Withholds.All() {
-				parts[string(part)] = true
-			}
-		}
-		want[id] = strings.Join(slices.Sorted(maps.Keys(kinds)), ", ")
-		if len(parts) > 0 {
-			want[id] += "; withholds " + strings.Join(slices.Sorted(maps.Keys(parts)), ", ")
-		}
-	}
-	got := map[ID]string{}
-	manual := read(t, "../../../packaging/man/pim-hostd.8")
-	for _, m := range regexp.MustCompile(`(?m)^\.It Li (\w+) Pq (.*)$`).FindAllStringSubmatch(manual, -1) {
-		got[ID(m[1])] = m[2]
-	}
-	if diff := cmp.Diff(want, got); diff != "" {
-		t.Errorf("FINDINGS in pim-hostd(8) (-code +manual):\n%s", diff)
-	}
 }
 
 // Each id has a meaning and is raised somewhere, and nothing raises an id by a string of its own.

@@ -68,7 +68,7 @@ func TestUnreadableFileChangesNoFinding(t *testing.T) {
 				}
 				m.Clock.Pass(checkPause + time.Second)
 			}
-			if log := m.Log.String(); strings.Count(log, "its last findings still apply") != 1 {
+			if log := m.Log.String(); strings.Count(log, "the previous findings for that part still apply") != 1 {
 				t.Errorf("want it told once\n%s", log)
 			}
 			l.findings, l.err, l.fingerprint = nil, nil, "3"
@@ -91,11 +91,14 @@ func TestRepairedFindingIsDropped(t *testing.T) {
 	a.c.Checks.Repair = func(context.Context) error { l.repairs++; l.findings = nil; return nil }
 	w := accessWatch{m: a.Monitor}
 	w.poll(t.Context())
-	if l.repairs != 1 || a.Snapshot().Findings.Past != nil || !strings.Contains(m.Log.String(), "mending it") {
+	if l.repairs != 1 || a.Snapshot().Findings.Past != nil || !strings.Contains(m.Log.String(), "restoring") {
 		t.Errorf("mended %d times, %v\n%s", l.repairs, a.Snapshot().Findings.Past, m.Log)
 	}
 	l.fingerprint, l.findings = "2", slices.Concat(wayPast, []finding.Finding{{ID: "file_gone", Kind: finding.Written}})
-	a.c.Checks.Repair = func(context.Context) error { l.findings = wayPast; return errors.New("not in step") }
+	a.c.Checks.Repair = func(context.Context) error {
+		l.findings = wayPast
+		return errors.New("cannot apply the current policy")
+	}
 	w.poll(t.Context())
 	if a.Snapshot().Findings.Past == nil {
 		t.Error("what cannot be mended is no finding")
@@ -118,7 +121,7 @@ func TestLookDuringAChangeIsRepeated(t *testing.T) {
 	a.c.Checks.Repair = func(context.Context) error { l.repairs++; l.findings, after = nil, nil; return nil }
 	w := accessWatch{m: a.Monitor}
 	w.poll(t.Context())
-	if l.repairs != 1 || strings.Contains(m.Log.String(), "GRANTS\"") {
+	if l.repairs != 1 || strings.Contains(m.Log.String(), "BYPASSED\"") {
 		t.Errorf("mended %d times\n%s", l.repairs, m.Log)
 	}
 	l.findings, after = wayPast, wayPast

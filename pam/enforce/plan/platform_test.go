@@ -66,8 +66,9 @@ func TestOnlyDebianGoNamesWhatDebianHas(t *testing.T) {
 		t.Fatal("the sources have moved")
 	}
 	for _, path := range append(inPAM, inHostd...) {
-		if strings.HasSuffix(path, "_test.go") || path == "../../enforce/plan/debian.go" || path == "../../enforce/plan/rhel.go" ||
-			strings.HasPrefix(path, "../../module/pamtest/") {
+		isTestSupport := strings.HasSuffix(filepath.Dir(path), "test") // such as hosttest and agenttest
+		if strings.HasSuffix(path, "_test.go") || isTestSupport || path == "../../enforce/plan/debian.go" ||
+			path == "../../enforce/plan/rhel.go" {
 			continue
 		}
 		file, err := parser.ParseFile(positions, path, nil, parser.SkipObjectResolution)

@@ -88,10 +88,10 @@ func TestFollowsAGrowingLogWithoutKeystrokes(t *testing.T) {
 
 func TestDamagedLogIsAnError(t *testing.T) {
 	for timing, want := range map[string]string{
-		"4 0.1 9\n":               "lacks bytes",
+		"4 0.1 9\n":               "is shorter than",
 		"1 0.1 9\n":               "no such file",
-		"4 soon 1\n":              "no line of sudo's timing",
-		"\x1f\x8b\n":              "no line of sudo's timing",
+		"4 soon 1\n":              "not a valid line of sudo's timing",
+		"\x1f\x8b\n":              "not a valid line of sudo's timing",
 		strings.Repeat("4", 5000): "more than 1024 bytes",
 	} {
 		dir := t.TempDir()

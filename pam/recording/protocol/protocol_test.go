@@ -173,8 +173,8 @@ func TestRequiredRecordingFailsWithoutAnAgentThatTakesIt(t *testing.T) {
 		trouble func(*Sender, *Receiver, net.Conn)
 		want    string
 	}{
-		"it stalls":  {func(s *Sender, _ *Receiver, _ net.Conn) { s.Add(recording.KindOutput, []byte("y")) }, "took nothing"},
-		"it is gone": {func(_ *Sender, _ *Receiver, conn net.Conn) { conn.Close() }, "took nothing"},
+		"it stalls":  {func(s *Sender, _ *Receiver, _ net.Conn) { s.Add(recording.KindOutput, []byte("y")) }, "has not accepted any"},
+		"it is gone": {func(_ *Sender, _ *Receiver, conn net.Conn) { conn.Close() }, "has not accepted any"},
 		"it says so": {func(_ *Sender, r *Receiver, _ net.Conn) { _ = r.Stop("no room") }, "no room"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -232,7 +232,7 @@ func TestLongCommandIsRecordedWhole(t *testing.T) {
 	l.options.Begin.Command = strings.Repeat("\x01", 128<<10) + "; the rest"
 	s, r, _ := l.start(t)
 	s.Add(recording.KindOutput, []byte("."))
-	rest := strings.TrimPrefix(string(receiveAll(t, r, 0).bytes[recording.KindNote]), "the command goes on: ")
+	rest := strings.TrimPrefix(string(receiveAll(t, r, 0).bytes[recording.KindNote]), "the rest of the command: ")
 	if r.Hello.Begin.Command+rest != l.options.Begin.Command {
 		t.Errorf("got %d and %d bytes", len(r.Hello.Begin.Command), len(rest))
 	}

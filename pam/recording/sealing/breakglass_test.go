@@ -71,13 +71,13 @@ func TestBreakglassWaitsForRoomAndHasNoGap(t *testing.T) {
 }
 
 func TestThreatAChangedLogOfBreakglassShows(t *testing.T) {
-	const cut, gone = "sudo's log on the host was cut or changed", "sudo's log was taken away from the host"
+	const cut, gone = "sudo's log on the host was truncated or changed", "sudo's log was removed from the host"
 	for sentence, c := range map[string]struct {
 		change func(dir string) error
 		want   string
 		gaps   uint64
 	}{
-		"sudo was killed": {func(string) error { return nil }, "one[end the entry ended before sudo closed its log]", 0},
+		"sudo was killed": {func(string) error { return nil }, "one[end the break-glass session ended before sudo closed its log]", 0},
 		"its output is cut": {func(dir string) error {
 			addToLog(dir, "two")
 			return os.Truncate(filepath.Join(dir, "ttyout"), 4)

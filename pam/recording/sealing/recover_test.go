@@ -113,7 +113,7 @@ func TestAfterAPowerLossTheRecordingEndsBehindWhatWasSynced(t *testing.T) {
 			data := must(os.ReadFile(unsynced.segment.path))
 			h.check(os.WriteFile(unsynced.segment.path, append(data[:unsynced.offset], c.damage(data[unsynced.offset:])...), 0o600))
 			h.BootID = "boot-2"
-			h.start().want(c.want+"[gap 0: the host stopped][end the host stopped]", 1)
+			h.start().want(c.want+"[gap 0: the host shut down or crashed][end the host shut down or crashed]", 1)
 		})
 	}
 }
@@ -146,7 +146,7 @@ func TestPiecesOfAnEarlierEnrolmentStayOnTheHostAndShow(t *testing.T) {
 	if len(all) != 1 || all[0].Number != 0 || h.textAside() != "waiting" {
 		t.Fatalf("%d recordings; aside: %q", len(all), h.textAside())
 	}
-	if report := all[0].anchor(); report.Anchor.Pieces != 1 || report.Anchor.Gaps != 1 || !strings.Contains(report.Why, "enrolled anew") {
+	if report := all[0].anchor(); report.Anchor.Pieces != 1 || report.Anchor.Gaps != 1 || !strings.Contains(report.Why, "was enrolled again") {
 		t.Errorf("%+v: %s", report.Anchor, report.Why)
 	}
 }

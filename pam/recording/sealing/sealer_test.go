@@ -112,7 +112,7 @@ func TestASessionThatRanBeforeTheRevisionIsAnchoredWithoutPieces(t *testing.T) {
 	h.waitFor("the session has begun", func() bool { return !h.agent.Sessions()[0].IsPending() })
 	h.revise(setRecord(policy.RecordOn, recordingsFor(frank)))
 	h.stepUntil("an anchor", func() bool { return len(h.play()) > 0 })
-	if why := h.want("", 1).anchor().Why; !strings.Contains(why, "it began before") {
+	if why := h.want("", 1).anchor().Why; !strings.Contains(why, "started before") {
 		t.Error(why)
 	}
 }
@@ -174,13 +174,13 @@ func TestARevisionWithoutRecordingsEndsTheRecordingAndNotTheSession(t *testing.T
 	h.mu.Unlock()
 	sender.Add(recording.KindOutput, []byte("private"))
 	h.waitFor("the event is passed over", func() bool { h.mu.Lock(); defer h.mu.Unlock(); return st.skipped == 2 })
-	h.want("recorded[end the policy no longer records]", 0)
+	h.want("recorded[end the policy no longer has recording turned on]", 0)
 
 	h.revise(setRecord(policy.RecordOn, recordingsFor(frank)))
 	sender.Add(recording.KindOutput, []byte("again"))
 	h.end(sender)
 	h.settle()
-	h.wantPlayed(h.play()[1], "[gap 0: what came before is in another recording, or was not recorded]again[end]", 1)
+	h.wantPlayed(h.play()[1], "[gap 0: earlier output is in another recording, or was not recorded]again[end]", 1)
 	if r.sudo.IsDead() {
 		t.Error("the session was ended")
 	}

@@ -84,7 +84,7 @@ func TestAPieceThatIsRefusedForGoodIsAGapAndStaysOnTheHost(t *testing.T) {
 	}
 	h.print(sender, "three")
 	h.end(sender)
-	if why := h.want("one[missing]three[end]", 1).anchor().Why; !strings.HasPrefix(why, "brokers refused a piece") {
+	if why := h.want("one[missing]three[end]", 1).anchor().Why; !strings.HasPrefix(why, "the brokers refused a chunk") {
 		t.Error(why)
 	}
 	if text := h.textAside(); text != "two" || h.Stats().Refused != 1 {

@@ -37,7 +37,7 @@ func (f *Follower) waitUntilUnique(ctx context.Context, client *link.Client) err
 			pause, patience = time.Minute, rebootTime
 			f.log.Error("granting has stopped on this host", "why", ledger.ErrCopy, "hint", "if this is the "+
 				"original, stop the other machine and restart pim-hostd; otherwise enrol this machine with its own "+
-				"token: see pim-hostd(8)")
+				"token: see HOST LIFECYCLE in pim-hostd(8)")
 			f.ledger.SetCopied(true)
 			f.ledger.RevokeAll("this machine is a clone of another host, so it would not receive revocations")
 		}

@@ -19,7 +19,7 @@ func TestAHostWhoseEnrolmentIsRefusedTakesANewToken(t *testing.T) {
 	b.Refuse(statement.KindEnrolment, 403)
 	s := startFollower(m, b)
 	hosttest.WaitFor(t, "the refusal", func() bool { return len(s.disconnected()) > 0 })
-	if cure := s.disconnected()[0].Next; !strings.Contains(cure, "here: pim-hostd enrol") {
+	if cure := s.disconnected()[0].Next; !strings.Contains(cure, "on this host: pim-hostd enrol") {
 		t.Errorf("the cure is %q", cure)
 	}
 	s.stop()
@@ -45,7 +45,7 @@ func TestHostEnrolsItselfOnce(t *testing.T) {
 	b := hosttest.NewScriptedBroker(t, d, d.BrokerKey)
 	b.Refuse(statement.KindEnrolment, 503)
 	s := startFollower(m, b)
-	hosttest.WaitFor(t, "a try that failed", func() bool { return strings.Contains(m.Log.String(), "not following") })
+	hosttest.WaitFor(t, "a try that failed", func() bool { return strings.Contains(m.Log.String(), "not connected") })
 	b.Refuse(statement.KindEnrolment, 0)
 	hosttest.WaitFor(t, "a watch", func() bool { return b.Watches() == 1 })
 	b.Lines <- nil // the stream breaks, and the host comes again

@@ -51,11 +51,11 @@ func TestABrokenUplinkIsUnavailable(t *testing.T) {
 		"half a message":   {sends(message(KindDone, "12345")[:7]), "it closed the connection"},
 		"four gigabytes":   {sends("D\xff\xff\xff\xff"), "too large"},
 		"one byte too big": {sends(message(KindDone, strings.Repeat("1", maxShort+1))), "too large"},
-		"another kind":     {sends(message(KindAsk, "1")), "kind 'A' in place of 'D'"},
+		"another kind":     {sends(message(KindAsk, "1")), "kind 'A' instead of 'D'"},
 		"another type":     {sends(message(KindDone, `"one"`)), "JSON string"},
 		"an unknown error": {sends(message(KindFailed, `{"kind":"fine","message":""}`)), `unknown kind "fine"`},
 		"no error":         {sends(message(KindFailed, "\x1b[2J")), "invalid character"},
-		"silence":          {func(c net.Conn) { _, _ = io.Copy(io.Discard, c) }, "it hangs"},
+		"silence":          {func(c net.Conn) { _, _ = io.Copy(io.Discard, c) }, "it is not responding"},
 		"a byte a second": {func(c net.Conn) {
 			for _, b := range []byte(message(KindDone, strings.Repeat(" ", 100)+"1")) {
 				if _, err := c.Write([]byte{b}); err != nil {
@@ -63,7 +63,7 @@ func TestABrokenUplinkIsUnavailable(t *testing.T) {
 				}
 				<-time.After(time.Second)
 			}
-		}, "it hangs"},
+		}, "it is not responding"},
 	} {
 		t.Run(sentence, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
