@@ -1,4 +1,4 @@
 # finds: breakglass_account
-# says: there is no account breakglass
+# says: the account breakglass does not exist
 keep /etc/passwd /etc/shadow /etc/group /etc/gshadow
 userdel --force breakglass

@@ -1,5 +1,5 @@
 # finds: breakglass_unit
-# says: as we wrote it
+# says: as pim-hostd wrote it
 mkdir /etc/systemd/system/pim-breakglass@.service.d
 printf "[Service]\nRuntimeMaxSec=infinity\n" >/etc/systemd/system/pim-breakglass@.service.d/x.conf
 systemctl daemon-reload
