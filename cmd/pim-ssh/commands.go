@@ -66,7 +66,7 @@ func commands(env *cli.Env) *cobra.Command {
 		lists.SuggestFor = append(lists.SuggestFor, "list", "ls")
 	}
 	root.AddCommand(roles, requests.Command(env), status, requests.ShowCommand(env),
-		requests.ExtendCommand(env), sudo.Command(env), requests.ConfirmCommand(env),
+		requests.ExtendCommand(env), requests.CancelCommand(env), sudo.Command(env), requests.ConfirmCommand(env),
 		inbox, requests.ApproveCommand(env), requests.DenyCommand(env), requests.ExplainCommand(env), login.Command(env),
 		requests.RevokeCommand(env), block.Command(env), block.UnblockCommand(env),
 		breakglass.WithKitWarning(env, hosts.Command(env)), cluster.Command(env), policy.Command(env), breakglass.Command(env))

@@ -31,7 +31,7 @@ func renewCommand(env *cli.Env) *cobra.Command {
 			"later one. They see your request in their inbox and grant it by publishing a new policy revision.",
 		Example:           "  pim-ssh access renew db-admin --until 2027-06-30 --why \"the project runs until summer\"",
 		Args:              cli.OneArg("ROLE", "pim-ssh account whoami"),
-		ValidArgsFunction: requests.CompleteRoles(env),
+		ValidArgsFunction: cli.CompleteFirst(env, requests.EligibleRoles),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			hint := fmt.Sprintf("pim-ssh access renew %s --until DATE --why \"…\"", args[0])
 			if until == "" {
@@ -69,7 +69,7 @@ func renew(ctx context.Context, env *cli.Env, name, typed, why string) error {
 		return broker.Refusef(broker.Conflict, "pim-ssh request "+name, "your eligibility for %s does not expire", role)
 	case until <= ends:
 		return broker.Refusef(broker.Conflict, "pim-ssh access renew "+name+" --until LATER-DATE",
-			"your eligibility for %s already lasts until %s", role, ends)
+			"your eligibility for %s already lasts until %s", role, c.Instant(ends))
 	}
 	head, err := c.Head(statement.KindRenewal, client.FilingLife)
 	if err != nil {
@@ -82,7 +82,7 @@ func renew(ctx context.Context, env *cli.Env, name, typed, why string) error {
 	if c.JSON() {
 		return c.Term.JSON(renewedJSON{Role: role, Until: until, Index: answer.Index})
 	}
-	c.Term.Info("asked the stewards (%s) to renew your eligibility for %s until %s", cli.List(c.Policy().Stewards.People), role, until)
+	c.Term.Info("asked the stewards (%s) to renew your eligibility for %s until %s", cli.List(c.Policy().Stewards.People), role, c.Instant(until))
 	return nil
 }
 

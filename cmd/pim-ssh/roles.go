@@ -3,8 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"maps"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -16,6 +14,7 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/requests"
+	"pim-ssh/cmd/pim-ssh/term"
 )
 
 // roleJSON is one line of `roles -o json`: the role by the verified policy, and what is
@@ -56,8 +55,8 @@ func rolesCommand(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "roles",
 		Short: "list the roles that you can request",
-		Long: "List the roles that you can request, with the hosts that each one covers, its maximum duration, who\n" +
-			"approves it, any other requirements, and the access that it gives.",
+		Long: "For each role, the list shows the hosts that it covers, its maximum duration, who approves it, any\n" +
+			"other requirements, and the access that it gives. On a terminal, roles that give root are red.",
 		Example: `  pim-ssh roles
   pim-ssh roles --all`,
 		Args: cli.NoArgs("pim-ssh roles"),
@@ -86,7 +85,7 @@ func listRoles(ctx context.Context, c *cli.Connection, all bool) error {
 	if err != nil {
 		c.Term.Warn("cannot show budget usage: %s", err)
 	}
-	var rows [][]string
+	var rows [][]term.Cell
 	for _, name := range cli.RoleNames(c.Policy()) {
 		role := newRoleJSON(c, statement.RoleName(name), hosts)
 		role.addBudget(views)
@@ -108,7 +107,7 @@ func listRoles(ctx context.Context, c *cli.Connection, all bool) error {
 		c.Term.Info("you are not eligible for any role; to list all roles, run: pim-ssh roles --all")
 		return nil
 	}
-	c.Term.Table([]string{"ROLE", "HOSTS", "LONGEST", "APPROVALS", "ALSO", "GIVES"}, rows)
+	c.Term.PrintTable(term.Table{Header: []string{"ROLE", "HOSTS", "LONGEST", "APPROVALS", "ALSO", "GIVES"}, Rows: rows})
 	c.Term.Info("for the details of a role, run: pim-ssh explain ROLE@HOST")
 	requests.WarnOfEligibilityEnd(c, whoamiOf(c).Eligible...)
 	return nil
@@ -134,11 +133,7 @@ func newRoleJSON(c *cli.Connection, name statement.RoleName, hosts map[statement
 			out.Approvers = append(out.Approvers, person)
 		}
 	}
-	for _, host := range slices.Sorted(maps.Keys(hosts)) {
-		if role.Hosts.Selects(host, hosts[host].Token.Labels) {
-			out.Hosts = append(out.Hosts, host)
-		}
-	}
+	out.Hosts = requests.Reached(role, hosts)
 	out.Until, out.Fallback, out.Factors, out.Reason = requests.EligibleUntil(c, name), role.Fallback, role.Factors,
 		role.ReasonLeast
 	out.Ticket, out.Emergency, out.Hours, out.Networks = role.Ticket, role.Emergency, role.Hours, role.Networks
@@ -154,20 +149,21 @@ func (r *roleJSON) addBudget(views []api.RoleView) {
 	}
 }
 
-func roleRow(c *cli.Connection, r roleJSON) []string {
-	doc := c.Policy()
-	also := strings.Join(r.extras(c.Clock()), "; ")
-	return []string{
-		string(r.Role), cli.List(r.Hosts), cli.Duration(r.Longest), requests.ShortApprovals(doc, r.Role, c.Person()), also,
-		strings.Join(cli.RoleGives(doc.Roles[r.Role]), "; "),
+func roleRow(c *cli.Connection, r roleJSON) []term.Cell {
+	role := c.Policy().Roles[r.Role]
+	tone := requests.RoleTone(role)
+	return []term.Cell{
+		{Text: string(r.Role), Tone: tone}, {Text: cli.List(r.Hosts)}, {Text: cli.Duration(r.Longest)},
+		{Text: requests.ShortApprovals(c.Policy(), r.Role, c.Person())}, {Text: strings.Join(r.extras(c), "; ")},
+		{Text: strings.Join(cli.RoleGives(role), "; "), Tone: tone},
 	}
 }
 
 // extras names what the role wants beside approvals.
-func (r roleJSON) extras(now statement.Time) []string {
+func (r roleJSON) extras(c *cli.Connection) []string {
 	var parts []string
-	if r.Until > now {
-		parts = append(parts, "until "+r.Until.String())
+	if r.Until > c.Clock() {
+		parts = append(parts, "until "+c.Instant(r.Until))
 	}
 	if r.SignIn != "" {
 		parts = append(parts, "SSO with "+string(r.SignIn))

@@ -75,8 +75,8 @@ func TestScripts(t *testing.T) {
 		},
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
 			"as": withScript((*script).as), "broker": withScript((*script).broker), "exits": exits,
-			"eventually": eventually,
-			"firstline":  firstLine, "enrol": withScript((*script).enrol), "sshd": withScript((*script).sshd),
+			"eventually": eventually, "screen": withScript((*script).screen),
+			"firstline": firstLine, "enrol": withScript((*script).enrol), "sshd": withScript((*script).sshd),
 			"keyfile":   withScript((*script).keyfile),
 			"interrupt": interrupt, "port": port, "id": firstID, "agekey": ageKey,
 			"revise": withScript((*script).revise), "nextsecond": nextSecond,

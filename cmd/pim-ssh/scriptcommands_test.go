@@ -8,6 +8,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -16,6 +17,7 @@ import (
 	"strings"
 	"syscall"
 	"time"
+	"unicode/utf8"
 
 	"github.com/rogpeppe/go-internal/testscript"
 	"golang.org/x/crypto/ssh"
@@ -159,24 +161,58 @@ func (s *script) gpgAgent(ts *testscript.TestScript, _ bool, _ []string) {
 	ts.Setenv("SSH_AUTH_SOCK", strings.TrimSpace(string(socket)))
 }
 
+// screen COLUMNS COMMAND ARG... runs a command whose standard output is a terminal of that width, and makes what the
+// terminal received the script's stdout. It fails if a line is wider than the terminal.
+func (s *script) screen(ts *testscript.TestScript, _ bool, args []string) {
+	columns, err := strconv.Atoi(args[0])
+	ts.Check(err)
+	near, far, err := terminalPair()
+	ts.Check(err)
+	defer near.Close()
+	ts.Check(unix.IoctlSetWinsize(int(far.Fd()), unix.TIOCSWINSZ, &unix.Winsize{Row: 24, Col: uint16(columns)}))
+	cmd := s.command(ts, args[1:], "TZ", "NO_COLOR")
+	cmd.Stdout, cmd.Stderr = far, ts.Stderr()
+	ts.Check(cmd.Start())
+	far.Close()
+	received, _ := io.ReadAll(near) // it ends with EIO when the command has closed the terminal
+	shown := strings.ReplaceAll(string(received), "\r\n", "\n")
+	io.WriteString(ts.Stdout(), shown)
+	ts.Check(cmd.Wait())
+	for line := range strings.SplitSeq(colourCodes.ReplaceAllString(shown, ""), "\n") {
+		if utf8.RuneCountInString(line) > columns {
+			ts.Fatalf("wider than %d columns: %s", columns, line)
+		}
+	}
+}
+
+var colourCodes = regexp.MustCompile("\x1b\\[[0-9;]*m")
+
+// command prepares a program to run as the script's current user, with some more of the script's variables.
+func (s *script) command(ts *testscript.TestScript, args []string, variables ...string) *exec.Cmd {
+	program, err := findProgram(ts.Getenv("PATH"), args[0])
+	ts.Check(err)
+	cmd := exec.Command(program, args[1:]...)
+	cmd.Dir = s.work
+	for _, name := range append(variables, "PATH", "HOME", "SSH_AUTH_SOCK", "XDG_RUNTIME_DIR", "XDG_CONFIG_HOME", "XDG_STATE_HOME") {
+		cmd.Env = append(cmd.Env, name+"="+ts.Getenv(name))
+	}
+	return cmd
+}
+
 // onTerminal runs a command on a terminal and answers the one question that it asks there.
 func (s *script) onTerminal(ts *testscript.TestScript, fails bool, args []string, question string,
 	answer func(shown string) string) {
 	near, far, err := terminalPair()
 	ts.Check(err)
 	defer near.Close()
-	program, err := findProgram(ts.Getenv("PATH"), args[0])
-	ts.Check(err)
 	var out, stderr bytes.Buffer
-	cmd := exec.Command(program, args[1:]...)
-	cmd.Stdin, cmd.Stdout, cmd.Stderr, cmd.Dir = far, &out, &stderr, s.work
+	cmd := s.command(ts, args)
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = far, &out, &stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
-	for _, name := range []string{"PATH", "HOME", "SSH_AUTH_SOCK", "XDG_RUNTIME_DIR", "XDG_CONFIG_HOME",
-		"XDG_STATE_HOME"} {
-		cmd.Env = append(cmd.Env, name+"="+ts.Getenv(name))
-	}
 	ts.Check(cmd.Start())
 	far.Close()
+	// A question that is not recognised would wait forever.
+	defer time.AfterFunc(2*time.Minute, func() { syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }).Stop()
 	shown := answerQuestion(near, question, answer)
 	err = cmd.Wait()
 	ts.Logf("[terminal]\n%s[stdout]\n%s[stderr]\n%s", shown, out.String(), stderr.String())

@@ -108,7 +108,7 @@ func isActivity(r statement.Report) bool {
 }
 
 // ActivityFields shows activity on a card.
-func ActivityFields(all []Activity) []term.Field {
+func ActivityFields(c *cli.Connection, all []Activity) []term.Field {
 	var fields []term.Field
 	for _, a := range all {
 		where := strings.TrimPrefix(string(a.Account)+"@"+string(a.Host), "@")
@@ -116,7 +116,7 @@ func ActivityFields(all []Activity) []term.Field {
 		if a.What == statement.ResidueFound && inventory.ParseResidue(a.Detail).Cleared != "" {
 			label = "noticed"
 		}
-		fields = append(fields, term.Field{Label: label, Lines: []string{a.At.String() + " " + where}},
+		fields = append(fields, term.Field{Label: label, Lines: []string{c.Instant(a.At) + " " + where}},
 			term.Field{Lines: a.Detail, Quoted: true})
 	}
 	return fields

@@ -55,13 +55,17 @@ func warnOfSharedAddresses(env *cli.Env, enrolled []api.HostView, tokens ...stat
 	all.warnOfShared(env, added)
 }
 
-// warnOfListedAddresses names the addresses that enrolled hosts share.
-func warnOfListedAddresses(env *cli.Env, listed []Host) {
-	all := addressBook{}
-	for _, host := range listed {
+// warnOfListedAddresses names the addresses that listed hosts share with any enrolled host.
+func warnOfListedAddresses(env *cli.Env, enrolled, listed []Host) {
+	addressesOf(enrolled).warnOfShared(env, addressesOf(listed))
+}
+
+func addressesOf(hosts []Host) addressBook {
+	book := addressBook{}
+	for _, host := range hosts {
 		if host.Pool == "" { // ssh knows a host of a pool by its name only
-			all.add(host.Name, host.Addresses)
+			book.add(host.Name, host.Addresses)
 		}
 	}
-	all.warnOfShared(env, all)
+	return book
 }

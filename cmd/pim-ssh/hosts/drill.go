@@ -71,7 +71,7 @@ func (d *drill) hosts() (names []statement.HostName) {
 	return slices.Compact(names)
 }
 
-func (e Entry) drillCard(now statement.Time) term.Card {
+func (e Entry) drillCard(now statement.Time, format func(statement.Time) string) term.Card {
 	entries, longest := e.drill.entries, e
 	for _, one := range entries {
 		if one.lasted(now) >= longest.lasted(now) {
@@ -83,8 +83,8 @@ func (e Entry) drillCard(now statement.Time) term.Card {
 		{Label: "who", Lines: e.credentials()},
 		{Label: "hosts", Lines: []string{summary.Some(e.drill.hosts(), ", ")}},
 		{Label: "logins", Lines: []string{fmt.Sprintf("%d, each signed by its host; for all IDs: pim-ssh show %s --json", len(entries), e.ID())}},
-		{Label: "first", Lines: []string{cli.Time(e.view.At, now)}},
-		{Label: "last", Lines: []string{cli.Time(entries[len(entries)-1].view.At, now)}},
+		{Label: "first", Lines: []string{format(e.view.At)}},
+		{Label: "last", Lines: []string{format(entries[len(entries)-1].view.At)}},
 		{Label: "longest", Lines: []string{fmt.Sprintf("%d s, in %s", longest.lasted(now), longest.ID())}},
 		{Label: "excluded", Lines: []string{"failed hosts and other sessions are reviewed separately: pim-ssh inbox"}},
 	}}

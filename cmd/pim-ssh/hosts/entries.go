@@ -265,3 +265,10 @@ func entriesAt(all []Entry, host statement.HostName) []string {
 	}
 	return ids
 }
+
+// entriesOnHosts returns the entries and drills that concern one of the hosts.
+func entriesOnHosts(all []Entry, hosts []Host) []Entry {
+	return slices.DeleteFunc(slices.Clone(all), func(e Entry) bool {
+		return !slices.ContainsFunc(hosts, func(h Host) bool { return len(h.Entries) > 0 && len(entriesAt([]Entry{e}, h.Name)) > 0 })
+	})
+}

@@ -15,15 +15,19 @@ import (
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
-// Card shows the entry in full.
+// Card shows the entry in full, with times in UTC.
 func (e Entry) Card(now statement.Time) term.Card {
+	return e.card(now, func(t statement.Time) string { return cli.Time(t, now) })
+}
+
+func (e Entry) card(now statement.Time, format func(statement.Time) string) term.Card {
 	if e.drill != nil {
-		return e.drillCard(now)
+		return e.drillCard(now, format)
 	}
 	over := []string{"the host has not reported a logout yet"}
 	switch {
 	case e.left.At != 0:
-		over = []string{cli.Time(e.left.At, now)}
+		over = []string{format(e.left.At)}
 	case summary.EntryKind(e.entered) == summary.ByGap:
 		over = nil
 	}
@@ -35,7 +39,7 @@ func (e Entry) Card(now statement.Time) term.Card {
 		{Label: "host", Lines: []string{string(e.entered.Host)}},
 		{Label: "how", Lines: []string{summary.EntryKind(e.entered)}},
 		{Label: "who", Lines: e.credentials()},
-		{Label: "started", Lines: []string{cli.Time(e.view.At, now)}},
+		{Label: "started", Lines: []string{format(e.view.At)}},
 		{Label: "ended", Lines: over},
 		{Label: "activity", Lines: e.left.Items},
 		{Label: "replay", Lines: e.replays()},
@@ -103,7 +107,7 @@ func ShowEntry(ctx context.Context, c *cli.Connection, id string) error {
 	if c.JSON() {
 		return c.Term.JSON(e.JSON())
 	}
-	c.Term.Card(e.Card(c.Clock()))
+	c.Term.Card(e.card(c.Clock(), c.Time))
 	return nil
 }
 
@@ -120,7 +124,7 @@ func ReviewEntry(ctx context.Context, c *cli.Connection, id, reason, key string)
 	if err != nil {
 		return err
 	}
-	c.Term.StderrCard(e.Card(c.Clock()))
+	c.Term.StderrCard(e.card(c.Clock(), c.Time))
 	return e.Review(ctx, c, reason, key)
 }
 

@@ -17,6 +17,7 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/term"
 )
 
 // Host is one line of `host list -o json`. What a host reports of itself is for operators, auditors and stewards, and
@@ -61,32 +62,59 @@ type Host struct {
 const freshFor statement.Seconds = 60
 
 func listCommand(env *cli.Env) *cobra.Command {
-	return &cobra.Command{
-		Use:   "list",
+	var labels, states []string
+	cmd := &cobra.Command{
+		Use:   "list [NAME|PATTERN…]",
 		Short: "list enrolled hosts and their state",
-		Long: "List the enrolled hosts. SEEN is \"fresh\" if a broker is in contact with the host, and otherwise\n" +
-			"shows how long ago the last contact was.\n\n" +
-			"Operators, auditors and stewards also see whether the host enforces the policy (MODE), its version\n" +
-			"of pim-hostd, and whether it would accept a grant now (READY). The host reports this itself, at\n" +
-			"least every 10 seconds. Use pim-ssh host show HOST to see its findings.",
-		Example: `  pim-ssh host list`,
-		Args:    cli.NoArgs("pim-ssh host list"),
-		RunE: func(cmd *cobra.Command, _ []string) error {
+		Long: `SEEN is "fresh" if a broker is in contact with the host, and otherwise shows how long ago the last
+contact was. Operators, auditors and stewards also see whether the host enforces the policy (MODE),
+its version of pim-hostd, and whether it would accept a grant now (READY). The host reports this
+itself, and it is at most 10 seconds old. Use pim-ssh host show HOST to see its findings.
+
+To filter the list, give names or shell patterns, labels and states. A host is listed if it matches
+one of the names and all of the labels and states. The states are:
+
+  fresh, stale           a broker is, or is not, in contact with the host
+  enforcing, observing   the host enforces the policy, or only logs what it would refuse
+  ready, not-ready       the host reports no findings; or it has findings, or has not reported
+  refusing               the host would refuse a grant now, or is not responding`,
+		Example: `  pim-ssh host list
+  pim-ssh host list 'db*' web1
+  pim-ssh host list --label tier=db --state not-ready
+
+  # Hosts that are ready to enforce the policy
+  pim-ssh host list --state observing --state ready --json`,
+		ValidArgsFunction: cli.Complete(env, cli.Hosts),
+		RunE: func(cmd *cobra.Command, patterns []string) error {
+			wanted, err := parseFilter(patterns, labels, states)
+			if err != nil {
+				return err
+			}
 			c, err := env.Connect(cmd.Context())
 			if err != nil {
 				return err
 			}
-			return list(cmd.Context(), c)
+			if err := wanted.checkVisible(c); err != nil {
+				return err
+			}
+			return list(cmd.Context(), c, wanted)
 		},
 	}
+	cmd.Flags().StringSliceVar(&labels, "label", nil, "list only hosts with this label, given as `KEY=VALUE`; can be repeated")
+	cmd.Flags().StringSliceVar(&states, "state", nil, "list only hosts in this `STATE`; can be repeated")
+	// These fail only for an unknown flag.
+	_ = cmd.RegisterFlagCompletionFunc("label", cli.Complete(env, completeLabels))
+	_ = cmd.RegisterFlagCompletionFunc("state", cobra.FixedCompletions(stateNames(), cobra.ShellCompDirectiveNoFileComp))
+	return cmd
 }
 
 func showCommand(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
-		Use:     "show HOST",
-		Short:   "show the details of a host and any problems found on it",
-		Example: `  pim-ssh host show db1`,
-		Args:    cli.OneArg("HOST", "pim-ssh host show db1"),
+		Use:               "show HOST",
+		Short:             "show the details of a host and any problems found on it",
+		Example:           `  pim-ssh host show db1`,
+		Args:              cli.OneArg("HOST", "pim-ssh host show db1"),
+		ValidArgsFunction: cli.CompleteFirst(env, cli.Hosts),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			name, err := statement.ParseHostName(args[0])
 			if err != nil {
@@ -101,42 +129,74 @@ func showCommand(env *cli.Env) *cobra.Command {
 	}
 }
 
-func list(ctx context.Context, c *cli.Connection) error {
-	shown, err := Seen(ctx, c)
+func list(ctx context.Context, c *cli.Connection, wanted filter) error {
+	all, err := Seen(ctx, c)
 	if err != nil {
 		return err
 	}
-	defer warnOfListedAddresses(c.Env, shown)
+	shown := slices.DeleteFunc(slices.Clone(all), func(h Host) bool { return !wanted.matches(h) })
+	defer warnOfListedAddresses(c.Env, all, shown)
 	entered := EntriesOrWarn(ctx, c)
-	defer func() {
-		if !c.JSON() {
-			WarnOfEntries(c, entered)
-		}
-	}()
-	var rows [][]string
-	for _, host := range shown {
-		host.Entries = entriesAt(entered, host.Name)
-		if c.JSON() {
-			if err := c.Term.JSON(host); err != nil {
-				return err
-			}
-			continue
-		}
-		rows = append(rows, append([]string{
-			string(host.Name), cli.Labels(host.Labels), strings.Join(host.Addresses, ","), host.enrolled.SignedBy(),
-			host.EnrolledAt.String(),
-		}, host.Readiness(c.Clock())...))
+	for i, host := range shown {
+		shown[i].Entries = entriesAt(entered, host.Name)
 	}
-	if len(rows) > 0 {
-		c.Term.Table([]string{"HOST", "LABELS", "ADDRESSES", "OPERATOR", "ENROLLED", "SEEN", "MODE", "VERSION",
-			"READY"}, rows)
-		WarnOfTrouble(c, shown)
-	} else if !c.JSON() && !c.Oversees() {
+	switch {
+	case len(shown) > 0:
+	case len(all) > 0:
+		c.Term.Info("no hosts match the filter; to list all hosts, run: pim-ssh host list")
+	case c.JSON():
+	case !c.Oversees():
 		c.Term.Info("no hosts to show: either none is enrolled, or the policy gives you no access; see: pim-ssh roles")
-	} else if !c.JSON() {
+	default:
 		c.Term.Info("no hosts are enrolled; to add one, create a token with: pim-ssh host token NAME")
 	}
+	if c.JSON() {
+		return term.JSONLines(c.Term, shown)
+	}
+	if len(shown) > 0 {
+		printTable(c, shown)
+		WarnOfTrouble(c, shown)
+	}
+	if !wanted.isEmpty() { // an unfiltered list also warns about hosts that have been removed
+		entered = entriesOnHosts(entered, shown)
+	}
+	WarnOfEntries(c, entered)
 	return nil
+}
+
+func printTable(c *cli.Connection, shown []Host) {
+	table := term.Table{
+		Header:   []string{"HOST", "LABELS", "ADDRESSES", "OPERATOR", "ENROLLED", "SEEN", "MODE", "VERSION", "READY"},
+		Optional: []string{"OPERATOR", "ENROLLED", "ADDRESSES", "VERSION"},
+	}
+	for _, h := range shown {
+		table.Rows = append(table.Rows, slices.Concat(
+			term.Cells(string(h.Name), cli.Labels(h.Labels), strings.Join(h.Addresses, ","), h.enrolled.SignedBy()),
+			[]term.Cell{c.TimeCell(h.EnrolledAt, h.EnrolledAt.String())}, h.readinessCells(c.Clock())))
+	}
+	c.Term.PrintTable(table)
+}
+
+// readinessCells is Readiness with colours.
+func (h Host) readinessCells(now statement.Time) []term.Cell {
+	cells := term.Cells(h.Readiness(now)...)
+	seen, mode, ready := &cells[0], &cells[1], &cells[3]
+	seen.Tone = term.Danger
+	if h.Fresh {
+		seen.Tone = term.Good
+	}
+	if h.Mode == statement.Observing {
+		mode.Tone = term.Waiting
+	}
+	switch {
+	case len(h.Refusals) > 0:
+		ready.Tone = term.Danger
+	case h.isReady():
+		ready.Tone = term.Good
+	case h.Ready != nil:
+		ready.Tone = term.Waiting
+	}
+	return cells
 }
 
 // WarnOfTrouble names the hosts that refuse grants, cannot record, or lack a provider's keys.
@@ -165,14 +225,26 @@ func Named(ctx context.Context, c *cli.Connection, name statement.HostName) (Hos
 }
 
 // Facts returns what is known of a host, as labels and texts.
-func (h Host) Facts(now statement.Time) [][2]string {
-	readiness := h.Readiness(now)
-	return [][2]string{
-		{"host", string(h.Name)}, {"labels", cli.Labels(h.Labels)},
-		{"addresses", strings.Join(h.Addresses, ", ")},
-		{"enrolled", h.EnrolledAt.String() + ", with a token from " + h.enrolled.SignedBy()},
+func (h Host) Facts(now statement.Time) (facts [][2]string) {
+	for _, f := range h.facts(now, h.EnrolledAt.String()) {
+		facts = append(facts, [2]string{f.label, f.value.Text})
+	}
+	return facts
+}
+
+type fact struct {
+	label string
+	value term.Cell
+}
+
+func (h Host) facts(now statement.Time, enrolledAt string) []fact {
+	readiness := h.readinessCells(now)
+	return []fact{
+		{"host", term.Cell{Text: string(h.Name)}}, {"labels", term.Cell{Text: cli.Labels(h.Labels)}},
+		{"addresses", term.Cell{Text: strings.Join(h.Addresses, ", ")}},
+		{"enrolled", term.Cell{Text: enrolledAt + ", with a token from " + h.enrolled.SignedBy()}},
 		{"seen", readiness[0]}, {"mode", readiness[1]}, {"version", readiness[2]}, {"ready", readiness[3]},
-		{"keys", summary.KeysText(h.HostKeys)},
+		{"keys", term.Cell{Text: summary.KeysText(h.HostKeys)}},
 	}
 }
 
@@ -195,8 +267,9 @@ func show(ctx context.Context, c *cli.Connection, name statement.HostName) error
 	if c.JSON() {
 		return c.Term.JSON(host)
 	}
-	for _, line := range host.Facts(c.Clock()) {
-		c.Term.Result("%-10s %s", line[0], cmp.Or(line[1], "-"))
+	for _, f := range host.facts(c.Clock(), c.Instant(host.EnrolledAt)) {
+		f.value.Text = cmp.Or(f.value.Text, "-")
+		c.Term.Result("%-10s %s", f.label, f.value)
 	}
 	for _, e := range entered {
 		if e.entered.Host == name {

@@ -26,12 +26,14 @@ func removeCommand(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "remove HOST",
 		Short: "remove a host permanently",
-		Long: "Remove a host from the deployment. The removal is signed with your own key and cannot be undone.\n\n" +
-			"Sessions under grants end immediately if the host is connected, or otherwise when it reconnects.\n" +
-			"The host then refuses every grant until root runs pim-hostd release on it or enrols it again. Its\n" +
-			"name can be reused for another machine. Anyone who can list hosts can read the reason.",
-		Example: `  pim-ssh host remove db1 --why "INC-50 its disk was stolen"`,
-		Args:    cli.OneArg("HOST", "pim-ssh host list"),
+		Long: "The removal is signed with your own key and cannot be undone. Anyone who can list hosts can read the\n" +
+			"reason.\n\n" +
+			"Sessions under grants end immediately if the host is connected, or otherwise when it reconnects. The\n" +
+			"host then refuses every grant until root runs pim-hostd release on it or enrols it again. Its name\n" +
+			"can be reused for another machine.",
+		Example:           `  pim-ssh host remove db1 --why "INC-50 its disk was stolen"`,
+		Args:              cli.OneArg("HOST", "pim-ssh host list"),
+		ValidArgsFunction: cli.CompleteFirst(env, cli.Hosts),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			name, err := statement.ParseHostName(args[0])
 			if err != nil {
@@ -143,7 +145,7 @@ func confirmRemoval(ctx context.Context, c *cli.Connection, host client.Host, ye
 	}
 	return c.Confirm(ctx, term.Card{Title: "remove " + string(host.Token.Name), Fields: []term.Field{
 		{Label: "labels", Lines: []string{cli.Labels(host.Token.Labels)}},
-		{Label: "enrolled", Lines: []string{host.Enrolment.Created.String() + ", with a token from " +
+		{Label: "enrolled", Lines: []string{c.Instant(host.Enrolment.Created) + ", with a token from " +
 			host.SignedBy()}},
 		{Label: "then",
 			Lines: []string{"its sessions under grants end, it is no longer enrolled, and its name can be reused"}}}})

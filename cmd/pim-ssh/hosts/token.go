@@ -23,7 +23,10 @@ import (
 
 // Command is pim-ssh host.
 func Command(env *cli.Env) *cobra.Command {
-	cmd := &cobra.Command{Use: "host", Short: "enrol, list and remove hosts"}
+	cmd := &cobra.Command{Use: "host", Short: "enrol, list and remove hosts",
+		Example: `  pim-ssh host token db1 --label tier=db
+  pim-ssh host list
+  pim-ssh host show db1`}
 	cmd.AddCommand(tokenCommand(env), listCommand(env), showCommand(env), removeCommand(env))
 	return cli.Group(cmd)
 }
@@ -41,11 +44,12 @@ func tokenCommand(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "token NAME | --from FILE",
 		Short: "create a token that lets one machine enrol as a host",
-		Long: "Create a token that lets one machine enrol as NAME, with the given labels and addresses. The token\n" +
-			"is signed with your own key and written to a file that only you can read. Move the file to the\n" +
-			"machine and run pim-hostd enrol FILE there.",
-		Example: "  pim-ssh host token db1 --label tier=db --address db1 -o db1.token\n" +
-			"  pim-ssh host token --from hosts.txt -o tokens    # a line: db1 tier=db 10.0.0.5",
+		Long: "The token sets the name, labels and addresses of the host. It is signed with your own key and\n" +
+			"written to a file that only you can read. Move the file to the machine and run pim-hostd enrol FILE\n" +
+			"there.",
+		Example: "  pim-ssh host token db1 --label tier=db --address db1 --out db1.token\n" +
+			"\n  # One token for each line of hosts.txt, such as: db1 tier=db 10.0.0.5\n" +
+			"  pim-ssh host token --from hosts.txt --out tokens",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if flags.from != "" {
 				return cli.NoArgs("pim-ssh host token --from hosts.txt")(cmd, args)
@@ -73,8 +77,8 @@ func tokenCommand(env *cli.Env) *cobra.Command {
 		"matches NAME")
 	set.StringVar(&flags.chain, "chain", "", "the signed policy `FILE`; required with --pool-key")
 	set.StringVar(&flags.expires, "expires", "24h", "how long the token is valid, as a `DURATION`")
-	set.VarP(cli.OutputFlag{Format: &env.Format, File: &flags.file}, "output", "o",
-		"the file to write (default: NAME.token); json or text: how to print the result")
+	cli.OutFlag(cmd, env, &flags.file, "write the token to `FILE` (default: NAME.token)")
+	_ = cmd.RegisterFlagCompletionFunc("label", cli.Complete(env, completeLabels)) // fails only for an unknown flag
 	return cmd
 }
 
@@ -98,7 +102,7 @@ func runToken(ctx context.Context, env *cli.Env, flags tokenFlags) error {
 		return err
 	}
 	env.Term.Info("%s can enrol until %s; move the file to that machine and run: pim-hostd enrol %s", body.Name,
-		cli.Time(env.Clock().Add(life), env.Clock()), filepath.Base(path))
+		env.Time(env.Clock().Add(life)), filepath.Base(path))
 	return nil
 }
 
@@ -142,17 +146,9 @@ func (flags tokenFlags) body() (statement.HostToken, error) {
 	if err != nil {
 		return statement.HostToken{}, cli.Usage("pim-ssh host token db1 --label tier=db", "%v", err)
 	}
-	labels := map[string]string{}
-	for _, label := range flags.labels {
-		key, value, ok := strings.Cut(label, "=")
-		if _, twice := labels[key]; !ok || twice {
-			return statement.HostToken{}, cli.Usage("--label tier=db", "invalid label %q: use KEY=VALUE, and give "+
-				"each key only once", label)
-		}
-		labels[key] = value
-	}
-	if err := statement.CheckLabels(labels); err != nil {
-		return statement.HostToken{}, cli.Usage("--label tier=db", "%v", err)
+	labels, err := parseLabels(flags.labels)
+	if err != nil {
+		return statement.HostToken{}, err
 	}
 	var addresses []string
 	for _, typed := range flags.addresses {
@@ -167,6 +163,22 @@ func (flags tokenFlags) body() (statement.HostToken, error) {
 		addresses = []string{string(name)}
 	}
 	return statement.HostToken{Name: name, Labels: labels, Addresses: addresses}, nil
+}
+
+// parseLabels reads the values of --label.
+func parseLabels(typed []string) (map[string]string, error) {
+	labels := map[string]string{}
+	for _, label := range typed {
+		key, value, ok := strings.Cut(label, "=")
+		if _, twice := labels[key]; !ok || twice {
+			return nil, cli.Usage("--label tier=db", "invalid label %q: use KEY=VALUE, and give each key only once", label)
+		}
+		labels[key] = value
+	}
+	if err := statement.CheckLabels(labels); err != nil {
+		return nil, cli.Usage("--label tier=db", "%v", err)
+	}
+	return labels, nil
 }
 
 // signToken signs the body with a new one-time key in it, and returns the content of the file.

@@ -54,7 +54,7 @@ func runTokens(ctx context.Context, env *cli.Env, flags tokenFlags) error {
 		} else if there {
 			return cli.Invalid("delete that file and every copy of it, then run this again", "%s has different labels "+
 				"or addresses, and is valid until %s",
-				path, old.Expires)
+				path, env.Instant(old.Expires))
 		}
 		env.Term.Info("%s: labels %s, addresses %s", body.Name, cmp.Or(cli.Labels(body.Labels), "none"),
 			cli.List(body.Addresses))

@@ -29,14 +29,14 @@ func CheckMayDecide(c *cli.Connection, r client.Request) error {
 		return cli.Denied(groupsHint(c, "pim-ssh inbox", c.Policy().Roles[r.Role].ApproverNames()), "you are not an approver of %s", r.Role)
 	case state == api.Pending && !c.Policy().Decides(c.Person(), r.Role, now.Sub(r.Created)):
 		return cli.Denied("pim-ssh inbox", "you are a fallback approver of %s and cannot decide this request until %s", r.Role,
-			cli.Time(fallbackFrom(c, r), now))
+			c.Time(fallbackFrom(c, r)))
 	case state == api.Expired && (r.Orphaned() || r.OutlivedSignIn(now) != nil):
 		return cli.WithHint(r.Refusal(now), requestCommandLine(r))
 	case state == api.Expired && r.Dossier.Ended != nil:
 		return broker.Refusef(broker.Expired, "pim-ssh inbox", "%s ended when the brokers were restored from a backup",
 			r.ID())
 	case state == api.Expired:
-		return broker.Refusef(broker.Expired, "pim-ssh inbox", "%s expired at %s", r.ID(), r.Expires)
+		return broker.Refusef(broker.Expired, "pim-ssh inbox", "%s expired at %s", r.ID(), c.Instant(r.Expires))
 	case state != api.Pending:
 		return broker.Refusef(broker.Conflict, "pim-ssh show "+cli.ShortID(r.ID()), "%s", decidedText(r, now))
 	case r.Invalid != nil:
@@ -109,7 +109,7 @@ func fallbackText(c *cli.Connection, r client.Request) []string {
 		from := r.Created.Add(f.After)
 		people := othersOf(doc, f.From, r.Person)
 		if from > now && from < r.Expires && len(people) > 0 {
-			lines = append(lines, fmt.Sprintf("%s: %s can also approve", cli.Time(from, now),
+			lines = append(lines, fmt.Sprintf("%s: %s can also approve", c.Time(from),
 				strings.Join(people, ", ")))
 		}
 	}

@@ -52,7 +52,7 @@ func draftCard(ctx context.Context, c *cli.Connection, r client.Request) term.Ca
 		{Label: "recorded", Lines: cli.NonEmpty(policyfile.Recorded(role.Record))},
 		{Label: "approvals", Lines: []string{ShortApprovals(r.Under, r.Role, r.Person)}},
 		{Label: "for", Lines: []string{cli.Duration(r.Duration)}},
-		{Label: "from", Lines: startText(r)},
+		{Label: "from", Lines: startText(c, r)},
 		{Label: "why", Lines: []string{r.Reason}, Quoted: true},
 		{Label: "ticket", Lines: cli.NonEmpty(r.Ticket), Quoted: true},
 	}}

@@ -86,14 +86,14 @@ func whoText(r client.Request) string {
 }
 
 // askerFields is askerJSON for a card. What a provider or a job's author chose is quoted, each under a label of ours.
-func askerFields(r client.Request, now statement.Time) []term.Field {
+func askerFields(c *cli.Connection, r client.Request) []term.Field {
 	asker := newAskerJSON(r)
 	if asker == nil {
 		return nil
 	}
 	fields := []term.Field{{Label: "known by", Lines: []string{KnownByText(r.SignedIn)}}}
 	if s := asker.SignIn; s != nil {
-		fields = append(fields, SignInFields(s, now)...)
+		fields = append(fields, signInFields(s, c.Clock(), c.Time)...)
 	}
 	for _, known := range jobClaims {
 		fields = append(fields, term.Field{Label: known.label, Lines: cli.NonEmpty(asker.Claims[known.claim]), Quoted: true})
@@ -122,13 +122,17 @@ func KnownByText(s *policy.SignIn) string {
 
 // SignInFields describes a sign-in, with the groups that it has.
 func SignInFields(s *policy.SignIn, now statement.Time) []term.Field {
-	when := fmt.Sprintf("with %s at %s", s.Issuer, cli.Time(s.At, now))
+	return signInFields(s, now, func(t statement.Time) string { return cli.Time(t, now) })
+}
+
+func signInFields(s *policy.SignIn, now statement.Time, format func(statement.Time) string) []term.Field {
+	when := fmt.Sprintf("with %s at %s", s.Issuer, format(s.At))
 	if s.SecondFactor {
 		when += ", with MFA"
 	}
-	end := "valid until " + cli.Time(s.Until, now)
+	end := "valid until " + format(s.Until)
 	if now >= s.Until {
-		end = "expired " + cli.Time(s.Until, now)
+		end = "expired " + format(s.Until)
 	}
 	return []term.Field{
 		{Label: "SSO login", Lines: []string{when, end}},
@@ -146,12 +150,13 @@ func ProvidersWordText(s *policy.SignIn) string {
 }
 
 // cutShortText says that a sign-in ends the window early, or would.
-func cutShortText(r client.Request, now statement.Time) []string {
+func cutShortText(c *cli.Connection, r client.Request) []string {
+	now := c.Clock()
 	if s := r.CutShortBy(); s != nil {
 		return []string{fmt.Sprintf("shortened: the SSO session of %s expires at that time", s.Person)}
 	}
 	if s := r.FirstSignInToEnd(); r.Grant == nil && s != nil && IsOpen(r, now) && s.Until < max(now, r.At).Add(r.Duration) {
-		return []string{fmt.Sprintf("will end early at %s, when the SSO session of %s expires", s.Until, s.Person)}
+		return []string{fmt.Sprintf("will end early at %s, when the SSO session of %s expires", c.Instant(s.Until), s.Person)}
 	}
 	return nil
 }

@@ -22,8 +22,8 @@ func CancelCommand(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "cancel [ID]",
 		Short: "cancel your own request, or end your own grant early",
-		Long: "Withdraw your request if it is still pending, or end your grant if it has been approved. Ending a\n" +
-			"grant immediately ends its sessions and its extensions, granted or pending.\n\n" +
+		Long: "A pending request is withdrawn. If it has been approved, its grant ends immediately, together with\n" +
+			"its sessions and its extensions, granted or pending.\n\n" +
 			"If you have only one open request or grant, you can leave out the ID and confirm at the prompt.",
 		Example: `  pim-ssh cancel r-7k2mq
   pim-ssh cancel g-7k2mq --why "finished early"

@@ -30,26 +30,26 @@ func Card(ctx context.Context, c *cli.Connection, r client.Request) term.Card {
 func SignedCard(ctx context.Context, c *cli.Connection, r client.Request) term.Card {
 	role, now := r.Under.Roles[r.Role], c.Clock()
 	fields := []term.Field{
-		{Label: "state", Lines: []string{StateText(r, now)}},
+		{Label: "state", Lines: []string{StateText(r, now)}, Tone: stateTone(r, now)},
 		{Label: "who", Lines: []string{whoText(r)}},
 	}
-	fields = slices.Concat(fields, askerFields(r, now), []term.Field{
-		{Label: "role", Lines: []string{string(r.Role)}},
+	fields = slices.Concat(fields, askerFields(c, r), []term.Field{
+		{Label: "role", Lines: []string{string(r.Role)}, Tone: RoleTone(role)},
 		{Label: "hosts", Lines: hostsLines(ctx, c, r)},
-		{Label: "gives", Lines: cli.RoleGives(role)},
+		{Label: "gives", Lines: cli.RoleGives(role), Tone: RoleTone(role)},
 		{Label: "recorded", Lines: cli.NonEmpty(policyfile.Recorded(role.Record))},
 		{Label: "for", Lines: []string{durationText(r, role)}},
-		{Label: "from", Lines: startText(r)},
+		{Label: "from", Lines: startText(c, r)},
 		{Label: "extends", Lines: extendsText(r)},
 		{Label: "why", Lines: []string{r.Reason}, Quoted: true},
 		{Label: "ticket", Lines: cli.NonEmpty(r.Ticket), Quoted: true},
-		{Label: "requested", Lines: []string{cli.Time(r.Created, now)}},
-		{Label: "expires", Lines: expiresText(r, now)},
+		{Label: "requested", Lines: []string{c.Time(r.Created)}},
+		{Label: "expires", Lines: expiresText(c, r)},
 		{Label: "signed by", Lines: append([]string{cli.Fingerprint(r.Signer.Key)}, touchText(r.Signer)...)},
 		{Label: "for key", Lines: cli.Fingerprints(r.Keys)},
 	})
 	for _, d := range r.Decisions {
-		fields = append(fields, decisionFields(d, r.State(now) == api.Pending, now)...)
+		fields = append(fields, decisionFields(c, d, r.State(now) == api.Pending)...)
 	}
 	for _, need := range r.Needs {
 		fields = append(fields, term.Field{Label: "needs", Lines: []string{need.String()}})
@@ -73,11 +73,11 @@ func StateText(r client.Request, now statement.Time) string {
 }
 
 // expiresText says when the request expires unanswered. Beside a grant it would be taken for the window's end.
-func expiresText(r client.Request, now statement.Time) []string {
+func expiresText(c *cli.Connection, r client.Request) []string {
 	if r.Grant != nil {
 		return nil
 	}
-	return []string{cli.Time(r.Expires, now)}
+	return []string{c.Time(r.Expires)}
 }
 
 func durationText(r client.Request, role policy.Role) string {
@@ -88,11 +88,11 @@ func durationText(r client.Request, role policy.Role) string {
 	return cli.Duration(r.Duration)
 }
 
-func startText(r client.Request) []string {
+func startText(c *cli.Connection, r client.Request) []string {
 	if r.At == 0 {
 		return nil
 	}
-	return []string{r.At.String() + ", if still allowed then"}
+	return []string{c.Instant(r.At) + ", if still allowed then"}
 }
 
 // extendsText names the grant whose sessions go on under this one.
@@ -118,13 +118,13 @@ func touchText(s statement.Signer) []string {
 	return []string{"touched"}
 }
 
-func decisionFields(d client.Decision, pending bool, now statement.Time) []term.Field {
+func decisionFields(c *cli.Connection, d client.Decision, pending bool) []term.Field {
 	if d.Unverified != nil {
 		return []term.Field{{Label: "unverified", Lines: []string{
 			fmt.Sprintf("a decision in the name of %s could not be verified and is ignored:", d.Person), d.Unverified.Error()}}}
 	}
 	verb := map[statement.Verdict]string{statement.Approve: "approved", statement.Deny: "denied"}[d.Verdict]
-	text := append([]string{fmt.Sprintf("%s, %s", d.Person, cli.Time(d.Created, now))}, touchText(d.Signer)...)
+	text := append([]string{fmt.Sprintf("%s, %s", d.Person, c.Time(d.Created))}, touchText(d.Signer)...)
 	text = append(text, cli.NonEmpty(ProvidersWordText(d.SignedIn))...)
 	if d.Duration > 0 {
 		text = append(text, "for at most "+cli.Duration(d.Duration))
@@ -140,7 +140,7 @@ func decisionFields(d client.Decision, pending bool, now statement.Time) []term.
 		text = append(text, "ignored: this user is no longer an approver of this role")
 	} else if waits := d.NotAfter.Sub(d.Created); pending && d.Verdict == statement.Approve &&
 		waits > client.FilingLife {
-		text = append(text, "this approval is valid until "+d.NotAfter.String())
+		text = append(text, "this approval is valid until "+c.Instant(d.NotAfter))
 	}
 	return []term.Field{
 		{Label: verb, Lines: text},
@@ -154,26 +154,26 @@ func outcomeFields(c *cli.Connection, r client.Request) []term.Field {
 	case r.Grant != nil:
 		return []term.Field{
 			{Label: "grant", Lines: []string{fmt.Sprintf("%s, %s", r.Grant.ID, r.Grant.Phase(now))}},
-			{Label: "window", Lines: append([]string{windowText(*r.Grant, now)}, cutShortText(r, now)...)},
-			{Label: "ended", Lines: endedText(r)},
-			{Label: "alert", Lines: alarmText(r)},
+			{Label: "window", Lines: append([]string{windowText(c, *r.Grant)}, cutShortText(c, r)...)},
+			{Label: "ended", Lines: endedText(c, r)},
+			{Label: "alert", Lines: alarmText(r), Tone: term.Waiting},
 			{Label: "to extend", Lines: extendText(c, r)},
 		}
 	case r.Invalid != nil:
 		return []term.Field{{Label: "no grant", Lines: []string{r.Invalid.Error()}}}
 	}
-	return []term.Field{{Label: "window", Lines: cutShortText(r, c.Clock())}}
+	return []term.Field{{Label: "window", Lines: cutShortText(c, r)}}
 }
 
 // windowText is a grant's window, with the time to its start or to its end.
-func windowText(g broker.Grant, now statement.Time) string {
+func windowText(c *cli.Connection, g broker.Grant) string {
 	switch {
 	case g.Ended != nil:
-		return fmt.Sprintf("%s to %s", g.From, g.Until)
-	case g.From > now:
-		return fmt.Sprintf("%s to %s", cli.Time(g.From, now), g.Until)
+		return fmt.Sprintf("%s to %s", c.Instant(g.From), c.Instant(g.Until))
+	case g.From > c.Clock():
+		return fmt.Sprintf("%s to %s", c.Time(g.From), c.Instant(g.Until))
 	}
-	return fmt.Sprintf("%s to %s", g.From, cli.Time(g.Until, now))
+	return fmt.Sprintf("%s to %s", c.Instant(g.From), c.Until(g.Until))
 }
 
 // alarmText says that nobody approved a grant beforehand.
@@ -197,7 +197,7 @@ func extendText(c *cli.Connection, r client.Request) []string {
 }
 
 // endedText says who ended a grant before its time, and how. Who it was, brokers alone say.
-func endedText(r client.Request) []string {
+func endedText(c *cli.Connection, r client.Request) []string {
 	e := r.Grant.Ended
 	if e == nil {
 		return nil
@@ -205,9 +205,9 @@ func endedText(r client.Request) []string {
 	how := map[broker.EndedHow]string{broker.EndedByReturn: "returned", broker.EndedByRevoke: "revoked"}[e.How]
 	switch {
 	case how == "":
-		return []string{fmt.Sprintf("by %s at %s", e.How, e.At)}
+		return []string{fmt.Sprintf("by %s at %s", e.How, c.Instant(e.At))}
 	case r.GrantView.EndedBy == "":
-		return []string{fmt.Sprintf("%s at %s", how, e.At)}
+		return []string{fmt.Sprintf("%s at %s", how, c.Instant(e.At))}
 	}
-	return []string{fmt.Sprintf("%s by %s at %s", how, r.GrantView.EndedBy, e.At)}
+	return []string{fmt.Sprintf("%s by %s at %s", how, r.GrantView.EndedBy, c.Instant(e.At))}
 }

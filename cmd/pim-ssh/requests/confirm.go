@@ -9,7 +9,6 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/client"
-	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/term"
@@ -22,9 +21,9 @@ func ConfirmCommand(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "confirm CODE",
 		Short: "confirm a request that you started on a host with pim-ssh sudo",
-		Long: "Show the command that was typed on the host, as signed by that host, and ask you to confirm it.\n" +
-			"Then request the role with your own key and wait, as pim-ssh request does. The command on the host\n" +
-			"runs automatically once the request is granted.\n\n" +
+		Long: "This shows the command that was typed on the host, as signed by that host, and asks you to confirm\n" +
+			"it. It then requests the role with your own key and waits, as pim-ssh request does. The command on\n" +
+			"the host runs automatically once the request is granted.\n\n" +
 			"Confirm only a command that you have just typed yourself. If someone sends you a code, treat it as\n" +
 			"an attack.",
 		Example:           "  pim-ssh confirm k7m2-9qxt\n  pim-ssh confirm k7m2-9qxt --why \"INC-42 replica lag\" --for 30m",
@@ -136,7 +135,7 @@ func VerifyHostRequest(c *cli.Connection, proof statement.Proof, code statement.
 	case report.At > now.Add(broker.MaxAhead) || now >= report.At.Add(statement.AskCodeLife+broker.MaxAhead):
 		return hostRequest{}, broker.Refusef(broker.Expired, "run the command on the host again: pim-ssh sudo COMMAND",
 			"code %s has expired: it was valid for ten minutes from %s",
-			code.Display(), report.At)
+			code.Display(), c.Instant(report.At))
 	}
 	return hostRequest{report}, nil
 }
@@ -175,7 +174,7 @@ func (r hostRequest) commandLine() string { return fmt.Sprintf("sudo -u %s %s", 
 func confirmTyped(ctx context.Context, c *cli.Connection, r hostRequest, flags requestFlags, yes bool) (string, error) {
 	noReason := cli.Usage(fmt.Sprintf("pim-ssh confirm %s --why \"…\"", r.Asked.Code.Display()),
 		"a reason is required; approvers read it before they decide")
-	card := r.card(c.Policy().Roles[r.Asked.Role], flags, c.Clock())
+	card := r.card(c, flags)
 	if yes {
 		c.Term.StderrCard(card)
 		if flags.reason == "" {
@@ -203,13 +202,14 @@ func confirmTyped(ctx context.Context, c *cli.Connection, r hostRequest, flags r
 	return reason, err
 }
 
-func (r hostRequest) card(role policy.Role, flags requestFlags, now statement.Time) term.Card {
+func (r hostRequest) card(c *cli.Connection, flags requestFlags) term.Card {
+	role := c.Policy().Roles[r.Asked.Role]
 	return term.Card{Title: "typed on " + string(r.Host), Fields: []term.Field{
 		{Label: "command", Lines: []string{r.commandLine()}, Quoted: true},
 		{Label: "by", Lines: []string{"account " + string(r.Account)}},
-		{Label: "at", Lines: []string{cli.Time(r.At, now)}},
+		{Label: "at", Lines: []string{c.Time(r.At)}},
 		{Label: "role", Lines: []string{string(r.Asked.Role)}},
-		{Label: "gives", Lines: cli.RoleGives(role)},
+		{Label: "gives", Lines: cli.RoleGives(role), Tone: RoleTone(role)},
 		{Label: "for", Lines: []string{flags.duration}},
 		{Label: "why", Lines: cli.NonEmpty(flags.reason), Quoted: true},
 		{Label: "warning", Lines: []string{"confirm only if you have just typed this command yourself;",

@@ -43,7 +43,7 @@ type decisionJSON struct {
 func ApproveCommand(env *cli.Env) *cobra.Command {
 	flags := Choice{Verdict: statement.Approve}
 	cmd := decisionCommand(env, &flags, "approve ID", "approve a request")
-	cmd.Long += " You can approve fewer hosts or less time than was requested, but never more."
+	cmd.Long += "\n\nYou can approve fewer hosts or less time than was requested, but never more."
 	cmd.Example = `  pim-ssh approve r-7k2mq
 
   # Approve less than was requested
@@ -51,6 +51,7 @@ func ApproveCommand(env *cli.Env) *cobra.Command {
 	cmd.Flags().StringVar(&flags.Duration, "for", "", "limit the grant to this `DURATION`")
 	cmd.Flags().StringSliceVar(&flags.Hosts, "hosts", nil,
 		"approve only these `HOSTS` from the request (comma-separated)")
+	_ = cmd.RegisterFlagCompletionFunc("hosts", completeRequestedHosts(env)) // fails only for an unknown flag
 	cmd.Flags().StringVar(&flags.valid, "valid", "",
 		"how long your approval stays valid while others are missing, as a `DURATION` (default: until the request expires)")
 	cmd.Flags().StringVar(&flags.Code, "totp", "",
@@ -71,9 +72,9 @@ func decisionCommand(env *cli.Env, flags *Choice, use, short string) *cobra.Comm
 	cmd := &cobra.Command{
 		Use:   use,
 		Short: short,
-		Long: "Verify the request on this computer, show it, and ask you to confirm. Your decision is signed with\n" +
-			"your own key and applies only to the exact request that you were shown. Without a terminal, --yes\n" +
-			"is required.",
+		Long: "The request is verified on this computer and shown to you for confirmation. Your decision is signed\n" +
+			"with your own key and applies only to the exact request that you were shown. Without a terminal,\n" +
+			"--yes is required.",
 		Args:              cli.OneArg("ID", "pim-ssh inbox"),
 		ValidArgsFunction: cli.CompleteIDs(env, inboxRequests),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -36,7 +36,7 @@ func WithdrawCommand(env *cli.Env) *cobra.Command {
 	return endCommand(env, statement.Withdraw, &cobra.Command{
 		Use:               "withdraw ID",
 		Short:             "withdraw your own pending request",
-		Long:              "Withdraw your own pending request. pim-ssh cancel does the same, and also ends grants.",
+		Long:              "pim-ssh cancel does the same, and also ends grants.",
 		Example:           "  pim-ssh withdraw r-7k2mq",
 		ValidArgsFunction: cli.CompleteIDs(env, ownRequests),
 	})
@@ -64,7 +64,7 @@ func RevokeCommand(env *cli.Env) *cobra.Command {
 	})
 }
 
-const endsGrantHelp = "End a grant and its sessions immediately. This also ends its extensions, granted or pending."
+const endsGrantHelp = "The grant's sessions end immediately, and so do its extensions, granted or pending."
 
 // endFlags are the flags of cancel, withdraw, return and revoke.
 type endFlags struct {

@@ -55,8 +55,8 @@ func ExplainCommand(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "explain [WHAT]",
 		Short: "explain why access is allowed or refused",
-		Long: "Explain the rules for a role (ROLE or ROLE@HOST), a request or grant (its ID), or a HOST. With no\n" +
-			"argument, explain the last refusal that you got on this computer.\n\n" +
+		Long: "WHAT is a role (ROLE or ROLE@HOST), the ID of a request or grant, or a HOST. If you leave it out,\n" +
+			"this explains the last refusal that you got on this computer.\n\n" +
 			"The output lists the rules that apply, which of them block you, who can approve, which rules only\n" +
 			"the brokers can check, and what to run next. It is based on the policy as verified on this computer.",
 		Example: "  pim-ssh explain db-admin@db1\n  pim-ssh explain db-admin --person erin\n" +
@@ -73,7 +73,7 @@ func ExplainCommand(env *cli.Env) *cobra.Command {
 			}
 			return explain(cmd.Context(), c, strings.Join(args, ""), who)
 		},
-		ValidArgsFunction: CompleteRoles(env),
+		ValidArgsFunction: completeSubject(env, cli.Roles, cli.Hosts),
 	}
 	cmd.Flags().StringVar(&person, "person", "", "explain for this `USER` or workload identity instead of yourself")
 	cmd.Flags().StringArrayVar(&groups, "group", nil, "assume an SSO session with membership of this directory "+
@@ -131,6 +131,11 @@ func explainSubject(ctx context.Context, c *cli.Connection, what string, who ask
 		return explainHost(c, statement.HostName(what), who, hosts), nil
 	case strings.HasPrefix(what, "r-") || strings.HasPrefix(what, "g-"):
 		return explainRequest(ctx, c, what, hosts)
+	}
+	if account, where, err := parseScope(what); err == nil {
+		if err := checkNotAnAccount(ctx, c, account, where); err != nil {
+			return explanation{}, err
+		}
 	}
 	known := append(cli.RoleNames(c.Policy()), cli.Strings(slices.Sorted(maps.Keys(hosts)))...)
 	return explanation{}, cli.Missing("pim-ssh roles --all", "no such role, host or ID: %s%s", name,
@@ -235,7 +240,7 @@ func newRoleQuery(c *cli.Connection, who asker, name statement.RoleName, host st
 	}
 	known, enrolled := hosts[host]
 	q := policyfile.Query{Policy: c.Policy(), Name: name, Person: who.Person, Host: host, Enrolled: enrolled,
-		Labels: known.Token.Labels, Now: c.Now(), FormatTime: cli.Time}
+		Labels: known.Token.Labels, Now: c.Now(), FormatTime: func(t, _ statement.Time) string { return c.Time(t) }}
 	if who.supposed {
 		return q.Supposing(who.groups)
 	}
@@ -274,15 +279,15 @@ func explainRequest(ctx context.Context, c *cli.Connection, id string,
 	e.addRules(q)
 	switch state := r.State(now); {
 	case r.Grant != nil:
-		e.Lines = []string{fmt.Sprintf("%s is %s, from %s to %s", r.GrantID(), r.Grant.Phase(now), r.Grant.From,
-			cli.Time(r.Grant.Until, now))}
+		e.Lines = []string{fmt.Sprintf("%s is %s, from %s to %s", r.GrantID(), r.Grant.Phase(now), c.Instant(r.Grant.From),
+			c.Time(r.Grant.Until))}
 		e.Problems = whyEnded(c, r)
 		e.Next = nextForGrant(c, r, now)
 	case r.Invalid != nil && state == api.Pending:
 		e.Lines, e.Problems = []string{"pending, but it can no longer be granted"}, append(e.Problems, r.Invalid.Error())
 		e.Next = []string{"pim-ssh cancel " + cli.ShortID(r.ID())}
 	case state == api.Pending:
-		e.Lines = append([]string{"pending until " + cli.Time(r.Expires, now), "waiting for " + NeedsText(r.Needs)},
+		e.Lines = append([]string{"pending until " + c.Time(r.Expires), "waiting for " + NeedsText(r.Needs)},
 			fallbackText(c, r)...)
 		e.Next = nextForPending(c, r, now)
 	default:
@@ -294,7 +299,7 @@ func explainRequest(ctx context.Context, c *cli.Connection, id string,
 // whyEnded says how a grant ended, or why the policy in force would no longer give it.
 func whyEnded(c *cli.Connection, r client.Request) []string {
 	if r.Grant.Ended != nil {
-		return endedText(r)
+		return endedText(c, r)
 	}
 	// A grant outlives the provider's key that proved it.
 	if _, err := broker.Prove(c.Chain(), r.Dossier); err != nil && !errors.Is(err, idtoken.ErrNoKey) {
@@ -345,7 +350,7 @@ func explainRefusal(ctx context.Context, c *cli.Connection, who asker,
 		}
 	}
 	e.What, e.title = "refusal of "+last.Command+" "+last.About, ""
-	e.Lines = append([]string{cli.Time(last.At, c.Clock()) + ", " + string(last.Kind) + ": " + last.Message},
+	e.Lines = append([]string{c.Time(last.At) + ", " + string(last.Kind) + ": " + last.Message},
 		e.Lines...)
 	if last.Hint != "" {
 		inHint := func(next string) bool { return strings.Contains(last.Hint, next) }
@@ -383,7 +388,7 @@ func explainHost(c *cli.Connection, name statement.HostName, who asker,
 }
 
 func (e explanation) card() term.Card {
-	fields := []term.Field{{Label: "is", Lines: e.Lines}, {Label: "blocked by", Lines: e.Problems}}
+	fields := []term.Field{{Label: "is", Lines: e.Lines}, {Label: "blocked by", Lines: e.Problems, Tone: term.Danger}}
 	for _, r := range e.Rules {
 		text := slices.Clone(r.Lines)
 		if r.CheckedBy == policyfile.OnlyBrokers {

@@ -21,8 +21,8 @@ func ExtendCommand(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "extend ID",
 		Short: "request more time for a grant, keeping its sessions open",
-		Long: "Request the same role on the same hosts (or fewer), starting when the grant expires. An extension\n" +
-			"needs the same approvals and has the same limits as any other request.\n\n" +
+		Long: "An extension is a request for the same role on the same hosts (or fewer) that starts when the grant\n" +
+			"expires. It needs the same approvals and has the same limits as any other request.\n\n" +
 			"If it is approved before the grant expires, your open sessions continue. Otherwise it expires too.",
 		Example:           "  pim-ssh extend g-7k2mq --for 1h --why \"INC-42 still copying\"",
 		Args:              cli.OneArg("ID", "pim-ssh status"),
@@ -33,6 +33,7 @@ func ExtendCommand(env *cli.Env) *cobra.Command {
 	}
 	flags.register(cmd)
 	cmd.Flags().StringSliceVar(&hosts, "hosts", nil, "extend only on these `HOSTS` of the grant (comma-separated)")
+	_ = cmd.RegisterFlagCompletionFunc("hosts", completeRequestedHosts(env)) // fails only for an unknown flag
 	return cmd
 }
 
@@ -106,7 +107,7 @@ func printStartsAndEnds(c *cli.Connection, own []client.Request) {
 		}
 		switch phase := r.Grant.Phase(now); {
 		case phase == broker.PhaseWaiting:
-			c.Term.Info("%s starts at %s, if it is still allowed then", cli.ShortID(r.GrantID()), cli.Time(r.Grant.From, now))
+			c.Term.Info("%s starts at %s, if it is still allowed then", cli.ShortID(r.GrantID()), c.Time(r.Grant.From))
 		case phase == broker.PhaseActive && r.Grant.Until.Sub(now) <= extendNotice && !hasOpenExtension(r, own, now):
 			c.Term.Info("%s expires in %s; to extend it: %s", cli.ShortID(r.GrantID()), cli.RoughDuration(r.Grant.Until.Sub(now)),
 				extendCommandLine(r))

@@ -18,6 +18,7 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/hosts"
 	"pim-ssh/cmd/pim-ssh/requests/eligibility"
+	"pim-ssh/cmd/pim-ssh/term"
 )
 
 // InboxCommand is pim-ssh inbox.
@@ -26,10 +27,9 @@ func InboxCommand(env *cli.Env, warnOfBlocks func(context.Context, *cli.Connecti
 	cmd := &cobra.Command{
 		Use:   "inbox",
 		Short: "list requests and reviews that are waiting for you",
-		Long: "List the requests that you can approve or deny now, and the emergency grants and break-glass\n" +
-			"sessions that you can review. Stewards, who sign the policy, also see policy revisions that need\n" +
-			"their signature and requests to renew eligibility.\n\n" +
-			"With --watch, keep running and print each new item as it arrives.",
+		Long: "The inbox has the requests that you can approve or deny now, and the emergency grants and\n" +
+			"break-glass sessions that you can review. Stewards, who sign the policy, also see policy revisions\n" +
+			"that need their signature and requests to renew eligibility.",
 		Example: `  pim-ssh inbox
   pim-ssh inbox --watch`,
 		Args: cli.NoArgs("pim-ssh inbox"),
@@ -57,6 +57,17 @@ type Item struct {
 	Row  []string // as inboxHeader
 	json any
 	Next string // what to type about it
+
+	at   statement.Time // when it arrived; zero if only Row says so
+	tone term.Tone      // of the role
+}
+
+// cells is Row for a table.
+func (item Item) cells(c *cli.Connection) []term.Cell {
+	cells := term.Cells(item.Row...)
+	role, asked := slices.Index(inboxHeader, "ROLE"), slices.Index(inboxHeader, "ASKED")
+	cells[role].Tone, cells[asked] = item.tone, c.TimeCell(item.at, item.Row[asked])
+	return cells
 }
 
 const reviewHint = "check what was done, then run: pim-ssh access review ID --why …"
@@ -86,7 +97,7 @@ func listInbox(ctx context.Context, c *cli.Connection, reminded bool) error {
 		return err
 	}
 	c.LearnHosts(ctx)
-	var rows [][]string
+	var rows [][]term.Cell
 	for _, item := range items {
 		if c.JSON() {
 			if err := c.Term.JSON(item.json); err != nil {
@@ -94,7 +105,7 @@ func listInbox(ctx context.Context, c *cli.Connection, reminded bool) error {
 			}
 			continue
 		}
-		rows = append(rows, item.Row)
+		rows = append(rows, item.cells(c))
 	}
 	if c.JSON() {
 		return nil
@@ -105,7 +116,7 @@ func listInbox(ctx context.Context, c *cli.Connection, reminded bool) error {
 		}
 		return nil
 	}
-	c.Term.Table(inboxHeader, rows)
+	c.Term.PrintTable(term.Table{Header: inboxHeader, Rows: rows})
 	printed := map[string]bool{}
 	for _, item := range items {
 		if !printed[item.Next] {
@@ -216,7 +227,7 @@ func requestItem(r client.Request, now statement.Time) Item {
 		start = word + ": " + start
 	}
 	return Item{
-		Key: string(r.ID()), json: newRequestJSON(r, now),
+		Key: string(r.ID()), json: newRequestJSON(r, now), at: r.Created, tone: roleCell(r).Tone,
 		Row: []string{cli.ShortID(r.ID()), string(r.Person), string(r.Role), cli.Scope(r.Hosts, r.Labels),
 			cli.Duration(r.Duration), asked,
 			start + RiskNotes(r.View) + r.Reason},
@@ -288,7 +299,7 @@ func reviewItem(ctx context.Context, c *cli.Connection, review broker.Review, he
 			review.Reason},
 		Row: []string{cli.ShortID(review.Grant), string(review.Person), string(review.Role), hosts, "review",
 			cli.RoughDuration(c.Clock().Sub(review.At)) + " ago", reason},
-		Next: reviewHint,
+		Next: reviewHint, at: review.At, tone: RoleTone(c.Policy().Roles[review.Role]),
 	}
 }
 
@@ -304,6 +315,7 @@ func renewalItems(ctx context.Context, c *cli.Connection) ([]Item, error) {
 		items = append(items, Item{
 			Key:  fmt.Sprintf("renewal %s %s %d", r.Person, r.Role, r.Until),
 			json: renewalJSON{r.Role, r.Person, r.Until, r.At, r.Reason},
+			at:   r.At,
 			Row: []string{"renewal", string(r.Person), string(r.Role), "", "until " + r.Until.String(),
 				cli.RoughDuration(c.Clock().Sub(r.At)) + " ago", r.Reason + cli.Unverified},
 			Next: "to renew an eligibility, change the policy: run pim-ssh policy show >policy.yaml, edit the file, " +
@@ -338,6 +350,7 @@ func proposalItems(ctx context.Context, c *cli.Connection) []Item {
 	return []Item{{
 		Key:  "revision " + hash.String(),
 		json: proposalJSON{p.Next.Revision, hash, p.By, p.Signed.Stewards, p.Signed.Threshold, p.At, p.Until, changes},
+		at:   p.At,
 		Row: []string{fmt.Sprintf("revision %d", p.Next.Revision), string(p.By), "", "", "signature",
 			cli.RoughDuration(c.Clock().Sub(p.At)) + " ago",
 			fmt.Sprintf("%s; %d of %d stewards have signed", cli.Count(len(changes), "change"), len(p.Signed.Stewards), p.Signed.Threshold)},

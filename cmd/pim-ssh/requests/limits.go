@@ -6,8 +6,10 @@ import (
 	"slices"
 	"unicode/utf8"
 
+	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
+	"pim-ssh/broker/client/rolehint"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -29,6 +31,22 @@ func CheckEligible(c *cli.Connection, role statement.RoleName) error {
 	}
 	if !doc.Eligible(c.Person(), role) {
 		return cli.Missing(groupsHint(c, "pim-ssh roles", doc.Roles[role].AskerNames()), "you are not eligible for %s", role)
+	}
+	return nil
+}
+
+// checkNotAnAccount refuses ACCOUNT@HOST, which is what ssh takes, and names the roles that give that account.
+func checkNotAnAccount(ctx context.Context, c *cli.Connection, name statement.RoleName, where roleScope) error {
+	if _, isRole := c.Policy().Roles[name]; isRole {
+		return nil
+	}
+	enrolled, _ := c.Hosts(ctx) // without their labels, the hint may name more roles
+	var hosts []broker.Host
+	for _, host := range where.Names {
+		hosts = append(hosts, broker.Host{Name: host, Labels: enrolled[host].Token.Labels})
+	}
+	if refusal := rolehint.ForAccount(c.Policy(), c.Person(), name, hosts...); refusal != nil {
+		return refusal
 	}
 	return nil
 }
@@ -63,11 +81,11 @@ func checkEligibleOnHosts(c *cli.Connection, body statement.Request, hosts map[s
 		})
 		if !covered {
 			return cli.Missing("pim-ssh explain "+string(body.Role)+"@"+string(name),
-				"you are not eligible for %s on %s at %s", body.Role, name, from)
+				"you are not eligible for %s on %s at %s", body.Role, name, c.Instant(from))
 		}
 	}
 	if end := EligibleUntil(c, body.Role); end != 0 && end < from.Add(body.Duration) {
-		c.Term.Warn("the grant will end early, at %s, when your eligibility for %s expires", cli.Time(end, c.Clock()),
+		c.Term.Warn("the grant will end early, at %s, when your eligibility for %s expires", c.Time(end),
 			body.Role)
 	}
 	return nil
@@ -87,7 +105,7 @@ func WarnOfEligibilityEnd(c *cli.Connection, roles ...statement.RoleName) {
 			if !c.SignsByListedKey() {
 				next = "ask a steward to renew it"
 			}
-			c.Term.Warn("your eligibility for %s expires at %s; %s", role, cli.Time(end, now), next)
+			c.Term.Warn("your eligibility for %s expires at %s; %s", role, c.Time(end), next)
 		}
 	}
 }

@@ -41,7 +41,7 @@ func Command(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "request ROLE[@SCOPE]",
 		Short: "request temporary access to hosts",
-		Long: "Request a role and wait until it is granted. You can then use plain ssh until the grant expires.\n" +
+		Long: "This waits until the role is granted. You can then use plain ssh until the grant expires.\n" +
 			"The first line on stdout is the request's ID, followed by the ssh commands that you can run.\n\n" +
 			"SCOPE is a host, a comma-separated list of hosts, or labels such as tier=db. Labels are expanded to\n" +
 			"the hosts that match now. If the role has by_label, they also cover hosts that enrol later.\n\n" +
@@ -50,8 +50,8 @@ func Command(env *cli.Env) *cobra.Command {
 			"have an identical pending request, this command waits for that one instead of creating another.",
 		Example: "  pim-ssh request db-admin@db1 --for 1h --why \"INC-42 replica lag\"\n" +
 			"  pim-ssh request web-deploy@tier=web --at 22:00 --why \"release 7\" --ticket REL-7",
-		Args:              roleAndScope,
-		ValidArgsFunction: CompleteRoles(env),
+		Args:              roleAndScope(env, &flags),
+		ValidArgsFunction: completeSubject(env, EligibleRoles),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return runRequest(cmd.Context(), env, args[0], flags)
 		},
@@ -76,13 +76,19 @@ func (f *requestFlags) register(cmd *cobra.Command) {
 		"stop waiting after this `DURATION`; the request stays open (default: when it expires)")
 }
 
-// roleAndScope holds request to one argument. The likeliest mistake is a blank in place of the @.
-func roleAndScope(cmd *cobra.Command, args []string) error {
-	hint := "pim-ssh roles"
-	if len(args) == 2 && !strings.Contains(args[0], "@") {
-		hint = "pim-ssh request " + strings.Join(args, "@")
+// roleAndScope holds request to one argument. A second one is either a scope with a space in place of the @, or the rest
+// of a reason without quotes.
+func roleAndScope(env *cli.Env, flags *requestFlags) cobra.PositionalArgs {
+	return func(cmd *cobra.Command, args []string) error {
+		if len(args) == 2 && !strings.Contains(args[0], "@") {
+			state, _ := env.StateDir() // without one, no host is known
+			mayContinueReason := flags.reason != "" && !strings.Contains(flags.reason, " ")
+			if !mayContinueReason || strings.Contains(args[1], "=") || client.HasSeenHost(state, args[1]) {
+				return cli.Usage("pim-ssh request "+strings.Join(args, "@"), "join the role and its hosts with an @")
+			}
+		}
+		return cli.OneArg("ROLE[@SCOPE]", "pim-ssh roles")(cmd, args)
 	}
-	return cli.OneArg("ROLE[@SCOPE]", hint)(cmd, args)
 }
 
 // Requester asks for a role on behalf of ssh.
@@ -115,6 +121,9 @@ func runRequest(ctx context.Context, env *cli.Env, subject string, flags request
 // draftRequest makes the statement that was typed, and checks it against the role.
 func draftRequest(ctx context.Context, c *cli.Connection, role statement.RoleName, where roleScope,
 	flags requestFlags) (statement.Request, error) {
+	if err := checkNotAnAccount(ctx, c, role, where); err != nil {
+		return statement.Request{}, err
+	}
 	if err := signInToBeEligible(ctx, c, role, flags); err != nil {
 		return statement.Request{}, err
 	}
@@ -273,7 +282,7 @@ func printRequest(c *cli.Connection, r client.Request) error {
 		c.Term.Info("%s", recorded)
 	}
 	if r.At > c.Clock() {
-		c.Term.Info("starts at %s, if it is still allowed then", cli.Time(r.At, c.Clock()))
+		c.Term.Info("starts at %s, if it is still allowed then", c.Time(r.At))
 	}
 	printMissing(c, r)
 	return nil
@@ -359,13 +368,13 @@ func printMissing(c *cli.Connection, r client.Request) {
 // printGrant says until when the grant lasts, and prints the ssh commands that work now.
 func printGrant(ctx context.Context, c *cli.Connection, r client.Request, where string) error {
 	now := c.Clock()
-	c.Term.Info("granted %s until %s; certificate in: %s", r.Grant.ID, cli.Time(r.Grant.Until, now), where)
+	c.Term.Info("granted %s until %s; certificate in: %s", r.Grant.ID, c.Until(r.Grant.Until), where)
 	if s := r.CutShortBy(); s != nil {
 		c.Term.Warn("the grant was shortened to %s, because the SSO session of %s expires then", cli.RoughDuration(r.Grant.Until.Sub(r.Grant.From)),
 			s.Person)
 	}
 	if r.Grant.From > now {
-		c.Term.Info("it starts at %s, if it is still allowed then", cli.Time(r.Grant.From, now))
+		c.Term.Info("it starts at %s, if it is still allowed then", c.Time(r.Grant.From))
 	}
 	if r.Grant.RaisesAlarm(r.Under) {
 		c.Term.Warn("granted without approval; this raises an alert")

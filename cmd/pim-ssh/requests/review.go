@@ -89,7 +89,7 @@ func ReviewCard(ctx context.Context, c *cli.Connection, stem broker.Stem) (term.
 		if r.Grant != nil {
 			granted = c.HostsUnder(ctx, *r.Grant)
 		}
-		return Card(ctx, c, r).With(hosts.ActivityFields(hosts.ActivityOf(ctx, c, r.GrantID(), granted))), nil
+		return Card(ctx, c, r).With(hosts.ActivityFields(c, hosts.ActivityOf(ctx, c, r.GrantID(), granted))), nil
 	} else if broker.KindOf(err) == broker.Missing {
 		c.Term.Warn("the signed request for %s is now only in the audit log: pim-ssh audit show %s",
 			stem.Grant(), stem.Grant())
@@ -130,7 +130,7 @@ func showOpenReview(ctx context.Context, c *cli.Connection, id string, missing e
 		return c.Term.JSON(map[string]any{"review": found[0], "activity": activity})
 	}
 	c.Term.Card(term.Card{Title: string(found[0]) + " has ended and is waiting for review",
-		Fields: hosts.ActivityFields(activity)})
+		Fields: hosts.ActivityFields(c, activity)})
 	return nil
 }
 

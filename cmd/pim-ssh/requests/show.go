@@ -21,8 +21,8 @@ func ShowCommand(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "show ID",
 		Short: "show the details of a request, grant or break-glass session",
-		Long: "Fetch a request and its approvals, verify their signatures against the policy on this computer, and\n" +
-			"show who requested which role, on which hosts, for how long and why, and who approved or denied it.",
+		Long: "The request and its approvals are verified against the policy on this computer. The output shows who\n" +
+			"requested which role, on which hosts, for how long and why, and who approved or denied it.",
 		Example: `  pim-ssh show r-7k2mq
   pim-ssh show g-7k2mq --json`,
 		Args:              cli.OneArg("ID", "pim-ssh inbox"),
@@ -81,7 +81,7 @@ func fullCard(ctx context.Context, c *cli.Connection, r client.Request, why stri
 	if ended := slices.IndexFunc(card.Fields, func(f term.Field) bool { return f.Label == "ended" }); ended >= 0 {
 		card.Fields = slices.Insert(card.Fields, ended+1, term.Field{Lines: cli.NonEmpty(why), Quoted: true})
 	}
-	return card.With(hosts.ActivityFields(activity))
+	return card.With(hosts.ActivityFields(c, activity))
 }
 
 // withActivity adds a grant's end and what hosts reported. It warns where brokers contradict the signed statements.

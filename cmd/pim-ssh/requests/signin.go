@@ -96,7 +96,7 @@ func signInFor(ctx context.Context, c *cli.Connection, r statement.Request, mayA
 		return nil
 	}
 	c.Term.Warn("the grant will be shortened: the SSO session of %s expires at %s, so it can last at most %s instead of %s", s.Person,
-		s.Until, cli.RoughDuration(s.Until.Sub(from)), cli.Duration(r.Duration))
+		c.Instant(s.Until), cli.RoughDuration(s.Until.Sub(from)), cli.Duration(r.Duration))
 	if s.Machine || now.Sub(s.At) < worthSigningIn {
 		return nil
 	}
@@ -138,7 +138,7 @@ func WarnOfEndedSignIn(c *cli.Connection) {
 		return
 	}
 	if groups := s.Among(allApprovers(c.Policy())).Groups; len(groups) > 0 {
-		c.Term.Warn("your SSO session expired at %s, so requests waiting for %s are not listed; run: %s", s.Until, cli.List(groups),
+		c.Term.Warn("your SSO session expired at %s, so requests waiting for %s are not listed; run: %s", c.Instant(s.Until), cli.List(groups),
 			c.LoginCommand(client.SignInNeed{Issuer: s.Issuer}))
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/hosts"
 	"pim-ssh/cmd/pim-ssh/ssh"
+	"pim-ssh/cmd/pim-ssh/term"
 )
 
 // StatusCommand is pim-ssh status.
@@ -22,9 +23,9 @@ func StatusCommand(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "status [ID]",
 		Short: "show your requests and grants",
-		Long: "List your pending requests and your scheduled and active grants. With an ID, show the details of\n" +
-			"that request or grant. Also fetch the certificate of any grant that was approved since you last\n" +
-			"checked.",
+		Long: "Without an ID, this lists your pending requests and your scheduled and active grants. With an ID, it\n" +
+			"shows the details of that request or grant. It also fetches the certificate of any grant that was\n" +
+			"approved since you last checked.",
 		Example: `  pim-ssh status
   pim-ssh status --all
   pim-ssh status r-7k2mq`,
@@ -89,11 +90,11 @@ func listStatus(ctx context.Context, c *cli.Connection, all bool) error {
 		}
 		return nil
 	}
-	rows := make([][]string, len(own))
+	rows := make([][]term.Cell, len(own))
 	for i, r := range own {
-		rows[i] = statusRow(r, now)
+		rows[i] = statusRow(c, r)
 	}
-	c.Term.Table([]string{"ID", "ROLE", "HOSTS", "STATE", "UNTIL", "WHY"}, rows)
+	c.Term.PrintTable(term.Table{Header: []string{"ID", "ROLE", "HOSTS", "STATE", "UNTIL", "WHY"}, Rows: rows})
 	printStartsAndEnds(c, own)
 	return nil
 }
@@ -125,12 +126,33 @@ func IsOpen(r client.Request, now statement.Time) bool {
 }
 
 // statusRow is one line of the list: the request, or its grant once there is one.
-func statusRow(r client.Request, now statement.Time) []string {
-	id, hosts, state, until := string(r.ID()), r.Hosts, string(r.State(now)), r.Expires
+func statusRow(c *cli.Connection, r client.Request) []term.Cell {
+	now := c.Clock()
+	hosts, state := r.Hosts, term.Cell{Text: string(r.State(now)), Tone: stateTone(r, now)}
 	if r.Grant != nil {
-		id, hosts, state, until = string(r.GrantID()), r.Grant.Hosts, string(r.Grant.Phase(now)), r.Grant.Until
+		hosts, state.Text = r.Grant.Hosts, string(r.Grant.Phase(now))
 	}
-	return []string{cli.ShortID(id), string(r.Role), cli.Scope(hosts, r.Labels), state, until.String(), r.Reason}
+	return []term.Cell{{Text: currentID(r)}, roleCell(r), {Text: cli.Scope(hosts, r.Labels)}, state, untilCell(c, r),
+		{Text: r.Reason}}
+}
+
+func roleCell(r client.Request) term.Cell {
+	return term.Cell{Text: string(r.Role), Tone: RoleTone(r.Under.Roles[r.Role])}
+}
+
+// untilCell is when a request or grant expires. A terminal never shows time as left if it can no longer be used.
+func untilCell(c *cli.Connection, r client.Request) term.Cell {
+	switch g, state := r.Grant, r.State(c.Clock()); {
+	case g == nil && (state == api.Pending || r.Expires <= c.Clock() && state == api.Expired):
+		return c.UntilCell(r.Expires, r.Expires.String())
+	case g == nil:
+		return term.Cell{Text: r.Expires.String(), OnTerminal: "-"}
+	case g.Ended != nil:
+		return c.TimeCell(min(g.Ended.At, c.Clock()), g.Until.String())
+	case g.From > c.Clock():
+		return term.Cell{Text: g.Until.String(), OnTerminal: c.Instant(g.Until)}
+	}
+	return c.UntilCell(r.Grant.Until, r.Grant.Until.String())
 }
 
 func printStatusJSON(ctx context.Context, c *cli.Connection, own []client.Request, entered []hosts.Entry) error {

@@ -72,7 +72,7 @@ func (w unverifiedJSON) lines() []string {
 			w.Hook))
 	}
 	if w.More > 0 {
-		lines = append(lines, fmt.Sprintf("the hook requires %d more approvals", w.More))
+		lines = append(lines, "the hook requires "+cli.Count(w.More, "more approval"))
 	}
 	return lines
 }

@@ -34,7 +34,8 @@ func Command(env *cli.Env) *cobra.Command {
 		Short: "list who is eligible, their usage, and the state of their review",
 		Example: `  pim-ssh access eligibility list
   pim-ssh access eligibility list db-admin`,
-		Args: cli.AtMostOneArg("ROLE", "pim-ssh access eligibility list"),
+		ValidArgsFunction: cli.CompleteFirst(env, cli.Roles),
+		Args:              cli.AtMostOneArg("ROLE", "pim-ssh access eligibility list"),
 		RunE: func(cmd *cobra.Command, roles []string) error {
 			c, err := env.Connect(cmd.Context())
 			if err != nil {
@@ -108,12 +109,13 @@ func list(ctx context.Context, c *cli.Connection, roles []string) error {
 		}
 		return nil
 	}
-	var rows [][]string
+	var rows [][]term.Cell
 	for _, e := range all {
-		rows = append(rows, []string{string(e.Role), string(e.Person), date(e.Since), fmt.Sprint(e.Grants),
-			date(e.LastUsed), string(e.Recommended), OutcomeText(e)})
+		rows = append(rows, append(term.Cells(string(e.Role), string(e.Person), date(e.Since), fmt.Sprint(e.Grants),
+			date(e.LastUsed), string(e.Recommended)), outcomeCell(c, e)))
 	}
-	c.Term.WholeTable([]string{"ROLE", "PERSON", "SINCE", "GRANTS", "LAST USED", "RECOMMENDED", "REVIEW"}, rows)
+	c.Term.PrintTable(term.Table{Rows: rows, Whole: true,
+		Header: []string{"ROLE", "PERSON", "SINCE", "GRANTS", "LAST USED", "RECOMMENDED", "REVIEW"}})
 	if slices.ContainsFunc(all, func(e alert.Eligibility) bool { return e.Outcome == alert.Open }) {
 		c.Term.Info("reviewers can run: pim-ssh access eligibility keep|remove ROLE PERSON…, or accept ROLE")
 	}
@@ -136,6 +138,15 @@ func date(at statement.Time) string {
 	return at.Std().Format(time.DateOnly)
 }
 
+func outcomeCell(c *cli.Connection, e alert.Eligibility) term.Cell {
+	tones := map[alert.Outcome]term.Tone{alert.Open: term.Waiting, alert.Keep: term.Good, alert.Remove: term.Danger}
+	cell := term.Cell{Text: OutcomeText(e), Tone: tones[e.Outcome]}
+	if e.Outcome == alert.Open {
+		cell.OnTerminal = "open until " + c.Instant(e.Due)
+	}
+	return cell
+}
+
 // OutcomeText says how the review of one eligibility stands.
 func OutcomeText(e alert.Eligibility) string {
 	switch {
@@ -155,6 +166,12 @@ func answerCommand(env *cli.Env, answer alert.Outcome, use, short, example strin
 	var why string
 	cmd := &cobra.Command{Use: use, Short: short, Example: "  pim-ssh access eligibility " + example,
 		Args: cli.SomeArgs("ROLE", "pim-ssh access eligibility list")}
+	cmd.ValidArgsFunction = func(cmd *cobra.Command, args []string, typed string) ([]cobra.Completion, cobra.ShellCompDirective) {
+		if len(args) > 0 && answer != alert.Open {
+			return cli.Complete(env, cli.Users)(cmd, args, typed)
+		}
+		return cli.CompleteFirst(env, cli.Roles)(cmd, args, typed)
+	}
 	cli.RequireWhy(cmd, &why)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if (answer == alert.Open) != (len(args) == 1) {

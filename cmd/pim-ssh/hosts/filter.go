@@ -1,0 +1,104 @@
+package hosts
+
+import (
+	"context"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/cli"
+)
+
+// stateFilter is a value of host list --state.
+type stateFilter struct {
+	name    string
+	public  bool // every user can see it, and not only operators, auditors and stewards
+	matches func(Host) bool
+}
+
+var stateFilters = []stateFilter{
+	{"fresh", true, func(h Host) bool { return h.Fresh }},
+	{"stale", true, func(h Host) bool { return !h.Fresh }},
+	{"enforcing", false, func(h Host) bool { return h.Mode == statement.Enforcing }},
+	{"observing", false, func(h Host) bool { return h.Mode == statement.Observing }},
+	{"ready", false, Host.isReady},
+	{"not-ready", false, func(h Host) bool { return !h.isReady() }},
+	{"refusing", false, func(h Host) bool { return len(h.Refusals) > 0 }},
+}
+
+func (h Host) isReady() bool { return h.Ready != nil && *h.Ready }
+
+func stateNames() []string {
+	names := make([]string, len(stateFilters))
+	for i, state := range stateFilters {
+		names[i] = state.name
+	}
+	return names
+}
+
+// filter selects the hosts that host list shows. A host must match one of the patterns, if there are any, and all the
+// labels and states.
+type filter struct {
+	patterns []string
+	labels   map[string]string
+	states   []stateFilter
+}
+
+func parseFilter(patterns, labels, states []string) (f filter, err error) {
+	for _, pattern := range patterns {
+		if strings.Contains(pattern, "=") {
+			return f, cli.Usage("pim-ssh host list --label "+pattern, "%q is a label, not a host name", pattern)
+		}
+		if _, err := path.Match(pattern, ""); err != nil {
+			return f, cli.Usage("pim-ssh host list 'db*'", "invalid pattern %q: use *, ? and [a-z] as in a shell", pattern)
+		}
+		f.patterns = append(f.patterns, strings.ToLower(pattern))
+	}
+	for _, name := range states {
+		at := slices.Index(stateNames(), name)
+		if at < 0 {
+			return f, cli.Usage("pim-ssh host list --help", "unknown state %q; the states are: %s", name,
+				strings.Join(stateNames(), ", "))
+		}
+		f.states = append(f.states, stateFilters[at])
+	}
+	f.labels, err = parseLabels(labels)
+	return f, err
+}
+
+func (f filter) isEmpty() bool { return len(f.patterns)+len(f.labels)+len(f.states) == 0 }
+
+// checkVisible refuses a state that the brokers do not show to this user. Every host would seem to lack it.
+func (f filter) checkVisible(c *cli.Connection) error {
+	for _, state := range f.states {
+		if !state.public && !c.Oversees() {
+			return cli.Denied("pim-ssh host list --state fresh",
+				"only operators, auditors and stewards can see whether a host is %s", state.name)
+		}
+	}
+	return nil
+}
+
+func (f filter) matches(h Host) bool {
+	named := slices.ContainsFunc(f.patterns, func(pattern string) bool {
+		matches, _ := path.Match(pattern, string(h.Name)) // parseFilter has checked the pattern
+		return matches
+	})
+	return (named || len(f.patterns) == 0) &&
+		(len(f.labels) == 0 || policy.Selector{Labels: f.labels}.Selects(h.Name, h.Labels)) &&
+		!slices.ContainsFunc(f.states, func(state stateFilter) bool { return !state.matches(h) })
+}
+
+// completeLabels returns the labels of the hosts, as KEY=VALUE.
+func completeLabels(ctx context.Context, c *cli.Connection, _ string) []string {
+	found := map[string]bool{}
+	for _, host := range c.HostsToComplete(ctx, "") {
+		for key, value := range host.Token.Labels {
+			found[key+"="+value] = true
+		}
+	}
+	return slices.Sorted(maps.Keys(found))
+}
