@@ -107,17 +107,17 @@ func TestThreatPhishingOnlyTheHostsOwnWordIsShown(t *testing.T) {
 		"another's": {sign(own, func(r *statement.Report) { r.Account = "mallory" }),
 			"belongs to the account mallory on db1, but your account is alice"},
 		"hers, of another code": {sign(own, func(r *statement.Report) { r.Asked.Code = "k7m29qxv" }),
-			"something else"},
+			"does not belong to code"},
 		"hers, from an hour ago": {sign(own, func(r *statement.Report) { r.At -= 3600 }),
 			"was valid for ten minutes"},
 		"hers, from tomorrow": {sign(own, func(r *statement.Report) { r.At += 86400 }),
 			"was valid for ten minutes"},
 		"of another deployment": {sign(own, func(r *statement.Report) { r.Deployment = statement.HashOf(nil) }),
-			"something else"},
+			"does not belong to code"},
 		"another report of the host's": {sign(own, func(r *statement.Report) {
 			r.What, r.Command, r.Asked = statement.SessionRefused, "", nil
-		}), "something else"},
-		"an enrolment": {s.enrolments[0], "something else"},
+		}), "does not belong to code"},
+		"an enrolment": {s.enrolments[0], "does not belong to code"},
 	} {
 		t.Run(sentence, func(t *testing.T) {
 			got, err := requests.VerifyHostRequest(alice, c.shown, code, hosts)

@@ -28,7 +28,7 @@ func TestThreatHostileBrokerCannotReplaceAHost(t *testing.T) {
 		{o.enrolments[0], stolen}} {
 		o.hosts = shown
 		_, stderr, code := alice.run("host", "list")
-		if warned := strings.Contains(stderr, "the broker shows another machine as db1"); code != 0 ||
+		if warned := strings.Contains(stderr, "a different machine that the broker lists as db1"); code != 0 ||
 			warned != (what > 1) {
 			t.Errorf("step %d: exit %d, warned: %v\n%s", what, code, warned, stderr)
 		}
@@ -125,7 +125,7 @@ func TestThreatHostileBrokerCannotRemoveAHost(t *testing.T) {
 		{"the host", o.enrolments[:1], nil, true, ""},
 		{"silence", nil, nil, true, ""},
 		{"mallory's word", nil, []statement.Proof{removal(o.deployment, "mallory", mine, o.keys["mallory"])}, true,
-			"a broker shows: the removal of db1 is signed by mallory"},
+			"reported by a broker: the removal of db1 is signed by mallory"},
 		{"mallory's, as dave's", nil, []statement.Proof{removal(o.deployment, "dave", mine, o.keys["mallory"])}, true,
 			"ignoring a removal"},
 		{"another deployment's", nil, []statement.Proof{removal(foreign, "dave", mine, foreign.keys["dave"])}, true,

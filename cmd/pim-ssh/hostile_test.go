@@ -121,18 +121,18 @@ func TestHostileBrokersDossierIsRefused(t *testing.T) {
 			return o.view(broker.Dossier{Request: o.request("alice", func(r *statement.Request) {
 				r.Reason = "harmless"
 			})})
-		}, "the broker showed"},
+		}, "but it returned"},
 		"the request's words changed": {func(o *hostileBroker, honest broker.Dossier) any {
 			changed := strings.Replace(string(honest.Request.Payload), "INC-42", "INC-43", 1)
 			return o.view(broker.Dossier{Request: statement.Proof{Payload: []byte(changed),
 				Signatures: honest.Request.Signatures}})
-		}, "does not verify"},
+		}, "failed verification"},
 		"a request mallory signed as alice": {func(o *hostileBroker, honest broker.Dossier) any {
 			return o.view(broker.Dossier{Request: o.sign(o.body(honest.Request), o.keys["mallory"])})
-		}, "does not verify"},
+		}, "failed verification"},
 		"a field this program does not know": {func(o *hostileBroker, honest broker.Dossier) any {
 			return map[string]any{"id": honest.Stem().Request(), "note": "approve me"}
-		}, "not understood"},
+		}, "cannot parse the broker's answer"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			o := startHostileBroker(t, listedIdentity)
@@ -205,7 +205,7 @@ func TestHostileBrokerCannotShowItsOwnPolicy(t *testing.T) {
 		want  string // in the error; "": no error
 	}{
 		"another deployment's": {func(*hostileBroker) []statement.Proof { return other.chain.Proofs() },
-			"does not follow the chain of this deployment"},
+			"does not continue this deployment's policy history"},
 		"the next, signed by nobody": {func(o *hostileBroker) []statement.Proof {
 			return []statement.Proof{o.unsigned()}
 		},
@@ -276,7 +276,7 @@ func TestForkedPolicyStopsRequests(t *testing.T) {
 	fork := o.revise(o.chain, func(doc *policy.Document) { doc.Auditors = []statement.Person{"mallory"} })
 	o.hosts = []statement.Proof{o.enrol("db1", map[string]string{"tier": "db"})}
 	o.chain = first
-	if _, stderr, code := alice.run("roles"); code != 0 || !strings.Contains(stderr, "revision 2 is now in force") {
+	if _, stderr, code := alice.run("roles"); code != 0 || !strings.Contains(stderr, "revision 2 is now in effect") {
 		t.Fatalf("exit %d\n%s", code, stderr)
 	}
 	o.policies = func(uint64) []statement.Proof { return []statement.Proof{fork} }
@@ -301,8 +301,8 @@ func TestForkedPolicyStopsRequests(t *testing.T) {
 func TestHostileBrokerCannotWidenLabels(t *testing.T) {
 	o := startHostileBroker(t, listedIdentity)
 	foreign := newDeployment(t, "127.0.0.1:1")
-	o.hosts = []statement.Proof{o.enrol("web1", map[string]string{"tier": "web"}),
-		foreign.enrol("db1", map[string]string{"tier": "db"})}
+	o.hosts = []statement.Proof{foreign.enrol("db1", map[string]string{"tier": "db"}),
+		o.enrol("web1", map[string]string{"tier": "web"})}
 	_, stderr, code := o.user("alice").run("request", "db-admin@tier=db", "--why", "x")
 	if code != 4 || !strings.Contains(stderr, "ignoring host db1") || len(o.filed) != 0 {
 		t.Errorf("exit %d, %d filed\n%s", code, len(o.filed), stderr)

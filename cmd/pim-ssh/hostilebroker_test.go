@@ -76,8 +76,9 @@ func (o *hostileBroker) routes() http.Handler {
 			o.reads <- r.Header
 		}
 		shown := api.Hosts{Removed: o.removed}
-		for _, proof := range o.hosts {
-			shown.Hosts = append(shown.Hosts, api.HostView{Name: "db1", Enrolment: proof, Rekeyed: o.rekeyed})
+		for i, proof := range o.hosts {
+			name := statement.HostName("db" + strconv.Itoa(i+1)) // the list must be sorted; only the signed name counts
+			shown.Hosts = append(shown.Hosts, api.HostView{Name: name, Enrolment: proof, Rekeyed: o.rekeyed})
 		}
 		answer(w, shown, 200)
 	})

@@ -20,7 +20,7 @@ func TestShowSaysWhenItCannotReadWhyAGrantWasRevoked(t *testing.T) {
 			return o.view(d)
 		}
 		out, stderr, code := o.user("bob").run("show", string(broker.StemOf(request.Hash()).Request()))
-		if code != 0 || !strings.Contains(out, "revoked") || strings.Contains(stderr, "cannot read why it was revoked") != warns {
+		if code != 0 || !strings.Contains(out, "revoked") || strings.Contains(stderr, "cannot fetch the reason for the revocation") != warns {
 			t.Errorf("status %d: exit %d\n%s%s", status, code, out, stderr)
 		}
 	}

@@ -89,11 +89,11 @@ func TestSudoWaitsForTheGrant(t *testing.T) {
 		t.Errorf("asked %v", asked)
 	}
 	if !strings.HasPrefix(stderr,
-		"the role db-admin allows this; to request it, on your workstation, within 10m: pim-ssh confirm k7m2-9qxt\nwaiting …\n") ||
+		"the role db-admin allows this; to request it, run this on your workstation within 10m: pim-ssh confirm k7m2-9qxt\nwaiting …\n") ||
 		strings.Count(stderr, "this host is cut") != 1 || strings.Contains(stderr, "\x1b") {
 		t.Errorf("stderr:\n%s", stderr)
 	}
-	if code != 5 || !strings.Contains(stderr, "nobody answered you in time") {
+	if code != 5 || !strings.Contains(stderr, "timed out waiting for an approver to answer your request") {
 		t.Errorf("exit code %d\n%s", code, stderr)
 	}
 }

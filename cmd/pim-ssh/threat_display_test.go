@@ -61,7 +61,7 @@ func TestThreatAnOwnedBrokerHidesNoStandingPrivilege(t *testing.T) {
 			"another machine signed it"},
 		"another kind of report": {[]api.HostReport{db1, {Host: "web1", StandingPrivilege: ready}},
 			"it is another kind of report"},
-		"one host fewer": {[]api.HostReport{db1}, "the broker sent no report of web1"},
+		"one host fewer": {[]api.HostReport{db1}, "the broker sent no report from web1"},
 		"an old report dated in the future": {[]api.HostReport{db1,
 			{Host: "web1", StandingPrivilege: &silent}}, "web1 last reported its standing privileges"},
 		"a host without a report": {[]api.HostReport{db1, {Host: "web1"}},
@@ -118,7 +118,7 @@ func TestThreatNoHostSpeaksForAnothersGrant(t *testing.T) {
 		Command: "/usr/bin/shred /dev/sda"}))
 	b.publish(dir, s.log)
 	out, stderr, code := frank.run("audit", "show", string(stem.Request()), "--dir", dir)
-	if code != 0 || !strings.Contains(out, "web1 is not a host of it, and reported: sudo ran: /usr/bin/shred") {
+	if code != 0 || !strings.Contains(out, "web1 is not covered by it, but reported: sudo ran: /usr/bin/shred") {
 		t.Errorf("exit %d\n%s%s", code, out, stderr)
 	}
 }
@@ -136,7 +136,7 @@ func TestThreatNobodyApprovesAGroupUntold(t *testing.T) {
 	s.must(err)
 	s.chain = next
 	shown := s.card(func(*statement.Request) {})
-	for _, want := range []string{"group docker, which equals root", "group www-data"} {
+	for _, want := range []string{"group docker, which is equivalent to root", "group www-data"} {
 		if !strings.Contains(shown, want) {
 			t.Errorf("want %q in\n%s", want, shown)
 		}

@@ -14,10 +14,10 @@ func TestWhichHostsMayLetABlockedKeyIn(t *testing.T) {
 		why    string // a part of the reason; "": the host refuses the key
 	}{
 		"it enforces and sends its state": {func(*Host) {}, ""},
-		"it only observes":                {func(h *Host) { h.Mode = statement.Observing }, "only observes"},
+		"it only observes":                {func(h *Host) { h.Mode = statement.Observing }, "is in observe mode"},
 		"it runs an older release":        {func(h *Host) { h.Version, h.live = "0.2.0", false }, "does not support key blocks"},
 		"it is silent":                    {func(h *Host) { h.Fresh = false }, "no contact"},
-		"an older broker serves it":       {func(h *Host) { h.live = false }, "broker before 0.3.0"},
+		"an older broker serves it":       {func(h *Host) { h.live = false }, "broker older than 0.3.0"},
 	} {
 		host := Host{Mode: statement.Enforcing, Version: "0.3.0", Fresh: true, live: true}
 		c.change(&host)
@@ -36,7 +36,7 @@ func TestRolesThatRunUnrecordedAreNamed(t *testing.T) {
 	for i, f := range []hoststate.Finding{refusing, overruled, {ID: "clock_skew"}} {
 		all[i].setState(hoststate.State{Findings: []hoststate.Finding{f}})
 	}
-	const want = "sessions under db-admin can run unrecorded on db1, db2: a ForceCommand; try there: remove it"
+	const want = "sessions under db-admin can run unrecorded on db1, db2: a ForceCommand; on the host, try: remove it"
 	if got := strings.Join(unrecordedLines(all), "\n"); got != want {
 		t.Error(got)
 	}
