@@ -19,7 +19,7 @@ func PipelineCommand(env *cli.Env) *cobra.Command {
 		Short: "get access from a CI job, without a stored secret",
 		Long: "This creates a key, gets an OIDC token that is bound to it, requests the role as one of the policy's\n" +
 			"workload identities (machines), and waits for the grant. After that, plain ssh works, and later\n" +
-			"pim-ssh commands in the job use the same identity. The output is the same as for pim-ssh request.\n\n" +
+			"commands in the job use the same identity. The output is the same as for pim-ssh request.\n\n" +
 			"On GitHub Actions and Forgejo, the token is fetched automatically. On other systems, use\n" +
 			"--token-command to print a token whose audience is $PIM_SSH_AUDIENCE.",
 		Example:           "  pim-ssh access pipeline web-deploy@tier=web --chain deploy/chain --for 15m --why \"release 7\"",
