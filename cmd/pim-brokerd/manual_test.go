@@ -60,7 +60,7 @@ func TestManualExampleIsValid(t *testing.T) {
 	if err := os.WriteFile(file, []byte(example), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if c, err := readConfig(file); err != nil || len(c.Notify) == 0 {
+	if c, err := readFile(file); err != nil || len(c.Notify) == 0 {
 		t.Errorf("the example: %+v, %v", c, err)
 	}
 }
