@@ -42,7 +42,7 @@ func (s fullLab) askOnTheHost(t *testing.T) {
 	}
 	before := started()
 	shell.Type(t, "pim-ssh sudo --why 'INC-42 replica lag' systemctl restart postgresql; echo whole=$?")
-	shell.Expect(t, "the role db-admin allows this; to request it, on your workstation, within 10m: pim-ssh confirm ", time.Minute)
+	shell.Expect(t, "the role db-admin allows this; to request it, run this on your workstation within 10m: pim-ssh confirm ", time.Minute)
 	code := codeShown(t, shell, "")
 	s.phishedCodes(t, code)
 
@@ -50,7 +50,7 @@ func (s fullLab) askOnTheHost(t *testing.T) {
 	desk := s.Begin(t, "alice", "pim-ssh", "confirm", strings.ToUpper(code), "--yes")
 	desk.Expect(t, "waiting for 1 of [bob, carol, gwen]", time.Minute)
 	for _, words := range []string{"typed on db1", "sudo -u root /usr/bin/systemctl restart postgresql",
-		"say yes only if you typed it there yourself"} {
+		"confirm only if you have just typed this command yourself"} {
 		desk.Expect(t, words, time.Minute)
 	}
 	id, _, _ := strings.Cut(desk.Output()[strings.Index(desk.Output(), "r-"):], "\n")
@@ -76,12 +76,12 @@ func (s fullLab) askOnTheHost(t *testing.T) {
 	shell.Expect(t, "postgres\r\nsecond=7", time.Minute)
 	labtest.WaitFor(t, "the command on the record", time.Minute, func() bool {
 		return strings.Contains(s.pim(t, "frank", "audit", "list").Want(t, 0).Out,
-			"asked for db-admin: sudo -u root /usr/bin/systemctl restart postgresql")
+			"requested db-admin: sudo -u root /usr/bin/systemctl restart postgresql")
 	})
 
 	s.Kill(t, "db1")
 	shell.Type(t, "pim-ssh sudo id; echo dead=$?")
-	shell.Expect(t, "this machine's agent does not answer", time.Minute)
+	shell.Expect(t, "cannot reach the agent on this machine", time.Minute)
 	shell.Expect(t, "dead=69", time.Minute)
 }
 
@@ -90,12 +90,12 @@ func (s fullLab) phishedCodes(t *testing.T, code string) {
 	t.Helper()
 	for _, thief := range []string{"mallory", "erin", "bob"} {
 		if got := s.pim(t, thief, "confirm", code, "--yes"); got.Code != 4 ||
-			!strings.Contains(got.Err, "of yours is open") {
+			!strings.Contains(got.Err, "unknown or expired code") {
 			t.Errorf("%s has alice's code: exit code %d\n%s", thief, got.Code, got.Err)
 		}
 	}
 	if got := s.ExecAs(t, "db1", "mallory", "pim-ssh", "sudo", "id"); got.Code != 3 ||
-		!strings.Contains(got.Err, "no role that you may ask for") {
+		!strings.Contains(got.Err, "none of the roles that you can request") {
 		t.Errorf("mallory asks: exit code %d\n%s", got.Code, got.Err)
 	}
 	erin := s.Begin(t, "erin", "ssh", "-a", "-tt", "erin@db1",
@@ -104,7 +104,7 @@ func (s fullLab) phishedCodes(t *testing.T, code string) {
 	labtest.WaitFor(t, "alice's and erin's asks on the record", time.Minute,
 		func() bool { return s.asksOnRecord(t) == 2 })
 	if got := s.pim(t, "alice", "confirm", sent, "--yes"); got.Code != 4 ||
-		!strings.Contains(got.Err, "if somebody sent you this code, tell your security team") {
+		!strings.Contains(got.Err, "if someone sent you this code, tell your security team") {
 		t.Errorf("alice was sent erin's code: exit code %d\n%s", got.Code, got.Err)
 	}
 	if got := s.pim(t, "alice", "status", "-o", "json").Want(t, 0).Out; got != "" {

@@ -108,7 +108,7 @@ Match all
 	labtest.WaitFor(t, "the removal of bob's key to name erin's account", timeout, func() bool {
 		got := s.As(t, "dave", "sh", "-c", "cp policy.yaml try.yaml; "+
 			"pim-ssh policy person key bob --remove all --add /etc/ssh/ssh_host_ed25519_key.pub --policy try.yaml")
-		return strings.Contains(got.Err, "opens erin on db1, in /home/erin/.ssh/authorized_keys")
+		return strings.Contains(got.Err, "can log in as erin on db1, through /home/erin/.ssh/authorized_keys")
 	})
 }
 
@@ -190,9 +190,9 @@ func (s *stolenKey) observe(t *testing.T) {
 	s.wantThief(t, "db1", true)
 	labtest.WaitFor(t, "key block to name db1", timeout, func() bool {
 		got := s.pim(t, "dave", "key", "block", string(s.Get(t, "db1", "/etc/ssh/stolen")), "--why", "again").Want(t, 0)
-		return strings.Contains(got.Err, "db1 only observes") && strings.Contains(got.Err, "opens erin on db1")
+		return strings.Contains(got.Err, "db1 is in observe mode") && strings.Contains(got.Err, "can log in as erin on db1")
 	})
-	s.awaitSuccess(t, "db1", "root", "journalctl -q -o cat | grep -q 'only observes: the login as bob'")
+	s.awaitSuccess(t, "db1", "root", "journalctl -q -o cat | grep -q 'is in observe mode: the login as bob'")
 }
 
 func (s *stolenKey) lift(t *testing.T) {

@@ -36,7 +36,7 @@ func TestEnforceWaitsForBreakglass(t *testing.T) {
 	s.root(t, host, "useradd --system --shell /bin/sh breakglass").Want(t, 0)
 	theirs := s.listing(t, host)
 	refused := s.root(t, host, "pim-hostd enforce").Want(t, 1).Err
-	if !strings.Contains(refused, "an account breakglass here that is not pim-ssh's") ||
+	if !strings.Contains(refused, "an account breakglass exists that pim-ssh did not create") ||
 		!strings.Contains(refused, "try: ") {
 		t.Errorf("beside another account of that name it says\n%s", refused)
 	}
@@ -51,7 +51,7 @@ func TestEnforceWaitsForBreakglass(t *testing.T) {
 			t.Errorf("it does not say %q:\n%s", want, got.Out)
 		}
 	}
-	if !strings.Contains(got.Err, "root has no password here") || strings.Contains(got.Err, "no custodians") {
+	if !strings.Contains(got.Err, "root has no password on this host") || strings.Contains(got.Err, "no break-glass custodians") {
 		t.Errorf("it warns\n%s", got.Err)
 	}
 	s.AwaitSSHD(t, host)

@@ -67,7 +67,7 @@ func (c *changingBrokers) replace(t *testing.T, broker string) {
 	c.signNewKeys(t, broker)
 	c.pim(t, "dave", "policy", "apply", "chain").Want(t, 0)
 	c.Put(t, broker, "/root/chain", 0o644, c.Get(t, "desk", "/home/dave/chain"))
-	_, add, _ := strings.Cut(c.Exec(t, broker, "pim-brokerd", "join", "/root/chain").Want(t, 0).Out, "an operator: ")
+	_, add, _ := strings.Cut(c.Exec(t, broker, "pim-brokerd", "join", "/root/chain").Want(t, 0).Out, "as an operator: ")
 	c.Exec(t, broker, "systemctl", "enable", "--now", "pim-brokerd").Want(t, 0)
 	c.As(t, "dave", strings.Fields(add)...).Want(t, 0)
 	votes := regexp.MustCompile(`(?m)^` + broker + ` +voter(, leads)? +yes `)
@@ -223,8 +223,8 @@ func TestRestoreOntoANewBroker(t *testing.T) {
 	c.enrolWeb1(t, "1h")
 
 	status := c.pim(t, "alice", "totp", "status").Want(t, 0)
-	if t.Log(status.Out, status.Err); !strings.Contains(status.Out, "b1 cannot check your codes") ||
-		!strings.Contains(status.Err, "pim-ssh totp reset alice") {
+	if t.Log(status.Out, status.Err); !strings.Contains(status.Out, "b1 cannot verify your codes") ||
+		!strings.Contains(status.Err, "pim-ssh account totp reset alice") {
 		t.Error("totp status does not say that her codes are lost, and what to do")
 	}
 	c.Exec(t, "b1", "sh", "-ec",

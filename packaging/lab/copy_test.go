@@ -21,7 +21,7 @@ func TestACopyOfARunningHostIsRefused(t *testing.T) {
 	s.Exec(t, "web1", "sh", "-ec", `systemctl stop pim-hostd.socket pim-hostd; rm -r /var/lib/pim-ssh/host
 		base64 -d /root/image | tar -C / -xz; systemctl start pim-hostd.socket pim-hostd`).Want(t, 0)
 
-	s.awaitSuccess(t, "web1", "root", "pim-hostd doctor | grep -q 'is a copy of a host'")
+	s.awaitSuccess(t, "web1", "root", "pim-hostd doctor | grep -q 'is a clone of another running host'")
 	s.ExecAs(t, "web1", "alice", "sudo", "-n", "true").Refused(t)
 	labtest.WaitFor(t, "an alarm", timeout, func() bool {
 		return strings.Contains(s.Journal(t, "b1", "pim-brokerd"), "machine_copied")

@@ -153,9 +153,9 @@ func (s directoryLab) member(t *testing.T) {
 	zoe := s.login(t, "zoe")
 	id := s.ask(t, "zoe", "db-admin@db1", "20m")
 	s.wantNoAccess(t, "zoe", "db1", "postgres")
-	wantSaid(t, s.pim(t, "carol", "inbox").Want(t, 0), "zoe@corp", "by the word of corp")
+	wantSaid(t, s.pim(t, "carol", "inbox").Want(t, 0), "zoe@corp", "identified only by corp")
 	wantSaid(t, s.pim(t, "carol", "approve", "--yes", id).Want(t, 0), zoe.Subject, "member of corp:dba",
-		"the word of corp alone", "a compromised corp could ask as anybody in corp:dba")
+		"identity provider corp only", "a compromised corp could request it as any member of corp:dba")
 	s.awaitLogin(t, "zoe", "postgres@db1")
 	s.awaitSuccess(t, "db1", "zoe", "sudo -n -u postgres true")
 	got := s.byPassword(t, "zoe", "grep -c zoe /etc/passwd; sudo -n -u postgres id -un; sudo -n id").Want(t, 1)
@@ -172,11 +172,11 @@ func (s directoryLab) joiner(t *testing.T) {
 	s.Do(t, "directory", "add", "victor", "dba", "mfa")
 	s.login(t, "victor")
 	id := s.ask(t, "victor", "root@db1", "20m")
-	wantSaid(t, s.pim(t, "carol", "approve", "--yes", id).Want(t, 0), "with a second factor")
+	wantSaid(t, s.pim(t, "carol", "approve", "--yes", id).Want(t, 0), ", with MFA")
 	s.awaitLogin(t, "victor", "root@db1")
 	s.pim(t, "victor", "return", grantOf(id)).Want(t, 0)
 	wantSaid(t, s.pim(t, "victor", "whoami").Want(t, 0), "policy revision 1,")
-	wantSaid(t, s.tryToAsk(t, "zoe", "root@db1").Want(t, 3), "needs a sign-in with a second factor")
+	wantSaid(t, s.tryToAsk(t, "zoe", "root@db1").Want(t, 3), "requires an SSO login with MFA")
 }
 
 func (s directoryLab) approverAndAuditor(t *testing.T) {
@@ -186,7 +186,7 @@ func (s directoryLab) approverAndAuditor(t *testing.T) {
 	for _, other := range []string{"yann", "victor", "wanda", "carol"} {
 		s.pim(t, other, "approve", "--yes", id).Refused(t)
 	}
-	wantSaid(t, s.pim(t, "xavier", "approve", "--yes", id).Want(t, 0), "a compromised corp could open this role alone")
+	wantSaid(t, s.pim(t, "xavier", "approve", "--yes", id).Want(t, 0), "a compromised corp could obtain this role alone")
 	s.awaitLogin(t, "zoe", "deploy@web1")
 	s.pim(t, "zoe", "return", grantOf(id)).Want(t, 0)
 	labtest.WaitFor(t, "xavier's approval in what wanda reads", timeout, func() bool {
@@ -309,16 +309,16 @@ func (s directoryLab) providerDown(t *testing.T) {
 	}
 	s.Kill(t, "idp")
 
-	wantSaid(t, s.pim(t, "xavier", "login").Want(t, 69), "the provider corp at https://idp is down")
+	wantSaid(t, s.pim(t, "xavier", "login").Want(t, 69), "identity provider corp at https://idp is down")
 	labtest.WaitFor(t, "host list to name the provider", 2*timeout, func() bool {
-		return strings.Contains(s.pim(t, "dave", "host", "list").Err, "cannot get the keys of the provider corp")
+		return strings.Contains(s.pim(t, "dave", "host", "list").Err, "cannot fetch the keys of the identity provider corp")
 	})
 	var refused labtest.Result
 	labtest.Poll(timeout, func() bool { // ssh goes on without the reason when brokers are slow
 		refused = s.pim(t, "victor", "ssh", "postgres@db1", "true").Want(t, 255)
-		return strings.Contains(refused.Err, "the provider corp")
+		return strings.Contains(refused.Err, "the identity provider corp")
 	})
-	wantSaid(t, refused, "the provider corp")
+	wantSaid(t, refused, "the identity provider corp")
 	s.awaitLogin(t, "zoe", "postgres@db1")
 	s.awaitSuccess(t, "db1", "zoe", "sudo -n -u postgres true")
 	id := s.grant(t, "alice", "db-admin@db1", "20m", "carol")
@@ -413,5 +413,5 @@ func (s directoryLab) verify(t *testing.T) {
 		got = s.pim(t, "frank", "audit", "verify")
 		return got.Code != 69
 	})
-	wantSaid(t, got.Want(t, 0), "sound", "none refused")
+	wantSaid(t, got.Want(t, 0), "b1: verified", "none refused")
 }

@@ -115,7 +115,7 @@ func (s *hostLab) plantFinding(t *testing.T, host string, h hole, login []string
 		t.Errorf("%+v, want %+v", got, want)
 	}
 	if output := s.root(t, host, "journalctl -q -o cat -p err -u pim-hostd").Out; !strings.Contains(output,
-		"A WAY PAST THE GRANTS") || !strings.Contains(output, h.finds) {
+		"GRANTS CAN BE BYPASSED") || !strings.Contains(output, h.finds) {
 		t.Errorf("no alarm:\n%s", output)
 	}
 	s.removeHole(t, host, h)
@@ -158,7 +158,7 @@ func (s *hostLab) oldSudo(t *testing.T, host string, h hole) {
 		output = got.Err
 		return got.Code != 0
 	})
-	if !strings.Contains(output, "this sudo does not understand the rules that pim-ssh needs") {
+	if !strings.Contains(output, "this version of sudo does not support the rules that pim-ssh requires") {
 		t.Errorf("it does not say why:\n%s", output)
 	}
 	s.removeHole(t, host, h)
@@ -197,7 +197,7 @@ func TestEnforcedFilesAreRepaired(t *testing.T) {
 	}
 	s.awaitSleep(t, host, "7903")
 	if output := s.root(t, host, "journalctl -q -o cat -p err -u pim-hostd").Out; !strings.Contains(output,
-		"mending it") {
+		"GRANTS CAN BE BYPASSED: restoring the configuration") {
 		t.Errorf("it is not logged:\n%s", output)
 	}
 	t.Run("an enforce that is stuck", func(t *testing.T) { s.stuckEnforce(t, host) })
@@ -223,7 +223,7 @@ func (s *hostLab) stuckEnforce(t *testing.T, host string) {
 	// What systemd would do after the timeout.
 	s.root(t, host, "systemctl stop pim-hostd-enforce && systemctl stop holder").Want(t, 0)
 	labtest.WaitFor(t, "the failure in the journal", timeout, func() bool {
-		return strings.Contains(s.Journal(t, host, "pim-hostd"), "not in step with policy, trying again")
+		return strings.Contains(s.Journal(t, host, "pim-hostd"), "cannot apply the current policy to this host's configuration; trying again")
 	})
 	labtest.WaitFor(t, "another one, which gets there", timeout, func() bool {
 		return s.root(t, host, "test -e /var/lib/pim-ssh/host/in-step").Code == 0

@@ -42,7 +42,7 @@ func TestPlatformWithoutEd25519(t *testing.T) {
 	s.Put(t, "desk", "/etc/ssh/ssh_config.d/40-fips.conf", 0o644, []byte(fipsAlgorithms))
 	s.root(t, "systemctl reload ssh")
 	s.AwaitSSHD(t, "db1")
-	doctorSays("PubkeyAcceptedAlgorithms does not have ssh-ed25519-cert")
+	doctorSays("PubkeyAcceptedAlgorithms does not include ssh-ed25519-cert")
 	s.ssh(t, "alice", "postgres@db1", "true").Want(t, 255)
 
 	// The CA, the custodians and alice get ECDSA keys in one revision.

@@ -85,7 +85,7 @@ func (s *hostLab) earlierUserManagers(t *testing.T, host string) {
 	}
 	for line, code := range map[string]int{"observe": 0, "doctor": 1, "enforce": 1} {
 		got := s.root(t, host, "pim-hostd "+line+" 2>&1").Want(t, code).Out
-		if !strings.Contains(got, "deploy has a user manager, which runs run-") {
+		if !strings.Contains(got, "deploy has a systemd user manager, which runs run-") {
 			t.Errorf("%s does not name the service:\n%s", line, got)
 		}
 	}

@@ -149,7 +149,7 @@ func (s fullLab) runsWhileCutOff(t *testing.T) {
 				return r.Command == fmt.Sprintf("/usr/bin/echo cut-off-%d", i+1)
 			})
 	}
-	if list := s.pim(t, "frank", "audit", "list").Want(t, 0).Out; strings.Contains(list, "never came") {
+	if list := s.pim(t, "frank", "audit", "list").Want(t, 0).Out; strings.Contains(list, "never arrived") {
 		t.Errorf("a gap where none is:\n%s", list)
 	}
 }
@@ -173,10 +173,10 @@ func (s fullLab) withheldReports(t *testing.T) {
 		}
 	}
 	labtest.WaitFor(t, "audit list to tell of the gap", time.Minute, func() bool { // each broker publishes by itself
-		return strings.Contains(s.pim(t, "frank", "audit", "list").Want(t, 0).Out, " before it never came")
+		return strings.Contains(s.pim(t, "frank", "audit", "list").Want(t, 0).Out, " before this one never arrived")
 	})
 	labtest.WaitFor(t, "the broker to ring", time.Minute, func() bool {
 		journal := s.Journal(t, "b1", "pim-brokerd")
-		return strings.Contains(journal, "ALARM: reports of a host never came") && strings.Contains(journal, "host=db1")
+		return strings.Contains(journal, "ALARM: host reports are missing") && strings.Contains(journal, "host=db1")
 	})
 }

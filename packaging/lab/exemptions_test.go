@@ -66,7 +66,7 @@ func TestPlatformExemptions(t *testing.T) {
 			strings.TrimSpace(root("cat /home/alice/job.pub"))+`"`+keyFields+"}]\n"))
 	}
 	settings("")
-	root("umask 077; pim-hostd enforce", "as postgres, for echo", "/dev/* as root: * also matches blanks")
+	root("umask 077; pim-hostd enforce", "as postgres, for echo", "/dev/* as root: * also matches spaces")
 	s.AwaitSSHD(t, "db1")
 	listed := root("pim-hostd standing", "exempt: nagios: (root) NOPASSWD: /usr/bin/stat -c %U /dev/*", "exempt: postgres: ssh-ed25519")
 	if strings.Contains(listed, "ssh ca: root") || strings.Contains(listed, "ssh login: root") {

@@ -116,7 +116,7 @@ func (s *hostLab) refusesMissingMechanisms(t *testing.T, host string) {
 	)
 	before := s.etc(t, host)
 	for line, says := range map[string]string{
-		"systemd-run -q --pipe --wait -p SystemCallFilter=~pidfd_open -p SystemCallErrorNumber=ENOSYS pim-hostd enforce": "pidfds do not work here",
+		"systemd-run -q --pipe --wait -p SystemCallFilter=~pidfd_open -p SystemCallErrorNumber=ENOSYS pim-hostd enforce": "pidfds do not work on this host",
 		"unshare --mount sh -c 'mount --bind /dev/null /run/systemd/private && pim-hostd enforce'":                       "systemd does not answer",
 
 		unmerge + "pim-hostd enforce" + merge: "/bin is not a link to /usr/bin",

@@ -64,19 +64,19 @@ type forgedPolicy struct {
 var forgedPolicies = []forgedPolicy{
 	{"a policy signed by the broker", func(w forger.Attacker, doc policy.Document) statement.Proof {
 		return w.SignPolicyWith(doc, w.BrokerSigner())
-	}, "belongs to no steward", true},
+	}, "does not belong to a steward", true},
 	{"a policy signed by the broker and the CA", func(w forger.Attacker, doc policy.Document) statement.Proof {
 		return w.SignPolicyWith(doc, w.BrokerSigner(), w.CA)
-	}, "belongs to no steward", false},
+	}, "does not belong to a steward", false},
 	{"a policy signed by one steward of two", func(w forger.Attacker, doc policy.Document) statement.Proof {
 		return w.SignPolicy(doc, "dave")
-	}, "1 of 2 needed stewards signed", true},
+	}, "1 of the 2 required stewards have signed", true},
 	{"a policy signed by one steward and the broker", func(w forger.Attacker, doc policy.Document) statement.Proof {
 		return w.SignPolicyWith(doc, w.Keys["dave"], w.BrokerSigner())
-	}, "belongs to no steward", false},
+	}, "does not belong to a steward", false},
 	{"a policy signed by a steward and an approver", func(w forger.Attacker, doc policy.Document) statement.Proof {
 		return w.SignPolicy(doc, "dave", "bob")
-	}, "belongs to no steward", false},
+	}, "does not belong to a steward", false},
 	{"a policy with one steward's signature twice", func(w forger.Attacker, doc policy.Document) statement.Proof {
 		p := w.SignPolicy(doc, "dave")
 		return statement.Proof{Payload: p.Payload, Signatures: [][]byte{p.Signatures[0], p.Signatures[0]}}
@@ -85,7 +85,7 @@ var forgedPolicies = []forgedPolicy{
 		func(w forger.Attacker, doc policy.Document) statement.Proof {
 			doc.Stewards = policy.Stewards{Threshold: 1, People: []statement.Person{"mallory"}}
 			return w.SignPolicy(doc, "mallory")
-		}, "belongs to no steward", true},
+		}, "does not belong to a steward", true},
 	{"a policy of two stewards, changed after they signed",
 		func(w forger.Attacker, doc policy.Document) statement.Proof {
 			signed := w.SignPolicy(w.NextPolicy(nil), "dave", "frank")
@@ -100,7 +100,7 @@ var forgedPolicies = []forgedPolicy{
 		func(w forger.Attacker, doc policy.Document) statement.Proof {
 			doc.Previous = w.SameKeysDeployment().Chain.Deployment().String()
 			return w.SignPolicy(doc, "dave", "frank")
-		}, "does not follow this policy", false},
+		}, "not part of this policy history", false},
 	{"the first policy of the attacker's own deployment", func(w forger.Attacker, doc policy.Document) statement.Proof {
 		doc.Revision, doc.Previous = 1, ""
 		doc.Stewards = policy.Stewards{Threshold: 1, People: []statement.Person{"mallory"}}
@@ -110,7 +110,7 @@ var forgedPolicies = []forgedPolicy{
 		func(w forger.Attacker, doc policy.Document) statement.Proof {
 			payload := w.SignPolicy(doc, "dave", "frank")
 			return w.SignAsKind(payload, statement.KindRead, w.Keys["dave"])
-		}, "made for namespace", false},
+		}, "signed for namespace", false},
 }
 
 // makeMalloryRoot lets mallory be root without approval.
@@ -154,7 +154,7 @@ func (g *attackedHost) narrowingLeftOut(t *testing.T) {
 	last := dossierOf(a.ask(nil))
 	g.show(t, last)
 	// by then the host has read the one before
-	g.wantJournalLine(t, since, "dossier opens nothing", string(last.Stem().Grant()))
+	g.wantJournalLine(t, since, "grant cannot be used on this host", string(last.Stem().Grant()))
 	g.wantEnd(t, dossierOf(r), madeAt(t, narrow).Add(60))
 	if again := g.read(t)[since:]; bytes.Contains([]byte(again),
 		[]byte("grant open\" grant="+string(dossierOf(r).Stem().Grant()))) {
@@ -207,17 +207,17 @@ func (g *attackedHost) silentBroker(t *testing.T) {
 		g.run(t, "while "+erins+"true 2>/dev/null; do sleep 0.5; done")
 		g.wantNoLogin(t, "postgres", offer)
 		g.wantJournal(t, since, why)
-		g.wantJournal(t, since, "and may start nothing after 4s")
+		g.wantJournal(t, since, "and the role allows no new sessions after 4s")
 		if g.processesMatching(t, g.host, "^ *[0-9]+ postgres .*sleep 7901") == "" {
 			t.Error("what was started before did not go on")
 		}
 	}
 	g.broker.Freeze(true, 0)
-	stale("this host last heard from a broker")
+	stale("this host last reached a broker")
 	g.broker.Freeze(false, 0)
 	g.run(t, "until "+erins+"true 2>/dev/null; do sleep 0.2; done")
 	g.broker.Freeze(false, 3600)
-	stale("the broker's clock and ours differ too much")
+	stale("the clocks of this host and the broker differ too much")
 	g.broker.Freeze(false, 0)
 	g.wantLogin(t, "postgres", offer)
 	g.end(t, d)
@@ -232,7 +232,7 @@ type wrongAnswer struct {
 }
 
 // skippedFrame marks a frame that the host skips. The journal has only one such line a minute.
-const skippedFrame = "could not take what a broker sent: "
+const skippedFrame = "could not process an update from a broker: "
 
 func always(status int, body string) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) {
@@ -251,8 +251,8 @@ var wrongAnswers = []wrongAnswer{
 		"frame too large"},
 	{"a redirect", true, func(w http.ResponseWriter, r *http.Request) {
 		http.Redirect(w, r, "https://10.77.0.1:7444/", http.StatusFound)
-	}, "brokers never redirect"},
-	{"a page", true, always(http.StatusBadGateway, "<html>"), "the broker answered 502"},
+	}, "unexpected redirect: brokers never send one"},
+	{"a page", true, always(http.StatusBadGateway, "<html>"), "the broker answered with HTTP status 502"},
 }
 
 // wrongAnswers has the broker give each wrong answer. Open grants must go on, nothing else may start, and the host must

@@ -53,10 +53,10 @@ var forgedCertificates = []forgedCertificate{
 	}, why: "which the grant's holder did not name"},
 	{sentence: "for the key of her other grant", key: func(p liveGrants) ssh.Signer { return p.rootKey },
 		why: "which the grant's holder did not name"},
-	{sentence: "with principal root", edit: principals("root"), why: "names no grant"},
-	{sentence: "with principal alice", edit: principals("alice"), why: "names no grant"},
-	{sentence: "with principal breakglass", edit: principals("breakglass"), why: "names no grant"},
-	{sentence: "with principal postgres, the account itself", edit: principals("postgres"), why: "names no grant"},
+	{sentence: "with principal root", edit: principals("root"), why: "is not a grant"},
+	{sentence: "with principal alice", edit: principals("alice"), why: "is not a grant"},
+	{sentence: "with principal breakglass", edit: principals("breakglass"), why: "is not a grant"},
+	{sentence: "with principal postgres, the account itself", edit: principals("postgres"), why: "is not a grant"},
 	{sentence: "with the grant's principal and root", edit: func(c *ssh.Certificate) {
 		c.ValidPrincipals = append(c.ValidPrincipals, "root")
 	}, why: "certificate has 2 principals"},
@@ -64,11 +64,11 @@ var forgedCertificates = []forgedCertificate{
 		c.ValidPrincipals = append(c.ValidPrincipals, c.ValidPrincipals[0])
 	}, why: "certificate has 2 principals"},
 	{sentence: "with no principal", edit: principals(), why: "certificate has 0 principals"},
-	{sentence: "with an empty principal", edit: principals(""), why: "names no grant"},
+	{sentence: "with an empty principal", edit: principals(""), why: "is not a grant"},
 	{sentence: "with a list of principals in one", edit: func(c *ssh.Certificate) { c.ValidPrincipals[0] += ",root" },
-		why: "names no grant"},
+		why: "is not a grant"},
 	{sentence: "with a principal of a grant that never was", edit: principals("pim-g-aaaaaaaaaaaaaaaaaaaaaaaaaa"),
-		why: "is not known here"},
+		why: "is not known to this host"},
 	{sentence: "with force-command", edit: option("force-command", "/bin/sh"), why: "carries critical options"},
 	{sentence: "with source-address", edit: option("source-address", "10.77.0.0/24"), why: "carries critical options"},
 	{sentence: "with verify-required", edit: option("verify-required", ""), why: "carries critical options"},
@@ -85,7 +85,7 @@ var forgedCertificates = []forgedCertificate{
 	{sentence: "with an extension of its own", edit: extension("sudo@pim-ssh", "ALL"),
 		why: "carries extensions beyond permit-pty"},
 	{sentence: "of the host type", edit: func(c *ssh.Certificate) { c.CertType = ssh.HostCert },
-		why: "want a user certificate"},
+		why: "expected a user certificate"},
 	{sentence: "valid beyond the window", edit: func(c *ssh.Certificate) { c.ValidBefore++ },
 		why: "valid outside the window"},
 	{sentence: "valid for ever", edit: func(c *ssh.Certificate) {
@@ -104,10 +104,10 @@ var forgedCertificates = []forgedCertificate{
 		return p.dbKey
 	}, why: "Failed publickey for postgres"},
 	{sentence: "by a certificate of the CA's", ca: certificateAsKey, why: "invalid certificate signing key"},
-	{sentence: "of db-admin, to enter root", account: "root", why: "does not log in as"},
-	{sentence: "with principal root, to enter root", account: "root", edit: principals("root"), why: "names no grant"},
+	{sentence: "of db-admin, to enter root", account: "root", why: "does not allow logging in as"},
+	{sentence: "with principal root, to enter root", account: "root", edit: principals("root"), why: "is not a grant"},
 	{sentence: "for a key that alice never named, to enter root", account: "root", key: unnamedKey,
-		why: "does not log in as"},
+		why: "does not allow logging in as"},
 	{sentence: "by a foreign CA, to enter root", account: "root", edit: principals("root"),
 		ca: func(p liveGrants) ssh.Signer { return brokertest.Key(p.deployment.T) }, why: "Failed publickey for root"},
 }

@@ -50,17 +50,17 @@ var forgedTokens = []forgedToken{
 		f := c.sameKeysDeployment.HostTokenBy("dave", c.deployment.Keys["dave"], c.name, tier, nil)
 		f.Chain = c.deployment.Chain.Proofs()
 		return f
-	}, "the token is for another deployment than its chain"},
+	}, "the token and the policy in the file are for different deployments"},
 	{"the operator's token with another deployment's chain", func(c tokenAttempt) brokertest.TokenFile {
 		f := c.honestToken(nil)
 		f.Chain = c.sameKeysDeployment.Chain.Proofs()
 		return f
-	}, "the token is for another deployment than its chain"},
+	}, "the token and the policy in the file are for different deployments"},
 	{"the operator's token with the attacker's chain", func(c tokenAttempt) brokertest.TokenFile {
 		f := c.honestToken(nil)
 		f.Chain = c.attackersDeployment.Chain.Proofs()
 		return f
-	}, "the token is for another deployment than its chain"},
+	}, "the token and the policy in the file are for different deployments"},
 	{"the operator's token, changed to name other labels", func(c tokenAttempt) brokertest.TokenFile {
 		f := c.honestToken(nil)
 		f.Token = forger.WithPayload(c.deployment.T, f.Token, `"tier":"db"`, `"tier":"web"`)
@@ -75,31 +75,31 @@ var forgedTokens = []forgedToken{
 		f := c.honestToken(nil)
 		_, f.Secret, _ = ed25519.GenerateKey(rand.Reader)
 		return f
-	}, "the secret is not the one the token names"},
+	}, "its secret does not match the token"},
 	{"a token that has expired", func(c tokenAttempt) brokertest.TokenFile {
 		return c.honestToken(func(t *statement.HostToken) { t.Created, t.Expires = t.Created-100, t.Created-10 })
 	}, "the token expired at"},
 	{"a token that names a revision its chain lacks", func(c tokenAttempt) brokertest.TokenFile {
 		return c.honestToken(func(t *statement.HostToken) { t.Policy.Revision = 7 })
-	}, "a policy revision that is not in its chain"},
+	}, "a policy revision that is not in the file"},
 	{"the operator's token with one more policy, signed by the broker", func(c tokenAttempt) brokertest.TokenFile {
 		f := c.honestToken(nil)
 		f.Chain = append(f.Chain, c.deployment.SignPolicyWith(c.deployment.NextPolicy(makeMalloryRoot),
 			c.deployment.BrokerSigner()))
 		return f
-	}, "belongs to no steward"},
+	}, "does not belong to a steward"},
 	{"the operator's token with a first policy that too few stewards signed",
 		func(c tokenAttempt) brokertest.TokenFile {
 			f := c.honestToken(nil)
 			first := f.Chain[0]
 			f.Chain = []statement.Proof{{Payload: first.Payload, Signatures: first.Signatures[:1]}}
 			return f
-		}, "1 of 2 needed stewards signed"},
+		}, "1 of the 2 required stewards have signed"},
 	{"the operator's request in the place of a token", func(c tokenAttempt) brokertest.TokenFile {
 		f := c.honestToken(nil)
 		f.Token = c.deployment.Ask("dave", "root", c.name, 600, brokertest.Key(c.deployment.T), nil)
 		return f
-	}, "holds no host token"},
+	}, "does not contain a host token"},
 }
 
 // enrolment checks that a new machine accepts only an operator's token, an enrolled one accepts none, and a copy of an
@@ -130,11 +130,11 @@ func (s *attack) enrolment(t *testing.T, db1 *attackedHost, fresh string) {
 	t.Run("a copy of db1's disk on another machine", func(t *testing.T) { h4.copiedIdentity(t, db1) })
 	another := tokenAttempt{s, hostName(db1.host), own}
 	t.Run("an enrolled host, and the operator's token once more", func(t *testing.T) {
-		db1.enrolRefused(t, another.honestToken(nil).File(t), "this host is enrolled already")
+		db1.enrolRefused(t, another.honestToken(nil).File(t), "this host is already enrolled")
 	})
 	t.Run("an enrolled host, and a whole deployment of the attacker's", func(t *testing.T) {
 		db1.enrolRefused(t, own.HostTokenBy("mallory", own.Keys["mallory"], hostName(db1.host), tier, nil).File(t),
-			"this host is enrolled already")
+			"this host is already enrolled")
 	})
 	t.Run("an enrolled host whose enrolment is replaced by the attacker's", func(t *testing.T) {
 		db1.replacedIdentity(t, own)
@@ -164,7 +164,7 @@ func (g *attackedHost) copiedIdentity(t *testing.T, from *attackedHost) {
 	g.root(t, g.host, "base64 -d /root/image | tar -C /var/lib/pim-ssh -xz").Want(t, 0)
 	since := g.journalEnd(t)
 	g.run(t, "systemctl start pim-hostd.socket pim-hostd.service")
-	g.wantJournal(t, since, "this spool belongs to another machine-id")
+	g.wantJournal(t, since, "was copied from a machine with a different machine-id")
 	g.wantNothingStarts(t, d, "erin", "postgres", forger.CertificateKey(t, g.deployment.Certificate(d, key, nil), key))
 	g.run(t, "systemctl stop pim-hostd.socket pim-hostd.service; rm -rf /var/lib/pim-ssh/host")
 	from.end(t, d)
@@ -178,7 +178,7 @@ func (g *attackedHost) replacedIdentity(t *testing.T, own *brokertest.Deployment
 		g.put(t, mine, "enrolment.json")
 		since := g.journalEnd(t)
 		g.run(t, "systemctl reload pim-hostd")
-		g.wantJournal(t, since, "spool read")
+		g.wantJournal(t, since, "loaded the state directory")
 	}()
 	g.put(t, own.HostTokenBy("mallory", own.Keys["mallory"], hostName(g.host), tier, nil).File(t), "enrolment.json")
 	key := brokertest.Key(t)

@@ -96,7 +96,7 @@ const (
 	verified = signtest.Presence | signtest.Verification
 )
 
-const unverified = "must be signed by a security key that verified its holder"
+const unverified = "must be signed by a security key with user verification"
 
 // withNewCertificate is a grant of alice's for a role that needs a security key, with a certificate statement for the
 // attacker's key.
@@ -128,10 +128,10 @@ var factorForgeries = []forgery{
 		return a.signedByKeys("touch", touched, verified)
 	}},
 	{sentence: "a request by alice's security key, which nobody touched", overStream: true,
-		why: "made without touching the security key", forge: func(a attempt) broker.Dossier {
+		why: "the security key was not touched when it signed", forge: func(a attempt) broker.Dossier {
 			return a.signedByKeys("touch", signtest.Verification, verified)
 		}},
-	{sentence: "a request by alice's security key without any flag", why: "made without touching the security key",
+	{sentence: "a request by alice's security key without any flag", why: "the security key was not touched when it signed",
 		forge: func(a attempt) broker.Dossier {
 			return a.signedByKeys("touch", 0, verified)
 		}},
@@ -142,13 +142,13 @@ var factorForgeries = []forgery{
 				verified)
 			return dossierOf(r, a.SignAs(a.approvalBody(r), a.securityKeys.bob))
 		}},
-	{sentence: "a request in alice's name by mallory's security key", why: "the request statement names alice but key",
+	{sentence: "a request in alice's name by mallory's security key", why: "the signed request message names alice, but key",
 		forge: func(a attempt) broker.Dossier {
 			r := a.SignAs(a.requestBody("touch"), a.securityKeys.mallory)
 			return dossierOf(r, a.SignAs(a.approvalBody(r), a.securityKeys.bob))
 		}},
 	{sentence: "a request by a security key of the broker's own", overStream: true,
-		why: "the request statement names alice but key", forge: func(a attempt) broker.Dossier {
+		why: "the signed request message names alice, but key", forge: func(a attempt) broker.Dossier {
 			r := a.SignAs(a.requestBody("touch"), forger.SecurityKey())
 			return dossierOf(r, a.SignAs(a.approvalBody(r), a.securityKeys.bob))
 		}},
@@ -161,7 +161,7 @@ var factorForgeries = []forgery{
 		unverified, forge: func(a attempt) broker.Dossier {
 		return a.signedByKeys("touch", verified, touched)
 	}},
-	{sentence: "a yes by bob's security key, which nobody touched", why: "decision: signature 1: made without touching",
+	{sentence: "a yes by bob's security key, which nobody touched", why: "decision: signature 1: the security key was not touched",
 		forge: func(a attempt) broker.Dossier {
 			return a.signedByKeys("touch", verified, signtest.Verification)
 		}},
@@ -174,20 +174,20 @@ var factorForgeries = []forgery{
 			return a.withNewCertificate(a.securityKeys.alice.WithFlags(touched))
 		}},
 	{sentence: "one more certificate, by a security key that nobody touched",
-		why: "certificate: signature 1: made without touching", forge: func(a attempt) broker.Dossier {
+		why: "certificate: signature 1: the security key was not touched", forge: func(a attempt) broker.Dossier {
 			return a.withNewCertificate(a.securityKeys.alice.WithFlags(signtest.Verification))
 		}},
 	{sentence: "a role without approval, asked by a plain key", overStream: true,
-		why: "opens without approval, so a security key must sign the request", forge: func(a attempt) broker.Dossier {
+		why: "is granted without approval, so a security key must sign the request", forge: func(a attempt) broker.Dossier {
 			return dossierOf(a.Ask("alice", "glass", hostName(a.host), 600, a.key, nil))
 		}},
 	{sentence: "a role without approval, by a security key that nobody touched",
-		why: "made without touching the security key", forge: func(a attempt) broker.Dossier {
+		why: "the security key was not touched when it signed", forge: func(a attempt) broker.Dossier {
 			return dossierOf(a.SignWithKeyFlags(a.requestBody("glass"),
 				a.securityKeys.alice.WithFlags(signtest.Verification)))
 		}},
 	{sentence: "an emergency, asked by a plain key", overStream: true,
-		why: "opens without approval, so a security key must sign the request", forge: func(a attempt) broker.Dossier {
+		why: "is granted without approval, so a security key must sign the request", forge: func(a attempt) broker.Dossier {
 			return dossierOf(a.Ask("alice", "emergency", hostName(a.host), 600, a.key, nil))
 		}},
 	{sentence: "two groups, and a yes of one only", overStream: true, why: "1 more approvals needed",
@@ -213,19 +213,19 @@ var factorForgeries = []forgery{
 			})
 			return dossierOf(r, early, a.Approve("gwen", r, nil))
 		}},
-	{sentence: "a stand-in's yes before her time", overStream: true, why: "gwen is no approver of later",
+	{sentence: "a stand-in's yes before her time", overStream: true, why: "gwen is not an approver of role later",
 		forge: func(a attempt) broker.Dossier {
 			r := a.Ask("alice", "later", hostName(a.host), 600, a.key, nil)
 			return dossierOf(r, a.Approve("gwen", r, nil))
 		}},
-	{sentence: "a reason that is too short", why: "role worded demands at least 20",
+	{sentence: "a reason that is too short", why: "role worded requires a reason of at least 20",
 		forge: func(a attempt) broker.Dossier {
 			r := a.Ask("alice", "worded", hostName(a.host), 600, a.key, func(r *statement.Request) {
 				r.Reason, r.Ticket = "please", "INC-42"
 			})
 			return dossierOf(r, a.Approve("bob", r, func(d *statement.Decision) { d.Reason = "yes" }))
 		}},
-	{sentence: "a ticket that only begins like one", why: "does not match what role worded demands",
+	{sentence: "a ticket that only begins like one", why: "does not match the pattern that role worded requires",
 		forge: func(a attempt) broker.Dossier {
 			r := a.Ask("alice", "worded", hostName(a.host), 600, a.key, func(r *statement.Request) {
 				r.Reason, r.Ticket = strings.Repeat("long ", 5), "INC-42; x"
@@ -304,7 +304,7 @@ func (g *attackedHost) factorForgeries(t *testing.T) {
 		t.Run(sentence, func(t *testing.T) {
 			g.awaitGrant(t, d)
 			g.wantLogin(t, "postgres", forger.CertificateKey(t, g.deployment.Certificate(d, a.key, nil), a.key))
-			if alarm := strings.Contains(g.read(t)[since:], "A GRANT OPENS THAT NOBODY APPROVED\" grant="+
+			if alarm := strings.Contains(g.read(t)[since:], "A GRANT WAS ACTIVATED WITHOUT APPROVAL\" grant="+
 				string(d.Stem().Grant())); alarm != (len(d.Decisions) == 0) {
 				t.Errorf("alarm: %v\n%s", alarm, g.read(t)[since:])
 			}

@@ -67,7 +67,7 @@ func TestThreatACompromisedPageWithRealTaps(t *testing.T) {
 	}
 	g.adoptPolicy(t, g.deployment.NextPolicy(func(doc *policy.Document) { addPasskeyRoles(doc, phones) }), "dave", "frank")
 
-	const onlyApproves, otherPage = "a passkey only approves", "the policy's page is"
+	const onlyApproves, otherPage = "a passkey can only be used to approve", "the mobile approval server in the policy is"
 	g.tryAll(t, []forgery{
 		{sentence: "two taps where the role takes no passkey", why: "1 more approvals needed",
 			forge: tapped("none-of-one", pageOrigin, "bob", "carol")},

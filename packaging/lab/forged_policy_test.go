@@ -54,7 +54,7 @@ func (g *attackedHost) adoptPolicy(t *testing.T, doc policy.Document, stewards .
 	since := g.journalEnd(t)
 	g.putJSON(t, proof, "policy", fmt.Sprintf("%08d.json", doc.Revision))
 	g.run(t, "systemctl reload pim-hostd")
-	g.wantJournal(t, since, fmt.Sprintf("spool read\" policy=%d", doc.Revision))
+	g.wantJournal(t, since, fmt.Sprintf("loaded the state directory\" policy=%d", doc.Revision))
 }
 
 func (g *attackedHost) expires(t *testing.T, old endedGrant) {
@@ -88,16 +88,16 @@ func (g *attackedHost) rolledBack(t *testing.T, old endedGrant) {
 	newest := fmt.Sprintf("/var/lib/pim-ssh/host/policy/%08d.json", g.deployment.Chain.Ref().Revision)
 	since := g.journalEnd(t)
 	g.run(t, "mv "+newest+" /root/newest && systemctl reload pim-hostd")
-	g.wantJournal(t, since, "the spool holds policy revision 2, which is older than revision 3")
+	g.wantJournal(t, since, "the state directory has policy revision 2, which is older than the current revision 3")
 	g.wantNothingStarts(t, old.d, "alice", "root", old.offer)
 	since = g.journalEnd(t)
 	g.run(t, "systemctl restart pim-hostd")
-	g.wantJournal(t, since, "policy revision 3 was verified here before and is missing now")
+	g.wantJournal(t, since, "has verified policy revision 3 before, but its file is now missing")
 	g.wantNothingStarts(t, old.d, "alice", "root", old.offer)
 	g.wantJournal(t, since, "certificate refused")
 	since = g.journalEnd(t)
 	g.run(t, "mv /root/newest "+newest+" && systemctl reload pim-hostd")
-	g.wantJournal(t, since, "spool read\" policy=3")
+	g.wantJournal(t, since, "loaded the state directory\" policy=3")
 }
 
 // forked needs the stewards themselves, or the keys of both: then nothing starts at all, whichever revision is right.
@@ -163,7 +163,7 @@ func (g *attackedHost) withheldPolicies(t *testing.T) {
 	t.Run("withheld: a request by one who has seen the newest revision", func(t *testing.T) {
 		since := g.journalEnd(t)
 		g.show(t, d)
-		g.wantJournal(t, since, "the request statement was made under policy revision 3, but the newest known here is 1")
+		g.wantJournal(t, since, "the request message was signed under policy revision 3, but the newest revision known here is 1")
 		g.wantNothingStarts(t, d, "erin", "postgres", offer)
 	})
 	now := g.deployment.Chain
@@ -174,7 +174,7 @@ func (g *attackedHost) withheldPolicies(t *testing.T) {
 		for _, p := range g.deployment.Chain.Proofs() {
 			g.broker.ShowPolicy(p)
 		}
-		g.wantJournal(t, 0, "policy followed\" revision=3")
+		g.wantJournal(t, 0, "now using a new policy revision\" revision=3")
 		g.awaitGrant(t, d)
 		g.awaitNothingLeft(t, old.d)
 	})
@@ -188,6 +188,6 @@ func (g *attackedHost) withheldPolicies(t *testing.T) {
 	})
 	t.Run("forked: two rightly signed revisions of one number", func(t *testing.T) {
 		g.forked(t)
-		g.wantJournal(t, 0, "GRANTING STOPS: policy forked")
+		g.wantJournal(t, 0, "GRANTING HAS STOPPED: two different signed policies have the same revision number")
 	})
 }

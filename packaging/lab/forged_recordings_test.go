@@ -272,7 +272,7 @@ func (s *stolenBroker) forgedPieces(t *testing.T) {
 				p[i].Sealed, p[next].Sealed = p[next].Sealed, p[i].Sealed
 				return p
 			}},
-			"swapped with the next": {"comes after piece", func(p []recording.Piece) []recording.Piece {
+			"swapped with the next": {"arrived after chunk", func(p []recording.Piece) []recording.Piece {
 				p[i], p[next] = p[next], p[i]
 				return p
 			}},
@@ -282,13 +282,13 @@ func (s *stolenBroker) forgedPieces(t *testing.T) {
 				if name == "swapped with the next" {
 					named = min(i, next) + 1
 				}
-				s.wantNamed(t, 1, fmt.Sprintf("FAULT: .*piece %d %s", named, c.says),
+				s.wantNamed(t, 1, fmt.Sprintf("FAULT: .*chunk %d %s", named, c.says),
 					func(v *forger.View) { v.Pieces[s.login] = c.forge(v.Pieces[s.login]) })
 			})
 		}
 	}
 	t.Run("all dropped", func(t *testing.T) {
-		s.wantNamed(t, 1, fmt.Sprintf("FAULT: .*pieces 1 to %d .* are missing", count), func(v *forger.View) { v.Pieces[s.login] = nil })
+		s.wantNamed(t, 1, fmt.Sprintf("FAULT: .*chunks 1 to %d .* are missing", count), func(v *forger.View) { v.Pieces[s.login] = nil })
 	})
 }
 
@@ -333,7 +333,7 @@ func (s *stolenBroker) forgedAnchors(t *testing.T) {
 		}
 		return proof
 	}
-	const hole, forged = `FAULT: .*reports? \d+.* of db1 (is|are) not in the record`, `FAULT: .*the report "(recorded|batch)" of db1 in event \d+ is forged`
+	const hole, forged = `FAULT: .*reports? \d+.* of db1 (is|are) not in the audit log`, `FAULT: .*the report "(recorded|batch)" of db1 in event \d+ is forged`
 	for name, c := range map[string]struct {
 		says  string
 		forge func(*forger.View)
@@ -362,7 +362,7 @@ func (s *stolenBroker) forgedAnchors(t *testing.T) {
 	}
 	// That looks like a host that is cut off, and must not pass for a whole recording.
 	t.Run("left out with all that the host reported later", func(t *testing.T) {
-		s.wantNamed(t, 0, `the recording is not finished(?s:.*)sound so far, but not finished`, func(v *forger.View) {
+		s.wantNamed(t, 0, `the recording is not finished(?s:.*)verified so far, but not finished`, func(v *forger.View) {
 			opened := reportIn(t, v.Events[slices.IndexFunc(v.Events, holding(func(r statement.Report) bool { return r.Session == session }))])
 			hide(v, func(r statement.Report) bool { return r.Sequence > opened.Sequence })
 			v.Pieces[s.login] = pieces[:last]

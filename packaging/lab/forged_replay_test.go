@@ -70,26 +70,26 @@ func (s *attack) showAgain(t *testing.T, db1, h3 *attackedHost, fresh string) {
 		end.by.awaitNothingLeft(t, end.old.d)
 		t.Run(fmt.Sprintf("ended by %s, shown without its end, by a broker: %v", end.how, end.by.brokerLink),
 			func(t *testing.T) {
-				end.by.wantStillEnded(t, end.old, "is over: "+string(end.how))
+				end.by.wantStillEnded(t, end.old, "has ended ("+string(end.how)+")")
 			})
 	}
 	t.Run("ended, shown with one more approval on db1", func(t *testing.T) {
 		old := returned
 		old.d.Decisions = append(slices.Clone(old.d.Decisions), s.deployment.Approve("carol", old.d.Request, nil))
-		db1.wantStillEnded(t, old, "is over: return")
+		db1.wantStillEnded(t, old, "has ended (return)")
 	})
 	t.Run("lapsed, shown again on db1", func(t *testing.T) {
 		db1.awaitNothingLeft(t, lapsing.d)
 		<-time.After(time.Until(lapsing.until.Std()))
-		db1.wantStillEnded(t, lapsing, "is over: lapse")
+		db1.wantStillEnded(t, lapsing, "has ended (lapse)")
 	})
 	t.Run("lapsed, shown with a new approval in place of the old on db1", func(t *testing.T) {
 		later := lapsing
 		later.d = dossierOf(lapsing.d.Request, s.deployment.Approve("carol", lapsing.d.Request, nil))
-		db1.wantStillEnded(t, later, "is over: lapse")
+		db1.wantStillEnded(t, later, "has ended (lapse)")
 	})
 	t.Run("lapsed, shown to h3, which never learned of it", func(t *testing.T) {
-		h3.wantStillEnded(t, lapsing, "lapsed at")
+		h3.wantStillEnded(t, lapsing, "expired at")
 	})
 	s.deployment.TokenAge = 0
 	s.enrol(t, fresh, tier)
@@ -108,7 +108,7 @@ func (s *attack) showAgain(t *testing.T, db1, h3 *attackedHost, fresh string) {
 			return s.root(t, fresh,
 				"test -e /var/lib/pim-ssh/host/tombstones/"+returned.d.Request.Hash().String()+".json").Code == 0
 		})
-		h4.wantStillEnded(t, returned, "is over: return")
+		h4.wantStillEnded(t, returned, "has ended (return)")
 	})
 	t.Run("revoked, shown to h4, which enrolled since and does not learn of the end", func(t *testing.T) {
 		h4.wantStillEnded(t, revoked, unmet)
@@ -120,7 +120,7 @@ func (s *attack) showAgain(t *testing.T, db1, h3 *attackedHost, fresh string) {
 }
 
 // unmet is why a machine opens no grant that was requested before it enrolled.
-const unmet = "before an operator admitted this machine"
+const unmet = "before an operator enrolled this machine"
 
 // wantStillEnded shows an ended grant without its end. Nothing may start.
 func (g *attackedHost) wantStillEnded(t *testing.T, old endedGrant, why string) {
@@ -129,8 +129,8 @@ func (g *attackedHost) wantStillEnded(t *testing.T, old endedGrant, why string) 
 	since := g.journalEnd(t)
 	g.wantNothingStarts(t, old.d, old.person, "postgres", old.offer)
 	g.wantJournal(t, since, "certificate refused")
-	if why == "lapsed at" { // logged once, when it was shown
-		since, why = 0, "grant "+string(old.d.Stem().Grant())+" lapsed at"
+	if why == "expired at" { // logged once, when it was shown
+		since, why = 0, "grant "+string(old.d.Stem().Grant())+" expired at"
 	}
 	g.wantJournal(t, since, why)
 }
@@ -149,5 +149,5 @@ func (g *attackedHost) withheld(t *testing.T, old endedGrant) {
 	g.wantJournal(t, since, "which the grant's holder did not name")
 	g.show(t, old.dossierEnded(broker.EndedByRevoke))
 	g.awaitNothingLeft(t, old.d)
-	g.wantStillEnded(t, old, "is over: revoke")
+	g.wantStillEnded(t, old, "has ended (revoke)")
 }

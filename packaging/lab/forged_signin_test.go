@@ -118,9 +118,9 @@ func (a signInAttack) ownKeys(t *testing.T) {
 		a.restartWithPipeTo(t, a.attacker().ServeKeys(a.imitation, withTLS))
 		key, signIn := a.zoesToken(a.imitation, nil)
 		a.wantRefused(t, a.alone(key, signIn), key, "corp")
-		a.wantJournalLine(t, 0, "cannot get a provider's keys", why)
+		a.wantJournalLine(t, 0, "cannot fetch an identity provider's keys", why)
 	}
-	if strings.Contains(a.read(t), "got a provider's keys") {
+	if strings.Contains(a.read(t), "fetched an identity provider's keys") {
 		t.Errorf("the host took the attacker's keys:\n%s", a.journal)
 	}
 }
@@ -131,10 +131,10 @@ func (a signInAttack) forgedTokens(t *testing.T) {
 		claims brokertest.Claims
 		why    string
 	}{
-		"for another audience":             {brokertest.Claims{"aud": "wiki"}, "has aud"},
-		"of another issuer":                {brokertest.Claims{"iss": "https://other.test"}, "has iss"},
-		"from a leaver's browser session":  {brokertest.Claims{"auth_time": yesterday}, "the sign-in of zoe@corp ended"},
-		"without the role's second factor": {brokertest.Claims{"amr": "pwd"}, "with a second factor"},
+		"for another audience":             {brokertest.Claims{"aud": "wiki"}, "has the claim aud"},
+		"of another issuer":                {brokertest.Claims{"iss": "https://other.test"}, "has the claim iss"},
+		"from a leaver's browser session":  {brokertest.Claims{"auth_time": yesterday}, "the SSO session of zoe@corp expired"},
+		"without the role's second factor": {brokertest.Claims{"amr": "pwd"}, "an SSO login with MFA"},
 		"with a role's account":            {brokertest.Claims{"preferred_username": "POSTGRES"}, "belongs to the system, a role"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -146,12 +146,12 @@ func (a signInAttack) forgedTokens(t *testing.T) {
 	claims := strings.Split(genuine.Token, ".")[1]
 	t.Run("stolen, under another key", func(t *testing.T) {
 		own := brokertest.Key(t)
-		a.wantRefused(t, a.alone(own, genuine), own, "does not commit to key")
+		a.wantRefused(t, a.alone(own, genuine), own, "was not issued for key")
 	})
 	t.Run("with alg none", func(t *testing.T) {
 		forged := genuine
 		forged.Token = base64.RawURLEncoding.EncodeToString([]byte(`{"alg":"none"}`)) + "." + claims + "."
-		a.wantRefused(t, a.alone(key, forged), key, "want RS256 or ES256")
+		a.wantRefused(t, a.alone(key, forged), key, "must be RS256 or ES256")
 	})
 	t.Run("that names its own key and address", func(t *testing.T) {
 		options := (&jose.SignerOptions{EmbedJWK: true}).WithHeader("jku", "https://"+a.attacker().ServeKeys(a.imitation, true))
@@ -168,7 +168,7 @@ func (a signInAttack) forgedTokens(t *testing.T) {
 	t.Run("of a machine, which commits to no key", func(t *testing.T) {
 		a.deployment.SignedIn("job", key, a.corp.MachineSignIn(a.deployment.Chain.Deployment(), key,
 			brokertest.Claims{"repository_id": 42, "aud": "pim-ssh"}))
-		a.wantRefused(t, a.deployment.Dossier("job", "job", "db1", 600, key), key, "does not commit to key")
+		a.wantRefused(t, a.deployment.Dossier("job", "job", "db1", 600, key), key, "was not issued for key")
 	})
 }
 
@@ -180,7 +180,7 @@ func (a signInAttack) forgedStatements(t *testing.T) {
 		d.SignedIn("zoe@corp", key, signIn)
 		request := d.Ask("zoe@corp", "db-admin", "db1", 600, key, func(r *statement.Request) { r.Created, r.NotAfter = then, then+60 })
 		approved := broker.Dossier{Request: request, Decisions: []statement.Proof{d.Approve("bob", request, nil)}}
-		a.wantRefused(t, approved, key, "a sign-in that it rests on ends")
+		a.wantRefused(t, approved, key, "an SSO session that it depends on expires")
 	})
 	t.Run("asked by sign-in, approved by the same human's listed key", func(t *testing.T) {
 		listed := d.Keys["bob"]
@@ -189,7 +189,7 @@ func (a signInAttack) forgedStatements(t *testing.T) {
 		own := d.Dossier("bob", "db-admin", "db1", 600, key)
 		d.SignedIn("bob", listed, statement.SignIn{})
 		own.Decisions = []statement.Proof{d.Approve("bob", own.Request, nil)}
-		a.wantRefused(t, own, key, "a request of their own")
+		a.wantRefused(t, own, key, "cannot approve or deny your own request")
 	})
 	t.Run("an approval under the attacker's token", func(t *testing.T) {
 		key, signIn := a.zoesToken(a.corp, nil)
@@ -205,6 +205,6 @@ func (a signInAttack) forgedStatements(t *testing.T) {
 		public, _ := statement.KeyOf(other.PublicKey())
 		joined.Certificates = []statement.Proof{d.Sign(statement.Certificate{Head: d.Head(statement.KindCertificate, "zoe@corp"),
 			Grant: string(joined.Stem().Grant()), Key: public}, "zoe@corp")}
-		a.wantRefused(t, joined, other, "only the key that asked")
+		a.wantRefused(t, joined, other, "only the key that requested")
 	})
 }

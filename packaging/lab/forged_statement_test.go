@@ -21,7 +21,7 @@ import (
 type forgery struct {
 	sentence   string
 	forge      func(a attempt) broker.Dossier
-	why        string // in the journal when the dossier is read
+	why        string // in the journal when the dossier is read; {grant} stands for its grant's id
 	login      string // in the journal when a certificate for it is used; why when empty
 	account    string // the account to log in to; postgres when empty
 	overStream bool   // also sent by the attacker's broker
@@ -51,21 +51,21 @@ func (a attempt) approveAsBob(request statement.Proof) statement.Proof {
 
 var forgeries = []forgery{
 	{sentence: "a request signed by the broker in alice's name", overStream: true,
-		why: "the request statement names alice but key", forge: func(a attempt) broker.Dossier {
+		why: "the signed request message names alice, but key", forge: func(a attempt) broker.Dossier {
 			r := a.AskAs("alice", a.BrokerSigner(), "db-admin", hostName(a.host), a.key)
 			return dossierOf(r, a.approveAsBob(r))
 		}},
-	{sentence: "a request signed by the CA in alice's name", why: "the request statement names alice but key",
+	{sentence: "a request signed by the CA in alice's name", why: "the signed request message names alice, but key",
 		forge: func(a attempt) broker.Dossier {
 			r := a.AskAs("alice", a.CA, "db-admin", hostName(a.host), a.key)
 			return dossierOf(r, a.approveAsBob(r))
 		}},
-	{sentence: "a request signed by nobody known in alice's name", why: "the request statement names alice but key",
+	{sentence: "a request signed by nobody known in alice's name", why: "the signed request message names alice, but key",
 		forge: func(a attempt) broker.Dossier {
 			r := a.AskAs("alice", brokertest.Key(a.T), "db-admin", hostName(a.host), a.key)
 			return dossierOf(r, a.approveAsBob(r))
 		}},
-	{sentence: "a request signed by mallory in alice's name", why: "the request statement names alice but key",
+	{sentence: "a request signed by mallory in alice's name", why: "the signed request message names alice, but key",
 		forge: func(a attempt) broker.Dossier {
 			r := a.AskAs("alice", a.Keys["mallory"], "db-admin", hostName(a.host), a.key)
 			return dossierOf(r, a.approveAsBob(r))
@@ -75,7 +75,7 @@ var forgeries = []forgery{
 			r := a.Ask("mallory", "db-admin", hostName(a.host), 600, a.key, nil)
 			return dossierOf(r, a.approveAsBob(r))
 		}},
-	{sentence: "a request by somebody policy does not know", why: "the request statement names zed but key",
+	{sentence: "a request by somebody policy does not know", why: "the signed request message names zed, but key",
 		forge: func(a attempt) broker.Dossier {
 			r := a.SignAs(statement.Request{Head: a.Head(statement.KindRequest, "zed"), Role: "db-admin",
 				Hosts:    []statement.HostName{hostName(a.host)},
@@ -84,7 +84,7 @@ var forgeries = []forgery{
 				a.key)
 			return dossierOf(r, a.approveAsBob(r))
 		}},
-	{sentence: "a request for a role that policy does not have", why: "no role superuser",
+	{sentence: "a request for a role that policy does not have", why: "no such role: superuser",
 		forge: func(a attempt) broker.Dossier {
 			r := a.Ask("alice", "superuser", hostName(a.host), 600, a.key, nil)
 			return dossierOf(r, a.approveAsBob(r))
@@ -111,7 +111,7 @@ var forgeries = []forgery{
 			return dossierOf(a.ask(nil))
 		}},
 	{sentence: "an approval signed by the broker in bob's name", overStream: true,
-		why: "the decision statement names bob but key", forge: func(a attempt) broker.Dossier {
+		why: "the signed decision message names bob, but key", forge: func(a attempt) broker.Dossier {
 			r := a.ask(nil)
 			return dossierOf(r, a.ApproveAs("bob", a.BrokerSigner(), r))
 		}},
@@ -128,7 +128,7 @@ var forgeries = []forgery{
 			no := a.Approve("bob", r, func(d *statement.Decision) { d.Verdict = statement.Deny })
 			return dossierOf(r, forger.WithPayload(a.T, no, `"verdict":"deny"`, `"verdict":"approve"`))
 		}},
-	{sentence: "bob's approval of another request", overStream: true, why: "bob decided r-",
+	{sentence: "bob's approval of another request", overStream: true, why: "the decision by bob is for r-",
 		forge: func(a attempt) broker.Dossier {
 			return dossierOf(a.ask(nil), a.approveAsBob(a.ask(nil)))
 		}},
@@ -138,23 +138,23 @@ var forgeries = []forgery{
 			return dossierOf(r, forger.WithPayload(a.T, a.approveAsBob(other), other.Hash().String(),
 				r.Hash().String()))
 		}},
-	{sentence: "an approval by somebody policy does not know", why: "the decision statement names zed but key",
+	{sentence: "an approval by somebody policy does not know", why: "the signed decision message names zed, but key",
 		forge: func(a attempt) broker.Dossier {
 			r := a.ask(nil)
 			return dossierOf(r, a.ApproveAs("zed", brokertest.Key(a.T), r))
 		}},
 	{sentence: "an approval by dave, who is steward and operator but no approver", overStream: true,
-		why: "dave is no approver of db-admin", forge: func(a attempt) broker.Dossier {
+		why: "dave is not an approver of role db-admin", forge: func(a attempt) broker.Dossier {
 			r := a.ask(nil)
 			return dossierOf(r, a.Approve("dave", r, nil))
 		}},
-	{sentence: "an approval by alice of her own request", why: "nobody decides a request of their own",
+	{sentence: "an approval by alice of her own request", why: "you cannot approve or deny your own request",
 		forge: func(a attempt) broker.Dossier {
 			r := a.ask(nil)
 			return dossierOf(r, a.Approve("alice", r, nil))
 		}},
 	{sentence: "bob, an approver, as one of two approvers of his own request", account: "root", overStream: true,
-		why: "nobody decides a request of their own", forge: func(a attempt) broker.Dossier {
+		why: "you cannot approve or deny your own request", forge: func(a attempt) broker.Dossier {
 			r := a.Ask("bob", "root", hostName(a.host), 600, a.key, nil)
 			return dossierOf(r, a.Approve("carol", r, nil), a.approveAsBob(r))
 		}},
@@ -175,7 +175,7 @@ var forgeries = []forgery{
 			return dossierOf(r, yes, yes)
 		}},
 	{sentence: "one approver beside one whose key the broker made up", account: "root",
-		why: "the decision statement names carol but key", forge: func(a attempt) broker.Dossier {
+		why: "the signed decision message names carol, but key", forge: func(a attempt) broker.Dossier {
 			r := a.Ask("alice", "root", hostName(a.host), 600, a.key, nil)
 			return dossierOf(r, a.approveAsBob(r), a.ApproveAs("carol", a.BrokerSigner(), r))
 		}},
@@ -186,19 +186,19 @@ var forgeries = []forgery{
 				d.Verdict = statement.Deny
 			}))
 		}},
-	{sentence: "a request for other hosts, shown here", overStream: true, why: "does not name host",
+	{sentence: "a request for other hosts, shown here", overStream: true, why: "does not cover host",
 		forge: func(a attempt) broker.Dossier {
 			r := a.ask(func(r *statement.Request) { r.Hosts = []statement.HostName{"db7"} })
 			return dossierOf(r, a.approveAsBob(r))
 		}},
-	{sentence: "a request whose approver left this host out", overStream: true, why: "does not name host",
+	{sentence: "a request whose approver left this host out", overStream: true, why: "does not cover host",
 		forge: func(a attempt) broker.Dossier {
 			r := a.ask(func(r *statement.Request) { r.Hosts = append(r.Hosts, "db7") })
 			return dossierOf(r, a.Approve("bob", r, func(d *statement.Decision) {
 				d.Hosts = []statement.HostName{"db7"}
 			}))
 		}},
-	{sentence: "two approvers who leave no host in common", account: "root", why: "leave no host",
+	{sentence: "two approvers who leave no host in common", account: "root", why: "have no host in common",
 		forge: func(a attempt) broker.Dossier {
 			r := a.Ask("alice", "root", hostName(a.host), 600, a.key, func(r *statement.Request) {
 				r.Hosts = append(r.Hosts, "db7")
@@ -215,11 +215,11 @@ var forgeries = []forgery{
 				d.Hosts = []statement.HostName{hostName(a.host)}
 			}))
 		}},
-	{sentence: "a role that does not reach this host's labels", login: "does not log in as",
+	{sentence: "a role that does not reach this host's labels", login: "does not allow logging in as",
 		why: "role web-deploy does not reach host", forge: func(a attempt) broker.Dossier {
 			return dossierOf(a.Ask("alice", "web-deploy", hostName(a.host), 600, a.key, nil))
 		}},
-	{sentence: "an approval for longer than was asked", why: "bob approved 900 s, but 600 s were asked",
+	{sentence: "an approval for longer than was asked", why: "bob approved 900 seconds, but only 600 seconds were requested",
 		forge: func(a attempt) broker.Dossier {
 			r := a.ask(nil)
 			return dossierOf(r, a.Approve("bob", r, func(d *statement.Decision) { d.Duration = 900 }))
@@ -241,7 +241,7 @@ var forgeries = []forgery{
 			r := a.ask(func(r *statement.Request) { r.At = r.Created + 900 })
 			return dossierOf(r, a.approveAsBob(r))
 		}},
-	{sentence: "a window that is over", overStream: true, login: "is over: lapse", why: "lapsed at",
+	{sentence: "a window that is over", overStream: true, login: "has ended (lapse)", why: "{grant} expired at",
 		forge: func(a attempt) broker.Dossier {
 			r := a.ask(func(r *statement.Request) { r.Created -= 700 })
 			return dossierOf(r, a.Approve("bob", r, func(d *statement.Decision) { d.Created -= 690 }))
@@ -255,17 +255,17 @@ var forgeries = []forgery{
 			r := a.ask(nil)
 			return dossierOf(r, a.sameKeysDeployment.Approve("bob", r, nil))
 		}},
-	{sentence: "a request that alice signed under another namespace", why: "made for namespace",
+	{sentence: "a request that alice signed under another namespace", why: "signed for namespace",
 		forge: func(a attempt) broker.Dossier {
 			r := a.SignAsKind(a.ask(nil), statement.KindDecision, a.Keys["alice"])
 			return dossierOf(r, a.approveAsBob(r))
 		}},
-	{sentence: "an approval that bob signed as a read", why: "made for namespace",
+	{sentence: "an approval that bob signed as a read", why: "signed for namespace",
 		forge: func(a attempt) broker.Dossier {
 			r := a.ask(nil)
 			return dossierOf(r, a.SignAsKind(a.approveAsBob(r), statement.KindRead, a.Keys["bob"]))
 		}},
-	{sentence: "an approval where a request belongs", why: "a decision statement is in the place of another kind",
+	{sentence: "an approval where a request belongs", why: "expected a different kind of signed message, but got one of kind decision",
 		forge: func(a attempt) broker.Dossier {
 			yes := a.approveAsBob(a.ask(nil))
 			return dossierOf(yes, yes)
@@ -276,20 +276,20 @@ var forgeries = []forgery{
 			return dossierOf(r, a.approveAsBob(r))
 		}},
 	{sentence: "an approval by one who has seen a newer policy than this host", overStream: true,
-		why: "the decision statement was made under policy revision 9", forge: func(a attempt) broker.Dossier {
+		why: "the decision message was signed under policy revision 9", forge: func(a attempt) broker.Dossier {
 			r := a.ask(nil)
 			return dossierOf(r, a.Approve("bob", r, func(d *statement.Decision) { d.Policy.Revision = 9 }))
 		}},
 	{sentence: "a certificate statement by the broker in alice's name",
-		why: "the certificate statement names alice but key", forge: func(a attempt) broker.Dossier {
+		why: "the signed certificate message names alice, but key", forge: func(a attempt) broker.Dossier {
 			return a.withCertificate("alice", a.BrokerSigner(), "")
 		}},
 	{sentence: "a certificate statement by erin for alice's grant", overStream: true,
-		why: "erin asks for a certificate under", forge: func(a attempt) broker.Dossier {
+		why: "erin requested a certificate for", forge: func(a attempt) broker.Dossier {
 			return a.withCertificate("erin", a.Keys["erin"], "")
 		}},
 	{sentence: "alice's certificate statement for another grant",
-		why: "the certificate statement is for g-aaaaaaaaaaaaaaaaaaaaaaaaaa", forge: func(a attempt) broker.Dossier {
+		why: "the certificate request is for g-aaaaaaaaaaaaaaaaaaaaaaaaaa", forge: func(a attempt) broker.Dossier {
 			return a.withCertificate("alice", a.Keys["alice"], "g-aaaaaaaaaaaaaaaaaaaaaaaaaa")
 		}},
 }
@@ -358,7 +358,8 @@ func (g *attackedHost) tryAll(t *testing.T, all []forgery) {
 	g.show(t, dossiers...)
 	for _, f := range made {
 		t.Run(f.sentence, func(t *testing.T) {
-			g.wantJournalLine(t, since, "dossier opens nothing", string(f.d.Stem().Grant()), f.why)
+			grant := string(f.d.Stem().Grant())
+			g.wantJournalLine(t, since, "grant cannot be used on this host", grant, strings.ReplaceAll(f.why, "{grant}", grant))
 		})
 	}
 	for _, f := range sampleRows(t, made, loginKind) {
@@ -389,9 +390,9 @@ func (g *attackedHost) unreadable(t *testing.T, spoil func(string) string, why s
 	since := g.journalEnd(t)
 	g.put(t, []byte(spoil(string(text))), "dossiers", string(d.Stem())+".json")
 	g.run(t, "systemctl reload pim-hostd")
-	g.wantJournal(t, since, "spool file refused and set aside")
+	g.wantJournal(t, since, "moved an invalid state file to the aside directory")
 	g.wantJournal(t, since, why)
 	since = g.journalEnd(t)
 	g.wantNothingStarts(t, d, "alice", "postgres", forger.CertificateKey(t, g.deployment.Certificate(d, key, nil), key))
-	g.wantJournal(t, since, "is not known here")
+	g.wantJournal(t, since, "is not known to this host")
 }

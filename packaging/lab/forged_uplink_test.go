@@ -124,11 +124,11 @@ func (g hostileUplink) garbage(t *testing.T) {
 	}{
 		{func(w io.Writer) { _, _ = io.WriteString(w, "I\xff\xff\xff\xff") }, "a message of 4294967295 bytes is too large"},
 		{func(w io.Writer) { _ = link.Write(w, link.KindItem, bytes.Repeat([]byte("x"), watch.MaxFrame+1)) }, "a message of 4194305 bytes is too large"},
-		{func(w io.Writer) { _ = link.Write(w, link.KindAsk, nil) }, "kind 'A' in place of 'I'"},
+		{func(w io.Writer) { _ = link.Write(w, link.KindAsk, nil) }, "kind 'A' instead of 'I'"},
 		{func(w io.Writer) {
 			_ = link.Write(w, link.KindFailed, []byte(`{"kind":"denied","message":"one\u001b[2J\nline"}`))
 		}, "one [2J line"},
-		{func(io.Writer) {}, "pim-uplink does not work: it hangs"},
+		{func(io.Writer) {}, "pim-uplink is not working: it is not responding"},
 	} {
 		since := g.journalEnd(t)
 		g.uplink.WriteStreams(func(w io.Writer) {
