@@ -9,6 +9,7 @@ import (
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
 )
 
 // personReader is a person, who gets the events that concern them; an auditor gets all.
@@ -78,7 +79,7 @@ func (p *personReader) concerns(state *fsm.State, e event.Event) (bool, error) {
 	if p.auditor {
 		return true, nil
 	}
-	actor, stem := subjectOf(e)
+	actor, stem := streamedTo(e)
 	own := p.isActor(actor, e)
 	if _, isRequest := e.(*event.RequestFiled); isRequest && own {
 		p.addRequest(stem)
@@ -151,60 +152,18 @@ func (p *personReader) readLeaf(leaf []byte) error {
 	return err
 }
 
-// subjectOf returns the person who caused an event and the request that it is about; either may be empty.
-func subjectOf(ev event.Event) (statement.Person, broker.Stem) {
-	switch e := ev.(type) {
-	case *event.RequestFiled:
-		return e.Person, e.Request.Stem()
-	case *event.DecisionFiled:
-		return e.Person, e.Request.Stem()
-	case *event.RequestApproved:
-		return "", e.Request.Stem()
-	case *event.RequestDenied:
-		return e.Person, e.Request.Stem()
-	case *event.RequestWithdrawn:
-		return e.Person, e.Request.Stem()
-	case *event.RequestExpired:
-		return "", e.Request.Stem()
-	case *event.GrantOpened:
-		return e.Grant.Person, e.Grant.Stem
-	case *event.GrantReturned:
-		return e.Person, e.Grant.Stem()
-	case *event.GrantRevoked:
-		return e.Person, e.Grant.Stem()
-	case *event.GrantLapsed:
-		return "", e.Grant.Stem()
-	case *event.CertificateIssued:
-		return "", e.Grant.Stem()
-	case *event.GrantAlerted:
-		return "", e.Grant.Stem()
-	case *event.GrantStarted:
-		return "", e.Grant.Stem()
-	case *event.GrantReviewed:
-		return e.Person, e.Grant.Stem()
-	case *event.EntryReviewed:
-		return e.Person, ""
-	case *event.RenewalAsked:
-		return e.Person, ""
-	case *event.FactorEnrolled:
-		return e.Person, ""
-	case *event.KeysBlocked:
-		return e.Of, ""
-	case *event.KeysUnblocked:
-		return e.Of, ""
-	case *event.SubjectBlocked:
-		return e.Of, ""
-	case *event.SubjectUnblocked:
-		return e.Of, ""
-	case *event.FactorReset:
-		return e.Of, ""
-	case *event.StatementRefused:
-		return e.Person, ""
-	case *event.EpochBegun:
-		return e.Person, ""
-	case *event.HostRemoved:
-		return e.Person, ""
-	default:
+// streamedTo returns the user in whose stream an event belongs, and the request that it is about; either may be empty.
+func streamedTo(e event.Event) (statement.Person, broker.Stem) {
+	subject := summary.SubjectOf(e)
+	switch e.(type) {
+	case *event.FactorReset, *event.KeysBlocked, *event.KeysUnblocked, *event.SubjectBlocked, *event.SubjectUnblocked:
+		return subject.Person, "" // the affected user, if there is one, and never the operator
+	case *event.EntryReviewed, *event.RenewalAsked, *event.FactorEnrolled, *event.StatementRefused, *event.EpochBegun,
+		*event.HostRemoved:
+		return subject.By, ""
+	}
+	if subject.Stem == "" {
 		return "", ""
 	}
+	return subject.By, subject.Stem
 }
