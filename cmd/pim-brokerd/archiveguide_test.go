@@ -266,7 +266,7 @@ func TestTheGuideToTheArchive(t *testing.T) {
 	s.follow("When something is lost")
 	s.want(s.dave, 0, "audit archive --drop -o json", `"periods":2,"added":0,"dropped":768`)
 	s.awaitDropped(768)
-	s.want(s.frank, 1, "audit verify", "period/000001.json: brokers dropped the events 0 to 511…lost", "b1: sound from event 512 on")
+	s.want(s.frank, 1, "audit verify", "period/000001.json: brokers dropped the events 0 to 511…lost", "b1: verified from event 512 onwards")
 	s.want(s.frank, 1, "audit grants", "they are lost")
 	s.want(s.frank, 1, "play --list "+old, "they are lost")
 	if page := s.localPage("record-grant?id=" + young); !strings.Contains(page, "/bin/echo") {
@@ -317,10 +317,10 @@ func TestAnArchiveOutlivesAKillAndIsRefusedAfterAnOlderRestore(t *testing.T) {
 		})
 	}
 	runs.Wait()
-	s.want(s.frank, 0, "audit verify", "sound: 256 events in 1 period")
+	s.want(s.frank, 0, "audit verify", "verified: 256 events in 1 period")
 
 	s.want(s.dave, 0, "cluster restore backup --identity "+secret+" --why fire-in-the-machine-room --despite no-newer-backup-is-left --yes -o epoch")
 	s.restoreAll(s.dave.file("epoch"), s.names...)
 	s.want(s.dave, 7, "audit archive --drop", "contains a different audit log from the brokers'", "set a new, empty archive location")
-	s.want(s.frank, 1, "audit verify", "period/000001.json: this period is not in the audit log", "b1: sound: ")
+	s.want(s.frank, 1, "audit verify", "period/000001.json: this period is not in the audit log", "b1: verified: ")
 }

@@ -127,7 +127,7 @@ func TestBackupAndRestoreBesideAnArchive(t *testing.T) {
 	file, said := r.sign("backups", "--seen", write(t, r.dave.dir, "seen", string(early.Text)))
 	r.wantSaid(said, "are only in the archive", "seen cannot be compared with the backup", "--archive DIR")
 	r.quarantine(true)
-	r.wantSaid(r.restoreOn("b1", file), "missing or altered: 1, first tile/0/000")
+	r.wantSaid(r.restoreOn("b1", file), "missing or altered (1, starting with tile/0/000)")
 	r.restoreOn("b2", file)
 	r.wantSaid(runProgram(t, 1, "restore", file, "--dir", r.brokers["b3"].dir, "--archive", t.TempDir()), "give the archive directory")
 	if said := r.restoreOn("b3", file, "--archive", r.archive); strings.Contains(said, "missing") {
@@ -242,7 +242,7 @@ func TestAStoppedRestoreOrBackupCanBeRepeated(t *testing.T) {
 			break
 		}
 		failures++
-		r.wantSaid(strings.Replace(string(said), "no room", "no space", 1), "no space")
+		r.wantSaid(strings.Replace(string(said), "not enough disk space", "no space", 1), "no space")
 	}
 	r.must(os.Remove(filler))
 
