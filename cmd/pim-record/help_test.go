@@ -1,0 +1,11 @@
+package main
+
+import (
+	"runtime"
+	"testing"
+)
+
+func TestHelpAndVersion(t *testing.T) {
+	wantOutput(t, newDesk(t).command(t, "sh", "-c", "../pim-record --version && ../pim-record --help"),
+		"pim-record dev unknown "+runtime.Version()+"\n"+help)
+}
