@@ -3,6 +3,8 @@
 package lab
 
 import (
+	"cmp"
+	"fmt"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -10,13 +12,26 @@ import (
 	"testing"
 )
 
-// The guides in packaging/doc print their commands in indented blocks:
+// guides are the pages in packaging/doc whose commands TestQuickstart, TestGuides and TestRunbooks type. They print them
+// in this form:
 //
-//	dave$  pim-ssh policy renew    # a comment; "refused" means that the command must fail
-//	       a part of what it prints, where … stands for anything on that line
+//	```sh
+//	# as dave
+//	pim-ssh policy renew
+//	# on db1, as erin
+//	sudo id  # refused
+//	```
 //
-// TestGuides and TestRunbooks type every one of them.
-var guides = []string{"deploy/production.md", "use/request-access.md", "use/approve.md", "audit/audit-log.md", "operate/runbooks.md"}
+//	```text
+//	a part of what the last command prints, where … stands for anything on that line
+//	```
+//
+// A command that is marked "refused" must exit with 1, and one that is marked "fails" with anything but 0.
+var guides = []string{
+	"quickstart.md", "use/request-access.md", "use/approve.md", "use/troubleshooting.md",
+	"deploy/production.md", "deploy/break-glass.md", "deploy/bastion.md",
+	"operate/runbooks.md", "operate/backup.md", "operate/troubleshooting.md", "audit/audit-log.md",
+}
 
 // guide is one page.
 type guide struct {
@@ -25,7 +40,7 @@ type guide struct {
 	named    []string // the commands that its sentences name
 }
 
-// guideSection is what stands under one heading.
+// guideSection is the text under one heading of the second level.
 type guideSection struct {
 	heading  string
 	commands []guideCommand
@@ -33,44 +48,147 @@ type guideSection struct {
 
 // guideCommand is one printed command.
 type guideCommand struct {
-	prompt  string // "dave$", "erin@db1$" or "b1#"
+	prompt  string // "dave$", "erin@db1$" or "b1#"; the comment itself if it names no user or machine
 	line    string
+	setup   string // the cd and export commands before it; the reader fills this in
 	refused bool
+	fails   bool
 	shows   []string
 }
 
 var (
-	promptedLine = regexp.MustCompile(`^    ([a-z0-9@]+[#$]) +(.+?)(?:  +# (.*))?$`)
-	yamlBlock    = regexp.MustCompile("(?s)```yaml\n(.*?)```\n")
+	fencedBlock  = regexp.MustCompile("(?ms)^```([a-z]*)\n(.*?)^```$")
+	whoTypes     = regexp.MustCompile(`^# (?:on ([a-z0-9]+), )?as ([a-z]+)$`)
+	markedLine   = regexp.MustCompile(`^(.+?)  +# (refused|fails)$`)
 	namedCommand = regexp.MustCompile("`((?:pim-ssh|pim-brokerd|pim-hostd|ssh|ssh-add|ssh-keygen|systemctl|journalctl|apt) [^`]+)`")
 )
 
-// readGuide reads a page. It refuses code that is neither a command nor its output, because no test would run it.
+// groupPrompts are the comments that name a group of users or machines. manyPrompts has the members.
+var groupPrompts = map[string]string{
+	"# on each broker, as root":      "brokers#",
+	"# on each workstation, as root": "desk#",
+	"# as each user":                 "everybody$",
+	"# as a custodian":               "offline$",
+}
+
+// readGuide reads a page, and fails the test if the page has code that no test would run.
 func readGuide(t *testing.T, name string) guide {
 	t.Helper()
-	text := string(read(t, filepath.Join(top, "packaging/doc", name)))
-	g := guide{sections: []guideSection{{heading: "introduction"}}}
-	if m := yamlBlock.FindStringSubmatch(text); m != nil {
-		g.policy, text = m[1], strings.Replace(text, m[0], "", 1)
-	}
-	for _, m := range namedCommand.FindAllStringSubmatch(strings.ReplaceAll(text, "\n", " "), -1) {
-		g.named = append(g.named, m[1])
-	}
-	for line := range strings.SplitSeq(text, "\n") {
-		s := &g.sections[len(g.sections)-1]
-		switch m := promptedLine.FindStringSubmatch(line); {
-		case strings.HasPrefix(line, "## "):
-			g.sections = append(g.sections, guideSection{heading: line[3:]})
-		case m != nil:
-			s.commands = append(s.commands, guideCommand{prompt: m[1], line: m[2], refused: m[3] == "refused"})
-		case strings.HasPrefix(line, "        ") && len(s.commands) > 0:
-			last := &s.commands[len(s.commands)-1]
-			last.shows = append(last.shows, line)
-		case strings.HasPrefix(line, "    ") || strings.Contains(line, "```"):
-			t.Fatalf("%s: no test runs this line: %s", name, line)
-		}
+	g, err := parseGuide(string(read(t, filepath.Join(top, "packaging/doc", name))))
+	if err != nil {
+		t.Fatalf("%s: %v", name, err)
 	}
 	return g
+}
+
+func parseGuide(text string) (guide, error) {
+	g := guide{sections: []guideSection{{heading: "introduction"}}}
+	end, previous := 0, ""
+	for _, at := range fencedBlock.FindAllStringSubmatchIndex(text, -1) {
+		prose, language, body := text[end:at[0]], text[at[2]:at[3]], text[at[4]:at[5]]
+		if err := g.addProse(prose); err != nil {
+			return g, err
+		}
+		s := &g.sections[len(g.sections)-1]
+		switch {
+		case language == "sh":
+			commands, err := parseCommands(body)
+			if err != nil {
+				return g, err
+			}
+			s.commands = append(s.commands, commands...)
+		case language == "text" && previous == "sh" && strings.TrimSpace(prose) == "":
+			s.commands[len(s.commands)-1].shows = strings.Split(strings.TrimSpace(body), "\n")
+		case language == "yaml" && g.policy == "":
+			g.policy = body
+		default:
+			return g, fmt.Errorf("no test checks this block:\n%s", body)
+		}
+		end, previous = at[1], language
+	}
+	err := g.addProse(text[end:])
+	return g, err
+}
+
+// addProse adds the headings and the named commands of the text between two blocks.
+func (g *guide) addProse(prose string) error {
+	for _, m := range namedCommand.FindAllStringSubmatch(strings.ReplaceAll(prose, "\n", " "), -1) {
+		g.named = append(g.named, m[1])
+	}
+	for line := range strings.SplitSeq(prose, "\n") {
+		if heading, found := strings.CutPrefix(line, "## "); found {
+			g.sections = append(g.sections, guideSection{heading: heading})
+		}
+		if strings.HasPrefix(line, "    ") || strings.Contains(line, "```") {
+			return fmt.Errorf("no test runs this line: %s", line)
+		}
+	}
+	return nil
+}
+
+// parseCommands reads a shell block. A command continues after a backslash.
+func parseCommands(block string) ([]guideCommand, error) {
+	var commands []guideCommand
+	prompt := ""
+	for line := range strings.SplitSeq(block, "\n") {
+		switch last := len(commands) - 1; {
+		case last >= 0 && strings.HasSuffix(commands[last].line, `\`):
+			commands[last].line += "\n" + line
+		case strings.HasPrefix(line, "# as ") || strings.HasPrefix(line, "# on "):
+			prompt = promptOf(line)
+		case line == "" || strings.HasPrefix(line, "# "):
+		case prompt == "":
+			return nil, fmt.Errorf("no comment says who types this line: %s", line)
+		default:
+			commands = append(commands, newGuideCommand(prompt, line))
+		}
+	}
+	if commands == nil {
+		return nil, fmt.Errorf("this block has no command:\n%s", block)
+	}
+	return commands, nil
+}
+
+func newGuideCommand(prompt, line string) guideCommand {
+	if m := markedLine.FindStringSubmatch(line); m != nil {
+		return guideCommand{prompt: prompt, line: m[1], refused: m[2] == "refused", fails: m[2] == "fails"}
+	}
+	return guideCommand{prompt: prompt, line: line}
+}
+
+// promptOf turns the comment that says who types into a prompt.
+func promptOf(comment string) string {
+	m := whoTypes.FindStringSubmatch(comment)
+	if m == nil {
+		return cmp.Or(groupPrompts[comment], comment)
+	}
+	switch machine, user := m[1], m[2]; {
+	case machine == "":
+		return user + "$"
+	case user == "root":
+		return machine + "#"
+	default:
+		return user + "@" + machine + "$"
+	}
+}
+
+func TestGuidesMayNotHaveCodeThatIsNotRun(t *testing.T) {
+	t.Parallel()
+	const command = "```sh\n# as dave\npim-ssh status\n```\n\n"
+	for name, page := range map[string]string{
+		"an indented block":           "    pim-ssh status\n",
+		"a block in a list":           "1. Run:\n\n   ```sh\n   pim-ssh status\n   ```\n",
+		"another language":            "```bash\n# as dave\npim-ssh status\n```\n",
+		"a command that nobody types": "```sh\npim-ssh status\n```\n",
+		"a block without a command":   "```sh\n# as dave\n```\n",
+		"a block without an end":      "```sh\n# as dave\npim-ssh status\n",
+		"output away from a command":  command + "Then:\n\n```text\nactive\n```\n",
+		"a second block of YAML":      "```yaml\na: 1\n```\n\n```yaml\nb: 1\n```\n",
+	} {
+		if _, err := parseGuide(page); err == nil {
+			t.Errorf("%s is accepted", name)
+		}
+	}
 }
 
 // A sentence may name a command only if some guide has it typed.

@@ -25,6 +25,7 @@ type guideReader struct {
 	printed map[string]string           // by broker or custodian: the line that it printed for the policy
 	edit    func(policy string) string  // what the reader does in the editor
 	waiting map[string]*labtest.Session // by prompt: the command that waits for an approval
+	shell   *labtest.Session            // the custodians' login, into which the account breakglass types
 }
 
 func newGuideReader(t *testing.T, l *labtest.Lab) *guideReader {
@@ -41,6 +42,7 @@ var examples = map[string]string{
 	"r-4xw6d":         `r-[a-z2-7]{5,}`,
 	"k7m2-9qxt":       `[0-9a-z]{4}-[0-9a-z]{4}`,
 	"a-47.1":          `a-[0-9]+\.[0-9]+`,
+	"e-3@db1":         `e-[0-9]+@db1`,
 	"1f2e…":           `[0-9a-f]{8,}`,
 	"age1…":           `age1[0-9a-z]+`,
 	deploymentExample: `[0-9a-f]{64}`,
@@ -49,27 +51,36 @@ var examples = map[string]string{
 // deploymentExample stands for the one value that must be the same wherever it is shown.
 const deploymentExample = "5c1e9a…"
 
-// manyPrompts are the prompts that stand for others. The custodians' offline machine is an account that has not joined.
+// manyPrompts are the prompts that stand for others. The custodians' computer is an account that has not joined.
 var manyPrompts = map[string][]string{
 	"brokers#":   {"b1#", "b2#", "b3#"},
 	"everybody$": {"alice$", "bob$", "carol$", "dave$", "frank$"},
 	"offline$":   {"mallory$"},
+	"bastion#":   {"web1#"},
 }
 
 var (
 	// travelling are the files that the guides have somebody hand to somebody else.
-	travelling = []string{"chain", "chain.partial", "db1.token", "record.tar", "epoch", "new-epoch", "c1", "c2"}
+	travelling = []string{"chain", "chain.partial", "db1.token", "bastion.token", "record.tar", "epoch", "new-epoch", "c1", "c2"}
 	// onlyLooks matches commands that a reader repeats until they show what the guide says.
-	onlyLooks = regexp.MustCompile(`^pim-ssh (cluster status|host list|audit|alerts$|inbox|status)`)
+	onlyLooks = regexp.MustCompile(`^(pim-ssh (cluster status|host list|host show|audit|alerts$|inbox|status)|pim-hostd doctor)`)
+	// shellPrompt matches the last line of a command that opens a shell.
+	shellPrompt = regexp.MustCompile(`^[a-z]+@[a-z0-9]+:\S+[#$]$`)
 	// question matches output that ends with a question.
 	question   = regexp.MustCompile(`(\[y/N\]|(?i:passphrase)[^\n]*:|the same again:) $`)
 	policyLine = regexp.MustCompile(`(?m)^ *"?([bc][0-9])"?: (?:\{address|"ssh-)[^\r\n]*`)
 )
 
-// follow types all commands of a section.
+// follow types all commands of a section. Each gets a new shell, so a cd or an export is repeated for the later
+// commands at the same prompt.
 func (r *guideReader) follow(t *testing.T, s guideSection) {
 	t.Helper()
+	setup := map[string]string{}
 	for _, c := range s.commands {
+		if strings.HasPrefix(c.line, "cd ") || strings.HasPrefix(c.line, "export ") {
+			setup[c.prompt] += c.line + " || exit\n"
+		}
+		c.setup = setup[c.prompt]
 		prompts, many := manyPrompts[c.prompt]
 		if !many {
 			prompts = []string{c.prompt}
@@ -81,6 +92,33 @@ func (r *guideReader) follow(t *testing.T, s guideSection) {
 	for prompt := range r.waiting {
 		r.finish(t, prompt)
 	}
+	r.logOut(t)
+}
+
+// logOut leaves the custodians' shell, and the one that sudo may have started in it.
+func (r *guideReader) logOut(t *testing.T) {
+	t.Helper()
+	if r.shell == nil {
+		return
+	}
+	if strings.Contains(r.shell.Output(), "root@") {
+		r.typeInShell(t, guideCommand{line: "exit", shows: []string{"breakglass@"}})
+	}
+	r.shell.Type(t, "exit")
+	r.shell.Wait(t, time.Minute).Want(t, 0)
+	r.shell = nil
+}
+
+// typeInShell types a command into the custodians' shell, and waits for the output that the guide shows.
+func (r *guideReader) typeInShell(t *testing.T, c guideCommand) labtest.Result {
+	t.Helper()
+	if r.shell == nil || len(c.shows) == 0 {
+		t.Fatalf("%s requires an open shell, and output that shows when it is done", c.line)
+	}
+	before := len(r.shell.Output())
+	r.shell.Type(t, c.line)
+	labtest.Poll(time.Minute, func() bool { return len(r.compare(c.shows, r.shell.Output()[before:])) == 0 })
+	return labtest.Result{Out: r.shell.Output()[before:]}
 }
 
 // finish waits for the command that still runs at a prompt.
@@ -99,7 +137,7 @@ func (r *guideReader) typeCommand(t *testing.T, c guideCommand) {
 		c.line = strings.ReplaceAll(c.line, example, value)
 	}
 	for _, word := range strings.Fields(c.line) {
-		if slices.Contains(travelling, word) && !strings.Contains(c.line, "-o "+word) {
+		if slices.Contains(travelling, word) && !strings.Contains(c.line, "--out "+word) {
 			r.carry(t, word, c.prompt)
 		}
 	}
@@ -115,12 +153,18 @@ func (r *guideReader) typeCommand(t *testing.T, c guideCommand) {
 		if c.refused {
 			return got.Code != 0 // a host hears of an end a moment after the brokers
 		}
+		if c.fails {
+			return got.Code != 0 && len(missing) == 0
+		}
 		return !onlyLooks.MatchString(c.line) || got.Code == 0 && len(missing) == 0
 	})
 	t.Logf("%s %s\n%s", c.prompt, c.line, got.Out)
-	if c.refused {
+	switch {
+	case c.refused:
 		got.Want(t, 1)
-	} else {
+	case c.fails:
+		got.Refused(t)
+	default:
 		got.Want(t, 0)
 	}
 	for _, line := range missing {
@@ -135,14 +179,18 @@ func (r *guideReader) typeCommand(t *testing.T, c guideCommand) {
 func (r *guideReader) run(t *testing.T, c guideCommand) labtest.Result {
 	t.Helper()
 	if machine, root := strings.CutSuffix(c.prompt, "#"); root {
-		return r.Exec(t, machine, "bash", "-c", "exec 2>&1; "+c.line)
+		return r.Exec(t, machine, "bash", "-c", "exec 2>&1; "+c.setup+c.line)
 	}
-	command := []string{"env", "NO_COLOR=1", "EDITOR=/srv/editor", "bash", "-o", "pipefail", "-c", c.line}
+	if strings.HasPrefix(c.prompt, "breakglass@") {
+		return r.typeInShell(t, c)
+	}
+	command := []string{"env", "NO_COLOR=1", "EDITOR=/srv/editor", "bash", "-o", "pipefail", "-c", c.setup + c.line}
 	person, host, onHost := strings.Cut(strings.TrimSuffix(c.prompt, "$"), "@")
 	if onHost {
 		command = []string{"ssh", "-t", host, c.line}
 	}
 	waits := len(c.shows) > 0 && strings.Contains(c.shows[len(c.shows)-1], "waiting")
+	opensShell := len(c.shows) > 0 && shellPrompt.MatchString(c.shows[len(c.shows)-1])
 	s, answered := r.Begin(r.test, person, command...), 0
 	labtest.Poll(2*time.Minute, func() bool {
 		output := s.Output()
@@ -155,8 +203,12 @@ func (r *guideReader) run(t *testing.T, c guideCommand) labtest.Result {
 				s.Type(t, "four words without meaning")
 			}
 		}
-		return s.Ended() || waits && len(r.compare(c.shows, output)) == 0
+		return s.Ended() || (waits || opensShell) && len(r.compare(c.shows, output)) == 0
 	})
+	if opensShell && !s.Ended() {
+		r.shell = s
+		return labtest.Result{Out: s.Output()}
+	}
 	if waits && !s.Ended() {
 		r.waiting[c.prompt] = s
 		return labtest.Result{Out: s.Output()}
@@ -202,7 +254,7 @@ func (r *guideReader) carry(t *testing.T, name, to string) {
 	t.Helper()
 	var newest string
 	var written time.Time
-	for _, from := range []string{"dave$", "carol$", "mallory$", "b1#"} {
+	for _, from := range []string{"alice$", "dave$", "carol$", "mallory$", "b1#"} {
 		path := filepath.Join(r.home(t, from), name)
 		if info, err := os.Stat(path); err == nil && info.ModTime().After(written) {
 			newest, written = path, info.ModTime()

@@ -13,14 +13,14 @@ import (
 	"pim-ssh/packaging/lab/labtest"
 )
 
-// runbooks is a deployment made by installing.md, to which everything in operating.md happens.
+// runbooks is a deployment made by deploy/production.md, to which everything in the operators' guides happens.
 type runbooks struct {
 	*guideReader
 	debs map[string]string
 }
 
-// TestRunbooks follows operating.md word for word. Before each runbook it brings about the occasion, and afterwards it
-// checks the effect.
+// TestRunbooks follows the runbooks, the backup guide and the operators' troubleshooting word for word. Before each
+// section it creates the situation, and afterwards it checks the effect.
 func TestRunbooks(t *testing.T) {
 	t.Parallel()
 	debs := packages(t)
@@ -31,20 +31,40 @@ func TestRunbooks(t *testing.T) {
 	r := runbooks{newGuideReader(t, l), debs}
 	r.install(t, debs)
 	r.followGuide(t, "operate/runbooks.md", guideChecks{
-		"The policy has expired":    r.expired,
-		"Change the policy":         r.change,
-		"Joiner":                    r.joiner,
-		"Leaver":                    r.leaver,
-		"Lost laptop":               r.lostLaptop,
-		"New CA key":                r.newCA,
-		"Replace a broker":          r.replaceBroker,
-		"A compromised broker":      r.compromisedBroker,
-		"A compromised host":        r.compromisedHost,
+		"The policy has expired": r.expired,
+		"Change the policy":      r.change,
+		"Joiner":                 r.joiner,
+		"Leaver":                 r.leaver,
+		"Lost laptop":            r.lostLaptop,
+		"New CA key":             r.newCA,
+		"Replace a broker":       r.replaceBroker,
+		"A compromised broker":   r.compromisedBroker,
+		"A compromised host":     r.compromisedHost,
+		"Upgrade":                r.upgrade,
+	})
+	r.followGuide(t, "operate/backup.md", guideChecks{
 		"Back up":                   r.backUp,
 		"Restore":                   r.restore,
 		"Restore onto new machines": r.restoreOntoNew,
-		"Upgrade":                   r.upgrade,
 	})
+	r.followGuide(t, "operate/troubleshooting.md", guideChecks{
+		"A host is not ready": func(t *testing.T, follow func()) {
+			r.Exec(t, "db1", "systemctl", "stop", "pim-hostd.socket", "pim-hostd").Want(t, 0)
+			follow()
+			r.awaitLogin(t, "alice")
+		},
+		"A broker is down":          r.whileStopped("b3"),
+		"The cluster has no leader": r.whileStopped("b2", "b3"),
+	})
+}
+
+// whileStopped stops brokers, and checks that the section brings them back.
+func (r runbooks) whileStopped(brokers ...string) func(t *testing.T, follow func()) {
+	return func(t *testing.T, follow func()) {
+		r.onBrokers(t, "stop", brokers...)
+		follow()
+		r.awaitBrokers(t)
+	}
 }
 
 // wantGrantWorks has a person ask for db-admin and log in.
@@ -139,9 +159,7 @@ func (r runbooks) replaceBroker(t *testing.T, follow func()) {
 		return r.pim(t, "gwen", "request", "db-admin@db1", "--why", "without b1", "--no-wait").Code == 0
 	})
 	r.Start(t, "b1")
-	labtest.WaitFor(t, "all brokers to answer", time.Minute, func() bool {
-		return strings.Count(r.pim(t, "dave", "cluster", "status").Out, " yes ") == 3
-	})
+	r.awaitBrokers(t)
 }
 
 func (r runbooks) compromisedBroker(t *testing.T, follow func()) {
@@ -161,8 +179,8 @@ func (r runbooks) compromisedBroker(t *testing.T, follow func()) {
 	sections := readGuide(t, "operate/runbooks.md").sections
 	replace := sections[slices.IndexFunc(sections, func(s guideSection) bool { return s.heading == "Replace a broker" })]
 	r.follow(t, guideSection{commands: replace.commands[1:]})
-	labtest.WaitFor(t, "three sound records", time.Minute, func() bool {
-		return strings.Count(r.pim(t, "frank", "audit", "verify").Out, ": sound: ") == 3
+	labtest.WaitFor(t, "three verified audit logs", time.Minute, func() bool {
+		return strings.Count(r.pim(t, "frank", "audit", "verify").Out, ": verified: ") == 3
 	})
 }
 

@@ -12,30 +12,48 @@ import (
 	"pim-ssh/packaging/lab/labtest"
 )
 
-// guideMachines are the machines of installing.md.
+// guideMachines are the machines of deploy/production.md.
 var guideMachines = []string{"b1", "b2", "b3", "db1", "desk"}
 
-// TestGuides follows four guides word for word, from bare machines on. TestRunbooks follows operating.md.
+// TestQuickstart follows quickstart.md word for word, starting from bare machines.
+func TestQuickstart(t *testing.T) {
+	t.Parallel()
+	debs := packages(t)
+	r := newGuideReader(t, labtest.Up(t, "--bare", "--brokers", "1", "--hosts", "1"))
+	r.givePackages(t, debs, "b1", "db1", "desk")
+	r.editPolicyOf(t, "quickstart.md")
+	r.followGuide(t, "quickstart.md", guideChecks{
+		"4. Enrol the host": func(t *testing.T, follow func()) {
+			follow()
+			r.AwaitSSHD(t, "db1")
+			r.wantNoAccess(t, "alice", "db1", "root")
+		},
+	})
+}
+
+// TestGuides follows the guides for deploying, using and auditing word for word, starting from bare machines.
+// TestRunbooks follows those for operators.
 func TestGuides(t *testing.T) {
 	t.Parallel()
 	debs := packages(t)
-	r := newGuideReader(t, labtest.Up(t, "--bare", "--brokers", "3", "--hosts", "1"))
+	r := newGuideReader(t, labtest.Up(t, "--bare", "--brokers", "3", "--hosts", "2"))
 	r.install(t, debs)
-	r.pim(t, "alice", "return", r.values["r-7k2mq"]).Want(t, 0)
+	r.pim(t, "alice", "cancel", r.values["r-7k2mq"]).Want(t, 0)
 
 	r.followGuide(t, "use/request-access.md", guideChecks{
-		"Work": func(t *testing.T, follow func()) {
-			r.wantRestartOfPostgres(t, follow)
+		"Use ssh and sudo": r.wantRestartOfPostgres,
+		"Cancel a request or grant": func(t *testing.T, follow func()) {
+			follow()
 			r.awaitRefusal(t, "erin")
 		},
-		"Ask from the host": r.wantRestartOfPostgres,
+		"Request sudo from the host": r.wantRestartOfPostgres,
 	})
 	r.followGuide(t, "use/approve.md", guideChecks{
 		"Decide a request": func(t *testing.T, follow func()) {
 			follow()
 			r.awaitLogin(t, "alice")
 		},
-		"Say no, or end a grant": func(t *testing.T, follow func()) {
+		"Deny a request or revoke a grant": func(t *testing.T, follow func()) {
 			follow()
 			r.awaitRefusal(t, "alice")
 			if state := r.showJSON(t, "alice", r.values["r-4xw6d"])["state"]; state != "denied" {
@@ -44,7 +62,7 @@ func TestGuides(t *testing.T) {
 		},
 	})
 	r.followGuide(t, "audit/audit-log.md", guideChecks{
-		"Evidence for others": func(t *testing.T, follow func()) {
+		"Reports and exports": func(t *testing.T, follow func()) {
 			follow()
 			for file, words := range map[string]string{"report.html": "db-admin", "events.csv": "INC-42 replica lag"} {
 				if !strings.Contains(string(read(t, filepath.Join(r.home(t, "frank$"), file))), words) {
@@ -53,18 +71,132 @@ func TestGuides(t *testing.T) {
 			}
 		},
 	})
+	r.followGuide(t, "use/troubleshooting.md", guideChecks{
+		"pim-ssh does not find your key": func(t *testing.T, follow func()) {
+			r.As(t, "alice", "sh", "-ec", "ssh-add -D; rm -f $XDG_RUNTIME_DIR/pim-ssh/session").Want(t, 0)
+			follow()
+		},
+		"No broker answered": func(t *testing.T, follow func()) {
+			r.onBrokers(t, "stop", "b1", "b2", "b3")
+			follow()
+			r.onBrokers(t, "start", "b1", "b2", "b3")
+			r.awaitBrokers(t)
+		},
+	})
+	r.followBreakGlass(t)
+	r.followBastion(t, debs)
 }
 
-// install follows installing.md, with the policy that it prints.
-func (r *guideReader) install(t *testing.T, debs map[string]string) {
+// onBrokers starts or stops brokers, all at the same time.
+func (r *guideReader) onBrokers(t *testing.T, verb string, brokers ...string) {
 	t.Helper()
-	r.givePackages(t, debs, guideMachines...)
+	for _, broker := range brokers {
+		r.Exec(t, broker, "systemctl", verb, "--no-block", "pim-brokerd").Want(t, 0)
+	}
+	for _, broker := range brokers {
+		r.Exec(t, broker, "systemctl", verb, "pim-brokerd").Want(t, 0)
+	}
+}
+
+func (r *guideReader) awaitBrokers(t *testing.T) {
+	t.Helper()
+	labtest.WaitFor(t, "all brokers to answer", time.Minute, func() bool {
+		return strings.Count(r.pim(t, "dave", "cluster", "status").Out, " yes ") == 3
+	})
+}
+
+// plugInSticks puts a new kit and two custodians' keys where the guides expect them. As on a USB stick, everyone can
+// read them.
+func (r *guideReader) plugInSticks(t *testing.T) {
+	t.Helper()
+	r.pim(t, "dave", "breakglass", "kit").Want(t, 0)
+	r.Exec(t, "desk", "sh", "-ec", `mkdir -p /media/usb /media/usb2
+		cp -r /home/dave/break-glass /home/mallory/c1 /media/usb; cp /home/mallory/c2 /media/usb2
+		chmod -R a+rX /media`).Want(t, 0)
+}
+
+// followBreakGlass follows deploy/break-glass.md, and logs in while the host's agent is dead.
+func (r *guideReader) followBreakGlass(t *testing.T) {
+	t.Helper()
+	r.plugInSticks(t)
+	r.followGuide(t, "deploy/break-glass.md", guideChecks{
+		"Get in now": func(t *testing.T, follow func()) {
+			r.Kill(t, "db1")
+			follow()
+			r.Start(t, "db1")
+			labtest.WaitFor(t, "db1 to report the session and its end", time.Minute, func() bool {
+				sessions := r.pim(t, "frank", "audit", "grants", "--since", "1h").Out
+				return strings.Contains(sessions, "(break-glass)") && !strings.Contains(sessions, "no end reported")
+			})
+		},
+	})
+}
+
+// followBastion follows deploy/bastion.md. The machine web1 is the bastion, and each direct path is cut before the
+// section that replaces it.
+func (r *guideReader) followBastion(t *testing.T, debs map[string]string) {
+	t.Helper()
+	r.givePackages(t, debs, "web1")
+	for _, machine := range []string{"desk", "db1"} {
+		r.Exec(t, machine, "sed", "-i", "s/ web1$/& bastion/", "/etc/hosts").Want(t, 0)
+	}
+	r.Exec(t, "desk", "sed", "-i", "s/^web1,/bastion,&/", "/etc/ssh/ssh_known_hosts").Want(t, 0)
+	grant := r.grant(t, "alice", "db-admin@db1", "1h", "bob")
+	r.awaitLogin(t, "alice")
+	r.CutTo(t, "desk", "db1")
+	r.followGuide(t, "deploy/bastion.md", guideChecks{
+		"Enrol the bastion": func(t *testing.T, follow func()) {
+			follow()
+			r.AwaitSSHD(t, "web1")
+			r.awaitLogin(t, "alice")
+		},
+		"Require a grant for the jump": func(t *testing.T, follow func()) {
+			role := readGuide(t, "deploy/bastion.md").policy
+			r.edit = func(policy string) string { return strings.Replace(policy, "\nroles:\n", "\nroles:\n"+role, 1) }
+			follow()
+			r.grant(t, "alice", "root@bastion", "1h", "bob", "carol")
+			labtest.WaitFor(t, "the bastion to refuse a jump under a role without permit", time.Minute, func() bool {
+				got := r.As(t, "alice", "ssh", "-J", "root@bastion", "postgres@db1", "true")
+				return got.Code == 255 && strings.Contains(got.Err, "administratively prohibited")
+			})
+		},
+		"Break-glass through the bastion": func(t *testing.T, follow func()) {
+			r.plugInSticks(t)
+			r.As(t, "mallory", "install", "-D", "-m", "600", "-t", "bg", "c1", "c2").Want(t, 0)
+			follow()
+		},
+		"Reach the brokers": func(t *testing.T, follow func()) {
+			for _, broker := range []string{"b1", "b2", "b3"} {
+				r.CutTo(t, "desk", broker)
+				r.CutTo(t, "db1", broker)
+			}
+			follow()
+			// The session ends only if both the tunnel and the forwarder carry the cancellation.
+			const tunnel = "PIM_SSH_BROKER=localhost:7443"
+			session := r.Begin(t, "alice", "env", tunnel, "ssh", "-t", "postgres@db1", "echo logged in; exec cat")
+			session.Expect(t, "logged in", time.Minute)
+			r.As(t, "alice", "env", tunnel, "pim-ssh", "cancel", grant).Want(t, 0)
+			session.Wait(t, time.Minute)
+		},
+	})
+}
+
+// editPolicyOf makes the reader's editor write the policy that a page prints, with the real keys.
+func (r *guideReader) editPolicyOf(t *testing.T, page string) {
+	t.Helper()
 	person := regexp.MustCompile(`(?m)^  ([a-z]+): +\{keys: \["(ssh-ed25519 AAAA…)`)
-	policy := readGuide(t, "deploy/production.md").policy
+	policy := readGuide(t, page).policy
 	for _, m := range person.FindAllStringSubmatch(policy, -1) {
 		policy = strings.Replace(policy, m[0], strings.Replace(m[0], m[2], r.publicKey(t, m[1]), 1), 1)
 	}
 	r.edit = func(string) string { return r.pastePrinted(policy) }
+}
+
+// install follows deploy/production.md, with the policy that it prints.
+func (r *guideReader) install(t *testing.T, debs map[string]string) {
+	t.Helper()
+	r.givePackages(t, debs, guideMachines...)
+	r.editPolicyOf(t, "deploy/production.md")
 	r.followGuide(t, "deploy/production.md", guideChecks{
 		"5. Enrol the host": func(t *testing.T, follow func()) {
 			follow()
