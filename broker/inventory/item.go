@@ -79,7 +79,7 @@ func (p Privilege) Item() string {
 	return text.Shorten(p.String(), statement.MaxItem-len(dates)) + dates
 }
 
-// ParseItem reads an item. Subject and Detail stay as Printable escaped them. An item of another form becomes the
+// ParseItem reads an item. Subject and Detail stay as Escape escaped them. An item of another form becomes the
 // Detail of a privilege of KindUnknown.
 func ParseItem(item string) Privilege {
 	line, used := cutDay(item, usedMark)
@@ -149,11 +149,11 @@ func WorstFirst(items []string) []string {
 
 // Line joins the three fields of an item. Items about residue have them too.
 func Line(what, subject, detail string) string {
-	return what + ": " + strings.ReplaceAll(Printable(subject), ": ", `:\x20`) + ": " + Printable(detail)
+	return what + ": " + strings.ReplaceAll(Escape(subject), ": ", `:\x20`) + ": " + Escape(detail)
 }
 
-// Printable escapes everything that is not printable, so that foreign text fits on one line.
-func Printable(foreign string) string {
+// Escape escapes everything that is not printable, so that foreign text fits on one line.
+func Escape(foreign string) string {
 	quoted := strconv.Quote(foreign)
 	return strings.ReplaceAll(quoted[1:len(quoted)-1], `\"`, `"`)
 }

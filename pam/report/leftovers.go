@@ -371,7 +371,7 @@ func (w *residueWatcher) changes(b baseline, after privileges.Scan, unknown erro
 	first, errFirst := w.loadSnapshot(b.First)
 	switch {
 	case unknown != nil:
-		return nil, []string{"unknown: surface: it could not be read: " + inventory.Printable(unknown.Error())}
+		return nil, []string{"unknown: surface: it could not be read: " + inventory.Escape(unknown.Error())}
 	case err != nil && errFirst != nil:
 		return nil, []string{"unknown: surface: what it was before the window is not known"}
 	case err != nil:

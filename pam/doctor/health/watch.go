@@ -153,7 +153,7 @@ func AcceptedPrivileges(findings []finding.Finding) []inventory.Privilege {
 	for _, f := range findings {
 		if f.Accepted {
 			items = append(items, inventory.Privilege{Kind: inventory.KindAccepted, Subject: string(f.ID),
-				Detail: inventory.Printable(strings.TrimPrefix(f.What, f.Where+": ") + ", at " + f.Where)})
+				Detail: inventory.Escape(strings.TrimPrefix(f.What, f.Where+": ") + ", at " + f.Where)})
 		}
 	}
 	return items
