@@ -41,10 +41,10 @@ func Command(env *cli.Env) *cobra.Command {
 		cobra.ShellCompDirectiveNoFileComp)) // the flag exists
 	ack := &cobra.Command{
 		Use:   "ack ID|RULE…",
-		Short: "acknowledge alerts by id, or all open alerts of a rule",
+		Short: "acknowledge alerts by ID, or all open alerts of a rule",
 		Example: `  pim-ssh alerts ack a-4711.1 --why "she is on call this week"
   # All open alerts of one rule
-  pim-ssh alerts ack unusual-hour --why "planned night maintenance"`,
+  pim-ssh alerts ack unusual_hour --why "planned night maintenance"`,
 		Args: cli.SomeArgs("ID", "pim-ssh alerts"),
 		RunE: connected(env, func(ctx context.Context, c connection, names []string) error {
 			return c.acknowledge(ctx, names, why)

@@ -95,7 +95,7 @@ pim-brokerd that does not support N stops. You must be an operator.`,
   pim-ssh cluster rules
 
   # Raise it after upgrading every broker
-  pim-ssh cluster rules 6`,
+  pim-ssh cluster rules 7`,
 		Args: cli.AtMostOneArg("N", "pim-ssh cluster rules 5"),
 		RunE: flags.run(env, func(f *changeFlags, rules string) { f.rules = rules }),
 	}

@@ -52,8 +52,8 @@ func verifyCommand(env *cli.Env) *cobra.Command {
 policy in effect at the time. Prints what the folder proves and what it cannot prove, and lists
 every file that was altered, removed or added.
 
-The result depends on the deployment's id. Get it from a steward (stewards sign the policy;
-pim-ssh account whoami shows the id), never from the folder or from the person who sent it.`,
+The result depends on the deployment's ID. Get it from a steward (stewards sign the policy;
+pim-ssh account whoami shows the ID), never from the folder or from the person who sent it.`,
 		Example: "  " + verifyExample,
 		Args:    cli.OneArg("FOLDER", verifyExample),
 		RunE: func(_ *cobra.Command, args []string) error {
@@ -67,7 +67,7 @@ pim-ssh account whoami shows the id), never from the folder or from the person w
 // withFolder calls use for a folder that is intact, and names the files of any other.
 func withFolder(env *cli.Env, dir, id string, use func(*evidence.Folder) error) error {
 	if id == "" {
-		return cli.Usage(whereFrom, "--deployment is required: without the deployment's id, a folder proves nothing")
+		return cli.Usage(whereFrom, "--deployment is required: without the deployment's ID, a folder proves nothing")
 	}
 	deployment, err := statement.ParseHash(strings.ToLower(strings.TrimSpace(id)))
 	if err != nil {

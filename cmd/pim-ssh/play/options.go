@@ -36,7 +36,7 @@ func (o *Options) AddFlags(cmd *cobra.Command) {
 	flags.StringArrayVarP(&o.identityFiles, "identity", "i", nil, "a `FILE` with a recipient's age secret key; can "+
 		"be repeated")
 	flags.BoolVar(&o.List, "list", false, "verify and list the recordings; requires no key")
-	flags.StringVar(&o.Recording, "recording", "", "only the recording with this `ID` or id prefix, or that of a "+
+	flags.StringVar(&o.Recording, "recording", "", "only the recording with this `ID` or prefix, or that of a "+
 		"session such as s-3")
 	flags.BoolVar(&o.Text, "text", false, "print plain lines for grep (the default when output is not a terminal)")
 	flags.BoolVar(&o.Cast, "cast", false, "print asciicast v2, for asciinema")

@@ -44,9 +44,9 @@ func Command(env *cli.Env) *cobra.Command {
 			return list(cmd.Context(), c, roles)
 		},
 	},
-		answerCommand(env, alert.Keep, "keep ROLE PERSON…", "confirm that users should stay eligible for a role",
+		answerCommand(env, alert.Keep, "keep ROLE USER…", "confirm that users should stay eligible for a role",
 			`keep db-admin alice erin --why "still on the database team"`),
-		answerCommand(env, alert.Remove, "remove ROLE PERSON…", "recommend that users lose their eligibility for a role",
+		answerCommand(env, alert.Remove, "remove ROLE USER…", "recommend that users lose their eligibility for a role",
 			`remove db-admin erin --why "moved to another team"`),
 		answerCommand(env, alert.Open, "accept ROLE", "accept the recommendation for every user who is not yet reviewed",
 			`accept db-admin --why "quarterly access review"`))
@@ -117,7 +117,7 @@ func list(ctx context.Context, c *cli.Connection, roles []string) error {
 	c.Term.PrintTable(term.Table{Rows: rows, Whole: true,
 		Header: []string{"ROLE", "PERSON", "SINCE", "GRANTS", "LAST USED", "RECOMMENDED", "REVIEW"}})
 	if slices.ContainsFunc(all, func(e alert.Eligibility) bool { return e.Outcome == alert.Open }) {
-		c.Term.Info("reviewers can run: pim-ssh access eligibility keep|remove ROLE PERSON…, or accept ROLE")
+		c.Term.Info("reviewers can run: pim-ssh access eligibility keep|remove ROLE USER…, or accept ROLE")
 	}
 	return nil
 }
