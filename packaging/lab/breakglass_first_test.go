@@ -36,7 +36,7 @@ func TestEnforceWaitsForBreakglass(t *testing.T) {
 	s.root(t, host, "useradd --system --shell /bin/sh breakglass").Want(t, 0)
 	theirs := s.listing(t, host)
 	refused := s.root(t, host, "pim-hostd enforce").Want(t, 1).Err
-	if !strings.Contains(refused, "an account breakglass exists that pim-ssh did not create") ||
+	if !strings.Contains(refused, "an account named breakglass exists that pim-ssh did not create") ||
 		!strings.Contains(refused, "try: ") {
 		t.Errorf("beside another account of that name it says\n%s", refused)
 	}
