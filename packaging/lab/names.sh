@@ -35,7 +35,7 @@ pause() { # SECONDS: sleep, without a program's start: nothing ever comes throug
 }
 
 need_root() {
-  [ "$EUID" = 0 ] || die "machines need root: sudo $0"
+  [ "$EUID" = 0 ] || die "the lab requires root; try: sudo $0"
   [[ $LAB =~ ^[a-z][a-z0-9-]{0,30}$ ]] || die "a lab's name is lower case letters, digits and dashes, not \"$LAB\"" 2
 }
 

@@ -21,7 +21,7 @@ set_up() {
     within "$HERE/lab" _build lab
     return
   fi
-  echo "lab: booting $(machines | wc -l) machines and setting pim-ssh up on them (some ten seconds, once)" >&2
+  echo "lab: booting $(machines | wc -l) machines and setting up pim-ssh on them (about ten seconds, the first time only)" >&2
   within "$HERE/lab" _build lab 7>&-
   set_up_pim >"$STATE/setup.log" 2>&1 7>&- & # a job, because before || it would continue after an error
   wait $! || die "pim-ssh could not be set up: $(tail -n 20 "$STATE/setup.log")"
