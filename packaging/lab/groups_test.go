@@ -259,7 +259,8 @@ func (s *hostLab) firstGroupRevoked(t *testing.T, host string) {
 	second := s.grantGroup(t, host, "lost")
 	s.root(t, host, manager).Refused(t)
 	s.root(t, host, "su erin -c 'loginctl enable-linger alice'; pgrep -u alice -x systemd").Refused(t)
-	for _, want := range []string{"there is no group nowhere here: groupadd", "group heaven equals root here"} {
+	for _, want := range []string{"no such group on this host: nowhere; run groupadd",
+		"group heaven is equivalent to root on this host"} {
 		labtest.WaitFor(t, want+", once", timeout, func() bool {
 			return strings.Count(s.Journal(t, host, "pim-hostd"), want) == 1
 		})

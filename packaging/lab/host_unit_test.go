@@ -43,7 +43,7 @@ func TestUnitAndTimers(t *testing.T) {
 	s.awaitGrant(t, host, s.addDossier(t, host, d))
 	s.startSleep(t, host, "7901")
 	if second := s.root(t, host, "pim-hostd run"); second.Code != 1 ||
-		!strings.Contains(second.Err, "another pim-hostd runs") {
+		!strings.Contains(second.Err, "another pim-hostd is already running") {
 		t.Errorf("a second agent: exit %d: %s", second.Code, second.Err)
 	}
 	// Neither systemd nor a new agent may move the stopwatch, or make the timer anew.
@@ -73,7 +73,7 @@ func TestUnitAndTimers(t *testing.T) {
 	s.KillMachine(t, host)
 	s.Start(t, host)
 	labtest.WaitFor(t, "the reason in the journal", timeout, func() bool {
-		return strings.Contains(s.Journal(t, host, "pim-hostd"), "look for a drop-in")
+		return strings.Contains(s.Journal(t, host, "pim-hostd"), "check for a drop-in")
 	})
 	s.root(t, host, "test -e /run/pim-ssh/sudoers.d/"+grant.Stem.SudoersFile()).Refused(t)
 	s.ExecAs(t, host, "alice", "sudo", "-n", "-u", "postgres", "id").Refused(t)

@@ -70,7 +70,7 @@ func (l fullLab) hostStatus(t *testing.T) {
 		return got.Mode == "observing" && got.Ready != nil && *got.Ready
 	})
 	doctor := s.root(t, "db1", "pim-hostd doctor").Want(t, 0).Out
-	if !strings.HasPrefix(doctor, "db1: observing, ") || !strings.HasSuffix(doctor, "\nno finding\n") {
+	if !strings.HasPrefix(doctor, "db1: observing, ") || !strings.HasSuffix(doctor, "\nno problems found\n") {
 		t.Errorf("it says\n%s", doctor)
 	}
 	s.root(t, "db1", "pim-hostd enforce").Want(t, 0)

@@ -150,7 +150,7 @@ func (s *imageHost) works(t *testing.T, kept func(*testing.T)) {
 // purge wants /etc and everybody's access as they were before our package.
 func (s *imageHost) purge(t *testing.T) {
 	s.run(t, "cp /usr/sbin/pim-hostd /root; dpkg --purge pim-ssh-host")
-	wantWords(t, s.root(t, "db1", "/root/pim-hostd check").Want(t, 1).Err, "needs the package pim-ssh-host")
+	wantWords(t, s.root(t, "db1", "/root/pim-hostd check").Want(t, 1).Err, "requires the package pim-ssh-host")
 	if diff := cmp.Diff(s.etc, s.listing(t, "db1")) + cmp.Diff(s.access, s.hostLab.access(t, "db1")); diff != "" {
 		t.Errorf("-before +after:\n%s", diff)
 	}
@@ -161,7 +161,7 @@ func TestPlatformHardenedByCIS(t *testing.T) {
 	t.Parallel()
 	s := bootImage(t, "trixie", "cis.sh")
 	s.check(t, 0, `"policy":0`, "/etc/pam.d/common-account", "a sudo rule for mallory",
-		"AllowGroups sshusers does not hold for the account breakglass")
+		"AllowGroups sshusers is overridden for the account breakglass")
 	wantWords(t, s.ExecAs(t, "db1", "alice", "/usr/sbin/pim-hostd", "check").Want(t, 1).Err, "run it as root")
 	s.root(t, "db1", "pim-hostd check -o yaml").Want(t, 2)
 	const theirs = "cat /etc/pam.d/common-* | grep -v pam_pim.so | sed /pam_succeed_if/s/success=2/success=1/"
@@ -169,10 +169,10 @@ func TestPlatformHardenedByCIS(t *testing.T) {
 	s.run(t, "pim-hostd observe; grep -q pam_pim.so /etc/pam.d/common-account")
 	s.enrolAccepting(t, "")
 	s.run(t, "gpasswd -d postgres sshusers")
-	s.check(t, 0, "no grant can log in as postgres: sshd's AllowGroups")
+	s.check(t, 0, "grants cannot be used to log in as postgres: sshd's AllowGroups")
 	s.run(t, "gpasswd -a postgres sshusers")
 	s.enforce(t)
-	wantWords(t, s.run(t, "pim-hostd check"), "enforces already")
+	wantWords(t, s.run(t, "pim-hostd check"), "already enforces grants")
 
 	s.works(t, func(t *testing.T) {
 		if diff := cmp.Diff(stacks, s.run(t, theirs)); diff != "" {
@@ -216,10 +216,10 @@ func TestPlatformEC2(t *testing.T) {
 	s.check(t, 1, "weak.conf: KillMode=process")
 	wantWords(t, s.root(t, "db1", "pim-hostd check").Want(t, 1).Out, "  try: ", "cannot enforce")
 	s.run(t, "rm "+weak+"; sed -i 's/%%u %%f/-u %%u -f %%f/' "+unit+"; systemctl daemon-reload; systemctl restart ssh")
-	s.check(t, 0, "-u %u -f %f does not hold for")
+	s.check(t, 0, "-u %u -f %f is overridden for")
 	s.run(t, "sed -i 's/-u %%u -f %%f/%%u %%f/' "+unit+"; systemctl daemon-reload; systemctl restart ssh")
 	s.AwaitSSHD(t, "db1")
-	s.check(t, 0, "a sudo rule for admin", "root has no password here")
+	s.check(t, 0, "a sudo rule for admin", "root has no password on this host")
 	s.enrolAccepting(t, "console_closed root")
 	wantWords(t, s.enforce(t), "sshd's command line: AuthorizedKeysCommand ")
 

@@ -20,7 +20,7 @@ func TestManySudoRuns(t *testing.T) {
 	grant := s.grantSudo(t)
 	t.Run("each is on record once", func(t *testing.T) { s.playbookOnRecord(t, grant) })
 	t.Run("past the daily budget", func(t *testing.T) { s.runsPastTheBudget(t, grant) })
-	if list := s.pim(t, "frank", "audit", "list").Want(t, 0).Out; strings.Contains(list, "never came") {
+	if list := s.pim(t, "frank", "audit", "list").Want(t, 0).Out; strings.Contains(list, "never arrived") {
 		t.Error("the record has a gap")
 	}
 	s.pim(t, "frank", "audit", "verify").Want(t, 0)
@@ -50,7 +50,7 @@ func (s fullLab) endAheadOfRuns(t *testing.T) {
 	if rows := s.exportedRuns(t, "cut"); len(rows) != runs {
 		t.Errorf("%d of %d runs are on record", len(rows), runs)
 	}
-	if said := s.pim(t, "frank", "evidence", grant, "-o", "cut-off").Want(t, 0); strings.Contains(said.Err, "may come") {
+	if said := s.pim(t, "frank", "evidence", grant, "-o", "cut-off").Want(t, 0); strings.Contains(said.Err, "may arrive") {
 		t.Errorf("evidence still warns:\n%s", said.Err)
 	}
 }
@@ -86,7 +86,7 @@ func (s fullLab) runsPastTheBudget(t *testing.T, grant string) {
 	s.revise(t, "host: 100MB", "host: 100kB")
 	labtest.WaitFor(t, "a sum of runs", 5*time.Minute, func() bool {
 		s.runMany(t, "more", 20)
-		return strings.Contains(s.pim(t, "alice", "show", grant).Want(t, 0).Out, "summed up")
+		return strings.Contains(s.pim(t, "alice", "show", grant).Want(t, 0).Out, "only counted, not itemised")
 	})
 	s.runMany(t, "hidden", 1)
 	labtest.WaitFor(t, "the run in the journal", time.Minute, func() bool {
@@ -98,6 +98,6 @@ func (s fullLab) runsPastTheBudget(t *testing.T, grant string) {
 		t.Errorf("operators are not told:\n%s", alerts)
 	}
 	labtest.WaitFor(t, "audit grants to say so", time.Minute, func() bool {
-		return strings.Contains(s.pim(t, "frank", "audit", "grants").Want(t, 0).Out, "summed up")
+		return strings.Contains(s.pim(t, "frank", "audit", "grants").Want(t, 0).Out, "only counted, not itemised")
 	})
 }

@@ -52,7 +52,7 @@ func TestPrometheusAndTheJournal(t *testing.T) {
 
 	s.pim(t, "alice", "return", grant).Want(t, 0)
 	for machine, story := range map[string]string{
-		"b2":  "alice asks for root.*bob approved.*carol approved.*alice may use root.*gives it back.*db1 ended",
+		"b2":  "alice requests root.*bob approved.*carol approved.*alice may use root.*ends the grant early.*db1 ended",
 		"db1": "grant open.*session opened.*sudo ran",
 	} {
 		s.awaitSuccess(t, machine, "root", "journalctl PIM_GRANT="+grant+" | grep -qz '"+story+"'")

@@ -47,7 +47,8 @@ roles:
 var offlineBound = map[string]time.Duration{"strict": 15 * time.Second, "grace": 20 * time.Second}
 
 // offlineRefusal matches a refusal with the age of the last contact and its limit.
-var offlineRefusal = regexp.MustCompile(`last heard from a broker ([0-9a-z]+) ago and may start nothing after ([0-9a-z]+) \(offline: ([a-z]+)`)
+var offlineRefusal = regexp.MustCompile(`last reached a broker ([0-9a-z]+) ago, ` +
+	`and the role allows no new sessions after ([0-9a-z]+) without contact \(offline: ([a-z]+)`)
 
 // A host without contact starts nothing under a strict role after three beats, nothing under one with a grace period
 // after that, and everything under one with `window` to its end. It says why. What runs goes on, also what was revoked

@@ -146,13 +146,13 @@ func (s ownLab) makes(t *testing.T) {
 	s.pim(t, "erin", "return", grant).Want(t, 0)
 	s.sshWith(t, "erin", oldKey, "erin").Refused(t)
 	s.root(t, "loginctl enable-linger erin; systemctl start user@$(id -u erin).service").Refused(t)
-	s.root(t, "journalctl -q | grep -F '(systemd-user:account): refused erin: this account was made for grants'").Want(t, 0)
+	s.root(t, "journalctl -q | grep -F '(systemd-user:account): refused erin: this account was created by pim-ssh'").Want(t, 0)
 
 	// The account goes and its files stay. Then the policy gives its name to gwen.
 	s.awaitRoot(t, "loginctl disable-linger erin; userdel erin")
 	s.revise(t, "erin: {keys", "erin: {account: erin2, keys", "gwen: {keys", "gwen: {account: erin, keys")
 	s.grant(t, "gwen", "own@db1", "10m")
-	s.awaitRoot(t, "journalctl -qu pim-hostd | grep -F 'the account erin was made here for somebody else'")
+	s.awaitRoot(t, "journalctl -qu pim-hostd | grep -F 'the account erin was created on this host for a different user'")
 	s.root(t, "id erin").Refused(t)
 	s.revise(t, "erin: {account: erin2, keys", "erin: {keys", "gwen: {account: erin, keys", "gwen: {keys")
 	grant = s.grant(t, "erin", "own@db1", "10m")
@@ -195,7 +195,7 @@ func (s ownLab) takesListedKeys(t *testing.T) {
 	s.sshWith(t, "carol", oldKey, "carol").Refused(t)
 	s.sshWith(t, "carol", oldKey, "deploy").Want(t, 0)
 	s.ssh(t, "erin", "db1", "true").Refused(t) // her account was made
-	if got := su().Refused(t); !strings.Contains(got.Err, "only ssh opens this account") {
+	if got := su().Refused(t); !strings.Contains(got.Err, "this account accepts only ssh logins") {
 		t.Errorf("su says %q", got.Err)
 	}
 	s.Start(t, "b1")

@@ -59,7 +59,7 @@ func TestPageRunsByItsUnit(t *testing.T) {
 
 	s.apt(t, host, files["pim-ssh-broker"])
 	s.root(t, host, "systemctl restart pim-ssh-page")
-	awaitJournal("could choose what passkeys sign")
+	awaitJournal("could then choose what passkeys sign")
 
 	s.root(t, host, "dpkg --purge pim-ssh-broker pim-ssh").Want(t, 0)
 	if left := s.root(t, host, `ls -d /var/lib/pim-ssh-page /etc/pim-ssh/page.yaml /etc/systemd/system/*/pim-ssh-page* 2>/dev/null

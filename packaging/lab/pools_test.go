@@ -71,7 +71,7 @@ func TestPools(t *testing.T) {
 				t.Errorf("%s is %q, want %s", name, got.Out, machine)
 			}
 		}
-		if r := s.As(t, "alice", "ssh", "postgres@web-i-99", "true").Refused(t); !strings.Contains(r.Err, "pool web has no host web-i-99") {
+		if r := s.As(t, "alice", "ssh", "postgres@web-i-99", "true").Refused(t); !strings.Contains(r.Err, "pool web currently has no host named web-i-99") {
 			t.Errorf("ssh to a name that no host has: %s", r.Err)
 		}
 	})
@@ -107,7 +107,7 @@ func TestPools(t *testing.T) {
 		session.Type(t, "still here")
 		session.Expect(t, "still here", time.Minute)
 		s.As(t, "alice", "ssh", "postgres@web-i-22", "true").Want(t, 0)
-		for _, want := range []string{"host app-h5 leaves pool app: it fell silent", "web-i-22 returns to pool web"} {
+		for _, want := range []string{"host app-h5 leaves pool app: it stopped reporting", "web-i-22 rejoins pool web"} {
 			var events string
 			if !labtest.Poll(timeout, func() bool { events = s.events(t); return strings.Contains(events, want) }) {
 				t.Errorf("want %q in:\n%s", want, events)

@@ -54,8 +54,8 @@ func TestBreakglassByThePrintedPage(t *testing.T) {
 	begun := time.Now()
 	custodians := l.BeginLab(t, "exec", "desk", "-t", "--", "env", "HOME=/root", "PS1=desk> ", "bash", "--norc")
 	custodians.Expect(t, "desk> ", timeout)
-	_, steps, _ := strings.Cut(page, "TYPE THIS")
-	steps, _, _ = strings.Cut(steps, "IT WORKS WHEN")
+	_, steps, _ := strings.Cut(page, "WHAT TO TYPE")
+	steps, _, _ = strings.Cut(steps, "IT WORKED IF")
 	for _, line := range typedOnPage.FindAllStringSubmatch(steps, -1) {
 		typed := strings.ReplaceAll(strings.ReplaceAll(line[1], "/media/…/break-glass", "/tmp/break-glass"),
 			"/media/…/", "/root/custodians/")

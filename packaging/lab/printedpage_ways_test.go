@@ -14,7 +14,7 @@ import (
 func wantOneDrill(t *testing.T, l *labtest.Lab) {
 	t.Helper()
 	labtest.WaitFor(t, "the entries of the drill", timeout, func() bool {
-		return strings.Contains(l.As(t, "frank", "pim-ssh", "inbox").Out, "4 logins by break-glass")
+		return strings.Contains(l.As(t, "frank", "pim-ssh", "inbox").Out, "4 logins with break-glass keys")
 	})
 	alerts := l.As(t, "frank", "pim-ssh", "alerts", "-o", "json").Out
 	if strings.Count(alerts, `"severity":"critical"`) != 1 || !strings.Contains(alerts, "drill, announced by dave") {

@@ -215,7 +215,7 @@ func (p probedHost) wantAgreement(t *testing.T, line readyLine, grant string, de
 func (p probedHost) wantWorking(t *testing.T) {
 	line := p.awaitReady(t)
 	grant, said := p.request(t)
-	if strings.Contains(said, "not ready") {
+	if strings.Contains(said, "not ready") || strings.Contains(said, "problems were found") {
 		t.Errorf("request says: %s", said)
 	}
 	p.wantAgreement(t, line, grant, false)
@@ -246,7 +246,7 @@ func (p probedHost) breakAndMend(t *testing.T, b breakage) {
 	line := p.awaitLine(t, fmt.Sprintf("%q", b.cause), func(l readyLine) bool { return l.shows(b) })
 	if !b.late {
 		grant, said = p.request(t)
-		warned := strings.Contains(said, p.host+" is not ready") || strings.Contains(said, "opens nothing yet")
+		warned := strings.Contains(said, p.host+" is not ready") || strings.Contains(said, "grants have no effect on")
 		if warned == (line.works("logins") && line.works("sudo")) {
 			t.Errorf("host list says %+v, and request: %s", line, said)
 		}

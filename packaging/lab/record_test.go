@@ -51,7 +51,7 @@ func TestRecord(t *testing.T) {
 }
 
 func (s fullLab) soundRecord(t *testing.T) {
-	if got := s.pim(t, "frank", "audit", "verify").Want(t, 0).Out; !strings.Contains(got, "b1: sound: ") {
+	if got := s.pim(t, "frank", "audit", "verify").Want(t, 0).Out; !strings.Contains(got, "b1: verified: ") {
 		t.Errorf("it says %s", got)
 	}
 	for _, person := range []string{"alice", "dave", "mallory"} {
@@ -61,9 +61,9 @@ func (s fullLab) soundRecord(t *testing.T) {
 
 func (s fullLab) showRequest(t *testing.T, id string) {
 	shown := s.pim(t, "frank", "audit", "show", id).Want(t, 0).Out
-	for _, line := range []string{"alice asks for db-admin", "holds: alice SHA256:", "bob approve",
-		"holds: bob SHA256:", "alice may use db-admin on db1",
-		"db1 session opened for postgres", "db1 session closed for postgres", "alice gives it back"} {
+	for _, line := range []string{"alice requests db-admin", "valid: alice SHA256:", "bob approve",
+		"valid: bob SHA256:", "alice may use db-admin on db1",
+		"db1 session opened for postgres", "db1 session closed for postgres", "alice ends the grant early"} {
 		if !strings.Contains(shown, line) {
 			t.Errorf("it lacks %q:\n%s", line, shown)
 		}
@@ -103,7 +103,7 @@ func (s fullLab) changedByte(t *testing.T) {
 		}
 		s.Exec(t, "b1", "sh", "-c", "printf '!' | dd of="+recordDir+tile+" bs=1 seek=300 conv=notrunc,nocreat")
 		got = s.pim(t, "frank", "audit", "verify")
-		return got.Code == 1 && strings.Contains(got.Err, "the record of b1: "+tile) &&
+		return got.Code == 1 && strings.Contains(got.Err, "the audit log of b1: "+tile) &&
 			strings.Contains(got.Err, tile+": event 0: it was changed after it was signed")
 	}) {
 		t.Errorf("exit code %d, and it says %s%s", got.Code, got.Out, got.Err)
@@ -136,11 +136,11 @@ func (s fullLab) splitView(t *testing.T) {
 	s.Exec(t, "db1", "systemctl", "start", "pim-hostd.service").Want(t, 0)
 	labtest.WaitFor(t, "db1's journal to tell of it", time.Minute, func() bool {
 		return strings.Contains(s.Exec(t, "db1", "journalctl", "-u", "pim-hostd", "-b").Out,
-			"A BROKER'S RECORD CONTRADICTS WHAT THIS HOST HAS SEEN")
+			"A BROKER'S AUDIT LOG CONTRADICTS AN EARLIER CHECKPOINT")
 	})
 	labtest.WaitFor(t, "the audit to name it", time.Minute, func() bool {
 		got := s.pim(t, "frank", "audit", "verify")
-		return got.Code == 1 && strings.Contains(got.Err, "host db1 was shown a record of 3 events") &&
+		return got.Code == 1 && strings.Contains(got.Err, "host db1 was shown an audit log of 3 events") &&
 			strings.Contains(got.Err, "host db1 reported")
 	})
 	if string(s.Get(t, "db1", seenHead)) != string(another) {

@@ -71,7 +71,7 @@ const (
 	// showsRecorder prints the programs above it.
 	showsRecorder = `'p=$$; while [ $p != 1 ]; do cat /proc/$p/comm; p=$(ps -o ppid= -p $p | tr -d " "); done'`
 	forceCommand  = `printf 'Match User postgres\nForceCommand echo forced in $HOME\n' >/etc/ssh/sshd_config.d/site.conf`
-	cannotRecord  = "the role requires a recording, and this host cannot make it"
+	cannotRecord  = "the role requires session recording, and this host cannot record"
 )
 
 // TestHostDecidesWhatIsRecorded follows one grant through revisions that record more and more, and then nothing.

@@ -116,7 +116,7 @@ func (s fullLab) recordedUntilPowerFails(t *testing.T) {
 		return strings.Contains(s.pim(t, "frank", "audit", "show", id).Out, "sudo ran: /bin/bash")
 	})
 	labtest.WaitFor(t, "play to say where both recordings stop", timeout, func() bool {
-		return strings.Count(s.awaitPlayed(t, id, 1, "| login-42\n", "| sudo-42\n"), "== ended: the host stopped") == 2
+		return strings.Count(s.awaitPlayed(t, id, 1, "| login-42\n", "| sudo-42\n"), "== ended: the host shut down or crashed") == 2
 	})
 }
 

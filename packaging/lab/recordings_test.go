@@ -36,7 +36,7 @@ func (s fullLab) awaitPlayed(t testing.TB, id string, code int, words ...string)
 }
 
 // wholeAndSound begins play's verdict on a grant that is over and of which nothing is missing.
-const wholeAndSound = "== sound: "
+const wholeAndSound = "== verified: "
 
 // grantRecorded gives alice the role recorded on a host, and waits until the host knows.
 func (s fullLab) grantRecorded(t testing.TB, host, length string) string {

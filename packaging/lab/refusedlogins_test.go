@@ -43,7 +43,7 @@ var obstacles = []obstacle{
 	{"port", "sshd has a second port", added(sshdOwn, `Port 2222\nPort 22`) + restartSSHD, "", ""},
 	{"port", "sshd listens on loopback only", added(sshdOwn, "ListenAddress 127.0.0.1") + restartSSHD,
 		"sshd_port", "127.0.0.1:22"},
-	{"port", "sshd is stopped", "systemctl stop ssh", "sshd_not_listening", "no sshd listens"},
+	{"port", "sshd is stopped", "systemctl stop ssh", "sshd_not_listening", "sshd is not listening"},
 	{"port", "systemd listens for sshd", "systemctl stop ssh; systemctl start ssh.socket", "", ""},
 }
 

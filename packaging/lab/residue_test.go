@@ -138,7 +138,7 @@ func (s fullLab) residue(t *testing.T) {
 	var alerts string
 	labtest.WaitFor(t, "an alert that accuses nobody", time.Minute, func() bool {
 		alerts = s.pim(t, "frank", "alerts", "-o", "json").Out
-		return strings.Contains(alerts, "but not under it: planted: /etc/sudoers.d/aa")
+		return strings.Contains(alerts, "but not by that grant's sessions: planted: /etc/sudoers.d/aa")
 	})
 	if !strings.Contains(alerts, "the host cannot tell which: planted: /etc/sudoers.d/aa") {
 		t.Errorf("alice's alert does not begin with the sudo rule:\n%s", alerts)
@@ -146,7 +146,7 @@ func (s fullLab) residue(t *testing.T) {
 	t.Logf("\n%s\n%s", s.pim(t, "frank", "alerts").Out, s.pim(t, "frank", "show", unused).Out)
 	labtest.WaitFor(t, "audit list to show it", time.Minute, func() bool {
 		return strings.Contains(s.pim(t, "frank", "audit", "list").Want(t, 0).Out,
-			"found left behind: planted: /etc/sudoers.d/aa")
+			"found changes left behind: planted: /etc/sudoers.d/aa")
 	})
 	s.standingPrivilege(t)
 }

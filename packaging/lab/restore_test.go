@@ -187,7 +187,7 @@ func (r *lostCluster) signed(t *testing.T) {
 	})
 	r.Put(t, "desk", "/home/dave/seen", 0o644, seen)
 	if got := r.sign(t, 7, "/home/dave/backup", "/home/dave/epoch", "--seen",
-		"/home/dave/seen"); !strings.Contains(got.Err, "revocations too") {
+		"/home/dave/seen"); !strings.Contains(got.Err, "including revocations") {
 		t.Errorf("it says\n%s", got.Err)
 	}
 	got := r.sign(t, 0, "/home/dave/backup", "/home/dave/epoch")
@@ -261,11 +261,11 @@ func (r *lostCluster) givenBack(t *testing.T) {
 	r.review(t, "e-2@db1") // its report names the revision that the backup lacks
 	r.Start(t, "web1")
 	r.awaitWeb1(t)
-	if warned := r.pim(t, "dave", "host", "list").Want(t, 0).Err; strings.Contains(warned, "another machine") {
+	if warned := r.pim(t, "dave", "host", "list").Want(t, 0).Err; strings.Contains(warned, "a different machine") {
 		t.Errorf("dave knew web1 by its first enrolment, and is told\n%s", warned)
 	}
 	record := r.pim(t, "frank", "audit", "list").Want(t, 0).Out
-	for words, want := range map[string]int{"PolicyAdopted": 2, "e-1: entered": 1, "e-2: entered": 1} {
+	for words, want := range map[string]int{"PolicyAdopted": 2, "e-1: session began": 1, "e-2: session began": 1} {
 		if got := strings.Count(record, words); got != want {
 			t.Errorf("the record has %q %d times, want %d\n%s", words, got, want, record)
 		}
@@ -283,7 +283,7 @@ func (r *lostCluster) requestsAfterRestore(t *testing.T) {
 	r.wantNoAccess(t, "erin", "db1", "postgres")
 	r.openSession(t, "7002")
 	got := r.pim(t, "frank", "audit", "verify").Want(t, 0)
-	if !strings.Contains(got.Err, "epoch 1 begins at event") || strings.Count(got.Out, ": sound: ") != 3 {
+	if !strings.Contains(got.Err, "epoch 1 begins at event") || strings.Count(got.Out, ": verified: ") != 3 {
 		t.Errorf("the auditor gets\n%s%s", got.Out, got.Err)
 	}
 }

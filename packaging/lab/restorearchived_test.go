@@ -32,7 +32,7 @@ func TestHostsGoOnAfterARestoreBesideAnArchive(t *testing.T) {
 
 	r.archiveOneBundle(t)
 	labtest.WaitFor(t, "a backup that begins with the carryover", time.Minute, func() bool {
-		return strings.Contains(r.pim(t, "dave", "cluster", "backup", "backups", "--to", r.public).Err, "only the archive has")
+		return strings.Contains(r.pim(t, "dave", "cluster", "backup", "backups", "--to", r.public).Err, "are only in the archive")
 	})
 	r.sign(t, 0, "/home/dave/backups", "/home/dave/epoch")
 	r.lose(t, brokers...)
@@ -49,7 +49,7 @@ func TestHostsGoOnAfterARestoreBesideAnArchive(t *testing.T) {
 	}
 	r.grant(t, "erin", "db-admin@db1", "5m", "bob")
 	r.awaitSuccess(t, "db1", "erin", "sudo -n -u postgres true")
-	if got := r.pim(t, "frank", "audit", "verify").Want(t, 0); strings.Count(got.Out, ": sound: ") != 4 {
+	if got := r.pim(t, "frank", "audit", "verify").Want(t, 0); strings.Count(got.Out, ": verified: ") != 4 {
 		t.Errorf("the auditor gets\n%s%s", got.Out, got.Err)
 	}
 	if alerts := r.pim(t, "frank", "alerts").Out; strings.Contains(alerts, "record_contradicted") {
@@ -70,6 +70,6 @@ func (r *lostCluster) archiveOneBundle(t *testing.T) {
 		}
 	}
 	labtest.WaitFor(t, "the bundle to be old enough", time.Minute, func() bool {
-		return strings.Contains(r.pim(t, "dave", "audit", "archive", "--drop").Want(t, 0).Err, "brokers may drop the first 256")
+		return strings.Contains(r.pim(t, "dave", "audit", "archive", "--drop").Want(t, 0).Err, "brokers may now drop the first 256")
 	})
 }

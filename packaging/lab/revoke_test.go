@@ -146,7 +146,7 @@ func (s fullLab) endedByPolicy(t *testing.T) {
 	s.awaitRunning(t, "db1", "sleep 7941")
 	s.As(t, "dave", "sed", "-i", "s/engineers: .alice, erin./engineers: [alice]/", "policy.yaml").Want(t, 0)
 	output := s.pim(t, "dave", "policy", "sign", "policy.yaml", "-o", "chain2").Want(t, 0).Err
-	if !strings.Contains(output, "erin can no longer ask for db-admin") {
+	if !strings.Contains(output, "erin can no longer request db-admin") {
 		t.Errorf("the change in words:\n%s", output)
 	}
 	s.pim(t, "dave", "policy", "apply", "chain2").Want(t, 0)

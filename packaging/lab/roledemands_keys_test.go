@@ -99,7 +99,7 @@ var (
 func (a roleDemands) enrolCodes(t *testing.T, person string) (secret, first string, recovery []string) {
 	t.Helper()
 	s := a.Begin(t, person, "pim-ssh", "totp", "enrol")
-	s.Expect(t, "the code that the app shows now", time.Minute)
+	s.Expect(t, "the code that your app shows now", time.Minute)
 	found := otpauth.FindStringSubmatch(s.Output())
 	if found == nil {
 		t.Fatalf("no secret in\n%s", s.Output())

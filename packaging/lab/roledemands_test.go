@@ -147,7 +147,7 @@ func (a roleDemands) emergencyGrant(t *testing.T) {
 	id := grantOf(strings.TrimSpace(got.Out))
 	a.awaitSuccess(t, "db1", "alice", "sudo -n -u postgres id")
 	alerts := a.Exec(t, "db1", "journalctl", "-q", "-o", "cat", "-p", "alert", "-u", "pim-hostd", "--grep="+id).Out
-	if strings.Count(alerts, "NOBODY APPROVED") != 1 || !strings.Contains(alerts, "person=alice") {
+	if strings.Count(alerts, "WITHOUT APPROVAL") != 1 || !strings.Contains(alerts, "person=alice") {
 		t.Errorf("at priority alert the host's journal says:\n%s", alerts)
 	}
 	inbox := func(person string) bool { return strings.Contains(a.pim(t, person, "inbox").Want(t, 0).Out, id[:9]) }
@@ -185,7 +185,7 @@ func (a roleDemands) codeServesOnce(t *testing.T) {
 		if got := s.Wait(t, time.Minute); got.Code == 0 {
 			accepted += " " + brokers[i]
 			a.pim(t, "alice", "withdraw", strings.TrimSpace(got.Out)).Want(t, 0)
-		} else if got.Code != 3 || !strings.Contains(got.Out, "used before") {
+		} else if got.Code != 3 || !strings.Contains(got.Out, "has already been used") {
 			t.Errorf("%s: exit code %d\n%s", brokers[i], got.Code, got.Out)
 		}
 	}

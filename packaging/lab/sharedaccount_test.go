@@ -85,7 +85,7 @@ func (s fullLab) sudoFromASharedAccount(t *testing.T) {
 	}
 	s.grant(t, "bob", "web-look@web1", "10m")
 	labtest.WaitFor(t, "bob logs in", timeout, func() bool { return s.ssh(t, "bob", "deploy@web1", "true").Code == 0 })
-	const notInALogin = "sudo from deploy works only in a login of somebody whose grant gives it"
+	const notInALogin = "sudo from the shared account deploy works only in a session of a user whose grant allows it"
 	// A service with cgroups of its own can give them the names of alice's login.
 	session := s.Exec(t, "web1", "sh", "-c",
 		`sed -n 's|^0::/system.slice/||p' /proc/$(pgrep -fx '/usr/bin/sleep 7951')/cgroup | grep .`).Want(t, 0).Out

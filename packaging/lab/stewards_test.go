@@ -48,7 +48,7 @@ func (s fullLab) rescue(t *testing.T, text, chain string, revision int) string {
 		"--key", "/root/custodians/c1", "-o", file).Want(t, 0)
 	s.custodians(t, file+".partial", "c3")
 	s.pim(t, "alice", "policy", "apply", file).Want(t, 0)
-	warning := fmt.Sprintf("POLICY: custodians c1,c3 signed revision %d in place of the stewards", revision)
+	warning := fmt.Sprintf("POLICY: custodians c1,c3 signed revision %d instead of the stewards", revision)
 	for _, command := range [][]string{{"inbox"}, {"status"}, {"host", "list"}} {
 		if output := s.pim(t, "bob", command...).Want(t, 0).Err; !strings.Contains(output, warning) {
 			t.Errorf("bob's pim-ssh %s says\n%s", strings.Join(command, " "), output)
@@ -65,7 +65,7 @@ func (s fullLab) wantFollowed(t *testing.T, revision int, people ...string) {
 	}
 	for _, person := range people {
 		got := s.pim(t, person, "inbox").Want(t, 0).Err
-		if !strings.Contains(got, fmt.Sprintf("policy revision %d is now in force", revision)) ||
+		if !strings.Contains(got, fmt.Sprintf("policy revision %d is now in effect", revision)) ||
 			strings.Contains(got, "POLICY") {
 			t.Errorf("%s's pim-ssh inbox says\n%s", person, got)
 		}
@@ -76,7 +76,7 @@ func (s fullLab) wantFollowed(t *testing.T, revision int, people ...string) {
 func (s fullLab) stewardSignsTheSameFile(t *testing.T, text string) {
 	s.Cut(t, "web1")
 	file := s.rescue(t, text, "/srv/chain", 2)
-	s.awaitJournal(t, "b1", "pim-brokerd", "ALARM: custodians signed a policy revision in place of the stewards")
+	s.awaitJournal(t, "b1", "pim-brokerd", "ALARM: custodians signed a policy revision instead of the stewards")
 	s.pim(t, "dave", "policy", "sign", file, "--yes", "-o", "/tmp/accepted").Want(t, 0)
 	s.pim(t, "dave", "policy", "apply", "/tmp/accepted").Want(t, 0)
 	s.Heal(t, "web1")
@@ -109,8 +109,9 @@ func (s fullLab) stewardComesTooLate(t *testing.T, text string) {
 	s.Heal(t, "web1")
 	s.awaitPolicy(t, "web1", "revision=5")
 	for _, host := range []string{"db1", "web1"} {
-		received := s.journalTime(t, host, `POLICY: custodians signed a revision in place of the stewards" revision=5`)
-		if waited := s.journalTime(t, host, `policy followed" revision=5`).Sub(received); waited < delay-time.Second {
+		received := s.journalTime(t, host,
+			`POLICY RECOVERY: a policy revision was signed by break-glass custodians instead of the stewards" revision=5`)
+		if waited := s.journalTime(t, host, `now using a new policy revision" revision=5`).Sub(received); waited < delay-time.Second {
 			t.Errorf("%s follows %s after the announcement", host, waited)
 		}
 	}
@@ -127,11 +128,11 @@ func (s fullLab) stewardComesTooLate(t *testing.T, text string) {
 	s.pim(t, "carol", "policy", "apply", "/tmp/next").Want(t, 0)
 	s.wantFollowed(t, 6, "bob", "erin")
 	got := s.pim(t, "gwen", "show", s.ask(t, "alice", "db-admin@db1", "5m")).Want(t, 3).Err
-	if !strings.Contains(got, "cannot be verified before this account follows policy revision 5") {
+	if !strings.Contains(got, "cannot be verified until policy revision 5 takes effect on this computer") {
 		t.Errorf("gwen, who is still waiting, gets\n%s", got)
 	}
 	late := s.pim(t, "dave", "policy", "sign", "policy.yaml", "-o", "/tmp/late").Want(t, 3).Err
-	if !strings.Contains(late, "custodians c1,c3 signed another revision 5, and the brokers follow it") {
+	if !strings.Contains(late, "custodians c1,c3 signed a different revision 5, and the brokers use it") {
 		t.Errorf("dave, who is back, gets\n%s", late)
 	}
 }
@@ -166,5 +167,5 @@ func (s fullLab) journalTime(t testing.TB, machine, words string) time.Time {
 
 func (s fullLab) awaitPolicy(t testing.TB, machine, revision string) {
 	t.Helper()
-	s.awaitJournal(t, machine, "pim-hostd", `policy followed" `+revision)
+	s.awaitJournal(t, machine, "pim-hostd", `now using a new policy revision" `+revision)
 }

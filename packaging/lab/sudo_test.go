@@ -195,7 +195,7 @@ func TestThreatSudoThatWaitsForALaterGrant(t *testing.T) {
 		t.Errorf("exit %d", got.Code)
 	}
 	if output := s.root(t, host, "cat /tmp/parked").Out; strings.Contains(output, "uid=") ||
-		!strings.Contains(output, "type it again") {
+		!strings.Contains(output, "run the command again") {
 		t.Errorf("it says %q", output)
 	}
 	s.ExecAs(t, host, "alice", "sudo", "-n", "-u", "postgres", "id").Want(t, 0)

@@ -193,7 +193,8 @@ exempt:
   - {account: daemon, as: root, commands: [/usr/bin/id], patterns: ["/usr/bin/echo *"]}
 EOF
 		pim-hostd enforce || true; pim-hostd doctor || true`)
-	for _, words := range []string{"would take the account backup@corp.example for another", "does not have the wildcards"} {
+	for _, words := range []string{"would confuse the account backup@corp.example with a different account",
+		"does not support the wildcards"} {
 		if !strings.Contains(got, words) {
 			t.Errorf("doctor does not say %q:\n%s", words, got)
 		}

@@ -60,7 +60,7 @@ func (s *hostLab) revisionKeepsServices(t *testing.T, host string) {
 	s.awaitProcess(t, host, service)
 
 	if got := s.root(t, host, "pim-hostd enforce --stop-services").Want(t, 0).Out; !strings.Contains(got,
-		"stopping: shop has a user manager, which runs shop.service") {
+		"stopping: shop has a systemd user manager, which runs shop.service") {
 		t.Errorf("it says %s", got)
 	}
 	s.awaitNoProcess(t, host, service)

@@ -79,7 +79,7 @@ func (s *hostLab) warnBeforeLapse(t *testing.T, host string, d broker.Dossier, k
 	stopped.Type(t, "\x13") // Ctrl-S
 
 	d, grant := s.endIn(t, host, d, 60+s.windowLeft()/2)
-	line := fmt.Sprintf(`pim-ssh: 1 minute left: pim-ssh extend %s --why "..."`, grant.ID)
+	line := fmt.Sprintf(`pim-ssh: 1 minute left; to extend, run: pim-ssh extend %s --why "..."`, grant.ID)
 	until(grant.Until, -time.Minute)
 	for _, screen := range screens {
 		screen.Expect(t, line, timeout)
@@ -93,11 +93,11 @@ func (s *hostLab) warnBeforeLapse(t *testing.T, host string, d broker.Dossier, k
 		t.Errorf("alive 5 s after the end:\n%s", left)
 	}
 	for name, screen := range screens {
-		if n := strings.Count(screen.Output(), "left: pim-ssh extend"); n != 1 {
+		if n := strings.Count(screen.Output(), "left; to extend, run: pim-ssh extend"); n != 1 {
 			t.Errorf("%s was warned %d times:\n%s", name, n, screen.Output())
 		}
 	}
-	if strings.Count(stopped.Output(), "left: pim-ssh extend") > 1 {
+	if strings.Count(stopped.Output(), "left; to extend, run: pim-ssh extend") > 1 {
 		t.Errorf("the stopped terminal was warned more than once:\n%s", stopped.Output())
 	}
 	if strings.Contains(bystander.Output(), "pim-ssh") {

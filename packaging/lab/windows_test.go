@@ -70,7 +70,7 @@ func TestPlatformWindows(t *testing.T) {
 	s.revise(t, "approvers: [bob, carol, gwen]", "approvers: [alice, bob, carol, gwen]")
 
 	s.client(t, "join", `C:\chain`, "--key", `C:\users\alice\.ssh\id_ed25519`).Want(t, 0)
-	if setup := s.client(t, "setup").Want(t, 0); strings.Contains(setup.Err, "does not find") {
+	if setup := s.client(t, "setup").Want(t, 0); strings.Contains(setup.Err, "does not read") {
 		t.Fatalf("ssh does not follow the Include:\n%s", setup.Err)
 	}
 	if got := s.alice(t, windowsSSH, "postgres@db1", "true").Want(t, 255); !strings.Contains(got.Err, "pim-ssh request db-admin@db1") {
