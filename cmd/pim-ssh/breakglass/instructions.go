@@ -120,7 +120,7 @@ func (k kit) steps() []string {
 		[]string{"  2  Log in. Each custodian types their passphrase or touches their key:"},
 		typedLine(k.line("ssh -F ssh_config")+" "+string(k.hosts[0].name)),
 		[]string{
-			"  3  Become root and fix the problem. Exit twice to log out. Time limit: " + cli.Duration(k.Longest) + " .",
+			"  3  Become root and fix the problem. Exit twice to log out. Time limit: " + cli.Duration(k.Longest) + ".",
 			"\tsudo -i",
 			"  4  Delete the copies of the keys:", "\trm -r ~/bg",
 		})

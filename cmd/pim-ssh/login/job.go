@@ -119,7 +119,7 @@ func matchMachine(c *cli.Connection, s client.SignIn, machines []statement.Perso
 	}
 	audience := statement.Commitment(c.Chain().Deployment(), s.Key, s.Salt)
 	if got := token.Texts("aud"); !slices.Equal(got, []string{audience}) {
-		return "", cli.Denied("make the token command request only the audience $"+tokencommand.AudienceVariable+" ; if your CI cannot do "+
+		return "", cli.Denied("make the token command request only the audience $"+tokencommand.AudienceVariable+"; if your CI cannot do "+
 			"that, use a key that is listed in the policy",
 			"the job's token has the audience %q, so it is not bound to the job's key", quoted(cli.List(got)))
 	}
