@@ -30,7 +30,7 @@ func Card(ctx context.Context, c *cli.Connection, r client.Request) term.Card {
 func SignedCard(ctx context.Context, c *cli.Connection, r client.Request) term.Card {
 	role, now := r.Under.Roles[r.Role], c.Clock()
 	fields := []term.Field{
-		{Label: "state", Lines: []string{StateText(r, now)}, Tone: stateTone(r, now)},
+		{Label: "state", Lines: []string{stateLine(c, r)}, Tone: stateTone(r, now)},
 		{Label: "who", Lines: []string{whoText(r)}},
 	}
 	fields = slices.Concat(fields, askerFields(c, r), []term.Field{
@@ -70,6 +70,14 @@ func StateText(r client.Request, now statement.Time) string {
 	default:
 		return state + ", now " + string(r.Grant.Phase(now))
 	}
+}
+
+// stateLine is StateText, but on a terminal a grant has "expired". Scripts look for the released word, "lapsed".
+func stateLine(c *cli.Connection, r client.Request) string {
+	if c.Term.Columns() > 0 && r.Grant != nil && r.Grant.Phase(c.Clock()) == broker.PhaseLapsed {
+		return string(r.State(c.Clock())) + ", now expired"
+	}
+	return StateText(r, c.Clock())
 }
 
 // expiresText says when the request expires unanswered. Beside a grant it would be taken for the window's end.
