@@ -40,13 +40,13 @@ MINUTES ?= 0
 JOBS ?= $(shell nproc)
 .PHONY: help deps build install pim-ssh pim-brokerd pim-hostd pim-uplink pim-keyfetch pim-record man package portable archives release lint test test-more test-platforms test-s3 unit lab-test stress repeat try demo playground playground-down pictures fuzz bench chaos soak clean
 
-help: ## this list
+help: ## show this list
 	@sed -nE 's/^([a-z-]+):.*## (.*)/\1\t\2/p' Makefile | expand -t 18
 
-deps: ## install what is missing from Debian; silent and instant when nothing is; starts no service
+deps: ## install missing Debian packages, without starting any service
 	@.ci/deps $(PACKAGES)
 
-build: pim-ssh pim-brokerd pim-hostd pim-uplink pim-keyfetch pim-record $(OUT)/pam_pim.so $(OUT)/pim-principals ## everything we install, into build/
+build: pim-ssh pim-brokerd pim-hostd pim-uplink pim-keyfetch pim-record $(OUT)/pam_pim.so $(OUT)/pim-principals ## build all programs into build/
 pim-ssh pim-brokerd pim-keyfetch pim-record: # none needs C
 	@CGO_ENABLED=0 $(GO_BUILD) -o $(OUT)/ ./cmd/$@
 pim-hostd pim-uplink: # libpam, and the name service of libc
@@ -56,40 +56,40 @@ $(OUT)/pam_pim.so: $(addprefix pam/module/,pam_pim.c accounts.c ownaccounts.c bl
 $(OUT)/pim-principals: pam/module/pim_principals.c pam/module/client.c pam/module/client.h Makefile $(TOOLCHAIN)
 	@mkdir -p $(@D) && $(CC) $(CFLAGS) -fPIE -pie -o $@.$$$$ $(filter %.c,$^) && mv $@.$$$$ $@
 
-man: ## the man pages, from packaging/doc/reference into build/man
+man: ## generate the man pages into build/man
 	@go run ./packaging/manpages -version $(VERSION) -date "$${SOURCE_DATE_EPOCH:-$$(git log -1 --format=%ct)}" packaging/doc/reference $(OUT)/man
 
-install: pim-ssh man ## the client with its man pages and completions, into PREFIX (/usr/local for root, else ~/.local)
+install: pim-ssh man ## install the client, man pages and completions into PREFIX (/usr/local for root, else ~/.local)
 	@packaging/install.sh '$(OUT)' '$(DESTDIR)' '$(PREFIX)'
 
-package: build man ## Debian packages for this machine's glibc and processor, into build/: the same bytes for the same commit
+package: build man ## build reproducible Debian packages for this machine, into build/
 	@VERSION=$(VERSION) ARCH=$$(go env GOARCH) DIR=build packaging/stage/pack.sh deb
 
-portable: pim-ssh man ## deb and rpm for glibc 2.31 and later, into build/linux-ARCH/; ARCH=amd64 or arm64
+portable: pim-ssh man ## build a deb and an rpm for glibc 2.31 or later, into build/linux-ARCH/ (ARCH=amd64 or arm64)
 	@.ci/deps wget rpm
 	VERSION=$(VERSION) ARCH=$(ARCH) packaging/release/portable.sh
 
-archives: man ## pim-ssh for macOS and Windows, into build/
+archives: man ## build the client for macOS and Windows, into build/
 	@.ci/deps zip
 	VERSION=$(VERSION) packaging/archives.sh $(GO_BUILD)
 
-release: ## packages and archives for all systems, their indexes, an SBOM and SHA256SUMS, into build/
+release: ## build all packages and archives, repository indexes, an SBOM and SHA256SUMS, into build/
 	@.ci/deps $(RELEASE_PACKAGES)
 	VERSION=$(VERSION) packaging/release/release.sh
 
-lint: deps ## gofmt, vet, shellcheck and staticcheck
+lint: deps ## run gofmt, vet, shellcheck and staticcheck
 	@unformatted=$$(gofmt -l $(wildcard broker certs cluster cmd pam packaging)); [ -z "$$unformatted" ] || { echo "gofmt -w" $$unformatted >&2; exit 1; }
 	go vet -tags lab,onhost,soak,platforms,opensearch,browser,postfix,s3 ./...
 	shellcheck -x -P packaging/lab packaging/lab/{lab,demo,playground,*.sh,directory/*.sh} packaging/deb/{build.sh,*.{postinst,prerm,postrm}} packaging/*.sh packaging/{stage,release,rpm,selinux}/*.sh packaging/release/portable-cc packaging/ansible/roles/*/files/*.sh pam/module/enter.sh .ci/*
 	.ci/vet-other-systems
 	go run $(STATICCHECK) -tags lab,onhost,soak,platforms,opensearch,browser,postfix,s3 ./...
 
-test: deps ## the tests, with a short slice of the random ones (test-more and soak have the rest)
+test: deps ## run the main tests (test-more and soak run the longer ones)
 	@# The lab's Debian is downloaded while the first tests run. The lab's tests wait for it, and show any error.
 	set -m; packaging/lab/lab trees bookworm </dev/null >/dev/null 2>&1 & set +m
 	trap "kill -- -$$! 2>/dev/null || true" EXIT
 	.ci/suite "$(UNIT_TESTS)" "-tags lab $(LAB_TESTS) -skip ^Test($(MORE))$$ ./packaging/lab/..."
-test-more: deps ## what CI runs beside make test: what was released, the race detector, and the longer tests on machines
+test-more: deps ## run the rest of CI: upgrades from old releases, browsers, the race detector, longer lab tests
 	@.ci/deps libsasl2-modules strace $(BROWSER_PACKAGES)
 	.ci/unpack postfix postfix sasl2-bin
 	.ci/suite "-short -vet=off ./packaging/compat" \
@@ -98,49 +98,49 @@ test-more: deps ## what CI runs beside make test: what was released, the race de
 	  "-tags browser -vet=off -count=1 ./packaging/browser/..." \
 	  "-short -vet=off $(RACE) -run ^TestChaos$$|^TestALeaderShows|^TestABrokerWithout ./cluster/clustertest -seeds 1" \
 	  "-tags lab,soak,browser $(LONG_LAB_TESTS) -run ^Test($(MORE)|AFleetByAnsibleAndADraft|ApproversAnswerInABrowser|Directory|ForgedRecordings|ForgedSignIn|HostDecidesWhatIsRecorded|HostsGoOnAfterARestoreBesideAnArchive|HostsOfBothReleases|ManySudoRuns|PageRunsByItsUnit|Pools|PrometheusAndTheJournal|RecordedSudoKeepsItsStreams|Recordings|Runbooks|SequencesOfGrants|ThreatACompromisedPageWithRealTaps|WhoWasRootAndWhatDidTheyDo)$$ ./packaging/lab"
-test-s3: ## the archive in a real S3 server, which Debian does not have: WEED names the program of SeaweedFS
+test-s3: ## test the archive against a real S3 server (WEED=path to the weed program of SeaweedFS)
 	go test -tags s3 -count=1 -vet=off -run ABucketWithObjectLock ./broker/audit/archive/store ./cmd/pim-brokerd
-test-platforms: deps ## other systems: Debian 11 and testing, sudo-rs, RHEL's layout, SELinux, arm64, Windows, hardened hosts, the release
+test-platforms: deps ## test on other systems: Debian 11 and testing, sudo-rs, RHEL's layout, SELinux, arm64, Windows
 	@.ci/deps $(PLATFORM_PACKAGES)
 	packaging/lab/lab trees bookworm trixie bullseye forky sudo-rs rhel-layout selinux wine
 	.ci/suite "-tags lab,platforms -count=1 -parallel 4 -timeout 60m -run ^TestPlatform ./packaging/lab"
-unit: deps ## the tests that boot no machines
+unit: deps ## run the tests that boot no machines
 	@.ci/suite "$(UNIT_TESTS) ./packaging/compat"
-lab-test: deps ## the tests on real machines; RUN=TestName picks
+lab-test: deps ## run the tests on real machines (RUN=TestName selects)
 	@.ci/suite "-tags lab,soak,platforms $(LAB_TESTS) -run $(RUN) ./packaging/lab/..."
-stress: deps ## make test RUNS (5) times without cached results, beside two busy processes
+stress: deps ## run make test RUNS (5) times without cached results, on a busy machine
 	@for run in $$(seq $(RUNS)); do echo "run $$run of $(RUNS)"; GOFLAGS="$${GOFLAGS:-} -count=1" .ci/busy make -s test; done
-repeat: deps ## each test that .ci/repeat lists COUNT (50) times, beside two busy processes
+repeat: deps ## run each test in .ci/repeat COUNT (50) times, on a busy machine
 	@.ci/busy .ci/repeat $(COUNT)
 
 try: ## start a trial with one broker and sample users; requires only Go, not root; Ctrl-C stops it
 	@CGO_ENABLED=0 packaging/try.sh $(GO_BUILD) -v -o $(OUT)/ ./cmd/pim-ssh ./cmd/pim-brokerd
 	@$(OUT)/pim-brokerd dev
-demo: deps ## the story, told on real machines
+demo: deps ## show a request, an approval and an expiry on real hosts in containers
 	@packaging/lab/demo
-playground: deps ## the demo's machines, left running to type in
+playground: deps ## start the demo's machines and leave them running for you to use
 	@packaging/lab/playground
-playground-down: ## end them
+playground-down: ## stop the playground
 	@packaging/lab/lab down
-pictures: ## each view of both pages, drawn by Chromium into build/pictures; KEEP=1 keeps README's
+pictures: ## take screenshots of both web interfaces into build/pictures (KEEP=1 updates the README's)
 	@.ci/deps $(BROWSER_PACKAGES)
 	rm -rf build/pictures
 	.ci/suite "-tags browser -vet=off -count=1 -run ^TestEachViewFits ./packaging/browser -pictures $(CURDIR)/build/pictures"
 	$(if $(KEEP),cp build/pictures/ordinary-1280/web-request.png packaging/doc/request.png)
-fuzz: deps ## every fuzz target for FUZZTIME (30s)
+fuzz: deps ## run every fuzz target for FUZZTIME (30s)
 	@.ci/fuzz $(FUZZTIME)
-bench: deps ## every figure beside its goal and its floor, compared with the kept ones; RUN=Activation picks, KEEP=1 keeps
+bench: deps ## run the benchmarks and compare with the saved results (RUN=Activation selects, KEEP=1 saves)
 	@.ci/deps linux-perf $(BROWSER_PACKAGES)
 	go run ./packaging/bench -run '$(RUN)' $(if $(KEEP),-keep)
-chaos: deps ## chaos in virtual time: SEEDS (1000) seeds from SEED (1) on, MINUTES at most, in JOBS processes; a bad one's history is kept in build/
+chaos: deps ## test a cluster under random faults (SEED, SEEDS, MINUTES, JOBS); failures are saved in build/
 	@mkdir -p build
 	go test -c -o build/chaos.test ./cluster/clustertest
 	seq 0 $$(($(JOBS) - 1)) | GOGC=400 xargs -P $(JOBS) -I{} build/chaos.test -test.v -test.run '^TestChaos$$' -jobs $(JOBS) -job {} \
 	  -seeds $(SEEDS) -first $(SEED) -minutes $(MINUTES) -keep '$(CURDIR)/build' | grep -vE '^(=== |PASS| *--- PASS)'
-soak: chaos ## what is long by nature: chaos, then every random run, then kills by the hundred on real machines
+soak: chaos ## run chaos, the full-length random tests, and hundreds of crashes on real machines
 	@.ci/suite "-count=1 -timeout 60m ./..." "-count=1 -timeout 60m $(RACE) ./broker/server ./broker/api ./cluster/..."
 	LAB_SOAK=1 LAB_SEED=$(SEED) .ci/suite "-tags lab,soak -count=1 -parallel 2 -timeout 60m ./packaging/lab"
-clean: ## forget build/ and the cached Debian tree
+clean: ## remove build/ and the cached Debian images
 	@! grep -qsF '$(CURDIR)/.cache/' /run/pim-lab/*/tree-* || { echo "make clean: a lab stands on .cache; first: LAB=name packaging/lab/lab down" >&2; exit 1; }
 	rm -rf --one-file-system build .cache
 .ONESHELL:

@@ -1,7 +1,7 @@
-// Package compat tests that this build opens everything that each released version stored, and that its commands and
-// output go on working. The tests build that version from the repository's history, make a deployment with it (real
-// programs on loopback), replace it by this build while people go on, and compare. They use the programs by their
-// commands, and broker/client as a program of somebody else does.
+// Package compat tests backward compatibility: this build must open everything that each released version stored, and
+// keep its commands and output working.
 //
-// Read released_test.go first.
+// The tests build each release from the git history, create a deployment with it (real programs on loopback), upgrade
+// it to this build while users keep working, and compare. They use only the commands and broker/client, as an outside
+// program would. Read released_test.go first.
 package compat

@@ -7,7 +7,7 @@
 - name: Prepare the first policy
   when: not pim_ssh_record.stat.exists and not ansible_check_mode
   block:
-    - name: Make the keys
+    - name: Create the keys
       ansible.builtin.command:
         argv: >-
           {{ ['pim-brokerd', 'init', '--name', pim_ssh_broker_name, '--address', pim_ssh_broker_address]
@@ -41,7 +41,7 @@
     state: started
   when: pim_ssh_record.stat.exists or pim_ssh_bootstrap | bool and not ansible_check_mode # the unit may be missing yet
 
-- name: Say what --check leaves out
+- name: Show what --check skips
   ansible.builtin.debug:
     msg: would bootstrap the cluster and run the broker
   when: ansible_check_mode and not pim_ssh_record.stat.exists and pim_ssh_bootstrap | bool

@@ -1,5 +1,5 @@
 # Reads the broker's state, and refuses what would fail later. It changes nothing.
-- name: Check whether this broker has a record
+- name: Check whether this broker has an audit log
   ansible.builtin.stat:
     path: /var/lib/pim-ssh/broker/events.db
     get_checksum: false

@@ -6,7 +6,7 @@
   failed_when: not (pim_ssh_check.stdout.startswith('{') or pim_ssh_check.rc == 2 or pim_ssh_check.rc == 127 and ansible_check_mode)
   check_mode: false
 
-- name: Say that the host was not checked
+- name: Warn that the host was not checked
   ansible.builtin.debug:
     msg: whether this host can enforce is unknown until pim-ssh-host 0.3.0 or later is installed
   when: pim_ssh_check.rc > 1
@@ -20,7 +20,7 @@
         msg: "{{ verdict.changes | map(attribute='where') | zip(verdict.changes | map(attribute='what')) | map('join', ': ') | list }}"
       when: ansible_check_mode and verdict.changes | length > 0
 
-    - name: Show what would not work although the host enforces
+    - name: Show what would still not work after enforce
       ansible.builtin.debug:
         var: verdict.warnings
       when: verdict.warnings | length > 0

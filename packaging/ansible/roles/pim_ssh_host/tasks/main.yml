@@ -24,7 +24,7 @@
 - name: Write host.yaml
   when: pim_ssh_settings is file
   block:
-    - name: Make its directory
+    - name: Create its directory
       ansible.builtin.file:
         path: /etc/pim-ssh
         state: directory
@@ -41,7 +41,7 @@
 - ansible.builtin.import_tasks: check.yml
   when: pim_ssh_state.stdout != 'enforce' or pim_ssh_settings_copy is changed and pim_ssh_mode != 'observe'
 
-- name: Say what --check leaves out
+- name: Show what --check skips
   ansible.builtin.debug:
     msg: would {{ 'enrol and ' if pim_ssh_state.stdout == 'new' else '' }}{{ pim_ssh_mode }}
   when: ansible_check_mode and pim_ssh_mode not in ['keep', pim_ssh_state.stdout]

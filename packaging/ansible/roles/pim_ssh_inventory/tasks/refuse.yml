@@ -3,7 +3,7 @@
 #   pim_ssh_new_name  the name that this run gives the machine, or ''
 #   pim_ssh_writes    the file that this run writes on the machine that runs Ansible, or ''
 # and pim_ssh_name_variable, the variable that sets such a name.
-- name: Note this machine's name and mistakes
+- name: Collect this machine's name and errors
   ansible.builtin.set_fact:
     pim_ssh_noted_name: "{{ pim_ssh_new_name }}"
     pim_ssh_noted_mistakes: "{{ pim_ssh_mistakes + [misplaced] if pim_ssh_writes and pim_ssh_writes | realpath is match(read_as_hosts) else pim_ssh_mistakes }}"
@@ -14,7 +14,7 @@
       {{ pim_ssh_writes | dirname }} is part of the inventory, so Ansible would read what the roles write there as
       hosts; set pim_ssh_files to another directory
 
-- name: Refuse mistakes in the inventory and missing packages
+- name: Fail on inventory errors and missing packages
   ansible.builtin.assert:
     that: not mistakes
     fail_msg: "{{ mistakes + ['the run ends here for all machines; to leave some out, use --limit'] }}"

@@ -1,5 +1,5 @@
 # A machine may have both dpkg and rpm. This chooses as pim-hostd does, by the tool that writes the PAM stacks.
-- name: Read the package format and the processor
+- name: Detect the package format and the architecture
   ansible.builtin.shell: |
     if [ ! -e /usr/sbin/pam-auth-update ] && [ -e /usr/bin/rpm ]; then echo rpm; uname -m
     elif [ -e /usr/bin/dpkg ]; then echo deb; dpkg --print-architecture
