@@ -7,7 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// How raft is run. The table under Timing in DESIGN.md has the reasons for the timeouts.
+// How raft is run. packaging/doc/dev/cluster.md gives the reasons for the timeouts under "Timing".
 const (
 	snapshotAfter    = 2048 // commands
 	trailingCommands = 10240

@@ -16,7 +16,7 @@ type Limits struct {
 	Dossiers   int // beyond it, those that open nothing are dropped
 }
 
-// DefaultLimits returns the limits that limits.md documents.
+// DefaultLimits returns the limits that packaging/doc/dev/limits.md documents.
 func DefaultLimits() Limits { return Limits{Tombstones: 16_384, Dossiers: 4096} }
 
 const (
