@@ -120,9 +120,9 @@ func (s *archiveStory) follow(heading string) {
 	s.t.Helper()
 	_, text, _ := strings.Cut(s.guide, "\n## "+heading+"\n")
 	text, _, _ = strings.Cut(text, "\n## ")
-	commands := regexp.MustCompile(`(?m)^    (\w+)\$ +(.+)\n((?: {8}.+\n)*)`).FindAllStringSubmatch(text, -1)
-	if len(commands) == 0 {
-		s.t.Fatalf("the guide has no command under %q", heading)
+	commands := regexp.MustCompile("```sh\n# as (\\w+)\n(.+)\n```\n(?:\n```text\n([^`]+)```)?").FindAllStringSubmatch(text, -1)
+	if len(commands) == 0 || len(commands) != strings.Count(text, "```sh\n") {
+		s.t.Fatalf("under %q, want sh blocks that each have a line \"# as USER\" and one command", heading)
 	}
 	for _, m := range commands {
 		if words, isOurs := strings.CutPrefix(m[2], "pim-ssh "); isOurs {

@@ -64,9 +64,9 @@ func policyOf(t *testing.T, page string) string {
 }
 
 // explained are the warnings that a guide may earn: its excerpt has no role, and its text says what these claims risk.
-var explained = regexp.MustCompile(`^issuers\.corp(: gives nothing|\.account:|\.since:)`)
+var explained = regexp.MustCompile(`^issuers\.corp(: is not used|\.account:|\.since:)`)
 
-func TestPolicyExcerptsOfTheManualAreSound(t *testing.T) {
+func TestPolicyExcerptsOfTheManualAreValid(t *testing.T) {
 	pages, _ := filepath.Glob("../../../packaging/doc/integrate/sso*.md")
 	if len(pages) < 5 {
 		t.Fatalf("there are only %v", pages)
