@@ -37,18 +37,18 @@ func TestThreatUnsafeBreakglassIsRefused(t *testing.T) {
 		want   string
 	}{
 		"one key is enough": {changeBreakglass(func(b *Breakglass) { b.Needed = 1 }),
-			"breakglass.needed: is 1, must be at least 2"},
+			"breakglass.needed: is 1, but must be at least 2"},
 		"no key is enough": {changeBreakglass(func(b *Breakglass) { b.Needed = 0 }),
-			"breakglass.needed: is 0, must be at least 2"},
+			"breakglass.needed: is 0, but must be at least 2"},
 		"more needed than there are": {changeBreakglass(func(b *Breakglass) { b.Needed = 4 }),
-			"breakglass.needed: is 4, but custodians has only 3"},
+			"breakglass.needed: is 4, but custodians lists only 3"},
 		"no custodians": {changeBreakglass(func(b *Breakglass) { b.Custodians = nil }),
-			"breakglass.needed: is 2, but custodians has only 0"},
-		"more than sshd tries": {changeBreakglass(addCustodians), "breakglass.custodians: has 17 custodians: at most 16"},
+			"breakglass.needed: is 2, but custodians lists only 0"},
+		"more than sshd tries": {changeBreakglass(addCustodians), "breakglass.custodians: has 17 custodians, but the limit is 16"},
 		"more signatures than there is": {func(d *Document) { d.Stewards.Threshold = 63 },
-			"more than the 64 a revision can carry"},
+			"a revision can carry at most 64"},
 		"a key that somebody works with": {setCustodian("c1", key("alice")),
-			"is a key of alice, and a custodian needs a key for break-glass only: pim-ssh breakglass keygen c1"},
+			"is a key of alice, but a custodian's key must be used for break-glass only: create one with pim-ssh breakglass keygen c1"},
 		"a steward's key": {setCustodian("c1", key("dave-spare")), "is a key of dave"},
 		"one key for two custodians": {setCustodian("c2", key("c1")),
 			"breakglass.custodians.c2: is already the key of custodian c1"},
@@ -56,7 +56,7 @@ func TestThreatUnsafeBreakglassIsRefused(t *testing.T) {
 		"a hook's key": {changingRole("root", func(r *Role) { r.Hook = &Hook{"https://hook", key("c1")} }),
 			"roles.root.hook.key: is already the key of custodian c1"},
 		"no key":              {setCustodian("c2", ""), "breakglass.custodians.c2: key"},
-		"a name with a colon": {setCustodian("c:4", key("c4")), "breakglass.custodians.c:4: custodian"},
+		"a name with a colon": {setCustodian("c:4", key("c4")), "breakglass.custodians.c:4: invalid custodian name"},
 		"a session without an end": {changeBreakglass(func(b *Breakglass) { b.Longest = 0 }),
 			"breakglass.longest: must be between 1s and 7d"},
 		"a session of eight days": {changeBreakglass(func(b *Breakglass) { b.Longest = 8 * statement.Day }),
@@ -64,9 +64,9 @@ func TestThreatUnsafeBreakglassIsRefused(t *testing.T) {
 		"custodians count at once": {changeBreakglass(func(b *Breakglass) { b.Delay = 0 }),
 			"breakglass.delay: must be between 1s and 7d"},
 		"a version without the words": {func(d *Document) { d.V = 3 },
-			"breakglass: needs a document of version 4, not 3"},
+			"breakglass: requires signed policy format 4, but this revision uses format 3"},
 		"the console of version 3": {func(d *Document) { d.V, d.Breakglass, d.Console = 3, nil, ConsoleRefuses },
-			"console: needs a document of version 4, not 3"},
+			"console: requires signed policy format 4, but this revision uses format 3"},
 		"a console of another kind": {func(d *Document) { d.Console = "allow" },
 			"console: must be refuse, or left out"},
 		"a person's own account": {func(d *Document) { d.People["bob"] = PersonEntry{Keys: keys("bob"), Account: "breakglass"} },
@@ -74,9 +74,9 @@ func TestThreatUnsafeBreakglassIsRefused(t *testing.T) {
 		"a role that gives it": {changingRole("root", func(r *Role) {
 			r.Accounts = []statement.Account{BreakglassAccount}
 		}),
-			"no role may give it"},
+			"a role cannot grant it"},
 		"a role that runs as it": {changingRole("root", func(r *Role) { r.Sudo[0].As = BreakglassAccount }),
-			"no role may give it"},
+			"a role cannot grant it"},
 	} {
 		t.Run(what, func(t *testing.T) {
 			doc := withBreakglass()

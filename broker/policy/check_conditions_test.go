@@ -18,18 +18,18 @@ func TestThreatUnsafeConditionsAreRefused(t *testing.T) {
 		change func(*Document)
 		want   string
 	}{
-		"version 1, which no release signed":      {func(d *Document) { d.V = 1 }, "reads only versions 2 to 5"},
-		"version 2 with fields of later versions": {func(d *Document) { d.V = 2 }, "needs a document of version"},
+		"version 1, which no release signed":      {func(d *Document) { d.V = 1 }, "reads only signed policy formats 2 to 5"},
+		"version 2 with fields of later versions": {func(d *Document) { d.V = 2 }, "requires signed policy format"},
 		"a part of nobody": {changingRole("root", func(r *Role) { r.And = []Part{{1, nil}} }),
-			"from names only 0 people"},
+			"from covers only 0 users"},
 		"a part of none": {changingRole("root", func(r *Role) {
 			r.And = []Part{{0, []Name{"dave"}}}
-		}), "is 0, must be at least 1"},
+		}), "is 0, but must be at least 1"},
 		"a part below none": {changingRole("root", func(r *Role) {
 			r.And = []Part{{-5, []Name{"dave"}}}
-		}), "is -5, must be at least 1"},
+		}), "is -5, but must be at least 1"},
 		"the first part of none": {changingRole("root", func(r *Role) { r.Approvals.Count = 0 }),
-			"is 0, must be at least 1"},
+			"is 0, but must be at least 1"},
 		"none and parts": {changingRole("web-deploy", func(r *Role) {
 			r.And = []Part{{1, []Name{"dave"}}}
 		}), "must be either none"},
@@ -38,27 +38,27 @@ func TestThreatUnsafeConditionsAreRefused(t *testing.T) {
 		}), "at most 1 can be given"},
 		"a part that only the asker fills": {changingRole("root", func(r *Role) {
 			r.And = []Part{{1, []Name{"bob"}}}
-		}), "when bob asks, at most 1 can be given"},
+		}), "when bob is the requester, at most 1 can be given"},
 		"a fallback does not count for the quorum": {changingRole("root", func(r *Role) {
 			r.Approvals, r.And = Approvals{Count: 1, From: []Name{"bob"}}, nil
-		}), "when bob asks, at most 0 can be given"},
+		}), "when bob is the requester, at most 0 can be given"},
 		"parts out of order": {changingRole("root", func(r *Role) {
 			r.Approvals.From, r.And = []Name{"dave", "frank"}, []Part{{1, []Name{"approvers"}}}
 		}), "parts are out of order"},
 		"more approvals than judges count": {changingRole("root", func(r *Role) {
 			r.And = slices.Repeat([]Part{{1, []Name{"approvers"}}}, 25)
-		}), "needs 26 approvals in all: at most 20"},
+		}), "requires 26 approvals in total, but the limit is 20"},
 		"a second factor of another kind": {changingRole("root", func(r *Role) { r.Factors.Ask = "sms" }),
-			`"sms" is not a second factor`},
+			`unknown MFA method "sms"`},
 		"fresh below zero": {changingRole("root", func(r *Role) { r.Factors.Fresh = -1 }),
 			"second_factor.fresh"},
 		"a budget of all the time": {changingRole("root", func(r *Role) {
 			r.Budget = Budget{7 * statement.Day, 7 * statement.Day}
-		}), "must be a duration per a longer one"},
+		}), "must be a duration per longer period"},
 		"a budget below zero": {changingRole("root", func(r *Role) { r.Budget.Time = -1 }),
-			"must be a duration per a longer one"},
+			"must be a duration per longer period"},
 		"a budget that no default fits": {changingRole("root", func(r *Role) { r.Budget.Time = 60 }),
-			"less than the default window"},
+			"less than the default duration"},
 		"a reason below zero": {changingRole("root", func(r *Role) { r.ReasonLeast = -1 }),
 			"must be 1 to 250"},
 		"a reason that no request could hold": {changingRole("root", func(r *Role) { r.ReasonLeast = 251 }),
@@ -66,7 +66,7 @@ func TestThreatUnsafeConditionsAreRefused(t *testing.T) {
 		"a ticket that is no pattern": {changingRole("root", func(r *Role) { r.Ticket = "(" }),
 			"is not a regular expression"},
 		"hours that are none": {changingRole("root", func(r *Role) { r.Hours.Weekly = nil }),
-			"has 0 spans"},
+			"has 0 time ranges"},
 		"hours before Monday": {changingRole("root", func(r *Role) {
 			r.Hours.Weekly = []Span{{-5000, -1}}
 		}), "must end after it begins"},
@@ -89,7 +89,7 @@ func TestThreatUnsafeConditionsAreRefused(t *testing.T) {
 		}), "is not a network"},
 		"networks out of order": {changingRole("root", func(r *Role) {
 			r.Networks = []string{"2001:db8::/32", "10.0.0.0/8"}
-		}), "lists are sorted"},
+		}), "lists must be sorted"},
 		"a hook on the machine's own files": {changingRole("root", func(r *Role) {
 			r.Hook.URL = "file:///etc/passwd"
 		}), "must be an http or https URL"},
@@ -100,12 +100,12 @@ func TestThreatUnsafeConditionsAreRefused(t *testing.T) {
 		"entries out of order": {changingRole("root", func(r *Role) { slices.Reverse(r.Dated) }),
 			"out of order"},
 		"an entry for a stranger": {changingRole("root", func(r *Role) { r.Active[0].Who = "nobody" }),
-			`"nobody" is neither a group nor a person`},
+			`unknown user or group "nobody"`},
 		"an active entry by labels": {changingRole("root", func(r *Role) {
 			r.Active[0].Hosts = &Selector{Labels: map[string]string{"tier": "db"}}
 		}), "must be names"},
 		"an emergency that nobody reviews": {changingRole("web-deploy", func(r *Role) { r.Emergency = true }),
-			"the approvers review afterwards"},
+			"the approvers review each emergency grant afterwards"},
 		"a fallback without approvals": {changingRole("web-deploy", func(r *Role) {
 			r.Fallback = []Fallback{{60, []Name{"dave"}}}
 		}), "fallback: has no effect"},
@@ -116,17 +116,17 @@ func TestThreatUnsafeConditionsAreRefused(t *testing.T) {
 			r.Factors.Approve, r.Factors.Fresh = SecurityKey, 0
 		}), "with security keys, but at most 0 can be given"},
 		"a security key that no asker has": {changingRole("root", func(r *Role) { r.Factors.Ask = SecurityKey }),
-			"nobody who may ask has one"},
+			"no user who may request it has one"},
 		"no touch and nobody who could touch": {changingRole("web-deploy", func(r *Role) { r.PlainKey = false }),
-			"nobody who may open it without approval has one"},
+			"no user who may request it without approval has one"},
 		"a plain key beside approvals": {changingRole("root", func(r *Role) { r.PlainKey = true }),
-			"only for roles that open without approval"},
+			"only applies to roles that are granted without approval"},
 		"a reason of approvers without approvals": {changingRole("web-deploy", func(r *Role) {
 			r.ApproverReason = true
-		}), "the role opens without approval"},
+		}), "the role is granted without approval"},
 		"a factor of approvers without approvals": {changingRole("db-admin", func(r *Role) {
 			r.Factors.Approve = TOTP
-		}), "the role opens without approval"},
+		}), "the role is granted without approval"},
 	} {
 		t.Run(what, func(t *testing.T) {
 			doc := withEveryField()

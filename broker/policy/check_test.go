@@ -31,27 +31,27 @@ func TestThreatPolicyThatLocksPeopleOutIsRefused(t *testing.T) {
 		"none and a quorum": {changingRole("root", func(r *Role) { r.Approvals.None = true }),
 			"roles.root.approvals: must be either none"},
 		"quorum no one can reach": {changingRole("root", func(r *Role) { r.Approvals.Count = 4 }),
-			"from names only 3 people"},
+			"from covers only 3 users"},
 		"quorum an approver lacks": {changingRole("root", func(r *Role) { r.Approvals.Count = 3 }),
-			"when bob asks, at most 2 can be given"},
+			"when bob is the requester, at most 2 can be given"},
 		"one person under two names": {changingRole("db-admin", func(r *Role) {
 			r.Approvals = Approvals{Count: 4, From: []Name{"approvers", "bob"}}
-		}), "from names only 3 people"},
-		"last steward removed": {func(d *Document) { d.Stewards.People = nil }, "stewards.people: names nobody"},
+		}), "from covers only 3 users"},
+		"last steward removed": {func(d *Document) { d.Stewards.People = nil }, "stewards.people: is empty"},
 		"stewards out of reach": {func(d *Document) { d.Stewards.Threshold = 2 },
-			"stewards.threshold: is 2, but people has only 1"},
+			"stewards.threshold: is 2, but people lists only 1"},
 		"stewards nobody needs": {func(d *Document) { d.Stewards.Threshold = 0 }, "stewards.threshold: is 0"},
 		"a steward who left": {func(d *Document) { delete(d.People, "dave") },
 			`stewards.people.dave: "dave" is not listed under people`},
 		"a steward without keys": {func(d *Document) { d.People["dave"] = PersonEntry{Account: "dave"} },
 			"people.dave.keys: dave has no key"},
-		"last operator removed": {func(d *Document) { d.Operators = nil }, "operators: names nobody"},
-		"last auditor removed":  {func(d *Document) { d.Auditors = nil }, "auditors: names nobody"},
-		"last broker removed":   {func(d *Document) { d.Brokers = nil }, "brokers: names no broker"},
-		"everybody removed":     {func(d *Document) { d.People = nil }, "people: names nobody"},
+		"last operator removed": {func(d *Document) { d.Operators = nil }, "operators: is empty"},
+		"last auditor removed":  {func(d *Document) { d.Auditors = nil }, "auditors: is empty"},
+		"last broker removed":   {func(d *Document) { d.Brokers = nil }, "brokers: is empty"},
+		"everybody removed":     {func(d *Document) { d.People = nil }, "people: is empty"},
 		"a second account of one person for self-approval": {
 			func(d *Document) { d.People["bob2"] = PersonEntry{Keys: d.People["bob"].Keys, Account: "bob2"} },
-			"a key belongs to one person"},
+			"two users cannot share a key"},
 		"one account for two people": {func(d *Document) {
 			d.People["bob"] = PersonEntry{Keys: d.People["bob"].Keys, Account: "alice"}
 		}, "already the account of alice"},
@@ -60,7 +60,7 @@ func TestThreatPolicyThatLocksPeopleOutIsRefused(t *testing.T) {
 		}, "root is uid 0"},
 		"an account a role gives": {func(d *Document) {
 			d.People["bob"] = PersonEntry{Keys: d.People["bob"].Keys, Account: "deploy"}
-		}, "given by role web-deploy"},
+		}, "granted by role web-deploy"},
 		"no account": {func(d *Document) { d.People["bob"] = PersonEntry{Keys: d.People["bob"].Keys, Account: ""} },
 			"people.bob.account"},
 		"a certificate as a key": {func(d *Document) {
@@ -74,9 +74,9 @@ func TestThreatPolicyThatLocksPeopleOutIsRefused(t *testing.T) {
 			r.Hosts.Names = []statement.HostName{"db1"}
 		}), "exactly one of"},
 		"nobody eligible": {changingRole("root", func(r *Role) { r.Eligible = nil }),
-			"names nobody who may ask"},
+			"is empty: list the users or groups who may request this role"},
 		"an unknown permission": {changingRole("root", func(r *Role) { r.Permit = []Permission{"user-rc"} }),
-			"want port-forwarding"},
+			"must be port-forwarding"},
 		"no longest": {changingRole("root", func(r *Role) { r.Longest = 0 }), "roles.root.longest"},
 		"a window of eight days": {changingRole("root", func(r *Role) { r.Longest = 8 * statement.Day }),
 			"roles.root.longest"},
@@ -96,18 +96,18 @@ func TestThreatPolicyThatLocksPeopleOutIsRefused(t *testing.T) {
 			r.Sudo = []SudoRule{{"root", []Command{"/usr/bin/*"}}}
 		}), "roles.root.sudo.root.commands"},
 		"a sudo rule for nothing": {changingRole("root", func(r *Role) { r.Sudo = []SudoRule{{"root", nil}} }),
-			"names no command"},
+			"commands: is empty"},
 		"sudo as every account": {changingRole("root", func(r *Role) {
 			r.Sudo = []SudoRule{{"ALL", []Command{All}}}
 		}), "roles.root.sudo.ALL"},
 		"version 6":    {func(d *Document) { d.V = 6 }, "v: is 6"},
 		"another kind": {func(d *Document) { d.Kind = statement.KindRequest }, "kind: is"},
-		"revision 0":   {func(d *Document) { d.Revision = 0 }, "revision: starts at 1"},
+		"revision 0":   {func(d *Document) { d.Revision = 0 }, "revision: must be at least 1"},
 		"a first one with a parent": {func(d *Document) { d.Previous = strings.Repeat("ab", 32) },
 			"previous: must be empty"},
 		"a second one without":   {func(d *Document) { d.Revision = 2 }, "previous: must be the hash of revision 1"},
-		"no expiry":              {func(d *Document) { d.Expires = 0 }, "expires: is not given"},
-		"an expiry in year 9999": {func(d *Document) { d.Expires = 253402300000 }, "expires: is not given"},
+		"no expiry":              {func(d *Document) { d.Expires = 0 }, "expires: is missing or invalid"},
+		"an expiry in year 9999": {func(d *Document) { d.Expires = 253402300000 }, "expires: is missing or invalid"},
 	} {
 		t.Run(what, func(t *testing.T) {
 			doc := example()
@@ -148,7 +148,7 @@ func TestBrokerAddress(t *testing.T) {
 func TestCheckRefusesUnsortedLists(t *testing.T) {
 	doc := example()
 	doc.Groups["approvers"] = []statement.Person{"gwen", "bob", "carol"}
-	if err := doc.Check(); err == nil || !strings.Contains(err.Error(), "lists are sorted") {
+	if err := doc.Check(); err == nil || !strings.Contains(err.Error(), "lists must be sorted") {
 		t.Errorf("unsorted: %v", err)
 	}
 	if _, err := Draft(doc); err != nil {
@@ -158,7 +158,7 @@ func TestCheckRefusesUnsortedLists(t *testing.T) {
 		t.Error("Draft sorted the caller's own document")
 	}
 	doc.Groups["approvers"] = []statement.Person{"bob", "bob", "carol", "gwen"}
-	if _, err := Draft(doc); err == nil || !strings.Contains(err.Error(), "is in the list twice") {
+	if _, err := Draft(doc); err == nil || !strings.Contains(err.Error(), "is listed twice") {
 		t.Errorf("twice: %v", err)
 	}
 }

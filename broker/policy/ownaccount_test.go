@@ -13,11 +13,11 @@ func TestProblemsOfOwnAccounts(t *testing.T) {
 			changeRole(d, "web-deploy", func(r *Role) { r.Accounts, r.Permit = nil, []Permission{PortForwarding} })
 			d.ListedKeysOnly = &ListedKeysOnly{Hosts: Selector{Any: true}, Except: []statement.Account{"svc"}}
 		},
-		"want open or create": func(d *Document) { changeRole(d, "web-deploy", func(r *Role) { r.OwnAccount = "yes" }) },
-		"give the issuer corp an account claim": func(d *Document) {
+		"must be open or create": func(d *Document) { changeRole(d, "web-deploy", func(r *Role) { r.OwnAccount = "yes" }) },
+		"set account for corp under issuers": func(d *Document) {
 			changeRole(d, "reports", func(r *Role) { r.OwnAccount = OwnAccountOpen })
 		},
-		"job is a machine, and has no own account": func(d *Document) {
+		"job is a workload identity and has no own account": func(d *Document) {
 			d.Machines = map[statement.Person]Machine{"job": {Issuer: "corp", Claims: map[string]string{"id": "1"}, Lasts: hour}}
 			changeRole(d, "web-deploy", func(r *Role) { r.Eligible = []Name{"job"} })
 		},

@@ -49,28 +49,28 @@ func TestCheckOfPasskeys(t *testing.T) {
 		want   string
 	}{
 		{bobHas(many[:MaxPasskeys]...), "<nil>"},
-		{bobHas(many...), "people.bob.passkeys: has 9 keys: at most 8"},
-		{bobHas(key("another")), "want a key of type sk-ecdsa"},
-		{bobHas(signtest.Public(signtest.SecurityECDSA("bob"))), "for a page's host name"},
-		{bobHas(signtest.NewPasskey("bob", "https://example").Key()), "was made for example, not for approve.example"},
+		{bobHas(many...), "people.bob.passkeys: has 9 keys, but the limit is 8"},
+		{bobHas(key("another")), "expected a key of type sk-ecdsa"},
+		{bobHas(signtest.Public(signtest.SecurityECDSA("bob"))), "for the host name of a mobile approval server"},
+		{bobHas(signtest.NewPasskey("bob", "https://example").Key()), "was created for example, not for approve.example"},
 		{func(d *Document) { setPasskeys(d, "carol", passkey("bob")) }, "is already a passkey of bob"},
-		{func(d *Document) { d.Page = "" }, "people.bob.passkeys: sign only on a page"},
-		{func(d *Document) { d.Page = "" }, "roles.phoned.passkeys: sign only on a page"},
-		{func(d *Document) { d.Page += "/" }, "no path"},
+		{func(d *Document) { d.Page = "" }, "people.bob.passkeys: passkeys require a mobile approval server"},
+		{func(d *Document) { d.Page = "" }, "roles.phoned.passkeys: passkeys require a mobile approval server"},
+		{func(d *Document) { d.Page += "/" }, "no IP address, path"},
 		{func(d *Document) { d.V = 4 }, "page: "},
 		{func(d *Document) {
 			for name, b := range d.Brokers {
 				b.Address = "Approve.example:7443"
 				d.Brokers[name] = b
 			}
-		}, "give the page a machine of its own"},
+		}, "run the mobile approval server on a separate machine"},
 		{func(d *Document) { d.Pins = map[statement.Key][]Pin{passkey("carol"): {}} }, "pins."},
-		{role(func(r *Role) { r.Passkeys = 2 }), "needs, which is 1"},
-		{role(func(r *Role) { r.Passkeys = -1 }), "needs, which is 1"},
-		{role(func(r *Role) { r.Emergency = true }), "needs, which is 0"},
-		{role(func(r *Role) { r.Networks = []string{"10.0.0.0/8"} }), "cannot go with networks"},
-		{role(func(r *Role) { r.SignIn = "corp" }), "cannot go with a sign-in"},
-		{role(func(r *Role) { r.Factors.Approve = SignInFactor }), "cannot go with a sign-in"},
+		{role(func(r *Role) { r.Passkeys = 2 }), "requires, which is 1"},
+		{role(func(r *Role) { r.Passkeys = -1 }), "requires, which is 1"},
+		{role(func(r *Role) { r.Emergency = true }), "requires, which is 0"},
+		{role(func(r *Role) { r.Networks = []string{"10.0.0.0/8"} }), "cannot be combined with networks"},
+		{role(func(r *Role) { r.SignIn = "corp" }), "cannot be combined with SSO"},
+		{role(func(r *Role) { r.Factors.Approve = SignInFactor }), "cannot be combined with SSO"},
 	} {
 		d := withEveryField()
 		setPasskeys(&d, "bob", passkey("bob"))

@@ -53,7 +53,7 @@ func TestEachLaterFieldNeedsItsVersion(t *testing.T) {
 				t.Errorf("Role.%s needs version %d: give it the right row in roleFields", field.Name, version)
 			}
 			doc.V = version - 1
-			if refused := strings.Contains(doc.CheckRules().Error(), "needs a document of version"); refused != (version > OldestVersion) {
+			if refused := strings.Contains(doc.CheckRules().Error(), "requires signed policy format"); refused != (version > OldestVersion) {
 				t.Errorf("Role.%s in a document of version %d: refused is %t", field.Name, doc.V, refused)
 			}
 		}

@@ -36,14 +36,14 @@ func TestSudoFromIsChecked(t *testing.T) {
 		want   string // "": accepted
 	}{
 		"one of the role's accounts": {func(*Document) {}, ""},
-		"an older version":           {func(d *Document) { d.V = 4 }, "needs a document of version 5"},
+		"an older version":           {func(d *Document) { d.V = 4 }, "requires signed policy format 5"},
 		"no sudo rules":              {role(func(r *Role) { r.Sudo = nil }), "the role has no sudo"},
 		"not its account":            {role(func(r *Role) { r.SudoFrom = "postgres" }), "is not among"},
 		"a person's account":         {role(func(r *Role) { r.SudoFrom = "alice" }), "is not among"},
 		"root": {role(func(r *Role) { r.SudoFrom, r.Accounts = "root", []statement.Account{"root"} }),
-			"needs no sudo"},
+			"does not need sudo"},
 		"a second role with the same rules": {second("web", "/usr/bin/systemctl restart nginx"), ""},
-		"a second role with other rules":    {second("web", All), "sudo cannot tell their holders apart"},
+		"a second role with other rules":    {second("web", All), "sudo cannot tell the users of the two roles apart"},
 		"a second role on other hosts":      {second("db", All), ""},
 	} {
 		d := withSudoFrom()

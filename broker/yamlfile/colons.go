@@ -6,8 +6,8 @@ import (
 	"github.com/goccy/go-yaml/token"
 )
 
-// joinColons makes one word of corp:dba in {from: [corp:dba]}. YAML has no key there, because no space follows the colon,
-// but the lexer sees one in every list inside braces.
+// joinColons makes one word of corp:dba in {from: [corp:dba]}, and of 9:00-17:00. YAML has no key there, because no
+// space follows the colon, but the lexer sees one in every list inside braces.
 func joinColons(tokens token.Tokens) token.Tokens {
 	var joined token.Tokens
 	var open []token.Type
@@ -19,7 +19,8 @@ func joinColons(tokens token.Tokens) token.Tokens {
 		case token.MappingEndType, token.SequenceEndType:
 			open = open[:max(len(open)-1, 0)]
 		}
-		if len(open) > 0 && open[len(open)-1] == token.SequenceStartType && isSplitWord(tokens[i:]) {
+		for len(open) > 0 && open[len(open)-1] == token.SequenceStartType && isSplitWord(t, tokens[i+1:]) {
+			t.Type = token.StringType
 			t.Value, t.Origin = t.Value+":"+tokens[i+2].Value, t.Origin+":"+tokens[i+2].Origin
 			i += 2
 		}
@@ -28,9 +29,10 @@ func joinColons(tokens token.Tokens) token.Tokens {
 	return joined
 }
 
-// isSplitWord reports whether tokens begin with a word, a colon and a word, without quotes or spaces between them.
-func isSplitWord(t token.Tokens) bool {
-	return len(t) > 3 && t[0].Type == token.StringType && t[1].Type == token.MappingValueType &&
-		t[2].Indicator == token.NotIndicator && t[2].Type != token.InvalidType &&
-		strings.HasSuffix(t[0].Origin, t[0].Value) && strings.HasPrefix(t[2].Origin, t[2].Value)
+// isSplitWord reports whether a word is followed by a colon and another word, without quotes or spaces between them.
+// It stops at 1000 bytes, because each join copies the word.
+func isSplitWord(word *token.Token, rest token.Tokens) bool {
+	isBare := func(t *token.Token) bool { return t.Indicator == token.NotIndicator && t.Type != token.InvalidType }
+	return len(rest) > 2 && len(word.Origin) < 1000 && isBare(word) && rest[0].Type == token.MappingValueType &&
+		isBare(rest[1]) && strings.HasSuffix(word.Origin, word.Value) && strings.HasPrefix(rest[1].Origin, rest[1].Value)
 }

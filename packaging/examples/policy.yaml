@@ -19,11 +19,11 @@
 # policy.yaml(5) explains every field. Replace all the keys below: nobody has their private keys.
 
 version: 1                          # the format of this file; always 1
-expires: 90d                        # counted from signing; after that, no new access starts (default: 90d)
+expires: 90d                        # counted from signing; after that, no new access starts. This is the default
 
 people:
   alice:
-    account: alice                  # her own account on every host (default: the user's name)
+    account: alice                  # her own account on every host; the default is the user's name
     keys:
       - ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIJoNpHR29pi8SDe4Fa63NiyEM6FBJvXqNBd5MY1Kuokv alice@laptop
       - sk-ssh-ed25519@openssh.com AAAAGnNrLXNzaC1lZDI1NTE5QG9wZW5zc2guY29tAAAAIJ8rxl9ZLXLO0YdwlklQe1ntzolHXhvF97y4NZRG+ErIAAAABHNzaDo= alice's security key
@@ -97,8 +97,8 @@ breakglass:
     safe-berlin: ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIH4qQRL3Fbn48ZEdBtBf9HYt7gFcXRR+7n7vGVdSiceb
     safe-zurich: ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIJfklY38JaiqZDcmS4pSWrBBQjnIi1b84m1RrfEz+TVY
     notary: ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIPH9IG6uF4Yx8e/XGxbzC99Gpv/QFWSIv3AvbKu+2R86
-  longest: 4h                       # the maximum length of a break-glass session (default: 4h)
-  delay: 1h                         # how long a revision signed by custodians instead of stewards waits (default: 1h)
+  longest: 4h                       # the maximum length of a break-glass session; this is the default
+  delay: 1h                         # how long a revision signed by custodians instead of stewards waits; this is the default
 
 # How much one host or key may add to the audit log per day. Above the limit, a host's sessions and sudo runs, or a key's
 # refused messages, are only summarised, and the daily_budget alert is raised. 100MB is about 250 000 sudo runs. By default
@@ -148,9 +148,9 @@ roles:
     hours: {zone: Europe/Berlin, weekly: ["mon-fri 07:00-20:00"]}      # checked only by brokers
     networks: ["10.0.0.0/8", "2001:db8::/32"]                          # checked only by brokers
     longest: 4h
-    default: 1h                     # for a request without a duration (default: 1h, or longest if that is less)
-    pending: 24h                    # an unanswered request expires after this time (default: 24h)
-    offline: {grace: 15m}           # how long a host accepts new sessions without a broker (default: 15m)
+    default: 1h                     # for a request without a duration; the default is 1h, or longest if that is less
+    pending: 24h                    # an unanswered request expires after this time; this is the default
+    offline: {grace: 15m}           # how long a host accepts new sessions without a broker; this is the default
     permit: []                      # no forwarding (the default); remote editors require [port-forwarding]
 
   # Tier 2. Deploying needs no approval, but is logged and time-limited. A role without approval requires a security key;

@@ -67,72 +67,72 @@ func TestWarnings(t *testing.T) {
 		}), []string{"roles.root.record: does not cover groups", "roles.root.record: does not cover port-forwarding"}},
 		"an own account has other ways in": {changingRole("root", func(r *policy.Role) {
 			r.Record, r.OwnAccount = policy.RecordOn, policy.OwnAccountOpen
-		}), []string{"roles.root.record: covers only logins by the grant's certificate"}},
+		}), []string{"roles.root.record: covers only logins with the grant's certificate"}},
 		"the same without a recording": {func(d *policy.Document) {
 			d.Roles["recorded"] = d.Roles["root"]
 			changeRole(d, "recorded", func(r *policy.Role) { r.Record = policy.RecordOn })
-		}, []string{"roles.recorded.record: can be avoided: root gives ops"}},
+		}, []string{"roles.recorded.record: can be bypassed: root grants ops"}},
 		"one key reads recordings": {func(d *policy.Document) {
 			d.Recordings = &policy.Recordings{Recipients: []policy.Recipient{"age1a"}}
-		}, []string{"recordings.recipients: has one key"}},
+		}, []string{"recordings.recipients: has only one key"}},
 		"two keys read recordings": {func(d *policy.Document) {
 			d.Recordings = &policy.Recordings{Recipients: []policy.Recipient{"age1a", "age1b"}}
 		}, nil},
 		"one steward is enough": {func(d *policy.Document) { d.Stewards.Threshold = 1 },
 			[]string{"stewards.threshold: is 1"}},
 		"every steward is needed": {func(d *policy.Document) { d.Stewards.Threshold = 3 },
-			[]string{"stewards.threshold: is all of the stewards"}},
+			[]string{"stewards.threshold: requires every steward"}},
 		"one CA is ECDSA": {func(d *policy.Document) {
 			d.Brokers = map[statement.BrokerName]policy.Broker{"b1": {Address: "b1:7443",
 				Identity: signtest.Public(signtest.Ed25519("b1")), CA: signtest.Public(signtest.Ed25519("b1 ca")),
 				Log: signtest.Public(signtest.Ed25519("b1 log"))}, "b2": {Address: "b2:7443",
 				Identity: signtest.Public(signtest.Ed25519("b2")), CA: signtest.Public(signtest.ECDSA("b2 ca")),
 				Log: signtest.Public(signtest.Ed25519("b2 log"))}}
-		}, []string{"brokers.b1.ca: is Ed25519 beside a CA that is ECDSA"}},
+		}, []string{"brokers.b1.ca: is Ed25519 while another CA is ECDSA"}},
 		"no break-glass": {func(d *policy.Document) { d.Breakglass = nil }, nil},
 		"neither break-glass nor a console": {func(d *policy.Document) { d.Breakglass, d.Console = nil, policy.ConsoleRefuses },
 			[]string{"breakglass: is missing, and console refuses root: "}},
 		"every custodian is needed": {func(d *policy.Document) { d.Breakglass.Needed = 3 },
-			[]string{"breakglass.needed: is all of the custodians: one lost key locks all of them out"}},
+			[]string{"breakglass.needed: requires every custodian: one lost key would make break-glass unusable"}},
 		"custodians who replace stewards at once": {func(d *policy.Document) { d.Breakglass.Delay = 60 },
 			[]string{"breakglass.delay: is short"}},
 		"no approval and a plain key": {changingRole("web-deploy", func(r *policy.Role) {
 			r.Approvals, r.PlainKey = policy.Approvals{None: true}, true
 		}),
-			[]string{"roles.web-deploy.plain_key: lets anybody with a copy"}},
+			[]string{"roles.web-deploy.plain_key: lets anyone who has a copy"}},
 		"an emergency role and a plain key": {changingRole("web-deploy", func(r *policy.Role) {
 			r.Emergency, r.PlainKey = true, true
 		}),
-			[]string{"roles.web-deploy.plain_key: lets anybody with a copy of one person's key file open an " +
+			[]string{"roles.web-deploy.plain_key: lets anyone who has a copy of one person's key file open an " +
 				"emergency role"}},
 		"one approver": {changingRole("web-deploy", func(r *policy.Role) { r.Approvals.From = []policy.Name{"bob"} }),
-			[]string{"roles.web-deploy.approvals.from: is bob alone"}},
+			[]string{"roles.web-deploy.approvals.from: is only bob"}},
 		"one approver in a group": {func(d *policy.Document) {
 			d.Groups["security"] = []statement.Person{"dave"}
 			changeRole(d, "web-deploy", func(r *policy.Role) { r.And = []policy.Part{{Count: 1, From: []policy.Name{"security"}}} })
-		}, []string{"roles.web-deploy.approvals.1 of security.from: is dave alone"}},
+		}, []string{"roles.web-deploy.approvals.1 of security.from: is only dave"}},
 		"one approver and a fallback": {changingRole("web-deploy", func(r *policy.Role) {
 			r.Approvals.From, r.Fallback = []policy.Name{"bob"}, []policy.Fallback{{After: hour, From: []policy.Name{"carol"}}}
 		}), nil},
 		"every approver is needed": {changingRole("web-deploy", func(r *policy.Role) { r.Approvals.Count = 3 }),
-			[]string{"roles.web-deploy.approvals.from: needs every one of bob, carol, gwen"}},
+			[]string{"roles.web-deploy.approvals.from: requires every one of bob, carol, gwen"}},
 		"an active assignment": {changingRole("web-deploy", func(r *policy.Role) { r.Active = []policy.Eligibility{{Who: "gwen"}} }),
-			[]string{"roles.web-deploy.active.gwen: needs neither approval"}},
+			[]string{"roles.web-deploy.active.gwen: requires neither approval"}},
 		"eligibility that ended": {changingRole("web-deploy", func(r *policy.Role) {
 			r.Dated = []policy.Eligibility{{Who: "gwen", Until: now}}
 		}),
-			[]string{"roles.web-deploy.eligible.gwen until 2026-12-11T14:40:00Z: has ended"}},
+			[]string{"roles.web-deploy.eligible.gwen until 2026-12-11T14:40:00Z: has expired"}},
 		"nobody is left": {changingRole("web-deploy", func(r *policy.Role) {
 			r.Eligible, r.Dated = nil, []policy.Eligibility{{Who: "gwen", Until: now}}
 		}),
-			[]string{"roles.web-deploy.eligible.gwen until 2026-12-11T14:40:00Z: has ended",
-				"roles.web-deploy.eligible: has ended for everybody"}},
+			[]string{"roles.web-deploy.eligible.gwen until 2026-12-11T14:40:00Z: has expired",
+				"roles.web-deploy.eligible: has expired for every user"}},
 		"a dated one beside one for ever": {changingRole("web-deploy", func(r *policy.Role) {
 			r.Dated = []policy.Eligibility{{Who: "engineers", Until: now + 1}}
 		}),
-			[]string{"roles.web-deploy.eligible.engineers until 2026-12-11T14:40:01Z: changes nothing"}},
+			[]string{"roles.web-deploy.eligible.engineers until 2026-12-11T14:40:01Z: has no effect"}},
 		"all as root": {changingRole("web-deploy", func(r *policy.Role) { r.Sudo = []policy.SudoRule{{As: "root", Commands: []policy.Command{policy.All}}} }),
-			[]string{"roles.web-deploy.sudo.root.commands.ALL: makes its holder root"}},
+			[]string{"roles.web-deploy.sudo.root.commands.ALL: gives full root access"}},
 		"all as another": {changingRole("web-deploy", func(r *policy.Role) {
 			r.Sudo = []policy.SudoRule{{As: "deploy", Commands: []policy.Command{policy.All}}}
 		}), nil},
@@ -145,7 +145,7 @@ func TestWarnings(t *testing.T) {
 			changeRole(d, "db-admin", func(r *policy.Role) {
 				r.Hosts, r.Accounts = policy.Selector{Any: true}, []statement.Account{"deploy"}
 			})
-		}, []string{"roles.web-deploy.sudo_from: db-admin gives deploy too"}},
+		}, []string{"roles.web-deploy.sudo_from: db-admin also grants deploy"}},
 		"an editor": {changingRole("web-deploy", func(r *policy.Role) {
 			r.Sudo = []policy.SudoRule{{As: "deploy", Commands: []policy.Command{"/usr/bin/vi /etc/motd"}}}
 		}),
@@ -154,15 +154,15 @@ func TestWarnings(t *testing.T) {
 		"the same for fewer approvals": {changingRole("web-deploy", func(r *policy.Role) {
 			r.Hosts, r.Accounts = policy.Selector{Any: true}, []statement.Account{"ops"}
 		}),
-			[]string{"roles.web-deploy.approvals: needs 1 approval for logging in as ops, but root needs 2 approvals " +
+			[]string{"roles.web-deploy.approvals: requires 1 approval for logging in as ops, but root requires 2 approvals " +
 				"for that"}},
 		"the same without the second factor": {func(d *policy.Document) {
 			changeRole(d, "root", func(r *policy.Role) { r.Factors.Ask, r.Approvals.Count = policy.TOTP, 1 })
 			changeRole(d, "web-deploy", func(r *policy.Role) {
 				r.Hosts, r.Accounts = policy.Selector{Any: true}, []statement.Account{"ops"}
 			})
-		}, []string{"roles.web-deploy.approvals: needs 1 approval for logging in as ops, but root needs 1 approval " +
-			"and a totp code for that"}},
+		}, []string{"roles.web-deploy.approvals: requires 1 approval for logging in as ops, but root requires 1 approval " +
+			"and a TOTP code for the same access"}},
 		"the same for fewer approvals elsewhere": {func(d *policy.Document) {
 			changeRole(d, "root", func(r *policy.Role) { r.Hosts = policy.Selector{Labels: map[string]string{"tier": "db"}} })
 			changeRole(d, "web-deploy", func(r *policy.Role) { r.Accounts = []statement.Account{"ops"} })
@@ -172,20 +172,20 @@ func TestWarnings(t *testing.T) {
 			changeRole(d, "root", func(r *policy.Role) {
 				r.Sudo = []policy.SudoRule{{As: "root", Commands: []policy.Command{"/usr/bin/id"}}}
 			})
-		}, []string{"roles.db-admin.approvals: needs 1 approval for /usr/bin/id as root, but root needs 2"}},
+		}, []string{"roles.db-admin.approvals: requires 1 approval for /usr/bin/id as root, but root requires 2"}},
 		"an emergency role gives the same": {func(d *policy.Document) {
 			changeRole(d, "web-deploy", func(r *policy.Role) {
 				r.Hosts, r.Accounts, r.Emergency, r.Factors = policy.Selector{Any: true}, []statement.Account{"ops"}, true,
 					policy.Factors{Ask: policy.SecurityKey}
 			})
-		}, []string{"roles.web-deploy.eligible: needs a security key: alice, erin cannot ask"}},
+		}, []string{"roles.web-deploy.eligible: requires a security key, so alice, erin cannot request it"}},
 		"people without the key that the role wants": {func(d *policy.Document) {
 			d.People["bob"] = policy.PersonEntry{Account: "bob", Keys: []statement.Key{securityKey}}
 			changeRole(d, "web-deploy", func(r *policy.Role) {
 				r.Eligible, r.Factors = []policy.Name{"bob", "engineers"}, policy.Factors{Ask: policy.SecurityKey, Approve: policy.SecurityKey}
 			})
-		}, []string{"roles.web-deploy.eligible: needs a security key: alice, erin cannot ask",
-			"roles.web-deploy.approvals: needs a security key: carol, gwen cannot approve"}},
+		}, []string{"roles.web-deploy.eligible: requires a security key, so alice, erin cannot request it",
+			"roles.web-deploy.approvals: requires a security key, so carol, gwen cannot approve"}},
 	} {
 		t.Run(what, func(t *testing.T) {
 			doc := withoutWarnings(t)

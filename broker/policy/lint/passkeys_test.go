@@ -15,9 +15,9 @@ func TestWarningsOfPasskeys(t *testing.T) {
 	}{
 		{func(*policy.Role) {}, ""},
 		{func(r *policy.Role) { r.Approvals.Count = 2 }, ""},
-		{func(r *policy.Role) { r.Approvals.Count, r.Passkeys = 2, 2 }, "is all 2 approvals"},
+		{func(r *policy.Role) { r.Approvals.Count, r.Passkeys = 2, 2 }, "allows all 2 approvals"},
 		{func(r *policy.Role) { r.Approvals.From = []policy.Name{"carol"} }, "no approver of this role has a passkey"},
-		{func(r *policy.Role) { r.Eligible = []policy.Name{"corp:dba"} }, "lets corp and the page open this role together"},
+		{func(r *policy.Role) { r.Eligible = []policy.Name{"corp:dba"} }, "lets corp and the mobile approval server together obtain this role"},
 		{func(r *policy.Role) { r.Factors.Approve = policy.SecurityKey }, "weakens second_factor"},
 	} {
 		d := withSignIn(t)

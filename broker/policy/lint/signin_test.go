@@ -53,39 +53,39 @@ func TestWarningsOfSignIn(t *testing.T) {
 		"trust without effect": {dbAdmin(func(r *policy.Role) { r.Trusts = []statement.IssuerName{"corp"} }),
 			"roles.db-admin.trusts.corp: has no effect"},
 		"a provider that is root": {addingOpenRole(func(r *policy.Role) { r.Accounts = []statement.Account{"root"} }),
-			"roles.release.trusts.github: makes whoever controls github root on hosts with tier=db, by the login"},
+			"roles.release.trusts.github: lets anyone who controls github become root on hosts with tier=db through a root login"},
 		"a provider gets an account that another role guards": {
 			addingOpenRole(func(r *policy.Role) { r.Accounts = []statement.Account{"postgres"} }),
-			"roles.release.trusts.github: lets github alone give logging in as postgres, but db-admin does not trust github"},
+			"roles.release.trusts.github: lets github alone grant logging in as postgres, but db-admin does not trust github"},
 		"since iat": {changingCorp(func(i *policy.Issuer) { i.SinceIssued = true }), "issuers.corp.since: is iat"},
 		"an account that people can edit": {changingCorp(func(i *policy.Issuer) { i.Account = "email" }),
 			"issuers.corp.account: is email"},
 		"a subject that can pass on": {changingCorp(func(i *policy.Issuer) { i.Subject = "upn" }), "issuers.corp.subject: is upn"},
 		"all of Google": {changingCorp(func(i *policy.Issuer) { i.URL = "https://accounts.google.com" }),
-			"issuers.corp.claims: lacks hd"},
+			"issuers.corp.claims: does not include hd"},
 		"True": {changingCorp(func(i *policy.Issuer) { i.Claims = map[string]string{"staff": "True"} }),
-			"issuers.corp.claims.staff: is compared as typed: write true"},
+			"issuers.corp.claims.staff: is compared case-sensitively: write true"},
 		"listed keys of a hosted provider": {changingCorp(func(i *policy.Issuer) {
 			i.URL, i.KeysURL, i.Keys = "https://corp.okta.com", "", brokertest.NewProvider(t, "corp").Issuer().Keys
-		}), "issuers.corp.keys: lists the keys of a provider that changes them"},
+		}), "issuers.corp.keys: lists fixed keys, but this identity provider rotates"},
 		"a sign-in shorter than the window": {changingCorp(func(i *policy.Issuer) { i.Lasts = 60 }),
-			"roles.db-admin.longest: is never reached by a sign-in at corp"},
+			"roles.db-admin.longest: can never be reached with an SSO session at corp"},
 		"a sign-in shorter than wait and window": {changingCorp(func(i *policy.Issuer) { i.Lasts = hour - 60 }),
-			"roles.db-admin.pending: is 30m, and a sign-in at corp lasts 59m: an approval after more than 29m"},
+			"roles.db-admin.pending: is 30m, but an SSO session at corp lasts 59m, so an approval after more than 29m"},
 		"a token shorter than wait and window": {dbAdmin(func(r *policy.Role) { r.Pending = hour }),
-			"roles.db-admin.pending: is 1h, and a token of deploy lasts 1h"},
+			"roles.db-admin.pending: is 1h, but a token of deploy lasts 1h"},
 		"a repository by name": {deployClaims(map[string]string{"repository": "corp/shop", "ref": "refs/heads/main"}),
 			"machines.deploy.claims.repository: is a name"},
-		"any repository": {deployClaims(map[string]string{"ref": "refs/heads/main"}), "machines.deploy.claims: lack repository_id"},
-		"any branch":     {deployClaims(map[string]string{"repository_id": "42"}), "machines.deploy.claims: name no branch"},
+		"any repository": {deployClaims(map[string]string{"ref": "refs/heads/main"}), "machines.deploy.claims: do not include repository_id"},
+		"any branch":     {deployClaims(map[string]string{"repository_id": "42"}), "machines.deploy.claims: do not restrict the branch"},
 		"a pattern": {deployClaims(map[string]string{"repository_id": "42", "ref": "refs/tags/*"}),
-			"machines.deploy.claims.ref: has a *"},
+			"machines.deploy.claims.ref: contains *"},
 		"two machines alike": {func(d *policy.Document) {
 			d.Machines["tests"] = d.Machines["deploy"]
 			changeRole(d, "db-admin", func(r *policy.Role) { r.Eligible = append(r.Eligible, "tests") })
-		}, "machines.tests.claims: are those of deploy"},
+		}, "machines.tests.claims: are the same as those of deploy"},
 		"a machine without a role": {dbAdmin(func(r *policy.Role) { r.Eligible = []policy.Name{"corp:dba"} }),
-			"machines.deploy: gives nothing"},
+			"machines.deploy: is not used"},
 		"a machine of a pool": {func(d *policy.Document) {
 			changeRole(d, "db-admin", func(r *policy.Role) { r.Eligible = []policy.Name{"corp:dba"} })
 			d.Pools = map[statement.PoolName]policy.Pool{"web": {Names: "web-*", Labels: map[string]string{"tier": "web"},
@@ -97,24 +97,24 @@ func TestWarningsOfSignIn(t *testing.T) {
 				r.Eligible, r.Trusts = []policy.Name{"corp:all"}, []statement.IssuerName{"corp"}
 				r.OwnAccount, r.Factors.Ask = policy.OwnAccountOpen, policy.SignInFactor
 			})(d)
-		}, "roles.release.trusts.corp: lets whoever controls corp log in to the account of anybody"},
+		}, "roles.release.trusts.corp: lets anyone who controls corp log in to the account of any of its users"},
 		"an issuer without a role": {dbAdmin(func(r *policy.Role) { r.Eligible = []policy.Name{"deploy"} }),
-			"issuers.corp: gives nothing"},
+			"issuers.corp: is not used"},
 		"one listed approver beside a directory's": {dbAdmin(func(r *policy.Role) {
 			r.Eligible, r.Approvals.From = []policy.Name{"deploy"}, []policy.Name{"bob", "corp:leads"}
 		}), ""},
 		"an approver who cannot sign in": {dbAdmin(func(r *policy.Role) { r.Factors.Approve = policy.SignInFactor }),
-			"roles.db-admin.approvals: needs a sign-in with a second factor: people without subjects, such as carol, cannot approve"},
+			"roles.db-admin.approvals: requires SSO with MFA, so users without subjects, such as carol, cannot approve"},
 		"an emergency that needs the provider": {addingOpenRole(func(r *policy.Role) {
 			r.Emergency, r.Approvals = true, policy.Approvals{Count: 1, From: []policy.Name{"approvers"}}
-		}), "roles.release.emergency: opens only after a sign-in"},
+		}), "roles.release.emergency: requires SSO"},
 		"a review that misses the directory": {dbAdmin(func(r *policy.Role) {
 			r.Eligible = append([]policy.Name{"alice"}, r.Eligible...)
 			r.Review = &policy.EligibilityReview{Every: 90 * statement.Day, Within: statement.Day, By: []policy.Name{"approvers"}}
-		}), "roles.db-admin.review: covers listed people only: review corp:dba"},
+		}), "roles.db-admin.review: covers only users listed in the policy: also review corp:dba"},
 		"a review of nobody": {dbAdmin(func(r *policy.Role) {
 			r.Review = &policy.EligibilityReview{Every: 90 * statement.Day, Within: statement.Day, By: []policy.Name{"approvers"}}
-		}), "roles.db-admin.review: covers nobody, as no listed person is eligible: review corp:dba at the provider, deploy under machines"},
+		}), "roles.db-admin.review: covers no users, because no user listed in the policy is eligible: review corp:dba at the identity provider, deploy under machines"},
 	} {
 		doc := withSignIn(t)
 		test.change(&doc)
@@ -134,7 +134,7 @@ func TestASignInFactorIsStrongerThanNone(t *testing.T) {
 	strict := doc.Roles["db-admin"]
 	strict.Eligible, strict.Factors.Ask = []policy.Name{"corp:dba"}, policy.SignInFactor
 	doc.Roles["strict"] = strict
-	want := "roles.db-admin.approvals: needs 1 approval for logging in as postgres, but strict needs 1 approval and a sign-in"
+	want := "roles.db-admin.approvals: requires 1 approval for logging in as postgres, but strict requires 1 approval and SSO with MFA"
 	if got := Warnings(&doc, 0); len(got) != 1 || !strings.HasPrefix(got.Error(), want) {
 		t.Errorf("got %q", got.Error())
 	}

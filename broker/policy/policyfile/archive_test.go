@@ -28,16 +28,16 @@ func TestArchiveKeepsNinetyDaysUnlessToldOtherwise(t *testing.T) {
 func TestDifferenceOfArchive(t *testing.T) {
 	const at = "s3://corp-audit/pim-ssh"
 	for want, change := range map[string]func(before, after *policy.Document){
-		"one operator can make brokers drop events older than 180d; those are then only in the archive " + at: func(d, _ *policy.Document) {
+		"a single operator can make brokers delete events older than 180d; they then exist only in the archive " + at: func(d, _ *policy.Document) {
 			d.Archive = nil
 		},
-		"archive is gone: brokers drop no more events; those that they dropped stay only in " + at: func(_, d *policy.Document) {
+		"archive is removed: brokers stop deleting events; those already deleted exist only in " + at: func(_, d *policy.Document) {
 			d.Archive = nil
 		},
-		"one operator can make brokers drop events older than 1d, was 180d": func(_, d *policy.Document) {
+		"a single operator can make brokers delete events older than 1d, was 180d": func(_, d *policy.Document) {
 			d.Archive.Keep = statement.Day
 		},
-		"the archive is at /srv/archive, was " + at + ": copy all its files there first": func(_, d *policy.Document) {
+		"the archive location is /srv/archive, was " + at + ": copy all its files there first": func(_, d *policy.Document) {
 			d.Archive.At = "/srv/archive"
 		},
 	} {

@@ -88,14 +88,14 @@ func TestDifferenceOfBreakglass(t *testing.T) {
 		want   []string
 	}{
 		"gone": {func(d *policy.Document) { d.Breakglass = nil },
-			[]string{"break-glass is gone: custodians can no longer log in"}},
+			[]string{"break-glass is removed: custodians can no longer log in"}},
 		"one custodian replaces another": {
 			changingBreakglass(func(b *policy.Breakglass) { delete(b.Custodians, "c1"); b.Custodians["c4"] = key("c4") }),
 			[]string{"c1 is no longer a custodian, with the key " + describeKey(key("c1")),
 				"c4 becomes a custodian, with the key " + describeKey(key("c4"))}},
 		"one more custodian": {setCustodian("c4", key("c4")),
 			[]string{"c4 becomes a custodian, with the key " + describeKey(key("c4")),
-				"break-glass needs 2 of 4 custodians, was 2 of 3"}},
+				"break-glass requires 2 of 4 custodians, was 2 of 3"}},
 		"another key": {setCustodian("c2", key("new")),
 			[]string{"custodian c2 has the key " + describeKey(key("new")) + ", was " + describeKey(key("c2"))}},
 		"a key that somebody worked with": {
@@ -108,10 +108,10 @@ func TestDifferenceOfBreakglass(t *testing.T) {
 				"custodian c2 has the key " + describeKey(key("bob")) + ", was " + describeKey(key("c2")) +
 					"; until now bob used it for daily work"}},
 		"all of them needed": {changingBreakglass(func(b *policy.Breakglass) { b.Needed = 3 }),
-			[]string{"break-glass needs 3 of 3 custodians, was 2 of 3"}},
+			[]string{"break-glass requires 3 of 3 custodians, was 2 of 3"}},
 		"longer, and sooner": {changingBreakglass(func(b *policy.Breakglass) { b.Longest, b.Delay = 8*hour, 60 }),
 			[]string{"a break-glass session lasts at most 8h, was 4h",
-				"a revision that custodians sign in place of the stewards counts after 1m, was 1h"}},
+				"a revision signed by custodians instead of stewards takes effect after 1m, was 1h"}},
 	} {
 		t.Run(what, func(t *testing.T) {
 			old, changed := withBreakglass(t), withBreakglass(t)
@@ -141,18 +141,18 @@ func TestDifference(t *testing.T) {
 				changeRole(d, "db-admin", func(r *policy.Role) { r.Eligible = []policy.Name{"dba"} })
 			},
 			[]string{"group dba is new", "alice joins group dba", "erin joins group dba",
-				"db-admin may be asked for by dba, was engineers"}},
+				"db-admin can be requested by dba, was engineers"}},
 		"a weaker quorum": {
 			func(d *policy.Document) { changeRole(d, "root", func(r *policy.Role) { r.Approvals.Count = 1 }) },
-			[]string{"root needs 1 approval from approvers, was 2 approvals from approvers"}},
+			[]string{"root requires 1 approval from approvers, was 2 approvals from approvers"}},
 		"no quorum at all": {
 			func(d *policy.Document) {
 				changeRole(d, "db-admin", func(r *policy.Role) { r.Approvals = policy.Approvals{None: true} })
 			},
 			[]string{"bob can no longer approve db-admin", "carol can no longer approve db-admin",
 				"gwen can no longer approve db-admin",
-				"db-admin needs no approval, was 1 approval from approvers",
-				"db-admin opens without approval for a touched security key only"}},
+				"db-admin requires no approval, was 1 approval from approvers",
+				"db-admin is granted without approval for a security key with a touch only"}},
 		"an account that ssh refuses": {
 			func(d *policy.Document) {
 				changeRole(d, "root", func(r *policy.Role) { r.Accounts = append(r.Accounts, "o'neil") })
@@ -162,7 +162,7 @@ func TestDifference(t *testing.T) {
 			func(d *policy.Document) {
 				changeRole(d, "db-admin", func(r *policy.Role) { r.Hosts = policy.Selector{Any: true} })
 			},
-			[]string{"db-admin reaches any host, was hosts with tier=db"}},
+			[]string{"db-admin applies to any host, was hosts with tier=db"}},
 		"a wider sudo rule": {
 			func(d *policy.Document) {
 				changeRole(d, "db-admin", func(r *policy.Role) { r.Sudo = []policy.SudoRule{{As: "root", Commands: []policy.Command{policy.All}}} })
@@ -176,14 +176,14 @@ func TestDifference(t *testing.T) {
 			[]string{"mallory becomes a steward", "2 stewards must sign a revision, was 1"}},
 		"break-glass": {
 			func(d *policy.Document) { d.Breakglass = withBreakglass(t).Breakglass },
-			[]string{"break-glass is new: custodians get in where nothing else works",
+			[]string{"break-glass is new: custodians can log in when nothing else works",
 				"c1 becomes a custodian, with the key " + describeKey(key("c1")),
 				"c2 becomes a custodian, with the key " + describeKey(key("c2")),
 				"c3 becomes a custodian, with the key " + describeKey(key("c3")),
-				"break-glass needs 2 of 3 custodians", "a break-glass session lasts at most 4h",
-				"a revision that custodians sign in place of the stewards counts after 1h"}},
+				"break-glass requires 2 of 3 custodians", "a break-glass session lasts at most 4h",
+				"a revision signed by custodians instead of stewards takes effect after 1h"}},
 		"a console that is shut": {func(d *policy.Document) { d.Console = policy.ConsoleRefuses },
-			[]string{"root's password no longer opens the console of any host that enforces"}},
+			[]string{"root's password no longer works on the console of any enforcing host"}},
 		"a key changed": {
 			func(d *policy.Document) {
 				d.People["bob"] = policy.PersonEntry{Keys: []statement.Key{key("new")}, Account: "bob"}
@@ -192,20 +192,20 @@ func TestDifference(t *testing.T) {
 				describeKey(key("bob"))}},
 		"a person gone": {
 			func(d *policy.Document) { delete(d.People, "mallory") },
-			[]string{"mallory is gone, with the account mallory", "mallory no longer signs with the key " +
+			[]string{"mallory is removed, with the account mallory", "mallory no longer signs with the key " +
 				describeKey(example(t).People["mallory"].Keys[0])}},
 		"a role gone": {
 			func(d *policy.Document) { delete(d.Roles, "web-deploy") },
-			[]string{"role web-deploy is gone", "alice can no longer ask for web-deploy",
-				"erin can no longer ask for web-deploy"}},
+			[]string{"role web-deploy is removed", "alice can no longer request web-deploy",
+				"erin can no longer request web-deploy"}},
 		"a role new": {
 			func(d *policy.Document) { d.Roles["web-again"] = d.Roles["web-deploy"] },
-			[]string{"role web-again is new", "alice can now ask for web-again", "erin can now ask for web-again",
-				"web-again reaches hosts with tier=web",
-				"web-again now logs in as deploy", "web-again needs no approval", "web-again lasts at most 8h",
+			[]string{"role web-again is new", "alice can now request web-again", "erin can now request web-again",
+				"web-again applies to hosts with tier=web",
+				"web-again now logs in as deploy", "web-again requires no approval", "web-again lasts at most 8h",
 				"web-again lasts by default 1h",
-				"web-again lets a request wait at most 1d", "web-again lets a host without brokers start sessions for 15m",
-				"web-again opens without approval for any key"}},
+				"web-again lets a request wait at most 1d", "web-again lets a host that cannot reach a broker start sessions for 15m",
+				"web-again is granted without approval for any key"}},
 		"eligibility that ends": {
 			func(d *policy.Document) {
 				changeRole(d, "db-admin", func(r *policy.Role) {
@@ -213,32 +213,32 @@ func TestDifference(t *testing.T) {
 						{Who: "mallory", Until: christmas, Hosts: onlyDB1}}
 				})
 			},
-			[]string{"erin can now ask for db-admin until 2026-12-24T12:00:00Z, was always and everywhere",
-				"mallory can now ask for db-admin until 2026-12-24T12:00:00Z on the hosts db1",
-				"db-admin may be asked for by alice, erin until 2026-12-24T12:00:00Z, mallory until " +
+			[]string{"erin can now request db-admin until 2026-12-24T12:00:00Z, was unrestricted",
+				"mallory can now request db-admin until 2026-12-24T12:00:00Z on the hosts db1",
+				"db-admin can be requested by alice, erin until 2026-12-24T12:00:00Z, mallory until " +
 					"2026-12-24T12:00:00Z on the hosts db1, was engineers"}},
 		"eligibility beside a wider one": {
 			func(d *policy.Document) {
 				changeRole(d, "db-admin", func(r *policy.Role) { r.Dated = []policy.Eligibility{{Who: "erin", Until: christmas}} })
 			},
-			[]string{"db-admin may be asked for by engineers, erin until 2026-12-24T12:00:00Z, was engineers"}},
+			[]string{"db-admin can be requested by engineers, erin until 2026-12-24T12:00:00Z, was engineers"}},
 		"an active assignment": {
 			func(d *policy.Document) {
 				changeRole(d, "db-admin", func(r *policy.Role) { r.Active = []policy.Eligibility{{Who: "mallory", Hosts: onlyDB1}} })
 			},
 			[]string{"mallory is now preapproved for db-admin on the hosts db1",
-				"db-admin may be asked for by engineers, mallory on the hosts db1 without approval, was engineers"}},
+				"db-admin can be requested by engineers, mallory on the hosts db1 without approval, was engineers"}},
 		"two groups must agree": {
 			func(d *policy.Document) {
 				changeRole(d, "db-admin", func(r *policy.Role) { r.And = []policy.Part{{Count: 1, From: []policy.Name{"mallory"}}} })
 			},
 			[]string{"mallory can now approve db-admin",
-				"db-admin needs 1 approval from approvers and 1 approval from mallory, was 1 approval from approvers"}},
+				"db-admin requires 1 approval from approvers and 1 approval from mallory, was 1 approval from approvers"}},
 		"a weaker key opens it": {
 			func(d *policy.Document) {
 				changeRole(d, "web-deploy", func(r *policy.Role) { r.Factors = policy.Factors{Ask: policy.TOTP, Fresh: 900} })
 			},
-			[]string{"web-deploy asks requesters for a totp code", "web-deploy accepts the same totp code for 15m"}},
+			[]string{"web-deploy requires requesters to use a TOTP code", "web-deploy accepts the same TOTP code for 15m"}},
 	} {
 		t.Run(what, func(t *testing.T) {
 			old, changed := example(t), example(t)

@@ -7,8 +7,6 @@ import (
 
 	"github.com/goccy/go-yaml/ast"
 
-	"pim-ssh/broker/statement"
-	"pim-ssh/broker/text"
 	"pim-ssh/broker/yamlfile"
 )
 
@@ -130,17 +128,4 @@ func (r *reader) number(n ast.Node, what string) int {
 		r.Report(n, "%s: %v", what, err)
 	}
 	return value
-}
-
-// duration reads "90s", "15m", "4h" or "90d".
-func (r *reader) duration(n ast.Node, what string) statement.Seconds {
-	written := ""
-	if scalar, is := n.(*ast.StringNode); is {
-		written = scalar.Value
-	}
-	length, fits := text.ParseDurationInOneUnit(written)
-	if !fits {
-		r.Report(n, "%s must be a number with a unit, such as 90s, 15m, 4h or 7d", what)
-	}
-	return length
 }

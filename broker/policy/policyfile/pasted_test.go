@@ -38,8 +38,8 @@ func TestPastedTextIsNamed(t *testing.T) {
 	key := regexp.MustCompile(`ssh-ed25519 [A-Za-z0-9+/]+`).FindString(plain)
 	_, blob, _ := strings.Cut(key, " ")
 	for sentence, c := range map[string]struct{ old, pasted, want string }{
-		"a no-break space after a colon": {"keys: ", "keys:\u00a0", "type a plain space"},
-		"no-break spaces that indent":    {"\n  alice", "\n\u00a0\u00a0alice", "type a plain space"},
+		"a no-break space after a colon": {"keys: ", "keys:\u00a0", "replace it with a plain space"},
+		"no-break spaces that indent":    {"\n  alice", "\n\u00a0\u00a0alice", "replace it with a plain space"},
 		"a line that ends with CR":       {"\n", "\r", "LF or CRLF"},
 		"typographic quotes":             {key, "“" + key + "”", "typographic quote"},
 		"a key with options":             {key, "restrict " + key, "remove the options"},

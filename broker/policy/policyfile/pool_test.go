@@ -41,13 +41,13 @@ func TestUnsoundPoolsAreRefused(t *testing.T) {
 	for want, change := range map[string]func(*policy.Pool){
 		"overlaps w*":          func(pool *policy.Pool) { pool.Names = "w*" },
 		"overlaps web-eu-*":    func(pool *policy.Pool) { pool.Names = "web-eu-*" },
-		"names no network":     func(pool *policy.Pool) { pool.Networks = nil },
+		"networks: is empty":     func(pool *policy.Pool) { pool.Networks = nil },
 		"is not a network":     func(pool *policy.Pool) { pool.Networks = []string{"10.1.0.1/16"} },
 		"between 1 and":        func(pool *policy.Pool) { pool.Most = 0 },
 		"between 30s and":      func(pool *policy.Pool) { pool.Silence = 5 },
 		"exactly one of by":    func(pool *policy.Pool) { pool.By = "web-vm" },
 		"not listed under mac": func(pool *policy.Pool) { pool.By, pool.Keys = "dave", nil },
-		"needs instance":       func(pool *policy.Pool) { pool.By, pool.Keys = "web-vm", nil },
+		"requires instance":       func(pool *policy.Pool) { pool.By, pool.Keys = "web-vm", nil },
 		"is a key of dave":     func(pool *policy.Pool) { pool.Keys = p.Chain.Current().People["dave"].Keys },
 		"or a broker":          func(pool *policy.Pool) { pool.Keys = []statement.Key{p.Chain.Current().Brokers["b1"].CA} },
 	} {
@@ -68,10 +68,10 @@ func TestStewardsAreToldWhatAChangeOfAPoolDoes(t *testing.T) {
 	delete(next.Pools, "web")
 	told := strings.Join(Difference(p.Chain.Current(), next), "\n") + lint.Risks(next, brokertest.Now()).Error()
 	for _, want := range []string{
-		"pool app gives its hosts the labels tier=db, was the labels tier=web: also those that are enrolled",
-		"pool app is in the networks 0.0.0.0/0, was 127.0.0.0/8: its hosts that do not fit leave the list",
-		"may no longer enrol hosts in pool app", "machine web-vm may enrol in pool app", "pool web is gone",
-		"pools.app.networks.0.0.0.0/0: is every address",
+		"pool app gives its hosts the labels tier=db, was the labels tier=web: this includes hosts that are already enrolled",
+		"pool app is in the networks 0.0.0.0/0, was 127.0.0.0/8: hosts that no longer match are removed",
+		"may no longer enrol hosts in pool app", "workload identity web-vm may enrol hosts in pool app", "pool web is removed",
+		"pools.app.networks.0.0.0.0/0: matches every address",
 	} {
 		if !strings.Contains(told, want) {
 			t.Errorf("want %q in:\n%s", want, told)

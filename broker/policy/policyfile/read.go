@@ -2,6 +2,7 @@ package policyfile
 
 import (
 	"errors"
+	"fmt"
 
 	"github.com/goccy/go-yaml/ast"
 
@@ -18,6 +19,7 @@ const Lifetime = 90 * statement.Day
 type File struct {
 	Document policy.Document   // sorted; Chain.Next fills in revision, previous and expires
 	Lifetime statement.Seconds // from signing to expiry
+	Notes    Errors            // not problems: how values were read that could also mean something else
 }
 
 // Error is one problem in a file.
@@ -51,6 +53,7 @@ func parse(name string, text []byte) (File, ast.Node, error) {
 	if err := r.Err(); err != nil {
 		return File{}, nil, err
 	}
+	file.Notes = r.notes
 	return file, root, nil
 }
 
@@ -70,9 +73,18 @@ func ParseWarned(name string, text []byte, now statement.Time) (File, Errors, er
 }
 
 // reader reads the values of one policy or scenario file.
-type reader struct{ yamlfile.Reader }
+type reader struct {
+	yamlfile.Reader
+	notes Errors
+}
 
-func newReader(name string) *reader { return &reader{yamlfile.Reader{Name: name}} }
+func newReader(name string) *reader { return &reader{Reader: yamlfile.Reader{Name: name}} }
+
+// note records how a value was read.
+func (r *reader) note(n ast.Node, format string, args ...any) {
+	at := yamlfile.PlaceOf(n)
+	r.notes = append(r.notes, Error{File: r.Name, Line: at.Line, Column: at.Column, Msg: fmt.Sprintf(format, args...)})
+}
 
 // checkRules applies the policy's own rules and reports each problem with its place.
 func (r *reader) checkRules(root ast.Node, doc *policy.Document) {

@@ -27,7 +27,7 @@ func (r *reader) policy(root ast.Node) File {
 	d.Kind = statement.KindPolicy
 	mergeBrokers(root)
 	r.object(root, "the policy", notYetInFile,
-		field{"version", true, r.version},
+		field{"version", false, r.version},
 		field{"expires", false, func(n ast.Node) { file.Lifetime = r.lifetime(n) }},
 		field{"people", true, func(n ast.Node) { d.People = r.people(n) }},
 		field{"groups", false, func(n ast.Node) { d.Groups = r.groups(n) }},
@@ -54,8 +54,9 @@ func (r *reader) policy(root ast.Node) File {
 }
 
 func (r *reader) version(n ast.Node) {
-	if version := r.number(n, "version"); version != statement.Version {
-		r.Report(n, "version must be %d", statement.Version)
+	if _, isNumber := n.(*ast.IntegerNode); !isNumber || n.GetToken().Value != "1" {
+		r.Report(n, "version is the format of this file and is always 1, whichever release or features you use: "+
+			"write version: 1, or leave it out")
 	}
 }
 

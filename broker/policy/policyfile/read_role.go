@@ -2,18 +2,14 @@ package policyfile
 
 import (
 	"cmp"
-	"regexp"
 	"slices"
-	"strconv"
 	"strings"
-	"time"
 	_ "time/tzdata" // time zones must not depend on the machine
 
 	"github.com/goccy/go-yaml/ast"
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/text"
 	"pim-ssh/broker/yamlfile"
 )
 
@@ -159,7 +155,7 @@ func items[T any](r *reader, n ast.Node, what, shape string, one func(ast.Node) 
 func (r *reader) eligible(n ast.Node) ([]policy.Name, []policy.Eligibility) {
 	sequence, is := n.(*ast.SequenceNode)
 	if !is {
-		r.Report(n, "eligible must be a list such as [a, {who: b, until: 2027-01-31T00:00:00Z}], not %s",
+		r.Report(n, "eligible must be a list such as [a, {who: b, until: 2027-01-31}], not %s",
 			yamlfile.KindOf(n))
 		return nil, nil
 	}
@@ -205,8 +201,8 @@ func (r *reader) eligibility(n ast.Node) policy.Eligibility {
 	}
 	r.object(n, "an eligibility", nil,
 		field{"who", true, func(n ast.Node) { parseInto(r, n, "who", &e.Who, anyName) }},
-		field{"from", false, func(n ast.Node) { parseInto(r, n, "from", &e.From, statement.ParseTime) }},
-		field{"until", false, func(n ast.Node) { parseInto(r, n, "until", &e.Until, statement.ParseTime) }},
+		field{"from", false, func(n ast.Node) { e.From = r.instant(n, "from") }},
+		field{"until", false, func(n ast.Node) { e.Until = r.end(n, "until") }},
 		field{"hosts", false, func(n ast.Node) { hosts := r.selector(n); e.Hosts = &hosts }},
 	)
 	return e
@@ -330,8 +326,8 @@ func (r *reader) budget(n ast.Node) policy.Budget {
 	time, per, _ := strings.Cut(written, " per ")
 	var b policy.Budget
 	var fits, also bool
-	if b.Time, fits = text.ParseDurationInOneUnit(time); fits {
-		b.Per, also = text.ParseDurationInOneUnit(per)
+	if b.Time, fits = parseDuration(time); fits {
+		b.Per, also = parseDuration(per)
 	}
 	if !also {
 		r.Report(n, "budget must be a duration per longer period, such as 8h per 7d")
@@ -349,100 +345,10 @@ func (r *reader) hook(n ast.Node) *policy.Hook {
 	return hook
 }
 
-func (r *reader) hours(n ast.Node) *policy.Hours {
-	hours := &policy.Hours{}
-	r.object(n, "hours", nil,
-		field{"zone", true, func(n ast.Node) { hours.Zone = r.zone(n) }},
-		field{"weekly", true, func(n ast.Node) {
-			for _, spans := range items(r, n, "weekly", `time ranges such as "mon-fri 08:00-18:00"`, r.spans) {
-				hours.Weekly = append(hours.Weekly, spans...)
-			}
-		}},
-	)
-	return hours
-}
-
-// zone reads the name of a time zone. An unknown zone would keep everybody out.
-func (r *reader) zone(n ast.Node) string {
-	name, is := r.text(n, "zone")
-	if _, err := time.LoadLocation(name); is && (err != nil || name == "Local" || name == "") {
-		r.Report(n, "unknown time zone %q: use a name such as Europe/Berlin or UTC", yamlfile.Shorten(name))
-	}
-	return name
-}
-
 func (r *reader) networks(n ast.Node) []string {
 	list := textList(r, n, "networks", anyText)
 	if _, is := n.(*ast.SequenceNode); is && len(list) == 0 {
 		r.Report(n, "networks is empty: leave it out")
 	}
 	return list
-}
-
-func (r *reader) spans(n ast.Node) []policy.Span {
-	written, is := r.text(n, "each of weekly")
-	if !is {
-		return nil
-	}
-	spans, hint := parseSpans(written)
-	if hint != "" {
-		r.Report(n, "invalid time range %q: %s", yamlfile.Shorten(written), hint)
-	}
-	return spans
-}
-
-var (
-	spanGrammar = regexp.MustCompile(`^([a-z]+)(?:-([a-z]+))? ([0-9:]+)-([0-9:]+)$`)
-	timeOfDay   = regexp.MustCompile(`^([01][0-9]|2[0-4]):([0-5][0-9])$`)
-	weekdays    = []string{"mon", "tue", "wed", "thu", "fri", "sat", "sun"}
-)
-
-const (
-	day  = 24 * 60 // minutes
-	week = 7 * day
-)
-
-// parseSpans reads "mon-fri 08:00-18:00" as one span for each day. A span that ends before it begins ends on the next
-// day. A span past the end of the week continues at its beginning.
-func parseSpans(written string) (spans []policy.Span, hint string) {
-	parts := spanGrammar.FindStringSubmatch(written)
-	if parts == nil {
-		return nil, `write it like "mon-fri 08:00-18:00" or "sat 22:00-06:00"`
-	}
-	first, last := slices.Index(weekdays, parts[1]), slices.Index(weekdays, parts[2])
-	if parts[2] == "" {
-		last = first
-	}
-	if first < 0 || last < 0 {
-		return nil, "days are " + strings.Join(weekdays, ", ")
-	}
-	from, fits := parseClock(parts[3])
-	until, also := parseClock(parts[4])
-	if !fits || !also || from == day || from == until {
-		return nil, "start and end must differ, and must be between 00:00 and 24:00"
-	}
-	if until < from {
-		until += day
-	}
-	for one := first; ; one = (one + 1) % 7 {
-		start, end := one*day+from, one*day+until
-		spans = append(spans, policy.Span{From: start, Until: min(end, week)})
-		if end > week {
-			spans = append(spans, policy.Span{From: 0, Until: end - week})
-		}
-		if one == last {
-			return spans, ""
-		}
-	}
-}
-
-func parseClock(written string) (minutes int, fits bool) {
-	parts := timeOfDay.FindStringSubmatch(written)
-	if parts == nil {
-		return 0, false
-	}
-	hours, _ := strconv.Atoi(parts[1]) // two digits
-	minutes, _ = strconv.Atoi(parts[2])
-	minutes += hours * 60
-	return minutes, minutes <= day
 }

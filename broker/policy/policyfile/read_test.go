@@ -151,7 +151,7 @@ func TestPolicyThatIsTooLongToSignIsRefused(t *testing.T) {
 	_, rest, _ = strings.Cut(rest, "\n")
 	text.WriteString("  alice: {keys: [\"" + string(aliceKey) + "\"]}\n" + rest)
 	_, err := Parse("policy.yaml", []byte(text.String()))
-	if err == nil || !strings.HasPrefix(err.Error(), "policy.yaml:1:1: 6501 people and 0 roles make a policy of ") {
+	if err == nil || !strings.HasPrefix(err.Error(), "policy.yaml:1:1: the policy is too large: 6501 users and 0 roles take ") {
 		t.Errorf("%.200v", err)
 	}
 }
@@ -241,7 +241,7 @@ func TestBrokersMayStandSeveralTimes(t *testing.T) {
 	}
 	last := strings.Count(lab, "\n") + 2
 	for text, want := range map[string]string{
-		lab + printed("b1", "b2"):      fmt.Sprintf(`p:%d:3: "b1" is there twice`, last),
+		lab + printed("b1", "b2"):      fmt.Sprintf(`p:%d:3: duplicate key "b1"`, last),
 		lab + printed("b2", "no host"): fmt.Sprintf(`p:%d:17: brokers.b2.address: `, last),
 		"version: 1\n":                 "append what pim-brokerd init prints",
 	} {
@@ -263,7 +263,7 @@ func TestCheckAndAlertsAgreeOnWhichRulesAreOff(t *testing.T) {
 		doc.V = 4
 		changeRole(&doc, "root", func(r *policy.Role) { r.OnAlert = map[policy.AlertRule]policy.AlertAction{rule: policy.DemandReview} })
 		usual := alert.Setting(&doc, rule)
-		if off := strings.Contains(fmt.Sprint(doc.Check()), "the rule is off"); off != (usual.Severity == policy.Off) || usual.Threshold == 0 {
+		if off := strings.Contains(fmt.Sprint(doc.Check()), "this alert rule is off"); off != (usual.Severity == policy.Off) || usual.Threshold == 0 {
 			t.Errorf("%s has the default %+v, and Check says: %v", rule, usual, doc.Check())
 		}
 	}

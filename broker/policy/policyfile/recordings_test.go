@@ -24,7 +24,7 @@ func TestABadRecipientIsRefusedAndNotRepeated(t *testing.T) {
 	listed := string(withEveryField(t).Recordings.Recipients[0])
 	for written, want := range map[string]string{
 		identity.String():            "is a secret key",
-		listed[:len(listed)-1] + "q": "a whole X25519 public key", // a typing mistake
+		listed[:len(listed)-1] + "q": "a complete age X25519 public key", // a typing mistake
 	} {
 		_, err := Read("policy.yaml", []byte(strings.Replace(string(good), listed, written, 1)))
 		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), written) {
@@ -35,10 +35,10 @@ func TestABadRecipientIsRefusedAndNotRepeated(t *testing.T) {
 
 func TestDifferenceOfRecordings(t *testing.T) {
 	for want, change := range map[string]func(*policy.Document){
-		"brokers keep recordings for 30d, was 400d: they delete older ones": func(d *policy.Document) {
+		"brokers keep recordings for 30d, was 400d: older recordings will be deleted": func(d *policy.Document) {
 			d.Recordings.Keep = 30 * statement.Day
 		},
-		"whoever has the key age1new reads all new recordings, with every secret in them": func(d *policy.Document) {
+		"anyone who has the key age1new can read all new recordings, including any secrets in them": func(d *policy.Document) {
 			d.Recordings.Recipients = append(d.Recordings.Recipients, "age1new")
 		},
 		"pipeline is still recorded, but now also works where hosts cannot record": func(d *policy.Document) {

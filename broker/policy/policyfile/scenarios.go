@@ -17,6 +17,7 @@ import (
 type Scenarios struct {
 	Hosts map[statement.HostName]map[string]string // the labels of every host that a scenario names
 	List  []Scenario                               // at least one
+	Notes Errors                                   // as in File
 }
 
 // Scenario is one request, its approvals and the expected outcome.
@@ -90,6 +91,7 @@ func ParseScenarios(name string, text []byte, doc *policy.Document, now statemen
 	if err := r.Err(); err != nil {
 		return Scenarios{}, err
 	}
+	read.Notes = r.notes
 	return read, nil
 }
 
@@ -105,7 +107,7 @@ type scenarios struct {
 func (s *scenarios) file(root ast.Node) Scenarios {
 	var list ast.Node
 	s.object(root, "a scenario file", nil,
-		field{"at", false, func(n ast.Node) { parseInto(s.reader, n, "at", &s.at, statement.ParseTime) }},
+		field{"at", false, func(n ast.Node) { s.at = s.instant(n, "at") }},
 		field{"hosts", true, func(n ast.Node) { s.hostLabels(n) }},
 		field{"scenarios", true, func(n ast.Node) { list = n }},
 	)
@@ -144,8 +146,8 @@ func (s *scenarios) scenario(n ast.Node) Scenario {
 		field{"hosts", true, func(n ast.Node) { one.Hosts = s.hostList(n) }},
 		field{"labels", false, func(n ast.Node) { one.Labels = s.labels(n) }},
 		field{"for", false, func(n ast.Node) { one.For = s.duration(n, "for") }},
-		field{"at", false, func(n ast.Node) { parseInto(s.reader, n, "at", &one.At, statement.ParseTime) }},
-		field{"starts", false, func(n ast.Node) { parseInto(s.reader, n, "starts", &one.Starts, statement.ParseTime) }},
+		field{"at", false, func(n ast.Node) { one.At = s.instant(n, "at") }},
+		field{"starts", false, func(n ast.Node) { one.Starts = s.instant(n, "starts") }},
 		field{"reason", false, func(n ast.Node) { one.Reason, _ = s.text(n, "reason") }},
 		field{"ticket", false, func(n ast.Node) { one.Ticket, _ = s.text(n, "ticket") }},
 		field{"key", false, func(n ast.Node) { one.Key = s.key(n) }},
@@ -155,7 +157,7 @@ func (s *scenarios) scenario(n ast.Node) Scenario {
 			one.Approvals = items(s.reader, n, "approved_by", "users and {who: bob, after: 10m}", s.approval)
 		}},
 		field{"then", true, func(n ast.Node) { one.Then = s.ending(n) }},
-		field{"until", false, func(n ast.Node) { parseInto(s.reader, n, "until", &one.Until, statement.ParseTime) }},
+		field{"until", false, func(n ast.Node) { one.Until = s.end(n, "until") }},
 		field{"because", false, func(n ast.Node) { one.Because, _ = s.text(n, "because") }},
 	)
 	slices.SortStableFunc(one.Approvals, func(a, b Approval) int { return int(a.After - b.After) })

@@ -59,38 +59,38 @@ func TestDifferenceMarksWhatWidensAccess(t *testing.T) {
 		there, back string // a line of each difference
 	}{
 		"other keys": {"example/jwks", "example/other",
-			`issuer corp has its keys at "https://login.corp.example/other", was "https://login.corp.example/jwks" (widens access)`,
-			`issuer corp has its keys at "https://login.corp.example/jwks", was "https://login.corp.example/other" (widens access)`},
+			`identity provider corp publishes its keys at "https://login.corp.example/other", was "https://login.corp.example/jwks" (widens access)`,
+			`identity provider corp publishes its keys at "https://login.corp.example/jwks", was "https://login.corp.example/other" (widens access)`},
 		"another client": {"client: pim-ssh", "client: 7",
-			`issuer corp signs people in for the client "7", was "pim-ssh" (widens access)`,
-			`issuer corp signs people in for the client "pim-ssh", was "7" (widens access)`},
-		"a secret is not repeated": {inCorp, inCorp + "\n    client_secret: s3", "issuer corp has a new client_secret",
-			"issuer corp has no client_secret"},
-		"a claim": {inCorp, inCorp + "\n    claims: {hd: corp.example}", `issuer corp takes only tokens whose hd is "corp.example"`,
-			`issuer corp takes tokens with any hd, was "corp.example" (widens access)`},
-		"longer": {inCorp, inCorp + "\n    lasts: 2d", "issuer corp gives access for 2d after a sign-in, was 1d (widens access)",
-			"issuer corp gives access for 1d after a sign-in, was 2d"},
-		"since": {inCorp, inCorp + "\n    since: iat", "issuer corp dates a sign-in from iat, was auth_time (widens access)",
-			"issuer corp dates a sign-in from auth_time, was iat"},
+			`identity provider corp logs users in with the client "7", was "pim-ssh" (widens access)`,
+			`identity provider corp logs users in with the client "pim-ssh", was "7" (widens access)`},
+		"a secret is not repeated": {inCorp, inCorp + "\n    client_secret: s3", "identity provider corp has a new client_secret",
+			"identity provider corp has no client_secret"},
+		"a claim": {inCorp, inCorp + "\n    claims: {hd: corp.example}", `identity provider corp accepts only tokens whose hd is "corp.example"`,
+			`identity provider corp accepts tokens with any hd, was "corp.example" (widens access)`},
+		"longer": {inCorp, inCorp + "\n    lasts: 2d", "identity provider corp gives access for 2d after an SSO login, was 1d (widens access)",
+			"identity provider corp gives access for 1d after an SSO login, was 2d"},
+		"since": {inCorp, inCorp + "\n    since: iat", "identity provider corp takes the login time from iat, was auth_time (widens access)",
+			"identity provider corp takes the login time from auth_time, was iat"},
 		"a second factor": {inCorp, inCorp + "\n    second_factor: {amr: pwd}",
-			`issuer corp shows a second factor by amr "pwd" (widens access)`, `issuer corp no longer shows a second factor by amr "pwd"`},
+			`identity provider corp indicates MFA with amr "pwd" (widens access)`, `identity provider corp no longer indicates MFA with amr "pwd"`},
 		"a new issuer": {"machines:", "  ci: {url: 'https://ci', keys: 'https://ci/k'}\nmachines:",
-			"issuer ci is new: its tokens count for machines (widens access)", "issuer ci is gone, and its tokens no longer count"},
+			"identity provider ci is new: its tokens are accepted for workload identities (widens access)", "identity provider ci is removed, and its tokens are no longer accepted"},
 		"another branch": {"heads/main", "heads/dev",
-			`machine deploy takes only tokens whose ref is "refs/heads/dev", was "refs/heads/main" (widens access)`,
-			`machine deploy takes only tokens whose ref is "refs/heads/main", was "refs/heads/dev" (widens access)`},
+			`workload identity deploy accepts only tokens whose ref is "refs/heads/dev", was "refs/heads/main" (widens access)`,
+			`workload identity deploy accepts only tokens whose ref is "refs/heads/main", was "refs/heads/dev" (widens access)`},
 		"a subject": {"corp: b0b", "corp: none",
-			`bob is no longer the subject "b0b" at corp; that subject can still sign in, with what its groups give (widens access)`,
+			`bob is no longer the subject "b0b" at corp; that subject can still log in with SSO and keeps the access of its groups (widens access)`,
 			`bob is the subject "b0b" at corp (widens access)`},
-		"auditors": {"auditors: [carol]", "auditors: [carol, corp:audit]", "everybody in corp:audit becomes an auditor (widens access)",
-			"people in corp:audit are no longer auditors"},
-		"another group asks": {askers, `["corp:dba", "corp:all", deploy]`, "people in corp:all can now ask for db-admin (widens access)",
-			"people in corp:all can no longer ask for db-admin"},
+		"auditors": {"auditors: [carol]", "auditors: [carol, corp:audit]", "every member of corp:audit becomes an auditor (widens access)",
+			"members of corp:audit are no longer auditors"},
+		"another group asks": {askers, `["corp:dba", "corp:all", deploy]`, "members of corp:all can now request db-admin (widens access)",
+			"members of corp:all can no longer request db-admin"},
 		"a machine needs no approval": {inRole, inRole + "\n    active: [deploy]\n    trusts: [github]",
-			"db-admin: a compromised github could open this role alone (widens access)",
-			"db-admin: a compromised github could ask as machine deploy; somebody else must still approve"},
-		"trusts": {inRole, inRole + "\n    trusts: [corp]", "db-admin now trusts corp to open it alone (widens access)",
-			"db-admin no longer trusts corp to open it alone"},
+			"db-admin: a compromised github could obtain this role alone (widens access)",
+			"db-admin: a compromised github could request it as workload identity deploy; someone else must still approve"},
+		"trusts": {inRole, inRole + "\n    trusts: [corp]", "db-admin now trusts corp to grant it alone (widens access)",
+			"db-admin no longer trusts corp to grant it alone"},
 	} {
 		old, changed := signInWith(t), signInWith(t, test.old, test.new)
 		if got := Difference(old, changed); !slices.Contains(got, test.there) {
@@ -108,7 +108,7 @@ func TestDifferenceNamesACertificate(t *testing.T) {
 	corp.CA = ""
 	without.Issuers["corp"] = corp
 	got := Difference(&without, &with)
-	if len(got) != 1 || !strings.HasPrefix(got[0], `issuer corp is checked in TLS by "CN=Corp Root" (sha256 `) ||
+	if len(got) != 1 || !strings.HasPrefix(got[0], `identity provider corp has its TLS certificate verified against "CN=Corp Root" (sha256 `) ||
 		!strings.HasSuffix(got[0], "was each machine's own root certificates"+widening) {
 		t.Errorf("%q", got)
 	}
@@ -118,16 +118,16 @@ func TestExposureInWords(t *testing.T) {
 	const could = "a compromised corp could "
 	for _, test := range []struct{ eligible, approvals, more, want string }{
 		{"[alice]", approvers, "", ""},
-		{"[alice]", "{count: 1, from: [bob]}", "sign_in: corp", could + "keep people out; it could neither ask nor approve"},
+		{"[alice]", "{count: 1, from: [bob]}", "sign_in: corp", could + "lock users out; it could neither request nor approve"},
 		{"[alice]", approvers, "second_factor: {ask: sign-in}",
-			could + "keep people out, or fake their second factor; it could neither ask nor approve"},
-		{"[corp:b, corp:a]", approvers, "", could + "ask as anybody in corp:a or anybody in corp:b; somebody else must still approve"},
-		{"[alice]", "{count: 2, from: [bob, corp:leads]}", "", could + "give every approval; somebody else must still ask"},
+			could + "lock users out or fake their MFA; it could neither request nor approve"},
+		{"[corp:b, corp:a]", approvers, "", could + "request it as any member of corp:a or any member of corp:b; someone else must still approve"},
+		{"[alice]", "{count: 2, from: [bob, corp:leads]}", "", could + "give every approval; someone else must still request it"},
 		{"[alice]", "[{count: 1, from: [corp:leads]}, " + approvers + "]", "",
-			could + "give some of the approvals; somebody else must ask, and give the rest"},
+			could + "give some of the approvals; someone else must request it and give the rest"},
 		{"[corp:a]", "[{count: 1, from: [corp:leads]}, " + approvers + "]", "",
-			could + "ask as anybody in corp:a, and give some of the approvals; somebody else must give the rest"},
-		{"[corp:a]", "{count: 1, from: [corp:leads]}", "trusts: [corp]", could + "open this role alone"},
+			could + "request it as any member of corp:a, and give some of the approvals; someone else must give the rest"},
+		{"[corp:a]", "{count: 1, from: [corp:leads]}", "trusts: [corp]", could + "obtain this role alone"},
 	} {
 		doc := signInWith(t, askers, test.eligible, approvers, test.approvals, inRole, "    "+test.more,
 			`QZ1H"]}`, `QZ1H"], subjects: {corp: a11ce}}`, inCorp, inCorp+"\n    second_factor: {amr: mfa}")
@@ -153,10 +153,10 @@ func TestRulesSayWhatStopsASignIn(t *testing.T) {
 		"in no group": {"zed@corp", zed(func(s *policy.SignIn) { s.Groups = nil }),
 			[]string{"zed@corp is not eligible for directory"}},
 		"by password": {"zed@corp", zed(func(s *policy.SignIn) { s.SecondFactor = false }),
-			[]string{"zed@corp has not signed in with a second factor"}},
-		"long ago": {"zed@corp", zed(func(s *policy.SignIn) { s.At -= 3601 }), []string{"the sign-in of zed@corp is older than 1h"}},
-		"by key alone": {"zoe", nil, []string{"zoe is not eligible for directory", "zoe has not signed in with a second factor",
-			"zoe has not signed in at corp"}},
+			[]string{"zed@corp has not logged in with SSO and MFA"}},
+		"long ago": {"zed@corp", zed(func(s *policy.SignIn) { s.At -= 3601 }), []string{"the SSO login of zed@corp is older than 1h"}},
+		"by key alone": {"zoe", nil, []string{"zoe is not eligible for directory", "zoe has not logged in with SSO and MFA",
+			"zoe has not logged in with SSO at corp"}},
 	} {
 		var got []string
 		q := Query{Policy: doc.As(test.signIn), Name: "directory", Person: test.person, Now: now,

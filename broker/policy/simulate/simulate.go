@@ -35,10 +35,11 @@ func (p *Result) refusal(err error) string {
 }
 
 // hasBecause reports whether the scenario's because is a refusal's code, or part of the explanation. People wrote
-// their scenarios against released texts, so the frozen ones of rules 4 count too.
+// their scenarios against released texts, so those of earlier releases count too.
 func (p Result) hasBecause() bool {
 	return strings.Contains(p.Explanation, p.Because) || slices.ContainsFunc(p.refusals, func(why broker.Reason) bool {
-		return p.Because == string(why.Code) || strings.Contains(fsm.Rules4Text(why), p.Because)
+		return p.Because == string(why.Code) || strings.Contains(fsm.Rules4Text(why), p.Because) ||
+			strings.Contains(formerText(why), p.Because)
 	})
 }
 

@@ -168,7 +168,7 @@ func TestBecauseMatchesCodesAndReleasedTexts(t *testing.T) {
 		matches           bool
 	}{
 		{own, "decision-own", true},
-		{own, "nobody decides a request of their own", true},
+		{own, "you cannot approve or deny your own request", true},
 		{own, "decision-not-approver", false},
 		{own, "decision", false},
 		{night, "is only available at its hours", true},

@@ -28,7 +28,9 @@ func applyCommand(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "apply SIGNEDFILE",
 		Short: "publish a signed policy file to the brokers",
-		Args:  cli.OneArg("SIGNEDFILE", "pim-ssh policy sign policy.yaml"),
+		Example: "  pim-ssh policy sign policy.yaml --out chain\n" +
+			"  pim-ssh policy apply chain",
+		Args: cli.OneArg("SIGNEDFILE", "pim-ssh policy sign policy.yaml"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return apply(cmd.Context(), env, args[0])
 		},

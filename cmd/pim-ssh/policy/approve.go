@@ -24,6 +24,9 @@ func approveCommand(env *cli.Env) *cobra.Command {
 			"and who has signed it, and asks you to confirm. The last required signature publishes it.\n\n" +
 			"With HASH, only that revision is signed. --yes requires the full hash, because you do not review\n" +
 			"the revision before signing it.",
+		Example: "  pim-ssh policy approve\n\n" +
+			"  # Add a custodian's signature to a change of breakglass\n" +
+			"  pim-ssh policy approve --custodian c1 --key /media/usb/c1",
 		Args: cli.AtMostOneArg("HASH", "pim-ssh policy approve"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			hash := strings.Join(args, "")
@@ -73,7 +76,7 @@ func connectToProposal(ctx context.Context, env *cli.Env, hash string) (*cli.Con
 func approve(ctx context.Context, c *cli.Connection, p *client.Proposal, flags signFlags, allowSecond bool) error {
 	j, r := joined{c, true}, revision{before: c.Chain(), doc: p.Next, proof: p.Proof}
 	if p.Next.Expires <= c.Clock() {
-		return cli.Denied(declineIt, "the proposed revision %d expired at %s", p.Next.Revision, p.Next.Expires)
+		return cli.Denied(declineIt, "the proposed revision %d expired at %s", p.Next.Revision, c.Instant(p.Next.Expires))
 	}
 	if err := checkNoSignerIsBlocked(ctx, c, p); err != nil {
 		return err
@@ -131,9 +134,10 @@ func checkNoSignerIsBlocked(ctx context.Context, c *cli.Connection, p *client.Pr
 func declineCommand(env *cli.Env) *cobra.Command {
 	var why string
 	cmd := &cobra.Command{
-		Use:   "decline [HASH] --why TEXT",
-		Short: "reject a proposed revision",
-		Args:  cli.AtMostOneArg("HASH", declineIt),
+		Use:     "decline [HASH] --why TEXT",
+		Short:   "reject a proposed revision",
+		Example: "  pim-ssh policy decline --why \"erin has not finished her on-call training\"",
+		Args:    cli.AtMostOneArg("HASH", declineIt),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if strings.TrimSpace(why) == "" {
 				return cli.Usage(declineIt, "--why is required: tell the other stewards why you decline")
@@ -151,9 +155,10 @@ func declineCommand(env *cli.Env) *cobra.Command {
 
 func withdrawCommand(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
-		Use:   "withdraw",
-		Short: "withdraw the revision that you proposed",
-		Args:  cli.NoArgs("pim-ssh policy withdraw"),
+		Use:     "withdraw",
+		Short:   "withdraw the revision that you proposed",
+		Example: "  pim-ssh policy withdraw",
+		Args:    cli.NoArgs("pim-ssh policy withdraw"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, p, err := connectToProposal(cmd.Context(), env, "")
 			if err != nil {

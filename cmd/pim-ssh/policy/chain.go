@@ -26,12 +26,11 @@ func chainCommand(env *cli.Env) *cobra.Command {
 		Long: "Writes every revision up to the current one, in the format that `pim-ssh account join` reads. The\n" +
 			"file is not secret. Send the deployment ID to the new user over a separate channel, so that they\n" +
 			"can compare it.",
-		Example: "  pim-ssh policy chain -o chain",
-		Args:    cli.NoArgs("pim-ssh policy chain -o chain"),
+		Example: "  pim-ssh policy chain --out chain",
+		Args:    cli.NoArgs("pim-ssh policy chain --out chain"),
 		RunE:    func(cmd *cobra.Command, _ []string) error { return writeChain(cmd.Context(), env, path, proposed) },
 	}
-	cmd.Flags().VarP(cli.OutputFlag{Format: &env.Format, File: &path}, "output", "o",
-		"the file to write (default: stdout); json or text: how to print the result")
+	cli.OutFlag(cmd, env, &path, "write the signed policy to `FILE` instead of standard output")
 	cmd.Flags().BoolVar(&proposed, "proposed", false, "include the revision that is waiting for signatures, for "+
 		"custodians who sign a file")
 	return cmd

@@ -9,6 +9,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/policy/policyfile"
 	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/term"
 )
 
 // checkJSON is what policy check prints with -o json.
@@ -33,13 +34,17 @@ type warningJSON struct {
 func checkCommand(env *cli.Env) *cobra.Command {
 	strict := false
 	cmd := &cobra.Command{
-		Use:   "check FILE",
-		Short: "check a policy.yaml for errors and risky settings",
+		Use:     "check FILE",
+		Aliases: []string{"validate"},
+		Short:   "check a policy.yaml for errors and risky settings",
 		Long: "Reports errors in FILE with their line and column. Unknown keys and malformed values are reported\n" +
 			"first. Once those are fixed, it reports undefined names and rules that contradict each other.\n\n" +
 			"It also warns about valid but risky settings: commands that can start a shell, roles that undercut\n" +
 			"each other, and approvals or stewards that depend on one user. If the policy has identity providers\n" +
 			"or a mobile approval server, it shows what each could do to each role if it were compromised.",
+		Example: "  pim-ssh policy check policy.yaml\n\n" +
+			"  # In CI, fail on warnings too\n" +
+			"  pim-ssh policy check policy.yaml --strict",
 		Args: cli.OneArg("FILE", "pim-ssh policy check policy.yaml"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return check(cmd.Context(), env, args[0], strict)
@@ -54,6 +59,7 @@ func check(ctx context.Context, env *cli.Env, path string, strict bool) error {
 	if err != nil {
 		return err
 	}
+	printNotes(env, file.Notes)
 	people, roles := len(file.Document.People), len(file.Document.Roles)
 	findings, unrecorded := hostFindings(ctx, env, &file.Document)
 	if env.JSON() {
@@ -69,9 +75,9 @@ func check(ctx context.Context, env *cli.Env, path string, strict bool) error {
 		printExposures(env, &file.Document)
 		printPageExposures(env, &file.Document)
 		printWarnings(env, warnings)
-		env.Term.Info("%s is valid: %d users, %d roles%s. Publish it with: pim-ssh policy propose %s (for a new "+
-			"deployment: pim-ssh policy sign FILE --first)", path, people, roles,
-			warningCount(warnings), path)
+		env.Term.Info("%s is %s: %s, %s%s", path, term.Cell{Text: "valid", Tone: term.Good}, cli.Count(people, "user"),
+			cli.Count(roles, "role"), warningCount(warnings))
+		env.Term.Info("publish it with: pim-ssh policy propose %s (for a new deployment: pim-ssh policy sign %[1]s --first)", path)
 		checkNewlyGrantOnly(ctx, env, &file.Document)
 		if file.Document.Breakglass == nil {
 			env.Term.Info("the policy has no break-glass custodians: if the brokers, the policy or the agent fail, " +

@@ -43,7 +43,7 @@ func diffCommand(env *cli.Env) *cobra.Command {
 
 // diffWithCurrent compares a file, as the revision it would become, with the newest one.
 func diffWithCurrent(ctx context.Context, env *cli.Env, path string) error {
-	file, err := readFile(path)
+	file, err := readFile(env, path)
 	if err != nil {
 		return err
 	}
@@ -58,11 +58,11 @@ func diffWithCurrent(ctx context.Context, env *cli.Env, path string) error {
 }
 
 func diffFiles(ctx context.Context, env *cli.Env, old, path string) error {
-	before, err := readFile(old)
+	before, err := readFile(env, old)
 	if err != nil {
 		return err
 	}
-	after, err := readFile(path)
+	after, err := readFile(env, path)
 	if err != nil {
 		return err
 	}

@@ -56,6 +56,7 @@ func draftCommand(env *cli.Env) *cobra.Command {
 	}
 	set := cmd.Flags()
 	set.StringVar(&flags.dir, "dir", "draft", "the `DIRECTORY` to create")
+	set.StringVar(&flags.dir, "out", "draft", "the same as --dir: the `DIRECTORY` to create")
 	set.StringVar(&flags.brokers, "brokers", "", "a `FILE` with the output of pim-brokerd init from each broker")
 	set.StringSliceVar(&flags.stewards, "steward", nil,
 		"a `USER` who signs the policy (default: two users who have root today)")

@@ -52,7 +52,15 @@ func personCommand(env *cli.Env) *cobra.Command {
 		"  pim-ssh policy person key alice --remove all --add new.pub")
 	key.Flags().StringArrayVar(&c.addKeys, "add", nil, "a `FILE` with public keys to add, or one public key")
 	key.Flags().StringArrayVar(&c.removeKeys, "remove", nil, "the `KEY` to remove: SHA256:…, a file, or all")
-	cmd := &cobra.Command{Use: "person", Short: "add or remove users and their keys"}
+	for _, cmd := range []*cobra.Command{add, remove} {
+		_ = cmd.RegisterFlagCompletionFunc("group", c.complete(env, groupNames)) // fails only for an unknown flag
+	}
+	_ = add.RegisterFlagCompletionFunc("leave", c.complete(env, groupNames))
+	cmd := &cobra.Command{Use: "person", Short: "add or remove users and their keys",
+		Example: "  # Edit policy.yaml\n" +
+			"  pim-ssh policy person add hana --key hana.pub --group engineers\n\n" +
+			"  # Change the current policy without a file\n" +
+			"  pim-ssh policy person remove erin --propose"}
 	cmd.AddCommand(add, remove, key, c.passkeyCommand(env))
 	return cli.Group(cmd)
 }
@@ -60,6 +68,12 @@ func personCommand(env *cli.Env) *cobra.Command {
 func (c *personChange) command(env *cli.Env, edit func() error, use, short, example string) *cobra.Command {
 	cmd := &cobra.Command{Use: use, Short: short, Example: example,
 		Args: cli.OneArg("NAME", "pim-ssh policy person add --help"),
+		ValidArgsFunction: func(cmd *cobra.Command, args []string, typed string) ([]cobra.Completion, cobra.ShellCompDirective) {
+			if len(args) > 0 {
+				return nil, cobra.ShellCompDirectiveNoFileComp
+			}
+			return c.complete(env, userNames)(cmd, args, typed)
+		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if c.propose && cmd.Flags().Changed("policy") {
 				return cli.Usage("the same command without --propose, then: pim-ssh policy propose "+c.path, "--propose changes the "+
@@ -115,7 +129,7 @@ func (c *personChange) proposeChange(ctx context.Context, env *cli.Env, edit fun
 func (c *personChange) editFile(env *cli.Env, edit func() error) error {
 	before, err := cli.ReadFile(c.path, yamlfile.MaxSize)
 	if err != nil {
-		return cli.Invalid("--policy FILE, or: pim-ssh policy show -o yaml >policy.yaml", "%v", err)
+		return cli.Invalid("--policy FILE, or: pim-ssh policy show --out policy.yaml", "%v", err)
 	}
 	text, changes, err := c.change(before, edit)
 	if err != nil {

@@ -13,7 +13,13 @@ import (
 
 // Command is pim-ssh policy.
 func Command(env *cli.Env) *cobra.Command {
-	cmd := &cobra.Command{Use: "policy", Short: "edit, check and publish the access policy"}
+	cmd := &cobra.Command{Use: "policy", Short: "edit, check and publish the access policy",
+		Long: "The policy says who may request which role, and who must approve. You write it as policy.yaml. A\n" +
+			"change takes effect once enough stewards, the users who sign the policy, have signed it.",
+		Example: "  # Export the current policy, edit it, and publish the change\n" +
+			"  pim-ssh policy show --out policy.yaml\n" +
+			"  pim-ssh policy check policy.yaml\n" +
+			"  pim-ssh policy propose policy.yaml"}
 	cmd.AddCommand(initCommand(env), checkCommand(env), diffCommand(env), testCommand(env), signCommand(env),
 		proposeCommand(env), renewCommand(env), approveCommand(env), declineCommand(env), withdrawCommand(env),
 		chainCommand(env), applyCommand(env), showCommand(env), logCommand(env), personCommand(env), draftCommand(env), pruneCommand(env))
@@ -21,20 +27,29 @@ func Command(env *cli.Env) *cobra.Command {
 }
 
 func initCommand(env *cli.Env) *cobra.Command {
-	return &cobra.Command{
+	var path string
+	cmd := &cobra.Command{
 		Use:   "init [FILE]",
 		Short: "create a starter policy.yaml",
 		Long: "Writes a small, commented policy to FILE or to stdout. Fill in the keys, then check the file with\n" +
 			"`pim-ssh policy check`.",
-		Args: cli.AtMostOneArg("FILE", "pim-ssh policy init policy.yaml"),
+		Example: "  pim-ssh policy init policy.yaml",
+		Args:    cli.AtMostOneArg("FILE", "pim-ssh policy init policy.yaml"),
 		RunE: func(_ *cobra.Command, args []string) error {
-			if len(args) == 0 {
-				env.Term.Bytes([]byte(template))
-				return nil
+			switch {
+			case len(args) == 1 && path != "":
+				return cli.Usage("pim-ssh policy init "+path, "FILE and --out cannot be used together")
+			case len(args) == 1:
+				return writeTemplate(env, args[0])
+			case path != "":
+				return writeTemplate(env, path)
 			}
-			return writeTemplate(env, args[0])
+			env.Term.Bytes([]byte(template))
+			return nil
 		},
 	}
+	cmd.Flags().StringVar(&path, "out", "", "write the policy to `FILE`, which must not exist yet")
+	return cmd
 }
 
 func writeTemplate(env *cli.Env, path string) error {
@@ -110,12 +125,26 @@ roles:
     # For MFA, temporary eligibility, tickets, budgets, working hours and more, see policy.yaml(5).
 `
 
-func readFile(path string) (policyfile.File, error) {
+// readFile reads a policy.yaml, and prints how it read ambiguous values.
+func readFile(env *cli.Env, path string) (policyfile.File, error) {
 	text, err := readText(path)
 	if err != nil {
 		return policyfile.File{}, err
 	}
-	return policyfile.Parse(path, text)
+	file, err := policyfile.Parse(path, text)
+	printNotes(env, file.Notes)
+	return file, err
+}
+
+// printNotes says how values were read that could also mean something else, such as a date without a time.
+func printNotes(env *cli.Env, notes policyfile.Errors) {
+	for i, note := range notes {
+		if i == maxWarnings {
+			env.Term.Info("… and %s more", cli.Count(len(notes)-i, "note"))
+			return
+		}
+		env.Term.Info("%s:%d:%d: note: %s", note.File, note.Line, note.Column, note.Msg)
+	}
 }
 
 // readText reads a policy.yaml. For one that is not there it names the command that writes one to start from.

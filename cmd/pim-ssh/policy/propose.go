@@ -28,7 +28,7 @@ func proposeCommand(env *cli.Env) *cobra.Command {
 			"steward key and sends it to the brokers. Stewards are the users who sign the policy.\n\n" +
 			"If your signature is enough, the revision takes effect immediately. Otherwise it waits in the other\n" +
 			"stewards' inbox for up to 7 days, and they sign it with `pim-ssh policy approve`.",
-		Example: "  pim-ssh policy show >policy.yaml && $EDITOR policy.yaml && pim-ssh policy propose",
+		Example: "  pim-ssh policy show --out policy.yaml\n  $EDITOR policy.yaml\n  pim-ssh policy propose",
 		Args:    cli.AtMostOneArg("FILE", "pim-ssh policy propose policy.yaml"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			path := "policy.yaml"
@@ -47,6 +47,7 @@ func proposeCommand(env *cli.Env) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			printNotes(env, file.Notes)
 			c, err := env.Connect(cmd.Context())
 			if err != nil {
 				return err
@@ -66,6 +67,8 @@ func renewCommand(env *cli.Env) *cobra.Command {
 		Short: "propose the current policy again with a new expiry date",
 		Long: "Works like `pim-ssh policy propose`, but changes only the expiry date. You can also use it after the\n" +
 			"policy has expired.",
+		Example: "  pim-ssh policy renew\n" +
+			"  pim-ssh policy renew --expires 30d",
 		Args: cli.NoArgs("pim-ssh policy renew"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			lifetime, err := cli.ParseDuration(expires)

@@ -22,7 +22,9 @@ func pruneCommand(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "prune",
 		Short: "remove the eligibility that access reviews have rejected",
-		Args:  cli.NoArgs("pim-ssh policy prune --policy FILE"),
+		Example: "  pim-ssh policy prune --policy policy.yaml\n" +
+			"  pim-ssh policy propose policy.yaml",
+		Args: cli.NoArgs("pim-ssh policy prune --policy FILE"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := env.Connect(cmd.Context())
 			if err != nil {

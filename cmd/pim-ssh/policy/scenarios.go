@@ -15,6 +15,7 @@ import (
 	"pim-ssh/broker/policy/simulate"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/term"
 )
 
 // scenarioJSON is one line of policy test -o json.
@@ -64,6 +65,7 @@ func test(ctx context.Context, env *cli.Env, path, policyPath string) error {
 	if err != nil {
 		return err
 	}
+	printNotes(env, scenarios.Notes)
 	played, err := simulate.Run(doc, scenarios)
 	if err != nil {
 		return err
@@ -93,7 +95,7 @@ func test(ctx context.Context, env *cli.Env, path, policyPath string) error {
 // policyToTest returns the policy in a file, or the newest revision.
 func policyToTest(ctx context.Context, env *cli.Env, path string) (policy.Document, error) {
 	if path != "" {
-		file, err := readFile(path)
+		file, err := readFile(env, path)
 		return file.Document, err
 	}
 	c, err := env.ConnectOrOffline(ctx)
@@ -111,10 +113,10 @@ func printScenario(env *cli.Env, path string, p simulate.Result) error {
 			wrong, p.NotSimulated})
 	}
 	if len(wrong) == 0 {
-		env.Term.Result("ok     %s", p.Name)
+		env.Term.Result("%s     %s", term.Cell{Text: "ok", Tone: term.Good}, p.Name)
 		return nil
 	}
-	env.Term.Result("wrong  %s", p.Name)
+	env.Term.Result("%s  %s", term.Cell{Text: "wrong", Tone: term.Danger}, p.Name)
 	env.Term.Result("       %s:%d", path, p.Line)
 	for _, one := range wrong {
 		env.Term.Result("     - %-8s %s", one.Field+":", one.Want)

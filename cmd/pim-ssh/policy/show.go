@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"errors"
 	"fmt"
 
 	"github.com/go-json-experiment/json/jsontext"
@@ -15,28 +16,48 @@ import (
 
 func showCommand(env *cli.Env) *cobra.Command {
 	var number uint64
-	var shape string
 	cmd := &cobra.Command{
 		Use:   "show",
 		Short: "print the current policy as YAML or as the signed JSON",
-		Args:  cli.NoArgs("pim-ssh policy show"),
+		Example: "  # Export the current policy to edit it\n" +
+			"  pim-ssh policy show --out policy.yaml\n\n" +
+			"  # Print an earlier revision exactly as it was signed\n" +
+			"  pim-ssh policy show --revision 3 --json",
+		Args: cli.NoArgs("pim-ssh policy show"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := env.ConnectOrOffline(cmd.Context())
 			if err != nil {
 				return err
 			}
-			return show(c, number, shape)
+			return show(c, number)
 		},
 	}
 	cmd.Flags().Uint64Var(&number, "revision", 0, "show revision `N` (default: the current one)")
-	cmd.Flags().VarP(cli.OutputFlag{Format: &env.Format, File: &shape}, "output", "o", "the output format: `yaml|json`")
+	cmd.Flags().VarP(showFormat{&env.Format}, "output", "o", "the output format")
+	cli.RedirectFlag(cmd, env)
 	return cmd
 }
 
-func show(c *cli.Connection, number uint64, shape string) error {
-	if shape != "" && shape != "yaml" {
-		return cli.Usage("pim-ssh policy show -o yaml", "unknown format -o %s: must be yaml or json", shape)
+// showFormat is the -o flag of policy show, whose text format is YAML.
+type showFormat struct{ format *cli.Format }
+
+func (f showFormat) Set(name string) error {
+	switch name {
+	case "yaml", "text":
+		*f.format = cli.Text
+	case "json":
+		*f.format = cli.JSON
+	default:
+		return errors.New("the formats are yaml and json; to write a file, use --out")
 	}
+	return nil
+}
+
+func (showFormat) String() string { return "" }
+
+func (showFormat) Type() string { return "yaml|json" }
+
+func show(c *cli.Connection, number uint64) error {
 	if number == 0 {
 		number = c.Chain().Ref().Revision
 	}
@@ -47,7 +68,7 @@ func show(c *cli.Connection, number uint64, shape string) error {
 	if c.JSON() {
 		return c.Term.JSON(jsontext.Value(c.Chain().Proofs()[number-1].Payload))
 	}
-	c.Term.Info("revision %d, expires %s", number, cli.Time(doc.Expires, c.Clock()))
+	c.Term.Info("revision %d, expires %s", number, c.Time(doc.Expires))
 	c.Term.Bytes([]byte(policyfile.Write(doc)))
 	return nil
 }
@@ -66,9 +87,10 @@ type revisionJSON struct {
 
 func logCommand(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
-		Use:   "log",
-		Short: "list all revisions, who signed them and what they changed",
-		Args:  cli.NoArgs("pim-ssh policy log"),
+		Use:     "log",
+		Short:   "list all revisions, who signed them and what they changed",
+		Example: "  pim-ssh policy log",
+		Args:    cli.NoArgs("pim-ssh policy log"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := env.ConnectOrOffline(cmd.Context())
 			if err != nil {
@@ -101,13 +123,13 @@ func printLog(c *cli.Connection) error {
 		}
 		title := fmt.Sprintf("revision %d", entry.Revision)
 		if entry.From != 0 {
-			title += ", announced: takes effect " + cli.Time(entry.From, c.Clock())
+			title += ", announced: takes effect " + c.Time(entry.From)
 		}
 		c.Term.Card(term.Card{Title: title, Fields: []term.Field{
 			{Label: "signed by", Lines: cli.Strings(entry.Signers)},
 			{Label: "custodians", Lines: cli.Strings(entry.Custodians)},
 			{Label: "hash", Lines: []string{entry.Hash.String()}},
-			{Label: "expires", Lines: []string{cli.Time(entry.Expires, c.Clock())}},
+			{Label: "expires", Lines: []string{c.Time(entry.Expires)}},
 			{Label: "changes", Lines: entry.Changes},
 		}})
 	}

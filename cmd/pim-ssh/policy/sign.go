@@ -92,8 +92,7 @@ func signCommand(env *cli.Env) *cobra.Command {
 		"confirmation")
 	set.BoolVar(&flags.unreadable, "allow-unreadable", false, unreadableUsage)
 	set.BoolVar(&flags.pinHosts, "pin-hosts", false, pinHostsUsage)
-	set.VarP(cli.OutputFlag{Format: &env.Format, File: &flags.out}, "output", "o",
-		"the chain file to write (default: policy.chain); json or text: how to print the result")
+	cli.OutFlag(cmd, env, &flags.out, "write the signed policy to `FILE` (default: policy.chain)")
 	return cmd
 }
 
@@ -109,7 +108,7 @@ func sign(ctx context.Context, env *cli.Env, flags signFlags) error {
 	if err != nil {
 		return err
 	}
-	file, err := readFile(flags.file)
+	file, err := readFile(env, flags.file)
 	if err != nil {
 		return err
 	}

@@ -15,6 +15,10 @@ import (
 // firstCheckedVersion is the oldest policy version for which policy sign asks who can read it.
 const firstCheckedVersion = 5
 
+// firstRelease names the first release that reads each checked version. Messages name the release, because users know
+// only one policy version: the "version: 1" in policy.yaml.
+var firstRelease = map[int]string{5: "0.3.0"}
+
 // maxNamed is how many hosts or brokers one line names.
 const maxNamed = 20
 
@@ -29,6 +33,7 @@ func (j joined) checkReadable(ctx context.Context, env *cli.Env, r revision, all
 	if version < firstCheckedVersion || r.doc.Revision == 1 { // a new deployment has nobody to ask
 		return nil
 	}
+	release := firstRelease[version]
 	raises := version > r.before.Current().V
 	obstacles, err := j.obstacles(ctx, version)
 	if err != nil && raises {
@@ -37,17 +42,18 @@ func (j joined) checkReadable(ctx context.Context, env *cli.Env, r revision, all
 		allowed = allowed || len(r.proof.Signatures) > 0 // whoever signed first has asked, or has decided
 	}
 	for _, o := range obstacles {
-		env.Term.Warn("policy version %d: %s", version, o.what)
+		env.Term.Warn("this policy requires pim-ssh %s: %s", release, o.what)
 		env.Term.Info("  next: %s", o.next)
 	}
 	switch {
 	case !raises:
 	case len(obstacles) > 0 && !allowed:
-		return cli.Denied(fmt.Sprintf("do that first, or leave out what policy.yaml(5) lists for version %d; to sign all the same, add --allow-unreadable", version),
-			"revision %d needs policy version %d, and a host that cannot read it opens no new grant", r.doc.Revision,
-			version)
+		return cli.Denied(fmt.Sprintf("upgrade first, or remove what policy.yaml(5) marks as new in %s; to sign anyway, "+
+			"add --allow-unreadable", release),
+			"revision %d requires pim-ssh %s or later, and an older host would start no new grants", r.doc.Revision, release)
 	default:
-		env.Term.Info("revision %d raises the policy to version %d for good; people whose program is older must update it", r.doc.Revision, version)
+		env.Term.Info("from revision %d on, the policy permanently requires pim-ssh %s or later; users with an older "+
+			"client must upgrade it", r.doc.Revision, release)
 	}
 	return nil
 }
@@ -94,8 +100,8 @@ func brokerObstacles(cluster api.Cluster, rules int) []obstacle {
 			"upgrade pim-ssh-broker on those brokers"})
 	}
 	if cluster.Rules < rules {
-		found = append(found, obstacle{fmt.Sprintf("it requires rules %d, but the cluster still uses rules %d", rules,
-			cluster.Rules), fmt.Sprintf("ask an operator to finish the upgrade with: pim-ssh cluster rules %d", cluster.Rules+1)})
+		found = append(found, obstacle{"the cluster still runs in the mode of an older release",
+			fmt.Sprintf("ask an operator to finish the upgrade with: pim-ssh cluster rules %d", cluster.Rules+1)})
 	}
 	return found
 }

@@ -15,8 +15,8 @@ import (
 func TestBrokersThatCannotReadAVersionAreNamed(t *testing.T) {
 	current := api.BrokerView{Name: "b1", Reachable: true, Rules: 6, Version: "0.3.0"}
 	old := api.BrokerView{Name: "b2", Reachable: true, Rules: 5, Version: "0.2.0"}
-	raise := obstacle{"it needs rules 6, and the brokers decide by rules 5",
-		"an operator types: pim-ssh cluster rules 6"}
+	raise := obstacle{"the cluster still runs in the mode of an older release",
+		"ask an operator to finish the upgrade with: pim-ssh cluster rules 6"}
 	for name, c := range map[string]struct {
 		cluster api.Cluster
 		want    []obstacle
@@ -24,7 +24,7 @@ func TestBrokersThatCannotReadAVersionAreNamed(t *testing.T) {
 		"one is down":       {api.Cluster{Rules: 6, Brokers: []api.BrokerView{current, {Name: "b2"}}}, nil},
 		"the rules are old": {api.Cluster{Rules: 5, Brokers: []api.BrokerView{current}}, []obstacle{raise}},
 		"one is not upgraded": {api.Cluster{Rules: 5, Brokers: []api.BrokerView{current, old}},
-			[]obstacle{{"1 broker cannot read it: b2 (0.2.0)", "upgrade pim-ssh-broker there"}, raise}},
+			[]obstacle{{"1 broker cannot read it: b2 (0.2.0)", "upgrade pim-ssh-broker on those brokers"}, raise}},
 	} {
 		if got := brokerObstacles(c.cluster, policy.RulesFor(5)); !slices.Equal(got, c.want) {
 			t.Errorf("%s: %q", name, got)

@@ -102,7 +102,7 @@ func TestDraftReadsSudoersAsSudoDoes(t *testing.T) {
 		"exceptions among users and targets": {sudoers: "%ops, !bob ALL=(ALL, !root, postgres) $A",
 			gives: "alice (postgres) $A"},
 		"an exception in a later line": {sudoers: "alice ALL=ALL,$A\n%#200 ALL=!/run/link/b", gives: "alice (root) $A",
-			note: "makes exceptions"},
+			note: "has exceptions to it"},
 		"an exception in an earlier line": {sudoers: "ALL ALL=!ALL\n#1001 db*=(#110) ALL", gives: "alice (postgres) ALL"},
 		"an exception by a netgroup":      {sudoers: "alice ALL=$A\n+net ALL=!ALL", wouldBeMore: gift{"alice", "root", a, true}},
 		"an exception behind an include": {sudoers: "@includedir /etc/sudoers.d\nalice ALL=!$A", included: "alice ALL=$A,$B",

@@ -34,4 +34,4 @@ roles:
     approvals: {count: 1, from: [approvers]}
     longest: 4h
     default: 1h
-# want: policy.yaml:25:10: delay must be a number with a unit, such as 90s, 15m, 4h or 7d
+# want: policy.yaml:25:10: delay must be a duration such as 90s, 15m, 1h30m or 7d

@@ -30,4 +30,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:27:29: time "2027-02-30T00:00:00Z": expected UTC in whole seconds, such as 2026-11-23T08:00:00Z
+# want: policy.yaml:27:29: invalid time "2027-02-30T00:00:00Z": write it like 2027-03-31, 2027-03-31T18:00:00Z or 2027-03-31T18:00+02:00

@@ -30,4 +30,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:27:29: time "2027-01-31 00:00:00": expected UTC in whole seconds, such as 2026-11-23T08:00:00Z
+# want: policy.yaml:27:29: 2027-01-31 00:00:00 has no time zone: add Z for UTC, or an offset such as +02:00

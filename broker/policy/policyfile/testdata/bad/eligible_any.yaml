@@ -29,4 +29,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:26:15: eligible must be a list such as [a, {who: b, until: 2027-01-31T00:00:00Z}], not text
+# want: policy.yaml:26:15: eligible must be a list such as [a, {who: b, until: 2027-01-31}], not text

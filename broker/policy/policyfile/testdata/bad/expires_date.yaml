@@ -30,4 +30,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:2:10: expires must be a number with a unit, such as 90s, 15m, 4h or 7d
+# want: policy.yaml:2:10: expires must be a duration such as 90s, 15m, 1h30m or 7d

@@ -30,4 +30,4 @@ roles:
     fallback: [{after: 0s, from: [carol]}]
     longest: 4h
     default: 1h
-# want: policy.yaml:30:24: after must be a number with a unit, such as 90s, 15m, 4h or 7d
+# want: policy.yaml:30:24: after must be a duration such as 90s, 15m, 1h30m or 7d

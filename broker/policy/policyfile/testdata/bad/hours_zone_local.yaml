@@ -30,4 +30,4 @@ roles:
     hours: {zone: Local, weekly: ["mon-fri 08:00-18:00"]}
     longest: 4h
     default: 1h
-# want: policy.yaml:30:19: unknown time zone "Local": use a name such as Europe/Berlin or UTC
+# want: policy.yaml:30:19: unknown time zone "Local": use a name such as Europe/Berlin or UTC, or whole hours such as +02:00

@@ -30,4 +30,4 @@ roles:
     longest: 4h
     default: 1h
     offline: {grace: 0m}
-# want: policy.yaml:32:22: grace must be a number with a unit, such as 90s, 15m, 4h or 7d
+# want: policy.yaml:32:22: grace must be a duration such as 90s, 15m, 1h30m or 7d

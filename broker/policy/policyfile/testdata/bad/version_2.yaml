@@ -29,4 +29,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:1:10: version must be 1
+# want: policy.yaml:1:10: version is the format of this file and is always 1, whichever release or features you use: write version: 1, or leave it out

@@ -1,4 +1,4 @@
-at: 2026-12-01
+at: 01.12.2026
 hosts:
   db1: {tier: db}
 scenarios:
@@ -8,4 +8,4 @@ scenarios:
     hosts: [db1]
     approved_by: [{who: bob, after: 5m}]
     then: granted
-# want: scenarios.yaml:1:5: time "2026-12-01": expected UTC in whole seconds, such as 2026-11-23T08:00:00Z
+# want: scenarios.yaml:1:5: invalid time "01.12.2026": write it like 2027-03-31, 2027-03-31T18:00:00Z or 2027-03-31T18:00+02:00

@@ -9,4 +9,4 @@ scenarios:
     approved_by: [{who: bob, after: 5m}]
     for: 30
     then: granted
-# want: scenarios.yaml:10:10: for must be a number with a unit, such as 90s, 15m, 4h or 7d
+# want: scenarios.yaml:10:10: for must be a duration such as 90s, 15m, 1h30m or 7d

@@ -23,11 +23,11 @@ roles:
     sudo:
       - as: root
         commands: ["/usr/bin/systemctl restart postgresql"]
-    eligible:
-      - {who: alice, until: 2027-01-31}
+    eligible: [alice]
     approvals:
       count: 1
       from: [approvers]
+    hours: {zone: "+05:30", weekly: ["mon-fri 08:00-18:00"]}
     longest: 4h
     default: 1h
-# want: policy.yaml:27:29: time "2027-01-31": expected UTC in whole seconds, such as 2026-11-23T08:00:00Z
+# want: policy.yaml:30:19: unknown time zone "+05:30": use a name such as Europe/Berlin or UTC, or whole hours such as +02:00

@@ -1,3 +1,4 @@
+version: 1
 people:
   alice: {keys: ["ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIDmrtdEvDNK8qeHW20laJXJNFRXlVjs39H9pxaq+QZ1H"]}
   bob: {keys: ["ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIPUUcjXsf2+/B35btz21Pme8wWDRfLNFo81vlue1KSKz"]}
@@ -26,6 +27,6 @@ roles:
     approvals:
       count: 1
       from: [approvers]
-    longest: 4h
+    longest: 30m1h
     default: 1h
-# want: policy.yaml:1:1: missing key "version" in the policy
+# want: policy.yaml:30:14: longest must be a duration such as 90s, 15m, 1h30m or 7d
