@@ -42,7 +42,7 @@ func TestThreatABrokerAltersNoProposal(t *testing.T) {
 	} {
 		o.proposals = &api.Proposals{Rules: 6, Waiting: &view}
 		_, stderr, code := gwen.run("policy", "approve", view.Proof.Hash().String(), "--yes")
-		if code != 3 || !strings.Contains(stderr, "does not verify") || len(o.filed) > 0 {
+		if code != 3 || !strings.Contains(stderr, "fails verification") || len(o.filed) > 0 {
 			t.Errorf("%s: exit %d, %d filed: %s", what, code, len(o.filed), stderr)
 		}
 	}
@@ -63,7 +63,7 @@ func TestThreatABrokerGetsNoForkSignedUnawares(t *testing.T) {
 	daves := o.revise(o.chain, func(*policy.Document) {})
 	o.proposals = &api.Proposals{Rules: 6, Waiting: &api.ProposalView{Proof: daves, By: "dave"}}
 	_, stderr, code := gwen.run("policy", "approve", daves.Hash().String(), "--yes")
-	if code != 7 || !strings.Contains(stderr, "you signed another revision 3") || len(o.filed) != 1 {
+	if code != 7 || !strings.Contains(stderr, "you already signed a different revision 3") || len(o.filed) != 1 {
 		t.Errorf("exit %d, %d filed: %s", code, len(o.filed), stderr)
 	}
 }

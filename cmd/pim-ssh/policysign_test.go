@@ -19,7 +19,7 @@ func TestPolicySignRefusesASignatureOfNoSteward(t *testing.T) {
 	path := filepath.Join(dave.dir, "chain.partial")
 	s.must(os.WriteFile(path, partial, 0o600))
 	_, stderr, code := dave.run("policy", "sign", path, "--yes")
-	if code != 3 || !strings.Contains(stderr, "belongs to no steward") {
+	if code != 3 || !strings.Contains(stderr, "does not belong to a steward") {
 		t.Errorf("exit %d\n%s", code, stderr)
 	}
 	if _, err := os.Stat(filepath.Join(dave.dir, "chain")); err == nil {

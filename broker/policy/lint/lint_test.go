@@ -103,7 +103,7 @@ func TestWarnings(t *testing.T) {
 		"an emergency role and a plain key": {changingRole("web-deploy", func(r *policy.Role) {
 			r.Emergency, r.PlainKey = true, true
 		}),
-			[]string{"roles.web-deploy.plain_key: lets anyone who has a copy of one person's key file open an " +
+			[]string{"roles.web-deploy.plain_key: lets anyone who has a copy of an eligible user's key file obtain this " +
 				"emergency role"}},
 		"one approver": {changingRole("web-deploy", func(r *policy.Role) { r.Approvals.From = []policy.Name{"bob"} }),
 			[]string{"roles.web-deploy.approvals.from: is only bob"}},
@@ -155,7 +155,7 @@ func TestWarnings(t *testing.T) {
 			r.Hosts, r.Accounts = policy.Selector{Any: true}, []statement.Account{"ops"}
 		}),
 			[]string{"roles.web-deploy.approvals: requires 1 approval for logging in as ops, but root requires 2 approvals " +
-				"for that"}},
+				"for the same access"}},
 		"the same without the second factor": {func(d *policy.Document) {
 			changeRole(d, "root", func(r *policy.Role) { r.Factors.Ask, r.Approvals.Count = policy.TOTP, 1 })
 			changeRole(d, "web-deploy", func(r *policy.Role) {
