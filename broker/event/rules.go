@@ -11,8 +11,8 @@ import (
 // must give the same events to the byte. A command made under an unknown version stops the broker: applying it might
 // make its state differ from that of the others.
 //
-// Rules 5 write codes into the record where rules 4 write texts. packaging/doc/dev/formats.md lists what rules 6 add.
-const Rules = 6
+// Rules 5 write codes into the record where rules 4 write texts. packaging/doc/dev/formats.md lists what later rules add.
+const Rules = 7
 
 // OldestRules is the version under which release 0.1.0 begins a deployment.
 const OldestRules = 4

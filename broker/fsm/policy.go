@@ -15,7 +15,8 @@ import (
 func (t *transition) adoptPolicy(c Command) (Outcome, error) {
 	p := c.Proof
 	hash := p.Hash()
-	if t.rules < 6 && policy.VersionOf(p.Payload) == 5 { // brokers of release 0.2.0 in the same cluster cannot read it
+	// Brokers of an older release in the same cluster cannot read a newer version.
+	if v := policy.VersionOf(p.Payload); v >= 5 && v <= policy.Version && t.rules < policy.RulesFor(v) {
 		return Outcome{}, broker.Refuse(broker.Invalid, "rules-too-old", t.rules+1)
 	}
 	next, err := advanceChain(t.chain, p)

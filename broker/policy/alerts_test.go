@@ -11,10 +11,10 @@ func TestCheckRefusesAlertsAndReviewsThatCannotWork(t *testing.T) {
 	}
 	for want, change := range map[string]func(*Role){
 		`unknown alert rule "new-network"`: acts("new-network", DemandReview),
-		"must be review or end":     acts(NewNetwork, "revoke"),
-		"cannot act on this rule":   acts(HostSilent, DemandReview),
+		"must be review or end":            acts(NewNetwork, "revoke"),
+		"cannot act on this rule":          acts(HostSilent, DemandReview),
 		"this alert rule is off":           acts(FirstUse, DemandReview),
-		"lock users out":           acts(UnusualHour, EndGrant), // it is an emergency role
+		"lock users out":                   acts(UnusualHour, EndGrant), // it is an emergency role
 
 		"shorter than every": func(r *Role) { r.Review = &EligibilityReview{86400, 86400, []Name{"bob"}, true} },
 		"another reviewer":   func(r *Role) { r.Review = &EligibilityReview{86400, 60, []Name{"alice"}, true} },

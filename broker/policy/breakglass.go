@@ -22,7 +22,7 @@ const (
 	ConsoleRefuses ConsoleMode = "refuse"
 )
 
-// CustodianName names the holder of a break-glass key: ^[a-z_][a-z0-9_-]{0,30}$, the grammar of people's names. A
+// CustodianName names the holder of a break-glass key: ^[a-z_][a-z0-9._-]{0,30}$, the grammar of people's names. A
 // custodian with the name of somebody in People is that person. Other custodians, such as a safe, are not in People.
 type CustodianName string
 
@@ -30,7 +30,7 @@ type CustodianName string
 func ParseCustodianName(s string) (CustodianName, error) {
 	if _, err := statement.ParsePerson(s); err != nil {
 		return "", fmt.Errorf("invalid custodian name %.40q: must be a lower-case letter or _, followed by at most "+
-			"30 of a-z 0-9 _ -", s)
+			"30 of a-z 0-9 _ - and single inner dots", s)
 	}
 	return CustodianName(s), nil
 }
@@ -128,6 +128,7 @@ func (c *checker) checkCustodian(path []string, name CustodianName, key statemen
 	if _, err := ParseCustodianName(string(name)); err != nil {
 		c.report(path, "%v", err)
 	}
+	c.checkDottedName(path, statement.Person(name))
 	if _, err := statement.ParseKey(string(key)); err != nil {
 		c.report(path, "%v", err)
 		return

@@ -138,6 +138,7 @@ func (c *checker) checkPeople() {
 		if _, err := statement.ParsePerson(string(person)); err != nil {
 			c.report(path, "%v", err)
 		}
+		c.checkDottedName(path, person)
 		c.checkKeys(path, entry.Keys, string(person), owners)
 		c.checkPasskeys(path, entry.Passkeys, string(person), owners)
 		c.checkOwnAccount(path, entry.Account, grantOnly)

@@ -142,6 +142,7 @@ func (c *checker) checkMachine(name statement.Person, m Machine) {
 	if _, err := statement.ParsePerson(string(name)); err != nil {
 		c.report(path, "%v", err)
 	}
+	c.checkDottedName(path, name)
 	_, isPerson := c.doc.People[name]
 	if _, isGroup := c.doc.Groups[GroupName(name)]; isPerson || isGroup {
 		c.report(path, "%s is also the name of a user or a group: rename the workload identity", name)

@@ -14,7 +14,7 @@
 // # Adding a field to a role
 //
 //  1. role.go: add it to Role, with omitzero or omitempty, and give it a row in roleFields: the version that adds it,
-//     its check, and how to sort it. If Version is released, raise it first (see RulesFor).
+//     its check, and how to sort it. If Version is released, raise it first, with event.Rules (see RulesFor).
 //  2. policyfile/rolefields.go: give it a row, from which it is read, written, diffed and explained.
 //  3. Enforce it: in package broker if hosts can check it from signed bytes, else in broker/fsm.
 //  4. Use it in withEveryField and in policyfile/testdata/good/every_field.yaml, and describe it in policy.yaml(5).

@@ -58,7 +58,7 @@ type Document struct {
 // Version is the newest version of documents, and OldestVersion the oldest that a release signed. The rules for an
 // older version never change, because every record is judged again by newer builds.
 const (
-	Version       = 5
+	Version       = 6
 	OldestVersion = 2
 )
 
@@ -86,8 +86,8 @@ type Broker struct {
 	Log      statement.Key `json:"log"`      // ssh-ed25519: signs checkpoints of the record and nothing else
 }
 
-// RulesFor returns the oldest rules under which brokers adopt a version: version 4 came with rules 5, and version 5
-// with rules 6.
+// RulesFor returns the oldest rules under which brokers adopt a version: version 4 came with rules 5, version 5
+// with rules 6, and version 6 with rules 7.
 func RulesFor(version int) int { return version + 1 }
 
 // MinVersion returns the oldest version that has all fields the document uses. Documents are written in that version,
@@ -95,6 +95,8 @@ func RulesFor(version int) int { return version + 1 }
 func (d *Document) MinVersion() int {
 	version := OldestVersion
 	switch {
+	case d.hasDottedNames():
+		version = dottedNamesVersion
 	case len(d.Pins) > 0 || d.usesIssuers() || d.ListedKeysOnly != nil || len(d.Pools) > 0 || d.Recordings != nil || d.Page != "" ||
 		d.Archive != nil || d.setsAlertOfVersion5() || d.DailyBudget != (DailyBudget{}):
 		version = 5

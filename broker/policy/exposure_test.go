@@ -76,23 +76,23 @@ func TestUnsoundSignInsAreRefused(t *testing.T) {
 		doc.Issuers["corp"] = issuer
 	}
 	for want, edit := range map[string]func(*role, *document){
-		"bob could also log in at corp":   func(r *role, d *document) { r.Eligible = dba; delete(d.People["bob"].Subjects, "corp") },
-		"alice could also log in at corp": func(r *role, d *document) { r.Approvals.From = dba; delete(d.People["alice"].Subjects, "corp") },
-		"at both corp and partner":         func(r *role, _ *document) { r.Eligible, r.Approvals.From = dba, []policy.Name{"partner:leads"} },
-		"already the subject of alice":     func(_ *role, d *document) { d.People["bob"].Subjects["corp"] = "id-alice" },
-		"bob cannot log in with SSO":            func(r *role, d *document) { r.SignIn, d.People["bob"].Subjects["corp"] = "corp", "" },
-		"workload identities cannot approve":           func(r *role, _ *document) { r.Approvals.From = []policy.Name{"job"} },
-		"has no own account":        func(r *role, _ *document) { r.Eligible = []policy.Name{"job"} },
-		"totp only works for users listed in the policy":        func(r *role, _ *document) { r.Eligible, r.Factors.Ask = dba, policy.TOTP },
-		`"acme" is not listed`:             func(r *role, _ *document) { r.Eligible = []policy.Name{"acme:dba"} },
-		"any customer of the identity provider":   func(_ *role, d *document) { d.Machines["job"] = policy.Machine{Issuer: "corp", Lasts: 60} },
-		"is also the name of a user or a group":      func(_ *role, d *document) { d.Machines["bob"] = d.Machines["job"] },
-		"is not listed under people":       func(_ *role, d *document) { d.Operators = []statement.Person{"zoe@corp"} },
+		"bob could also log in at corp":                  func(r *role, d *document) { r.Eligible = dba; delete(d.People["bob"].Subjects, "corp") },
+		"alice could also log in at corp":                func(r *role, d *document) { r.Approvals.From = dba; delete(d.People["alice"].Subjects, "corp") },
+		"at both corp and partner":                       func(r *role, _ *document) { r.Eligible, r.Approvals.From = dba, []policy.Name{"partner:leads"} },
+		"already the subject of alice":                   func(_ *role, d *document) { d.People["bob"].Subjects["corp"] = "id-alice" },
+		"bob cannot log in with SSO":                     func(r *role, d *document) { r.SignIn, d.People["bob"].Subjects["corp"] = "corp", "" },
+		"workload identities cannot approve":             func(r *role, _ *document) { r.Approvals.From = []policy.Name{"job"} },
+		"has no own account":                             func(r *role, _ *document) { r.Eligible = []policy.Name{"job"} },
+		"totp only works for users listed in the policy": func(r *role, _ *document) { r.Eligible, r.Factors.Ask = dba, policy.TOTP },
+		`"acme" is not listed`:                           func(r *role, _ *document) { r.Eligible = []policy.Name{"acme:dba"} },
+		"any customer of the identity provider":          func(_ *role, d *document) { d.Machines["job"] = policy.Machine{Issuer: "corp", Lasts: 60} },
+		"is also the name of a user or a group":          func(_ *role, d *document) { d.Machines["bob"] = d.Machines["job"] },
+		"is not listed under people":                     func(_ *role, d *document) { d.Operators = []statement.Person{"zoe@corp"} },
 		"must be an https URL": func(_ *role, d *document) {
 			corp(d, func(i *policy.Issuer) { i.Keys, i.KeysURL = nil, "http://corp.test" })
 		},
-		"must be PEM certificates":   func(_ *role, d *document) { corp(d, func(i *policy.Issuer) { i.CA = "ca.pem" }) },
-		"is already the url of corp":    func(_ *role, d *document) { d.Issuers["partner"] = d.Issuers["corp"] },
+		"must be PEM certificates":        func(_ *role, d *document) { corp(d, func(i *policy.Issuer) { i.CA = "ca.pem" }) },
+		"is already the url of corp":      func(_ *role, d *document) { d.Issuers["partner"] = d.Issuers["corp"] },
 		"requires signed policy format 5": func(_ *role, d *document) { d.V = 4 },
 	} {
 		if err := withDirectory(t, edit).Check(); err == nil || !strings.Contains(err.Error(), want) {

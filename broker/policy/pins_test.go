@@ -15,7 +15,7 @@ func TestUnsoundPinsAreRefused(t *testing.T) {
 		pins    []Pin
 	}{
 		"":                        {5, "alice", []Pin{pin}},
-		"format 5":               {4, "alice", []Pin{pin}},
+		"format 5":                {4, "alice", []Pin{pin}},
 		"still an operator's key": {5, "dave", nil},
 		"twice":                   {5, "alice", []Pin{pin, pin}},
 		"not 16 bytes":            {5, "alice", []Pin{pin[1:]}},

@@ -11,13 +11,13 @@ const recipient Recipient = "age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5s
 
 func TestProblemsOfRecordings(t *testing.T) {
 	for want, edit := range map[string]func(*Document){
-		"":                                 func(d *Document) { d.Recordings.Keep = MaxKeep },
+		"":                                    func(d *Document) { d.Recordings.Keep = MaxKeep },
 		"nobody could decrypt the recordings": func(d *Document) { d.Recordings = nil },
 		"must be true or required":            func(d *Document) { changeRole(d, "root", func(r *Role) { r.Record = "yes" }) },
-		"ordinary logins":                  func(d *Document) { changeRole(d, "db-admin", func(r *Role) { r.Record = RecordRequired }) },
-		"must list 1 to 16 keys":           func(d *Document) { d.Recordings.Recipients = nil },
-		"must be age public keys":       func(d *Document) { d.Recordings.Recipients = []Recipient{recipient[1:]} },
-		"must be between 1d and 3660d":     func(d *Document) { d.Recordings.Keep = MinKeep - 1 },
+		"ordinary logins":                     func(d *Document) { changeRole(d, "db-admin", func(r *Role) { r.Record = RecordRequired }) },
+		"must list 1 to 16 keys":              func(d *Document) { d.Recordings.Recipients = nil },
+		"must be age public keys":             func(d *Document) { d.Recordings.Recipients = []Recipient{recipient[1:]} },
+		"must be between 1d and 3660d":        func(d *Document) { d.Recordings.Keep = MinKeep - 1 },
 	} {
 		doc := withEveryField()
 		edit(&doc)

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// Person is a human or a machine in the policy, ^[a-z_][a-z0-9_-]{0,30}$, or a DirectoryPerson.
+// Person is a human or a machine in the policy, ^[a-z_][a-z0-9._-]{0,30}$, or a DirectoryPerson.
 type Person string
 
 // HostName is a host's own name in the deployment: lower-case DNS labels, at most 253 bytes, never an address.
@@ -26,11 +26,11 @@ const (
 	digits = "0123456789"
 )
 
-// ParsePerson reads a name that the policy can list.
+// ParsePerson reads a name that the policy can list. A dot is allowed only between other characters: see IsDotted.
 func ParsePerson(s string) (Person, error) {
-	if !matches(s, lower+"_", lower+digits+"_-", 31) {
+	if !matches(s, lower+"_", lower+digits+"._-", 31) || strings.Contains(s+".", "..") {
 		return "", fmt.Errorf("user name %.40q: expected a lower-case letter or _ followed by at most 30 characters "+
-			"from a-z 0-9 _ -", s)
+			"from a-z 0-9 _ - and single inner dots", s)
 	}
 	return Person(s), nil
 }

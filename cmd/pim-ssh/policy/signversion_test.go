@@ -45,3 +45,11 @@ func TestOfManyOldHostsSomeAreNamed(t *testing.T) {
 		t.Errorf("%.600q", got)
 	}
 }
+
+func TestEveryCheckedVersionNamesItsRelease(t *testing.T) {
+	for version := firstCheckedVersion; version <= policy.Version; version++ {
+		if firstRelease[version] == "" {
+			t.Errorf("version %d has no release", version)
+		}
+	}
+}

@@ -32,4 +32,4 @@ roles:
     approvals: {count: 1, from: [approvers]}
     longest: 4h
     default: 1h
-# want: policy.yaml:22:5: invalid custodian name "C1": must be a lower-case letter or _, followed by at most 30 of a-z 0-9 _ -
+# want: policy.yaml:22:5: invalid custodian name "C1": must be a lower-case letter or _, followed by at most 30 of a-z 0-9 _ - and single inner dots

@@ -33,4 +33,4 @@ roles:
     approvals: {count: 1, from: [approvers]}
     longest: 30m
     pending: 30m
-# want: policy.yaml:27:3: workload identities follow the rules for user names: user name "Deploy": expected a lower-case letter or _ followed by at most 30 characters from a-z 0-9 _ -
+# want: policy.yaml:27:3: workload identities follow the rules for user names: user name "Deploy": expected a lower-case letter or _ followed by at most 30 characters from a-z 0-9 _ - and single inner dots

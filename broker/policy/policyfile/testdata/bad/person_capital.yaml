@@ -29,4 +29,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:4:3: user name "Bob": expected a lower-case letter or _ followed by at most 30 characters from a-z 0-9 _ -; if the user's login name is spelled differently, put it in account
+# want: policy.yaml:4:3: user name "Bob": expected a lower-case letter or _ followed by at most 30 characters from a-z 0-9 _ - and single inner dots; if the user's login name is spelled differently, put it in account

@@ -1,0 +1,38 @@
+package fsm
+
+import (
+	"slices"
+	"strings"
+
+	"pim-ssh/broker/statement"
+)
+
+// needsRules7 reports whether brokers of release 0.3.0 cannot read a statement, because a name in it has a dot. Under
+// older rules they may be in the same cluster, so it is refused there without an event, as they refuse it.
+func needsRules7(b statement.Body) bool {
+	names := []statement.Person{b.Header().Person}
+	switch b := b.(type) {
+	case statement.Block:
+		names = append(names, b.Of)
+	case statement.SubjectBlock:
+		names = append(names, b.Of)
+	case statement.Factor:
+		names = append(names, b.Of)
+	case statement.Attestation:
+		names = append(names, b.People...)
+	case statement.Drill:
+		names = append(names, b.Custodians...)
+	case statement.Report:
+		for _, item := range b.Items { // not b.Custodians, which leaves out those in the report of a drill
+			if custodian, is := strings.CutPrefix(item, statement.ItemCustodian); is && b.What.Entry() {
+				name, _, _ := strings.Cut(custodian, ": ")
+				names = append(names, statement.Person(name))
+			}
+		}
+	case statement.Enrolment:
+		if token, err := statement.Open(b.Token); err == nil { // a token that does not open is refused later
+			names = append(names, token.Body.Header().Person)
+		}
+	}
+	return slices.ContainsFunc(names, statement.Person.IsDotted)
+}

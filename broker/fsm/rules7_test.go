@@ -1,0 +1,47 @@
+package fsm
+
+import (
+	"testing"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// Brokers of release 0.3.0 refuse a name with a dot without an event, so under their rules every broker must.
+func TestDottedNamesNeedRules7(t *testing.T) {
+	const name = "mallory.smith"
+	dep := newDeploymentUnder(t, 6)
+	listsUser := func(doc *policy.Document) {
+		doc.People[name] = policy.PersonEntry{Keys: []statement.Key{publicKeyOf(name)}, Account: name}
+		doc.Groups["engineers"] = append([]statement.Person{name}, doc.Groups["engineers"]...)
+	}
+	keys := []statement.Key{publicKeyOf(name)}
+	for what, p := range map[string]statement.Proof{
+		"a policy":  dep.signRevision(listsUser),
+		"a request": dep.signRequest(name, "db-admin", "db1"),
+		"a block of keys": dep.sign(statement.Block{Head: dep.head(statement.KindBlock, "dave"), Of: name, Keys: keys,
+			Why: "left"}, key("dave")),
+		"a block of a subject": dep.signSubjectBlock("dave", name, "", false),
+		"a TOTP reset":         dep.signFactorReset("dave", name),
+		"a review of eligibility": dep.sign(statement.Attestation{Head: dep.head(statement.KindAttestation, "dave"),
+			Role: "db-admin", People: []statement.Person{name}, Reason: "left"}, key("dave")),
+		"a drill": dep.sign(statement.Drill{Head: dep.head(statement.KindDrill, "dave"), On: "db1",
+			Custodians: []statement.Person{"c1", name}}, key("dave")),
+		"a break-glass report": dep.signReport("db1", statement.Report{What: statement.HostEntered, Service: "sshd", Session: "e-1",
+			Account: policy.BreakglassAccount, Items: []string{statement.ItemCustodian + name + ": " + keys[0].Fingerprint()}}),
+	} {
+		before := len(dep.events)
+		if refusal := dep.refuse(broker.Invalid, p); refusal.Reason.Code != "rules-too-old" || len(dep.events) != before {
+			t.Errorf("%s: %v, %d events", what, refusal, len(dep.events)-before)
+		}
+	}
+	dep.accept(dep.signRulesRaise("dave", 7))
+	dep.accept(dep.signRevision(listsUser))
+	request := dep.signRequest(name, "db-admin", "db1")
+	dep.accept(request)
+	dep.accept(dep.signApproval("bob", request))
+	if v := dep.state.Chain().Current().V; v != 6 || dep.requestOf(request).Grant == nil {
+		t.Errorf("version %d, request %+v", v, dep.requestOf(request))
+	}
+}
