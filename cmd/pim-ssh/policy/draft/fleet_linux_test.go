@@ -48,7 +48,7 @@ func TestDraftOfAFleet(t *testing.T) {
 	}{
 		"three people in debian need approval": {[]inventory.Host{shared("db1", "debian", "x@pc", "y@pc", "z@pc")},
 			"login-debian[db1] [x y z]", "sudo_from: debian"},
-		"so does one": {[]inventory.Host{shared("db1", "rocky", "x@pc")}, "login-rocky[db1] [x]", "became the person x"},
+		"so does one": {[]inventory.Host{shared("db1", "rocky", "x@pc")}, "login-rocky[db1] [x]", "became the user x"},
 		"a known key stays its person's, and a comment takes no name": {
 			[]inventory.Host{shared("db1", "deploy", "alice@laptop", "bob@pc")}, "login-deploy[db1] [alice bob-2]", ""},
 		"two keys with one name open only their own hosts": {
@@ -61,7 +61,7 @@ func TestDraftOfAFleet(t *testing.T) {
 		"an account with the keys of two others is shared": {
 			[]inventory.Host{shared("db1", "a-team", "alice@laptop", "bob@laptop")}, "login-a-team[db1] [alice bob]", "--person a-team"},
 		"one with unknown keys may be": {[]inventory.Host{shared("db1", "team", "x@pc", "y@pc")},
-			"sudo-team[db1] [team]", "if it is shared: --service team"},
+			"sudo-team[db1] [team]", "if it is a shared account, use --service team"},
 		"equal rules make one role, however they are written": {[]inventory.Host{
 			hostWith("db1", slices.Concat(rules("alice", "root", "/bin/a x"), rules("alice", "ALL", "/bin/b x"))),
 			hostWith("db2", rules("#1001", "root", "/bin/b x", "/bin/a x"))}, "sudo-alice[db1 db2] [alice]", ""},
@@ -71,7 +71,7 @@ func TestDraftOfAFleet(t *testing.T) {
 		"a rule that a group gives too makes none": {[]inventory.Host{
 			hostWith("db1", slices.Concat(rules("alice", "root", "/bin/a x"), rules("%ops", "root", "ALL")))}, "sudo-ops[db1] [alice]", ""},
 		"a sudoer's only key has options": {[]inventory.Host{hostWith("db1", rules("carol", "root", "ALL"), limited)},
-			"", "no key of carol can stand for it"},
+			"", "none of the keys of carol can be used"},
 		"a host of the last release": {[]inventory.Host{old}, "", "upgrade it"},
 	} {
 		if d := draftOf(t, c.hosts...); d.roles() != c.roles || !strings.Contains(d.text, c.note) {
@@ -90,8 +90,8 @@ func TestDraftExemptsKeysWithAForcedCommand(t *testing.T) {
 		"from one address": {"job", []string{`FROM="10.0.0.5"`, `command="dump"`, "no-pty", "no-port-forwarding"},
 			"dump from 10.0.0.5", ""},
 		"no command":     {"job", []string{"restrict"}, "", "has no forced command"},
-		"an end":         {"job", []string{`command="dump"`, `expiry-time="20200101"`}, "", "limit it by expiry-time"},
-		"a CA":           {"job", []string{`command="dump"`, "cert-authority"}, "", "limit it by cert-authority"},
+		"an end":         {"job", []string{`command="dump"`, `expiry-time="20200101"`}, "", "restrict it by expiry-time"},
+		"a CA":           {"job", []string{`command="dump"`, "cert-authority"}, "", "restrict it by cert-authority"},
 		"a person's key": {"bob@laptop", []string{`command="dump"`}, "", "it belongs to bob"},
 	} {
 		postgres := inventory.Account{Name: "postgres", UID: 110, Keys: keysOf(c.comment)}

@@ -22,7 +22,7 @@ func TestDraftReadsKeysAsSSHDDoes(t *testing.T) {
 		"a list that revokes another": {config: "RevokedKeys /etc/krl", prepare: "ssh-keygen -qk -f /etc/krl /etc/ssh/key.pub"},
 		"PermitRootLogin no":          {config: "PermitRootLogin no", note: "PermitRootLogin is no"},
 		"forced commands only":        {config: "PermitRootLogin forced-commands-only", note: "forced-commands-only"},
-		"AllowUsers":                  {config: "AllowUsers alice bob", note: "AllowUsers does not list it"},
+		"AllowUsers":                  {config: "AllowUsers alice bob", note: "AllowUsers does not name it"},
 		"DenyGroups":                  {config: "DenyGroups ro*", note: "DenyGroups ro*"},
 		"no keys for one user":        {config: "Match User root\nPubkeyAuthentication no", note: "PubkeyAuthentication is no"},
 		"root from one network":       {config: "PermitRootLogin no\nMatch Address 10.0.0.0/8\nPermitRootLogin yes", note: "for some connections"},

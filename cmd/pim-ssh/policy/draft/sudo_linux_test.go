@@ -77,10 +77,10 @@ func TestDraftReadsSudoersAsSudoDoes(t *testing.T) {
 		gives, note       string
 		wouldBeMore       gift // sudo must refuse it
 	}{
-		"targetpw": {sudoers: "Defaults targetpw\nALL ALL=(ALL:ALL) ALL", note: "by Defaults targetpw",
+		"targetpw": {sudoers: "Defaults targetpw\nALL ALL=(ALL:ALL) ALL", note: "because Defaults targetpw",
 			wouldBeMore: gift{"alice", "root", a, true}},
 		"rootpw for a group, except without a password": {sudoers: "Defaults:%ops rootpw\nalice,bob,carol ALL=$A\nbob ALL=NOPASSWD: $B",
-			gives: "bob (root) $B; carol (root) $A", note: "by Defaults rootpw", wouldBeMore: gift{"bob", "root", a, true}},
+			gives: "bob (root) $B; carol (root) $A", note: "because Defaults rootpw", wouldBeMore: gift{"bob", "root", a, true}},
 		"runaspw for a target": {sudoers: "Defaults>postgres runaspw\nalice ALL=(root,postgres) $A", gives: "alice (root) $A"},
 		"targetpw for a command, or on another host": {sudoers: "Defaults@web* rootpw\nDefaults!/run/link/a targetpw\nalice ALL=$A,$B",
 			gives: "alice (root) $B"},
@@ -93,12 +93,12 @@ func TestDraftReadsSudoersAsSudoDoes(t *testing.T) {
 		"a later rule with NOEXEC": {sudoers: "alice ALL=$A,$B\n%ops ALL=NOEXEC: /run/bin/a", gives: "alice (root) $B"},
 		"a working directory":      {sudoers: "alice ALL=$A, CWD=/run $B", gives: "alice (root) $A", note: "runcwd"},
 		"runas_check_shell":        {sudoers: "Defaults runas_check_shell\nalice ALL=(root,app) $A", gives: "alice (root) $A"},
-		"no password to type": {sudoers: "dave ALL=$A, NOPASSWD: $B", gives: "dave (root) $B", note: "none can be given",
+		"no password to type": {sudoers: "dave ALL=$A, NOPASSWD: $B", gives: "dave (root) $B", note: "the user cannot give one",
 			wouldBeMore: gift{"dave", "root", a, true}},
 		"an alias defined twice": {sudoers: "Cmnd_Alias C = $A\nCmnd_Alias D = $B : C = ALL : E = ALL\nalice ALL=C,D,E",
 			gives: "alice (root) $A; alice (root) $B", wouldBeMore: gift{"alice", "root", "/run/bin/c", true}},
 		"a target that does not exist": {sudoers: "alice ALL=(oracle, root) $A", gives: "alice (root) $A", note: "no account oracle"},
-		"a line that sudo skips":       {sudoers: "alice ALL=$A\nbob ALL=ALL, (", gives: "alice (root) $A", note: "not read"},
+		"a line that sudo skips":       {sudoers: "alice ALL=$A\nbob ALL=ALL, (", gives: "alice (root) $A", note: "could not be read"},
 		"exceptions among users and targets": {sudoers: "%ops, !bob ALL=(ALL, !root, postgres) $A",
 			gives: "alice (postgres) $A"},
 		"an exception in a later line": {sudoers: "alice ALL=ALL,$A\n%#200 ALL=!/run/link/b", gives: "alice (root) $A",
@@ -111,8 +111,8 @@ func TestDraftReadsSudoersAsSudoDoes(t *testing.T) {
 			wouldBeMore: gift{"alice", "root", a, true}},
 		"a service's wildcards": {sudoers: "nagios ALL=NOPASSWD: /run/bin/a -x /dev/*, /run/bin/b, /run/bin/c \"\", /run/*/c x",
 			gives: "nagios (root) /run/bin/a -x /dev/*; nagios (root) /run/bin/b *; nagios (root) /run/bin/c",
-			note:  "further options and any file"},
-		"a shared account": {sudoers: "debian ALL=(ALL) NOPASSWD: ALL", gives: "debian (root) ALL", note: "became the person erin"},
+			note:  "extra options and any file"},
+		"a shared account": {sudoers: "debian ALL=(ALL) NOPASSWD: ALL", gives: "debian (root) ALL", note: "became the user erin"},
 	} {
 		t.Run(sentence, func(t *testing.T) {
 			t.Parallel()
