@@ -282,8 +282,8 @@ func TestInvalidNamesAreRefused(t *testing.T) {
 		good  []string
 		bad   []string
 	}{
-		{person, []string{"alice", "_x", "a", "bob-2", long[:31]},
-			[]string{"", "Alice", "2bob", "-x", "a.b", "a b", "a\n", "a\x00", "é", "a%", "a#b", "root+", "a/b",
+		{person, []string{"alice", "_x", "a", "a.b", "bob-2", long[:31]},
+			[]string{"", "Alice", "2bob", "-x", ".a", "a.", "a..b", "a b", "a\n", "a\x00", "é", "a%", "a#b", "root+", "a/b",
 				long[:32]}},
 		{account, []string{"postgres", "_apt", "www-data"},
 			[]string{"", "0", "1000", "a#", "a%", "a+", "a\\", "a:", "a,b", "ALL"}},

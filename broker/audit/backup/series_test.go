@@ -219,10 +219,10 @@ func TestCompressedLayoutAndItsLimits(t *testing.T) {
 		t.Errorf("%+v, %q, %v", head, all, err)
 	}
 	for says, content := range map[string][]byte{
-		"the limit is 4194304":    frames(nil, after, nil, make([]byte, maxLeaf+1)),
-		"the limit is 2147483648": binary.BigEndian.AppendUint32(frames(nil, after), carryover.MaxBytes+1),
-		"truncated":          binary.BigEndian.AppendUint32(frames(nil, after), carryover.MaxBytes),
-		"a part other than the first":       frames(nil, after, []byte("carryover")),
+		"the limit is 4194304":        frames(nil, after, nil, make([]byte, maxLeaf+1)),
+		"the limit is 2147483648":     binary.BigEndian.AppendUint32(frames(nil, after), carryover.MaxBytes+1),
+		"truncated":                   binary.BigEndian.AppendUint32(frames(nil, after), carryover.MaxBytes),
+		"a part other than the first": frames(nil, after, []byte("carryover")),
 	} {
 		if _, _, err := readInside(inside(content)); !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), says) {
 			t.Errorf("got %v, want %q", err, says)

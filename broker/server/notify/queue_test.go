@@ -152,19 +152,19 @@ func TestTextIsNoMarkupInChats(t *testing.T) {
 func TestAMistakeInAnAddressIsNamed(t *testing.T) {
 	mail := Endpoint{URL: "smtp://x"}
 	for want, a := range map[string]Address{
-		"exactly one of url":        {},
-		"unsupported URL":     {Endpoint: Endpoint{URL: "slak://secret"}},
-		"malformed":         {Endpoint: Endpoint{URL: "smtp://a:secret%@x"}},
-		"usehtml":           {Endpoint: Endpoint{URL: "smtp://x/?useHTML=yes"}},
-		"requires signing_key": {Endpoint: Endpoint{URL: "https://x"}},
-		"to=ADDRESS":        {Endpoint: mail},
-		"only supported one is {person}":     {Endpoint: Endpoint{URL: "smtp://x/?from=a&to={user}"}},
-		"only for loopback":     {Endpoint: Endpoint{URL: "http://x", SigningKey: "k"}},
-		"LoadCredential":    {Endpoint: Endpoint{URL: "https://x", SigningKey: "secret"}},
-		"expected requests":     {Endpoint: mail, Events: []string{"request"}},
-		"expected info":         {Endpoint: mail, Severity: "high"},
-		"and a time zone":        {Endpoint: mail, Quiet: "22:00-07:00"},
-		"such as 15m":       {Endpoint: mail, Digest: "15"},
+		"exactly one of url":             {},
+		"unsupported URL":                {Endpoint: Endpoint{URL: "slak://secret"}},
+		"malformed":                      {Endpoint: Endpoint{URL: "smtp://a:secret%@x"}},
+		"usehtml":                        {Endpoint: Endpoint{URL: "smtp://x/?useHTML=yes"}},
+		"requires signing_key":           {Endpoint: Endpoint{URL: "https://x"}},
+		"to=ADDRESS":                     {Endpoint: mail},
+		"only supported one is {person}": {Endpoint: Endpoint{URL: "smtp://x/?from=a&to={user}"}},
+		"only for loopback":              {Endpoint: Endpoint{URL: "http://x", SigningKey: "k"}},
+		"LoadCredential":                 {Endpoint: Endpoint{URL: "https://x", SigningKey: "secret"}},
+		"expected requests":              {Endpoint: mail, Events: []string{"request"}},
+		"expected info":                  {Endpoint: mail, Severity: "high"},
+		"and a time zone":                {Endpoint: mail, Quiet: "22:00-07:00"},
+		"such as 15m":                    {Endpoint: mail, Digest: "15"},
 	} {
 		if _, err := a.route(""); err == nil || !strings.Contains(err.Error(), want) ||
 			strings.Contains(err.Error(), "secret") {

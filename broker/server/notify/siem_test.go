@@ -379,15 +379,15 @@ func TestURLAndAuthorizationAreCompleted(t *testing.T) {
 func TestAMistakeInAFeedIsNamed(t *testing.T) {
 	https, syslog := Endpoint{URL: "https://x"}, Endpoint{URL: "syslog+tls://x"}
 	for want, f := range map[string]Feed{
-		"did you mean receiver: splunk":    {Endpoint: https, Format: "splunk"},
+		"did you mean receiver: splunk": {Endpoint: https, Format: "splunk"},
 		"expected jsonl or ocsf":        {Endpoint: https, Format: "cef"},
-		"loki or datadog":           {Endpoint: https, Receiver: "elastic"},
-		"https:// or syslog+tls://": {Endpoint: Endpoint{URL: "tcp://x"}},
-		"receiver loki requires":       {Endpoint: syslog, Receiver: "loki"},
+		"loki or datadog":               {Endpoint: https, Receiver: "elastic"},
+		"https:// or syslog+tls://":     {Endpoint: Endpoint{URL: "tcp://x"}},
+		"receiver loki requires":        {Endpoint: syslog, Receiver: "loki"},
 		"contains the API key":          {Endpoint: https, Receiver: "datadog"},
-		"tenant is only for":             {Endpoint: https, Tenant: "a"},
-		"max_line is only for":           {Endpoint: https, MaxLine: 9000},
-		"minimum is 2048 bytes":        {Endpoint: syslog, MaxLine: 8},
+		"tenant is only for":            {Endpoint: https, Tenant: "a"},
+		"max_line is only for":          {Endpoint: https, MaxLine: 9000},
+		"minimum is 2048 bytes":         {Endpoint: syslog, MaxLine: 8},
 	} {
 		if _, err := f.route(""); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("want %q, got %v", want, err)

@@ -287,7 +287,7 @@ func TestDiscoveryThatWillNotDoIsRefused(t *testing.T) {
 		"endpoints that do not use https": func(w http.ResponseWriter, self string) {
 			fmt.Fprintf(w, `{"issuer":%q,"authorization_endpoint":"file:///etc/passwd","token_endpoint":%[1]q}`, self)
 		},
-		"body too large":                   func(w http.ResponseWriter, _ string) { w.Write(make([]byte, maxAnswer+1)) },
+		"body too large": func(w http.ResponseWriter, _ string) { w.Write(make([]byte, maxAnswer+1)) },
 		"is down or cannot be reached: the server returned": func(w http.ResponseWriter, _ string) { w.WriteHeader(http.StatusBadGateway) },
 		"does not serve an openid-configuration": func(w http.ResponseWriter, _ string) {
 			http.Error(w, strings.Repeat("long ", 1000), http.StatusNotFound)
