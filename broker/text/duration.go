@@ -38,7 +38,6 @@ func DurationInOneUnit(d statement.Seconds) string {
 
 var (
 	durationForm = regexp.MustCompile(`^(?:(\d{1,7})d)?(?:(\d{1,7})h)?(?:(\d{1,7})m)?(?:(\d{1,7})s)?$`)
-	oneUnitForm  = regexp.MustCompile(`^[1-9]\d*[dhms]$`)
 )
 
 // ParseDuration reads whole numbers with ever smaller units: 90m, 1h30m, 2d. The caller checks the range.
@@ -52,12 +51,4 @@ func ParseDuration(written string) (d statement.Seconds, ok bool) {
 		d += statement.Seconds(count) * unit.length
 	}
 	return d, true
-}
-
-// ParseDurationInOneUnit is ParseDuration for policy.yaml, which takes one number above zero with its unit.
-func ParseDurationInOneUnit(written string) (d statement.Seconds, ok bool) {
-	if !oneUnitForm.MatchString(written) {
-		return 0, false
-	}
-	return ParseDuration(written)
 }

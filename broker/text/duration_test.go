@@ -23,11 +23,6 @@ func TestWhatIsNoDurationIsRefused(t *testing.T) {
 			t.Errorf("%q is read as %d s", written, d)
 		}
 	}
-	for _, written := range []string{"1h30m", "0s", "01h", "12345678s"} {
-		if d, ok := ParseDurationInOneUnit(written); ok {
-			t.Errorf("%q is read as %d s in one unit", written, d)
-		}
-	}
 }
 
 func FuzzParseDuration(f *testing.F) {
@@ -40,7 +35,7 @@ func FuzzParseDuration(f *testing.F) {
 			return
 		}
 		again, _ := ParseDuration(Duration(d))
-		inOneUnit, _ := ParseDurationInOneUnit(DurationInOneUnit(d))
+		inOneUnit, _ := ParseDuration(DurationInOneUnit(d))
 		if again != d || inOneUnit != d {
 			t.Errorf("%q is %d s, and after writing it %d s and %d s", written, d, again, inOneUnit)
 		}

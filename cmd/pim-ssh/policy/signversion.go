@@ -48,7 +48,7 @@ func (j joined) checkReadable(ctx context.Context, env *cli.Env, r revision, all
 	switch {
 	case !raises:
 	case len(obstacles) > 0 && !allowed:
-		return cli.Denied(fmt.Sprintf("upgrade first, or remove what policy.yaml(5) marks as new in %s; to sign anyway, "+
+		return cli.Denied(fmt.Sprintf("upgrade first, or remove the features that require %s (see Upgrading in the manual); to sign anyway, "+
 			"add --allow-unreadable", release),
 			"revision %d requires pim-ssh %s or later, and an older host would start no new grants", r.doc.Revision, release)
 	default:
