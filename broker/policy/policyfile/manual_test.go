@@ -1,7 +1,10 @@
 package policyfile
 
 import (
+	"crypto/ed25519"
+	"encoding/base64"
 	"fmt"
+	"maps"
 	"os"
 	"regexp"
 	"slices"
@@ -9,109 +12,190 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
 
-// TestManualNamesEveryField checks that policy.yaml(5) has an entry with an example for each field, and for nothing
-// else.
+// TestManualNamesEveryField checks that policy.yaml(5) has an entry for each field, and for nothing else. A name that
+// is used in several places needs an entry for each.
 func TestManualNamesEveryField(t *testing.T) {
-	entries := manualEntries(t, "DESCRIPTION")
-	for name, text := range entries {
-		if !strings.Contains(text, ".Dl ") {
-			t.Errorf("policy.yaml(5) gives no example of %s", name)
-		}
+	var documented []string
+	for path, text := range policyEntries(t) {
+		documented = append(documented, lastKey(path))
 		if !strings.Contains(text, "Default") && !strings.Contains(text, "Required") &&
-			!slices.Contains([]string{"names", "labels", "grace"}, name) {
-			t.Errorf("policy.yaml(5) says neither that %s is required nor what its default is", name)
+			!slices.Contains([]string{"roles.hosts.names", "roles.hosts.labels", "roles.offline.grace"}, path) {
+			t.Errorf("policy.yaml(5) says neither that %s is required nor what its default is", path)
 		}
 	}
-	// pim-ssh-alerts(7) has the keys inside alerts and review.
-	names := slices.DeleteFunc(fieldNames(t, "read_policy.go", "read_role.go", "read_issuer.go", "ownaccount.go"), func(name string) bool {
-		return slices.Contains([]string{"severity", "every", "within", "by", "silence"}, name)
-	})
-	names = append(names, fieldNames(t, "pool.go", "recordings.go", "archive.go", "dailybudget.go")...)
+	names := fieldNames(t, "read_policy.go", "read_role.go", "read_hours.go", "read_issuer.go", "ownaccount.go",
+		"pool.go", "recordings.go", "archive.go", "dailybudget.go")
 	for _, f := range roleFields {
 		names = append(names, f.key)
 	}
-	sameNames(t, entries, names, 44)
+	sameNames(t, names, documented, 44)
 }
 
-// TestManualNamesTheVersionOfEachRoleField compares with the version that policy sign writes for the field.
-func TestManualNamesTheVersionOfEachRoleField(t *testing.T) {
-	entries := manualEntries(t, "DESCRIPTION")
+// TestManualHasAValidExampleOfEveryField reads each example at the place that its heading names.
+func TestManualHasAValidExampleOfEveryField(t *testing.T) {
+	for path, text := range policyEntries(t) {
+		examples := yamlExamples(t, text)
+		if len(examples) == 0 {
+			t.Errorf("policy.yaml(5) gives no example of %s", path)
+		}
+		for _, example := range examples {
+			if !regexp.MustCompile(`\b` + lastKey(path) + ":").MatchString(example) {
+				t.Errorf("the example of %s does not use it", path)
+			}
+			r := newReader(path)
+			if root := r.Parse([]byte(nestUnder(path, example))); r.Problems() == 0 {
+				r.policy(root)
+			}
+			for line := range strings.Lines(fmt.Sprint(r.Err())) {
+				if r.Problems() > 0 && !strings.Contains(line, "missing key") { // an example is only a fragment
+					t.Error(line)
+				}
+			}
+		}
+	}
+}
+
+// nestUnder puts the keys of a path above an example, down to the key with which the example begins.
+func nestUnder(path, example string) string {
+	first, _, _ := strings.Cut(example, ":")
+	keys := strings.Split(path, ".")
+	above := slices.Clone(keys[:max(slices.Index(keys, first), 0)])
+	if len(above) > 0 && slices.Contains([]string{"people", "roles", "brokers", "issuers", "machines", "pools"}, above[0]) {
+		above = slices.Insert(above, 1, "example")
+	}
+	for _, key := range slices.Backward(above) {
+		example = key + ":" + strings.ReplaceAll("\n"+strings.TrimSpace(example), "\n", "\n  ") + "\n"
+	}
+	return example
+}
+
+func TestManualHasAValidPolicyAndScenarios(t *testing.T) {
+	doc, err := Read("policy.yaml", []byte(yamlExamples(t, manualSection(t, "Description"))[0]))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := ParseScenarios("scenarios.yaml", []byte(yamlExamples(t, manualSection(t, "Scenarios"))[0]), &doc, 1); err != nil {
+		t.Error(err)
+	}
+}
+
+// TestUpgradePageNamesTheVersionOfEachRoleField compares with the version that policy sign writes for the field.
+func TestUpgradePageNamesTheVersionOfEachRoleField(t *testing.T) {
+	page := string(content(t, "../../../packaging/doc/operate/upgrading.md"))
 	for _, f := range roleFields {
 		doc := policy.Document{Roles: map[statement.RoleName]policy.Role{"r": usesOf(t, f)[0].alone}}
-		want := when(doc.MinVersion() > policy.OldestVersion, fmt.Sprintf("Policy version %d.", doc.MinVersion()))
-		if got := regexp.MustCompile(`Policy version \d+\.`).FindString(entries[f.key]); got != want {
-			t.Errorf("policy.yaml(5) says %q of %s, want %q", got, f.key, want)
+		want := when(doc.MinVersion() > policy.OldestVersion, fmt.Sprint(doc.MinVersion()))
+		got := ""
+		if row := regexp.MustCompile("(?m)^\\|.*`" + f.key + "[`:].*policy version (\\d+) \\|$").FindStringSubmatch(page); row != nil {
+			got = row[1]
+		}
+		if got != want {
+			t.Errorf("the upgrade page gives %s the policy version %q, want %q", f.key, got, want)
 		}
 	}
 }
 
 func TestManualNamesEveryFieldOfScenarios(t *testing.T) {
-	sameNames(t, manualEntries(t, "SCENARIOS"), fieldNames(t, "scenarios.go", "scenarios_signin.go"), 18)
+	var documented []string
+	for path := range entriesOf(manualSection(t, "Scenarios")) {
+		documented = append(documented, lastKey(path))
+	}
+	// A key that both a scenario and an approval have is described once.
+	names := fieldNames(t, "scenarios.go", "scenarios_signin.go")
+	slices.Sort(names)
+	sameNames(t, slices.Compact(names), documented, 18)
 }
 
-// manualEntries returns the entries of a section of policy.yaml(5) by field.
-func manualEntries(t *testing.T, section string) map[string]string {
-	t.Helper()
-	manual, err := os.ReadFile("../../../packaging/man/policy.yaml.5")
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, text, found := strings.Cut(string(manual), "\n.Sh "+section+"\n")
-	if !found {
-		t.Fatalf("policy.yaml(5) has no section %s", section)
-	}
-	text, _, _ = strings.Cut(text, "\n.Sh ")
-	entries := map[string]string{}
-	for _, entry := range strings.Split(text, "\n.It Cm ")[1:] {
-		name, text, _ := strings.Cut(entry, "\n")
-		entries[name] = text
-	}
-	return entries
-}
-
-func sameNames(t *testing.T, entries map[string]string, names []string, least int) {
-	t.Helper()
-	if len(names) < least {
-		t.Fatalf("only %d fields found", len(names))
-	}
-	for _, name := range names {
-		if _, is := entries[name]; !is {
-			t.Errorf("policy.yaml(5) has no entry for %s", name)
-		}
-	}
-	for name := range entries {
-		if !slices.Contains(names, name) {
-			t.Errorf("policy.yaml(5) has an entry for %s, which is not a field", name)
-		}
-	}
-}
-
-// TestManualMarksFieldsThatOnlyBrokersCheck checks that the entries with "only brokers check" are the fields that hosts
+// TestManualMarksFieldsThatOnlyBrokersCheck checks that the entries with "Only brokers check" are the fields that hosts
 // cannot check.
 func TestManualMarksFieldsThatOnlyBrokersCheck(t *testing.T) {
-	manual, err := os.ReadFile("../../../packaging/man/policy.yaml.5")
-	if err != nil {
-		t.Fatal(err)
-	}
 	var marked []string
-	for _, entry := range strings.Split(string(manual), "\n.It Cm ")[1:] {
-		if name, text, _ := strings.Cut(entry, "\n"); strings.Contains(text, "nly brokers check") {
-			marked = append(marked, name)
+	for path, text := range policyEntries(t) {
+		if strings.Contains(strings.Join(strings.Fields(text), " "), "nly brokers check") {
+			marked = append(marked, path)
 		}
 	}
 	var want []string
 	for _, f := range roleFields {
 		if f.onlyBrokers {
-			want = append(want, f.key)
+			want = append(want, "roles."+f.key)
 		}
 	}
-	if diff := cmp.Diff(slices.Sorted(slices.Values(want)), slices.Sorted(slices.Values(marked))); diff != "" {
-		t.Errorf("-want +got\n%s", diff)
+	sameNames(t, want, marked, 1)
+}
+
+const manualPath = "../../../packaging/doc/reference/policy.yaml.md"
+
+func manualSection(t *testing.T, title string) string {
+	t.Helper()
+	_, text, found := strings.Cut(string(content(t, manualPath)), "\n## "+title+"\n")
+	if !found {
+		t.Fatalf("policy.yaml(5) has no section %s", title)
+	}
+	text, _, _ = strings.Cut(text, "\n## ")
+	return text
+}
+
+// policyEntries returns the entries for the keys of a policy, by path.
+func policyEntries(t *testing.T) map[string]string {
+	t.Helper()
+	entries := entriesOf(manualSection(t, "Top-level keys"))
+	for _, title := range regexp.MustCompile(`(?m)^## (Keys of .*)$`).FindAllSubmatch(content(t, manualPath), -1) {
+		maps.Copy(entries, entriesOf(manualSection(t, string(title[1]))))
+	}
+	return entries
+}
+
+// entriesOf returns the text under each heading of a section.
+func entriesOf(section string) map[string]string {
+	entries := map[string]string{}
+	for _, entry := range strings.Split(section, "\n### ")[1:] {
+		path, text, _ := strings.Cut(entry, "\n")
+		entries[path] = text
+	}
+	return entries
+}
+
+func lastKey(path string) string { return path[strings.LastIndexByte(path, '.')+1:] }
+
+// yamlExamples returns the YAML blocks of a text, with real keys instead of the shortened ones.
+func yamlExamples(t *testing.T, text string) []string {
+	t.Helper()
+	everyField := string(content(t, "testdata/good/every_field.yaml"))
+	find := func(pattern string) string { return regexp.MustCompile(pattern).FindString(everyField) }
+	text = strings.NewReplacer(
+		"age1...", find(`age1\w+`),
+		"sk-ecdsa-sha2-nistp256@openssh.com AAAA...", find(`sk-ecdsa-sha2-nistp256@openssh.com \S+`),
+		"MIIB...", strings.Join(strings.Fields(find(`MIIB[^-]+`)), "\n  "),
+	).Replace(text)
+	text = regexp.MustCompile(`AAAA\.\.\.`).ReplaceAllStringFunc(text, func(string) string {
+		public, _, _ := ed25519.GenerateKey(nil) // the default source of randomness does not fail
+		key, err := ssh.NewPublicKey(public)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return base64.StdEncoding.EncodeToString(key.Marshal())
+	})
+	var examples []string
+	for _, block := range regexp.MustCompile("(?s)```yaml\n(.*?)```").FindAllStringSubmatch(text, -1) {
+		examples = append(examples, block[1])
+	}
+	return examples
+}
+
+func sameNames(t *testing.T, fields, documented []string, least int) {
+	t.Helper()
+	if len(fields) < least {
+		t.Fatalf("only %d fields found", len(fields))
+	}
+	if diff := cmp.Diff(slices.Sorted(slices.Values(fields)), slices.Sorted(slices.Values(documented))); diff != "" {
+		t.Errorf("-fields +policy.yaml(5)\n%s", diff)
 	}
 }
 
