@@ -26,11 +26,11 @@ type appliedJSON struct {
 
 func applyCommand(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
-		Use:   "apply SIGNEDFILE",
+		Use:   "apply CHAINFILE",
 		Short: "publish a signed policy file to the brokers",
 		Example: "  pim-ssh policy sign policy.yaml --out chain\n" +
 			"  pim-ssh policy apply chain",
-		Args: cli.OneArg("SIGNEDFILE", "pim-ssh policy sign policy.yaml"),
+		Args: cli.OneArg("CHAINFILE", "pim-ssh policy sign policy.yaml"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return apply(cmd.Context(), env, args[0])
 		},

@@ -81,7 +81,7 @@ func signCommand(env *cli.Env) *cobra.Command {
 	}
 	set := cmd.Flags()
 	set.BoolVar(&flags.first, "first", false, "start a new deployment with this file as its first revision")
-	set.StringVar(&flags.chain, "chain", "", "the `SIGNEDFILE` that the new revision follows (default: that of the "+
+	set.StringVar(&flags.chain, "chain", "", "the `CHAINFILE` that the new revision follows (default: that of the "+
 		"deployment you joined)")
 	set.StringVar(&flags.person, "person", "",
 		"sign as this `USER`, who must be a steward (default: the user who joined, or else the steward whose key is "+
@@ -162,7 +162,7 @@ func chainToFollow(ctx context.Context, env *cli.Env, flags signFlags) (policy.C
 		c, err := env.Offline()
 		if errors.Is(err, client.ErrNotJoined) {
 			err = cli.Invalid("pim-ssh policy sign FILE --first for a new deployment, or pim-ssh account join "+
-				"SIGNEDFILE with the file from a steward",
+				"CHAINFILE with the file from a steward",
 				"%v", err)
 		}
 		if err != nil {
@@ -173,7 +173,7 @@ func chainToFollow(ctx context.Context, env *cli.Env, flags signFlags) (policy.C
 	}
 	data, err := os.ReadFile(flags.chain)
 	if err != nil {
-		return policy.Chain{}, joined{}, cli.Invalid("pim-ssh policy sign FILE --chain SIGNEDFILE", "%v", err)
+		return policy.Chain{}, joined{}, cli.Invalid("pim-ssh policy sign FILE --chain CHAINFILE", "%v", err)
 	}
 	chain, err := client.ReadChain(data)
 	if err != nil {
