@@ -7,11 +7,14 @@ import (
 	"io/fs"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
 
 	"github.com/spf13/cobra"
+
+	"pim-ssh/cmd/pim-ssh/cli"
 )
 
 // hinted matches a command of pim-ssh in a text: its words, and the rest up to the end of the command.
@@ -22,8 +25,6 @@ var longFlag = regexp.MustCompile(`(?:^| )--([a-z][a-z-]*)`)
 // Every command that a message of the brokers or of pim-ssh names exists, with the flags that follow it.
 func TestEveryHintNamesACommandThatExists(t *testing.T) {
 	root := commands(realEnv())
-	root.InitDefaultHelpCmd()
-	root.InitDefaultCompletionCmd()
 	hints := 0
 	for _, folder := range []string{"../../broker", "../../cmd", "../../cluster"} {
 		eachText(t, folder, func(place, text string) {
@@ -43,14 +44,15 @@ func checkHint(t *testing.T, root *cobra.Command, place string, words []string, 
 	t.Helper()
 	cmd, left, err := root.Find(words)
 	if cmd == root || err != nil {
-		if !prose[words[0]] {
+		if !slices.Contains(prose, words[0]) {
 			t.Errorf("%s: pim-ssh %s is no command", place, strings.Join(words, " "))
 		}
 		return
 	}
-	if cmd.HasSubCommands() && cmd.Use == cmd.Name() && len(left) > 0 && !prose[left[0]] {
+	if cli.IsGroup(cmd) && len(left) > 0 && !slices.Contains(prose, left[0]) {
 		t.Errorf("%s: pim-ssh %s is no command", place, strings.Join(words, " "))
 	}
+	rest, _, _ = strings.Cut(rest, "pim-ssh ") // the flags after that belong to another command
 	for _, flag := range longFlag.FindAllStringSubmatch(rest, -1) {
 		if cmd.Flag(flag[1]) == nil && flag[1] != "help" && cmd.Name() != "ssh" {
 			t.Errorf("%s: pim-ssh %s takes no --%s", place, strings.Join(words, " "), flag[1])
@@ -59,8 +61,7 @@ func checkHint(t *testing.T, root *cobra.Command, place string, words []string, 
 }
 
 // prose are words that follow the program's name where no command is meant.
-var prose = map[string]bool{"command": true, "has": true, "itself": true, "sign": true, "this": true, "at": true, "does": true,
-	"sign-in": true, "carryover": true}
+var prose = strings.Fields("agent at carryover command deployment does has itself made policy server sign sign-in this to wrote yourself")
 
 // eachText visits every string literal of the Go files below a folder, except tests.
 func eachText(t *testing.T, folder string, visit func(place, text string)) {
