@@ -8,8 +8,8 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// On Windows two programs read one ssh_config: OpenSSH for Windows, and the ssh of Git for Windows. platform.md has what
-// each makes of paths and commands. This file writes both in the ways that they have in common.
+// On Windows two programs read one ssh_config: OpenSSH for Windows, and the ssh of Git for Windows.
+// packaging/doc/dev/platform.md says how each treats paths and commands. This file writes them in the forms that both accept.
 
 // cmdSpecial has the characters that cmd.exe obeys inside a word.
 const cmdSpecial = "&|<>^%() "
