@@ -125,6 +125,7 @@ var others = map[string][]string{
 		"/usr/lib/systemd/system/pim-ssh-page.service", "/usr/share/man/man8/pim-ssh-page.8.gz",
 		"/usr/share/doc/pim-ssh/examples/page.yaml",
 		"/usr/share/doc/pim-ssh/packaging/doc/README.md", "/usr/share/doc/pim-ssh/packaging/doc/operate/runbooks.md",
+		"/usr/share/doc/pim-ssh/examples/company.yaml", "/usr/share/doc/pim-ssh/examples/company-scenarios.yaml",
 		"/usr/share/doc/pim-ssh/examples/scenarios.yaml"},
 	"pim-ssh-broker": {"/usr/lib/systemd/system/pim-brokerd.service", "/usr/share/man/man5/broker.yaml.5.gz",
 		"/usr/share/doc/pim-ssh-broker/examples/broker.yaml"},

@@ -119,7 +119,7 @@ func (r *lostCluster) backedUp(t *testing.T) {
 	begun := time.Now()
 	got := r.pim(t, "dave", "cluster", "backup", "/home/dave/backup", "--to", r.public).Want(t, 0)
 	t.Logf("backed up in %v: %s", time.Since(begun).Round(time.Millisecond), got.Err)
-	if _, err := fmt.Sscan(got.Err, &r.events); err != nil {
+	if _, err := fmt.Sscanf(got.Err, "verified and encrypted %d events", &r.events); err != nil {
 		t.Fatalf("%v: %s", err, got.Err)
 	}
 	if copied := r.Get(t, "desk", "/home/dave/backup"); bytes.Contains(copied, []byte(whyBackup)) ||
