@@ -41,7 +41,7 @@ func TestAFleetByAnsibleAndADraft(t *testing.T) {
 	c.wantSecondRunUnchanged(t, s)
 	policy := c.mustRun(t, "cat draft/policy.yaml")
 	for _, want := range []string{"ops: [alice, bob, dave]", "{as: postgres, commands:", "login-root:",
-		"cannot restrict it by hosts elsewhere", "cannot restrict it by noexec"} {
+		"cannot express the restriction hosts elsewhere", "cannot express the restriction noexec"} {
 		if !strings.Contains(policy, want) || strings.Contains(policy, "[mallory]") {
 			t.Fatalf("want %q, and no role for mallory:\n%s", want, policy)
 		}
