@@ -63,7 +63,7 @@ var (
 	// travelling are the files that the guides have somebody hand to somebody else.
 	travelling = []string{"chain", "chain.partial", "db1.token", "bastion.token", "record.tar", "epoch", "new-epoch", "c1", "c2"}
 	// onlyLooks matches commands that a reader repeats until they show what the guide says.
-	onlyLooks = regexp.MustCompile(`^(pim-ssh (cluster status|host list|host show|audit|alerts$|inbox|status)|pim-hostd doctor)`)
+	onlyLooks = regexp.MustCompile(`^(pim-ssh (cluster status|host list|audit|alerts$|inbox|status)|pim-hostd doctor)`)
 	// shellPrompt matches the last line of a command that opens a shell.
 	shellPrompt = regexp.MustCompile(`^[a-z]+@[a-z0-9]+:\S+[#$]$`)
 	// question matches output that ends with a question.
@@ -137,7 +137,8 @@ func (r *guideReader) typeCommand(t *testing.T, c guideCommand) {
 		c.line = strings.ReplaceAll(c.line, example, value)
 	}
 	for _, word := range strings.Fields(c.line) {
-		if slices.Contains(travelling, word) && !strings.Contains(c.line, "--out "+word) {
+		if slices.Contains(travelling, word) && !strings.Contains(c.line, "-o "+word) &&
+			!strings.Contains(c.line, "--out "+word) {
 			r.carry(t, word, c.prompt)
 		}
 	}
@@ -155,6 +156,9 @@ func (r *guideReader) typeCommand(t *testing.T, c guideCommand) {
 		}
 		if c.fails {
 			return got.Code != 0 && len(missing) == 0
+		}
+		if strings.HasPrefix(c.line, "ssh ") && strings.Contains(got.Out, "port 22: Connection refused") {
+			return false // a new policy makes the host reload sshd
 		}
 		return !onlyLooks.MatchString(c.line) || got.Code == 0 && len(missing) == 0
 	})
