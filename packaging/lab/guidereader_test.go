@@ -137,8 +137,7 @@ func (r *guideReader) typeCommand(t *testing.T, c guideCommand) {
 		c.line = strings.ReplaceAll(c.line, example, value)
 	}
 	for _, word := range strings.Fields(c.line) {
-		if slices.Contains(travelling, word) && !strings.Contains(c.line, "-o "+word) &&
-			!strings.Contains(c.line, "--out "+word) {
+		if slices.Contains(travelling, word) && !strings.Contains(c.line, "--out "+word) {
 			r.carry(t, word, c.prompt)
 		}
 	}
