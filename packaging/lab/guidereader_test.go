@@ -187,6 +187,9 @@ func (r *guideReader) run(t *testing.T, c guideCommand) labtest.Result {
 	if strings.HasPrefix(c.prompt, "breakglass@") {
 		return r.typeInShell(t, c)
 	}
+	if strings.HasPrefix(c.line, "ssh -f ") {
+		c.setup += "trap '' HUP\n" // unlike a reader's, this terminal may close before ssh has detached from it
+	}
 	command := []string{"env", "NO_COLOR=1", "EDITOR=/srv/editor", "bash", "-o", "pipefail", "-c", c.setup + c.line}
 	person, host, onHost := strings.Cut(strings.TrimSuffix(c.prompt, "$"), "@")
 	if onHost {
