@@ -128,7 +128,7 @@ func (s rhelHost) secondDay(t *testing.T) {
 
 	s.sh(t, "authselect create-profile mine -b local; authselect select custom/mine with-faillock --force")
 	s.await(t, "authselect current --raw | grep -q '^custom/pim-ssh with-faillock *$'")
-	s.sh(t, "journalctl -u pim-hostd | grep 'selected another authselect profile'; ! grep pam_sss /etc/pam.d/system-auth")
+	s.sh(t, "journalctl -u pim-hostd | grep 'a different authselect profile was selected'; ! grep pam_sss /etc/pam.d/system-auth")
 	s.wantSu(t, false)
 
 	// A change of the base counts when it is applied.
