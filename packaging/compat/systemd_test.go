@@ -43,6 +43,9 @@ type caller struct {
 
 const manager = "org.freedesktop.systemd1.Manager"
 
+// startup is when the fake claims to have started, in microseconds of the monotonic clock.
+const startup uint64 = 1e6
+
 // newSystemd serves on the socket until the test ends.
 func newSystemd(t *testing.T, socket string) *systemd {
 	t.Helper()
@@ -177,6 +180,9 @@ func (s *systemd) answer(call *dbus.Message) (answer, done []any, err error) {
 	path, _ := call.Headers[dbus.FieldPath].Value().(dbus.ObjectPath)
 	switch member {
 	case "Get":
+		if call.Body[1] == "UserspaceTimestampMonotonic" {
+			return []any{dbus.MakeVariant(startup)}, nil, nil
+		}
 		state := "inactive"
 		if s.units[unitAt(path)] != nil {
 			state = "active"

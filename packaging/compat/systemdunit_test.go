@@ -59,8 +59,11 @@ func (s *systemd) read(name string) map[string]dbus.Variant {
 			s.t.Errorf("%s: %v", name, err)
 		}
 		text["NextElapseUSecRealtime"] = dbus.MakeVariant(uint64(at.UnixMicro()))
-		text["NextElapseUSecMonotonic"] = dbus.MakeVariant(u.started +
-			u.properties["TimersMonotonic"].Value().([][]any)[0][1].(uint64))
+		timer, base := u.properties["TimersMonotonic"].Value().([][]any)[0], u.started
+		if timer[0] == "OnStartupSec" { // since 0.3.0; OnActiveSec before
+			base = startup
+		}
+		text["NextElapseUSecMonotonic"] = dbus.MakeVariant(base + timer[1].(uint64))
 		text["Unit"] = dbus.MakeVariant(strings.TrimSuffix(name, ".timer") + ".service")
 	} else {
 		text["ControlGroup"] = dbus.MakeVariant(groupOf(name))
