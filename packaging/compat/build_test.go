@@ -24,6 +24,7 @@ type release struct {
 var releases = []release{
 	{"0.1.0", "62820dfe66779d825887c169064811849515cb45", 4},
 	{"0.2.0", "7668ebb802bc16f22ca6ab3fc571bcca80117cf3", 5},
+	{"0.3.0", "fee0336c89ff20b5e4cf5bb7bdbaca2e5b8acc5b", 6},
 }
 
 const top = "../.."
@@ -99,7 +100,7 @@ func compile(t *testing.T, source, into string) {
 	into, err := filepath.Abs(into)
 	must(t, err)
 	withC := "./cmd/pim-hostd"
-	if source == top {
+	if _, err := os.Stat(filepath.Join(source, "cmd", "pim-uplink")); err == nil { // since 0.3.0
 		withC += " ./cmd/pim-uplink"
 	}
 	for _, one := range []struct{ cgo, packages string }{{"0", "./cmd/pim-ssh ./cmd/pim-brokerd"}, {"1", withC}} {

@@ -10,18 +10,22 @@ import (
 	"pim-ssh/packaging/testcache"
 )
 
-// clientRelease is the release against whose broker/client testdata/job was written.
-var clientRelease = releases[1]
+// clientReleases are the releases that have broker/client. testdata/job was written against the first of them.
+var clientReleases = releases[1:]
 
-// TestReleasedClientAPIBuilds compiles a file that spells every name of the released broker/client, and of the types
+// TestReleasedClientAPIBuilds compiles a file that spells every name of a released broker/client, and of the types
 // that its calls take and return. It compiles against that release too, so the file asks for nothing more.
 func TestReleasedClientAPIBuilds(t *testing.T) {
 	t.Parallel()
 	must(t, testcache.Module())
-	released := clientRelease.source(t)
-	program := spellAPI(t, released)
-	for _, source := range []string{released, top} {
-		goIn(t, moduleOf(t, program, source), "build", "-gcflags=-e", ".")
+	for _, r := range clientReleases {
+		t.Run(r.version, func(t *testing.T) {
+			released := r.source(t)
+			program := spellAPI(t, released)
+			for _, source := range []string{released, top} {
+				goIn(t, moduleOf(t, program, source), "build", "-gcflags=-e", ".")
+			}
+		})
 	}
 }
 

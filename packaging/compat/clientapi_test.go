@@ -103,8 +103,7 @@ func (s *speller) spellType(t *types.Named) {
 	case *types.Struct:
 		for field := range under.Fields() {
 			if field.Exported() {
-				s.add("func _(v %s) { var _ *%s = &v.%s }", name, s.typeName(field.Type()), field.Name())
-				s.visit(field.Type())
+				s.spellField(name, field.Name(), field.Type())
 			}
 		}
 	case *types.Interface:
@@ -121,6 +120,41 @@ func (s *speller) spellType(t *types.Named) {
 			s.visit(method.Type())
 		}
 	}
+}
+
+// spellField spells a field of the type owner. If the field's type has no exported name, it spells that type's fields.
+func (s *speller) spellField(owner, path string, t types.Type) {
+	switch t := t.(type) {
+	case *types.Pointer:
+		if isUnexported(t.Elem()) {
+			s.spellField(owner, path, t.Elem())
+			return
+		}
+	case *types.Slice:
+		if isUnexported(t.Elem()) {
+			s.spellField(owner, path+"[0]", t.Elem())
+			return
+		}
+	}
+	if !isUnexported(t) {
+		s.add("func _(v %s) { var _ *%s = &v.%s }", owner, s.typeName(t), path)
+		s.visit(t)
+		return
+	}
+	s.add("func _(v %s) { _ = v.%s }", owner, path)
+	if under, is := t.Underlying().(*types.Struct); is {
+		for field := range under.Fields() {
+			if field.Exported() {
+				s.spellField(owner, path+"."+field.Name(), field.Type())
+			}
+		}
+	}
+}
+
+// isUnexported reports whether t is a named type that other packages cannot spell.
+func isUnexported(t types.Type) bool {
+	named, is := t.(*types.Named)
+	return is && named.Obj().Pkg() != nil && !named.Obj().Exported()
 }
 
 func (s *speller) add(format string, names ...any) {

@@ -22,7 +22,15 @@ var changingFields = []string{"version", "fresh", "last_seen", "reported_at", "l
 var countFields = []string{"events", "statements", "grants"}
 
 // textFields have sentences. A later build may word them differently, but must not leave them empty.
-var textFields = []string{"what", "verdict", "says", "stops", "changes", "gives", "next", "unseen", "text"}
+var textFields = []string{"what", "verdict", "says", "stops", "changes", "gives", "next", "unseen", "text",
+	"holds", "cannot_prove"}
+
+// refusalFields are the sentences of a refusal in the audit log, which stores a code and its arguments. In any other
+// object, "why" is what a user typed, and must not change.
+var refusalFields = []string{"why", "hint"}
+
+// liveFields of a host come from its connection to a broker, and so change when it stops.
+var liveFields = []string{"refusals", "policy_version", "finding_count"}
 
 // readEverything has everybody read what concerns them, with the programs of a build.
 func (l *usedDeployment) readEverything(b build) answers {
@@ -42,6 +50,11 @@ func (l *usedDeployment) readEverything(b build) answers {
 	}
 	if l.release.rules >= 5 {
 		for _, words := range []string{"key list", "alerts --all", "eligibility list"} {
+			seen["frank: "+words] = l.readJSON(b, "frank", strings.Fields(words)...)
+		}
+	}
+	if l.release.rules >= 6 {
+		for _, words := range []string{"subject list", "audit grants --person alice"} {
 			seen["frank: "+words] = l.readJSON(b, "frank", strings.Fields(words)...)
 		}
 	}
@@ -72,6 +85,17 @@ func (l *usedDeployment) readJSON(b build, person string, words ...string) []any
 	}
 }
 
+// forgetLiveState removes the liveFields of a host from the host lists.
+func (v answers) forgetLiveState(name string) {
+	for _, list := range []string{"alice: host list", "frank: host list"} {
+		for _, one := range v[list] {
+			if host := one.(map[string]any); host["name"] == name {
+				maps.DeleteFunc(host, func(field string, _ any) bool { return slices.Contains(liveFields, field) })
+			}
+		}
+	}
+}
+
 // wantAll fails for each value that was there before and is gone or different. New ones are fine.
 func (v answers) wantAll(t *testing.T, before answers, when string) {
 	t.Helper()
@@ -91,7 +115,7 @@ func missing(where string, before, now any) []string {
 		for name, value := range was {
 			if _, there := is[name]; !there {
 				lost = append(lost, fmt.Sprintf("%s.%s is gone; it was %v", where, name, value))
-			} else if slices.Contains(textFields, name) && sentence(value) {
+			} else if isText(was, name) && sentence(value) {
 				lost = append(lost, wantText(where+"."+name, is[name])...)
 			} else if count, counts := value.(float64); counts && slices.Contains(countFields, name) {
 				if more, _ := is[name].(float64); more < count {
@@ -115,6 +139,11 @@ func missing(where string, before, now any) []string {
 		}
 	}
 	return lost
+}
+
+// isText reports whether a field of an object is meant for people.
+func isText(object map[string]any, field string) bool {
+	return slices.Contains(textFields, field) || object["kind"] == "StatementRefused" && slices.Contains(refusalFields, field)
 }
 
 // sentence reports whether a value is text for people, and not a name such as approve.

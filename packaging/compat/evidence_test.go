@@ -5,14 +5,37 @@ import "strings"
 // verifyEvidence writes and verifies evidence of all that the released version recorded, and of what came after it.
 func (l *usedDeployment) verifyEvidence(b build) {
 	l.t.Helper()
-	frank := l.people["frank"]
-	written := l.readJSON(b, "frank", "evidence", "--since", "1d", "-o", "evidence")
-	id := written[0].(map[string]any)["deployment"].(string)
-	text, problems, _ := frank.run(b, "evidence", "verify", "evidence", "--deployment", id)
-	for _, what := range []string{"open", "revoked", "returned", "removed", "after the restore"} {
+	l.wantEvidence(b, l.writeEvidence(b, "evidence"), "open", "revoked", "returned", "removed", "after the restore")
+}
+
+// evidence is a folder of the auditor's, and the deployment that it is about.
+type evidence struct{ folder, deployment string }
+
+// writeEvidence has the auditor write an evidence folder about the last day.
+func (l *usedDeployment) writeEvidence(b build, folder string) evidence {
+	l.t.Helper()
+	written := l.readJSON(b, "frank", "evidence", "--since", "1d", "-o", folder)
+	return evidence{folder, written[0].(map[string]any)["deployment"].(string)}
+}
+
+// wantEvidence checks that a folder proves these grants.
+func (l *usedDeployment) wantEvidence(b build, e evidence, grants ...string) {
+	l.t.Helper()
+	text, problems, _ := l.people["frank"].run(b, "evidence", "verify", e.folder, "--deployment", e.deployment)
+	for _, what := range grants {
 		_, told, _ := strings.Cut(text, "\ng-"+l.stems[what]+"\n")
 		if told, _, _ = strings.Cut(told, "\n\n"); !strings.Contains(told, "of the policy proves the grant") {
 			l.t.Errorf("the evidence does not prove %s:\n%s%s", what, text, problems)
 		}
 	}
+}
+
+// verifyReleasedEvidence checks that this build judges a folder written by the released version as that version does.
+func (l *usedDeployment) verifyReleasedEvidence(old, today build, e evidence) {
+	l.t.Helper()
+	l.wantEvidence(today, e, "open", "revoked", "returned", "removed", "by label")
+	verdict := func(b build) answers {
+		return answers{e.folder: l.readJSON(b, "frank", "evidence", "verify", e.folder, "--deployment", e.deployment)}
+	}
+	verdict(today).wantAll(l.t, verdict(old), "evidence of "+l.release.version)
 }

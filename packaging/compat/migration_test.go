@@ -12,18 +12,14 @@ import (
 	"syscall"
 	"testing"
 
-	"golang.org/x/crypto/ssh"
-
-	"pim-ssh/broker"
-	"pim-ssh/broker/api"
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/brokertest"
-	"pim-ssh/broker/event"
-	"pim-ssh/broker/policy"
-	"pim-ssh/broker/statement"
 	"pim-ssh/cluster/storage"
 )
+
+// compressingRules are the rules from which on brokers compress their events. Only an older disk needs a migration.
+const compressingRules = 6
 
 // migratedBundles is enough for events.db to be written anew.
 const migratedBundles = 5
@@ -61,11 +57,14 @@ type migration struct {
 	events []string
 }
 
-// TestMigrationLosesNothing has each released version write a disk, and this build compress it. strace kills the broker
-// at each step, and has writes fail for lack of room; then the disk is really full.
+// TestMigrationLosesNothing has each release from before compression write a disk, and this build compress it. strace
+// kills the broker at each step, and has writes fail for lack of room; then the disk is really full.
 func TestMigrationLosesNothing(t *testing.T) {
 	today := currentBuild(t)
 	for _, r := range releases {
+		if r.rules >= compressingRules {
+			continue
+		}
 		t.Run(r.version, func(t *testing.T) {
 			t.Parallel()
 			m := newMigration(t, r, today)
@@ -101,14 +100,14 @@ func newMigration(t *testing.T, r release, today build) *migration {
 	for _, name := range brokerNames {
 		m.awaitAnswer(old, name)
 	}
-	m.fillRecord()
+	m.fillRecord(migratedBundles)
 	m.verifyRecords(old)
 	m.upgrade(today, "b1")
 	m.upgrade(today, "b2")
 	m.brokers["b3"].stop(t)
 	m.serveWithFault(migrationSteps[0], "signal=KILL")
 	m.awaitAnswer(today, "b3")
-	for rules := r.rules + 1; rules <= event.Rules; rules++ {
+	for rules := r.rules + 1; rules <= compressingRules; rules++ {
 		m.people["dave"].mustRun(today, 0, "cluster", "rules", strconv.Itoa(rules), "--yes")
 	}
 	m.awaitKill(migrationSteps[0])
@@ -117,32 +116,6 @@ func newMigration(t *testing.T, r release, today build) *migration {
 	must(t, exec.Command("cp", "-a", m.brokers["b3"].dir, m.disk).Run())
 	m.events = m.readEvents()
 	return m
-}
-
-// fillRecord has people ask for a host that is not enrolled. Each refusal is an event.
-func (m *migration) fillRecord() {
-	proof, err := statement.ParseProof([]byte(strings.TrimSpace(read(m.t, m.people["dave"].file("chain")))))
-	must(m.t, err)
-	chain, err := policy.Genesis(proof)
-	must(m.t, err)
-	c := &users{deployment: m.usedDeployment,
-		keys: &brokertest.Deployment{T: m.t, Chain: chain, Keys: map[statement.Person]ssh.Signer{}}}
-	people := []statement.Person{"alice", "erin", "heidi", "ivan"}
-	clients := map[statement.Person]*api.Client{}
-	for _, person := range people {
-		clients[person] = c.client(person)
-	}
-	for person, client := range clients {
-		c.working.Go(func() {
-			for range migratedBundles*audit.Width/len(people) + 3 {
-				ask := c.keys.Ask(person, "web-deploy", "web1", 60, c.keys.Keys[person], nil)
-				if _, err := client.Submit(m.t.Context(), ask); err == nil || broker.KindOf(err) == broker.Unavailable {
-					m.t.Errorf("%s is not refused: %v", person, err)
-				}
-			}
-		})
-	}
-	c.working.Wait()
 }
 
 func (m *migration) file(name string) string { return filepath.Join(m.brokers["b3"].dir, name) }

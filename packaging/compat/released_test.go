@@ -29,7 +29,12 @@ func upgradeFrom(t *testing.T, r release, today build) {
 	old := r.build(t)
 	l := newUsedDeployment(t, r, old)
 	before := l.readEverything(old)
+	var oldEvidence evidence
+	if r.rules >= 6 {
+		oldEvidence = l.writeEvidence(old, "released-evidence")
+	}
 	l.machines["web1"].stop(t) // it will have much to catch up with
+	before.forgetLiveState("web1")
 	people := l.startUsers()
 	for _, name := range brokerNames {
 		l.upgrade(today, name)
@@ -42,6 +47,7 @@ func upgradeFrom(t *testing.T, r release, today build) {
 	people.finish()
 	l.wantOneRecord(today, people.acknowledged)
 	l.readEverything(today).wantAll(t, before, "after the upgrade")
+	l.readEverything(old).wantAll(t, before, "with the released client, after the upgrade")
 	if t.Failed() {
 		return
 	}
@@ -49,12 +55,29 @@ func upgradeFrom(t *testing.T, r release, today build) {
 	l.raiseRules(old, today)
 	l.readEverything(today).wantAll(t, before, "under newer rules")
 	l.upgradeHosts(today)
+	l.useReleasedClient(old)
 	l.continueRequests(today)
-	if r == clientRelease {
+	if r == clientReleases[0] {
 		l.runJob()
 	}
 	l.readOldFiles(old, today)
+	if r.rules >= 6 {
+		l.verifyReleasedEvidence(old, today, oldEvidence)
+		l.continueRules6(today)
+	}
 	l.restoreOldBackup(today)
+}
+
+// useReleasedClient takes a request from start to end with a pim-ssh that has not been upgraded.
+func (l *usedDeployment) useReleasedClient(old build) {
+	l.t.Helper()
+	const what = "released client"
+	l.ask(old, what, "erin", "db-admin@db1", "--for", "20m")
+	l.approve(old, what, "bob")
+	l.awaitOpen("db1", what)
+	l.people["erin"].mustRun(old, 0, "cert", "g-"+l.stems[what])
+	l.people["erin"].mustRun(old, 0, "return", "g-"+l.stems[what], "--no-wait")
+	l.people["erin"].mustRun(old, 6, "cert", "g-"+l.stems[what])
 }
 
 // verifyRecords has an auditor verify every broker's whole record with this build.

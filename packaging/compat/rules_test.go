@@ -12,6 +12,9 @@ import (
 // it says why, and stays stopped.
 func (l *usedDeployment) raiseRules(old, today build) {
 	l.t.Helper()
+	if l.release.rules == event.Rules {
+		return
+	}
 	dave, next := l.people["dave"], strconv.Itoa(l.release.rules+1)
 	refused := func(hint string) {
 		l.t.Helper()
@@ -24,7 +27,7 @@ func (l *usedDeployment) raiseRules(old, today build) {
 	refused("upgrade pim-brokerd on b3 first")
 	l.upgrade(today, "b3")
 	l.brokers["b3"].kill()
-	refused("start it, or: pim-ssh cluster remove b3")
+	refused("start that broker, or remove it: pim-ssh cluster remove b3")
 	l.serve(today, "b3")
 	l.awaitAnswer(today, "b3")
 	for rules := l.release.rules + 1; rules <= event.Rules; rules++ {

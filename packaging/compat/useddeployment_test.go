@@ -19,6 +19,7 @@ type usedDeployment struct {
 	backup     string            // file; age is the key file for it
 	age        string
 	custodians []string // the flags by which they sign a restore, once the policy has custodians
+	proposal   string   // the hash of a policy revision that waits for a signature, from rules 6 on
 }
 
 // newUsedDeployment makes a deployment that has one of each thing that is stored.
@@ -28,6 +29,9 @@ func newUsedDeployment(t *testing.T, r release, b build) *usedDeployment {
 	dave := l.people["dave"]
 	for _, name := range brokerNames {
 		l.awaitAnswer(b, name)
+	}
+	if r.rules >= compressingRules {
+		l.fillRecord(1) // so that the released version writes a compressed bundle
 	}
 	for name, tier := range map[string]string{"db1": "db", "web1": "web", "gone": "db"} {
 		l.enrol(b, name, tier)
@@ -49,6 +53,9 @@ func newUsedDeployment(t *testing.T, r release, b build) *usedDeployment {
 		text, _, _ := l.people["frank"].run(b, "audit", "list")
 		return strings.Contains(text, "policy revision 2")
 	})
+	if r.rules >= 6 {
+		l.useRules6(b)
+	}
 	l.backup = l.backUp(b, "last")
 	return l
 }
@@ -67,7 +74,11 @@ func (l *usedDeployment) enrolMachine(b build, name string) {
 	m := newMachine(l.t, name)
 	l.machines[name] = m
 	write(l.t, m.path("token"), read(l.t, l.people["dave"].file(name+".token")))
-	m.mustRun(b, "enrol", m.path("token"))
+	words := []string{"enrol", m.path("token")}
+	if l.release.rules >= 6 && name == "web1" {
+		words = append(words, "--key-type", "ecdsa")
+	}
+	m.mustRun(b, words...)
 	m.runAgent(b)
 	l.awaitLog(name, "msg=enrolled host="+name)
 }
@@ -151,18 +162,25 @@ func (l *usedDeployment) backUp(b build, name string) string {
 	return name
 }
 
+// signRestore has dave turn a backup into a signed file from which brokers can be restored, and returns its path.
+func (l *usedDeployment) signRestore(b build, backup string) string {
+	l.t.Helper()
+	dave, next := l.people["dave"], backup+".restore"
+	dave.mustRun(b, 0, append([]string{"cluster", "restore", backup, "--identity", l.age, "--why", "a drill",
+		"--despite", "it is one", "--yes", "-o", next}, l.custodians...)...)
+	return dave.file(next)
+}
+
 // restore restores all brokers from a backup that an operator signed.
 func (l *usedDeployment) restore(b build, backup string) {
 	l.t.Helper()
-	dave, next := l.people["dave"], backup+".restore"
 	for _, name := range brokerNames {
 		l.brokers[name].stop(l.t)
 		l.brokerd(b, "quarantine", "--dir", l.brokers[name].dir)
 	}
-	dave.mustRun(b, 0, append([]string{"cluster", "restore", backup, "--identity", l.age, "--why", "a drill",
-		"--despite", "it is one", "--yes", "-o", next}, l.custodians...)...)
+	signed := l.signRestore(b, backup)
 	for _, name := range brokerNames {
-		l.brokerd(b, "restore", dave.file(next), "--dir", l.brokers[name].dir)
+		l.brokerd(b, "restore", signed, "--dir", l.brokers[name].dir)
 		l.serve(b, name)
 	}
 	for _, name := range brokerNames {
@@ -211,6 +229,9 @@ func (l *usedDeployment) revise(b build) {
 	text := strings.Replace(read(l.t, dave.file("policy.yaml")), "longest: 4h", "longest: 5h", 1)
 	if l.release.rules >= 5 {
 		text += l.fieldsOfVersion4()
+	}
+	if l.release.rules >= 6 {
+		text = l.addFieldsOfVersion5(text)
 	}
 	write(l.t, dave.file("policy.yaml"), text)
 	dave.mustRun(b, 0, "policy", "sign", "policy.yaml", "-o", "chain2")

@@ -11,6 +11,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/audit"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -62,6 +63,32 @@ func (l *usedDeployment) startUsers() *users {
 		return err
 	})
 	return c
+}
+
+// fillRecord has people ask for a host that is not enrolled, until that many bundles are full. Each refusal is an event.
+func (l *usedDeployment) fillRecord(bundles int) {
+	proof, err := statement.ParseProof([]byte(strings.TrimSpace(read(l.t, l.people["dave"].file("chain")))))
+	must(l.t, err)
+	chain, err := policy.Genesis(proof)
+	must(l.t, err)
+	c := &users{deployment: l,
+		keys: &brokertest.Deployment{T: l.t, Chain: chain, Keys: map[statement.Person]ssh.Signer{}}}
+	people := []statement.Person{"alice", "erin", "heidi", "ivan"}
+	clients := map[statement.Person]*api.Client{}
+	for _, person := range people {
+		clients[person] = c.client(person)
+	}
+	for person, client := range clients {
+		c.working.Go(func() {
+			for range bundles*audit.Width/len(people) + 3 {
+				ask := c.keys.Ask(person, "web-deploy", "web1", 60, c.keys.Keys[person], nil)
+				if _, err := client.Submit(l.t.Context(), ask); err == nil || broker.KindOf(err) == broker.Unavailable {
+					l.t.Errorf("%s is not refused: %v", person, err)
+				}
+			}
+		})
+	}
+	c.working.Wait()
 }
 
 // chain reads the newest chain file with this build's code.
