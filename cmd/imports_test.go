@@ -33,7 +33,7 @@ var prohibitions = []prohibition{{
 	what: []string{"broker/api", "pam/uplink"},
 	why:  "the agent believes the key fetcher, so that reads nothing of a broker but the provider's TLS",
 }, {
-	who: []string{"broker/...", "certs/...", "cluster/...", "cmd/pim-brokerd"}, what: []string{"pam/..."},
+	who: []string{"broker/...", "certs/...", "cluster/...", "cmd/pim-brokerd/..."}, what: []string{"pam/..."},
 	why: "pam is the host's code; what others need of it belongs under broker",
 }, {
 	who: []string{"broker/...", "certs/...", "cluster/...", "pam/..."}, what: []string{"cmd/..."},
@@ -71,7 +71,7 @@ var prohibitions = []prohibition{{
 	what: []string{"github.com/jedib0t/...", "github.com/schollz/..."},
 	why:  "tables, colour and progress are for the CLI's terminal, and term escapes what goes into them",
 }, {
-	who: []string{"..."}, except: []string{"broker/server/...", "cmd/pim-brokerd"}, what: []string{"broker/server/..."},
+	who: []string{"..."}, except: []string{"broker/server/...", "cmd/pim-brokerd/..."}, what: []string{"broker/server/..."},
 	why: "broker/server and everything below it is what only pim-brokerd runs",
 }, {
 	who: []string{"..."}, what: testSupport,

@@ -9,7 +9,7 @@ import (
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/pool/pooltoken"
+	"pim-ssh/pam/pool/tokenfile"
 )
 
 // PoolAddress is the address of each host of the pools in NewWithPools.
@@ -56,8 +56,8 @@ func (p *Provider) InstanceToken(instance, audience string) string {
 	return p.Token(Claims{"iss": p.Issuer().URL, "aud": audience, "iat": int64(Now()), "sub": "web", "instance": instance})
 }
 
-func (p *Pools) request(pool statement.PoolName) pooltoken.Request {
-	return pooltoken.Request{Chain: p.Chain, Pool: pool, Address: PoolAddress, Now: Now(), Life: 3600, Random: rand.Reader}
+func (p *Pools) request(pool statement.PoolName) tokenfile.Request {
+	return tokenfile.Request{Chain: p.Chain, Pool: pool, Address: PoolAddress, Now: Now(), Life: 3600, Random: rand.Reader}
 }
 
 // ByKey is the token of a host in the pool app.

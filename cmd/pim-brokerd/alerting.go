@@ -11,21 +11,22 @@ import (
 
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/server"
 	"pim-ssh/broker/server/history"
 	"pim-ssh/broker/server/notify"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 	"pim-ssh/broker/text"
-	"pim-ssh/cmd/internal/metrics"
+	"pim-ssh/cmd/internal/exporter"
+	"pim-ssh/cmd/pim-brokerd/metrics"
 )
 
 // oversight is what tells people of the events: the history with its alerts, the journal, and the notifier.
 type oversight struct {
 	*member
 	started  statement.Time
-	counts   eventMetrics
-	causes   metrics.LabelValues // why hosts refuse
-	lines    chan summary.Event  // for the journal, which may hang
+	counts   metrics.Events
+	lines    chan summary.Event // for the journal, which may hang
 	dropped  atomic.Uint64
 	history  history.Runner
 	notifier *notify.Notifier
@@ -33,7 +34,7 @@ type oversight struct {
 
 func newOversight(m *member, credentials string) *oversight {
 	node := m.node.Load()
-	o := &oversight{member: m, started: clock(), counts: newEventMetrics(), lines: make(chan summary.Event, 8192)}
+	o := &oversight{member: m, started: clock(), counts: metrics.NewEvents(), lines: make(chan summary.Event, 8192)}
 	o.history = history.Runner{History: history.New(node, o.tell), File: filepath.Join(m.config.Dir, historyFile),
 		Cluster: node, Others: m.othersHistories, Now: clock, Log: m.log}
 	if err := o.history.Load(o.history.File); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -44,6 +45,15 @@ func newOversight(m *member, credentials string) *oversight {
 	return o
 }
 
+// exporter returns the server of this broker's metrics.
+func (o *oversight) exporter(srv *server.Server, decisions metrics.TimedCluster) exporter.Server {
+	broker := &metrics.Broker{Version: version, Dir: o.config.Dir, Now: clock, Leads: o.Leads,
+		JournalUsed: func() float64 { return float64(len(o.lines)) / float64(cap(o.lines)) },
+		Node:        o.node.Load(), Server: srv, Listener: o.front, Disk: o.disk, Recordings: o.pieces,
+		History: o.history.History, Notifier: o.notifier, Events: o.counts, Decisions: decisions}
+	return broker.Exporter(o.config.Metrics, o.log)
+}
+
 // loggedFor is how old an event may be at the start to be logged. Older ones come when the history is made anew.
 const loggedFor statement.Seconds = 3600
 
@@ -51,7 +61,7 @@ const loggedFor statement.Seconds = 3600
 // thousand hosts send them daily.
 func (o *oversight) tell(row summary.Event) {
 	if row.At >= o.started {
-		o.counts.count(row)
+		o.counts.Count(row)
 	}
 	if row.At < o.started.Add(-loggedFor) || row.Kind == "HostReported" && row.Request == "" {
 		return

@@ -7,6 +7,7 @@ import (
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/summary"
+	"pim-ssh/cmd/pim-brokerd/metrics"
 )
 
 func TestThreatNoHostWritesLinesIntoTheBrokersJournal(t *testing.T) {
@@ -20,7 +21,7 @@ func TestThreatNoHostWritesLinesIntoTheBrokersJournal(t *testing.T) {
 }
 
 func TestAHungJournalStopsNoReader(t *testing.T) {
-	o := &oversight{counts: newEventMetrics(), lines: make(chan summary.Event)}
+	o := &oversight{counts: metrics.NewEvents(), lines: make(chan summary.Event)}
 	if o.tell(summary.Event{Kind: "GrantOpened"}); o.dropped.Load() != 1 {
 		t.Error("the lost line is not counted")
 	}

@@ -13,7 +13,7 @@ import (
 	"pim-ssh/broker/server/chunks"
 	"pim-ssh/broker/server/notify"
 	"pim-ssh/broker/statement"
-	"pim-ssh/cmd/internal/metrics"
+	"pim-ssh/cmd/internal/exporter"
 	"pim-ssh/cmd/internal/program"
 )
 
@@ -46,7 +46,7 @@ type config struct {
 
 	Notify  []notify.Address `yaml:"notify"`
 	Feed    []notify.Feed    `yaml:"feed"`
-	Metrics metrics.Config   `yaml:"metrics"`
+	Metrics exporter.Config  `yaml:"metrics"`
 
 	Recordings chunks.Limits `yaml:"recordings"`
 }

@@ -35,6 +35,7 @@ import (
 	"pim-ssh/cluster/storage/forecast"
 	"pim-ssh/cluster/transport"
 	"pim-ssh/cmd/internal/program"
+	"pim-ssh/cmd/pim-brokerd/metrics"
 )
 
 const (
@@ -151,7 +152,7 @@ func (m *member) run(stopSignal context.Context, node *cluster.Node, ready func(
 	published := make(chan struct{})
 	record := &publish.Publisher{Dir: filepath.Join(m.config.Dir, recordDir), Key: m.secrets.log, Events: node,
 		Bundles: node, Log: m.log, Others: m.othersTiles, Published: published}
-	oversight, decisions := newOversight(m, os.Getenv("CREDENTIALS_DIRECTORY")), newTimedCluster(node)
+	oversight, decisions := newOversight(m, os.Getenv("CREDENTIALS_DIRECTORY")), metrics.NewTimedCluster(node)
 	m.pieces = m.openPieces()
 	srv := server.New(server.Config{Cluster: decisions, Peer: m, Peers: m.calls, Member: m, CA: m.secrets.ca,
 		Seeds: m.secrets.private, Record: record.Read, OwnRecord: record.ReadOwn, Now: clock, Random: rand.Reader, Log: m.log,
@@ -165,7 +166,7 @@ func (m *member) run(stopSignal context.Context, node *cluster.Node, ready func(
 	parts.Go(func() error { defer stop(); return m.handOverAtStop(stopSignal, ctx, node) })
 	for _, run := range []func(context.Context){ // these log their errors and go on
 		sweep.Run, srv.ResealSeeds, srv.FetchProviderKeys, record.Run, oversight.history.Run, oversight.writeJournal,
-		oversight.notifier.Run, oversight.metrics(m.config.Metrics, srv, decisions).Run, m.reportStatus, srv.DropSilentHosts,
+		oversight.notifier.Run, oversight.exporter(srv, decisions).Run, m.reportStatus, srv.DropSilentHosts,
 		srv.WarnOfFillingDisks, func(ctx context.Context) { m.disk.Run(ctx, m.log) },
 		srv.KeepPieces, srv.SumRefusals, record.FetchOldTiles,
 		func(ctx context.Context) {

@@ -7,6 +7,7 @@ import (
 
 	"pim-ssh/cmd/pim-ssh/alerts"
 	"pim-ssh/cmd/pim-ssh/audit"
+	"pim-ssh/cmd/pim-ssh/audit/report"
 	"pim-ssh/cmd/pim-ssh/block"
 	"pim-ssh/cmd/pim-ssh/breakglass"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -76,7 +77,7 @@ func commands(env *cli.Env) *cobra.Command {
 		accountCommand(): {joinCommand, ssh.SetupCommand, whoamiCommand, login.LogoutCommand, totp.Command, phone.PasskeyCommand},
 		accessCommand(): {ssh.Command, ssh.CertCommand, requests.PipelineCommand, renewCommand, requests.ReviewCommand,
 			eligibility.Command},
-		audit.Command(env):  {play.Command, evidence.Command, standing.Command, audit.ReportCommand},
+		audit.Command(env):  {play.Command, evidence.Command, standing.Command, report.Command},
 		alerts.Command(env): {alerts.NotifyCommand},
 	} {
 		root.AddCommand(noun)

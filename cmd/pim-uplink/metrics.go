@@ -8,7 +8,7 @@ import (
 	"log/slog"
 	"net/http"
 
-	"pim-ssh/cmd/internal/metrics"
+	"pim-ssh/cmd/internal/exporter"
 	"pim-ssh/pam/uplink/link"
 )
 
@@ -25,7 +25,7 @@ func (m metricsServer) serve(ctx context.Context, at link.Endpoint, scrape func(
 		}
 		certificate = &pair
 	}
-	return metrics.Serve(ctx, at.Listen, certificate, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	return exporter.Serve(ctx, at.Listen, certificate, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		now, err := scrape(r.Context())
 		if err != nil {
 			http.Error(w, "pim-hostd does not answer", http.StatusServiceUnavailable)
@@ -37,7 +37,7 @@ func (m metricsServer) serve(ctx context.Context, at link.Endpoint, scrape func(
 			}
 			return nil
 		}
-		metrics.Handler(ready, metrics.Func(func(s metrics.Scrape) {
+		exporter.Handler(ready, exporter.Func(func(s exporter.Scrape) {
 			for _, sample := range now.Samples {
 				s.Add(sample.Name, sample.Help, sample.Value, sample.Label...)
 			}

@@ -5,7 +5,7 @@ import (
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/pool/pooltoken"
+	"pim-ssh/pam/pool/tokenfile"
 	"pim-ssh/pam/storage"
 	"pim-ssh/pam/uplink/link"
 )
@@ -49,7 +49,7 @@ func (m *Machine) submit(ctx context.Context, e storage.Enrolment, chain policy.
 	if err != nil {
 		return err
 	}
-	head, err := pooltoken.NewHead(statement.KindEnrolment, chain, m.Clock.Now(), tokenLife, m.Random)
+	head, err := tokenfile.NewHead(statement.KindEnrolment, chain, m.Clock.Now(), tokenLife, m.Random)
 	if err != nil {
 		return err
 	}

@@ -16,7 +16,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/text"
-	"pim-ssh/pam/pool/pooltoken"
+	"pim-ssh/pam/pool/tokenfile"
 	"pim-ssh/pam/storage"
 )
 
@@ -40,7 +40,7 @@ func (m *Machine) newToken(ctx context.Context, chain policy.Chain, admitted sta
 	if err != nil {
 		return tokenFile{}, err
 	}
-	file, err := m.sign(ctx, pool, pooltoken.Request{Chain: chain, Pool: m.Name, Address: address, Admitted: admitted,
+	file, err := m.sign(ctx, pool, tokenfile.Request{Chain: chain, Pool: m.Name, Address: address, Admitted: admitted,
 		Now: m.Clock.Now(), Life: tokenLife, Random: m.Random})
 	if err != nil {
 		return tokenFile{}, err
@@ -49,10 +49,10 @@ func (m *Machine) newToken(ctx context.Context, chain policy.Chain, admitted sta
 	return tokenFile{data, file.Name, file.Token, ed25519.NewKeyFromSeed(file.Secret)}, err
 }
 
-func (m *Machine) sign(ctx context.Context, pool policy.Pool, r pooltoken.Request) (pooltoken.File, error) {
+func (m *Machine) sign(ctx context.Context, pool policy.Pool, r tokenfile.Request) (tokenfile.File, error) {
 	switch {
 	case pool.By != "" && m.TokenCommand == "":
-		return pooltoken.File{}, fmt.Errorf("pool %s requires a token of the workload identity %s: set token_command "+
+		return tokenfile.File{}, fmt.Errorf("pool %s requires a token of the workload identity %s: set token_command "+
 			"in host.yaml", m.Name, pool.By)
 	case pool.By != "":
 		return r.ByMachine(func(audience string) (string, error) {
@@ -63,19 +63,19 @@ func (m *Machine) sign(ctx context.Context, pool policy.Pool, r pooltoken.Reques
 			return token, nil
 		})
 	case m.Key == "":
-		return pooltoken.File{}, fmt.Errorf("pool %s requires a provisioning key: set key in host.yaml", m.Name)
+		return tokenfile.File{}, fmt.Errorf("pool %s requires a provisioning key: set key in host.yaml", m.Name)
 	}
 	name, err := m.nameIn(pool)
 	if err != nil {
-		return pooltoken.File{}, err
+		return tokenfile.File{}, err
 	}
 	data, err := os.ReadFile(m.Key)
 	if err != nil {
-		return pooltoken.File{}, fmt.Errorf("cannot read the pool's provisioning key: %w", err)
+		return tokenfile.File{}, fmt.Errorf("cannot read the pool's provisioning key: %w", err)
 	}
 	key, err := ssh.ParsePrivateKey(data)
 	if err != nil {
-		return pooltoken.File{}, fmt.Errorf("%s: %w: expected a private key without a passphrase", m.Key, err)
+		return tokenfile.File{}, fmt.Errorf("%s: %w: expected a private key without a passphrase", m.Key, err)
 	}
 	return r.ByKey(name, key)
 }

@@ -87,12 +87,13 @@ func TestBatchesGiveTheSameRowsAsSingleReports(t *testing.T) {
 			}
 			fmt.Fprintln(&told[i], grants[0].CSV(), grants[0].Commands)
 		}
-		m := newMonth(day(0).Std())
-		m.chain = d.Chain
-		if err := r.selection(summary.Question{}).Each(m.add); err != nil {
+		// The monthly report counts from these rows.
+		if err := r.selection(summary.Question{}).Each(func(_ event.Event, row summary.Event) error {
+			_, err := fmt.Fprintln(&told[i], row.Kind, row.Report().What, row.Report().Account, row.Report().Command)
+			return err
+		}); err != nil {
 			t.Fatal(err)
 		}
-		fmt.Fprintln(&told[i], m.Events, m.Ran, m.commands)
 	}
 	single, batched := strings.Split(anyID.ReplaceAllString(told[0].String(), ""), "\n"),
 		strings.Split(anyID.ReplaceAllString(told[1].String(), ""), "\n")

@@ -1,5 +1,5 @@
-// Package audit implements the pim-ssh audit commands that read, verify, export and archive the audit log, and the
-// monthly report. They read the brokers' audit logs or a copy of one, check every signature, replay every decision and
+// Package audit implements the pim-ssh audit commands that read, verify, export and archive the audit log.
+// They read the brokers' audit logs or a copy of one, check every signature, replay every decision and
 // show what happened. Verified checkpoints are saved, so that a later audit detects a log that has been changed since.
 //
 // Nothing that a broker returns is used unverified. broker/audit checks trees and checkpoints, and broker/audit/replay

@@ -8,7 +8,7 @@ import (
 
 	"pim-ssh/broker/client"
 	"pim-ssh/cmd/pim-ssh/cli"
-	"pim-ssh/pam/pool/pooltoken"
+	"pim-ssh/pam/pool/tokenfile"
 )
 
 const poolTokenHint = "pim-ssh host token web-7 --address 10.1.0.7 --pool-key FILE --chain FILE"
@@ -23,7 +23,7 @@ func runPoolToken(env *cli.Env, flags tokenFlags) error {
 	if err != nil {
 		return err
 	}
-	r := pooltoken.Request{Address: body.Addresses[0], Now: env.Clock(), Random: env.Random}
+	r := tokenfile.Request{Address: body.Addresses[0], Now: env.Clock(), Random: env.Random}
 	if r.Life, err = cli.ParseDuration(flags.expires); err != nil {
 		return err
 	}

@@ -18,7 +18,7 @@ import (
 	"pim-ssh/broker/client/hostaddr"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
-	"pim-ssh/pam/pool/pooltoken"
+	"pim-ssh/pam/pool/tokenfile"
 )
 
 // Command is pim-ssh host.
@@ -129,7 +129,7 @@ func issueToken(ctx context.Context, c *cli.Connection, body statement.HostToken
 	return saveToken(c.Env, file, path, c.Clock().Add(life))
 }
 
-func saveToken(env *cli.Env, file pooltoken.File, path string, expires statement.Time) error {
+func saveToken(env *cli.Env, file tokenfile.File, path string, expires statement.Time) error {
 	if err := writeTokenFile(path, file); err != nil {
 		return err
 	}
@@ -183,24 +183,24 @@ func parseLabels(typed []string) (map[string]string, error) {
 
 // signToken signs the body with a new one-time key in it, and returns the content of the file.
 func signToken(ctx context.Context, c *cli.Connection, body statement.HostToken,
-	life statement.Seconds) (pooltoken.File, error) {
+	life statement.Seconds) (tokenfile.File, error) {
 	if err := broker.CheckOutsidePools(c.Policy(), body); err != nil {
-		return pooltoken.File{}, err
+		return tokenfile.File{}, err
 	}
 	private, key, err := client.NewKey(c.Random)
 	if err != nil {
-		return pooltoken.File{}, err
+		return tokenfile.File{}, err
 	}
 	if body.Head, err = c.Head(statement.KindHostToken, life); err != nil {
-		return pooltoken.File{}, err
+		return tokenfile.File{}, err
 	}
 	body.Key, body.Expires = key, body.Created.Add(life)
 	proof, err := c.Sign(ctx, body, client.NoTouch)
-	return pooltoken.File{Chain: c.Chain().Proofs(), Token: proof, Secret: private.Seed(), Name: body.Name}, err
+	return tokenfile.File{Chain: c.Chain().Proofs(), Token: proof, Secret: private.Seed(), Name: body.Name}, err
 }
 
 // writeTokenFile writes a new file that only its owner can read, and never over one that is there.
-func writeTokenFile(path string, file pooltoken.File) error {
+func writeTokenFile(path string, file tokenfile.File) error {
 	data, err := file.Encode()
 	if err != nil {
 		return err

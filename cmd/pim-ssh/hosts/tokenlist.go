@@ -13,7 +13,7 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/text"
 	"pim-ssh/cmd/pim-ssh/cli"
-	"pim-ssh/pam/pool/pooltoken"
+	"pim-ssh/pam/pool/tokenfile"
 )
 
 const (
@@ -70,7 +70,7 @@ func runTokens(ctx context.Context, env *cli.Env, flags tokenFlags) error {
 
 // tokenIn reads a token that an earlier command wrote.
 func tokenIn(path string) (token statement.HostToken, there bool) {
-	var file pooltoken.File
+	var file tokenfile.File
 	data, err := os.ReadFile(path)
 	there = err == nil && statement.DecodeStrict(data, &file) == nil &&
 		statement.DecodeStrict(file.Token.Payload, &token) == nil

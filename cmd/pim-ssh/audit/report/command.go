@@ -1,4 +1,4 @@
-package audit
+package report
 
 import (
 	"bytes"
@@ -9,11 +9,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker/summary"
+	"pim-ssh/cmd/pim-ssh/audit"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// ReportCommand is pim-ssh report: one month of the record as one HTML page without scripts.
-func ReportCommand(env *cli.Env) *cobra.Command {
+// Command is pim-ssh audit report.
+func Command(env *cli.Env) *cobra.Command {
 	var name, dir, file string
 	cmd := &cobra.Command{
 		Use:   "report",
@@ -32,13 +33,13 @@ func ReportCommand(env *cli.Env) *cobra.Command {
 	cmd.Flags().StringVar(&name, "month", "", "the `MONTH` in UTC, such as 2026-12 (default: the current month)")
 	cmd.Flags().StringVar(&dir, "dir", "", "read a copy of a broker's audit log in this `DIRECTORY` instead of "+
 		"contacting brokers")
-	AddArchiveFlag(cmd, env)
+	audit.AddArchiveFlag(cmd, env)
 	cli.OutFlag(cmd, env, &file, "write the report to `FILE` (default: report-MONTH.html)")
 	return cmd
 }
 
 func writeReport(ctx context.Context, env *cli.Env, m *month, dir, file string) error {
-	events := Selection{Question: summary.Question{Since: m.since.Add(-leadIn), Until: m.until}}
+	events := audit.Selection{Question: summary.Question{Since: m.since.Add(-leadIn), Until: m.until}}
 	c, err := events.Open(ctx, env, dir)
 	if err != nil {
 		return err

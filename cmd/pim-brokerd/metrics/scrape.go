@@ -1,76 +1,54 @@
-package main
+package metrics
 
 import (
 	"context"
+	"log/slog"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/alert"
-	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/hoststate"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/server"
+	"pim-ssh/broker/server/chunks"
+	"pim-ssh/broker/server/history"
+	"pim-ssh/broker/server/notify"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/summary"
-	"pim-ssh/cmd/internal/metrics"
+	"pim-ssh/cluster"
+	"pim-ssh/cluster/storage/forecast"
+	"pim-ssh/cmd/internal/exporter"
 )
 
-// eventMetrics counts events and alerts. Every broker counts all, so queries take the max of the brokers.
-type eventMetrics struct {
-	events, alerts *prometheus.CounterVec
+// Broker is the parts of a running broker that metrics are read from.
+type Broker struct {
+	Version, Dir string
+	Now          func() statement.Time
+	Leads        func() bool
+	JournalUsed  func() float64 // how full the queue for the journal is, from 0 to 1
+
+	Node       *cluster.Node
+	Server     *server.Server
+	Listener   *server.Listener
+	Disk       *forecast.Disk
+	Recordings *chunks.Store // nil if they cannot be opened
+	History    *history.History
+	Notifier   *notify.Notifier
+	Events     Events
+	Decisions  TimedCluster
+
+	causes exporter.LabelValues // why hosts refuse
 }
 
-func newEventMetrics() eventMetrics {
-	e := eventMetrics{
-		prometheus.NewCounterVec(prometheus.CounterOpts{Name: "pim_broker_events_total",
-			Help: "Audit log events since this broker started. Each report in a batch counts as one event."}, []string{"kind"}),
-		prometheus.NewCounterVec(prometheus.CounterOpts{Name: "pim_broker_alerts_total",
-			Help: "Alerts raised since this broker started."}, []string{"rule"}),
-	}
-	for _, kind := range event.Kinds() { // a series that begins at 1 has no increase
-		e.events.WithLabelValues(string(kind))
-	}
-	for _, rule := range policy.AlertRules() {
-		e.alerts.WithLabelValues(string(rule))
-	}
-	return e
-}
-
-func (e eventMetrics) count(row summary.Event) {
-	if row.Kind == summary.KindAlert {
-		e.alerts.WithLabelValues(row.Detail).Inc()
-	} else {
-		e.events.WithLabelValues(string(row.Kind)).Add(float64(row.Count()))
-	}
-}
-
-// timedCluster measures how long decisions take.
-type timedCluster struct {
-	server.Cluster
-	seconds prometheus.Histogram
-}
-
-func newTimedCluster(c server.Cluster) timedCluster {
-	return timedCluster{c, prometheus.NewHistogram(prometheus.HistogramOpts{Name: "pim_broker_decision_seconds",
-		Help:    "Time from verifying a signed message to committing its result, measured on the leader.",
-		Buckets: prometheus.ExponentialBuckets(0.001, 2, 14)})}
-}
-
-// Propose times one decision.
-func (c timedCluster) Propose(ctx context.Context, command fsm.Command) (fsm.Outcome, error) {
-	defer prometheus.NewTimer(c.seconds).ObserveDuration()
-	return c.Cluster.Propose(ctx, command)
-}
-
-func (o *oversight) metrics(config metrics.Config, srv *server.Server, decisions timedCluster) metrics.Server {
-	node := o.node.Load()
-	scrape := func(s metrics.Scrape) {
-		s.Add("pim_broker_build_info", "The version of pim-brokerd.", 1, "version", version)
-		s.Flag("pim_broker_leader", "Whether this broker is the leader.", o.Leads())
+// Exporter returns the server of the broker's metrics and health checks.
+func (b *Broker) Exporter(config exporter.Config, log *slog.Logger) exporter.Server {
+	node := b.Node
+	scrape := func(s exporter.Scrape) {
+		s.Add("pim_broker_build_info", "The version of pim-brokerd.", 1, "version", b.Version)
+		s.Flag("pim_broker_leader", "Whether this broker is the leader.", b.Leads())
 		s.Flag("pim_broker_disk_low", "Whether the disk is almost full.", node.Low())
-		if room, known := o.disk.Forecast(); known {
+		if room, known := b.Disk.Forecast(); known {
 			s.Add("pim_broker_disk_room_seconds", "Time until the disk is full at last week's growth rate, rounded "+
 				"to whole days.",
 				float64(room.Days())*float64(statement.Day))
@@ -78,29 +56,29 @@ func (o *oversight) metrics(config metrics.Config, srv *server.Server, decisions
 		}
 		s.Add("pim_broker_record_first_event", "Index of the oldest audit log event that this broker still stores.", float64(node.First()))
 		s.Flag("pim_broker_drop_failing", "Whether this broker is failing to drop archived events.", node.WhyNotDropped() != "")
-		s.Add("pim_broker_hosts_connected", "Hosts connected to this broker.", float64(srv.ConnectedHosts()))
-		s.Add("pim_broker_malformed_total", "API calls that were malformed or had an invalid signature.", float64(srv.Malformed()))
+		s.Add("pim_broker_hosts_connected", "Hosts connected to this broker.", float64(b.Server.ConnectedHosts()))
+		s.Add("pim_broker_malformed_total", "API calls that were malformed or had an invalid signature.", float64(b.Server.Malformed()))
 		s.Add("pim_broker_signatures_total", "Signatures verified.", float64(statement.Verifications()))
-		_ = node.ReadStaleUnsynced(func(state *fsm.State) { scrapeState(s, state) }) // a failed node is about to stop
-		for name, failing := range srv.FailingIssuers() {
+		_ = node.ReadStaleUnsynced(func(state *fsm.State) { b.scrapeState(s, state) }) // a failed node is about to stop
+		for name, failing := range b.Server.FailingIssuers() {
 			s.Flag("pim_broker_issuer_failing", "Whether the leader's last attempt to fetch the identity provider's "+
 				"keys failed.", failing, "issuer", string(name))
 		}
-		o.scrapeHosts(s, srv)
-		o.scrapeAlerts(s)
-		o.scrapeLimits(s, srv)
+		b.scrapeHosts(s)
+		b.scrapeAlerts(s)
+		b.scrapeLimits(s)
 	}
-	return metrics.Server{Config: config, Log: o.log,
-		Collectors: []prometheus.Collector{metrics.Func(scrape), o.counts.events, o.counts.alerts, decisions.seconds},
+	return exporter.Server{Config: config, Log: log,
+		Collectors: []prometheus.Collector{exporter.Func(scrape), b.Events.events, b.Events.alerts, b.Decisions.seconds},
 		Ready:      func(ctx context.Context) error { return node.ReadLinearizable(ctx, func(*fsm.State) {}) }}
 }
 
-func scrapeState(s metrics.Scrape, state *fsm.State) {
+func (b *Broker) scrapeState(s exporter.Scrape, state *fsm.State) {
 	if state.Index() == 0 {
 		return
 	}
 	var pending, active, oldest, enforcing, findings float64
-	now, hosts := clock(), state.Hosts()
+	now, hosts := b.Now(), state.Hosts()
 	for _, r := range state.Requests() {
 		if r.StateAt(now) == broker.StatePending {
 			pending, oldest = pending+1, max(oldest, float64(now-r.FiledAt))
@@ -127,10 +105,10 @@ func scrapeState(s metrics.Scrape, state *fsm.State) {
 }
 
 // scrapeHosts adds what hosts say about themselves to any broker.
-func (o *oversight) scrapeHosts(s metrics.Scrape, srv *server.Server) {
+func (b *Broker) scrapeHosts(s exporter.Scrape) {
 	var doc *policy.Document
 	var hosts []fsm.EnrolledHost
-	_ = o.node.Load().ReadStaleUnsynced(func(state *fsm.State) { // a failed node is about to stop
+	_ = b.Node.ReadStaleUnsynced(func(state *fsm.State) { // a failed node is about to stop
 		if state.Index() > 0 {
 			doc, hosts = state.Chain().Current(), state.Hosts()
 		}
@@ -140,9 +118,9 @@ func (o *oversight) scrapeHosts(s metrics.Scrape, srv *server.Server) {
 	}
 	var granting float64
 	refusing := map[string]float64{hoststate.SilentID: 0}
-	for _, host := range srv.HostStates(context.Background(), doc, hosts) {
+	for _, host := range b.Server.HostStates(context.Background(), doc, hosts) {
 		if cause, refuses := host.State.Refusal(); refuses {
-			refusing[o.causes.Of(cause.ID)]++
+			refusing[b.causes.Of(cause.ID)]++
 		} else if host.State.Granting() {
 			granting++
 		}
@@ -153,9 +131,9 @@ func (o *oversight) scrapeHosts(s metrics.Scrape, srv *server.Server) {
 	}
 }
 
-func (o *oversight) scrapeAlerts(s metrics.Scrape) {
+func (b *Broker) scrapeAlerts(s exporter.Scrape) {
 	open := map[policy.Severity]float64{policy.Info: 0, policy.Warning: 0, policy.Critical: 0}
-	o.history.WithDetector(func(d *alert.Detector) {
+	b.History.WithDetector(func(d *alert.Detector) {
 		for _, a := range d.Alerts {
 			if a.AcknowledgedBy == "" {
 				open[a.Severity]++
@@ -165,7 +143,7 @@ func (o *oversight) scrapeAlerts(s metrics.Scrape) {
 	for severity, n := range open {
 		s.Add("pim_broker_alerts_open", "Unacknowledged alerts.", n, "severity", string(severity))
 	}
-	for name, d := range o.notifier.Deliveries() {
+	for name, d := range b.Notifier.Deliveries() {
 		s.Add("pim_broker_notify_sent_total", "Notifications delivered.", float64(d.Sent), "address", name)
 		s.Add("pim_broker_notify_given_up_total", "Notifications dropped because they could not be delivered.", float64(d.Lost), "address", name)
 		s.Flag("pim_broker_notify_failing", "Whether the last delivery attempt failed.", d.Error != "", "address", name)

@@ -1,8 +1,8 @@
-// Package pooltoken creates the token with which a machine enrols in a host pool. It runs on the machine itself or in a
+// Package tokenfile creates the token with which a machine enrols in a host pool. It runs on the machine itself or in a
 // provisioning system.
 //
 // It makes no decisions and does not use the network: brokers and clients verify each token with broker.CheckPoolToken.
-package pooltoken
+package tokenfile
 
 import (
 	"crypto/ed25519"

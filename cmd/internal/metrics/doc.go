@@ -1,4 +1,0 @@
-// Package metrics serves a daemon's Prometheus metrics, /healthz and /readyz on a separate address.
-//
-// The endpoint has no authentication, so a metric never names a user, a host or a request. Read server.go first.
-package metrics

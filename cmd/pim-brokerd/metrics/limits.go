@@ -1,0 +1,43 @@
+package metrics
+
+import (
+	"maps"
+
+	"pim-ssh/broker/alert"
+	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/server/chunks"
+	"pim-ssh/cmd/internal/exporter"
+)
+
+// scrapeLimits gives how much of each of this broker's limits is used.
+func (b *Broker) scrapeLimits(s exporter.Scrape) {
+	used := b.Server.LimitsUsed()
+	used["connections"] = b.Listener.Used()
+	used["journal"] = b.JournalUsed()
+	// a node that fails here is about to stop
+	_ = b.Node.ReadStaleUnsynced(func(state *fsm.State) { maps.Copy(used, state.LimitsUsed(b.Now())) })
+	b.History.WithDetector(func(d *alert.Detector) { used["open_alerts"] = float64(d.Open()) / alert.MaxAlerts })
+	b.scrapeRecordings(s, used)
+	s.Limits("pim_broker_limit_used_ratio", used, b.Dir)
+}
+
+// scrapeRecordings adds the recordings' metrics and their limit's use, once the policy has had recordings.
+func (b *Broker) scrapeRecordings(s exporter.Scrape, used map[string]float64) {
+	if used["recordings"] = 0; b.Node.Chain().KeepRecordings() == 0 {
+		return
+	}
+	var usage chunks.Usage
+	if b.Recordings != nil {
+		usage = b.Recordings.Usage()
+	}
+	used["recordings"] = 1 - float64(usage.Room)/float64(max(1, usage.Used+usage.Room))
+	s.Add("pim_broker_recordings_bytes", "Disk space used by recordings.", float64(usage.Used))
+	s.Add("pim_broker_recordings_room_bytes", "Disk space still available for recordings.", float64(usage.Room))
+	s.Add("pim_broker_pieces_stored_total", "Recording chunks stored.", float64(usage.Stored))
+	s.Add("pim_broker_pieces_damaged_total", "Reads that found damage in a recording file.", float64(usage.Damaged))
+	for name, behind := range b.Server.PiecesBehind() {
+		s.Add("pim_broker_pieces_behind_bytes",
+			"Bytes of another broker's chunk journal that are still to be copied, or -1 if that broker is not responding.",
+			float64(behind), "broker", string(name))
+	}
+}
