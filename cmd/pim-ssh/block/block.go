@@ -85,6 +85,7 @@ func changeCommand(env *cli.Env, lift bool, cmd *cobra.Command) *cobra.Command {
 type change struct {
 	name, subject, why string
 	lift               bool
+	both               bool // keys and SSO identities change, so neither half knows which grants end
 }
 
 func (typed change) user() statement.Person { return statement.Person(strings.ToLower(typed.name)) }
@@ -119,10 +120,19 @@ func (typed change) all(ctx context.Context, c *cli.Connection) error {
 		return keys()
 	case !hasKeys:
 		return typed.subjects(ctx, c)
-	case typed.user() == c.Person() && c.SignedIn() != nil: // the SSO session that signs must be blocked last
-		return errors.Join(keys(), typed.subjects(ctx, c))
 	}
-	return errors.Join(typed.subjects(ctx, c), keys())
+	typed.both = true
+	open, _ := liveGrants(ctx, c) // only to say what ends
+	subjects := func() error { return typed.subjects(ctx, c) }
+	first, last := subjects, keys
+	if typed.user() == c.Person() && !c.SignsByListedKey() { // whatever signs these blocks must be blocked last
+		first, last = keys, subjects
+	}
+	err := errors.Join(first(), last())
+	if !c.JSON() {
+		printEnded(ctx, c, open, typed.user(), typed.lift)
+	}
+	return err
 }
 
 // kinds reports whether the name means keys, SSO identities or both.
@@ -146,7 +156,7 @@ func (typed change) kinds(ctx context.Context, c *cli.Connection) (hasKeys, hasS
 }
 
 func listAll(ctx context.Context, c *cli.Connection) error {
-	if err := listKeys(ctx, c); err != nil {
+	if err := listKeys(ctx, c); err != nil || !c.Oversees() { // other users see only their own keys
 		return err
 	}
 	return listSubjects(ctx, c)

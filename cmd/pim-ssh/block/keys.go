@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -65,10 +66,10 @@ func (typed change) keys(ctx context.Context, c *cli.Connection) (statement.Pers
 	if err != nil {
 		return "", err
 	}
-	return of, submitKeys(ctx, c, statement.Block{Of: of, Keys: keys, Lift: typed.lift, Why: typed.why})
+	return of, typed.submitKeys(ctx, c, statement.Block{Of: of, Keys: keys, Lift: typed.lift, Why: typed.why})
 }
 
-func submitKeys(ctx context.Context, c *cli.Connection, body statement.Block) (err error) {
+func (typed change) submitKeys(ctx context.Context, c *cli.Connection, body statement.Block) (err error) {
 	if body.Lift {
 		// Hosts take a lift only if it is newer than the block, and statements count whole seconds.
 		time.Sleep(time.Second)
@@ -84,7 +85,9 @@ func submitKeys(ctx context.Context, c *cli.Connection, body statement.Block) (e
 	if c.JSON() {
 		return c.Term.JSON(changedJSON{body.Of, body.Keys, answer.Index})
 	}
-	printEnded(ctx, c, open, body.Of, body.Lift)
+	if !typed.both {
+		printEnded(ctx, c, open, body.Of, body.Lift)
+	}
 	printChange(c, body)
 	if body.Keys = slices.DeleteFunc(body.Keys, statement.Key.IsPasskey); !body.Lift && len(body.Keys) > 0 {
 		printStillOpen(ctx, c, body)
@@ -149,6 +152,9 @@ func findKeys(ctx context.Context, c *cli.Connection, name string,
 	owners, err := keyOwners(ctx, c, blocked)
 	if err != nil {
 		return "", nil, err
+	}
+	if lower := strings.ToLower(name); slices.Contains(slices.Collect(maps.Values(owners)), statement.Person(lower)) {
+		name = lower
 	}
 	_, isListed := c.Policy().People[statement.Person(name)]
 	_, isMachine := c.Policy().Machines[statement.Person(name)]
@@ -250,8 +256,10 @@ func listKeys(ctx context.Context, c *cli.Connection) error {
 	if err != nil {
 		return err
 	}
-	if len(blocked) == 0 {
+	if len(blocked) == 0 && c.Oversees() {
 		c.Term.Info("no key is blocked")
+	} else if len(blocked) == 0 {
+		c.Term.Info("none of your keys is blocked")
 	}
 	for _, b := range blocked {
 		if !c.JSON() {

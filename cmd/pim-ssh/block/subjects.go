@@ -68,10 +68,11 @@ func (typed change) subjects(ctx context.Context, c *cli.Connection) error {
 	if err != nil {
 		return cli.Usage("give a user such as zoe@corp, or a workload identity", "%v", err)
 	}
-	return submitSubjects(ctx, c, statement.SubjectBlock{Of: of, Subject: typed.subject, Lift: typed.lift, Why: typed.why})
+	return submitSubjects(ctx, c, statement.SubjectBlock{Of: of, Subject: typed.subject, Lift: typed.lift, Why: typed.why},
+		typed.both)
 }
 
-func submitSubjects(ctx context.Context, c *cli.Connection, typed statement.SubjectBlock) error {
+func submitSubjects(ctx context.Context, c *cli.Connection, typed statement.SubjectBlock, keysToo bool) error {
 	find := subjectsToBlock
 	if typed.Lift {
 		find = subjectsToUnblock
@@ -93,7 +94,9 @@ func submitSubjects(ctx context.Context, c *cli.Connection, typed statement.Subj
 	case typed.Lift:
 		c.Term.Info("unblocked %s; requests and grants that the block ended are not restored", typed.Of)
 	default:
-		printEnded(ctx, c, open, typed.Of, false)
+		if !keysToo {
+			printEnded(ctx, c, open, typed.Of, false)
+		}
 		whose := string(typed.Of)
 		if typed.Subject != "" {
 			whose = fmt.Sprintf("subject %q", typed.Subject)
