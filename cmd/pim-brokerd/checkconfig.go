@@ -5,13 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"net"
 	"os"
 	"strings"
 
 	"pim-ssh/broker/server/notify"
 	"pim-ssh/broker/yamlfile"
 	"pim-ssh/certs/signer"
+	"pim-ssh/cmd/internal/program"
 )
 
 // checkConfig is the command check-config. It only reads files.
@@ -53,7 +53,7 @@ type configCheck struct {
 }
 
 func (k *configCheck) settings(c config, credentials string) {
-	k.report(checkListen(c.Listen), "listen")
+	k.report(program.CheckAddress(c.Listen), "listen")
 	_, err := os.Stat(c.withDefaults().Dir)
 	isSetUp := !errors.Is(err, fs.ErrNotExist)
 	k.key("ca", c.CA, isSetUp)
@@ -62,22 +62,7 @@ func (k *configCheck) settings(c config, credentials string) {
 	k.destinations("notify", addresses)
 	k.destinations("feed", feeds)
 	k.report(c.Metrics.CheckTLS(), "metrics")
-	k.report(checkListen(c.Metrics.Listen), "metrics", "listen")
-}
-
-// checkListen checks the form of an address, which may be left out.
-func checkListen(address string) error {
-	if address == "" {
-		return nil
-	}
-	_, port, err := net.SplitHostPort(address)
-	if err == nil {
-		_, err = net.LookupPort("tcp", port)
-	}
-	if err != nil {
-		return fmt.Errorf(`invalid address %.80q: expected HOST:PORT or ":PORT"`, address)
-	}
-	return nil
+	k.report(program.CheckAddress(c.Metrics.Listen), "metrics", "listen")
 }
 
 // key checks the place of a private key, which may be left out. It never contacts an ssh-agent.

@@ -13,8 +13,8 @@ import (
 	"pim-ssh/broker/server/chunks"
 	"pim-ssh/broker/server/notify"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/yamlfile"
 	"pim-ssh/cmd/internal/exporter"
-	"pim-ssh/cmd/internal/program"
 )
 
 // Default places.
@@ -112,7 +112,7 @@ func parseConfig(path string, data []byte) (config, error) {
 	for i, key := range keys {
 		keys[i] = key[strings.LastIndex(key, ".")+1:]
 	}
-	return c, program.ParseSettings(path, data, keys, &c)
+	return c, yamlfile.Decode(path, data, keys, &c)
 }
 
 // withDefaults fills in every default except the name.

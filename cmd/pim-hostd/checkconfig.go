@@ -5,15 +5,14 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"net"
 	"os"
 
 	"pim-ssh/broker/yamlfile"
+	"pim-ssh/cmd/internal/program"
 )
 
 // checkConfig is `pim-hostd check-config FILE`. It applies the agent's checks, but never falls back to the saved copy,
-// and a missing file is an error. It also checks the metrics address, which the agent checks only when it starts to
-// listen.
+// and a missing file is an error. It also checks the addresses, which the agent checks only when it uses them.
 func checkConfig(w io.Writer, path string) error {
 	data, err := readConfigFile(path)
 	if err != nil {
@@ -23,9 +22,14 @@ func checkConfig(w io.Writer, path string) error {
 	if err != nil {
 		return err
 	}
-	if _, _, err := net.SplitHostPort(c.Metrics.Listen); err != nil && c.Metrics.Listen != "" {
-		return fmt.Errorf("%s: invalid address %.80q: expected HOST:PORT",
-			yamlfile.Locate(path, data, "metrics", "listen"), c.Metrics.Listen)
+	if err := program.CheckAddress(c.Broker); err != nil {
+		return fmt.Errorf("%s: %w", yamlfile.Locate(path, data, "broker"), err)
+	}
+	if err = program.CheckAddress(c.Metrics.Listen); err == nil && c.Metrics.Cert == "" {
+		err = program.CheckLoopback(c.Metrics.Listen)
+	}
+	if err != nil {
+		return fmt.Errorf("%s: %w", yamlfile.Locate(path, data, "metrics", "listen"), err)
 	}
 	fmt.Fprintln(w, path, "is valid")
 	return nil

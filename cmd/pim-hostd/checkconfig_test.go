@@ -37,6 +37,8 @@ func TestCheckConfigNamesEachMistakeWithItsLine(t *testing.T) {
 		"a misspelt key":               {"exmpt: []\n", `:1:1: unknown key "exmpt": did you mean "exempt"?`},
 		"a relative command":           {exemptBackup + "  - account: a\n    commands: [rsync]\n", ":4:"},
 		"a pool without a key":         {"\npool: {name: app, chain: /etc/chain}\n", ":2:"},
+		"a broker without a port":      {"broker: proxy\n", ":1:1: invalid address"},
+		"public metrics without TLS":   {"metrics:\n  listen: \":9444\"\n", ":2:3: a non-loopback address requires TLS"},
 		"metrics without a host":       {"metrics:\n  listen: 9444\n", ":2:"},
 	} {
 		t.Run(sentence, func(t *testing.T) {

@@ -12,7 +12,6 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/yamlfile"
-	"pim-ssh/cmd/internal/program"
 	"pim-ssh/pam/enforce/plan"
 	"pim-ssh/pam/pool"
 )
@@ -80,7 +79,7 @@ func readConfigFile(path string) ([]byte, error) {
 
 func parseConfig(path string, data []byte) (config, error) {
 	var w configYAML
-	if err := program.ParseSettings(path, data, configKeys, &w); err != nil {
+	if err := yamlfile.Decode(path, data, configKeys, &w); err != nil {
 		return config{}, err
 	}
 	return w.config(path, data)

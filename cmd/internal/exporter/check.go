@@ -3,12 +3,9 @@ package exporter
 import (
 	"cmp"
 	"crypto/tls"
-	"errors"
-	"net"
-	"net/netip"
-)
 
-var errNeedsTLS = errors.New("a non-loopback address requires TLS: set cert and key, or listen on 127.0.0.1")
+	"pim-ssh/cmd/internal/program"
+)
 
 // certificate loads the certificate. It returns nil if the settings name none.
 func (c Config) certificate() (*tls.Certificate, error) {
@@ -25,10 +22,5 @@ func (c Config) CheckTLS() error {
 	if certificate, err := c.certificate(); certificate != nil {
 		return err
 	}
-	host, _, err := net.SplitHostPort(c.Listen)
-	ip, _ := netip.ParseAddr(host)
-	if err == nil && (host == "" || ip.IsValid() && !ip.IsLoopback()) {
-		return errNeedsTLS
-	}
-	return nil
+	return program.CheckLoopback(c.Listen)
 }

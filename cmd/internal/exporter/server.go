@@ -13,6 +13,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"pim-ssh/cmd/internal/program"
+
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
@@ -84,7 +86,7 @@ func Serve(ctx context.Context, listen string, certificate *tls.Certificate, han
 		return server.ServeTLS(listener, "", "")
 	}
 	if !listener.Addr().(*net.TCPAddr).IP.IsLoopback() {
-		return errNeedsTLS
+		return program.ErrNeedsTLS
 	}
 	return server.Serve(listener)
 }

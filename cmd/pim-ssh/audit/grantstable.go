@@ -97,7 +97,7 @@ func grantCard(row []term.Cell) term.Card {
 	for i, cell := range row {
 		if header := grantsHeader[i]; i > 0 && cell.Text != "-" {
 			card.Fields = append(card.Fields, term.Field{Label: strings.ToLower(header), Tone: cell.Tone,
-				Lines: []string{cmp.Or(cell.OnTerminal, cell.Text)}, Quoted: header == "REASON"})
+				Lines: []string{cmp.Or(cell.OnTerminal, cell.Text)}, Quoted: header == "REASON" || header == "TICKET"})
 		}
 	}
 	return card

@@ -9,7 +9,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"pim-ssh/cmd/internal/program"
+	"pim-ssh/broker/yamlfile"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
@@ -37,7 +37,7 @@ func readSettings(path string) (settings, error) {
 		return settings{}, err
 	}
 	var s settings
-	if err := program.ParseSettings(path, text, []string{"listen", "certificate", "key", "chain", "state"}, &s); err != nil {
+	if err := yamlfile.Decode(path, text, []string{"listen", "certificate", "key", "chain", "state"}, &s); err != nil {
 		return settings{}, cli.Invalid(manual, "%v", err)
 	}
 	s.Listen, s.State = cmp.Or(s.Listen, ":443"), cmp.Or(s.State, "/var/lib/pim-ssh-page")
