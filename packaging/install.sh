@@ -21,6 +21,7 @@ put 644 "$build/completion.zsh" share/zsh/site-functions/_pim-ssh
 put 644 "$build/completion.fish" share/fish/vendor_completions.d/pim-ssh.fish
 
 echo "installed $root/bin/pim-ssh"
+echo "for Tab completion, add this to ~/.bashrc: source <(pim-ssh completion bash)"
 case ":$PATH:" in
   *":$3/bin:"*) ;;
   *) echo "add it to your PATH: export PATH=\"$3/bin:\$PATH\"" ;;

@@ -28,30 +28,30 @@ import (
 )
 
 // topHelp is the help of pim-ssh itself. It must fit one screen, and name exactly the commands that are not hidden.
-const topHelp = `Just-in-time SSH and sudo access: request a role, get it approved, and it expires by itself.
+const topHelp = `Just-in-time SSH and sudo access: request a role, get approval, and it expires.
 
   pim-ssh request db-admin@db1 --for 1h --why "INC-42 replica lag"
   ssh postgres@db1
 
 Everyday commands:
-  roles, request    see the roles that you are eligible for, and request one
-  status, show      see your requests and grants, or one of them in full
-  extend, cancel    ask for more time, or end your own request or grant
-  sudo, confirm     request a sudo command on a host, and confirm it on your own computer
-  inbox             see the requests that are waiting for you
-  approve, deny     answer a request
-  explain           find out why something was refused
-  login, web        log in with SSO, or do all of this in your browser
+  roles, request   see the roles that you are eligible for, and request one
+  status, show     see your requests and grants, or one of them in full
+  extend, cancel   ask for more time, or end your own request or grant
+  sudo, confirm    request a sudo command on a host; confirm it on your computer
+  inbox            see the requests that are waiting for you
+  approve, deny    answer a request
+  explain          find out why something was refused
+  login, web       log in with SSO, or do all of this in your browser
 
 More commands:
-  account           set up this computer, ssh and MFA
-  access            certificates, CI jobs, eligibility and reviews
-  revoke, block     end someone's grant, or lock out a key or a user (unblock undoes that)
-  host, cluster     manage hosts, and the cluster of brokers
-  policy            edit, check and publish the access policy
-  audit, alerts     read and verify the audit log and recordings, and handle alerts
-  breakglass        get into a host when nothing else works
-Run "pim-ssh COMMAND --help" for examples and flags. Add --json to any command for JSON.`
+  account          join a deployment, set up ssh and MFA, and see who you are
+  access           certificates, CI jobs, eligibility and access reviews
+  revoke, block    end someone's grant, or lock out a key or user (also unblock)
+  host, cluster    manage hosts, and the cluster of brokers
+  policy           edit, check and publish the access policy
+  audit, alerts    search and verify the audit log and recordings; handle alerts
+  breakglass       get into a host when nothing else works
+Run "pim-ssh COMMAND --help" for examples and flags. Add --json for JSON output.`
 
 // constructor makes a command. A cobra command has one parent, so one with two spellings is made twice.
 type constructor func(*cli.Env) *cobra.Command
@@ -107,12 +107,13 @@ func rootCommand(env *cli.Env) *cobra.Command {
 		SilenceErrors:     true,
 		SilenceUsage:      true,
 		CompletionOptions: cobra.CompletionOptions{DisableNoDescFlag: true, HiddenDefaultCmd: true},
-		PersistentPreRun: func(cmd *cobra.Command, args []string) {
+		PersistentPreRunE: func(cmd *cobra.Command, args []string) error {
 			env.OpenTerminal()
 			if cmd.Name() == cobra.ShellCompRequestCmd {
 				cli.PlainFlagTexts(cmd.Root())
 			}
 			env.Command, env.Subject = cli.CommandWords(cmd), strings.Join(args[:min(len(args), 1)], "")
+			return cli.CheckWhy(cmd)
 		},
 	}
 	root.SetVersionTemplate("{{.Version}}\n")

@@ -113,7 +113,7 @@ func printChange(c *cli.Connection, body statement.Block) {
 	if !slices.ContainsFunc(body.Keys, func(key statement.Key) bool { return !key.IsPasskey() }) {
 		return // a passkey opens no account, and signs no revision
 	}
-	c.Term.Info("enforcing hosts refuse it as soon as they receive the block; existing logins continue, but cannot use sudo")
+	c.Term.Info("enforcing hosts refuse it as soon as they receive the block; logins without a grant continue, but cannot use sudo")
 	listed := slices.IndexFunc(body.Keys, func(key statement.Key) bool { return c.Policy().HoldsKey(body.Of, key) })
 	if listed < 0 {
 		return

@@ -102,9 +102,15 @@ func (c *Connection) HostsToComplete(ctx context.Context, typed string) map[stat
 	return saved
 }
 
-// completeNames makes the flags that name a host, a user or a role complete, unless the command has its own completion.
+// flagCandidates complete the flags that many commands have. Without an entry, the shell would offer file names.
+var flagCandidates = map[string]Candidates{"host": Hosts, "person": Users, "role": Roles, "for": nothing, "why": nothing,
+	"ticket": nothing, "timeout": nothing}
+
+func nothing(context.Context, *Connection, string) []string { return nil }
+
+// completeNames makes the flags in flagCandidates complete, unless the command has its own completion.
 func completeNames(cmd *cobra.Command, env *Env) {
-	for name, candidates := range map[string]Candidates{"host": Hosts, "person": Users, "role": Roles} {
+	for name, candidates := range flagCandidates {
 		if cmd.Flags().Lookup(name) != nil || cmd.PersistentFlags().Lookup(name) != nil {
 			_ = cmd.RegisterFlagCompletionFunc(name, Complete(env, candidates)) // fails if it has one
 		}

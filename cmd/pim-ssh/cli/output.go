@@ -28,7 +28,7 @@ var formatNames = []string{"csv", "html", "json", "jsonl", "markdown", "md", "nd
 
 // FormatFlags adds --json and -o, which every command takes.
 func FormatFlags(flags *pflag.FlagSet, env *Env) {
-	flags.BoolFunc("json", "print results as JSON", func(value string) error {
+	flags.BoolFunc("json", "print results as JSON; a list has one object per line", func(value string) error {
 		wanted, err := strconv.ParseBool(value)
 		if wanted {
 			env.Format = JSON

@@ -101,12 +101,23 @@ func flagError(cmd *cobra.Command, err error) error {
 		return unknownCommand(cmd, typed[0])
 	}
 	meant := ""
-	if unknown := new(pflag.NotExistError); errors.As(err, &unknown) && unknown.GetSpecifiedShortnames() == "" {
-		var names []string
-		cmd.Flags().VisitAll(func(flag *pflag.Flag) { names = append(names, flag.Name) })
-		if near, found := text.Nearest(unknown.GetSpecifiedName(), names); found {
+	if unknown, is := errors.AsType[*pflag.NotExistError](err); is {
+		if near, found := nearestFlag(cmd, cmp.Or(unknown.GetSpecifiedShortnames(), unknown.GetSpecifiedName())); found {
 			meant = ": did you mean --" + near + "?"
 		}
 	}
 	return Usage(cmd.CommandPath()+" --help", "%v%s", err, meant)
+}
+
+// nearestFlag returns the flag that a name may mean. The name may have been typed with a single dash.
+func nearestFlag(cmd *cobra.Command, typed string) (name string, found bool) {
+	if typed == "user" { // not a synonym, because pim-ssh sudo has a --user of its own
+		typed = "person"
+	}
+	if cmd.Flags().Lookup(typed) != nil {
+		return typed, true
+	}
+	var names []string
+	cmd.Flags().VisitAll(func(flag *pflag.Flag) { names = append(names, flag.Name) })
+	return text.Nearest(typed, names)
 }
