@@ -86,7 +86,7 @@ func (s fullLab) runsPastTheBudget(t *testing.T, grant string) {
 	s.revise(t, "host: 100MB", "host: 100kB")
 	labtest.WaitFor(t, "a sum of runs", 5*time.Minute, func() bool {
 		s.runMany(t, "more", 20)
-		return strings.Contains(s.pim(t, "alice", "show", grant).Want(t, 0).Out, "only counted, not itemised")
+		return strings.Contains(s.pim(t, "alice", "show", grant).Want(t, 0).Out, " summary ")
 	})
 	s.runMany(t, "hidden", 1)
 	labtest.WaitFor(t, "the run in the journal", time.Minute, func() bool {

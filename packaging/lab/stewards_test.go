@@ -122,7 +122,7 @@ func (s fullLab) stewardComesTooLate(t *testing.T, text string) {
 	s.Exec(t, "desk", "sed", "-i", `s|accounts: .deploy.$|&\n    sudo_from: deploy\n`+
 		`    sudo: [{as: root, commands: [/usr/bin/true]}]|`, "/tmp/rescue.yaml").Want(t, 0)
 	signed := s.pim(t, "carol", "policy", "sign", "/tmp/rescue.yaml", "-o", "/tmp/next").Want(t, 0).Err
-	if !strings.Contains(signed, "revision 6 raises the policy to version 5") {
+	if !strings.Contains(signed, "from revision 6 on, the policy permanently requires pim-ssh 0.3.0 or later") {
 		t.Errorf("carol's pim-ssh policy sign says\n%s", signed)
 	}
 	s.pim(t, "carol", "policy", "apply", "/tmp/next").Want(t, 0)
