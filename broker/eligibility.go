@@ -7,6 +7,7 @@ import (
 	"unicode/utf8"
 
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/sso"
 	"pim-ssh/broker/statement"
 )
 
@@ -107,7 +108,7 @@ func checkRoleDemands(doc *policy.Document, role policy.Role, a SignedRequest) e
 	case !role.TicketFits(a.Ticket):
 		return Refuse(Denied, "ticket-unfit", fmt.Sprintf("%.40s", a.Ticket), a.Role, role.Ticket)
 	case doc.Preapproved(a.Request):
-		return checkSignInDemands(role, a.Role, policy.NoFactor, a.SignedIn, a.Created)
+		return sso.CheckDemands(role, a.Role, policy.NoFactor, a.SignedIn, a.Created)
 	case a.needsTouch(role) && !a.Signer.Presence:
 		return Refuse(Denied, "touch-missing", a.Role)
 	}
@@ -115,7 +116,7 @@ func checkRoleDemands(doc *policy.Document, role policy.Role, a SignedRequest) e
 	if role.NeedsNoApproval() { // nobody would notice a request that is dated back
 		asked = a.EarliestStart()
 	}
-	if err := checkSignInDemands(role, a.Role, role.Factors.Ask, a.SignedIn, asked); err != nil {
+	if err := sso.CheckDemands(role, a.Role, role.Factors.Ask, a.SignedIn, asked); err != nil {
 		return err
 	}
 	return checkSignerFactor(role.Factors.Ask, a.Signer, func(key string) error {
@@ -161,7 +162,7 @@ func checkFactor(kind policy.FactorKind, o statement.Opened) error {
 // checkSignerFactor checks that a signature shows a second factor. refusal makes the error from the key's fingerprint.
 func checkSignerFactor(kind policy.FactorKind, s statement.Signer, refusal func(key string) error) error {
 	switch kind {
-	case policy.NoFactor, policy.TOTP, policy.SignInFactor: // only brokers can check codes; see checkSignInDemands
+	case policy.NoFactor, policy.TOTP, policy.SignInFactor: // only brokers can check codes; see sso.CheckDemands
 		return nil
 	case policy.SecurityKey:
 		if s.Key.SecurityKey() && s.Presence && s.Verified && !s.Synced {

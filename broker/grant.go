@@ -119,7 +119,7 @@ type Host struct {
 }
 
 // MaxAhead is how many seconds in the future a statement's creation time may be.
-const MaxAhead statement.Seconds = 60
+const MaxAhead = statement.MaxAhead
 
 // LiveOn reports why the grant gives no access on this host at this moment; nil when it does. It checks what depends on
 // host and clock. Prove checks the rest.

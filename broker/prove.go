@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/sso"
 	"pim-ssh/broker/statement"
 )
 
@@ -132,7 +133,7 @@ func openRequest(c policy.Chain, p statement.Proof) (SignedRequest, error) {
 	if err != nil {
 		return SignedRequest{}, err
 	}
-	return SignedRequest{Request: body, Hash: o.Hash, Signer: trustedSigner(o, signIn), SignedIn: signIn}, nil
+	return SignedRequest{Request: body, Hash: o.Hash, Signer: sso.TrustedSigner(o, signIn), SignedIn: signIn}, nil
 }
 
 // CheckEligible refuses a request for a role that the requester may not ask for today, and returns the role.
@@ -150,17 +151,7 @@ func CheckEligible(doc *policy.Document, a SignedRequest) (policy.Role, error) {
 	if err := checkOwnAccount(doc, role, a); err != nil {
 		return role, err
 	}
-	return role, checkKeyOwner(doc, a.Person, a.Keys...)
-}
-
-// checkKeyOwner refuses keys that belong to somebody else in the policy.
-func checkKeyOwner(doc *policy.Document, holder statement.Person, keys ...statement.Key) error {
-	for _, key := range keys {
-		if owner, owned := doc.KeyOwner(key); owned && owner != holder {
-			return Refuse(Denied, "key-taken", key.Fingerprint(), owner, holder)
-		}
-	}
-	return nil
+	return role, policy.CheckKeyOwner(doc, a.Person, a.Keys...)
 }
 
 // longestSince returns the least value that the role's longest had in any revision from the requester's to the current
@@ -237,7 +228,7 @@ func (g *Grant) addKey(c policy.Chain, a SignedRequest, p statement.Proof) error
 	case body.Created >= g.Until:
 		return Refuse(Expired, "grant-lapsed", g.ID, g.Until, g.Role)
 	}
-	if err := checkKeyOwner(c.Current(), g.Person, body.Key); err != nil {
+	if err := policy.CheckKeyOwner(c.Current(), g.Person, body.Key); err != nil {
 		return err
 	}
 	if at, held := slices.BinarySearch(g.Keys, body.Key); !held {

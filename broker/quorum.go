@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/sso"
 	"pim-ssh/broker/statement"
 )
 
@@ -206,10 +207,10 @@ func CheckApproval(role policy.Role, r statement.Request, d statement.Decision, 
 	if role.ApproverReason && strings.TrimSpace(d.Reason) == "" {
 		return Refuse(Denied, "decision-without-reason", d.Person, r.Role)
 	}
-	if err := checkSignInDemands(role, r.Role, role.Factors.Approve, signIn, max(d.Created, r.Created)); err != nil {
+	if err := sso.CheckDemands(role, r.Role, role.Factors.Approve, signIn, max(d.Created, r.Created)); err != nil {
 		return err
 	}
-	o.Signers = []statement.Signer{trustedSigner(o, signIn)}
+	o.Signers = []statement.Signer{sso.TrustedSigner(o, signIn)}
 	return checkFactor(role.Factors.Approve, o)
 }
 

@@ -8,6 +8,7 @@ import (
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/idtoken"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/sso"
 	"pim-ssh/broker/statement"
 )
 
@@ -92,7 +93,7 @@ func (s *State) checkStillListed(set policy.KeySet, signIn statement.SignIn) err
 	if s.chain.Current().Issuers[signIn.Issuer].KeySource() != set.From {
 		return nil
 	}
-	_, err := broker.KeyOfToken(s.chain.WithKeys([]policy.KeySet{set}), signIn)
+	_, err := sso.KeyOfToken(s.chain.WithKeys([]policy.KeySet{set}), signIn)
 	return err
 }
 
@@ -133,7 +134,7 @@ func (s *State) keysInUse(source policy.KeySource, keys []idtoken.Key) []idtoken
 			continue
 		}
 		for _, signIn := range broker.SignInsOf(s.requests[stem].Dossier) {
-			if key, err := broker.KeyOfToken(chain, signIn); err == nil {
+			if key, err := sso.KeyOfToken(chain, signIn); err == nil {
 				used[key] = true
 			}
 		}

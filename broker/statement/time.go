@@ -75,3 +75,6 @@ func (t *Time) UnmarshalText(b []byte) error {
 
 // Std returns d as a time.Duration.
 func (d Seconds) Std() time.Duration { return time.Duration(d) * time.Second }
+
+// MaxAhead is how many seconds in the future a statement's creation time may be.
+const MaxAhead Seconds = 60

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/pam/expiry"
 	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/storage"
 )
@@ -59,5 +60,5 @@ func BenchmarkRevocation(b *testing.B) {
 	slices.Sort(took)
 	b.ReportMetric(milliseconds(took[len(took)/2]), "p50-ms")
 	b.ReportMetric(milliseconds(took[len(took)-1]), "max-ms")
-	b.ReportMetric(milliseconds(grace), "floor-ms")
+	b.ReportMetric(milliseconds(expiry.Grace), "floor-ms")
 }

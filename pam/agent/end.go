@@ -9,6 +9,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/atomicfile"
 	"pim-ssh/pam/agent/ledger"
+	"pim-ssh/pam/expiry"
 	"pim-ssh/pam/groups"
 	"pim-ssh/pam/system"
 )
@@ -84,12 +85,12 @@ func (a *Agent) endOrContinue(ctx context.Context, w *window, g ledger.Grant, re
 	if err := a.endGrant(ctx, w); err != nil {
 		return 0, fmt.Errorf("%s, %w", why, err)
 	}
-	a.log.Info("grant ended", "grant", g.ID, "why", why, "sessions", len(w.termination.sessions),
-		"processes", len(w.termination.processes))
+	sessions, processes := w.termination.Found()
+	a.log.Info("grant ended", "grant", g.ID, "why", why, "sessions", sessions, "processes", processes)
 	w.onMachine, w.timersFor, w.withheld = false, 0, false
 	a.reportEndOnce(w)
 	a.observer.GrantClosed(w.stem)
-	w.termination = termination{}
+	w.termination = expiry.Termination{}
 	return longPause, nil
 }
 
@@ -117,7 +118,7 @@ func (a *Agent) endGrant(ctx context.Context, w *window) error {
 // grants' units, its own unit with all processes in it and its timers; and then whatever still carries its groups.
 func (a *Agent) endAllButWindowFile(ctx context.Context, w *window) error {
 	err := a.stopStarts(w)
-	w.termination.count(a.sessionCgroups(w.stem))
+	w.termination.Count(a.sessionCgroups(w.stem))
 	return errors.Join(
 		err,
 		a.leaveGroups(ctx, w),
@@ -152,7 +153,7 @@ func (a *Agent) killSessionsInOtherUnits(ctx context.Context, stem broker.Stem) 
 			cgroups[s.Name()] = cgroup.Child(s.Name())
 		}
 	}
-	return killAll(ctx, cgroups)
+	return expiry.KillAll(ctx, cgroups)
 }
 
 // reportEndOnce reports that a grant ended, once nothing of it is left on this machine.
@@ -160,7 +161,7 @@ func (a *Agent) reportEndOnce(w *window) {
 	g := a.ledger.MarkReported(w.stem)
 	isNew := g.Unreported || w.endUnreported
 	w.endUnreported = false
-	sessions, processes := len(w.termination.sessions), len(w.termination.processes)
+	sessions, processes := w.termination.Found()
 	if g.Refused != nil && sessions == 0 && !a.observer.HasRoom() {
 		return // a broker may have made it up, and takes no reports
 	}

@@ -9,6 +9,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/pam/expiry"
 	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/storage"
 )
@@ -59,14 +60,14 @@ func TestRevokedSessionsAreWarnedThenKilled(t *testing.T) {
 		want := "pim-ssh: " + string(stem.Grant()) + " ends now: ended by revoke"
 		hosttest.WaitFor(t, sentence+" is told", func() bool { return strings.Contains(s.output(), want) })
 	}
-	x.passTime(hangUpAfter)
+	x.passTime(expiry.HangUpAfter)
 	hosttest.WaitFor(t, "a shell that heard of it", func() bool { return signalsOf("hup") != "" })
-	x.passTime(terminateAfter - hangUpAfter)
+	x.passTime(expiry.TerminateAfter - expiry.HangUpAfter)
 	hosttest.WaitFor(t, "the others too", func() bool { return signalsOf("term") != "" && signalsOf("daemon") != "" })
 	if unit, _, _ := x.m.Present(stem); !unit {
 		t.Error("killed before the termination was over")
 	}
-	x.passTime(grace - terminateAfter)
+	x.passTime(expiry.Grace - expiry.TerminateAfter)
 	x.waitPresent(x.first, false)
 	for name, want := range map[string]string{"hup": "hup\n", "term": "term\n", "none": "", "daemon": "term\n"} {
 		if got := signalsOf(name); got != want {
@@ -91,14 +92,14 @@ func TestSessionsAreTerminatedBeforeTheTimersKill(t *testing.T) {
 		t.Fatal(err)
 	}
 	x.m.Clock.Stop()
-	x.passTime(grant.Until.Std().Sub(x.m.Clock.Wall()) - grace)
+	x.passTime(grant.Until.Std().Sub(x.m.Clock.Wall()) - expiry.Grace)
 	hosttest.WaitFor(t, "she is told", func() bool { return strings.Contains(s.output(), "ends now: the grant has expired") })
-	x.passTime(hangUpAfter)
+	x.passTime(expiry.HangUpAfter)
 	hosttest.WaitFor(t, "hung up", func() bool { _, err := os.Stat(filepath.Join(dir, "hup")); return err == nil })
 	if _, sudoers, _ := x.m.Present(x.first.Stem()); !sudoers {
 		t.Error("its rules were gone before its window was over")
 	}
-	x.passTime(grace)
+	x.passTime(expiry.Grace)
 	x.waitPresent(x.first, false)
 	x.wantEnded(2)
 }
@@ -177,7 +178,7 @@ func TestTerminationsRunSideBySide(t *testing.T) {
 			t.Error("killed before its termination was over")
 		}
 	}
-	m.Clock.Pass(grace) // the time of one termination, not of many
+	m.Clock.Pass(expiry.Grace) // the time of one termination, not of many
 	a.reconcile(t.Context())
 	for _, d := range all {
 		m.WantPresent(d.Stem(), false)

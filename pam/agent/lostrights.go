@@ -16,6 +16,7 @@ import (
 	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/pam/expiry"
 	"pim-ssh/pam/system"
 )
 
@@ -28,7 +29,7 @@ import (
 type lostRights struct {
 	checked     statement.PolicyRef // the revision that what runs was checked against; zero: none is known
 	sessions    map[uint64]string   // why each ends, by number
-	termination termination
+	termination expiry.Termination
 	nextStepAt  time.Duration // boottime of the next step
 	failedKills int           // kills that failed, in a row
 }
@@ -198,22 +199,23 @@ func (a *Agent) endSessionsWithoutRights(ctx context.Context) time.Duration {
 		}
 	}
 	why := strings.Join(slices.Sorted(maps.Keys(reasons)), ", or ")
-	if n.termination.killAt == 0 {
-		n.termination.killAt = now + grace
+	if n.termination.KillAt == 0 {
+		n.termination.KillAt = now + expiry.Grace
 	}
-	if left := a.terminate(cgroups, &n.termination, n.termination.killAt-now, "this session ends now: "+why); left > 0 {
+	if left := a.terminate(cgroups, &n.termination, n.termination.KillAt-now, "this session ends now: "+why); left > 0 {
 		n.nextStepAt = now + left
 		return left
 	}
-	if err := killAll(ctx, cgroups); err != nil {
+	if err := expiry.KillAll(ctx, cgroups); err != nil {
 		n.failedKills++
 		wait := pauseAfter(n.failedKills)
 		n.nextStepAt = now + wait
 		a.log.Error("cannot kill the sessions that lost their access; trying again", "why", why, "error", err)
 		return wait
 	}
+	sessions, processes := n.termination.Found()
 	a.log.Info("ended the sessions that lost their access", "why", why, "revision", n.checked.Revision,
-		"sessions", len(n.termination.sessions), "processes", len(n.termination.processes))
+		"sessions", sessions, "processes", processes)
 	a.loop.lostRights = lostRights{checked: n.checked}
 	a.writeCheckedRevision()
 	return longPause

@@ -11,6 +11,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/clock"
+	"pim-ssh/pam/expiry"
 	"pim-ssh/pam/groups"
 )
 
@@ -92,7 +93,7 @@ func (a *Agent) keepOrEnd(ctx context.Context, w *window) error {
 	}
 	w.onMachine = false
 	a.reportEndOnce(w)
-	w.termination = termination{}
+	w.termination = expiry.Termination{}
 	return nil
 }
 

@@ -17,6 +17,7 @@ import (
 	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/clock"
+	"pim-ssh/pam/expiry"
 	"pim-ssh/pam/groups"
 	"pim-ssh/pam/sudoers"
 	"pim-ssh/pam/system"
@@ -45,7 +46,7 @@ type window struct {
 	withheld      bool              // taken off the machine because of a finding, except for its window file
 	endUnreported bool              // it ended under an earlier agent, which left something on the machine
 	lastWarning   warning
-	termination   termination
+	termination   expiry.Termination
 
 	failedOpens, failedEnds int    // since the last that succeeded
 	refusedGroups           string // why some of the grant's groups cannot be given, as last logged

@@ -9,6 +9,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/idtoken"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/sso"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/storage"
 )
@@ -37,9 +38,9 @@ func (l *Ledger) proveWithCopies(d broker.Dossier, kept storage.ProviderKeys) Gr
 	maps.Copy(keys, kept)
 	var lacks, copied statement.IssuerName
 	for _, s := range broker.SignInsOf(d) {
-		key, err := broker.KeyOfToken(withKeptKeys(chain, kept), s)
+		key, err := sso.KeyOfToken(withKeptKeys(chain, kept), s)
 		if err != nil {
-			if key, err = broker.KeyOfToken(believed, s); err == nil {
+			if key, err = sso.KeyOfToken(believed, s); err == nil {
 				copied = s.Issuer
 			}
 		}

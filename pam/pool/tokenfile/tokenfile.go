@@ -1,7 +1,7 @@
 // Package tokenfile creates the token with which a machine enrols in a host pool. It runs on the machine itself or in a
 // provisioning system.
 //
-// It makes no decisions and does not use the network: brokers and clients verify each token with broker.CheckPoolToken.
+// It makes no decisions and does not use the network: brokers and clients verify each token with pools.CheckToken.
 package tokenfile
 
 import (
@@ -15,6 +15,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/pools"
 	"pim-ssh/broker/statement"
 )
 
@@ -68,7 +69,7 @@ func (r Request) ByMachine(fetch func(audience string) (string, error)) (File, e
 		return File{}, err
 	}
 	token.SignIn = signIn
-	if token.Name, err = broker.InstanceName(doc, token, token.Key); err != nil {
+	if token.Name, err = pools.InstanceName(doc, token, token.Key); err != nil {
 		return File{}, err
 	}
 	key, err := ssh.NewSignerFromKey(secret)
@@ -101,7 +102,7 @@ func (r Request) sign(token statement.HostToken, secret ed25519.PrivateKey, key 
 	if err != nil {
 		return File{}, err
 	}
-	if err := broker.CheckPoolMember(r.Chain.Current(), token, public); err != nil {
+	if err := pools.CheckMember(r.Chain.Current(), token, public); err != nil {
 		return File{}, err
 	}
 	proof, err := statement.Sign(token, key)

@@ -1,4 +1,4 @@
-package broker
+package refusal
 
 import (
 	"flag"
@@ -40,7 +40,7 @@ func TestCodesAreFrozen(t *testing.T) {
 	for _, code := range slices.Sorted(maps.Keys(codes)) {
 		fmt.Fprintln(&lines, strings.TrimSpace(string(code)+": "+codes[code].args))
 		if _, known := frozen[code]; !known && !*update {
-			t.Errorf("%s is new: go test ./broker -run TestCodesAreFrozen -update", code)
+			t.Errorf("%s is new: go test ./broker/refusal -run TestCodesAreFrozen -update", code)
 		}
 	}
 	if *update && !t.Failed() {
@@ -68,16 +68,18 @@ func TestACodeOfALaterReleaseIsShownWithItsArguments(t *testing.T) {
 	}
 }
 
-// Refuse takes a code with its arguments, wherever it is called. This package and the state machine never refuse by
+// Refuse takes a code with its arguments, wherever it is called. The rules never refuse by
 // free text, because it could end up in the record.
 func TestRulesRefuseByCode(t *testing.T) {
+	rules := []string{"broker", "broker/sso", "broker/pools", "broker/fsm"}
 	set, calls := token.NewFileSet(), 0
-	err := filepath.WalkDir("..", func(path string, entry os.DirEntry, err error) error {
-		if err != nil || entry.IsDir() || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
+	err := filepath.WalkDir("../..", func(path string, entry os.DirEntry, err error) error {
+		if err != nil || entry.IsDir() || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") ||
+			path == "../../broker/errors.go" { // it only passes its arguments on
 			return err
 		}
 		folder := filepath.ToSlash(filepath.Dir(path))
-		calls += checkRefusals(t, set, path, folder == "../broker" || folder == "../broker/fsm")
+		calls += checkRefusals(t, set, path, slices.Contains(rules, strings.TrimPrefix(folder, "../../")))
 		return nil
 	})
 	if err != nil || calls < 100 {
@@ -99,9 +101,9 @@ func checkRefusals(t *testing.T, set *token.FileSet, path string, onlyCodes bool
 			return true
 		}
 		switch called := types.ExprString(call.Fun); {
-		case onlyCodes && (called == "Refusef" || called == "broker.Refusef"):
+		case onlyCodes && (called == "Refusef" || called == "broker.Refusef" || called == "refusal.Refusef"):
 			t.Errorf("%s: a free text", set.Position(call.Pos()))
-		case onlyCodes && called == "Refuse", called == "broker.Refuse":
+		case onlyCodes && called == "Refuse", called == "broker.Refuse", called == "refusal.Refuse":
 			calls++
 			checkArguments(t, set, call)
 		}

@@ -1,4 +1,4 @@
-package broker
+package refusal
 
 // Code says why something was refused or ended. The record has it with its arguments, so its meaning never changes: a
 // code may be added, with new rules, but none is renamed or reused.
