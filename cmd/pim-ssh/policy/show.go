@@ -1,12 +1,16 @@
 package policy
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
+	"io"
+	"os"
 
 	"github.com/go-json-experiment/json/jsontext"
 	"github.com/spf13/cobra"
 
+	"pim-ssh/broker"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/policy/policyfile"
 	"pim-ssh/broker/statement"
@@ -19,6 +23,7 @@ func showCommand(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "show",
 		Short: "print the current policy as YAML or as the signed JSON",
+		Long:  "--out never replaces a file that has other content, so that you cannot lose your edits.",
 		Example: "  # Export the current policy to edit it\n" +
 			"  pim-ssh policy show --out policy.yaml\n\n" +
 			"  # Print an earlier revision exactly as it was signed\n" +
@@ -29,7 +34,7 @@ func showCommand(env *cli.Env) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return show(c, number)
+			return show(c, number, cmd.Flag("out").Value.String())
 		},
 	}
 	cmd.Flags().Uint64Var(&number, "revision", 0, "show revision `N` (default: the current one)")
@@ -57,7 +62,7 @@ func (showFormat) String() string { return "" }
 
 func (showFormat) Type() string { return "yaml|json" }
 
-func show(c *cli.Connection, number uint64) error {
+func show(c *cli.Connection, number uint64, out string) error {
 	if number == 0 {
 		number = c.Chain().Ref().Revision
 	}
@@ -65,12 +70,36 @@ func show(c *cli.Connection, number uint64) error {
 	if !known {
 		return cli.Missing("pim-ssh policy log", "no such policy revision: %d", number)
 	}
-	if c.JSON() {
-		return c.Term.JSON(jsontext.Value(c.Chain().Proofs()[number-1].Payload))
+	write := func(t *term.Terminal) error {
+		if c.JSON() {
+			return t.JSON(jsontext.Value(c.Chain().Proofs()[number-1].Payload))
+		}
+		t.Bytes([]byte(policyfile.Write(doc)))
+		return nil
 	}
-	c.Term.Info("revision %d, expires %s", number, c.Time(doc.Expires))
-	c.Term.Bytes([]byte(policyfile.Write(doc)))
-	return nil
+	if err := checkNothingIsLost(out, write); err != nil {
+		return err
+	}
+	if !c.JSON() {
+		c.Term.Info("revision %d, expires %s", number, c.Time(doc.Expires))
+	}
+	return write(c.Term)
+}
+
+// checkNothingIsLost refuses the file of --out unless it is new, empty, or already contains what write prints.
+func checkNothingIsLost(path string, write func(*term.Terminal) error) error {
+	if info, err := os.Stat(path); path == "-" || err != nil || info.Size() == 0 {
+		return nil
+	}
+	var wanted bytes.Buffer
+	if err := write(term.New(&wanted, io.Discard, term.Options{})); err != nil {
+		return err
+	}
+	if found, err := cli.ReadFile(path, int64(wanted.Len())); err == nil && bytes.Equal(found, wanted.Bytes()) {
+		return nil
+	}
+	return broker.Refusef(broker.Conflict, "remove the file, or choose another name with --out",
+		"%s already exists with different content, so it was not replaced", path)
 }
 
 // revisionJSON is one line of policy log -o json.
