@@ -52,6 +52,8 @@ func parseFilter(patterns, labels, states []string) (f filter, err error) {
 		if strings.Contains(pattern, "=") {
 			return f, cli.Usage("pim-ssh host list --label "+pattern, "%q is a label, not a host name", pattern)
 		}
+	}
+	for _, pattern := range splitAtCommas(patterns) {
 		if _, err := path.Match(pattern, ""); err != nil {
 			return f, cli.Usage("pim-ssh host list 'db*'", "invalid pattern %q: use *, ? and [a-z] as in a shell", pattern)
 		}
@@ -67,6 +69,27 @@ func parseFilter(patterns, labels, states []string) (f filter, err error) {
 	}
 	f.labels, err = parseLabels(labels)
 	return f, err
+}
+
+// splitAtCommas turns db1,web1 into two patterns. An empty part stays, and matches no host.
+func splitAtCommas(arguments []string) (patterns []string) {
+	for _, argument := range arguments {
+		patterns = append(patterns, strings.Split(argument, ",")...)
+	}
+	return patterns
+}
+
+// explainUnknownLabels names the label keys that no host has, each with the nearest one that exists.
+func (f filter) explainUnknownLabels(c *cli.Connection, all []Host) {
+	known := map[string]string{}
+	for _, host := range all {
+		maps.Copy(known, host.Labels)
+	}
+	for _, key := range slices.Sorted(maps.Keys(f.labels)) {
+		if _, exists := known[key]; !exists {
+			c.Term.Info("no host has a label named %s%s", key, cli.DidYouMean(key, slices.Collect(maps.Keys(known))))
+		}
+	}
 }
 
 func (f filter) isEmpty() bool { return len(f.patterns)+len(f.labels)+len(f.states) == 0 }

@@ -79,6 +79,7 @@ one of the names and all of the labels and states. The states are:
   ready, not-ready       the host reports no findings; or it has findings, or has not reported
   refusing               the host would refuse a grant now, or is not responding`,
 		Example: `  pim-ssh host list
+  pim-ssh host list db1,web1
   pim-ssh host list 'db*' web1
   pim-ssh host list --label tier=db --state not-ready
 
@@ -143,6 +144,7 @@ func list(ctx context.Context, c *cli.Connection, wanted filter) error {
 	switch {
 	case len(shown) > 0:
 	case len(all) > 0:
+		wanted.explainUnknownLabels(c, all)
 		c.Term.Info("no hosts match the filter; to list all hosts, run: pim-ssh host list")
 	case c.JSON():
 	case !c.Oversees():
