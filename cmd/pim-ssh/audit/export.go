@@ -24,10 +24,11 @@ func exportCommand(env *cli.Env, dir *string) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "export",
 		Short: "export events for a spreadsheet, a script or a SIEM",
-		Example: `  pim-ssh audit export --since 2026-12-01 --person alice --format csv --out alice.csv
+		Example: `  pim-ssh audit export --since 2026-12-01 --person alice --out alice.csv
   pim-ssh audit export --since 7d --format ocsf --out events.jsonl`,
 		Args: cli.NoArgs("pim-ssh audit export --out FILE"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			format := formatOfOut(cmd, format, "csv")
 			if !slices.Contains(exportFormats, format) {
 				return cli.Usage("--format jsonl, csv or ocsf", "unknown format %q", format)
 			}
@@ -39,7 +40,7 @@ func exportCommand(env *cli.Env, dir *string) *cobra.Command {
 		},
 	}
 	flags.Add(cmd)
-	cmd.Flags().StringVar(&format, "format", "jsonl", "the output `FORMAT`: jsonl, csv or ocsf")
+	cmd.Flags().StringVar(&format, "format", "jsonl", "the output `FORMAT`: jsonl, csv or ocsf; --out FILE.csv implies csv")
 	_ = cmd.RegisterFlagCompletionFunc("format", cobra.FixedCompletions(exportFormats, cobra.ShellCompDirectiveNoFileComp)) // the flag exists
 	cli.RedirectFlag(cmd, env)
 	return cmd

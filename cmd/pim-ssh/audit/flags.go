@@ -3,6 +3,9 @@ package audit
 import (
 	"cmp"
 	"context"
+	"path/filepath"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -58,6 +61,16 @@ func (f SelectionFlags) open(ctx context.Context, env *cli.Env, dir string) (*Se
 		_, err = s.Open(ctx, env, dir)
 	}
 	return s, err
+}
+
+// formatOfOut returns the format that the extension of --out names, if it is one of those given. Otherwise, and if the
+// user chose a format with a flag, it returns chosen.
+func formatOfOut(cmd *cobra.Command, chosen string, formats ...string) string {
+	extension := strings.ToLower(strings.TrimPrefix(filepath.Ext(cmd.Flag("out").Value.String()), "."))
+	if slices.ContainsFunc([]string{"format", "json", "output"}, cmd.Flags().Changed) || !slices.Contains(formats, extension) {
+		return chosen
+	}
+	return extension
 }
 
 func parsePast(text string, now statement.Time) (statement.Time, error) {

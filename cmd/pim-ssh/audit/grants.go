@@ -27,9 +27,10 @@ for each break-glass or console session.
 		Example: `  # Who had access to db1 on 1 December?
   pim-ssh audit grants --host db1 --since 2026-12-01 --until 2026-12-02
   # All access as root in the last 90 days, for a spreadsheet
-  pim-ssh audit grants --account root --since 90d --format csv --out root.csv`,
+  pim-ssh audit grants --account root --since 90d --out root.csv`,
 		Args: cli.NoArgs("pim-ssh audit grants --host HOST"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			format := formatOfOut(cmd, format, "csv", "json")
 			if !slices.Contains([]string{"", "text", "csv", "json"}, format) {
 				return cli.Usage("--format text, csv or json", "unknown format %q", format)
 			}
@@ -59,7 +60,8 @@ for each break-glass or console session.
 	flags.Add(cmd)
 	cmd.Flags().StringVar(&account, "account", "", "only grants for this `ACCOUNT`, by login or sudo; break-glass "+
 		"and console sessions are always listed")
-	cmd.Flags().StringVar(&format, "format", "", "the output `FORMAT`: text, csv or json (default: text)")
+	cmd.Flags().StringVar(&format, "format", "", "the output `FORMAT`: text, csv or json (default: csv or json if --out "+
+		"has that extension, otherwise text)")
 	_ = cmd.RegisterFlagCompletionFunc("format", cobra.FixedCompletions([]string{"text", "csv", "json"},
 		cobra.ShellCompDirectiveNoFileComp)) // the flag exists
 	cli.RedirectFlag(cmd, env)

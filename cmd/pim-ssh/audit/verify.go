@@ -203,15 +203,18 @@ func printVerdict(env *cli.Env, v verdictJSON) error {
 			part = fmt.Sprintf(" from event %d onwards (earlier events were not checked)", v.From)
 		}
 		env.Term.Result("%s: %s%s: %d events, root %s, signed by %s", v.Record, verifiedWord, part, v.Events, v.Root, v.SignedBy)
-		refused := "none refused"
-		if v.Refused > 0 {
-			refused = fmt.Sprintf("%d refused", v.Refused)
-		}
+		messages := cli.Count(int(v.Statements), "signed message") + " verified"
 		if v.ByPasskey > 0 {
-			refused += fmt.Sprintf(", %d by passkey", v.ByPasskey)
+			messages += fmt.Sprintf(", %d by passkey", v.ByPasskey)
 		}
-		env.Term.Info("%s", fmt.Sprintf("  %s verified, %s; %s recomputed", cli.Count(int(v.Statements), "signed message"),
-			refused, cli.Count(int(v.Grants), "grant")))
+		if v.Refused == 0 {
+			messages += ", none refused by the brokers"
+		}
+		env.Term.Info("  %s; %s recomputed", messages, cli.Count(int(v.Grants), "grant"))
+		if v.Refused > 0 {
+			env.Term.Info("  the log also shows %s that the brokers refused; this is not a verification failure",
+				cli.Count(int(v.Refused), "request"))
+		}
 		return nil
 	}
 	env.Term.Result("%s: %s", v.Record, failedWord)
