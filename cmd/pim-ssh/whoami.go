@@ -86,13 +86,20 @@ func showWhoami(ctx context.Context, c *cli.Connection) error {
 		known := term.Field{Label: "known by", Lines: []string{requests.KnownByText(c.Policy().SignInOf(me.Person))}}
 		card = card.With([]term.Field{known}).With(requests.SignInFields(me.SignIn, c.Clock()))
 	}
+	roles, totpLabel := term.Field{Label: "may ask", Lines: me.mayAsk(c)}, "codes" // scripts may read these in a pipe
+	if c.Term.Columns() > 0 {
+		roles.Label, totpLabel = "roles", "TOTP"
+		for i, line := range roles.Lines {
+			roles.Lines[i] = "can request " + line
+		}
+	}
 	c.Term.Card(card.With([]term.Field{
-		{Label: "may ask", Lines: me.mayAsk(c)},
+		roles,
 		{Label: "approves", Lines: cli.Strings(me.Approves)},
 		{Label: "also", Lines: me.duties()},
 		{Label: "keys", Lines: cli.Fingerprints(me.Keys)},
 		{Label: "passkeys", Lines: cli.Fingerprints(me.Passkeys)},
-		{Label: "codes", Lines: cli.NonEmpty(codes.Text), Tone: codes.Tone},
+		{Label: totpLabel, Lines: cli.NonEmpty(codes.Text), Tone: codes.Tone},
 		{Label: "policy", Lines: []string{fmt.Sprintf("revision %d, expires %s", me.Policy.Revision,
 			c.Time(me.Expires))}},
 		{Label: "deployment", Lines: []string{me.Deployment.String()}},

@@ -228,7 +228,9 @@ func printProposed(c *cli.Connection, r revision) error {
 	c.Term.Result("%s", r.proof.Hash())
 	switch state {
 	case "in-force":
-		c.Term.Info("revision %d is now in effect", r.doc.Revision)
+		if c.Term.Columns() == 0 { // the client has just said so too; scripts may look for this line
+			c.Term.Info("revision %d is now in effect", r.doc.Revision)
+		}
 	case "announced":
 		c.Term.Info("the brokers have announced revision %d, and it takes effect after %s", r.doc.Revision, text.DurationInOneUnit(announced.Delay))
 	default:

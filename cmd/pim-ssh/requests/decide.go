@@ -2,6 +2,7 @@ package requests
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 
@@ -89,6 +90,11 @@ func decisionCommand(env *cli.Env, flags *Choice, use, short string) *cobra.Comm
 }
 
 func decide(ctx context.Context, env *cli.Env, id string, flags Choice) error {
+	var malformed *broker.Error
+	if errors.As(client.CheckID(id), &malformed) {
+		malformed.Hint = "pim-ssh inbox"
+		return malformed
+	}
 	c, err := env.Connect(ctx)
 	if err != nil {
 		return err

@@ -22,6 +22,7 @@ import (
 	"pim-ssh/broker/summary"
 	"pim-ssh/broker/text"
 	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/ssh"
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
@@ -189,11 +190,56 @@ func explainRole(ctx context.Context, c *cli.Connection, what string, who asker,
 	default:
 		e.Next = []string{next}
 	}
+	if !who.supposed {
+		e.addOwnGrants(ctx, c, name, where, next)
+	}
 	hasListedKey := !who.supposed && !q.Policy.SignInOf(who.Person).ProvidersWord()
 	if ends := fsm.EligibleUntil(q.Policy, who.Person, name); ends != 0 && hasListedKey {
 		e.Next = append(e.Next, fmt.Sprintf("pim-ssh access renew %s --until DATE --why \"…\"", name))
 	}
 	return e, nil
+}
+
+// addOwnGrants adds the user's active and scheduled grants of a role on the hosts in question, and how to use them. If
+// active grants cover all the named hosts, it drops the command that requests the role.
+func (e *explanation) addOwnGrants(ctx context.Context, c *cli.Connection, role statement.RoleName, where roleScope,
+	request string) {
+	brokers, err := c.API(ctx)
+	if err != nil {
+		return
+	}
+	views, _ := brokers.AllRequests(ctx) // the rules hold without them
+	var lines, next []string
+	uncovered := slices.Clone(where.Names)
+	for _, view := range views {
+		if !c.MayOwn(view.Person) {
+			continue
+		}
+		r, err := c.VerifyViewContext(ctx, view)
+		if err != nil || !c.Owns(r) || r.Role != role || r.Grant == nil || !IsOpen(r, c.Clock()) {
+			continue
+		}
+		hosts := slices.DeleteFunc(slices.Clone(c.GrantedHosts(*r.Grant)), func(host statement.HostName) bool {
+			return len(where.Names) > 0 && !slices.Contains(where.Names, host)
+		})
+		if len(hosts) == 0 {
+			continue
+		}
+		id, scope := cli.ShortID(r.GrantID()), cli.Scope(hosts, nil)
+		if r.Grant.From > c.Clock() {
+			lines = append(lines, fmt.Sprintf("scheduled for you on %s from %s until %s (%s)", scope,
+				c.Instant(r.Grant.From), c.Instant(r.Grant.Until), id))
+			continue
+		}
+		CollectIfReady(ctx, c, r) // so that the ssh commands work
+		lines = append(lines, fmt.Sprintf("already granted to you on %s as %s, until %s", scope, id, c.Until(r.Grant.Until)))
+		next = append(append(next, ssh.LoginCommands(*r.Grant, hosts)...), extendCommandLine(r))
+		uncovered = slices.DeleteFunc(uncovered, func(host statement.HostName) bool { return slices.Contains(hosts, host) })
+	}
+	if len(where.Names) > 0 && len(uncovered) == 0 {
+		e.Next = slices.DeleteFunc(e.Next, func(command string) bool { return command == request })
+	}
+	e.Lines, e.Next = append(lines, e.Lines...), append(next, e.Next...)
 }
 
 // addBlock adds a block of the person's sign-ins, if brokers show one to the caller and the role rests on a sign-in.
@@ -314,7 +360,7 @@ func nextForGrant(c *cli.Connection, r client.Request, now statement.Time) []str
 	live := phase == broker.PhaseActive || phase == broker.PhaseWaiting
 	switch {
 	case live && c.Owns(r):
-		return append(loginCommands(*r.Grant, c.GrantedHosts(*r.Grant)), "pim-ssh access cert "+cli.ShortID(r.GrantID()), extendCommandLine(r),
+		return append(ssh.LoginCommands(*r.Grant, c.GrantedHosts(*r.Grant)), "pim-ssh access cert "+cli.ShortID(r.GrantID()), extendCommandLine(r),
 			"pim-ssh cancel "+cli.ShortID(r.GrantID()))
 	case live:
 		return []string{"pim-ssh revoke " + cli.ShortID(r.GrantID()) + " --why \"…\""}
@@ -350,7 +396,7 @@ func explainRefusal(ctx context.Context, c *cli.Connection, who asker,
 		}
 	}
 	e.What, e.title = "refusal of "+last.Command+" "+last.About, ""
-	e.Lines = append([]string{c.Time(last.At) + ", " + string(last.Kind) + ": " + last.Message},
+	e.Lines = append([]string{"refused at " + c.Time(last.At) + " with this message:", last.Message},
 		e.Lines...)
 	if last.Hint != "" {
 		inHint := func(next string) bool { return strings.Contains(last.Hint, next) }

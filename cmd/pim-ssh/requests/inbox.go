@@ -60,6 +60,10 @@ type Item struct {
 
 	at   statement.Time // when it arrived; zero if only Row says so
 	tone term.Tone      // of the role
+
+	// A terminal shows a request's reason alone in the WHY column, and the notes about it under the table.
+	reason string
+	notes  []string
 }
 
 // cells is Row for a table.
@@ -67,7 +71,18 @@ func (item Item) cells(c *cli.Connection) []term.Cell {
 	cells := term.Cells(item.Row...)
 	role, asked := slices.Index(inboxHeader, "ROLE"), slices.Index(inboxHeader, "ASKED")
 	cells[role].Tone, cells[asked] = item.tone, c.TimeCell(item.at, item.Row[asked])
+	cells[slices.Index(inboxHeader, "WHY")].OnTerminal = item.reason
 	return cells
+}
+
+// printNotes prints what cells leaves out on a terminal. The notes are results, so --quiet does not hide them.
+func (item Item) printNotes(t *term.Terminal) {
+	if t.Columns() == 0 {
+		return
+	}
+	for _, note := range item.notes {
+		t.Result("note on %s: %s", item.Row[0], term.Cell{Text: note, Tone: term.Waiting})
+	}
 }
 
 const reviewHint = "check what was done, then run: pim-ssh access review ID --why …"
@@ -117,6 +132,9 @@ func listInbox(ctx context.Context, c *cli.Connection, reminded bool) error {
 		return nil
 	}
 	c.Term.PrintTable(term.Table{Header: inboxHeader, Rows: rows})
+	for _, item := range items {
+		item.printNotes(c.Term)
+	}
 	printed := map[string]bool{}
 	for _, item := range items {
 		if !printed[item.Next] {
@@ -167,7 +185,12 @@ func printNewItems(ctx context.Context, c *cli.Connection, printed map[string]bo
 			}
 			continue
 		}
-		c.Term.Table(item.Row, nil)
+		row := slices.Clone(item.Row)
+		if c.Term.Columns() > 0 && item.reason != "" {
+			row[slices.Index(inboxHeader, "WHY")] = item.reason
+		}
+		c.Term.Table(row, nil)
+		item.printNotes(c.Term)
 	}
 	return nil
 }
@@ -216,27 +239,26 @@ func StewardItems(ctx context.Context, c *cli.Connection) []Item {
 }
 
 func requestItem(r client.Request, now statement.Time) Item {
-	asked, start := cli.RoughDuration(now.Sub(r.Created))+" ago", ""
-	if r.At > now {
-		start = "starts in " + cli.RoughDuration(r.At.Sub(now)) + ": "
-	}
+	notes := cli.NonEmpty(ProvidersWordText(r.SignedIn))
 	if r.Extends != "" {
-		start = "extension: " + start
+		notes = append(notes, "extension")
 	}
-	if word := ProvidersWordText(r.SignedIn); word != "" {
-		start = word + ": " + start
+	if r.At > now {
+		notes = append(notes, "starts in "+cli.RoughDuration(r.At.Sub(now)))
 	}
+	notes = append(notes, cli.NonEmpty(strings.TrimSuffix(RiskNotes(r.View), ": "))...)
 	return Item{
 		Key: string(r.ID()), json: newRequestJSON(r, now), at: r.Created, tone: roleCell(r).Tone,
+		reason: r.Reason, notes: notes,
 		Row: []string{cli.ShortID(r.ID()), string(r.Person), string(r.Role), cli.Scope(r.Hosts, r.Labels),
-			cli.Duration(r.Duration), asked,
-			start + RiskNotes(r.View) + r.Reason},
+			cli.Duration(r.Duration), cli.RoughDuration(now.Sub(r.Created)) + " ago",
+			strings.Join(append(slices.Clone(notes), r.Reason), ": ")},
 		Next: "to decide, run: pim-ssh approve ID, or pim-ssh deny ID --why …",
 	}
 }
 
-// RiskNotes is what an approver should see at a glance; `show` has the rest. It stands before the reason, because a
-// table cuts what is behind a long one.
+// RiskNotes is what an approver should see at a glance; `show` has the rest. It never follows the reason in a cell,
+// because a table cuts what is behind a long one.
 func RiskNotes(view api.RequestView) string {
 	var notes []string
 	if view.First {

@@ -17,7 +17,6 @@ import (
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/policy/policyfile"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/text"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/hosts"
 	"pim-ssh/cmd/pim-ssh/keys"
@@ -70,8 +69,7 @@ func (f *requestFlags) register(cmd *cobra.Command) {
 	flags.StringVar(&f.code, "totp", "",
 		"a TOTP `CODE` or recovery code, if the role requires MFA")
 	flags.StringVar(&f.key, "key", "", "the key to sign with: a `FILE`, or the SHA256:… fingerprint of a key in ssh-agent")
-	flags.BoolVar(&f.noWait, "no-wait", false, "do not wait for a decision; get the certificate later with: pim-ssh "+
-		"access cert ID")
+	flags.BoolVar(&f.noWait, "no-wait", false, "do not wait for a decision; get the certificate later with: pim-ssh status")
 	flags.StringVar(&f.timeout, "timeout", "",
 		"stop waiting after this `DURATION`; the request stays open (default: when it expires)")
 }
@@ -297,7 +295,7 @@ func awaitGrant(ctx context.Context, c *cli.Connection, r client.Request, privat
 		return saveKey(c, r, private)
 	}
 	if flags.noWait {
-		c.Term.Info("once it is granted, get the certificate with: pim-ssh access cert %s", cli.ShortID(r.ID()))
+		c.Term.Info("to check on it, and to get the certificate once it is granted, run: pim-ssh status")
 		return saveKey(c, r, private)
 	}
 	waiting, cancel := context.WithTimeoutCause(ctx, timeout, &cli.TimedOut{Request: r.ID()})
@@ -390,7 +388,7 @@ func printGrant(ctx context.Context, c *cli.Connection, r client.Request, where 
 	if c.JSON() {
 		return c.Term.JSON(newGrantJSON(r, now))
 	}
-	for _, line := range loginCommands(*r.Grant, granted) {
+	for _, line := range ssh.LoginCommands(*r.Grant, granted) {
 		c.Term.Bytes([]byte(line + "\n")) // Result would double the backslash of CORP\alice
 	}
 	switch {
@@ -402,21 +400,6 @@ func printGrant(ctx context.Context, c *cli.Connection, r client.Request, where 
 	}
 	c.Term.Info("for more time: %s", extendCommandLine(r))
 	return nil
-}
-
-// loginCommands returns the ssh commands that a grant allows; for a grant of sudo alone, the login in which sudo works.
-func loginCommands(g broker.Grant, hosts []statement.HostName) []string {
-	var out []string
-	accounts := g.Logins()
-	if len(accounts) == 0 && g.Account != "" {
-		accounts = []statement.Account{g.Account}
-	}
-	for _, host := range hosts {
-		for _, account := range accounts {
-			out = append(out, "ssh "+text.ShellWord(string(account)+"@"+string(host)))
-		}
-	}
-	return out
 }
 
 // requestCommandLine is the command that asks for the same again.

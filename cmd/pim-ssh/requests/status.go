@@ -95,6 +95,11 @@ func listStatus(ctx context.Context, c *cli.Connection, all bool) error {
 		rows[i] = statusRow(c, r)
 	}
 	c.Term.PrintTable(term.Table{Header: []string{"ID", "ROLE", "HOSTS", "STATE", "UNTIL", "WHY"}, Rows: rows})
+	for _, r := range own {
+		if r.Grant != nil {
+			ssh.SuggestLogins(ctx, c, *r.Grant)
+		}
+	}
 	printStartsAndEnds(c, own)
 	return nil
 }
@@ -214,5 +219,11 @@ func showStatus(ctx context.Context, c *cli.Connection, id string) error {
 	if c.Owns(r) {
 		CollectIfReady(ctx, c, r)
 	}
-	return printInFull(ctx, c, r, id)
+	if err := printInFull(ctx, c, r, id); err != nil {
+		return err
+	}
+	if c.Owns(r) && r.Grant != nil {
+		ssh.SuggestLogins(ctx, c, *r.Grant)
+	}
+	return nil
 }

@@ -11,6 +11,7 @@ import (
 	"pim-ssh/broker/policy/policyfile"
 	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/ssh"
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
@@ -77,5 +78,5 @@ func Logins(ctx context.Context, c *cli.Connection, r client.Request) []string {
 	if certificate, _ := c.Grants.Certificate(*r.Grant); certificate == nil {
 		return nil
 	}
-	return loginCommands(*r.Grant, c.HostsUnder(ctx, *r.Grant))
+	return ssh.LoginCommands(*r.Grant, c.HostsUnder(ctx, *r.Grant))
 }

@@ -70,6 +70,7 @@ func printCertificate(ctx context.Context, c *cli.Connection, id string) error {
 		return nil
 	}
 	c.Term.Info("%s is valid until %s; certificate in: %s", r.GrantID(), c.Until(r.Grant.Until), where)
+	SuggestLogins(ctx, c, *r.Grant)
 	return nil
 }
 
