@@ -6,8 +6,8 @@ import (
 	"slices"
 	"unicode/utf8"
 
+	"pim-ssh/broker/idtoken/claims"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/sso"
 	"pim-ssh/broker/statement"
 )
 
@@ -108,7 +108,7 @@ func checkRoleDemands(doc *policy.Document, role policy.Role, a SignedRequest) e
 	case !role.TicketFits(a.Ticket):
 		return Refuse(Denied, "ticket-unfit", fmt.Sprintf("%.40s", a.Ticket), a.Role, role.Ticket)
 	case doc.Preapproved(a.Request):
-		return sso.CheckDemands(role, a.Role, policy.NoFactor, a.SignedIn, a.Created)
+		return claims.CheckDemands(role, a.Role, policy.NoFactor, a.SignedIn, a.Created)
 	case a.needsTouch(role) && !a.Signer.Presence:
 		return Refuse(Denied, "touch-missing", a.Role)
 	}
@@ -116,7 +116,7 @@ func checkRoleDemands(doc *policy.Document, role policy.Role, a SignedRequest) e
 	if role.NeedsNoApproval() { // nobody would notice a request that is dated back
 		asked = a.EarliestStart()
 	}
-	if err := sso.CheckDemands(role, a.Role, role.Factors.Ask, a.SignedIn, asked); err != nil {
+	if err := claims.CheckDemands(role, a.Role, role.Factors.Ask, a.SignedIn, asked); err != nil {
 		return err
 	}
 	return checkSignerFactor(role.Factors.Ask, a.Signer, func(key string) error {

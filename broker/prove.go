@@ -3,8 +3,8 @@ package broker
 import (
 	"slices"
 
+	"pim-ssh/broker/idtoken/claims"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/sso"
 	"pim-ssh/broker/statement"
 )
 
@@ -133,7 +133,7 @@ func openRequest(c policy.Chain, p statement.Proof) (SignedRequest, error) {
 	if err != nil {
 		return SignedRequest{}, err
 	}
-	return SignedRequest{Request: body, Hash: o.Hash, Signer: sso.TrustedSigner(o, signIn), SignedIn: signIn}, nil
+	return SignedRequest{Request: body, Hash: o.Hash, Signer: claims.TrustedSigner(o, signIn), SignedIn: signIn}, nil
 }
 
 // CheckEligible refuses a request for a role that the requester may not ask for today, and returns the role.

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"pim-ssh/broker/idtoken/claims"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/sso"
 	"pim-ssh/broker/statement"
 )
 
@@ -207,10 +207,10 @@ func CheckApproval(role policy.Role, r statement.Request, d statement.Decision, 
 	if role.ApproverReason && strings.TrimSpace(d.Reason) == "" {
 		return Refuse(Denied, "decision-without-reason", d.Person, r.Role)
 	}
-	if err := sso.CheckDemands(role, r.Role, role.Factors.Approve, signIn, max(d.Created, r.Created)); err != nil {
+	if err := claims.CheckDemands(role, r.Role, role.Factors.Approve, signIn, max(d.Created, r.Created)); err != nil {
 		return err
 	}
-	o.Signers = []statement.Signer{sso.TrustedSigner(o, signIn)}
+	o.Signers = []statement.Signer{claims.TrustedSigner(o, signIn)}
 	return checkFactor(role.Factors.Approve, o)
 }
 

@@ -4,8 +4,8 @@ import (
 	"maps"
 	"slices"
 
+	"pim-ssh/broker/idtoken/claims"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/sso"
 	"pim-ssh/broker/statement"
 )
 
@@ -22,7 +22,7 @@ func Identify(c policy.Chain, o statement.Opened) (*policy.SignIn, error) {
 	if h.SignIn.IsZero() {
 		return nil, CheckSigner(c.Current(), o)
 	}
-	return sso.Verify(c, h, o.Signers[0].Key)
+	return claims.Verify(c, h, o.Signers[0].Key)
 }
 
 // SignInsOf returns the sign-ins in a dossier's statements. It verifies none of them.

@@ -14,7 +14,7 @@ import (
 )
 
 // pure packages hold the rules: same arguments, same answer, for ever.
-var pure = []string{"broker", "broker/refusal", "broker/sso", "broker/pools", "broker/fsm", "broker/event",
+var pure = []string{"broker", "broker/refusal", "broker/idtoken/claims", "broker/pools", "broker/fsm", "broker/event",
 	"broker/audit", "broker/audit/replay", "broker/policy", "broker/statement", "broker/idtoken",
 	"broker/alert", "broker/summary", "certs", "pam/module/wire", "pam/enforce/plan", "pam/doctor/finding", "broker/watch"}
 
@@ -91,7 +91,7 @@ func TestNoProgramReachesThroughSeams(t *testing.T) {
 // Test support may be imported by tests and by other test support only.
 var testSupport = []string{"pam/hosttest", "pam/agent/agenttest", "broker/brokertest", "broker/oracle", "broker/statement/signtest", "cluster/clustertest",
 	"cluster/clustertest/network", "pam/hosttest/killtest", "pam/module/pamtest", "pam/uplink/uplinktest", "packaging/lab",
-	"packaging/lab/labtest", "packaging/lab/forger", "broker/sso/issuer/issuertest", "packaging/browser/browsertest",
+	"packaging/lab/labtest", "packaging/lab/forger", "broker/idtoken/issuer/issuertest", "packaging/browser/browsertest",
 	"broker/brokertest/fleet", "broker/brokertest/logtest"}
 
 var forbiddenNames = []string{"util", "utils", "common", "helper", "helpers", "types", "models", "manager", "base",

@@ -13,9 +13,9 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/idtoken"
+	"pim-ssh/broker/idtoken/claims"
+	"pim-ssh/broker/idtoken/issuer"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/sso"
-	"pim-ssh/broker/sso/issuer"
 	"pim-ssh/broker/statement"
 )
 
@@ -84,7 +84,7 @@ func (c *Client) ChainFor(ctx context.Context, tokens ...statement.SignIn) (poli
 	var first error
 	for _, token := range tokens {
 		c.fetchFor(ctx, token)
-		_, err := sso.KeyOfToken(c.Chain(), token)
+		_, err := claims.KeyOfToken(c.Chain(), token)
 		first = cmp.Or(first, c.explainNoKey(token.Issuer, err))
 	}
 	return c.Chain(), first
@@ -97,7 +97,7 @@ func (c *Client) fetchFor(ctx context.Context, token statement.SignIn) {
 		return
 	}
 	source, now := c.sourceOf(entry), c.Clock()
-	_, err := sso.KeyOfToken(c.Chain(), token)
+	_, err := claims.KeyOfToken(c.Chain(), token)
 	switch {
 	case errors.Is(err, idtoken.ErrNoKey):
 		c.fetch(ctx, entry, source)
@@ -182,7 +182,7 @@ func (c *Client) fetchForDossier(ctx context.Context, d broker.Dossier) {
 	}
 	proved := c.chain.WithKeys(c.keysOfGrant(d))
 	for _, token := range broker.SignInsOf(d) {
-		if _, err := sso.KeyOfToken(proved, token); err != nil {
+		if _, err := claims.KeyOfToken(proved, token); err != nil {
 			c.fetchFor(ctx, token)
 		}
 	}
@@ -198,7 +198,7 @@ func (c *Client) keepKeys(r Request) {
 	had := len(sets)
 	for _, token := range broker.SignInsOf(r.Dossier) {
 		entry := chain.Current().Issuers[token.Issuer]
-		key, err := sso.KeyOfToken(chain, token)
+		key, err := claims.KeyOfToken(chain, token)
 		if err == nil && !slices.Contains(chain.WithKeys(sets).KeysOf(entry), key) {
 			sets = append(sets, policy.KeySet{From: entry.KeySource(), Keys: []idtoken.Key{key}})
 		}

@@ -12,8 +12,8 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/idtoken/claims"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/sso"
 	"pim-ssh/broker/statement"
 )
 
@@ -67,7 +67,7 @@ func (c *Client) readSignIn(s SignIn) (*policy.SignIn, error) {
 		return nil, broker.Refusef(broker.Invalid, "pim-ssh login", "the SSO session has no token")
 	}
 	head := statement.Head{Deployment: c.chain.Deployment(), Person: s.Machine, Created: c.Clock(), SignIn: s.SignIn}
-	says, err := sso.ReadSignIn(doc, head, s.Key)
+	says, err := claims.ReadSignIn(doc, head, s.Key)
 	if err != nil || !c.joinedAsListed() || says.Person == c.config.Person {
 		return says, err
 	}

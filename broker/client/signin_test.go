@@ -14,9 +14,9 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/idtoken/issuer"
+	"pim-ssh/broker/idtoken/issuer/issuertest"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/sso/issuer"
-	"pim-ssh/broker/sso/issuer/issuertest"
 	"pim-ssh/broker/statement"
 )
 

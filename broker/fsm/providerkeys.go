@@ -7,8 +7,8 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/idtoken"
+	"pim-ssh/broker/idtoken/claims"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/sso"
 	"pim-ssh/broker/statement"
 )
 
@@ -93,7 +93,7 @@ func (s *State) checkStillListed(set policy.KeySet, signIn statement.SignIn) err
 	if s.chain.Current().Issuers[signIn.Issuer].KeySource() != set.From {
 		return nil
 	}
-	_, err := sso.KeyOfToken(s.chain.WithKeys([]policy.KeySet{set}), signIn)
+	_, err := claims.KeyOfToken(s.chain.WithKeys([]policy.KeySet{set}), signIn)
 	return err
 }
 
@@ -134,7 +134,7 @@ func (s *State) keysInUse(source policy.KeySource, keys []idtoken.Key) []idtoken
 			continue
 		}
 		for _, signIn := range broker.SignInsOf(s.requests[stem].Dossier) {
-			if key, err := sso.KeyOfToken(chain, signIn); err == nil {
+			if key, err := claims.KeyOfToken(chain, signIn); err == nil {
 				used[key] = true
 			}
 		}

@@ -2,8 +2,8 @@ package fsm
 
 import (
 	"pim-ssh/broker"
+	"pim-ssh/broker/idtoken/claims"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/sso"
 	"pim-ssh/broker/statement"
 )
 
@@ -111,7 +111,7 @@ func SignerOf(doc *policy.Document, p statement.Proof) (Signer, bool) {
 		return Signer{}, false
 	}
 	h := o.Body.Header()
-	signIn, err := sso.ReadSignIn(doc, h, o.Signers[0].Key)
+	signIn, err := claims.ReadSignIn(doc, h, o.Signers[0].Key)
 	if err != nil || signIn != nil && signIn.Person != h.Person {
 		return Signer{}, false
 	}

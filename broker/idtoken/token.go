@@ -1,7 +1,7 @@
 // Package idtoken verifies the signature of an OpenID Connect token from an identity provider, and reads its claims.
 //
-// It is trusted code and does no I/O. The caller supplies the keys: a key or URL inside a token is never used. Package
-// broker decides which claims are required. Read token.go first.
+// It is trusted code and does no I/O. The caller supplies the keys: a key or URL inside a token is never used.
+// Package claims decides which claims are required, and checks their times and audience. Read token.go first.
 package idtoken
 
 import (

@@ -10,9 +10,9 @@ import (
 	"strings"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/idtoken/claims"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/refusal"
-	"pim-ssh/broker/sso"
 	"pim-ssh/broker/statement"
 )
 
@@ -77,17 +77,17 @@ func InstanceName(doc *policy.Document, token statement.HostToken, signer statem
 	if token.SignIn.IsZero() || token.Person != pool.By {
 		return "", refusal.Refuse(refusal.Denied, "pool-other-machine", token.Pool, pool.By)
 	}
-	if _, err := sso.ReadSignIn(doc, token.Head, signer); err != nil {
+	if _, err := claims.ReadSignIn(doc, token.Head, signer); err != nil {
 		return "", err
 	}
-	_, parsed, err := sso.ParseToken(doc, token.SignIn)
+	_, parsed, err := claims.ParseToken(doc, token.SignIn)
 	if err != nil {
 		return "", err
 	}
 	instance := parsed.Text(pool.Instance)
 	name, fits := pool.Names.With(instance)
 	if !fits {
-		return "", refusal.Refuse(refusal.Denied, "pool-instance-unfit", token.Pool, pool.Instance, sso.Shorten(instance))
+		return "", refusal.Refuse(refusal.Denied, "pool-instance-unfit", token.Pool, pool.Instance, claims.Shorten(instance))
 	}
 	return name, nil
 }

@@ -17,8 +17,8 @@ import (
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/idtoken"
+	"pim-ssh/broker/idtoken/issuer"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/sso/issuer"
 	"pim-ssh/broker/statement"
 )
 

@@ -11,8 +11,8 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/idtoken/issuer/issuertest"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/sso/issuer/issuertest"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/statement/signtest"
 )

@@ -7,8 +7,8 @@ import (
 	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/idtoken/claims"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/sso"
 	"pim-ssh/broker/statement"
 )
 
@@ -38,7 +38,7 @@ func SignInOf(ev event.Event, policyFor func(revision uint64) *policy.Document) 
 	}
 	doc, key := policyFor(head.Policy.Revision), opened.Signers[0].Key
 	s.ProvidersWord = !doc.ListsKey(head.Person, key)
-	if read, err := sso.ReadSignIn(doc, head, key); err == nil {
+	if read, err := claims.ReadSignIn(doc, head, key); err == nil {
 		s.Subject, s.read = read.Subject, read
 	}
 	return s

@@ -10,7 +10,7 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
-	"pim-ssh/broker/sso/issuer/issuertest"
+	"pim-ssh/broker/idtoken/issuer/issuertest"
 )
 
 // providers are the issuers corp and github of a script.

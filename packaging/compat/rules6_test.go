@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"pim-ssh/broker/sso/issuer/issuertest"
+	"pim-ssh/broker/idtoken/issuer/issuertest"
 )
 
 // This file stores what 0.3.0 added (rules 6, policy version 5), and uses it again after the upgrade.

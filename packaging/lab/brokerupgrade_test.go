@@ -15,7 +15,9 @@ func TestUpgradeRestartsABrokerOnlyWithValidSettings(t *testing.T) {
 	l := labtest.Up(t, "--hosts", "0")
 	const upgrade = "/var/lib/dpkg/info/pim-ssh-broker.postinst configure 0.3.0"
 	run := func(script string) labtest.Result { return l.Exec(t, "b1", "sh", "-ec", script).Want(t, 0) }
-	pid := func() string { return run("systemctl is-active -q pim-brokerd; systemctl show -P MainPID pim-brokerd").Out }
+	pid := func() string {
+		return run("systemctl is-active -q pim-brokerd; systemctl show -P MainPID pim-brokerd").Out
+	}
 	before := pid()
 
 	got := run("mkdir -p /etc/pim-ssh; cd /etc/pim-ssh; touch broker.yaml; cp broker.yaml good; " +

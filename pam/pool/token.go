@@ -12,8 +12,8 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/idtoken/tokencommand"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/sso/tokencommand"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/text"
 	"pim-ssh/pam/pool/tokenfile"

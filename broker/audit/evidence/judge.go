@@ -11,10 +11,10 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/idtoken/claims"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/policy/policyfile"
 	"pim-ssh/broker/recording/verify"
-	"pim-ssh/broker/sso"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 )
@@ -203,7 +203,7 @@ func because(reason string) string {
 // doubtSignIn notes a token whose key no steward signed.
 func (f *Folder) doubtSignIn(then policy.Chain, head statement.Head) {
 	issuer := then.Current().Issuers[head.SignIn.Issuer]
-	if key, err := sso.KeyOfToken(then, head.SignIn); err == nil && issuer.KeysURL != "" {
+	if key, err := claims.KeyOfToken(then, head.SignIn); err == nil && issuer.KeysURL != "" {
 		f.doubt("That the key %q, which signed the SSO token of %s, belonged to %s. The brokers report that they "+
 			"fetched it from %s (unverified); the identity provider can confirm this.", key.ID, head.Person, head.SignIn.Issuer, issuer.KeysURL)
 	}

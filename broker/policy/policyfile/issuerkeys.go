@@ -16,7 +16,7 @@ import (
 	"github.com/goccy/go-yaml/ast"
 
 	"pim-ssh/broker/idtoken"
-	"pim-ssh/broker/sso/issuer"
+	"pim-ssh/broker/idtoken/issuer"
 	"pim-ssh/broker/yamlfile"
 )
 

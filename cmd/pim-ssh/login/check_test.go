@@ -15,10 +15,10 @@ import (
 
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/idtoken"
+	"pim-ssh/broker/idtoken/issuer"
+	"pim-ssh/broker/idtoken/issuer/issuertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/policy/policyfile"
-	"pim-ssh/broker/sso/issuer"
-	"pim-ssh/broker/sso/issuer/issuertest"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 )

@@ -9,9 +9,9 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/idtoken"
+	"pim-ssh/broker/idtoken/claims"
+	"pim-ssh/broker/idtoken/issuer"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/sso"
-	"pim-ssh/broker/sso/issuer"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
@@ -127,7 +127,7 @@ func (r *report) checkToken(t trial) {
 	r.checkTimes(entry, token.Claims, t.head.Created, t.took)
 	r.checkNamedClaims(entry, token.Claims)
 	r.checkGroups(entry, token.Claims)
-	signIn, err := sso.ReadSignIn(t.doc, t.head, t.key)
+	signIn, err := claims.ReadSignIn(t.doc, t.head, t.key)
 	switch {
 	case err != nil && len(r.Problems) == before:
 		r.refused("token", err)

@@ -12,9 +12,9 @@ import (
 
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/idtoken"
+	"pim-ssh/broker/idtoken/claims"
+	"pim-ssh/broker/idtoken/tokencommand"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/sso"
-	"pim-ssh/broker/sso/tokencommand"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/ssh"
@@ -127,7 +127,7 @@ func matchMachine(c *cli.Connection, s client.SignIn, machines []statement.Perso
 	var causes []string
 	for _, machine := range machines {
 		head := statement.Head{Deployment: c.Chain().Deployment(), Person: machine, Created: c.Clock(), SignIn: s.SignIn}
-		if _, err := sso.ReadSignIn(c.Policy(), head, s.Key); err != nil {
+		if _, err := claims.ReadSignIn(c.Policy(), head, s.Key); err != nil {
 			causes = append(causes, "not workload identity "+string(machine)+": "+err.Error())
 		} else {
 			matched = append(matched, machine)

@@ -12,8 +12,8 @@ import (
 	"syscall"
 	"testing"
 
+	"pim-ssh/broker/idtoken/issuer/issuertest"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/sso/issuer/issuertest"
 	"pim-ssh/broker/statement"
 )
 

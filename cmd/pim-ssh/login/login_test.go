@@ -19,8 +19,8 @@ import (
 	"golang.org/x/crypto/ssh/agent"
 
 	"pim-ssh/broker/client"
+	"pim-ssh/broker/idtoken/issuer/issuertest"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/sso/issuer/issuertest"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 )

@@ -8,8 +8,8 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/idtoken"
+	"pim-ssh/broker/idtoken/claims"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/sso"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/storage"
 )
@@ -38,9 +38,9 @@ func (l *Ledger) proveWithCopies(d broker.Dossier, kept storage.ProviderKeys) Gr
 	maps.Copy(keys, kept)
 	var lacks, copied statement.IssuerName
 	for _, s := range broker.SignInsOf(d) {
-		key, err := sso.KeyOfToken(withKeptKeys(chain, kept), s)
+		key, err := claims.KeyOfToken(withKeptKeys(chain, kept), s)
 		if err != nil {
-			if key, err = sso.KeyOfToken(believed, s); err == nil {
+			if key, err = claims.KeyOfToken(believed, s); err == nil {
 				copied = s.Issuer
 			}
 		}

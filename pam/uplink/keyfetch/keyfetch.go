@@ -3,7 +3,7 @@
 //
 // The agent supplies the address and a pipe, whose other end may be held by a broker or the uplink. Only TLS keeps them
 // from forging the answer, and the agent trusts the result, so grants of SSO users depend on this package and on
-// broker/sso/issuer.
+// broker/idtoken/issuer.
 //
 // The agent's end is pam/uplink/link/keyfetch.go.
 package keyfetch
@@ -19,8 +19,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"pim-ssh/broker/idtoken"
+	"pim-ssh/broker/idtoken/issuer"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/sso/issuer"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/text"
 	"pim-ssh/pam/uplink/link"

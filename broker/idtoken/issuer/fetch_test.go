@@ -17,8 +17,8 @@ import (
 
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/idtoken"
+	"pim-ssh/broker/idtoken/issuer"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/sso/issuer"
 )
 
 func jwkOf(t testing.TB, p *brokertest.Provider, use string) string {
