@@ -16,7 +16,7 @@ import (
 // testdata/rules4_texts has what release 0.1.0 wrote. Whoever changes a text or a hint of today adds the old one to
 // rules4Wordings. Rules 4 write a code that 0.1.0 did not have by its name, as 0.2.0 does.
 func TestRules4WriteTheTextsOfTheirRelease(t *testing.T) {
-	codes, err := os.ReadFile("../testdata/codes")
+	codes, err := os.ReadFile("../refusal/testdata/codes")
 	if err != nil {
 		t.Fatal(err)
 	}
