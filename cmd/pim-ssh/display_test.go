@@ -11,7 +11,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/statement"
-	"pim-ssh/cmd/pim-ssh/requests"
+	"pim-ssh/cmd/pim-ssh/requestview"
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
@@ -84,7 +84,7 @@ func (s *deployment) card(change func(*statement.Request)) string {
 	r, err := bob.VerifyDossier(broker.Dossier{Request: proof})
 	s.must(err)
 	var out bytes.Buffer
-	term.New(&out, &out, term.Options{}).Card(requests.SignedCard(s.t.Context(), bob, r))
+	term.New(&out, &out, term.Options{}).Card(requestview.SignedCard(s.t.Context(), bob, r))
 	return strings.NewReplacer(
 		string(r.ID()), "r-STEM", s.public(s.keys["alice"]).Fingerprint(), "SHA256:ALICE", certified.Fingerprint(),
 		"SHA256:FRESH",

@@ -14,6 +14,7 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/requests"
+	"pim-ssh/cmd/pim-ssh/requestview"
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
@@ -133,7 +134,7 @@ func newRoleJSON(c *cli.Connection, name statement.RoleName, hosts map[statement
 			out.Approvers = append(out.Approvers, person)
 		}
 	}
-	out.Hosts = requests.Reached(role, hosts)
+	out.Hosts = requestview.Reached(role, hosts)
 	out.Until, out.Fallback, out.Factors, out.Reason = requests.EligibleUntil(c, name), role.Fallback, role.Factors,
 		role.ReasonLeast
 	out.Ticket, out.Emergency, out.Hours, out.Networks = role.Ticket, role.Emergency, role.Hours, role.Networks
@@ -151,10 +152,10 @@ func (r *roleJSON) addBudget(views []api.RoleView) {
 
 func roleRow(c *cli.Connection, r roleJSON) []term.Cell {
 	role := c.Policy().Roles[r.Role]
-	tone := requests.RoleTone(role)
+	tone := requestview.RoleTone(role)
 	return []term.Cell{
 		{Text: string(r.Role), Tone: tone}, {Text: cli.List(r.Hosts)}, {Text: cli.Duration(r.Longest)},
-		{Text: requests.ShortApprovals(c.Policy(), r.Role, c.Person())}, {Text: strings.Join(r.extras(c), "; ")},
+		{Text: requestview.ShortApprovals(c.Policy(), r.Role, c.Person())}, {Text: strings.Join(r.extras(c), "; ")},
 		{Text: strings.Join(cli.RoleGives(role), "; "), Tone: tone},
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/requests"
+	"pim-ssh/cmd/pim-ssh/requestview"
 	"pim-ssh/cmd/pim-ssh/term"
 	"pim-ssh/cmd/pim-ssh/totp"
 )
@@ -83,8 +84,8 @@ func showWhoami(ctx context.Context, c *cli.Connection) error {
 	}
 	card := term.Card{Title: string(me.Person), Fields: []term.Field{{Label: "account", Lines: cli.NonEmpty(string(me.Account))}}}
 	if me.SignIn != nil {
-		known := term.Field{Label: "known by", Lines: []string{requests.KnownByText(c.Policy().SignInOf(me.Person))}}
-		card = card.With([]term.Field{known}).With(requests.SignInFields(me.SignIn, c.Clock()))
+		known := term.Field{Label: "known by", Lines: []string{requestview.KnownByText(c.Policy().SignInOf(me.Person))}}
+		card = card.With([]term.Field{known}).With(requestview.SignInFields(me.SignIn, c.Clock()))
 	}
 	roles, totpLabel := term.Field{Label: "may ask", Lines: me.mayAsk(c)}, "codes" // scripts may read these in a pipe
 	if c.Term.Columns() > 0 {

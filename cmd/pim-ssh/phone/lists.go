@@ -8,6 +8,7 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/requests"
+	"pim-ssh/cmd/pim-ssh/requestview"
 	"pim-ssh/cmd/pim-ssh/web/layout"
 )
 
@@ -71,7 +72,7 @@ func showAccess(r *http.Request, c *cli.Connection) (layout.Page, error) {
 		request, err := c.VerifyGrantView(r.Context(), view)
 		if err != nil {
 			unverified++
-		} else if g := request.Grant; requests.IsOpen(request, now) {
+		} else if g := request.Grant; requestview.IsOpen(request, now) {
 			when := cli.RoughDuration(g.Until.Sub(now)) + " left"
 			if g.From > now {
 				when = "starts in " + cli.RoughDuration(g.From.Sub(now))

@@ -13,7 +13,8 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/requests"
-	"pim-ssh/cmd/pim-ssh/requests/earlier"
+	"pim-ssh/cmd/pim-ssh/requestview"
+	"pim-ssh/cmd/pim-ssh/requestview/earlier"
 	"pim-ssh/cmd/pim-ssh/term"
 	"pim-ssh/cmd/pim-ssh/web/layout"
 )
@@ -54,7 +55,7 @@ func showRequest(r *http.Request, c *cli.Connection) (layout.Page, error) {
 			request.GrantView = grant.GrantView
 		}
 	}
-	role, offer, card := c.Policy().Roles[request.Role], offerFor(c, request), requests.Card(r.Context(), c, request)
+	role, offer, card := c.Policy().Roles[request.Role], offerFor(c, request), requestview.Card(r.Context(), c, request)
 	if offer.Deny {
 		card = card.With(earlier.Short(c.Earlier(r.Context(), request)))
 	}
@@ -131,7 +132,7 @@ func outcomeOf(c *cli.Connection, r client.Request) outcome {
 		if len(r.Needs) == 0 {
 			return outcome{"You approved this request. The brokers have not issued the grant yet.", "warn"}
 		}
-		return outcome{"You approved this request. It is still waiting for " + requests.NeedsText(r.Needs) + ".", "warn"}
+		return outcome{"You approved this request. It is still waiting for " + requestview.NeedsText(r.Needs) + ".", "warn"}
 	case api.Denied:
 		return outcome{"Denied by " + strings.Join(deciders(c, r, statement.Deny), ", ") + ".", "bad"}
 	case api.Approved:

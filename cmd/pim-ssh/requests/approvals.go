@@ -3,7 +3,6 @@ package requests
 import (
 	"fmt"
 	"math"
-	"slices"
 	"strings"
 
 	"pim-ssh/broker"
@@ -12,6 +11,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/requestview"
 )
 
 // CheckMayDecide reports why the person cannot decide a request now.
@@ -20,10 +20,10 @@ func CheckMayDecide(c *cli.Connection, r client.Request) error {
 	state := r.State(now)
 	switch s := c.SignedIn(); {
 	case s != nil && s.Machine:
-		return cli.Denied("ask one of "+peopleText(r.Needs)+" to run pim-ssh inbox", "%s is a workload identity, and "+
-			"only users can approve or deny requests", s.Person)
+		return cli.Denied("ask one of "+requestview.PeopleText(r.Needs)+" to run pim-ssh inbox",
+			"%s is a workload identity, and only users can approve or deny requests", s.Person)
 	case r.Person == c.Person() || c.Owns(r):
-		return cli.Denied("ask one of "+peopleText(r.Needs)+" to run pim-ssh inbox",
+		return cli.Denied("ask one of "+requestview.PeopleText(r.Needs)+" to run pim-ssh inbox",
 			"you cannot approve or deny your own request")
 	case !Approves(c.Policy(), c.Person(), r.Role):
 		return cli.Denied(groupsHint(c, "pim-ssh inbox", c.Policy().Roles[r.Role].ApproverNames()), "you are not an approver of %s", r.Role)
@@ -73,49 +73,6 @@ func approversText(r client.Request) string {
 	return " by " + strings.Join(names, ", ")
 }
 
-// peopleText names the people and directory groups that may give the approvals that are missing.
-func peopleText(needs []broker.Need) string {
-	var names []string
-	for _, need := range needs {
-		for _, name := range append(cli.Strings(need.From), cli.Strings(need.Groups)...) {
-			if !slices.Contains(names, name) {
-				names = append(names, name)
-			}
-		}
-	}
-	if len(names) == 0 {
-		return "the approvers"
-	}
-	return strings.Join(names, ", ")
-}
-
-// NeedsText names the approvals that are missing: "1 of [bob, carol] and 1 of [frank]".
-func NeedsText(needs []broker.Need) string {
-	parts := make([]string, len(needs))
-	for i, need := range needs {
-		parts[i] = fmt.Sprintf("%d of [%s]", need.Count, peopleText([]broker.Need{need}))
-	}
-	return strings.Join(parts, " and ")
-}
-
-// fallbackText says who else may approve a pending request, and from when on.
-func fallbackText(c *cli.Connection, r client.Request) []string {
-	if len(r.Needs) == 0 {
-		return nil
-	}
-	doc, now := c.Policy(), c.Clock()
-	var lines []string
-	for _, f := range doc.Roles[r.Role].Fallback {
-		from := r.Created.Add(f.After)
-		people := othersOf(doc, f.From, r.Person)
-		if from > now && from < r.Expires && len(people) > 0 {
-			lines = append(lines, fmt.Sprintf("%s: %s can also approve", c.Time(from),
-				strings.Join(people, ", ")))
-		}
-	}
-	return lines
-}
-
 // fallbackFrom returns when the person may begin to decide in place of the approvers; zero when never.
 func fallbackFrom(c *cli.Connection, r client.Request) statement.Time {
 	doc := c.Policy()
@@ -127,30 +84,7 @@ func fallbackFrom(c *cli.Connection, r client.Request) statement.Time {
 	return 0
 }
 
-// othersOf returns the listed people that the names stand for, without one, and then the directory groups among them.
-func othersOf(doc *policy.Document, names []policy.Name, but statement.Person) []string {
-	people := slices.DeleteFunc(doc.Members(names), func(one statement.Person) bool { return one == but })
-	return append(cli.Strings(people), cli.Strings(policy.DirectoryGroups(names))...)
-}
-
 // Approves reports whether the person may decide requests for a role, at once or as a stand-in.
 func Approves(doc *policy.Document, person statement.Person, role statement.RoleName) bool {
 	return doc.Decides(person, role, math.MaxInt32)
-}
-
-// ShortApprovals describes the approvals that a role needs, short enough for a table: "1 of bob,carol + 1 of frank".
-func ShortApprovals(doc *policy.Document, name statement.RoleName, asker statement.Person) string {
-	role := doc.Roles[name]
-	if role.Emergency {
-		return "none, reviewed afterwards"
-	}
-	if role.Approvals.None {
-		return "none"
-	}
-	var parts []string
-	for _, part := range role.Quorum() {
-		from := othersOf(doc, part.From, asker)
-		parts = append(parts, fmt.Sprintf("%d of %s", part.Count, cli.List(from)))
-	}
-	return strings.Join(parts, " + ")
 }

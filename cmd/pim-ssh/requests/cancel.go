@@ -13,6 +13,7 @@ import (
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/requestview"
 )
 
 // CancelCommand is pim-ssh cancel.
@@ -72,7 +73,7 @@ func cancelOnlyOpen(ctx context.Context, c *cli.Connection, flags endFlags, yes 
 	if err != nil {
 		return err
 	}
-	own = slices.DeleteFunc(own, func(r client.Request) bool { return !IsOpen(r, c.Clock()) })
+	own = slices.DeleteFunc(own, func(r client.Request) bool { return !requestview.IsOpen(r, c.Clock()) })
 	switch len(own) {
 	case 0:
 		return cli.Missing("pim-ssh status --all", "you have no open request or grant to cancel")
@@ -88,7 +89,7 @@ func cancelOnlyOpen(ctx context.Context, c *cli.Connection, flags endFlags, yes 
 	r := own[0]
 	if !yes {
 		question := fmt.Sprintf("cancel %s on %s?", r.Role, cli.Scope(r.Hosts, r.Labels))
-		agreed, err := c.Term.Confirm(ctx, SignedCard(ctx, c, r), question)
+		agreed, err := c.Term.Confirm(ctx, requestview.SignedCard(ctx, c, r), question)
 		if err != nil {
 			return err
 		}

@@ -11,6 +11,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/requestview"
 )
 
 func anyRequests(ctx context.Context, c *cli.Connection) ([]client.Request, error) {
@@ -31,7 +32,7 @@ func anyRequests(ctx context.Context, c *cli.Connection) ([]client.Request, erro
 func ownRequests(ctx context.Context, c *cli.Connection) ([]client.Request, error) {
 	found, err := anyRequests(ctx, c)
 	return slices.DeleteFunc(found, func(r client.Request) bool {
-		return !c.Owns(r) || !IsOpen(r, c.Clock())
+		return !c.Owns(r) || !requestview.IsOpen(r, c.Clock())
 	}), err
 }
 
@@ -91,7 +92,7 @@ func scopesStartingWith(typed string, role policy.Role, hosts map[statement.Host
 		}
 	}
 	var names, labels []string
-	for _, name := range Reached(role, hosts) {
+	for _, name := range requestview.Reached(role, hosts) {
 		if len(chosen.Labels) == 0 && !slices.Contains(chosen.Names, name) {
 			names = append(names, before+string(name))
 		}
@@ -122,7 +123,7 @@ func completeRequestedHosts(env *cli.Env) cobra.CompletionFunc {
 			if err != nil {
 				return nil
 			}
-			names, _ := requestedHosts(ctx, c, r) // a completion has no way to show an error
+			names, _ := requestview.RequestedHosts(ctx, c, r) // a completion has no way to show an error
 			return cli.Strings(names)
 		})(cmd, args, typed)
 	}

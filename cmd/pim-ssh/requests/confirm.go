@@ -11,6 +11,7 @@ import (
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/requestview"
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
@@ -209,7 +210,7 @@ func (r hostRequest) card(c *cli.Connection, flags requestFlags) term.Card {
 		{Label: "by", Lines: []string{"account " + string(r.Account)}},
 		{Label: "at", Lines: []string{c.Time(r.At)}},
 		{Label: "role", Lines: []string{string(r.Asked.Role)}},
-		{Label: "gives", Lines: cli.RoleGives(role), Tone: RoleTone(role)},
+		{Label: "gives", Lines: cli.RoleGives(role), Tone: requestview.RoleTone(role)},
 		{Label: "for", Lines: []string{flags.duration}},
 		{Label: "why", Lines: cli.NonEmpty(flags.reason), Quoted: true},
 		{Label: "warning", Lines: []string{"confirm only if you have just typed this command yourself;",

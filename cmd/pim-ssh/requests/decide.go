@@ -13,7 +13,8 @@ import (
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
-	"pim-ssh/cmd/pim-ssh/requests/earlier"
+	"pim-ssh/cmd/pim-ssh/requestview"
+	"pim-ssh/cmd/pim-ssh/requestview/earlier"
 	"pim-ssh/cmd/pim-ssh/term"
 	"pim-ssh/cmd/pim-ssh/totp"
 )
@@ -128,7 +129,7 @@ func Decide(ctx context.Context, c *cli.Connection, r client.Request, flags Choi
 	if err := signInToDecide(ctx, c, r, decision, flags.yes); err != nil {
 		return err
 	}
-	card := Card(ctx, c, r)
+	card := requestview.Card(ctx, c, r)
 	if !flags.yes {
 		card = card.With(earlier.Short(earlierOf(ctx, c, r)))
 	}
@@ -182,7 +183,7 @@ func newDecision(ctx context.Context, c *cli.Connection, r client.Request,
 	if len(flags.Hosts) == 0 {
 		return decision, nil
 	}
-	requested, err := requestedHosts(ctx, c, r)
+	requested, err := requestview.RequestedHosts(ctx, c, r)
 	if err == nil {
 		decision.Hosts, err = chooseHosts(requested, flags.Hosts)
 	}

@@ -16,6 +16,7 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/requestview"
 	"pim-ssh/cmd/pim-ssh/ssh"
 )
 
@@ -141,7 +142,7 @@ func explainFailedEnd(ctx context.Context, c *cli.Connection, how statement.How,
 	}
 	r, err := c.Find(ctx, string(stem.Request()))
 	switch {
-	case err == nil && mayBeGranted && r.Grant != nil && IsOpen(r, c.Clock()):
+	case err == nil && mayBeGranted && r.Grant != nil && requestview.IsOpen(r, c.Clock()):
 		return broker.Refusef(broker.Conflict, endHint(c, r), "%v", refusal)
 	case err == nil && mayBePending && r.Grant == nil:
 		return notAGrant(c, r)
@@ -308,7 +309,7 @@ func printReports(c *cli.Connection, stem broker.Stem, reports hostReports) {
 func End(ctx context.Context, c *cli.Connection, r client.Request, how statement.How, reason string,
 	consent cli.Consent) error {
 	question := fmt.Sprintf("%s %s of %s, on %s?", how, r.Role, r.Person, summary.Some(summary.Scope(r.Hosts, r.Labels), ", "))
-	if err := consent(ctx, Card(ctx, c, r), question); err != nil {
+	if err := consent(ctx, requestview.Card(ctx, c, r), question); err != nil {
 		return err
 	}
 	return end(ctx, c, how, string(r.ID()), endFlags{reason: reason})
@@ -317,7 +318,7 @@ func End(ctx context.Context, c *cli.Connection, r client.Request, how statement
 // HowToEnd returns how the person can end a request or its grant now, and "" if they cannot.
 func HowToEnd(c *cli.Connection, r client.Request) statement.How {
 	switch {
-	case !IsOpen(r, c.Clock()):
+	case !requestview.IsOpen(r, c.Clock()):
 	case c.Owns(r) && r.Grant == nil:
 		return statement.Withdraw
 	case c.Owns(r):

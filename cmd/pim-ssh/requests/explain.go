@@ -22,6 +22,7 @@ import (
 	"pim-ssh/broker/summary"
 	"pim-ssh/broker/text"
 	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/requestview"
 	"pim-ssh/cmd/pim-ssh/ssh"
 	"pim-ssh/cmd/pim-ssh/term"
 )
@@ -216,7 +217,7 @@ func (e *explanation) addOwnGrants(ctx context.Context, c *cli.Connection, role 
 			continue
 		}
 		r, err := c.VerifyViewContext(ctx, view)
-		if err != nil || !c.Owns(r) || r.Role != role || r.Grant == nil || !IsOpen(r, c.Clock()) {
+		if err != nil || !c.Owns(r) || r.Role != role || r.Grant == nil || !requestview.IsOpen(r, c.Clock()) {
 			continue
 		}
 		hosts := slices.DeleteFunc(slices.Clone(c.GrantedHosts(*r.Grant)), func(host statement.HostName) bool {
@@ -233,7 +234,7 @@ func (e *explanation) addOwnGrants(ctx context.Context, c *cli.Connection, role 
 		}
 		CollectIfReady(ctx, c, r) // so that the ssh commands work
 		lines = append(lines, fmt.Sprintf("already granted to you on %s as %s, until %s", scope, id, c.Until(r.Grant.Until)))
-		next = append(append(next, ssh.LoginCommands(*r.Grant, hosts)...), extendCommandLine(r))
+		next = append(append(next, ssh.LoginCommands(*r.Grant, hosts)...), requestview.ExtendCommandLine(r))
 		uncovered = slices.DeleteFunc(uncovered, func(host statement.HostName) bool { return slices.Contains(hosts, host) })
 	}
 	if len(where.Names) > 0 && len(uncovered) == 0 {
@@ -317,7 +318,7 @@ func explainRequest(ctx context.Context, c *cli.Connection, id string,
 	title := fmt.Sprintf("%s: %s on %s", r.ID(), r.Role, cli.Scope(r.Hosts, r.Labels))
 	e := explanation{What: title + " for " + string(r.Person), title: title, Person: r.Person, Needs: r.Needs}
 	var first statement.HostName
-	if names := slices.Concat(r.Hosts, reachedByLabel(r.Request, r.Under.Roles[r.Role], hosts)); len(names) > 0 {
+	if names := slices.Concat(r.Hosts, requestview.ReachedByLabel(r.Request, r.Under.Roles[r.Role], hosts)); len(names) > 0 {
 		first = names[0]
 	}
 	q := newRoleQuery(c, asker{Person: r.Person}, r.Role, first, hosts)
@@ -333,8 +334,8 @@ func explainRequest(ctx context.Context, c *cli.Connection, id string,
 		e.Lines, e.Problems = []string{"pending, but it can no longer be granted"}, append(e.Problems, r.Invalid.Error())
 		e.Next = []string{"pim-ssh cancel " + cli.ShortID(r.ID())}
 	case state == api.Pending:
-		e.Lines = append([]string{"pending until " + c.Time(r.Expires), "waiting for " + NeedsText(r.Needs)},
-			fallbackText(c, r)...)
+		e.Lines = append([]string{"pending until " + c.Time(r.Expires), "waiting for " + requestview.NeedsText(r.Needs)},
+			requestview.FallbackText(c, r)...)
 		e.Next = nextForPending(c, r, now)
 	default:
 		e.Lines, e.Next = []string{decidedText(r, now)}, []string{requestCommandLine(r)}
@@ -345,7 +346,7 @@ func explainRequest(ctx context.Context, c *cli.Connection, id string,
 // whyEnded says how a grant ended, or why the policy in force would no longer give it.
 func whyEnded(c *cli.Connection, r client.Request) []string {
 	if r.Grant.Ended != nil {
-		return endedText(c, r)
+		return requestview.EndedText(c, r)
 	}
 	// A grant outlives the provider's key that proved it.
 	if _, err := broker.Prove(c.Chain(), r.Dossier); err != nil && !errors.Is(err, idtoken.ErrNoKey) {
@@ -360,7 +361,8 @@ func nextForGrant(c *cli.Connection, r client.Request, now statement.Time) []str
 	live := phase == broker.PhaseActive || phase == broker.PhaseWaiting
 	switch {
 	case live && c.Owns(r):
-		return append(ssh.LoginCommands(*r.Grant, c.GrantedHosts(*r.Grant)), "pim-ssh access cert "+cli.ShortID(r.GrantID()), extendCommandLine(r),
+		return append(ssh.LoginCommands(*r.Grant, c.GrantedHosts(*r.Grant)), "pim-ssh access cert "+cli.ShortID(r.GrantID()),
+			requestview.ExtendCommandLine(r),
 			"pim-ssh cancel "+cli.ShortID(r.GrantID()))
 	case live:
 		return []string{"pim-ssh revoke " + cli.ShortID(r.GrantID()) + " --why \"…\""}

@@ -11,6 +11,7 @@ import (
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/requestview"
 	"pim-ssh/cmd/pim-ssh/ssh"
 )
 
@@ -90,11 +91,6 @@ func runExtend(ctx context.Context, env *cli.Env, id string, only []string, flag
 	return submitOrResume(ctx, c, body, flags)
 }
 
-// extendCommandLine is the command that asks for more time.
-func extendCommandLine(r client.Request) string {
-	return fmt.Sprintf("pim-ssh extend %s --for %s --why …", cli.ShortID(r.GrantID()), cli.Duration(r.Duration))
-}
-
 // extendNotice is how long before a grant's window ends `status` shows the command that extends it.
 const extendNotice statement.Seconds = 30 * 60
 
@@ -110,7 +106,7 @@ func printStartsAndEnds(c *cli.Connection, own []client.Request) {
 			c.Term.Info("%s starts at %s, if it is still allowed then", cli.ShortID(r.GrantID()), c.Time(r.Grant.From))
 		case phase == broker.PhaseActive && r.Grant.Until.Sub(now) <= extendNotice && !hasOpenExtension(r, own, now):
 			c.Term.Info("%s expires in %s; to extend it: %s", cli.ShortID(r.GrantID()), cli.RoughDuration(r.Grant.Until.Sub(now)),
-				extendCommandLine(r))
+				requestview.ExtendCommandLine(r))
 		}
 	}
 }
@@ -118,6 +114,6 @@ func printStartsAndEnds(c *cli.Connection, own []client.Request) {
 // hasOpenExtension reports whether one of the requests extends a grant, or may still do so.
 func hasOpenExtension(r client.Request, all []client.Request, now statement.Time) bool {
 	return slices.ContainsFunc(all, func(other client.Request) bool {
-		return other.Extends == string(r.GrantID()) && IsOpen(other, now)
+		return other.Extends == string(r.GrantID()) && requestview.IsOpen(other, now)
 	})
 }

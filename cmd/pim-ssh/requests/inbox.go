@@ -18,6 +18,7 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/hosts"
 	"pim-ssh/cmd/pim-ssh/requests/eligibility"
+	"pim-ssh/cmd/pim-ssh/requestview"
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
@@ -239,7 +240,7 @@ func StewardItems(ctx context.Context, c *cli.Connection) []Item {
 }
 
 func requestItem(r client.Request, now statement.Time) Item {
-	notes := cli.NonEmpty(ProvidersWordText(r.SignedIn))
+	notes := cli.NonEmpty(requestview.ProvidersWordText(r.SignedIn))
 	if r.Extends != "" {
 		notes = append(notes, "extension")
 	}
@@ -321,7 +322,7 @@ func reviewItem(ctx context.Context, c *cli.Connection, review broker.Review, he
 			review.Reason},
 		Row: []string{cli.ShortID(review.Grant), string(review.Person), string(review.Role), hosts, "review",
 			cli.RoughDuration(c.Clock().Sub(review.At)) + " ago", reason},
-		Next: reviewHint, at: review.At, tone: RoleTone(c.Policy().Roles[review.Role]),
+		Next: reviewHint, at: review.At, tone: requestview.RoleTone(c.Policy().Roles[review.Role]),
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/hosts"
+	"pim-ssh/cmd/pim-ssh/requestview"
 )
 
 // requestJSON is a request as -o json prints it, from verified bytes.
@@ -25,15 +26,15 @@ type requestJSON struct {
 	Decisions []signedDecisionJSON `json:"decisions"`
 	Grant     *broker.GrantID      `json:"grant"` // null until approved
 
-	Labels  map[string]string `json:"labels,omitempty"`     // in place of a scope
-	At      statement.Time    `json:"at,omitzero"`          // it starts then; none: at once
-	Extends broker.GrantID    `json:"extends,omitzero"`     // whose sessions go on under its grant
-	Factor  secondFactorJSON  `json:"factor,omitzero"`      // what its signature shows beside the key
-	Brokers *unverifiedJSON   `json:"brokers_say,omitzero"` // with show: what only they know, and nobody else can check
+	Labels  map[string]string           `json:"labels,omitempty"`     // in place of a scope
+	At      statement.Time              `json:"at,omitzero"`          // it starts then; none: at once
+	Extends broker.GrantID              `json:"extends,omitzero"`     // whose sessions go on under its grant
+	Factor  secondFactorJSON            `json:"factor,omitzero"`      // what its signature shows beside the key
+	Brokers *requestview.UnverifiedJSON `json:"brokers_say,omitzero"` // with show: what only they know, and nobody else can check
 
 	Earlier *client.Earlier `json:"earlier,omitzero"` // with show, for those who may decide it
 
-	Asker *askerJSON `json:"asker,omitzero"` // where the policy has issuers
+	Asker *requestview.RequesterJSON `json:"asker,omitzero"` // where the policy has issuers
 	// the names in decisions whose tokens cannot be verified here; those are not among Decisions
 	Unverified []statement.Person `json:"unverified_decisions,omitempty"`
 
@@ -76,7 +77,7 @@ func newRequestJSON(r client.Request, now statement.Time) requestJSON {
 		ID: r.ID(), Role: r.Role, Scope: r.Hosts, Person: r.Person, State: r.State(now),
 		Reason: r.Reason, Ticket: r.Ticket, Duration: r.Duration,
 		FiledAt: r.Created, ExpiresAt: r.Expires, Needs: r.Needs,
-		Labels: r.Labels, At: r.At, Extends: broker.GrantID(r.Extends), Asker: newAskerJSON(r),
+		Labels: r.Labels, At: r.At, Extends: broker.GrantID(r.Extends), Asker: requestview.NewRequesterJSON(r),
 	}
 	if r.Signer.Verified {
 		out.Factor = secondFactorJSON(policy.SecurityKey)

@@ -20,6 +20,7 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/hosts"
 	"pim-ssh/cmd/pim-ssh/keys"
+	"pim-ssh/cmd/pim-ssh/requestview"
 	"pim-ssh/cmd/pim-ssh/ssh"
 	"pim-ssh/cmd/pim-ssh/totp"
 )
@@ -356,9 +357,9 @@ func printApprovals(c *cli.Connection, r client.Request, printed int) int {
 // printMissing says which approvals are missing, and who may give them later on.
 func printMissing(c *cli.Connection, r client.Request) {
 	if len(r.Needs) > 0 {
-		c.Term.Info("waiting for %s …", NeedsText(r.Needs))
+		c.Term.Info("waiting for %s …", requestview.NeedsText(r.Needs))
 	}
-	for _, more := range fallbackText(c, r) {
+	for _, more := range requestview.FallbackText(c, r) {
 		c.Term.Info("  from %s", more)
 	}
 }
@@ -398,7 +399,7 @@ func printGrant(ctx context.Context, c *cli.Connection, r client.Request, where 
 	default:
 		c.Term.Warn("the key could not be added to an ssh-agent; to let ssh find it, run this once: pim-ssh account setup")
 	}
-	c.Term.Info("for more time: %s", extendCommandLine(r))
+	c.Term.Info("for more time: %s", requestview.ExtendCommandLine(r))
 	return nil
 }
 

@@ -15,6 +15,7 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/hosts"
+	"pim-ssh/cmd/pim-ssh/requestview"
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
@@ -89,7 +90,7 @@ func ReviewCard(ctx context.Context, c *cli.Connection, stem broker.Stem) (term.
 		if r.Grant != nil {
 			granted = c.HostsUnder(ctx, *r.Grant)
 		}
-		return Card(ctx, c, r).With(hosts.ActivityFields(c, hosts.ActivityOf(ctx, c, r.GrantID(), granted))), nil
+		return requestview.Card(ctx, c, r).With(hosts.ActivityFields(c, hosts.ActivityOf(ctx, c, r.GrantID(), granted))), nil
 	} else if broker.KindOf(err) == broker.Missing {
 		c.Term.Warn("the signed request for %s is now only in the audit log: pim-ssh audit show %s",
 			stem.Grant(), stem.Grant())

@@ -1,7 +1,6 @@
 package requests
 
 import (
-	"maps"
 	"slices"
 	"strings"
 
@@ -9,6 +8,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/requestview"
 )
 
 const scopeHint = "write ROLE@HOST, ROLE@HOST,HOST or ROLE@LABEL=VALUE"
@@ -67,7 +67,7 @@ func parseHosts(text string) (roleScope, error) {
 // exactly one host, so that leaving it out never means all.
 func (s roleScope) Expand(name statement.RoleName, role policy.Role,
 	hosts map[statement.HostName]client.Host) ([]statement.HostName, error) {
-	reached := Reached(role, hosts)
+	reached := requestview.Reached(role, hosts)
 	switch {
 	case len(s.Names) > 0:
 		return s.byName(name, hosts, reached)
@@ -111,9 +111,11 @@ func (s roleScope) byLabel(role statement.RoleName, hosts map[statement.HostName
 	return chosen, nil
 }
 
-// Reached returns the names of the hosts that a role reaches, sorted.
-func Reached(role policy.Role, hosts map[statement.HostName]client.Host) []statement.HostName {
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(hosts)), func(name statement.HostName) bool {
-		return !role.Hosts.Selects(name, hosts[name].Token.Labels)
-	})
+// warnOfUnmatchedLabels does not refuse: the hosts may be about to enrol.
+func warnOfUnmatchedLabels(c *cli.Connection, r statement.Request, hosts map[statement.HostName]client.Host) {
+	if len(r.Labels) > 0 && len(requestview.ReachedByLabel(r, c.Policy().Roles[r.Role], hosts)) == 0 {
+		c.Term.Warn("no host of role %s currently has %s; unless you expect one to enrol, check the spelling with: "+
+			"pim-ssh host list", r.Role,
+			cli.Scope(nil, r.Labels))
+	}
 }

@@ -12,7 +12,8 @@ import (
 	"pim-ssh/broker/client"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/hosts"
-	"pim-ssh/cmd/pim-ssh/requests/earlier"
+	"pim-ssh/cmd/pim-ssh/requestview"
+	"pim-ssh/cmd/pim-ssh/requestview/earlier"
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
@@ -62,7 +63,7 @@ func printInFull(ctx context.Context, c *cli.Connection, r client.Request, id st
 		out.Activity, out.EndedWhy = activity, why
 		return c.Term.JSON(out)
 	}
-	out, unverified := newRequestJSON(r, now), newUnverifiedJSON(c, r)
+	out, unverified := newRequestJSON(r, now), requestview.NewUnverifiedJSON(c, r)
 	out.Brokers, out.Activity, out.EndedWhy = &unverified, activity, why
 	if unknown == nil {
 		out.Earlier = &before
@@ -77,7 +78,7 @@ func FullCard(ctx context.Context, c *cli.Connection, r client.Request) term.Car
 }
 
 func fullCard(ctx context.Context, c *cli.Connection, r client.Request, why string, activity []hosts.Activity) term.Card {
-	card := Card(ctx, c, r)
+	card := requestview.Card(ctx, c, r)
 	if ended := slices.IndexFunc(card.Fields, func(f term.Field) bool { return f.Label == "ended" }); ended >= 0 {
 		card.Fields = slices.Insert(card.Fields, ended+1, term.Field{Lines: cli.NonEmpty(why), Quoted: true})
 	}

@@ -7,12 +7,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
-	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/hosts"
+	"pim-ssh/cmd/pim-ssh/requestview"
 	"pim-ssh/cmd/pim-ssh/ssh"
 	"pim-ssh/cmd/pim-ssh/term"
 )
@@ -69,10 +68,10 @@ func listStatus(ctx context.Context, c *cli.Connection, all bool) error {
 			continue
 		}
 		CollectIfReady(ctx, c, r)
-		if all || IsOpen(r, now) {
+		if all || requestview.IsOpen(r, now) {
 			own = append(own, r)
 		}
-		if unknownHosts == nil && r.Grant != nil && IsOpen(r, now) {
+		if unknownHosts == nil && r.Grant != nil && requestview.IsOpen(r, now) {
 			ssh.WarnOfVoidHosts(c, *r.Grant, enrolled)
 		}
 	}
@@ -118,22 +117,10 @@ func VerifiedRequests(ctx context.Context, c *cli.Connection, views []api.Reques
 	return all
 }
 
-// IsOpen reports whether a request may still become a grant, or is one that is waiting or active.
-func IsOpen(r client.Request, now statement.Time) bool {
-	switch r.State(now) {
-	case api.Pending:
-		return r.Invalid == nil
-	case api.Approved:
-		phase := r.Grant.Phase(now)
-		return phase == broker.PhaseWaiting || phase == broker.PhaseActive
-	}
-	return false
-}
-
 // statusRow is one line of the list: the request, or its grant once there is one.
 func statusRow(c *cli.Connection, r client.Request) []term.Cell {
 	now := c.Clock()
-	hosts, state := r.Hosts, term.Cell{Text: string(r.State(now)), Tone: stateTone(r, now)}
+	hosts, state := r.Hosts, term.Cell{Text: string(r.State(now)), Tone: requestview.StateTone(r, now)}
 	if r.Grant != nil {
 		hosts, state.Text = r.Grant.Hosts, string(r.Grant.Phase(now))
 	}
@@ -142,7 +129,7 @@ func statusRow(c *cli.Connection, r client.Request) []term.Cell {
 }
 
 func roleCell(r client.Request) term.Cell {
-	return term.Cell{Text: string(r.Role), Tone: RoleTone(r.Under.Roles[r.Role])}
+	return term.Cell{Text: string(r.Role), Tone: requestview.RoleTone(r.Under.Roles[r.Role])}
 }
 
 // untilCell is when a request or grant expires. A terminal never shows time as left if it can no longer be used.
@@ -184,7 +171,7 @@ func printStatusJSON(ctx context.Context, c *cli.Connection, own []client.Reques
 // CollectIfReady collects the certificate of a grant for which an earlier `request` did not wait: its key is still in
 // the runtime directory. It removes the key of a request or grant that is over.
 func CollectIfReady(ctx context.Context, c *cli.Connection, r client.Request) {
-	if !IsOpen(r, c.Clock()) {
+	if !requestview.IsOpen(r, c.Clock()) {
 		if !c.Grants.HasFiles(r.Dossier.Stem()) {
 			return
 		}

@@ -11,6 +11,7 @@ import (
 	"pim-ssh/broker/policy/policyfile"
 	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/requestview"
 	"pim-ssh/cmd/pim-ssh/ssh"
 	"pim-ssh/cmd/pim-ssh/term"
 )
@@ -48,12 +49,12 @@ func draftCard(ctx context.Context, c *cli.Connection, r client.Request) term.Ca
 	role := r.Under.Roles[r.Role]
 	return term.Card{Title: "new request by " + string(r.Person), Fields: []term.Field{
 		{Label: "role", Lines: []string{string(r.Role)}},
-		{Label: "hosts", Lines: hostsLines(ctx, c, r)},
+		{Label: "hosts", Lines: requestview.HostsLines(ctx, c, r)},
 		{Label: "gives", Lines: cli.RoleGives(role)},
 		{Label: "recorded", Lines: cli.NonEmpty(policyfile.Recorded(role.Record))},
-		{Label: "approvals", Lines: []string{ShortApprovals(r.Under, r.Role, r.Person)}},
+		{Label: "approvals", Lines: []string{requestview.ShortApprovals(r.Under, r.Role, r.Person)}},
 		{Label: "for", Lines: []string{cli.Duration(r.Duration)}},
-		{Label: "from", Lines: startText(c, r)},
+		{Label: "from", Lines: requestview.StartText(c, r)},
 		{Label: "why", Lines: []string{r.Reason}, Quoted: true},
 		{Label: "ticket", Lines: cli.NonEmpty(r.Ticket), Quoted: true},
 	}}
@@ -72,7 +73,7 @@ func Own(ctx context.Context, c *cli.Connection) ([]client.Request, error) {
 
 // Logins returns the ssh commands of a grant that is open and has its certificate on this machine.
 func Logins(ctx context.Context, c *cli.Connection, r client.Request) []string {
-	if r.Grant == nil || !IsOpen(r, c.Clock()) {
+	if r.Grant == nil || !requestview.IsOpen(r, c.Clock()) {
 		return nil
 	}
 	if certificate, _ := c.Grants.Certificate(*r.Grant); certificate == nil {

@@ -10,6 +10,7 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/hosts"
 	"pim-ssh/cmd/pim-ssh/requests"
+	"pim-ssh/cmd/pim-ssh/requestview"
 )
 
 // accessPage is who has access right now, as far as the person may see.
@@ -44,7 +45,7 @@ func readAccess(ctx context.Context, c *cli.Connection, _ url.Values) (content, 
 		case err != nil:
 			c.Term.Warn("not shown: %s", err)
 			p.Whole = false
-		case !requests.IsOpen(r, now):
+		case !requestview.IsOpen(r, now):
 		case c.Owns(r):
 			p.Own = append(p.Own, accessRow(c, r))
 		default:
@@ -60,7 +61,7 @@ func accessRow(c *cli.Connection, r client.Request) requestRow {
 	row.End = requests.HowToEnd(c, r)
 	switch {
 	case r.Grant == nil:
-		row.When = "waiting for " + requests.NeedsText(r.Needs)
+		row.When = "waiting for " + requestview.NeedsText(r.Needs)
 		return row
 	case r.Grant.Phase(now) == broker.PhaseWaiting:
 		row.When = "starts in " + span(r.Grant.From.Sub(now))

@@ -13,6 +13,7 @@ import (
 	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/requests"
+	"pim-ssh/cmd/pim-ssh/requestview"
 )
 
 // approves reports whether the person decides about any role.
@@ -48,7 +49,7 @@ func newRequestRow(r client.Request) requestRow {
 	}
 	return requestRow{ID: id, Short: cli.ShortID(id), Who: string(r.Person), Role: string(r.Role), Why: r.Reason,
 		Hosts: summary.Some(summary.Scope(hosts, r.Labels), ", "), For: cli.Duration(r.Duration),
-		Notes: cli.NonEmpty(requests.ProvidersWordText(r.SignedIn))}
+		Notes: cli.NonEmpty(requestview.ProvidersWordText(r.SignedIn))}
 }
 
 // span writes a time span by the minute, so that a list does not change each second.

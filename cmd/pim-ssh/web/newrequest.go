@@ -15,6 +15,7 @@ import (
 	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/requests"
+	"pim-ssh/cmd/pim-ssh/requestview"
 	"pim-ssh/cmd/pim-ssh/ssh"
 	"pim-ssh/cmd/pim-ssh/term"
 )
@@ -44,8 +45,8 @@ type roleOffer struct {
 
 func newRoleOffer(c *cli.Connection, name statement.RoleName, enrolled map[statement.HostName]client.Host) roleOffer {
 	role := c.Policy().Roles[name]
-	offer := roleOffer{Name: name, Role: role, Reached: requests.Reached(role, enrolled), Hosts: "none enrolled",
-		Longest: cli.Duration(role.Longest), Approvals: requests.ShortApprovals(c.Policy(), name, c.Person()),
+	offer := roleOffer{Name: name, Role: role, Reached: requestview.Reached(role, enrolled), Hosts: "none enrolled",
+		Longest: cli.Duration(role.Longest), Approvals: requestview.ShortApprovals(c.Policy(), name, c.Person()),
 		Gives: cli.RoleGives(role)}
 	if len(offer.Reached) > 0 {
 		offer.Hosts = summary.Some(offer.Reached, ", ")
@@ -163,7 +164,7 @@ func (s *server) collectOnce(ctx context.Context) (waits bool) {
 // collectCertificate is requests.CollectIfReady where that signs nothing. It reports whether a certificate is still to come.
 func collectCertificate(ctx context.Context, c *cli.Connection, r client.Request) (waits bool) {
 	private, _ := c.Grants.SavedKey(r.Dossier.Stem())
-	if private == nil || !requests.IsOpen(r, c.Clock()) {
+	if private == nil || !requestview.IsOpen(r, c.Clock()) {
 		requests.CollectIfReady(ctx, c, r) // it removes what has ended
 		return false
 	}

@@ -12,7 +12,8 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/requests"
-	"pim-ssh/cmd/pim-ssh/requests/earlier"
+	"pim-ssh/cmd/pim-ssh/requestview"
+	"pim-ssh/cmd/pim-ssh/requestview/earlier"
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
@@ -120,7 +121,7 @@ func end(ctx context.Context, c *cli.Connection, fields url.Values, consent cli.
 	how, why := requests.HowToEnd(c, r), fields.Get("why")
 	if how == "" || string(how) != fields.Get("how") {
 		return link{}, broker.Refusef(broker.Conflict, "", "you cannot %.10s %s: it is %s", fields.Get("how"), r.ID(),
-			requests.StateText(r, c.Clock()))
+			requestview.StateText(r, c.Clock()))
 	}
 	return link{"Back to Access", "access"}, requests.End(ctx, c, r, how, why, withReason(consent, why))
 }

@@ -1,4 +1,4 @@
-package requests
+package requestview
 
 import (
 	"pim-ssh/broker"
@@ -18,8 +18,8 @@ func RoleTone(role policy.Role) term.Tone {
 	return term.Normal
 }
 
-// stateTone is the colour of a request's state, or of its grant's once it has one.
-func stateTone(r client.Request, now statement.Time) term.Tone {
+// StateTone is the colour of a request's state, or of its grant's once it has one.
+func StateTone(r client.Request, now statement.Time) term.Tone {
 	if r.Grant != nil {
 		switch r.Grant.Phase(now) {
 		case broker.PhaseActive:

@@ -1,4 +1,4 @@
-package requests
+package requestview
 
 import (
 	"fmt"
@@ -10,9 +10,9 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// unverifiedJSON is what brokers alone say of a request. Nobody else can check it, and nothing that is signed rests on
+// UnverifiedJSON is what brokers alone say of a request. Nobody else can check it, and nothing that is signed rests on
 // it.
-type unverifiedJSON struct {
+type UnverifiedJSON struct {
 	Source  string          `json:"source,omitzero"`  // the address it came from
 	Local   string          `json:"local,omitzero"`   // by the clock of the role's hours
 	Code    bool            `json:"code"`             // a right code came with it
@@ -27,9 +27,10 @@ type unverifiedJSON struct {
 	person  statement.Person
 }
 
-func newUnverifiedJSON(c *cli.Connection, r client.Request) unverifiedJSON {
+// NewUnverifiedJSON collects what only the brokers report of r.
+func NewUnverifiedJSON(c *cli.Connection, r client.Request) UnverifiedJSON {
 	view := r.View
-	w := unverifiedJSON{
+	w := UnverifiedJSON{
 		Source: view.Judged.Source, Local: view.Judged.Local, More: view.MoreApprovals, First: view.First,
 		Unusual: view.Unusual, Budget: view.Budget,
 		filed: view.FiledAt,
@@ -43,7 +44,7 @@ func newUnverifiedJSON(c *cli.Connection, r client.Request) unverifiedJSON {
 }
 
 // lines is the same for approvers to read.
-func (w unverifiedJSON) lines() []string {
+func (w UnverifiedJSON) lines() []string {
 	var lines []string
 	if w.Source != "" {
 		lines = append(lines, "source address: "+w.Source)

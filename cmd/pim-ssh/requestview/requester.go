@@ -1,4 +1,4 @@
-package requests
+package requestview
 
 import (
 	"fmt"
@@ -24,19 +24,20 @@ const (
 	byProvider  knownBy = "provider"
 )
 
-// askerJSON is part of a request in a deployment that has issuers.
-type askerJSON struct {
+// RequesterJSON is part of a request in a deployment that has issuers.
+type RequesterJSON struct {
 	KnownBy  knownBy               `json:"known_by"`
 	SignIn   *policy.SignIn        `json:"sign_in,omitzero"` // with the groups that the role names
 	Claims   map[string]string     `json:"claims,omitempty"` // of a machine: those of the policy, and jobClaims
 	Exposure []policyfile.Exposure `json:"exposure,omitempty"`
 }
 
-func newAskerJSON(r client.Request) *askerJSON {
+// NewRequesterJSON describes the requester of r; nil in a deployment without identity providers.
+func NewRequesterJSON(r client.Request) *RequesterJSON {
 	if len(r.Under.Issuers) == 0 && r.SignedIn == nil {
 		return nil
 	}
-	out := &askerJSON{KnownBy: byListedKey, SignIn: r.SignedIn.Among(r.Under.Roles[r.Role].AskerNames()),
+	out := &RequesterJSON{KnownBy: byListedKey, SignIn: r.SignedIn.Among(r.Under.Roles[r.Role].AskerNames()),
 		Claims: machineClaims(r), Exposure: policyfile.Exposures(r.Under, r.Role)}
 	if r.SignedIn.ProvidersWord() {
 		out.KnownBy = byProvider
@@ -85,9 +86,9 @@ func whoText(r client.Request) string {
 	return fmt.Sprintf("%s, account %s", r.Person, entry.Account)
 }
 
-// askerFields is askerJSON for a card. What a provider or a job's author chose is quoted, each under a label of ours.
+// askerFields is RequesterJSON for a card. What a provider or a job's author chose is quoted, each under a label of ours.
 func askerFields(c *cli.Connection, r client.Request) []term.Field {
-	asker := newAskerJSON(r)
+	asker := NewRequesterJSON(r)
 	if asker == nil {
 		return nil
 	}

@@ -1,4 +1,4 @@
-package requests
+package requestview
 
 import (
 	"context"
@@ -19,7 +19,7 @@ import (
 // pages style the field "brokers" by its label, and the mobile page folds "expires", "signed by", "for key" and "grant".
 func Card(ctx context.Context, c *cli.Connection, r client.Request) term.Card {
 	card := SignedCard(ctx, c, r)
-	if lines := newUnverifiedJSON(c, r).lines(); len(lines) > 0 {
+	if lines := NewUnverifiedJSON(c, r).lines(); len(lines) > 0 {
 		card.Fields = append(card.Fields, term.Field{Label: "brokers",
 			Lines: append([]string{"report the following (unverified):"}, lines...)})
 	}
@@ -30,16 +30,16 @@ func Card(ctx context.Context, c *cli.Connection, r client.Request) term.Card {
 func SignedCard(ctx context.Context, c *cli.Connection, r client.Request) term.Card {
 	role, now := r.Under.Roles[r.Role], c.Clock()
 	fields := []term.Field{
-		{Label: "state", Lines: []string{stateLine(c, r)}, Tone: stateTone(r, now)},
+		{Label: "state", Lines: []string{stateLine(c, r)}, Tone: StateTone(r, now)},
 		{Label: "who", Lines: []string{whoText(r)}},
 	}
 	fields = slices.Concat(fields, askerFields(c, r), []term.Field{
 		{Label: "role", Lines: []string{string(r.Role)}, Tone: RoleTone(role)},
-		{Label: "hosts", Lines: hostsLines(ctx, c, r)},
+		{Label: "hosts", Lines: HostsLines(ctx, c, r)},
 		{Label: "gives", Lines: cli.RoleGives(role), Tone: RoleTone(role)},
 		{Label: "recorded", Lines: cli.NonEmpty(policyfile.Recorded(role.Record))},
 		{Label: "for", Lines: []string{durationText(r, role)}},
-		{Label: "from", Lines: startText(c, r)},
+		{Label: "from", Lines: StartText(c, r)},
 		{Label: "extends", Lines: extendsText(r)},
 		{Label: "why", Lines: []string{r.Reason}, Quoted: true},
 		{Label: "ticket", Lines: cli.NonEmpty(r.Ticket), Quoted: true},
@@ -54,7 +54,7 @@ func SignedCard(ctx context.Context, c *cli.Connection, r client.Request) term.C
 	for _, need := range r.Needs {
 		fields = append(fields, term.Field{Label: "needs", Lines: []string{need.String()}})
 	}
-	for _, more := range fallbackText(c, r) {
+	for _, more := range FallbackText(c, r) {
 		fields = append(fields, term.Field{Label: "", Lines: []string{"from " + more}})
 	}
 	return term.Card{Title: "request " + string(r.ID()), Fields: append(fields, outcomeFields(c, r)...)}
@@ -96,7 +96,8 @@ func durationText(r client.Request, role policy.Role) string {
 	return cli.Duration(r.Duration)
 }
 
-func startText(c *cli.Connection, r client.Request) []string {
+// StartText says when a request for later would start; nothing for a request that starts at once.
+func StartText(c *cli.Connection, r client.Request) []string {
 	if r.At == 0 {
 		return nil
 	}
@@ -163,7 +164,7 @@ func outcomeFields(c *cli.Connection, r client.Request) []term.Field {
 		return []term.Field{
 			{Label: "grant", Lines: []string{fmt.Sprintf("%s, %s", r.Grant.ID, r.Grant.Phase(now))}},
 			{Label: "window", Lines: append([]string{windowText(c, *r.Grant)}, cutShortText(c, r)...)},
-			{Label: "ended", Lines: endedText(c, r)},
+			{Label: "ended", Lines: EndedText(c, r)},
 			{Label: "alert", Lines: alarmText(r), Tone: term.Waiting},
 			{Label: "to extend", Lines: extendText(c, r)},
 		}
@@ -201,11 +202,11 @@ func extendText(c *cli.Connection, r client.Request) []string {
 	if !c.Owns(r) || r.Grant.Phase(c.Clock()) != broker.PhaseActive {
 		return nil
 	}
-	return []string{extendCommandLine(r)}
+	return []string{ExtendCommandLine(r)}
 }
 
-// endedText says who ended a grant before its time, and how. Who it was, brokers alone say.
-func endedText(c *cli.Connection, r client.Request) []string {
+// EndedText says who ended a grant before its time, and how. Who it was, brokers alone say.
+func EndedText(c *cli.Connection, r client.Request) []string {
 	e := r.Grant.Ended
 	if e == nil {
 		return nil
@@ -218,4 +219,21 @@ func endedText(c *cli.Connection, r client.Request) []string {
 		return []string{fmt.Sprintf("%s at %s", how, c.Instant(e.At))}
 	}
 	return []string{fmt.Sprintf("%s by %s at %s", how, r.GrantView.EndedBy, c.Instant(e.At))}
+}
+
+// IsOpen reports whether a request may still become a grant, or is one that is waiting or active.
+func IsOpen(r client.Request, now statement.Time) bool {
+	switch r.State(now) {
+	case api.Pending:
+		return r.Invalid == nil
+	case api.Approved:
+		phase := r.Grant.Phase(now)
+		return phase == broker.PhaseWaiting || phase == broker.PhaseActive
+	}
+	return false
+}
+
+// ExtendCommandLine is the command that asks for more time.
+func ExtendCommandLine(r client.Request) string {
+	return fmt.Sprintf("pim-ssh extend %s --for %s --why …", cli.ShortID(r.GrantID()), cli.Duration(r.Duration))
 }

@@ -1,0 +1,79 @@
+package requestview
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/client"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/cli"
+)
+
+// NeedsText names the approvals that are missing: "1 of [bob, carol] and 1 of [frank]".
+func NeedsText(needs []broker.Need) string {
+	parts := make([]string, len(needs))
+	for i, need := range needs {
+		parts[i] = fmt.Sprintf("%d of [%s]", need.Count, PeopleText([]broker.Need{need}))
+	}
+	return strings.Join(parts, " and ")
+}
+
+// PeopleText names the people and directory groups that may give the approvals that are missing.
+func PeopleText(needs []broker.Need) string {
+	var names []string
+	for _, need := range needs {
+		for _, name := range append(cli.Strings(need.From), cli.Strings(need.Groups)...) {
+			if !slices.Contains(names, name) {
+				names = append(names, name)
+			}
+		}
+	}
+	if len(names) == 0 {
+		return "the approvers"
+	}
+	return strings.Join(names, ", ")
+}
+
+// FallbackText says who else may approve a pending request, and from when on.
+func FallbackText(c *cli.Connection, r client.Request) []string {
+	if len(r.Needs) == 0 {
+		return nil
+	}
+	doc, now := c.Policy(), c.Clock()
+	var lines []string
+	for _, f := range doc.Roles[r.Role].Fallback {
+		from := r.Created.Add(f.After)
+		people := othersOf(doc, f.From, r.Person)
+		if from > now && from < r.Expires && len(people) > 0 {
+			lines = append(lines, fmt.Sprintf("%s: %s can also approve", c.Time(from),
+				strings.Join(people, ", ")))
+		}
+	}
+	return lines
+}
+
+// othersOf returns the listed people that the names stand for, without one, and then the directory groups among them.
+func othersOf(doc *policy.Document, names []policy.Name, but statement.Person) []string {
+	people := slices.DeleteFunc(doc.Members(names), func(one statement.Person) bool { return one == but })
+	return append(cli.Strings(people), cli.Strings(policy.DirectoryGroups(names))...)
+}
+
+// ShortApprovals describes the approvals that a role needs, short enough for a table: "1 of bob,carol + 1 of frank".
+func ShortApprovals(doc *policy.Document, name statement.RoleName, asker statement.Person) string {
+	role := doc.Roles[name]
+	if role.Emergency {
+		return "none, reviewed afterwards"
+	}
+	if role.Approvals.None {
+		return "none"
+	}
+	var parts []string
+	for _, part := range role.Quorum() {
+		from := othersOf(doc, part.From, asker)
+		parts = append(parts, fmt.Sprintf("%d of %s", part.Count, cli.List(from)))
+	}
+	return strings.Join(parts, " + ")
+}
