@@ -204,7 +204,7 @@ func TestPostfix(t *testing.T) {
 	from, err := new(mime.WordDecoder).DecodeHeader(first.Header.Get("From"))
 	r.must(err)
 	if _, err := first.Header.Date(); err != nil || from != "Zugänge <pim@corp.test>" ||
-		!strings.HasPrefix(first.Header.Get("Subject"), "pim-ssh: alice asks for root on web1") ||
+		!strings.HasPrefix(first.Header.Get("Subject"), "pim-ssh: alice requests root on web1") ||
 		!strings.HasSuffix(first.Header.Get("Message-ID"), "@corp.test>") ||
 		first.Header.Get("Auto-Submitted") != "auto-generated" || !strings.Contains(string(body), reason) {
 		t.Errorf("%v\n%s", first.Header, body)
