@@ -3,6 +3,7 @@ package compat
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -57,7 +58,18 @@ func newUsedDeployment(t *testing.T, r release, b build) *usedDeployment {
 		l.useRules6(b)
 	}
 	l.backup = l.backUp(b, "last")
+	l.awaitHostChecks(b)
 	return l
+}
+
+// awaitHostChecks waits until every host has finished checking itself. Until then its findings still change.
+func (l *usedDeployment) awaitHostChecks(b build) {
+	l.t.Helper()
+	waitFor(l.t, "the hosts have finished their checks", func() bool {
+		return !slices.ContainsFunc(l.readJSON(b, "frank", "host", "list"), func(host any) bool {
+			return host.(map[string]any)["checking"] == true
+		})
+	})
 }
 
 // enrol makes a token and enrols a machine with it.
