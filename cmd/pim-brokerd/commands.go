@@ -75,7 +75,7 @@ func commandLine() program.CommandLine {
 			Long: `Verify the FILE that an operator signed with pim-ssh cluster restore, and create this broker's data
 				from it. Run the command with the same file on every broker that the policy lists. If this broker still
 				has old data, run quarantine first.`,
-			Example: "sudo pim-brokerd quarantine\nsudo pim-brokerd restore restore\nsudo systemctl start pim-brokerd",
+			Example: "sudo pim-brokerd quarantine\nsudo pim-brokerd restore /root/restore\nsudo systemctl start pim-brokerd",
 		}, {
 			Name: "dev", Setup: devCommand, SuggestFor: []string{"try", "demo"},
 			Usage: []string{"[--dir DIR] [--listen HOST:PORT]"},
