@@ -16,7 +16,7 @@ import (
 // pure packages hold the rules: same arguments, same answer, for ever.
 var pure = []string{"broker", "broker/refusal", "broker/idtoken/claims", "broker/pools", "broker/fsm", "broker/event",
 	"broker/audit", "broker/audit/replay", "broker/policy", "broker/statement", "broker/idtoken",
-	"broker/alert", "broker/summary", "certs", "pam/module/wire", "pam/enforce/plan", "pam/doctor/finding", "broker/watch"}
+	"broker/alert", "broker/summary", "certs", "pam/module/wire", "pam/enforce/plan", "pam/doctor/finding", "broker/api/watch"}
 
 // forbiddenInPure are the ways in which the world leaks into a rule.
 var forbiddenInPure = []string{"net", "net/http", "os", "os/exec", "os/user", "crypto/rand", "math/rand",
@@ -89,7 +89,7 @@ func TestNoProgramReachesThroughSeams(t *testing.T) {
 }
 
 // Test support may be imported by tests and by other test support only.
-var testSupport = []string{"pam/hosttest", "pam/agent/agenttest", "broker/brokertest", "broker/oracle", "broker/statement/signtest", "cluster/clustertest",
+var testSupport = []string{"pam/hosttest", "pam/agent/agenttest", "broker/brokertest", "broker/brokertest/oracle", "broker/statement/signtest", "cluster/clustertest",
 	"cluster/clustertest/network", "pam/hosttest/killtest", "pam/module/pamtest", "pam/uplink/uplinktest", "packaging/lab",
 	"packaging/lab/labtest", "packaging/lab/forger", "broker/idtoken/issuer/issuertest", "packaging/browser/browsertest",
 	"broker/brokertest/fleet", "broker/brokertest/logtest"}

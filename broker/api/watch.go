@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/watch"
+	"pim-ssh/broker/api/watch"
 )
 
 // The frames of a stream, under the names that released programs use.

@@ -9,8 +9,8 @@ import (
 	"pgregory.net/rapid"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/brokertest/oracle"
 	"pim-ssh/broker/event"
-	"pim-ssh/broker/oracle"
 	"pim-ssh/broker/statement"
 )
 

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/oracle"
+	"pim-ssh/broker/brokertest/oracle"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )

@@ -5,7 +5,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"pim-ssh/broker/oracle"
+	"pim-ssh/broker/brokertest/oracle"
 	"pim-ssh/broker/statement"
 )
 

@@ -13,8 +13,8 @@ import (
 	"pgregory.net/rapid"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/brokertest/oracle"
 	"pim-ssh/broker/event"
-	"pim-ssh/broker/oracle"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )

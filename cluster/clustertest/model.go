@@ -10,8 +10,8 @@ import (
 	"github.com/anishathalye/porcupine"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/brokertest/oracle"
 	"pim-ssh/broker/event"
-	"pim-ssh/broker/oracle"
 	"pim-ssh/broker/statement"
 )
 

@@ -19,8 +19,8 @@ import (
 	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/doctor/health"
 	"pim-ssh/pam/enforce"
-	"pim-ssh/pam/sshd"
 	"pim-ssh/pam/storage"
+	"pim-ssh/pam/system/sshd"
 )
 
 // version and commit are set by the Makefile.

@@ -19,8 +19,8 @@ import (
 	"pim-ssh/pam/doctor"
 	"pim-ssh/pam/enforce"
 	"pim-ssh/pam/pool"
-	"pim-ssh/pam/sshd"
 	"pim-ssh/pam/system"
+	"pim-ssh/pam/system/sshd"
 )
 
 const (

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"pim-ssh/pam/sshd"
 	"pim-ssh/pam/system"
+	"pim-ssh/pam/system/sshd"
 )
 
 // runInUnit runs a program in a systemd unit of its own, with extra properties, and returns its output. It waits at

@@ -35,12 +35,12 @@ import (
 	"pim-ssh/pam/recording/protocol"
 	"pim-ssh/pam/recording/sealing"
 	"pim-ssh/pam/report"
-	"pim-ssh/pam/sshd"
 	"pim-ssh/pam/storage"
 	"pim-ssh/pam/sudoers"
 	"pim-ssh/pam/sudorequest"
 	"pim-ssh/pam/system"
 	"pim-ssh/pam/system/filewatch"
+	"pim-ssh/pam/system/sshd"
 	"pim-ssh/pam/uplink/follow"
 	"pim-ssh/pam/uplink/link"
 )

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/sshd"
+	"pim-ssh/pam/system/sshd"
 )
 
 // A refusal is why a login fails, and what to do. The zero value refuses nothing.

@@ -10,7 +10,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/enforce/plan"
-	"pim-ssh/pam/sshd"
+	"pim-ssh/pam/system/sshd"
 )
 
 const (

@@ -14,8 +14,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"pim-ssh/pam/enforce/plan"
-	"pim-ssh/pam/sshd"
 	"pim-ssh/pam/system/filewatch"
+	"pim-ssh/pam/system/sshd"
 )
 
 // ChangeDetector tells whether Findings could have a new result, without running any tool: it looks at the files that

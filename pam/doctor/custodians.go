@@ -9,8 +9,8 @@ import (
 	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/enforce"
 	"pim-ssh/pam/enforce/plan"
-	"pim-ssh/pam/sshd"
 	"pim-ssh/pam/sudoers"
+	"pim-ssh/pam/system/sshd"
 )
 
 // verifyCustodianLogin asks each sshd that reads our drop-in for its settings for custodians. One sshd that lets them

@@ -15,8 +15,8 @@ import (
 	"pim-ssh/pam/enforce"
 	"pim-ssh/pam/enforce/plan"
 	"pim-ssh/pam/report"
-	"pim-ssh/pam/sshd"
 	"pim-ssh/pam/sudoers"
+	"pim-ssh/pam/system/sshd"
 	"pim-ssh/pam/uplink/link"
 )
 

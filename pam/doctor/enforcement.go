@@ -7,8 +7,8 @@ import (
 	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/enforce"
 	"pim-ssh/pam/enforce/plan"
-	"pim-ssh/pam/sshd"
 	"pim-ssh/pam/system"
+	"pim-ssh/pam/system/sshd"
 )
 
 // checker checks a host against the plan that it enforces.

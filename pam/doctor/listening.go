@@ -14,7 +14,7 @@ import (
 	"pim-ssh/broker/backoff"
 	"pim-ssh/broker/client/hostaddr"
 	"pim-ssh/pam/doctor/finding"
-	"pim-ssh/pam/sshd"
+	"pim-ssh/pam/system/sshd"
 )
 
 // listenWait is how long doctor waits for an sshd that does not listen, because it may be starting or reloading.

@@ -10,8 +10,8 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/accounts"
 	"pim-ssh/pam/doctor/finding"
-	"pim-ssh/pam/sshd"
 	"pim-ssh/pam/system"
+	"pim-ssh/pam/system/sshd"
 )
 
 func checkBindings() (found []Finding) {

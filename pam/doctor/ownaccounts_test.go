@@ -9,7 +9,7 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/enforce/plan"
-	"pim-ssh/pam/sshd"
+	"pim-ssh/pam/system/sshd"
 )
 
 func TestSSHDRefusesEveryOwnAccount(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/enforce"
 	"pim-ssh/pam/enforce/plan"
-	"pim-ssh/pam/sshd"
+	"pim-ssh/pam/system/sshd"
 )
 
 // readSSHDConfigs reads the configuration of every sshd. It returns those that must also be asked with sshd -T: the

@@ -10,8 +10,8 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/enforce"
 	"pim-ssh/pam/privileges"
-	"pim-ssh/pam/sshd"
 	"pim-ssh/pam/system"
+	"pim-ssh/pam/system/sshd"
 )
 
 // sshdRefusals returns, for each account that no certificate of our CAs could log in to, the setting of sshd that

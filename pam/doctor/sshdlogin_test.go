@@ -9,7 +9,7 @@ import (
 
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/enforce/plan"
-	"pim-ssh/pam/sshd"
+	"pim-ssh/pam/system/sshd"
 )
 
 // The real sshd reads each configuration. It refuses root if it does so from every origin.

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"pim-ssh/pam/enforce/plan"
-	"pim-ssh/pam/sshd"
+	"pim-ssh/pam/system/sshd"
 )
 
 // Grants end while the host is checked. A rule file whose window file is gone meanwhile is no finding; a finding would

@@ -14,7 +14,7 @@ import (
 	"pim-ssh/pam/accounts"
 	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/enforce/plan"
-	"pim-ssh/pam/sshd"
+	"pim-ssh/pam/system/sshd"
 )
 
 // Apply makes the host enforce the plan. It is idempotent: the agent calls it again when the policy changes. The tool

@@ -10,7 +10,7 @@ import (
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/pam/enforce/plan"
-	"pim-ssh/pam/sshd"
+	"pim-ssh/pam/system/sshd"
 )
 
 // WithServers fits the plan to what an administrator has set for these sshds.

@@ -9,8 +9,8 @@ import (
 
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/enforce/plan"
-	"pim-ssh/pam/sshd"
 	"pim-ssh/pam/system"
+	"pim-ssh/pam/system/sshd"
 )
 
 // sshd itself says what holds for root, with our drop-in before the administrator's settings.

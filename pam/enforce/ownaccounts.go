@@ -10,7 +10,7 @@ import (
 	"pim-ssh/pam/accounts"
 	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/enforce/plan"
-	"pim-ssh/pam/sshd"
+	"pim-ssh/pam/system/sshd"
 )
 
 func (h Host) ownKeys() keyDir {

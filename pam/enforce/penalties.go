@@ -7,7 +7,7 @@ import (
 
 	"pim-ssh/broker/atomicfile"
 	"pim-ssh/pam/enforce/plan"
-	"pim-ssh/pam/sshd"
+	"pim-ssh/pam/system/sshd"
 )
 
 // writePenalties writes the drop-in if sshd has penalties, and the host has no setting of its own for them.

@@ -14,7 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"pim-ssh/pam/doctor/finding"
-	"pim-ssh/pam/sshd"
+	"pim-ssh/pam/system/sshd"
 )
 
 // Outcome is what a first Apply would do.

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"pim-ssh/pam/sshd"
+	"pim-ssh/pam/system/sshd"
 )
 
 // decisiveKeys match the settings of a service that decide whether the custodians' unit starts, holds their session

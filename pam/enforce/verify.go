@@ -10,7 +10,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/enforce/plan"
-	"pim-ssh/pam/sshd"
+	"pim-ssh/pam/system/sshd"
 )
 
 // RunEnforce is the next step for findings that enforce repairs.

@@ -14,8 +14,8 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker/inventory"
-	"pim-ssh/pam/sshd"
 	"pim-ssh/pam/system"
+	"pim-ssh/pam/system/sshd"
 )
 
 // judgedKeys returns the lines of an account's authorized_keys, each with what sshd makes of it.

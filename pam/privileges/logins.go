@@ -15,8 +15,8 @@ import (
 
 	"pim-ssh/broker/inventory"
 	"pim-ssh/pam/enforce/plan"
-	"pim-ssh/pam/sshd"
 	"pim-ssh/pam/system"
+	"pim-ssh/pam/system/sshd"
 )
 
 // sshdView is one sshd as one kind of connection finds it.

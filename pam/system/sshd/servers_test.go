@@ -82,7 +82,7 @@ func TestArgumentsWithBlanksStayWhole(t *testing.T) {
 
 // A unit of ours that named sshd would make every host ask systemd for all services, at each check.
 func TestOurUnitsNameNoSSHD(t *testing.T) {
-	units, err := filepath.Glob("../../packaging/systemd/*.service")
+	units, err := filepath.Glob("../../../packaging/systemd/*.service")
 	if err != nil || len(units) == 0 {
 		t.Fatal("no units:", err)
 	}
