@@ -14,7 +14,7 @@ import (
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client/hostaddr"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/pools"
+	"pim-ssh/broker/poolenrol"
 	"pim-ssh/broker/statement"
 )
 
@@ -58,7 +58,7 @@ func (o openedEnrolment) verify(chain policy.Chain) (Host, error) {
 	if !then.HoldsKey(token.Person, o.tokenSigner) || !then.Operator(token.Person) {
 		return Host{}, fmt.Errorf("its token is signed by %s, who was not an operator", token.Person)
 	}
-	if err := pools.CheckOutside(then, token); err != nil {
+	if err := poolenrol.CheckOutside(then, token); err != nil {
 		return Host{}, err
 	}
 	host.operatorKey = o.tokenSigner

@@ -12,7 +12,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/pools"
+	"pim-ssh/broker/poolenrol"
 	"pim-ssh/broker/statement"
 )
 
@@ -24,7 +24,7 @@ import (
 
 // inPool completes a host whose token names a pool, if the current policy admits it.
 func (h Host) inPool(doc *policy.Document, signer statement.Key) (Host, error) {
-	if err := pools.CheckMember(doc, h.Token, signer); err != nil {
+	if err := poolenrol.CheckMember(doc, h.Token, signer); err != nil {
 		return Host{}, err
 	}
 	h.Token.Labels = doc.Pools[h.Token.Pool].Labels
@@ -115,7 +115,7 @@ func (c *Client) addPoolHosts(ctx context.Context, known map[statement.HostName]
 func checkProvidersWord(chain policy.Chain, h Host, unfetched error) error {
 	token, opened, err := broker.OpenStatement[statement.HostToken](chain, h.Enrolment.Token)
 	if err == nil {
-		_, err = pools.CheckToken(chain, token, opened)
+		_, err = poolenrol.CheckToken(chain, token, opened)
 	}
 	if err != nil && broker.KindOf(unfetched) == broker.Unavailable {
 		return fmt.Errorf("%w: %w", err, unfetched)

@@ -8,7 +8,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/pools"
+	"pim-ssh/broker/poolenrol"
 	"pim-ssh/broker/statement"
 )
 
@@ -60,7 +60,7 @@ func (t *transition) recheckPools() {
 		}
 		token, o, err := broker.OpenStatement[statement.HostToken](t.chain, bodyOf[statement.Enrolment](h.Enrolment).Token)
 		if err == nil {
-			err = pools.CheckMember(doc, token, o.Signers[0].Key)
+			err = poolenrol.CheckMember(doc, token, o.Signers[0].Key)
 		}
 		if err != nil {
 			t.addEvent(&event.HostDropped{PoolHost: event.PoolHost{Host: h.Name, Identity: h.Identity}, Pool: h.Pool,

@@ -4,7 +4,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/pools"
+	"pim-ssh/broker/poolenrol"
 	"pim-ssh/broker/statement"
 )
 
@@ -42,7 +42,7 @@ func (t *transition) enrolHost(e statement.Enrolment, p statement.Proof) error {
 	if token.Pool != "" {
 		return t.enrolInPool(e, token.Pool, p)
 	}
-	if err := pools.CheckOutside(t.chain.Current(), token); err != nil {
+	if err := poolenrol.CheckOutside(t.chain.Current(), token); err != nil {
 		return err
 	}
 	if by, used := t.state.tokens[e.Token.Hash()]; used {

@@ -7,7 +7,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/event"
-	"pim-ssh/broker/pools"
+	"pim-ssh/broker/poolenrol"
 	"pim-ssh/broker/statement"
 )
 
@@ -28,12 +28,12 @@ func (t *transition) checkPoolToken(e statement.Enrolment) error {
 		return err
 	}
 	if t.state.returnsWithItsToken(e) {
-		return pools.CheckMember(t.chain.Current(), token, o.Signers[0].Key)
+		return poolenrol.CheckMember(t.chain.Current(), token, o.Signers[0].Key)
 	}
 	if token.Created > t.now.Add(broker.MaxAhead) {
 		return broker.Refuse(broker.Denied, "token-future", token.Name, token.Created)
 	}
-	until, err := pools.CheckToken(t.state.ChainForNewStatements(), token, o)
+	until, err := poolenrol.CheckToken(t.state.ChainForNewStatements(), token, o)
 	if err == nil && t.now > until {
 		return broker.Refuse(broker.Expired, "pool-token-expired", token.Name, until)
 	}

@@ -9,8 +9,8 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/audit"
-	"pim-ssh/broker/audit/replay"
 	"pim-ssh/broker/audit/tiles"
+	"pim-ssh/broker/audit/verifylog"
 	"pim-ssh/broker/brokertest"
 )
 
@@ -34,7 +34,7 @@ func TestAuditorAndHostVerifyTheServedRecord(t *testing.T) {
 	s.must(s.record.Once())
 	frank := s.clientOf("frank")
 	signed := s.checkpoint(frank)
-	found, err := replay.Verify(replay.Record{Source: frank.Record(t.Context()), Signed: signed,
+	found, err := verifylog.Verify(verifylog.Record{Source: frank.Record(t.Context()), Signed: signed,
 		Others: []audit.Signed{older}, Pinned: s.deployment.Chain,
 		Now: brokertest.Now()}, nil)
 	if err != nil || found.Grants != 2 || found.Events != s.events() {

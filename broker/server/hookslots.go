@@ -3,7 +3,7 @@ package server
 import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/fsm"
-	"pim-ssh/broker/quota"
+	"pim-ssh/broker/inflight"
 )
 
 // How many hooks are asked at once: in all, for one person, and at one address. So neither one person nor one hook that
@@ -16,14 +16,14 @@ const (
 
 // slots counts the calls of hooks that are under way. The zero value has none.
 type slots struct {
-	byPerson quota.Counter[fsm.Holder]
-	byURL    quota.Counter[string]
+	byPerson inflight.Counter[fsm.Holder]
+	byURL    inflight.Counter[string]
 }
 
 // take counts one more call, or refuses it. The caller calls release when the call is over.
 func (s *slots) take(person fsm.Holder, url string) (release func(), err error) {
-	if releasePerson, ok := s.byPerson.Take(person, quota.Limits{Total: hooksAtOnce, PerKey: hooksPerPerson}); ok {
-		if releaseURL, ok := s.byURL.Take(url, quota.Limits{Total: hooksAtOnce, PerKey: hooksPerURL}); ok {
+	if releasePerson, ok := s.byPerson.Take(person, inflight.Limits{Total: hooksAtOnce, PerKey: hooksPerPerson}); ok {
+		if releaseURL, ok := s.byURL.Take(url, inflight.Limits{Total: hooksAtOnce, PerKey: hooksPerURL}); ok {
 			return func() { releaseURL(); releasePerson() }, nil
 		}
 		releasePerson()

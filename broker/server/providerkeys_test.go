@@ -7,7 +7,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/audit/replay"
+	"pim-ssh/broker/audit/verifylog"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
@@ -35,7 +35,7 @@ func TestARotationKeepsNobodyWaitingAndIsInTheRecord(t *testing.T) {
 	d.corp.Down()
 	leaves, _, err := d.node.Events(0, 1000)
 	d.must(err)
-	auditor := replay.NewReplay(brokertest.Now())
+	auditor := verifylog.NewReplay(brokertest.Now())
 	for _, leaf := range leaves {
 		_, err := auditor.Take(leaf)
 		d.must(err)

@@ -12,8 +12,8 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/inflight"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/quota"
 	"pim-ssh/broker/server/chunks"
 	"pim-ssh/broker/statement"
 )
@@ -83,7 +83,7 @@ func (s *Server) putPiece(_ http.ResponseWriter, r *http.Request) (any, error) {
 	}); err != nil {
 		return nil, err
 	}
-	release, ok := s.putting.Take(host.Name, quota.Limits{Total: maxPutting, PerKey: maxPuttingByHost})
+	release, ok := s.putting.Take(host.Name, inflight.Limits{Total: maxPutting, PerKey: maxPuttingByHost})
 	if !ok {
 		return nil, broker.Refusef(broker.Unavailable, "try again in a moment", "too many recording chunks are being "+
 			"stored at the same time")

@@ -19,8 +19,8 @@ import (
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/audit/archive/carryover"
 	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/inflight"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/quota"
 	"pim-ssh/broker/server/chunks"
 	"pim-ssh/broker/server/history"
 	"pim-ssh/broker/statement"
@@ -149,7 +149,7 @@ type Server struct {
 	blocks       blockLog
 	pieces       *chunks.Cluster
 	batches      *batchGate
-	putting      quota.Counter[statement.HostName] // chunks that are being stored
+	putting      inflight.Counter[statement.HostName] // chunks that are being stored
 	hostsPerPage int
 	frameTimeout time.Duration // how long a reader of a stream may take for one frame
 	stopping     chan struct{} // closed when Serve ends, which ends the streams

@@ -12,7 +12,7 @@ import (
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
-	"pim-ssh/broker/quota"
+	"pim-ssh/broker/inflight"
 	"pim-ssh/broker/statement"
 )
 
@@ -32,16 +32,16 @@ const (
 var errGone = errors.New("the stream's reader disconnected")
 
 // streamCounts counts open streams by their readers' names.
-type streamCounts struct{ all, signedIn quota.Counter[string] }
+type streamCounts struct{ all, signedIn inflight.Counter[string] }
 
 // add counts one more stream, or refuses it. The caller calls release when the stream has ended.
 func (w *streamCounts) add(name string, signedIn bool) (release func(), err error) {
-	releaseAll, ok := w.all.Take(name, quota.Limits{Total: watchersTotal, PerKey: watchersPerName})
+	releaseAll, ok := w.all.Take(name, inflight.Limits{Total: watchersTotal, PerKey: watchersPerName})
 	if ok && !signedIn {
 		return releaseAll, nil
 	}
 	if ok {
-		if releaseSSO, ok := w.signedIn.Take(name, quota.Limits{Total: watchersSignedIn, PerKey: watchersPerName}); ok {
+		if releaseSSO, ok := w.signedIn.Take(name, inflight.Limits{Total: watchersSignedIn, PerKey: watchersPerName}); ok {
 			return func() { releaseSSO(); releaseAll() }, nil
 		}
 		releaseAll()

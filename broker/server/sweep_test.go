@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/audit/replay"
+	"pim-ssh/broker/audit/verifylog"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/brokertest/logtest"
 	"pim-ssh/broker/event"
@@ -136,7 +136,7 @@ func TestSweepChecksTheHoursOfAScheduledStart(t *testing.T) {
 		if log.State.Due(start + 10) {
 			t.Error("the start is still due")
 		}
-		auditor := replay.NewReplay(start + 10)
+		auditor := verifylog.NewReplay(start + 10)
 		for i, leaf := range log.Leaves {
 			if _, err := auditor.Take(leaf); err != nil {
 				t.Fatalf("an audit refuses event %d: %v", i, err)

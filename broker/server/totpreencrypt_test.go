@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/crypto/ssh"
 
-	"pim-ssh/broker/audit/replay"
+	"pim-ssh/broker/audit/verifylog"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
@@ -76,7 +76,7 @@ func (j *limitedBroker) wantSoundWithout(seed totp.Seed) {
 	j.t.Helper()
 	leaves, _, err := j.node.Events(0, batch)
 	j.must(err)
-	log := replay.NewReplay(brokertest.Now())
+	log := verifylog.NewReplay(brokertest.Now())
 	for _, leaf := range leaves {
 		_, err := log.Take(leaf)
 		j.must(err)

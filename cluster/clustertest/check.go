@@ -15,8 +15,8 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/audit"
-	"pim-ssh/broker/audit/replay"
 	"pim-ssh/broker/audit/tiles"
+	"pim-ssh/broker/audit/verifylog"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
 )
@@ -289,8 +289,8 @@ func (r *Run) checkAudit() []string {
 			wrong = append(wrong, fmt.Sprintf("%s: %v", e.name, err))
 			continue
 		}
-		record := replay.Record{Source: tiles.FromFS(files), Signed: signed, Pinned: r.world().Chain, Now: e.now}
-		if _, err := replay.Verify(record, nil); err != nil {
+		record := verifylog.Record{Source: tiles.FromFS(files), Signed: signed, Pinned: r.world().Chain, Now: e.now}
+		if _, err := verifylog.Verify(record, nil); err != nil {
 			wrong = append(wrong, fmt.Sprintf("audit verify of %s: %v", e.name, err))
 		}
 		if e.from == nil {
@@ -301,7 +301,7 @@ func (r *Run) checkAudit() []string {
 			return isBundle && tiles.IsBefore(e.from.Size(), path)
 		})
 		record.From = e.from
-		if _, err := replay.Verify(record, nil); err != nil {
+		if _, err := verifylog.Verify(record, nil); err != nil {
 			wrong = append(wrong, fmt.Sprintf("audit verify of %s from its carryover: %v", e.name, err))
 		}
 	}

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"pim-ssh/broker/audit"
-	"pim-ssh/broker/audit/replay"
+	"pim-ssh/broker/audit/verifylog"
 )
 
 // BenchmarkBackup runs the real command with one history archived and with ten times that, each with the same events
@@ -36,7 +36,7 @@ func BenchmarkBackup(b *testing.B) {
 				record := r.as("frank").Record(b.Context())
 				r.waitFor("the checkpoint", func() bool {
 					text, _ := record(audit.PathCheckpoint)
-					signed, _ := replay.OpenCheckpoint(r.deployment.Chain, text)
+					signed, _ := verifylog.OpenCheckpoint(r.deployment.Chain, text)
 					return signed.Size > answer.Index
 				})
 				whole[i] = append(whole[i], backUp(i, fmt.Sprint("file", n)))

@@ -14,8 +14,8 @@ import (
 
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/audit/backup"
-	"pim-ssh/broker/audit/replay"
 	"pim-ssh/broker/audit/tiles"
+	"pim-ssh/broker/audit/verifylog"
 	"pim-ssh/broker/statement"
 	"pim-ssh/certs/signer"
 	"pim-ssh/cluster/storage"
@@ -124,7 +124,7 @@ func signRecord(c config, found *storage.Salvaged, log ssh.Signer) (audit.Signed
 	if err != nil {
 		return audit.Signed{}, err
 	}
-	whole, err := backup.Verify(replay.Leaves{All: found.Events(), Checkpoint: text, Before: before,
+	whole, err := backup.Verify(verifylog.Leaves{All: found.Events(), Checkpoint: text, Before: before,
 		Pinned: chain, Now: endOfTime, From: found.Carryover})
 	if err != nil {
 		return audit.Signed{}, fmt.Errorf("the events on this disk failed verification, so they cannot be restored: %w", err)
@@ -143,7 +143,7 @@ func signRecord(c config, found *storage.Salvaged, log ssh.Signer) (audit.Signed
 const endOfTime = statement.Time(1) << 40
 
 // signedBefore reads the newest checkpoint that this broker published, if it ever did.
-func signedBefore(dir string, deployment statement.Hash, log ssh.Signer) ([]replay.Seen, error) {
+func signedBefore(dir string, deployment statement.Hash, log ssh.Signer) ([]verifylog.Seen, error) {
 	text, err := os.ReadFile(filepath.Join(dir, recordDir, audit.PathCheckpoint))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -160,5 +160,5 @@ func signedBefore(dir string, deployment statement.Hash, log ssh.Signer) ([]repl
 		fmt.Fprintf(os.Stderr, "pim-brokerd: the last checkpoint is damaged, so the backup was not compared with it: %v\n", err)
 		return nil, nil
 	}
-	return []replay.Seen{{Signed: signed}}, nil
+	return []verifylog.Seen{{Signed: signed}}, nil
 }

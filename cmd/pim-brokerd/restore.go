@@ -19,8 +19,8 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/audit/backup"
-	"pim-ssh/broker/audit/replay"
 	"pim-ssh/broker/audit/tiles"
+	"pim-ssh/broker/audit/verifylog"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cluster/storage"
@@ -128,7 +128,7 @@ func openRestoreFile(file *os.File, key age.Identity) (storage.Restored, error) 
 // checkRestore decides every event again, and compares the record with what the operator signed.
 func checkRestore(file storage.Restored) (statement.Restore, *fsm.State, error) {
 	none := statement.Restore{}
-	log, err := replay.NewReplayAfter(file.From, endOfTime)
+	log, err := verifylog.NewReplayAfter(file.From, endOfTime)
 	if err != nil {
 		return none, nil, err
 	}

@@ -12,13 +12,13 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/yamlfile"
-	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/enforce/configfiles"
 	"pim-ssh/pam/pool"
 )
 
 // config is /etc/pim-ssh/host.yaml. The file and every key in it are optional.
 type config struct {
-	Exempt     []plan.Exempt
+	Exempt     []configfiles.Exempt
 	ExemptKeys []policy.ExemptKey
 	Accept     []string // accepted findings of doctor, as "ID WHERE"
 	Broker     string   // host:port to dial instead of the policy's addresses; the broker's key must still match
@@ -117,7 +117,7 @@ func (w configYAML) config(path string, data []byte) (config, error) {
 		if err != nil {
 			return config{}, fmt.Errorf("%s: exempt %s: as: %w", at("exempt", i, "as"), account, err)
 		}
-		exempt := plan.Exempt{Account: account, As: as}
+		exempt := configfiles.Exempt{Account: account, As: as}
 		for j, text := range e.Commands {
 			command, err := policy.ParseCommand(text)
 			if _, notPattern := policy.ParsePattern(text); notPattern == nil {

@@ -9,7 +9,7 @@ import (
 	"pim-ssh/cmd/internal/program"
 	"pim-ssh/pam/doctor"
 	"pim-ssh/pam/enforce"
-	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/enforce/configfiles"
 )
 
 // These commands change /etc, and print what they changed.
@@ -72,12 +72,12 @@ func planHere(config config) (hostPlan, error) {
 	if err != nil {
 		return hostPlan{}, err
 	}
-	p := plan.ForChain(platform, chain, host.Name, host.Labels)
+	p := configfiles.ForChain(platform, chain, host.Name, host.Labels)
 	p.Exempt, p.ExemptKeys, p.Accept = config.Exempt, config.ExemptKeys, config.Accept
 	return hostPlan{host.Name, p, chain.Current()}, nil
 }
 
-func grantOnlyNames(p plan.Plan) string {
+func grantOnlyNames(p configfiles.Plan) string {
 	var names []string
 	for _, a := range p.GrantOnly {
 		names = append(names, string(a))

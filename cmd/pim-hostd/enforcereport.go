@@ -13,7 +13,7 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/doctor"
 	"pim-ssh/pam/enforce"
-	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/enforce/configfiles"
 	"pim-ssh/pam/system"
 )
 
@@ -21,7 +21,7 @@ import (
 // it.
 type hostPlan struct {
 	host statement.HostName
-	plan plan.Plan
+	plan configfiles.Plan
 	doc  *policy.Document
 }
 
@@ -124,7 +124,7 @@ func (f hostPlan) belongsToPerson(account statement.Account) bool {
 }
 
 func (f hostPlan) isExempt(r sudoCommand) bool {
-	return slices.ContainsFunc(f.plan.Exempt, func(e plan.Exempt) bool {
+	return slices.ContainsFunc(f.plan.Exempt, func(e configfiles.Exempt) bool {
 		return e.Account == r.by && e.As == r.as && (slices.Contains(e.Commands, policy.Command(r.command)) ||
 			slices.ContainsFunc(e.Patterns, func(p policy.Pattern) bool { return patternMatches(p, r.command) }))
 	})
@@ -141,7 +141,7 @@ func byCount[K comparable](seen map[K]int) []K {
 }
 
 // printUserServices names the user services of grant-only accounts that host.yaml does not accept.
-func printUserServices(w io.Writer, verb string, p plan.Plan) {
+func printUserServices(w io.Writer, verb string, p configfiles.Plan) {
 	for _, line := range (enforce.Host{Plan: p}).ManagersInUse() {
 		fmt.Fprintf(w, "%s: %s\n", verb, line)
 	}

@@ -8,11 +8,11 @@ import (
 	"strings"
 
 	"pim-ssh/broker/policy"
-	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/enforce/configfiles"
 )
 
 // printExemptions prints what goes on without a grant, and warns of what wildcards open.
-func printExemptions(w, warn io.Writer, p plan.Plan) {
+func printExemptions(w, warn io.Writer, p configfiles.Plan) {
 	p, _ = p.WithoutRefusedExemptions() // the refused ones are findings
 	for _, e := range p.Exempt {
 		fmt.Fprintf(w, "exempt by host.yaml: %s as %s, %d commands\n", e.Account, e.As, len(e.Commands)+len(e.Patterns))

@@ -5,11 +5,11 @@ import (
 	"testing"
 
 	"pim-ssh/broker/policy"
-	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/enforce/configfiles"
 )
 
 func TestObserveDoesNotListWhatAPatternAllows(t *testing.T) {
-	f := hostPlan{plan: plan.Plan{Exempt: []plan.Exempt{{Account: "nagios", As: "root",
+	f := hostPlan{plan: configfiles.Plan{Exempt: []configfiles.Exempt{{Account: "nagios", As: "root",
 		Patterns: []policy.Pattern{"/bin/df *", "/sbin/smartctl -x /dev/*", "/bin/x sd[a-c]"}}}}}
 	for command, want := range map[string]bool{"/bin/df": true, "/bin/df -h /var": true, "/bin/dfx": false,
 		"/sbin/smartctl -x /dev/disk/1": true, "/sbin/smartctl -a /dev/sda": false, "/bin/x sdb": true, "/bin/x sdd": false} {

@@ -8,7 +8,7 @@ import (
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/enforce/configfiles"
 )
 
 // The first enforcement lists what sudo and sshd logged while the host observed. For service accounts it prints valid
@@ -28,8 +28,8 @@ pam_unix(sudo:session): session opened for user root(uid=0) by alice(uid=1001)
 	sshd := "Accepted publickey for root from 192.0.2.7 port 7 ssh2: ED25519 SHA256:x\nAccepted publickey for alice " +
 		"from 192.0.2.7 port 7 ssh2\nFailed publickey for root from 192.0.2.7 port 7 ssh2\n"
 	f := hostPlan{
-		plan: plan.Plan{GrantOnly: []statement.Account{"root"},
-			Exempt: []plan.Exempt{{Account: "backup", As: "root", Commands: []policy.Command{"/usr/bin/tar"}}}},
+		plan: configfiles.Plan{GrantOnly: []statement.Account{"root"},
+			Exempt: []configfiles.Exempt{{Account: "backup", As: "root", Commands: []policy.Command{"/usr/bin/tar"}}}},
 		doc: &policy.Document{People: map[statement.Person]policy.PersonEntry{"alice": {Account: "alice"}}},
 	}
 	var output strings.Builder
@@ -54,7 +54,7 @@ exempt:
 
 // If the policy has no custodians and the console refuses root, nobody has a way in.
 func TestFirstEnforceWarnsIfNobodyCanBecomeRoot(t *testing.T) {
-	f := hostPlan{host: "db1", plan: plan.Plan{Console: policy.ConsoleRefuses}, doc: &policy.Document{}}
+	f := hostPlan{host: "db1", plan: configfiles.Plan{Console: policy.ConsoleRefuses}, doc: &policy.Document{}}
 	var output, warnings strings.Builder
 	f.printFirstEnforce(t.Context(), &output, &warnings)
 	if !strings.Contains(warnings.String(), "nobody can become root on db1, not even at its console") ||

@@ -17,7 +17,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/cmd/internal/program"
 	"pim-ssh/pam/enforce"
-	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/enforce/configfiles"
 	"pim-ssh/pam/privileges"
 	"pim-ssh/pam/report"
 )
@@ -166,7 +166,7 @@ func grantOnlyHere() ([]string, error) {
 		return nil, err
 	}
 	var names []string
-	for _, a := range plan.For(platform, chain.Current(), host.Name, host.Labels).GrantOnly {
+	for _, a := range configfiles.For(platform, chain.Current(), host.Name, host.Labels).GrantOnly {
 		names = append(names, string(a))
 	}
 	return names, nil

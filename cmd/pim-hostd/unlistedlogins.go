@@ -13,7 +13,7 @@ import (
 	"pim-ssh/broker/inventory"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/accounts"
-	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/enforce/configfiles"
 	"pim-ssh/pam/system"
 )
 
@@ -46,7 +46,7 @@ func (f hostPlan) printUnlistedLogins(ctx context.Context, w io.Writer, when str
 }
 
 // countUnlistedLogins counts the logins in sshd's journal that the PAM module refuses under a plan with ListedKeys.
-func countUnlistedLogins(journal string, p plan.Plan, isLocal func(statement.Account) bool) map[unlistedLogin]int {
+func countUnlistedLogins(journal string, p configfiles.Plan, isLocal func(statement.Account) bool) map[unlistedLogin]int {
 	seen, named, services := map[unlistedLogin]int{}, p.ListedKeyAccounts(), p.ServiceAccounts()
 	for line := range strings.Lines(journal) {
 		m := sshdAcceptedHow.FindStringSubmatch(line)

@@ -6,13 +6,13 @@ import (
 
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/enforce/configfiles"
 )
 
 func TestUnlistedLoginsAreCounted(t *testing.T) {
 	doc := brokertest.New(t, nil).Chain.Current()
 	listed, ca := doc.People["alice"].Keys[0], doc.CAKeys()[0]
-	p := plan.Plan{CAs: doc.CAKeys(), GrantOnly: []statement.Account{"oracle"}, ListedKeys: &plan.ListedKeys{Directory: true,
+	p := configfiles.Plan{CAs: doc.CAKeys(), GrantOnly: []statement.Account{"oracle"}, ListedKeys: &configfiles.ListedKeys{Directory: true,
 		Keys: map[statement.Account][]statement.Key{"alice": {listed}, "leaver": nil}, Except: []statement.Account{"svc"}}}
 	var journal string
 	for _, login := range [][3]string{

@@ -29,7 +29,7 @@ import (
 	"pim-ssh/pam/clock"
 	"pim-ssh/pam/doctor/health"
 	"pim-ssh/pam/enforce"
-	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/enforce/configfiles"
 	"pim-ssh/pam/expiry"
 	"pim-ssh/pam/groups"
 	"pim-ssh/pam/recording/protocol"
@@ -64,7 +64,7 @@ var random = rand.Reader
 
 var uplink = link.Uplink{Socket: runDir + "/uplink.sock"}
 
-var entryFiles = report.EntryFiles{Spool: plan.EntriesDir, Spare: runDir + "/entries", Recordings: plan.RecordingsDir,
+var entryFiles = report.EntryFiles{Spool: configfiles.EntriesDir, Spare: runDir + "/entries", Recordings: configfiles.RecordingsDir,
 	Cgroups: cgroupRoot}
 
 var tools = func() sudoers.Tools {

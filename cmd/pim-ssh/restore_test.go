@@ -13,8 +13,8 @@ import (
 
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/audit/backup"
-	"pim-ssh/broker/audit/replay"
 	"pim-ssh/broker/audit/tiles"
+	"pim-ssh/broker/audit/verifylog"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
@@ -155,7 +155,7 @@ func TestRestoreRaisesTheRulesThatThePolicyNeeds(t *testing.T) {
 		t.Fatalf("exit %d\n%s%s", code, out, stderr)
 	}
 	body, events := s.openRestore(made)
-	log := replay.NewReplay(s.now())
+	log := verifylog.NewReplay(s.now())
 	for _, e := range events {
 		leaf, err := event.Encode(e)
 		s.must(err)

@@ -9,7 +9,7 @@ import (
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/enforce/configfiles"
 	"pim-ssh/pam/system/sshd"
 )
 
@@ -52,8 +52,8 @@ func TestSSHDWithoutAnAlgorithmRefusesLogins(t *testing.T) {
 		if err := os.WriteFile(config, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		got := checkerOf(plan.For(plan.Debian(), doc, "db1", nil)).refusalByAll(t.Context(),
-			[]sshd.Server{{SSH: plan.Debian().SSH, Args: []string{"-f", config}}}, "root")
+		got := checkerOf(configfiles.For(configfiles.Debian(), doc, "db1", nil)).refusalByAll(t.Context(),
+			[]sshd.Server{{SSH: configfiles.Debian().SSH, Args: []string{"-f", config}}}, "root")
 		if !strings.Contains(got.why, c.want) || (got.why == "") != (c.want == "") || got.partial != c.partial {
 			t.Errorf("%s: %+v, want %q", name, got, c.want)
 		}
@@ -62,7 +62,7 @@ func TestSSHDWithoutAnAlgorithmRefusesLogins(t *testing.T) {
 
 func TestCustodiansKeysThatSSHDRefuses(t *testing.T) {
 	const all, approved = "ssh-ed25519,ecdsa-sha2-nistp256,rsa-sha2-512", "ecdsa-sha2-nistp256,rsa-sha2-512"
-	p := checkerOf(plan.Plan{Breakglass: &policy.Breakglass{
+	p := checkerOf(configfiles.Plan{Breakglass: &policy.Breakglass{
 		Custodians: map[policy.CustodianName]statement.Key{"c1": ecdsaKey, "c2": edKey, "c3": rsaKey}}})
 	for name, c := range map[string]struct {
 		keys, cas     string

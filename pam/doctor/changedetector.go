@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/enforce/configfiles"
 	"pim-ssh/pam/system/filewatch"
 	"pim-ssh/pam/system/sshd"
 )
@@ -21,7 +21,7 @@ import (
 // ChangeDetector tells whether Findings could have a new result, without running any tool: it looks at the files that
 // matter, at their times, and at the sshds that listen.
 type ChangeDetector struct {
-	Platform plan.Platform
+	Platform configfiles.Platform
 
 	watch     filewatch.Watch
 	files     string // their part of the fingerprint
@@ -29,12 +29,12 @@ type ChangeDetector struct {
 }
 
 // watched returns the paths where findings can appear. A directory stands for the names in it.
-func watched(platform plan.Platform) []string {
+func watched(platform configfiles.Platform) []string {
 	return append([]string{
-		"/etc", "/etc/ssh", "/etc/ssh/*.pub", "/etc/ssh/sshd_config.d", "/etc/sudoers.d", plan.PAMDir,
+		"/etc", "/etc/ssh", "/etc/ssh/*.pub", "/etc/ssh/sshd_config.d", "/etc/sudoers.d", configfiles.PAMDir,
 		platform.PAM.VendorDir, platform.PAM.VendorDir + "/*", platform.PAM.ModuleDir, "/etc/security/access.d/*",
 		"/etc/systemd/system", "/run/systemd/system", "/run/systemd/system/*", platform.UnitDirs.Packaged,
-		platform.UnitDirs.Local, "/etc/pim-ssh/*", plan.EnforcingDir, plan.EnforcingDir + "/*", "/var/lib/pim-ssh",
+		platform.UnitDirs.Local, "/etc/pim-ssh/*", configfiles.EnforcingDir, configfiles.EnforcingDir + "/*", "/var/lib/pim-ssh",
 	}, slices.DeleteFunc(writableByRootOnly(platform), func(pattern string) bool {
 		// the agent itself writes there
 		return strings.HasPrefix(pattern, "/run/pim-ssh/") || strings.HasPrefix(pattern, spoolDir)
@@ -47,18 +47,20 @@ func (s *ChangeDetector) Fingerprint() string {
 	if s.watch.Changed() {
 		const noLoginFile = "/run/nologin" // not among the watched files, because /run changes all the time
 		files := expand(watched(s.Platform))
-		s.watch.Add(append(files, noLoginFile, plan.SudoersRSFile, plan.GrantRulesDir)...)
+		s.watch.Add(append(files, noLoginFile, configfiles.SudoersRSFile, configfiles.GrantRulesDir)...)
 		_, noLogin := os.Lstat(noLoginFile)
 		sudo, _ := filepath.EvalSymlinks(s.Platform.Sudo.Program) // a change of sudo may move only a link in between
-		s.files = fmt.Sprint(fingerprint(append(files, sudo, plan.SudoersRSFile)), unknownRuleFiles(), noLogin == nil)
+		s.files = fmt.Sprint(fingerprint(append(files, sudo, configfiles.SudoersRSFile)), unknownRuleFiles(), noLogin == nil)
 	}
 	return fmt.Sprint(s.files, s.listeners.Describe())
 }
 
 // PackageState returns a text that changes with each file of our package that checkPackageFiles cares about.
-func PackageState(platform plan.Platform) string { return fingerprint(expand(packageFiles(platform))) }
+func PackageState(platform configfiles.Platform) string {
+	return fingerprint(expand(packageFiles(platform)))
+}
 
-func packageFiles(platform plan.Platform) []string {
+func packageFiles(platform configfiles.Platform) []string {
 	return []string{platform.Programs.Hostd, platform.LibExecDir + "/*", platform.PAM.ModuleDir + "/pam_pim.so",
 		platform.UnitDirs.Packaged + "/pim-*", "/usr/lib/sysusers.d/pim-*", "/usr/lib/tmpfiles.d/pim-*"}
 }
@@ -107,7 +109,7 @@ func addFileState(sum hash.Hash, file string) {
 
 // unknownRuleFiles returns the files in the directory of grants' rules whose names are no grant's.
 func unknownRuleFiles() []string {
-	entries, _ := os.ReadDir(plan.GrantRulesDir)
+	entries, _ := os.ReadDir(configfiles.GrantRulesDir)
 	var found []string
 	for _, e := range entries {
 		if !strings.HasPrefix(e.Name(), "g-") && !strings.Contains(e.Name(), ".") {

@@ -8,11 +8,11 @@ import (
 	"testing"
 	"time"
 
-	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/enforce/configfiles"
 )
 
 func BenchmarkFingerprint(b *testing.B) {
-	s := ChangeDetector{Platform: plan.Debian()}
+	s := ChangeDetector{Platform: configfiles.Debian()}
 	for b.Loop() {
 		s.Fingerprint()
 	}
@@ -21,7 +21,7 @@ func BenchmarkFingerprint(b *testing.B) {
 func TestFingerprintChangesOnlyWithTheHost(t *testing.T) {
 	// The tests of other packages start and stop sshds on this machine: wait for a moment in which none does.
 	for end := time.Now().Add(time.Minute); ; {
-		s := ChangeDetector{Platform: plan.Debian()}
+		s := ChangeDetector{Platform: configfiles.Debian()}
 		first, again := s.Fingerprint(), s.Fingerprint()
 		if again == first {
 			break
@@ -38,7 +38,7 @@ func TestPackageStateCoversThePackage(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	platform := plan.Debian()
+	platform := configfiles.Debian()
 	dirs := strings.NewReplacer("@HELPERS@", platform.LibExecDir, "@MODULES@", platform.PAM.ModuleDir)
 	for line := range strings.Lines(dirs.Replace(string(list))) {
 		words := strings.Fields(line)

@@ -8,11 +8,11 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/enforce"
-	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/enforce/configfiles"
 )
 
 // CheckConsole checks that root's password opens the console, unless the policy or host.yaml does without it.
-func CheckConsole(ctx context.Context, p plan.Plan, now time.Time) []Finding {
+func CheckConsole(ctx context.Context, p configfiles.Plan, now time.Time) []Finding {
 	if p.Console == policy.ConsoleRefuses {
 		return nil
 	}

@@ -8,7 +8,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/enforce"
-	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/enforce/configfiles"
 	"pim-ssh/pam/sudoers"
 	"pim-ssh/pam/system/sshd"
 )
@@ -30,7 +30,7 @@ func (p checker) verifyCustodianLogin(ctx context.Context, servers []sshd.Server
 		}
 	}
 	if found == nil {
-		return custodiansRefused("no sshd on this host reads "+plan.SSHDDropIn, sshd.Server{}, sshd.Remote())
+		return custodiansRefused("no sshd on this host reads "+configfiles.SSHDDropIn, sshd.Server{}, sshd.Remote())
 	}
 	return found
 }
@@ -38,7 +38,7 @@ func (p checker) verifyCustodianLogin(ctx context.Context, servers []sshd.Server
 func custodiansRefused(why string, s sshd.Server, c sshd.Connection) []Finding {
 	return []Finding{finding.New(finding.BreakglassSSHD, "sshd",
 		"break-glass login over ssh does not work, which leaves only the machine's console: "+why,
-		"find the setting that overrides "+plan.SSHDDropIn+": "+s.SettingsCommand(string(policy.BreakglassAccount), c))}
+		"find the setting that overrides "+configfiles.SSHDDropIn+": "+s.SettingsCommand(string(policy.BreakglassAccount), c))}
 }
 
 // checkCustodianLogin returns the first setting of an sshd that would keep custodians out, for any connection.
@@ -49,7 +49,7 @@ func (p checker) checkCustodianLogin(ctx context.Context, s sshd.Server) []Findi
 		return custodiansRefused(err.Error(), s, sshd.Remote())
 	}
 	if !all.IncludesOurs() {
-		return custodiansRefused(s.ConfigFile()+" does not include "+plan.SSHDDropIn, s, sshd.Remote())
+		return custodiansRefused(s.ConfigFile()+" does not include "+configfiles.SSHDDropIn, s, sshd.Remote())
 	}
 	groups, from := groupsOf(ctx, account), all.Origins()
 	if len(groups) == 0 {
@@ -89,7 +89,7 @@ var listKeywords = []string{"AllowUsers", "DenyUsers", "AllowGroups", "DenyGroup
 // checkCustodianKeywords compares sshd's settings for custodians with ours, except for listKeywords and the
 // algorithms, of which sshd leaves out those that it lacks.
 func (p checker) checkCustodianKeywords(have sshd.Settings) error {
-	for _, want := range append(p.CustodianSettings(), plan.Setting{Keyword: "UsePAM", Value: "yes"}) {
+	for _, want := range append(p.CustodianSettings(), configfiles.Setting{Keyword: "UsePAM", Value: "yes"}) {
 		got := have.Get(want.Keyword)
 		if !slices.Contains(listKeywords, want.Keyword) && want.Keyword != "PubkeyAcceptedKeyTypes" &&
 			!sshd.SameValue(got, want.Value) {
@@ -105,7 +105,7 @@ func (p checker) verifyCustodiansRule(rules []sudoers.Spec) []Finding {
 		return nil
 	}
 	found := func(what, next string) []Finding {
-		return []Finding{finding.New(finding.BreakglassSudo, plan.SudoersFile,
+		return []Finding{finding.New(finding.BreakglassSudo, configfiles.SudoersFile,
 			"custodians could log in by break-glass, but could not become root: "+what, next)}
 	}
 	ours := -1

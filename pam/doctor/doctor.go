@@ -13,7 +13,7 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/enforce"
-	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/enforce/configfiles"
 	"pim-ssh/pam/report"
 	"pim-ssh/pam/sudoers"
 	"pim-ssh/pam/system/sshd"
@@ -25,11 +25,11 @@ type Finding = finding.Finding
 
 // HostState is what the checks know about the host.
 type HostState struct {
-	Platform   plan.Platform
+	Platform   configfiles.Platform
 	Host       broker.Host
 	Chain      policy.Chain
 	Unread     error // why Host and Chain are unknown; nil on an enrolled host
-	Exempt     []plan.Exempt
+	Exempt     []configfiles.Exempt
 	ExemptKeys []policy.ExemptKey
 	Accept     []string // names of findings that host.yaml accepts
 	Broker     string   // address to dial instead of the policy's; may be empty
@@ -152,7 +152,7 @@ func (p HostState) report() Report {
 
 // host returns this machine with what it should enforce.
 func (p HostState) host() enforce.Host {
-	h := enforce.Host{Plan: plan.ForChain(p.Platform, p.Chain, p.Host.Name, p.Host.Labels)}
+	h := enforce.Host{Plan: configfiles.ForChain(p.Platform, p.Chain, p.Host.Name, p.Host.Labels)}
 	h.Exempt, h.ExemptKeys, h.Accept = p.Exempt, p.ExemptKeys, p.Accept
 	return h
 }

@@ -6,7 +6,7 @@ import (
 
 	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/enforce"
-	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/enforce/configfiles"
 	"pim-ssh/pam/system"
 	"pim-ssh/pam/system/sshd"
 )
@@ -32,11 +32,11 @@ func findingsOf(ctx context.Context, host enforce.Host, all sshd.Found) []Findin
 	host, sudo, unasked := host.WithSudo(ctx)
 	p := checker{host.WithServers(all.Servers)}
 	written := slices.DeleteFunc(p.Verify(), func(f Finding) bool { // without sudo's answer its text is not known
-		return unasked != nil && f.ID == finding.FileChanged && f.Where == plan.SudoersDropIn
+		return unasked != nil && f.ID == finding.FileChanged && f.Where == configfiles.SudoersDropIn
 	})
 	servers, found := p.readSSHDConfigs(all)
 	found = slices.Concat(refused, sudo.Refused, found, verifySudoers(), verifySudoSources(), p.verifyPAM(), written,
-		verifyRuleFiles(plan.GrantRulesDir, openWindows), verifyOwners(p.Platform), p.verifySSHDAnswers(ctx, servers),
+		verifyRuleFiles(configfiles.GrantRulesDir, openWindows), verifyOwners(p.Platform), p.verifySSHDAnswers(ctx, servers),
 		p.verifySudoRules(ctx, sudo.Tools), p.VerifyBreakglass(ctx), p.verifyCustodianLogin(ctx, servers), p.VerifySELinux())
 	for i, f := range found {
 		found[i].Accepted = p.Accepts(f)

@@ -5,13 +5,13 @@ import (
 	"slices"
 
 	"pim-ssh/pam/enforce"
-	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/enforce/configfiles"
 	"pim-ssh/pam/sudoers"
 )
 
 // IneffectiveRules lists the sudo rules that have no effect while this host enforces, and have one again afterwards. It
 // is empty on a host that observes, or if sudo's rules cannot be read. It leaves out root's own rules.
-func IneffectiveRules(ctx context.Context, sudo plan.Sudo) []string {
+func IneffectiveRules(ctx context.Context, sudo configfiles.Sudo) []string {
 	if !enforce.Enforcing() {
 		return nil
 	}

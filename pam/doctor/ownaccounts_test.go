@@ -8,7 +8,7 @@ import (
 
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/doctor/finding"
-	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/enforce/configfiles"
 	"pim-ssh/pam/system/sshd"
 )
 
@@ -18,7 +18,7 @@ func TestSSHDRefusesEveryOwnAccount(t *testing.T) {
 	if out, err := exec.Command("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", key).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	p := checkerOf(plan.Plan{CAs: []statement.Key{"ssh-ed25519 AAAA"}, GrantKeys: statement.Ed25519})
+	p := checkerOf(configfiles.Plan{CAs: []statement.Key{"ssh-ed25519 AAAA"}, GrantKeys: statement.Ed25519})
 	listed := []statement.Account{"daemon", "not-made-yet", "root"}
 	for _, c := range []struct {
 		text    string
@@ -37,7 +37,7 @@ func TestSSHDRefusesEveryOwnAccount(t *testing.T) {
 		if err := os.WriteFile(config, []byte("HostKey "+key+"\n"+c.text+"\n"), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		got := p.ownRefusals(t.Context(), []sshd.Server{{SSH: plan.Debian().SSH, Args: []string{"-f", config}}}, c.holders, nil)
+		got := p.ownRefusals(t.Context(), []sshd.Server{{SSH: configfiles.Debian().SSH, Args: []string{"-f", config}}}, c.holders, nil)
 		if len(got) != min(len(c.where), 1) || len(got) > 0 && got[0].Where != c.where {
 			t.Errorf("%+v: %v", c, got)
 		}

@@ -12,7 +12,7 @@ import (
 
 	"pim-ssh/pam/accounts"
 	"pim-ssh/pam/doctor/finding"
-	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/enforce/configfiles"
 	"pim-ssh/pam/recording/protocol"
 	"pim-ssh/pam/system"
 )
@@ -21,13 +21,13 @@ import (
 const spoolDir = "/var/lib/pim-ssh/host"
 
 // requiredFiles returns the files that pim-ssh needs to work.
-func requiredFiles(platform plan.Platform) []string {
+func requiredFiles(platform configfiles.Platform) []string {
 	pam, unitDir := platform.PAM, platform.UnitDirs.Packaged
 	files := []string{platform.Programs.Hostd, platform.PrincipalsProgram(), pam.ModuleDir + "/pam_pim.so",
 		unitDir + "/pim-hostd.service", unitDir + "/pim-hostd.socket", spoolDir,
 		platform.LibExecDir + "/pim-uplink", unitDir + "/pim-uplink.service", unitDir + "/pim-uplink.socket",
 		platform.LibExecDir + "/pim-keyfetch", unitDir + "/pim-keyfetch@.service", unitDir + "/pim-keyfetch.socket"}
-	if pam.Tool == plan.Authselect { // enforce makes its profile
+	if pam.Tool == configfiles.Authselect { // enforce makes its profile
 		return files
 	}
 	return append(files, pam.ProfileDir+"/"+pam.ObserveProfile, pam.ProfileDir+"/"+pam.EnforceProfile)
@@ -35,18 +35,18 @@ func requiredFiles(platform plan.Platform) []string {
 
 // writableByRootOnly returns the files that only root may write: ours, and those that sshd, sudo, PAM and systemd rely
 // on.
-func writableByRootOnly(platform plan.Platform) []string {
+func writableByRootOnly(platform configfiles.Platform) []string {
 	files := []string{
-		"/etc/pim-ssh/*", plan.EnforcingDir + "/*", spoolDir + "/*", "/run/pim-ssh/*", "/run/pim-ssh/*/*",
-		plan.SudoersFile, "/etc/sudoers.d/*", "/etc/sudo.conf", "/etc/sudo_logsrvd.conf", "/etc/nsswitch.conf",
+		"/etc/pim-ssh/*", configfiles.EnforcingDir + "/*", spoolDir + "/*", "/run/pim-ssh/*", "/run/pim-ssh/*/*",
+		configfiles.SudoersFile, "/etc/sudoers.d/*", "/etc/sudo.conf", "/etc/sudo_logsrvd.conf", "/etc/nsswitch.conf",
 		system.PasswdFile, "/etc/group", "/etc/shadow", "/etc/gshadow",
-		plan.SSHDConfig, "/etc/ssh/sshd_config.d/*", plan.CAFile, plan.CustodianKeysFile, platform.EnterProgram(),
-		plan.ExemptKeysDir + "/*", plan.OwnKeysDir + "/*", accounts.Machine.Bindings,
-		plan.EntriesDir, plan.RecordingsDir, plan.PAMDir + "/*", platform.PAM.ModuleDir + "/*.so", "/etc/security/*",
+		configfiles.SSHDConfig, "/etc/ssh/sshd_config.d/*", configfiles.CAFile, configfiles.CustodianKeysFile, platform.EnterProgram(),
+		configfiles.ExemptKeysDir + "/*", configfiles.OwnKeysDir + "/*", accounts.Machine.Bindings,
+		configfiles.EntriesDir, configfiles.RecordingsDir, configfiles.PAMDir + "/*", platform.PAM.ModuleDir + "/*.so", "/etc/security/*",
 		"/etc/ld.so.preload", "/etc/environment", "/etc/cron.allow", "/etc/cron.deny", "/etc/at.allow", "/etc/at.deny",
 		"/etc/systemd/system/*", "/etc/systemd/system/*.d/*", platform.Sudo.Program, platform.SSH.Program,
 		platform.Sudo.Visudo, platform.Sudo.Cvtsudoers, platform.Programs.Su, platform.Programs.Systemctl,
-		plan.RecorderProgram,
+		configfiles.RecorderProgram,
 	}
 	for _, dir := range platform.Sudo.PluginDirs {
 		files = append(files, dir+"/*")
@@ -55,7 +55,7 @@ func writableByRootOnly(platform plan.Platform) []string {
 }
 
 // verifyOwners checks that only root can write these files and every directory above them.
-func verifyOwners(platform plan.Platform) []Finding {
+func verifyOwners(platform configfiles.Platform) []Finding {
 	var found []Finding
 	seen := map[string]bool{}
 	for _, pattern := range requiredFiles(platform) {

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/enforce/configfiles"
 )
 
 // sshd's own PAM stack cannot tell whether a login with a grant would pass, because our module refuses doctor, who has
@@ -73,7 +73,7 @@ func (p HostState) pamRefusal(account string) (why, next string) {
 	return "PAM's account phase refuses it", "see the account lines of /etc/pam.d/sshd and " + p.Platform.PAM.AccountStack
 }
 
-func (r pamRule) hint(pam plan.PAM, account string) string {
+func (r pamRule) hint(pam configfiles.PAM, account string) string {
 	switch filepath.Base(r.module) {
 	case "pam_access.so":
 		return "write +:" + account + ":ALL (or your users' networks) before the line that refuses it in " +

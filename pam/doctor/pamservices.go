@@ -8,7 +8,7 @@ import (
 
 	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/enforce"
-	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/enforce/configfiles"
 )
 
 // pamService is a PAM service that can open a grant-only account, with the phases that must call our module: account
@@ -18,7 +18,7 @@ type pamService struct {
 	phases  []string
 }
 
-func pamServices(pam plan.PAM) []pamService {
+func pamServices(pam configfiles.PAM) []pamService {
 	return []pamService{
 		{"sshd", []string{"account", "session"}},
 		{"sudo", []string{"account", "session"}},
@@ -38,7 +38,7 @@ func pamServices(pam plan.PAM) []pamService {
 type pamLine struct{ file, text string }
 
 // verifyServices checks for each service that its own file and the included ones call our module.
-func verifyServices(pam plan.PAM) []Finding {
+func verifyServices(pam configfiles.PAM) []Finding {
 	var found []Finding
 	for _, d := range pamServices(pam) {
 		for _, phase := range d.phases {
@@ -54,7 +54,7 @@ func verifyServices(pam plan.PAM) []Finding {
 }
 
 // verifyPhase checks that no line before ours can end the phase or jump over us.
-func verifyPhase(pam plan.PAM, service, phase string, lines []pamLine) []Finding {
+func verifyPhase(pam configfiles.PAM, service, phase string, lines []pamLine) []Finding {
 	for i := 0; i < len(lines); i++ {
 		line := lines[i]
 		if line.text == phase+" required pam_pim.so" {
@@ -64,7 +64,7 @@ func verifyPhase(pam plan.PAM, service, phase string, lines []pamLine) []Finding
 			i += len(pam.SessionStart) - 1
 			continue
 		}
-		if slices.Equal(strings.Fields(line.text), strings.Fields(plan.CustodianLine(phase))) {
+		if slices.Equal(strings.Fields(line.text), strings.Fields(configfiles.CustodianLine(phase))) {
 			continue // it ends the phase only for custodians
 		}
 		if isAsStrict(service, phase, line) {
@@ -73,7 +73,7 @@ func verifyPhase(pam plan.PAM, service, phase string, lines []pamLine) []Finding
 		if line.text == rootShortcut && (service == "su" || service == "su-l") {
 			continue
 		}
-		if plan.MayEnd(line.text, phase) {
+		if configfiles.MayEnd(line.text, phase) {
 			return []Finding{finding.NewAbout(finding.Subject(service), finding.PAMEndsBeforeOurs, line.file,
 				line.file+": \""+line.text+"\" may end "+service+"'s "+phase+" phase before pam_pim.so is called",
 				"move that line in "+line.file+" below the line that includes "+pam.SharedStack(phase))}
@@ -104,7 +104,7 @@ func beginsWith(lines []pamLine, start []string) bool {
 const maxIncludes = 16
 
 // readPhase returns one phase of a service as PAM reads it. A service without a file uses `other`.
-func readPhase(pam plan.PAM, service, phase string, depth int) ([]pamLine, error) {
+func readPhase(pam configfiles.PAM, service, phase string, depth int) ([]pamLine, error) {
 	if depth > maxIncludes {
 		return nil, errors.New("/etc/pam.d/" + service + ": includes are nested too deeply; two files may include each other")
 	}
@@ -140,7 +140,7 @@ func readPhase(pam plan.PAM, service, phase string, depth int) ([]pamLine, error
 const otherService = "/etc/pam.d/other"
 
 // pamFile finds the file of a service as libpam does.
-func pamFile(pam plan.PAM, service string) (file string, lines []string, err error) {
+func pamFile(pam configfiles.PAM, service string) (file string, lines []string, err error) {
 	files := []string{"/etc/pam.d/" + service, pam.VendorDir + "/" + service, otherService}
 	if strings.HasPrefix(service, "/") { // an include may name a path
 		files = []string{service}
@@ -178,7 +178,7 @@ func (p checker) verifyPAM() []Finding {
 			return slices.Index(lines, "session required pam_pim.so") >= 0
 		}},
 		{pam.NoninteractiveStack, "call pam_pim.so inside directly before pam_systemd", "sudo", func(lines []string) bool {
-			return pam.Tool != plan.Authselect || hasInsideLines(lines) // there sudo passes pam_systemd
+			return pam.Tool != configfiles.Authselect || hasInsideLines(lines) // there sudo passes pam_systemd
 		}},
 	} {
 		file := "/etc/pam.d/" + stack.name
@@ -196,7 +196,7 @@ func (p checker) verifyPAM() []Finding {
 func hasInsideLines(session []string) bool {
 	open := slices.Index(session, "session required pam_pim.so")
 	for i, line := range session {
-		if plan.CallsSystemd(line) && (i <= open || i == 0 ||
+		if configfiles.CallsSystemd(line) && (i <= open || i == 0 ||
 			session[i-1] != "session [success=1 default=ignore] pam_pim.so inside") {
 			return false
 		}

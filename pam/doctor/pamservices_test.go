@@ -3,7 +3,7 @@ package doctor
 import (
 	"testing"
 
-	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/enforce/configfiles"
 )
 
 func TestPAMLinesThatEndAPhase(t *testing.T) {
@@ -29,17 +29,17 @@ func TestPAMLinesThatEndAPhase(t *testing.T) {
 		"pam_selinux as Debian has it": {"session",
 			[]string{"session [success=ok ignore=ignore module_unknown=ignore default=bad] pam_selinux.so close",
 				session}, true},
-		"Debian's own beginning": {"session", append(append([]string{}, plan.Debian().PAM.SessionStart...), session),
+		"Debian's own beginning": {"session", append(append([]string{}, configfiles.Debian().PAM.SessionStart...), session),
 			true},
 		"Debian's own beginning without deny": {"session",
-			[]string{plan.Debian().PAM.SessionStart[0], plan.Debian().PAM.SessionStart[2], session}, false},
+			[]string{configfiles.Debian().PAM.SessionStart[0], configfiles.Debian().PAM.SessionStart[2], session}, false},
 		"optional for us is not required": {"session", []string{"session optional pam_pim.so"}, false},
 	} {
 		var lines []pamLine
 		for _, text := range c.lines {
 			lines = append(lines, pamLine{"/etc/pam.d/x", text})
 		}
-		if got := verifyPhase(plan.Debian().PAM, "x", c.phase, lines); (got == nil) != c.reached {
+		if got := verifyPhase(configfiles.Debian().PAM, "x", c.phase, lines); (got == nil) != c.reached {
 			t.Errorf("%s: %v", sentence, got)
 		}
 	}
@@ -59,7 +59,7 @@ func TestRHELsOwnLinesEndNoPhaseForOthers(t *testing.T) {
 		"a line before the denial": {"doas",
 			[]pamLine{{otherService, "account sufficient pam_unix.so"}, {otherService, deny}}, false},
 	} {
-		if got := verifyPhase(plan.RHEL().PAM, c.service, "account", c.lines); (got == nil) != c.fine {
+		if got := verifyPhase(configfiles.RHEL().PAM, c.service, "account", c.lines); (got == nil) != c.fine {
 			t.Errorf("%s: %v", sentence, got)
 		}
 	}

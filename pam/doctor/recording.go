@@ -14,7 +14,7 @@ import (
 	"pim-ssh/pam/accounts"
 	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/enforce"
-	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/enforce/configfiles"
 	"pim-ssh/pam/system"
 	"pim-ssh/pam/system/sshd"
 )
@@ -63,7 +63,7 @@ func checkRecording(ctx context.Context, p HostState) (found []Finding) {
 	if p.Unread != nil {
 		return nil
 	}
-	r, program := p.recorded(), plan.RecorderProgram
+	r, program := p.recorded(), configfiles.RecorderProgram
 	if len(r.logins) == 0 && !r.sudo {
 		return nil
 	}
@@ -106,9 +106,9 @@ func checkTerminalLog(ctx context.Context, p HostState) []Finding {
 		return []Finding{finding.New(finding.RecordingSudo, "sudo", what+"this sudo does not support I/O logging", "use classic sudo "+
 			"instead of sudo-rs")}
 	}
-	return []Finding{finding.New(finding.RecordingSudo, plan.SudoersFile,
+	return []Finding{finding.New(finding.RecordingSudo, configfiles.SudoersFile,
 		what+"sudoers configures its own I/O log, or cannot be read",
-		"remove log_input, log_output and log_servers from its Defaults; to see them: cvtsudoers -s privileges -f sudoers "+plan.SudoersFile)}
+		"remove log_input, log_output and log_servers from its Defaults; to see them: cvtsudoers -s privileges -f sudoers "+configfiles.SudoersFile)}
 }
 
 // checkRecordedLogins asks one sshd about the accounts. It does not know where people connect from, so a setting for any
@@ -264,7 +264,7 @@ func checkPAMEnv(stack []pamLine) (found []Finding) {
 			name, value, _ := strings.Cut(word, "=")
 			options[name] = value
 		}
-		isForEnforce := line.file == plan.PAMDir+"/sshd" && options["user_readenv"] == "1"
+		isForEnforce := line.file == configfiles.PAMDir+"/sshd" && options["user_readenv"] == "1"
 		if !strings.HasPrefix(options["user_readenv"], "0") && !isForEnforce {
 			add(line.file, "reads ~/.pam_environment", "remove user_readenv from "+line.file)
 		}

@@ -9,7 +9,7 @@ import (
 
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/doctor/finding"
-	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/enforce/configfiles"
 	"pim-ssh/pam/system/sshd"
 )
 
@@ -53,7 +53,7 @@ func TestSSHDSettingsThatSpoilARecording(t *testing.T) {
 		"SetEnv A=b HOME=/srv":                       "recording_evadable sshd",
 	} {
 		putFile(t, config, "HostKey "+key+"\n"+text+"\n")
-		got := checkRecordedLogins(t.Context(), sshd.Server{SSH: plan.Debian().SSH, Args: []string{"-f", config}},
+		got := checkRecordedLogins(t.Context(), sshd.Server{SSH: configfiles.Debian().SSH, Args: []string{"-f", config}},
 			[]statement.Account{"root", finding.OwnAccounts})
 		if namesOf(got) != want {
 			t.Errorf("%q: %v, want %q", text, got, want)
@@ -63,7 +63,7 @@ func TestSSHDSettingsThatSpoilARecording(t *testing.T) {
 
 func TestPAMEnvThatSpoilsARecording(t *testing.T) {
 	conf := filepath.Join(t.TempDir(), "pam_env.conf")
-	const sshdFile, shared = plan.PAMDir + "/sshd", plan.PAMDir + "/common-session"
+	const sshdFile, shared = configfiles.PAMDir + "/sshd", configfiles.PAMDir + "/common-session"
 	for _, c := range []struct{ file, options, text, where string }{
 		{sshdFile, "", "PATH DEFAULT=@{HOME}/bin\n#HOME DEFAULT=/srv\nBASH_ENV=/etc/site.sh", ""},
 		{sshdFile, "user_readenv=1", "", ""}, // enforce turns it off

@@ -10,7 +10,7 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/enforce"
-	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/enforce/configfiles"
 	"pim-ssh/pam/system/sshd"
 )
 
@@ -89,7 +89,7 @@ func (p checker) verifyAccounts(ctx context.Context, s sshd.Server, all sshd.Con
 // accountsToCheck returns the grant-only accounts for which sshd may have different settings. One is enough if our own
 // Match names all of them and no other Match depends on the user.
 func (p checker) accountsToCheck(all sshd.Config) []statement.Account {
-	text, err := os.ReadFile(plan.SSHDDropIn)
+	text, err := os.ReadFile(configfiles.SSHDDropIn)
 	if err != nil || string(text) != p.SSHD() || all.MatchesByUser() {
 		return p.GrantOnly
 	}
@@ -115,7 +115,7 @@ func (p checker) verifyOthers(ctx context.Context, s sshd.Server, others []state
 				found = append(found, finding.New(finding.SSHDCAForOthers, s.String()+" "+name,
 					s.String()+": "+name+" accepts certificates from the pim-ssh CA, but no role gives that account "+
 						"on this host",
-					"find the setting that overrides "+plan.SSHDDropIn+": "+s.SettingsCommand(name, c)))
+					"find the setting that overrides "+configfiles.SSHDDropIn+": "+s.SettingsCommand(name, c)))
 				break
 			}
 		}
@@ -125,7 +125,7 @@ func (p checker) verifyOthers(ctx context.Context, s sshd.Server, others []state
 
 // asksAgent reports whether sshd accepts a certificate of our CA only if the agent names its principal.
 func (p checker) asksAgent(have sshd.Settings) bool {
-	return !slices.ContainsFunc(p.CertificateSettings(), func(want plan.Setting) bool {
+	return !slices.ContainsFunc(p.CertificateSettings(), func(want configfiles.Setting) bool {
 		return !sshd.SameValue(have.Get(want.Keyword), want.Value)
 	})
 }
@@ -144,7 +144,7 @@ func (p checker) verifyGrantOnly(s sshd.Server, account string, c sshd.Connectio
 			found = append(found, finding.NewAbout(aboutKeyword(want.Keyword), finding.SSHDOverruled,
 				s.String()+" "+want.Keyword+" "+account,
 				fmt.Sprintf("%s: %s for %s is %q, not %q", s, want.Keyword, account, got, want.Value),
-				"find the setting that overrides "+plan.SSHDDropIn+": "+s.SettingsCommand(account, c)))
+				"find the setting that overrides "+configfiles.SSHDDropIn+": "+s.SettingsCommand(account, c)))
 		}
 	}
 	return append(found, verifyUsesPAM(s, have)...)
@@ -184,7 +184,7 @@ func (p checker) verifyFirst(config string, all sshd.Config) []Finding {
 		return nil
 	}
 	if !all.IncludesOurs() {
-		return []Finding{finding.New(finding.SSHDNotIncluded, config, config+" does not include "+plan.SSHDDropIn,
+		return []Finding{finding.New(finding.SSHDNotIncluded, config, config+" does not include "+configfiles.SSHDDropIn,
 			"make this the first line of "+config+": Include /etc/ssh/sshd_config.d/*.conf")}
 	}
 	ours := map[string]string{}
@@ -194,18 +194,18 @@ func (p checker) verifyFirst(config string, all sshd.Config) []Finding {
 	var found []Finding
 	for _, d := range all {
 		switch want, cares := ours[d.Keyword]; {
-		case d.File == plan.SSHDDropIn && d.Match != "" && !strings.EqualFold(d.Match, "all"):
+		case d.File == configfiles.SSHDDropIn && d.Match != "" && !strings.EqualFold(d.Match, "all"):
 			return append(found, finding.New(finding.SSHDIncludedForSome, config,
-				config+" includes "+plan.SSHDDropIn+" for some connections only",
+				config+" includes "+configfiles.SSHDDropIn+" for some connections only",
 				"move its Include line before the first Match"))
-		case d.File == plan.SSHDDropIn:
+		case d.File == configfiles.SSHDDropIn:
 			return found
 		case cares && d.Match != "" && !sshd.SameValue(d.Value, want):
 			what := fmt.Sprintf("%s: %s %s, in Match %s, is read before %s and overrules it",
-				d.Where(), d.Keyword, d.Value, d.Match, plan.SSHDDropIn)
+				d.Where(), d.Keyword, d.Value, d.Match, configfiles.SSHDDropIn)
 			where := d.File + " Match " + d.Match + " " + d.Keyword // no line number, so that host.yaml can accept it
 			found = append(found, finding.NewAbout(aboutKeyword(d.Keyword), finding.SSHDMatchBeforeOurs, where, what,
-				"remove the line from "+d.File+", or move that Match block after "+plan.SSHDDropIn))
+				"remove the line from "+d.File+", or move that Match block after "+configfiles.SSHDDropIn))
 		}
 	}
 	return found
@@ -216,7 +216,7 @@ func (p checker) verifyFirst(config string, all sshd.Config) []Finding {
 func (p checker) verifyCA(all sshd.Config) []Finding {
 	var found []Finding
 	for _, d := range all {
-		if d.Keyword == "trustedusercakeys" && d.File != plan.SSHDDropIn && p.hasOurCA(d.Value) {
+		if d.Keyword == "trustedusercakeys" && d.File != configfiles.SSHDDropIn && p.hasOurCA(d.Value) {
 			found = append(found, finding.New(finding.SSHDCAElsewhere, d.Where(),
 				d.Where()+": TrustedUserCAKeys "+d.Value+" lets certificates from the pim-ssh CA log in to accounts "+
 					"that no role gives on this host",
@@ -229,12 +229,12 @@ func (p checker) verifyCA(all sshd.Config) []Finding {
 func (p checker) hasOurCA(file string) bool {
 	text, err := os.ReadFile(file)
 	if err != nil {
-		return file == plan.CAFile // sshd accepts no key from a file that it cannot read
+		return file == configfiles.CAFile // sshd accepts no key from a file that it cannot read
 	}
 	for _, key := range p.CAs {
 		if fields := strings.Fields(string(key)); len(fields) > 1 && strings.Contains(string(text), fields[1]) {
 			return true
 		}
 	}
-	return file == plan.CAFile
+	return file == configfiles.CAFile
 }

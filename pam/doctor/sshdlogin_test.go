@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/enforce/configfiles"
 	"pim-ssh/pam/system/sshd"
 )
 
@@ -19,7 +19,7 @@ func TestSSHDSettingsThatRefuseALogin(t *testing.T) {
 	if out, err := exec.Command("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", key).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	p := checkerOf(plan.Plan{CAs: []statement.Key{"ssh-ed25519 AAAA"}, GrantKeys: statement.Ed25519})
+	p := checkerOf(configfiles.Plan{CAs: []statement.Key{"ssh-ed25519 AAAA"}, GrantKeys: statement.Ed25519})
 	for text, want := range map[string]string{
 		"":                                     "",
 		"AllowUsers alice r*@10.*":             "",
@@ -46,7 +46,7 @@ func TestSSHDSettingsThatRefuseALogin(t *testing.T) {
 		if err := os.WriteFile(config, []byte("HostKey "+key+"\n"+text+"\n"), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		got := p.refusalByAll(t.Context(), []sshd.Server{{SSH: plan.Debian().SSH, Args: []string{"-f", config}}}, "root").why
+		got := p.refusalByAll(t.Context(), []sshd.Server{{SSH: configfiles.Debian().SSH, Args: []string{"-f", config}}}, "root").why
 		if !strings.Contains(got, want) || (got == "") != (want == "") {
 			t.Errorf("%q: %q, want %q", text, got, want)
 		}

@@ -10,14 +10,14 @@ import (
 
 	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/enforce"
-	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/enforce/configfiles"
 )
 
 // verifySudoers checks that our rule that denies everything comes last, because the last matching rule wins.
 func verifySudoers() []Finding {
-	text, err := os.ReadFile(plan.SudoersFile)
+	text, err := os.ReadFile(configfiles.SudoersFile)
 	if err != nil {
-		return enforce.Unreadable(plan.SudoersFile, err)
+		return enforce.Unreadable(configfiles.SudoersFile, err)
 	}
 	var found []Finding
 	last := ""
@@ -28,19 +28,19 @@ func verifySudoers() []Finding {
 		}
 	}
 	if !slices.Contains([]string{"@includedir /etc/sudoers.d", "#includedir /etc/sudoers.d"}, last) {
-		found = append(found, finding.New(finding.SudoersLastLine, plan.SudoersFile,
-			plan.SudoersFile+": its last line is "+last+", which could override the rule that denies everything",
+		found = append(found, finding.New(finding.SudoersLastLine, configfiles.SudoersFile,
+			configfiles.SudoersFile+": its last line is "+last+", which could override the rule that denies everything",
 			"make @includedir /etc/sudoers.d its last line"))
 	}
-	entries, err := os.ReadDir(filepath.Dir(plan.SudoersDropIn))
+	entries, err := os.ReadDir(filepath.Dir(configfiles.SudoersDropIn))
 	if err != nil {
-		return append(found, enforce.Unreadable(filepath.Dir(plan.SudoersDropIn), err)...)
+		return append(found, enforce.Unreadable(filepath.Dir(configfiles.SudoersDropIn), err)...)
 	}
 	for _, e := range entries {
 		name := e.Name()
 		read := !strings.Contains(name, ".") && !strings.HasSuffix(name, "~")
-		if read && name > filepath.Base(plan.SudoersDropIn) {
-			path := filepath.Join(filepath.Dir(plan.SudoersDropIn), name)
+		if read && name > filepath.Base(configfiles.SudoersDropIn) {
+			path := filepath.Join(filepath.Dir(configfiles.SudoersDropIn), name)
 			found = append(found, finding.New(finding.SudoersAfterOurs, path,
 				path+" is read after zz-pim-ssh and could override it",
 				"rename it so that it sorts before zz-pim-ssh"))
@@ -63,7 +63,7 @@ func verifySudoSources() []Finding {
 	if err != nil {
 		found = append(found, enforce.Unreadable(conf, err)...)
 	}
-	return slices.Concat(found, verifySudoPlugins(conf, plugins), verifyOneSudoers(plan.SudoersFile, plan.SudoersRSFile))
+	return slices.Concat(found, verifySudoPlugins(conf, plugins), verifyOneSudoers(configfiles.SudoersFile, configfiles.SudoersRSFile))
 }
 
 // verifyOneSudoers checks that sudo-rs has no sudoers of its own. Anybody can run a sudo-rs that lies beside sudo.

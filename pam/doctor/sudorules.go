@@ -15,7 +15,7 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/enforce"
-	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/enforce/configfiles"
 	"pim-ssh/pam/sudoers"
 	"pim-ssh/pam/sudoers/sudoersfile"
 	"pim-ssh/pam/system"
@@ -28,7 +28,7 @@ const openWindows = "/run/pim-ssh/open"
 // sudo-rs refuses many lines that classic sudo takes, and goes on without them. So its other lines are still checked.
 func (p checker) verifySudoRules(ctx context.Context, sudo sudoers.Tools) []Finding {
 	var refused []Finding
-	if err := enforce.CheckSudoers(ctx, sudo, plan.SudoersFile); err != nil {
+	if err := enforce.CheckSudoers(ctx, sudo, configfiles.SudoersFile); err != nil {
 		refused = []Finding{refusedLine(sudo, err)}
 		if !sudo.Basic {
 			return refused
@@ -36,7 +36,7 @@ func (p checker) verifySudoRules(ctx context.Context, sudo sudoers.Tools) []Find
 	}
 	all, err := allSudoers(ctx, sudo)
 	if err != nil {
-		return append(refused, enforce.Unreadable(plan.SudoersFile, err)...)
+		return append(refused, enforce.Unreadable(configfiles.SudoersFile, err)...)
 	}
 	return slices.Concat(refused, p.verifyOrder(all.Specs), p.verifyCustodiansRule(all.Specs), verifyAsksPAM(all))
 }
@@ -48,7 +48,7 @@ func refusedLine(sudo sudoers.Tools, why error) Finding {
 	if sudo.Basic {
 		about = finding.AboutSkippedLine
 	}
-	return finding.NewAbout(about, finding.SudoersRefused, plan.SudoersFile, why.Error(), "fix that line; then: visudo -c")
+	return finding.NewAbout(about, finding.SudoersRefused, configfiles.SudoersFile, why.Error(), "fix that line; then: visudo -c")
 }
 
 // asksPAM are the options that make sudo ask PAM, with the values that they must have.
@@ -92,7 +92,7 @@ func allSudoers(ctx context.Context, sudo sudoers.Tools) (sudoers.File, error) {
 	if sudo.Basic {
 		return readBasicSudoers("/")
 	}
-	out, err := system.Run(ctx, nil, sudo.Cvtsudoers, "-f", "json", plan.SudoersFile)
+	out, err := system.Run(ctx, nil, sudo.Cvtsudoers, "-f", "json", configfiles.SudoersFile)
 	if err != nil {
 		return sudoers.File{}, err
 	}
@@ -102,10 +102,10 @@ func allSudoers(ctx context.Context, sudo sudoers.Tools) (sudoers.File, error) {
 // readBasicSudoers reads sudoers with our own parser. Grants' rules have no end to tell them by, so it leaves out their
 // directory, which verifyRuleFiles checks. A line that the parser skips could mean anything to sudo.
 func readBasicSudoers(root string) (sudoers.File, error) {
-	read, err := sudoersfile.Read(root, "", plan.SudoersFile)
+	read, err := sudoersfile.Read(root, "", configfiles.SudoersFile)
 	all := sudoers.File{Defaults: read.Defaults}
 	for i, rule := range read.Specs {
-		if filepath.Dir(read.SpecsFrom[i].Path) != plan.GrantRulesDir {
+		if filepath.Dir(read.SpecsFrom[i].Path) != configfiles.GrantRulesDir {
 			all.Specs = append(all.Specs, rule)
 		}
 	}
@@ -121,14 +121,14 @@ func (p checker) verifyOrder(rules []sudoers.Spec) []Finding {
 		}
 	}
 	if deny < 0 {
-		return []Finding{finding.New(finding.SudoersNoDeny, plan.SudoersFile,
-			"sudo does not read "+plan.SudoersDropIn+", so pim-ssh's default deny rule is missing",
+		return []Finding{finding.New(finding.SudoersNoDeny, configfiles.SudoersFile,
+			"sudo does not read "+configfiles.SudoersDropIn+", so pim-ssh's default deny rule is missing",
 			enforce.RunEnforce)}
 	}
 	var found []Finding
 	for _, rule := range rules[deny+1:] {
 		if !rule.HasNotAfter() && !p.exempts(rule) {
-			found = append(found, finding.NewAbout(p.ruleAbout(rule), finding.SudoersRuleBehindDeny, plan.SudoersFile,
+			found = append(found, finding.NewAbout(p.ruleAbout(rule), finding.SudoersRuleBehindDeny, configfiles.SudoersFile,
 				"a sudo rule for "+rule.UserNames()+" comes after the rule that denies everything, and has no end",
 				"find it and remove it: grep -rn "+rule.UserNames()+" /etc/sudoers /etc/sudoers.d /run/pim-ssh/sudoers.d"))
 		}
@@ -142,7 +142,7 @@ func (p checker) exempts(r sudoers.Spec) bool {
 	if p.Breakglass != nil && r.UserNames() == string(policy.BreakglassAccount) {
 		return true
 	}
-	return len(r.Users) == 1 && slices.ContainsFunc(p.Exempt, func(e plan.Exempt) bool {
+	return len(r.Users) == 1 && slices.ContainsFunc(p.Exempt, func(e configfiles.Exempt) bool {
 		return r.Users[0]["username"] == string(e.Account)
 	})
 }

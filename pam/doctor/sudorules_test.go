@@ -10,7 +10,7 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/enforce"
-	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/enforce/configfiles"
 	"pim-ssh/pam/sudoers"
 )
 
@@ -22,7 +22,7 @@ func TestSudoRulesAfterOurDeny(t *testing.T) {
 		return `{"User_List":[{` + who + `}],"Cmnd_Specs":[{"runasusers":[{"username":"root"}],"Options":[` + options +
 			`],"Commands":[{"command":"ALL"}]}]}`
 	}
-	p := checkerOf(plan.Plan{Exempt: []plan.Exempt{{Account: "backup"}}})
+	p := checkerOf(configfiles.Plan{Exempt: []configfiles.Exempt{{Account: "backup"}}})
 	for sentence, c := range map[string]struct {
 		rules string
 		want  []string
@@ -52,7 +52,7 @@ func TestSudoRulesAfterOurDeny(t *testing.T) {
 
 // A rule after our deny rule helps only people who may hold a grant, because PAM refuses service accounts.
 func TestSudoRuleAfterOurDenyForServiceAccounts(t *testing.T) {
-	p := checkerOf(plan.Plan{People: []statement.Account{"alice"}})
+	p := checkerOf(configfiles.Plan{People: []statement.Account{"alice"}})
 	for users, want := range map[string]finding.Parts{
 		`{"username":"alice"}`: "sudo", `{"username":"monitor"}`: "", `{"username":"monitor"},{"username":"alice"}`: "sudo",
 		`{"username":"ALL"}`: "sudo", `{"usergroup":"ops"}`: "sudo", `{"username":"monitor","negated":true}`: "sudo",
@@ -86,7 +86,7 @@ func TestWideningSudoDefaults(t *testing.T) {
 	}
 }
 
-func checkerOf(p plan.Plan) checker { return checker{enforce.Host{Plan: p}} }
+func checkerOf(p configfiles.Plan) checker { return checker{enforce.Host{Plan: p}} }
 
 func ids(found []Finding) []string {
 	var all []string
@@ -160,7 +160,7 @@ func TestRuleForAnUnlistedAccountWithholdsSudoIfADirectoryMayHaveIt(t *testing.T
 		want         finding.Subject
 	}{{"zoe", false, finding.AboutServiceAccount}, {"zoe", true, ""}, {"daemon", true, finding.AboutServiceAccount}} {
 		rule := sudoers.Spec{Users: []sudoers.Item{{"username": c.account}}}
-		if got := checkerOf(plan.Plan{HasDirectory: c.hasDirectory}).ruleAbout(rule); got != c.want {
+		if got := checkerOf(configfiles.Plan{HasDirectory: c.hasDirectory}).ruleAbout(rule); got != c.want {
 			t.Errorf("%+v: %q", c, got)
 		}
 	}

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/enforce/configfiles"
 	"pim-ssh/pam/system/sshd"
 )
 
@@ -72,17 +72,17 @@ func TestThreatPAMLinesInCapitalsAreFound(t *testing.T) {
 				0o644)); err != nil {
 			t.Fatal(err)
 		}
-		lines, err := readPhase(plan.Debian().PAM, "../.."+file, "account", 0)
+		lines, err := readPhase(configfiles.Debian().PAM, "../.."+file, "account", 0)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if p := verifyPhase(plan.Debian().PAM, "service", "account", lines); (p == nil) != c.reached {
+		if p := verifyPhase(configfiles.Debian().PAM, "service", "account", lines); (p == nil) != c.reached {
 			t.Errorf("%s: %q: %v", sentence, lines, p)
 		}
 	}
 	for _, line := range []string{"SESSION optional pam_systemd.so",
 		"session optional /usr/lib/security/pam_systemd.so", "-Session optional pam_systemd.so"} {
-		if !plan.CallsSystemd(line) {
+		if !configfiles.CallsSystemd(line) {
 			t.Errorf("%q moves sessions out of their units", line)
 		}
 	}
@@ -91,7 +91,7 @@ func TestThreatPAMLinesInCapitalsAreFound(t *testing.T) {
 // An sshd with another PAM service name uses a stack without our module.
 func TestThreatSSHDWithAnotherPAMServiceIsFound(t *testing.T) {
 	have := sshd.ParseSettings("usepam yes\npamservicename sshd\n")
-	for _, s := range (plan.Plan{}).GrantOnlySettings() {
+	for _, s := range (configfiles.Plan{}).GrantOnlySettings() {
 		have[strings.ToLower(s.Keyword)] = []string{s.Value}
 	}
 	if found := (checker{}).verifyGrantOnly(sshd.Server{}, "root", sshd.Local(), have); len(found) > 0 {

@@ -7,7 +7,7 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/enforce"
-	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/enforce/configfiles"
 )
 
 // Outcome is what a trial of enforce has shown.
@@ -41,7 +41,7 @@ func TryEnforce(ctx context.Context, p HostState) (Outcome, error) {
 	outcome.Logins = CheckLogins(ctx, p) // this process now sees a host that enforces
 	for _, rule := range IneffectiveRules(ctx, p.Platform.Sudo) {
 		outcome.Changes = append(outcome.Changes,
-			enforce.Change{Kind: enforce.SudoRule, Where: plan.SudoersFile, What: "no longer has any effect: " + oneLine(rule)})
+			enforce.Change{Kind: enforce.SudoRule, Where: configfiles.SudoersFile, What: "no longer has any effect: " + oneLine(rule)})
 	}
 	return outcome, nil
 }
@@ -64,8 +64,8 @@ func (p HostState) trialHost() enforce.Host {
 
 // assumedPlan is that of a policy with custodians and a role with sudo as root, which takes every step of enforce. It
 // has no keys of brokers or custodians.
-func (p HostState) assumedPlan() plan.Plan {
-	return plan.Plan{Platform: p.Platform, GrantOnly: []statement.Account{"root"}, Exempt: p.Exempt,
+func (p HostState) assumedPlan() configfiles.Plan {
+	return configfiles.Plan{Platform: p.Platform, GrantOnly: []statement.Account{"root"}, Exempt: p.Exempt,
 		ExemptKeys: p.ExemptKeys, Accept: p.Accept, Breakglass: &policy.Breakglass{Needed: 2, Longest: 3600}}
 }
 

@@ -9,12 +9,12 @@ import (
 	"time"
 
 	"pim-ssh/pam/doctor/finding"
-	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/enforce/configfiles"
 	"pim-ssh/pam/storage"
 )
 
 func TestADamagedEnrolmentCannotEnforceButAMissingOneCan(t *testing.T) {
-	p := HostState{Platform: plan.Debian(), Spool: t.TempDir(), Now: time.Now}
+	p := HostState{Platform: configfiles.Debian(), Spool: t.TempDir(), Now: time.Now}
 	refuses := func() bool {
 		p.Chain, p.Host, p.Unread = storage.ReadPolicy(p.Spool, slog.New(slog.DiscardHandler))
 		return slices.ContainsFunc(Judge(t.Context(), p, Outcome{}).Findings, func(f Finding) bool {

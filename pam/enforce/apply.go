@@ -13,7 +13,7 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/accounts"
 	"pim-ssh/pam/doctor/finding"
-	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/enforce/configfiles"
 	"pim-ssh/pam/system/sshd"
 )
 
@@ -132,14 +132,14 @@ func (h Host) checkAgent(ctx context.Context) error {
 // Enforcing reports whether this host enforces grants or only observes. Like the module, it counts a state directory
 // that it cannot read as present.
 func Enforcing() bool {
-	_, err := os.Lstat(plan.EnforcingDir)
+	_, err := os.Lstat(configfiles.EnforcingDir)
 	return !errors.Is(err, fs.ErrNotExist)
 }
 
 // addModuleNames adds names before anything asks the module about them. The directory appears by a rename, so that a
 // host never enforces without names.
 func addModuleNames(names []statement.Account) error {
-	dir := plan.EnforcingDir
+	dir := configfiles.EnforcingDir
 	if !Enforcing() {
 		dir += ".new"
 		if err := os.RemoveAll(dir); err != nil {
@@ -154,10 +154,10 @@ func addModuleNames(names []statement.Account) error {
 			return err
 		}
 	}
-	if dir == plan.EnforcingDir {
+	if dir == configfiles.EnforcingDir {
 		return nil
 	}
-	return os.Rename(dir, plan.EnforcingDir)
+	return os.Rename(dir, configfiles.EnforcingDir)
 }
 
 // openConsole removes the name if the policy lets root log in at the console. It does not wait for removeModuleNames,
@@ -166,13 +166,13 @@ func (h Host) openConsole() error {
 	if h.Console == policy.ConsoleRefuses {
 		return nil
 	}
-	return atomicfile.RemoveNoSync(filepath.Join(plan.EnforcingDir, plan.ConsoleRefused))
+	return atomicfile.RemoveNoSync(filepath.Join(configfiles.EnforcingDir, configfiles.ConsoleRefused))
 }
 
 // removeModuleNames removes the accounts that the policy no longer has. It runs last, when sshd no longer asks about
 // them.
 func removeModuleNames(keep []statement.Account) error {
-	entries, err := os.ReadDir(plan.EnforcingDir)
+	entries, err := os.ReadDir(configfiles.EnforcingDir)
 	if err != nil {
 		return err
 	}
@@ -180,7 +180,7 @@ func removeModuleNames(keep []statement.Account) error {
 		if slices.Contains(keep, statement.Account(e.Name())) {
 			continue
 		}
-		if err := atomicfile.RemoveNoSync(filepath.Join(plan.EnforcingDir, e.Name())); err != nil {
+		if err := atomicfile.RemoveNoSync(filepath.Join(configfiles.EnforcingDir, e.Name())); err != nil {
 			return err
 		}
 	}
@@ -188,13 +188,13 @@ func removeModuleNames(keep []statement.Account) error {
 }
 
 func (h Host) writeSSHD(ctx context.Context) error {
-	if _, err := os.Stat(plan.SSHDConfig); err != nil {
+	if _, err := os.Stat(configfiles.SSHDConfig); err != nil {
 		return withHint("sshd is not installed on this host: "+err.Error(), h.Platform.Packages.Install(h.Platform.Packages.SSHD))
 	}
-	if err := WriteFile(plan.CAFile, h.CAKeys(), 0o644); err != nil {
+	if err := WriteFile(configfiles.CAFile, h.CAKeys(), 0o644); err != nil {
 		return err
 	}
-	if err := WriteFile(plan.SSHDDropIn, h.SSHD(), dropInMode()); err != nil {
+	if err := WriteFile(configfiles.SSHDDropIn, h.SSHD(), dropInMode()); err != nil {
 		return err
 	}
 	return h.checkSSHD(ctx)
@@ -209,8 +209,8 @@ func (h Host) checkSSHD(ctx context.Context) error {
 
 // Observe installs only the PAM lines, which always succeed while the host does not enforce, and undoes everything
 // else.
-func Observe(ctx context.Context, platform plan.Platform) error {
-	h := Host{Plan: plan.Plan{Platform: platform}}
+func Observe(ctx context.Context, platform configfiles.Platform) error {
+	h := Host{Plan: configfiles.Plan{Platform: platform}}
 	if err := h.undo(ctx); err != nil {
 		return err
 	}
@@ -221,28 +221,28 @@ func Observe(ctx context.Context, platform plan.Platform) error {
 // meanwhile.
 func (h Host) undo(ctx context.Context) error {
 	return errors.Join(
-		os.RemoveAll(plan.EnforcingDir),
+		os.RemoveAll(configfiles.EnforcingDir),
 		endGroupMemberships(), // from now on the module no longer moves sessions whose groups a grant gives
 		accounts.Machine.Expire(ctx, h.run),
 		h.removeModuleLines(ctx),
 		h.removeOurLines(),
 		h.removeBreakglass(ctx),
-		atomicfile.RemoveNoSync(plan.SudoersDropIn),
-		atomicfile.RemoveNoSync(plan.SSHDDropIn),
-		atomicfile.RemoveNoSync(plan.CAFile),
-		os.RemoveAll(plan.ExemptKeysDir),
-		atomicfile.RemoveNoSync(plan.PenaltiesDropIn),
+		atomicfile.RemoveNoSync(configfiles.SudoersDropIn),
+		atomicfile.RemoveNoSync(configfiles.SSHDDropIn),
+		atomicfile.RemoveNoSync(configfiles.CAFile),
+		os.RemoveAll(configfiles.ExemptKeysDir),
+		atomicfile.RemoveNoSync(configfiles.PenaltiesDropIn),
 		removeNeedrestart(),
 		h.unlockSchedulers(ctx),
-		keyDir{path: plan.OwnKeysDir}.pruneAfter(h.reloadSSH(ctx)),
+		keyDir{path: configfiles.OwnKeysDir}.pruneAfter(h.reloadSSH(ctx)),
 	)
 }
 
 // Release undoes everything, for a host that pim-ssh is removed from. It also checks that no PAM stack still names our
 // module, because a stack with a missing module refuses everybody. It is idempotent. Open windows run to their end,
 // because systemd ends them.
-func Release(ctx context.Context, platform plan.Platform) error {
-	h := Host{Plan: plan.Plan{Platform: platform}}
+func Release(ctx context.Context, platform configfiles.Platform) error {
+	h := Host{Plan: configfiles.Plan{Platform: platform}}
 	if err := h.undo(ctx); err != nil {
 		return err
 	}

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"pim-ssh/pam/doctor/finding"
-	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/enforce/configfiles"
 )
 
 // authselect writes the shared PAM stacks and nsswitch.conf anew whenever it runs, so our lines must be in the selected
@@ -59,7 +59,7 @@ func (h Host) mayRunAuthselect(ctx context.Context, s selection) bool {
 	if s.profile == "" {
 		return false
 	}
-	out, err := h.run(ctx, plan.Authselect, append([]string{"test", s.profile}, s.features...)...)
+	out, err := h.run(ctx, configfiles.Authselect, append([]string{"test", s.profile}, s.features...)...)
 	files, contents := previewedFile.FindAllStringSubmatch(string(out), -1), previewedFile.Split(string(out), -1)
 	for i, file := range files {
 		have, err := os.ReadFile(file[1])
@@ -74,7 +74,7 @@ func (h Host) mayRunAuthselect(ctx context.Context, s selection) bool {
 // selectProfile needs --force because authselect 1.2 refuses files from which somebody removed our lines.
 func (h Host) selectProfile(ctx context.Context, name string, features []string) error {
 	args := slices.Concat([]string{"select", name}, features, []string{"--force", "--nobackup", "--quiet"})
-	if _, err := h.run(ctx, plan.Authselect, args...); err != nil {
+	if _, err := h.run(ctx, configfiles.Authselect, args...); err != nil {
 		return withHint(err.Error(), "authselect apply-changes")
 	}
 	return nil
@@ -133,7 +133,7 @@ func (h Host) updateOurProfile(s selection, inside bool) error {
 func (h Host) generatedFiles() []string {
 	files := []string{nsswitchFile}
 	for _, name := range h.Platform.PAM.Generated {
-		files = append(files, filepath.Join(plan.PAMDir, name))
+		files = append(files, filepath.Join(configfiles.PAMDir, name))
 	}
 	return files
 }
@@ -173,7 +173,7 @@ func (h Host) removeWithAuthselect(ctx context.Context) error {
 // verifyAuthselect finds what addWithAuthselect would change. The agent repairs these findings, because joining a
 // domain selects a profile, and nobody could log in with a grant to repair it.
 func (h Host) verifyAuthselect() []finding.Finding {
-	if h.Platform.PAM.Tool != plan.Authselect {
+	if h.Platform.PAM.Tool != configfiles.Authselect {
 		return nil
 	}
 	found := h.verifyUserManagerLine()

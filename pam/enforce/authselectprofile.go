@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"pim-ssh/broker/atomicfile"
-	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/enforce/configfiles"
 )
 
 const (
@@ -130,7 +130,7 @@ const sssFirst = "sss files # pim-ssh swapped: files sss"
 func (h Host) withOurChanges(name, text string, inside bool) string {
 	switch {
 	case slices.Contains(h.Platform.PAM.Generated, name):
-		return plan.WithModuleLines(text, inside)
+		return configfiles.WithModuleLines(text, inside)
 	case name == filepath.Base(nsswitchFile) && inside:
 		return sssLast.ReplaceAllString(text, "${1}"+sssFirst+"${2}")
 	}
@@ -138,5 +138,5 @@ func (h Host) withOurChanges(name, text string, inside bool) string {
 }
 
 func withoutOurChanges(text string) string {
-	return strings.ReplaceAll(plan.WithoutModuleLines(text), sssFirst, "files sss")
+	return strings.ReplaceAll(configfiles.WithoutModuleLines(text), sssFirst, "files sss")
 }

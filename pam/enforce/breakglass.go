@@ -7,12 +7,12 @@ import (
 	"path/filepath"
 
 	"pim-ssh/broker/atomicfile"
-	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/enforce/configfiles"
 	"pim-ssh/pam/system/units"
 )
 
 // ReadySince is a file as old as break-glass on this host.
-const ReadySince = plan.EntriesDir + "/since"
+const ReadySince = configfiles.EntriesDir + "/since"
 
 // writeBreakglass writes what custodians need besides our drop-ins, or removes it if the policy has no custodians.
 func (h Host) writeBreakglass(ctx context.Context) error {
@@ -20,32 +20,32 @@ func (h Host) writeBreakglass(ctx context.Context) error {
 		return h.removeBreakglass(ctx)
 	}
 	err := h.makeAccount(ctx)
-	for _, dir := range []string{plan.EntriesDir, plan.RecordingsDir} {
+	for _, dir := range []string{configfiles.EntriesDir, configfiles.RecordingsDir} {
 		err = errors.Join(err, os.MkdirAll(dir, 0o700))
 	}
 	if _, missing := os.Stat(ReadySince); missing != nil {
 		err = errors.Join(err, WriteFile(ReadySince, "", 0o600))
 	}
-	err = errors.Join(err, WriteFile(plan.CustodianKeysFile, h.CustodianKeys(), 0o644)) // sshd reads it as the account
-	if have, _ := os.ReadFile(plan.BreakglassUnitFile); string(have) == h.BreakglassUnit() {
+	err = errors.Join(err, WriteFile(configfiles.CustodianKeysFile, h.CustodianKeys(), 0o644)) // sshd reads it as the account
+	if have, _ := os.ReadFile(configfiles.BreakglassUnitFile); string(have) == h.BreakglassUnit() {
 		return err
 	}
-	return errors.Join(err, WriteFile(plan.BreakglassUnitFile, h.BreakglassUnit(), 0o644), h.reloadUnits(ctx))
+	return errors.Join(err, WriteFile(configfiles.BreakglassUnitFile, h.BreakglassUnit(), 0o644), h.reloadUnits(ctx))
 }
 
 // removeBreakglass removes everything but entries and recordings.
 func (h Host) removeBreakglass(ctx context.Context) error {
-	errs := []error{atomicfile.RemoveNoSync(plan.CustodianKeysFile), h.removeAccount(ctx)}
-	text, err := os.ReadFile(plan.BreakglassUnitFile)
+	errs := []error{atomicfile.RemoveNoSync(configfiles.CustodianKeysFile), h.removeAccount(ctx)}
+	text, err := os.ReadFile(configfiles.BreakglassUnitFile)
 	if err != nil {
 		return errors.Join(errs...)
 	}
 	v2, _ := filepath.Glob("/sys/fs/cgroup/system.slice/pim-breakglass@*")
 	hybrid, _ := filepath.Glob("/sys/fs/cgroup/*/system.slice/pim-breakglass@*")
 	if len(v2)+len(hybrid) > 0 { // open sessions keep their end
-		errs = append(errs, WriteFile("/run/systemd/system/"+filepath.Base(plan.BreakglassUnitFile), string(text), 0o644))
+		errs = append(errs, WriteFile("/run/systemd/system/"+filepath.Base(configfiles.BreakglassUnitFile), string(text), 0o644))
 	}
-	return errors.Join(append(errs, atomicfile.RemoveNoSync(plan.BreakglassUnitFile), h.reloadUnits(ctx))...)
+	return errors.Join(append(errs, atomicfile.RemoveNoSync(configfiles.BreakglassUnitFile), h.reloadUnits(ctx))...)
 }
 
 func (h Host) reloadUnits(ctx context.Context) error {

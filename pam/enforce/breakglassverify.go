@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"pim-ssh/pam/doctor/finding"
-	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/enforce/configfiles"
 	"pim-ssh/pam/system/units"
 )
 
@@ -22,14 +22,14 @@ func (h Host) VerifyBreakglass(ctx context.Context) []finding.Finding {
 }
 
 func (h Host) verifyCustodianKeys() []finding.Finding {
-	text, err := os.ReadFile(plan.CustodianKeysFile)
+	text, err := os.ReadFile(configfiles.CustodianKeysFile)
 	switch {
 	case err != nil:
-		return []finding.Finding{finding.New(finding.BreakglassKeys, plan.CustodianKeysFile,
+		return []finding.Finding{finding.New(finding.BreakglassKeys, configfiles.CustodianKeysFile,
 			"cannot read the custodians' keys: "+err.Error(), RunEnforce)}
 	case string(text) != h.CustodianKeys():
-		return []finding.Finding{finding.New(finding.BreakglassKeys, plan.CustodianKeysFile,
-			plan.CustodianKeysFile+" does not match the custodians' keys in the policy", RunEnforce)}
+		return []finding.Finding{finding.New(finding.BreakglassKeys, configfiles.CustodianKeysFile,
+			configfiles.CustodianKeysFile+" does not match the custodians' keys in the policy", RunEnforce)}
 	}
 	return nil
 }
@@ -42,7 +42,7 @@ func (h Host) verifyEntryFiles() []finding.Finding {
 		found = append(found, finding.New(finding.BreakglassProgram, enter,
 			enter+" is missing or cannot be run, so break-glass login does not work", packages.Reinstall(packages.Host)))
 	}
-	for _, dir := range []string{plan.EntriesDir, plan.RecordingsDir} {
+	for _, dir := range []string{configfiles.EntriesDir, configfiles.RecordingsDir} {
 		if info, err := os.Stat(dir); err != nil || !info.IsDir() {
 			found = append(found, finding.New(finding.BreakglassEntries, dir,
 				dir+" is missing, so break-glass and console sessions cannot be logged there", RunEnforce))
@@ -54,15 +54,15 @@ func (h Host) verifyEntryFiles() []finding.Finding {
 // verifySessionUnit checks the unit as systemd has loaded it, because a drop-in could remove its end.
 func (h Host) verifySessionUnit(ctx context.Context) []finding.Finding {
 	found := func(why string) []finding.Finding {
-		return []finding.Finding{finding.New(finding.BreakglassUnit, plan.BreakglassUnitFile,
+		return []finding.Finding{finding.New(finding.BreakglassUnit, configfiles.BreakglassUnitFile,
 			"break-glass sessions would have no time limit: "+why, RunEnforce)}
 	}
-	text, err := os.ReadFile(plan.BreakglassUnitFile)
+	text, err := os.ReadFile(configfiles.BreakglassUnitFile)
 	if err != nil {
 		return found(err.Error())
 	}
 	if string(text) != h.BreakglassUnit() {
-		return found(plan.BreakglassUnitFile + " was changed")
+		return found(configfiles.BreakglassUnitFile + " was changed")
 	}
 	unit, err := h.loadedSessionUnit(ctx)
 	if err != nil {
@@ -70,14 +70,14 @@ func (h Host) verifySessionUnit(ctx context.Context) []finding.Finding {
 	}
 	overruled := func(why, next string) []finding.Finding {
 		return []finding.Finding{finding.NewAbout(finding.AboutOthersFiles, finding.BreakglassUnit,
-			plan.BreakglassUnitFile, "systemd has not loaded "+plan.BreakglassUnitFile+" as pim-hostd wrote it: "+why, next)}
+			configfiles.BreakglassUnitFile, "systemd has not loaded "+configfiles.BreakglassUnitFile+" as pim-hostd wrote it: "+why, next)}
 	}
 	dropIns, _ := unit["DropInPaths"].([]string)
 	if lines := overrulingLines(h.BreakglassUnit(), dropIns); len(lines) > 0 {
 		return overruled(strings.Join(lines, "; "), "remove those lines, or override a drop-in that applies to all "+
-			"services with an empty file of the same name in "+plan.BreakglassUnitFile+".d; then: systemctl daemon-reload")
+			"services with an empty file of the same name in "+configfiles.BreakglassUnitFile+".d; then: systemctl daemon-reload")
 	}
-	if unit["FragmentPath"] != plan.BreakglassUnitFile || unit["NeedDaemonReload"] != false {
+	if unit["FragmentPath"] != configfiles.BreakglassUnitFile || unit["NeedDaemonReload"] != false {
 		return overruled(fmt.Sprintf("unit file %v, reload needed: %v", unit["FragmentPath"], unit["NeedDaemonReload"]),
 			"remove any other unit file of that name; then: systemctl daemon-reload")
 	}
@@ -90,6 +90,6 @@ func (h Host) loadedSessionUnit(ctx context.Context) (map[string]any, error) {
 	if !h.trial {
 		return units.Properties(ctx, "pim-breakglass@0-0.service")
 	}
-	return map[string]any{"FragmentPath": plan.BreakglassUnitFile, "NeedDaemonReload": false,
+	return map[string]any{"FragmentPath": configfiles.BreakglassUnitFile, "NeedDaemonReload": false,
 		"DropInPaths": sessionDropIns(units.Dirs(h.Platform))}, nil
 }

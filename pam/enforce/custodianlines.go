@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"pim-ssh/pam/doctor/finding"
-	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/enforce/configfiles"
 )
 
 // custodianStacks are the PAM services and phases that custodians pass. The session phase of sudo needs no line,
@@ -15,13 +15,13 @@ var custodianStacks = []struct {
 	file   string
 	phases []string
 }{
-	{plan.PAMDir + "/sshd", []string{"account", "session"}},
-	{plan.PAMDir + "/sudo", []string{"account"}},
-	{plan.PAMDir + "/sudo-i", []string{"account"}},
+	{configfiles.PAMDir + "/sshd", []string{"account", "session"}},
+	{configfiles.PAMDir + "/sudo", []string{"account"}},
+	{configfiles.PAMDir + "/sudo-i", []string{"account"}},
 }
 
 func isCustodianLine(line string) bool {
-	return line == plan.CustodianLine("account") || line == plan.CustodianLine("session")
+	return line == configfiles.CustodianLine("account") || line == configfiles.CustodianLine("session")
 }
 
 // setCustodianLines puts our lines first in their phases, or removes them.
@@ -37,7 +37,7 @@ func (h Host) setCustodianLines(wanted bool) error {
 		lines := slices.DeleteFunc(slices.Collect(strings.Lines(string(text))), isCustodianLine)
 		for _, phase := range s.phases {
 			if i := h.firstOf(phase, lines); i >= 0 && wanted {
-				lines = slices.Insert(lines, i, plan.CustodianLine(phase))
+				lines = slices.Insert(lines, i, configfiles.CustodianLine(phase))
 			}
 		}
 		if err := writeKeepingOwner(s.file, strings.Join(lines, "")); err != nil {
@@ -74,7 +74,7 @@ func (h Host) verifyCustodianStacks() []finding.Finding {
 		}
 		lines := slices.Collect(strings.Lines(string(text)))
 		for _, phase := range s.phases {
-			if i := h.firstOf(phase, lines); i < 0 || lines[i] != plan.CustodianLine(phase) {
+			if i := h.firstOf(phase, lines); i < 0 || lines[i] != configfiles.CustodianLine(phase) {
 				found = append(found, finding.New(finding.BreakglassPAM, s.file+" "+phase,
 					s.file+" does not begin its "+phase+" phase with pam_pim.so breakglass, so other lines may block "+
 						"break-glass logins",

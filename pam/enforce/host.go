@@ -7,13 +7,13 @@ import (
 
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/doctor/finding"
-	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/enforce/configfiles"
 	"pim-ssh/pam/system"
 )
 
 // Host is this machine, with the plan that it must enforce.
 type Host struct {
-	plan.Plan
+	configfiles.Plan
 	Unattended   bool // the agent applies the plan, so sshd is reloaded only if our files for it change
 	StopServices bool // root asked to stop the user services of grant-only accounts
 	BeforeAgent  bool // a trial does not demand that the agent runs yet

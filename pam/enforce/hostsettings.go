@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"pim-ssh/broker/policy"
-	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/enforce/configfiles"
 	"pim-ssh/pam/system/sshd"
 )
 
@@ -34,7 +34,7 @@ func hostSettings(servers []sshd.Server) sshd.Config {
 	for _, s := range servers {
 		config, _ := sshd.ReadConfig(s.ConfigFile()) // doctor reports one that cannot be read
 		for _, d := range append(s.Options(), config...) {
-			if d.File != plan.SSHDDropIn && !slices.Contains(own, d) {
+			if d.File != configfiles.SSHDDropIn && !slices.Contains(own, d) {
 				own = append(own, d)
 			}
 		}
@@ -51,7 +51,7 @@ func (h Host) Overrides(ctx context.Context) []Change {
 func (h Host) overrides(own sshd.Config) []Change {
 	h = h.withSettings(own)
 	var changes []Change
-	compare := func(ours []plan.Setting, accounts string) {
+	compare := func(ours []configfiles.Setting, accounts string) {
 		for _, s := range ours {
 			for _, d := range own {
 				if strings.EqualFold(d.Keyword, s.Keyword) && s.Value != "no" && !sshd.SameValue(d.Value, s.Value) {
@@ -74,7 +74,7 @@ func (h Host) overrides(own sshd.Config) []Change {
 
 // dropInMode returns the mode of our drop-ins for sshd: nobody reads them who may not read sshd_config.
 func dropInMode() fs.FileMode {
-	info, err := os.Stat(plan.SSHDConfig)
+	info, err := os.Stat(configfiles.SSHDConfig)
 	if err != nil {
 		return 0o600
 	}

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/enforce/configfiles"
 	"pim-ssh/pam/system"
 	"pim-ssh/pam/system/sshd"
 )
@@ -44,12 +44,12 @@ func TestAdministratorsSSHDSettingsStay(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		server := sshd.Server{SSH: plan.Debian().SSH, Args: []string{"-f", file, "-o", "HostKey " + key}}
+		server := sshd.Server{SSH: configfiles.Debian().SSH, Args: []string{"-f", file, "-o", "HostKey " + key}}
 		if c.option != "" {
 			server.Args = append(server.Args, "-o", c.option)
 		}
 		write(c.line)
-		h := Host{Plan: plan.Plan{Platform: plan.Debian(), GrantOnly: []statement.Account{c.login, "root"},
+		h := Host{Plan: configfiles.Plan{Platform: configfiles.Debian(), GrantOnly: []statement.Account{c.login, "root"},
 			Logins: []statement.Account{c.login}}}
 		h = h.withPasswd(system.Passwd{{Name: "root"}, {Name: "toor"}, {Name: "postgres", UID: 900}})
 		if named := h.overrides(hostSettings([]sshd.Server{server})); (len(named) > 0) != c.named {
@@ -68,7 +68,7 @@ func TestAdministratorsSSHDSettingsStay(t *testing.T) {
 }
 
 func TestListedKeysLeaveTheAdministratorsMethods(t *testing.T) {
-	h := Host{Plan: plan.Plan{ListedKeys: &plan.ListedKeys{Keys: map[statement.Account][]statement.Key{"alice": nil}}}}
+	h := Host{Plan: configfiles.Plan{ListedKeys: &configfiles.ListedKeys{Keys: map[statement.Account][]statement.Key{"alice": nil}}}}
 	methods := func(value, match string) sshd.Directive {
 		return sshd.Directive{Keyword: "authenticationmethods", Value: value, Match: match}
 	}

@@ -5,13 +5,13 @@ import (
 	"slices"
 	"strings"
 
-	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/enforce/configfiles"
 )
 
 // ownStacks returns the PAM files that may call pam_systemd themselves. It leaves out the generated ones and that
 // of the user manager.
 func (h Host) ownStacks() ([]string, error) {
-	files, err := filepath.Glob(plan.PAMDir + "/*")
+	files, err := filepath.Glob(configfiles.PAMDir + "/*")
 	if err != nil {
 		return nil, err
 	}
@@ -26,13 +26,13 @@ func (h Host) ownStacks() ([]string, error) {
 }
 
 // addInsideLines puts our line before every pam_systemd line of these files.
-func (h Host) addInsideLines() error { return h.editOwnStacks(plan.WithInsideLines) }
+func (h Host) addInsideLines() error { return h.editOwnStacks(configfiles.WithInsideLines) }
 
 // removeOurLines removes exactly our lines, and our change to user_readenv.
 func (h Host) removeOurLines() error {
 	return h.editOwnStacks(func(text string) string {
-		return plan.WithoutLines(withUserReadenv(text), plan.InsideLine, plan.NoPasswordLine, plan.CustodianLine("account"),
-			plan.CustodianLine("session"))
+		return configfiles.WithoutLines(withUserReadenv(text), configfiles.InsideLine, configfiles.NoPasswordLine, configfiles.CustodianLine("account"),
+			configfiles.CustodianLine("session"))
 	})
 }
 

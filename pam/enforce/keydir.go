@@ -10,7 +10,7 @@ import (
 
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/doctor/finding"
-	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/enforce/configfiles"
 )
 
 // keyDir is a directory with root's authorized_keys for some accounts. Without files it does not exist.
@@ -21,7 +21,7 @@ type keyDir struct {
 }
 
 func (h Host) exemptKeys() keyDir {
-	return keyDir{plan.ExemptKeysDir, h.ExemptKeyFiles(), "exempt_keys in host.yaml"}
+	return keyDir{configfiles.ExemptKeysDir, h.ExemptKeyFiles(), "exempt_keys in host.yaml"}
 }
 
 // write makes the directory hold its files and no others.

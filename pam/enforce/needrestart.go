@@ -5,17 +5,17 @@ import (
 	"path/filepath"
 
 	"pim-ssh/broker/atomicfile"
-	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/enforce/configfiles"
 )
 
 // writeNeedrestart writes the drop-in also where needrestart is not installed yet.
 func writeNeedrestart() error {
-	return WriteFile(plan.NeedrestartDropIn, plan.Needrestart, 0o644)
+	return WriteFile(configfiles.NeedrestartDropIn, configfiles.Needrestart, 0o644)
 }
 
 func removeNeedrestart() error {
-	err := atomicfile.RemoveNoSync(plan.NeedrestartDropIn)
-	if dir := filepath.Dir(plan.NeedrestartDropIn); os.Remove(dir) == nil { // only needrestart's own are not empty
+	err := atomicfile.RemoveNoSync(configfiles.NeedrestartDropIn)
+	if dir := filepath.Dir(configfiles.NeedrestartDropIn); os.Remove(dir) == nil { // only needrestart's own are not empty
 		os.Remove(filepath.Dir(dir))
 	}
 	return err

@@ -9,12 +9,12 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/accounts"
 	"pim-ssh/pam/doctor/finding"
-	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/enforce/configfiles"
 	"pim-ssh/pam/system/sshd"
 )
 
 func (h Host) ownKeys() keyDir {
-	return keyDir{plan.OwnKeysDir, h.OwnKeyFiles(), "the keys that the policy lists"}
+	return keyDir{configfiles.OwnKeysDir, h.OwnKeyFiles(), "the keys that the policy lists"}
 }
 
 func (h Host) withMadeAccounts() Host {
@@ -31,19 +31,19 @@ func (h Host) withMadeAccounts() Host {
 // nothing.
 func RemoveKeysOfMade(account statement.Account) error {
 	made, err := accounts.Machine.Made()
-	path := filepath.Join(plan.OwnKeysDir, string(account))
+	path := filepath.Join(configfiles.OwnKeysDir, string(account))
 	_, missing := os.Lstat(path)
 	if _, isMade := made.Find(string(account)); !isMade || missing != nil {
 		return err
 	}
-	return WriteFile(path, plan.NoKeys, 0o644)
+	return WriteFile(path, configfiles.NoKeys, 0o644)
 }
 
 // ownCertificates returns where the administrator has set one of the plan's CertificateSettings, or "". Outside of a
 // Match, none is the default and yields to ours.
 func (h Host) ownCertificates(own sshd.Config) string {
 	for _, d := range own {
-		isOfCertificates := slices.ContainsFunc(h.CertificateSettings(), func(s plan.Setting) bool {
+		isOfCertificates := slices.ContainsFunc(h.CertificateSettings(), func(s configfiles.Setting) bool {
 			return strings.EqualFold(s.Keyword, d.Keyword)
 		})
 		if isOfCertificates && (d.Match != "" || !strings.EqualFold(d.Value, "none")) {

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/enforce/configfiles"
 )
 
 // enableProfiles lets the system's tool insert our lines into the shared PAM stacks.
@@ -39,7 +39,7 @@ var callsOurModule = regexp.MustCompile(`(?m)^[^#\n]*pam_pim\.so`)
 
 // verifyReleased checks that no PAM service calls our module. Lines that somebody else wrote are left to them.
 func (h Host) verifyReleased() error {
-	files, err := filepath.Glob(plan.PAMDir + "/*")
+	files, err := filepath.Glob(configfiles.PAMDir + "/*")
 	if err != nil {
 		return err
 	}

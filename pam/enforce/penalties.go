@@ -6,18 +6,18 @@ import (
 	"strings"
 
 	"pim-ssh/broker/atomicfile"
-	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/enforce/configfiles"
 	"pim-ssh/pam/system/sshd"
 )
 
 // writePenalties writes the drop-in if sshd has penalties, and the host has no setting of its own for them.
 func (h Host) writePenalties() error {
-	_, err := os.Stat(h.Platform.SSH.SessionProgram) // it came with the penalties, in OpenSSH 9.8
-	config, _ := sshd.ReadConfig(plan.SSHDConfig)    // doctor reports one that cannot be read
+	_, err := os.Stat(h.Platform.SSH.SessionProgram)     // it came with the penalties, in OpenSSH 9.8
+	config, _ := sshd.ReadConfig(configfiles.SSHDConfig) // doctor reports one that cannot be read
 	if err != nil || slices.ContainsFunc(config, func(d sshd.Directive) bool {
-		return strings.HasPrefix(d.Keyword, "persourcepenalt") && d.File != plan.PenaltiesDropIn
+		return strings.HasPrefix(d.Keyword, "persourcepenalt") && d.File != configfiles.PenaltiesDropIn
 	}) {
-		return atomicfile.RemoveNoSync(plan.PenaltiesDropIn)
+		return atomicfile.RemoveNoSync(configfiles.PenaltiesDropIn)
 	}
-	return WriteFile(plan.PenaltiesDropIn, plan.Penalties, dropInMode())
+	return WriteFile(configfiles.PenaltiesDropIn, configfiles.Penalties, dropInMode())
 }

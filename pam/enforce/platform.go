@@ -4,12 +4,12 @@ import (
 	"os"
 	"slices"
 
-	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/enforce/configfiles"
 )
 
 // DetectPlatform returns this machine's platform. It goes by the system's tools, which outlast any mistake in /etc.
-func DetectPlatform() plan.Platform {
-	debian, rhel := plan.Debian(), plan.RHEL()
+func DetectPlatform() configfiles.Platform {
+	debian, rhel := configfiles.Debian(), configfiles.RHEL()
 	if !isMissing("/usr/sbin/"+debian.PAM.Tool) || isMissing("/usr/bin/"+rhel.Packages.Verify[0]) {
 		return debian
 	}

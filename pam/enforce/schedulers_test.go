@@ -8,7 +8,7 @@ import (
 
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/doctor/finding"
-	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/enforce/configfiles"
 	"pim-ssh/pam/system"
 	"pim-ssh/pam/system/units"
 )
@@ -25,7 +25,7 @@ func TestThreatLingeringAccountsStopNothing(t *testing.T) {
 	if err := os.WriteFile(file, nil, 0o644); err != nil {
 		t.Fatal(err)
 	}
-	h := Host{Plan: plan.Plan{GrantOnly: []statement.Account{account}}}.withPasswd(system.Passwd{{Name: account, UID: 61077}})
+	h := Host{Plan: configfiles.Plan{GrantOnly: []statement.Account{account}}}.withPasswd(system.Passwd{{Name: account, UID: 61077}})
 	if found := ids(h.verifySchedulers()); slices.Contains(found, "linger") ||
 		!slices.Contains(found, "user_manager") {
 		t.Errorf("ways past the grants: %q, want its user manager, which is not masked, and not that it lingers", found)

@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/enforce/configfiles"
 )
 
 // sharedStacks returns the files that services include for their account and session phases.
@@ -16,7 +16,7 @@ func (h Host) sharedStacks() []string {
 	pam := h.Platform.PAM
 	var files []string
 	for _, name := range []string{pam.AccountStack, pam.SessionStack, pam.NoninteractiveStack} {
-		if file := filepath.Join(plan.PAMDir, name); !slices.Contains(files, file) {
+		if file := filepath.Join(configfiles.PAMDir, name); !slices.Contains(files, file) {
 			files = append(files, file)
 		}
 	}
@@ -28,7 +28,7 @@ func (h Host) sharedStacks() []string {
 // administrator. Then all our lines are placed here: the tool takes a profile of which it finds no line as turned off,
 // and does not add it a second time.
 func (h Host) addModuleLines(ctx context.Context, inside bool) error {
-	if h.Platform.PAM.Tool == plan.Authselect {
+	if h.Platform.PAM.Tool == configfiles.Authselect {
 		return h.addWithAuthselect(ctx, inside)
 	}
 	profiles := []string{h.Platform.PAM.ObserveProfile}
@@ -45,7 +45,7 @@ func (h Host) addModuleLines(ctx context.Context, inside bool) error {
 	if calls, _ := h.callsModule(inside); calls {
 		return nil
 	}
-	return editStacks(h.sharedStacks(), func(text string) string { return plan.WithModuleLines(text, inside) })
+	return editStacks(h.sharedStacks(), func(text string) string { return configfiles.WithModuleLines(text, inside) })
 }
 
 func (h Host) callsModule(inside bool) (calls, hasInside bool) {
@@ -54,17 +54,17 @@ func (h Host) callsModule(inside bool) (calls, hasInside bool) {
 		if err != nil || !h.Platform.PAM.CallsModule(string(text), inside) {
 			return false, false
 		}
-		hasInside = hasInside || plan.WithoutLines(string(text), plan.InsideLine) != string(text)
+		hasInside = hasInside || configfiles.WithoutLines(string(text), configfiles.InsideLine) != string(text)
 	}
 	return true, hasInside
 }
 
 // removeModuleLines also removes the lines that the tool leaves, in files that were edited before or since.
 func (h Host) removeModuleLines(ctx context.Context) error {
-	if h.Platform.PAM.Tool == plan.Authselect {
+	if h.Platform.PAM.Tool == configfiles.Authselect {
 		return h.removeWithAuthselect(ctx)
 	}
-	return errors.Join(h.disableProfiles(ctx), editStacks(h.sharedStacks(), plan.WithoutModuleLines))
+	return errors.Join(h.disableProfiles(ctx), editStacks(h.sharedStacks(), configfiles.WithoutModuleLines))
 }
 
 // editStacks rewrites those of the PAM files that exist. A link stays, and its target changes.

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"pim-ssh/broker/atomicfile"
-	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/enforce/configfiles"
 	"pim-ssh/pam/system/units"
 )
 
@@ -35,7 +35,7 @@ func (h Host) prepareReload(ctx context.Context, always bool) (reload func() err
 // ourSSHDFiles returns the content of our files for sshd. The CA file counts although sshd reads it at each login: its
 // keys return when a line that trusted them for other accounts is gone, and sshd may still have that line.
 func ourSSHDFiles() (contents []string) {
-	for _, file := range []string{plan.SSHDDropIn, plan.PenaltiesDropIn, plan.CAFile} {
+	for _, file := range []string{configfiles.SSHDDropIn, configfiles.PenaltiesDropIn, configfiles.CAFile} {
 		text, _ := os.ReadFile(file) // a missing file counts as empty
 		contents = append(contents, string(text))
 	}

@@ -11,15 +11,15 @@ import (
 	"strings"
 
 	"pim-ssh/pam/doctor/finding"
-	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/enforce/configfiles"
 	"pim-ssh/pam/sudoers"
 	"pim-ssh/pam/system"
 )
 
 // SudoTools returns the programs that read this host's sudoers.
-func SudoTools(sudo plan.Sudo) sudoers.Tools {
-	return sudoers.Tools{Sudo: sudo.Program, Visudo: sudo.Visudo, Cvtsudoers: sudo.Cvtsudoers, Sudoers: plan.SudoersFile,
-		TerminalLog: plan.TerminalLogDir, Recorder: plan.RecorderProgram}
+func SudoTools(sudo configfiles.Sudo) sudoers.Tools {
+	return sudoers.Tools{Sudo: sudo.Program, Visudo: sudo.Visudo, Cvtsudoers: sudo.Cvtsudoers, Sudoers: configfiles.SudoersFile,
+		TerminalLog: configfiles.TerminalLogDir, Recorder: configfiles.RecorderProgram}
 }
 
 // SudoProbe is what this host's sudo answered.
@@ -33,10 +33,10 @@ func (h Host) WithSudo(ctx context.Context) (_ Host, sudo SudoProbe, err error) 
 	if sudo.Tools, err = SudoTools(h.Platform.Sudo).Probe(ctx); err != nil {
 		return h, sudo, err
 	}
-	if h.UnknownSudoSettings, err = sudo.Tools.UnknownSettings(ctx, plan.SudoSettings()); err != nil {
+	if h.UnknownSudoSettings, err = sudo.Tools.UnknownSettings(ctx, configfiles.SudoSettings()); err != nil {
 		return h, sudo, err
 	}
-	var kept []plan.Exempt
+	var kept []configfiles.Exempt
 	for _, e := range h.Exempt {
 		names := sudo.Tools.CheckNames(ctx, e.Account, e.As)
 		patterns := sudo.Tools.CheckPatterns(ctx, e.Patterns)
@@ -70,13 +70,13 @@ func (h Host) writeSudoers(ctx context.Context, first bool) error {
 	}
 	defer os.RemoveAll(scratch)
 	trial := filepath.Join(scratch, "trial")
-	if err := os.WriteFile(trial, []byte(strings.Replace(h.Sudoers(), plan.IncludeGrantRules, "", 1)), 0o440); err != nil {
+	if err := os.WriteFile(trial, []byte(strings.Replace(h.Sudoers(), configfiles.IncludeGrantRules, "", 1)), 0o440); err != nil {
 		return err
 	}
 	if err := CheckSudoers(ctx, sudo.Tools, trial); err != nil {
 		return fmt.Errorf("visudo rejects the rules that pim-hostd generated: %w", err)
 	}
-	if err := WriteFile(plan.SudoersDropIn, h.Sudoers(), 0o440); err != nil {
+	if err := WriteFile(configfiles.SudoersDropIn, h.Sudoers(), 0o440); err != nil {
 		return err
 	}
 	return checkOthersSudoers(ctx, sudo.Tools, first)

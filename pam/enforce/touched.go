@@ -7,7 +7,7 @@ import (
 	"sync"
 
 	"pim-ssh/broker/policy"
-	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/enforce/configfiles"
 	"pim-ssh/pam/system/units"
 )
 
@@ -33,9 +33,9 @@ func (h Host) touchByTool(tool string, args []string) {
 		}
 	case tool == "systemd-sysusers", tool == "usermod", tool == "userdel":
 		touch("/etc/*:" + string(policy.BreakglassAccount))
-	case tool == plan.Authselect && args[0] != "test":
+	case tool == configfiles.Authselect && args[0] != "test":
 		touch("/etc/pam.d/*-auth", "/etc/pam.d/postlogin", "/etc/nsswitch.conf", "/etc/authselect/*")
-	case tool == h.Platform.PAM.Tool && tool != plan.Authselect:
+	case tool == h.Platform.PAM.Tool && tool != configfiles.Authselect:
 		for _, pattern := range h.Platform.PAM.Generated {
 			touch("/etc/pam.d/" + pattern)
 		}
@@ -45,7 +45,7 @@ func (h Host) touchByTool(tool string, args []string) {
 // Touched reports whether this process may have changed a path, or the line FILE:NAME of an account file. Of what no longer
 // exists, that is true for the files that enforce removes.
 func Touched(subject string, exists bool) bool {
-	if !exists && (strings.Contains(subject, "pim-ssh") || subject == plan.BreakglassUnitFile ||
+	if !exists && (strings.Contains(subject, "pim-ssh") || subject == configfiles.BreakglassUnitFile ||
 		filepath.Dir(subject) == units.LingerDir ||
 		subject == atDeny || subject == userManagerStack) {
 		return true

@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/enforce/configfiles"
 )
 
 func TestTouchedHasOnlyWhatThisProcessWrote(t *testing.T) {
@@ -17,7 +17,7 @@ func TestTouchedHasOnlyWhatThisProcessWrote(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	Host{Plan: plan.Plan{Platform: plan.Debian()}}.touchByTool("systemctl", []string{"mask", "user@4711.service"})
+	Host{Plan: configfiles.Plan{Platform: configfiles.Debian()}}.touchByTool("systemctl", []string{"mask", "user@4711.service"})
 	for subject, want := range map[string]bool{ours: true, filepath.Dir(ours): true, link: true, same: false,
 		"/etc/systemd/system/user@4711.service": true, "/etc/systemd/system/user@4712.service": false,
 		"/etc/sudoers.d/pim-ssh-mine": false} {
@@ -25,7 +25,7 @@ func TestTouchedHasOnlyWhatThisProcessWrote(t *testing.T) {
 			t.Errorf("%s: want %v", subject, want)
 		}
 	}
-	if !Touched(plan.CustodianKeysFile, false) || Touched("/etc/cron.allow", false) {
+	if !Touched(configfiles.CustodianKeysFile, false) || Touched("/etc/cron.allow", false) {
 		t.Error("only files that enforce removes count as removed by it")
 	}
 }

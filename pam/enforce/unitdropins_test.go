@@ -6,11 +6,11 @@ import (
 	"testing"
 
 	"pim-ssh/broker/policy"
-	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/enforce/configfiles"
 )
 
 func TestOnlyDropInsThatChangeStartOrEndOverruleTheSessionUnit(t *testing.T) {
-	unit := plan.Plan{Platform: plan.Debian(), Breakglass: &policy.Breakglass{Longest: 60}}.BreakglassUnit()
+	unit := configfiles.Plan{Platform: configfiles.Debian(), Breakglass: &policy.Breakglass{Longest: 60}}.BreakglassUnit()
 	const all, ours = "service.d/x.conf", "pim-breakglass@.service.d/x.conf"
 	for sentence, c := range map[string]struct {
 		files map[string]string

@@ -8,13 +8,13 @@ import (
 
 	"pim-ssh/broker/atomicfile"
 	"pim-ssh/pam/doctor/finding"
-	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/enforce/configfiles"
 )
 
 // In the RHEL family the PAM service of user managers ends its account phase before it includes a shared stack. So it
 // gets our lines itself. RHEL 9 has its file in /etc; RHEL 10 has it among the vendor's, which a file in /etc hides.
 
-const userManagerStack = plan.PAMDir + "/systemd-user"
+const userManagerStack = configfiles.PAMDir + "/systemd-user"
 
 // userManagerOverride returns the file that hides the vendor's. It includes that, so upgrades of systemd count.
 // Its first line identifies the file that an earlier release wrote, so it must not be reworded.
@@ -23,7 +23,7 @@ func (h Host) userManagerOverride() string {
 	for _, phase := range []string{"auth", "account", "session"} {
 		text += phase + "\tinclude\t" + h.vendorUserManagerStack() + "\n"
 	}
-	return plan.WithModuleLines(text, false)
+	return configfiles.WithModuleLines(text, false)
 }
 
 func (h Host) vendorUserManagerStack() string {
@@ -37,7 +37,7 @@ func (h Host) wantedUserManagerStack() (have, want string, err error) {
 		if string(text) == h.userManagerOverride() {
 			return string(text), string(text), nil
 		}
-		return string(text), plan.WithModuleLines(string(text), false), err
+		return string(text), configfiles.WithModuleLines(string(text), false), err
 	}
 	if _, err := os.Stat(h.vendorUserManagerStack()); err != nil {
 		return "", "", nil
@@ -57,7 +57,7 @@ func (h Host) removeUserManagerLine() error {
 	if text, _ := os.ReadFile(userManagerStack); string(text) == h.userManagerOverride() {
 		return atomicfile.RemoveNoSync(userManagerStack)
 	}
-	return editStacks([]string{userManagerStack}, plan.WithoutModuleLines)
+	return editStacks([]string{userManagerStack}, configfiles.WithoutModuleLines)
 }
 
 func (h Host) verifyUserManagerLine() []finding.Finding {

@@ -5,14 +5,14 @@ import (
 	"strings"
 
 	"pim-ssh/pam/doctor/finding"
-	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/enforce/configfiles"
 )
 
 // With user_readenv, pam_env reads ~/.pam_environment. That file could name code which the account's shell runs before
 // pim-record. So the option is off for sshd while a role records logins here.
 
 const (
-	sshdStack = plan.PAMDir + "/sshd"
+	sshdStack = configfiles.PAMDir + "/sshd"
 
 	readenvOn = "user_readenv=1"
 	// pam_env reads the number and stops. The rest says that the change is ours to take back.

@@ -9,7 +9,7 @@ import (
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/pam/doctor/finding"
-	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/enforce/configfiles"
 	"pim-ssh/pam/system/sshd"
 )
 
@@ -18,15 +18,15 @@ const RunEnforce = "pim-hostd enforce"
 
 // Changes lists for people what a first enforcement changes.
 func (h Host) Changes() []string {
-	files := []string{plan.SSHDDropIn, plan.CAFile, plan.SudoersDropIn, "the PAM stacks in /etc/pam.d", strings.Join(denyFiles, " and "),
+	files := []string{configfiles.SSHDDropIn, configfiles.CAFile, configfiles.SudoersDropIn, "the PAM stacks in /etc/pam.d", strings.Join(denyFiles, " and "),
 		"the systemd user managers of accounts that require a grant (masked)"}
-	for _, file := range []string{plan.NeedrestartDropIn, plan.PenaltiesDropIn, plan.ExemptKeysDir, plan.OwnKeysDir} {
+	for _, file := range []string{configfiles.NeedrestartDropIn, configfiles.PenaltiesDropIn, configfiles.ExemptKeysDir, configfiles.OwnKeysDir} {
 		if _, err := os.Lstat(file); err == nil {
 			files = append(files, file)
 		}
 	}
 	if h.Breakglass != nil {
-		files = append(files, "the account breakglass", plan.CustodianKeysFile, plan.BreakglassUnitFile)
+		files = append(files, "the account breakglass", configfiles.CustodianKeysFile, configfiles.BreakglassUnitFile)
 	}
 	return files
 }
@@ -39,15 +39,15 @@ func (h Host) Files(ctx context.Context) (map[string]string, error) {
 	}
 	h.Plan, _ = h.WithoutRefusedExemptions()
 	h, _, _ = h.WithServers(sshd.Find(ctx, h.Platform).Servers).WithSudo(ctx) // without sudo's answer its file may differ
-	files := map[string]string{plan.SSHDDropIn: h.SSHD(), plan.CAFile: h.CAKeys(), plan.SudoersDropIn: h.Sudoers()}
+	files := map[string]string{configfiles.SSHDDropIn: h.SSHD(), configfiles.CAFile: h.CAKeys(), configfiles.SudoersDropIn: h.Sudoers()}
 	if h.Breakglass != nil {
-		files[plan.CustodianKeysFile] = h.CustodianKeys()
+		files[configfiles.CustodianKeysFile] = h.CustodianKeys()
 	}
 	for account, text := range h.OwnKeyFiles() {
-		files[filepath.Join(plan.OwnKeysDir, string(account))] = text
+		files[filepath.Join(configfiles.OwnKeysDir, string(account))] = text
 	}
 	for _, name := range h.ModuleNames() {
-		files[filepath.Join(plan.EnforcingDir, string(name))] = ""
+		files[filepath.Join(configfiles.EnforcingDir, string(name))] = ""
 	}
 	return files, nil
 }
@@ -55,8 +55,8 @@ func (h Host) Files(ctx context.Context) (map[string]string, error) {
 // Verify checks that what Apply wrote is still there, except for break-glass.
 func (h Host) Verify() []finding.Finding {
 	var found []finding.Finding
-	for _, file := range []struct{ path, content string }{{plan.SSHDDropIn, h.SSHD()}, {plan.CAFile, h.CAKeys()},
-		{plan.SudoersDropIn, h.Sudoers()}} {
+	for _, file := range []struct{ path, content string }{{configfiles.SSHDDropIn, h.SSHD()}, {configfiles.CAFile, h.CAKeys()},
+		{configfiles.SudoersDropIn, h.Sudoers()}} {
 		text, err := os.ReadFile(file.path)
 		if err != nil {
 			found = append(found, finding.New(finding.FileGone, file.path, err.Error(), RunEnforce))
@@ -65,14 +65,14 @@ func (h Host) Verify() []finding.Finding {
 				file.path+" differs from what the policy requires", RunEnforce))
 		}
 	}
-	marker := filepath.Join(plan.EnforcingDir, plan.ConsoleRefused)
+	marker := filepath.Join(configfiles.EnforcingDir, configfiles.ConsoleRefused)
 	if _, err := os.Lstat(marker); (err == nil) != (h.Console == policy.ConsoleRefuses) {
 		found = append(found, finding.New(finding.ConsoleMode, marker,
 			"the console setting of this host differs from the policy's", RunEnforce))
 	}
 	for _, a := range h.ModuleNames() {
-		path := filepath.Join(plan.EnforcingDir, string(a))
-		if _, err := os.Lstat(path); err != nil && a != plan.ConsoleRefused {
+		path := filepath.Join(configfiles.EnforcingDir, string(a))
+		if _, err := os.Lstat(path); err != nil && a != configfiles.ConsoleRefused {
 			found = append(found, finding.New(finding.AccountNotGoverned, string(a),
 				"the PAM module does not know that "+string(a)+" requires a grant: "+err.Error(), RunEnforce))
 		}
@@ -85,7 +85,7 @@ func (h Host) Verify() []finding.Finding {
 func (h Host) verifyOwnStacks() []finding.Finding {
 	files, err := h.ownStacks()
 	if err != nil {
-		return Unreadable(plan.PAMDir, err)
+		return Unreadable(configfiles.PAMDir, err)
 	}
 	var found []finding.Finding
 	for _, path := range files {
@@ -94,7 +94,7 @@ func (h Host) verifyOwnStacks() []finding.Finding {
 			found = append(found, Unreadable(path, err)...)
 			continue
 		}
-		if plan.WithInsideLines(string(text)) != string(text) {
+		if configfiles.WithInsideLines(string(text)) != string(text) {
 			found = append(found, finding.New(finding.PAMMovesSessions, path,
 				path+" is missing the pam_pim.so line before pam_systemd, so sessions would be moved out of their "+
 					"grant's unit",

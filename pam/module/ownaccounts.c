@@ -1,6 +1,6 @@
 /*
  * ownaccounts.c: what opens a person's own account, other than sshd's and PAM's usual rules. It
- * reads files that only root writes (pam/enforce/plan/ownaccounts.go, pam/accounts), and asks nobody. See
+ * reads files that only root writes (pam/enforce/configfiles/ownaccounts.go, pam/accounts), and asks nobody. See
  * host.h.
  */
 #define _GNU_SOURCE

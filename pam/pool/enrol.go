@@ -13,7 +13,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/backoff"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/pools"
+	"pim-ssh/broker/poolenrol"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/clock"
 	"pim-ssh/pam/storage"
@@ -144,7 +144,7 @@ func (m *Machine) isDue(held storage.Enrolment, chain policy.Chain) bool {
 	if address, err := m.addressIn(pool); err == nil && address != token.Addresses[0] {
 		return true
 	}
-	if m.Spool.Has(storage.UnknownHostFile) || pools.CheckMember(doc, token, held.TokenSigner) != nil {
+	if m.Spool.Has(storage.UnknownHostFile) || poolenrol.CheckMember(doc, token, held.TokenSigner) != nil {
 		return true
 	}
 	if pool.By == "" {

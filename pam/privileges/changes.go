@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"pim-ssh/broker/inventory"
-	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/enforce/configfiles"
 )
 
 // Change is one difference between two snapshots. The state of what does not exist is the zero value.
@@ -126,7 +126,7 @@ func (c Change) isOurNewAccount(before, after Snapshot) bool {
 }
 
 // hostProgram is a file of our package under every package tool.
-var hostProgram = plan.Debian().Programs.Hostd
+var hostProgram = configfiles.Debian().Programs.Hostd
 
 // ownership reads what describeMode wrote. A link and a line of a file have none.
 func (e State) ownership() (mode, uid, gid uint32) {

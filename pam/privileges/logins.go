@@ -14,7 +14,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker/inventory"
-	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/enforce/configfiles"
 	"pim-ssh/pam/system"
 	"pim-ssh/pam/system/sshd"
 )
@@ -28,10 +28,10 @@ type sshdView struct {
 // findSSHDs returns each sshd with a connection for each of its Match blocks. Without sshd there are none.
 func (c *collector) findSSHDs(ctx context.Context) []sshdView {
 	views := []sshdView{}
-	if _, err := os.Stat(c.path(plan.SSHDConfig)); errors.Is(err, fs.ErrNotExist) {
+	if _, err := os.Stat(c.path(configfiles.SSHDConfig)); errors.Is(err, fs.ErrNotExist) {
 		return views
 	}
-	servers := []sshd.Server{{SSH: c.Platform.SSH, Args: []string{"-f", c.path(plan.SSHDConfig)}}}
+	servers := []sshd.Server{{SSH: c.Platform.SSH, Args: []string{"-f", c.path(configfiles.SSHDConfig)}}}
 	if c.isThisMachine() {
 		found := sshd.Find(ctx, c.Platform)
 		servers, c.failed = found.Servers, append(c.failed, found.ProcessesErr, found.ServicesErr)
@@ -146,7 +146,7 @@ func (c *collector) addLogins(ctx context.Context, a system.Account, by string) 
 	views := c.sshdSettings(ctx, a)
 	for _, k := range c.keysIn(views, "AuthorizedKeysFile", a) {
 		kind, comment := inventory.KindKey, k.Comment
-		if filepath.Dir(k.File) == plan.ExemptKeysDir {
+		if filepath.Dir(k.File) == configfiles.ExemptKeysDir {
 			kind, comment = inventory.KindExempt, strings.Join(k.Options, ",")
 		}
 		c.addKey(kind, a, k, comment, by)

@@ -7,7 +7,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/enforce/configfiles"
 )
 
 // TestStandingListsEachWayThroughSSHD to root. KEY is a key in each file.
@@ -29,7 +29,7 @@ func TestStandingListsEachWayThroughSSHD(t *testing.T) {
 		"without that file": {ca + "AuthorizedPrincipalsFile /etc/p/%u", nil, ""},
 		"with a command for them": {principalsBy("/bin/p"), nil,
 			"ssh ca: root: ssh-ed25519 signs for the principals those that /bin/p %u prints, in /etc/ca; uid 0"},
-		"where the agent decides":  {principalsBy(plan.Debian().PrincipalsProgram()), nil, ""},
+		"where the agent decides":  {principalsBy(configfiles.Debian().PrincipalsProgram()), nil, ""},
 		"where root cannot log in": {ca + command + "PermitRootLogin no", nil, ""},
 		"a command for keys":       {command, nil, byCommand},
 		"for one network":          {"Match Address 10.9.0.0/16\n" + command, nil, byCommand},
@@ -41,8 +41,8 @@ func TestStandingListsEachWayThroughSSHD(t *testing.T) {
 		"Kerberos": {"GSSAPIAuthentication yes", map[string]string{"/etc/krb5.keytab": ""},
 			"ssh login: root: GSSAPIAuthentication: its Kerberos principal, or those in .k5login; uid 0"},
 		"Kerberos without a keytab": {"GSSAPIAuthentication yes", nil, ""},
-		"an exempt key": {"AuthorizedKeysFile " + plan.ExemptKeysDir + "/%u",
-			map[string]string{plan.ExemptKeysDir + "/root": `restrict,command="dump" KEY`},
+		"an exempt key": {"AuthorizedKeysFile " + configfiles.ExemptKeysDir + "/%u",
+			map[string]string{configfiles.ExemptKeysDir + "/root": `restrict,command="dump" KEY`},
 			`exempt: root: ssh-ed25519 restrict,command="dump", in /etc/ssh/pim-ssh-exempt/root; uid 0`},
 	} {
 		t.Run(sentence, func(t *testing.T) {

@@ -3,7 +3,7 @@ package privileges
 import (
 	"regexp"
 
-	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/enforce/configfiles"
 )
 
 // watchedPaths are files, trees or patterns of one kind.
@@ -13,7 +13,7 @@ type watchedPaths struct {
 }
 
 // watched returns the paths that can give privileges, except for homes and programs.
-func watched(platform plan.Platform) []watchedPaths {
+func watched(platform configfiles.Platform) []watchedPaths {
 	return append([]watchedPaths{
 		{"PAM", []string{platform.PAM.ModuleDir, platform.PAM.ProfileDir}},
 		{"cron", []string{platform.CronDir}},

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"pim-ssh/broker/inventory"
-	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/enforce/configfiles"
 )
 
 // Machine is the machine that is read. Root is "/" except in tests. All fields are required.
@@ -15,7 +15,7 @@ type Machine struct {
 	GrantOnly []string // accounts that only a grant opens: their shell start files are watched too
 	Now       func() time.Time
 	Limits    Limits
-	Platform  plan.Platform
+	Platform  configfiles.Platform
 }
 
 // Limits limit one scan.

@@ -9,14 +9,14 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/enforce/configfiles"
 )
 
 // testMachine is a small machine in a directory.
 func testMachine(t *testing.T) Machine {
 	t.Helper()
 	m := Machine{Root: t.TempDir(), GrantOnly: []string{"postgres"}, Now: time.Now, Limits: DefaultLimits(),
-		Platform: plan.Debian()}
+		Platform: configfiles.Debian()}
 	for path, text := range map[string]string{
 		"/etc/passwd": "root:x:0:0:root:/root:/bin/bash\npostgres:x:110:110::/home/postgres:/bin/bash\n" +
 			"alice:x:1000:1000::/home/alice:/bin/bash\n",

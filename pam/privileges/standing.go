@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"pim-ssh/broker/inventory"
-	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/enforce/configfiles"
 	"pim-ssh/pam/system"
 )
 
@@ -130,7 +130,7 @@ func (c *collector) addSudoRules(ctx context.Context) {
 	var effective []inventory.SudoRule
 	for _, r := range read.rules {
 		a, found := c.account(r.Who)
-		grants := strings.HasPrefix(r.File, plan.GrantRulesDir+"/g-")
+		grants := strings.HasPrefix(r.File, configfiles.GrantRulesDir+"/g-")
 		commands := strings.Join(r.Commands, ", ")
 		if commands == "!ALL" || grants || found && a.UID == 0 || r.Who == "#0" {
 			continue
@@ -145,9 +145,9 @@ func (c *collector) addSudoRules(ctx context.Context) {
 		i := inventory.SudoPrivilege(r.Who, strings.Join(r.As, ", "), ask+commands, r.File)
 		i.Since = r.since
 		switch {
-		case c.Enforcing && r.File == plan.SudoersDropIn && slices.Contains(c.Exempt, r.Who):
+		case c.Enforcing && r.File == configfiles.SudoersDropIn && slices.Contains(c.Exempt, r.Who):
 			i.Kind = inventory.KindExempt
-		case c.Enforcing && r.File == plan.SudoersDropIn && slices.Contains(c.BreakGlass, r.Who):
+		case c.Enforcing && r.File == configfiles.SudoersDropIn && slices.Contains(c.BreakGlass, r.Who):
 			// the custodians' rule follows the one that denies everything
 		case c.Enforcing && !strings.HasPrefix(r.File, "/run/pim-ssh/"):
 			i.Void = true

@@ -12,7 +12,7 @@ import (
 
 	"pim-ssh/broker/inventory"
 	"pim-ssh/pam/enforce"
-	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/enforce/configfiles"
 	"pim-ssh/pam/sudoers"
 	"pim-ssh/pam/sudoers/sudoersfile"
 	"pim-ssh/pam/system"
@@ -45,9 +45,9 @@ func (m Machine) hasBasicSudo(ctx context.Context) bool {
 
 // readSudoers returns nothing for a machine without sudoers. A basic sudo ignores some Defaults, so none is sure.
 func (m Machine) readSudoers(ctx context.Context, basic bool) (sudoersRead, error) {
-	first := plan.SudoersFile
-	if _, err := os.Stat(m.path(plan.SudoersRSFile)); err == nil && basic {
-		first = plan.SudoersRSFile
+	first := configfiles.SudoersFile
+	if _, err := os.Stat(m.path(configfiles.SudoersRSFile)); err == nil && basic {
+		first = configfiles.SudoersRSFile
 	}
 	all, err := sudoersfile.Read(m.Root, m.Hostname, first)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -57,7 +57,7 @@ func (m Machine) readSudoers(ctx context.Context, basic bool) (sudoersRead, erro
 	here := m.hostMatcher(ctx, basic)
 	runAs := "root"
 	for i, d := range all.Defaults {
-		if found, counts := defaultsOf(d, all.Scopes[i], here); counts && all.DefaultsFrom[i].Path != plan.SudoersDropIn {
+		if found, counts := defaultsOf(d, all.Scopes[i], here); counts && all.DefaultsFrom[i].Path != configfiles.SudoersDropIn {
 			found.Unsure = found.Unsure || basic
 			read.defaults = append(read.defaults, found)
 			if name := found.Set["runas_default"]; name != "" && found.Scope == "" && !found.Unsure {

@@ -10,11 +10,11 @@ import (
 	"path/filepath"
 	"slices"
 
-	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/enforce/configfiles"
 )
 
 // writtenDirs have nothing but files that enforce writes for the policy.
-var writtenDirs = []string{plan.OwnKeysDir, plan.EnforcingDir}
+var writtenDirs = []string{configfiles.OwnKeysDir, configfiles.EnforcingDir}
 
 // AsWritten says of each file that the policy needs, given with its content, whether the snapshot has it so, and in a
 // mode that enforce gives. It says that of writtenDirs too.

@@ -5,21 +5,21 @@ import (
 	"strings"
 	"testing"
 
-	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/enforce/configfiles"
 )
 
 func TestWhatARevisionWritesIsNoDifference(t *testing.T) {
-	const alice, bob = plan.OwnKeysDir + "/alice", plan.OwnKeysDir + "/bob"
-	revision := map[string]string{plan.SSHDDropIn: "new\n", alice: "key\n"}
+	const alice, bob = configfiles.OwnKeysDir + "/alice", configfiles.OwnKeysDir + "/bob"
+	revision := map[string]string{configfiles.SSHDDropIn: "new\n", alice: "key\n"}
 	for want, holder := range map[string]func(Machine){
-		"":                            func(Machine) {},
-		"changed: " + plan.SSHDDropIn: func(m Machine) { writeFile(t, m, plan.SSHDDropIn, "new\nmore\n", 0o644) },
-		"removed: " + plan.SSHDDropIn: func(m Machine) { _ = os.Remove(m.path(plan.SSHDDropIn)) },
-		"planted: " + alice:           func(m Machine) { writeFile(t, m, alice, "key\n", 0o666) },
-		"changed: " + bob:             func(m Machine) { writeFile(t, m, bob, "another\n", 0o644) },
+		"":                                   func(Machine) {},
+		"changed: " + configfiles.SSHDDropIn: func(m Machine) { writeFile(t, m, configfiles.SSHDDropIn, "new\nmore\n", 0o644) },
+		"removed: " + configfiles.SSHDDropIn: func(m Machine) { _ = os.Remove(m.path(configfiles.SSHDDropIn)) },
+		"planted: " + alice:                  func(m Machine) { writeFile(t, m, alice, "key\n", 0o666) },
+		"changed: " + bob:                    func(m Machine) { writeFile(t, m, bob, "another\n", 0o644) },
 	} {
 		m := testMachine(t)
-		writeFile(t, m, plan.SSHDDropIn, "old\n", 0o644)
+		writeFile(t, m, configfiles.SSHDDropIn, "old\n", 0o644)
 		writeFile(t, m, bob, "key\n", 0o644)
 		before := takeSnapshot(t, m)
 		for path, text := range revision {

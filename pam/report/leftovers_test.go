@@ -20,7 +20,7 @@ import (
 	"pim-ssh/broker/inventory"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/agent/agenttest"
-	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/enforce/configfiles"
 	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/privileges"
 	"pim-ssh/pam/storage"
@@ -58,7 +58,7 @@ func (h *fileMachine) look(ctx context.Context) (privileges.Scan, error) {
 	if h.broken != nil {
 		return privileges.Scan{}, h.broken
 	}
-	m := privileges.Machine{Root: h.root, Now: h.Clock.Wall, Limits: privileges.DefaultLimits(), Platform: plan.Debian()}
+	m := privileges.Machine{Root: h.root, Now: h.Clock.Wall, Limits: privileges.DefaultLimits(), Platform: configfiles.Debian()}
 	p, err := m.TakeSnapshot(ctx)
 	items, errStanding := m.StandingPrivileges(ctx, privileges.Configuration{EqualsRoot: func(g string) bool {
 		return g == "docker"

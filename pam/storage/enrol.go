@@ -15,7 +15,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/pools"
+	"pim-ssh/broker/poolenrol"
 	"pim-ssh/broker/statement"
 )
 
@@ -112,7 +112,7 @@ func checkTokenSigner(chain policy.Chain, token statement.HostToken, signers []s
 	case chain.Place(token.Policy) != policy.Known:
 		return errors.New("the token refers to a policy revision that is not in the file")
 	case token.Pool != "":
-		return pools.CheckMember(chain.Current(), token, signers[0].Key)
+		return poolenrol.CheckMember(chain.Current(), token, signers[0].Key)
 	}
 	doc := chain.Current()
 	person, held := doc.KeyOwner(signers[0].Key)

@@ -6,7 +6,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/pools"
+	"pim-ssh/broker/poolenrol"
 	"pim-ssh/broker/statement"
 )
 
@@ -20,7 +20,7 @@ func (e Enrolment) HostUnder(chain policy.Chain) (host broker.Host, outside erro
 	}
 	for revision := chain.Ref().Revision; revision > 0; revision-- {
 		doc, _ := chain.At(revision)
-		pool, err := pools.Find(doc, e.TokenBody.Pool, host.Name)
+		pool, err := poolenrol.Find(doc, e.TokenBody.Pool, host.Name)
 		if err == nil {
 			host.Labels = pool.Labels
 			break

@@ -8,7 +8,7 @@ import (
 	"os"
 	"time"
 
-	"pim-ssh/broker/quota"
+	"pim-ssh/broker/inflight"
 	"pim-ssh/pam/agent"
 	"pim-ssh/pam/module/wire"
 	"pim-ssh/pam/system"
@@ -34,7 +34,7 @@ func (s *Server) Serve(ctx context.Context, l *net.UnixListener) {
 	defer os.Remove(path) // so that a connection fails at once
 	d := agent.NewListener(l, s.c.Clock, s.c.Log.With("socket", path))
 	d.MaxAtOnce = maxRequests
-	var active quota.Counter[uint32] // by uid
+	var active inflight.Counter[uint32] // by uid
 	err := d.Serve(ctx, func(t *agent.Conn) {
 		if err := s.answerRequest(t, &active); err != nil {
 			s.c.Log.Debug("cannot answer pim-ssh sudo", "error", err)
@@ -50,13 +50,13 @@ func (s *Server) Serve(ctx context.Context, l *net.UnixListener) {
 	}
 }
 
-func (s *Server) answerRequest(t *agent.Conn, active *quota.Counter[uint32]) error {
+func (s *Server) answerRequest(t *agent.Conn, active *inflight.Counter[uint32]) error {
 	p, err := system.SocketPeer(t.FD)
 	if err != nil {
 		return fmt.Errorf("peer: %w", err)
 	}
 	defer p.Close()
-	release, ok := active.Take(p.RealUID, quota.Limits{Total: maxRequests, PerKey: maxRequestsPerUID})
+	release, ok := active.Take(p.RealUID, inflight.Limits{Total: maxRequests, PerKey: maxRequestsPerUID})
 	if !ok {
 		return fmt.Errorf("uid %d has too many connections", p.RealUID)
 	}

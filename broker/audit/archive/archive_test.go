@@ -15,8 +15,8 @@ import (
 
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/audit/archive/store"
-	"pim-ssh/broker/audit/replay"
 	"pim-ssh/broker/audit/tiles"
+	"pim-ssh/broker/audit/verifylog"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
@@ -54,7 +54,7 @@ func TestAnArchiveHoldsTheRecordAndNamesItsDamage(t *testing.T) {
 
 	t.Run("it has every event, and sha256sum checks its files", func(t *testing.T) {
 		var events uint64
-		must(t, a.Verify(t.Context(), Period{}, m.now, func(_ Period, found replay.Verified) { events += found.Events }))
+		must(t, a.Verify(t.Context(), Period{}, m.now, func(_ Period, found verifylog.Verified) { events += found.Events }))
 		c, err := a.Carryover(t.Context(), a.Newest())
 		must(t, err)
 		_, err = tiles.Read(c.Edge().Over(a.Source(t.Context())), a.Newest().LogHead, func(index uint64, leaf []byte) {
@@ -223,7 +223,7 @@ func TestPeriodsEndWithTheirMonthOrSize(t *testing.T) {
 		{usualSpan + 768, 33, true}, {usualSpan + 1024, 60, true}, {usualSpan + 1280, 71, true}} {
 		lapsed := &event.GrantLapsed{}
 		event.Stamp(lapsed, e.size-1, january.Add(e.day*statement.Day))
-		ends.Add(replay.Event{Index: e.size - 1, Event: lapsed, Last: e.last})
+		ends.Add(verifylog.Event{Index: e.size - 1, Event: lapsed, Last: e.last})
 	}
 	if want := []uint64{512, usualSpan + 512, usualSpan + 768, usualSpan + 1024}; !slices.Equal(ends.Sizes, want) {
 		t.Errorf("got %v, want %v", ends.Sizes, want)

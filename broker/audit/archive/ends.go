@@ -2,7 +2,7 @@ package archive
 
 import (
 	"pim-ssh/broker/audit"
-	"pim-ssh/broker/audit/replay"
+	"pim-ssh/broker/audit/verifylog"
 	"pim-ssh/broker/statement"
 )
 
@@ -26,7 +26,7 @@ type Ends struct {
 func NewEnds(first uint64, latest statement.Time) *Ends { return &Ends{first: first, latest: latest} }
 
 // Add takes the next event.
-func (s *Ends) Add(e replay.Event) {
+func (s *Ends) Add(e verifylog.Event) {
 	size := e.Index + 1
 	if size%audit.Width != 0 || !e.Last || e.Head().At > s.latest {
 		return

@@ -14,8 +14,8 @@ import (
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/audit/archive/carryover"
 	"pim-ssh/broker/audit/archive/store"
-	"pim-ssh/broker/audit/replay"
 	"pim-ssh/broker/audit/tiles"
+	"pim-ssh/broker/audit/verifylog"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
@@ -29,7 +29,7 @@ type months struct {
 	state  *fsm.State
 	leaves [][]byte
 	now    statement.Time
-	record replay.Record
+	record verifylog.Record
 	ends   []uint64
 }
 
@@ -105,10 +105,10 @@ func (m *months) publish() {
 	}
 	text, err := audit.Sign(audit.Checkpoint{Deployment: m.Chain.Deployment(), LogHead: head, State: m.state.Digest()}, m.LogKey)
 	must(m.T, err)
-	signed, err := replay.OpenCheckpoint(m.Chain, text)
+	signed, err := verifylog.OpenCheckpoint(m.Chain, text)
 	must(m.T, err)
-	m.record, m.ends = replay.Record{Source: tiles.FromFS(files), Signed: signed, Pinned: m.Chain, Now: m.now}, nil
-	_, err = replay.Verify(m.record, func(e replay.Event) {
+	m.record, m.ends = verifylog.Record{Source: tiles.FromFS(files), Signed: signed, Pinned: m.Chain, Now: m.now}, nil
+	_, err = verifylog.Verify(m.record, func(e verifylog.Event) {
 		one := NewEnds(0, m.now)
 		one.Add(e)
 		m.ends = append(m.ends, one.Sizes...)
@@ -160,7 +160,7 @@ func (m *months) carryoverAt(size uint64) *carryover.Carryover {
 func (m *months) damaged(dir string, dropped uint64) (names []string) {
 	m.T.Helper()
 	a, opened := Open(m.T.Context(), placeAt(m.T, dir), m.Chain)
-	verified := a.Verify(m.T.Context(), Period{}, m.now, func(Period, replay.Verified) {})
+	verified := a.Verify(m.T.Context(), Period{}, m.now, func(Period, verifylog.Verified) {})
 	for _, err := range []error{cmp.Or(opened, a.CheckHas(dropped)), verified} {
 		var damage Damage
 		if !errors.As(err, &damage) {

@@ -10,8 +10,8 @@ import (
 	"golang.org/x/mod/sumdb/tlog"
 
 	"pim-ssh/broker/audit"
-	"pim-ssh/broker/audit/replay"
 	"pim-ssh/broker/audit/tiles"
+	"pim-ssh/broker/audit/verifylog"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -131,7 +131,7 @@ func parsePeriod(data []byte, number int, chain policy.Chain) (p Period, err err
 }
 
 func (p Period) checkProof(chain policy.Chain) error {
-	signed, err := replay.OpenCheckpoint(chain, []byte(p.Checkpoint))
+	signed, err := verifylog.OpenCheckpoint(chain, []byte(p.Checkpoint))
 	if err != nil {
 		return fmt.Errorf("it was altered: %w", err)
 	}

@@ -12,8 +12,8 @@ import (
 	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker/audit"
-	"pim-ssh/broker/audit/replay"
 	"pim-ssh/broker/audit/tiles"
+	"pim-ssh/broker/audit/verifylog"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
@@ -37,12 +37,12 @@ func TestAnArchiveOfFormat1StaysSound(t *testing.T) {
 	leaves, err := tiles.InflateLeaves(bundle, audit.Width)
 	must(t, err)
 	const never = statement.Time(1) << 40
-	first := replay.NewReplay(never)
+	first := verifylog.NewReplay(never)
 	_, err = first.Take(leaves[0])
 	must(t, err)
 	a, err := Open(t.Context(), placeAt(t, dir), first.State().Chain())
 	must(t, err)
-	must(t, a.Verify(t.Context(), Period{}, never, func(Period, replay.Verified) {}))
+	must(t, a.Verify(t.Context(), Period{}, never, func(Period, verifylog.Verified) {}))
 	if got := a.Newest().Number; got != 3 {
 		t.Errorf("%d periods", got)
 	}

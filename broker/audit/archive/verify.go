@@ -9,8 +9,8 @@ import (
 
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/audit/archive/carryover"
-	"pim-ssh/broker/audit/replay"
 	"pim-ssh/broker/audit/tiles"
+	"pim-ssh/broker/audit/verifylog"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
 )
@@ -18,7 +18,7 @@ import (
 // Verify decides the events of all periods after one again, as replay.Verify does, and compares every file with what
 // follows from them. after may be the zero Period; any other the caller has verified. each gets the result of each sound
 // period, and a zero one for a lost period. Behind the first that is not sound, files are only compared with their lists. The error is Damage, or the place's.
-func (a *Archive) Verify(ctx context.Context, after Period, now statement.Time, each func(Period, replay.Verified)) error {
+func (a *Archive) Verify(ctx context.Context, after Period, now statement.Time, each func(Period, verifylog.Verified)) error {
 	from, err := a.Carryover(ctx, after)
 	if err != nil {
 		return err
@@ -31,7 +31,7 @@ func (a *Archive) Verify(ctx context.Context, after Period, now statement.Time, 
 		var failed error
 		if p.Lost {
 			if from, failed = a.Carryover(ctx, p); failed == nil {
-				each(p, replay.Verified{})
+				each(p, verifylog.Verified{})
 			}
 			damage = append(damage, p.lostFault())
 		} else if from.Size() == p.First {
@@ -56,7 +56,7 @@ func (a *Archive) Verify(ctx context.Context, after Period, now statement.Time, 
 
 // verifyPeriod returns the carryover that the events lead to. It has read every file of the period by then.
 func (a *Archive) verifyPeriod(ctx context.Context, p Period, from *carryover.Carryover, now statement.Time) (
-	found replay.Verified, to *carryover.Carryover, err error) {
+	found verifylog.Verified, to *carryover.Carryover, err error) {
 	read, err := a.readerOf(ctx, p)
 	if err != nil {
 		return found, nil, err
@@ -71,7 +71,7 @@ func (a *Archive) verifyPeriod(ctx context.Context, p Period, from *carryover.Ca
 	}
 	record.From, record.Pinned, record.Now = from, a.chain, now
 	var failed error
-	found, err = replay.Verify(record, func(e replay.Event) {
+	found, err = verifylog.Verify(record, func(e verifylog.Event) {
 		leaf, err := event.Encode(e.Event)
 		if failed = cmp.Or(failed, err); failed == nil {
 			failed = d.add(leaf)
@@ -88,20 +88,20 @@ func (a *Archive) verifyPeriod(ctx context.Context, p Period, from *carryover.Ca
 }
 
 // record returns the period as a record that ends with the state in its carryover.
-func (p Period) record(read reader) (replay.Record, error) {
+func (p Period) record(read reader) (verifylog.Record, error) {
 	data, err := read.content(p.file(carryoverFile))
 	if err != nil {
-		return replay.Record{}, err
+		return verifylog.Record{}, err
 	}
 	stored, err := p.parseCarryover(data, ManifestName(p.Number)) // the carryover is as its list says
 	if err != nil {
-		return replay.Record{}, err
+		return verifylog.Record{}, err
 	}
 	state, err := stored.State()
 	if err != nil {
-		return replay.Record{}, Damage{faultIn(p.file(carryoverFile), err)}
+		return verifylog.Record{}, Damage{faultIn(p.file(carryoverFile), err)}
 	}
-	return replay.Record{Source: stored.Edge().Over(cached(sourceOf(read))),
+	return verifylog.Record{Source: stored.Edge().Over(cached(sourceOf(read))),
 		Signed: audit.Signed{Checkpoint: audit.Checkpoint{LogHead: p.LogHead, State: state.Digest()}}}, nil
 }
 

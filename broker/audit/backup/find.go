@@ -12,8 +12,8 @@ import (
 	"filippo.io/age"
 
 	"pim-ssh/broker/audit/archive/carryover"
-	"pim-ssh/broker/audit/replay"
 	"pim-ssh/broker/audit/tiles"
+	"pim-ssh/broker/audit/verifylog"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -170,7 +170,7 @@ func (b *Backup) Leaves(yield func([]byte, error) bool) {
 }
 
 // Verify decides every event again, and checks the checkpoint and the carryover: see replay.Leaves.
-func (b *Backup) Verify(pinned policy.Chain, now statement.Time) (replay.Sound, error) {
-	sound, err := Verify(replay.Leaves{All: b.Leaves, Checkpoint: b.checkpoint, From: b.From, Pinned: pinned, Now: now})
+func (b *Backup) Verify(pinned policy.Chain, now statement.Time) (verifylog.Sound, error) {
+	sound, err := Verify(verifylog.Leaves{All: b.Leaves, Checkpoint: b.checkpoint, From: b.From, Pinned: pinned, Now: now})
 	return sound, b.blame(b.reading, err)
 }

@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"pim-ssh/broker/audit/archive/carryover"
-	"pim-ssh/broker/audit/replay"
+	"pim-ssh/broker/audit/verifylog"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
@@ -45,7 +45,7 @@ func (f *Filing) Check(chain policy.Chain) error {
 }
 
 // Verify is replay.VerifyLeaves for leaves whose carryover is not verified yet.
-func Verify(leaves replay.Leaves) (replay.Sound, error) {
+func Verify(leaves verifylog.Leaves) (verifylog.Sound, error) {
 	all, filing := leaves.All, Filing{Of: leaves.From}
 	leaves.All = func(yield func([]byte, error) bool) {
 		for leaf, err := range all {
@@ -55,7 +55,7 @@ func Verify(leaves replay.Leaves) (replay.Sound, error) {
 			filing.See(leaf)
 		}
 	}
-	sound, err := replay.VerifyLeaves(leaves)
+	sound, err := verifylog.VerifyLeaves(leaves)
 	if err != nil {
 		return sound, err
 	}

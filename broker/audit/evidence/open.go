@@ -15,7 +15,7 @@ import (
 	"golang.org/x/mod/sumdb/tlog"
 
 	"pim-ssh/broker/audit"
-	"pim-ssh/broker/audit/replay"
+	"pim-ssh/broker/audit/verifylog"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/recording"
@@ -205,7 +205,7 @@ func (f *Folder) readCheckpoints() bool {
 		if !read {
 			return false
 		}
-		signed, err := replay.OpenCheckpoint(f.chain, text)
+		signed, err := verifylog.OpenCheckpoint(f.chain, text)
 		if err == nil && slices.ContainsFunc(f.checkpoints, func(c audit.Signed) bool { return c.Broker == signed.Broker }) {
 			err = fmt.Errorf("it is a second checkpoint from broker %s", signed.Broker)
 		}

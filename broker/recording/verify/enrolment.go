@@ -9,7 +9,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/pools"
+	"pim-ssh/broker/poolenrol"
 	"pim-ssh/broker/statement"
 )
 
@@ -145,22 +145,22 @@ func (a *Access) checkOperator(m *machine, token statement.HostToken, o statemen
 		m.doubt = errors.New("its enrolment token was signed by a former operator's key; stewards can confirm the " +
 			"host with pim-ssh policy sign --pin-hosts")
 	}
-	return pools.CheckOutside(then, token)
+	return poolenrol.CheckOutside(then, token)
 }
 
 func (a *Access) checkPool(m *machine, token statement.HostToken, o statement.Opened) error {
 	then := a.chain.Until(token.Policy.Revision)
-	if err := pools.CheckMember(then.Current(), token, o.Signers[0].Key); err != nil {
+	if err := poolenrol.CheckMember(then.Current(), token, o.Signers[0].Key); err != nil {
 		return err
 	}
 	m.Labels = then.Current().Pools[token.Pool].Labels
-	if _, err := pools.CheckToken(then, token, o); err != nil {
-		if _, err := pools.CheckToken(then.WithKeys(a.recordedKeys), token, o); err != nil {
+	if _, err := poolenrol.CheckToken(then, token, o); err != nil {
+		if _, err := poolenrol.CheckToken(then.WithKeys(a.recordedKeys), token, o); err != nil {
 			return err
 		}
 		m.doubt = fmt.Errorf("the brokers report that the key which signed its token belonged to %s, but this is unverified", token.SignIn.Issuer)
 	}
-	if pools.CheckMember(a.chain.Current(), token, o.Signers[0].Key) != nil {
+	if poolenrol.CheckMember(a.chain.Current(), token, o.Signers[0].Key) != nil {
 		m.doubt = fmt.Errorf("pool %s no longer accepts its token, so the token could have been signed at any time", token.Pool)
 	}
 	m.pool = token.Pool

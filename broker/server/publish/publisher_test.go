@@ -13,8 +13,8 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/audit"
-	"pim-ssh/broker/audit/replay"
 	"pim-ssh/broker/audit/tiles"
+	"pim-ssh/broker/audit/verifylog"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/brokertest/logtest"
 )
@@ -31,7 +31,7 @@ func verifyRecord(t *testing.T, d *brokertest.Deployment, source audit.Source, o
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, err = replay.Verify(replay.Record{Source: source, Signed: signed, Others: others, Pinned: d.Chain,
+	_, err = verifylog.Verify(verifylog.Record{Source: source, Signed: signed, Others: others, Pinned: d.Chain,
 		Now: brokertest.Now()}, nil)
 	return signed, err
 }

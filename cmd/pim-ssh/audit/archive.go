@@ -13,8 +13,8 @@ import (
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/audit/archive"
 	"pim-ssh/broker/audit/archive/carryover"
-	"pim-ssh/broker/audit/replay"
 	"pim-ssh/broker/audit/tiles"
+	"pim-ssh/broker/audit/verifylog"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -227,7 +227,7 @@ func (r *archiveRun) chooseEnds(ctx context.Context) ([]uint64, error) {
 	ends := archive.NewEnds(newest.Size, r.latest)
 	progress := r.Term.Progress("verifying the audit log", r.record.Signed.Size-newest.Size)
 	defer progress.Done()
-	found, err := replay.Verify(replay.Record{Source: withProgress(r.record.Source, progress), Signed: r.record.Signed, From: from,
+	found, err := verifylog.Verify(verifylog.Record{Source: withProgress(r.record.Source, progress), Signed: r.record.Signed, From: from,
 		Others: CheckpointsBeside(r.all, r.record), Before: saved, Pinned: r.Chain(), Now: r.Clock()}, ends.Add)
 	if err != nil {
 		return nil, cli.Invalid("pim-ssh audit verify", "nothing was archived: the audit log of %s failed verification: %v", r.record.Name, err)
@@ -268,7 +268,7 @@ func (r *archiveRun) verifyUndropped(ctx context.Context) error {
 		after = archive.Period{} // no operator has signed for its carryover
 	}
 	return cmp.Or(r.archive.CheckAgrees(r.record.Source, r.record.Signed.LogHead),
-		verifyPeriods(ctx, r.Connection, r.archive, after, func(archive.Period, replay.Verified) {}))
+		verifyPeriods(ctx, r.Connection, r.archive, after, func(archive.Period, verifylog.Verified) {}))
 }
 
 // isFiled reports whether brokers have a statement about the period, and have only not acted on it yet.

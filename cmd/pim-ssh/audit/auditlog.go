@@ -18,8 +18,8 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/audit"
-	"pim-ssh/broker/audit/replay"
 	"pim-ssh/broker/audit/tiles"
+	"pim-ssh/broker/audit/verifylog"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
@@ -149,7 +149,7 @@ func (r *Record) readCheckpoint(chain policy.Chain, name statement.BrokerName) e
 	if err != nil {
 		return err
 	}
-	r.Signed, r.Err = replay.OpenCheckpoint(chain, text)
+	r.Signed, r.Err = verifylog.OpenCheckpoint(chain, text)
 	if r.Err == nil && name != "" && r.Signed.Broker != name {
 		r.Err = fmt.Errorf("broker %s serves a checkpoint that broker %s signed", name, r.Signed.Broker)
 	}
@@ -233,7 +233,7 @@ func checkpointDir(env *cli.Env) (string, error) {
 
 // SavedCheckpoints returns the checkpoints of earlier audits. It warns of one whose signer no policy lists, and leaves
 // it out.
-func SavedCheckpoints(c *cli.Connection) ([]replay.Seen, error) {
+func SavedCheckpoints(c *cli.Connection) ([]verifylog.Seen, error) {
 	dir, err := checkpointDir(c.Env)
 	if err != nil {
 		return nil, err
@@ -242,26 +242,26 @@ func SavedCheckpoints(c *cli.Connection) ([]replay.Seen, error) {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
-	var all []replay.Seen
+	var all []verifylog.Seen
 	for _, entry := range entries {
 		text, err := os.ReadFile(filepath.Join(dir, entry.Name()))
 		if err != nil {
 			return nil, err
 		}
-		signed, err := replay.OpenCheckpoint(c.Chain(), text)
+		signed, err := verifylog.OpenCheckpoint(c.Chain(), text)
 		if err != nil {
 			c.Term.Warn("cannot compare the audit log with the saved checkpoint %s: %v", filepath.Join(dir, entry.Name()), err)
 			continue
 		}
 		_, suffix, _ := strings.Cut(entry.Name(), ".")
 		epoch, _ := strconv.ParseUint(suffix, 10, 64) // no suffix: before the first restore
-		all = append(all, replay.Seen{Signed: signed, Epoch: epoch})
+		all = append(all, verifylog.Seen{Signed: signed, Epoch: epoch})
 	}
 	return all, nil
 }
 
 // SaveCheckpoint saves a checkpoint that was found sound in an epoch, unless a newer one was saved before.
-func SaveCheckpoint(env *cli.Env, signed audit.Signed, epoch uint64, saved []replay.Seen) error {
+func SaveCheckpoint(env *cli.Env, signed audit.Signed, epoch uint64, saved []verifylog.Seen) error {
 	for _, old := range saved {
 		if old.Broker == signed.Broker && old.Epoch == epoch && old.Size >= signed.Size {
 			return nil

@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/audit/replay"
 	"pim-ssh/broker/audit/tiles"
+	"pim-ssh/broker/audit/verifylog"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
@@ -68,7 +68,7 @@ func (l *listing) printAll(ctx context.Context, dir string) error {
 	}
 	var failed error
 	f := summary.NewFollower(c.Chain())
-	result, err := replayRecord(c, r, nil, func(e replay.Event) {
+	result, err := replayRecord(c, r, nil, func(e verifylog.Event) {
 		whole, _ := f.Row(e.Event)
 		for row := range whole.Each {
 			if failed == nil {
@@ -90,11 +90,11 @@ func (l *listing) printSelected(ctx context.Context, flags SelectionFlags, dir s
 	defer l.flush(tiles.NoIndex)
 	s.Late = true
 	return s.Each(func(e event.Event, row summary.Event) error {
-		return l.add(replay.Event{Event: e, Index: row.Index}, row)
+		return l.add(verifylog.Event{Event: e, Index: row.Index}, row)
 	})
 }
 
-func (l *listing) add(e replay.Event, row summary.Event) error {
+func (l *listing) add(e verifylog.Event, row summary.Event) error {
 	if l.env.JSON() {
 		isFirst := e.Event != l.last
 		l.last = e.Event

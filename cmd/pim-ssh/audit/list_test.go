@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"pim-ssh/broker/audit/replay"
 	"pim-ssh/broker/audit/tiles"
+	"pim-ssh/broker/audit/verifylog"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/summary"
@@ -18,7 +18,7 @@ func TestALongListIsPrintedWhileItIsRead(t *testing.T) {
 	var out bytes.Buffer
 	list, e := listing{env: &cli.Env{Term: term.New(&out, &out, term.Options{})}}, &event.GrantLapsed{}
 	for index := range uint64(alignedRows + 1) {
-		if err := list.add(replay.Event{Index: index, Event: e, Unsound: index >= alignedRows-2}, summary.Event{}); err != nil {
+		if err := list.add(verifylog.Event{Index: index, Event: e, Unsound: index >= alignedRows-2}, summary.Event{}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -42,7 +42,7 @@ func TestShowKeepsOnlyTheEventsOfItsRequest(t *testing.T) {
 	story.Open(g, "bob")
 	log, f := eventLog{}, summary.NewFollower(d.Chain)
 	for _, e := range story.Events {
-		log.addIfAbout(string(g.ID)[:10], f, replay.Event{Index: e.Head().Index, Event: e})
+		log.addIfAbout(string(g.ID)[:10], f, verifylog.Event{Index: e.Head().Index, Event: e})
 	}
 	if want := len(story.Events) - first; len(log.events) != want || log.events[want-1].row.Person != "alice" {
 		t.Errorf("got %+v, want the %d events of alice", log.events, want)

@@ -14,8 +14,8 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/audit/archive/carryover"
-	"pim-ssh/broker/audit/replay"
 	"pim-ssh/broker/audit/tiles"
+	"pim-ssh/broker/audit/verifylog"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
@@ -55,17 +55,17 @@ func showCommand(env *cli.Env, dir *string) *cobra.Command {
 type eventLog struct {
 	events []loggedEvent
 	from   uint64 // the events before this one were not read
-	result replay.Verified
+	result verifylog.Verified
 	err    error // why the record is not sound; nil when it is
 }
 
 type loggedEvent struct {
-	replay.Event
+	verifylog.Event
 	row summary.Event
 }
 
 // all yields the rows with their events.
-func (l eventLog) all(yield func(replay.Event, summary.Event) bool) {
+func (l eventLog) all(yield func(verifylog.Event, summary.Event) bool) {
 	for _, e := range l.events {
 		for row := range e.row.Each {
 			if !yield(e.Event, row) {
@@ -118,7 +118,7 @@ func replayLog(c *cli.Connection, r Record, from *carryover.Carryover, id string
 			f.Row(e)
 		}
 	}
-	log.result, log.err = replayRecord(c, r, from, func(e replay.Event) {
+	log.result, log.err = replayRecord(c, r, from, func(e verifylog.Event) {
 		isEmpty = false
 		log.addIfAbout(id, f, e)
 	})
@@ -129,7 +129,7 @@ func replayLog(c *cli.Connection, r Record, from *carryover.Carryover, id string
 }
 
 // addIfAbout shows the follower no other request or entry, so that memory does not grow with the record.
-func (l *eventLog) addIfAbout(id string, f *summary.Follower, e replay.Event) {
+func (l *eventLog) addIfAbout(id string, f *summary.Follower, e verifylog.Event) {
 	q, row := summary.Question{ID: id}, summary.Of(e.Event)
 	refused := refusedStem(e.Event)
 	isAbout := q.HasThread(row.Thread()) || row.Entry == id || refused != "" && q.HasThread(string(refused.Request()))
@@ -142,8 +142,8 @@ func (l *eventLog) addIfAbout(id string, f *summary.Follower, e replay.Event) {
 }
 
 // replayRecord is replay.Verify with errors for people. errNeedsArchive is no verdict on the record.
-func replayRecord(c *cli.Connection, r Record, from *carryover.Carryover, each func(replay.Event)) (replay.Verified, error) {
-	result, err := replay.Verify(replay.Record{Source: r.Source, Signed: r.Signed, Pinned: c.Chain(), Now: c.Clock(), From: from}, each)
+func replayRecord(c *cli.Connection, r Record, from *carryover.Carryover, each func(verifylog.Event)) (verifylog.Verified, error) {
+	result, err := verifylog.Verify(verifylog.Record{Source: r.Source, Signed: r.Signed, Pinned: c.Chain(), Now: c.Clock(), From: from}, each)
 	if refusal := new(broker.Error); errors.Is(err, errNeedsArchive) && errors.As(err, &refusal) {
 		return result, refusal
 	}
@@ -154,7 +154,7 @@ func replayRecord(c *cli.Connection, r Record, from *carryover.Carryover, each f
 }
 
 // idOf returns the id of a row by the event's place in the record, which a forged event need not state.
-func idOf(e replay.Event, row summary.Event) string {
+func idOf(e verifylog.Event, row summary.Event) string {
 	if row.Place() > 0 {
 		return fmt.Sprintf("%d.%d", e.Index, row.Place())
 	}
@@ -224,7 +224,7 @@ func (l eventLog) printEntry(env *cli.Env, id string) error {
 }
 
 // appendRow adds a row with the verdict on its event, which the rows of a batch share.
-func (l eventLog) appendRow(to []eventJSON, e replay.Event, row summary.Event) []eventJSON {
+func (l eventLog) appendRow(to []eventJSON, e verifylog.Event, row summary.Event) []eventJSON {
 	var verdict string
 	var holds bool
 	if n := len(to); n > 0 && to[n-1].Index == e.Index {

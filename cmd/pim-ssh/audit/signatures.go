@@ -3,14 +3,14 @@ package audit
 import (
 	"strings"
 
-	"pim-ssh/broker/audit/replay"
+	"pim-ssh/broker/audit/verifylog"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
 )
 
 // signatures says who signed an event's statement, and whether the signatures hold. failed is the first event of the
 // record that is not sound.
-func signatures(e replay.Event, failed uint64) (text string, holds bool) {
+func signatures(e verifylog.Event, failed uint64) (text string, holds bool) {
 	proof, signed := event.ProofOf(e.Event)
 	switch {
 	case e.Index == failed:

@@ -8,8 +8,8 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/audit"
-	"pim-ssh/broker/audit/replay"
 	"pim-ssh/broker/audit/tiles"
+	"pim-ssh/broker/audit/verifylog"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -68,7 +68,7 @@ func TestListShowsLocalTimesOnlyOnATerminal(t *testing.T) {
 		env, out := inBerlin(term.Options{Columns: columns})
 		list := listing{env: env}
 		row := summary.Event{Index: 7, At: statement.TimeOf(noon), Kind: "GrantLapsed", Request: "r-k7q2", What: "lapsed"}
-		if err := list.add(replay.Event{Index: 7}, row); err != nil {
+		if err := list.add(verifylog.Event{Index: 7}, row); err != nil {
 			t.Fatal(err)
 		}
 		list.flush(tiles.NoIndex)

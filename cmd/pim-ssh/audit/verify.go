@@ -7,8 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"pim-ssh/broker/audit/replay"
 	"pim-ssh/broker/audit/tiles"
+	"pim-ssh/broker/audit/verifylog"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/term"
@@ -41,28 +41,28 @@ an archive, it is verified first, and every altered, truncated or missing file i
 
 // verdictJSON is the result for one record.
 type verdictJSON struct {
-	Record     string               `json:"record"` // the broker's name, or the directory
-	Sound      bool                 `json:"sound"`
-	Events     uint64               `json:"events"` // as the checkpoint says
-	Root       statement.Hash       `json:"root"`
-	SignedBy   statement.BrokerName `json:"signed_by"`
-	Statements uint64               `json:"statements"`
-	Grants     uint64               `json:"grants"`
-	Refused    uint64               `json:"refused"`
-	ByPasskey  uint64               `json:"by_passkey,omitzero"` // of Statements
-	Complaints []replay.Complaint   `json:"told"`                // hosts that reported a wrong record
-	Epoch      uint64               `json:"epoch"`               // the newest; 0: never restored
-	Epochs     []replay.Restored    `json:"epochs"`
-	Where      string               `json:"where"` // of the first thing wrong: a file of the record, or ""
-	Event      *uint64              `json:"event"` // of the first thing wrong; null when it is about no one event
-	Why        string               `json:"why"`
+	Record     string                `json:"record"` // the broker's name, or the directory
+	Sound      bool                  `json:"sound"`
+	Events     uint64                `json:"events"` // as the checkpoint says
+	Root       statement.Hash        `json:"root"`
+	SignedBy   statement.BrokerName  `json:"signed_by"`
+	Statements uint64                `json:"statements"`
+	Grants     uint64                `json:"grants"`
+	Refused    uint64                `json:"refused"`
+	ByPasskey  uint64                `json:"by_passkey,omitzero"` // of Statements
+	Complaints []verifylog.Complaint `json:"told"`                // hosts that reported a wrong record
+	Epoch      uint64                `json:"epoch"`               // the newest; 0: never restored
+	Epochs     []verifylog.Restored  `json:"epochs"`
+	Where      string                `json:"where"` // of the first thing wrong: a file of the record, or ""
+	Event      *uint64               `json:"event"` // of the first thing wrong; null when it is about no one event
+	Why        string                `json:"why"`
 
 	From      uint64        `json:"from,omitzero"`    // the events before this one were not verified
 	IsArchive bool          `json:"archive,omitzero"` // Record is its place
 	Damaged   []damagedJSON `json:"damaged,omitempty"`
 }
 
-func (v *verdictJSON) count(found replay.Verified) {
+func (v *verdictJSON) count(found verifylog.Verified) {
 	v.Statements, v.Grants, v.Refused, v.Complaints = found.Statements, found.Grants, found.Refused, found.Complaints
 	v.Epoch, v.Epochs, v.ByPasskey = found.Epoch, found.Epochs, found.ByPasskey
 }
@@ -112,7 +112,7 @@ func verifyRecords(ctx context.Context, env *cli.Env, dir string, withoutArchive
 
 // awaitPublished gives a moment to brokers whose record is shorter than one that was found sound at another broker:
 // each publishes by itself.
-func awaitPublished(ctx context.Context, c *cli.Connection, all []Record, saved []replay.Seen) {
+func awaitPublished(ctx context.Context, c *cli.Connection, all []Record, saved []verifylog.Seen) {
 	ctx, cancel := context.WithTimeout(ctx, publishTimeout)
 	defer cancel()
 	newest := newestSize(saved)
@@ -127,8 +127,8 @@ func awaitPublished(ctx context.Context, c *cli.Connection, all []Record, saved 
 }
 
 // newestSize is the size of the largest record that was found sound in the newest epoch.
-func newestSize(saved []replay.Seen) uint64 {
-	var newest replay.Seen
+func newestSize(saved []verifylog.Seen) uint64 {
+	var newest verifylog.Seen
 	for _, seen := range saved {
 		if seen.Epoch > newest.Epoch || seen.Epoch == newest.Epoch && seen.Size > newest.Size {
 			newest = seen
@@ -141,11 +141,11 @@ func newestSize(saved []replay.Seen) uint64 {
 type verifier struct {
 	*cli.Connection
 	all      []Record
-	saved    []replay.Seen
+	saved    []verifylog.Seen
 	archived soundPeriods
 
-	last     replay.Verified // the result for the record before
-	lastFrom statement.Hash  // of the carryover behind which that began
+	last     verifylog.Verified // the result for the record before
+	lastFrom statement.Hash     // of the carryover behind which that began
 }
 
 // verify finds the first thing wrong with one record.
@@ -169,11 +169,11 @@ func (x *verifier) replay(ctx context.Context, r Record, v *verdictJSON) error {
 		return err
 	}
 	if hash := statement.HashOf(from.Bytes()); hash != x.lastFrom {
-		x.last, x.lastFrom = replay.Verified{}, hash
+		x.last, x.lastFrom = verifylog.Verified{}, hash
 	}
 	progress := x.Term.Progress("verifying the audit log of "+r.Name, r.Signed.Size-from.Size())
 	defer progress.Done()
-	x.last, err = replay.Verify(replay.Record{Source: withProgress(r.Source, progress), Signed: r.Signed,
+	x.last, err = verifylog.Verify(verifylog.Record{Source: withProgress(r.Source, progress), Signed: r.Signed,
 		Others: CheckpointsBeside(x.all, r), Before: x.saved, Pinned: x.Chain(), Now: x.Clock(), From: from, Earlier: x.last}, nil)
 	v.From = from.Size() - before.Events
 	v.count(addVerified(before, x.last))
@@ -222,7 +222,7 @@ func printVerdict(env *cli.Env, v verdictJSON) error {
 }
 
 // warnOfRestore names the operator who restored the brokers. Nobody else can have left out what was recorded before.
-func warnOfRestore(env *cli.Env, r replay.Restored) {
+func warnOfRestore(env *cli.Env, r verifylog.Restored) {
 	if r.Despite == "" {
 		env.Term.Warn("epoch %d begins at event %d: %s restored the brokers from a backup: %s", r.Epoch, r.Index,
 			r.Person, r.Why)

@@ -9,15 +9,15 @@ import (
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/audit/archive"
 	"pim-ssh/broker/audit/archive/carryover"
-	"pim-ssh/broker/audit/replay"
 	"pim-ssh/broker/audit/tiles"
+	"pim-ssh/broker/audit/verifylog"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
 // soundPeriods is the periods of the archive that were found sound.
 type soundPeriods struct {
-	archive *archive.Archive           // nil: none was read
-	upTo    map[uint64]replay.Verified // the sum of the periods up to each one's end, since the last that is lost
+	archive *archive.Archive              // nil: none was read
+	upTo    map[uint64]verifylog.Verified // the sum of the periods up to each one's end, since the last that is lost
 }
 
 // damagedJSON is one file of the archive that is altered, cut or missing.
@@ -41,8 +41,8 @@ func verifyArchive(ctx context.Context, c *cli.Connection, all []Record, isCopy 
 			"--without-archive",
 			"cannot read the archive %s: %v", at, err)}
 	}
-	sound, sum := soundPeriods{a, map[uint64]replay.Verified{}}, replay.Verified{}
-	err = verifyPeriods(ctx, c, a, archive.Period{}, func(p archive.Period, found replay.Verified) {
+	sound, sum := soundPeriods{a, map[uint64]verifylog.Verified{}}, verifylog.Verified{}
+	err = verifyPeriods(ctx, c, a, archive.Period{}, func(p archive.Period, found verifylog.Verified) {
 		if sum = addVerified(sum, found); p.Lost {
 			sum = found
 		}
@@ -66,10 +66,10 @@ func verifyArchive(ctx context.Context, c *cli.Connection, all []Record, isCopy 
 
 // verifyPeriods is Archive.Verify with a progress bar.
 func verifyPeriods(ctx context.Context, c *cli.Connection, a *archive.Archive, after archive.Period,
-	each func(archive.Period, replay.Verified)) error {
+	each func(archive.Period, verifylog.Verified)) error {
 	progress := c.Term.Progress("verifying the archive", a.Newest().Size-after.Size)
 	defer progress.Done()
-	return a.Verify(ctx, after, c.Clock(), func(p archive.Period, found replay.Verified) {
+	return a.Verify(ctx, after, c.Clock(), func(p archive.Period, found verifylog.Verified) {
 		progress.Add(int(p.Size - p.First))
 		each(p, found)
 	})
@@ -101,14 +101,14 @@ func checkBelongs(a *archive.Archive, r Record, isCopy bool) error {
 }
 
 // addVerified adds the result for some events to that for those before them.
-func addVerified(before, next replay.Verified) replay.Verified {
+func addVerified(before, next verifylog.Verified) verifylog.Verified {
 	next.Events, next.Statements, next.Grants = next.Events+before.Events, next.Statements+before.Statements, next.Grants+before.Grants
 	next.Refused, next.ByPasskey = next.Refused+before.Refused, next.ByPasskey+before.ByPasskey
-	return replay.Verified{Counts: next.Counts, Complaints: slices.Concat(before.Complaints, next.Complaints),
+	return verifylog.Verified{Counts: next.Counts, Complaints: slices.Concat(before.Complaints, next.Complaints),
 		Epoch: next.Epoch, Epochs: next.Epochs}
 }
 
-func printArchiveVerdict(c *cli.Connection, newest archive.Period, sum replay.Verified, damage archive.Damage) (problems []error) {
+func printArchiveVerdict(c *cli.Connection, newest archive.Period, sum verifylog.Verified, damage archive.Damage) (problems []error) {
 	v := verdictJSON{Record: archivePlace(c), IsArchive: true, Sound: len(damage) == 0, Events: newest.Size, Root: newest.Root}
 	v.count(sum)
 	for _, fault := range damage {
@@ -132,7 +132,7 @@ func printArchiveVerdict(c *cli.Connection, newest archive.Period, sum replay.Ve
 
 // before returns where the verification of a record begins, and the result for the events before that. The result is
 // zero if they are not verified.
-func (s soundPeriods) before(ctx context.Context, r Record) (*carryover.Carryover, replay.Verified, error) {
+func (s soundPeriods) before(ctx context.Context, r Record) (*carryover.Carryover, verifylog.Verified, error) {
 	if s.archive != nil && s.archive.CheckHas(r.dropped.Size) == nil {
 		p := s.archive.Within(r.dropped.Size)
 		if sum, isSound := s.upTo[p.Size]; isSound && !errors.Is(audit.Extends(r.Source, p.LogHead, r.Signed.LogHead), audit.ErrForked) {
@@ -144,5 +144,5 @@ func (s soundPeriods) before(ctx context.Context, r Record) (*carryover.Carryove
 		}
 	}
 	from, err := r.Carryover()
-	return from, replay.Verified{}, err
+	return from, verifylog.Verified{}, err
 }

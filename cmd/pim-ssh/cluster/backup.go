@@ -18,7 +18,7 @@ import (
 	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/audit/archive/carryover"
 	"pim-ssh/broker/audit/backup"
-	"pim-ssh/broker/audit/replay"
+	"pim-ssh/broker/audit/verifylog"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/audit"
@@ -126,7 +126,7 @@ func writeBackup(ctx context.Context, env *cli.Env, path string, to []string) er
 	for _, r := range all {
 		var written backupJSON
 		if err = r.Err; err == nil {
-			written, err = write(brokerRecord{r, env, replay.Record{Source: r.Source, Signed: r.Signed,
+			written, err = write(brokerRecord{r, env, verifylog.Record{Source: r.Source, Signed: r.Signed,
 				Others: audit.CheckpointsBeside(all, r), Before: saved, Pinned: c.Chain(), Now: noLimit}})
 		}
 		if err == nil {
@@ -148,17 +148,17 @@ func writeBackup(ctx context.Context, env *cli.Env, path string, to []string) er
 type brokerRecord struct {
 	audit.Record
 	env    *cli.Env
-	checks replay.Record
+	checks verifylog.Record
 }
 
 // verify verifies the record behind a carryover, and passes on each event. What take has written is sound only if
 // there is no error.
-func (r brokerRecord) verify(from *carryover.Carryover, take func(replay.Event, []byte) error) (replay.Verified, error) {
+func (r brokerRecord) verify(from *carryover.Carryover, take func(verifylog.Event, []byte) error) (verifylog.Verified, error) {
 	var failed error
 	r.checks.From = from
 	progress := r.env.Term.Progress("backing up the audit log", r.Signed.Size-min(from.Size(), r.Signed.Size))
 	defer progress.Done()
-	found, err := replay.Verify(r.checks, func(e replay.Event) {
+	found, err := verifylog.Verify(r.checks, func(e verifylog.Event) {
 		progress.Add(1)
 		leaf, err := event.Encode(e.Event)
 		if failed = cmp.Or(failed, err); failed == nil {
@@ -183,10 +183,10 @@ func writeFile(r brokerRecord, path string, keys []age.Recipient) (backupJSON, e
 	if err != nil {
 		return backupJSON{}, err
 	}
-	var found replay.Verified
+	var found verifylog.Verified
 	err = writeEncrypted(path, backup.Record, backup.Head{Signed: r.Signed.Text, From: from}, keys, func(out *backup.Writer) error {
 		filing := backup.Filing{Of: from}
-		found, err = r.verify(from, func(_ replay.Event, leaf []byte) error {
+		found, err = r.verify(from, func(_ verifylog.Event, leaf []byte) error {
 			filing.See(leaf)
 			return out.Add(leaf)
 		})

@@ -12,7 +12,7 @@ import (
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/audit/archive/carryover"
 	"pim-ssh/broker/audit/backup"
-	"pim-ssh/broker/audit/replay"
+	"pim-ssh/broker/audit/verifylog"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
@@ -69,14 +69,14 @@ func (s series) add(r brokerRecord) (backupJSON, error) {
 }
 
 // write verifies the record behind from, and writes the events that are new as one part.
-func (s series) write(r brokerRecord, plan *partPlan, from *carryover.Carryover, also func(replay.Event, []byte) error) error {
+func (s series) write(r brokerRecord, plan *partPlan, from *carryover.Carryover, also func(verifylog.Event, []byte) error) error {
 	head := backup.Head{Signed: r.Signed.Text, After: plan.after}
 	if plan.after.Size == 0 {
 		head.From, plan.Archived = from, from.Size()
 	}
 	return s.dir.Add(&plan.Series, head, s.keys, func(out *backup.Writer) error {
 		filing := backup.Filing{Of: head.From}
-		found, err := r.verify(from, func(e replay.Event, leaf []byte) error {
+		found, err := r.verify(from, func(e verifylog.Event, leaf []byte) error {
 			if err := also(e, leaf); err != nil || e.Index < plan.after.Size {
 				return err
 			}
@@ -102,12 +102,12 @@ func (s series) plan(r *brokerRecord) (partPlan, error) {
 	if newest.Deployment != next.Deployment {
 		return next, backup.ErrOtherDeployment
 	}
-	end, err := replay.OpenCheckpoint(r.checks.Pinned, []byte(newest.Checkpoint))
+	end, err := verifylog.OpenCheckpoint(r.checks.Pinned, []byte(newest.Checkpoint))
 	if err != nil {
 		next.why = fmt.Sprintf("cannot tell where series %d ends: %v", newest.Number, err)
 		return next, nil
 	}
-	r.checks.Before = append(slices.Clone(r.checks.Before), replay.Seen{Signed: end, Epoch: newest.Epoch})
+	r.checks.Before = append(slices.Clone(r.checks.Before), verifylog.Seen{Signed: end, Epoch: newest.Epoch})
 	switch err := audit.Extends(r.Source, end.LogHead, r.Signed.LogHead); {
 	case errors.Is(err, audit.ErrShrunk) || errors.Is(err, audit.ErrForked):
 		next.why = fmt.Sprintf("the brokers were restored from a backup; keep series %d, which contains events that "+

@@ -7,7 +7,7 @@ import (
 
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/audit/archive/carryover"
-	"pim-ssh/broker/audit/replay"
+	"pim-ssh/broker/audit/verifylog"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
@@ -63,7 +63,7 @@ func (v *verifiedState) begin(from *carryover.Carryover) (err error) {
 }
 
 // add takes the next event.
-func (v *verifiedState) add(e replay.Event, leaf []byte) error {
+func (v *verifiedState) add(e verifylog.Event, leaf []byte) error {
 	if len(v.pending) == maxPending {
 		return nil
 	}

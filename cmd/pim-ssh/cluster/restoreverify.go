@@ -12,7 +12,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/audit/backup"
-	"pim-ssh/broker/audit/replay"
+	"pim-ssh/broker/audit/verifylog"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
@@ -27,9 +27,9 @@ type restoration struct {
 	*cli.Connection
 	flags  restoreFlags
 	backup *backup.Backup
-	record replay.Sound
+	record verifylog.Sound
 	added  [][]byte // events that adopt policies newer than the backup's
-	saved  []replay.Seen
+	saved  []verifylog.Seen
 	lacks  uint64 // as in restoreJSON
 }
 
@@ -198,31 +198,31 @@ func (r *restoration) compare() (err error) {
 }
 
 // demandedCheckpoints reads those that --seen names.
-func (r *restoration) demandedCheckpoints() (all []replay.Seen, err error) {
+func (r *restoration) demandedCheckpoints() (all []verifylog.Seen, err error) {
 	for _, path := range r.flags.seen {
 		text, err := os.ReadFile(path)
 		if err != nil {
 			return nil, cli.Invalid(restoreHint, "%v", err)
 		}
-		signed, err := replay.OpenCheckpoint(r.Chain(), text)
+		signed, err := verifylog.OpenCheckpoint(r.Chain(), text)
 		if err != nil {
 			return nil, cli.Invalid("give a checkpoint file from this deployment", "%s: %v", path, err)
 		}
 		if !r.record.Tree.Covers(signed.Size) {
 			r.Term.Warn("%s cannot be compared with the backup: the %d events that it covers are all archived", path, signed.Size)
 		}
-		all = append(all, replay.Seen{Signed: signed, Epoch: r.record.Epoch})
+		all = append(all, verifylog.Seen{Signed: signed, Epoch: r.record.Epoch})
 	}
 	return all, nil
 }
 
-func (r *restoration) countLacking(lost replay.Seen) {
+func (r *restoration) countLacking(lost verifylog.Seen) {
 	if size := r.record.Signed.Size; lost.Size > size {
 		r.lacks = max(r.lacks, lost.Size-size)
 	}
 }
 
-func (r *restoration) describe(lost replay.Seen) string {
+func (r *restoration) describe(lost verifylog.Seen) string {
 	if lost.Size > r.record.Signed.Size {
 		return fmt.Sprintf("%s signed %d events", lost.Broker, lost.Size)
 	}

@@ -15,7 +15,7 @@ import (
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/client/hostaddr"
-	"pim-ssh/broker/pools"
+	"pim-ssh/broker/poolenrol"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/pam/pool/tokenfile"
@@ -184,7 +184,7 @@ func parseLabels(typed []string) (map[string]string, error) {
 // signToken signs the body with a new one-time key in it, and returns the content of the file.
 func signToken(ctx context.Context, c *cli.Connection, body statement.HostToken,
 	life statement.Seconds) (tokenfile.File, error) {
-	if err := pools.CheckOutside(c.Policy(), body); err != nil {
+	if err := poolenrol.CheckOutside(c.Policy(), body); err != nil {
 		return tokenfile.File{}, err
 	}
 	private, key, err := client.NewKey(c.Random)

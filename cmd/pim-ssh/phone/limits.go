@@ -11,7 +11,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/quota"
+	"pim-ssh/broker/inflight"
 )
 
 // The limits that pim-ssh-page(8) states.
@@ -68,7 +68,7 @@ func (r *rates) allow(source netip.Prefix, now time.Time, weight int) bool {
 
 // connections closes those that are over a limit, before their handshake.
 type connections struct {
-	bySource quota.Counter[netip.Prefix]
+	bySource inflight.Counter[netip.Prefix]
 	releases sync.Map // for each open net.Conn, the func that releases its slot
 }
 
@@ -76,7 +76,7 @@ type connections struct {
 func (c *connections) track(conn net.Conn, state http.ConnState) {
 	switch state {
 	case http.StateNew:
-		limits := quota.Limits{Total: maxConnections, PerKey: maxSourceConnections}
+		limits := inflight.Limits{Total: maxConnections, PerKey: maxSourceConnections}
 		if release, ok := c.bySource.Take(sourceOf(conn.RemoteAddr().String()), limits); ok {
 			c.releases.Store(conn, release)
 		} else {

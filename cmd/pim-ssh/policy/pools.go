@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/pools"
+	"pim-ssh/broker/poolenrol"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
@@ -23,10 +23,10 @@ func checkPoolNamesAreFree(ctx context.Context, c *cli.Connection, proofs []stat
 		c.Term.Warn("cannot check whether the pool host names in revision %d are unused: %v", next.Revision, err)
 	}
 	for name, host := range hosts {
-		if host.Token.Pool != "" || pools.CheckOutside(c.Policy(), host.Token) != nil {
+		if host.Token.Pool != "" || poolenrol.CheckOutside(c.Policy(), host.Token) != nil {
 			continue // this revision changes nothing about it
 		}
-		if err := pools.CheckOutside(next, host.Token); err != nil {
+		if err := poolenrol.CheckOutside(next, host.Token); err != nil {
 			return cli.Denied("choose another pattern, or: pim-ssh host remove "+string(name),
 				"host %s is already enrolled, and under revision %d %v", name, next.Revision, err)
 		}

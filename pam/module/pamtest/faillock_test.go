@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/enforce/configfiles"
 )
 
 func TestSudoWithoutAGrantCountsNoFailure(t *testing.T) {
@@ -12,7 +12,7 @@ func TestSudoWithoutAGrantCountsNoFailure(t *testing.T) {
 	s.write("/etc/pam.d/common-auth", "auth requisite pam_faillock.so preauth\nauth sufficient pam_unix.so nodelay\n"+
 		"auth [default=die] pam_faillock.so authfail\n", 0o644)
 	for _, file := range []string{"/etc/pam.d/sudo", "/etc/pam.d/sudo-i"} {
-		s.write(file, plan.WithNoPasswordLine(s.read(file)), 0o644)
+		s.write(file, configfiles.WithNoPasswordLine(s.read(file)), 0o644)
 	}
 	s.write("/etc/sudoers", "Defaults !fqdn, !lecture, passwd_tries=1\nalice ALL=(ALL:ALL) ALL\n", 0o440)
 	failures := func() int { return strings.Count(s.run("faillock", "--user", "alice").out, " V\n") }

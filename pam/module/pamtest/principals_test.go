@@ -14,7 +14,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/enforce/configfiles"
 	"pim-ssh/pam/module/wire"
 )
 
@@ -59,9 +59,9 @@ func TestPrincipalsPrintsOnePrincipalOrNothing(t *testing.T) {
 	}{
 		"a grant's principal":      {allow(principal), sshdArgs, principal + "\n"},
 		"a grant that was opening": {afterAskingAgain(allow(principal)), sshdArgs, principal + "\n"},
-		"a recorded login":         {recorded(principal, "true"), sshdArgs, `command="` + plan.RecorderProgram + ` login" ` + principal + "\n"},
+		"a recorded login":         {recorded(principal, "true"), sshdArgs, `command="` + configfiles.RecorderProgram + ` login" ` + principal + "\n"},
 		"one that must be": {recorded(principal, "required"), sshdArgs,
-			`command="` + plan.RecorderProgram + ` login --required" ` + principal + "\n"},
+			`command="` + configfiles.RecorderProgram + ` login --required" ` + principal + "\n"},
 		"a recorded one without a principal": {recorded("root", "true"), sshdArgs, ""},
 		"an unknown way to record":           {recorded(principal, `"; id`), sshdArgs, ""},
 		"one that did not open":              {afterAskingAgain(denying), sshdArgs, ""},

@@ -15,7 +15,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/pools"
+	"pim-ssh/broker/poolenrol"
 	"pim-ssh/broker/statement"
 )
 
@@ -69,7 +69,7 @@ func (r Request) ByMachine(fetch func(audience string) (string, error)) (File, e
 		return File{}, err
 	}
 	token.SignIn = signIn
-	if token.Name, err = pools.InstanceName(doc, token, token.Key); err != nil {
+	if token.Name, err = poolenrol.InstanceName(doc, token, token.Key); err != nil {
 		return File{}, err
 	}
 	key, err := ssh.NewSignerFromKey(secret)
@@ -102,7 +102,7 @@ func (r Request) sign(token statement.HostToken, secret ed25519.PrivateKey, key 
 	if err != nil {
 		return File{}, err
 	}
-	if err := pools.CheckMember(r.Chain.Current(), token, public); err != nil {
+	if err := poolenrol.CheckMember(r.Chain.Current(), token, public); err != nil {
 		return File{}, err
 	}
 	proof, err := statement.Sign(token, key)

@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/enforce/configfiles"
 )
 
 // Directive is one line of an sshd configuration.
@@ -129,12 +129,12 @@ func parseDirective(line string) Directive {
 
 // IncludesOurs reports whether an sshd reads our drop-in.
 func (all Config) IncludesOurs() bool {
-	return slices.ContainsFunc(all, func(d Directive) bool { return d.File == plan.SSHDDropIn })
+	return slices.ContainsFunc(all, func(d Directive) bool { return d.File == configfiles.SSHDDropIn })
 }
 
 // SharesCAFile reports whether our CA file is trusted outside of our drop-in.
 func (all Config) SharesCAFile() bool {
 	return slices.ContainsFunc(all, func(d Directive) bool {
-		return d.Keyword == "trustedusercakeys" && d.File != plan.SSHDDropIn && d.Value == plan.CAFile
+		return d.Keyword == "trustedusercakeys" && d.File != configfiles.SSHDDropIn && d.Value == configfiles.CAFile
 	})
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/enforce/configfiles"
 )
 
 func TestDirectivesAreReadInSSHDOrder(t *testing.T) {
@@ -49,15 +49,15 @@ func TestCAFileIsEmptyWhileShared(t *testing.T) {
 		line Directive
 		lent bool
 	}{
-		"our own line": {Directive{File: plan.SSHDDropIn, Keyword: "trustedusercakeys", Value: plan.CAFile}, false},
-		"another's CA": {Directive{File: plan.SSHDConfig, Keyword: "trustedusercakeys", Value: "/etc/ssh/other.pub"},
+		"our own line": {Directive{File: configfiles.SSHDDropIn, Keyword: "trustedusercakeys", Value: configfiles.CAFile}, false},
+		"another's CA": {Directive{File: configfiles.SSHDConfig, Keyword: "trustedusercakeys", Value: "/etc/ssh/other.pub"},
 			false},
-		"ours for others": {Directive{File: plan.SSHDConfig, Keyword: "trustedusercakeys", Value: plan.CAFile}, true},
-		"ours in a Match": {Directive{File: "/etc/x", Keyword: "trustedusercakeys", Value: plan.CAFile, Match: "User al"},
+		"ours for others": {Directive{File: configfiles.SSHDConfig, Keyword: "trustedusercakeys", Value: configfiles.CAFile}, true},
+		"ours in a Match": {Directive{File: "/etc/x", Keyword: "trustedusercakeys", Value: configfiles.CAFile, Match: "User al"},
 			true},
-		"something else": {Directive{File: plan.SSHDConfig, Keyword: "authorizedkeysfile", Value: plan.CAFile}, false},
+		"something else": {Directive{File: configfiles.SSHDConfig, Keyword: "authorizedkeysfile", Value: configfiles.CAFile}, false},
 	} {
-		p := plan.Plan{CAs: []statement.Key{ca}, CAFileShared: Config{c.line}.SharesCAFile()}
+		p := configfiles.Plan{CAs: []statement.Key{ca}, CAFileShared: Config{c.line}.SharesCAFile()}
 		if p.CAFileShared != c.lent || strings.Contains(p.CAKeys(), ca) == c.lent {
 			t.Errorf("%s: lent %v, the file says %q", sentence, p.CAFileShared, p.CAKeys())
 		}

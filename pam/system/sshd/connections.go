@@ -7,7 +7,7 @@ import (
 	"strings"
 	"unicode"
 
-	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/enforce/configfiles"
 )
 
 // Connection has the criteria of a connection that a Match can test.
@@ -109,7 +109,7 @@ func (c Connection) matching(match string) (_ Connection, differs bool) {
 func (all Config) MatchesByUser() bool {
 	return slices.ContainsFunc(all, func(d Directive) bool {
 		for criterion := range criteria(d.Match) {
-			if d.File != plan.SSHDDropIn && !slices.Contains([]string{"all", "address", "localaddress", "host", "localport",
+			if d.File != configfiles.SSHDDropIn && !slices.Contains([]string{"all", "address", "localaddress", "host", "localport",
 				"rdomain"}, criterion) {
 				return true
 			}

@@ -3,7 +3,7 @@ package sshd
 import (
 	"testing"
 
-	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/enforce/configfiles"
 )
 
 func TestMatchedConnections(t *testing.T) {
@@ -43,11 +43,11 @@ func TestMatchesByUser(t *testing.T) {
 		"User alice": true, "user=alice": true, "Address 10.0.0.0/8 Group staff": true, "Group sftp": true,
 		"invalid-user": true, "Version x": true,
 	} {
-		if got := (Config{{File: plan.SSHDConfig, Match: match}}).MatchesByUser(); got != want {
+		if got := (Config{{File: configfiles.SSHDConfig, Match: match}}).MatchesByUser(); got != want {
 			t.Errorf("%q: %v", match, got)
 		}
 	}
-	if (Config{{File: plan.SSHDDropIn, Match: "User postgres"}}).MatchesByUser() {
+	if (Config{{File: configfiles.SSHDDropIn, Match: "User postgres"}}).MatchesByUser() {
 		t.Error("our own Match counts as one that depends on the user")
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/enforce/configfiles"
 	"pim-ssh/pam/system/filewatch"
 )
 
@@ -37,7 +37,7 @@ func TestHostKeysFollowsSSHD(t *testing.T) {
 		words := strings.Fields(string(public))
 		return statement.Key(words[0] + " " + words[1])
 	}
-	keys := HostKeys{Server: Server{plan.Debian().SSH, []string{"-f", config}}, Watch: new(filewatch.Watch)}
+	keys := HostKeys{Server: Server{configfiles.Debian().SSH, []string{"-f", config}}, Watch: new(filewatch.Watch)}
 	wants := func(step string, want ...statement.Key) {
 		t.Helper()
 		slices.Sort(want)

@@ -8,13 +8,13 @@ import (
 	"slices"
 	"time"
 
-	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/enforce/configfiles"
 	"pim-ssh/pam/system/units"
 )
 
 // Addresses returns where this machine's sshds listen, sorted. While their socket unit is active, systemd listens for
 // them.
-func Addresses(ctx context.Context, ssh plan.SSH) ([]netip.AddrPort, error) {
+func Addresses(ctx context.Context, ssh configfiles.SSH) ([]netip.AddrPort, error) {
 	sockets, err := listening()
 	if err != nil {
 		return nil, err

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"syscall"
 
-	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/enforce/configfiles"
 	"pim-ssh/pam/system"
 	"pim-ssh/pam/system/units"
 )
@@ -32,7 +32,7 @@ type Found struct {
 }
 
 // Find looks for the SSH servers of this machine.
-func Find(ctx context.Context, platform plan.Platform) Found {
+func Find(ctx context.Context, platform configfiles.Platform) Found {
 	running, others, processesErr := runningServers()
 	ofServices, servicesErr := services(ctx, platform)
 	var commandLines [][]string
@@ -134,7 +134,7 @@ func rejoin(title []string, services [][]string) []string {
 
 // services returns the command lines of sshd in systemd's services, running or not. If no other unit names an sshd, it
 // asks only for the system's own service, because asking for all takes twenty times as long.
-func services(ctx context.Context, platform plan.Platform) ([][]string, error) {
+func services(ctx context.Context, platform configfiles.Platform) ([][]string, error) {
 	if !units.SystemdRuns() {
 		return nil, nil
 	}
@@ -164,7 +164,7 @@ var idPattern = regexp.MustCompile(`(?m)^Id=(.+)$`)
 
 // onlyPackagedSSHD reports whether only the units of OpenSSH's package name an sshd. It returns false if it cannot
 // read a unit.
-func onlyPackagedSSHD(platform plan.Platform, dirs []string) bool {
+func onlyPackagedSSHD(platform configfiles.Platform, dirs []string) bool {
 	for _, dir := range dirs {
 		err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
 			if err == nil && !d.IsDir() && (strings.HasSuffix(path, ".service") || strings.HasSuffix(path, ".conf")) {
@@ -182,7 +182,7 @@ func onlyPackagedSSHD(platform plan.Platform, dirs []string) bool {
 	return true
 }
 
-func namesNoSSHD(platform plan.Platform, unit string) error {
+func namesNoSSHD(platform configfiles.Platform, unit string) error {
 	text, err := os.ReadFile(unit)
 	if err != nil || !mayStartSSHD(text) {
 		return err

@@ -9,7 +9,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/enforce/configfiles"
 )
 
 func TestConfigOptionsReadsLikeSSHD(t *testing.T) {
@@ -61,7 +61,7 @@ func TestOnlyPackagedSSHD(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := onlyPackagedSSHD(plan.Debian(), []string{"/nowhere", dir}); got != c.only {
+		if got := onlyPackagedSSHD(configfiles.Debian(), []string{"/nowhere", dir}); got != c.only {
 			t.Errorf("%s: only Debian's sshd %v, want %v", name, got, c.only)
 		}
 	}
@@ -87,7 +87,7 @@ func TestOurUnitsNameNoSSHD(t *testing.T) {
 		t.Fatal("no units:", err)
 	}
 	for _, unit := range units {
-		if err := namesNoSSHD(plan.Debian(), unit); err != nil {
+		if err := namesNoSSHD(configfiles.Debian(), unit); err != nil {
 			t.Error(err)
 		}
 	}

@@ -6,13 +6,13 @@ import (
 	"slices"
 	"strings"
 
-	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/enforce/configfiles"
 	"pim-ssh/pam/system"
 )
 
 // Server is one sshd of this machine.
 type Server struct {
-	SSH  plan.SSH
+	SSH  configfiles.SSH
 	Args []string // the options -f and -o of its command line, which override the default configuration
 }
 
@@ -21,7 +21,7 @@ func (s Server) ConfigFile() string {
 	if i := slices.Index(s.Args, "-f"); i >= 0 {
 		return s.Args[i+1]
 	}
-	return plan.SSHDConfig
+	return configfiles.SSHDConfig
 }
 
 // String returns the command that calls the server by hand.

@@ -9,7 +9,7 @@ import (
 
 	sd "github.com/coreos/go-systemd/v22/dbus"
 
-	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/enforce/configfiles"
 )
 
 // systemdTimeout limits each question.
@@ -66,7 +66,7 @@ func SystemdRuns() bool {
 }
 
 // Dirs returns the directories of units and their drop-ins.
-func Dirs(platform plan.Platform) []string {
+func Dirs(platform configfiles.Platform) []string {
 	return []string{"/etc/systemd/system", "/run/systemd/system", "/run/systemd/transient", "/run/systemd/control",
 		"/run/systemd/generator", "/run/systemd/generator.early", "/run/systemd/generator.late",
 		platform.UnitDirs.Local, platform.UnitDirs.Packaged}

@@ -19,7 +19,7 @@ import (
 	"pim-ssh/broker/inventory"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/policy/policyfile"
-	"pim-ssh/pam/enforce/plan"
+	"pim-ssh/pam/enforce/configfiles"
 	"pim-ssh/pam/privileges"
 )
 
@@ -96,7 +96,7 @@ func (m machine) run(script string) string {
 func (m machine) inventory() inventory.Host {
 	m.t.Helper()
 	found, err := privileges.Machine{Root: m.dir, Hostname: "db1", Now: time.Now, Limits: privileges.DefaultLimits(),
-		Platform: plan.Debian()}.Inventory(m.t.Context())
+		Platform: configfiles.Debian()}.Inventory(m.t.Context())
 	if err != nil {
 		found.Unknown = []string{err.Error()}
 	}

@@ -1,0 +1,141 @@
+package verifylog
+
+import (
+	"cmp"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"pim-ssh/broker/audit"
+	"pim-ssh/broker/audit/tiles"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/statement"
+)
+
+// growing is a state and its events, on a clock of its own.
+type growing struct {
+	*brokertest.Deployment
+	state  *fsm.State
+	leaves [][]byte
+	now    statement.Time
+	grants int
+}
+
+func newGrowing(b *testing.B) *growing {
+	g := &growing{Deployment: brokertest.New(b, brokertest.WithLoadPeople), state: fsm.NewState()}
+	g.AddLoadKeys()
+	g.now = brokertest.Now()
+	g.apply(fsm.CommandFor(g.Chain.Proofs()[0], g.now))
+	g.apply(fsm.CommandFor(g.Enrolment("web1", "web", brokertest.Key(b)), g.now))
+	return g
+}
+
+func (g *growing) must(err error) {
+	if err != nil {
+		g.T.Fatal(err)
+	}
+}
+
+// apply returns how long the rules and the fold took. The signature is verified already.
+func (g *growing) apply(command fsm.Command, err error) time.Duration {
+	start := time.Now()
+	decided, refused := fsm.Decide(g.state, command.WithRulesOf(g.state))
+	g.must(cmp.Or(err, refused))
+	for _, e := range decided.Events {
+		fsm.Evolve(g.state, e)
+		leaf, err := event.Encode(e)
+		g.must(err)
+		g.leaves = append(g.leaves, leaf)
+	}
+	return time.Since(start)
+}
+
+// activate opens a grant of an hour, some time after the last one.
+func (g *growing) activate(after statement.Seconds) time.Duration {
+	if g.now = g.now.Add(after); after > 0 {
+		g.apply(fsm.TickAt(g.now, nil), nil)
+	}
+	g.grants++
+	n := g.grants % brokertest.LoadPeople
+	asker := brokertest.LoadPerson(n)
+	asked := g.Ask(asker, brokertest.LoadRole(n), "web1", 3600, g.Keys[asker], func(r *statement.Request) {
+		r.Created, r.NotAfter, r.Expires = g.now, g.now+3600, g.now+3600
+	})
+	approval := g.Approve(brokertest.LoadPerson(n^1), asked, func(d *statement.Decision) {
+		d.Created, d.NotAfter = g.now, g.now+3600
+	})
+	return g.apply(fsm.CommandFor(asked, g.now)) + g.apply(fsm.CommandFor(approval, g.now))
+}
+
+// record writes the record to disk.
+func (g *growing) record() Record {
+	dir := g.T.TempDir()
+	source := tiles.FromFS(os.DirFS(dir))
+	head, files, err := tiles.Grow(statement.LogHead{}, source, g.leaves)
+	g.must(err)
+	for _, f := range files {
+		path := filepath.Join(dir, f.Path)
+		g.must(cmp.Or(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, f.Data, 0o600)))
+	}
+	text, err := audit.Sign(audit.Checkpoint{Deployment: g.Chain.Deployment(), LogHead: head, State: g.state.Digest()},
+		g.LogKey)
+	g.must(err)
+	signed, err := audit.Open(text, g.Chain.Deployment(), g.Chain.Current().LogKeys())
+	g.must(err)
+	g.leaves = nil
+	return Record{Source: source, Signed: signed, Pinned: g.Chain, Now: g.now}
+}
+
+// compareWithNew opens grants here and in a new deployment, in turn.
+func (g *growing) compareWithNew(b *testing.B, gap statement.Seconds) {
+	for range 5 {
+		b.Run("decision", func(b *testing.B) {
+			var took, floor [201]float64
+			young := newGrowing(b)
+			for i := range took {
+				took[i], floor[i] = g.activate(gap).Seconds()*1000, young.activate(gap).Seconds()*1000
+			}
+			slices.Sort(took[:])
+			slices.Sort(floor[:])
+			b.ReportMetric(took[len(took)/2], "p50-ms")
+			b.ReportMetric(floor[len(floor)/2], "floor-ms")
+		})
+	}
+}
+
+func BenchmarkTenThousandOpenGrants(b *testing.B) {
+	g := newGrowing(b)
+	for range 10_000 {
+		g.activate(0)
+	}
+	g.compareWithNew(b, 0)
+}
+
+// BenchmarkGrowth opens 100 000 grants, one a minute. Each has five events, two of them with a signature.
+func BenchmarkGrowth(b *testing.B) {
+	g := newGrowing(b)
+	snapshotAfter := func(grants int) (kb float64) {
+		for g.grants < grants {
+			g.activate(60)
+		}
+		data, err := fsm.EncodeState(g.state)
+		g.must(err)
+		return float64(len(data)) / 1024
+	}
+	early, late := snapshotAfter(2000), snapshotAfter(100_000)
+	g.compareWithNew(b, 60)
+	record := g.record()
+	b.Run("record", func(b *testing.B) {
+		if _, err := Verify(record, nil); err != nil {
+			b.Fatal(err)
+		}
+		b.ReportMetric(float64(record.Signed.Size)/b.Elapsed().Seconds(), "events-per-s")
+		b.ReportMetric(1000/brokertest.SignAndVerifyMS(), "ed25519-per-s")
+		b.ReportMetric(late, "snapshot-KB")
+		b.ReportMetric(early, "floor-KB")
+	})
+}

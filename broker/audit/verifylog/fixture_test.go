@@ -1,0 +1,164 @@
+package verifylog
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"testing"
+	"testing/fstest"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/audit"
+	"pim-ssh/broker/audit/tiles"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/statement/signtest"
+)
+
+// later is the auditor's time: a year after the recorded log.
+const later = statement.Time(1795420800) + 365*24*3600
+
+// recorded returns the log in package fsm's test data. It has every kind of event. Its deployment began under rules 4,
+// and an operator raised them.
+func recorded(t testing.TB) [][]byte { return recordedIn(t, "rules5") }
+
+// recordedIn returns the log in one of the folders there: "released" is by version 0.1.0.
+func recordedIn(t testing.TB, folder string) [][]byte {
+	t.Helper()
+	data, err := os.ReadFile("../../fsm/testdata/" + folder + "/log.ndjson")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return bytes.Split(bytes.TrimSuffix(data, []byte("\n")), []byte("\n"))
+}
+
+// ownedBroker is an attacker who controls a broker. They have its disk and its log key, and no other key.
+type ownedBroker struct {
+	t      testing.TB
+	leaves [][]byte
+}
+
+// state returns the state after all leaves. It checks nothing, as the attacker's broker would.
+func (o *ownedBroker) state() *fsm.State {
+	o.t.Helper()
+	state := fsm.NewState()
+	for _, leaf := range o.leaves {
+		event, err := event.Decode(leaf)
+		if err != nil {
+			o.t.Fatal(err)
+		}
+		fsm.Evolve(state, event)
+	}
+	return state
+}
+
+// record publishes the leaves as an honest broker would: complete, consistent and signed.
+func (o *ownedBroker) record() Record {
+	o.t.Helper()
+	files := fstest.MapFS{}
+	head, grown, err := tiles.Grow(statement.LogHead{}, tiles.FromFS(files), o.leaves)
+	if err != nil {
+		o.t.Fatal(err)
+	}
+	for _, f := range grown {
+		files[f.Path] = &fstest.MapFile{Data: f.Data}
+	}
+	state := o.state()
+	return Record{Source: tiles.FromFS(files), Signed: o.sign(head, state.Digest()), Pinned: state.Chain(), Now: later}
+}
+
+// sign signs a head as b1.
+func (o *ownedBroker) sign(head statement.LogHead, state statement.Hash) audit.Signed {
+	o.t.Helper()
+	deployment := o.state().Chain().Deployment()
+	key := signtest.Ed25519("b1 log")
+	text, err := audit.Sign(audit.Checkpoint{Deployment: deployment, LogHead: head, State: state}, key)
+	if err != nil {
+		o.t.Fatal(err)
+	}
+	signed, err := audit.Open(text, deployment, map[statement.BrokerName]statement.Key{"b1": signtest.Public(key)})
+	if err != nil {
+		o.t.Fatal(err)
+	}
+	return signed
+}
+
+// first returns the index of the first event of a kind.
+func (o *ownedBroker) first(kind broker.EventKind) int {
+	o.t.Helper()
+	for i, leaf := range o.leaves {
+		if bytes.Contains(leaf, fmt.Appendf(nil, `"kind":%q`, kind)) {
+			return i
+		}
+	}
+	o.t.Fatalf("no %s in the log", kind)
+	return 0
+}
+
+// next returns how many leaves after an index the next event of a kind comes.
+func (o *ownedBroker) next(kind broker.EventKind, after int) int {
+	o.t.Helper()
+	return (&ownedBroker{o.t, o.leaves[after:]}).first(kind)
+}
+
+// edit replaces bytes of one leaf.
+func (o *ownedBroker) edit(index int, old, new string) {
+	o.t.Helper()
+	changed := bytes.Replace(o.leaves[index], []byte(old), []byte(new), 1)
+	if bytes.Equal(changed, o.leaves[index]) {
+		o.t.Fatalf("%q is not in event %d: %s", old, index, o.leaves[index])
+	}
+	o.leaves[index] = changed
+}
+
+// renumber corrects the index in all leaves from one on.
+func (o *ownedBroker) renumber(from int) {
+	o.t.Helper()
+	for i := from; i < len(o.leaves); i++ {
+		start := bytes.Index(o.leaves[i], []byte(`"index":`)) + len(`"index":`)
+		end := start + bytes.IndexByte(o.leaves[i][start:], ',')
+		o.leaves[i] = append(fmt.Appendf(bytes.Clone(o.leaves[i][:start]), "%d", i), o.leaves[i][end:]...)
+	}
+}
+
+// file has the rules decide a statement, and appends the events.
+func (o *ownedBroker) file(p statement.Proof, at statement.Time) {
+	o.t.Helper()
+	command, err := fsm.CommandFor(p, at)
+	if err != nil {
+		o.t.Fatal(err)
+	}
+	decided, err := fsm.Decide(o.state(), command.WithRulesOf(o.state()))
+	if err != nil || len(decided.Events) == 0 {
+		o.t.Fatalf("%v, %d events", err, len(decided.Events))
+	}
+	for _, e := range decided.Events {
+		leaf, err := event.Encode(e)
+		if err != nil {
+			o.t.Fatal(err)
+		}
+		o.leaves = append(o.leaves, leaf)
+	}
+}
+
+// report is web1's next report, with a head that it saw.
+func (o *ownedBroker) report(what statement.ReportWhat, head statement.LogHead) statement.Proof {
+	o.t.Helper()
+	state := o.state()
+	host, known := state.Host("web1")
+	if !known {
+		o.t.Fatal("web1 is not enrolled")
+	}
+	p, err := statement.Sign(statement.Report{
+		Head: statement.Head{V: statement.Version, Kind: statement.KindReport, Deployment: state.Chain().Deployment(),
+			Policy: state.Chain().Ref(), Host: "web1",
+			Nonce: fmt.Sprintf("%032x", 7), Created: state.Now(), NotAfter: state.Now() + 3600},
+		Sequence: host.Sequence + 1, What: what, Service: "pim-hostd", At: state.Now(), Why: "the audit log was forked",
+		Log: head,
+	}, signtest.Ed25519("web1 identity"))
+	if err != nil {
+		o.t.Fatal(err)
+	}
+	return p
+}

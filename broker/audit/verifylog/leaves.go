@@ -1,0 +1,138 @@
+package verifylog
+
+import (
+	"iter"
+
+	"pim-ssh/broker/audit"
+	"pim-ssh/broker/audit/archive/carryover"
+	"pim-ssh/broker/audit/tiles"
+	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// Leaves is a record without tiles, as in a backup, with its signed checkpoint.
+type Leaves struct {
+	All        iter.Seq2[[]byte, error] // in order; an error ends them
+	Checkpoint []byte                   // a signed note
+	Before     []Seen                   // as in Record, except that those beyond the last leaf are ignored
+	Pinned     policy.Chain             // as in Record
+	Now        statement.Time           // as in Record
+	From       *carryover.Carryover     // as in Record: the leaves are those behind it, and older checkpoints are ignored
+}
+
+// Sound is the result for a record without faults: its signed head, and the state that it leads to, which belongs to
+// the caller.
+type Sound struct {
+	Verified
+	Signed audit.Signed
+	Tree   *tiles.Tree
+	State  *fsm.State
+}
+
+// VerifyLeaves is Verify without tiles: it makes the tree from the leaves. The checkpoint may be signed by the log
+// key of any broker in any revision of the policy, by the record's own chain or the pinned one, whichever is longer;
+// both must be the same chain. An error of the leaves themselves is returned unchanged, every fault as an
+// *tiles.Fault.
+func VerifyLeaves(e Leaves) (Sound, error) {
+	run, err := newVerification(e.From, e.Now, nil)
+	if err != nil {
+		return Sound{}, err
+	}
+	tree := tiles.TreeAfter(e.From.Edge(), nil)
+	for leaf, err := range e.All {
+		if err != nil {
+			return Sound{}, err
+		}
+		run.take(tree.Size(), leaf, nil)
+		if run.failed != nil {
+			return Sound{}, run.failed
+		}
+		tree.Add(leaf)
+	}
+	run.end()
+	state := run.replay.State()
+	signed, wrong := openCheckpoint(e, state.Chain())
+	for _, check := range []func() *tiles.Fault{
+		func() *tiles.Fault { return checkHead(tree, signed) },
+		func() *tiles.Fault { return run.checkEnd(Record{Signed: signed, Pinned: e.Pinned}) },
+		func() *tiles.Fault { return run.checkBefore(tree, withinSize(e.Before, tree.Size())) },
+		func() *tiles.Fault { return run.checkClaims(tree) },
+	} {
+		if wrong != nil {
+			break
+		}
+		wrong = check()
+	}
+	if wrong != nil {
+		return Sound{}, wrong
+	}
+	return Sound{run.result, signed, tree, state}, nil
+}
+
+// openCheckpoint verifies the checkpoint by the longer of the two chains.
+func openCheckpoint(e Leaves, own policy.Chain) (audit.Signed, *tiles.Fault) {
+	longer := own
+	if e.Pinned.Ref().Revision > own.Ref().Revision {
+		longer = e.Pinned
+	}
+	if own.Ref().Revision == 0 || longer.Place(own.Ref()) == policy.Foreign ||
+		longer.Deployment() != e.Pinned.Deployment() {
+		return audit.Signed{}, &tiles.Fault{Index: tiles.NoIndex, Why: "the audit log is empty or belongs to another " +
+			"deployment"}
+	}
+	signed, err := OpenCheckpoint(longer, e.Checkpoint)
+	if err != nil {
+		return audit.Signed{}, &tiles.Fault{Where: audit.PathCheckpoint, Index: tiles.NoIndex, Why: err.Error(), Err: err}
+	}
+	return signed, nil
+}
+
+// OpenCheckpoint verifies a signed checkpoint under the newest policy that lists its signer's key.
+func OpenCheckpoint(chain policy.Chain, text []byte) (audit.Signed, error) {
+	var first error
+	for revision := chain.Ref().Revision; revision > 0; revision-- {
+		doc, _ := chain.At(revision)
+		signed, err := audit.Open(text, chain.Deployment(), doc.LogKeys())
+		if err == nil {
+			return signed, nil
+		}
+		if first == nil {
+			first = err
+		}
+	}
+	return audit.Signed{}, first
+}
+
+// checkHead compares the leaves with the signed head.
+func checkHead(tree *tiles.Tree, signed audit.Signed) *tiles.Fault {
+	own, _ := tree.Head(tree.Size())
+	if own == signed.LogHead {
+		return nil
+	}
+	return &tiles.Fault{Where: audit.PathCheckpoint, Index: tiles.NoIndex, Err: audit.ErrForged,
+		Why: "the checkpoint does not match these events: some were removed, added or altered"}
+}
+
+// withinSize are the checkpoints that a record of this size can be compared with.
+func withinSize(before []Seen, size uint64) []Seen {
+	var within []Seen
+	for _, other := range before {
+		if other.Size <= size {
+			within = append(within, other)
+		}
+	}
+	return within
+}
+
+// Missing returns the checkpoints that this record does not reach or contradicts, unless a restore gives a reason.
+func (w Sound) Missing(before []Seen) []Seen {
+	run := &verification{result: w.Verified}
+	var lacking []Seen
+	for _, seen := range before {
+		if run.checkBefore(w.Tree, []Seen{seen}) != nil {
+			lacking = append(lacking, seen)
+		}
+	}
+	return lacking
+}

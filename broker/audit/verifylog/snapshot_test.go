@@ -1,0 +1,78 @@
+package verifylog
+
+import (
+	"bytes"
+	"errors"
+	"io/fs"
+	"slices"
+	"strings"
+	"testing"
+
+	"pim-ssh/broker/audit"
+	"pim-ssh/broker/audit/archive/carryover"
+	"pim-ssh/broker/audit/tiles"
+	"pim-ssh/broker/statement"
+)
+
+// archivedOnce returns a record that goes on behind its first bundle, with the carryover of that. The last report
+// names a head from before it.
+func archivedOnce(t *testing.T) (*ownedBroker, *carryover.Carryover) {
+	o := &ownedBroker{t, recorded(t)}
+	early, now := o.at(100).LogHead, o.state().Now()
+	for len(o.leaves) < audit.Width+2 {
+		o.file(o.report(statement.SessionRefused, early), now)
+	}
+	b, err := carryover.NewBuilder(nil)
+	for _, leaf := range o.leaves[:audit.Width] {
+		err = errors.Join(err, b.Add(leaf))
+	}
+	from, built := b.Carryover()
+	if err := errors.Join(err, built); err != nil {
+		t.Fatal(err)
+	}
+	return o, from
+}
+
+func without(prefix string, source audit.Source) audit.Source {
+	return func(name string) ([]byte, error) {
+		if strings.HasPrefix(name, prefix) {
+			return nil, fs.ErrNotExist
+		}
+		return source(name)
+	}
+}
+
+func TestARecordIsVerifiedFromItsCarryoverOn(t *testing.T) {
+	o, from := archivedOnce(t)
+	dropped := func(o *ownedBroker) Record {
+		r := o.record()
+		r.From, r.Source = from, without("tile/entries/000", r.Source)
+		return r
+	}
+	r := dropped(o)
+	r.Before = []Seen{{Signed: o.at(100)}}
+	if found, err := Verify(r, nil); err != nil || found.Events != 2 || len(found.Epochs) == 0 {
+		t.Errorf("%v: %d events, restores %v", err, found.Events, found.Epochs)
+	}
+	if _, err := VerifyLeaves(Leaves{All: leavesOf(o.leaves[audit.Width:]), Checkpoint: r.Signed.Text, From: from,
+		Before: r.Before, Pinned: r.Pinned, Now: later}); err != nil {
+		t.Errorf("as a backup: %v", err)
+	}
+
+	r.Source = without("tile/0/000", r.Source)
+	if _, err := Verify(r, nil); err == nil || !strings.Contains(err.Error(), "are missing") {
+		t.Errorf("without the tile under an earlier checkpoint: %v", err)
+	}
+	r = dropped(o)
+	r.Others = []audit.Signed{o.sign(statement.LogHead{Size: 100, Root: statement.HashOf(nil)}, statement.Hash{})}
+	if _, err := Verify(r, nil); !errors.Is(err, audit.ErrForked) {
+		t.Errorf("beside a fork in the archived part: %v", err)
+	}
+
+	forged := &ownedBroker{t, slices.Clone(o.leaves)}
+	forged.leaves[audit.Width+1] = bytes.Replace(o.leaves[audit.Width+1], []byte(`"web1"`), []byte(`"db1"`), 1)
+	var fault *tiles.Fault
+	if _, err := Verify(dropped(forged), nil); !errors.As(err, &fault) || fault.Index != audit.Width+1 {
+		t.Errorf("with a forged event: %v", err)
+	}
+}

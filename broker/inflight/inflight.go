@@ -1,0 +1,60 @@
+// Package inflight limits how much work is in progress at one time, in total and for each caller, so that one caller cannot
+// take all of it.
+//
+// It never waits: work over a limit is refused, and the caller says why. It remembers nothing of finished work.
+package inflight
+
+import "sync"
+
+// Limits are how many slots there are, and how many of them one key may hold. A limit of zero admits nothing.
+type Limits struct{ Total, PerKey int }
+
+// Counter counts the slots that are taken. The zero value has none taken. It is safe for concurrent use.
+type Counter[K comparable] struct {
+	mu    sync.Mutex // guards total and byKey
+	total int
+	byKey map[K]int
+}
+
+// Take takes a slot for a key, unless that would exceed a limit. Calling release again has no effect.
+func (c *Counter[K]) Take(key K, limits Limits) (release func(), ok bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.total >= limits.Total || c.byKey[key] >= limits.PerKey {
+		return nil, false
+	}
+	if c.byKey == nil {
+		c.byKey = map[K]int{}
+	}
+	c.total++
+	c.byKey[key]++
+	return sync.OnceFunc(func() { c.release(key) }), true
+}
+
+func (c *Counter[K]) release(key K) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.total--
+	c.byKey[key]--
+	if c.byKey[key] == 0 {
+		delete(c.byKey, key)
+	}
+}
+
+// Total returns how many slots are taken.
+func (c *Counter[K]) Total() int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.total
+}
+
+// Busiest returns the most slots that one key holds.
+func (c *Counter[K]) Busiest() int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	most := 0
+	for _, held := range c.byKey {
+		most = max(most, held)
+	}
+	return most
+}

@@ -1,0 +1,114 @@
+// Package poolenrol decides whether a machine may enrol in a pool of autoscaled hosts, and under which name.
+//
+// It checks the host's token against the pool's provisioning keys or cloud identity, its networks and its names. It is
+// trusted code, and pure. Brokers, hosts and clients all use it; pam/pool is what the enrolling machine runs.
+package poolenrol
+
+import (
+	"net/netip"
+	"slices"
+	"strings"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/idtoken/claims"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/refusal"
+	"pim-ssh/broker/statement"
+)
+
+// CheckToken refuses a host token that its pool does not admit under the current policy. It returns the last moment
+// at which a machine may enrol with it.
+func CheckToken(c policy.Chain, token statement.HostToken, o statement.Opened) (until statement.Time, err error) {
+	if err := CheckMember(c.Current(), token, o.Signers[0].Key); err != nil {
+		return 0, err
+	}
+	until = min(token.Expires, token.NotAfter)
+	if token.SignIn.IsZero() {
+		return until, nil
+	}
+	signIn, err := broker.Identify(c, o)
+	if err != nil {
+		return 0, err
+	}
+	return min(until, signIn.Until-1), nil
+}
+
+// CheckMember is CheckToken without the provider's signature, for a token that was verified before: it says
+// whether a policy still admits the host. signer is the key that signed the host token.
+func CheckMember(doc *policy.Document, token statement.HostToken, signer statement.Key) error {
+	pool, err := Find(doc, token.Pool, token.Name)
+	if err != nil {
+		return err
+	}
+	for _, address := range token.Addresses {
+		if !pool.HasAddress(ipOf(address)) {
+			return refusal.Refuse(refusal.Denied, "pool-address-outside", token.Pool, address, pool.Networks)
+		}
+	}
+	if pool.By == "" {
+		if !slices.Contains(pool.Keys, signer) || !token.SignIn.IsZero() {
+			return refusal.Refuse(refusal.Denied, "pool-key-unlisted", token.Pool, signer.Fingerprint())
+		}
+		return nil
+	}
+	name, err := InstanceName(doc, token, signer)
+	if err == nil && name != token.Name {
+		return refusal.Refuse(refusal.Denied, "pool-other-instance", token.Name, name)
+	}
+	return err
+}
+
+// Find returns a pool if the policy has it, and a name is in its pattern.
+func Find(doc *policy.Document, name statement.PoolName, host statement.HostName) (policy.Pool, error) {
+	switch pool, listed := doc.Pools[name]; {
+	case !listed:
+		return policy.Pool{}, refusal.Refuse(refusal.Missing, "pool-missing", name)
+	case !pool.Names.Matches(string(host)):
+		return policy.Pool{}, refusal.Refuse(refusal.Denied, "pool-name-outside", name, host, pool.Names)
+	default:
+		return pool, nil
+	}
+}
+
+// InstanceName returns the name that the provider's token in a host token gives the machine. It refuses a token that is
+// not of the pool's machine, or does not commit to signer. It does not verify the provider's signature.
+func InstanceName(doc *policy.Document, token statement.HostToken, signer statement.Key) (statement.HostName, error) {
+	pool := doc.Pools[token.Pool]
+	if token.SignIn.IsZero() || token.Person != pool.By {
+		return "", refusal.Refuse(refusal.Denied, "pool-other-machine", token.Pool, pool.By)
+	}
+	if _, err := claims.ReadSignIn(doc, token.Head, signer); err != nil {
+		return "", err
+	}
+	_, parsed, err := claims.ParseToken(doc, token.SignIn)
+	if err != nil {
+		return "", err
+	}
+	instance := parsed.Text(pool.Instance)
+	name, fits := pool.Names.With(instance)
+	if !fits {
+		return "", refusal.Refuse(refusal.Denied, "pool-instance-unfit", token.Pool, pool.Instance, claims.Shorten(instance))
+	}
+	return name, nil
+}
+
+// ipOf returns the IP address of "address" or "[address]:port"; the zero address for a name.
+func ipOf(address string) netip.Addr {
+	if inner, bracketed := strings.CutPrefix(address, "["); bracketed {
+		address, _, _ = strings.Cut(inner, "]")
+	}
+	ip, _ := netip.ParseAddr(address)
+	return ip
+}
+
+// CheckOutside refuses an operator's token that has a name of a pool, also as an address: a machine of the pool
+// could take that name and pose as this host.
+func CheckOutside(doc *policy.Document, token statement.HostToken) error {
+	for _, name := range append([]string{string(token.Name)}, token.Addresses...) {
+		host, _, _ := strings.Cut(strings.TrimPrefix(name, "["), ":")
+		if pool, taken := doc.PoolOf(strings.TrimRight(host, ".]")); taken {
+			return refusal.Refuse(refusal.Denied, "name-of-pool", name, pool)
+		}
+	}
+	return nil
+}

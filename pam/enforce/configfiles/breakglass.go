@@ -1,0 +1,111 @@
+package configfiles
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"pim-ssh/broker/policy"
+)
+
+// Break-glass lets custodians enter a host while no pim-ssh process answers. sshd itself demands several of their keys,
+// sudo has a rule for them, and systemd ends the session. Everything it needs is in files that root owns.
+
+const (
+	// CustodianKeysFile is the path of Plan.CustodianKeys.
+	CustodianKeysFile = "/etc/ssh/pim-ssh-breakglass"
+	// BreakglassUnitFile is the path of Plan.BreakglassUnit.
+	BreakglassUnitFile = "/etc/systemd/system/pim-breakglass@.service"
+	// EntriesDir has a file for each break-glass or console entry.
+	EntriesDir = "/var/lib/pim-ssh/entries"
+	// RecordingsDir is where sudo records the sessions of custodians.
+	RecordingsDir = "/var/lib/pim-ssh/recordings"
+)
+
+// CustodianSettings returns sshd's settings for the account breakglass. They override settings for everybody, such as
+// AllowUsers or ForceCommand, which must not keep custodians out.
+func (p Plan) CustodianSettings() []Setting {
+	return slices.Concat([]Setting{
+		// one for each key that is needed; sshd never accepts a key twice
+		{"AuthenticationMethods", strings.TrimSuffix(strings.Repeat("publickey,", p.Breakglass.Needed), ",")},
+		{"AuthorizedKeysFile", CustodianKeysFile},
+		{"AuthorizedKeysCommand", "none"},
+		{"AuthorizedPrincipalsFile", "none"},
+		{"AuthorizedPrincipalsCommand", "none"},
+		{"TrustedUserCAKeys", "none"},
+		// an unreadable list refuses every key, and inside a Match "none" is the name of a file
+		{"RevokedKeys", "/dev/null"},
+		{"PubkeyAuthentication", "yes"},
+		{"PubkeyAuthOptions", "none"},
+		// every sshd takes this name; PubkeyAcceptedAlgorithms came with OpenSSH 8.5
+		{"PubkeyAcceptedKeyTypes", p.custodianAlgorithms()},
+		{"MaxAuthTries", "20"}, // ssh offers every key in the ssh-agent
+	}, publicKeyAlone, []Setting{
+		{"AllowUsers", string(policy.BreakglassAccount)},
+		{"AllowGroups", "*"},
+		{"DenyUsers", "root"}, // replaces the users that are denied outside of Match blocks
+		{"DenyGroups", "root"},
+		{"ForceCommand", "none"},
+		{"ChrootDirectory", "none"},
+		{"PermitTTY", "yes"},
+		{"MaxSessions", "10"},
+		{"ExposeAuthInfo", "yes"},
+		{"PermitUserRC", "no"},
+	})
+}
+
+// custodianAlgorithms has Ed25519 only if a custodian needs it, so that a host which forbids it need make no exception.
+func (p Plan) custodianAlgorithms() string {
+	const others = "ecdsa-sha2-nistp256,ecdsa-sha2-nistp384,ecdsa-sha2-nistp521,sk-ecdsa-sha2-nistp256@openssh.com," +
+		"rsa-sha2-512,rsa-sha2-256"
+	for _, key := range p.Breakglass.Custodians {
+		if key.IsEd25519() {
+			return "ssh-ed25519,sk-ssh-ed25519@openssh.com," + others
+		}
+	}
+	return others
+}
+
+// custodiansBlock returns the Match block of the sshd drop-in for break-glass.
+func (p Plan) custodiansBlock() string {
+	if p.Breakglass == nil {
+		return ""
+	}
+	return matchUser(string(policy.BreakglassAccount), p.CustodianSettings())
+}
+
+// CustodianKeys returns the file with the number of keys needed and the custodians' keys. sshd and enter.sh read
+// it.
+func (p Plan) CustodianKeys() string {
+	var b strings.Builder
+	fmt.Fprintf(&b, "%s# needed: %d\n", header, p.Breakglass.Needed)
+	for _, name := range slices.Sorted(maps.Keys(p.Breakglass.Custodians)) {
+		fmt.Fprintf(&b, "restrict,pty %s %s\n", p.Breakglass.Custodians[name], name)
+	}
+	return b.String()
+}
+
+// BreakglassUnit returns the unit that holds a session of custodians. systemd ends it, whichever of our processes run.
+// It depends on no other unit, so that it starts on a machine that has not finished booting. Tools cannot stop it:
+// otherwise needrestart would, during an upgrade that custodians run in it.
+func (p Plan) BreakglassUnit() string {
+	longest := fmt.Sprint(int64(p.Breakglass.Longest))
+	return header + `[Unit]
+Description=Break-glass session %i
+Documentation=man:pim-hostd(8)
+DefaultDependencies=no
+IgnoreOnIsolate=yes
+RefuseManualStop=yes
+CollectMode=inactive-or-failed
+
+[Service]
+ExecStart=` + p.Platform.EnterProgram() + ` hold %i ` + longest + `
+ExecStopPost=` + p.Platform.EnterProgram() + ` left %i
+Slice=system.slice
+Delegate=yes
+SendSIGHUP=yes
+TimeoutStopSec=2s
+OOMPolicy=continue
+RuntimeMaxSec=` + longest + "s\n"
+}

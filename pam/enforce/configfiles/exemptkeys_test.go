@@ -1,0 +1,26 @@
+package configfiles
+
+import (
+	"strings"
+	"testing"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+func TestOnlyProgramsKeysOfGrantOnlyAccountsAreWritten(t *testing.T) {
+	p := db1(Debian())
+	p.ExemptKeys = []policy.ExemptKey{{Account: "deploy", Key: ca, Command: "dump"}}
+	if p.SSHD() != db1(Debian()).SSHD() || len(p.ExemptKeyFiles()) > 0 {
+		t.Errorf("the key of an account that no role gives here has an effect:\n%s", p.SSHD())
+	}
+	p.ExemptKeys[0].Account = "postgres"
+	if !strings.Contains(p.SSHD(), "AuthorizedKeysFile "+ExemptKeysDir+"/%u\n") ||
+		p.ExemptKeyFiles()["postgres"] != header+`restrict,command="dump" `+string(ca)+"\n" {
+		t.Errorf("%s%v", p.SSHD(), p.ExemptKeyFiles())
+	}
+	p.PeoplesKeys = []statement.Key{ca}
+	if p, refused := p.WithoutRefusedExemptions(); len(refused) != 1 || len(p.ExemptKeyFiles()) > 0 {
+		t.Errorf("a person's key: %v, %v", refused, p.ExemptKeyFiles())
+	}
+}

@@ -1,0 +1,48 @@
+package configfiles
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+func TestOwnKeyFiles(t *testing.T) {
+	p := db1(Debian())
+	if len(p.OwnKeyFiles()) > 0 || strings.Contains(p.SSHD(), "*,") {
+		t.Fatalf("a policy without own accounts has:\n%s%v", p.SSHD(), p.OwnKeyFiles())
+	}
+	p.ListedKeys = &ListedKeys{Directory: true, Except: []statement.Account{"robot"},
+		Keys: map[statement.Account][]statement.Key{"alice": {ca}, "made": {ca}, "robot": {ca}, "leaver": nil, "postgres": nil}}
+	p.ExemptKeys = []policy.ExemptKey{{Account: "leaver", Key: ca, Command: "dump"}, {Account: "svc", Key: ca, Command: "dump"}}
+	p = p.WithMadeAccounts([]statement.Account{"made", "zoe"})
+	want := map[statement.Account]string{"alice": header + string(ca) + "\n", "made": header,
+		"leaver": header + `restrict,command="dump" ` + string(ca) + "\n", directoryFile: header + "leaver:\nrobot:\nsvc:\n"}
+	if diff := cmp.Diff(want, p.OwnKeyFiles()); diff != "" {
+		t.Error(diff)
+	}
+	for _, ownMethods := range []bool{false, true} {
+		p.OwnAuthMethods = ownMethods
+		_, block, found := strings.Cut(p.SSHD(), "Match User alice,leaver,made\n")
+		if !found || strings.Contains(block, "AuthenticationMethods") == ownMethods {
+			t.Errorf("with the host's own methods %v:\n%s", ownMethods, p.SSHD())
+		}
+	}
+}
+
+func TestNobodyCanMakeThePrincipalsFileOfOwnAccounts(t *testing.T) {
+	_, file, found := strings.Cut(matchUser("*", db1(Debian()).CertificateSettings()), "AuthorizedPrincipalsFile ")
+	file = strings.TrimSpace(file)
+	if !found || !strings.HasPrefix(file, "/proc/") {
+		t.Fatalf("the file is %q", file)
+	}
+	if _, err := os.OpenFile(file, os.O_CREATE|os.O_WRONLY, 0o600); !errors.Is(err, fs.ErrNotExist) {
+		t.Errorf("making it: %v", err)
+	}
+}

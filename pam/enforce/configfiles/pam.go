@@ -1,0 +1,55 @@
+package configfiles
+
+import (
+	"path"
+	"slices"
+	"strings"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+const (
+	// PAMDir has a file for each PAM service.
+	PAMDir = "/etc/pam.d"
+	// EnforcingDir exists while a host enforces. It has an empty file for each of ModuleNames.
+	EnforcingDir = "/var/lib/pim-ssh/enforcing"
+	// ConsoleRefused is the name in EnforcingDir that makes the module refuse root at the machine's own console.
+	ConsoleRefused = ".console-refused"
+)
+
+// ModuleNames returns what the PAM module must refuse even while the agent is dead: the grant-only accounts, the
+// break-glass account unless custodians log in with their keys, and ConsoleRefused.
+func (p Plan) ModuleNames() []statement.Account {
+	names := slices.Clone(p.GrantOnly)
+	if p.Breakglass != nil {
+		names = append(names, policy.BreakglassAccount)
+	}
+	if p.Console == policy.ConsoleRefuses {
+		names = append(names, ConsoleRefused)
+	}
+	return names
+}
+
+// InsideLine must stand directly before each line that CallsSystemd. Without it pam_systemd moves a process out of its
+// grant's unit into a new session, which does not end with the window.
+const InsideLine = "session\t[success=1 default=ignore]\tpam_pim.so inside\n"
+
+// CallsSystemd reports whether a line of a PAM file calls pam_systemd.
+func CallsSystemd(line string) bool {
+	line, _, _ = strings.Cut(line, "#")
+	fields := strings.Fields(line)
+	return len(fields) > 2 && strings.EqualFold(strings.TrimPrefix(fields[0], "-"), "session") &&
+		slices.ContainsFunc(fields, func(word string) bool { return path.Base(word) == "pam_systemd.so" })
+}
+
+// NoPasswordLine stands first in sudo's auth phase. While the host enforces it refuses without a prompt, so that
+// pam_faillock counts nothing. It is ignored if the module is missing or older.
+const NoPasswordLine = "auth\t[maxtries=die default=ignore]\tpam_pim.so\n"
+
+// CustodianLine ends a PAM phase successfully for custodians, whose keys sshd has accepted, and ignores everybody else.
+// It must come first, so that /run/nologin, an expired account, a limit on groups or a dead logind cannot keep
+// custodians out.
+func CustodianLine(phase string) string {
+	return phase + "\t[success=done default=ignore]\tpam_pim.so breakglass\n"
+}

@@ -1,0 +1,202 @@
+package configfiles
+
+import (
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// The functions of this file edit PAM files that belong to others. Every other line keeps its text and its meaning:
+// a jump such as [success=2] counts lines, so one that passes a line of ours is counted again.
+
+// modulePhases are the phases in which a shared stack calls our module.
+var modulePhases = []string{"account", "session"}
+
+func moduleLine(phase string) string { return phase + "\trequired\tpam_pim.so\n" }
+
+// WithModuleLines returns a shared stack that calls our module first in each of its account and session phases. With
+// inside it also has InsideLine before each pam_systemd.
+func WithModuleLines(text string, inside bool) string {
+	s := parsePAMFile(WithoutModuleLines(text))
+	for _, phase := range modulePhases {
+		if slices.ContainsFunc(s, func(line pamLine) bool { return line.phase() == phase }) {
+			s = s.insert(s.startOf(phase), moduleLine(phase))
+		}
+	}
+	if inside {
+		return WithInsideLines(s.String())
+	}
+	return s.String()
+}
+
+// WithoutModuleLines undoes WithModuleLines. It also removes these lines if the system's tool wrote them.
+func WithoutModuleLines(text string) string {
+	return WithoutLines(text, moduleLine("account"), moduleLine("session"), InsideLine)
+}
+
+// WithInsideLines returns a PAM file with InsideLine before each pam_systemd.
+func WithInsideLines(text string) string {
+	s := parsePAMFile(text)
+	for i := 0; i < len(s); i++ {
+		if CallsSystemd(s[i].rule()) && (i == 0 || !s[i-1].is(InsideLine)) {
+			s = s.insert(i, InsideLine)
+		}
+	}
+	return s.String()
+}
+
+// WithNoPasswordLine returns a PAM file whose auth phase, if it has one, begins with NoPasswordLine.
+func WithNoPasswordLine(text string) string {
+	s := parsePAMFile(text)
+	first := slices.IndexFunc(s, func(line pamLine) bool { return line.phase() == "auth" || line.includes("auth") })
+	if first < 0 || s[first].is(NoPasswordLine) {
+		return text
+	}
+	s = parsePAMFile(WithoutLines(text, NoPasswordLine))
+	return s.insert(s.startOf("auth"), NoPasswordLine).String()
+}
+
+// WithoutLines returns a PAM file without these lines of ours, however they are spaced.
+func WithoutLines(text string, ours ...string) string {
+	s := parsePAMFile(text)
+	for i := len(s) - 1; i >= 0; i-- {
+		if slices.ContainsFunc(ours, s[i].is) {
+			s.recount(i, s[i].phase(), -1)
+			s = slices.Delete(s, i, i+1)
+		}
+	}
+	return s.String()
+}
+
+// CallsModule reports whether a shared stack calls our module once in each of its account and session phases, where no
+// other line can keep it from running. With inside, InsideLine must also follow it before each pam_systemd.
+func (p PAM) CallsModule(text string, inside bool) bool {
+	s := parsePAMFile(text)
+	for _, phase := range modulePhases {
+		var rules []string
+		for _, line := range s {
+			if line.phase() == phase || line.phase() == "@include" && len(rules) > 0 {
+				rules = append(rules, line.rule())
+			}
+		}
+		ours := pamLine(moduleLine(phase)).rule()
+		at := slices.Index(rules, ours)
+		if len(rules) > 0 && (at < 0 || slices.Contains(rules[at+1:], ours) || !p.mayPrecedeModule(rules[:at], phase)) {
+			return false
+		}
+	}
+	return !inside || WithInsideLines(text) == text
+}
+
+func (p PAM) mayPrecedeModule(rules []string, phase string) bool {
+	if phase == "account" {
+		return len(rules) == 0
+	}
+	if n := len(p.SessionStart); len(rules) >= n && slices.Equal(rules[:n], p.SessionStart) {
+		rules = rules[n:]
+	}
+	return !slices.ContainsFunc(rules, func(rule string) bool { return MayEnd(rule, phase) || CallsSystemd(rule) })
+}
+
+// MayEnd reports whether a line, with single spaces, can keep later lines from running. An account phase that ends with
+// a failure refuses. But sshd ignores a failed session phase, and sudo ignores one of the codes.
+func MayEnd(text, phase string) bool {
+	_, control, _ := strings.Cut(text, " ")
+	if values, bracketed := strings.CutPrefix(control, "["); bracketed {
+		values, _, _ = strings.Cut(values, "]")
+		return slices.ContainsFunc(strings.Fields(values), func(pair string) bool {
+			_, action, _ := strings.Cut(pair, "=")
+			return !slices.Contains([]string{"ok", "ignore", "bad", "reset"}, action) &&
+				(action != "die" || phase == "session")
+		})
+	}
+	control, _, _ = strings.Cut(control, " ")
+	return control != "required" && control != "optional" && (control != "requisite" || phase == "session")
+}
+
+// pamLine is a line of a PAM file as it is written, with the lines that a backslash joins to it.
+type pamLine string
+
+// rule returns the line without its comment, and with single spaces.
+func (l pamLine) rule() string {
+	text, _, _ := strings.Cut(strings.ReplaceAll(string(l), "\\\n", " "), "#")
+	return strings.Join(strings.Fields(text), " ")
+}
+
+func (l pamLine) is(other string) bool { return l.rule() == pamLine(other).rule() }
+
+// phase returns the first word as libpam reads it, or "" for a comment.
+func (l pamLine) phase() string {
+	first, _, _ := strings.Cut(l.rule(), " ")
+	return strings.ToLower(strings.TrimPrefix(first, "-"))
+}
+
+// includes reports whether the line stands for an unknown number of lines of a phase. A substack counts as one.
+func (l pamLine) includes(phase string) bool {
+	return l.phase() == "@include" || strings.HasPrefix(strings.ToLower(strings.TrimPrefix(l.rule(), "-")), phase+" include ")
+}
+
+type pamFile []pamLine
+
+func parsePAMFile(text string) (s pamFile) {
+	joins := false
+	for line := range strings.Lines(text) {
+		if joins {
+			s[len(s)-1] += pamLine(line)
+		} else {
+			s = append(s, pamLine(line))
+		}
+		joins = strings.HasSuffix(line, "\\\n") && !strings.Contains(line, "#")
+	}
+	return s
+}
+
+func (s pamFile) String() string {
+	var b strings.Builder
+	for _, line := range s {
+		b.WriteString(string(line))
+	}
+	return b.String()
+}
+
+// startOf returns where a phase that the file has begins. That is above the comments of its first line, because they may
+// open a block that the system's tool writes anew.
+func (s pamFile) startOf(phase string) int {
+	i := slices.IndexFunc(s, func(line pamLine) bool { return line.phase() == phase || line.includes(phase) })
+	for i > 0 && s[i-1][0] == '#' && !strings.HasPrefix(string(s[i-1]), "#%PAM") {
+		i--
+	}
+	return i
+}
+
+// insert adds a line. A jump that landed on the line at this place lands on the new one.
+func (s pamFile) insert(at int, line string) pamFile {
+	s.recount(at, pamLine(line).phase(), +1)
+	return slices.Insert(s, at, pamLine(line))
+}
+
+var (
+	controlPattern = regexp.MustCompile(`^\s*\S+\s+\[[^]]*\]`)
+	jumpPattern    = regexp.MustCompile(`=[1-9]\d{0,3}\b`)
+)
+
+// recount changes the jumps that pass a line which is added (+1) or removed (-1) at a place. It cannot count across an
+// include. A jump whose last skipped line is the removed one stays: insert makes none, so it was written for the line
+// behind ours.
+func (s pamFile) recount(at int, phase string, by int) {
+	between := 0
+	for i := at - 1; i >= 0 && !s[i].includes(phase); i-- {
+		if s[i].phase() != phase {
+			continue
+		}
+		control := controlPattern.FindString(string(s[i]))
+		s[i] = pamLine(jumpPattern.ReplaceAllStringFunc(control, func(jump string) string {
+			if n, _ := strconv.Atoi(jump[1:]); min(n, n+by) > between { // the pattern has digits only
+				return "=" + strconv.Itoa(n+by)
+			}
+			return jump
+		})) + s[i][len(control):]
+		between++
+	}
+}

@@ -1,0 +1,120 @@
+package configfiles
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+)
+
+// editedStacks are shared stacks with our lines. A line that begins with + is ours, and {1|2} is a jump without and with
+// them.
+var editedStacks = map[string]string{
+	"a line in the tool's block": `+account
+# here are the per-package modules (the "Primary" block)
+account required pam_access.so
+account [success=1 new_authtok_reqd=done default=ignore] pam_unix.so
+account requisite pam_deny.so
+account required pam_permit.so`,
+	"both phases in one file": `#%PAM-1.0
+auth [success=1 default=bad] pam_unix.so
+
++account
+account sufficient pam_localuser.so
++session
+Session optional pam_keyinit.so
++inside
+-session optional pam_systemd.so
+session [success=1 default=ignore] pam_succeed_if.so service in crond
+session required pam_unix.so
+`,
+	"a jump over pam_systemd": `#%PAM-1.0
++session
+session [success={2|3} ignore=1 default=ignore] pam_succeed_if.so uid=1
+# session optional pam_motd.so
+auth required pam_env.so
+session [success={1|2} default=ignore] pam_succeed_if.so \
+	user = zabbix
++inside
+session optional /lib/security/pam_systemd.so
+`,
+	"a jump that lands on pam_systemd": `+session
+session [success=1 default=ignore] pam_succeed_if.so service = cron
+session required pam_unix.so
++inside
+session optional pam_systemd.so
+`,
+	"an include before the first line": "+account\n@include company\naccount required pam_unix.so\n",
+	"no phase of ours":                 "auth required pam_unix.so\n",
+}
+
+func beforeAndAfter(marked string) (before, after string) {
+	ours := map[string]string{"+account\n": moduleLine("account"), "+session\n": moduleLine("session"), "+inside\n": InsideLine}
+	for line := range strings.Lines(marked) {
+		if ours[line] != "" {
+			after += ours[line]
+			continue
+		}
+		before += strings.NewReplacer("{1|2}", "1", "{2|3}", "2").Replace(line)
+		after += strings.NewReplacer("{1|2}", "2", "{2|3}", "3").Replace(line)
+	}
+	return before, after
+}
+
+func TestHandEditedStacksKeepTheirLines(t *testing.T) {
+	for sentence, marked := range editedStacks {
+		before, after := beforeAndAfter(marked)
+		if diff := cmp.Diff(after, WithModuleLines(before, true)) + cmp.Diff(before, WithoutModuleLines(after)); diff != "" {
+			t.Errorf("%s:\n%s", sentence, diff)
+		}
+		if pam := Debian().PAM; !pam.CallsModule(after, true) || before != after && pam.CallsModule(before, false) {
+			t.Errorf("%s: CallsModule is wrong", sentence)
+		}
+	}
+}
+
+func TestOnlyOurLinesAreRemoved(t *testing.T) {
+	const jump, systemd = "session [success=1 default=ignore] pam_succeed_if.so uid = 7\n", "session optional pam_systemd.so\n"
+	const theirs = "# account required pam_pim.so\naccount optional pam_pim.so\n"
+	for sentence, c := range map[string]struct{ text, want string }{
+		"as the tool spaces them":     {"account\trequired\t\t\tpam_pim.so \n" + theirs, theirs},
+		"behind a jump, as 0.2.0 did": {jump + InsideLine + systemd, jump + systemd},
+	} {
+		if diff := cmp.Diff(c.want, WithoutModuleLines(c.text)); diff != "" {
+			t.Errorf("%s:\n%s", sentence, diff)
+		}
+	}
+}
+
+func TestCallsModuleWantsLinesThatTakeEffect(t *testing.T) {
+	start, ours := strings.Join(Debian().PAM.SessionStart, "\n")+"\n", moduleLine("session")
+	for text, want := range map[string]bool{
+		start + "session optional pam_umask.so\n" + ours:    true,
+		"session sufficient pam_permit.so\n" + start + ours: false,
+		ours + start + ours: false,
+		InsideLine + "session optional pam_systemd.so\n" + ours:     false,
+		ours + "session optional pam_systemd.so\n":                  false,
+		"account sufficient pam_sss.so\n" + moduleLine("account"):   false,
+		moduleLine("account") + "account sufficient pam_sss.so\n\n": true,
+	} {
+		if got := Debian().PAM.CallsModule(text, true); got != want {
+			t.Errorf("%v for\n%s", got, text)
+		}
+	}
+}
+
+func FuzzModuleLinesAreUndone(f *testing.F) {
+	for _, marked := range editedStacks {
+		before, _ := beforeAndAfter(marked)
+		f.Add(before)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		if strings.Contains(text, "pam_pim.so") || strings.Contains(text, "9999") { // no stack has such a jump
+			return
+		}
+		with := WithModuleLines(text, true)
+		if WithoutModuleLines(with) != text || WithModuleLines(with, true) != with {
+			t.Errorf("%q becomes %q", text, with)
+		}
+	})
+}

@@ -1,0 +1,146 @@
+package configfiles
+
+import (
+	"maps"
+	"slices"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/doctor/finding"
+)
+
+// Plan is what one host must enforce. The zero Plan has no grant-only accounts and trusts no CA.
+type Plan struct {
+	Platform  Platform
+	GrantOnly []statement.Account // accounts that a role logs in as or runs commands as here: sorted, unique
+	Logins    []statement.Account // those of them that a role logs in as
+	People    []statement.Account // accounts of people, who may hold a grant: sorted, unique
+	CAs       []statement.Key     // the brokers' CA keys: sorted, unique
+	Permit    []policy.Permission // what any role here permits
+
+	GrantKeys  statement.KeyType  // what clients make for grants
+	Console    policy.ConsoleMode // whether root's password opens the console
+	Breakglass *policy.Breakglass // nil: no custodians
+
+	PeoplesKeys  []statement.Key // in no order
+	HasDirectory bool            // accounts that People lacks may hold grants too, by a provider's word
+
+	OwnLogins  bool        // a role here opens its holder's own account
+	ListedKeys *ListedKeys // nil: own accounts take what the host's sshd and PAM accept
+
+	RecordsLogins bool // a role here records its logins
+
+	Exempt     []Exempt           // from host.yaml
+	ExemptKeys []policy.ExemptKey // from host.yaml
+	Accept     []string           // from host.yaml: the names of accepted findings
+
+	CAFileShared    bool // sshd trusts CAFile for other accounts too, so it must have no key
+	OwnMaxAuthTries bool // the administrator has set it, and it stays
+	OwnLogLevel     bool // the administrator has set one that logs more than ours, and it stays
+
+	OwnCertificates string // where the administrator has set up certificates for sshd; "": nowhere
+	OwnAuthMethods  bool   // the administrator has set AuthenticationMethods, and it stays
+
+	UnknownSudoSettings []string // those of SudoSettings that this host's sudo does not have
+}
+
+// Exempt lets a service account run named commands without a grant. No role may give the account.
+type Exempt struct {
+	Account  statement.Account
+	As       statement.Account
+	Commands []policy.Command // exact ones; never ALL
+	Patterns []policy.Pattern
+}
+
+// For returns the plan for a host by its name and its labels, which an operator signed. It has nothing of host.yaml.
+func For(platform Platform, doc *policy.Document, name statement.HostName, labels map[string]string) Plan {
+	p := Plan{Platform: platform, CAs: doc.CAKeys(), GrantKeys: doc.GrantKeyType(), Console: doc.Console,
+		Breakglass: doc.Breakglass}
+	for _, role := range doc.Roles {
+		if role.Hosts.Selects(name, labels) {
+			p.GrantOnly = append(p.GrantOnly, role.GrantOnlyAccounts()...)
+			p.Logins = append(p.Logins, role.Accounts...)
+			p.Permit = append(p.Permit, role.Permit...)
+			p.OwnLogins = p.OwnLogins || role.OwnAccount != policy.OwnAccountNone
+			p.RecordsLogins = p.RecordsLogins ||
+				role.Record != policy.RecordNone && (len(role.Accounts) > 0 || role.OwnAccount != policy.OwnAccountNone)
+		}
+	}
+	for person := range maps.Values(doc.People) {
+		p.People = append(p.People, person.Account)
+		p.PeoplesKeys = append(p.PeoplesKeys, person.Keys...)
+	}
+	p.HasDirectory = doc.HasDirectoryAccounts()
+	p.GrantOnly, p.People, p.Permit = sortedSet(p.GrantOnly), sortedSet(p.People), sortedSet(p.Permit)
+	p.Logins = sortedSet(p.Logins)
+	return p
+}
+
+func sortedSet[T ~string](values []T) []T {
+	return slices.Compact(slices.Sorted(slices.Values(values)))
+}
+
+// WithAliases adds every account that has the uid of a grant-only account: another name with uid 0 is root too (authd
+// CVE-2024-9313).
+func (p Plan) WithAliases(uids map[statement.Account]uint32) Plan {
+	p.GrantOnly, p.Logins = withAliases(p.GrantOnly, uids), withAliases(p.Logins, uids)
+	return p
+}
+
+func withAliases(accounts []statement.Account, uids map[statement.Account]uint32) []statement.Account {
+	listed := map[uint32]bool{}
+	for _, account := range accounts {
+		if uid, exists := uids[account]; exists {
+			listed[uid] = true
+		}
+	}
+	all := slices.Clone(accounts)
+	for account, uid := range uids {
+		if listed[uid] {
+			all = append(all, account)
+		}
+	}
+	return sortedSet(all)
+}
+
+// WithoutRefusedExemptions removes the exemptions that would bypass grants, and returns a finding for each: those for
+// a person's own account, for a grant-only account, or for every command. The others stay, because a new policy
+// revision may give an account that host.yaml exempts.
+func (p Plan) WithoutRefusedExemptions() (Plan, []finding.Finding) {
+	var kept []Exempt
+	keys, refused := p.keysOfNoPerson()
+	for _, e := range p.Exempt {
+		var why, next string
+		switch {
+		case slices.Contains(p.People, e.Account):
+			why, next = "belongs to a user in the policy", "remove it from host.yaml, and give that user a role that allows the command"
+		case slices.Contains(p.GrantOnly, e.Account):
+			why, next = "is given by a role on this host", "remove it from host.yaml, or from the role's accounts"
+		case len(e.Commands)+len(e.Patterns) == 0 || slices.Contains(e.Commands, policy.All):
+			why, next = "must list exact commands, never ALL", "name each command with its arguments"
+		default:
+			kept = append(kept, e)
+			continue
+		}
+		refused = append(refused, finding.New(finding.ExemptionRefused, string(e.Account),
+			"host.yaml: exempt account "+string(e.Account)+" "+why, next))
+	}
+	p.Exempt, p.ExemptKeys = kept, keys
+	return p, refused
+}
+
+// Accepts reports whether host.yaml accepts a finding, and may.
+func (p Plan) Accepts(f finding.Finding) bool {
+	return f.IsAcceptable() && slices.Contains(p.Accept, f.Name())
+}
+
+// header is the first line of our files. It must not be reworded: Verify compares the files that an earlier release
+// wrote byte for byte.
+const header = "# Written by pim-hostd enforce from the signed policy; pim-hostd observe takes it away. Changes here are undone.\n"
+
+// NeedrestartDropIn is the path of Needrestart.
+const NeedrestartDropIn = "/etc/needrestart/conf.d/pim-ssh.conf"
+
+// Needrestart keeps needrestart, which package tools run after an upgrade, from restarting the units of grants and
+// custodians: that would kill their sessions.
+const Needrestart = header + `$nrconf{override_rc}{qr(^pim-(g-|breakglass))} = 0;` + "\n"

@@ -1,0 +1,161 @@
+package configfiles
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+const ca = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIKDBYuTm7bUvKSsr0e8s6Vg0o2H3K1lO7b9kOq3A6aZb"
+
+var document = &policy.Document{
+	Brokers: map[statement.BrokerName]policy.Broker{"b1": {CA: ca}},
+	People:  map[statement.Person]policy.PersonEntry{"alice": {Account: "alice"}},
+	Roles: map[statement.RoleName]policy.Role{
+		"db-admin": {
+			Hosts:    policy.Selector{Labels: map[string]string{"tier": "db"}},
+			Accounts: []statement.Account{"postgres"},
+			Sudo: []policy.SudoRule{{As: "root",
+				Commands: []policy.Command{"/usr/bin/systemctl restart postgresql"}}},
+		},
+		"web-deploy": {Hosts: policy.Selector{Labels: map[string]string{"tier": "web"}},
+			Accounts: []statement.Account{"deploy"}},
+	},
+}
+
+var backup = Exempt{"backup", "root", []policy.Command{"/usr/bin/rsync --server"}, nil}
+
+func db1(platform Platform, exempt ...Exempt) Plan {
+	p := For(platform, document, "db1", map[string]string{"tier": "db"})
+	p.Exempt = exempt
+	return p
+}
+
+// files returns the text of every file of a plan with custodians.
+func files(platform Platform) string {
+	p := db1(platform, backup)
+	p.Breakglass = &policy.Breakglass{Needed: 2, Longest: 14400,
+		Custodians: map[policy.CustodianName]statement.Key{"c1": ca, "c2": ca}}
+	var all strings.Builder
+	for _, f := range [][2]string{{SudoersDropIn, p.Sudoers()}, {SSHDDropIn, p.SSHD()}, {CAFile, p.CAKeys()},
+		{CustodianKeysFile, p.CustodianKeys()}, {BreakglassUnitFile, p.BreakglassUnit()},
+		{NeedrestartDropIn, Needrestart}, {PenaltiesDropIn, Penalties},
+		{PAMDir, InsideLine + CustodianLine("account") + CustodianLine("session")}} {
+		all.WriteString("-- " + f[0] + " --\n" + f[1])
+	}
+	return all.String()
+}
+
+// A changed byte makes every host rewrite the file at its upgrade, and reload sshd.
+func TestFilesOnDebianStayTheSame(t *testing.T) {
+	want, err := os.ReadFile("testdata/debian.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if diff := cmp.Diff(string(want), files(Debian())); diff != "" {
+		t.Error(diff)
+	}
+}
+
+func TestPlanForListsGrantOnlyAccounts(t *testing.T) {
+	for sentence, c := range map[string]struct {
+		labels map[string]string
+		want   []statement.Account
+	}{
+		"the accounts a role logs in as and runs as, on hosts it selects": {map[string]string{"tier": "db"},
+			[]statement.Account{"postgres", "root"}},
+		"nothing of a role that selects other hosts": {map[string]string{"tier": "web"},
+			[]statement.Account{"deploy"}},
+		"nobody on a host that no role reaches": {map[string]string{"tier": "mail"}, nil},
+	} {
+		t.Run(sentence, func(t *testing.T) {
+			if diff := cmp.Diff(c.want, For(Debian(), document, "h", c.labels).GrantOnly); diff != "" {
+				t.Error(diff)
+			}
+		})
+	}
+}
+
+func TestAliasesOfRootAreGrantOnly(t *testing.T) {
+	p := Plan{GrantOnly: []statement.Account{"root"}}.WithAliases(map[statement.Account]uint32{"root": 0, "toor": 0, "alice": 1000})
+	if diff := cmp.Diff([]statement.Account{"root", "toor"}, p.GrantOnly); diff != "" {
+		t.Error(diff)
+	}
+}
+
+func TestExemptAccountsAreChecked(t *testing.T) {
+	for sentence, c := range map[string]struct {
+		exempt  Exempt
+		refused bool
+	}{
+		"may run exact commands":            {Exempt{"backup", "root", []policy.Command{"/usr/bin/true"}, nil}, false},
+		"may not run ALL":                   {Exempt{"backup", "root", []policy.Command{policy.All}, nil}, true},
+		"must name at least one command":    {Exempt{"backup", "root", nil, nil}, true},
+		"may not be what a role logs in as": {Exempt{"postgres", "root", []policy.Command{"/usr/bin/true"}, nil}, true},
+		"may not be a person's own":         {Exempt{"alice", "root", []policy.Command{"/usr/bin/true"}, nil}, true},
+	} {
+		t.Run(sentence, func(t *testing.T) {
+			p := db1(Debian(), c.exempt)
+			if _, err := p.WithoutRefusedExemptions(); (err != nil) != c.refused {
+				t.Errorf("Check: %v, refused should be %v", err, c.refused)
+			}
+		})
+	}
+}
+
+// The tools that read the text check it: visudo, and cvtsudoers for its meaning.
+func TestSudoersMeansWhatItShould(t *testing.T) {
+	p := db1(Debian(), backup)
+	path := filepath.Join(t.TempDir(), "sudoers")
+	if err := os.WriteFile(path, []byte(p.Sudoers()), 0o440); err != nil {
+		t.Fatal(err)
+	}
+	if out, err := exec.Command("visudo", "-cqf", path).CombinedOutput(); err != nil {
+		t.Fatalf("visudo: %v: %s\n%s", err, out, p.Sudoers())
+	}
+	out, err := exec.Command("cvtsudoers", "-e", "-f", "sudoers", path).CombinedOutput()
+	if err != nil {
+		t.Fatalf("cvtsudoers: %v: %s", err, out)
+	}
+	for _, want := range []string{"ALL, !#0 ALL = (ALL : ALL) !ALL",
+		"backup ALL = (root) NOPASSWD: /usr/bin/rsync --server", "Defaults pam_acct_mgmt, pam_session", "!intercept",
+		"Defaults:ALL, !#0 passwd_tries=1, passprompt=\"pim-ssh: no grant"} {
+		if !strings.Contains(string(out), want) {
+			t.Errorf("sudoers does not mean %q:\n%s", want, out)
+		}
+	}
+	if deny, exempt := strings.Index(string(out), "!ALL"), strings.Index(string(out), "backup"); deny > exempt {
+		t.Error("the deny must come before what it must not void: last match wins")
+	}
+}
+
+func TestSSHDTrustsOurCAOnlyInMatchBlocks(t *testing.T) {
+	text := db1(Debian()).SSHD()
+	match := strings.Index(text, "Match User postgres,root\n")
+	if match < 0 || strings.Contains(text[:match], "TrustedUserCAKeys") || !strings.HasSuffix(text, "Match all\n") {
+		t.Errorf("CA outside Match, or Match left open:\n%s", text)
+	}
+	if strings.Contains(Plan{}.SSHD(), "CA") {
+		t.Error("the zero plan trusts a CA")
+	}
+}
+
+// A new policy revision may give an account that host.yaml exempts. The other exemptions stay.
+func TestRefusedExemptionKeepsTheOthers(t *testing.T) {
+	fine := Exempt{Account: "backup", As: "root", Commands: []policy.Command{"/usr/bin/true"}}
+	reached := fine
+	reached.Account = "postgres"
+	p, refused := Plan{GrantOnly: []statement.Account{"postgres"},
+		Exempt: []Exempt{reached, fine}}.WithoutRefusedExemptions()
+	if len(p.Exempt) != 1 || p.Exempt[0].Account != "backup" || len(refused) != 1 ||
+		refused[0].ID != "exemption_refused" || refused[0].Where != "postgres" {
+		t.Errorf("exempt are %+v, refused %+v", p.Exempt, refused)
+	}
+}

@@ -1,0 +1,52 @@
+package configfiles
+
+// rpmFileFormat prints a line for each package, and then one for each of its files.
+const rpmFileFormat = `package %{NAME}.%{ARCH} %{EVR}\n[%{FILEDIGESTS} %{FILENAMES}\n]`
+
+// Authselect is the PAM.Tool of the RHEL family. A host may lack it, or not use it.
+const Authselect = "authselect"
+
+// RHEL returns the platform of the RHEL family from version 9, and of Amazon Linux 2023. It names what differs from
+// Debian. LibExecDir does not: there it is a link to /usr/libexec/pim-ssh, because the PAM module has the path built in.
+func RHEL() Platform {
+	p := Debian()
+	p.CronDir, p.CronForAll = "/var/spool/cron", false
+	p.NSSSystemd = "/usr/lib64/libnss_systemd.so.2"
+	p.Settings = []string{"/etc/authselect/*", "/etc/authselect/custom/*/*", "/etc/sysconfig/sshd",
+		"/etc/crypto-policies/back-ends/opensshserver.config"}
+	p.PAM = PAM{
+		ModuleDir:           "/usr/lib64/security",
+		VendorDir:           "/usr/lib/pam.d",
+		AccountStack:        "password-auth",
+		SessionStack:        "password-auth",
+		NoninteractiveStack: "system-auth", // it calls pam_systemd too
+		Generated:           []string{"system-auth", "password-auth", "fingerprint-auth", "smartcard-auth", "switchable-auth"},
+		CronService:         "crond",
+		Tool:                Authselect,
+		StateDirs:           []string{"/var/lib/authselect"},
+		ProfileDir:          "/etc/authselect",
+	}
+	p.SSH = SSH{
+		Program:           "/usr/sbin/sshd",
+		SessionProgram:    "/usr/libexec/openssh/sshd-session",
+		PrivsepDir:        "/usr/share/empty.sshd",
+		Service:           "sshd.service",
+		Socket:            "sshd.socket",
+		ConnectionService: "sshd@.service",
+	}
+	p.Packages = Packages{
+		InstallCommand:   "dnf install",
+		ReinstallCommand: "dnf reinstall",
+		RemoveCommand:    "dnf remove",
+		Verify:           []string{"rpm", "--verify", "--nodeps", "--nomtime"},
+		ListFiles:        []string{"rpm", "--query", "--all", "--queryformat", rpmFileFormat},
+		HookDirs:         []string{"/etc/dnf", "/etc/yum.repos.d", "/etc/rpm", "/etc/pki/rpm-gpg"},
+		Host:             "pim-ssh-host",
+		SSHD:             "openssh-server",
+		Sudo:             "sudo",
+		NSSSystemd:       "systemd-libs",
+		Libc:             "glibc",
+		TimeSync:         "chrony",
+	}
+	return p
+}

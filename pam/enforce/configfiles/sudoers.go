@@ -1,0 +1,112 @@
+package configfiles
+
+import (
+	"slices"
+	"strings"
+
+	"pim-ssh/broker/policy"
+)
+
+const (
+	// SudoersFile is the first file that sudo reads.
+	SudoersFile = "/etc/sudoers"
+	// SudoersRSFile, if it exists, is what sudo-rs reads in place of SudoersFile.
+	SudoersRSFile = "/etc/sudoers-rs"
+	// SudoersDropIn is the path of Plan.Sudoers.
+	SudoersDropIn = "/etc/sudoers.d/zz-pim-ssh"
+	// GrantRulesDir has a sudoers file of the agent for each open grant.
+	GrantRulesDir = "/run/pim-ssh/sudoers.d"
+	// TerminalLogDir is where sudo opens its log of a recorded run's terminal, which pim-record then takes over.
+	TerminalLogDir = "/run/pim-ssh/iolog"
+)
+
+// Sudoers returns the sudo drop-in. It first denies everything to everybody but uid 0, whatever earlier files allow.
+// Then come the exemptions and the files of grants. The last matching rule wins in sudoers. It works without the agent.
+//
+// Classic sudo and sudo-rs read the rules alike, so a host that changes from one to the other stays closed. Only the
+// settings depend on the sudo. They have lines of their own, because a sudo skips a line that it does not understand.
+func (p Plan) Sudoers() string {
+	var b strings.Builder
+	b.WriteString(header)
+	// without an alias, because an earlier file could define one of that name
+	b.WriteString("ALL, !#0 ALL=(ALL:ALL) !ALL\n")
+	for _, e := range p.Exempt {
+		for _, c := range e.Commands {
+			b.WriteString(e.Account.Sudoers() + " ALL=(" + e.As.Sudoers() + ") NOPASSWD: " + c.Sudoers() + "\n")
+		}
+		for _, c := range e.Patterns {
+			b.WriteString(e.Account.Sudoers() + " ALL=(" + e.As.Sudoers() + ") NOPASSWD: " + c.Sudoers() + "\n")
+		}
+	}
+	b.WriteString(IncludeGrantRules)
+	b.WriteString(p.defaults(":ALL,!#0", noGrantSettings) + p.defaults(":ALL,!#0", callerSettings))
+	for _, account := range p.GrantOnly {
+		if account != "root" {
+			b.WriteString(p.defaults(":"+account.Sudoers(), roleAccountSettings))
+		}
+	}
+	for _, scope := range []string{"", "!ALL"} { // settings for commands override settings for all
+		b.WriteString(p.defaults(scope, pamPhaseSettings) + p.defaults(scope, pamServiceSettings))
+	}
+	return b.String() + p.custodiansRule()
+}
+
+// IncludeGrantRules is the line of the drop-in that makes sudo read the rules of grants.
+const IncludeGrantRules = "@includedir " + GrantRulesDir + "\n"
+
+// custodiansRule returns the last rule of sudoers: custodians may run everything, whatever other rules say. sudo
+// records their sessions, and continues if it cannot.
+func (p Plan) custodiansRule() string {
+	if p.Breakglass == nil {
+		return ""
+	}
+	name, recording := string(policy.BreakglassAccount), recordingSettings
+	if slices.Contains(p.UnknownSudoSettings, "!log_passwords") {
+		recording = recording[1:] // the input would hold the passwords that custodians type
+	}
+	return name + " ALL=(ALL:ALL) NOPASSWD: ALL\n" + p.defaults(":"+name, recording) +
+		p.defaults(":"+name, custodianSudoSettings)
+}
+
+// The settings of the drop-in, a line each.
+var (
+	noGrantSettings = []string{"passwd_tries=1", `passprompt="` + noGrantPrompt + `"`,
+		`authfail_message="` + noGrantFailure + `"`, "!runaspw"}
+	// Otherwise sudo -v asks for a password, and PAM is asked about another account than the caller's. sudo-rs knows
+	// these, so they count from the moment of a change. It lacks !runaspw, which would make it skip the line.
+	callerSettings = []string{"verifypw=any", "!targetpw", "!rootpw"}
+	// Without a password to ask for, sudo calls PAM also where no rule matches. So the agent can tell somebody in a
+	// role's account from where the role's sudo works.
+	roleAccountSettings = []string{"!authenticate"}
+	pamPhaseSettings    = []string{"pam_acct_mgmt", "pam_session", "pam_setcred", "!intercept"}
+	pamServiceSettings  = []string{"pam_service=sudo", "pam_login_service=sudo-i", "pam_askpass_service=sudo"}
+	// sudo loses the end of a pipe that it records, if the reader is slow.
+	recordingSettings = []string{"log_input", "log_output", "!log_stdout", "!log_stderr", "!log_passwords", "iolog_flush",
+		"!compress_io", "ignore_iolog_errors", "ignore_logfile_errors"}
+	custodianSudoSettings = []string{"iolog_dir=" + RecordingsDir, `iolog_file="%{seq}"`, "iolog_user=root",
+		"!requiretty", "!noexec"}
+)
+
+// SudoSettings returns every setting that the drop-in can have. None is needed of a sudo that does not know it: no
+// other file can then set it otherwise.
+func SudoSettings() []string {
+	return slices.Concat(noGrantSettings, callerSettings, roleAccountSettings, pamPhaseSettings, pamServiceSettings,
+		recordingSettings, custodianSudoSettings)
+}
+
+// defaults returns a line with those of the settings that this host's sudo knows, or nothing.
+func (p Plan) defaults(scope string, settings []string) string {
+	known := slices.DeleteFunc(slices.Clone(settings), func(s string) bool { return slices.Contains(p.UnknownSudoSettings, s) })
+	if len(known) == 0 {
+		return ""
+	}
+	return "Defaults" + scope + " " + strings.Join(known, ", ") + "\n"
+}
+
+// Texts of sudo if no rule matches. sudo then runs PAM's auth phase (see NoPasswordLine) before it refuses. Grants'
+// rules need no password, so on an enforcing host whoever is asked for one has no grant, and no password helps.
+// `sudo -n` does not ask, and a prompt set with -p stays. Both texts are written to /etc, so they must not be reworded.
+const (
+	noGrantPrompt  = "pim-ssh: no grant lets you do this. To ask for one: pim-ssh sudo COMMAND (no password helps: press Enter) "
+	noGrantFailure = "no grant; to ask for one: pim-ssh sudo COMMAND"
+)
