@@ -7,24 +7,24 @@ import (
 
 	"pim-ssh/cmd/pim-ssh/alerts"
 	"pim-ssh/cmd/pim-ssh/audit"
+	"pim-ssh/cmd/pim-ssh/audit/evidence"
+	"pim-ssh/cmd/pim-ssh/audit/play"
 	"pim-ssh/cmd/pim-ssh/audit/report"
+	"pim-ssh/cmd/pim-ssh/audit/standing"
 	"pim-ssh/cmd/pim-ssh/block"
 	"pim-ssh/cmd/pim-ssh/breakglass"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/cluster"
-	"pim-ssh/cmd/pim-ssh/evidence"
 	"pim-ssh/cmd/pim-ssh/hosts"
 	"pim-ssh/cmd/pim-ssh/login"
-	"pim-ssh/cmd/pim-ssh/phone"
-	"pim-ssh/cmd/pim-ssh/play"
 	"pim-ssh/cmd/pim-ssh/policy"
 	"pim-ssh/cmd/pim-ssh/requests"
 	"pim-ssh/cmd/pim-ssh/requests/eligibility"
 	"pim-ssh/cmd/pim-ssh/ssh"
-	"pim-ssh/cmd/pim-ssh/standing"
 	"pim-ssh/cmd/pim-ssh/sudo"
 	"pim-ssh/cmd/pim-ssh/totp"
 	"pim-ssh/cmd/pim-ssh/web"
+	"pim-ssh/cmd/pim-ssh/web/mobile"
 )
 
 // topHelp is the help of pim-ssh itself. It must fit one screen, and name exactly the commands that are not hidden.
@@ -74,7 +74,7 @@ func commands(env *cli.Env) *cobra.Command {
 
 	// Released versions had all of these at the top level, where they keep working.
 	for noun, members := range map[*cobra.Command][]constructor{
-		accountCommand(): {joinCommand, ssh.SetupCommand, whoamiCommand, login.LogoutCommand, totp.Command, phone.PasskeyCommand},
+		accountCommand(): {joinCommand, ssh.SetupCommand, whoamiCommand, login.LogoutCommand, totp.Command, mobile.PasskeyCommand},
 		accessCommand(): {ssh.Command, ssh.CertCommand, requests.PipelineCommand, renewCommand, requests.ReviewCommand,
 			eligibility.Command},
 		audit.Command(env):  {play.Command, evidence.Command, standing.Command, report.Command},
@@ -86,10 +86,10 @@ func commands(env *cli.Env) *cobra.Command {
 			root.AddCommand(hidden(member(env)))
 		}
 	}
-	mobile, browser := phone.Command(env), web.Command(env)
+	mobile, browser := mobile.Command(env), web.Command(env)
 	mobile.Use = "mobile"
 	browser.AddCommand(mobile)
-	root.AddCommand(browser, hidden(phone.Command(env)))
+	root.AddCommand(browser, hidden(mobile.Command(env)))
 
 	for _, cmd := range []*cobra.Command{requests.WithdrawCommand(env), requests.ReturnCommand(env), block.KeyCommand(env),
 		block.SubjectCommand(env), versionCommand(env), ssh.KnownHostsCommand(env), ssh.MatchCommand(env, requests.Requester(env))} {

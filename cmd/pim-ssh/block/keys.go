@@ -13,8 +13,8 @@ import (
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/audit/standing"
 	"pim-ssh/cmd/pim-ssh/cli"
-	"pim-ssh/cmd/pim-ssh/standing"
 )
 
 // KeyCommand is pim-ssh key, the older command for keys alone.

@@ -8,8 +8,8 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/audit/standing"
 	"pim-ssh/cmd/pim-ssh/cli"
-	"pim-ssh/cmd/pim-ssh/standing"
 )
 
 // removedKey is a key that one document lists for a person, and the next for nobody.

@@ -17,9 +17,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"pim-ssh/cmd/pim-ssh/audit"
+	"pim-ssh/cmd/pim-ssh/audit/play"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/login"
-	"pim-ssh/cmd/pim-ssh/play"
 )
 
 // Command is pim-ssh web.

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/audit/play"
 	"pim-ssh/cmd/pim-ssh/cli"
-	"pim-ssh/cmd/pim-ssh/play"
 	"pim-ssh/cmd/pim-ssh/web/layout"
 )
 

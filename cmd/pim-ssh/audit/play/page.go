@@ -14,8 +14,8 @@ import (
 	"pim-ssh/broker/recording/verify"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/audit"
+	"pim-ssh/cmd/pim-ssh/audit/play/screen"
 	"pim-ssh/cmd/pim-ssh/cli"
-	"pim-ssh/cmd/pim-ssh/play/screen"
 	"pim-ssh/cmd/pim-ssh/term"
 )
 

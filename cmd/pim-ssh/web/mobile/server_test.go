@@ -1,4 +1,4 @@
-package phone
+package mobile
 
 import (
 	"bufio"
@@ -208,7 +208,7 @@ func TestPageRefusesABrokersMachine(t *testing.T) {
 }
 
 func TestSettingsNameTheirMistakes(t *testing.T) {
-	if s, err := readSettings("../../../packaging/examples/page.yaml"); err != nil || s.Listen != ":443" {
+	if s, err := readSettings("../../../../packaging/examples/page.yaml"); err != nil || s.Listen != ":443" {
 		t.Errorf("the example: %+v, %v", s, err)
 	}
 	for text, want := range map[string]string{

@@ -10,7 +10,7 @@ import (
 	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker/statement"
-	"pim-ssh/cmd/pim-ssh/play/screen"
+	"pim-ssh/cmd/pim-ssh/audit/play/screen"
 )
 
 // cast is a terminal that writes asciicast v2. It gets what a real one would, so a cast is as harmless as playing.

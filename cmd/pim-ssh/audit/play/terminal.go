@@ -11,8 +11,8 @@ import (
 
 	"pim-ssh/broker/recording"
 	"pim-ssh/broker/recording/verify"
+	"pim-ssh/cmd/pim-ssh/audit/play/screen"
 	"pim-ssh/cmd/pim-ssh/cli"
-	"pim-ssh/cmd/pim-ssh/play/screen"
 	"pim-ssh/cmd/pim-ssh/term"
 )
 

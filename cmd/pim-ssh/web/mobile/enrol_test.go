@@ -1,4 +1,4 @@
-package phone
+package mobile
 
 import (
 	"crypto/sha256"

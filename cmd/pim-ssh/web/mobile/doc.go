@@ -1,4 +1,4 @@
-// Package phone implements the mobile approval server (pim-ssh web mobile), on which approvers decide requests from a
+// Package mobile implements the mobile approval server (pim-ssh web mobile), on which approvers decide requests from a
 // phone, and pim-ssh account passkey, which enrols a phone's passkey.
 //
 // The server never holds a key that can grant access. It drafts ordinary signed messages, a passkey signs them, and
@@ -7,4 +7,4 @@
 // anonymous client therefore cannot fill the server's memory, and a restart does not log users out.
 //
 // Read server.go first, then session.go and decision.go.
-package phone
+package mobile
