@@ -6,7 +6,7 @@
 // each broker signs it with its own log key.
 //
 // The caller must take the log keys from a verified policy. The package trusts nothing that a Source returns, and never
-// uses the disk or the network itself. Package tiles writes and reads the audit log's files, and package replay replays
+// uses the disk or the network itself. Package tiles writes and reads the audit log's files, and package verifylog replays
 // its decisions.
 //
 // Read checkpoint.go first, then extend.go.

@@ -86,9 +86,9 @@ func commands(env *cli.Env) *cobra.Command {
 			root.AddCommand(hidden(member(env)))
 		}
 	}
-	mobile, browser := mobile.Command(env), web.Command(env)
-	mobile.Use = "mobile"
-	browser.AddCommand(mobile)
+	onPhone, browser := mobile.Command(env), web.Command(env)
+	onPhone.Use = "mobile"
+	browser.AddCommand(onPhone)
 	root.AddCommand(browser, hidden(mobile.Command(env)))
 
 	for _, cmd := range []*cobra.Command{requests.WithdrawCommand(env), requests.ReturnCommand(env), block.KeyCommand(env),

@@ -266,7 +266,7 @@ func TestChangeIsPossibleOnlyWithItsAccess(t *testing.T) {
 	}
 }
 
-// rpmList is in the form in which rpm 4.18 prints plan.Packages.ListFiles.
+// rpmList is in the form in which rpm 4.18 prints configfiles.Packages.ListFiles.
 const rpmList = "package tool.noarch 1-1\n /usr/lib/tool\n" +
 	"6b86b273ff34fce19d6b804eff5a3f5747ada4eaa22f1d49c01e52ddb7875b4b /usr/bin/a tool\npackage gpg-pubkey.(none) a-b\n"
 

@@ -61,7 +61,7 @@ func (db packageDB) addVersion(pkg, version, digests string) {
 	db.packages[pkg] = Package{strings.ToValidUTF8(strings.TrimSpace(had.Version+" "+version), "?"), fmt.Sprintf("%x", sum[:8])}
 }
 
-// addRPM reads the output of plan.Packages.ListFiles.
+// addRPM reads the output of configfiles.Packages.ListFiles.
 func (db packageDB) addRPM(list string) {
 	for record := range strings.SplitSeq("\n"+list, "\npackage ") {
 		head, files, _ := strings.Cut(record, "\n")

@@ -15,7 +15,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Verify decides the events of all periods after one again, as replay.Verify does, and compares every file with what
+// Verify decides the events of all periods after one again, as verifylog.Verify does, and compares every file with what
 // follows from them. after may be the zero Period; any other the caller has verified. each gets the result of each sound
 // period, and a zero one for a lost period. Behind the first that is not sound, files are only compared with their lists. The error is Damage, or the place's.
 func (a *Archive) Verify(ctx context.Context, after Period, now statement.Time, each func(Period, verifylog.Verified)) error {

@@ -169,7 +169,7 @@ func (b *Backup) Leaves(yield func([]byte, error) bool) {
 	}
 }
 
-// Verify decides every event again, and checks the checkpoint and the carryover: see replay.Leaves.
+// Verify decides every event again, and checks the checkpoint and the carryover: see verifylog.Leaves.
 func (b *Backup) Verify(pinned policy.Chain, now statement.Time) (verifylog.Sound, error) {
 	sound, err := Verify(verifylog.Leaves{All: b.Leaves, Checkpoint: b.checkpoint, From: b.From, Pinned: pinned, Now: now})
 	return sound, b.blame(b.reading, err)

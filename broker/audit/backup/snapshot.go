@@ -44,7 +44,7 @@ func (f *Filing) Check(chain policy.Chain) error {
 	return err
 }
 
-// Verify is replay.VerifyLeaves for leaves whose carryover is not verified yet.
+// Verify is verifylog.VerifyLeaves for leaves whose carryover is not verified yet.
 func Verify(leaves verifylog.Leaves) (verifylog.Sound, error) {
 	all, filing := leaves.All, Filing{Of: leaves.From}
 	leaves.All = func(yield func([]byte, error) bool) {

@@ -141,7 +141,7 @@ func (l *eventLog) addIfAbout(id string, f *summary.Follower, e verifylog.Event)
 	}
 }
 
-// replayRecord is replay.Verify with errors for people. errNeedsArchive is no verdict on the record.
+// replayRecord is verifylog.Verify with errors for people. errNeedsArchive is no verdict on the record.
 func replayRecord(c *cli.Connection, r Record, from *carryover.Carryover, each func(verifylog.Event)) (verifylog.Verified, error) {
 	result, err := verifylog.Verify(verifylog.Record{Source: r.Source, Signed: r.Signed, Pinned: c.Chain(), Now: c.Clock(), From: from}, each)
 	if refusal := new(broker.Error); errors.Is(err, errNeedsArchive) && errors.As(err, &refusal) {

@@ -67,8 +67,8 @@ func TestOnlyDebianGoNamesWhatDebianHas(t *testing.T) {
 	}
 	for _, path := range append(inPAM, inHostd...) {
 		isTestSupport := strings.HasSuffix(filepath.Dir(path), "test") // such as hosttest and agenttest
-		if strings.HasSuffix(path, "_test.go") || isTestSupport || path == "../../enforce/plan/debian.go" ||
-			path == "../../enforce/plan/rhel.go" {
+		if strings.HasSuffix(path, "_test.go") || isTestSupport || path == "../../enforce/configfiles/debian.go" ||
+			path == "../../enforce/configfiles/rhel.go" {
 			continue
 		}
 		file, err := parser.ParseFile(positions, path, nil, parser.SkipObjectResolution)

@@ -1,7 +1,7 @@
 // Package tokenfile creates the token with which a machine enrols in a host pool. It runs on the machine itself or in a
 // provisioning system.
 //
-// It makes no decisions and does not use the network: brokers and clients verify each token with pools.CheckToken.
+// It makes no decisions and does not use the network: brokers and clients verify each token with poolenrol.CheckToken.
 package tokenfile
 
 import (
