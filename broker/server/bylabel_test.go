@@ -6,7 +6,6 @@ import (
 
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/brokertest"
-	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -63,7 +62,4 @@ func TestAHookLearnsWhichHostsLabelsCover(t *testing.T) {
 	file(ask, "map[tier:new] [new1]")
 	h.enrol("new2", "new")
 	file(h.deployment.Approve("bob", ask, nil), "map[tier:new] [new1 new2]")
-	if new(hookQuestion).setHosts(make([]fsm.EnrolledHost, maxHookHosts+1)) == nil {
-		t.Error("a question has no bound")
-	}
 }

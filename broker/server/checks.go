@@ -10,6 +10,7 @@ import (
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/server/hook"
 	"pim-ssh/broker/statement"
 )
 
@@ -19,7 +20,7 @@ type neededChecks struct {
 	person    statement.Person
 	role      policy.Role
 	at        statement.Time // when the role's hours must hold: now, or when the requested window begins
-	hook      hookQuestion
+	hook      hook.Question
 	code      string // to check against the sealed seed; "" for none
 	sealed    []byte
 	isRequest bool              // its source is recorded, for the alert new_network
@@ -32,7 +33,7 @@ func (s *Server) checksFor(state *fsm.State, proof statement.Proof, body stateme
 	signer fsm.Signer) *neededChecks {
 	doc := state.Chain().Current()
 	q := &neededChecks{person: signer.Person, at: s.now(),
-		hook: hookQuestion{Statement: proof, Person: signer.Person, SignIn: signer.SignIn}}
+		hook: hook.Question{Statement: proof, Person: signer.Person, SignIn: signer.SignIn}}
 	asked := statement.Request{}
 	switch b := body.(type) {
 	case statement.Request:
@@ -134,11 +135,11 @@ func (s *Server) askHook(ctx context.Context, q *neededChecks, command fsm.Comma
 	}); err != nil || !fine {
 		return nil, err
 	}
-	if err := q.hook.setHosts(covered); err != nil {
+	if err := q.hook.SetHosts(covered); err != nil {
 		return nil, err
 	}
 	q.hook.Source = command.Checks.Source
-	verdict, err := s.hooks.ask(ctx, *q.role.Hook, q.hook)
+	verdict, err := s.hooks.Ask(ctx, *q.role.Hook, q.hook)
 	if verdict == nil {
 		return nil, err
 	}

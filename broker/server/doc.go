@@ -11,7 +11,7 @@
 //   - Access control: the table in api/routes.go. authenticate.go identifies the caller, and requests.go selects the
 //     requests that they may see.
 //   - Submitting a signed message: statements.go, then checks.go for the checks that only a broker can make (allowed
-//     hours, totp.go, hook.go). forward.go passes the message to the leader.
+//     hours, totp.go, package hook). forward.go passes the message to the leader.
 //   - Streams: stream.go, then hoststream.go for hosts and personstream.go for users.
 //   - Background work, whose failure never blocks a decision: sweep.go records expired grants and requests,
 //     providerkeys.go fetches the keys of identity providers, and package publish writes the audit log files.

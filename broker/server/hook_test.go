@@ -1,10 +1,7 @@
 package server
 
 import (
-	"context"
-	"crypto/rand"
 	"encoding/base64"
-	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -13,231 +10,137 @@ import (
 	"testing"
 
 	"github.com/go-json-experiment/json"
-	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/server/hook"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/statement/signtest"
+	"pim-ssh/broker/totp"
 )
 
-// hookServer is a hook's HTTP server.
-type hookServer struct {
-	t      *testing.T
-	key    ssh.Signer
-	server *httptest.Server
-	asked  atomic.Pointer[hookQuestion]
+// hookedBroker is a test broker whose role web-deploy has a hook, with an answer that the test sets.
+type hookedBroker struct {
+	*limitedBroker
+	answer atomic.Pointer[string] // the answer's JSON after the evaluation
+	asked  atomic.Int32
+	last   atomic.Pointer[hook.Question]
 }
 
-func newHookServer(t *testing.T, answers func(s *hookServer, w http.ResponseWriter, asked hookQuestion)) *hookServer {
-	s := &hookServer{t: t, key: brokertest.Key(t)}
-	s.server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		var asked hookQuestion
-		if err := json.UnmarshalRead(r.Body, &asked); err != nil || r.Method != http.MethodPost {
-			t.Errorf("asked by %s: %v", r.Method, err)
+func newHookedBroker(t *testing.T, changes ...func(*policy.Role)) *hookedBroker {
+	h := &hookedBroker{}
+	key := brokertest.Key(t)
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		h.asked.Add(1)
+		var asked hook.Question
+		if err := json.UnmarshalRead(r.Body, &asked); err != nil {
+			t.Error(err)
 		}
-		s.asked.Store(&asked)
-		answers(s, w, asked)
+		h.last.Store(&asked)
+		body := fmt.Sprintf(`{"evaluation":%q,%s}`, asked.Evaluation, *h.answer.Load())
+		proof, err := statement.SignPayload(hook.SignatureKind, []byte(body), key)
+		if err != nil {
+			t.Error(err)
+		}
+		w.Header().Set(hook.SignatureHeader, base64.StdEncoding.EncodeToString(proof.Signatures[0]))
+		fmt.Fprint(w, body)
 	}))
-	t.Cleanup(s.server.Close)
-	return s
-}
-
-func (s *hookServer) hook() policy.Hook {
-	return policy.Hook{URL: s.server.URL + "/ask", Key: signtest.Public(s.key)}
-}
-
-// sign answers with a body under a namespace.
-func (s *hookServer) sign(w http.ResponseWriter, kind statement.Kind, key ssh.Signer, body string) {
-	proof, err := statement.SignPayload(kind, []byte(body), key)
-	if err != nil {
-		s.t.Error(err)
-		return
-	}
-	w.Header().Add(headerHookSignature, base64.StdEncoding.EncodeToString(proof.Signatures[0]))
-	fmt.Fprint(w, body)
-}
-
-// hookAnswers is a signed answer with these JSON members after the evaluation.
-func hookAnswers(words string) func(*hookServer, http.ResponseWriter, hookQuestion) {
-	return func(s *hookServer, w http.ResponseWriter, asked hookQuestion) {
-		s.sign(w, kindHook, s.key, fmt.Sprintf(`{"evaluation":%q,%s}`, asked.Evaluation, words))
-	}
-}
-
-func evaluation(t *testing.T) hookQuestion {
-	deployment := brokertest.New(t, nil)
-	return hookQuestion{Statement: deployment.Ask("alice", "db-admin", "db1", 60, deployment.Keys["alice"], nil),
-		Person: "alice", Role: "db-admin",
-		Hosts: []statement.HostName{"db1"}, Source: "192.0.2.7"}
-}
-
-// TestHookVerdicts has a hook allow, refuse and demand.
-func TestHookVerdicts(t *testing.T) {
-	for name, try := range map[string]struct {
-		words string
-		want  broker.HookVerdict
-	}{
-		"it allows":          {`"verdict":"allow"`, broker.HookVerdict{}},
-		"it allows, and why": {`"verdict":"allow","why":"INC-42 is open"`, broker.HookVerdict{Why: "INC-42 is open"}},
-		"it refuses":         {`"verdict":"refuse","why":"freeze"`, broker.HookVerdict{Refused: true, Why: "freeze"}},
-		"it demands two":     {`"verdict":"demand","approvals":2`, broker.HookVerdict{More: 2}},
-	} {
-		t.Run(name, func(t *testing.T) {
-			s, asked := newHookServer(t, hookAnswers(try.words)), evaluation(t)
-			got, err := newHookCaller(rand.Reader).ask(t.Context(), s.hook(), asked)
-			if err != nil {
-				t.Fatal(err)
-			}
-			received := s.asked.Load()
-			if try.want.Evaluation = received.Evaluation; *got != try.want || len(got.Evaluation) != 32 {
-				t.Errorf("got %+v, want %+v", *got, try.want)
-			}
-			asked.V, asked.Evaluation = 1, received.Evaluation
-			if fmt.Sprint(*received) != fmt.Sprint(asked) {
-				t.Errorf("it was asked %+v, want %+v", *received, asked)
-			}
-		})
-	}
-}
-
-// TestThreatHookEveryWrongAnswerRefuses has each wrong answer once.
-func TestThreatHookEveryWrongAnswerRefuses(t *testing.T) {
-	allow := func(evaluation string) string { return fmt.Sprintf(`{"evaluation":%q,"verdict":"allow"}`, evaluation) }
-	elsewhere := newHookServer(t, hookAnswers(`"verdict":"allow"`))
-	for name, try := range map[string]struct {
-		answers func(*hookServer, http.ResponseWriter, hookQuestion)
-		why     string
-	}{
-		"unsigned": {func(s *hookServer, w http.ResponseWriter, e hookQuestion) { fmt.Fprint(w, allow(e.Evaluation)) },
-			"not signed"},
-		"signed twice": {func(s *hookServer, w http.ResponseWriter, e hookQuestion) {
-			w.Header().Add(headerHookSignature, "AAAA")
-			s.sign(w, kindHook, s.key, allow(e.Evaluation))
-		}, "not signed"},
-		"signed with nothing": {func(s *hookServer, w http.ResponseWriter, e hookQuestion) {
-			w.Header().Set(headerHookSignature, "")
-			fmt.Fprint(w, allow(e.Evaluation))
-		}, "does not hold"},
-		"signed with no base64": {func(s *hookServer, w http.ResponseWriter, e hookQuestion) {
-			w.Header().Set(headerHookSignature, "!")
-			fmt.Fprint(w, allow(e.Evaluation))
-		}, "base64"},
-		"by another key": {func(s *hookServer, w http.ResponseWriter, e hookQuestion) {
-			s.sign(w, kindHook, brokertest.Key(t), allow(e.Evaluation))
-		}, "another key"},
-		"for another purpose": {func(s *hookServer, w http.ResponseWriter, e hookQuestion) {
-			s.sign(w, statement.KindDecision, s.key, allow(e.Evaluation))
-		}, "does not hold"},
-		"over other bytes": {func(s *hookServer, w http.ResponseWriter, e hookQuestion) {
-			s.sign(w, kindHook, s.key, allow(e.Evaluation)[:40])
-			fmt.Fprint(w, allow(e.Evaluation)[40:]+" ")
-		}, "does not hold"},
-		"to another evaluation": {func(s *hookServer, w http.ResponseWriter, e hookQuestion) {
-			s.sign(w, kindHook, s.key, allow(strings.Repeat("0", 32)))
-		}, "another evaluation"},
-		"huge": {func(s *hookServer, w http.ResponseWriter, e hookQuestion) {
-			s.sign(w, kindHook, s.key, allow(e.Evaluation)+strings.Repeat(" ", maxHookAnswer))
-		}, "larger than"},
-		"huge headers": {func(s *hookServer, w http.ResponseWriter, e hookQuestion) {
-			w.Header().Set("X-Filler", strings.Repeat("x", 8*maxHookAnswer))
-			s.sign(w, kindHook, s.key, allow(e.Evaluation))
-		}, "did not answer"},
-		"elsewhere": {func(s *hookServer, w http.ResponseWriter, e hookQuestion) {
-			w.Header().Set("Location", elsewhere.server.URL)
-			w.WriteHeader(http.StatusTemporaryRedirect)
-		}, "answered 307"},
-		"not found": {func(s *hookServer, w http.ResponseWriter, e hookQuestion) {
-			w.WriteHeader(http.StatusNotFound)
-			s.sign(w, kindHook, s.key, allow(e.Evaluation))
-		}, "answered 404"},
-		"broken off": {func(s *hookServer, w http.ResponseWriter, e hookQuestion) {
-			w.Header().Set("Content-Length", "100")
-			fmt.Fprint(w, "{")
-		}, "did not answer"},
-		"no JSON": {func(s *hookServer, w http.ResponseWriter, e hookQuestion) {
-			s.sign(w, kindHook, s.key, "ok")
-		}, "not understood"},
-		"an unknown member":       {hookAnswers(`"verdict":"allow","grant":true`), "not understood"},
-		"two verdicts":            {hookAnswers(`"verdict":"refuse","verdict":"allow"`), "not understood"},
-		"an unknown verdict":      {hookAnswers(`"verdict":"permit"`), "none that a hook may give"},
-		"no verdict":              {hookAnswers(`"why":"hm"`), "none that a hook may give"},
-		"a demand of nothing":     {hookAnswers(`"verdict":"demand"`), "none that a hook may give"},
-		"a demand of too many":    {hookAnswers(`"verdict":"demand","approvals":11`), "none that a hook may give"},
-		"a demand of minus one":   {hookAnswers(`"verdict":"demand","approvals":-1`), "none that a hook may give"},
-		"allowing with approvals": {hookAnswers(`"verdict":"allow","approvals":1`), "none that a hook may give"},
-		"escapes in the reason":   {hookAnswers(`"verdict":"allow","why":"\u001b[2J"`), "plain text"},
-		"a long reason": {hookAnswers(`"verdict":"allow","why":"` + strings.Repeat("x", 201) + `"`),
-			"plain text"},
-	} {
-		t.Run(name, func(t *testing.T) {
-			s := newHookServer(t, try.answers)
-			got, err := newHookCaller(rand.Reader).ask(t.Context(), s.hook(), evaluation(t))
-			if err == nil || got == nil || !got.Refused || got.More != 0 || !strings.Contains(got.Why, try.why) ||
-				len(got.Evaluation) != 32 {
-				t.Errorf("got %+v, %v: want a refusal that says %q", got, err, try.why)
-			}
-		})
-	}
-	if elsewhere.asked.Load() != nil {
-		t.Error("a redirect was followed")
-	}
-}
-
-// TestThreatHookSilenceRefuses has hooks that answer too late, slowly, and not at all.
-func TestThreatHookSilenceRefuses(t *testing.T) {
-	for name, begin := range map[string]func(http.ResponseWriter){
-		"late": func(http.ResponseWriter) {},
-		"a word, then silence": func(w http.ResponseWriter) {
-			fmt.Fprint(w, "{")
-			_ = http.NewResponseController(w).Flush()
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			over := make(chan struct{})
-			s := newHookServer(t, func(_ *hookServer, w http.ResponseWriter, _ hookQuestion) { begin(w); <-over })
-			t.Cleanup(func() { close(over) })
-			got, err := newHookCaller(rand.Reader).ask(t.Context(), s.hook(), evaluation(t))
-			if err == nil || !got.Refused || got.Why != "it did not answer" {
-				t.Errorf("got %+v, %v", got, err)
-			}
-		})
-	}
-	t.Run("nobody there", func(t *testing.T) {
-		s := newHookServer(t, hookAnswers(`"verdict":"allow"`))
-		s.server.Close()
-		got, err := newHookCaller(rand.Reader).ask(t.Context(), s.hook(), evaluation(t))
-		if err == nil || !got.Refused || got.Why != "it did not answer" {
-			t.Errorf("got %+v, %v", got, err)
+	t.Cleanup(server.Close)
+	h.limitedBroker = newLimitedBroker(t, func(r *policy.Role) {
+		requireCode(r)
+		r.Approvals, r.PlainKey = policy.Approvals{Count: 1, From: []policy.Name{"approvers"}}, false
+		r.Hook = &policy.Hook{URL: server.URL, Key: signtest.Public(key)}
+		for _, change := range changes {
+			change(r)
 		}
 	})
+	return h
 }
 
-// TestHooksAtOnceAreLimited fills all places with questions to a silent hook. The next question is refused at once.
-func TestHooksAtOnceAreLimited(t *testing.T) {
-	asked := make(chan struct{}, hooksPerPerson)
-	over := make(chan struct{})
-	s := newHookServer(t, func(*hookServer, http.ResponseWriter, hookQuestion) { asked <- struct{}{}; <-over })
-	hooks := newHookCaller(rand.Reader)
-	ctx, cancel := context.WithCancel(t.Context())
-	ended := make(chan error, hooksPerPerson)
-	question := evaluation(t)
-	for range hooksPerPerson {
-		go func() { _, err := hooks.ask(ctx, s.hook(), question); ended <- err }()
+func (h *hookedBroker) setAnswer(words string) { h.answer.Store(&words) }
+
+// TestHookRefusesOrDemandsApprovals has the hook refuse a request and a decision, and demand one more approval.
+func TestHookRefusesOrDemandsApprovals(t *testing.T) {
+	h := newHookedBroker(t)
+	seed := h.enrolCodes("alice")
+	h.setAnswer(`"verdict":"refuse","why":"freeze"`)
+	before := h.events()
+	refused := h.requestWithCode("alice", h.code(seed))
+	h.limitedBroker.mustRefuseWith(refused, "the hook of role web-deploy refused it (evaluation ")
+	last := h.last.Load()
+	if events := h.refusalsSince(before); len(events) != 1 || events[0].Checks.Hook.Evaluation != last.Evaluation ||
+		!strings.Contains(events[0].Why.String(), last.Evaluation+"): freeze") {
+		t.Errorf("the record says %+v", events)
 	}
-	for range hooksPerPerson {
-		<-asked
+	if last.Source != "127.0.0.1" || last.Person != "alice" || last.Role != "web-deploy" || last.Hosts[0] != "web1" ||
+		last.Statement.Hash() != refused.Hash() || last.Request != nil {
+		t.Errorf("it was asked %+v", *last)
 	}
-	got, err := hooks.ask(ctx, s.hook(), question)
-	if got != nil || broker.KindOf(err) != broker.Unavailable || len(ended) > 0 {
-		t.Errorf("one more gets %+v, %v, after %d others", got, err, len(ended))
+	h.setAnswer(`"verdict":"demand","approvals":1`)
+	// the next code is accepted already; after a move of the clock statements would be too old
+	unused, err := seed.Code(totp.StepAt(h.server.now()) + 1)
+	h.must(err)
+	ask := h.requestWithCode("alice", unused)
+	h.mustSubmit(ask)
+	h.setAnswer(`"verdict":"allow"`)
+	if answer := h.mustSubmit(h.deployment.Approve("bob", ask, nil)); answer.Grant != nil {
+		t.Error("one approval is enough, though the hook demanded one more")
 	}
-	cancel()
-	close(over)
-	for range hooksPerPerson {
-		if err := <-ended; err == nil || errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("one ended with %v", err)
-		}
+	if last = h.last.Load(); last.Person != "bob" || last.Request == nil || last.Request.Hash() != ask.Hash() {
+		t.Errorf("it was asked %+v", *last)
 	}
+	h.setAnswer(`"verdict":"refuse"`)
+	h.limitedBroker.mustRefuseWith(h.deployment.Approve("carol", ask, nil), "the hook of role web-deploy refused it")
+	h.setAnswer(`"verdict":"allow"`)
+	if answer := h.mustSubmit(h.deployment.Approve("carol", ask, nil)); answer.Grant == nil {
+		t.Error("two approvals are not enough")
+	}
+}
+
+// TestThreatHookIsAskedLast checks that the hook is not called for statements that are refused for another reason.
+func TestThreatHookIsAskedLast(t *testing.T) {
+	h := newHookedBroker(t)
+	seed := h.enrolCodes("alice")
+	h.setAnswer(`"verdict":"allow"`)
+	h.limitedBroker.mustRefuseWith(h.requestWithCode("alice", h.wrongCode(seed)), "the TOTP code is wrong")
+	h.limitedBroker.mustRefuseWith(h.requestWithCode("mallory", ""), "not eligible")
+	h.limitedBroker.mustRefuseWith(h.deployment.Ask("alice", "web-deploy", "web1", 365*24*3600,
+		h.deployment.Keys["alice"], nil), "longest")
+	stale := h.deployment.Ask("alice", "web-deploy", "web1", 60, h.deployment.Keys["alice"],
+		func(r *statement.Request) {
+			r.Created -= 600
+			r.Code = h.code(seed)
+		})
+	h.mustRefuse(stale, broker.Expired)
+	if n := h.asked.Load(); n != 0 {
+		t.Errorf("the hook was asked %d times", n)
+	}
+	ask := h.requestWithCode("alice", h.code(seed))
+	for range 3 {
+		h.mustSubmit(ask)
+	}
+	deny := h.deployment.Sign(statement.Decision{Head: h.deployment.Head(statement.KindDecision, "bob"),
+		Request: ask.Hash(), Verdict: statement.Deny}, "bob")
+	h.mustSubmit(deny)
+	if n := h.asked.Load(); n != 1 {
+		t.Errorf("the hook was asked %d times about one request", n)
+	}
+}
+
+// TestSilentHookRefuses has a hook that never answers.
+func TestSilentHookRefuses(t *testing.T) {
+	h := newHookedBroker(t)
+	seed := h.enrolCodes("alice")
+	silent := make(chan struct{})
+	hang := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { <-silent }))
+	t.Cleanup(func() { close(silent); hang.Close() })
+	h.revise(func(doc *policy.Document) {
+		role := doc.Roles["web-deploy"]
+		role.Hook = &policy.Hook{URL: hang.URL, Key: role.Hook.Key}
+		roles := map[statement.RoleName]policy.Role{"web-deploy": role, "db-admin": doc.Roles["db-admin"],
+			"root": doc.Roles["root"]}
+		doc.Roles = roles
+	})
+	h.limitedBroker.mustRefuseWith(h.requestWithCode("alice", h.code(seed)), "it did not answer") // it never does
 }

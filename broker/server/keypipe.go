@@ -17,6 +17,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/server/ratelimit"
 	"pim-ssh/broker/statement"
 )
 
@@ -26,7 +27,7 @@ import (
 // Limits of key pipes.
 const (
 	maxKeyPipes     = 128 // at once; this also paces a fleet that asks in the same moment
-	keyPipeWeight   = 20  // of a rateLimiter: a host gets 30 at once, and then one in 2 s
+	keyPipeWeight   = 20  // of a ratelimit.Limiter: a host gets 30 at once, and then one in 2 s
 	keyPipeDialTime = 4 * time.Second
 	keyPipeLife     = 15 * time.Second
 	maxToProvider   = 32 << 10 // bytes: a handshake and one request
@@ -37,7 +38,7 @@ const (
 type keyPipes struct {
 	slots  chan struct{}
 	from   addressSlots
-	byHost rateLimiter
+	byHost ratelimit.Limiter
 }
 
 // keyPipe connects an enrolled host to the address of an issuer's keys, until either side closes or a limit is reached.
@@ -49,7 +50,7 @@ func (s *Server) keyPipe(w http.ResponseWriter, r *http.Request) (any, error) {
 	}
 	tooMany := broker.Refusef(broker.Unavailable, "try again in a moment", "too many hosts are fetching identity "+
 		"provider keys at the same time")
-	if s.keyPipes.byHost.take(keyFiler(identity), s.now(), keyPipeWeight) != nil {
+	if s.keyPipes.byHost.Take(ratelimit.ForKey(identity), s.now(), keyPipeWeight) != nil {
 		return nil, tooMany
 	}
 	from, _ := netip.ParseAddrPort(r.RemoteAddr) // callers without an address share one

@@ -14,6 +14,7 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/hoststate"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/server/ratelimit"
 	"pim-ssh/broker/statement"
 )
 
@@ -81,7 +82,7 @@ func TestKeyPipeLeadsToTheIssuersKeysWithinItsLimits(t *testing.T) {
 		t.Errorf("an operator: %v", err)
 	}
 
-	for range 10 * rateBurst / keyPipeWeight {
+	for range 10 * ratelimit.DefaultBurst / keyPipeWeight {
 		if pipe, err = host.KeyPipe(t.Context(), "echo"); err != nil {
 			break
 		}

@@ -8,9 +8,9 @@ func (s *Server) LimitsUsed() map[string]float64 {
 		"streams":          max(float64(streams)/watchersTotal, float64(signedIn)/watchersSignedIn),
 		"statements":       float64(len(s.filing)) / maxFiling,
 		"large_statements": float64(len(s.large)) / maxLarge,
-		"statement_rate": max(s.knownKeys.mostUsed(s.now()), s.endKeys.mostUsed(s.now()),
-			s.signedIn.mostUsed(s.now()), s.signedInEnds.mostUsed(s.now())),
-		"hooks": s.hooks.used(),
+		"statement_rate": max(s.knownKeys.MostUsed(s.now()), s.endKeys.MostUsed(s.now()),
+			s.signedIn.MostUsed(s.now()), s.signedInEnds.MostUsed(s.now())),
+		"hooks": s.hooks.Used(),
 	}
 }
 

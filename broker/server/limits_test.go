@@ -12,6 +12,7 @@ import (
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/server/ratelimit"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/statement/signtest"
 )
@@ -27,29 +28,14 @@ func TestAKeyAtItsRateLimitStillEndsAccess(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
 	grant := s.grant("alice", "db-admin", "db1", brokertest.Key(t), "bob")
 	bob, later := signtest.Public(s.deployment.Keys["bob"]), brokertest.Now()+3000 // nothing is refilled before
-	s.must(s.server.knownKeys.take(keyFiler(bob), later, rateBurst*3/4))
+	s.must(s.server.knownKeys.Take(ratelimit.ForKey(bob), later, ratelimit.DefaultBurst*3/4))
 	s.wantUsed("statement_rate", 0.75)
-	s.must(s.server.knownKeys.take(keyFiler(bob), later, rateBurst/4))
+	s.must(s.server.knownKeys.Take(ratelimit.ForKey(bob), later, ratelimit.DefaultBurst/4))
 	s.mustRefuse(s.deployment.Ask("bob", "root", "db1", 60, brokertest.Key(t), nil), broker.Unavailable)
 	s.mustSubmit(s.endOf("bob", grant, statement.Revoke))
 
-	s.must(s.server.endKeys.take(keyFiler(bob), later, rateBurst))
+	s.must(s.server.endKeys.Take(ratelimit.ForKey(bob), later, ratelimit.DefaultBurst))
 	s.mustRefuse(s.endOf("bob", grant, statement.Revoke), broker.Unavailable)
-}
-
-func TestKeysThatFileNothingAreForgotten(t *testing.T) {
-	p, now := rateLimiter{keepAll: true}, brokertest.Now()
-	for _, step := range []struct {
-		key   filer
-		after statement.Seconds
-	}{{"a removed host's", 0}, {"a busy one", rateSweep}, {"another", rateSweep + 1}} {
-		if err := p.take(step.key, now.Add(step.after), rateBurst); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if len(p.buckets) != 2 || p.take("a busy one", now.Add(rateSweep+1), rateBurst) == nil {
-		t.Errorf("%v", p.buckets)
-	}
 }
 
 // An open stream goes on, and a revocation is filed and reaches its host.

@@ -23,6 +23,8 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/server/chunks"
 	"pim-ssh/broker/server/history"
+	"pim-ssh/broker/server/hook"
+	"pim-ssh/broker/server/ratelimit"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 )
@@ -107,7 +109,7 @@ type Server struct {
 	ca           ssh.Signer
 	identity     ed25519.PrivateKey // decrypts the seeds of codes
 	formerKeys   []ed25519.PrivateKey
-	hooks        *hookCaller
+	hooks        *hook.Caller
 	record       audit.Source
 	ownRecord    audit.Source
 	published    <-chan struct{}
@@ -134,12 +136,12 @@ type Server struct {
 	keyPipes     keyPipes
 	events       eventCache
 	encoded      encodedPolicies
-	knownKeys    rateLimiter // for the keys of people and hosts
-	endKeys      rateLimiter // for what people sign to take access away, whatever else they have filed
-	unknownKeys  rateLimiter // for all other keys: who makes new keys exhausts only the memory for those
-	signedIn     rateLimiter // for subjects and machines, whatever their keys
-	signedInEnds rateLimiter // to these what endKeys is to knownKeys
-	refusals     rateLimiter // see refusalFiler
+	knownKeys    ratelimit.Limiter // for the keys of people and hosts
+	endKeys      ratelimit.Limiter // for what people sign to take access away, whatever else they have filed
+	unknownKeys  ratelimit.Limiter // for all other keys: who makes new keys exhausts only the memory for those
+	signedIn     ratelimit.Limiter // for subjects and machines, whatever their keys
+	signedInEnds ratelimit.Limiter // to these what endKeys is to knownKeys
+	refusals     ratelimit.Limiter // see refusalSender
 	refusalSums  refusalSums
 	providers    providers
 	lastSeen     lastSeen
@@ -159,16 +161,16 @@ type Server struct {
 func New(config Config) *Server {
 	s := &Server{
 		cluster: config.Cluster, peer: config.Peer, peers: config.Peers, member: config.Member, ca: config.CA,
-		identity: config.Seeds, hooks: newHookCaller(config.Random), record: config.Record, now: config.Now,
+		identity: config.Seeds, hooks: hook.NewCaller(config.Random), record: config.Record, now: config.Now,
 		random: config.Random, log: config.Log, mux: http.NewServeMux(), filing: make(chan struct{}, maxFiling),
 		large: make(chan struct{}, maxLarge), reporting: make(chan struct{}, maxReporting), hostsPerPage: hostsPerPage,
-		knownKeys: rateLimiter{keepAll: true}, slotWait: headerTimeout, frameTimeout: frameTimeout,
+		knownKeys: ratelimit.Limiter{KeepAll: true}, slotWait: headerTimeout, frameTimeout: frameTimeout,
 		batches:    newBatchGate(),
 		sending:    make(chan struct{}, maxLargeAnswers),
-		endKeys:    rateLimiter{keepAll: true},
-		refusals:   rateLimiter{keepAll: true, burst: refusalBurst, refill: refusalRefill},
+		endKeys:    ratelimit.Limiter{KeepAll: true},
+		refusals:   ratelimit.Limiter{KeepAll: true, Burst: refusalBurst, Refill: refusalRefill},
 		providers:  providers{wake: make(chan struct{}, 1)},
-		keyPipes:   keyPipes{slots: make(chan struct{}, maxKeyPipes), byHost: rateLimiter{keepAll: true}},
+		keyPipes:   keyPipes{slots: make(chan struct{}, maxKeyPipes), byHost: ratelimit.Limiter{KeepAll: true}},
 		formerKeys: config.FormerSeeds,
 		stopping:   make(chan struct{}), history: config.History, deliveries: config.Deliveries,
 	}

@@ -17,6 +17,7 @@ import (
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/idtoken/issuer/issuertest"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/server/ratelimit"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/statement/signtest"
 )
@@ -285,8 +286,8 @@ func TestTheRateOfSignInsIsCountedBySubject(t *testing.T) {
 	id := d.signIn("zoe@corp", "id-zoe", "dba").granted()
 	d.mustRefuse(d.signIn("yann@corp", "id-yann").asks(), broker.Missing)
 	later := brokertest.Now().Add(600)
-	for _, who := range []filer{"corp:id-zoe", "the group of all users from corp who have no access in the policy"} {
-		d.must(d.server.signedIn.take(who, later, rateBurst))
+	for _, who := range []ratelimit.Sender{"corp:id-zoe", "the group of all users from corp who have no access in the policy"} {
+		d.must(d.server.signedIn.Take(who, later, ratelimit.DefaultBurst))
 	}
 	zoe := d.signIn("zoe.new@corp", "id-zoe", "dba")
 	d.mustRefuseWith(zoe.asks(), "exceeded the rate limit")

@@ -15,6 +15,7 @@ import (
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/server/ratelimit"
 	"pim-ssh/broker/statement"
 )
 
@@ -124,15 +125,15 @@ func (s *Server) propose(ctx context.Context, proof statement.Proof, command fsm
 	}
 	var before uint64
 	var checks *neededChecks
-	var limiter *rateLimiter
-	var who, refusalsOf filer
+	var limiter *ratelimit.Limiter
+	var who, refusalsOf ratelimit.Sender
 	var refused error
 	signsPolicies := false
 	look := func(state *fsm.State) {
 		before = state.Index()
 		signsPolicies = large && slices.Contains(policyKeys(state.Chain()), key)
 		limiter, who = s.allowanceOf(state, command, key, signer)
-		refusalsOf = refusalFiler(state, signer)
+		refusalsOf = refusalSender(state, signer)
 		if checks, refused = nil, nil; state.Chain().Current().As(signer.SignIn).HoldsKeyOrPasskey(signer.Person, key) {
 			checks, refused = s.checksFor(state, proof, body, signer), checkReviewable(state, body, signer, s.now())
 		}
@@ -149,17 +150,17 @@ func (s *Server) propose(ctx context.Context, proof statement.Proof, command fsm
 			"key %s does not belong to a steward or a custodian", key.Fingerprint())
 	}
 	if fsm.EnrolsInPool(body) { // a machine of a pool can sign with a new key each time
-		command.Checks.Source, who = source.String(), filer("the address "+source.String())
+		command.Checks.Source, who = source.String(), ratelimit.Sender("the address "+source.String())
 	}
 	if err := s.refuseUnrecorded(ctx, refusalsOf, command); err != nil {
 		return filed{}, err
 	}
-	weight := weight(proof.Payload)
-	if err := limiter.take(who, s.now(), weight); err != nil {
+	weight := ratelimit.Weight(proof.Payload)
+	if err := limiter.Take(who, s.now(), weight); err != nil {
 		return filed{}, err
 	}
 	if err := cmp.Or(s.checkClusterChange(ctx, command), s.checkArchive(ctx, body)); err != nil {
-		limiter.refund(who, weight)
+		limiter.Refund(who, weight)
 		return filed{}, err
 	}
 	if command, err = s.addChecks(ctx, checks, command, source); err != nil {
@@ -168,7 +169,7 @@ func (s *Server) propose(ctx context.Context, proof statement.Proof, command fsm
 	outcome, err := s.cluster.Propose(ctx, command)
 	isSummed := s.refusalSums.count(err, s.now())
 	if outcome.Index < before && !(isSummed && command.Checks.Hook != nil) { // no loop may ask a hook without limit
-		limiter.refund(who, weight)
+		limiter.Refund(who, weight)
 	}
 	return filed{outcome, outcome.Index >= before}, err
 }

@@ -1,4 +1,4 @@
-package server
+package hook
 
 import (
 	"fmt"
@@ -9,7 +9,7 @@ import (
 )
 
 func TestNoPersonAndNoHookTakesEverySlot(t *testing.T) {
-	var h hookCaller
+	var h Caller
 	var releases []func()
 	fill := func(person func(int) fsm.Holder, url func(int) string) int {
 		for n := 0; ; n++ {
@@ -25,8 +25,8 @@ func TestNoPersonAndNoHookTakesEverySlot(t *testing.T) {
 	if n := fill(func(int) fsm.Holder { return "alice" }, anyURL); n != hooksPerPerson {
 		t.Errorf("one person has %d slots", n)
 	}
-	if n := fill(anybody, func(int) string { return "hangs" }); n != hooksPerURL || h.used() != 1 {
-		t.Errorf("one hook has %d slots, and %v is used", n, h.used())
+	if n := fill(anybody, func(int) string { return "hangs" }); n != hooksPerURL || h.Used() != 1 {
+		t.Errorf("one hook has %d slots, and %v is used", n, h.Used())
 	}
 	if fill(anybody, anyURL); len(releases) != hooksAtOnce {
 		t.Errorf("%d slots in all", len(releases))
@@ -34,7 +34,7 @@ func TestNoPersonAndNoHookTakesEverySlot(t *testing.T) {
 	for _, release := range releases {
 		release()
 	}
-	if h.used() != 0 || h.slots.byPerson.Total() != 0 {
-		t.Errorf("%v of the limit and %d slots stay taken", h.used(), h.slots.byPerson.Total())
+	if h.Used() != 0 || h.slots.byPerson.Total() != 0 {
+		t.Errorf("%v of the limit and %d slots stay taken", h.Used(), h.slots.byPerson.Total())
 	}
 }

@@ -1,4 +1,4 @@
-package server
+package hook
 
 import (
 	"bytes"
@@ -20,12 +20,12 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// headerHookSignature carries the signature of a hook's answer: base64 of an SSHSIG blob over the body's exact bytes,
+// SignatureHeader carries the signature of a hook's answer: base64 of an SSHSIG blob over the body's exact bytes,
 // in the namespace hook@pim-ssh.
-const headerHookSignature = "PIM-Hook-Signature"
+const SignatureHeader = "PIM-Hook-Signature"
 
-// kindHook is the namespace of hooks' signatures, which keeps them apart from all others.
-const kindHook statement.Kind = "hook"
+// SignatureKind is the namespace of hooks' signatures, which keeps them apart from all others.
+const SignatureKind statement.Kind = "hook"
 
 // Limits of a call to a hook.
 const (
@@ -35,8 +35,8 @@ const (
 	maxWhy        = 200      // bytes
 )
 
-// hookQuestion is the question to a hook, as JSON in the body of a POST.
-type hookQuestion struct {
+// Question is the question to a hook, as JSON in the body of a POST.
+type Question struct {
 	V          int                  `json:"v"`
 	Evaluation string               `json:"evaluation"` // 32 random hex digits, which the answer must repeat
 	Statement  statement.Proof      `json:"statement"`  // the request or decision, as its author signed it
@@ -49,9 +49,9 @@ type hookQuestion struct {
 	SignIn     *policy.SignIn       `json:"sign_in,omitzero"` // what the statement's token says
 }
 
-// setHosts sets the hosts that a request by label covers. It refuses too many: a hook that judges by hosts would allow
+// SetHosts sets the hosts that a request by label covers. It refuses too many: a hook that judges by hosts would allow
 // those that were left out.
-func (q *hookQuestion) setHosts(covered []fsm.EnrolledHost) error {
+func (q *Question) SetHosts(covered []fsm.EnrolledHost) error {
 	if len(covered) > maxHookHosts {
 		return broker.Refusef(broker.Denied, "narrow the request with more labels, or name the hosts",
 			"the labels match %d hosts, but the hook of role %s can be asked about at most %d", len(covered), q.Role, maxHookHosts)
@@ -80,16 +80,16 @@ type hookAnswer struct {
 	Why        string      `json:"why,omitzero"`
 }
 
-// hookCaller calls the hooks of roles, a limited number at once. It is safe for concurrent use.
-type hookCaller struct {
+// Caller calls the hooks of roles, a limited number at once. It is safe for concurrent use.
+type Caller struct {
 	random io.Reader
 	client *http.Client
 	slots  slots
 }
 
-// newHookCaller makes a caller of hooks. Random makes the ids of evaluations.
-func newHookCaller(random io.Reader) *hookCaller {
-	return &hookCaller{
+// NewCaller makes a caller of hooks. Random makes the ids of evaluations.
+func NewCaller(random io.Reader) *Caller {
+	return &Caller{
 		random: random,
 		client: &http.Client{
 			Transport: &http.Transport{
@@ -102,10 +102,10 @@ func newHookCaller(random io.Reader) *hookCaller {
 	}
 }
 
-// ask asks a role's hook. Anything but a well-formed answer to this question in time, signed by the hook's key, is a
+// Ask asks a role's hook. Anything but a well-formed answer to this question in time, signed by the hook's key, is a
 // refusal; the error says more about it for this broker's journal. When too many hooks are being asked the verdict is
 // nil.
-func (h *hookCaller) ask(ctx context.Context, hook policy.Hook, about hookQuestion) (*broker.HookVerdict, error) {
+func (h *Caller) Ask(ctx context.Context, hook policy.Hook, about Question) (*broker.HookVerdict, error) {
 	release, err := h.slots.take(fsm.Signer{Person: about.Person, SignIn: about.SignIn}.Holder(), hook.URL)
 	if err != nil {
 		return nil, err
@@ -135,7 +135,7 @@ type answerFault string
 
 func (s answerFault) Error() string { return string(s) }
 
-func (h *hookCaller) answer(ctx context.Context, hook policy.Hook, about hookQuestion) (hookAnswer, error) {
+func (h *Caller) answer(ctx context.Context, hook policy.Hook, about Question) (hookAnswer, error) {
 	ctx, cancel := context.WithTimeout(ctx, hookTimeout)
 	defer cancel()
 	body, err := json.Marshal(about, json.Deterministic(true))
@@ -162,7 +162,7 @@ func (h *hookCaller) answer(ctx context.Context, hook policy.Hook, about hookQue
 	if len(data) > maxHookAnswer {
 		return hookAnswer{}, answerFault(fmt.Sprintf("its answer is larger than %d bytes", maxHookAnswer))
 	}
-	if err := signedBy(hook.Key, data, response.Header.Values(headerHookSignature)); err != nil {
+	if err := signedBy(hook.Key, data, response.Header.Values(SignatureHeader)); err != nil {
 		return hookAnswer{}, err
 	}
 	return decodeHookAnswer(data, about.Evaluation)
@@ -177,7 +177,7 @@ func signedBy(key statement.Key, data []byte, signatures []string) error {
 	if err != nil {
 		return answerFault("its answer's signature is not in base64")
 	}
-	signers, err := statement.OpenPayload(kindHook, statement.Proof{Payload: data, Signatures: [][]byte{blob}})
+	signers, err := statement.OpenPayload(SignatureKind, statement.Proof{Payload: data, Signatures: [][]byte{blob}})
 	if err != nil || len(signers) != 1 {
 		return errors.Join(answerFault("its answer's signature does not hold"), err)
 	}

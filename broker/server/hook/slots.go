@@ -1,4 +1,4 @@
-package server
+package hook
 
 import (
 	"pim-ssh/broker"
@@ -32,7 +32,7 @@ func (s *slots) take(person fsm.Holder, url string) (release func(), err error) 
 		"too many hook calls are in progress")
 }
 
-// used returns how much of the limit of calls is used, in all or by the busiest hook, from 0 to 1.
-func (h *hookCaller) used() float64 {
+// Used returns how much of the limit of calls is used, in all or by the busiest hook, from 0 to 1.
+func (h *Caller) Used() float64 {
 	return max(float64(h.slots.byURL.Total())/hooksAtOnce, float64(h.slots.byURL.Busiest())/hooksPerURL)
 }

@@ -1,4 +1,4 @@
-package server
+package hook
 
 import (
 	"bytes"
@@ -29,7 +29,7 @@ func TestHookAnswerSignedBySSHKeygen(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := newHookServer(t, func(s *hookServer, w http.ResponseWriter, asked hookQuestion) {
+	s := newHookServer(t, func(s *hookServer, w http.ResponseWriter, asked Question) {
 		body := fmt.Sprintf(`{"evaluation":%q,"verdict":"demand","approvals":1,"why":"freeze"}`, asked.Evaluation)
 		sign := exec.Command("bash", "-c", `ssh-keygen -Y sign -n hook@pim-ssh -f "$1" | grep -v -- ----- | tr -d '\n'`,
 			"bash", file)
@@ -38,12 +38,12 @@ func TestHookAnswerSignedBySSHKeygen(t *testing.T) {
 		if err != nil {
 			t.Error(err)
 		}
-		w.Header().Set(headerHookSignature, string(bytes.TrimSpace(signature)))
+		w.Header().Set(SignatureHeader, string(bytes.TrimSpace(signature)))
 		fmt.Fprint(w, body)
 	})
 	hook := s.hook()
 	hook.Key = key
-	if got, err := newHookCaller(rand.Reader).ask(t.Context(), hook, evaluation(t)); err != nil || got.Refused ||
+	if got, err := NewCaller(rand.Reader).Ask(t.Context(), hook, evaluation(t)); err != nil || got.Refused ||
 		got.More != 1 || got.Why != "freeze" {
 		t.Errorf("got %+v, %v", got, err)
 	}

@@ -1,0 +1,108 @@
+package ratelimit
+
+import (
+	"fmt"
+	"testing"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/statement/signtest"
+)
+
+func TestEachKeyHasItsOwnLimit(t *testing.T) {
+	mallory, alice := signtest.Public(brokertest.Key(t)), signtest.Public(brokertest.Key(t))
+	var p Limiter
+	now := brokertest.Now()
+	for i := range DefaultBurst {
+		if err := p.Take(ForKey(mallory), now, 1); err != nil {
+			t.Fatalf("statement %d: %v", i, err)
+		}
+	}
+	if err := p.Take(ForKey(mallory), now, 1); broker.KindOf(err) != broker.Unavailable {
+		t.Errorf("one more: %v", err)
+	}
+	if err := p.Take(ForKey(alice), now, 1); err != nil {
+		t.Errorf("another key: %v", err)
+	}
+	for i := range rateRefill {
+		if err := p.Take(ForKey(mallory), now+1, 1); err != nil {
+			t.Errorf("a second later, statement %d: %v", i, err)
+		}
+	}
+	if p.Take(ForKey(mallory), now+1, 1) == nil || p.Take(ForKey(mallory), now-5, 1) == nil {
+		t.Error("more than the second's share")
+	}
+	for i := range 3 * MaxSenders {
+		p.Take(Sender(fmt.Sprint(i)), now, 1)
+	}
+	if len(p.buckets) > MaxSenders {
+		t.Errorf("%d keys are remembered", len(p.buckets))
+	}
+}
+
+func TestClockThatGoesBackAndForthRefillsNothing(t *testing.T) {
+	var p Limiter
+	now, filed := brokertest.Now(), 0
+	for i := range statement.Time(2 * DefaultBurst) {
+		if p.Take("a key", now-i%2*60, 1) == nil {
+			filed++
+		}
+	}
+	if filed != DefaultBurst {
+		t.Errorf("%d statements, want %d", filed, DefaultBurst)
+	}
+}
+
+func TestRefundsGiveNoMoreThanTheBurst(t *testing.T) {
+	var p Limiter
+	now := brokertest.Now()
+	must(t, p.Take("a key", now, 100))
+	must(t, p.Take("a key", now+60, 1))
+	p.Refund("a key", 100)
+	must(t, p.Take("a key", now+60, DefaultBurst))
+	if p.Take("a key", now+60, 1) == nil {
+		t.Error("it files more than the burst at once")
+	}
+}
+
+// Root on one host sends the largest reports for an hour, as fast as it can.
+func TestThreatOneHostDoesNotFillTheBrokersDisks(t *testing.T) {
+	var p Limiter
+	now, filed := brokertest.Now(), 0
+	full := make([]byte, statement.MaxPayload)
+	for second := range statement.Seconds(3600) {
+		for p.Take("a host's", now.Add(second), Weight(full)) == nil {
+			filed += len(full)
+		}
+	}
+	if most := 3600*rateRefill*rateBytes + DefaultBurst*rateBytes; filed > most {
+		t.Errorf("%d MB in an hour, %d at most", filed>>20, most>>20)
+	}
+	p.Refund("a host's", Weight(full))
+	if p.Take("a host's", now.Add(3600), Weight(full)) != nil {
+		t.Error("the refund is lost")
+	}
+}
+
+func TestKeysThatFileNothingAreForgotten(t *testing.T) {
+	p, now := Limiter{KeepAll: true}, brokertest.Now()
+	for _, step := range []struct {
+		key   Sender
+		after statement.Seconds
+	}{{"a removed host's", 0}, {"a busy one", rateSweep}, {"another", rateSweep + 1}} {
+		if err := p.Take(step.key, now.Add(step.after), DefaultBurst); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if len(p.buckets) != 2 || p.Take("a busy one", now.Add(rateSweep+1), DefaultBurst) == nil {
+		t.Errorf("%v", p.buckets)
+	}
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
