@@ -7,6 +7,6 @@
 // the same result. It never reads a clock, a disk, the network or randomness, and it signs nothing.
 //
 // Read prove.go first, then quorum.go (approvals), eligibility.go (what a role requires of a request) and grant.go
-// (host and clock). No access decision depends on released.go or needs.go. Package idtoken/claims verifies SSO tokens for it,
-// and package refusal has its errors.
+// (host and clock). No access decision depends on released.go or needs.go. Package mfa checks security keys for it,
+// package idtoken/claims verifies SSO tokens, and package refusal has its errors.
 package broker

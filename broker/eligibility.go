@@ -7,6 +7,7 @@ import (
 	"unicode/utf8"
 
 	"pim-ssh/broker/idtoken/claims"
+	"pim-ssh/broker/mfa"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -119,9 +120,7 @@ func checkRoleDemands(doc *policy.Document, role policy.Role, a SignedRequest) e
 	if err := claims.CheckDemands(role, a.Role, role.Factors.Ask, a.SignedIn, asked); err != nil {
 		return err
 	}
-	return checkSignerFactor(role.Factors.Ask, a.Signer, func(key string) error {
-		return Refuse(Denied, "security-key-missing-asked", key, a.Role)
-	})
+	return mfa.CheckRequest(role.Factors.Ask, a.Signer, a.Role)
 }
 
 // needsTouch reports whether a security key must sign. A machine has none; its role has to say that it trusts the issuer.
@@ -147,31 +146,9 @@ func checkCertificateSigner(doc *policy.Document, a SignedRequest, o statement.O
 		return Refuse(Denied, "touch-missing-again", a.Role)
 	}
 	if doc.V > 2 {
-		return checkFactor(doc.RequestFactor(a.Request), o)
+		return mfa.CheckMessage(doc.RequestFactor(a.Request), o)
 	}
-	return checkFactor(role.Factors.Ask, o) // documents of version 2 demand it of active people too
-}
-
-// checkFactor checks that a statement's signature shows a second factor.
-func checkFactor(kind policy.FactorKind, o statement.Opened) error {
-	return checkSignerFactor(kind, o.Signers[0], func(key string) error {
-		return Refuse(Denied, "security-key-missing", o.Body.Header().Kind, key)
-	})
-}
-
-// checkSignerFactor checks that a signature shows a second factor. refusal makes the error from the key's fingerprint.
-func checkSignerFactor(kind policy.FactorKind, s statement.Signer, refusal func(key string) error) error {
-	switch kind {
-	case policy.NoFactor, policy.TOTP, policy.SignInFactor: // only brokers can check codes; see sso.CheckDemands
-		return nil
-	case policy.SecurityKey:
-		if s.Key.SecurityKey() && s.Presence && s.Verified && !s.Synced {
-			return nil
-		}
-		return refusal(s.Key.Fingerprint())
-	default:
-		return Refuse(Denied, "factor-unknown", fmt.Sprintf("%q", kind))
-	}
+	return mfa.CheckMessage(role.Factors.Ask, o) // documents of version 2 demand it of active people too
 }
 
 // Never is later than every time that parses.

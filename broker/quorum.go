@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"pim-ssh/broker/idtoken/claims"
+	"pim-ssh/broker/mfa"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -211,7 +212,7 @@ func CheckApproval(role policy.Role, r statement.Request, d statement.Decision, 
 		return err
 	}
 	o.Signers = []statement.Signer{claims.TrustedSigner(o, signIn)}
-	return checkFactor(role.Factors.Approve, o)
+	return mfa.CheckMessage(role.Factors.Approve, o)
 }
 
 // narrow applies the hosts and the duration that an approver leaves of a request. An approval for more than the request

@@ -14,7 +14,7 @@ import (
 )
 
 // pure packages hold the rules: same arguments, same answer, for ever.
-var pure = []string{"broker", "broker/refusal", "broker/idtoken/claims", "broker/poolenrol", "broker/fsm", "broker/event",
+var pure = []string{"broker", "broker/refusal", "broker/mfa", "broker/idtoken/claims", "broker/poolenrol", "broker/fsm", "broker/event",
 	"broker/audit", "broker/audit/verifylog", "broker/policy", "broker/statement", "broker/idtoken",
 	"broker/alert", "broker/summary", "certs", "pam/module/wire", "pam/enforce/configfiles", "pam/doctor/finding", "broker/api/watch"}
 

@@ -71,7 +71,7 @@ func TestACodeOfALaterReleaseIsShownWithItsArguments(t *testing.T) {
 // Refuse takes a code with its arguments, wherever it is called. The rules never refuse by
 // free text, because it could end up in the record.
 func TestRulesRefuseByCode(t *testing.T) {
-	rules := []string{"broker", "broker/idtoken/claims", "broker/poolenrol", "broker/fsm"}
+	rules := []string{"broker", "broker/mfa", "broker/idtoken/claims", "broker/poolenrol", "broker/fsm"}
 	set, calls := token.NewFileSet(), 0
 	err := filepath.WalkDir("../..", func(path string, entry os.DirEntry, err error) error {
 		if err != nil || entry.IsDir() || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") ||

@@ -13,11 +13,11 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/mfa/totp"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/server/hook"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/statement/signtest"
-	"pim-ssh/broker/totp"
 )
 
 // hookedBroker is a test broker whose role web-deploy has a hook, with an answer that the test sets.

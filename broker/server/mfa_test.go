@@ -20,9 +20,9 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/mfa/totp"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/totp"
 )
 
 // limitedBroker is a test broker whose role web-deploy has limits, and whose clock for codes and hours a test can move.

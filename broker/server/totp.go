@@ -5,8 +5,8 @@ import (
 	"errors"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/mfa/totp"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/totp"
 )
 
 // errOthersSeed says that a seed belongs to another person: with a copy of it somebody could test that person's codes.

@@ -7,9 +7,9 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/mfa/totp"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/statement/signtest"
-	"pim-ssh/broker/totp"
 )
 
 // TestCode judges codes as one of two brokers, and as one that came later.

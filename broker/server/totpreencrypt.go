@@ -12,9 +12,9 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/mfa/totp"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/totp"
 )
 
 // A person seals a seed to the brokers that the policy lists then. When it lists another identity key later, the leader

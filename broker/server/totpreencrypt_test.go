@@ -14,9 +14,9 @@ import (
 	"pim-ssh/broker/audit/verifylog"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/mfa/totp"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/totp"
 )
 
 // alice has enrolled when the policy lists b2. Somebody with b2's key leads.

@@ -15,9 +15,9 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/mfa/totp"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/totp"
 )
 
 // askForCodes has web-deploy ask for a code, and adds a role of this machine's network and one of another network.

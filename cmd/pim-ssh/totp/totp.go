@@ -11,8 +11,8 @@ import (
 
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
+	"pim-ssh/broker/mfa/totp"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/totp"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/term"
 )

@@ -7,9 +7,9 @@ import (
 	"strings"
 	"testing"
 
+	"pim-ssh/broker/mfa/totp"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/totp"
 )
 
 func TestPagesShowUTCAndNotTheTimeOfTheServersTerminal(t *testing.T) {

@@ -1,0 +1,43 @@
+// Package mfa decides whether the signature on a message shows the MFA that a role requires.
+//
+// Of the three methods, a signature can show only one: a security key that was touched and verified its holder.
+// Package totp checks TOTP codes, which only brokers can do, and package idtoken/claims checks MFA at an identity
+// provider. This package is trusted code: broker.Prove calls it on hosts, on brokers and in audits.
+package mfa
+
+import (
+	"fmt"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/refusal"
+	"pim-ssh/broker/statement"
+)
+
+// CheckRequest refuses a request for a role unless its signature shows the required MFA.
+func CheckRequest(required policy.FactorKind, signer statement.Signer, role statement.RoleName) error {
+	return check(required, signer, func(key string) error {
+		return refusal.Refuse(refusal.Denied, "security-key-missing-asked", key, role)
+	})
+}
+
+// CheckMessage is CheckRequest for an approval or any other signed message.
+func CheckMessage(required policy.FactorKind, o statement.Opened) error {
+	return check(required, o.Signers[0], func(key string) error {
+		return refusal.Refuse(refusal.Denied, "security-key-missing", o.Body.Header().Kind, key)
+	})
+}
+
+// check calls refuse with the key's fingerprint if the signature lacks the required MFA.
+func check(required policy.FactorKind, s statement.Signer, refuse func(key string) error) error {
+	switch required {
+	case policy.NoFactor, policy.TOTP, policy.SignInFactor: // no signature shows these
+		return nil
+	case policy.SecurityKey:
+		if s.Key.SecurityKey() && s.Presence && s.Verified && !s.Synced {
+			return nil
+		}
+		return refuse(s.Key.Fingerprint())
+	default:
+		return refusal.Refuse(refusal.Denied, "factor-unknown", fmt.Sprintf("%q", required))
+	}
+}
