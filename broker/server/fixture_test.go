@@ -19,8 +19,8 @@ import (
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/server/chunks"
 	"pim-ssh/broker/server/publish"
+	"pim-ssh/broker/server/recordingstore"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cluster"
 	"pim-ssh/cluster/storage"
@@ -60,7 +60,7 @@ func newTestBroker(t testing.TB, edit func(*policy.Document), adjust func(*Serve
 	s.openNode(listener)
 	s.record = &publish.Publisher{Dir: t.TempDir(), Key: s.deployment.LogKey, Events: s.node, Bundles: s.node,
 		Log: slog.New(slog.NewTextHandler(t.Output(), nil))}
-	store, err := chunks.Open(chunks.Config{Dir: t.TempDir(), Now: brokertest.Now, Log: s.record.Log})
+	store, err := recordingstore.Open(recordingstore.Config{Dir: t.TempDir(), Now: brokertest.Now, Log: s.record.Log})
 	s.must(err)
 	s.server = New(Config{Pieces: store, Cluster: s.node, CA: s.deployment.CA, Seeds: s.deployment.BrokerKey, Record: s.record.Read,
 		Member: soleMember{s.node}, Now: brokertest.Now, Random: rand.Reader,

@@ -14,7 +14,7 @@ import (
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/inflight"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/server/chunks"
+	"pim-ssh/broker/server/recordingstore"
 	"pim-ssh/broker/statement"
 )
 
@@ -31,12 +31,12 @@ var errNoStore = broker.Refusef(broker.Unavailable, "ask an operator to check th
 	"this broker cannot use its recordings directory")
 
 // newPieces joins a store to the other members of the cluster. It is nil without a store.
-func (s *Server) newPieces(store *chunks.Store) *chunks.Cluster {
+func (s *Server) newPieces(store *recordingstore.Store) *recordingstore.Cluster {
 	if store == nil {
 		return nil
 	}
 	own := s.member.Self().Name
-	return &chunks.Cluster{Name: own, Store: store, Peers: s.peers, Others: func() map[statement.BrokerName]policy.Broker {
+	return &recordingstore.Cluster{Name: own, Store: store, Peers: s.peers, Others: func() map[statement.BrokerName]policy.Broker {
 		others, listed := map[statement.BrokerName]policy.Broker{}, s.member.Chain().Current().Brokers
 		for _, seat := range s.member.Seats() {
 			if to, is := listed[seat.Name]; is && seat.Name != own {
@@ -101,13 +101,13 @@ func (s *Server) putPiece(_ http.ResponseWriter, r *http.Request) (any, error) {
 	return struct{}{}, s.pieces.Put(r.Context(), piece)
 }
 
-func (s *Server) readPiece(r *http.Request) (chunks.Verified, error) {
+func (s *Server) readPiece(r *http.Request) (recordingstore.Verified, error) {
 	body, err := io.ReadAll(r.Body)
 	if err != nil { // not Invalid: the host would drop a piece for a slow network
-		return chunks.Verified{}, broker.Refusef(broker.Unavailable, "try again in a moment", "cannot read the "+
+		return recordingstore.Verified{}, broker.Refusef(broker.Unavailable, "try again in a moment", "cannot read the "+
 			"recording chunk: %w", err)
 	}
-	piece, err := chunks.Verify(body)
+	piece, err := recordingstore.Verify(body)
 	if err != nil {
 		s.malformed.Add(1)
 	}

@@ -18,7 +18,7 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/recording"
-	"pim-ssh/broker/server/chunks"
+	"pim-ssh/broker/server/recordingstore"
 	"pim-ssh/broker/statement"
 )
 
@@ -142,11 +142,11 @@ func TestRepairGoesOnAfterAFullQuotaAndFindsRotWithin90Days(t *testing.T) {
 	}
 	dir, now, calls := t.TempDir(), brokertest.Now(), s.peersWithKey(s.deployment.BrokerKey)
 	defer calls.Close()
-	start := func(quota chunks.Size) *chunks.Cluster {
-		store, err := chunks.Open(chunks.Config{Dir: dir, Limits: chunks.Limits{Quota: quota},
+	start := func(quota recordingstore.Size) *recordingstore.Cluster {
+		store, err := recordingstore.Open(recordingstore.Config{Dir: dir, Limits: recordingstore.Limits{Quota: quota},
 			Now: func() statement.Time { return now }, Log: slog.New(slog.DiscardHandler)})
 		s.must(err)
-		return &chunks.Cluster{Name: "b2", Store: store, Peers: calls,
+		return &recordingstore.Cluster{Name: "b2", Store: store, Peers: calls,
 			Others: func() map[statement.BrokerName]policy.Broker { return s.deployment.Chain.Current().Brokers }}
 	}
 	b2 := start(3 << 20)

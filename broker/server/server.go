@@ -21,10 +21,10 @@ import (
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/inflight"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/server/chunks"
 	"pim-ssh/broker/server/history"
 	"pim-ssh/broker/server/hook"
 	"pim-ssh/broker/server/ratelimit"
+	"pim-ssh/broker/server/recordingstore"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 )
@@ -97,7 +97,7 @@ type Config struct {
 
 	History    *history.History      // nil: the server has one of its own
 	Deliveries func() api.Deliveries // nil: it notifies nobody
-	Pieces     *chunks.Store         // nil: it keeps no recordings
+	Pieces     *recordingstore.Store // nil: it keeps no recordings
 }
 
 // Server answers every route of package api.
@@ -149,7 +149,7 @@ type Server struct {
 	deliveries   func() api.Deliveries
 	policies     policyLog
 	blocks       blockLog
-	pieces       *chunks.Cluster
+	pieces       *recordingstore.Cluster
 	batches      *batchGate
 	putting      inflight.Counter[statement.HostName] // chunks that are being stored
 	hostsPerPage int

@@ -10,8 +10,8 @@ import (
 	"reflect"
 	"strings"
 
-	"pim-ssh/broker/server/chunks"
 	"pim-ssh/broker/server/notify"
+	"pim-ssh/broker/server/recordingstore"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/yamlfile"
 	"pim-ssh/cmd/internal/exporter"
@@ -48,7 +48,7 @@ type config struct {
 	Feed    []notify.Feed    `yaml:"feed"`
 	Metrics exporter.Config  `yaml:"metrics"`
 
-	Recordings chunks.Limits `yaml:"recordings"`
+	Recordings recordingstore.Limits `yaml:"recordings"`
 }
 
 // settingNames returns the keys of a struct of settings, and those of the structs in it after their parent's and a dot:

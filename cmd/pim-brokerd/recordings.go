@@ -3,15 +3,15 @@ package main
 import (
 	"path/filepath"
 
-	"pim-ssh/broker/server/chunks"
+	"pim-ssh/broker/server/recordingstore"
 )
 
 // piecesDir holds the recordings, in a broker's directory.
 const piecesDir = "pieces"
 
 // openPieces returns nil if the recordings cannot be opened. The broker runs all the same: they give no access.
-func (m *member) openPieces() *chunks.Store {
-	store, err := chunks.Open(chunks.Config{Dir: filepath.Join(m.config.Dir, piecesDir), Limits: m.config.Recordings,
+func (m *member) openPieces() *recordingstore.Store {
+	store, err := recordingstore.Open(recordingstore.Config{Dir: filepath.Join(m.config.Dir, piecesDir), Limits: m.config.Recordings,
 		Now: clock, Log: m.log})
 	if err != nil {
 		m.log.Error("this broker cannot store session recordings", "error", err, "hint",

@@ -15,7 +15,7 @@ import (
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/recording"
-	"pim-ssh/broker/server/chunks"
+	"pim-ssh/broker/server/recordingstore"
 	"pim-ssh/broker/statement"
 )
 
@@ -229,7 +229,7 @@ func TestABrokerRunsWithoutItsRecordings(t *testing.T) {
 
 func TestLimitsOfRecordingsInBrokerYAML(t *testing.T) {
 	c, err := readFile(write(t, t.TempDir(), "broker.yaml", "recordings: {quota: 2TiB, host_share: 5GiB, leave_free: 512MiB}"))
-	if want := (chunks.Limits{Quota: 2 << 40, HostShare: 5 << 30, LeaveFree: 512 << 20}); err != nil || c.Recordings != want {
+	if want := (recordingstore.Limits{Quota: 2 << 40, HostShare: 5 << 30, LeaveFree: 512 << 20}); err != nil || c.Recordings != want {
 		t.Errorf("%+v, %v", c.Recordings, err)
 	}
 	if _, err := readFile(write(t, t.TempDir(), "broker.yaml", "recordings: {quota: 500}")); !strings.Contains(fmt.Sprint(err), "such as 500GiB") {

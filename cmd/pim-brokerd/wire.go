@@ -26,8 +26,8 @@ import (
 
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/server"
-	"pim-ssh/broker/server/chunks"
 	"pim-ssh/broker/server/publish"
+	"pim-ssh/broker/server/recordingstore"
 	"pim-ssh/broker/statement"
 	"pim-ssh/certs/signer"
 	"pim-ssh/cluster"
@@ -108,7 +108,7 @@ type member struct {
 	front   *server.Listener
 	calls   *api.Peers
 	disk    *forecast.Disk
-	pieces  *chunks.Store                // nil if it cannot be opened
+	pieces  *recordingstore.Store        // nil if it cannot be opened
 	node    atomic.Pointer[cluster.Node] // nil until the disk is open
 	log     *slog.Logger
 }

@@ -5,7 +5,7 @@ import (
 
 	"pim-ssh/broker/alert"
 	"pim-ssh/broker/fsm"
-	"pim-ssh/broker/server/chunks"
+	"pim-ssh/broker/server/recordingstore"
 	"pim-ssh/cmd/internal/exporter"
 )
 
@@ -26,7 +26,7 @@ func (b *Broker) scrapeRecordings(s exporter.Scrape, used map[string]float64) {
 	if used["recordings"] = 0; b.Node.Chain().KeepRecordings() == 0 {
 		return
 	}
-	var usage chunks.Usage
+	var usage recordingstore.Usage
 	if b.Recordings != nil {
 		usage = b.Recordings.Usage()
 	}

@@ -12,9 +12,9 @@ import (
 	"pim-ssh/broker/hoststate"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/server"
-	"pim-ssh/broker/server/chunks"
 	"pim-ssh/broker/server/history"
 	"pim-ssh/broker/server/notify"
+	"pim-ssh/broker/server/recordingstore"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cluster"
 	"pim-ssh/cluster/storage/forecast"
@@ -32,7 +32,7 @@ type Broker struct {
 	Server     *server.Server
 	Listener   *server.Listener
 	Disk       *forecast.Disk
-	Recordings *chunks.Store // nil if they cannot be opened
+	Recordings *recordingstore.Store // nil if they cannot be opened
 	History    *history.History
 	Notifier   *notify.Notifier
 	Events     Events

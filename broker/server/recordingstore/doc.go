@@ -1,4 +1,4 @@
-// Package chunks stores the encrypted chunks of session recordings on the brokers' disks, outside raft.
+// Package recordingstore stores the encrypted chunks of session recordings on the brokers' disks, outside raft.
 //
 // A Store is one broker's directory:
 //
@@ -13,4 +13,4 @@
 // A Cluster combines a Store with the other brokers. It writes each chunk to two disks, answers queries from all of
 // them, and copies missing chunks. Nothing here grants access or is trusted: readers verify chunks against their hashes
 // in the audit log. Read store.go first, then cluster.go.
-package chunks
+package recordingstore
