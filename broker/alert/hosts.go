@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/hostprivileges"
 	"pim-ssh/broker/hoststate"
-	"pim-ssh/broker/inventory"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
@@ -85,7 +85,7 @@ func (d *Detector) observeReport(e *event.HostReported, row summary.Event) {
 // observeResidue names the holder of the grant only if the host says that they may have done it. Otherwise the alert is
 // about the host, and no role acts on it.
 func (d *Detector) observeResidue(about Alert, row summary.Event, report statement.Report) {
-	residue := inventory.ParseResidue(report.Items)
+	residue := hostprivileges.ParseResidue(report.Items)
 	if row.Request != "" {
 		about.Next = "pim-ssh show " + report.Grant
 		if residue.Cleared == "" {
@@ -130,7 +130,7 @@ func (d *Detector) checkClock(h *host, about Alert, report statement.Report) {
 func (d *Detector) comparePrivileges(h *host, name statement.HostName, items []string) {
 	var hashes []uint64
 	var appeared []string
-	for _, privilege := range inventory.Effective(items) {
+	for _, privilege := range hostprivileges.Effective(items) {
 		hash := statement.HashOf([]byte(privilege))
 		hashes = append(hashes, binary.BigEndian.Uint64(hash[:]))
 		if h.Listed && !slices.Contains(h.Privileges, hashes[len(hashes)-1]) {
@@ -140,7 +140,7 @@ func (d *Detector) comparePrivileges(h *host, name statement.HostName, items []s
 	if len(appeared) > 0 {
 		d.occurred(policy.StandingPrivilege, Alert{Host: name, Next: "pim-ssh standing"},
 			"standing privileges (access without a grant) on %s: %d, of which %d new: %s", name, len(hashes), len(appeared),
-			summary.Some(inventory.WorstFirst(appeared), "; "))
+			summary.Some(hostprivileges.WorstFirst(appeared), "; "))
 	}
 	h.Listed, h.Privileges = true, hashes
 }

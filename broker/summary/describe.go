@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"pim-ssh/broker/event"
-	"pim-ssh/broker/inventory"
+	"pim-ssh/broker/hostprivileges"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -196,7 +196,7 @@ func reportText(r statement.Report) string {
 	case statement.CommandRan:
 		return "sudo ran: " + r.Command
 	case statement.ResidueFound:
-		return residueText(inventory.ParseResidue(r.Items))
+		return residueText(hostprivileges.ParseResidue(r.Items))
 	case statement.HostReady:
 		return fmt.Sprintf("%s, version %s: %s", r.Mode, r.Version, cmp.Or(strings.Join(r.Items, "; "), "ready"))
 	case statement.HostKeysChanged:
@@ -244,7 +244,7 @@ func count[N int | uint64](n N, one, many string) string {
 	return fmt.Sprintf("%d %s", n, many)
 }
 
-func residueText(r inventory.Residue) string {
+func residueText(r hostprivileges.Residue) string {
 	items := strings.Join(r.Items(statement.MaxItems), "; ")
 	if r.Cleared != "" {
 		return "found changes, " + items

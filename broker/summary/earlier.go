@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/inventory"
+	"pim-ssh/broker/hostprivileges"
 	"pim-ssh/broker/statement"
 )
 
@@ -86,7 +86,7 @@ func NotableText(r statement.Report) string {
 	case statement.SessionRefused:
 		return r.Why
 	case statement.ResidueFound:
-		if found := inventory.ParseResidue(r.Items); found.Cleared == "" && !found.IsUnknown() {
+		if found := hostprivileges.ParseResidue(r.Items); found.Cleared == "" && !found.IsUnknown() {
 			return found.Summary()
 		}
 	}

@@ -5,7 +5,7 @@ import (
 	"regexp"
 	"strings"
 
-	"pim-ssh/broker/inventory"
+	"pim-ssh/broker/hostprivileges"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/system"
 )
@@ -46,8 +46,8 @@ func countSudoCommands(journal string) map[sudoCommand]int {
 		if m == nil || m[1] == "root" {
 			continue
 		}
-		seen[sudoCommand{statement.Account(inventory.Escape(m[1])), statement.Account(inventory.Escape(m[2])),
-			inventory.Escape(m[3])}]++
+		seen[sudoCommand{statement.Account(hostprivileges.Escape(m[1])), statement.Account(hostprivileges.Escape(m[2])),
+			hostprivileges.Escape(m[3])}]++
 	}
 	return seen
 }
@@ -59,7 +59,7 @@ func countLogins(journal string) map[statement.Account]int {
 	seen := map[statement.Account]int{}
 	for line := range strings.Lines(journal) {
 		if m := sshdAccepted.FindStringSubmatch(line); m != nil {
-			seen[statement.Account(inventory.Escape(m[1]))]++
+			seen[statement.Account(hostprivileges.Escape(m[1]))]++
 		}
 	}
 	return seen

@@ -13,7 +13,7 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/inventory"
+	"pim-ssh/broker/hostprivileges"
 	"pim-ssh/broker/policy"
 	"pim-ssh/cmd/internal/program"
 	"pim-ssh/pam/enforce"
@@ -65,7 +65,7 @@ func printScan(ctx context.Context) error {
 		found.OwnWrites, err = privileges.ReadOwnWrites(ownWritesFile)
 		return err
 	}); err != nil {
-		found.Snapshot.LeftOut = append(found.Snapshot.LeftOut, inventory.Escape(ownWritesFile+": "+err.Error()))
+		found.Snapshot.LeftOut = append(found.Snapshot.LeftOut, hostprivileges.Escape(ownWritesFile+": "+err.Error()))
 	}
 	if found.Enforcing {
 		found.Written = found.Snapshot.AsWritten(policyFiles(ctx))
@@ -153,7 +153,7 @@ func scan(ctx context.Context) (privileges.Scan, error) {
 	found := privileges.Scan{Enforcing: d.Enforcing, Snapshot: p, Standing: items}
 	for _, err := range []error{err, why} {
 		if err != nil {
-			found.Failed = append(found.Failed, inventory.Escape(err.Error()))
+			found.Failed = append(found.Failed, hostprivileges.Escape(err.Error()))
 		}
 	}
 	return found, nil

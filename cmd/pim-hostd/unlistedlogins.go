@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"pim-ssh/broker/inventory"
+	"pim-ssh/broker/hostprivileges"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/accounts"
 	"pim-ssh/pam/enforce/configfiles"
@@ -53,7 +53,7 @@ func countUnlistedLogins(journal string, p configfiles.Plan, isLocal func(statem
 		if m == nil {
 			continue
 		}
-		method, account, fingerprint := m[1], statement.Account(inventory.Escape(m[2])), m[3]
+		method, account, fingerprint := m[1], statement.Account(hostprivileges.Escape(m[2])), m[3]
 		_, isNamed := slices.BinarySearch(named, account)
 		fromDirectory := p.ListedKeys.Directory && !isLocal(account) && !slices.Contains(services, account) &&
 			!slices.Contains(p.GrantOnly, account)
@@ -66,7 +66,7 @@ func countUnlistedLogins(journal string, p configfiles.Plan, isLocal func(statem
 		isListed := m[4] == "" && slices.ContainsFunc(keys, func(k statement.Key) bool { return k.Fingerprint() == fingerprint })
 		byGrant := slices.ContainsFunc(p.CAs, func(ca statement.Key) bool { return strings.HasSuffix(m[4], ca.Fingerprint()) })
 		if (isNamed || fromDirectory) && !isListed && !byGrant {
-			seen[unlistedLogin{account, inventory.Escape(strings.TrimSpace(method + " " + fingerprint))}]++
+			seen[unlistedLogin{account, hostprivileges.Escape(strings.TrimSpace(method + " " + fingerprint))}]++
 		}
 	}
 	return seen

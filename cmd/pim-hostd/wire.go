@@ -20,7 +20,7 @@ import (
 	"github.com/coreos/go-systemd/v22/daemon"
 	"golang.org/x/sys/unix"
 
-	"pim-ssh/broker/inventory"
+	"pim-ssh/broker/hostprivileges"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/internal/program"
 	"pim-ssh/pam/accounts"
@@ -133,7 +133,7 @@ func run(ctx context.Context) error {
 	reporter, err := report.New(report.Config{Host: l, Identity: l.Enrolment().Identity, Spool: m.spool, Clock: clocks, Log: log,
 		SudoLog: tools.Log, Entries: entries, BootID: m.bootID, RefusedCustodians: new(refusedLogins).read,
 		Scan: scanInUnit, Lookup: m.users.Lookup,
-		Accepted: func() []inventory.Privilege { return health.AcceptedPrivileges(l.Snapshot().Findings.All) }})
+		Accepted: func() []hostprivileges.Privilege { return health.AcceptedPrivileges(l.Snapshot().Findings.All) }})
 	if err != nil {
 		return err
 	}

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"pim-ssh/broker/inventory"
+	"pim-ssh/broker/hostprivileges"
 	"pim-ssh/pam/enforce/configfiles"
 )
 
@@ -21,13 +21,13 @@ type Change struct {
 func (c Change) Line() string {
 	switch {
 	case c.Before.Mark == "":
-		return inventory.Line("planted", c.Subject, c.After.description())
+		return hostprivileges.Line("planted", c.Subject, c.After.description())
 	case c.After.Mark == "":
-		return inventory.Line("removed", c.Subject, c.Before.description())
+		return hostprivileges.Line("removed", c.Subject, c.Before.description())
 	case c.Before.Detail == c.After.Detail:
-		return inventory.Line("changed", c.Subject, c.After.description())
+		return hostprivileges.Line("changed", c.Subject, c.After.description())
 	}
-	return inventory.Line("changed", c.Subject, c.After.description()+", was "+c.Before.Detail)
+	return hostprivileges.Line("changed", c.Subject, c.After.description()+", was "+c.Before.Detail)
 }
 
 func subjectsOf[V any](before, after map[string]V) []string {

@@ -10,20 +10,20 @@ import (
 	"strconv"
 	"strings"
 
-	"pim-ssh/broker/inventory"
+	"pim-ssh/broker/hostprivileges"
 	"pim-ssh/pam/system"
 )
 
 // Inventory returns all accounts with their keys and all sudo rules. If something cannot be read, it returns the rest
 // with an error.
-func (m Machine) Inventory(ctx context.Context) (inventory.Host, error) {
+func (m Machine) Inventory(ctx context.Context) (hostprivileges.Host, error) {
 	accounts, errAccounts := m.inventoryAccounts()
 	basic := m.hasBasicSudo(ctx)
 	read, errRules := m.readSudoers(ctx, basic)
 	doubts, errSources := m.doubtsOnAllRules(ctx, basic)
 	c := &collector{Machine: m, failed: []error{errAccounts, errRules, errSources}}
 	c.accounts, _ = m.readAccounts() // errAccounts has the error
-	host := inventory.Host{Host: strings.ToLower(m.Hostname), Format: inventory.Format, Defaults: read.defaults}
+	host := hostprivileges.Host{Host: strings.ToLower(m.Hostname), Format: hostprivileges.Format, Defaults: read.defaults}
 	for _, a := range accounts {
 		if line, _ := c.account(a.Name); !RefusesLogins(line.Shell) {
 			a.Groups, a.GIDs = m.withDirectoryGroups(a)
@@ -42,15 +42,15 @@ func (m Machine) Inventory(ctx context.Context) (inventory.Host, error) {
 }
 
 // inventoryAccounts returns the accounts of /etc/passwd without their keys.
-func (m Machine) inventoryAccounts() ([]inventory.Account, error) {
+func (m Machine) inventoryAccounts() ([]hostprivileges.Account, error) {
 	accounts, errAccounts := m.readAccounts()
 	groups, errGroups := m.readGroups()
 	passwords, errShadow := m.passwords()
 	shells, _ := os.ReadFile(m.path("/etc/shells")) // without it no shell counts as listed
-	var all []inventory.Account
+	var all []hostprivileges.Account
 	for _, a := range accounts {
 		password, has := passwords[a.Name]
-		account := inventory.Account{Name: a.Name, UID: a.UID, GIDs: []uint32{a.GID}, NoPassword: has && !password.Usable,
+		account := hostprivileges.Account{Name: a.Name, UID: a.UID, GIDs: []uint32{a.GID}, NoPassword: has && !password.Usable,
 			Expired:       !password.Expires.IsZero() && password.Expires.Before(m.Now()),
 			UnlistedShell: !slices.Contains(strings.Split(string(shells), "\n"), a.Shell)}
 		for _, g := range groups {
@@ -68,7 +68,7 @@ func (m Machine) inventoryAccounts() ([]inventory.Account, error) {
 
 // withDirectoryGroups adds the groups that an account has from a directory. It leaves out those of /etc/group, because
 // a grant can give them for a window.
-func (m Machine) withDirectoryGroups(a inventory.Account) ([]string, []uint32) {
+func (m Machine) withDirectoryGroups(a hostprivileges.Account) ([]string, []uint32) {
 	if !m.isThisMachine() {
 		return a.Groups, a.GIDs
 	}

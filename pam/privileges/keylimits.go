@@ -13,15 +13,15 @@ import (
 
 	"golang.org/x/crypto/ssh"
 
-	"pim-ssh/broker/inventory"
+	"pim-ssh/broker/hostprivileges"
 	"pim-ssh/pam/system"
 	"pim-ssh/pam/system/sshd"
 )
 
 // judgedKeys returns the lines of an account's authorized_keys, each with what sshd makes of it.
-func (c *collector) judgedKeys(ctx context.Context, a system.Account, groups []string) []inventory.Key {
+func (c *collector) judgedKeys(ctx context.Context, a system.Account, groups []string) []hostprivileges.Key {
 	views := c.sshdSettings(ctx, a)
-	var keys []inventory.Key
+	var keys []hostprivileges.Key
 	for _, k := range c.keysIn(views, "AuthorizedKeysFile", a) {
 		var refusals []string
 		for _, s := range views {
@@ -37,7 +37,7 @@ func (c *collector) judgedKeys(ctx context.Context, a system.Account, groups []s
 		case len(refusals) > 0:
 			k.Limits = append(k.Limits, "for some connections, "+refusals[0])
 		}
-		if slices.ContainsFunc(keys, func(e inventory.Key) bool { return e.Key == k.Key.Key && !slices.Equal(e.Options, k.Options) }) {
+		if slices.ContainsFunc(keys, func(e hostprivileges.Key) bool { return e.Key == k.Key.Key && !slices.Equal(e.Options, k.Options) }) {
 			k.Refused = "an earlier line has the key with other options"
 		}
 		k.Limits = slices.Compact(slices.Sorted(slices.Values(k.Limits)))

@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/crypto/ssh"
 
-	"pim-ssh/broker/inventory"
+	"pim-ssh/broker/hostprivileges"
 	"pim-ssh/pam/enforce/configfiles"
 	"pim-ssh/pam/system"
 	"pim-ssh/pam/system/sshd"
@@ -99,7 +99,7 @@ func filesOf(s sshd.Settings, keyword string, a system.Account) []string {
 
 // keyLine is a line of a file with keys.
 type keyLine struct {
-	inventory.Key
+	hostprivileges.Key
 	public  ssh.PublicKey
 	changed time.Time // the file
 }
@@ -133,7 +133,7 @@ func (c *collector) keysIn(views []sshd.Settings, keyword string, a system.Accou
 					continue // a comment, or a line that sshd ignores
 				}
 				written := strings.TrimSpace(string(ssh.MarshalAuthorizedKey(key)))
-				keys = append(keys, keyLine{inventory.Key{Key: written, Comment: comment, Options: options, File: file}, key, changed})
+				keys = append(keys, keyLine{hostprivileges.Key{Key: written, Comment: comment, Options: options, File: file}, key, changed})
 			}
 		}
 	}
@@ -145,9 +145,9 @@ func (c *collector) keysIn(views []sshd.Settings, keyword string, a system.Accou
 func (c *collector) addLogins(ctx context.Context, a system.Account, by string) {
 	views := c.sshdSettings(ctx, a)
 	for _, k := range c.keysIn(views, "AuthorizedKeysFile", a) {
-		kind, comment := inventory.KindKey, k.Comment
+		kind, comment := hostprivileges.KindKey, k.Comment
 		if filepath.Dir(k.File) == configfiles.ExemptKeysDir {
-			kind, comment = inventory.KindExempt, strings.Join(k.Options, ",")
+			kind, comment = hostprivileges.KindExempt, strings.Join(k.Options, ",")
 		}
 		c.addKey(kind, a, k, comment, by)
 	}
@@ -157,17 +157,17 @@ func (c *collector) addLogins(ctx context.Context, a system.Account, by string) 
 		}
 		if principals := c.principals(s, a); principals != "" {
 			for _, k := range c.keysIn([]sshd.Settings{s}, "TrustedUserCAKeys", a) {
-				c.addKey(inventory.KindCA, a, k, principals, by)
+				c.addKey(hostprivileges.KindCA, a, k, principals, by)
 			}
 		}
 		for _, how := range c.delegations(s) {
-			c.add(inventory.Privilege{Kind: inventory.KindLogin, Subject: a.Name, Detail: how + "; " + by})
+			c.add(hostprivileges.Privilege{Kind: hostprivileges.KindLogin, Subject: a.Name, Detail: how + "; " + by})
 		}
 	}
 }
 
-func (c *collector) addKey(kind inventory.Kind, a system.Account, k keyLine, comment, by string) {
-	i := inventory.KeyPrivilege(a.Name, k.public.Type(), ssh.FingerprintSHA256(k.public), comment, k.File, by)
+func (c *collector) addKey(kind hostprivileges.Kind, a system.Account, k keyLine, comment, by string) {
+	i := hostprivileges.KeyPrivilege(a.Name, k.public.Type(), ssh.FingerprintSHA256(k.public), comment, k.File, by)
 	i.Kind, i.Since = kind, k.changed
 	c.add(i)
 }

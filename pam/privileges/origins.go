@@ -13,7 +13,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"pim-ssh/broker/inventory"
+	"pim-ssh/broker/hostprivileges"
 )
 
 // Origin says where a watched path comes from.
@@ -71,7 +71,7 @@ func (m Machine) origin(db packageDB, path string) (o Origin, file, digest strin
 	if target.pkg == "" {
 		return Origin{}, "", ""
 	}
-	return Origin{Package: cmp.Or(listed.pkg, target.pkg), Target: inventory.Escape(file), Unlisted: listed.pkg == ""},
+	return Origin{Package: cmp.Or(listed.pkg, target.pkg), Target: hostprivileges.Escape(file), Unlisted: listed.pkg == ""},
 		file, target.digest
 }
 

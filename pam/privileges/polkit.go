@@ -5,7 +5,7 @@ import (
 	"os"
 	"strings"
 
-	"pim-ssh/broker/inventory"
+	"pim-ssh/broker/hostprivileges"
 )
 
 // addPolkitRules adds the administrator's polkit rules that can answer yes. They are programs, so whom they allow what
@@ -20,7 +20,7 @@ func (c *collector) addPolkitRules() {
 			}
 			text, info, err := c.text(c.path(dir + file.Name()))
 			if err == nil && bytes.Contains(bytes.ToLower(text), []byte("yes")) {
-				c.add(inventory.Privilege{Kind: inventory.KindPolkitRule, Subject: dir + file.Name(),
+				c.add(hostprivileges.Privilege{Kind: hostprivileges.KindPolkitRule, Subject: dir + file.Name(),
 					Detail: "may answer yes without a password", Since: info.ModTime()})
 			}
 		}

@@ -16,7 +16,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"pim-ssh/broker/inventory"
+	"pim-ssh/broker/hostprivileges"
 	"pim-ssh/pam/system"
 )
 
@@ -41,7 +41,7 @@ func (m Machine) machinePath(path string) string {
 }
 
 func (s *scanner) omit(format string, args ...any) {
-	if text := inventory.Escape(fmt.Sprintf(format, args...)); len(s.leftOut) < 20 && !slices.Contains(s.leftOut, text) {
+	if text := hostprivileges.Escape(fmt.Sprintf(format, args...)); len(s.leftOut) < 20 && !slices.Contains(s.leftOut, text) {
 		s.leftOut = append(s.leftOut, text)
 	}
 }

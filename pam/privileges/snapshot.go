@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"pim-ssh/broker/inventory"
+	"pim-ssh/broker/hostprivileges"
 	"pim-ssh/pam/enforce/configfiles"
 )
 
@@ -40,8 +40,8 @@ type Kind string
 
 // The kinds that are standing privileges too, unless the file belongs to a package.
 const (
-	setuidFile     = Kind(inventory.KindSetuid)
-	capabilityFile = Kind(inventory.KindCapability)
+	setuidFile     = Kind(hostprivileges.KindSetuid)
+	capabilityFile = Kind(hostprivileges.KindCapability)
 )
 
 const (
@@ -64,13 +64,13 @@ type Snapshot struct {
 
 // Scan is the result of one scan, as `pim-hostd surface` prints it.
 type Scan struct {
-	Enforcing bool                  `json:"enforcing"` // when the scan began
-	Snapshot  Snapshot              `json:"print"`
-	Standing  []inventory.Privilege `json:"standing"`
-	Failed    []string              `json:"failed,omitempty"`  // errors of StandingPrivileges
-	Written   map[string]bool       `json:"written,omitempty"` // see Snapshot.AsWritten
-	Began     time.Time             `json:"began,omitzero"`
-	OwnWrites []OwnWrite            `json:"own_writes,omitempty"` // read after the snapshot was taken
+	Enforcing bool                       `json:"enforcing"` // when the scan began
+	Snapshot  Snapshot                   `json:"print"`
+	Standing  []hostprivileges.Privilege `json:"standing"`
+	Failed    []string                   `json:"failed,omitempty"`  // errors of StandingPrivileges
+	Written   map[string]bool            `json:"written,omitempty"` // see Snapshot.AsWritten
+	Began     time.Time                  `json:"began,omitzero"`
+	OwnWrites []OwnWrite                 `json:"own_writes,omitempty"` // read after the snapshot was taken
 }
 
 // TakeSnapshot reads the machine. It fails only if the accounts cannot be read. LeftOut has everything else that is

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"pim-ssh/broker/inventory"
+	"pim-ssh/broker/hostprivileges"
 	"pim-ssh/pam/enforce/configfiles"
 	"pim-ssh/pam/system"
 )
@@ -29,7 +29,7 @@ type Configuration struct {
 type collector struct {
 	Machine
 	Configuration
-	items      []inventory.Privilege
+	items      []hostprivileges.Privilege
 	accounts   []system.Account
 	privileged map[string]string // accounts with an effective privilege, and which one
 	failed     []error
@@ -38,7 +38,7 @@ type collector struct {
 
 // StandingPrivileges lists who and what is privileged without a grant. If something cannot be read, it returns the rest
 // with an error.
-func (m Machine) StandingPrivileges(ctx context.Context, d Configuration, p Snapshot) ([]inventory.Privilege, error) {
+func (m Machine) StandingPrivileges(ctx context.Context, d Configuration, p Snapshot) ([]hostprivileges.Privilege, error) {
 	c := &collector{Machine: m, Configuration: d, privileged: map[string]string{}}
 	var err error
 	if c.accounts, err = m.readAccounts(); err != nil {
@@ -50,12 +50,12 @@ func (m Machine) StandingPrivileges(ctx context.Context, d Configuration, p Snap
 	c.addPolkitRules()
 	c.addKeysAndPasswords(ctx)
 	c.addUnpackaged(ctx, p)
-	slices.SortStableFunc(c.items, func(a, b inventory.Privilege) int { return strings.Compare(a.String(), b.String()) })
-	return slices.CompactFunc(c.items, func(a, b inventory.Privilege) bool { return a.String() == b.String() }),
+	slices.SortStableFunc(c.items, func(a, b hostprivileges.Privilege) int { return strings.Compare(a.String(), b.String()) })
+	return slices.CompactFunc(c.items, func(a, b hostprivileges.Privilege) bool { return a.String() == b.String() }),
 		errors.Join(c.failed...)
 }
 
-func (c *collector) add(i inventory.Privilege) {
+func (c *collector) add(i hostprivileges.Privilege) {
 	i.BreakGlass = slices.Contains(c.BreakGlass, i.Subject)
 	if a, found := c.account(i.Subject); found && i.Used.IsZero() {
 		i.Used = c.lastUsed(a)
@@ -83,7 +83,7 @@ func (c *collector) addRootAccounts() {
 		}
 		c.privileged[a.Name] = "uid 0"
 		if a.Name != "root" {
-			c.add(inventory.Privilege{Kind: inventory.KindUID0, Subject: a.Name, Detail: "home " + a.Home + ", shell " + a.Shell})
+			c.add(hostprivileges.Privilege{Kind: hostprivileges.KindUID0, Subject: a.Name, Detail: "home " + a.Home + ", shell " + a.Shell})
 		}
 	}
 }
@@ -117,7 +117,7 @@ func (c *collector) addGroups() {
 			} else {
 				c.privileged[member] = "group " + g.Name
 			}
-			c.add(inventory.GroupPrivilege(member, g.Name, detail))
+			c.add(hostprivileges.GroupPrivilege(member, g.Name, detail))
 		}
 	}
 }
@@ -125,9 +125,9 @@ func (c *collector) addGroups() {
 func (c *collector) addSudoRules(ctx context.Context) {
 	read, err := c.readSudoers(ctx, c.hasBasicSudo(ctx))
 	c.failed = append(c.failed, err)
-	host := inventory.Host{Defaults: read.defaults}
+	host := hostprivileges.Host{Defaults: read.defaults}
 	host.Accounts, _ = c.inventoryAccounts() // others report the errors
-	var effective []inventory.SudoRule
+	var effective []hostprivileges.SudoRule
 	for _, r := range read.rules {
 		a, found := c.account(r.Who)
 		grants := strings.HasPrefix(r.File, configfiles.GrantRulesDir+"/g-")
@@ -142,11 +142,11 @@ func (c *collector) addSudoRules(ctx context.Context) {
 		case others != "":
 			ask = "with " + others + ": "
 		}
-		i := inventory.SudoPrivilege(r.Who, strings.Join(r.As, ", "), ask+commands, r.File)
+		i := hostprivileges.SudoPrivilege(r.Who, strings.Join(r.As, ", "), ask+commands, r.File)
 		i.Since = r.since
 		switch {
 		case c.Enforcing && r.File == configfiles.SudoersDropIn && slices.Contains(c.Exempt, r.Who):
-			i.Kind = inventory.KindExempt
+			i.Kind = hostprivileges.KindExempt
 		case c.Enforcing && r.File == configfiles.SudoersDropIn && slices.Contains(c.BreakGlass, r.Who):
 			// the custodians' rule follows the one that denies everything
 		case c.Enforcing && !strings.HasPrefix(r.File, "/run/pim-ssh/"):
@@ -159,7 +159,7 @@ func (c *collector) addSudoRules(ctx context.Context) {
 	}
 	for _, r := range effective { // also by ALL, by numbers and by a primary group
 		for _, a := range host.Accounts {
-			if c.privileged[a.Name] == "" && r.Names(a) == inventory.Yes {
+			if c.privileged[a.Name] == "" && r.Names(a) == hostprivileges.Yes {
 				c.privileged[a.Name] = "sudo, as " + r.Who
 			}
 		}
@@ -199,7 +199,7 @@ func (c *collector) addKeysAndPasswords(ctx context.Context) {
 			by = "roles reach it"
 		}
 		if p := passwords[a.Name]; p.Usable {
-			i := inventory.Privilege{Kind: inventory.KindPassword, Subject: a.Name, Detail: p.description() + "; " + by,
+			i := hostprivileges.Privilege{Kind: hostprivileges.KindPassword, Subject: a.Name, Detail: p.description() + "; " + by,
 				Void: c.needsGrant(a.Name)}
 			if p.Changed > 0 {
 				i.Since = time.Unix(int64(p.Changed)*86400, 0)
@@ -234,7 +234,7 @@ func (c *collector) addUnpackaged(ctx context.Context, p Snapshot) {
 		if e.Kind != setuidFile && e.Kind != capabilityFile || db.files[usrMerged(path)].pkg != "" {
 			continue
 		}
-		i := inventory.Privilege{Kind: inventory.Kind(e.Kind), Subject: path, Detail: e.Detail + ", of no package"}
+		i := hostprivileges.Privilege{Kind: hostprivileges.Kind(e.Kind), Subject: path, Detail: e.Detail + ", of no package"}
 		if info, err := os.Lstat(c.path(path)); err == nil {
 			i.Since = info.ModTime()
 		}

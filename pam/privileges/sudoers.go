@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"pim-ssh/broker/inventory"
+	"pim-ssh/broker/hostprivileges"
 	"pim-ssh/pam/enforce"
 	"pim-ssh/pam/enforce/configfiles"
 	"pim-ssh/pam/sudoers"
@@ -20,7 +20,7 @@ import (
 
 // sudoRule is a rule for one word of its list of users.
 type sudoRule struct {
-	inventory.SudoRule
+	hostprivileges.SudoRule
 	since     time.Time // the file's last change
 	deniesAll bool      // it is our rule that denies everything
 }
@@ -28,7 +28,7 @@ type sudoRule struct {
 // sudoersRead is the rules of a machine, in sudo's order.
 type sudoersRead struct {
 	rules    []sudoRule
-	defaults []inventory.SudoDefaults
+	defaults []hostprivileges.SudoDefaults
 }
 
 // maxSkipped is how many skipped lines an error names.
@@ -98,13 +98,13 @@ func words(items []sudoers.Item) []string {
 // conditions are the options of a rule, and the members of a command, by which it may not match.
 var conditions = []string{"notbefore", "notafter", "sha224", "sha256", "sha384", "sha512"}
 
-func ruleOf(s sudoers.Spec, c sudoers.SpecCommands, here func([]sudoers.Item) inventory.Match) inventory.SudoRule {
+func ruleOf(s sudoers.Spec, c sudoers.SpecCommands, here func([]sudoers.Item) hostprivileges.Match) hostprivileges.SudoRule {
 	has := func(name string, value bool) bool {
 		return slices.ContainsFunc(c.Options, func(o sudoers.Item) bool { return o[name] == value })
 	}
 	where := here(s.Hosts)
-	r := inventory.SudoRule{As: words(c.Users), Commands: words(c.Commands), Password: !has("authenticate", false),
-		AsDefault: c.Users == nil && c.Groups == nil, Elsewhere: where == inventory.No}
+	r := hostprivileges.SudoRule{As: words(c.Users), Commands: words(c.Commands), Password: !has("authenticate", false),
+		AsDefault: c.Users == nil && c.Groups == nil, Elsewhere: where == hostprivileges.No}
 	if r.As == nil {
 		r.As = []string{""} // only the group changes
 	}
@@ -114,14 +114,14 @@ func ruleOf(s sudoers.Spec, c sudoers.SpecCommands, here func([]sudoers.Item) in
 	if has("noexec", false) {
 		r.Tags = append(r.Tags, "EXEC")
 	}
-	if where != inventory.Yes {
+	if where != hostprivileges.Yes {
 		r.Limits = append(r.Limits, "hosts "+sudoers.FormatItems(s.Hosts))
 	}
 	if slices.ContainsFunc(s.Users, func(user sudoers.Item) bool { return user["negated"] != nil }) {
 		r.Users = words(s.Users)
 		r.Limits = append(r.Limits, "users "+strings.Join(r.Users, ", ")) // for a draft that does not know Users
 	}
-	for _, name := range slices.Concat(inventory.Confinements, conditions) {
+	for _, name := range slices.Concat(hostprivileges.Confinements, conditions) {
 		if slices.ContainsFunc(slices.Concat(c.Options, c.Commands), func(item sudoers.Item) bool {
 			return item[name] != nil && item[name] != false && item[name] != "*" // with * the caller chooses
 		}) {
@@ -131,14 +131,14 @@ func ruleOf(s sudoers.Spec, c sudoers.SpecCommands, here func([]sudoers.Item) in
 	return r
 }
 
-// flags are those of inventory.DecidingDefaults that take no value. sudo ignores one that has a value.
+// flags are those of hostprivileges.DecidingDefaults that take no value. sudo ignores one that has a value.
 var flags = []string{"noexec", "intercept", "rootpw", "runaspw", "targetpw", "authenticate", "runas_check_shell"}
 
 // defaultsOf returns a line of Defaults, and whether it may change who may do what here.
-func defaultsOf(d sudoers.Defaults, scope string, here func([]sudoers.Item) inventory.Match) (inventory.SudoDefaults, bool) {
-	found := inventory.SudoDefaults{Scope: scope, For: words(d.Binding), Set: map[string]string{}}
+func defaultsOf(d sudoers.Defaults, scope string, here func([]sudoers.Item) hostprivileges.Match) (hostprivileges.SudoDefaults, bool) {
+	found := hostprivileges.SudoDefaults{Scope: scope, For: words(d.Binding), Set: map[string]string{}}
 	for _, option := range d.Options {
-		for _, name := range inventory.DecidingDefaults {
+		for _, name := range hostprivileges.DecidingDefaults {
 			switch value, hasValue := option[name].(string); {
 			case option[name] == false:
 				found.Set[name] = ""
@@ -149,22 +149,22 @@ func defaultsOf(d sudoers.Defaults, scope string, here func([]sudoers.Item) inve
 			}
 		}
 	}
-	where := inventory.Yes
+	where := hostprivileges.Yes
 	if scope == "@" {
 		where, found.Scope, found.For = here(d.Binding), "", nil
 	}
-	found.Unsure = where == inventory.Maybe || slices.ContainsFunc(d.Binding, func(item sudoers.Item) bool {
+	found.Unsure = where == hostprivileges.Maybe || slices.ContainsFunc(d.Binding, func(item sudoers.Item) bool {
 		return slices.ContainsFunc(conditions, func(digest string) bool { return item[digest] != nil })
 	})
-	return found, where != inventory.No && len(found.Set) > 0
+	return found, where != hostprivileges.No && len(found.Set) > 0
 }
 
 // hostMatcher returns a function that says whether a list of hosts has this machine. sudo goes by the machine's name or
 // by what the resolver makes of that, as it was built and set up: so a word is sure only if both agree. Addresses and
 // netgroups are never sure, and for a basic sudo only the exact name is.
-func (m Machine) hostMatcher(ctx context.Context, basic bool) func([]sudoers.Item) inventory.Match {
+func (m Machine) hostMatcher(ctx context.Context, basic bool) func([]sudoers.Item) hostprivileges.Match {
 	var names []string
-	matches := func(word string) (answers inventory.Match) {
+	matches := func(word string) (answers hostprivileges.Match) {
 		if names == nil { // most lists are ALL, and need no resolver
 			names = m.hostNames(ctx)
 		}
@@ -173,17 +173,17 @@ func (m Machine) hostMatcher(ctx context.Context, basic bool) func([]sudoers.Ite
 				name, _, _ = strings.Cut(name, ".")
 			}
 			is, err := path.Match(strings.ToLower(strings.ReplaceAll(word, "[!", "[^")), strings.ToLower(name))
-			if answers |= inventory.MatchIf(is); err != nil || strings.Contains(word, "[:") || basic && is && word != name {
-				return inventory.Maybe
+			if answers |= hostprivileges.MatchIf(is); err != nil || strings.Contains(word, "[:") || basic && is && word != name {
+				return hostprivileges.Maybe
 			}
 		}
 		return answers
 	}
-	return func(list []sudoers.Item) inventory.Match {
-		return inventory.MatchList(words(list), func(word string) inventory.Match {
+	return func(list []sudoers.Item) hostprivileges.Match {
+		return hostprivileges.MatchList(words(list), func(word string) hostprivileges.Match {
 			isAddress := slices.ContainsFunc(list, func(item sudoers.Item) bool { return item["networkaddr"] == word })
 			if isAddress || strings.HasPrefix(word, "+") {
-				return inventory.Maybe
+				return hostprivileges.Maybe
 			}
 			return matches(word)
 		})

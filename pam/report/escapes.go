@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/inventory"
+	"pim-ssh/broker/hostprivileges"
 	"pim-ssh/broker/text"
 	"pim-ssh/pam/clock"
 	"pim-ssh/pam/system"
@@ -122,7 +122,7 @@ func (w *escapeWatcher) find(stem broker.Stem, b baseline) []string {
 	defer w.mu.Unlock()
 	entries, err := os.ReadDir(w.proc)
 	if err != nil {
-		return []string{"unknown: processes: " + inventory.Escape(err.Error())}
+		return []string{"unknown: processes: " + hostprivileges.Escape(err.Error())}
 	}
 	var items []string
 	for _, e := range entries {
@@ -149,7 +149,7 @@ func (w *escapeWatcher) find(stem broker.Stem, b baseline) []string {
 			continue
 		}
 		items = append(items, fmt.Sprintf("planted: process %d: %s, uid %d, in %s, %s", pid,
-			inventory.Escape(w.command(s)), uid, inventory.Escape(group), why))
+			hostprivileges.Escape(w.command(s)), uid, hostprivileges.Escape(group), why))
 	}
 	return items
 }

@@ -17,7 +17,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/atomicfile"
-	"pim-ssh/broker/inventory"
+	"pim-ssh/broker/hostprivileges"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/text"
 	"pim-ssh/pam/clock"
@@ -356,7 +356,7 @@ func (w *residueWatcher) report(stem broker.Stem, after privileges.Scan, unknown
 }
 
 // put reports residue, and returns the report's items.
-func (w *residueWatcher) put(stem broker.Stem, r inventory.Residue) []string {
+func (w *residueWatcher) put(stem broker.Stem, r hostprivileges.Residue) []string {
 	items := limitItems(r.Items(statement.MaxItems))
 	w.out.Put(statement.Report{What: statement.ResidueFound, Grant: string(stem.Grant()), Service: "pim-hostd",
 		At: w.Clock.Now(), Items: items})
@@ -371,7 +371,7 @@ func (w *residueWatcher) changes(b baseline, after privileges.Scan, unknown erro
 	first, errFirst := w.loadSnapshot(b.First)
 	switch {
 	case unknown != nil:
-		return nil, []string{"unknown: surface: it could not be read: " + inventory.Escape(unknown.Error())}
+		return nil, []string{"unknown: surface: it could not be read: " + hostprivileges.Escape(unknown.Error())}
 	case err != nil && errFirst != nil:
 		return nil, []string{"unknown: surface: what it was before the window is not known"}
 	case err != nil:

@@ -17,7 +17,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
-	"pim-ssh/broker/inventory"
+	"pim-ssh/broker/hostprivileges"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/agent/agenttest"
 	"pim-ssh/pam/enforce/configfiles"
@@ -73,7 +73,7 @@ func (h *fileMachine) look(ctx context.Context) (privileges.Scan, error) {
 // startAndLook runs an agent. The first agent also takes its first snapshot.
 func (h *fileMachine) startAndLook() *reportingHost {
 	h.T.Helper()
-	a := startReporter(h.Machine, Config{Scan: h.look, Accepted: func() []inventory.Privilege { return nil }})
+	a := startReporter(h.Machine, Config{Scan: h.look, Accepted: func() []hostprivileges.Privilege { return nil }})
 	_, h.stop = agenttest.Run(h.Machine, a.agent)
 	if a.residue.last.Hash == "" {
 		a.residue.compare(h.T.Context())

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/inventory"
+	"pim-ssh/broker/hostprivileges"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/clock"
@@ -67,7 +67,7 @@ type Config struct {
 	// Scan lists what is privileged on the machine, in a process of its own. It needs BootID, Lookup and Accepted.
 	Scan     func(ctx context.Context) (privileges.Scan, error)
 	Lookup   func(account statement.Account) (uid uint32, err error)
-	Accepted func() []inventory.Privilege // the findings that root accepts
+	Accepted func() []hostprivileges.Privilege // the findings that root accepts
 }
 
 // Reporter makes reports of what the agent hands over and of what it watches itself. No method but Flush and Send waits

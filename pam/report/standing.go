@@ -3,7 +3,7 @@ package report
 import (
 	"slices"
 
-	"pim-ssh/broker/inventory"
+	"pim-ssh/broker/hostprivileges"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/privileges"
 	"pim-ssh/pam/storage"
@@ -44,7 +44,7 @@ func (w *residueWatcher) reportStanding(found privileges.Scan) {
 		items = append(items, item.Item())
 	}
 	for _, why := range found.Failed {
-		unread := inventory.Privilege{Kind: inventory.KindUnknown, Subject: "inventory", Detail: why}
+		unread := hostprivileges.Privilege{Kind: hostprivileges.KindUnknown, Subject: "inventory", Detail: why}
 		texts, items = append(texts, why), append(items, unread.Item())
 	}
 	if slices.Equal(texts, w.standing.Reported) && w.standing.At != 0 && now < w.standing.At.Add(statement.Day) &&
@@ -52,7 +52,7 @@ func (w *residueWatcher) reportStanding(found privileges.Scan) {
 		return
 	}
 	if len(items) > statement.MaxItems {
-		items = inventory.WorstFirst(items)
+		items = hostprivileges.WorstFirst(items)
 	}
 	w.out.Put(statement.Report{What: statement.HostPrivileges, Service: "pim-hostd", At: now,
 		Items: limitItems(items)})

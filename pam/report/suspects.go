@@ -6,7 +6,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/atomicfile"
-	"pim-ssh/broker/inventory"
+	"pim-ssh/broker/hostprivileges"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/privileges"
 	"pim-ssh/pam/storage"
@@ -33,7 +33,7 @@ func (w *residueWatcher) noteWaysToRoot(found privileges.Scan) {
 	}
 	var asRoot []uint32
 	for _, p := range found.Standing {
-		if p.Void || p.Kind != inventory.KindGroup && p.Kind != inventory.KindSudoRule && p.Kind != inventory.KindExempt {
+		if p.Void || p.Kind != hostprivileges.KindGroup && p.Kind != hostprivileges.KindSudoRule && p.Kind != hostprivileges.KindExempt {
 			continue
 		}
 		if uid, err := w.Lookup(statement.Account(p.Subject)); err == nil {
@@ -114,7 +114,7 @@ const maxBeside = 8
 
 // attribute divides what was found after a grant into what its holder may have done, and the rest. A host that observes
 // clears nobody, because people there need no grant.
-func (w *residueWatcher) attribute(b baseline, enforcing bool, found []finding, processes, gaps []string) (own, others inventory.Residue) {
+func (w *residueWatcher) attribute(b baseline, enforcing bool, found []finding, processes, gaps []string) (own, others hostprivileges.Residue) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	var possible, impossible []finding
@@ -137,8 +137,8 @@ func (w *residueWatcher) attribute(b baseline, enforcing bool, found []finding, 
 }
 
 // residueOf returns findings with the other grants under which one of them may have been made.
-func (b baseline) residueOf(found []finding, enforcing bool) inventory.Residue {
-	var r inventory.Residue
+func (b baseline) residueOf(found []finding, enforcing bool) hostprivileges.Residue {
+	var r hostprivileges.Residue
 	for _, f := range found {
 		r.Findings = append(r.Findings, f.line)
 	}

@@ -7,7 +7,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/inventory"
+	"pim-ssh/broker/hostprivileges"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/privileges"
 	"pim-ssh/pam/system"
@@ -78,7 +78,7 @@ func TestAnAccountThatIsFoundLateIsNotCleared(t *testing.T) {
 	h := newFileMachine(t)
 	h.Enforce()
 	var directoryUp atomic.Bool
-	a := startReporter(h.Machine, Config{Scan: h.look, Accepted: func() []inventory.Privilege { return nil }})
+	a := startReporter(h.Machine, Config{Scan: h.look, Accepted: func() []hostprivileges.Privilege { return nil }})
 	a.residue.Lookup = func(statement.Account) (uint32, error) {
 		if !directoryUp.Load() {
 			return 0, system.ErrNoAccount

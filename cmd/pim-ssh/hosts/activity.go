@@ -11,7 +11,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/client"
-	"pim-ssh/broker/inventory"
+	"pim-ssh/broker/hostprivileges"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -65,7 +65,7 @@ func ActivityOf(ctx context.Context, c *cli.Connection, id broker.GrantID, grant
 func activityIn(report statement.Report) (all []Activity) {
 	for _, r := range report.Each() {
 		if r.What == statement.ResidueFound {
-			r.Items = inventory.ParseResidue(r.Items).Items(statement.MaxItems)
+			r.Items = hostprivileges.ParseResidue(r.Items).Items(statement.MaxItems)
 		}
 		if r.What == statement.ReportsSummed {
 			r.Why = summary.SumText(r)
@@ -113,7 +113,7 @@ func ActivityFields(c *cli.Connection, all []Activity) []term.Field {
 	for _, a := range all {
 		where := strings.TrimPrefix(string(a.Account)+"@"+string(a.Host), "@")
 		label := activityLabels[a.What]
-		if a.What == statement.ResidueFound && inventory.ParseResidue(a.Detail).Cleared != "" {
+		if a.What == statement.ResidueFound && hostprivileges.ParseResidue(a.Detail).Cleared != "" {
 			label = "noticed"
 		}
 		fields = append(fields, term.Field{Label: label, Lines: []string{c.Instant(a.At) + " " + where}},

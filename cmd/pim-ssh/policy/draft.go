@@ -16,7 +16,7 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 	"github.com/spf13/cobra"
 
-	"pim-ssh/broker/inventory"
+	"pim-ssh/broker/hostprivileges"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/text"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -107,7 +107,7 @@ func runDraft(env *cli.Env, paths []string, flags draftFlags) error {
 	return nil
 }
 
-func checkAccounts(hosts []inventory.Host, named []string) error {
+func checkAccounts(hosts []hostprivileges.Host, named []string) error {
 	for _, host := range hosts {
 		for _, a := range host.Accounts {
 			named = slices.DeleteFunc(named, func(name string) bool { return name == a.Name })
@@ -157,8 +157,8 @@ func readBrokers(path string) ([]string, error) {
 }
 
 // readInventories returns the hosts of all files, sorted by name.
-func readInventories(paths []string) ([]inventory.Host, error) {
-	hosts := map[string]inventory.Host{}
+func readInventories(paths []string) ([]hostprivileges.Host, error) {
+	hosts := map[string]hostprivileges.Host{}
 	for _, path := range paths {
 		data, err := cli.ReadFile(path, maxInventory)
 		if err != nil {
@@ -169,13 +169,13 @@ func readInventories(paths []string) ([]inventory.Host, error) {
 		}
 	}
 	return slices.SortedFunc(maps.Values(hosts),
-		func(a, b inventory.Host) int { return cmp.Compare(a.Host, b.Host) }), nil
+		func(a, b hostprivileges.Host) int { return cmp.Compare(a.Host, b.Host) }), nil
 }
 
-func addHosts(hosts map[string]inventory.Host, data []byte) error {
+func addHosts(hosts map[string]hostprivileges.Host, data []byte) error {
 	decoder := jsontext.NewDecoder(bytes.NewReader(data))
 	for read := 0; ; read++ {
-		var host inventory.Host
+		var host hostprivileges.Host
 		rest := bytes.TrimSpace(data[decoder.InputOffset():])
 		switch err := json.UnmarshalDecode(decoder, &host); {
 		case errors.Is(err, io.EOF) && read > 0:

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"pim-ssh/broker/inventory"
+	"pim-ssh/broker/hostprivileges"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/doctor/finding"
 )
@@ -148,12 +148,12 @@ func (m *Monitor) logNew(found []finding.Finding) {
 //
 // Brokers of every release keep a hash of each item and raise an alert for one that is new. So the What of a finding
 // that host.yaml can accept must not be reworded, and neither must the format here.
-func AcceptedPrivileges(findings []finding.Finding) []inventory.Privilege {
-	var items []inventory.Privilege
+func AcceptedPrivileges(findings []finding.Finding) []hostprivileges.Privilege {
+	var items []hostprivileges.Privilege
 	for _, f := range findings {
 		if f.Accepted {
-			items = append(items, inventory.Privilege{Kind: inventory.KindAccepted, Subject: string(f.ID),
-				Detail: inventory.Escape(strings.TrimPrefix(f.What, f.Where+": ") + ", at " + f.Where)})
+			items = append(items, hostprivileges.Privilege{Kind: hostprivileges.KindAccepted, Subject: string(f.ID),
+				Detail: hostprivileges.Escape(strings.TrimPrefix(f.What, f.Where+": ") + ", at " + f.Where)})
 		}
 	}
 	return items

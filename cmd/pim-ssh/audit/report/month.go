@@ -7,7 +7,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/event"
-	"pim-ssh/broker/inventory"
+	"pim-ssh/broker/hostprivileges"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
@@ -114,7 +114,7 @@ func (m *month) add(ev event.Event, row summary.Event) error {
 		delete(m.privileges, e.Host)
 	case *event.HostReported:
 		if report.What == statement.HostPrivileges {
-			m.privileges[e.Host] = len(inventory.Effective(report.Items))
+			m.privileges[e.Host] = len(hostprivileges.Effective(report.Items))
 		}
 	}
 	if row.At >= m.since {
@@ -183,7 +183,7 @@ func (m *month) countReport(report statement.Report, row summary.Event) {
 		runs := cmp.Or(report.Sum, &statement.Sum{}).Runs
 		m.Ran, m.Summed = m.Ran+runs, m.Summed+runs
 	case statement.ResidueFound:
-		residue := inventory.ParseResidue(report.Items)
+		residue := hostprivileges.ParseResidue(report.Items)
 		if one.What = residue.Summary(); residue.Cleared != "" {
 			one.Who = "unknown"
 		} else if residue.Beside != "" {

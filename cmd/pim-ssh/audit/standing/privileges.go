@@ -10,7 +10,7 @@ import (
 
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
-	"pim-ssh/broker/inventory"
+	"pim-ssh/broker/hostprivileges"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -19,19 +19,19 @@ import (
 
 // privilege is something that hosts reported as privileged without a grant, as `standing -o json` prints it.
 type privilege struct {
-	Host       statement.HostName `json:"host"`
-	Kind       inventory.Kind     `json:"kind"`
-	Subject    string             `json:"subject"`
-	Detail     string             `json:"detail"`
-	Since      string             `json:"since,omitzero"` // a day; with Seen the first on which the host found it
-	Seen       bool               `json:"seen,omitzero"`
-	Used       string             `json:"used,omitzero"` // a day
-	Void       bool               `json:"void"`          // it gives nothing while the host enforces
-	BreakGlass bool               `json:"break_glass"`
-	Instead    string             `json:"instead,omitzero"` // the request that would replace it
-	ReportedAt statement.Time     `json:"said"`             // when the host reported it
+	Host       statement.HostName  `json:"host"`
+	Kind       hostprivileges.Kind `json:"kind"`
+	Subject    string              `json:"subject"`
+	Detail     string              `json:"detail"`
+	Since      string              `json:"since,omitzero"` // a day; with Seen the first on which the host found it
+	Seen       bool                `json:"seen,omitzero"`
+	Used       string              `json:"used,omitzero"` // a day
+	Void       bool                `json:"void"`          // it gives nothing while the host enforces
+	BreakGlass bool                `json:"break_glass"`
+	Instead    string              `json:"instead,omitzero"` // the request that would replace it
+	ReportedAt statement.Time      `json:"said"`             // when the host reported it
 
-	read inventory.Privilege
+	read hostprivileges.Privilege
 }
 
 // maxReportAge is how old a report may be. Hosts send one a day.
@@ -40,10 +40,10 @@ const maxReportAge = 2 * statement.Day
 // parsePrivilege reads an item of a host's report. It believes that the item is void only where enforce can have made
 // it so: on a host that enforces, and not for a rule in the directory of the grants' rules.
 func parsePrivilege(item string, mode statement.Mode) privilege {
-	read := inventory.ParseItem(item)
+	read := hostprivileges.ParseItem(item)
 	return privilege{Kind: read.Kind, Subject: read.Subject, Detail: read.MarkedDetail(), Since: dayOf(read.Since),
 		Seen: read.Seen, Used: dayOf(read.Used), BreakGlass: read.BreakGlass, read: read,
-		Void: read.Void && mode == statement.Enforcing && (read.Kind != inventory.KindSudoRule || !read.MayBeIn("/run/pim-ssh"))}
+		Void: read.Void && mode == statement.Enforcing && (read.Kind != hostprivileges.KindSudoRule || !read.MayBeIn("/run/pim-ssh"))}
 }
 
 func dayOf(t time.Time) string {
@@ -214,13 +214,13 @@ func replaces(role policy.Role, p privilege) bool {
 		return r.As == "root" && slices.Contains(r.Commands, policy.All)
 	})
 	switch p.Kind {
-	case inventory.KindGroup:
+	case hostprivileges.KindGroup:
 		return all || slices.Contains(role.Groups, policy.UnixGroup(p.read.Group()))
-	case inventory.KindSudoRule, inventory.KindExempt:
+	case hostprivileges.KindSudoRule, hostprivileges.KindExempt:
 		return all || slices.ContainsFunc(role.Sudo, func(r policy.SudoRule) bool { return string(r.As) == p.read.RunAs() })
-	case inventory.KindKey, inventory.KindPassword, inventory.KindCA, inventory.KindLogin:
+	case hostprivileges.KindKey, hostprivileges.KindPassword, hostprivileges.KindCA, hostprivileges.KindLogin:
 		return slices.Contains(role.Accounts, statement.Account(p.Subject)) || all
-	case inventory.KindUID0:
+	case hostprivileges.KindUID0:
 		return all
 	}
 	return false

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"pim-ssh/broker/inventory"
+	"pim-ssh/broker/hostprivileges"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/policy/lint"
 	"pim-ssh/broker/statement"
@@ -76,7 +76,7 @@ func (d *Draft) reviewExemptions(host string) {
 }
 
 // mapOtherKeys exempts the keys with a forced command in accounts that roles give, and notes those that stop working.
-func (d *Draft) mapOtherKeys(host inventory.Host) {
+func (d *Draft) mapOtherKeys(host hostprivileges.Host) {
 	for _, a := range host.Accounts {
 		for _, line := range a.Keys {
 			if d.personWith(a, line) != "" {
@@ -97,7 +97,7 @@ func (d *Draft) mapOtherKeys(host inventory.Host) {
 }
 
 // noteNarrowedKey says why a person's key in a shared account gives them no role.
-func (d *Draft) noteNarrowedKey(host string, a inventory.Account, line inventory.Key) {
+func (d *Draft) noteNarrowedKey(host string, a hostprivileges.Account, line hostprivileges.Key) {
 	if owner := d.owners[statement.Key(line.Key)]; owner == nil || owner.service || !d.isService(a) {
 		return
 	}
@@ -113,7 +113,7 @@ var coveredByRestrict = []string{"restrict", "pty", "no-pty", "port-forwarding",
 	"user-rc", "permitopen", "permitlisten", "tunnel", "no-touch-required"}
 
 // exemptKeyOf returns the exemption that allows no more than a line of authorized_keys.
-func (d *Draft) exemptKeyOf(a inventory.Account, line inventory.Key) (policy.ExemptKey, error) {
+func (d *Draft) exemptKeyOf(a hostprivileges.Account, line hostprivileges.Key) (policy.ExemptKey, error) {
 	values := map[string]string{}
 	for _, option := range line.Options {
 		name, quoted, _ := strings.Cut(option, "=")

@@ -7,17 +7,17 @@ import (
 	"strings"
 	"testing"
 
-	"pim-ssh/broker/inventory"
+	"pim-ssh/broker/hostprivileges"
 )
 
 // hostWith returns a host that also has alice and bob.
-func hostWith(name string, rules []inventory.SudoRule, accounts ...inventory.Account) inventory.Host {
-	return inventory.Host{Host: name, Format: inventory.Format, Sudo: rules,
-		Accounts: append(accounts, inventory.Account{Name: "root"}, person("alice", 1001, "ops"), person("bob", 1002))}
+func hostWith(name string, rules []hostprivileges.SudoRule, accounts ...hostprivileges.Account) hostprivileges.Host {
+	return hostprivileges.Host{Host: name, Format: hostprivileges.Format, Sudo: rules,
+		Accounts: append(accounts, hostprivileges.Account{Name: "root"}, person("alice", 1001, "ops"), person("bob", 1002))}
 }
 
-func rules(who, as string, commands ...string) []inventory.SudoRule {
-	return []inventory.SudoRule{{File: "sudoers", Who: who, As: []string{as}, Commands: commands}}
+func rules(who, as string, commands ...string) []hostprivileges.SudoRule {
+	return []hostprivileges.SudoRule{{File: "sudoers", Who: who, As: []string{as}, Commands: commands}}
 }
 
 // roles returns each role with its hosts, and the people who may ask for it or have it without approval.
@@ -35,44 +35,44 @@ func (d drafted) roles() string {
 }
 
 func TestDraftOfAFleet(t *testing.T) {
-	shared := func(host, account string, comments ...string) inventory.Host {
-		return hostWith(host, rules(account, "ALL", "ALL"), inventory.Account{Name: account, UID: 1000, Keys: keysOf(comments...)})
+	shared := func(host, account string, comments ...string) hostprivileges.Host {
+		return hostWith(host, rules(account, "ALL", "ALL"), hostprivileges.Account{Name: account, UID: 1000, Keys: keysOf(comments...)})
 	}
 	limited := person("carol", 1003)
 	limited.Keys[0].Options = []string{`from="10.0.0.1"`}
 	old := hostWith("db1", nil)
 	old.Format = 0
 	for sentence, c := range map[string]struct {
-		hosts       []inventory.Host
+		hosts       []hostprivileges.Host
 		roles, note string
 	}{
-		"three people in debian need approval": {[]inventory.Host{shared("db1", "debian", "x@pc", "y@pc", "z@pc")},
+		"three people in debian need approval": {[]hostprivileges.Host{shared("db1", "debian", "x@pc", "y@pc", "z@pc")},
 			"login-debian[db1] [x y z]", "sudo_from: debian"},
-		"so does one": {[]inventory.Host{shared("db1", "rocky", "x@pc")}, "login-rocky[db1] [x]", "became the user x"},
+		"so does one": {[]hostprivileges.Host{shared("db1", "rocky", "x@pc")}, "login-rocky[db1] [x]", "became the user x"},
 		"a known key stays its person's, and a comment takes no name": {
-			[]inventory.Host{shared("db1", "deploy", "alice@laptop", "bob@pc")}, "login-deploy[db1] [alice bob-2]", ""},
+			[]hostprivileges.Host{shared("db1", "deploy", "alice@laptop", "bob@pc")}, "login-deploy[db1] [alice bob-2]", ""},
 		"two keys with one name open only their own hosts": {
-			[]inventory.Host{shared("db1", "ubuntu", "x@1"), shared("db2", "ubuntu", "x@2")},
+			[]hostprivileges.Host{shared("db1", "ubuntu", "x@1"), shared("db2", "ubuntu", "x@2")},
 			"login-ubuntu-db1[db1] [x]; login-ubuntu-db2[db2] [x-2]", ""},
-		"one user on each host": {[]inventory.Host{shared("db1", "deploy", "x@pc"), shared("db2", "deploy", "y@pc")},
+		"one user on each host": {[]hostprivileges.Host{shared("db1", "deploy", "x@pc"), shared("db2", "deploy", "y@pc")},
 			"login-deploy-db1[db1] [x]; login-deploy-db2[db2] [y]", ""},
-		"a program with two keys is a service": {[]inventory.Host{shared("db1", "ansible", "awx@old", "awx@new")},
+		"a program with two keys is a service": {[]hostprivileges.Host{shared("db1", "ansible", "awx@old", "awx@new")},
 			"ansible[db1] [] active", ""},
 		"an account with the keys of two others is shared": {
-			[]inventory.Host{shared("db1", "a-team", "alice@laptop", "bob@laptop")}, "login-a-team[db1] [alice bob]", "--person a-team"},
-		"one with unknown keys may be": {[]inventory.Host{shared("db1", "team", "x@pc", "y@pc")},
+			[]hostprivileges.Host{shared("db1", "a-team", "alice@laptop", "bob@laptop")}, "login-a-team[db1] [alice bob]", "--person a-team"},
+		"one with unknown keys may be": {[]hostprivileges.Host{shared("db1", "team", "x@pc", "y@pc")},
 			"sudo-team[db1] [team]", "if it is a shared account, use --service team"},
-		"equal rules make one role, however they are written": {[]inventory.Host{
+		"equal rules make one role, however they are written": {[]hostprivileges.Host{
 			hostWith("db1", slices.Concat(rules("alice", "root", "/bin/a x"), rules("alice", "ALL", "/bin/b x"))),
 			hostWith("db2", rules("#1001", "root", "/bin/b x", "/bin/a x"))}, "sudo-alice[db1 db2] [alice]", ""},
-		"also for several people": {[]inventory.Host{
+		"also for several people": {[]hostprivileges.Host{
 			hostWith("db1", slices.Concat(rules("alice", "ALL", "ALL"), rules("bob", "root", "/bin/a x", "ALL")))},
 			"sudo-root[db1] [alice bob]", ""},
-		"a rule that a group gives too makes none": {[]inventory.Host{
+		"a rule that a group gives too makes none": {[]hostprivileges.Host{
 			hostWith("db1", slices.Concat(rules("alice", "root", "/bin/a x"), rules("%ops", "root", "ALL")))}, "sudo-ops[db1] [alice]", ""},
-		"a sudoer's only key has options": {[]inventory.Host{hostWith("db1", rules("carol", "root", "ALL"), limited)},
+		"a sudoer's only key has options": {[]hostprivileges.Host{hostWith("db1", rules("carol", "root", "ALL"), limited)},
 			"", "none of the keys of carol can be used"},
-		"a host of the last release": {[]inventory.Host{old}, "", "upgrade it"},
+		"a host of the last release": {[]hostprivileges.Host{old}, "", "upgrade it"},
 	} {
 		if d := draftOf(t, c.hosts...); d.roles() != c.roles || !strings.Contains(d.text, c.note) {
 			t.Errorf("%s: the roles are %q, want %q and the note %q:\n%s", sentence, d.roles(), c.roles, c.note, d.text)
@@ -94,7 +94,7 @@ func TestDraftExemptsKeysWithAForcedCommand(t *testing.T) {
 		"a CA":           {"job", []string{`command="dump"`, "cert-authority"}, "", "restrict it by cert-authority"},
 		"a person's key": {"bob@laptop", []string{`command="dump"`}, "", "it belongs to bob"},
 	} {
-		postgres := inventory.Account{Name: "postgres", UID: 110, Keys: keysOf(c.comment)}
+		postgres := hostprivileges.Account{Name: "postgres", UID: 110, Keys: keysOf(c.comment)}
 		postgres.Keys[0].Options = c.options
 		d := draftOf(t, hostWith("db1", rules("alice", "postgres", "ALL"), postgres))
 		var exempt string

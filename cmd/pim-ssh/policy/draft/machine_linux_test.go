@@ -16,7 +16,7 @@ import (
 	"github.com/goccy/go-yaml"
 	"golang.org/x/crypto/ssh"
 
-	"pim-ssh/broker/inventory"
+	"pim-ssh/broker/hostprivileges"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/policy/policyfile"
 	"pim-ssh/pam/enforce/configfiles"
@@ -93,14 +93,14 @@ func (m machine) run(script string) string {
 }
 
 // inventory returns the machine as pim-ssh reads it from the JSON of pim-hostd.
-func (m machine) inventory() inventory.Host {
+func (m machine) inventory() hostprivileges.Host {
 	m.t.Helper()
 	found, err := privileges.Machine{Root: m.dir, Hostname: "db1", Now: time.Now, Limits: privileges.DefaultLimits(),
 		Platform: configfiles.Debian()}.Inventory(m.t.Context())
 	if err != nil {
 		found.Unknown = []string{err.Error()}
 	}
-	var host inventory.Host
+	var host hostprivileges.Host
 	data, err := json.Marshal(found)
 	if err == nil {
 		err = json.Unmarshal(data, &host)
@@ -135,7 +135,7 @@ type drafted struct {
 }
 
 // draftOf fails unless the policy is valid. The settings are those of db1.
-func draftOf(t *testing.T, hosts ...inventory.Host) drafted {
+func draftOf(t *testing.T, hosts ...hostprivileges.Host) drafted {
 	t.Helper()
 	d := New(hosts, Options{})
 	broker := fmt.Sprintf(`b1: {address: "b1:7443", identity: %q, ca: %q, log: %q}`, keyOf("1"), keyOf("2"), keyOf("3"))

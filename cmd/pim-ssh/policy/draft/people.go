@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"pim-ssh/broker/inventory"
+	"pim-ssh/broker/hostprivileges"
 	"pim-ssh/broker/statement"
 )
 
@@ -44,7 +44,7 @@ type holder struct {
 }
 
 // New drafts the access of hosts, whose names differ.
-func New(hosts []inventory.Host, options Options) *Draft {
+func New(hosts []hostprivileges.Host, options Options) *Draft {
 	d := &Draft{Options: options, holders: map[string]*holder{}, owners: map[statement.Key]*holder{},
 		roles: map[string]*role{}, exempt: map[string][]*exemption{}, exemptKeys: map[string][]exemptKey{},
 		shared: map[string]bool{}, accounts: map[string]bool{}, sharedByKeys: map[string]bool{},
@@ -76,10 +76,10 @@ func New(hosts []inventory.Host, options Options) *Draft {
 }
 
 // withoutExpired leaves out the accounts of people who have left, and notes the names of all accounts.
-func (d *Draft) withoutExpired(hosts []inventory.Host) []inventory.Host {
+func (d *Draft) withoutExpired(hosts []hostprivileges.Host) []hostprivileges.Host {
 	hosts = slices.Clone(hosts)
 	for i, host := range hosts {
-		hosts[i].Accounts = slices.DeleteFunc(slices.Clone(host.Accounts), func(a inventory.Account) bool {
+		hosts[i].Accounts = slices.DeleteFunc(slices.Clone(host.Accounts), func(a hostprivileges.Account) bool {
 			d.accounts[a.Name] = true
 			if a.Expired && len(a.Keys) > 0 {
 				d.note(host.Host, "account %s has keys, but has expired", a.Name)
@@ -95,21 +95,21 @@ var serviceName = regexp.MustCompile(`(?i)^(svc|srv)[-_.]|^(ansible|awx|backup|b
 	`admin|debian|ubuntu|ec2|azureuser|vagrant|app|oracle)([-_.0-9]|$)`)
 
 // isService guesses whether no single person owns an account.
-func (d *Draft) isService(a inventory.Account) bool {
+func (d *Draft) isService(a hostprivileges.Account) bool {
 	const firstHuman = 1000
 	return !slices.Contains(d.People, a.Name) &&
 		(slices.Contains(d.Services, a.Name) || a.UID < firstHuman || serviceName.MatchString(a.Name) ||
 			imageAccount.MatchString(a.Name) || d.sharedByKeys[a.Name])
 }
 
-func (d *Draft) findHolders(hosts []inventory.Host, services bool) {
+func (d *Draft) findHolders(hosts []hostprivileges.Host, services bool) {
 	for _, host := range hosts {
 		for _, a := range host.Accounts {
 			if a.UID != 0 && d.isService(a) == services {
 				d.addKeys(host.Host, a)
 			}
 			if users := usersOf(a); !services && !d.isService(a) && len(users) > 1 && !slices.Contains(d.People, a.Name) &&
-				!slices.ContainsFunc(a.Keys, func(line inventory.Key) bool { return !strings.Contains(line.Comment, "@") }) {
+				!slices.ContainsFunc(a.Keys, func(line hostprivileges.Key) bool { return !strings.Contains(line.Comment, "@") }) {
 				d.note(host.Host, "%s has keys of %s, but the draft treats it as one user; if it is a shared "+
 					"account, use --service %[1]s", a.Name,
 					strings.Join(users, ", "))
@@ -118,7 +118,7 @@ func (d *Draft) findHolders(hosts []inventory.Host, services bool) {
 	}
 }
 
-func (d *Draft) addKeys(host string, a inventory.Account) {
+func (d *Draft) addKeys(host string, a hostprivileges.Account) {
 	for _, line := range a.Keys {
 		key, err := usableKey(a, line)
 		switch owner := d.owners[key]; {
@@ -136,7 +136,7 @@ func (d *Draft) addKeys(host string, a inventory.Account) {
 	}
 }
 
-func placeOf(host string, line inventory.Key) string {
+func placeOf(host string, line hostprivileges.Key) string {
 	return strings.TrimSpace(fmt.Sprintf("%s:%s %s", host, line.File, line.Comment))
 }
 
@@ -147,7 +147,7 @@ func isAsForRoles(option string) bool {
 }
 
 // usableKey refuses a key that sshd refuses, and one with options: in a policy it would be free of them.
-func usableKey(a inventory.Account, line inventory.Key) (statement.Key, error) {
+func usableKey(a hostprivileges.Account, line hostprivileges.Key) (statement.Key, error) {
 	if _, err := statement.ParseAccount(a.Name); err != nil {
 		return "", err
 	}
@@ -160,7 +160,7 @@ func usableKey(a inventory.Account, line inventory.Key) (statement.Key, error) {
 	return statement.ParseKey(line.Key)
 }
 
-func (d *Draft) holderOf(a inventory.Account) *holder {
+func (d *Draft) holderOf(a hostprivileges.Account) *holder {
 	if d.holders[a.Name] == nil {
 		login, _, _ := strings.Cut(a.Name[strings.Index(a.Name, `\`)+1:], "@")
 		name := freeName(login, func(name string) bool { return d.accountOf(name) != "" })

@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"pim-ssh/broker/inventory"
+	"pim-ssh/broker/hostprivileges"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/policy/policyfile"
 )
@@ -68,7 +68,7 @@ func (d *Draft) isPersonal(account string) bool {
 }
 
 // mapGroups makes a role of each Unix group that equals root without sudo.
-func (d *Draft) mapGroups(host inventory.Host) {
+func (d *Draft) mapGroups(host hostprivileges.Host) {
 	for _, group := range policy.RootEquivalents() {
 		if group == "sudo" || group == "wheel" || group == "admin" {
 			continue
@@ -92,10 +92,10 @@ func (d *Draft) mapGroups(host inventory.Host) {
 }
 
 // listRest notes the privileges that a policy has no words for.
-func (d *Draft) listRest(host inventory.Host) {
+func (d *Draft) listRest(host hostprivileges.Host) {
 	for _, item := range host.Standing {
-		if !item.BreakGlass && slices.Contains([]inventory.Kind{inventory.KindUID0, inventory.KindPolkitRule,
-			inventory.KindCA, inventory.KindLogin, inventory.KindPassword, inventory.KindSetuid, inventory.KindCapability}, item.Kind) {
+		if !item.BreakGlass && slices.Contains([]hostprivileges.Kind{hostprivileges.KindUID0, hostprivileges.KindPolkitRule,
+			hostprivileges.KindCA, hostprivileges.KindLogin, hostprivileges.KindPassword, hostprivileges.KindSetuid, hostprivileges.KindCapability}, item.Kind) {
 			d.note(host.Host, "%s: %s: %s", item.Kind, item.Subject, item.MarkedDetail())
 		}
 	}

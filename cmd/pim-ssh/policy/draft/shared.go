@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"pim-ssh/broker/inventory"
+	"pim-ssh/broker/hostprivileges"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/policy/policyfile"
 	"pim-ssh/broker/statement"
@@ -17,13 +17,13 @@ var imageAccount = regexp.MustCompile(
 	`^(admin|debian|ubuntu|ec2-user|azureuser|vagrant|centos|rocky|almalinux|fedora|cloud-user|opc|core)$`)
 
 // userOf returns whom the comment of a key names: alice of alice@laptop.
-func userOf(line inventory.Key) string {
+func userOf(line hostprivileges.Key) string {
 	user, _, _ := strings.Cut(line.Comment, "@")
 	return user
 }
 
 // usersOf returns whom the usable keys of an account name. A key without a comment counts as somebody else's.
-func usersOf(a inventory.Account) []string {
+func usersOf(a hostprivileges.Account) []string {
 	var users []string
 	for _, line := range a.Keys {
 		if _, err := usableKey(a, line); err == nil {
@@ -34,7 +34,7 @@ func usersOf(a inventory.Account) []string {
 }
 
 // findSharedByKeys takes an account for shared if it has the keys of two other accounts that have none in common.
-func (d *Draft) findSharedByKeys(hosts []inventory.Host) {
+func (d *Draft) findSharedByKeys(hosts []hostprivileges.Host) {
 	opens := map[string][]string{} // the accounts of each key
 	keys := map[string][]string{}  // and the other way round
 	for _, host := range hosts {
@@ -62,7 +62,7 @@ func (d *Draft) findSharedByKeys(hosts []inventory.Host) {
 }
 
 // teamAccounts returns the accounts of images that have sudo, and others that may run anything by several users' keys.
-func (d *Draft) teamAccounts(hosts []inventory.Host) map[string]bool {
+func (d *Draft) teamAccounts(hosts []hostprivileges.Host) map[string]bool {
 	teams, users := map[string]bool{}, map[string][]string{}
 	for _, host := range hosts {
 		for _, a := range host.Accounts {
@@ -78,7 +78,7 @@ func (d *Draft) teamAccounts(hosts []inventory.Host) map[string]bool {
 
 // findTeams makes a person of each unknown key in an account with sudo that several people share. As one service they
 // would need no approval. Two keys never become one person, because each may open other hosts.
-func (d *Draft) findTeams(hosts []inventory.Host) {
+func (d *Draft) findTeams(hosts []hostprivileges.Host) {
 	teams := d.teamAccounts(hosts)
 	for _, host := range hosts {
 		for _, a := range host.Accounts {
@@ -102,7 +102,7 @@ func (d *Draft) findTeams(hosts []inventory.Host) {
 }
 
 // findLogins finds the people whose keys open each shared account of a host.
-func (d *Draft) findLogins(host inventory.Host) {
+func (d *Draft) findLogins(host hostprivileges.Host) {
 	d.loginPeople[host.Host] = map[string][]string{}
 	for _, a := range host.Accounts {
 		if !d.isService(a) || d.isPersonal(a.Name) {
@@ -122,7 +122,7 @@ func (d *Draft) findLogins(host inventory.Host) {
 }
 
 // personWith returns the person to whom a line of authorized_keys gives all of an account, or "".
-func (d *Draft) personWith(a inventory.Account, line inventory.Key) string {
+func (d *Draft) personWith(a hostprivileges.Account, line hostprivileges.Key) string {
 	key, err := usableKey(a, line)
 	if err != nil || len(line.Limits) > 0 || d.owners[key] == nil || d.owners[key].service {
 		return ""
@@ -131,7 +131,7 @@ func (d *Draft) personWith(a inventory.Account, line inventory.Key) string {
 }
 
 // addLoginRole makes a role of a shared account that people's keys open, with the sudo rules that it has.
-func (d *Draft) addLoginRole(host string, a inventory.Account, allowed []allowance) {
+func (d *Draft) addLoginRole(host string, a hostprivileges.Account, allowed []allowance) {
 	account := statement.Account(a.Name)
 	gives := policy.Role{Accounts: []statement.Account{account}, Sudo: d.sudoRules(host, allowed)}
 	if gives.Sudo != nil {

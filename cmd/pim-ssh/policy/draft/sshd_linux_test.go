@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/crypto/ssh"
 
-	"pim-ssh/broker/inventory"
+	"pim-ssh/broker/hostprivileges"
 )
 
 // The draft gives alice the account root exactly where the real sshd gives her key all of it.
@@ -70,15 +70,15 @@ func TestDraftReadsKeysAsSSHDDoes(t *testing.T) {
 }
 
 // person returns an account with a key of its own name.
-func person(name string, uid uint32, groups ...string) inventory.Account {
-	return inventory.Account{Name: name, UID: uid, GIDs: []uint32{uid}, Groups: groups, Keys: keysOf(name + "@laptop")}
+func person(name string, uid uint32, groups ...string) hostprivileges.Account {
+	return hostprivileges.Account{Name: name, UID: uid, GIDs: []uint32{uid}, Groups: groups, Keys: keysOf(name + "@laptop")}
 }
 
 // keysOf returns a key for each comment. Equal comments give equal keys.
-func keysOf(comments ...string) []inventory.Key {
-	var keys []inventory.Key
+func keysOf(comments ...string) []hostprivileges.Key {
+	var keys []hostprivileges.Key
 	for _, comment := range comments {
-		keys = append(keys, inventory.Key{Key: keyOf(strings.TrimSuffix(comment, "@laptop")), Comment: comment, File: "keys"})
+		keys = append(keys, hostprivileges.Key{Key: keyOf(strings.TrimSuffix(comment, "@laptop")), Comment: comment, File: "keys"})
 	}
 	return keys
 }

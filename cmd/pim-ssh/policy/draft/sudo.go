@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"pim-ssh/broker/inventory"
+	"pim-ssh/broker/hostprivileges"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/policy/policyfile"
 	"pim-ssh/broker/statement"
@@ -15,7 +15,7 @@ import (
 
 // allowance is one command that a rule names for an account, and what sudo makes of it.
 type allowance struct {
-	rule     *inventory.SudoRule
+	rule     *hostprivileges.SudoRule
 	as       string
 	command  string // as in sudoers
 	password bool   // the account must type its own
@@ -24,13 +24,13 @@ type allowance struct {
 
 func (a allowance) source() string { return sourceOf(a.rule) }
 
-func sourceOf(rule *inventory.SudoRule) string {
+func sourceOf(rule *hostprivileges.SudoRule) string {
 	return fmt.Sprintf("%s: %s (%s) %s", rule.File, rule.Who, strings.Join(rule.As, ", "), strings.Join(rule.Commands, ", "))
 }
 
 // judgeSudo finds what sudo allows each account of a host, and notes what its rules name and it may not allow.
-func (d *Draft) judgeSudo(host inventory.Host) {
-	if host.Format < inventory.Format {
+func (d *Draft) judgeSudo(host hostprivileges.Host) {
+	if host.Format < hostprivileges.Format {
 		d.note(host.Host, "this host's pim-hostd is too old to read sudo's Defaults and sshd's key restrictions, so "+
 			"the draft may grant too much: upgrade it and run the draft again")
 	}
@@ -38,7 +38,7 @@ func (d *Draft) judgeSudo(host inventory.Host) {
 	for _, a := range host.Accounts {
 		for i, rule := range host.Sudo {
 			rule.Elsewhere = false // Judge says so
-			if rule.Names(a) != inventory.Yes || rule.Who == "ALL" && len(a.Keys) == 0 {
+			if rule.Names(a) != hostprivileges.Yes || rule.Who == "ALL" && len(a.Keys) == 0 {
 				continue
 			}
 			if named[i] = true; a.UID != 0 && !a.Expired {
@@ -78,7 +78,7 @@ func (a allowance) isWithin(other allowance) bool {
 
 const namedTargets = "a role can only run commands as a named account that does not belong to a user"
 
-func judgeRule(host inventory.Host, i int, caller inventory.Account) []allowance {
+func judgeRule(host hostprivileges.Host, i int, caller hostprivileges.Account) []allowance {
 	var all []allowance
 	rule := &host.Sudo[i]
 	for _, word := range host.Targets(*rule, caller) {
@@ -89,7 +89,7 @@ func judgeRule(host inventory.Host, i int, caller inventory.Account) []allowance
 			target, found := targetOf(host, word)
 			a := allowance{rule: rule, as: target.Name, command: command, whyNot: namedTargets}
 			if _, err := statement.ParseAccount(a.as); err == nil && found {
-				a.password, a.whyNot = host.Judge(i, inventory.Run{Caller: caller, As: target, Command: command})
+				a.password, a.whyNot = host.Judge(i, hostprivileges.Run{Caller: caller, As: target, Command: command})
 			} else if err == nil {
 				a.whyNot = "/etc/passwd has no account " + word
 			}
@@ -100,7 +100,7 @@ func judgeRule(host inventory.Host, i int, caller inventory.Account) []allowance
 }
 
 // targetOf returns the account that the draft takes for a word of sudoers. Whoever may be everybody may be root.
-func targetOf(host inventory.Host, word string) (_ inventory.Account, found bool) {
+func targetOf(host hostprivileges.Host, word string) (_ hostprivileges.Account, found bool) {
 	if word == "ALL" {
 		word = "root"
 	}
@@ -109,7 +109,7 @@ func targetOf(host inventory.Host, word string) (_ inventory.Account, found bool
 			return a, true
 		}
 	}
-	return inventory.Account{Name: word}, false
+	return hostprivileges.Account{Name: word}, false
 }
 
 // mayRunAnything reports whether an account has a rule for all commands that needs no password.
@@ -131,7 +131,7 @@ func (d *Draft) markRunAs(host string) {
 }
 
 // mapSudo turns what sudo allows on a host into roles and exemptions.
-func (d *Draft) mapSudo(host inventory.Host) {
+func (d *Draft) mapSudo(host hostprivileges.Host) {
 	roles := map[string]*role{} // people with the same rules share one
 	for _, account := range host.Accounts {
 		allowed := d.usable(host.Host, account)
@@ -169,7 +169,7 @@ func (d *Draft) mapSudo(host inventory.Host) {
 }
 
 // usable returns the allowances of an account that the draft can keep, and notes the others.
-func (d *Draft) usable(host string, account inventory.Account) []allowance {
+func (d *Draft) usable(host string, account hostprivileges.Account) []allowance {
 	return slices.DeleteFunc(slices.Clone(d.allowed[host][account.Name]), func(a allowance) bool {
 		switch {
 		case d.isPersonal(a.as):
@@ -189,7 +189,7 @@ func (d *Draft) usable(host string, account inventory.Account) []allowance {
 	})
 }
 
-func (d *Draft) noteNoKey(host string, a inventory.Account, source string) {
+func (d *Draft) noteNoKey(host string, a hostprivileges.Account, source string) {
 	if len(a.Keys) > 0 {
 		d.note(host, "%s: left out, because none of the keys of %s can be used in a policy: add the user with another key", source, a.Name)
 	} else {

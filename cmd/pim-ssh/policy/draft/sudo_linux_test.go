@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"pim-ssh/broker/inventory"
+	"pim-ssh/broker/hostprivileges"
 )
 
 var sudoersFiles = flag.Uint64("sudoers", 300, "how many generated sudoers files to try without -short")
@@ -26,7 +26,7 @@ func (m machine) draftSudoers(text string) drafted {
 			users = []string{a.Name}
 		}
 		for _, user := range users {
-			host.Accounts[i].Keys = append(host.Accounts[i].Keys, inventory.Key{Key: keyOf(user), Comment: user + "@laptop"})
+			host.Accounts[i].Keys = append(host.Accounts[i].Keys, hostprivileges.Key{Key: keyOf(user), Comment: user + "@laptop"})
 		}
 	}
 	return draftOf(m.t, host)

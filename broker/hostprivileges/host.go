@@ -1,4 +1,4 @@
-package inventory
+package hostprivileges
 
 // Format is the Host.Format of this build. Without it, a host has read neither Defaults nor sshd's limits on keys.
 const Format = 2
