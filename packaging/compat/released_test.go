@@ -56,6 +56,9 @@ func upgradeFrom(t *testing.T, r release, today build) {
 	l.readEverything(today).wantAll(t, before, "under newer rules")
 	l.upgradeHosts(today)
 	l.useReleasedClient(old)
+	if r == releases[len(releases)-1] {
+		l.rollBackHost(old, today)
+	}
 	l.continueRequests(today)
 	if r == clientReleases[0] {
 		l.runJob()
@@ -78,6 +81,22 @@ func (l *usedDeployment) useReleasedClient(old build) {
 	l.people["erin"].mustRun(old, 0, "cert", "g-"+l.stems[what])
 	l.people["erin"].mustRun(old, 0, "return", "g-"+l.stems[what], "--no-wait")
 	l.people["erin"].mustRun(old, 6, "cert", "g-"+l.stems[what])
+}
+
+// rollBackHost runs the previous release on a host that this build has run on, and then upgrades it again.
+func (l *usedDeployment) rollBackHost(old, today build) {
+	l.t.Helper()
+	m := l.machines["db1"]
+	for _, b := range []build{old, today} {
+		const what = "after a rollback"
+		m.stop(l.t)
+		m.runAgent(b)
+		l.ask(b, what, "erin", "db-admin@db1", "--for", "20m")
+		l.approve(b, what, "bob")
+		l.awaitOpen("db1", what)
+		l.people["erin"].mustRun(b, 0, "return", "g-"+l.stems[what], "--no-wait")
+		waitFor(l.t, "the grant ends on db1", func() bool { return !m.isOpen(l.stems[what]) })
+	}
 }
 
 // verifyRecords has an auditor verify every broker's whole record with this build.
