@@ -24,6 +24,7 @@ type guideReader struct {
 	values  map[string]string           // what each example stands for now
 	printed map[string]string           // by broker or custodian: the line that it printed for the policy
 	edit    func(policy string) string  // what the reader does in the editor
+	revised func(t *testing.T)          // if set, what the reader waits for after a steward's approval
 	waiting map[string]*labtest.Session // by prompt: the command that waits for an approval
 	shell   *labtest.Session            // the custodians' login, into which the account breakglass types
 }
@@ -87,6 +88,9 @@ func (r *guideReader) follow(t *testing.T, s guideSection) {
 		}
 		for _, c.prompt = range prompts {
 			r.typeCommand(t, c)
+		}
+		if r.revised != nil && c.line == "pim-ssh policy approve" {
+			r.revised(t)
 		}
 	}
 	for prompt := range r.waiting {

@@ -153,7 +153,12 @@ func (r *guideReader) followBastion(t *testing.T, debs map[string]string) {
 		"Require a grant for the jump": func(t *testing.T, follow func()) {
 			role := readGuide(t, "deploy/bastion.md").policy
 			r.edit = func(policy string) string { return strings.Replace(policy, "\nroles:\n", "\nroles:\n"+role, 1) }
+			r.revised = func(t *testing.T) { // until then, sshd asks for jump's password
+				r.awaitSuccess(t, "web1", "root", "sshd -T -C user=jump | grep -q '^trustedusercakeys /' && ! test -e /run/pim-ssh/sshd-reload-pending")
+				r.AwaitSSHD(t, "web1")
+			}
 			follow()
+			r.revised = nil
 			r.grant(t, "alice", "root@bastion", "1h", "bob", "carol")
 			labtest.WaitFor(t, "the bastion to refuse a jump under a role without permit", time.Minute, func() bool {
 				got := r.As(t, "alice", "ssh", "-J", "root@bastion", "postgres@db1", "true")

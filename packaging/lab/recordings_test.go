@@ -38,11 +38,11 @@ func (s fullLab) awaitPlayed(t testing.TB, id string, code int, words ...string)
 // wholeAndSound begins play's verdict on a grant that is over and of which nothing is missing.
 const wholeAndSound = "== verified: "
 
-// grantRecorded gives alice the role recorded on a host, and waits until the host knows.
+// grantRecorded gives alice the role recorded on a host, and waits until the host has opened the grant.
 func (s fullLab) grantRecorded(t testing.TB, host, length string) string {
 	t.Helper()
 	id := s.grant(t, "alice", "recorded@"+host, length, "bob")
-	s.awaitSuccess(t, host, "root", "test -e /run/pim-ssh/sudoers.d/"+id)
+	s.awaitSuccess(t, host, "root", "journalctl -u pim-hostd | grep 'grant open.*"+id+"'")
 	return id
 }
 
