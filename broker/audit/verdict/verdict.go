@@ -1,0 +1,68 @@
+// Package verdict is the result of every check of the audit log, a grant, a recording or an evidence folder: verified,
+// incomplete or failed, with the reasons as data.
+//
+// It checks nothing itself. Readers collect a Reason for everything that is missing or wrong, and Of turns those into
+// a Verdict, so that all commands and web pages use the same three words by the same rule.
+package verdict
+
+import (
+	"slices"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/statement"
+)
+
+// State is one of the three verdicts. The zero value is none of them, and must be treated as not verified.
+type State string
+
+// The verdicts.
+const (
+	Verified   State = "verified"   // everything checks, and every host has closed its account with no report missing
+	Incomplete State = "incomplete" // what is there checks, but something is or may be missing
+	Failed     State = "failed"     // something is forged, altered or contradictory
+)
+
+// Code names a kind of reason for scripts. A released code never changes.
+type Code string
+
+// Reason is one thing that is missing or wrong. Fields that do not apply are empty.
+type Reason struct {
+	State  State              `json:"state"` // Incomplete or Failed
+	Code   Code               `json:"code"`
+	Grant  broker.GrantID     `json:"grant,omitzero"`
+	Host   statement.HostName `json:"host,omitzero"`
+	Broker string             `json:"broker,omitzero"`
+	From   statement.Time     `json:"from,omitzero"` // the time for which something is missing
+	Until  statement.Time     `json:"until,omitzero"`
+	Text   string             `json:"text"` // for people; its wording may change
+}
+
+// Verdict is a state with the reasons for it.
+type Verdict struct {
+	State   State    `json:"state"`
+	Reasons []Reason `json:"reasons,omitempty"`
+}
+
+// Of returns the verdict of a check that ran to its end and found these reasons.
+func Of(reasons ...Reason) Verdict {
+	v := Verdict{State: Verified, Reasons: slices.Clone(reasons)}
+	for _, r := range reasons {
+		v.State = worse(Incomplete, worse(v.State, r.State))
+	}
+	return v
+}
+
+// And returns the verdict on two things together, which is the worse of the two. A zero Verdict counts as failed.
+func (v Verdict) And(other Verdict) Verdict {
+	return Verdict{worse(v.State, other.State), slices.Concat(v.Reasons, other.Reasons)}
+}
+
+func worse(a, b State) State {
+	switch {
+	case a == Verified && b == Verified:
+		return Verified
+	case (a == Verified || a == Incomplete) && (b == Verified || b == Incomplete):
+		return Incomplete
+	}
+	return Failed
+}
