@@ -6,7 +6,6 @@ import (
 
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/hostprivileges"
-	"pim-ssh/broker/hoststate"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
@@ -85,7 +84,7 @@ func (d *Detector) observeReport(e *event.HostReported, row summary.Event) {
 // observeResidue names the holder of the grant only if the host says that they may have done it. Otherwise the alert is
 // about the host, and no role acts on it.
 func (d *Detector) observeResidue(about Alert, row summary.Event, report statement.Report) {
-	residue := hostprivileges.ParseResidue(report.Items)
+	residue := report.LeftBehind()
 	if row.Request != "" {
 		about.Next = "pim-ssh show " + report.Grant
 		if residue.Cleared == "" {
@@ -98,26 +97,22 @@ func (d *Detector) observeResidue(about Alert, row summary.Event, report stateme
 		what = "%s could not complete its check for changes left behind after a grant"
 	case residue.Cleared != "":
 		what = "a privileged change was made on %s during a grant, but not by that grant's sessions"
-	case residue.Beside != "":
+	case residue.BesideText() != "":
 		what = "changes were left behind on %s by this grant or by another that was in use; the host cannot tell which"
 	}
-	if residue.Beside == "" {
+	if residue.BesideText() == "" {
 		d.occurred(policy.Residue, about, what+": %s", about.Host, residue.Summary())
 		return
 	}
-	d.occurred(policy.Residue, about, what+": %s; also in use: %s", about.Host, residue.Summary(), residue.Beside)
+	d.occurred(policy.Residue, about, what+": %s; also in use: %s", about.Host, residue.Summary(), residue.BesideText())
 }
 
 // checkClock finds a clock that is ahead by the time of a report. An old time may only be a late report, so a clock
 // that is behind is known by the host's own finding.
 func (d *Detector) checkClock(h *host, about Alert, report statement.Report) {
 	skew := max(0, report.Created.Sub(d.Now))
-	if report.What == statement.HostReady {
-		for _, item := range report.Items {
-			if seconds, found := hoststate.SkewIn(item); found {
-				skew = statement.Seconds(seconds)
-			}
-		}
+	if said, found := report.ClockSkew(); found {
+		skew = said
 	}
 	skewed := max(skew, -skew) >= d.duration(policy.ClockSkew)
 	if skewed && !h.Skewed {

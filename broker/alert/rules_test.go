@@ -7,7 +7,6 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/event"
-	"pim-ssh/broker/hoststate"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -130,7 +129,7 @@ var ruleCases = map[policy.AlertRule]struct {
 			r.Report("db1", statement.Report{Head: statement.Head{Created: r.Now - day}})
 		},
 		func(r *record) {
-			r.report(statement.HostReady, "", fmt.Sprintf("clock_skew: clock: "+hoststate.SkewText, -30))
+			r.report(statement.HostReady, "", fmt.Sprintf("clock_skew: clock: "+statement.SkewText, -30))
 			r.Report("db1", statement.Report{Head: statement.Head{Created: r.Now + 40}})
 		}, "the clock of db1 differs from the brokers' clock by -30 s"},
 	policy.PolicyChange: {nil,

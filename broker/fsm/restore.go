@@ -45,6 +45,9 @@ func (t *transition) beginEpoch(c Command) (Outcome, error) {
 	if err != nil {
 		return Outcome{}, broker.Refuse(broker.Invalid, "statement-unsound", err)
 	}
+	if t.rules < 7 && needsRules7(o.Body) {
+		return Outcome{}, broker.Refuse(broker.Invalid, "rules-too-old", t.rules+1)
+	}
 	if out, err, seen := t.state.outcomeBefore(o); seen {
 		return out, err
 	}

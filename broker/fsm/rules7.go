@@ -7,9 +7,20 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// needsRules7 reports whether brokers of release 0.3.0 cannot read a statement, because a name in it has a dot. Under
-// older rules they may be in the same cluster, so it is refused there without an event, as they refuse it.
+// needsRules7 reports whether brokers of release 0.3.0 cannot read a statement, because it has a field that they
+// do not know, or a name with a dot. Under older rules they may be in the same cluster, so it is refused there without
+// an event, as they refuse it.
 func needsRules7(b statement.Body) bool {
+	switch b := b.(type) {
+	case statement.Report:
+		return b.HasFields() || hasDottedName(b)
+	case statement.Restore:
+		return b.HasFields() || hasDottedName(b)
+	}
+	return hasDottedName(b)
+}
+
+func hasDottedName(b statement.Body) bool {
 	names := []statement.Person{b.Header().Person}
 	switch b := b.(type) {
 	case statement.Block:

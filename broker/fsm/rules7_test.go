@@ -45,3 +45,46 @@ func TestDottedNamesNeedRules7(t *testing.T) {
 		t.Errorf("version %d, request %+v", v, dep.requestOf(request))
 	}
 }
+
+// Brokers of release 0.3.0 refuse an unknown field without an event, and leave the report's number unused.
+func TestFieldsForFactsNeedRules7(t *testing.T) {
+	const later = `{"later":[1]}`
+	for what, r := range map[string]statement.Report{
+		"an end that is ahead":  {What: statement.GrantEnded, Order: statement.Ahead},
+		"an end that caught up": {What: statement.GrantEnded, Order: statement.CaughtUp},
+		"changes left behind": statement.Report{What: statement.ResidueFound,
+			Items: []string{"planted: /root/.ssh/authorized_keys: keys"}}.WithFields(),
+		"a clock's skew": {What: statement.HostReady, Mode: statement.Enforcing, Version: "0.4.0", Skew: -30},
+		"a later field":  {What: statement.SessionOpened, Extra: later},
+		"a later field in a batch": {What: statement.ReportsBatched,
+			Batch: []statement.Routine{{What: statement.SessionOpened, Service: "sshd", At: 1, Extra: later}}},
+	} {
+		t.Run(what, func(t *testing.T) {
+			dep := newDeploymentUnder(t, 6)
+			r.Service, r.Grant = "pim-hostd", "g-7k2m4abcdefghijklmnopqrstu"
+			dep.wantRulesTooOld(dep.signReport("db1", r))
+			dep.accept(dep.signReport("db1", r.WithoutFields()))
+			dep.accept(dep.signRulesRaise("dave", 7))
+			dep.accept(dep.signReport("db1", r))
+		})
+	}
+	for what, change := range map[string]func(*statement.Restore){
+		"the end of a backup":        func(r *statement.Restore) { r.Backup.Events = r.Size },
+		"a later field in a restore": func(r *statement.Restore) { r.Extra = later },
+	} {
+		t.Run(what, func(t *testing.T) {
+			dep := newDeploymentUnder(t, 6)
+			dep.wantRulesTooOld(dep.signRestore("dave", change))
+			dep.accept(dep.signRulesRaise("dave", 7))
+			dep.accept(dep.signRestore("dave", change))
+		})
+	}
+}
+
+func (dep *deployment) wantRulesTooOld(p statement.Proof) {
+	dep.t.Helper()
+	before := len(dep.events)
+	if refusal := dep.refuse(broker.Invalid, p); refusal.Reason.Code != "rules-too-old" || len(dep.events) != before {
+		dep.t.Fatalf("%v, %d events", refusal, len(dep.events)-before)
+	}
+}

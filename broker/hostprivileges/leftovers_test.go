@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"pim-ssh/broker/statement"
 )
 
 func TestResidueKeepsTheWorstWhenItIsCut(t *testing.T) {
@@ -16,8 +18,8 @@ func TestResidueKeepsTheWorstWhenItIsCut(t *testing.T) {
 	}
 	r.Findings = append(r.Findings, root, rule, cutShort)
 	items := r.Items(100)
-	got := ParseResidue(items)
-	if len(items) != 100 || got.Cleared != "why" || got.Beside != "g-a" || got.More != 107 {
+	got := statement.Report{What: statement.ResidueFound, Items: items}.LeftBehind()
+	if len(items) != 100 || got.Cleared != "why" || got.BesideText() != "g-a" || got.More != 107 {
 		t.Errorf("%d items: %+v", len(items), got)
 	}
 	if line := got.Summary(); !strings.HasPrefix(line, rule+"; "+cutShort+"; "+root+"; ") || !strings.HasSuffix(line, " and 199 more") {
@@ -25,10 +27,11 @@ func TestResidueKeepsTheWorstWhenItIsCut(t *testing.T) {
 	}
 }
 
-func FuzzParseResidue(f *testing.F) {
+func FuzzResidueItems(f *testing.F) {
 	f.Add("not by this grant: x\nplanted: a: keys\nand 3 more\nbeside: g-a: open in the same time")
 	f.Fuzz(func(t *testing.T, text string) {
-		r := ParseResidue(strings.Split(text, "\n"))
+		read := statement.Report{What: statement.ResidueFound, Items: strings.Split(text, "\n")}.LeftBehind()
+		r := Residue{Cleared: read.Cleared, Beside: read.BesideText(), Findings: statement.Residue{Findings: read.Findings}.Items()}
 		if items := r.Items(4); len(items) > 4 || len(r.Findings) > 0 && !slices.Contains(items, r.Findings[0]) {
 			t.Errorf("%+v gives %q", r, items)
 		}

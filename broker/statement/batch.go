@@ -9,7 +9,7 @@ import (
 // MaxBatch is how many reports one batch holds. Its payload is bounded by MaxPayload too.
 const MaxBatch = 1000
 
-// Routine is one report in a batch. It has the batch's host, grant and number.
+// Routine is one report in a batch. It has the batch's host, grant, number and order.
 type Routine struct {
 	What    ReportWhat `json:"what"` // one for which IsRoutine is true
 	Session string     `json:"session,omitzero"`
@@ -19,6 +19,7 @@ type Routine struct {
 	Why     string     `json:"why,omitzero"`
 	Command string     `json:"command,omitzero"`
 	Anchor  *Anchor    `json:"anchor,omitzero"`
+	Extra   Extra      `json:"extra,omitzero"` // from rules 7 on
 }
 
 // IsRoutine reports whether a batch can hold reports of this kind. They change nothing that brokers decide by.
@@ -44,7 +45,7 @@ func (r Report) Each() iter.Seq2[int, Report] {
 
 func (r Report) part(one Routine) Report {
 	r.What, r.Session, r.Service, r.Account, r.At = one.What, one.Session, one.Service, one.Account, one.At
-	r.Why, r.Command, r.Anchor, r.Batch = one.Why, one.Command, one.Anchor, nil
+	r.Why, r.Command, r.Anchor, r.Extra, r.Batch = one.Why, one.Command, one.Anchor, one.Extra, nil
 	return r
 }
 

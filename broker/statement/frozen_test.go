@@ -8,6 +8,7 @@ func TestTextsInsideSignedMessagesAreFrozen(t *testing.T) {
 		{WhyAhead, "; earlier reports follow"},
 		{WhyCaughtUp, "no earlier report waits any more"},
 		{BackupEnd{Events: 7, Epoch: 2}.Despite(""), "the backup ends after 7 events, in epoch 2; later events are lost"},
+		{SkewText, "this clock is %+d s from the clock of the last broker that answered"},
 		{ItemCustodian, "custodian: "},
 		{ItemTTY, "tty: "},
 		{ItemRecording, "recording: "},

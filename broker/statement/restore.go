@@ -17,8 +17,63 @@ type Restore struct {
 	Root  Hash   `json:"root"`  // of the tree over them
 	Why   string `json:"why"`   // 1–1000 bytes of UTF-8
 	// Despite is the reason to accept a restored record that lacks or contradicts later events. Without it, hosts
-	// refuse a record that does not continue the one they know. See BackupEnd.
+	// refuse a record that does not continue the one they know. Without Backup, a sentence at its end may
+	// say where the backup ends, so read both through the methods below.
 	Despite string `json:"despite,omitzero"`
+
+	// From rules 7 on.
+	Backup BackupEnd `json:"backup,omitzero"`
+	Extra  Extra     `json:"extra,omitzero"`
+}
+
+// BackupEnd says where the backup of a restore ends. The restored audit log keeps everything up to there.
+type BackupEnd struct {
+	Events uint64 `json:"events"`
+	Epoch  uint64 `json:"epoch,omitzero"` // 0: before the first restore
+}
+
+// Lacks reports whether the backup ends before the first so many events of an epoch are complete.
+func (b BackupEnd) Lacks(epoch, events uint64) bool {
+	return epoch > b.Epoch || epoch == b.Epoch && events > b.Events
+}
+
+// HasFields reports whether the restore has a field that brokers accept only from rules 7.
+func (r Restore) HasFields() bool { return r.Backup != BackupEnd{} || r.Extra != "" }
+
+// losses returns where the backup ends, whether the restore says so, and whether the operator gave a reason to accept
+// more than that.
+func (r Restore) losses() (end BackupEnd, said, hasReason bool) {
+	if r.Backup != (BackupEnd{}) {
+		return r.Backup, true, r.Despite != ""
+	}
+	return parseDespite(r.Despite)
+}
+
+// BackupEnd returns where the restore's backup ends, and whether the restore says so.
+func (r Restore) BackupEnd() (end BackupEnd, said bool) {
+	end, said, _ = r.losses()
+	return end, said
+}
+
+// MayLackEvents reports whether the operator accepted that the restored audit log lacks events.
+func (r Restore) MayLackEvents() bool {
+	_, said, hasReason := r.losses()
+	return said || hasReason
+}
+
+// Excuses reports whether the restored audit log may lack or contradict a checkpoint of an earlier epoch. The end of
+// the backup excuses only what came after it. An operator's own reason excuses everything.
+func (r Restore) Excuses(epoch, size uint64) bool {
+	end, said, hasReason := r.losses()
+	return epoch < r.Epoch && (hasReason || said && end.Lacks(epoch, size))
+}
+
+// DespiteText returns, for people, the operator's reason and where the backup ends.
+func (r Restore) DespiteText() string {
+	if r.Backup == (BackupEnd{}) {
+		return r.Despite
+	}
+	return r.Backup.Despite(r.Despite)
 }
 
 // RestoredHead returns the head of the restored record.
@@ -30,6 +85,8 @@ func (r Restore) check() error {
 		return errors.New("epoch: must be at least 1")
 	case r.Size == 0 || r.Root.IsZero():
 		return errors.New("size and root are required, to identify the audit log that is restored")
+	case r.Backup != BackupEnd{} && (r.Backup.Events == 0 || r.Backup.Events > r.Size || r.Backup.Epoch >= r.Epoch):
+		return errors.New("backup: must end inside the audit log that is restored, and in an earlier epoch")
 	}
 	if strings.Trim(r.Why, " ") == "" {
 		return errors.New("a reason is required: give one with --why")
@@ -38,5 +95,6 @@ func (r Restore) check() error {
 		r.Head.check(KindRestore, byPerson),
 		inField("why", CheckText(r.Why, MaxReason)),
 		inField("despite", CheckText(r.Despite, MaxReason)),
+		r.Extra.check(),
 	)
 }

@@ -244,4 +244,10 @@ type Report struct {
 	Anchor   *Anchor         `json:"anchor,omitzero"`     // recorded
 	Batch    []Routine       `json:"batch,omitempty"`     // batch: see Each
 	Sum      *Sum            `json:"sum,omitzero"`        // summed
+
+	// From rules 7 on. Read them through the methods in facts.go, which also understand older reports.
+	Order   Order    `json:"order,omitzero"`
+	Residue *Residue `json:"residue,omitzero"` // residue: what the items say
+	Skew    Seconds  `json:"skew,omitzero"`    // readiness: the seconds of the finding clock_skew
+	Extra   Extra    `json:"extra,omitzero"`
 }

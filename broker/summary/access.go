@@ -9,7 +9,6 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/event"
-	"pim-ssh/broker/hostprivileges"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -230,7 +229,7 @@ func (a *Access) addReport(row Event, r statement.Report) {
 		a.lastUsed, a.Logins, a.SudoRuns = max(a.lastUsed, row.Happened), a.Logins+sum.Logins, a.SudoRuns+sum.Runs
 		a.SummedReports, a.SummedRuns = a.SummedReports+sum.Reports, a.SummedRuns+sum.Runs
 	case statement.ResidueFound:
-		if found := hostprivileges.ParseResidue(r.Items); found.Cleared == "" && found.IsUnknown() {
+		if found := r.LeftBehind(); found.Cleared == "" && found.IsUnknown() {
 			a.Unchecked++
 		} else if found.Cleared == "" {
 			a.Residue = append(a.Residue, row.Actor+": "+found.Summary())

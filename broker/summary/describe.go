@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"pim-ssh/broker/event"
-	"pim-ssh/broker/hostprivileges"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -196,7 +195,7 @@ func reportText(r statement.Report) string {
 	case statement.CommandRan:
 		return "sudo ran: " + r.Command
 	case statement.ResidueFound:
-		return residueText(hostprivileges.ParseResidue(r.Items))
+		return residueText(r.LeftBehind())
 	case statement.HostReady:
 		return fmt.Sprintf("%s, version %s: %s", r.Mode, r.Version, cmp.Or(strings.Join(r.Items, "; "), "ready"))
 	case statement.HostKeysChanged:
@@ -244,8 +243,8 @@ func count[N int | uint64](n N, one, many string) string {
 	return fmt.Sprintf("%d %s", n, many)
 }
 
-func residueText(r hostprivileges.Residue) string {
-	items := strings.Join(r.Items(statement.MaxItems), "; ")
+func residueText(r statement.Residue) string {
+	items := strings.Join(r.Items(), "; ")
 	if r.Cleared != "" {
 		return "found changes, " + items
 	}

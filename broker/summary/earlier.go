@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/hostprivileges"
 	"pim-ssh/broker/statement"
 )
 
@@ -86,7 +85,7 @@ func NotableText(r statement.Report) string {
 	case statement.SessionRefused:
 		return r.Why
 	case statement.ResidueFound:
-		if found := hostprivileges.ParseResidue(r.Items); found.Cleared == "" && !found.IsUnknown() {
+		if found := r.LeftBehind(); found.Cleared == "" && !found.IsUnknown() {
 			return found.Summary()
 		}
 	}

@@ -12,7 +12,6 @@ import (
 	"sync"
 	"time"
 
-	"pim-ssh/broker/hoststate"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/doctor/finding"
@@ -99,7 +98,7 @@ func checkAgent(ctx context.Context, p HostState) []Finding {
 	}
 	if status.Skew > maxClockSkew || status.Skew < -maxClockSkew {
 		found = append(found, finding.New(finding.ClockSkew, "clock",
-			fmt.Sprintf(hoststate.SkewText, status.Skew),
+			fmt.Sprintf(statement.SkewText, status.Skew),
 			"run timedatectl on this host and on the brokers, and correct the clock that is wrong"))
 	}
 	if now.Sub(status.Heard) > maxSilence {

@@ -91,6 +91,14 @@ type verification struct {
 	result Verified
 	failed *tiles.Fault
 	each   func(Event)
+
+	restores []restoreAt
+}
+
+// restoreAt is a restore and the index of its event.
+type restoreAt struct {
+	statement.Restore
+	index uint64
 }
 
 // newVerification begins behind a carryover, whose restores still excuse what they left out.
@@ -192,13 +200,14 @@ func (run *verification) addRestore(index uint64, e *event.EpochBegun, wrong err
 	if err := statement.DecodeStrict(e.Proof.Payload, &body); err != nil || wrong != nil {
 		return
 	}
-	run.result.Epochs = append(run.result.Epochs, Restored{index, body.Epoch, body.Person, body.Why, body.Despite})
+	run.result.Epochs = append(run.result.Epochs, Restored{index, body.Epoch, body.Person, body.Why, body.DespiteText()})
+	run.restores = append(run.restores, restoreAt{body, index})
 }
 
 // excused reports whether a restore before an index says why the record need not agree with a head of an epoch.
 func (run *verification) excused(epoch uint64, head statement.LogHead, before uint64) bool {
-	return slices.ContainsFunc(run.result.Epochs, func(r Restored) bool {
-		return r.Index < before && statement.Restore{Epoch: r.Epoch, Despite: r.Despite}.Excuses(epoch, head.Size)
+	return slices.ContainsFunc(run.restores, func(r restoreAt) bool {
+		return r.index < before && r.Excuses(epoch, head.Size)
 	})
 }
 

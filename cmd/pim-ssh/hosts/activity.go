@@ -11,7 +11,6 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/client"
-	"pim-ssh/broker/hostprivileges"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -25,6 +24,7 @@ type Activity struct {
 	What    statement.ReportWhat `json:"what"`
 	Account statement.Account    `json:"account,omitzero"`
 	Detail  []string             `json:"detail,omitempty"` // the command, why it was refused, or what was left behind
+	Cleared bool                 `json:"-"`                // the host found changes, but says that this grant did not make them
 }
 
 // activityTimeout is how long brokers may search their record.
@@ -64,15 +64,16 @@ func ActivityOf(ctx context.Context, c *cli.Connection, id broker.GrantID, grant
 
 func activityIn(report statement.Report) (all []Activity) {
 	for _, r := range report.Each() {
+		found := r.LeftBehind()
 		if r.What == statement.ResidueFound {
-			r.Items = hostprivileges.ParseResidue(r.Items).Items(statement.MaxItems)
+			r.Items = found.Items()
 		}
 		if r.What == statement.ReportsSummed {
 			r.Why = summary.SumText(r)
 		}
 		if isActivity(r) {
 			all = append(all, Activity{r.At, r.Host, r.What, r.Account,
-				append(cli.NonEmpty(cmp.Or(r.Command, r.Why)), r.Items...)})
+				append(cli.NonEmpty(cmp.Or(r.Command, r.Why)), r.Items...), found.Cleared != ""})
 		}
 	}
 	return all
@@ -113,7 +114,7 @@ func ActivityFields(c *cli.Connection, all []Activity) []term.Field {
 	for _, a := range all {
 		where := strings.TrimPrefix(string(a.Account)+"@"+string(a.Host), "@")
 		label := activityLabels[a.What]
-		if a.What == statement.ResidueFound && hostprivileges.ParseResidue(a.Detail).Cleared != "" {
+		if a.Cleared {
 			label = "noticed"
 		}
 		fields = append(fields, term.Field{Label: label, Lines: []string{c.Instant(a.At) + " " + where}},

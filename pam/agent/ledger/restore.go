@@ -65,16 +65,16 @@ func checkRestore(chain policy.Chain, p statement.Proof) (body statement.Restore
 }
 
 // beginEpoch ends everything. What it takes away is on disk before anything else happens. It drops the saved checkpoint
-// only if the restore says that its backup lacks events (Despite), and its signer is still an operator.
+// only if the restore says that its backup lacks events, and its signer is still an operator.
 func (r *Receiver) beginEpoch(e storage.Epoch, isOperator bool) error {
 	l := r.ledger
 	if err := errors.Join(l.spool.PutEnd(e.Proof, storage.EpochFile), l.spool.PutNumber(storage.LogIndexFile, 0)); err != nil {
 		l.diskFailed(err)
 		return err
 	}
-	if isOperator && e.Despite != "" {
+	if isOperator && e.MayLackEvents() {
 		if l.spool.Has(storage.CheckpointFile) {
-			l.spool.SetAside(fmt.Errorf("the audit log that was restored for epoch %d does not contain this checkpoint: %s", e.Epoch, e.Despite),
+			l.spool.SetAside(fmt.Errorf("the audit log that was restored for epoch %d does not contain this checkpoint: %s", e.Epoch, e.DespiteText()),
 				storage.CheckpointFile)
 		}
 		l.setCheckpoint(nil)
@@ -85,7 +85,7 @@ func (r *Receiver) beginEpoch(e storage.Epoch, isOperator bool) error {
 	l.host.Restored = max(l.host.Restored, e.Created)
 	l.mu.Unlock()
 	l.log.Warn("THE BROKERS WERE RESTORED FROM A BACKUP: all earlier grants are now invalid", "epoch", e.Epoch, "operator", e.Person,
-		"signed", e.Created, "why", e.Why, "despite", e.Despite)
+		"signed", e.Created, "why", e.Why, "despite", e.DespiteText())
 	l.revoke("it was requested before the brokers were restored from a backup", func(g Grant) bool { return g.Refused == nil && g.Asked <= e.Created })
 	return ErrStartOver
 }

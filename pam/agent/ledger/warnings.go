@@ -86,7 +86,7 @@ func (l *Ledger) warnOfAuditLog(why error, s Snapshot) {
 	switch {
 	case !isContradiction(why) && l.clock.Boot()-s.Contact.Boot < lagPatience:
 		return
-	case !s.Epoch.IsZero() && s.Epoch.Despite == "":
+	case !s.Epoch.IsZero() && !s.Epoch.MayLackEvents():
 		next = "pim-ssh audit verify; if the last restore was from an older backup, restore again with pim-ssh 0.3.0 or later"
 	case !s.Epoch.IsZero() && !s.Epoch.MustBeShown(s.Chain):
 		next = "pim-ssh audit verify; if that succeeds, this host missed a restore that a former operator signed; on " +

@@ -76,7 +76,7 @@ func skewFinding(skew statement.Seconds) []finding.Finding {
 		return nil
 	}
 	return []finding.Finding{{ID: finding.ClockSkew, Where: "clock", Kind: finding.Unfit,
-		What: fmt.Sprintf(hoststate.SkewText, skew), Next: "run timedatectl on this host and on the brokers, and " +
+		What: fmt.Sprintf(statement.SkewText, skew), Next: "run timedatectl on this host and on the brokers, and " +
 			"correct the clock that is wrong"}}
 }
 

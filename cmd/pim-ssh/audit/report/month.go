@@ -183,11 +183,11 @@ func (m *month) countReport(report statement.Report, row summary.Event) {
 		runs := cmp.Or(report.Sum, &statement.Sum{}).Runs
 		m.Ran, m.Summed = m.Ran+runs, m.Summed+runs
 	case statement.ResidueFound:
-		residue := hostprivileges.ParseResidue(report.Items)
+		residue := report.LeftBehind()
 		if one.What = residue.Summary(); residue.Cleared != "" {
 			one.Who = "unknown"
-		} else if residue.Beside != "" {
-			one.Who += ", or the holder of " + residue.Beside
+		} else if residue.BesideText() != "" {
+			one.Who += ", or the holder of " + residue.BesideText()
 		}
 		m.Residue = append(m.Residue, one)
 	case statement.HostEntered:

@@ -28,6 +28,34 @@ func TestRestoreExcusesOnlyWhatItsBackupLacks(t *testing.T) {
 	}
 }
 
+func TestBothFormsOfARestoreSayTheSame(t *testing.T) {
+	end := BackupEnd{Events: 200, Epoch: 1}
+	for _, reason := range []string{"", "b1 was broken into"} {
+		sentence, field := Restore{Epoch: 3, Despite: end.Despite(reason)}, Restore{Epoch: 3, Despite: reason, Backup: end}
+		if got, said := field.BackupEnd(); got != end || !said || !field.MayLackEvents() || !sentence.MayLackEvents() ||
+			field.DespiteText() != sentence.DespiteText() || !field.HasFields() || sentence.HasFields() {
+			t.Errorf("%+v differs from %+v", field, sentence)
+		}
+		for epoch := range uint64(5) {
+			for _, size := range []uint64{1, 200, 201} {
+				if field.Excuses(epoch, size) != sentence.Excuses(epoch, size) {
+					t.Errorf("reason %q: the forms differ on %d events in epoch %d", reason, size, epoch)
+				}
+			}
+		}
+	}
+	if (Restore{Epoch: 3}).MayLackEvents() {
+		t.Error("a restore that says nothing may lack events")
+	}
+}
+
+func TestAReasonIsNotReadAsTheEndOfTheBackup(t *testing.T) {
+	end := BackupEnd{Events: 200}
+	if got, _ := (Restore{Despite: BackupEnd{Events: 7}.Despite(""), Backup: end}).BackupEnd(); got != end {
+		t.Errorf("the backup ends at %+v", got)
+	}
+}
+
 func FuzzBackupEnd(f *testing.F) {
 	f.Add("", uint64(200), uint64(0))
 	f.Add(BackupEnd{7, 7}.Despite(""), uint64(1), uint64(2))

@@ -1,0 +1,71 @@
+package statement
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+
+	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
+)
+
+// maxExtra is the size limit of an Extra, in bytes.
+const maxExtra = 2048
+
+// Extra holds further fields of a report or a restore, so that a later release can add one without new rules. It is a
+// JSON object with at least one member, in the canonical form of RFC 8785, or empty. Brokers accept it from rules 7.
+//
+// Programs keep all of it, and ignore the members that they do not know. So a member must never affect access or any
+// other decision of the brokers, and a message must never be refused for what a member contains. Readers must also cope
+// without it: hosts leave it out under older rules.
+type Extra string
+
+// Get decodes a member. It returns false if the member is absent or does not fit into the value.
+func (e Extra) Get(name string, into any) bool {
+	var members map[string]jsontext.Value
+	return e != "" && json.Unmarshal([]byte(e), &members) == nil && json.Unmarshal(members[name], into) == nil
+}
+
+// With returns a copy in which a member is set. Integers are exact up to 2^53. After an error it returns e unchanged.
+func (e Extra) With(name string, value any) (Extra, error) {
+	var members map[string]any
+	if err := json.Unmarshal([]byte(cmp.Or(e, "{}")), &members); err != nil || members == nil {
+		return e, errors.New("extra: expected a JSON object")
+	}
+	members[name] = value
+	object, err := json.Marshal(members)
+	if err == nil {
+		err = (*jsontext.Value)(&object).Canonicalize()
+	}
+	if err := firstError(inField("extra", err), Extra(object).check()); err != nil {
+		return e, err
+	}
+	return Extra(object), nil
+}
+
+// MarshalJSON writes the object itself.
+func (e Extra) MarshalJSON() ([]byte, error) { return []byte(cmp.Or(e, "null")), nil }
+
+// UnmarshalJSON keeps a value as it is written. The checks of the message judge it.
+func (e *Extra) UnmarshalJSON(value []byte) error {
+	if *e = Extra(value); *e == "null" {
+		*e = ""
+	}
+	return nil
+}
+
+func (e Extra) check() error {
+	if e == "" {
+		return nil
+	}
+	if err := CheckText(string(e), maxExtra); err != nil {
+		return inField("extra", err)
+	}
+	var members map[string]any // which also refuses a number that is out of range
+	canonical := jsontext.Value(e)
+	if json.Unmarshal(canonical, &members) != nil || len(members) == 0 || canonical.Canonicalize() != nil ||
+		string(canonical) != string(e) {
+		return fmt.Errorf("extra %.40q: expected a JSON object with at least one member, in the form of RFC 8785", e)
+	}
+	return nil
+}

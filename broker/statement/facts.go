@@ -1,0 +1,100 @@
+package statement
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+)
+
+// From rules 7, reports have fields for the facts that earlier releases put into sentences. Why and Items stay, for
+// people. Programs ask the methods in this file, which use the field if there is one, and sentences.go otherwise.
+
+// Order says that a report was not sent in its turn.
+type Order string
+
+// The closed set of orders.
+const (
+	Ahead    Order = "ahead"     // the host sent it before reports of earlier events
+	CaughtUp Order = "caught-up" // it repeats an end that was sent ahead, now that the earlier reports have been sent
+)
+
+// IsAhead reports whether the host says that reports of earlier events follow this one. Before rules 7, only an end
+// can say so.
+func (r Report) IsAhead() bool { return r.order() == Ahead }
+
+// IsEndAhead reports whether a grant is over on the host, and more of its reports may come.
+func (r Report) IsEndAhead() bool { return r.What == GrantEnded && r.IsAhead() }
+
+// IsCaughtUp reports whether this is the second report of an end that was sent ahead.
+func (r Report) IsCaughtUp() bool { return r.order() == CaughtUp }
+
+func (r Report) order() Order {
+	if r.Order != "" || r.What != GrantEnded {
+		return r.Order
+	}
+	return parseOrder(r.Why)
+}
+
+// LeftBehind returns what a host found after a grant, the worst first. Other kinds of reports have nothing.
+func (r Report) LeftBehind() Residue {
+	switch {
+	case r.What != ResidueFound:
+		return Residue{}
+	case r.Residue != nil:
+		return r.Residue.WorstFirst()
+	}
+	return parseResidue(r.Items).WorstFirst()
+}
+
+// ClockSkew returns how far the host's clock is ahead of the brokers', if this is a readiness report that says so.
+func (r Report) ClockSkew() (skew Seconds, found bool) {
+	if r.Skew != 0 || r.What != HostReady {
+		return r.Skew, r.Skew != 0
+	}
+	return parseSkew(r.Items)
+}
+
+// HasFields reports whether the report has a field that brokers accept only from rules 7.
+func (r Report) HasFields() bool {
+	return r.Order != "" || r.Residue != nil || r.Skew != 0 || r.Extra != "" ||
+		slices.ContainsFunc(r.Batch, func(one Routine) bool { return one.Extra != "" })
+}
+
+// WithFields returns the report as it is sent under rules 7, with a field for each of its facts.
+func (r Report) WithFields() Report {
+	skew, _ := r.ClockSkew()
+	r.Order, r.Skew = r.order(), skew
+	if r.What == ResidueFound {
+		r.Residue = new(r.LeftBehind())
+	}
+	return r
+}
+
+// WithoutFields returns the report in the form that release 0.3.0 reads. Hosts keep reports on disk in this form, and
+// send it under older rules. Only what Why and Items say remains.
+func (r Report) WithoutFields() Report {
+	if r.What == GrantEnded && r.Order != "" {
+		r.Why = withOrder(r.Why, r.Order)
+	}
+	r.Order, r.Residue, r.Skew, r.Extra = "", nil, 0, ""
+	r.Batch = slices.Clone(r.Batch)
+	for i := range r.Batch {
+		r.Batch[i].Extra = ""
+	}
+	return r
+}
+
+func (r Report) checkFacts() error {
+	switch {
+	case r.Order != "" && r.Order != Ahead && r.Order != CaughtUp:
+		return fmt.Errorf("order %.20q: expected ahead or caught-up", r.Order)
+	case r.Order == CaughtUp && r.What != GrantEnded, r.Residue != nil && r.What != ResidueFound,
+		r.Skew != 0 && r.What != HostReady:
+		return fmt.Errorf("%s: has fields that belong to another kind of report", r.What)
+	case r.Skew < -Seconds(maxTime) || r.Skew > Seconds(maxTime):
+		return errors.New("skew: too large")
+	case r.Residue != nil:
+		return firstError(inField("residue", r.Residue.check()), r.Extra.check())
+	}
+	return r.Extra.check()
+}

@@ -1,0 +1,88 @@
+package statement
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+)
+
+// Residue is the changes that a host found after a grant. Report.LeftBehind returns it.
+type Residue struct {
+	Findings   []Finding `json:"findings"`
+	More       int       `json:"more,omitzero"`        // findings that did not fit into the report
+	Cleared    string    `json:"cleared,omitzero"`     // why the grant cannot have caused the findings; "": it may have
+	Beside     []string  `json:"beside,omitempty"`     // IDs of other grants that may have caused them
+	MoreBeside bool      `json:"more_beside,omitzero"` // Beside does not name all of them
+}
+
+// Finding is one change, or something that the host could not check. Later hosts may use other values for Change and
+// Kind; those count as the worst.
+type Finding struct {
+	Change Change `json:"change,omitzero"`
+	Kind   string `json:"kind,omitzero"` // of what changed, such as "sudo rules"; see findingKinds
+	Text   string `json:"text"`          // the whole finding, for people
+}
+
+// Change says what happened to the subject of a finding.
+type Change string
+
+// The changes that hosts report.
+const (
+	ChangePlanted Change = "planted"
+	ChangeChanged Change = "changed"
+	ChangeRemoved Change = "removed"
+	ChangeUnknown Change = "unknown"  // a check failed
+	ChangeLeftOut Change = "left out" // the scan skipped something
+)
+
+const maxFindingWord = 32 // bytes of a Change or a Kind
+
+// changes and findingKinds are sorted, the worst first. For kinds, that is what gives root at once, then what opens a
+// login, then what root runs later.
+var (
+	changes      = []Change{ChangePlanted, ChangeChanged, ChangeRemoved, ChangeUnknown, ChangeLeftOut}
+	findingKinds = []string{"sudo rules", "uid 0", "keys", "setuid", "capability", "loader", "process", "group", "password",
+		"account", "group password", "PAM", "ssh", "polkit", "names", "device", "cron", "at", "package", "unit", "shell start",
+		"root's hook", "kernel", "program"}
+)
+
+func (f Finding) isUnchecked() bool { return f.Change == ChangeUnknown || f.Change == ChangeLeftOut }
+
+// rank is lower for a worse finding. One without a known kind counts as the worst, so that a long path which pushes the
+// kind out of an item hides nothing.
+func (f Finding) rank() int {
+	kind := max(0, slices.Index(findingKinds, f.Kind))
+	if f.isUnchecked() {
+		kind = len(findingKinds)
+	}
+	return kind*len(changes) + max(0, slices.Index(changes, f.Change))
+}
+
+// WorstFirst returns a copy whose findings are sorted.
+func (r Residue) WorstFirst() Residue {
+	r.Findings = slices.SortedStableFunc(slices.Values(r.Findings), func(a, b Finding) int {
+		return cmp.Compare(a.rank(), b.rank())
+	})
+	return r
+}
+
+// IsUnknown reports whether the host found nothing, and only says what it could not check.
+func (r Residue) IsUnknown() bool {
+	return !slices.ContainsFunc(r.Findings, func(f Finding) bool { return !f.isUnchecked() })
+}
+
+func (r Residue) check() error {
+	if len(r.Findings) > MaxItems || len(r.Beside) > MaxItems || r.More < 0 || r.More > maxSummed {
+		return fmt.Errorf("at most %d findings and other grants are allowed, and more must be between 0 and %d",
+			MaxItems, maxSummed)
+	}
+	err := inField("cleared", CheckText(r.Cleared, MaxItem))
+	for _, f := range r.Findings {
+		err = firstError(err, inField("change", CheckText(string(f.Change), maxFindingWord)),
+			inField("kind", CheckText(f.Kind, maxFindingWord)), checkItems([]string{f.Text}))
+	}
+	for _, grant := range r.Beside {
+		err = firstError(err, checkID("beside", grant, "g-"))
+	}
+	return err
+}
