@@ -41,6 +41,9 @@ type ScriptedBroker struct {
 	Record       Record                            // whose tiles it serves
 	Policies     atomic.Pointer[[]statement.Proof] // the chain that it shows; nil: it has no such route
 	PipeTo       atomic.Pointer[string]            // the address to which its key pipes lead; nil: it reaches no provider
+
+	// JudgeReport, if it is set, returns the kind of refusal with which a report is answered, or "" to accept it.
+	JudgeReport atomic.Pointer[func(statement.Report) broker.Kind]
 }
 
 // NewScriptedBroker starts a broker with an identity, for the length of the test.
@@ -110,6 +113,13 @@ func (b *ScriptedBroker) serveStatements(w http.ResponseWriter, r *http.Request)
 		w.WriteHeader(status)
 		_, _ = w.Write(Encode(b.t, api.Problem{Kind: string(kind), Message: "no"}))
 		return
+	}
+	if report, is := opened.Body.(statement.Report); is && b.JudgeReport.Load() != nil {
+		if kind := (*b.JudgeReport.Load())(report); kind != "" {
+			w.WriteHeader(kind.HTTPStatus())
+			_, _ = w.Write(Encode(b.t, api.Problem{Kind: string(kind), Message: "no"}))
+			return
+		}
 	}
 	b.posted = append(b.posted, opened)
 	_, _ = w.Write(Encode(b.t, api.Answer{Index: uint64(len(b.posted))}))

@@ -64,6 +64,7 @@ type Follower struct {
 	warnings   warnings
 	providers  providers
 	hostKeys   atomic.Pointer[reportedKeys] // nil until they are read from the spool, or reported
+	sentForm   sentForm                     // only the goroutine that sends reports uses it
 
 	// Only the goroutine of follow uses the rest.
 	receiver     *ledger.Receiver
@@ -189,7 +190,7 @@ func (f *Follower) followOnce(ctx context.Context) error {
 			f.warnings.sawCopy(frame.CopyAt, f.clock.Boot())
 		}
 		if frame.Beat != 0 {
-			submitter.tookBeat()
+			submitter.tookBeat(frame.Rules)
 		}
 		if isFirstBeat := f.connection.tookFrame(frame.Beat != 0, f.clock.Boot()); isFirstBeat {
 			f.connected.Set()

@@ -4,11 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 
-	"github.com/go-json-experiment/json"
-
-	"pim-ssh/broker"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/storage"
@@ -39,64 +35,6 @@ func (f *Follower) regainContact(ctx context.Context, why error) {
 		return
 	}
 	client.UnverifiedPolicies(ctx, chain.Ref().Revision, f.receiver.TakeStewardsPolicies)
-}
-
-// submitter submits this host's statements over one connection.
-type submitter struct {
-	follower *Follower
-	client   *link.Client
-
-	epochKnown   chan struct{} // closed at the stream's first beat: by then the broker has shown its epoch
-	firstBeat    sync.Once
-	policiesSent bool // the brokers have every policy revision of this host
-}
-
-func (f *Follower) newSubmitter(client *link.Client) *submitter {
-	return &submitter{follower: f, client: client, epochKnown: make(chan struct{})}
-}
-
-// tookBeat is called after each beat that the ledger took without an error.
-func (s *submitter) tookBeat() {
-	s.firstBeat.Do(func() {
-		close(s.epochKnown)
-		s.follower.noteKnownHost()
-	})
-}
-
-// submit submits a statement. A report of an entry waits until the broker's epoch is known, and is saved with its place
-// in the record. One goroutine calls it at a time.
-func (s *submitter) submit(ctx context.Context, p statement.Proof) error {
-	f := s.follower
-	var report struct {
-		What statement.ReportWhat `json:"what"`
-	}
-	isEntry := json.Unmarshal(p.Payload, &report) == nil && report.What.Entry()
-	if isEntry {
-		select {
-		case <-s.epochKnown:
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-	}
-	known := f.ledger.Snapshot()
-	index, err := s.client.Submit(ctx, p)
-	// Brokers that lack the revision which a statement names answer that they are unavailable.
-	mayLackPolicy := !known.Epoch.IsZero() && known.Chain.Ref().Revision > known.Epoch.Policy.Revision
-	if broker.KindOf(err) == broker.Unavailable && mayLackPolicy && !s.policiesSent {
-		s.policiesSent = f.handInPolicies(ctx, s.client) == nil
-		index, err = s.client.Submit(ctx, p)
-	}
-	if err != nil {
-		return err
-	}
-	f.warnings.clear(finding.BrokersBehind)
-	if isEntry {
-		if err := f.spool.PutSubmitted(storage.LogPosition{Epoch: known.Epoch.Epoch, Index: index}, p); err != nil {
-			f.log.Error("cannot save the report of a break-glass or console session; restoring the brokers from a "+
-				"backup may lose it", "error", err)
-		}
-	}
-	return nil
 }
 
 // reportLostEntries reports again the entries that a restore's backup lacks. Their reviews came later still, so they

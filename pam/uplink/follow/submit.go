@@ -1,0 +1,131 @@
+package follow
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+
+	"golang.org/x/crypto/ssh"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/doctor/finding"
+	"pim-ssh/pam/storage"
+	"pim-ssh/pam/uplink/link"
+)
+
+// A report waits on disk in the form that release 0.3.0 reads, and gets the fields of rules 7 only when it is sent. So
+// it can still be delivered after the host is upgraded or downgraded, and after the rules are raised or restored.
+
+// fieldRules is the version of the rules from which brokers accept a report with fields for its facts.
+const fieldRules = 7
+
+// submitter submits this host's statements over one connection.
+type submitter struct {
+	follower *Follower
+	client   *link.Client
+
+	epochKnown   chan struct{} // closed at the stream's first beat: by then the broker has shown its epoch and rules
+	firstBeat    sync.Once
+	rules        atomic.Int64 // of the latest beat
+	policiesSent bool         // the brokers have every policy revision of this host
+}
+
+// sentForm is the form in which a report was sent last. If the answer is lost, the report must be sent again in the
+// same form, whatever the rules are by then: brokers recognise a repeated report by its bytes.
+type sentForm struct {
+	report     statement.Hash // without fields
+	withFields bool
+}
+
+func (f *Follower) newSubmitter(client *link.Client) *submitter {
+	return &submitter{follower: f, client: client, epochKnown: make(chan struct{})}
+}
+
+// tookBeat is called after each beat that the ledger took without an error.
+func (s *submitter) tookBeat(rules int) {
+	s.rules.Store(int64(rules))
+	s.firstBeat.Do(func() {
+		close(s.epochKnown)
+		s.follower.noteKnownHost()
+	})
+}
+
+// submit submits a statement. A report waits for the first beat if its form depends on the rules, or if it is about a
+// break-glass or console session. The latter is saved with its position in the audit log. One goroutine calls submit at
+// a time.
+func (s *submitter) submit(ctx context.Context, p statement.Proof) error {
+	f := s.follower
+	opened, _ := statement.Open(p) // if it does not open, the broker says why
+	report, _ := opened.Body.(statement.Report)
+	hasFacts, isEntry := report.WithFields().HasFields(), report.What.Entry()
+	if hasFacts || isEntry {
+		select {
+		case <-s.epochKnown:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	epoch := f.ledger.Snapshot().Epoch.Epoch
+	var index uint64
+	var err error
+	if hasFacts {
+		p, index, err = s.sendInEitherForm(ctx, report)
+	} else {
+		index, err = s.send(ctx, p)
+	}
+	if err == nil && isEntry {
+		if err := f.spool.PutSubmitted(storage.LogPosition{Epoch: epoch, Index: index}, p); err != nil {
+			f.log.Error("cannot save the report of a break-glass or console session; restoring the brokers from a "+
+				"backup may lose it", "error", err)
+		}
+	}
+	return err
+}
+
+// sendInEitherForm sends a report with its fields if the rules allow that, and otherwise without. It returns the form
+// without fields, which is the one to save.
+func (s *submitter) sendInEitherForm(ctx context.Context, report statement.Report) (plain statement.Proof, index uint64,
+	err error) {
+	signer, err := ssh.NewSignerFromKey(s.follower.ledger.Enrolment().Identity)
+	if err == nil {
+		plain, err = statement.Sign(report.WithoutFields(), signer)
+	}
+	if err != nil {
+		return plain, 0, broker.Refusef(broker.Unavailable, "", "cannot sign a report with this host's identity key: %v", err)
+	}
+	form := &s.follower.sentForm
+	if form.report != plain.Hash() {
+		*form = sentForm{report: plain.Hash(), withFields: s.rules.Load() >= fieldRules}
+	}
+	if form.withFields {
+		// The fields may not fit into a message. Brokers call them invalid after a restore to older rules. And they see a
+		// conflict if the agent sent this report without them before it restarted.
+		if full, unfit := statement.Sign(report.WithFields(), signer); unfit == nil {
+			index, err = s.send(ctx, full)
+			if kind := broker.KindOf(err); kind != broker.Invalid && kind != broker.Conflict {
+				return plain, index, err
+			}
+		}
+		form.withFields = false
+	}
+	index, err = s.send(ctx, plain)
+	return plain, index, err
+}
+
+// send submits exactly these bytes, and returns the index of their event.
+func (s *submitter) send(ctx context.Context, p statement.Proof) (uint64, error) {
+	f := s.follower
+	known := f.ledger.Snapshot()
+	index, err := s.client.Submit(ctx, p)
+	// Brokers that lack the revision which a statement names answer that they are unavailable.
+	mayLackPolicy := !known.Epoch.IsZero() && known.Chain.Ref().Revision > known.Epoch.Policy.Revision
+	if broker.KindOf(err) == broker.Unavailable && mayLackPolicy && !s.policiesSent {
+		s.policiesSent = f.handInPolicies(ctx, s.client) == nil
+		index, err = s.client.Submit(ctx, p)
+	}
+	if err == nil {
+		f.warnings.clear(finding.BrokersBehind)
+	}
+	return index, err
+}
