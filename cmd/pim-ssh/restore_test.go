@@ -170,6 +170,46 @@ func TestRestoreRaisesTheRulesThatThePolicyNeeds(t *testing.T) {
 	}
 }
 
+// A host of 0.3.0 works under rules 7, and must be able to read the restore too.
+func TestRestoreHasTheEndOfItsBackupInAFieldIfEveryoneReadsThat(t *testing.T) {
+	for name, c := range map[string]struct {
+		rules   int
+		db1     string // its version; the other hosts have 0.4.0
+		asField bool
+	}{
+		"rules 7":                      {7, "0.4.0", true},
+		"rules 6":                      {6, "0.4.0", false},
+		"an older host":                {7, "0.3.0", false},
+		"a host of an unknown version": {7, "", false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newDeployment(t, "127.0.0.1:1")
+			b := s.newRecordUnder(c.rules)
+			for _, host := range b.state.Hosts() {
+				ready := statement.Report{What: statement.HostReady, Service: "pim-hostd", Mode: statement.Enforcing, Version: "0.4.0"}
+				if host.Name == "db1" {
+					ready.Version = c.db1
+				}
+				if ready.Version != "" {
+					b.file(*s.report(host.Name, s.machines[host.Name], ready))
+				}
+			}
+			dave := s.user("dave")
+			file, identity := b.backup(dave.dir, b.checkpoint())
+			made := filepath.Join(dave.dir, "made")
+			if out, stderr, code := dave.run("cluster", "restore", file, "--identity", identity, "--why", "fire", "--yes", "-o",
+				made); code != 0 {
+				t.Fatalf("exit %d\n%s%s", code, out, stderr)
+			}
+			body, _ := s.openRestore(made)
+			size := uint64(len(b.leaves))
+			if body.HasFields() != c.asField || (body.Despite == "") != c.asField || body.Excuses(0, size) || !body.Excuses(0, size+1) {
+				t.Errorf("the backup has %d events, and the restore says %+v and %q", size, body.Backup, body.Despite)
+			}
+		})
+	}
+}
+
 // Brokers showed dave another record before than the one that they gave him for the backup.
 func TestRestoreRefusesABackupThatContradictsWhatWasSeen(t *testing.T) {
 	s := newDeployment(t, "127.0.0.1:1")

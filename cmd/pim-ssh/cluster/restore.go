@@ -10,6 +10,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -179,7 +180,10 @@ func (r *restoration) sign(ctx context.Context) error {
 		return err
 	}
 	body := statement.Restore{Head: h, Epoch: epoch, Size: head.Size, Root: head.Root, Why: r.flags.why,
-		Despite: r.backupEnd().Despite(r.flags.despite)}
+		Despite: r.flags.despite, Backup: r.backupEnd()}
+	if !allReadRestoreFields(r.record.State) {
+		body.Despite, body.Backup = body.DespiteText(), statement.BackupEnd{}
+	}
 	custodians, err := r.custodians(ctx)
 	if err != nil {
 		return err
@@ -202,6 +206,16 @@ func (r *restoration) sign(ctx context.Context) error {
 	}
 	return errors.Join(noteEpoch(r.Env, epoch), r.print(body))
 }
+
+// allReadRestoreFields reports whether the brokers and every host in the backup can read the fields of rules 7. Older
+// hosts work under those rules, but would never follow the brokers again after a restore that they cannot read.
+func allReadRestoreFields(state *fsm.State) bool {
+	return state.Rules() >= 7 && !slices.ContainsFunc(state.Hosts(), func(h fsm.EnrolledHost) bool {
+		return h.Readiness == nil || releaseBeforeRules7.MatchString(h.Readiness.Version)
+	})
+}
+
+var releaseBeforeRules7 = regexp.MustCompile(`^0\.[0-3]\.`)
 
 // check decides the restore as the brokers will.
 func (r *restoration) check(proof statement.Proof) error {
