@@ -29,35 +29,40 @@ func (s *Server) activity(_ http.ResponseWriter, r *http.Request) (any, error) {
 	}
 	first := s.cluster.First()
 	known, _ := s.history.Request(id.Stem().Request())
-	if knownRules(r) < 6 {
-		return s.activityBeforeRules6(id, after, first, known.Index < first)
+	if rules := knownRules(r); rules < 7 {
+		return s.activityForOlderClient(rules, id, after, first, known.Index < first)
 	}
 	page, err := s.readActivity(id, max(after+1, first)-1)
 	page.Archived = known.Index < first
 	return page, err
 }
 
-// What "after" tells a broker of the earlier pages of a caller who knows only rules before 6.
+// What "after" tells a broker of the earlier pages of a caller who knows only rules before 7.
 const (
-	afterOmission = 1 << 52   // added to the index: they left out sessions or sudo runs
+	afterOmission = 1 << 52   // added to the index: they left out activity
 	afterLastPage = 1<<53 - 1 // and there are no more
 )
 
-// activityBeforeRules6 leaves out anchors, batches and sums, which the caller could not read. If sessions or runs are
-// missing for that reason or are archived, one more page follows the last, and is refused: such a client then shows what
-// it has, and warns with the refusal's sentence.
-func (s *Server) activityBeforeRules6(id broker.GrantID, after, first uint64, isArchived bool) (api.Activity, error) {
+// activityForOlderClient leaves out what a caller who knows only these rules could not read: reports with the fields of
+// rules 7, and before rules 6 also anchors, batches and sums. If activity is missing for that reason, or is archived and
+// the caller cannot be told so, one more page follows the last, and is refused: such a client then shows what it has, and
+// warns with the refusal's sentence.
+func (s *Server) activityForOlderClient(rules int, id broker.GrantID, after, first uint64, isArchived bool) (api.Activity, error) {
 	if after == afterLastPage {
 		return api.Activity{}, broker.Refusef(broker.Invalid, "",
-			"some of the activity is stored in batches or in the archive, which this version cannot read; update pim-ssh")
+			"some of the activity is stored in a newer format or in the archive, which this version cannot read; update pim-ssh")
 	}
 	page, err := s.readActivity(id, max(after&^afterOmission+1, first)-1)
-	isPartial := isArchived || after&afterOmission != 0
+	page.Archived = isArchived && rules >= 6
+	isPartial := isArchived && rules < 6 || after&afterOmission != 0
 	page.Reports = slices.DeleteFunc(page.Reports, func(p statement.Proof) bool {
 		r := summary.Body[statement.Report](p)
-		isOmitted := r.What == statement.ReportsSummed || r.What == statement.ReportsBatched && r.MayBeSummed()
-		isPartial = isPartial || isOmitted
-		return isOmitted || r.What == statement.ReportsBatched || r.What == statement.SessionRecorded
+		isUnreadable := r.HasFields() || rules < 6 &&
+			(r.What == statement.ReportsSummed || r.What == statement.ReportsBatched || r.What == statement.SessionRecorded)
+		isActivity := r.What != statement.GrantEnded && r.What != statement.SessionRecorded &&
+			(r.What != statement.ReportsBatched || r.MayBeSummed())
+		isPartial = isPartial || isUnreadable && isActivity
+		return isUnreadable
 	})
 	switch {
 	case isPartial && page.After == 0:

@@ -39,14 +39,19 @@ func TestActivityHasBatchesInPagesOfBoundedSize(t *testing.T) {
 	}
 }
 
-// activityOf020 reads all pages as 0.2.0 does, which shows the reports and warns with the refusal.
 func (s *testBroker) activityOf020(grant broker.GrantID) (reports []statement.Proof, refusal string) {
+	return s.activityUnder("5", grant)
+}
+
+// activityUnder reads all pages as a client that knows these rules does, which shows the reports and warns with the
+// refusal.
+func (s *testBroker) activityUnder(rules string, grant broker.GrantID) (reports []statement.Proof, refusal string) {
 	for after := uint64(0); ; {
 		request := httptest.NewRequest(http.MethodGet, fmt.Sprintf("/v1/activity/%s?after=%d", grant, after), nil)
 		header, err := s.reader("alice").Sign(request.Method, request.RequestURI)
 		s.must(err)
 		request.Header = header
-		request.Header.Set(api.HeaderRules, "5")
+		request.Header.Set(api.HeaderRules, rules)
 		answer := httptest.NewRecorder()
 		if s.server.ServeHTTP(answer, request); answer.Code != http.StatusOK {
 			return reports, answer.Body.String()
@@ -78,6 +83,26 @@ func TestAnOlderClientGetsAllThatItCanReadAndLearnsOfTheRest(t *testing.T) {
 	s.submitReport("db1", run)
 	if reports, refusal := s.activityOf020(grant); len(reports) != 2 || !strings.Contains(refusal, "update pim-ssh") {
 		t.Errorf("with batches: %d reports, %q", len(reports), refusal)
+	}
+}
+
+// Release 0.3.0 skips a report that it cannot decode, without a word.
+func TestAnOlderClientLearnsThatItCannotReadChangesLeftBehind(t *testing.T) {
+	s := newTestBroker(t, nil, nil)
+	grant := s.grant("alice", "db-admin", "db1", brokertest.Key(t), "bob")
+	s.submitRuns("db1", grant, 0, 2, "")
+	s.submitReport("db1", statement.Report{What: statement.GrantEnded, Grant: string(grant), Service: "pim-hostd",
+		At: brokertest.Now(), Order: statement.Ahead})
+	if reports, refusal := s.activityUnder("6", grant); len(reports) != 1 || refusal != "" {
+		t.Errorf("with an end that is ahead: %d reports, %s", len(reports), refusal)
+	}
+	s.submitReport("db1", statement.Report{What: statement.ResidueFound, Grant: string(grant), Service: "pim-hostd",
+		At: brokertest.Now(), Items: []string{"planted: /etc/sudoers.d/x: sudo rules"}}.WithFields())
+	if reports, refusal := s.activityUnder("6", grant); len(reports) != 1 || !strings.Contains(refusal, "update pim-ssh") {
+		t.Errorf("rules 6: %d reports, %q", len(reports), refusal)
+	}
+	if reports, refusal := s.activityUnder("7", grant); len(reports) != 3 || refusal != "" {
+		t.Errorf("rules 7: %d reports, %q", len(reports), refusal)
 	}
 }
 
