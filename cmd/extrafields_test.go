@@ -1,0 +1,32 @@
+package cmd
+
+import (
+	"go/ast"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// decidesAccess lists the folders whose code, with that of their subfolders, opens, refuses or ends a grant. So does
+// the package broker itself. Alerts are here because a role can revoke a grant on one.
+var decidesAccess = []string{"broker/fsm", "broker/event", "broker/policy", "broker/alert", "broker/mfa", "broker/poolenrol",
+	"certs", "cluster", "pam/agent", "pam/accounts", "pam/expiry", "pam/groups", "pam/sudoers"}
+
+// Programs ignore the members of a statement.Extra that they do not know. If one affected a decision, two releases
+// would decide differently under the same rules.
+func TestNothingThatDecidesAccessReadsExtraFields(t *testing.T) {
+	all, fset := sources(t)
+	for _, s := range all {
+		if s.test || s.pkg != "broker" && !slices.ContainsFunc(decidesAccess, func(dir string) bool {
+			return strings.HasPrefix(s.pkg+"/", dir+"/")
+		}) {
+			continue
+		}
+		ast.Inspect(s.file, func(n ast.Node) bool {
+			if field, ok := n.(*ast.SelectorExpr); ok && field.Sel.Name == "Extra" {
+				t.Errorf("%s: a fact that affects access needs a field of its own, and new rules", fset.Position(n.Pos()))
+			}
+			return true
+		})
+	}
+}
