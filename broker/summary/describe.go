@@ -261,6 +261,9 @@ const (
 // EntryID is the id of an entry: e-N@HOST.
 func EntryID(session string, host statement.HostName) string { return session + "@" + string(host) }
 
+// IsEntry reports whether an id is that of an entry or a drill, and not of a request or grant.
+func IsEntry(id string) bool { return strings.HasPrefix(id, "e-") || strings.HasPrefix(id, "d-") }
+
 // DrillID is the id of a drill: d- and the index of its first announcement.
 func DrillID(first uint64) string { return fmt.Sprint("d-", first) }
 

@@ -158,11 +158,13 @@ type threeBrokers struct {
 	dirs map[string]string
 	down map[string]bool
 	late map[string]*atomic.Int32 // how often a broker answers that it has no checkpoint
+
+	index map[string]http.HandlerFunc // nil: the broker has none
 }
 
 func startThreeBrokers(t *testing.T) *threeBrokers {
 	three := &threeBrokers{logs: map[string]ssh.Signer{}, dirs: map[string]string{}, down: map[string]bool{},
-		late: map[string]*atomic.Int32{}}
+		late: map[string]*atomic.Int32{}, index: map[string]http.HandlerFunc{}}
 	brokers := map[statement.BrokerName]policy.Broker{}
 	serve := map[string]func(){}
 	for _, name := range []string{"b1", "b2", "b3"} {
@@ -200,6 +202,10 @@ func (three *threeBrokers) routes(name string) http.Handler {
 			answer(w, api.Policies{Policies: three.chain.Proofs()}, 200)
 		case three.down[name]:
 			answer(w, api.Problem{Kind: "unavailable"}, 503)
+		case path == "cluster":
+			answer(w, api.Cluster{}, 200)
+		case three.index[name] != nil && path == "events-for":
+			three.index[name](w, r)
 		case errors.Is(err, fs.ErrNotExist), path == audit.PathCheckpoint && three.late[name].Add(-1) >= 0:
 			answer(w, api.Problem{Kind: "missing", Message: "no " + path}, 404)
 		default:

@@ -16,6 +16,7 @@ import (
 
 	"github.com/go-json-experiment/json"
 
+	"pim-ssh/broker"
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/event"
@@ -98,6 +99,22 @@ func TestAnAuditorFromADirectorySignsAFolder(t *testing.T) {
 	_, err = s.writeTo(filepath.Join(t.TempDir(), "new"), s.signer(s.Join(corp, "yan", "canteen")))
 	if err == nil || !strings.Contains(err.Error(), "yan@corp signed the folder, but is not an auditor") {
 		t.Errorf("somebody of another group signed: %v", err)
+	}
+}
+
+// b1 pads its log, so that the folder's events lie after the end of b2's.
+func TestAPaddedLogIsComparedWithTheShorterOnes(t *testing.T) {
+	s := newStory(t)
+	s.others = []Record{s.record("b2", s.secondLog)}
+	padding := make([]event.Event, len(s.Events))
+	for i := range padding {
+		padding[i] = &event.GrantLapsed{Grant: broker.StemOf(statement.HashOf([]byte{byte(i)})).Grant()}
+	}
+	events := s.Events
+	s.Events = events[:1:1]
+	s.Add(slices.Concat(padding, events[1:])...)
+	if v, err := s.writeTo(filepath.Join(t.TempDir(), "new"), s.signer("frank")); !errors.Is(err, audit.ErrForked) {
+		t.Errorf("b2 signed a different log, but the folder is signed by %v: %v", v.Brokers, err)
 	}
 }
 

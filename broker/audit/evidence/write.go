@@ -269,18 +269,22 @@ func (w *Writer) putCheckpoints(others []Record) {
 	w.contents.Checkpoints = 1
 	w.put(checkpointName(1)+".txt", first.Signed.Text)
 	for _, other := range others {
-		if other.Signed.Broker == first.Signed.Broker || other.Signed.Size <= w.newest {
+		if other.Signed.Broker == first.Signed.Broker {
 			continue
 		}
 		older, newer := first, other
 		if older.Signed.Size > newer.Signed.Size {
 			older, newer = newer, older
 		}
-		proof, err := tlog.ProveTree(int64(newer.Signed.Size), int64(older.Signed.Size),
-			audit.ProvenHashes(newer.Signed.LogHead, newer.Source))
-		if err = cmp.Or(err, audit.Extends(newer.Source, older.Signed.LogHead, newer.Signed.LogHead)); err != nil {
+		if err := audit.Extends(newer.Source, older.Signed.LogHead, newer.Signed.LogHead); err != nil {
 			w.fail(fmt.Errorf("brokers %s and %s: %w", first.Signed.Broker, other.Signed.Broker, err))
 		}
+		if other.Signed.Size <= w.newest { // it agrees as far as it goes, but does not cover the folder's events
+			continue
+		}
+		proof, err := tlog.ProveTree(int64(newer.Signed.Size), int64(older.Signed.Size),
+			audit.ProvenHashes(newer.Signed.LogHead, newer.Source))
+		w.fail(err)
 		w.contents.Checkpoints++
 		w.put(checkpointName(w.contents.Checkpoints)+".txt", other.Signed.Text)
 		w.put(checkpointName(w.contents.Checkpoints)+".proof", encodeHashes(proof))

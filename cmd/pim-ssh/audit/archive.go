@@ -1,7 +1,6 @@
 package audit
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,8 +12,7 @@ import (
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/audit/archive"
 	"pim-ssh/broker/audit/archive/carryover"
-	"pim-ssh/broker/audit/tiles"
-	"pim-ssh/broker/audit/verifylog"
+	"pim-ssh/broker/audit/reader"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -72,8 +70,9 @@ type archiveRun struct {
 	*cli.Connection
 	latest       statement.Time // of an event that may be archived
 	declaresLost bool
-	all          []Record
-	record       Record // the one that is copied
+	config       reader.Config
+	logs         *reader.Logs
+	record       reader.Log // the one that is copied
 	archive      *archive.Archive
 	result       archiveJSON
 }
@@ -83,17 +82,21 @@ func newArchiveRun(ctx context.Context, env *cli.Env, before statement.Time, dro
 	if err != nil {
 		return nil, err
 	}
+	config, err := ReaderConfig(c)
+	if err != nil {
+		return nil, err
+	}
 	doc := c.Policy()
 	switch {
 	case !doc.Operator(c.Person()):
 		return nil, cli.Denied("ask one of: "+cli.List(doc.Operators), "%s is not an operator", c.Person())
 	case doc.Archive == nil:
 		return nil, cli.Denied("add archive: {at: LOCATION} to policy.yaml, and have the stewards sign it", "the policy does not define an archive")
-	case drop && archivePlace(c) != doc.Archive.At:
+	case drop && config.ArchiveLocation() != doc.Archive.At:
 		return nil, cli.Denied("omit --archive, or have the stewards set that location in the policy",
 			"brokers drop only events that are archived in %s, where auditors will look for them", doc.Archive.At)
 	}
-	run := &archiveRun{Connection: c, latest: c.Clock().Add(-doc.Archive.Keep), result: archiveJSON{Archive: archivePlace(c)}}
+	run := &archiveRun{Connection: c, config: config, latest: c.Clock().Add(-doc.Archive.Keep), result: archiveJSON{Archive: config.ArchiveLocation()}}
 	if before != 0 {
 		run.latest = min(run.latest, before-1)
 	}
@@ -105,7 +108,7 @@ func (r *archiveRun) do(ctx context.Context, drop bool) error {
 		return err
 	}
 	first := r.archive.Newest().Size
-	ends, err := r.chooseEnds(ctx)
+	ends, err := r.logs.ChooseEnds(ctx, r.archive, r.record, r.latest)
 	if err != nil {
 		return err
 	}
@@ -113,7 +116,7 @@ func (r *archiveRun) do(ctx context.Context, drop bool) error {
 		if size <= r.archive.Newest().Size { // another run was faster
 			continue
 		}
-		if err := r.appendPeriod(ctx, size); err != nil {
+		if err := r.logs.AppendPeriod(ctx, r.archive, r.record, size); err != nil {
 			return err
 		}
 		p := r.archive.Newest()
@@ -130,36 +133,23 @@ func (r *archiveRun) do(ctx context.Context, drop bool) error {
 	return r.print()
 }
 
-func (r *archiveRun) appendPeriod(ctx context.Context, size uint64) error {
-	before := r.archive.Newest()
-	progress := r.Term.Progress(fmt.Sprintf("writing period %d", before.Number+1), size-before.Size)
-	defer progress.Done()
-	return r.archive.Append(ctx, withProgress(r.record.Source, progress), r.record.Signed, size)
-}
-
 // open reads the archive before the brokers, so that it cannot be newer than their checkpoints.
 func (r *archiveRun) open(ctx context.Context) (err error) {
-	if r.archive, err = openArchive(ctx, r.Connection); err != nil {
+	if r.archive, err = r.config.OpenArchive(ctx); err != nil {
 		return err
 	}
-	if r.all, err = BrokerRecords(ctx, r.Connection); err == nil {
-		err = AwaitNewest(ctx, r.Connection, r.all)
+	if r.logs, err = reader.Connect(ctx, r.config, r.Client); err == nil {
+		err = r.logs.AwaitNewest(ctx)
 	}
 	if err != nil {
 		return err
 	}
-	if r.record = longest(r.all); r.record.Err != nil {
-		return cli.Invalid("pim-ssh audit verify", "the audit log of %s: %v", r.record.Name, r.record.Err)
-	}
-	for _, one := range r.all {
-		r.result.Dropped = max(r.result.Dropped, one.dropped.Size)
-	}
-	if r.archive.CheckHas(r.result.Dropped) != nil { // another run may have got there meanwhile
-		if r.archive, err = openArchive(ctx, r.Connection); err != nil {
+	if r.result.Dropped = r.logs.Dropped(); r.archive.CheckHas(r.result.Dropped) != nil { // another run may have got there meanwhile
+		if r.archive, err = r.config.OpenArchive(ctx); err != nil {
 			return err
 		}
 	}
-	if err := checkBelongs(r.archive, r.record, false); err != nil {
+	if r.record, err = r.logs.ToArchive(r.archive); err != nil {
 		return err
 	}
 	return r.closeGap(ctx)
@@ -171,7 +161,7 @@ func (r *archiveRun) closeGap(ctx context.Context) error {
 	if r.archive.CheckHas(r.result.Dropped) == nil {
 		return nil
 	}
-	r.record = leastDropped(r.all, r.result.Dropped)
+	r.record = r.logs.LeastDropped(r.result.Dropped)
 	if r.record.First() < r.result.Dropped {
 		r.Term.Warn("the archive lacks events that brokers have dropped; %s still has the events from %d onwards", r.record.Name, r.record.First())
 	}
@@ -184,55 +174,7 @@ func (r *archiveRun) closeGap(ctx context.Context) error {
 			"pim-ssh audit archive --declare-lost",
 			"the archive %s: %v", r.result.Archive, lacking)
 	}
-	from, err := r.record.Carryover()
-	if err != nil {
-		return err
-	}
-	r.Term.Warn("marking the events %d to %d as lost", r.archive.Newest().Size, from.Size()-1)
-	return r.archive.AppendLost(ctx, r.record.Source, r.record.Signed, from)
-}
-
-// leastDropped returns the record that begins earliest, of those that have a size and agree with the longest.
-func leastDropped(all []Record, size uint64) Record {
-	newest := longest(all)
-	least := newest
-	for _, r := range all {
-		if r.Err == nil && r.First() < least.First() && r.Signed.Size >= size &&
-			audit.Extends(newest.Source, r.Signed.LogHead, newest.Signed.LogHead) == nil {
-			least = r
-		}
-	}
-	return least
-}
-
-// chooseEnds verifies the record behind the archive, unless not even its first bundle is old enough.
-func (r *archiveRun) chooseEnds(ctx context.Context) ([]uint64, error) {
-	newest := r.archive.Newest()
-	if newest.Size+audit.Width > r.record.Signed.Size {
-		return nil, nil
-	}
-	events := Selection{Record: tiles.Reader{Source: r.record.Source, Head: r.record.Signed.LogHead}}
-	e, err := events.Event(newest.Size + audit.Width - 1)
-	if err != nil || e.Head().At > r.latest && e.Head().At <= r.Clock() { // a later time is from before a restore
-		return nil, err
-	}
-	from, err := r.archive.Carryover(ctx, newest)
-	if err != nil {
-		return nil, err
-	}
-	saved, err := SavedCheckpoints(r.Connection)
-	if err != nil {
-		return nil, err
-	}
-	ends := archive.NewEnds(newest.Size, r.latest)
-	progress := r.Term.Progress("verifying the audit log", r.record.Signed.Size-newest.Size)
-	defer progress.Done()
-	found, err := verifylog.Verify(verifylog.Record{Source: withProgress(r.record.Source, progress), Signed: r.record.Signed, From: from,
-		Others: CheckpointsBeside(r.all, r.record), Before: saved, Pinned: r.Chain(), Now: r.Clock()}, ends.Add)
-	if err != nil {
-		return nil, cli.Invalid("pim-ssh audit verify", "nothing was archived: the audit log of %s failed verification: %v", r.record.Name, err)
-	}
-	return ends.Sizes, SaveCheckpoint(r.Env, r.record.Signed, found.Epoch, saved)
+	return r.logs.AppendLost(ctx, r.archive, r.record)
 }
 
 // drop signs for the newest period that is old enough. What brokers would lose by that it verifies in the archive, and
@@ -248,7 +190,7 @@ func (r *archiveRun) drop(ctx context.Context) error {
 	if err := r.archive.CheckPresent(ctx); err != nil || p.Size <= r.result.Dropped {
 		return err
 	}
-	if err := r.verifyUndropped(ctx); err != nil {
+	if err := r.logs.VerifyUndropped(ctx, r.archive, r.record); err != nil {
 		return err
 	}
 	r.result.Dropped = p.Size
@@ -260,15 +202,6 @@ func (r *archiveRun) drop(ctx context.Context) error {
 		_, err = r.Submit(ctx, p.Statement(head))
 	}
 	return err
-}
-
-func (r *archiveRun) verifyUndropped(ctx context.Context) error {
-	after := r.archive.Within(r.record.dropped.Size)
-	if after.Statement(r.record.dropped.Head) != r.record.dropped.Archive {
-		after = archive.Period{} // no operator has signed for its carryover
-	}
-	return cmp.Or(r.archive.CheckAgrees(r.record.Source, r.record.Signed.LogHead),
-		verifyPeriods(ctx, r.Connection, r.archive, after, func(archive.Period, verifylog.Verified) {}))
 }
 
 // isFiled reports whether brokers have a statement about the period, and have only not acted on it yet.

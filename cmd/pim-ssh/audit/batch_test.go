@@ -67,7 +67,7 @@ func TestBatchesGiveTheSameRowsAsSingleReports(t *testing.T) {
 	}
 	var told [2]strings.Builder
 	for i, log := range logs {
-		r := newMemoryRecord(t, d, log)
+		r := newLogCopy(t, d, log)
 		for _, q := range []summary.Question{{}, {Person: "alice"}, {Since: day(1), Until: day(2)}, {Since: day(3), Until: day(4)}} {
 			for _, format := range []string{"jsonl", "csv", "ocsf"} {
 				if err := export(r.selection(q), format, &told[i]); err != nil {
@@ -109,7 +109,7 @@ func TestBatchesGiveFeedsTheSameRowsAndAlerts(t *testing.T) {
 	story := playbookStory(d)
 	var events, alerts [2][]string
 	for i, log := range []*brokertest.Log{story, story.InBatches()} {
-		h := newMemoryRecord(t, d, log).history
+		h := newLogCopy(t, d, log).history
 		all, err := h.Rows(history.Position{})
 		if err != nil {
 			t.Fatal(err)

@@ -1,9 +1,7 @@
-// Package audit implements the pim-ssh audit commands that read, verify, export and archive the audit log.
-// They read the brokers' audit logs or a copy of one, check every signature, replay every decision and
-// show what happened. Verified checkpoints are saved, so that a later audit detects a log that has been changed since.
+// Package audit implements the pim-ssh audit commands that list, verify, export and archive the audit log.
 //
-// Nothing that a broker returns is used unverified. broker/audit checks trees and checkpoints, and broker/audit/verifylog
-// replays the decisions.
+// The commands parse flags and print. They never read the log's files themselves: broker/audit/reader does, and returns
+// each answer with its verdict. The subfolders have the commands for recordings, evidence and the monthly report.
 //
-// The package imports cmd/pim-ssh/hosts for the ids of break-glass sessions. Read auditlog.go first, then verify.go.
+// Read open.go first, then grants.go.
 package audit

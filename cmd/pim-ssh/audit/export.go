@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"pim-ssh/broker/audit/reader"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/summary"
 	"pim-ssh/broker/text"
@@ -46,7 +47,7 @@ func exportCommand(env *cli.Env, dir *string) *cobra.Command {
 	return cmd
 }
 
-func export(s *Selection, format string, to io.Writer) error {
+func export(s *reader.Selection, format string, to io.Writer) error {
 	buffered := bufio.NewWriterSize(to, 64<<10)
 	cells, lines := csv.NewWriter(buffered), term.New(buffered, io.Discard, term.Options{})
 	if format == "csv" {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"pim-ssh/broker/audit/reader"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -33,12 +34,12 @@ func (f *SelectionFlags) Add(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.person, "person", "", "only activity by or about this `USER`")
 	cmd.Flags().StringVar(&f.host, "host", "", "only activity on this `HOST`")
 	cmd.Flags().StringVar(&f.role, "role", "", "only activity involving this `ROLE`")
-	cmd.Flags().BoolVar(&f.noIndex, "no-index", false, "scan the audit log itself instead of trusting a broker's "+
-		"index, which could omit events")
+	cmd.Flags().BoolVar(&f.noIndex, "no-index", false, "scan the audit log itself instead of trusting the brokers' "+
+		"indexes, which could omit events")
 }
 
 // Selection returns what the flags select. The caller opens it.
-func (f SelectionFlags) Selection(env *cli.Env) (*Selection, error) {
+func (f SelectionFlags) Selection(env *cli.Env) (*reader.Selection, error) {
 	since, errSince := parsePast(f.since, env.Clock())
 	until, err := parsePast(f.until, env.Clock())
 	if err = cmp.Or(errSince, err); err != nil {
@@ -51,14 +52,14 @@ func (f SelectionFlags) Selection(env *cli.Env) (*Selection, error) {
 	if _, err := statement.ParseHostName(f.host); err != nil && f.host != "" {
 		return nil, cli.Usage("use one host name, as shown by pim-ssh host list", "--host: %v", err)
 	}
-	return &Selection{NoIndex: f.noIndex, Question: summary.Question{Since: since, Until: until,
+	return &reader.Selection{NoIndex: f.noIndex, Question: summary.Question{Since: since, Until: until,
 		Person: statement.Person(f.person), Host: statement.HostName(f.host), Role: statement.RoleName(f.role)}}, nil
 }
 
-func (f SelectionFlags) open(ctx context.Context, env *cli.Env, dir string) (*Selection, error) {
+func (f SelectionFlags) open(ctx context.Context, env *cli.Env, dir string) (*reader.Selection, error) {
 	s, err := f.Selection(env)
 	if err == nil {
-		_, err = s.Open(ctx, env, dir)
+		_, err = Open(ctx, env, dir, s)
 	}
 	return s, err
 }

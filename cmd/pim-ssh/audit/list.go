@@ -12,8 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/audit/tiles"
-	"pim-ssh/broker/audit/verifylog"
+	"pim-ssh/broker/audit/reader"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
@@ -62,13 +61,13 @@ type listedRow struct {
 
 // printAll prints every event. It returns why the record is not sound.
 func (l *listing) printAll(ctx context.Context, dir string) error {
-	c, r, err := openLongest(ctx, l.env, dir)
+	c, logs, err := openLogs(ctx, l.env, dir)
 	if err != nil {
 		return err
 	}
 	var failed error
 	f := summary.NewFollower(c.Chain())
-	result, err := replayRecord(c, r, nil, func(e verifylog.Event) {
+	failedAt, err := logs.Replay(ctx, func(e reader.Event) {
 		whole, _ := f.Row(e.Event)
 		for row := range whole.Each {
 			if failed == nil {
@@ -76,8 +75,8 @@ func (l *listing) printAll(ctx context.Context, dir string) error {
 			}
 		}
 	})
-	if !errors.Is(err, errNeedsArchive) {
-		l.flush(result.Failed)
+	if !errors.Is(err, reader.ErrNeedsArchive) {
+		l.flush(failedAt)
 	}
 	return cmp.Or(failed, err)
 }
@@ -87,14 +86,14 @@ func (l *listing) printSelected(ctx context.Context, flags SelectionFlags, dir s
 	if err != nil {
 		return err
 	}
-	defer l.flush(tiles.NoIndex)
+	defer l.flush(reader.NoIndex)
 	s.Late = true
 	return s.Each(func(e event.Event, row summary.Event) error {
-		return l.add(verifylog.Event{Event: e, Index: row.Index}, row)
+		return l.add(reader.Event{Event: e, Index: row.Index}, row)
 	})
 }
 
-func (l *listing) add(e verifylog.Event, row summary.Event) error {
+func (l *listing) add(e reader.Event, row summary.Event) error {
 	if l.env.JSON() {
 		isFirst := e.Event != l.last
 		l.last = e.Event
@@ -103,7 +102,7 @@ func (l *listing) add(e verifylog.Event, row summary.Event) error {
 	l.waiting = append(l.waiting, listedRow{e.Index, e.Unsound, term.Cells(idOf(e, row), l.env.Instant(row.At),
 		string(row.Kind), row.Actor, cli.ShortID(row.Request), whatOf(l.env, row))})
 	if len(l.waiting) == alignedRows {
-		l.flush(tiles.NoIndex)
+		l.flush(reader.NoIndex)
 	}
 	return nil
 }

@@ -17,7 +17,7 @@ func TestRunsPastTheDailyBudgetAreShownAsSummedUp(t *testing.T) {
 	log.Report("db1", statement.Report{What: statement.CommandRan, Grant: string(g.ID), Account: "root", Command: "/bin/id"})
 	log.Report("db1", statement.Report{What: statement.ReportsSummed, Grant: string(g.ID),
 		Sum: &statement.Sum{Reports: 124, Logins: 2, Runs: 40, Accounts: []statement.Account{"root"}, From: log.Now}})
-	r := newMemoryRecord(t, d, log)
+	r := newLogCopy(t, d, log)
 	grants, err := r.selection(summary.Question{}).Grants()
 	if err != nil || len(grants) != 1 {
 		t.Fatalf("%v, %v", grants, err)

@@ -7,9 +7,7 @@ import (
 	"time"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/audit"
-	"pim-ssh/broker/audit/tiles"
-	"pim-ssh/broker/audit/verifylog"
+	"pim-ssh/broker/audit/reader"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -68,25 +66,10 @@ func TestListShowsLocalTimesOnlyOnATerminal(t *testing.T) {
 		env, out := inBerlin(term.Options{Columns: columns})
 		list := listing{env: env}
 		row := summary.Event{Index: 7, At: statement.TimeOf(noon), Kind: "GrantLapsed", Request: "r-k7q2", What: "lapsed"}
-		if err := list.add(verifylog.Event{Index: 7}, row); err != nil {
+		if err := list.add(reader.Event{Index: 7}, row); err != nil {
 			t.Fatal(err)
 		}
-		list.flush(tiles.NoIndex)
+		list.flush(reader.NoIndex)
 		checkShown(t, out.String(), columns, want)
-	}
-}
-
-func TestProgressCountsTheEventsOfBundles(t *testing.T) {
-	env, out := inBerlin(term.Options{ShowProgress: true})
-	progress := env.Term.Progress("verifying", 2*audit.Width)
-	defer progress.Done()
-	source := withProgress(func(string) ([]byte, error) { return nil, nil }, progress)
-	for _, name := range []string{"checkpoint", "tile/0/000", "tile/entries/000"} {
-		source(name)
-	}
-	for deadline := time.Now().Add(time.Minute); !strings.Contains(out.String(), "256/512"); progress.Add(0) { // it redraws at intervals
-		if time.Now().After(deadline) {
-			t.Fatalf("it shows %q", out)
-		}
 	}
 }

@@ -18,6 +18,7 @@ import (
 	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/audit/archive/carryover"
 	"pim-ssh/broker/audit/backup"
+	"pim-ssh/broker/audit/reader"
 	"pim-ssh/broker/audit/verifylog"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
@@ -111,26 +112,24 @@ func writeBackup(ctx context.Context, env *cli.Env, path string, to []string) er
 	if doc := c.Policy(); !doc.Operator(c.Person()) && !doc.Auditor(c.Person()) {
 		return cli.Denied("ask one of: "+cli.List(doc.Operators), "%s is not an operator or an auditor", c.Person())
 	}
-	all, err := audit.BrokerRecords(ctx, c)
+	logs, err := audit.Connect(ctx, c)
 	if err == nil {
-		err = audit.AwaitNewest(ctx, c, all)
+		err = logs.AwaitNewest(ctx)
 	}
 	if err != nil {
 		return err
 	}
-	saved, err := audit.SavedCheckpoints(c)
-	if err != nil {
-		return err
-	}
-	slices.SortStableFunc(all, func(a, b audit.Record) int { return cmp.Compare(b.Signed.Size, a.Signed.Size) })
+	all := slices.Clone(logs.All)
+	slices.SortStableFunc(all, func(a, b reader.Log) int { return cmp.Compare(b.Signed.Size, a.Signed.Size) })
 	for _, r := range all {
 		var written backupJSON
 		if err = r.Err; err == nil {
-			written, err = write(brokerRecord{r, env, verifylog.Record{Source: r.Source, Signed: r.Signed,
-				Others: audit.CheckpointsBeside(all, r), Before: saved, Pinned: c.Chain(), Now: noLimit}})
+			checks := logs.Checks(r)
+			checks.Now = noLimit
+			written, err = write(brokerRecord{r, env, checks})
 		}
 		if err == nil {
-			return errors.Join(audit.SaveCheckpoint(env, r.Signed, written.Epoch, saved), printBackup(env, written, path))
+			return errors.Join(logs.Save(r.Signed, written.Epoch), printBackup(env, written, path))
 		}
 		if errors.Is(err, backup.ErrOtherDeployment) {
 			return cli.Invalid("use a separate directory for each deployment", "%s: %v", path, err)
@@ -146,7 +145,7 @@ func writeBackup(ctx context.Context, env *cli.Env, path string, to []string) er
 
 // brokerRecord is one broker's record, and what it is verified against.
 type brokerRecord struct {
-	audit.Record
+	reader.Log
 	env    *cli.Env
 	checks verifylog.Record
 }

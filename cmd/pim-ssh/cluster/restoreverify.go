@@ -12,6 +12,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/audit/backup"
+	"pim-ssh/broker/audit/reader"
 	"pim-ssh/broker/audit/verifylog"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/event"
@@ -157,7 +158,11 @@ func (r *restoration) backupEnd() statement.BackupEnd {
 // compare holds the backup against checkpoints. That this account has seen a later one is the ordinary case. A backup
 // that contradicts an earlier one, or lacks one that --seen demands, is refused unless --despite gives a reason.
 func (r *restoration) compare() (err error) {
-	if r.saved, err = audit.SavedCheckpoints(r.Connection); err != nil {
+	config, err := audit.ReaderConfig(r.Connection)
+	if err == nil {
+		r.saved, err = reader.SavedCheckpoints(config)
+	}
+	if err != nil {
 		return err
 	}
 	demanded, err := r.demandedCheckpoints()

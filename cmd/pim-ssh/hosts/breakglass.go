@@ -42,9 +42,6 @@ type entryJSON struct {
 	Entries    []string              `json:"entries,omitempty"` // of a drill; Entry is then d-N, and the other fields are of the first
 }
 
-// IsEntry reports whether an id is that of an entry or a drill, not of a request or grant.
-func IsEntry(id string) bool { return strings.HasPrefix(id, "e-") || strings.HasPrefix(id, "d-") }
-
 // ID returns the id of the entry.
 func (e Entry) ID() string {
 	if e.drill != nil {

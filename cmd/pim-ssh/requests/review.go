@@ -13,6 +13,7 @@ import (
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/idtoken"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/hosts"
 	"pim-ssh/cmd/pim-ssh/requestview"
@@ -52,7 +53,7 @@ func ReviewCommand(env *cli.Env) *cobra.Command {
 			}
 			for _, id := range args {
 				review := reviewGrant
-				if hosts.IsEntry(id) {
+				if summary.IsEntry(id) {
 					review = hosts.ReviewEntry
 				}
 				if err := review(cmd.Context(), c, id, why, key); err != nil {

@@ -10,6 +10,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
+	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/hosts"
 	"pim-ssh/cmd/pim-ssh/requestview"
@@ -33,7 +34,7 @@ func ShowCommand(env *cli.Env) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if hosts.IsEntry(args[0]) {
+			if summary.IsEntry(args[0]) {
 				return hosts.ShowEntry(cmd.Context(), c, args[0])
 			}
 			r, err := c.Find(cmd.Context(), args[0])

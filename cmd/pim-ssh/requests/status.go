@@ -9,6 +9,7 @@ import (
 
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
+	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/hosts"
 	"pim-ssh/cmd/pim-ssh/requestview"
@@ -35,7 +36,7 @@ func StatusCommand(env *cli.Env) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if len(args) == 1 && hosts.IsEntry(args[0]) {
+			if len(args) == 1 && summary.IsEntry(args[0]) {
 				return hosts.ShowEntry(cmd.Context(), c, args[0])
 			}
 			if len(args) == 1 {

@@ -13,6 +13,7 @@ import (
 	"filippo.io/age"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/audit/reader"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/audit"
@@ -76,7 +77,7 @@ func (f grantFilter) query() url.Values {
 }
 
 // find returns the grants and entries that fit, oldest first.
-func (f grantFilter) find(ctx context.Context, c *cli.Connection) (*audit.Selection, []*summary.Access, error) {
+func (f grantFilter) find(ctx context.Context, c *cli.Connection) (*reader.Selection, []*summary.Access, error) {
 	s, err := audit.Filters(f.Since, f.Until, f.Person, f.Host, f.Role).Selection(c.Env)
 	if err != nil {
 		return nil, nil, err
@@ -84,7 +85,7 @@ func (f grantFilter) find(ctx context.Context, c *cli.Connection) (*audit.Select
 	if _, err := statement.ParseAccount(f.Account); err != nil && f.Account != "" {
 		return nil, nil, cli.Usage("root", "account: %v", err)
 	}
-	if err := s.OpenWith(ctx, c); err != nil {
+	if err := audit.OpenWith(ctx, c, s); err != nil {
 		return nil, nil, err
 	}
 	found, err := s.Grants()
@@ -132,7 +133,7 @@ type recordPage struct {
 	Rows    []recordRow
 	Pager   pager
 	CSV     string
-	Broker  statement.BrokerName
+	Broker  string
 	Events  uint64
 }
 
@@ -172,7 +173,7 @@ func readRecord(ctx context.Context, c *cli.Connection, query url.Values) (conte
 		p.Rows = append(p.Rows, newRecordRow(a))
 	}
 	p.Pager = newPager("record", p.Filter.query(), skip, len(p.Rows), grantsPerPage, len(found))
-	p.CSV, p.Broker, p.Events = "record.csv?"+p.Filter.query().Encode(), s.Signed.Broker, s.Signed.Size
+	p.CSV, p.Broker, p.Events = "record.csv?"+p.Filter.query().Encode(), strings.Join(s.Basis().Brokers, ", "), s.Basis().Size
 	return content{"Audit log", "record", p}, nil
 }
 

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/audit/reader"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
@@ -39,12 +40,12 @@ type anchored struct {
 }
 
 // openAccess opens the record for the grant or entry that a query names.
-func openAccess(ctx context.Context, c *cli.Connection, query url.Values) (*audit.Selection, error) {
-	s := &audit.Selection{Question: summary.Question{ID: query.Get("id")}}
+func openAccess(ctx context.Context, c *cli.Connection, query url.Values) (*reader.Selection, error) {
+	s := &reader.Selection{Question: summary.Question{ID: query.Get("id")}}
 	if s.ID == "" {
 		return nil, cli.Missing("", "the URL does not specify a grant")
 	}
-	return s, s.OpenWith(ctx, c)
+	return s, audit.OpenWith(ctx, c, s)
 }
 
 func readRecordedGrant(ctx context.Context, c *cli.Connection, query url.Values) (content, error) {

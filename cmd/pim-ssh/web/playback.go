@@ -42,7 +42,7 @@ func (a *auditViews) readRecordings(ctx context.Context, c *cli.Connection, quer
 	from, _ := strconv.ParseUint(query.Get("at"), 10, 40) // milliseconds; what is no number is the beginning
 	p := playbackPage{ID: s.ID, Search: strings.TrimSpace(query.Get("search")), HasKey: len(a.identities) > 0,
 		Recording: statement.RecordingID(query.Get("recording")), From: time.Duration(from) * time.Millisecond}
-	p.Page, err = play.Read(ctx, c, s, play.Excerpt{Identities: a.identities, Recording: p.Recording, From: p.From,
+	p.Page, err = play.Read(ctx, s, play.Excerpt{Identities: a.identities, Recording: p.Recording, From: p.From,
 		Search: p.Search, SkipLines: skipOf(query)})
 	if err != nil {
 		return content{}, err

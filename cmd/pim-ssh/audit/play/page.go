@@ -10,10 +10,10 @@ import (
 
 	"filippo.io/age"
 
+	"pim-ssh/broker/audit/reader"
 	"pim-ssh/broker/recording"
 	"pim-ssh/broker/recording/verify"
 	"pim-ssh/broker/statement"
-	"pim-ssh/cmd/pim-ssh/audit"
 	"pim-ssh/cmd/pim-ssh/audit/play/screen"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/term"
@@ -79,23 +79,19 @@ type Line struct {
 }
 
 // Read verifies the recordings of the grant or entry that an opened selection names, and keeps an excerpt.
-func Read(ctx context.Context, c *cli.Connection, s *audit.Selection, e Excerpt) (*Page, error) {
+func Read(ctx context.Context, s *reader.Selection, e Excerpt) (*Page, error) {
 	if e.Search != "" {
 		if err := checkSearch(e.Search); err != nil {
 			return nil, err
 		}
 	}
-	source, err := NewSource(ctx, c, s)
-	if err != nil {
-		return nil, err
-	}
-	accesses, err := source.accesses()
+	recordings, accesses, err := find(ctx, s)
 	if err != nil {
 		return nil, err
 	}
 	show, v := newPageShow(e)
 	show.options.question.ID = s.ID
-	if err := source.showAll(ctx, show, accesses); err != nil {
+	if err := show.all(ctx, recordings, accesses); err != nil {
 		return nil, err
 	}
 	v.Verdict = show.judge()

@@ -2,14 +2,11 @@ package play
 
 import (
 	"context"
-	"maps"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
-	"pim-ssh/broker"
-	"pim-ssh/broker/policy"
+	"pim-ssh/broker/audit/reader"
 	"pim-ssh/broker/recording/verify"
 	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/audit"
@@ -61,81 +58,30 @@ The start of each line shows where it comes from:
 	return cmd
 }
 
-func play(ctx context.Context, env *cli.Env, s *audit.Selection, o Options) error {
-	c, err := s.Open(ctx, env, "")
-	if err != nil {
+func play(ctx context.Context, env *cli.Env, s *reader.Selection, o Options) error {
+	if _, err := audit.Open(ctx, env, "", s); err != nil {
 		return err
 	}
-	source, err := NewSource(ctx, c, s)
-	if err != nil {
-		return err
-	}
-	accesses, err := source.accesses()
+	recordings, accesses, err := find(ctx, s)
 	if err != nil {
 		return err
 	}
 	show := NewShow(env, o)
-	return show.Finish(source.showAll(ctx, show, accesses))
+	return show.Finish(show.all(ctx, recordings, accesses))
 }
 
-// showAll shows the accesses, and then the grants that only a broker's list of recordings names.
-func (s *Source) showAll(ctx context.Context, show *Show, accesses []*summary.Access) error {
-	listed := s.listedGrants(ctx)
-	for _, a := range accesses {
-		isListed := listed[a.ID]
-		if delete(listed, a.ID); s.record.ID == "" && !isListed && !mayBeRecorded(s.shared.Chain, a) {
-			show.NotRecorded++
-		} else if err := s.show(ctx, show, a); err != nil {
-			return err
-		}
-	}
-	for _, id := range slices.Sorted(maps.Keys(listed)) {
-		found, err := s.ask(summary.Question{ID: id, Host: s.record.Host}).Grants()
-		if err == nil {
-			err = s.show(ctx, show, found[0])
-		} else if broker.KindOf(err) == broker.Missing {
-			err = show.Access(ctx, verify.Open(verify.Input{ID: id, Chain: s.shared.Chain}), s.Stores)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func (s *Source) show(ctx context.Context, show *Show, a *summary.Access) error {
-	in, err := s.Input(ctx, a)
+// find returns the grants and break-glass sessions to play.
+func find(ctx context.Context, s *reader.Selection) (*reader.Recordings, []*summary.Access, error) {
+	recordings, err := s.Recordings(ctx)
 	if err != nil {
-		return err
+		return nil, nil, err
 	}
-	return show.Access(ctx, verify.Open(in), s.Stores)
+	accesses, err := recordings.Accesses()
+	return recordings, accesses, err
 }
 
-// accesses returns what was asked for, after the grants that it extends: their sessions went on into it.
-func (s *Source) accesses() ([]*summary.Access, error) {
-	all, err := s.record.Grants()
-	for i := 0; err == nil && i < len(all); {
-		extends := string(all[i].Extends)
-		if extends == "" || slices.ContainsFunc(all, func(a *summary.Access) bool { return a.ID == extends }) {
-			i++
-			continue
-		}
-		var before []*summary.Access
-		if before, err = s.ask(summary.Question{ID: extends, Host: s.record.Host}).Grants(); broker.KindOf(err) == broker.Missing {
-			i, err = i+1, nil // it was on other hosts
-		}
-		all = slices.Insert(all, i, before...)
-	}
-	return all, err
-}
-
-// mayBeRecorded spares a period the grants of roles that no revision ever recorded.
-func mayBeRecorded(chain policy.Chain, a *summary.Access) bool {
-	for revision := chain.Ref().Revision; revision > 0; revision-- {
-		doc, _ := chain.At(revision)
-		if doc.Roles[a.Role].Record != policy.RecordNone || a.Kind == summary.ByBreakglass && doc.Recordings != nil {
-			return true
-		}
-	}
-	return false
+func (s *Show) all(ctx context.Context, recordings *reader.Recordings, accesses []*summary.Access) error {
+	skipped, err := recordings.Each(ctx, accesses, func(a *verify.Access) error { return s.Access(ctx, a, recordings.Stores) })
+	s.NotRecorded += skipped
+	return err
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"pim-ssh/broker/audit/reader"
 	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/audit"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -39,8 +40,8 @@ func Command(env *cli.Env) *cobra.Command {
 }
 
 func writeReport(ctx context.Context, env *cli.Env, m *month, dir, file string) error {
-	events := audit.Selection{Question: summary.Question{Since: m.since.Add(-leadIn), Until: m.until}}
-	c, err := events.Open(ctx, env, dir)
+	events := reader.Selection{Question: summary.Question{Since: m.since.Add(-leadIn), Until: m.until}}
+	c, err := audit.Open(ctx, env, dir, &events)
 	if err != nil {
 		return err
 	}
@@ -56,7 +57,7 @@ func writeReport(ctx context.Context, env *cli.Env, m *month, dir, file string) 
 		return err
 	}
 	var text bytes.Buffer
-	if err := m.render(&text, events.Record.Head); err != nil {
+	if err := m.render(&text, events.Basis().LogHead); err != nil {
 		return err
 	}
 	if err := cli.WriteFile(file, text.Bytes(), 0o600); err != nil {

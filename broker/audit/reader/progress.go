@@ -1,16 +1,18 @@
-package audit
+package reader
 
 import (
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/audit/tiles"
-	"pim-ssh/cmd/pim-ssh/term"
 )
 
+// Progress shows how far a long task has come.
+type Progress interface {
+	Add(steps int)
+	Done()
+}
+
 // withProgress returns a source that advances a progress bar, whose steps are events, by each bundle that is read.
-func withProgress(source audit.Source, progress *term.Progress) audit.Source {
-	if progress == nil {
-		return source
-	}
+func withProgress(source audit.Source, progress Progress) audit.Source {
 	return func(name string) ([]byte, error) {
 		data, err := source(name)
 		if isBundle, _ := tiles.CheckPath(name); isBundle && err == nil {

@@ -1,17 +1,17 @@
-package audit
+package reader
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"slices"
 
+	"pim-ssh/broker"
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/audit/archive"
 	"pim-ssh/broker/audit/archive/carryover"
 	"pim-ssh/broker/audit/tiles"
+	"pim-ssh/broker/audit/verdict"
 	"pim-ssh/broker/audit/verifylog"
-	"pim-ssh/cmd/pim-ssh/cli"
 )
 
 // soundPeriods is the periods of the archive that were found sound.
@@ -20,24 +20,23 @@ type soundPeriods struct {
 	upTo    map[uint64]verifylog.Verified // the sum of the periods up to each one's end, since the last that is lost
 }
 
-// damagedJSON is one file of the archive that is altered, cut or missing.
-type damagedJSON struct {
+// Damaged is one file of the archive that is altered, cut or missing.
+type Damaged struct {
 	File string `json:"file"`
 	Why  string `json:"why"`
 }
 
-// verifyArchive prints the verdict on the archive. One that cannot be reached is no fault while brokers have all events.
-func verifyArchive(ctx context.Context, c *cli.Connection, all []Record, isCopy bool) (soundPeriods, []error) {
-	at := archivePlace(c)
-	dropped := slices.MaxFunc(all, func(a, b Record) int { return cmp.Compare(a.dropped.Size, b.dropped.Size) }).dropped.Size
-	a, err := openArchive(ctx, c)
+// verifyArchive passes on the result on the archive. One that cannot be reached is no fault while brokers have all events.
+func (l *Logs) verifyArchive(ctx context.Context, take func(Result) error) (soundPeriods, []error) {
+	c, at, dropped := l.config, l.config.ArchiveLocation(), l.Dropped()
+	a, err := c.OpenArchive(ctx)
 	var damage archive.Damage
 	if !errors.As(err, &damage) && err != nil {
 		if dropped == 0 && c.Archive == "" {
-			c.Term.Warn("the archive %s was not verified: %v; the brokers still have every event", at, err)
+			c.Warn("the archive %s was not verified: %v; the brokers still have every event", at, err)
 			return soundPeriods{}, nil
 		}
-		return soundPeriods{}, []error{cli.Invalid("specify a copy of it with --archive, or verify the rest with "+
+		return soundPeriods{}, []error{broker.Refusef(broker.Invalid, "specify a copy of it with --archive, or verify the rest with "+
 			"--without-archive",
 			"cannot read the archive %s: %v", at, err)}
 	}
@@ -49,11 +48,11 @@ func verifyArchive(ctx context.Context, c *cli.Connection, all []Record, isCopy 
 		sound.upTo[p.Size] = sum
 	})
 	if len(damage) == 0 && err == nil {
-		err = checkBelongs(a, longest(all), isCopy)
+		err = checkBelongs(a, l.longest(), l.client == nil)
 	}
 	var more, lacking archive.Damage
 	if !errors.As(err, &more) && err != nil {
-		return sound, []error{cli.Invalid("fix the problem and run the command again", "cannot read the archive %s: %v", at, err)}
+		return sound, []error{broker.Refusef(broker.Invalid, "fix the problem and run the command again", "cannot read the archive %s: %v", at, err)}
 	}
 	if errors.As(a.CheckHas(dropped), &lacking) && !slices.ContainsFunc(damage, func(f *tiles.Fault) bool { return f.Where >= lacking[0].Where }) {
 		more = append(more, lacking...)
@@ -61,29 +60,30 @@ func verifyArchive(ctx context.Context, c *cli.Connection, all []Record, isCopy 
 	if damage = append(damage, more...); len(damage) == 0 {
 		warnOfUnfinished(ctx, c, a)
 	}
-	return sound, printArchiveVerdict(c, a.Newest(), sum, damage)
+	result, problems := archiveResult(at, a.Newest(), sum, damage)
+	return sound, append(problems, take(result))
 }
 
 // verifyPeriods is Archive.Verify with a progress bar.
-func verifyPeriods(ctx context.Context, c *cli.Connection, a *archive.Archive, after archive.Period,
+func verifyPeriods(ctx context.Context, c Config, a *archive.Archive, after archive.Period,
 	each func(archive.Period, verifylog.Verified)) error {
-	progress := c.Term.Progress("verifying the archive", a.Newest().Size-after.Size)
+	progress := c.Progress("verifying the archive", a.Newest().Size-after.Size)
 	defer progress.Done()
-	return a.Verify(ctx, after, c.Clock(), func(p archive.Period, found verifylog.Verified) {
+	return a.Verify(ctx, after, c.clock(), func(p archive.Period, found verifylog.Verified) {
 		progress.Add(int(p.Size - p.First))
 		each(p, found)
 	})
 }
 
-func warnOfUnfinished(ctx context.Context, c *cli.Connection, a *archive.Archive) {
+func warnOfUnfinished(ctx context.Context, c Config, a *archive.Archive) {
 	if is, _ := a.HasUnfinished(ctx); is { // every other call to the place has worked
-		c.Term.Warn("the archive has a period whose %s is missing or still being written; the brokers still have its "+
+		c.Warn("the archive has a period whose %s is missing or still being written; the brokers still have its "+
 			"events, and pim-ssh audit archive will write it", archive.ManifestName(a.Newest().Number+1))
 	}
 }
 
 // checkBelongs returns Damage if the archive has another record than the brokers. A copy may be older than the archive.
-func checkBelongs(a *archive.Archive, r Record, isCopy bool) error {
+func checkBelongs(a *archive.Archive, r Log, isCopy bool) error {
 	if r.Err != nil {
 		return nil // its own verdict says so
 	}
@@ -108,31 +108,25 @@ func addVerified(before, next verifylog.Verified) verifylog.Verified {
 		Epoch: next.Epoch, Epochs: next.Epochs}
 }
 
-func printArchiveVerdict(c *cli.Connection, newest archive.Period, sum verifylog.Verified, damage archive.Damage) (problems []error) {
-	v := verdictJSON{Record: archivePlace(c), IsArchive: true, Sound: len(damage) == 0, Events: newest.Size, Root: newest.Root}
+func archiveResult(at string, newest archive.Period, sum verifylog.Verified, damage archive.Damage) (v Result, problems []error) {
+	v = Result{Record: at, IsArchive: true, Sound: len(damage) == 0, Events: newest.Size, Root: newest.Root, Periods: newest.Number,
+		Verdict: verdict.Of()}
 	v.count(sum)
 	for _, fault := range damage {
-		v.Damaged = append(v.Damaged, damagedJSON{fault.Where, fault.Why})
-		problems = append(problems, cli.Invalid("restore these files from a copy of the archive, and tell the stewards",
+		v.Damaged = append(v.Damaged, Damaged{fault.Where, fault.Why})
+		v.Verdict = v.Verdict.And(failure("", fault))
+		problems = append(problems, failed("restore these files from a copy of the archive, and tell the stewards",
 			"the archive %s: %v", v.Record, fault))
 	}
 	if len(damage) > 0 {
 		v.blame(damage[0])
 	}
-	switch {
-	case c.JSON():
-		problems = append(problems, c.Term.JSON(v))
-	case v.Sound:
-		c.Term.Result("%s: %s: %d events in %s", v.Record, verifiedWord, v.Events, cli.Count(newest.Number, "period"))
-	default:
-		c.Term.Result("%s: %s", v.Record, failedWord)
-	}
-	return problems
+	return v, problems
 }
 
 // before returns where the verification of a record begins, and the result for the events before that. The result is
 // zero if they are not verified.
-func (s soundPeriods) before(ctx context.Context, r Record) (*carryover.Carryover, verifylog.Verified, error) {
+func (s soundPeriods) before(ctx context.Context, r Log) (*carryover.Carryover, verifylog.Verified, error) {
 	if s.archive != nil && s.archive.CheckHas(r.dropped.Size) == nil {
 		p := s.archive.Within(r.dropped.Size)
 		if sum, isSound := s.upTo[p.Size]; isSound && !errors.Is(audit.Extends(r.Source, p.LogHead, r.Signed.LogHead), audit.ErrForked) {

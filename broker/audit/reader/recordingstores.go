@@ -1,4 +1,4 @@
-package play
+package reader
 
 import (
 	"cmp"
@@ -6,8 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"iter"
-	"maps"
-	"slices"
 	"strings"
 
 	"pim-ssh/broker"
@@ -29,7 +27,7 @@ const (
 type brokerStore struct {
 	name   statement.BrokerName
 	client *api.Client
-	places map[recordingKey][]api.Recording // for the last Input
+	places map[recordingKey][]api.Recording // for the last input
 	err    error                            // why it is asked no more
 }
 
@@ -38,29 +36,9 @@ type recordingKey struct {
 	id   statement.RecordingID
 }
 
-func (s *Source) connect(ctx context.Context) error {
-	reader, err := s.c.Reader(ctx)
-	if err != nil {
-		return err
-	}
-	brokers, only := s.c.Policy().Brokers, s.c.Getenv("PIM_SSH_BROKER")
-	for _, name := range slices.Sorted(maps.Keys(brokers)) {
-		if only != "" && only != brokers[name].Address && len(brokers) > 1 {
-			continue
-		}
-		client, err := api.NewClient(api.Config{Policy: s.c.Policy(), Address: cmp.Or(only, brokers[name].Address), Reader: reader})
-		if err != nil {
-			return err
-		}
-		context.AfterFunc(ctx, client.Close)
-		s.brokers = append(s.brokers, &brokerStore{name: name, client: client})
-	}
-	return nil
-}
-
 // listedGrants returns the grants of which any broker has a recording from the period, so that the broker whose record
 // is read cannot hide one. Lists have no person or role. The newest grants may not be in that record yet.
-func (s *Source) listedGrants(ctx context.Context) map[string]bool {
+func (s *Recordings) listedGrants(ctx context.Context) map[string]bool {
 	q, grants := s.record.Question, map[string]bool{}
 	if q.ID != "" || q.Person != "" || q.Role != "" {
 		return grants
@@ -85,14 +63,14 @@ func (s *Source) listedGrants(ctx context.Context) map[string]bool {
 }
 
 // leave asks a broker no more after an error.
-func (s *Source) leave(ctx context.Context, b *brokerStore, err error) {
+func (s *Recordings) leave(ctx context.Context, b *brokerStore, err error) {
 	if b.err = err; err != nil && ctx.Err() == nil {
-		s.c.Term.Warn("continuing without the recordings of broker %s: %s", b.name, err)
+		s.record.logs.config.Warn("continuing without the recordings of broker %s: %s", b.name, err)
 	}
 }
 
 // list asks each broker for the recordings of a grant or entry, and returns those that the record does not anchor.
-func (s *Source) list(ctx context.Context, g *gathering) (all []verify.Listed) {
+func (s *Recordings) list(ctx context.Context, g *gathering) (all []verify.Listed) {
 	query := api.RecordingQuery{Grant: broker.GrantID(g.ID), Host: s.record.Host}
 	if g.Kind != summary.ByGrant {
 		query = api.RecordingQuery{Host: g.Hosts[0], From: g.From.Add(-verify.Slack), To: g.entryEnd()}
@@ -144,8 +122,8 @@ func (b *brokerStore) sessionOf(ctx context.Context, r api.Recording) (session s
 	return session, err
 }
 
-// Stores returns the places that have pieces of a recording of the last Input.
-func (s *Source) Stores(ctx context.Context, rec *verify.Recording) (all []verify.Store) {
+// Stores returns the places that have pieces of a recording of the last input.
+func (s *Recordings) Stores(ctx context.Context, rec *verify.Recording) (all []verify.Store) {
 	for _, b := range s.brokers {
 		for _, place := range b.places[recordingKey{rec.Host, rec.ID}] {
 			all = append(all, verify.Store{Name: "broker " + string(b.name),

@@ -1,84 +1,59 @@
-package audit
+package reader
 
 import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/audit"
 	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
-	"pim-ssh/cmd/pim-ssh/cli"
-	"pim-ssh/cmd/pim-ssh/hosts"
+	"pim-ssh/broker/text"
 )
 
 // Selection is the part of the record that answers a question. Each event is proved to be under a broker's signed
 // checkpoint. None is decided again, and no statement's signature is checked: audit verify does that.
 //
-// A broker's index says which events to read. Whether one fits is decided here, so an index can leave events out but
-// can add none.
+// The brokers' indexes say which events to read. Whether one fits is decided here, so an index can add no event, and all
+// of them together must leave one out to hide it.
 type Selection struct {
 	summary.Question
 	NoIndex bool // read the record itself
 	Late    bool // Each also takes the reports that happened in the period and were recorded after it
 
-	// Open sets these.
-	Record tiles.Reader
-	Signed audit.Signed
-
-	chain policy.Chain
-	now   statement.Time
+	logs    *Logs
+	log     Log
+	record  tiles.Reader
+	indexes *indexes // nil if index is
+	chain   policy.Chain
+	now     statement.Time
 	// index returns the next of the events that a lookup needs, from an index on; nil if there is no index.
 	index    indexFunc
 	across   *acrossIndex // nil if there is no archive
 	enrolled map[statement.HostName][]*event.HostEnrolled
 }
 
-// Open finds the record: the longest of the brokers', or a copy in dir.
-func (s *Selection) Open(ctx context.Context, env *cli.Env, dir string) (*cli.Connection, error) {
-	if err := checkID(s.ID); err != nil {
-		return nil, err
-	}
-	c, all, err := openRecords(ctx, env, dir)
-	if err == nil && dir == "" {
-		err = AwaitNewest(ctx, c, all)
-	}
-	if err != nil {
-		return nil, err
-	}
-	return c, s.use(c, longest(all))
-}
-
-// OpenWith is Open for a caller that is connected already.
-func (s *Selection) OpenWith(ctx context.Context, c *cli.Connection) error {
-	if err := checkID(s.ID); err != nil {
+// Open compares the logs, and chooses the one to read. Call it before any other method.
+func (s *Selection) Open(ctx context.Context, l *Logs) error {
+	if err := CheckID(s.ID); err != nil {
 		return err
 	}
-	all, err := auditorsRecords(ctx, c)
-	if err == nil {
-		err = AwaitNewest(ctx, c, all)
-	}
+	r, err := l.agreed(ctx)
 	if err != nil {
 		return err
 	}
-	return s.use(c, longest(all))
-}
-
-func (s *Selection) use(c *cli.Connection, r Record) error {
-	if r.Err != nil {
-		return cli.Invalid("pim-ssh audit verify", "the audit log of %s: %v", r.Name, r.Err)
-	}
-	s.Record, s.Signed = tiles.Reader{Source: r.Source, Head: r.Signed.LogHead}, r.Signed
-	s.chain, s.now = c.Chain(), c.Clock()
-	if !s.NoIndex {
-		s.index = r.index
+	s.logs, s.log, s.record = l, r, tiles.Reader{Source: r.Source, Head: r.Signed.LogHead}
+	s.chain, s.now = l.config.Chain(), l.config.clock()
+	if r.index != nil && !s.NoIndex {
+		s.indexes = l.indexesFor(r)
+		s.index, r.index = s.indexes.next, s.indexes.next
 	}
 	if r.dropped.size != nil {
 		s.across = &acrossIndex{record: r}
@@ -93,16 +68,41 @@ func (s *Selection) use(c *cli.Connection, r Record) error {
 	return err
 }
 
-func checkID(id string) error {
+// Basis says what an answer was read from.
+type Basis struct {
+	statement.LogHead
+	Brokers []string // that have signed all of these events
+	Indexes []string // the brokers whose indexes chose the events to read; nil if the log was scanned
+}
+
+// Basis returns what the answers so far were read from.
+func (s *Selection) Basis() Basis {
+	b := Basis{LogHead: s.record.Head, Indexes: s.indexes.brokers()}
+	for _, r := range s.logs.reaching(b.Size) {
+		b.Brokers = append(b.Brokers, string(r.Signed.Broker))
+	}
+	return b
+}
+
+// ask returns the selection for another question.
+func (s *Selection) ask(q summary.Question) *Selection {
+	other := *s
+	other.Question = q
+	return &other
+}
+
+// CheckID refuses what cannot be the id of a grant or of a break-glass or console session. It accepts "".
+func CheckID(id string) error {
 	if id == "" {
 		return nil
 	}
-	if !hosts.IsEntry(id) {
+	if !summary.IsEntry(id) {
 		return client.CheckID(id)
 	}
 	session, host, _ := strings.Cut(id, "@")
 	if _, err := statement.ParseHostName(host); err != nil || strings.Trim(session[len("e-"):], "0123456789") != "" {
-		return cli.Usage("pim-ssh audit grants", "%.80q is not the id of a break-glass or console session: expected e-N@HOST", id)
+		return &broker.Error{Kind: broker.Invalid, Hint: "pim-ssh audit grants", Err: client.ErrArgument,
+			Msg: fmt.Sprintf("%.80q is not the id of a break-glass or console session: expected e-N@HOST", id)}
 	}
 	return nil
 }
@@ -120,10 +120,17 @@ func (s *Selection) checkNames() error {
 	}
 	switch {
 	case !hasPerson:
-		return cli.Missing("pim-ssh policy show", "no such user in any policy revision: %s", s.Person)
+		return broker.Refusef(broker.Missing, "pim-ssh policy show", "no such user in any policy revision: %s", s.Person)
 	case !hasRole:
-		return cli.Missing("pim-ssh policy show", "no such role in any policy revision: %s%s", s.Role,
-			cli.DidYouMean(string(s.Role), cli.RoleNames(s.chain.Current())))
+		var roles []string
+		for name := range s.chain.Current().Roles {
+			roles = append(roles, string(name))
+		}
+		guess := ""
+		if near, found := text.Nearest(string(s.Role), roles); found {
+			guess = ": did you mean " + near + "?"
+		}
+		return broker.Refusef(broker.Missing, "pim-ssh policy show", "no such role in any policy revision: %s%s", s.Role, guess)
 	}
 	return nil
 }
@@ -209,14 +216,14 @@ func (s *Selection) Grants() ([]*summary.Access, error) {
 func (s *Selection) explainMissing() error {
 	alone := *s
 	if alone.Question = (summary.Question{ID: s.ID}); alone.Question == s.Question {
-		return cli.Missing("pim-ssh audit grants", "no such grant or break-glass session in the audit log: %s", s.ID)
+		return broker.Refusef(broker.Missing, "pim-ssh audit grants", "no such grant or break-glass session in the audit log: %s", s.ID)
 	}
 	found, err := alone.Grants()
 	if err != nil {
 		return err
 	}
 	a := found[0]
-	return cli.Missing("omit --host, --person, --role, --since and --until", "the filters exclude %s, which is "+
+	return broker.Refusef(broker.Missing, "omit --host, --person, --role, --since and --until", "the filters exclude %s, which is "+
 		"on %s from %s",
 		s.ID, summary.Some(a.Scope(), ","), a.From)
 }
@@ -224,7 +231,7 @@ func (s *Selection) explainMissing() error {
 // checkEmpty finds the mistyped names that only the record can tell: no policy lists hosts, or people of a directory.
 func (s *Selection) checkEmpty(f *summary.Follower) error {
 	if s.Host != "" && !f.Knows(s.Host) {
-		return cli.Missing("pim-ssh host list", "no host named %s was ever enrolled", s.Host)
+		return broker.Refusef(broker.Missing, "pim-ssh host list", "no host named %s was ever enrolled", s.Host)
 	}
 	if !s.Person.FromDirectory() {
 		return nil
@@ -243,5 +250,5 @@ func (s *Selection) checkEmpty(f *summary.Follower) error {
 	if errors.Is(err, errFound) {
 		return nil
 	}
-	return cmp.Or(err, cli.Missing("pim-ssh audit list", "the audit log has no events by or about %s", s.Person))
+	return cmp.Or[error](err, broker.Refusef(broker.Missing, "pim-ssh audit list", "the audit log has no events by or about %s", s.Person))
 }

@@ -1,4 +1,4 @@
-package audit
+package reader
 
 import (
 	"bytes"
@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/audit/tiles"
@@ -61,7 +63,7 @@ func (r *memoryRecord) read(path string) ([]byte, error) {
 
 func (r *memoryRecord) selection(q summary.Question) *Selection {
 	r.bundles = 0
-	return &Selection{Question: q, Record: tiles.Reader{Source: r.read, Head: r.head}, chain: r.chain, now: day(1000),
+	return &Selection{Question: q, record: tiles.Reader{Source: r.read, Head: r.head}, chain: r.chain, now: day(1000),
 		index: func(l summary.Lookup, from uint64) ([]uint64, error) {
 			return r.history.EventsFor(l, from, r.page), nil
 		}}
@@ -109,9 +111,20 @@ func TestAQuestionReadsOnlyItsBundlesAndChecksThem(t *testing.T) {
 	if _, err := r.selection(summary.Question{Host: "rare"}).Grants(); broker.KindOf(err) != broker.Invalid {
 		t.Errorf("an altered event is taken: %v", err)
 	}
-	if err := export(r.selection(summary.Question{Person: "alice"}), "csv", io.Discard); err == nil {
+	if err := exportRows(r.selection(summary.Question{Person: "alice"}), io.Discard); err == nil {
 		t.Error("an altered event is exported")
 	}
+}
+
+// exportRows writes the rows of audit export, as JSON lines.
+func exportRows(s *Selection, to io.Writer) error {
+	return s.Each(func(_ event.Event, row summary.Event) error {
+		line, err := json.Marshal(row)
+		if err == nil {
+			_, err = to.Write(append(line, '\n'))
+		}
+		return err
+	})
 }
 
 // listed returns the rows of audit list.
@@ -169,7 +182,7 @@ func BenchmarkExport(b *testing.B) {
 				for b.Loop() {
 					out.Reset()
 					q := summary.Question{Person: c.person, Since: firstDay, Until: day(c.days)}
-					if err := export(r.selection(q), "jsonl", &out); err != nil {
+					if err := exportRows(r.selection(q), &out); err != nil {
 						b.Fatal(err)
 					}
 				}

@@ -1,4 +1,4 @@
-package audit
+package reader
 
 import (
 	"cmp"
@@ -9,7 +9,6 @@ import (
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
-	"pim-ssh/cmd/pim-ssh/cli"
 )
 
 // plan says which events to read.
@@ -24,7 +23,7 @@ type plan struct {
 }
 
 func (s *Selection) plan() (plan, error) {
-	size := s.Record.Head.Size
+	size := s.record.Head.Size
 	first, errFirst := s.firstAt(s.Since, 0)
 	end, err := s.firstAt(s.Until, size)
 	l := summary.Lookup{Question: s.Question, First: first, End: end}
@@ -40,7 +39,7 @@ func (s *Selection) plan() (plan, error) {
 }
 
 func (s *Selection) planFor(l summary.Lookup) (p plan, err error) {
-	p = plan{Lookup: l, stop: s.Record.Head.Size}
+	p = plan{Lookup: l, stop: s.record.Head.Size}
 	if s.index == nil || l.Question == (summary.Question{}) {
 		return p, nil
 	}
@@ -127,13 +126,13 @@ func (s *Selection) firstAt(at statement.Time, without uint64) (index uint64, er
 		return without, nil
 	}
 	isLate := func(index uint64) bool {
-		e, failed := s.Event(index)
-		err = cmp.Or(err, failed)
+		e, errRead := s.event(index)
+		err = cmp.Or(err, errRead)
 		return err != nil || e.Head().At >= at
 	}
-	first, end := uint64(0), s.Record.Head.Size
+	first, end := uint64(0), s.record.Head.Size
 	if s.across != nil && s.across.record.dropped.Size > 0 {
-		if first, end, err = s.across.around(at, isLate, s.Event); err != nil {
+		if first, end, err = s.across.around(at, isLate, s.event); err != nil {
 			return 0, err
 		}
 	}
@@ -141,8 +140,8 @@ func (s *Selection) firstAt(at statement.Time, without uint64) (index uint64, er
 	return index, err
 }
 
-// Event returns one event of the record. The index must be below the checkpoint's size.
-func (s *Selection) Event(index uint64) (event.Event, error) {
+// event returns one event of the record. The index must be below the checkpoint's size.
+func (s *Selection) event(index uint64) (event.Event, error) {
 	leaf, err := s.leaf(index)
 	if err != nil {
 		return nil, err
@@ -157,9 +156,9 @@ func (s *Selection) leaf(index uint64) ([]byte, error) {
 	if leaf := s.across.leafOfLost(index); leaf != nil {
 		return leaf, nil
 	}
-	leaf, err := s.Record.Leaf(index)
+	leaf, err := s.record.Leaf(index)
 	if err != nil && broker.KindOf(err) == "" {
-		err = cli.Invalid("pim-ssh audit verify", "the audit log failed verification: %v", err)
+		err = failed(verifyHint, "the audit log failed verification: %v", err)
 	}
 	return leaf, err
 }

@@ -1,4 +1,4 @@
-package play
+package reader
 
 import (
 	"cmp"
@@ -12,37 +12,34 @@ import (
 	"pim-ssh/broker/recording/verify"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
-	"pim-ssh/cmd/pim-ssh/audit"
-	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// Source gathers from brokers what package verify needs. It believes none of it.
-type Source struct {
-	c       *cli.Connection
-	record  *audit.Selection
+// Recordings gathers from brokers what package verify needs. It believes none of it.
+type Recordings struct {
+	record  *Selection
 	brokers []*brokerStore
 	shared  verify.Input // what all grants have in common
 }
 
-// NewSource returns a source that reads an opened selection's record, and each broker's pieces.
-func NewSource(ctx context.Context, c *cli.Connection, record *audit.Selection) (*Source, error) {
-	s := &Source{c: c, record: record, shared: verify.Input{Host: record.Host, Now: c.Clock()}}
-	if err := s.connect(ctx); err != nil {
-		return nil, err
+// Recordings returns the recordings of the selected grants and break-glass sessions. It requires brokers, not a copy.
+func (s *Selection) Recordings(ctx context.Context) (*Recordings, error) {
+	all := &Recordings{record: s, shared: verify.Input{Host: s.Host, Now: s.logs.config.clock()}}
+	for _, r := range s.logs.All {
+		all.brokers = append(all.brokers, &brokerStore{name: statement.BrokerName(r.Name), client: r.api})
 	}
-	if err := s.learnHosts(ctx); err != nil {
-		c.Term.Warn("cannot list the current hosts to confirm their keys: %s", err)
+	if err := all.learnHosts(ctx); err != nil {
+		s.logs.config.Warn("cannot list the current hosts to confirm their keys: %s", err)
 	}
-	s.shared.Chain = c.Chain()
-	changes, err := record.ProviderKeys()
+	all.shared.Chain = s.logs.config.Chain()
+	changes, err := s.providerKeys()
 	for _, e := range changes {
-		s.shared.Events = append(s.shared.Events, e)
+		all.shared.Events = append(all.shared.Events, e)
 	}
-	return s, err
+	return all, err
 }
 
-func (s *Source) learnHosts(ctx context.Context) error {
-	brokers, err := s.c.API(ctx)
+func (s *Recordings) learnHosts(ctx context.Context) error {
+	brokers, err := s.record.logs.client.API(ctx)
 	if err != nil {
 		return err
 	}
@@ -50,19 +47,12 @@ func (s *Source) learnHosts(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	hosts, err := s.c.VerifyHosts(shown)
+	hosts, err := s.record.logs.client.VerifyHosts(shown)
 	for _, host := range hosts {
 		s.shared.Known = append(s.shared.Known, host.Enrolment)
 	}
 	s.shared.Removals = shown.Removed
 	return err
-}
-
-// ask returns the record for another question.
-func (s *Source) ask(q summary.Question) *audit.Selection {
-	other := *s.record
-	other.Question = q
-	return &other
 }
 
 // gathering is the events of one grant or entry, as far as they were read.
@@ -74,8 +64,8 @@ type gathering struct {
 	anchored map[statement.RecordingID]bool
 }
 
-// Input gathers what is needed to verify a grant or entry. Stores then works for its recordings.
-func (s *Source) Input(ctx context.Context, a *summary.Access) (verify.Input, error) {
+// input gathers what is needed to verify a grant or entry. Stores then works for its recordings.
+func (s *Recordings) input(ctx context.Context, a *summary.Access) (verify.Input, error) {
 	g := &gathering{Access: a, until: a.Until, events: map[uint64]event.Event{}, last: map[statement.HostName]uint64{},
 		anchored: map[statement.RecordingID]bool{}}
 	for _, e := range s.shared.Events {
@@ -114,9 +104,9 @@ func claimedReport(e event.Event) (r statement.Report) {
 	return r
 }
 
-func (s *Source) addOwn(g *gathering) error {
+func (s *Recordings) addOwn(g *gathering) error {
 	for _, index := range g.Events {
-		e, err := s.record.Event(index)
+		e, err := s.record.event(index)
 		if err != nil {
 			return err
 		}
@@ -134,10 +124,10 @@ func (s *Source) addOwn(g *gathering) error {
 }
 
 // addExtensions adds the requests and decisions of the grants under which this one's sessions went on.
-func (s *Source) addExtensions(g *gathering) error {
+func (s *Recordings) addExtensions(g *gathering) error {
 	continued := map[broker.GrantID]bool{broker.GrantID(g.ID): true}
 	for searched := g.From; g.Kind == summary.ByGrant && searched < g.until; {
-		others, err := s.ask(summary.Question{Person: g.Person, Role: g.Role, Since: searched, Until: g.until.Add(verify.Slack)}).Grants()
+		others, err := s.record.ask(summary.Question{Person: g.Person, Role: g.Role, Since: searched, Until: g.until.Add(verify.Slack)}).Grants()
 		if err != nil {
 			return err
 		}
@@ -148,7 +138,7 @@ func (s *Source) addExtensions(g *gathering) error {
 			}
 			continued[broker.GrantID(next.ID)], g.until = true, max(g.until, next.Until)
 			for _, index := range next.Events {
-				e, err := s.record.Event(index)
+				e, err := s.record.event(index)
 				if err != nil {
 					return err
 				}
@@ -167,7 +157,7 @@ var (
 )
 
 // addHost adds a host's enrolment, and all its reports from the last before the access to the first after it.
-func (s *Source) addHost(g *gathering, host statement.HostName) (err error) {
+func (s *Recordings) addHost(g *gathering, host statement.HostName) (err error) {
 	var first uint64
 	start := min(g.From, cmp.Or(g.EndedAt, g.From)) // a grant can end before it begins
 	for _, since := range []statement.Time{start.Add(-3600), start.Add(-2 * statement.Day), 0} {
@@ -187,8 +177,8 @@ func (s *Source) addHost(g *gathering, host statement.HostName) (err error) {
 	return err
 }
 
-func (s *Source) addEnrolment(g *gathering, host statement.HostName, before uint64) error {
-	e, err := s.record.Enrolment(host, before)
+func (s *Recordings) addEnrolment(g *gathering, host statement.HostName, before uint64) error {
+	e, err := s.record.enrolment(host, before)
 	if err == nil {
 		g.events[e.Index] = e
 	}
@@ -196,10 +186,10 @@ func (s *Source) addEnrolment(g *gathering, host statement.HostName, before uint
 }
 
 // addReports reads a host's events from a time on, and returns the index of the first report that it keeps.
-func (s *Source) addReports(g *gathering, host statement.HostName, since statement.Time) (first uint64, err error) {
+func (s *Recordings) addReports(g *gathering, host statement.HostName, since statement.Time) (first uint64, err error) {
 	var kept []event.Event
 	isRooted, isEnded := since == 0 || g.Kind != summary.ByGrant, false
-	err = s.ask(summary.Question{Host: host, Since: since}).Each(func(e event.Event, row summary.Event) error {
+	err = s.record.ask(summary.Question{Host: host, Since: since}).Each(func(e event.Event, row summary.Event) error {
 		if row.Place() > 1 {
 			return nil
 		}

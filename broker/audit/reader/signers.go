@@ -1,19 +1,19 @@
-package audit
+package reader
 
 import (
 	"maps"
 	"slices"
 
+	"pim-ssh/broker"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
-	"pim-ssh/cmd/pim-ssh/cli"
 )
 
 // This file finds the keys that the policy does not list, for those who check the statements of a Selection.
 
-// Enrolment returns the latest enrolment under a host's name before an event.
-func (s *Selection) Enrolment(host statement.HostName, before uint64) (*event.HostEnrolled, error) {
+// enrolment returns the latest enrolment under a host's name before an event.
+func (s *Selection) enrolment(host statement.HostName, before uint64) (*event.HostEnrolled, error) {
 	if s.enrolled[host] == nil {
 		found := map[statement.HostName][]*event.HostEnrolled{}
 		p, err := s.planFor(summary.Lookup{Question: summary.Question{Host: host, Until: never}})
@@ -36,11 +36,11 @@ func (s *Selection) Enrolment(host statement.HostName, before uint64) (*event.Ho
 			return e, nil
 		}
 	}
-	return nil, cli.Missing("pim-ssh audit verify", "the audit log has no enrolment of %s before event %d", host, before)
+	return nil, broker.Refusef(broker.Missing, "pim-ssh audit verify", "the audit log has no enrolment of %s before event %d", host, before)
 }
 
-// ProviderKeys returns every change of a provider's keys, in order. It reads nothing if no policy ever had an issuer.
-func (s *Selection) ProviderKeys() (found []*event.ProviderKeysChanged, err error) {
+// providerKeys returns every change of a provider's keys, in order. It reads nothing if no policy ever had an issuer.
+func (s *Selection) providerKeys() (found []*event.ProviderKeysChanged, err error) {
 	if !s.hadIssuer() {
 		return nil, nil
 	}

@@ -1,38 +1,31 @@
-package audit
+package reader
 
 import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"sort"
 	"sync"
 
-	"github.com/spf13/cobra"
 	"golang.org/x/mod/sumdb/tlog"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/api"
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/audit/archive"
 	"pim-ssh/broker/audit/archive/carryover"
 	"pim-ssh/broker/audit/archive/store"
 	"pim-ssh/broker/audit/tiles"
+	"pim-ssh/broker/audit/verdict"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
-	"pim-ssh/cmd/pim-ssh/cli"
 )
 
 // This file joins a record to the archive, which has the events that it lacks.
 
-// AddArchiveFlag adds --archive to a command that reads the record.
-func AddArchiveFlag(cmd *cobra.Command, env *cli.Env) {
-	cmd.Flags().StringVar(&env.Archive, "archive", "", "the archive's `LOCATION`, a directory or s3://BUCKET/PREFIX "+
-		"(default: from the policy)")
-}
-
-// archivePlace returns where the archive is; "" if there is none. One that has left the policy still has its events.
-func archivePlace(c *cli.Connection) string {
+// ArchiveLocation returns where the archive is; "" if there is none. One that has left the policy still has its events.
+func (c Config) ArchiveLocation() string {
 	for revision := c.Chain().Ref().Revision; revision > 0 && c.Archive == ""; revision-- {
 		if doc, _ := c.Chain().At(revision); doc.Archive != nil {
 			return doc.Archive.At
@@ -41,8 +34,9 @@ func archivePlace(c *cli.Connection) string {
 	return c.Archive
 }
 
-func openArchive(ctx context.Context, c *cli.Connection) (*archive.Archive, error) {
-	at, err := store.Open(archivePlace(c), c.Getenv, c.Now)
+// OpenArchive opens the archive at ArchiveLocation.
+func (c Config) OpenArchive(ctx context.Context) (*archive.Archive, error) {
+	at, err := store.Open(c.ArchiveLocation(), c.Getenv, c.Now)
 	if err != nil {
 		return nil, err
 	}
@@ -60,7 +54,8 @@ type dropped struct {
 }
 
 // askDropped asks a broker what it has dropped. Only an operator's statement makes that true.
-func (r *Record) askDropped(ctx context.Context, c *cli.Connection, one *api.Client) error {
+func (l *Logs) askDropped(ctx context.Context, r *Log) error {
+	c, one := l.config, r.api
 	ask := func() (statement.Archive, error) {
 		shown, err := one.Archived(ctx)
 		if err != nil || shown.Statement == nil {
@@ -98,7 +93,7 @@ func (r *Record) askDropped(ctx context.Context, c *cli.Connection, one *api.Cli
 		}
 		return from, err
 	})
-	r.joinArchive(ctx, c)
+	l.joinArchive(ctx, r)
 	return nil
 }
 
@@ -106,7 +101,7 @@ var errDroppedMeanwhile = broker.Refusef(broker.Conflict, "run the command again
 	"they were being read")
 
 // findDropped looks for the first bundle of a copy.
-func (r *Record) findDropped(ctx context.Context, c *cli.Connection) {
+func (l *Logs) findDropped(ctx context.Context, r *Log) {
 	has := func(n int) bool {
 		_, err := r.Source(audit.TilePath(tlog.Tile{H: audit.TileHeight, L: -1, N: int64(n), W: audit.Width}))
 		return !errors.Is(err, fs.ErrNotExist)
@@ -116,17 +111,17 @@ func (r *Record) findDropped(ctx context.Context, c *cli.Connection) {
 		size = uint64(sort.Search(int(r.Signed.Size/audit.Width), has)) * audit.Width
 	}
 	r.dropped.Size, r.dropped.size = size, func() (uint64, error) { return size, nil }
-	r.joinArchive(ctx, c)
+	l.joinArchive(ctx, r)
 }
 
 // joinArchive makes the record's source read from the archive what the record has dropped.
-func (r *Record) joinArchive(ctx context.Context, c *cli.Connection) {
-	own, d := r.Source, r.dropped
+func (l *Logs) joinArchive(ctx context.Context, r *Log) {
+	c, own, d := l.config, r.Source, r.dropped
 	open := sync.OnceValues(func() (*archive.Archive, error) {
-		a, err := openArchive(ctx, c)
+		a, err := c.OpenArchive(ctx)
 		if err == nil {
 			err = a.CheckHas(d.Size)
-			warnOfLost(c, a)
+			l.noteLost(a)
 		}
 		return a, needsArchive(c, err)
 	})
@@ -161,11 +156,14 @@ func (r *Record) joinArchive(ctx context.Context, c *cli.Connection) {
 	}
 }
 
-func warnOfLost(c *cli.Connection, a *archive.Archive) {
+func (l *Logs) noteLost(a *archive.Archive) {
+	var from statement.Time
 	for _, p := range a.Periods() {
 		if p.Lost {
-			c.Term.Warn("the events %d to %d, up to %s, are lost, so details of older grants may be missing", p.First, p.Size-1, p.Until)
+			l.add(verdict.Reason{State: verdict.Incomplete, Code: EventsNotChecked, From: from, Until: p.Until, Text: fmt.Sprintf(
+				"the events %d to %d, up to %s, are lost, so details of older grants may be missing", p.First, p.Size-1, p.Until)})
 		}
+		from = p.Until
 	}
 }
 
@@ -178,10 +176,11 @@ func (d dropped) has(name string) bool {
 	return tiles.IsBefore(size, name)
 }
 
-var errNeedsArchive = errors.New("this requires events that are only in the archive")
+// ErrNeedsArchive is wrapped when the archive is needed and cannot be read. That is no verdict on the log.
+var ErrNeedsArchive = errors.New("this requires events that are only in the archive")
 
 // needsArchive is never of kind Missing: callers take that for an answer.
-func needsArchive(c *cli.Connection, err error) error {
+func needsArchive(c Config, err error) error {
 	if err == nil {
 		return nil
 	}
@@ -191,24 +190,24 @@ func needsArchive(c *cli.Connection, err error) error {
 			hint += " --archive " + c.Archive
 		}
 	}
-	return broker.Refusef(broker.Invalid, hint, "%w %s: %v", errNeedsArchive, archivePlace(c), err)
+	return broker.Refusef(broker.Invalid, hint, "%w %s: %v", ErrNeedsArchive, c.ArchiveLocation(), err)
 }
 
 // First returns the index of the first event that the record has not dropped.
-func (r Record) First() uint64 { return r.dropped.Size }
+func (r Log) First() uint64 { return r.dropped.Size }
 
 // Carryover returns what stands for the events that a record has dropped, without the archive if it can.
-func (r Record) Carryover() (*carryover.Carryover, error) {
+func (r Log) Carryover() (*carryover.Carryover, error) {
 	if r.dropped.Size == 0 {
 		return nil, nil
 	}
 	if r.dropped.carryover == nil {
-		return nil, cli.Invalid("specify the archive with --archive", "the copy %s begins at event %d, but has no "+
+		return nil, broker.Refusef(broker.Invalid, "specify the archive with --archive", "the copy %s begins at event %d, but has no "+
 			"archive snapshot", r.Name, r.dropped.Size)
 	}
 	from, err := r.dropped.carryover()
 	if err != nil && cmp.Or(broker.KindOf(err), broker.Missing) == broker.Missing {
-		return nil, cli.Invalid("pim-ssh audit verify", "the archive snapshot of %s: %v", r.Name, err)
+		return nil, broker.Refusef(broker.Invalid, "pim-ssh audit verify", "the archive snapshot of %s: %v", r.Name, err)
 	}
 	return from, err
 }

@@ -1,4 +1,4 @@
-package audit
+package reader
 
 import (
 	"cmp"
@@ -12,18 +12,15 @@ import (
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
-	"pim-ssh/cmd/pim-ssh/cli"
 )
 
 // acrossIndex joins the archive's index to that of a broker, which names only a few dropped events: those that its later
 // ones need. Where the carryover has them all, the archive is left alone.
 type acrossIndex struct {
-	record       Record
+	record       Log
 	readsArchive bool             // once it was needed: an old grant also needs old enrolments and keys
 	kept         []carryover.Kept // nil until they were needed
 }
-
-type indexFunc func(l summary.Lookup, from uint64) ([]uint64, error)
 
 // pageSize is how many dropped events one answer names.
 const pageSize = 4096
@@ -159,7 +156,7 @@ func (x *acrossIndex) around(at statement.Time, isLate func(index uint64) bool,
 			return 0, 0, err
 		}
 		if last.Head().At != next.Until {
-			return 0, 0, cli.Invalid("pim-ssh audit verify", "%s in the archive was altered: the period ends at %s, not at %s",
+			return 0, 0, failed(verifyHint, "%s in the archive was altered: the period ends at %s, not at %s",
 				archive.ManifestName(next.Number), last.Head().At, next.Until)
 		}
 	}

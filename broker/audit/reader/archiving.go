@@ -1,0 +1,98 @@
+package reader
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"pim-ssh/broker/audit"
+	"pim-ssh/broker/audit/archive"
+	"pim-ssh/broker/audit/tiles"
+	"pim-ssh/broker/audit/verifylog"
+	"pim-ssh/broker/statement"
+)
+
+// This file reads the logs for the operator who copies their oldest events to the archive.
+
+// Dropped returns how many events the broker that has dropped the most has dropped.
+func (l *Logs) Dropped() (most uint64) {
+	for _, r := range l.All {
+		most = max(most, r.dropped.Size)
+	}
+	return most
+}
+
+// ToArchive returns the log to copy to an archive. It returns archive.Damage if the archive has another log.
+func (l *Logs) ToArchive(a *archive.Archive) (Log, error) {
+	r := l.longest()
+	if r.Err != nil {
+		return r, failed(verifyHint, "the audit log of %s: %v", r.Name, r.Err)
+	}
+	return r, checkBelongs(a, r, false)
+}
+
+// LeastDropped returns the log that begins earliest, of those that have so many events and agree with the longest.
+func (l *Logs) LeastDropped(size uint64) Log {
+	newest := l.longest()
+	least := newest
+	for _, r := range l.reaching(size) {
+		if r.First() < least.First() && audit.Extends(newest.Source, r.Signed.LogHead, newest.Signed.LogHead) == nil {
+			least = r
+		}
+	}
+	return least
+}
+
+// ChooseEnds returns the sizes at which new periods can end, if none may have an event after latest. It verifies the log
+// behind the archive, unless not even its first bundle is old enough.
+func (l *Logs) ChooseEnds(ctx context.Context, a *archive.Archive, r Log, latest statement.Time) ([]uint64, error) {
+	newest := a.Newest()
+	if newest.Size+audit.Width > r.Signed.Size {
+		return nil, nil
+	}
+	events := Selection{record: tiles.Reader{Source: r.Source, Head: r.Signed.LogHead}}
+	e, err := events.event(newest.Size + audit.Width - 1)
+	if err != nil || e.Head().At > latest && e.Head().At <= l.config.clock() { // a later time is from before a restore
+		return nil, err
+	}
+	checks, ends := l.Checks(r), archive.NewEnds(newest.Size, latest)
+	if checks.From, err = a.Carryover(ctx, newest); err != nil {
+		return nil, err
+	}
+	progress := l.config.Progress("verifying the audit log", r.Signed.Size-newest.Size)
+	defer progress.Done()
+	checks.Source = withProgress(r.Source, progress)
+	found, err := verifylog.Verify(checks, ends.Add)
+	if err != nil {
+		return nil, failed(verifyHint, "nothing was archived: the audit log of %s failed verification: %v", r.Name, err)
+	}
+	return ends.Sizes, l.Save(r.Signed, found.Epoch)
+}
+
+// AppendPeriod copies a log up to a size that ChooseEnds returned to the archive.
+func (l *Logs) AppendPeriod(ctx context.Context, a *archive.Archive, r Log, size uint64) error {
+	before := a.Newest()
+	progress := l.config.Progress(fmt.Sprintf("writing period %d", before.Number+1), size-before.Size)
+	defer progress.Done()
+	return a.Append(ctx, withProgress(r.Source, progress), r.Signed, size)
+}
+
+// AppendLost marks the events that a log has dropped and that the archive lacks as lost.
+func (l *Logs) AppendLost(ctx context.Context, a *archive.Archive, r Log) error {
+	from, err := r.Carryover()
+	if err != nil {
+		return err
+	}
+	l.config.Warn("marking the events %d to %d as lost", a.Newest().Size, from.Size()-1)
+	return a.AppendLost(ctx, r.Source, r.Signed, from)
+}
+
+// VerifyUndropped verifies the archived copy of the events that a log still has.
+func (l *Logs) VerifyUndropped(ctx context.Context, a *archive.Archive, r Log) error {
+	after := a.Within(r.dropped.Size)
+	if after.Statement(r.dropped.Head) != r.dropped.Archive {
+		after = archive.Period{} // no operator has signed for its carryover
+	}
+	return cmp.Or(a.CheckAgrees(r.Source, r.Signed.LogHead),
+		verifyPeriods(ctx, l.config, a, after, func(archive.Period, verifylog.Verified) {}))
+}

@@ -1,0 +1,134 @@
+package reader
+
+import (
+	"context"
+	"errors"
+	"strings"
+
+	"pim-ssh/broker/audit"
+	"pim-ssh/broker/audit/verifylog"
+)
+
+const verifyHint = "pim-ssh audit verify"
+
+// agreed returns the log to read: the longest, once it has been compared with every other checkpoint that is known. A
+// log that is merely the longest proves nothing, because one broker can pad its own.
+func (l *Logs) agreed(ctx context.Context) (Log, error) {
+	if err := l.AwaitNewest(ctx); err != nil {
+		return Log{}, err
+	}
+	l.await(ctx, publishTimeout, l.newestSaved().Size, 1)
+	r := l.longest()
+	if r.Err != nil {
+		return r, failed(verifyHint, "the audit log of %s: %v", r.Name, r.Err)
+	}
+	if err := l.compareBrokers(r); err != nil { // before waiting, so that a fork is reported at once
+		return r, err
+	}
+	if len(l.reaching(r.Signed.Size)) < l.majority() {
+		l.confirm(ctx, r)
+		if err := l.compareBrokers(r); err != nil {
+			return r, err
+		}
+	}
+	return r, l.compareSaved(r)
+}
+
+// majority returns how many brokers must confirm something. Brokers that cannot be asked do not count, because each of
+// them already makes the verdict incomplete.
+func (l *Logs) majority() int {
+	return min(len(l.config.Chain().Current().Brokers)/2+1, len(l.reaching(0)))
+}
+
+// confirm waits until a majority of the brokers has signed as many events as a log has. Until then its last events could
+// be one broker's invention.
+func (l *Logs) confirm(ctx context.Context, r Log) {
+	if l.await(ctx, publishTimeout, r.Signed.Size, l.majority()) {
+		return
+	}
+	var confirmed uint64
+	for _, other := range l.reaching(0) {
+		if len(l.reaching(other.Signed.Size)) >= l.majority() {
+			confirmed = max(confirmed, other.Signed.Size)
+		}
+	}
+	l.incomplete(TailUnconfirmed, r.Name, "only %s signed the events %d to %d; the other brokers have not confirmed them",
+		strings.Join(names(l.reaching(r.Signed.Size)), " and "), confirmed, r.Signed.Size-1)
+}
+
+func names(logs []Log) (all []string) {
+	for _, r := range logs {
+		all = append(all, r.Name)
+	}
+	return all
+}
+
+// compareBrokers checks that of a log and each other broker's, the longer one begins with the shorter one.
+func (l *Logs) compareBrokers(r Log) error {
+	for _, other := range l.All {
+		err := other.Err
+		switch {
+		case err != nil:
+		case other.Signed.Size > r.Signed.Size:
+			err = audit.Extends(other.Source, r.Signed.LogHead, other.Signed.LogHead)
+		default:
+			err = audit.Extends(r.Source, other.Signed.LogHead, r.Signed.LogHead)
+		}
+		switch {
+		case errors.Is(err, audit.ErrForked) || errors.Is(err, audit.ErrForged):
+			return failed(verifyHint+"; to read one broker's log anyway, set PIM_SSH_BROKER to its address",
+				"the audit logs of brokers %s and %s do not match: %v", r.Name, other.Name, err)
+		case err != nil:
+			l.incomplete(BrokerNotCompared, other.Name, "cannot compare the audit log with that of broker %s: %v", other.Name, err)
+		}
+	}
+	return nil
+}
+
+// compareSaved checks that a log begins with what earlier audits verified. The newest epoch is enough, because its
+// checkpoints were saved only after they had been compared with the older ones.
+func (l *Logs) compareSaved(r Log) error {
+	epoch := l.newestSaved().Epoch
+	for _, seen := range l.saved {
+		if seen.Epoch != epoch {
+			continue
+		}
+		switch err := audit.Extends(r.Source, seen.LogHead, r.Signed.LogHead); {
+		case err == nil:
+		case l.client == nil && (epoch > 0 || errors.Is(err, audit.ErrShrunk)): // it may be an old copy, which is no fault
+			l.incomplete(NewestMissing, "", "%s lacks events that an earlier audit on this computer verified", r.Name)
+		case errors.Is(err, audit.ErrShrunk) || errors.Is(err, audit.ErrForked) || errors.Is(err, audit.ErrForged):
+			return l.checkRestored(r)
+		default:
+			l.incomplete(BrokerNotCompared, string(seen.Broker), "cannot compare the audit log with the saved checkpoint of broker %s: %v",
+				seen.Broker, err)
+		}
+	}
+	return nil
+}
+
+// checkRestored replays a log that contradicts a saved checkpoint, because only a restore that an operator signed can
+// explain that. It saves the new epoch's checkpoint, so that this happens once after each restore.
+func (l *Logs) checkRestored(r Log) error {
+	checks := l.Checks(r)
+	var err error
+	if checks.From, err = r.Carryover(); err != nil && l.client != nil {
+		return err
+	}
+	progress := l.config.Progress("verifying the audit log of "+r.Name, r.Signed.Size-checks.From.Size())
+	defer progress.Done()
+	checks.Source = withProgress(r.Source, progress)
+	found, err := verifylog.Verify(checks, nil)
+	if err != nil {
+		return replayError(r, err)
+	}
+	for _, restored := range found.Epochs {
+		if restored.Epoch > l.newestSaved().Epoch {
+			l.config.Warn("%s", DescribeRestore(restored))
+		}
+	}
+	if l.Verdict().Reasons != nil { // a log that others have not confirmed must not become the standard for theirs
+		return nil
+	}
+	return l.Save(r.Signed, found.Epoch)
+}

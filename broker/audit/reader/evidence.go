@@ -1,0 +1,146 @@
+package reader
+
+import (
+	"context"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/audit/evidence"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/recording/verify"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+)
+
+// export is one evidence folder that is being written.
+type export struct {
+	logs   *Logs
+	record *Selection
+	source *Recordings
+	writer *evidence.Writer
+	added  map[string]bool // grants; two entries can have one id
+}
+
+// WriteEvidence writes the selected grants and break-glass sessions to a new evidence folder, has the user sign it, and
+// returns what the folder proves. It requires brokers, not a copy.
+func (s *Selection) WriteEvidence(ctx context.Context, dir string, allReports bool) (none evidence.Verdict, err error) {
+	if err := s.logs.client.Update(ctx); err != nil { // the checkpoint may cover a revision that came meanwhile
+		return none, err
+	}
+	accesses, err := s.Grants()
+	if err != nil {
+		return none, err
+	}
+	if len(accesses) == 0 {
+		return none, broker.Refusef(broker.Missing, "pim-ssh audit grants", "no matching grants or break-glass sessions; a folder cannot "+
+			"prove that there were none")
+	}
+	x := &export{logs: s.logs, record: s, added: map[string]bool{}}
+	if x.source, err = s.Recordings(ctx); err != nil {
+		return none, err
+	}
+	if x.writer, err = x.create(dir, allReports); err != nil {
+		return none, err
+	}
+	defer x.writer.Discard()
+	if err := x.addAll(ctx, accesses); err != nil {
+		return none, err
+	}
+	return x.finish(ctx)
+}
+
+func (x *export) create(dir string, allReports bool) (*evidence.Writer, error) {
+	s, chain := x.record, x.logs.config.Chain()
+	head, err := x.logs.client.Head(evidence.Kind, 0) // it names the newest revision that is not disputed
+	if err != nil {
+		return nil, err
+	}
+	config := evidence.Config{Chain: chain, Record: evidence.Record{Signed: s.log.Signed, Source: s.log.Source},
+		Question: evidence.Question{ID: s.ID, Since: s.Since, Until: s.Until, Person: s.Person, Host: s.Host, Role: s.Role},
+		Now:      head.Created, AllReports: allReports, Disputed: head.Policy != chain.Ref()}
+	if config.ProviderKeys, err = s.providerKeys(); err != nil {
+		return nil, err
+	}
+	return evidence.Create(dir, config)
+}
+
+func (x *export) addAll(ctx context.Context, accesses []*summary.Access) error {
+	progress := x.logs.config.Progress("collecting evidence", uint64(len(accesses)))
+	defer progress.Done()
+	for _, a := range accesses {
+		if err := x.add(ctx, a); err != nil {
+			return err
+		}
+		progress.Add(1)
+	}
+	return nil
+}
+
+// add adds a grant or entry, after the grant that it extends and before those that extend it: sessions go on from one to
+// the next.
+func (x *export) add(ctx context.Context, a *summary.Access) error {
+	if a.Kind == summary.ByGrant && x.added[a.ID] {
+		return nil
+	}
+	x.added[a.ID] = true
+	if err := x.addGrant(ctx, a.Extends); err != nil {
+		return err
+	}
+	g := evidence.Gathered{Stores: func(rec *verify.Recording) []verify.Store { return x.source.Stores(ctx, rec) }}
+	for _, index := range a.Events {
+		e, err := x.record.event(index)
+		if err != nil {
+			return err
+		}
+		g.Own = append(g.Own, e)
+	}
+	var err error
+	if g.Input, err = x.source.input(ctx, a); err != nil {
+		return err
+	}
+	ofStores, err := x.writer.Add(g)
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	} else if err != nil {
+		return err
+	}
+	for _, r := range ofStores {
+		x.logs.config.Warn("%s, the recording of %s on %s: %s", a.ID, r.Session, r.Host, r.Text)
+	}
+	for _, e := range g.Input.Events {
+		if filed, is := e.(*event.RequestFiled); is && evidence.Extended(e) == a.ID {
+			if err := x.addGrant(ctx, filed.Request.Stem().Grant()); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (x *export) addGrant(ctx context.Context, id broker.GrantID) error {
+	if id == "" || x.added[string(id)] {
+		return nil
+	}
+	found, err := x.record.ask(summary.Question{ID: string(id), Host: x.record.Host}).Grants()
+	switch {
+	case broker.KindOf(err) == broker.Missing: // it was on other hosts
+		return nil
+	case err != nil:
+		return err
+	}
+	return x.add(ctx, found[0])
+}
+
+func (x *export) finish(ctx context.Context) (evidence.Verdict, error) {
+	x.logs.refresh(x.record.log.Signed.Size) // a broker that was behind can now vouch for the folder too
+	var others []evidence.Record
+	for _, r := range x.logs.reaching(0) {
+		others = append(others, evidence.Record{Signed: r.Signed, Source: r.Source})
+	}
+	done := func() {}
+	defer func() { done() }()
+	return x.writer.Finish(others, func(encode func(statement.Head) ([]byte, error)) (statement.Proof, error) {
+		proof, err := x.logs.client.SignAsReader(ctx, evidence.Kind, encode)
+		done = x.logs.config.Progress("verifying the new folder", 0).Done // only after the signature, which may need a prompt
+		return proof, err
+	})
+}

@@ -1,0 +1,69 @@
+package reader
+
+import (
+	"math"
+	"slices"
+	"strings"
+	"sync"
+
+	"pim-ssh/broker/summary"
+)
+
+// indexFunc returns the next of the events that a lookup needs, from an index on; nothing after the last.
+type indexFunc func(l summary.Lookup, from uint64) ([]uint64, error)
+
+// indexes joins the indexes of all brokers that have the events of a log. An index can only leave events out, so the
+// union is complete if any one of them is honest.
+type indexes struct {
+	logs   *Logs
+	own    Log
+	others []Log // without those that have failed to answer
+	isUsed bool
+}
+
+func (l *Logs) indexesFor(r Log) *indexes {
+	return &indexes{logs: l, own: r, others: slices.DeleteFunc(l.reaching(r.Signed.Size), func(other Log) bool {
+		return other.Name == r.Name || other.dropped.Size > r.dropped.Size
+	})}
+}
+
+// next is an indexFunc. It fails if the broker whose log is read does not answer.
+func (x *indexes) next(l summary.Lookup, from uint64) ([]uint64, error) {
+	asked := append([]Log{x.own}, x.others...)
+	pages, errs := make([][]uint64, len(asked)), make([]error, len(asked))
+	var group sync.WaitGroup
+	for i, r := range asked {
+		group.Go(func() { pages[i], errs[i] = r.index(l, from) })
+	}
+	if group.Wait(); errs[0] != nil {
+		return nil, errs[0]
+	}
+	x.others, x.isUsed = nil, true
+	var all []uint64
+	covered := uint64(math.MaxUint64) // up to here, every broker has named all that it will
+	for i, page := range pages {
+		if errs[i] != nil {
+			continue
+		}
+		if i > 0 {
+			x.others = append(x.others, asked[i])
+		}
+		if len(page) > 0 {
+			all, covered = append(all, page...), min(covered, slices.Max(page))
+		}
+	}
+	if brokers := x.brokers(); len(brokers) < x.logs.majority() {
+		x.logs.incomplete(IndexUnconfirmed, x.own.Name, "only the index of %s was available, and it could omit events; "+
+			"use --no-index to scan the audit log instead", strings.Join(brokers, " and "))
+	}
+	slices.Sort(all)
+	return slices.DeleteFunc(slices.Compact(all), func(index uint64) bool { return index > covered }), nil
+}
+
+// brokers returns the names of those that have answered every lookup so far; nil before the first.
+func (x *indexes) brokers() []string {
+	if x == nil || !x.isUsed {
+		return nil
+	}
+	return slices.Sorted(slices.Values(append(names(x.others), x.own.Name)))
+}

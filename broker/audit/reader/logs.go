@@ -1,0 +1,229 @@
+package reader
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"slices"
+	"time"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/audit"
+	"pim-ssh/broker/audit/tiles"
+	"pim-ssh/broker/audit/verdict"
+	"pim-ssh/broker/audit/verifylog"
+	"pim-ssh/broker/client"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+)
+
+// Config is what the reader needs from its program. Only Archive may be empty.
+type Config struct {
+	Chain       func() policy.Chain // the policy history that the user has verified
+	Checkpoints string              // the directory of the saved checkpoints
+	Archive     string              // read the archive here instead of where the policy says
+	Getenv      func(string) string // for PIM_SSH_BROKER, and the credentials of an archive in a bucket
+	Now         func() time.Time
+	Warn        func(format string, args ...any) // also gets each reason about the logs, as soon as it is found
+	Progress    func(task string, total uint64) Progress
+}
+
+func (c Config) clock() statement.Time { return statement.TimeOf(c.Now()) }
+
+// Logs is the audit log as each broker that answers has it, or one copy of it. It is not safe for concurrent use.
+type Logs struct {
+	All []Log // in the order of the brokers' names
+
+	config  Config
+	client  *client.Client // nil for a copy
+	saved   []verifylog.Seen
+	reasons []verdict.Reason
+}
+
+// Log is one broker's audit log, with its newest checkpoint. It has not been compared with any other.
+type Log struct {
+	Name   string       // the broker's, or that of the directory
+	Source audit.Source // with the archive behind it
+	Signed audit.Signed
+	Err    error // why the checkpoint is not signed by that broker; nil when it is
+
+	api     *api.Client // nil for a copy
+	index   indexFunc   // nil for a copy
+	dropped dropped
+}
+
+// Connect opens the log of every broker that answers. Brokers decide whether the user may read them.
+func Connect(ctx context.Context, config Config, c *client.Client) (*Logs, error) {
+	session, err := c.Reader(ctx)
+	if err != nil {
+		return nil, err
+	}
+	l := &Logs{config: config, client: c}
+	var unreachable error
+	brokers, only := c.Policy().Brokers, config.Getenv("PIM_SSH_BROKER")
+	for _, name := range slices.Sorted(maps.Keys(brokers)) {
+		if only != "" && only != brokers[name].Address && len(brokers) > 1 {
+			l.incomplete(BrokerNotCompared, string(name), "PIM_SSH_BROKER excludes broker %s, so its audit log is not checked", name)
+			continue
+		}
+		one, err := api.NewClient(api.Config{Policy: c.Policy(), Address: cmp.Or(only, brokers[name].Address), Reader: session})
+		if err != nil {
+			return nil, err
+		}
+		context.AfterFunc(ctx, one.Close)
+		r := Log{Name: string(name), Source: one.Record(ctx), api: one}
+		r.index = func(l summary.Lookup, from uint64) ([]uint64, error) { return one.EventsFor(ctx, l, from) }
+		if err = r.awaitCheckpoint(ctx, config.Chain(), name); err == nil && config.ArchiveLocation() != "" {
+			err = l.askDropped(ctx, &r)
+		}
+		if broker.KindOf(err) == broker.Unavailable {
+			l.incomplete(BrokerNotCompared, r.Name, "broker %s is not responding, so its audit log is not checked", name)
+			unreachable = err
+			continue
+		}
+		if err != nil {
+			r.Err = fmt.Errorf("cannot read the broker's checkpoint: %w", err)
+		}
+		l.All = append(l.All, r)
+	}
+	if len(l.All) == 0 {
+		return nil, cmp.Or(unreachable, error(broker.Refusef(broker.Invalid, "unset it, or use an address that pim-ssh policy show lists",
+			"PIM_SSH_BROKER is %s, which is not the address of any broker in the policy", only)))
+	}
+	return l, l.loadSaved()
+}
+
+// OpenCopy opens a copy of a broker's log, and contacts no broker. The name is for messages.
+func OpenCopy(ctx context.Context, config Config, name string, files fs.FS) (*Logs, error) {
+	l, r := &Logs{config: config}, Log{Name: name, Source: tiles.FromFS(files)}
+	err := r.readCheckpoint(config.Chain(), "")
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, broker.Refusef(broker.Missing, "specify a copy of a broker's /var/lib/pim-ssh/broker/record",
+			"%s has no checkpoint: %v", name, err)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if config.ArchiveLocation() != "" {
+		l.findDropped(ctx, &r)
+	}
+	if len(config.Chain().Current().Brokers) > 1 {
+		l.incomplete(BrokerNotCompared, "", "%s is a copy of one broker's audit log, and is not compared with the other brokers", name)
+	}
+	l.All = []Log{r}
+	return l, l.loadSaved()
+}
+
+// readCheckpoint reads the newest checkpoint. It returns an error when there is none to read, and sets Err when the
+// broker did not sign it.
+func (r *Log) readCheckpoint(chain policy.Chain, name statement.BrokerName) error {
+	text, err := r.Source(audit.PathCheckpoint)
+	if err != nil {
+		return err
+	}
+	r.Signed, r.Err = verifylog.OpenCheckpoint(chain, text)
+	if r.Err == nil && name != "" && r.Signed.Broker != name {
+		r.Err = fmt.Errorf("broker %s serves a checkpoint that broker %s signed", name, r.Signed.Broker)
+	}
+	return nil
+}
+
+// publishTimeout is how long a broker may take to publish what another published already, and to find its own log
+// after a start.
+const publishTimeout = 5 * time.Second
+
+// awaitCheckpoint is readCheckpoint for a broker that may have started a moment ago: it answers before it has found its
+// log.
+func (r *Log) awaitCheckpoint(ctx context.Context, chain policy.Chain, name statement.BrokerName) error {
+	ctx, cancel := context.WithTimeout(ctx, publishTimeout)
+	defer cancel()
+	err := r.readCheckpoint(chain, name)
+	for errors.Is(err, fs.ErrNotExist) && pause(ctx) {
+		err = r.readCheckpoint(chain, name)
+	}
+	return err
+}
+
+// AwaitNewest reads checkpoints again until one has every event that the cluster has now: a broker signs a checkpoint a
+// moment after the event. If none gets there, the verdict is incomplete.
+func (l *Logs) AwaitNewest(ctx context.Context) error {
+	if l.client == nil {
+		return nil
+	}
+	brokers, err := l.client.API(ctx)
+	if err != nil {
+		return err
+	}
+	cluster, err := brokers.Cluster(ctx)
+	if err != nil {
+		l.incomplete(NewestMissing, "", "the newest events may be missing: %s", err)
+	} else if !l.await(ctx, 4*publishTimeout, cluster.Events, 1) {
+		l.incomplete(NewestMissing, "", "no broker has signed all %d events yet, so the newest are missing", cluster.Events)
+	}
+	return nil
+}
+
+// await reads the checkpoints of shorter logs again until enough brokers have signed so many events, and reports whether
+// they have. It does not wait for more brokers than have a valid checkpoint.
+func (l *Logs) await(ctx context.Context, limit time.Duration, size uint64, enough int) bool {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	for len(l.reaching(size)) < min(enough, len(l.reaching(0))) {
+		if l.client == nil || !pause(ctx) {
+			return false
+		}
+		l.refresh(size)
+	}
+	return true
+}
+
+// refresh reads the checkpoints that have fewer events again. A valid checkpoint is never given up for a worse one.
+func (l *Logs) refresh(size uint64) {
+	for i, r := range l.All {
+		if r.Err == nil && r.Signed.Size < size && r.readCheckpoint(l.config.Chain(), r.Signed.Broker) == nil &&
+			r.Err == nil && r.Signed.Size > l.All[i].Signed.Size {
+			l.All[i] = r
+		}
+	}
+}
+
+// reaching returns the logs whose broker has signed at least so many events.
+func (l *Logs) reaching(size uint64) []Log {
+	return slices.DeleteFunc(slices.Clone(l.All), func(r Log) bool { return r.Err != nil || r.Signed.Size < size })
+}
+
+// pause waits before the next attempt, and reports whether there is time for one.
+func pause(ctx context.Context) bool {
+	select {
+	case <-ctx.Done():
+		return false
+	case <-time.After(publishTimeout / 100):
+		return true
+	}
+}
+
+// longest returns the log with the most events. It has an Err only if all have one.
+func (l *Logs) longest() Log {
+	valid := l.reaching(0)
+	if len(valid) == 0 {
+		return l.All[0]
+	}
+	return slices.MaxFunc(valid, func(a, b Log) int { return cmp.Compare(a.Signed.Size, b.Signed.Size) })
+}
+
+// Checks returns what verifylog.Verify needs to verify one log against the other brokers' checkpoints and the saved
+// ones. It leaves out brokers that are ahead: they are compared where their own log is verified.
+func (l *Logs) Checks(of Log) verifylog.Record {
+	checks := verifylog.Record{Source: of.Source, Signed: of.Signed, Before: l.saved, Pinned: l.config.Chain(), Now: l.config.clock()}
+	for _, r := range l.reaching(0) {
+		if r.Name != of.Name && r.Signed.Size <= of.Signed.Size {
+			checks.Others = append(checks.Others, r.Signed)
+		}
+	}
+	return checks
+}

@@ -1,0 +1,47 @@
+package reader
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/audit/verdict"
+)
+
+// The codes of the reasons that are about the log itself.
+const (
+	BrokerNotCompared verdict.Code = "broker-not-compared" // a broker's checkpoint or a saved one could not be compared with the log
+	TailUnconfirmed   verdict.Code = "tail-unconfirmed"    // fewer than a majority of brokers have signed the newest events
+	NewestMissing     verdict.Code = "newest-missing"      // the brokers may have newer events than the log that was read
+	IndexUnconfirmed  verdict.Code = "index-unconfirmed"   // fewer than a majority of brokers said which events to read
+	EventsNotChecked  verdict.Code = "events-not-checked"  // archived events were lost, or were not read
+	LogFailed         verdict.Code = "log-failed"          // the log is altered, or contradicts a checkpoint
+)
+
+// Verdict returns the verdict on the logs themselves, as far as they have been read.
+func (l *Logs) Verdict() verdict.Verdict { return verdict.Of(l.reasons...) }
+
+// incomplete adds a reason, and warns of it once. The broker's name may be empty.
+func (l *Logs) incomplete(code verdict.Code, name, format string, args ...any) {
+	l.add(verdict.Reason{State: verdict.Incomplete, Code: code, Broker: name, Text: fmt.Sprintf(format, args...)})
+}
+
+func (l *Logs) add(r verdict.Reason) {
+	if !slices.Contains(l.reasons, r) {
+		l.reasons = append(l.reasons, r)
+		l.config.Warn("%s", r.Text)
+	}
+}
+
+// ErrFailed is wrapped by every error that means that the log failed verification.
+var ErrFailed = errors.New("the audit log failed verification")
+
+func failed(hint, format string, args ...any) error {
+	return &broker.Error{Kind: broker.Invalid, Hint: hint, Msg: fmt.Sprintf(format, args...), Err: ErrFailed}
+}
+
+// failure returns the verdict on a log that failed verification.
+func failure(name string, err error) verdict.Verdict {
+	return verdict.Of(verdict.Reason{State: verdict.Failed, Code: LogFailed, Broker: name, Text: err.Error()})
+}

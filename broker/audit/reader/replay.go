@@ -1,0 +1,216 @@
+package reader
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/go-json-experiment/json"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/audit/archive/carryover"
+	"pim-ssh/broker/audit/tiles"
+	"pim-ssh/broker/audit/verdict"
+	"pim-ssh/broker/audit/verifylog"
+	"pim-ssh/broker/client"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+)
+
+// Event is an event as a replay saw it.
+type Event = verifylog.Event
+
+// NoIndex stands for no event.
+const NoIndex = tiles.NoIndex
+
+// Replay compares the logs, and repeats every decision in the longest. It passes on each event before the log is verified
+// as a whole, and returns the first one that failed, or NoIndex.
+func (l *Logs) Replay(ctx context.Context, each func(Event)) (failedAt uint64, err error) {
+	r, err := l.agreed(ctx)
+	if err != nil {
+		return NoIndex, err
+	}
+	return l.replay(r, nil, each)
+}
+
+// replay reads a log that agreed has returned, behind a carryover, which may be nil.
+func (l *Logs) replay(r Log, from *carryover.Carryover, each func(Event)) (failedAt uint64, err error) {
+	result, err := verifylog.Verify(verifylog.Record{Source: r.Source, Signed: r.Signed, Pinned: l.config.Chain(),
+		Now: l.config.clock(), From: from}, each)
+	return result.Failed, replayError(r, err)
+}
+
+// replayError words an error of verifylog.Verify for people.
+func replayError(r Log, err error) error {
+	if refusal := new(broker.Error); errors.Is(err, ErrNeedsArchive) && errors.As(err, &refusal) {
+		return refusal
+	}
+	if err != nil {
+		return failed(verifyHint, "the audit log of %s failed verification: %v", r.Name, err)
+	}
+	return nil
+}
+
+// History is the events of one request and its grant, or of one break-glass or console session.
+type History struct {
+	ID      string // of the request or session, in full
+	Rows    []Row
+	From    uint64          // the events before this one were not read
+	Err     error           // why the log failed verification; nil if it did not
+	Verdict verdict.Verdict // on the log
+}
+
+// Row is one row of a History. The rows of a batch share their event.
+type Row struct {
+	summary.Event
+	Logged     Event
+	Signatures string // who signed the event's message, in words
+	Holds      bool   // the signatures are valid, and the event is in a log that verifies up to it
+}
+
+// History compares the logs, replays the longest, and returns the events of the request or session that an id fits.
+func (l *Logs) History(ctx context.Context, id string) (History, error) {
+	log, err := l.readLogOf(ctx, id)
+	if err != nil {
+		return History{}, err
+	}
+	h := History{ID: id, From: log.from, Err: log.err, Verdict: l.Verdict()}
+	if log.err != nil {
+		h.Verdict = failure("", log.err).And(h.Verdict)
+	}
+	var stem broker.Stem
+	if !summary.IsEntry(id) {
+		if stem, err = stemOf(log.events, id); err != nil {
+			return h, err
+		}
+		h.ID = string(stem.Request())
+	}
+	for _, e := range log.events {
+		text, holds := signatures(e.Event, log.failedAt)
+		holds = holds && (log.err == nil || log.failedAt != NoIndex) // else the tree itself is wrong, and no event is known to be in it
+		for row := range e.row.Each {
+			if row.Thread() == h.ID || row.Entry == id || stem != "" && refusedStem(e.Event.Event) == stem {
+				h.Rows = append(h.Rows, Row{row, e.Event, text, holds})
+			}
+		}
+	}
+	if len(h.Rows) == 0 {
+		hint := "pim-ssh audit list"
+		if !strings.Contains(id, "@") {
+			hint = "pim-ssh audit show " + id + "@HOST"
+		}
+		return h, broker.Refusef(broker.Missing, hint, "no such break-glass or console session in the audit log: %s", id)
+	}
+	return h, nil
+}
+
+// eventLog is what a log has about the requests or sessions that an id fits.
+type eventLog struct {
+	events   []loggedEvent
+	from     uint64 // the events before this one were not read
+	failedAt uint64
+	err      error // why the log failed verification
+}
+
+type loggedEvent struct {
+	Event
+	row summary.Event
+}
+
+// readLogOf leaves out the archive if a broker has the request or session with an id from its first event on.
+func (l *Logs) readLogOf(ctx context.Context, id string) (eventLog, error) {
+	r, err := l.agreed(ctx)
+	if err != nil {
+		return eventLog{}, err
+	}
+	if l.client != nil && r.dropped.Size > 0 {
+		from, err := r.Carryover()
+		if err != nil {
+			return eventLog{}, err
+		}
+		log, err := l.replayLog(r, from, id)
+		if err != nil || slices.ContainsFunc(log.events, func(e loggedEvent) bool { return e.row.BeginsThread() }) {
+			return log, err
+		}
+	}
+	return l.replayLog(r, nil, id)
+}
+
+// replayLog reads a record behind a carryover, which may be nil.
+func (l *Logs) replayLog(r Log, from *carryover.Carryover, id string) (eventLog, error) {
+	log, f, isEmpty := eventLog{from: from.Size()}, summary.NewFollower(l.config.Chain()), true
+	for _, kept := range from.Kept() {
+		if e, err := event.Decode(kept.Leaf); err == nil && summary.Of(e).Thread() == "" { // policies and enrolments
+			f.Row(e)
+		}
+	}
+	log.failedAt, log.err = l.replay(r, from, func(e verifylog.Event) {
+		isEmpty = false
+		log.addIfAbout(id, f, e)
+	})
+	if isEmpty || errors.Is(log.err, ErrNeedsArchive) {
+		return log, log.err
+	}
+	return log, nil
+}
+
+// addIfAbout shows the follower no other request or entry, so that memory does not grow with the record.
+func (l *eventLog) addIfAbout(id string, f *summary.Follower, e verifylog.Event) {
+	q, row := summary.Question{ID: id}, summary.Of(e.Event)
+	refused := refusedStem(e.Event)
+	isAbout := q.HasThread(row.Thread()) || row.Entry == id || refused != "" && q.HasThread(string(refused.Request()))
+	if isAbout || row.Thread() == "" {
+		row, _ = f.Row(e.Event)
+	}
+	if isAbout {
+		l.events = append(l.events, loggedEvent{e, row})
+	}
+}
+
+// refusedStem returns the request about which an event refuses a statement; "" for any other event.
+func refusedStem(e event.Event) broker.Stem {
+	refused, is := e.(*event.StatementRefused)
+	if !is {
+		return ""
+	}
+	if refused.Statement == statement.KindRequest {
+		return broker.StemOf(refused.Hash)
+	}
+	var about struct {
+		Request string `json:"request"`
+		Grant   string `json:"grant"`
+	}
+	if err := json.Unmarshal(refused.Proof.Payload, &about); err != nil { // the payload has more members
+		return ""
+	}
+	if hash, err := statement.ParseHash(about.Request); err == nil {
+		return broker.StemOf(hash)
+	}
+	return cmp.Or(broker.RequestID(about.Request).Stem(), broker.GrantID(about.Grant).Stem())
+}
+
+// stemOf finds the one request whose id begins with what was typed.
+func stemOf(events []loggedEvent, id string) (broker.Stem, error) {
+	var found []broker.Stem
+	for _, logged := range events {
+		e := logged.Event
+		stem := summary.Of(e.Event).Request.Stem()
+		if refused, is := e.Event.(*event.StatementRefused); is && refused.Statement == statement.KindRequest {
+			stem = broker.StemOf(refused.Hash)
+		}
+		if stem != "" && strings.HasPrefix(string(stem), client.BareID(id)) && !slices.Contains(found, stem) {
+			found = append(found, stem)
+		}
+	}
+	switch len(found) {
+	case 0:
+		return "", broker.Refusef(broker.Missing, "pim-ssh audit list", "no such request in the audit log: %s", id)
+	case 1:
+		return found[0], nil
+	}
+	return "", broker.Refusef(broker.Conflict, "type more of the id", "%s could be %s or %s", id, found[0].Request(),
+		found[1].Request())
+}

@@ -1,0 +1,25 @@
+package reader
+
+import (
+	"testing"
+
+	"pim-ssh/broker/audit/verifylog"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/summary"
+)
+
+func TestShowKeepsOnlyTheEventsOfItsRequest(t *testing.T) {
+	d := brokertest.New(t, nil)
+	story := d.NewLog(day(0))
+	story.Open(story.Ask("erin", "db-admin", "db1", "", "other work"), "bob")
+	first := len(story.Events)
+	g := story.Ask("alice", "db-admin", "db1", "", "planned work")
+	story.Open(g, "bob")
+	log, f := eventLog{}, summary.NewFollower(d.Chain)
+	for _, e := range story.Events {
+		log.addIfAbout(string(g.ID)[:10], f, verifylog.Event{Index: e.Head().Index, Event: e})
+	}
+	if want := len(story.Events) - first; len(log.events) != want || log.events[want-1].row.Person != "alice" {
+		t.Errorf("got %+v, want the %d events of alice", log.events, want)
+	}
+}

@@ -1,0 +1,79 @@
+package reader
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+
+	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/audit"
+	"pim-ssh/broker/audit/verifylog"
+)
+
+// SavedCheckpoints returns the newest checkpoint of each broker and epoch that an earlier audit verified. It warns of one
+// whose signer no policy lists, and leaves it out.
+func SavedCheckpoints(c Config) ([]verifylog.Seen, error) {
+	entries, err := os.ReadDir(c.Checkpoints)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	var all []verifylog.Seen
+	for _, entry := range entries {
+		path := filepath.Join(c.Checkpoints, entry.Name())
+		text, err := os.ReadFile(path)
+		if errors.Is(err, fs.ErrNotExist) { // the temporary file of an audit that runs at the same time
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		signed, err := verifylog.OpenCheckpoint(c.Chain(), text)
+		if err != nil {
+			c.Warn("cannot compare the audit log with the saved checkpoint %s: %v", path, err)
+			continue
+		}
+		_, suffix, _ := strings.Cut(entry.Name(), ".")
+		epoch, _ := strconv.ParseUint(suffix, 10, 64) // no suffix: before the first restore
+		all = append(all, verifylog.Seen{Signed: signed, Epoch: epoch})
+	}
+	return all, nil
+}
+
+func (l *Logs) loadSaved() (err error) {
+	l.saved, err = SavedCheckpoints(l.config)
+	return err
+}
+
+// Save saves the checkpoint of a log that was verified with Checks, unless a newer one of that epoch was saved before.
+func (l *Logs) Save(signed audit.Signed, epoch uint64) error {
+	for _, old := range l.saved {
+		if old.Broker == signed.Broker && old.Epoch == epoch && old.Size >= signed.Size {
+			return nil
+		}
+	}
+	path := filepath.Join(l.config.Checkpoints, string(signed.Broker))
+	if epoch > 0 {
+		path += "." + strconv.FormatUint(epoch, 10)
+	}
+	if err := os.MkdirAll(l.config.Checkpoints, 0o700); err != nil {
+		return err
+	}
+	if err := atomicfile.WriteNoDirSync(path, signed.Text, 0o600); err != nil {
+		return fmt.Errorf("writing %s: %w", path, err)
+	}
+	return nil
+}
+
+// newestSaved returns the longest saved checkpoint of the newest epoch; zero if there is none.
+func (l *Logs) newestSaved() (newest verifylog.Seen) {
+	for _, seen := range l.saved {
+		if seen.Epoch > newest.Epoch || seen.Epoch == newest.Epoch && seen.Size > newest.Size {
+			newest = seen
+		}
+	}
+	return newest
+}

@@ -1,0 +1,135 @@
+package reader
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"pim-ssh/broker/audit/tiles"
+	"pim-ssh/broker/audit/verdict"
+	"pim-ssh/broker/audit/verifylog"
+	"pim-ssh/broker/statement"
+)
+
+// Result is the result of verifying one log, or the archive. Its JSON is a released format.
+type Result struct {
+	Record     string                `json:"record"` // the broker's name, or the directory
+	Sound      bool                  `json:"sound"`
+	Events     uint64                `json:"events"` // as the checkpoint says
+	Root       statement.Hash        `json:"root"`
+	SignedBy   statement.BrokerName  `json:"signed_by"`
+	Statements uint64                `json:"statements"`
+	Grants     uint64                `json:"grants"`
+	Refused    uint64                `json:"refused"`
+	ByPasskey  uint64                `json:"by_passkey,omitzero"` // of Statements
+	Complaints []verifylog.Complaint `json:"told"`                // hosts that reported a wrong record
+	Epoch      uint64                `json:"epoch"`               // the newest; 0: never restored
+	Epochs     []verifylog.Restored  `json:"epochs"`
+	Where      string                `json:"where"` // of the first thing wrong: a file of the record, or ""
+	Event      *uint64               `json:"event"` // of the first thing wrong; null when it is about no one event
+	Why        string                `json:"why"`
+
+	From      uint64    `json:"from,omitzero"`    // the events before this one were not verified
+	IsArchive bool      `json:"archive,omitzero"` // Record is its place
+	Damaged   []Damaged `json:"damaged,omitempty"`
+	Periods   int       `json:"-"` // of the archive
+
+	Verdict verdict.Verdict `json:"verdict"` // Sound is true unless this is failed
+}
+
+func (v *Result) count(found verifylog.Verified) {
+	v.Statements, v.Grants, v.Refused, v.Complaints = found.Statements, found.Grants, found.Refused, found.Complaints
+	v.Epoch, v.Epochs, v.ByPasskey = found.Epoch, found.Epochs, found.ByPasskey
+}
+
+func (v *Result) blame(err error) {
+	v.Why = err.Error()
+	var wrong *tiles.Fault
+	if errors.As(err, &wrong) {
+		v.Where, v.Why = wrong.Where, wrong.Why
+		if wrong.Index != tiles.NoIndex {
+			v.Event = &wrong.Index
+		}
+	}
+}
+
+// Verify replays the archive and every log from the first event, and compares each log with the other brokers'
+// checkpoints, the saved ones and those that hosts saw. It passes on each result as soon as it has it, and saves the
+// checkpoints of the logs that pass. The error joins those of the logs that do not.
+func (l *Logs) Verify(ctx context.Context, withoutArchive bool, take func(Result) error) error {
+	l.await(ctx, publishTimeout, l.newestSaved().Size, len(l.All)) // each broker publishes by itself
+	var problems []error
+	x := verifier{Logs: l}
+	if l.config.ArchiveLocation() != "" && !withoutArchive {
+		x.archived, problems = l.verifyArchive(ctx, take)
+	}
+	for _, r := range l.All {
+		result, err := x.verify(ctx, r)
+		if err == nil {
+			err = l.Save(r.Signed, result.Epoch)
+		}
+		if err != nil {
+			problems = append(problems, err)
+		}
+		if err := take(result); err != nil {
+			return err
+		}
+	}
+	return errors.Join(problems...)
+}
+
+// verifier verifies one record after another.
+type verifier struct {
+	*Logs
+	archived soundPeriods
+
+	last     verifylog.Verified // the result for the record before
+	lastFrom statement.Hash     // of the carryover behind which that began
+}
+
+// verify finds the first thing wrong with one record.
+func (x *verifier) verify(ctx context.Context, r Log) (Result, error) {
+	v := Result{Record: r.Name, Events: r.Signed.Size, Root: r.Signed.Root, SignedBy: r.Signed.Broker}
+	err := r.Err
+	if err == nil {
+		err = x.replay(ctx, r, &v)
+	}
+	if v.Sound, v.Verdict = err == nil, x.Verdict(); v.Sound {
+		if v.From > 0 {
+			v.Verdict = v.Verdict.And(verdict.Of(verdict.Reason{State: verdict.Incomplete, Code: EventsNotChecked,
+				Text: fmt.Sprintf("the archived events before event %d were not checked", v.From)}))
+		}
+		return v, nil
+	}
+	v.blame(err)
+	v.Verdict = failure(string(r.Signed.Broker), err).And(v.Verdict)
+	return v, failed("save a copy of this audit log, and send it to the stewards with this message", "the audit log of %s: %v", r.Name,
+		err)
+}
+
+func (x *verifier) replay(ctx context.Context, r Log, v *Result) error {
+	from, before, err := x.archived.before(ctx, r)
+	if err != nil {
+		return err
+	}
+	if hash := statement.HashOf(from.Bytes()); hash != x.lastFrom {
+		x.last, x.lastFrom = verifylog.Verified{}, hash
+	}
+	progress := x.config.Progress("verifying the audit log of "+r.Name, r.Signed.Size-from.Size())
+	defer progress.Done()
+	checks := x.Checks(r)
+	checks.Source, checks.From, checks.Earlier = withProgress(r.Source, progress), from, x.last
+	x.last, err = verifylog.Verify(checks, nil)
+	v.From = from.Size() - before.Events
+	v.count(addVerified(before, x.last))
+	return err
+}
+
+// DescribeRestore names the operator who restored the brokers. Nobody else can have left out what was logged before.
+func DescribeRestore(r verifylog.Restored) string {
+	text := fmt.Sprintf("epoch %d begins at event %d: %s restored the brokers from a backup: %s", r.Epoch, r.Index, r.Person, r.Why)
+	if r.Despite != "" {
+		text += "; events logged after that backup are missing: " + r.Despite
+	}
+	return text
+}

@@ -1,0 +1,48 @@
+package cmd
+
+import (
+	"go/ast"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// copiesTheLog are the files of pim-ssh that move whole logs to and from backups. They answer no question about events.
+var copiesTheLog = []string{"cmd/pim-ssh/cluster/backup.go", "cmd/pim-ssh/cluster/backupseries.go",
+	"cmd/pim-ssh/cluster/backupstate.go", "cmd/pim-ssh/cluster/restore.go", "cmd/pim-ssh/cluster/restoreverify.go"}
+
+// A command that read a broker's tiles, bundles, checkpoints, index or recordings by itself would believe that broker.
+func TestCommandsReadTheAuditLogOnlyThroughTheReader(t *testing.T) {
+	packages := []string{"pim-ssh/broker/audit/tiles", "pim-ssh/broker/audit/verifylog", "golang.org/x/mod/sumdb/..."}
+	methods := []string{"Record", "RecordOnce", "EventsFor", "Carryover", "Pieces", "Source"} // of api.Client and reader.Log
+	functions := []string{"Open", "Extends", "ProvenHashes", "TilePath", "PathCheckpoint", "Source"}
+	all, fset := sources(t)
+	for _, s := range all {
+		if s.test || !matches([]string{"cmd/pim-ssh/...", "broker/client"}, s.pkg) || slices.Contains(copiesTheLog, s.path) {
+			continue
+		}
+		for _, imp := range imports(s.file) {
+			if matches(packages, imp) {
+				t.Errorf("%s imports %s: use broker/audit/reader, which compares the brokers' logs", s.path, imp)
+			}
+		}
+		hasTrees := slices.Contains(imports(s.file), "pim-ssh/broker/audit")
+		ast.Inspect(s.file, func(n ast.Node) bool {
+			isRaw := false
+			switch n := n.(type) {
+			case *ast.CallExpr:
+				called, is := n.Fun.(*ast.SelectorExpr)
+				isRaw = is && slices.Contains(methods, called.Sel.Name)
+			case *ast.SelectorExpr:
+				x, is := n.X.(*ast.Ident)
+				isRaw = is && hasTrees && x.Name == "audit" && slices.Contains(functions, n.Sel.Name)
+			case *ast.BasicLit:
+				isRaw = strings.Contains(n.Value, "/v1/tile") || strings.Contains(n.Value, "/v1/checkpoint")
+			}
+			if isRaw {
+				t.Errorf("%s reads the audit log by itself: use broker/audit/reader, which compares the brokers' logs", fset.Position(n.Pos()))
+			}
+			return true
+		})
+	}
+}

@@ -1,0 +1,77 @@
+package audit
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+
+	"pim-ssh/broker/audit/reader"
+	"pim-ssh/cmd/pim-ssh/cli"
+)
+
+// ReaderConfig connects the reader of the audit log to the user's terminal, clock and state directory.
+func ReaderConfig(c *cli.Connection) (reader.Config, error) {
+	state, err := c.StateDir()
+	return reader.Config{Chain: c.Chain, Checkpoints: filepath.Join(state, "checkpoints"), Archive: c.Archive, Getenv: c.Getenv,
+		Now: c.Now, Warn: c.Term.Warn,
+		Progress: func(task string, total uint64) reader.Progress { return c.Term.Progress(task, total) }}, err
+}
+
+// Connect opens the log of every broker that answers.
+func Connect(ctx context.Context, c *cli.Connection) (*reader.Logs, error) {
+	config, err := ReaderConfig(c)
+	if err != nil {
+		return nil, err
+	}
+	return reader.Connect(ctx, config, c.Client)
+}
+
+func connectAsAuditor(ctx context.Context, c *cli.Connection) (*reader.Logs, error) {
+	if !c.Policy().Auditor(c.Person()) {
+		return nil, cli.Denied("ask one of the auditors listed by pim-ssh policy show", "%s is not an auditor", c.Person())
+	}
+	return Connect(ctx, c)
+}
+
+// openLogs opens the brokers' logs, or the copy in a directory.
+func openLogs(ctx context.Context, env *cli.Env, dir string) (*cli.Connection, *reader.Logs, error) {
+	if dir == "" {
+		c, err := env.Connect(ctx)
+		if err != nil {
+			return nil, nil, err
+		}
+		logs, err := connectAsAuditor(ctx, c)
+		return c, logs, err
+	}
+	c, err := env.Offline()
+	if err != nil {
+		return nil, nil, err
+	}
+	config, err := ReaderConfig(c)
+	if err != nil {
+		return nil, nil, err
+	}
+	logs, err := reader.OpenCopy(ctx, config, dir, os.DirFS(dir))
+	return c, logs, err
+}
+
+// Open opens a selection on the brokers' logs, or on the copy in a directory.
+func Open(ctx context.Context, env *cli.Env, dir string, s *reader.Selection) (*cli.Connection, error) {
+	if err := reader.CheckID(s.ID); err != nil { // a typing mistake needs no broker
+		return nil, err
+	}
+	c, logs, err := openLogs(ctx, env, dir)
+	if err != nil {
+		return nil, err
+	}
+	return c, s.Open(ctx, logs)
+}
+
+// OpenWith is Open for a caller that is connected already.
+func OpenWith(ctx context.Context, c *cli.Connection, s *reader.Selection) error {
+	logs, err := connectAsAuditor(ctx, c)
+	if err != nil {
+		return err
+	}
+	return s.Open(ctx, logs)
+}
