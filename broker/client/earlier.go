@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 )
@@ -78,7 +79,7 @@ func (c *Client) verifyEarlier(shown summary.Earlier, of Request) Earlier {
 			if r.Grant != string(g.ID) {
 				continue
 			}
-			isVerified := grant != nil && c.isSignedUnder(*grant, proof, r, shown.Enrolments[r.Host])
+			isVerified := err == nil && c.isSignedUnder(grant, proof, shown.Enrolments[r.Host])
 			for _, one := range r.Each() {
 				if text := summary.NotableText(one); text != "" {
 					g.Reports = append(g.Reports, EarlierReport{one.At, one.Host, one.What, one.Account, text, isVerified})
@@ -109,15 +110,19 @@ func withLastCommands(reports []EarlierReport) []EarlierReport {
 }
 
 // proveOutline replaces what a dossier proves of an outline.
-func (c *Client) proveOutline(o *summary.Outline, d broker.Dossier, like Request) (*broker.Grant, error) {
+func (c *Client) proveOutline(o *summary.Outline, d broker.Dossier, like Request) (none hostverify.Grant, err error) {
 	r, err := c.VerifyDossier(d)
 	switch {
 	case err != nil:
-		return nil, err
+		return none, err
 	case r.Person != like.Person || r.Role != like.Role || r.Person.FromDirectory() && !r.SignedIn.SameSubject(like.SignedIn):
-		return nil, fmt.Errorf("it belongs to another user or role: %s, %s", r.Person, r.Role)
+		return none, fmt.Errorf("it belongs to another user or role: %s, %s", r.Person, r.Role)
 	case r.Grant == nil:
-		return nil, cmp.Or(r.unverified(), errors.New("its signed messages do not prove a grant"))
+		return none, cmp.Or(r.unverified(), errors.New("its signed messages do not prove a grant"))
+	}
+	proved, err := hostverify.ProveGrant(hostverify.Trust{Chain: c.chainOfDossier(d)}, d)
+	if err != nil {
+		return none, cmp.Or(r.unverified(), err)
 	}
 	g := r.Grant
 	o.ID, o.Where, o.From, o.Until = g.ID, summary.Scope(g.Hosts, g.Labels), g.From, g.Until
@@ -127,23 +132,21 @@ func (c *Client) proveOutline(o *summary.Outline, d broker.Dossier, like Request
 			o.Approvers = append(o.Approvers, d.Person)
 		}
 	}
-	return g, nil
+	return proved, nil
 }
 
 // isSignedUnder reports whether a host of a grant signed a report. A host that is not known here counts by the enrolment
-// that brokers show, unless a former operator signed for it.
-func (c *Client) isSignedUnder(g broker.Grant, proof statement.Proof, r statement.Report, enrolment statement.Proof) bool {
-	host, err := verifyHost(c.chain, enrolment)
-	if err != nil || !g.Names(r.Host, host.Token.Labels) {
+// that brokers show, unless they could have made that up.
+func (c *Client) isSignedUnder(g hostverify.Grant, report, enrolment statement.Proof) bool {
+	claim, err := hostverify.OpenEnrolment(enrolment)
+	if err != nil {
 		return false
 	}
-	if _, err := host.Report(&proof, r.What); err != nil {
-		return false
+	claimed, _ := claim.Unverified()
+	known, _ := c.KnownHosts(string(claimed.Host)) // a file that cannot be read names no host
+	host, err := claim.Verify(hostverify.Trust{Chain: c.Chain()}, known[claimed.Host].Enrolment.Identity == claimed.Identity)
+	if err == nil {
+		_, err = host.Report(report)
 	}
-	if host.Token.Pool != "" || c.chain.Current().HoldsKey(host.Token.Person, host.operatorKey) &&
-		c.chain.Current().Operator(host.Token.Person) {
-		return true
-	}
-	known, _ := c.KnownHosts(string(r.Host)) // a file that cannot be read names no host
-	return known[r.Host].Enrolment.Identity == host.Enrolment.Identity
+	return cmp.Or(err, host.Doubt(), g.CheckHost(host)) == nil
 }

@@ -53,3 +53,27 @@ func TestEarlierGrantsAreVerifiedAsFarAsSignaturesGo(t *testing.T) {
 		t.Errorf("%+v", g)
 	}
 }
+
+func TestAnEarlierCommandOfAnInventedPoolHostIsNotVerified(t *testing.T) {
+	p := brokertest.NewWithPools(t, nil)
+	for isGenuine, cloud := range map[bool]*brokertest.Provider{true: p.Cloud, false: brokertest.NewProvider(t, "cloud")} {
+		key := brokertest.Key(t)
+		enrolment := p.Enrol(p.ByInstance(cloud, "1"), "web-1", key, 0)
+		d := p.Dossier("alice", "web-deploy", "web-1", 3600, brokertest.Key(t))
+		g := summary.EarlierGrant{Dossier: d, Outline: summary.Outline{ID: d.Stem().Grant()}}
+		head := p.Head(statement.KindReport, "")
+		head.Host = "web-1"
+		report, err := statement.Sign(statement.Report{Head: head, Sequence: 1, What: statement.CommandRan, Grant: string(g.ID),
+			Service: "sudo", Session: "s-1", Account: "root", At: brokertest.Now(), Command: "id"}, key)
+		if err != nil {
+			t.Fatal(err)
+		}
+		g.Reports = []statement.Proof{report}
+		e := newPoolClient(t, p).verifyEarlier(summary.Earlier{Grants: []summary.EarlierGrant{g},
+			Enrolments: map[statement.HostName]statement.Proof{"web-1": enrolment}},
+			Request{Request: summary.Body[statement.Request](d.Request)})
+		if got := e.Grants[0]; got.Unverified != "" || got.Reports[0].Verified != isGenuine {
+			t.Errorf("genuine %v: %+v", isGenuine, got)
+		}
+	}
+}

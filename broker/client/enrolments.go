@@ -2,42 +2,24 @@ package client
 
 import (
 	"bytes"
-	"errors"
 	"runtime"
 	"slices"
 	"sync"
 
+	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/statement"
 )
 
-// openedEnrolment is an enrolment whose signatures and whose token's were verified. No policy has judged the signers.
+// openedEnrolment is the result of hostverify.OpenEnrolment.
 type openedEnrolment struct {
-	proof       statement.Proof
-	enrolment   statement.Enrolment
-	token       statement.HostToken
-	tokenSigner statement.Key
-	err         error // why the proof is no such enrolment
+	proof statement.Proof
+	claim hostverify.Claim
+	err   error // why the proof is no enrolment
 }
 
 func openEnrolment(proof statement.Proof) openedEnrolment {
-	// verifies the token's signature too, and that both are of one host and deployment
-	opened, err := statement.Open(proof)
-	if err != nil {
-		return openedEnrolment{err: err}
-	}
-	enrolment, fits := opened.Body.(statement.Enrolment)
-	if !fits {
-		return openedEnrolment{err: errors.New("it is not an enrolment")}
-	}
-	signed, err := statement.Open(enrolment.Token)
-	if err != nil {
-		return openedEnrolment{err: err}
-	}
-	token, fits := signed.Body.(statement.HostToken)
-	if !fits {
-		return openedEnrolment{err: errors.New("it does not contain an enrolment token")}
-	}
-	return openedEnrolment{proof: proof, enrolment: enrolment, token: token, tokenSigner: signed.Signers[0].Key}
+	claim, err := hostverify.OpenEnrolment(proof)
+	return openedEnrolment{proof, claim, err}
 }
 
 // openedEnrolments remembers the results of openEnrolment. One command reads the hosts several times, and there may be

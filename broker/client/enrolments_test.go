@@ -14,8 +14,10 @@ func TestARememberedEnrolmentNeedsItsOwnSignatures(t *testing.T) {
 	var enrolments openedEnrolments
 	for range 2 {
 		opened := enrolments.open([]statement.Proof{db1, forged, db2})
-		if opened[0].token.Name != "db1" || opened[1].err == nil || opened[2].token.Name != "db2" {
-			t.Errorf("got %q, %v, %q", opened[0].token.Name, opened[1].err, opened[2].token.Name)
+		first, _ := opened[0].claim.Unverified()
+		last, _ := opened[2].claim.Unverified()
+		if first.Host != "db1" || opened[1].err == nil || last.Host != "db2" {
+			t.Errorf("got %q, %v, %q", first.Host, opened[1].err, last.Host)
 		}
 	}
 }

@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net/netip"
 	"os"
@@ -13,6 +12,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/client/hostaddr"
+	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -50,27 +50,22 @@ func (w signedByOperator) backing(chain policy.Chain) policy.Backing {
 }
 
 func (h Host) signed() signedByOperator {
-	return signedByOperator{h.proof, h.operatorKey, h.Token.Policy.Revision}
+	return signedByOperator{h.proof, h.verified.Token().Signer(), h.Token.Policy.Revision}
 }
 
 func signedRemoval(chain policy.Chain, proof statement.Proof) (signedByOperator, error) {
-	removal, err := broker.CheckRemoval(chain, proof)
-	if err != nil {
-		return signedByOperator{}, err
-	}
-	opened, err := statement.Open(proof)
-	if err != nil {
-		return signedByOperator{}, err
-	}
-	return signedByOperator{proof, opened.Signers[0].Key, removal.Policy.Revision}, nil
+	removal, err := hostverify.VerifyRemoval(chain, proof)
+	return signedByOperator{proof, removal.Signer(), removal.Body().Policy.Revision}, err
 }
+
+var errNotPinned = fmt.Errorf("%w; if it is genuine, ask an operator to remove the host, and to enrol it again if it "+
+	"is still needed", hostverify.ErrNotPinned)
 
 // checkNewStatement refuses a statement that is new here, if a former operator's key may have signed it late.
 func (c *Client) checkNewStatement(w signedByOperator, listed uint64) error {
 	switch backing := w.backing(c.chain); {
 	case backing == policy.LeftOut:
-		return errors.New("a former operator's key signed it, and the stewards have not pinned it; if it is genuine, " +
-			"ask an operator to remove the host, and to enrol it again if it is still needed")
+		return errNotPinned
 	case backing == policy.Unpinned && listed > w.revision && !c.chain.Until(listed).Current().OperatorKey(w.key):
 		return c.unpinned("it was not listed when you first fetched the hosts after that operator left")
 	}
@@ -84,7 +79,7 @@ func (c *Client) unpinned(why string) error {
 // stillCounts reports whether a host that was taken before is still to be believed.
 func (c *Client) stillCounts(h Host) bool {
 	if h.Token.Pool != "" {
-		return true // verifyHost goes by the current policy
+		return true // verify goes by the current policy
 	}
 	backing := h.signed().backing(c.chain)
 	return backing == policy.Backed || backing == policy.Unpinned && h.Token.Created <= c.Clock().Add(maxTokenAhead)
@@ -163,15 +158,16 @@ func (c *Client) Pins(ctx context.Context, keys []statement.Key) (map[statement.
 		pins[key] = []policy.Pin{}
 	}
 	for _, view := range shown.Hosts {
-		host, err := verifyHost(c.chain, view.Enrolment)
-		if _, wanted := pins[host.operatorKey]; err != nil || !wanted {
+		host, err := openEnrolment(view.Enrolment).verify(c.chain, true) // whether it is believed is checked below
+		key := host.signed().key
+		if _, wanted := pins[key]; err != nil || !wanted || host.Token.Pool != "" {
 			continue
 		}
 		if name := host.Token.Name; believed[name].proof.Hash() != host.proof.Hash() {
 			return nil, broker.Refusef(broker.Conflict, "if pim-ssh audit verify passes, run: rm "+
 				filepath.Join(c.config.Dir, hostsFile), "the brokers list a host %s that this computer does not trust", name)
 		}
-		pins[host.operatorKey] = append(pins[host.operatorKey], policy.PinOf(host.proof))
+		pins[key] = append(pins[key], policy.PinOf(host.proof))
 	}
 	for _, proof := range shown.Removed {
 		if w, err := signedRemoval(c.chain, proof); err == nil && pins[w.key] != nil {

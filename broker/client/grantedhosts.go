@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/statement"
 )
 
@@ -17,7 +18,7 @@ func (c *Client) GrantedHosts(g broker.Grant) []statement.HostName {
 	names := []statement.HostName{}
 	known, _ := c.KnownHosts(everyHost) // a file that cannot be read names no host
 	for _, name := range slices.Sorted(maps.Keys(known)) {
-		if labels := known[name].Token.Labels; g.Names(name, labels) && g.Reach.Selects(name, labels) {
+		if hostverify.Names(g, name, known[name].Token.Labels) {
 			names = append(names, name)
 		}
 	}

@@ -13,8 +13,9 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client/hostaddr"
+	"pim-ssh/broker/hostverify"
+	"pim-ssh/broker/idtoken"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/poolenrol"
 	"pim-ssh/broker/statement"
 )
 
@@ -25,44 +26,23 @@ type Host struct {
 	Enrolment statement.Enrolment // what the host signed
 	Keys      []statement.Key     // of its sshd, as the enrolment or the newest report of the host says
 
-	operatorKey statement.Key    // that signed the token
-	proof       statement.Proof  // the enrolment's
-	report      *statement.Proof // the newest report of the host's ssh keys; nil: none
-	sequence    uint64           // of that report
-	removal     *statement.Proof // by an operator, of this machine; nil while it is a host
+	verified hostverify.Host
+	proof    statement.Proof  // the enrolment's
+	report   *statement.Proof // the newest report of the host's ssh keys; nil: none
+	sequence uint64           // of that report
+	removal  *statement.Proof // by an operator, of this machine; nil while it is a host
 }
 
-// verifyHost verifies an enrolment: a person signed its token who was an operator in the revision that the token names.
-// For a host of a pool see poolhosts.go.
-func verifyHost(chain policy.Chain, proof statement.Proof) (Host, error) {
-	return openEnrolment(proof).verify(chain)
-}
-
-// verify is verifyHost once the signatures are verified.
-func (o openedEnrolment) verify(chain policy.Chain) (Host, error) {
-	enrolment, token, proof := o.enrolment, o.token, o.proof
-	switch {
-	case o.err != nil:
+// verify verifies an enrolment. isKnown says that this client has verified the same token before.
+func (o openedEnrolment) verify(chain policy.Chain, isKnown bool) (Host, error) {
+	if o.err != nil {
 		return Host{}, o.err
-	case token.Deployment != chain.Deployment():
-		return Host{}, errors.New("its token is for another deployment")
-	case chain.Place(token.Policy) != policy.Known:
-		return Host{}, fmt.Errorf("its token refers to a policy revision %d that does not belong to this deployment",
-			token.Policy.Revision)
 	}
-	host := Host{Token: token, Enrolment: enrolment, Keys: enrolment.HostKeys, proof: proof}
-	if token.Pool != "" {
-		return host.inPool(chain.Current(), o.tokenSigner)
-	}
-	then, _ := chain.At(token.Policy.Revision)
-	if !then.HoldsKey(token.Person, o.tokenSigner) || !then.Operator(token.Person) {
-		return Host{}, fmt.Errorf("its token is signed by %s, who was not an operator", token.Person)
-	}
-	if err := poolenrol.CheckOutside(then, token); err != nil {
+	h, err := o.claim.Verify(hostverify.Trust{Chain: chain, CurrentPools: true}, isKnown)
+	if err != nil {
 		return Host{}, err
 	}
-	host.operatorKey = o.tokenSigner
-	return host, nil
+	return Host{Token: h.Token().Body(), Enrolment: h.Enrolment(), Keys: h.Enrolment().HostKeys, verified: h, proof: o.proof}, nil
 }
 
 // Report opens a report that a broker shows of this host. The host's enrolled identity has to have signed it. No proof
@@ -71,17 +51,13 @@ func (h Host) Report(proof *statement.Proof, what statement.ReportWhat) (stateme
 	if proof == nil {
 		return statement.Report{}, nil
 	}
-	opened, err := statement.Open(*proof)
+	signed, err := h.verified.Report(*proof)
 	if err != nil {
 		return statement.Report{}, err
 	}
-	report, fits := opened.Body.(statement.Report)
-	switch {
-	case !fits || report.What != what:
-		return statement.Report{}, errors.New("it is another kind of report")
-	case report.Host != h.Token.Name || opened.Signers[0].Key != h.Enrolment.Identity ||
-		report.Deployment != h.Enrolment.Deployment:
-		return statement.Report{}, errors.New("another machine signed it")
+	report := signed.Body()
+	if report.What != what {
+		return statement.Report{}, hostverify.ErrOtherKind
 	}
 	// brokers take no statement from the future, so no host reports for days to come
 	report.At = min(report.At, report.Created)
@@ -100,8 +76,8 @@ func (h Host) withKeys(proof statement.Proof) (Host, error) {
 
 // withRemoval takes an operator's removal of this very machine. A removal of another machine changes nothing.
 func (h Host) withRemoval(chain policy.Chain, proof statement.Proof) (Host, error) {
-	removal, err := broker.CheckRemoval(chain, proof)
-	if err == nil && removal.Name == h.Enrolment.Host && removal.Identity == h.Enrolment.Identity {
+	verified, err := hostverify.VerifyRemoval(chain, proof)
+	if removal := verified.Body(); err == nil && removal.Name == h.Enrolment.Host && removal.Identity == h.Enrolment.Identity {
 		h.removal = &proof
 	}
 	return h, err
@@ -212,15 +188,22 @@ func (c *Client) addHosts(ctx context.Context, known map[statement.HostName]Host
 		proofs[i] = view.Enrolment
 	}
 	opened := c.enrolments.open(proofs)
+	chain, unfetched := c.chainForNewHosts(ctx, known, opened)
 	for i, view := range views {
-		host, err := known[view.Name], error(nil)
-		// else readHosts has just verified it
-		if host.proof.Payload == nil || host.proof.Hash() != view.Enrolment.Hash() {
-			host, err = opened[i].verify(c.chain)
+		enrolment, _ := opened[i].claim.Unverified()
+		older, seen := known[enrolment.Host]
+		host, err := older, error(nil)
+		if !seen || older.proof.Hash() != view.Enrolment.Hash() { // else readHosts has just verified it
+			host, err = opened[i].verify(chain, older.hasPoolToken(enrolment.Token))
 		}
 		switch {
 		case err != nil:
-			c.config.Warn("ignoring host %s, listed by a broker: %s", view.Name, err)
+			c.config.Warn("ignoring host %s, listed by a broker: %s", cmp.Or(view.Name, enrolment.Host),
+				explainRefusedHost(err, unfetched))
+			// what was verified before stays valid
+			if seen && (errors.Is(err, hostverify.ErrNotPinned) || older.Token.Pool != "" && older.Enrolment.Identity == enrolment.Identity) {
+				names = append(names, enrolment.Host)
+			}
 		case host.Token.Pool != "":
 			pooled = append(pooled, shownHost{host, view.Rekeyed})
 		case host.signed().backing(c.chain) == policy.Backed:
@@ -231,12 +214,23 @@ func (c *Client) addHosts(ctx context.Context, known map[statement.HostName]Host
 	}
 	var limits unpinnedLimits
 	knewHosts := len(known) > 0
-	names = c.addEach(known, backed, limits, listed)
+	names = append(names, c.addEach(known, backed, limits, listed)...)
 	if len(others) > 0 {
 		limits = limitsBy(known, knewHosts)
 	}
 	names = append(names, c.addEach(known, others, limits, listed)...)
-	return append(names, c.addPoolHosts(ctx, known, pooled)...)
+	return append(names, c.addPoolHosts(known, pooled)...)
+}
+
+// explainRefusedHost adds the next step, or why a provider's keys may be missing.
+func explainRefusedHost(err, unfetched error) error {
+	switch {
+	case errors.Is(err, hostverify.ErrNotPinned):
+		return errNotPinned
+	case errors.Is(err, idtoken.ErrNoKey) && broker.KindOf(unfetched) == broker.Unavailable:
+		return fmt.Errorf("%w: %w", err, unfetched)
+	}
+	return err
 }
 
 func (c *Client) addEach(known map[statement.HostName]Host, hosts []shownHost, limits unpinnedLimits,
@@ -277,7 +271,7 @@ func (h Host) isSameMachine(other Host) bool {
 // withEnrolmentOf takes a later enrolment of the same machine. Its report of keys and its removal stay.
 func (h Host) withEnrolmentOf(again Host) Host {
 	if again.Enrolment.Created > h.Enrolment.Created {
-		h.Token, h.Enrolment, h.proof = again.Token, again.Enrolment, again.proof
+		h.Token, h.Enrolment, h.verified, h.proof = again.Token, again.Enrolment, again.verified, again.proof
 		if h.report == nil {
 			h.Keys = again.Keys
 		}

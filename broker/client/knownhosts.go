@@ -88,7 +88,7 @@ func (c *Client) readHosts(asked string) (map[statement.HostName]Host, error) {
 	var last statement.HostName
 	for i, opened := range c.enrolments.open(proofs) {
 		proof := proofs[i]
-		if host, err := opened.verify(c.chain); err == nil {
+		if host, err := opened.verify(c.chain, true); err == nil {
 			last = host.Token.Name
 			known[last] = host
 			continue

@@ -10,9 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"pim-ssh/broker"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/poolenrol"
 	"pim-ssh/broker/statement"
 )
 
@@ -22,13 +20,22 @@ import (
 // The provider's signature is verified once, before a host goes into hostsFile: ssh reads that file without a network,
 // also when the provider has other keys by then.
 
-// inPool completes a host whose token names a pool, if the current policy admits it.
-func (h Host) inPool(doc *policy.Document, signer statement.Key) (Host, error) {
-	if err := poolenrol.CheckMember(doc, h.Token, signer); err != nil {
-		return Host{}, err
+// hasPoolToken reports whether this is a host of a pool with that token.
+func (h Host) hasPoolToken(token statement.Proof) bool {
+	return h.Token.Pool != "" && h.Enrolment.Token.Hash() == token.Hash()
+}
+
+// chainForNewHosts fetches the providers' keys for the pools' tokens that this client has not verified before.
+func (c *Client) chainForNewHosts(ctx context.Context, known map[statement.HostName]Host,
+	shown []openedEnrolment) (policy.Chain, error) {
+	var signIns []statement.SignIn
+	for _, o := range shown {
+		enrolment, token := o.claim.Unverified()
+		if token.Pool != "" && !token.SignIn.IsZero() && !known[token.Name].hasPoolToken(enrolment.Token) {
+			signIns = append(signIns, token.SignIn)
+		}
 	}
-	h.Token.Labels = doc.Pools[h.Token.Pool].Labels
-	return h, nil
+	return c.ChainFor(ctx, signIns...)
 }
 
 // SignedBy names who let the host in: an operator, or a pool.
@@ -69,19 +76,10 @@ func (c *Client) writePoolsListed(hosts map[statement.HostName]Host) error {
 }
 
 // addPoolHosts adds the hosts of pools that a broker shows to the known ones, and returns their names.
-func (c *Client) addPoolHosts(ctx context.Context, known map[statement.HostName]Host,
-	hosts []shownHost) (names []statement.HostName) {
+func (c *Client) addPoolHosts(known map[statement.HostName]Host, hosts []shownHost) (names []statement.HostName) {
 	if len(hosts) == 0 {
 		return nil
 	}
-	isNew := func(h shownHost) bool { return known[h.Token.Name].Enrolment.Token.Hash() != h.Enrolment.Token.Hash() }
-	var signIns []statement.SignIn
-	for _, host := range hosts {
-		if isNew(host) && !host.Token.SignIn.IsZero() {
-			signIns = append(signIns, host.Token.SignIn)
-		}
-	}
-	chain, unfetched := c.ChainFor(ctx, signIns...)
 	taken, listed := limitsBy(withoutPools(known), false).names, c.readPoolsListed()
 	for _, host := range hosts {
 		name := host.Token.Name
@@ -96,8 +94,6 @@ func (c *Client) addPoolHosts(ctx context.Context, known map[statement.HostName]
 			err = fmt.Errorf("it is older than hosts that you have already seen, so its machine may have left the "+
 				"pool; if an operator confirms that it is genuine, run: rm %s",
 				filepath.Join(c.config.Dir, poolsListedFile))
-		case isNew(host):
-			err = checkProvidersWord(chain, host.Host, unfetched)
 		}
 		if err == nil {
 			known[name] = c.newerHost(known, host.Host, host.rekeyed)
@@ -109,18 +105,6 @@ func (c *Client) addPoolHosts(ctx context.Context, known map[statement.HostName]
 		}
 	}
 	return names
-}
-
-// checkProvidersWord verifies the token of a pool's host whole. unfetched is why the chain may lack a provider's keys.
-func checkProvidersWord(chain policy.Chain, h Host, unfetched error) error {
-	token, opened, err := broker.OpenStatement[statement.HostToken](chain, h.Enrolment.Token)
-	if err == nil {
-		_, err = poolenrol.CheckToken(chain, token, opened)
-	}
-	if err != nil && broker.KindOf(unfetched) == broker.Unavailable {
-		return fmt.Errorf("%w: %w", err, unfetched)
-	}
-	return err
 }
 
 func withoutPools(known map[statement.HostName]Host) map[statement.HostName]Host {

@@ -11,6 +11,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/idtoken"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -27,7 +28,7 @@ type Request struct {
 	Needs        []broker.Need    // approvals that are missing
 	Grant        *broker.Grant    // nil while it is none
 	Invalid      error            // why it cannot become a grant, apart from missing approvals
-	Under        *policy.Document // the revision in force, or for a grant that is over the last that allowed it; As SignedIn
+	Under        *policy.Document // the revision in force, or for a grant that is over one that allowed it; As SignedIn
 	AwaitsBroker bool             // the signed statements make it a grant, and the broker waits for more
 
 	// What brokers alone say of the request, and of its grant where Grant or Wait returned it. Nobody else can check
@@ -82,6 +83,11 @@ func (c *Client) VerifyDossier(d broker.Dossier) (Request, error) {
 	}
 	slices.SortStableFunc(r.Decisions, func(a, b Decision) int { return int(a.Created - b.Created) })
 	under := r.prove(chain, c.Clock())
+	if r.Grant != nil && r.unverified() == nil {
+		if err := hostverify.CheckApprovals(hostverify.Trust{Chain: chain}, d); err != nil {
+			return Request{}, err
+		}
+	}
 	r.Under = under.Current().As(r.SignedIn)
 	for i, d := range r.Decisions { // a denial stays one after its key is replaced
 		r.Decisions[i].Counts = r.decidesUnder(under, d) ||
@@ -151,20 +157,22 @@ func (r Request) FirstSignInToEnd() *policy.SignIn {
 }
 
 // prove computes the grant as a host does, and returns the policy that it used. It ignores Ended, which can only remove
-// access. A grant that is over is shown under the newest revision that allowed it.
+// access. A grant that is over and that the current policy refuses is shown as package hostverify proves it.
 func (r *Request) prove(chain policy.Chain, now statement.Time) policy.Chain {
 	open := r.Dossier
 	open.Ended = nil
-	var refused error
-	for revision := chain.Ref().Revision; revision >= r.Policy.Revision; revision-- {
-		then := chain.Until(revision)
-		grant, err := broker.Prove(then, open)
-		if err == nil && (refused == nil || r.Dossier.Ended != nil || grant.Until <= now) {
-			grant.Ended = r.Dossier.Ended
-			r.Grant = &grant
-			return then
-		}
-		refused = cmp.Or(refused, err)
+	under := chain
+	grant, refused := broker.Prove(chain, open)
+	isGrant := refused == nil
+	if !isGrant {
+		past, err := hostverify.ProveGrant(hostverify.Trust{Chain: chain}, open)
+		grant, isGrant = past.Body(), err == nil && (r.Dossier.Ended != nil || past.Body().Until <= now)
+		under = past.Chain()
+	}
+	if isGrant {
+		grant.Ended = r.Dossier.Ended
+		r.Grant = &grant
+		return under
 	}
 	if r.Needs = possibleNeeds(chain.Current(), r.Role, broker.Needs(chain, open, now)); len(r.Needs) == 0 {
 		r.Invalid = refused

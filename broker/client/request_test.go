@@ -107,3 +107,14 @@ func TestStateFollowsFromSignedStatements(t *testing.T) {
 		})
 	}
 }
+
+// Otherwise revoke would wait for db1 alone, while the grant also works on db2.
+func TestAGrantThatANonApproverNarrowedFailsVerification(t *testing.T) {
+	d := brokertest.New(t, nil)
+	request := d.Ask("alice", "db-admin", "db1", 3600, brokertest.Key(t), func(r *statement.Request) { r.Hosts = append(r.Hosts, "db2") })
+	dossier := broker.Dossier{Request: request, Decisions: []statement.Proof{d.Approve("bob", request, nil),
+		d.Approve("mallory", request, func(d *statement.Decision) { d.Hosts = []statement.HostName{"db1"} })}}
+	if r, err := join(t, d, "bob").VerifyDossier(dossier); err == nil {
+		t.Errorf("shown as a grant on %v", r.Grant.Hosts)
+	}
+}

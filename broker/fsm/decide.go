@@ -7,6 +7,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -160,18 +161,14 @@ func (t *transition) checkAuthentic(o statement.Opened) error {
 		}
 		if EnrolsInPool(body) {
 			t.signer, _ = SignerOf(t.chain.Current(), body.Token) // a blocked machine enrols no host
-			return t.checkPoolToken(body)
 		}
-		return checkToken(t.chain, body, t.now)
+		return t.checkToken(body)
 	case statement.Report:
 		if err := t.state.CheckNotRemoved(o.Signers[0].Key); err != nil {
 			return err
 		}
-		host, enrolled := t.state.hosts[body.Host]
-		if !enrolled || host.Identity != o.Signers[0].Key {
-			return broker.Refuse(broker.Denied, "report-unsigned", body.Host)
-		}
-		return nil
+		host, _ := t.state.Host(body.Host) // nobody has the identity of the zero host
+		return hostverify.CheckReporter(o, host.Name, host.Identity)
 	default:
 		signer, err := t.state.Identify(o, t.now)
 		t.signer, t.chain = signer, t.chain.As(signer.SignIn)

@@ -7,8 +7,8 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/poolenrol"
 	"pim-ssh/broker/statement"
 )
 
@@ -58,11 +58,7 @@ func (t *transition) recheckPools() {
 		if h.Pool == "" {
 			continue
 		}
-		token, o, err := broker.OpenStatement[statement.HostToken](t.chain, bodyOf[statement.Enrolment](h.Enrolment).Token)
-		if err == nil {
-			err = poolenrol.CheckMember(doc, token, o.Signers[0].Key)
-		}
-		if err != nil {
+		if _, err := hostverify.VerifyToken(t.chain, bodyOf[statement.Enrolment](h.Enrolment).Token); err != nil {
 			t.addEvent(&event.HostDropped{PoolHost: event.PoolHost{Host: h.Name, Identity: h.Identity}, Pool: h.Pool,
 				Why: t.reasonFor(err)})
 		}

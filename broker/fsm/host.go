@@ -3,7 +3,7 @@ package fsm
 import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/event"
-	"pim-ssh/broker/policy"
+	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/poolenrol"
 	"pim-ssh/broker/statement"
 )
@@ -75,22 +75,15 @@ func (t *transition) enrolledBefore(b statement.Body) (*EnrolledHost, bool) {
 	return h, is && enrolled && h.Identity == e.Identity && h.Token == e.Token.Hash()
 }
 
-// checkToken refuses an enrolment whose token no current operator signed.
-func checkToken(c policy.Chain, e statement.Enrolment, now statement.Time) error {
-	token, o, err := broker.OpenStatement[statement.HostToken](c, e.Token)
-	if err != nil {
-		return err
+// checkToken refuses an enrolment whose token no current operator or pool signed. A dropped host needs no new token:
+// its own was verified when it enrolled, and the provider may be down or have other keys by now.
+func (t *transition) checkToken(e statement.Enrolment) (err error) {
+	if t.state.returnsWithItsToken(e) {
+		_, err = hostverify.VerifyToken(t.chain, e.Token)
+	} else {
+		_, err = hostverify.VerifyNewToken(t.state.ChainForNewStatements(), e.Token, t.now)
 	}
-	if err := broker.CheckSigner(c.Current(), o); err != nil {
-		return err
-	}
-	if !c.Current().Operator(token.Person) {
-		return broker.Refuse(broker.Denied, "token-not-operator", token.Name, token.Person)
-	}
-	if token.Created > now.Add(broker.MaxAhead) {
-		return broker.Refuse(broker.Denied, "token-future", token.Name, token.Created)
-	}
-	return nil
+	return err
 }
 
 // reportHost takes a host's report. Reports arrive late from a host that was cut off, but each once and in order.

@@ -7,7 +7,6 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/event"
-	"pim-ssh/broker/poolenrol"
 	"pim-ssh/broker/statement"
 )
 
@@ -20,32 +19,12 @@ func EnrolsInPool(b statement.Body) bool {
 	return is && bodyOf[statement.HostToken](e.Token).Pool != ""
 }
 
-// checkPoolToken refuses an enrolment whose token the pool's key or machine did not sign. A dropped host needs no new
-// token: its own was verified when it enrolled, and the provider may be down or have other keys by now.
-func (t *transition) checkPoolToken(e statement.Enrolment) error {
-	token, o, err := broker.OpenStatement[statement.HostToken](t.chain, e.Token)
-	if err != nil {
-		return err
-	}
-	if t.state.returnsWithItsToken(e) {
-		return poolenrol.CheckMember(t.chain.Current(), token, o.Signers[0].Key)
-	}
-	if token.Created > t.now.Add(broker.MaxAhead) {
-		return broker.Refuse(broker.Denied, "token-future", token.Name, token.Created)
-	}
-	until, err := poolenrol.CheckToken(t.state.ChainForNewStatements(), token, o)
-	if err == nil && t.now > until {
-		return broker.Refuse(broker.Expired, "pool-token-expired", token.Name, until)
-	}
-	return err
-}
-
 func (s *State) returnsWithItsToken(e statement.Enrolment) bool {
 	d, dropped := s.droppedHosts[e.Identity]
 	return dropped && d.Token == e.Token.Hash()
 }
 
-// enrolInPool decides an enrolment that has passed checkPoolToken.
+// enrolInPool decides an enrolment that has passed checkToken.
 func (t *transition) enrolInPool(e statement.Enrolment, name statement.PoolName, p statement.Proof) error {
 	pool := t.chain.Current().Pools[name]
 	if source, err := netip.ParseAddr(t.checks.Source); err != nil || !pool.HasAddress(source.Unmap()) {

@@ -14,8 +14,8 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/poolenrol"
 	"pim-ssh/broker/statement"
 )
 
@@ -47,17 +47,11 @@ func checkTokenFile(file TokenFile) (Enrolment, error) {
 	if err != nil {
 		return fail(err)
 	}
-	opened, err := statement.Open(file.Token)
+	verified, err := hostverify.VerifyToken(chain, file.Token)
 	if err != nil {
-		return fail(err)
+		return fail(explainTokenRefusal(err))
 	}
-	token, ok := opened.Body.(statement.HostToken)
-	if !ok {
-		return fail(errors.New("it does not contain a host token"))
-	}
-	if err := checkTokenSigner(chain, token, opened.Signers); err != nil {
-		return fail(err)
-	}
+	token := verified.Body()
 	seed, err := base64.StdEncoding.Strict().DecodeString(file.Secret)
 	if err != nil || len(seed) != ed25519.SeedSize {
 		return fail(errors.New("its secret is not an ed25519 seed in base64"))
@@ -70,7 +64,7 @@ func checkTokenFile(file TokenFile) (Enrolment, error) {
 	if token.Pool != "" {
 		host.Labels = chain.Current().Pools[token.Pool].Labels
 	}
-	return Enrolment{Host: host, Token: file.Token, TokenBody: token, TokenSigner: opened.Signers[0].Key, Secret: secret,
+	return Enrolment{Host: host, Token: file.Token, TokenBody: token, TokenSigner: verified.Signer(), Secret: secret,
 		Chain: chain}, nil
 }
 
@@ -103,23 +97,19 @@ func VerifyChain(proofs []statement.Proof) (policy.Chain, error) {
 	return chain, nil
 }
 
-// checkTokenSigner checks that the token belongs to the policy in its file, and that an operator or its pool signed
-// it. The provider's signature is for brokers and clients to verify: it gives nobody access here.
-func checkTokenSigner(chain policy.Chain, token statement.HostToken, signers []statement.Signer) error {
-	switch {
-	case token.Deployment != chain.Deployment():
+// explainTokenRefusal rewords the brokers' refusals for someone who has a token file in front of them.
+func explainTokenRefusal(err error) error {
+	switch reason := broker.ReasonOf(err); reason.Code {
+	case "statement-misplaced":
+		return errors.New("it does not contain a host token")
+	case "deployment-other":
 		return errors.New("the token and the policy in the file are for different deployments")
-	case chain.Place(token.Policy) != policy.Known:
+	case "policy-behind", "policy-foreign":
 		return errors.New("the token refers to a policy revision that is not in the file")
-	case token.Pool != "":
-		return poolenrol.CheckMember(chain.Current(), token, signers[0].Key)
+	case "key-foreign", "token-not-operator":
+		return fmt.Errorf("the token is not signed by an operator (it names %s)", reason.Args[1])
 	}
-	doc := chain.Current()
-	person, held := doc.KeyOwner(signers[0].Key)
-	if !held || person != token.Person || !doc.Operator(person) {
-		return fmt.Errorf("the token is not signed by an operator (it names %s)", token.Person)
-	}
-	return nil
+	return err
 }
 
 // Enrol verifies a token file and writes a new spool from it, with an identity made from random. It connects to no

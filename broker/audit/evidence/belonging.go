@@ -13,7 +13,7 @@ import (
 )
 
 // checkBelonging names the events that are in the record, but are about no grant or entry of the folder. A request to
-// extend one belongs to it, granted or not.
+// extend one belongs to it, granted or not, and so does a report about a session that it allowed.
 func (f *Folder) checkBelonging() {
 	ids := map[string]bool{}
 	for _, listed := range f.contents.Accesses {
@@ -25,10 +25,10 @@ func (f *Folder) checkBelonging() {
 			ids[accessOf(e)] = true
 		}
 		switch e.(type) {
-		case *event.HostEnrolled, *event.HostRenewed, *event.HostRemoved, *event.ProviderKeysChanged:
+		case *event.HostEnrolled, *event.HostRenewed, *event.HostRemoved, *event.HostDropped, *event.ProviderKeysChanged:
 			continue
 		case *event.HostReported:
-			if f.contents.AllReports {
+			if f.contents.AllReports || slices.ContainsFunc(f.Accesses, func(a *Access) bool { return a.Needs(e) }) {
 				continue
 			}
 		}

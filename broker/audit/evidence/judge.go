@@ -1,11 +1,8 @@
 package evidence
 
 import (
-	"cmp"
-	"errors"
 	"fmt"
 	"io/fs"
-	"maps"
 	"slices"
 	"strings"
 
@@ -44,7 +41,8 @@ func (a *Access) remark(kind verify.Kind, format string, args ...any) {
 // judge finds what the events prove of one grant or entry.
 func (f *Folder) judge(listed listedAccess) *Access {
 	a := &Access{dir: f.files.fs, files: map[recordingKey]string{}}
-	in := verify.Input{ID: listed.ID, Chain: f.chain.WithKeys(nil), Host: f.contents.Question.Host, Now: f.contents.Copied}
+	in := verify.Input{ID: listed.ID, Chain: f.chain.WithKeys(nil), Host: f.contents.Question.Host, Now: f.contents.Copied,
+		AllHosts: true} // the auditor chose them, which Verdict.Limits says
 	var own []event.Event
 	for _, index := range slices.Concat(f.contents.ProviderKeys, listed.Events) {
 		e := f.events[index]
@@ -90,15 +88,10 @@ func (f *Folder) judge(listed listedAccess) *Access {
 
 // tellGrant proves the grant under the policy of its time.
 func (f *Folder) tellGrant(a *Access, own []event.Event) {
-	var d broker.Dossier
 	var opened *event.GrantOpened
 	isEnded := false
 	for _, e := range own {
 		switch e := e.(type) {
-		case *event.RequestFiled:
-			d.Request = e.Proof
-		case *event.DecisionFiled:
-			d.Decisions = append(d.Decisions, e.Proof)
 		case *event.GrantOpened:
 			opened = e
 		case *event.GrantReturned, *event.GrantRevoked, *event.GrantLapsed:
@@ -109,11 +102,10 @@ func (f *Folder) tellGrant(a *Access, own []event.Event) {
 		a.remark(verify.Unapproved, "the folder lacks the event in which brokers opened %s", a.ID)
 		return
 	}
-	then, err := f.policyOf(d, opened.Grant)
-	if err != nil {
-		a.remark(verify.Unapproved, "the signed request and approvals do not prove %s as brokers opened it: %v", a.ID, err)
-		return
+	if _, err := a.Proof.AsOpened(opened.Grant); err != nil {
+		return // Remarks says why
 	}
+	then, d := a.Proof.Chain(), a.Proof.Dossier()
 	checked, _ := broker.CheckDossier(then, d) // the first half of what has passed
 	r, g := checked.Request, opened.Grant
 	a.say("%s requested %s on %s at %s, signing with %s: %q", r.Person, r.Role,
@@ -139,25 +131,6 @@ func (f *Folder) tellGrant(a *Access, own []event.Event) {
 		f.doubt("That it covers every host of a grant by label. It covers the hosts whose reports or recordings the " +
 			"brokers provided.")
 	}
-}
-
-// policyOf returns the chain up to the first revision under which the dossier proves the grant that brokers opened.
-func (f *Folder) policyOf(d broker.Dossier, opened broker.Grant) (policy.Chain, error) {
-	request, _, first := broker.OpenStatement[statement.Request](f.chain, d.Request)
-	if first != nil {
-		return policy.Chain{}, first
-	}
-	for revision := request.Policy.Revision; revision <= f.chain.Ref().Revision; revision++ {
-		g, err := broker.Prove(f.chain.Until(revision), d)
-		if err == nil && g.Person == opened.Person && g.Role == opened.Role && slices.Equal(g.Hosts, opened.Hosts) &&
-			maps.Equal(g.Labels, opened.Labels) && g.From == opened.From && g.Until == opened.Until {
-			return f.chain.Until(revision), nil
-		}
-		if first == nil || broker.KindOf(first) == broker.Unavailable { // a decision names a later revision
-			first = cmp.Or(err, errors.New("they prove a different user, role, hosts or time window"))
-		}
-	}
-	return policy.Chain{}, first
 }
 
 func (f *Folder) tellApprovals(a *Access, then policy.Chain, d broker.Dossier, checked broker.CheckedDossier) {

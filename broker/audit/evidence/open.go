@@ -55,14 +55,14 @@ func Open(dir fs.FS, deployment statement.Hash) (*Folder, error) {
 		f.checkWriter()
 	}
 	if len(files.faults) == 0 {
+		for _, listed := range f.contents.Accesses {
+			f.Accesses = append(f.Accesses, f.judge(listed))
+		}
 		f.checkRest()
 	}
 	if damage := files.damage(); damage != nil {
 		damage.IsForeign = !f.manifest.Deployment.IsZero() && f.manifest.Deployment != deployment
 		return nil, damage
-	}
-	for _, listed := range f.contents.Accesses {
-		f.Accesses = append(f.Accesses, f.judge(listed))
 	}
 	return f, nil
 }

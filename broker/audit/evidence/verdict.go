@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"pim-ssh/broker/audit/verdict"
 	"pim-ssh/broker/recording/verify"
 	"pim-ssh/broker/statement"
 )
@@ -12,6 +13,7 @@ import (
 // people, may change, and quote people and hosts: escape them.
 type Verdict struct {
 	Sound      bool                   `json:"sound"` // no finding is a fault
+	Verdict    verdict.Verdict        `json:"verdict"`
 	Deployment statement.Hash         `json:"deployment"`
 	Policy     statement.PolicyRef    `json:"policy"` // the newest revision in the folder
 	Auditor    statement.Person       `json:"auditor"`
@@ -29,13 +31,14 @@ type Verdict struct {
 type AccessVerdict struct {
 	ID       string          `json:"id"`
 	Sound    bool            `json:"sound"`
+	Verdict  verdict.Verdict `json:"verdict"`
 	Holds    []string        `json:"holds"`
 	Findings []verify.Remark `json:"findings"`
 }
 
 // Verdict verifies the recordings too, without opening them, and sums up.
 func (f *Folder) Verdict() Verdict {
-	v := Verdict{Sound: true, Deployment: f.chain.Deployment(), Policy: f.chain.Ref(), Auditor: f.manifest.Person,
+	v := Verdict{Sound: true, Verdict: verdict.Of(), Deployment: f.chain.Deployment(), Policy: f.chain.Ref(), Auditor: f.manifest.Person,
 		Copied: f.contents.Copied, Question: f.contents.Question, Record: f.checkpoints[0].LogHead, Events: len(f.events),
 		Limits: f.limits(), Unverified: append([]string{fileReadme}, slices.Sorted(slices.Values(f.files.ignored))...)}
 	for _, c := range f.checkpoints {
@@ -43,7 +46,7 @@ func (f *Folder) Verdict() Verdict {
 	}
 	for _, a := range f.Accesses {
 		one := a.verdict()
-		v.Accesses, v.Sound = append(v.Accesses, one), v.Sound && one.Sound
+		v.Accesses, v.Sound, v.Verdict = append(v.Accesses, one), v.Sound && one.Sound, v.Verdict.And(one.Verdict)
 	}
 	return v
 }
@@ -66,6 +69,7 @@ func (a *Access) verdict() AccessVerdict {
 		}
 	}
 	v.Sound = !slices.ContainsFunc(v.Findings, func(r verify.Remark) bool { return r.Kind.IsFault() })
+	v.Verdict = a.Verdict()
 	return v
 }
 

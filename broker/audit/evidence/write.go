@@ -131,7 +131,7 @@ func (w *Writer) Add(g Gathered) (ofStores []verify.Remark, err error) {
 	g.Input.Known = nil // the verifier knows nothing
 	access, listed := verify.Open(g.Input), listedAccess{ID: g.Input.ID}
 	hosts := map[statement.HostName]bool{}
-	for _, e := range w.needed(g) {
+	for _, e := range w.needed(g, access) {
 		w.putEvent(e)
 		listed.Events = append(listed.Events, e.Head().Index)
 		switch e := e.(type) {
@@ -160,7 +160,7 @@ func (w *Writer) Add(g Gathered) (ofStores []verify.Remark, err error) {
 }
 
 // needed returns, in order, the events that a verifier needs. What anybody was refused is not among them.
-func (w *Writer) needed(g Gathered) []event.Event {
+func (w *Writer) needed(g Gathered, access *verify.Access) []event.Event {
 	all := slices.DeleteFunc(slices.Clone(g.Own), func(e event.Event) bool { return accessOf(e) != g.Input.ID })
 	continued := map[string]bool{g.Input.ID: true}
 	for _, e := range g.Input.Events {
@@ -171,10 +171,10 @@ func (w *Writer) needed(g Gathered) []event.Event {
 		switch e.(type) {
 		case *event.RequestFiled, *event.DecisionFiled:
 			isNeeded = continued[accessOf(e)]
-		case *event.HostEnrolled, *event.HostRenewed, *event.HostRemoved:
+		case *event.HostEnrolled, *event.HostRenewed, *event.HostRemoved, *event.HostDropped:
 			isNeeded = true
 		case *event.HostReported:
-			isNeeded = w.config.AllReports
+			isNeeded = w.config.AllReports || access.Needs(e)
 		}
 		if isNeeded {
 			all = append(all, e)

@@ -2,19 +2,20 @@ package verify
 
 import (
 	"cmp"
-	"errors"
 	"slices"
 	"strings"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/audit/verdict"
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
 
 // Allowances for clocks that differ and for what is still on its way.
 const (
-	Slack       = 2 * broker.MaxAhead   // between a window and what a host did in it
+	Slack       = hostverify.Slack      // between a window and what a host did in it
 	reportDelay = statement.Seconds(30) // between something on a host and its report
 )
 
@@ -23,7 +24,7 @@ type Input struct {
 	ID    string       // g-…, or e-N@HOST for a break-glass entry
 	Chain policy.Chain // with those keys of providers that the caller has fetched itself
 
-	// Events are, in the record's order: the request and decisions of the grant and of those that extend it; the
+	// Events are, in the record's order: the request, decisions and opening of the grant and of those that extend it; the
 	// ProviderKeysChanged that their sign-ins need; and for each host its enrolments, its removal, and all of its
 	// reports from the last one before the grant to the first one after. Other events do no harm.
 	Events []event.Event
@@ -32,6 +33,7 @@ type Input struct {
 	Removals []statement.Proof     // of hosts, beside those in Events; optional
 	Known    []statement.Enrolment // enrolments that the caller has verified by other means; optional
 	Host     statement.HostName    // judge only this host; optional
+	AllHosts bool                  // Events has every host that labels may select, and the HostDropped of those that left
 	Now      statement.Time        // or the time at which the events and pieces were copied
 }
 
@@ -46,44 +48,53 @@ type Listed struct {
 // Access is a grant or a break-glass entry with what the record proves of its recordings.
 type Access struct {
 	ID          string
-	Who         string         // the holder, or the custodians
-	Grant       *broker.Grant  // nil for an entry, and for a grant that is not proven
-	From, Until statement.Time // with extensions; Until is zero for an entry without a report of its end
+	Who         string           // the holder, or the custodians
+	Grant       *broker.Grant    // nil for an entry, and for a grant that is not proven
+	Proof       hostverify.Grant // of Grant
+	From, Until statement.Time   // with extensions; Until is zero for an entry without a report of its end
 
 	Recordings []*Recording // in order of time; each needs Read
 	Remarks    []Remark     // those that are about no one recording
 
-	chain        policy.Chain
-	recordedKeys []policy.KeySet // of providers, by the brokers' word
-	revision     uint64          // that proves the grant
-	entry        string          // the session of an entry
-	now          statement.Time
-	machines     map[machineKey]*machine
+	chain    policy.Chain
+	revision uint64 // that proves the grant
+	entry    string // the session of an entry
+	now      statement.Time
+	hosts    []statement.HostName
+	machines []*machine       // that could have honoured the grant, by name and then by age
+	limits   []verdict.Reason // of the caller's input; they have no remark
 }
 
 // Open verifies what the record says of a grant or entry. If that proves no access, there is a fault and no recording.
-func Open(in Input) *Access {
-	a := &Access{ID: in.ID, chain: in.Chain, now: in.Now, machines: map[machineKey]*machine{}}
-	for _, e := range in.Events {
-		if changed, is := e.(*event.ProviderKeysChanged); is {
-			a.recordedKeys = append(a.recordedKeys, changed.Set)
-		}
+func Open(in Input) *Access { return NewLog(in).Open(in.ID, in.Listed) }
+
+// Open is the function Open for one of the log's grants or entries. listed may be nil.
+func (l *Log) Open(id string, listed []Listed) *Access {
+	a := &Access{ID: id, chain: l.trust.Chain, now: l.now}
+	var account hostverify.Account
+	only := l.only
+	if session, host, isEntry := strings.Cut(id, "@"); isEntry {
+		a.entry, only = session, statement.HostName(host)
+		account = l.fleet.EntryAccount(only, session, l.now)
+	} else if err := l.proveGrant(a); err != nil {
+		a.remark(Remark{}.saying(Unapproved, "the signed messages in the audit log do not prove %s: %v", id, err))
+		return a
+	} else {
+		account = l.fleet.Account(a.Proof, l.now, only)
 	}
-	session, host, isEntry := strings.Cut(in.ID, "@")
-	if isEntry {
-		a.entry, in.Host = session, statement.HostName(host)
-	} else if err := a.proveGrant(in.Events); err != nil {
-		a.remark(Remark{}.saying(Unapproved, "the signed messages in the audit log do not prove %s: %v", in.ID, err))
+	a.From, a.Until = account.Window()
+	a.hosts = hostsToJudge(account, listed, only)
+	for _, reporter := range account.Reporters() {
+		a.machines = append(a.machines, a.machineOf(reporter))
+	}
+	l.tellForgeries(a)
+	a.tellGaps(account)
+	if a.From == 0 {
 		return a
 	}
-	a.readMachines(in)
-	a.readReports(in)
-	if isEntry && !a.proveEntry(in.Host) {
-		a.remark(Remark{Host: in.Host}.saying(Unapproved, "the audit log has no report of %s signed by %s", in.ID, host))
-		return a
-	}
-	for _, host := range a.hosts(in) {
-		a.judgeHost(host, in.Listed)
+	a.readEntry()
+	for _, host := range a.hosts {
+		a.judgeHost(host, listed)
 	}
 	slices.SortStableFunc(a.Recordings, func(x, y *Recording) int { return cmp.Compare(x.Began, y.Began) })
 	return a
@@ -91,119 +102,52 @@ func Open(in Input) *Access {
 
 func (a *Access) remark(r Remark) { a.Remarks = append(a.Remarks, r) }
 
-// proveGrant proves the grant from its signed statements, and follows its extensions. What GrantOpened says is not used.
-func (a *Access) proveGrant(events []event.Event) error {
-	dossiers := dossiersIn(events)
-	at := slices.IndexFunc(dossiers, func(d broker.Dossier) bool { return string(d.Stem().Grant()) == a.ID })
-	if at < 0 {
-		return errors.New("its request is missing")
-	}
-	g, revision, err := a.prove(dossiers[at])
-	if err != nil {
-		return err
-	}
-	a.Grant, a.revision, a.Who, a.From, a.Until = &g, revision, string(g.Person), g.From, g.Until
-	continued := []broker.GrantID{g.ID}
-	for _, d := range dossiers[at+1:] {
-		next, _, err := a.prove(d)
-		if err == nil && next.Person == g.Person && slices.Contains(continued, next.Extends) {
-			continued, a.Until = append(continued, next.ID), max(a.Until, next.Until)
+func (a *Access) tellGaps(account hostverify.Account) {
+	for _, gap := range account.Gaps() {
+		if gap.Code == hostverify.HostsUnknown {
+			a.limits = append(a.limits, gap.Reason)
+			continue
 		}
+		a.remark(Remark{Kind: Kind(gap.Code), Host: gap.Host, First: gap.First, Last: gap.Last, From: gap.From,
+			Until: gap.Until, Text: gap.Text})
 	}
-	if g.Extends != "" {
-		a.remark(Remark{}.saying(Elsewhere, "%s extends %s: sessions that began earlier are recorded under that grant",
-			g.ID, g.Extends))
-	}
-	return nil
 }
 
-func dossiersIn(events []event.Event) (all []broker.Dossier) {
-	for _, e := range events {
-		switch e := e.(type) {
-		case *event.RequestFiled:
-			all = append(all, broker.Dossier{Request: e.Proof})
-		case *event.DecisionFiled:
-			for i := range all {
-				if all[i].Stem() == e.Request.Stem() {
-					all[i].Decisions = append(all[i].Decisions, e.Proof)
-				}
-			}
-		}
-	}
-	return all
-}
-
-// prove returns the grant under the first revision that proves it, since later ones only narrow it. The brokers' word
-// for a provider's keys is enough here: hosts fetch their own before they open a session, and then sign the request's
-// hash into each piece.
-func (a *Access) prove(d broker.Dossier) (g broker.Grant, revision uint64, err error) {
-	request, _, err := broker.OpenStatement[statement.Request](a.chain, d.Request)
-	if err != nil {
-		return g, 0, err
-	}
-	var first error
-	for revision = request.Policy.Revision; revision <= a.chain.Ref().Revision; revision++ {
-		then := a.chain.Until(revision)
-		if g, err = broker.Prove(then.WithKeys(a.keysUnder(then.Current())), d); err == nil {
-			return g, revision, nil
-		}
-		if first == nil || broker.KindOf(first) == broker.Unavailable { // a decision names a later revision
-			first = err
-		}
-	}
-	return g, 0, first
-}
-
-// keysUnder returns the keys of providers that the caller fetched, and those in the record.
-func (a *Access) keysUnder(doc *policy.Document) []policy.KeySet {
-	sets := slices.Clone(a.recordedKeys)
-	for _, issuer := range doc.Issuers {
-		sets = append(sets, policy.KeySet{From: issuer.KeySource(), Keys: a.chain.KeysOf(issuer)})
-	}
-	return sets
-}
-
-// proveEntry finds the host's reports of the entry. Of two machines that had the name, the later one counts.
-func (a *Access) proveEntry(host statement.HostName) bool {
-	for _, m := range a.machinesOf(host) {
+// readEntry finds who entered, and under which revision.
+func (a *Access) readEntry() {
+	for _, m := range a.machines {
 		for _, r := range m.reports {
-			switch {
-			case r.Session == a.entry && r.What == statement.HostEntered:
+			if a.isAbout(r) && r.What == statement.HostEntered {
 				var names []string
 				for _, custodian := range r.Custodians() {
 					names = append(names, custodian.Name)
 				}
-				a.Who, a.From, a.Until = cmp.Or(strings.Join(names, ", "), string(r.Account)), r.At, 0
-				a.revision = r.Policy.Revision
-			case r.Session == a.entry && r.What == statement.HostLeft:
-				a.Until = r.At
+				a.Who, a.revision = cmp.Or(strings.Join(names, ", "), string(r.Account)), r.Policy.Revision
 			}
 		}
 	}
-	return a.From != 0
 }
 
-// hosts returns the hosts to judge: those that the grant names, and any other that a report or a store names.
-func (a *Access) hosts(in Input) []statement.HostName {
-	if in.Host != "" {
-		return []statement.HostName{in.Host}
+// hostsToJudge returns the hosts that the account depends on, and any other that a store names.
+func hostsToJudge(account hostverify.Account, listed []Listed, only statement.HostName) []statement.HostName {
+	if only != "" {
+		return []statement.HostName{only}
 	}
-	names := slices.Clone(a.Grant.Hosts)
-	for _, m := range a.machines {
-		if slices.ContainsFunc(m.reports, a.isAbout) {
-			names = append(names, m.Name)
-		}
-	}
-	for _, l := range in.Listed {
+	names := account.Hosts()
+	for _, l := range listed {
 		names = append(names, l.Host)
 	}
 	slices.Sort(names)
 	return slices.Compact(names)
 }
 
-// IsRecorded is false if the access is proven, and no policy of its time asked for recordings of it.
+// Hosts returns the hosts that the verdict depends on, sorted.
+func (a *Access) Hosts() []statement.HostName { return slices.Clone(a.hosts) }
+
+// IsRecorded is false if the access is proven and has no recording, and no policy of its time asked for any. A sudo run
+// is also recorded when another grant of its user asks for that.
 func (a *Access) IsRecorded() bool {
-	if a.From == 0 {
+	if a.From == 0 || len(a.Recordings) > 0 {
 		return true
 	}
 	last := a.chain.Ref().Revision

@@ -1,9 +1,9 @@
 // Package verify determines what session recordings prove to a reader who trusts only the signed policy history.
 //
-// Open takes events from the audit log and checks every signature in them: the grant's request and approvals, each
+// Open takes events from the audit log and has package hostverify check them: the grant's request and approvals, each
 // host's enrolment, and the hosts' reports, whose sequence numbers must have no gaps. Access.Read then reads a
 // recording's chunks from any number of stores, passes on the valid ones and reports the others. One honest store is
-// enough.
+// enough. Access.Verdict sums up.
 //
 // The package never uses files, the network or a clock, and keeps only a few chunks in memory. Read access.go first,
 // then read.go.

@@ -55,6 +55,7 @@ type story struct {
 	others     [][][]byte // what further brokers have
 	identities []age.Identity
 	in         Input
+	access     *Access // of the last read
 }
 
 func newStory(t *testing.T) *story {
@@ -164,6 +165,7 @@ func (s *story) read() (played, remarks string, texts []string) {
 		short, texts = append(short, word), append(texts, r.Text)
 	}
 	a := Open(in)
+	s.access = a
 	for _, rec := range a.Recordings {
 		must(a.Read(rec, stores, s.identities, func(step Step) error {
 			if step.Remark != nil {

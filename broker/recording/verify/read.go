@@ -58,6 +58,7 @@ type reader struct {
 // the record anchors shows at the next anchor, so only all remarks together are the verdict.
 func (a *Access) Read(rec *Recording, stores []Store, identities []age.Identity, take func(Step) error) (Result, error) {
 	r := &reader{access: a, rec: rec, identities: identities, take: take, anchors: map[uint64][]placed{}}
+	rec.isRead, rec.reasons = false, nil
 	for _, report := range rec.anchors {
 		r.anchors[report.Anchor.Pieces] = append(r.anchors[report.Anchor.Pieces], report)
 	}
@@ -77,6 +78,7 @@ func (a *Access) Read(rec *Recording, stores []Store, identities []age.Identity,
 	r.tellLocked()
 	r.tellComplaints(math.MaxUint64)
 	r.checkEnd()
+	rec.isRead = r.err == nil
 	return r.Result, r.err
 }
 
@@ -91,7 +93,10 @@ func (r *reader) aboutPieces(first, last uint64, until statement.Time) Remark {
 	return about
 }
 
-func (r *reader) remark(remark Remark) { r.step(Step{Remark: &remark}) }
+func (r *reader) remark(remark Remark) {
+	r.rec.reasons = r.access.appendReason(r.rec.reasons, remark)
+	r.step(Step{Remark: &remark})
+}
 
 func (r *reader) step(s Step) {
 	if r.err == nil {
@@ -139,7 +144,8 @@ func (r *reader) checkBeginning(h recording.Header) {
 		r.isLate = true
 		r.remark(about.saying(OutsideGrant, "the recording began at %s, but %s lasted from %s to %s", h.Began, a.ID, a.From, a.Until))
 	}
-	if a.Grant != nil && h.Service == serviceLogin && !slices.Contains(a.Grant.Logins(), h.Account) && !a.laterOpens(h.Account) {
+	if a.Grant != nil && r.rec.Under == "" && h.Service == serviceLogin && !slices.Contains(a.Grant.Logins(), h.Account) &&
+		!a.laterOpens(h.Account) {
 		r.remark(about.saying(OutsideGrant, "the login is as %s, which %s does not allow", h.Account, a.ID))
 	}
 	if !slices.ContainsFunc(r.rec.machines, func(m *machine) bool { return m.retired == 0 || h.Began <= m.retired.Add(Slack) }) {

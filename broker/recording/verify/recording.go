@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 
+	"pim-ssh/broker/audit/verdict"
 	"pim-ssh/broker/statement"
 )
 
@@ -16,24 +17,33 @@ type Recording struct {
 	Account statement.Account `json:"account"`
 	Command string            `json:"command,omitzero"` // of a sudo run, as the record has it
 
+	// Under is the grant under which the host sealed it and stores keep it, if that is not the grant that allowed it.
+	Under string `json:"recorded_under,omitzero"`
+
 	machines []*machine // those that may have signed it
 	anchors  []placed   // in the order of their numbers
 	opened   order      // of the report that opened its session
 	closed   statement.Time
-	revision uint64 // of the policy on the host when it began
+	revision uint64         // of the policy on the host when it began
+	until    statement.Time // the end of the access
+	isRead   bool
+	reasons  []verdict.Reason // what Read found
 }
 
 // addAnchored adds the recordings that a machine's reports name.
 func (a *Access) addAnchored(m *machine) {
 	found := map[statement.RecordingID]*Recording{}
 	for _, r := range m.reports {
-		if r.What != statement.SessionRecorded || !a.isAbout(r) {
+		if r.What != statement.SessionRecorded || !a.isAbout(r) && !m.isInOwnSession(r) {
 			continue
 		}
 		rec := found[r.Anchor.ID]
 		if rec == nil {
 			rec = &Recording{Listed: Listed{r.Anchor.ID, m.Name, r.Session, r.At}, Service: r.Service, Account: r.Account,
-				machines: []*machine{m}, revision: r.Policy.Revision}
+				machines: []*machine{m}, revision: r.Policy.Revision, until: a.Until}
+			if !a.isAbout(r) {
+				rec.Under = r.Grant
+			}
 			rec.addSession(m, m.opening(r.Session, r.order()))
 			found[rec.ID], a.Recordings = rec, append(a.Recordings, rec)
 		}
@@ -101,7 +111,11 @@ func (rec *Recording) newestAnchor() (newest statement.Anchor, by placed) {
 // Overlaps reports whether the recording may have a part in a period. Zero times are no limits.
 func (rec *Recording) Overlaps(since, until statement.Time) bool {
 	anchor, report := rec.newestAnchor()
-	return !(anchor.Last && report.At < since) && (until == 0 || rec.Began < until || len(rec.anchors) == 0)
+	ended := report.At
+	if anchor.Gaps > 0 { // a process that outlived the recorder may have run until the access ended
+		ended = max(ended, cmp.Or(rec.until, since))
+	}
+	return !(anchor.Last && ended < since) && (until == 0 || rec.Began < until || len(rec.anchors) == 0)
 }
 
 // recipients returns those of the revisions that may have been on the host during a recording.

@@ -4,15 +4,13 @@ import (
 	"cmp"
 	"slices"
 
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
 )
 
 // Reports returns what the machines that the access covers signed about it, by their own times.
 func (a *Access) Reports() (all []statement.Report) {
 	for _, m := range a.machines {
-		if a.checkCovers(m) != nil {
-			continue
-		}
 		for _, r := range m.reports {
 			if a.isAbout(r) {
 				all = append(all, r.Report)
@@ -23,4 +21,22 @@ func (a *Access) Reports() (all []statement.Report) {
 		return cmp.Or(cmp.Compare(x.At, y.At), cmp.Compare(x.Host, y.Host), cmp.Compare(x.Sequence, y.Sequence))
 	})
 	return all
+}
+
+// Needs reports whether an event has a report that names another grant, but is about a session that this one allowed.
+func (a *Access) Needs(e event.Event) bool {
+	reported, is := e.(*event.HostReported)
+	if !is {
+		return false
+	}
+	sequence := claimedIn(reported).Sequence
+	for _, m := range a.machines {
+		at, _ := slices.BinarySearchFunc(m.reports, order{sequence: sequence}, byOrder)
+		for ; m.Name == reported.Host && at < len(m.reports) && m.reports[at].Sequence == sequence; at++ {
+			if r := m.reports[at]; !a.isAbout(r) && m.isInOwnSession(r) {
+				return true
+			}
+		}
+	}
+	return false
 }

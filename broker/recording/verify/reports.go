@@ -7,8 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"pim-ssh/broker"
-	"pim-ssh/broker/event"
+	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -31,140 +30,63 @@ func byOrder(r placed, o order) int {
 	return cmp.Or(cmp.Compare(r.Sequence, o.sequence), cmp.Compare(r.place, o.place))
 }
 
-// readReports gives each machine the reports that it signed, in the order of their numbers.
-func (a *Access) readReports(in Input) {
-	for _, e := range in.Events {
-		reported, is := e.(*event.HostReported)
-		if !is || in.Host != "" && reported.Host != in.Host {
-			continue
-		}
-		err := a.addReport(reported.Proof)
-		if err == nil {
-			continue
-		}
-		var claimed placed
-		_ = statement.DecodeStrict(reported.Proof.Payload, &claimed.Report) // what does not decode is about nothing
-		// Another forged report only leaves a hole.
-		if a.isAbout(claimed) {
-			a.remark(Remark{Host: reported.Host, Session: claimed.Session, From: reported.At}.saying(Forged,
-				"the report %q of %s in event %d is forged: %v", claimed.What, reported.Host, reported.Index, err))
-		}
-	}
-	for _, m := range a.machines {
-		slices.SortStableFunc(m.reports, func(x, y placed) int { return byOrder(x, y.order()) })
-	}
+// machine is one identity that was enrolled under a host's name.
+type machine struct {
+	Name     statement.HostName
+	identity statement.Key
+	retired  statement.Time // when it was removed, or another machine got its name; zero: never
+	reports  []placed       // about the access, or about a session of the same name as one of its own
+	own      map[order]bool // the reports that open the sessions which the access allowed
 }
 
-func (a *Access) addReport(p statement.Proof) error {
-	r, o, err := broker.OpenStatement[statement.Report](a.chain, p)
-	if err != nil {
-		return err
+// machineOf picks the reports that matter to the access.
+func (a *Access) machineOf(from hostverify.Reporter) *machine {
+	m := &machine{Name: from.Host.Name(), identity: from.Host.Identity(), retired: from.Retired, own: map[order]bool{}}
+	sessions := map[string]bool{}
+	for i := range from.Reports {
+		if r := (placed{Report: from.Reports[i].Body()}); r.Session != "" && a.isAbout(r) {
+			sessions[r.Session] = true
+		}
 	}
-	m := a.machines[machineKey{r.Host, o.Signers[0].Key}]
-	if m == nil {
-		return fmt.Errorf("it is signed by %s, which was never enrolled as that host", o.Signers[0].Key.Fingerprint())
+	for i := range from.Reports {
+		r := placed{from.Reports[i].Body(), from.Reports[i].Place()}
+		if a.isAbout(r) || sessions[r.Session] || a.entry != "" && r.Grant == "" && r.Anchor != nil {
+			m.reports = append(m.reports, r)
+		}
 	}
-	for place, one := range r.Each() {
-		m.reports = append(m.reports, placed{one, place})
+	// Hosts up to 0.3.0 open and record a session under whichever of its grants ends first. Only the report of a sudo
+	// command names the grant that allowed it.
+	for _, r := range m.reports {
+		switch {
+		case a.Grant == nil || !a.isAbout(r) || r.Session == "":
+		case r.What == statement.SessionOpened:
+			m.own[r.order()] = true
+		case r.What == statement.CommandRan:
+			m.own[m.opening(r.Session, r.order()).order()] = true
+		}
 	}
-	return nil
+	delete(m.own, order{})
+	return m
 }
 
-// judgeHost finds the recordings of one host, and says what else the host should have sent.
+// isInOwnSession reports whether a report is about a session that the access allowed, whichever grant it names.
+func (m *machine) isInOwnSession(r placed) bool {
+	if r.What != statement.SessionOpened {
+		r = m.opening(r.Session, r.order())
+	}
+	return m.own[r.order()]
+}
+
+// judgeHost finds the recordings of one host, and the sessions that have none.
 func (a *Access) judgeHost(host statement.HostName, listed []Listed) {
-	var covered []*machine
-	isAccountedFor := a.Grant == nil || !slices.Contains(a.Grant.Hosts, host)
-	for _, m := range a.machinesOf(host) {
-		hasReported := slices.ContainsFunc(m.reports, a.isAbout)
-		isAccountedFor = isAccountedFor || a.changedWhileWaiting(m)
-		switch err := a.checkCovers(m); {
-		case err == nil && (hasReported || a.entry == "" && m.enrolled <= a.Until):
-			covered, isAccountedFor = append(covered, m), true
-		case err != nil && slices.ContainsFunc(m.reports, func(r placed) bool { return a.isAbout(r) && r.Session != "" }):
-			a.remark(Remark{Host: host}.saying(OutsideGrant, "%s reports sessions of %s, which are not shown: %v", host, a.ID, err))
-			isAccountedFor = true
-		}
-	}
-	for _, m := range covered {
+	machines := slices.DeleteFunc(slices.Clone(a.machines), func(m *machine) bool { return m.Name != host })
+	for _, m := range machines {
 		a.addAnchored(m)
 	}
-	a.addListed(host, covered, listed)
-	if !isAccountedFor {
-		a.remark(Remark{Host: host}.saying(ReportsMissing,
-			"the audit log has no valid enrolment of %s for the time of %s, so nothing is known about that host", host, a.ID))
-	}
-	for _, m := range covered {
-		if m.doubt != nil {
-			a.remark(Remark{Host: host}.saying(Unconfirmed, "the identity of %s is not confirmed: %v", host, m.doubt))
-		}
-		a.checkNumbers(m)
+	a.addListed(host, machines, listed)
+	for _, m := range machines {
 		a.checkSessions(m)
 	}
-}
-
-// changedWhileWaiting reports whether a machine went or came between the request and the grant's beginning. No machine
-// of its name had the access then: a grant names no host that was admitted after its request.
-func (a *Access) changedWhileWaiting(m *machine) bool {
-	return m.retired >= a.Grant.Asked && m.retired < a.From || m.Admitted > a.Grant.Asked && m.enrolled <= a.From
-}
-
-// checkNumbers looks for holes in a machine's reports, from the last one that it signed before the access to the first
-// that shows the access to be over. Brokers who hide a whole session cannot hide that.
-func (a *Access) checkNumbers(m *machine) {
-	first, last, isEnded, isBehind := 0, len(m.reports), false, false
-	previous := placed{Report: statement.Report{At: m.enrolled}}
-	for i, r := range m.reports {
-		switch {
-		case a.isAbout(r) && r.IsEndAhead():
-			last, isEnded, isBehind = len(m.reports), false, true
-		case a.isAbout(r) && isEnded:
-			last = i + 1
-		case isEnded:
-		case isBehind && !(a.isAbout(r) && r.What == statement.GrantEnded): // a later time proves nothing: others overtake too
-		case a.isEndedBy(r):
-			last, isEnded = i+1, true
-		case a.beginsAfter(r):
-			first, previous = i+1, r
-		}
-	}
-	for _, r := range m.reports[first:last] {
-		if r.Sequence > previous.Sequence+1 {
-			hole := Remark{Host: m.Name, First: previous.Sequence + 1, Last: r.Sequence - 1, From: previous.At, Until: r.At}
-			reports, are := numbered("report", hole.First, hole.Last)
-			a.remark(hole.saying(ReportsMissing, "%s of %s %s not in the audit log (%s): whole sessions may be missing",
-				reports, m.Name, are, period(hole.From, hole.Until)))
-		}
-		previous = r
-	}
-	silent := Remark{Host: m.Name, From: previous.At}
-	switch {
-	case isEnded:
-	case isBehind && a.isOver():
-		a.remark(Remark{Host: m.Name}.saying(ReportsMissing,
-			"%s reported the end of %s ahead of earlier reports, some of which have not arrived: whole sessions may "+
-				"be missing", m.Name, a.ID))
-	case isBehind:
-		a.remark(silent.saying(Running, "%s reported the end of %s ahead of earlier reports: more may arrive", m.Name, a.ID))
-	case a.isOver():
-		a.remark(silent.saying(ReportsMissing, "%s has not reported since %s, and never reported the end of %s: "+
-			"whole sessions may be missing",
-			m.Name, previous.At, a.ID))
-	default:
-		a.remark(silent.saying(Running, "%s has not reported the end of %s: more may arrive", m.Name, a.ID))
-	}
-}
-
-// beginsAfter reports whether all sessions of the access have higher numbers than this report.
-func (a *Access) beginsAfter(r placed) bool {
-	if a.entry != "" {
-		return r.What == statement.HostEntered && a.isAbout(r)
-	}
-	return r.Created < a.From && !a.isAbout(r)
-}
-
-func (a *Access) isEndedBy(r placed) bool {
-	return a.isAbout(r) && (r.What == statement.GrantEnded || r.What == statement.HostLeft) ||
-		a.entry == "" && r.At > a.Until.Add(Slack)
 }
 
 // checkSessions names the sessions without a recording.
@@ -177,15 +99,13 @@ func (a *Access) checkSessions(m *machine) {
 		switch opened := m.opening(r.Session, r.order()); {
 		case r.What == statement.SessionOpened && a.recordsUnder(r.Policy) && a.countRecordings(m, r) == 0:
 			a.remark(a.withoutRecording(about, r, m.closing(r)))
-		case r.What == statement.CommandRan && opened.Grant != "" && opened.Grant != a.ID:
-			a.remark(about.saying(Elsewhere, "sudo run %s on %s at %s is recorded under %s", r.Session, m.Name, r.At, opened.Grant))
+		case r.What == statement.CommandRan && r.Session != "" && !a.isAbout(opened) && a.recordsUnder(r.Policy) &&
+			(opened.Sequence == 0 || a.countRecordings(m, opened) == 0):
+			a.remark(about.saying(Elsewhere, "sudo run %s on %s at %s began under %s, and no recording of it was found",
+				r.Session, m.Name, r.At, cmp.Or(opened.Grant, "another grant")))
 		case r.What == statement.CommandRan && r.Session == "" && a.recordsUnder(r.Policy) && !a.hasSudoAt(m, r.At):
 			a.remark(about.saying(Unrecorded, "a sudo run on %s at %s has no session and no recording: %s",
 				m.Name, r.At, r.Command))
-		case r.What == statement.ReportsSummed:
-			about.From, about.Until = r.Sum.From, r.At
-			a.remark(about.saying(Summed, "%s had used up its daily budget, and sent only totals %s (logins: %d, "+
-				"sudo runs: %d): a session without a recording would not be detected", m.Name, period(about.From, about.Until), r.Sum.Logins, r.Sum.Runs))
 		case r.What == statement.HostLeft && a.chain.Until(r.Policy.Revision).Current().Recordings != nil:
 			a.checkEntry(about, m, r)
 		}

@@ -155,9 +155,14 @@ func TestWhatTheRecordLacksIsNamed(t *testing.T) {
 			s.reports[1].Anchor, s.reports[2].Anchor = &statement.Anchor{ID: firstID}, &statement.Anchor{ID: firstID, Last: true, Gaps: 1}
 			s.pieces = nil
 		}, "", "unrecorded"},
-		"a sudo run has no session":     {func(s *story) { ran(s, "", 1000) }, "12345", "unrecorded"},
-		"but the time of a recording":   {func(s *story) { ran(s, "", 12); s.reports[1].Service = "sudo" }, "12345", ""},
-		"a sudo run is another grant's": {func(s *story) { ran(s, "s-1", 12); s.reports[0].Grant = "g-" + string(firstID) }, "12345", "elsewhere"},
+		"a sudo run has no session":   {func(s *story) { ran(s, "", 1000) }, "12345", "unrecorded"},
+		"but the time of a recording": {func(s *story) { ran(s, "", 12); s.reports[1].Service = "sudo" }, "12345", ""},
+		"a sudo run is another grant's": {func(s *story) {
+			ran(s, "s-1", 12)
+			s.reports[0].Grant = "g-" + string(firstID)
+			s.reports[1].Session, s.reports[2].Session = "s-2", "s-2"
+			s.reports[1].Grant, s.reports[2].Grant = s.reports[0].Grant, s.reports[0].Grant
+		}, "", "elsewhere"},
 		"the host declares a gap": {func(s *story) {
 			s.pieces[4] = s.seal(5, s.key, nil, output("a"), recording.NewEvent(time.Second, recording.Gap{Bytes: 7, Why: "full"}), output("b"))
 			s.reports[2].Anchor.Newest, s.reports[2].Anchor.Gaps = s.hash(5), 1

@@ -161,8 +161,8 @@ func verifyEntry(c *cli.Connection, view api.EntryView, hosts map[statement.Host
 		return Entry{}, err
 	}
 	left, is := signedLeft.Body.(statement.Report)
-	if !is || left.What != statement.HostLeft || left.Session != report.Session ||
-		signedLeft.Signers[0].Key != opened.Signers[0].Key {
+	_, unsigned := hosts[report.Host].Report(view.Left, statement.HostLeft)
+	if !is || left.What != statement.HostLeft || left.Session != report.Session || e.unverified == nil && unsigned != nil {
 		return Entry{}, errors.New("the logout report belongs to another session or machine")
 	}
 	e.left = left

@@ -124,10 +124,10 @@ func VerifyHostRequest(c *cli.Connection, proof statement.Proof, code statement.
 		report.Deployment != c.Chain().Deployment() {
 		return hostRequest{}, cli.Denied(hint, "the broker's answer does not belong to code %s", code.Display())
 	}
-	host, enrolled := hosts[report.Host]
+	_, unsigned := hosts[report.Host].Report(&proof, statement.CommandRequested)
 	now := c.Clock()
 	switch own := c.OwnAccount(); {
-	case !enrolled || host.Enrolment.Identity != opened.Signers[0].Key:
+	case unsigned != nil:
 		return hostRequest{}, cli.Denied(hint, "the broker's answer for code %s is not signed by the enrolled host %s",
 			code.Display(), report.Host)
 	case !isOwnAccount(c.Person(), own, report.Account):

@@ -14,6 +14,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/client"
+	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/idtoken"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -214,8 +215,7 @@ func chooseGrant(c *cli.Connection, live []client.Request, host client.Host,
 
 // covers reports whether a grant names a host. Labels name only the hosts that the role reaches.
 func covers(g broker.Grant, host client.Host) bool {
-	name, labels := host.Token.Name, host.Token.Labels
-	return g.Names(name, labels) && (len(g.Hosts) > 0 || g.Reach.Selects(name, labels))
+	return hostverify.Names(g, host.Token.Name, host.Token.Labels)
 }
 
 // checkOpens reports why a host refuses a grant, now or once it starts. It leaves out what this machine may be wrong

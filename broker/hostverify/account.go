@@ -1,0 +1,293 @@
+package hostverify
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/audit/verdict"
+	"pim-ssh/broker/statement"
+)
+
+// Slack is how far a host's times may lie outside a window, because clocks differ.
+const Slack = 2 * broker.MaxAhead
+
+// The reasons for which an account is not verified.
+const (
+	Unapproved     verdict.Code = "unapproved"      // nothing proves the grant or break-glass session
+	OutsideGrant   verdict.Code = "outside-grant"   // a host reports sessions of a grant that did not cover it
+	Unconfirmed    verdict.Code = "unconfirmed"     // brokers could have made up a host's enrolment
+	ReportsMissing verdict.Code = "reports-missing" // whole sessions may be missing
+	Summed         verdict.Code = "summed"          // a host sent totals instead of reports
+	Running        verdict.Code = "running"         // a host has not closed its account yet, and still has time to
+	HostsUnknown   verdict.Code = "hosts-unknown"   // labels may select hosts whose reports were not read
+)
+
+// Account is what hosts have reported about one grant or break-glass session, and what is missing from that.
+type Account struct {
+	id          string
+	grant       *Grant // nil for a break-glass session
+	entry       string // the name of that session on its host
+	from, until statement.Time
+	now         statement.Time
+
+	names     []statement.HostName
+	reporters []Reporter
+	gaps      []Gap
+}
+
+// Reporter is a machine that could have honoured a grant, or on which a break-glass session took place.
+type Reporter struct {
+	Host    Host
+	Retired statement.Time // when it was removed, or another machine got its name; zero: never
+	Reports []Report       // all that the fleet has of it, in the order of their numbers; read only
+}
+
+// Gap is something that is missing from an account, or wrong with it.
+type Gap struct {
+	verdict.Reason
+	First, Last uint64 // the numbers of the missing reports, if they are known
+}
+
+// Account applies the rule for "verified" to a grant: every host that could have honoured it has closed its account of
+// it, and no report of that host is missing from the last one before the grant to the one that closes it. A host closes
+// its account by reporting the end of the grant, or in its turn anything that happened after the window.
+//
+// If only is not empty, the account is that of this one host.
+func (f *Fleet) Account(g Grant, now statement.Time, only statement.HostName) Account {
+	a := Account{id: string(g.Body().ID), grant: &g, from: g.from, until: g.until, now: now}
+	if len(g.proofs) == 0 {
+		a.add(Gap{}, Unapproved, "%v", errNoGrant)
+		return a
+	}
+	named, isByLabel := g.hosts()
+	names := []statement.HostName{only}
+	if only == "" {
+		names = slices.Compact(slices.Sorted(slices.Values(slices.AppendSeq(slices.Clone(named), maps.Keys(f.machines)))))
+	}
+	for _, name := range names {
+		f.addHost(&a, name, slices.Contains(named, name), isByLabel)
+	}
+	if isByLabel && only == "" && !f.hasAllHosts {
+		a.add(gapIn("", a.from, a.until), HostsUnknown, "%s selects hosts by label, and only those that reported on it "+
+			"were checked", a.id)
+	}
+	return a
+}
+
+// EntryAccount is Account for a break-glass or console session. Of two machines that had the host's name, the later one
+// counts.
+func (f *Fleet) EntryAccount(host statement.HostName, session string, now statement.Time) Account {
+	a := Account{id: session + "@" + string(host), entry: session, now: now}
+	for _, m := range f.machines[host] {
+		for i := range m.reports {
+			switch r := &m.reports[i].body; {
+			case a.isAbout(r) && r.What == statement.HostEntered:
+				a.from, a.until = r.At, 0
+			case a.isAbout(r) && r.What == statement.HostLeft:
+				a.until = r.At
+			}
+		}
+	}
+	if a.from == 0 {
+		a.until = 0
+		a.add(gapIn(host, 0, 0), Unapproved, "the audit log has no report of %s signed by %s", a.id, host)
+		return a
+	}
+	f.addHost(&a, host, false, false)
+	return a
+}
+
+// addHost checks the machines that had a name.
+func (f *Fleet) addHost(a *Account, name statement.HostName, isNamed, isByLabel bool) {
+	isAccountedFor, isConcerned := !isNamed, isNamed
+	for _, m := range f.machines[name] {
+		hasReported, hasSessions := a.findReports(m)
+		if !hasReported && !isNamed && (!isByLabel || a.wasAbsent(m)) {
+			continue
+		}
+		retired := f.retired(m)
+		isAccountedFor = isAccountedFor || a.changedWhileWaiting(m, retired)
+		switch err := a.checkCovers(m, retired); {
+		case err == nil && (hasReported || m.enrolled <= a.until):
+			isAccountedFor, isConcerned = true, true
+			a.reporters = append(a.reporters, Reporter{m.host, retired, slices.Clip(m.reports)})
+			if doubt := m.host.Doubt(); doubt != nil {
+				a.add(gapIn(name, 0, 0), Unconfirmed, "the identity of %s is not confirmed: %v", name, doubt)
+			}
+			a.checkNumbers(m)
+			a.checkSums(m)
+		case err != nil && hasSessions:
+			isAccountedFor, isConcerned = true, true
+			a.add(gapIn(name, 0, 0), OutsideGrant, "%s reports sessions of %s, which are not shown: %v", name, a.id, err)
+		}
+	}
+	if !isAccountedFor {
+		a.add(gapIn(name, 0, 0), ReportsMissing,
+			"the audit log has no valid enrolment of %s for the time of %s, so nothing is known about that host", name, a.id)
+	}
+	if isConcerned {
+		a.names = append(a.names, name)
+	}
+}
+
+func (a *Account) findReports(m *machine) (hasReported, hasSessions bool) {
+	for i := range m.reports {
+		if r := &m.reports[i].body; a.isAbout(r) {
+			hasReported, hasSessions = true, hasSessions || r.Session != ""
+		}
+	}
+	return hasReported, hasSessions
+}
+
+// wasAbsent reports whether a machine was out of its pool from the request to the end of the grant.
+func (a *Account) wasAbsent(m *machine) bool {
+	return slices.ContainsFunc(m.absences, func(x absence) bool { return x.from < a.grant.Body().Asked && x.until > a.until })
+}
+
+// changedWhileWaiting reports whether a machine left or arrived between the request and the start of the grant. No
+// machine of its name honoured the grant then: a grant names no host that was admitted after its request.
+func (a *Account) changedWhileWaiting(m *machine, retired statement.Time) bool {
+	asked := a.grant.Body().Asked
+	return retired >= asked && retired < a.from || m.host.claim.token.body.AdmittedAt() > asked && m.enrolled <= a.from
+}
+
+func (a *Account) checkCovers(m *machine, retired statement.Time) error {
+	if retired != 0 && retired.Add(Slack) < a.from {
+		return fmt.Errorf("that host was removed or replaced at %s, before %s began", retired, a.id)
+	}
+	if a.grant == nil {
+		return nil
+	}
+	return a.grant.CheckHost(m.host)
+}
+
+// checkNumbers looks for holes in a machine's reports, from the last one that it signed before the access to the first
+// that shows the access to be over. Brokers who hide a whole session cannot hide that.
+func (a *Account) checkNumbers(m *machine) {
+	name := m.host.Name()
+	first, last, isEnded, isBehind := a.span(m)
+	sequence, at := uint64(0), m.enrolled
+	if first > 0 {
+		sequence, at = m.reports[first-1].body.Sequence, m.reports[first-1].body.At
+	}
+	for i := first; i < last; i++ {
+		r := &m.reports[i].body
+		if r.Sequence > sequence+1 {
+			hole := gapIn(name, at, r.At)
+			hole.First, hole.Last = sequence+1, r.Sequence-1
+			reports := fmt.Sprintf("reports %d to %d of %s are", hole.First, hole.Last, name)
+			if hole.First == hole.Last {
+				reports = fmt.Sprintf("report %d of %s is", hole.First, name)
+			}
+			a.add(hole, ReportsMissing, "%s not in the audit log (between %s and %s): whole sessions may be missing",
+				reports, at, max(at, r.At))
+		}
+		sequence, at = r.Sequence, r.At
+	}
+	silent, isOver := gapIn(name, at, 0), a.until != 0 && a.now > a.until.Add(Slack)
+	switch {
+	case isEnded:
+	case isBehind && isOver:
+		a.add(gapIn(name, 0, 0), ReportsMissing, "%s reported the end of %s ahead of earlier reports, some of which have "+
+			"not arrived: whole sessions may be missing", name, a.id)
+	case isBehind:
+		a.add(silent, Running, "%s reported the end of %s ahead of earlier reports: more may arrive", name, a.id)
+	case isOver:
+		a.add(silent, ReportsMissing, "%s has not reported since %s, and never reported the end of %s: whole sessions "+
+			"may be missing", name, at, a.id)
+	default:
+		a.add(silent, Running, "%s has not reported the end of %s: more may arrive", name, a.id)
+	}
+}
+
+// span returns which of a machine's reports must have no hole. isBehind says that the machine sent the end ahead of
+// earlier reports.
+func (a *Account) span(m *machine) (first, last int, isEnded, isBehind bool) {
+	last = len(m.reports)
+	owesEnd := false
+	for i := range m.reports {
+		r := &m.reports[i].body
+		isAbout := a.isAbout(r)
+		switch {
+		case isAbout && r.IsEndAhead():
+			last, isEnded, isBehind = len(m.reports), false, true
+		case isAbout && isEnded:
+			last = i + 1
+		case isEnded:
+		case isBehind && !(isAbout && r.What == statement.GrantEnded): // a later time proves nothing: others overtake too
+		case isAbout && (r.What == statement.GrantEnded || r.What == statement.HostLeft),
+			a.grant != nil && r.At > a.until.Add(Slack) && !r.IsAhead() && (!owesEnd || keepsItsTurn(r)):
+			last, isEnded = i+1, true
+		case a.grant == nil && isAbout && r.What == statement.HostEntered,
+			a.grant != nil && !isAbout && r.Created < a.from:
+			first = i + 1
+		}
+		owesEnd = owesEnd || isAbout && r.Session != ""
+	}
+	return first, last, isEnded, isBehind
+}
+
+// keepsItsTurn reports whether hosts send a report only after all earlier ones. Other kinds may overtake.
+func keepsItsTurn(r *statement.Report) bool {
+	return r.What.IsRoutine() || r.What == statement.SessionRefused || r.What == statement.HostPrivileges
+}
+
+// checkSums names the times for which a machine only counted sessions.
+func (a *Account) checkSums(m *machine) {
+	for i := range m.reports {
+		if r := &m.reports[i].body; r.What == statement.ReportsSummed && a.isAbout(r) {
+			a.add(gapIn(r.Host, r.Sum.From, r.At), Summed, "%s had used up its daily budget, and sent only totals between "+
+				"%s and %s (logins: %d, sudo runs: %d): a session without a recording would not be detected",
+				r.Host, r.Sum.From, max(r.Sum.From, r.At), r.Sum.Logins, r.Sum.Runs)
+		}
+	}
+}
+
+func (a *Account) isAbout(r *statement.Report) bool {
+	if a.grant == nil {
+		return r.Grant == "" && r.Session == a.entry
+	}
+	return r.Grant == a.id
+}
+
+func gapIn(host statement.HostName, from, until statement.Time) Gap {
+	return Gap{Reason: verdict.Reason{Host: host, From: from, Until: until}}
+}
+
+func (a *Account) add(gap Gap, code verdict.Code, format string, args ...any) {
+	gap.State, gap.Code, gap.Text = verdict.Incomplete, code, fmt.Sprintf(format, args...)
+	if code == Unapproved || code == OutsideGrant {
+		gap.State = verdict.Failed
+	}
+	if a.grant != nil {
+		gap.Grant = a.grant.Body().ID
+	}
+	a.gaps = append(a.gaps, gap)
+}
+
+// Verdict returns verified if the account has no gap.
+func (a Account) Verdict() verdict.Verdict {
+	if a.from == 0 && len(a.gaps) == 0 {
+		return verdict.Verdict{}
+	}
+	var reasons []verdict.Reason
+	for _, gap := range a.gaps {
+		reasons = append(reasons, gap.Reason)
+	}
+	return verdict.Of(reasons...)
+}
+
+// Gaps returns what is missing or wrong.
+func (a Account) Gaps() []Gap { return slices.Clone(a.gaps) }
+
+// Hosts returns the names of the hosts that the account depends on, sorted.
+func (a Account) Hosts() []statement.HostName { return slices.Clone(a.names) }
+
+// Reporters returns the machines whose reports count, by name and then by age.
+func (a Account) Reporters() []Reporter { return slices.Clone(a.reporters) }
+
+// Window returns when the access began and ended. Both are zero if nothing proves it, and until is zero for a
+// break-glass session whose end was not reported.
+func (a Account) Window() (from, until statement.Time) { return a.from, a.until }

@@ -1,0 +1,181 @@
+package hostverify
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/poolenrol"
+	"pim-ssh/broker/statement"
+)
+
+// Claim is an enrolment with valid signatures, which anybody can make. Verify checks whose they are. The two steps are
+// separate so that a caller can keep the result of the costly first one while the policy changes.
+type Claim struct {
+	proof     statement.Proof
+	enrolment statement.Enrolment
+	token     Token
+}
+
+// OpenEnrolment checks the signatures of an enrolment and of its token, and that both are for the same host.
+func OpenEnrolment(p statement.Proof) (Claim, error) {
+	opened, err := statement.Open(p)
+	if err != nil {
+		return Claim{}, err
+	}
+	enrolment, fits := opened.Body.(statement.Enrolment)
+	if !fits {
+		return Claim{}, errors.New("it is not an enrolment")
+	}
+	signed, err := statement.Open(enrolment.Token)
+	if err != nil {
+		return Claim{}, err
+	}
+	token, _ := signed.Body.(statement.HostToken) // the first Open has checked its kind
+	return Claim{p, enrolment, Token{token, signed}}, nil
+}
+
+// Unverified returns what the enrolment and its token claim.
+func (c Claim) Unverified() (statement.Enrolment, statement.HostToken) {
+	return c.enrolment, c.token.body
+}
+
+// ErrNotPinned is the error for an enrolment that the stewards left out when they pinned a former operator's hosts.
+var ErrNotPinned = errors.New("a former operator's key signed it, and the stewards have not pinned it")
+
+// Host is a machine whose enrolment is genuine, unless it has a Doubt.
+type Host struct {
+	claim  Claim
+	labels []labelsUntil // the oldest first; only a pool's labels change
+	doubt  error
+}
+
+// labelsUntil are a host's labels up to and including a policy revision.
+type labelsUntil struct {
+	labels   map[string]string
+	revision uint64
+}
+
+// Verify checks that an operator or a pool admitted the host, under the policy revision that its token names.
+//
+// isKnown says that the caller has verified this machine before. It then remains genuine after its operator has left,
+// or its cloud provider has replaced the key that signed its token.
+func (c Claim) Verify(t Trust, isKnown bool) (Host, error) {
+	token := c.token.body
+	switch {
+	case token.Name == "":
+		return Host{}, errors.New("it is not an enrolment")
+	case token.Deployment != t.Chain.Deployment():
+		return Host{}, errors.New("its token is for another deployment")
+	case t.Chain.Place(token.Policy) != policy.Known:
+		return Host{}, fmt.Errorf("its token refers to a policy revision %d that does not belong to this deployment",
+			token.Policy.Revision)
+	}
+	check := c.checkOperator
+	if token.Pool != "" {
+		check = c.checkPool
+	}
+	doubt, err := check(t, isKnown)
+	if err != nil {
+		return Host{}, err
+	}
+	return Host{c, labelsOf(t.Chain, token), doubt}, nil
+}
+
+func (c Claim) checkOperator(t Trust, isKnown bool) (doubt, err error) {
+	token := c.token.body
+	then := t.Chain.Until(token.Policy.Revision).Current()
+	if c.token.checkSigner(then) != nil {
+		return nil, fmt.Errorf("its token is signed by %s, who was not an operator with the key %s", token.Person,
+			c.token.Signer().Fingerprint())
+	}
+	if err := poolenrol.CheckOutside(then, token); err != nil || isKnown {
+		return nil, err
+	}
+	switch t.Chain.BackingOf(c.proof, c.token.Signer(), token.Policy.Revision) {
+	case policy.Backed:
+		return nil, nil
+	case policy.Unpinned:
+		return errors.New("its enrolment token was signed by a former operator's key; stewards can confirm the " +
+			"host with pim-ssh policy sign --pin-hosts"), nil
+	default:
+		return nil, ErrNotPinned
+	}
+}
+
+func (c Claim) checkPool(t Trust, isKnown bool) (doubt, err error) {
+	token := c.token.body
+	admitted := t.Chain.Until(token.Policy.Revision)
+	if t.CurrentPools {
+		admitted = t.Chain
+	}
+	if err := c.token.checkSigner(admitted.Current()); err != nil || isKnown {
+		return nil, err
+	}
+	if c.token.checkSigner(t.Chain.Current()) != nil {
+		doubt = fmt.Errorf("pool %s no longer accepts its token, so the token could have been signed at any time", token.Pool)
+	}
+	if err = c.token.checkProvider(admitted); err == nil || c.token.checkProvider(t.Chain) == nil {
+		return doubt, nil
+	}
+	for revision := admitted.Ref().Revision; revision <= t.newest(); revision++ {
+		if c.token.checkProvider(t.Chain.Until(revision)) == nil {
+			return doubt, nil
+		}
+		if len(t.LoggedKeys) > 0 && c.token.checkProvider(t.withLoggedKeys(revision)) == nil {
+			return fmt.Errorf("the brokers report that the key which signed its token belonged to %s, but this is unverified",
+				token.SignIn.Issuer), nil
+		}
+	}
+	return nil, err
+}
+
+// labelsOf returns the labels that a host has had. A host keeps its labels when its pool leaves the policy.
+func labelsOf(c policy.Chain, token statement.HostToken) (all []labelsUntil) {
+	if token.Pool == "" {
+		return []labelsUntil{{token.Labels, c.Ref().Revision}}
+	}
+	for revision := token.Policy.Revision; revision <= c.Ref().Revision; revision++ {
+		doc, _ := c.At(revision)
+		pool, isListed := doc.Pools[token.Pool]
+		if isListed && (len(all) == 0 || !maps.Equal(all[len(all)-1].labels, pool.Labels)) {
+			all = append(all, labelsUntil{labels: pool.Labels})
+		}
+		if len(all) > 0 {
+			all[len(all)-1].revision = revision
+		}
+	}
+	return all
+}
+
+// Name returns the host's name.
+func (h Host) Name() statement.HostName { return h.claim.enrolment.Host }
+
+// Identity returns the key that signs the host's reports and recordings.
+func (h Host) Identity() statement.Key { return h.claim.enrolment.Identity }
+
+// Enrolment returns what the host signed.
+func (h Host) Enrolment() statement.Enrolment { return h.claim.enrolment }
+
+// Proof returns the signed enrolment.
+func (h Host) Proof() statement.Proof { return h.claim.proof }
+
+// Token returns the host's token. In a pool, it has the labels that the policy gave the pool last.
+func (h Host) Token() Token {
+	token := h.claim.token
+	if len(h.labels) > 0 {
+		token.body.Labels = h.labels[len(h.labels)-1].labels
+	}
+	return token
+}
+
+// Doubt returns why brokers could have made the enrolment up, and nil if they could not.
+func (h Host) Doubt() error {
+	if h.Name() == "" {
+		return errNoHost
+	}
+	return h.doubt
+}
+
+var errNoHost = errors.New("the host has no verified enrolment")

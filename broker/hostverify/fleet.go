@@ -1,0 +1,149 @@
+package hostverify
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// Fleet collects the verified enrolments, removals and reports of hosts. Add removals first, then enrolments and drops
+// in the order of the audit log, then reports.
+type Fleet struct {
+	trust       Trust
+	hasAllHosts bool
+	machines    map[statement.HostName][]*machine // the oldest first
+	known       map[statement.HostName][]statement.Enrolment
+	removed     map[machineKey]statement.Time
+}
+
+// machine is one identity that was enrolled under a host's name.
+type machine struct {
+	host     Host
+	enrolled statement.Time
+	absences []absence
+	reports  []Report // in the order of their numbers
+}
+
+type machineKey struct {
+	name     statement.HostName
+	identity statement.Key
+}
+
+// absence is a time for which brokers had dropped a host from its pool.
+type absence struct{ from, until statement.Time }
+
+// NewFleet returns an empty fleet. known are the enrolments that the caller has verified before. hasAllHosts says that
+// the caller adds every host that a grant's labels may select, and not only those that it knows to be concerned.
+func NewFleet(t Trust, known []statement.Enrolment, hasAllHosts bool) *Fleet {
+	f := &Fleet{trust: t, hasAllHosts: hasAllHosts, machines: map[statement.HostName][]*machine{},
+		known: map[statement.HostName][]statement.Enrolment{}, removed: map[machineKey]statement.Time{}}
+	for _, e := range known {
+		f.known[e.Host] = append(f.known[e.Host], e)
+	}
+	return f
+}
+
+// AddRemoval adds an operator's removal of a host. It ignores one that is forged, or that a former operator may have
+// signed after leaving. A removal also confirms the machine that it names, because stewards pin no host that is gone.
+func (f *Fleet) AddRemoval(p statement.Proof) {
+	r, err := VerifyRemoval(f.trust.Chain, p)
+	if err == nil && f.trust.Chain.BackingOf(p, r.signer, r.body.Policy.Revision) == policy.Backed {
+		f.removed[machineKey{r.body.Name, r.body.Identity}] = r.body.Created
+	}
+}
+
+// AddEnrolment verifies and adds an enrolment. A host of a pool has many, and one without a doubt confirms the machine.
+func (f *Fleet) AddEnrolment(p statement.Proof) error {
+	claim, err := OpenEnrolment(p)
+	if err != nil {
+		return err
+	}
+	e := claim.enrolment
+	_, isRemoved := f.removed[machineKey{e.Host, e.Identity}]
+	isKnown := slices.ContainsFunc(f.known[e.Host], func(k statement.Enrolment) bool { return k.Identity == e.Identity })
+	host, err := claim.Verify(f.trust, isKnown || isRemoved)
+	if err != nil {
+		return err
+	}
+	m := f.machine(e.Host, e.Identity)
+	if m == nil {
+		f.machines[e.Host] = append(f.machines[e.Host], &machine{host: host, enrolled: e.Created})
+		slices.SortFunc(f.machines[e.Host], func(x, y *machine) int {
+			return cmp.Or(cmp.Compare(x.enrolled, y.enrolled), cmp.Compare(x.host.Identity(), y.host.Identity()))
+		})
+		return nil
+	}
+	if host.doubt == nil {
+		m.host.doubt = nil
+	}
+	for i := range m.absences {
+		m.absences[i].until = min(m.absences[i].until, e.Created)
+	}
+	return nil
+}
+
+// AddDrop notes that brokers dropped a host from its pool, and sent it no grants until it enrolled again. Nobody signs
+// that, but without it every instance that ever left a pool would owe an account of every later grant.
+func (f *Fleet) AddDrop(name statement.HostName, identity statement.Key, at statement.Time) {
+	if m := f.machine(name, identity); m != nil && m.host.claim.token.body.Pool != "" {
+		m.absences = append(m.absences, absence{at, broker.Never})
+	}
+}
+
+// AddReport verifies and adds a report, or all reports of a batch.
+func (f *Fleet) AddReport(p statement.Proof) error {
+	body, opened, err := broker.OpenStatement[statement.Report](f.trust.Chain, p)
+	if err != nil {
+		return err
+	}
+	m := f.machine(body.Host, opened.Signers[0].Key)
+	if m == nil {
+		return fmt.Errorf("it is signed by %s, which was never enrolled as that host", opened.Signers[0].Key.Fingerprint())
+	}
+	report, err := m.host.report(opened)
+	if err != nil {
+		return err
+	}
+	at := len(m.reports)
+	for at > 0 && m.reports[at-1].body.Sequence > body.Sequence {
+		at--
+	}
+	var unpacked []Report
+	for place, one := range report.body.Each() {
+		unpacked = append(unpacked, Report{one, place})
+	}
+	m.reports = slices.Insert(m.reports, at, unpacked...)
+	return nil
+}
+
+func (f *Fleet) machine(name statement.HostName, identity statement.Key) *machine {
+	for _, m := range f.machines[name] {
+		if m.host.Identity() == identity {
+			return m
+		}
+	}
+	return nil
+}
+
+// retired returns when a machine was removed, or another got its name; zero if neither happened. Brokers can hide a
+// removal, and the key of a discarded machine is easier to get than that of a running one.
+func (f *Fleet) retired(m *machine) statement.Time {
+	name, identity := m.host.Name(), m.host.Identity()
+	retired := f.removed[machineKey{name, identity}]
+	replace := func(by statement.Key, at statement.Time) {
+		if by != identity && m.enrolled < at {
+			retired = min(cmp.Or(retired, at), at)
+		}
+	}
+	for _, other := range f.machines[name] {
+		replace(other.host.Identity(), other.enrolled)
+	}
+	for _, e := range f.known[name] {
+		replace(e.Identity, e.Created)
+	}
+	return retired
+}

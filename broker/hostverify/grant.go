@@ -1,0 +1,206 @@
+package hostverify
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// Grant is a grant that its signed messages proved under some policy revision, even if they no longer do.
+type Grant struct {
+	trust       Trust
+	proofs      []proof           // the first is under the oldest revision; AsOpened may add another
+	reaches     []policy.Selector // the hosts of the role, in each revision since that differs
+	continued   []broker.GrantID  // the grant and its extensions
+	from, until statement.Time
+}
+
+// proof is what a set of signed messages gives under one revision.
+type proof struct {
+	grant   broker.Grant
+	dossier broker.Dossier
+	chain   policy.Chain
+}
+
+var errNoGrant = errors.New("no grant was proved")
+
+// ProveGrant proves a grant under the oldest revision that allows it, because later revisions can only shorten it. It
+// ignores whether the grant has ended. It refuses a grant with an approval that fails CheckApprovals.
+//
+// Logged keys are enough for the SSO tokens of users: hosts fetch their own before they start a session.
+func ProveGrant(t Trust, d broker.Dossier) (Grant, error) {
+	d.Ended = nil
+	p, err := t.firstProof(d, func(broker.Grant) bool { return true })
+	if err == nil {
+		err = CheckApprovals(t, d)
+	}
+	if err != nil {
+		return Grant{}, err
+	}
+	g := Grant{trust: t, proofs: []proof{p}, continued: []broker.GrantID{p.grant.ID}, from: p.grant.From, until: p.grant.Until}
+	for revision := p.chain.Ref().Revision; revision <= t.newest(); revision++ {
+		doc, _ := t.Chain.At(revision)
+		role, exists := doc.Roles[p.grant.Role]
+		if exists && (g.reaches == nil || !reflect.DeepEqual(g.reaches[len(g.reaches)-1], role.Hosts)) {
+			g.reaches = append(g.reaches, role.Hosts)
+		}
+	}
+	return g, nil
+}
+
+// firstProof returns the oldest revision under which signed messages prove a grant that fits.
+func (t Trust) firstProof(d broker.Dossier, fits func(broker.Grant) bool) (proof, error) {
+	request, _, first := broker.OpenStatement[statement.Request](t.Chain, d.Request)
+	if first != nil {
+		return proof{}, first
+	}
+	for revision := request.Policy.Revision; revision <= t.newest(); revision++ {
+		then := t.withLoggedKeys(revision)
+		g, err := broker.Prove(then, d)
+		if err == nil && fits(g) {
+			return proof{g, d, then}, nil
+		}
+		if err == nil {
+			err = errors.New("they prove a different user, role, hosts or time window")
+		}
+		if first == nil || broker.KindOf(first) == broker.Unavailable { // an approval names a later revision
+			first = err
+		}
+	}
+	return proof{}, first
+}
+
+// CheckApprovals refuses an approval that was not valid under any revision since the request. Hosts let such an
+// approval narrow a grant, which is safe for them. A reader who did so would stop looking for the rest of the grant.
+func CheckApprovals(t Trust, d broker.Dossier) error {
+	request, _, err := broker.OpenStatement[statement.Request](t.Chain, d.Request)
+	if err != nil {
+		return err
+	}
+	for _, p := range d.Decisions {
+		decision, _, err := broker.OpenStatement[statement.Decision](t.Chain, p)
+		if err != nil {
+			return err
+		}
+		alone := broker.Dossier{Request: d.Request, Decisions: []statement.Proof{p}}
+		isValid := decision.Verdict != statement.Approve
+		for revision := max(request.Policy.Revision, decision.Policy.Revision); !isValid && revision <= t.newest(); revision++ {
+			checked, err := broker.CheckDossier(t.withLoggedKeys(revision), alone)
+			if err == nil {
+				checked.DropApprovals(func(broker.Approval) bool { isValid = true; return false })
+			}
+		}
+		if !isValid {
+			return fmt.Errorf("it has an approval in the name of %s, whose signer could not approve this request", decision.Person)
+		}
+	}
+	return nil
+}
+
+// AsOpened checks that the signed messages also prove the grant as brokers say that they opened it. That may be under
+// a later revision, or without the approvals of a user who was blocked in the meantime. The result covers the hosts and
+// times of both readings, so brokers cannot narrow a grant by what they say.
+func (g Grant) AsOpened(opened broker.Grant) (Grant, error) {
+	if len(g.proofs) == 0 {
+		return Grant{}, errNoGrant
+	}
+	fits := func(p broker.Grant) bool {
+		return p.Person == opened.Person && p.Role == opened.Role && slices.Equal(p.Hosts, opened.Hosts) &&
+			maps.Equal(p.Labels, opened.Labels) && p.From == opened.From && p.Until == opened.Until
+	}
+	if fits(g.Body()) {
+		return g, nil
+	}
+	d := g.proofs[0].dossier
+	p, err := g.trust.firstProof(d, fits)
+	for i := 0; err != nil && i < len(d.Decisions); i++ {
+		fewer := d
+		fewer.Decisions = slices.Delete(slices.Clone(d.Decisions), i, i+1)
+		if without, refused := g.trust.firstProof(fewer, fits); refused == nil {
+			p, err = without, nil
+		}
+	}
+	if err != nil {
+		return Grant{}, err
+	}
+	g.proofs, g.from, g.until = []proof{g.proofs[0], p}, min(g.from, p.grant.From), max(g.until, p.grant.Until)
+	return g, nil
+}
+
+// ExtendedBy prolongs the window if next extends this grant, or one of its extensions: sessions continue under it.
+func (g Grant) ExtendedBy(next Grant) Grant {
+	if n := next.Body(); n.Person == g.Body().Person && slices.Contains(g.continued, n.Extends) {
+		g.continued, g.until = append(slices.Clip(g.continued), n.ID), max(g.until, next.until)
+	}
+	return g
+}
+
+func (g Grant) last() (p proof) {
+	if len(g.proofs) > 0 {
+		p = g.proofs[len(g.proofs)-1]
+	}
+	return p
+}
+
+// Body returns the grant; after AsOpened, as brokers opened it.
+func (g Grant) Body() broker.Grant { return g.last().grant }
+
+// Dossier returns the signed messages that prove Body.
+func (g Grant) Dossier() broker.Dossier { return g.last().dossier }
+
+// Chain returns the policy history up to the revision that proves Body.
+func (g Grant) Chain() policy.Chain { return g.last().chain }
+
+// Window returns the time in which the grant's sessions may have run, including its extensions.
+func (g Grant) Window() (from, until statement.Time) { return g.from, g.until }
+
+// hosts returns the hosts that the grant names, and whether labels select others.
+func (g Grant) hosts() (named []statement.HostName, isByLabel bool) {
+	for _, p := range g.proofs {
+		named, isByLabel = append(named, p.grant.Hosts...), isByLabel || len(p.grant.Hosts) == 0
+	}
+	return named, isByLabel
+}
+
+// CheckHost returns nil if a host could have honoured the grant. Hosts follow the newest revision, so that includes
+// the labels which a later revision gave its pool, and the hosts which a later revision gave the role.
+func (g Grant) CheckHost(h Host) error {
+	if len(g.proofs) == 0 {
+		return errNoGrant
+	}
+	err := errNoHost
+	for _, p := range g.proofs {
+		for i, l := range h.labels {
+			if l.revision < p.chain.Ref().Revision && i < len(h.labels)-1 {
+				continue
+			}
+			for _, reach := range g.reaches {
+				p.grant.Reach = reach
+				host := broker.Host{Name: h.Name(), Labels: l.labels, Admitted: h.claim.token.body.AdmittedAt()}
+				if err = CheckHost(p.grant, host); err == nil {
+					return nil
+				}
+			}
+		}
+	}
+	return err
+}
+
+// CheckHost returns an error if a grant never applies to a host, under the one revision that proved it. It applies the
+// hosts' own rule to the first moment of the window, as if the policy did not expire and nobody had ended the grant.
+func CheckHost(g broker.Grant, h broker.Host) error {
+	g.Newest, g.Expires, g.Ended = g.From, g.Until, nil
+	return g.LiveOn(h, g.From)
+}
+
+// Names reports whether a grant is meant for a host: it lists the host, or its labels and its role select the host.
+// CheckHost says whether the host would honour it.
+func Names(g broker.Grant, name statement.HostName, labels map[string]string) bool {
+	return g.Names(name, labels) && (len(g.Hosts) > 0 || g.Reach.Selects(name, labels))
+}

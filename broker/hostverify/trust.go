@@ -1,0 +1,35 @@
+package hostverify
+
+import (
+	"slices"
+
+	"pim-ssh/broker/policy"
+)
+
+// Trust is what a reader verifies enrolments and grants against.
+type Trust struct {
+	// Chain is the policy history, with those keys of identity providers that the reader has fetched itself.
+	Chain policy.Chain
+	// LoggedKeys are identity providers' keys as brokers logged them. A host that depends on them has a Doubt.
+	LoggedKeys []policy.KeySet
+	// CurrentPools accepts only those hosts of pools that the newest revision admits. It is for a caller who is about
+	// to connect to a host, and not for one who reads about the past.
+	CurrentPools bool
+}
+
+// withLoggedKeys returns the policy history up to a revision, with both the fetched and the logged keys.
+func (t Trust) withLoggedKeys(revision uint64) policy.Chain {
+	then := t.Chain.Until(revision)
+	if len(t.LoggedKeys) == 0 {
+		return then
+	}
+	sets := slices.Clone(t.LoggedKeys)
+	for _, issuer := range then.Current().Issuers {
+		if issuer.KeysURL != "" {
+			sets = append(sets, policy.KeySet{From: issuer.KeySource(), Keys: then.KeysOf(issuer)})
+		}
+	}
+	return then.WithKeys(sets)
+}
+
+func (t Trust) newest() uint64 { return t.Chain.Ref().Revision }

@@ -1,0 +1,156 @@
+package verify
+
+import (
+	"errors"
+	"slices"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/hostverify"
+	"pim-ssh/broker/statement"
+)
+
+// Log is events whose signatures were checked once, for any number of grants and entries.
+type Log struct {
+	trust      hostverify.Trust
+	fleet      *hostverify.Fleet
+	only       statement.HostName
+	now        statement.Time
+	dossiers   map[broker.GrantID]broker.Dossier
+	opened     map[broker.GrantID]*event.GrantOpened
+	extensions map[broker.GrantID][]broker.GrantID // as requests claim
+	forgeries  []forgery
+}
+
+// forgery is an enrolment or a report that failed verification.
+type forgery struct {
+	Remark
+	report *statement.Report // what it claims; nil for an enrolment
+}
+
+// NewLog verifies the events of an input. It does not use ID and Listed.
+func NewLog(in Input) *Log {
+	l := &Log{trust: hostverify.Trust{Chain: in.Chain}, only: in.Host, now: in.Now,
+		dossiers: map[broker.GrantID]broker.Dossier{}, opened: map[broker.GrantID]*event.GrantOpened{},
+		extensions: map[broker.GrantID][]broker.GrantID{}}
+	removals := slices.Clone(in.Removals)
+	for _, e := range in.Events {
+		switch e := e.(type) {
+		case *event.ProviderKeysChanged:
+			l.trust.LoggedKeys = append(l.trust.LoggedKeys, e.Set)
+		case *event.HostRemoved:
+			removals = append(removals, e.Proof)
+		case *event.RequestFiled:
+			l.addRequest(e.Proof)
+		case *event.DecisionFiled:
+			if d, isFiled := l.dossiers[e.Request.Stem().Grant()]; isFiled {
+				d.Decisions = append(d.Decisions, e.Proof)
+				l.dossiers[e.Request.Stem().Grant()] = d
+			}
+		case *event.GrantOpened:
+			l.opened[e.Grant.ID] = e
+		}
+	}
+	l.fleet = hostverify.NewFleet(l.trust, in.Known, in.AllHosts)
+	for _, p := range removals {
+		l.fleet.AddRemoval(p)
+	}
+	for _, e := range in.Events {
+		switch e := e.(type) {
+		case *event.HostEnrolled:
+			l.addEnrolment(e.Header, e.Host, e.Proof)
+		case *event.HostRenewed:
+			l.addEnrolment(e.Header, e.Host, e.Proof)
+		case *event.HostDropped:
+			l.fleet.AddDrop(e.Host, e.Identity, e.At)
+		}
+	}
+	for _, e := range in.Events {
+		if e, is := e.(*event.HostReported); is && (in.Host == "" || e.Host == in.Host) {
+			l.addReport(e)
+		}
+	}
+	return l
+}
+
+func (l *Log) addRequest(p statement.Proof) {
+	id := broker.StemOf(p.Hash()).Grant()
+	if _, isFiled := l.dossiers[id]; isFiled {
+		return
+	}
+	l.dossiers[id] = broker.Dossier{Request: p}
+	var claimed statement.Request
+	if statement.DecodeStrict(p.Payload, &claimed) == nil && claimed.Extends != "" {
+		extended := broker.GrantID(claimed.Extends)
+		l.extensions[extended] = append(l.extensions[extended], id)
+	}
+}
+
+func (l *Log) addEnrolment(e event.Header, host statement.HostName, p statement.Proof) {
+	if err := l.fleet.AddEnrolment(p); err != nil {
+		l.forgeries = append(l.forgeries, forgery{Remark: Remark{Host: host, From: e.At}.saying(Forged,
+			"the enrolment of %s in event %d is forged: %v", host, e.Index, err)})
+	}
+}
+
+func (l *Log) addReport(e *event.HostReported) {
+	if err := l.fleet.AddReport(e.Proof); err != nil {
+		claimed := claimedIn(e)
+		l.forgeries = append(l.forgeries, forgery{Remark{Host: e.Host, Session: claimed.Session, From: e.At}.saying(Forged,
+			"the report %q of %s in event %d is forged: %v", claimed.What, e.Host, e.Index, err), &claimed})
+	}
+}
+
+// claimedIn reads a report without verifying it.
+func claimedIn(e *event.HostReported) (r statement.Report) {
+	_ = statement.DecodeStrict(e.Proof.Payload, &r) // what does not decode is about nothing
+	return r
+}
+
+// tellForgeries names the forged reports about an access, and the forged enrolments of hosts that it may have had.
+// Another forged report only leaves a hole.
+func (l *Log) tellForgeries(a *Access) {
+	for _, f := range l.forgeries {
+		if f.report != nil && a.isAbout(placed{Report: *f.report}) ||
+			f.report == nil && (a.IsByLabel() || slices.Contains(a.hosts, f.Host)) {
+			a.remark(f.Remark)
+		}
+	}
+}
+
+// proveGrant proves a grant from its signed messages, and follows its extensions.
+func (l *Log) proveGrant(a *Access) error {
+	id := broker.GrantID(a.ID)
+	d, isFiled := l.dossiers[id]
+	if !isFiled {
+		return errors.New("its request is missing")
+	}
+	proof, err := hostverify.ProveGrant(l.trust, d)
+	if err != nil {
+		return err
+	}
+	a.revision = proof.Chain().Ref().Revision
+	if opened := l.opened[id]; opened != nil {
+		if asOpened, err := proof.AsOpened(opened.Grant); err == nil {
+			proof = asOpened
+		} else {
+			a.remark(Remark{}.saying(Unapproved, "the signed request and approvals do not prove %s as brokers opened it: %v", id, err))
+		}
+	}
+	for waiting := slices.Clone(l.extensions[id]); len(waiting) > 0; waiting = waiting[1:] {
+		next, err := hostverify.ProveGrant(l.trust, l.dossiers[waiting[0]])
+		if err == nil {
+			proof, waiting = proof.ExtendedBy(next), append(waiting, l.extensions[waiting[0]]...)
+		} else if l.opened[waiting[0]] != nil {
+			a.remark(Remark{}.saying(Unapproved, "the signed messages in the audit log do not prove the extension %s: %v",
+				waiting[0], err))
+		}
+	}
+	g := proof.Body()
+	a.Grant, a.Proof, a.Who = &g, proof, string(g.Person)
+	if g.Extends != "" {
+		a.remark(Remark{}.saying(Elsewhere, "%s extends %s: sessions that began earlier are recorded under that grant",
+			g.ID, g.Extends))
+	}
+	return nil
+}

@@ -1,0 +1,84 @@
+package verify
+
+import (
+	"slices"
+	"strings"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/audit/verdict"
+)
+
+// Reason returns the remark as a reason for a verdict, with the remark's kind as its code. It returns false for a remark
+// that does not mean that anything is missing or wrong.
+func (r Remark) Reason() (verdict.Reason, bool) {
+	reason := verdict.Reason{State: verdict.Failed, Code: verdict.Code(r.Kind), Host: r.Host, From: r.From, Until: r.Until,
+		Text: r.Text}
+	switch r.Kind {
+	case NoCommand, Unavailable:
+		return verdict.Reason{}, false
+	case Elsewhere:
+		if r.Host == "" { // the grant extends another, which has the sessions that began earlier
+			return verdict.Reason{}, false
+		}
+		reason.State = verdict.Incomplete
+	case Unconfirmed, ReportsMissing, Summed, Unrecorded, Missing, Unanchored, Cut, Gap, Unreadable, Running, Expired:
+		reason.State = verdict.Incomplete
+	}
+	return reason, true
+}
+
+// Verdict sums up the remarks, and what Read has found in each recording. A recording that was not read to its end
+// counts by what the audit log says of it, so the verdict is then not about its chunks.
+func (a *Access) Verdict() verdict.Verdict {
+	reasons := slices.Clone(a.limits)
+	for _, r := range a.Remarks {
+		reasons = a.appendReason(reasons, r)
+	}
+	for _, rec := range a.Recordings {
+		reasons = append(reasons, rec.reasons...)
+		if !rec.isRead {
+			reasons = a.appendReason(reasons, a.judgeByAnchors(rec))
+		}
+	}
+	if a.From == 0 && len(reasons) == 0 {
+		return verdict.Verdict{}
+	}
+	return verdict.Of(reasons...)
+}
+
+// judgeByAnchors returns what the newest anchor of a recording shows to be missing; the zero remark if nothing is.
+func (a *Access) judgeByAnchors(rec *Recording) Remark {
+	anchor, report := rec.newestAnchor()
+	about := Remark{Host: rec.Host, Session: rec.Session, Recording: rec.ID, From: rec.Began}
+	switch {
+	case anchor.Last && anchor.Pieces == 0:
+		return about.saying(Unrecorded, "%s could not record session %s: %s", rec.Host, rec.Session, report.Why)
+	case anchor.Gaps > 0:
+		return about.saying(Gap, "%s reports gaps in the recording of %s, %d in all: %s", rec.Host, rec.Session, anchor.Gaps,
+			report.Why)
+	case anchor.Last:
+		return Remark{}
+	}
+	about.From = max(about.From, report.At)
+	if a.isOver() {
+		return about.saying(Cut, "%s never reported the end of the recording of %s", rec.Host, rec.Session)
+	}
+	return about.saying(Running, "the recording of %s on %s is not finished", rec.Session, rec.Host)
+}
+
+func (a *Access) appendReason(reasons []verdict.Reason, r Remark) []verdict.Reason {
+	reason, counts := r.Reason()
+	if !counts || r.Kind == "" {
+		return reasons
+	}
+	reason.Grant = a.grantID()
+	return append(reasons, reason)
+}
+
+// grantID returns the id of a grant, and nothing for an entry.
+func (a *Access) grantID() broker.GrantID {
+	if strings.Contains(a.ID, "@") {
+		return ""
+	}
+	return broker.GrantID(a.ID)
+}
