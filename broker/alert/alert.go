@@ -23,8 +23,9 @@ type Alert struct {
 	Host     statement.HostName `json:"host,omitzero"`
 	Request  broker.RequestID   `json:"request,omitzero"`
 	Network  string             `json:"network,omitzero"`
-	Text     string             `json:"text"` // may quote people and hosts
-	Next     string             `json:"next"` // the command to type
+	Text     string             `json:"text"`           // may quote people and hosts
+	Next     string             `json:"next"`           // the command to type
+	Drill    bool               `json:"drill,omitzero"` // read it through IsDrill; clients before 0.4.0 refuse it
 
 	AcknowledgedBy statement.Person `json:"acknowledged_by,omitzero"`
 }
@@ -33,7 +34,7 @@ type Alert struct {
 func (a Alert) Summary() summary.Event {
 	row := summary.Event{ID: a.ID.String(), Index: a.ID.Event, At: a.At, Kind: summary.KindAlert,
 		Detail: string(a.Rule), Severity: a.Severity, Person: a.Person, Role: a.Role, Request: a.Request, What: a.Text,
-		Next: a.Next}
+		Next: a.Next, Drill: a.IsDrill()}
 	if a.Host != "" {
 		row.Hosts = []statement.HostName{a.Host}
 	}

@@ -3,7 +3,7 @@
 // an alert.
 //
 // An alert's text is written once, when it is raised, and is then saved and copied between brokers of different
-// releases. Never compare it, except with DrillPrefix.
+// releases. Never compare it: give the alert a field, as for IsDrill.
 //
 // Read detector.go first. The rules are in requests.go, hosts.go, deployment.go and hourly.go, their defaults in
 // broker/policy/alerts.go, and their description in pim-ssh-alerts(7).

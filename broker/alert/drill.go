@@ -2,6 +2,7 @@ package alert
 
 import (
 	"slices"
+	"strings"
 
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
@@ -11,12 +12,17 @@ import (
 
 // A drill rings once, at its first entry, with the rule and severity of a real one. Its entries wait for a review.
 // Neither the host nor the custodians can call an entry a drill, because a thief has the same keys.
-const drillText = DrillPrefix + "%s: custodians logged in to %s by break-glass: %s; the drill's other sessions raise " +
-	"no alert, and are reviewed together as %s"
+const drillText = drillPrefix + "%s: custodians logged in to %s by break-glass: %s; the drill's other " +
+	"sessions raise no alert, and are reviewed together as %s"
 
-// DrillPrefix begins the text of a drill's alert, and of no other alert for an entry. Do not reword it: notify looks
-// for it in alerts that earlier releases raised and saved.
-const DrillPrefix = "drill, announced by "
+// drillPrefix must not change: brokers of 0.3.0 look for it in the alerts that they copy from others.
+const drillPrefix = "drill, announced by "
+
+// IsDrill reports whether the alert is for the first session of an announced drill. Release 0.3.0 saved such alerts
+// without the field, and marked them only by the start of their text.
+func (a Alert) IsDrill() bool {
+	return a.Drill || a.Rule == policy.BreakglassEntry && strings.HasPrefix(a.Text, drillPrefix)
+}
 
 const (
 	drillEntries                   = 2       // logins of one drill
@@ -86,7 +92,7 @@ func (d *Detector) observeEntry(h *host, about Alert, index uint64, report state
 	}
 	d.Logins[id] = drillLogin{about.Host, about.Actors, items, d.Now}
 	if !s.Rang {
-		s.Rang, about.Next = true, "pim-ssh inbox"
+		s.Rang, about.Drill, about.Next = true, true, "pim-ssh inbox"
 		d.occurred(policy.BreakglassEntry, about, drillText, s.By, about.Host, items, summary.DrillID(h.Drill.Series))
 	}
 }

@@ -73,6 +73,9 @@ func TestOnlyTheEntriesOfAnAnnouncedDrillSayDrill(t *testing.T) {
 			var got []bool
 			for _, a := range r.alerts(policy.BreakglassEntry) {
 				got = append(got, strings.HasPrefix(a.Text, "drill, announced by dave: "))
+				if a.Text = "other words"; a.Summary().Drill != got[len(got)-1] {
+					t.Errorf("without its text, alert %s is taken for another kind", a.ID)
+				}
 				if a.Severity != policy.Critical {
 					t.Errorf("%s: %s", a.Severity, a.Text)
 				}

@@ -45,6 +45,7 @@ type Event struct {
 	Account    statement.Account  `json:"account,omitzero"`     // of a report
 	Command    string             `json:"command,omitzero"`     // of a report
 	Passkey    string             `json:"passkey,omitzero"`     // its fingerprint, if a passkey of Actor signed
+	Drill      bool               `json:"-"`                    // of an alert: it is for an announced drill
 
 	asker  *policy.SignIn
 	report *statement.Report // nil unless a host reported

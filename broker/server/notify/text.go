@@ -6,8 +6,6 @@ import (
 	"strings"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/alert"
-	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 	"pim-ssh/broker/text"
@@ -85,7 +83,7 @@ func (m message) title() string {
 }
 
 func (m message) alertTitle(about string) string {
-	if m.Detail == string(policy.BreakglassEntry) && strings.HasPrefix(m.What, alert.DrillPrefix) {
+	if m.Drill {
 		return fmt.Sprintf("%s: break-glass drill, started on %s", m.Severity, about)
 	}
 	return strings.TrimSuffix(fmt.Sprintf("%s: %s, %s", m.Severity, m.Detail, about), ", ")

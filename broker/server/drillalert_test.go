@@ -1,0 +1,43 @@
+package server
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"golang.org/x/crypto/ssh"
+
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// Clients of 0.3.0 refuse a list of alerts that has a member which they do not know.
+func TestOnlyNewerClientsAreToldThatAnAlertIsADrill(t *testing.T) {
+	s := newTestBroker(t, nil, nil)
+	custodians := s.deployment.Custodians(statement.Day)
+	s.revise(func(doc *policy.Document) { doc.V, doc.Breakglass = 4, custodians })
+	s.mustSubmit(s.deployment.Sign(statement.Drill{Head: s.deployment.Head(statement.KindDrill, "dave"), On: "db1",
+		Custodians: []statement.Person{"c1", "c2"}}, "dave"))
+	entered := statement.Report{Head: s.deployment.Head(statement.KindReport, ""), Sequence: 1, What: statement.HostEntered,
+		Service: "sshd", Session: "e-1", Account: policy.BreakglassAccount}
+	entered.Host, entered.At = "db1", entered.Created
+	for _, name := range []string{"c1", "c2"} {
+		entered.Items = append(entered.Items, statement.ItemCustodian+name+": "+ssh.FingerprintSHA256(s.hostSigner("db1").PublicKey()))
+	}
+	p, err := statement.Sign(entered, s.hostSigner("db1"))
+	s.must(err)
+	s.mustSubmit(p)
+	for rules, want := range map[string]bool{"6": false, "7": true} {
+		request := httptest.NewRequest(http.MethodGet, "/v1/alerts", nil)
+		request.Header, err = s.reader("dave").Sign(request.Method, request.RequestURI)
+		s.must(err)
+		request.Header.Set(api.HeaderRules, rules)
+		answer := httptest.NewRecorder()
+		s.server.ServeHTTP(answer, request)
+		if body := answer.Body.String(); !strings.Contains(body, "drill, announced by dave") || strings.Contains(body, `"drill":`) != want {
+			t.Errorf("rules %s: %s", rules, body)
+		}
+	}
+}
