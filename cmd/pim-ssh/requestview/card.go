@@ -15,12 +15,11 @@ import (
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
-// Card shows a request in full: what was verified, and then, marked as such, what only the brokers report. The web
-// pages style the field "brokers" by its label, and the mobile page folds "expires", "signed by", "for key" and "grant".
+// Card shows a request in full: what was verified, and then, marked as such, what only the brokers report.
 func Card(ctx context.Context, c *cli.Connection, r client.Request) term.Card {
 	card := SignedCard(ctx, c, r)
 	if lines := NewUnverifiedJSON(c, r).lines(); len(lines) > 0 {
-		card.Fields = append(card.Fields, term.Field{Label: "brokers",
+		card.Fields = append(card.Fields, term.Field{Label: "brokers", Unverified: true,
 			Lines: append([]string{"report the following (unverified):"}, lines...)})
 	}
 	return card
@@ -44,9 +43,9 @@ func SignedCard(ctx context.Context, c *cli.Connection, r client.Request) term.C
 		{Label: "why", Lines: []string{r.Reason}, Quoted: true},
 		{Label: "ticket", Lines: cli.NonEmpty(r.Ticket), Quoted: true},
 		{Label: "requested", Lines: []string{c.Time(r.Created)}},
-		{Label: "expires", Lines: expiresText(c, r)},
-		{Label: "signed by", Lines: append([]string{cli.Fingerprint(r.Signer.Key)}, touchText(r.Signer)...)},
-		{Label: "for key", Lines: cli.Fingerprints(r.Keys)},
+		{Label: "expires", Minor: true, Lines: expiresText(c, r)},
+		{Label: "signed by", Minor: true, Lines: append([]string{cli.Fingerprint(r.Signer.Key)}, touchText(r.Signer)...)},
+		{Label: "for key", Minor: true, Lines: cli.Fingerprints(r.Keys)},
 	})
 	for _, d := range r.Decisions {
 		fields = append(fields, decisionFields(c, d, r.State(now) == api.Pending)...)
@@ -162,7 +161,7 @@ func outcomeFields(c *cli.Connection, r client.Request) []term.Field {
 	switch now := c.Clock(); {
 	case r.Grant != nil:
 		return []term.Field{
-			{Label: "grant", Lines: []string{fmt.Sprintf("%s, %s", r.Grant.ID, r.Grant.Phase(now))}},
+			{Label: "grant", Minor: true, Lines: []string{fmt.Sprintf("%s, %s", r.Grant.ID, r.Grant.Phase(now))}},
 			{Label: "window", Lines: append([]string{windowText(c, *r.Grant)}, cutShortText(c, r)...)},
 			{Label: "ended", Lines: EndedText(c, r)},
 			{Label: "alert", Lines: alarmText(r), Tone: term.Waiting},

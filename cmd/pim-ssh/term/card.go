@@ -18,6 +18,10 @@ type Field struct {
 	Lines  []string
 	Quoted bool
 	Tone   Tone // of the lines, on a terminal
+
+	// Web pages use these.
+	Minor      bool // a small screen may fold it away
+	Unverified bool // only the brokers report it
 }
 
 // Card is a thing shown in full: a title and fields. Fields without lines are left out.

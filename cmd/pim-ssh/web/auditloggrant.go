@@ -113,7 +113,8 @@ func (p *recordedGrantPage) approvals(ctx context.Context, c *cli.Connection, d 
 		p.Unverified = "they belong to a different grant"
 	}
 	if p.Unverified != "" {
-		return []term.Field{{Label: "brokers", Lines: []string{"report (unverified) that it was approved by " + cmp.Or(p.ApprovedBy, "nobody")}}}
+		return []term.Field{{Label: "brokers", Unverified: true,
+			Lines: []string{"report (unverified) that it was approved by " + cmp.Or(p.ApprovedBy, "nobody")}}}
 	}
 	for _, d := range r.Decisions {
 		if d.Counts && d.Verdict == statement.Approve {

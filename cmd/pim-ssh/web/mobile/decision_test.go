@@ -28,6 +28,9 @@ func TestPhoneApprovesAndRevokes(t *testing.T) {
 	wantText(t, bob.get("/"), link, "alice", "INC-42")
 	view := bob.get(link)
 	wantText(t, view, "db1", "postgres", "<dt>signed by</dt>", "INC-42", approveButton, denyButton, "!"+revokeButton)
+	shown, folded, _ := strings.Cut(view, "Keys and details")
+	wantText(t, shown, "<dt>hosts</dt>", `<dt>brokers</dt><dd class="unverified">`, "!<dt>signed by</dt>", "!<dt>expires</dt>")
+	wantText(t, folded, "<dt>signed by</dt>", "<dt>expires</dt>")
 	if strings.Contains(view, "<script>alert") {
 		t.Error("the reason is markup")
 	}

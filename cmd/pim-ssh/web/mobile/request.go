@@ -72,7 +72,7 @@ func showRequest(r *http.Request, c *cli.Connection) (layout.Page, error) {
 func fold(card term.Card) (shown, folded term.Card) {
 	shown.Title, folded.Title = card.Title, "From the signed messages"
 	for _, f := range card.Fields {
-		if slices.Contains([]string{"expires", "signed by", "for key", "grant"}, f.Label) {
+		if f.Minor {
 			folded.Fields = append(folded.Fields, f)
 		} else {
 			shown.Fields = append(shown.Fields, f)
