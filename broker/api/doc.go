@@ -6,5 +6,5 @@
 // of a grant proof (broker.Dossier) that the client has verified itself.
 //
 // Read routes.go first: it lists every route and who may call it. Then read view.go; the frames of a stream are in
-// broker/api/watch. client.go and watch.go are the calling side.
+// broker/watch. client.go and watch.go are the calling side.
 package api

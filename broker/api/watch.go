@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/api/watch"
+	"pim-ssh/broker/watch"
 )
 
 // The frames of a stream, under the names that released programs use.

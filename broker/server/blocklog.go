@@ -10,9 +10,9 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/api/watch"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/watch"
 )
 
 // blocksPerFrame keeps a frame below api.MaxFrame, also with statements of the largest size.

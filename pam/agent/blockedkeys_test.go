@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"pim-ssh/broker/api/watch"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/watch"
 	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/hosttest"
 )

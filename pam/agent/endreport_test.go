@@ -4,9 +4,9 @@ import (
 	"testing"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/api/watch"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/watch"
 	"pim-ssh/pam/hosttest"
 )
 

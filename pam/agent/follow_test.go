@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/api/watch"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/watch"
 	"pim-ssh/pam/doctor/health"
 	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/storage"

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/api/watch"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/watch"
 )
 
 // A broker tells a host that was down of an end by the whole dossier, with the end in it.

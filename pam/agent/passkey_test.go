@@ -6,10 +6,10 @@ import (
 	"strings"
 	"testing"
 
-	"pim-ssh/broker/api/watch"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/watch"
 	"pim-ssh/pam/hosttest"
 )
 

@@ -18,10 +18,10 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/api/watch"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/recording"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/watch"
 )
 
 // ScriptedBroker has a broker's TLS and routes, and sends what the test says, as a hostile broker can.

@@ -14,13 +14,13 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/api/watch"
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/backoff"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/hoststate"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/watch"
 )
 
 // The agent's times (pam/uplink/follow, pam/agent/ledger).

@@ -10,8 +10,8 @@ import (
 	"path/filepath"
 	"sync"
 
-	"pim-ssh/broker/api/watch"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/watch"
 	"pim-ssh/pam/agent"
 	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/hosttest"

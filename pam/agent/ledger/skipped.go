@@ -4,7 +4,7 @@ import (
 	"errors"
 	"time"
 
-	"pim-ssh/broker/api/watch"
+	"pim-ssh/broker/watch"
 	"pim-ssh/pam/clock"
 	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/storage"

@@ -5,9 +5,9 @@ import (
 	"testing"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/api/watch"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/watch"
 	"pim-ssh/pam/hosttest"
 )
 

@@ -19,11 +19,11 @@ import (
 	"filippo.io/age"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/api/watch"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/recording"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/watch"
 	"pim-ssh/pam/agent"
 	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/clock"

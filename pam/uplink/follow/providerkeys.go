@@ -14,10 +14,10 @@ import (
 	"golang.org/x/time/rate"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/api/watch"
 	"pim-ssh/broker/backoff"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/watch"
 	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/clock"
 	"pim-ssh/pam/doctor/finding"

@@ -5,7 +5,7 @@ import (
 	"io"
 	"time"
 
-	"pim-ssh/broker/api/watch"
+	"pim-ssh/broker/watch"
 )
 
 // frameTimeout is how long root waits for a frame. The uplink reports a silent broker before that.
