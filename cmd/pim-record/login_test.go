@@ -282,3 +282,10 @@ func TestUsageIsAnError(t *testing.T) {
 		"usage: pim-record login|sudo [--required] [--socket PATH]; sshd and sudo start it; see pim-record(8)\n2\n"+
 			"pim-ssh: pim-record sudo can only be started by pam_pim.so; see pim-record(8)\n125\n")
 }
+
+// The agent takes a process that does not descend from a recorder for one that has outlived its own.
+func TestRecorderAdoptsAndReapsOrphans(t *testing.T) {
+	h := newHost(t, "")
+	wantOutput(t, h.sh(t, `ssh h 'orphan=$(sleep 600 >/dev/null & echo $!); read _ _ _ parent _ </proc/$orphan/stat; kill $orphan
+		while [ -e /proc/$orphan ]; do sleep 0.01; done; [ $parent = $PPID ] && echo adopted; exit 3' || echo $?`), "adopted\n3\n")
+}

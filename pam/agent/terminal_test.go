@@ -111,7 +111,7 @@ func TestLineIsWrittenOnlyToTheUnitsTerminals(t *testing.T) {
 	if err := hosttest.MoveProcess(unit.Child("s-3"), hosttest.StartShell(t, "sleep 600").Process.Pid); err != nil { // without a terminal
 		t.Fatal(err)
 	}
-	found := devicesOf(processesIn([]system.Cgroup{unit}))
+	found := devicesOf(system.ProcessesIn(unit))
 	if len(found) != 2 {
 		t.Fatalf("%d terminals, want 2", len(found))
 	}
@@ -142,10 +142,10 @@ func TestInnerTerminalGetsNoLine(t *testing.T) {
 	}
 	hosttest.WaitFor(t, "a terminal inside the other", func() bool { return strings.Contains(outer.output(), "begun") })
 	devices := map[device]bool{}
-	for _, m := range processesIn([]system.Cgroup{unit}) {
+	for _, m := range system.ProcessesIn(unit) {
 		devices[device(m.Terminal)] = true
 	}
-	found := devicesOf(processesIn([]system.Cgroup{unit}))
+	found := devicesOf(system.ProcessesIn(unit))
 	if len(devices) != 2 || len(found) != 1 || found[0] != outer.device(t) {
 		t.Errorf("terminals %v of %v, want the outer %v alone", found, devices, outer.device(t))
 	}

@@ -66,20 +66,6 @@ func (t device) write(line string) error {
 	return nil
 }
 
-// processesIn returns the processes of cgroups by pid.
-func processesIn(cgroups []system.Cgroup) map[int]system.Stat {
-	found := map[int]system.Stat{}
-	for _, p := range cgroups {
-		pids, _ := p.PIDs() // a cgroup that cannot be read gets no line
-		for _, pid := range pids {
-			if m, err := system.ReadStat(pid); err == nil {
-				found[pid] = m
-			}
-		}
-	}
-	return found
-}
-
 // devicesOf returns the terminals that people see. It leaves out a terminal whose output appears on another one, as
 // that of sudo does.
 func devicesOf(all map[int]system.Stat) []device {
@@ -158,7 +144,7 @@ func (n *notifier) run(ctx context.Context) {
 
 // write writes a line on the terminals of those who work in some cgroups.
 func (n *notifier) write(cgroups []system.Cgroup, line string) {
-	all := processesIn(cgroups)
+	all := system.ProcessesIn(cgroups...)
 	for _, d := range devicesOf(all) {
 		if !d.belongsTo(all) {
 			n.log.Debug("skipped a terminal that belongs to another session", "device", uint32(d))

@@ -55,3 +55,17 @@ func ParseStat(pid int, data []byte) (Stat, error) {
 	}
 	return s, nil
 }
+
+// ProcessesIn returns the processes of cgroups by pid. A cgroup that is gone, or cannot be read, has none.
+func ProcessesIn(cgroups ...Cgroup) map[int]Stat {
+	found := map[int]Stat{}
+	for _, c := range cgroups {
+		pids, _ := c.PIDs()
+		for _, pid := range pids {
+			if stat, err := ReadStat(pid); err == nil {
+				found[pid] = stat
+			}
+		}
+	}
+	return found
+}

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 
 	"golang.org/x/sys/unix"
@@ -39,7 +40,9 @@ func (l *login) runTransfer(t transfer) (syscall.WaitStatus, error) {
 		return 0, err
 	}
 	release(stdin, stdout, errs.write)
-	relay(messages, never)
+	var output sync.WaitGroup
+	defer output.Wait()
+	output.Go(func() { relay(messages, never) })
 	return wait(pid)
 }
 

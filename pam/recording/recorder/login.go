@@ -63,6 +63,8 @@ func Login(o Options) (syscall.WaitStatus, error) {
 	l := &login{shell: cmp.Or(os.Getenv("SHELL"), "/bin/sh")}
 	l.command, l.isCommand = os.LookupEnv("SSH_ORIGINAL_COMMAND")
 	restoreEnvironment()
+	// Daemons then remain descendants of this recorder while it runs, which tells the agent that they have not outlived it.
+	_ = unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0) // if this fails, the agent may report a gap too many
 
 	begin, run := recording.Begin{Command: l.command}, l.runOnPipes
 	if term.IsTerminal(stdin) {
@@ -184,9 +186,11 @@ func (l *login) start(p program, fds ...int) (pid int, err error) {
 	return pid, nil
 }
 
+// wait waits for a child, and meanwhile reaps the orphans that the recorder has adopted. With none as the pid, it reaps
+// until no child is left. Only one call may run at a time.
 func wait(pid int) (status syscall.WaitStatus, err error) {
 	for {
-		if _, err = syscall.Wait4(pid, &status, 0, nil); err != unix.EINTR {
+		if reaped, err := syscall.Wait4(-1, &status, 0, nil); err != unix.EINTR && (err != nil || reaped == pid) {
 			return status, err
 		}
 	}
@@ -223,6 +227,7 @@ func (l *login) runOnPipes() (syscall.WaitStatus, error) {
 	outputs.Go(func() { relay(stream{errs.read, stderr, l.recordAs(recording.KindError)}, never) })
 	status, err := wait(pid)
 	exited.set()
+	go func() { _, _ = wait(none) }()
 	outputs.Wait()
 	return status, err
 }

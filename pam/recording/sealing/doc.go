@@ -8,5 +8,6 @@
 //
 // It never grants access and never writes plaintext to disk. Read sealer.go first, then serve.go and seal.go.
 // journal.go has the files on disk, ship.go and anchor.go send chunks and hashes, and recover.go runs when the agent
-// starts. sessions.go, logins.go and gone.go detect recorders that never connected or exited early.
+// starts. sessions.go, logins.go and gone.go detect recorders that never connected or exited early, and leftovers.go
+// detects processes that outlive their recorder.
 package sealing

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -17,6 +18,7 @@ import (
 	"time"
 
 	"filippo.io/age"
+	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
@@ -275,14 +277,18 @@ func (h *host) send(frame watch.Frame, hasArrived func() bool) {
 // grant opens db-admin for a person.
 func (h *host) grant(person statement.Person) broker.Dossier {
 	h.t.Helper()
-	d := hosttest.DBAdminDossier(person, "db1")(h.Deployment)
+	return h.open(hosttest.DBAdminDossier(person, "db1")(h.Deployment))
+}
+
+func (h *host) open(d broker.Dossier) broker.Dossier {
+	h.t.Helper()
 	h.send(watch.Frame{Dossier: &d}, func() bool { _, known := h.ledger.Lookup(d.Stem()); return known })
 	h.grants = append(h.grants, d)
 	h.waitFor("the grant is open", func() bool { return h.agent.HasWindowFile(d.Stem()) })
 	return d
 }
 
-// run is a sudo run.
+// run is a sudo run, or one command of a login. Then sudo is its sshd.
 type run struct {
 	system.Session
 	h      *host
@@ -294,23 +300,65 @@ type run struct {
 // askSudo begins a sudo run that has not said yet as whom it runs.
 func (h *host) askSudo(account statement.Account) *run {
 	h.t.Helper()
+	return run{h: h}.askSudo(account)
+}
+
+// askSudo begins such a run inside the login, if there is one.
+func (login run) askSudo(account statement.Account) *run {
+	h := login.h
+	h.t.Helper()
 	r := &run{h: h}
 	h.waitFor("sudo is allowed", func() bool {
 		r.sudo = hosttest.NewCaller(h.t, int(hosttest.Accounts[account]), 0)
+		if login.N != 0 {
+			h.check(login.cgroup().Add(r.sudo.Cmd.Process.Pid))
+		}
 		return r.sudo.Ask(h.socket("pam"), &wire.Account{Service: "sudo", User: string(account), RUser: string(account)}).Allow
 	})
 	all := h.agent.Sessions()
 	r.Session = all[len(all)-1]
-	r.socket = h.socket(r.Name())
-	r.relay = exec.Command("/proc/self/exe")
-	r.relay.Env = []string{relayEnv + "=" + r.socket + " " + h.socket("record")}
-	out := must(r.relay.StdoutPipe())
-	h.check(r.relay.Start())
-	h.t.Cleanup(r.killRecorder)
-	must(bufio.NewReader(out).ReadString('\n'))
-	unit, _ := h.Units.Cgroup(r.Stem)
-	h.check(unit.Child(r.Name()).Add(r.relay.Process.Pid))
+	r.startRecorder("")
 	return r
+}
+
+// login begins a login under a grant of alice's, without a recorder.
+func (h *host) login(d broker.Dossier, account string) run {
+	h.t.Helper()
+	r, cert := run{h: h}, h.Deployment.Certificate(d, h.Deployment.Keys["alice"], nil)
+	h.waitFor("the login is allowed", func() bool {
+		r.sudo = hosttest.NewCaller(h.t, 0, 0)
+		return r.sudo.Ask(h.socket("pam"), &wire.Open{Service: "sshd", User: account,
+			AuthInfo: "publickey " + string(ssh.MarshalAuthorizedKey(cert))}).Allow
+	})
+	all := h.agent.Sessions()
+	r.Session = all[len(all)-1]
+	return r
+}
+
+// startRecorder starts a relay in the session. It is the parent of what the shell commands leave in the background.
+func (r *run) startRecorder(commands string) *run {
+	r.h.t.Helper()
+	r.socket = r.h.socket(rand.Text()[:8])
+	r.relay = r.start(fmt.Sprintf("%s\n%s='%s %s' exec /proc/%d/exe", commands, relayEnv, r.socket, r.h.socket("record"), os.Getpid()))
+	return r
+}
+
+// start runs shell commands in the session, and returns when they have printed a line.
+func (r *run) start(commands string) *exec.Cmd {
+	r.h.t.Helper()
+	shell := exec.Command("/bin/sh", "-c", "read moved\n"+commands)
+	shell.Env = []string{"PATH=/usr/bin:/bin"}
+	in, out := must(shell.StdinPipe()), must(shell.StdoutPipe())
+	r.h.check(shell.Start())
+	r.h.t.Cleanup(func() { _ = shell.Process.Kill(); _ = shell.Wait() })
+	r.h.check(errors.Join(r.cgroup().Add(shell.Process.Pid), in.Close()))
+	must(bufio.NewReader(out).ReadString('\n'))
+	return shell
+}
+
+func (r *run) cgroup() system.Cgroup {
+	unit, _ := r.h.Units.Cgroup(r.Stem)
+	return unit.Child(r.Name())
 }
 
 // sudo begins a sudo run as postgres.

@@ -1,7 +1,6 @@
 package sealing
 
 import (
-	"slices"
 	"strings"
 
 	"pim-ssh/broker/policy"
@@ -53,9 +52,10 @@ func (s *Sealer) checkLogins() (more bool) {
 }
 
 func runsPrograms(session system.Cgroup) bool {
-	pids, _ := session.PIDs() // one that is gone has none
-	return slices.ContainsFunc(pids, func(pid int) bool {
-		stat, err := system.ReadStat(pid)
-		return err == nil && !strings.HasPrefix(stat.Name, "sshd")
-	})
+	for _, p := range system.ProcessesIn(session) {
+		if !strings.HasPrefix(p.Name, "sshd") {
+			return true
+		}
+	}
+	return false
 }

@@ -87,6 +87,8 @@ type Sealer struct {
 	keepUntil   time.Duration // boottime until which recorders may still return to a recording that is over
 	anchorsFrom time.Duration // boottime before which no anchor is tried, after an error
 	syncFailed  bool
+
+	withLeftovers map[uint64]bool // the sessions in which processes may have outlived a recorder; only ticks use it
 }
 
 // New makes a Sealer. It reads and writes nothing before Run.
@@ -102,7 +104,7 @@ func New(c Config) (*Sealer, error) {
 	return &Sealer{c: c, limits: defaultLimits, signer: signer, identity: identity, logged: clock.NewThrottle(c.Clock),
 		loaded: make(chan struct{}), wake: clock.NewEvent(), newLogs: clock.NewEvent(), newReady: clock.NewEvent(),
 		sessions: sessions{byNumber: map[uint64]*session{}}, journal: journal{dir: c.Spool.Path(piecesDir)},
-		chains: map[statement.RecordingID]*chain{}, bySource: map[string]*chain{}}, nil
+		chains: map[statement.RecordingID]*chain{}, bySource: map[string]*chain{}, withLeftovers: map[uint64]bool{}}, nil
 }
 
 // piecesDir is the journal's directory in the spool. It stays when the host enrols anew.
@@ -120,6 +122,7 @@ func (s *Sealer) Run(ctx context.Context, a Agent, reports Reports) {
 		s.c.Log.Error("cannot read the queue of recordings; sessions are not recorded until pim-hostd restarts", "error", err)
 		s.broken.Store(new(fmt.Errorf("pim-hostd could not read its queue of recordings when it started: %w", err)))
 	}
+	s.watchRunningSessions()
 	if close(s.loaded); err != nil {
 		if socket != nil {
 			_ = socket.Close()
@@ -158,6 +161,7 @@ func (s *Sealer) repeat(ctx context.Context, wake clock.Event, step func() (more
 // tick seals what is due, syncs, and then lets pieces and anchors go. It reports whether something is left to do later.
 func (s *Sealer) tick() (more bool) {
 	more = s.checkLogins()
+	more = s.checkLeftovers() || more
 	s.mu.Lock()
 	more = s.checkSessions() || more
 	for _, c := range s.chains {

@@ -305,6 +305,7 @@ func (s *Sealer) take(st *stream, e recording.Event) bool {
 		st.news.Set()
 	case e.Kind == recording.KindEnd:
 		c.taken, c.At, c.IsComplete = c.taken+1, e.At.Milliseconds(), true
+		c.endedAt = s.c.Clock.Boot()
 		if err := s.finish(c, e); err != nil {
 			s.endIfRequired(c, err)
 		}

@@ -49,6 +49,8 @@ type chain struct {
 	since      time.Duration      // boottime at which it began, or this agent took it over
 	stream     *stream            // nil while no recorder is connected
 	anchorAt   time.Duration      // boottime from which it gets an anchor, if it has grown
+	endedAt    time.Duration      // boottime at which this agent took its End
+	isChecked  bool               // for processes that outlived its recorder
 
 	unshipped int      // pieces that no broker has
 	ready     []*piece // those of them that are synced, in order

@@ -1,0 +1,196 @@
+package sealing
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/text"
+	"pim-ssh/pam/system"
+)
+
+// A process can outlive the recorder that it was started under, as mosh-server, a detached tmux and a nohup job do. Such
+// a leftover stays in its session's cgroup, so the agent looks there before it reports the last hash of a recording. It
+// counts leftovers as a gap of that recording. If recording is required, a leftover that has a terminal ends the session.
+
+// How long after the end of a recording its processes may take to exit.
+const (
+	terminalWait = time.Second // for one that has a terminal, where a user may be typing
+	leftoverWait = 5 * time.Second
+)
+
+const terminalOutlived = "a terminal outlived the session's recorder, as with mosh or a detached tmux"
+
+// recorders are those that the sealer remembers of one session.
+type recorders struct {
+	open      map[system.Process]bool // false: its recording is over
+	unchecked []*chain                // recordings whose last anchor waits for the check
+}
+
+// leftover is a process that no recorder sees.
+type leftover struct {
+	system.Stat
+	oldest uint64 // the start of its oldest ancestor that is a leftover too, or its own
+}
+
+// hasTerminal is true for the leader of a terminal's session. A job that only inherited a terminal does not count.
+func (l leftover) hasTerminal() bool { return l.Terminal != 0 && l.Session == l.PID }
+
+// awaitsLeftoverCheck reports whether the last anchor of a recording must wait for checkLeftovers.
+func (c *chain) awaitsLeftoverCheck() bool { return c.IsComplete && !c.isChecked && !c.Anchored.Last }
+
+// watchRunningSessions has the next tick look into the sessions of the last agent, which may have left terminals since.
+func (s *Sealer) watchRunningSessions() {
+	for _, session := range s.agent.Sessions() {
+		if session.Record != policy.RecordNone && session.Unrecorded == "" {
+			s.withLeftovers[session.N] = true
+			s.wake.Set()
+		}
+	}
+}
+
+// checkLeftovers looks into the sessions in which a recording has ended, and keeps looking for as long as they have
+// leftovers: one may open a terminal later. It reports whether it needs another tick.
+func (s *Sealer) checkLeftovers() (more bool) {
+	bySession := s.recordersToCheck()
+	if clear(s.withLeftovers); len(bySession) == 0 {
+		return false
+	}
+	units := s.agent.UnitsWithSessions()
+	for _, session := range s.agent.Sessions() {
+		r, unit := bySession[session.N], units[session.Stem]
+		if r == nil || s.recipients() == nil {
+			continue
+		}
+		if left := r.leftoversIn(session, unit.Child(session.Name())); len(left) > 0 {
+			delete(bySession, session.N)
+			if s.handleLeftovers(session, r.unchecked, left) {
+				s.withLeftovers[session.N] = true
+			}
+		}
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, r := range bySession {
+		for _, c := range r.unchecked {
+			c.isChecked = true
+		}
+	}
+	return len(s.withLeftovers) > 0
+}
+
+// recordersToCheck returns the recorders of the sessions that need a look, by the session's number.
+func (s *Sealer) recordersToCheck() map[uint64]*recorders {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	bySession := map[uint64]*recorders{}
+	of := func(n uint64) *recorders {
+		if bySession[n] == nil {
+			bySession[n] = &recorders{open: map[system.Process]bool{}}
+		}
+		return bySession[n]
+	}
+	for n := range s.withLeftovers {
+		of(n)
+	}
+	for _, c := range s.chains {
+		if c.Boot != s.c.BootID { // its session's number may be in use again
+			c.isChecked = true
+		} else if c.awaitsLeftoverCheck() {
+			of(c.Session).unchecked = append(of(c.Session).unchecked, c)
+		}
+	}
+	for _, c := range s.chains {
+		if r := bySession[c.Session]; r != nil && c.Boot == s.c.BootID {
+			r.open[c.Recorder] = r.open[c.Recorder] || !c.Over
+		}
+	}
+	return bySession
+}
+
+// leftoversIn returns the processes of a session that descend neither from a recorder that is at work, nor from the
+// session's sshd or sudo. A login's recorder adopts its orphans, so the commands of one connection are told apart.
+func (r *recorders) leftoversIn(session system.Session, cgroup system.Cgroup) (left []leftover) {
+	for _, isOpen := range r.open {
+		if isOpen && session.Caller != "" { // sudo's recorder runs beside the command, and is the only one
+			return nil
+		}
+	}
+	all := system.ProcessesIn(cgroup)
+	for pid, p := range all {
+		if _, isRecorder := r.open[p.Process]; isRecorder || pid == session.Process.PID {
+			continue
+		}
+		oldest, isSeen := p, false
+		for range all { // pids that were reused during the look could form a circle
+			parent, isInside := all[oldest.Parent]
+			isOpen, isRecorder := r.open[parent.Process]
+			if !isInside || isRecorder || parent.PID == session.Process.PID {
+				isSeen = isInside && (isOpen || !isRecorder)
+				break
+			}
+			oldest = parent
+		}
+		if !isSeen {
+			left = append(left, leftover{p, oldest.Start})
+		}
+	}
+	return left
+}
+
+// handleLeftovers counts the gaps of a session's recordings, and ends the session if it must. It reports whether the
+// session continues.
+func (s *Sealer) handleLeftovers(session system.Session, unchecked []*chain, left []leftover) (continues bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	terminals := slices.DeleteFunc(slices.Clone(left), func(l leftover) bool { return !l.hasTerminal() })
+	for _, c := range unchecked {
+		// What is older than the recorder belongs to an earlier command, or to a PAM module.
+		isOwn := func(l leftover) bool { return l.oldest >= c.Recorder.Start }
+		own := slices.DeleteFunc(slices.Clone(left), func(l leftover) bool { return !isOwn(l) })
+		wait := leftoverWait
+		if slices.ContainsFunc(own, leftover.hasTerminal) {
+			wait = terminalWait
+		}
+		switch {
+		case len(own) == 0:
+			c.isChecked = true
+		case s.c.Clock.Boot()-max(c.since, c.endedAt) < wait:
+			terminals = slices.DeleteFunc(terminals, isOwn)
+		default:
+			s.countLeftovers(c, own)
+		}
+	}
+	if len(terminals) == 0 || session.Record != policy.RecordRequired {
+		return true
+	}
+	s.c.Log.Warn("ending a session: its role requires recording, and "+terminalOutlived, "session", session.Name(),
+		"grant", session.AllowedBy().Grant(), "account", session.Account, "processes", namesOf(left))
+	s.agent.EndSession(session.N, terminalOutlived)
+	return false
+}
+
+// countLeftovers makes the last anchor of a recording show a gap. Its last piece is sealed already. The caller holds mu.
+func (s *Sealer) countLeftovers(c *chain, left []leftover) {
+	what := "processes"
+	if slices.ContainsFunc(left, leftover.hasTerminal) {
+		what = "a terminal and its processes"
+	}
+	c.isChecked = true
+	c.countGap(fmt.Sprintf("%s kept running, unrecorded, after the recording ended: %s", what, namesOf(left)))
+	s.gapCount.Add(1)
+	s.c.Log.Warn("a recording has a gap", "session", c.Header.Session, "grant", c.Header.Grant, "why", c.Why)
+	s.note(c)
+}
+
+// namesOf lists the names of processes. Their arguments may hold secrets, and stay out of the audit log.
+func namesOf(left []leftover) string {
+	var names []string
+	for _, l := range left {
+		names = append(names, text.Printable(l.Name))
+	}
+	slices.Sort(names)
+	return text.Shorten(strings.Join(slices.Compact(names), ", "), maxWhy)
+}
