@@ -217,3 +217,23 @@ func TestEndSessionEndsOnlyThatSession(t *testing.T) {
 	x.settle()
 	x.wantAlive(second, true)
 }
+
+// The agent cannot read every command line of sudo, such as that of sudo --login. Then the account tells the grants apart.
+func TestASudoRunBelongsToAGrantThatAllowsItsAccount(t *testing.T) {
+	t.Parallel()
+	x := newRecordedHost(t, policy.RecordOn, true)
+	root := x.deployment.Dossier("alice", "root", "db1", 900, brokertest.Key(t), "bob", "carol")
+	x.takeDossiers(root)
+	x.settle()
+	for as, want := range map[string]broker.Stem{"postgres": x.first.Stem(), "root": root.Stem()} {
+		sudo := hosttest.NewCaller(t, hosttest.AliceUID, 0)
+		got := sudo.Ask(x.pam, sudoAccount("alice"))
+		if !slices.Contains(strings.Fields(got.RunAs), as) { // as the module does
+			got = sudo.Ask(x.pam, sudoOpen("alice", as))
+		}
+		all := x.Sessions()
+		if run := all[len(all)-1]; !got.Allow || run.AllowedBy() != want || len(run.Grants) != 2 {
+			t.Errorf("as %s: %+v in %+v, want it allowed by %s", as, got, run, want)
+		}
+	}
+}

@@ -40,10 +40,18 @@ func (a *Agent) startSudo(ctx context.Context, q *wire.Account, p *system.Peer) 
 		return r
 	}
 	as, cmdline := a.runAs(live), p.Cmdline()
-	if run, known := sudoers.ParseCmdline(cmdline); known && slices.Contains(strings.Fields(as), string(run.As)) {
+	run, known := sudoers.ParseCmdline(cmdline)
+	if known && slices.Contains(strings.Fields(as), string(run.As)) {
 		if owners := a.ownersOfRun(live, run, p); len(owners) < len(live) {
 			live, as = owners, string(run.As) // for another account open_session is asked, and moves the run
 		}
+	}
+	if len(live) > 1 {
+		live = ownerFirst(live, run)
+		as = strings.Join(slices.DeleteFunc(strings.Fields(as), func(account string) bool {
+			run.As = statement.Account(account)
+			return ownerFirst(live, run)[0].Stem != live[0].Stem // open_session is asked, and names the other grant
+		}), " ")
 	}
 	staysConnected := len(as) <= maxRunAs && a.sessions.connectionCount() < a.maxConnections
 	if live, err = a.addGroupGrants(live, c.account, p); err != nil {
@@ -78,11 +86,11 @@ func (a *Agent) openSudo(ctx context.Context, q *wire.Open, p *system.Peer) verd
 		}
 		return deny(fmt.Errorf("you have no active grant that allows running commands as %q", as), a.suggestCommand(c.account, "")).under(r.grant)
 	}
-	if run, known := sudoers.ParseCmdline(p.Cmdline()); known {
-		run.As = as
+	run, known := sudoers.ParseCmdline(p.Cmdline())
+	if run.As = as; known {
 		live = a.ownersOfRun(live, run, p)
 	}
-	if live, err = a.addGroupGrants(live, c.account, p); err != nil {
+	if live, err = a.addGroupGrants(ownerFirst(live, run), c.account, p); err != nil {
 		return deny(err, "").under(r.grant)
 	}
 	return a.moveIntoUnit(live, system.Session{Process: system.Process{PID: p.PID}, Service: q.Service, Account: as,
@@ -227,6 +235,21 @@ func (a *Agent) ownersOfRun(live []ledger.Grant, run sudoers.Run, p *system.Peer
 		return live
 	}
 	return owners
+}
+
+// ownerFirst puts in front the grant under which a run is reported and recorded: one that allows any command as the
+// run's account, or else one that may have allowed this command. The run still ends with each of the grants.
+func ownerFirst(grants []ledger.Grant, run sudoers.Run) []ledger.Grant {
+	doubt := func(g ledger.Grant) int {
+		switch commands := run.MayMatch(g.Sudo); {
+		case slices.Contains(commands, policy.All):
+			return 0
+		case len(commands) > 0:
+			return 1
+		}
+		return 2
+	}
+	return slices.SortedStableFunc(slices.Values(grants), func(x, y ledger.Grant) int { return doubt(x) - doubt(y) })
 }
 
 // grantsThatAllow picks the live grants to which a sudo run belongs. mayMatch returns the commands by which sudo may

@@ -132,7 +132,7 @@ func (r *Reporter) SessionClosed(s system.Session) {
 }
 
 func sessionReport(what statement.ReportWhat, s system.Session, at statement.Time) statement.Report {
-	return statement.Report{What: what, Grant: string(s.Stem.Grant()), Session: s.Name(), Service: s.Service,
+	return statement.Report{What: what, Grant: string(s.AllowedBy().Grant()), Session: s.Name(), Service: s.Service,
 		Account: s.Account, At: at}
 }
 

@@ -33,7 +33,8 @@ type Session struct {
 	Closed    bool `json:"-"` // by PAM; its background processes may still live
 }
 
-// AllowedBy returns the grant whose rule allowed a sudo run. Its other Grants gave the login or the groups.
+// AllowedBy returns the grant that allowed the login or the sudo run. The session is reported and recorded under it. Its
+// other Grants gave the groups, or the login in which sudo runs.
 func (s Session) AllowedBy() broker.Stem {
 	if len(s.Grants) == 0 {
 		return s.Stem

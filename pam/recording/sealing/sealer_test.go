@@ -272,3 +272,34 @@ func TestAPlaybookCostsOnePieceAndOneReportForEachRun(t *testing.T) {
 		}
 	}
 }
+
+// The run is in the unit of the grant that ends first, which here is the login's.
+func TestARecordingOfSudoBelongsToTheGrantThatAllowedIt(t *testing.T) {
+	t.Parallel()
+	h := newHost(t, policy.RecordRequired).start()
+	h.revise(func(doc *policy.Document) {
+		shell := doc.Roles["db-admin"]
+		shell.Accounts, shell.Sudo, shell.OwnAccount, shell.Record = nil, nil, policy.OwnAccountOpen, policy.RecordNone
+		doc.Roles = maps.Clone(doc.Roles)
+		doc.Roles["shell"] = shell
+	})
+	own := h.open(h.Deployment.Dossier("alice", "shell", "db1", 300, h.Deployment.Keys["alice"], "bob"))
+	recorded := h.grant("alice").Stem().Grant()
+	r := h.login(own, "alice").askSudo("alice")
+	if r.begin(); r.Stem != own.Stem() {
+		t.Fatalf("the run is in the unit of %s", r.Stem.Grant())
+	}
+	h.end(r.record("sudo -i"))
+	r.sudo.Kill()
+	h.waitFor("the run is reported as closed", func() bool {
+		return slices.ContainsFunc(h.broker.Reports(), func(r statement.Report) bool { return r.What == statement.SessionClosed })
+	})
+	if p := h.want("[end]", 0); p.Grant != recorded {
+		t.Errorf("the recording belongs to %s, want %s", p.Grant, recorded)
+	}
+	for _, report := range h.broker.Reports() {
+		if report.Session == r.Name() && report.Grant != string(recorded) {
+			t.Errorf("the report %q names %s, want %s", report.What, report.Grant, recorded)
+		}
+	}
+}

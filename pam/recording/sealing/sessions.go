@@ -73,13 +73,10 @@ func (all *sessions) with(of system.Session, now time.Duration, use func(*sessio
 	use(e)
 }
 
-// header begins the header of a session's recordings. Its grant is the one under which the session was reported.
+// header begins the header of a session's recordings. They belong to the grant that allowed the session, whichever grant's
+// unit it runs in.
 func (e *session) header() recording.Header {
-	stem := e.Stem
-	if e.Caller == "" {
-		stem = e.AllowedBy() // an extension changes Stem
-	}
-	return recording.Header{Grant: stem.Grant(), Session: e.Name(), Service: e.Service,
+	return recording.Header{Grant: e.AllowedBy().Grant(), Session: e.Name(), Service: e.Service,
 		Account: cmp.Or(e.Account, e.Caller, "root"), Began: e.Opened}
 }
 
