@@ -56,7 +56,7 @@ func (s *Sender) converse() (stop error) {
 	}
 	defer conn.Close()
 	_, _ = conn.Write(s.hello()) // an agent that has closed the connection may have left its reason there
-	for accepted := false; ; {
+	for isWriting := s.writeAhead(conn); ; {
 		switch e, err := recording.ReadEvent(conn); {
 		case err != nil:
 			return nil
@@ -64,12 +64,26 @@ func (s *Sender) converse() (stop error) {
 			return errors.New(string(e.Data))
 		case e.Kind == kindHave && len(e.Data) == 8:
 			s.acknowledge(conn, binary.BigEndian.Uint64(e.Data))
-			if !accepted {
-				accepted = true
+			if !isWriting {
+				isWriting = true
 				go s.write(conn)
 			}
 		}
 	}
+}
+
+// writeAhead begins to send events on the first connection, and reports whether this is the first. No agent has any of
+// them yet, so they need not wait for its answer. A busy agent then finds them in the socket, even after a short command
+// and its recorder have exited.
+func (s *Sender) writeAhead(conn net.Conn) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.link != linkNew {
+		return false
+	}
+	s.conn = conn
+	go s.write(conn)
+	return true
 }
 
 // dial waits its turn if the socket's backlog is full, which any account can cause. net.Dial would fail then.
@@ -111,7 +125,7 @@ func (s *Sender) acknowledge(conn net.Conn, have uint64) {
 	s.changed.Broadcast()
 }
 
-// write sends events for as long as conn is the accepted connection. After an error it leaves the connection to its
+// write sends events for as long as conn is the current connection. After an error it leaves the connection to its
 // reader, which may still find the agent's reason there.
 func (s *Sender) write(conn net.Conn) {
 	s.mu.Lock()

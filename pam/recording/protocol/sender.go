@@ -52,7 +52,7 @@ type Sender struct {
 	input     budget
 	output    budget
 	link      linkState
-	conn      net.Conn    // nil unless accepted
+	conn      net.Conn    // nil unless events are written to it
 	watchdog  *time.Timer // runs while a required recording waits for the agent
 	ended     bool        // the End is queued
 	closed    bool

@@ -20,6 +20,7 @@ import (
 	"pim-ssh/broker/watch"
 	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/module/wire"
+	"pim-ssh/pam/recording/protocol"
 )
 
 // recordingHost returns a host on which alice runs sudo.
@@ -302,4 +303,16 @@ func TestARecordingOfSudoBelongsToTheGrantThatAllowedIt(t *testing.T) {
 			t.Errorf("the report %q names %s, want %s", report.What, report.Grant, recorded)
 		}
 	}
+}
+
+// A slow disk can hold the sealer up for longer than a recorder that is not required waits for it.
+func TestAShortCommandIsRecordedWhileTheSealerIsBusy(t *testing.T) {
+	h, r := recordingHost(t, policy.RecordOn)
+	h.mu.Lock()
+	sender := must(protocol.Start(protocol.Options{Socket: r.socket, Sudo: true}))
+	sender.Add(recording.KindOutput, []byte("quick"))
+	_ = sender.Close(recording.End{})
+	h.mu.Unlock()
+	h.waitFor("the recording begins", func() bool { return h.recordings.used() > 0 })
+	h.want("quick[end]", 0)
 }
