@@ -50,8 +50,14 @@ func (s fullLab) endAheadOfRuns(t *testing.T) {
 	if rows := s.exportedRuns(t, "cut"); len(rows) != runs {
 		t.Errorf("%d of %d runs are on record", len(rows), runs)
 	}
-	if said := s.pim(t, "frank", "evidence", grant, "-o", "cut-off").Want(t, 0); strings.Contains(said.Err, "may arrive") {
-		t.Errorf("evidence still warns:\n%s", said.Err)
+	var said string
+	folders := 0
+	if !labtest.Poll(time.Minute, func() bool { // a broker signs its checkpoint a moment after it logs the second end
+		folders++
+		said = s.pim(t, "frank", "evidence", grant, "-o", fmt.Sprint("cut-off-", folders)).Want(t, 0).Err
+		return !strings.Contains(said, "may arrive")
+	}) {
+		t.Errorf("evidence still warns:\n%s", said)
 	}
 }
 
