@@ -36,10 +36,11 @@ var scanProperties = []string{"--nice=10", "--property=CPUWeight=20", "--propert
 func scanInUnit(ctx context.Context) (privileges.Scan, error) {
 	var found privileges.Scan
 	out, err := runScanInUnit(ctx, "pim-hostd-surface", scanLimit, scanProperties, platform.Programs.Hostd, "surface")
-	if err == nil {
-		err = json.Unmarshal(out, &found)
+	// A scan that has skipped a file system may be unable to exit, because the kernel still waits for that one.
+	if unread := json.Unmarshal(out, &found); unread != nil {
+		return privileges.Scan{}, cmp.Or(err, unread)
 	}
-	return found, err
+	return found, nil
 }
 
 // ownWritesFile has what enforce changed, so that it is not reported as residue.

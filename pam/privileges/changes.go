@@ -58,6 +58,7 @@ func (s Scan) Since(earlier Snapshot) []Change {
 	for _, c := range Diff(before, after) {
 		pkg, byPackage := c.packageThatMade(before, after)
 		switch {
+		case isBelowAny(c.Subject, earlier.Skipped), isBelowAny(c.Subject, after.Skipped): // LeftOut says so
 		case byPackage && before.Packages != nil && (before.Packages[pkg].Version == "" || after.Packages[pkg].Version == ""):
 			kinds[pkg] = append(kinds[pkg], string(max(c.Before.Kind, c.After.Kind)))
 		case byPackage, c.isOfWatchedHomes(before, after), c.isOurNewAccount(before, after):

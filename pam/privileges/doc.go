@@ -10,5 +10,6 @@
 // must not be reworded.
 //
 // pam/report decides when to scan. `pim-hostd surface` runs the scan outside the agent's unit, which cannot read home
-// directories. Read snapshot.go first, then paths.go (what is read), changes.go and standing.go.
+// directories. Read snapshot.go first, then paths.go (what is read), changes.go and standing.go. stalls.go skips
+// file systems that hang.
 package privileges

@@ -21,7 +21,7 @@ func (m Machine) Inventory(ctx context.Context) (hostprivileges.Host, error) {
 	basic := m.hasBasicSudo(ctx)
 	read, errRules := m.readSudoers(ctx, basic)
 	doubts, errSources := m.doubtsOnAllRules(ctx, basic)
-	c := &collector{Machine: m, failed: []error{errAccounts, errRules, errSources}}
+	c := &collector{Machine: m, failed: []error{errAccounts, errRules, errSources}, stalls: stalls{limit: m.Limits.Stall}}
 	c.accounts, _ = m.readAccounts() // errAccounts has the error
 	host := hostprivileges.Host{Host: strings.ToLower(m.Hostname), Format: hostprivileges.Format, Defaults: read.defaults}
 	for _, a := range accounts {

@@ -104,7 +104,7 @@ func acceptsAlgorithm(s sshd.Settings, key ssh.PublicKey) bool {
 // isWritable reports whether a file, or a directory up to the account's home, has a bit of a mode or a foreign owner.
 func (c *collector) isWritable(file string, a system.Account, bit os.FileMode) bool {
 	for path := file; path != "/"; path = filepath.Dir(path) {
-		info, err := os.Stat(c.path(path))
+		info, err := c.stalls.stat(c.path(path))
 		if err != nil {
 			return true
 		}

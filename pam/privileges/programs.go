@@ -31,7 +31,7 @@ func (s *scanner) programs(ctx context.Context) {
 	tops := map[string]bool{}
 	var order []string
 	for _, top := range slices.Concat(programDirs, setuidDirs) {
-		real, err := filepath.EvalSymlinks(s.path(top))
+		real, err := s.realPath(top)
 		if err != nil || tops[real] {
 			continue
 		}
@@ -43,13 +43,17 @@ func (s *scanner) programs(ctx context.Context) {
 	}
 }
 
+func (s *scanner) realPath(path string) (string, error) {
+	return guarded(&s.stalls, s.path(path), func() (string, error) { return filepath.EvalSymlinks(s.path(path)) })
+}
+
 // walk searches one tree. It skips trees that are searched separately and foreign file systems.
 func (s *scanner) walk(ctx context.Context, top string, tops map[string]bool) {
 	inPath := slices.ContainsFunc(programDirs, func(dir string) bool {
-		real, err := filepath.EvalSymlinks(s.path(dir))
+		real, err := s.realPath(dir)
 		return err == nil && real == top
 	})
-	_ = filepath.WalkDir(top, func(path string, d fs.DirEntry, err error) error {
+	s.stalls.walk(top, func(path string, d fs.DirEntry, err error) error {
 		switch {
 		case s.stop(ctx):
 			return fs.SkipAll
@@ -71,8 +75,8 @@ func (s *scanner) walk(ctx context.Context, top string, tops map[string]bool) {
 }
 
 func (s *scanner) isForeign(dir string) bool {
-	var st unix.Statfs_t
-	return unix.Statfs(dir, &st) == nil && foreignFileSystems[int64(st.Type)]
+	kind, err := guarded(&s.stalls, dir, func() (int64, error) { return fileSystemType(dir) })
+	return errors.Is(err, errStalled) || err == nil && foreignFileSystems[kind]
 }
 
 // program adds a file if it can give privileges.
@@ -89,9 +93,10 @@ func (s *scanner) program(path string, info fs.FileInfo, inPath bool) {
 		}
 	case capability != "":
 		s.add(capabilityFile, path)
-		e := s.states[s.machinePath(path)]
-		e.Mark, e.Detail = e.Mark+capability, e.Detail+", capabilities "+capability
-		s.states[s.machinePath(path)] = e
+		if e, added := s.states[s.machinePath(path)]; added {
+			e.Mark, e.Detail = e.Mark+capability, e.Detail+", capabilities "+capability
+			s.states[s.machinePath(path)] = e
+		}
 	case deviceNumber(info) != 0 && !strings.HasPrefix(s.machinePath(path), "/dev/"):
 		s.add("device", path)
 	case inPath:

@@ -24,6 +24,7 @@ import (
 type scanner struct {
 	Machine
 	states  map[string]State
+	stalls  stalls
 	leftOut []string
 	files   int
 	setuid  map[string]int // setuid files by owner and group
@@ -31,7 +32,7 @@ type scanner struct {
 }
 
 func (m Machine) newScanner() *scanner {
-	return &scanner{Machine: m, states: map[string]State{}, setuid: map[string]int{}}
+	return &scanner{Machine: m, states: map[string]State{}, setuid: map[string]int{}, stalls: stalls{limit: m.Limits.Stall}}
 }
 
 // path returns where a path of the machine is for this process. machinePath is the inverse.
@@ -40,8 +41,11 @@ func (m Machine) machinePath(path string) string {
 	return "/" + strings.TrimPrefix(strings.TrimPrefix(path, filepath.Clean(m.Root)), "/")
 }
 
+// maxLeftOut limits the lines about what could not be read, and those about what did not respond.
+const maxLeftOut = 20
+
 func (s *scanner) omit(format string, args ...any) {
-	if text := hostprivileges.Escape(fmt.Sprintf(format, args...)); len(s.leftOut) < 20 && !slices.Contains(s.leftOut, text) {
+	if text := hostprivileges.Escape(fmt.Sprintf(format, args...)); len(s.leftOut) < maxLeftOut && !slices.Contains(s.leftOut, text) {
 		s.leftOut = append(s.leftOut, text)
 	}
 }
@@ -61,10 +65,11 @@ const maxHomeFiles = 50
 
 // paths adds every file and link of a path, tree or pattern, at most most.
 func (s *scanner) paths(ctx context.Context, kind Kind, pattern string, most int) {
-	found, _ := filepath.Glob(s.path(pattern)) // the patterns are valid
+	pattern = s.path(pattern)
+	found, _ := guarded(&s.stalls, pattern, func() ([]string, error) { return filepath.Glob(pattern) }) // the patterns are valid
 	for _, top := range found {
 		had := s.files
-		_ = filepath.WalkDir(top, func(path string, d fs.DirEntry, err error) error {
+		s.stalls.walk(top, func(path string, d fs.DirEntry, err error) error {
 			switch {
 			case s.stop(ctx):
 				return fs.SkipAll
@@ -108,11 +113,23 @@ func (s *scanner) dropEndedGrants() {
 	}
 }
 
-// add adds one path. Its mark covers mode and owner, the content of a file, and the target of a link.
+// add adds one path.
 func (s *scanner) add(kind Kind, path string) {
+	state, err := guarded(&s.stalls, path, func() (State, error) { return s.stateOf(kind, path) })
+	if err != nil && !errors.Is(err, errStalled) {
+		s.omit("%s: %v", s.machinePath(path), err)
+	}
+	if state.Mark != "" {
+		s.states[s.machinePath(path)] = state
+	}
+}
+
+// stateOf reads one path; the state of a missing one is zero. Its mark covers mode and owner, the content of a file, and
+// the target of a link. The error says why it lacks the content.
+func (m Machine) stateOf(kind Kind, path string) (_ State, unread error) {
 	info, err := os.Lstat(path)
 	if err != nil {
-		return
+		return State{}, nil
 	}
 	mark := sha256.New()
 	fmt.Fprintln(mark, modeAndOwner(info))
@@ -123,27 +140,27 @@ func (s *scanner) add(kind Kind, path string) {
 		fmt.Fprintln(mark, target)
 		detail = "link to " + target
 		if to, err := os.Stat(path); err == nil && to.Mode().IsRegular() {
-			s.content(mark, path, to)
+			unread = m.content(mark, path, to)
 		}
 	case info.Mode().IsRegular():
-		s.content(mark, path, info)
+		unread = m.content(mark, path, info)
 	}
-	s.states[s.machinePath(path)] = State{Kind: kind, Mark: hex.EncodeToString(mark.Sum(nil)[:12]), Detail: detail}
+	return State{Kind: kind, Mark: hex.EncodeToString(mark.Sum(nil)[:12]), Detail: detail}, unread
 }
 
 // content adds a file's content to the mark, or size and times if the file is large.
-func (s *scanner) content(mark io.Writer, path string, info fs.FileInfo) {
-	if info.Size() > s.Limits.Bytes {
+func (m Machine) content(mark io.Writer, path string, info fs.FileInfo) error {
+	if info.Size() > m.Limits.Bytes {
 		fmt.Fprintln(mark, sizeAndTimes(info))
-		return
+		return nil
 	}
 	f, _, err := openFile(path)
 	if err != nil {
-		s.omit("%s: %v", s.machinePath(path), err)
-		return
+		return err
 	}
 	defer f.Close()
-	_, _ = io.Copy(mark, io.LimitReader(f, s.Limits.Bytes)) // a file that ends early has another mark
+	_, _ = io.Copy(mark, io.LimitReader(f, m.Limits.Bytes)) // a file that ends early has another mark
+	return nil
 }
 
 // openFile opens regular files only, and checks that before it opens them. The owner of the directory could put a pipe

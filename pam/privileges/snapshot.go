@@ -23,10 +23,13 @@ type Limits struct {
 	Files int           // how many files are read
 	Bytes int64         // how much of one file is read; a larger file is compared by size and times
 	Time  time.Duration // for the whole scan
+	Stall time.Duration // for one call to a file system; a path that takes longer is skipped
 }
 
 // DefaultLimits are enough for a machine with half a million files.
-func DefaultLimits() Limits { return Limits{Files: 600_000, Bytes: 1 << 20, Time: 2 * time.Minute} }
+func DefaultLimits() Limits {
+	return Limits{Files: 600_000, Bytes: 1 << 20, Time: 2 * time.Minute, Stall: 10 * time.Second}
+}
 
 // State is the state of one path or line. Equal marks mean equal states.
 type State struct {
@@ -56,6 +59,7 @@ type Snapshot struct {
 	States  map[string]State `json:"entries"`
 	LeftOut []string         `json:"left_out,omitempty"` // what could not be read, or was too much to read
 	Homes   []string         `json:"homes,omitzero"`     // whose start files are watched because only a grant opens the account
+	Skipped []string         `json:"skipped,omitempty"`  // paths that did not respond: nothing is known about what is in them
 
 	// WithOrigins adds these.
 	Packages map[string]Package `json:"packages,omitempty"`
@@ -92,7 +96,9 @@ func (m Machine) TakeSnapshot(ctx context.Context) (Snapshot, error) {
 	homes := s.homes(ctx, accounts)
 	s.programs(ctx)
 	s.dropEndedGrants()
-	return Snapshot{At: m.Now().UTC().Truncate(time.Second), States: s.states, LeftOut: s.leftOut, Homes: homes}, nil
+	skipped, lines := s.skipped()
+	return Snapshot{At: m.Now().UTC().Truncate(time.Second), States: s.states, LeftOut: append(lines, s.leftOut...),
+		Homes: homes, Skipped: skipped}, nil
 }
 
 func (e State) description() string {

@@ -33,13 +33,17 @@ type collector struct {
 	accounts   []system.Account
 	privileged map[string]string // accounts with an effective privilege, and which one
 	failed     []error
+	stalls     stalls
 	sshds      []sshdView // nil: not looked for yet
 }
 
 // StandingPrivileges lists who and what is privileged without a grant. If something cannot be read, it returns the rest
 // with an error.
 func (m Machine) StandingPrivileges(ctx context.Context, d Configuration, p Snapshot) ([]hostprivileges.Privilege, error) {
-	c := &collector{Machine: m, Configuration: d, privileged: map[string]string{}}
+	c := &collector{Machine: m, Configuration: d, privileged: map[string]string{}, stalls: stalls{limit: m.Limits.Stall}}
+	for _, path := range p.Skipped {
+		c.stalls.paths = append(c.stalls.paths, m.path(path))
+	}
 	var err error
 	if c.accounts, err = m.readAccounts(); err != nil {
 		return nil, err
@@ -212,15 +216,27 @@ func (c *collector) addKeysAndPasswords(ctx context.Context) {
 
 // text reads a file that may belong to somebody else, if it is not too long.
 func (c *collector) text(path string) ([]byte, fs.FileInfo, error) {
+	type file struct {
+		text []byte
+		info fs.FileInfo
+	}
+	f, err := guarded(&c.stalls, path, func() (f file, err error) {
+		f.text, f.info, err = c.readLimited(path)
+		return f, err
+	})
+	return f.text, f.info, err
+}
+
+func (m Machine) readLimited(path string) ([]byte, fs.FileInfo, error) {
 	f, info, err := openFile(path)
 	if err != nil {
 		return nil, nil, err
 	}
 	defer f.Close()
-	if info.Size() > c.Limits.Bytes {
-		return nil, nil, fmt.Errorf("file too large: %d bytes, the limit is %d", info.Size(), c.Limits.Bytes)
+	if info.Size() > m.Limits.Bytes {
+		return nil, nil, fmt.Errorf("file too large: %d bytes, the limit is %d", info.Size(), m.Limits.Bytes)
 	}
-	text, err := io.ReadAll(io.LimitReader(f, c.Limits.Bytes))
+	text, err := io.ReadAll(io.LimitReader(f, m.Limits.Bytes))
 	return text, info, err
 }
 

@@ -1,0 +1,140 @@
+package privileges
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"pim-ssh/broker/hostprivileges"
+)
+
+// A file system whose server has stopped, such as a home directory on FUSE or NFS, makes every call wait for ever. A scan
+// gives up such a call, and skips that file system from then on.
+
+var errStalled = errors.New("the file system does not respond")
+
+// stalls is the paths that do not respond. One goroutine uses it.
+type stalls struct {
+	limit time.Duration
+	paths []string // as this process sees them
+}
+
+// within runs a call in a goroutine, which it abandons after a time.
+func within[T any](limit time.Duration, call func() (T, error)) (T, error) {
+	type result struct {
+		value T
+		err   error
+	}
+	done, timer := make(chan result, 1), time.NewTimer(limit)
+	defer timer.Stop()
+	go func() {
+		value, err := call()
+		done <- result{value, err}
+	}()
+	select {
+	case r := <-done:
+		return r.value, r.err
+	case <-timer.C:
+		return *new(T), errStalled
+	}
+}
+
+// guarded runs a call that uses a path, unless that path is known to hang. The call must change nothing that its caller
+// can see, because it may still be running afterwards.
+func guarded[T any](s *stalls, path string, call func() (T, error)) (T, error) {
+	if isBelowAny(path, s.paths) {
+		return *new(T), errStalled
+	}
+	limit := s.limit
+	if len(s.paths) > 0 { // one dead server may have many mounts
+		limit /= 5
+	}
+	value, err := within(limit, call)
+	if errors.Is(err, errStalled) {
+		s.paths = append(s.paths, s.topmostStalled(path))
+	}
+	return value, err
+}
+
+// topmostStalled returns the first directory on the way to a path that hangs too, or else the path. It asks with statfs,
+// which no cache answers.
+func (s *stalls) topmostStalled(path string) string {
+	for i, c := range path {
+		if c != '/' || i == 0 {
+			continue
+		}
+		if _, err := within(s.limit/5, func() (int64, error) { return fileSystemType(path[:i]) }); errors.Is(err, errStalled) {
+			return path[:i]
+		}
+	}
+	return path
+}
+
+func fileSystemType(path string) (int64, error) {
+	var st unix.Statfs_t
+	err := unix.Statfs(path, &st)
+	return int64(st.Type), err
+}
+
+// isBelowAny reports whether a path is one of some directories, or inside one.
+func isBelowAny(path string, dirs []string) bool {
+	return slices.ContainsFunc(dirs, func(dir string) bool {
+		rest, has := strings.CutPrefix(path, dir)
+		return has && (rest == "" || rest[0] == '/')
+	})
+}
+
+func (s *stalls) lstat(path string) (fs.FileInfo, error) {
+	return guarded(s, path, func() (fs.FileInfo, error) { return os.Lstat(path) })
+}
+
+func (s *stalls) stat(path string) (fs.FileInfo, error) {
+	return guarded(s, path, func() (fs.FileInfo, error) { return os.Stat(path) })
+}
+
+// walk is filepath.WalkDir, which leaves out what does not respond.
+func (s *stalls) walk(top string, visit fs.WalkDirFunc) {
+	if info, err := s.lstat(top); err == nil {
+		_ = s.walkEntry(top, fs.FileInfoToDirEntry(info), visit) // its only error is fs.SkipAll
+	} else if !errors.Is(err, errStalled) && !errors.Is(err, unix.ENOTDIR) {
+		_ = visit(top, nil, err)
+	}
+}
+
+func (s *stalls) walkEntry(path string, d fs.DirEntry, visit fs.WalkDirFunc) error {
+	if err := visit(path, d, nil); errors.Is(err, fs.SkipDir) {
+		return nil
+	} else if err != nil || !d.IsDir() {
+		return err
+	}
+	entries, err := guarded(s, path, func() ([]fs.DirEntry, error) { return os.ReadDir(path) })
+	if err != nil && !errors.Is(err, errStalled) {
+		if err := visit(path, d, err); err != nil {
+			return err
+		}
+	}
+	for _, e := range entries {
+		if err := s.walkEntry(filepath.Join(path, e.Name()), e, visit); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// skipped returns the paths of the machine that did not respond, and a line about each for Snapshot.LeftOut.
+func (s *scanner) skipped() (paths, lines []string) {
+	for _, path := range s.stalls.paths {
+		paths = append(paths, s.machinePath(path))
+		if len(lines) < maxLeftOut {
+			lines = append(lines, hostprivileges.Escape(fmt.Sprintf("%s: %v", s.machinePath(path), errStalled)))
+		}
+	}
+	return paths, lines
+}
