@@ -131,12 +131,13 @@ func run(ctx context.Context) error {
 	entries := entryFiles
 	entries.Logs = sealer.EntryLogs
 	reporter, err := report.New(report.Config{Host: l, Identity: l.Enrolment().Identity, Spool: m.spool, Clock: clocks, Log: log,
-		SudoLog: tools.Log, Entries: entries, BootID: m.bootID, RefusedCustodians: new(refusedLogins).read,
+		RunDir: runDir, SudoLog: tools.Log, Entries: entries, BootID: m.bootID, RefusedCustodians: new(refusedLogins).read,
 		Scan: scanInUnit, Lookup: m.users.Lookup,
 		Accepted: func() []hostprivileges.Privilege { return health.AcceptedPrivileges(l.Snapshot().Findings.All) }})
 	if err != nil {
 		return err
 	}
+	defer reporter.Close()
 	hostKeys := sshd.HostKeys{Server: sshd.Server{SSH: platform.SSH}, Watch: new(filewatch.Watch)}
 	follower := follow.New(follow.Config{Ledger: l, Spool: m.spool, Reports: reporter, Pieces: sealer, Uplink: uplink,
 		Broker: config.Broker, MachineID: m.id, HostKeys: hostKeys.Read, Clock: clocks, Log: log})

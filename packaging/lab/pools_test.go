@@ -87,6 +87,7 @@ func TestPools(t *testing.T) {
 		s.cloud.Rotate(t)
 		s.cloud.Withdraw()
 		s.Exec(t, "web1", "pim-hostd", "enrol", "--pool", "--renew").Want(t, 0)
+		s.Exec(t, "db1", "systemctl", "stop", "pim-hostd.socket", "pim-hostd").Want(t, 0) // a power cut alone leaves a gap
 		s.KillMachine(t, "db1")
 		s.Start(t, "db1")
 		labtest.WaitFor(t, "a token after the reboot", 2*time.Minute, func() bool {

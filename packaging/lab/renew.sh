@@ -43,6 +43,7 @@ keep_disk() {
   rm -rf "$disk/kept"
   cp -a "$disk/upper" "$disk/kept"
   rm -rf "$disk/kept/var/log/journal"/* "$disk/kept/tmp"/*
+  rm -f "$disk/kept/var/lib/pim-ssh/host/reporting" # as in saved.sh
 }
 
 # renew_disk MACHINE kept|new|bare: mount an unused disk over the kept copy, over what `up` made, or over that without

@@ -59,6 +59,7 @@ copy_to() {
   while read -r machine; do
     cp -a "$DISKS/$machine/upper" "$1/$machine"
     rm -rf "$1/$machine/var/log/journal"/*
+    rm -f "$1/$machine/var/lib/pim-ssh/host/reporting" # or every lab would begin with a gap in each host's reports
   done < <(machines)
   mkdir "$1/state"
   cp -a "$STATE"/{keys,known_hosts,hosts,policy,chain} "$1/state/"

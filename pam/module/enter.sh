@@ -73,6 +73,8 @@ $4"
   while ! write_file $((++number)) "$text"; do
     [ -e "$spool/$number" ] || [ -e "$spare/$number" ] || break # no room anywhere
   done
+  # A full disk still takes an empty file. The agent reports a session for it, even if a reboot has emptied /run.
+  [ -e "$spool/$number" ] || { touch "$spool/$number" && sync -d "$spool"; } 2>/dev/null || touch "$spare/$number" 2>/dev/null
   write_file last "$number"
   echo "$number"
 }

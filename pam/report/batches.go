@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 
-	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/storage"
 )
@@ -100,10 +99,8 @@ func (o *outbox) splitBatch(name file) error {
 		case position < len(batch.Batch):
 			err = o.write(r, len(batch.Batch)-position, name.partMark())
 		default:
-			err = atomicfile.SyncDir(o.spool.Path(storage.ReportDir))
-			if err == nil {
-				err = o.writeSigned(name, r)
-			}
+			o.spool.Sync(storage.ReportDir)
+			err = o.writeSigned(name, r)
 		}
 		if err != nil {
 			return err
@@ -127,9 +124,7 @@ func (o *outbox) undoSplit(l listing) error {
 	}
 	for _, part := range l.files {
 		if part.has(name.partMark()) {
-			if err := o.removeFile(part); err != nil {
-				return err
-			}
+			o.removeFile(part)
 		}
 	}
 	return nil

@@ -6,7 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"pim-ssh/broker"
@@ -18,7 +20,7 @@ import (
 )
 
 // A shell script (enter.sh) writes a file for each entry by break-glass or at the console, without the agent. The
-// agent reports each entry once, each end once, and each number that has no file.
+// agent reports each entry, each end, and each number that has no file, until a broker has acknowledged them.
 
 // entryWatcher reports entries without a grant.
 type entryWatcher struct {
@@ -27,12 +29,21 @@ type entryWatcher struct {
 	agent Agent
 	// refused is Reporter.Refused.
 	refused func(service string, account statement.Account, grant broker.Stem, why string)
+
+	tracked trackedReports              // at the last poll
+	putAt   map[entryPart]time.Duration // boottime at which this agent last made each report of an open entry
 }
 
-// entryProgress is which entries were reported.
+// entryPart is the start or the end of an entry.
+type entryPart struct {
+	number uint64
+	isEnd  bool
+}
+
+// entryProgress is which entries need no more reports.
 type entryProgress struct {
-	Last uint64   `json:"last"` // all entries up to this one were reported
-	Open []uint64 `json:"open"` // those of them whose end was not reported yet
+	Last uint64   `json:"last"` // all entries up to this one have been seen
+	Open []uint64 `json:"open"` // those of them whose start or end no broker has acknowledged
 }
 
 const (
@@ -40,31 +51,39 @@ const (
 	entryRules   = 5 // from this version of the rules on, brokers accept reports of entries
 	pollPause    = 2 * time.Second
 	maxAtOnce    = 100
-	refusedEvery = 15 // refused logins are read once in so many polls, because that starts a program
+	repeatPause  = time.Hour // after which a report that was lost or refused is made again
+	refusedEvery = 15        // refused logins are read once in so many polls, because that starts a program
 )
 
 // run looks for new entries and reports them until ctx ends. It reports nothing while the rules by which brokers
-// decide are older than entryRules.
+// decide are older than entryRules, or while the host is removed.
 func (w *entryWatcher) run(ctx context.Context) {
 	if w.Entries.Spool == "" {
 		return
 	}
-	var before entryProgress
+	var saved entryProgress
 	data, err := w.Spool.Read(storage.EntriesFile)
 	if err == nil {
-		err = statement.DecodeStrict(data, &before)
+		err = statement.DecodeStrict(data, &saved)
 	}
-	known := err == nil
+	now, isSaved, known := w.reopenIfRemoved(saved), err == nil, err == nil
 	for poll := 0; ctx.Err() == nil; poll++ {
 		if poll%refusedEvery == 0 {
 			w.reportRefusedCustodians(ctx)
 		}
-		if w.Host.BrokerRules() >= entryRules {
-			now := w.reportNew(before, known)
-			if !known || now.Last != before.Last || !slices.Equal(now.Open, before.Open) {
-				w.saveProgress(now)
+		if w.Host.BrokerRules() >= entryRules && !w.Host.IsRemoved() {
+			now, known = w.reportNew(now, known), true
+		}
+		// The progress must not outlast the files in /run that it counts: enter.sh would use their numbers again.
+		err := w.Entries.saveSpare()
+		if err == nil && known && (!isSaved || now.Last != saved.Last || !slices.Equal(now.Open, saved.Open)) {
+			if err = w.Spool.PutJSON(now, storage.EntriesFile); err == nil {
+				saved, isSaved = now, true
 			}
-			before, known = now, true
+		}
+		if err != nil && !w.out.logged.Recently("entries\x00unsaved", time.Hour) {
+			w.Log.Error("cannot save which break-glass and console sessions were reported; they may be reported again "+
+				"after a reboot", "error", err)
 		}
 		select {
 		case <-ctx.Done():
@@ -89,16 +108,23 @@ func (w *entryWatcher) reportRefusedCustodians(ctx context.Context) {
 	}
 }
 
-// saveProgress writes the progress to disk, after the reports are in the spool.
-func (w *entryWatcher) saveProgress(p entryProgress) {
-	w.out.Flush()
-	if err := w.Spool.PutJSON(p, storage.EntriesFile); err != nil {
-		w.Log.Error("cannot save which break-glass and console sessions were reported; they are reported again after "+
-			"a restart", "error", err)
+// reopenIfRemoved adds the entries after the last acknowledged one to the progress of a host that was removed. Releases up
+// to 0.3.0 counted them as reported.
+func (w *entryWatcher) reopenIfRemoved(p entryProgress) entryProgress {
+	if !w.Host.IsRemoved() {
+		return p
 	}
+	tracked, _ := w.out.track(nil) // without them more is reported again
+	p.Open = slices.Clone(p.Open)
+	for number := max(tracked.lastAcknowledged(), p.Last-min(p.Last, maxAtOnce)) + 1; number <= p.Last; number++ {
+		if !slices.Contains(p.Open, number) {
+			p.Open = append(p.Open, number)
+		}
+	}
+	return p
 }
 
-// reportNew reports what is new, and returns the new progress. If the numbers went back or the counter is
+// reportNew reports what no broker has or will get, and returns the new progress. If the numbers went back or the counter is
 // missing, somebody removed files: that is reported under a number of its own.
 func (w *entryWatcher) reportNew(p entryProgress, known bool) entryProgress {
 	last, counted := w.Entries.last()
@@ -116,28 +142,81 @@ func (w *entryWatcher) reportNew(p entryProgress, known bool) entryProgress {
 			w.Log.Error("cannot save the number of the last break-glass or console session", "error", err)
 		}
 	}
+	p.Open = slices.Clone(p.Open)
 	for end := min(last, p.Last+maxAtOnce); p.Last < end; {
 		p.Last++
+		p.Open = append(p.Open, p.Last)
 		if p.Last == taken {
-			w.reportGap(taken, "files of break-glass or console sessions were removed; the remaining ones are in "+w.Entries.Spool)
-		} else if w.reportEntry(p.Last) {
-			p.Open = append(slices.Clone(p.Open), p.Last)
+			w.put(w.gapReport(taken, "files of break-glass or console sessions were removed; the remaining ones are in "+w.Entries.Spool))
+			w.out.Flush()
 		}
 	}
-	p.Open = slices.DeleteFunc(slices.Clone(p.Open), w.reportEnd)
+	if len(p.Open) == 0 {
+		return p
+	}
+	var err error
+	if w.tracked, err = w.out.track(w.tracked); err != nil && !w.out.logged.Recently("entries\x00untracked", time.Hour) {
+		w.Log.Error("cannot list the reports of break-glass and console sessions; some may be sent twice", "error", err)
+	}
+	p.Open = slices.DeleteFunc(p.Open, w.reportEntry)
+	if w.out.hasQueued() {
+		w.out.Flush()
+	}
 	return p
 }
 
-// reportEntry reports an entry, and returns whether its end is still to be reported.
+// reportEntry reports the start and the end of an entry unless that was done, and returns whether brokers have
+// acknowledged all that there is to report.
 func (w *entryWatcher) reportEntry(number uint64) bool {
+	start, at := w.startReport(number)
+	started := w.tracked.deliveryOf(start.What, start.Session, at)
+	if started == unreported && w.isDue(entryPart{number, false}) {
+		w.put(start)
+		w.putAt[entryPart{number, false}] = w.Clock.Boot()
+		delete(w.putAt, entryPart{number, true})
+	}
+	ended := acknowledged
+	if w.tracked.awaitsEnd(start) {
+		ended = w.tracked.deliveryOf(statement.HostLeft, start.Session, 0)
+		// Brokers ignore an end that comes before its start.
+		if (ended == unreported || started == unreported) && w.isDue(entryPart{number, true}) {
+			if end, isOver := w.endReport(number); isOver {
+				w.put(end)
+				w.putAt[entryPart{number, true}] = w.Clock.Boot()
+			}
+		}
+	}
+	if min(started, ended) < acknowledged {
+		return false
+	}
+	maps.DeleteFunc(w.putAt, func(part entryPart, _ time.Duration) bool { return part.number == number })
+	return true
+}
+
+func (w *entryWatcher) isDue(part entryPart) bool {
+	at, wasPut := w.putAt[part]
+	return !wasPut || w.Clock.Boot()-at >= repeatPause
+}
+
+func (w *entryWatcher) put(r statement.Report) {
+	if r.What == statement.HostEntered && r.Account == "" {
+		w.Log.Error("THE FILE OF A BREAK-GLASS OR CONSOLE SESSION IS MISSING OR DAMAGED", "entry", r.Session,
+			"why", strings.TrimPrefix(r.Items[0], statement.ItemMissing))
+	}
+	w.out.Put(r)
+}
+
+// startReport returns the report of an entry, or of the gap in its place. at is the report's time if that is the same
+// whenever the report is made, and otherwise zero.
+func (w *entryWatcher) startReport(number uint64) (_ statement.Report, at statement.Time) {
 	e, err := w.Entries.readEntry(number)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		w.reportGap(number, "its file was removed")
-		return false
+		return w.gapReport(number, "its file was removed"), 0
+	case errors.Is(err, errEmptyEntry):
+		return w.gapReport(number, err.Error()), 0
 	case err != nil:
-		w.reportGap(number, "its file cannot be read: "+err.Error())
-		return false
+		return w.gapReport(number, "its file cannot be read: "+err.Error()), 0
 	}
 	report := statement.Report{What: statement.HostEntered, Service: e.service, Account: e.account,
 		Session: entryName(number), At: min(e.at, w.Clock.Now()), Items: e.items}
@@ -145,11 +224,12 @@ func (w *entryWatcher) reportEntry(number uint64) bool {
 		report.What, report.Session = statement.HostDrilled, ""
 	}
 	if err := w.checkReport(report); err != nil { // the person who entered is root, and may have changed the file
-		w.reportGap(number, "its file is not valid: "+err.Error())
-		return false
+		return w.gapReport(number, "its file is not valid: "+err.Error()), 0
 	}
-	w.out.Put(report)
-	return report.What == statement.HostEntered
+	if report.At != e.at && report.What != statement.HostDrilled { // a drill is known only by its time
+		return report, 0
+	}
+	return report, e.at
 }
 
 // checkReport returns an error if brokers would refuse a report. Such a report is not even stored.
@@ -165,16 +245,14 @@ func (w *entryWatcher) checkReport(report statement.Report) error {
 
 func entryName(number uint64) string { return fmt.Sprintf("e-%d", number) }
 
-func (w *entryWatcher) reportGap(number uint64, why string) {
-	w.Log.Error("THE FILE OF A BREAK-GLASS OR CONSOLE SESSION IS MISSING OR DAMAGED", "entry", entryName(number), "why", why)
-	missing := statement.ItemMissing + text.Shorten(why, statement.MaxItem-len(statement.ItemMissing))
-	w.out.Put(statement.Report{What: statement.HostEntered, Service: drillService, Session: entryName(number),
-		At: w.Clock.Now(), Items: []string{missing}})
+func (w *entryWatcher) gapReport(number uint64, why string) statement.Report {
+	missing := statement.ItemMissing + text.Shorten(text.Printable(why), statement.MaxItem-len(statement.ItemMissing))
+	return statement.Report{What: statement.HostEntered, Service: drillService, Session: entryName(number),
+		At: w.Clock.Now(), Items: []string{missing}}
 }
 
-// reportEnd reports the end of an entry with what sudo recorded, if the entry has ended. It returns whether it
-// has.
-func (w *entryWatcher) reportEnd(number uint64) bool {
+// endReport returns the report of an entry's end with what sudo recorded, if the entry has ended.
+func (w *entryWatcher) endReport(number uint64) (_ statement.Report, isOver bool) {
 	e, err := w.Entries.readEntry(number)
 	if err != nil {
 		e = entry{service: "sshd", account: policy.BreakglassAccount, boot: w.BootID}
@@ -188,7 +266,7 @@ func (w *entryWatcher) reportEnd(number uint64) bool {
 		w.Entries.Logs(number, dirs, over)
 	}
 	if !over {
-		return false
+		return statement.Report{}, false
 	}
 	now := w.Clock.Now()
 	report := statement.Report{What: statement.HostLeft, Service: e.service, Account: e.account,
@@ -203,6 +281,5 @@ func (w *entryWatcher) reportEnd(number uint64) bool {
 		report.Service, report.Account, report.At = "sshd", policy.BreakglassAccount, now
 		report.Items = []string{statement.ItemMissing + "its file, or sudo's recording, was changed during the session"}
 	}
-	w.out.Put(report)
-	return true
+	return report, true
 }

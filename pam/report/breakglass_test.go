@@ -22,10 +22,10 @@ func TestThreatChangedEntryIsReportedAsAGap(t *testing.T) {
 		"a drill of a custodian's":    "at: 1000\nservice: pim-hostd\naccount: breakglass\n",
 	} {
 		a.entries.Entries = entryFiles(t, map[string]string{"spool/1": text})
-		if a.entries.reportEntry(1) {
+		reported, _ := a.entries.startReport(1)
+		if a.entries.tracked.awaitsEnd(reported) {
 			t.Errorf("%s: its end is waited for", sentence)
 		}
-		reported := a.queue[len(a.queue)-1]
 		if reported.What != statement.HostEntered || reported.Session != "e-1" || len(reported.Items) != 1 ||
 			!strings.HasPrefix(reported.Items[0], statement.ItemMissing) {
 			t.Errorf("%s: told as %+v", sentence, reported)
@@ -44,10 +44,10 @@ func TestThreatEndOfEntryIsReportedWhateverItsFilesContain(t *testing.T) {
 		"an end before there was time": {"spool/1": entry, "spool/1.left": "at: -5\n"},
 	} {
 		a.entries.Entries = entryFiles(t, files)
-		if !a.entries.reportEnd(1) {
+		reported, isOver := a.entries.endReport(1)
+		if !isOver {
 			t.Errorf("%s: it is not over", sentence)
 		}
-		reported := a.queue[len(a.queue)-1]
 		if err := a.entries.checkReport(reported); err != nil || reported.What != statement.HostLeft {
 			t.Errorf("%s: told as %+v: %v", sentence, reported, err)
 		}

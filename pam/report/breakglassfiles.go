@@ -46,11 +46,16 @@ type entryEnd struct {
 	lastRecording uint64 // the number of sudo's last recording
 }
 
+var errEmptyEntry = errors.New("its file is empty: the disk was full, or somebody erased it")
+
 // readEntry reads an entry; the error of a missing one is fs.ErrNotExist.
 func (f EntryFiles) readEntry(number uint64) (entry, error) {
 	text, err := f.read(strconv.FormatUint(number, 10))
 	if err != nil {
 		return entry{}, err
+	}
+	if text == "" {
+		return entry{}, errEmptyEntry
 	}
 	var e entry
 	for line := range strings.Lines(text) {
@@ -83,12 +88,42 @@ func (f EntryFiles) readEntry(number uint64) (entry, error) {
 	return e, nil
 }
 
+// read prefers Spare to an empty file in Spool, which is all that a full disk takes.
 func (f EntryFiles) read(name string) (string, error) {
 	text, err := os.ReadFile(filepath.Join(f.Spool, name))
-	if errors.Is(err, os.ErrNotExist) {
-		text, err = os.ReadFile(filepath.Join(f.Spare, name))
+	if len(text) == 0 {
+		if spare, unread := os.ReadFile(filepath.Join(f.Spare, name)); unread == nil {
+			return string(spare), nil
+		}
 	}
 	return string(text), err
+}
+
+// saveSpare copies to Spool what is only in Spare, so that it outlasts a reboot.
+func (f EntryFiles) saveSpare() error {
+	files, _ := os.ReadDir(f.Spare) // it exists only once the disk has been full
+	for _, file := range files {
+		text, err := os.ReadFile(filepath.Join(f.Spare, file.Name()))
+		path := filepath.Join(f.Spool, file.Name())
+		saved, unread := os.ReadFile(path)
+		isSaved := unread == nil && (len(saved) > 0 || len(text) == 0)
+		if file.Name() == "last" {
+			isSaved = isSaved && counter(saved) >= counter(text)
+		}
+		if err != nil || isSaved || strings.HasPrefix(file.Name(), ".") {
+			continue
+		}
+		if err := errors.Join(os.MkdirAll(f.Spool, 0o700), atomicfile.Write(path, text, 0o600)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// counter reads the file last; 0 if it is damaged.
+func counter(text []byte) uint64 {
+	n, _ := strconv.ParseUint(strings.TrimSpace(string(text)), 10, 63)
+	return n
 }
 
 // seconds reads a time as date +%s prints it.

@@ -6,7 +6,6 @@ import (
 	"maps"
 	"slices"
 
-	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/storage"
 )
@@ -35,8 +34,8 @@ const keptFactor = 4
 // dropAtOnce is how many reports are dropped at a time: each search reads the whole directory.
 const dropAtOnce = 256
 
-// checkCapacity makes room for one more report, or refuses it. The first refused report still uses a number, so that
-// brokers see a gap, and only that one is logged. The caller holds filesMu.
+// checkCapacity makes room for one more report, or refuses it. Only the first refused report is logged. The
+// caller holds filesMu.
 func (o *outbox) checkCapacity(what statement.ReportWhat) error {
 	if o.count < o.maxWaiting {
 		o.isFull = false
@@ -45,25 +44,23 @@ func (o *outbox) checkCapacity(what statement.ReportWhat) error {
 	if !o.isFull {
 		o.log.Error("dropping reports: too many are waiting for a broker; run pim-hostd doctor", "waiting", o.count)
 	}
-	logged := o.isFull
 	o.isFull = true
 	switch {
 	case isKept(what) && o.count < keptFactor*o.maxWaiting:
 		return o.freeSlots()
 	case what == statement.HostEntered, what == statement.HostLeft:
 		return nil
-	case logged && !isKept(what):
-		return errQueueFull
+	case isKept(what):
+		o.isGap = false // each of these uses a number
 	}
-	_, err := o.spool.NextSequence(1)
-	return errors.Join(errQueueFull, err)
+	return errQueueFull
 }
 
 // HasRoom reports whether one more report may wait without another being dropped.
 func (o *outbox) HasRoom() bool { return o.waiting() < o.maxWaiting }
 
-// SaveIfRoom saves reports whose source can hold them back, and returns how many of the first are on disk. They use only
-// the first quarter of the slots, so none is dropped to make room for them.
+// SaveIfRoom saves reports whose source can hold them back, and returns how many of the first are in the spool. They use
+// only the first quarter of the slots, so none is dropped to make room for them.
 func (o *outbox) SaveIfRoom(reports []statement.Report) (saved int, err error) {
 	if o.hasQueued() { // what came earlier has a lower number
 		o.Flush()
@@ -80,7 +77,7 @@ func (o *outbox) SaveIfRoom(reports []statement.Report) (saved int, err error) {
 		}
 	}
 	if saved > 0 {
-		err = errors.Join(err, atomicfile.SyncDir(o.spool.Path(storage.ReportDir)))
+		o.spool.Sync(storage.ReportDir)
 		o.saved.Set()
 	}
 	return saved, err
@@ -93,11 +90,18 @@ func (o *outbox) waiting() int {
 }
 
 // skipNumber leaves a number out, so that brokers see that a report is missing.
-func (o *outbox) skipNumber() error {
+func (o *outbox) skipNumber() {
 	o.filesMu.Lock()
 	defer o.filesMu.Unlock()
-	_, err := o.spool.NextSequence(1)
-	return err
+	o.leaveGap()
+}
+
+// leaveGap is skipNumber for a caller that holds filesMu. Reports that are lost one after another share a number.
+func (o *outbox) leaveGap() {
+	if !o.isGap {
+		o.isGap = true
+		o.spool.SkipSequence(1)
+	}
 }
 
 // freeSlots drops the oldest reports that may be dropped. If there are none, it merges those of closed sessions.
@@ -115,9 +119,7 @@ func (o *outbox) freeSlots() error {
 		if f := file(name); f.has(markKept) || f.has(markOvertaking) {
 			continue
 		}
-		if err := atomicfile.Remove(o.spool.Path(storage.ReportDir, name)); err != nil {
-			return err
-		}
+		o.spool.Discard(storage.ReportDir, name)
 		gone, o.count = gone+1, o.count-file(name).slots()
 	}
 	if gone > 0 {
@@ -184,9 +186,7 @@ func (o *outbox) mergeClosedOf(c closedSessions) error {
 		return err
 	}
 	for _, name := range c.names {
-		if err := atomicfile.Remove(o.spool.Path(storage.ReportDir, name)); err != nil {
-			return err
-		}
+		o.spool.Discard(storage.ReportDir, name)
 		o.count--
 	}
 	return nil

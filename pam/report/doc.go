@@ -8,4 +8,5 @@
 // Read reporter.go first. outbox.go signs and saves reports, and batches.go combines routine ones. capacity.go and
 // shares.go choose what to drop when the queue is full, send.go sets the order of sending, and sums.go summarises
 // reports beyond the daily budget. sudoruns.go, breakglass.go and leftovers.go each watch one source of reports.
+// breakglassacks.go finds the break-glass and console sessions that no broker has acknowledged.
 package report

@@ -12,7 +12,6 @@ import (
 	"github.com/go-json-experiment/json"
 	"golang.org/x/crypto/ssh"
 
-	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/text"
 	"pim-ssh/pam/clock"
@@ -50,20 +49,29 @@ type outbox struct {
 
 	queueMu sync.Mutex // guards the fields below; never held during a write, so Put does not wait for the disk
 	queue   []statement.Report
-	dropped int // how many reports came while the queue was full, since it was last saved
+	dropped int  // how many reports came while the queue was full, since it was last saved
+	isNoted bool // the next agent will know that reports were only in memory
 
 	filesMu sync.Mutex // guards the spool's directory of reports, their numbers, and the fields below
 	count   int        // slots that the files in that directory take
 	isFull  bool       // it was logged that there is no room
+	isGap   bool       // the last number that was used has no report
 	shares  map[statement.Account]*share
 
-	sums sums
+	// Only the goroutine of Send uses these.
+	sums         sums
+	isRenumbered bool // since a broker last accepted a report
 }
 
 func newOutbox(c Config) (*outbox, error) {
 	signer, err := ssh.NewSignerFromKey(c.Identity)
 	if err != nil {
 		return nil, fmt.Errorf("cannot sign with this host's identity key: %w", err)
+	}
+	if c.RunDir != "" {
+		if err := c.Spool.BeginReports(c.RunDir); err != nil {
+			return nil, err
+		}
 	}
 	names, err := c.Spool.List(storage.ReportDir)
 	if err != nil {
@@ -84,6 +92,7 @@ func (o *outbox) Put(report statement.Report) {
 		return
 	}
 	o.queueMu.Lock()
+	o.noteQueued(true)
 	if len(o.queue) < o.maxQueued || isKept(report.What) && len(o.queue) < o.maxQueued*3/2 {
 		o.queue = append(o.queue, report)
 	} else {
@@ -102,17 +111,28 @@ func (o *outbox) Put(report statement.Report) {
 	}
 }
 
+// noteQueued makes sure that an agent that is killed before it has saved its queue leaves a gap. The caller holds
+// queueMu.
+func (o *outbox) noteQueued(hasQueued bool) {
+	if o.isNoted != hasQueued {
+		o.isNoted = hasQueued
+		o.spool.NoteQueued(hasQueued)
+	}
+}
+
 func (o *outbox) hasQueued() bool {
 	o.queueMu.Lock()
 	defer o.queueMu.Unlock()
 	return len(o.queue) > 0
 }
 
-// saveBatches empties the queue until ctx ends.
+// saveBatches empties the queue until ctx ends, and saves what the disk refused as soon as it can.
 func (o *outbox) saveBatches(ctx context.Context) {
 	for ctx.Err() == nil {
 		select {
 		case <-ctx.Done():
+		case <-o.clock.Tick(pollPause):
+			o.spool.Retry()
 		case <-o.queued:
 			select {
 			case <-ctx.Done():
@@ -124,7 +144,7 @@ func (o *outbox) saveBatches(ctx context.Context) {
 	}
 }
 
-// Flush signs all queued reports, and returns when they are on disk.
+// Flush signs all queued reports, and returns when they are in the spool.
 func (o *outbox) Flush() {
 	o.flushMu.Lock()
 	defer o.flushMu.Unlock()
@@ -132,13 +152,15 @@ func (o *outbox) Flush() {
 	reports, dropped := o.queue, o.dropped
 	o.queue, o.dropped = nil, 0
 	o.queueMu.Unlock()
-	o.save(reports...)
-	if err := atomicfile.SyncDir(o.spool.Path(storage.ReportDir)); err != nil {
-		o.log.Error("cannot sync reports to disk; a crash may lose them", "error", err)
-	}
 	if dropped > 0 {
-		o.log.Error("dropped reports: they came faster than they could be saved", "reports", dropped, "error", o.skipNumber())
+		o.log.Error("dropped reports: they came faster than they could be saved", "reports", dropped)
+		o.skipNumber() // first, because the end of their grant may be among the reports
 	}
+	o.save(reports...)
+	o.spool.Sync(storage.ReportDir)
+	o.queueMu.Lock()
+	o.noteQueued(len(o.queue) > 0)
+	o.queueMu.Unlock()
 	o.saved.Set()
 }
 
@@ -149,10 +171,13 @@ func (o *outbox) save(reports ...statement.Report) {
 		o.logSessions(g.reports)
 		o.filesMu.Lock()
 		err := o.writeGroup(g.reports, len(groups)-i, o.writeUnlessFull)
+		if err != nil {
+			o.leaveGap()
+		}
 		o.filesMu.Unlock()
 		if err != nil {
 			first := g.reports[0]
-			o.log.Error("cannot save a report; it is lost", "what", first.What, "session", first.Session, "grant", first.Grant,
+			o.log.Error("cannot sign a report; the audit log will show a gap", "what", first.What, "session", first.Session, "grant", first.Grant,
 				"error", text.Shorten(err.Error(), statement.MaxReason))
 		}
 	}
@@ -177,6 +202,7 @@ func (o *outbox) writeUnlessFull(report statement.Report, coming int) error {
 	}
 	switch {
 	case errors.Is(err, errQueueFull):
+		o.leaveGap()
 		return nil
 	case err != nil:
 		return err
@@ -212,15 +238,13 @@ func tidied(report statement.Report, now statement.Time) statement.Report {
 
 // write numbers and signs a report and writes it into the spool, with a mark in its name. coming is how many are about
 // to be written, with this one. The caller holds filesMu.
-func (o *outbox) write(report statement.Report, coming int, mark string) (err error) {
-	if report.Sequence, err = o.spool.NextSequence(coming); err != nil {
-		return err
-	}
+func (o *outbox) write(report statement.Report, coming int, mark string) error {
+	report.Sequence, o.isGap = o.spool.NextSequence(coming), true
 	name := fileOf(report).with(mark)
 	if err := o.writeSigned(name, report); err != nil {
 		return err
 	}
-	o.count += name.slots()
+	o.count, o.isGap = o.count+name.slots(), false
 	if isUrgent(report) {
 		o.urgentSaved.Store(true)
 	}
@@ -236,7 +260,8 @@ func (o *outbox) writeSigned(name file, report statement.Report) error {
 	if err != nil {
 		return err
 	}
-	return atomicfile.WriteNoDirSync(o.spool.Path(storage.ReportDir, string(name)), data, 0o600)
+	o.spool.Keep(data, storage.ReportDir, string(name))
+	return nil
 }
 
 // read reads a report of this host from the spool.

@@ -210,3 +210,31 @@ func TestOnePersonsReportsDisplaceNobodyElses(t *testing.T) {
 		t.Errorf("%v, and %d closed sessions", commands, closed)
 	}
 }
+
+// Readers look for gaps only between a grant's start and its end.
+func TestEachRunOfDroppedReportsLeavesAGapBeforeTheNextEnd(t *testing.T) {
+	a := newReportingHost(t)
+	a.maxQueued = 2
+	for range 3 {
+		a.Put(newReport(statement.SessionClosed, 1))
+	}
+	a.maxQueued = 3
+	a.Put(newReport(statement.SessionOpened, 2))
+	a.Put(newReport(statement.GrantEnded, 3))
+	a.Flush()
+	for n := range 2 {
+		a.maxWaiting = a.count
+		a.save(newReport(statement.SessionOpened, 9), newReport(statement.SessionOpened, 9))
+		a.maxWaiting = 100
+		a.save(newReport(statement.GrantEnded, 4+n))
+	}
+	var ends []uint64
+	for _, r := range a.Reports() {
+		if r.What == statement.GrantEnded {
+			ends = append(ends, r.Sequence)
+		}
+	}
+	if len(ends) != 3 || ends[0] != 5 || ends[1] != 7 || ends[2] != 9 {
+		t.Errorf("the ends have the numbers %v", ends)
+	}
+}

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/hostprivileges"
@@ -48,14 +49,18 @@ type Agent interface {
 	HasWindowFile(broker.Stem) bool
 }
 
-// Config is the machine as a Reporter sees it. The fields up to Log are needed. Each of the others names a source of
-// reports, which is not watched if the field is empty.
+// Config is the machine as a Reporter sees it. The fields up to Log are needed. Each of those after RunDir names a source
+// of reports, which is not watched if the field is empty.
 type Config struct {
 	Host     Host
 	Identity crypto.Signer
 	Spool    *storage.Spool
 	Clock    clock.Clock
 	Log      *slog.Logger
+
+	// RunDir is where reports wait for the next agent while the disk refuses them. Without it they wait only in memory,
+	// and their loss leaves no gap.
+	RunDir string
 
 	SudoLog string // the file to which sudo logs what runs under grants
 
@@ -88,7 +93,7 @@ func New(c Config) (*Reporter, error) {
 		return nil, err
 	}
 	r := &Reporter{outbox: out, sudoRuns: newSudoRuns(c, out), residue: newResidueWatcher(c, out)}
-	r.entries = &entryWatcher{Config: c, out: out, refused: r.Refused}
+	r.entries = &entryWatcher{Config: c, out: out, refused: r.Refused, putAt: map[entryPart]time.Duration{}}
 	return r, nil
 }
 
@@ -102,6 +107,12 @@ func (r *Reporter) Run(ctx context.Context, a Agent) {
 	tasks.Wait()
 	r.residue.saveIdle()
 	r.Flush()
+}
+
+// Close saves what is left, and tells the next agent that nothing is lost. Call it when nothing reports any more.
+func (r *Reporter) Close() {
+	r.Flush()
+	r.spool.EndReports()
 }
 
 // Watch reports entries, residue and standing privileges until ctx ends. It may take a while to return, because it

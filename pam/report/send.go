@@ -6,14 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/backoff"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/clock"
@@ -32,8 +30,8 @@ import (
 // give the same bytes, which brokers count once. That report is always known: it is the one marked as overtaking, or
 // else the first; or a sum, which sums.go keeps.
 //
-// Readers take the end of a grant to show that all its reports have come. So an end that overtakes is signed as one that
-// is ahead, and a second one takes its turn behind all that wait.
+// Readers take the end of a grant, or any later report, to show that all its reports have come. So a report that
+// overtakes is signed as one that is ahead. For an end, a second one takes its turn behind all that wait.
 
 // Marks in the name of a report's file, between its number and ".json".
 const (
@@ -85,9 +83,14 @@ func (f file) with(mark string) file {
 
 // number returns 0 for a file that is none of ours.
 func (f file) number() uint64 {
-	n, _ := strconv.ParseUint(string(f[:min(len(f), 16)]), 10, 64)
+	if len(f) < 16 {
+		return 0
+	}
+	n, _ := strconv.ParseUint(string(f[:16]), 10, 64)
 	return n
 }
+
+func (f file) numbered(number uint64) file { return file(fmt.Sprintf("%016d%s", number, f[16:])) }
 
 func (f file) isPlaceholder() bool { return f.has(markPlaceholder) }
 
@@ -130,8 +133,7 @@ func (o *outbox) list() (listing, error) {
 	defer o.filesMu.Unlock()
 	o.urgentSaved.Store(false)
 	names, err := o.spool.List(storage.ReportDir)
-	var l listing
-	l.last, _ = o.spool.LastSequence() // without it nothing can be saved, which is logged; what waits is still sent
+	l := listing{last: o.spool.LastSequence()}
 	for _, name := range names {
 		if l.files = append(l.files, file(name)); file(name).isPlaceholder() {
 			l.placeholders++
@@ -189,7 +191,7 @@ func (o *outbox) Send(ctx context.Context, submit func(context.Context, statemen
 			return err
 		})
 		if err != nil && ctx.Err() == nil && !o.logged.Recently("send", clock.LogPause) {
-			o.log.Warn("cannot send reports; they stay queued on disk", "error", err)
+			o.log.Warn("cannot send reports; they stay queued", "error", err)
 		}
 		if taken && err != nil {
 			pauses.Reset()
@@ -213,7 +215,7 @@ func (o *outbox) sendAll(ctx context.Context, submit func(context.Context, state
 		case o.urgentSaved.Load():
 			l, err = o.list()
 		case !isEmpty && l.files[0].isPlaceholder(): // its number has been used
-			err = o.removeFile(l.files[0])
+			o.removeFile(l.files[0])
 			l.files, l.placeholders = l.files[1:], l.placeholders-1
 		case o.sums.Sending != nil:
 			err, answered = o.sendSum(ctx, submit), true
@@ -227,15 +229,17 @@ func (o *outbox) sendAll(ctx context.Context, submit func(context.Context, state
 			}
 		default:
 			err = o.sendNext(ctx, &l, l.next(answered), submit)
-			if answered = true; errors.Is(err, errChanged) {
-				l, err = o.list()
-			}
+			answered = true
+		}
+		if errors.Is(err, errChanged) {
+			l, err = o.list()
 		}
 	}
 	return err
 }
 
-// errChanged means that the listing is out of date: freeSlots removed a report, or a batch was split.
+// errChanged means that the listing is out of date: freeSlots removed a report, a batch was split, or
+// the reports were renumbered.
 var errChanged = errors.New("the queue of reports has changed")
 
 // sendNext sends the report at a position of the listing, and takes it out of the listing once a broker has answered.
@@ -243,7 +247,7 @@ func (o *outbox) sendNext(ctx context.Context, l *listing, at int,
 	submit func(context.Context, statement.Proof) error) error {
 	name := l.files[at]
 	if at > 0 && !name.has(markOvertaking) {
-		if name.has(markEnd) && o.saveSecondEnd(name) != nil { // on a full disk, sending an earlier report makes room
+		if name.has(markEnd) && o.saveSecondEnd(name) != nil {
 			return o.sendNext(ctx, l, l.next(false), submit)
 		}
 		if err := o.rename(name, name.with(markOvertaking)); err != nil {
@@ -254,6 +258,7 @@ func (o *outbox) sendNext(ctx context.Context, l *listing, at int,
 	var err error
 	if !o.sums.has(name) {
 		err = o.submitAs(ctx, name, o.nextNumber(*l), submit)
+		o.isRenumbered = o.isRenumbered && err != nil
 	}
 	if isOverBudget(err) { // it leaves the spool as if it had been sent
 		if err = o.addToSum(name, err); err != nil {
@@ -263,19 +268,42 @@ func (o *outbox) sendNext(ctx context.Context, l *listing, at int,
 	switch {
 	case errors.Is(err, errChanged) || broker.KindOf(err) == broker.Unavailable || err != nil && ctx.Err() != nil:
 		return err
+	case broker.KindOf(err) == broker.Conflict && !o.isRenumbered:
+		return o.renumber(err)
 	case broker.KindOf(err) == broker.Invalid && name.has(markBatch):
 		o.log.Warn("the broker cannot read a batch; its reports are sent one by one", "report", name, "error", err)
 		return cmp.Or(o.splitBatch(name), errChanged)
 	case err != nil:
 		o.log.Warn("the broker refused a report; it is not sent again", "report", name, "error", err)
 		l.files = slices.Delete(l.files, at, at+1)
-		return o.setAside(name, err)
+		o.setAside(name, err)
+		o.isRenumbered = false
+		return nil
 	case at > 0:
 		l.files[at], l.placeholders = name.with(markPlaceholder), l.placeholders+1
 		return o.rename(name, l.files[at])
 	}
 	l.files = l.files[1:]
-	return o.removeFile(name)
+	o.removeFile(name)
+	return nil
+}
+
+// renumber moves all waiting reports to higher numbers, because brokers have seen the next one already. That happens
+// after a boot in which the disk was never writable, and on a machine that was restored from a snapshot. What else was
+// reported then is not known, so the numbers in between are a gap. It returns errChanged if it succeeds.
+func (o *outbox) renumber(refused error) error {
+	o.log.Warn("the brokers have seen this host's next report number already; the audit log will show a gap", "error", refused)
+	o.filesMu.Lock()
+	defer o.filesMu.Unlock()
+	o.isRenumbered = true
+	o.spool.SkipSequence(storage.UnknownNumbers)
+	names, err := o.spool.List(storage.ReportDir)
+	for _, name := range slices.Backward(names) { // so that an interruption keeps their order
+		if f := file(name); f.number() > 0 && err == nil {
+			err = o.renameLocked(f, f.numbered(f.number()+storage.UnknownNumbers))
+		}
+	}
+	return cmp.Or(err, errChanged)
 }
 
 // saveSecondEnd writes, if a file holds the end of a grant, the report that follows those which it is about to overtake.
@@ -308,21 +336,24 @@ func (o *outbox) submitAs(ctx context.Context, name file, number uint64,
 
 // signedAs returns the report in a file, signed with a number.
 func (o *outbox) signedAs(name file, number uint64) (statement.Proof, error) {
-	if name.number() == number && !name.has(markOvertaking) {
-		return o.spool.ReadProof(storage.ReportDir, string(name))
-	}
 	report, err := o.read(string(name))
 	if err != nil {
 		return statement.Proof{}, err
 	}
+	if report.Sequence == number && !name.has(markOvertaking) {
+		return o.spool.ReadProof(storage.ReportDir, string(name))
+	}
 	report.Sequence = number
-	if report.What == statement.GrantEnded && name.has(markOvertaking) {
-		report.Why += statement.WhyAhead
+	if name.has(markOvertaking) && name.has(markUrgent) { // the parts of a batch pass only their own last report
+		report.Order = statement.Ahead
+		if report.What == statement.GrantEnded {
+			report.Why += statement.WhyAhead
+		}
 	}
 	return statement.Sign(report, o.signer)
 }
 
-// rename gives a file another mark, and returns when that is on disk.
+// rename gives a file another mark.
 func (o *outbox) rename(from, to file) error {
 	o.filesMu.Lock()
 	defer o.filesMu.Unlock()
@@ -330,33 +361,27 @@ func (o *outbox) rename(from, to file) error {
 }
 
 func (o *outbox) renameLocked(from, to file) error {
-	err := os.Rename(o.spool.Path(storage.ReportDir, string(from)), o.spool.Path(storage.ReportDir, string(to)))
-	switch {
-	case errors.Is(err, fs.ErrNotExist):
+	err := o.spool.Rename(storage.ReportDir, string(from), string(to))
+	if errors.Is(err, fs.ErrNotExist) {
 		return errChanged
-	case err != nil:
-		return err
 	}
-	return atomicfile.SyncDir(o.spool.Path(storage.ReportDir))
+	return err
 }
 
-func (o *outbox) removeFile(name file) error {
+func (o *outbox) removeFile(name file) {
 	o.filesMu.Lock()
 	defer o.filesMu.Unlock()
-	if err := atomicfile.Remove(o.spool.Path(storage.ReportDir, string(name))); err != nil {
-		return err
-	}
+	o.spool.Discard(storage.ReportDir, string(name))
 	o.count = max(0, o.count-name.slots())
-	return nil
 }
 
 // setAside saves a report that a broker refused, up to maxRefused.
-func (o *outbox) setAside(name file, refused error) error {
+func (o *outbox) setAside(name file, refused error) {
 	o.filesMu.Lock()
 	aside, err := o.spool.List(storage.AsideDir)
-	if err == nil && len(aside) < o.maxRefused {
+	if err == nil && len(aside) < o.maxRefused && o.spool.Has(storage.ReportDir, string(name)) {
 		o.spool.SetAside(refused, storage.ReportDir, string(name))
 	}
 	o.filesMu.Unlock()
-	return o.removeFile(name)
+	o.removeFile(name)
 }

@@ -30,6 +30,7 @@ type testHost struct {
 	written    int
 	rules      int64
 	hasBudget  bool
+	noRandom   error
 	later      time.Duration // than the real time
 
 	taken  []statement.Report
@@ -44,7 +45,7 @@ func (h *testHost) NewHead(kind statement.Kind, _ statement.Seconds) (statement.
 	nonce := make([]byte, 16)
 	_, err := rand.Read(nonce)
 	head.Host, head.Nonce = "db1", hex.EncodeToString(nonce)
-	return head, err
+	return head, errors.Join(err, h.noRandom)
 }
 
 func (h *testHost) SeenRecord() (statement.LogHead, uint64) { return statement.LogHead{}, 0 }
@@ -212,13 +213,26 @@ func TestAnEndStaysInItsTurnWhileItsSecondReportCannotBeSaved(t *testing.T) {
 	h := newTestHost(t, brokertest.New(t, nil))
 	h.add(statement.SessionOpened, 20)
 	h.add(statement.GrantEnded, 1)
-	numbers := h.spool.Path("sequence")
-	if err := errors.Join(os.Remove(numbers), os.Mkdir(numbers, 0o700)); err != nil {
-		t.Fatal(err)
-	}
+	h.noRandom = errors.New("no nonce")
 	h.send(100, false)
 	if err := h.checkEnds(); err != nil || len(h.taken) != 21 || !slices.IsSorted(h.sessions()) || h.missed != 0 {
 		t.Errorf("%v: sent %q, %d missing", err, h.sessions(), h.missed)
+	}
+}
+
+func TestEveryReportThatOvertakesSaysSo(t *testing.T) {
+	h := newTestHost(t, brokertest.New(t, nil))
+	h.add(statement.SessionOpened, 20)
+	h.add(statement.LogRefused, 1)
+	h.send(1, true)
+	h.restart()
+	h.send(100, false)
+	h.add(statement.LogRefused, 1)
+	h.send(100, false)
+	for i, r := range h.taken {
+		if r.IsAhead() != (i == 1) || (r.Session == "s-0021") != (i == 1) {
+			t.Errorf("report %d is %s, ahead: %v", i, r.Session, r.IsAhead())
+		}
 	}
 }
 

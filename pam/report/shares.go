@@ -2,7 +2,6 @@ package report
 
 import (
 	"cmp"
-	"errors"
 
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/storage"
@@ -14,7 +13,7 @@ import (
 // share is what one person has used of the last quarter.
 type share struct {
 	routine, closed int
-	dropping        bool // a number was left out for what is dropped
+	dropping        bool // it was logged that reports are dropped
 }
 
 // checkShare refuses a routine report of a person whose share is used up, and merges that person's reports of closed
@@ -51,8 +50,7 @@ func (o *outbox) checkShare(report statement.Report) error {
 	default:
 		used.dropping = true
 		o.log.Error("dropping one user's reports: too many are waiting for a broker; run pim-hostd doctor", "account", who, "waiting", o.count)
-		_, err := o.spool.NextSequence(1)
-		return errors.Join(errQueueFull, err)
+		return errQueueFull
 	}
 	return nil
 }

@@ -3,7 +3,6 @@ package report
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -141,8 +140,8 @@ func (r *sudoRuns) poll() {
 func (r *sudoRuns) read(now time.Duration) {
 	text, lost, err := r.file.Take()
 	if err == nil && lost > 0 {
-		err = errors.Join(r.out.skipNumber(), // brokers see that commands are missing
-			fmt.Errorf("dropped %d bytes: sudo logged more than the agent reads at a time", lost))
+		r.out.skipNumber()
+		err = fmt.Errorf("dropped %d bytes: sudo logged more than the agent reads at a time", lost)
 	}
 	if len(text) > 0 {
 		r.taken = true
@@ -292,8 +291,8 @@ func (r *sudoRuns) reportUnmatched(l logLine) {
 	}
 	if err == nil && (found || r.out.host.BrokerRules() >= batchRules) {
 		r.out.Put(report)
-	} else if err := r.out.skipNumber(); err != nil {
-		r.journal.Error("cannot tell the brokers that a sudo run is missing from the reports", "error", err)
+	} else {
+		r.out.skipNumber()
 	}
 }
 

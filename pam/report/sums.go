@@ -7,6 +7,8 @@ import (
 	"io/fs"
 	"slices"
 
+	"github.com/go-json-experiment/json"
+
 	"pim-ssh/broker"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/clock"
@@ -20,7 +22,7 @@ import (
 
 const sumPause = 5 * 60 // seconds
 
-// sums is what the host has summed up. Only the goroutine of Send uses it, and each change is on disk before it counts.
+// sums is what the host has summed up. Only the goroutine of Send uses it, and each change is in the spool before it counts.
 type sums struct {
 	// Unused is how many numbers refused reports have left over. Every report is sent with a number that is lower by
 	// so much, so summing up leaves no gap and hides none.
@@ -54,9 +56,12 @@ func loadSums(s *storage.Spool) (all sums) {
 }
 
 func (o *outbox) putSums(next sums) error {
-	if err := o.spool.PutEnd(next, storage.SumsFile); err != nil { // ends wait behind it, also on a full disk
+	data, err := json.Marshal(next)
+	if err != nil {
 		return err
 	}
+	o.spool.Keep(data, storage.SumsFile)
+	o.spool.Sync("")
 	o.sums = next
 	return nil
 }
@@ -129,7 +134,14 @@ func (o *outbox) sendSum(ctx context.Context, submit func(context.Context, state
 		return err
 	case err != nil:
 		o.log.Warn("the broker refused a summary of reports; it is not sent again", "error", err)
+		if broker.KindOf(err) == broker.Conflict { // the next number may be free, and would leave no gap
+			return errors.Join(o.forgetSending(), o.renumber(err))
+		}
 	}
+	return o.forgetSending()
+}
+
+func (o *outbox) forgetSending() error {
 	next := o.sums
 	next.Sending = nil
 	return o.putSums(next)

@@ -35,8 +35,8 @@ const RemovedHint = "to restore /etc: pim-hostd release; to enrol this machine a
 // hostFiles are the files that belong to one enrolment. Tombstones and the newest time seen are not among them: they
 // stay when the machine is enrolled again.
 var hostFiles = []string{DossierDir, ReportDir, forkDir, identityFile, machineFile, EnrolledFile, AppliedPolicyFile,
-	LogIndexFile, rulesFile, CheckpointFile, AnnouncedFile, sequenceFile, SumsFile, ContactFile, HostKeysFile,
-	StandingPrivilegesFile, EnrolmentFile, RemovalFile, UnknownHostFile}
+	LogIndexFile, rulesFile, CheckpointFile, AnnouncedFile, sequenceFile, reportingFile, SumsFile, ContactFile,
+	HostKeysFile, StandingPrivilegesFile, EnrolmentFile, RemovalFile, UnknownHostFile}
 
 // filesReplacedBy returns the files that a new enrolment starts without. An old token must not give back what a later
 // policy revision or restore took away, so those stay within one deployment.
@@ -66,10 +66,15 @@ func (s *Spool) holdsSameChain(chain policy.Chain) (same bool) {
 }
 
 // removeHostFiles removes files of an earlier enrolment before a new one. The enrolment and the removal go last, so
-// that an interrupted call can be repeated.
+// that an interrupted call can be repeated. Reports that still wait are lost with the identity that signed them, so
+// the new enrolment's numbers begin with a gap. A host that brokers never accepted had no grants to report on.
 func (s *Spool) removeHostFiles(names []string) error {
 	if err := s.forgetReportedEntries(); err != nil {
 		return err
+	}
+	var lost []string
+	if s.Has(EnrolledFile) {
+		lost, _ = s.List(ReportDir) // an interrupted call may have removed it
 	}
 	for _, name := range names {
 		if err := os.RemoveAll(s.Path(name)); err != nil {
@@ -77,6 +82,9 @@ func (s *Spool) removeHostFiles(names []string) error {
 		}
 	}
 	_, err := NewSpool(s.dir, s.log, s.now)
+	if err == nil && len(lost) > 0 {
+		err = s.PutNumber(sequenceFile, uint64(len(lost)))
+	}
 	return errors.Join(err, atomicfile.SyncDir(s.dir))
 }
 

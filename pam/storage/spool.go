@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -54,7 +55,7 @@ const (
 	StandingPrivilegesFile = "standing.json" // the last report about privileges that exist without a grant
 	// the keys of sshd that the enrolment or a report last sent to brokers
 	HostKeysFile   = "host-keys.json"
-	EntriesFile    = "entries.json"  // how far entries without a grant were reported
+	EntriesFile    = "entries.json"  // which break-glass and console sessions brokers have acknowledged
 	BlockCountFile = "blocked-count" // how many keys are blocked, so that a lost list is noticed after a reboot
 )
 
@@ -74,6 +75,8 @@ type Spool struct {
 	// numbering guards the numbers of reports: the last that was used, and the last that the disk says is used.
 	numbering                  sync.Mutex
 	usedNumber, reservedNumber uint64
+
+	unsaved unsaved
 }
 
 // NewSpool makes the directories of a spool in dir, which must be on a persistent disk.
@@ -171,22 +174,27 @@ func (s *Spool) SetAside(why error, parts ...string) {
 
 // List lists the files of one directory, sorted, and removes the temporary files of interrupted writes.
 func (s *Spool) List(dir string) ([]string, error) {
+	changes := s.unsaved.below(dir + "/") // first, so that a file that Retry saves meanwhile is not missed
 	s.writing.Lock()
 	defer s.writing.Unlock()
 	entries, err := os.ReadDir(s.Path(dir))
-	if err != nil {
+	if err != nil && (len(changes) == 0 || !errors.Is(err, fs.ErrNotExist)) {
 		return nil, fmt.Errorf("state directory: %w", err)
 	}
 	var names []string
 	for _, e := range entries {
 		if atomicfile.IsTemporary(e.Name()) {
-			if err := os.Remove(s.Path(dir, e.Name())); err != nil {
-				return nil, fmt.Errorf("state directory: %w", err)
-			}
-			continue
+			_ = os.Remove(s.Path(dir, e.Name())) // on a read-only disk it stays
+		} else if _, isChanged := changes[e.Name()]; !isChanged {
+			names = append(names, e.Name())
 		}
-		names = append(names, e.Name())
 	}
+	for name, c := range changes {
+		if !c.isRemoved {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
 	return names, nil
 }
 
@@ -196,6 +204,11 @@ const maxFile = 8 << 20
 // Read returns the content of one file; the error of a missing one is fs.ErrNotExist.
 func (s *Spool) Read(parts ...string) ([]byte, error) {
 	path := s.Path(parts...)
+	if c, isChanged := s.unsaved.get(filepath.Join(parts...)); c.isRemoved {
+		return nil, &fs.PathError{Op: "open", Path: path, Err: fs.ErrNotExist}
+	} else if isChanged {
+		return c.data, nil
+	}
 	info, err := os.Lstat(path)
 	if err != nil {
 		return nil, err
@@ -256,33 +269,4 @@ func (s *Spool) ReadNumber(name string) (uint64, error) {
 // PutNumber writes a file that holds one number.
 func (s *Spool) PutNumber(name string, n uint64) error {
 	return s.Put([]byte(strconv.FormatUint(n, 10)+"\n"), name)
-}
-
-// NextSequence returns the number of the next report. It writes the number to disk first, so that a crash can lose a
-// number but never use one twice. It reserves as many numbers at a time as reports are about to be written.
-func (s *Spool) NextSequence(reports int) (uint64, error) {
-	s.numbering.Lock()
-	defer s.numbering.Unlock()
-	if s.usedNumber == s.reservedNumber {
-		last, err := s.ReadNumber(sequenceFile)
-		if err != nil {
-			return 0, err
-		}
-		if err := s.PutNumber(sequenceFile, last+uint64(reports)); err != nil {
-			return 0, err
-		}
-		s.usedNumber, s.reservedNumber = last, last+uint64(reports)
-	}
-	s.usedNumber++
-	return s.usedNumber, nil
-}
-
-// LastSequence returns the number that NextSequence gave last, or reserved before this process started.
-func (s *Spool) LastSequence() (uint64, error) {
-	s.numbering.Lock()
-	defer s.numbering.Unlock()
-	if s.usedNumber == s.reservedNumber {
-		return s.ReadNumber(sequenceFile)
-	}
-	return s.usedNumber, nil
 }

@@ -4,14 +4,15 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 
-	"pim-ssh/broker/atomicfile"
+	"github.com/go-json-experiment/json"
+
 	"pim-ssh/broker/statement"
 )
 
 const (
-	// submittedDir holds the newest reports of entries that brokers have taken, in case a restore loses them.
+	// submittedDir holds the newest reports of entries that brokers have taken. They show what need not be reported
+	// again, and what a restore has lost.
 	submittedDir = "recorded"
 	// maxSubmitted is how many it holds; then the oldest goes. An entry has two reports: its start and its end.
 	maxSubmitted = 256
@@ -26,14 +27,17 @@ func (r LogPosition) fileName() string { return fmt.Sprintf(submittedFormat, r.E
 
 // PutSubmitted saves a report that brokers have taken.
 func (s *Spool) PutSubmitted(at LogPosition, report statement.Proof) error {
-	if err := os.MkdirAll(s.Path(submittedDir), 0o700); err != nil {
-		return fmt.Errorf("state directory: %w", err)
+	data, err := json.Marshal(report)
+	if err != nil {
+		return err
 	}
 	all, err := s.ListSubmitted()
 	for _, old := range all[:max(0, len(all)+1-maxSubmitted)] {
-		err = errors.Join(err, s.DropSubmitted(old))
+		s.Discard(submittedDir, old.fileName())
 	}
-	return errors.Join(err, s.PutJSON(report, submittedDir, at.fileName()))
+	s.Keep(data, submittedDir, at.fileName())
+	s.Sync(submittedDir)
+	return err
 }
 
 // ListSubmitted lists what PutSubmitted saved, the oldest first.
@@ -62,6 +66,6 @@ func (s *Spool) ReadSubmitted(at LogPosition) (report statement.Report, err erro
 }
 
 // DropSubmitted removes a report that PutSubmitted saved.
-func (s *Spool) DropSubmitted(at LogPosition) error {
-	return atomicfile.Remove(s.Path(submittedDir, at.fileName()))
+func (s *Spool) DropSubmitted(at LogPosition) {
+	s.Discard(submittedDir, at.fileName())
 }

@@ -127,8 +127,8 @@ func TestARemovedMachineIsEnrolledAnew(t *testing.T) {
 		a.Snapshot().Contact.Wall != 0 {
 		t.Errorf("removed: %v, the same identity: %v", a.Snapshot().Removed, same)
 	}
-	if next, err := a.spool.NextSequence(1); next != 1 || err != nil {
-		t.Errorf("its next report is number %d, %v", next, err)
+	if next := a.spool.NextSequence(1); next != 2 { // the refusal was never sent
+		t.Errorf("its next report is number %d", next)
 	}
 	if err := a.takeDossier(d); err != nil {
 		t.Fatal(err)

@@ -54,7 +54,7 @@ func (f *Follower) reportLostEntries(restore statement.Restore, known uint64) {
 	}
 	f.config.Reports.Flush()
 	for _, at := range lost {
-		err = errors.Join(err, f.spool.DropSubmitted(at))
+		f.spool.DropSubmitted(at)
 	}
 	if err != nil {
 		f.log.Error("cannot resend all break-glass and console sessions that the restore lost", "error", err)

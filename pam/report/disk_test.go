@@ -1,0 +1,388 @@
+package report
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/clock"
+	"pim-ssh/pam/hosttest"
+	"pim-ssh/pam/hosttest/mounttest"
+	"pim-ssh/pam/storage"
+)
+
+// diskHost is an enrolled testHost whose state directory and /run are small file systems. Its restart is a kill.
+type diskHost struct {
+	*testHost
+	disk, run mounttest.Disk
+	isRemoved bool
+	reused    int // reports that brokers refused for their number
+}
+
+func (h *diskHost) IsRemoved() bool { return h.isRemoved }
+
+func newDiskHost(t *testing.T) *diskHost {
+	h := &diskHost{testHost: &testHost{t: t, deployment: brokertest.New(t, nil), rules: entryRules},
+		disk: mounttest.NewDisk(t, 4), run: mounttest.NewDisk(t, 12)}
+	h.enrol()
+	h.restart = func() {
+		files := h.openSpool()
+		enrolment, err := files.LoadEnrolment()
+		h.must(err)
+		h.Reporter, err = New(Config{Host: h, Identity: enrolment.Identity, Spool: files, Log: slog.New(slog.DiscardHandler),
+			RunDir: h.run.Dir, BootID: "boot", Entries: EntryFiles{Spool: h.disk.Dir + "/entries", Spare: h.run.Dir + "/entries"},
+			Clock: clock.Clock{Wall: time.Now, After: time.After, Boot: func() time.Duration { return time.Hour + h.later }}})
+		h.must(err)
+	}
+	h.restart()
+	return h
+}
+
+func (h *diskHost) must(err error) {
+	h.t.Helper()
+	if err != nil {
+		h.t.Fatal(err)
+	}
+}
+
+func (h *diskHost) openSpool() *storage.Spool {
+	files, err := storage.NewSpool(h.disk.Dir+"/host", slog.New(slog.DiscardHandler), time.Now)
+	h.must(err)
+	return files
+}
+
+// enrol gives the host a new identity, which brokers accept and have no reports of.
+func (h *diskHost) enrol() {
+	files := h.openSpool()
+	if h.isRemoved {
+		h.must(files.Put(nil, storage.RemovalFile))
+	}
+	_, err := files.Enrol(h.deployment.HostToken("db1", map[string]string{"tier": "db"}), hosttest.MachineID, statement.Ed25519,
+		rand.Reader)
+	h.must(errors.Join(err, files.PutTime(storage.EnrolledFile, 1)))
+	h.isRemoved, h.taken, h.missed = false, nil, 0
+}
+
+// reboot empties /run, and starts an agent.
+func (h *diskHost) reboot() {
+	names, err := filepath.Glob(h.run.Dir + "/*")
+	for _, name := range names {
+		err = errors.Join(err, os.RemoveAll(name))
+	}
+	h.must(err)
+	h.restart()
+}
+
+// sendEverything sends all reports, and saves the acknowledgements of entries as the follower does.
+func (h *diskHost) sendEverything() {
+	h.t.Helper()
+	h.must(h.sendAll(h.t.Context(), func(_ context.Context, p statement.Proof) error {
+		var r statement.Report
+		h.must(statement.DecodeStrict(p.Payload, &r))
+		if len(h.taken) > 0 && r.Sequence <= h.taken[len(h.taken)-1].Sequence && p.Hash() != h.last {
+			h.reused++
+			return broker.Refusef(broker.Conflict, "", "the number is taken")
+		}
+		if err := h.take(p); err != nil || !r.What.Entry() {
+			return err
+		}
+		return h.spool.PutSubmitted(storage.LogPosition{Index: uint64(h.files)}, p)
+	}))
+}
+
+// want sends everything, and compares what brokers have.
+func (h *diskHost) want(reports int, hasGap bool) {
+	h.t.Helper()
+	h.sendEverything()
+	if got := len(h.firstTaken()); got != reports || (h.missed > 0) != hasGap || h.reused > 0 || h.count != 0 {
+		h.t.Errorf("brokers have %d reports and miss %d, want %d and a gap: %v; %d numbers were used twice, %d reports wait",
+			got, h.missed, reports, hasGap, h.reused, h.count)
+	}
+}
+
+// onBadDisks runs a test with a disk that it can fill, and with one that it can make read-only.
+func onBadDisks(t *testing.T, test func(t *testing.T, h *diskHost, fail func())) {
+	if !mounttest.InNamespace(t) {
+		return
+	}
+	for name, fail := range map[string]func(mounttest.Disk){"full": mounttest.Disk.Fill, "read-only": mounttest.Disk.MakeReadOnly} {
+		t.Run(name, func(t *testing.T) {
+			h := newDiskHost(t)
+			test(t, h, func() { fail(h.disk) })
+		})
+	}
+}
+
+func TestReportsAreSentFromABadDiskAndOutlastTheAgent(t *testing.T) {
+	onBadDisks(t, func(t *testing.T, h *diskHost, fail func()) {
+		h.add(statement.SessionOpened, 15)
+		fail()
+		h.add(statement.SessionClosed, 15)
+		h.add(statement.GrantEnded, 1)
+		h.send(1, true) // the end overtakes, and its answer is lost
+		h.restart()
+		h.send(20, false)
+		h.Close()
+		h.restart()
+		h.add(statement.SessionOpened, 1)
+		h.want(32, false)
+		if err := h.checkEnds(); err != nil || !h.taken[1].IsEndAhead() {
+			t.Errorf("%v: sent %q", err, h.sessions())
+		}
+	})
+}
+
+func TestReportsAreSentWhenRunIsFullToo(t *testing.T) {
+	onBadDisks(t, func(_ *testing.T, h *diskHost, fail func()) {
+		fail()
+		h.run.Fill()
+		h.add(statement.SessionOpened, 3)
+		h.want(3, false)
+		h.add(statement.SessionOpened, 1)
+		h.restart()
+		h.add(statement.SessionOpened, 1)
+		h.want(4, true)
+	})
+}
+
+func TestRunsPastTheBudgetAreSummedUpOnABadDisk(t *testing.T) {
+	onBadDisks(t, func(t *testing.T, h *diskHost, fail func()) {
+		h.hasBudget, h.refuse = true, refuseOverBudget
+		fail()
+		h.queueRuns(someGrant, 1, "/usr/bin/id")
+		h.Flush()
+		h.add(statement.GrantEnded, 1)
+		if h.want(2, false); !slices.Equal(h.summedRuns(), []int{1, 0}) {
+			t.Errorf("sent %+v", h.taken)
+		}
+	})
+}
+
+func TestReportsThatARebootLosesLeaveAGap(t *testing.T) {
+	onBadDisks(t, func(_ *testing.T, h *diskHost, fail func()) {
+		fail()
+		h.add(statement.SessionOpened, 3)
+		h.want(3, false)
+		h.add(statement.SessionOpened, 2)
+		h.Close()
+		h.disk.Repair()
+		h.reboot()
+		h.add(statement.GrantEnded, 1)
+		h.want(4, true)
+	})
+}
+
+func TestReportsAreSavedOnceTheDiskIsRepaired(t *testing.T) {
+	onBadDisks(t, func(_ *testing.T, h *diskHost, fail func()) {
+		h.add(statement.SessionOpened, 2)
+		fail()
+		h.want(2, false)
+		fail()
+		h.add(statement.SessionOpened, 2)
+		h.disk.Repair()
+		h.Close()
+		h.reboot()
+		h.add(statement.GrantEnded, 1)
+		h.want(5, false)
+	})
+}
+
+func TestOnlyAStopThatMayLoseReportsLeavesAGap(t *testing.T) {
+	if !mounttest.InNamespace(t) {
+		return
+	}
+	queue := func(h *diskHost) { h.Put(newReport(statement.SessionOpened, 9)) }
+	for name, c := range map[string]struct {
+		stop    func(*diskHost)
+		reports int
+		hasGap  bool
+	}{
+		"a reboot":                  {func(h *diskHost) { queue(h); h.Close(); h.reboot() }, 3, false},
+		"a kill":                    {func(h *diskHost) { queue(h); h.Flush(); h.restart() }, 3, false},
+		"a kill before the save":    {func(h *diskHost) { queue(h); h.restart() }, 2, true},
+		"a power cut":               {func(h *diskHost) { queue(h); h.reboot() }, 2, true},
+		"a damaged file of numbers": {func(h *diskHost) { h.must(h.spool.Put([]byte("x"), "sequence")); h.restart() }, 2, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			h := newDiskHost(t)
+			h.add(statement.SessionOpened, 1)
+			c.stop(h)
+			h.add(statement.GrantEnded, 1)
+			h.want(c.reports, c.hasGap)
+		})
+	}
+}
+
+// Nothing on the disk shows that such a boot took place. The host learns of it from the brokers.
+func TestReportsGetThroughAfterABootOnAReadOnlyDisk(t *testing.T) {
+	if !mounttest.InNamespace(t) {
+		return
+	}
+	h := newDiskHost(t)
+	h.Close()
+	h.disk.MakeReadOnly()
+	h.reboot()
+	h.add(statement.SessionOpened, 3)
+	h.want(3, false)
+	h.disk.Repair()
+	h.reboot()
+	h.add(statement.SessionOpened, 2)
+	if h.sendEverything(); len(h.taken) != 5 || !slices.IsSorted(h.sessions()) || h.missed == 0 || h.reused != 1 {
+		t.Errorf("sent %q, %d missing, %d refused", h.sessions(), h.missed, h.reused)
+	}
+}
+
+func TestReportsThatANewEnrolmentLosesLeaveAGap(t *testing.T) {
+	if !mounttest.InNamespace(t) {
+		return
+	}
+	for name, c := range map[string]struct {
+		before func(*diskHost)
+		hasGap bool
+	}{
+		"none waits":      {func(*diskHost) {}, false},
+		"one on the disk": {func(h *diskHost) { h.add(statement.SessionOpened, 1) }, true},
+		"one in /run":     {func(h *diskHost) { h.disk.Fill(); h.add(statement.SessionOpened, 1); h.disk.Repair() }, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			h := newDiskHost(t)
+			c.before(h)
+			h.isRemoved = true
+			h.enrol()
+			h.Close() // the old agent still runs
+			h.restart()
+			h.add(statement.SessionOpened, 1)
+			h.want(1, c.hasGap)
+		})
+	}
+}
+
+// enter writes the file of a console session that is over, as enter.sh does.
+func (h *diskHost) enter(dir string, number int, at statement.Time) {
+	h.must(errors.Join(os.MkdirAll(dir, 0o700), os.WriteFile(dir+"/last", fmt.Appendln(nil, number), 0o600),
+		os.WriteFile(fmt.Sprint(dir, "/", number), fmt.Appendf(nil, "at: %d\nservice: login\naccount: root\ntty: tty1\n", int64(at)), 0o600)))
+}
+
+// poll lets the watcher of entries look once.
+func (h *diskHost) poll() {
+	ctx, stop := context.WithCancel(h.t.Context())
+	defer stop()
+	h.entries.Clock.After = func(time.Duration) <-chan time.Time { stop(); return nil }
+	h.entries.run(ctx)
+}
+
+// wantEntries polls and sends until nothing is left to do, and compares the reports of entries that brokers have.
+func (h *diskHost) wantEntries(want ...string) {
+	h.t.Helper()
+	for range 3 {
+		h.poll()
+		h.sendEverything()
+	}
+	var got []string
+	for _, r := range h.taken {
+		got = append(got, fmt.Sprint(r.What, " ", r.Session, " ", r.Account))
+	}
+	if !slices.Equal(got, want) {
+		h.t.Errorf("brokers have %q, want %q", got, want)
+	}
+}
+
+func TestASessionWithoutAGrantIsReportedOnceFromABadDisk(t *testing.T) {
+	onBadDisks(t, func(_ *testing.T, h *diskHost, fail func()) {
+		h.poll()
+		fail()
+		h.enter(h.entries.Entries.Spare, 1, 1000)
+		h.poll()
+		h.restart()
+		h.wantEntries("entered e-1 root", "left e-1 root")
+		h.restart()
+		h.wantEntries("entered e-1 root", "left e-1 root")
+		h.disk.Repair()
+		h.poll()
+		h.Close()
+		h.reboot()
+		h.wantEntries("entered e-1 root", "left e-1 root")
+	})
+}
+
+func TestASessionIsReportedWhenARebootHasFreedItsNumber(t *testing.T) {
+	onBadDisks(t, func(_ *testing.T, h *diskHost, fail func()) {
+		h.poll()
+		fail()
+		h.enter(h.entries.Entries.Spare, 1, 1000)
+		h.wantEntries("entered e-1 root", "left e-1 root")
+		h.disk.Repair()
+		h.Close()
+		h.reboot()
+		h.enter(h.entries.Entries.Spool, 1, 2000)
+		h.wantEntries("entered e-1 root", "left e-1 root", "entered e-1 root", "left e-1 root")
+	})
+}
+
+func TestASessionIsReportedUntilABrokerAcknowledgesIt(t *testing.T) {
+	if !mounttest.InNamespace(t) {
+		return
+	}
+	enter := func(h *diskHost) { h.enter(h.entries.Entries.Spool, 2, 2000); h.poll() }
+	enrol := func(h *diskHost) { h.isRemoved = true; h.enrol(); h.restart() }
+	for name, lose := range map[string]func(*diskHost){
+		"the host was removed before": func(h *diskHost) { h.isRemoved = true; enter(h); enrol(h) },
+		"the host was removed later":  func(h *diskHost) { enter(h); enrol(h) },
+		"0.3.0 ran on the removed host": func(h *diskHost) {
+			h.isRemoved = true
+			h.enter(h.entries.Entries.Spool, 2, 2000)
+			h.must(h.spool.Put([]byte(`{"last":2,"open":[]}`), storage.EntriesFile))
+			h.poll()
+			enrol(h)
+		},
+		"a reboot lost the reports": func(h *diskHost) {
+			h.enter(h.entries.Entries.Spool, 2, 2000)
+			h.disk.Fill()
+			h.poll()
+			h.disk.Repair()
+			h.reboot()
+		},
+		"a broker refused them": func(h *diskHost) {
+			enter(h)
+			h.refuse = func(statement.Report) error { return broker.Refusef(broker.Denied, "", "no") }
+			h.sendEverything()
+			h.refuse, h.later = nil, repeatPause
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			h := newDiskHost(t)
+			h.enter(h.entries.Entries.Spool, 1, 1000)
+			h.wantEntries("entered e-1 root", "left e-1 root")
+			h.taken = nil
+			lose(h)
+			h.wantEntries("entered e-2 root", "left e-2 root")
+		})
+	}
+}
+
+// On a full disk, enter.sh leaves an empty file beside the one in /run.
+func TestASessionThatARebootLostStillReachesAReview(t *testing.T) {
+	if !mounttest.InNamespace(t) {
+		return
+	}
+	h := newDiskHost(t)
+	h.poll()
+	h.disk.Fill()
+	h.enter(h.entries.Entries.Spare, 1, 1000)
+	h.must(os.WriteFile(h.entries.Entries.Spool+"/1", nil, 0o600))
+	if start, _ := h.entries.startReport(1); start.Account != "root" {
+		t.Errorf("before the reboot: %+v", start)
+	}
+	h.reboot()
+	h.wantEntries("entered e-1 ")
+}
