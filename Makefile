@@ -97,7 +97,7 @@ test-more: deps ## run the rest of CI: upgrades from old releases, browsers, the
 	  "-tags soak -count=1 -vet=off -run ^TestTheGuideToTheArchive$$|^TestAnArchiveOutlivesAKill|^TestEverythingWorksAfterDrops|^TestABrokerWithAFullDiskDrops|^TestBackupAndRestoreBeside|^TestAStoppedRestore ./cmd/pim-brokerd" \
 	  "-tags browser -vet=off -count=1 ./packaging/browser/..." \
 	  "-short -vet=off $(RACE) -run ^TestChaos$$|^TestALeaderShows|^TestABrokerWithout ./cluster/clustertest -seeds 1" \
-	  "-tags lab,soak,browser $(LONG_LAB_TESTS) -run ^Test($(MORE)|AFleetByAnsibleAndADraft|ApproversAnswerInABrowser|Directory|ForgedRecordings|ForgedSignIn|HostDecidesWhatIsRecorded|HostsGoOnAfterARestoreBesideAnArchive|HostsOfBothReleases|ManySudoRuns|PageRunsByItsUnit|Pools|PrometheusAndTheJournal|RecordedSudoKeepsItsStreams|Recordings|Runbooks|SequencesOfGrants|ThreatACompromisedPageWithRealTaps|WhoWasRootAndWhatDidTheyDo)$$ ./packaging/lab"
+	  "-tags lab,soak,browser $(LONG_LAB_TESTS) -run ^Test($(MORE)|AFleetByAnsibleAndADraft|AHostLosesNoReportSilently|ApproversAnswerInABrowser|Directory|ForgedRecordings|ForgedSignIn|HostDecidesWhatIsRecorded|HostsGoOnAfterARestoreBesideAnArchive|HostsOfBothReleases|ManySudoRuns|PageRunsByItsUnit|Pools|PrometheusAndTheJournal|RecordedSudoKeepsItsStreams|Recordings|Runbooks|SequencesOfGrants|ThreatACompromisedPageWithRealTaps|WhoWasRootAndWhatDidTheyDo)$$ ./packaging/lab"
 test-s3: ## test the archive against a real S3 server (WEED=path to the weed program of SeaweedFS)
 	go test -tags s3 -count=1 -vet=off -run ABucketWithObjectLock ./broker/audit/archive/store ./cmd/pim-brokerd
 test-platforms: deps ## test on other systems: Debian 11 and testing, sudo-rs, RHEL's layout, SELinux, arm64, Windows
