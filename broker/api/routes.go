@@ -100,6 +100,7 @@ const (
 	RouteEligibility      RouteName = "eligibility"
 	RouteEventsFor        RouteName = "events-for"
 	RouteRevocation       RouteName = "revocation"
+	RouteEarlyEnds        RouteName = "early-ends"
 	RouteEarlier          RouteName = "earlier"
 	RouteEventsOf         RouteName = "events-of"
 	RouteDeliveries       RouteName = "deliveries"
@@ -212,6 +213,8 @@ func Routes() []Route {
 			[]string{"person", "host", "role", "id", "since", "until", "first", "end", "keys", "from"}, OperatorOrAuditor, 0,
 			"the indexes of the events that an audit query needs"},
 		{RouteRevocation, http.MethodGet, "/v1/revocations/{id}", nil, PersonConcerned, 0, "why a grant was revoked"},
+		{RouteEarlyEnds, http.MethodGet, "/v1/early-ends", []string{"grant"}, PersonConcerned, 0,
+			"the ended grants that some host has not confirmed; or, for one grant by its full id, which hosts have"},
 		{RouteEarlier, http.MethodGet, "/v1/earlier/{id}", nil, PersonConcerned, 0,
 			"the requester's previous grants of the same role; for the request's approvers, operators and auditors"},
 		{RouteDeliveries, http.MethodGet, "/v1/deliveries", nil, OperatorOrAuditor, 0,

@@ -22,16 +22,32 @@ const endedPerPart = 256
 // All returns the list.
 func (h EndedHosts) All() []broker.EndedOn { return slices.Concat(h...) }
 
+// search returns the part and the place in it where a host is or belongs. The list must not be empty.
+func (h EndedHosts) search(host statement.HostName) (part, at int, found bool) {
+	part = sort.Search(len(h)-1, func(i int) bool { return h[i+1][0].Host > host })
+	at, found = slices.BinarySearchFunc(h[part], host,
+		func(e broker.EndedOn, host statement.HostName) int { return cmp.Compare(e.Host, host) })
+	return part, at, found
+}
+
+// of returns a host's report, if it made one.
+func (h EndedHosts) of(host statement.HostName) (broker.EndedOn, bool) {
+	if len(h) > 0 {
+		if part, at, found := h.search(host); found {
+			return h[part][at], true
+		}
+	}
+	return broker.EndedOn{}, false
+}
+
 // with returns a copy that has one more report. A host's first time stays; sessions and processes that it ends later
 // are added.
 func (h EndedHosts) with(ended broker.EndedOn) EndedHosts {
 	if len(h) == 0 {
 		return EndedHosts{{ended}}
 	}
-	i := sort.Search(len(h)-1, func(i int) bool { return h[i+1][0].Host > ended.Host })
+	i, at, again := h.search(ended.Host)
 	part := append(make([]broker.EndedOn, 0, len(h[i])+1), h[i]...)
-	at, again := slices.BinarySearchFunc(part, ended.Host,
-		func(e broker.EndedOn, host statement.HostName) int { return cmp.Compare(e.Host, host) })
 	if again {
 		part[at].Sessions, part[at].Processes = part[at].Sessions+ended.Sessions, part[at].Processes+ended.Processes
 	} else {

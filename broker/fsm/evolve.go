@@ -255,11 +255,15 @@ func (s *State) addCertificate(e *event.CertificateIssued) {
 	})
 }
 
-// recomputeGrant computes a live grant again from its dossier. Its end never moves further away.
+// recomputeGrant computes a live grant again from its dossier. Its end never moves further away. If it moves
+// closer, rules 7 keep the former end, because a host that is cut off still goes by that one.
 func (s *State) recomputeGrant(r *Request) {
 	g, err := broker.Prove(s.chain, r.Dossier)
 	if err != nil || r.Grant == nil {
 		return
+	}
+	if g.Until < r.Grant.Until && s.Rules() >= 7 {
+		r.FormerUntil = r.lastMoment()
 	}
 	g.Until = min(g.Until, r.Grant.Until)
 	r.Grant = &g

@@ -31,6 +31,7 @@ type Request struct {
 	Alerted          []policy.AlertRule  `json:"alerted,omitempty"`     // the alerts that its role has acted on
 	SignIn           *policy.SignIn      `json:"sign_in,omitzero"`      // the asker's when it was filed, without groups
 	SignInsEnd       statement.Time      `json:"sign_ins_end,omitzero"` // see updateSignInsEnd
+	FormerUntil      statement.Time      `json:"former_until,omitzero"` // see recomputeGrant
 
 	Body      statement.Request `json:"-"` // what Dossier.Request says
 	approvals []approval        // in the order filed
@@ -91,7 +92,7 @@ func (r Request) expires() statement.Time {
 // lastMoment returns the last moment at which the request or its grant could matter.
 func (r Request) lastMoment() statement.Time {
 	if r.Grant != nil {
-		return r.Grant.Until
+		return max(r.Grant.Until, r.FormerUntil)
 	}
 	return r.Body.Expires
 }

@@ -267,6 +267,9 @@ func (m *accessTable) callRoute(route api.Route, c accessCaller) (string, error)
 	case api.RouteRevocation:
 		_, err := c.client.Revocation(ctx, m.grant)
 		return "ok", err
+	case api.RouteEarlyEnds:
+		ends, err := c.client.UnconfirmedEnds(ctx)
+		return okCount(len(ends)), err
 	case api.RouteEarlier:
 		_, err := c.client.Earlier(ctx, m.grant.Stem().Request())
 		return "ok", err

@@ -11,7 +11,7 @@ import (
 // passkeyRoutes are all that a session may read if a passkey signed it. The page holds that session's key, and must not
 // get an auditor's or operator's view with it.
 var passkeyRoutes = []api.RouteName{api.RouteWhoami, api.RouteInbox, api.RouteRequests, api.RouteRequest,
-	api.RouteGrants, api.RouteGrant, api.RouteUnready, api.RouteHosts, api.RouteEarlier}
+	api.RouteGrants, api.RouteGrant, api.RouteUnready, api.RouteHosts, api.RouteEarlier, api.RouteEarlyEnds}
 
 // byPasskey reports whether a passkey signed the read's session.
 func (e *signedRead) byPasskey() bool { return e.session != nil && e.session.Signers[0].ByPasskey() }

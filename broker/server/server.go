@@ -242,6 +242,7 @@ func (s *Server) handlers() map[api.RouteName]handler {
 		api.RouteEventsFor:        s.eventsFor,
 		api.RouteEarlier:          s.earlier,
 		api.RouteRevocation:       s.revocation,
+		api.RouteEarlyEnds:        s.read(s.earlyEnds),
 		api.RouteEventsOf:         s.eventsOf,
 		api.RouteDeliveries:       s.leadersDeliveries,
 		api.RoutePeerDeliveries:   s.peerDeliveries,

@@ -1,0 +1,66 @@
+package api
+
+import (
+	"context"
+	"net/url"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/statement"
+)
+
+// EarlyEnds answers GET /v1/early-ends, newest first.
+type EarlyEnds struct {
+	Ends []EarlyEnd `json:"ends"`
+}
+
+// EndState is how far the early end of a grant has come.
+type EndState string
+
+// The states of an early end.
+const (
+	EndUnconfirmed EndState = "unconfirmed" // sessions may still run on some host
+	EndConfirmed   EndState = "confirmed"   // every host has reported that nothing runs under the grant
+	EndExpired     EndState = "expired"     // some host never reported, but the window is over
+)
+
+// MaxListedHosts is how many unconfirmed hosts of one grant a list of early ends names.
+const MaxListedHosts = 20
+
+// EarlyEnd is a grant that was revoked, returned or shortened, and which of its hosts have confirmed that.
+type EarlyEnd struct {
+	Grant       broker.GrantID     `json:"grant"`
+	Person      statement.Person   `json:"person"`
+	Role        statement.RoleName `json:"role"`
+	Phase       broker.Phase       `json:"phase"`
+	State       EndState           `json:"state"`
+	Until       statement.Time     `json:"until"` // sessions may run until then on a host that has not confirmed
+	Hosts       int                `json:"hosts"` // how many hosts may have had the grant
+	Confirmed   int                `json:"confirmed"`
+	Unconfirmed []UnconfirmedHost  `json:"unconfirmed"`        // sorted by name; in a list, at most MaxListedHosts
+	EndedOn     []broker.EndedOn   `json:"ended_on,omitempty"` // not in a list
+}
+
+// UnconfirmedHost is a host that has not reported the end of a grant.
+type UnconfirmedHost struct {
+	Host     statement.HostName `json:"host"`
+	Listing  string             `json:"listing"`            // an fsm.Listing: enrolled, dropped or removed
+	LastSeen statement.Time     `json:"last_seen,omitzero"` // as in HostView
+}
+
+// UnconfirmedEnds returns the early ends in the state EndUnconfirmed among the grants that concern the caller. Brokers
+// up to 0.3.0 refuse with broker.Missing.
+func (c *Client) UnconfirmedEnds(ctx context.Context) ([]EarlyEnd, error) {
+	var answer EarlyEnds
+	err := c.get(ctx, "/v1/early-ends", &answer)
+	return answer.Ends, err
+}
+
+// EarlyEnd returns how far the end of one grant has come, and nil if the caller knows no such grant that ended early.
+// Brokers up to 0.3.0 refuse with broker.Missing.
+func (c *Client) EarlyEnd(ctx context.Context, id broker.GrantID) (*EarlyEnd, error) {
+	var answer EarlyEnds
+	if err := c.get(ctx, "/v1/early-ends?grant="+url.QueryEscape(string(id)), &answer); err != nil || len(answer.Ends) == 0 {
+		return nil, err
+	}
+	return &answer.Ends[0], nil
+}

@@ -1,0 +1,57 @@
+package server
+
+import (
+	"slices"
+	"strings"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/fsm"
+)
+
+// earlyEnds answers GET /v1/early-ends. A grant that does not concern the caller gets the same empty answer as one that
+// does not exist, so a refusal as missing always means a broker that is too old for this route.
+func (s *Server) earlyEnds(a personRead) (any, error) {
+	var answer api.EarlyEnds
+	if query := a.request.URL.Query(); query.Has("grant") {
+		stem, err := broker.ParseStem(strings.TrimPrefix(query.Get("grant"), "g-"))
+		if err != nil {
+			return nil, broker.Refusef(broker.Invalid, "", "the parameter grant must be the full ID of a grant")
+		}
+		r, held := a.state.Request(stem.Request())
+		if !held || !a.concerns(r) {
+			return answer, nil
+		}
+		if end, early := a.state.EarlyEndOf(r, a.now); early {
+			view := s.earlyEndView(a, end, len(end.Unconfirmed))
+			view.EndedOn = r.EndedOn.All()
+			answer.Ends = append(answer.Ends, view)
+		}
+		return answer, nil
+	}
+	for _, end := range slices.Backward(a.state.UnconfirmedEnds(a.now, func(r *fsm.Request) bool { return a.concerns(*r) })) {
+		answer.Ends = append(answer.Ends, s.earlyEndView(a, end, api.MaxListedHosts))
+	}
+	return answer, nil
+}
+
+// earlyEndView describes an early end, and names at most limit of its unconfirmed hosts.
+func (s *Server) earlyEndView(a personRead, end fsm.EarlyEnd, limit int) api.EarlyEnd {
+	g := end.Grant
+	view := api.EarlyEnd{Grant: g.ID, Person: g.Person, Role: g.Role, Phase: g.Phase(a.now), State: api.EndUnconfirmed,
+		Until: end.Until, Hosts: end.Confirmed + len(end.Unconfirmed), Confirmed: end.Confirmed}
+	switch {
+	case len(end.Unconfirmed) == 0:
+		view.State = api.EndConfirmed
+	case a.now >= end.Until:
+		view.State = api.EndExpired
+	}
+	for _, host := range end.Unconfirmed[:min(limit, len(end.Unconfirmed))] {
+		if host.Listing == fsm.HostEnrolled { // otherwise another machine may be using the name
+			host.SeenAt = max(host.SeenAt, s.lastSeen.of(host.Name))
+		}
+		view.Unconfirmed = append(view.Unconfirmed,
+			api.UnconfirmedHost{Host: host.Name, Listing: string(host.Listing), LastSeen: host.SeenAt})
+	}
+	return view
+}
