@@ -1,4 +1,5 @@
-# For `promtool test rules`: a limit that stays three quarters full is announced, a short burst is not.
+# For `promtool test rules`: a limit that stays three quarters full is announced, a short burst is not. The same
+# goes for a revocation that stays unconfirmed.
 rule_files: [rules.yml]
 tests:
   - interval: 1m
@@ -18,3 +19,13 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, limit: reports}
             exp_annotations: {summary: "A host is near its limit reports. See limits.md beside these rules."}
+  - interval: 1m
+    input_series:
+      - {series: 'pim_broker_hosts_unconfirmed{listing="dropped"}', values: 1x10}
+      - {series: 'pim_broker_hosts_unconfirmed{listing="enrolled"}', values: 0x8 9x2}
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: PimRevocationUnconfirmed
+        exp_alerts:
+          - exp_labels: {severity: warning, listing: dropped}
+            exp_annotations: {summary: "Some dropped hosts have not confirmed that a grant has ended, so its sessions may still be running. As an operator, run: pim-ssh status"}

@@ -67,6 +67,11 @@ groups:
         for: 1m # after a broker's restart, hosts dial again within 15 s
         labels: {severity: warning}
         annotations: {summary: "Some hosts would refuse a grant or are not responding. Run: pim-ssh host list"}
+      - alert: PimRevocationUnconfirmed
+        expr: max by (listing) (pim_broker_hosts_unconfirmed) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations: {summary: "Some {{ $labels.listing }} hosts have not confirmed that a grant has ended, so its sessions may still be running. As an operator, run: pim-ssh status"}
       - alert: PimAgentDown
         expr: up{job="pim-hostd"} == 0
         for: 5m

@@ -102,6 +102,27 @@ func (b *Broker) scrapeState(s exporter.Scrape, state *fsm.State) {
 	s.Add("pim_broker_hosts_enrolled", "Enrolled hosts.", float64(len(hosts)))
 	s.Add("pim_broker_hosts_enforcing", "Hosts in enforce mode, according to their last report.", enforcing)
 	s.Add("pim_broker_hosts_with_findings", "Hosts in enforce mode that have findings.", findings)
+	scrapeRevocations(s, state.UnconfirmedEnds(now, func(*fsm.Request) bool { return true }))
+}
+
+// scrapeRevocations counts hosts and does not name them, because anybody who reaches the port can read the metrics.
+func scrapeRevocations(s exporter.Scrape, ends []fsm.EarlyEnd) {
+	var until statement.Time
+	hosts := map[fsm.Listing]map[statement.HostName]bool{fsm.HostEnrolled: {}, fsm.HostDropped: {}, fsm.HostRemoved: {}}
+	for _, end := range ends {
+		until = max(until, end.Until)
+		for _, host := range end.Unconfirmed {
+			hosts[host.Listing][host.Name] = true
+		}
+	}
+	s.Add("pim_broker_revocations_unconfirmed", "Grants that ended early and may still have sessions on a host that "+
+		"has not confirmed the end.", float64(len(ends)))
+	s.Add("pim_broker_unconfirmed_until_timestamp_seconds", "When the last of those sessions ends at the latest; 0 if "+
+		"there are none.", float64(until))
+	for listing, names := range hosts {
+		s.Add("pim_broker_hosts_unconfirmed", "Hosts that have not confirmed the early end of a grant.", float64(len(names)),
+			"listing", string(listing))
+	}
 }
 
 // scrapeHosts adds what hosts say about themselves to any broker.
