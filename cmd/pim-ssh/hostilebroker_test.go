@@ -102,6 +102,9 @@ func (o *hostileBroker) routes() http.Handler {
 		}
 		answer(w, api.Problem{Kind: string(broker.Unavailable), Message: "its history is damaged"}, o.revocations)
 	})
+	mux.HandleFunc("GET /v1/early-ends", func(w http.ResponseWriter, r *http.Request) { // as in release 0.3.0
+		answer(w, api.Problem{Kind: string(broker.Missing), Message: "no such route"}, 404)
+	})
 	mux.HandleFunc("GET /v1/blocked-keys", func(w http.ResponseWriter, r *http.Request) { answer(w, struct{}{}, 200) })
 	mux.HandleFunc("POST /v1/statements", o.statements)
 	mux.HandleFunc("GET /v1/requests/{id}", func(w http.ResponseWriter, r *http.Request) {

@@ -126,6 +126,7 @@ func (s fullLab) revokeWhileCutOff(t *testing.T) {
 	s.Cut(t, "web1")
 	output := s.pim(t, "dave", "revoke", id, "--why", "enough").Want(t, 0).Err
 	for _, want := range []string{"ended on 1 of 2 hosts, 2 sessions",
+		"revoked, not yet confirmed by web1; sessions there may run until 2",
 		"web1 has not reported the end yet: it last reached a broker 2"} {
 		if !strings.Contains(output, want) {
 			t.Errorf("want %q in\n%s", want, output)

@@ -1,6 +1,7 @@
 package requests
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,7 +11,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/statement"
@@ -30,6 +30,7 @@ type endJSON struct {
 	// the hosts that reported within a moment that it has ended there
 	EndedOn    []broker.EndedOn     `json:"ended_on,omitempty"`
 	Unanswered []statement.HostName `json:"unanswered,omitempty"`
+	Revocation *revocationJSON      `json:"revocation,omitzero"`
 }
 
 // WithdrawCommand is pim-ssh withdraw, which cancel has replaced in the help.
@@ -57,10 +58,13 @@ func ReturnCommand(env *cli.Env) *cobra.Command {
 // RevokeCommand is pim-ssh revoke.
 func RevokeCommand(env *cli.Env) *cobra.Command {
 	return endCommand(env, statement.Revoke, &cobra.Command{
-		Use:               "revoke ID",
-		Short:             "end another user's grant immediately",
-		Long:              endsGrantHelp + "\nTo refuse a request that is still pending, use pim-ssh deny.",
-		Example:           `  pim-ssh revoke g-7k2mq --why "INC-42 is resolved"`,
+		Use:   "revoke ID",
+		Short: "end another user's grant immediately",
+		Long:  endsGrantHelp + "\nTo refuse a request that is still pending, use pim-ssh deny.",
+		Example: `  pim-ssh revoke g-7k2mq --why "INC-42 is resolved"
+
+  # In a script: fail unless every host confirms within two minutes
+  pim-ssh revoke g-7k2mq --wait 2m`,
 		ValidArgsFunction: cli.CompleteIDs(env, ssh.AllGrants),
 	})
 }
@@ -71,12 +75,26 @@ const endsGrantHelp = "The grant's sessions end immediately, and so do its exten
 type endFlags struct {
 	reason string
 	noWait bool
+	wait   string
+}
+
+// timeout returns how long the hosts have to confirm the end, and 0 without --wait.
+func (f endFlags) timeout() (time.Duration, error) {
+	switch {
+	case f.wait == "":
+		return 0, nil
+	case f.noWait:
+		return 0, cli.Usage("leave out one of them", "--wait and --no-wait cannot be used together")
+	}
+	timeout, err := cli.ParseDuration(f.wait)
+	return timeout.Std(), err
 }
 
 func (f *endFlags) register(cmd *cobra.Command, endsGrants bool) {
 	cmd.Flags().StringVar(&f.reason, "why", "", "the reason; this `TEXT` is kept in the audit log")
 	if endsGrants {
 		cmd.Flags().BoolVar(&f.noWait, "no-wait", false, "do not wait for the hosts to confirm that the grant has ended")
+		cmd.Flags().StringVar(&f.wait, "wait", "", "wait up to this `DURATION` for every host to confirm; exit with 5 if one does not")
 	}
 }
 
@@ -96,6 +114,10 @@ func endCommand(env *cli.Env, how statement.How, cmd *cobra.Command) *cobra.Comm
 }
 
 func end(ctx context.Context, c *cli.Connection, how statement.How, id string, flags endFlags) error {
+	timeout, err := flags.timeout()
+	if err != nil {
+		return err
+	}
 	stem, err := resolveID(ctx, c, how, id)
 	if err != nil {
 		return err
@@ -119,17 +141,46 @@ func end(ctx context.Context, c *cli.Connection, how statement.How, id string, f
 	if !c.JSON() {
 		c.Term.Result("%s%s", out.Request, out.Grant)
 		c.Term.Info("%s", map[statement.How]string{
-			statement.Withdraw: "withdrawn", statement.Return: "returned; its sessions end now",
-			statement.Revoke: "revoked; its sessions end now",
+			statement.Withdraw: "withdrawn", statement.Return: "returned; connected hosts end its sessions now",
+			statement.Revoke: "revoked; connected hosts end its sessions now",
 		}[how])
 	}
 	if !flags.noWait && how != statement.Withdraw {
-		waitForHosts(ctx, c, stem, begun, &out)
+		problem = errors.Join(problem, confirmEnd(ctx, c, &out, begun, timeout))
 	}
 	if c.JSON() {
 		problem = errors.Join(problem, c.Term.JSON(out))
 	}
 	return problem
+}
+
+// confirmEnd waits for the hosts of a grant that was ended, and prints how far they are. A host that does not confirm
+// is an error only if there is a timeout; without one it gets a moment, and then a warning.
+func confirmEnd(ctx context.Context, c *cli.Connection, out *endJSON, begun time.Time, timeout time.Duration) error {
+	n := awaitHosts(ctx, c, out.Grant, cmp.Or(timeout, hostsTimeout))
+	if out.Revocation = newRevocationJSON(n); n.End != nil {
+		out.EndedOn = n.End.EndedOn
+		for _, host := range n.End.Unconfirmed {
+			out.Unanswered = append(out.Unanswered, host.Host)
+		}
+		out.Unanswered = slices.Compact(out.Unanswered) // two machines may have had one name
+		if !c.JSON() {
+			printProgress(c, *n.End, c.Now().Sub(begun))
+		}
+	}
+	switch {
+	case n.Warning == "":
+	case timeout > 0 && ctx.Err() != nil:
+		return context.Cause(ctx)
+	case timeout > 0:
+		return unconfirmedError(out.Grant, n)
+	default:
+		c.Term.Warn("%s", n.Warning)
+		if !c.JSON() {
+			c.Term.Info("to check again later: pim-ssh show %s", cli.ShortID(out.Grant))
+		}
+	}
+	return nil
 }
 
 // explainFailedEnd gives the right next command when the ID is of the other kind: a withdrawal of a request that has
@@ -173,146 +224,15 @@ func resolveID(ctx context.Context, c *cli.Connection, how statement.How, id str
 	return r.Dossier.Stem(), nil
 }
 
-const (
-	hostsTimeout = 5 * time.Second        // how long the hosts of an ended grant may take to report
-	hostsPause   = 100 * time.Millisecond // for each thousand hosts, or part of it: each answer lists all that reported
-	maxNamed     = 20                     // hosts that have not reported, in the text
-)
-
-// hostReports is how far the end of a grant has come: each host reports once nothing runs under the grant there.
-type hostReports struct {
-	hosts   []api.HostView // as brokers show them
-	endedOn []broker.EndedOn
-	took    time.Duration
-}
-
-// waitForHosts waits a moment for the hosts' reports, and prints how far they are. A problem with that is no failure:
-// the end is filed.
-func waitForHosts(ctx context.Context, c *cli.Connection, stem broker.Stem, begun time.Time, out *endJSON) {
-	reports, err := readReports(ctx, c, stem, begun)
-	out.EndedOn = reports.endedOn
-	for _, host := range reports.missing() {
-		out.Unanswered = append(out.Unanswered, host.Name)
-	}
-	switch {
-	case err != nil:
-		c.Term.Warn("cannot check on which hosts the grant has ended: %v", err)
-	case !c.JSON():
-		printReports(c, stem, reports)
-	}
-}
-
-func readReports(ctx context.Context, c *cli.Connection, stem broker.Stem, begun time.Time) (hostReports, error) {
-	wait, cancel := context.WithTimeout(ctx, hostsTimeout)
-	defer cancel()
-	var reports hostReports
-	for {
-		r, err := c.Grant(wait, string(stem.Grant()))
-		reports.took = c.Now().Sub(begun)
-		switch {
-		case err != nil && wait.Err() != nil && reports.hosts != nil:
-			return reports, nil
-		case err != nil:
-			return reports, err
-		}
-		if reports.endedOn = r.GrantView.EndedOn; reports.hosts == nil {
-			if reports.hosts, err = awaitedHosts(ctx, c, *r.Grant, reports.endedOn); err != nil {
-				return reports, err
-			}
-		}
-		if len(reports.missing()) == 0 {
-			return reports, nil
-		}
-		select {
-		case <-wait.Done():
-			return reports, nil
-		case <-time.After(hostsPause * time.Duration(1+len(reports.hosts)/1000)):
-		}
-	}
-}
-
-// awaitedHosts returns the hosts of a grant. Unless all have reported, it leaves out those that were removed since: they
-// report nothing. Like the reports, the list is the brokers' word: to verify ten thousand enrolments takes longer than
-// the whole wait.
-func awaitedHosts(ctx context.Context, c *cli.Connection, g broker.Grant, ended []broker.EndedOn) ([]api.HostView, error) {
-	named := hostReports{endedOn: ended}
-	for _, name := range g.Hosts {
-		named.hosts = append(named.hosts, api.HostView{Name: name})
-	}
-	if len(g.Hosts) > 0 && len(named.missing()) == 0 {
-		return named.hosts, nil
-	}
-	var shown api.Hosts
-	brokers, err := c.API(ctx)
-	if err == nil {
-		shown, err = brokers.Hosts(ctx)
-	}
-	if err != nil && len(g.Hosts) > 0 {
-		return named.hosts, nil
-	}
-	awaited := []api.HostView{}
-	for _, h := range shown.Hosts {
-		if g.Names(h.Name, h.Labels) && (len(g.Hosts) > 0 || g.Reach.Selects(h.Name, h.Labels)) {
-			awaited = append(awaited, h)
-		}
-	}
-	return awaited, err
-}
-
-// sessions returns how many sessions each host that reported has ended.
-func (h hostReports) sessions() map[statement.HostName]int {
-	byHost := map[statement.HostName]int{}
-	for _, e := range h.endedOn {
-		byHost[e.Host] = e.Sessions
-	}
-	return byHost
-}
-
-// missing returns the hosts that have not reported.
-func (h hostReports) missing() []api.HostView {
-	byHost := h.sessions()
-	return slices.DeleteFunc(slices.Clone(h.hosts), func(host api.HostView) bool {
-		_, reported := byHost[host.Name]
-		return reported
-	})
-}
-
-// line is "ended on 12 of 12 hosts, 3 sessions, 0.4 s".
-func (h hostReports) line() string {
-	sessions, byHost := 0, h.sessions()
-	for _, host := range h.hosts {
-		sessions += byHost[host.Name]
-	}
-	return fmt.Sprintf("ended on %d of %s, %s, %.1f s", len(h.hosts)-len(h.missing()), cli.Count(len(h.hosts), "host"),
-		cli.Count(sessions, "session"), h.took.Seconds())
-}
-
-// printReports prints how far the end has come, and what holds for the hosts that have not reported.
-func printReports(c *cli.Connection, stem broker.Stem, reports hostReports) {
-	c.Term.Info("%s%s", reports.line(), cli.Unverified)
-	missing := reports.missing()
-	if len(missing) == 0 {
-		return
-	}
-	for _, host := range missing[:min(len(missing), maxNamed)] {
-		c.Term.Info("%s has not reported the end yet: %s", host.Name, cli.LastContact(host.LastSeen, c.Clock()))
-	}
-	if more := len(missing) - maxNamed; more > 0 {
-		c.Term.Info("no report yet from %s", cli.Count(more, "more host"))
-	}
-	c.Term.Info("a disconnected host stops accepting new sessions after the role's offline limit, and ends running " +
-		"sessions when it reconnects or the grant expires")
-	c.Term.Info("to check again later: pim-ssh show %s --json", stem.Grant())
-}
-
-// End ends a request or a grant as withdraw, return and revoke do, after the person's consent.
+// End ends a request or a grant as withdraw, return and revoke do, after the person's consent. If a host does
+// not confirm the end within a moment, the error wraps ErrUnconfirmed.
 func End(ctx context.Context, c *cli.Connection, r client.Request, how statement.How, reason string,
 	consent cli.Consent) error {
 	question := fmt.Sprintf("%s %s of %s, on %s?", how, r.Role, r.Person, summary.Some(summary.Scope(r.Hosts, r.Labels), ", "))
 	if err := consent(ctx, requestview.Card(ctx, c, r), question); err != nil {
 		return err
 	}
-	return end(ctx, c, how, string(r.ID()), endFlags{reason: reason})
+	return end(ctx, c, how, string(r.ID()), endFlags{reason: reason, wait: hostsTimeout.String()})
 }
 
 // HowToEnd returns how the person can end a request or its grant now, and "" if they cannot.

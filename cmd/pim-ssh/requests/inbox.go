@@ -240,14 +240,7 @@ func StewardItems(ctx context.Context, c *cli.Connection) []Item {
 }
 
 func requestItem(r client.Request, now statement.Time) Item {
-	notes := cli.NonEmpty(requestview.ProvidersWordText(r.SignedIn))
-	if r.Extends != "" {
-		notes = append(notes, "extension")
-	}
-	if r.At > now {
-		notes = append(notes, "starts in "+cli.RoughDuration(r.At.Sub(now)))
-	}
-	notes = append(notes, cli.NonEmpty(strings.TrimSuffix(RiskNotes(r.View), ": "))...)
+	notes := requestview.Notes(r, now, cli.RoughDuration)
 	return Item{
 		Key: string(r.ID()), json: newRequestJSON(r, now), at: r.Created, tone: roleCell(r).Tone,
 		reason: r.Reason, notes: notes,
@@ -256,22 +249,6 @@ func requestItem(r client.Request, now statement.Time) Item {
 			strings.Join(append(slices.Clone(notes), r.Reason), ": ")},
 		Next: "to decide, run: pim-ssh approve ID, or pim-ssh deny ID --why …",
 	}
-}
-
-// RiskNotes is what an approver should see at a glance; `show` has the rest. It never follows the reason in a cell,
-// because a table cuts what is behind a long one.
-func RiskNotes(view api.RequestView) string {
-	var notes []string
-	if view.First {
-		notes = append(notes, "first request for this role")
-	}
-	if view.Unusual {
-		notes = append(notes, "unusual hour")
-	}
-	if len(notes) == 0 {
-		return ""
-	}
-	return strings.Join(notes, ", ") + cli.Unverified + ": "
 }
 
 // ReviewItems returns the emergency grants, and the entries to hosts, that wait for the person's review.

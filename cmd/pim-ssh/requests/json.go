@@ -40,6 +40,8 @@ type requestJSON struct {
 
 	Activity []hosts.Activity `json:"activity,omitempty"` // with show
 	EndedWhy string           `json:"ended_why,omitzero"` // with show: why its grant was revoked, as brokers say
+
+	Revocation *revocationJSON `json:"revocation,omitzero"` // with show: of a grant that ended early
 }
 
 // signedDecisionJSON is a verified decision.
@@ -70,6 +72,7 @@ type grantJSON struct {
 	SignIn     *policy.SignIn   `json:"sign_in,omitzero"`      // of the holder
 	CutShortBy statement.Person `json:"cut_short_by,omitzero"` // whose sign-in ends the window early
 	EndedWhy   string           `json:"ended_why,omitzero"`    // with show: why it was revoked, as brokers say
+	Revocation *revocationJSON  `json:"revocation,omitzero"`   // if it ended early
 }
 
 func newRequestJSON(r client.Request, now statement.Time) requestJSON {

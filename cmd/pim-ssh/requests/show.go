@@ -62,10 +62,12 @@ func printInFull(ctx context.Context, c *cli.Connection, r client.Request, id st
 	case r.Grant != nil && strings.HasPrefix(id, "g-"):
 		out := newGrantJSON(r, now)
 		out.Activity, out.EndedWhy = activity, why
+		out.Revocation = newRevocationJSON(requestview.ConfirmationOf(ctx, c, r))
 		return c.Term.JSON(out)
 	}
 	out, unverified := newRequestJSON(r, now), requestview.NewUnverifiedJSON(c, r)
 	out.Brokers, out.Activity, out.EndedWhy = &unverified, activity, why
+	out.Revocation = newRevocationJSON(requestview.ConfirmationOf(ctx, c, r))
 	if unknown == nil {
 		out.Earlier = &before
 	}
@@ -79,7 +81,7 @@ func FullCard(ctx context.Context, c *cli.Connection, r client.Request) term.Car
 }
 
 func fullCard(ctx context.Context, c *cli.Connection, r client.Request, why string, activity []hosts.Activity) term.Card {
-	card := requestview.Card(ctx, c, r)
+	card := requestview.ConfirmationOf(ctx, c, r).AddTo(requestview.Card(ctx, c, r))
 	if ended := slices.IndexFunc(card.Fields, func(f term.Field) bool { return f.Label == "ended" }); ended >= 0 {
 		card.Fields = slices.Insert(card.Fields, ended+1, term.Field{Lines: cli.NonEmpty(why), Quoted: true})
 	}

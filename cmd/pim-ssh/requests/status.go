@@ -25,7 +25,7 @@ func StatusCommand(env *cli.Env) *cobra.Command {
 		Short: "show your requests and grants",
 		Long: "Without an ID, this lists your pending requests and your scheduled and active grants. With an ID, it\n" +
 			"shows the details of that request or grant. It also fetches the certificate of any grant that was\n" +
-			"approved since you last checked.",
+			"approved since you last checked, and warns of revocations that a host has not confirmed yet.",
 		Example: `  pim-ssh status
   pim-ssh status --all
   pim-ssh status r-7k2mq`,
@@ -79,6 +79,7 @@ func listStatus(ctx context.Context, c *cli.Connection, all bool) error {
 	if err := errors.Join(c.Grants.RemoveEnded(ctx), c.Grants.LinkLogins()); err != nil {
 		c.Term.Warn("cannot update the key files ACCOUNT@HOST: %s", err)
 	}
+	defer warnOfUnconfirmed(ctx, c)
 	entered := hosts.EntriesOrWarn(ctx, c)
 	if c.JSON() {
 		return printStatusJSON(ctx, c, own, entered)
@@ -157,7 +158,9 @@ func printStatusJSON(ctx context.Context, c *cli.Connection, own []client.Reques
 		if r.Grant == nil {
 			continue
 		}
-		if err := c.Term.JSON(newGrantJSON(withEnd(ctx, c, r), now)); err != nil {
+		grant := newGrantJSON(withEnd(ctx, c, r), now)
+		grant.Revocation = newRevocationJSON(requestview.ConfirmationOf(ctx, c, r))
+		if err := c.Term.JSON(grant); err != nil {
 			return err
 		}
 	}

@@ -16,6 +16,7 @@ import (
 // accessPage is who has access right now, as far as the person may see.
 type accessPage struct {
 	Own, Others []requestRow
+	Unconfirmed []requestRow // grants that have ended, and whose sessions may still run
 	SeesAll     bool
 	SeesOthers  bool
 	Whole       bool // everything that brokers list verifies
@@ -51,6 +52,14 @@ func readAccess(ctx context.Context, c *cli.Connection, _ url.Values) (content, 
 		default:
 			p.Others = append(p.Others, accessRow(c, r))
 		}
+	}
+	ends, err := requestview.UnconfirmedEnds(ctx, c)
+	if err != nil {
+		c.Term.Warn("%s", err)
+	}
+	for _, end := range ends {
+		p.Unconfirmed = append(p.Unconfirmed, requestRow{ID: string(end.Grant), Short: cli.ShortID(end.Grant),
+			Who: string(end.Person), Role: string(end.Role), When: requestview.UnconfirmedText(c, end)})
 	}
 	hosts.WarnOfEntries(c, hosts.EntriesOrWarn(ctx, c))
 	return content{"Current access", "access", p}, nil

@@ -15,6 +15,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/requests"
 	"pim-ssh/cmd/pim-ssh/term"
 	"pim-ssh/cmd/pim-ssh/web/layout"
 )
@@ -38,6 +39,7 @@ type action struct {
 	Touch    bool   // a touch answers it
 	Agreed   bool
 	Done     bool
+	Warning  string   // it is done, but has not taken effect everywhere
 	Said     []string // what the command would have printed
 	Problem  *layout.Problem
 	Next     link
@@ -146,12 +148,16 @@ func (s *server) act(ctx context.Context, id int, f form, fields url.Values, set
 			return err
 		})
 	}()
-	lines := said.take()
+	lines, warning := said.take(), ""
+	if errors.Is(err, requests.ErrUnconfirmed) {
+		warning, err = err.Error(), nil
+		s.env.Term.Warn("%s", warning)
+	}
 	if err = cli.Cause(err); err != nil {
 		s.env.Term.Warn("%s %s", term.Bad("pim-ssh:"), err)
 	}
 	s.actions.change(id, func(a *action) {
-		if a.Done, a.Said, a.Next = true, lines, next; err != nil {
+		if a.Done, a.Said, a.Next, a.Warning = true, lines, next, warning; err != nil {
 			a.Problem = problemOf(err)
 		}
 	})
@@ -196,6 +202,8 @@ func (s *server) showAction(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case a.Problem != nil:
 		p.Title = "Not completed"
+	case a.Warning != "":
+		p.Title = "Not yet confirmed"
 	case a.Done:
 		p.Title = "Done"
 	}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net/url"
 	"slices"
-	"strings"
 
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/statement"
@@ -84,13 +83,7 @@ func readInbox(ctx context.Context, c *cli.Connection, _ url.Values) (content, e
 	for _, r := range waiting {
 		row := newRequestRow(r)
 		row.When = span(now.Sub(r.Created)) + " ago"
-		if r.Extends != "" {
-			row.Notes = append(row.Notes, "extension")
-		}
-		if r.At > now {
-			row.Notes = append(row.Notes, "starts in "+span(r.At.Sub(now)))
-		}
-		row.Notes = append(row.Notes, cli.NonEmpty(strings.TrimSuffix(requests.RiskNotes(r.View), ": "))...)
+		row.Notes = requestview.Notes(r, now, span)
 		inbox.Requests = append(inbox.Requests, row)
 	}
 	return content{counted("Inbox", len(waiting)+len(inbox.Stewards)), "inbox", inbox}, nil

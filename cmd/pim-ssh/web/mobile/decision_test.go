@@ -25,7 +25,8 @@ func TestPhoneApprovesAndRevokes(t *testing.T) {
 	s := newSite(t, nil)
 	_, link := s.ask("db-admin", "INC-42 <script>alert(1)</script>")
 	bob := s.signedIn("bob")
-	wantText(t, bob.get("/"), link, "alice", "INC-42")
+	const unconfirmed = "revoked, not yet confirmed by db1; sessions there may run until 20"
+	wantText(t, bob.get("/"), link, "alice", "INC-42", "first request for this role (unverified)")
 	view := bob.get(link)
 	wantText(t, view, "db1", "postgres", "<dt>signed by</dt>", "INC-42", approveButton, denyButton, "!"+revokeButton)
 	shown, folded, _ := strings.Cut(view, "Keys and details")
@@ -37,8 +38,8 @@ func TestPhoneApprovesAndRevokes(t *testing.T) {
 	wantText(t, bob.press(link, "approve"), "Approved by you", "alice has access until", revokeButton, "!"+approveButton)
 	wantText(t, bob.get("/"), "No requests are waiting for you")
 	wantText(t, bob.get("/access"), link, "alice")
-	wantText(t, bob.press(link, "revoke", "reason", "wrong\r\nhost"), "Revoked by you", "!"+revokeButton)
-	wantText(t, bob.get("/access"), "!"+link)
+	wantText(t, bob.press(link, "revoke", "reason", "wrong\r\nhost"), "Revoked by you", "!"+revokeButton, unconfirmed)
+	wantText(t, bob.get("/access"), "!"+link, unconfirmed)
 	_, again := s.ask("db-admin", "INC-43 replica lag")
 	wantText(t, bob.get(again), "<dt>earlier</dt>")
 }

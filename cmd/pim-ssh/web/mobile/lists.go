@@ -23,6 +23,7 @@ type row struct {
 	Person              statement.Person
 	Role                statement.RoleName
 	Hosts, When, Reason string
+	Notes               []string // ours, so they stand apart from Reason
 }
 
 func (l list) page(title string, notes []string) (layout.Page, error) {
@@ -49,10 +50,9 @@ func showInbox(r *http.Request, c *cli.Connection) (layout.Page, error) {
 			unverified++
 		} else if requests.CheckMayDecide(c, request) == nil {
 			when := "for " + cli.Duration(request.Duration) + ", requested " + cli.RoughDuration(c.Clock().Sub(request.Created)) + " ago"
-			if request.Extends != "" {
-				when = "extension " + when
-			}
-			inbox.Rows = append(inbox.Rows, rowOf(request, cli.Scope(request.Hosts, request.Labels), when))
+			row := rowOf(request, cli.Scope(request.Hosts, request.Labels), when)
+			row.Notes = requestview.Notes(request, c.Clock(), cli.RoughDuration)
+			inbox.Rows = append(inbox.Rows, row)
 		}
 	}
 	return inbox.page("Inbox", unverifiedNote(unverified, "request"))
@@ -80,7 +80,7 @@ func showAccess(r *http.Request, c *cli.Connection) (layout.Page, error) {
 			access.Rows = append(access.Rows, rowOf(request, cli.Scope(g.Hosts, request.Labels), when))
 		}
 	}
-	return access.page("Current access", unverifiedNote(unverified, "grant"))
+	return access.page("Current access", append(unverifiedNote(unverified, "grant"), requestview.UnconfirmedWarnings(r.Context(), c)...))
 }
 
 func rowOf(r client.Request, hosts, when string) row {

@@ -28,6 +28,8 @@ type requestView struct {
 	Folded  term.Card
 	offer
 
+	Unconfirmed string // warns that sessions may still run, although the grant has ended
+
 	NeedsReason, NeedsCode bool // of an approval
 }
 
@@ -59,10 +61,14 @@ func showRequest(r *http.Request, c *cli.Connection) (layout.Page, error) {
 	if offer.Deny {
 		card = card.With(earlier.Short(c.Earlier(r.Context(), request)))
 	}
+	confirmation := requestview.ConfirmationOf(r.Context(), c, request)
+	if confirmation.Warning == "" { // a warning stands above the card
+		card = confirmation.AddTo(card)
+	}
 	card, folded := fold(card)
 	body, err := layout.Render(views, "request", requestView{
 		ID: request.ID(), Late: r.URL.Query().Has("late"), Outcome: outcomeOf(c, request), Card: card,
-		Folded: folded, offer: offer,
+		Folded: folded, offer: offer, Unconfirmed: confirmation.Warning,
 		NeedsReason: role.ApproverReason, NeedsCode: role.Factors.Approve == policy.TOTP,
 	})
 	return layout.Page{Title: fmt.Sprintf("%s for %s", request.Role, request.Person), Body: body}, err

@@ -1,0 +1,124 @@
+package requests
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/backoff"
+	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/requestview"
+)
+
+const (
+	hostsTimeout = 5 * time.Second        // how long the hosts of an ended grant may take to report, without --wait
+	hostsPause   = 100 * time.Millisecond // for each thousand hosts, or part of it: each answer lists them all
+	slowPause    = time.Second            // added once hostsTimeout has passed
+)
+
+// ErrUnconfirmed is wrapped by the error of End if the grant was ended, but some host has not confirmed that.
+var ErrUnconfirmed = errors.New("the end is not confirmed")
+
+// revocationJSON is how far the early end of a grant has come, as brokers say.
+type revocationJSON struct {
+	State       api.EndState          `json:"state"`
+	Until       statement.Time        `json:"until,omitzero"` // sessions may run until then on the unconfirmed hosts
+	Hosts       int                   `json:"hosts"`
+	Confirmed   int                   `json:"confirmed"`
+	Unconfirmed []api.UnconfirmedHost `json:"unconfirmed"`
+}
+
+// endUnknown is the state in JSON when brokers could not tell.
+const endUnknown api.EndState = "unknown"
+
+func newRevocationJSON(n requestview.Confirmation) *revocationJSON {
+	switch end := n.End; {
+	case end != nil:
+		return &revocationJSON{end.State, end.Until, end.Hosts, end.Confirmed, end.Unconfirmed}
+	case n.Warning != "":
+		return &revocationJSON{State: endUnknown}
+	}
+	return nil
+}
+
+// awaitHosts waits until every host has confirmed the end of a grant, its window is over, or the time is up. It returns
+// the last state that brokers gave.
+func awaitHosts(ctx context.Context, c *cli.Connection, id broker.GrantID, timeout time.Duration) requestview.Confirmation {
+	wait, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	var last requestview.Confirmation
+	for slowFrom := time.Now().Add(hostsTimeout); ; {
+		end, err := requestview.ReadEarlyEnd(wait, c, id)
+		if err == nil && end == nil {
+			err = requestview.ErrNoEarlyEnd
+		}
+		pause := hostsPause
+		switch {
+		case err == nil && requestview.IsSettled(*end):
+			return requestview.Confirmation{End: end}
+		case err == nil:
+			last = requestview.Confirmation{End: end, Warning: requestview.UnconfirmedText(c, *end)}
+			pause *= time.Duration(1 + end.Hosts/1000)
+		case last.End == nil && (last.Warning == "" || wait.Err() == nil):
+			last.Warning = fmt.Sprintf("cannot check on which hosts the grant has ended: %v", cli.Cause(err))
+		}
+		if time.Now().After(slowFrom) {
+			pause += slowPause
+		}
+		if err != nil && broker.KindOf(err) != broker.Unavailable || !backoff.Sleep(wait, pause) {
+			return last
+		}
+	}
+}
+
+// unconfirmedError is the error of a command that had to see the end confirmed. It exits as a wait that timed out.
+func unconfirmedError(id broker.GrantID, n requestview.Confirmation) error {
+	return &broker.Error{Msg: n.Warning, Err: errors.Join(ErrUnconfirmed, &cli.TimedOut{Request: id.Stem().Request()})}
+}
+
+// printProgress prints "ended on 11 of 12 hosts, 3 sessions, 0.4 s", and what is known of each host that is missing.
+func printProgress(c *cli.Connection, end api.EarlyEnd, took time.Duration) {
+	sessions := 0
+	for _, e := range end.EndedOn {
+		sessions += e.Sessions
+	}
+	c.Term.Info("ended on %d of %s, %s, %.1f s%s", end.Confirmed, cli.Count(end.Hosts, "host"),
+		cli.Count(sessions, "session"), took.Seconds(), cli.Unverified)
+	for _, host := range end.Unconfirmed[:min(len(end.Unconfirmed), api.MaxListedHosts)] {
+		c.Term.Info("%s has not reported the end yet: %s", host.Host, whyUnconfirmed(host, c.Clock()))
+	}
+	if more := len(end.Unconfirmed) - api.MaxListedHosts; more > 0 {
+		c.Term.Info("no report yet from %s", cli.Count(more, "more host"))
+	}
+	switch end.State {
+	case api.EndExpired:
+		c.Term.Info("the grant's window is over, so its sessions have ended there too")
+	case api.EndUnconfirmed:
+		c.Term.Info("a disconnected host stops accepting new sessions after the role's offline limit, and ends running " +
+			"sessions when it reconnects or the grant expires")
+	}
+}
+
+func whyUnconfirmed(host api.UnconfirmedHost, now statement.Time) string {
+	switch fsm.Listing(host.Listing) {
+	case fsm.HostEnrolled:
+		return cli.LastContact(host.LastSeen, now)
+	case fsm.HostDropped:
+		return "it was dropped from its pool, and may still be running"
+	case fsm.HostRemoved:
+		return "it was removed, so it can no longer report"
+	}
+	return "it is no longer enrolled"
+}
+
+// warnOfUnconfirmed warns of the grants that concern the user and whose end some host has not confirmed.
+func warnOfUnconfirmed(ctx context.Context, c *cli.Connection) {
+	for _, warning := range requestview.UnconfirmedWarnings(ctx, c) {
+		c.Term.Warn("%s", warning)
+	}
+}
