@@ -21,6 +21,7 @@ func (d *Detector) Recall(e event.Event) summary.Event {
 // Standing is what the state says at the end of the archived events.
 type Standing struct {
 	Events   uint64
+	Rules    int
 	At       statement.Time
 	Ended    map[broker.RequestID]statement.Time // of the requests that it holds; 0: not yet
 	Reviews  []broker.Review
@@ -31,7 +32,7 @@ type Standing struct {
 // counts silence and disuse from now on.
 func (d *Detector) Restart(s Standing) {
 	d.Events, d.Raised, d.Alerts, d.Due = s.Events, 0, nil, nil
-	d.Now, d.Checked, d.Since = s.At, s.At-s.At%hour, s.At
+	d.Now, d.Checked, d.Since, d.Rules = s.At, s.At-s.At%hour, s.At, s.Rules
 	clear(d.Today)
 	for id, r := range d.Requests {
 		ended, isHeld := s.Ended[id]
@@ -87,6 +88,9 @@ func (d *Detector) IsCurrent(id broker.RequestID) bool {
 	r := d.Requests[id]
 	return r != nil && (r.Ended == 0 || d.Now.Sub(r.Ended) <= hour || d.Unreviewed[string(id.Stem().Grant())] != nil)
 }
+
+// AwaitsReview reports whether an ID is that of a break-glass or console session that nobody has reviewed.
+func (d *Detector) AwaitsReview(entry string) bool { return d.Unreviewed[entry] != nil }
 
 // Fits reports whether a Detector that another broker sent can take the place of one that has seen as many events.
 func (d *Detector) Fits(own *Detector) bool {

@@ -24,6 +24,7 @@ type Detector struct {
 	Keep    statement.Seconds `json:",omitzero"` // of recordings, by the last policy that had any
 
 	LastRestore statement.Time `json:",omitzero"`
+	Rules       int            `json:",omitzero"` // in force; it may be 0 while they are older than 7
 
 	Alerts []Alert            // sorted by id
 	Due    []event.GrantAlert // on which a role has not acted yet

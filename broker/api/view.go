@@ -171,6 +171,9 @@ type EntryView struct {
 	Left   *statement.Proof   `json:"left"`           // null until the host reports the end
 	More   int                `json:"more,omitzero"`  // how many later ones only the record has
 	Drill  string             `json:"drill,omitzero"` // d-N, if it belongs to an announced drill
+
+	// LeftArchived says that the session is over, but that only the archive has the report of its end.
+	LeftArchived bool `json:"left_archived,omitzero"`
 }
 
 // BlockedKeys answers GET /v1/blocked-keys.

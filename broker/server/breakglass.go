@@ -46,9 +46,10 @@ func (s *Server) entries(w http.ResponseWriter, r *http.Request) (any, error) {
 		}
 		view.Report = *report
 		if e.Left > e.Index {
-			if view.Left, err = s.report(e.Left); err != nil {
+			if view.Left, err = s.reportUnlessArchived(e.Left); err != nil {
 				return nil, err
 			}
+			view.LeftArchived = view.Left == nil && knownRules(r) >= 7 // older clients refuse the field
 		}
 		answer.Entries = append(answer.Entries, view)
 	}

@@ -1,11 +1,13 @@
 package server
 
 import (
+	"errors"
 	"net/http"
 	"slices"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/audit/archive/carryover"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/statement"
@@ -44,10 +46,10 @@ func (s *Server) hostReports(w http.ResponseWriter, r *http.Request) (any, error
 		one := api.HostReport{Host: host.Name}
 		var err error
 		if host.Readiness != nil {
-			one.Readiness, err = s.report(host.Readiness.Index)
+			one.Readiness, err = s.reportUnlessArchived(host.Readiness.Index)
 		}
 		if host.StandingPrivilege != nil && err == nil {
-			one.StandingPrivilege, err = s.report(host.StandingPrivilege.Index)
+			one.StandingPrivilege, err = s.reportUnlessArchived(host.StandingPrivilege.Index)
 		}
 		if err != nil {
 			return nil, err
@@ -76,17 +78,18 @@ func (a personRead) hostPage() ([]fsm.EnrolledHost, error) {
 	return hosts[:min(len(hosts), hostReportsPage+1)], nil
 }
 
+// reportUnlessArchived is report, with nil for one that brokers have dropped.
+func (s *Server) reportUnlessArchived(index uint64) (*statement.Proof, error) {
+	proof, err := s.report(index)
+	if errors.Is(err, carryover.ErrArchived) {
+		return nil, nil
+	}
+	return proof, err
+}
+
 // report reads the report that is the event at index.
 func (s *Server) report(index uint64) (*statement.Proof, error) {
-	leaves, _, err := s.cluster.Events(index, 1)
-	if err != nil {
-		return nil, err
-	}
-	if len(leaves) == 0 {
-		return nil, broker.Refusef(broker.Unavailable, "try again in a moment", "this broker has not received event %d yet",
-			index)
-	}
-	e, err := event.Decode(leaves[0])
+	e, err := s.history.Event(index)
 	if err != nil {
 		return nil, err
 	}

@@ -20,8 +20,10 @@ func (s *testBroker) submitReport(name statement.HostName, r statement.Report) {
 	signer, err := ssh.NewSignerFromSigner(s.hosts[name])
 	s.must(err)
 	s.reports[name]++
-	r.Head, r.Sequence, r.Service, r.At = s.deployment.Head(statement.KindReport, ""), s.reports[name], "pim-hostd",
-		brokertest.Now()
+	r.Head, r.Sequence, r.At = s.deployment.Head(statement.KindReport, ""), s.reports[name], brokertest.Now()
+	if r.Service == "" {
+		r.Service = "pim-hostd"
+	}
 	r.Host = name
 	p, err := statement.Sign(r, signer)
 	s.must(err)

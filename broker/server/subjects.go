@@ -1,14 +1,9 @@
 package server
 
 import (
-	"math"
 	"net/http"
-	"slices"
 
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/event"
-	"pim-ssh/broker/fsm"
-	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
 
@@ -24,35 +19,20 @@ func blockedSubjects(a personRead) (any, error) {
 	return answer, nil
 }
 
-// subjectsOf answers GET /v1/subjects/{person} from the latest events under that name. The state forgets people.
+// subjectsOf answers GET /v1/subjects/{person} from the history. The state forgets people.
 func (s *Server) subjectsOf(_ http.ResponseWriter, r *http.Request) (any, error) {
-	var doc *policy.Document
 	if err := s.openHistory(r, func(a personRead) error {
-		if doc = a.state.Chain().Current(); !a.seesAllHosts() {
+		if !a.seesAllHosts() {
 			return a.refuseAllHosts()
 		}
 		return nil
 	}); err != nil {
 		return nil, err
 	}
+	found, err := s.history.SubjectsOf(statement.Person(r.PathValue("person")))
 	var answer api.SeenSubjects
-	person := statement.Person(r.PathValue("person"))
-	indexes := s.history.EventsOf(person, s.cluster.First(), math.MaxInt)
-	for _, index := range slices.Backward(indexes[max(0, len(indexes)-historyPage):]) {
-		e, err := s.history.Event(index)
-		if err != nil {
-			return nil, err
-		}
-		proof, _ := event.ProofOf(e)
-		signer, _ := fsm.SignerOf(doc, proof)
-		if signer.Person != person || signer.SignIn == nil {
-			continue
-		}
-		seen := api.SeenSubject{Issuer: signer.SignIn.Issuer, Subject: signer.SignIn.Subject, At: e.Head().At}
-		if !slices.ContainsFunc(answer.Subjects,
-			func(later api.SeenSubject) bool { return later.Issuer == seen.Issuer && later.Subject == seen.Subject }) {
-			answer.Subjects = append(answer.Subjects, seen)
-		}
+	for _, one := range found {
+		answer.Subjects = append(answer.Subjects, api.SeenSubject(one))
 	}
-	return answer, nil
+	return answer, err
 }

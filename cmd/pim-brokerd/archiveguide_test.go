@@ -72,6 +72,11 @@ func (s *archiveStory) ran(grant string, runs int) {
 	if runs > 1 {
 		r = brokertest.Batch(all...)
 	}
+	s.report(r)
+}
+
+// report files the next report of web1.
+func (s *archiveStory) report(r statement.Report) {
 	s.reports++
 	r.Head = s.deployment.Head(statement.KindReport, "")
 	r.Host, r.Sequence = "web1", s.reports

@@ -10,7 +10,9 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/alert"
 	"pim-ssh/broker/audit/archive/carryover"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
 )
 
 // First returns the index of the first event that is not archived.
@@ -21,10 +23,14 @@ func (r Runner) Release(ctx context.Context, size uint64) error {
 	if err := r.CatchUp(ctx); err != nil {
 		return err
 	}
+	subjects, err := r.allSubjectsBefore(size)
+	if err != nil {
+		return err
+	}
 	r.mu.Lock()
 	retained, err := r.neededBefore(size)
 	if err == nil {
-		r.derived.Retained = retained
+		r.derived.Retained, r.derived.Subjects = retained, subjects
 	}
 	r.mu.Unlock()
 	if err == nil {
@@ -37,7 +43,8 @@ func (r Runner) Release(ctx context.Context, size uint64) error {
 }
 
 // neededBefore returns the events before an index that answers and messages are still made from: those of current
-// requests except reports, the beginnings of open entries, and reviewers' answers. The caller holds mu.
+// requests except reports, the beginnings of open entries, the ends of those that wait for a review, and reviewers'
+// answers. The caller holds mu.
 func (h *History) neededBefore(size uint64) (map[uint64][]byte, error) {
 	d := h.derived.Detector
 	needed := d.Answers()
@@ -46,6 +53,12 @@ func (h *History) neededBefore(size uint64) (map[uint64][]byte, error) {
 		case t.First >= size:
 		case t.Open:
 			needed = append(needed, t.First)
+		case d.AwaitsReview(t.ID):
+			ends, err := h.endsOf(t)
+			if err != nil {
+				return nil, err
+			}
+			needed = append(needed, ends...)
 		case d.IsCurrent(broker.RequestID(t.ID)):
 			for flagged := range t.Events.all {
 				if flagged%2 == 0 {
@@ -69,6 +82,22 @@ func (h *History) neededBefore(size uint64) (map[uint64][]byte, error) {
 	return found, nil
 }
 
+// endsOf returns the indexes of the reports that an entry is over. The caller holds mu.
+func (h *History) endsOf(entry thread) (ends []uint64, _ error) {
+	for flagged := range entry.Events.all {
+		leaf, err := h.leaf(flagged/2, h.derived.Retained)
+		if errors.Is(err, carryover.ErrArchived) {
+			continue
+		} else if err != nil {
+			return nil, err
+		}
+		if e, err := event.DecodeUnchecked(leaf); err == nil && summary.Of(e).Detail == string(statement.HostLeft) {
+			ends = append(ends, flagged/2)
+		}
+	}
+	return ends, nil
+}
+
 // forget takes the events before first out of the indexes, so that these do not grow with the archive.
 func (d *derived) forget(first uint64) {
 	d.First = first
@@ -84,7 +113,7 @@ func (x *index) forget(first uint64, d *alert.Detector) {
 	var kept []thread
 	renumbered, begins := map[uint64]uint64{}, map[uint64]bool{}
 	for n, t := range x.Threads {
-		if t.Events.Last/2 >= first || t.Open || d.Requests[broker.RequestID(t.ID)] != nil {
+		if t.Events.Last/2 >= first || t.Open || d.AwaitsReview(t.ID) || d.Requests[broker.RequestID(t.ID)] != nil {
 			renumbered[uint64(n)], begins[t.First], kept = uint64(len(kept)), true, append(kept, t)
 		}
 	}

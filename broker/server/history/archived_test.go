@@ -189,6 +189,45 @@ func TestNewBrokerTakesWhatTheRulesRememberFromAnother(t *testing.T) {
 	}
 }
 
+func TestNewBrokerTakesSubjectsAndTheEndsOfUnreviewedSessionsFromAnother(t *testing.T) {
+	l, corp := newRoutine(t), brokertest.NewProvider(t, "corp")
+	revision := l.deployment.SignPolicy(l.deployment.NextPolicy(func(doc *policy.Document) {
+		corp.AddTo(doc)
+		doc.V = 5
+	}), "dave")
+	l.deployment.AdoptPolicy(revision)
+	l.Add(&event.PolicyAdopted{Revision: 2, Proof: revision})
+	zoe := l.deployment.Join(corp, "zoe")
+	l.Add(&event.StatementRefused{Statement: statement.KindRequest, Person: zoe,
+		Proof: l.deployment.Ask(zoe, "db-admin", "db1", 600, l.deployment.Keys[zoe], nil)})
+	l.Add(&event.HostEnrolled{Host: "db1", Proof: l.deployment.Enrolment("db1", "db", brokertest.Key(t))})
+	for _, what := range []statement.ReportWhat{statement.HostEntered, statement.HostLeft} {
+		l.Report("db1", statement.Report{What: what, Service: "sshd", Session: "e-1", Account: policy.BreakglassAccount})
+	}
+	left, old := uint64(len(l.Events)-1), l.runner(t)
+	l.drop(t, old)
+
+	h := l.runner(t, old)
+	must(t, h.restartOnce(t.Context(), false))
+	l.addDays(1)
+	l.drop(t, h)
+	h.History = New(&l.leaves, ignore)
+	must(t, h.Load(h.File))
+	if _, err := h.Event(left); err != nil {
+		t.Errorf("the end of the session: %v", err)
+	}
+	if seen, err := h.SubjectsOf(zoe); err != nil || len(seen) != 1 || seen[0].Subject != "id-zoe" {
+		t.Errorf("the subjects of zoe: %v, %v", seen, err)
+	}
+
+	l.Add(&event.EntryReviewed{Host: "db1", Session: "e-1", Person: "dave",
+		Proof: brokertest.Unsigned(statement.Review{Entry: statement.Hash{1}})})
+	l.drop(t, h)
+	if _, err := h.Event(left); err == nil {
+		t.Error("the end of the session is kept after its review")
+	}
+}
+
 func TestHistoryBeginsAgainWithoutFalseAlerts(t *testing.T) {
 	l := newRoutine(t)
 	l.addDays(20)

@@ -43,6 +43,8 @@ type derived struct {
 	Index    *index
 	First    uint64            `json:",omitzero"`  // the indexes have forgotten the events before it
 	Retained map[uint64][]byte `json:",omitempty"` // see neededBefore; it is replaced, and never changed
+
+	Subjects map[statement.Person][]Subject `json:",omitempty"` // of SSO users, from the events that were dropped
 }
 
 func newDerived() derived {

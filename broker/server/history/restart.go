@@ -40,6 +40,7 @@ type exported struct {
 	Sum      statement.Hash // of the events that it follows from
 	Detector *alert.Detector
 	Retained map[uint64][]byte
+	Subjects map[statement.Person][]Subject `json:",omitempty"`
 }
 
 // CheckExport returns nil if Export has something for a broker whose events begin at first. The error is of kind
@@ -56,6 +57,10 @@ func (h *History) CheckExport(first uint64) error {
 
 // Export returns what a broker whose events begin at first cannot derive.
 func (h *History) Export(first uint64) ([]byte, error) {
+	subjects, err := h.allSubjectsBefore(first)
+	if err != nil {
+		return nil, err
+	}
 	h.mu.RLock()
 	defer h.mu.RUnlock()
 	retained, err := h.neededBefore(first)
@@ -66,7 +71,7 @@ func (h *History) Export(first uint64) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return json.Marshal(exported{fileVersion, sum, h.derived.Detector, retained})
+	return json.Marshal(exported{fileVersion, sum, h.derived.Detector, retained, subjects})
 }
 
 func parseExport(data []byte) (exported, error) {
@@ -160,7 +165,7 @@ func (r Runner) restartFrom(ctx context.Context, data []byte) error {
 	if sum, err := r.log.Sum(next.Detector.Events); err != nil || sum != theirs.Sum || !theirs.Detector.Fits(next.Detector) {
 		return errors.New("it was built from different events")
 	}
-	next.Detector = theirs.Detector
+	next.Detector, next.Subjects = theirs.Detector, theirs.Subjects
 	r.replace(next)
 	return nil
 }
@@ -204,7 +209,7 @@ func mayBeRetained(e event.Event) bool {
 }
 
 func standingOf(state *fsm.State) alert.Standing {
-	s := alert.Standing{Events: state.Index(), At: state.Now(), Ended: map[broker.RequestID]statement.Time{},
+	s := alert.Standing{Events: state.Index(), Rules: state.Rules(), At: state.Now(), Ended: map[broker.RequestID]statement.Time{},
 		Reviews:  state.Reviews(),
 		Enrolled: func(name statement.HostName) bool { _, is := state.Host(name); return is }}
 	for _, r := range state.Requests() {

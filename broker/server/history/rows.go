@@ -3,7 +3,6 @@ package history
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"slices"
 	"sort"
 
@@ -156,7 +155,8 @@ func (h *History) leaf(index uint64, retained map[uint64][]byte) ([]byte, error)
 		return leaf, nil
 	}
 	if len(leaves) == 0 {
-		return nil, cmp.Or(err, fmt.Errorf("this broker has no event %d", index))
+		return nil, cmp.Or[error](err, broker.Refusef(broker.Unavailable, "try again in a moment",
+			"this broker has not received event %d yet", index))
 	}
 	return leaves[0], nil
 }

@@ -149,8 +149,11 @@ func subjectsToBlock(ctx context.Context, c *cli.Connection, of statement.Person
 		return []api.SeenSubject{{Issuer: issuer, Subject: subject}}, nil
 	}
 	if err == nil && len(seen) == 0 {
+		seen = archivedSubjects(ctx, c, brokers, of)
+	}
+	if err == nil && len(seen) == 0 {
 		err = cli.Missing(fmt.Sprintf("look up the user's %s claim in %s, then: pim-ssh block %s --subject ID --why \"…\"",
-			doc.Issuers[issuer].Subject, issuer, of), "%s has never made a request or an approval, so the brokers do "+
+			doc.Issuers[issuer].Subject, issuer, of), "the brokers know of no request or approval by %s, so they do "+
 			"not know the user's subject", of)
 	}
 	if err != nil {
@@ -165,7 +168,7 @@ func warnOfUnseenSubject(c *cli.Connection, of statement.Person, subject string,
 	case unread != nil:
 		c.Term.Warn("cannot compare subject %q with the audit log: %s", subject, unread)
 	case len(seen) == 0:
-		c.Term.Warn("%s has never made a request or an approval, so subject %q cannot be confirmed; if it is "+
+		c.Term.Warn("the brokers know of no request or approval by %s, so subject %q cannot be confirmed; if it is "+
 			"mistyped, %[1]s is not blocked",
 			of, subject)
 	case !slices.ContainsFunc(seen, func(s api.SeenSubject) bool { return s.Subject == subject }):

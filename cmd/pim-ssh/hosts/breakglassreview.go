@@ -28,6 +28,8 @@ func (e Entry) card(now statement.Time, format func(statement.Time) string) term
 	switch {
 	case e.left.At != 0:
 		over = []string{format(e.left.At)}
+	case e.view.LeftArchived:
+		over = []string{"yes" + cli.Unverified, "the details are only in the archive: pim-ssh audit show " + e.ID()}
 	case summary.EntryKind(e.entered) == summary.ByGap:
 		over = nil
 	}

@@ -1,0 +1,117 @@
+package server
+
+import (
+	"context"
+	"path/filepath"
+	"sync"
+	"testing"
+	"time"
+
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/brokertest/logtest"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/server/history"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/statement/signtest"
+)
+
+// historyAlone is a broker's readers if it sends no notifications.
+type historyAlone struct {
+	history.Runner
+	retains bool // false: it copies neither ends of sessions nor subjects, as in release 0.3.0
+}
+
+func (historyAlone) Needs(uint64) error { return nil }
+func (historyAlone) Bytes() int64       { return 0 }
+
+func (h historyAlone) Release(ctx context.Context, size uint64) error {
+	if h.retains {
+		return h.Runner.Release(ctx, size)
+	}
+	return h.CatchUp(ctx)
+}
+
+// dropAll fills the last bundle, and returns when the broker has dropped it.
+func (s *testBroker) dropAll(retains bool) {
+	s.t.Helper()
+	for s.events()%statement.ArchiveStep != 0 {
+		s.submitReport("web1", statement.Report{What: statement.SessionRefused})
+	}
+	from, err := s.node.Carryover()
+	s.must(err)
+	var leaves [][]byte
+	s.await("the events are stored", func() bool {
+		leaves, _, err = s.node.Events(from.Size(), statement.ArchiveStep)
+		return err == nil && len(leaves) == statement.ArchiveStep
+	})
+	c := logtest.CarryoverAfter(s.t, from, leaves)
+	s.await("the events are a second old", func() bool { return brokertest.Now() > c.Until() })
+	s.mustSubmit(s.deployment.Archive(c, nil))
+
+	ctx, stop := context.WithCancel(s.t.Context())
+	var dropper sync.WaitGroup
+	defer dropper.Wait()
+	defer stop()
+	runner := history.Runner{History: s.server.history, File: filepath.Join(s.t.TempDir(), "history")}
+	dropper.Go(func() { s.node.DropArchived(ctx, historyAlone{runner, retains}) })
+	s.await("the drop", func() bool { return s.node.First() == c.Size() })
+}
+
+func (s *testBroker) await(what string, holds func() bool) {
+	s.t.Helper()
+	for deadline, look := time.After(time.Minute), time.Tick(20*time.Millisecond); !holds(); {
+		select {
+		case <-look:
+		case <-deadline:
+			s.t.Fatalf("timed out waiting until %s", what)
+		}
+	}
+}
+
+func TestOpenReviewsAndSubjectsOutlastTheirEvents(t *testing.T) {
+	t.Parallel()
+	for name, retains := range map[string]bool{"dropped now": true, "dropped by an earlier release": false} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			corp := brokertest.NewProvider(t, "corp")
+			s := newTestBroker(t, func(doc *policy.Document) {
+				brokertest.WithArchive(doc)
+				corp.AddTo(doc)
+				role := doc.Roles["db-admin"]
+				role.Eligible, role.Trusts = append(role.Eligible, "corp:dba"), []statement.IssuerName{"corp"}
+				doc.Roles["db-admin"] = role
+			}, nil)
+			ask := func(person statement.Person) statement.Proof {
+				return s.deployment.Ask(person, "db-admin", "db1", 600, s.deployment.Keys[person], nil)
+			}
+			zoe, yann := s.deployment.Join(corp, "zoe", "dba"), s.deployment.Join(corp, "yann")
+			s.mustSubmit(ask(zoe)) // it stays open
+			if _, err := s.clientOf("").Submit(t.Context(), ask(yann)); err == nil {
+				t.Fatal("yann is eligible")
+			}
+			left := statement.Report{What: statement.HostLeft, Service: "sshd", Session: "e-1", Account: policy.BreakglassAccount}
+			entered := left
+			entered.What = statement.HostEntered
+			entered.Items = []string{statement.ItemCustodian + "carol: " + signtest.Public(s.deployment.Keys["carol"]).Fingerprint()}
+			s.submitReport("db1", entered)
+			s.submitReport("db1", left)
+			s.dropAll(retains)
+			s.dropAll(retains)
+
+			dave := s.clientOf("dave")
+			entries, err := dave.Entries(t.Context())
+			s.must(err)
+			if len(entries) != 1 || (entries[0].Left != nil) != retains || entries[0].LeftArchived == retains {
+				t.Fatalf("the sessions that wait for a review: %+v", entries)
+			}
+			s.mustSubmit(s.deployment.Sign(statement.Review{Head: s.deployment.Head(statement.KindReview, "dave"),
+				Entry: entries[0].Report.Hash(), Reason: "fine"}, "dave"))
+			for person, isKnown := range map[statement.Person]bool{zoe: true, yann: retains} {
+				seen, err := dave.SubjectsOf(t.Context(), person)
+				if err != nil || isKnown != (len(seen) == 1 && "id-"+string(person) == seen[0].Subject+"@corp") {
+					t.Errorf("the subjects of %s: %v, %v", person, seen, err)
+				}
+			}
+		})
+	}
+}

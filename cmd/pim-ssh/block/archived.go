@@ -1,0 +1,46 @@
+package block
+
+import (
+	"context"
+	"slices"
+
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/audit/reader"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+	"pim-ssh/cmd/pim-ssh/audit"
+	"pim-ssh/cmd/pim-ssh/cli"
+)
+
+// archivedSubjects searches the archive for the subjects that have used a name, the latest first. Brokers do not know
+// them if release 0.3.0 dropped the user's events, or if every broker has lost its history since. It only warns of what
+// it cannot read, because the caller has a next step for a user who is not found.
+func archivedSubjects(ctx context.Context, c *cli.Connection, brokers *api.Client, of statement.Person) (seen []api.SeenSubject) {
+	if dropped, err := brokers.Archived(ctx); err != nil || dropped.First == 0 { // only operators and auditors may ask
+		return nil
+	}
+	c.Term.Info("the brokers do not know the subject of %s, so searching the archive; to skip this, use --subject", of)
+	events := reader.Selection{Question: summary.Question{Person: of}}
+	logs, err := audit.Connect(ctx, c)
+	if err == nil {
+		err = events.Open(ctx, logs)
+	}
+	if err == nil {
+		err = events.Each(func(e event.Event, _ summary.Event) error {
+			proof, _ := event.ProofOf(e)
+			if signer, _ := fsm.SignerOf(c.Policy(), proof); signer.Person == of && signer.SignIn != nil {
+				one := api.SeenSubject{Issuer: signer.SignIn.Issuer, Subject: signer.SignIn.Subject, At: e.Head().At}
+				seen = slices.DeleteFunc(seen, func(s api.SeenSubject) bool { return s.Subject == one.Subject })
+				seen = slices.Insert(seen, 0, one)
+			}
+			return nil
+		})
+	}
+	if err != nil { // a part of the archive may have another user of that name
+		c.Term.Warn("cannot find the subject in the archive: %s", err)
+		return nil
+	}
+	return seen
+}
