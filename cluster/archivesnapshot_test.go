@@ -35,7 +35,7 @@ func (w withUntrueCarryover) Carryover(ctx context.Context, from statement.Broke
 // The carryover has the true sum and state, and an operator's statement in the record. Only a kept event differs.
 func TestAFollowerCannotPassOnAnUntrueCarryover(t *testing.T) {
 	var untrue atomic.Pointer[untrueCarryover]
-	setup := clustertest.Setup{Peers: func(honest transport.Peers) transport.Peers { return withUntrueCarryover{honest, &untrue} }}
+	setup := clustertest.Setup{Keep: 1, Peers: func(honest transport.Peers) transport.Peers { return withUntrueCarryover{honest, &untrue} }}
 	clustertest.WithCluster(t, 3, setup, func(t *testing.T, r *clustertest.Cluster) {
 		away, liar := r.Followers()[0], r.Followers()[1]
 		r.Stop(away)

@@ -70,7 +70,7 @@ func checkSameLogs(t *testing.T, r *clustertest.Cluster, want *carryover.Carryov
 
 func TestBrokersGoOnFromACarryover(t *testing.T) {
 	var altered, silent atomic.Bool
-	setup := clustertest.Setup{Peers: func(honest transport.Peers) transport.Peers { return carrying{honest, &altered, &silent} }}
+	setup := clustertest.Setup{Keep: 1, Peers: func(honest transport.Peers) transport.Peers { return carrying{honest, &altered, &silent} }}
 	clustertest.WithCluster(t, 3, setup, func(t *testing.T, r *clustertest.Cluster) {
 		r.ListInPolicy("b4")
 		away := r.Followers()[0]
@@ -133,7 +133,7 @@ func TestBrokersGoOnFromACarryover(t *testing.T) {
 
 // The state keeps 16 statements.
 func TestACarryoverOutlastsItsStatementInTheState(t *testing.T) {
-	clustertest.WithCluster(t, 1, clustertest.Setup{}, func(t *testing.T, r *clustertest.Cluster) {
+	clustertest.WithCluster(t, 1, clustertest.Setup{Keep: 1}, func(t *testing.T, r *clustertest.Cluster) {
 		r.ListInPolicy("b2")
 		c := r.ClosePeriod()
 		r.Decide(r.Deployment.Archive(c, nil))
@@ -152,7 +152,7 @@ func TestACarryoverOutlastsItsStatementInTheState(t *testing.T) {
 // then older than its carryover, and nobody could start from the two.
 func TestALeaderThatNeverInstalledTheSnapshotAdmitsNewBrokers(t *testing.T) {
 	var altered, silent atomic.Bool
-	setup := clustertest.Setup{Peers: func(honest transport.Peers) transport.Peers { return carrying{honest, &altered, &silent} }}
+	setup := clustertest.Setup{Keep: 1, Peers: func(honest transport.Peers) transport.Peers { return carrying{honest, &altered, &silent} }}
 	clustertest.WithCluster(t, 3, setup, func(t *testing.T, r *clustertest.Cluster) {
 		lead := func(name statement.BrokerName) {
 			r.WaitFor(string(name)+" leads", func() bool {

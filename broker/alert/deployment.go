@@ -14,8 +14,14 @@ func (d *Detector) observeDeployment(ev event.Event, row summary.Event) {
 	by := func(next string) Alert {
 		return Alert{Person: row.Person, Actors: []statement.Person{statement.Person(row.Actor)}, Next: next}
 	}
-	if e, restored := ev.(*event.EpochBegun); restored {
+	switch e := ev.(type) {
+	case *event.EpochBegun:
+		d.Rules = e.Rules
 		d.observeRestore(e.At)
+	case *event.RulesRaised:
+		d.Rules = e.Rules
+	case *event.PolicyAdopted:
+		d.Rules = max(d.Rules, e.Rules) // only the first revision has them
 	}
 	switch e := ev.(type) {
 	case *event.PolicyAdopted:
@@ -52,15 +58,19 @@ func (d *Detector) observeDeployment(ev event.Event, row summary.Event) {
 	case *event.BudgetSpent:
 		about := Alert{Person: e.Person, Host: e.Host,
 			Next: "stop the script that is repeating the request; if the key may be stolen: pim-ssh key block"}
-		if e.Host != "" {
+		switch {
+		case e.Ceiling:
+			about.Next = "on the host: journalctl -u pim-hostd; if it may be compromised: pim-ssh host remove " + string(e.Host)
+		case e.IsEnrolments():
+			about.Next = "to see why they were refused: pim-ssh audit list"
+		case e.Host != "":
 			about.Next = "to see every sudo run, on the host: journalctl -u pim-hostd"
 		}
 		d.occurred(policy.DailyBudgetSpent, about, "%s", row.Sentence())
 	case *event.HostEnrolled:
 		how := summary.EnrolmentOf(e)
-		mayBeForgotten := summary.TokenIn(e.Proof).Created < d.LastRestore // it may have enrolled after the backup
 		d.Hosts[e.Host] = &host{Enrolled: e.Index, Labels: how.Labels, Pool: how.Pool, Reported: e.At,
-			Restored: how.Pool != "" || mayBeForgotten}
+			Restored: d.mayBeForgotten(summary.TokenIn(e.Proof))}
 	case *event.HostRenewed:
 		if h := getOrAdd(d.Hosts, e.Host); e.Returned {
 			h.Dropped, h.Reported, h.Pool = 0, e.At, summary.TokenIn(e.Proof).Pool
@@ -100,8 +110,12 @@ func (d *Detector) adoptPolicy(e *event.PolicyAdopted) {
 		d.occurred(policy.PolicyChange, about, "policy revision %d: %s", e.Revision,
 			cmp.Or(summary.Some(changes, "; "), "no changes"))
 	}
-	d.observeKeep(next, about.Actors)
+	d.observeKeepRecordings(next, about.Actors)
+	before := d.doc
 	d.doc, d.Policy = next, e.Proof.Payload
 	d.updateEligibility()
 	d.announceRounds()
+	if e.Index > 0 { // last, so that the alerts above have the same IDs as on brokers of 0.3.0
+		d.observeRetention(before, about.Actors)
+	}
 }

@@ -20,7 +20,7 @@ type host struct {
 	Pool       statement.PoolName `json:",omitzero"`
 	Dropped    statement.Time     `json:",omitzero"` // from its pool, until it returns
 	Skewed     bool               `json:",omitzero"` // the same
-	Restored   bool               `json:",omitzero"` // its next number may jump: after a restore, or an enrolment in a pool or with an older token than the last restore
+	Restored   bool               `json:",omitzero"` // its next number may jump: after a restore, or see mayBeForgotten
 	Enforcing  bool               `json:",omitzero"`
 	Listed     bool               `json:",omitzero"`  // it has reported its standing privileges
 	Privileges []uint64           `json:",omitempty"` // their hashes
@@ -39,6 +39,12 @@ func (d *Detector) observeRestore(at statement.Time) {
 	for _, h := range d.Hosts {
 		h.Restored = true
 	}
+}
+
+// mayBeForgotten reports whether a machine that enrols may have reported before, to brokers that no longer know it: it
+// is older than the last restore, or has been away from its pool for longer than brokers remember it.
+func (d *Detector) mayBeForgotten(token statement.HostToken) bool {
+	return token.AdmittedAt() < d.LastRestore || token.Pool != "" && d.Now.Sub(token.AdmittedAt()) > statement.MaxPoolToken
 }
 
 func (d *Detector) observeReport(e *event.HostReported, row summary.Event) {

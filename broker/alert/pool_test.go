@@ -3,9 +3,11 @@ package alert
 import (
 	"testing"
 
+	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/statement/signtest"
 )
 
 func TestScaleInRaisesNoAlert(t *testing.T) {
@@ -23,5 +25,31 @@ func TestScaleInRaisesNoAlert(t *testing.T) {
 	r.Now += 6 * day
 	if silent := r.alerts(policy.HostSilent); len(silent) != 1 || len(r.detector.Hosts) != 1 {
 		t.Errorf("a week later: %+v, and %d hosts are remembered", silent, len(r.detector.Hosts))
+	}
+}
+
+func TestOnlyAPoolHostThatBrokersMayHaveForgottenMayBeginWithAGap(t *testing.T) {
+	for name, c := range map[string]struct {
+		age     statement.Seconds // of the machine's first token
+		restore bool
+		alerts  int
+	}{
+		"a new machine":               {alerts: 1},
+		"new since the restore":       {restore: true, alerts: 1},
+		"older than the restore":      {age: 2 * hour, restore: true},
+		"away for more than one week": {age: statement.MaxPoolToken + 1},
+	} {
+		r := newRecord(t, nil)
+		if c.restore {
+			r.Add(&event.EpochBegun{Epoch: 1, Person: "dave"})
+		}
+		r.Now += hour
+		token := statement.HostToken{Head: statement.Head{Created: r.Now}, Name: "web-1", Key: signtest.Public(r.deployment.CA),
+			Expires: r.Now + 1, Pool: "web", Admitted: r.Now.Add(-c.age)}
+		r.Add(&event.HostEnrolled{Host: "web-1", Proof: brokertest.Unsigned(statement.Enrolment{Token: brokertest.Unsigned(token)})},
+			&event.HostReported{Host: "web-1", Missed: 3})
+		if got := r.alerts(policy.ReportsMissing); len(got) != c.alerts {
+			t.Errorf("%s: %+v", name, got)
+		}
 	}
 }

@@ -8,7 +8,6 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
-	"pim-ssh/broker/text"
 )
 
 // observeAnchor raises an alert when a host reports a gap that it had not reported today, or a recording without
@@ -46,20 +45,4 @@ func (d *Detector) hasOpenGap(about Alert) bool {
 		}
 	}
 	return false
-}
-
-// observeKeep raises an alert for a revision that keeps recordings for less time than the last one that had any.
-func (d *Detector) observeKeep(next *policy.Document, stewards []statement.Person) {
-	if next.Recordings == nil {
-		return
-	}
-	if keep := next.Recordings.Keep; keep < d.Keep {
-		about := Alert{Actors: stewards, Next: "to keep them, stewards must raise recordings.keep again before then: " +
-			"pim-ssh policy sign"}
-		d.occurred(policy.RecordingsShortened, about,
-			"policy revision %d keeps recordings for %s instead of %s: brokers will delete older recordings from %s",
-			next.Revision, text.DurationInOneUnit(keep), text.DurationInOneUnit(d.Keep),
-			d.Now.Add(policy.ShorterKeepDelay))
-	}
-	d.Keep = next.Recordings.Keep
 }

@@ -1,10 +1,12 @@
 package fsm
 
 import (
+	"cmp"
 	"slices"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
 
@@ -37,7 +39,7 @@ func (s *State) KnownHostNames() map[statement.HostName]bool {
 }
 
 func (t *transition) archiveRecord(a statement.Archive, p statement.Proof) error {
-	doc := t.chain.Current()
+	doc, retention := t.chain.Current(), t.state.retentionUnder(t.chain.Current())
 	switch {
 	case !doc.Operator(a.Person):
 		return broker.Refuse(broker.Denied, "not-operator", a.Person)
@@ -47,6 +49,8 @@ func (t *transition) archiveRecord(a statement.Archive, p statement.Proof) error
 		return broker.Refuse(broker.Invalid, "archive-beyond-record", a.Size, t.state.index)
 	case a.Until.Add(doc.Archive.Keep) > t.now:
 		return broker.Refuse(broker.Denied, "archive-too-young", a.Until, a.Until.Add(doc.Archive.Keep))
+	case a.Until.Add(retention.At(t.now)) > t.now:
+		return broker.Refuse(broker.Denied, "archive-keep-waits", retention.From)
 	}
 	t.addEvent(&event.RecordArchived{Person: a.Person, Proof: p})
 	return nil
@@ -55,4 +59,26 @@ func (t *transition) archiveRecord(a statement.Archive, p statement.Proof) error
 func (s *State) addArchived(e *event.RecordArchived) {
 	all := append(slices.Clone(s.cluster.Archived), Archived{e.Index, e.Proof})
 	s.cluster.Archived = all[max(0, len(all)-MaxArchived):]
+}
+
+// retentionUnder returns how long events are kept. doc is the last revision that followRetention has seen.
+func (s *State) retentionUnder(doc *policy.Document) policy.Retention {
+	return cmp.Or(s.cluster.Retention, policy.Retention{Keep: doc.KeepEvents()})
+}
+
+// followRetention delays a shorter retention in the revision just adopted. Before rules 7, it applies at once.
+func (s *State) followRetention(before *policy.Document) {
+	if s.Rules() < 7 || s.chain.Ref().Revision == 1 {
+		return
+	}
+	next := s.retentionUnder(before).Follow(s.chain.Current().KeepEvents(), s.now)
+	if next.Shorter == 0 {
+		next = policy.Retention{}
+	}
+	s.cluster.Retention = next
+}
+
+// limitRetentionDelay follows a restore, which may have set back a clock that was far ahead.
+func (s *State) limitRetentionDelay() {
+	s.cluster.Retention.From = min(s.cluster.Retention.From, s.now.Add(policy.ShorterKeepDelay))
 }

@@ -69,3 +69,67 @@ func TestABatchIsOneEventUnderOneNumberFromRules6On(t *testing.T) {
 		t.Errorf("%v, %v, number %d", kinds(d.Events), err, host.Sequence)
 	}
 }
+
+func keepEvents(keep statement.Seconds) func(*policy.Document) {
+	return func(doc *policy.Document) { doc.V, doc.Archive = 5, &policy.Archive{At: "/srv/archive", Keep: keep} }
+}
+
+func TestEveryWayToKeepEventsForLessTimeWaitsAWeek(t *testing.T) {
+	const week = policy.ShorterKeepDelay
+	noArchive := func(doc *policy.Document) { doc.Archive = nil }
+	for name, revisions := range map[string][]func(*policy.Document){
+		"a first archive":            {keepEvents(1)},
+		"a shorter keep":             {keepEvents(90 * statement.Day), keepEvents(1)},
+		"a longer keep, taken back":  {keepEvents(1), keepEvents(90 * statement.Day), keepEvents(1)},
+		"an archive that comes back": {keepEvents(1), noArchive, keepEvents(1)},
+	} {
+		t.Run(name, func(t *testing.T) {
+			dep := newDeployment(t)
+			dep.fillBundle()
+			for _, change := range revisions {
+				dep.now = dep.now.Add(week + 1)
+				dep.accept(dep.signRevision(change))
+			}
+			changed := dep.now
+			dep.now += 2
+			dep.refuseWith("archive-keep-waits", dep.signArchive("dave", statement.ArchiveStep, changed))
+			dep.accept(dep.signRevision(func(*policy.Document) {})) // it neither ends nor restarts the delay
+			dep.reload()
+			dep.now = changed.Add(week - 1)
+			dep.refuseWith("archive-keep-waits", dep.signArchive("dave", statement.ArchiveStep, changed))
+			dep.now++
+			dep.accept(dep.signArchive("dave", statement.ArchiveStep, changed))
+		})
+	}
+}
+
+func TestTheEarlierKeepAppliesWhileAShorterOneWaits(t *testing.T) {
+	dep := newDeploymentUnder(t, 6)
+	dep.fillBundle()
+	dep.accept(dep.signRevision(keepEvents(3600))) // at once, under these rules
+	dep.accept(dep.signRulesRaise("dave", 7))
+	dep.accept(dep.signRevision(keepEvents(60)))
+	dep.accept(dep.signArchive("dave", statement.ArchiveStep, dep.now-3600))
+	dep.refuseWith("archive-keep-waits", dep.signArchive("dave", statement.ArchiveStep, dep.now-3599))
+
+	dep.now = dep.now.Add(policy.ShorterKeepDelay - 1)
+	dep.accept(dep.signRevision(keepEvents(1))) // it cannot use the time that the revision before it has waited
+	dep.now += 2
+	dep.refuseWith("archive-keep-waits", dep.signArchive("dave", statement.ArchiveStep, dep.now-2))
+	dep.accept(dep.signRevision(keepEvents(7200)))
+	dep.refuseWith("archive-too-young", dep.signArchive("dave", statement.ArchiveStep, dep.now-3600))
+}
+
+func TestAClockThatWasAheadDelaysAShorterKeepByAWeekFromTheRestore(t *testing.T) {
+	dep := newDeployment(t)
+	dep.fillBundle()
+	right := dep.now
+	dep.now = right.Add(30 * statement.Day)
+	dep.accept(dep.signRevision(keepEvents(1)))
+	dep.now = right + 60
+	dep.accept(dep.signRestore("dave", nil))
+	dep.now += 5
+	dep.refuseWith("archive-keep-waits", dep.signArchive("dave", statement.ArchiveStep, right))
+	dep.now = dep.now.Add(policy.ShorterKeepDelay)
+	dep.accept(dep.signArchive("dave", statement.ArchiveStep, right))
+}

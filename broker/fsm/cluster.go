@@ -25,6 +25,8 @@ type cluster struct {
 	Archived []Archived    `json:"archived,omitempty"` // the newest last
 
 	Filling map[statement.BrokerName]statement.Time `json:"filling,omitempty"` // when each disk was last warned of
+
+	Retention policy.Retention `json:"retention,omitzero"` // of events, if a revision has shortened it under rules 7
 }
 
 // Member is a broker that an operator added.

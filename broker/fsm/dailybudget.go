@@ -13,13 +13,19 @@ import (
 // The daily budget bounds what a runaway adds to the record. All reports count against a host's, and refused statements
 // against a key's. The event that spends a budget is followed by BudgetSpent. For the rest of the day the host's reports
 // of sessions and sudo runs are refused, and refusals leave no event. Nothing else is decided differently, so whatever
-// would be accepted of a person still is.
+// would be accepted of a person still is. A host can also reach its ceiling: see ceiling.go.
+
+// enrolmentsBudget is for the refused enrolments of one host or pool, from rules 7: whoever has a used token can sign any
+// number of them.
+const enrolmentsBudget = 5_000_000
 
 // spending is what one spender has added to the record on the day of State.now.
 type spending struct {
 	Spender event.Spender `json:"spender"`
 	Bytes   int64         `json:"bytes"`
-	Told    bool          `json:"told,omitzero"` // by a BudgetSpent, and the budget was not raised since
+	Told    bool          `json:"told,omitzero"`    // by a BudgetSpent, and the budget was not raised since
+	Capped  bool          `json:"capped,omitzero"`  // the same for the ceiling
+	Reserve int64         `json:"reserve,omitzero"` // bytes above the ceiling, which are not in Bytes
 }
 
 func (u spending) isOver(budget int64) bool { return u.Told && budget > 0 && u.Bytes >= budget }
@@ -27,8 +33,11 @@ func (u spending) isOver(budget int64) bool { return u.Told && budget > 0 && u.B
 func dayOf(t statement.Time) statement.Time { return t - t%statement.Time(statement.Day) }
 
 func (s *State) budgetOf(who event.Spender) int64 {
-	if who.Host != "" {
+	switch {
+	case who.Host != "":
 		return s.chain.Current().DailyBudget.Host
+	case who.IsEnrolments():
+		return enrolmentsBudget
 	}
 	return s.chain.Current().DailyBudget.Key
 }
@@ -39,22 +48,39 @@ func (s *State) chargeOf(e event.Event) (who event.Spender, bytes int64) {
 	switch e := e.(type) {
 	case *event.HostReported:
 		who.Host, p = e.Host, e.Proof
-	case *event.StatementRefused:
-		if e.Statement == statement.KindEnrolment { // anybody can name a host
+	case *event.HostRenewed:
+		if s.Rules() < 7 {
 			return who, 0
+		}
+		who.Host, p = e.Host, e.Proof
+	case *event.StatementRefused:
+		if e.Statement == statement.KindEnrolment {
+			return s.chargeOfEnrolment(e)
 		}
 		who.Host, who.Person, p = e.Host, e.Person, e.Proof
 		who.Blocked = e.Why.Code == "key-blocked" || e.Why.Code == "subject-blocked"
 	default:
 		return who, 0
 	}
-	if s.budgetOf(who) == 0 {
+	if s.budgetOf(who) == 0 && s.ceilingOf(who) == 0 {
 		return who, 0
 	}
 	if who.Host == "" {
 		who.With = s.signedWith(p)
 	}
 	return who, int64(len(p.Payload))
+}
+
+// chargeOfEnrolment never charges the host, because other machines can name it. A pool's machine can choose any name.
+func (s *State) chargeOfEnrolment(e *event.StatementRefused) (who event.Spender, bytes int64) {
+	if s.Rules() < 7 {
+		return who, 0
+	}
+	who.With = "host " + string(e.Host)
+	if pool := bodyOf[statement.HostToken](bodyOf[statement.Enrolment](e.Proof).Token).Pool; pool != "" {
+		who.With = "pool " + string(pool)
+	}
+	return who, int64(len(e.Proof.Payload))
 }
 
 func (s *State) signedWith(p statement.Proof) string {
@@ -79,6 +105,9 @@ func (t *transition) spentToday(who event.Spender) spending {
 // checkDailyBudget refuses a report that the host is to sum up. The refusal is not recorded, and leaves the report's
 // number unused. Hosts know it by its kind: no other report is refused as expired.
 func (t *transition) checkDailyBudget(b statement.Body) error {
+	if err := t.checkCeiling(b); err != nil {
+		return err
+	}
 	r, is := b.(statement.Report)
 	who := event.Spender{Host: r.Host}
 	if is && r.Sequence > t.state.hosts[r.Host].Sequence && t.spentToday(who).isOver(t.state.budgetOf(who)) && r.MayBeSummed() {
@@ -106,12 +135,15 @@ func (t *transition) chargeDailyBudget(refusal error) error {
 	if bytes == 0 {
 		return refusal
 	}
-	switch spent, budget := t.spentToday(who), t.state.budgetOf(who); {
-	case !spent.isOver(budget) && spent.Bytes+bytes >= budget:
-		t.addEvent(&event.BudgetSpent{Spender: who, Bytes: budget, Until: dayOf(t.now).Add(statement.Day)})
+	spent, tomorrow := t.spentToday(who), dayOf(t.now).Add(statement.Day)
+	switch budget, ceiling := t.state.budgetOf(who), t.state.ceilingOf(who); {
+	case budget > 0 && !spent.isOver(budget) && spent.Bytes+bytes >= budget:
+		t.addEvent(&event.BudgetSpent{Spender: who, Bytes: budget, Until: tomorrow})
 	case spent.isOver(budget) && refusal != nil && t.checks.Code == nil && t.checks.Old == nil: // a guess must count
 		t.events = nil
 		return Unrecorded{refusal, who}
+	case ceiling > 0 && !spent.isAtCeiling(ceiling) && spent.Bytes+bytes >= ceiling:
+		t.addEvent(&event.BudgetSpent{Spender: who, Bytes: ceiling, Until: tomorrow, Ceiling: true})
 	}
 	return refusal
 }
@@ -135,12 +167,44 @@ func (s *State) countSpending(e event.Event, before statement.Time) {
 		}
 		clear(s.spendings)
 	}
-	if spent, is := e.(*event.BudgetSpent); is {
-		s.putSpending(spending{spent.Spender, s.spendings[spent.Spender].Bytes, true})
-	} else if who, bytes := s.chargeOf(e); bytes > 0 {
-		old := s.spendings[who]
-		s.putSpending(spending{who, old.Bytes + bytes, old.isOver(s.budgetOf(who))})
+	switch e := e.(type) {
+	case *event.BudgetSpent:
+		s.noteSpent(e)
+	case *event.HostEnrolled:
+		if who := (event.Spender{Host: e.Host}); s.Rules() >= 7 { // a replacement does not pay for the machine before it
+			s.spendingSums.Set(who, nil)
+			delete(s.spendings, who)
+		}
+	default:
+		if who, bytes := s.chargeOf(e); bytes > 0 {
+			s.charge(who, bytes)
+		}
 	}
+}
+
+func (s *State) charge(who event.Spender, bytes int64) {
+	u := s.spendings[who]
+	u.Spender, u.Told, u.Capped = who, u.isOver(s.budgetOf(who)), u.isAtCeiling(s.ceilingOf(who))
+	if u.Capped {
+		u.Reserve += bytes
+	} else {
+		u.Bytes += bytes
+	}
+	s.putSpending(u)
+}
+
+func (s *State) noteSpent(e *event.BudgetSpent) {
+	u := s.spendings[e.Spender]
+	u.Spender = e.Spender
+	switch {
+	case e.Ceiling:
+		u.Capped = true
+	case s.ceilingOf(e.Spender) > 0: // if stewards have just lowered the budget, there must still be room for summaries
+		u.Told, u.Bytes = true, e.Bytes
+	default:
+		u.Told = true
+	}
+	s.putSpending(u)
 }
 
 func (s *State) putSpending(u spending) {
@@ -162,10 +226,11 @@ func (s *State) sortedSpendings() []spending {
 	})
 }
 
-// dailyBudgetUsed returns how much of its budget the busiest host or key has spent today, from 0 to 1.
+// dailyBudgetUsed returns how much of its budget the busiest host or key has spent today, from 0 to 1. For a
+// host without a budget, the ceiling counts.
 func (s *State) dailyBudgetUsed(now statement.Time) (used float64) {
 	for who, u := range s.spendings {
-		if budget := s.budgetOf(who); budget > 0 && dayOf(now) == dayOf(s.now) {
+		if budget := cmp.Or(s.budgetOf(who), s.ceilingOf(who)); budget > 0 && dayOf(now) == dayOf(s.now) {
 			used = max(used, min(1, float64(u.Bytes)/float64(budget)))
 		}
 	}

@@ -93,6 +93,7 @@ func (s *State) apply(e event.Event) {
 		s.raiseRules(e.Rules)
 	case *event.EpochBegun:
 		s.beginEpoch(e)
+		s.limitRetentionDelay()
 	case *event.DiskFilling:
 		s.noteFilling(e)
 	case *event.RecordArchived:
@@ -321,6 +322,7 @@ func (s *State) adoptPolicy(e *event.PolicyAdopted) {
 	if e.Index == 0 {
 		s.cluster.Rules, s.cluster.Founding = e.Rules, e.Founding
 	}
+	s.followRetention(before)
 	s.removeUnlisted(before.Brokers, e)
 	s.dropAnsweredRenewals()
 	s.dropOldUsage()

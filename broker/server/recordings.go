@@ -232,14 +232,14 @@ func (s *Server) keepPieces(ctx context.Context) error {
 	if s.member.Chain().KeepRecordings() == 0 {
 		return nil
 	}
-	var keep statement.Seconds
+	var keep, longest statement.Seconds
 	var agreed statement.Time
 	if err := s.cluster.ReadLinearizable(ctx, func(state *fsm.State) {
-		keep, agreed = state.Chain().KeepRecordings(), state.Now()
+		keep, longest, agreed = state.Chain().KeepRecordings(), state.Chain().LongestKeepRecordings(), state.Now()
 	}); err != nil || keep == 0 {
 		return err
 	}
-	return cmp.Or(s.pieces.Store.Expire(ctx, keep, agreed), s.pieces.Repair(ctx))
+	return cmp.Or(s.pieces.Store.Expire(ctx, keep, longest, agreed), s.pieces.Repair(ctx))
 }
 
 // PiecesBehind returns how many bytes of each other broker's journals of pieces this one has yet to copy.

@@ -24,7 +24,14 @@ func SumText(r statement.Report) string {
 
 func describeSpent(e *event.BudgetSpent) string {
 	what := "refused messages"
-	if e.Host != "" {
+	switch {
+	case e.Ceiling:
+		return fmt.Sprintf("has reached the daily ceiling of %s: until %s, its reports are refused and will be missing "+
+			"from the audit log, except ends of grants, break-glass sessions and new host keys", text.Size(e.Bytes), e.Until)
+	case e.IsEnrolments():
+		return fmt.Sprintf("%s has used up the daily budget of %s: until %s, its refused enrolments are only counted, "+
+			"not itemised", e.With, text.Size(e.Bytes), e.Until)
+	case e.Host != "":
 		what = "sessions and sudo runs"
 	}
 	return fmt.Sprintf(
@@ -32,6 +39,10 @@ func describeSpent(e *event.BudgetSpent) string {
 }
 
 func describeRefusals(e *event.RefusalsSummed) string {
+	if e.IsEnrolments() {
+		return fmt.Sprintf("%s had at least %s refused from %s to %s, over the daily budget", e.With,
+			count(e.Count, "enrolment", "enrolments"), e.From, e.Until)
+	}
 	return fmt.Sprintf(
 		"had at least %s refused%s from %s to %s, over the daily budget", count(e.Count, "message", "messages"),
 		withText(e.Spender), e.From, e.Until)

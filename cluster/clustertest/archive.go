@@ -4,21 +4,15 @@ import (
 	"time"
 
 	"pim-ssh/broker/audit/archive/carryover"
-	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/brokertest/logtest"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/statement"
 )
 
-// ClosePeriod records events up to the end of a bundle, and returns their carryover once it may be archived. It has the
-// stewards name an archive if they have not.
+// ClosePeriod records events up to the end of a bundle, and returns their carryover once it may be archived. Setup.Keep
+// must be 1.
 func (c *Cluster) ClosePeriod() *carryover.Carryover {
 	c.Deployment.T.Helper()
-	if c.Deployment.Chain.Current().Archive == nil {
-		proof := c.Deployment.SignPolicy(c.Deployment.NextPolicy(brokertest.WithArchive), operator)
-		c.Decide(proof)
-		c.Deployment.AdoptPolicy(proof)
-	}
 	var events uint64
 	c.View(c.Leader(), func(s *fsm.State) { events = s.Index() })
 	for range statement.ArchiveStep - events%statement.ArchiveStep {

@@ -138,6 +138,7 @@ func (o Options) withDefaults(seed uint64) Options {
 	if o.Keep == 0 && random.IntN(2) == 0 {
 		o.Keep = 1 + statement.Seconds(random.IntN(8))
 	}
+	o.Shape.Keep = max(0, o.Keep)
 	o.Shape.Rewrites = o.Shape.Rewrites || random.IntN(3) == 0
 	return o
 }
@@ -190,9 +191,7 @@ func (r *Run) run() string {
 		return err.Error()
 	}
 	if r.options.Keep > 0 {
-		if err := r.beginArchiving(begin); err != nil {
-			return err.Error()
-		}
+		r.burst(begin, 192+newDice(r.Seed, streamBursts, 0).IntN(256)) // about one bundle
 	}
 	if short := r.runEpoch(r.options.FaultTime); short != "" || r.options.Restore <= 0 {
 		return short

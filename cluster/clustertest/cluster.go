@@ -45,6 +45,9 @@ type Setup struct {
 	Rewrites  bool        // events.db is written anew after each bundle
 	Spares    int         // brokers that have no disk yet, beside one
 
+	// Keep is the archive's keep in the first policy; 0: there is no archive. In a later revision it would wait a week.
+	Keep statement.Seconds
+
 	NoCommitTimer bool // raft tells followers of a commit only with the next entry
 	CheckRaft     bool // raft's invariants are checked; not for tests that bring old disks back
 
@@ -114,6 +117,10 @@ func New(t testing.TB, count int, seed uint64, shape Setup) *Cluster {
 	c.Deployment = brokertest.New(t, func(doc *policy.Document) {
 		for _, name := range c.Names[1:count] {
 			doc.Brokers[name] = policyBroker(t, name)
+		}
+		if shape.Keep > 0 {
+			brokertest.WithArchive(doc)
+			doc.Archive.Keep = shape.Keep
 		}
 	})
 	for n, name := range c.Names { // all of them before the first runs, and asks for the others

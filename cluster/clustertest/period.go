@@ -2,14 +2,11 @@ package clustertest
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"time"
 
 	"pim-ssh/broker/audit/archive/carryover"
-	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/event"
-	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cluster/clustertest/network"
 )
@@ -81,20 +78,6 @@ func (a *archive) closingsIn(leaves [][]byte) (found []closing) {
 		}
 	}
 	return found
-}
-
-// beginArchiving has the stewards name an archive, and fills about one bundle.
-func (r *Run) beginArchiving(ctx context.Context) error {
-	proof := r.world().SignPolicy(r.world().NextPolicy(func(doc *policy.Document) {
-		brokertest.WithArchive(doc)
-		doc.Archive.Keep = r.options.Keep
-	}), operator)
-	if err := r.submitUntilTaken(ctx, proof); err != nil {
-		return fmt.Errorf("the policy with an archive: %w", err)
-	}
-	r.world().AdoptPolicy(proof)
-	r.burst(ctx, 192+newDice(r.Seed, streamBursts, 0).IntN(256))
-	return nil
 }
 
 // closePeriods is the operator, who copies the record and makes statements about it until ctx ends.

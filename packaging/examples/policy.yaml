@@ -101,8 +101,8 @@ breakglass:
   delay: 1h                         # how long a revision signed by custodians instead of stewards waits; this is the default
 
 # How much one host or key may add to the audit log per day. Above the limit, a host's sessions and sudo runs, or a key's
-# refused messages, are only summarised, and the daily_budget alert is raised. 100MB is about 250 000 sudo runs. By default
-# there is no limit.
+# refused messages, are only summarised, and the daily_budget alert is raised. 100MB is about 250 000 sudo runs. At twice
+# the limit, or at 200MB without one, most of a host's reports are refused.
 daily_budget: {host: 100MB, key: 5MB}
 
 roles:

@@ -18,47 +18,34 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// keeping is keep.json.
-type keeping struct {
-	Keep    statement.Seconds `json:"keep"`             // in force
-	Shorter statement.Seconds `json:"shorter,omitzero"` // what the policy wants
-	From    statement.Time    `json:"from,omitzero"`    // when that comes into force
-}
-
-// keepInForce returns how long pieces are kept now. It follows a longer time at once, and a shorter one when this
-// broker has known it for policy.ShorterKeepDelay: stewards can take a mistake back, and nobody wipes evidence
-// unannounced.
-func (s *Store) keepInForce(wanted statement.Seconds, now, agreed statement.Time) (statement.Seconds, error) {
+// keepInForce returns how long pieces are kept now. A shorter time applies once this broker has known it for
+// policy.ShorterKeepDelay, also if the broker is new or was restored to an earlier policy. keep.json remembers that.
+func (s *Store) keepInForce(wanted, longest statement.Seconds, now, agreed statement.Time) (statement.Seconds, error) {
 	path := filepath.Join(s.config.Dir, "keep.json")
-	var was keeping
-	if err := readJSON(path, &was); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	var stored policy.Retention
+	if err := readJSON(path, &stored); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		s.noteDamage(path)
-		was = keeping{Keep: policy.MaxKeep}
+		stored = policy.Retention{Keep: policy.MaxKeep}
 	}
-	is := was
-	switch {
-	case wanted >= was.Keep || wanted == was.Shorter && now >= was.From:
-		is = keeping{Keep: wanted}
-	case wanted != was.Shorter:
-		is = keeping{was.Keep, wanted, agreed.Add(policy.ShorterKeepDelay)} // this broker's clock may be behind
+	is := cmp.Or(stored, policy.Retention{Keep: longest}).Follow(wanted, agreed) // this broker's clock may be behind
+	if is == stored {
+		return is.At(now), nil
 	}
-	if is == was {
-		return is.Keep, nil
-	}
-	return is.Keep, writeJSON(path, is)
+	return is.At(now), writeJSON(path, is)
 }
 
 // expired reports whether a piece that was received at a time is past its keep, as of the last Expire.
 func (s *Store) expired(received statement.Time) bool { return int64(received) < s.keptFrom.Load() }
 
-// Expire deletes the pieces of each day that ended at least keep ago. agreed is a time that most brokers' clocks have
-// reached, so that one wrong clock deletes nothing. It also frees memory. Only one call may run at a time.
-func (s *Store) Expire(ctx context.Context, keep statement.Seconds, agreed statement.Time) error {
+// Expire deletes the pieces of each day that ended at least keep ago. longest is the longest keep of any revision.
+// agreed is a time that most brokers' clocks have reached, so that one wrong clock deletes nothing. It also frees memory.
+// Only one call may run at a time.
+func (s *Store) Expire(ctx context.Context, keep, longest statement.Seconds, agreed statement.Time) error {
 	s.forgetIdle()
 	s.forgetWholeShares()
 	s.agreed.Store(int64(agreed))
 	now := min(agreed, s.config.Now())
-	keep, failed := s.keepInForce(keep, now, agreed) // a full disk must not stop what makes room
+	keep, failed := s.keepInForce(keep, longest, now, agreed) // a full disk must not stop what makes room
 	s.keptFrom.Store(int64(dayOf(now.Add(-keep))))
 	for name := range s.Journals() {
 		if day, _ := dayIn(name); s.expired(day) {
@@ -126,7 +113,7 @@ func (s *Store) rewrite(path string, kept []entry) error {
 	return cmp.Or(os.Rename(out.Name(), path), atomicfile.SyncDir(filepath.Dir(path)))
 }
 
-func readJSON[T keeping | copied](path string, into *T) error {
+func readJSON[T policy.Retention | copied](path string, into *T) error {
 	data, err := os.ReadFile(path)
 	if err != nil {
 		return err
@@ -134,7 +121,7 @@ func readJSON[T keeping | copied](path string, into *T) error {
 	return json.Unmarshal(data, into)
 }
 
-func writeJSON[T keeping | copied](path string, value T) error {
+func writeJSON[T policy.Retention | copied](path string, value T) error {
 	data, err := json.Marshal(value)
 	if err != nil {
 		return err

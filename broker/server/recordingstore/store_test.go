@@ -105,7 +105,7 @@ func (s *testStore) want(when string, h recording.Header, numbers ...uint64) {
 func (s *testStore) expireAt(now statement.Time, keep statement.Seconds) {
 	s.t.Helper()
 	s.now = now
-	s.must(s.Expire(s.t.Context(), keep, now))
+	s.must(s.Expire(s.t.Context(), keep, keep, now))
 }
 
 func (s *testStore) edit(path string, change func([]byte) []byte) {
@@ -291,7 +291,7 @@ func TestPiecesExpireByTheirArrivalWhateverTheirHeadersSay(t *testing.T) {
 	limit := dayOf(noon) + oneDay + statement.Time(month)
 	s.expireAt(limit-1, month)
 	s.now = limit + 100*oneDay
-	s.must(s.Expire(t.Context(), month, limit-1)) // this broker's clock alone is ahead
+	s.must(s.Expire(t.Context(), month, month, limit-1)) // this broker's clock alone is ahead
 	for _, h := range all {
 		s.want("a second before the limit", h, 1, 2)
 	}
@@ -331,13 +331,25 @@ func TestAShorterKeepDeletesNothingForAWeek(t *testing.T) {
 	s.wantEmpty()
 }
 
+// Else replacing every broker, or deleting keep.json, would skip the delay.
+func TestANewBrokerWaitsForAShorterKeepToo(t *testing.T) {
+	s := newTestStore(t, Limits{})
+	h := s.header("db1", grantA, noon)
+	s.put(h, 1)
+	s.now = noon + 3*oneDay
+	s.must(s.Expire(t.Context(), statement.Day, month, s.now))
+	s.want("at the first look", h, 1)
+	s.expireAt(s.now.Add(policy.ShorterKeepDelay), statement.Day)
+	s.wantEmpty()
+}
+
 func TestAClockThatIsBehindDoesNotShortenTheWeek(t *testing.T) {
 	s := newTestStore(t, Limits{})
 	h, agreed := s.header("db1", grantA, noon), noon+5*oneDay
 	s.put(h, 1)
 	s.expireAt(agreed, month)
 	s.now = oneDay // after a boot without a battery
-	s.must(s.Expire(t.Context(), statement.Day, agreed))
+	s.must(s.Expire(t.Context(), statement.Day, month, agreed))
 	s.expireAt(agreed+1, statement.Day)
 	s.want("once the clock is set", h, 1)
 }
@@ -347,7 +359,7 @@ func TestPiecesThatArriveWhileTheClockIsBehindAreKept(t *testing.T) {
 	h := from.header("db1", grantA, noon)
 	from.put(h, 1)
 	s.now = oneDay
-	s.must(s.Expire(t.Context(), month, noon))
+	s.must(s.Expire(t.Context(), month, month, noon))
 	s.must(s.putCopies(api.RecordingOf(h), from.page(h)))
 	s.put(h, 2)
 	s.expireAt(noon+1, month)

@@ -1,0 +1,53 @@
+package alert
+
+import (
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/text"
+)
+
+// Every way to shorten retention raises one rule. Its released name, recordings_shortened, mentions only the first.
+
+// observeKeepRecordings raises an alert for a revision that keeps recordings for less time than the last one that had any.
+func (d *Detector) observeKeepRecordings(next *policy.Document, stewards []statement.Person) {
+	if next.Recordings == nil {
+		return
+	}
+	if keep := next.Recordings.Keep; keep < d.Keep {
+		about := Alert{Actors: stewards, Next: "to keep them, stewards must raise recordings.keep again before then: " +
+			"pim-ssh policy sign"}
+		d.occurred(policy.RecordingsShortened, about,
+			"policy revision %d keeps recordings for %s instead of %s: brokers will delete older recordings from %s",
+			next.Revision, text.DurationInOneUnit(keep), text.DurationInOneUnit(d.Keep),
+			d.Now.Add(policy.ShorterKeepDelay))
+	}
+	d.Keep = next.Recordings.Keep
+}
+
+// observeRetention raises an alert if the revision just adopted keeps events for less time, or weakens this alert so
+// that a later revision could. It uses the settings from before: a revision cannot hide itself.
+func (d *Detector) observeRetention(before *policy.Document, stewards []statement.Person) {
+	next := d.doc
+	d.doc = before
+	defer func() { d.doc = next }()
+	if keep := next.KeepEvents(); keep < before.KeepEvents() {
+		was, from := "for ever", "immediately"
+		if before.Archive != nil {
+			was = text.DurationInOneUnit(before.Archive.Keep)
+		}
+		if d.Rules >= 7 {
+			from = "from " + d.Now.Add(policy.ShorterKeepDelay).String()
+		}
+		about := Alert{Actors: stewards, Next: "to keep them, stewards must raise archive.keep again or remove archive: " +
+			"pim-ssh policy sign"}
+		d.occurred(policy.RecordingsShortened, about,
+			"policy revision %d keeps the audit log for %s instead of %s: an operator can make brokers drop older events %s",
+			next.Revision, text.DurationInOneUnit(keep), was, from)
+	}
+	was, is := Setting(before, policy.RecordingsShortened), Setting(next, policy.RecordingsShortened)
+	if !is.Severity.AtLeast(was.Severity) || is.Threshold > was.Threshold {
+		d.occurred(policy.RecordingsShortened, Alert{Actors: stewards, Next: "pim-ssh policy show"},
+			"policy revision %d weakens the alert %s: a later revision could shorten retention unnoticed",
+			next.Revision, policy.RecordingsShortened)
+	}
+}

@@ -1,0 +1,62 @@
+package fsm
+
+import (
+	"pim-ssh/broker"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/statement"
+)
+
+// From rules 7, the ceiling bounds what a stolen host adds to the audit log in a day, whatever it sends. The event that
+// reaches it is followed by a BudgetSpent with Ceiling. For the rest of the day the host's reports are refused without
+// an event. Hosts of every release then skip the report and its number, so the next one that passes shows the gap.
+//
+// The few messages that must not be lost still pass, within a reserve. Past that, the host is told to keep them.
+
+const (
+	// defaultCeiling is about 500 000 sudo runs. It applies when the policy gives hosts no daily budget.
+	defaultCeiling = 200_000_000
+	// ceilingReserve is about 15 000 ends of grants.
+	ceilingReserve = 10_000_000
+)
+
+// ceilingOf returns 0 for a spender that has no ceiling.
+func (s *State) ceilingOf(who event.Spender) int64 {
+	switch budget := s.budgetOf(who); {
+	case who.Host == "" || s.Rules() < 7:
+		return 0
+	case budget > 0:
+		return 2 * budget
+	}
+	return defaultCeiling
+}
+
+func (u spending) isAtCeiling(ceiling int64) bool { return u.Capped && u.Bytes >= ceiling }
+
+// checkCeiling refuses what a host sends above its ceiling.
+func (t *transition) checkCeiling(b statement.Body) error {
+	who := event.Spender{Host: b.Header().Host}
+	spent, tomorrow := t.spentToday(who), dayOf(t.now).Add(statement.Day)
+	if who.Host == "" || !spent.isAtCeiling(t.state.ceilingOf(who)) {
+		return nil
+	}
+	switch b := b.(type) {
+	case statement.Report:
+		if !passesCeiling(b.What) {
+			return broker.Refuse(broker.Denied, "daily-ceiling-reached", who.Host, tomorrow)
+		}
+	case statement.Enrolment: // a host of a pool must renew, or return, before it can report an end
+		if t.state.identities[b.Identity] != who.Host && !t.state.wasDropped(who.Host, b.Identity) {
+			return nil // another machine
+		}
+	}
+	if spent.Reserve >= ceilingReserve {
+		return broker.Refuse(broker.Unavailable, "daily-reserve-spent", who.Host, tomorrow)
+	}
+	return nil
+}
+
+// passesCeiling reports whether a report may use the reserve. A host reports new host keys only once, and nobody could
+// log in to it if they were lost.
+func passesCeiling(what statement.ReportWhat) bool {
+	return what == statement.GrantEnded || what.Entry() || what == statement.HostKeysChanged
+}

@@ -1,0 +1,160 @@
+package fsm
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/statement"
+)
+
+var (
+	longRefusal = statement.Report{What: statement.SessionRefused, Service: "sshd", Account: "root", Why: strings.Repeat("x", 500)}
+	someEnd     = statement.Report{What: statement.GrantEnded, Service: "pim-hostd", Grant: someGrant}
+)
+
+// spend stands for more reports than a test has time for.
+func (dep *deployment) spend(host statement.HostName, change func(*spending)) {
+	u := dep.state.spendings[event.Spender{Host: host}]
+	u.Spender.Host = host
+	change(&u)
+	dep.state.putSpending(u)
+}
+
+func (dep *deployment) reachDefaultCeiling(host statement.HostName) {
+	dep.t.Helper()
+	dep.spend(host, func(u *spending) { u.Bytes = defaultCeiling - 1 })
+	dep.wantReported(host, longRefusal, "HostReported", "BudgetSpent")
+	if spent := dep.events[len(dep.events)-1].(*event.BudgetSpent); !spent.Ceiling || spent.Bytes != defaultCeiling {
+		dep.t.Fatalf("%+v", spent)
+	}
+}
+
+// flood files statements until one leaves no event, and returns its refusal and how many bytes came before it.
+func (dep *deployment) flood(next func() statement.Proof, with ...func(*Command)) (taken int, refusal error) {
+	for range 600 { // what the rate limit lets through at once
+		p := next()
+		if d, err := dep.file(p, with...); len(d.Events) == 0 {
+			return taken, err
+		}
+		taken += len(p.Payload)
+	}
+	return taken, nil
+}
+
+func TestAStolenHostAddsAtMostTwiceItsBudget(t *testing.T) {
+	for name, report := range map[string]statement.Report{
+		"refusals":  longRefusal,
+		"summaries": {What: statement.ReportsSummed, Service: "pim-hostd", Sum: &statement.Sum{Reports: 1, From: startTime}},
+		"privileges": {What: statement.HostPrivileges, Service: "pim-hostd",
+			Items: slices.Repeat([]string{strings.Repeat("x", 300)}, 20)},
+	} {
+		dep := newDeployment(t)
+		dep.accept(dep.signRevision(nameBudget(leastBudget)))
+		taken, err := dep.flood(func() statement.Proof { return dep.signReport("db1", report) })
+		if broker.ReasonOf(err).Code != "daily-ceiling-reached" || taken < 2*leastBudget || taken > 2*leastBudget+15_000 {
+			t.Errorf("%s: the audit log took %d bytes, and then: %v", name, taken, err)
+		}
+	}
+}
+
+func TestAboveTheCeilingEndsPassAndShowTheGap(t *testing.T) {
+	dep := newDeployment(t) // its policy has no daily_budget
+	dep.reachDefaultCeiling("db1")
+	dep.reload()
+	dep.wantUsed("daily_budget", 1)
+	for _, r := range []statement.Report{longRefusal, runs(1)} {
+		// Hosts skip a report that is denied. They would keep it, ahead of their ends, if it were unavailable or expired.
+		if d, err := dep.file(dep.signReport("db1", r)); broker.KindOf(err) != broker.Denied || len(d.Events) > 0 {
+			t.Errorf("%s: %v, %v", r.What, kinds(d.Events), err)
+		}
+	}
+	end := bodyOf[statement.Report](dep.signReport("db1", someEnd))
+	end.Sequence += 2
+	dep.accept(dep.sign(end, key("db1 identity")))
+	if missed := dep.events[len(dep.events)-1].(*event.HostReported).Missed; missed != 2 {
+		t.Errorf("the end shows %d missing reports", missed)
+	}
+	for _, r := range []statement.Report{entryReport("e-1", "c1"), exitReport("e-1"),
+		{What: statement.HostKeysChanged, Service: "pim-hostd", HostKeys: []statement.Key{publicKeyOf("new")}}} {
+		dep.wantReported("db1", r, "HostReported")
+	}
+	dep.wantReported("db2", longRefusal, "HostReported")
+
+	dep.accept(dep.signRevision(nameBudget(defaultCeiling))) // it doubles the ceiling at once
+	dep.wantReported("db1", longRefusal, "HostReported", "BudgetSpent")
+	dep.wantReported("db1", longRefusal, "HostReported")
+}
+
+func TestEndsAndBreakglassSessionsAreBoundedAndNeverDiscarded(t *testing.T) {
+	dep := newDeployment(t)
+	dep.reachDefaultCeiling("db1")
+	dep.spend("db1", func(u *spending) { u.Reserve = ceilingReserve - 2000 })
+	dep.flood(func() statement.Proof { return dep.signReport("db1", someEnd) })
+	entered := dep.signReport("db1", entryReport("e-1", "c1"))
+	if d, err := dep.file(entered); broker.KindOf(err) != broker.Unavailable || len(d.Events) > 0 {
+		t.Fatalf("past the reserve: %v, %v", kinds(d.Events), err)
+	}
+	dep.now = dayOf(dep.now).Add(statement.Day)
+	dep.accept(entered)
+	dep.wantReported("db1", longRefusal, "HostReported")
+}
+
+func TestALoweredBudgetLeavesRoomForSummaries(t *testing.T) {
+	dep := newDeployment(t)
+	dep.spend("db1", func(u *spending) { u.Bytes = 50 * leastBudget })
+	dep.accept(dep.signRevision(nameBudget(leastBudget)))
+	dep.wantReported("db1", runs(1), "HostReported", "BudgetSpent")
+	dep.wantReported("db1", runs(1))
+	dep.wantReported("db1", statement.Report{What: statement.ReportsSummed, Service: "pim-hostd",
+		Sum: &statement.Sum{Reports: 1, From: dep.now}}, "HostReported")
+}
+
+func TestRenewalsCountAgainstTheCeilingAndAReplacementStartsAfresh(t *testing.T) {
+	dep := newPool(t)
+	renew := func() statement.Proof { return dep.signPoolEnrolment("web-1", "web-1") }
+	dep.accept(renew(), fromPool)
+	dep.reachDefaultCeiling("web-1")
+	dep.spend("web-1", func(u *spending) { u.Reserve = ceilingReserve - 5000 })
+	if taken, err := dep.flood(renew, fromPool); taken == 0 || broker.ReasonOf(err).Code != "daily-reserve-spent" {
+		t.Fatalf("the audit log took %d bytes of renewals, and then: %v", taken, err)
+	}
+	dep.dropSilent("web-1")
+	dep.wantCode("daily-reserve-spent", renew(), fromPool)
+
+	dep.reachDefaultCeiling("db1")
+	dep.accept(dep.sign(statement.Removal{Head: dep.head(statement.KindRemoval, "dave"), Name: "db1",
+		Identity: publicKeyOf("db1 identity"), Why: "stolen"}, key("dave")))
+	dep.accept(dep.signEnrolmentWith("db1", "another", dep.signToken("db1", "db", "dave")))
+	if u, counted := dep.state.spendings[event.Spender{Host: "db1"}]; counted {
+		t.Errorf("the replacement starts with %+v", u)
+	}
+	dep.reload()
+}
+
+func TestRefusedEnrolmentsHaveTheirOwnBudget(t *testing.T) {
+	dep := newPool(t)
+	names := 0
+	for with, next := range map[string]func() statement.Proof{
+		"host db1": func() statement.Proof {
+			return dep.signEnrolmentWith("db1", "thief", dep.signToken("db1", "db", "dave"))
+		},
+		"pool web": func() statement.Proof { // from outside the pool's networks
+			names++
+			return dep.signPoolEnrolment(statement.HostName("web-"+strings.Repeat("a", 1+names%20)), "thief")
+		},
+	} {
+		dep.state.putSpending(spending{Spender: event.Spender{With: with}, Bytes: enrolmentsBudget - 5000})
+		_, err := dep.flood(next)
+		if u, is := errors.AsType[Unrecorded](err); !is || u.Spender.With != with ||
+			dep.events[len(dep.events)-1].Head().Kind != "BudgetSpent" {
+			t.Errorf("%s: %v", with, err)
+		}
+	}
+	if u, counted := dep.state.spendings[event.Spender{Host: "db1"}]; counted {
+		t.Errorf("the host pays for another machine: %+v", u)
+	}
+}
