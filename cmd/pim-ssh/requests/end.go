@@ -75,18 +75,18 @@ const endsGrantHelp = "The grant's sessions end immediately, and so do its exten
 type endFlags struct {
 	reason string
 	noWait bool
-	wait   string
+	wait   *string // nil without --wait
 }
 
 // timeout returns how long the hosts have to confirm the end, and 0 without --wait.
 func (f endFlags) timeout() (time.Duration, error) {
 	switch {
-	case f.wait == "":
+	case f.wait == nil:
 		return 0, nil
 	case f.noWait:
 		return 0, cli.Usage("leave out one of them", "--wait and --no-wait cannot be used together")
 	}
-	timeout, err := cli.ParseDuration(f.wait)
+	timeout, err := cli.ParseDuration(*f.wait)
 	return timeout.Std(), err
 }
 
@@ -94,7 +94,8 @@ func (f *endFlags) register(cmd *cobra.Command, endsGrants bool) {
 	cmd.Flags().StringVar(&f.reason, "why", "", "the reason; this `TEXT` is kept in the audit log")
 	if endsGrants {
 		cmd.Flags().BoolVar(&f.noWait, "no-wait", false, "do not wait for the hosts to confirm that the grant has ended")
-		cmd.Flags().StringVar(&f.wait, "wait", "", "wait up to this `DURATION` for every host to confirm; exit with 5 if one does not")
+		cmd.Flags().Func("wait", "wait up to this `DURATION` for every host to confirm; exit with 5 if one does not",
+			func(typed string) error { f.wait = &typed; return nil })
 	}
 }
 
@@ -232,7 +233,7 @@ func End(ctx context.Context, c *cli.Connection, r client.Request, how statement
 	if err := consent(ctx, requestview.Card(ctx, c, r), question); err != nil {
 		return err
 	}
-	return end(ctx, c, how, string(r.ID()), endFlags{reason: reason, wait: hostsTimeout.String()})
+	return end(ctx, c, how, string(r.ID()), endFlags{reason: reason, wait: new(hostsTimeout.String())})
 }
 
 // HowToEnd returns how the person can end a request or its grant now, and "" if they cannot.
