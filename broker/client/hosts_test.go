@@ -149,3 +149,14 @@ func TestHostThatEnrolledAgainIsTheSameMachine(t *testing.T) {
 		}
 	}
 }
+
+func TestTheListOfHostsAcceptsNoForgery(t *testing.T) {
+	brokertest.CheckForgeries(t, brokertest.PartReport, func(t *testing.T, s *brokertest.HostStory) bool {
+		hosts, err := newPoolClient(t, s.Pools).VerifyHosts(api.Hosts{Hosts: []api.HostView{{Enrolment: s.Enrolment}}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, err = hosts[s.Host].Report(&s.Report, statement.CommandRan)
+		return err == nil
+	})
+}

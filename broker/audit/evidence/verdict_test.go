@@ -80,3 +80,15 @@ func TestAFolderHasTheSudoRunThatWasRecordedUnderAnotherGrant(t *testing.T) {
 		}
 	}
 }
+
+func TestAFolderAcceptsNoForgery(t *testing.T) {
+	brokertest.CheckForgeries(t, brokertest.PartGrant, func(_ *testing.T, told *brokertest.HostStory) bool {
+		s := &story{Deployment: told.Deployment, Log: told.NewLog(brokertest.Now()), grant: must(broker.Prove(told.Chain, told.Dossier))}
+		s.Add(&event.HostEnrolled{Host: told.Host, Proof: told.Enrolment},
+			&event.RequestFiled{Request: s.grant.Stem.Request(), Person: "alice", Role: s.grant.Role, Proof: told.Dossier.Request},
+			&event.GrantOpened{By: s.grant.Request, Grant: s.grant}, &event.HostReported{Host: told.Host, Proof: told.Report})
+		s.config.Now = s.grant.From
+		_, v := s.write()
+		return v.Verdict.State != verdict.Failed && strings.Contains(textOf(v), "sudo ran as root")
+	})
+}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/storage"
@@ -93,12 +94,8 @@ func (g Grant) EndedEarly() bool {
 	return g.Tombstone != nil && g.Tombstone.How != storage.EndedByLapse
 }
 
-// CheckHost returns an error if a grant never applies to a host. It asks the grant's own rule for the first moment of
-// the window, as if the policy did not expire.
-func CheckHost(g broker.Grant, host broker.Host) error {
-	g.Newest, g.Expires = g.From, g.Until
-	return g.LiveOn(host, g.From)
-}
+// CheckHost returns an error if a grant never applies to a host. Readers of the audit log use the same rule.
+func CheckHost(g broker.Grant, host broker.Host) error { return hostverify.CheckHost(g, host) }
 
 // IsExtensionOf reports whether the grant continues another without a gap. It is also true for an extension that has
 // lapsed, because a third grant may extend it in turn.

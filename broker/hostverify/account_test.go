@@ -1,0 +1,189 @@
+package hostverify_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"golang.org/x/crypto/ssh"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/hostverify"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// pool is a grant of an hour for the label tier=web, which app-1 and app-2 have, and db1 does not.
+type pool struct {
+	*brokertest.Pools
+	dossier     broker.Dossier
+	from        statement.Time
+	keys        map[statement.HostName]ssh.Signer
+	hasAllHosts bool
+	steps       []func(*hostverify.Fleet) error
+}
+
+func newPool(t *testing.T) *pool {
+	p := &pool{keys: map[statement.HostName]ssh.Signer{}, hasAllHosts: true}
+	p.Pools = brokertest.NewWithPools(t, func(doc *policy.Document) {
+		role := doc.Roles["web-deploy"]
+		role.ByLabel = true
+		doc.Roles["web-deploy"] = role
+	})
+	p.dossier.Request = p.Ask("alice", "web-deploy", "", 3600, brokertest.Key(t), func(r *statement.Request) {
+		r.Hosts, r.Labels = nil, map[string]string{"tier": "web"}
+	})
+	p.from = must(broker.Prove(p.Chain, p.dossier)).From
+	p.enrol("app-1", 0)
+	p.enrol("app-2", 0)
+	db1 := p.Enrolment("db1", "db", brokertest.Key(t))
+	p.steps = append(p.steps, func(f *hostverify.Fleet) error { return f.AddEnrolment(db1) })
+	p.report("app-1", 1, statement.GrantEnded, 3600)
+	return p
+}
+
+func (p *pool) enrol(name statement.HostName, later statement.Seconds) {
+	if p.keys[name] == nil {
+		p.keys[name] = brokertest.Key(p.T)
+	}
+	body, signers := p.DraftEnrolment(p.ByKey(name), name, p.keys[name])
+	body.Created, body.NotAfter = body.Created.Add(later), body.NotAfter.Add(later)
+	p.steps = append(p.steps, func(f *hostverify.Fleet) error { return f.AddEnrolment(must(statement.Sign(body, signers...))) })
+}
+
+func (p *pool) drop(name statement.HostName, at statement.Seconds) {
+	p.steps = append(p.steps, func(f *hostverify.Fleet) error {
+		f.AddDrop(name, must(statement.KeyOf(p.keys[name].PublicKey())), p.from.Add(at))
+		return nil
+	})
+}
+
+// report adds a report. It is about the grant, unless it is from after the window.
+func (p *pool) report(name statement.HostName, number uint64, what statement.ReportWhat, at statement.Seconds,
+	edits ...func(*statement.Report)) {
+	r := statement.Report{Head: p.Head(statement.KindReport, ""), Sequence: number, What: what, Service: "sshd", At: p.from.Add(at)}
+	if r.Host, r.Created, r.NotAfter = name, r.At, r.At+60; at <= 3600 {
+		r.Grant = string(p.dossier.Stem().Grant())
+	}
+	if what == statement.SessionOpened {
+		r.Session, r.Account = "s-1", "deploy"
+	}
+	for _, edit := range edits {
+		edit(&r)
+	}
+	p.steps = append(p.steps, func(f *hostverify.Fleet) error { return f.AddReport(must(statement.Sign(r, p.keys[name]))) })
+}
+
+func (p *pool) revise(edit func(*policy.Document)) {
+	p.AdoptPolicy(p.SignPolicy(p.NextPolicy(edit), "dave"))
+}
+
+func (p *pool) verdict() string {
+	trust := hostverify.Trust{Chain: p.Chain}
+	fleet := hostverify.NewFleet(trust, nil, p.hasAllHosts)
+	for _, step := range p.steps {
+		must(0, step(fleet))
+	}
+	v := fleet.Account(must(hostverify.ProveGrant(trust, p.dossier)), p.from+7200, "").Verdict()
+	words := []string{string(v.State)}
+	for _, r := range v.Reasons {
+		words = append(words, strings.TrimSpace(fmt.Sprint(r.Code, " ", r.Host)))
+	}
+	return strings.Join(words, ", ")
+}
+
+func TestAGrantIsVerifiedOnceEveryHostHasClosedItsAccount(t *testing.T) {
+	const missing = "incomplete, reports-missing app-2"
+	ends := func(p *pool) { p.report("app-2", 1, statement.GrantEnded, 3600) }
+	for name, c := range map[string]struct {
+		change func(*pool)
+		want   string
+	}{
+		"both report the end":          {ends, "verified"},
+		"one is silent":                {func(*pool) {}, missing},
+		"a report before it is lost":   {func(p *pool) { p.report("app-2", 2, statement.GrantEnded, 3600) }, missing},
+		"not all hosts were read":      {func(p *pool) { ends(p); p.hasAllHosts = false }, "incomplete, hosts-unknown"},
+		"one never saw the grant":      {func(p *pool) { p.report("app-2", 1, statement.LogRefused, 5000) }, "verified"},
+		"one was dropped before":       {func(p *pool) { p.drop("app-2", -600) }, "verified"},
+		"and returned afterwards":      {func(p *pool) { p.drop("app-2", -600); p.enrol("app-2", 5000) }, "verified"},
+		"and returned in the window":   {func(p *pool) { p.drop("app-2", -600); p.enrol("app-2", 600) }, missing},
+		"one is dropped in the window": {func(p *pool) { p.drop("app-2", 600) }, missing},
+		"one enrols afterwards":        {func(p *pool) { ends(p); p.enrol("app-3", 5000) }, "verified"},
+		"a later report may have overtaken a session": {func(p *pool) {
+			p.report("app-2", 1, statement.SessionOpened, 10)
+			p.report("app-2", 2, statement.LogRefused, 5000)
+		}, missing},
+		"a later report says that it did": {func(p *pool) {
+			p.report("app-2", 1, statement.LogRefused, 5000, func(r *statement.Report) { r.Order = statement.Ahead })
+		}, missing},
+		"a later report kept its turn": {func(p *pool) {
+			p.report("app-2", 1, statement.SessionOpened, 10)
+			p.report("app-2", 2, statement.SessionOpened, 5000)
+		}, "verified"},
+		"the pool has other labels by now": {func(p *pool) {
+			p.revise(func(doc *policy.Document) {
+				app := doc.Pools["app"]
+				app.Labels = map[string]string{"tier": "app"}
+				doc.Pools["app"] = app
+			})
+		}, missing},
+	} {
+		t.Run(name, func(t *testing.T) {
+			p := newPool(t)
+			if c.change(p); p.verdict() != c.want {
+				t.Errorf("got %q, want %q", p.verdict(), c.want)
+			}
+		})
+	}
+}
+
+func TestZeroValuesVerifyNothing(t *testing.T) {
+	p := newPool(t)
+	trust := hostverify.Trust{Chain: p.Chain}
+	_, claimErr := hostverify.Claim{}.Verify(trust, true)
+	_, openedErr := hostverify.Grant{}.AsOpened(broker.Grant{})
+	for i, err := range []error{claimErr, openedErr, hostverify.Host{}.Doubt(), hostverify.Grant{}.CheckHost(hostverify.Host{}),
+		must(hostverify.ProveGrant(trust, p.dossier)).CheckHost(hostverify.Host{})} {
+		if err == nil {
+			t.Errorf("check %d passed", i)
+		}
+	}
+	for _, a := range []hostverify.Account{{}, hostverify.NewFleet(trust, nil, true).Account(hostverify.Grant{}, p.from, "")} {
+		if state := a.Verdict().State; state == "verified" || state == "incomplete" {
+			t.Errorf("an account of no grant is %s", state)
+		}
+	}
+}
+
+// bob narrows a request to db1 while two approvals are needed. Two others then complete it.
+func TestAnApprovalThatOnceWasValidIsNoForgery(t *testing.T) {
+	approvers := func(names ...policy.Name) func(*policy.Document) {
+		return func(doc *policy.Document) {
+			role := doc.Roles["db-admin"]
+			role.Eligible, role.Approvals = []policy.Name{"alice"}, policy.Approvals{Count: 2, From: names}
+			doc.Roles["db-admin"] = role
+		}
+	}
+	d := brokertest.New(t, approvers("bob", "erin", "gwen"))
+	request := d.Ask("alice", "db-admin", "db1", 3600, brokertest.Key(t), func(r *statement.Request) { r.Hosts = append(r.Hosts, "db2") })
+	bobs := d.Approve("bob", request, func(d *statement.Decision) { d.Hosts = []statement.HostName{"db1"} })
+	d.AdoptPolicy(d.SignPolicy(d.NextPolicy(approvers("erin", "gwen")), "dave"))
+	others := []statement.Proof{d.Approve("erin", request, nil), d.Approve("gwen", request, nil)}
+	trust := hostverify.Trust{Chain: d.Chain}
+	g, err := hostverify.ProveGrant(trust, broker.Dossier{Request: request, Decisions: append(others, bobs)})
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	// If his key was blocked instead, brokers left his approval out of the grant that they opened.
+	g = must(g.AsOpened(must(broker.Prove(d.Chain, broker.Dossier{Request: request, Decisions: others}))))
+	if hosts := hostverify.NewFleet(trust, nil, true).Account(g, 0, "").Hosts(); !slices.Equal(hosts, []statement.HostName{"db1", "db2"}) {
+		t.Errorf("the account is of %v", hosts)
+	}
+	if _, err := hostverify.ProveGrant(trust, broker.Dossier{Request: request,
+		Decisions: append(others, d.Approve("bob", request, nil))}); err == nil {
+		t.Error("bob approved under the revision that had removed him")
+	}
+}
