@@ -71,10 +71,12 @@ func (d *Detector) observeDeployment(ev event.Event, row summary.Event) {
 		how := summary.EnrolmentOf(e)
 		d.Hosts[e.Host] = &host{Enrolled: e.Index, Labels: how.Labels, Pool: how.Pool, Reported: e.At,
 			Restored: d.mayBeForgotten(summary.TokenIn(e.Proof))}
+		d.observeHostKeys(e.Host, summary.Body[statement.Enrolment](e.Proof).HostKeys)
 	case *event.HostRenewed:
 		if h := getOrAdd(d.Hosts, e.Host); e.Returned {
 			h.Dropped, h.Reported, h.Pool = 0, e.At, summary.TokenIn(e.Proof).Pool
 		}
+		d.observeHostKeys(e.Host, summary.Body[statement.Enrolment](e.Proof).HostKeys)
 	case *event.HostDropped:
 		getOrAdd(d.Hosts, e.Host).Dropped = e.At
 	case *event.HostRemoved:

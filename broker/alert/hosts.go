@@ -24,6 +24,7 @@ type host struct {
 	Enforcing  bool               `json:",omitzero"`
 	Listed     bool               `json:",omitzero"`  // it has reported its standing privileges
 	Privileges []uint64           `json:",omitempty"` // their hashes
+	HostKeys   []uint64           `json:",omitempty"` // their hashes
 	Drill      drill              `json:",omitzero"`
 }
 
@@ -81,6 +82,8 @@ func (d *Detector) observeReport(e *event.HostReported, row summary.Event) {
 				d.observeAnchor(one, about, row)
 			}
 		}
+	case statement.HostKeysChanged:
+		d.observeHostKeys(e.Host, report.HostKeys)
 	case statement.LogRefused:
 		about.Next = "pim-ssh audit verify"
 		d.occurred(policy.RecordContradicted, about, "a broker showed %s an audit log that contradicts an earlier one: %s", e.Host, report.Why)
@@ -132,8 +135,7 @@ func (d *Detector) comparePrivileges(h *host, name statement.HostName, items []s
 	var hashes []uint64
 	var appeared []string
 	for _, privilege := range hostprivileges.Effective(items) {
-		hash := statement.HashOf([]byte(privilege))
-		hashes = append(hashes, binary.BigEndian.Uint64(hash[:]))
+		hashes = append(hashes, shortHash(string(privilege)))
 		if h.Listed && !slices.Contains(h.Privileges, hashes[len(hashes)-1]) {
 			appeared = append(appeared, privilege)
 		}
@@ -144,4 +146,9 @@ func (d *Detector) comparePrivileges(h *host, name statement.HostName, items []s
 			summary.Some(hostprivileges.WorstFirst(appeared), "; "))
 	}
 	h.Listed, h.Privileges = true, hashes
+}
+
+func shortHash(text string) uint64 {
+	hash := statement.HashOf([]byte(text))
+	return binary.BigEndian.Uint64(hash[:])
 }

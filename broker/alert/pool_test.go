@@ -1,7 +1,10 @@
 package alert
 
 import (
+	"slices"
 	"testing"
+
+	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/event"
@@ -51,5 +54,35 @@ func TestOnlyAPoolHostThatBrokersMayHaveForgottenMayBeginWithAGap(t *testing.T) 
 		if got := r.alerts(policy.ReportsMissing); len(got) != c.alerts {
 			t.Errorf("%s: %+v", name, got)
 		}
+	}
+}
+
+func TestADuplicateHostKeyRaisesAnAlert(t *testing.T) {
+	r := newRecord(t, nil)
+	p := brokertest.NewWithPools(t, nil)
+	keys := map[string]ssh.Signer{"a": brokertest.Key(t), "b": brokertest.Key(t), "c": brokertest.Key(t)}
+	enrolment := func(pool statement.PoolName, key string) statement.Proof {
+		if pool == "" {
+			return p.Enrolment("db1", "db", keys[key])
+		}
+		return p.Enrol(p.ByKey("app-1"), "app-1", keys[key], 0)
+	}
+	r.Add(&event.HostEnrolled{Host: "db1", Proof: enrolment("", "a")}, &event.HostEnrolled{Host: "clone", Proof: enrolment("", "a")},
+		&event.HostEnrolled{Host: "app-1", Proof: enrolment("app", "b")}, &event.HostRenewed{Host: "app-1", Proof: enrolment("app", "b")},
+		&event.HostEnrolled{Host: "gone", Proof: enrolment("app", "c")}, &event.HostDropped{PoolHost: event.PoolHost{Host: "gone"}},
+		&event.HostEnrolled{Host: "app-2", Proof: enrolment("app", "c")})
+	if alerts := r.alerts(policy.HostFinding); len(alerts) > 0 {
+		t.Fatalf("%+v", alerts)
+	}
+	r.Add(&event.HostEnrolled{Host: "app-3", Proof: enrolment("app", "a")}, &event.HostRenewed{Host: "app-3", Proof: enrolment("app", "a")},
+		&event.HostRenewed{Host: "app-2", Proof: enrolment("app", "b")})
+	db1sKey, _ := statement.KeyOf(keys["a"].PublicKey())
+	r.Report("app-1", statement.Report{What: statement.HostKeysChanged, HostKeys: []statement.Key{db1sKey}})
+	var hosts []statement.HostName
+	for _, a := range r.alerts(policy.HostFinding) {
+		hosts = append(hosts, a.Host)
+	}
+	if !slices.Equal(hosts, []statement.HostName{"app-3", "app-2", "app-1"}) {
+		t.Errorf("alerts about %v", hosts)
 	}
 }

@@ -65,6 +65,7 @@ func (c *Client) Earlier(ctx context.Context, r Request) (Earlier, error) {
 
 func (c *Client) verifyEarlier(shown summary.Earlier, of Request) Earlier {
 	e := Earlier{More: shown.More || len(shown.Grants) > maxEarlierGrants}
+	removed, unread := c.readRemovals()
 	for _, claimed := range shown.Grants[:min(len(shown.Grants), maxEarlierGrants)] {
 		g := EarlierGrant{Outline: claimed.Outline}
 		grant, err := c.proveOutline(&g.Outline, claimed.Dossier, of)
@@ -79,7 +80,7 @@ func (c *Client) verifyEarlier(shown summary.Earlier, of Request) Earlier {
 			if r.Grant != string(g.ID) {
 				continue
 			}
-			isVerified := err == nil && c.isSignedUnder(grant, proof, shown.Enrolments[r.Host])
+			isVerified := err == nil && unread == nil && c.isSignedUnder(grant, r.Host, proof, shown.Enrolments[r.Host], removed)
 			for _, one := range r.Each() {
 				if text := summary.NotableText(one); text != "" {
 					g.Reports = append(g.Reports, EarlierReport{one.At, one.Host, one.What, one.Account, text, isVerified})
@@ -137,16 +138,20 @@ func (c *Client) proveOutline(o *summary.Outline, d broker.Dossier, like Request
 
 // isSignedUnder reports whether a host of a grant signed a report. A host that is not known here counts by the enrolment
 // that brokers show, unless they could have made that up.
-func (c *Client) isSignedUnder(g hostverify.Grant, report, enrolment statement.Proof) bool {
-	claim, err := hostverify.OpenEnrolment(enrolment)
-	if err != nil {
+func (c *Client) isSignedUnder(g hostverify.Grant, name statement.HostName, report, enrolment statement.Proof,
+	removed removals) bool {
+	var known []statement.Enrolment
+	hosts, _ := c.readHosts(string(name)) // a file that cannot be read names no host
+	if host, isKnown := hosts[name]; isKnown {
+		known = append(known, host.Enrolment)
+	}
+	fleet := hostverify.NewFleet(hostverify.Trust{Chain: c.Chain()}, known, false)
+	if removal, isRemoved := removed[summary.Body[statement.Enrolment](enrolment).Identity]; isRemoved {
+		fleet.AddRemoval(removal)
+	}
+	if fleet.AddEnrolment(enrolment) != nil || fleet.AddReport(report) != nil {
 		return false
 	}
-	claimed, _ := claim.Unverified()
-	known, _ := c.KnownHosts(string(claimed.Host)) // a file that cannot be read names no host
-	host, err := claim.Verify(hostverify.Trust{Chain: c.Chain()}, known[claimed.Host].Enrolment.Identity == claimed.Identity)
-	if err == nil {
-		_, err = host.Report(report)
-	}
-	return cmp.Or(err, host.Doubt(), g.CheckHost(host)) == nil
+	reporters := fleet.Account(g, c.Clock(), name).Reporters()
+	return len(reporters) == 1 && reporters[0].Host.Doubt() == nil
 }

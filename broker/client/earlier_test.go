@@ -7,6 +7,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/api"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
@@ -54,26 +55,33 @@ func TestEarlierGrantsAreVerifiedAsFarAsSignaturesGo(t *testing.T) {
 	}
 }
 
-func TestAnEarlierCommandOfAnInventedPoolHostIsNotVerified(t *testing.T) {
-	p := brokertest.NewWithPools(t, nil)
-	for isGenuine, cloud := range map[bool]*brokertest.Provider{true: p.Cloud, false: brokertest.NewProvider(t, "cloud")} {
-		key := brokertest.Key(t)
-		enrolment := p.Enrol(p.ByInstance(cloud, "1"), "web-1", key, 0)
-		d := p.Dossier("alice", "web-deploy", "web-1", 3600, brokertest.Key(t))
-		g := summary.EarlierGrant{Dossier: d, Outline: summary.Outline{ID: d.Stem().Grant()}}
-		head := p.Head(statement.KindReport, "")
-		head.Host = "web-1"
-		report, err := statement.Sign(statement.Report{Head: head, Sequence: 1, What: statement.CommandRan, Grant: string(g.ID),
-			Service: "sudo", Session: "s-1", Account: "root", At: brokertest.Now(), Command: "id"}, key)
-		if err != nil {
-			t.Fatal(err)
-		}
-		g.Reports = []statement.Proof{report}
-		e := newPoolClient(t, p).verifyEarlier(summary.Earlier{Grants: []summary.EarlierGrant{g},
-			Enrolments: map[statement.HostName]statement.Proof{"web-1": enrolment}},
-			Request{Request: summary.Body[statement.Request](d.Request)})
-		if got := e.Grants[0]; got.Unverified != "" || got.Reports[0].Verified != isGenuine {
-			t.Errorf("genuine %v: %+v", isGenuine, got)
-		}
+// isEarlierVerified reports whether the client shows the story's command as signed by a host of the grant.
+func isEarlierVerified(t *testing.T, c *Client, s *brokertest.HostStory) bool {
+	g := summary.EarlierGrant{Dossier: s.Dossier, Outline: summary.Outline{ID: s.Dossier.Stem().Grant()},
+		Reports: []statement.Proof{s.Report}}
+	got := c.verifyEarlier(summary.Earlier{Grants: []summary.EarlierGrant{g},
+		Enrolments: map[statement.HostName]statement.Proof{s.Host: s.Enrolment, "www2": s.Enrolment}},
+		Request{Request: summary.Body[statement.Request](s.Dossier.Request)}).Grants[0]
+	if got.Unverified != "" {
+		t.Fatal(got.Unverified)
 	}
+	return got.Reports[0].Verified
+}
+
+func TestEarlierCommandsAcceptNoForgery(t *testing.T) {
+	brokertest.CheckForgeries(t, brokertest.PartGrant, func(t *testing.T, s *brokertest.HostStory) bool {
+		return isEarlierVerified(t, join(t, s.Deployment, "bob"), s)
+	})
+}
+
+func TestAnEarlierCommandOfAHostThatWasRemovedBeforeIsNotVerified(t *testing.T) {
+	brokertest.CheckForgeries(t, brokertest.PartToken-1, func(t *testing.T, s *brokertest.HostStory) bool {
+		c, head := join(t, s.Deployment, "bob"), s.Head(statement.KindRemoval, "dave")
+		head.Created, head.NotAfter = head.Created.Add(-statement.Day), head.NotAfter.Add(-statement.Day)
+		removal := s.Deployment.Sign(statement.Removal{Head: head, Name: s.Host, Why: "stolen",
+			Identity: summary.Body[statement.Enrolment](s.Enrolment).Identity}, "dave")
+		wasVerified := isEarlierVerified(t, c, s)
+		_, err := c.VerifyHosts(api.Hosts{Removed: []statement.Proof{removal}})
+		return wasVerified && err == nil && !isEarlierVerified(t, c, s)
+	})
 }

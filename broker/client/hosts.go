@@ -5,10 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
-
-	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
@@ -147,10 +146,19 @@ func (c *Client) verifyHosts(ctx context.Context, shown api.Hosts) (map[statemen
 	if err != nil {
 		return nil, err
 	}
-	listed := c.readListed()
-	names := c.addHosts(ctx, known, shown.Hosts, listed)
+	removed, err := c.readRemovals()
+	if err != nil {
+		return nil, err
+	}
+	for _, host := range known {
+		if host.removal != nil { // versions up to 0.3.0 kept it only here
+			removed[host.Enrolment.Identity] = *host.removal
+		}
+	}
+	listed, before := c.readListed(), maps.Clone(known)
+	names := c.addHosts(ctx, known, removed, shown.Hosts, listed)
 	for _, proof := range shown.Removed {
-		c.removeHost(known, proof, listed)
+		c.addRemoval(removed, known, proof, listed)
 	}
 	verified := map[statement.HostName]Host{}
 	for _, name := range names {
@@ -158,10 +166,15 @@ func (c *Client) verifyHosts(ctx context.Context, shown api.Hosts) (map[statemen
 			verified[name] = known[name]
 			continue
 		}
-		c.config.Warn("ignoring host %s, listed by a broker: an operator removed it; to use it, enrol it again", name)
+		c.config.Warn(removedWarning, name)
 	}
 	if len(shown.Hosts) > 0 { // somebody who has lost their rights for a while is shown none
 		forgetDropped(known, verified)
+	}
+	c.dropCopiedKeys(known, before)
+	maps.DeleteFunc(verified, func(name statement.HostName, _ Host) bool { return known[name].Token.Name == "" })
+	if err = c.writeRemovals(removed); err != nil {
+		return verified, err
 	}
 	if err = c.writeHosts(known); err == nil && len(verified) == len(shown.Hosts) {
 		err = c.writePoolsListed(verified)
@@ -172,6 +185,8 @@ func (c *Client) verifyHosts(ctx context.Context, shown api.Hosts) (map[statemen
 	return verified, c.write(listedFile, fmt.Appendf(nil, "%d\n", c.chain.Ref().Revision))
 }
 
+const removedWarning = "ignoring host %s, listed by a broker: an operator removed it; to use it, enrol it again"
+
 // shownHost is a verified host, and the report of its keys that a broker shows with it.
 type shownHost struct {
 	Host
@@ -180,8 +195,8 @@ type shownHost struct {
 
 // addHosts adds the hosts that a broker shows to the known ones, and returns their names. Hosts of former operators
 // and of pools come last, because they may take no name or address from the others.
-func (c *Client) addHosts(ctx context.Context, known map[statement.HostName]Host, views []api.HostView,
-	listed uint64) (names []statement.HostName) {
+func (c *Client) addHosts(ctx context.Context, known map[statement.HostName]Host, removed removals,
+	views []api.HostView, listed uint64) (names []statement.HostName) {
 	var backed, others, pooled []shownHost
 	proofs := make([]statement.Proof, len(views))
 	for i, view := range views {
@@ -196,7 +211,10 @@ func (c *Client) addHosts(ctx context.Context, known map[statement.HostName]Host
 		if !seen || older.proof.Hash() != view.Enrolment.Hash() { // else readHosts has just verified it
 			host, err = opened[i].verify(chain, older.hasPoolToken(enrolment.Token))
 		}
+		_, isRemoved := removed[enrolment.Identity]
 		switch {
+		case err == nil && isRemoved:
+			c.config.Warn(removedWarning, enrolment.Host)
 		case err != nil:
 			c.config.Warn("ignoring host %s, listed by a broker: %s", cmp.Or(view.Name, enrolment.Host),
 				explainRefusedHost(err, unfetched))
@@ -299,28 +317,4 @@ func (c *Client) newerHost(known map[statement.HostName]Host, host Host, keys *s
 		c.config.Warn("ignoring new ssh host keys of %s: %s", name, err)
 	}
 	return host
-}
-
-// removeHost applies a removal to the host that it names, if that is known.
-func (c *Client) removeHost(known map[statement.HostName]Host, proof statement.Proof, listed uint64) {
-	var named struct {
-		Name statement.HostName `json:"name"`
-	}
-	_ = json.Unmarshal(proof.Payload, &named) // the payload has more members; one that does not parse names no host
-	host, is := known[named.Name]
-	if !is || host.removal != nil {
-		return
-	}
-	signed, err := signedRemoval(c.chain, proof)
-	if err == nil {
-		host, err = host.withRemoval(c.chain, proof)
-	}
-	if host.removal != nil {
-		err = c.checkNewStatement(signed, listed)
-	}
-	if err != nil {
-		c.config.Warn("ignoring a removal of %s, reported by a broker: %s", named.Name, err)
-		return
-	}
-	known[named.Name] = host
 }

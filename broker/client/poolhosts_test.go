@@ -178,3 +178,84 @@ func TestTheClientFollowsAPoolAsItChanges(t *testing.T) {
 	c.revise(func(doc *policy.Document) { delete(doc.Pools, "app") })
 	c.show("", one)
 }
+
+// The first app-7 was stolen a year ago, and an operator removed it. The client was shown that removal.
+func TestARemovedHostOfAPoolStaysRemoved(t *testing.T) {
+	for name, between := range map[string]func(c *poolClient, other statement.Proof, remove func()){
+		"its name went to another machine": func(c *poolClient, other statement.Proof, remove func()) {
+			remove()
+			c.show("app-1 app-7", other, c.Enrol(c.ByKey("app-7"), "app-7", brokertest.Key(t), 0))
+			c.show("app-1", other) // a broker leaves the present app-7 out once
+		},
+		"it was dropped before it was removed": func(c *poolClient, other statement.Proof, remove func()) {
+			c.show("app-1", other)
+			remove()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			p := brokertest.NewWithPools(t, nil)
+			c, stolen := newPoolClient(t, p), brokertest.Key(t)
+			pool, _ := ssh.NewSignerFromKey(p.PoolKey)
+			old := p.HostTokenBy("app", pool, "app-7", nil, func(token *statement.HostToken) {
+				token.Pool, token.Addresses, token.Created = "app", []string{brokertest.PoolAddress}, token.Created.Add(-365*statement.Day)
+				token.Expires, token.NotAfter = token.Created+3600, token.Created+3600
+			})
+			other := p.Enrol(p.ByKey("app-1"), "app-1", brokertest.Key(t), 0)
+			c.show("app-1 app-7", other, p.Enrol(old, "app-7", stolen, 0))
+			identity, _ := statement.KeyOf(stolen.PublicKey())
+			removal := p.Deployment.Sign(statement.Removal{Head: p.Head(statement.KindRemoval, "dave"), Name: "app-7",
+				Identity: identity, Why: "stolen"}, "dave")
+			between(c, other, func() {
+				if _, err := c.VerifyHosts(api.Hosts{Hosts: []api.HostView{{Enrolment: other}}, Removed: []statement.Proof{removal}}); err != nil {
+					t.Fatal(err)
+				}
+			})
+			if c.show("app-1", other, p.Enrol(old, "app-7", stolen, 1)); !strings.Contains(c.warnings, "an operator removed it") {
+				t.Errorf("warned %q", c.warnings)
+			}
+		})
+	}
+}
+
+func TestAHostOfAPoolCannotClaimAnotherHostsKey(t *testing.T) {
+	p := brokertest.NewWithPools(t, nil)
+	victim, attacker := brokertest.Key(t), brokertest.Key(t)
+	key, _ := statement.KeyOf(victim.PublicKey())
+	pool, _ := ssh.NewSignerFromKey(p.PoolKey)
+	sign := func(body statement.Body, signers ...ssh.Signer) statement.Proof {
+		proof, err := statement.Sign(body, signers...)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return proof
+	}
+	claimAt := func(address string) statement.Proof {
+		body, signers := p.DraftEnrolment(p.HostTokenBy("app", pool, "app-1", nil, func(token *statement.HostToken) {
+			token.Pool, token.Addresses = "app", []string{address}
+		}), "app-1", attacker)
+		body.HostKeys = []statement.Key{key}
+		return sign(body, signers...)
+	}
+	db1, sibling := p.Enrolment("db1", "db", victim), p.Enrol(p.ByKey("app-2"), "app-2", victim, 0)
+
+	c := newPoolClient(t, p)
+	c.show("app-1", claimAt(brokertest.PoolAddress)) // brokers hide db1 at first
+	if c.show("db1", claimAt(brokertest.PoolAddress), db1); !strings.Contains(c.warnings, "the ssh host key of db1") {
+		t.Errorf("warned %q", c.warnings)
+	}
+	rekeyed := statement.Report{Head: p.Head(statement.KindReport, ""), What: statement.HostKeysChanged, Service: "pim-hostd",
+		Sequence: 1, At: brokertest.Now(), HostKeys: []statement.Key{key}}
+	rekeyed.Host = "app-1"
+	hosts, err := c.VerifyHosts(api.Hosts{Hosts: []api.HostView{{Enrolment: db1},
+		{Enrolment: p.Enrol(p.ByKey("app-1"), "app-1", attacker, 1), Rekeyed: new(sign(rekeyed, attacker))}}})
+	if _, has := hosts["app-1"]; err != nil || has {
+		t.Errorf("app-1 got the key by a report: %v", err)
+	}
+
+	c = newPoolClient(t, p)
+	c.show("", sibling, claimAt(brokertest.PoolAddress)) // nothing says whose key it is
+	c.show("app-2", sibling)
+	c.show("app-2", sibling, claimAt(brokertest.PoolAddress))
+	c.show("app-2", sibling, claimAt("["+brokertest.PoolAddress+"]:22"))
+	c.show("app-1 app-2", sibling, claimAt("127.0.0.8")) // their image has the key
+}
