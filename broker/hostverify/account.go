@@ -2,11 +2,12 @@ package hostverify
 
 import (
 	"fmt"
-	"maps"
 	"slices"
+	"sort"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/audit/verdict"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
 
@@ -41,7 +42,10 @@ type Account struct {
 type Reporter struct {
 	Host    Host
 	Retired statement.Time // when it was removed, or another machine got its name; zero: never
-	Reports []Report       // all that the fleet has of it, in the order of their numbers; read only
+
+	// Reports are those about the access, and those about sessions with the same names, in the order of their numbers. For
+	// a break-glass session they also include all recordings without a grant.
+	Reports []Report
 }
 
 // Gap is something that is missing from an account, or wrong with it.
@@ -64,7 +68,14 @@ func (f *Fleet) Account(g Grant, now statement.Time, only statement.HostName) Ac
 	named, isByLabel := g.hosts()
 	names := []statement.HostName{only}
 	if only == "" {
-		names = slices.Compact(slices.Sorted(slices.Values(slices.AppendSeq(slices.Clone(named), maps.Keys(f.machines)))))
+		names = slices.Clone(named)
+		for name, machines := range f.machines {
+			if slices.ContainsFunc(machines, func(m *machine) bool { return a.mayConcern(m, isByLabel) }) {
+				names = append(names, name)
+			}
+		}
+		slices.Sort(names)
+		names = slices.Compact(names)
 	}
 	for _, name := range names {
 		f.addHost(&a, name, slices.Contains(named, name), isByLabel)
@@ -81,11 +92,11 @@ func (f *Fleet) Account(g Grant, now statement.Time, only statement.HostName) Ac
 func (f *Fleet) EntryAccount(host statement.HostName, session string, now statement.Time) Account {
 	a := Account{id: session + "@" + string(host), entry: session, now: now}
 	for _, m := range f.machines[host] {
-		for i := range m.reports {
-			switch r := &m.reports[i].body; {
-			case a.isAbout(r) && r.What == statement.HostEntered:
+		for _, i := range a.ownReports(m) {
+			switch r := &m.reports[i].body; r.What {
+			case statement.HostEntered:
 				a.from, a.until = r.At, 0
-			case a.isAbout(r) && r.What == statement.HostLeft:
+			case statement.HostLeft:
 				a.until = r.At
 			}
 		}
@@ -103,22 +114,22 @@ func (f *Fleet) EntryAccount(host statement.HostName, session string, now statem
 func (f *Fleet) addHost(a *Account, name statement.HostName, isNamed, isByLabel bool) {
 	isAccountedFor, isConcerned := !isNamed, isNamed
 	for _, m := range f.machines[name] {
-		hasReported, hasSessions := a.findReports(m)
-		if !hasReported && !isNamed && (!isByLabel || a.wasAbsent(m)) {
+		if !isNamed && !a.mayConcern(m, isByLabel) {
 			continue
 		}
+		own := a.ownReports(m)
 		retired := f.retired(m)
 		isAccountedFor = isAccountedFor || a.changedWhileWaiting(m, retired)
 		switch err := a.checkCovers(m, retired); {
-		case err == nil && (hasReported || m.enrolled <= a.until):
+		case err == nil && (len(own) > 0 || m.enrolled <= a.until):
 			isAccountedFor, isConcerned = true, true
-			a.reporters = append(a.reporters, Reporter{m.host, retired, slices.Clip(m.reports)})
+			a.reporters = append(a.reporters, Reporter{m.host, retired, a.relatedReports(m, own)})
 			if doubt := m.host.Doubt(); doubt != nil {
 				a.add(gapIn(name, 0, 0), Unconfirmed, "the identity of %s is not confirmed: %v", name, doubt)
 			}
-			a.checkNumbers(m)
-			a.checkSums(m)
-		case err != nil && hasSessions:
+			a.checkNumbers(m, own)
+			a.checkSums(m, own)
+		case err != nil && slices.ContainsFunc(own, func(i int) bool { return m.reports[i].body.Session != "" }):
 			isAccountedFor, isConcerned = true, true
 			a.add(gapIn(name, 0, 0), OutsideGrant, "%s reports sessions of %s, which are not shown: %v", name, a.id, err)
 		}
@@ -132,13 +143,37 @@ func (f *Fleet) addHost(a *Account, name statement.HostName, isNamed, isByLabel 
 	}
 }
 
-func (a *Account) findReports(m *machine) (hasReported, hasSessions bool) {
-	for i := range m.reports {
-		if r := &m.reports[i].body; a.isAbout(r) {
-			hasReported, hasSessions = true, hasSessions || r.Session != ""
-		}
+// mayConcern reports whether a machine has reported on the access, or was there for labels to select.
+func (a *Account) mayConcern(m *machine, isByLabel bool) bool {
+	return len(a.ownReports(m)) > 0 || isByLabel && m.enrolled <= a.until && !a.wasAbsent(m) &&
+		slices.ContainsFunc(m.host.labels, func(l labelsUntil) bool {
+			return policy.Selector{Labels: a.grant.Body().Labels}.Selects(m.host.Name(), l.labels)
+		})
+}
+
+// ownReports returns the positions of a machine's reports about the access.
+func (a *Account) ownReports(m *machine) []int {
+	if a.grant != nil {
+		return m.index[topic{grant: a.id}]
 	}
-	return hasReported, hasSessions
+	return slices.DeleteFunc(slices.Clone(m.index[topic{session: a.entry}]), func(i int) bool { return !a.isAbout(&m.reports[i].body) })
+}
+
+// relatedReports returns Reporter.Reports.
+func (a *Account) relatedReports(m *machine, own []int) (related []Report) {
+	topics := map[topic]bool{{isEntryAnchor: a.grant == nil}: true}
+	for _, i := range own {
+		topics[topic{session: m.reports[i].body.Session}] = true
+	}
+	positions := slices.Clone(own)
+	for t := range topics {
+		positions = append(positions, m.index[t]...)
+	}
+	slices.Sort(positions)
+	for _, i := range slices.Compact(positions) {
+		related = append(related, m.reports[i])
+	}
+	return related
 }
 
 // wasAbsent reports whether a machine was out of its pool from the request to the end of the grant.
@@ -165,9 +200,9 @@ func (a *Account) checkCovers(m *machine, retired statement.Time) error {
 
 // checkNumbers looks for holes in a machine's reports, from the last one that it signed before the access to the first
 // that shows the access to be over. Brokers who hide a whole session cannot hide that.
-func (a *Account) checkNumbers(m *machine) {
+func (a *Account) checkNumbers(m *machine, own []int) {
 	name := m.host.Name()
-	first, last, isEnded, isBehind := a.span(m)
+	first, last, isEnded, isBehind := a.span(m, own)
 	sequence, at := uint64(0), m.enrolled
 	if first > 0 {
 		sequence, at = m.reports[first-1].body.Sequence, m.reports[first-1].body.At
@@ -204,10 +239,10 @@ func (a *Account) checkNumbers(m *machine) {
 
 // span returns which of a machine's reports must have no hole. isBehind says that the machine sent the end ahead of
 // earlier reports.
-func (a *Account) span(m *machine) (first, last int, isEnded, isBehind bool) {
-	last = len(m.reports)
+func (a *Account) span(m *machine, own []int) (first, last int, isEnded, isBehind bool) {
+	first, last = a.firstSinceStart(m, own), len(m.reports)
 	owesEnd := false
-	for i := range m.reports {
+	for i := first; i < len(m.reports) && (!isEnded || len(own) > 0 && i <= own[len(own)-1]); i++ {
 		r := &m.reports[i].body
 		isAbout := a.isAbout(r)
 		switch {
@@ -229,15 +264,31 @@ func (a *Account) span(m *machine) (first, last int, isEnded, isBehind bool) {
 	return first, last, isEnded, isBehind
 }
 
+// firstSinceStart returns a position before which no report is about the access. For a grant, the report before it was
+// signed before the window.
+func (a *Account) firstSinceStart(m *machine, own []int) int {
+	if a.grant == nil {
+		return own[0]
+	}
+	at := sort.Search(len(m.reports), func(i int) bool { return m.reports[i].body.Created >= a.from })
+	if len(own) > 0 {
+		at = min(at, own[0])
+	}
+	for at > 0 && m.reports[at-1].body.Created >= a.from { // the host's clock was set back
+		at--
+	}
+	return at
+}
+
 // keepsItsTurn reports whether hosts send a report only after all earlier ones. Other kinds may overtake.
 func keepsItsTurn(r *statement.Report) bool {
 	return r.What.IsRoutine() || r.What == statement.SessionRefused || r.What == statement.HostPrivileges
 }
 
 // checkSums names the times for which a machine only counted sessions.
-func (a *Account) checkSums(m *machine) {
-	for i := range m.reports {
-		if r := &m.reports[i].body; r.What == statement.ReportsSummed && a.isAbout(r) {
+func (a *Account) checkSums(m *machine, own []int) {
+	for _, i := range own {
+		if r := &m.reports[i].body; r.What == statement.ReportsSummed {
 			a.add(gapIn(r.Host, r.Sum.From, r.At), Summed, "%s had used up its daily budget, and sent only totals between "+
 				"%s and %s (logins: %d, sudo runs: %d): a session without a recording would not be detected",
 				r.Host, r.Sum.From, max(r.Sum.From, r.At), r.Sum.Logins, r.Sum.Runs)

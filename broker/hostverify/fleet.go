@@ -25,7 +25,27 @@ type machine struct {
 	host     Host
 	enrolled statement.Time
 	absences []absence
-	reports  []Report // in the order of their numbers
+	reports  []Report        // in the order of their numbers
+	index    map[topic][]int // of reports, so that an account of one grant need not read those of all others
+}
+
+// topic is something that reports are about. Exactly one field is set.
+type topic struct {
+	grant         string
+	session       string // of any grant, or of none
+	isEntryAnchor bool   // a recording without a grant
+}
+
+// indexFrom indexes the reports from a position on.
+func (m *machine) indexFrom(first int) {
+	for i := first; i < len(m.reports); i++ {
+		r := &m.reports[i].body
+		for _, t := range []topic{{grant: r.Grant}, {session: r.Session}, {isEntryAnchor: r.Grant == "" && r.Anchor != nil}} {
+			if t != (topic{}) {
+				m.index[t] = append(m.index[t], i)
+			}
+		}
+	}
 }
 
 type machineKey struct {
@@ -71,7 +91,7 @@ func (f *Fleet) AddEnrolment(p statement.Proof) error {
 	}
 	m := f.machine(e.Host, e.Identity)
 	if m == nil {
-		f.machines[e.Host] = append(f.machines[e.Host], &machine{host: host, enrolled: e.Created})
+		f.machines[e.Host] = append(f.machines[e.Host], &machine{host: host, enrolled: e.Created, index: map[topic][]int{}})
 		slices.SortFunc(f.machines[e.Host], func(x, y *machine) int {
 			return cmp.Or(cmp.Compare(x.enrolled, y.enrolled), cmp.Compare(x.host.Identity(), y.host.Identity()))
 		})
@@ -116,7 +136,12 @@ func (f *Fleet) AddReport(p statement.Proof) error {
 	for place, one := range report.body.Each() {
 		unpacked = append(unpacked, Report{one, place})
 	}
-	m.reports = slices.Insert(m.reports, at, unpacked...)
+	isLast := at == len(m.reports)
+	if m.reports = slices.Insert(m.reports, at, unpacked...); !isLast {
+		clear(m.index)
+		at = 0
+	}
+	m.indexFrom(at)
 	return nil
 }
 

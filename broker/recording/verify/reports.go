@@ -35,24 +35,15 @@ type machine struct {
 	Name     statement.HostName
 	identity statement.Key
 	retired  statement.Time // when it was removed, or another machine got its name; zero: never
-	reports  []placed       // about the access, or about a session of the same name as one of its own
+	reports  []placed       // see hostverify.Reporter
 	own      map[order]bool // the reports that open the sessions which the access allowed
 }
 
-// machineOf picks the reports that matter to the access.
+// machineOf finds the sessions that the access allowed on a machine.
 func (a *Access) machineOf(from hostverify.Reporter) *machine {
 	m := &machine{Name: from.Host.Name(), identity: from.Host.Identity(), retired: from.Retired, own: map[order]bool{}}
-	sessions := map[string]bool{}
-	for i := range from.Reports {
-		if r := (placed{Report: from.Reports[i].Body()}); r.Session != "" && a.isAbout(r) {
-			sessions[r.Session] = true
-		}
-	}
-	for i := range from.Reports {
-		r := placed{from.Reports[i].Body(), from.Reports[i].Place()}
-		if a.isAbout(r) || sessions[r.Session] || a.entry != "" && r.Grant == "" && r.Anchor != nil {
-			m.reports = append(m.reports, r)
-		}
+	for _, r := range from.Reports {
+		m.reports = append(m.reports, placed{r.Body(), r.Place()})
 	}
 	// Hosts up to 0.3.0 open and record a session under whichever of its grants ends first. Only the report of a sudo
 	// command names the grant that allowed it.
