@@ -16,9 +16,10 @@ import (
 	"pim-ssh/packaging/lab/labtest"
 )
 
-// strictRole is erin's. It refuses and ends what cannot be recorded.
-const strictRole = `
+// moreRoles has strict for erin, which refuses and ends what cannot be recorded, and shell for alice, which records nothing.
+const moreRoles = `
 roles:
+  shell: {hosts: {names: [web1]}, own_account: open, eligible: [alice], approvals: {count: 1, from: [approvers]}, longest: 1h}
   strict: {hosts: {names: [db1]}, accounts: [root], sudo: [{as: root, commands: [ALL]}], eligible: [erin],
     approvals: {count: 1, from: [approvers]}, longest: 1h, record: required}
 `
@@ -28,17 +29,19 @@ func TestRecordings(t *testing.T) {
 	labtest.InstallTrees(t)
 	t.Parallel()
 	s := fullLab{labtest.Up(t, "--trixie", "web1")}
-	s.revise(t, "\nroles:\n", strictRole)
+	s.revise(t, "\nroles:\n", moreRoles)
 	t.Run("db1", func(t *testing.T) {
 		t.Parallel()
 		t.Run("each way to work is found again", s.waysToWork)
 		t.Run("a cut network locks nobody out", s.recordedWhileCutOff)
+		t.Run("what outlives its recorder", s.outlivesItsRecorder)
 		t.Run("a loss of power", s.recordedUntilPowerFails)
 		t.Run("a full disk", s.recordedOnAFullDisk)
 	})
 	t.Run("web1", func(t *testing.T) {
 		t.Parallel()
 		t.Run("transfers and ansible work", s.recordedTools)
+		t.Run("sudo in a login that is not recorded", s.recordedSudoInAnotherGrantsLogin)
 		t.Run("the end of the window", s.recordedUntilTheWindowEnds)
 		t.Run("break-glass", s.recordedBreakglass)
 	})
@@ -98,6 +101,61 @@ func (s fullLab) recordedWhileCutOff(t *testing.T) {
 	s.Heal(t, "db1")
 	s.pim(t, "alice", "return", id).Want(t, 0)
 	s.awaitPlayed(t, id, 0, "| login-42\n", "| sudo-42\n", wholeAndSound+"2 recordings")
+}
+
+func (s fullLab) outlivesItsRecorder(t *testing.T) {
+	await := func(command string, n int) {
+		t.Helper()
+		labtest.WaitFor(t, fmt.Sprint(n, " of ", command), timeout, func() bool { return len(s.running(t, "db1", command)) == n })
+	}
+	const terminal = "a terminal and its processes kept running, unrecorded, after the recording ended: "
+
+	id := s.grantRecorded(t, "db1", "10m")
+	s.ssh(t, "alice", "root@db1", "tmux new -d sleep 7821").Want(t, 0)
+	s.awaitPlayed(t, id, 1, terminal+"sleep, tmux")
+	await("sleep 7821", 1)
+	s.pim(t, "alice", "return", id).Want(t, 0)
+
+	id = s.grant(t, "erin", "strict@db1", "10m", "bob")
+	defer s.pim(t, "erin", "return", id)
+	s.awaitSuccess(t, "db1", "erin", "sudo -n true")
+	shell := s.Begin(t, "erin", "ssh", "-t", "-o", "BatchMode=yes", "root@db1")
+	shell.Expect(t, ":~# ", timeout)
+	shell.Type(t, "tmux -L open new -d sleep 7822")
+	await("sleep 7822", 1)
+	s.ssh(t, "erin", "root@db1", "nohup timeout 600 sleep 7824 >/dev/null 2>&1 &").Want(t, 0)
+	s.ssh(t, "erin", "root@db1", "tmux -L login new -d sleep 7823").Want(t, 0)
+	s.ssh(t, "erin", "erin@db1", "sudo -n tmux -L sudo new -d tail -f /etc/hostname").Want(t, 0)
+	s.awaitPlayed(t, id, 1, "after the recording ended: sleep, timeout", terminal+"sleep, tmux", terminal+"tail, tmux")
+	await("sleep 7823", 0)
+	await("tail -f /etc/hostname", 0)
+	await("sleep 7824", 1)
+	await("sleep 7822", 1) // its recorder still runs
+	shell.Type(t, "exit 0")
+	shell.Wait(t, timeout).Want(t, 0)
+	await("sleep 7822", 0)
+	journal := s.Exec(t, "db1", "journalctl", "-u", "pim-hostd").Want(t, 0).Out
+	if n := strings.Count(journal, "ending a session: its role requires recording, and a terminal outlived"); n != 3 {
+		t.Errorf("the journal names %d ended sessions, want 3:\n%s", n, journal)
+	}
+}
+
+// The login's grant ends first, so the run is in that grant's unit.
+func (s fullLab) recordedSudoInAnotherGrantsLogin(t *testing.T) {
+	login := s.grant(t, "alice", "shell@web1", "10m", "bob")
+	id := s.grantRecorded(t, "web1", "20m")
+	// Plain ssh would offer alice's own key first, which needs no grant.
+	got := s.As(t, "alice", "ssh", "-oBatchMode=yes", "-oPubkeyAcceptedAlgorithms=ssh-ed25519-cert-v01@openssh.com", "alice@web1",
+		`echo 'echo inner-$((6*7)); cat /proc/self/cgroup' | sudo -n -i`).Want(t, 0)
+	if !strings.Contains(got.Out, "/pim-"+login) {
+		t.Errorf("the run is not in the unit of %s:\n%s", login, got.Out)
+	}
+	s.pim(t, "alice", "return", login).Want(t, 0)
+	s.pim(t, "alice", "return", id).Want(t, 0)
+	s.awaitPlayed(t, id, 0, "| inner-42\n", wholeAndSound+"1 recording")
+	if found := s.play(t, "--search", "inner-42", "--since", "1h", "--host", "web1"); !strings.Contains(found.Out, "alice on web1 as root") {
+		t.Errorf("the search says:\n%s%s", found.Out, found.Err)
+	}
 }
 
 // The power fails as soon as brokers have the output. BenchmarkRecording measures how soon that is.
