@@ -13,8 +13,12 @@ import (
 func (c *Client) EventsFor(ctx context.Context, l summary.Lookup, from uint64) ([]uint64, error) {
 	var answer Indexes
 	person := base64.RawURLEncoding.EncodeToString([]byte(l.Person)) // a name may have a +, and a query no escapes
-	err := c.get(ctx, fmt.Sprintf("/v1/events-for?person=%s&host=%s&role=%s&id=%s&since=%d&until=%d&first=%d&end=%d&keys=%t&from=%d",
-		person, l.Host, l.Role, l.ID, int64(l.Since), int64(l.Until), l.First, l.End, l.Keys, from), &answer)
+	hosts := ""
+	if l.Hosts { // brokers refuse a parameter that they do not know
+		hosts = "&hosts=true"
+	}
+	err := c.get(ctx, fmt.Sprintf("/v1/events-for?person=%s&host=%s&role=%s&id=%s&since=%d&until=%d&first=%d&end=%d&keys=%t&from=%d%s",
+		person, l.Host, l.Role, l.ID, int64(l.Since), int64(l.Until), l.First, l.End, l.Keys, from, hosts), &answer)
 	return answer.Indexes, err
 }
 

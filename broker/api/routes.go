@@ -210,7 +210,7 @@ func Routes() []Route {
 		{RouteEventsOf, http.MethodGet, "/v1/events-of/{person}", []string{"from"}, OperatorOrAuditor, 0,
 			"the indexes of the events by or about a user"},
 		{RouteEventsFor, http.MethodGet, "/v1/events-for",
-			[]string{"person", "host", "role", "id", "since", "until", "first", "end", "keys", "from"}, OperatorOrAuditor, 0,
+			[]string{"person", "host", "role", "id", "since", "until", "first", "end", "keys", "hosts", "from"}, OperatorOrAuditor, 0,
 			"the indexes of the events that an audit query needs"},
 		{RouteRevocation, http.MethodGet, "/v1/revocations/{id}", nil, PersonConcerned, 0, "why a grant was revoked"},
 		{RouteEarlyEnds, http.MethodGet, "/v1/early-ends", []string{"grant"}, PersonConcerned, 0,

@@ -25,6 +25,7 @@ func (s *Server) eventsFor(_ http.ResponseWriter, r *http.Request) (any, error) 
 		return min(n, math.MaxInt64)
 	}
 	l := summary.Lookup{First: read("first"), End: read("end"), Keys: query.Get("keys") == "true",
+		Hosts: query.Get("hosts") == "true",
 		Question: summary.Question{Since: statement.Time(read("since")), Until: statement.Time(read("until")),
 			Person: statement.Person(person), Host: statement.HostName(query.Get("host")),
 			Role: statement.RoleName(query.Get("role")), ID: query.Get("id")}}

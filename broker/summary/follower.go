@@ -1,6 +1,7 @@
 package summary
 
 import (
+	"maps"
 	"slices"
 
 	"pim-ssh/broker/event"
@@ -126,6 +127,13 @@ func (m *member) end(at statement.Time) {
 
 // Knows reports whether the follower has read an enrolment of the host.
 func (f *Follower) Knows(host statement.HostName) bool { return f.hosts[host] != nil }
+
+// Selected returns the hosts that were enrolled, and that all selectors selected, at some time from first to last.
+func (f *Follower) Selected(first, last statement.Time, by ...policy.Selector) []statement.HostName {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(f.hosts)), func(host statement.HostName) bool {
+		return !f.wasSelected(host, first, last, by...)
+	})
+}
 
 // wasSelected reports whether all selectors selected a host at some time from first to last.
 func (f *Follower) wasSelected(host statement.HostName, first, last statement.Time, by ...policy.Selector) bool {

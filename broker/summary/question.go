@@ -22,6 +22,7 @@ type Lookup struct {
 	Question
 	First, End uint64 // the events that were recorded in the period, or up to Prompt after it; End is not included
 	Keys       bool   // also every event ProviderKeysChanged
+	Hosts      bool   // also every event by which a host joined or left, and every policy; brokers up to 0.3.0 refuse it
 }
 
 // Prompt is how soon a report is recorded unless something held it back. An index keeps the times of later ones.

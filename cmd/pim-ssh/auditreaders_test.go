@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"net/http"
 	"path/filepath"
 	"slices"
@@ -113,6 +114,38 @@ func TestOneBrokersIndexHidesNoGrant(t *testing.T) {
 			three.index[liar] = lie
 			if out, stderr, code := three.user("frank").run("audit", "grants", "--person", "erin"); code != 0 || !strings.Contains(out, "erin") {
 				t.Errorf("%s's index omits the grant: exit %d\n%s%s", liar, code, out, stderr)
+			}
+		}
+	}
+}
+
+func TestEveryVerdictNamesABrokerThatWasNotCompared(t *testing.T) {
+	three := startThreeBrokers(t)
+	log := three.newRecord()
+	three.publishAll(log)
+	three.down["b2"] = true
+	frank, dir := three.user("frank"), t.TempDir()
+	for i, words := range [][]string{
+		{"audit", "verify"},
+		{"audit", "grants"},
+		{"audit", "play", "--since", "1d", "--list"},
+		{"audit", "report", "--out", filepath.Join(dir, "report.html")},
+		{"audit", "evidence", "--since", "1d", "--out"},
+		{"audit", "evidence", "verify", filepath.Join(dir, "4-0"), "--deployment", three.chain.Deployment().String()},
+	} {
+		for want, flag := range []string{"--json", "--require-complete"} {
+			line := slices.Clone(words)
+			if line[len(line)-1] == "--out" {
+				line = append(line, filepath.Join(dir, fmt.Sprint(i, "-", want)))
+			}
+			out, stderr, code := frank.run(append(line, flag)...)
+			says := strings.Contains(stderr, "broker b2 is not responding") && strings.Contains(out+stderr, "incomplete: ")
+			if flag == "--json" {
+				says = strings.Contains(out, `"verdict":{"state":"incomplete","reasons":[`) &&
+					strings.Contains(out, `{"state":"incomplete","code":"broker-not-compared","broker":"b2",`)
+			}
+			if code != want || !says {
+				t.Errorf("%v %s: exit %d\n%s%s", words, flag, code, out, stderr)
 			}
 		}
 	}

@@ -47,6 +47,9 @@ func (a *Archive) EventsFor(ctx context.Context, l summary.Lookup, end uint64, n
 		if s.add(links.Terms[l.Host]); l.Keys {
 			s.add(links.Keys)
 		}
+		if l.Hosts {
+			s.add(slices.Concat(append(slices.Collect(maps.Values(links.Terms)), links.Policies)...))
+		}
 		policies = append(policies, links.Policies...)
 	}
 	for t := range maps.Values(s.later) { // the record does not have their beginning

@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/mod/sumdb/tlog"
 
+	"pim-ssh/broker/audit/verdict"
 	"pim-ssh/broker/recording/verify"
 	"pim-ssh/broker/statement"
 )
@@ -83,6 +84,8 @@ type contents struct {
 	Checkpoints  int            `json:"checkpoints"`
 	ProviderKeys []uint64       `json:"provider_keys"` // events
 	Accesses     []listedAccess `json:"accesses"`
+
+	Missing []verdict.Reason `json:"missing,omitempty"` // what the auditor found of the log and the period, apart from any one grant
 }
 
 type listedAccess struct {

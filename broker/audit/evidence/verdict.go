@@ -25,6 +25,7 @@ type Verdict struct {
 	Accesses   []AccessVerdict        `json:"accesses"`
 	Limits     []string               `json:"cannot_prove"`
 	Unverified []string               `json:"unverified"` // files that are no part of the evidence
+	Missing    []verdict.Reason       `json:"-"`          // those of Verdict's reasons that are about no one grant
 }
 
 // AccessVerdict is what a folder proves of one grant or entry.
@@ -48,7 +49,26 @@ func (f *Folder) Verdict() Verdict {
 		one := a.verdict()
 		v.Accesses, v.Sound, v.Verdict = append(v.Accesses, one), v.Sound && one.Sound, v.Verdict.And(one.Verdict)
 	}
+	v.Missing = f.Missing()
+	v.Verdict = v.Verdict.And(verdict.Of(v.Missing...))
 	return v
+}
+
+// fewCheckpoints is the reason for a folder whose log one broker could have made up.
+const fewCheckpoints verdict.Code = "few-checkpoints"
+
+// Missing returns the reasons that are about no one grant.
+func (f *Folder) Missing() []verdict.Reason {
+	all := slices.Clone(f.contents.Missing)
+	for i := range all {
+		all[i].State = verdict.Incomplete
+	}
+	if brokers := len(f.chain.Current().Brokers); 2*len(f.checkpoints) <= brokers {
+		all = append(all, verdict.Reason{State: verdict.Incomplete, Code: fewCheckpoints, Text: fmt.Sprintf(
+			"the folder has the checkpoints of only %d of %d brokers, so the others may have logged different events",
+			len(f.checkpoints), brokers)})
+	}
+	return all
 }
 
 func (a *Access) verdict() AccessVerdict {

@@ -15,16 +15,24 @@ import (
 
 func TestAFolderIsVerifiedOnlyIfItsHostsHaveClosedTheirAccounts(t *testing.T) {
 	s := newStory(t)
+	s.others = []Record{s.record("b2", s.secondLog)}
 	if _, v := s.write(); v.Verdict.State != verdict.Verified || v.Accesses[0].Verdict.State != verdict.Verified {
 		t.Errorf("%+v", v.Verdict)
 	}
 	s.Events = s.Events[:len(s.Events)-1]
+	s.others = []Record{s.record("b2", s.secondLog)}
 	for _, s.config.AllReports = range []bool{false, true} {
 		_, v := s.write()
 		if r := v.Verdict.Reasons; v.Verdict.State != verdict.Incomplete || len(r) != 1 || r[0].Host != "db1" ||
 			r[0].Grant != s.grant.ID || r[0].From == 0 {
 			t.Errorf("without the end: %+v", v.Verdict)
 		}
+	}
+}
+
+func TestAFolderThatOnlyAMinorityOfBrokersSignedIsIncomplete(t *testing.T) {
+	if _, v := newStory(t).write(); !v.Sound || v.Verdict.State != verdict.Incomplete || v.Verdict.Reasons[0].Code != fewCheckpoints {
+		t.Errorf("%+v", v.Verdict)
 	}
 }
 
@@ -70,6 +78,7 @@ func TestAFolderHasTheSudoRunThatWasRecordedUnderAnotherGrant(t *testing.T) {
 	}
 	s.Add(&event.GrantLapsed{Grant: s.grant.ID})
 	s.report(statement.Report{What: statement.GrantEnded, Grant: string(s.grant.ID), Service: "pim-hostd"})
+	s.others = []Record{s.record("b2", s.secondLog)}
 	_, v := s.write()
 	if text := textOf(v); v.Verdict.State != verdict.Verified || !strings.Contains(text, "encrypted recording of s-2") {
 		t.Errorf("the folder is %s:\n%s", v.Verdict.State, text)

@@ -21,6 +21,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/audit"
+	"pim-ssh/broker/audit/verdict"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/recording/verify"
@@ -242,6 +243,11 @@ func (w *Writer) putRecording(a *verify.Access, rec *verify.Recording, stores []
 	return w.files, ofStores
 }
 
+// AddMissing notes what is missing from the log or the period, apart from any one grant. It makes the folder incomplete.
+func (w *Writer) AddMissing(reasons ...verdict.Reason) {
+	w.contents.Missing = append(w.contents.Missing, reasons...)
+}
+
 // Finish adds the checkpoints, those of other brokers too if they cover the events, has the folder signed, verifies it
 // and gives it its name. It returns what Folder.Verdict says of it.
 func (w *Writer) Finish(others []Record, sign Signer) (Verdict, error) {
@@ -260,8 +266,8 @@ func (w *Writer) Finish(others []Record, sign Signer) (Verdict, error) {
 	if err != nil {
 		return Verdict{}, fmt.Errorf("the new folder failed verification: %w", err)
 	}
-	verdict := folder.Verdict()
-	return verdict, w.commit()
+	v := folder.Verdict()
+	return v, w.commit()
 }
 
 func (w *Writer) putCheckpoints(others []Record) {

@@ -45,6 +45,11 @@ func (s *Selection) WriteEvidence(ctx context.Context, dir string, allReports bo
 	if err := x.addAll(ctx, accesses); err != nil {
 		return none, err
 	}
+	period, err := x.source.periodVerdict()
+	if err != nil {
+		return none, err
+	}
+	x.writer.AddMissing(period.Reasons...)
 	return x.finish(ctx)
 }
 
@@ -96,6 +101,10 @@ func (x *export) add(ctx context.Context, a *summary.Access) error {
 	var err error
 	if g.Input, err = x.source.input(ctx, a); err != nil {
 		return err
+	}
+	if !g.Input.AllHosts { // the folder would not show that hosts are left out
+		return broker.Refusef(broker.Invalid, "upgrade the brokers, or specify a copy of the archive with --archive",
+			"cannot tell which hosts the labels of %s selected: %w", a.ID, ErrNeedsArchive)
 	}
 	ofStores, err := x.writer.Add(g)
 	if ctx.Err() != nil {

@@ -248,9 +248,9 @@ func TestOneGrantIsFoundByItsID(t *testing.T) {
 			t.Errorf("%s: %v, %v", id, found, err)
 		}
 	}
-	s := r.selection(summary.Question{})
+	members := newMembership(r.selection(summary.Question{}))
 	for before, want := range map[uint64]uint64{9: 2, r.head.Size: r.head.Size - 2} {
-		if e, err := s.enrolment("db2", before); err != nil || e.Index != want {
+		if e, err := members.between("db2", before, before); err != nil || e[0].Head().Index != want {
 			t.Errorf("the enrolment before %d: %v, %v", before, e, err)
 		}
 	}

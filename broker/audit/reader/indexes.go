@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync"
 
+	"pim-ssh/broker"
 	"pim-ssh/broker/summary"
 )
 
@@ -19,6 +20,7 @@ type indexes struct {
 	own    Log
 	others []Log // without those that have failed to answer
 	isUsed bool
+	isGone bool // the broker whose log is read has no index
 }
 
 func (l *Logs) indexesFor(r Log) *indexes {
@@ -35,7 +37,12 @@ func (x *indexes) next(l summary.Lookup, from uint64) ([]uint64, error) {
 	for i, r := range asked {
 		group.Go(func() { pages[i], errs[i] = r.index(l, from) })
 	}
-	if group.Wait(); errs[0] != nil {
+	group.Wait()
+	if l.Hosts && slices.ContainsFunc(errs, func(err error) bool { return broker.KindOf(err) == broker.Invalid }) {
+		return nil, broker.Refusef(broker.Missing, "", "a broker is too old to list the enrolments of all hosts")
+	}
+	if errs[0] != nil {
+		x.isGone = !x.isUsed
 		return nil, errs[0]
 	}
 	x.others, x.isUsed = nil, true

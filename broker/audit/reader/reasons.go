@@ -9,13 +9,15 @@ import (
 	"pim-ssh/broker/audit/verdict"
 )
 
-// The codes of the reasons that are about the log itself.
+// The codes of the reasons that the reader adds to those of packages hostverify and verify.
 const (
 	BrokerNotCompared verdict.Code = "broker-not-compared" // a broker's checkpoint or a saved one could not be compared with the log
 	TailUnconfirmed   verdict.Code = "tail-unconfirmed"    // fewer than a majority of brokers have signed the newest events
 	NewestMissing     verdict.Code = "newest-missing"      // the brokers may have newer events than the log that was read
 	IndexUnconfirmed  verdict.Code = "index-unconfirmed"   // fewer than a majority of brokers said which events to read
 	EventsNotChecked  verdict.Code = "events-not-checked"  // archived events were lost, or were not read
+	HostSilent        verdict.Code = "host-silent"         // a host has sent no report for days
+	GrantMissing      verdict.Code = "grant-missing"       // a host reports sessions of a grant that the log lacks
 	LogFailed         verdict.Code = "log-failed"          // the log is altered, or contradicts a checkpoint
 )
 

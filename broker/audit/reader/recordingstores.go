@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"maps"
 	"strings"
 
 	"pim-ssh/broker"
@@ -70,10 +71,10 @@ func (s *Recordings) leave(ctx context.Context, b *brokerStore, err error) {
 }
 
 // list asks each broker for the recordings of a grant or entry, and returns those that the record does not anchor.
-func (s *Recordings) list(ctx context.Context, g *gathering) (all []verify.Listed) {
+func (s *Recordings) list(ctx context.Context, g *subject) (all []verify.Listed) {
 	query := api.RecordingQuery{Grant: broker.GrantID(g.ID), Host: s.record.Host}
 	if g.Kind != summary.ByGrant {
-		query = api.RecordingQuery{Host: g.Hosts[0], From: g.From.Add(-verify.Slack), To: g.entryEnd()}
+		query = api.RecordingQuery{Host: g.Hosts[0], From: g.From.Add(-verify.Slack), To: g.until.Add(verify.Slack)}
 	}
 	for _, b := range s.brokers {
 		if b.places = map[recordingKey][]api.Recording{}; b.err != nil {
@@ -86,7 +87,7 @@ func (s *Recordings) list(ctx context.Context, g *gathering) (all []verify.Liste
 	return all
 }
 
-func (b *brokerStore) list(ctx context.Context, query api.RecordingQuery, g *gathering) (listed []verify.Listed, err error) {
+func (b *brokerStore) list(ctx context.Context, query api.RecordingQuery, g *subject) (listed []verify.Listed, err error) {
 	seen, unanchored := 0, 0
 	_, err = b.client.Recordings(ctx, query, func(r api.Recording) error {
 		key := recordingKey{r.Host, r.ID}
@@ -125,12 +126,30 @@ func (b *brokerStore) sessionOf(ctx context.Context, r api.Recording) (session s
 // Stores returns the places that have pieces of a recording of the last input.
 func (s *Recordings) Stores(ctx context.Context, rec *verify.Recording) (all []verify.Store) {
 	for _, b := range s.brokers {
+		if rec.Under != "" && b.err == nil && b.places[recordingKey{rec.Host, rec.ID}] == nil {
+			s.leave(ctx, b, b.findUnder(ctx, rec))
+		}
 		for _, place := range b.places[recordingKey{rec.Host, rec.ID}] {
 			all = append(all, verify.Store{Name: "broker " + string(b.name),
 				Pieces: func(verify.Listed) iter.Seq2[[]byte, error] { return b.pieces(ctx, place) }})
 		}
 	}
 	return all
+}
+
+// findUnder finds the recordings that a host stored under another grant than the one that allowed them.
+func (b *brokerStore) findUnder(ctx context.Context, rec *verify.Recording) error {
+	seen, known := 0, maps.Clone(b.places)
+	_, err := b.client.Recordings(ctx, api.RecordingQuery{Grant: broker.GrantID(rec.Under), Host: rec.Host}, func(r api.Recording) error {
+		if seen++; seen > maxListed {
+			return fmt.Errorf("it lists too many recordings for %s", rec.Under)
+		}
+		if key := (recordingKey{r.Host, r.ID}); known[key] == nil && len(b.places[key]) < maxPlaces {
+			b.places[key] = append(b.places[key], r)
+		}
+		return nil
+	})
+	return err
 }
 
 func (b *brokerStore) pieces(ctx context.Context, of api.Recording) iter.Seq2[[]byte, error] {

@@ -10,6 +10,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/audit/tiles"
+	"pim-ssh/broker/audit/verdict"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
@@ -35,9 +36,9 @@ type Selection struct {
 	chain   policy.Chain
 	now     statement.Time
 	// index returns the next of the events that a lookup needs, from an index on; nil if there is no index.
-	index    indexFunc
-	across   *acrossIndex // nil if there is no archive
-	enrolled map[statement.HostName][]*event.HostEnrolled
+	index  indexFunc
+	across *acrossIndex     // nil if there is no archive
+	gaps   []verdict.Reason // that Grants found in the hosts' reports of the period
 }
 
 // Open compares the logs, and chooses the one to read. Call it before any other method.
@@ -193,13 +194,16 @@ func (s *Selection) Grants() ([]*summary.Access, error) {
 		return nil, err
 	}
 	f, sum := summary.NewFollower(s.chain), summary.NewAccesses(s.Question)
+	gaps := newGapFinder(s.Question)
 	if err := s.readAhead(p, func(e event.Event) {
 		row, _ := f.Row(e)
 		sum.Add(e, row)
+		gaps.add(e, row)
 	}); err != nil {
 		return nil, err
 	}
 	found := sum.Answer(f, s.now)
+	s.gaps = gaps.found
 	switch {
 	case s.ID != "" && len(found) == 0:
 		return nil, s.explainMissing()

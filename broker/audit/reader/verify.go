@@ -57,7 +57,10 @@ func (v *Result) blame(err error) {
 // checkpoints, the saved ones and those that hosts saw. It passes on each result as soon as it has it, and saves the
 // checkpoints of the logs that pass. The error joins those of the logs that do not.
 func (l *Logs) Verify(ctx context.Context, withoutArchive bool, take func(Result) error) error {
-	l.await(ctx, publishTimeout, l.newestSaved().Size, len(l.All)) // each broker publishes by itself
+	l.await(ctx, publishTimeout, l.newestSaved().Size, len(l.All))    // each broker publishes by itself
+	if r := l.longest(); r.Err == nil && l.compareBrokers(r) == nil { // a contradiction is reported with the log that has it
+		l.confirm(ctx, r)
+	}
 	var problems []error
 	x := verifier{Logs: l}
 	if l.config.ArchiveLocation() != "" && !withoutArchive {

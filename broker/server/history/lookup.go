@@ -111,6 +111,12 @@ func (x *index) find(l summary.Lookup, size uint64) bits {
 	if l.Keys {
 		found.addAll(x.Keys)
 	}
+	if l.Hosts {
+		found.addAll(x.Policies)
+		for _, h := range x.Hosts {
+			found.addAll(h.Terms)
+		}
+	}
 	return found
 }
 

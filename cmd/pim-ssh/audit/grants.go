@@ -2,11 +2,13 @@ package audit
 
 import (
 	"encoding/csv"
+	"fmt"
 	"io"
 	"slices"
 
 	"github.com/spf13/cobra"
 
+	"pim-ssh/broker/audit/reader"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -16,6 +18,7 @@ import (
 func grantsCommand(env *cli.Env, dir *string) *cobra.Command {
 	var flags SelectionFlags
 	var format, account string
+	var requireComplete bool
 	cmd := &cobra.Command{
 		Use:   "grants",
 		Short: "list who had access, why, who approved it and what they did",
@@ -23,7 +26,9 @@ func grantsCommand(env *cli.Env, dir *string) *cobra.Command {
 for each break-glass or console session.
 
 --host also finds grants by label that covered the host, and counts only what that host reported.
---person matches the holder of a grant or a break-glass custodian, not an approver.`,
+--person matches the holder of a grant or a break-glass custodian, not an approver.
+
+The verdict follows on standard error: verified, incomplete (with what is missing) or FAILED.`,
 		Example: `  # Who had access to db1 on 1 December?
   pim-ssh audit grants --host db1 --since 2026-12-01 --until 2026-12-02
   # All access as root in the last 90 days, for a spreadsheet
@@ -41,23 +46,26 @@ for each break-glass or console session.
 			if err != nil {
 				return err
 			}
-			found, err := s.Grants()
-			if account != "" {
-				found = KeepAccount(env.Term, found, statement.Account(account))
-			}
+			answer, err := s.Answer(cmd.Context(), KeepAccount(env.Term, statement.Account(account)))
 			switch {
 			case err != nil:
-				return err
 			case format == "csv":
-				return WriteGrantsCSV(&env.Results, found)
+				err = WriteGrantsCSV(&env.Results, answer.Grants)
 			case format == "json" || format == "" && env.JSON():
-				return term.JSONLines(env.Term, found)
+				err = term.JSONLines(env.Term, answer.Grants)
+			default:
+				printGrants(env, answer.Grants)
 			}
-			printGrants(env, found)
-			return nil
+			if err != nil {
+				return err
+			}
+			TellVerdict(env, answer.Verdict, fmt.Sprintf("%d found in %s", len(answer.Grants), DescribeBasis(s.Basis())),
+				"--json has the reasons for each grant")
+			return VerdictError(answer.Verdict, requireComplete)
 		},
 	}
 	flags.Add(cmd)
+	AddRequireCompleteFlag(cmd, &requireComplete)
 	cmd.Flags().StringVar(&account, "account", "", "only grants for this `ACCOUNT`, by login or sudo; break-glass "+
 		"and console sessions are always listed")
 	cmd.Flags().StringVar(&format, "format", "", "the output `FORMAT`: text, csv or json (default: csv or json if --out "+
@@ -68,8 +76,16 @@ for each break-glass or console session.
 	return cmd
 }
 
-// KeepAccount drops the grants that do not name an account. Entries stay: no grant says what they could become.
-func KeepAccount(t *term.Terminal, all []*summary.Access, account statement.Account) (kept []*summary.Access) {
+// KeepAccount returns the filter for an account; nil for none.
+func KeepAccount(t *term.Terminal, account statement.Account) func([]*summary.Access) []*summary.Access {
+	if account == "" {
+		return nil
+	}
+	return func(all []*summary.Access) []*summary.Access { return keepAccount(t, all, account) }
+}
+
+// keepAccount drops the grants that do not name an account. Entries stay: no grant says what they could become.
+func keepAccount(t *term.Terminal, all []*summary.Access, account statement.Account) (kept []*summary.Access) {
 	var given []statement.Account
 	for _, a := range all {
 		if a.Kind != summary.ByGrant {
@@ -88,10 +104,10 @@ func KeepAccount(t *term.Terminal, all []*summary.Access, account statement.Acco
 }
 
 // WriteGrantsCSV writes a header, and a line for each grant or entry.
-func WriteGrantsCSV(to io.Writer, found []*summary.Access) error {
-	rows := [][]string{summary.AccessCSVHeader()}
+func WriteGrantsCSV(to io.Writer, found []reader.Grant) error {
+	rows := [][]string{append(summary.AccessCSVHeader(), "verdict")}
 	for _, a := range found {
-		rows = append(rows, a.CSV())
+		rows = append(rows, append(a.CSV(), string(a.Verdict.State)))
 	}
 	return csv.NewWriter(to).WriteAll(rows)
 }

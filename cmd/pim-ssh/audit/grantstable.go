@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/audit/reader"
+	"pim-ssh/broker/audit/verdict"
 	"pim-ssh/broker/summary"
 	"pim-ssh/broker/text"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -22,14 +24,20 @@ const (
 
 var grantsHeader = []string{"ID", "PERSON", "ROLE", "HOSTS", "AS", "FROM", "UNTIL", "APPROVERS", "TICKET", "REASON", "STATE", "DONE"}
 
-func printGrants(env *cli.Env, found []*summary.Access) {
+func printGrants(env *cli.Env, found []reader.Grant) {
 	if len(found) == 0 {
 		env.Term.Info("no matching grants or break-glass sessions")
 		return
 	}
 	table := term.Table{Header: grantsHeader, Whole: true}
 	for _, a := range found {
-		table.Rows = append(table.Rows, grantCells(env, a))
+		cells := grantCells(env, a.Access)
+		if a.Verdict.State != verdict.Verified && env.Term.Columns() > 0 { // a pipe keeps the released columns
+			done := &cells[len(cells)-1]
+			word := VerdictWord(a.Verdict.State)
+			done.Text, done.Tone = word.Text+": "+done.Text, word.Tone
+		}
+		table.Rows = append(table.Rows, cells)
 	}
 	if columns := env.Term.Columns(); columns == 0 || columns >= minTableWidth {
 		env.Term.PrintTable(table)

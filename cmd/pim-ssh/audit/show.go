@@ -58,12 +58,11 @@ func idOf(e reader.Event, row summary.Event) string {
 
 // historyJSON is what `audit show -o json` prints of one request or entry.
 type historyJSON struct {
-	ID     string      `json:"id"`
-	Sound  bool        `json:"sound"` // the record is, behind From
-	Events []eventJSON `json:"events"`
-	From   uint64      `json:"from,omitzero"` // the events before this one were not verified
-
-	Verdict verdict.Verdict `json:"verdict"` // on the audit log
+	ID      string          `json:"id"`
+	Sound   bool            `json:"sound"` // the record is, behind From
+	Events  []eventJSON     `json:"events"`
+	Verdict verdict.Verdict `json:"verdict"`       // on the audit log
+	From    uint64          `json:"from,omitzero"` // the events before this one were not verified
 }
 
 type eventJSON struct {

@@ -8,6 +8,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/audit/reader"
+	"pim-ssh/broker/audit/verdict"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -49,7 +50,7 @@ func TestGrantsShowEveryColumnAtAnyWidth(t *testing.T) {
 		60:  {"g-k7q2", "alice", "dba", "db1", "root", "12:00 CET", "13:00 CET", "bob", "INC-42", "replica lag", "expired"},
 	} {
 		env, out := inBerlin(term.Options{Columns: columns})
-		printGrants(env, []*summary.Access{grant})
+		printGrants(env, []reader.Grant{{Access: grant, Verdict: verdict.Of()}})
 		checkShown(t, out.String(), columns, want...)
 	}
 	env, _ := inBerlin(term.Options{})

@@ -6,12 +6,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker/audit/reader"
+	"pim-ssh/broker/audit/verdict"
 	"pim-ssh/cmd/pim-ssh/cli"
-	"pim-ssh/cmd/pim-ssh/term"
 )
 
 func verifyCommand(env *cli.Env, dir *string) *cobra.Command {
-	var withoutArchive bool
+	var withoutArchive, requireComplete bool
 	cmd := &cobra.Command{
 		Use:   "verify",
 		Short: "verify the whole audit log, and report the first problem",
@@ -31,23 +31,28 @@ an archive, it is verified first, and every altered, truncated or missing file i
 			if err != nil {
 				return err
 			}
-			return logs.Verify(cmd.Context(), withoutArchive, func(r reader.Result) error { return printResult(env, r) })
+			all := verdict.Of()
+			if err := logs.Verify(cmd.Context(), withoutArchive, func(r reader.Result) error {
+				all = reader.Join(all, r.Verdict)
+				return printResult(env, r)
+			}); err != nil {
+				return err
+			}
+			if all.State != verdict.Verified {
+				TellVerdict(env, all, "no problem was found, but not everything could be checked", "--json lists them all")
+			}
+			return VerdictError(all, requireComplete)
 		},
 	}
 	cmd.Flags().BoolVar(&withoutArchive, "without-archive", false, "verify only the events on the brokers, starting "+
 		"from the archive snapshot that an operator signed")
+	AddRequireCompleteFlag(cmd, &requireComplete)
 	return cmd
 }
 
-// The verdicts on an audit log or an archive.
-var (
-	verifiedWord = term.Cell{Text: "verified", Tone: term.Good}
-	failedWord   = term.Cell{Text: "FAILED", Tone: term.Danger}
-)
-
 func printResult(env *cli.Env, v reader.Result) error {
 	if v.IsArchive && !env.JSON() && v.Sound {
-		env.Term.Result("%s: %s: %d events in %s", v.Record, verifiedWord, v.Events, cli.Count(v.Periods, "period"))
+		env.Term.Result("%s: %s: %d events in %s", v.Record, VerdictWord(verdict.Verified), v.Events, cli.Count(v.Periods, "period"))
 		return nil
 	}
 	if !v.IsArchive { // the results for the brokers repeat these
@@ -61,7 +66,7 @@ func printResult(env *cli.Env, v reader.Result) error {
 		if v.From > 0 {
 			part = fmt.Sprintf(" from event %d onwards (earlier events were not checked)", v.From)
 		}
-		env.Term.Result("%s: %s%s: %d events, root %s, signed by %s", v.Record, verifiedWord, part, v.Events, v.Root, v.SignedBy)
+		env.Term.Result("%s: %s%s: %d events, root %s, signed by %s", v.Record, VerdictWord(verdict.Verified), part, v.Events, v.Root, v.SignedBy)
 		messages := cli.Count(int(v.Statements), "signed message") + " verified"
 		if v.ByPasskey > 0 {
 			messages += fmt.Sprintf(", %d by passkey", v.ByPasskey)
@@ -76,7 +81,7 @@ func printResult(env *cli.Env, v reader.Result) error {
 		}
 		return nil
 	}
-	env.Term.Result("%s: %s", v.Record, failedWord)
+	env.Term.Result("%s: %s", v.Record, VerdictWord(verdict.Failed))
 	return nil
 }
 

@@ -14,6 +14,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/audit/reader"
+	"pim-ssh/broker/audit/verdict"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/audit"
@@ -25,6 +26,7 @@ const (
 	// recordTimeout is how long years of the record, or a huge recording, may take.
 	recordTimeout = 15 * time.Minute
 	grantsPerPage = 100
+	maxReasons    = 5
 	defaultPeriod = "30d"
 )
 
@@ -77,22 +79,33 @@ func (f grantFilter) query() url.Values {
 }
 
 // find returns the grants and entries that fit, oldest first.
-func (f grantFilter) find(ctx context.Context, c *cli.Connection) (*reader.Selection, []*summary.Access, error) {
+func (f grantFilter) find(ctx context.Context, c *cli.Connection) (*reader.Selection, reader.Answer, error) {
 	s, err := audit.Filters(f.Since, f.Until, f.Person, f.Host, f.Role).Selection(c.Env)
 	if err != nil {
-		return nil, nil, err
+		return nil, reader.Answer{}, err
 	}
 	if _, err := statement.ParseAccount(f.Account); err != nil && f.Account != "" {
-		return nil, nil, cli.Usage("root", "account: %v", err)
+		return nil, reader.Answer{}, cli.Usage("root", "account: %v", err)
 	}
 	if err := audit.OpenWith(ctx, c, s); err != nil {
-		return nil, nil, err
+		return nil, reader.Answer{}, err
 	}
-	found, err := s.Grants()
-	if f.Account != "" {
-		found = audit.KeepAccount(c.Term, found, statement.Account(f.Account))
-	}
-	return s, found, err
+	answer, err := s.Answer(ctx, audit.KeepAccount(c.Term, statement.Account(f.Account)))
+	return s, answer, err
+}
+
+// shownVerdict is a verdict as a page shows it.
+type shownVerdict struct {
+	State   verdict.State
+	Basis   string
+	Reasons []string
+	Omitted int
+}
+
+func newShownVerdict(s *reader.Selection, v verdict.Verdict) shownVerdict {
+	lines := audit.ReasonLines(v)
+	shown := min(len(lines), maxReasons)
+	return shownVerdict{v.State, audit.DescribeBasis(s.Basis()), lines[:shown], len(lines) - shown}
 }
 
 // pager leads through a list that is longer than a page.
@@ -133,19 +146,18 @@ type recordPage struct {
 	Rows    []recordRow
 	Pager   pager
 	CSV     string
-	Broker  string
-	Events  uint64
+	Verdict shownVerdict
 }
 
 // recordRow is a grant or entry in words.
 type recordRow struct {
-	*summary.Access
+	reader.Grant
 	Short, Who, Where, As, ApprovedBy string
 }
 
-func newRecordRow(a *summary.Access) recordRow {
-	row := recordRow{Access: a, Short: a.ID, Who: summary.Join(a.People(), ", "), Where: summary.Some(a.Scope(), ", "),
-		As: strings.Join(audit.AccountsOf(a), ", "), ApprovedBy: summary.Join(a.Approvers, ", ")}
+func newRecordRow(a reader.Grant) recordRow {
+	row := recordRow{Grant: a, Short: a.ID, Who: summary.Join(a.People(), ", "), Where: summary.Some(a.Scope(), ", "),
+		As: strings.Join(audit.AccountsOf(a.Access), ", "), ApprovedBy: summary.Join(a.Approvers, ", ")}
 	if a.Kind == summary.ByGrant {
 		row.Short = cli.ShortID(a.ID)
 	}
@@ -159,7 +171,7 @@ func (r recordRow) NeedsALook() bool {
 
 func readRecord(ctx context.Context, c *cli.Connection, query url.Values) (content, error) {
 	p := recordPage{Filter: grantFilterOf(query)}
-	s, found, err := p.Filter.find(ctx, c)
+	s, answer, err := p.Filter.find(ctx, c)
 	if kind := broker.KindOf(err); kind == broker.Invalid || kind == broker.Missing {
 		p.Problem = problemOf(err)
 		return content{"Audit log", "record", p}, nil
@@ -167,13 +179,14 @@ func readRecord(ctx context.Context, c *cli.Connection, query url.Values) (conte
 	if err != nil {
 		return content{}, err
 	}
+	found := answer.Grants
 	slices.Reverse(found)
 	skip := min(skipOf(query), max(len(found)-1, 0))
 	for _, a := range found[skip:min(skip+grantsPerPage, len(found))] {
 		p.Rows = append(p.Rows, newRecordRow(a))
 	}
 	p.Pager = newPager("record", p.Filter.query(), skip, len(p.Rows), grantsPerPage, len(found))
-	p.CSV, p.Broker, p.Events = "record.csv?"+p.Filter.query().Encode(), strings.Join(s.Basis().Brokers, ", "), s.Basis().Size
+	p.CSV, p.Verdict = "record.csv?"+p.Filter.query().Encode(), newShownVerdict(s, answer.Verdict)
 	return content{"Audit log", "record", p}, nil
 }
 
@@ -183,11 +196,14 @@ func (a *auditViews) saveGrants(w http.ResponseWriter, r *http.Request) {
 	defer cancel()
 	var file bytes.Buffer
 	warnings, err := a.reader.use(ctx, func(c *cli.Connection) error {
-		_, found, err := grantFilterOf(r.URL.Query()).find(ctx, c)
+		_, answer, err := grantFilterOf(r.URL.Query()).find(ctx, c)
 		if err != nil {
 			return err
 		}
-		return audit.WriteGrantsCSV(&file, found)
+		if answer.Verdict.State != verdict.Verified {
+			audit.TellVerdict(c.Env, answer.Verdict, "the list of grants", "pim-ssh audit grants --json")
+		}
+		return audit.WriteGrantsCSV(&file, answer.Grants)
 	})
 	for _, warning := range warnings { // a file has no place for them
 		a.reader.terminal.Warn("grants.csv: %s", warning)

@@ -23,6 +23,7 @@ const (
 
 type recordedGrantPage struct {
 	recordRow
+	Shown      shownVerdict
 	Card       term.Card
 	Unverified string // why the request and its approvals prove no grant here
 	Anchored   []anchored
@@ -53,11 +54,12 @@ func readRecordedGrant(ctx context.Context, c *cli.Connection, query url.Values)
 	if err != nil {
 		return content{}, err
 	}
-	found, err := s.Grants()
+	answer, err := s.Answer(ctx, nil)
 	if err != nil {
 		return content{}, err
 	}
-	p := recordedGrantPage{recordRow: newRecordRow(found[len(found)-1])}
+	found := answer.Grants[len(answer.Grants)-1]
+	p := recordedGrantPage{recordRow: newRecordRow(found), Shown: newShownVerdict(s, found.Verdict)}
 	var dossier broker.Dossier
 	skip, all := skipOf(query), 0
 	err = s.Each(func(e event.Event, row summary.Event) error {

@@ -11,9 +11,11 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/audit/evidence"
+	"pim-ssh/broker/audit/verdict"
 	"pim-ssh/broker/recording/verify"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
+	"pim-ssh/cmd/pim-ssh/audit"
 	"pim-ssh/cmd/pim-ssh/audit/play"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/term"
@@ -37,7 +39,12 @@ type damageJSON struct {
 	Intact bool             `json:"intact"`
 	Sound  bool             `json:"sound"`
 	Files  []evidence.Fault `json:"files"`
+
+	Verdict verdict.Verdict `json:"verdict"`
 }
+
+// notIntact is the reason for a file that was altered, removed or added.
+const notIntact verdict.Code = "not-intact"
 
 func addDeployment(cmd *cobra.Command, id *string) {
 	cmd.Flags().StringVar(id, "deployment", "", "the deployment's `ID`; get it from a steward, not from the folder")
@@ -45,6 +52,7 @@ func addDeployment(cmd *cobra.Command, id *string) {
 
 func verifyCommand(env *cli.Env) *cobra.Command {
 	var id string
+	var requireComplete bool
 	cmd := &cobra.Command{
 		Use:   "verify FOLDER --deployment ID",
 		Short: "verify an evidence folder offline, without any key",
@@ -57,10 +65,11 @@ pim-ssh account whoami shows the ID), never from the folder or from the person w
 		Example: "  " + verifyExample,
 		Args:    cli.OneArg("FOLDER", verifyExample),
 		RunE: func(_ *cobra.Command, args []string) error {
-			return withFolder(env, args[0], id, func(f *evidence.Folder) error { return tellVerdict(env, f.Verdict()) })
+			return withFolder(env, args[0], id, func(f *evidence.Folder) error { return tellVerdict(env, f.Verdict(), requireComplete) })
 		},
 	}
 	addDeployment(cmd, &id)
+	audit.AddRequireCompleteFlag(cmd, &requireComplete)
 	return cmd
 }
 
@@ -91,7 +100,12 @@ func withFolder(env *cli.Env, dir, id string, use func(*evidence.Folder) error) 
 
 func tellDamage(env *cli.Env, dir string, damage *evidence.Damage) error {
 	if env.JSON() {
-		if err := env.Term.JSON(damageJSON{Files: damage.Faults}); err != nil {
+		var reasons []verdict.Reason
+		for _, fault := range damage.Faults {
+			reasons = append(reasons, verdict.Reason{State: verdict.Failed, Code: notIntact, Text: fault.File + ": " + fault.Why})
+		}
+		failed := verdict.Verdict{State: verdict.Failed, Reasons: reasons}
+		if err := env.Term.JSON(damageJSON{Files: damage.Faults, Verdict: failed}); err != nil {
 			return err
 		}
 	}
@@ -106,16 +120,17 @@ func tellDamage(env *cli.Env, dir string, damage *evidence.Damage) error {
 		"NOT INTACT: %s proves nothing: %s failed verification", dir, cli.Count(len(damage.Faults), "file"))
 }
 
-func tellVerdict(env *cli.Env, v evidence.Verdict) error {
+func tellVerdict(env *cli.Env, v evidence.Verdict, requireComplete bool) error {
 	if !env.JSON() {
 		tellSentences(env, v)
 	} else if err := env.Term.JSON(verdictJSON{Intact: true, Verdict: v}); err != nil {
 		return err
 	}
 	if !v.Sound {
-		return cli.Invalid("", "FAILED: the folder is unchanged since %s wrote it, but its contents show faults", v.Auditor)
+		return cli.Invalid("", "%s: the folder is unchanged since %s wrote it, but its contents show faults",
+			audit.VerdictWord(v.Verdict.State).Text, v.Auditor)
 	}
-	return nil
+	return audit.VerdictError(v.Verdict, requireComplete)
 }
 
 func tellSentences(env *cli.Env, v evidence.Verdict) {
@@ -150,16 +165,16 @@ func tellSentences(env *cli.Env, v evidence.Verdict) {
 	if more := len(v.Unverified) - 10; more > 0 {
 		t.Result("  and %d more; use --json to list them all", more)
 	}
-	switch {
-	case v.Sound && slices.ContainsFunc(v.Accesses, wasRunning):
-		t.Result("\n%s, but written before the access ended: %s", term.Cell{Text: "verified so far", Tone: term.Waiting}, counted(v))
-	case v.Sound:
-		t.Result("\n%s: %s", term.Cell{Text: "verified", Tone: term.Good}, counted(v))
+	if len(v.Missing) > 0 {
+		t.Result("\nWhat may be missing from the audit log:")
 	}
-}
-
-func wasRunning(a evidence.AccessVerdict) bool {
-	return slices.ContainsFunc(a.Findings, func(r verify.Remark) bool { return r.Kind == verify.Running })
+	for _, r := range v.Missing {
+		t.Result("  - %s", r.Text)
+	}
+	t.Result("\n%s: %s", audit.VerdictWord(v.Verdict.State), counted(v))
+	if v.Verdict.State == verdict.Incomplete {
+		t.WarnSome(audit.ReasonLines(v.Verdict), "use --json to list them all")
+	}
 }
 
 func asked(q evidence.Question) string {
@@ -200,7 +215,9 @@ func playCommand(env *cli.Env) *cobra.Command {
 					return err
 				}
 				env.Term.Info("the folder is intact; pim-ssh audit evidence verify lists what it cannot prove")
-				return show(cmd.Context(), play.NewShow(env, o), accesses)
+				s := play.NewShow(env, o)
+				s.AddReasons(f.Missing()...)
+				return show(cmd.Context(), s, accesses)
 			})
 		},
 	}

@@ -5,12 +5,15 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker/audit/evidence"
 	"pim-ssh/broker/audit/reader"
+	"pim-ssh/broker/audit/verdict"
+	"pim-ssh/broker/hostverify"
 	"pim-ssh/cmd/pim-ssh/audit"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
@@ -21,7 +24,7 @@ const example = "pim-ssh audit evidence g-k7q2 --out INC-42"
 func Command(env *cli.Env) *cobra.Command {
 	var selection audit.SelectionFlags
 	var dir string
-	var allReports bool
+	var allReports, requireComplete bool
 	cmd := &cobra.Command{
 		Use:   "evidence [GRANT] --out FOLDER",
 		Short: "export evidence of a grant or a period for an external auditor",
@@ -49,7 +52,7 @@ grants.`,
 				return cli.Usage(example, "specify the new folder with --out")
 			}
 			if err = evidence.CheckAbsent(dir); err == nil {
-				err = write(cmd.Context(), env, s, dir, allReports)
+				err = write(cmd.Context(), env, s, dir, allReports, requireComplete)
 			}
 			if errors.Is(err, fs.ErrExist) {
 				return cli.Invalid("specify a new folder with --out", "%s already exists, and evidence never overwrites anything", dir)
@@ -62,11 +65,12 @@ grants.`,
 	cli.OutFlag(cmd, env, &dir, "write the evidence to this new `FOLDER`")
 	cmd.Flags().BoolVar(&allReports, "all-reports", false,
 		"include the hosts' reports about other users in that time, to prove that no report is missing")
+	audit.AddRequireCompleteFlag(cmd, &requireComplete)
 	cmd.AddCommand(verifyCommand(env), playCommand(env))
 	return cmd
 }
 
-func write(ctx context.Context, env *cli.Env, s *reader.Selection, dir string, allReports bool) error {
+func write(ctx context.Context, env *cli.Env, s *reader.Selection, dir string, allReports, requireComplete bool) error {
 	if _, err := audit.Open(ctx, env, "", s); err != nil {
 		return err
 	}
@@ -74,24 +78,18 @@ func write(ctx context.Context, env *cli.Env, s *reader.Selection, dir string, a
 	if err != nil {
 		return err
 	}
-	return tellWritten(env, dir, v, allReports)
+	if err := tellWritten(env, dir, v, allReports); err != nil || !requireComplete { // evidence of a fault is evidence
+		return err
+	}
+	return audit.VerdictError(v.Verdict, true)
 }
 
-// tellWritten succeeds with faults too: evidence of a fault is evidence.
 func tellWritten(env *cli.Env, dir string, v evidence.Verdict, allReports bool) error {
-	var faults, unfinished []string
-	for _, a := range v.Accesses {
-		if wasRunning(a) {
-			unfinished = append(unfinished, fmt.Sprintf("more events of %s may arrive: write a new folder later", a.ID))
-		}
-		for _, r := range a.Findings {
-			if r.Kind.IsFault() {
-				faults = append(faults, fmt.Sprintf("verification will show a fault in %s: %s", a.ID, r.Text))
-			}
-		}
-	}
 	command := fmt.Sprintf("pim-ssh audit evidence verify %s --deployment %s", dir, v.Deployment)
-	env.Term.WarnSome(append(faults, unfinished...), command)
+	audit.TellVerdict(env, v.Verdict, counted(v), command)
+	if slices.ContainsFunc(v.Verdict.Reasons, func(r verdict.Reason) bool { return r.Code == hostverify.Running }) {
+		env.Term.Warn("more events may arrive: write a new folder later")
+	}
 	if env.JSON() {
 		return env.Term.JSON(verdictJSON{Intact: true, Verdict: v})
 	}

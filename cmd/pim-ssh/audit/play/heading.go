@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"pim-ssh/broker/audit/verdict"
 	"pim-ssh/broker/recording"
 	"pim-ssh/broker/recording/verify"
 	"pim-ssh/broker/statement"
@@ -30,6 +31,8 @@ type heading struct {
 
 	isOpened   bool   // Begin was read
 	asRecorded string // the command in Begin; the record quotes that of a sudo run in another way, and cuts it
+
+	Verdict verdict.Verdict `json:"verdict,omitzero"` // once the recording has been read
 }
 
 func newHeading(a *verify.Access, rec *verify.Recording) *heading {

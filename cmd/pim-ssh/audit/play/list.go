@@ -3,9 +3,11 @@ package play
 import (
 	"context"
 
+	"pim-ssh/broker/audit/verdict"
 	"pim-ssh/broker/recording"
 	"pim-ssh/broker/recording/verify"
 	"pim-ssh/broker/text"
+	"pim-ssh/cmd/pim-ssh/audit"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/term"
 )
@@ -40,22 +42,18 @@ func (v *listView) end(s state) error {
 		account.Tone = term.Danger
 	}
 	row := term.Cells(shortID(h.Recording), shortGrant(h.Grant), h.Person, string(h.Host), h.Session)
-	v.rows = append(v.rows, append(row, account, term.Cell{Text: v.env.Instant(h.Began)}, term.Cell{Text: lasted}, s.cell(),
+	v.rows = append(v.rows, append(row, account, term.Cell{Text: v.env.Instant(h.Began)}, term.Cell{Text: lasted}, s.cell(h.Verdict.State),
 		term.Cell{Text: text.Shorten(h.what(), 200)}))
 	return nil
 }
 
-// cell keeps the released word for a pipe.
-func (s state) cell() term.Cell {
-	switch s {
-	case sound:
-		return term.Cell{Text: string(s), OnTerminal: "verified", Tone: term.Good}
-	case notSound:
-		return term.Cell{Text: string(s), OnTerminal: "FAILED", Tone: term.Danger}
-	case running:
-		return term.Cell{Text: string(s), Tone: term.Waiting}
+// cell shows the verdict on a terminal, and keeps the released word for a pipe.
+func (s state) cell(v verdict.State) term.Cell {
+	word := audit.VerdictWord(v)
+	if s == running || s == expired {
+		word.Text += " (" + string(s) + ")"
 	}
-	return term.Cell{Text: string(s), Tone: term.Faint}
+	return term.Cell{Text: string(s), OnTerminal: word.Text, Tone: word.Tone}
 }
 
 func (v *listView) close() error {

@@ -11,6 +11,7 @@ import (
 
 	"pim-ssh/broker/recording/verify"
 	"pim-ssh/broker/summary"
+	"pim-ssh/cmd/pim-ssh/audit"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
@@ -25,6 +26,7 @@ type Options struct {
 	Search           string
 	Speed            float64 // 0: as recorded
 	Idle             time.Duration
+	RequireComplete  bool
 
 	identityFiles []string
 	question      summary.Question
@@ -43,6 +45,7 @@ func (o *Options) AddFlags(cmd *cobra.Command) {
 	flags.StringVar(&o.Search, "search", "", "list the lines that contain this `TEXT`, ignoring case")
 	flags.Float64Var(&o.Speed, "speed", 1, "multiply the playback speed by this `FACTOR`")
 	flags.DurationVar(&o.Idle, "idle", 2*time.Second, "shorten pauses to this `DURATION`")
+	audit.AddRequireCompleteFlag(cmd, &o.RequireComplete)
 }
 
 // Prepare checks the flags and reads the keys. Of the question, the period and the ID count.

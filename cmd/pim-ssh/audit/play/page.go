@@ -11,6 +11,7 @@ import (
 	"filippo.io/age"
 
 	"pim-ssh/broker/audit/reader"
+	"pim-ssh/broker/audit/verdict"
 	"pim-ssh/broker/recording"
 	"pim-ssh/broker/recording/verify"
 	"pim-ssh/broker/statement"
@@ -61,6 +62,7 @@ type Listed struct {
 	Account      statement.Account
 	Began, Until statement.Time
 	What, State  string
+	Verdict      verdict.State
 }
 
 // Frame is how the terminal differs from the frame before it.
@@ -245,7 +247,7 @@ func (v *pageView) end(s state) error {
 	}
 	if h := v.heading; len(v.Recordings) < maxRecordings {
 		v.Recordings = append(v.Recordings, Listed{h.Recording, h.Host, h.Person, h.Session, h.Account, h.Began, h.Until,
-			h.what(), string(s)})
+			h.what(), string(s), h.Verdict.State})
 	} else {
 		v.Unlisted++
 	}

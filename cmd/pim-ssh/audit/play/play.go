@@ -81,7 +81,8 @@ func find(ctx context.Context, s *reader.Selection) (*reader.Recordings, []*summ
 }
 
 func (s *Show) all(ctx context.Context, recordings *reader.Recordings, accesses []*summary.Access) error {
-	skipped, err := recordings.Each(ctx, accesses, func(a *verify.Access) error { return s.Access(ctx, a, recordings.Stores) })
+	skipped, rest, err := recordings.Each(ctx, accesses, func(a *verify.Access) error { return s.Access(ctx, a, recordings.Stores) })
 	s.NotRecorded += skipped
+	s.AddReasons(rest.Reasons...)
 	return err
 }

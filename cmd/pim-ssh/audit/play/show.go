@@ -6,9 +6,14 @@ import (
 	"fmt"
 	"strings"
 
+	"pim-ssh/broker"
+	"pim-ssh/broker/audit/verdict"
+	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/recording"
 	"pim-ssh/broker/recording/verify"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+	"pim-ssh/cmd/pim-ssh/audit"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/term"
 )
@@ -25,7 +30,8 @@ type view interface {
 	close() error
 }
 
-// state is the verdict on one recording, or on all.
+// state is the released summary of one recording, or of all. It determines the exit code. A verdict also tells what is
+// missing from what is forged.
 type state string
 
 const (
@@ -58,6 +64,8 @@ type verdictJSON struct {
 	Pieces      uint64 `json:"pieces"`
 	Faults      int    `json:"faults"`
 	NotRecorded int    `json:"not_recorded"` // grants and entries that the policy did not record
+
+	Verdict verdict.Verdict `json:"verdict"`
 }
 
 type remarkJSON struct {
@@ -82,7 +90,7 @@ type Show struct {
 
 // NewShow returns the show that the options ask for. Call Access for each grant or entry, then Finish.
 func NewShow(env *cli.Env, o Options) *Show {
-	s := &Show{env: env, options: o, verdictJSON: verdictJSON{Type: "verdict", State: sound}}
+	s := &Show{env: env, options: o, verdictJSON: verdictJSON{Type: "verdict", State: sound, Verdict: verdict.Of()}}
 	switch {
 	case o.List:
 		s.view = &listView{env: env}
@@ -102,10 +110,16 @@ func NewShow(env *cli.Env, o Options) *Show {
 func (s *Show) Access(ctx context.Context, a *verify.Access, stores Stores) error {
 	if !a.IsRecorded() && len(a.Recordings) == 0 {
 		s.NotRecorded++
+		s.AddReasons(a.Verdict().Reasons...) // a missing report could be that of a recorded sudo run
 		return nil
 	}
 	if a.IsByLabel() {
 		s.byLabel++
+	}
+	for _, r := range a.Verdict().Reasons {
+		if r.Code == hostverify.HostsUnknown { // the only reason that has no remark
+			s.AddReasons(r)
+		}
 	}
 	sessions := map[string]bool{"": true, s.options.Recording: true} // whose remarks count with --recording
 	for _, rec := range a.Recordings {
@@ -129,7 +143,7 @@ func (s *Show) Access(ctx context.Context, a *verify.Access, stores Stores) erro
 }
 
 func (s *Show) recording(ctx context.Context, a *verify.Access, rec *verify.Recording, stores []verify.Store) error {
-	h, verdict := newHeading(a, rec), sound
+	h, summed, own := newHeading(a, rec), sound, verdict.Of()
 	var early []verify.Remark // those before the first piece wait for the heading, which that piece completes
 	hasBegun := false
 	begin := func() error {
@@ -145,7 +159,7 @@ func (s *Show) recording(ctx context.Context, a *verify.Access, rec *verify.Reco
 			return context.Cause(ctx)
 		}
 		if r := step.Remark; r != nil {
-			if verdict = verdict.with(*r); !hasBegun {
+			if summed, own = summed.with(*r), own.And(verdictOn(a, *r)); !hasBegun {
 				early = append(early, *r)
 				return nil
 			}
@@ -168,11 +182,49 @@ func (s *Show) recording(ctx context.Context, a *verify.Access, rec *verify.Reco
 	if s.Recordings, s.Pieces = s.Recordings+1, s.Pieces+result.Sound; err != nil {
 		return err
 	}
-	return s.view.end(verdict)
+	h.Verdict = own
+	return s.view.end(summed)
+}
+
+// verdictOn returns what one remark means for the verdict.
+func verdictOn(a *verify.Access, r verify.Remark) verdict.Verdict {
+	reason, counts := r.Reason()
+	if !counts {
+		return verdict.Of()
+	}
+	if !summary.IsEntry(a.ID) {
+		reason.Grant = broker.GrantID(a.ID)
+	}
+	return verdict.Of(reason)
+}
+
+// add is Verdict.And without copying the reasons each time.
+func (s *Show) add(v verdict.Verdict) {
+	s.Verdict.State = verdict.Verdict{State: s.Verdict.State}.And(verdict.Verdict{State: v.State}).State
+	s.Verdict.Reasons = append(s.Verdict.Reasons, v.Reasons...)
+}
+
+// AddReasons adds reasons that are about no recording that is shown, such as those about the log itself.
+func (s *Show) AddReasons(reasons ...verdict.Reason) {
+	for _, r := range reasons {
+		v, label := verdict.Of(r), "note"
+		if s.add(v); r.State == verdict.Failed {
+			s.State, s.Faults, label = notSound, s.Faults+1, "FAULT"
+		}
+		switch {
+		case s.options.Search != "" && r.Code == hostverify.Running:
+			s.folded++
+		case len(s.repeated) < maxRepeated || r.State == verdict.Failed && s.Faults <= maxRepeated:
+			s.repeated = append(s.repeated, label+": "+audit.ReasonLines(v)[0])
+		default:
+			s.omitted++
+		}
+	}
 }
 
 // note counts a remark for the verdict.
 func (s *Show) note(a *verify.Access, r verify.Remark) error {
+	s.add(verdictOn(a, r))
 	if s.State = s.State.with(r); r.Kind.IsFault() {
 		s.Faults++
 	}
@@ -242,16 +294,17 @@ func (s *Show) Finish(failed error) error {
 	case v.Err != nil:
 	case v.IsSound:
 		s.env.Term.Info("%s%s%s", ownLine, term.Strong(soundWord), strings.TrimPrefix(v.Text, soundWord))
-	case s.State == sound:
+	case v.State == verdict.Verified:
 		s.env.Term.Info("%s%s", ownLine, v.Text)
 	default:
 		s.env.Term.Warn("%s%s", ownLine, v.Text)
 	}
-	return v.Err
+	return cmp.Or(v.Err, audit.VerdictError(s.Verdict, s.options.RequireComplete))
 }
 
 // Verdict is what play says at its end.
 type Verdict struct {
+	State   verdict.State
 	IsSound bool   // there are recordings, and all are whole, kept and without a fault
 	Text    string // "" with an Err
 	Err     error  // there is a fault, or nothing to show
@@ -263,7 +316,7 @@ type Verdict struct {
 const soundWord = "verified:"
 
 func (s *Show) judge() Verdict {
-	id, v := s.options.question.ID, Verdict{Remarks: s.repeated, Omitted: s.omitted}
+	id, v := s.options.question.ID, Verdict{State: s.Verdict.State, Remarks: s.repeated, Omitted: s.omitted}
 	counted := fmt.Sprintf("%s, %s", cli.Count(s.Recordings, "recording"), cli.Count(int(s.Pieces), "chunk"))
 	if s.NotRecorded > 0 && (id == "" || s.Recordings > 0) {
 		v.Notes = append(v.Notes, fmt.Sprintf("note: the policy did not require recording for %d of the grants and "+
@@ -282,15 +335,18 @@ func (s *Show) judge() Verdict {
 		if s.locked.faults > 0 {
 			v.Notes = append(v.Notes, s.locked.sentence(s.Pieces))
 		}
-		v.Err = cli.Invalid("pim-ssh(1) explains each fault under pim-ssh audit play", "FAILED: %s in %s", cli.Count(s.Faults, "fault"), counted)
+		v.Err = cli.Invalid("pim-ssh(1) explains each fault under pim-ssh audit play", "%s: %s in %s",
+			audit.VerdictWord(v.State).Text, cli.Count(s.Faults, "fault"), counted)
 	case s.Recordings == 0 && s.options.Recording != "":
 		v.Err = cli.Missing("--list instead of --recording", "no such recording: %s", s.options.Recording)
 	case s.NotRecorded > 0 && s.Recordings == 0 && id != "":
 		v.Err = cli.Missing("pim-ssh audit show "+id, "%s has no recordings: the policy at that time did not require any", id)
 	case s.State == running:
-		v.Text = "verified so far, but not finished: " + counted
+		v.Text = "incomplete: verified so far, but not finished: " + counted
 	case s.State == expired:
-		v.Text = "verified, except for what has expired: " + counted
+		v.Text = "incomplete: some chunks have expired; the rest is verified: " + counted
+	case v.State != verdict.Verified:
+		v.Text = "incomplete: sessions may be missing; what is here is verified: " + counted
 	case s.Recordings == 0:
 		v.Text = "no recordings"
 	default:

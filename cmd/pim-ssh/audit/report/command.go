@@ -17,6 +17,7 @@ import (
 // Command is pim-ssh audit report.
 func Command(env *cli.Env) *cobra.Command {
 	var name, dir, file string
+	var requireComplete bool
 	cmd := &cobra.Command{
 		Use:   "report",
 		Short: "write a monthly report of privileged access as an HTML page",
@@ -28,13 +29,18 @@ func Command(env *cli.Env) *cobra.Command {
 			if err != nil || start.After(env.Now()) || start.Unix() <= 0 {
 				return cli.Usage("use a month such as 2026-12", "%q is not the current month or an earlier one", name)
 			}
-			return writeReport(cmd.Context(), env, newMonth(start), dir, cmp.Or(file, start.Format("report-2006-01.html")))
+			m := newMonth(start)
+			if err := writeReport(cmd.Context(), env, m, dir, cmp.Or(file, start.Format("report-2006-01.html"))); err != nil {
+				return err
+			}
+			return audit.VerdictError(m.Verdict, requireComplete)
 		},
 	}
 	cmd.Flags().StringVar(&name, "month", "", "the `MONTH` in UTC, such as 2026-12 (default: the current month)")
 	cmd.Flags().StringVar(&dir, "dir", "", "read a copy of a broker's audit log in this `DIRECTORY` instead of "+
 		"contacting brokers")
 	audit.AddArchiveFlag(cmd, env)
+	audit.AddRequireCompleteFlag(cmd, &requireComplete)
 	cli.OutFlag(cmd, env, &file, "write the report to `FILE` (default: report-MONTH.html)")
 	return cmd
 }
@@ -53,9 +59,14 @@ func writeReport(ctx context.Context, env *cli.Env, m *month, dir, file string) 
 		return cli.Missing("choose another --month", "the audit log has no events in %s", m.Name())
 	}
 	events.Since = m.since
-	if m.Accesses, err = events.Grants(); err != nil {
+	answer, err := events.Answer(ctx, nil)
+	if err != nil {
 		return err
 	}
+	for _, g := range answer.Grants {
+		m.Accesses = append(m.Accesses, g.Access)
+	}
+	m.Verdict, m.Basis = answer.Verdict, audit.DescribeBasis(events.Basis())
 	var text bytes.Buffer
 	if err := m.render(&text, events.Basis().LogHead); err != nil {
 		return err
@@ -63,8 +74,9 @@ func writeReport(ctx context.Context, env *cli.Env, m *month, dir, file string) 
 	if err := cli.WriteFile(file, text.Bytes(), 0o600); err != nil {
 		return err
 	}
+	audit.TellVerdict(env, m.Verdict, "the report on "+m.Name(), "--json lists them all")
 	if env.JSON() {
-		return env.Term.JSON(map[string]any{"file": file, "events": m.Events})
+		return env.Term.JSON(map[string]any{"file": file, "events": m.Events, "verdict": m.Verdict})
 	}
 	env.Term.Result("%s", file)
 	return nil

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/audit/verdict"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/hostprivileges"
 	"pim-ssh/broker/policy"
@@ -31,6 +32,8 @@ type month struct {
 	Reviews     []*incident
 	Revisions   []revision
 	Accesses    []*summary.Access // that were open in the month
+	Verdict     verdict.Verdict
+	Basis       string
 
 	roles      map[statement.RoleName]*roleCounts
 	requests   map[broker.RequestID]summary.Event // until their grant opens

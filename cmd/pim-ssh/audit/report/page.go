@@ -3,6 +3,7 @@ package report
 import (
 	"cmp"
 	_ "embed"
+	"fmt"
 	"html/template"
 	"io"
 	"maps"
@@ -12,6 +13,7 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 	"pim-ssh/broker/text"
+	"pim-ssh/cmd/pim-ssh/audit"
 )
 
 //go:embed report.html
@@ -169,4 +171,13 @@ func (r *roleCounts) Wait(percentile int) statement.Seconds {
 	}
 	slices.Sort(r.waits)
 	return r.waits[(len(r.waits)*percentile+99)/100-1]
+}
+
+// Reasons returns the first reasons for the verdict.
+func (p *page) Reasons() []string {
+	lines := audit.ReasonLines(p.Verdict)
+	if len(lines) > maxIncidents {
+		lines = append(lines[:maxIncidents], fmt.Sprintf("and %d more", len(lines)-maxIncidents))
+	}
+	return lines
 }

@@ -1,0 +1,279 @@
+package reader
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"math"
+	"slices"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/recording/verify"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+)
+
+// gatherer finds the events that package verify needs to judge grants and sessions. It believes none of them: an event
+// that it fails to find can only make a verdict incomplete.
+type gatherer struct {
+	record  *Selection
+	members *membership
+	shared  verify.Input // what all grants have in common
+}
+
+func (s *Selection) newGatherer(ctx context.Context) (*gatherer, error) {
+	x := &gatherer{record: s, members: newMembership(s), shared: verify.Input{Host: s.Host, Now: s.logs.config.clock(), AllHosts: true}}
+	if err := x.learnHosts(ctx); err != nil {
+		s.logs.config.Warn("cannot list the current hosts to confirm their keys: %s", err)
+	}
+	x.shared.Chain = s.logs.config.Chain()
+	changes, err := s.providerKeys()
+	for _, e := range changes {
+		x.shared.Events = append(x.shared.Events, e)
+	}
+	return x, err
+}
+
+func (x *gatherer) learnHosts(ctx context.Context) error {
+	c := x.record.logs.client
+	if c == nil {
+		return nil
+	}
+	brokers, err := c.API(ctx)
+	if err != nil {
+		return err
+	}
+	shown, err := brokers.Hosts(ctx)
+	if err != nil {
+		return err
+	}
+	hosts, err := c.VerifyHosts(shown)
+	for _, host := range hosts {
+		x.shared.Known = append(x.shared.Known, host.Enrolment)
+	}
+	x.shared.Removals = shown.Removed
+	return err
+}
+
+// gathering is the events of some grants or sessions, as far as they were read.
+type gathering struct {
+	*gatherer
+	subjects []*subject
+	events   map[uint64]event.Event
+}
+
+// subject is one grant or session of a gathering.
+type subject struct {
+	*summary.Access
+	opened       broker.Grant                  // as brokers opened it; zero for a session
+	start, until statement.Time                // of its reports; with extensions
+	last         map[statement.HostName]uint64 // for each host to read, the index of its last report of this access
+	anchored     map[statement.RecordingID]bool
+}
+
+// begin reads the accesses' own events, and those of their extensions. The accesses include every extension that began
+// before searched.
+func (x *gatherer) begin(accesses []*summary.Access, searched statement.Time) (*gathering, error) {
+	g, owners := &gathering{gatherer: x, events: map[uint64]event.Event{}}, map[uint64]*subject{}
+	for _, e := range x.shared.Events {
+		g.events[e.Head().Index] = e
+	}
+	for _, a := range accesses {
+		one := &subject{Access: a, start: min(a.From, cmp.Or(a.EndedAt, a.From)), until: a.Until, // a grant can end before it begins
+			last: map[statement.HostName]uint64{}, anchored: map[statement.RecordingID]bool{}}
+		if a.Kind != summary.ByGrant {
+			one.until = cmp.Or(a.EndedAt, a.From.Add(2*statement.Day))
+		}
+		for _, host := range a.Hosts {
+			one.last[host] = 0
+		}
+		for _, index := range a.Events {
+			owners[index] = one
+		}
+		g.subjects = append(g.subjects, one)
+	}
+	for _, index := range slices.Sorted(maps.Keys(owners)) {
+		e, err := x.record.event(index)
+		if err != nil {
+			return nil, err
+		}
+		g.events[index] = e
+		owners[index].add(index, e)
+	}
+	return g, g.addExtensions(searched)
+}
+
+func (s *subject) add(index uint64, e event.Event) {
+	if opened, is := e.(*event.GrantOpened); is {
+		s.opened = opened.Grant
+	}
+	r := claimedReport(e)
+	if r.Host == "" {
+		return
+	}
+	s.last[r.Host], s.start = index, min(s.start, r.Created, e.Head().At)
+	for _, one := range r.Each() {
+		if one.Anchor != nil {
+			s.anchored[one.Anchor.ID] = true
+		}
+	}
+}
+
+// addExtensions adds the requests and decisions of the grants under which the subjects' sessions continued.
+func (g *gathering) addExtensions(searched statement.Time) error {
+	extensions, q := map[broker.GrantID][]*summary.Access{}, summary.Question{}
+	for _, s := range g.subjects {
+		extensions[s.Extends] = append(extensions[s.Extends], s.Access)
+	}
+	if len(g.subjects) == 1 {
+		q.Person, q.Role = g.subjects[0].Person, g.subjects[0].Role
+	}
+	for {
+		var until statement.Time
+		for _, s := range g.subjects {
+			if s.Kind != summary.ByGrant {
+				continue
+			}
+			if err := g.extend(s, extensions); err != nil {
+				return err
+			}
+			until = max(until, s.until)
+		}
+		if until <= searched {
+			return nil
+		}
+		q.Since, q.Until, searched = searched, until.Add(verify.Slack), until
+		others, err := g.record.ask(q).Grants()
+		if err != nil {
+			return err
+		}
+		for _, next := range others {
+			extensions[next.Extends] = append(extensions[next.Extends], next)
+		}
+	}
+}
+
+func (g *gathering) extend(s *subject, extensions map[broker.GrantID][]*summary.Access) error {
+	continued := []broker.GrantID{broker.GrantID(s.ID)}
+	for i := 0; i < len(continued); i++ {
+		for _, next := range extensions[continued[i]] {
+			if slices.Contains(continued, broker.GrantID(next.ID)) {
+				continue
+			}
+			continued, s.until = append(continued, broker.GrantID(next.ID)), max(s.until, next.Until)
+			if g.events[next.Events[0]] != nil {
+				continue
+			}
+			for _, index := range next.Events {
+				e, err := g.record.event(index)
+				if err != nil {
+					return err
+				}
+				if _, isReport := e.(*event.HostReported); !isReport {
+					g.events[index] = e
+				}
+			}
+		}
+	}
+	return nil
+}
+
+// finish adds the enrolments and reports of every host that a subject names, that its labels selected, or that has
+// reported on it.
+func (g *gathering) finish() (verify.Input, error) {
+	watches := map[statement.HostName][]*subject{}
+	for _, s := range g.subjects {
+		if err := g.addSelected(s); err != nil {
+			return verify.Input{}, err
+		}
+		for host := range s.last {
+			if g.record.Host == "" || host == g.record.Host {
+				watches[host] = append(watches[host], s)
+			}
+		}
+	}
+	if err := g.addHosts(watches); err != nil {
+		return verify.Input{}, err
+	}
+	in := g.shared
+	for _, index := range slices.Sorted(maps.Keys(g.events)) {
+		in.Events = append(in.Events, g.events[index])
+	}
+	return in, nil
+}
+
+func (g *gathering) addSelected(s *subject) error {
+	if s.Kind != summary.ByGrant || len(s.Hosts) > 0 {
+		return nil
+	}
+	if g.record.Host != "" {
+		s.last[g.record.Host] += 0
+		return nil
+	}
+	if err := g.members.readAll(); errors.Is(err, ErrNeedsArchive) { // the verdict says that hosts may be missing
+		g.shared.AllHosts = false
+		return nil
+	} else if err != nil {
+		return err
+	}
+	for _, host := range g.members.all.Selected(s.opened.Asked.Add(-verify.Slack), s.until, policy.Selector{Labels: s.Labels}, s.opened.Reach) {
+		s.last[host] += 0
+	}
+	return nil
+}
+
+// addHosts looks ever further back for hosts whose last report before a grant has not been found.
+func (g *gathering) addHosts(subjects map[statement.HostName][]*subject) error {
+	if len(subjects) > fewHosts {
+		if err := g.members.readAll(); err != nil && !errors.Is(err, ErrNeedsArchive) {
+			return err
+		}
+	}
+	for _, lead := range []statement.Seconds{3600, 2 * statement.Day, 0} {
+		var scans []*hostScan
+		var keepers []*keeper
+		var horizon statement.Time
+		for _, host := range slices.Sorted(maps.Keys(subjects)) {
+			k, since := newKeeper(host, subjects[host], lead)
+			keepers, scans = append(keepers, k), append(scans, &hostScan{host: host, since: since, take: k.take})
+			for _, s := range subjects[host] {
+				horizon = max(horizon, s.until.Add(verify.Slack))
+			}
+		}
+		if err := g.record.scanHosts(scans, horizon); err != nil {
+			return err
+		}
+		for _, k := range keepers {
+			if !k.isRooted {
+				continue
+			}
+			if err := g.addKept(k, subjects[k.host]); err != nil {
+				return err
+			}
+			delete(subjects, k.host)
+		}
+	}
+	return nil
+}
+
+func (g *gathering) addKept(k *keeper, subjects []*subject) error {
+	first, last := uint64(math.MaxUint64), uint64(math.MaxUint64)
+	for _, s := range subjects {
+		first = min(first, s.Events[0])
+	}
+	kept := k.result()
+	if len(kept) > 0 {
+		first = min(first, kept[0].Head().Index)
+	}
+	if k.isDone() {
+		last = kept[len(kept)-1].Head().Index
+	}
+	terms, err := g.members.between(k.host, first, last)
+	for _, e := range slices.Concat(kept, terms) {
+		g.events[e.Head().Index] = e
+	}
+	return err
+}

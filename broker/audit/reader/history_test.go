@@ -1,0 +1,182 @@
+package reader
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+
+	"golang.org/x/crypto/ssh"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/audit"
+	"pim-ssh/broker/audit/verifylog"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+)
+
+func must[T any](value T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return value
+}
+
+// signedHistory is a deployment of three brokers whose users and hosts sign everything that they do.
+type signedHistory struct {
+	*brokertest.Deployment
+	*brokertest.Log
+	random   *rand.Rand
+	logKeys  map[string]ssh.Signer
+	hosts    []statement.HostName
+	hostKeys map[statement.HostName]ssh.Signer
+	sequence map[statement.HostName]uint64
+	began    statement.Time
+}
+
+var brokerNames = []string{"b1", "b2", "b3"}
+
+func newSignedHistory(t *testing.T, seed uint64, hosts int) *signedHistory {
+	h := &signedHistory{random: rand.New(rand.NewPCG(seed, 38)), logKeys: map[string]ssh.Signer{},
+		hostKeys: map[statement.HostName]ssh.Signer{}, sequence: map[statement.HostName]uint64{}}
+	h.Deployment = brokertest.New(t, func(doc *policy.Document) {
+		role := doc.Roles["db-admin"]
+		role.ByLabel = true
+		doc.Roles["db-admin"] = role
+		public := func(key ssh.Signer) statement.Key { return must(statement.KeyOf(key.PublicKey())) }
+		for _, name := range brokerNames[1:] {
+			h.logKeys[name] = brokertest.Key(t)
+			doc.Brokers[statement.BrokerName(name)] = policy.Broker{Address: name + ":7443", Identity: public(brokertest.Key(t)),
+				CA: public(brokertest.Key(t)), Log: public(h.logKeys[name])}
+		}
+	})
+	h.logKeys["b1"], h.Log = h.LogKey, h.NewLog(brokertest.Now())
+	for n := range hosts {
+		name := statement.HostName(fmt.Sprint("db", n+1))
+		h.hosts, h.hostKeys[name] = append(h.hosts, name), brokertest.Key(t)
+		h.Add(&event.HostEnrolled{Host: name, Proof: h.Enrolment(name, "db", h.hostKeys[name])})
+	}
+	h.Now += hour
+	h.began = h.Now
+	return h
+}
+
+// moveToNow dates a signed message at the history's time.
+func (h *signedHistory) moveToNow(head *statement.Head) {
+	head.Created, head.NotAfter = h.Now, h.Now+hour
+}
+
+// open opens a grant for an hour; without hosts, by label.
+func (h *signedHistory) open(person statement.Person, hosts ...statement.HostName) broker.Grant {
+	request := h.Deployment.Ask(person, "db-admin", "", hour, brokertest.Key(h.T), func(r *statement.Request) {
+		if h.moveToNow(&r.Head); len(hosts) == 0 {
+			r.Labels = map[string]string{"tier": "db"}
+		}
+		r.Hosts, r.Expires = hosts, h.Now+hour
+	})
+	approval := h.Approve("bob", request, func(d *statement.Decision) { h.moveToNow(&d.Head) })
+	g := must(broker.Prove(h.Chain, broker.Dossier{Request: request, Decisions: []statement.Proof{approval}}))
+	h.Add(&event.RequestFiled{Request: g.Stem.Request(), Person: person, Role: g.Role, Proof: request},
+		&event.DecisionFiled{Request: g.Stem.Request(), Person: "bob", Verdict: statement.Approve, Proof: approval},
+		&event.GrantOpened{By: approval.Hash(), Grant: g})
+	return g
+}
+
+// report logs a host's next report, after so many that were lost.
+func (h *signedHistory) report(host statement.HostName, lost uint64, r statement.Report) {
+	h.Now++
+	h.sequence[host] += lost + 1
+	r.Head, r.Sequence, r.At = h.Head(statement.KindReport, ""), h.sequence[host], h.Now
+	h.moveToNow(&r.Head)
+	r.Host = host
+	h.Add(&event.HostReported{Host: host, Missed: lost, Proof: must(statement.Sign(r, h.hostKeys[host]))})
+}
+
+func (h *signedHistory) work(host statement.HostName, g broker.Grant) {
+	r := statement.Report{Grant: string(g.ID), Session: fmt.Sprint("s-", h.sequence[host]), Service: "sshd", Account: "postgres"}
+	for _, r.What = range []statement.ReportWhat{statement.SessionOpened, statement.SessionClosed} {
+		h.report(host, 0, r)
+	}
+	h.report(host, 0, statement.Report{What: statement.CommandRan, Grant: string(g.ID), Service: "sudo", Account: "root",
+		Command: fmt.Sprint("/bin/task ", h.random.Uint32())})
+}
+
+func (h *signedHistory) hostsOf(g broker.Grant) []statement.HostName {
+	if len(g.Hosts) == 0 {
+		return h.hosts
+	}
+	return g.Hosts
+}
+
+// end lets a grant expire. Its hosts report that, except for the silent ones.
+func (h *signedHistory) end(g broker.Grant, silent ...statement.HostName) {
+	h.Now = max(h.Now, g.Until)
+	h.Add(&event.GrantLapsed{Grant: g.ID})
+	for _, host := range h.hostsOf(g) {
+		if !slices.Contains(silent, host) {
+			h.report(host, 0, statement.Report{What: statement.GrantEnded, Grant: string(g.ID), Service: "pim-hostd"})
+		}
+	}
+}
+
+// pass lets days go by, on each of which the hosts report their standing privileges.
+func (h *signedHistory) pass(days int, silent ...statement.HostName) {
+	for range days {
+		h.Now = h.Now.Add(statement.Day)
+		for _, host := range h.hosts {
+			if !slices.Contains(silent, host) {
+				h.report(host, 0, statement.Report{What: statement.HostPrivileges, Service: "pim-hostd"})
+			}
+		}
+	}
+}
+
+// addRandomGrants adds grants that overlap, and work under them. Nothing goes wrong.
+func (h *signedHistory) addRandomGrants() {
+	for range 2 {
+		var open []broker.Grant
+		for range 1 + h.random.IntN(2) {
+			first := h.random.IntN(len(h.hosts))
+			hosts := slices.Sorted(slices.Values(h.hosts[first:min(first+h.random.IntN(3), len(h.hosts))]))
+			open = append(open, h.open([]statement.Person{"alice", "erin"}[h.random.IntN(2)], hosts...))
+			for range h.random.IntN(3) {
+				g := open[h.random.IntN(len(open))]
+				h.work(h.hostsOf(g)[h.random.IntN(len(h.hostsOf(g)))], g)
+			}
+		}
+		for _, g := range open {
+			h.end(g)
+		}
+		h.pass(h.random.IntN(2))
+	}
+}
+
+// serve returns a broker's log of these events, with its index.
+func (h *signedHistory) serve(t *testing.T, name string, events []event.Event) Log {
+	r := newMemoryRecord(t, h.Deployment, &brokertest.Log{Policy: h.Policy, Events: events})
+	text := must(audit.Sign(audit.Checkpoint{Deployment: h.Chain.Deployment(), LogHead: r.head}, h.logKeys[name]))
+	return Log{Name: name, Signed: must(verifylog.OpenCheckpoint(h.Chain, text)), Source: func(path string) ([]byte, error) { return r.files[path], nil },
+		index: func(l summary.Lookup, from uint64) ([]uint64, error) {
+			return r.history.EventsFor(l, from, r.page), nil
+		}}
+}
+
+func (h *signedHistory) serveAll(t *testing.T, events []event.Event) (all []Log) {
+	for _, name := range brokerNames {
+		all = append(all, h.serve(t, name, events))
+	}
+	return all
+}
+
+// answer is what audit grants gets from some brokers, an hour after the last event.
+func (h *signedHistory) answer(t *testing.T, s Selection, logs []Log, saved ...verifylog.Seen) (Answer, error) {
+	l := &Logs{All: logs, saved: saved, config: Config{Chain: func() policy.Chain { return h.Chain }, Checkpoints: t.TempDir(),
+		Now: (h.Now + hour).Std, Warn: func(string, ...any) {}, Progress: func(string, uint64) Progress { return new(countedSteps) }}}
+	if err := s.Open(t.Context(), l); err != nil {
+		return Answer{}, err
+	}
+	return s.Answer(t.Context(), nil)
+}

@@ -1,0 +1,104 @@
+package reader
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+)
+
+// hostScan reads one host's events in order, from a time until take has had enough.
+type hostScan struct {
+	host  statement.HostName
+	since statement.Time
+	take  func(event.Event) (isDone bool) // gets the host's reports and renewals
+
+	next   uint64 // the events before this one have been read
+	isDone bool
+}
+
+// fewHosts is how many hosts are cheaper to look up one by one than to find in one pass over the log.
+const fewHosts = 16
+
+var errEnough = errors.New("enough events were read")
+
+// scanHosts runs scans. Most of them are expected to be done with the events up to a horizon.
+func (s *Selection) scanHosts(scans []*hostScan, horizon statement.Time) error {
+	slices.SortStableFunc(scans, func(a, b *hostScan) int { return cmp.Compare(a.since, b.since) })
+	if s.index == nil || s.indexes != nil && s.indexes.isGone {
+		return s.scanTogether(scans, 0)
+	}
+	if len(scans) > fewHosts { // the earliest may begin long before the rest
+		if err := s.scanTogether(scans[fewHosts:], horizon); err != nil {
+			return err
+		}
+	}
+	for _, scan := range scans {
+		if scan.isDone {
+			continue
+		}
+		p, err := s.ask(summary.Question{Host: scan.host, Since: scan.since}).plan()
+		if err != nil {
+			return err
+		}
+		p.start = max(p.First, scan.next)
+		if err := s.feed(p, []*hostScan{scan}, 0); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// scanTogether reads every event from the beginning of the first scan to a horizon, which may be zero.
+func (s *Selection) scanTogether(scans []*hostScan, horizon statement.Time) error {
+	if len(scans) == 0 {
+		return nil
+	}
+	start, err := s.firstAt(scans[0].since, 0)
+	if err != nil {
+		return err
+	}
+	return s.feed(plan{start: start, stop: s.record.Head.Size}, scans, horizon)
+}
+
+func (s *Selection) feed(p plan, scans []*hostScan, horizon statement.Time) error {
+	running := map[statement.HostName]*hostScan{}
+	for _, scan := range scans {
+		running[scan.host] = scan
+	}
+	next := p.stop
+	err := s.read(p, func(e event.Event) error {
+		host := memberOf(e)
+		if reported, is := e.(*event.HostReported); is {
+			host = reported.Host
+		}
+		if scan := running[host]; scan != nil && e.Head().At >= scan.since {
+			if scan.isDone = scan.take(e); scan.isDone {
+				delete(running, host)
+			}
+		}
+		if len(running) == 0 || horizon != 0 && e.Head().At > horizon {
+			next = e.Head().Index + 1
+			return errEnough
+		}
+		return nil
+	})
+	for _, scan := range running {
+		scan.next = next
+	}
+	if errors.Is(err, errEnough) {
+		return nil
+	}
+	return err
+}
+
+// claimedReport reads an event's report without verifying it; the zero report for any other event.
+func claimedReport(e event.Event) (r statement.Report) {
+	if reported, is := e.(*event.HostReported); is {
+		_ = statement.DecodeStrict(reported.Proof.Payload, &r) // package verify refuses what does not decode
+	}
+	return r
+}

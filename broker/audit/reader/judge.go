@@ -1,0 +1,165 @@
+package reader
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+
+	"pim-ssh/broker/audit/verdict"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/hostverify"
+	"pim-ssh/broker/recording/verify"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+)
+
+// Grant is a grant or a break-glass or console session, with the verdict on it.
+type Grant struct {
+	*summary.Access `json:",embed"`
+	Verdict         verdict.Verdict `json:"verdict"` // includes the reasons about the log itself
+}
+
+// Answer is what a selection found, with the verdict on all of it.
+type Answer struct {
+	Grants  []Grant // oldest first
+	Verdict verdict.Verdict
+}
+
+// Answer returns what Grants does, and verifies it: each grant from its signed request and approvals, and what hosts
+// reported from their enrolments and signatures. It does not fetch recordings. keep, if not nil, narrows the answer.
+func (s *Selection) Answer(ctx context.Context, keep func([]*summary.Access) []*summary.Access) (Answer, error) {
+	all, err := s.Grants()
+	if err != nil {
+		return Answer{}, err
+	}
+	found := all
+	if keep != nil {
+		found = keep(all)
+	}
+	progress := s.logs.config.Progress("verifying the hosts' reports", 0)
+	defer progress.Done()
+	x, err := s.newGatherer(ctx)
+	var own map[*summary.Access]verdict.Verdict
+	if err == nil {
+		own, err = x.judge(all)
+	}
+	if errors.Is(err, ErrNeedsArchive) { // the list itself did not need it
+		s.logs.incomplete(EventsNotChecked, "", "the hosts' reports were not checked: %v", err)
+	} else if err != nil {
+		return Answer{}, err
+	}
+	period, err := x.periodVerdict()
+	var a Answer
+	var reasons []verdict.Reason
+	for _, one := range found {
+		v, isJudged := own[one]
+		if !isJudged {
+			v = verdict.Of()
+		}
+		a.Grants, reasons = append(a.Grants, Grant{one, s.logs.Verdict().And(v)}), append(reasons, v.Reasons...)
+	}
+	a.Verdict = Join(period, verdict.Of(reasons...))
+	return a, err
+}
+
+// Join is Verdict.And for two verdicts that may share reasons, such as a gap in a host's reports that concerns both the
+// period and a grant. The reason that names the grant is kept.
+func Join(period, grants verdict.Verdict) verdict.Verdict {
+	period.Reasons = slices.DeleteFunc(slices.Clone(period.Reasons), func(r verdict.Reason) bool {
+		return slices.ContainsFunc(grants.Reasons, func(other verdict.Reason) bool {
+			return other == r || r.Host != "" && r.Host == other.Host && r.Code == other.Code && r.Until != 0 && r.Until == other.Until
+		})
+	})
+	return period.And(grants)
+}
+
+// judge returns the verdict on each of the accesses that the selection found. The grants share one pass over their hosts'
+// reports. Each session has its own, because a host that was installed again uses the same ids again.
+func (x *gatherer) judge(accesses []*summary.Access) (map[*summary.Access]verdict.Verdict, error) {
+	verdicts, groups := map[*summary.Access]verdict.Verdict{}, [][]*summary.Access{nil}
+	for _, a := range accesses {
+		switch a.Kind {
+		case summary.ByGrant:
+			groups[0] = append(groups[0], a)
+		case summary.ByGap:
+			verdicts[a] = verdict.Of(verdict.Reason{State: verdict.Incomplete, Code: verdict.Code(verify.Gap), Host: a.Hosts[0], Until: a.From,
+				Text: fmt.Sprintf("%s reports a gap in its own log of break-glass and console sessions: %s", a.Hosts[0], a.EndedWhy)})
+		default:
+			groups = append(groups, []*summary.Access{a})
+		}
+	}
+	for _, group := range groups {
+		if len(group) == 0 {
+			continue
+		}
+		searched := cmp.Or(x.record.Until, math.MaxInt64) // an extension is for the same user and role, and later
+		if x.record.ID != "" {
+			searched = group[0].From
+		}
+		g, err := x.begin(group, searched)
+		if err != nil {
+			return verdicts, err
+		}
+		in, err := g.finish()
+		if err != nil {
+			return verdicts, err
+		}
+		log := verify.NewLog(in)
+		for _, a := range group {
+			proven := log.Open(a.ID, nil)
+			verdicts[a] = proven.Verdict().And(verdict.Of(g.compareRow(a, proven)...))
+		}
+	}
+	return verdicts, nil
+}
+
+// compareRow checks what a grant's row shows against what signatures prove. Brokers write the fields of an event that
+// the row is made from, beside the signed message.
+func (g *gathering) compareRow(a *summary.Access, proven *verify.Access) (found []verdict.Reason) {
+	if proven.Grant == nil {
+		return nil
+	}
+	add := func(state verdict.State, code verdict.Code, format string, args ...any) {
+		found = append(found, verdict.Reason{State: state, Code: code, Grant: proven.Grant.ID, Text: fmt.Sprintf(format, args...)})
+	}
+	if a.Person != proven.Grant.Person || a.Role != proven.Grant.Role {
+		add(verdict.Failed, LogFailed, "the audit log lists %s for %s as %s, but %s requested %s", a.ID, a.Person, a.Role,
+			proven.Grant.Person, proven.Grant.Role)
+	}
+	seen, unlisted := map[statement.Hash]bool{}, 0
+	for _, r := range proven.Reports() {
+		if r.Grant == a.ID && isActivity(r) {
+			unlisted++
+		}
+	}
+	for _, index := range a.Events {
+		isAsSigned := true
+		switch e := g.events[index].(type) {
+		case *event.DecisionFiled:
+			d := summary.Body[statement.Decision](e.Proof)
+			isAsSigned = d.Person == e.Person && d.Verdict == e.Verdict
+		case *event.HostReported:
+			r, hash := claimedReport(e), statement.HashOf(e.Proof.Payload)
+			isAsSigned, seen[hash] = r.Host == e.Host && !seen[hash], true
+			for _, one := range r.Each() {
+				if isActivity(one) {
+					unlisted--
+				}
+			}
+		}
+		if !isAsSigned {
+			add(verdict.Failed, LogFailed, "event %d contradicts its signed message, or repeats an earlier event", index)
+		}
+	}
+	if unlisted > 0 {
+		add(verdict.Incomplete, hostverify.ReportsMissing, "hosts signed more logins and sudo runs under %s than are listed: %d more", a.ID, unlisted)
+	}
+	return found
+}
+
+func isActivity(r statement.Report) bool {
+	return r.What == statement.SessionOpened || r.What == statement.CommandRan
+}

@@ -1,0 +1,99 @@
+package reader
+
+import (
+	"cmp"
+	"slices"
+
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/recording/verify"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+)
+
+// keeper keeps those of one host's reports that lie around some grants or sessions: for each, from the last report
+// before it to the first one that can show it to be over. Package hostverify decides whether they do.
+type keeper struct {
+	host     statement.HostName
+	waiting  []*subject // by their start
+	open     []*watch
+	previous event.Event // the last report, unless it is kept
+	kept     []event.Event
+	isRooted bool // no report from before the first that was seen is needed
+}
+
+// watch is a subject whose reports are being kept.
+type watch struct {
+	*subject
+	sessions map[string]bool // that were opened under it
+	isShared bool            // one of its sudo runs was opened under another grant, and may be reported after its end
+	isEnded  bool
+}
+
+// newKeeper also returns from when to read: some time before the first subject, or with no lead from the beginning.
+func newKeeper(host statement.HostName, subjects []*subject, lead statement.Seconds) (*keeper, statement.Time) {
+	k := &keeper{host: host, waiting: slices.SortedFunc(slices.Values(subjects), func(a, b *subject) int {
+		return cmp.Compare(a.start, b.start)
+	})}
+	k.isRooted = lead == 0 || !slices.ContainsFunc(subjects, func(s *subject) bool { return s.Kind == summary.ByGrant })
+	if lead == 0 {
+		return k, 0
+	}
+	return k, max(1, k.waiting[0].start.Add(-lead))
+}
+
+// take is for a hostScan. It also stops when the scan began too late.
+func (k *keeper) take(e event.Event) (isDone bool) {
+	r := claimedReport(e)
+	if r.Host != k.host {
+		if memberOf(e) != "" {
+			k.kept = append(k.kept, e)
+		}
+		return false
+	}
+	if k.isRooted = k.isRooted || r.Sequence == 1 || r.Created < k.waiting[0].start; !k.isRooted {
+		return true
+	}
+	for len(k.waiting) > 0 && r.Created >= k.waiting[0].start {
+		k.open, k.waiting = append(k.open, &watch{subject: k.waiting[0], sessions: map[string]bool{}}), k.waiting[1:]
+	}
+	if len(k.open) == 0 {
+		k.previous = e
+		return false
+	}
+	if k.previous != nil {
+		k.kept, k.previous = append(k.kept, k.previous), nil
+	}
+	k.kept = append(k.kept, e)
+	for _, one := range r.Each() {
+		for _, w := range k.open {
+			w.see(one)
+		}
+	}
+	k.open = slices.DeleteFunc(k.open, func(w *watch) bool { return w.isEnded && e.Head().Index >= w.last[k.host] })
+	return k.isDone()
+}
+
+func (k *keeper) isDone() bool { return len(k.waiting)+len(k.open) == 0 }
+
+// result returns the events to keep, in order.
+func (k *keeper) result() []event.Event {
+	if k.previous != nil { // the host has been silent since
+		k.kept, k.previous = append(k.kept, k.previous), nil
+	}
+	slices.SortFunc(k.kept, func(a, b event.Event) int { return cmp.Compare(a.Head().Index, b.Head().Index) })
+	return k.kept
+}
+
+func (w *watch) see(r statement.Report) {
+	isOwn := r.Grant == w.ID
+	switch {
+	case isOwn && r.What == statement.SessionOpened:
+		w.sessions[r.Session] = true
+	case isOwn && r.What == statement.CommandRan:
+		w.isShared = w.isShared || r.Session != "" && !w.sessions[r.Session]
+	case isOwn && r.What == statement.GrantEnded && !w.isShared:
+		w.isEnded = true
+	case r.At > w.until.Add(verify.Slack) && !r.IsAhead(): // other kinds may have overtaken reports of the grant
+		w.isEnded = w.isEnded || w.Kind != summary.ByGrant || r.What.IsRoutine() || r.What == statement.HostPrivileges
+	}
+}

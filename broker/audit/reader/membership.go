@@ -1,0 +1,133 @@
+package reader
+
+import (
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+)
+
+// membership reads, and remembers, the events by which hosts joined and left.
+type membership struct {
+	selection *Selection
+	events    map[statement.HostName][]event.Event // in order
+	all       *summary.Follower                    // nil until those of every host have been read
+}
+
+func newMembership(s *Selection) *membership {
+	return &membership{selection: s, events: map[statement.HostName][]event.Event{}}
+}
+
+// memberOf returns the host that joins, renews its enrolment or leaves in an event; "" for any other event.
+func memberOf(e event.Event) statement.HostName {
+	switch e := e.(type) {
+	case *event.HostEnrolled:
+		return e.Host
+	case *event.HostRenewed:
+		return e.Host
+	case *event.HostRemoved:
+		return e.Host
+	case *event.HostDropped:
+		return e.Host
+	}
+	return ""
+}
+
+// of returns the events of one host.
+func (m *membership) of(host statement.HostName) ([]event.Event, error) {
+	if found, isRead := m.events[host]; isRead || m.all != nil {
+		return found, nil
+	}
+	p, err := m.selection.planFor(summary.Lookup{Question: summary.Question{Host: host, Until: never}})
+	if err != nil {
+		return nil, err
+	}
+	if p.index == nil { // the whole log is read anyway
+		err = m.readPlan(p)
+		return m.events[host], err
+	}
+	var found []event.Event
+	if err := m.selection.read(p, func(e event.Event) error {
+		if memberOf(e) == host {
+			found = append(found, e)
+		}
+		return nil
+	}); err != nil {
+		return nil, err
+	}
+	m.events[host] = found
+	return found, nil
+}
+
+// readAll reads the events of every host.
+func (m *membership) readAll() error {
+	if m.all != nil {
+		return nil
+	}
+	p, err := m.selection.planFor(summary.Lookup{Question: summary.Question{Until: never}, Hosts: true})
+	if err != nil {
+		return err
+	}
+	return m.readPlan(p)
+}
+
+func (m *membership) readPlan(p plan) error {
+	events, all := map[statement.HostName][]event.Event{}, summary.NewFollower(m.selection.chain)
+	err := m.selection.read(p, func(e event.Event) error {
+		if host := memberOf(e); host != "" {
+			events[host] = append(events[host], e)
+		} else if _, isPolicy := e.(*event.PolicyAdopted); !isPolicy {
+			return nil
+		}
+		all.Row(e)
+		return nil
+	})
+	if err == nil {
+		m.events, m.all = events, all
+	}
+	return err
+}
+
+// between returns a host's events from its last enrolment before one index up to another.
+func (m *membership) between(host statement.HostName, first, last uint64) ([]event.Event, error) {
+	all, err := m.of(host)
+	var found []event.Event
+	for _, e := range all {
+		if _, isEnrolment := e.(*event.HostEnrolled); isEnrolment && e.Head().Index < first {
+			found = nil
+		}
+		if e.Head().Index <= last {
+			found = append(found, e)
+		}
+	}
+	return found, err
+}
+
+// providerKeys returns every change of a provider's keys, in order. It reads nothing if no policy ever had an issuer.
+func (s *Selection) providerKeys() (found []*event.ProviderKeysChanged, err error) {
+	if !s.hadIssuer() {
+		return nil, nil
+	}
+	p, err := s.planFor(summary.Lookup{Question: summary.Question{Until: never}, Keys: true})
+	if err != nil {
+		return nil, err
+	}
+	err = s.read(p, func(ev event.Event) error {
+		if e, is := ev.(*event.ProviderKeysChanged); is {
+			found = append(found, e)
+		}
+		return nil
+	})
+	return found, err
+}
+
+func (s *Selection) hadIssuer() bool {
+	for revision := s.chain.Ref().Revision; revision > 0; revision-- {
+		if doc, _ := s.chain.At(revision); len(doc.Issuers) > 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// never ends a period that has no event.
+const never statement.Time = 1

@@ -1,0 +1,82 @@
+package audit
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"pim-ssh/broker/audit/reader"
+	"pim-ssh/broker/audit/verdict"
+	"pim-ssh/broker/hostverify"
+	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/term"
+)
+
+// AddRequireCompleteFlag adds --require-complete to a command that gives a verdict.
+func AddRequireCompleteFlag(cmd *cobra.Command, required *bool) {
+	cmd.Flags().BoolVar(required, "require-complete", false, "exit with 1 unless the verdict is \"verified\"")
+}
+
+// VerdictWord returns a verdict as a terminal shows it.
+func VerdictWord(state verdict.State) term.Cell {
+	switch state {
+	case verdict.Verified:
+		return term.Cell{Text: string(state), Tone: term.Good}
+	case verdict.Incomplete:
+		return term.Cell{Text: string(state), Tone: term.Waiting}
+	}
+	return term.Cell{Text: "FAILED", Tone: term.Danger}
+}
+
+// ReasonLines returns a line for each reason. Failures come first, and grants that are merely still open come last.
+func ReasonLines(v verdict.Verdict) []string {
+	var failures, missing, running []string
+	for _, r := range v.Reasons {
+		line := r.Text
+		if r.Grant != "" && !strings.Contains(line, string(r.Grant)) {
+			line = cli.ShortID(string(r.Grant)) + ": " + line
+		}
+		switch {
+		case r.State == verdict.Failed:
+			failures = append(failures, line)
+		case r.Code == hostverify.Running:
+			running = append(running, line)
+		default:
+			missing = append(missing, line)
+		}
+	}
+	return slices.Concat(failures, missing, running)
+}
+
+// TellVerdict prints a verdict on something with its reasons, to standard error so that it stays out of a table or a file.
+// all says how to see the reasons that do not fit.
+func TellVerdict(env *cli.Env, v verdict.Verdict, what, all string) {
+	if v.State == verdict.Verified {
+		env.Term.Info("%s: %s", VerdictWord(v.State), what)
+		return
+	}
+	env.Term.Warn("%s: %s", VerdictWord(v.State), what)
+	env.Term.WarnSome(ReasonLines(v), all)
+}
+
+// VerdictError returns the error with which a command exits after it has printed a verdict.
+func VerdictError(v verdict.Verdict, requireComplete bool) error {
+	switch {
+	case v.State == verdict.Verified, v.State == verdict.Incomplete && !requireComplete:
+		return nil
+	case v.State == verdict.Incomplete:
+		return cli.Invalid("", "the result is incomplete, and --require-complete was given")
+	}
+	return cli.Invalid("pim-ssh audit verify", "the result failed verification")
+}
+
+// DescribeBasis says which brokers an answer relies on.
+func DescribeBasis(b reader.Basis) string {
+	text := fmt.Sprintf("an audit log of %s signed by %s", cli.Count(int(b.Size), "event"), strings.Join(b.Brokers, ", "))
+	if len(b.Indexes) > 0 {
+		text += ", searched with the index of " + strings.Join(b.Indexes, ", ")
+	}
+	return text
+}
