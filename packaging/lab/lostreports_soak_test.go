@@ -62,6 +62,13 @@ func TestAHostLosesNoReportSilently(t *testing.T) {
 	s.ssh(t, "alice", "root@"+host, "true").Want(t, 0)
 	labtest.WaitFor(t, "the gap", time.Minute, func() bool { return strings.Contains(alerts(), "reports_missing") })
 
+	// The acknowledgement of e-1 was lost too, so the host repeats that session.
+	const reported = 2
+	labtest.WaitFor(t, "the first session to be settled", time.Minute, func() bool {
+		return len(s.reportsOf(t, host, statement.HostLeft)) == reported &&
+			strings.Contains(string(s.Get(t, host, "/var/lib/pim-ssh/host/entries.json")), `"last":1,"open":[]`)
+	})
+
 	s.pim(t, "dave", "host", "remove", host, "--why", "it moves", "--yes").Want(t, 0)
 	labtest.WaitFor(t, "the host to learn of its removal", time.Minute, func() bool {
 		return s.Exec(t, host, "test", "-e", "/var/lib/pim-ssh/host/removal.json").Code == 0
@@ -71,7 +78,7 @@ func TestAHostLosesNoReportSilently(t *testing.T) {
 	s.Put(t, host, "/root/db1.token", 0o600, s.Get(t, "desk", "/tmp/db1.token"))
 	root("systemctl restart pim-hostd; pim-hostd enrol /root/db1.token; systemctl restart pim-hostd")
 	review("e-2@"+host)
-	if got := s.reportsOf(t, host, statement.HostEntered); len(got) != 2 {
-		t.Errorf("two sessions are reported as %+v", got)
+	if got := s.reportsOf(t, host, statement.HostEntered); len(got) != reported+1 {
+		t.Errorf("after %d reports and one more session: %+v", reported, got)
 	}
 }

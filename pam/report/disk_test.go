@@ -19,6 +19,7 @@ import (
 	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/hosttest/mounttest"
 	"pim-ssh/pam/storage"
+	"pim-ssh/pam/system"
 )
 
 // diskHost is an enrolled testHost whose state directory and /run are small file systems. Its restart is a kill.
@@ -264,6 +265,41 @@ func TestReportsThatANewEnrolmentLosesLeaveAGap(t *testing.T) {
 			h.add(statement.SessionOpened, 1)
 			h.want(1, c.hasGap)
 		})
+	}
+}
+
+func TestAGrantIsStillScannedAfterARestartOnABadDisk(t *testing.T) {
+	onBadDisks(t, func(t *testing.T, h *diskHost, fail func()) {
+		fail()
+		stem := broker.GrantID(someGrant).Stem()
+		h.residue.baselines[stem], h.residue.dirty[stem] = &baseline{Person: "alice"}, true
+		h.residue.saveBaselines()
+		if h.restart(); !slices.Equal(h.residue.watchedGrants(), []broker.Stem{stem}) {
+			t.Errorf("watched: %v", h.residue.watchedGrants())
+		}
+	})
+}
+
+func TestASudoRunDoesNotWaitForALogOnAFullDisk(t *testing.T) {
+	if !mounttest.InNamespace(t) {
+		return
+	}
+	m, disk := hosttest.NewMachine(t, brokertest.New(t, nil)), mounttest.NewDisk(t, 4)
+	if err := os.CopyFS(disk.Dir+"/host", os.DirFS(m.Dir+"/host")); err != nil {
+		t.Fatal(err)
+	}
+	m.Dir = disk.Dir
+	stem := m.StoreDossier(m.Deployment.Dossier("alice", "db-admin", "db1", 600, brokertest.Key(t), "bob"))
+	m.WriteFile(m.Dir+"/sudoers", "", 0o440)
+	a := startReporter(m, Config{})
+	disk.Fill()
+	a.SessionOpened(system.Session{N: 1, Stem: stem, Service: "sudo", Caller: "alice", Account: "root", Opened: brokertest.Now(),
+		Asked: m.Clock.Wall().UnixNano(), Cmdline: "sudo\x00id\x00"})
+	a.Flush()
+	a.sudoRuns.poll()
+	a.Flush()
+	if got := waitingReports(t, a); !a.agent.SudoLogsRuns() || !slices.Equal(got, []string{"1 opened s-1", "2 ran s-1"}) {
+		t.Errorf("reported %q; sudo logs: %v", got, a.agent.SudoLogsRuns())
 	}
 }
 

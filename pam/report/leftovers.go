@@ -350,9 +350,7 @@ func (w *residueWatcher) report(stem broker.Stem, after privileges.Scan, unknown
 	delete(w.dirty, stem)
 	w.mu.Unlock()
 	w.escapes.forget(stem)
-	if err := atomicfile.Remove(w.Spool.Path(storage.PrivilegesDir, string(stem)+".base")); err != nil {
-		w.Log.Error("cannot delete a grant's baseline scan; the changes it left behind may be reported again", "grant", stem.Grant(), "error", err)
-	}
+	w.Spool.Discard(storage.PrivilegesDir, string(stem)+".base")
 }
 
 // put reports residue, and returns the report's items.
@@ -474,7 +472,10 @@ func (w *residueWatcher) saveBaselines() {
 	clear(w.dirty)
 	w.mu.Unlock()
 	for stem, b := range changed {
-		if err := w.Spool.PutJSON(b, storage.PrivilegesDir, string(stem)+".base"); err != nil {
+		if data, err := json.Marshal(b); err == nil {
+			w.Spool.Keep(data, storage.PrivilegesDir, string(stem)+".base")
+			w.Spool.Sync(storage.PrivilegesDir)
+		} else {
 			w.Log.Error("cannot save a grant's baseline scan; after a restart, changes it leaves behind are not reported", "grant", stem.Grant(), "error", err)
 		}
 	}

@@ -180,7 +180,8 @@ func (r *sudoRuns) match(now time.Duration) {
 		}
 		return true
 	})
-	wall, isLogged := r.clock.Wall(), len(r.lines) > 0 || r.agent.SudoLogsRuns()
+	// sudo's log is on the same disk as the reports. If that is full, a session would wait in memory for nothing.
+	wall, isLogged := r.clock.Wall(), len(r.lines) > 0 || r.agent.SudoLogsRuns() && !r.out.spool.HasUnsaved()
 	r.sessions = slices.DeleteFunc(r.sessions, func(s *system.Session) bool {
 		switch {
 		case !isLogged:
