@@ -55,7 +55,7 @@ func TestAStolenHostAddsAtMostTwiceItsBudget(t *testing.T) {
 		dep := newDeployment(t)
 		dep.accept(dep.signRevision(nameBudget(leastBudget)))
 		taken, err := dep.flood(func() statement.Proof { return dep.signReport("db1", report) })
-		if broker.ReasonOf(err).Code != "daily-ceiling-reached" || taken < 2*leastBudget || taken > 2*leastBudget+15_000 {
+		if err == nil || broker.ReasonOf(err).Code != "daily-ceiling-reached" || taken < 2*leastBudget || taken > 2*leastBudget+15_000 {
 			t.Errorf("%s: the audit log took %d bytes, and then: %v", name, taken, err)
 		}
 	}
@@ -119,7 +119,7 @@ func TestRenewalsCountAgainstTheCeilingAndAReplacementStartsAfresh(t *testing.T)
 	dep.accept(renew(), fromPool)
 	dep.reachDefaultCeiling("web-1")
 	dep.spend("web-1", func(u *spending) { u.Reserve = ceilingReserve - 5000 })
-	if taken, err := dep.flood(renew, fromPool); taken == 0 || broker.ReasonOf(err).Code != "daily-reserve-spent" {
+	if taken, err := dep.flood(renew, fromPool); taken == 0 || err == nil || broker.ReasonOf(err).Code != "daily-reserve-spent" {
 		t.Fatalf("the audit log took %d bytes of renewals, and then: %v", taken, err)
 	}
 	dep.dropSilent("web-1")
