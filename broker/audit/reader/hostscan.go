@@ -37,19 +37,30 @@ func (s *Selection) scanHosts(scans []*hostScan, horizon statement.Time) error {
 		}
 	}
 	for _, scan := range scans {
-		if scan.isDone {
-			continue
-		}
-		p, err := s.ask(summary.Question{Host: scan.host, Since: scan.since}).plan()
-		if err != nil {
-			return err
-		}
-		p.start = max(p.First, scan.next)
-		if err := s.feed(p, []*hostScan{scan}, 0); err != nil {
+		if err := s.scanByIndex(scan); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// scanByIndex reads what is left of one scan.
+func (s *Selection) scanByIndex(scan *hostScan) (err error) {
+	size, first := s.record.Head.Size, scan.next
+	if scan.isDone || first >= size {
+		return nil
+	}
+	if first == 0 {
+		if first, err = s.firstAt(scan.since, 0); err != nil {
+			return err
+		}
+	}
+	p, err := s.planFor(summary.Lookup{Question: summary.Question{Host: scan.host, Since: scan.since}, First: first, End: size})
+	if err != nil {
+		return err
+	}
+	p.start = first
+	return s.feed(p, []*hostScan{scan}, 0)
 }
 
 // scanTogether reads every event from the beginning of the first scan to a horizon, which may be zero.

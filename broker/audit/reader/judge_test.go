@@ -6,8 +6,12 @@ import (
 	"strings"
 	"testing"
 
+	"golang.org/x/crypto/ssh"
+
 	"pim-ssh/broker"
 	"pim-ssh/broker/audit/verdict"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 )
@@ -138,4 +142,35 @@ func TestAnAnswerNamesTheBrokersThatDoNotConfirmIt(t *testing.T) {
 			t.Errorf("%s: %v, %+v", name, err, got)
 		}
 	}
+}
+
+func TestOpenGrantsOnManyHostsNeedNoLookupForEachHost(t *testing.T) {
+	h := newSignedHistory(t, 1, 10*fewHosts)
+	h.pass(1)
+	h.open("alice")
+	logs, lookups := h.serveAll(t, h.Events), 0
+	index := logs[0].index
+	logs[0].index = func(l summary.Lookup, from uint64) ([]uint64, error) {
+		if l.Host != "" {
+			lookups++
+		}
+		return index(l, from)
+	}
+	got, err := h.answer(t, Selection{Question: summary.Question{Since: h.began}}, logs)
+	if err != nil || len(got.Verdict.Reasons) != len(h.hosts) || lookups > 8*fewHosts {
+		t.Errorf("%d reasons after %d lookups: %v", len(got.Verdict.Reasons), lookups, err)
+	}
+}
+
+func TestAnAnswerAcceptsNoForgery(t *testing.T) {
+	brokertest.CheckForgeries(t, brokertest.PartGrant, func(t *testing.T, told *brokertest.HostStory) bool {
+		h := &signedHistory{Deployment: told.Deployment, Log: told.NewLog(brokertest.Now()), logKeys: map[string]ssh.Signer{"b1": told.LogKey}}
+		g := must(broker.Prove(told.Chain, told.Dossier))
+		h.Add(&event.HostEnrolled{Host: told.Host, Proof: told.Enrolment},
+			&event.RequestFiled{Request: g.Stem.Request(), Person: "alice", Role: g.Role, Proof: told.Dossier.Request},
+			&event.GrantOpened{By: g.Request, Grant: g}, &event.HostReported{Host: told.Host, Proof: told.Report})
+		h.Now -= hour
+		got, err := h.answer(t, Selection{Question: summary.Question{ID: string(g.ID)}}, []Log{h.serve(t, "b1", h.Events)})
+		return err == nil && got.Verdict.State != verdict.Failed && got.Grants[0].SudoRuns == 1
+	})
 }
