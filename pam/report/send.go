@@ -312,14 +312,21 @@ func (o *outbox) saveSecondEnd(name file) error {
 	if err != nil || end.What != statement.GrantEnded {
 		return nil // sending the file meets the same error
 	}
+	if end.IsEndAhead() { // it has a second end already: see lastruns.go
+		return nil
+	}
 	o.filesMu.Lock()
 	defer o.filesMu.Unlock()
-	end.Why, end.Sessions, end.Processes = statement.WhyCaughtUp, 0, 0
-	if err := o.writeSingle(end, 1); err != nil {
+	if err := o.writeSingle(secondEndOf(end), 1); err != nil {
 		return err
 	}
 	o.urgentSaved.Store(true) // so that it is listed
 	return nil
+}
+
+func secondEndOf(end statement.Report) statement.Report {
+	end.Why, end.Sessions, end.Processes = statement.WhyCaughtUp, 0, 0
+	return end
 }
 
 func (o *outbox) submitAs(ctx context.Context, name file, number uint64,
@@ -345,10 +352,10 @@ func (o *outbox) signedAs(name file, number uint64) (statement.Proof, error) {
 	}
 	report.Sequence = number
 	if name.has(markOvertaking) && name.has(markUrgent) { // the parts of a batch pass only their own last report
-		report.Order = statement.Ahead
-		if report.What == statement.GrantEnded {
+		if report.What == statement.GrantEnded && !report.IsAhead() {
 			report.Why += statement.WhyAhead
 		}
+		report.Order = statement.Ahead
 	}
 	return statement.Sign(report, o.signer)
 }

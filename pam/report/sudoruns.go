@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"pim-ssh/broker"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/text"
 	"pim-ssh/pam/clock"
@@ -36,8 +37,10 @@ type sudoRuns struct {
 	file    sudoers.Log
 	begun   clock.Event // set by each session
 
-	mu      sync.Mutex        // guards started, and is never held for long: a sudo run waits for it
-	started []*system.Session // since the last poll
+	mu      sync.Mutex           // guards the next three fields, and is never held for long: a sudo run waits for it
+	started []*system.Session    // since the last poll
+	waiting map[broker.Stem]bool // the grants of the sessions whose commands are not reported yet
+	ends    []secondEnd          // see lastruns.go
 
 	sessions []*system.Session // without a line yet, sorted by Asked; only run uses them
 	lines    []logLine         // lines without a session yet; only run uses them
@@ -78,7 +81,7 @@ const (
 )
 
 func newSudoRuns(c Config, out *outbox) *sudoRuns {
-	return &sudoRuns{out: out, clock: c.Clock, journal: c.Log, begun: clock.NewEvent(),
+	return &sudoRuns{out: out, clock: c.Clock, journal: c.Log, begun: clock.NewEvent(), waiting: map[broker.Stem]bool{},
 		file: sudoers.Log{Path: c.SudoLog, Taken: c.Spool.Path(storage.SudoTakenFile)}}
 }
 
@@ -92,7 +95,7 @@ func (r *sudoRuns) sessionStarted(s system.Session) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if len(r.started) < maxSessions {
-		r.started = append(r.started, &s)
+		r.started, r.waiting[s.AllowedBy()] = append(r.started, &s), true
 	}
 }
 
@@ -113,6 +116,7 @@ func (r *sudoRuns) run(ctx context.Context) {
 		isIdle := len(r.sessions) == 0 && !r.taken
 		if awaitPoll(ctx, r.clock, batchPause, isIdle, r.begun); ctx.Err() != nil {
 			r.poll()
+			r.finishEndedGrants()
 			return
 		}
 	}
@@ -120,12 +124,14 @@ func (r *sudoRuns) run(ctx context.Context) {
 
 // poll reads new lines and reports what it can match. It removes them from the log only after their reports are in
 // the spool.
-func (r *sudoRuns) poll() {
-	now := r.clock.Boot()
+func (r *sudoRuns) poll() { r.pollAt(r.clock.Boot()) }
+
+func (r *sudoRuns) pollAt(now time.Duration) {
 	if !r.taken {
 		r.read(now)
 	}
 	r.match(now)
+	r.putSecondEnds()
 	if !r.taken || len(r.lines) > 0 {
 		return
 	}

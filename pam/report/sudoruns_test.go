@@ -1,6 +1,7 @@
 package report
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -174,7 +175,7 @@ func TestThreatDifferingRefusalsAreBounded(t *testing.T) {
 }
 
 func TestSessionsThatWaitForSudosLogAreLimited(t *testing.T) {
-	r := &sudoRuns{file: sudoers.Log{Path: "sudo.json"}}
+	r := &sudoRuns{file: sudoers.Log{Path: "sudo.json"}, waiting: map[broker.Stem]bool{}}
 	for n := range maxSessions + 1 {
 		r.sessionStarted(system.Session{Service: "sudo", Asked: int64(n)})
 	}
@@ -213,5 +214,60 @@ func TestSudoRunIsReportedAfterItsGrantEnded(t *testing.T) {
 	got := slices.DeleteFunc(m.Reports(), func(r statement.Report) bool { return r.What != statement.CommandRan })
 	if len(got) != 1 || got[0].Command != "/before" || got[0].Grant != string(stem.Grant()) {
 		t.Errorf("reported %+v\n%s", got, m.Log)
+	}
+}
+
+// alice runs a command with sudo and cancels her grant at once. The command still waits for its line in sudo's log.
+func TestAGrantsLastSudoRunIsReportedBeforeTheEndThatClosesItsAccount(t *testing.T) {
+	stopped, stop := context.WithCancel(t.Context())
+	stop()
+	passTime := func(a *reportingHost) {
+		a.sudoRuns.poll()
+		a.Clock.Pass(minWait)
+		a.sudoRuns.poll()
+	}
+	for name, c := range map[string]struct {
+		backlog int
+		then    func(*reportingHost)
+	}{
+		"the line is matched":         {0, passTime},
+		"the end overtakes a backlog": {2 * leastOvertaken, passTime},
+		"the agent stops":             {0, func(a *reportingHost) { a.sudoRuns.run(stopped) }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			m := hosttest.NewMachine(t, brokertest.New(t, nil))
+			stem, now := m.StoreDossier(m.Deployment.Dossier("alice", "db-admin", "db1", 600, brokertest.Key(t), "bob")), m.Clock.Wall()
+			m.WriteFile(filepath.Join(m.Dir, "sudoers"), "", 0o440)
+			a := startReporter(m, Config{})
+			var sent []string
+			send := func(want ...string) {
+				t.Helper()
+				a.Flush()
+				err := a.sendAll(t.Context(), func(_ context.Context, p statement.Proof) error {
+					opened, err := statement.Open(p)
+					if r, _ := opened.Body.(statement.Report); r.Grant == string(stem.Grant()) {
+						sent = append(sent, fmt.Sprint(r.What, " ", r.Command, r.Why))
+					}
+					return err
+				})
+				if diff := cmp.Diff(want, sent); err != nil || diff != "" {
+					t.Fatal(err, diff)
+				}
+			}
+			for n := range c.backlog {
+				a.save(newReport(statement.SessionRefused, n))
+			}
+			m.WriteFile(a.sudoRuns.file.Path, sudoLogEntry(now, 0, 6, "accept", "root", "/x"), 0o600)
+			a.sudoRuns.sessionStarted(system.Session{N: 1, Stem: stem, Service: "sudo", Caller: "alice", Account: "root",
+				Asked: now.UnixNano(), Opened: statement.TimeOf(now), Connected: true, Cmdline: "sudo\x00/x\x00"})
+			a.Ended(stem, "revoke", 0, 0)
+			send("ended revoked" + statement.WhyAhead)
+			c.then(a)
+			send("ended revoked"+statement.WhyAhead, "ran /x", "ended "+statement.WhyCaughtUp)
+
+			sent = nil
+			a.Ended(stem, "revoke", 0, 0) // nothing waits any more
+			send("ended revoked")
+		})
 	}
 }

@@ -1,0 +1,67 @@
+package report
+
+import (
+	"slices"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/statement"
+)
+
+// A grant may end while its last sudo runs still wait for their lines in sudo's log. Somebody waits for the end, and
+// readers take it to show that all reports of the grant have come. So it is sent at once, marked as ahead, and a second
+// end follows the runs. send.go does the same for an end that overtakes other reports.
+
+// secondEnd is a report that waits for the sudo runs of its grant.
+type secondEnd struct {
+	grant  broker.Stem
+	report statement.Report
+}
+
+// putEnd reports the end of a grant.
+func (r *sudoRuns) putEnd(grant broker.Stem, end statement.Report) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.waiting[grant] {
+		r.ends = append(r.ends, secondEnd{grant, secondEndOf(end)})
+		end.Why += statement.WhyAhead
+	}
+	r.out.Put(end)
+}
+
+// putSecondEnds notes which grants still have runs to report, and reports the second ends of the others.
+func (r *sudoRuns) putSecondEnds() {
+	waiting := map[broker.Stem]bool{}
+	for _, s := range r.sessions {
+		waiting[s.AllowedBy()] = true
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, s := range r.started {
+		waiting[s.AllowedBy()] = true
+	}
+	r.waiting = waiting
+	r.ends = slices.DeleteFunc(r.ends, func(end secondEnd) bool {
+		if !waiting[end.grant] {
+			r.out.Put(end.report)
+		}
+		return !waiting[end.grant]
+	})
+}
+
+// finishEndedGrants is for an agent that stops, because the next one would not know of the second ends. No more
+// sessions start, so no line needs to wait for one.
+func (r *sudoRuns) finishEndedGrants() {
+	r.mu.Lock()
+	hasEnds := len(r.ends) > 0
+	r.mu.Unlock()
+	if !hasEnds {
+		return
+	}
+	r.pollAt(r.clock.Boot() + maxWait)   // the lines that were read
+	r.pollAt(r.clock.Boot() + 2*maxWait) // the rest of the log
+	for _, s := range r.sessions {
+		r.report(*s, typedCommand(s.Cmdline), asTyped)
+	}
+	r.sessions = nil
+	r.putSecondEnds()
+}
