@@ -202,7 +202,7 @@ func (a *Account) checkCovers(m *machine, retired statement.Time) error {
 // that shows the access to be over. Brokers who hide a whole session cannot hide that.
 func (a *Account) checkNumbers(m *machine, own []int) {
 	name := m.host.Name()
-	first, last, isEnded, isBehind := a.span(m, own)
+	first, last, closing := a.span(m, own)
 	sequence, at := uint64(0), m.enrolled
 	if first > 0 {
 		sequence, at = m.reports[first-1].body.Sequence, m.reports[first-1].body.At
@@ -223,11 +223,14 @@ func (a *Account) checkNumbers(m *machine, own []int) {
 	}
 	silent, isOver := gapIn(name, at, 0), a.until != 0 && a.now > a.until.Add(Slack)
 	switch {
-	case isEnded:
-	case isBehind && isOver:
+	case closing.IsClosed():
+	case closing.isEnded:
+		a.add(silent, Running, "%s has not reported the command of a sudo run that began just before the end of %s: "+
+			"more may arrive", name, a.id)
+	case closing.isBehind && isOver:
 		a.add(gapIn(name, 0, 0), ReportsMissing, "%s reported the end of %s ahead of earlier reports, some of which have "+
 			"not arrived: whole sessions may be missing", name, a.id)
-	case isBehind:
+	case closing.isBehind:
 		a.add(silent, Running, "%s reported the end of %s ahead of earlier reports: more may arrive", name, a.id)
 	case isOver:
 		a.add(silent, ReportsMissing, "%s has not reported since %s, and never reported the end of %s: whole sessions "+
@@ -237,31 +240,29 @@ func (a *Account) checkNumbers(m *machine, own []int) {
 	}
 }
 
-// span returns which of a machine's reports must have no hole. isBehind says that the machine sent the end ahead of
-// earlier reports.
-func (a *Account) span(m *machine, own []int) (first, last int, isEnded, isBehind bool) {
-	first, last = a.firstSinceStart(m, own), len(m.reports)
-	owesEnd := false
-	for i := first; i < len(m.reports) && (!isEnded || len(own) > 0 && i <= own[len(own)-1]); i++ {
-		r := &m.reports[i].body
-		isAbout := a.isAbout(r)
-		switch {
-		case isAbout && r.IsEndAhead():
-			last, isEnded, isBehind = len(m.reports), false, true
-		case isAbout && isEnded:
-			last = i + 1
-		case isEnded:
-		case isBehind && !(isAbout && r.What == statement.GrantEnded): // a later time proves nothing: others overtake too
-		case isAbout && (r.What == statement.GrantEnded || r.What == statement.HostLeft),
-			a.grant != nil && r.At > a.until.Add(Slack) && !r.IsAhead() && (!owesEnd || keepsItsTurn(r)):
-			last, isEnded = i+1, true
-		case a.grant == nil && isAbout && r.What == statement.HostEntered,
-			a.grant != nil && !isAbout && r.Created < a.from:
-			first = i + 1
-		}
-		owesEnd = owesEnd || isAbout && r.Session != ""
+// span returns which of a machine's reports must have no hole, and how far they have closed its account.
+func (a *Account) span(m *machine, own []int) (first, last int, c *Closing) {
+	c = NewClosing(a.id, a.until)
+	c.entry, first = a.entry, a.firstSinceStart(m, own)
+	lastOwn := -1
+	if len(own) > 0 {
+		lastOwn = own[len(own)-1]
 	}
-	return first, last, isEnded, isBehind
+	for last = first; last < len(m.reports) && (last <= lastOwn || !c.IsClosed()); last++ {
+		r := &m.reports[last].body
+		if c.See(r); !c.isEnded && !c.isBehind && a.beginsAfter(r) {
+			first = last + 1
+		}
+	}
+	return first, last, c
+}
+
+// beginsAfter reports whether no hole before a report can hide anything of the access.
+func (a *Account) beginsAfter(r *statement.Report) bool {
+	if a.grant == nil {
+		return a.isAbout(r) && r.What == statement.HostEntered
+	}
+	return !a.isAbout(r) && r.Created < a.from
 }
 
 // firstSinceStart returns a position before which no report is about the access. For a grant, the report before it was
@@ -278,11 +279,6 @@ func (a *Account) firstSinceStart(m *machine, own []int) int {
 		at--
 	}
 	return at
-}
-
-// keepsItsTurn reports whether hosts send a report only after all earlier ones. Other kinds may overtake.
-func keepsItsTurn(r *statement.Report) bool {
-	return r.What.IsRoutine() || r.What == statement.SessionRefused || r.What == statement.HostPrivileges
 }
 
 // checkSums names the times for which a machine only counted sessions.

@@ -139,6 +139,39 @@ func TestAGrantIsVerifiedOnceEveryHostHasClosedItsAccount(t *testing.T) {
 	}
 }
 
+// Hosts up to 0.3.0 report the end of a grant at once, and a sudo run's command up to 20 seconds after it began.
+func TestAnAccountStaysOpenForTheCommandOfItsLastSudoRun(t *testing.T) {
+	const running, missing = "incomplete, running app-2", "incomplete, reports-missing app-2"
+	sudo := func(r *statement.Report) { r.Session, r.Service, r.Account = "s-1", "sudo", "root" }
+	ran := func(edit func(*statement.Report)) func(*pool) {
+		return func(p *pool) {
+			p.report("app-2", 3, statement.CommandRan, 100, sudo, func(r *statement.Report) { r.Command = "/x" }, edit)
+		}
+	}
+	for name, c := range map[string]struct {
+		ended statement.Seconds
+		then  func(*pool)
+		want  string
+	}{
+		"it never arrives":          {101, func(*pool) {}, running},
+		"its number is skipped":     {101, func(p *pool) { p.report("app-2", 4, statement.SessionOpened, 5000) }, missing},
+		"it follows the end":        {101, ran(func(*statement.Report) {}), "verified"},
+		"it names another grant":    {101, ran(func(r *statement.Report) { r.Grant = "g-" + strings.Repeat("a", 26) }), "verified"},
+		"the next agent reports it": {101, ran(func(r *statement.Report) { r.Session = "" }), "verified"},
+		"the host had none to send": {101, func(p *pool) { p.report("app-2", 3, statement.SessionOpened, 5000) }, "verified"},
+		"the end came much later":   {200, func(*pool) {}, "verified"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			p := newPool(t)
+			p.report("app-2", 1, statement.SessionOpened, 100, sudo)
+			p.report("app-2", 2, statement.GrantEnded, c.ended)
+			if c.then(p); p.verdict() != c.want {
+				t.Errorf("got %q, want %q", p.verdict(), c.want)
+			}
+		})
+	}
+}
+
 func TestZeroValuesVerifyNothing(t *testing.T) {
 	p := newPool(t)
 	trust := hostverify.Trust{Chain: p.Chain}
