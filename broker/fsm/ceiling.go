@@ -41,7 +41,7 @@ func (t *transition) checkCeiling(b statement.Body) error {
 	}
 	switch b := b.(type) {
 	case statement.Report:
-		if !passesCeiling(b.What) {
+		if !passesCeiling(b, spent) {
 			return broker.Refuse(broker.Denied, "daily-ceiling-reached", who.Host, tomorrow)
 		}
 	case statement.Enrolment: // a host of a pool must renew, or return, before it can report an end
@@ -57,6 +57,23 @@ func (t *transition) checkCeiling(b statement.Body) error {
 
 // passesCeiling reports whether a report may use the reserve. A host reports new host keys only once, and nobody could
 // log in to it if they were lost.
-func passesCeiling(what statement.ReportWhat) bool {
-	return what == statement.GrantEnded || what.Entry() || what == statement.HostKeysChanged
+//
+// Any user can cause any number of recordings, so their final hashes get only the first half of the reserve.
+func passesCeiling(r statement.Report, spent spending) bool {
+	switch r.What {
+	case statement.GrantEnded, statement.ResidueFound, statement.HostKeysChanged:
+		return true
+	}
+	return r.What.Entry() || hasFinalHash(r) && spent.Reserve < ceilingReserve/2
+}
+
+// hasFinalHash reports whether a report holds only hashes of recordings, and at least one recording is over.
+func hasFinalHash(r statement.Report) (has bool) {
+	for _, one := range r.Each() {
+		if one.Anchor == nil {
+			return false
+		}
+		has = has || one.Anchor.Last
+	}
+	return has
 }

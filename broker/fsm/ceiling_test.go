@@ -158,3 +158,34 @@ func TestRefusedEnrolmentsHaveTheirOwnBudget(t *testing.T) {
 		t.Errorf("the host pays for another machine: %+v", u)
 	}
 }
+
+func TestAboveTheCeilingChangesLeftBehindAndFinalHashesPass(t *testing.T) {
+	hash := func(isLast bool) statement.Report {
+		return statement.Report{What: statement.SessionRecorded, Grant: someGrant, Session: "s-1", Service: "sudo", Account: "root",
+			Anchor: &statement.Anchor{ID: statement.RecordingID(strings.Repeat("a", 26)), Last: isLast}}
+	}
+	batchOf := func(reports ...statement.Report) statement.Report {
+		batch := statement.Report{What: statement.ReportsBatched, Grant: someGrant, Service: "pim-hostd"}
+		for _, r := range reports {
+			batch.Batch = append(batch.Batch, statement.Routine{What: r.What, Session: r.Session, Service: r.Service,
+				Account: r.Account, At: startTime, Anchor: r.Anchor})
+		}
+		return batch
+	}
+	planted := statement.Report{What: statement.ResidueFound, Grant: someGrant, Service: "pim-hostd",
+		Items: []string{"planted: /root/.ssh/authorized_keys"}}
+	dep := newDeployment(t)
+	dep.reachDefaultCeiling("db1")
+	for _, r := range []statement.Report{planted, hash(true), batchOf(hash(false), hash(true))} {
+		dep.wantReported("db1", r, "HostReported")
+	}
+	login := statement.Report{What: statement.SessionOpened, Session: "s-2", Service: "sshd", Account: "root"}
+	for _, r := range []statement.Report{hash(false), batchOf(hash(false), hash(false)), batchOf(login, hash(true))} {
+		dep.wantCode("daily-ceiling-reached", dep.signReport("db1", r))
+	}
+
+	// A flood of recorded commands must not use up what ends and changes left behind need.
+	dep.spend("db1", func(u *spending) { u.Reserve = ceilingReserve / 2 })
+	dep.wantCode("daily-ceiling-reached", dep.signReport("db1", hash(true)))
+	dep.wantReported("db1", planted, "HostReported")
+}

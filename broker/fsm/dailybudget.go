@@ -102,8 +102,9 @@ func (t *transition) spentToday(who event.Spender) spending {
 	return t.state.spendings[who]
 }
 
-// checkDailyBudget refuses a report that the host is to sum up. The refusal is not recorded, and leaves the report's
-// number unused. Hosts know it by its kind: no other report is refused as expired.
+// checkDailyBudget refuses what a host sends above its ceiling, and below that a report that the host is to sum up.
+// Neither refusal is recorded. Hosts know the second by its kind, because no other report is refused as expired, and
+// use the report's number again.
 func (t *transition) checkDailyBudget(b statement.Body) error {
 	if err := t.checkCeiling(b); err != nil {
 		return err

@@ -98,7 +98,7 @@ var codes = map[Code]struct {
 		"host {host} has used up its daily budget for reports: until {until} it reports only totals of sessions and sudo commands",
 		"stop whatever runs so often, or ask the stewards to raise daily_budget"},
 	"daily-ceiling-reached": {7, "host until",
-		"host {host} has reached its daily ceiling for reports: until {until} the brokers accept only ends of grants, break-glass sessions and new host keys from it",
+		"host {host} has reached its daily ceiling for reports: until {until} the brokers accept only ends of grants, changes left behind, break-glass sessions and new host keys from it",
 		"stop whatever reports so often, or ask the stewards to raise daily_budget.host"},
 	"daily-reserve-spent": {7, "host until",
 		"host {host} has sent too much above its daily ceiling for reports: the brokers accept nothing from it until {until}",

@@ -27,7 +27,8 @@ func describeSpent(e *event.BudgetSpent) string {
 	switch {
 	case e.Ceiling:
 		return fmt.Sprintf("has reached the daily ceiling of %s: until %s, its reports are refused and will be missing "+
-			"from the audit log, except ends of grants, break-glass sessions and new host keys", text.Size(e.Bytes), e.Until)
+			"from the audit log, except ends of grants, break-glass sessions, new host keys, changes left "+
+			"behind and the final hashes of recordings", text.Size(e.Bytes), e.Until)
 	case e.IsEnrolments():
 		return fmt.Sprintf("%s has used up the daily budget of %s: until %s, its refused enrolments are only counted, "+
 			"not itemised", e.With, text.Size(e.Bytes), e.Until)
