@@ -171,8 +171,12 @@ func (c *Client) verifyHosts(ctx context.Context, shown api.Hosts) (map[statemen
 	if len(shown.Hosts) > 0 { // somebody who has lost their rights for a while is shown none
 		forgetDropped(known, verified)
 	}
-	c.dropCopiedKeys(known, before)
-	maps.DeleteFunc(verified, func(name statement.HostName, _ Host) bool { return known[name].Token.Name == "" })
+	c.ignoreCopiedKeys(known, before, shown.Hosts)
+	for name := range verified {
+		if verified[name] = known[name]; known[name].Token.Name == "" {
+			delete(verified, name)
+		}
+	}
 	if err = c.writeRemovals(removed); err != nil {
 		return verified, err
 	}
