@@ -19,6 +19,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/audit/tiles"
+	"pim-ssh/broker/audit/verdict"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
@@ -46,6 +47,8 @@ type story struct {
 	reports         uint64
 	config          Config
 	others          []Record
+	hasAllHosts     bool
+	missing         []verdict.Reason
 }
 
 func newStory(t testing.TB) *story {
@@ -143,8 +146,10 @@ func (s *story) writeTo(dir string, sign Signer) (Verdict, error) {
 			}
 		}
 	}
-	_, err = w.Add(Gathered{Own: s.Events, Input: verify.Input{ID: string(s.grant.ID), Chain: s.Chain, Events: s.Events, Now: config.Now},
+	_, err = w.Add(Gathered{Own: s.Events, Input: verify.Input{ID: string(s.grant.ID), Chain: s.Chain, Events: s.Events, Now: config.Now,
+		AllHosts: s.hasAllHosts},
 		Stores: func(*verify.Recording) []verify.Store { return []verify.Store{{Name: "b1", Pieces: pieces}} }})
+	w.AddMissing(s.missing...)
 	verdict, errFinish := w.Finish(s.others, sign)
 	return verdict, cmp.Or(err, errFinish)
 }

@@ -20,8 +20,14 @@ import (
 // Kind is that of the manifest. Its signature counts for no statement.
 const Kind statement.Kind = "evidence"
 
-// format is the only version of the folder that this code reads and writes.
-const format = 1
+// The versions of the folder. Release 0.3.0 asks for an upgrade if it meets a later format, but calls a folder damaged
+// if it cannot read a file. So a folder has the first format only if that release can read all of it.
+const (
+	firstFormat = 1
+	format      = 2
+
+	firstFormatPolicy = 5 // the newest policy version that 0.3.0 reads
+)
 
 // Limits of a folder.
 const (
@@ -93,7 +99,8 @@ type listedAccess struct {
 	Events     []uint64          `json:"events"`             // rising
 	Removals   []int             `json:"removals,omitempty"` // of its hosts; an operator signed each, so it needs no event
 	Recordings []listedRecording `json:"recordings"`
-	Holes      []verify.Remark   `json:"holes,omitempty"` // in hosts' reports, where the folder has not all of them
+	Holes      []verify.Remark   `json:"holes,omitempty"`    // in hosts' reports, where the folder has not all of them
+	AllHosts   bool              `json:"all_hosts,omitzero"` // of a grant by label: also those that never reported on it are in the folder
 }
 
 type listedRecording struct {

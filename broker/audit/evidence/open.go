@@ -94,7 +94,7 @@ func (f *Folder) readManifest(deployment statement.Hash) bool {
 		f.files.fault(fileManifest, "it or %s was altered: %v", fileSignature, err)
 	} else if json.Unmarshal(payload, &version) == nil && version.Format > format {
 		f.files.fault(fileManifest, "it has format %d, but this program reads format %d: upgrade pim-ssh", version.Format, format)
-	} else if err = statement.DecodeStrict(payload, &f.manifest); err != nil || f.manifest.Format != format || f.manifest.Kind != Kind {
+	} else if err = statement.DecodeStrict(payload, &f.manifest); err != nil || f.manifest.Format < firstFormat || f.manifest.Kind != Kind {
 		f.files.fault(fileManifest, "it is not an evidence manifest")
 	} else if f.manifest.Deployment != deployment { // its own id is not shown, lest somebody type that
 		f.files.fault(fileManifest, "it does not belong to deployment %s", deployment)

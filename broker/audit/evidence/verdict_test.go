@@ -1,6 +1,8 @@
 package evidence
 
 import (
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -8,6 +10,7 @@ import (
 	"pim-ssh/broker/audit/verdict"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/recording"
 	"pim-ssh/broker/statement"
@@ -100,4 +103,65 @@ func TestAFolderAcceptsNoForgery(t *testing.T) {
 		_, v := s.write()
 		return v.Verdict.State != verdict.Failed && strings.Contains(textOf(v), "sudo ran as root")
 	})
+}
+
+func TestAGrantByLabelIsVerifiedOnlyInAFolderThatHasAllItsHosts(t *testing.T) {
+	s := newStory(t)
+	s.revise(func(doc *policy.Document) {
+		role := doc.Roles["db-admin"]
+		role.ByLabel = true
+		doc.Roles["db-admin"] = role
+	})
+	request := s.Deployment.Ask("alice", "db-admin", "", 3600, s.host, func(r *statement.Request) {
+		r.Hosts, r.Labels = nil, map[string]string{"tier": "db"}
+	})
+	d := broker.Dossier{Request: request, Decisions: []statement.Proof{s.Approve("bob", request, nil)}}
+	s.grant, s.pieces = must(broker.Prove(s.Chain, d)), nil
+	id := d.Stem().Request()
+	s.Add(&event.RequestFiled{Request: id, Person: "alice", Role: "db-admin", Proof: request},
+		&event.DecisionFiled{Request: id, Person: "bob", Verdict: statement.Approve, Proof: d.Decisions[0]},
+		&event.GrantOpened{By: d.Decisions[0].Hash(), Grant: s.grant}, &event.GrantLapsed{Grant: s.grant.ID})
+	s.report(statement.Report{What: statement.GrantEnded, Grant: string(s.grant.ID), Service: "pim-hostd"})
+	s.others = []Record{s.record("b2", s.secondLog)}
+
+	dir, v := s.write() // as 0.3.0 does
+	if r := v.Verdict.Reasons; !v.Sound || len(r) != 1 || r[0].Code != hostverify.HostsUnknown || formatOf(dir) != 1 {
+		t.Errorf("with the hosts that reported, format %d: %+v", formatOf(dir), v.Verdict)
+	}
+	s.hasAllHosts = true
+	if dir, v := s.write(); v.Verdict.State != verdict.Verified || formatOf(dir) != 2 {
+		t.Errorf("with all hosts, format %d: %+v", formatOf(dir), v.Verdict)
+	}
+}
+
+// Release 0.3.0 tells its user to upgrade for a later format, and calls anything else that it cannot read damaged.
+func TestOnlyAFolderThatEarlierReleasesCannotReadHasTheLaterFormat(t *testing.T) {
+	for name, c := range map[string]struct {
+		change func(*story)
+		want   int
+	}{
+		"plain": {func(s *story) { s.hasAllHosts = true }, 1},
+		"something is missing": {func(s *story) {
+			s.missing = []verdict.Reason{{State: verdict.Incomplete, Code: hostverify.ReportsMissing, Text: "db2 is silent"}}
+		}, 2},
+		"a host was dropped": {func(s *story) {
+			s.Add(&event.HostDropped{Pool: "app", PoolHost: event.PoolHost{Host: "app-1", Identity: must(statement.KeyOf(s.secondLog.PublicKey()))}})
+		}, 2},
+		"a report has the fields of rules 7": {func(s *story) {
+			s.report(statement.Report{What: statement.GrantEnded, Grant: string(s.grant.ID), Service: "pim-hostd", Order: statement.CaughtUp})
+		}, 2},
+		"the policy has version 6": {func(s *story) { s.revise(func(doc *policy.Document) { doc.V = 6 }) }, 2},
+	} {
+		s := newStory(t)
+		c.change(s)
+		if dir, _ := s.write(); formatOf(dir) != c.want {
+			t.Errorf("%s: format %d, want %d", name, formatOf(dir), c.want)
+		}
+	}
+}
+
+func formatOf(dir string) int {
+	var m manifest
+	must(0, statement.DecodeStrict(must(os.ReadFile(filepath.Join(dir, fileManifest))), &m))
+	return m.Format
 }

@@ -67,6 +67,7 @@ type Writer struct {
 	largest   int64
 	newest    uint64 // the highest index of an event
 	files     int    // of recordings
+	format    int    // the lowest that can hold what was written
 	err       error  // the first; nothing is written after it
 }
 
@@ -80,9 +81,10 @@ func Create(dir string, c Config) (*Writer, error) {
 	if err != nil {
 		return nil, fmt.Errorf("cannot create a temporary folder next to %s: %w", dir, err)
 	}
-	w := &Writer{config: c, dir: dir, temp: temp, sums: sums{}, removals: map[statement.Hash]int{},
+	w := &Writer{config: c, dir: dir, temp: temp, format: firstFormat, sums: sums{}, removals: map[statement.Hash]int{},
 		hashes:   audit.ProvenHashes(c.Record.Signed.LogHead, cached(c.Record.Source)),
 		contents: contents{Question: c.Question, Copied: c.Now, AllReports: c.AllReports, Disputed: c.Disputed}}
+	w.needLaterFormat(c.Chain.Current().V > firstFormatPolicy)
 	for _, name := range directories {
 		w.fail(os.Mkdir(filepath.Join(temp, name), 0o700))
 	}
@@ -131,6 +133,8 @@ func cached(source audit.Source) audit.Source {
 func (w *Writer) Add(g Gathered) (ofStores []verify.Remark, err error) {
 	g.Input.Known = nil // the verifier knows nothing
 	access, listed := verify.Open(g.Input), listedAccess{ID: g.Input.ID}
+	listed.AllHosts = g.Input.AllHosts && g.Input.Host == "" && access.Grant != nil && len(access.Grant.Hosts) == 0
+	w.needLaterFormat(listed.AllHosts)
 	hosts := map[statement.HostName]bool{}
 	for _, e := range w.needed(g, access) {
 		w.putEvent(e)
@@ -201,6 +205,25 @@ func (w *Writer) putEvent(e event.Event) {
 	w.put(name+".proof", encodeHashes(proof))
 	w.loose.add(e)
 	w.newest = max(w.newest, index)
+	w.needLaterFormat(isOfLaterFormat(e))
+}
+
+func (w *Writer) needLaterFormat(isNeeded bool) {
+	if isNeeded {
+		w.format = format
+	}
+}
+
+// isOfLaterFormat reports whether release 0.3.0 refuses a folder with this event.
+func isOfLaterFormat(e event.Event) bool {
+	switch e := e.(type) {
+	case *event.HostDropped:
+		return true
+	case *event.HostReported:
+		var r statement.Report
+		return json.Unmarshal(e.Proof.Payload, &r) == nil && r.HasFields()
+	}
+	return false
 }
 
 func (w *Writer) putRemoval(p statement.Proof) int {
@@ -246,6 +269,7 @@ func (w *Writer) putRecording(a *verify.Access, rec *verify.Recording, stores []
 // AddMissing notes what is missing from the log or the period, apart from any one grant. It makes the folder incomplete.
 func (w *Writer) AddMissing(reasons ...verdict.Reason) {
 	w.contents.Missing = append(w.contents.Missing, reasons...)
+	w.needLaterFormat(len(reasons) > 0)
 }
 
 // Finish adds the checkpoints, those of other brokers too if they cover the events, has the folder signed, verifies it
@@ -303,7 +327,7 @@ func (w *Writer) putManifest(sign Signer) {
 		head.Kind, head.Policy = Kind, w.config.Chain.Ref()
 		w.loose.close(head)
 		list = w.sums.encode()
-		return json.Marshal(manifest{Head: head, Format: format, Sums: statement.HashOf(list), Bytes: w.largest})
+		return json.Marshal(manifest{Head: head, Format: w.format, Sums: statement.HashOf(list), Bytes: w.largest})
 	})
 	if w.fail(err); err == nil {
 		w.put(fileSums, list)
