@@ -148,6 +148,10 @@ func TestRestoreMayLeaveOutEventsWithAReason(t *testing.T) {
 		if c.says == "" && err != nil || c.says != "" && (err == nil || !strings.Contains(err.Error(), c.says)) {
 			t.Errorf("%s: what frank saw: %v, want %q", what, err, c.says)
 		}
+		backup, err := VerifyLeaves(o.backup())
+		if missing := backup.Missing(r.Before); err != nil || (len(missing) == 0) != (c.says == "") {
+			t.Errorf("%s: a later backup lacks %d checkpoints: %v", what, len(missing), err)
+		}
 		o.file(o.reportIn(c.epoch, seen.LogHead), o.state().Now())
 		_, err = Verify(o.record(), nil)
 		if c.says == "" && err != nil || c.says != "" && err == nil {

@@ -28,6 +28,8 @@ type Sound struct {
 	Signed audit.Signed
 	Tree   *tiles.Tree
 	State  *fsm.State
+
+	restores []restoreAt
 }
 
 // VerifyLeaves is Verify without tiles: it makes the tree from the leaves. The checkpoint may be signed by the log
@@ -67,7 +69,7 @@ func VerifyLeaves(e Leaves) (Sound, error) {
 	if wrong != nil {
 		return Sound{}, wrong
 	}
-	return Sound{run.result, signed, tree, state}, nil
+	return Sound{run.result, signed, tree, state, run.restores}, nil
 }
 
 // openCheckpoint verifies the checkpoint by the longer of the two chains.
@@ -127,7 +129,7 @@ func withinSize(before []Seen, size uint64) []Seen {
 
 // Missing returns the checkpoints that this record does not reach or contradicts, unless a restore gives a reason.
 func (w Sound) Missing(before []Seen) []Seen {
-	run := &verification{result: w.Verified}
+	run := &verification{result: w.Verified, restores: w.restores}
 	var lacking []Seen
 	for _, seen := range before {
 		if run.checkBefore(w.Tree, []Seen{seen}) != nil {
