@@ -35,6 +35,8 @@ type hostileBroker struct {
 	states      []api.HostStateView
 	proposals   *api.Proposals // nil: no such route, as in release 0.2.0
 	revocations int            // the status with which they fail; 0: no such route
+	earlyEnd    *api.EarlyEnd  // nil: no such route, as in release 0.3.0
+	activity    []statement.Proof
 	submit      func(statement.Proof) (any, int)
 	approvers   []statement.Person // approve every request
 	decided     map[statement.Hash]broker.Dossier
@@ -102,8 +104,15 @@ func (o *hostileBroker) routes() http.Handler {
 		}
 		answer(w, api.Problem{Kind: string(broker.Unavailable), Message: "its history is damaged"}, o.revocations)
 	})
-	mux.HandleFunc("GET /v1/early-ends", func(w http.ResponseWriter, r *http.Request) { // as in release 0.3.0
-		answer(w, api.Problem{Kind: string(broker.Missing), Message: "no such route"}, 404)
+	mux.HandleFunc("GET /v1/early-ends", func(w http.ResponseWriter, r *http.Request) {
+		if o.earlyEnd == nil {
+			answer(w, api.Problem{Kind: string(broker.Missing), Message: "no such route"}, 404)
+			return
+		}
+		answer(w, api.EarlyEnds{Ends: []api.EarlyEnd{*o.earlyEnd}}, 200)
+	})
+	mux.HandleFunc("GET /v1/activity/{id}", func(w http.ResponseWriter, r *http.Request) {
+		answer(w, api.Activity{Reports: o.activity}, 200)
 	})
 	mux.HandleFunc("GET /v1/blocked-keys", func(w http.ResponseWriter, r *http.Request) { answer(w, struct{}{}, 200) })
 	mux.HandleFunc("POST /v1/statements", o.statements)

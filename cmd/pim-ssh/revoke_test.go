@@ -1,11 +1,15 @@
 package main
 
 import (
+	"maps"
+	"regexp"
 	"strings"
 	"testing"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/client"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
 
@@ -24,6 +28,7 @@ func TestRevokeWaitsForHostsThroughAnOlderBroker(t *testing.T) {
 		o := startHostileBroker(t, listedIdentity)
 		request := o.request("alice", func(*statement.Request) {})
 		o.filed = []statement.Proof{request}
+		o.activity = []statement.Proof{o.endReport("db1", request)}
 		o.showGrant = func(g api.GrantView) any {
 			if g.EndedOn = c.endedOn; c.ended {
 				g.Dossier.Ended = &broker.Ended{How: broker.EndedByRevoke, At: o.now()}
@@ -33,6 +38,99 @@ func TestRevokeWaitsForHostsThroughAnOlderBroker(t *testing.T) {
 		_, stderr, code := o.user("bob").run("revoke", string(broker.StemOf(request.Hash()).Grant()), "--wait", "3s")
 		if code != c.code || !strings.Contains(stderr, c.want) {
 			t.Errorf("%s: exit %d\n%s", name, code, stderr)
+		}
+	}
+}
+
+// endReport is a host's signed report that the grant of a request has ended there.
+func (s *deployment) endReport(host statement.HostName, request statement.Proof) statement.Proof {
+	return *s.report(host, s.machines[host], statement.Report{What: statement.GrantEnded, Sessions: 2,
+		Grant: string(broker.StemOf(request.Hash()).Grant())})
+}
+
+// lyingBroker claims that every host has confirmed the end of alice's grant on db1 and db2. It shows db1's report.
+type lyingBroker struct {
+	*hostileBroker
+	asked statement.Proof
+	id    string
+}
+
+func startLyingBroker(t *testing.T, byLabel bool) lyingBroker {
+	o := lyingBroker{hostileBroker: startHostileBroker(t, listedIdentity)}
+	labels := map[string]string{"tier": "db"}
+	o.hosts = append(o.hosts, o.enrol("db2", labels))
+	if byLabel {
+		chain, err := client.VerifyChain(append(o.chain.Proofs(), o.revise(o.chain, func(doc *policy.Document) {
+			role := doc.Roles["db-admin"]
+			role.ByLabel, doc.V, doc.Roles = true, policy.Version, maps.Clone(doc.Roles)
+			doc.Roles["db-admin"] = role
+		})))
+		o.must(err)
+		o.chain = chain
+	}
+	o.asked = o.request("alice", func(r *statement.Request) {
+		if r.Hosts = []statement.HostName{"db1", "db2"}; byLabel {
+			r.Hosts, r.Labels = nil, labels
+		}
+	})
+	o.id = string(broker.StemOf(o.asked.Hash()).Grant())
+	o.filed, o.activity = []statement.Proof{o.asked}, []statement.Proof{o.endReport("db1", o.asked)}
+	o.earlyEnd = &api.EarlyEnd{Grant: broker.GrantID(o.id), Person: "alice", Role: "db-admin", Phase: broker.PhaseRevoked,
+		State: api.EndConfirmed, Until: 1, Hosts: 2, Confirmed: 2}
+	return o
+}
+
+func TestWaitSucceedsOnlyOnTheHostsSignedReports(t *testing.T) {
+	const disputed = "shows no signed report from db2; tell an operator"
+	confirm := func(o lyingBroker, _ *user) { o.activity = append(o.activity, o.endReport("db2", o.asked)) }
+	for name, c := range map[string]struct {
+		byLabel bool
+		change  func(lyingBroker, *user)
+		code    int
+		want    string
+	}{
+		"both have signed":           {false, confirm, 0, `ended on 2 of 2 hosts, 4 sessions, \S+ s\n`},
+		"both have signed, by label": {true, confirm, 0, `ended on 2 of 2 hosts, .* s \(list of hosts unverified\)\n`},
+		"no report":                  {false, func(lyingBroker, *user) {}, 5, disputed},
+		"no report, by label":        {true, func(lyingBroker, *user) {}, 5, disputed},
+		"the window is said to be over": {false, func(o lyingBroker, _ *user) {
+			o.earlyEnd.State, o.earlyEnd.Unconfirmed = api.EndExpired, []api.UnconfirmedHost{{Host: "db2"}}
+		}, 5, "not yet confirmed by db2; sessions there may run until 20"},
+		"another host's key": {false, func(o lyingBroker, u *user) {
+			o.machines["db2"] = o.machines["db1"]
+			confirm(o, u)
+		}, 5, disputed},
+		"another grant's end": {false, func(o lyingBroker, _ *user) {
+			o.activity = append(o.activity, o.endReport("db2", o.request("alice", func(*statement.Request) {})))
+		}, 5, disputed},
+		"another kind of report": {false, func(o lyingBroker, _ *user) {
+			o.activity = append(o.activity, *o.report("db2", o.machines["db2"], statement.Report{What: statement.SessionClosed,
+				Grant: o.id, Session: "s-1", Service: "sshd", Account: "postgres"}))
+		}, 5, disputed},
+		"a named host is hidden": {false, func(o lyingBroker, _ *user) { o.hosts = o.hosts[:2] }, 5, disputed},
+		"a known host is hidden, by label": {true, func(o lyingBroker, u *user) {
+			u.run("host", "list")
+			o.hosts = o.hosts[:2]
+		}, 5, disputed},
+		"the grant is shown as pending": {false, func(o lyingBroker, _ *user) {
+			o.showRequest = func(d broker.Dossier) any {
+				view := o.view(broker.Dossier{Request: d.Request})
+				view.State, view.Grant = api.Pending, nil
+				return view
+			}
+		}, 5, disputed},
+	} {
+		for command, person := range map[string]statement.Person{"revoke": "bob", "cancel": "alice"} {
+			t.Run(command+"/"+name, func(t *testing.T) {
+				t.Parallel()
+				o := startLyingBroker(t, c.byLabel)
+				u := o.user(person)
+				c.change(o, u)
+				_, stderr, code := u.run(command, o.id, "--wait", map[int]string{0: "1m", 5: "4s"}[c.code])
+				if code != c.code || !regexp.MustCompile(c.want).MatchString(stderr) {
+					t.Errorf("exit %d\n%s", code, stderr)
+				}
+			})
 		}
 	}
 }

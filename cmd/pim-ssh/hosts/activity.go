@@ -33,7 +33,7 @@ const activityTimeout = 20 * time.Second
 // ActivityOf returns logins, commands, refusals and leftovers of a grant. It warns if that may not be all. Any host can
 // name any grant, so it leaves out those that are not granted; nil: these are not known.
 func ActivityOf(ctx context.Context, c *cli.Connection, id broker.GrantID, granted []statement.HostName) []Activity {
-	proofs, err := readActivity(ctx, c, id)
+	proofs, err := ReadActivity(ctx, c, id)
 	var enrolled map[statement.HostName]client.Host
 	if len(proofs) > 0 {
 		enrolled, _ = c.Hosts(ctx) // without them no report verifies, which is said below
@@ -79,7 +79,8 @@ func activityIn(report statement.Report) (all []Activity) {
 	return all
 }
 
-func readActivity(ctx context.Context, c *cli.Connection, id broker.GrantID) ([]statement.Proof, error) {
+// ReadActivity returns the reports that a broker shows for a grant, unverified. With an error it may return some.
+func ReadActivity(ctx context.Context, c *cli.Connection, id broker.GrantID) ([]statement.Proof, error) {
 	brokers, err := c.API(ctx)
 	if err != nil {
 		return nil, err

@@ -52,19 +52,21 @@ func CancelCommand(env *cli.Env) *cobra.Command {
 // cancelByID works with a whole ID even if what the broker shows for it fails verification: a user must always be able
 // to give up access.
 func cancelByID(ctx context.Context, c *cli.Connection, id string, flags endFlags) error {
+	// A broker must not escape --wait by showing a grant as a pending request.
+	granted := flags.wait != nil && strings.HasPrefix(id, "g-")
 	r, err := c.Find(ctx, id)
 	if err == nil && !c.Owns(r) {
 		return cli.Denied(endHint(c, r), "%s belongs to %s; you can cancel only your own requests and grants",
 			cli.ShortID(r.ID()), r.Person)
 	}
 	if err == nil {
-		return cancelOwn(ctx, c, r.Dossier.Stem(), r.Grant != nil, flags)
+		return cancelOwn(ctx, c, r.Dossier.Stem(), granted || r.Grant != nil, flags)
 	}
 	stem, partial := broker.ParseStem(client.BareID(id))
 	if partial != nil || broker.KindOf(err) == broker.Unavailable {
 		return err
 	}
-	return cancelOwn(ctx, c, stem, false, flags)
+	return cancelOwn(ctx, c, stem, granted, flags)
 }
 
 // cancelOnlyOpen offers to cancel the user's open request or grant, if there is exactly one.

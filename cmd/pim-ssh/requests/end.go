@@ -155,18 +155,19 @@ func end(ctx context.Context, c *cli.Connection, how statement.How, id string, f
 	return problem
 }
 
-// confirmEnd waits for the hosts of a grant that was ended, and prints how far they are. A host that does not confirm
-// is an error only if there is a timeout; without one it gets a moment, and then a warning.
+// confirmEnd waits for the hosts of a grant that was ended, and prints how far they are. With a timeout, it is an error
+// unless every host has signed a report of the end. Without one, a host gets a moment, and then a warning.
 func confirmEnd(ctx context.Context, c *cli.Connection, out *endJSON, begun time.Time, timeout time.Duration) error {
-	n := awaitHosts(ctx, c, out.Grant, cmp.Or(timeout, hostsTimeout))
-	if out.Revocation = newRevocationJSON(n); n.End != nil {
+	watcher := endWatcher{id: out.Grant, mustVerify: timeout > 0}
+	n := watcher.await(ctx, c, cmp.Or(timeout, hostsTimeout))
+	if out.Revocation = newRevocationJSON(n.Confirmation); n.End != nil {
 		out.EndedOn = n.End.EndedOn
 		for _, host := range n.End.Unconfirmed {
 			out.Unanswered = append(out.Unanswered, host.Host)
 		}
 		out.Unanswered = slices.Compact(out.Unanswered) // two machines may have had one name
 		if !c.JSON() {
-			printProgress(c, *n.End, c.Now().Sub(begun))
+			printProgress(c, n, c.Now().Sub(begun))
 		}
 	}
 	switch {
@@ -174,7 +175,7 @@ func confirmEnd(ctx context.Context, c *cli.Connection, out *endJSON, begun time
 	case timeout > 0 && ctx.Err() != nil:
 		return context.Cause(ctx)
 	case timeout > 0:
-		return unconfirmedError(out.Grant, n)
+		return unconfirmedError(out.Grant, n.Confirmation)
 	default:
 		c.Term.Warn("%s", n.Warning)
 		if !c.JSON() {

@@ -1,6 +1,7 @@
 package requests
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -24,7 +25,7 @@ const (
 // ErrUnconfirmed is wrapped by the error of End if the grant was ended, but some host has not confirmed that.
 var ErrUnconfirmed = errors.New("the end is not confirmed")
 
-// revocationJSON is how far the early end of a grant has come, as brokers say.
+// revocationJSON is how far the early end of a grant has come. It is verified only with --wait.
 type revocationJSON struct {
 	State       api.EndState          `json:"state"`
 	Until       statement.Time        `json:"until,omitzero"` // sessions may run until then on the unconfirmed hosts
@@ -46,25 +47,59 @@ func newRevocationJSON(n requestview.Confirmation) *revocationJSON {
 	return nil
 }
 
-// awaitHosts waits until every host has confirmed the end of a grant, its window is over, or the time is up. It returns
-// the last state that brokers gave.
-func awaitHosts(ctx context.Context, c *cli.Connection, id broker.GrantID, timeout time.Duration) requestview.Confirmation {
+// endProgress is how far the end of a grant has come.
+type endProgress struct {
+	requestview.Confirmation
+	note       string // which part of End is unverified
+	isDisputed bool   // the broker claims more than the hosts have signed
+}
+
+// endWatcher follows the end of one grant.
+type endWatcher struct {
+	id         broker.GrantID
+	mustVerify bool
+	verifier   *endVerifier
+}
+
+// read asks a broker how far the end has come. With mustVerify, the end is settled only if that is verified.
+func (w *endWatcher) read(ctx context.Context, c *cli.Connection) (p endProgress, err error) {
+	if w.mustVerify && w.verifier == nil {
+		if w.verifier, err = newEndVerifier(ctx, c, w.id); err != nil {
+			return p, err
+		}
+	}
+	p.note = cli.Unverified
+	if p.End, err = requestview.ReadEarlyEnd(ctx, c, w.id); err != nil || p.End == nil {
+		return p, cmp.Or(err, requestview.ErrNoEarlyEnd)
+	}
+	if w.mustVerify && requestview.IsSettled(*p.End) {
+		*p.End, err = w.verifier.verify(ctx, c, *p.End)
+		p.note, p.isDisputed = w.verifier.note(), !requestview.IsSettled(*p.End)
+	}
+	if !requestview.IsSettled(*p.End) {
+		p.Warning = requestview.UnconfirmedText(c, *p.End)
+	}
+	return p, err
+}
+
+// await waits until every host has confirmed the end, the grant's window is over, or the time is up. It returns the
+// last state that it could read.
+func (w *endWatcher) await(ctx context.Context, c *cli.Connection, timeout time.Duration) endProgress {
 	wait, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	var last requestview.Confirmation
+	var last endProgress
 	for slowFrom := time.Now().Add(hostsTimeout); ; {
-		end, err := requestview.ReadEarlyEnd(wait, c, id)
-		if err == nil && end == nil {
-			err = requestview.ErrNoEarlyEnd
-		}
+		p, err := w.read(wait, c)
 		pause := hostsPause
 		switch {
-		case err == nil && requestview.IsSettled(*end):
-			return requestview.Confirmation{End: end}
+		case err == nil && p.Warning == "":
+			return p
 		case err == nil:
-			last = requestview.Confirmation{End: end, Warning: requestview.UnconfirmedText(c, *end)}
-			pause *= time.Duration(1 + end.Hosts/1000)
-		case last.End == nil && (last.Warning == "" || wait.Err() == nil):
+			last = p
+			pause *= time.Duration(1 + p.End.Hosts/1000)
+		case last.End == nil && (last.Warning == "" || wait.Err() == nil),
+			wait.Err() == nil && broker.KindOf(err) != broker.Unavailable:
+			last = endProgress{}
 			last.Warning = fmt.Sprintf("cannot check on which hosts the grant has ended: %v", cli.Cause(err))
 		}
 		if time.Now().After(slowFrom) {
@@ -82,13 +117,18 @@ func unconfirmedError(id broker.GrantID, n requestview.Confirmation) error {
 }
 
 // printProgress prints "ended on 11 of 12 hosts, 3 sessions, 0.4 s", and what is known of each host that is missing.
-func printProgress(c *cli.Connection, end api.EarlyEnd, took time.Duration) {
-	sessions := 0
+func printProgress(c *cli.Connection, p endProgress, took time.Duration) {
+	end, sessions := p.End, 0
 	for _, e := range end.EndedOn {
 		sessions += e.Sessions
 	}
 	c.Term.Info("ended on %d of %s, %s, %.1f s%s", end.Confirmed, cli.Count(end.Hosts, "host"),
-		cli.Count(sessions, "session"), took.Seconds(), cli.Unverified)
+		cli.Count(sessions, "session"), took.Seconds(), p.note)
+	if p.isDisputed {
+		c.Term.Warn("the broker reports that no session is left, but shows no signed report from %s; tell an operator",
+			requestview.UnconfirmedNames(*end))
+		return
+	}
 	for _, host := range end.Unconfirmed[:min(len(end.Unconfirmed), api.MaxListedHosts)] {
 		c.Term.Info("%s has not reported the end yet: %s", host.Host, whyUnconfirmed(host, c.Clock()))
 	}
