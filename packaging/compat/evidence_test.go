@@ -1,6 +1,9 @@
 package compat
 
-import "strings"
+import (
+	"fmt"
+	"strings"
+)
 
 // verifyEvidence writes and verifies evidence of all that the released version recorded, and of what came after it.
 func (l *usedDeployment) verifyEvidence(b build) {
@@ -38,4 +41,26 @@ func (l *usedDeployment) verifyReleasedEvidence(old, today build, e evidence) {
 		return answers{e.folder: l.readJSON(b, "frank", "evidence", "verify", e.folder, "--deployment", e.deployment)}
 	}
 	verdict(today).wantAll(l.t, verdict(old), "evidence of "+l.release.version)
+}
+
+// wantNoFailedGrant checks the verdicts of audit grants. Grants that are still open are incomplete, but none has failed.
+func (l *usedDeployment) wantNoFailedGrant(b build, when string) {
+	l.t.Helper()
+	states := map[string]any{}
+	for _, line := range l.readJSON(b, "frank", "audit", "grants", "--since", "1d") {
+		grant := line.(map[string]any)
+		verdict, _ := grant["verdict"].(map[string]any)
+		if state := verdict["state"]; state != "verified" && state != "incomplete" {
+			l.t.Errorf("%s: %v", when, grant)
+		}
+		states[fmt.Sprint(grant["id"])] = verdict["state"]
+	}
+	for _, what := range []string{"open", "void", "revoked", "returned", "removed"} {
+		if states["g-"+l.stems[what]] == nil {
+			l.t.Errorf("%s: audit grants lacks the grant %q", when, what)
+		}
+	}
+	if state := states["g-"+l.stems["revoked"]]; state != "verified" {
+		l.t.Errorf("%s: the grant whose end the released host confirmed is %v", when, state)
+	}
 }

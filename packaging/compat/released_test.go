@@ -47,6 +47,7 @@ func upgradeFrom(t *testing.T, r release, today build) {
 	people.finish()
 	l.wantOneRecord(today, people.acknowledged)
 	l.readEverything(today).wantAll(t, before, "after the upgrade")
+	l.wantNoFailedGrant(today, "after the upgrade")
 	l.readEverything(old).wantAll(t, before, "with the released client, after the upgrade")
 	if t.Failed() {
 		return
@@ -68,7 +69,9 @@ func upgradeFrom(t *testing.T, r release, today build) {
 		l.verifyReleasedEvidence(old, today, oldEvidence)
 		l.continueRules6(today)
 	}
+	l.wantNoFailedGrant(today, "with upgraded hosts")
 	l.restoreOldBackup(today)
+	l.wantNoFailedGrant(today, "after the restore")
 }
 
 // useReleasedClient takes a request from start to end with a pim-ssh that has not been upgraded.
@@ -188,7 +191,7 @@ func (l *usedDeployment) continueRequests(b build) {
 	l.approve(b, "pending", "carol")
 	l.awaitOpen("db1", "pending")
 	l.ask(b, "coded again", "alice", "coded@db1", "--ticket", "INC-43", "--for", "10m", "--totp", l.phone.recovery[0])
-	l.people["bob"].mustRun(b, 0, "revoke", "g-"+l.stems["emergency"], "--no-wait")
+	l.people["bob"].mustRun(b, 0, "revoke", "g-"+l.stems["emergency"], "--wait", "50s")
 	l.people["bob"].mustRun(b, 0, "review", "g-"+l.stems["emergency"], "--why", "read the log")
 	l.people["erin"].mustRun(b, 0, "return", "g-"+l.stems["scheduled"], "--no-wait")
 	l.enrolMachine(b, "late")

@@ -41,12 +41,13 @@ func (l *usedDeployment) useRules6(b build) {
 	l.backUp(b, "series")
 }
 
-// continueRules6 checks that the grant by label covers a host that enrolled after the upgrade, adds to the incremental
-// backup, and has the second steward sign the proposal.
+// continueRules6 checks that the grant by label covers a host that enrolled after the upgrade, and that its hosts confirm
+// its end. It also adds to the incremental backup, and has the second steward sign the proposal.
 func (l *usedDeployment) continueRules6(b build) {
 	l.t.Helper()
 	dave := l.people["dave"]
 	l.awaitOpen("late", "by label")
+	l.people["erin"].mustRun(b, 0, "cancel", "g-"+l.stems["by label"], "--wait", "50s")
 	l.backUp(b, "series")
 	l.signRestore(b, "series") // which reads the parts of both versions
 	dave.mustRun(b, 0, "subject", "unblock", "yann@corp", "--why", "he is back")

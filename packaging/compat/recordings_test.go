@@ -1,0 +1,94 @@
+package compat
+
+import (
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+
+	"pim-ssh/broker/event"
+)
+
+// recordedRoles is appended to policy.yaml.
+const recordedRoles = `  shell: {hosts: any, accounts: [deploy], record: true, eligible: [alice], approvals: {count: 1, from: [bob]}, longest: 1h}
+  admin: {hosts: any, sudo: [{as: root, commands: [ALL]}], record: required, eligible: [alice],
+    approvals: {count: 1, from: [bob]}, longest: 2h}
+recordings: {recipients: [@recipient@], keep: 90d}
+`
+
+// Release 0.3.0 is the first that records sessions. It stores a sudo run under the grant of its login, if that ends first.
+func TestReleasedRecordingsPlayAndVerify(t *testing.T) {
+	t.Parallel()
+	r := releases[2]
+	old, today := r.build(t), currentBuild(t)
+	l := newRecordedDeployment(t, r, old)
+	oldEvidence := l.writeEvidence(old, "released-evidence")
+	for _, name := range brokerNames {
+		l.upgrade(today, name)
+	}
+	l.people["frank"].mustRun(today, 0, "audit", "evidence", "verify", oldEvidence.folder, "--deployment", oldEvidence.deployment)
+	l.wantRecordings(today, oldEvidence.deployment, "upgraded")
+	for rules := r.rules + 1; rules <= event.Rules; rules++ {
+		l.people["dave"].mustRun(today, 0, "cluster", "rules", strconv.Itoa(rules), "--yes")
+	}
+	l.wantRecordings(today, oldEvidence.deployment, "raised")
+}
+
+// newRecordedDeployment makes a deployment in which alice has logged in under one grant, and run sudo under another.
+func newRecordedDeployment(t *testing.T, r release, b build) *usedDeployment {
+	t.Helper()
+	module := moduleOf(t, read(t, "testdata/recordinghost/main.go"), r.source(t))
+	goIn(t, module, "build", "-ldflags=-s -w", "-o", "host", ".")
+	l := &usedDeployment{deployment: newDeployment(t, b), release: r, stems: map[string]string{}}
+	dave := l.people["dave"]
+	host := func(words ...string) {
+		t.Helper()
+		cmd := exec.CommandContext(t.Context(), filepath.Join(module, "host"), append([]string{dave.file("db1.token")}, words...)...)
+		if out, err := cmd.CombinedOutput(); err != nil {
+			t.Fatalf("the host: %v\n%s", err, out)
+		}
+	}
+	for _, name := range brokerNames {
+		l.awaitAnswer(b, name)
+	}
+	l.ageKey()
+	recipient := read(t, l.age+".pub")
+	write(t, dave.file("policy.yaml"), read(t, dave.file("policy.yaml"))+strings.Replace(recordedRoles, "@recipient@", recipient, 1))
+	dave.mustRun(b, 0, "policy", "sign", "policy.yaml", "-o", "chain2")
+	dave.mustRun(b, 0, "policy", "apply", "chain2")
+	dave.mustRun(b, 0, "host", "token", "db1", "--label", "tier=db", "--address", "db1", "-o", "db1.token")
+	host()
+	for role, duration := range map[string]string{"shell": "1h", "admin": "2h"} {
+		l.ask(b, role, "alice", role+"@db1", "--for", duration)
+		l.approve(b, role, "bob")
+	}
+	host(recipient, "g-"+l.stems["shell"], "g-"+l.stems["admin"])
+	for _, stem := range l.stems {
+		l.people["alice"].mustRun(b, 0, "return", "g-"+stem, "--no-wait")
+	}
+	l.wantOneRecord(b, nil)
+	return l
+}
+
+// wantRecordings checks that each grant's recording plays, is found by a search and is in its evidence, all verified.
+func (l *usedDeployment) wantRecordings(b build, deployment, stage string) {
+	l.t.Helper()
+	frank := l.people["frank"]
+	l.wantOneRecord(b, nil)
+	frank.mustRun(b, 0, "audit", "grants", "--since", "1d", "--require-complete")
+	for role, want := range map[string]struct{ session, text string }{"shell": {"s-1", "up 3 days"}, "admin": {"s-2", "cat /etc/shadow"}} {
+		grant, folder := "g-"+l.stems[role], stage+"-"+role
+		for _, selection := range [][]string{{grant, "--text"}, {"--search", want.text, "--since", "1d", "--role", role}} {
+			played := frank.mustRun(b, 0, append([]string{"audit", "play", "--identity", l.age, "--require-complete"}, selection...)...)
+			if !strings.Contains(played, want.text) {
+				l.t.Errorf("%s: play %v lacks %q:\n%s", stage, selection, want.text, played)
+			}
+		}
+		frank.mustRun(b, 0, "audit", "evidence", grant, "-o", folder)
+		text := frank.mustRun(b, 0, "audit", "evidence", "verify", folder, "--deployment", deployment, "--require-complete")
+		if !strings.Contains(text, "encrypted recording of "+want.session) {
+			l.t.Errorf("%s: the evidence of %s lacks its recording:\n%s", stage, role, text)
+		}
+	}
+}
