@@ -133,7 +133,10 @@ func (p *playbookFleet) wantRuns(runs int) {
 	var found struct {
 		SudoRuns int `json:"sudo_runs"`
 	}
-	out := p.person("frank").mustRun(0, "audit", "grants", "--person", "alice", "--host", "w00001", "-o", "json")
+	out, talk, code := p.person("frank").run("audit", "grants", "--person", "alice", "--host", "w00001", "-o", "json")
+	if code != 0 {
+		p.t.Fatalf("exit %d\n%s%s", code, out, talk)
+	}
 	if err := json.Unmarshal([]byte(out), &found); err != nil || found.SudoRuns != runs {
 		p.t.Errorf("%d sudo runs on record, want %d: %v", found.SudoRuns, runs, err)
 	}

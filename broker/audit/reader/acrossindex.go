@@ -84,7 +84,7 @@ func (x *acrossIndex) named(l summary.Lookup) (older []uint64, err error) {
 }
 
 func (x *acrossIndex) needsArchive(l summary.Lookup, named []uint64) (bool, error) {
-	if l.ID == "" && l.Until != never && l.First < x.record.dropped.Size {
+	if l.ID == "" && l.Until != beforeAnyEvent && l.First < x.record.dropped.Size {
 		return true, nil
 	}
 	if l.ID != "" {

@@ -22,10 +22,13 @@ type gatherer struct {
 	record  *Selection
 	members *membership
 	shared  verify.Input // what all grants have in common
+
+	connected map[statement.HostName]bool // as a broker says; it lacks hosts up to 0.2.0, and is empty for a copy
 }
 
 func (s *Selection) newGatherer(ctx context.Context) (*gatherer, error) {
-	x := &gatherer{record: s, members: newMembership(s), shared: verify.Input{Host: s.Host, Now: s.logs.config.clock(), AllHosts: true}}
+	x := &gatherer{record: s, members: newMembership(s), connected: map[statement.HostName]bool{},
+		shared: verify.Input{Host: s.Host, Now: s.logs.config.clock(), AllHosts: true}}
 	if err := x.learnHosts(ctx); err != nil {
 		s.logs.config.Warn("cannot list the current hosts to confirm their keys: %s", err)
 	}
@@ -55,6 +58,16 @@ func (x *gatherer) learnHosts(ctx context.Context) error {
 		x.shared.Known = append(x.shared.Known, host.Enrolment)
 	}
 	x.shared.Removals = shown.Removed
+	if x.record.ID != "" || err != nil {
+		return err
+	}
+	states, err := brokers.HostStates(ctx, "")
+	for _, state := range states {
+		x.connected[state.Host] = !state.Silent
+	}
+	if broker.KindOf(err) == broker.Missing { // brokers up to 0.2.0
+		return nil
+	}
 	return err
 }
 
@@ -88,7 +101,7 @@ func (x *gatherer) begin(accesses []*summary.Access, searched statement.Time) (*
 			one.until = cmp.Or(a.EndedAt, a.From.Add(2*statement.Day))
 		}
 		for _, host := range a.Hosts {
-			one.last[host] = 0
+			one.addHost(host)
 		}
 		for _, index := range a.Events {
 			owners[index] = one
@@ -104,6 +117,13 @@ func (x *gatherer) begin(accesses []*summary.Access, searched statement.Time) (*
 		owners[index].add(index, e)
 	}
 	return g, g.addExtensions(searched)
+}
+
+// addHost has a host's reports read even if it has sent none about the subject.
+func (s *subject) addHost(host statement.HostName) {
+	if _, has := s.last[host]; !has {
+		s.last[host] = 0
+	}
 }
 
 func (s *subject) add(index uint64, e event.Event) {
@@ -210,7 +230,7 @@ func (g *gathering) addSelected(s *subject) error {
 		return nil
 	}
 	if g.record.Host != "" {
-		s.last[g.record.Host] += 0
+		s.addHost(g.record.Host)
 		return nil
 	}
 	if err := g.members.readAll(); errors.Is(err, ErrNeedsArchive) { // the verdict says that hosts may be missing
@@ -220,7 +240,7 @@ func (g *gathering) addSelected(s *subject) error {
 		return err
 	}
 	for _, host := range g.members.all.Selected(s.opened.Asked.Add(-verify.Slack), s.until, policy.Selector{Labels: s.Labels}, s.opened.Reach) {
-		s.last[host] += 0
+		s.addHost(host)
 	}
 	return nil
 }

@@ -171,11 +171,22 @@ func (h *signedHistory) serveAll(t *testing.T, events []event.Event) (all []Log)
 	return all
 }
 
-// answer is what audit grants gets from some brokers, an hour after the last event.
-func (h *signedHistory) answer(t *testing.T, s Selection, logs []Log, saved ...verifylog.Seen) (Answer, error) {
-	l := &Logs{All: logs, saved: saved, config: Config{Chain: func() policy.Chain { return h.Chain }, Checkpoints: t.TempDir(),
+// logsOf returns what an auditor has opened, an hour after the last event.
+func (h *signedHistory) logsOf(t *testing.T, logs []Log, saved ...verifylog.Seen) *Logs {
+	return &Logs{All: logs, saved: saved, config: Config{Chain: func() policy.Chain { return h.Chain }, Checkpoints: t.TempDir(),
 		Now: (h.Now + hour).Std, Warn: func(string, ...any) {}, Progress: func(string, uint64) Progress { return new(countedSteps) }}}
-	if err := s.Open(t.Context(), l); err != nil {
+}
+
+func (h *signedHistory) selection(t *testing.T, s Selection, logs []Log) *Selection {
+	if err := s.Open(t.Context(), h.logsOf(t, logs)); err != nil {
+		t.Fatal(err)
+	}
+	return &s
+}
+
+// answer is what audit grants gets from some brokers.
+func (h *signedHistory) answer(t *testing.T, s Selection, logs []Log, saved ...verifylog.Seen) (Answer, error) {
+	if err := s.Open(t.Context(), h.logsOf(t, logs, saved...)); err != nil {
 		return Answer{}, err
 	}
 	return s.Answer(t.Context(), nil)

@@ -12,6 +12,7 @@ import (
 	"pim-ssh/broker/audit/verdict"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 )
@@ -78,6 +79,17 @@ func TestAnAnswerNamesWhatIsMissing(t *testing.T) {
 			h.end(login)
 			q.ID = string(sudo.ID)
 		}, ""},
+		"the loss shows only after a backlog": {func(h *signedHistory, q *summary.Question) {
+			h.report("db2", 0, statement.Report{What: statement.HostPrivileges, Service: "pim-hostd"})
+			q.Until, h.Now = h.Now+hour, h.Now+2*hour
+			event.Stamp(h.Events[len(h.Events)-1], uint64(len(h.Events)-1), h.Now)
+			h.report("db2", 2, statement.Report{What: statement.HostPrivileges, Service: "pim-hostd"})
+		}, "reports-missing db2"},
+		"a host is removed before it has closed the period": {func(h *signedHistory, q *summary.Question) {
+			q.Until, h.Now = h.Now+hour, h.Now+2*hour
+			h.Add(&event.HostRemoved{Host: "db2", Person: "dave", Proof: brokertest.Unsigned(statement.Removal{})})
+			h.pass(3, "db2")
+		}, "host-silent db2"},
 		"a host is silent for days": {func(h *signedHistory, _ *summary.Question) { h.pass(3, "db2") }, "host-silent db2"},
 		"a host reports a grant that the log lacks": {func(h *signedHistory, _ *summary.Question) {
 			before := len(h.Events)
@@ -173,4 +185,30 @@ func TestAnAnswerAcceptsNoForgery(t *testing.T) {
 		got, err := h.answer(t, Selection{Question: summary.Question{ID: string(g.ID)}}, []Log{h.serve(t, "b1", h.Events)})
 		return err == nil && got.Verdict.State != verdict.Failed && got.Grants[0].SudoRuns == 1
 	})
+}
+
+func TestAPeriodIsIncompleteWhileAHostIsCutOff(t *testing.T) {
+	h := newSignedHistory(t, 1, 2)
+	h.pass(1)
+	reported := h.Now - 10
+	for until, want := range map[statement.Time]string{0: "host-silent db2", h.Now + 10: "host-silent db2", reported: ""} {
+		s := h.selection(t, Selection{Question: summary.Question{Since: h.began, Until: until}}, h.serveAll(t, h.Events))
+		x := must(s.newGatherer(t.Context()))
+		x.connected = map[statement.HostName]bool{"db1": true, "db2": false}
+		if got, err := x.periodVerdict(); err != nil || reasonsOf(got) != want {
+			t.Errorf("until %s: %v, %+v", until, err, got)
+		}
+	}
+}
+
+func TestAQuestionAboutACustodianCoversEveryHost(t *testing.T) {
+	h := newSignedHistory(t, 1, 2)
+	h.AdoptPolicy(h.SignPolicy(h.NextPolicy(func(doc *policy.Document) { doc.Breakglass = h.Custodians(hour) }), "dave"))
+	h.report("db2", 2, statement.Report{What: statement.HostPrivileges, Service: "pim-hostd"})
+	for person, want := range map[statement.Person]string{"c1": "reports-missing db2", "alice": ""} {
+		got, err := h.answer(t, Selection{Question: summary.Question{Person: person}}, h.serveAll(t, h.Events))
+		if err != nil || reasonsOf(got.Verdict) != want {
+			t.Errorf("%s: %v, %+v", person, err, got.Verdict)
+		}
+	}
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/recording/verify"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
@@ -93,7 +94,7 @@ func (w *watch) see(r statement.Report) {
 		w.isShared = w.isShared || r.Session != "" && !w.sessions[r.Session]
 	case isOwn && r.What == statement.GrantEnded && !w.isShared:
 		w.isEnded = true
-	case r.At > w.until.Add(verify.Slack) && !r.IsAhead(): // other kinds may have overtaken reports of the grant
-		w.isEnded = w.isEnded || w.Kind != summary.ByGrant || r.What.IsRoutine() || r.What == statement.HostPrivileges
+	case r.At > w.until.Add(verify.Slack) && hostverify.IsInTurn(r):
+		w.isEnded = true
 	}
 }

@@ -37,7 +37,7 @@ func (m *membership) of(host statement.HostName) ([]event.Event, error) {
 	if found, isRead := m.events[host]; isRead || m.all != nil {
 		return found, nil
 	}
-	p, err := m.selection.planFor(summary.Lookup{Question: summary.Question{Host: host, Until: never}})
+	p, err := m.selection.planFor(summary.Lookup{Question: summary.Question{Host: host, Until: beforeAnyEvent}})
 	if err != nil {
 		return nil, err
 	}
@@ -63,7 +63,7 @@ func (m *membership) readAll() error {
 	if m.all != nil {
 		return nil
 	}
-	p, err := m.selection.planFor(summary.Lookup{Question: summary.Question{Until: never}, Hosts: true})
+	p, err := m.selection.planFor(summary.Lookup{Question: summary.Question{Until: beforeAnyEvent}, Hosts: true})
 	if err != nil {
 		return err
 	}
@@ -107,7 +107,7 @@ func (s *Selection) providerKeys() (found []*event.ProviderKeysChanged, err erro
 	if !s.hadIssuer() {
 		return nil, nil
 	}
-	p, err := s.planFor(summary.Lookup{Question: summary.Question{Until: never}, Keys: true})
+	p, err := s.planFor(summary.Lookup{Question: summary.Question{Until: beforeAnyEvent}, Keys: true})
 	if err != nil {
 		return nil, err
 	}
@@ -129,5 +129,5 @@ func (s *Selection) hadIssuer() bool {
 	return false
 }
 
-// never ends a period that has no event.
-const never statement.Time = 1
+// beforeAnyEvent, as the end of a period, selects no event by time. A lookup then returns only what it names.
+const beforeAnyEvent statement.Time = 1

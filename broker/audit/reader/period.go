@@ -10,6 +10,7 @@ import (
 	"pim-ssh/broker/audit/verdict"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/hostverify"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 )
@@ -97,53 +98,94 @@ func (f *gapFinder) checkGrant(e *event.HostReported, r statement.Report) {
 
 // periodVerdict returns the verdict on the log, and on the hosts of the period. Call it after Grants.
 func (x *gatherer) periodVerdict() (verdict.Verdict, error) {
-	s := x.record
-	if !isAboutHosts(s.Question) {
-		return s.logs.Verdict(), nil
-	}
-	late, err := x.checkAfterPeriod()
+	found, err := x.checkHosts()
 	if errors.Is(err, ErrNeedsArchive) {
-		s.logs.incomplete(EventsNotChecked, "", "the hosts' reports were not checked: %v", err)
+		x.record.logs.incomplete(EventsNotChecked, "", "the hosts' reports were not checked: %v", err)
 		err = nil
 	}
-	return s.logs.Verdict().And(Join(verdict.Of(late...), verdict.Of(s.gaps...))), err
+	return x.record.logs.Verdict().And(found), err
 }
 
-// checkAfterPeriod reads each host's first report after the period, which shows whether any before it is missing. A host
-// that has no such report is named once it has been silent for too long.
-func (x *gatherer) checkAfterPeriod() (found []verdict.Reason, err error) {
+func (x *gatherer) checkHosts() (verdict.Verdict, error) {
 	s := x.record
-	since := min(cmp.Or(s.Until, s.now), s.now.Add(-maxSilence))
+	if s.ID == "" && s.Role == "" && s.wasCustodian(s.Person) { // any lost report could be of their break-glass session
+		s = s.ask(summary.Question{Since: s.Since, Until: s.Until, Host: s.Host})
+		if _, err := s.Grants(); err != nil {
+			return verdict.Of(), err
+		}
+	}
+	if !isAboutHosts(s.Question) {
+		return verdict.Of(), nil
+	}
+	unclosed, err := x.checkEndOfPeriod()
+	return Join(verdict.Of(unclosed...), verdict.Of(s.gaps...)), err
+}
+
+func (s *Selection) wasCustodian(person statement.Person) bool {
+	for revision := s.chain.Ref().Revision; revision > 0; revision-- {
+		doc, _ := s.chain.At(revision)
+		if _, is := doc.Custodians()[policy.CustodianName(person)]; is {
+			return true
+		}
+	}
+	return false
+}
+
+// checkEndOfPeriod names the hosts that may still hold reports from the period. A host closes a period with a report
+// that it made afterwards and sent in its turn. Until then, it must at least be connected.
+func (x *gatherer) checkEndOfPeriod() ([]verdict.Reason, error) {
+	s := x.record
+	end := min(cmp.Or(s.Until, s.now), s.now)
 	if err := x.members.readAll(); err != nil {
 		return nil, err
 	}
-	gaps, heard := newGapFinder(summary.Question{Since: s.Until}), map[statement.HostName]bool{}
+	gaps := newGapFinder(summary.Question{Since: end})
+	heard, closed := map[statement.HostName]statement.Time{}, map[statement.HostName]bool{}
+	hosts := slices.DeleteFunc(x.members.all.Selected(s.Since, end), func(host statement.HostName) bool { return s.Host != "" && host != s.Host })
 	var scans []*hostScan
-	end := min(cmp.Or(s.Until, s.now), s.now)
-	for _, host := range x.members.all.Selected(since, end) {
-		if s.Host != "" && host != s.Host {
-			continue
-		}
-		scans = append(scans, &hostScan{host: host, since: since, take: func(e event.Event) bool {
+	for _, host := range hosts {
+		scans = append(scans, &hostScan{host: host, since: min(end, s.now.Add(-maxSilence)), take: func(e event.Event) bool {
 			reported, is := e.(*event.HostReported)
 			if !is {
 				return false
 			}
-			if heard[host] = true; s.Until != 0 {
-				gaps.checkNumber(reported, claimedReport(e))
+			r := claimedReport(e)
+			heard[host] = e.Head().At
+			gaps.checkNumber(reported, r)
+			for _, one := range r.Each() {
+				closed[host] = closed[host] || one.At >= end && hostverify.IsInTurn(one)
 			}
-			return e.Head().At >= s.Until
+			return closed[host] || end == s.now // no report can close a period that is not over
 		}})
 	}
 	if err := s.scanHosts(scans, end.Add(maxSilence)); err != nil {
 		return nil, err
 	}
-	before, after := x.members.all.Selected(since, since), x.members.all.Selected(since.Add(maxSilence), since.Add(maxSilence))
-	for _, scan := range scans {
-		if !heard[scan.host] && slices.Contains(before, scan.host) && slices.Contains(after, scan.host) {
-			gaps.found = append(gaps.found, verdict.Reason{State: verdict.Incomplete, Code: HostSilent, Host: scan.host, Until: end,
-				Text: fmt.Sprintf("%s has sent no report since before %s, so a break-glass session there would not be listed", scan.host, since)})
+	for _, host := range hosts {
+		if why := x.whyUnclosed(host, heard[host]); why != "" && !closed[host] {
+			gaps.found = append(gaps.found, verdict.Reason{State: verdict.Incomplete, Code: HostSilent, Host: host, Until: end,
+				Text: fmt.Sprintf("%s %s, so its last reports from before %s may be missing", host, why, end)})
 		}
 	}
 	return gaps.found, nil
+}
+
+// whyUnclosed returns why a host that has not closed a period cannot be expected to; "" if nothing is wrong with it.
+func (x *gatherer) whyUnclosed(host statement.HostName, heard statement.Time) string {
+	events, longAgo := x.members.events[host], x.record.now.Add(-maxSilence)
+	last := events[len(events)-1]
+	isConnected, isKnown := x.connected[host]
+	switch last.(type) {
+	case *event.HostRemoved:
+		return "was removed at " + last.Head().At.String()
+	case *event.HostDropped: // every host of a pool ends like this; a grant that it had is judged by itself
+		return ""
+	}
+	switch {
+	case isKnown && !isConnected:
+		return "is not connected to a broker"
+	case heard < longAgo && last.Head().At < longAgo:
+		return "has sent no report for two days"
+	}
+	return ""
 }

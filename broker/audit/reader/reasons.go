@@ -16,7 +16,7 @@ const (
 	NewestMissing     verdict.Code = "newest-missing"      // the brokers may have newer events than the log that was read
 	IndexUnconfirmed  verdict.Code = "index-unconfirmed"   // fewer than a majority of brokers said which events to read
 	EventsNotChecked  verdict.Code = "events-not-checked"  // archived events were lost, or were not read
-	HostSilent        verdict.Code = "host-silent"         // a host has sent no report for days
+	HostSilent        verdict.Code = "host-silent"         // a host may still hold reports from the period
 	GrantMissing      verdict.Code = "grant-missing"       // a host reports sessions of a grant that the log lacks
 	LogFailed         verdict.Code = "log-failed"          // the log is altered, or contradicts a checkpoint
 )

@@ -38,7 +38,7 @@ func (s *Recordings) input(ctx context.Context, a *summary.Access) (verify.Input
 	}
 	listed := s.list(ctx, g.subjects[0])
 	for _, l := range listed {
-		g.subjects[0].last[l.Host] += 0
+		g.subjects[0].addHost(l.Host)
 	}
 	in, err := g.finish()
 	in.ID, in.Listed = a.ID, listed

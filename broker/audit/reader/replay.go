@@ -214,3 +214,22 @@ func stemOf(events []loggedEvent, id string) (broker.Stem, error) {
 	return "", broker.Refusef(broker.Conflict, "type more of the id", "%s could be %s or %s", id, found[0].Request(),
 		found[1].Request())
 }
+
+// VerdictOn returns the verdict on a history together with that on its grant or session, if it became one.
+func (l *Logs) VerdictOn(ctx context.Context, h History) (verdict.Verdict, error) {
+	if h.Err != nil {
+		return h.Verdict, nil
+	}
+	s, answer := Selection{Question: summary.Question{ID: h.ID}}, Answer{}
+	err := s.Open(ctx, l)
+	if err == nil {
+		answer, err = s.Answer(ctx, nil)
+	}
+	switch {
+	case errors.Is(err, ErrNeedsArchive):
+		l.incomplete(EventsNotChecked, "", "the hosts' reports were not checked: %v", err)
+	case broker.KindOf(err) != broker.Missing:
+		return answer.Verdict, err
+	}
+	return l.Verdict(), nil
+}

@@ -40,6 +40,11 @@ func showCommand(env *cli.Env, dir *string) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			if env.JSON() { // the text has no verdict
+				if history.Verdict, err = logs.VerdictOn(cmd.Context(), history); err != nil {
+					return err
+				}
+			}
 			if history.From > 0 {
 				env.Term.Info("the audit log was verified from event %d onwards, without the archive", history.From)
 			}
@@ -61,7 +66,7 @@ type historyJSON struct {
 	ID      string          `json:"id"`
 	Sound   bool            `json:"sound"` // the record is, behind From
 	Events  []eventJSON     `json:"events"`
-	Verdict verdict.Verdict `json:"verdict"`       // on the audit log
+	Verdict verdict.Verdict `json:"verdict"`       // on the audit log and the grant
 	From    uint64          `json:"from,omitzero"` // the events before this one were not verified
 }
 
