@@ -46,7 +46,7 @@ func TestAHostLosesNoReportSilently(t *testing.T) {
 	s.awaitReport(t, host, "the login", time.Minute, statement.SessionOpened, func(r statement.Report) bool {
 		return r.Grant == grant && r.Service == "sshd"
 	})
-	review("e-1@"+host)
+	review("e-1@" + host)
 	if journal := s.Journal(t, host, "pim-hostd"); !strings.Contains(journal, "cannot save reports in the state directory") {
 		t.Fatalf("the disk was not full:\n%s", journal)
 	}
@@ -77,7 +77,7 @@ func TestAHostLosesNoReportSilently(t *testing.T) {
 	s.pim(t, "dave", "host", "token", host, "--label", "tier=db", "--address", host, "-o", "/tmp/db1.token").Want(t, 0)
 	s.Put(t, host, "/root/db1.token", 0o600, s.Get(t, "desk", "/tmp/db1.token"))
 	root("systemctl restart pim-hostd; pim-hostd enrol /root/db1.token; systemctl restart pim-hostd")
-	review("e-2@"+host)
+	review("e-2@" + host)
 	if got := s.reportsOf(t, host, statement.HostEntered); len(got) != reported+1 {
 		t.Errorf("after %d reports and one more session: %+v", reported, got)
 	}
