@@ -6,7 +6,9 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/statement"
 	"pim-ssh/broker/watch"
+	"pim-ssh/pam/storage"
 )
 
 // A broker tells a host that was down of an end by the whole dossier, with the end in it.
@@ -38,5 +40,30 @@ func TestALoggedRunKeepsAGrantThatEndedWhileTheHostWasDown(t *testing.T) {
 			t.Fatal(err)
 		}
 		a = m.startAgent()
+	}
+}
+
+// The agent restarts before it has reported a run, and it checks the claimed accounts of live grants only.
+func TestALoggedRunKeepsTheEndedGrantOfAnSSOUser(t *testing.T) {
+	m, corp := newDirectoryMachine(t)
+	d := claiming(m, corp, "zoe")
+	m.StoreDossier(d)
+	m.Clock.Stop()
+	m.Clock.Pass(10 * time.Second)
+	ran := statement.TimeOf(m.Clock.Wall())
+	if err := m.Spool().PutTombstone(d.Request.Hash(), storage.Tombstone{How: "return", At: ran + 1}); err != nil {
+		t.Fatal(err)
+	}
+	m.Clock.Pass(10 * time.Second)
+	a := m.startAgent()
+	a.checkDueClaims(t.Context(), nil)
+	if got, _ := a.SudoGrantOf("zoe", ran); got != d.Stem() {
+		t.Errorf("got %q, want %s", got, d.Stem())
+	}
+	if got, found := a.SudoGrantOf("zoe", ran+5); found {
+		t.Errorf("a run after the end is under %s", got)
+	}
+	if g, _ := a.ledger.Lookup(d.Stem()); g.Account != "" || g.Sudo != nil {
+		t.Errorf("the unchecked claim gives access: %+v", g)
 	}
 }

@@ -61,6 +61,9 @@ func (a *Agent) SudoGrantOf(name string, at statement.Time) (broker.Stem, bool) 
 	found := a.ledger.Find(fits)
 	for _, stem := range a.ledger.Stems() {
 		g, _ := a.ledger.Lookup(stem)
+		if g.Claim != nil && !g.IsClaimChecked { // it ended under an earlier agent; only a report depends on this
+			g.Grant = *g.Claim
+		}
 		if g.Refused == nil && g.Tombstone != nil && g.From <= at && at <= min(g.Until, g.Tombstone.At) && fits(g.Grant) {
 			found = append(found, g)
 		}
