@@ -81,13 +81,9 @@ func Join(period, grants verdict.Verdict) verdict.Verdict {
 func (x *gatherer) judge(accesses []*summary.Access) (map[*summary.Access]verdict.Verdict, error) {
 	verdicts, groups := map[*summary.Access]verdict.Verdict{}, [][]*summary.Access{nil}
 	for _, a := range accesses {
-		switch a.Kind {
-		case summary.ByGrant:
+		if a.Kind == summary.ByGrant {
 			groups[0] = append(groups[0], a)
-		case summary.ByGap:
-			verdicts[a] = verdict.Of(verdict.Reason{State: verdict.Incomplete, Code: verdict.Code(verify.Gap), Host: a.Hosts[0], Until: a.From,
-				Text: fmt.Sprintf("%s reports a gap in its own log of break-glass and console sessions: %s", a.Hosts[0], a.EndedWhy)})
-		default:
+		} else {
 			groups = append(groups, []*summary.Access{a})
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
 )
 
 // Allowances for clocks that differ and for what is still on its way.
@@ -113,7 +114,7 @@ func (a *Access) tellGaps(account hostverify.Account) {
 	}
 }
 
-// readEntry finds who entered, and under which revision.
+// readEntry finds who entered, and under which revision, or that the host does not know.
 func (a *Access) readEntry() {
 	for _, m := range a.machines {
 		for _, r := range m.reports {
@@ -123,6 +124,11 @@ func (a *Access) readEntry() {
 					names = append(names, custodian.Name)
 				}
 				a.Who, a.revision = cmp.Or(strings.Join(names, ", "), string(r.Account)), r.Policy.Revision
+				if summary.EntryKind(r.Report) == summary.ByGap { // the host never reports an end of that
+					a.Remarks = slices.DeleteFunc(a.Remarks, func(r Remark) bool { return r.Kind == Running })
+					a.remark(Remark{Host: m.Name, Until: r.At}.saying(Gap,
+						"%s reports a gap in its own log of break-glass and console sessions: %s", m.Name, strings.Join(r.Items, "; ")))
+				}
 			}
 		}
 	}

@@ -399,6 +399,12 @@ func TestABreakGlassEntryIsVerifiedByItsReports(t *testing.T) {
 		"the host has one more":     {entry(2), "12345", "unrecorded"},
 		"an anchor is withheld":     {func(s *story) { entry(1)(s); dropReports(2, 2)(s) }, "12345", "reports-missing 42-42"},
 		"a broker signed its entry": {func(s *story) { entry(1)(s); s.signers[41] = s.BrokerSigner() }, "", "forged, unapproved"},
+		"the host lost its file, so no end will come": {func(s *story) {
+			entry(0)(s)
+			s.reports = s.reports[:1]
+			s.reports[0].Service, s.reports[0].Account, s.reports[0].Items = "pim-hostd", "", []string{"missing: its file is empty"}
+			dropPieces(1, 5)(s)
+		}, "", "gap"},
 		"an earlier entry has one": {func(s *story) {
 			entry(2)(s)
 			other := s.reports[2]
