@@ -8,6 +8,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/hostverify"
 	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/expiry"
 	"pim-ssh/pam/groups"
@@ -20,7 +21,7 @@ func (a *Agent) endIfOver(ctx context.Context, s ledger.Snapshot, w *window) tim
 	g, _ := a.ledger.Lookup(w.stem) // only the loop drops dossiers; an unknown grant is for no host
 	refused := g.Refused
 	if refused == nil {
-		refused = ledger.CheckHost(g.Grant, s.Host)
+		refused = hostverify.CheckHost(g.Grant, s.Host)
 	}
 	isOver := g.IsOver(s.Now()) || w.onMachine && s.Remaining(w.end) <= 0
 	if isOver && g.Tombstone == nil && refused == nil {

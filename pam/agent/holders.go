@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/agent/ledger"
@@ -87,7 +88,7 @@ func (a *Agent) checkDueClaims(ctx context.Context, before map[broker.Stem]claim
 		last := before[g.Stem]
 		checks[g.Stem] = last
 		isFresh := g.IsClaimChecked && last.revision == s.Chain.Ref().Revision && s.Boot < last.nextAt
-		if isFresh || !needsAccount(*g.Claim) || ledger.CheckHost(g.Grant, s.Host) != nil || g.From > s.Now().Add(broker.MaxAhead) {
+		if isFresh || !needsAccount(*g.Claim) || hostverify.CheckHost(g.Grant, s.Host) != nil || g.From > s.Now().Add(broker.MaxAhead) {
 			continue
 		}
 		account, err := a.resolveOwn(ctx, s.Chain, *g.Claim, others)

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/text"
 	"pim-ssh/certs"
@@ -203,7 +204,7 @@ func (a *Agent) judgeLogin(ctx context.Context, account statement.Account) (r ve
 func (a *Agent) judgeLoginNow(account statement.Account) verdict {
 	s := a.Snapshot()
 	fits := func(g broker.Grant) bool {
-		return slices.Contains(g.Accounts, account) && ledger.CheckHost(g, s.Host) == nil
+		return slices.Contains(g.Accounts, account) && hostverify.CheckHost(g, s.Host) == nil
 	}
 	why := fmt.Errorf("no active grant allows logging in as %q on %s", account, s.Host.Name)
 	firstLive := func(grants []ledger.Grant) verdict {

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/agent/ledger"
@@ -56,7 +57,7 @@ func (a *Agent) LimitsUsed() map[string]float64 {
 func (a *Agent) SudoGrantOf(name string, at statement.Time) (broker.Stem, bool) {
 	host := a.ledger.Host()
 	fits := func(g broker.Grant) bool {
-		return string(g.SudoCaller()) == name && len(g.Sudo) > 0 && ledger.CheckHost(g, host) == nil
+		return string(g.SudoCaller()) == name && len(g.Sudo) > 0 && hostverify.CheckHost(g, host) == nil
 	}
 	found := a.ledger.Find(fits)
 	for _, stem := range a.ledger.Stems() {
@@ -95,7 +96,7 @@ func (a *Agent) CheckSudoCaller(account string, p *system.Peer) (uid uint32, hin
 // nothing, it says why. sudo asks again, through PAM.
 func (a *Agent) MaySudo(account statement.Account, uid uint32, fit func([]policy.SudoRule) bool) (allowed bool, why error) {
 	s := a.Snapshot()
-	covers := func(g broker.Grant) bool { return fit(g.Sudo) && ledger.CheckHost(g, s.Host) == nil }
+	covers := func(g broker.Grant) bool { return fit(g.Sudo) && hostverify.CheckHost(g, s.Host) == nil }
 	for _, g := range a.ledger.FindAmong(a.openGrants.forSudo(account, uid), covers) {
 		if _, why = a.timeLeft(s, g.Grant, finding.Sudo); why == nil {
 			return true, nil

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/hostverify"
 	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/clock"
 	"pim-ssh/pam/expiry"
@@ -109,13 +110,13 @@ func (a *Agent) keepUntil(g ledger.Grant) (clock.Deadline, error) {
 	}
 	end, err := a.deadlineOf(g.Grant)
 	if err == nil && a.clock.Remaining(end) > 0 && g.Tombstone == nil {
-		return end, ledger.CheckHost(g.Grant, a.ledger.Host())
+		return end, hostverify.CheckHost(g.Grant, a.ledger.Host())
 	}
 	if err = errors.Join(err, a.ledger.EndLapsed(g.Stem)); err != nil {
 		return clock.Deadline{}, err
 	}
 	if last, extension := a.sessionsEnd(a.Snapshot(), g.Grant, end); extension != nil && a.clock.Remaining(last) > 0 {
-		return end, ledger.CheckHost(g.Grant, a.ledger.Host())
+		return end, hostverify.CheckHost(g.Grant, a.ledger.Host())
 	}
 	return clock.Deadline{}, errors.New("the grant has expired")
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/agent/ledger"
@@ -148,7 +149,7 @@ func (a *Agent) sudoGrants(ctx context.Context, c caller, p *system.Peer) (live 
 
 func (a *Agent) sudoGrantsNow(uid uint32, name statement.Account) ([]ledger.Grant, verdict) {
 	s := a.Snapshot()
-	fits := func(g broker.Grant) bool { return len(g.Sudo) > 0 && ledger.CheckHost(g, s.Host) == nil }
+	fits := func(g broker.Grant) bool { return len(g.Sudo) > 0 && hostverify.CheckHost(g, s.Host) == nil }
 	live, left, refusal := a.liveSudo(s, a.ledger.FindAmong(a.openGrants.forSudo(name, uid), fits), name, uid)
 	if len(live) == 0 { // only grants that are not open can say why not
 		live, left, refusal = a.liveSudo(s, a.ledger.Find(fits), name, uid)

@@ -18,11 +18,11 @@ import (
 	"golang.org/x/mod/sumdb/tlog"
 	"golang.org/x/sync/errgroup"
 
-	"pim-ssh/broker"
 	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/audit/verdict"
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/recording/verify"
 	"pim-ssh/broker/statement"
@@ -147,7 +147,7 @@ func (w *Writer) Add(g Gathered) (ofStores []verify.Remark, err error) {
 		}
 	}
 	for _, p := range g.Input.Removals {
-		if removal, err := broker.CheckRemoval(w.config.Chain, p); err == nil && hosts[removal.Name] {
+		if removal, err := hostverify.VerifyRemoval(w.config.Chain, p); err == nil && hosts[removal.Body().Name] {
 			listed.Removals = append(listed.Removals, w.putRemoval(p))
 		}
 	}

@@ -94,15 +94,12 @@ func (g Grant) EndedEarly() bool {
 	return g.Tombstone != nil && g.Tombstone.How != storage.EndedByLapse
 }
 
-// CheckHost returns an error if a grant never applies to a host. Readers of the audit log use the same rule.
-func CheckHost(g broker.Grant, host broker.Host) error { return hostverify.CheckHost(g, host) }
-
 // IsExtensionOf reports whether the grant continues another without a gap. It is also true for an extension that has
 // lapsed, because a third grant may extend it in turn.
 func (g Grant) IsExtensionOf(earlier broker.Grant, host broker.Host) bool {
 	return g.Refused == nil && !g.EndedEarly() && g.Extends == earlier.ID &&
 		SameHolder(g.Grant, earlier) && g.Role == earlier.Role &&
-		g.From <= earlier.Until && g.Until > earlier.Until && CheckHost(g.Grant, host) == nil
+		g.From <= earlier.Until && g.Until > earlier.Until && hostverify.CheckHost(g.Grant, host) == nil
 }
 
 // SameHolder reports whether what one grant started may use another. On a provider's word that takes the same key: the

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/statement"
 )
 
@@ -183,7 +184,7 @@ func (l *Ledger) surplusDossiers(onMachine []broker.Stem) []broker.Stem {
 			ended = append(ended, stem)
 		case h.grant.awaits != "":
 			waiting = append(waiting, stem)
-		case h.grant.Refused != nil || CheckHost(h.grant.Grant, l.host) != nil:
+		case h.grant.Refused != nil || hostverify.CheckHost(h.grant.Grant, l.host) != nil:
 			useless = append(useless, stem)
 		}
 	}

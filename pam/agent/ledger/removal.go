@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/storage"
 )
@@ -17,7 +18,8 @@ import (
 // operator in the policy that it names. From then on nothing starts, and that is saved before anything else happens.
 func (r *Receiver) takeRemoval(p statement.Proof) error {
 	l := r.ledger
-	body, err := broker.CheckRemoval(l.Chain(), p)
+	removal, err := hostverify.VerifyRemoval(l.Chain(), p)
+	body := removal.Body()
 	if broker.KindOf(err) == broker.Unavailable {
 		return ErrStartOver
 	}
