@@ -123,6 +123,24 @@ func TestThreatNoHostSpeaksForAnothersGrant(t *testing.T) {
 	}
 }
 
+// Another machine gets the name db1 after alice's request, and reports a command under her grant.
+func TestThreatAMachineAdmittedAfterARequestDoesNotSpeakForItsGrant(t *testing.T) {
+	o := startHostileBroker(t, listedIdentity)
+	o.filed = []statement.Proof{o.request("alice", func(*statement.Request) {})}
+	alice, id := o.user("alice"), string(o.dossier().Stem().Grant())
+	for _, isReplaced := range []bool{false, true} {
+		if isReplaced {
+			o.hosts = []statement.Proof{o.enrolNewer("db1")}
+		}
+		o.activity = []statement.Proof{*o.report("db1", o.machines["db1"], statement.Report{What: statement.CommandRan,
+			Service: "sudo", Grant: id, Account: "root", Command: "/usr/bin/shred"})}
+		out, stderr, code := alice.run("show", id)
+		if code != 0 || strings.Contains(out, "shred") == isReplaced || strings.Contains(stderr, "admitted after") != isReplaced {
+			t.Errorf("replaced: %v, exit %d\n%s%s", isReplaced, code, out, stderr)
+		}
+	}
+}
+
 // A role gives only a group whose members can become root. Approvers see that.
 func TestThreatNobodyApprovesAGroupUntold(t *testing.T) {
 	s := newDeployment(t, "127.0.0.1:1")

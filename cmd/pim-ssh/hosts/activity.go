@@ -11,6 +11,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/client"
+	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -31,8 +32,10 @@ type Activity struct {
 const activityTimeout = 20 * time.Second
 
 // ActivityOf returns logins, commands, refusals and leftovers of a grant. It warns if that may not be all. Any host can
-// name any grant, so it leaves out those that are not granted; nil: these are not known.
-func ActivityOf(ctx context.Context, c *cli.Connection, id broker.GrantID, granted []statement.HostName) []Activity {
+// name any grant, so it leaves out those that are not granted; nil: these are not known. If it has the proven grant, it
+// also leaves out a machine that got a granted host's name only after the request.
+func ActivityOf(ctx context.Context, c *cli.Connection, id broker.GrantID, granted []statement.HostName,
+	grant *broker.Grant) []Activity {
 	proofs, err := ReadActivity(ctx, c, id)
 	var enrolled map[statement.HostName]client.Host
 	if len(proofs) > 0 {
@@ -53,6 +56,10 @@ func ActivityOf(ctx context.Context, c *cli.Connection, id broker.GrantID, grant
 			err = fmt.Errorf("a report from %s: %w", r.Host, unsigned)
 			continue
 		}
+		if grant != nil && isAdmittedTooLate(enrolled[r.Host], *grant) {
+			err = fmt.Errorf("the machine that reports as %s was admitted after the request", r.Host)
+			continue
+		}
 		all = append(all, some...)
 	}
 	if err != nil {
@@ -60,6 +67,12 @@ func ActivityOf(ctx context.Context, c *cli.Connection, id broker.GrantID, grant
 	}
 	slices.SortStableFunc(all, func(a, b Activity) int { return cmp.Compare(a.At, b.At) })
 	return all
+}
+
+// isAdmittedTooLate asks only for that reason: a host's labels and the role may have changed since the grant was used.
+func isAdmittedTooLate(h client.Host, g broker.Grant) bool {
+	err := hostverify.CheckHost(g, broker.Host{Name: h.Token.Name, Labels: h.Token.Labels, Admitted: h.Token.AdmittedAt()})
+	return err != nil && broker.ReasonOf(err).Code == "grant-before-host"
 }
 
 func activityIn(report statement.Report) (all []Activity) {

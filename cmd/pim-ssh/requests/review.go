@@ -91,7 +91,7 @@ func ReviewCard(ctx context.Context, c *cli.Connection, stem broker.Stem) (term.
 		if r.Grant != nil {
 			granted = c.HostsUnder(ctx, *r.Grant)
 		}
-		return requestview.Card(ctx, c, r).With(hosts.ActivityFields(c, hosts.ActivityOf(ctx, c, r.GrantID(), granted))), nil
+		return requestview.Card(ctx, c, r).With(hosts.ActivityFields(c, hosts.ActivityOf(ctx, c, r.GrantID(), granted, r.Grant))), nil
 	} else if broker.KindOf(err) == broker.Missing {
 		c.Term.Warn("the signed request for %s is now only in the audit log: pim-ssh audit show %s",
 			stem.Grant(), stem.Grant())
@@ -127,7 +127,7 @@ func showOpenReview(ctx context.Context, c *cli.Connection, id string, missing e
 	if err != nil || len(found) != 1 {
 		return missing
 	}
-	activity := hosts.ActivityOf(ctx, c, found[0], nil)
+	activity := hosts.ActivityOf(ctx, c, found[0], nil, nil)
 	if c.JSON() {
 		return c.Term.JSON(map[string]any{"review": found[0], "activity": activity})
 	}

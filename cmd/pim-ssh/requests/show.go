@@ -101,7 +101,7 @@ func withActivity(ctx context.Context, c *cli.Connection, r client.Request) (cli
 	var activity []hosts.Activity
 	if r.Grant != nil {
 		r = withEnd(ctx, c, r)
-		activity = hosts.ActivityOf(ctx, c, r.GrantID(), c.HostsUnder(ctx, *r.Grant))
+		activity = hosts.ActivityOf(ctx, c, r.GrantID(), c.HostsUnder(ctx, *r.Grant), r.Grant)
 	}
 	return r, activity
 }
