@@ -10,5 +10,5 @@
 // Only this package can construct its results. Their zero values verify nothing.
 //
 // It never uses a clock, a disk or the network, and knows nothing of the audit log's events. Read enrolment.go first,
-// then grant.go and account.go.
+// then grant.go, account.go and closing.go.
 package hostverify
