@@ -243,7 +243,8 @@ func (a *Account) checkNumbers(m *machine, own []int) {
 // span returns which of a machine's reports must have no hole, and how far they have closed its account.
 func (a *Account) span(m *machine, own []int) (first, last int, c *Closing) {
 	c = NewClosing(a.id, a.until)
-	c.entry, first = a.entry, a.firstSinceStart(m, own)
+	c.entry, c.hasSudo = a.entry, a.grant != nil && len(a.grant.Body().Sudo) > 0
+	first = a.firstSinceStart(m, own)
 	lastOwn := -1
 	if len(own) > 0 {
 		lastOwn = own[len(own)-1]

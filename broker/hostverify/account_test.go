@@ -25,11 +25,14 @@ type pool struct {
 	steps       []func(*hostverify.Fleet) error
 }
 
-func newPool(t *testing.T) *pool {
+func newPool(t *testing.T, edits ...func(*policy.Document, *policy.Role)) *pool {
 	p := &pool{keys: map[statement.HostName]ssh.Signer{}, hasAllHosts: true}
 	p.Pools = brokertest.NewWithPools(t, func(doc *policy.Document) {
 		role := doc.Roles["web-deploy"]
 		role.ByLabel = true
+		for _, edit := range edits {
+			edit(doc, &role)
+		}
 		doc.Roles["web-deploy"] = role
 	})
 	p.dossier.Request = p.Ask("alice", "web-deploy", "", 3600, brokertest.Key(t), func(r *statement.Request) {
@@ -162,13 +165,24 @@ func TestAnAccountStaysOpenForTheCommandOfItsLastSudoRun(t *testing.T) {
 		"the end came much later":   {200, func(*pool) {}, "verified"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			p := newPool(t)
+			p := newPool(t, func(doc *policy.Document, role *policy.Role) {
+				role.Sudo, role.RootEquivalent = doc.Roles["db-admin"].Sudo, doc.Roles["db-admin"].RootEquivalent
+			})
 			p.report("app-2", 1, statement.SessionOpened, 100, sudo)
 			p.report("app-2", 2, statement.GrantEnded, c.ended)
 			if c.then(p); p.verdict() != c.want {
 				t.Errorf("got %q, want %q", p.verdict(), c.want)
 			}
 		})
+	}
+}
+
+// Hosts up to 0.3.0 open a sudo run under the grant of its login, and report its command under the one that allowed it.
+func TestAGrantWithoutSudoWaitsForNoCommand(t *testing.T) {
+	p := newPool(t, func(_ *policy.Document, role *policy.Role) { role.Sudo = nil })
+	p.report("app-2", 1, statement.SessionOpened, 100, func(r *statement.Report) { r.Service = "sudo" })
+	if p.report("app-2", 2, statement.GrantEnded, 101); p.verdict() != "verified" {
+		t.Errorf("got %q", p.verdict())
 	}
 }
 

@@ -12,9 +12,10 @@ const commandDelay statement.Seconds = 30
 // Closing follows one host's reports, in the order of their numbers, until they close its account of a grant or
 // break-glass session. It verifies nothing.
 type Closing struct {
-	grant string
-	entry string // the name of a break-glass session; if it is set, grant does not count
-	until statement.Time
+	grant   string
+	entry   string // the name of a break-glass session; if it is set, grant does not count
+	until   statement.Time
+	hasSudo bool // if not, any sudo run in its sessions belongs to another grant
 
 	isEnded     bool
 	isBehind    bool // the end was sent ahead of other reports
@@ -27,7 +28,7 @@ type Closing struct {
 
 // NewClosing returns the Closing for a grant whose window, with those of its extensions, ends at until.
 func NewClosing(grant string, until statement.Time) *Closing {
-	return &Closing{grant: grant, until: until, runs: map[string]statement.Time{}}
+	return &Closing{grant: grant, until: until, hasSudo: true, runs: map[string]statement.Time{}}
 }
 
 // See takes the next report. For a batch, call it with each report in the batch.
@@ -47,7 +48,7 @@ func (c *Closing) See(r *statement.Report) {
 		c.isEnded = true
 	}
 	c.hasSessions = c.hasSessions || isAbout && r.Session != ""
-	if c.entry == "" {
+	if c.hasSudo {
 		c.seeRun(r, isAbout)
 	}
 	if (isEnd || keepsItsTurn(r)) && !r.IsAhead() {
