@@ -274,6 +274,17 @@ func (s *Accesses) Answer(f *Follower, now statement.Time) []*Access {
 	return found
 }
 
+// EndedEarly returns the grants that Answer leaves out only because they were revoked or returned before the period. A
+// host that has not learnt of that may accept them until they expire.
+func (s *Accesses) EndedEarly(f *Follower) (found []*Access) {
+	for _, a := range s.all {
+		if a.Kind == ByGrant && !s.q.Overlaps(a.span()) && s.q.Overlaps(a.From, a.Until-1) && s.isOnHost(f, a) {
+			found = append(found, a)
+		}
+	}
+	return found
+}
+
 // span returns the first and the last second of the access. One that ended before it began has the second of its end.
 func (a *Access) span() (first, last statement.Time) {
 	end := cmp.Or(a.EndedAt, a.Until, math.MaxInt64)

@@ -98,12 +98,59 @@ func (f *gapFinder) checkGrant(e *event.HostReported, r statement.Report) {
 
 // periodVerdict returns the verdict on the log, and on the hosts of the period. Call it after Grants.
 func (x *gatherer) periodVerdict() (verdict.Verdict, error) {
-	found, err := x.checkHosts()
+	found, err := x.checkPeriod()
 	if errors.Is(err, ErrNeedsArchive) {
 		x.record.logs.incomplete(EventsNotChecked, "", "the hosts' reports were not checked: %v", err)
 		err = nil
 	}
 	return x.record.logs.Verdict().And(found), err
+}
+
+func (x *gatherer) checkPeriod() (verdict.Verdict, error) {
+	uncovered, errCovered := x.record.checkCovered()
+	unconfirmed, errEnded := x.checkEndedEarly()
+	hosts, err := x.checkHosts()
+	return verdict.Of(uncovered...).And(Join(hosts, verdict.Of(unconfirmed...))), cmp.Or(errCovered, errEnded, err)
+}
+
+// checkCovered finds a period that has not begun, or that began or ended after the last event of a copy. A period that
+// is not over is otherwise taken to end where the log does.
+func (s *Selection) checkCovered() ([]verdict.Reason, error) {
+	uncovered := func(from statement.Time, format string, args ...any) []verdict.Reason {
+		return []verdict.Reason{{State: verdict.Incomplete, Code: PeriodNotCovered, From: from, Until: s.Until, Text: fmt.Sprintf(format, args...)}}
+	}
+	if s.Since > s.now {
+		return uncovered(s.Since, "the period begins in the future, at %s, so the audit log cannot cover it yet", s.Since), nil
+	}
+	needed := s.Since
+	if s.Until != 0 && s.Until <= s.now {
+		needed = s.Until - 1
+	}
+	if isCopy := s.log.index == nil; !isCopy || needed == 0 || s.record.Head.Size == 0 {
+		return nil, nil
+	}
+	last, err := s.event(s.record.Head.Size - 1)
+	if err != nil || last.Head().At >= needed {
+		return nil, err
+	}
+	return uncovered(max(s.Since, last.Head().At), "the copy %s has no events after %s, so it may not cover the period; use a newer copy, "+
+		"or ask the brokers", s.log.Name, last.Head().At), nil
+}
+
+// checkEndedEarly names the grants that were revoked or returned before the period, and the hosts on which they may
+// have been in use during it all the same.
+func (x *gatherer) checkEndedEarly() (found []verdict.Reason, err error) {
+	verdicts, err := x.judge(x.record.endedEarly)
+	for _, a := range x.record.endedEarly {
+		for _, r := range verdicts[a].Reasons {
+			isMissing := r.Host != "" && (r.Code == hostverify.Running || r.Code == hostverify.ReportsMissing)
+			if isMissing && (r.Until == 0 || r.Until >= x.record.Since) {
+				r.Text += fmt.Sprintf("; the grant was %s at %s, but may be usable there until %s", a.State, a.EndedAt, a.Until)
+				found = append(found, r)
+			}
+		}
+	}
+	return found, err
 }
 
 func (x *gatherer) checkHosts() (verdict.Verdict, error) {

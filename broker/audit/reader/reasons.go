@@ -17,6 +17,7 @@ const (
 	IndexUnconfirmed  verdict.Code = "index-unconfirmed"   // fewer than a majority of brokers said which events to read
 	EventsNotChecked  verdict.Code = "events-not-checked"  // archived events were lost, or were not read
 	HostSilent        verdict.Code = "host-silent"         // a host may still hold reports from the period
+	PeriodNotCovered  verdict.Code = "period-not-covered"  // the period is in the future, or later than a copy of the log
 	GrantMissing      verdict.Code = "grant-missing"       // a host reports sessions of a grant that the log lacks
 	LogFailed         verdict.Code = "log-failed"          // the log is altered, or contradicts a checkpoint
 )

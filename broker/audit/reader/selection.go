@@ -39,6 +39,8 @@ type Selection struct {
 	index  indexFunc
 	across *acrossIndex     // nil if there is no archive
 	gaps   []verdict.Reason // that Grants found in the hosts' reports of the period
+
+	endedEarly []*summary.Access // that Grants left out, though they had not expired when the period began
 }
 
 // Open compares the logs, and chooses the one to read. Call it before any other method.
@@ -203,7 +205,7 @@ func (s *Selection) Grants() ([]*summary.Access, error) {
 		return nil, err
 	}
 	found := sum.Answer(f, s.now)
-	s.gaps = gaps.found
+	s.gaps, s.endedEarly = gaps.found, sum.EndedEarly(f)
 	switch {
 	case s.ID != "" && len(found) == 0:
 		return nil, s.explainMissing()
