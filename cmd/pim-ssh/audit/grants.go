@@ -59,8 +59,8 @@ The verdict follows on standard error: verified, incomplete (with what is missin
 			if err != nil {
 				return err
 			}
-			TellVerdict(env, answer.Verdict, fmt.Sprintf("%d found in %s", len(answer.Grants), DescribeBasis(s.Basis())),
-				"--json has the reasons for each grant")
+			what := fmt.Sprintf("the list of grants (%s), from %s", cli.Count(len(answer.Grants), "row"), DescribeBasis(s.Basis()))
+			TellVerdict(env, answer.Verdict, what, "--json has the reasons for each grant")
 			return VerdictError(answer.Verdict, requireComplete)
 		},
 	}
