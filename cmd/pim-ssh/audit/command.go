@@ -1,8 +1,13 @@
 package audit
 
 import (
+	"errors"
+	"regexp"
+
 	"github.com/spf13/cobra"
 
+	"pim-ssh/broker"
+	"pim-ssh/broker/text"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
@@ -22,13 +27,30 @@ signature and replay every decision.`,
 	}
 	for _, sub := range []*cobra.Command{verifyCommand(env, &dir), grantsCommand(env, &dir), listCommand(env, &dir),
 		showCommand(env, &dir), exportCommand(env, &dir)} {
-		sub.Flags().StringVar(&dir, "dir", "",
-			"read a copy of a broker's audit log in this `DIRECTORY` instead of contacting brokers")
+		AddDirFlag(sub, &dir)
 		AddArchiveFlag(sub, env)
 		cmd.AddCommand(sub)
 	}
 	cmd.AddCommand(archiveCommand(env), keygenCommand(env))
 	return cli.Group(cmd)
+}
+
+// readsLog matches a hint that begins with a command that has --dir.
+var readsLog = regexp.MustCompile(`^pim-ssh audit (verify|grants|list|show)\b`)
+
+// AddDirFlag adds --dir to a command whose RunE is set. The command that an error suggests then reads the same copy.
+func AddDirFlag(cmd *cobra.Command, dir *string) {
+	cmd.Flags().StringVar(dir, "dir", "", "read a copy of a broker's audit log in this `DIRECTORY` instead of contacting brokers")
+	run := cmd.RunE
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		err := run(cmd, args)
+		if refused := new(broker.Error); *dir != "" && errors.As(err, &refused) {
+			refused.Hint = readsLog.ReplaceAllStringFunc(refused.Hint, func(command string) string {
+				return command + " --dir " + text.CommandLine([]string{*dir})
+			})
+		}
+		return err
+	}
 }
 
 // AddArchiveFlag adds --archive to a command that reads the audit log.

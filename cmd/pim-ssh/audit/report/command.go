@@ -37,8 +37,7 @@ func Command(env *cli.Env) *cobra.Command {
 		},
 	}
 	cmd.Flags().StringVar(&name, "month", "", "the `MONTH` in UTC, such as 2026-12 (default: the current month)")
-	cmd.Flags().StringVar(&dir, "dir", "", "read a copy of a broker's audit log in this `DIRECTORY` instead of "+
-		"contacting brokers")
+	audit.AddDirFlag(cmd, &dir)
 	audit.AddArchiveFlag(cmd, env)
 	audit.AddRequireCompleteFlag(cmd, &requireComplete)
 	cli.OutFlag(cmd, env, &file, "write the report to `FILE` (default: report-MONTH.html)")
