@@ -58,7 +58,10 @@ func WithHint(err error, hint string) error {
 }
 
 // TimedOut is a wait that ended with the request still open. On a host nobody knows which request it is: "".
-type TimedOut struct{ Request broker.RequestID }
+type TimedOut struct {
+	Request broker.RequestID
+	Hint    string // replaces pim-ssh status
+}
 
 func (e *TimedOut) Error() string {
 	return fmt.Sprintf("timed out waiting for an approver to answer %s", cmp.Or(string(e.Request), "your request"))
@@ -165,7 +168,7 @@ func hintOf(err error) string {
 	)
 	switch {
 	case errors.As(err, &late):
-		return strings.TrimSpace("pim-ssh status " + string(late.Request))
+		return cmp.Or(late.Hint, strings.TrimSpace("pim-ssh status "+string(late.Request)))
 	case errors.As(err, &refused):
 		return refused.Hint
 	case errors.As(err, &interrupted):

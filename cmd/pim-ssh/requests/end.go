@@ -25,7 +25,7 @@ type endJSON struct {
 	Request broker.RequestID `json:"request,omitzero"`
 	Grant   broker.GrantID   `json:"grant,omitzero"`
 	How     statement.How    `json:"how"`
-	Index   uint64           `json:"index"`
+	Index   uint64           `json:"index,omitzero"` // zero if --wait found the grant already ended
 
 	// the hosts that reported within a moment that it has ended there
 	EndedOn    []broker.EndedOn     `json:"ended_on,omitempty"`
@@ -76,6 +76,8 @@ type endFlags struct {
 	reason string
 	noWait bool
 	wait   *string // nil without --wait
+
+	mustSign bool // a grant that was already ended is refused, even with wait
 }
 
 // timeout returns how long the hosts have to confirm the end, and 0 without --wait.
@@ -130,24 +132,24 @@ func end(ctx context.Context, c *cli.Connection, how statement.How, id string, f
 		body.Grant, out.Grant = string(stem.Grant()), stem.Grant()
 	}
 	begun := c.Now()
-	answer, err := c.End(ctx, body)
+	index, earlier, err := submitEnd(ctx, c, body, timeout > 0 && !flags.mustSign && how != statement.Withdraw)
 	if err != nil {
 		return explainFailedEnd(ctx, c, how, stem, err)
 	}
-	out.Index = answer.Index
+	out.Index, out.How = index, cmp.Or(earlier, how)
 	var problem error
 	if how != statement.Revoke {
 		problem = c.Grants.Remove(stem)
 	}
 	if !c.JSON() {
 		c.Term.Result("%s%s", out.Request, out.Grant)
-		c.Term.Info("%s", map[statement.How]string{
-			statement.Withdraw: "withdrawn", statement.Return: "returned; connected hosts end its sessions now",
-			statement.Revoke: "revoked; connected hosts end its sessions now",
-		}[how])
+		c.Term.Info("%s", endedText(out.How, earlier != ""))
+	}
+	if earlier != "" && flags.reason != "" {
+		c.Term.Warn("the reason was not logged, because the grant had already ended")
 	}
 	if !flags.noWait && how != statement.Withdraw {
-		problem = errors.Join(problem, confirmEnd(ctx, c, &out, begun, timeout))
+		problem = errors.Join(problem, confirmEnd(ctx, c, how, &out, begun, timeout))
 	}
 	if c.JSON() {
 		problem = errors.Join(problem, c.Term.JSON(out))
@@ -155,9 +157,56 @@ func end(ctx context.Context, c *cli.Connection, how statement.How, id string, f
 	return problem
 }
 
+// submitEnd signs and submits an end, and returns its log index. With mayBeEnded, it signs nothing for a grant that was
+// already ended, and returns how that happened. That is the broker's claim, so the caller must verify the hosts' reports.
+func submitEnd(ctx context.Context, c *cli.Connection, body statement.End,
+	mayBeEnded bool) (index uint64, earlier statement.How, err error) {
+	if mayBeEnded {
+		if earlier = howEnded(ctx, c, body.Grant); earlier != "" {
+			return 0, earlier, nil
+		}
+	}
+	answer, err := c.End(ctx, body)
+	if err == nil {
+		return answer.Index, "", nil
+	}
+	if mayBeEnded && broker.KindOf(err) == broker.Conflict { // someone else may have ended it in the meantime
+		if earlier = howEnded(ctx, c, body.Grant); earlier != "" {
+			return 0, earlier, nil
+		}
+	}
+	return 0, "", err
+}
+
+// howEnded returns how a grant was ended, and "" if it was not or cannot be read. Expiry does not count, because the
+// extensions of an expired grant may be active.
+func howEnded(ctx context.Context, c *cli.Connection, id string) statement.How {
+	switch r, err := c.Grant(ctx, id); {
+	case err != nil || r.Grant.Ended == nil:
+		return ""
+	case r.Grant.Ended.How == broker.EndedByReturn:
+		return statement.Return
+	}
+	return statement.Revoke
+}
+
+func endedText(how statement.How, already bool) string {
+	ended := map[statement.How]string{
+		statement.Withdraw: "withdrawn", statement.Return: "returned", statement.Revoke: "revoked",
+	}[how]
+	switch {
+	case how == statement.Withdraw:
+		return ended
+	case already:
+		return "already " + ended + "; waiting for the hosts to confirm"
+	}
+	return ended + "; connected hosts end its sessions now"
+}
+
 // confirmEnd waits for the hosts of a grant that was ended, and prints how far they are. With a timeout, it is an error
 // unless every host has signed a report of the end. Without one, a host gets a moment, and then a warning.
-func confirmEnd(ctx context.Context, c *cli.Connection, out *endJSON, begun time.Time, timeout time.Duration) error {
+func confirmEnd(ctx context.Context, c *cli.Connection, how statement.How, out *endJSON, begun time.Time,
+	timeout time.Duration) error {
 	watcher := endWatcher{id: out.Grant, mustVerify: timeout > 0}
 	n := watcher.await(ctx, c, cmp.Or(timeout, hostsTimeout))
 	if out.Revocation = newRevocationJSON(n.Confirmation); n.End != nil {
@@ -175,7 +224,7 @@ func confirmEnd(ctx context.Context, c *cli.Connection, out *endJSON, begun time
 	case timeout > 0 && ctx.Err() != nil:
 		return context.Cause(ctx)
 	case timeout > 0:
-		return unconfirmedError(out.Grant, n.Confirmation)
+		return unconfirmedError(how, out.Grant, timeout, n.Confirmation)
 	default:
 		c.Term.Warn("%s", n.Warning)
 		if !c.JSON() {
@@ -234,7 +283,7 @@ func End(ctx context.Context, c *cli.Connection, r client.Request, how statement
 	if err := consent(ctx, requestview.Card(ctx, c, r), question); err != nil {
 		return err
 	}
-	return end(ctx, c, how, string(r.ID()), endFlags{reason: reason, wait: new(hostsTimeout.String())})
+	return end(ctx, c, how, string(r.ID()), endFlags{reason: reason, wait: new(hostsTimeout.String()), mustSign: true})
 }
 
 // HowToEnd returns how the person can end a request or its grant now, and "" if they cannot.

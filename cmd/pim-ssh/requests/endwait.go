@@ -112,8 +112,13 @@ func (w *endWatcher) await(ctx context.Context, c *cli.Connection, timeout time.
 }
 
 // unconfirmedError is the error of a command that had to see the end confirmed. It exits as a wait that timed out.
-func unconfirmedError(id broker.GrantID, n requestview.Confirmation) error {
-	return &broker.Error{Msg: n.Warning, Err: errors.Join(ErrUnconfirmed, &cli.TimedOut{Request: id.Stem().Request()})}
+func unconfirmedError(how statement.How, id broker.GrantID, timeout time.Duration, n requestview.Confirmation) error {
+	command := "cancel"
+	if how == statement.Revoke {
+		command = "revoke"
+	}
+	again := fmt.Sprintf("pim-ssh %s %s --wait %s", command, id, cli.Duration(statement.Seconds(timeout/time.Second)))
+	return &broker.Error{Msg: n.Warning, Err: errors.Join(ErrUnconfirmed, &cli.TimedOut{Hint: again})}
 }
 
 // printProgress prints "ended on 11 of 12 hosts, 3 sessions, 0.4 s", and what is known of each host that is missing.
