@@ -68,7 +68,9 @@ func (w *endWatcher) read(ctx context.Context, c *cli.Connection) (p endProgress
 			return p, err
 		}
 	}
-	p.note = cli.Unverified
+	if p.note = cli.Unverified; w.mustVerify {
+		p.note = " (the broker's count; signatures are checked once all hosts report)"
+	}
 	if p.End, err = requestview.ReadEarlyEnd(ctx, c, w.id); err != nil || p.End == nil {
 		return p, cmp.Or(err, requestview.ErrNoEarlyEnd)
 	}
