@@ -160,6 +160,17 @@ func separate(err error) []error {
 	return []error{err}
 }
 
+// cancelSpelling replaces the commands that cancel has taken over. Brokers still send them, because their hints are
+// part of the audit log.
+var cancelSpelling = strings.NewReplacer(
+	"pim-ssh withdraw ID, or pim-ssh return ID", "pim-ssh cancel ID",
+	"pim-ssh withdraw ", "pim-ssh cancel ",
+	"pim-ssh return ", "pim-ssh cancel ",
+)
+
+// Hint returns the hint of a refusal, with commands spelt as in the help.
+func Hint(refused *broker.Error) string { return cancelSpelling.Replace(refused.Hint) }
+
 func hintOf(err error) string {
 	var (
 		late        *TimedOut
@@ -170,7 +181,7 @@ func hintOf(err error) string {
 	case errors.As(err, &late):
 		return cmp.Or(late.Hint, strings.TrimSpace("pim-ssh status "+string(late.Request)))
 	case errors.As(err, &refused):
-		return refused.Hint
+		return Hint(refused)
 	case errors.As(err, &interrupted):
 		return ""
 	case errors.Is(err, term.ErrNoInput):

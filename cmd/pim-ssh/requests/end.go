@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -235,8 +236,12 @@ func confirmEnd(ctx context.Context, c *cli.Connection, how statement.How, out *
 }
 
 // explainFailedEnd gives the right next command when the ID is of the other kind: a withdrawal of a request that has
-// been granted, or a return or revocation of one that has not.
+// been granted, or a return or revocation of one that has not. It also replaces the advice to request an expired grant
+// again.
 func explainFailedEnd(ctx context.Context, c *cli.Connection, how statement.How, stem broker.Stem, refusal error) error {
+	if refused, is := errors.AsType[*broker.Error](refusal); is && strings.HasPrefix(refused.Hint, "pim-ssh request ") {
+		return broker.Refusef(refused.Kind, "pim-ssh show "+cli.ShortID(stem.Grant()), "%w", refusal)
+	}
 	mayBeGranted := how == statement.Withdraw && broker.KindOf(refusal) == broker.Conflict
 	mayBePending := how != statement.Withdraw && broker.KindOf(refusal) == broker.Missing
 	if !mayBeGranted && !mayBePending {

@@ -124,7 +124,7 @@ func someOf(notes []string) []string {
 func problemOf(err error) *layout.Problem {
 	p := &layout.Problem{Text: err.Error()}
 	if refused, is := errors.AsType[*broker.Error](err); is {
-		p.Hint = refused.Hint
+		p.Hint = cli.Hint(refused)
 	}
 	return p
 }
