@@ -79,6 +79,14 @@ func TestAnAnswerNamesWhatIsMissing(t *testing.T) {
 			h.end(login)
 			q.ID = string(sudo.ID)
 		}, ""},
+		"the command of a last sudo run is never reported": {func(h *signedHistory, q *summary.Question) {
+			g := h.open("erin", "db2")
+			h.Now = g.Until - 5
+			h.report("db2", 0, statement.Report{What: statement.SessionOpened, Grant: string(g.ID), Session: "s-2", Service: "sudo", Account: "root"})
+			h.end(g)
+			h.pass(3)
+			q.ID = string(g.ID)
+		}, ""},
 		"the loss shows only after a backlog": {func(h *signedHistory, q *summary.Question) {
 			h.report("db2", 0, statement.Report{What: statement.HostPrivileges, Service: "pim-hostd"})
 			q.Until, h.Now = h.Now+hour, h.Now+2*hour

@@ -28,6 +28,7 @@ type watch struct {
 	sessions map[string]bool // that were opened under it
 	isShared bool            // one of its sudo runs was opened under another grant, and may be reported after its end
 	isEnded  bool
+	closing  *hostverify.Closing
 }
 
 // newKeeper also returns from when to read: some time before the first subject, or with no lead from the beginning.
@@ -55,7 +56,8 @@ func (k *keeper) take(e event.Event) (isDone bool) {
 		return true
 	}
 	for len(k.waiting) > 0 && r.Created >= k.waiting[0].start {
-		k.open, k.waiting = append(k.open, &watch{subject: k.waiting[0], sessions: map[string]bool{}}), k.waiting[1:]
+		k.open, k.waiting = append(k.open, &watch{subject: k.waiting[0], sessions: map[string]bool{},
+			closing: hostverify.NewClosing(k.waiting[0].ID, k.waiting[0].until)}), k.waiting[1:]
 	}
 	if len(k.open) == 0 {
 		k.previous = e
@@ -70,7 +72,9 @@ func (k *keeper) take(e event.Event) (isDone bool) {
 			w.see(one)
 		}
 	}
-	k.open = slices.DeleteFunc(k.open, func(w *watch) bool { return w.isEnded && e.Head().Index >= w.last[k.host] })
+	k.open = slices.DeleteFunc(k.open, func(w *watch) bool {
+		return w.isEnded && e.Head().Index >= w.last[k.host] && (w.Kind != summary.ByGrant || w.closing.IsClosed())
+	})
 	return k.isDone()
 }
 
@@ -86,6 +90,7 @@ func (k *keeper) result() []event.Event {
 }
 
 func (w *watch) see(r statement.Report) {
+	w.closing.See(&r)
 	isOwn := r.Grant == w.ID
 	switch {
 	case isOwn && r.What == statement.SessionOpened:
