@@ -26,7 +26,7 @@ func TestAcceptableFindingsKeepTheirReleasedText(t *testing.T) {
 		"health/watch.go":            {", at "},
 		"../enforce/schedulers.go":   {" lets ", " schedule jobs that outlive a window"},
 		"../enforce/userservices.go": {" keeps its user manager; services that a session starts in it outlive the window"},
-		"../sshd/refusal.go": {"sshd's DenyUsers ", "sshd's DenyGroups ", " keeps it out",
+		"../system/sshd/refusal.go": {"sshd's DenyUsers ", "sshd's DenyGroups ", " keeps it out",
 			"sshd's AllowUsers does not name it", "sshd's AllowGroups names none of its groups"},
 	} {
 		source, err := os.ReadFile(file)
