@@ -48,15 +48,9 @@ func (r *sudoRuns) putSecondEnds() {
 	})
 }
 
-// finishEndedGrants is for an agent that stops, because the next one would not know of the second ends. No more
-// sessions start, so no line needs to wait for one.
-func (r *sudoRuns) finishEndedGrants() {
-	r.mu.Lock()
-	hasEnds := len(r.ends) > 0
-	r.mu.Unlock()
-	if !hasEnds {
-		return
-	}
+// finish is for an agent that stops, because the next one would know neither the sessions nor the second ends. No
+// more sessions start, so no line needs to wait for one.
+func (r *sudoRuns) finish() {
 	r.pollAt(r.clock.Boot() + maxWait)   // the lines that were read
 	r.pollAt(r.clock.Boot() + 2*maxWait) // the rest of the log
 	for _, s := range r.sessions {

@@ -116,7 +116,7 @@ func (r *sudoRuns) run(ctx context.Context) {
 		isIdle := len(r.sessions) == 0 && !r.taken
 		if awaitPoll(ctx, r.clock, batchPause, isIdle, r.begun); ctx.Err() != nil {
 			r.poll()
-			r.finishEndedGrants()
+			r.finish()
 			return
 		}
 	}
