@@ -47,8 +47,8 @@ func (s *imageHost) run(t *testing.T, line string) string {
 	return s.Exec(t, "db1", "sh", "-ec", line).Want(t, 0).Out
 }
 
-// verdict is the output of pim-hostd check -o json.
-type verdict struct {
+// checkResult is the output of pim-hostd check -o json.
+type checkResult struct {
 	CanEnforce         bool `json:"can_enforce"`
 	Policy             uint64
 	Findings, Warnings []finding
@@ -60,7 +60,7 @@ const writtenSinceStamp = `find /etc /usr /var /run /tmp /dev/shm /root /home \(
 	-o -path /run/systemd -o -path /run/user -o -path /run/host \) -prune -o -cnewer /srv/stamp -print`
 
 // check wants that pim-hostd check says these words, and changes nothing.
-func (s *imageHost) check(t *testing.T, code int, words ...string) (v verdict) {
+func (s *imageHost) check(t *testing.T, code int, words ...string) (v checkResult) {
 	t.Helper()
 	const state = "cat /proc/1/mounts; systemctl show -P MainPID ssh; journalctl -q -o cat _PID=1 | grep -c ^Reload || true"
 	before := s.run(t, "touch /srv/stamp; "+state)
