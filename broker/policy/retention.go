@@ -6,8 +6,8 @@ import "pim-ssh/broker/statement"
 // take a mistake back in that time, and nobody wipes evidence unannounced.
 const ShorterKeepDelay = 7 * statement.Day
 
-// KeepForEver is the retention of events under a policy without an archive.
-const KeepForEver = 100 * MaxKeep
+// keepForever is the retention of events under a policy without an archive.
+const keepForever = 100 * MaxKeep
 
 // Retention is how long brokers keep something while revisions change that. A longer time applies at once, and a shorter
 // one after ShorterKeepDelay. Brokers store this type.
@@ -40,7 +40,7 @@ func (r Retention) Follow(keep statement.Seconds, now statement.Time) Retention 
 // KeepEvents returns how long the document has brokers keep events at least.
 func (d *Document) KeepEvents() statement.Seconds {
 	if d.Archive == nil {
-		return KeepForEver
+		return keepForever
 	}
 	return d.Archive.Keep
 }
