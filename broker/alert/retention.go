@@ -31,7 +31,7 @@ func (d *Detector) observeRetention(before *policy.Document, stewards []statemen
 	d.doc = before
 	defer func() { d.doc = next }()
 	if keep := next.KeepEvents(); keep < before.KeepEvents() {
-		was, from := "for ever", "immediately"
+		was, from := "forever", "immediately"
 		if before.Archive != nil {
 			was = text.DurationInOneUnit(before.Archive.Keep)
 		}

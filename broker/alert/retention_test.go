@@ -27,7 +27,7 @@ func TestEveryWayToShortenRetentionRaisesTheSameCriticalAlert(t *testing.T) {
 		rules       int
 		want        string
 	}{
-		"a first archive":  {nil, keepEvents(90), 7, "for 90d instead of for ever: an operator can make brokers drop older events from " + inAWeek},
+		"a first archive":  {nil, keepEvents(90), 7, "for 90d instead of forever: an operator can make brokers drop older events from " + inAWeek},
 		"a shorter keep":   {keepEvents(90), keepEvents(1), 7, "for 1d instead of 90d"},
 		"under rules 6":    {keepEvents(90), keepEvents(1), 6, "drop older events immediately"},
 		"recordings":       {keep(90), keep(1), 7, "delete older recordings from " + inAWeek},

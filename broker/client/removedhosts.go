@@ -16,7 +16,7 @@ import (
 )
 
 // removedFile has a line for each removal that this client has verified. Brokers forget a removal after a month, and
-// hostsFile forgets it when another machine gets the name, but a pool's host can sign new enrolments for ever.
+// hostsFile forgets it when another machine gets the name, but a pool's host can sign new enrolments indefinitely.
 const removedFile = "hosts-removed"
 
 // removals are signed removals, by the identity key of the machine.

@@ -15,7 +15,7 @@ import (
 	"pim-ssh/broker/hostprivileges"
 )
 
-// A file system whose server has stopped, such as a home directory on FUSE or NFS, makes every call wait for ever. A scan
+// A file system whose server has stopped, such as a home directory on FUSE or NFS, makes every call wait forever. A scan
 // gives up such a call, and skips that file system from then on.
 
 var errStalled = errors.New("the file system does not respond")

@@ -15,7 +15,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// How fast one key may file statements. Every authentic one, refused or not, stays in the log for ever, so nobody may
+// How fast one sender may submit statements. Every authentic one, refused or not, stays in the audit log, so no one may
 // write there faster than people and busy hosts do.
 const (
 	DefaultBurst = 600  // statements at once
