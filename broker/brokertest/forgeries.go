@@ -32,6 +32,7 @@ type HostStory struct {
 	Enrolment statement.Proof
 	Dossier   broker.Dossier
 	Report    statement.Proof
+	End       statement.Proof // the host's next report, of the grant's end; forged in the same way
 
 	identity ssh.Signer
 }
@@ -121,6 +122,7 @@ var forgeries = []struct {
 	}},
 	{"report that was altered", PartReport, func(s *HostStory) {
 		s.Report.Payload = bytes.Replace(s.Report.Payload, []byte("/bin/id"), []byte("/bin/sh"), 1)
+		s.End.Payload = bytes.Replace(s.End.Payload, []byte("revoked"), []byte("expired"), 1)
 	}},
 
 	{"host that the grant does not name", PartGrant, func(s *HostStory) { s.request("www2") }},
@@ -164,6 +166,8 @@ func (s *HostStory) report(key ssh.Signer, edit func(*statement.Report)) {
 		edit(&r)
 	}
 	s.Report = s.signUnchecked(r, key)
+	s.End = s.signUnchecked(statement.Report{Head: r.Head, Sequence: 2, What: statement.GrantEnded, Grant: r.Grant,
+		Service: "pim-hostd", At: r.At, Why: "revoked"}, key)
 }
 
 // signUnchecked signs with keys that statement.Sign may refuse.

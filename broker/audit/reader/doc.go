@@ -5,6 +5,9 @@
 // not be compared is a reason in the verdict that comes with the answer. A Selection then answers a question from the
 // events that it needs, Replay and Verify repeat every decision, and Recordings finds a grant's recordings.
 //
+// Reports is for users who may not read the log. It verifies what one broker shows about one grant: what was done under
+// it, and which hosts have confirmed its end.
+//
 // The package trusts only the policy history that it is given. It prints nothing, and writes only saved checkpoints and
 // evidence folders. Read logs.go first, then compare.go and selection.go.
 package reader

@@ -1,0 +1,171 @@
+package reader
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"slices"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/audit/verdict"
+	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/hostverify"
+	"pim-ssh/broker/statement"
+)
+
+// EndUnconfirmed is the code of the reason for a host that has not signed a report of a grant's end.
+const EndUnconfirmed verdict.Code = "end-unconfirmed"
+
+// End is how far the early end of a grant has come. A host counts as confirmed only on its signed report, and the local
+// clock decides whether the window is over. The broker can only add unconfirmed hosts and prolong the window.
+type End struct {
+	api.EarlyEnd
+
+	// Disputed are the unconfirmed hosts that the broker counts as confirmed, or leaves out, without showing a report.
+	Disputed []statement.HostName
+	// Verdict is verified if the grant names its hosts and each of them has confirmed.
+	Verdict verdict.Verdict
+}
+
+// IsSettled reports whether no session of the grant can be left: every host has confirmed, or the window is over.
+func (e End) IsSettled() bool { return e.State == api.EndConfirmed || e.State == api.EndExpired }
+
+// errOldBroker is why a grant by label has no state on a broker that does not list the hosts that pools have dropped.
+var errOldBroker = errors.New("the broker is too old to list the hosts that were dropped from a pool; ask an operator " +
+	"to upgrade it")
+
+// ReadEnd returns how far the early end of the grant has come, and nil if the broker knows of none. If only some of the
+// reports could be read, it returns both an error and what those reports show.
+//
+// A host that labels select need not confirm if it enrolled after endedAt, unless the broker says that it must.
+func (g *GrantReports) ReadEnd(ctx context.Context, endedAt statement.Time) (*End, error) {
+	r := g.request
+	if err := g.connect(ctx); err != nil || r.Grant == nil {
+		return nil, err
+	}
+	claim, err := g.brokers.EarlyEnd(ctx, g.id)
+	isOldBroker := broker.KindOf(err) == broker.Missing // up to 0.3.0
+	if isOldBroker && r.Grant.Ended != nil {
+		claim = &api.EarlyEnd{Phase: r.Grant.Phase(g.client.Clock())}
+	} else if isOldBroker {
+		return nil, nil
+	} else if err != nil || claim == nil {
+		return nil, err
+	}
+	if err := g.fetchHosts(ctx); err != nil {
+		return nil, err
+	}
+	g.prove(ctx)
+	var unread error
+	if claim.State != api.EndUnconfirmed || claim.Confirmed > 0 {
+		unread = g.fetch(ctx)
+	}
+	end := g.verifyEnd(*claim, endedAt)
+	if isOldBroker || unread != nil {
+		end.Disputed = nil
+	}
+	switch {
+	case isOldBroker && end.State == api.EndConfirmed && len(g.grant.Hosts) == 0 && len(g.client.Policy().Pools) > 0:
+		return nil, errOldBroker
+	case end.IsSettled():
+		return &end, nil // whatever could not be read is not needed
+	}
+	return &end, unread
+}
+
+// verifyEnd compares the broker's claim with the reports that have been verified.
+func (g *GrantReports) verifyEnd(claim api.EarlyEnd, endedAt statement.Time) End {
+	end := End{EarlyEnd: api.EarlyEnd{Grant: g.id, Person: g.grant.Person, Role: g.grant.Role, Phase: claim.Phase,
+		State: api.EndUnconfirmed, Until: max(claim.Until, g.grant.Until), EndedOn: g.endedOn()}}
+	isListed, isConfirmed := map[statement.HostName]bool{}, map[statement.HostName]bool{}
+	for _, e := range end.EndedOn {
+		isConfirmed[e.Host] = true
+	}
+	for _, host := range claim.Unconfirmed { // one that was dropped or removed may be an earlier machine of the same name
+		if isListed[host.Host] = true; !isConfirmed[host.Host] || fsm.Listing(host.Listing) != fsm.HostEnrolled {
+			end.Unconfirmed = append(end.Unconfirmed, host)
+		}
+	}
+	for _, name := range g.mustConfirm(endedAt) {
+		if isConfirmed[name] || isListed[name] {
+			continue
+		}
+		host := api.UnconfirmedHost{Host: name, Listing: HostUnlisted}
+		if listed, isEnrolled := g.hosts[name]; isEnrolled {
+			host.Listing, host.LastSeen = string(fsm.HostEnrolled), listed.view.LastSeen
+		}
+		if end.Unconfirmed = append(end.Unconfirmed, host); !g.unverified[name] || host.Listing != HostUnlisted {
+			end.Disputed = append(end.Disputed, name)
+		}
+	}
+	slices.SortStableFunc(end.Unconfirmed, func(a, b api.UnconfirmedHost) int { return cmp.Compare(a.Host, b.Host) })
+	end.Confirmed, end.Hosts = len(end.EndedOn), len(end.EndedOn)+len(end.Unconfirmed)
+	switch {
+	case len(end.Unconfirmed) == 0:
+		end.State = api.EndConfirmed
+	case g.client.Clock() >= end.Until:
+		end.State = api.EndExpired
+	}
+	reasons := slices.Clone(g.unproved)
+	for _, host := range end.Unconfirmed {
+		reason := g.reason(EndUnconfirmed, host.Host, "%s has not confirmed the end of %s", host.Host, g.id)
+		reason.Until = end.Until
+		reasons = append(reasons, reason)
+	}
+	if len(g.grant.Hosts) == 0 {
+		reasons = append(reasons, g.reason(hostverify.HostsUnknown, "", "%s selects hosts by label, so a broker could hide one", g.id))
+	}
+	end.Verdict = verdict.Of(reasons...)
+	return end
+}
+
+// HostUnlisted is the listing of a host that the broker no longer lists, so that no report of it can be verified.
+const HostUnlisted = "unlisted"
+
+// mustConfirm returns the hosts that the grant names. For a grant by label, those are the matching hosts that the client
+// knows, even if the broker no longer lists them.
+func (g *GrantReports) mustConfirm(endedAt statement.Time) []statement.HostName {
+	if g.named == nil {
+		g.named = g.client.GrantedHosts(g.grant)
+	}
+	return slices.DeleteFunc(slices.Clone(g.named), func(name statement.HostName) bool {
+		return len(g.grant.Hosts) == 0 && g.hosts[name].Enrolment.Created > endedAt
+	})
+}
+
+// ReadEndedOn returns the hosts that have signed a report that the grant is over there, whether or not it ended early.
+func (g *GrantReports) ReadEndedOn(ctx context.Context) ([]broker.EndedOn, error) {
+	var err error
+	if len(g.request.GrantView.EndedOn) > len(g.endedOn()) {
+		err = g.fetch(ctx)
+	}
+	return g.endedOn(), err
+}
+
+// endedOn returns the verified reports of the grant's end, by host. A host may report the end twice.
+func (g *GrantReports) endedOn() []broker.EndedOn {
+	ended := map[statement.HostName]broker.EndedOn{}
+	for _, r := range g.signed {
+		if before := ended[r.Host]; r.What == statement.GrantEnded {
+			ended[r.Host] = broker.EndedOn{Host: r.Host, At: cmp.Or(before.At, min(r.At, r.Created)),
+				Sessions: max(before.Sessions, r.Sessions), Processes: max(before.Processes, r.Processes)}
+		}
+	}
+	return slices.SortedFunc(maps.Values(ended), func(a, b broker.EndedOn) int { return cmp.Compare(a.Host, b.Host) })
+}
+
+// ListUnconfirmed returns the ends that the broker admits to be unconfirmed, among the grants that concern the user,
+// newest first. They are unverified, and only good for a warning: that a grant or a host is not listed proves nothing.
+// Brokers up to 0.3.0 list none.
+func (x *Reports) ListUnconfirmed(ctx context.Context) ([]api.EarlyEnd, error) {
+	if err := x.connect(ctx); err != nil {
+		return nil, err
+	}
+	ends, err := x.brokers.UnconfirmedEnds(ctx)
+	if broker.KindOf(err) == broker.Missing {
+		return nil, nil
+	}
+	return ends, err
+}

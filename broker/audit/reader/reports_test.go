@@ -1,0 +1,123 @@
+package reader
+
+import (
+	"context"
+	"slices"
+	"testing"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/audit/verdict"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/client"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+)
+
+// shownGrant is what a broker chooses to show about one grant.
+type shownGrant struct {
+	enrolments, reports []statement.Proof
+	end                 api.EarlyEnd
+}
+
+func (s *shownGrant) Hosts(context.Context) (shown api.Hosts, _ error) {
+	for _, proof := range s.enrolments {
+		shown.Hosts = append(shown.Hosts, api.HostView{Name: summary.Body[statement.Enrolment](proof).Host, Enrolment: proof})
+	}
+	return shown, nil
+}
+
+func (s *shownGrant) Activity(context.Context, broker.GrantID, uint64) (api.Activity, error) {
+	return api.Activity{Reports: s.reports}, nil
+}
+
+func (s *shownGrant) EarlyEnd(context.Context, broker.GrantID) (*api.EarlyEnd, error) {
+	return &s.end, nil
+}
+
+func (s *shownGrant) UnconfirmedEnds(context.Context) ([]api.EarlyEnd, error) { return nil, nil }
+
+// readBy returns the reader of a user who has never seen a host.
+func (s *shownGrant) readBy(t *testing.T, d *brokertest.Deployment, dossier broker.Dossier) *GrantReports {
+	c := must(client.Join(client.Config{Dir: t.TempDir(), Warn: func(string, ...any) {}}, must(client.FormatChainFile(d.Chain.Proofs()))))
+	t.Cleanup(c.Close)
+	return (&Reports{client: c, brokers: s}).Of(must(c.VerifyDossier(dossier)))
+}
+
+func TestTheActivityOfOneGrantAcceptsNoForgery(t *testing.T) {
+	brokertest.CheckForgeries(t, brokertest.PartGrant, func(t *testing.T, told *brokertest.HostStory) bool {
+		shown := shownGrant{enrolments: []statement.Proof{told.Enrolment}, reports: []statement.Proof{told.Report, told.Report}}
+		got := shown.readBy(t, told.Deployment, told.Dossier).ReadActivity(t.Context())
+		if got.Verdict.State == verdict.Verified || len(got.Reports) > 1 || len(got.Verdict.Reasons) != 2-len(got.Reports) {
+			t.Errorf("%+v", got)
+		}
+		return len(got.Reports) > 0
+	})
+}
+
+func TestAnEndIsConfirmedByNoForgery(t *testing.T) {
+	brokertest.CheckForgeries(t, brokertest.PartGrant, func(t *testing.T, told *brokertest.HostStory) bool {
+		shown := shownGrant{enrolments: []statement.Proof{told.Enrolment}, reports: []statement.Proof{told.End},
+			end: api.EarlyEnd{State: api.EndConfirmed, Hosts: 1, Confirmed: 1}}
+		end := must(shown.readBy(t, told.Deployment, told.Dossier).ReadEnd(t.Context(), broker.Never))
+		if end.IsSettled() != (end.Verdict.State == verdict.Verified) {
+			t.Errorf("%+v", end)
+		}
+		return end.Confirmed > 0 || end.IsSettled()
+	})
+}
+
+func TestWhichHostsMustConfirmAnEnd(t *testing.T) {
+	h := newSignedHistory(t, 1, 0)
+	enrolments := map[statement.HostName]statement.Proof{}
+	for _, name := range []statement.HostName{"db1", "db2"} {
+		h.hostKeys[name] = brokertest.Key(t)
+		enrolments[name] = h.Enrolment(name, "db", h.hostKeys[name])
+	}
+	for name, c := range map[string]struct {
+		byLabel, hasLeft bool
+		endedAt          statement.Time
+		want             api.EndState
+		isDisputed       bool
+	}{
+		"a named host":                        {want: api.EndUnconfirmed, isDisputed: true},
+		"a host that has reported and left":   {hasLeft: true, want: api.EndUnconfirmed},
+		"a host with the labels":              {byLabel: true, endedAt: broker.Never, want: api.EndUnconfirmed, isDisputed: true},
+		"not one that enrolled after the end": {byLabel: true, endedAt: 1, want: api.EndConfirmed},
+	} {
+		t.Run(name, func(t *testing.T) {
+			request := h.Deployment.Ask("alice", "db-admin", "", hour, brokertest.Key(t), func(r *statement.Request) {
+				if r.Hosts = []statement.HostName{"db1", "db2"}; c.byLabel {
+					r.Hosts, r.Labels = nil, map[string]string{"tier": "db"}
+				}
+			})
+			d := broker.Dossier{Request: request, Decisions: []statement.Proof{h.Approve("bob", request, nil)}}
+			ended := func(host statement.HostName) statement.Proof {
+				r := statement.Report{Head: h.Head(statement.KindReport, ""), Sequence: 1, What: statement.GrantEnded,
+					Grant: string(d.Stem().Grant()), Service: "pim-hostd", At: brokertest.Now()}
+				r.Host = host
+				return must(statement.Sign(r, h.hostKeys[host]))
+			}
+			shown := shownGrant{enrolments: []statement.Proof{enrolments["db1"], enrolments["db2"]}, reports: []statement.Proof{ended("db1")},
+				end: api.EarlyEnd{State: api.EndConfirmed}}
+			if c.hasLeft {
+				shown.enrolments, shown.reports = shown.enrolments[:1], append(shown.reports, ended("db2"))
+			}
+			end := must(shown.readBy(t, h.Deployment, d).ReadEnd(t.Context(), c.endedAt))
+			if end.State != c.want || end.Confirmed != 1 || end.Verdict.State == verdict.Verified ||
+				slices.Contains(end.Disputed, "db2") != c.isDisputed {
+				t.Errorf("%+v", end)
+			}
+		})
+	}
+}
+
+func TestAHostThatReturnsToItsPoolDuringAWaitCanConfirm(t *testing.T) {
+	brokertest.CheckForgeries(t, brokertest.PartToken-1, func(t *testing.T, told *brokertest.HostStory) bool {
+		shown := shownGrant{end: api.EarlyEnd{State: api.EndUnconfirmed}}
+		reports := shown.readBy(t, told.Deployment, told.Dossier)
+		before := must(reports.ReadEnd(t.Context(), broker.Never))
+		shown = shownGrant{[]statement.Proof{told.Enrolment}, []statement.Proof{told.End}, api.EarlyEnd{State: api.EndConfirmed}}
+		return !before.IsSettled() && must(reports.ReadEnd(t.Context(), broker.Never)).IsSettled()
+	})
+}
