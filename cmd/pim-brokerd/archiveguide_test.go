@@ -237,7 +237,7 @@ func TestTheGuideToTheArchive(t *testing.T) {
 	move := func(from, to string) { s.must(os.Rename(filepath.Join(s.place, from), filepath.Join(s.place, to))) }
 	move("tile/entries/000.gz", "aside")
 	s.want(s.frank, 1, "audit verify", "FAILED", "tile/entries/000.gz: it is missing")
-	s.want(s.frank, 1, "audit grants", "only in the archive … tile/entries/000.gz: it is missing")
+	s.want(s.frank, 1, "audit grants", "FAILED: ", "only in the archive … tile/entries/000.gz: it is missing")
 	s.want(s.frank, 1, "audit grants --archive "+s.place, "try: pim-ssh audit verify --archive "+s.place)
 	s.want(s.dave, 3, "audit archive --drop --archive "+t.TempDir(), "where auditors will look")
 	s.want(s.dave, 1, "audit archive --drop", "tile/entries/000.gz: it is missing", "ask an auditor")

@@ -176,7 +176,7 @@ func (d dropped) has(name string) bool {
 	return tiles.IsBefore(size, name)
 }
 
-// ErrNeedsArchive is wrapped when the archive is needed and cannot be read. That is no verdict on the log.
+// ErrNeedsArchive is wrapped when the archive is needed and cannot be read. That alone is no verdict on the log.
 var ErrNeedsArchive = errors.New("this requires events that are only in the archive")
 
 // needsArchive is never of kind Missing: callers take that for an answer.
@@ -185,12 +185,14 @@ func needsArchive(c Config, err error) error {
 		return nil
 	}
 	hint := "get access to the archive, or specify a copy with --archive; a later --since may avoid the need for it"
-	if errors.As(err, new(archive.Damage)) {
-		if hint = "pim-ssh audit verify"; c.Archive != "" {
-			hint += " --archive " + c.Archive
+	refusal := broker.Refusef(broker.Invalid, hint, "%w %s: %v", ErrNeedsArchive, c.ArchiveLocation(), err)
+	if errors.As(err, new(archive.Damage)) { // Verify fails such an archive
+		refusal.Hint, refusal.Err = verifyHint, fmt.Errorf("%w: %w", ErrNeedsArchive, ErrFailed)
+		if c.Archive != "" {
+			refusal.Hint += " --archive " + c.Archive
 		}
 	}
-	return broker.Refusef(broker.Invalid, hint, "%w %s: %v", ErrNeedsArchive, c.ArchiveLocation(), err)
+	return refusal
 }
 
 // First returns the index of the first event that the record has not dropped.
@@ -207,7 +209,7 @@ func (r Log) Carryover() (*carryover.Carryover, error) {
 	}
 	from, err := r.dropped.carryover()
 	if err != nil && cmp.Or(broker.KindOf(err), broker.Missing) == broker.Missing {
-		return nil, broker.Refusef(broker.Invalid, "pim-ssh audit verify", "the archive snapshot of %s: %v", r.Name, err)
+		return nil, failed(verifyHint, "the archive snapshot of %s: %v", r.Name, err)
 	}
 	return from, err
 }

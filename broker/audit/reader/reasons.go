@@ -44,6 +44,14 @@ func failed(hint, format string, args ...any) error {
 	return &broker.Error{Kind: broker.Invalid, Hint: hint, Msg: fmt.Sprintf(format, args...), Err: ErrFailed}
 }
 
+// FailureOf returns the verdict that an error stands for, and false if it does not wrap ErrFailed.
+func FailureOf(err error) (verdict.Verdict, bool) {
+	if !errors.Is(err, ErrFailed) {
+		return verdict.Verdict{}, false
+	}
+	return failure("", err), true
+}
+
 // failure returns the verdict on a log that failed verification.
 func failure(name string, err error) verdict.Verdict {
 	return verdict.Of(verdict.Reason{State: verdict.Failed, Code: LogFailed, Broker: name, Text: err.Error()})

@@ -3,6 +3,7 @@ package audit
 import (
 	"errors"
 	"regexp"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -35,26 +36,40 @@ signature and replay every decision.`,
 	return cli.Group(cmd)
 }
 
-// readsLog matches a hint that begins with a command that has --dir.
-var readsLog = regexp.MustCompile(`^pim-ssh audit (verify|grants|list|show)\b`)
-
 // AddDirFlag adds --dir to a command whose RunE is set. The command that an error suggests then reads the same copy.
 func AddDirFlag(cmd *cobra.Command, dir *string) {
 	cmd.Flags().StringVar(dir, "dir", "", "read a copy of a broker's audit log in this `DIRECTORY` instead of contacting brokers")
+	carryIntoHints(cmd, "--dir", dir)
+}
+
+// AddArchiveFlag adds --archive to a command whose RunE is set. The command that an error suggests then reads the same
+// archive.
+func AddArchiveFlag(cmd *cobra.Command, env *cli.Env) {
+	cmd.Flags().StringVar(&env.Archive, "archive", "", "the archive's `LOCATION`, a directory or s3://BUCKET/PREFIX "+
+		"(default: from the policy)")
+	carryIntoHints(cmd, "--archive", &env.Archive)
+}
+
+func carryIntoHints(cmd *cobra.Command, flag string, value *string) {
 	run := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		err := run(cmd, args)
-		if refused := new(broker.Error); *dir != "" && errors.As(err, &refused) {
-			refused.Hint = readsLog.ReplaceAllStringFunc(refused.Hint, func(command string) string {
-				return command + " --dir " + text.CommandLine([]string{*dir})
-			})
+		if refused := new(broker.Error); errors.As(err, &refused) {
+			refused.Hint = WithFlag(refused.Hint, flag, *value)
 		}
 		return err
 	}
 }
 
-// AddArchiveFlag adds --archive to a command that reads the audit log.
-func AddArchiveFlag(cmd *cobra.Command, env *cli.Env) {
-	cmd.Flags().StringVar(&env.Archive, "archive", "", "the archive's `LOCATION`, a directory or s3://BUCKET/PREFIX "+
-		"(default: from the policy)")
+// readsLog matches the commands that hints suggest for reading the audit log.
+var readsLog = regexp.MustCompile(`pim-ssh audit (verify|grants|list|show|archive)\b`)
+
+// WithFlag adds a flag to each command in a hint that reads the audit log, unless the value is empty or the hint has it.
+func WithFlag(hint, flag, value string) string {
+	if value == "" || strings.Contains(hint, " "+flag+" "+value) {
+		return hint
+	}
+	return readsLog.ReplaceAllStringFunc(hint, func(command string) string {
+		return command + " " + flag + " " + text.CommandLine([]string{value})
+	})
 }

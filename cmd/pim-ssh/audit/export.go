@@ -34,10 +34,10 @@ func exportCommand(env *cli.Env, dir *string) *cobra.Command {
 				return cli.Usage("--format jsonl, csv or ocsf", "unknown format %q", format)
 			}
 			s, err := flags.open(cmd.Context(), env, *dir)
-			if err != nil {
-				return err
+			if err == nil {
+				err = export(s, format, &env.Results)
 			}
-			return export(s, format, &env.Results)
+			return TellFailure(env, err, nil)
 		},
 	}
 	flags.Add(cmd)

@@ -1,6 +1,7 @@
 package audit
 
 import (
+	"cmp"
 	"encoding/csv"
 	"fmt"
 	"io"
@@ -9,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker/audit/reader"
+	"pim-ssh/broker/audit/verdict"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -19,6 +21,7 @@ func grantsCommand(env *cli.Env, dir *string) *cobra.Command {
 	var flags SelectionFlags
 	var format, account string
 	var requireComplete bool
+	var last withVerdict
 	cmd := &cobra.Command{
 		Use:   "grants",
 		Short: "list who had access, why, who approved it and what they did",
@@ -28,7 +31,8 @@ for each break-glass or console session.
 --host also finds grants by label that covered the host, and counts only what that host reported.
 --person matches the holder of a grant or a break-glass custodian, not an approver.
 
-The verdict follows on standard error: verified, incomplete (with what is missing) or FAILED.`,
+The verdict follows on standard error: verified, incomplete (with what is missing) or FAILED.
+With --json --with-verdict, it is also the last line of the output.`,
 		Example: `  # Who had access to db1 on 1 December?
   pim-ssh audit grants --host db1 --since 2026-12-01 --until 2026-12-02
   # All access as root in the last 90 days, for a spreadsheet
@@ -42,17 +46,22 @@ The verdict follows on standard error: verified, incomplete (with what is missin
 			if _, err := statement.ParseAccount(account); err != nil && cmd.Flags().Changed("account") {
 				return cli.Usage("--account root", "--account: %v", err)
 			}
-			s, err := flags.open(cmd.Context(), env, *dir)
-			if err != nil {
+			isJSON := format == "json" || format == "" && env.JSON()
+			if err := last.check(isJSON); err != nil {
 				return err
 			}
-			answer, err := s.Answer(cmd.Context(), KeepAccount(env.Term, statement.Account(account)))
+			var answer reader.Answer
+			s, err := flags.open(cmd.Context(), env, *dir)
+			if err == nil {
+				answer, err = s.Answer(cmd.Context(), KeepAccount(env.Term, statement.Account(account)))
+			}
 			switch {
 			case err != nil:
+				return TellFailure(env, err, func(v verdict.Verdict) error { return last.print(env, v) })
 			case format == "csv":
 				err = WriteGrantsCSV(&env.Results, answer.Grants)
-			case format == "json" || format == "" && env.JSON():
-				err = term.JSONLines(env.Term, answer.Grants)
+			case isJSON:
+				err = cmp.Or(term.JSONLines(env.Term, answer.Grants), last.print(env, answer.Verdict))
 			default:
 				printGrants(env, answer.Grants)
 			}
@@ -60,12 +69,13 @@ The verdict follows on standard error: verified, incomplete (with what is missin
 				return err
 			}
 			what := fmt.Sprintf("the list of grants (%s), from %s", cli.Count(len(answer.Grants), "row"), DescribeBasis(s.Basis()))
-			TellVerdict(env, answer.Verdict, what, "--json has the reasons for each grant")
+			TellVerdict(env, answer.Verdict, what, allReasons)
 			return VerdictError(answer.Verdict, requireComplete)
 		},
 	}
 	flags.Add(cmd)
 	AddRequireCompleteFlag(cmd, &requireComplete)
+	last.add(cmd)
 	cmd.Flags().StringVar(&account, "account", "", "only grants for this `ACCOUNT`, by login or sudo; break-glass "+
 		"and console sessions are always listed")
 	cmd.Flags().StringVar(&format, "format", "", "the output `FORMAT`: text, csv or json (default: csv or json if --out "+

@@ -32,9 +32,9 @@ func listCommand(env *cli.Env, dir *string) *cobra.Command {
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			list := listing{env: env}
 			if flags == (SelectionFlags{noIndex: flags.noIndex}) {
-				return list.printAll(cmd.Context(), *dir)
+				return TellFailure(env, list.printAll(cmd.Context(), *dir), nil)
 			}
-			return list.printSelected(cmd.Context(), flags, *dir)
+			return TellFailure(env, list.printSelected(cmd.Context(), flags, *dir), nil)
 		},
 	}
 	flags.Add(cmd)

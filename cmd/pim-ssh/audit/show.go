@@ -2,6 +2,7 @@ package audit
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"strconv"
 	"strings"
@@ -19,7 +20,8 @@ import (
 )
 
 func showCommand(env *cli.Env, dir *string) *cobra.Command {
-	return &cobra.Command{
+	var requireComplete bool
+	cmd := &cobra.Command{
 		Use:   "show ID",
 		Short: "show the full history of one request, and verify its signatures",
 		Example: `  pim-ssh audit show r-k7q2
@@ -32,25 +34,36 @@ func showCommand(env *cli.Env, dir *string) *cobra.Command {
 					return err
 				}
 			}
-			_, logs, err := openLogs(cmd.Context(), env, *dir)
+			history, err := readHistory(cmd.Context(), env, *dir, args[0])
 			if err != nil {
-				return err
+				return TellFailure(env, err, IfJSON(env, func(v verdict.Verdict) any { return historyJSON{ID: args[0], Verdict: v} }))
 			}
-			history, err := logs.History(cmd.Context(), args[0])
-			if err != nil {
-				return err
-			}
-			if env.JSON() { // the text has no verdict
-				if history.Verdict, err = logs.VerdictOn(cmd.Context(), history); err != nil {
-					return err
-				}
-			}
-			if history.From > 0 {
+			if history.From > 0 && history.Err == nil {
 				env.Term.Info("the audit log was verified from event %d onwards, without the archive", history.From)
 			}
-			return cmp.Or(printHistory(env, newHistoryJSON(history)), history.Err)
+			if err := cmp.Or(printHistory(env, newHistoryJSON(history)), history.Err); err != nil {
+				return TellFailure(env, err, nil) // the history has the verdict
+			}
+			TellVerdict(env, history.Verdict, "the history of "+history.ID, "--json lists them all")
+			return VerdictError(history.Verdict, requireComplete)
 		},
 	}
+	AddRequireCompleteFlag(cmd, &requireComplete)
+	return cmd
+}
+
+// readHistory returns a history with the verdict on both the audit log and the grant.
+func readHistory(ctx context.Context, env *cli.Env, dir, id string) (reader.History, error) {
+	_, logs, err := openLogs(ctx, env, dir)
+	if err != nil {
+		return reader.History{}, err
+	}
+	history, err := logs.History(ctx, id)
+	if err != nil {
+		return history, cmp.Or(history.Err, err) // a log that failed verification does not prove that the id is unknown
+	}
+	history.Verdict, err = logs.VerdictOn(ctx, history)
+	return history, err
 }
 
 // idOf returns the id of a row by the event's place in the record, which a forged event need not state.

@@ -19,6 +19,37 @@ func AddRequireCompleteFlag(cmd *cobra.Command, required *bool) {
 	cmd.Flags().BoolVar(required, "require-complete", false, "exit with 1 unless the verdict is \"verified\"")
 }
 
+// verdictLine is the last line that --with-verdict adds to a list.
+type verdictLine struct {
+	Type    string          `json:"type"` // verdict
+	Verdict verdict.Verdict `json:"verdict"`
+}
+
+// withVerdict is --with-verdict. Scripts take every line of a released list for a row, so they must ask for another.
+type withVerdict bool
+
+// allReasons says how to see every reason for the verdict on a list.
+const allReasons = "--json --with-verdict lists them all"
+
+func (w *withVerdict) add(cmd *cobra.Command) {
+	cmd.Flags().BoolVar((*bool)(w), "with-verdict", false, "with --json, add a last line that has the overall verdict")
+}
+
+func (w withVerdict) check(isJSON bool) error {
+	if bool(w) && !isJSON {
+		return cli.Usage("add --json", "--with-verdict requires JSON output; otherwise the verdict is on standard error")
+	}
+	return nil
+}
+
+// print prints the last line, if it was asked for.
+func (w withVerdict) print(env *cli.Env, v verdict.Verdict) error {
+	if !w {
+		return nil
+	}
+	return env.Term.JSON(verdictLine{"verdict", v})
+}
+
 // VerdictWord returns a verdict as a terminal shows it.
 func VerdictWord(state verdict.State) term.Cell {
 	switch state {
@@ -59,6 +90,33 @@ func TellVerdict(env *cli.Env, v verdict.Verdict, what, all string) {
 	}
 	env.Term.Warn("%s: %s", VerdictWord(v.State), what)
 	env.Term.WarnSome(ReasonLines(v), all)
+}
+
+// PrintVerdict prints the JSON that a command has for a verdict when it has no other result.
+type PrintVerdict func(verdict.Verdict) error
+
+// IfJSON returns a PrintVerdict that prints an object if the user asked for JSON.
+func IfJSON(env *cli.Env, object func(verdict.Verdict) any) PrintVerdict {
+	return func(v verdict.Verdict) error {
+		if !env.JSON() {
+			return nil
+		}
+		return env.Term.JSON(object(v))
+	}
+}
+
+// TellFailure prints the verdict if a command stopped because the audit log failed verification, and returns the error,
+// which has the details. Any other error, such as an unreachable broker, has no verdict. asJSON may be nil.
+func TellFailure(env *cli.Env, err error, asJSON PrintVerdict) error {
+	v, isFailure := reader.FailureOf(err)
+	if !isFailure {
+		return err
+	}
+	if asJSON != nil {
+		_ = asJSON(v) // the failure matters more than an error in printing it
+	}
+	TellVerdict(env, verdict.Verdict{State: v.State}, "the audit log did not pass verification", "")
+	return err
 }
 
 // VerdictError returns the error with which a command exits after it has printed a verdict.

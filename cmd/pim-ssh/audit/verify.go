@@ -1,6 +1,7 @@
 package audit
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/spf13/cobra"
@@ -12,6 +13,7 @@ import (
 
 func verifyCommand(env *cli.Env, dir *string) *cobra.Command {
 	var withoutArchive, requireComplete bool
+	var last withVerdict
 	cmd := &cobra.Command{
 		Use:   "verify",
 		Short: "verify the whole audit log, and report the first problem",
@@ -27,26 +29,38 @@ an archive, it is verified first, and every altered, truncated or missing file i
   pim-ssh audit verify --dir ./record`,
 		Args: cli.NoArgs("pim-ssh audit verify"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := last.check(env.JSON()); err != nil {
+				return err
+			}
 			_, logs, err := openLogs(cmd.Context(), env, *dir)
 			if err != nil {
 				return err
 			}
 			all := verdict.Of()
-			if err := logs.Verify(cmd.Context(), withoutArchive, func(r reader.Result) error {
+			err = logs.Verify(cmd.Context(), withoutArchive, func(r reader.Result) error {
 				all = reader.Join(all, r.Verdict)
 				return printResult(env, r)
-			}); err != nil {
-				return err
+			})
+			if err != nil {
+				return TellFailure(env, err, func(v verdict.Verdict) error {
+					if all.State == verdict.Failed { // it has a reason for each log
+						v = all
+					}
+					return last.print(env, v)
+				})
 			}
+			what := "the whole audit log"
 			if all.State != verdict.Verified {
-				TellVerdict(env, all, "no problem was found, but not everything could be checked", "--json lists them all")
+				what = "no problem was found, but not everything could be checked"
 			}
-			return VerdictError(all, requireComplete)
+			TellVerdict(env, all, what, allReasons)
+			return cmp.Or(last.print(env, all), VerdictError(all, requireComplete))
 		},
 	}
 	cmd.Flags().BoolVar(&withoutArchive, "without-archive", false, "verify only the events on the brokers, starting "+
 		"from the archive snapshot that an operator signed")
 	AddRequireCompleteFlag(cmd, &requireComplete)
+	last.add(cmd)
 	return cmd
 }
 
@@ -77,7 +91,7 @@ func printResult(env *cli.Env, v reader.Result) error {
 		env.Term.Info("  %s; %s recomputed", messages, cli.Count(int(v.Grants), "grant"))
 		if v.Refused > 0 {
 			env.Term.Info("  the log also shows %s that the brokers refused; this is not a verification failure",
-				cli.Count(int(v.Refused), "request"))
+				cli.Count(int(v.Refused), "signed message"))
 		}
 		return nil
 	}

@@ -43,8 +43,11 @@ type damageJSON struct {
 	Verdict verdict.Verdict `json:"verdict"`
 }
 
-// notIntact is the reason for a file that was altered, removed or added.
-const notIntact verdict.Code = "not-intact"
+// The reasons why a folder proves nothing.
+const (
+	notIntact       verdict.Code = "not-intact"       // a file was altered, removed or added
+	wrongDeployment verdict.Code = "wrong-deployment" // the folder names another deployment, so no other file was checked
+)
 
 func addDeployment(cmd *cobra.Command, id *string) {
 	cmd.Flags().StringVar(id, "deployment", "", "the deployment's `ID`; get it from a steward, not from the folder")
@@ -99,12 +102,15 @@ func withFolder(env *cli.Env, dir, id string, use func(*evidence.Folder) error) 
 }
 
 func tellDamage(env *cli.Env, dir string, damage *evidence.Damage) error {
+	failed, code := verdict.Verdict{State: verdict.Failed}, notIntact
+	if damage.IsForeign {
+		code = wrongDeployment
+	}
+	audit.TellVerdict(env, failed, "the evidence in "+dir, "")
+	for _, fault := range damage.Faults {
+		failed.Reasons = append(failed.Reasons, verdict.Reason{State: verdict.Failed, Code: code, Text: fault.File + ": " + fault.Why})
+	}
 	if env.JSON() {
-		var reasons []verdict.Reason
-		for _, fault := range damage.Faults {
-			reasons = append(reasons, verdict.Reason{State: verdict.Failed, Code: notIntact, Text: fault.File + ": " + fault.Why})
-		}
-		failed := verdict.Verdict{State: verdict.Failed, Reasons: reasons}
 		if err := env.Term.JSON(damageJSON{Files: damage.Faults, Verdict: failed}); err != nil {
 			return err
 		}
@@ -113,8 +119,8 @@ func tellDamage(env *cli.Env, dir string, damage *evidence.Damage) error {
 		return cli.Invalid("check the id with a steward: it may be mistyped",
 			"WRONG DEPLOYMENT: %s proves nothing for the id that you gave", dir)
 	}
-	for _, fault := range damage.Faults {
-		env.Term.Warn("%s: %s", fault.File, fault.Why)
+	for _, r := range failed.Reasons {
+		env.Term.Warn("%s", r.Text)
 	}
 	return cli.Invalid("check the id with a steward, and ask for the folder again as a zip file",
 		"NOT INTACT: %s proves nothing: %s failed verification", dir, cli.Count(len(damage.Faults), "file"))

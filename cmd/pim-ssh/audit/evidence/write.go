@@ -57,7 +57,7 @@ grants.`,
 			if errors.Is(err, fs.ErrExist) {
 				return cli.Invalid("specify a new folder with --out", "%s already exists, and evidence never overwrites anything", dir)
 			}
-			return err
+			return audit.TellFailure(env, err, audit.IfJSON(env, func(v verdict.Verdict) any { return damageJSON{Verdict: v} }))
 		},
 	}
 	selection.Add(cmd)

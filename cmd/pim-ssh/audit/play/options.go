@@ -30,6 +30,7 @@ type Options struct {
 
 	identityFiles []string
 	question      summary.Question
+	errNoKey      error // returned at the first recording, if the view requires a key and none was given
 }
 
 // AddFlags adds the flags that set the options to a command.
@@ -59,13 +60,14 @@ func (o *Options) Prepare(cmd *cobra.Command, env *cli.Env, q summary.Question) 
 		return cli.Usage("omit --json", "--cast has its own output format")
 	case searches && checkSearch(o.Search) != nil:
 		return checkSearch(o.Search)
-	case len(o.identityFiles) == 0 && !o.List:
-		return cli.Usage(cmd.CommandPath()+" --help", "recordings are encrypted: specify a recipient's key with "+
-			"--identity, or use --list")
 	case !(o.Speed >= 0.01) || math.IsInf(o.Speed, 0):
 		return cli.Usage("--speed 2", "--speed must be a number of at least 0.01")
 	case o.Idle < 0:
 		return cli.Usage("--idle 1s", "--idle cannot be negative")
+	}
+	if len(o.identityFiles) == 0 && !o.List {
+		o.errNoKey = cli.Usage(cmd.CommandPath()+" --help", "recordings are encrypted: specify a recipient's key with "+
+			"--identity, or use --list")
 	}
 	o.question = q
 	o.Identities, err = ReadIdentities(cmd.Context(), env, o.identityFiles)

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker/audit/reader"
+	"pim-ssh/broker/audit/verdict"
 	"pim-ssh/broker/recording/verify"
 	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/audit"
@@ -49,7 +50,9 @@ The start of each line shows where it comes from:
 			if err := o.Prepare(cmd, env, s.Question); err != nil {
 				return err
 			}
-			return play(cmd.Context(), env, s, o)
+			return audit.TellFailure(env, play(cmd.Context(), env, s, o), audit.IfJSON(env, func(v verdict.Verdict) any {
+				return verdictJSON{Type: "verdict", State: notSound, Faults: len(v.Reasons), Verdict: v}
+			}))
 		},
 	}
 	selection.Add(cmd)

@@ -3,10 +3,12 @@ package play
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/audit/reader"
 	"pim-ssh/broker/audit/verdict"
 	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/recording"
@@ -143,6 +145,9 @@ func (s *Show) Access(ctx context.Context, a *verify.Access, stores Stores) erro
 }
 
 func (s *Show) recording(ctx context.Context, a *verify.Access, rec *verify.Recording, stores []verify.Store) error {
+	if s.options.errNoKey != nil {
+		return s.options.errNoKey
+	}
 	h, summed, own := newHeading(a, rec), sound, verdict.Of()
 	var early []verify.Remark // those before the first piece wait for the heading, which that piece completes
 	hasBegun := false
@@ -267,6 +272,9 @@ func shortID(id statement.RecordingID) string { return string(id[:min(len(id), 8
 // Finish prints the remarks again with the verdict, to standard error, where no filter of the output drops them. failed
 // is why the caller stopped early. A fault is an error.
 func (s *Show) Finish(failed error) error {
+	if failed != nil && errors.Is(failed, s.options.errNoKey) { // nothing has been played
+		return failed
+	}
 	failed = cmp.Or(failed, s.view.close())
 	warn(s.env, s.repeated)
 	if s.omitted > 0 {
@@ -278,7 +286,9 @@ func (s *Show) Finish(failed error) error {
 			cli.Count(s.folded, "note"))
 	}
 	if failed != nil {
-		s.env.Term.Warn("%sno verdict: playback stopped before everything was verified", ownLine)
+		if !errors.Is(failed, reader.ErrFailed) { // that is a verdict, which the command prints
+			s.env.Term.Warn("%sno verdict: playback stopped before everything was verified", ownLine)
+		}
 		return failed
 	}
 	if s.env.JSON() {
@@ -291,11 +301,9 @@ func (s *Show) Finish(failed error) error {
 		s.env.Term.Warn("%s%s", ownLine, note)
 	}
 	switch {
-	case v.Err != nil:
-	case v.IsSound:
-		s.env.Term.Info("%s%s%s", ownLine, term.Strong(soundWord), strings.TrimPrefix(v.Text, soundWord))
+	case v.Text == "":
 	case v.State == verdict.Verified:
-		s.env.Term.Info("%s%s", ownLine, v.Text)
+		s.env.Term.Info("%s%s%s", ownLine, term.Strong(soundWord), strings.TrimPrefix(v.Text, soundWord))
 	default:
 		s.env.Term.Warn("%s%s", ownLine, v.Text)
 	}
@@ -306,7 +314,7 @@ func (s *Show) Finish(failed error) error {
 type Verdict struct {
 	State   verdict.State
 	IsSound bool   // there are recordings, and all are whole, kept and without a fault
-	Text    string // "" with an Err
+	Text    string // begins with the state; "" if Err has the verdict, or there is none
 	Err     error  // there is a fault, or nothing to show
 	Notes   []string
 	Remarks []string // the faults, and other remarks while there is room; they may quote hosts and brokers
@@ -320,8 +328,8 @@ func (s *Show) judge() Verdict {
 	counted := fmt.Sprintf("%s, %s", cli.Count(s.Recordings, "recording"), cli.Count(int(s.Pieces), "chunk"))
 	if s.NotRecorded > 0 && (id == "" || s.Recordings > 0) {
 		v.Notes = append(v.Notes, fmt.Sprintf("note: the policy did not require recording for %d of the grants and "+
-			"break-glass sessions: pim-ssh audit grants",
-			s.NotRecorded))
+			"break-glass sessions: %s",
+			s.NotRecorded, audit.WithFlag("pim-ssh audit grants", "--archive", s.env.Archive)))
 	}
 	if s.byLabel > 0 {
 		v.Notes = append(v.Notes, fmt.Sprintf("note: %s by label: if the brokers hide everything from one of the "+
@@ -331,6 +339,7 @@ func (s *Show) judge() Verdict {
 	switch {
 	case s.State == notSound && s.Faults == s.locked.faults:
 		v.Err = cli.Invalid("--identity with the secret key of a recipient", "%s", s.locked.sentence(s.Pieces))
+		v.Text = audit.VerdictWord(v.State).Text + ": not everything could be decrypted: " + counted
 	case s.State == notSound:
 		if s.locked.faults > 0 {
 			v.Notes = append(v.Notes, s.locked.sentence(s.Pieces))
@@ -340,7 +349,11 @@ func (s *Show) judge() Verdict {
 	case s.Recordings == 0 && s.options.Recording != "":
 		v.Err = cli.Missing("--list instead of --recording", "no such recording: %s", s.options.Recording)
 	case s.NotRecorded > 0 && s.Recordings == 0 && id != "":
-		v.Err = cli.Missing("pim-ssh audit show "+id, "%s has no recordings: the policy at that time did not require any", id)
+		const why = "has no recordings: the policy at that time did not require any"
+		v.Text = fmt.Sprintf("%s: %s %s", v.State, id, why)
+		if !s.options.RequireComplete { // with it, the exit code depends on the verdict alone
+			v.Text, v.Err = fmt.Sprintf("%s: no recordings", v.State), cli.Missing("pim-ssh audit show "+id, "%s %s", id, why)
+		}
 	case s.State == running:
 		v.Text = "incomplete: verified so far, but not finished: " + counted
 	case s.State == expired:
@@ -348,7 +361,7 @@ func (s *Show) judge() Verdict {
 	case v.State != verdict.Verified:
 		v.Text = "incomplete: sessions may be missing; what is here is verified: " + counted
 	case s.Recordings == 0:
-		v.Text = "no recordings"
+		v.Text = soundWord + " no recordings"
 	default:
 		v.IsSound, v.Text = true, soundWord+" "+counted+", signed by their hosts and matching the hashes in the audit log"
 	}

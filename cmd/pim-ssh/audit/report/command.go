@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker/audit/reader"
+	"pim-ssh/broker/audit/verdict"
 	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/audit"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -31,7 +32,7 @@ func Command(env *cli.Env) *cobra.Command {
 			}
 			m := newMonth(start)
 			if err := writeReport(cmd.Context(), env, m, dir, cmp.Or(file, start.Format("report-2006-01.html"))); err != nil {
-				return err
+				return audit.TellFailure(env, err, audit.IfJSON(env, func(v verdict.Verdict) any { return map[string]any{"verdict": v} }))
 			}
 			return audit.VerdictError(m.Verdict, requireComplete)
 		},
