@@ -2,8 +2,10 @@ package report
 
 import (
 	"fmt"
+	"log/slog"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -27,6 +29,36 @@ func TestAnchorsTakeAQuarterOfThePlacesAndDisplaceNothing(t *testing.T) {
 	}
 	a.save(newReport(statement.SessionClosed, 1))
 	if diff := cmp.Diff([]string{"1 opened s-1", "2 recorded s-1", "3 recorded s-2", "4 closed s-1"}, waitingReports(t, a)); diff != "" {
+		t.Error(diff)
+	}
+}
+
+// onLog is a journal that runs a function for each line.
+type onLog func()
+
+func (f onLog) Write(line []byte) (int, error) { f(); return len(line), nil }
+
+// Readers look for a recording's session among the earlier reports.
+func TestAnAnchorDoesNotOvertakeASessionThatIsBeingSaved(t *testing.T) {
+	a := newReportingHost(t)
+	anchor, saved := newReport(statement.SessionRecorded, 1), make(chan struct{})
+	anchor.Anchor = &statement.Anchor{ID: statement.RecordingID(strings.Repeat("a", 26))}
+	a.log = slog.New(slog.NewTextHandler(onLog(func() { // the session has left the queue, and has no number yet
+		go func() {
+			defer close(saved)
+			if _, err := a.SaveIfRoom([]statement.Report{anchor}); err != nil {
+				t.Error(err)
+			}
+		}()
+		select {
+		case <-saved:
+		case <-time.After(time.Second / 2): // it waits, as it should
+		}
+	}), nil))
+	a.Put(newReport(statement.SessionOpened, 1))
+	a.Flush()
+	<-saved
+	if diff := cmp.Diff([]string{"1 opened s-1", "2 recorded s-1"}, waitingReports(t, a)); diff != "" {
 		t.Error(diff)
 	}
 }

@@ -120,10 +120,11 @@ func (o *outbox) noteQueued(hasQueued bool) {
 	}
 }
 
+// hasQueued reports whether any report is not in the spool yet. That includes those that a Flush is still saving.
 func (o *outbox) hasQueued() bool {
 	o.queueMu.Lock()
 	defer o.queueMu.Unlock()
-	return len(o.queue) > 0
+	return o.isNoted
 }
 
 // saveBatches empties the queue until ctx ends, and saves what the disk refused as soon as it can.
