@@ -44,7 +44,7 @@ func (a *Access) addAnchored(m *machine) {
 			if !a.isAbout(r) {
 				rec.Under = r.Grant
 			}
-			rec.addSession(m, m.opening(r.Session, r.order()))
+			rec.addSession(m, m.sessionOf(r))
 			found[rec.ID], a.Recordings = rec, append(a.Recordings, rec)
 		}
 		rec.anchors = append(rec.anchors, r)

@@ -63,7 +63,7 @@ func (a *Access) machineOf(from hostverify.Reporter) *machine {
 // isInOwnSession reports whether a report is about a session that the access allowed, whichever grant it names.
 func (m *machine) isInOwnSession(r placed) bool {
 	if r.What != statement.SessionOpened {
-		r = m.opening(r.Session, r.order())
+		r = m.sessionOf(r)
 	}
 	return m.own[r.order()]
 }
@@ -186,6 +186,24 @@ func (m *machine) opening(session string, before order) placed {
 		}
 	}
 	return placed{}
+}
+
+// sessionOf returns the report that opens the session of another. The order of reports is not enough for an anchor:
+// after a reboot it may follow a new session of the same name, and hosts up to 0.3.0 may send it before its own.
+func (m *machine) sessionOf(r placed) placed {
+	hadBegun := func(s placed) bool {
+		return s.What == statement.SessionOpened && s.Session == r.Session && s.At <= r.At
+	}
+	end, _ := slices.BinarySearchFunc(m.reports, r.order(), byOrder)
+	for _, s := range slices.Backward(m.reports[:end]) {
+		if hadBegun(s) {
+			return s
+		}
+	}
+	if i := slices.IndexFunc(m.reports[end:], hadBegun); i >= 0 {
+		return m.reports[end+i]
+	}
+	return m.opening(r.Session, r.order()) // the host's clock was set back
 }
 
 // closing returns the report that closes a session; the zero report if there is none.

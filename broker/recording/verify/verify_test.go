@@ -173,6 +173,29 @@ func TestWhatTheRecordLacksIsNamed(t *testing.T) {
 	})
 }
 
+func TestARecordingIsMatchedWithItsSessionInAnyOrderOfReports(t *testing.T) {
+	reorder := func(s *story, positions ...int) {
+		var reports []statement.Report
+		for i, position := range positions {
+			reports = append(reports, s.reports[position])
+			reports[i].Sequence = uint64(i + 1)
+		}
+		s.reports = reports
+	}
+	runStories(t, map[string]storyCase{
+		"the anchor overtook the session": {func(s *story) { reorder(s, 2, 0, 3, 4) }, "12345", ""},
+		"after a reboot, another grant's session got the name first": {func(s *story) {
+			s.report(statement.SessionOpened, 100, nil)
+			s.reports[5].Grant = "g-" + string(firstID)
+			reorder(s, 0, 3, 5, 2, 4)
+		}, "12345", ""},
+		"a later session of that name does not count as recorded": {func(s *story) {
+			s.report(statement.SessionOpened, 100, nil)
+			reorder(s, 0, 3, 5, 2, 4)
+		}, "12345", "unrecorded"},
+	})
+}
+
 func TestAnEndAheadOfOtherReportsDoesNotShowThatAllHaveCome(t *testing.T) {
 	// The host sends the end, the end of another grant, the session, and the end again. The record has the first so many.
 	arrived := func(count int, now statement.Seconds) func(*story) {
