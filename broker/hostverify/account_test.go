@@ -177,6 +177,42 @@ func TestAnAccountStaysOpenForTheCommandOfItsLastSudoRun(t *testing.T) {
 	}
 }
 
+// After a restart, the agent reports the commands of its predecessor's runs without their sessions, and some seconds late.
+func TestACommandWithoutASessionBelongsToTheRunOfItsTime(t *testing.T) {
+	for name, c := range map[string]struct {
+		first, command statement.Seconds // the second run begins at 100
+		secondRan      bool
+		want           string
+	}{
+		"the new agent has started a run":  {98, 98, true, "verified"},
+		"in the same second":               {100, 100, true, "verified"},
+		"sudo started a second earlier":    {100, 99, true, "verified"},
+		"that run's command is still due":  {98, 98, false, "incomplete, running app-2"},
+		"the command is of an earlier run": {98, 20, true, "incomplete, running app-2"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			p := newPool(t, func(doc *policy.Document, role *policy.Role) {
+				role.Sudo, role.RootEquivalent = doc.Roles["db-admin"].Sudo, doc.Roles["db-admin"].RootEquivalent
+			})
+			sudo := func(session, command string) func(*statement.Report) {
+				return func(r *statement.Report) {
+					r.Session, r.Service, r.Account, r.Command = session, "sudo", "root", command
+					r.Created, r.NotAfter = p.from+101, p.from+161
+				}
+			}
+			p.report("app-2", 1, statement.SessionOpened, c.first, sudo("s-9", ""))
+			p.report("app-2", 2, statement.SessionOpened, 100, sudo("s-10", ""))
+			p.report("app-2", 3, statement.GrantEnded, 101)
+			if p.report("app-2", 4, statement.CommandRan, c.command, sudo("", "/x")); c.secondRan {
+				p.report("app-2", 5, statement.CommandRan, 100, sudo("s-10", "/y"))
+			}
+			if got := p.verdict(); got != c.want {
+				t.Errorf("got %q, want %q", got, c.want)
+			}
+		})
+	}
+}
+
 // Hosts up to 0.3.0 open a sudo run under the grant of its login, and report its command under the one that allowed it.
 func TestAGrantWithoutSudoWaitsForNoCommand(t *testing.T) {
 	p := newPool(t, func(_ *policy.Document, role *policy.Role) { role.Sudo = nil })

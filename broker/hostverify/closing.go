@@ -1,7 +1,7 @@
 package hostverify
 
 import (
-	"maps"
+	"slices"
 
 	"pim-ssh/broker/statement"
 )
@@ -22,13 +22,18 @@ type Closing struct {
 	hasSessions bool
 
 	// Hosts up to 0.3.0 report the end of a grant without waiting for the commands of its last sudo runs.
-	runs  map[string]statement.Time // when each run began whose command is not reported yet, by session
-	heard statement.Time            // the host has sent everything that it signed before this
+	runs  []sudoRun      // whose commands are not reported yet, in the order of their reports
+	heard statement.Time // the host has sent everything that it signed before this
+}
+
+type sudoRun struct {
+	session string
+	began   statement.Time
 }
 
 // NewClosing returns the Closing for a grant whose window, with those of its extensions, ends at until.
 func NewClosing(grant string, until statement.Time) *Closing {
-	return &Closing{grant: grant, until: until, hasSudo: true, runs: map[string]statement.Time{}}
+	return &Closing{grant: grant, until: until, hasSudo: true}
 }
 
 // See takes the next report. For a batch, call it with each report in the batch.
@@ -55,7 +60,7 @@ func (c *Closing) See(r *statement.Report) {
 		c.heard = max(c.heard, r.Created)
 	}
 	if c.isEnded {
-		maps.DeleteFunc(c.runs, func(_ string, began statement.Time) bool { return began.Add(commandDelay) < c.heard })
+		c.runs = slices.DeleteFunc(c.runs, func(run sudoRun) bool { return run.began.Add(commandDelay) < c.heard })
 	}
 }
 
@@ -70,20 +75,28 @@ func (c *Closing) isAfterWindow(r *statement.Report) bool {
 func (c *Closing) seeRun(r *statement.Report, isAbout bool) {
 	switch {
 	case isAbout && r.What == statement.SessionOpened && r.Service != "sshd":
-		c.runs[r.Session] = r.At
+		c.runs = append(c.runs, sudoRun{r.Session, r.At})
 	case r.What == statement.CommandRan && r.Session != "": // hosts up to 0.3.0 may name another grant
-		delete(c.runs, r.Session)
+		c.runs = slices.DeleteFunc(c.runs, func(run sudoRun) bool { return run.session == r.Session })
 	case isAbout && r.What == statement.CommandRan: // the agent was restarted, and no longer knew the session
-		newest := ""
-		for session, began := range c.runs {
-			if began >= c.runs[newest] {
-				newest = session
-			}
+		if i := c.nearestRun(r.At); i >= 0 {
+			c.runs = slices.Delete(c.runs, i, i+1)
 		}
-		delete(c.runs, newest)
 	case isAbout && r.What == statement.ReportsSummed: // which is a gap of its own
-		clear(c.runs)
+		c.runs = nil
 	}
+}
+
+// nearestRun returns the position of the run that began nearest to a time, or -1 if none is near. Of several it returns
+// the first, because later ones may be those of the new agent, which names their sessions.
+func (c *Closing) nearestRun(at statement.Time) int {
+	nearest, least := -1, statement.Time(commandDelay)
+	for i, run := range c.runs {
+		if distance := max(run.began-at, at-run.began); distance < least {
+			nearest, least = i, distance
+		}
+	}
+	return nearest
 }
 
 // keepsItsTurn reports whether hosts send a report only after all earlier ones. Other kinds may overtake.
