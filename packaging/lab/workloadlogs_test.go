@@ -24,7 +24,7 @@ type accounting int
 
 const (
 	allVerified   accounting = iota // everything is listed exactly once, and every verdict is "verified"
-	allListed                       // everything is listed, but recordings may be incomplete
+	allListed                       // everything is listed exactly once, but recordings may be incomplete
 	listedOrInGap                   // what is not listed lies in a gap
 	someInGap                       // the same, and something really is not listed
 )
@@ -104,7 +104,7 @@ func (a auditAnswer) compare(logged []timedActivity, want accounting) (problems 
 		}
 		if found >= 0 {
 			missing = slices.Delete(missing, found, found+1)
-		} else if want == allVerified {
+		} else if want <= allListed {
 			problems = append(problems, fmt.Sprint("listed, but not in the host's log: ", listed))
 		}
 	}

@@ -280,10 +280,8 @@ func TestAGrantIsStillScannedAfterARestartOnABadDisk(t *testing.T) {
 	})
 }
 
-func TestASudoRunDoesNotWaitForALogOnAFullDisk(t *testing.T) {
-	if !mounttest.InNamespace(t) {
-		return
-	}
+// sudoOnSmallDisk returns a host on which alice may run sudo, and whose state directory a test can fill.
+func sudoOnSmallDisk(t *testing.T) (*reportingHost, mounttest.Disk, broker.Stem) {
 	m, disk := hosttest.NewMachine(t, brokertest.New(t, nil)), mounttest.NewDisk(t, 4)
 	if err := os.CopyFS(disk.Dir+"/host", os.DirFS(m.Dir+"/host")); err != nil {
 		t.Fatal(err)
@@ -291,15 +289,59 @@ func TestASudoRunDoesNotWaitForALogOnAFullDisk(t *testing.T) {
 	m.Dir = disk.Dir
 	stem := m.StoreDossier(m.Deployment.Dossier("alice", "db-admin", "db1", 600, brokertest.Key(t), "bob"))
 	m.WriteFile(m.Dir+"/sudoers", "", 0o440)
-	a := startReporter(m, Config{})
+	return startReporter(m, Config{}), disk, stem
+}
+
+func TestASudoRunDoesNotWaitForALogOnAFullDisk(t *testing.T) {
+	if !mounttest.InNamespace(t) {
+		return
+	}
+	a, disk, stem := sudoOnSmallDisk(t)
 	disk.Fill()
 	a.SessionOpened(system.Session{N: 1, Stem: stem, Service: "sudo", Caller: "alice", Account: "root", Opened: brokertest.Now(),
-		Asked: m.Clock.Wall().UnixNano(), Cmdline: "sudo\x00id\x00"})
+		Asked: a.Clock.Wall().UnixNano(), Cmdline: "sudo\x00id\x00"})
 	a.Flush()
 	a.sudoRuns.poll()
 	a.Flush()
 	if got := waitingReports(t, a); !a.agent.SudoLogsRuns() || !slices.Equal(got, []string{"1 opened s-1", "2 ran s-1"}) {
 		t.Errorf("reported %q; sudo logs: %v", got, a.agent.SudoLogsRuns())
+	}
+}
+
+// sudo's line takes the last free space, so the agent cannot move it out of the log until there is space again.
+func TestASudoRunOnAFullDiskIsReportedOnce(t *testing.T) {
+	if !mounttest.InNamespace(t) {
+		return
+	}
+	for name, c := range map[string]struct {
+		typed, logged string
+		after         int // milliseconds between the session and the line
+		want          []string
+	}{
+		"a command":                 {"/a", "/a", 0, nil},
+		"a shell":                   {"-i", "/bin/bash", 0, nil},
+		"the line of another":       {"/a", "/b", 0, []string{"3 ran"}},
+		"the same command, later":   {"/a", "/a", 60_000, []string{"3 ran"}},
+		"the same command, earlier": {"/a", "/a", -2000, []string{"3 ran"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			a, disk, stem := sudoOnSmallDisk(t)
+			now := a.Clock.Wall()
+			a.WriteFile(a.sudoRuns.file.Path, sudoLogEntry(now, c.after, c.after+6, "accept", "root", c.logged), 0o600)
+			disk.Fill()
+			a.SessionOpened(system.Session{N: 1, Stem: stem, Service: "sudo", Caller: "alice", Account: "root",
+				Opened: statement.TimeOf(now), Asked: now.UnixNano(), Connected: true, Cmdline: "sudo\x00" + c.typed + "\x00"})
+			a.Flush()
+			a.sudoRuns.poll()
+			disk.Repair()
+			a.sudoRuns.poll()
+			a.Clock.Pass(maxWait)
+			a.sudoRuns.poll()
+			a.Flush()
+			if got := waitingReports(t, a); !slices.Equal(got, append([]string{"1 opened s-1", "2 ran s-1"}, c.want...)) {
+				t.Errorf("reported %q", got)
+			}
+		})
 	}
 }
 

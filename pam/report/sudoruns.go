@@ -37,12 +37,14 @@ type sudoRuns struct {
 	file    sudoers.Log
 	begun   clock.Event // set by each session
 
-	mu      sync.Mutex           // guards the next three fields, and is never held for long: a sudo run waits for it
+	mu      sync.Mutex           // guards the next four fields, and is never held for long: a sudo run waits for it
 	started []*system.Session    // since the last poll
 	waiting map[broker.Stem]bool // the grants of the sessions whose commands are not reported yet
 	ends    []secondEnd          // see lastruns.go
+	behind  time.Time            // the start of this agent, until the lines from before it are reported
 
 	sessions []*system.Session // without a line yet, sorted by Asked; only run uses them
+	typed    []*system.Session // the last maxTyped that were reported without a line; only run uses them
 	lines    []logLine         // lines without a session yet; only run uses them
 	runs     []matchedRun      // the last maxRuns; only run uses them
 	taken    bool              // file.Taken is kept until the last of lines is reported; only run uses it
@@ -60,7 +62,10 @@ type matchedRun struct {
 	session system.Session
 }
 
-const maxRuns = 256
+const (
+	maxRuns  = 256
+	maxTyped = 1024
+)
 
 // How long lines and sessions wait for each other.
 const (
@@ -81,8 +86,12 @@ const (
 )
 
 func newSudoRuns(c Config, out *outbox) *sudoRuns {
-	return &sudoRuns{out: out, clock: c.Clock, journal: c.Log, begun: clock.NewEvent(), waiting: map[broker.Stem]bool{},
+	r := &sudoRuns{out: out, clock: c.Clock, journal: c.Log, begun: clock.NewEvent(), waiting: map[broker.Stem]bool{},
 		file: sudoers.Log{Path: c.SudoLog, Taken: c.Spool.Path(storage.SudoTakenFile)}}
+	if r.file.Path != "" && !r.file.IsEmpty() {
+		r.behind = c.Clock.Wall()
+	}
+	return r
 }
 
 // sessionStarted notes a session of sudo. Its command line is in the log already, or will be when the log is read
@@ -131,7 +140,7 @@ func (r *sudoRuns) pollAt(now time.Duration) {
 		r.read(now)
 	}
 	r.match(now)
-	r.putSecondEnds()
+	defer r.putSecondEnds()
 	if !r.taken || len(r.lines) > 0 {
 		return
 	}
@@ -178,7 +187,7 @@ func (r *sudoRuns) match(now time.Duration) {
 		case !l.Accepted:
 			r.reportRefusal(l)
 		case now-l.read >= maxWait:
-			if !r.reportSubCommand(l) {
+			if !r.reportSubCommand(l) && !r.wasReportedAsTyped(l) {
 				r.reportUnmatched(l)
 			}
 		default:
@@ -197,6 +206,7 @@ func (r *sudoRuns) match(now time.Duration) {
 		default:
 			return false
 		}
+		r.typed = append(r.typed[len(r.typed)/maxTyped:], s)
 		return true
 	})
 }
@@ -247,12 +257,33 @@ func (r *sudoRuns) reportMatched(l logLine, rule matchRule) bool {
 	}
 	if i >= 0 {
 		r.report(*r.sessions[i], l.Command, "")
-		l.Argv = "" // it can be long
-		r.runs = append(r.runs[len(r.runs)/maxRuns:], matchedRun{l.LogEntry, *r.sessions[i]})
+		r.noteMatch(l, r.sessions[i])
 		copy(r.sessions[1:], r.sessions[:i]) // most are near the front
 		r.sessions[0], r.sessions = nil, r.sessions[1:]
 	}
 	return i >= 0
+}
+
+// noteMatch remembers a run for the lines of its sub-commands.
+func (r *sudoRuns) noteMatch(l logLine, s *system.Session) {
+	l.Argv = "" // it can be long
+	r.runs = append(r.runs[len(r.runs)/maxRuns:], matchedRun{l.LogEntry, *s})
+}
+
+// wasReportedAsTyped reports whether a line comes too late for its session, as it does when the disk was full. Each
+// session accounts for one line.
+func (r *sudoRuns) wasReportedAsTyped(l logLine) bool {
+	for i, s := range r.typed {
+		if !l.mayBeOf(s) || s.Asked < l.Started.Add(-maxWait).UnixNano() {
+			continue
+		}
+		if run, _ := sudoers.ParseCmdline(s.Cmdline); run.Words == nil || l.isTypedIn(s) {
+			r.noteMatch(l, s)
+			r.typed = slices.Delete(r.typed, i, i+1)
+			return true
+		}
+	}
+	return false
 }
 
 func (r *sudoRuns) reportSubCommand(l logLine) bool {

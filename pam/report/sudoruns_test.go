@@ -271,3 +271,31 @@ func TestAGrantsLastSudoRunIsReportedBeforeTheEndThatClosesItsAccount(t *testing
 		})
 	}
 }
+
+// The agent is killed after a sudo run, and the grant ends before the next agent has read the run's line.
+func TestTheEndOfAGrantWaitsForTheLinesThatTheLastAgentLeft(t *testing.T) {
+	m := hosttest.NewMachine(t, brokertest.New(t, nil))
+	stem, ran := m.StoreDossier(m.Deployment.Dossier("alice", "db-admin", "db1", 600, brokertest.Key(t), "bob")), m.Clock.Wall()
+	m.WriteFile(m.Spool().Path(storage.SudoTakenFile), sudoLogEntry(ran, 0, 6, "accept", "root", "/taken"), 0o600)
+	m.WriteFile(m.Spool().Path("sudo.json"), sudoLogEntry(ran, 10, 16, "accept", "root", "/unread"), 0o600)
+	m.Clock.Pass(time.Minute)
+	a := startReporter(m, Config{})
+	a.Ended(stem, "revoke", 0, 0)
+	for range 3 {
+		a.sudoRuns.poll()
+		m.Clock.Pass(maxWait)
+	}
+	a.Ended(stem, "revoke", 0, 0) // nothing waits any more
+	a.Flush()
+	var got []string
+	for _, r := range m.Reports() {
+		if r.What == statement.GrantEnded {
+			got = append(got, r.Why)
+		} else if r.What == statement.CommandRan {
+			got = append(got, r.Command)
+		}
+	}
+	if diff := cmp.Diff([]string{"revoked" + statement.WhyAhead, "/taken", "/unread", statement.WhyCaughtUp, "revoked"}, got); diff != "" {
+		t.Error(diff)
+	}
+}

@@ -71,6 +71,16 @@ func (l Log) Take() (text []byte, lost int64, err error) {
 	return text, max(0, info.Size()-int64(len(text))), f.Truncate(0)
 }
 
+// IsEmpty reports whether Take would find nothing.
+func (l Log) IsEmpty() bool {
+	for _, path := range []string{l.Path, l.Taken} {
+		if info, err := os.Lstat(path); err == nil && info.Size() > 0 {
+			return false
+		}
+	}
+	return true
+}
+
 // RemoveTaken removes what was taken. The caller has written its reports to the spool by then.
 func (l Log) RemoveTaken() error { return atomicfile.RemoveNoSync(l.Taken) }
 
