@@ -21,6 +21,8 @@ type State struct {
 	// what is wrong; those that refuse something come first
 	Findings []Finding `json:"conditions,omitempty"`
 	More     int       `json:"more,omitzero"` // how many findings were left out
+
+	Tally *statement.Proof `json:"tally,omitzero"` // a signed Tally; hosts up to 0.3.0 send none
 }
 
 // Finding is one thing that is wrong on a host, with the next step. If Refuses is empty, grants work in spite of it.
@@ -124,7 +126,7 @@ func (s State) Check() error {
 			"not be negative", len(s.Findings), s.More,
 			MaxFindings)
 	}
-	errs := []error{statement.CheckText(s.Version, MaxFindingText)}
+	errs := []error{statement.CheckText(s.Version, MaxFindingText), checkTally(s.Tally)}
 	for _, f := range s.Findings {
 		errs = append(errs, f.check())
 	}

@@ -183,3 +183,13 @@ func FuzzParseHostState(f *testing.F) {
 		}
 	})
 }
+
+// Clients up to 0.3.0 refuse an answer with a member that they do not know.
+func TestOnlyNewClientsGetAHostsTally(t *testing.T) {
+	views := func() []api.HostStateView {
+		return []api.HostStateView{{Host: "db1", State: hoststate.State{Tally: &statement.Proof{}}}}
+	}
+	if old, current := forRules(views(), 6), forRules(views(), 7); old[0].State.Tally != nil || current[0].State.Tally == nil {
+		t.Errorf("rules 6: %+v; rules 7: %+v", old, current)
+	}
+}

@@ -157,7 +157,17 @@ func (s *Server) hostStatesAnswer(w http.ResponseWriter, r *http.Request) (any, 
 		return nil, err
 	}
 	g := s.gather(r.Context(), doc, hosts, one)
-	return api.HostStates{Hosts: g.views(hosts)}, nil
+	return api.HostStates{Hosts: forRules(g.views(hosts), knownRules(r))}, nil
+}
+
+// forRules removes the tallies for a client that does not know them.
+func forRules(views []api.HostStateView, rules int) []api.HostStateView {
+	for i := range views {
+		if rules < 7 {
+			views[i].State.Tally = nil
+		}
+	}
+	return views
 }
 
 // unready answers GET /v1/unready/{id}.

@@ -197,6 +197,9 @@ func reportText(r statement.Report) string {
 	case statement.ResidueFound:
 		return residueText(r.LeftBehind())
 	case statement.HostReady:
+		if r.IsPowerOff() {
+			return "powering off"
+		}
 		return fmt.Sprintf("%s, version %s: %s", r.Mode, r.Version, cmp.Or(strings.Join(r.Items, "; "), "ready"))
 	case statement.HostKeysChanged:
 		return "now presents " + KeysText(r.HostKeys)

@@ -22,6 +22,7 @@ import (
 	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/clock"
 	"pim-ssh/pam/doctor/finding"
+	"pim-ssh/pam/report"
 	"pim-ssh/pam/storage"
 	"pim-ssh/pam/uplink/link"
 )
@@ -33,6 +34,8 @@ type Reports interface {
 	Flush()
 	// Send submits reports to a broker until ctx ends.
 	Send(ctx context.Context, submit func(context.Context, statement.Proof) error)
+	// Stats says how many reports are waiting for a broker.
+	Stats() report.Stats
 }
 
 // Config is what a follower needs of the host.
@@ -66,6 +69,10 @@ type Follower struct {
 	hostKeys   atomic.Pointer[reportedKeys] // nil until they are read from the spool, or reported
 	sentForm   sentForm                     // only the goroutine that sends reports uses it
 
+	lastSent  atomic.Uint64                    // the highest number of a report that was submitted since the start
+	readiness atomic.Pointer[statement.Report] // the newest that was submitted; nil: none
+	tally     atomic.Pointer[statement.Proof]  // the newest; nil: none
+
 	// Only the goroutine of follow uses the rest.
 	receiver     *ledger.Receiver
 	position     *uint64 // after which the next stream begins; nil: at the beginning
@@ -86,14 +93,18 @@ func New(c Config) *Follower {
 
 // Run follows the brokers, and reports the keys of sshd when they change, until ctx ends.
 func (f *Follower) Run(ctx context.Context) {
-	var keys sync.WaitGroup
-	keys.Go(func() { f.watchHostKeys(ctx) })
+	var tasks sync.WaitGroup
+	tasks.Go(func() { f.watchHostKeys(ctx) })
+	tasks.Go(func() { f.keepTally(ctx) })
 	f.follow(ctx)
-	keys.Wait()
+	tasks.Wait()
 }
 
-// Publish sends this host's state over the present stream, or the next. It does not wait.
-func (f *Follower) Publish(state hoststate.State) { f.states.Publish(state) }
+// Publish sends this host's state and tally over the present stream, or the next. It does not wait.
+func (f *Follower) Publish(state hoststate.State) {
+	state.Tally = f.tally.Load()
+	f.states.Publish(state)
+}
 
 // Connected is set at the first beat of each stream. One goroutine waits for it.
 func (f *Follower) Connected() clock.Event { return f.connected }
@@ -138,12 +149,16 @@ func causeOf(err error) error {
 // behind other hosts: a host that gave up sooner would need two more.
 const proveTimeout = watch.DeadAfter
 
+func (f *Follower) route(chain policy.Chain) link.Route {
+	return link.Route{Brokers: chain.Current().Brokers, Address: f.config.Broker, Skip: f.skipBrokers,
+		Blocks: f.ledger.BlocksDigest()}
+}
+
 // followOnce connects to a broker of the present policy, enrols the host if that is still to do, and reads the stream
 // until it breaks or the policy changes.
 func (f *Follower) followOnce(ctx context.Context) error {
 	chain, labels := f.ledger.Chain(), f.ledger.Host().Labels
-	route := link.Route{Brokers: chain.Current().Brokers, Address: f.config.Broker, Skip: f.skipBrokers,
-		Blocks: f.ledger.BlocksDigest()}
+	route := f.route(chain)
 	client, err := f.config.Uplink.Open(ctx, route, f.ledger.Enrolment().Identity)
 	if err != nil {
 		return err

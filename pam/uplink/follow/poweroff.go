@@ -1,0 +1,60 @@
+package follow
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"pim-ssh/broker/statement"
+)
+
+// Every host of a pool ends by falling silent. Its last report tells a machine that was powered off from one that is cut
+// off, and may still hold reports.
+
+// ReportPowerOff sends the waiting reports of a pool's host, and then a last one, if isPoweringOff says that the machine
+// is. Call it after Run has returned, when nothing else reports any more. It gives up when ctx ends.
+func (f *Follower) ReportPowerOff(ctx context.Context, isPoweringOff func(context.Context) bool) error {
+	ready := f.readiness.Load()
+	if !f.isInPool() || ready == nil || !f.connection.wasSynced() || !isPoweringOff(ctx) {
+		return nil // without a stream, brokers may have dropped the host, and would refuse its reports for good
+	}
+	client, err := f.config.Uplink.Open(ctx, f.route(f.ledger.Chain()), f.ledger.Enrolment().Identity)
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	s := f.newSubmitter(client)
+	s.tookBeat(int(f.ledger.BrokerRules()))
+	ctx, stop := context.WithCancel(ctx)
+	var sending sync.WaitGroup
+	sending.Go(func() { f.config.Reports.Send(ctx, s.submit) })
+	defer sending.Wait()
+	defer stop()
+	if err := f.awaitSent(ctx); err != nil { // or the last report could overtake them
+		return err
+	}
+	f.config.Reports.Put(statement.Report{What: statement.HostReady, Service: "pim-hostd", At: f.clock.Now(),
+		Why: statement.WhyPowerOff, Mode: ready.Mode, Version: ready.Version, Items: ready.Items})
+	return f.awaitSent(ctx)
+}
+
+const sentPoll = 10 * time.Millisecond
+
+func (f *Follower) awaitSent(ctx context.Context) error {
+	for f.config.Reports.Flush(); f.config.Reports.Stats().Waiting > 0; {
+		select {
+		case <-ctx.Done():
+			return errors.New("the brokers did not accept all reports in time")
+		case <-f.clock.After(sentPoll):
+		}
+	}
+	return nil
+}
+
+// wasSynced reports whether the last stream was working when follow returned.
+func (c *connection) wasSynced() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.synced
+}

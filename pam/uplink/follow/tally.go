@@ -1,0 +1,68 @@
+package follow
+
+import (
+	"context"
+	"time"
+
+	"golang.org/x/crypto/ssh"
+
+	"pim-ssh/broker/hoststate"
+	"pim-ssh/broker/statement"
+)
+
+// backlogAfter is how long reports must have been waiting to count as a backlog. A busy host often has one on its way.
+const backlogAfter = 3 * hoststate.Every
+
+// tallier decides when a host signs a new tally. Times are boottimes.
+type tallier struct {
+	tally        hoststate.Tally
+	isWaiting    bool
+	waitingSince time.Duration
+	signAt       time.Duration // when the next tally is due
+}
+
+// observe takes the state of the queue, and reports whether the tally is to be signed now.
+func (t *tallier) observe(now statement.Time, boot time.Duration, last uint64, isWaiting bool) bool {
+	hadBacklog := t.tally.Backlog
+	if !t.isWaiting {
+		t.waitingSince = boot
+	}
+	if t.isWaiting = isWaiting; isWaiting {
+		t.tally.Backlog = boot-t.waitingSince >= backlogAfter
+		return t.tally.Backlog && !hadBacklog
+	}
+	if t.tally = (hoststate.Tally{At: now, Last: last}); !hadBacklog && boot < t.signAt {
+		return false
+	}
+	t.signAt = boot + hoststate.TallyEvery
+	return true
+}
+
+// keepTally signs the tallies that Publish sends, until ctx ends. It runs by itself because the queue may wait for a disk.
+func (f *Follower) keepTally(ctx context.Context) {
+	var t tallier
+	for ctx.Err() == nil {
+		last := f.lastSent.Load() // first, so that the report has had its answer if the queue is empty
+		if t.observe(f.clock.Now(), f.clock.Boot(), last, f.config.Reports.Stats().Waiting > 0) {
+			if err := f.signTally(t.tally); err != nil {
+				f.log.Error("cannot sign the tally of reports; audits of this host will be incomplete", "error", err)
+			}
+		}
+		select {
+		case <-ctx.Done():
+		case <-f.clock.Tick(hoststate.Every):
+		}
+	}
+}
+
+func (f *Follower) signTally(t hoststate.Tally) error {
+	signer, err := ssh.NewSignerFromKey(f.ledger.Enrolment().Identity)
+	if err != nil {
+		return err
+	}
+	p, err := t.Sign(signer)
+	if err == nil {
+		f.tally.Store(&p)
+	}
+	return err
+}

@@ -1,0 +1,97 @@
+package follow
+
+import (
+	"context"
+	"crypto/rand"
+	"testing"
+	"time"
+
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/hoststate"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/watch"
+	"pim-ssh/pam/hosttest"
+)
+
+func TestWhenAHostSignsATally(t *testing.T) {
+	var tallies tallier
+	for _, step := range []struct {
+		second    int
+		isWaiting bool
+		want      hoststate.Tally // zero: none is signed
+	}{
+		{2, false, hoststate.Tally{At: 2, Last: 2}},
+		{4, true, hoststate.Tally{}}, // a report on its way is no backlog
+		{6, false, hoststate.Tally{}},
+		{32, false, hoststate.Tally{At: 32, Last: 32}},
+		{34, true, hoststate.Tally{}},
+		{40, true, hoststate.Tally{At: 32, Last: 32, Backlog: true}},
+		{42, true, hoststate.Tally{}},
+		{44, false, hoststate.Tally{At: 44, Last: 44}},
+	} {
+		var got hoststate.Tally
+		if tallies.observe(statement.Time(step.second), time.Duration(step.second)*time.Second, uint64(step.second), step.isWaiting) {
+			got = tallies.tally
+		}
+		if got != step.want {
+			t.Errorf("after %d s: %+v, want %+v", step.second, got, step.want)
+		}
+	}
+}
+
+// startReady starts a follower under rules 7, and returns when a broker has its readiness report.
+func startReady(t *testing.T, m *hosttest.Machine) (*testFollower, *hosttest.ScriptedBroker) {
+	b := hosttest.NewScriptedBroker(t, m.Deployment, m.Deployment.BrokerKey)
+	f := startFollower(m, b)
+	f.config.Reports.Put(statement.Report{What: statement.HostReady, Service: "pim-hostd", Mode: statement.Enforcing, Version: "0.4.0"})
+	f.config.Reports.Flush()
+	hosttest.WaitFor(t, "a watch", func() bool { return b.Watches() == 1 })
+	b.SendFrame(watch.Frame{Index: hosttest.Index(1), Beat: statement.TimeOf(m.Clock.Wall()), Rules: 7})
+	hosttest.WaitFor(t, "the report", func() bool { return len(b.Reports()) > 0 && f.connection.wasSynced() })
+	return f, b
+}
+
+func TestAHostPromisesTalliesAndCountsItsReports(t *testing.T) {
+	t.Parallel()
+	m := hosttest.NewMachine(t, brokertest.New(t, nil))
+	f, b := startReady(t, m)
+	identity, _ := statement.KeyOfPublic(f.ledger.Enrolment().Identity.Public())
+	if !b.Reports()[0].PromisesTallies() {
+		t.Errorf("sent %+v", b.Reports()[0])
+	}
+	m.Clock.Pass(hoststate.TallyEvery)
+	hosttest.WaitFor(t, "a tally with the report", func() bool {
+		p := f.tally.Load()
+		if p == nil {
+			return false
+		}
+		tally, err := hoststate.OpenTally(*p, identity)
+		return err == nil && tally.Last == b.Reports()[0].Sequence && !tally.Backlog
+	})
+}
+
+func TestOnlyAPoolHostThatPowersOffReportsThat(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct{ isInPool, isPoweringOff bool }{{true, true}, {true, false}, {false, true}} {
+		pools := brokertest.NewWithPools(t, nil)
+		m := hosttest.NewMachine(t, pools.Deployment)
+		if c.isInPool {
+			m.Dir = t.TempDir()
+			token := pools.ByKey("app-1")
+			if _, err := m.Spool().Enrol(token.File(t), hosttest.MachineID, statement.Ed25519, rand.Reader); err != nil {
+				t.Fatal(err)
+			}
+		}
+		f, b := startReady(t, m)
+		f.stop()
+		f.config.Reports.Put(leftovers())
+		if err := f.ReportPowerOff(t.Context(), func(context.Context) bool { return c.isPoweringOff }); err != nil {
+			t.Fatal(err)
+		}
+		sent := b.Reports()
+		if last := sent[len(sent)-1]; last.IsPowerOff() != (c.isInPool && c.isPoweringOff) ||
+			last.IsPowerOff() && sent[len(sent)-2].What != statement.ResidueFound {
+			t.Errorf("%+v: sent %+v", c, sent)
+		}
+	}
+}
