@@ -22,12 +22,10 @@ type gatherer struct {
 	record  *Selection
 	members *membership
 	shared  verify.Input // what all grants have in common
-
-	connected map[statement.HostName]bool // as a broker says; it lacks hosts up to 0.2.0, and is empty for a copy
 }
 
 func (s *Selection) newGatherer(ctx context.Context) (*gatherer, error) {
-	x := &gatherer{record: s, members: newMembership(s), connected: map[statement.HostName]bool{},
+	x := &gatherer{record: s, members: newMembership(s),
 		shared: verify.Input{Host: s.Host, Now: s.logs.config.clock(), AllHosts: true}}
 	if err := x.learnHosts(ctx); err != nil {
 		s.logs.config.Warn("cannot list the current hosts to confirm their keys: %s", err)
@@ -58,16 +56,6 @@ func (x *gatherer) learnHosts(ctx context.Context) error {
 		x.shared.Known = append(x.shared.Known, host.Enrolment)
 	}
 	x.shared.Removals = shown.Removed
-	if x.record.ID != "" || err != nil {
-		return err
-	}
-	states, err := brokers.HostStates(ctx, "")
-	for _, state := range states {
-		x.connected[state.Host] = !state.Silent
-	}
-	if broker.KindOf(err) == broker.Missing { // brokers up to 0.2.0
-		return nil
-	}
 	return err
 }
 

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/api"
 	"pim-ssh/broker/audit/verdict"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/event"
@@ -201,8 +202,8 @@ func TestAPeriodIsIncompleteWhileAHostIsCutOff(t *testing.T) {
 	reported := h.Now - 10
 	for until, want := range map[statement.Time]string{0: "host-silent db2", h.Now + 10: "host-silent db2", reported: ""} {
 		s := h.selection(t, Selection{Question: summary.Question{Since: h.began, Until: until}}, h.serveAll(t, h.Events))
+		s.statuses.of = map[statement.HostName]api.HostStateView{"db1": {}, "db2": {Silent: true}}
 		x := must(s.newGatherer(t.Context()))
-		x.connected = map[statement.HostName]bool{"db1": true, "db2": false}
 		if got, err := x.periodVerdict(); err != nil || reasonsOf(got) != want {
 			t.Errorf("until %s: %v, %+v", until, err, got)
 		}

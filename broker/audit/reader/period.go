@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"pim-ssh/broker"
@@ -24,27 +25,19 @@ const maxSilence = 2 * statement.Day
 // isAboutHosts reports whether a question asks for everything that happened on some hosts.
 func isAboutHosts(q summary.Question) bool { return q.ID == "" && q.Person == "" && q.Role == "" }
 
-// gapFinder collects what hosts' reports show to be missing from a period: gaps in their numbers, and grants that the log
-// lacks. It must be given every report that was logged in the period, and may be given others.
-type gapFinder struct {
+// grantFinder collects the grants that hosts report on in a period, and that the log lacks. It must be given every report
+// that was logged in the period, and may be given others.
+type grantFinder struct {
 	summary.Question
-	last   map[statement.HostName]numbered
-	grants map[broker.Stem]bool // true once it is opened, or has been named as missing
+	grants map[broker.Stem]bool // false once it is requested; true once it is opened, or has been named as missing
 	found  []verdict.Reason
 }
 
-// numbered is a host's report as a gapFinder remembers it.
-type numbered struct {
-	sequence   uint64
-	at         statement.Time
-	isInPeriod bool
+func newGrantFinder(q summary.Question) *grantFinder {
+	return &grantFinder{Question: q, grants: map[broker.Stem]bool{}}
 }
 
-func newGapFinder(q summary.Question) *gapFinder {
-	return &gapFinder{Question: q, last: map[statement.HostName]numbered{}, grants: map[broker.Stem]bool{}}
-}
-
-func (f *gapFinder) add(ev event.Event, row summary.Event) {
+func (f *grantFinder) add(ev event.Event, row summary.Event) {
 	if !isAboutHosts(f.Question) {
 		return
 	}
@@ -55,45 +48,30 @@ func (f *gapFinder) add(ev event.Event, row summary.Event) {
 		if _, isFiled := f.grants[e.Grant.Stem]; isFiled {
 			f.grants[e.Grant.Stem] = true
 		}
-	case *event.HostEnrolled:
-		delete(f.last, e.Host)
 	case *event.HostReported:
-		if f.Host == "" || e.Host == f.Host {
-			f.checkNumber(e, row.Report())
-			f.checkGrant(e, row.Report())
+		if (f.Host == "" || e.Host == f.Host) && f.Overlaps(e.At, e.At) {
+			for _, one := range row.Report().Each() {
+				f.check(e.Host, one)
+			}
 		}
 	}
 }
 
-func (f *gapFinder) checkNumber(e *event.HostReported, r statement.Report) {
-	before, isInPeriod := f.last[e.Host], f.Overlaps(e.At, e.At)
-	f.last[e.Host] = numbered{r.Sequence, r.At, isInPeriod}
-	missed := e.Missed
-	if isInPeriod && before.isInPeriod && r.Sequence > before.sequence { // no need for the brokers' word
-		missed = r.Sequence - before.sequence - 1
-	}
-	if missed == 0 || e.At < f.Since {
+func (f *grantFinder) check(host statement.HostName, r statement.Report) {
+	id, what := broker.GrantID(r.Grant), "a session under"
+	if id == "" {
 		return
 	}
-	gap, when := verdict.Reason{State: verdict.Incomplete, Code: hostverify.ReportsMissing, Host: e.Host, Until: r.At}, "before "+r.At.String()
-	if before.sequence != 0 && before.sequence+missed+1 == r.Sequence {
-		gap.From, when = before.at, fmt.Sprintf("between %s and %s", before.at, max(before.at, r.At))
+	switch isOpened, isFiled := f.grants[id.Stem()]; {
+	case isActivity(r) && !isOpened:
+	case r.What == statement.GrantEnded && !isFiled && f.Host == "": // a host also ends grants that no longer select it
+		what = "the end of"
+	default:
+		return
 	}
-	gap.Text = fmt.Sprintf("reports of %s are not in the audit log (%s): whole sessions may be missing", e.Host, when)
-	if isInPeriod || gap.From != 0 && gap.From < f.Until {
-		f.found = append(f.found, gap)
-	}
-}
-
-func (f *gapFinder) checkGrant(e *event.HostReported, r statement.Report) {
-	for _, one := range r.Each() {
-		id := broker.GrantID(one.Grant)
-		if id != "" && isActivity(one) && f.Overlaps(e.At, e.At) && !f.grants[id.Stem()] {
-			f.grants[id.Stem()] = true
-			f.found = append(f.found, verdict.Reason{State: verdict.Incomplete, Code: GrantMissing, Grant: id, Host: e.Host, From: one.At,
-				Text: fmt.Sprintf("%s reports a session under %s at %s, but the audit log has no such grant for that host", e.Host, id, one.At)})
-		}
-	}
+	f.grants[id.Stem()] = true
+	f.found = append(f.found, verdict.Reason{State: verdict.Incomplete, Code: GrantMissing, Grant: id, Host: host, From: r.At,
+		Text: fmt.Sprintf("%s reports %s %s at %s, but the audit log has no such grant for that host", host, what, id, r.At)})
 }
 
 // periodVerdict returns the verdict on the log, and on the hosts of the period. Call it after Grants.
@@ -164,8 +142,11 @@ func (x *gatherer) checkHosts() (verdict.Verdict, error) {
 	if !isAboutHosts(s.Question) {
 		return verdict.Of(), nil
 	}
-	unclosed, err := x.checkEndOfPeriod()
-	return Join(verdict.Of(unclosed...), verdict.Of(s.gaps...)), err
+	if s.statuses.err != nil {
+		s.logs.config.Warn("cannot ask the brokers which hosts are connected: %s", s.statuses.err)
+	}
+	found, err := x.checkMachines()
+	return verdict.Of(append(found, s.unknown...)...), err
 }
 
 func (s *Selection) wasCustodian(person statement.Person) bool {
@@ -178,61 +159,70 @@ func (s *Selection) wasCustodian(person statement.Person) bool {
 	return false
 }
 
-// checkEndOfPeriod names the hosts that may still hold reports from the period. A host closes a period with a report
-// that it made afterwards and sent in its turn. Until then, it must at least be connected.
-func (x *gatherer) checkEndOfPeriod() ([]verdict.Reason, error) {
+// checkMachines names the gaps in the hosts' reports of the period, and the hosts that may still hold some. A host closes
+// a period with a report that it made afterwards and sent in its turn.
+func (x *gatherer) checkMachines() (found []verdict.Reason, err error) {
 	s := x.record
 	end := min(cmp.Or(s.Until, s.now), s.now)
-	if err := x.members.readAll(); err != nil {
+	if err := x.members.readAll(); err != nil || s.Since > end {
 		return nil, err
 	}
-	gaps := newGapFinder(summary.Question{Since: end})
-	heard, closed := map[statement.HostName]statement.Time{}, map[statement.HostName]bool{}
-	hosts := slices.DeleteFunc(x.members.all.Selected(s.Since, end), func(host statement.HostName) bool { return s.Host != "" && host != s.Host })
-	var scans []*hostScan
-	for _, host := range hosts {
-		scans = append(scans, &hostScan{host: host, since: min(end, s.now.Add(-maxSilence)), take: func(e event.Event) bool {
-			reported, is := e.(*event.HostReported)
-			if !is {
-				return false
-			}
-			r := claimedReport(e)
-			heard[host] = e.Head().At
-			gaps.checkNumber(reported, r)
-			for _, one := range r.Each() {
-				closed[host] = closed[host] || one.At >= end && hostverify.IsInTurn(one)
-			}
-			return closed[host] || end == s.now // no report can close a period that is not over
-		}})
-	}
-	if err := s.scanHosts(scans, end.Add(maxSilence)); err != nil {
-		return nil, err
-	}
-	for _, host := range hosts {
-		if why := x.whyUnclosed(host, heard[host]); why != "" && !closed[host] {
-			gaps.found = append(gaps.found, verdict.Reason{State: verdict.Incomplete, Code: HostSilent, Host: host, Until: end,
-				Text: fmt.Sprintf("%s %s, so its last reports from before %s may be missing", host, why, end)})
+	var all []*machine
+	for _, host := range slices.Sorted(maps.Keys(x.members.events)) {
+		if s.Host == "" || host == s.Host {
+			all = append(all, machinesOf(host, x.members.events[host])...)
 		}
 	}
-	return gaps.found, nil
+	all = slices.DeleteFunc(all, func(m *machine) bool { return !m.wasThere(s.Since, end) })
+	if err := s.readReports(all, end, false); err != nil {
+		return nil, err
+	}
+	if err := s.readReports(slices.DeleteFunc(slices.Clone(all), func(m *machine) bool { return !m.isUnrooted }), end, true); err != nil {
+		return nil, err
+	}
+	for _, m := range all {
+		found = append(append(found, m.gaps...), s.checkTail(m, end)...)
+	}
+	return found, nil
 }
 
-// whyUnclosed returns why a host that has not closed a period cannot be expected to; "" if nothing is wrong with it.
-func (x *gatherer) whyUnclosed(host statement.HostName, heard statement.Time) string {
-	events, longAgo := x.members.events[host], x.record.now.Add(-maxSilence)
-	last := events[len(events)-1]
-	isConnected, isKnown := x.connected[host]
-	switch last.(type) {
-	case *event.HostRemoved:
-		return "was removed at " + last.Head().At.String()
-	case *event.HostDropped: // every host of a pool ends like this; a grant that it had is judged by itself
-		return ""
+// readReports has machines, which are sorted by name, see their reports from a while before the period. With isLast they
+// see all. It does not read the archive only to look back.
+func (s *Selection) readReports(all []*machine, end statement.Time, isLast bool) error {
+	var earliest statement.Time
+	if first := s.log.First(); first > 0 && first < s.record.Head.Size && len(all) > 0 {
+		e, err := s.event(first)
+		if err != nil {
+			return err
+		}
+		earliest = min(s.Since, e.Head().At+1)
 	}
-	switch {
-	case isKnown && !isConnected:
-		return "is not connected to a broker"
-	case heard < longAgo && last.Head().At < longAgo:
-		return "has sent no report for two days"
+	var scans []*hostScan
+	for len(all) > 0 {
+		p, n := pass{since: s.Since, end: end, from: s.Since, isLast: isLast}, 0
+		for ; n < len(all) && all[n].name == all[0].name; n++ {
+			if all[n].progress = (progress{}); all[n].left != nil {
+				p.from = min(p.from, all[n].left.Head().At)
+			}
+		}
+		// Three days include a readiness report of any host that has not been silent for two.
+		if p.from = max(earliest, min(p.from.Add(-maxSilence), s.now.Add(-maxSilence-statement.Day))); isLast {
+			p.from = earliest
+		}
+		scans, all = append(scans, p.scanOf(all[:n])), all[n:]
 	}
-	return ""
+	return s.scanHosts(scans, end.Add(maxSilence))
+}
+
+// scanOf returns the scan for the machines of one name.
+func (p pass) scanOf(machines []*machine) *hostScan {
+	return &hostScan{host: machines[0].name, since: p.from, take: func(e event.Event) bool {
+		if reported, is := e.(*event.HostReported); is {
+			signed, _ := statement.Open(reported.Proof) // what does not open leaves a gap
+			for _, m := range machines {
+				m.see(p, reported, signed)
+			}
+		}
+		return !slices.ContainsFunc(machines, func(m *machine) bool { return !m.isDoneAt(e) })
+	}}
 }

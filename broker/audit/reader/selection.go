@@ -37,8 +37,10 @@ type Selection struct {
 	now     statement.Time
 	// index returns the next of the events that a lookup needs, from an index on; nil if there is no index.
 	index  indexFunc
-	across *acrossIndex     // nil if there is no archive
-	gaps   []verdict.Reason // that Grants found in the hosts' reports of the period
+	across *acrossIndex // nil if there is no archive
+
+	statuses hostStatuses     // from before the log was read
+	unknown  []verdict.Reason // the grants that hosts reported on in the period, and that Grants did not find
 
 	endedEarly []*summary.Access // that Grants left out, though they had not expired when the period began
 }
@@ -47,6 +49,9 @@ type Selection struct {
 func (s *Selection) Open(ctx context.Context, l *Logs) error {
 	if err := CheckID(s.ID); err != nil {
 		return err
+	}
+	if s.ID == "" && s.Role == "" {
+		s.statuses = l.askStatuses(ctx)
 	}
 	r, err := l.agreed(ctx)
 	if err != nil {
@@ -196,16 +201,16 @@ func (s *Selection) Grants() ([]*summary.Access, error) {
 		return nil, err
 	}
 	f, sum := summary.NewFollower(s.chain), summary.NewAccesses(s.Question)
-	gaps := newGapFinder(s.Question)
+	unknown := newGrantFinder(s.Question)
 	if err := s.readAhead(p, func(e event.Event) {
 		row, _ := f.Row(e)
 		sum.Add(e, row)
-		gaps.add(e, row)
+		unknown.add(e, row)
 	}); err != nil {
 		return nil, err
 	}
 	found := sum.Answer(f, s.now)
-	s.gaps, s.endedEarly = gaps.found, sum.EndedEarly(f)
+	s.unknown, s.endedEarly = unknown.found, sum.EndedEarly(f)
 	switch {
 	case s.ID != "" && len(found) == 0:
 		return nil, s.explainMissing()

@@ -1,0 +1,101 @@
+package reader
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/audit/verdict"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/hoststate"
+	"pim-ssh/broker/hostverify"
+	"pim-ssh/broker/statement"
+)
+
+// This file judges a machine that has not closed a period with a later report. An idle host writes nothing to the log, so
+// the tally in its status has to show that nothing is on its way.
+
+// hostStatuses is the newest status of each host, as one broker shows it.
+type hostStatuses struct {
+	of  map[statement.HostName]api.HostStateView // nil if nobody was asked; it lacks hosts up to 0.2.0
+	err error
+}
+
+// askStatuses asks a broker. Call it before the log is read, so that the log has every report that a tally counts.
+func (l *Logs) askStatuses(ctx context.Context) (s hostStatuses) {
+	if l.client == nil {
+		return s
+	}
+	s.of = map[statement.HostName]api.HostStateView{}
+	brokers, err := l.client.API(ctx)
+	var views []api.HostStateView
+	if err == nil {
+		views, err = brokers.HostStates(ctx, "")
+	}
+	for _, view := range views {
+		s.of[view.Host] = view
+	}
+	if broker.KindOf(err) != broker.Missing { // brokers up to 0.2.0
+		s.err = err
+	}
+	return s
+}
+
+// tallyOf returns the tally that a machine signed, unless it is from the future: that one could be shown for too long.
+func (s *Selection) tallyOf(m *machine) (hoststate.Tally, bool) {
+	p := s.statuses.of[m.name].State.Tally
+	if p == nil {
+		return hoststate.Tally{}, false
+	}
+	t, err := hoststate.OpenTally(*p, m.identity)
+	if err != nil || t.At > s.now.Add(hostverify.Slack) {
+		return hoststate.Tally{}, false
+	}
+	return t, true
+}
+
+// checkTail returns why a machine may still hold reports from a period that ends at end, if it may.
+func (s *Selection) checkTail(m *machine, end statement.Time) []verdict.Reason {
+	if m.isClosed {
+		return nil
+	}
+	tally, hasTally := s.tallyOf(m)
+	from, isCounted := cmp.Or(m.last.At, m.enrolled.At), tally.Last <= m.last.Sequence
+	if m.last.At == 0 && m.enrolled.At < s.now.Add(-maxSilence) { // it may have reported before the events that were read
+		from = 0
+	}
+	if isCounted {
+		from = max(from, tally.At)
+	}
+	silent := func(format string, args ...any) []verdict.Reason {
+		when := "before " + end.String()
+		if from = min(from, end); from != 0 {
+			when = fmt.Sprintf("between %s and %s", from, end)
+		}
+		return []verdict.Reason{{State: verdict.Incomplete, Code: HostSilent, Host: m.name, From: from, Until: end,
+			Text: fmt.Sprintf("%s %s, so its reports from %s may be missing", m.name, fmt.Sprintf(format, args...), when)}}
+	}
+	switch _, isDropped := m.left.(*event.HostDropped); {
+	case m.isInPool && m.last.IsPowerOff() && isCounted && !tally.Backlog:
+		return nil
+	case isDropped:
+		return silent("was dropped from its pool at %s without having reported a power-off", m.left.Head().At)
+	case m.left != nil:
+		return silent("was removed at %s", m.left.Head().At)
+	case max(m.heard, m.enrolled.At) < s.now.Add(-maxSilence):
+		return silent("has sent no report for two days")
+	case !isCounted:
+		return silent("has sent %d reports, but the audit log ends with its report %d", tally.Last, m.last.Sequence)
+	case tally.At > end:
+		return nil
+	case s.statuses.of[m.name].Silent:
+		return silent("is not connected to a broker")
+	case tally.Backlog:
+		return silent("is still sending earlier reports")
+	case (hasTally || m.hasTallies && s.statuses.of != nil) && tally.At < s.now.Add(-hostverify.Slack):
+		return silent("has not recently confirmed that it has sent all its reports")
+	}
+	return nil
+}
