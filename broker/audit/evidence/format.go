@@ -91,6 +91,7 @@ type contents struct {
 	ProviderKeys []uint64       `json:"provider_keys"` // events
 	Accesses     []listedAccess `json:"accesses"`
 
+	Adopted verify.Adoptions `json:"adopted,omitempty"` // as the auditor read it, if a revision shortened the retention
 	Missing []verdict.Reason `json:"missing,omitempty"` // what the auditor found of the log and the period, apart from any one grant
 }
 

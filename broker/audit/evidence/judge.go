@@ -42,7 +42,7 @@ func (a *Access) remark(kind verify.Kind, format string, args ...any) {
 func (f *Folder) judge(listed listedAccess) *Access {
 	a := &Access{dir: f.files.fs, files: map[recordingKey]string{}}
 	in := verify.Input{ID: listed.ID, Chain: f.chain.WithKeys(nil), Host: f.contents.Question.Host, Now: f.contents.Copied,
-		AllHosts: listed.AllHosts} // the auditor chose them, which Verdict.Limits says
+		Adopted: f.contents.Adopted, AllHosts: listed.AllHosts} // the auditor chose them, which Verdict.Limits says
 	var own []event.Event
 	for _, index := range slices.Concat(f.contents.ProviderKeys, listed.Events) {
 		e := f.events[index]

@@ -135,6 +135,10 @@ func (w *Writer) Add(g Gathered) (ofStores []verify.Remark, err error) {
 	access, listed := verify.Open(g.Input), listedAccess{ID: g.Input.ID}
 	listed.AllHosts = g.Input.AllHosts && g.Input.Host == "" && access.Grant != nil && len(access.Grant.Hosts) == 0
 	w.needLaterFormat(listed.AllHosts)
+	if g.Input.Adopted != nil && len(access.Recordings) > 0 {
+		w.contents.Adopted = g.Input.Adopted
+		w.needLaterFormat(true)
+	}
 	hosts := map[statement.HostName]bool{}
 	for _, e := range w.needed(g, access) {
 		w.putEvent(e)

@@ -11,6 +11,7 @@ type membership struct {
 	selection *Selection
 	events    map[statement.HostName][]event.Event // in order
 	all       *summary.Follower                    // nil until those of every host have been read
+	adopted   map[uint64]statement.Time            // when each policy revision was adopted; read with all
 }
 
 func newMembership(s *Selection) *membership {
@@ -72,17 +73,20 @@ func (m *membership) readAll() error {
 
 func (m *membership) readPlan(p plan) error {
 	events, all := map[statement.HostName][]event.Event{}, summary.NewFollower(m.selection.chain)
+	adopted := map[uint64]statement.Time{}
 	err := m.selection.read(p, func(e event.Event) error {
 		if host := memberOf(e); host != "" {
 			events[host] = append(events[host], e)
-		} else if _, isPolicy := e.(*event.PolicyAdopted); !isPolicy {
+		} else if revision, isPolicy := e.(*event.PolicyAdopted); isPolicy {
+			adopted[revision.Revision] = revision.At
+		} else {
 			return nil
 		}
 		all.Row(e)
 		return nil
 	})
 	if err == nil {
-		m.events, m.all = events, all
+		m.events, m.all, m.adopted = events, all, adopted
 	}
 	return err
 }

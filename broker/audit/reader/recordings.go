@@ -3,6 +3,7 @@ package reader
 import (
 	"cmp"
 	"context"
+	"errors"
 	"maps"
 	"slices"
 
@@ -23,11 +24,24 @@ type Recordings struct {
 // Recordings returns the recordings of the selected grants and break-glass sessions. It requires brokers, not a copy.
 func (s *Selection) Recordings(ctx context.Context) (*Recordings, error) {
 	x, err := s.newGatherer(ctx)
+	if err == nil && verify.NeedsAdoptions(x.shared.Chain) {
+		err = x.learnAdoptions()
+	}
 	all := &Recordings{gatherer: x}
 	for _, r := range s.logs.All {
 		all.brokers = append(all.brokers, &brokerStore{name: statement.BrokerName(r.Name), client: r.api})
 	}
 	return all, err
+}
+
+// learnAdoptions reads when the policy's revisions were adopted, which decides whether a deleted chunk had expired.
+func (x *gatherer) learnAdoptions() error {
+	err := x.members.readAll()
+	if x.shared.Adopted = x.members.adopted; errors.Is(err, ErrNeedsArchive) {
+		x.record.logs.incomplete(EventsNotChecked, "", "cannot tell since when the shorter retention of recordings applies: %v", err)
+		return nil
+	}
+	return err
 }
 
 // input gathers what is needed to verify a grant or entry. Stores then works for its recordings.
@@ -66,12 +80,20 @@ func (s *Recordings) Each(ctx context.Context, accesses []*summary.Access, take 
 }
 
 func (s *Recordings) each(ctx context.Context, accesses []*summary.Access, take func(*verify.Access) error) (skipped []*summary.Access, err error) {
+	isAsked := map[string]bool{}
+	for _, a := range accesses {
+		isAsked[a.ID] = true
+	}
 	open := func(a *summary.Access) error {
 		in, err := s.input(ctx, a)
 		if err != nil {
 			return err
 		}
-		return take(verify.Open(in))
+		opened := verify.Open(in)
+		opened.Recordings = slices.DeleteFunc(opened.Recordings, func(rec *verify.Recording) bool {
+			return rec.AllowedBy != a.ID && isAsked[rec.AllowedBy] // it comes with that grant
+		})
+		return take(opened)
 	}
 	listed := s.listedGrants(ctx)
 	for _, a := range accesses {

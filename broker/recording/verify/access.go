@@ -35,6 +35,7 @@ type Input struct {
 	Known    []statement.Enrolment // enrolments that the caller has verified by other means; optional
 	Host     statement.HostName    // judge only this host; optional
 	AllHosts bool                  // Events has every host that labels may select, and the HostDropped of those that left
+	Adopted  Adoptions             // required if NeedsAdoptions
 	Now      statement.Time        // or the time at which the events and pieces were copied
 }
 
@@ -58,6 +59,7 @@ type Access struct {
 	Remarks    []Remark     // those that are about no one recording
 
 	chain    policy.Chain
+	adopted  Adoptions
 	revision uint64 // that proves the grant
 	entry    string // the session of an entry
 	now      statement.Time
@@ -71,7 +73,7 @@ func Open(in Input) *Access { return NewLog(in).Open(in.ID, in.Listed) }
 
 // Open is the function Open for one of the log's grants or entries. listed may be nil.
 func (l *Log) Open(id string, listed []Listed) *Access {
-	a := &Access{ID: id, chain: l.trust.Chain, now: l.now}
+	a := &Access{ID: id, chain: l.trust.Chain, adopted: l.adopted, now: l.now}
 	var account hostverify.Account
 	only := l.only
 	if session, host, isEntry := strings.Cut(id, "@"); isEntry {

@@ -16,6 +16,7 @@ type Log struct {
 	fleet      *hostverify.Fleet
 	only       statement.HostName
 	now        statement.Time
+	adopted    Adoptions
 	dossiers   map[broker.GrantID]broker.Dossier
 	opened     map[broker.GrantID]*event.GrantOpened
 	extensions map[broker.GrantID][]broker.GrantID // as requests claim
@@ -30,7 +31,7 @@ type forgery struct {
 
 // NewLog verifies the events of an input. It does not use ID and Listed.
 func NewLog(in Input) *Log {
-	l := &Log{trust: hostverify.Trust{Chain: in.Chain}, only: in.Host, now: in.Now,
+	l := &Log{trust: hostverify.Trust{Chain: in.Chain}, only: in.Host, now: in.Now, adopted: in.Adopted,
 		dossiers: map[broker.GrantID]broker.Dossier{}, opened: map[broker.GrantID]*event.GrantOpened{},
 		extensions: map[broker.GrantID][]broker.GrantID{}}
 	removals := slices.Clone(in.Removals)

@@ -256,7 +256,7 @@ func (r *reader) tellMissing(about Remark, more string) {
 			sealed = max(sealed, report.At)
 		}
 	}
-	if keep := r.access.keep(r.rec); keep != 0 && sealed.Add(keep) <= r.access.now {
+	if keep := r.access.expiredBy(r.rec, sealed); keep != 0 {
 		today, doubt := r.access.chain.KeepRecordings(), ""
 		if sealed.Add(today) > r.access.now {
 			doubt = fmt.Sprintf(", and an earlier revision kept them for %d; it cannot be proved that brokers "+
@@ -265,6 +265,9 @@ func (r *reader) tellMissing(about Remark, more string) {
 		r.remark(about.saying(Expired, "%s (%s) %s deleted: the policy keeps recordings for %d days%s", pieces,
 			period(about.From, about.Until), are, today/statement.Day, doubt))
 		return
+	}
+	if today := r.access.chain.KeepRecordings(); today != 0 && sealed.Add(today) <= r.access.now {
+		more += "; the policy's shorter retention does not apply yet"
 	}
 	r.remark(about.saying(Missing, "%s (%s) %s missing%s", pieces, period(about.From, about.Until), are, more))
 }

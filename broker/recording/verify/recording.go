@@ -19,6 +19,9 @@ type Recording struct {
 
 	// Under is the grant under which the host sealed it and stores keep it, if that is not the grant that allowed it.
 	Under string `json:"recorded_under,omitzero"`
+	// AllowedBy is the grant that allowed a sudo run, if a hash of its recording is in the audit log. That grant has the
+	// recording too, whichever one it is kept under.
+	AllowedBy string `json:"-"`
 
 	machines []*machine // those that may have signed it
 	anchors  []placed   // in the order of their numbers
@@ -75,6 +78,7 @@ func (a *Access) addListed(host statement.HostName, machines []*machine, listed 
 			}
 			rec.addSession(m, opened)
 		}
+		rec.AllowedBy = "" // no other grant would find it
 		a.Recordings = append(a.Recordings, rec)
 	}
 }
@@ -92,7 +96,7 @@ func (rec *Recording) addSession(m *machine, opened placed) {
 	start, _ := slices.BinarySearchFunc(m.reports, opened.order(), byOrder)
 	for _, r := range m.reports[start:] {
 		if r.What == statement.CommandRan && r.Session == opened.Session {
-			rec.Command = r.Command
+			rec.Command, rec.AllowedBy = r.Command, r.Grant
 			return
 		}
 	}
@@ -130,14 +134,4 @@ func (a *Access) recipients(rec *Recording) (all []string) {
 	}
 	slices.Sort(all)
 	return slices.Compact(all)
-}
-
-// keep returns the shortest time for which any revision since a recording let brokers keep it; 0 if none says.
-func (a *Access) keep(rec *Recording) (shortest statement.Seconds) {
-	for revision := rec.revision; revision <= a.chain.Ref().Revision; revision++ {
-		if r := a.chain.Until(revision).Current().Recordings; r != nil {
-			shortest = min(cmp.Or(shortest, r.Keep), r.Keep)
-		}
-	}
-	return shortest
 }

@@ -1,0 +1,86 @@
+package reader
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"filippo.io/age"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/recording/verify"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+)
+
+// keepRecordings publishes a revision that keeps recordings for so many days.
+func (h *signedHistory) keepRecordings(days statement.Seconds) {
+	signed := h.SignPolicy(h.NextPolicy(func(doc *policy.Document) {
+		recipient := policy.Recipient(must(age.GenerateX25519Identity()).Recipient().String())
+		doc.V, doc.Recordings = 5, &policy.Recordings{Recipients: []policy.Recipient{recipient}, Keep: days * statement.Day}
+	}), "dave")
+	h.AdoptPolicy(signed)
+	h.Add(&event.PolicyAdopted{Revision: h.Chain.Ref().Revision, Proof: signed})
+}
+
+// recordSudo reports a sudo run as hosts up to 0.3.0 do: only its command names the grant that allowed it.
+func (h *signedHistory) recordSudo() (login, sudo broker.Grant) {
+	login, sudo = h.open("erin", "db1"), h.open("erin", "db1")
+	report := func(g broker.Grant, r statement.Report) {
+		r.Grant, r.Session, r.Service, r.Account = string(g.ID), "s-2", "sudo", "root"
+		h.report("db1", 0, r)
+	}
+	report(login, statement.Report{What: statement.SessionOpened})
+	report(sudo, statement.Report{What: statement.CommandRan, Command: "/bin/bash"})
+	report(login, statement.Report{What: statement.SessionRecorded,
+		Anchor: &statement.Anchor{ID: statement.RecordingID(strings.Repeat("a", 26)), Pieces: 1, Newest: login.Request, Last: true}})
+	h.end(login)
+	h.end(sudo)
+	return login, sudo
+}
+
+// eachRecording calls take for the recordings that the log names. No broker has their chunks.
+func (h *signedHistory) eachRecording(t *testing.T, q summary.Question, take func(*verify.Access, *verify.Recording)) {
+	all := must(h.selection(t, Selection{Question: q}, h.serveAll(t, h.Events)).Recordings(t.Context()))
+	all.brokers = nil
+	if _, _, err := all.Each(t.Context(), must(all.Accesses()), func(a *verify.Access) error {
+		for _, rec := range a.Recordings {
+			take(a, rec)
+		}
+		return nil
+	}); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestASudoRunUnderItsLoginsGrantIsShownOnce(t *testing.T) {
+	h := newSignedHistory(t, 1, 1)
+	h.keepRecordings(30)
+	login, sudo := h.recordSudo()
+	for q, want := range map[summary.Question]broker.GrantID{{Since: h.began}: sudo.ID, {ID: string(sudo.ID)}: sudo.ID, {ID: string(login.ID)}: login.ID} {
+		var got []string
+		h.eachRecording(t, q, func(a *verify.Access, _ *verify.Recording) { got = append(got, a.ID) })
+		if !slices.Equal(got, []string{string(want)}) {
+			t.Errorf("%+v: shown under %v, want %s", q, got, want)
+		}
+	}
+}
+
+func TestTheLogSaysFromWhenAShorterRetentionApplies(t *testing.T) {
+	for days, want := range map[int]verify.Kind{6: verify.Missing, 7: verify.Expired} {
+		h := newSignedHistory(t, 1, 1)
+		h.keepRecordings(30)
+		_, sudo := h.recordSudo()
+		h.keepRecordings(1)
+		h.pass(days)
+		var got []verify.Kind
+		h.eachRecording(t, summary.Question{ID: string(sudo.ID)}, func(a *verify.Access, rec *verify.Recording) {
+			must(a.Read(rec, nil, nil, func(step verify.Step) error { got = append(got, step.Remark.Kind); return nil }))
+		})
+		if !slices.Equal(got, []verify.Kind{want}) {
+			t.Errorf("after %d days: %v", days, got)
+		}
+	}
+}

@@ -1,0 +1,55 @@
+package verify
+
+import (
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// Adoptions says when the brokers adopted each policy revision. A revision has no time of its own, and a shorter retention
+// applies only policy.ShorterKeepDelay after it. Nil means that the times are not known, as in evidence written by 0.3.0:
+// every revision then counts as having been in force for long enough.
+type Adoptions map[uint64]statement.Time
+
+// NeedsAdoptions reports whether any revision shortened the retention of recordings, so that Adoptions matter.
+func NeedsAdoptions(chain policy.Chain) bool {
+	var before statement.Seconds
+	for revision := uint64(1); revision <= chain.Ref().Revision; revision++ {
+		if doc, _ := chain.At(revision); doc.Recordings != nil {
+			if doc.Recordings.Keep < before {
+				return true
+			}
+			before = doc.Recordings.Keep
+		}
+	}
+	return false
+}
+
+// inForce returns from when until when a revision was the brokers' newest.
+func (times Adoptions) inForce(revision uint64, now statement.Time) (from, until statement.Time) {
+	if times == nil {
+		return 0, now
+	}
+	at := func(revision uint64) statement.Time {
+		if adopted, is := times[revision]; is {
+			return min(adopted, now)
+		}
+		return now
+	}
+	return at(revision), at(revision + 1)
+}
+
+// expiredBy returns the retention under which brokers could have deleted a chunk that was sealed at a time; 0 if there
+// was none.
+func (a *Access) expiredBy(rec *Recording, sealed statement.Time) statement.Seconds {
+	var retention policy.Retention
+	for revision := uint64(1); revision <= a.chain.Ref().Revision; revision++ {
+		from, until := a.adopted.inForce(revision, a.now)
+		if doc, _ := a.chain.At(revision); doc.Recordings != nil {
+			retention = retention.Follow(doc.Recordings.Keep, from)
+		}
+		if keep := retention.At(until); keep != 0 && revision >= rec.revision && sealed.Add(keep) <= until {
+			return keep
+		}
+	}
+	return 0
+}
