@@ -15,8 +15,8 @@ describe_system() {
   SUITE=$1 BASE=$1 PACKAGES=$COMMON_PACKAGES ADAPTER='' FORMAT=deb
   case $1 in
     bookworm) PACKAGES+=,opendoas ;;
-    # With what Ubuntu has in apt's hook, what Ansible needs, and what the CIS benchmark asks for.
-    trixie) PACKAGES+=,opendoas,login,needrestart,pkexec,python3,python3-apt,sudo-rs,libpam-pwquality ;;
+    # With what Ubuntu has in apt's hook, what Ansible needs, what the CIS benchmark asks for, and mosh.
+    trixie) PACKAGES+=,opendoas,login,needrestart,pkexec,python3,python3-apt,sudo-rs,libpam-pwquality,mosh ;;
     bullseye) FORMAT=portable-deb ;;
     forky | sudo-rs)
       SUITE=forky BASE=forky PACKAGES+=,login,sudo-rs,rust-coreutils
