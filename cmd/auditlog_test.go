@@ -46,3 +46,30 @@ func TestCommandsReadTheAuditLogOnlyThroughTheReader(t *testing.T) {
 		})
 	}
 }
+
+// What a broker shows about one grant is unverified too. broker/client verifies an approver's view of earlier grants
+// itself, because that is part of its released API; commands get it through the reader.
+func TestCommandsReadReportsAboutAGrantOnlyThroughTheReader(t *testing.T) {
+	methods := []string{"Activity", "Earlier", "EarlyEnd", "UnconfirmedEnds"} // of api.Client and client.Client
+	all, fset := sources(t)
+	for _, s := range all {
+		if s.test || !matches([]string{"cmd/pim-ssh/..."}, s.pkg) {
+			continue
+		}
+		ast.Inspect(s.file, func(n ast.Node) bool {
+			isRaw := false
+			switch n := n.(type) {
+			case *ast.CallExpr:
+				called, is := n.Fun.(*ast.SelectorExpr)
+				isRaw = is && slices.Contains(methods, called.Sel.Name)
+			case *ast.SelectorExpr:
+				x, is := n.X.(*ast.SelectorExpr)
+				isRaw = is && x.Sel.Name == "GrantView" && n.Sel.Name == "EndedOn"
+			}
+			if isRaw {
+				t.Errorf("%s takes hosts' reports from a broker: use reader.Reports, which verifies them", fset.Position(n.Pos()))
+			}
+			return true
+		})
+	}
+}

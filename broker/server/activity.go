@@ -24,10 +24,18 @@ func (s *Server) activity(_ http.ResponseWriter, r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := s.openHistory(r, func(a personRead) error { return a.checkSeesActivity(id) }); err != nil {
+	var byPasskey bool
+	if err := s.openHistory(r, func(a personRead) error { byPasskey = a.byPasskey; return a.checkSeesActivity(id) }); err != nil {
 		return nil, err
 	}
 	first := s.cluster.First()
+	if byPasskey { // the mobile approval server verifies revocations, and must not learn what users did
+		page, err := s.readActivity(id, max(after+1, first)-1)
+		page.Reports = slices.DeleteFunc(page.Reports, func(p statement.Proof) bool {
+			return summary.Body[statement.Report](p).What != statement.GrantEnded
+		})
+		return page, err
+	}
 	known, _ := s.history.Request(id.Stem().Request())
 	if rules := knownRules(r); rules < 7 {
 		return s.activityForOlderClient(rules, id, after, first, known.Index < first)
@@ -75,7 +83,7 @@ func (s *Server) activityForOlderClient(rules int, id broker.GrantID, after, fir
 
 // checkSeesActivity refuses a grant that the person may not see. An open review outlasts its grant.
 func (a personRead) checkSeesActivity(id broker.GrantID) error {
-	if r, held := a.state.Request(id.Stem().Request()); held && a.concerns(r) || a.state.MayReview(id, a.signer) {
+	if r, held := a.state.Request(id.Stem().Request()); held && a.concerns(r) || !a.byPasskey && a.state.MayReview(id, a.signer) {
 		return nil
 	}
 	return broker.Refusef(broker.Missing, "pim-ssh status", "no such grant: %.30s", id)

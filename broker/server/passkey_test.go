@@ -11,6 +11,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/audit/reader"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/policy"
@@ -84,6 +85,15 @@ func TestPhoneApprovesAndRevokesUntilItIsBlocked(t *testing.T) {
 	s.must(err)
 	if r, err = phone.Grant(ctx, string(id)); err != nil || r.GrantView.Phase != broker.PhaseRevoked {
 		t.Errorf("after the revocation: %s, %v", r.GrantView.Phase, err)
+	}
+	s.submitRuns("db1", r.GrantID(), 0, 2, "")
+	s.submitReport("db1", statement.Report{What: statement.GrantEnded, Grant: string(r.GrantID())})
+	reports := reader.NewReports(phone).Of(r)
+	if end, err := reports.ReadEnd(ctx, broker.Never); err != nil || end.State != api.EndConfirmed {
+		t.Errorf("the phone cannot verify the host's confirmation: %+v, %v", end, err)
+	}
+	if seen := reports.ReadActivity(ctx).Reports; len(seen) != 1 {
+		t.Errorf("the phone reads more than the end: %+v", seen)
 	}
 
 	s.mustSubmit(dep.Sign(statement.Block{Head: dep.Head(statement.KindBlock, "bob"), Of: "bob", Why: "lost",

@@ -132,7 +132,7 @@ func (r *testCluster) grantByLabel(enrolled []fleet.Host) map[string]float64 {
 	dave := r.person("dave")
 	shown := dave.timed(fmt.Sprint(len(enrolled), " hosts now"), "show", string(id))
 	id, _ = r.openByLabel(hosts)
-	command := dave.timed(fmt.Sprintf("no report yet from %d more hosts", len(enrolled)-20), "revoke", string(id))
+	command := dave.timed(fmt.Sprintf("no confirmation yet from %d more hosts", len(enrolled)-20), "revoke", string(id))
 	return map[string]float64{"opened-ms": milliseconds(opened), "revoked-ms": milliseconds(revoked),
 		"reported-s": reporting.whole.Seconds(), "meanwhile-p50-ms": reporting.ms(50), "meanwhile-p99-ms": reporting.ms(99),
 		"idle-p50-ms": idle.ms(50), "show-s": shown.Seconds(), "revoke-command-s": command.Seconds(),

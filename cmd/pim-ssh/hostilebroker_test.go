@@ -109,6 +109,10 @@ func (o *hostileBroker) routes() http.Handler {
 			answer(w, api.Problem{Kind: string(broker.Missing), Message: "no such route"}, 404)
 			return
 		}
+		if !r.URL.Query().Has("grant") && o.earlyEnd.State != api.EndUnconfirmed {
+			answer(w, api.EarlyEnds{}, 200)
+			return
+		}
 		answer(w, api.EarlyEnds{Ends: []api.EarlyEnd{*o.earlyEnd}}, 200)
 	})
 	mux.HandleFunc("GET /v1/activity/{id}", func(w http.ResponseWriter, r *http.Request) {
@@ -121,6 +125,9 @@ func (o *hostileBroker) routes() http.Handler {
 	})
 	mux.HandleFunc("GET /v1/grants/{id}", func(w http.ResponseWriter, r *http.Request) {
 		answer(w, o.showGrant(o.honestGrant()), 200)
+	})
+	mux.HandleFunc("GET /v1/requests", func(w http.ResponseWriter, r *http.Request) {
+		answer(w, map[string]any{"requests": []any{o.showRequest(o.dossier())}}, 200)
 	})
 	mux.HandleFunc("GET /v1/inbox", func(w http.ResponseWriter, r *http.Request) {
 		answer(w, map[string]any{"requests": []any{o.showRequest(o.dossier())}}, 200)

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"crypto/ed25519"
 	"maps"
 	"regexp"
 	"strings"
@@ -8,6 +9,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -21,14 +23,16 @@ func TestRevokeWaitsForHostsThroughAnOlderBroker(t *testing.T) {
 		code    int
 		want    string
 	}{
-		"confirmed":              {true, []broker.EndedOn{{Host: "db1", At: 1}}, 0, "ended on 1 of 1 host"},
+		"confirmed":              {true, []broker.EndedOn{{Host: "db1", At: 1}}, 0, "confirmed by every host (db1)"},
 		"not confirmed":          {true, nil, 5, "revoked, not yet confirmed by db1; sessions there may run until 20"},
 		"the grant is not ended": {false, nil, 5, "the broker does not report that the grant has ended"},
 	} {
 		o := startHostileBroker(t, listedIdentity)
 		request := o.request("alice", func(*statement.Request) {})
 		o.filed = []statement.Proof{request}
-		o.activity = []statement.Proof{o.endReport("db1", request)}
+		if c.endedOn != nil {
+			o.activity = []statement.Proof{o.endReport("db1", request)}
+		}
 		o.showGrant = func(g api.GrantView) any {
 			if g.EndedOn = c.endedOn; c.ended {
 				g.Dossier.Ended = &broker.Ended{How: broker.EndedByRevoke, At: o.now()}
@@ -81,7 +85,7 @@ func startLyingBroker(t *testing.T, byLabel bool) lyingBroker {
 }
 
 func TestWaitSucceedsOnlyOnTheHostsSignedReports(t *testing.T) {
-	const disputed = "shows no signed report from db2; tell an operator"
+	const disputed = "shows no signed report from db2; if this lasts, tell an operator"
 	confirm := func(o lyingBroker, _ *user) { o.activity = append(o.activity, o.endReport("db2", o.asked)) }
 	for name, c := range map[string]struct {
 		byLabel bool
@@ -89,8 +93,8 @@ func TestWaitSucceedsOnlyOnTheHostsSignedReports(t *testing.T) {
 		code    int
 		want    string
 	}{
-		"both have signed":           {false, confirm, 0, `ended on 2 of 2 hosts, 4 sessions, \S+ s\n`},
-		"both have signed, by label": {true, confirm, 0, `ended on 2 of 2 hosts, .* s \(list of hosts unverified\)\n`},
+		"both have signed":           {false, confirm, 0, `confirmed by every host \(db1, db2\); 4 open sessions ended\n$`},
+		"both have signed, by label": {true, confirm, 0, `confirmed by every known host .*\n.*the list of hosts is unverified\n`},
 		"no report":                  {false, func(lyingBroker, *user) {}, 5, disputed},
 		"no report, by label":        {true, func(lyingBroker, *user) {}, 5, disputed},
 		"the window is said to be over": {false, func(o lyingBroker, _ *user) {
@@ -133,4 +137,63 @@ func TestWaitSucceedsOnlyOnTheHostsSignedReports(t *testing.T) {
 			})
 		}
 	}
+}
+
+// showRevoked makes the broker show its one request as revoked, and confirmed by every host.
+func (o *hostileBroker) showRevoked() {
+	ended := &broker.Ended{How: broker.EndedByRevoke, At: o.now()}
+	o.showRequest = func(d broker.Dossier) any {
+		d.Ended = ended
+		return o.view(d)
+	}
+	o.showGrant = func(g api.GrantView) any {
+		g.Dossier.Ended, g.EndedOn = ended, []broker.EndedOn{{Host: "db1", At: 1}, {Host: "db2", At: 1}}
+		return g
+	}
+	o.earlyEnd = &api.EarlyEnd{Grant: o.dossier().Stem().Grant(), Person: "alice", Role: "db-admin", Phase: broker.PhaseRevoked,
+		State: api.EndConfirmed, Until: 1, Hosts: 2, Confirmed: 2}
+}
+
+func TestNoCommandTakesAConfirmationFromTheBroker(t *testing.T) {
+	const unconfirmed, inJSON = `not yet confirmed by db2; sessions there may run\s+until`, `"confirmed":1,"unconfirmed":\[{"host":"db2"`
+	for line, want := range map[string]string{
+		"show ID":                    unconfirmed,
+		"show ID --json":             `"ended_on":\[{"host":"db1"[^]{]*\].*` + inJSON,
+		"status":                     unconfirmed,
+		"status --json":              inJSON,
+		"status --json --all":        inJSON,
+		"revoke ID":                  `confirmed by 1 of 2 hosts \(db1\); 2 open sessions ended\n(.*\n)*.*` + unconfirmed,
+		"revoke ID --no-wait --json": inJSON,
+	} {
+		t.Run(line, func(t *testing.T) {
+			t.Parallel()
+			o := startLyingBroker(t, false)
+			o.showRevoked()
+			stdout, stderr, code := o.user("alice").run(strings.Fields(strings.Replace(line, "ID", o.id, 1))...)
+			if code != 0 || !regexp.MustCompile(want).MatchString(stdout+stderr) {
+				t.Errorf("exit %d\n%s%s", code, stdout, stderr)
+			}
+		})
+	}
+}
+
+func TestShowAndRevokeAcceptNoForgery(t *testing.T) {
+	brokertest.CheckForgeries(t, brokertest.PartGrant, func(t *testing.T, told *brokertest.HostStory) bool {
+		o := startHostileBroker(t, func(*deployment) ed25519.PrivateKey { return told.BrokerKey })
+		bob := newUser(t, t.TempDir())
+		bob.env["PIM_SSH_BROKER"], bob.env["SSH_AUTH_SOCK"] = o.chain.Current().Brokers["b1"].Address, startSSHAgent(t, told.PrivateKeys["bob"])
+		o.chain, o.ca, o.hosts, o.activity = told.Chain, told.CA, []statement.Proof{told.Enrolment}, []statement.Proof{told.Report, told.End}
+		o.filed, o.decided[told.Dossier.Request.Hash()] = []statement.Proof{told.Dossier.Request}, told.Dossier
+		o.showRevoked()
+		o.join(bob, "bob")
+		id := string(told.Dossier.Stem().Grant())
+		card, warnings, code := bob.run("show", id)
+		revoked, _, _ := bob.run("revoke", id, "--no-wait", "--json")
+		isShown := strings.Contains(card, "/bin/")
+		if code != 0 || isShown != strings.Contains(card, "by every host") || isShown == strings.Contains(card, "not yet confirmed") ||
+			isShown != strings.Contains(revoked, `"state":"confirmed"`) || isShown == strings.Contains(revoked, `"confirmed":0`) {
+			t.Errorf("exit %d\n%s%s%s", code, card, warnings, revoked)
+		}
+		return isShown
+	})
 }

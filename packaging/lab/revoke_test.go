@@ -103,7 +103,7 @@ func (s fullLab) returned(t *testing.T) {
 	id := s.onBoth(t)
 	s.pim(t, "erin", "return", id).Refused(t)
 	output := s.pim(t, "alice", "return", id).Want(t, 0).Err
-	if !regexp.MustCompile(`ended on 2 of 2 hosts, 4 sessions, ([0-9.]+) s`).MatchString(output) {
+	if !regexp.MustCompile(`confirmed by every host \(db1, web1\); 4 open sessions ended`).MatchString(output) {
 		t.Errorf("return printed\n%s", output)
 	}
 	for _, host := range bothHosts {
@@ -125,9 +125,9 @@ func (s fullLab) revokeWhileCutOff(t *testing.T) {
 	id := s.onBoth(t)
 	s.Cut(t, "web1")
 	output := s.pim(t, "dave", "revoke", id, "--why", "enough").Want(t, 0).Err
-	for _, want := range []string{"ended on 1 of 2 hosts, 2 sessions",
+	for _, want := range []string{"confirmed by 1 of 2 hosts (db1); 2 open sessions ended",
 		"revoked, not yet confirmed by web1; sessions there may run until 2",
-		"web1 has not reported the end yet: it last reached a broker 2"} {
+		"web1 has not confirmed: it last reached a broker 2"} {
 		if !strings.Contains(output, want) {
 			t.Errorf("want %q in\n%s", want, output)
 		}

@@ -155,7 +155,10 @@ func (g *GrantReports) prove(ctx context.Context) {
 		}
 		return
 	}
-	g.grant = *r.Grant
+	if g.grant = *r.Grant; slices.ContainsFunc(r.Decisions, func(d client.Decision) bool { return d.Unverified != nil }) {
+		g.grant.Hosts, g.grant.Labels = r.Hosts, r.Labels // anybody may have made that approval, so it must not narrow the grant
+		g.grant.Until = max(g.grant.Until, g.grant.From.Add(r.Duration))
+	}
 	g.unproved, g.covers = []verdict.Reason{reason}, func(h hostverify.Host) error {
 		token := h.Token().Body()
 		return hostverify.CheckHost(g.grant, broker.Host{Name: h.Name(), Labels: token.Labels, Admitted: token.AdmittedAt()})

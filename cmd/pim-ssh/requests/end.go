@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/audit/reader"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/statement"
@@ -32,6 +33,14 @@ type endJSON struct {
 	EndedOn    []broker.EndedOn     `json:"ended_on,omitempty"`
 	Unanswered []statement.HostName `json:"unanswered,omitempty"`
 	Revocation *revocationJSON      `json:"revocation,omitzero"`
+}
+
+func (out *endJSON) addHosts(end reader.End) {
+	out.EndedOn = end.EndedOn
+	for _, host := range end.Unconfirmed {
+		out.Unanswered = append(out.Unanswered, host.Host)
+	}
+	out.Unanswered = slices.Compact(out.Unanswered) // two machines may have had one name
 }
 
 // WithdrawCommand is pim-ssh withdraw, which cancel has replaced in the help.
@@ -132,7 +141,6 @@ func end(ctx context.Context, c *cli.Connection, how statement.How, id string, f
 	} else {
 		body.Grant, out.Grant = string(stem.Grant()), stem.Grant()
 	}
-	begun := c.Now()
 	index, earlier, err := submitEnd(ctx, c, body, timeout > 0 && !flags.mustSign && how != statement.Withdraw)
 	if err != nil {
 		return explainFailedEnd(ctx, c, how, stem, err)
@@ -142,15 +150,27 @@ func end(ctx context.Context, c *cli.Connection, how statement.How, id string, f
 	if how != statement.Revoke {
 		problem = c.Grants.Remove(stem)
 	}
+	watcher := endWatcher{id: out.Grant}
 	if !c.JSON() {
 		c.Term.Result("%s%s", out.Request, out.Grant)
-		c.Term.Info("%s", endedText(out.How, earlier != ""))
+		if how == statement.Withdraw {
+			c.Term.Info("withdrawn")
+		} else {
+			c.Term.Info("%s", endedText(watcher.describe(ctx, c), out.How, earlier != ""))
+		}
 	}
 	if earlier != "" && flags.reason != "" {
 		c.Term.Warn("the reason was not logged, because the grant had already ended")
 	}
-	if !flags.noWait && how != statement.Withdraw {
-		problem = errors.Join(problem, confirmEnd(ctx, c, how, &out, begun, timeout))
+	if how != statement.Withdraw {
+		n := watcher.await(ctx, c, cmp.Or(timeout, hostsTimeout), flags.noWait)
+		if out.Revocation = newRevocationJSON(n); n.End != nil && !flags.noWait {
+			out.addHosts(*n.End)
+			if !c.JSON() {
+				printProgress(c, *n.End)
+			}
+		}
+		problem = errors.Join(problem, reportUnconfirmed(ctx, c, how, out.Grant, timeout, n))
 	}
 	if c.JSON() {
 		problem = errors.Join(problem, c.Term.JSON(out))
@@ -191,45 +211,30 @@ func howEnded(ctx context.Context, c *cli.Connection, id string) statement.How {
 	return statement.Revoke
 }
 
-func endedText(how statement.How, already bool) string {
-	ended := map[statement.How]string{
-		statement.Withdraw: "withdrawn", statement.Return: "returned", statement.Revoke: "revoked",
-	}[how]
-	switch {
-	case how == statement.Withdraw:
-		return ended
-	case already:
-		return "already " + ended + "; waiting for the hosts to confirm"
+func endedText(grant string, how statement.How, already bool) string {
+	ended := map[statement.How]string{statement.Return: "returned", statement.Revoke: "revoked"}[how]
+	if already {
+		return grant + " was already " + ended
 	}
-	return ended + "; connected hosts end its sessions now"
+	return ended + " " + grant
 }
 
-// confirmEnd waits for the hosts of a grant that was ended, and prints how far they are. With a timeout, it is an error
-// unless every host has signed a report of the end. Without one, a host gets a moment, and then a warning.
-func confirmEnd(ctx context.Context, c *cli.Connection, how statement.How, out *endJSON, begun time.Time,
-	timeout time.Duration) error {
-	watcher := endWatcher{id: out.Grant, mustVerify: timeout > 0}
-	n := watcher.await(ctx, c, cmp.Or(timeout, hostsTimeout))
-	if out.Revocation = newRevocationJSON(n.Confirmation); n.End != nil {
-		out.EndedOn = n.End.EndedOn
-		for _, host := range n.End.Unconfirmed {
-			out.Unanswered = append(out.Unanswered, host.Host)
-		}
-		out.Unanswered = slices.Compact(out.Unanswered) // two machines may have had one name
-		if !c.JSON() {
-			printProgress(c, n, c.Now().Sub(begun))
-		}
+// reportUnconfirmed warns if sessions of a grant may still run. After --wait, that is an error instead.
+func reportUnconfirmed(ctx context.Context, c *cli.Connection, how statement.How, id broker.GrantID, timeout time.Duration,
+	n requestview.Confirmation) error {
+	if n.End != nil && requestview.DisputedText(*n.End) != "" {
+		c.Term.Warn("%s", requestview.DisputedText(*n.End))
 	}
 	switch {
 	case n.Warning == "":
 	case timeout > 0 && ctx.Err() != nil:
 		return context.Cause(ctx)
 	case timeout > 0:
-		return unconfirmedError(how, out.Grant, timeout, n.Confirmation)
+		return unconfirmedError(how, id, timeout, n)
 	default:
 		c.Term.Warn("%s", n.Warning)
 		if !c.JSON() {
-			c.Term.Info("to check again later: pim-ssh show %s", cli.ShortID(out.Grant))
+			c.Term.Info("to check again later: pim-ssh show %s", cli.ShortID(id))
 		}
 	}
 	return nil

@@ -9,9 +9,12 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/audit/reader"
+	"pim-ssh/broker/audit/verdict"
 	"pim-ssh/broker/backoff"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/requestview"
 )
@@ -25,13 +28,14 @@ const (
 // ErrUnconfirmed is wrapped by the error of End if the grant was ended, but some host has not confirmed that.
 var ErrUnconfirmed = errors.New("the end is not confirmed")
 
-// revocationJSON is how far the early end of a grant has come. It is verified only with --wait.
+// revocationJSON is how far the early end of a grant has come.
 type revocationJSON struct {
 	State       api.EndState          `json:"state"`
 	Until       statement.Time        `json:"until,omitzero"` // sessions may run until then on the unconfirmed hosts
 	Hosts       int                   `json:"hosts"`
 	Confirmed   int                   `json:"confirmed"`
 	Unconfirmed []api.UnconfirmedHost `json:"unconfirmed"`
+	Verdict     verdict.Verdict       `json:"verdict,omitzero"` // absent if the state is unknown
 }
 
 // endUnknown is the state in JSON when brokers could not tell.
@@ -40,74 +44,77 @@ const endUnknown api.EndState = "unknown"
 func newRevocationJSON(n requestview.Confirmation) *revocationJSON {
 	switch end := n.End; {
 	case end != nil:
-		return &revocationJSON{end.State, end.Until, end.Hosts, end.Confirmed, end.Unconfirmed}
+		return &revocationJSON{end.State, end.Until, end.Hosts, end.Confirmed, end.Unconfirmed, end.Verdict}
 	case n.Warning != "":
 		return &revocationJSON{State: endUnknown}
 	}
 	return nil
 }
 
-// endProgress is how far the end of a grant has come.
-type endProgress struct {
-	requestview.Confirmation
-	note       string // which part of End is unverified
-	isDisputed bool   // the broker claims more than the hosts have signed
-}
-
 // endWatcher follows the end of one grant.
 type endWatcher struct {
-	id         broker.GrantID
-	mustVerify bool
-	verifier   *endVerifier
+	id      broker.GrantID
+	grant   *broker.Grant // nil until it has been read
+	reports *reader.GrantReports
 }
 
-// read asks a broker how far the end has come. With mustVerify, the end is settled only if that is verified.
-func (w *endWatcher) read(ctx context.Context, c *cli.Connection) (p endProgress, err error) {
-	if w.mustVerify && w.verifier == nil {
-		if w.verifier, err = newEndVerifier(ctx, c, w.id); err != nil {
-			return p, err
-		}
+// readGrant reads the grant, unless it has.
+func (w *endWatcher) readGrant(ctx context.Context, c *cli.Connection) error {
+	if w.grant != nil {
+		return nil
 	}
-	if p.note = cli.Unverified; w.mustVerify {
-		p.note = " (the broker's count; signatures are checked once all hosts report)"
+	r, err := c.Grant(ctx, string(w.id))
+	if err == nil {
+		w.grant, w.reports = r.Grant, reader.NewReports(c.Client).Of(r)
 	}
-	if p.End, err = requestview.ReadEarlyEnd(ctx, c, w.id); err != nil || p.End == nil {
-		return p, cmp.Or(err, requestview.ErrNoEarlyEnd)
+	return err
+}
+
+// describe returns "alice's grant of db-admin on db1", or the grant's ID if it cannot be read.
+func (w *endWatcher) describe(ctx context.Context, c *cli.Connection) string {
+	ctx, cancel := context.WithTimeout(ctx, hostsTimeout)
+	defer cancel()
+	if w.readGrant(ctx, c) != nil {
+		return cli.ShortID(w.id)
 	}
-	if w.mustVerify && requestview.IsSettled(*p.End) {
-		*p.End, err = w.verifier.verify(ctx, c, *p.End)
-		p.note, p.isDisputed = w.verifier.note(), !requestview.IsSettled(*p.End)
+	g := w.grant
+	return fmt.Sprintf("%s's grant of %s on %s", g.Person, g.Role, summary.Some(summary.Scope(g.Hosts, g.Labels), ", "))
+}
+
+// read returns how far the end has come. With an error, it may return what the reports up to then show.
+func (w *endWatcher) read(ctx context.Context, c *cli.Connection) (*reader.End, error) {
+	if err := w.readGrant(ctx, c); err != nil {
+		return nil, err
 	}
-	if !requestview.IsSettled(*p.End) {
-		p.Warning = requestview.UnconfirmedText(c, *p.End)
+	end, err := w.reports.ReadEnd(ctx, broker.Never) // the broker's time of the end excuses no host
+	if end == nil {
+		return nil, cmp.Or(err, requestview.ErrNoEarlyEnd)
 	}
-	return p, err
+	return end, err
 }
 
 // await waits until every host has confirmed the end, the grant's window is over, or the time is up. It returns the
-// last state that it could read.
-func (w *endWatcher) await(ctx context.Context, c *cli.Connection, timeout time.Duration) endProgress {
+// last state that it could read. With once, that is the first one.
+func (w *endWatcher) await(ctx context.Context, c *cli.Connection, timeout time.Duration, once bool) requestview.Confirmation {
 	wait, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	var last endProgress
+	var last requestview.Confirmation
 	for slowFrom := time.Now().Add(hostsTimeout); ; {
-		p, err := w.read(wait, c)
-		pause := hostsPause
+		end, err := w.read(wait, c)
+		pause, isFinal := hostsPause, err != nil && wait.Err() == nil && broker.KindOf(err) != broker.Unavailable
 		switch {
-		case err == nil && p.Warning == "":
-			return p
-		case err == nil:
-			last = p
-			pause *= time.Duration(1 + p.End.Hosts/1000)
-		case last.End == nil && (last.Warning == "" || wait.Err() == nil),
-			wait.Err() == nil && broker.KindOf(err) != broker.Unavailable:
-			last = endProgress{}
-			last.Warning = fmt.Sprintf("cannot check on which hosts the grant has ended: %v", cli.Cause(err))
+		case end != nil && end.IsSettled():
+			return requestview.NewConfirmation(c, end)
+		case end != nil && !isFinal && (err == nil || last.End == nil || end.Confirmed > last.End.Confirmed):
+			last = requestview.NewConfirmation(c, end)
+			pause *= time.Duration(1 + end.Hosts/1000)
+		case isFinal, last.End == nil && (last.Warning == "" || wait.Err() == nil):
+			last = requestview.Confirmation{Warning: fmt.Sprintf("cannot check which hosts have confirmed the end: %v", cli.Cause(err))}
 		}
 		if time.Now().After(slowFrom) {
 			pause += slowPause
 		}
-		if err != nil && broker.KindOf(err) != broker.Unavailable || !backoff.Sleep(wait, pause) {
+		if once || isFinal || !backoff.Sleep(wait, pause) {
 			return last
 		}
 	}
@@ -123,32 +130,38 @@ func unconfirmedError(how statement.How, id broker.GrantID, timeout time.Duratio
 	return &broker.Error{Msg: n.Warning, Err: errors.Join(ErrUnconfirmed, &cli.TimedOut{Hint: again})}
 }
 
-// printProgress prints "ended on 11 of 12 hosts, 3 sessions, 0.4 s", and what is known of each host that is missing.
-func printProgress(c *cli.Connection, p endProgress, took time.Duration) {
-	end, sessions := p.End, 0
-	for _, e := range end.EndedOn {
-		sessions += e.Sessions
+// printProgress prints which hosts have confirmed, and what is known of each host that has not.
+func printProgress(c *cli.Connection, end reader.End) {
+	if by := requestview.ConfirmedBy(end); by != "" {
+		c.Term.Info("confirmed by %s; %s", by, closedText(end.EndedOn))
 	}
-	c.Term.Info("ended on %d of %s, %s, %.1f s%s", end.Confirmed, cli.Count(end.Hosts, "host"),
-		cli.Count(sessions, "session"), took.Seconds(), p.note)
-	if p.isDisputed {
-		c.Term.Warn("the broker reports that no session is left, but shows no signed report from %s; tell an operator",
-			requestview.UnconfirmedNames(*end))
-		return
+	if note := requestview.HostsNote(end); note != "" {
+		c.Term.Info("%s", note)
 	}
 	for _, host := range end.Unconfirmed[:min(len(end.Unconfirmed), api.MaxListedHosts)] {
-		c.Term.Info("%s has not reported the end yet: %s", host.Host, whyUnconfirmed(host, c.Clock()))
+		c.Term.Info("%s has not confirmed: %s", host.Host, whyUnconfirmed(host, c.Clock()))
 	}
 	if more := len(end.Unconfirmed) - api.MaxListedHosts; more > 0 {
-		c.Term.Info("no report yet from %s", cli.Count(more, "more host"))
+		c.Term.Info("no confirmation yet from %s", cli.Count(more, "more host"))
 	}
 	switch end.State {
 	case api.EndExpired:
-		c.Term.Info("the grant's window is over, so its sessions have ended there too")
+		c.Term.Info("the grant's window is over, so its sessions have ended on those hosts too")
 	case api.EndUnconfirmed:
-		c.Term.Info("a disconnected host stops accepting new sessions after the role's offline limit, and ends running " +
-			"sessions when it reconnects or the grant expires")
+		c.Term.Info("a disconnected host ends the sessions when it reconnects or the grant expires, and accepts new ones " +
+			"until the role's offline limit")
 	}
+}
+
+func closedText(ends []broker.EndedOn) string {
+	sessions := 0
+	for _, e := range ends {
+		sessions += e.Sessions
+	}
+	if sessions == 0 {
+		return "no sessions were open there"
+	}
+	return cli.Count(sessions, "open session") + " ended"
 }
 
 func whyUnconfirmed(host api.UnconfirmedHost, now statement.Time) string {
@@ -160,12 +173,5 @@ func whyUnconfirmed(host api.UnconfirmedHost, now statement.Time) string {
 	case fsm.HostRemoved:
 		return "it was removed, so it can no longer report"
 	}
-	return "it is no longer enrolled"
-}
-
-// warnOfUnconfirmed warns of the grants that concern the user and whose end some host has not confirmed.
-func warnOfUnconfirmed(ctx context.Context, c *cli.Connection) {
-	for _, warning := range requestview.UnconfirmedWarnings(ctx, c) {
-		c.Term.Warn("%s", warning)
-	}
+	return "it is not enrolled now, so no report from it can be verified"
 }

@@ -3,6 +3,8 @@ package requests
 import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/audit/reader"
+	"pim-ssh/broker/audit/verdict"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -32,14 +34,15 @@ type requestJSON struct {
 	Factor  secondFactorJSON            `json:"factor,omitzero"`      // what its signature shows beside the key
 	Brokers *requestview.UnverifiedJSON `json:"brokers_say,omitzero"` // with show: what only they know, and nobody else can check
 
-	Earlier *client.Earlier `json:"earlier,omitzero"` // with show, for those who may decide it
+	Earlier *reader.Earlier `json:"earlier,omitzero"` // with show, for those who may decide it
 
 	Asker *requestview.RequesterJSON `json:"asker,omitzero"` // where the policy has issuers
 	// the names in decisions whose tokens cannot be verified here; those are not among Decisions
 	Unverified []statement.Person `json:"unverified_decisions,omitempty"`
 
-	Activity []hosts.Activity `json:"activity,omitempty"` // with show
-	EndedWhy string           `json:"ended_why,omitzero"` // with show: why its grant was revoked, as brokers say
+	Activity        []hosts.Activity `json:"activity,omitempty"`        // with show
+	ActivityVerdict verdict.Verdict  `json:"activity_verdict,omitzero"` // with show, once it is a grant
+	EndedWhy        string           `json:"ended_why,omitzero"`        // with show: why its grant was revoked, as brokers say
 
 	Revocation *revocationJSON `json:"revocation,omitzero"` // with show: of a grant that ended early
 }
@@ -68,6 +71,8 @@ type grantJSON struct {
 	EndedBy  statement.Person     `json:"ended_by"` // "" when nobody did, or it is not known
 	EndedOn  []broker.EndedOn     `json:"ended_on,omitempty"`
 	Activity []hosts.Activity     `json:"activity,omitempty"` // with show
+
+	ActivityVerdict verdict.Verdict `json:"activity_verdict,omitzero"` // with show
 
 	SignIn     *policy.SignIn   `json:"sign_in,omitzero"`      // of the holder
 	CutShortBy statement.Person `json:"cut_short_by,omitzero"` // whose sign-in ends the window early
@@ -102,12 +107,12 @@ func newRequestJSON(r client.Request, now statement.Time) requestJSON {
 	return out
 }
 
-// newGrantJSON is the grant as its signed bytes say, and how it ended as brokers say.
+// newGrantJSON is the grant as its signed bytes say, and who ended it as brokers say.
 func newGrantJSON(r client.Request, now statement.Time) grantJSON {
 	g := r.Grant
 	out := grantJSON{
 		ID: g.ID, Request: r.ID(), Person: g.Person, Role: g.Role, Hosts: g.Hosts, Accounts: g.Logins(),
-		From: g.From, Until: g.Until, Phase: g.Phase(now), EndedBy: r.GrantView.EndedBy, EndedOn: r.GrantView.EndedOn,
+		From: g.From, Until: g.Until, Phase: g.Phase(now), EndedBy: r.GrantView.EndedBy,
 		Labels: g.Labels, SignIn: g.SignIn,
 	}
 	if s := r.CutShortBy(); s != nil {

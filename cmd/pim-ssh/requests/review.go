@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/audit/reader"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/idtoken"
@@ -87,11 +88,8 @@ func reviewGrant(ctx context.Context, c *cli.Connection, id, why, key string) er
 // ReviewCard shows a grant with what was done under it. Where it cannot, it warns, and the card has only a title.
 func ReviewCard(ctx context.Context, c *cli.Connection, stem broker.Stem) (term.Card, error) {
 	if r, err := c.Find(ctx, string(stem.Grant())); err == nil {
-		granted := r.Hosts
-		if r.Grant != nil {
-			granted = c.HostsUnder(ctx, *r.Grant)
-		}
-		return requestview.Card(ctx, c, r).With(hosts.ActivityFields(c, hosts.ActivityOf(ctx, c, r.GrantID(), granted, r.Grant))), nil
+		activity := hosts.ReadActivity(ctx, c, reader.NewReports(c.Client).Of(r))
+		return requestview.Card(ctx, c, r).With(hosts.ActivityFields(c, activity)), nil
 	} else if broker.KindOf(err) == broker.Missing {
 		c.Term.Warn("the signed request for %s is now only in the audit log: pim-ssh audit show %s",
 			stem.Grant(), stem.Grant())
@@ -127,9 +125,10 @@ func showOpenReview(ctx context.Context, c *cli.Connection, id string, missing e
 	if err != nil || len(found) != 1 {
 		return missing
 	}
-	activity := hosts.ActivityOf(ctx, c, found[0], nil, nil)
+	activity := hosts.ReadActivity(ctx, c, reader.NewReports(c.Client).OfID(found[0]))
 	if c.JSON() {
-		return c.Term.JSON(map[string]any{"review": found[0], "activity": activity})
+		return c.Term.JSON(map[string]any{"review": found[0], "activity": hosts.ActivityIn(activity),
+			"activity_verdict": activity.Verdict})
 	}
 	c.Term.Card(term.Card{Title: string(found[0]) + " has ended and is waiting for review",
 		Fields: hosts.ActivityFields(c, activity)})

@@ -2,13 +2,13 @@ package requests
 
 import (
 	"context"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/audit/reader"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -49,47 +49,17 @@ func ShowCommand(env *cli.Env) *cobra.Command {
 	}
 }
 
-// printInFull prints a request with all that belongs to it. JSON is that of the grant when the id was a grant's.
-func printInFull(ctx context.Context, c *cli.Connection, r client.Request, id string) error {
-	now := c.Clock()
-	r, activity := withActivity(ctx, c, r)
-	why := whyRevoked(ctx, c, r)
-	before, unknown := earlierOf(ctx, c, r)
-	switch {
-	case !c.JSON():
-		c.Term.Card(fullCard(ctx, c, r, why, activity).With(earlier.Fields(before, unknown)))
-		return nil
-	case r.Grant != nil && strings.HasPrefix(id, "g-"):
-		out := newGrantJSON(r, now)
-		out.Activity, out.EndedWhy = activity, why
-		out.Revocation = newRevocationJSON(requestview.ConfirmationOf(ctx, c, r))
-		return c.Term.JSON(out)
-	}
-	out, unverified := newRequestJSON(r, now), requestview.NewUnverifiedJSON(c, r)
-	out.Brokers, out.Activity, out.EndedWhy = &unverified, activity, why
-	out.Revocation = newRevocationJSON(requestview.ConfirmationOf(ctx, c, r))
-	if unknown == nil {
-		out.Earlier = &before
-	}
-	return c.Term.JSON(out)
+// details is a request with what brokers and hosts report about its grant.
+type details struct {
+	client.Request
+	reports      *reader.GrantReports
+	activity     reader.Activity
+	confirmation requestview.Confirmation
+	whyRevoked   string
 }
 
-// FullCard is the card of show: with what was done under the grant, and how it ended.
-func FullCard(ctx context.Context, c *cli.Connection, r client.Request) term.Card {
-	r, activity := withActivity(ctx, c, r)
-	return fullCard(ctx, c, r, whyRevoked(ctx, c, r), activity)
-}
-
-func fullCard(ctx context.Context, c *cli.Connection, r client.Request, why string, activity []hosts.Activity) term.Card {
-	card := requestview.ConfirmationOf(ctx, c, r).AddTo(requestview.Card(ctx, c, r))
-	if ended := slices.IndexFunc(card.Fields, func(f term.Field) bool { return f.Label == "ended" }); ended >= 0 {
-		card.Fields = slices.Insert(card.Fields, ended+1, term.Field{Lines: cli.NonEmpty(why), Quoted: true})
-	}
-	return card.With(hosts.ActivityFields(c, activity))
-}
-
-// withActivity adds a grant's end and what hosts reported. It warns where brokers contradict the signed statements.
-func withActivity(ctx context.Context, c *cli.Connection, r client.Request) (client.Request, []hosts.Activity) {
+// readDetails warns where brokers contradict the signed statements, or reports are missing.
+func readDetails(ctx context.Context, c *cli.Connection, r client.Request) details {
 	state := r.State(c.Clock())
 	if r.AwaitsBroker {
 		state = api.Approved
@@ -98,12 +68,54 @@ func withActivity(ctx context.Context, c *cli.Connection, r client.Request) (cli
 		c.Term.Warn("the broker reports %s as %s, but the signed messages show that it is %s", cli.ShortID(r.ID()),
 			r.View.State, state)
 	}
-	var activity []hosts.Activity
-	if r.Grant != nil {
-		r = withEnd(ctx, c, r)
-		activity = hosts.ActivityOf(ctx, c, r.GrantID(), c.HostsUnder(ctx, *r.Grant), r.Grant)
+	if r.Grant == nil {
+		return details{Request: r}
 	}
-	return r, activity
+	r = withEnd(ctx, c, r)
+	reports := reader.NewReports(c.Client).Of(r)
+	return details{r, reports, hosts.ReadActivity(ctx, c, reports), requestview.ConfirmationOf(ctx, c, r, reports), whyRevoked(ctx, c, r)}
+}
+
+// printInFull prints a request with all that belongs to it. JSON is that of the grant when the id was a grant's.
+func printInFull(ctx context.Context, c *cli.Connection, r client.Request, id string) error {
+	now, d := c.Clock(), readDetails(ctx, c, r)
+	before, unknown := earlierOf(ctx, c, r)
+	switch {
+	case !c.JSON():
+		c.Term.Card(d.card(ctx, c).With(earlier.Fields(before, unknown)))
+		return nil
+	case r.Grant != nil && strings.HasPrefix(id, "g-"):
+		out := newGrantJSON(d.Request, now)
+		out.Activity, out.ActivityVerdict = hosts.ActivityIn(d.activity), d.activity.Verdict
+		out.EndedOn, out.EndedWhy, out.Revocation = endedOn(ctx, c, d.reports), d.whyRevoked, newRevocationJSON(d.confirmation)
+		return c.Term.JSON(out)
+	}
+	out, unverified := newRequestJSON(r, now), requestview.NewUnverifiedJSON(c, r)
+	out.Activity, out.ActivityVerdict = hosts.ActivityIn(d.activity), d.activity.Verdict
+	out.Brokers, out.EndedWhy, out.Revocation = &unverified, d.whyRevoked, newRevocationJSON(d.confirmation)
+	if unknown == nil {
+		out.Earlier = &before
+	}
+	return c.Term.JSON(out)
+}
+
+// FullCard is the card of show: with what was done under the grant, and how it ended.
+func FullCard(ctx context.Context, c *cli.Connection, r client.Request) term.Card {
+	return readDetails(ctx, c, r).card(ctx, c)
+}
+
+func (d details) card(ctx context.Context, c *cli.Connection) term.Card {
+	card := requestview.CardWithReason(ctx, c, d.Request, d.whyRevoked)
+	return d.confirmation.AddTo(card).With(hosts.ActivityFields(c, d.activity))
+}
+
+// endedOn returns the hosts that have signed a report that a grant is over there.
+func endedOn(ctx context.Context, c *cli.Connection, reports *reader.GrantReports) []broker.EndedOn {
+	ends, err := reports.ReadEndedOn(ctx)
+	if err != nil {
+		c.Term.Warn("ended_on may lack some hosts: %s", cli.Cause(err))
+	}
+	return ends
 }
 
 // whyRevoked returns why a grant was revoked, as brokers say; "" if it was not, or if they are too old to tell.
@@ -122,8 +134,8 @@ func whyRevoked(ctx context.Context, c *cli.Connection, r client.Request) string
 	return revocation.Why
 }
 
-// withEnd adds who ended a grant, and which hosts reported that it has ended there. Only brokers know that: an end
-// travels without its statement. It adds nothing where the grant goes on, or no broker answers.
+// withEnd adds who ended a grant. Only brokers know that: an end travels without its statement. It adds nothing
+// if the grant continues, or no broker answers.
 func withEnd(ctx context.Context, c *cli.Connection, r client.Request) client.Request {
 	if r.Grant.Ended == nil && r.Grant.Phase(c.Clock()) != broker.PhaseLapsed {
 		return r

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/audit/reader"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -61,7 +62,7 @@ func listStatus(ctx context.Context, c *cli.Connection, all bool) error {
 	}
 	enrolled, unknownHosts := c.Hosts(ctx)
 	now := c.Clock()
-	var own []client.Request
+	var own, shown []client.Request
 	views = slices.DeleteFunc(views, func(view api.RequestView) bool { return !c.MayOwn(view.Person) })
 	verified := VerifiedRequests(ctx, c, views)
 	for _, r := range verified {
@@ -69,8 +70,8 @@ func listStatus(ctx context.Context, c *cli.Connection, all bool) error {
 			continue
 		}
 		CollectIfReady(ctx, c, r)
-		if all || requestview.IsOpen(r, now) {
-			own = append(own, r)
+		if own = append(own, r); all || requestview.IsOpen(r, now) {
+			shown = append(shown, r)
 		}
 		if unknownHosts == nil && r.Grant != nil && requestview.IsOpen(r, now) {
 			ssh.WarnOfVoidHosts(c, *r.Grant, enrolled)
@@ -79,29 +80,38 @@ func listStatus(ctx context.Context, c *cli.Connection, all bool) error {
 	if err := errors.Join(c.Grants.RemoveEnded(ctx), c.Grants.LinkLogins()); err != nil {
 		c.Term.Warn("cannot update the key files ACCOUNT@HOST: %s", err)
 	}
-	defer warnOfUnconfirmed(ctx, c)
+	reports := reader.NewReports(c.Client)
+	ends, unlisted := unconfirmedEnds(ctx, c, reports, own)
+	defer func() {
+		for _, warning := range requestview.UnconfirmedWarnings(c, ends, unlisted) {
+			c.Term.Warn("%s", warning)
+		}
+	}()
 	entered := hosts.EntriesOrWarn(ctx, c)
 	if c.JSON() {
-		return printStatusJSON(ctx, c, own, entered)
+		if err := printStatusJSON(ctx, c, reports, shown, entered); err != nil {
+			return err
+		}
+		return printUnconfirmedJSON(ctx, c, reports, ends, shown)
 	}
 	defer hosts.WarnOfEntries(c, entered)
-	if len(own) == 0 {
+	if len(shown) == 0 {
 		if len(verified) == len(views) {
 			c.Term.Info("you have no open requests or grants; to request access: pim-ssh request ROLE@HOST --for 1h --why …")
 		}
 		return nil
 	}
-	rows := make([][]term.Cell, len(own))
-	for i, r := range own {
+	rows := make([][]term.Cell, len(shown))
+	for i, r := range shown {
 		rows[i] = statusRow(c, r)
 	}
 	c.Term.PrintTable(term.Table{Header: []string{"ID", "ROLE", "HOSTS", "STATE", "UNTIL", "WHY"}, Rows: rows})
-	for _, r := range own {
+	for _, r := range shown {
 		if r.Grant != nil {
 			ssh.SuggestLogins(ctx, c, *r.Grant)
 		}
 	}
-	printStartsAndEnds(c, own)
+	printStartsAndEnds(c, shown)
 	return nil
 }
 
@@ -149,7 +159,8 @@ func untilCell(c *cli.Connection, r client.Request) term.Cell {
 	return c.UntilCell(r.Grant.Until, r.Grant.Until.String())
 }
 
-func printStatusJSON(ctx context.Context, c *cli.Connection, own []client.Request, entered []hosts.Entry) error {
+func printStatusJSON(ctx context.Context, c *cli.Connection, reports *reader.Reports, own []client.Request,
+	entered []hosts.Entry) error {
 	now := c.Clock()
 	for _, r := range own {
 		if err := c.Term.JSON(newRequestJSON(r, now)); err != nil {
@@ -158,8 +169,10 @@ func printStatusJSON(ctx context.Context, c *cli.Connection, own []client.Reques
 		if r.Grant == nil {
 			continue
 		}
-		grant := newGrantJSON(withEnd(ctx, c, r), now)
-		grant.Revocation = newRevocationJSON(requestview.ConfirmationOf(ctx, c, r))
+		r = withEnd(ctx, c, r)
+		grant, reported := newGrantJSON(r, now), reports.Of(r)
+		grant.Revocation = newRevocationJSON(requestview.ConfirmationOf(ctx, c, r, reported))
+		grant.EndedOn = endedOn(ctx, c, reported)
 		if err := c.Term.JSON(grant); err != nil {
 			return err
 		}

@@ -17,7 +17,12 @@ import (
 
 // Card shows a request in full: what was verified, and then, marked as such, what only the brokers report.
 func Card(ctx context.Context, c *cli.Connection, r client.Request) term.Card {
-	card := SignedCard(ctx, c, r)
+	return CardWithReason(ctx, c, r, "")
+}
+
+// CardWithReason is Card with the reason for which the grant was revoked.
+func CardWithReason(ctx context.Context, c *cli.Connection, r client.Request, whyRevoked string) term.Card {
+	card := signedCard(ctx, c, r, whyRevoked)
 	if lines := NewUnverifiedJSON(c, r).lines(); len(lines) > 0 {
 		card.Fields = append(card.Fields, term.Field{Label: "brokers", Unverified: true,
 			Lines: append([]string{"report the following (unverified):"}, lines...)})
@@ -27,6 +32,10 @@ func Card(ctx context.Context, c *cli.Connection, r client.Request) term.Card {
 
 // SignedCard shows what was verified of a request: who asks, what that gives, where, for how long, and why.
 func SignedCard(ctx context.Context, c *cli.Connection, r client.Request) term.Card {
+	return signedCard(ctx, c, r, "")
+}
+
+func signedCard(ctx context.Context, c *cli.Connection, r client.Request, whyRevoked string) term.Card {
 	role, now := r.Under.Roles[r.Role], c.Clock()
 	fields := []term.Field{
 		{Label: "state", Lines: []string{stateLine(c, r)}, Tone: StateTone(r, now)},
@@ -56,7 +65,7 @@ func SignedCard(ctx context.Context, c *cli.Connection, r client.Request) term.C
 	for _, more := range FallbackText(c, r) {
 		fields = append(fields, term.Field{Label: "", Lines: []string{"from " + more}})
 	}
-	return term.Card{Title: "request " + string(r.ID()), Fields: append(fields, outcomeFields(c, r)...)}
+	return term.Card{Title: "request " + string(r.ID()), Fields: append(fields, outcomeFields(c, r, whyRevoked)...)}
 }
 
 // StateText is the state of a request, and that of its grant when it cannot be used now.
@@ -157,13 +166,14 @@ func decisionFields(c *cli.Connection, d client.Decision, pending bool) []term.F
 }
 
 // outcomeFields describes the grant with its window, or why the request can become none.
-func outcomeFields(c *cli.Connection, r client.Request) []term.Field {
+func outcomeFields(c *cli.Connection, r client.Request, whyRevoked string) []term.Field {
 	switch now := c.Clock(); {
 	case r.Grant != nil:
 		return []term.Field{
 			{Label: "grant", Minor: true, Lines: []string{fmt.Sprintf("%s, %s", r.Grant.ID, r.Grant.Phase(now))}},
 			{Label: "window", Lines: append([]string{windowText(c, *r.Grant)}, cutShortText(c, r)...)},
 			{Label: "ended", Lines: EndedText(c, r)},
+			{Lines: cli.NonEmpty(whyRevoked), Quoted: true},
 			{Label: "alert", Lines: alarmText(r), Tone: term.Waiting},
 			{Label: "to extend", Lines: extendText(c, r)},
 		}

@@ -5,88 +5,22 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/audit/reader"
+	"pim-ssh/broker/audit/verdict"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
-// Brokers work out which hosts have confirmed the early end of a grant. This file fetches that and puts it into words,
-// for every command and page.
-
-// ReadEarlyEnd returns how far the end of a grant has come, and nil if brokers know of no early end.
-func ReadEarlyEnd(ctx context.Context, c *cli.Connection, id broker.GrantID) (*api.EarlyEnd, error) {
-	brokers, err := c.API(ctx)
-	if err != nil {
-		return nil, err
-	}
-	end, err := brokers.EarlyEnd(ctx, id)
-	if broker.KindOf(err) == broker.Missing {
-		return earlyEndFromOldBroker(ctx, c, brokers, id)
-	}
-	return end, err
-}
-
-// errOldBroker is why a grant by label has no state on a broker that does not list the hosts that pools have dropped.
-var errOldBroker = errors.New("the broker is too old to list the hosts that were dropped from a pool; ask an operator " +
-	"to upgrade it")
-
-// earlyEndFromOldBroker makes do with what brokers up to 0.3.0 tell: the hosts that reported, and those enrolled now.
-func earlyEndFromOldBroker(ctx context.Context, c *cli.Connection, brokers *api.Client,
-	id broker.GrantID) (*api.EarlyEnd, error) {
-	r, err := c.Grant(ctx, string(id))
-	if err != nil || r.Grant.Ended == nil {
-		return nil, err
-	}
-	g := r.Grant
-	shown, err := brokers.Hosts(ctx)
-	if err != nil {
-		return nil, err
-	}
-	names, enrolled := slices.Clone(g.Hosts), map[statement.HostName]api.UnconfirmedHost{}
-	for _, h := range shown.Hosts {
-		enrolled[h.Name] = api.UnconfirmedHost{Host: h.Name, Listing: string(fsm.HostEnrolled), LastSeen: h.LastSeen}
-		if len(g.Hosts) == 0 && hostverify.Names(*g, h.Name, h.Labels) {
-			names = append(names, h.Name)
-		}
-	}
-	end := api.EarlyEnd{Grant: g.ID, Person: g.Person, Role: g.Role, Phase: g.Phase(c.Clock()), State: api.EndUnconfirmed,
-		Until: g.Until, Hosts: len(names), EndedOn: r.GrantView.EndedOn}
-	reported := map[statement.HostName]bool{}
-	for _, e := range end.EndedOn {
-		reported[e.Host] = true
-	}
-	for _, name := range names {
-		switch host, listed := enrolled[name]; {
-		case reported[name]:
-			end.Confirmed++
-		case listed:
-			end.Unconfirmed = append(end.Unconfirmed, host)
-		default:
-			end.Unconfirmed = append(end.Unconfirmed, api.UnconfirmedHost{Host: name})
-		}
-	}
-	switch {
-	case len(end.Unconfirmed) == 0 && len(g.Hosts) == 0 && len(c.Policy().Pools) > 0:
-		return nil, errOldBroker
-	case len(end.Unconfirmed) == 0:
-		end.State = api.EndConfirmed
-	case c.Clock() >= end.Until:
-		end.State = api.EndExpired
-	}
-	return &end, nil
-}
-
-// IsSettled reports whether no session of a grant can be left: every host has confirmed its end, or its window is over.
-func IsSettled(end api.EarlyEnd) bool {
-	return end.State == api.EndConfirmed || end.State == api.EndExpired
-}
+// Package reader works out which hosts have confirmed the early end of a grant. This file puts that into words, for
+// every command and page.
 
 // UnconfirmedText is "revoked, not yet confirmed by db1; sessions there may run until 01:59".
 func UnconfirmedText(c *cli.Connection, end api.EarlyEnd) string {
@@ -94,12 +28,12 @@ func UnconfirmedText(c *cli.Connection, end api.EarlyEnd) string {
 	if end.Phase == broker.PhaseLapsed {
 		how = "shortened by the policy"
 	}
-	return fmt.Sprintf("%s, not yet confirmed by %s; sessions there may run until %s", how, UnconfirmedNames(end),
+	return fmt.Sprintf("%s, not yet confirmed by %s; sessions there may run until %s", how, unconfirmedNames(end),
 		c.Instant(end.Until))
 }
 
-// UnconfirmedNames is "db1, db2", or "db1, db2, db3, db4, db5 and 7 more".
-func UnconfirmedNames(end api.EarlyEnd) string {
+// unconfirmedNames is "db1, db2", or "db1, db2, db3, db4, db5 and 7 more".
+func unconfirmedNames(end api.EarlyEnd) string {
 	const shown = 5
 	var names []string
 	for _, host := range end.Unconfirmed[:min(shown, len(end.Unconfirmed))] {
@@ -110,28 +44,78 @@ func UnconfirmedNames(end api.EarlyEnd) string {
 		names = append(names, name)
 	}
 	if more := end.Hosts - end.Confirmed - len(names); more > 0 {
-		return fmt.Sprintf("%s and %d more", strings.Join(names, ", "), more)
+		return fmt.Sprintf("%s and %d more", summary.Join(names, ", "), more)
 	}
-	return strings.Join(names, ", ")
+	return summary.Join(names, ", ")
+}
+
+// ConfirmedBy is "every host (db1, db2)" or "1 of 2 hosts (db1)", and "" if no host has confirmed.
+func ConfirmedBy(end reader.End) string {
+	var names []statement.HostName
+	for _, e := range end.EndedOn {
+		names = append(names, e.Host)
+	}
+	switch {
+	case len(names) == 0:
+		return ""
+	case len(end.Unconfirmed) > 0:
+		return fmt.Sprintf("%d of %d hosts (%s)", end.Confirmed, end.Hosts, summary.Some(names, ", "))
+	case end.Verdict.State != verdict.Verified:
+		return fmt.Sprintf("every known host (%s)", summary.Some(names, ", "))
+	}
+	return fmt.Sprintf("every host (%s)", summary.Some(names, ", "))
+}
+
+// HostsNote says that there may be other hosts than those that have confirmed, and is "" if there cannot be.
+func HostsNote(end reader.End) string {
+	isByLabel := slices.ContainsFunc(end.Verdict.Reasons, func(r verdict.Reason) bool { return r.Code == hostverify.HostsUnknown })
+	switch {
+	case end.State != api.EndConfirmed || end.Verdict.State == verdict.Verified:
+		return ""
+	case !isByLabel:
+		return end.Verdict.Reasons[0].Text
+	case end.Hosts == 0:
+		return "no enrolled host has the grant's labels (unverified)"
+	}
+	return "the grant selects hosts by label, so the list of hosts is unverified"
+}
+
+// DisputedText warns of a broker that claims more than the hosts have signed, and is "" if it does not.
+func DisputedText(end reader.End) string {
+	if len(end.Disputed) == 0 || end.IsSettled() {
+		return ""
+	}
+	return fmt.Sprintf("the broker is not waiting for %[1]s, but shows no signed report from %[1]s; if this lasts, tell an operator",
+		summary.Some(end.Disputed, ", "))
 }
 
 // Confirmation is what the page or card of one grant says about its early end. The zero value says nothing.
 type Confirmation struct {
-	End     *api.EarlyEnd // nil if the grant has not ended early, or brokers could not tell
-	Warning string        // set while sessions may still run, and if brokers could not tell
+	End     *reader.End // nil if the grant has not ended early, or brokers could not tell
+	Warning string      // set while sessions may still run, and if brokers could not tell
 }
 
-// ConfirmationOf asks the brokers about a grant that is over.
-func ConfirmationOf(ctx context.Context, c *cli.Connection, r client.Request) Confirmation {
+// NewConfirmation returns what to say about an end that was read.
+func NewConfirmation(c *cli.Connection, end *reader.End) Confirmation {
+	if end.IsSettled() {
+		return Confirmation{End: end}
+	}
+	return Confirmation{end, UnconfirmedText(c, end.EarlyEnd)}
+}
+
+// ConfirmationOf reads the hosts' reports about the grant of a request, if it is over.
+func ConfirmationOf(ctx context.Context, c *cli.Connection, r client.Request, reports *reader.GrantReports) Confirmation {
 	if r.Grant == nil || IsOpen(r, c.Clock()) {
 		return Confirmation{}
 	}
-	end, err := ReadEarlyEnd(ctx, c, r.GrantID())
+	endedAt := r.Grant.Until
+	if r.Grant.Ended != nil {
+		endedAt = r.Grant.Ended.At
+	}
+	end, err := reports.ReadEnd(ctx, endedAt)
 	switch {
-	case err == nil && end != nil && !IsSettled(*end):
-		return Confirmation{end, UnconfirmedText(c, *end)}
-	case err == nil && end != nil:
-		return Confirmation{End: end}
+	case end != nil:
+		return NewConfirmation(c, end)
 	case r.Grant.Ended == nil || c.Clock() >= r.Grant.Until:
 		return Confirmation{}
 	case err == nil:
@@ -141,53 +125,48 @@ func ConfirmationOf(ctx context.Context, c *cli.Connection, r client.Request) Co
 		c.Instant(r.Grant.Until), cli.Cause(err))}
 }
 
-// ErrNoEarlyEnd is for a grant that has ended early, if ReadEarlyEnd returns nothing about it.
+// ErrNoEarlyEnd is for a grant that has ended early, if the reader returns nothing about it.
 var ErrNoEarlyEnd = errors.New("the broker does not report that the grant has ended")
 
-// AddTo puts the warning under the state of a request's card, or else says how the end was settled.
+// AddTo puts the warning under the state of a request's card, and says which hosts have confirmed.
 func (n Confirmation) AddTo(card term.Card) term.Card {
-	field := term.Field{Label: "confirmed"}
-	switch {
-	case n.Warning != "":
-		field = term.Field{Label: "warning", Lines: []string{n.Warning}, Tone: term.Danger}
-	case n.End == nil:
-		return card
-	case n.End.State == api.EndExpired:
-		field.Lines = []string{"not by " + UnconfirmedNames(*n.End) + ", but the window is over"}
-	default:
-		field.Lines = []string{fmt.Sprintf("by %d of %s%s", n.End.Confirmed, cli.Count(n.End.Hosts, "host"), cli.Unverified)}
+	warning, confirmed := term.Field{Label: "warning", Lines: cli.NonEmpty(n.Warning), Tone: term.Danger}, term.Field{Label: "confirmed"}
+	if end := n.End; end != nil {
+		warning.Lines = append(warning.Lines, cli.NonEmpty(DisputedText(*end))...)
+		if by := ConfirmedBy(*end); by != "" {
+			confirmed.Lines = []string{"by " + by}
+		}
+		if end.State == api.EndExpired {
+			confirmed.Lines = append(confirmed.Lines, "not by "+unconfirmedNames(end.EarlyEnd)+", but the window is over")
+		}
+		confirmed.Lines = append(confirmed.Lines, cli.NonEmpty(HostsNote(*end))...)
 	}
-	card.Fields = slices.Insert(slices.Clone(card.Fields), 1, field)
+	card.Fields = slices.Insert(slices.Clone(card.Fields), 1, warning, confirmed)
 	return card
 }
 
-// UnconfirmedEnds returns the grants that concern the user and whose end some host has not confirmed, newest first. It
-// returns none from brokers up to 0.3.0, which cannot list them.
-func UnconfirmedEnds(ctx context.Context, c *cli.Connection) ([]api.EarlyEnd, error) {
-	brokers, err := c.API(ctx)
+// ListUnconfirmed returns the grants that concern the user and whose end the broker lists as unconfirmed, newest first.
+func ListUnconfirmed(ctx context.Context, c *cli.Connection) ([]api.EarlyEnd, error) {
+	ends, err := reader.NewReports(c.Client).ListUnconfirmed(ctx)
 	if err != nil {
-		return nil, err
-	}
-	ends, err := brokers.UnconfirmedEnds(ctx)
-	if err != nil && broker.KindOf(err) != broker.Missing {
 		return nil, fmt.Errorf("cannot list the revocations that hosts have not confirmed: %w", err)
 	}
 	return ends, nil
 }
 
-// UnconfirmedWarnings is UnconfirmedEnds as sentences, with the error if there is one. One host that is down can leave
-// hundreds of ends unconfirmed, so only the newest are described.
-func UnconfirmedWarnings(ctx context.Context, c *cli.Connection) (warnings []string) {
-	const shown = 20
-	ends, err := UnconfirmedEnds(ctx, c)
+// MaxWarnings is how many unconfirmed ends a list describes. One host that is down can leave hundreds.
+const MaxWarnings = 20
+
+// UnconfirmedWarnings describes the first of some unconfirmed ends. An error of ListUnconfirmed comes first.
+func UnconfirmedWarnings(c *cli.Connection, ends []api.EarlyEnd, err error) (warnings []string) {
 	if err != nil {
-		return []string{err.Error()}
+		warnings = []string{err.Error()}
 	}
-	for _, end := range ends[:min(shown, len(ends))] {
+	for _, end := range ends[:min(MaxWarnings, len(ends))] {
 		warnings = append(warnings, fmt.Sprintf("%s (%s for %s): %s", cli.ShortID(end.Grant), end.Role, end.Person,
 			UnconfirmedText(c, end)))
 	}
-	if more := len(ends) - shown; more > 0 {
+	if more := len(ends) - MaxWarnings; more > 0 {
 		warnings = append(warnings, fmt.Sprintf("and %s; pim-ssh web lists them all", cli.Count(more, "more unconfirmed revocation")))
 	}
 	return warnings

@@ -53,7 +53,7 @@ func readAccess(ctx context.Context, c *cli.Connection, _ url.Values) (content, 
 			p.Others = append(p.Others, accessRow(c, r))
 		}
 	}
-	ends, err := requestview.UnconfirmedEnds(ctx, c)
+	ends, err := requestview.ListUnconfirmed(ctx, c)
 	if err != nil {
 		c.Term.Warn("%s", err)
 	}

@@ -7,6 +7,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/audit/reader"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -69,7 +70,7 @@ func readRequest(ctx context.Context, c *cli.Connection, query url.Values) (cont
 		collectCertificate(ctx, c, r)
 		p.Logins = requests.Logins(ctx, c, r)
 	case r.State(c.Clock()) == api.Pending:
-		p.Earlier = term.Card{Title: "Previous use of this role", Fields: earlier.Fields(c.Earlier(ctx, r))}
+		p.Earlier = term.Card{Title: "Previous use of this role", Fields: earlier.Fields(reader.NewReports(c.Client).ReadEarlier(ctx, r))}
 		err := requests.CheckMayDecide(c, r)
 		if p.Decide = err == nil; err != nil {
 			p.Cannot = err.Error()

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/audit/reader"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
@@ -24,7 +25,7 @@ var reportLabels = map[statement.ReportWhat]string{statement.CommandRan: "sudo r
 	statement.ResidueFound: "changes left behind"}
 
 // Fields shows the results of client.Earlier in full; nothing if brokers do not show it to this person.
-func Fields(e client.Earlier, err error) []term.Field {
+func Fields(e reader.Earlier, err error) []term.Field {
 	if err != nil {
 		return failure(err)
 	}
@@ -36,7 +37,7 @@ func Fields(e client.Earlier, err error) []term.Field {
 }
 
 // Short shows the last of the grants in a line each; nothing if there is none.
-func Short(e client.Earlier, err error) []term.Field {
+func Short(e reader.Earlier, err error) []term.Field {
 	if err != nil || len(e.Grants) == 0 {
 		return failure(err)
 	}

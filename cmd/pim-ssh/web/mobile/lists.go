@@ -80,7 +80,8 @@ func showAccess(r *http.Request, c *cli.Connection) (layout.Page, error) {
 			access.Rows = append(access.Rows, rowOf(request, cli.Scope(g.Hosts, request.Labels), when))
 		}
 	}
-	return access.page("Current access", append(unverifiedNote(unverified, "grant"), requestview.UnconfirmedWarnings(r.Context(), c)...))
+	ends, unlisted := requestview.ListUnconfirmed(r.Context(), c)
+	return access.page("Current access", append(unverifiedNote(unverified, "grant"), requestview.UnconfirmedWarnings(c, ends, unlisted)...))
 }
 
 func rowOf(r client.Request, hosts, when string) row {

@@ -8,6 +8,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/audit/reader"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -58,13 +59,12 @@ func showRequest(r *http.Request, c *cli.Connection) (layout.Page, error) {
 		}
 	}
 	role, offer, card := c.Policy().Roles[request.Role], offerFor(c, request), requestview.Card(r.Context(), c, request)
+	reports := reader.NewReports(c.Client)
 	if offer.Deny {
-		card = card.With(earlier.Short(c.Earlier(r.Context(), request)))
+		card = card.With(earlier.Short(reports.ReadEarlier(r.Context(), request)))
 	}
-	confirmation := requestview.ConfirmationOf(r.Context(), c, request)
-	if confirmation.Warning == "" { // a warning stands above the card
-		card = confirmation.AddTo(card)
-	}
+	confirmation := requestview.ConfirmationOf(r.Context(), c, request, reports.Of(request))
+	card = requestview.Confirmation{End: confirmation.End}.AddTo(card) // the warning stands above the card
 	card, folded := fold(card)
 	body, err := layout.Render(views, "request", requestView{
 		ID: request.ID(), Late: r.URL.Query().Has("late"), Outcome: outcomeOf(c, request), Card: card,
