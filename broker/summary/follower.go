@@ -56,6 +56,8 @@ func (f *Follower) Row(e event.Event) (row Event, complete bool) {
 	}
 	complete = true
 	switch e := e.(type) {
+	case *event.RequestFiled:
+		t.scope.Asked = Body[statement.Request](e.Proof).Created
 	case *event.GrantOpened:
 		t.scope.Hosts, t.scope.Labels = e.Grant.Hosts, e.Grant.Labels
 	case *event.HostReported:

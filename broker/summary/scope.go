@@ -1,10 +1,13 @@
 package summary
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 
+	"pim-ssh/broker"
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -26,29 +29,38 @@ func Scope(hosts []statement.HostName, labels map[string]string) []string {
 
 // GrantScope is what a grant names, as far as the record has been read. The zero value names no host.
 type GrantScope struct {
-	Filed  uint64 // the index of its request
+	Filed  uint64         // the index of its request
+	Asked  statement.Time // when that was signed; zero if it is not known
 	Hosts  []statement.HostName
 	Labels map[string]string
 }
 
 // Enrolment is the latest enrolment under a host's name.
 type Enrolment struct {
-	Index  uint64
-	Labels map[string]string
-	Pool   statement.PoolName // see Under
+	Index    uint64
+	Admitted statement.Time // by its token; zero if it is not known
+	Labels   map[string]string
+	Pool     statement.PoolName // see Under
 }
 
-// HasReporter reports whether a report comes from one of the grant's hosts: any host can name any grant. A machine that
-// got its name after the request is another one, unless the grant is by label.
-func (g GrantScope) HasReporter(report *event.HostReported, host Enrolment) bool {
+// HasReporter reports whether a report belongs with the grant's events: any host can name any grant. It verifies nothing,
+// and only passes what the events say to hostverify.CheckHost. The role's hosts are not among that. Without the signed
+// times, a machine that enrolled after the request counts as admitted after it.
+func (g GrantScope) HasReporter(report *event.HostReported, latest Enrolment) bool {
+	grant := broker.Grant{Hosts: g.Hosts, Asked: g.Asked, Until: broker.Never,
+		Reach: policy.Selector{Names: []statement.HostName{report.Host}}}
 	if len(g.Hosts) == 0 {
-		return policy.Selector{Labels: g.Labels}.Selects(report.Host, host.Labels)
+		grant.Labels = g.Labels
 	}
-	return slices.Contains(g.Hosts, report.Host) && (host.Index <= g.Filed || report.Index < host.Index)
+	host := broker.Host{Name: report.Host, Labels: latest.Labels}
+	if g.Filed < latest.Index && latest.Index <= report.Index {
+		host.Admitted = cmp.Or(latest.Admitted, broker.Never)
+	}
+	return hostverify.CheckHost(grant, host) == nil
 }
 
 // EnrolmentOf returns what an event enrols.
 func EnrolmentOf(e *event.HostEnrolled) Enrolment {
 	token := TokenIn(e.Proof)
-	return Enrolment{e.Index, token.Labels, token.Pool}
+	return Enrolment{e.Index, token.AdmittedAt(), token.Labels, token.Pool}
 }
