@@ -190,6 +190,9 @@ func (r *Reporter) Recovered(isClosed func(broker.Stem) bool) {
 // PrivilegesChanged asks for a scan soon, because the agent itself changed what is privileged.
 func (r *Reporter) PrivilegesChanged() { r.residue.requestScan() }
 
+// HasWaiting reports whether any saved report is waiting for a broker.
+func (r *Reporter) HasWaiting() bool { return r.waiting() > 0 }
+
 // Stats are the figures of a Reporter, for metrics.
 type Stats struct {
 	Waiting            int     // slots of the reports that no broker has taken yet

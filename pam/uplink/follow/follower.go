@@ -22,7 +22,6 @@ import (
 	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/clock"
 	"pim-ssh/pam/doctor/finding"
-	"pim-ssh/pam/report"
 	"pim-ssh/pam/storage"
 	"pim-ssh/pam/uplink/link"
 )
@@ -34,8 +33,8 @@ type Reports interface {
 	Flush()
 	// Send submits reports to a broker until ctx ends.
 	Send(ctx context.Context, submit func(context.Context, statement.Proof) error)
-	// Stats says how many reports are waiting for a broker.
-	Stats() report.Stats
+	// HasWaiting reports whether any saved report is waiting for a broker.
+	HasWaiting() bool
 }
 
 // Config is what a follower needs of the host.

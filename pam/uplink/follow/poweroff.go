@@ -42,7 +42,7 @@ func (f *Follower) ReportPowerOff(ctx context.Context, isPoweringOff func(contex
 const sentPoll = 10 * time.Millisecond
 
 func (f *Follower) awaitSent(ctx context.Context) error {
-	for f.config.Reports.Flush(); f.config.Reports.Stats().Waiting > 0; {
+	for f.config.Reports.Flush(); f.config.Reports.HasWaiting(); {
 		select {
 		case <-ctx.Done():
 			return errors.New("the brokers did not accept all reports in time")

@@ -43,7 +43,7 @@ func (f *Follower) keepTally(ctx context.Context) {
 	var t tallier
 	for ctx.Err() == nil {
 		last := f.lastSent.Load() // first, so that the report has had its answer if the queue is empty
-		if t.observe(f.clock.Now(), f.clock.Boot(), last, f.config.Reports.Stats().Waiting > 0) {
+		if t.observe(f.clock.Now(), f.clock.Boot(), last, f.config.Reports.HasWaiting()) {
 			if err := f.signTally(t.tally); err != nil {
 				f.log.Error("cannot sign the tally of reports; audits of this host will be incomplete", "error", err)
 			}
