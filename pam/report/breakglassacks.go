@@ -2,7 +2,6 @@ package report
 
 import (
 	"errors"
-	"strconv"
 	"strings"
 
 	"pim-ssh/broker/statement"
@@ -87,8 +86,7 @@ func (all trackedReports) awaitsEnd(start statement.Report) bool {
 func (all trackedReports) lastAcknowledged() (last uint64) {
 	for _, r := range all {
 		if r.what == statement.HostEntered && r.delivery == acknowledged {
-			number, _ := strconv.ParseUint(strings.TrimPrefix(r.session, "e-"), 10, 63)
-			last = max(last, number)
+			last = max(last, counter([]byte(strings.TrimPrefix(r.session, "e-"))))
 		}
 	}
 	return last

@@ -122,7 +122,10 @@ func (f EntryFiles) saveSpare() error {
 
 // counter reads the file last; 0 if it is damaged.
 func counter(text []byte) uint64 {
-	n, _ := strconv.ParseUint(strings.TrimSpace(string(text)), 10, 63)
+	n, err := strconv.ParseUint(strings.TrimSpace(string(text)), 10, 63)
+	if err != nil { // n is the largest number if the text is larger still
+		return 0
+	}
 	return n
 }
 

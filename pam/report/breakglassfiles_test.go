@@ -109,3 +109,9 @@ func TestReadEntryRefusesDamagedFiles(t *testing.T) {
 		}
 	}
 }
+
+func TestACounterThatOverflowsIsDamaged(t *testing.T) {
+	if n := counter([]byte("99999999999999999999\n")); n != 0 {
+		t.Errorf("read %d", n)
+	}
+}
