@@ -12,9 +12,12 @@ var copiesTheLog = []string{"cmd/pim-ssh/cluster/backup.go", "cmd/pim-ssh/cluste
 	"cmd/pim-ssh/cluster/backupstate.go", "cmd/pim-ssh/cluster/restore.go", "cmd/pim-ssh/cluster/restoreverify.go"}
 
 // A command that read a broker's tiles, bundles, checkpoints, index or recordings by itself would believe that broker.
+// So would one that read the reports about a grant, or who has confirmed its end. broker/client verifies an approver's
+// view of earlier grants itself, because that is part of its released API.
 func TestCommandsReadTheAuditLogOnlyThroughTheReader(t *testing.T) {
 	packages := []string{"pim-ssh/broker/audit/tiles", "pim-ssh/broker/audit/verifylog", "golang.org/x/mod/sumdb/..."}
 	methods := []string{"Record", "RecordOnce", "EventsFor", "Carryover", "Pieces", "Source"} // of api.Client and reader.Log
+	aboutAGrant := []string{"Activity", "Earlier", "EarlyEnd", "UnconfirmedEnds"}             // of api.Client and client.Client
 	functions := []string{"Open", "Extends", "ProvenHashes", "TilePath", "PathCheckpoint", "Source"}
 	all, fset := sources(t)
 	for _, s := range all {
@@ -32,42 +35,19 @@ func TestCommandsReadTheAuditLogOnlyThroughTheReader(t *testing.T) {
 			switch n := n.(type) {
 			case *ast.CallExpr:
 				called, is := n.Fun.(*ast.SelectorExpr)
-				isRaw = is && slices.Contains(methods, called.Sel.Name)
+				isRaw = is && (slices.Contains(methods, called.Sel.Name) ||
+					slices.Contains(aboutAGrant, called.Sel.Name) && s.path != "broker/client/earlier.go")
 			case *ast.SelectorExpr:
 				x, is := n.X.(*ast.Ident)
 				isRaw = is && hasTrees && x.Name == "audit" && slices.Contains(functions, n.Sel.Name)
+				if view, is := n.X.(*ast.SelectorExpr); is {
+					isRaw = view.Sel.Name == "GrantView" && n.Sel.Name == "EndedOn"
+				}
 			case *ast.BasicLit:
 				isRaw = strings.Contains(n.Value, "/v1/tile") || strings.Contains(n.Value, "/v1/checkpoint")
 			}
 			if isRaw {
-				t.Errorf("%s reads the audit log by itself: use broker/audit/reader, which compares the brokers' logs", fset.Position(n.Pos()))
-			}
-			return true
-		})
-	}
-}
-
-// What a broker shows about one grant is unverified too. broker/client verifies an approver's view of earlier grants
-// itself, because that is part of its released API; commands get it through the reader.
-func TestCommandsReadReportsAboutAGrantOnlyThroughTheReader(t *testing.T) {
-	methods := []string{"Activity", "Earlier", "EarlyEnd", "UnconfirmedEnds"} // of api.Client and client.Client
-	all, fset := sources(t)
-	for _, s := range all {
-		if s.test || !matches([]string{"cmd/pim-ssh/..."}, s.pkg) {
-			continue
-		}
-		ast.Inspect(s.file, func(n ast.Node) bool {
-			isRaw := false
-			switch n := n.(type) {
-			case *ast.CallExpr:
-				called, is := n.Fun.(*ast.SelectorExpr)
-				isRaw = is && slices.Contains(methods, called.Sel.Name)
-			case *ast.SelectorExpr:
-				x, is := n.X.(*ast.SelectorExpr)
-				isRaw = is && x.Sel.Name == "GrantView" && n.Sel.Name == "EndedOn"
-			}
-			if isRaw {
-				t.Errorf("%s takes hosts' reports from a broker: use reader.Reports, which verifies them", fset.Position(n.Pos()))
+				t.Errorf("%s reads the audit log or hosts' reports by itself: use broker/audit/reader, which verifies them", fset.Position(n.Pos()))
 			}
 			return true
 		})

@@ -135,7 +135,8 @@ func TestThreatAMachineAdmittedAfterARequestDoesNotSpeakForItsGrant(t *testing.T
 		o.activity = []statement.Proof{*o.report("db1", o.machines["db1"], statement.Report{What: statement.CommandRan,
 			Service: "sudo", Grant: id, Account: "root", Command: "/usr/bin/shred"})}
 		out, stderr, code := alice.run("show", id)
-		if code != 0 || strings.Contains(out, "shred") == isReplaced || strings.Contains(stderr, "admitted after") != isReplaced {
+		if code != 0 || strings.Contains(out, "shred") == isReplaced ||
+			strings.Contains(stderr, "before an operator enrolled") != isReplaced {
 			t.Errorf("replaced: %v, exit %d\n%s%s", isReplaced, code, out, stderr)
 		}
 	}
