@@ -186,10 +186,19 @@ func FuzzParseHostState(f *testing.F) {
 
 // Clients up to 0.3.0 refuse an answer with a member that they do not know.
 func TestOnlyNewClientsGetAHostsTally(t *testing.T) {
-	views := func() []api.HostStateView {
-		return []api.HostStateView{{Host: "db1", State: hoststate.State{Tally: &statement.Proof{}}}}
+	s, key, state := newTestBroker(t, nil, nil), brokertest.Key(t), readyState()
+	signed, err := hoststate.Tally{Last: 7}.Sign(key)
+	s.must(err)
+	state.Tally = &signed
+	feed, _ := s.sendStates("db1")
+	s.publish("db1", feed, state, "")
+	views, err := s.clientOf("dave").HostStates(t.Context(), "")
+	s.must(err)
+	identity, _ := statement.KeyOf(key.PublicKey())
+	if tally, err := hoststate.OpenTally(*views[0].State.Tally, identity); err != nil || tally.Last != 7 {
+		t.Errorf("%+v, %v", tally, err)
 	}
-	if old, current := forRules(views(), 6), forRules(views(), 7); old[0].State.Tally != nil || current[0].State.Tally == nil {
-		t.Errorf("rules 6: %+v; rules 7: %+v", old, current)
+	if old := forRules(views, 6); old[0].State.Tally != nil {
+		t.Errorf("rules 6: %+v", old)
 	}
 }

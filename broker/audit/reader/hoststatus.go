@@ -69,20 +69,23 @@ func (s *Selection) checkTail(m *machine, end statement.Time) []verdict.Reason {
 	if isCounted {
 		from = max(from, tally.At)
 	}
+	next := "" // the usual step, for a host that is listed
 	silent := func(format string, args ...any) []verdict.Reason {
 		when := "before " + end.String()
 		if from = min(from, end); from != 0 {
 			when = fmt.Sprintf("between %s and %s", from, end)
 		}
-		return []verdict.Reason{{State: verdict.Incomplete, Code: HostSilent, Host: m.name, From: from, Until: end,
+		return []verdict.Reason{{State: verdict.Incomplete, Code: HostSilent, Host: m.name, From: from, Until: end, Next: next,
 			Text: fmt.Sprintf("%s %s, so its reports from %s may be missing", m.name, fmt.Sprintf(format, args...), when)}}
 	}
 	switch _, isDropped := m.left.(*event.HostDropped); {
 	case m.isInPool && m.last.IsPowerOff() && isCounted && !tally.Backlog:
 		return nil
 	case isDropped:
+		next = "see the machine's own logs for that time; if it is gone, pim-ssh host remove " + string(m.name) + " excludes it from later periods"
 		return silent("was dropped from its pool at %s without having reported a power-off", m.left.Head().At)
 	case m.left != nil:
+		next = "see the machine's own logs for that time"
 		return silent("was removed at %s", m.left.Head().At)
 	case max(m.heard, m.enrolled.At) < s.now.Add(-maxSilence):
 		return silent("has sent no report for two days")

@@ -60,8 +60,8 @@ func (x *indexes) next(l summary.Lookup, from uint64) ([]uint64, error) {
 		}
 	}
 	if brokers := x.brokers(); len(brokers) < x.logs.majority() {
-		x.logs.incomplete(IndexUnconfirmed, x.own.Name, "only the index of %s was available, and it could omit events; "+
-			"use --no-index to scan the audit log instead", strings.Join(brokers, " and "))
+		x.logs.incomplete(IndexUnconfirmed, x.own.Name, "only the index of %s was available, and it could omit events",
+			strings.Join(brokers, " and "))
 	}
 	slices.Sort(all)
 	return slices.DeleteFunc(slices.Compact(all), func(index uint64) bool { return index > covered }), nil

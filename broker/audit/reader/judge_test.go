@@ -122,6 +122,11 @@ func TestAnAnswerNamesWhatIsMissing(t *testing.T) {
 					got.Verdict.State == verdict.Failed || got.Grants[0].Verdict.State != verdict.Verified {
 					t.Errorf("%s, %d hosts, no index %t: %v, %+v", name, hosts, noIndex, err, got.Verdict)
 				}
+				for _, r := range got.Verdict.Reasons {
+					if r.Host == "" || r.From == 0 || r.Next == "" {
+						t.Errorf("%s: the reason lacks the host, the time or the next step: %#v", name, r)
+					}
+				}
 			}
 		}
 	}

@@ -111,8 +111,8 @@ func (s *Selection) checkCovered() ([]verdict.Reason, error) {
 	if err != nil || last.Head().At >= needed {
 		return nil, err
 	}
-	return uncovered(max(s.Since, last.Head().At), "the copy %s has no events after %s, so it may not cover the period; use a newer copy, "+
-		"or ask the brokers", s.log.Name, last.Head().At), nil
+	return uncovered(max(s.Since, last.Head().At), "the copy %s has no events after %s, so it may not cover the period",
+		s.log.Name, last.Head().At), nil
 }
 
 // checkEndedEarly names the grants that were revoked or returned before the period, and the hosts on which they may

@@ -33,7 +33,7 @@ func (l *Logs) incomplete(code verdict.Code, name, format string, args ...any) {
 func (l *Logs) add(r verdict.Reason) {
 	if !slices.Contains(l.reasons, r) {
 		l.reasons = append(l.reasons, r)
-		l.config.Warn("%s", r.Text)
+		l.config.Warn("%s", verdict.Of(r).Reasons[0])
 	}
 }
 

@@ -34,7 +34,8 @@ type Reason struct {
 	Broker string             `json:"broker,omitzero"`
 	From   statement.Time     `json:"from,omitzero"` // the time for which something is missing
 	Until  statement.Time     `json:"until,omitzero"`
-	Text   string             `json:"text"` // for people; its wording may change
+	Text   string             `json:"text"`          // for people; its wording may change
+	Next   string             `json:"next,omitzero"` // what to do, for people; Of gives one to every reason for Incomplete
 }
 
 // Verdict is a state with the reasons for it.
@@ -46,8 +47,8 @@ type Verdict struct {
 // Of returns the verdict of a check that ran to its end and found these reasons.
 func Of(reasons ...Reason) Verdict {
 	v := Verdict{State: Verified, Reasons: slices.Clone(reasons)}
-	for _, r := range reasons {
-		v.State = worse(Incomplete, worse(v.State, r.State))
+	for i, r := range reasons {
+		v.State, v.Reasons[i] = worse(Incomplete, worse(v.State, r.State)), r.withNext()
 	}
 	return v
 }

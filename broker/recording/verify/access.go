@@ -103,7 +103,13 @@ func (l *Log) Open(id string, listed []Listed) *Access {
 	return a
 }
 
-func (a *Access) remark(r Remark) { a.Remarks = append(a.Remarks, r) }
+// remark adds a remark. What a host lacks at no particular time may be from the whole window.
+func (a *Access) remark(r Remark) {
+	if r.Host != "" && r.From == 0 && r.Until == 0 {
+		r.From, r.Until = a.From, a.Until
+	}
+	a.Remarks = append(a.Remarks, r)
+}
 
 func (a *Access) tellGaps(account hostverify.Account) {
 	for _, gap := range account.Gaps() {

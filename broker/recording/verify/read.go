@@ -94,6 +94,9 @@ func (r *reader) aboutPieces(first, last uint64, until statement.Time) Remark {
 }
 
 func (r *reader) remark(remark Remark) {
+	if remark.From == 0 && remark.Until == 0 {
+		remark.From = r.rec.Began
+	}
 	r.rec.reasons = r.access.appendReason(r.rec.reasons, remark)
 	r.step(Step{Remark: &remark})
 }

@@ -65,7 +65,7 @@ func VerdictWord(state verdict.State) term.Cell {
 func ReasonLines(v verdict.Verdict) []string {
 	var failures, missing, running []string
 	for _, r := range v.Reasons {
-		line := r.Text
+		line := r.String()
 		if r.Grant != "" && !strings.Contains(line, string(r.Grant)) {
 			line = cli.ShortID(string(r.Grant)) + ": " + line
 		}

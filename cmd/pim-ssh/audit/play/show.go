@@ -229,7 +229,10 @@ func (s *Show) AddReasons(reasons ...verdict.Reason) {
 
 // note counts a remark for the verdict.
 func (s *Show) note(a *verify.Access, r verify.Remark) error {
-	s.add(verdictOn(a, r))
+	v, text := verdictOn(a, r), r.Text
+	if s.add(v); v.State == verdict.Incomplete {
+		text += "; " + v.Reasons[0].Next
+	}
 	if s.State = s.State.with(r); r.Kind.IsFault() {
 		s.Faults++
 	}
@@ -242,7 +245,7 @@ func (s *Show) note(a *verify.Access, r verify.Remark) error {
 	case s.options.Search != "" && (r.Kind == verify.Running || r.Kind == verify.Elsewhere):
 		s.folded++
 	case len(s.repeated) < maxRepeated || r.Kind.IsFault() && !isLocked && s.Faults-s.locked.faults <= maxRepeated:
-		s.repeated = append(s.repeated, fmt.Sprintf("%s: %s: %s", labelOf(r), where, r.Text))
+		s.repeated = append(s.repeated, fmt.Sprintf("%s: %s: %s", labelOf(r), where, text))
 	default:
 		s.omitted++
 	}
