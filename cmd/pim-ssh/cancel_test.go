@@ -11,7 +11,9 @@ import (
 // A user can give up a grant even if the broker's view of it does not verify, and so does not say what it is.
 func TestCancelByWholeIDNeedsNoVerifiedRequest(t *testing.T) {
 	o := startHostileBroker(t, listedIdentity)
+	o.filed = []statement.Proof{o.request("alice", func(*statement.Request) {})}
 	o.showRequest = func(broker.Dossier) any { return api.RequestView{} }
+	o.showGrant = func(api.GrantView) any { return api.GrantView{} }
 	var last statement.End
 	o.submit = func(proof statement.Proof) (any, int) {
 		opened, err := statement.Open(proof)
