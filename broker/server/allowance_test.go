@@ -11,6 +11,12 @@ import (
 	"pim-ssh/broker/statement/signtest"
 )
 
+// The defaults of package ratelimit.
+const (
+	senderBurst       = 600
+	rememberedSenders = 8192
+)
+
 func TestStatementsPerKeyAreLimited(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
 	mallory := signtest.Public(s.deployment.Keys["mallory"])
@@ -25,7 +31,7 @@ func TestStatementsPerKeyAreLimited(t *testing.T) {
 		t.Errorf("repetitions took %v of alice's share", got-used)
 	}
 
-	s.must(s.server.knownKeys.Take(ratelimit.ForKey(mallory), brokertest.Now()+3600, ratelimit.DefaultBurst))
+	s.must(s.server.knownKeys.Take(ratelimit.ForKey(mallory), brokertest.Now()+3600, senderBurst))
 	before := s.events()
 	s.mustRefuse(s.deployment.Ask("mallory", "root", "db1", 60, brokertest.Key(t), nil), broker.Unavailable)
 	if s.events() != before {
@@ -37,8 +43,8 @@ func TestStatementsPerKeyAreLimited(t *testing.T) {
 func TestThreatUnknownKeysResetNoLimit(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
 	mallory := signtest.Public(s.deployment.Keys["mallory"])
-	s.must(s.server.knownKeys.Take(ratelimit.ForKey(mallory), brokertest.Now()+3600, ratelimit.DefaultBurst))
-	for i := range ratelimit.MaxSenders {
+	s.must(s.server.knownKeys.Take(ratelimit.ForKey(mallory), brokertest.Now()+3600, senderBurst))
+	for i := range rememberedSenders {
 		s.must(s.server.knownKeys.Take(ratelimit.Sender(fmt.Sprint(i)), brokertest.Now(), 1))
 	}
 	forged, err := statement.Sign(statement.End{Head: s.deployment.Head(statement.KindEnd, "mallory"),

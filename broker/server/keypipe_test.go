@@ -14,7 +14,6 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/hoststate"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/server/ratelimit"
 	"pim-ssh/broker/statement"
 )
 
@@ -82,7 +81,7 @@ func TestKeyPipeLeadsToTheIssuersKeysWithinItsLimits(t *testing.T) {
 		t.Errorf("an operator: %v", err)
 	}
 
-	for range 10 * ratelimit.DefaultBurst / keyPipeWeight {
+	for range 10 * senderBurst / keyPipeWeight {
 		if pipe, err = host.KeyPipe(t.Context(), "echo"); err != nil {
 			break
 		}

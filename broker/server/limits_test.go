@@ -28,13 +28,13 @@ func TestAKeyAtItsRateLimitStillEndsAccess(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
 	grant := s.grant("alice", "db-admin", "db1", brokertest.Key(t), "bob")
 	bob, later := signtest.Public(s.deployment.Keys["bob"]), brokertest.Now()+3000 // nothing is refilled before
-	s.must(s.server.knownKeys.Take(ratelimit.ForKey(bob), later, ratelimit.DefaultBurst*3/4))
+	s.must(s.server.knownKeys.Take(ratelimit.ForKey(bob), later, senderBurst*3/4))
 	s.wantUsed("statement_rate", 0.75)
-	s.must(s.server.knownKeys.Take(ratelimit.ForKey(bob), later, ratelimit.DefaultBurst/4))
+	s.must(s.server.knownKeys.Take(ratelimit.ForKey(bob), later, senderBurst/4))
 	s.mustRefuse(s.deployment.Ask("bob", "root", "db1", 60, brokertest.Key(t), nil), broker.Unavailable)
 	s.mustSubmit(s.endOf("bob", grant, statement.Revoke))
 
-	s.must(s.server.endKeys.Take(ratelimit.ForKey(bob), later, ratelimit.DefaultBurst))
+	s.must(s.server.endKeys.Take(ratelimit.ForKey(bob), later, senderBurst))
 	s.mustRefuse(s.endOf("bob", grant, statement.Revoke), broker.Unavailable)
 }
 

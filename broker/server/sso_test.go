@@ -287,7 +287,7 @@ func TestTheRateOfSignInsIsCountedBySubject(t *testing.T) {
 	d.mustRefuse(d.signIn("yann@corp", "id-yann").asks(), broker.Missing)
 	later := brokertest.Now().Add(600)
 	for _, who := range []ratelimit.Sender{"corp:id-zoe", "the group of all users from corp who have no access in the policy"} {
-		d.must(d.server.signedIn.Take(who, later, ratelimit.DefaultBurst))
+		d.must(d.server.signedIn.Take(who, later, senderBurst))
 	}
 	zoe := d.signIn("zoe.new@corp", "id-zoe", "dba")
 	d.mustRefuseWith(zoe.asks(), "exceeded the rate limit")

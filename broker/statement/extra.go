@@ -20,14 +20,14 @@ const maxExtra = 2048
 // without it: hosts leave it out under older rules.
 type Extra string
 
-// Get decodes a member. It returns false if the member is absent or does not fit into the value.
-func (e Extra) Get(name string, into any) bool {
+// get decodes a member. It returns false if the member is absent or does not fit into the value.
+func (e Extra) get(name string, into any) bool {
 	var members map[string]jsontext.Value
 	return e != "" && json.Unmarshal([]byte(e), &members) == nil && json.Unmarshal(members[name], into) == nil
 }
 
-// With returns a copy in which a member is set. Integers are exact up to 2^53. After an error it returns e unchanged.
-func (e Extra) With(name string, value any) (Extra, error) {
+// with returns a copy in which a member is set. Integers are exact up to 2^53. After an error it returns e unchanged.
+func (e Extra) with(name string, value any) (Extra, error) {
 	var members map[string]any
 	if err := json.Unmarshal([]byte(cmp.Or(e, "{}")), &members); err != nil || members == nil {
 		return e, errors.New("extra: expected a JSON object")

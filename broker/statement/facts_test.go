@@ -169,16 +169,8 @@ func TestUnknownExtraFieldsAreKeptWhole(t *testing.T) {
 		t.Error("an extra field in a batch is overlooked")
 	}
 	for _, one := range got.Each() {
-		more, err := one.Extra.With("lost", 3)
-		if one.Extra != later || err != nil || more != `{"a":[1,{"b":null}],"lost":3,"z":"<é\n>"}` {
-			t.Errorf("%s, then %s (%v)", one.Extra, more, err)
-		}
-		var lost int
-		if !more.Get("lost", &lost) || lost != 3 || more.Get("z", &lost) || more.Get("absent", &lost) {
-			t.Errorf("%s has %d", more, lost)
-		}
-		if same, err := more.With("large", strings.Repeat("x", 2048)); err == nil || same != more {
-			t.Errorf("%d bytes are accepted", len(same))
+		if one.Extra != later {
+			t.Errorf("it has become %s", one.Extra)
 		}
 	}
 }

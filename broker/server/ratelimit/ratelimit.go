@@ -18,9 +18,9 @@ import (
 // How fast one sender may submit statements. Every authentic one, refused or not, stays in the audit log, so no one may
 // write there faster than people and busy hosts do.
 const (
-	DefaultBurst = 600  // statements at once
+	defaultBurst = 600  // statements at once
 	rateRefill   = 10   // statements a second
-	MaxSenders   = 8192 // unknown keys, or subjects, that are remembered; when there are more, all of them start again
+	maxSenders   = 8192 // unknown keys, or subjects, that are remembered; when there are more, all of them start again
 	rateBytes    = 4096 // a payload counts as one statement more for each so many bytes
 	rateSweep    = 3600 // seconds after which keys with a whole allowance are forgotten
 )
@@ -40,7 +40,7 @@ func ForKey(key statement.Key) Sender { return Sender("the key " + key.Fingerpri
 // Limiter limits how fast each sender may send statements.
 type Limiter struct {
 	KeepAll bool       // forget none that has used something: there are only as many as people and hosts have
-	Burst   int        // 0: DefaultBurst
+	Burst   int        // 0: defaultBurst
 	Refill  rate.Limit // 0: rateRefill
 
 	mu      sync.Mutex // guards the map, its buckets and sweptAt
@@ -61,7 +61,7 @@ func (b *bucket) left(now statement.Time) float64 { return b.tokens.TokensAt(max
 func (p *Limiter) Take(key Sender, now statement.Time, weight int) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.buckets == nil || !p.KeepAll && len(p.buckets) >= MaxSenders {
+	if p.buckets == nil || !p.KeepAll && len(p.buckets) >= maxSenders {
 		p.buckets = map[Sender]*bucket{}
 	}
 	if now.Sub(p.sweptAt) > rateSweep {
@@ -70,7 +70,7 @@ func (p *Limiter) Take(key Sender, now statement.Time, weight int) error {
 	}
 	b := p.buckets[key]
 	if b == nil {
-		b = &bucket{tokens: rate.NewLimiter(cmp.Or(p.Refill, rateRefill), cmp.Or(p.Burst, DefaultBurst))}
+		b = &bucket{tokens: rate.NewLimiter(cmp.Or(p.Refill, rateRefill), cmp.Or(p.Burst, defaultBurst))}
 		p.buckets[key] = b
 	}
 	if b.at = max(b.at, now); !b.tokens.AllowN(b.at.Std(), weight) {

@@ -14,7 +14,7 @@ func TestEachKeyHasItsOwnLimit(t *testing.T) {
 	mallory, alice := signtest.Public(brokertest.Key(t)), signtest.Public(brokertest.Key(t))
 	var p Limiter
 	now := brokertest.Now()
-	for i := range DefaultBurst {
+	for i := range defaultBurst {
 		if err := p.Take(ForKey(mallory), now, 1); err != nil {
 			t.Fatalf("statement %d: %v", i, err)
 		}
@@ -33,10 +33,10 @@ func TestEachKeyHasItsOwnLimit(t *testing.T) {
 	if p.Take(ForKey(mallory), now+1, 1) == nil || p.Take(ForKey(mallory), now-5, 1) == nil {
 		t.Error("more than the second's share")
 	}
-	for i := range 3 * MaxSenders {
+	for i := range 3 * maxSenders {
 		p.Take(Sender(fmt.Sprint(i)), now, 1)
 	}
-	if len(p.buckets) > MaxSenders {
+	if len(p.buckets) > maxSenders {
 		t.Errorf("%d keys are remembered", len(p.buckets))
 	}
 }
@@ -44,13 +44,13 @@ func TestEachKeyHasItsOwnLimit(t *testing.T) {
 func TestClockThatGoesBackAndForthRefillsNothing(t *testing.T) {
 	var p Limiter
 	now, filed := brokertest.Now(), 0
-	for i := range statement.Time(2 * DefaultBurst) {
+	for i := range statement.Time(2 * defaultBurst) {
 		if p.Take("a key", now-i%2*60, 1) == nil {
 			filed++
 		}
 	}
-	if filed != DefaultBurst {
-		t.Errorf("%d statements, want %d", filed, DefaultBurst)
+	if filed != defaultBurst {
+		t.Errorf("%d statements, want %d", filed, defaultBurst)
 	}
 }
 
@@ -60,7 +60,7 @@ func TestRefundsGiveNoMoreThanTheBurst(t *testing.T) {
 	must(t, p.Take("a key", now, 100))
 	must(t, p.Take("a key", now+60, 1))
 	p.Refund("a key", 100)
-	must(t, p.Take("a key", now+60, DefaultBurst))
+	must(t, p.Take("a key", now+60, defaultBurst))
 	if p.Take("a key", now+60, 1) == nil {
 		t.Error("it files more than the burst at once")
 	}
@@ -76,7 +76,7 @@ func TestThreatOneHostDoesNotFillTheBrokersDisks(t *testing.T) {
 			filed += len(full)
 		}
 	}
-	if most := 3600*rateRefill*rateBytes + DefaultBurst*rateBytes; filed > most {
+	if most := 3600*rateRefill*rateBytes + defaultBurst*rateBytes; filed > most {
 		t.Errorf("%d MB in an hour, %d at most", filed>>20, most>>20)
 	}
 	p.Refund("a host's", Weight(full))
@@ -91,11 +91,11 @@ func TestKeysThatFileNothingAreForgotten(t *testing.T) {
 		key   Sender
 		after statement.Seconds
 	}{{"a removed host's", 0}, {"a busy one", rateSweep}, {"another", rateSweep + 1}} {
-		if err := p.Take(step.key, now.Add(step.after), DefaultBurst); err != nil {
+		if err := p.Take(step.key, now.Add(step.after), defaultBurst); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if len(p.buckets) != 2 || p.Take("a busy one", now.Add(rateSweep+1), DefaultBurst) == nil {
+	if len(p.buckets) != 2 || p.Take("a busy one", now.Add(rateSweep+1), defaultBurst) == nil {
 		t.Errorf("%v", p.buckets)
 	}
 }
