@@ -61,7 +61,7 @@ func printScan(ctx context.Context) error {
 	defer cancel()
 	previous := report.LastSnapshot(spoolDir)
 	found.Snapshot, _ = thisMachine().WithOrigins(inTime, found.Snapshot, previous) // found.Failed has that error
-	found.Began = began
+	found.Began, found.ServiceLines = began, thisMachine().ServiceLines()
 	if err := withLock(ctx, func(context.Context) (err error) {
 		found.OwnWrites, err = privileges.ReadOwnWrites(ownWritesFile)
 		return err

@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"os"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -119,11 +120,52 @@ func (s *scanner) accounts() {
 			if account, isMade := made.Find(fields[0]); isMade && isAsMade(account, file.path, fields) {
 				continue
 			}
-			sum := sha256.Sum256([]byte(line))
-			s.states[file.path+":"+fields[0]] = State{Kind: file.kind, Mark: hex.EncodeToString(sum[:12]),
-				Detail: file.detail(fields)}
+			s.states[file.path+":"+fields[0]] = State{Kind: file.kind, Mark: markOfLine(line), Detail: file.detail(fields)}
 		}
 	}
+}
+
+func markOfLine(line string) string {
+	sum := sha256.Sum256([]byte(line))
+	return hex.EncodeToString(sum[:12])
+}
+
+// ServiceLines returns the marks, by subject, of the lines that systemd-sysusers adds for one of our programs. Nobody can
+// log in to such an account.
+func (m Machine) ServiceLines() map[string]string {
+	marks := map[string]string{}
+	for _, file := range []string{"/etc/passwd", "/etc/shadow", "/etc/group", "/etc/gshadow"} {
+		text, _ := os.ReadFile(m.path(file)) // the snapshot names a file that cannot be read
+		for line := range strings.Lines(string(text)) {
+			if fields := strings.Split(strings.TrimSuffix(line, "\n"), ":"); isServiceLine(file, fields) {
+				marks[file+":"+fields[0]] = markOfLine(line)
+			}
+		}
+	}
+	return marks
+}
+
+var serviceName = regexp.MustCompile(`^pim-[a-z]+$`)
+
+func isServiceLine(file string, fields []string) bool {
+	id := func(n int) uint64 { // 0, like root's, if it is no number
+		id, err := strconv.ParseUint(field(fields, n), 10, 32)
+		if err != nil {
+			return 0
+		}
+		return id
+	}
+	switch {
+	case !serviceName.MatchString(fields[0]):
+		return false
+	case file == "/etc/passwd":
+		return id(2) != 0 && id(3) != 0 && field(fields, 5) == "/" && strings.TrimPrefix(field(fields, 6), "/usr") == "/sbin/nologin"
+	case file == "/etc/shadow":
+		return !parseShadow(strings.Join(fields, ":"))[fields[0]].Usable
+	case file == "/etc/group":
+		return id(2) >= 100 && id(2) <= 999 && field(fields, 3) == ""
+	}
+	return field(fields, 2)+field(fields, 3) == "" // gshadow: no administrators and no members
 }
 
 // isAsMade reports whether a line about an account that was made for grants gives nothing: no shared id, no password and

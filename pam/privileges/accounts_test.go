@@ -24,3 +24,32 @@ func TestMadeAccountIsResidueOnlyIfItGivesSomething(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyLinesThatGiveNothingAreServiceLines(t *testing.T) {
+	for _, c := range []struct {
+		file, line string
+		want       bool
+	}{
+		{"/etc/passwd", "pim-uplink:x:990:990::/:/usr/sbin/nologin", true},
+		{"/etc/passwd", "pim-uplink:x:990:990::/:/sbin/nologin", true},
+		{"/etc/passwd", "pim-uplink:x:00:990::/:/sbin/nologin", false},
+		{"/etc/passwd", "pim-uplink:x:4294967296:990::/:/sbin/nologin", false},
+		{"/etc/passwd", "pim-uplink:x:990:0::/:/sbin/nologin", false},
+		{"/etc/passwd", "pim-uplink:x:990:990::/:/bin/sh", false},
+		{"/etc/passwd", "uplink:x:990:990::/:/sbin/nologin", false},
+		{"/etc/shadow", "pim-uplink:!*:20000::::::", true},
+		{"/etc/shadow", "pim-uplink::20000::::::", false},
+		{"/etc/shadow", "pim-uplink:$6$a$b:20000::::::", false},
+		{"/etc/group", "pim-uplink:x:990:", true},
+		{"/etc/group", "pim-uplink:x:027:", false},
+		{"/etc/group", "pim-uplink:x:990:mallory", false},
+		{"/etc/gshadow", "pim-uplink:!*::", true},
+		{"/etc/gshadow", "pim-uplink:!*:mallory:", false},
+	} {
+		m := testMachine(t)
+		writeFile(t, m, c.file, c.line+"\n", 0o600)
+		if got := len(m.ServiceLines()) == 1; got != c.want {
+			t.Errorf("%s in %s: %v", c.line, c.file, got)
+		}
+	}
+}

@@ -1,9 +1,7 @@
 package privileges
 
 import (
-	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -61,7 +59,7 @@ func (s Scan) Since(earlier Snapshot) []Change {
 		case isBelowAny(c.Subject, earlier.Skipped), isBelowAny(c.Subject, after.Skipped): // LeftOut says so
 		case byPackage && before.Packages != nil && (before.Packages[pkg].Version == "" || after.Packages[pkg].Version == ""):
 			kinds[pkg] = append(kinds[pkg], string(max(c.Before.Kind, c.After.Kind)))
-		case byPackage, c.isOfWatchedHomes(before, after), c.isOurNewAccount(before, after):
+		case byPackage, c.isOfWatchedHomes(before, after), c.isOurNewAccount(before, s):
 		default:
 			changes = append(changes, c)
 		}
@@ -96,7 +94,7 @@ func (c Change) packageThatMade(before, after Snapshot) (pkg string, explains bo
 		return "", false
 	case c.Before.Mark == "":
 		return now.Package, now.Matches && !now.Unlisted && hasOtherVersion(now.Package) &&
-			!slices.Contains(givesRoot, c.After.Kind) && (now.Target != "" || !c.After.isWritableBeyondRoot())
+			!slices.Contains(givesRoot, c.After.Kind) && (now.Target != "" || !c.After.Access.isWritableBeyondRoot())
 	case c.After.Mark == "":
 		return old.Package, old.Matches && !old.Unlisted && now.Package == "" && hasOtherVersion(old.Package)
 	}
@@ -115,46 +113,28 @@ func (c Change) isOfWatchedHomes(before, after Snapshot) bool {
 		!isBelow(c.Subject, after.Homes...)
 }
 
-// serviceAccount matches the lines that systemd-sysusers adds for one of our programs.
-var serviceAccount = regexp.MustCompile(`^planted: /etc/(passwd|shadow|group|gshadow):pim-[a-z]+: (` +
-	`account, uid [1-9]\d*, gid [1-9]\d*, home /, shell (/usr)?/sbin/nologin|password, none|` +
-	`group, gid \d{3}, members |group password)$`)
-
 // isOurNewAccount reports whether an upgrade of our package added a line for an account that nobody can log in to.
-func (c Change) isOurNewAccount(before, after Snapshot) bool {
-	ours := after.Origins[hostProgram].Package
-	return ours != "" && before.Packages[ours].Version != after.Packages[ours].Version && serviceAccount.MatchString(c.Line())
+func (c Change) isOurNewAccount(before Snapshot, after Scan) bool {
+	ours := after.Snapshot.Origins[hostProgram].Package
+	return ours != "" && before.Packages[ours].Version != after.Snapshot.Packages[ours].Version &&
+		c.Before.Mark == "" && c.After.Mark == after.ServiceLines[c.Subject]
 }
 
 // hostProgram is a file of our package under every package tool.
 var hostProgram = configfiles.Debian().Programs.Hostd
 
-// ownership reads what describeMode wrote. A link and a line of a file have none.
-func (e State) ownership() (mode, uid, gid uint32) {
-	_, _ = fmt.Sscanf(e.Detail, "mode %o of %d:%d", &mode, &uid, &gid) // root's files end after the mode
-	return mode, uid, gid
-}
-
-func (e State) isWritableBeyondRoot() bool {
-	_, uid, _ := e.ownership()
-	return uid != 0 || e.isShared()
-}
+func (a Access) isWritableBeyondRoot() bool { return a.UID != 0 || a.isShared() }
 
 // isShared reports whether somebody besides the owner and root's group can write a file.
-func (e State) isShared() bool {
-	mode, _, gid := e.ownership()
-	return mode&0o002 != 0 || mode&0o020 != 0 && gid != 0
-}
+func (a Access) isShared() bool { return a.Mode&0o002 != 0 || a.Mode&0o020 != 0 && a.GID != 0 }
 
 // IsPossibleFor reports whether somebody who had only these uids may have made a change. In doubt it is true.
 func (c Change) IsPossibleFor(uids []uint32) bool {
 	if slices.Contains(uids, 0) {
 		return true
 	}
-	_, oldOwner, _ := c.Before.ownership()
-	_, owner, _ := c.After.ownership()
 	switch {
-	case slices.Contains(uids, oldOwner), slices.Contains(uids, owner), c.Before.isShared():
+	case slices.Contains(uids, c.Before.Access.UID), slices.Contains(uids, c.After.Access.UID), c.Before.Access.isShared():
 		return true
 	case c.Before.Mark != "" && c.After.Mark != "" && (c.After.Kind == "password" || c.After.Kind == "account"):
 		return true // by passwd and chsh
@@ -164,5 +144,5 @@ func (c Change) IsPossibleFor(uids []uint32) bool {
 		return false
 	}
 	// The owner of a directory can remove any file from it, and the owner of a link is not known.
-	return c.After.Mark == "" || !strings.HasPrefix(c.After.Detail, "mode ")
+	return c.After.Mark == "" || !c.After.Access.IsKnown
 }

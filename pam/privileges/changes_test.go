@@ -38,7 +38,7 @@ func scanAfter(t *testing.T, m Machine, previous Snapshot) Scan {
 	must(t, err)
 	writes, err := ReadOwnWrites(m.path("own-writes.json"))
 	must(t, err)
-	return Scan{Snapshot: p, Began: began, OwnWrites: writes}
+	return Scan{Snapshot: p, Began: began, OwnWrites: writes, ServiceLines: m.ServiceLines()}
 }
 
 func runTool(t *testing.T, command ...string) {
@@ -248,7 +248,7 @@ func TestAHomeThatMovesAndComesBackHidesNoStartFile(t *testing.T) {
 }
 
 func TestChangeIsPossibleOnlyWithItsAccess(t *testing.T) {
-	state := func(kind Kind, detail string) State { return State{kind, "m", detail} }
+	state := func(kind Kind, detail string) State { return State{kind, "m", detail, parseAccess(detail)} }
 	for c, want := range map[Change]bool{
 		{"/etc/sudoers.d/a", State{}, state(sudoRules, "mode 0440")}:                         false,
 		{"/etc/passwd:toor", State{}, state("account", "uid 0")}:                             false,

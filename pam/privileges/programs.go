@@ -102,7 +102,7 @@ func (s *scanner) program(path string, info fs.FileInfo, inPath bool) {
 	case inPath:
 		sum := sha256.Sum256([]byte(modeAndOwner(info) + sizeAndTimes(info)))
 		s.states[s.machinePath(path)] = State{Kind: "program", Mark: hex.EncodeToString(sum[:12]),
-			Detail: describeMode(info)}
+			Detail: accessOf(info).String(), Access: accessOf(info)}
 	}
 }
 

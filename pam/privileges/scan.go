@@ -133,19 +133,20 @@ func (m Machine) stateOf(kind Kind, path string) (_ State, unread error) {
 	}
 	mark := sha256.New()
 	fmt.Fprintln(mark, modeAndOwner(info))
-	detail := describeMode(info)
+	access := accessOf(info)
+	detail := access.String()
 	switch {
 	case info.Mode()&fs.ModeSymlink != 0:
 		target, _ := os.Readlink(path)
 		fmt.Fprintln(mark, target)
-		detail = "link to " + target
+		access, detail = Access{}, "link to "+target
 		if to, err := os.Stat(path); err == nil && to.Mode().IsRegular() {
 			unread = m.content(mark, path, to)
 		}
 	case info.Mode().IsRegular():
 		unread = m.content(mark, path, info)
 	}
-	return State{Kind: kind, Mark: hex.EncodeToString(mark.Sum(nil)[:12]), Detail: detail}, unread
+	return State{Kind: kind, Mark: hex.EncodeToString(mark.Sum(nil)[:12]), Detail: detail, Access: access}, unread
 }
 
 // content adds a file's content to the mark, or size and times if the file is large.
@@ -203,14 +204,9 @@ func owner(info fs.FileInfo) (uid, gid uint32) {
 	return st.Uid, st.Gid
 }
 
-// describeMode returns mode and owner in words. It leaves out root as the owner.
-func describeMode(info fs.FileInfo) string {
+func accessOf(info fs.FileInfo) Access {
 	uid, gid := owner(info)
-	text := fmt.Sprintf("mode %04o", unixMode(info.Mode()))
-	if uid != 0 || gid != 0 {
-		text += fmt.Sprintf(" of %d:%d", uid, gid)
-	}
-	return text
+	return Access{IsKnown: true, Mode: unixMode(info.Mode()), UID: uid, GID: gid}
 }
 
 func unixMode(m fs.FileMode) uint32 {

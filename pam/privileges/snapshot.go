@@ -36,6 +36,13 @@ type State struct {
 	Kind   Kind   `json:"k"`
 	Mark   string `json:"m"`           // a hash, which does not reveal the content
 	Detail string `json:"d,omitempty"` // in words
+	Access Access `json:"-"`           // stored as part of Detail: see stored.go
+}
+
+// Access is the mode and the owner of a file. It is zero for a link, and for a line of a file.
+type Access struct {
+	IsKnown        bool
+	Mode, UID, GID uint32
 }
 
 // Kind says why something is watched.
@@ -75,6 +82,8 @@ type Scan struct {
 	Written   map[string]bool            `json:"written,omitempty"` // see Snapshot.AsWritten
 	Began     time.Time                  `json:"began,omitzero"`
 	OwnWrites []OwnWrite                 `json:"own_writes,omitempty"` // read after the snapshot was taken
+
+	ServiceLines map[string]string `json:"service_lines,omitempty"` // see Machine.ServiceLines
 }
 
 // TakeSnapshot reads the machine. It fails only if the accounts cannot be read. LeftOut has everything else that is

@@ -92,7 +92,7 @@ func TestAnAccountThatIsFoundLateIsNotCleared(t *testing.T) {
 	directoryUp.Store(true)
 	a.residue.compare(t.Context())
 	key := privileges.Change{Subject: "/home/deploy/.ssh/authorized_keys",
-		After: privileges.State{Kind: "keys", Mark: "m", Detail: "mode 0600 of 4711:4711"}}
+		After: privileges.State{Kind: "keys", Mark: "m", Access: privileges.Access{IsKnown: true, Mode: 0o600, UID: 4711, GID: 4711}}}
 	if !newResidueWatcher(a.residue.Config, a.outbox).baselines[g.Stem].reach.covers(key) {
 		t.Error("the holder is cleared of a key in their account")
 	}

@@ -1,0 +1,35 @@
+package privileges
+
+import (
+	"fmt"
+
+	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
+)
+
+// Release 0.3.0 refuses a stored snapshot with a field that it does not know, and a host may be downgraded while grants
+// are open. So a snapshot stores a file's Access only as the beginning of its Detail. This file writes and parses that
+// text, and nothing else does. The text must not change.
+
+// String returns the mode and the owner in words. It leaves out root as the owner.
+func (a Access) String() string {
+	text := fmt.Sprintf("mode %04o", a.Mode)
+	if a.UID != 0 || a.GID != 0 {
+		text += fmt.Sprintf(" of %d:%d", a.UID, a.GID)
+	}
+	return text
+}
+
+func parseAccess(detail string) (a Access) {
+	n, _ := fmt.Sscanf(detail, "mode %o of %d:%d", &a.Mode, &a.UID, &a.GID) // root's files end after the mode
+	a.IsKnown = n > 0
+	return a
+}
+
+// UnmarshalJSONFrom reads a stored state, and restores its Access.
+func (e *State) UnmarshalJSONFrom(from *jsontext.Decoder) error {
+	type stored State
+	err := json.UnmarshalDecode(from, (*stored)(e))
+	e.Access = parseAccess(e.Detail)
+	return err
+}
