@@ -139,19 +139,20 @@ func (c *Client) proveOutline(o *summary.Outline, d broker.Dossier, like Request
 // isSignedUnder reports whether a host of a grant signed a report. A host that is not known here counts by the enrolment
 // that brokers show, unless they could have made that up.
 func (c *Client) isSignedUnder(g hostverify.Grant, name statement.HostName, report, enrolment statement.Proof,
-	removed removals) bool {
+	removed *removals) bool {
 	var known []statement.Enrolment
 	hosts, _ := c.readHosts(string(name)) // a file that cannot be read names no host
 	if host, isKnown := hosts[name]; isKnown {
 		known = append(known, host.Enrolment)
 	}
 	fleet := hostverify.NewFleet(hostverify.Trust{Chain: c.Chain()}, known, false)
-	if removal, isRemoved := removed[summary.Body[statement.Enrolment](enrolment).Identity]; isRemoved {
+	if removal, isRemoved := removed.of(c.chain, summary.Body[statement.Enrolment](enrolment).Identity); isRemoved {
 		fleet.AddRemoval(removal)
 	}
 	if fleet.AddEnrolment(enrolment) != nil || fleet.AddReport(report) != nil {
 		return false
 	}
 	reporters := fleet.Account(g, c.Clock(), name).Reporters()
-	return len(reporters) == 1 && reporters[0].Host.Doubt() == nil
+	return len(reporters) == 1 && reporters[0].Host.Doubt() == nil &&
+		(hosts[name].Enrolment.Identity == reporters[0].Host.Identity() || !removed.mayHavePruned(c.chain.Current(), reporters[0].Host))
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -150,16 +151,13 @@ func (c *Client) verifyHosts(ctx context.Context, shown api.Hosts) (map[statemen
 	if err != nil {
 		return nil, err
 	}
-	for _, host := range known {
-		if host.removal != nil { // versions up to 0.3.0 kept it only here
-			removed[host.Enrolment.Identity] = *host.removal
-		}
-	}
+	removed.putKnown(c.chain.Current(), known)
 	listed, before := c.readListed(), maps.Clone(known)
 	names := c.addHosts(ctx, known, removed, shown.Hosts, listed)
 	for _, proof := range shown.Removed {
 		c.addRemoval(removed, known, proof, listed)
 	}
+	removed.putKnown(c.chain.Current(), known)
 	verified := map[statement.HostName]Host{}
 	for _, name := range names {
 		if known[name].removal == nil {
@@ -199,7 +197,7 @@ type shownHost struct {
 
 // addHosts adds the hosts that a broker shows to the known ones, and returns their names. Hosts of former operators
 // and of pools come last, because they may take no name or address from the others.
-func (c *Client) addHosts(ctx context.Context, known map[statement.HostName]Host, removed removals,
+func (c *Client) addHosts(ctx context.Context, known map[statement.HostName]Host, removed *removals,
 	views []api.HostView, listed uint64) (names []statement.HostName) {
 	var backed, others, pooled []shownHost
 	proofs := make([]statement.Proof, len(views))
@@ -215,10 +213,14 @@ func (c *Client) addHosts(ctx context.Context, known map[statement.HostName]Host
 		if !seen || older.proof.Hash() != view.Enrolment.Hash() { // else readHosts has just verified it
 			host, err = opened[i].verify(chain, older.hasPoolToken(enrolment.Token))
 		}
-		_, isRemoved := removed[enrolment.Identity]
+		_, isRemoved := removed.of(c.chain, enrolment.Identity)
 		switch {
 		case err == nil && isRemoved:
 			c.config.Warn(removedWarning, enrolment.Host)
+		case err == nil && older.Enrolment.Identity != enrolment.Identity && removed.mayHaveToken(c.chain.Current(), host.verified):
+			c.config.Warn("ignoring host %s, listed by a broker: its token is no newer than those of removed machines, "+
+				"so it may have been removed; if an operator confirms that it is genuine, run: rm %s",
+				enrolment.Host, filepath.Join(c.config.Dir, removedFile))
 		case err != nil:
 			c.config.Warn("ignoring host %s, listed by a broker: %s", cmp.Or(view.Name, enrolment.Host),
 				explainRefusedHost(err, unfetched))

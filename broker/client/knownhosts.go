@@ -19,8 +19,8 @@ import (
 )
 
 // hostsFile has a line for each signed statement about a host: the names that ssh may look for it by, and the proof.
-// The enrolment comes first, then the host's newest report of its keys, then its removal. Removed hosts stay in the
-// file, so that their enrolment is not believed when a broker shows it again.
+// The enrolment comes first, then the host's newest report of its keys, then its removal. Removed hosts outside
+// pools stay in the file, so that their enrolment is not believed when a broker shows it again.
 const hostsFile = "hosts"
 
 // everyHost as a name asks for all hosts.

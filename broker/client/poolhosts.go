@@ -114,10 +114,11 @@ func withoutPools(known map[statement.HostName]Host) map[statement.HostName]Host
 }
 
 // forgetDropped forgets the hosts of pools that brokers no longer show. That needs no proof: ssh then refuses the name.
+// A removed one is remembered in removedFile.
 func forgetDropped(known, shown map[statement.HostName]Host) {
 	maps.DeleteFunc(known, func(name statement.HostName, h Host) bool {
 		_, isShown := shown[name]
-		return h.Token.Pool != "" && h.removal == nil && !isShown
+		return h.Token.Pool != "" && !isShown
 	})
 }
 

@@ -1,0 +1,139 @@
+package client
+
+import (
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/crypto/ssh"
+
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/statement"
+)
+
+// removalOf returns dave's removal of a machine, signed some time ago.
+func (c *poolClient) removalOf(name statement.HostName, identity ssh.Signer, ago statement.Seconds) statement.Proof {
+	key, _ := statement.KeyOf(identity.PublicKey())
+	head := c.Pools.Head(statement.KindRemoval, "dave")
+	head.Created = head.Created.Add(-ago)
+	head.NotAfter = head.Created.Add(60)
+	return c.Deployment.Sign(statement.Removal{Head: head, Name: name, Identity: key, Why: "replaced"}, "dave")
+}
+
+// showRemovals has brokers show removals, and some hosts beside them.
+func (c *poolClient) showRemovals(removed []statement.Proof, enrolments ...statement.Proof) {
+	c.T.Helper()
+	shown := api.Hosts{Removed: removed}
+	for _, proof := range enrolments {
+		shown.Hosts = append(shown.Hosts, api.HostView{Enrolment: proof})
+	}
+	if _, err := c.VerifyHosts(shown); err != nil {
+		c.T.Fatal(err)
+	}
+}
+
+// replaceMachines returns as many removals of a pool's machines as a client always keeps.
+func (c *poolClient) replaceMachines(ago statement.Seconds) (removed []statement.Proof) {
+	for n := range keptPoolRemovals {
+		removed = append(removed, c.removalOf(statement.HostName(fmt.Sprint("app-x", n)), brokertest.Key(c.T), ago))
+	}
+	return removed
+}
+
+func (c *poolClient) file(name string) string {
+	data, _ := os.ReadFile(filepath.Join(c.config.Dir, name))
+	return string(data)
+}
+
+func TestRemovalsArePrunedAndTheirMachinesStayRemoved(t *testing.T) {
+	p := brokertest.NewWithPools(t, nil)
+	c, stolen, oldest, db1 := newPoolClient(t, p), brokertest.Key(t), brokertest.Key(t), brokertest.Key(t)
+	pool, _ := ssh.NewSignerFromKey(p.PoolKey)
+	oldToken := func(name statement.HostName) brokertest.TokenFile {
+		return p.HostTokenBy("app", pool, name, nil, func(token *statement.HostToken) {
+			token.Pool, token.Addresses, token.Created = "app", []string{brokertest.PoolAddress}, token.Created.Add(-365*statement.Day)
+			token.Expires, token.NotAfter = token.Created+3600, token.Created+3600
+		})
+	}
+	stolenToken := oldToken("app-7")
+	living := p.Enrol(oldToken("app-1"), "app-1", oldest, 0)
+	c.show("app-1 app-7", living, p.Enrol(stolenToken, "app-7", stolen, 0))
+	c.showRemovals([]statement.Proof{c.removalOf("app-7", stolen, 300*statement.Day), c.removalOf("db1", db1, 400*statement.Day)}, living)
+	if strings.Contains(c.file(hostsFile), "app-7") {
+		t.Error("the file of hosts keeps a removed host of a pool")
+	}
+	if c.show("app-1", living, p.Enrol(stolenToken, "app-7", brokertest.Key(t), 1)); !strings.Contains(c.warnings, "it may have been removed") {
+		t.Errorf("its token with another identity: warned %q", c.warnings)
+	}
+	c.show("app-1 app-2", living, p.Enrol(oldToken("app-2"), "app-2", brokertest.Key(t), 0)) // nothing is pruned yet
+
+	c.showRemovals(c.replaceMachines(60*statement.Day), living)
+	if lines := strings.Count(c.file(removedFile), "\n"); lines != 1+keptPoolRemovals+1 || strings.Contains(c.file(removedFile), "\tapp-7\t") {
+		t.Errorf("the file has %d lines", lines)
+	}
+	if c.show("app-1", living, p.Enrol(stolenToken, "app-7", stolen, 1)); !strings.Contains(c.warnings, "it may have been removed") {
+		t.Errorf("warned %q", c.warnings)
+	}
+	if c.show("app-1", living, p.Enrolment("db1", "db", db1)); !strings.Contains(c.warnings, "an operator removed it") {
+		t.Errorf("warned %q", c.warnings)
+	}
+	c.show("app-1 app-7 web-1", p.Enrol(oldToken("app-1"), "app-1", oldest, 1), p.Enrol(p.ByKey("app-7"), "app-7", brokertest.Key(t), 0),
+		p.Enrol(p.ByInstance(p.Cloud, "1"), "web-1", brokertest.Key(t), 0))
+
+	c.showRemovals(c.replaceMachines(statement.Day), living)
+	c.showRemovals([]statement.Proof{c.removalOf("app-8", brokertest.Key(t), 0)}, living)
+	if lines := strings.Count(c.file(removedFile), "\n"); lines != 1+keptPoolRemovals+2 {
+		t.Errorf("with the removals of the last month, the file has %d lines", lines)
+	}
+}
+
+// The machine keeps its provider's token and the key that the token commits to.
+func TestAPrunedMachineCannotRedateItsProvidersToken(t *testing.T) {
+	p := brokertest.NewWithPools(t, nil)
+	c, stolen := newPoolClient(t, p), brokertest.Key(t)
+	other := p.Enrol(p.ByKey("app-1"), "app-1", brokertest.Key(t), 0)
+	c.show("app-1", other)
+	c.showRemovals(append(c.replaceMachines(-3600), c.removalOf("web-1", stolen, 0)), other)
+	c.config.Now = func() time.Time { return time.Now().Add(40 * 24 * time.Hour) }
+	c.show("app-1", other)
+	signer, salt := brokertest.Key(t), strings.Repeat("0", 32)
+	key, _ := statement.KeyOf(signer.PublicKey())
+	redated := p.HostTokenBy("web-vm", signer, "web-1", nil, func(token *statement.HostToken) {
+		token.Pool, token.Addresses = "web", []string{brokertest.PoolAddress}
+		token.Created, token.Expires, token.NotAfter = token.Created+1800, token.Created+1860, token.Created+1860
+		token.SignIn = statement.SignIn{Issuer: "cloud", Salt: salt,
+			Token: p.Cloud.InstanceToken("1", statement.Commitment(token.Deployment, key, salt))}
+	})
+	if c.show("app-1", other, p.Enrol(redated, "web-1", stolen, 1)); !strings.Contains(c.warnings, "it may have been removed") {
+		t.Errorf("warned %q", c.warnings)
+	}
+}
+
+func TestADamagedRemovalIsIgnoredAndReplaced(t *testing.T) {
+	p := brokertest.NewWithPools(t, nil)
+	c, stolen := newPoolClient(t, p), brokertest.Key(t)
+	other, enrolment := p.Enrol(p.ByKey("app-1"), "app-1", brokertest.Key(t), 0), p.Enrol(p.ByKey("app-7"), "app-7", stolen, 0)
+	removal := []statement.Proof{c.removalOf("app-7", stolen, 0)}
+	c.showRemovals(removal, other)
+	if err := c.write(removedFile, []byte(strings.Replace(c.file(removedFile), "{", "[", 1))); err != nil {
+		t.Fatal(err)
+	}
+	c.show("app-1 app-7", other, enrolment)
+	c.showRemovals(removal, other)
+	c.show("app-1", other, enrolment)
+}
+
+func FuzzRemovedFile(f *testing.F) {
+	f.Add("2026-01-01T00:00:00Z\nssh-ed25519 AAAA\tapp-1\t\t2026-02-01T00:00:00Z\t{}\nother\n")
+	f.Fuzz(func(t *testing.T, text string) {
+		read := parseRemovals(text)
+		if again := parseRemovals(string(read.encode())); again.prunedUntil != read.prunedUntil || !maps.Equal(again.byIdentity, read.byIdentity) {
+			t.Errorf("%q is read as %+v, and then as %+v", text, read, again)
+		}
+	})
+}
