@@ -270,6 +270,8 @@ type HostView struct {
 	// For operators, auditors and stewards; left out until the host has reported them.
 	Readiness         *broker.Readiness  `json:"readiness,omitempty"` // without items the host is ready
 	StandingPrivilege *broker.LastReport `json:"standing,omitempty"`
+	// Until then the host is at its daily ceiling of reports. For the same users, and only for callers of rules 7.
+	CeilingUntil statement.Time `json:"ceiling_until,omitzero"`
 }
 
 // HostReports answers GET /v1/standing: some hosts, sorted by name.

@@ -32,6 +32,15 @@ func (s *State) ceilingOf(who event.Spender) int64 {
 
 func (u spending) isAtCeiling(ceiling int64) bool { return u.Capped && u.Bytes >= ceiling }
 
+// CeilingUntil returns until when a host is at its ceiling, and zero if it is not.
+func (s *State) CeilingUntil(host statement.HostName, now statement.Time) statement.Time {
+	who, tomorrow := event.Spender{Host: host}, dayOf(s.now).Add(statement.Day)
+	if now >= tomorrow || !s.spendings[who].isAtCeiling(s.ceilingOf(who)) {
+		return 0
+	}
+	return tomorrow
+}
+
 // checkCeiling refuses what a host sends above its ceiling.
 func (t *transition) checkCeiling(b statement.Body) error {
 	who := event.Spender{Host: b.Header().Host}

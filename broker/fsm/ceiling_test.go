@@ -189,3 +189,18 @@ func TestAboveTheCeilingChangesLeftBehindAndFinalHashesPass(t *testing.T) {
 	dep.wantCode("daily-ceiling-reached", dep.signReport("db1", hash(true)))
 	dep.wantReported("db1", planted, "HostReported")
 }
+
+func TestAHostIsAtItsCeilingUntilMidnightOrALargerBudget(t *testing.T) {
+	dep := newDeployment(t)
+	dep.reachDefaultCeiling("db1")
+	midnight := dayOf(dep.now).Add(statement.Day)
+	for now, want := range map[statement.Time]statement.Time{dep.now: midnight, midnight - 1: midnight, midnight: 0} {
+		if got := dep.state.CeilingUntil("db1", now); got != want || dep.state.CeilingUntil("web1", now) != 0 {
+			t.Errorf("at %s: until %s, want %s", now, got, want)
+		}
+	}
+	dep.accept(dep.signRevision(nameBudget(defaultCeiling)))
+	if got := dep.state.CeilingUntil("db1", dep.now); got != 0 {
+		t.Errorf("with a larger budget: until %s", got)
+	}
+}

@@ -20,6 +20,8 @@ type hostReader struct {
 	rules      int // in force when access was last checked
 	knownRules int // the newest rules that the host's build knows
 
+	ceilingUntil statement.Time // as of the last check of access; zero for a host that cannot read it
+
 	// of a host that was removed: it gets this, the policies to verify it by, and nothing else
 	removal     *statement.Proof
 	removalSent bool // removal was sent
@@ -45,6 +47,9 @@ func (h *hostReader) checkAccess(state *fsm.State) error {
 			enrolled.Name)
 	}
 	h.host, h.rules = enrolled.Name, state.Rules()
+	if h.knownRules >= 7 {
+		h.ceilingUntil = state.CeilingUntil(h.host, h.now())
+	}
 	if h.lastSeen != nil {
 		h.lastSeen.set(h.host, h.now())
 	}

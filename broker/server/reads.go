@@ -225,6 +225,9 @@ func (s *Server) hosts(a personRead) (any, error) {
 		}
 		if a.seesAllHosts() {
 			view.Readiness, view.StandingPrivilege = host.Readiness, host.StandingPrivilege
+			if knownRules(a.request) >= 7 {
+				view.CeilingUntil = a.state.CeilingUntil(host.Name, s.now())
+			}
 		}
 		answer.Hosts = append(answer.Hosts, view)
 	}

@@ -368,7 +368,7 @@ func (st *stream) framesFor(ctx context.Context, events []event.Event, now *stat
 func (st *stream) beat() error {
 	frame := api.Frame{Beat: st.sentView.at}
 	if host, isHost := st.reader.(*hostReader); isHost {
-		frame.Checkpoint, frame.Rules = st.server.newestCheckpoint(), host.rules
+		frame.Checkpoint, frame.Rules, frame.CeilingUntil = st.server.newestCheckpoint(), host.rules, host.ceilingUntil
 	}
 	if st.next > 0 {
 		frame.Index = indexOf(st.next - 1)

@@ -58,6 +58,8 @@ type Frame struct {
 	Checkpoint string `json:"checkpoint,omitzero"`
 	// with a host's beat: those in force. Hosts of 0.1.0 send reports only after they got them
 	Rules int `json:"rules,omitzero"`
+	// with a host's beat: until then the host is at its daily ceiling of reports. Hosts before 0.4.0 do not get it.
+	CeilingUntil statement.Time `json:"ceiling_until,omitzero"`
 }
 
 // EndedFrame is the end of a grant on this host. Nobody but the broker signs it, but it can only take access away.
@@ -120,5 +122,5 @@ func (f Frame) valid() bool {
 			set++
 		}
 	}
-	return set == 1 && (f.Checkpoint == "" && f.Rules == 0 || f.Beat != 0)
+	return set == 1 && (f.Checkpoint == "" && f.Rules == 0 && f.CeilingUntil == 0 || f.Beat != 0)
 }

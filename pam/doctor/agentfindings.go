@@ -21,7 +21,8 @@ func withAgentFindings(p HostState, found []Finding) []Finding {
 	}
 	isUnheard := func(f Finding) bool { return f.ID == finding.BrokersUnheard }
 	explains := func(f Finding) bool {
-		return f.Kind == finding.Connection && f.ID != finding.ContactStale && f.ID != finding.ProviderUnreachable
+		return f.Kind == finding.Connection && f.ID != finding.ContactStale && f.ID != finding.ProviderUnreachable &&
+			f.ID != finding.DailyCeiling
 	}
 	if slices.ContainsFunc(own, func(f Finding) bool { return explains(f) && !isUnheard(f) }) {
 		found = slices.DeleteFunc(found, isUnheard)

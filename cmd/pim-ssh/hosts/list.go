@@ -46,6 +46,8 @@ type Host struct {
 	ReportedAt statement.Time      `json:"reported_at,omitzero"`
 	Count      int                 `json:"finding_count,omitzero"`
 	Findings   []string            `json:"findings,omitempty"` // of `host show` alone
+	// until then the brokers refuse most of its reports, because it has reached its daily ceiling
+	CeilingUntil statement.Time `json:"ceiling_until,omitzero"`
 	// by break-glass or at the console, that nobody has reviewed
 	Entries []string `json:"entries,omitempty"`
 
@@ -191,7 +193,7 @@ func (h Host) readinessCells(now statement.Time) []term.Cell {
 		mode.Tone = term.Waiting
 	}
 	switch {
-	case len(h.Refusals) > 0:
+	case len(h.Refusals) > 0, h.CeilingUntil != 0:
 		ready.Tone = term.Danger
 	case h.isReady():
 		ready.Tone = term.Good
@@ -201,9 +203,10 @@ func (h Host) readinessCells(now statement.Time) []term.Cell {
 	return cells
 }
 
-// WarnOfTrouble names the hosts that refuse grants, cannot record, or lack a provider's keys.
+// WarnOfTrouble names the hosts that refuse grants, are at their daily ceiling, cannot record, or lack a provider's keys.
 func WarnOfTrouble(c *cli.Connection, shown []Host) {
 	warnOfRefusals(c, shown)
+	WarnOfCeilings(c, shown...)
 	for _, line := range unrecordedLines(shown) {
 		c.Term.Warn("%s", line)
 	}
@@ -266,6 +269,7 @@ func show(ctx context.Context, c *cli.Connection, name statement.HostName) error
 	entered := EntriesOrWarn(ctx, c)
 	host.Entries = entriesAt(entered, name)
 	defer WarnOfSignedOnly(c, host)
+	defer WarnOfCeilings(c, host)
 	if c.JSON() {
 		return c.Term.JSON(host)
 	}
@@ -334,6 +338,7 @@ func Seen(ctx context.Context, c *cli.Connection) ([]Host, error) {
 		host := newHost(enrolled[name])
 		host.LastSeen = lastSeen[name]
 		host.Fresh = c.Clock().Sub(host.LastSeen) <= freshFor
+		host.CeilingUntil = views[name].CeilingUntil
 		if readiness := views[name].Readiness; readiness != nil {
 			host.setReported(*readiness, c.Policy().V)
 		}

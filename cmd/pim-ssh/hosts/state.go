@@ -64,7 +64,7 @@ func (h *Host) setState(state hoststate.State) {
 		func(c hoststate.Finding) bool { return len(c.Refuses) == 0 })
 	h.lacksKeys = slices.DeleteFunc(slices.Clone(state.Findings), func(c hoststate.Finding) bool { return c.Issuer == "" })
 	h.unrecorded = slices.DeleteFunc(slices.Clone(state.Findings), func(c hoststate.Finding) bool { return len(c.Unrecorded) == 0 })
-	h.Ready, h.Granting = new(h.Count == 0 && !state.Checking), new(state.Granting())
+	h.Ready, h.Granting = new(h.Count == 0 && !state.Checking && h.CeilingUntil == 0), new(state.Granting())
 }
 
 // ReadReadiness adds a host's findings: those in its state, or else in the last report that it signed.
@@ -143,10 +143,12 @@ func WarnOfSignedOnly(c *cli.Connection, h Host) {
 // readyText is the column READY.
 func (h Host) readyText() string {
 	switch {
-	case h.Ready == nil:
-		return "-"
 	case len(h.Refusals) > 0:
 		return "no: " + h.Refusals[0].ID
+	case h.CeilingUntil != 0:
+		return "at daily ceiling"
+	case h.Ready == nil:
+		return "-"
 	case h.Count == 1:
 		return "1 finding"
 	case h.Count > 1:
@@ -210,6 +212,24 @@ func warnOfRefusals(c *cli.Connection, all []Host) bool {
 		c.Term.Info("to see the other causes, run pim-ssh host list, then pim-ssh host show HOST")
 	}
 	return len(firsts) > 0
+}
+
+// WarnOfCeilings names the hosts whose reports the brokers refuse. It does not depend on what a host says about itself.
+func WarnOfCeilings(c *cli.Connection, all ...Host) {
+	var names []statement.HostName
+	var until statement.Time
+	for _, h := range all {
+		if h.CeilingUntil != 0 {
+			names, until = append(names, h.Name), max(until, h.CeilingUntil)
+		}
+	}
+	if len(names) == 0 {
+		return
+	}
+	c.Term.Warn("%s reached the daily ceiling of reports: until %s, logins and sudo runs there still work but are "+
+		"missing from the audit log", summary.Some(names, ", "), c.Time(until))
+	c.Term.Warn("  to find what reports so often, run on the host: journalctl -u pim-hostd; stewards can raise " +
+		"daily_budget.host in the policy")
 }
 
 // warnOfProviders says once for each provider which hosts cannot get its keys.

@@ -1,11 +1,15 @@
 package hosts
 
 import (
+	"io"
 	"strings"
 	"testing"
+	"time"
 
 	"pim-ssh/broker/hoststate"
 	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/term"
 )
 
 func TestWhichHostsMayLetABlockedKeyIn(t *testing.T) {
@@ -39,5 +43,21 @@ func TestRolesThatRunUnrecordedAreNamed(t *testing.T) {
 	const want = "sessions under db-admin can run unrecorded on db1, db2: a ForceCommand; on the host, try: remove it"
 	if got := strings.Join(unrecordedLines(all), "\n"); got != want {
 		t.Error(got)
+	}
+}
+
+func TestAHostAtItsCeilingIsNotShownAsReady(t *testing.T) {
+	host := Host{Name: "db1", Fresh: true, CeilingUntil: 1_800_000_000}
+	host.setState(hoststate.State{Mode: statement.Enforcing}) // a stolen or older host admits to nothing
+	if host.isReady() || *host.Ready || !*host.Granting || host.readyText() != "at daily ceiling" {
+		t.Errorf("%s: %+v", host.readyText(), host)
+	}
+	var printed strings.Builder
+	env := &cli.Env{Now: time.Now, Term: term.New(io.Discard, &printed, term.Options{})}
+	WarnOfTrouble(&cli.Connection{Env: env}, []Host{host, {Name: "web1"}})
+	for _, want := range []string{"db1 reached the daily ceiling", "missing from the audit log", "daily_budget.host"} {
+		if !strings.Contains(printed.String(), want) {
+			t.Errorf("the warning lacks %q:\n%s", want, &printed)
+		}
 	}
 }

@@ -57,6 +57,7 @@ func readHost(ctx context.Context, c *cli.Connection, query url.Values) (content
 	if err != nil {
 		return content{}, err
 	}
+	hosts.WarnOfCeilings(c, h)
 	hosts.WarnOfSignedOnly(c, h)
 	card := term.Card{Title: "host " + string(name)}
 	for _, fact := range h.Facts(c.Clock())[1:] {

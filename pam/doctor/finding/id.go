@@ -36,6 +36,7 @@ const (
 	ConsoleClosed         ID = "console_closed"
 	ConsoleMode           ID = "console_mode"
 	ContactStale          ID = "contact_stale"
+	DailyCeiling          ID = "daily_ceiling"
 	DiskFull              ID = "disk_full"
 	EndsCrowded           ID = "ends_crowded"
 	EnforceRefuses        ID = "enforce_refuses"

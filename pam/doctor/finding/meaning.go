@@ -122,7 +122,7 @@ func meaning(id ID, about Subject) (Kind, Part) {
 		return Unfit, ""
 
 	case AgentSilent, AgentStuck, BrokerUnreachable, BrokersBehind, BrokersRefuse, BrokersUnheard, ContactStale,
-		HostUnknown, NotFollowing, PolicyDelayed, ProviderUnreachable, RecordNotBelieved, UplinkDown:
+		DailyCeiling, HostUnknown, NotFollowing, PolicyDelayed, ProviderUnreachable, RecordNotBelieved, UplinkDown:
 		return Connection, ""
 	}
 	return OtherWay, "" // an unknown id raises an alarm and locks nobody out

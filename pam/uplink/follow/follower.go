@@ -205,6 +205,7 @@ func (f *Follower) followOnce(ctx context.Context) error {
 		}
 		if frame.Beat != 0 {
 			submitter.tookBeat(frame.Rules)
+			f.warnings.sawCeiling(frame.CeilingUntil)
 		}
 		if isFirstBeat := f.connection.tookFrame(frame.Beat != 0, f.clock.Boot()); isFirstBeat {
 			f.connected.Set()
@@ -272,5 +273,5 @@ func (l frameLimiter) wait(ctx context.Context) {
 
 // Findings returns what is wrong with this host's connection to the brokers, and through them to providers.
 func (f *Follower) Findings() []finding.Finding {
-	return slices.Concat(f.warnings.list(f.clock.Boot()), f.disconnected(), f.providerFindings())
+	return slices.Concat(f.warnings.list(f.clock.Boot()), f.warnings.ceiling(f.clock.Now()), f.disconnected(), f.providerFindings())
 }

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"pim-ssh/broker/statement"
 	"pim-ssh/pam/doctor/finding"
 )
 
@@ -17,6 +18,8 @@ type warnings struct {
 	byID       map[finding.ID]finding.Finding
 	copyAt     netip.Addr    // of the machine that last showed a broker this host's identity
 	copySeenAt time.Duration // boottime
+
+	ceilingUntil statement.Time // of the latest heartbeat
 }
 
 func (w *warnings) set(f finding.Finding) {
@@ -38,6 +41,25 @@ func (w *warnings) sawCopy(at netip.Addr, now time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.copyAt, w.copySeenAt = at, now
+}
+
+func (w *warnings) sawCeiling(until statement.Time) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.ceilingUntil = until
+}
+
+// ceiling has a finding while the brokers refuse this host's reports.
+func (w *warnings) ceiling(now statement.Time) []finding.Finding {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if now >= w.ceilingUntil {
+		return nil
+	}
+	return []finding.Finding{finding.New(finding.DailyCeiling, "reports",
+		"this host has reached its daily ceiling of reports; until "+w.ceilingUntil.String()+
+			", its logins and sudo runs still work but are missing from the audit log",
+		"find what reports so often with journalctl -u pim-hostd and stop it; stewards can raise daily_budget.host")}
 }
 
 func (w *warnings) list(now time.Duration) []finding.Finding {

@@ -1,0 +1,50 @@
+package server
+
+import (
+	"strings"
+	"testing"
+
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+func TestOperatorsAndTheHostLearnThatItIsAtItsCeiling(t *testing.T) {
+	s := newTestBroker(t, func(doc *policy.Document) { doc.DailyBudget.Host = 100_000 }, nil)
+	var until statement.Time
+	for until == 0 {
+		s.submitReport("db1", statement.Report{What: statement.SessionRefused, Service: "sshd", Account: "root",
+			Why: strings.Repeat("x", 900)})
+		if spent, is := s.event(s.events() - 1).(*event.BudgetSpent); is && spent.Ceiling {
+			until = spent.Until
+		}
+	}
+	for person, want := range map[statement.Person]statement.Time{"dave": until, "alice": 0} {
+		shown, err := s.clientOf(person).Hosts(t.Context())
+		s.must(err)
+		for _, host := range shown.Hosts {
+			if host.Name == "db1" && host.CeilingUntil != want || host.Name != "db1" && host.CeilingUntil != 0 {
+				t.Errorf("%s sees %s at its ceiling until %d", person, host.Name, host.CeilingUntil)
+			}
+		}
+	}
+	for name, want := range map[statement.HostName]statement.Time{"db1": until, "web1": 0} {
+		_, stream := s.sendStates(name)
+		frame, err := stream.Next()
+		for err == nil && frame.Beat == 0 {
+			frame, err = stream.Next()
+		}
+		if err != nil || frame.CeilingUntil != want {
+			t.Errorf("the heartbeat of %s has %d: %v", name, frame.CeilingUntil, err)
+		}
+	}
+	identity, err := statement.KeyOfPublic(s.hosts["db1"].Public())
+	s.must(err)
+	released := &hostReader{identity: identity, now: brokertest.Now, knownRules: 6}
+	s.must(s.node.ReadLinearizable(t.Context(), func(state *fsm.State) { err = released.checkAccess(state) }))
+	if err != nil || released.ceilingUntil != 0 {
+		t.Errorf("a host of 0.3.0 would get a heartbeat that it cannot read: %v", err)
+	}
+}
