@@ -150,6 +150,12 @@ func TestOnlyAFolderThatEarlierReleasesCannotReadHasTheLaterFormat(t *testing.T)
 		"a report has the fields of rules 7": {func(s *story) {
 			s.report(statement.Report{What: statement.GrantEnded, Grant: string(s.grant.ID), Service: "pim-hostd", Order: statement.CaughtUp})
 		}, 2},
+		"another grant allowed a sudo run in its session": {func(s *story) {
+			run := statement.Report{What: statement.SessionOpened, Grant: string(s.grant.ID), Session: "s-9", Service: "sudo", Account: "root"}
+			s.report(run)
+			run.What, run.Grant, run.Command = statement.CommandRan, "g-"+strings.Repeat("a", 26), "/bin/bash"
+			s.report(run)
+		}, 2},
 		"the policy has version 6": {func(s *story) { s.revise(func(doc *policy.Document) { doc.V = 6 }) }, 2},
 	} {
 		s := newStory(t)

@@ -142,6 +142,7 @@ func (w *Writer) Add(g Gathered) (ofStores []verify.Remark, err error) {
 	hosts := map[statement.HostName]bool{}
 	for _, e := range w.needed(g, access) {
 		w.putEvent(e)
+		w.needLaterFormat(access.Needs(e)) // 0.3.0 accepts no report that names another grant
 		listed.Events = append(listed.Events, e.Head().Index)
 		switch e := e.(type) {
 		case *event.HostEnrolled:
