@@ -126,9 +126,10 @@ func (d *deployment) awaitAnswer(b build, name string) {
 
 // person is one person's directories and key file.
 type person struct {
-	t      *testing.T
-	dir    string
-	broker string // the only broker to ask; "" for any
+	t       *testing.T
+	dir     string
+	broker  string // the only broker to ask; "" for any
+	browser string // the command by which they log in with SSO
 }
 
 func newPerson(t *testing.T, dir string) *person {
@@ -146,7 +147,7 @@ func (d *person) command(ctx context.Context, b build, words ...string) *exec.Cm
 	cmd.Dir = d.dir
 	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + d.dir, "XDG_CONFIG_HOME=" + d.file("config"),
 		"XDG_STATE_HOME=" + d.file("state"),
-		"XDG_RUNTIME_DIR=" + d.file("run"), "PIM_SSH_BROKER=" + d.broker, "TZ=UTC"}
+		"XDG_RUNTIME_DIR=" + d.file("run"), "PIM_SSH_BROKER=" + d.broker, "BROWSER=" + d.browser, "TZ=UTC"}
 	return cmd
 }
 

@@ -43,6 +43,17 @@ func (l *usedDeployment) verifyReleasedEvidence(old, today build, e evidence) {
 	verdict(today).wantAll(l.t, verdict(old), "evidence of "+l.release.version)
 }
 
+// wantReleasedVerdict has a released version verify a folder that this build wrote. It must verify a folder of the first
+// format, and ask for an upgrade for any other. It must never call a folder damaged.
+func (l *usedDeployment) wantReleasedVerdict(old build, e evidence, isReadable bool) {
+	l.t.Helper()
+	out, talk, code := l.people["frank"].run(old, "evidence", "verify", e.folder, "--deployment", e.deployment)
+	asksForUpgrade := strings.Contains(out+talk, "it has format 2, and this program reads 1: get a newer pim-ssh")
+	if isReadable && code != 0 || !isReadable && (code != 1 || !asksForUpgrade) {
+		l.t.Errorf("the released version on %s: exit %d\n%s%s", e.folder, code, out, talk)
+	}
+}
+
 // wantNoFailedGrant checks the verdicts of audit grants. Grants that are still open are incomplete, but none has failed.
 func (l *usedDeployment) wantNoFailedGrant(b build, when string) {
 	l.t.Helper()

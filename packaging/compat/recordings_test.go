@@ -12,6 +12,7 @@ import (
 
 // recordedRoles is appended to policy.yaml.
 const recordedRoles = `  shell: {hosts: any, accounts: [deploy], record: true, eligible: [alice], approvals: {count: 1, from: [bob]}, longest: 1h}
+  plain: {hosts: any, accounts: [backup], record: true, eligible: [alice], approvals: {count: 1, from: [bob]}, longest: 1h}
   admin: {hosts: any, sudo: [{as: root, commands: [ALL]}], record: required, eligible: [alice],
     approvals: {count: 1, from: [bob]}, longest: 2h}
 recordings: {recipients: [@recipient@], keep: 90d}
@@ -28,27 +29,19 @@ func TestReleasedRecordingsPlayAndVerify(t *testing.T) {
 		l.upgrade(today, name)
 	}
 	l.people["frank"].mustRun(today, 0, "audit", "evidence", "verify", oldEvidence.folder, "--deployment", oldEvidence.deployment)
-	l.wantRecordings(today, oldEvidence.deployment, "upgraded")
+	l.wantRecordings(old, today, oldEvidence.deployment, "upgraded")
 	for rules := r.rules + 1; rules <= event.Rules; rules++ {
 		l.people["dave"].mustRun(today, 0, "cluster", "rules", strconv.Itoa(rules), "--yes")
 	}
-	l.wantRecordings(today, oldEvidence.deployment, "raised")
+	l.wantRecordings(old, today, oldEvidence.deployment, "raised")
 }
 
 // newRecordedDeployment makes a deployment in which alice has logged in under one grant, and run sudo under another.
+// Under a third grant she has only logged in.
 func newRecordedDeployment(t *testing.T, r release, b build) *usedDeployment {
 	t.Helper()
-	module := moduleOf(t, read(t, "testdata/recordinghost/main.go"), r.source(t))
-	goIn(t, module, "build", "-ldflags=-s -w", "-o", "host", ".")
 	l := &usedDeployment{deployment: newDeployment(t, b), release: r, stems: map[string]string{}}
-	dave := l.people["dave"]
-	host := func(words ...string) {
-		t.Helper()
-		cmd := exec.CommandContext(t.Context(), filepath.Join(module, "host"), append([]string{dave.file("db1.token")}, words...)...)
-		if out, err := cmd.CombinedOutput(); err != nil {
-			t.Fatalf("the host: %v\n%s", err, out)
-		}
-	}
+	dave, host := l.people["dave"], l.buildHost()
 	for _, name := range brokerNames {
 		l.awaitAnswer(b, name)
 	}
@@ -59,11 +52,11 @@ func newRecordedDeployment(t *testing.T, r release, b build) *usedDeployment {
 	dave.mustRun(b, 0, "policy", "apply", "chain2")
 	dave.mustRun(b, 0, "host", "token", "db1", "--label", "tier=db", "--address", "db1", "-o", "db1.token")
 	host()
-	for role, duration := range map[string]string{"shell": "1h", "admin": "2h"} {
+	for role, duration := range map[string]string{"shell": "1h", "admin": "2h", "plain": "1h"} {
 		l.ask(b, role, "alice", role+"@db1", "--for", duration)
 		l.approve(b, role, "bob")
 	}
-	host(recipient, "g-"+l.stems["shell"], "g-"+l.stems["admin"])
+	host(recipient, "g-"+l.stems["shell"], "g-"+l.stems["admin"], "g-"+l.stems["plain"])
 	for _, stem := range l.stems {
 		l.people["alice"].mustRun(b, 0, "return", "g-"+stem, "--no-wait")
 	}
@@ -71,13 +64,29 @@ func newRecordedDeployment(t *testing.T, r release, b build) *usedDeployment {
 	return l
 }
 
+// buildHost builds testdata/recordinghost against the release, and returns a function that runs it with dave's db1.token.
+func (l *usedDeployment) buildHost() func(words ...string) {
+	t := l.t
+	t.Helper()
+	module := moduleOf(t, read(t, "testdata/recordinghost/main.go"), l.release.source(t))
+	goIn(t, module, "build", "-ldflags=-s -w", "-o", "host", ".")
+	return func(words ...string) {
+		t.Helper()
+		cmd := exec.CommandContext(t.Context(), filepath.Join(module, "host"), append([]string{l.people["dave"].file("db1.token")}, words...)...)
+		if out, err := cmd.CombinedOutput(); err != nil {
+			t.Fatalf("the host: %v\n%s", err, out)
+		}
+	}
+}
+
 // wantRecordings checks that each grant's recording plays, is found by a search and is in its evidence, all verified.
-func (l *usedDeployment) wantRecordings(b build, deployment, stage string) {
+func (l *usedDeployment) wantRecordings(old, b build, deployment, stage string) {
 	l.t.Helper()
 	frank := l.people["frank"]
 	l.wantOneRecord(b, nil)
 	frank.mustRun(b, 0, "audit", "grants", "--since", "1d", "--require-complete")
-	for role, want := range map[string]struct{ session, text string }{"shell": {"s-1", "up 3 days"}, "admin": {"s-2", "cat /etc/shadow"}} {
+	for role, want := range map[string]struct{ session, text string }{"shell": {"s-1", "up 3 days"}, "admin": {"s-2", "cat /etc/shadow"},
+		"plain": {"s-3", "backup done"}} {
 		grant, folder := "g-"+l.stems[role], stage+"-"+role
 		for _, selection := range [][]string{{grant, "--text"}, {"--search", want.text, "--since", "1d", "--role", role}} {
 			played := frank.mustRun(b, 0, append([]string{"audit", "play", "--identity", l.age, "--require-complete"}, selection...)...)
@@ -90,5 +99,6 @@ func (l *usedDeployment) wantRecordings(b build, deployment, stage string) {
 		if !strings.Contains(text, "encrypted recording of "+want.session) {
 			l.t.Errorf("%s: the evidence of %s lacks its recording:\n%s", stage, role, text)
 		}
+		l.wantReleasedVerdict(old, evidence{folder, deployment}, role == "plain") // the others have a report that names another grant
 	}
 }

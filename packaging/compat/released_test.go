@@ -67,6 +67,7 @@ func upgradeFrom(t *testing.T, r release, today build) {
 	l.readOldFiles(old, today)
 	if r.rules >= 6 {
 		l.verifyReleasedEvidence(old, today, oldEvidence)
+		l.wantReleasedVerdict(old, l.writeEvidence(today, "with-a-grant-by-label"), false)
 		l.continueRules6(today)
 	}
 	l.wantNoFailedGrant(today, "with upgraded hosts")

@@ -1,13 +1,16 @@
 // This program is built against release 0.3.0, whose code signs, encrypts and sends everything. It stands in for that
 // release's agent, which records only on a machine with a real sshd and sudo, and sends what that agent sends.
 //
-//	recordinghost TOKEN                        enrols
-//	recordinghost TOKEN RECIPIENT LOGIN SUDO   records a login and a sudo run in it, and reports the ends of both grants
+//	recordinghost TOKEN                              enrols
+//	recordinghost TOKEN RECIPIENT LOGIN SUDO PLAIN   records a login, a sudo run in it and another login, and ends these grants
+//	recordinghost TOKEN POOLKEY                      enrols as cache-1 in the pool cache; TOKEN only supplies the policy
+//	recordinghost TOKEN POOLKEY GRANT                renews, and reports a sudo run, the grant's end and a console session
 package main
 
 import (
 	"context"
 	"crypto/ed25519"
+	"crypto/rand"
 	"crypto/sha256"
 	"fmt"
 	"os"
@@ -20,6 +23,7 @@ import (
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/pooltoken"
 	"pim-ssh/broker/recording"
 	"pim-ssh/broker/statement"
 )
@@ -40,14 +44,24 @@ func main() {
 	check(statement.DecodeStrict(must(os.ReadFile(os.Args[1])), &file))
 	seed := sha256.Sum256(file.Secret) // the same identity in each run
 	key := ed25519.NewKeyFromSeed(seed[:])
+	chain, isPooled := must(client.VerifyChain(file.Chain)), len(os.Args) == 3 || len(os.Args) == 4
+	if isPooled {
+		request := pooltoken.Request{Chain: chain, Pool: "cache", Address: "127.0.0.1", Now: statement.TimeOf(time.Now()),
+			Admitted: must(statement.Open(file.Token)).Body.Header().Created, Life: 3600, Random: rand.Reader}
+		own := must(request.ByKey("cache-1", must(ssh.ParsePrivateKey(must(os.ReadFile(os.Args[2]))))))
+		file.Token, file.Secret = own.Token, own.Secret
+	}
 	h := &host{token: must(statement.Open(file.Token)).Body.(statement.HostToken), identity: must(ssh.NewSignerFromKey(key))}
-	config := api.Config{Policy: must(client.VerifyChain(file.Chain)).Current(), Identity: key}
+	config := api.Config{Policy: chain.Current(), Identity: key}
 	h.brokers = must(api.NewClient(config))
-	if len(os.Args) == 2 {
+	if len(os.Args) == 2 || isPooled {
 		once := must(ssh.NewSignerFromKey(ed25519.NewKeyFromSeed(file.Secret)))
 		_, sshd, _ := ed25519.GenerateKey(nil)
 		h.submit(statement.Enrolment{Head: h.head(statement.KindEnrolment), Token: file.Token, MachineID: statement.HashOf(seed[:]),
 			Identity: must(client.PublicKey(key)), HostKeys: []statement.Key{must(client.PublicKey(sshd))}}, once, h.identity)
+		if len(os.Args) == 4 {
+			h.reportUseAndConsole(os.Args[3])
+		}
 		return
 	}
 	recipient, login, sudo := policy.Recipient(os.Args[2]), os.Args[3], os.Args[4]
@@ -60,9 +74,21 @@ func main() {
 	h.report(ran, statement.CommandRan)
 	h.record(run, recipient, "/bin/bash", "# cat /etc/sha", "dow\r\n")
 	h.record(shell, recipient, "", "$ uptime\r\n", "up 3 days\r\n")
-	for _, grant := range []string{login, sudo} {
+	plain := statement.Report{Grant: os.Args[5], Session: "s-3", Service: "sshd", Account: "backup"}
+	h.report(plain, statement.SessionOpened)
+	h.record(plain, recipient, "", "backup done\r\n")
+	for _, grant := range []string{login, sudo, plain.Grant} {
 		h.report(statement.Report{Grant: grant, Service: "pim-hostd", Why: "returned"}, statement.GrantEnded)
 	}
+}
+
+func (h *host) reportUseAndConsole(grant string) {
+	h.report(statement.Report{Grant: grant, Service: "sudo", Account: "root", Command: "/usr/bin/true"}, statement.CommandRan)
+	h.report(statement.Report{Grant: grant, Service: "pim-hostd", Why: "returned"}, statement.GrantEnded)
+	console := statement.Report{Session: "e-1", Service: "login", Account: "root", Items: []string{statement.ItemTTY + "tty1"}}
+	h.report(console, statement.HostEntered)
+	console.Items = nil
+	h.report(console, statement.HostLeft)
 }
 
 // record sends a chunk for each output of a session, and then reports the newest hash and the end of the session.
@@ -70,7 +96,7 @@ func (h *host) record(session statement.Report, recipient policy.Recipient, comm
 	now := statement.TimeOf(time.Now())
 	header := recording.Header{Deployment: h.token.Deployment, Host: h.token.Name, Grant: broker.GrantID(session.Grant),
 		Session: session.Session, Service: session.Service, Account: session.Account, Began: now, Until: now,
-		Recording: statement.RecordingID(strings.Repeat(session.Service[1:2], 26))}
+		Recording: statement.RecordingID(strings.Repeat(string(session.Account[:1]), 26))}
 	events := recording.NewEvent(0, recording.Begin{Command: command, Columns: 80, Rows: 24}).Append(nil)
 	for i, text := range outputs {
 		events = recording.Event{Kind: recording.KindOutput, Data: []byte(text)}.Append(events)

@@ -1,0 +1,96 @@
+package compat
+
+import (
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+
+	"pim-ssh/broker/event"
+)
+
+// A deployment that began with 0.1.0 has events of every release in one audit log. Release 0.3.0 can write evidence of
+// them all, move them to an archive, and have the brokers drop them.
+func TestALogArchiveAndEvidenceOfEveryReleaseVerify(t *testing.T) {
+	t.Parallel()
+	last, today := releases[len(releases)-1], currentBuild(t)
+	old := last.build(t)
+	l, grants := newDeploymentOfEveryRelease(t)
+	dave, frank := l.people["dave"], l.people["frank"]
+	folders := []evidence{l.writeEvidence(old, "before-the-drop")}
+	archive := filepath.Join(l.dir, "archive")
+	must(t, os.Mkdir(archive, 0o700))
+	write(t, dave.file("policy.yaml"), read(t, dave.file("policy.yaml"))+"archive: {at: "+archive+", keep: 1s}\n")
+	dave.mustRun(old, 0, "policy", "sign", "policy.yaml", "-o", "chain2")
+	dave.mustRun(old, 0, "policy", "apply", "chain2")
+	l.archiveAndDrop(old)
+	folders = append(folders, l.writeEvidence(old, "after-the-drop"))
+
+	wantAll := func(stage string) {
+		t.Helper()
+		l.verifyRecords(today)
+		frank.mustRun(today, 0, "audit", "grants", "--since", "1d", "--require-complete")
+		for _, e := range append(folders, l.writeEvidence(today, stage)) {
+			l.wantEvidence(today, e, grants...)
+			frank.mustRun(today, 0, "audit", "evidence", "verify", e.folder, "--deployment", e.deployment, "--require-complete")
+			l.wantReleasedVerdict(old, e, true)
+		}
+	}
+	for _, name := range brokerNames {
+		l.upgrade(today, name)
+	}
+	wantAll("upgraded")
+	for rules := last.rules + 1; rules <= event.Rules; rules++ {
+		dave.mustRun(today, 0, "cluster", "rules", strconv.Itoa(rules), "--yes")
+	}
+	l.fillRecord(1)
+	waitFor(t, "this build adds to the archive", func() bool {
+		dave.mustRun(today, 0, "audit", "archive")
+		periods, _ := filepath.Glob(filepath.Join(archive, "span", "*"))
+		return len(periods) > 1
+	})
+	wantAll("raised")
+}
+
+// newDeploymentOfEveryRelease upgrades brokers and a host from each release to the next. It returns the names of the
+// grants that it opens and revokes, one under each release.
+func newDeploymentOfEveryRelease(t *testing.T) (l *usedDeployment, grants []string) {
+	t.Helper()
+	l = &usedDeployment{deployment: newDeployment(t, releases[0].build(t)), release: releases[0], stems: map[string]string{}}
+	dave := l.people["dave"]
+	for i, r := range releases {
+		b := r.build(t)
+		if i == 0 {
+			for _, name := range brokerNames {
+				l.awaitAnswer(b, name)
+			}
+			l.enrol(b, "db1", "db")
+		} else {
+			for _, name := range brokerNames {
+				l.upgrade(b, name)
+			}
+			l.machines["db1"].stop(t)
+			l.machines["db1"].runAgent(b)
+			dave.mustRun(b, 0, "cluster", "rules", strconv.Itoa(r.rules), "--yes")
+		}
+		l.ask(b, r.version, "alice", "db-admin@db1", "--for", "1h")
+		l.approve(b, r.version, "bob")
+		l.awaitOpen("db1", r.version)
+		dave.mustRun(b, 0, "revoke", "g-"+l.stems[r.version], "--why", "it is done")
+		l.awaitEvent(b, r.version, "HostReported")
+		l.release, grants = r, append(grants, r.version)
+	}
+	return l, grants
+}
+
+// archiveAndDrop moves every event so far to the archive, and waits until the brokers have dropped them.
+func (l *usedDeployment) archiveAndDrop(b build) {
+	l.t.Helper()
+	l.fillRecord(1)
+	waitFor(l.t, "the brokers have dropped events", func() bool {
+		l.people["dave"].run(b, "audit", "archive", "--drop") // it fails until the events are old enough
+		out, _, _ := l.people["frank"].run(b, "audit", "verify", "--without-archive")
+		return strings.Count(out, "from event") == len(brokerNames)
+	})
+}

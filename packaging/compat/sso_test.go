@@ -1,0 +1,77 @@
+package compat
+
+import (
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/idtoken/issuer/issuertest"
+)
+
+// ssoRoleOnAPool is appended to policy.yaml.
+const ssoRoleOnAPool = `  cache: {hosts: {labels: {tier: cache}}, accounts: [deploy], sudo: [{as: root, commands: [/usr/bin/true]}],
+    sudo_from: deploy, eligible: ["corp:developers"], trusts: [corp], approvals: none, plain_key: true, longest: 1h}
+issuers:
+  corp: {url: "@url@", keys: "@keys@", ca: @ca@, client: pim-ssh, groups: groups, lasts: 2d}
+pools:
+  cache: {keys: ["@pool@"], names: "cache-*", labels: {tier: cache}, networks: [127.0.0.0/8], most: 5, silence: 1h}
+`
+
+// Release 0.3.0 is the first with SSO and pools. Its log has an SSO user's grant on a host of a pool, which has renewed
+// its token, and a console session on that host.
+func TestAReleasedLogWithSSOAPoolAndAConsoleSessionVerifies(t *testing.T) {
+	t.Parallel()
+	r := releases[2]
+	old, today := r.build(t), currentBuild(t)
+	l := &usedDeployment{deployment: newDeployment(t, old), release: r, stems: map[string]string{}}
+	dave, frank, host := l.people["dave"], l.people["frank"], l.buildHost()
+	for _, name := range brokerNames {
+		l.awaitAnswer(old, name)
+	}
+	provider, pool := issuertest.New(t), newPerson(t, filepath.Join(l.dir, "pool"))
+	issuer := provider.Issuer()
+	write(t, dave.file("policy.yaml"), read(t, dave.file("policy.yaml"))+strings.NewReplacer("@url@", issuer.URL, "@keys@",
+		issuer.KeysURL, "@ca@", strconv.Quote(issuer.CA), "@pool@", strings.TrimSpace(read(t, pool.file("key.pub")))).Replace(ssoRoleOnAPool))
+	dave.mustRun(old, 0, "policy", "sign", "policy.yaml", "-o", "chain2")
+	dave.mustRun(old, 0, "policy", "apply", "chain2")
+	dave.mustRun(old, 0, "host", "token", "db1", "--address", "db1", "-o", "db1.token")
+	host(pool.file("key"))
+
+	provider.Add(issuertest.User{Name: "zoe", Subject: "id-zoe", Groups: []string{"developers"}})
+	zoe := newPerson(t, filepath.Join(l.dir, "zoe"))
+	l.people["zoe"], zoe.browser = zoe, provider.BrowserCommand(t, "zoe")
+	zoe.mustRun(old, 0, "login", dave.file("chain2"), "--key", zoe.file("key"))
+	l.ask(old, "sso", "zoe", "cache@cache-1", "--for", "1h")
+	grant := "g-" + l.stems["sso"]
+	host(pool.file("key"), grant)
+	zoe.mustRun(old, 0, "return", grant, "--no-wait")
+	l.awaitEvent(old, "sso", "GrantReturned")
+	l.wantOneRecord(old, nil)
+	released := l.writeEvidence(old, "released-evidence")
+
+	wantAll := func(stage string) {
+		t.Helper()
+		l.verifyRecords(today)
+		listed := frank.mustRun(today, 0, "audit", "grants", "--since", "1d", "--require-complete")
+		for _, e := range []evidence{released, l.writeEvidence(today, stage)} {
+			l.wantEvidence(today, e, "sso")
+			text := frank.mustRun(today, 0, "audit", "evidence", "verify", e.folder, "--deployment", e.deployment, "--require-complete")
+			for _, want := range []string{"zoe@corp", "e-1@cache-1"} {
+				if !strings.Contains(text, want) || !strings.Contains(listed, want) {
+					t.Errorf("%s, %s: %s is missing:\n%s%s", stage, e.folder, want, listed, text)
+				}
+			}
+			l.wantReleasedVerdict(old, e, true)
+		}
+	}
+	for _, name := range brokerNames {
+		l.upgrade(today, name)
+	}
+	wantAll("upgraded")
+	for rules := r.rules + 1; rules <= event.Rules; rules++ {
+		dave.mustRun(today, 0, "cluster", "rules", strconv.Itoa(rules), "--yes")
+	}
+	wantAll("raised")
+}
