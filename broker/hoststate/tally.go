@@ -15,7 +15,7 @@ import (
 // withhold a tally or show an older one, but cannot make a newer one.
 type Tally struct {
 	At      statement.Time `json:"at,omitzero"`      // when no report was waiting; zero: never since the agent started
-	Last    uint64         `json:"last,omitzero"`    // the number of the last report that it had sent by then
+	Last    uint64         `json:"last,omitzero"`    // the number of its last report by then, even if that was lost
 	Backlog bool           `json:"backlog,omitzero"` // reports have been waiting ever since
 }
 

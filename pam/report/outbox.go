@@ -58,6 +58,8 @@ type outbox struct {
 	isGap   bool       // the last number that was used has no report
 	shares  map[statement.Account]*share
 
+	unused atomic.Uint64 // sums.Unused, for other goroutines
+
 	// Only the goroutine of Send uses these.
 	sums         sums
 	isRenumbered bool // since a broker last accepted a report
@@ -77,13 +79,15 @@ func newOutbox(c Config) (*outbox, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &outbox{
+	o := &outbox{
 		host: c.Host, signer: signer, spool: c.Spool, clock: c.Clock, log: c.Log,
 		maxQueued: 32768, maxWaiting: 8192, maxRefused: 1024,
 		logged: clock.NewThrottle(c.Clock), refusals: refusalLimiter{clock: c.Clock, same: clock.NewThrottle(c.Clock)},
 		queued: clock.NewEvent(), saveNow: clock.NewEvent(),
 		saved: clock.NewEvent(), count: slotsOf(names), shares: map[statement.Account]*share{}, sums: loadSums(c.Spool),
-	}, nil
+	}
+	o.unused.Store(o.sums.Unused)
+	return o, nil
 }
 
 // Put queues a report and never waits.

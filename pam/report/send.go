@@ -128,6 +128,13 @@ func (o *outbox) nextNumber(l listing) uint64 {
 	return number - min(number, o.sums.Unused)
 }
 
+// LastNumber returns the number that the audit log must have reached once no report is waiting. It includes the reports
+// of earlier agents, and those that were lost or refused.
+func (o *outbox) LastNumber() uint64 {
+	unused := o.unused.Load() // first, so that a report that is being summed up cannot make the result too low
+	return max(o.spool.LastSequence(), unused) - unused
+}
+
 func (o *outbox) list() (listing, error) {
 	o.filesMu.Lock()
 	defer o.filesMu.Unlock()

@@ -63,6 +63,7 @@ func (o *outbox) putSums(next sums) error {
 	o.spool.Keep(data, storage.SumsFile)
 	o.spool.Sync("")
 	o.sums = next
+	o.unused.Store(next.Unused)
 	return nil
 }
 

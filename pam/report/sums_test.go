@@ -64,6 +64,18 @@ func TestRunsPastTheBudgetAreSummedUpAtOnceAndThenEveryFewMinutes(t *testing.T) 
 	}
 }
 
+func TestTheLastNumberLeavesOutReportsThatWereSummedUp(t *testing.T) {
+	h := newSpentHost(t)
+	h.add(statement.SessionOpened, 5)
+	h.send(100, false)
+	for range 2 {
+		if got, want := h.LastNumber(), h.taken[len(h.taken)-1].Sequence; got != want {
+			t.Errorf("the last number is %d, but brokers have %d", got, want)
+		}
+		h.restart()
+	}
+}
+
 func TestSummingUpHidesNoGap(t *testing.T) {
 	h := newSpentHost(t)
 	h.add(statement.SessionOpened, 5)

@@ -35,6 +35,8 @@ type Reports interface {
 	Send(ctx context.Context, submit func(context.Context, statement.Proof) error)
 	// HasWaiting reports whether any saved report is waiting for a broker.
 	HasWaiting() bool
+	// LastNumber returns the number that the audit log must have reached once no report is waiting.
+	LastNumber() uint64
 }
 
 // Config is what a follower needs of the host.
@@ -68,7 +70,6 @@ type Follower struct {
 	hostKeys   atomic.Pointer[reportedKeys] // nil until they are read from the spool, or reported
 	sentForm   sentForm                     // only the goroutine that sends reports uses it
 
-	lastSent  atomic.Uint64                    // the highest number of a report that was submitted since the start
 	readiness atomic.Pointer[statement.Report] // the newest that was submitted; nil: none
 	tally     atomic.Pointer[statement.Proof]  // the newest; nil: none
 

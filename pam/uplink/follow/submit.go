@@ -58,7 +58,6 @@ func (s *submitter) submit(ctx context.Context, p statement.Proof) error {
 	f := s.follower
 	opened, _ := statement.Open(p) // if it does not open, the broker says why
 	report, _ := opened.Body.(statement.Report)
-	f.lastSent.Store(max(f.lastSent.Load(), report.Sequence)) // even if a broker refuses it: it is missing then
 	if report.What == statement.HostReady {
 		report = report.PromisingTallies()
 		f.readiness.Store(&report)

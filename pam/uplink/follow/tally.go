@@ -42,7 +42,7 @@ func (t *tallier) observe(now statement.Time, boot time.Duration, last uint64, i
 func (f *Follower) keepTally(ctx context.Context) {
 	var t tallier
 	for ctx.Err() == nil {
-		last := f.lastSent.Load() // first, so that the report has had its answer if the queue is empty
+		last := f.config.Reports.LastNumber() // first, so that the report has had its answer if the queue is empty
 		if t.observe(f.clock.Now(), f.clock.Boot(), last, f.config.Reports.HasWaiting()) {
 			if err := f.signTally(t.tally); err != nil {
 				f.log.Error("cannot sign the tally of reports; audits of this host will be incomplete", "error", err)

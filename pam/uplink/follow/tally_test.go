@@ -70,6 +70,24 @@ func TestAHostPromisesTalliesAndCountsItsReports(t *testing.T) {
 	})
 }
 
+func TestATallyCountsReportsThatThisAgentDidNotSend(t *testing.T) {
+	t.Parallel()
+	for name, lost := range map[string]uint64{"an earlier agent sent one": 0, "another one was lost": 1} {
+		m := hosttest.NewMachine(t, brokertest.New(t, nil))
+		earlier, b := startReady(t, m)
+		hosttest.WaitFor(t, "the broker's answer", func() bool { return !earlier.config.Reports.HasWaiting() })
+		earlier.stop()
+		f := newFollower(m, b.Address())
+		f.spool.SkipSequence(lost)
+		f.start()
+		hosttest.WaitFor(t, "a tally", func() bool { return f.tally.Load() != nil })
+		identity, _ := statement.KeyOfPublic(f.ledger.Enrolment().Identity.Public())
+		if tally, err := hoststate.OpenTally(*f.tally.Load(), identity); err != nil || tally.Last != b.Reports()[0].Sequence+lost {
+			t.Errorf("%s: %+v, %v", name, tally, err)
+		}
+	}
+}
+
 func TestOnlyAPoolHostThatPowersOffReportsThat(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ isInPool, isPoweringOff bool }{{true, true}, {true, false}, {false, true}} {
