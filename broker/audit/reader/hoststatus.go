@@ -90,9 +90,12 @@ func (s *Selection) checkTail(m *machine, end statement.Time) []verdict.Reason {
 	case max(m.heard, m.enrolled.At) < s.now.Add(-maxSilence):
 		return silent("has sent no report for two days")
 	case !isCounted:
-		return silent("has sent %d reports, but the audit log ends with its report %d", tally.Last, m.last.Sequence)
+		return silent("has made %d reports, but the audit log ends with its report %d", tally.Last, m.last.Sequence)
 	case tally.At > end:
 		return nil
+	case s.statuses.err != nil:
+		next = "check pim-ssh cluster status, then try again"
+		return silent("is not known to be connected to a broker")
 	case s.statuses.of[m.name].Silent:
 		return silent("is not connected to a broker")
 	case tally.Backlog:

@@ -1,6 +1,7 @@
 package reader
 
 import (
+	"context"
 	"testing"
 
 	"pim-ssh/broker/api"
@@ -149,6 +150,18 @@ func TestOnlySignedNumbersShowThatNoReportIsMissing(t *testing.T) {
 			if err != nil || reasonsOf(got.Verdict) != "reports-missing db1" || got.Verdict.Reasons[0].From == 0 {
 				t.Errorf("%s, no index %t: %v, %+v", name, noIndex, err, got.Verdict)
 			}
+		}
+	}
+}
+
+func TestAPeriodIsIncompleteIfNoBrokerSaysWhichHostsAreConnected(t *testing.T) {
+	h := newSignedHistory(t, 1, 1)
+	h.pass(1)
+	for until, want := range map[statement.Time]string{0: "host-silent db1", h.Now - hour: ""} {
+		s := h.selection(t, Selection{Question: summary.Question{Since: h.began, Until: until}}, h.serveAll(t, h.Events))
+		s.statuses = hostStatuses{of: map[statement.HostName]api.HostStateView{}, err: context.DeadlineExceeded}
+		if got, err := s.Answer(t.Context(), nil); err != nil || reasonsOf(got.Verdict) != want {
+			t.Errorf("until %d: %v, %+v", until, err, got.Verdict)
 		}
 	}
 }
