@@ -114,27 +114,41 @@ func (f *Fleet) AddDrop(name statement.HostName, identity statement.Key, at stat
 	}
 }
 
-// AddReport verifies and adds a report, or all reports of a batch.
-func (f *Fleet) AddReport(p statement.Proof) error {
+// VerifyReport verifies that an enrolled machine signed a report. It does not add it.
+func (f *Fleet) VerifyReport(p statement.Proof) (Report, error) {
+	_, report, err := f.openReport(p)
+	return report, err
+}
+
+func (f *Fleet) openReport(p statement.Proof) (*machine, Report, error) {
 	body, opened, err := broker.OpenStatement[statement.Report](f.trust.Chain, p)
 	if err != nil {
-		return err
+		return nil, Report{}, err
 	}
 	m := f.machine(body.Host, opened.Signers[0].Key)
 	if m == nil {
-		return fmt.Errorf("it is signed by %s, which was never enrolled as that host", opened.Signers[0].Key.Fingerprint())
+		return nil, Report{}, fmt.Errorf("it is signed by %s, which was never enrolled as that host", opened.Signers[0].Key.Fingerprint())
 	}
 	report, err := m.host.report(opened)
+	return m, report, err
+}
+
+// AddReport verifies and adds a report, or all reports of a batch. A repeated one counts once.
+func (f *Fleet) AddReport(p statement.Proof) error {
+	m, report, err := f.openReport(p)
 	if err != nil {
 		return err
 	}
 	at := len(m.reports)
-	for at > 0 && m.reports[at-1].body.Sequence > body.Sequence {
+	for at > 0 && m.reports[at-1].body.Sequence > report.body.Sequence {
 		at--
+	}
+	if at > 0 && m.reports[at-1].proof == report.proof {
+		return nil
 	}
 	var unpacked []Report
 	for place, one := range report.body.Each() {
-		unpacked = append(unpacked, Report{one, place})
+		unpacked = append(unpacked, Report{one, place, report.proof})
 	}
 	isLast := at == len(m.reports)
 	if m.reports = slices.Insert(m.reports, at, unpacked...); !isLast {

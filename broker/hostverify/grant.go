@@ -67,7 +67,7 @@ func (t Trust) firstProof(d broker.Dossier, fits func(broker.Grant) bool) (proof
 			return proof{g, d, then}, nil
 		}
 		if err == nil {
-			err = errors.New("they prove a different user, role, hosts or time window")
+			err = errors.New("they prove a different user, role, hosts, accounts or time window")
 		}
 		if first == nil || broker.KindOf(first) == broker.Unavailable { // an approval names a later revision
 			first = err
@@ -112,7 +112,7 @@ func (g Grant) AsOpened(opened broker.Grant) (Grant, error) {
 	}
 	fits := func(p broker.Grant) bool {
 		return p.Person == opened.Person && p.Role == opened.Role && slices.Equal(p.Hosts, opened.Hosts) &&
-			maps.Equal(p.Labels, opened.Labels) && p.From == opened.From && p.Until == opened.Until
+			maps.Equal(p.Labels, opened.Labels) && p.From == opened.From && p.Until == opened.Until && givesSame(p, opened)
 	}
 	if fits(g.Body()) {
 		return g, nil
@@ -131,6 +131,14 @@ func (g Grant) AsOpened(opened broker.Grant) (Grant, error) {
 	}
 	g.proofs, g.from, g.until = []proof{g.proofs[0], p}, min(g.from, p.grant.From), max(g.until, p.grant.Until)
 	return g, nil
+}
+
+// givesSame reports whether two grants give the same access in the same way, apart from their hosts and times.
+func givesSame(a, b broker.Grant) bool {
+	isSameRule := func(x, y policy.SudoRule) bool { return x.As == y.As && slices.Equal(x.Commands, y.Commands) }
+	return slices.Equal(a.Logins(), b.Logins()) && slices.EqualFunc(a.Sudo, b.Sudo, isSameRule) && slices.Equal(a.Groups, b.Groups) &&
+		slices.Equal(a.Permit, b.Permit) && a.Record == b.Record && a.Extends == b.Extends && a.Alarm == b.Alarm &&
+		a.Reach.Any == b.Reach.Any && slices.Equal(a.Reach.Names, b.Reach.Names) && maps.Equal(a.Reach.Labels, b.Reach.Labels)
 }
 
 // ExtendedBy prolongs the window if next extends this grant, or one of its extensions: sessions continue under it.

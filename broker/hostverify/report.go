@@ -11,6 +11,7 @@ import (
 type Report struct {
 	body  statement.Report
 	place int
+	proof statement.Hash // of the signed message, which the reports of a batch share
 }
 
 // Body returns what the host signed.
@@ -39,7 +40,7 @@ func (h Host) report(o statement.Opened) (Report, error) {
 	case body.Deployment != h.claim.enrolment.Deployment || CheckReporter(o, h.Name(), h.Identity()) != nil:
 		return Report{}, errors.New("another machine signed it")
 	}
-	return Report{body: body}, nil
+	return Report{body: body, proof: o.Hash}, nil
 }
 
 // CheckReporter refuses a report unless it names a host and is signed with that host's identity key. It is for brokers,

@@ -68,7 +68,7 @@ func TestAFolderSaysWhatHoldsAndWhatDoesNot(t *testing.T) {
 		"brokers open a grant that nobody approved": {func(s *story) { s.Events = slices.Delete(s.Events, atRequest+1, atRequest+2) },
 			false, `unapproved: `},
 		"brokers open a longer window": {func(s *story) { s.Events[atOpened].(*event.GrantOpened).Grant.Until++ }, false,
-			`unapproved: .*a different user, role, hosts or time window`},
+			`unapproved: .*a different user, role, hosts, accounts or time window`},
 		"brokers record a return that mallory signed": {func(s *story) {
 			s.Events[atReturn].(*event.GrantReturned).Proof = s.Sign(statement.End{Head: s.Head(statement.KindEnd, "alice"),
 				Grant: string(s.grant.ID), How: statement.Return}, "mallory")

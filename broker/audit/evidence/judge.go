@@ -8,6 +8,8 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/idtoken/claims"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/policy/policyfile"
@@ -229,6 +231,11 @@ func (f *Folder) tellSigned(a *Access, p statement.Proof, own []event.Event) err
 	end, _ := o.Body.(statement.End)
 	review, isReview := o.Body.(statement.Review)
 	certificate, _ := o.Body.(statement.Certificate)
+	if isReview || end.How == statement.Revoke {
+		if _, err := hostverify.VerifyPerson[statement.Body](hostverify.Trust{Chain: f.chain}, p, a.whoMayJudge(isReview)); err != nil {
+			return err
+		}
+	}
 	switch isHolder := string(head.Person) == a.Who; {
 	case end.Grant == a.ID && end.How == statement.Return && isHolder:
 		a.say("%s ended it early with a signed message at %s%s", head.Person, head.Created, because(end.Reason))
@@ -248,6 +255,19 @@ func (f *Folder) tellSigned(a *Access, p statement.Proof, own []event.Event) err
 		return fmt.Errorf("this %s by %s does not belong to %s", head.Kind, head.Person, a.ID)
 	}
 	return nil
+}
+
+// whoMayJudge returns the rule for who may review the grant or entry, or else revoke it.
+func (a *Access) whoMayJudge(isReview bool) hostverify.Permission {
+	return func(doc *policy.Document, by statement.Person, _ *policy.SignIn) bool {
+		switch {
+		case a.Grant == nil:
+			return fsm.MayReviewEntry(doc, fsm.Entry{Custodians: strings.Split(a.Who, ", ")}, by)
+		case isReview:
+			return fsm.MayReview(doc, broker.Review{Person: a.Grant.Person, Role: a.Grant.Role}, by)
+		}
+		return fsm.MayRevoke(doc, by, a.Grant.Role)
+	}
 }
 
 // tellReport tells what a host signed.

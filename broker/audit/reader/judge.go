@@ -4,13 +4,11 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"math"
 	"slices"
 
 	"pim-ssh/broker/audit/verdict"
 	"pim-ssh/broker/event"
-	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/recording/verify"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
@@ -28,8 +26,9 @@ type Answer struct {
 	Verdict verdict.Verdict
 }
 
-// Answer returns what Grants does, and verifies it: each grant from its signed request and approvals, and what hosts
-// reported from their enrolments and signatures. It does not fetch recordings. keep, if not nil, narrows the answer.
+// Answer returns what Grants does, and verifies it: each grant from its signed request, approvals, end and review, and
+// what hosts reported from their enrolments and signatures. It does not fetch recordings.
+// keep, if not nil, narrows the answer.
 func (s *Selection) Answer(ctx context.Context, keep func([]*summary.Access) []*summary.Access) (Answer, error) {
 	all, err := s.Grants()
 	if err != nil {
@@ -104,56 +103,17 @@ func (x *gatherer) judge(accesses []*summary.Access) (map[*summary.Access]verdic
 			return verdicts, err
 		}
 		log := verify.NewLog(in)
+		rows := rowChecker{g, log.Trust(), map[uint64]event.Event{}}
 		for _, a := range group {
 			proven := log.Open(a.ID, nil)
-			verdicts[a] = proven.Verdict().And(verdict.Of(g.compareRow(a, proven)...))
+			wrong, err := rows.check(a, proven)
+			if err != nil {
+				return verdicts, err
+			}
+			verdicts[a] = proven.Verdict().And(verdict.Of(wrong...))
 		}
 	}
 	return verdicts, nil
-}
-
-// compareRow checks what a grant's row shows against what signatures prove. Brokers write the fields of an event that
-// the row is made from, beside the signed message.
-func (g *gathering) compareRow(a *summary.Access, proven *verify.Access) (found []verdict.Reason) {
-	if proven.Grant == nil {
-		return nil
-	}
-	add := func(state verdict.State, code verdict.Code, format string, args ...any) {
-		found = append(found, verdict.Reason{State: state, Code: code, Grant: proven.Grant.ID, Text: fmt.Sprintf(format, args...)})
-	}
-	if a.Person != proven.Grant.Person || a.Role != proven.Grant.Role {
-		add(verdict.Failed, LogFailed, "the audit log lists %s for %s as %s, but %s requested %s", a.ID, a.Person, a.Role,
-			proven.Grant.Person, proven.Grant.Role)
-	}
-	seen, unlisted := map[statement.Hash]bool{}, 0
-	for _, r := range proven.Reports() {
-		if r.Grant == a.ID && isActivity(r) {
-			unlisted++
-		}
-	}
-	for _, index := range a.Events {
-		isAsSigned := true
-		switch e := g.events[index].(type) {
-		case *event.DecisionFiled:
-			d := summary.Body[statement.Decision](e.Proof)
-			isAsSigned = d.Person == e.Person && d.Verdict == e.Verdict
-		case *event.HostReported:
-			r, hash := claimedReport(e), statement.HashOf(e.Proof.Payload)
-			isAsSigned, seen[hash] = r.Host == e.Host && !seen[hash], true
-			for _, one := range r.Each() {
-				if isActivity(one) {
-					unlisted--
-				}
-			}
-		}
-		if !isAsSigned {
-			add(verdict.Failed, LogFailed, "event %d contradicts its signed message, or repeats an earlier event", index)
-		}
-	}
-	if unlisted > 0 {
-		add(verdict.Incomplete, hostverify.ReportsMissing, "hosts signed more logins and sudo runs under %s than are listed: %d more", a.ID, unlisted)
-	}
-	return found
 }
 
 func isActivity(r statement.Report) bool {

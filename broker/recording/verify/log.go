@@ -74,6 +74,14 @@ func NewLog(in Input) *Log {
 	return l
 }
 
+// Trust returns the policy history, with the identity providers' keys that the events have.
+func (l *Log) Trust() hostverify.Trust { return l.trust }
+
+// VerifyReport verifies a report that is not among the events, against their enrolments.
+func (l *Log) VerifyReport(p statement.Proof) (hostverify.Report, error) {
+	return l.fleet.VerifyReport(p)
+}
+
 func (l *Log) addRequest(p statement.Proof) {
 	id := broker.StemOf(p.Hash()).Grant()
 	if _, isFiled := l.dossiers[id]; isFiled {
