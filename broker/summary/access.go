@@ -63,9 +63,10 @@ type Access struct {
 
 	Events []uint64 `json:"events"` // the indexes of all that it follows from
 
-	reach    policy.Selector
-	lastUsed statement.Time // by the clocks of hosts, which may learn late of an end
-	recorded recorded
+	reach     policy.Selector
+	firstUsed statement.Time // by the clocks of hosts; zero without a session
+	lastUsed  statement.Time // by the clocks of hosts, which may learn late of an end
+	recorded  recorded
 }
 
 // Command is one run of sudo.
@@ -212,6 +213,9 @@ func (s *Accesses) Add(ev event.Event, row Event) {
 func (a *Access) addReport(row Event, r statement.Report) {
 	row.Happened = cmp.Or(r.At, row.At)
 	a.recorded.add(row.Hosts[0], r)
+	if r.What == statement.SessionOpened || r.What == statement.CommandRan {
+		a.firstUsed = min(cmp.Or(a.firstUsed, row.Happened), row.Happened)
+	}
 	switch r.What {
 	case statement.SessionOpened:
 		if a.lastUsed = max(a.lastUsed, row.Happened); !strings.HasPrefix(r.Service, "sudo") {
@@ -288,7 +292,7 @@ func (s *Accesses) EndedEarly(f *Follower) (found []*Access) {
 // span returns the first and the last second of the access. One that ended before it began has the second of its end.
 func (a *Access) span() (first, last statement.Time) {
 	end := cmp.Or(a.EndedAt, a.Until, math.MaxInt64)
-	first = min(a.From, end)
+	first = min(a.From, end, cmp.Or(a.firstUsed, end))
 	return first, max(first, end-1, a.lastUsed)
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -47,6 +48,9 @@ func (l *Logs) replay(r Log, from *carryover.Carryover, each func(Event)) (faile
 func replayError(r Log, err error) error {
 	if refusal := new(broker.Error); errors.Is(err, ErrNeedsArchive) && errors.As(err, &refusal) {
 		return refusal
+	}
+	if file := new(tiles.Fault); errors.As(err, &file) && file.Where != "" && broker.KindOf(file.Err) == broker.Unavailable {
+		return file.Err // the broker stopped answering, which says nothing about its log
 	}
 	if err != nil {
 		return failed(verifyHint, "the audit log of %s failed verification: %v", r.Name, err)
@@ -151,7 +155,7 @@ func (l *Logs) replayLog(r Log, from *carryover.Carryover, id string) (eventLog,
 		isEmpty = false
 		log.addIfAbout(id, f, e)
 	})
-	if isEmpty || errors.Is(log.err, ErrNeedsArchive) {
+	if isEmpty || log.err != nil && !errors.Is(log.err, ErrFailed) {
 		return log, log.err
 	}
 	return log, nil
@@ -230,6 +234,19 @@ func (l *Logs) VerdictOn(ctx context.Context, h History) (verdict.Verdict, error
 		l.incomplete(EventsNotChecked, "", "the hosts' reports were not checked: %v", err)
 	case broker.KindOf(err) != broker.Missing:
 		return answer.Verdict, err
+	default:
+		return l.Verdict().And(checkUnused(h)), nil
 	}
 	return l.Verdict(), nil
+}
+
+// checkUnused returns the verdict on a request that the log shows no grant for. No host may report that it was used.
+func checkUnused(h History) verdict.Verdict {
+	for _, row := range h.Rows {
+		if r := row.Report(); r.Grant != "" && isActivity(r) {
+			return verdict.Of(verdict.Reason{State: verdict.Incomplete, Code: GrantMissing, Grant: broker.GrantID(r.Grant), Host: r.Host, From: r.At,
+				Text: fmt.Sprintf("%s reports a session under %s at %s, but the audit log has no such grant", r.Host, r.Grant, r.At)})
+		}
+	}
+	return verdict.Of()
 }

@@ -1,8 +1,11 @@
 package reader
 
 import (
+	"errors"
+	"strings"
 	"testing"
 
+	"pim-ssh/broker"
 	"pim-ssh/broker/audit/verifylog"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/summary"
@@ -21,5 +24,20 @@ func TestShowKeepsOnlyTheEventsOfItsRequest(t *testing.T) {
 	}
 	if want := len(story.Events) - first; len(log.events) != want || log.events[want-1].row.Person != "alice" {
 		t.Errorf("got %+v, want the %d events of alice", log.events, want)
+	}
+}
+
+func TestABrokerThatStopsAnsweringHasNotFailedVerification(t *testing.T) {
+	h := newSignedHistory(t, 1, 1)
+	r := h.serve(t, "b1", h.Events)
+	source := r.Source
+	r.Source = func(path string) ([]byte, error) {
+		if strings.Contains(path, "entries") {
+			return nil, broker.Refusef(broker.Unavailable, "", "connection lost")
+		}
+		return source(path)
+	}
+	if _, err := h.logsOf(t, []Log{r}).Replay(t.Context(), nil); errors.Is(err, ErrFailed) || broker.KindOf(err) != broker.Unavailable {
+		t.Errorf("got %v", err)
 	}
 }
