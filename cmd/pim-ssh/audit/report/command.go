@@ -52,7 +52,8 @@ func writeReport(ctx context.Context, env *cli.Env, m *month, dir, file string) 
 		return err
 	}
 	m.chain = c.Chain()
-	if err := events.Each(m.add); err != nil {
+	counted, err := events.EachVerified(ctx, m.add)
+	if err != nil {
 		return err
 	}
 	if m.Events == 0 {
@@ -66,7 +67,7 @@ func writeReport(ctx context.Context, env *cli.Env, m *month, dir, file string) 
 	for _, g := range answer.Grants {
 		m.Accesses = append(m.Accesses, g.Access)
 	}
-	m.Verdict, m.Basis = answer.Verdict, audit.DescribeBasis(events.Basis())
+	m.Verdict, m.Basis = reader.Join(counted, answer.Verdict), audit.DescribeBasis(events.Basis())
 	var text bytes.Buffer
 	if err := m.render(&text, events.Basis().LogHead); err != nil {
 		return err
