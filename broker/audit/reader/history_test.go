@@ -39,21 +39,29 @@ type signedHistory struct {
 
 var brokerNames = []string{"b1", "b2", "b3"}
 
-func newSignedHistory(t *testing.T, seed uint64, hosts int) *signedHistory {
+// newEmptyHistory returns a history whose log has only the first policy, which edit may change.
+func newEmptyHistory(t *testing.T, seed uint64, edit func(*policy.Document)) *signedHistory {
 	h := &signedHistory{random: rand.New(rand.NewPCG(seed, 38)), logKeys: map[string]ssh.Signer{},
 		hostKeys: map[statement.HostName]ssh.Signer{}, sequence: map[statement.HostName]uint64{}}
 	h.Deployment = brokertest.New(t, func(doc *policy.Document) {
 		role := doc.Roles["db-admin"]
 		role.ByLabel = true
 		doc.Roles["db-admin"] = role
-		public := func(key ssh.Signer) statement.Key { return must(statement.KeyOf(key.PublicKey())) }
 		for _, name := range brokerNames[1:] {
 			h.logKeys[name] = brokertest.Key(t)
-			doc.Brokers[statement.BrokerName(name)] = policy.Broker{Address: name + ":7443", Identity: public(brokertest.Key(t)),
-				CA: public(brokertest.Key(t)), Log: public(h.logKeys[name])}
+			doc.Brokers[statement.BrokerName(name)] = policy.Broker{Address: name + ":7443", Identity: publicOf(brokertest.Key(t)),
+				CA: publicOf(brokertest.Key(t)), Log: publicOf(h.logKeys[name])}
 		}
+		edit(doc)
 	})
 	h.logKeys["b1"], h.Log = h.LogKey, h.NewLog(brokertest.Now())
+	return h
+}
+
+func publicOf(key ssh.Signer) statement.Key { return must(statement.KeyOf(key.PublicKey())) }
+
+func newSignedHistory(t *testing.T, seed uint64, hosts int) *signedHistory {
+	h := newEmptyHistory(t, seed, func(*policy.Document) {})
 	for n := range hosts {
 		name := statement.HostName(fmt.Sprint("db", n+1))
 		h.hosts, h.hostKeys[name] = append(h.hosts, name), brokertest.Key(t)
@@ -87,12 +95,17 @@ func (h *signedHistory) open(person statement.Person, hosts ...statement.HostNam
 
 // report logs a host's next report, after so many that were lost.
 func (h *signedHistory) report(host statement.HostName, lost uint64, r statement.Report) {
+	h.Add(&event.HostReported{Host: host, Missed: lost, Proof: h.signReport(host, lost, r)})
+}
+
+// signReport signs a host's next report, a second later.
+func (h *signedHistory) signReport(host statement.HostName, lost uint64, r statement.Report) statement.Proof {
 	h.Now++
 	h.sequence[host] += lost + 1
 	r.Head, r.Sequence, r.At = h.Head(statement.KindReport, ""), h.sequence[host], h.Now
 	h.moveToNow(&r.Head)
 	r.Host = host
-	h.Add(&event.HostReported{Host: host, Missed: lost, Proof: must(statement.Sign(r, h.hostKeys[host]))})
+	return must(statement.Sign(r, h.hostKeys[host]))
 }
 
 func (h *signedHistory) work(host statement.HostName, g broker.Grant) {
@@ -134,30 +147,15 @@ func (h *signedHistory) pass(days int, silent ...statement.HostName) {
 	}
 }
 
-// addRandomGrants adds grants that overlap, and work under them. Nothing goes wrong.
-func (h *signedHistory) addRandomGrants() {
-	for range 2 {
-		var open []broker.Grant
-		for range 1 + h.random.IntN(2) {
-			first := h.random.IntN(len(h.hosts))
-			hosts := slices.Sorted(slices.Values(h.hosts[first:min(first+h.random.IntN(3), len(h.hosts))]))
-			open = append(open, h.open([]statement.Person{"alice", "erin"}[h.random.IntN(2)], hosts...))
-			for range h.random.IntN(3) {
-				g := open[h.random.IntN(len(open))]
-				h.work(h.hostsOf(g)[h.random.IntN(len(h.hostsOf(g)))], g)
-			}
-		}
-		for _, g := range open {
-			h.end(g)
-		}
-		h.pass(h.random.IntN(2))
-	}
-}
-
 // serve returns a broker's log of these events, with its index.
 func (h *signedHistory) serve(t *testing.T, name string, events []event.Event) Log {
 	r := newMemoryRecord(t, h.Deployment, &brokertest.Log{Policy: h.Policy, Events: events})
-	text := must(audit.Sign(audit.Checkpoint{Deployment: h.Chain.Deployment(), LogHead: r.head}, h.logKeys[name]))
+	return h.publish(name, r, statement.Hash{})
+}
+
+// publish has a broker sign a log, and the state to which it leads.
+func (h *signedHistory) publish(name string, r *memoryRecord, state statement.Hash) Log {
+	text := must(audit.Sign(audit.Checkpoint{Deployment: h.Chain.Deployment(), LogHead: r.head, State: state}, h.logKeys[name]))
 	return Log{Name: name, Signed: must(verifylog.OpenCheckpoint(h.Chain, text)), Source: func(path string) ([]byte, error) { return r.files[path], nil },
 		index: func(l summary.Lookup, from uint64) ([]uint64, error) {
 			return r.history.EventsFor(l, from, r.page), nil

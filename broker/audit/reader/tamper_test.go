@@ -1,204 +1,350 @@
 package reader
 
 import (
-	"bytes"
 	"cmp"
+	"flag"
 	"fmt"
 	"maps"
+	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
 
-	"github.com/go-json-experiment/json"
-
 	"pim-ssh/broker/audit/verdict"
 	"pim-ssh/broker/audit/verifylog"
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 )
 
-// tamper returns the events after a broker has dropped, added, altered or moved a few, and says what it did. The first
-// event stays, because it defines the deployment.
-func (h *signedHistory) tamper() (events []event.Event, did []string) {
-	clone := func(e event.Event) event.Event { return must(event.DecodeUnchecked(must(event.Encode(e)))) }
-	for _, e := range h.Events {
-		events = append(events, clone(e))
-	}
-	for range 1 + h.random.IntN(2) {
-		at, to := 1+h.random.IntN(len(events)-1), 1+h.random.IntN(len(events)-1)
-		e, how := events[at], []string{"drop", "truncate", "repeat", "move", "alter", "alter", "pad"}[h.random.IntN(7)]
-		switch how {
-		case "drop":
-			events = slices.Delete(events, at, at+1)
-		case "truncate":
-			events = events[:max(at, 3)]
-		case "repeat":
-			events = slices.Insert(events, to, clone(e))
-		case "move":
-			events = slices.Insert(slices.Delete(events, at, at+1), to, e)
-		case "alter":
-			h.alter(e)
-		case "pad":
-			events = append(events, clone(e), clone(events[to]))
-		}
-		did = append(did, fmt.Sprintf("%s %T %d (%d)", how, e, at, to))
-	}
-	var now statement.Time
-	for i, e := range events {
-		now = max(now, e.Head().At)
-		event.Stamp(e, uint64(i), now)
-	}
-	return events, did
+// This file has the property: whatever brokers do, an answer is true or is not verified, except for what the threat model
+// lists. The histories are in scenario_test.go, the brokers' moves in lies_test.go, and the readers in entrypoints_test.go.
+
+var seeds = flag.Uint64("seeds", 0, "how many random histories to tamper with (default: 2 with -short, and otherwise 6)")
+
+// mistake is a fact in which a verified answer differs from the true one.
+type mistake struct {
+	fact
+	isInvented bool // otherwise it is omitted
+	isWhole    bool // the answer omits the whole grant or session, or at least that it was granted
+	entry      string
+	asked      Selection
+	lie        *lie
 }
 
-// alter changes a field that brokers write, or the signed message.
-func (h *signedHistory) alter(ev event.Event) {
-	isField := h.random.IntN(2) == 0
-	other := h.hosts[h.random.IntN(len(h.hosts))]
-	switch e := ev.(type) {
-	case *event.RequestFiled:
-		if e.Person = "carol"; !isField {
-			e.Proof.Payload = bytes.Replace(e.Proof.Payload, []byte("alice"), []byte("carol"), 1)
-		}
-	case *event.DecisionFiled:
-		if e.Person = "carol"; !isField {
-			e.Proof.Payload = bytes.Replace(e.Proof.Payload, []byte(`"bob"`), []byte(`"carol"`), 1)
-		}
-	case *event.GrantOpened:
-		if isField {
-			e.Grant.Hosts, e.Grant.Labels = []statement.HostName{other}, nil
-		} else {
-			e.Grant.Until -= hour / 2
-		}
-	case *event.HostEnrolled:
-		e.Host = other
-	case *event.HostReported:
-		if isField {
-			e.Host = other
-		} else {
-			r := claimedReport(e)
-			if r.Command != "" {
-				r.Command = "/bin/true"
-			}
-			e.Proof = must(statement.Sign(r, h.logKeys["b1"]))
-		}
-	}
+// limit is an entry in the threat model's list of what all brokers together can hide.
+type limit struct {
+	name     string
+	explains func(m mistake, a *access) bool // a is empty unless the fact is about a real grant or session
 }
 
-// signedFacts returns what users and hosts signed of each grant, by its id.
-func signedFacts(grants []Grant) map[string]string {
-	facts := map[string]string{}
-	for _, g := range grants {
-		commands := slices.SortedFunc(slices.Values(g.Commands), func(a, b summary.Command) int { return cmp.Compare(a.At, b.At) })
-		facts[g.ID] += fmt.Sprint(g.Person, g.Role, g.Scope(), g.From, g.Until, g.Reason, g.Approvers, g.Logins, g.SudoRuns, commands)
-	}
-	return facts
+var limits = []limit{
+	{"Events that every index omits", func(m mistake, _ *access) bool {
+		return !m.asked.NoIndex && !m.isInvented && m.lie.omitsFromIndex(m.id) && (m.isWhole || m.aspect == other)
+	}},
+	{"Events outside any grant or session", func(m mistake, _ *access) bool {
+		return m.aspect == other && !(m.isInvented && (strings.HasPrefix(m.text, "HostReported") || strings.HasPrefix(m.text, "RequestDenied")))
+	}},
+	{"Gaps, from `audit verify`", func(m mistake, _ *access) bool {
+		return m.entry == "verify" && !m.isInvented && (m.isWhole || m.aspect == activity)
+	}},
+	{"A grant or session, from a question about a user, role or request", func(m mistake, _ *access) bool {
+		return m.isWhole && (m.asked.Person != "" || m.asked.Role != "" || m.entry == "show" && !m.lie.showsUse(m.id))
+	}},
+	{"A grant that nobody used", func(m mistake, a *access) bool { return m.isWhole && a.id != "" && len(a.firstUse) == 0 }},
+	{"A host that no listed grant names", func(m mistake, a *access) bool {
+		isHidden := func(host statement.HostName) bool { return m.lie.hides(host, a) }
+		if m.isWhole {
+			return m.holdsForEachHost(a, isHidden)
+		}
+		return m.aspect == activity && len(a.Labels) > 0 && (m.host == "" && slices.ContainsFunc(a.hosts, isHidden) || !m.isInvented && isHidden(m.host))
+	}},
+	{"The newest reports of a host that signs no tallies", func(m mistake, a *access) bool {
+		return m.isWhole && m.holdsForEachHost(a, func(host statement.HostName) bool {
+			return m.lie.hides(host, a) || host == m.lie.oldHost && m.lie.lastReport(host) < a.firstUse[host]
+		})
+	}},
+	{"A revocation, return or review", func(m mistake, _ *access) bool {
+		return m.aspect == review && !m.isInvented || m.isOfEnd() && m.shownEnd() == nil
+	}},
+	{"An end that nobody signs", func(m mistake, _ *access) bool {
+		revoked, is := m.shownEnd().(*event.GrantRevoked)
+		return m.isOfEnd() && is && revoked.Proof == nil && (revoked.Person == "" || m.lie.access(m.id).Extends != "")
+	}},
+	{"The exact time of an end", func(m mistake, _ *access) bool {
+		proof, isSigned := event.ProofOf(m.shownEnd())
+		return m.aspect == endTime && isSigned && m.shownEnd().Head().At <= summary.Body[statement.End](proof).Created.Add(fsm.MaxAge)
+	}},
+	{"Which policy revision applied", func(m mistake, _ *access) bool {
+		return m.aspect == accounts && m.lie.namesAccountsOfARevision(m.id)
+	}},
 }
 
-func (h *signedHistory) randomQuestion() Selection {
-	s := Selection{Question: summary.Question{Since: h.began}, NoIndex: h.random.IntN(2) == 0}
-	switch h.random.IntN(4) {
-	case 0:
-		s.Person = "alice"
-	case 1:
-		s.Host = h.hosts[h.random.IntN(len(h.hosts))]
-	}
-	return s
+func (m mistake) isOfEnd() bool {
+	return (m.aspect == ending || m.aspect == endTime) && !m.isWhole && !summary.IsEntry(m.id)
 }
 
-// forRandomHistories calls check for seeded histories, each with questions and their true answers.
-func forRandomHistories(t *testing.T, check func(t *testing.T, h *signedHistory, honest []Log, s Selection, truth Answer)) {
-	seeds := uint64(60)
-	if testing.Short() {
-		seeds = 12
+// shownEnd returns the revocation or return that the brokers show the reader; nil if there is none.
+func (m mistake) shownEnd() (end event.Event) {
+	for i, e := range m.lie.events {
+		if (is[*event.GrantRevoked](e) || is[*event.GrantReturned](e)) && accessOf(e) == m.id && (m.asked.NoIndex || !m.lie.unindexed[uint64(i)]) {
+			end = e
+		}
 	}
-	for seed := range seeds {
+	return end
+}
+
+func (l *lie) omitsFromIndex(id string) bool {
+	return slices.ContainsFunc(l.events, func(e event.Event) bool { return l.unindexed[e.Head().Index] && (id == "" || accessOf(e) == id) })
+}
+
+func (l *lie) opens(id string) bool {
+	return slices.ContainsFunc(l.events, func(e event.Event) bool { return is[*event.GrantOpened](e) && accessOf(e) == id })
+}
+
+func (l *lie) showsUse(id string) bool {
+	return slices.ContainsFunc(l.events, func(e event.Event) bool {
+		return accessOf(e) == id && (isActivity(claimedReport(e)) || summary.IsEntry(id))
+	})
+}
+
+func (l *lie) lastReport(host statement.HostName) (last uint64) {
+	for _, e := range l.events {
+		if r := claimedReport(e); r.Host == host {
+			last = max(last, r.Sequence)
+		}
+	}
+	return last
+}
+
+// hides reports whether the log lacks a host's enrolment, or says that the host had left when an access began.
+func (l *lie) hides(host statement.HostName, a *access) bool {
+	isListed := false
+	for _, e := range l.events {
+		if memberOf(e) == host && e.Head().At <= a.From && !l.unindexed[e.Head().Index] {
+			isListed = !(is[*event.HostDropped](e) && host == poolHost) && !is[*event.HostRemoved](e)
+		}
+	}
+	return host != "" && !isListed
+}
+
+// holdsForEachHost looks at those of an access's hosts that the question covers.
+func (m mistake) holdsForEachHost(a *access, holds func(statement.HostName) bool) bool {
+	return len(a.hosts) > 0 && !slices.ContainsFunc(a.hosts, func(host statement.HostName) bool {
+		return (m.asked.Host == "" || m.asked.Host == host) && !holds(host)
+	})
+}
+
+func (l *lie) namesAccountsOfARevision(id string) bool {
+	return slices.ContainsFunc(l.events, func(e event.Event) bool {
+		opened, is := e.(*event.GrantOpened)
+		return is && accessOf(e) == id && !slices.Equal(opened.Grant.Accounts, l.access(id).Accounts) &&
+			slices.Equal(opened.Grant.Accounts, l.Chain.Current().Roles[opened.Grant.Role].Accounts)
+	})
+}
+
+// mistakesIn returns the facts that a reading gets wrong although it calls them verified.
+func mistakesIn(got, truth reading) (all []mistake) {
+	shown := map[string]bool{}
+	for f := range got.facts {
+		shown[f.id] = true
+	}
+	facts := maps.Clone(truth.facts)
+	maps.Copy(facts, got.facts)
+	for f := range facts {
+		if got.facts[f] != truth.facts[f] && (got.verdict.State == verdict.Verified || got.verified[f.id]) {
+			all = append(all, mistake{fact: f, isInvented: got.facts[f] > truth.facts[f], isWhole: f.id != "" && !shown[f.id]})
+		}
+	}
+	return all
+}
+
+// trial asks an auditor's brokers and honest ones the same questions.
+type trial struct {
+	*auditor
+	honest *auditor
+	truths map[string]reading
+}
+
+func newTrial(t *testing.T, seed uint64) *trial {
+	s := newScenario(t, seed)
+	x := &trial{auditor: newAuditor(t, s), honest: newAuditor(t, s), truths: map[string]reading{}}
+	x.honest.serveFrom(s.newLie(), 0, 1, 2)
+	return x
+}
+
+func (x *trial) truth(entry entryPoint, s Selection) reading {
+	key := fmt.Sprint(entry.name, s.Question)
+	if _, isKnown := x.truths[key]; !isKnown {
+		r, err := x.honest.read(entry, s)
+		if err != nil || r.verdict.State != verdict.Verified {
+			x.t.Fatalf("%s %+v without a lie: %v, %+v", entry.name, s.Question, err, r.verdict)
+		}
+		x.truths[key] = r
+	}
+	return x.truths[key]
+}
+
+func (x *trial) wholePeriod() summary.Question {
+	return summary.Question{Since: x.began, Until: x.ended}
+}
+
+// mistakes asks every entry point about a lie's victim. Evidence takes longest, so it is asked less often.
+func (x *trial) mistakes(l *lie) (all []mistake) {
+	period, byID := x.wholePeriod(), summary.Question{ID: l.victim.id}
+	onHost, byUser, sinceThen := period, period, period
+	onHost.Host, byUser.Person, sinceThen.Until = pick(x.scenario, l.victim.hosts...), l.victim.Person, 0
+	ask := func(entry entryPoint, q summary.Question) {
+		s := Selection{Question: q, NoIndex: x.random.IntN(3) == 0 && len(l.unindexed) < 2}
+		got, _ := x.read(entry, s)
+		if got.verdict.State != verdict.Verified && len(got.verified) == 0 {
+			return
+		}
+		for _, m := range mistakesIn(got, x.truth(entry, s)) {
+			m.entry, m.asked, m.lie = entry.name, s, l
+			m.isWhole = m.isWhole || strings.HasPrefix(m.id, "g-") && !m.isInvented && !l.opens(m.id)
+			all = append(all, m)
+		}
+	}
+	ask(grantsEntry, byUser)
+	ask(grantsEntry, onHost)
+	ask(grantsEntry, pick(x.scenario, byID, period, sinceThen))
+	ask(recordingsEntry, pick(x.scenario, byID, byID, onHost, period))
+	if len(l.victim.Hosts) > 0 { // the end of a grant by label is never verified
+		ask(endEntry, byID)
+	}
+	ask(reportEntry, period)
+	ask(showEntry, byID)
+	ask(verifyEntry, summary.Question{})
+	if x.random.IntN(2) == 0 {
+		ask(evidenceEntry, pick(x.scenario, byID, byID, byID, byID, byUser, onHost))
+	}
+	return all
+}
+
+func (m mistake) String() string {
+	return fmt.Sprintf("%s %+v (no index: %t) is verified, but the %s of %q on %q is wrong (invented: %t, whole: %t): %s", m.entry, m.asked.Question,
+		m.asked.NoIndex, m.aspect, m.id, m.host, m.isInvented, m.isWhole, m.text)
+}
+
+// forEachLie makes every move against each seed's history. Some lies get a second move, and some are made to replay.
+func forEachLie(t *testing.T, oneIn int, check func(x *trial, l *lie, did string)) {
+	n := uint64(6)
+	if *seeds != 0 {
+		n = *seeds
+	} else if testing.Short() {
+		n = 2
+	}
+	for seed := range n {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
-			h := newSignedHistory(t, seed, 3)
-			h.addRandomGrants()
-			honest := h.serveAll(t, h.Events)
-			for range 20 {
-				s := h.randomQuestion()
-				truth, err := h.answer(t, s, honest)
-				if err != nil || truth.Verdict.State != verdict.Verified {
-					t.Fatalf("%+v without a fault: %v, %+v", s.Question, err, truth.Verdict)
+			x := newTrial(t, seed)
+			for i, m := range slices.Concat(aimedMoves, blindMoves) {
+				if (uint64(i)+seed)%uint64(oneIn) != 0 {
+					continue
 				}
-				check(t, h, slices.Clone(honest), s, truth)
+				l, did := x.newLie(), m.name
+				if m.make(l); seed > 1 && x.random.IntN(2) == 0 {
+					second := pick(x.scenario, blindMoves...)
+					second.make(l)
+					did += ", " + second.name
+				}
+				if l.renumber(); (uint64(i)/uint64(oneIn)+seed)%2 == 0 {
+					l.decideAgain()
+					did += ", and decide the log again"
+				}
+				check(x, l, did)
 			}
 		})
 	}
 }
 
+func TestHonestBrokersGiveAVerifiedAnswerThatIsTrue(t *testing.T) {
+	x := newTrial(t, 0)
+	answer := must(x.honest.answer(Selection{Question: x.wholePeriod()}))
+	if len(answer.Grants) != len(x.accesses) {
+		t.Errorf("%d of %d grants and sessions are listed", len(answer.Grants), len(x.accesses))
+	}
+	for _, g := range answer.Grants {
+		a := x.access(g.ID)
+		if g.State != a.state || g.EndedBy != a.endedBy || g.ReviewedBy != a.reviewedBy || !slices.Equal(g.CommandLines(), a.commands) ||
+			g.Recordings != len(a.output) {
+			t.Errorf("got %+v, want %+v", g.Access, a)
+		}
+	}
+	for _, entry := range []entryPoint{grantsEntry, reportEntry, verifyEntry, recordingsEntry, evidenceEntry} {
+		facts := fmt.Sprint(x.truth(entry, Selection{Question: x.wholePeriod()}).facts)
+		for _, a := range x.accesses {
+			isPlayed := entry.name == "recordings" || entry.name == "evidence"
+			if isPlayed && slices.ContainsFunc(a.output, func(output string) bool { return !strings.Contains(facts, output) }) {
+				t.Errorf("%s lacks a recording of %s", entry.name, a.id)
+			}
+		}
+	}
+}
+
 func TestAnAnswerIsTrueOrNotVerifiedIfOneBrokerLies(t *testing.T) {
-	forRandomHistories(t, func(t *testing.T, h *signedHistory, logs []Log, s Selection, truth Answer) {
-		liar := h.random.IntN(len(logs))
-		events, did := h.tamper()
-		if honest := logs[liar]; h.random.IntN(3) == 0 {
-			hidden := h.random.Uint64N(3)
-			did, logs[liar].index = []string{"omit from the index"}, func(l summary.Lookup, from uint64) ([]uint64, error) {
-				page, err := honest.index(l, from)
-				return slices.DeleteFunc(page, func(index uint64) bool { return index%3 == hidden }), err
-			}
-		} else {
-			logs[liar] = h.serve(t, honest.Name, events)
-		}
-		got, err := h.answer(t, s, logs)
-		if err == nil && got.Verdict.State == verdict.Verified && !bytes.Equal(must(json.Marshal(got)), must(json.Marshal(truth))) {
-			t.Errorf("%+v after %s chose to %q:\n got %v\nwant %v", s.Question, logs[liar].Name, did, signedFacts(got.Grants), signedFacts(truth.Grants))
+	forEachLie(t, 4, func(x *trial, l *lie, did string) {
+		liar := x.random.IntN(len(brokerNames))
+		x.serveFrom(x.newLie(), 0, 1, 2)
+		x.serveFrom(l, liar)
+		for _, m := range x.mistakes(l) {
+			x.t.Errorf("%s chose to %s: %s", brokerNames[liar], did, m)
 		}
 	})
 }
 
-// What they can still hide is in TestWhatAllBrokersCanHide.
-func TestAGrantIsTrueOrNotVerifiedIfAllBrokersLie(t *testing.T) {
-	forRandomHistories(t, func(t *testing.T, h *signedHistory, honest []Log, s Selection, truth Answer) {
-		events, did := h.tamper()
-		logs := h.serveAll(t, events)
-		got, _ := h.answer(t, s, logs) // an error is no verified answer
-		want := signedFacts(truth.Grants)
-		for _, g := range got.Grants {
-			hidesAHost := len(g.Labels) > 0 && slices.ContainsFunc(did, func(one string) bool { return strings.Contains(one, "HostEnrolled") })
-			if fact := signedFacts([]Grant{g})[g.ID]; g.Verdict.State == verdict.Verified && fact != want[g.ID] && !hidesAHost {
-				t.Errorf("%+v after they chose to %q:\n got %s\nwant %s", s.Question, did, fact, want[g.ID])
+func TestAllBrokersTogetherHideOnlyWhatTheThreatModelLists(t *testing.T) {
+	reached := map[string]bool{}
+	forEachLie(t, 1, func(x *trial, l *lie, did string) {
+		x.serveFrom(l, 0, 1, 2)
+		var unexplained []string
+		for _, m := range x.mistakes(l) {
+			a := cmp.Or(x.access(m.id), &access{})
+			at := slices.IndexFunc(limits, func(one limit) bool { return one.explains(m, a) })
+			if at < 0 {
+				unexplained = append(unexplained, m.String())
+			} else {
+				reached[limits[at].name] = true
 			}
 		}
-		got, err := h.answer(t, s, logs, verifylog.Seen{Signed: honest[0].Signed})
-		if isPadded := len(events) > len(h.Events); err == nil && got.Verdict.State == verdict.Verified && !isPadded &&
-			!maps.Equal(signedFacts(got.Grants), want) {
-			t.Errorf("%+v with a saved checkpoint, after they chose to %q: %v", s.Question, did, signedFacts(got.Grants))
+		if slices.Sort(unexplained); len(unexplained) > 0 {
+			x.t.Errorf("they chose to %s, with %d wrong facts:\n%s", did, len(unexplained), strings.Join(unexplained[:min(3, len(unexplained))], ""))
 		}
+		x.checkSavedCheckpoint(l, did)
 	})
+	for _, one := range limits {
+		if !reached[one.name] {
+			t.Errorf("no lie was verified that needs the limit %q: remove it from the threat model, or add a move", one.name)
+		}
+	}
 }
 
-// These are the limits that the threat model lists. Each needs every broker, and events that no earlier audit has seen.
-func TestWhatAllBrokersCanHide(t *testing.T) {
-	h := newSignedHistory(t, 1, 2)
-	g := h.open("alice")
-	h.work("db2", g)
-	h.end(g)
-	first := len(h.Events)
-	erins := h.open("erin", "db1")
-	h.work("db1", erins)
-	h.end(erins)
-	for name, events := range map[string][]event.Event{
-		"a whole grant, with everything that its hosts reported from then on": h.Events[:first],
-		"a host that only labels select, with its enrolment": slices.DeleteFunc(slices.Clone(h.Events), func(e event.Event) bool {
-			return summary.SubjectOf(e).Host == "db2"
-		}),
-	} {
-		var changed []event.Event
-		for i, e := range events {
-			changed = append(changed, must(event.DecodeUnchecked(must(event.Encode(e)))))
-			event.Stamp(changed[i], uint64(i), e.Head().At)
-		}
-		s := Selection{Question: summary.Question{Since: h.began}}
-		if got, err := h.answer(t, s, h.serveAll(t, changed)); err != nil || got.Verdict.State != verdict.Verified {
-			t.Errorf("they can no longer hide %s, so update the threat model: %v, %+v", name, err, got.Verdict)
-		}
-		saved := verifylog.Seen{Signed: h.serve(t, "b1", h.Events).Signed}
-		if got, err := h.answer(t, s, h.serveAll(t, changed), saved); err == nil && got.Verdict.State == verdict.Verified {
-			t.Errorf("they hide %s from an auditor who has seen it", name)
-		}
+// checkSavedCheckpoint checks that no event can be changed once an audit has seen it.
+func (x *trial) checkSavedCheckpoint(l *lie, did string) {
+	x.saved = []verifylog.Seen{{Signed: x.honest.logs[0].Signed}}
+	defer func() { x.saved = nil }()
+	isKept := len(l.events) >= len(x.Events) && slices.EqualFunc(l.events[:len(x.Events)], x.Events, func(a, b event.Event) bool {
+		return slices.Equal(must(event.Encode(a)), must(event.Encode(b)))
+	})
+	if got, err := x.answer(Selection{Question: summary.Question{ID: l.victim.id}}); !isKept && err == nil && got.Verdict.State == verdict.Verified {
+		x.t.Errorf("they chose to %s, and an auditor who saw the log before does not notice", did)
+	}
+}
+
+func TestTheThreatModelListsWhatAllBrokersCanHide(t *testing.T) {
+	text := string(must(os.ReadFile("../../../packaging/doc/dev/threat-model.md")))
+	_, section, _ := strings.Cut(text, "\n### What all brokers together can hide\n")
+	section, _, _ = strings.Cut(section, "\n#")
+	var listed, tested []string
+	for _, entry := range regexp.MustCompile(`(?m)^- (?:\*\*(.+?)\.\*\*)?`).FindAllStringSubmatch(section, -1) {
+		listed = append(listed, entry[1])
+	}
+	for _, one := range limits {
+		tested = append(tested, one.name)
+	}
+	if !slices.Equal(slices.Sorted(slices.Values(listed)), slices.Sorted(slices.Values(tested))) {
+		t.Errorf("the threat model lists %q, but the test allows %q", listed, tested)
 	}
 }

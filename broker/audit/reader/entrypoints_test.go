@@ -1,0 +1,405 @@
+package reader
+
+import (
+	"crypto/rand"
+	"fmt"
+	"io"
+	"log"
+	"maps"
+	"net"
+	"net/http"
+	"os"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"filippo.io/age"
+	"github.com/go-json-experiment/json"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/audit/evidence"
+	"pim-ssh/broker/audit/verdict"
+	"pim-ssh/broker/audit/verifylog"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/client"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/hoststate"
+	"pim-ssh/broker/recording/verify"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+)
+
+// aspect is a part of what an answer says.
+type aspect string
+
+const (
+	terms    aspect = "terms" // who had which role, where, when and why, and who approved
+	accounts aspect = "accounts"
+	ending   aspect = "ending"
+	endTime  aspect = "time of the end"
+	review   aspect = "review"
+	activity aspect = "activity" // on one host, or in total
+	other    aspect = "other"    // an event that belongs to no grant or session
+)
+
+// fact is one thing that an answer says.
+type fact struct {
+	id     string // of the grant or session
+	aspect aspect
+	host   statement.HostName
+	text   string
+}
+
+// reading is the answer of one entry point.
+type reading struct {
+	facts    map[fact]int
+	verdict  verdict.Verdict
+	verified map[string]bool // the grants and sessions that have this verdict of their own
+}
+
+func (r *reading) say(id string, a aspect, host statement.HostName, what ...any) {
+	r.facts[fact{id, a, host, fmt.Sprintln(what...)}]++
+}
+
+// entryPoint is one way to read the log. An error is an answer that is not verified.
+type entryPoint struct {
+	name string
+	read func(a *auditor, s Selection, r *reading) error
+}
+
+var (
+	grantsEntry     = entryPoint{"grants", (*auditor).readGrants}
+	reportEntry     = entryPoint{"report", (*auditor).readReport}
+	showEntry       = entryPoint{"show", (*auditor).readHistory}
+	recordingsEntry = entryPoint{"recordings", (*auditor).readRecordings}
+	evidenceEntry   = entryPoint{"evidence", (*auditor).readEvidence}
+	endEntry        = entryPoint{"revoke", (*auditor).readEnd}
+	verifyEntry     = entryPoint{"verify", (*auditor).readVerified}
+)
+
+// auditor reads what three brokers serve. Their logs are in memory, and their recordings are on loopback.
+type auditor struct {
+	*scenario
+	t        *testing.T
+	client   *client.Client
+	brokers  []*storeServer
+	logs     []Log
+	saved    []verifylog.Seen
+	statuses map[statement.HostName]api.HostStateView
+	newest   *lie // the last that a broker was given
+}
+
+func newAuditor(t *testing.T, s *scenario) *auditor {
+	a := &auditor{scenario: s, t: t, logs: make([]Log, len(brokerNames))}
+	for range brokerNames {
+		a.brokers = append(a.brokers, startStoreServer(t, s))
+	}
+	a.statuses = map[statement.HostName]api.HostStateView{}
+	for _, host := range s.hosts {
+		view := api.HostStateView{Host: host}
+		if host != s.oldHost {
+			view.State.Tally = new(must(hoststate.Tally{At: s.Now + hour - 30, Last: s.sequence[host]}.Sign(s.hostKeys[host])))
+		}
+		a.statuses[host] = view
+	}
+	file := must(client.FormatChainFile(s.Chain.Proofs()))
+	a.client = must(client.Join(client.Config{Dir: t.TempDir(), Person: "frank", Signer: s.Keys["frank"], Broker: a.brokers[0].address,
+		Now: (s.Now + hour).Std}, file))
+	t.Cleanup(a.client.Close)
+	return a
+}
+
+// serveFrom has some brokers serve a lie.
+func (a *auditor) serveFrom(l *lie, brokers ...int) {
+	record := newMemoryRecord(a.t, a.Deployment, &brokertest.Log{Policy: a.Policy, Events: l.events})
+	record.page, a.newest = 100, l
+	for _, n := range brokers {
+		served := a.publish(brokerNames[n], record, l.state)
+		index := served.index
+		served.index = func(lookup summary.Lookup, from uint64) ([]uint64, error) {
+			page, err := index(lookup, from)
+			return slices.DeleteFunc(page, func(i uint64) bool { return l.unindexed[i] }), err
+		}
+		served.api = a.brokers[n].client
+		a.logs[n] = served
+		a.brokers[n].pieces.Store(&l.pieces)
+	}
+}
+
+func (a *auditor) read(entry entryPoint, s Selection) (reading, error) {
+	r := reading{facts: map[fact]int{}, verified: map[string]bool{}}
+	if err := entry.read(a, s, &r); err != nil {
+		return reading{}, err
+	}
+	return r, nil
+}
+
+func (a *auditor) openLogs() *Logs { return a.logsOf(a.t, slices.Clone(a.logs), a.saved...) }
+
+// open compares the logs before it adds the client, with which the reader would wait for brokers that are behind.
+func (a *auditor) open(s *Selection) error {
+	logs := a.openLogs()
+	err := s.Open(a.t.Context(), logs)
+	logs.client, s.statuses.of = a.client, a.statuses
+	return err
+}
+
+func (a *auditor) answer(s Selection) (Answer, error) {
+	if err := a.open(&s); err != nil {
+		return Answer{}, err
+	}
+	return s.Answer(a.t.Context(), nil)
+}
+
+func (a *auditor) readGrants(s Selection, r *reading) error {
+	answer, err := a.answer(s)
+	r.verdict = answer.Verdict
+	for _, g := range answer.Grants {
+		r.verified[g.ID] = g.Verdict.State == verdict.Verified
+		r.say(g.ID, terms, "", g.Kind, g.People(), g.Role, g.Scope(), g.From, g.Until, g.Reason, g.Ticket, g.Approvers, g.Extends, g.SudoAs)
+		r.say(g.ID, accounts, "", g.Accounts)
+		r.say(g.ID, ending, "", g.State, g.EndedBy, g.EndedWhy)
+		r.say(g.ID, endTime, "", int64(g.EndedAt))
+		r.say(g.ID, activity, "", g.Logins, g.SudoRuns, g.Refusals, g.Recordings, g.Incomplete, g.Residue)
+		if g.ReviewedBy != "" {
+			r.say(g.ID, review, "", g.ReviewedBy, g.Review)
+		}
+		for _, c := range g.Commands {
+			r.say(g.ID, activity, c.Host, c)
+		}
+	}
+	return err
+}
+
+// sayEvent adds an event as the lists of events show it.
+func (a *auditor) sayEvent(r *reading, e event.Event) {
+	id, row := accessOf(e), summary.Of(e)
+	what := []any{row.Kind, row.Actor, row.Detail, row.Role, row.Scope(), row.Why}
+	if proof, isSigned := event.ProofOf(e); isSigned {
+		what = append(what, statement.HashOf(must(json.Marshal(proof))))
+	}
+	if a.access(id) == nil {
+		r.say("", other, summary.SubjectOf(e).Host, what...)
+		return
+	}
+	switch e := e.(type) {
+	case *event.RequestFiled, *event.DecisionFiled:
+		r.say(id, terms, "", what...)
+	case *event.GrantOpened:
+		r.say(id, terms, "", append(what, e.Grant.From, e.Grant.Until, e.Grant.Alarm)...)
+	case *event.GrantReturned, *event.GrantRevoked:
+		r.say(id, ending, "", what...)
+	case *event.GrantReviewed, *event.EntryReviewed:
+		r.say(id, review, "", what...)
+	case *event.HostReported:
+		r.say(id, activity, e.Host, what...)
+	default:
+		r.say("", other, "", append(what, id)...)
+	}
+}
+
+// readReport reads as audit report does: it counts the rows of a period, and shows the verdict on its grants.
+func (a *auditor) readReport(s Selection, r *reading) error {
+	if err := a.open(&s); err != nil {
+		return err
+	}
+	counted, err := s.EachVerified(a.t.Context(), func(e event.Event, _ summary.Event) error { a.sayEvent(r, e); return nil })
+	if err != nil {
+		return err
+	}
+	answer, err := s.Answer(a.t.Context(), nil)
+	r.verdict = Join(counted, answer.Verdict)
+	return err
+}
+
+func (a *auditor) readHistory(s Selection, r *reading) error {
+	logs := a.openLogs()
+	h, err := logs.History(a.t.Context(), s.ID)
+	if err != nil {
+		return err
+	}
+	for _, row := range h.Rows {
+		a.sayEvent(r, row.Logged.Event)
+	}
+	r.verdict, err = logs.VerdictOn(a.t.Context(), h)
+	return err
+}
+
+// readEnd reads as revoke and show do. They ask one broker, which claims that every host has confirmed the end.
+func (a *auditor) readEnd(s Selection, r *reading) error {
+	shown, dossier := shownGrant{end: api.EarlyEnd{State: api.EndConfirmed}}, broker.Dossier{}
+	for _, e := range a.newest.events {
+		proof, _ := event.ProofOf(e)
+		switch {
+		case is[*event.HostEnrolled](e):
+			shown.enrolments = append(shown.enrolments, proof)
+		case is[*event.HostReported](e):
+			shown.reports = append(shown.reports, proof)
+		case is[*event.RequestFiled](e) && accessOf(e) == s.ID:
+			dossier.Request = proof
+		case is[*event.DecisionFiled](e) && accessOf(e) == s.ID:
+			dossier.Decisions = append(dossier.Decisions, proof)
+		}
+	}
+	c := must(client.Join(client.Config{Dir: a.t.TempDir()}, must(client.FormatChainFile(a.Chain.Proofs()))))
+	defer c.Close()
+	request, err := c.VerifyDossier(dossier)
+	if err != nil {
+		return err
+	}
+	reports := (&Reports{client: c, brokers: &shown}).Of(request)
+	for _, report := range reports.ReadActivity(a.t.Context()).Reports { // never verified as a whole, but each is
+		if report.Grant != s.ID || !reflect.DeepEqual(a.signed[report.Nonce], report) {
+			a.t.Errorf("no host signed %+v", report)
+		}
+	}
+	end, err := reports.ReadEnd(a.t.Context(), broker.Never)
+	if end != nil {
+		r.verdict = end.Verdict
+		r.say(s.ID, terms, "", end.Person, end.Role, end.Until, end.State, end.EndedOn)
+	}
+	return err
+}
+
+// readVerified verifies every broker's log, and then lists the events.
+func (a *auditor) readVerified(_ Selection, r *reading) error {
+	r.verdict = verdict.Of()
+	if err := a.openLogs().Verify(a.t.Context(), false, func(one Result) error {
+		r.verdict = r.verdict.And(one.Verdict)
+		return nil
+	}); err != nil {
+		return err
+	}
+	_, err := a.openLogs().Replay(a.t.Context(), func(e Event) { a.sayEvent(r, e.Event) })
+	return err
+}
+
+// readRecordings reads as audit play does. A search looks at the same output.
+func (a *auditor) readRecordings(s Selection, r *reading) error {
+	if err := a.open(&s); err != nil {
+		return err
+	}
+	recordings, err := s.Recordings(a.t.Context())
+	if err != nil {
+		return err
+	}
+	accesses, err := recordings.Accesses()
+	if err != nil {
+		return err
+	}
+	r.verdict = verdict.Of()
+	_, rest, err := recordings.Each(a.t.Context(), accesses, func(one *verify.Access) error {
+		a.play(r, one, func(rec *verify.Recording) []verify.Store { return recordings.Stores(a.t.Context(), rec) })
+		r.verdict, r.verified[one.ID] = r.verdict.And(one.Verdict()), one.Verdict().State == verdict.Verified
+		return nil
+	})
+	r.verdict = r.verdict.And(rest)
+	return err
+}
+
+func (a *auditor) play(r *reading, one *verify.Access, stores func(*verify.Recording) []verify.Store) {
+	for _, rec := range one.Recordings {
+		var output []byte
+		must(one.Read(rec, stores(rec), []age.Identity{a.identity}, func(step verify.Step) error {
+			for _, e := range step.Events {
+				output = append(output, e.Data...)
+			}
+			return nil
+		}))
+		r.say(one.ID, activity, rec.Host, one.Who, rec.Session, rec.Account, rec.Command, string(output))
+	}
+}
+
+// readEvidence writes a folder, and opens it as somebody else would.
+func (a *auditor) readEvidence(s Selection, r *reading) error {
+	if err := a.open(&s); err != nil {
+		return err
+	}
+	dir := filepath.Join(a.t.TempDir(), "evidence")
+	written, err := s.WriteEvidence(a.t.Context(), dir, s.NoIndex)
+	if err != nil {
+		return err
+	}
+	folder, err := evidence.Open(os.DirFS(dir), a.Chain.Deployment())
+	if err != nil {
+		return err
+	}
+	opened := folder.Verdict()
+	if r.verdict = opened.Verdict; written.Verdict.State != opened.Verdict.State {
+		a.t.Errorf("the folder is %+v when it is written, and %+v when it is opened", written.Verdict, opened.Verdict)
+	}
+	for i, one := range opened.Accesses {
+		r.verified[one.ID] = one.Verdict.State == verdict.Verified
+		a.play(r, folder.Accesses[i].Access, folder.Accesses[i].Stores)
+		for _, sentence := range one.Holds {
+			saySentence(r, one.ID, sentence)
+		}
+	}
+	return nil
+}
+
+func saySentence(r *reading, id, sentence string) {
+	has := func(words string) bool { return strings.Contains(sentence, words) }
+	switch subject, _, _ := strings.Cut(sentence, " "); {
+	case has("unverified"):
+	case has(" signed a report "), has(" signed an encrypted recording "):
+		r.say(id, activity, statement.HostName(subject), sentence)
+	case has(" signed a review "):
+		r.say(id, review, "", sentence)
+	case has(" signed its revocation "), has(" ended it early "):
+		r.say(id, ending, "", sentence)
+	case has("The role allowed"), has("of the policy proves"):
+		r.say(id, accounts, "", sentence)
+	default:
+		r.say(id, terms, "", sentence)
+	}
+}
+
+// storeServer is the routes of a broker that the reader needs beside the log. It lists no hosts, as any broker could.
+type storeServer struct {
+	address string
+	client  *api.Client
+	pieces  atomic.Pointer[chunkStore]
+}
+
+func startStoreServer(t *testing.T, s *scenario) *storeServer {
+	listener := must(net.Listen("tcp", "127.0.0.1:0"))
+	b, routes := &storeServer{address: listener.Addr().String()}, http.NewServeMux()
+	for path, answer := range map[string]func(*http.Request) any{
+		"policy":                func(*http.Request) any { return api.Policies{Policies: s.Chain.Proofs()[1:]} },
+		"hosts":                 func(*http.Request) any { return api.Hosts{} },
+		"recordings":            b.recordings,
+		"pieces/{recording...}": b.chunks,
+	} {
+		routes.HandleFunc("GET /v1/"+path, func(w http.ResponseWriter, r *http.Request) { _, _ = w.Write(must(json.Marshal(answer(r)))) })
+	}
+	server := &http.Server{Handler: routes, ErrorLog: log.New(io.Discard, "", 0),
+		TLSConfig: api.ServerTLS(must(api.SelfSigned(rand.Reader, s.BrokerKey)), func() []statement.Key { return nil })}
+	go func() { _ = server.ServeTLS(listener, "", "") }()
+	b.client = must(api.NewClient(api.Config{Policy: s.Chain.Current(), Address: b.address}))
+	t.Cleanup(func() { b.client.Close(); _ = server.Close() })
+	return b
+}
+
+func (b *storeServer) recordings(r *http.Request) any {
+	query := r.URL.Query()
+	grant, host := broker.GrantID(query.Get("grant")), statement.HostName(query.Get("host"))
+	from, to := statement.Time(must(strconv.Atoi(query.Get("from")))), statement.Time(must(strconv.Atoi(query.Get("to"))))
+	all := slices.SortedFunc(maps.Keys(*b.pieces.Load()), api.Recording.Compare)
+	return api.Recordings{Recordings: slices.DeleteFunc(all, func(one api.Recording) bool {
+		return grant != "" && one.Grant != grant || host != "" && one.Host != host || one.Began < from || to != 0 && one.Began >= to
+	})}
+}
+
+func (b *storeServer) chunks(r *http.Request) any {
+	var page api.Pieces
+	for i, piece := range (*b.pieces.Load())[must(api.ParseRecording(r.PathValue("recording")))] {
+		page.Pieces = append(page.Pieces, api.StoredPiece{Key: api.PieceKey{Number: uint64(i + 1), Sum: piece.Proof.Hash()}, Received: 1, Piece: piece})
+	}
+	return page
+}
