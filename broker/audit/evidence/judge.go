@@ -82,8 +82,12 @@ func (f *Folder) judge(listed listedAccess) *Access {
 	for _, r := range a.Reports() {
 		a.tellReport(r)
 	}
+	told := len(a.holds)
 	for _, e := range own {
 		f.tellEnd(a, e, own)
+		if last := len(a.holds) - 1; last > told && slices.Contains(a.holds[told:last], a.holds[last]) { // brokers logged it twice
+			a.holds = a.holds[:last]
+		}
 	}
 	return a
 }

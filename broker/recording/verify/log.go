@@ -2,6 +2,7 @@ package verify
 
 import (
 	"errors"
+	"reflect"
 	"slices"
 
 	"pim-ssh/broker"
@@ -44,7 +45,7 @@ func NewLog(in Input) *Log {
 		case *event.RequestFiled:
 			l.addRequest(e.Proof)
 		case *event.DecisionFiled:
-			if d, isFiled := l.dossiers[e.Request.Stem().Grant()]; isFiled {
+			if d, isFiled := l.dossiers[e.Request.Stem().Grant()]; isFiled && !slices.ContainsFunc(d.Decisions, isCopyOf(e.Proof)) {
 				d.Decisions = append(d.Decisions, e.Proof)
 				l.dossiers[e.Request.Stem().Grant()] = d
 			}
@@ -80,6 +81,10 @@ func (l *Log) Trust() hostverify.Trust { return l.trust }
 // VerifyReport verifies a report that is not among the events, against their enrolments.
 func (l *Log) VerifyReport(p statement.Proof) (hostverify.Report, error) {
 	return l.fleet.VerifyReport(p)
+}
+
+func isCopyOf(p statement.Proof) func(statement.Proof) bool {
+	return func(other statement.Proof) bool { return reflect.DeepEqual(p, other) }
 }
 
 func (l *Log) addRequest(p statement.Proof) {
