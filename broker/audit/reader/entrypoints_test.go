@@ -66,6 +66,12 @@ func (r *reading) say(id string, a aspect, host statement.HostName, what ...any)
 	r.facts[fact{id, a, host, fmt.Sprintln(what...)}]++
 }
 
+// judge notes the verdict on a grant or session. Two rows can have one id, and then both must be verified.
+func (r *reading) judge(id string, v verdict.Verdict) {
+	before, isKnown := r.verified[id]
+	r.verified[id] = v.State == verdict.Verified && (before || !isKnown)
+}
+
 // entryPoint is one way to read the log. An error is an answer that is not verified.
 type entryPoint struct {
 	name string
@@ -160,7 +166,7 @@ func (a *auditor) readGrants(s Selection, r *reading) error {
 	answer, err := a.answer(s)
 	r.verdict = answer.Verdict
 	for _, g := range answer.Grants {
-		r.verified[g.ID] = g.Verdict.State == verdict.Verified
+		r.judge(g.ID, g.Verdict)
 		r.say(g.ID, terms, "", g.Kind, g.People(), g.Role, g.Scope(), g.From, g.Until, g.Reason, g.Ticket, g.Approvers, g.Extends, g.SudoAs)
 		r.say(g.ID, accounts, "", g.Accounts)
 		r.say(g.ID, ending, "", g.State, g.EndedBy, g.EndedWhy)
@@ -295,7 +301,8 @@ func (a *auditor) readRecordings(s Selection, r *reading) error {
 	r.verdict = verdict.Of()
 	_, rest, err := recordings.Each(a.t.Context(), accesses, func(one *verify.Access) error {
 		a.play(r, one, func(rec *verify.Recording) []verify.Store { return recordings.Stores(a.t.Context(), rec) })
-		r.verdict, r.verified[one.ID] = r.verdict.And(one.Verdict()), one.Verdict().State == verdict.Verified
+		r.verdict = r.verdict.And(one.Verdict())
+		r.judge(one.ID, one.Verdict())
 		return nil
 	})
 	r.verdict = r.verdict.And(rest)
@@ -334,7 +341,7 @@ func (a *auditor) readEvidence(s Selection, r *reading) error {
 		a.t.Errorf("the folder is %+v when it is written, and %+v when it is opened", written.Verdict, opened.Verdict)
 	}
 	for i, one := range opened.Accesses {
-		r.verified[one.ID] = one.Verdict.State == verdict.Verified
+		r.judge(one.ID, one.Verdict)
 		a.play(r, folder.Accesses[i].Access, folder.Accesses[i].Stores)
 		for _, sentence := range one.Holds {
 			saySentence(r, one.ID, sentence)

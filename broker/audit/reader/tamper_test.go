@@ -45,6 +45,9 @@ var limits = []limit{
 		return !m.asked.NoIndex && !m.isInvented && m.lie.omitsFromIndex(m.id) && (m.isWhole || m.aspect == other)
 	}},
 	{"Events outside any grant or session", func(m mistake, _ *access) bool {
+		if m.entry == "report" && m.isInvented && (m.aspect == terms || m.aspect == ending) {
+			return m.lie.hasEventBeforeRequest(m.id)
+		}
 		return m.aspect == other && !(m.isInvented && (strings.HasPrefix(m.text, "HostReported") || strings.HasPrefix(m.text, "RequestDenied")))
 	}},
 	{"Gaps, from `audit verify`", func(m mistake, _ *access) bool {
@@ -53,7 +56,9 @@ var limits = []limit{
 	{"A grant or session, from a question about a user, role or request", func(m mistake, _ *access) bool {
 		return m.isWhole && (m.asked.Person != "" || m.asked.Role != "" || m.entry == "show" && !m.lie.showsUse(m.id))
 	}},
-	{"A grant that nobody used", func(m mistake, a *access) bool { return m.isWhole && a.id != "" && len(a.firstUse) == 0 }},
+	{"A grant that nobody used", func(m mistake, a *access) bool {
+		return a.id != "" && len(a.firstUse) == 0 && (m.isWhole || !m.isInvented && m.aspect == activity)
+	}},
 	{"A host that no listed grant names", func(m mistake, a *access) bool {
 		isHidden := func(host statement.HostName) bool { return m.lie.hides(host, a) }
 		if m.isWhole {
@@ -102,6 +107,11 @@ func (l *lie) omitsFromIndex(id string) bool {
 
 func (l *lie) opens(id string) bool {
 	return slices.ContainsFunc(l.events, func(e event.Event) bool { return is[*event.GrantOpened](e) && accessOf(e) == id })
+}
+
+func (l *lie) hasEventBeforeRequest(id string) bool {
+	first := slices.IndexFunc(l.events, func(e event.Event) bool { return accessOf(e) == id })
+	return first >= 0 && !is[*event.RequestFiled](l.events[first])
 }
 
 func (l *lie) showsUse(id string) bool {
