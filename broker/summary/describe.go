@@ -182,7 +182,7 @@ func reportText(r statement.Report) string {
 		return "rejected a broker's audit log: " + r.Why
 	case statement.GrantEnded:
 		if r.IsCaughtUp() {
-			return r.Why
+			return "has sent all reports from before the end"
 		}
 		return fmt.Sprintf("ended %s and %s: %s", count(r.Sessions, "session", "sessions"),
 			count(r.Processes, "process", "processes"), cmp.Or(r.Why, "over"))

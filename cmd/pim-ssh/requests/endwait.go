@@ -149,7 +149,7 @@ func printProgress(c *cli.Connection, end reader.End) {
 		c.Term.Info("the grant's window is over, so its sessions have ended on those hosts too")
 	case api.EndUnconfirmed:
 		c.Term.Info("a disconnected host ends the sessions when it reconnects or the grant expires, and accepts new ones " +
-			"until the role's offline limit")
+			"for as long as the role's offline setting allows (by default 15 minutes after its last contact)")
 	}
 }
 

@@ -122,7 +122,7 @@ func tellDamage(env *cli.Env, dir string, damage *evidence.Damage) error {
 	for _, r := range failed.Reasons {
 		env.Term.Warn("%s", r.Text)
 	}
-	return cli.Invalid("check the id with a steward, and ask for the folder again as a zip file",
+	return cli.Invalid("ask for the folder again as a zip or tar file, which keeps its files unchanged",
 		"NOT INTACT: %s proves nothing: %s failed verification", dir, cli.Count(len(damage.Faults), "file"))
 }
 
