@@ -67,6 +67,7 @@ type Access struct {
 	firstUsed statement.Time // by the clocks of hosts; zero without a session
 	lastUsed  statement.Time // by the clocks of hosts, which may learn late of an end
 	recorded  recorded
+	entered   statement.Hash // of the report that begins an entry
 }
 
 // Command is one run of sudo.
@@ -168,11 +169,16 @@ func NewAccesses(q Question) *Accesses { return &Accesses{q: q, byID: map[string
 // Add adds the next event, with the row that a Follower gave it.
 func (s *Accesses) Add(ev event.Event, row Event) {
 	id := cmp.Or(string(row.Request), row.Entry)
-	if row.BeginsThread() && s.q.HasThread(id) && s.q.hasRoleAndOneOf(row.Role, row.About()) {
+	begins, entered := row.BeginsThread(), statement.Hash{}
+	if reported, is := ev.(*event.HostReported); is && begins { // a report that was logged twice begins one session
+		entered = reported.Proof.Hash()
+		begins = s.byID[id] == nil || s.byID[id].entered != entered
+	}
+	if begins && s.q.HasThread(id) && s.q.hasRoleAndOneOf(row.Role, row.About()) {
 		s.byID[id] = &Access{ID: id, Person: row.Person, Custodians: row.Custodians, SignIn: row.SignIn, Role: row.Role,
-			Hosts: row.Hosts, Reason: row.Why, Ticket: row.Ticket}
+			Hosts: row.Hosts, Reason: row.Why, Ticket: row.Ticket, entered: entered}
 		s.all = append(s.all, s.byID[id])
-	} else if row.BeginsThread() {
+	} else if begins {
 		delete(s.byID, id) // a host that was installed anew numbers its entries from 1 again
 	}
 	a := s.byID[id]
