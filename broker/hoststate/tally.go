@@ -2,6 +2,7 @@ package hoststate
 
 import (
 	"errors"
+	"strings"
 	"time"
 
 	"github.com/go-json-experiment/json"
@@ -21,6 +22,12 @@ type Tally struct {
 
 // TallyEvery is how often a host without a backlog signs a new tally.
 const TallyEvery = 30 * time.Second
+
+// SignsTallies reports whether this version of pim-hostd signs tallies. A host signs its version in its readiness reports,
+// under any rules, so a broker that withholds the tallies cannot pass it off as an older release.
+func SignsTallies(version string) bool {
+	return PolicyVersionOfRelease(version) == 0 && !strings.HasPrefix(version, "0.3.")
+}
 
 // tallyKind is the kind under which a host signs a tally, so that none counts as a report.
 const tallyKind statement.Kind = "tally"

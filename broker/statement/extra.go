@@ -2,7 +2,7 @@ package statement
 
 import (
 	"cmp"
-	"errors"
+
 	"fmt"
 
 	"github.com/go-json-experiment/json"
@@ -19,29 +19,6 @@ const maxExtra = 2048
 // other decision of the brokers, and a message must never be refused for what a member contains. Readers must also cope
 // without it: hosts leave it out under older rules.
 type Extra string
-
-// get decodes a member. It returns false if the member is absent or does not fit into the value.
-func (e Extra) get(name string, into any) bool {
-	var members map[string]jsontext.Value
-	return e != "" && json.Unmarshal([]byte(e), &members) == nil && json.Unmarshal(members[name], into) == nil
-}
-
-// with returns a copy in which a member is set. Integers are exact up to 2^53. After an error it returns e unchanged.
-func (e Extra) with(name string, value any) (Extra, error) {
-	var members map[string]any
-	if err := json.Unmarshal([]byte(cmp.Or(e, "{}")), &members); err != nil || members == nil {
-		return e, errors.New("extra: expected a JSON object")
-	}
-	members[name] = value
-	object, err := json.Marshal(members)
-	if err == nil {
-		err = (*jsontext.Value)(&object).Canonicalize()
-	}
-	if err := firstError(inField("extra", err), Extra(object).check()); err != nil {
-		return e, err
-	}
-	return Extra(object), nil
-}
 
 // MarshalJSON writes the object itself.
 func (e Extra) MarshalJSON() ([]byte, error) { return []byte(cmp.Or(e, "null")), nil }

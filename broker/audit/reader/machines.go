@@ -7,6 +7,7 @@ import (
 
 	"pim-ssh/broker/audit/verdict"
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/hoststate"
 	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
@@ -29,7 +30,7 @@ type machine struct {
 type progress struct {
 	last       statement.Report // the one with the highest number
 	heard      statement.Time   // when that was logged
-	hasTallies bool             // its newest readiness report promises them
+	hasTallies bool             // the version in its newest readiness report signs them
 	isClosed   bool             // it has sent a later report in its turn
 	isUnrooted bool             // the pass began too late to tell whether reports from the period precede its first
 	gaps       []verdict.Reason
@@ -119,7 +120,7 @@ func (m *machine) see(p pass, e *event.HostReported, signed statement.Opened) {
 			Until: r.At, Text: fmt.Sprintf("reports of %s are not in the audit log (%s): whole sessions may be missing", m.name, when)})
 	}
 	if m.last, m.heard = r, e.At; r.What == statement.HostReady {
-		m.hasTallies = r.PromisesTallies()
+		m.hasTallies = hoststate.SignsTallies(r.Version)
 	}
 	for _, one := range r.Each() {
 		m.isClosed = m.isClosed || one.At >= p.end && hostverify.IsInTurn(one)

@@ -56,6 +56,13 @@ func readinessReport(why string) statement.Report {
 	return statement.Report{What: statement.HostReady, Service: "pim-hostd", Mode: statement.Enforcing, Version: "0.4.0", Why: why}
 }
 
+// releasedReadinessReport is from a release that signs no tallies.
+func releasedReadinessReport() statement.Report {
+	r := readinessReport("")
+	r.Version = "0.3.0"
+	return r
+}
+
 func TestAPoolHostLeavesAPeriodCompleteOnlyByPoweringOff(t *testing.T) {
 	const silent = "host-silent app-1"
 	for name, c := range map[string]struct {
@@ -169,8 +176,8 @@ func TestAPeriodIsIncompleteIfNoBrokerSaysWhichHostsAreConnected(t *testing.T) {
 func TestAnIdleHostClosesAPeriodWithItsTally(t *testing.T) {
 	h := newSignedHistory(t, 1, 2)
 	h.pass(1)
-	h.report("db1", 0, readinessReport("").PromisingTallies())
-	h.report("db2", 0, readinessReport(""))
+	h.report("db1", 0, readinessReport(""))
+	h.report("db2", 0, releasedReadinessReport())
 	now, last := h.Now+hour, h.sequence["db1"]
 	for name, c := range map[string]struct {
 		host, signer statement.HostName // no signer: no tally

@@ -110,9 +110,9 @@ func newScenario(t *testing.T, seed uint64) *scenario {
 	}
 	for _, host := range s.hosts {
 		if host == s.oldHost {
-			s.report(host, readinessReport(""))
+			s.report(host, releasedReadinessReport())
 		} else {
-			s.report(host, readinessReport("").PromisingTallies())
+			s.report(host, readinessReport(""))
 		}
 	}
 	s.began = s.Now + 600

@@ -59,7 +59,6 @@ func (s *submitter) submit(ctx context.Context, p statement.Proof) error {
 	opened, _ := statement.Open(p) // if it does not open, the broker says why
 	report, _ := opened.Body.(statement.Report)
 	if report.What == statement.HostReady {
-		report = report.PromisingTallies()
 		f.readiness.Store(&report)
 	}
 	hasFacts, isEntry := report.WithFields().HasFields(), report.What.Entry()

@@ -51,14 +51,11 @@ func startReady(t *testing.T, m *hosttest.Machine) (*testFollower, *hosttest.Scr
 	return f, b
 }
 
-func TestAHostPromisesTalliesAndCountsItsReports(t *testing.T) {
+func TestATallyCountsTheHostsReports(t *testing.T) {
 	t.Parallel()
 	m := hosttest.NewMachine(t, brokertest.New(t, nil))
 	f, b := startReady(t, m)
 	identity, _ := statement.KeyOfPublic(f.ledger.Enrolment().Identity.Public())
-	if !b.Reports()[0].PromisesTallies() {
-		t.Errorf("sent %+v", b.Reports()[0])
-	}
 	m.Clock.Pass(hoststate.TallyEvery)
 	hosttest.WaitFor(t, "a tally with the report", func() bool {
 		p := f.tally.Load()
