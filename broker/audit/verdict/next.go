@@ -48,7 +48,7 @@ func (r Reason) withNext() Reason {
 	if r.State == Incomplete && r.Next == "" {
 		step := cmp.Or(nextSteps[r.Code], verifyLog)
 		if r.Next = strings.ReplaceAll(step, "HOST", string(r.Host)); r.Host == "" {
-			r.Next = strings.ReplaceAll(step, "on HOST", "on the hosts")
+			r.Next = strings.NewReplacer("on HOST", "on the hosts", "show HOST", "list").Replace(step)
 		}
 	}
 	return r

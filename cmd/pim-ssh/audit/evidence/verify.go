@@ -180,6 +180,7 @@ func tellSentences(env *cli.Env, v evidence.Verdict) {
 	t.Result("\n%s: %s", audit.VerdictWord(v.Verdict.State), counted(v))
 	if v.Verdict.State == verdict.Incomplete {
 		t.WarnSome(audit.ReasonLines(v.Verdict), "use --json to list them all")
+		t.Info("a folder does not change: if the missing reports arrive later, ask for a new one")
 	}
 }
 
