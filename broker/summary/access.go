@@ -66,6 +66,7 @@ type Access struct {
 	reach     policy.Selector
 	firstUsed statement.Time // by the clocks of hosts; zero without a session
 	lastUsed  statement.Time // by the clocks of hosts, which may learn late of an end
+	lastStart statement.Time // the same for the start of a session or command
 	recorded  recorded
 	entered   statement.Hash // of the report that begins an entry
 }
@@ -123,6 +124,9 @@ func (a *Access) Done() string {
 	if a.SummedReports > 0 { // a host's last sum comes minutes later
 		parts = append(parts, "possibly more: "+count(a.SummedReports, "report", "reports")+" with "+
 			count(a.SummedRuns, "sudo run", "sudo runs")+" were only counted, not itemised")
+	}
+	if a.State == string(broker.PhaseRevoked) && a.lastStart > a.EndedAt { // a disconnected host learns of it late
+		parts = append(parts, "still used "+a.lastStart.Std().Sub(a.EndedAt.Std()).String()+" after the revocation (by the host's clock)")
 	}
 	add(a.Refusals, "refusal", "refusals")
 	add(a.Recordings, "recording", "recordings")
@@ -220,7 +224,7 @@ func (a *Access) addReport(row Event, r statement.Report) {
 	row.Happened = cmp.Or(r.At, row.At)
 	a.recorded.add(row.Hosts[0], r)
 	if r.What == statement.SessionOpened || r.What == statement.CommandRan {
-		a.firstUsed = min(cmp.Or(a.firstUsed, row.Happened), row.Happened)
+		a.firstUsed, a.lastStart = min(cmp.Or(a.firstUsed, row.Happened), row.Happened), max(a.lastStart, row.Happened)
 	}
 	switch r.What {
 	case statement.SessionOpened:
