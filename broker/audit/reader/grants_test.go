@@ -131,7 +131,7 @@ func TestWhoHadAccessOnTuesday(t *testing.T) {
 	const revoked = "revoked by dave at 2026-06-22T23:00:00Z: stolen"
 	for host, want := range map[statement.HostName][]string{
 		"db1": {
-			"alice; revoked while cut off; " + revoked + "; 1 sudo run [unheard]",
+			"alice; revoked while cut off; " + revoked + "; 1 sudo run, still used 1h0m5s after the revocation (by the host's clock) [unheard]",
 			"alice; since Monday; lapsed; nothing reported []",
 			"alice; by label; lapsed; nothing reported []",
 			"alice; scheduled; lapsed; 1 login, 1 sudo run, 1 recording, 2 sessions not fully recorded, 1 report of changes left behind [on db1]",
