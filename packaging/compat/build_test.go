@@ -43,7 +43,7 @@ func (b build) example(name string) string { return filepath.Join(string(b), "ex
 // build builds the released version, or finds it in .cache from an earlier run with the same Go.
 func (r release) build(t *testing.T) build {
 	t.Helper()
-	kept := cache(t, r.commit[:12]+"-"+runtime.Version())
+	kept := cache(t, r.version+"-"+runtime.Version())
 	if _, err := os.Stat(kept); err == nil {
 		return build(kept)
 	}
@@ -51,7 +51,7 @@ func (r release) build(t *testing.T) build {
 	made, err := os.MkdirTemp(filepath.Dir(kept), "new-")
 	must(t, err)
 	defer os.RemoveAll(made)
-	compile(t, source, made)
+	compile(t, source, made, r.version)
 	must(t, os.CopyFS(filepath.Join(made, "examples"), os.DirFS(filepath.Join(source, "packaging", "examples"))))
 	if err := os.Rename(made, kept); err != nil { // another run may have built it meanwhile
 		_, err = os.Stat(kept)
@@ -82,7 +82,7 @@ func currentBuild(t *testing.T) build {
 	t.Helper()
 	must(t, testcache.Module())
 	kept := cache(t, "today")
-	buildOnce.Do(func() { compile(t, top, kept) })
+	buildOnce.Do(func() { compile(t, top, kept, "dev") })
 	return build(kept)
 }
 
@@ -95,7 +95,8 @@ func cache(t *testing.T, name string) string {
 }
 
 // compile builds the programs as make does, without debug information. Only those of a host need C.
-func compile(t *testing.T, source, into string) {
+// compile gives the programs their version, as `make` does. Readers of the audit log go by the version that a host signs.
+func compile(t *testing.T, source, into, version string) {
 	t.Helper()
 	into, err := filepath.Abs(into)
 	must(t, err)
@@ -104,8 +105,8 @@ func compile(t *testing.T, source, into string) {
 		withC += " ./cmd/pim-uplink"
 	}
 	for _, one := range []struct{ cgo, packages string }{{"0", "./cmd/pim-ssh ./cmd/pim-brokerd"}, {"1", withC}} {
-		cmd := exec.Command("go", append([]string{"build", "-trimpath", "-buildvcs=false", "-ldflags=-s -w", "-o",
-			into + "/"}, strings.Fields(one.packages)...)...)
+		cmd := exec.Command("go", append([]string{"build", "-trimpath", "-buildvcs=false",
+			"-ldflags=-s -w -X main.version=" + version, "-o", into + "/"}, strings.Fields(one.packages)...)...)
 		cmd.Dir, cmd.Env = source, append(os.Environ(), "CGO_ENABLED="+one.cgo)
 		if out, err := cmd.CombinedOutput(); err != nil {
 			t.Fatalf("building in %s: %v\n%s", source, err, out)
