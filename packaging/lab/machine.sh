@@ -4,6 +4,8 @@
 # tmpfs) and the bridge between the machines exist only there; `within` runs a command there. Each machine is a
 # systemd-nspawn in its own cgroup.
 # shellcheck shell=bash
+. "$HERE/disks.sh"
+. "$HERE/break.sh"
 
 within() { # CMD …: in the holder's namespaces
   nsenter -t "$(<"$STATE/holder")" -m -n -- "$@"
@@ -19,7 +21,8 @@ join_cgroup() { # NAME: this process moves to the lab's cgroup of that name
 
 # boot MACHINE: start it and return at once. Runs in the holder's namespaces.
 boot() {
-  local hierarchy=SYSTEMD_NSPAWN_UNIFIED_HIERARCHY=1
+  local hierarchy=SYSTEMD_NSPAWN_UNIFIED_HIERARCHY=1 mount=:
+  [ ! -e "$STATE/machines/$1/disks" ] || mount="LAB=$LAB ${HERE@Q}/lab _mount $1"
   [ ! -e "$STATE/machines/$1/hybrid" ] || hierarchy=LAB=hybrid # nspawn's own choice on a hybrid machine
   (
     exec 8>&- 9>&-
@@ -27,7 +30,7 @@ boot() {
     # nspawn's files in /run/systemd go to a tmpfs that ends with it.
     # shellcheck disable=SC2016
     exec setsid env -i PATH="$PATH" $hierarchy unshare --mount sh -c \
-      'mkdir -p /run/systemd && mount -t tmpfs lab /run/systemd && exec systemd-nspawn "$@"' nspawn \
+      "$mount"' && mkdir -p /run/systemd && mount -t tmpfs lab /run/systemd && exec systemd-nspawn "$@"' nspawn \
       -q -D "$DISKS/$1/root" -M "$1" --boot --network-bridge=lab --register=no --keep-unit --link-journal=no --resolv-conf=off --timezone=off \
       </dev/null >"$STATE/machines/$1/console" 2>&1
   ) &
@@ -94,6 +97,12 @@ turn_off() { # MACHINE
   within ip link delete "vb-$1" 2>/dev/null || true
 }
 
+verb_reboot() { # MACHINE: as after a power failure
+  need_machine "${1:-}"
+  turn_off "$1"
+  verb_start "$1"
+}
+
 # daemon_of MACHINE: pim-ssh's units on such a machine, the socket first
 daemon_of() {
   case $(kind_of "$1") in
@@ -126,6 +135,7 @@ verb_start() {
   init_of "$1"
   if [ -z "$INIT" ]; then
     within "$HERE/lab" _build boot "$1"
+    break_again "$1"
     return
   fi
   [ "$(kind_of "$1")" != desk ] || return 0
@@ -146,11 +156,12 @@ kill_cgroup() {
   local dir=$CGROUP${1:+/$1} deadline=$((SECONDS + 10))
   [ -d "$dir" ] || return 0
   echo 1 >"$dir/cgroup.kill"
+  thaw_disks "${1:-}"
   while grep -qs 'populated 1' "$dir/cgroup.events"; do
     [ $SECONDS -lt $deadline ] || die "SIGKILL did not end the processes in $dir"
     pause 0.02
   done
-  for dir in "${CGROUPS[@]}"; do
+  for dir in "${CGROUPS[@]}" "${LIMITS[@]}"; do
     dir=$dir/pim-lab/$LAB${1:+/$1}
     until [ ! -d "$dir" ] || find "$dir" -depth -type d -exec rmdir {} + 2>/dev/null; do # a dying mkdir may still add one
       [ $SECONDS -lt $deadline ] || die "cannot remove $dir"

@@ -21,6 +21,7 @@ else
   CGROUPS=(/sys/fs/cgroup/unified /sys/fs/cgroup/systemd)
 fi
 CGROUP=${CGROUPS[0]}/pim-lab/$LAB
+LIMITS=(/sys/fs/cgroup/{pids,memory}) # where `lab break` sets limits if these controllers belong to cgroup v1
 
 die() { # WHAT [CODE]: say it and give up
   echo "lab: $1" >&2
@@ -75,6 +76,7 @@ tree_of() {
 layer_of() {
   local tree
   tree=$(tree_of "$1")
+  ! is_stock "$1" || { echo stock; return; }
   echo "$(kind_of "$1")-${tree##*/}"
 }
 
@@ -94,6 +96,8 @@ uid_of() { # PERSON
   done
   die "no person \"$1\": ${people[*]}" 2
 }
+
+is_stock() { [ -e "$STATE/machines/$1/stock" ]; } # MACHINE: a host without pim-ssh
 
 has_directory() { [ -d "$STATE/machines/idp" ]; }
 

@@ -12,6 +12,7 @@ install_layers() {
   layers=$LAB_CACHE/layers-$(digest "$(<"$HERE/pim.sh") $(sha256sum <"$REPO/build/packaged")")
   while read -r machine; do
     [ "$(kind_of "$machine")" != provider ] || continue
+    ! is_stock "$machine" || continue
     name=$(layer_of "$machine")
     [[ ! -d $layers/$name && $names != *" $name "* ]] || continue
     [ "$names" != ' ' ] || echo "lab: installing pim-ssh's packages (once)" >&2
@@ -105,6 +106,7 @@ set_up_pim() {
   jobs=()
   while read -r machine; do
     [ "$(kind_of "$machine")" = host ] || continue
+    ! is_stock "$machine" || continue
     set_up_host "$machine" &
     jobs+=($!)
   done < <(machines)

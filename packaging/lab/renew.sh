@@ -22,7 +22,7 @@ verb_renew() { # MACHINE [--new|--bare]
   esac
   need_idle
   turn_off "$1"
-  rm -f "$STATE/machines/$1/cut"
+  rm -f "$STATE/machines/$1"/{cut,broken,fds,disks}
   within "$HERE/lab" _build renew "$1" "$from"
 }
 
@@ -59,7 +59,7 @@ renew_disk() {
   esac
   echo "$2" >"$disk/from"
   umount "$disk/root"
-  rm -rf "$disk/upper" "$disk/work"
+  rm -rf "$disk/upper" "$disk/work" "$disk"/*.ext4
   mkdir "$disk/upper" "$disk/work"
   mount -t overlay lab -o "lowerdir=$lower:$(tree_of "$1"),upperdir=$disk/upper,workdir=$disk/work,redirect_dir=on" "$disk/root"
 }

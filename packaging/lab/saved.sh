@@ -6,7 +6,7 @@ SAVED_FOR=$((6 * 3600)) # seconds; after a longer pause, brokers and hosts would
 
 # shape: a name for the settings that the copy depends on. The name of the layers' directory covers the packages.
 shape() {
-  digest "$(machines) $(cd "$STATE/machines" && echo ./*/hybrid && grep -rs --include=system . | sort) $(cat "$STATE"/tree-*) $(<"$STATE/policy.yaml") $(cat "$HERE"/{saved,configure,names,directory}.sh "$HERE"/directory/*)"
+  digest "$(machines) $(cd "$STATE/machines" && echo ./*/hybrid ./*/stock && grep -rs --include=system . | sort) $(cat "$STATE"/tree-*) $(<"$STATE/policy.yaml") $(cat "$HERE"/{saved,configure,names,directory}.sh "$HERE"/directory/*)"
 }
 
 # set_up: boot the lab from its shape's copy. The first lab of a shape is set up and makes the copy; others wait for it.

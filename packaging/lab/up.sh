@@ -11,7 +11,7 @@ verb_up() {
   # Without a trap, bash ignores an interrupt while it waits for a program that the interrupt does not end.
   trap 'exit 130' INT
   trap 'exit 143' TERM HUP
-  local brokers=1 hosts=2 bare='' policy='' directory='' hybrid='' keep='' idle='' unrecorded='' off=() systems=() choice machine
+  local brokers=1 hosts=2 bare='' policy='' directory='' hybrid='' keep='' idle='' unrecorded='' off=() stock=() systems=() choice machine
   while [ $# -gt 0 ]; do
     case $1 in
       --brokers) brokers=${2:?}; shift 2 ;;
@@ -25,6 +25,7 @@ verb_up() {
       --unrecorded) unrecorded=y; shift ;;
       --system) systems+=("${2:?}"); shift 2 ;;
       --trixie) systems+=("${2:?}=trixie"); shift 2 ;;
+      --stock) stock+=("${2:?}"); shift 2 ;;
       --off) off+=("${2:?}"); shift 2 ;;
       *) die "lab up: unknown option \"$1\" (see: lab help)" 2 ;;
     esac
@@ -51,6 +52,10 @@ verb_up() {
   for machine in "${off[@]}"; do
     need_machine "$machine"
     touch "$STATE/machines/$machine/off"
+  done
+  for machine in "${stock[@]}"; do
+    need_machine "$machine"
+    touch "$STATE/machines/$machine/stock"
   done
   for choice in "${systems[@]}"; do
     need_machine "${choice%%=*}"
@@ -243,5 +248,5 @@ remove_lab() {
   kill_cgroup
   [ ! -e "$STATE/v1" ] || unmake_hybrid
   rm -rf "${STATE:?}"
-  rmdir /run/pim-lab "${CGROUPS[@]/%/\/pim-lab}" 2>/dev/null || true
+  rmdir /run/pim-lab "${CGROUPS[@]/%/\/pim-lab}" "${LIMITS[@]/%/\/pim-lab}" 2>/dev/null || true
 }

@@ -1,0 +1,222 @@
+# break.sh: make a machine sick, and repair it.
+#
+# A condition is WHAT:HOW, and is listed in the machine's file `broken` until `lab repair`; each boot applies it again.
+# Limits are set on the machine's own cgroups, processes and file systems, never on this computer. They are set and lifted
+# from outside, so that works when nothing can start on the machine.
+# shellcheck shell=bash
+
+BLACK_HOLE=10.77.0.253 # no machine has this address
+
+verb_break() { # MACHINE CONDITION …
+  local condition
+  need_running "${1:-}"
+  [ $# -gt 1 ] || die "usage: lab break MACHINE CONDITION …" 2
+  for condition in "${@:2}"; do
+    [[ $condition =~ ^(/(tmp|run|var)?:(full|no-inodes|read-only|hung)|(pids|memory):[0-9]+|(agent|uplink|all):(stalled|killed|no-fds)|(dbus|logind):(stalled|stopped)|(dns|nss):hung|fds:0)$ ]] ||
+      die "unknown condition \"$condition\" (see: lab help)" 2
+  done
+  for condition in "${@:2}"; do
+    echo "$condition" >>"$STATE/machines/$1/broken" # first, so that `down` knows what to thaw
+    apply_condition "$1" "${condition%:*}" "${condition#*:}"
+  done
+}
+
+need_running() { # MACHINE: set INIT
+  need_machine "$1"
+  init_of "$1"
+  [ -n "$INIT" ] || die "$1 is off: lab start $1"
+}
+
+is_broken() { # MACHINE PATTERN
+  grep -qsx -- "$2" "$STATE/machines/$1/broken"
+}
+
+apply_condition() { # MACHINE WHAT HOW
+  case $2:$3 in
+    /*) break_disk "$@" ;;
+    pids:*) limit_pids "$1" "$3" ;;
+    memory:*) limit_memory "$1" "$3" ;;
+    *:stalled) signal_processes STOP "$1" "$2" ;;
+    *:killed) kill_programs "$1" "$2" ;;
+    *:no-fds | fds:0) limit_fds "$1" "$2" ;;
+    *:stopped) on "$1" sh -c "systemctl --quiet mask --runtime $(units_of "$2") && systemctl stop $(units_of "$2")" ;;
+    dns:hung) hang_dns "$1" ;;
+    nss:hung) hang_nss "$1" ;;
+  esac
+}
+
+# break_again MACHINE: after a boot, apply the conditions that did not survive it. Read-only disks, a full /tmp or
+# /var, and the settings for DNS were there before the first service started.
+break_again() {
+  local condition
+  [ -e "$STATE/machines/$1/broken" ] || return 0
+  init_of "$1"
+  while read -r condition; do
+    case $condition in
+      /:read-only | /tmp:read-only | /var:read-only) ;;
+      *) apply_condition "$1" "${condition%:*}" "${condition#*:}" </dev/null ;;
+    esac
+  done <"$STATE/machines/$1/broken"
+}
+
+# verb_repair MACHINE: undo every `lab break`. As in real life, a disk that has turned read-only needs a reboot.
+verb_repair() {
+  local list=$STATE/machines/${1:-}/broken conditions condition reboot=''
+  need_machine "${1:-}"
+  [ -e "$list" ] || return 0
+  mapfile -t conditions <"$list"
+  thaw_disks "$1"
+  lift_limits "$1"
+  init_of "$1"
+  [ -n "$INIT" ] && ! is_broken "$1" '.*:read-only' || reboot=y
+  rm "$list"
+  [ -z "$reboot" ] || verb_reboot "$1"
+  init_of "$1"
+  for condition in "${conditions[@]}"; do
+    case $condition in
+      /*:full | /*:no-inodes) remove_filler "${condition%:*}" "${condition#*:}" ;;
+      *:stalled) signal_processes CONT "$1" "${condition%:*}" ;;
+      *:killed) revive_programs "${condition%:*}" ;;
+    esac
+  done
+  for condition in "${conditions[@]}"; do # these write to the disk or start programs
+    case $condition in
+      *:stopped) on "$1" sh -c "systemctl --quiet unmask --runtime $(units_of "${condition%:*}") && systemctl start $(units_of "${condition%:*}")" ;;
+      dns:hung) restore_dns "$1" ;;
+      nss:hung) [ -n "$reboot" ] || on "$1" systemctl stop lab-nss.socket lab-nss.service ;;
+    esac
+  done
+}
+
+# processes_of MACHINE [agent|uplink|all|dbus|logind|fds]: the pids of a machine or of one of its parts. "all" is every
+# program of pim-ssh. "fds" leaves out PID 1, because the kernel's limit on open files does not apply to it.
+processes_of() {
+  local pid programs program
+  programs=$(programs_of "${2:-}")
+  while read -r pid; do
+    [[ ${2:-} != fds || $pid != "$INIT" ]] || continue
+    [ -n "$programs" ] || echo "$pid"
+    { read -r program <"/proc/$pid/comm"; } 2>/dev/null || continue
+    [[ "$programs " != *"/$program "* ]] || echo "$pid"
+  done < <(find "$CGROUP/$1/payload" -name lab.service -prune -o -name cgroup.procs -exec cat {} + 2>/dev/null)
+}
+
+programs_of() { # PART
+  case $1 in
+    agent) echo /usr/sbin/pim-hostd ;;
+    uplink) echo /usr/lib/pim-ssh/pim-uplink ;;
+    all) echo /usr/sbin/pim-hostd /usr/lib/pim-ssh/pim-{uplink,keyfetch,record} ;;
+    dbus) echo /usr/bin/dbus-daemon ;;
+    logind) echo /usr/lib/systemd/systemd-logind ;;
+  esac
+}
+
+units_of() { # dbus|logind
+  case $1 in
+    dbus) echo dbus.socket dbus.service ;;
+    logind) echo systemd-logind.service ;;
+  esac
+}
+
+signal_processes() { # SIGNAL MACHINE PART
+  local pid
+  for pid in $(processes_of "$2" "$3"); do kill "-$1" "$pid" 2>/dev/null || true; done
+}
+
+# kill_programs MACHINE PART: kill them, and hide their files so that systemd cannot start them again. Unlike
+# `lab kill`, it needs nothing from the machine, and systemd keeps listening on the agent's sockets.
+kill_programs() {
+  local program
+  for program in $(programs_of "$2"); do
+    [ ! -f "/proc/$INIT/root$program" ] || nsenter -t "$INIT" -m -p mount -n --bind /dev/null "$program"
+  done
+  signal_processes KILL "$1" "$2"
+}
+
+revive_programs() { # PART
+  local program
+  for program in $(programs_of "$1"); do
+    [ ! -c "/proc/$INIT/root$program" ] || nsenter -t "$INIT" -m -p umount -n "$program"
+  done
+}
+
+# limit_fds MACHINE PART: the processes that run now can open no more files. The old limits are kept for lift_limits.
+limit_fds() {
+  local pid free old
+  for pid in $(processes_of "$1" "$2"); do
+    for ((free = 0; ; free++)); do [ -L "/proc/$pid/fd/$free" ] || break; done
+    old=$(prlimit --pid "$pid" --nofile --noheadings --raw --output SOFT 2>/dev/null) || continue
+    echo "$pid $old" >>"$STATE/machines/$1/fds"
+    prlimit --pid "$pid" --nofile="$free:" 2>/dev/null || true
+  done
+}
+
+# limited_cgroup MACHINE pids|memory: print a cgroup of that controller that holds the machine and nothing else
+limited_cgroup() {
+  local dir=/sys/fs/cgroup/$2/pim-lab/$LAB/$1 pid
+  if [ ! -d "/sys/fs/cgroup/$2" ]; then # cgroup v2
+    for dir in "${CGROUP%/*}" "$CGROUP"; do echo "+$2" >"$dir/cgroup.subtree_control"; done
+    echo "$CGROUP/$1"
+    return
+  fi
+  mkdir -p "$dir" || mkdir -p "$dir" # another lab's `down` may remove the empty parent
+  for _ in 1 2; do # the second time, for those that were started meanwhile
+    for pid in $(processes_of "$1"); do { echo "$pid" >"$dir/cgroup.procs"; } 2>/dev/null || true; done
+  done
+  echo "$dir"
+}
+
+# limit_pids MACHINE FREE: with 0, not even a process that ends frees one
+limit_pids() {
+  local dir
+  dir=$(limited_cgroup "$1" pids)
+  echo $(($2 == 0 ? 0 : $(<"$dir/pids.current") + $2)) >"$dir/pids.max"
+}
+
+limit_memory() { # MACHINE FREE_MIB
+  local dir
+  dir=$(limited_cgroup "$1" memory)
+  if [ -e "$dir/memory.max" ]; then
+    echo $(($(<"$dir/memory.current") + ($2 << 20))) >"$dir/memory.max"
+  else
+    echo $(($(<"$dir/memory.usage_in_bytes") + ($2 << 20))) >"$dir/memory.limit_in_bytes"
+  fi
+}
+
+lift_limits() { # MACHINE
+  local file pid old alive
+  for file in {"$CGROUP","/sys/fs/cgroup/pids/pim-lab/$LAB"}/"$1"/{pids,memory}.max; do
+    [ ! -e "$file" ] || echo max >"$file"
+  done
+  file=/sys/fs/cgroup/memory/pim-lab/$LAB/$1/memory.limit_in_bytes
+  [ ! -e "$file" ] || echo -1 >"$file"
+  [ -e "$STATE/machines/$1/fds" ] || return 0
+  alive=$'\n'$(processes_of "$1")$'\n' # another process may have a dead one's pid
+  while read -r pid old; do
+    [[ $alive != *$'\n'$pid$'\n'* ]] || prlimit --pid "$pid" --nofile="$old:" 2>/dev/null || true
+  done < <(tac "$STATE/machines/$1/fds")
+  rm "$STATE/machines/$1/fds"
+}
+
+# hang_dns MACHINE: the names of other machines come from a server that never answers
+hang_dns() {
+  local etc=/proc/$INIT/root/etc
+  if ! grep -qs "$BLACK_HOLE" "$etc/resolv.conf"; then
+    rm -f "$etc/resolv.conf"
+    printf 'nameserver %s\noptions timeout:30 attempts:5\n' "$BLACK_HOLE" >"$etc/resolv.conf"
+    grep -wE "localhost|$1" "$STATE/hosts" >"$etc/hosts"
+  fi
+  drop_packets "$1" "$BLACK_HOLE"
+}
+
+restore_dns() { # MACHINE
+  : >"/proc/$INIT/root/etc/resolv.conf"
+  cat "$STATE/hosts" >"/proc/$INIT/root/etc/hosts"
+}
+
+# hang_nss MACHINE: a source of users and groups that never answers, like a hung sssd. Lookups of unknown names and of
+# a user's groups wait for it.
+hang_nss() {
+  on "$1" systemd-run --quiet --collect --unit=lab-nss --socket-property=ListenStream=/run/systemd/userdb/lab.hung \
+    --socket-property=RemoveOnStop=yes sleep infinity
+}
