@@ -119,8 +119,8 @@ type jsonTime struct {
 func (t jsonTime) time() time.Time { return time.Unix(t.Seconds, t.Nanoseconds) }
 
 // ParseLog reads the entries of sudo's log. Before 1.9.17 sudo writes one object whose names repeat, and since then
-// an object for each entry. ParseLog skips unknown kinds of entries. When it meets text that it cannot parse, it
-// returns the entries before that together with an error.
+// an object for each entry. ParseLog skips warnings and unknown kinds of entries. When it meets text that it cannot
+// parse, it returns the entries before that together with an error.
 func ParseLog(text []byte) ([]LogEntry, error) {
 	d := jsontext.NewDecoder(bytes.NewReader(text), jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
 	var entries []LogEntry
@@ -141,10 +141,17 @@ func ParseLog(text []byte) ([]LogEntry, error) {
 		if err := json.UnmarshalDecode(d, &e, json.RejectUnknownMembers(false)); err != nil {
 			return entries, fmt.Errorf("sudo's log, %s: %w", kind, err)
 		}
-		if kind == "accept" || kind == "reject" || kind == "alert" {
+		if kind == "accept" || kind == "reject" || kind == "alert" && !isFault(e.Reason) {
 			entries = append(entries, e.entry(kind == "accept"))
 		}
 	}
+}
+
+// isFault reports whether an alert is about a fault of the host, such as an I/O log that cannot be written, after which
+// sudo runs the command anyway. Other alerts are sudo's only entry for a refusal. The caller can choose how a reason ends,
+// so only its start counts: "unable to", or the path of a file.
+func isFault(reason string) bool {
+	return strings.HasPrefix(reason, "unable to ") || strings.HasPrefix(reason, "/")
 }
 
 func (e jsonEntry) entry(ran bool) LogEntry {

@@ -231,3 +231,18 @@ func TestThreatStrangeBytesHideNoLaterEntry(t *testing.T) {
 		t.Errorf("%v, %d entries of\n%q", err, len(runs), text)
 	}
 }
+
+// The reasons are those of sudo 1.9.13.
+func TestSudosWarningsAreNotRefusals(t *testing.T) {
+	for reason, want := range map[string]int{
+		"unable to write to I/O log file: No space left on device":                    0,
+		"/run/pim-ssh/iolog/nGG9Qt: Read-only file system":                            0,
+		"unable to resolve host db1: Name or service not known":                       0,
+		"sorry, you are not allowed to set the following environment variables: LD_X": 1,
+		"user not allowed to change directory to /unable to write to I/O log file":    1,
+	} {
+		if entries, err := ParseLog([]byte(`{"alert": {"reason": "` + reason + `"}}`)); err != nil || len(entries) != want {
+			t.Errorf("%s: %d entries, %v", reason, len(entries), err)
+		}
+	}
+}
