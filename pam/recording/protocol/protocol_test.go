@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -191,6 +192,18 @@ func TestRequiredRecordingFailsWithoutAnAgentThatTakesIt(t *testing.T) {
 			}
 		})
 	}
+}
+
+// The recorder and its agent are both in this process, so stopping it is like freezing their machine.
+func TestRequiredRecordingSurvivesAFrozenMachine(t *testing.T) {
+	s, r, _ := listen(t, true).start(t)
+	s.mu.Lock()
+	s.options.Patience = 2 * time.Second
+	s.mu.Unlock()
+	s.Add(recording.KindOutput, []byte("y"))
+	check(t, exec.Command("sh", "-c", "kill -STOP $PPID; sleep 2.1; kill -CONT $PPID; sleep 0.1").Run())
+	check(t, r.Ack(1))
+	check(t, s.Err())
 }
 
 func TestOnlyRequiredRecordingNeedsAnAnswerToStart(t *testing.T) {

@@ -52,9 +52,9 @@ type Sender struct {
 	input     budget
 	output    budget
 	link      linkState
-	conn      net.Conn    // nil unless events are written to it
-	watchdog  *time.Timer // runs while a required recording waits for the agent
-	ended     bool        // the End is queued
+	conn      net.Conn   // nil unless events are written to it
+	watchdog  *countdown // runs while a required recording waits for the agent
+	ended     bool       // the End is queued
 	closed    bool
 	err       error
 }
@@ -223,11 +223,11 @@ func (s *Sender) enqueue(events ...recording.Event) {
 func (s *Sender) watch(progress bool) {
 	waiting := s.options.Required && (s.link != linkAccepted || len(s.queue) > 0)
 	if s.watchdog != nil && (progress || !waiting) {
-		s.watchdog.Stop()
+		s.watchdog.stop()
 		s.watchdog = nil
 	}
 	if s.watchdog == nil && waiting {
-		s.watchdog = time.AfterFunc(s.options.Patience, func() {
+		s.watchdog = startCountdown(s.options.Patience, func() {
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			s.fail(fmt.Errorf("pim-hostd has not accepted any of the recording for %v; ask an operator to run "+
@@ -247,13 +247,13 @@ func (s *Sender) fail(err error) {
 // await reports whether done became true in time.
 func (s *Sender) await(limit time.Duration, done func() bool) bool {
 	late := false
-	timer := time.AfterFunc(limit, func() {
+	timer := startCountdown(limit, func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		late = true
 		s.changed.Broadcast()
 	})
-	defer timer.Stop()
+	defer timer.stop()
 	for !done() && !late {
 		s.changed.Wait()
 	}
