@@ -47,9 +47,9 @@ deps: ## install missing Debian packages, without starting any service
 	@.ci/deps $(PACKAGES)
 
 build: pim-ssh pim-brokerd pim-hostd pim-uplink pim-keyfetch pim-record $(OUT)/pam_pim.so $(OUT)/pim-principals ## build all programs into build/
-pim-ssh pim-brokerd pim-keyfetch pim-record: # none needs C
+pim-ssh pim-brokerd pim-keyfetch: # none needs C
 	@CGO_ENABLED=0 $(GO_BUILD) -o $(OUT)/ ./cmd/$@
-pim-hostd pim-uplink: # libpam, and the name service of libc
+pim-hostd pim-uplink pim-record: # libpam, the name service of libc, and the recorder's launcher
 	@CGO_ENABLED=1 $(GO_BUILD) -o $(OUT)/ ./cmd/$@
 $(OUT)/pam_pim.so: $(addprefix pam/module/,pam_pim.c accounts.c ownaccounts.c blockedkeys.c cgroup.c socketdir.c breakglass.c recorder.c client.c client.h host.h recorder.h) Makefile $(TOOLCHAIN)
 	@mkdir -p $(@D) && $(CC) $(CFLAGS) -shared -fPIC -Wl,-z,defs -o $@.$$$$ $(filter %.c,$^) -lpam && mv $@.$$$$ $@

@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -11,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -131,6 +133,7 @@ func (r taken) wantNowhere(t *testing.T, secret string) {
 // desk is a test's directory, with a socket that takes recordings.
 type desk struct {
 	dir, socket string
+	unrecorded  atomic.Bool // a login has said that it has no recorder
 
 	mu         sync.Mutex
 	recordings []*taken
@@ -159,6 +162,9 @@ func newDesk(t *testing.T) *desk {
 func (d *desk) receive(conn net.Conn) {
 	defer conn.Close()
 	r, err := protocol.Receive(conn)
+	if errors.Is(err, protocol.ErrUnrecorded) {
+		d.unrecorded.Store(true)
+	}
 	if err != nil {
 		return
 	}

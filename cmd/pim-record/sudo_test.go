@@ -52,6 +52,7 @@ func (s sudoer) sh(t *testing.T, script string) *exec.Cmd {
 	cmd := s.command(t, "unshare", "--mount", "--uts", "sh", "-ec", `echo localhost >/proc/sys/kernel/hostname
 		mount -t tmpfs none /run; mkdir -p /run/pim-ssh/iolog small; ln -s $PWD/record.sock /run/pim-ssh
 		mount --bind pam.d /etc/pam.d; mount --bind sudoers /etc/sudoers; mount -t tmpfs -o size=64k none small
+		[ ! -e passwd ] || mount --bind passwd /etc/passwd
 		setpriv --reuid daemon --regid daemon --clear-groups bash -ec "$0"; ls /run/pim-ssh/iolog`, script)
 	cmd.Env, cmd.SysProcAttr = []string{"PATH=/usr/sbin:/usr/bin:/sbin:/bin", "TERM=vt100"}, &syscall.SysProcAttr{Setsid: true}
 	return cmd
@@ -224,6 +225,41 @@ func TestSudoUsesItsCallersFilesWithoutRootsRights(t *testing.T) {
 	s := newSudoer(t, "required", logSettings)
 	wantOutput(t, s.sh(t, `touch file; chmod 4755 file; sudo -u daemon echo text >>file; stat -c %a file; cat file`), "755\ntext\n")
 	s.ended(t).want(t, recording.KindOutput, "text\n")
+}
+
+// The caller chooses sudo's output: here a socket whose reader asks the kernel who writes, as journald does.
+func TestThreatTheRecorderWritesNothingAsRoot(t *testing.T) {
+	for name, c := range map[string]struct {
+		line     string
+		uid, gid uint32
+	}{
+		"it has an account":                  {"pim-record:x:871:872::/:/usr/sbin/nologin\n", 871, 872},
+		"an upgrade has not created one yet": {"", 65534, 65534},
+		"its account has uid 0":              {"pim-record:x:0:872::/:/usr/sbin/nologin\n", 65534, 65534},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newSudoer(t, "required", logSettings)
+			s.put(t, "passwd", "root:x:0:0::/:/bin/sh\ndaemon:x:1:1::/:/bin/sh\nbin:x:2:2::/:/bin/sh\n"+c.line)
+			fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
+			check(t, err)
+			defer unix.Close(fds[0])
+			check(t, unix.SetsockoptInt(fds[0], unix.SOL_SOCKET, unix.SO_PASSCRED, 1))
+			cmd, socket := s.sh(t, `sudo -u bin echo chosen by the caller`), os.NewFile(uintptr(fds[1]), "")
+			defer socket.Close()
+			cmd.Stdout = socket
+			check(t, cmd.Run())
+			data, control := make([]byte, 100), make([]byte, unix.CmsgSpace(unix.SizeofUcred))
+			n, length, _, _, err := unix.Recvmsg(fds[0], data, control, unix.MSG_DONTWAIT)
+			check(t, err)
+			messages, err := unix.ParseSocketControlMessage(control[:length])
+			check(t, err)
+			sender, err := unix.ParseUnixCredentials(&messages[0])
+			check(t, err)
+			if sender.Uid != c.uid || sender.Gid != c.gid {
+				t.Errorf("the kernel says that uid %d, gid %d wrote %q", sender.Uid, sender.Gid, data[:n])
+			}
+		})
+	}
 }
 
 // The recorder waits for the command by a pipe that is full. With a larger one it would spin.

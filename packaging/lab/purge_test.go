@@ -206,7 +206,7 @@ func (u cleanHost) wantNothingLeft(t *testing.T) {
 		find /usr /var/lib -path /var/lib/systemd/timers -prune -o -name '*pim-*' -print -o -name '*pam_pim*' -print
 		dpkg-query -W -f '${Package} ${Status}\n' 'pim-*' 2>/dev/null
 		systemctl list-unit-files --no-legend 'pim-[!g]*' ; systemctl list-units --all --no-legend 'pim-[!g]*' | grep -v ' not-found '
-		getent passwd pim-principals pim-uplink pim-keyfetch ; getent group pim-principals pim-uplink pim-keyfetch`).Out
+		getent passwd pim-principals pim-uplink pim-keyfetch pim-record; getent group pim-principals pim-uplink pim-keyfetch pim-record`).Out
 	if left != "" {
 		t.Errorf("%s: left behind:\n%s", u.host, left)
 	}

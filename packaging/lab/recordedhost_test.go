@@ -135,7 +135,7 @@ func (h recordedHost) startFilesRunInside(t *testing.T) {
 	h.Put(t, h.host, home+"/.pam_environment", 0o644, []byte("HOME DEFAULT="+home+"\nREAD DEFAULT=yes\n"))
 	defer h.root(t, h.host, "rm ~postgres/.bashrc ~postgres/.pam_environment")
 	want := "bashrc below pim-record\n" + home + "\n"
-	if got := h.alice(t, h.login+` 'echo $HOME$READ$PIM_SSH_HOME'`, 0, ""); got != want {
+	if got := h.alice(t, h.login+` 'echo $HOME$READ$PIM_SSH_HOME$_FISH_WARNED_data'`, 0, ""); got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 	h.root(t, h.host, "sed -i 's/user_readenv=0(pim-ssh)/user_readenv=1/' /etc/pam.d/sshd").Want(t, 0)

@@ -4,7 +4,7 @@
 set -euo pipefail
 OLDEST=2.31
 needed=$OLDEST
-for program in "$1"/{pam_pim.so,pim-principals,pim-hostd,pim-uplink}; do
+for program in "$1"/{pam_pim.so,pim-principals,pim-hostd,pim-uplink,pim-record}; do
   version=$({ echo $OLDEST && readelf --version-info --wide "$program" | sed -nE 's/.*Name: GLIBC_([0-9.]+) .*/\1/p'; } | sort -V | tail -n 1)
   if [ "${2:-}" = --oldest ] && [ "$version" != $OLDEST ]; then
     echo "$program needs glibc $version, and must run on $OLDEST; list the symbols with: readelf -W --dyn-syms $program | grep GLIBC_$version" >&2

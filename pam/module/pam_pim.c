@@ -246,6 +246,10 @@ static bool hide_home(pam_handle_t *pamh)
 		return false;
 	hidden = pam_putenv(pamh, real) == PAM_SUCCESS && pam_putenv(pamh, "HOME=/proc/pim-ssh-no-home") == PAM_SUCCESS;
 	free(real);
+	/* fish would print eight lines about that home. These are its own notes that it has done so. */
+	(void)pam_putenv(pamh, "_FISH_WARNED_config=1");
+	(void)pam_putenv(pamh, "_FISH_WARNED_data=1");
+	(void)pam_putenv(pamh, "_FISH_WARNED_cache=1");
 	return hidden;
 }
 

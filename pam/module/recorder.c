@@ -3,7 +3,8 @@
  * replace descriptors of sudo with its pipes. The recorder decides which (pam/recording/recorder/sudo.go).
  * The messages on the socket:
  *
- *   recorder  a count and that many numbers of descriptors, with a replacement for each
+ *   recorder  a count and that many numbers of descriptors, with a replacement for each;
+ *             or a text that says why it cannot record, which is then the last message
  *   module    one byte: they are in place
  *   module    one byte: the command has exited, and sudo has its standard descriptors back
  *   recorder  "." when the output is passed on, or a text that says what failed
@@ -33,6 +34,7 @@ enum {
 	STANDARD = 3,     /* descriptors 0 to 2 */
 	CONTROL = 3,      /* the recorder's descriptor of the socket */
 	MAX_SWAPS = 9,    /* the standard ones, and the six files of sudo's I/O log */
+	WHY_SIZE = 512,   /* of the reason why nothing is recorded */
 	START_MS = 10000, /* the recorder gives the agent 5 s */
 };
 
@@ -106,12 +108,12 @@ static int spawn(bool required)
 	return ends[0];
 }
 
-/* Receives the recorder's descriptors, and puts them in place. */
-static bool swap(struct recorder *r)
+/* Receives the recorder's descriptors, and puts them in place. If it sends a text instead, that goes to why. */
+static bool swap(struct recorder *r, char why[WHY_SIZE])
 {
-	int numbers[1 + MAX_SWAPS], fds[MAX_SWAPS], ready;
+	int numbers[WHY_SIZE / sizeof(int)], fds[MAX_SWAPS], ready;
 	union { struct cmsghdr align; char bytes[CMSG_SPACE(sizeof fds)]; } rights;
-	struct iovec data = { numbers, sizeof numbers };
+	struct iovec data = { numbers, sizeof numbers - 1 };
 	struct msghdr message = { .msg_iov = &data, .msg_iovlen = 1, .msg_control = &rights, .msg_controllen = sizeof rights };
 	struct pollfd control = { .fd = r->control, .events = POLLIN };
 	const struct cmsghdr *header;
@@ -128,6 +130,10 @@ static bool swap(struct recorder *r)
 		count = (header->cmsg_len - CMSG_LEN(0)) / sizeof(int);
 		count = count < MAX_SWAPS ? count : MAX_SWAPS;
 		memcpy(fds, rights.bytes + CMSG_LEN(0), count * sizeof(int));
+	}
+	if (count == 0 && (size_t)size > sizeof(int) && !(message.msg_flags & MSG_CTRUNC)) {
+		memcpy(why, numbers, (size_t)size);
+		why[size] = 0;
 	}
 	ok = (size_t)size == (1 + count) * sizeof(int) && numbers[0] == (int)count;
 	for (size_t i = 0; i < count; i++) {
@@ -186,17 +192,23 @@ static void free_recorder(pam_handle_t *pamh, void *data, int status)
 
 bool pim_start_recorder(pam_handle_t *pamh, bool required)
 {
+	char why[WHY_SIZE] = "pim-record did not start; the host may be out of processes, memory or file descriptors";
 	struct recorder *r = malloc(sizeof *r);
 
-	if (!r)
-		return false;
-	*r = (struct recorder){ .sudo = getpid(), .control = spawn(required), .saved = { -1, -1, -1 } };
-	if (r->control >= 0 && swap(r) && pam_set_data(pamh, recorder_data, r, free_recorder) == PAM_SUCCESS)
-		return true;
-	restore(r);
-	if (r->control >= 0)
-		close(r->control);
-	free(r);
+	if (r) {
+		*r = (struct recorder){ .sudo = getpid(), .control = spawn(required), .saved = { -1, -1, -1 } };
+		if (r->control >= 0 && swap(r, why) && pam_set_data(pamh, recorder_data, r, free_recorder) == PAM_SUCCESS)
+			return true;
+		restore(r);
+		if (r->control >= 0)
+			close(r->control);
+		free(r);
+	}
+	pim_make_printable(why);
+	if (required)
+		(void)dprintf(STDERR_FILENO, "pim-ssh: refused: the role requires session recording, and recording cannot start: %s\n", why);
+	else if (isatty(STDERR_FILENO)) /* a program would take the line for output */
+		(void)dprintf(STDERR_FILENO, "pim-ssh: this sudo run is marked as unrecorded: %s\n", why);
 	return false;
 }
 

@@ -5,7 +5,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Socket is where the agent listens for recorders.
+// Socket is where the agent listens for recorders. pam/recording/recorder/launch.h has this path too.
 const Socket = "/run/pim-ssh/record.sock"
 
 // A recorder sends at most Burst bytes of encoded events at once, and then Rate bytes a second, apart from a few small
@@ -21,6 +21,10 @@ const (
 	kindHello recording.Kind = 'H' // a Hello, as JSON
 	kindHave  recording.Kind = 'A' // how many events the agent has, as eight bytes, big-endian; the first one accepts
 	kindStop  recording.Kind = 'S' // why the agent does not take the recording, as text
+
+	// A login's launcher sends this instead of a Hello, and waits until the connection is closed
+	// (pam/recording/recorder/launch.c).
+	kindUnrecorded recording.Kind = 'U' // none
 )
 
 const version = 1

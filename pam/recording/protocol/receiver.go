@@ -21,12 +21,18 @@ type Receiver struct {
 	out   io.Writer
 }
 
+// ErrUnrecorded is the error of Receive if a login says that it continues without a recorder.
+var ErrUnrecorded = errors.New("pim-record could not start; the host may have been out of processes, memory or file descriptors")
+
 // Receive reads a recorder's Hello. Answer at once, with Accept or Stop: the command starts only then.
 func Receive(conn io.ReadWriter) (*Receiver, error) {
 	r := &Receiver{in: bufio.NewReader(conn), out: conn}
 	e, err := recording.ReadEvent(r.in)
 	if err != nil {
 		return nil, fmt.Errorf("the recorder sent no hello message: %w", err)
+	}
+	if e.Kind == kindUnrecorded {
+		return nil, ErrUnrecorded
 	}
 	if e.Kind != kindHello {
 		return nil, errors.New("the recorder's first message is not a hello message")

@@ -1,6 +1,7 @@
 package recorder
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -35,7 +36,7 @@ func (l *login) runTransfer(t transfer) (syscall.WaitStatus, error) {
 	if filepath.Base(t.path) == "sftp-server" {
 		t.argv, messages = l.logSFTP(t.argv, errs.read)
 	}
-	pid, err := l.start(t.program, stdin, stdout, errs.write)
+	pid, err := l.startCommand(t.program, stdin, stdout, errs.write)
 	if err != nil {
 		return 0, err
 	}
@@ -85,7 +86,7 @@ func (l *login) ask(p program) (string, error) {
 	out, errOut := newPipe()
 	fd, errFile := unix.MemfdCreate("answer", unix.MFD_CLOEXEC)
 	exited, errExited := newLatch()
-	if err := errors.Join(errNull, errOut, errFile, errExited); err != nil {
+	if err := cmp.Or(errNull, errOut, errFile, errExited); err != nil {
 		return "", err
 	}
 	answer := os.NewFile(uintptr(fd), "the shell's answer")

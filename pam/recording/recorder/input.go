@@ -1,7 +1,7 @@
 package recorder
 
 import (
-	"errors"
+	"cmp"
 	"io"
 	"os"
 	"sync"
@@ -38,7 +38,7 @@ func newInput(fileType uint32, record func([]byte)) (*input, int, error) {
 	case fileType == unix.S_IFIFO:
 		scratch, errPipe := newPipe()
 		null, errNull := openNull()
-		err = errors.Join(err, errPipe, errNull)
+		err = cmp.Or(err, errPipe, errNull)
 		in.peek = func(b []byte) (int, error) {
 			if n, err := unix.Tee(stdin, scratch.write, len(b), unix.SPLICE_F_NONBLOCK); n <= 0 {
 				return 0, err

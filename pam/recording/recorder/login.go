@@ -2,12 +2,12 @@ package recorder
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"os"
 	"os/signal"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -18,23 +18,13 @@ import (
 	"pim-ssh/pam/recording/protocol"
 )
 
-// Options are what both modes take.
-type Options struct {
-	Socket   string // the agent's
-	Required bool
-}
-
 const (
 	patience = 30 * time.Second // of a required recording with an agent that takes nothing
 	grace    = 2 * time.Second  // between SIGHUP and SIGKILL
 )
 
-func (o Options) start(sudo bool, begin recording.Begin) (*protocol.Sender, error) {
-	sender, err := protocol.Start(protocol.Options{Socket: o.Socket, Sudo: sudo, Begin: begin, Required: o.Required, Patience: patience})
-	if err != nil {
-		return nil, refused(err)
-	}
-	return sender, nil
+func (o options) start(sudo bool, begin recording.Begin) (*protocol.Sender, error) {
+	return protocol.Start(protocol.Options{Socket: o.socket, Sudo: sudo, Begin: begin, Required: o.required, Patience: patience})
 }
 
 func refused(why error) error {
@@ -51,17 +41,33 @@ type login struct {
 	command   string
 	isCommand bool // false: a login shell
 	sender    *protocol.Sender
+	hasRun    atomic.Bool // the command has started, or is about to
 
 	// mu is held while a process starts, so that none starts unseen by a signal or after the end.
 	mu     sync.Mutex
 	leader int // of the newest process's session; 0: none yet
 }
 
-// Login runs what sshd would have run without a forced command, and returns how that ended. After an error the
-// command has not run, or was ended.
-func Login(o Options) (syscall.WaitStatus, error) {
+// recordLogin records a login, and tells the launcher how it ended.
+func recordLogin(o options) {
 	l := &login{shell: cmp.Or(os.Getenv("SHELL"), "/bin/sh")}
 	l.command, l.isCommand = os.LookupEnv("SSH_ORIGINAL_COMMAND")
+	status, err := l.record(o)
+	switch {
+	case err == nil:
+		tellEnd(status)
+	case l.hasRun.Load():
+		tellUser(err)
+		tellLauncher(stateExited, exitFailed)
+	case o.required:
+		tellUser(refused(err))
+		tellLauncher(stateExited, exitFailed)
+	} // otherwise the launcher runs the command
+}
+
+// record runs what sshd would have run without a forced command, and returns how that ended. After an error the
+// command has not run, or was ended.
+func (l *login) record(o options) (syscall.WaitStatus, error) {
 	restoreEnvironment()
 	// Daemons then remain descendants of this recorder while it runs, which tells the agent that they have not outlived it.
 	_ = unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0) // if this fails, the agent may report a gap too many
@@ -91,7 +97,7 @@ func Login(o Options) (syscall.WaitStatus, error) {
 	}
 	status, err := l.supervise(run)
 	if lost := l.sender.Close(endOf(status, err)); lost != nil && err == nil {
-		fmt.Fprintln(os.Stderr, "pim-ssh: the end of this session was not recorded:", lost)
+		tellUser("the end of this session was not recorded: " + lost.Error())
 	}
 	return status, err
 }
@@ -101,8 +107,7 @@ func restoreEnvironment() {
 	if home, found := os.LookupEnv("PIM_SSH_HOME"); found {
 		os.Setenv("HOME", home)
 	}
-	// bash reads .bashrc for sshd only as the outermost shell.
-	for _, name := range []string{"PIM_SSH_HOME", "SSH_ORIGINAL_COMMAND", "SHLVL", "_"} {
+	for _, name := range recorderVariables {
 		os.Unsetenv(name)
 	}
 }
@@ -171,6 +176,19 @@ func (l *login) inShell() program {
 	return program{l.shell, []string{filepath.Base(l.shell), "-c", l.command}}
 }
 
+// startCommand starts the session's own command. The launcher hears of it beforehand, so that it never runs twice.
+func (l *login) startCommand(p program, fds ...int) (pid int, err error) {
+	l.hasRun.Store(true)
+	tellLauncher(stateStarting, 0)
+	if pid, err = l.start(p, fds...); err != nil {
+		l.hasRun.Store(false)
+		tellLauncher(stateNotStarted, 0)
+		return 0, err
+	}
+	tellLauncher(stateStarted, 0)
+	return pid, nil
+}
+
 // start starts a program as sshd does: in a session of its own, whose terminal is its standard input, if that is one.
 func (l *login) start(p program, fds ...int) (pid int, err error) {
 	attr := &syscall.ProcAttr{Env: os.Environ(), Sys: &syscall.SysProcAttr{Setsid: true, Setctty: term.IsTerminal(fds[0])}}
@@ -213,10 +231,10 @@ func (l *login) runOnPipes() (syscall.WaitStatus, error) {
 	out, errOut := newPipe()
 	errs, errErrs := newPipe()
 	exited, errExited := newLatch()
-	if err := errors.Join(errIn, errOut, errErrs, errExited); err != nil {
+	if err := cmp.Or(errIn, errOut, errErrs, errExited); err != nil {
 		return 0, fmt.Errorf("cannot create pipes: %w", err)
 	}
-	pid, err := l.start(l.inShell(), in.read, out.write, errs.write)
+	pid, err := l.startCommand(l.inShell(), in.read, out.write, errs.write)
 	if err != nil {
 		return 0, err
 	}

@@ -9,7 +9,7 @@ import (
 // tellSudo tells a person that a sudo run is recorded. Programs are not told: they would take the line for output.
 func tellSudo(args []string) {
 	if _, err := unix.IoctlGetTermios(stderr, unix.TCGETS); err == nil && !isByProgram(args) {
-		_, _ = unix.Write(stderr, []byte("pim-ssh: this sudo run is recorded\n"))
+		tellUser("this sudo run is recorded")
 	}
 }
 

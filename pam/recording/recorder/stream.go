@@ -11,10 +11,10 @@ import (
 // The package works on plain descriptors. Those that it inherits are shared with other processes, so it never changes
 // their flags, and expects EAGAIN from each.
 const (
-	stdin  = 0
-	stdout = 1
-	stderr = 2
-	none   = -1 // poll passes over it
+	stdin   = 0
+	stdout  = 1
+	discard = 2  // /dev/null; the session's standard error is stderr
+	none    = -1 // poll passes over it
 )
 
 const bufferSize = 64 << 10 // what a pipe holds
@@ -130,11 +130,10 @@ func unread(fd int) int {
 // release closes descriptors. A standard one becomes /dev/null, so that no other file takes its number.
 func release(fds ...int) {
 	for _, fd := range fds {
-		if fd > stderr {
+		if fd == stdin || fd == stdout || fd == stderr {
+			_ = unix.Dup3(discard, fd, unix.O_CLOEXEC)
+		} else if fd != none {
 			unix.Close(fd)
-		} else if null, err := openNull(); err == nil {
-			_ = unix.Dup3(null, fd, 0) // fails for none
-			unix.Close(null)
 		}
 	}
 }

@@ -1,13 +1,13 @@
 package recorder
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"os"
 	"os/signal"
 	"strings"
-	"syscall"
 
 	"golang.org/x/sys/unix"
 
@@ -16,13 +16,10 @@ import (
 	"pim-ssh/pam/recording/protocol"
 )
 
-// module is the socket to pam_pim.so inside sudo. pam/module/recorder.c has the other end, and describes the messages.
-const module = 3
-
 // run is one run of sudo. The recorder has sudo's own standard descriptors, and gives sudo pipes in their place.
 type run struct {
-	sudo     *os.Process // by a pidfd, so that no signal reaches a later process of that number
-	terminal uint32      // sudo's controlling terminal; 0: none
+	sudo     signaller
+	terminal uint32 // sudo's controlling terminal; 0: none
 	sender   *protocol.Sender
 
 	swaps   map[int]int // for a descriptor of sudo, the one of ours that replaces it
@@ -33,64 +30,61 @@ type run struct {
 	failures chan error // of reads and writes that the command takes for successful
 }
 
-// Sudo records the run of the sudo that started this process, and returns when nobody can write to its streams any
-// more. An error means that sudo is unchanged.
-func Sudo(o Options) error {
+// recordSudo records the run of the sudo that started this process, and returns an exit code when nobody can write to its
+// streams any more. starter is a socket to pam_pim.so inside sudo. pam/module/recorder.c describes the messages.
+func recordSudo(o options) int {
 	// What ends the command must not end the recorder, which has the command's last words to pass on.
 	signal.Ignore(unix.SIGHUP, unix.SIGINT, unix.SIGTERM)
-	peer, err := unix.GetsockoptUcred(module, unix.SOL_SOCKET, unix.SO_PEERCRED)
+	peer, err := unix.GetsockoptUcred(starter, unix.SOL_SOCKET, unix.SO_PEERCRED)
 	if err != nil {
-		return errors.New("pim-record sudo can only be started by pam_pim.so; see pim-record(8)")
+		tellUser("pim-record sudo can only be started by pam_pim.so; see pim-record(8)")
+		return exitFailed
 	}
-	sudo, errProcess := readProcess(int(peer.Pid))
-	line, errLine := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", peer.Pid))
-	process, errFind := os.FindProcess(int(peer.Pid))
-	if err := errors.Join(errProcess, errLine, errFind); err != nil {
-		return err
+	r, err := joinSudo(o, int(peer.Pid))
+	if err != nil {
+		_ = unix.Sendmsg(starter, []byte(err.Error()), nil, nil, unix.MSG_NOSIGNAL)
+		return exitFailed
+	}
+	r.relay()
+	return 0
+}
+
+// joinSudo begins the recording, and puts the recorder between sudo and its streams. An error means that sudo is unchanged.
+func joinSudo(o options, pid int) (*run, error) {
+	log := takeLog(pid)
+	sudo, errProcess := readProcess(pid)
+	line, errLine := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
+	signals, errSignals := newSignaller(pid)
+	exited, errExited := newLatch()
+	err := cmp.Or(errProcess, errLine, errSignals, errExited, dropPrivileges())
+	if err != nil {
+		return nil, err
 	}
 	args := strings.Split(strings.TrimSuffix(string(line), "\x00"), "\x00")
-	r := &run{sudo: process, terminal: sudo.terminal, swaps: map[int]int{}, failures: make(chan error, 8)}
-	if r.exited, err = newLatch(); err != nil {
-		return err
-	}
-	log := takeLog(process.Pid)
+	r := &run{sudo: signals, terminal: sudo.terminal, swaps: map[int]int{}, exited: exited, failures: make(chan error, 8)}
 	begin := beginOf(args, log)
 	if r.sender, err = o.start(true, begin); err != nil {
-		return err
+		return nil, err
 	}
 	if r.terminal != 0 && !log.hasTerminal() {
 		why := errors.New("sudo is not logging terminal output for pim-ssh; ask an operator to run `pim-hostd " +
 			"doctor` on this host")
-		if o.Required {
+		if o.required {
 			_ = r.sender.Close(recording.End{Why: refused(why).Error()})
-			return refused(why)
+			return nil, why
 		}
 		r.sender.Gap("terminal output is not recorded, because sudo is not logging it for pim-ssh")
 	}
-	tellSudo(args)
-	if err = errors.Join(r.pipeLog(log), r.pipeStreams(begin.Transfer != ""), dropRights()); err == nil {
+	if err = cmp.Or(r.pipeLog(log), r.pipeStreams(begin.Transfer != "")); err == nil {
+		tellSudo(args)
 		err = r.handOver()
 	}
 	if err != nil {
 		r.sender.Gap("nothing is recorded: " + err.Error())
 		_ = r.sender.Close(recording.End{Why: err.Error()})
-		return fmt.Errorf("cannot record this run: %w", err)
+		return nil, err
 	}
-	r.relay()
-	return nil
-}
-
-// dropRights is called before the first byte passes. sudo's caller chose the descriptors, and some files check the rights
-// of whoever reads or writes: a write of root's keeps a setuid bit, and passes a quota. The real uid stays root's, so the
-// recorder can signal sudo, and no account can signal or trace the recorder.
-func dropRights() error {
-	const nobody = 65534
-	_ = syscall.Setgroups(nil) // a user namespace may forbid it
-	err := errors.Join(syscall.Setresgid(0, nobody, 0), syscall.Setresuid(0, nobody, 0))
-	if errors.Is(err, unix.EINVAL) { // a user namespace without that id
-		return nil
-	}
-	return err
+	return r, nil
 }
 
 // beginOf has the command as sudo resolved it, or without a log as it was typed.
@@ -124,11 +118,11 @@ func (r *run) pipeStreams(isTransfer bool) error {
 			return err
 		}
 		if shared {
-			r.swaps[stderr] = r.swaps[stdout]
+			r.swaps[unix.Stderr] = r.swaps[stdout]
 		}
 	}
 	if recordsErrs && !shared {
-		return r.pipeOutput(stderr, stderr, r.recordAs(recording.KindError))
+		return r.pipeOutput(unix.Stderr, stderr, r.recordAs(recording.KindError))
 	}
 	return nil
 }
@@ -183,7 +177,7 @@ func (r *run) handOver() error {
 	for theirs, fd := range r.swaps {
 		numbers, fds, ours[fd] = binary.NativeEndian.AppendUint32(numbers, uint32(theirs)), append(fds, fd), true
 	}
-	if err := unix.Sendmsg(module, numbers, unix.UnixRights(fds...), nil, unix.MSG_NOSIGNAL); err != nil {
+	if err := unix.Sendmsg(starter, numbers, unix.UnixRights(fds...), nil, unix.MSG_NOSIGNAL); err != nil {
 		return err
 	}
 	for fd := range ours {
@@ -198,7 +192,7 @@ func (r *run) handOver() error {
 // hearModule waits for the module's next message. It returns false if sudo has closed the socket.
 func hearModule() bool {
 	for {
-		if n, err := unix.Read(module, make([]byte, 1)); err != unix.EINTR {
+		if n, err := unix.Read(starter, make([]byte, 1)); err != unix.EINTR {
 			return n == 1
 		}
 	}

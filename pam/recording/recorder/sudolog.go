@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strconv"
 
+	"golang.org/x/sys/unix"
+
 	"pim-ssh/broker/recording"
 	"pim-ssh/pam/recording/iolog"
 )
@@ -28,7 +30,7 @@ func takeLog(pid int) sudoLog {
 	for _, entry := range entries {
 		fd, _ := strconv.Atoi(entry.Name())
 		path, err := os.Readlink(filepath.Join(fds, entry.Name()))
-		if err == nil && fd > stderr && filepath.Dir(filepath.Dir(path)) == logsDir && isSameFile(path, filepath.Join(fds, entry.Name())) {
+		if err == nil && fd > unix.Stderr && filepath.Dir(filepath.Dir(path)) == logsDir && isSameFile(path, filepath.Join(fds, entry.Name())) {
 			log.fds[filepath.Base(path)], dir = fd, filepath.Dir(path)
 		}
 	}

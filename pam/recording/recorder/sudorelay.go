@@ -119,16 +119,16 @@ func (r *run) answer(err error) {
 	if err != nil {
 		text = err.Error()
 	}
-	_ = unix.Sendmsg(module, []byte(text), nil, nil, unix.MSG_NOSIGNAL) // sudo may have been killed
+	_ = unix.Sendmsg(starter, []byte(text), nil, nil, unix.MSG_NOSIGNAL) // sudo may have been killed
 }
 
 // endCommand tells sudo that its command's time is up. sudo then sends SIGHUP, SIGTERM and SIGKILL.
 func (r *run) endCommand(finishing <-chan struct{}) {
-	_ = r.sudo.Signal(unix.SIGALRM)
+	r.sudo.send(unix.SIGALRM)
 	select {
 	case <-finishing:
 		r.answer(ended(r.sender.Err()))
 	case <-time.After(5 * grace):
-		_ = r.sudo.Kill()
+		r.sudo.send(unix.SIGKILL)
 	}
 }

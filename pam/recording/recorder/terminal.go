@@ -1,6 +1,7 @@
 package recorder
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -40,7 +41,7 @@ func (t *terminal) open() (err error) {
 		return err
 	}
 	number, err := unix.IoctlGetUint32(t.master, unix.TIOCGPTN)
-	if err = errors.Join(err, unix.IoctlSetPointerInt(t.master, unix.TIOCSPTLCK, 0)); err != nil {
+	if err = cmp.Or(err, unix.IoctlSetPointerInt(t.master, unix.TIOCSPTLCK, 0)); err != nil {
 		return err
 	}
 	t.name = fmt.Sprintf("/dev/pts/%d", number)
@@ -96,7 +97,7 @@ func (l *login) runOnTerminal(t *terminal) (status syscall.WaitStatus, err error
 	}
 	typed := t.makeRaw()
 	os.Setenv("SSH_TTY", t.name)
-	pid, err := l.start(l.inShell(), t.slave, t.slave, t.slave)
+	pid, err := l.startCommand(l.inShell(), t.slave, t.slave, t.slave)
 	if err != nil {
 		return 0, err
 	}

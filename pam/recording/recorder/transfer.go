@@ -16,11 +16,8 @@ type transfer struct {
 	program
 }
 
-// Where the system's programs are.
-var (
-	programDirs = []string{"/usr/local/bin", "/usr/bin", "/bin"}
-	sftpDirs    = []string{"/usr/lib/openssh", "/usr/libexec/openssh", "/usr/lib/ssh", "/usr/libexec/ssh", "/usr/libexec", "/usr/lib"}
-)
+// programDirs are where the system's programs are, except sftp-server.
+var programDirs = []string{"/usr/local/bin", "/usr/bin", "/bin"}
 
 // internalSFTP is part of sshd, and cannot run under a forced command. sftp-server is the same code.
 const internalSFTP = "internal-sftp"

@@ -2,13 +2,17 @@ package sealing
 
 import (
 	"fmt"
+	"io"
+	"net"
 	"testing"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/recording"
 	"pim-ssh/broker/watch"
 	"pim-ssh/pam/hosttest"
+	"pim-ssh/pam/recording/protocol"
 )
 
 func endedBy(why error) string { return fmt.Sprintf("[gap 0: %v][end %[1]v]", why) }
@@ -50,4 +54,18 @@ func TestThreatALoginPastTheRecorderShowsAndEndsIfRequired(t *testing.T) {
 		t.Error(why)
 	}
 	h.waitFor("the session ends", r.sudo.IsDead)
+}
+
+func TestALoginWhoseRecorderCannotStartIsMarkedOnce(t *testing.T) {
+	h, r := recordingHost(t, policy.RecordOn)
+	h.sessions.with(r.Session, h.time.Boot(), func(e *session) { e.awaitedBy, e.isWatched = 0, true }) // as a login
+	launcher := must(net.Dial("unix", r.socket))
+	defer launcher.Close()
+	must(launcher.Write(recording.Event{Kind: 'U'}.Append(nil)))
+	must(io.ReadAll(launcher))
+	h.step()
+	h.time.Pass(refusalPause)
+	if why := h.want("", 1).anchor().Why; why != protocol.ErrUnrecorded.Error() || r.sudo.IsDead() {
+		t.Errorf("%s; the session was ended: %v", why, r.sudo.IsDead())
+	}
 }

@@ -145,6 +145,13 @@ func (s *Sealer) receive(ctx context.Context, st *stream) {
 	var err error
 	_ = st.conn.SetReadDeadline(time.Now().Add(helloWait)) // it fails only on a closed socket, as Read does
 	if st.in, err = protocol.Receive(st.conn); err != nil {
+		if errors.Is(err, protocol.ErrUnrecorded) {
+			s.sessions.with(st.session, s.c.Clock.Boot(), func(e *session) {
+				e.missed = err.Error()
+				e.isHeard = e.isHeard || st.session.Record != policy.RecordRequired // or it would get a second gap
+			})
+			s.wake.Set()
+		}
 		return
 	}
 	_ = st.conn.SetReadDeadline(time.Time{})

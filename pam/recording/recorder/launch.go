@@ -1,0 +1,123 @@
+package recorder
+
+/*
+#cgo CFLAGS: -Wall -fstack-protector-strong
+#cgo LDFLAGS: -Wl,-z,relro,-z,now
+#include <stdlib.h>
+#include "launch.h"
+*/
+import "C"
+
+import (
+	"fmt"
+	"runtime"
+	"sync"
+	"syscall"
+	"unsafe"
+)
+
+// The descriptors that launch.c has prepared.
+const (
+	starter = C.PIM_STARTER
+	stderr  = C.PIM_ERRORS
+)
+
+// The states that a login's recorder tells its launcher; see launch.h.
+const (
+	stateNotStarted = C.PIM_NOT_STARTED
+	stateStarting   = C.PIM_STARTING
+	stateStarted    = C.PIM_STARTED
+	stateExited     = C.PIM_EXITED
+	stateSignalled  = C.PIM_SIGNALLED
+)
+
+// exitFailed says that the recorder refused or ended the command.
+const exitFailed = C.PIM_EXIT_FAILED
+
+var (
+	recorderVariables = goStrings(C.pim_recorder_variables[:])
+	sftpDirs          = goStrings(C.pim_sftp_dirs[:])
+)
+
+func goStrings(all []*C.char) (texts []string) {
+	for _, s := range all {
+		texts = append(texts, C.GoString(s))
+	}
+	return texts
+}
+
+// options are the arguments of both modes.
+type options struct {
+	socket   string // the agent's
+	required bool
+}
+
+// Run records the login or the sudo run that the program's arguments name, and returns the program's exit code. If the
+// arguments are not valid, it does nothing and returns false.
+func Run() (code int, isValid bool) {
+	arguments := C.pim_arguments
+	if !arguments.valid {
+		return 0, false
+	}
+	o := options{socket: C.GoString(arguments.socket), required: bool(arguments.required)}
+	reserveThreads(o.required)
+	if arguments.sudo {
+		return recordSudo(o), true
+	}
+	recordLogin(o) // the launcher exits as the session ended
+	return 0, true
+}
+
+// reserveThreads starts all threads that the recorder can need. Go keeps idle threads, and crashes if it cannot start
+// one. So a host that is out of pids stops the recorder now, and never in the middle of a session.
+//
+// A recording that is not required must also leave pids for the session itself, so it starts some more and ends them.
+func reserveThreads(required bool) {
+	const (
+		// Each stream waits in a system call. With fewer processors than streams, an echo would wait for Go's scheduler.
+		processors = 8
+		waiting    = 10 // in system calls: the streams, the child or sudo, the agent, signals and the network poller
+		forSession = 8
+	)
+	runtime.GOMAXPROCS(processors)
+	count := processors + waiting
+	if !required {
+		count += forSession
+	}
+	var started, finished sync.WaitGroup
+	started.Add(count)
+	for i := range count {
+		finished.Go(func() {
+			runtime.LockOSThread()
+			started.Done()
+			started.Wait()
+			if i < processors+waiting { // a thread that is still locked ends with its goroutine
+				runtime.UnlockOSThread()
+			}
+		})
+	}
+	finished.Wait()
+}
+
+func tellLauncher(state, number byte) { _ = writeAll(starter, []byte{state, number}) }
+
+// tellEnd has the launcher end as the command ended.
+func tellEnd(status syscall.WaitStatus) {
+	if status.Signaled() {
+		tellLauncher(stateSignalled, byte(status.Signal()))
+	} else {
+		tellLauncher(stateExited, byte(status.ExitStatus()))
+	}
+}
+
+// tellUser prints a line on the session's standard error.
+func tellUser(what any) { _ = writeAll(stderr, fmt.Appendln(nil, "pim-ssh:", what)) }
+
+// localAccount returns the ids of an account in /etc/passwd.
+func localAccount(name string) (uid, gid int, found bool) {
+	text := C.CString(name)
+	defer C.free(unsafe.Pointer(text))
+	var u, g C.uint
+	found = bool(C.pim_local_account(text, &u, &g))
+	return int(u), int(g), found
+}

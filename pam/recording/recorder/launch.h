@@ -1,0 +1,41 @@
+/* launch.h: what launch.c and the Go code of this package share. */
+#ifndef PIM_LAUNCH_H
+#define PIM_LAUNCH_H
+
+#include <stdbool.h>
+
+/* The recorder's descriptors. Its descriptor 2, to which Go's runtime prints stack traces, is /dev/null. */
+enum {
+	PIM_STARTER = 3, /* leads to the launcher of a login, or to the PAM module in sudo */
+	PIM_ERRORS = 4,  /* the session's standard error */
+};
+
+/* A login's recorder tells its launcher each change of state, in two bytes: the state and a number. */
+enum pim_state {
+	PIM_NOT_STARTED, /* the command has not run */
+	PIM_STARTING,    /* it may have */
+	PIM_STARTED,     /* it has, so the launcher no longer needs standard input and output */
+	PIM_EXITED,      /* the session ends with the exit code in the number */
+	PIM_SIGNALLED,   /* the session ends by the signal in the number */
+};
+
+/* env and timeout use this exit code for their own failures too. */
+enum { PIM_EXIT_FAILED = 125 };
+
+#define PIM_RECORD_SOCKET "/run/pim-ssh/record.sock"
+
+struct pim_arguments {
+	bool valid, sudo, required;
+	const char *socket;
+};
+
+extern struct pim_arguments pim_arguments;
+
+/* The variables that a login has only because of the recorder, and the directories that may have sftp-server. */
+extern const char *const pim_recorder_variables[7];
+extern const char *const pim_sftp_dirs[6];
+
+/* Looks an account up in /etc/passwd. The name service is not asked, because it may hang. */
+bool pim_local_account(const char *name, unsigned *uid, unsigned *gid);
+
+#endif
