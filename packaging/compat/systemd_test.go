@@ -183,6 +183,9 @@ func (s *systemd) answer(call *dbus.Message) (answer, done []any, err error) {
 		if call.Body[1] == "UserspaceTimestampMonotonic" {
 			return []any{dbus.MakeVariant(startup)}, nil, nil
 		}
+		if call.Body[1] == "Conflicts" {
+			return []any{s.read(unitAt(path))["Conflicts"]}, nil, nil
+		}
 		state := "inactive"
 		if s.units[unitAt(path)] != nil {
 			state = "active"

@@ -88,11 +88,15 @@ func TestUnitAndTimers(t *testing.T) {
 // wantUnit checks the unit of a grant of ten minutes in which sleep 7901 runs, and its timer.
 func (s *hostLab) wantUnit(t *testing.T, host string, grant broker.Grant, when string) {
 	t.Helper()
+	thirdOfTasks := s.root(t, host, `n=$(cat /proc/sys/kernel/pid_max /proc/sys/kernel/threads-max /sys/fs/cgroup/pids.max |
+		grep -vx max | sort -n | head -n 1); echo TasksMax=$((n / 3))`).Out
 	for unit, c := range map[string]struct{ properties, want []string }{
 		grant.Stem.Unit(): {[]string{"ActiveState", "Delegate", "KillMode", "TimeoutStopUSec", "SendSIGKILL",
-			"OOMPolicy", "TasksMax"},
+			"OOMPolicy", "KillSignal", "TasksMax"},
 			[]string{"ActiveState=active\n", "Delegate=yes\n", "KillMode=control-group\n", "TimeoutStopUSec=1s\n",
-				"SendSIGKILL=yes\n", "OOMPolicy=continue\n", "TasksMax=infinity\n"}},
+				"SendSIGKILL=yes\n", "OOMPolicy=continue\n", "KillSignal=9\n", thirdOfTasks}},
+		grant.Stem.Principal() + "-last.service": {[]string{"Conflicts", "Restart", "StartLimitIntervalUSec"},
+			[]string{grant.Stem.Unit(), "Restart=on-failure\n", "StartLimitIntervalUSec=0\n"}},
 		grant.Stem.Principal() + "-end.timer": {[]string{"ActiveState", "AccuracyUSec", "TimersCalendar",
 			"TimersMonotonic", "NextElapseUSecRealtime"},
 			[]string{"ActiveState=active", "AccuracyUSec=100ms", "OnCalendar=" +

@@ -16,7 +16,12 @@ import (
 
 // Two transient timers of systemd end a grant's unit, whether or not the agent lives: pim-g-<stem>-end.timer and a
 // moment later pim-g-<stem>-last.timer. Each starts a service that removes the grant's sudo rules and groups and kills
-// everything in the unit. There are two so that one is active while the other is made anew.
+// everything in the unit. There are two so that one is active while the other is replaced.
+//
+// Those steps need new processes, which a machine without free pids or memory cannot start. So systemd restarts each
+// service until all of its steps have succeeded, and the second service conflicts with the grant's unit: systemd then
+// stops the unit itself, whether or not the service can start. The first service has no such conflict, because the
+// sudo rules should be gone before the kill.
 
 const (
 	// secondDelay is how much later than the first timer the second fires.
@@ -24,14 +29,23 @@ const (
 	// tolerance is how far a stopwatch that is read back may lie behind the one that was asked for: each Open reads
 	// the clocks anew.
 	tolerance = time.Second
+	// retryPause is how long systemd waits before it runs a failed service again.
+	retryPause = time.Second
+	// exitNotLoaded is the exit status of systemctl stop for a unit that is already gone.
+	exitNotLoaded = 5
 )
 
-// timers are the two that each unit has. The later one is started first.
-var timers = []timer{{"-last", secondDelay}, {"-end", 0}}
+var (
+	firstTimer = timer{suffix: "-end"}
+	lastTimer  = timer{suffix: "-last", delay: secondDelay, stopsUnit: true}
+	// timers are the two that each unit has, in the order in which they are started.
+	timers = []timer{lastTimer, firstTimer}
+)
 
 type timer struct {
-	suffix string
-	delay  statement.Seconds // how much after the window's end it fires
+	suffix    string
+	delay     statement.Seconds // how much after the window's end it fires
+	stopsUnit bool              // its service conflicts with the grant's unit
 }
 
 func (t timer) unit(stem broker.Stem) string    { return stem.Principal() + t.suffix + ".timer" }
@@ -73,12 +87,8 @@ func (s Systemd) startTimer(ctx context.Context, c *sd.Conn, t timer, w timedWin
 		return err
 	}
 	timer, service := t.unit(w.Stem), t.service(w.Stem)
-	if state, err := activeState(ctx, c, timer); err != nil {
+	if err := stopIfActive(ctx, c, timer, service); err != nil {
 		return err
-	} else if state != "inactive" {
-		if err := stop(ctx, c, timer); err != nil {
-			return err
-		}
 	}
 	calendar := w.Until.Std().Format("2006-01-02 15:04:05") + " UTC"
 	err = start(ctx, c, timer, []sd.Property{
@@ -90,45 +100,65 @@ func (s Systemd) startTimer(ctx context.Context, c *sd.Conn, t timer, w timedWin
 		}{{"OnStartupSec", micro((w.end - startup).Truncate(time.Millisecond))}}), // a reload keeps no more digits
 		property("AccuracyUSec", micro(100*time.Millisecond)),
 		property("RemainAfterElapse", false),
+		property("DefaultDependencies", false), // it neither waits for time-sync.target nor stops when a shutdown begins
 		property("CollectMode", "inactive-or-failed"),
-	}, []sd.PropertyCollection{{Name: service, Properties: s.serviceProperties(w.Window)}})
+	}, []sd.PropertyCollection{{Name: service, Properties: s.serviceProperties(t, w.Window)}})
 	if err != nil {
 		return err
 	}
 	return s.checkTimer(ctx, c, t, w)
 }
 
-// commands are what a timer's service runs, in order: first nothing new may start, then what runs is killed. The second
-// kill and the stop (TERM, and KILL after a second, to whatever is left) are for what was forked while the first kill
-// walked the tree.
-func (s Systemd) commands(w Window) [][]string {
+// command is one line of a service's ExecStart, in the form that D-Bus takes.
+type command struct {
+	Path          string
+	Args          []string
+	IgnoreFailure bool
+}
+
+// commands are what a timer's service runs, in order. The first three stop new starts and then kill what runs; their
+// failures are ignored, so that a file which cannot be removed does not prevent the kill. The others must succeed, or
+// systemd runs the service again. Every command is safe to repeat.
+func (s Systemd) commands(w Window) []command {
 	remove := append([]string{s.Rm, "-f", "--"}, w.RemoveFiles...)
 	// kill reaches all processes by default. The option that says so has another name before systemd 252.
 	kill := []string{s.Systemctl, "kill", "--signal=SIGKILL", w.Stem.Unit()}
-	lines := [][]string{remove, w.RemoveGroups, kill, kill, w.KillMembers, {s.Systemctl, "stop", w.Stem.Unit()}}
-	return slices.DeleteFunc(lines, func(line []string) bool { return line == nil })
+	stop := []string{s.Systemctl, "stop", w.Stem.Unit()}
+	var commands []command
+	add := func(ignoreFailure bool, lines ...[]string) {
+		for _, line := range lines {
+			if line != nil {
+				commands = append(commands, command{line[0], line, ignoreFailure})
+			}
+		}
+	}
+	add(true, remove, w.RemoveGroups, kill)
+	add(false, w.RemoveGroups, w.KillMembers, remove, stop)
+	return commands
 }
 
-func (s Systemd) serviceProperties(w Window) []sd.Property {
-	type exec struct {
-		Path          string
-		Args          []string
-		IgnoreFailure bool // a line that fails does not keep the next from running
-	}
-	var lines []exec
-	for _, l := range s.commands(w) {
-		lines = append(lines, exec{l[0], l, true})
-	}
-	return []sd.Property{
+func (s Systemd) serviceProperties(t timer, w Window) []sd.Property {
+	properties := []sd.Property{
 		property("Description", "end of pim-ssh grant "+string(w.Stem.Grant())),
+		property("DefaultDependencies", false),
 		property("Type", "oneshot"),
-		property("ExecStart", lines),
+		property("ExecStart", s.commands(w)),
+		property("SuccessExitStatus", struct{ Statuses, Signals []int32 }{[]int32{exitNotLoaded}, []int32{}}),
 		property("TimeoutStartUSec", micro(20*time.Second)),
+		property("Restart", "on-failure"),
+		property("RestartUSec", micro(retryPause)),
+		property("StartLimitIntervalUSec", uint64(0)), // never give up
+		property("OOMScoreAdjust", int32(-900)),
 		property("CollectMode", "inactive-or-failed"),
 	}
+	if t.stopsUnit {
+		properties = append(properties, property("Conflicts", []string{w.Stem.Unit()}))
+	}
+	return properties
 }
 
-// checkTimer reads back that the timer waits for the right moment by both clocks and starts the right service.
+// checkTimer reads back that the timer waits for the right moment by both clocks and starts the right service. A
+// timer that an older agent started fails this check, and is replaced.
 func (s Systemd) checkTimer(ctx context.Context, c *sd.Conn, t timer, w timedWindow) error {
 	timer, service := t.unit(w.Stem), t.service(w.Stem)
 	state, err := activeState(ctx, c, timer)
@@ -151,23 +181,34 @@ func (s Systemd) checkTimer(ctx context.Context, c *sd.Conn, t timer, w timedWin
 	if err != nil {
 		return fmt.Errorf("%s: %w", service, err)
 	}
-	if lines := execLines(runs["ExecStart"]); !slices.EqualFunc(lines, s.commands(w.Window), slices.Equal) {
-		return fmt.Errorf("%s does not run the commands that pim-hostd configured; it runs %q", service, lines)
+	isSame := func(a, b command) bool { return a.IgnoreFailure == b.IgnoreFailure && slices.Equal(a.Args, b.Args) }
+	if got := readCommands(runs["ExecStart"]); !slices.EqualFunc(got, s.commands(w.Window), isSame) {
+		return fmt.Errorf("%s does not run the commands that pim-hostd configured; it runs %v", service, got)
+	}
+	if !t.stopsUnit {
+		return nil
+	}
+	conflicts, err := c.GetUnitPropertyContext(ctx, service, "Conflicts")
+	if err != nil {
+		return fmt.Errorf("%s: %w", service, err)
+	}
+	if units, _ := conflicts.Value.Value().([]string); !slices.Contains(units, w.Stem.Unit()) {
+		return fmt.Errorf("%s would not stop %s; check its Conflicts=: systemctl cat %[1]s", service, w.Stem.Unit())
 	}
 	return nil
 }
 
-// execLines takes the arguments out of D-Bus's a(sasbttttuii). It returns nil if a line's failure is not ignored: our
-// lines all ignore theirs.
-func execLines(value any) [][]string {
+// readCommands takes the commands out of D-Bus's a(sasbttttuii).
+func readCommands(value any) []command {
 	entries, _ := value.([][]any)
-	var lines [][]string
+	var commands []command
 	for _, e := range entries {
-		if len(e) < 3 || e[2] != true {
+		if len(e) < 3 {
 			return nil
 		}
+		path, _ := e[0].(string)
 		args, _ := e[1].([]string)
-		lines = append(lines, args)
+		commands = append(commands, command{path, args, e[2] == true})
 	}
-	return lines
+	return commands
 }

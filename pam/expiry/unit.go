@@ -4,13 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"slices"
 	"strings"
 	"time"
 
 	sd "github.com/coreos/go-systemd/v22/dbus"
 	"github.com/godbus/dbus/v5"
+	"golang.org/x/sys/unix"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/statement"
@@ -40,14 +40,28 @@ type Systemd struct {
 	Sleep, Systemctl, Rm string // the absolute paths of these programs
 }
 
+// timeout limits each call, with all of its steps.
 const timeout = 5 * time.Second
 
-func connect(ctx context.Context) (*sd.Conn, error) {
+// ErrNoAnswer means that PID 1 did not accept a connection, or did not finish a call in time.
+var ErrNoAnswer = errors.New("systemd (PID 1) is not responding")
+
+// withSystemd connects to PID 1 and calls do, within the time limit.
+func withSystemd(ctx context.Context, do func(context.Context, *sd.Conn) error) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
 	c, err := sd.NewSystemdConnectionContext(ctx)
-	if err != nil {
-		return nil, fmt.Errorf("cannot connect to systemd: %w", err)
+	if err == nil {
+		defer c.Close()
+		err = do(ctx, c)
+	} else if ctx.Err() == nil {
+		return fmt.Errorf("%w: %w", ErrNoAnswer, err)
 	}
-	return c, nil
+	// At the time limit the library closes the connection, and its error says only that.
+	if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) && !errors.Is(err, errUnfinished) {
+		return fmt.Errorf("%w: no answer within %v, so it is stopped, hung or overloaded", ErrNoAnswer, timeout)
+	}
+	return err
 }
 
 func property(name string, value any) sd.Property {
@@ -59,30 +73,36 @@ func micro(d time.Duration) uint64 { return uint64(d.Microseconds()) }
 // Open starts the grant's unit and timers, or keeps those that are active already. It returns the unit's cgroup only
 // after it has read all of them back and they are as they must be. One time limit covers all steps, because ends
 // wait meanwhile; the next call goes on where this one stopped.
-func (s Systemd) Open(ctx context.Context, w Window) (system.Cgroup, error) {
+func (s Systemd) Open(ctx context.Context, w Window) (cgroup system.Cgroup, err error) {
 	timed := timedWindow{w, s.Monotonic() + w.Remaining}
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	c, err := connect(ctx)
-	if err != nil {
-		return system.Cgroup{}, err
-	}
-	defer c.Close()
-	if err := s.startUnit(ctx, c, w); err != nil {
-		return system.Cgroup{}, err
-	}
-	for _, t := range timers {
-		if err := s.startTimer(ctx, c, t, t.window(timed)); err != nil {
-			return system.Cgroup{}, err
+	err = withSystemd(ctx, func(ctx context.Context, c *sd.Conn) error {
+		if err := s.startUnit(ctx, c, w); err != nil {
+			return err
 		}
-	}
-	return s.checkUnit(ctx, c, w)
+		for _, t := range timers {
+			if err := s.startTimer(ctx, c, t, t.window(timed)); err != nil {
+				return err
+			}
+		}
+		cgroup, err = s.checkUnit(ctx, c, w)
+		return err
+	})
+	return cgroup, err
 }
 
+// startUnit starts the grant's unit, unless it is active. So a unit that an older agent started keeps its settings.
 func (s Systemd) startUnit(ctx context.Context, c *sd.Conn, w Window) error {
 	state, err := activeState(ctx, c, w.Stem.Unit())
 	if err != nil || state == "active" {
 		return err
+	}
+	// The grant may have had a unit before. The last timer's conflict keeps that one loaded, so that its name is taken,
+	// and a service that is still retrying would kill the new one.
+	if state == "inactive" || state == "failed" {
+		err := stopIfActive(ctx, c, lastTimer.unit(w.Stem), lastTimer.service(w.Stem), firstTimer.service(w.Stem))
+		if err != nil {
+			return err
+		}
 	}
 	if state == "failed" {
 		_ = c.ResetFailedUnitContext(ctx, w.Stem.Unit()) // only to free the name; the start reports what is wrong
@@ -94,11 +114,14 @@ func (s Systemd) startUnit(ctx context.Context, c *sd.Conn, w Window) error {
 		// Delegate=yes, but no accounting that all other services would have to join
 		property("DelegateControllers", []string{}),
 		property("KillMode", "control-group"),
+		// systemd repeats the signal until it finds no new process, so processes that ignore SIGTERM and keep forking
+		// would occupy PID 1 for as long as they like.
+		property("KillSignal", int32(unix.SIGKILL)),
 		property("TimeoutStopUSec", micro(time.Second)),
 		// systemd does not change it while the unit runs
 		property("RuntimeMaxUSec", micro(w.MaxLife+secondDelay.Std())),
 		property("OOMPolicy", "continue"), // a process out of memory ends no other session
-		property("TasksMax", uint64(math.MaxUint64)),
+		property("TasksMax", maxTasks()),
 		property("CollectMode", "inactive-or-failed"),
 	}, nil)
 }
@@ -144,25 +167,12 @@ func (s Systemd) Close(ctx context.Context, stem broker.Stem) error {
 			return err
 		}
 	}
-	c, err := connect(ctx)
-	if err != nil {
-		return err
-	}
-	defer c.Close()
-	if err := s.killUnit(ctx, c, stem.Unit()); err != nil {
-		return fmt.Errorf("%s: %w", stem.Unit(), err)
-	}
-	for _, t := range timers {
-		if state, err := activeState(ctx, c, t.unit(stem)); err != nil {
-			return err
-		} else if state == "inactive" {
-			continue
+	return withSystemd(ctx, func(ctx context.Context, c *sd.Conn) error {
+		if err := s.killUnit(ctx, c, stem.Unit()); err != nil {
+			return fmt.Errorf("%s: %w", stem.Unit(), err)
 		}
-		if err := stop(ctx, c, t.unit(stem)); err != nil {
-			return err
-		}
-	}
-	return nil
+		return stopIfActive(ctx, c, lastTimer.unit(stem), firstTimer.unit(stem))
+	})
 }
 
 func (s Systemd) killUnit(ctx context.Context, c *sd.Conn, unit string) error {
@@ -188,14 +198,11 @@ func (s Systemd) killUnit(ctx context.Context, c *sd.Conn, unit string) error {
 
 // Stems lists the grants that have a unit or an active timer, sorted.
 func (s Systemd) Stems(ctx context.Context) ([]broker.Stem, error) {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	c, err := connect(ctx)
-	if err != nil {
-		return nil, err
-	}
-	defer c.Close()
-	units, err := c.ListUnitsByPatternsContext(ctx, nil, []string{"pim-g-*"})
+	var units []sd.UnitStatus
+	err := withSystemd(ctx, func(ctx context.Context, c *sd.Conn) (err error) {
+		units, err = c.ListUnitsByPatternsContext(ctx, nil, []string{"pim-g-*"})
+		return err
+	})
 	if err != nil {
 		return nil, fmt.Errorf("cannot list the units of grants: %w", err)
 	}
@@ -235,6 +242,20 @@ func start(ctx context.Context, c *sd.Conn, unit string, properties []sd.Propert
 	return waitForJob(ctx, unit, done)
 }
 
+// stopIfActive stops those of the units that are not inactive, in order.
+func stopIfActive(ctx context.Context, c *sd.Conn, units ...string) error {
+	for _, unit := range units {
+		state, err := activeState(ctx, c, unit)
+		if err == nil && state != "inactive" {
+			err = stop(ctx, c, unit)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 func stop(ctx context.Context, c *sd.Conn, unit string) error {
 	done := make(chan string, 1)
 	if _, err := c.StopUnitContext(ctx, unit, "replace", done); err != nil {
@@ -247,6 +268,9 @@ func stop(ctx context.Context, c *sd.Conn, unit string) error {
 	return waitForJob(ctx, unit, done)
 }
 
+// errUnfinished means that systemd accepted a job, which then took too long.
+var errUnfinished = errors.New("systemd did not finish its job")
+
 func waitForJob(ctx context.Context, unit string, done <-chan string) error {
 	select {
 	case result := <-done:
@@ -255,6 +279,6 @@ func waitForJob(ctx context.Context, unit string, done <-chan string) error {
 		}
 		return nil
 	case <-ctx.Done():
-		return fmt.Errorf("systemd did not finish its job for %s: %w", unit, ctx.Err())
+		return fmt.Errorf("%w for %s: %w; see: systemctl list-jobs", errUnfinished, unit, ctx.Err())
 	}
 }

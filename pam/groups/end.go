@@ -1,6 +1,7 @@
 package groups
 
 import (
+	"bytes"
 	"context"
 	_ "embed"
 	"errors"
@@ -23,7 +24,7 @@ import (
 // Two scripts for the system's own sh, grep and id end a membership. systemd's timers run them even when none of our
 // programs runs and our package may be removed, so the scripts are in /run. They are files, because systemd 252 does
 // not read back `;` and `$` in an argument as it wrote them. The scripts of a later build must accept the arguments
-// of timers that an older build started.
+// of timers that an older build started. Each script exits 0 only when its work is done, and is run again otherwise.
 var (
 	//go:embed leave.sh
 	removeScript []byte
@@ -171,11 +172,19 @@ func isOurs(info os.FileInfo) bool {
 	return ok && int(stat.Uid) == os.Geteuid()
 }
 
-// Prepare writes the scripts to where the timers expect them, and makes the members directory.
+// Prepare writes the scripts to where the timers expect them, and makes the members directory. It writes nothing if
+// they are there already, so that the agent can restart while /run is full or read-only.
 func (r *Memberships) Prepare() error {
-	return errors.Join(
-		makeDir(filepath.Join(r.RunDir, MembersDir)),
-		atomicfile.Write(filepath.Join(r.RunDir, removeFile), removeScript, 0o600),
-		atomicfile.Write(filepath.Join(r.RunDir, killFile), killScript, 0o600),
-	)
+	var errs []error
+	members := filepath.Join(r.RunDir, MembersDir)
+	if info, err := os.Stat(members); err != nil || info.Mode() != os.ModeDir|0o755 {
+		errs = append(errs, makeDir(members))
+	}
+	for name, script := range map[string][]byte{removeFile: removeScript, killFile: killScript} {
+		path := filepath.Join(r.RunDir, name)
+		if old, err := os.ReadFile(path); err != nil || !bytes.Equal(old, script) {
+			errs = append(errs, atomicfile.Write(path, script, 0o600))
+		}
+	}
+	return errors.Join(errs...)
 }

@@ -276,7 +276,8 @@ func (r *Memberships) checkUserDBDir() error {
 		return err
 	}
 	if !info.IsDir() || info.Mode().Perm()&0o022 != 0 || !isOurs(info) {
-		return fmt.Errorf("%s must be a directory that only root can write: rm -r %s", r.Names.UserDB, r.Names.UserDB)
+		return fmt.Errorf("%s must be a directory that only root can write: check the files in it, then run: "+
+			"chown root %[1]s; chmod 755 %[1]s (if it is not a directory, rename it)", r.Names.UserDB)
 	}
 	return nil
 }

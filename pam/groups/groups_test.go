@@ -167,3 +167,36 @@ func TestKillCommandKillsOnlyProcessesWithTheGroup(t *testing.T) {
 		}
 	}
 }
+
+// systemd and the agent run a script again only if it fails. So it must fail if any of its programs cannot start, as on
+// a machine without free pids or memory.
+func TestScriptsFailIfAProgramCannotStart(t *testing.T) {
+	programs := []string{"rm", "rmdir", "xargs", "grep", "sed", "sort"}
+	for _, missing := range programs {
+		r, bin := newMachine(t), t.TempDir()
+		for _, name := range programs {
+			path, err := exec.LookPath(name)
+			if err == nil && name != missing {
+				err = os.Symlink(path, filepath.Join(bin, name))
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+		line := r.KillCommand(www)
+		if strings.HasPrefix(missing, "rm") {
+			if err := r.Add(t.Context(), "one", www); err != nil {
+				t.Fatal(err)
+			}
+			line = r.RemoveCommand("one", www)
+		}
+		cmd := exec.Command(line[0], line[1:]...)
+		cmd.Env = []string{"PATH=" + bin}
+		if cmd.Run() == nil {
+			t.Errorf("%s succeeded without %s", filepath.Base(line[1]), missing)
+		}
+		if err := Run(t.Context(), line); err != nil || members(r) != "" {
+			t.Errorf("the next run after one without %s: %v, members %q", missing, err, members(r))
+		}
+	}
+}

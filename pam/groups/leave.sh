@@ -1,12 +1,19 @@
 # leave.sh MEMBERS USERDB ACCOUNT GRANT NAME:GID...: ends one grant's membership of ACCOUNT in these groups. The userdb file goes with
-# the last grant that gives it, and after it what makes the PAM module ask. It may be run again.
+# the last grant that gives it, and after it what makes the PAM module ask. It may be run again, and must be if it fails.
 m=$1/$3 userdb=$2 account=$3 stem=$4
 shift 4
+# prune DIR: removes a directory unless it has files. It fails if an empty directory stays.
+prune() {
+	rmdir "$1" 2>/dev/null
+	for f in "$1"/*; do
+		[ -e "$f" ] && return 0
+	done
+	[ ! -e "$1" ]
+}
+status=0
 for g; do
 	n=${g%:*}
-	rm -f "$m/$n/$stem"
-	rmdir "$m/$n" 2>/dev/null
-	[ -e "$m/$n" ] || rm -f "$userdb/$account:$n.membership"
+	rm -f "$m/$n/$stem" && prune "$m/$n" || status=1
+	[ -e "$m/$n" ] || rm -f "$userdb/$account:$n.membership" || status=1
 done
-rmdir "$m" 2>/dev/null
-:
+[ $status = 0 ] && prune "$m"

@@ -2,6 +2,7 @@
 # ACCOUNT any more. It goes by the credential, not by where a process lives: a person may have PID 1 move processes of theirs into
 # their own user manager. Those that run under a uid of theirs by /etc/subuid are found in their slice, which is frozen meanwhile: a
 # process that forks and exits for ever is never where /proc was read. However many there are, xargs hands them on.
+# It exits 0 only after a search that found nothing, so that its caller knows when to run it again.
 userdb=$1 account=$2 uid=$3 gids=
 shift 3
 has=" $(timeout 1 id -G -- "$account") "
@@ -19,10 +20,19 @@ freeze() {
 trap 'freeze 0' EXIT
 trap 'exit 1' HUP INT TERM
 freeze 1
+# search OPTION...: greps the files that are named on its input. It fails if grep could not run, but not if nothing matched.
+search() {
+	xargs -r grep "$@"
+	case $? in 0 | 123) ;; *) return 1 ;; esac
+}
+# Each step is checked by itself: in one long pipeline, a step that cannot start would look like a search that found nothing.
 for pass in 1 2 3 4 5; do
-	carry=$({ printf '%s\n' /proc/[0-9]*/status | xargs grep -lsE "^Uid:(.*[[:space:]])?$uid([[:space:]]|\$)"
-		printf '%s\n' /proc/[0-9]*/cgroup | xargs grep -lsF "/user-$uid.slice/"; } | sed 's,/[a-z]*$,/status,' | sort -u |
-		xargs -r grep -lsE "^(Gid|Groups):(.*[[:space:]])?(${gids#|})([[:space:]]|\$)" | xargs -r grep -LsE '^State:[[:space:]]*Z')
+	own=$(printf '%s\n' /proc/[0-9]*/status | search -lsE "^Uid:(.*[[:space:]])?$uid([[:space:]]|\$)") &&
+		sliced=$(printf '%s\n' /proc/[0-9]*/cgroup | search -lsF "/user-$uid.slice/") &&
+		carry=$(printf '%s\n' $own $sliced | sed 's,/[a-z]*$,/status,') &&
+		carry=$(printf '%s\n' $carry | sort -u) &&
+		carry=$(printf '%s\n' $carry | search -lsE "^(Gid|Groups):(.*[[:space:]])?(${gids#|})([[:space:]]|\$)") &&
+		carry=$(printf '%s\n' $carry | search -LsE '^State:[[:space:]]*Z') || exit 1
 	[ "$carry" ] || exit 0
 	for s in $carry; do
 		s=${s#/proc/}
@@ -30,3 +40,5 @@ for pass in 1 2 3 4 5; do
 		echo "${s%/status}"
 	done
 done
+echo "processes of $account still have the group after SIGKILL" >&2
+exit 1
