@@ -37,14 +37,11 @@ func IsDiskError(err error) bool {
 func (s *Spool) Reserve() {
 	s.reserving.Lock()
 	defer s.reserving.Unlock()
-	f, err := os.OpenFile(s.Path(reserveFile), os.O_CREATE|os.O_WRONLY, 0o600)
-	if err == nil {
-		for size := int64(reserveSize); size >= MinReserve; size /= 2 {
-			if err = unix.Fallocate(int(f.Fd()), 0, 0, size); !IsFull(err) {
-				break
-			}
+	var err error
+	for size := int64(reserveSize); size >= MinReserve; size /= 2 {
+		if err = placeholder(s.Path(reserveFile)).grow(size); !IsFull(err) {
+			break
 		}
-		err = errors.Join(err, f.Close())
 	}
 	if err != nil && !IsFull(err) {
 		s.log.Warn("cannot reserve disk space for saving revocations; new grants will not work if the disk fills up", "error", err)
@@ -52,21 +49,15 @@ func (s *Spool) Reserve() {
 }
 
 // ReservedBytes returns how much of that room is left.
-func (s *Spool) ReservedBytes() int64 {
-	info, err := os.Stat(s.Path(reserveFile))
-	if err != nil {
-		return 0
-	}
-	return info.Size()
-}
+func (s *Spool) ReservedBytes() int64 { return placeholder(s.Path(reserveFile)).size() }
 
 // PutEnd writes something that takes access away, as PutJSON does. On a full disk it uses the reserved room.
 func (s *Spool) PutEnd(v any, parts ...string) error {
 	s.reserving.Lock()
 	defer s.reserving.Unlock()
 	err := s.PutJSON(v, parts...)
-	for left := s.ReservedBytes(); IsFull(err) && left > 0; left = s.ReservedBytes() {
-		if cut := os.Truncate(s.Path(reserveFile), max(0, left-reserveStep)); cut != nil {
+	for IsFull(err) && s.ReservedBytes() > 0 {
+		if cut := placeholder(s.Path(reserveFile)).shrink(reserveStep); cut != nil {
 			return errors.Join(err, cut)
 		}
 		err = s.PutJSON(v, parts...)

@@ -1,0 +1,157 @@
+package storage
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strconv"
+	"sync"
+
+	"golang.org/x/sys/unix"
+)
+
+const (
+	headroomBytes  = 4 << 20
+	headroomInodes = 512
+	// What is made free for one task. Opening a grant takes about 10 blocks and 16 inodes.
+	taskBlocks, taskInodes = 32, 32
+)
+
+// Headroom reserves space and inodes in /run, so that grants still open when something has filled it. Some of a grant's
+// files are written by systemd, so the reserve is not tied to our own writes: part of it is freed while a task runs,
+// and what the task did not use is reserved again afterwards. A nil Headroom reserves nothing.
+type Headroom struct {
+	dir    string
+	blocks placeholder
+
+	mu     sync.Mutex // guards the fields below and the files
+	inodes int        // how many empty files exist; they are numbered from 0
+	tasks  int        // how many are running
+}
+
+// NewHeadroom keeps its files in a new directory in parent, or takes over those that are there.
+func NewHeadroom(parent string) *Headroom {
+	dir := filepath.Join(parent, "reserve")
+	h := &Headroom{dir: dir, blocks: placeholder(filepath.Join(dir, "blocks"))}
+	files, _ := os.ReadDir(filepath.Dir(h.inodeFile(0))) // none at first
+	h.inodes = len(files)
+	h.Refill()
+	return h
+}
+
+func (h *Headroom) inodeFile(n int) string { return filepath.Join(h.dir, "inodes", strconv.Itoa(n)) }
+
+// Use runs a task that grants need, with enough free space if the reserve can provide it.
+func (h *Headroom) Use(task func() error) error { return h.run(task, false) }
+
+// UseSpare is Use for a periodic task. It leaves half of the reserve alone, because a program that keeps filling the
+// file system may take whatever is freed.
+func (h *Headroom) UseSpare(task func() error) error { return h.run(task, true) }
+
+func (h *Headroom) run(task func() error, keepHalf bool) error {
+	if h == nil {
+		return task()
+	}
+	h.mu.Lock()
+	h.tasks++
+	h.release(keepHalf)
+	h.mu.Unlock()
+	defer func() {
+		h.mu.Lock()
+		h.tasks--
+		h.mu.Unlock()
+		h.Refill()
+	}()
+	return task()
+}
+
+// release frees what the file system lacks for one task. If that fails, the task reports its own error.
+func (h *Headroom) release(keepHalf bool) {
+	free, err := h.free()
+	if err != nil {
+		return
+	}
+	keepBytes, keepInodes := int64(0), 0
+	if keepHalf {
+		keepBytes, keepInodes = headroomBytes/2, headroomInodes/2
+	}
+	if lacking := taskBlocks*free.blockSize - free.bytes; lacking > 0 {
+		_ = h.blocks.shrink(max(0, min(lacking, h.blocks.size()-keepBytes)))
+	}
+	for ; free.inodes < taskInodes && h.inodes > keepInodes; free.inodes++ {
+		if err := os.Remove(h.inodeFile(h.inodes - 1)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return
+		}
+		h.inodes--
+	}
+}
+
+// Refill reserves as much as is missing and free, unless a task is running. Check reports if too little is left.
+func (h *Headroom) Refill() {
+	if h == nil {
+		return
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	size := h.blocks.size()
+	if h.tasks > 0 || size >= headroomBytes && h.inodes >= headroomInodes {
+		return
+	}
+	if _, err := os.Lstat(h.inodeFile(0)); err != nil { // they are used up, or somebody removed them
+		h.inodes = 0
+		_ = os.MkdirAll(filepath.Dir(h.inodeFile(0)), 0o700)
+	}
+	if free, err := h.free(); err == nil && free.bytes > 0 {
+		_ = h.blocks.grow(min(headroomBytes, size+free.bytes))
+	}
+	for h.inodes < headroomInodes && os.WriteFile(h.inodeFile(h.inodes), nil, 0o600) == nil {
+		h.inodes++
+	}
+}
+
+// Check returns why a task could not write its files, even with the reserve: an error that matches unix.EROFS or
+// unix.ENOSPC, or that of statfs.
+func (h *Headroom) Check() error {
+	if h == nil {
+		return nil
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	free, err := h.free()
+	switch {
+	case err != nil:
+		return err
+	case free.isReadOnly:
+		return unix.EROFS
+	case free.bytes+h.blocks.size() < taskBlocks*free.blockSize/2:
+		return fmt.Errorf("%w, and the reserve for grants is used up", unix.ENOSPC)
+	case free.inodes+int64(h.inodes) < taskInodes/2:
+		return fmt.Errorf("%w (no free inodes), and the reserve for grants is used up", unix.ENOSPC)
+	}
+	return nil
+}
+
+// freeSpace is what a file system has left.
+type freeSpace struct {
+	bytes, inodes, blockSize int64
+	isReadOnly               bool
+}
+
+func (h *Headroom) free() (freeSpace, error) {
+	var st unix.Statfs_t
+	if err := unix.Statfs(filepath.Dir(h.dir), &st); err != nil {
+		return freeSpace{}, err
+	}
+	const plenty = 1 << 32
+	blocks, inodes := min(st.Bavail, plenty), min(st.Ffree, plenty)
+	if st.Blocks == 0 { // a tmpfs without that limit
+		blocks = plenty
+	}
+	if st.Files == 0 {
+		inodes = plenty
+	}
+	return freeSpace{bytes: int64(blocks) * int64(st.Bsize), inodes: int64(inodes), blockSize: int64(st.Bsize),
+		isReadOnly: st.Flags&unix.ST_RDONLY != 0}, nil
+}
