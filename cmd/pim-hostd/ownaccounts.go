@@ -44,7 +44,7 @@ func (ownAccounts) Make(ctx context.Context, chain policy.Chain, g broker.Grant)
 		return err
 	}
 	defer os.Remove(accountOrderFile)
-	refusal, err := runInUnit(ctx, "pim-hostd-account", makeAccountLimit, urgent, platform.Programs.Hostd, "make-account")
+	refusal, err := runInUnit(ctx, accountUnit, makeAccountLimit, urgent, platform.Programs.Hostd, "make-account")
 	if err == nil && len(refusal) > 0 {
 		return errors.New(strings.TrimSpace(string(refusal)))
 	}

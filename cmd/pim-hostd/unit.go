@@ -13,11 +13,27 @@ import (
 	"pim-ssh/pam/system/sshd"
 )
 
+// accountUnit is the unit that creates a user's own account.
+const accountUnit = "pim-hostd-account"
+
 // runInUnit runs a program in a systemd unit of its own, with extra properties, and returns its output. It waits at
 // most limit and one second for SIGKILL. The unit is a oneshot, because other types report success for a program that
 // SIGTERM ended. The output goes through files: for --pipe and --wait, systemd-run needs the D-Bus daemon, which may be
 // dead or not installed.
 func runInUnit(ctx context.Context, unit string, limit time.Duration, properties []string,
+	program ...string) (out []byte, err error) {
+	use := runSpace.UseSpare
+	if unit == accountUnit { // a grant is waiting for it
+		use = runSpace.Use
+	}
+	err = use(func() error {
+		out, err = startAndWait(ctx, unit, limit, properties, program...)
+		return err
+	})
+	return out, err
+}
+
+func startAndWait(ctx context.Context, unit string, limit time.Duration, properties []string,
 	program ...string) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, limit+10*time.Second)
 	defer cancel()

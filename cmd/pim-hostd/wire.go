@@ -62,6 +62,9 @@ const (
 
 var random = rand.Reader
 
+// runSpace is the space that the agent reserves in /run. It is nil in the other commands.
+var runSpace *storage.Headroom
+
 var uplink = link.Uplink{Socket: runDir + "/uplink.sock"}
 
 var entryFiles = report.EntryFiles{Spool: configfiles.EntriesDir, Spare: runDir + "/entries", Recordings: configfiles.RecordingsDir,
@@ -118,6 +121,7 @@ func run(ctx context.Context) error {
 		return err
 	}
 	defer l.Close()
+	runSpace = storage.NewHeadroom(runDir) // only now: the ledger's lock keeps out a second agent
 	name.Store(string(l.Host().Name))
 	recorders, err := agent.Listen(protocol.Socket, -1, 0o666)
 	if err != nil {
@@ -149,7 +153,7 @@ func run(ctx context.Context) error {
 			Sleep: programs.Sleep, Systemctl: programs.Systemctl, Rm: programs.Rm},
 		Names: groups.NameService{Getent: programs.Getent, ID: programs.ID, Switch: "/etc/nsswitch.conf",
 			Cache: "/run/nscd/socket", UserDB: enforce.UserDBDir},
-		RunDir: runDir, BootID: m.bootID, OwnProcs: m.ownProcs, Helper: m.helper, Lookup: m.users.Lookup,
+		RunDir: runDir, RunSpace: runSpace, BootID: m.bootID, OwnProcs: m.ownProcs, Helper: m.helper, Lookup: m.users.Lookup,
 		Exempt: exempt.now, ExemptKeys: exempt.keysNow, ApplyPolicy: reapply, OwnAccounts: ownAccounts{accounts.Machine},
 		Watchdog: func() { notify(log, daemon.SdNotifyWatchdog) },
 	})
@@ -239,8 +243,24 @@ func readMachine(log *slog.Logger) (m machine, err error) {
 	return m, nil
 }
 
+// notify tells systemd about the agent's state. It gives up if PID 1 does not read its socket, because the loop calls
+// it, and must still end grants then.
 func notify(log *slog.Logger, state string) {
-	if _, err := daemon.SdNotify(false, state); err != nil {
+	socket := os.Getenv("NOTIFY_SOCKET")
+	if socket == "" {
+		return
+	}
+	conn, err := net.Dial("unixgram", socket)
+	if err == nil {
+		limit := time.Minute // at the start, systemd is waiting for this message
+		if state == daemon.SdNotifyWatchdog {
+			limit = 50 * time.Millisecond // the next one follows soon
+		}
+		_ = conn.SetWriteDeadline(time.Now().Add(limit)) // it fails only on a closed connection
+		_, err = conn.Write([]byte(state))
+		err = errors.Join(err, conn.Close())
+	}
+	if err != nil {
 		log.Error("cannot notify systemd", "state", state, "error", err)
 	}
 }

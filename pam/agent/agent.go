@@ -62,6 +62,9 @@ type Config struct {
 	OwnProcs string // the agent's own cgroup.procs; see cgrouplock.go
 	Helper   uint32 // uid of pim-principals
 
+	// RunSpace is the space that is reserved in /run. It may be nil.
+	RunSpace *storage.Headroom
+
 	// Lookup asks the machine's own user database.
 	Lookup func(account statement.Account) (uid uint32, err error)
 	// Exempt returns the accounts whose sudo rules enforce keeps.
@@ -135,18 +138,14 @@ func New(ctx context.Context, c Config) (*Agent, error) {
 	a.rounds.done.L = &a.rounds.mu
 	_, err := os.Stat(filepath.Join(c.RunDir, sudoersDir))
 	isFirstSinceBoot := errors.Is(err, fs.ErrNotExist)
-	for dir, mode := range map[string]os.FileMode{sudoersDir: 0o750, openDir: 0o700} {
-		if err := os.MkdirAll(filepath.Join(c.RunDir, dir), mode); err != nil {
-			return nil, fmt.Errorf("agent: %w", err)
-		}
-	}
 	a.groups = &groups.Memberships{RunDir: c.RunDir, Names: c.Names, Log: c.Log, Lookup: c.Lookup, IsShared: a.isGrantOnly}
-	if err := a.groups.Prepare(); err != nil {
+	if err := c.RunSpace.Use(a.prepareRunDir); err != nil {
 		return nil, fmt.Errorf("agent: %w", err)
 	}
 	if a.sessions, err = loadSessions(filepath.Join(c.RunDir, sessionsDir), c.Log); err != nil {
 		return nil, err
 	}
+	a.sessions.space = c.RunSpace
 	if findings := a.loadFindings(); a.IsEnforcing() && len(findings) > 0 {
 		a.ledger.SetFindings(ledger.NewFindings(findings))
 	}
@@ -160,6 +159,16 @@ func New(ctx context.Context, c Config) (*Agent, error) {
 		a.removedRules.before = lastChange(filepath.Join(c.RunDir, sudoersDir))
 	}
 	return a, nil
+}
+
+// prepareRunDir creates the directories and scripts in RunDir.
+func (a *Agent) prepareRunDir() error {
+	for dir, mode := range map[string]os.FileMode{sudoersDir: 0o750, openDir: 0o700, sessionsDir: 0o700} {
+		if err := os.MkdirAll(filepath.Join(a.config.RunDir, dir), mode); err != nil {
+			return err
+		}
+	}
+	return a.groups.Prepare()
 }
 
 // Run serves the sockets, and opens and ends grants until ctx ends. It also runs the caller's tasks. These may take a

@@ -80,8 +80,8 @@ func (a *Agent) endOrContinue(ctx context.Context, w *window, g ledger.Grant, re
 		if continues, err := a.continueUnderExtension(ctx, w, g.Grant); continues || err != nil {
 			return a.terminateBeforeEnd(a.clock.Moment(), w), err
 		}
-	} else if wait, err := a.terminateNow(w, why); wait > 0 || err != nil {
-		return wait, err
+	} else if wait := a.terminateNow(w, why); wait > 0 {
+		return wait, nil
 	}
 	if err := a.endGrant(ctx, w); err != nil {
 		return 0, fmt.Errorf("%s, %w", why, err)
@@ -112,34 +112,64 @@ func (a *Agent) withhold(ctx context.Context, w *window, why error) error {
 func (a *Agent) endGrant(ctx context.Context, w *window) error {
 	err := a.endAllButWindowFile(ctx, w)
 	a.removeSocketDir(w.stem)
-	return errors.Join(err, atomicfile.Remove(a.windowFilePath(w.stem)))
+	if err != nil {
+		return err // the next agent needs the window file, which names the groups
+	}
+	return atomicfile.Remove(a.windowFilePath(w.stem))
 }
 
 // endAllButWindowFile removes a grant's sudo rules, so that nothing more starts; then its groups, its sessions in other
-// grants' units, its own unit with all processes in it and its timers; and then whatever still carries its groups.
+// grants' units, all processes in its own unit, and whatever still carries its groups. A step that fails does not keep
+// the next from running. The timers go last, and only if all else is done: should this agent die, they finish the end.
 func (a *Agent) endAllButWindowFile(ctx context.Context, w *window) error {
 	err := a.stopStarts(w)
 	w.termination.Count(a.sessionCgroups(w.stem))
-	return errors.Join(
+	err = errors.Join(
 		err,
 		a.leaveGroups(ctx, w),
 		a.killSessionsInOtherUnits(ctx, w.stem),
-		a.config.Units.Close(ctx, w.stem),
+		a.killUnit(ctx, w.stem),
 		groups.Run(ctx, a.groups.KillCommand(w.membership)),
 	)
+	if err != nil {
+		return err
+	}
+	return a.config.Units.Close(ctx, w.stem)
+}
+
+// killUnit kills every process in a grant's unit. It needs neither PID 1 nor a new process.
+func (a *Agent) killUnit(ctx context.Context, stem broker.Stem) error {
+	cgroup, exists := a.config.Units.Cgroup(stem)
+	if !exists {
+		return nil
+	}
+	return expiry.KillAll(ctx, map[string]system.Cgroup{stem.Unit(): cgroup})
 }
 
 // stopStarts makes sure that nothing more starts under a grant. It removes the sudo rules, and notes them as removed,
 // before the grant stops counting as open: so no run that these rules allowed is taken for another grant's.
 func (a *Agent) stopStarts(w *window) error {
 	err := atomicfile.Remove(a.sudoersPath(w.stem))
-	if w.open != nil {
-		a.removedRules.add(w.open.grant)
-	}
+	a.noteRemovedRules(w, err == nil)
 	w.setOpen(nil)
 	a.openGrants.remove(w.stem)
 	a.sessions.dropPrepared(w.stem)
 	return err
+}
+
+// noteRemovedRules notes that the sudo rules which a grant had are gone, or should be but are still there.
+func (a *Agent) noteRemovedRules(w *window, areGone bool) {
+	if w.open != nil {
+		w.rulesToRemove = &w.open.grant
+	}
+	switch {
+	case w.rulesToRemove == nil:
+	case areGone:
+		a.removedRules.add(*w.rulesToRemove)
+		w.rulesToRemove = nil
+	default:
+		a.removedRules.addAt(*w.rulesToRemove, notYetRemoved)
+	}
 }
 
 // killSessionsInOtherUnits kills the sessions that belong to a grant but live in the unit of another.

@@ -119,7 +119,10 @@ func (a *Agent) continueUnderExtension(ctx context.Context, w *window, g broker.
 	}
 	err := errors.Join(a.stopStarts(w), a.leaveGroups(ctx, w))
 	if err == nil {
-		_, err = a.startUnit(ctx, w, g, sessionsEnd, extension)
+		err = a.config.RunSpace.Use(func() error {
+			_, err := a.startUnit(ctx, w, g, sessionsEnd, extension)
+			return err
+		})
 	}
 	return true, err
 }

@@ -47,7 +47,7 @@ func (a *Agent) writeFindings(findings []finding.Finding) error {
 	if err != nil {
 		return err
 	}
-	return atomicfile.WriteNoSync(path, data)
+	return a.config.RunSpace.UseSpare(func() error { return atomicfile.WriteNoSync(path, data) })
 }
 
 // loadFindings reads the findings of the agent before this one. A damaged file is itself a finding, which withholds

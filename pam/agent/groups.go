@@ -35,7 +35,7 @@ func (a *Agent) joinGroups(ctx context.Context, s ledger.Snapshot, w *window, g 
 		return
 	}
 	w.setJoined(true)
-	if err := a.groups.Add(ctx, g.Stem, w.membership); err != nil {
+	if err := a.config.RunSpace.Use(func() error { return a.groups.Add(ctx, g.Stem, w.membership) }); err != nil {
 		w.nextJoinAt = s.Boot + longPause
 		a.reportRefusedGroups(w, g, errors.Join(err, a.leaveGroups(ctx, w)))
 		return

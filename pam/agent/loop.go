@@ -112,6 +112,7 @@ func (a *Agent) reconcile(ctx context.Context) time.Duration {
 	}
 
 	a.removeEndedSessions()
+	a.config.RunSpace.Refill()
 	a.ledger.Prune(a.windows.onMachine())
 	if isWhole {
 		a.rounds.finish()

@@ -37,6 +37,7 @@ type machine struct {
 	visudo        string // another program in its place
 	brokerAddress string // the broker; nobody when empty
 	runDir        string // in place of Dir/run
+	runSpace      *storage.Headroom
 	limits        ledger.Limits
 	records       bool  // the agent has a sealer, which does not run
 	units         Units // Machine.Units, or systemd
@@ -88,7 +89,7 @@ func (m *machine) newAgent(clocks clock.Clock, log *slog.Logger) (*testAgent, er
 		Recorder: recorder,
 		Ledger:   l, Spool: files, Observer: a.reporter, Connection: a.follower, Units: m.units, Names: m.NameService(),
 		Tools: sudoers.Tools{Visudo: cmp.Or(m.visudo, "/usr/sbin/visudo"), Cvtsudoers: "/usr/bin/cvtsudoers"},
-		Clock: clocks, Log: log, RunDir: runDir, BootID: m.BootID, OwnProcs: m.ownProcs(), Helper: hosttest.HelperUID,
+		Clock: clocks, Log: log, RunDir: runDir, RunSpace: m.runSpace, BootID: m.BootID, OwnProcs: m.ownProcs(), Helper: hosttest.HelperUID,
 		Lookup: hosttest.LookupUID, Exempt: func() []statement.Account { return []statement.Account{"backup"} },
 	})
 	if err != nil {

@@ -54,9 +54,7 @@ func (a *Agent) open(ctx context.Context, w *window, g broker.Grant) error {
 	if err := a.sessions.prepare(g.Stem, cgroup); err != nil {
 		return err
 	}
-	if w.open != nil {
-		a.removedRules.add(w.open.grant)
-	}
+	a.noteRemovedRules(w, true)
 
 	w.setOpen(&openWindow{cgroup: cgroup, end: end, sessionsEnd: sessionsEnd, grant: g, rulesHidden: rulesHidden,
 		sudo: sudo, membership: w.membership})
@@ -109,7 +107,7 @@ func (a *Agent) openIfDue(ctx context.Context, w *window) time.Duration {
 		a.joinGroups(ctx, a.Snapshot(), w, g) // the rules may have taken a while
 		return max(0, min(shortPause, a.clock.Remaining(w.open.end)))
 	}
-	err := a.open(ctx, w, g)
+	err := a.config.RunSpace.Use(func() error { return a.open(ctx, w, g) })
 	if a.progress.unopened.Store(&grantFailure{g.Stem, err}); err != nil {
 		w.failedOpens++
 		w.nextOpenAt = s.Boot + pauseAfter(w.failedOpens) // the time spent waiting for systemd is part of the pause

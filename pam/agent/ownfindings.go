@@ -25,6 +25,7 @@ func (a *Agent) OwnFindings() []finding.Finding {
 		a.ledger.Warnings(),
 		a.config.Connection.Findings(),
 		a.stuckFinding(),
+		a.cannotOpenFindings(),
 		a.unopenedFinding(),
 		a.unwrittenFinding(),
 		a.recorderFinding(),
@@ -67,7 +68,7 @@ func (a *Agent) unopenedFinding() []finding.Finding {
 		return nil
 	}
 	return []finding.Finding{{ID: finding.GrantNotOpened, Where: "agent", Kind: finding.Unfit, Fails: finding.EveryPart,
-		What: fmt.Sprintf("the agent could not activate its most recent grant (%s): %v", g.ID, failure.err), Next: "journalctl -u pim-hostd -p err"}}
+		What: fmt.Sprintf("the agent could not activate its most recent grant (%s): %v", g.ID, failure.err), Next: fixForOpening(failure.err)}}
 }
 
 // unwrittenFinding lasts while a grant is open without the sudo rules that could not be written.
@@ -81,5 +82,5 @@ func (a *Agent) unwrittenFinding() []finding.Finding {
 		return nil
 	}
 	return []finding.Finding{{ID: finding.GrantNotOpened, Where: "sudo", Kind: finding.Unfit, Fails: finding.Parts(finding.Sudo),
-		What: fmt.Sprintf("the sudo rules of grant %s are missing: %v", g.ID, failure.err), Next: "journalctl -u pim-hostd -p err"}}
+		What: fmt.Sprintf("the sudo rules of grant %s are missing: %v", g.ID, failure.err), Next: fixForOpening(failure.err)}}
 }

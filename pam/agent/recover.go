@@ -90,6 +90,13 @@ func (a *Agent) keepOrEnd(ctx context.Context, w *window) error {
 	}
 	a.log.Warn("cleaning up a grant that is no longer active", "grant", w.stem.Grant(), "why", why)
 	if err := a.endGrant(ctx, w); err != nil {
+		// A process that cannot die, as on a hung disk, must not keep the agent from serving other grants. Once its
+		// rules are gone nothing can start under this one, and the loop finishes the end.
+		if _, rules := os.Lstat(a.sudoersPath(w.stem)); known && errors.Is(rules, os.ErrNotExist) {
+			w.setJoined(len(w.membership.Groups) > 0)
+			a.log.Error("cannot end a grant; trying again", "grant", w.stem.Grant(), "error", err)
+			return nil
+		}
 		return fmt.Errorf("grant %s is no longer active, but cleaning it up failed: %w", w.stem.Grant(), err)
 	}
 	w.onMachine = false

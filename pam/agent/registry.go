@@ -18,6 +18,7 @@ import (
 	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/pam/storage"
 	"pim-ssh/pam/system"
 )
 
@@ -25,7 +26,8 @@ import (
 // grants each session belongs.
 type registry struct {
 	dir     string
-	writing sync.Mutex // guards the files in dir; locked before mu
+	space   *storage.Headroom // may be nil
+	writing sync.Mutex        // guards the files in dir; locked before mu
 
 	mu          sync.Mutex // guards the fields below, and is never held over a system call that may wait
 	all         map[uint64]system.Session
@@ -175,7 +177,7 @@ func (r *registry) save(n uint64) error {
 	if err != nil {
 		return err
 	}
-	return atomicfile.WriteNoSync(filepath.Join(r.dir, s.Name()+".json"), data)
+	return r.space.Use(func() error { return atomicfile.WriteNoSync(filepath.Join(r.dir, s.Name()+".json"), data) })
 }
 
 // setUnit notes that a session was moved to another grant's unit.

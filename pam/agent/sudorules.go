@@ -85,7 +85,7 @@ func (a *Agent) updateRules(ctx context.Context, s ledger.Snapshot, w *window, g
 		err = atomicfile.Remove(a.sudoersPath(g.Stem))
 		a.removedRules.add(g)
 	} else {
-		err = sudo.WriteRules(ctx, filepath.Join(a.config.RunDir, sudoersDir), g)
+		err = a.config.RunSpace.Use(func() error { return sudo.WriteRules(ctx, filepath.Join(a.config.RunDir, sudoersDir), g) })
 	}
 	if err != nil {
 		a.retryRules(w, g, err)
@@ -128,10 +128,14 @@ func ticksAfterBoot() uint64 {
 }
 
 // add notes that the rules of a grant have just been removed.
-func (s *removedRules) add(g broker.Grant) {
+func (s *removedRules) add(g broker.Grant) { s.addAt(g, ticksAfterBoot()) }
+
+// notYetRemoved is the tick of rules whose file could not be removed: sudo still reads them.
+const notYetRemoved = math.MaxUint64
+
+func (s *removedRules) addAt(g broker.Grant, tick uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	now := ticksAfterBoot()
 	if s.byAccount == nil {
 		s.byAccount = map[statement.Account]map[right]uint64{}
 	}
@@ -140,7 +144,7 @@ func (s *removedRules) add(g broker.Grant) {
 		s.byAccount[g.SudoCaller()] = map[right]uint64{}
 	}
 	for _, r := range commands(g.Sudo) {
-		s.byAccount[g.SudoCaller()][r] = now
+		s.byAccount[g.SudoCaller()][r] = tick
 	}
 }
 
@@ -216,6 +220,10 @@ func (a *Agent) checkRulesUsed(live []ledger.Grant, c caller, p *system.Peer) er
 	last := a.removedRules.lastRemoval(c.account, has)
 	if last == 0 {
 		return nil // none was ever taken; asking the kernel when a process began takes longer than all of the above
+	}
+	if last == notYetRemoved {
+		return errors.New("this host cannot remove the sudo rules of a grant that has ended: ask an administrator to " +
+			"check journalctl -u pim-hostd")
 	}
 	process, err := p.Process()
 	if err != nil {

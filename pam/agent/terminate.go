@@ -30,13 +30,13 @@ func (a *Agent) terminateBeforeEnd(m clock.Moment, w *window) time.Duration {
 
 // terminateNow terminates the sessions of a grant that was ended early. Nothing starts under it any more. It returns
 // how long until the next step; 0 when the kill is due.
-func (a *Agent) terminateNow(w *window, why string) (time.Duration, error) {
-	err := a.stopStarts(w)
+func (a *Agent) terminateNow(w *window, why string) time.Duration {
+	_ = a.stopStarts(w) // rules that cannot be removed must not delay the kill; endGrant tries again and reports it
 	if w.termination.KillAt == 0 {
 		w.termination = expiry.Termination{KillAt: a.clock.Boot() + min(expiry.Grace, max(0, a.clock.Remaining(w.sessionsEnd)))}
 	}
 	left := w.termination.KillAt - a.clock.Boot()
-	return a.terminate(a.sessionCgroups(w.stem), &w.termination, left, fmt.Sprintf("%s ends now: %s", w.stem.Grant(), why)), err
+	return a.terminate(a.sessionCgroups(w.stem), &w.termination, left, fmt.Sprintf("%s ends now: %s", w.stem.Grant(), why))
 }
 
 // terminate takes the next step of a termination; the first writes line on the terminals.

@@ -45,6 +45,7 @@ type window struct {
 	membership    groups.Membership // what the timers remove
 	withheld      bool              // taken off the machine because of a finding, except for its window file
 	endUnreported bool              // it ended under an earlier agent, which left something on the machine
+	rulesToRemove *broker.Grant     // whose sudoers file could not be removed yet
 	lastWarning   warning
 	termination   expiry.Termination
 

@@ -15,6 +15,8 @@ type Stat struct {
 	Parent   int
 	Session  int    // of setsid: the pid of its leader
 	Terminal uint32 // its device number; 0: it has none
+
+	IsStopped bool // by a signal
 }
 
 // Tick is the kernel's unit of start times: USER_HZ is 100 on every Linux that Go runs on.
@@ -41,7 +43,7 @@ func ParseStat(pid int, data []byte) (Stat, error) {
 	if open < 0 || end < open || len(fields) <= 22-state {
 		return Stat{}, fmt.Errorf("/proc/%d/stat is truncated", pid)
 	}
-	s := Stat{Process: Process{PID: pid}, Name: string(data[open+1 : end])}
+	s := Stat{Process: Process{PID: pid}, Name: string(data[open+1 : end]), IsStopped: fields[0] == "T"}
 	var errs [4]error
 	s.Parent, errs[0] = strconv.Atoi(fields[4-state])
 	s.Session, errs[1] = strconv.Atoi(fields[6-state])

@@ -1,0 +1,53 @@
+package agent
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/pam/hosttest"
+	"pim-ssh/pam/storage"
+)
+
+// If a step of an end fails, the grant's processes are still killed, and its timers stay, to finish the end should the
+// agent die.
+func TestTimersStayUntilTheEndIsFinished(t *testing.T) {
+	deployment := brokertest.New(t, nil)
+	m := newMachine(t, deployment)
+	d := hosttest.DBAdminDossier("alice", "db1")(deployment)
+	stem := m.StoreDossier(d)
+	a := m.startAgent()
+	a.reconcile(t.Context())
+	unit, _ := m.Units.Cgroup(stem)
+	if err := unit.Add(hosttest.NewCaller(t, hosttest.AliceUID, 0).Cmd.Process.Pid); err != nil {
+		t.Fatal(err)
+	}
+	rules := a.sudoersPath(stem)
+	if err := os.Remove(rules); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.MkdirAll(filepath.Join(rules, "cannot be removed"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if err := a.takeEnded(d.Request.Hash(), storage.Tombstone{How: "revoke", At: brokertest.Now()}); err != nil {
+		t.Fatal(err)
+	}
+	a.reconcile(t.Context())
+	if pids, _ := unit.PIDs(); len(pids) > 0 || !m.Units.Has(stem) {
+		t.Errorf("processes %v; unit and timers exist: %v", pids, m.Units.Has(stem))
+	}
+	g, _ := a.ledger.Lookup(stem)
+	if a.removedRules.lastRemoval(g.SudoCaller(), nil) != notYetRemoved {
+		t.Error("another grant of the account could use the rules that are still there")
+	}
+	if err := os.RemoveAll(rules); err != nil {
+		t.Fatal(err)
+	}
+	m.Clock.Pass(2 * shortPause)
+	a.reconcile(t.Context())
+	m.WantPresent(stem, false)
+	if a.removedRules.lastRemoval(g.SudoCaller(), nil) == notYetRemoved {
+		t.Error("the account's other grants stay refused")
+	}
+}
