@@ -30,9 +30,9 @@ func (p Plan) CustodianSettings() []Setting {
 		// one for each key that is needed; sshd never accepts a key twice
 		{"AuthenticationMethods", strings.TrimSuffix(strings.Repeat("publickey,", p.Breakglass.Needed), ",")},
 		{"AuthorizedKeysFile", CustodianKeysFile},
-		{"AuthorizedKeysCommand", "none"},
 		{"AuthorizedPrincipalsFile", "none"},
-		{"AuthorizedPrincipalsCommand", "none"},
+		{"AuthorizedPrincipalsCommand", "none"}, // OpenSSH 8.7 to 9.3 ignore it after AuthorizedKeysCommand
+		{"AuthorizedKeysCommand", "none"},
 		{"TrustedUserCAKeys", "none"},
 		// an unreadable list refuses every key, and inside a Match "none" is the name of a file
 		{"RevokedKeys", "/dev/null"},
