@@ -7,7 +7,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strings"
 
 	"pim-ssh/broker/statement"
@@ -48,21 +47,18 @@ func (NameService) entry(ctx context.Context, database, key string) (string, err
 	return strings.TrimSpace(string(out)), err
 }
 
-var switchActions = regexp.MustCompile(`\[[^]]*\]|#.*`)
-
 // checkSources returns an error unless every source of accounts would answer now.
 func (n NameService) checkSources(ctx context.Context) error {
 	text, err := os.ReadFile(n.Switch)
 	if err != nil {
 		return err
 	}
-	for line := range strings.Lines(string(text)) {
-		database, sources, _ := strings.Cut(switchActions.ReplaceAllString(line, " "), ":")
-		if strings.TrimSpace(database) != "passwd" {
+	for _, line := range system.ParseSwitch(string(text)) {
+		if line.Database != "passwd" {
 			continue
 		}
-		for _, source := range strings.Fields(sources) {
-			switch source {
+		for _, source := range line.Sources {
+			switch source.Name {
 			case "files", "systemd", "altfiles", "extrausers", "db", "mymachines":
 			case "sss":
 				if err := n.checkSSSD(ctx); err != nil {
@@ -71,7 +67,7 @@ func (n NameService) checkSources(ctx context.Context) error {
 			default:
 				return fmt.Errorf("%s lists the source %.40q, and pim-hostd cannot tell whether that source is "+
 					"online: create the account there instead",
-					n.Switch, source)
+					n.Switch, source.Name)
 			}
 		}
 	}

@@ -37,22 +37,31 @@ func checkGroupLookup(_ context.Context, p HostState) []Finding {
 	if err != nil {
 		return append(found, finding.New(finding.UserDBGroup, conf, err.Error(), packages.Reinstall(packages.Libc)))
 	}
-	for line := range strings.Lines(string(text)) {
-		line, _, _ = strings.Cut(line, "#")
-		words := strings.Fields(line)
-		if len(words) == 0 || words[0] != "group:" {
-			continue
+	return append(found, verifyGroupSources(conf, string(text))...)
+}
+
+// verifyGroupSources checks the lines of nsswitch.conf that decide an account's groups.
+func verifyGroupSources(conf, text string) []Finding {
+	hasGroup := false
+	for _, line := range system.ParseSwitch(text) {
+		want := line
+		switch {
+		case line.Database == "group":
+			hasGroup, want = true, line.WithSystemd()
+		case line.Database == "initgroups" && line.Index("systemd") < 0: // at login it replaces the line for group
+			want = line.WithSystemd()
 		}
-		if files, systemd := slices.Index(words, "files"), slices.Index(words, "systemd"); files < 0 ||
-			systemd < files {
-			found = append(found, finding.New(finding.UserDBGroup, conf,
-				fmt.Sprintf("%s: %q does not list systemd after files, so grants cannot add users to Unix groups", conf, strings.Join(words, " ")),
-				"set this line in "+conf+": group: files systemd"))
+		if want.String() != line.String() {
+			return []Finding{finding.New(finding.UserDBGroup, conf,
+				fmt.Sprintf("%s: %q does not list systemd after files, so grants cannot add users to Unix groups", conf, line),
+				"set this line in "+conf+": "+want.String())}
 		}
-		return found
 	}
-	return append(found, finding.New(finding.UserDBGroup, conf, conf+" has no line for group",
-		"add this line to "+conf+": group: files systemd"))
+	if hasGroup {
+		return nil
+	}
+	return []Finding{finding.New(finding.UserDBGroup, conf, conf+" has no line for group",
+		"add this line to "+conf+": group: files systemd")}
 }
 
 // roleWithGroups returns the first role that gives Unix groups on this host; "" if none does.

@@ -11,6 +11,7 @@ import (
 	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/enforce"
 	"pim-ssh/pam/enforce/configfiles"
+	"pim-ssh/pam/system"
 )
 
 // verifySudoers checks that our rule that denies everything comes last, because the last matching rule wins.
@@ -89,10 +90,19 @@ func verifySudoSource(nsswitch string, sources [][]string) []Finding {
 			(len(last) == 0 || last[len(last)-1] != "files" || strings.Contains(list, "[")) {
 			found = append(found, finding.New(finding.SudoersSources, nsswitch,
 				nsswitch+": \""+line+"\" lets sudo rules from another source override pim-ssh's default deny rule",
-				"set this line in /etc/nsswitch.conf: sudoers: files"))
+				"set this line in /etc/nsswitch.conf: "+withFilesLast(strings.ToLower(line))))
 		}
 	}
 	return found
+}
+
+// withFilesLast returns a line for sudoers under which sudo asks every source, and the files decide.
+func withFilesLast(sudoers string) string {
+	line := system.ParseSwitch(sudoers)[0].WithLast("files")
+	for i := range line.Sources {
+		line.Sources[i].Actions = ""
+	}
+	return line.String()
 }
 
 func verifySudoPlugins(conf string, plugins [][]string) []Finding {

@@ -1,5 +1,5 @@
 # finds: sudoers_sources
 # says: /etc/nsswitch.conf: "sudoers: files sss"
-# says: sudoers: files
+# says: sudoers: sss files
 keep /etc/nsswitch.conf
 echo sudoers: files sss >>/etc/nsswitch.conf

@@ -1,0 +1,74 @@
+package system
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// SwitchLine is a line of nsswitch.conf.
+type SwitchLine struct {
+	Database string
+	Sources  []Source
+}
+
+// Source is a source of names, such as files or sss.
+type Source struct {
+	Name    string
+	Actions string // what follows it in brackets, with a space in front; may be empty
+}
+
+var switchWord = regexp.MustCompile(`\[[^]]*\]?|[^\s[]+`)
+
+// ParseSwitch returns the lines of an nsswitch.conf that name a database, without their comments.
+func ParseSwitch(text string) (lines []SwitchLine) {
+	for line := range strings.Lines(text) {
+		line, _, _ = strings.Cut(line, "#")
+		database, sources, found := strings.Cut(line, ":")
+		if !found {
+			continue
+		}
+		l := SwitchLine{Database: strings.TrimSpace(database)}
+		for _, word := range switchWord.FindAllString(strings.TrimSpace(sources), -1) {
+			if word[0] != '[' {
+				l.Sources = append(l.Sources, Source{Name: word})
+			} else if len(l.Sources) > 0 {
+				l.Sources[len(l.Sources)-1].Actions += " " + word
+			}
+		}
+		lines = append(lines, l)
+	}
+	return lines
+}
+
+// Index returns the position of a source, or -1.
+func (l SwitchLine) Index(name string) int {
+	return slices.IndexFunc(l.Sources, func(s Source) bool { return s.Name == name })
+}
+
+// WithLast returns the line with a source moved or added to its end. Hints are built with it, so that following one
+// never drops a directory service.
+func (l SwitchLine) WithLast(name string) SwitchLine {
+	others := slices.DeleteFunc(slices.Clone(l.Sources), func(s Source) bool { return s.Name == name })
+	return SwitchLine{l.Database, append(others, Source{Name: name})}
+}
+
+// WithSystemd returns the line as grants of Unix groups need it: with systemd after files.
+func (l SwitchLine) WithSystemd() SwitchLine {
+	if l.Index("files") < 0 {
+		l = l.WithLast("files")
+	}
+	if l.Index("systemd") < l.Index("files") {
+		l = l.WithLast("systemd")
+	}
+	return l
+}
+
+// String returns the line as nsswitch.conf has it.
+func (l SwitchLine) String() string {
+	text := l.Database + ":"
+	for _, s := range l.Sources {
+		text += " " + s.Name + s.Actions
+	}
+	return text
+}

@@ -1,0 +1,21 @@
+package system
+
+import "testing"
+
+// A hint made from any line keeps each of its sources, and needs no second hint.
+func FuzzParseSwitch(f *testing.F) {
+	f.Add("group:sss [NOTFOUND = return] files # systemd\n\npasswd: systemd[x]compat [\n: [a] b\nhosts:\n")
+	f.Fuzz(func(t *testing.T, text string) {
+		for _, line := range ParseSwitch(text) {
+			fixed := line.WithSystemd()
+			for _, source := range line.Sources {
+				if fixed.Index(source.Name) < 0 {
+					t.Errorf("%q lacks %s", fixed, source.Name)
+				}
+			}
+			if fixed.Index("files") < 0 || fixed.Index("systemd") < fixed.Index("files") {
+				t.Errorf("%q becomes %q", line, fixed)
+			}
+		}
+	})
+}
