@@ -77,7 +77,8 @@ func CheckHealth(ctx context.Context, p HostState) Report {
 	r := p.report()
 	for _, check := range []func(context.Context, HostState) []Finding{checkAdvice, checkVersions, checkClock,
 		checkConnections, checkLoginsUnlessSkipped,
-		checkPolicyExpiry, checkGroupLookup, checkPackageFiles, checkDiskSpace, checkDrills, checkConsole, checkPool} {
+		checkPolicyExpiry, checkGroupLookup, checkPackageFiles, checkDiskSpace, checkDrills, checkConsole, checkPool,
+		checkSpecialFiles} {
 		r.Findings = append(r.Findings, finished(check(ctx, p))...)
 	}
 	if !enforce.Enforcing() { // else CheckEnforcement has them, because the agent refuses by them

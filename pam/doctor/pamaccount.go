@@ -4,13 +4,13 @@ import (
 	"cmp"
 	"errors"
 	"net/netip"
-	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 
 	"pim-ssh/pam/enforce/configfiles"
+	"pim-ssh/pam/system"
 )
 
 // sshd's own PAM stack cannot tell whether a login with a grant would pass, because our module refuses doctor, who has
@@ -118,7 +118,7 @@ func pamOrigins(stack []pamRule) (origins []string, known bool) {
 			continue
 		}
 		for _, file := range rule.accessFiles() {
-			text, _ := os.ReadFile(file) // pam_access itself decides what a missing file means
+			text, _ := system.ReadRegular(file) // pam_access itself decides what a missing file means
 			named, netgroup := accessOrigins(string(text))
 			if netgroup {
 				return nil, false

@@ -3,7 +3,6 @@ package doctor
 import (
 	"cmp"
 	"context"
-	"os"
 	"path"
 	"regexp"
 	"slices"
@@ -269,7 +268,7 @@ func checkPAMEnv(stack []pamLine) (found []Finding) {
 			add(line.file, "reads ~/.pam_environment", "remove user_readenv from "+line.file)
 		}
 		for _, file := range []string{options["conffile"], options["envfile"]} {
-			text, _ := os.ReadFile(file) // pam_env goes on without it too
+			text, _ := system.ReadRegular(file) // pam_env goes on without it too
 			for line := range strings.Lines(string(text)) {
 				if leadsHome(line) {
 					add(file, "has "+strings.TrimSpace(line), "set that variable in /etc/profile.d instead")

@@ -11,6 +11,7 @@ import (
 	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/enforce"
 	"pim-ssh/pam/enforce/configfiles"
+	"pim-ssh/pam/system"
 	"pim-ssh/pam/system/sshd"
 )
 
@@ -226,8 +227,9 @@ func (p checker) verifyCA(all sshd.Config) []Finding {
 	return found
 }
 
+// hasOurCA is false for a special file, which checkSpecialFiles reports.
 func (p checker) hasOurCA(file string) bool {
-	text, err := os.ReadFile(file)
+	text, err := system.ReadRegular(file)
 	if err != nil {
 		return file == configfiles.CAFile // sshd accepts no key from a file that it cannot read
 	}

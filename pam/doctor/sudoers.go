@@ -132,7 +132,7 @@ func isSudoPlugin(plugin []string) bool {
 
 // linesOf returns the lines of a file as words, without comments and empty lines. A missing file has none.
 func linesOf(file string) ([][]string, error) {
-	text, err := os.ReadFile(file)
+	text, err := system.ReadRegular(file)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}

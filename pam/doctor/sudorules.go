@@ -92,6 +92,9 @@ func allSudoers(ctx context.Context, sudo sudoers.Tools) (sudoers.File, error) {
 	if sudo.Basic {
 		return readBasicSudoers("/")
 	}
+	if err := enforce.CheckSudoersIncludes(configfiles.SudoersFile); err != nil {
+		return sudoers.File{}, err
+	}
 	out, err := system.Run(ctx, nil, sudo.Cvtsudoers, "-f", "json", configfiles.SudoersFile)
 	if err != nil {
 		return sudoers.File{}, err

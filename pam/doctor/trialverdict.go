@@ -38,6 +38,7 @@ func Judge(ctx context.Context, p HostState, trial Outcome) Verdict {
 	}
 	v.CanEnforce = len(v.Findings) == 0
 	v.Warnings = append(v.Warnings, finished(checkGroupLookup(ctx, p))...)
+	v.Warnings = append(v.Warnings, finished(checkSpecialFiles(ctx, p))...)
 	v.Warnings = append(v.Warnings, CheckConsole(ctx, p.trialHost().Plan, p.Now())...)
 	v.Warnings = append(v.Warnings, trial.Logins...)
 	v.Warnings = append(v.Warnings, finished(checkRecording(ctx, p))...)

@@ -13,6 +13,7 @@ import (
 	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/enforce/configfiles"
 	"pim-ssh/pam/sudoers"
+	"pim-ssh/pam/sudoers/sudoersfile"
 	"pim-ssh/pam/system"
 )
 
@@ -97,6 +98,9 @@ func checkOthersSudoers(ctx context.Context, sudo sudoers.Tools, first bool) err
 // CheckSudoers lets visudo read a file and its includes. The error has the file, the line and the reason. With -f
 // visudo does not check modes: sudo reads every file that only root can write.
 func CheckSudoers(ctx context.Context, sudo sudoers.Tools, file string) error {
+	if err := CheckSudoersIncludes(file); err != nil {
+		return err
+	}
 	_, err := system.Run(ctx, nil, sudo.Visudo, "-c", "-f", file)
 	if err == nil {
 		return nil
@@ -105,4 +109,15 @@ func CheckSudoers(ctx context.Context, sudo sudoers.Tools, file string) error {
 	lines = slices.DeleteFunc(lines,
 		func(line string) bool { return strings.HasSuffix(strings.TrimSpace(line), ": parsed OK") })
 	return errors.New(strings.TrimSpace(strings.Join(lines, "")))
+}
+
+// CheckSudoersIncludes fails if sudoers includes a named pipe, a socket or a device. visudo and cvtsudoers would open it,
+// and could wait for ever.
+func CheckSudoersIncludes(file string) error {
+	hostname, _ := os.Hostname()                     // only for %h
+	read, _ := sudoersfile.Read("/", hostname, file) // visudo reports the other errors
+	if len(read.Special) > 0 {
+		return fmt.Errorf("sudoers includes %s: %w", read.Special[0], system.ErrNotRegular)
+	}
+	return nil
 }

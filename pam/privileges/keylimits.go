@@ -120,7 +120,7 @@ func (c *collector) isWritable(file string, a system.Account, bit os.FileMode) b
 
 // revokes reports whether sshd refuses a key by a file of RevokedKeys: a list of keys, or a KRL.
 func (c *collector) revokes(ctx context.Context, file string, k keyLine) bool {
-	list, err := os.ReadFile(c.path(file))
+	list, err := system.ReadRegular(c.path(file))
 	if bytes.HasPrefix(list, []byte("SSHKRL")) {
 		_, err = system.Run(ctx, []byte(k.Key.Key+"\n"), "ssh-keygen", "-Q", "-f", c.path(file), "/dev/stdin")
 	}

@@ -3,6 +3,7 @@ package privileges
 import (
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -86,5 +87,17 @@ func TestStandingListsTheRestBesideALineThatSudoSkips(t *testing.T) {
 	if len(items) != 1 || items[0].String() != "sudo rule: bob: (root) /bin/a, in /etc/sudoers" ||
 		err == nil || !strings.Contains(err.Error(), "/etc/sudoers line 2: the alias A is already defined") {
 		t.Errorf("%v, %v", items, err)
+	}
+}
+
+func TestInventoryReadsNoPipeThatSSHDNames(t *testing.T) {
+	m := testMachine(t)
+	writeFile(t, m, "/etc/ssh/sshd_config", "AuthorizedKeysFile /etc/keys /etc/pipe\nRevokedKeys /etc/pipe\nStrictModes no\n", 0o644)
+	writeFile(t, m, "/etc/keys", newKey(t)+"\n", 0o644)
+	if err := syscall.Mkfifo(m.path("/etc/pipe"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := m.Inventory(t.Context()); err == nil || !strings.Contains(err.Error(), "/etc/pipe: not a regular file") {
+		t.Error(err)
 	}
 }

@@ -14,8 +14,6 @@ import (
 	"strings"
 	"syscall"
 
-	"golang.org/x/sys/unix"
-
 	"pim-ssh/broker/hostprivileges"
 	"pim-ssh/pam/system"
 )
@@ -164,23 +162,12 @@ func (m Machine) content(mark io.Writer, path string, info fs.FileInfo) error {
 	return nil
 }
 
-// openFile opens regular files only, and checks that before it opens them. The owner of the directory could put a pipe
-// there, an endless device, or a device such as a watchdog that acts when it is opened.
+// openFile is system.OpenRegular with errors that leave out the path, because callers name the file as the machine does.
 func openFile(path string) (*os.File, fs.FileInfo, error) {
-	fd, err := unix.Open(path, unix.O_PATH|unix.O_CLOEXEC, 0)
-	if err != nil {
-		return nil, nil, err
+	f, info, err := system.OpenRegular(path)
+	if inner, is := errors.AsType[*fs.PathError](err); is {
+		err = inner.Err
 	}
-	held := os.NewFile(uintptr(fd), path)
-	defer held.Close()
-	info, err := held.Stat()
-	if err != nil {
-		return nil, nil, err
-	}
-	if !info.Mode().IsRegular() {
-		return nil, nil, errors.New("not a regular file")
-	}
-	f, err := os.Open(fmt.Sprintf("/proc/self/fd/%d", fd))
 	return f, info, err
 }
 

@@ -96,6 +96,7 @@ const (
 	SSHDOverruled         ID = "sshd_overruled"
 	SSHDPort              ID = "sshd_port"
 	SSHDRefuses           ID = "sshd_refuses"
+	SSHDSpecialFile       ID = "sshd_special_file"
 	SSHDUnread            ID = "sshd_unread"
 	SSHDWithoutPAM        ID = "sshd_without_pam"
 	SudoConfPlugin        ID = "sudo_conf_plugin"

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"pim-ssh/pam/sudoers"
+	"pim-ssh/pam/system"
 )
 
 const (
@@ -31,6 +32,7 @@ type Sudoers struct {
 	DefaultsFrom []Source // one for each of Defaults
 	Scopes       []string // one for each of Defaults: "", or the sign behind the word: @ : > !
 	Skipped      []error  // the lines that sudo warns of, and goes on without
+	Special      []string // the pipes, sockets and devices that @include names; sudo ignores them
 }
 
 // Source is the file that has a line.
@@ -102,6 +104,8 @@ func (r *reader) include(from, path string, isDir bool, depth int) {
 	files := []string{path}
 	if isDir {
 		files = r.filesIn(path)
+	} else if system.IsSpecial(filepath.Join(r.root, path)) {
+		r.Special = append(r.Special, path)
 	}
 	for _, file := range files {
 		switch err := r.readFile(file, depth); {

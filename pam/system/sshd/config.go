@@ -3,13 +3,13 @@ package sshd
 import (
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 
 	"pim-ssh/pam/enforce/configfiles"
+	"pim-ssh/pam/system"
 )
 
 // Directive is one line of an sshd configuration.
@@ -45,7 +45,7 @@ func include(file, match string, depth int) ([]Directive, error) {
 	if depth > maxIncludes {
 		return nil, errors.New(file + ": Include is nested too deeply")
 	}
-	text, err := os.ReadFile(file)
+	text, err := system.ReadRegular(file)
 	if err != nil {
 		return nil, err
 	}

@@ -107,9 +107,13 @@ func (h *HostKeys) keyFiles(ctx context.Context) ([]string, error) {
 // publicHalf derives the public key with ssh-keygen, because the .pub file beside a private key may belong to another
 // key. With a HostKeyAgent there is only that file.
 func publicHalf(ctx context.Context, file string) (ssh.PublicKey, error) {
-	out, err := system.Run(ctx, nil, "ssh-keygen", "-y", "-P", "", "-f", file)
+	var out []byte
+	err := fmt.Errorf("%s: %w", file, system.ErrNotRegular)
+	if !system.IsSpecial(file) {
+		out, err = system.Run(ctx, nil, "ssh-keygen", "-y", "-P", "", "-f", file)
+	}
 	if err != nil {
-		data, missing := os.ReadFile(strings.TrimSuffix(file, ".pub") + ".pub")
+		data, missing := system.ReadRegular(strings.TrimSuffix(file, ".pub") + ".pub")
 		if missing != nil {
 			return nil, errors.Join(err, missing)
 		}

@@ -1,15 +1,18 @@
 package sshd
 
 import (
+	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/enforce/configfiles"
+	"pim-ssh/pam/system"
 	"pim-ssh/pam/system/filewatch"
 )
 
@@ -75,5 +78,15 @@ func TestHostKeysFollowsSSHD(t *testing.T) {
 		if got, err := keys.Read(t.Context()); err == nil {
 			t.Errorf("sshd does not start with this: %v", got)
 		}
+	}
+}
+
+func TestHostKeyThatIsAPipeIsNotRead(t *testing.T) {
+	pipe := filepath.Join(t.TempDir(), "key")
+	if err := errors.Join(syscall.Mkfifo(pipe, 0o600), syscall.Mkfifo(pipe+".pub", 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := publicHalf(t.Context(), pipe); !errors.Is(err, system.ErrNotRegular) {
+		t.Error(err)
 	}
 }

@@ -2,6 +2,7 @@ package sshd
 
 import (
 	"context"
+	"errors"
 	"os"
 	"slices"
 	"strings"
@@ -57,6 +58,9 @@ func (s Server) SettingsCommand(account string, c Connection) string {
 }
 
 func (s Server) run(ctx context.Context, args ...string) ([]byte, error) {
+	if _, err := ReadConfig(s.ConfigFile()); errors.Is(err, system.ErrNotRegular) {
+		return nil, err // sshd would wait for it
+	}
 	if err := os.MkdirAll(s.SSH.PrivsepDir, 0o755); err != nil {
 		return nil, err
 	}

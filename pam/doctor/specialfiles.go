@@ -1,0 +1,37 @@
+package doctor
+
+import (
+	"context"
+	"slices"
+
+	"pim-ssh/pam/doctor/finding"
+	"pim-ssh/pam/system"
+	"pim-ssh/pam/system/sshd"
+)
+
+// fileKeywords are sshd's settings whose file the checks would read, with what stays unknown if they cannot.
+var fileKeywords = map[string]struct{ name, unknown string }{
+	"trustedusercakeys": {"TrustedUserCAKeys", "which certificate authorities sshd trusts; the pim-ssh CA must not be among them"},
+	"revokedkeys":       {"RevokedKeys", "which keys sshd refuses"},
+}
+
+// checkSpecialFiles warns of named pipes, sockets and devices in sshd's settings, because no check reads them. They do
+// not stop enforce: Google's OS Login, for example, supplies its CA keys through a pipe.
+func checkSpecialFiles(ctx context.Context, p HostState) (found []Finding) {
+	for _, s := range p.servers(ctx).Servers {
+		config, _ := sshd.ReadConfig(s.ConfigFile()) // readSSHDConfigs reports the error
+		for _, d := range append(s.Options(), config...) {
+			setting, namesFile := fileKeywords[d.Keyword]
+			if !namesFile || !system.IsSpecial(d.Value) {
+				continue
+			}
+			f := finding.New(finding.SSHDSpecialFile, d.Value,
+				"sshd's "+setting.name+" "+d.Value+" is not a regular file, so pim-hostd cannot check "+setting.unknown,
+				"use a regular file; or, if this is intended, add to accept in host.yaml: "+string(finding.SSHDSpecialFile)+" "+d.Value)
+			if !slices.Contains(p.Accept, f.Name()) && !slices.Contains(found, f) {
+				found = append(found, f)
+			}
+		}
+	}
+	return found
+}
