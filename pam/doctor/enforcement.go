@@ -35,7 +35,8 @@ func findingsOf(ctx context.Context, host enforce.Host, all sshd.Found) []Findin
 		return unasked != nil && f.ID == finding.FileChanged && f.Where == configfiles.SudoersDropIn
 	})
 	servers, found := p.readSSHDConfigs(all)
-	found = slices.Concat(refused, sudo.Refused, found, verifySudoers(), verifySudoSources(), p.verifyPAM(), written,
+	found = slices.Concat(refused, sudo.Refused, found, verifySudoers(configfiles.SudoersFile, configfiles.SudoersDropIn),
+		verifySudoSources(), p.verifyPAM(), written,
 		verifyRuleFiles(configfiles.GrantRulesDir, openWindows), verifyOwners(p.Platform), p.verifySSHDAnswers(ctx, servers),
 		p.verifySudoRules(ctx, sudo.Tools), p.VerifyBreakglass(ctx), p.verifyCustodianLogin(ctx, servers), p.VerifySELinux())
 	for i, f := range found {

@@ -14,34 +14,38 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// verifySudoers checks that our rule that denies everything comes last, because the last matching rule wins.
-func verifySudoers() []Finding {
-	text, err := os.ReadFile(configfiles.SudoersFile)
+// verifySudoers checks that only harmless settings follow our rule that denies everything, because the last matching
+// rule wins.
+func verifySudoers(file, dropIn string) []Finding {
+	text, err := system.ReadRegular(file)
 	if err != nil {
-		return enforce.Unreadable(configfiles.SudoersFile, err)
+		return enforce.Unreadable(file, err)
 	}
 	var found []Finding
-	last := ""
-	for line := range strings.Lines(string(text)) {
-		line = strings.TrimSpace(line)
-		if line != "" && (!strings.HasPrefix(line, "#") || strings.HasPrefix(line, "#include")) {
-			last = line
+	dir, lines := filepath.Dir(dropIn), sudoersLines(text)
+	last, deciding := "", lastDecidingLine(lines)
+	if len(lines) > 0 {
+		last = lines[len(lines)-1]
+	}
+	if deciding != "@includedir "+dir && deciding != "#includedir "+dir {
+		next := "make @includedir " + dir + " its last line"
+		if deciding != last {
+			next += ", because of this line: " + deciding
 		}
+		found = append(found, finding.New(finding.SudoersLastLine, file,
+			file+": its last line is "+last+", which could override the rule that denies everything", next))
 	}
-	if !slices.Contains([]string{"@includedir /etc/sudoers.d", "#includedir /etc/sudoers.d"}, last) {
-		found = append(found, finding.New(finding.SudoersLastLine, configfiles.SudoersFile,
-			configfiles.SudoersFile+": its last line is "+last+", which could override the rule that denies everything",
-			"make @includedir /etc/sudoers.d its last line"))
-	}
-	entries, err := os.ReadDir(filepath.Dir(configfiles.SudoersDropIn))
+	entries, err := os.ReadDir(dir)
 	if err != nil {
-		return append(found, enforce.Unreadable(filepath.Dir(configfiles.SudoersDropIn), err)...)
+		return append(found, enforce.Unreadable(dir, err)...)
 	}
 	for _, e := range entries {
 		name := e.Name()
-		read := !strings.Contains(name, ".") && !strings.HasSuffix(name, "~")
-		if read && name > filepath.Base(configfiles.SudoersDropIn) {
-			path := filepath.Join(filepath.Dir(configfiles.SudoersDropIn), name)
+		if strings.Contains(name, ".") || strings.HasSuffix(name, "~") || name <= filepath.Base(dropIn) {
+			continue
+		}
+		path := filepath.Join(dir, name)
+		if text, err := system.ReadRegular(path); err != nil || lastDecidingLine(sudoersLines(text)) != "" {
 			found = append(found, finding.New(finding.SudoersAfterOurs, path,
 				path+" is read after zz-pim-ssh and could override it",
 				"rename it so that it sorts before zz-pim-ssh"))
