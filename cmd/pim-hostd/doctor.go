@@ -124,9 +124,8 @@ func hostState() doctor.HostState {
 		Tools:   tools,
 		Version: version, Now: time.Now, Account: accountPhase, TryStack: tryStack,
 		Addresses: storage.ReadAddresses(spoolDir, program.NewLog())}
-	if pool := config.Pool; pool != nil {
-		p.Pool = doctor.Pool{Key: pool.Key, TokenCommand: pool.TokenCommand,
-			TokenCreated: storage.ReadPoolTokenTime(spoolDir, program.NewLog())}
+	if config.Pool != nil {
+		p.Pool = poolState(*config.Pool)
 	}
 	p.Chain, p.Host, p.Unread = storage.ReadPolicy(spoolDir, program.NewLog())
 	return p

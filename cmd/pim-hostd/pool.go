@@ -19,6 +19,7 @@ import (
 	"pim-ssh/pam/doctor"
 	"pim-ssh/pam/enforce"
 	"pim-ssh/pam/pool"
+	"pim-ssh/pam/storage"
 	"pim-ssh/pam/system"
 	"pim-ssh/pam/system/sshd"
 )
@@ -115,7 +116,7 @@ func poolMachine() (*pool.Machine, error) {
 	if err != nil {
 		return nil, err
 	}
-	m := &pool.Machine{Settings: *config.Pool, Uplink: uplink, Broker: config.Broker, Addresses: doctor.OwnAddresses,
+	m := &pool.Machine{Settings: *config.Pool, RunDir: runDir, Uplink: uplink, Broker: config.Broker, Addresses: doctor.OwnAddresses,
 		HostKeys: (&sshd.HostKeys{Server: sshd.Server{SSH: platform.SSH}}).Read, Random: random, Log: program.NewLog(),
 		Clock: clock.Clock{Wall: time.Now, Boot: clockOf(unix.CLOCK_BOOTTIME), After: time.After}}
 	if m.Spool, err = openSpool(m.Log); err != nil {
@@ -126,6 +127,13 @@ func poolMachine() (*pool.Machine, error) {
 	}
 	m.ID, err = machineID()
 	return m, err
+}
+
+// poolState returns what doctor checks of a pool's host.
+func poolState(s pool.Settings) doctor.Pool {
+	failure := pool.LastFailure(runDir)
+	return doctor.Pool{Key: s.Key, TokenCommand: s.TokenCommand, RenewalError: failure.Why, OldAddress: failure.OldAddress,
+		TokenCreated: storage.ReadPoolTokenTime(spoolDir, program.NewLog())}
 }
 
 func enforceOnce(ctx context.Context) error {

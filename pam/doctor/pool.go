@@ -18,6 +18,8 @@ type Pool struct {
 	Key          string // a file
 	TokenCommand string
 	TokenCreated statement.Time // zero: it has no token of a pool
+	RenewalError string         // why the last renewal failed; "" if it did not
+	OldAddress   string         // with RenewalError: the enrolled address, if this machine no longer has it
 }
 
 // checkPool finds a renewal that keeps failing, and that others than root can choose or read what enrols this machine.
@@ -28,6 +30,9 @@ func checkPool(_ context.Context, p HostState) (found []Finding) {
 			fmt.Sprintf("this host's pool token dates from %s, so renewal is failing; users cannot verify this host "+
 				"once the identity provider retires the key that signed the token",
 				pool.TokenCreated), "pim-hostd enrol --pool --renew; journalctl -u pim-hostd-pool"))
+	}
+	if pool.RenewalError != "" {
+		found = append(found, pool.renewalFailed())
 	}
 	seen := map[string]bool{}
 	for _, file := range append(filesOfCommand(pool.TokenCommand), pool.Key) {
@@ -44,6 +49,16 @@ func checkPool(_ context.Context, p HostState) (found []Finding) {
 		found[i].Accepted = f.IsAcceptable() && slices.Contains(p.Accept, f.Name())
 	}
 	return found
+}
+
+func (pool Pool) renewalFailed() Finding {
+	f := finding.New(finding.PoolRenewalFailed, "pool", "this host cannot renew its pool token: "+pool.RenewalError,
+		"journalctl -u pim-hostd-pool; after fixing the cause: pim-hostd enrol --pool")
+	if pool.OldAddress != "" {
+		f.What = "users' ssh still connects to this host's old address " + pool.OldAddress + ", because " + f.What
+		f.Fails = finding.Parts(finding.Logins)
+	}
+	return f
 }
 
 // filesOfCommand returns the program of a shell command, and the absolute paths that it names.

@@ -40,3 +40,13 @@ func TestFindingsOfPools(t *testing.T) {
 		}
 	}
 }
+
+func TestAFailedRenewalIsAFindingAndFailsLoginsToAnOldAddress(t *testing.T) {
+	for oldAddress, fails := range map[string]finding.Parts{"": "", "10.1.0.7": "logins"} {
+		pool := Pool{RenewalError: "no broker answers", OldAddress: oldAddress}
+		found := finished(checkPool(t.Context(), HostState{Pool: pool, Now: time.Now}))
+		if len(found) != 1 || found[0].ID != finding.PoolRenewalFailed || found[0].Fails != fails {
+			t.Errorf("%+v: %+v", pool, found)
+		}
+	}
+}

@@ -34,6 +34,7 @@ type Settings struct {
 type Machine struct {
 	Settings
 	Spool     *storage.Spool
+	RunDir    string // where a failed renewal is noted
 	Uplink    link.Uplink
 	Broker    string // host:port to dial in place of the policy's addresses; may be empty
 	ID        statement.Hash
@@ -85,23 +86,24 @@ func (m *Machine) attempt(ctx context.Context, first, renew bool) error {
 	if err != nil {
 		return err
 	}
-	if !first && !renew && !m.isDue(held, chain) {
-		return nil
+	if first {
+		return m.enrolFirst(ctx, held, chain)
 	}
+	if renew || m.isDue(held, chain) {
+		err = m.renew(ctx, held, chain)
+	}
+	m.noteRenewal(held, chain, err)
+	return err
+}
+
+func (m *Machine) enrolFirst(ctx context.Context, held storage.Enrolment, chain policy.Chain) error {
 	chain, unreached := m.catchUp(ctx, chain)
 	if unreached != nil && held.Identity != nil {
 		return unreached
 	}
-	var admitted statement.Time // until brokers have compared this clock with theirs, each token is the first
-	if !first {
-		admitted = held.Host.Admitted
-	}
-	file, err := m.newToken(ctx, chain, admitted)
+	file, err := m.newToken(ctx, chain, broker.Host{}) // until brokers have compared this clock with theirs, each token is the first
 	if err != nil {
 		return cmp.Or(unreached, err) // a revision that this machine lacks may admit it
-	}
-	if !first {
-		return m.renew(ctx, held, chain, file)
 	}
 	if held, err = m.saveFirst(held, file); err != nil {
 		return err
@@ -141,15 +143,14 @@ func (m *Machine) load() (storage.Enrolment, policy.Chain, error) {
 func (m *Machine) isDue(held storage.Enrolment, chain policy.Chain) bool {
 	token, doc := held.TokenBody, chain.Current()
 	pool := doc.Pools[m.Name]
-	if address, err := m.addressIn(pool); err == nil && address != token.Addresses[0] {
+	if address, err := m.addressIn(pool); err != nil || address != token.Addresses[0] {
 		return true
 	}
 	if m.Spool.Has(storage.UnknownHostFile) || poolenrol.CheckMember(doc, token, held.TokenSigner) != nil {
 		return true
 	}
 	if pool.By == "" {
-		name, _ := m.nameIn(pool)
-		return name != token.Name // renew says what is wrong
+		return false
 	}
 	age := m.Clock.Now().Sub(token.Created)
 	return age >= renewAfter || age < 0
@@ -170,10 +171,18 @@ func (m *Machine) saveFirst(held storage.Enrolment, file tokenFile) (storage.Enr
 }
 
 // renew saves a token after brokers have it: until then a host that they drop comes back with the one before.
-func (m *Machine) renew(ctx context.Context, held storage.Enrolment, chain policy.Chain, file tokenFile) error {
+func (m *Machine) renew(ctx context.Context, held storage.Enrolment, chain policy.Chain) error {
+	chain, err := m.catchUp(ctx, chain)
+	if err != nil {
+		return err
+	}
+	file, err := m.newToken(ctx, chain, held.Host)
+	if err != nil {
+		return err
+	}
 	if file.name != held.Host.Name {
-		return fmt.Errorf("this machine is enrolled as %s, but its name would now be %s; either it was renamed, or %s", held.Host.Name,
-			file.name, imageHint)
+		return fmt.Errorf("this machine is enrolled as %s, but the cloud's token names it %s; either the pool's settings "+
+			"changed, or %s", held.Host.Name, file.name, imageHint)
 	}
 	held.Token, held.Secret = file.token, file.secret
 	if err := m.submit(ctx, held, chain); err != nil {

@@ -47,7 +47,7 @@ func boot(t *testing.T, p *brokertest.Pools) *booted {
 	log := new(hosttest.Journal).Logger()
 	files, err := storage.NewSpool(filepath.Join(dir, "host"), log, b.clock.Wall)
 	b.must(err)
-	b.Machine = &Machine{Spool: files, Uplink: uplinktest.Start(t), Broker: b.broker.Address(), ID: hosttest.MachineID,
+	b.Machine = &Machine{Spool: files, RunDir: dir, Uplink: uplinktest.Start(t), Broker: b.broker.Address(), ID: hosttest.MachineID,
 		Settings: Settings{Name: "app", Chain: filepath.Join(dir, "chain"), Key: filepath.Join(dir, "key"), KeyType: statement.Ed25519},
 		Hostname: "VM7.internal", HostKeys: hosttest.ReadHostKeys, Clock: b.clock.Clock(), Random: rand.Reader, Log: log,
 		Start: func(context.Context) error { b.starts++; return nil }}
@@ -247,16 +247,57 @@ func TestAFailedRenewalLeavesTheHostAsItIs(t *testing.T) {
 	}
 }
 
-func TestACopyOfAnEnrolledMachineIsRefused(t *testing.T) {
-	b := boot(t, brokertest.NewWithPools(t, nil))
+func TestARenamedHostRenewsUnderItsEnrolledName(t *testing.T) {
+	for _, hostname := range []string{"vm8", "not a valid name"} {
+		b := boot(t, brokertest.NewWithPools(t, nil))
+		b.enrol()
+		b.Hostname = hostname
+		renamed := b.enrol()
+		b.moveTo("127.0.0.8")
+		if moved, token := b.enrol(), b.held().Enrolment.TokenBody; renamed != 1 || moved != 2 ||
+			token.Name != "app-vm7" || token.Addresses[0] != "127.0.0.8" {
+			t.Errorf("%d enrolments after the new name, %d after the new address: %s at %s", renamed, moved, token.Name, token.Addresses)
+		}
+	}
+}
+
+func TestAFailedRenewalIsNotedUntilOneSucceeds(t *testing.T) {
+	instance, b := "1", boot(t, brokertest.NewWithPools(t, nil))
+	b.inCloud(&instance)
 	b.enrol()
-	b.Hostname = "vm8"
-	b.wantError(false, "would now be app-vm8")
+	want := func(why, oldAddress string) {
+		t.Helper()
+		if got := LastFailure(b.RunDir); !strings.HasSuffix(got.Why, why) || (got.Why == "") != (why == "") || got.OldAddress != oldAddress {
+			t.Errorf("got %+v, want %q and %q", got, why, oldAddress)
+		}
+	}
+	command := b.TokenCommand
+	b.TokenCommand = "echo a secret >&2; exit 1"
+	b.wantError(true, "a secret")
+	want("token_command failed", "")
+	b.moveTo("127.0.0.8")
+	b.wantError(false, "a secret")
+	want("token_command failed", brokertest.PoolAddress)
+	b.TokenCommand = command
+	b.moveTo("198.51.100.1")
+	b.wantError(false, "has no address in")
+	want("the networks of pool web", brokertest.PoolAddress)
+	b.moveTo("127.0.0.8")
+	b.enrol()
+	want("", "")
+}
+
+func TestACopyOfAnEnrolledMachineIsRefused(t *testing.T) {
+	instance, b := "7", boot(t, brokertest.NewWithPools(t, nil))
+	b.inCloud(&instance)
+	b.enrol()
+	instance = "8"
+	b.wantError(true, "token names it web-8")
 	b.ID = statement.HashOf([]byte("another"))
 	b.wantError(false, imageHint)
 	b.ID = hosttest.MachineID
 	b.must(b.Spool.Put([]byte("{}"), storage.RemovalFile))
-	b.wantError(true, "an operator removed host app-vm7")
+	b.wantError(true, "an operator removed host web-7")
 	if posted := len(b.broker.Posted()); posted != 1 {
 		t.Errorf("%d enrolments", posted)
 	}

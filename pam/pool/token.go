@@ -31,7 +31,8 @@ type tokenFile struct {
 	secret ed25519.PrivateKey
 }
 
-func (m *Machine) newToken(ctx context.Context, chain policy.Chain, admitted statement.Time) (tokenFile, error) {
+// newToken makes a token for the host that this machine is enrolled as, which is zero the first time.
+func (m *Machine) newToken(ctx context.Context, chain policy.Chain, host broker.Host) (tokenFile, error) {
 	pool, listed := chain.Current().Pools[m.Name]
 	if !listed {
 		return tokenFile{}, broker.Refuse(broker.Missing, "pool-missing", m.Name)
@@ -40,8 +41,8 @@ func (m *Machine) newToken(ctx context.Context, chain policy.Chain, admitted sta
 	if err != nil {
 		return tokenFile{}, err
 	}
-	file, err := m.sign(ctx, pool, tokenfile.Request{Chain: chain, Pool: m.Name, Address: address, Admitted: admitted,
-		Now: m.Clock.Now(), Life: tokenLife, Random: m.Random})
+	file, err := m.sign(ctx, pool, host.Name, tokenfile.Request{Chain: chain, Pool: m.Name, Address: address,
+		Admitted: host.Admitted, Now: m.Clock.Now(), Life: tokenLife, Random: m.Random})
 	if err != nil {
 		return tokenFile{}, err
 	}
@@ -49,7 +50,7 @@ func (m *Machine) newToken(ctx context.Context, chain policy.Chain, admitted sta
 	return tokenFile{data, file.Name, file.Token, ed25519.NewKeyFromSeed(file.Secret)}, err
 }
 
-func (m *Machine) sign(ctx context.Context, pool policy.Pool, r tokenfile.Request) (tokenfile.File, error) {
+func (m *Machine) sign(ctx context.Context, pool policy.Pool, enrolled statement.HostName, r tokenfile.Request) (tokenfile.File, error) {
 	switch {
 	case pool.By != "" && m.TokenCommand == "":
 		return tokenfile.File{}, fmt.Errorf("pool %s requires a token of the workload identity %s: set token_command "+
@@ -58,14 +59,14 @@ func (m *Machine) sign(ctx context.Context, pool policy.Pool, r tokenfile.Reques
 		return r.ByMachine(func(audience string) (string, error) {
 			token, err := tokencommand.Run(ctx, m.TokenCommand, audience)
 			if err != nil {
-				return "", broker.Refusef(broker.Unavailable, "", "%w", err)
+				return "", broker.Refusef(broker.Unavailable, "", "%w", commandError{err})
 			}
 			return token, nil
 		})
 	case m.Key == "":
 		return tokenfile.File{}, fmt.Errorf("pool %s requires a provisioning key: set key in host.yaml", m.Name)
 	}
-	name, err := m.nameIn(pool)
+	name, err := m.nameIn(pool, enrolled)
 	if err != nil {
 		return tokenfile.File{}, err
 	}
@@ -81,7 +82,11 @@ func (m *Machine) sign(ctx context.Context, pool policy.Pool, r tokenfile.Reques
 }
 
 // nameIn returns this machine's name in a pool with a provisioning key: its hostname, put into the pattern if need be.
-func (m *Machine) nameIn(pool policy.Pool) (statement.HostName, error) {
+// Once it is enrolled it keeps its name, because grants and the audit log refer to it.
+func (m *Machine) nameIn(pool policy.Pool, enrolled statement.HostName) (statement.HostName, error) {
+	if enrolled != "" {
+		return enrolled, nil
+	}
 	whole := strings.ToLower(m.Hostname)
 	short, _, _ := strings.Cut(whole, ".")
 	_, domain, _ := strings.Cut(string(pool.Names), "*")

@@ -1,0 +1,64 @@
+package pool
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/policy"
+	"pim-ssh/pam/storage"
+)
+
+// failureFile is in /run, because a full or read-only disk is one reason for a renewal to fail.
+const failureFile = "pool-renewal-failed"
+
+// Failure says why the last renewal failed. doctor makes a finding of it.
+type Failure struct {
+	Why        string `json:"why"`
+	OldAddress string `json:"old_address"` // the enrolled address, if the machine has another one now
+}
+
+// commandError is an error of token_command. It has the command's output, which must stay out of the audit log.
+type commandError struct{ error }
+
+func (e commandError) Unwrap() error { return e.error }
+
+// noteRenewal saves why a renewal failed; with nil, that the host has the token that it needs.
+func (m *Machine) noteRenewal(held storage.Enrolment, chain policy.Chain, failed error) {
+	path := filepath.Join(m.RunDir, failureFile)
+	var err error
+	if failed == nil {
+		err = atomicfile.RemoveNoSync(path)
+	} else {
+		data, _ := json.Marshal(m.failureOf(held, chain, failed)) // it has only strings
+		err = os.WriteFile(path, data, 0o600)                     // in place, so that a full /run still gets an empty file
+	}
+	if err != nil {
+		m.Log.Error("cannot note the result of the renewal for doctor", "error", err)
+	}
+}
+
+func (m *Machine) failureOf(held storage.Enrolment, chain policy.Chain, failed error) Failure {
+	f := Failure{Why: fmt.Sprintf("%.300s", failed)}
+	if _, is := errors.AsType[commandError](failed); is {
+		f.Why = "token_command failed"
+	}
+	pool, listed := chain.Current().Pools[m.Name]
+	if address, _ := m.addressIn(pool); listed && address != held.TokenBody.Addresses[0] {
+		f.OldAddress = held.TokenBody.Addresses[0]
+	}
+	return f
+}
+
+// LastFailure returns the zero Failure unless the last renewal since this boot failed.
+func LastFailure(runDir string) Failure {
+	data, err := os.ReadFile(filepath.Join(runDir, failureFile))
+	var f Failure
+	if err == nil && json.Unmarshal(data, &f) != nil {
+		return Failure{Why: "the cause could not be saved"}
+	}
+	return f
+}
