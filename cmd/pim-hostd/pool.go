@@ -133,7 +133,7 @@ func poolMachine() (*pool.Machine, error) {
 func poolState(s pool.Settings) doctor.Pool {
 	failure := pool.LastFailure(runDir)
 	return doctor.Pool{Key: s.Key, TokenCommand: s.TokenCommand, RenewalError: failure.Why, OldAddress: failure.OldAddress,
-		TokenCreated: storage.ReadPoolTokenTime(spoolDir, program.NewLog())}
+		TokenCreated: storage.ReadPoolTokenTime(spoolDir, program.NewLog()), ImageExpires: s.ImageExpires()}
 }
 
 func enforceOnce(ctx context.Context) error {

@@ -209,19 +209,21 @@ func oneLine(s string) string {
 	}), " ")
 }
 
+// expiryNotice is how long before a policy revision expires the checks warn of it.
+const expiryNotice = 14 * statement.Day
+
 // checkPolicyExpiry warns before the policy expires, because then no new grants start.
 func checkPolicyExpiry(_ context.Context, p HostState) []Finding {
 	if p.Unread != nil {
 		return nil
 	}
-	const near = 14 * statement.Day
 	now, expires := statement.TimeOf(p.Now()), p.Chain.Current().Expires
 	revision, next := p.Chain.Ref().Revision, "ask a steward: pim-ssh policy renew"
 	switch {
 	case now >= expires:
 		return []Finding{finding.New(finding.PolicyExpired, "policy",
 			fmt.Sprintf("policy revision %d expired at %s, so new sessions are refused", revision, expires), next)}
-	case now.Add(near) >= expires:
+	case now.Add(expiryNotice) >= expires:
 		return []Finding{finding.New(finding.PolicyExpiresSoon, "policy",
 			fmt.Sprintf("policy revision %d expires at %s", revision, expires), next)}
 	}

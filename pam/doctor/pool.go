@@ -18,11 +18,13 @@ type Pool struct {
 	Key          string // a file
 	TokenCommand string
 	TokenCreated statement.Time // zero: it has no token of a pool
+	ImageExpires statement.Time // the signed policy file that it booted with; zero if unknown
 	RenewalError string         // why the last renewal failed; "" if it did not
 	OldAddress   string         // with RenewalError: the enrolled address, if this machine no longer has it
 }
 
-// checkPool finds a renewal that keeps failing, and that others than root can choose or read what enrols this machine.
+// checkPool finds a renewal that fails, an image that is about to expire, and that others than root can choose or read
+// what enrols this machine.
 func checkPool(_ context.Context, p HostState) (found []Finding) {
 	pool := p.Pool
 	if pool.TokenCommand != "" && pool.TokenCreated != 0 && statement.TimeOf(p.Now()).Sub(pool.TokenCreated) > statement.Day {
@@ -33,6 +35,13 @@ func checkPool(_ context.Context, p HostState) (found []Finding) {
 	}
 	if pool.RenewalError != "" {
 		found = append(found, pool.renewalFailed())
+	}
+	// Afterwards the image may well have been rebuilt, and a long-lived host would report it for ever.
+	if now := statement.TimeOf(p.Now()); now < pool.ImageExpires && now.Add(expiryNotice) >= pool.ImageExpires {
+		found = append(found, finding.New(finding.PoolImageExpiresSoon, "pool",
+			fmt.Sprintf("the signed policy file that this host booted with expires at %s; after that, new machines "+
+				"with the same file cannot enrol", pool.ImageExpires),
+			"pim-ssh policy chain --out chain; put that file into the pool's image or user data, and replace this host or its file"))
 	}
 	seen := map[string]bool{}
 	for _, file := range append(filesOfCommand(pool.TokenCommand), pool.Key) {

@@ -3,6 +3,7 @@ package pool
 import (
 	"bytes"
 	"context"
+	"crypto/ed25519"
 	"crypto/rand"
 	"encoding/pem"
 	"fmt"
@@ -169,6 +170,39 @@ func TestHostileBrokersGiveAnOldImageNoPolicyOfTheirOwn(t *testing.T) {
 			t.Errorf("after the revision's expiry: %v", err)
 		}
 	}
+}
+
+// dave is a steward in the image's revision, and kept his key when he left. Whatever answers at the broker's address shows
+// a revision that he signed later.
+func TestAFormerStewardGivesAnExpiredImageNoPolicy(t *testing.T) {
+	p := brokertest.NewWithPools(t, nil)
+	impostor, _ := brokertest.PrivateKey(t)
+	for _, brokerKey := range []ed25519.PrivateKey{impostor, p.BrokerKey} {
+		b := boot(t, p)
+		theirs := p.SignPolicy(p.NextPolicy(func(doc *policy.Document) {
+			b1 := doc.Brokers["b1"]
+			b1.Identity, _ = statement.KeyOfPublic(brokerKey.Public())
+			doc.Brokers["b1"], doc.Expires = b1, doc.Expires.Add(30*statement.Day)
+		}), "dave")
+		b.broker = hosttest.NewScriptedBroker(t, p.Deployment, brokerKey)
+		b.Broker = b.broker.Address()
+		b.show(append(p.Chain.Proofs(), theirs))
+		b.clock.Pass(b.ImageExpires().Sub(b.Clock.Now()).Std())
+		b.wantError(false, "new machines cannot enrol with it")
+		if b.starts != 0 || b.Spool.Has(storage.EnrolmentFile) {
+			t.Error("the machine has a policy")
+		}
+	}
+}
+
+func TestAnEnrolledHostOutlivesItsImage(t *testing.T) {
+	p := brokertest.NewWithPools(t, nil)
+	b := boot(t, p)
+	b.enrol()
+	revise(p, func(doc *policy.Document) { doc.Expires = doc.Expires.Add(30 * statement.Day) })
+	b.show(p.Chain.Proofs())
+	b.clock.Pass(b.ImageExpires().Sub(b.Clock.Now()).Std())
+	b.must(b.Enrol(t.Context(), true))
 }
 
 func TestANameThatComesBackInheritsNoGrant(t *testing.T) {

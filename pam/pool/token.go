@@ -18,6 +18,7 @@ import (
 	"pim-ssh/broker/text"
 	"pim-ssh/pam/pool/tokenfile"
 	"pim-ssh/pam/storage"
+	"pim-ssh/pam/system"
 )
 
 // tokenLife is how long brokers take a token that this machine made.
@@ -117,7 +118,7 @@ func (m *Machine) addressIn(pool policy.Pool) (string, error) {
 
 // readChain reads a chain file, which has one signed revision a line.
 func readChain(path string) (policy.Chain, error) {
-	data, err := os.ReadFile(path)
+	data, err := system.ReadRegular(path)
 	if err != nil {
 		return policy.Chain{}, fmt.Errorf("cannot read the signed policy file, which the image or the user data must "+
 			"provide: %w", err)

@@ -34,6 +34,9 @@ func runPoolToken(env *cli.Env, flags tokenFlags) error {
 	if err != nil {
 		return cli.Invalid("ask a steward for the signed policy file", "cannot read the signed policy file %s: %v", flags.chain, err)
 	}
+	if err := tokenfile.CheckFresh(r.Chain, r.Now); err != nil {
+		return cli.Invalid("pim-ssh policy chain --out "+flags.chain, "%s: %v", flags.chain, err)
+	}
 	var inPool bool
 	if r.Pool, inPool = r.Chain.Current().PoolOf(string(body.Name)); !inPool {
 		return cli.Invalid("choose another name, or ask a steward for a newer signed policy file", "no pool in %s matches "+

@@ -72,5 +72,8 @@ func writeChain(ctx context.Context, env *cli.Env, path string, proposed bool) (
 	}
 	env.Term.Info("the file contains revisions 1 to %d; the new user runs: pim-ssh account join %s --setup", c.Chain().Ref().Revision, path)
 	env.Term.Info("send them the deployment ID over a separate channel: %s", c.Chain().Deployment())
+	if doc := c.Chain().Current(); len(doc.Pools) > 0 {
+		env.Term.Info("new machines can enrol in a pool with this file until %s; rebuild images that contain it before then", doc.Expires)
+	}
 	return nil
 }

@@ -33,3 +33,38 @@ func checkPoolNamesAreFree(ctx context.Context, c *cli.Connection, proofs []stat
 	}
 	return nil
 }
+
+// tellOfPoolImages says when the images of pools need the next revision. A new machine trusts the stewards in its image
+// until that image's revision expires, and cannot enrol afterwards.
+func tellOfPoolImages(env *cli.Env, before, after *policy.Document) {
+	if len(before.Pools) == 0 || len(after.Pools) == 0 {
+		return
+	}
+	const rebuild = "rebuild the pools' images with: pim-ssh policy chain --out chain"
+	if restrictsSigners(before, after) {
+		env.Term.Warn("machines that boot from older images still trust the previous stewards and custodians; once this "+
+			"revision is in effect, %s", rebuild)
+	} else if after.Expires > before.Expires {
+		env.Term.Info("machines cannot enrol from an image of revision %d after %s, and older images expire earlier; "+
+			"before then, %s", before.Revision, before.Expires, rebuild)
+	}
+}
+
+// restrictsSigners reports whether keys that could sign a revision may no longer be enough.
+func restrictsSigners(before, after *policy.Document) bool {
+	for _, steward := range before.Stewards.People {
+		for _, key := range before.People[steward].Keys {
+			if owner, listed := after.KeyOwner(key); !listed || !after.Steward(owner) {
+				return true
+			}
+		}
+	}
+	if old := before.Breakglass; old != nil {
+		for _, key := range old.Custodians {
+			if _, stays := after.Breakglass.Custodian(key); !stays || after.Breakglass.Needed > old.Needed {
+				return true
+			}
+		}
+	}
+	return after.Stewards.Threshold > before.Stewards.Threshold
+}

@@ -80,6 +80,7 @@ func (j joined) warnOfChanges(ctx context.Context, env *cli.Env, r revision) {
 	warnOfUndoing(env, r.before, r.doc)
 	warnOfReturningKeys(env, r.before, r.doc)
 	warnOfRemovedKeys(ctx, env, j.connection(), r.before.Current(), r.doc)
+	tellOfPoolImages(env, r.before.Current(), r.doc)
 }
 
 // warnOfSecondSignature warns, and reports, if this account has signed another revision of the same number.

@@ -70,6 +70,7 @@ const (
 	PolicyExpired         ID = "policy_expired"
 	PolicyExpiresSoon     ID = "policy_expires_soon"
 	PolicyRefused         ID = "policy_refused"
+	PoolImageExpiresSoon  ID = "pool_image_expires_soon"
 	PoolRenewalFailed     ID = "pool_renewal_failed"
 	PoolTokenOld          ID = "pool_token_old"
 	ProviderKeyUnlisted   ID = "provider_key_unlisted"

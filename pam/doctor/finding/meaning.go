@@ -117,8 +117,8 @@ func meaning(id ID, about Subject) (Kind, Part) {
 		EndsCrowded, EnforceRefuses, EnforceUntried, ExemptionRefused, FileAltered, FileMissing, FrameSkipped,
 		GrantNotOpened, GrantingStopped, HostRemoved, Linger, MachineCopied, NotEnrolled, PackageUnknown, PolicyExpired,
 		PolicyExpiresSoon, PolicyRefused, ReadableByOthers, SELinuxLabel, SELinuxModule, SSHDNotListening, SSHDPort,
-		KeyfetchDown, ProviderKeyUnlisted, OwnAccountsClosed, BindingLost, PoolRenewalFailed, PoolTokenOld,
-		SSHDSpecialFile, SudoersDefaults, UserDBGroup, UserDBMissing, VersionKernel, VersionSudo, VersionSystemd:
+		KeyfetchDown, ProviderKeyUnlisted, OwnAccountsClosed, BindingLost, PoolImageExpiresSoon, PoolRenewalFailed,
+		PoolTokenOld, SSHDSpecialFile, SudoersDefaults, UserDBGroup, UserDBMissing, VersionKernel, VersionSudo, VersionSystemd:
 		return Unfit, ""
 
 	case AgentSilent, AgentStuck, BrokerUnreachable, BrokersBehind, BrokersRefuse, BrokersUnheard, ContactStale,

@@ -79,6 +79,16 @@ func (r Request) ByMachine(fetch func(audience string) (string, error)) (File, e
 	return r.sign(token, secret, key)
 }
 
+// CheckFresh refuses a signed policy file whose last revision has expired. A new machine knows no other stewards than
+// those in that file, and accepts the revisions that they sign. Without this limit, stewards who have left could sign a
+// policy for new machines for ever.
+func CheckFresh(chain policy.Chain, now statement.Time) error {
+	if doc := chain.Current(); now >= doc.Expires {
+		return fmt.Errorf("its last revision, %d, expired at %s, so new machines cannot enrol with it", doc.Revision, doc.Expires)
+	}
+	return nil
+}
+
 // draft returns a token without signer and name, and its one-time key.
 func (r Request) draft() (statement.HostToken, ed25519.PrivateKey, error) {
 	if _, listed := r.Chain.Current().Pools[r.Pool]; !listed {
