@@ -34,7 +34,7 @@ func checkAccounts(ctx context.Context, p HostState) []Finding {
 		what := "grants cannot be used to log in as "
 		if r := bySSHD[account]; why == "" {
 			why, next = r.why, cmp.Or(r.next, "change that setting in /etc/ssh/sshd_config or sshd_config.d; then: "+
-				"systemctl reload "+p.Platform.SSH.ShortName())
+				"sshd -t && systemctl reload "+p.Platform.SSH.ShortName())
 			if r.partial {
 				what = "some grants cannot be used to log in as "
 			}

@@ -98,7 +98,7 @@ func (p checker) ownRefusals(ctx context.Context, servers []sshd.Server, h ownHo
 	}
 	closed := func(where, which string, r refusal) []Finding {
 		return []Finding{finding.New(finding.OwnAccountsClosed, where, "grants cannot be used to log in to "+which+": "+r.why,
-			cmp.Or(r.next, "change that setting in /etc/ssh/sshd_config or sshd_config.d; then: systemctl reload "+p.Platform.SSH.ShortName()))}
+			cmp.Or(r.next, "change that setting in /etc/ssh/sshd_config or sshd_config.d; then: sshd -t && systemctl reload "+p.Platform.SSH.ShortName()))}
 	}
 	knowsAll := !h.inDirectory && len(h.listed) <= maxOwnAccounts
 	switch {

@@ -120,7 +120,7 @@ func checkRecordedLogins(ctx context.Context, s sshd.Server, logins []statement.
 	if !all.MatchesByUser() {
 		logins = logins[:1]
 	}
-	next := "change that setting in " + s.ConfigFile() + " or the files that it includes; then: systemctl reload " + s.SSH.ShortName()
+	next := "change that setting in " + s.ConfigFile() + " or the files that it includes; then: sshd -t && systemctl reload " + s.SSH.ShortName()
 	for _, account := range logins {
 		name := string(account)
 		if account == finding.OwnAccounts {

@@ -81,7 +81,7 @@ func verifyOneSudoers(ours, own string) []Finding {
 		return nil
 	}
 	return []Finding{finding.New(finding.SudoersSources, own, "sudo-rs reads "+own+" instead of "+ours,
-		"move its lines into "+ours+"; then: rm "+own)}
+		"move its lines into "+ours+" with visudo; then: rm "+own)}
 }
 
 // verifySudoSource and verifySudoPlugins read lines like sudo, which ignores case and joins lines at a backslash.
