@@ -158,6 +158,7 @@ func (c *Client) verifyHosts(ctx context.Context, shown api.Hosts) (map[statemen
 		c.addRemoval(removed, known, proof, listed)
 	}
 	removed.putKnown(c.chain.Current(), known)
+	unsaved := c.writeRemovals(removed, known)
 	verified := map[statement.HostName]Host{}
 	for _, name := range names {
 		if known[name].removal == nil {
@@ -175,8 +176,8 @@ func (c *Client) verifyHosts(ctx context.Context, shown api.Hosts) (map[statemen
 			delete(verified, name)
 		}
 	}
-	if err = c.writeRemovals(removed); err != nil {
-		return verified, err
+	if unsaved != nil {
+		return verified, unsaved
 	}
 	if err = c.writeHosts(known); err == nil && len(verified) == len(shown.Hosts) {
 		err = c.writePoolsListed(verified)

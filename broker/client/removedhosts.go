@@ -13,6 +13,7 @@ import (
 
 	"github.com/go-json-experiment/json"
 
+	"pim-ssh/broker/client/formerhosts"
 	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/idtoken/claims"
 	"pim-ssh/broker/policy"
@@ -100,11 +101,38 @@ func (all *removals) encode() []byte {
 	return text
 }
 
-func (c *Client) writeRemovals(all *removals) error {
+// writeRemovals saves the removals. known still has the machines that they removed.
+func (c *Client) writeRemovals(all *removals, known map[statement.HostName]Host) error {
 	if all.prune(c.chain.Current(), c.Clock()); !all.isChanged {
 		return nil
 	}
+	// First, because an unchanged removedFile makes the next call try again.
+	if err := c.writeFormerHosts(all, known); err != nil {
+		return err
+	}
 	return c.write(removedFile, all.encode())
+}
+
+// writeFormerHosts saves how to reach the removed machines, for as long as their removals are kept.
+func (c *Client) writeFormerHosts(all *removals, known map[statement.HostName]Host) error {
+	before, _ := formerhosts.Read(c.config.Dir) // a damaged file is rebuilt from what is still known
+	former := formerhosts.Hosts{}
+	for identity, saved := range all.byIdentity {
+		name := statement.HostName(saved.name)
+		host := before[name]
+		if host.Identity != identity {
+			proof, _ := statement.ParseProof([]byte(saved.proof)) // it was verified before it was saved
+			r := removalIn(proof)
+			host = formerhosts.Host{Identity: identity, By: r.Person, At: r.Created, Why: r.Why, Revision: r.Policy.Revision}
+		}
+		if h := known[name]; h.Enrolment.Identity == identity {
+			host.Pool, host.Labels, host.Addresses, host.Keys = h.Token.Pool, h.Token.Labels, h.Token.Addresses, h.Keys
+		}
+		if host.At > former[name].At {
+			former[name] = host
+		}
+	}
+	return former.Write(c.config.Dir)
 }
 
 // prune drops the oldest removals of hosts of pools.

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -13,6 +14,7 @@ import (
 
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/client/formerhosts"
 	"pim-ssh/broker/statement"
 )
 
@@ -48,6 +50,26 @@ func (c *poolClient) replaceMachines(ago statement.Seconds) (removed []statement
 func (c *poolClient) file(name string) string {
 	data, _ := os.ReadFile(filepath.Join(c.config.Dir, name))
 	return string(data)
+}
+
+func TestTheKeysOfARemovedPoolHostAreKeptForBreakglass(t *testing.T) {
+	p := brokertest.NewWithPools(t, nil)
+	c, identity := newPoolClient(t, p), brokertest.Key(t)
+	pool, _ := ssh.NewSignerFromKey(p.PoolKey)
+	enrolment := func(name statement.HostName, identity ssh.Signer) statement.Proof {
+		return p.Enrol(p.HostTokenBy("app", pool, name, nil, func(token *statement.HostToken) {
+			token.Pool, token.Addresses = "app", []string{brokertest.PoolAddress}
+		}), name, identity, 0)
+	}
+	living := enrolment("app-1", brokertest.Key(t))
+	keys := c.show("app-1 app-7", living, enrolment("app-7", identity))["app-7"].Keys
+	c.showRemovals([]statement.Proof{c.removalOf("app-7", identity, 0)}, living)
+	c.showRemovals([]statement.Proof{c.removalOf("app-8", brokertest.Key(t), 0)}, living) // app-7 is forgotten by now
+	former, err := formerhosts.Read(c.config.Dir)
+	if err != nil || len(former) != 2 || !slices.Equal(former["app-7"].Keys, keys) || former["app-8"].By != "dave" {
+		t.Errorf("it keeps %+v, %v", former, err)
+	}
+	c.show("app-1", living)
 }
 
 func TestRemovalsArePrunedAndTheirMachinesStayRemoved(t *testing.T) {

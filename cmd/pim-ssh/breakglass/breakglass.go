@@ -3,7 +3,6 @@ package breakglass
 import (
 	"github.com/spf13/cobra"
 
-	"pim-ssh/broker/policy"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
@@ -39,12 +38,5 @@ func (f *entryFlags) addTo(cmd *cobra.Command, env *cli.Env) {
 	_ = cmd.RegisterFlagCompletionFunc("via", cli.Complete(env, bastions)) // fails only for an unknown flag
 }
 
-// custodiansOf returns the section of the pinned policy that names custodians.
-func custodiansOf(c *cli.Connection) (*policy.Breakglass, error) {
-	if b := c.Policy().Breakglass; b != nil {
-		return b, nil
-	}
-	return nil, cli.Missing("pim-ssh breakglass keygen NAME, then add the line that it prints to policy.yaml under "+
-		"breakglass:",
-		"break-glass access is not configured: the policy has no custodians")
-}
+var errNoCustodians = cli.Missing("pim-ssh breakglass keygen NAME, then add the line that it prints to policy.yaml "+
+	"under breakglass:", "break-glass access is not configured: the policy has no custodians")

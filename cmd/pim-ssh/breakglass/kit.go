@@ -71,6 +71,9 @@ func kitCommand(env *cli.Env) *cobra.Command {
 			if check {
 				return checkKit(env, k, dir, len(args) == 0)
 			}
+			if len(args) > 0 {
+				k.warnOfLeftOut(env, dir)
+			}
 			files := k.files()
 			for _, name := range slices.Sorted(maps.Keys(files)) {
 				if err := cli.WriteFile(filepath.Join(dir, name), []byte(files[name]), 0o644); err != nil {
@@ -134,40 +137,16 @@ func newKit(ctx context.Context, env *cli.Env, names []string) (kit, error) {
 	if err != nil {
 		return kit{}, err
 	}
-	b, err := custodiansOf(c)
+	chosen, doc, err := chooseHosts(c, names)
 	if err != nil {
 		return kit{}, err
 	}
-	known, err := c.KnownHosts("")
-	if err != nil {
-		return kit{}, err
-	}
-	if len(known) == 0 {
-		return kit{}, cli.Missing("pim-ssh host list; if no broker is reachable, follow the printed instructions of "+
-			"an existing kit",
-			"this computer does not know of any enrolled hosts yet")
-	}
-	chosen := lastingHosts(known)
-	if len(names) > 0 {
-		chosen = nil
-		for _, name := range names {
-			host, err := cli.FindHost(known, name)
-			if err != nil {
-				return kit{}, err
-			}
-			chosen = append(chosen, host.Token.Name)
-		}
-	}
-	if len(chosen) == 0 {
-		return kit{}, cli.Usage("pim-ssh breakglass kit HOST", "all hosts are in pools, and a kit only includes pool "+
-			"hosts that you name")
-	}
-	k := kit{revision: c.Chain().Ref().Revision, made: env.Clock(), console: c.Policy().Console, Breakglass: *b,
-		keyType: c.Policy().GrantKeyType()}
+	k := kit{revision: doc.Revision, made: env.Clock(), console: doc.Console, Breakglass: *doc.Breakglass,
+		keyType: doc.GrantKeyType()}
 	resolved := readAddresses(env)
-	for _, name := range chosen {
-		k.hosts = append(k.hosts, kitHost{name, resolveAddresses(ctx, env, known[name], resolved), known[name].Keys,
-			known[name].Token.Pool != ""})
+	for _, host := range chosen {
+		k.hosts = append(k.hosts, kitHost{host.Token.Name, resolveAddresses(ctx, env, host, resolved), host.Keys,
+			host.Token.Pool != ""})
 	}
 	return k, writeAddresses(env, resolved)
 }

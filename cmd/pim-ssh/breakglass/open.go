@@ -21,7 +21,8 @@ func openCommand(env *cli.Env) *cobra.Command {
 			"shows who is still missing. Once it has enough keys, it opens a shell on the host. No broker is\n" +
 			"contacted. All users who are logged in to the host are notified, and the session is recorded.\n\n" +
 			"A remote custodian can take part by logging in to this workstation with ssh -A and staying logged\n" +
-			"in. If --via names an enrolled host without YOU@, break-glass access is used on that bastion too.",
+			"in. If --via names an enrolled host without YOU@, break-glass access is used on that bastion too.\n\n" +
+			"HOST may have been removed, if this computer saw it while it was enrolled.",
 		Example: "  pim-ssh breakglass open db1 --key /media/usb/c1 --key /media/usb2/c2\n\n" +
 			"  # Connect through a bastion, using your own login there\n" +
 			"  pim-ssh breakglass open db1 --via alice@bastion --key /media/usb/c1",

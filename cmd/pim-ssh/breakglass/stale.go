@@ -33,12 +33,7 @@ func (k kit) changes(dir string, allHosts bool) ([]string, error) {
 		}
 		files[name] = string(data)
 	}
-	linesOf := map[statement.HostName]string{}
-	for line := range strings.Lines(files["known_hosts"]) {
-		if end := strings.IndexAny(line, ", "); end > 0 {
-			linesOf[statement.HostName(line[:end])] += line
-		}
-	}
+	linesOf := linesByHost(files["known_hosts"])
 	var added, changed, gone []statement.HostName
 	for _, host := range k.hosts {
 		switch lines, has := linesOf[host.name]; {
@@ -58,6 +53,29 @@ func (k kit) changes(dir string, allHosts bool) ([]string, error) {
 		found = append(found, "the custodians have changed")
 	}
 	return found, nil
+}
+
+// warnOfLeftOut names the hosts that the kit in a directory loses when k, which has only named hosts, replaces it.
+func (k kit) warnOfLeftOut(env *cli.Env, dir string) {
+	data, _ := os.ReadFile(filepath.Join(dir, "known_hosts")) // usually there is no kit yet
+	had := linesByHost(string(data))
+	for _, host := range k.hosts {
+		delete(had, host.name)
+	}
+	for _, lost := range named("the kit that this replaces in "+dir+" also covered", slices.Sorted(maps.Keys(had))) {
+		env.Term.Warn("warning: %s; to cover all hosts again, run the command without HOST", lost)
+	}
+}
+
+// linesByHost splits a kit's known_hosts.
+func linesByHost(knownHosts string) map[statement.HostName]string {
+	linesOf := map[statement.HostName]string{}
+	for line := range strings.Lines(knownHosts) {
+		if end := strings.IndexAny(line, ", "); end > 0 {
+			linesOf[statement.HostName(line[:end])] += line
+		}
+	}
+	return linesOf
 }
 
 // isIn reports whether a host's lines of known_hosts have exactly its keys, and its addresses if they were looked up.

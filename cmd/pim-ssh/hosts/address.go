@@ -26,8 +26,8 @@ func (b addressBook) add(name statement.HostName, addresses []string) {
 func (b addressBook) warnOfShared(env *cli.Env, addresses addressBook) {
 	for _, address := range slices.Sorted(maps.Keys(addresses)) {
 		if names := b[address]; len(names) > 1 {
-			env.Term.Warn("%s have the same address %s, so ssh can reach only one of them; correct the address, or "+
-				"run: pim-ssh host remove NAME", cli.List(names), address)
+			env.Term.Warn("%s have the same address %s, so ssh can reach only one of them; correct the address, or, "+
+				"for a machine that no longer exists, run: pim-ssh host remove NAME", cli.List(names), address)
 		}
 	}
 }

@@ -221,12 +221,16 @@ func Named(ctx context.Context, c *cli.Connection, name statement.HostName) (Hos
 	}
 	i := slices.IndexFunc(shown, func(h Host) bool { return h.Name == name })
 	if i < 0 {
-		return Host{}, cli.Missing("pim-ssh host list", "no such host: %s", name)
+		return Host{}, noSuchHost(c, name)
 	}
 	if c.Oversees() {
 		err = ReadReadiness(ctx, c, &shown[i])
 	}
 	return shown[i], err
+}
+
+func noSuchHost(c *cli.Connection, name statement.HostName) error {
+	return cmp.Or(c.CheckNotRemoved(string(name)), cli.Missing("pim-ssh host list", "no such host: %s", name))
 }
 
 // Facts returns what is known of a host, as labels and texts.

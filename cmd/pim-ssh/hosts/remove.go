@@ -3,12 +3,16 @@ package hosts
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker/client"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+	"pim-ssh/broker/text"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/term"
 )
@@ -30,7 +34,9 @@ func removeCommand(env *cli.Env) *cobra.Command {
 			"reason.\n\n" +
 			"Sessions under grants end immediately if the host is connected, or otherwise when it reconnects. The\n" +
 			"host then refuses every grant until root runs pim-hostd release on it or enrols it again. Its name\n" +
-			"can be reused for another machine.",
+			"can be reused for another machine.\n\n" +
+			"A host in enforce mode keeps enforcing, so only break-glass or its console can then give you root.\n" +
+			"To keep using the machine without pim-ssh, run pim-hostd release on it first.",
 		Example:           `  pim-ssh host remove db1 --why "INC-50 its disk was stolen"`,
 		Args:              cli.OneArg("HOST", "pim-ssh host list"),
 		ValidArgsFunction: cli.CompleteFirst(env, cli.Hosts),
@@ -67,28 +73,78 @@ func remove(ctx context.Context, c *cli.Connection, name statement.HostName, why
 	if at < 0 {
 		return removeDropped(ctx, c, name, why, yes, shown)
 	}
-	known, err := c.KnownHosts(string(name))
-	if err != nil {
-		return err
-	}
-	host := known[name]
+	host := shown[at]
+	warnOfLockout(c, host)
 	if err := confirmRemoval(ctx, c, host, yes); err != nil {
 		return err
 	}
-	body := statement.Removal{Name: name, Identity: host.Enrolment.Identity, Why: why}
+	body := statement.Removal{Name: name, Identity: host.enrolled.Enrolment.Identity, Why: why}
 	if err := submitRemoval(ctx, c, body); err != nil || c.JSON() {
 		return err
 	}
-	if shown[at].Fresh {
+	if host.Fresh {
 		c.Term.Info("removed; its sessions under grants end now")
 	} else {
 		c.Term.Info("removed; %s, and will end its sessions under grants when it reconnects",
-			cli.LastContact(shown[at].LastSeen, c.Clock()))
+			cli.LastContact(host.LastSeen, c.Clock()))
 	}
-	c.Term.Info("to restore the host's /etc, run pim-hostd release on it; to enrol another machine with this name, "+
-		"run: pim-ssh host token %s",
-		name)
+	c.Term.Info("to restore the host's /etc, run pim-hostd release on it")
+	if host.Pool == "" {
+		c.Term.Info("to enrol it again, or another machine with this name, run: %s", tokenLine(name, host.Labels, host.Addresses))
+	}
 	return nil
+}
+
+// warnOfLockout says who can still get into a host after its removal. Only a host that is connected and says that it
+// observes is known to refuse nobody.
+func warnOfLockout(c *cli.Connection, host Host) {
+	state := "may be in enforce mode"
+	switch {
+	case host.Fresh && host.Mode == statement.Observing:
+		return
+	case host.Fresh && host.Mode == statement.Enforcing:
+		state = "is in enforce mode"
+	}
+	c.Term.Warn("warning: %s %s: after the removal it refuses every grant, so nobody can use sudo or the accounts "+
+		"that roles give", host.Name, state)
+	doc := c.Policy()
+	switch b := doc.Breakglass; {
+	case b != nil && len(host.HostKeys) == 0:
+		c.Term.Warn("  to get back in, custodians need its address and SSH host key, which this computer does not have")
+	case b != nil:
+		c.Term.Warn("  to get back in, %s can run on this computer: pim-ssh breakglass open %s",
+			cli.SomeOf(b.Needed, slices.Sorted(maps.Keys(b.Custodians))), host.Name)
+	case doc.Console != policy.ConsoleRefuses:
+		c.Term.Warn("  the policy has no break-glass custodians; to get back in, you need root's password at the console")
+	default:
+		c.Term.Warn("  the policy has no break-glass custodians and refuses the console; to get back in, you need " +
+			"to boot a rescue system")
+	}
+	c.Term.Warn("  to avoid this, run pim-hostd release on %s before you remove it", host.Name)
+}
+
+// tokenLine returns the command that creates a token with these labels and addresses.
+func tokenLine(name statement.HostName, labels map[string]string, addresses []string) string {
+	line := "pim-ssh host token " + string(name)
+	for _, label := range summary.Scope(nil, labels) {
+		line += " --label " + text.ShellWord(label)
+	}
+	for _, address := range addresses {
+		line += " --address " + text.ShellWord(address)
+	}
+	return line
+}
+
+// warnOfLostSettings warns if a token for the name of a removed host has no labels, or only the default address, while
+// that host had more. Hints name only "host token NAME", and with such a token no role might cover the machine.
+func warnOfLostSettings(env *cli.Env, flags tokenFlags, body statement.HostToken) {
+	former := env.RemovedHosts()[body.Name]
+	if len(flags.labels) == 0 && len(former.Labels) > 0 ||
+		len(flags.addresses) == 0 && len(former.Addresses) > 0 && !slices.Equal(former.Addresses, body.Addresses) {
+		env.Term.Warn("warning: this token lacks the labels or addresses that %s had before it was removed, so users "+
+			"may be unable to reach it; to keep them, delete the token and run: %s", body.Name,
+			tokenLine(body.Name, former.Labels, former.Addresses))
+	}
 }
 
 // submitRemoval signs and files a removal, and prints the result.
@@ -113,7 +169,7 @@ func submitRemoval(ctx context.Context, c *cli.Connection, body statement.Remova
 // removeDropped removes a machine that has left its pool, and could return. Only brokers know its identity, so one of a
 // listed host is refused: that host would obey the removal.
 func removeDropped(ctx context.Context, c *cli.Connection, name statement.HostName, why string, yes bool, listed []Host) error {
-	missing := cli.Missing("pim-ssh host list", "no such host: %s", name)
+	missing := noSuchHost(c, name)
 	pool, inPool := c.Policy().PoolOf(string(name))
 	if !inPool {
 		return missing
@@ -127,6 +183,7 @@ func removeDropped(ctx context.Context, c *cli.Connection, name statement.HostNa
 		slices.ContainsFunc(listed, func(h Host) bool { return h.enrolled.Enrolment.Identity == identity }) {
 		return cmp.Or(err, missing)
 	}
+	warnOfLockout(c, Host{Name: name})
 	if !yes {
 		err = c.Confirm(ctx, term.Card{Title: "remove " + string(name), Fields: []term.Field{
 			{Label: "now", Lines: []string{"it has left pool " + string(pool)}},
@@ -139,14 +196,16 @@ func removeDropped(ctx context.Context, c *cli.Connection, name statement.HostNa
 }
 
 // confirmRemoval asks, unless --yes was typed: a removal cannot be taken back.
-func confirmRemoval(ctx context.Context, c *cli.Connection, host client.Host, yes bool) error {
+func confirmRemoval(ctx context.Context, c *cli.Connection, host Host, yes bool) error {
 	if yes {
 		return nil
 	}
-	return c.Confirm(ctx, term.Card{Title: "remove " + string(host.Token.Name), Fields: []term.Field{
-		{Label: "labels", Lines: []string{cli.Labels(host.Token.Labels)}},
-		{Label: "enrolled", Lines: []string{c.Instant(host.Enrolment.Created) + ", with a token from " +
-			host.SignedBy()}},
+	return c.Confirm(ctx, term.Card{Title: "remove " + string(host.Name), Fields: []term.Field{
+		{Label: "labels", Lines: []string{cli.Labels(host.Labels)}},
+		{Label: "addresses", Lines: host.Addresses},
+		{Label: "enrolled", Lines: []string{c.Instant(host.enrolled.Enrolment.Created) + ", with a token from " +
+			host.enrolled.SignedBy()}},
+		{Label: "seen", Lines: []string{host.readinessCells(c.Clock())[0].Text}},
 		{Label: "then",
 			Lines: []string{"its sessions under grants end, it is no longer enrolled, and its name can be reused"}}}})
 }

@@ -97,6 +97,7 @@ func runToken(ctx context.Context, env *cli.Env, flags tokenFlags) error {
 			body.Name)
 	}
 	warnOfSharedAddresses(env, enrolled, body)
+	warnOfLostSettings(env, flags, body)
 	path := cmp.Or(flags.file, flags.name+".token")
 	if err := issueToken(ctx, c, body, life, path); err != nil || env.JSON() {
 		return err

@@ -133,6 +133,14 @@ func draftRequest(ctx context.Context, c *cli.Connection, role statement.RoleNam
 	if err != nil {
 		return statement.Request{}, err
 	}
+	for _, name := range where.Names {
+		if _, is := enrolled[name]; is {
+			continue
+		}
+		if err := c.CheckNotRemoved(string(name)); err != nil {
+			return statement.Request{}, err
+		}
+	}
 	body, err := newRequest(c, flags, role, nil)
 	if err != nil {
 		return statement.Request{}, err

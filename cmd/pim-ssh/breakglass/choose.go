@@ -1,0 +1,79 @@
+package breakglass
+
+import (
+	"pim-ssh/broker/client"
+	"pim-ssh/broker/client/formerhosts"
+	"pim-ssh/broker/client/hostaddr"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/cli"
+)
+
+// chooseHosts returns the named hosts, or all that last, and the policy whose custodians can log in to them.
+//
+// A named host may have been removed. It then still has the custodians of the time of its removal. One kit has one set
+// of custodians, so those apply if it is named first.
+func chooseHosts(c *cli.Connection, names []string) (chosen []client.Host, doc *policy.Document, err error) {
+	known, err := c.KnownHosts("")
+	if err != nil {
+		return nil, nil, err
+	}
+	doc = c.Policy()
+	var missing error
+	for i, name := range names {
+		host, err := cli.FindHost(known, name)
+		if err != nil {
+			var former formerhosts.Host
+			if host, former, missing = findRemoved(c, name, err); missing != nil {
+				break
+			}
+			if then, has := c.Chain().At(former.Revision); i == 0 && has && then.Breakglass != nil {
+				doc = then
+			}
+		}
+		chosen = append(chosen, host)
+	}
+	if len(names) == 0 {
+		for _, name := range lastingHosts(known) {
+			chosen = append(chosen, known[name])
+		}
+	}
+	switch {
+	case doc.Breakglass == nil:
+		return nil, nil, errNoCustodians
+	case len(known) == 0 && len(chosen) == 0 && (len(names) == 0 || c.CheckNotRemoved(names[0]) == nil):
+		return nil, nil, cli.Missing("pim-ssh host list; if no broker is reachable, follow the printed instructions of "+
+			"an existing kit",
+			"this computer does not know of any enrolled hosts yet")
+	case missing != nil:
+		return nil, nil, missing
+	case len(chosen) == 0:
+		return nil, nil, cli.Usage("pim-ssh breakglass kit HOST", "all hosts are in pools, and a kit only includes pool "+
+			"hosts that you name")
+	}
+	return chosen, doc, nil
+}
+
+// findRemoved returns a removed host with the SSH keys that this computer verified while it was enrolled. If there is
+// no such host, it returns notEnrolled.
+func findRemoved(c *cli.Connection, asked string, notEnrolled error) (client.Host, formerhosts.Host, error) {
+	all, reachable := c.RemovedHosts(), map[statement.HostName]client.Host{}
+	for name, former := range all {
+		if len(former.Keys) > 0 && len(former.Addresses) > 0 {
+			reachable[name] = client.Host{Keys: former.Keys, Token: statement.HostToken{
+				Head: statement.Head{Created: former.At}, Name: name, Addresses: former.Addresses, Pool: former.Pool}}
+		}
+	}
+	host, err := cli.FindHost(reachable, asked)
+	if err == nil {
+		former := all[host.Token.Name]
+		c.Term.Warn("warning: %s; using the SSH host keys that it had then", c.RemovalText(host.Token.Name, former))
+		return host, former, nil
+	}
+	name := statement.HostName(hostaddr.Normalize(asked))
+	if former, removed := all[name]; removed {
+		return host, former, cli.Missing("run this on the computer that removed it, or use a kit from before the removal",
+			"%s; this computer never saw its SSH host keys", c.RemovalText(name, former))
+	}
+	return host, formerhosts.Host{}, notEnrolled
+}
