@@ -205,6 +205,9 @@ func (a *attempt) collectOrRequest(ctx context.Context, account statement.Accoun
 	if err := checkNonePending(ctx, c, host, account); err != nil {
 		return identity{}, err
 	}
+	if !logsIn(a.ssh.args) {
+		return identity{}, noGrant
+	}
 	role := roleFor(c, host, account)
 	reason, ticket := offerRequest(ctx, c, role, host)
 	if reason == "" {

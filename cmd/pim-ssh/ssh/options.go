@@ -9,7 +9,9 @@ import (
 var (
 	// valueOption matches options of ssh(1) of which the last takes a value: its letter, and an attached value.
 	valueOption = regexp.MustCompile(`(?s)^-[46AaCfGgKkMNnqsTtVvXxYy]*([BbcDEeFIiJLlmOoPpQRSWw])(.*)$`)
-	userSetting = regexp.MustCompile(`^(?i:user)[ =]+"?([^"]+)"?$`)
+	// noLoginOption matches options among which is -G, which prints the configuration, or -O, which controls a master.
+	noLoginOption = regexp.MustCompile(`^-[46AaCfgKkMNnqsTtVvXxYy]*[GO]`)
+	userSetting   = regexp.MustCompile(`^(?i:user)[ =]+"?([^"]+)"?$`)
 	// ownFlag matches the flags of pim-ssh itself, with their values attached.
 	ownFlag = regexp.MustCompile(`^(--.*|-[qh]|-q?o=?(json|text))$`)
 )
@@ -63,4 +65,21 @@ func accountIn(args []string) string {
 		args = args[length:]
 	}
 	return ""
+}
+
+// logsIn reports whether ssh connects with these arguments. It reads options before and after the host, up to the
+// command.
+func logsIn(args []string) bool {
+	for hasHost := false; len(args) > 0 && args[0] != "--"; args = args[min(optionLength(args[0]), len(args)):] {
+		switch {
+		case noLoginOption.MatchString(args[0]):
+			return false
+		case strings.HasPrefix(args[0], "-"):
+		case hasHost:
+			return true
+		default:
+			hasHost = true
+		}
+	}
+	return true
 }

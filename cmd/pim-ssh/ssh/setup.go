@@ -73,14 +73,16 @@ func Setup(ctx context.Context, env *cli.Env, agent bool) error {
 	if err := chooseAgent(c, agent); err != nil {
 		return err
 	}
-	if err := checkShell(env); err != nil {
-		env.Term.Warn("%s; until you fix this, connect to enrolled hosts with pim-ssh access ssh", err)
+	works := "ssh now uses your grants"
+	if err := checkShell(ctx, env); err != nil {
+		env.Term.Warn("%s; set SHELL=/bin/sh for ssh, or connect to enrolled hosts with pim-ssh access ssh", err)
+		works = "with a working SHELL, ssh uses your grants"
 	}
 	if env.JSON() {
 		return env.Term.JSON(setupJSON{configPath(env), included, keys})
 	}
 	env.Term.Result("%s", configPath(env))
-	env.Term.Info("ssh now uses your grants; for programs that do not read ssh_config, the key is in %s",
+	env.Term.Info("%s; for programs that do not read ssh_config, the key is in %s", works,
 		filepath.Join(keys, "ACCOUNT@HOST"))
 	if !agent {
 		env.Term.Info("certificates are not added to the ssh-agent; if you need them there, run: pim-ssh account " +

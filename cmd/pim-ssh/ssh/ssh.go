@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -50,7 +49,7 @@ func Command(env *cli.Env) *cobra.Command {
 func login(ctx context.Context, env *cli.Env, destination string, rest []string) error {
 	account, asked := splitLogin(destination)
 	account, asked = cmp.Or(account, accountIn(rest)), hostaddr.Canonical(asked)
-	repairShell(env)
+	repairShell(ctx, env)
 	a, err := newAttempt(env, sshProcess{os.Getpid(), append([]string{destination}, rest...)}, true)
 	if err != nil {
 		return err
@@ -78,25 +77,6 @@ func login(ctx context.Context, env *cli.Env, destination string, rest []string)
 	UpdateHostList(env)
 	_ = a.logins.notePrepared(a.ssh.pid, id.account) // else ssh's Match exec asks the brokers once more
 	return cli.Exec("ssh", "install the OpenSSH client; on Debian: apt install openssh-client", append(args, rest...))
-}
-
-// checkShell reports why ssh cannot run Match exec: it does not look for SHELL in PATH.
-func checkShell(env *cli.Env) error {
-	shell := env.Getenv("SHELL")
-	if shell == "" || env.Windows {
-		return nil
-	}
-	if _, err := exec.LookPath(shell); err != nil || !filepath.IsAbs(shell) {
-		return fmt.Errorf("SHELL is %s, but ssh requires it to be the absolute path of a shell", shell)
-	}
-	return nil
-}
-
-// repairShell gives the programs that this one starts a SHELL that ssh can run.
-func repairShell(env *cli.Env) {
-	if checkShell(env) != nil {
-		os.Setenv("SHELL", "/bin/sh")
-	}
 }
 
 // splitLogin splits [ACCOUNT@]HOST at the last @, as ssh does.
@@ -131,7 +111,7 @@ func (a *attempt) onlineIdentity(ctx context.Context, asked string, account stat
 		return identity{}, err
 	}
 	if a.host, err = cli.FindHost(enrolled, asked); err != nil {
-		return identity{}, err
+		return identity{}, cmp.Or(a.CheckNotRemoved(asked), err)
 	}
 	return collectIdentity(ctx, a.Connection, a.host, account)
 }

@@ -1,0 +1,43 @@
+package ssh
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"time"
+
+	"pim-ssh/cmd/pim-ssh/cli"
+)
+
+// shellTimeout is how long checkShell waits. A shell that is slower than that may still work.
+const shellTimeout = 3 * time.Second
+
+// checkShell reports why ssh cannot run Match exec, without which it knows no enrolled host. ssh always runs that through
+// SHELL, which it does not look for in PATH, and nothing in ssh_config can choose another shell.
+func checkShell(ctx context.Context, env *cli.Env) error {
+	shell := env.Getenv("SHELL")
+	if shell == "" || env.Windows {
+		return nil
+	}
+	if _, err := exec.LookPath(shell); err != nil || !filepath.IsAbs(shell) {
+		return fmt.Errorf("SHELL is %s, but ssh requires it to be the absolute path of a shell", shell)
+	}
+	soon, cancel := context.WithTimeout(ctx, shellTimeout)
+	defer cancel()
+	probe := exec.CommandContext(soon, shell, "-c", "exit 7")
+	_ = probe.Run() // only the exit code matters
+	if probe.ProcessState.ExitCode() != 7 && soon.Err() == nil {
+		return fmt.Errorf("SHELL is %s, which runs no commands, so ssh cannot find your grants and fails with "+
+			"\"Host key verification failed\"", shell)
+	}
+	return nil
+}
+
+// repairShell gives the programs that this one starts a SHELL that ssh can run.
+func repairShell(ctx context.Context, env *cli.Env) {
+	if checkShell(ctx, env) != nil {
+		os.Setenv("SHELL", "/bin/sh")
+	}
+}
