@@ -10,6 +10,14 @@ import (
 type Proposals struct {
 	Rules   int           `json:"rules"` // in force; revisions can wait from rules 6 on
 	Waiting *ProposalView `json:"waiting,omitzero"`
+	// only for callers of rules 7, and only while the broker has the events
+	Current *RevisionTime `json:"current,omitzero"`
+}
+
+// RevisionTime says when brokers first received a revision. It cannot be verified: a revision has no time of signing.
+type RevisionTime struct {
+	Revision uint64         `json:"revision"`
+	Received statement.Time `json:"received"`
 }
 
 // ProposalView is the policy revision that waits for signatures. Only the proof can be verified.

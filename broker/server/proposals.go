@@ -1,12 +1,29 @@
 package server
 
 import (
+	"net/http"
+
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 )
 
-// proposals answers GET /v1/proposals: the policy revision that waits for stewards' signatures.
-func proposals(a personRead) (any, error) {
+// proposals answers GET /v1/proposals: the policy revision that waits for stewards' signatures, and when the current one
+// arrived.
+func (s *Server) proposals(w http.ResponseWriter, r *http.Request) (any, error) {
+	read, err := s.read(waitingProposal)(w, r)
+	answer, is := read.(api.Proposals)
+	if err != nil || !is || knownRules(r) < 7 {
+		return read, err
+	}
+	if s.updateHistory(r.Context()) == nil { // stewards can sign without it
+		if revision, received := s.history.NewestRevision(); revision != 0 {
+			answer.Current = &api.RevisionTime{Revision: revision, Received: received}
+		}
+	}
+	return answer, nil
+}
+
+func waitingProposal(a personRead) (any, error) {
 	if !a.seesAllHosts() {
 		return nil, broker.Refusef(broker.Denied, "ask a steward", "%s is not an operator, an auditor or a steward", a.person)
 	}

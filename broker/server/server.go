@@ -218,7 +218,7 @@ func (s *Server) handlers() map[api.RouteName]handler {
 		api.RouteActivity:         s.activity,
 		api.RouteUnready:          s.unready,
 		api.RouteRenewals:         s.read(renewals),
-		api.RouteProposals:        s.read(proposals),
+		api.RouteProposals:        s.proposals,
 		api.RouteHosts:            s.read(s.hosts),
 		api.RouteHostReports:      s.hostReports,
 		api.RouteAsk:              s.askByCode,

@@ -123,7 +123,10 @@ func (c *personChange) proposeChange(ctx context.Context, env *cli.Env, edit fun
 	if _, _, err := c.change([]byte(policyfile.Write(to.Policy())), edit); err != nil {
 		return err
 	}
-	return propose(ctx, to, policyfile.File{Document: c.after, Lifetime: policyfile.Lifetime}, signFlags{yes: c.yes})
+	if err := checkSteward(to); err != nil {
+		return err
+	}
+	return propose(ctx, to, policyfile.File{Document: c.after, Lifetime: keptTerm(ctx, to)}, signFlags{yes: c.yes})
 }
 
 func (c *personChange) editFile(env *cli.Env, edit func() error) error {

@@ -17,7 +17,7 @@ import (
 
 // signAFile is the hint for a revision that cannot wait at the brokers.
 const signAFile = "sign a file instead: pim-ssh policy sign policy.yaml (create it with pim-ssh policy show " +
-	">policy.yaml), and pass the result to the next steward"
+	"--out policy.yaml), and pass the result to the next steward"
 
 func proposeCommand(env *cli.Env) *cobra.Command {
 	var flags signFlags
@@ -37,7 +37,7 @@ func proposeCommand(env *cli.Env) *cobra.Command {
 			}
 			data, err := cli.ReadFile(path, yamlfile.MaxSize)
 			if err != nil {
-				return cli.Invalid("pim-ssh policy show >"+path+" , to export the current policy", "%v", err)
+				return cli.Invalid("pim-ssh policy show --out "+path+", to export the current policy", "%v", err)
 			}
 			if isChainFile(data) {
 				return cli.Invalid("pim-ssh policy sign "+path+", or pim-ssh policy apply "+path, "%s is a signed policy "+
@@ -66,26 +66,33 @@ func renewCommand(env *cli.Env) *cobra.Command {
 		Use:   "renew",
 		Short: "propose the current policy again with a new expiry date",
 		Long: "Works like `pim-ssh policy propose`, but changes only the expiry date. You can also use it after the\n" +
-			"policy has expired.",
+			"policy has expired. The policy keeps its term: one that was signed for 180 days gets another 180.",
 		Example: "  pim-ssh policy renew\n" +
 			"  pim-ssh policy renew --expires 30d",
 		Args: cli.NoArgs("pim-ssh policy renew"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			lifetime, err := cli.ParseDuration(expires)
-			if err != nil {
+			isChosen := cmd.Flags().Changed("expires")
+			if isChosen && err != nil {
 				return err
 			}
 			c, err := env.Connect(cmd.Context())
 			if err != nil {
 				return err
 			}
+			if err := checkSteward(c); err != nil {
+				return err
+			}
+			if !isChosen {
+				lifetime = keptTerm(cmd.Context(), c)
+			}
 			file := policyfile.File{Document: *c.Policy(), Lifetime: lifetime}
 			file.Document.Pins = nil // those of earlier revisions stay in force
 			return propose(cmd.Context(), c, file, flags)
 		},
 	}
-	cmd.Flags().StringVar(&expires, "expires", text.DurationInOneUnit(policyfile.Lifetime), "how long the policy "+
-		"stays valid, as a `DURATION` from now")
+	cmd.Flags().StringVar(&expires, "expires", "", "how long the policy stays valid, as a `DURATION` from now "+
+		"(default: its current term)")
 	flags.addProposeFlags(cmd)
 	return cmd
 }
