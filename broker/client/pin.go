@@ -49,7 +49,8 @@ func Join(config Config, file []byte) (*Client, error) {
 			"the saved policy history is damaged: %w", err)
 	}
 	if pinned.Deployment() != chain.Deployment() {
-		return nil, broker.Refusef(broker.Denied, "to leave it permanently: rm -r "+config.Dir,
+		return nil, broker.Refusef(broker.Denied, "check that you have the right file; to leave your deployment, and "+
+			"with it the host keys that break-glass uses on this computer: mv "+config.Dir+" "+config.Dir+".old",
 			"this account has joined deployment %s, but the file is for deployment %s", pinned.Deployment(), chain.Deployment())
 	}
 	c := newClient(config, pinned)

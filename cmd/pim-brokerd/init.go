@@ -62,7 +62,8 @@ func initialise(out io.Writer, c config, called, address string, caType statemen
 	}
 	if caType != "" && listed.CA.Type() != caType.Algorithm() {
 		return fmt.Errorf("the CA key %s already exists and has the type %s; to replace it, move it away and run "+
-			"this command again", c.CA,
+			"this command again; keep the old key, because hosts refuse this broker's certificates until the policy "+
+			"lists the new one", c.CA,
 			listed.CA.Type())
 	}
 	if listed.Log, err = openPublic(c.Log); err != nil {

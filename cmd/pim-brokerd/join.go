@@ -85,7 +85,8 @@ func quarantineCommand(flags *flag.FlagSet) program.Action {
 			return err
 		}
 		fmt.Fprintf(stdout,
-			"moved the data to %s; nothing was deleted; next: pim-brokerd join CHAINFILE, or pim-brokerd restore FILE\n", to)
+			"moved the data to %s; nothing was deleted; next: pim-brokerd join CHAINFILE, or pim-brokerd restore FILE\n"+
+				"if this was the wrong broker, run neither, and undo it as root with: mv %[1]s/* %[2]s\n", to, *dir)
 		return nil
 	}
 }

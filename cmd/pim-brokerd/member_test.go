@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -204,7 +205,11 @@ func removedBrokerNeedsNewDisk(t *testing.T, r *testCluster) {
 	if said := runProgram(t, 0, "quarantine", "--dir", dir); !strings.Contains(said,
 		"next: pim-brokerd join CHAINFILE") {
 		t.Errorf("quarantine says %s", said)
+	} else {
+		_, undo, _ := strings.Cut(said, "undo it as root with: ")
+		r.must(exec.Command("sh", "-c", undo).Run())
 	}
+	runProgram(t, 0, "quarantine", "--dir", dir) // which fails unless the data is back
 	kept, err := filepath.Glob(filepath.Join(dir, "quarantine", "*", "disk"))
 	r.must(err)
 	if len(kept) != 1 {

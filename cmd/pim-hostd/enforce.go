@@ -90,8 +90,12 @@ func grantOnlyNames(p configfiles.Plan) string {
 
 func observeHere(ctx context.Context) error {
 	back := doctor.IneffectiveRules(ctx, platform.Sudo)
+	enforced := enforce.Enforcing()
 	if err := enforce.Observe(ctx, platform); err != nil {
 		return err
+	}
+	if enforced {
+		defer warnOfClosedWays()
 	}
 	fmt.Fprintln(stdout, "this host is in observe mode: it refuses nothing, and logs what it would refuse")
 	printEffectiveAgain(back)
@@ -110,12 +114,22 @@ func observeHere(ctx context.Context) error {
 
 func releaseHere(ctx context.Context) error {
 	back := doctor.IneffectiveRules(ctx, platform.Sudo)
+	enforced := enforce.Enforcing()
 	if err := enforce.Release(ctx, platform); err != nil {
 		return err
+	}
+	if enforced {
+		defer warnOfClosedWays()
 	}
 	fmt.Fprintln(stdout, "all changes to /etc have been undone: logins and sudo work as they did before pim-ssh")
 	printEffectiveAgain(back)
 	return nil
+}
+
+// warnOfClosedWays is for whoever got root through pim-ssh: the keys and sudo rules from before it may be long gone.
+func warnOfClosedWays() {
+	fmt.Fprintln(os.Stderr, "pim-hostd: grants and break-glass keys no longer give access to this host; before you log "+
+		"out, check from another terminal that you can log in and become root without them")
 }
 
 // printEffectiveAgain lists the sudo rules that had no effect while this host enforced. Somebody may have added them

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -113,7 +114,7 @@ func rootCommand(env *cli.Env) *cobra.Command {
 				cli.PlainFlagTexts(cmd.Root())
 			}
 			env.Command, env.Subject = cli.CommandWords(cmd), strings.Join(args[:min(len(args), 1)], "")
-			return cli.CheckWhy(cmd)
+			return cmp.Or(cli.CheckWhy(cmd), cli.CheckOut(cmd))
 		},
 	}
 	root.SetVersionTemplate("{{.Version}}\n")

@@ -82,6 +82,9 @@ func (typed change) submitKeys(ctx context.Context, c *cli.Connection, body stat
 	if err != nil {
 		return err
 	}
+	if !body.Lift {
+		defer sayHowToUndo(c, body.Of)
+	}
 	if c.JSON() {
 		return c.Term.JSON(changedJSON{body.Of, body.Keys, answer.Index})
 	}
@@ -93,6 +96,18 @@ func (typed change) submitKeys(ctx context.Context, c *cli.Connection, body stat
 		printStillOpen(ctx, c, body)
 	}
 	return nil
+}
+
+// sayHowToUndo is for whoever blocked the wrong user. A block asks for no confirmation, because it is urgent.
+func sayHowToUndo(c *cli.Connection, of statement.Person) {
+	others := slices.DeleteFunc(slices.Clone(c.Policy().Stewards.People), func(p statement.Person) bool { return p == of })
+	switch {
+	case len(others) == 0:
+		c.Term.Warn("warning: %s is the only steward, so nobody can undo this block; %[1]s must sign a revision that "+
+			"lists a new key with pim-ssh policy sign, and another user must publish it with pim-ssh policy apply", of)
+	case !c.JSON():
+		c.Term.Info("if you blocked the wrong user, a steward (%s) can run: pim-ssh unblock %s --why \"…\"", cli.List(others), of)
+	}
 }
 
 func printChange(c *cli.Connection, body statement.Block) {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -56,6 +57,27 @@ func RedirectFlag(cmd *cobra.Command, env *Env) {
 		}
 		return env.redirect(*path, func() error { return run(cmd, args) })
 	}
+}
+
+// privateKey matches the private keys of ssh, TLS and age.
+var privateKey = regexp.MustCompile(`(?m)^(-----BEGIN [A-Z ]*PRIVATE KEY-----|AGE-SECRET-KEY-|AGE-PLUGIN-)`)
+
+// CheckOut refuses an --out that names a private key. It may be the only copy, and commands that take one also take
+// --out.
+func CheckOut(cmd *cobra.Command) error {
+	const longestKeyFile = 64 << 10
+	out := cmd.Flags().Lookup("out")
+	if out == nil {
+		return nil
+	}
+	path := out.Value.String()
+	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
+		return nil
+	}
+	if data, err := ReadFile(path, longestKeyFile); err == nil && privateKey.Match(data) {
+		return Usage("choose another name with --out", "%s already exists and contains a private key", path)
+	}
+	return nil
 }
 
 func (e *Env) redirect(path string, run func() error) error {

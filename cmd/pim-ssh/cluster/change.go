@@ -207,18 +207,49 @@ func diskOf(ctx context.Context, c *cli.Connection, name statement.BrokerName) (
 		return "", err
 	}
 	for _, b := range shown.Brokers {
-		switch {
-		case b.Name != name:
-		case b.Membership == api.MembershipListed || b.Membership == api.MembershipRemoved:
-			return "", cli.Missing("pim-ssh cluster status", "%s is not a member of the cluster", name)
-		case b.Founding:
-			return "", nil
-		default:
-			return b.Disk, nil
+		if b.Name != name {
+			continue
 		}
+		if b.Membership == api.MembershipListed || b.Membership == api.MembershipRemoved {
+			return "", cli.Missing("pim-ssh cluster status", "%s is not a member of the cluster", name)
+		}
+		for _, warning := range removalWarnings(shown, b) {
+			c.Term.Warn("warning: %s", warning)
+		}
+		if b.Founding {
+			return "", nil
+		}
+		return b.Disk, nil
 	}
 	return "", cli.Missing("pim-ssh cluster status", "no such broker: %s%s", name,
 		cli.DidYouMean(string(name), names(shown)))
+}
+
+// removalWarnings says what removing a running voter puts at risk. Brokers refuse only a removal that ends the majority
+// at once.
+func removalWarnings(shown api.Cluster, removed api.BrokerView) (warnings []string) {
+	if !removed.Reachable || removed.Membership != api.MembershipVoter {
+		return nil
+	}
+	var up, down []statement.BrokerName
+	for _, b := range shown.Brokers {
+		switch {
+		case b.Name == removed.Name || b.Membership != api.MembershipVoter:
+		case b.Reachable:
+			up = append(up, b.Name)
+		default:
+			down = append(down, b.Name)
+		}
+	}
+	if len(down) > 0 {
+		warnings = append(warnings, fmt.Sprintf("%s is running; check that you did not mean one that is not responding: %s",
+			removed.Name, cli.List(down)))
+	}
+	if majority := (len(up)+len(down))/2 + 1; len(up) == majority {
+		warnings = append(warnings, fmt.Sprintf("without %s, nobody can get new access if one more broker fails (%s)",
+			removed.Name, cli.List(up)))
+	}
+	return warnings
 }
 
 func names(shown api.Cluster) []string {

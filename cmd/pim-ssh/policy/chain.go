@@ -2,11 +2,14 @@ package policy
 
 import (
 	"context"
+	"os"
 
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker/client"
+	"pim-ssh/broker/policy/policyfile"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/yamlfile"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
@@ -59,6 +62,9 @@ func writeChain(ctx context.Context, env *cli.Env, path string, proposed bool) (
 		env.Term.Bytes(data)
 		return nil
 	}
+	if err := checkReplaceable(path); err != nil {
+		return err
+	}
 	if err := cli.WriteFile(path, data, 0o644); err != nil {
 		return err
 	}
@@ -76,4 +82,16 @@ func writeChain(ctx context.Context, env *cli.Env, path string, proposed bool) (
 		env.Term.Info("new machines can enrol in a pool with this file until %s; rebuild images that contain it before then", doc.Expires)
 	}
 	return nil
+}
+
+// checkReplaceable refuses to write a signed policy file over a policy.yaml, whose comments no command can bring back.
+func checkReplaceable(path string) error {
+	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
+		return nil
+	}
+	data, _ := cli.ReadFile(path, yamlfile.MaxSize) // what cannot be read does not parse
+	if _, err := policyfile.Parse(path, data); err != nil {
+		return nil
+	}
+	return cli.Usage("choose another name with --out", "%s is a policy.yaml, so it was not replaced", path)
 }

@@ -27,7 +27,7 @@ func checkPoolNamesAreFree(ctx context.Context, c *cli.Connection, proofs []stat
 			continue // this revision changes nothing about it
 		}
 		if err := poolenrol.CheckOutside(next, host.Token); err != nil {
-			return cli.Denied("choose another pattern, or: pim-ssh host remove "+string(name),
+			return cli.Denied("choose another pattern; or, if that machine no longer exists: pim-ssh host remove "+string(name),
 				"host %s is already enrolled, and under revision %d %v", name, next.Revision, err)
 		}
 	}

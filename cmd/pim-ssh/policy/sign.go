@@ -145,6 +145,7 @@ func (j joined) draft(ctx context.Context, env *cli.Env, chain policy.Chain, fil
 		return revision{}, err
 	}
 	j.warnOfChanges(ctx, env, r)
+	j.warnOfChangedTerm(ctx, env, r, file.Lifetime)
 	_, err = j.warnOfSecondSignature(r)
 	return r, err
 }
@@ -321,6 +322,9 @@ func (j joined) signToFile(ctx context.Context, env *cli.Env, flags signFlags, r
 		return err
 	}
 	if err := context.Cause(ctx); err != nil { // Ctrl-C while no broker answered
+		return err
+	}
+	if err := checkReplaceable(flags.out); err != nil { // before signing, because a signature cannot be taken back
 		return err
 	}
 	signer, err := findSigner(ctx, env, flags, r)

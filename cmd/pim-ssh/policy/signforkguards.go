@@ -81,6 +81,9 @@ func (j joined) warnOfChanges(ctx context.Context, env *cli.Env, r revision) {
 	warnOfReturningKeys(env, r.before, r.doc)
 	warnOfRemovedKeys(ctx, env, j.connection(), r.before.Current(), r.doc)
 	tellOfPoolImages(env, r.before.Current(), r.doc)
+	for _, line := range lockoutWarnings(r.before.Current(), r.doc) {
+		env.Term.Warn("warning: %s", line)
+	}
 }
 
 // warnOfSecondSignature warns, and reports, if this account has signed another revision of the same number.

@@ -123,7 +123,8 @@ func hostObstacles(seen []hosts.Host, version int) []obstacle {
 	}
 	if len(silent) > 0 {
 		found = append(found, obstacle{"cannot tell whether " + cli.Count(len(silent), "host") +
-			" can read it: " + someOf(silent), "upgrade and start pim-hostd on those hosts, or run: pim-ssh host remove HOST"})
+			" can read it: " + someOf(silent), "upgrade and start pim-hostd on those hosts; for a machine that no " +
+			"longer exists, run: pim-ssh host remove HOST"})
 	}
 	return found
 }

@@ -318,7 +318,7 @@ func renewalItems(ctx context.Context, c *cli.Connection) ([]Item, error) {
 			at:   r.At,
 			Row: []string{"renewal", string(r.Person), string(r.Role), "", "until " + r.Until.String(),
 				cli.RoughDuration(c.Clock().Sub(r.At)) + " ago", r.Reason + cli.Unverified},
-			Next: "to renew an eligibility, change the policy: run pim-ssh policy show >policy.yaml, edit the file, " +
+			Next: "to renew an eligibility, change the policy: run pim-ssh policy show --out policy.yaml, edit the file, " +
 				"then run pim-ssh policy propose",
 		})
 	}

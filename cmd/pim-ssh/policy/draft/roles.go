@@ -80,7 +80,8 @@ func (d *Draft) mapGroups(host hostprivileges.Host) {
 				continue
 			}
 			if a.UID != 0 {
-				d.note(host.Host, "%s stays in group %s, which is equivalent to root, until you run: gpasswd -d %[1]s %[2]s",
+				d.note(host.Host, "%s stays in group %s, which is equivalent to root, until you remove it; once "+
+					"grants work on that host, run: gpasswd -d %[1]s %[2]s",
 					a.Name, group)
 			}
 			if d.isPersonal(a.Name) {
