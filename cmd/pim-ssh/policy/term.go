@@ -18,9 +18,9 @@ const (
 	clockSlack statement.Seconds = 3600
 )
 
-// wholeDays rounds a term up to between one day and longestTerm.
+// wholeDays rounds a term up, to at most longestTerm.
 func wholeDays(term statement.Seconds) statement.Seconds {
-	return max((min(term, longestTerm)-clockSlack+statement.Day-1)/statement.Day, 1) * statement.Day
+	return (min(term, longestTerm) - clockSlack + statement.Day - 1) / statement.Day * statement.Day
 }
 
 // currentTerm returns for how long the current revision was signed, if the brokers can tell.
@@ -34,19 +34,23 @@ func currentTerm(ctx context.Context, c *cli.Connection) (term statement.Seconds
 	if err != nil || shown.Current == nil || shown.Current.Revision != doc.Revision {
 		return 0, false
 	}
-	return wholeDays(doc.Expires.Sub(min(shown.Current.Received, c.Clock()))), true
+	return wholeDays(max(doc.Expires.Sub(min(shown.Current.Received, c.Clock())), 0)), true
 }
 
 // keptTerm returns the term for a revision that is made from the current one, without a policy.yaml.
 func keptTerm(ctx context.Context, c *cli.Connection) statement.Seconds {
 	doc := c.Policy()
 	term, known := currentTerm(ctx, c)
-	if known {
+	if known && term > 0 {
 		c.Term.Info("keeping the term of revision %d, which the brokers report as %s", doc.Revision, days(term))
 		return term
 	}
+	why := "the brokers cannot tell the term of revision %d"
+	if known { // a mistake such as 3m for three months, which must not cause a second outage
+		why = "revision %d was valid for at most an hour"
+	}
 	term = max(policyfile.Lifetime, wholeDays(doc.Expires.Sub(c.Clock())))
-	c.Term.Warn("warning: the brokers cannot tell the term of revision %d, so the new one is valid for %s; to choose "+
+	c.Term.Warn("warning: "+why+", so the new one is valid for %s; to choose "+
 		"a term, run: pim-ssh policy renew --expires DURATION", doc.Revision, days(term))
 	return term
 }
@@ -60,7 +64,7 @@ func (j joined) warnOfChangedTerm(ctx context.Context, env *cli.Env, r revision,
 	before := r.before.Current()
 	if c := j.connection(); c != nil && term == policyfile.Lifetime && c.Chain().Ref() == r.before.Ref() {
 		// A file that was passed around for signatures reached the brokers some days late.
-		if was, known := currentTerm(ctx, c); known && (was > term || was < term-7*statement.Day) {
+		if was, known := currentTerm(ctx, c); known && was > 0 && (was > term || was < term-7*statement.Day) {
 			env.Term.Warn("warning: this changes the policy's term from %s to %s; to keep it, write in policy.yaml: "+
 				"expires: %[1]s", days(was), days(term))
 			return
