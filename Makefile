@@ -23,7 +23,7 @@ RACE := -race -gcflags=crypto/internal/fips140/edwards25519/...=-race=0
 # packaging/compat builds every release anew, for which make test has no time. make test-more runs it.
 UNIT_TESTS = -short -vet=off -p 4 -timeout 30m $(filter-out %/packaging/compat,$(shell go list -e -find ./...))
 LAB_TESTS := -count=1 -parallel 8 -timeout 45m
-# Eight of the long tests keep two cores so busy that an agent misses the 0.8 s in which it must answer.
+# Eight of the long tests keep two cores so busy that their own time limits pass.
 LONG_LAB_TESTS := -count=1 -parallel 4 -timeout 45m
 # The lab's tests that make test has no time for. make test-more runs them.
 MORE := ACopyOfARunningHostIsRefused|BreakglassByThePrintedPage|BrokersUnderLoad|EnforcedFilesAreRepaired|Guides|LostStewards

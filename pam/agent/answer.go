@@ -173,7 +173,7 @@ func (a *Agent) retryWhenOpen(ctx context.Context, ask func() error) error {
 	if !errors.Is(err, errNotOpen) {
 		return err
 	}
-	ctx, cancel := untilAnswerIsDue(ctx)
+	ctx, cancel := context.WithTimeout(ctx, waitsOf(ctx).opening)
 	defer cancel()
 	a.awaitRound(ctx)
 	return ask()
@@ -182,24 +182,37 @@ func (a *Agent) retryWhenOpen(ctx context.Context, ask func() error) error {
 // catchUp is for a refusal on a host that may not have heard of a new grant. It reports whether the host has heard
 // from a broker just now, in time to judge again.
 func (a *Agent) catchUp(ctx context.Context) bool {
-	ctx, cancel := untilAnswerIsDue(ctx)
+	ctx, cancel := context.WithTimeout(ctx, waitsOf(ctx).broker)
 	defer cancel()
 	return a.config.Connection.CatchUp(ctx)
 }
 
-// A question waits until answerReserve before its exchange ends, or for maxOpeningWait where the exchange has no end.
-const (
-	answerReserve  = 200 * time.Millisecond
-	maxOpeningWait = 500 * time.Millisecond
-)
+// waits are how long an answer may wait for something else.
+type waits struct {
+	opening time.Duration // for the loop to open a grant
+	broker  time.Duration // for a broker, before a refusal
+}
 
-// untilAnswerIsDue returns a context that ends when a question can wait no longer.
-func untilAnswerIsDue(ctx context.Context) (context.Context, context.CancelFunc) {
-	until := time.Now().Add(maxOpeningWait)
-	if end, bounded := ctx.Value(exchangeEnd{}).(time.Time); bounded {
-		until = end.Add(-answerReserve)
+// waitsKey is the context key of a function that returns a question's waits. A context with a deadline would start a
+// timer for each question, and wake a second thread for it, while hardly any answer waits.
+type waitsKey struct{}
+
+// maxOpeningWait is the wait of a caller that asks again, as pim-principals does, or that gives up after 0.8 s.
+const maxOpeningWait = 500 * time.Millisecond
+
+// waitsFor returns the waits of a question. On a host that enforces, PAM asks once and waits for moduleWait.
+func (a *Agent) waitsFor(q wire.Question) waits {
+	if _, asksAgain := q.(*wire.Principals); asksAgain || !a.IsEnforcing() {
+		return waits{maxOpeningWait, maxOpeningWait}
 	}
-	return context.WithDeadline(ctx, until)
+	return waits{opening: newGrant.Std(), broker: 1300 * time.Millisecond}
+}
+
+func waitsOf(ctx context.Context) waits {
+	if w, has := ctx.Value(waitsKey{}).(func() waits); has {
+		return w()
+	}
+	return waits{maxOpeningWait, maxOpeningWait}
 }
 
 // isGrantOnly reports whether a role that reaches this host gives the account, so that only a grant opens it.

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"pim-ssh/pam/clock"
+	"pim-ssh/pam/system"
 )
 
 // Listener accepts connections on a Unix socket and answers each in a goroutine of its own.
@@ -94,14 +95,13 @@ func (l *Listener) accept(ctx context.Context) *Conn {
 	}
 }
 
-// exchangeTime is how long one question and its answer may take: the C side gives up after 0.8 s.
+// exchangeTime is how long one question and its answer may take, unless the caller of Serve sets another deadline.
 const exchangeTime = 700 * time.Millisecond
 
 // Conn is an accepted connection, for one question and its answer.
 type Conn struct {
 	*net.UnixConn
 	FD       int // for system calls that package net does not offer
-	deadline time.Time
 	detached bool
 	listener *Listener
 	release  func() // gives up its slot among those that are answered at once
@@ -112,14 +112,8 @@ func newConn(socket *net.UnixConn) (*Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &Conn{UnixConn: socket, deadline: time.Now().Add(exchangeTime)}
-	return c, errors.Join(raw.Control(func(fd uintptr) { c.FD = int(fd) }), c.SetDeadline(c.deadline))
-}
-
-// extend gives the question more time.
-func (c *Conn) extend(by time.Duration) error {
-	c.deadline = c.deadline.Add(by)
-	return c.SetDeadline(c.deadline)
+	c := &Conn{UnixConn: socket}
+	return c, errors.Join(raw.Control(func(fd uintptr) { c.FD = int(fd) }), c.SetDeadline(time.Now().Add(exchangeTime)))
 }
 
 // detach returns the connection without a deadline, and makes Close of c leave it open. The caller has to close the
@@ -137,6 +131,29 @@ func (c *Conn) isClosed() bool {
 	return err == nil && n == 1
 }
 
+// isAbandoned reports whether the other end can no longer read an answer.
+func (c *Conn) isAbandoned() bool {
+	fds := []unix.PollFd{{Fd: int32(c.FD)}}
+	_, err := unix.Poll(fds, 0)
+	return err == nil && fds[0].Revents&unix.POLLHUP != 0
+}
+
+// peer identifies the caller. That takes a descriptor, so it waits out a shortage for as long as the caller waits.
+func (c *Conn) peer(ctx context.Context) (*system.Peer, error) {
+	for {
+		p, err := system.SocketPeer(c.FD)
+		isShort := errors.Is(err, unix.EMFILE) || errors.Is(err, unix.ENFILE) || errors.Is(err, unix.ENOMEM)
+		if !isShort || c.isAbandoned() {
+			return p, err
+		}
+		select {
+		case <-ctx.Done():
+			return nil, err
+		case <-c.listener.clock.After(retryPause):
+		}
+	}
+}
+
 // Close closes the connection, unless detach was called.
 func (c *Conn) Close() error {
 	if c.detached {
@@ -150,9 +167,9 @@ func (c *Conn) Close() error {
 const (
 	accountsAtOnce = 64
 	perAccount     = 16
-	// shareWait is how long a question waits for its place: by then the PAM module has given up.
-	shareWait = 1600 * time.Millisecond
 )
+
+var errCrowded = errors.New("too many sudo processes are waiting for pim-hostd")
 
 // shares are the slots of accounts.
 type shares struct {
@@ -168,8 +185,8 @@ type share struct {
 }
 
 // moveToShare gives up the connection's slot among those that the listener answers at once, and waits for one of an
-// account's. The time for the question begins again if it had to wait.
-func (c *Conn) moveToShare(uid uint32) error {
+// account's, for as long as the PAM module waits or until ctx ends.
+func (c *Conn) moveToShare(ctx context.Context, uid uint32) error {
 	c.release()
 	s := &c.listener.shares
 	own := s.join(uid)
@@ -180,21 +197,20 @@ func (c *Conn) moveToShare(uid uint32) error {
 		case slots <- struct{}{}:
 		default:
 			if limit == nil {
-				limit = c.listener.clock.After(shareWait)
+				limit = c.listener.clock.After(moduleWait)
 			}
 			select {
 			case slots <- struct{}{}:
 			case <-limit:
-				return errors.New("too many sudo processes are waiting for pim-hostd")
+				return errCrowded
+			case <-ctx.Done():
+				return errCrowded
 			}
 		}
 		before := c.release
 		c.release = func() { <-slots; before() }
 	}
-	if limit == nil {
-		return nil
-	}
-	return c.extend(exchangeTime - time.Until(c.deadline))
+	return nil
 }
 
 func (s *shares) join(uid uint32) chan struct{} {

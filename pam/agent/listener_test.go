@@ -62,7 +62,7 @@ func TestAccountsLeaveRoomForEachOtherAndForRoot(t *testing.T) {
 	served := make(chan error)
 	go func() {
 		served <- l.Serve(ctx, func(c *Conn) {
-			if uid := <-uids; uid == 0 || c.moveToShare(uid) == nil {
+			if uid := <-uids; uid == 0 || c.moveToShare(ctx, uid) == nil {
 				answered <- uid
 				<-ctx.Done()
 			}

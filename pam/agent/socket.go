@@ -7,9 +7,10 @@ import (
 	"io"
 	"net"
 	"os"
-	"strings"
 	"sync"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"pim-ssh/broker/atomicfile"
 	"pim-ssh/pam/module/wire"
@@ -24,14 +25,11 @@ type Sockets struct {
 	Status     func() string // the text of the answer when root asks for the status; may be nil
 }
 
-// sudoExchange is how long a question and its answer may take when sudo asks whether its caller may run it. The C
-// module gives up after 1.6 s, which is longer than an agent takes to start again and open its grants.
-const sudoExchange = 1500 * time.Millisecond
+// moduleWait is how long the PAM module and pim-principals wait for an answer at most: PIM_WAIT_MS in client.h.
+const moduleWait = 15 * time.Second
 
-// exchangeEnd is the context key of the moment at which an exchange ends, for answers that wait meanwhile. A context
-// with a deadline would start a timer for each question, and wake a second thread for it, while hardly any answer
-// waits.
-type exchangeEnd struct{}
+// errLate is wrapped by the error of a question whose caller stopped waiting, or did not ask in time.
+var errLate = errors.New("the caller timed out or was interrupted")
 
 // quietTime is how long this agent does nothing for a sudo run that it has just put into its unit, because any work
 // beside sudo slows it down. Messages on the connection wait there, and the session's file waits too: when an agent
@@ -92,7 +90,13 @@ func (a *Agent) handler(ctx context.Context, d *Listener,
 	may func(wire.Question, *system.Peer) error) func(*Conn) {
 	return func(t *Conn) {
 		r, err := a.answerQuestion(ctx, t, may)
-		if err != nil {
+		switch {
+		case errors.Is(err, errLate):
+			d.log.Warn("a login or sudo run ended before pim-hostd answered; if this repeats, check the host's load and memory",
+				"error", err)
+		case errors.Is(err, errCrowded):
+			d.log.Warn("refused a sudo run", "error", err)
+		case err != nil:
 			d.log.Warn("refused a malformed or unauthorised query", "error", err)
 		}
 		if !r.started.Connected {
@@ -122,26 +126,22 @@ func (a *Agent) handler(ctx context.Context, d *Listener,
 // verdict: when more may come on the connection of a session, the caller does what is left to do.
 func (a *Agent) answerQuestion(ctx context.Context, t *Conn,
 	may func(wire.Question, *system.Peer) error) (verdict, error) {
-	p, err := system.SocketPeer(t.FD)
-	if err != nil {
+	p, err := t.peer(ctx)
+	if err != nil && t.isAbandoned() {
+		return verdict{}, fmt.Errorf("%w: %w", errLate, err)
+	} else if err != nil {
 		return verdict{}, fmt.Errorf("peer: %w", err)
 	}
 	defer p.Close()
 	if p.RealUID != 0 && p.RealUID != a.config.Helper {
-		if err := t.moveToShare(p.RealUID); err != nil {
+		if err := t.moveToShare(ctx, p.RealUID); err != nil {
 			return verdict{}, fmt.Errorf("uid %d: %w", p.RealUID, err)
 		}
 	}
-	q, err := wire.ReadQuestion(t)
+	q, err := readQuestion(ctx, t)
 	if err != nil {
-		return verdict{}, fmt.Errorf("pid %d: %w", p.PID, err)
+		return verdict{}, fmt.Errorf("pid %d: %w", p.PID, markIfLate(err))
 	}
-	if account, is := q.(*wire.Account); is && strings.HasPrefix(account.Service, "sudo") {
-		if err := t.extend(sudoExchange - exchangeTime); err != nil {
-			return verdict{}, err
-		}
-	}
-	ctx = context.WithValue(ctx, exchangeEnd{}, t.deadline)
 	if err := may(q, p); err != nil {
 		return verdict{}, errors.Join(err, wire.WriteAnswer(t, wire.Answer{}))
 	}
@@ -149,12 +149,35 @@ func (a *Agent) answerQuestion(ctx context.Context, t *Conn,
 		a.sessionClosedBy(p) // the module closes the connection at once and reads no answer
 		return verdict{}, nil
 	}
-	answer, r := a.answer(ctx, q, p)
-	err = errors.Join(wire.WriteAnswer(t, answer), t.CloseWrite()) // the other side reads to the end
+	if t.isAbandoned() { // the module has decided without us, so nothing may be moved or reported
+		return verdict{}, fmt.Errorf("pid %d: %w", p.PID, errLate)
+	}
+	answer, r := a.answer(context.WithValue(ctx, waitsKey{}, func() waits { return a.waitsFor(q) }), q, p)
+	err = markIfLate(errors.Join(wire.WriteAnswer(t, answer), t.CloseWrite())) // the other side reads to the end
 	if r.afterAnswer != nil && !r.started.Connected {
 		r.afterAnswer()
 	}
 	return r, err
+}
+
+// readQuestion waits for a slow caller as long as that caller would wait for us, but only briefly once ctx has ended.
+func readQuestion(ctx context.Context, t *Conn) (wire.Question, error) {
+	if err := t.SetDeadline(time.Now().Add(moduleWait)); err != nil {
+		return nil, err
+	}
+	stop := context.AfterFunc(ctx, func() { _ = t.SetReadDeadline(time.Now().Add(exchangeTime)) })
+	defer stop()
+	return wire.ReadQuestion(t)
+}
+
+// markIfLate wraps errLate around an error which says only that the caller has gone or that its time has run out.
+func markIfLate(err error) error {
+	for _, late := range []error{os.ErrDeadlineExceeded, io.EOF, unix.EPIPE, unix.ECONNRESET} {
+		if errors.Is(err, late) {
+			return fmt.Errorf("%w: %w", errLate, err)
+		}
+	}
+	return err
 }
 
 // watchSession reads the connection that started a session. It learns from it that the session begins and that it is

@@ -111,7 +111,7 @@ func serveWithoutRedial(t *testing.T, m *machine, b *hosttest.ScriptedBroker) *t
 
 // patient is the context of a question that may wait as long as a busy machine needs.
 func patient(t *testing.T) context.Context {
-	return context.WithValue(t.Context(), exchangeEnd{}, time.Now().Add(time.Minute))
+	return context.WithValue(t.Context(), waitsKey{}, func() waits { return waits{time.Minute, time.Minute} })
 }
 
 func TestASudoRunThatTheAgentRefusesMakesTheHostDial(t *testing.T) {

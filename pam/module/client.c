@@ -202,15 +202,26 @@ static int64_t now_ms(void)
 	return (int64_t)t.tv_sec * 1000 + t.tv_nsec / 1000000;
 }
 
-/* Milliseconds until the deadline, at most PIM_DEADLINE_MS; 0 after it. */
-static int left_ms(int64_t deadline)
+struct deadline {
+	int64_t begun;
+	struct pim_wait wait;
+};
+
+/* Milliseconds until the deadline; 0 after it. */
+static int left_ms(struct deadline *d)
 {
 	int64_t now = now_ms();
-	int64_t left = deadline - now;
+	int64_t passed = now - d->begun;
 
-	if (now < 0 || left <= 0)
+	if (now < 0 || d->begun < 0 || passed < 0)
 		return 0;
-	return left > PIM_DEADLINE_MS ? PIM_DEADLINE_MS : (int)left;
+	if (passed >= d->wait.first_ms && d->wait.needs_answer) {
+		bool longer = d->wait.needs_answer(d->wait.arg);
+
+		d->wait = (struct pim_wait){ longer ? PIM_WAIT_MS : 0, NULL, NULL };
+		return left_ms(d);
+	}
+	return passed < d->wait.first_ms ? (int)(d->wait.first_ms - passed) : 0;
 }
 
 /* Whether only root can create a socket at this path. */
@@ -241,7 +252,7 @@ static bool peer_is_root(int fd)
 }
 
 /* connect waits while the agent's backlog is full; SO_SNDTIMEO limits that. */
-static bool connect_by(int fd, const struct sockaddr_un *to, int64_t deadline)
+static bool connect_by(int fd, const struct sockaddr_un *to, struct deadline *deadline)
 {
 	for (;;) {
 		int left = left_ms(deadline);
@@ -251,7 +262,7 @@ static bool connect_by(int fd, const struct sockaddr_un *to, int64_t deadline)
 			return false;
 		if (connect(fd, (const struct sockaddr *)to, sizeof *to) == 0)
 			return true;
-		if (errno != EINTR)
+		if (errno != EINTR && errno != EAGAIN)
 			return false;
 	}
 }
@@ -269,7 +280,7 @@ static int new_socket(void)
 	return fd;
 }
 
-static int open_agent(const char *path, int64_t deadline)
+static int open_agent(const char *path, struct deadline *deadline)
 {
 	struct sockaddr_un to = { .sun_family = AF_UNIX };
 	size_t n = strnlen(path, sizeof to.sun_path);
@@ -288,7 +299,7 @@ static int open_agent(const char *path, int64_t deadline)
 }
 
 /* Waits until fd can be read or written; returns false at the deadline. */
-static bool wait_for(int fd, short events, int64_t deadline)
+static bool wait_for(int fd, short events, struct deadline *deadline)
 {
 	struct pollfd p = { .fd = fd, .events = events };
 	int left;
@@ -304,7 +315,7 @@ static bool wait_for(int fd, short events, int64_t deadline)
 	return false;
 }
 
-static bool send_all(int fd, const uint8_t *b, size_t n, int64_t deadline)
+static bool send_all(int fd, const uint8_t *b, size_t n, struct deadline *deadline)
 {
 	while (n > 0) {
 		ssize_t did;
@@ -323,7 +334,7 @@ static bool send_all(int fd, const uint8_t *b, size_t n, int64_t deadline)
 }
 
 /* Reads until the agent closes the connection. Returns -1 after size bytes or at the deadline. */
-static ssize_t receive_all(int fd, uint8_t *b, size_t size, int64_t deadline)
+static ssize_t receive_all(int fd, uint8_t *b, size_t size, struct deadline *deadline)
 {
 	size_t have = 0;
 
@@ -344,7 +355,7 @@ static ssize_t receive_all(int fd, uint8_t *b, size_t size, int64_t deadline)
 }
 
 /* Connects and sends a question; returns the descriptor, or -1 on failure. */
-static int send_question(const char *path, const struct pim_question *q, int64_t deadline)
+static int send_question(const char *path, const struct pim_question *q, struct deadline *deadline)
 {
 	const size_t size = PIM_PREFIX + PIM_MAX_QUESTION;
 	uint8_t *buf = malloc(size);
@@ -372,18 +383,12 @@ static void keep_connection(int fd, const struct pim_answer *a,
 	*connection = (struct pim_connection){ fd, st.st_dev, st.st_ino };
 }
 
-/* Whether this is sudo's account phase, the one question that somebody waits for at a terminal. */
-static bool is_sudo_account(const struct pim_question *q)
-{
-	return q->kind == 'A' && q->fields[0] && strncmp(q->fields[0], "sudo", 4) == 0;
-}
-
-bool pim_ask(const char *path, const struct pim_question *q, struct pim_answer *a,
+bool pim_ask(const char *path, const struct pim_question *q, struct pim_wait wait, struct pim_answer *a,
 	     struct pim_connection *connection)
 {
 	uint8_t answer[PIM_PREFIX + PIM_MAX_ANSWER + 1];
-	int64_t deadline = now_ms() + (is_sudo_account(q) ? PIM_SUDO_MS : PIM_DEADLINE_MS);
-	int fd = send_question(path, q, deadline);
+	struct deadline deadline = { now_ms(), wait };
+	int fd = send_question(path, q, &deadline);
 	ssize_t got;
 	bool valid;
 
@@ -392,7 +397,7 @@ bool pim_ask(const char *path, const struct pim_question *q, struct pim_answer *
 		*connection = (struct pim_connection){ -1, 0, 0 };
 	if (fd < 0)
 		return false;
-	got = receive_all(fd, answer, sizeof answer, deadline);
+	got = receive_all(fd, answer, sizeof answer, &deadline);
 	valid = got >= 0 && pim_decode(answer, (size_t)got, a);
 	keep_connection(fd, a, connection);
 	return valid;
@@ -400,7 +405,8 @@ bool pim_ask(const char *path, const struct pim_question *q, struct pim_answer *
 
 void pim_send(const char *path, const struct pim_question *q)
 {
-	int fd = send_question(path, q, now_ms() + PIM_DEADLINE_MS);
+	struct deadline deadline = { now_ms(), { PIM_BRIEF_MS, NULL, NULL } };
+	int fd = send_question(path, q, &deadline);
 
 	if (fd >= 0)
 		close(fd);

@@ -17,9 +17,26 @@ enum {
 	PIM_MAX_QUESTION = 16384, /* limit for the length prefix of a question */
 	PIM_MAX_ANSWER = 1024,    /* limit for the length prefix of an answer */
 	PIM_PREFIX = 4,           /* size of the length prefix */
-	PIM_DEADLINE_MS = 800,    /* to connect, ask and read the answer; sshd delays a refusal to up to twice its time */
-	PIM_SUDO_MS = 1600,       /* the same for sudo, which adds no delay: a restarting agent can still answer */
+	PIM_BRIEF_MS = 800,       /* the wait for an answer on which no access depends */
 	PIM_MAX_NAME = 128        /* length of an account's name */
+};
+
+/*
+ * The longest wait for a slow agent, to connect, ask and read the answer. sshd asks up to three times
+ * within its LoginGraceTime, which is 120 s by default and 60 s on hardened hosts.
+ */
+#ifndef PIM_WAIT_MS /* tests set a shorter one */
+#define PIM_WAIT_MS 15000
+#endif
+
+/*
+ * How long to wait for an answer: first_ms, and then until PIM_WAIT_MS have passed if needs_answer(arg)
+ * says that access depends on it. That function is not called while the agent is quick, and may be NULL.
+ */
+struct pim_wait {
+	int first_ms;
+	bool (*needs_answer)(const void *arg);
+	const void *arg;
 };
 
 /* A question. Fields are NUL-terminated; a NULL field is empty. */
@@ -55,9 +72,10 @@ struct pim_connection {
 
 /*
  * Sends a question and reads the answer. Returns false, and *a denies, without a well-formed answer.
+ * It returns at once if nothing listens on the socket.
  * If connection is not NULL and the answer allows a session, the connection stays open there.
  */
-bool pim_ask(const char *path, const struct pim_question *q, struct pim_answer *a,
+bool pim_ask(const char *path, const struct pim_question *q, struct pim_wait wait, struct pim_answer *a,
 	     struct pim_connection *connection);
 
 /* Sends a question and does not wait for the answer. */

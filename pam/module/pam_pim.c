@@ -162,6 +162,22 @@ static struct pim_question question(pam_handle_t *pamh, char kind)
 	};
 }
 
+static bool is_enforcing(const void *state)
+{
+	return !pim_observing(state);
+}
+
+/*
+ * Only sshd and sudo on a host that enforces wait for a slow agent. Any other service is refused whatever the
+ * agent says, and a host that observes refuses nothing.
+ */
+static struct pim_wait wait_of(pam_handle_t *pamh, const struct settings *s)
+{
+	enum service_kind kind = kind_of(item(pamh, PAM_SERVICE));
+
+	return (struct pim_wait){ PIM_BRIEF_MS, kind == SERVICE_SSHD || kind == SERVICE_SUDO ? is_enforcing : NULL, s->state };
+}
+
 /* Returns true only for a well-formed allowance. Otherwise *a has the agent's text or ours. */
 static bool ask(pam_handle_t *pamh, const struct settings *s, char kind, struct pim_answer *a,
 		struct pim_connection *connection)
@@ -170,7 +186,7 @@ static bool ask(pam_handle_t *pamh, const struct settings *s, char kind, struct 
 		"pim-ssh: refused: pim-hostd did not answer; ask an operator to run `pim-hostd doctor` on this host";
 	struct pim_question q = question(pamh, kind);
 
-	if (!pim_ask(s->socket, &q, a, connection))
+	if (!pim_ask(s->socket, &q, wait_of(pamh, s), a, connection))
 		memcpy(a->text, no_answer, sizeof no_answer);
 	return a->allow;
 }

@@ -7,20 +7,41 @@
  * here, and nothing of it but pim-g-<stem> is ever printed. The one option, which
  * makes pim-record the command of a recorded login, is a constant.
  */
+#define _GNU_SOURCE
 #include "client.h"
 
 #include <poll.h>
+#include <pwd.h>
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 #ifndef PIM_SOCKET /* tests set another one */
 #define PIM_SOCKET "/run/pim-ssh/principals.sock"
 #endif
 
+/* The wait for an account that has other ways in: ssh tries the user's own keys only after this certificate. */
+#define OTHER_ACCOUNT_MS 3000
+
+/* Whether only a grant opens the account. This decides how long to wait, and nothing else. */
+static bool needs_grant(const void *account)
+{
+	const struct passwd *pw;
+	char path[4096];
+
+	(void)snprintf(path, sizeof path, "/var/lib/pim-ssh/enforcing/%s", (const char *)account);
+	if (access(path, F_OK) == 0)
+		return true;
+	pw = getpwnam(account);
+	return pw && strcmp(pw->pw_gecos, "made by pim-ssh") == 0;
+}
+
 /* Asks again while the agent says that the grant is about to open. It says so for 10 s at most. */
 static bool ask(const struct pim_question *q, struct pim_answer *a)
 {
-	for (int tries = 1; pim_ask(PIM_SOCKET, q, a, NULL); tries++) {
+	struct pim_wait wait = { OTHER_ACCOUNT_MS, needs_grant, q->fields[0] };
+
+	for (int tries = 1; pim_ask(PIM_SOCKET, q, wait, a, NULL); tries++) {
 		if (a->allow || a->seconds == 0 || tries == 50)
 			return a->allow;
 		(void)poll(NULL, 0, 250);

@@ -123,7 +123,7 @@ func (s *sandbox) runConversation(c conversation) conversationResult {
 	return out
 }
 
-// deadline is a little less than the longest wait of the module for an agent, which is in sudo's account phase.
+// deadline is a little less than the longest wait for the agent of the module that buildModule returns.
 const deadline = 1500 * time.Millisecond
 
 // runWithoutWaiting runs a conversation that must not wait for the agent. If the module waits, every run takes until

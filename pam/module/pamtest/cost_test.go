@@ -56,8 +56,9 @@ func (s *sandbox) timeSudo(b *testing.B) time.Duration {
 // BenchmarkRefusalWithoutAnswer measures sudo's account phase while the agent hangs. It takes at least the module's
 // deadline.
 func BenchmarkRefusalWithoutAnswer(b *testing.B) {
-	s, module := newSandbox(b), buildModule(b)
-	st := newStack(s, b, module, []string{})
+	module, err := Build(b.TempDir(), Module(), Strict)
+	must(b, err)
+	st := newStack(newSandbox(b), b, module, []string{})
 	listen(b, st.socket, neverAnswering)
 	var took []time.Duration
 	for b.Loop() {
@@ -69,5 +70,5 @@ func BenchmarkRefusalWithoutAnswer(b *testing.B) {
 	}
 	slices.Sort(took)
 	b.ReportMetric(float64(took[len(took)-1].Milliseconds()), "max-ms")
-	b.ReportMetric(1600, "floor-ms")
+	b.ReportMetric(15000, "floor-ms")
 }

@@ -65,7 +65,13 @@ func (st stack) setLine(t testing.TB, call string) {
 // builds has the programs under test, as long as the test program runs.
 var builds string
 
-var builtModule = sync.OnceValues(func() (string, error) { return Build(builds, Module(), Strict) })
+var builtModule = sync.OnceValues(func() (string, error) { return Build(builds, impatient(Module()), Strict) })
+
+// impatient shortens a program's longest wait for the agent to a little more than deadline.
+func impatient(p Program) Program {
+	p.Flags = append(p.Flags, "-DPIM_WAIT_MS=1600")
+	return p
+}
 
 func buildModule(t testing.TB) string {
 	t.Helper()
