@@ -54,6 +54,8 @@ type Config struct {
 
 	// Dial makes the connections below TLS; nil dials from here.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
+	// LastAddresses, if not nil, keeps brokers reachable while DNS does not answer.
+	LastAddresses *LastAddresses
 }
 
 // Client calls the brokers of one deployment, one after the other until one answers. It is safe for concurrent use and
@@ -100,6 +102,9 @@ func NewClient(config Config) (*Client, error) {
 	connect := config.Dial
 	if connect == nil {
 		connect = (&net.Dialer{Timeout: dial}).DialContext
+	}
+	if config.LastAddresses != nil {
+		connect = config.LastAddresses.around(connect)
 	}
 	transport := &http.Transport{
 		DialContext:           connect,

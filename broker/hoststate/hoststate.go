@@ -57,7 +57,8 @@ const SilentID = "silent"
 // Silent returns the finding of a host that brokers do not hear from. It may not learn of a new grant.
 func Silent(why string) Finding {
 	return RefusesEverything(SilentID, why,
-		"pim-hostd doctor; if no grant gives you root, log in with break-glass or at the console")
+		"pim-hostd doctor; if the agent or its uplink hangs: systemctl restart pim-hostd; if no grant gives you root, "+
+			"log in with break-glass or at the console")
 }
 
 // FromReport returns what a report says of a host that sends no state. The policy in force has the given version.

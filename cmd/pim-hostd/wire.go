@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/signal"
 	"os/user"
+	"runtime"
 	"strconv"
 	"strings"
 	"sync"
@@ -40,6 +41,7 @@ import (
 	"pim-ssh/pam/sudorequest"
 	"pim-ssh/pam/system"
 	"pim-ssh/pam/system/filewatch"
+	"pim-ssh/pam/system/pids"
 	"pim-ssh/pam/system/sshd"
 	"pim-ssh/pam/uplink/follow"
 	"pim-ssh/pam/uplink/link"
@@ -93,12 +95,21 @@ func clockOf(id int32) func() time.Duration {
 	}
 }
 
+// The agent starts its threads while it can: one for each processor that it uses, and the rest for system calls that
+// wait, such as those for a hung disk or name service.
+const (
+	maxProcessors   = 4
+	reservedThreads = 40
+)
+
 // run is the agent, until SIGTERM or SIGINT. Stopping it ends no session, because sessions are in other units.
 //
 // The ledger and the agent decide access. They reach everything else that is made here through small interfaces.
 func run(ctx context.Context) error {
 	ctx, stop := signal.NotifyContext(ctx, syscall.SIGTERM, syscall.SIGINT)
 	defer stop()
+	runtime.GOMAXPROCS(min(runtime.GOMAXPROCS(0), maxProcessors))
+	pids.ReserveThreads(reservedThreads)
 	var name atomic.Value
 	name.Store("")
 	log := program.NewHostLog(func() string { return name.Load().(string) })
@@ -155,6 +166,7 @@ func run(ctx context.Context) error {
 			Cache: "/run/nscd/socket", UserDB: enforce.UserDBDir},
 		RunDir: runDir, RunSpace: runSpace, BootID: m.bootID, OwnProcs: m.ownProcs, Helper: m.helper, Lookup: m.users.Lookup,
 		Exempt: exempt.now, ExemptKeys: exempt.keysNow, ApplyPolicy: reapply, OwnAccounts: ownAccounts{accounts.Machine},
+		NameServiceHangs: m.users.NameServiceHangs, StateChanged: follower.Connected(),
 		Watchdog: func() { notify(log, daemon.SdNotifyWatchdog) },
 	})
 	if err != nil {
@@ -171,6 +183,7 @@ func run(ctx context.Context) error {
 	}
 	sockets.Status = monitor.Status
 	tasks := []func(context.Context){follower.Run, monitor.Run, func(ctx context.Context) { reporter.Watch(ctx, a) }}
+	go m.users.ProbeNameService(ctx)
 	if asks, err := sudorequest.Listen(askSocket); err != nil {
 		log.Error("cannot listen for pim-ssh sudo; grants still work", "error", err)
 	} else {

@@ -22,6 +22,7 @@ import (
 
 	"pim-ssh/cmd/internal/about"
 	"pim-ssh/cmd/internal/program"
+	"pim-ssh/pam/system/pids"
 	"pim-ssh/pam/uplink"
 )
 
@@ -61,6 +62,7 @@ func run(log *slog.Logger) error {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, syscall.SIGINT)
 	defer stop()
 	runtime.GOMAXPROCS(1) // it only passes bytes on, and each further thread would wake for each of them
+	pids.ReserveThreads(8)
 	// Another process of this account must not take over the connections to root.
 	if err := unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0); err != nil {
 		return fmt.Errorf("cannot disable ptrace: %w", err)

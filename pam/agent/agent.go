@@ -67,6 +67,8 @@ type Config struct {
 
 	// Lookup asks the machine's own user database.
 	Lookup func(account statement.Account) (uid uint32, err error)
+	// NameServiceHangs reports whether Lookup gets no answer for accounts of a directory. It may be nil.
+	NameServiceHangs func() bool
 	// Exempt returns the accounts whose sudo rules enforce keeps.
 	Exempt func() []statement.Account
 	// ExemptKeys returns the keys that host.yaml exempts. It may be nil.
@@ -78,6 +80,8 @@ type Config struct {
 	// ApplyPolicy brings /etc in step with the policy in the spool. It is called after each new revision, one call at a
 	// time, and may be nil.
 	ApplyPolicy func(ctx context.Context) error
+	// StateChanged is set when IsApplyingPolicy may have changed. It may be nil.
+	StateChanged clock.Event
 	// Watchdog is called while the loop works: at least each 30 s, at most each second. It may be nil.
 	Watchdog func()
 }
@@ -110,7 +114,8 @@ type Agent struct {
 
 	claimsDue clock.Event // has checkClaims look at the ledger
 
-	applying sync.Mutex // one call of ApplyPolicy at a time
+	applying sync.Mutex                    // one call of ApplyPolicy at a time
+	applied  atomic.Pointer[appliedPolicy] // nil until applyPolicies has looked
 
 	// maxConnections is how many connections stay open for sessions. Beyond it, sudo asks in open_session too.
 	maxConnections int
@@ -151,7 +156,9 @@ func New(ctx context.Context, c Config) (*Agent, error) {
 	}
 	a.loop.lostRights.checked = a.readCheckedRevision()
 	a.sudo.Store(&c.Tools)
-	a.probeSudo(ctx)
+	probing, cancel := context.WithTimeout(ctx, firstProbeWait)
+	defer cancel()
+	a.probeSudo(probing)
 	if err := a.recover(ctx); err != nil {
 		return nil, err
 	}

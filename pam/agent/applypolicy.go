@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -11,16 +12,10 @@ import (
 func (a *Agent) applyPolicies(ctx context.Context) {
 	for a.config.ApplyPolicy != nil {
 		var retry <-chan time.Time
-		if ref := a.ledger.Chain().Ref(); !a.config.Spool.HasRef(storage.AppliedPolicyFile, ref) {
-			err := a.RepairEtc(ctx)
-			if err == nil {
-				err = a.config.Spool.PutJSON(ref, storage.AppliedPolicyFile)
-				a.observer.PrivilegesChanged()
-			}
-			if err != nil && ctx.Err() == nil {
-				a.log.Error("cannot apply the current policy to this host's configuration; trying again", "revision", ref.Revision, "error", err)
-				retry = a.clock.After(longPause)
-			}
+		if err := a.applyPolicy(ctx); err != nil && ctx.Err() == nil {
+			a.log.Error("cannot apply the current policy to this host's configuration; trying again",
+				"revision", a.ledger.Chain().Ref().Revision, "error", err)
+			retry = a.clock.After(longPause)
 		}
 		select {
 		case <-ctx.Done():
@@ -29,6 +24,25 @@ func (a *Agent) applyPolicies(ctx context.Context) {
 		case <-retry:
 		}
 	}
+}
+
+func (a *Agent) applyPolicy(ctx context.Context) error {
+	chain := a.ledger.Chain()
+	now := appliedPolicy{ref: chain.Ref(), logins: loginsOn(chain.Current(), a.ledger.Host())}
+	if a.config.Spool.HasRef(storage.AppliedPolicyFile, now.ref) {
+		a.setApplied(now)
+		return nil
+	}
+	a.config.StateChanged.Set()
+	if err := a.RepairEtc(ctx); err != nil {
+		before := *cmp.Or(a.applied.Load(), &appliedPolicy{})
+		before.err = err
+		a.setApplied(before)
+		return err
+	}
+	a.setApplied(now)
+	a.observer.PrivilegesChanged()
+	return a.config.Spool.PutJSON(now.ref, storage.AppliedPolicyFile)
 }
 
 // RepairEtc calls ApplyPolicy, one call at a time.

@@ -3,6 +3,7 @@ package agent
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 	"time"
 
@@ -62,7 +63,16 @@ func (a *Agent) userdbFilesRemoved(w *window) bool {
 
 // setMembership finds out which groups a grant gives here, and takes back those that it no longer gives.
 func (a *Agent) setMembership(ctx context.Context, w *window, g broker.Grant) error {
-	m, refused := a.groups.Resolve(ctx, g)
+	var m groups.Membership
+	var refused error
+	if err := a.yieldingToEnds(ctx, func(ctx context.Context) error {
+		if m, refused = a.groups.Resolve(ctx, g); refused != nil {
+			return ctx.Err() // an interrupted lookup says nothing about the groups
+		}
+		return nil
+	}); err != nil {
+		return fmt.Errorf("interrupted the lookup of its groups to end another grant: %w", err)
+	}
 	if gone := w.membership.Without(m); len(gone.Groups) > 0 {
 		err := errors.Join(groups.Run(ctx, a.groups.RemoveCommand(g.Stem, gone)), groups.Run(ctx, a.groups.KillCommand(gone)))
 		if err != nil {

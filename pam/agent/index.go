@@ -4,6 +4,8 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/statement"
@@ -18,6 +20,8 @@ type index struct {
 	byHolder stemsBy[statement.Account] // by the person's own account
 	byLogin  stemsBy[statement.Account] // by the account that is logged in to
 	keys     map[broker.Stem]indexKeys
+
+	lookups atomic.Int32 // of uids, that have not returned
 }
 
 // indexKeys are the keys under which a grant is in the index.
@@ -51,20 +55,47 @@ func newIndex() *index {
 		byLogin: stemsBy[statement.Account]{}, keys: map[broker.Stem]indexKeys{}}
 }
 
-// add adds a grant that was opened, and replaces what was there for it.
+// lookupPatience is how long the loop waits for the uid of a grant's account.
+const lookupPatience = 100 * time.Millisecond
+
+// add adds a grant that was opened, and replaces what was there for it. If the name service is slow, the grant is found
+// by its account's name at once, and by the uid when that is known.
 func (x *index) add(g broker.Grant, lookup func(statement.Account) (uint32, error)) {
 	keys := indexKeys{caller: g.SudoCaller(), holder: g.Account, logins: g.Accounts}
-	if uid, err := lookup(keys.caller); err == nil {
-		keys.uids = []uint32{uid}
-	}
 	x.mu.Lock()
-	defer x.mu.Unlock()
-	x.removeLocked(g.Stem)
-	x.keys[g.Stem] = keys
-	x.byCaller.add(g.Stem, keys.caller)
-	x.byUID.add(g.Stem, keys.uids...)
-	x.byHolder.add(g.Stem, keys.holder)
-	x.byLogin.add(g.Stem, keys.logins...)
+	if before := x.keys[g.Stem]; before.caller == keys.caller {
+		keys.uids = before.uids
+	}
+	x.putLocked(g.Stem, keys)
+	x.mu.Unlock()
+
+	isBehind, done := x.lookups.Add(1) > 1, make(chan struct{})
+	go func() {
+		defer close(done)
+		defer x.lookups.Add(-1)
+		uid, err := lookup(keys.caller)
+		x.mu.Lock()
+		defer x.mu.Unlock()
+		if now, isOpen := x.keys[g.Stem]; err == nil && isOpen && now.caller == keys.caller {
+			now.uids = []uint32{uid}
+			x.putLocked(g.Stem, now)
+		}
+	}()
+	if !isBehind {
+		select {
+		case <-done:
+		case <-time.After(lookupPatience):
+		}
+	}
+}
+
+func (x *index) putLocked(stem broker.Stem, keys indexKeys) {
+	x.removeLocked(stem)
+	x.keys[stem] = keys
+	x.byCaller.add(stem, keys.caller)
+	x.byUID.add(stem, keys.uids...)
+	x.byHolder.add(stem, keys.holder)
+	x.byLogin.add(stem, keys.logins...)
 }
 
 // remove removes a grant that may start nothing more.

@@ -55,10 +55,13 @@ func TestListenerSurvivesLackOfDescriptors(t *testing.T) {
 	got := make(chan wire.Answer)
 	go func() { got <- asker.Ask(s.pam, sudoAccount("alice")) }()
 	hosttest.WaitFor(t, "the shortage noticed", func() bool { return strings.Contains(m.Log.String(), "too many open files") })
+	isReported := hasCondition(s.testAgent, "files_exhausted")
 	if err := unix.Setrlimit(unix.RLIMIT_NOFILE, &before); err != nil {
 		t.Fatal(err)
 	}
-	<-got
+	if <-got; !isReported || hasCondition(s.testAgent, "files_exhausted") {
+		t.Errorf("reported meanwhile: %v; afterwards: %+v", isReported, s.OwnFindings())
+	}
 	if got := asker.Ask(s.pam, sudoAccount("alice")); got.Text == "" {
 		t.Errorf("afterwards: %+v", got)
 	}

@@ -22,6 +22,8 @@ type progress struct {
 // Snapshot.MayStartPart returns them.
 func (a *Agent) OwnFindings() []finding.Finding {
 	return slices.Concat(
+		a.shortageFindings(),
+		a.unappliedFindings(),
 		a.ledger.Warnings(),
 		a.config.Connection.Findings(),
 		a.stuckFinding(),

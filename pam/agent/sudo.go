@@ -164,9 +164,14 @@ func (a *Agent) sudoGrantsNow(uid uint32, name statement.Account) ([]ledger.Gran
 // last.
 func (a *Agent) liveSudo(s ledger.Snapshot, grants []ledger.Grant, name statement.Account,
 	uid uint32) (live []ledger.Grant, left time.Duration, refusal verdict) {
+	hangs := false // then the caller does not wait for the name service again, for each other user's grant
 	for _, g := range grants {
 		if account := g.SudoCaller(); account != name { // the uid of name is known
+			if hangs {
+				continue
+			}
 			if other, err := a.config.Lookup(account); err != nil || other != uid {
+				hangs = errors.Is(err, system.ErrNameServiceHangs)
 				continue
 			}
 		}

@@ -9,6 +9,10 @@ import (
 	"pim-ssh/pam/sudoers"
 )
 
+// firstProbeWait is how long a starting agent waits for sudo's tools, while logins wait for the agent. CheckSudo asks
+// again afterwards, with more time.
+const firstProbeWait = 5 * time.Second
+
 // maxRewrite is how long CheckSudo waits for the loop.
 const maxRewrite = 10 * time.Second
 

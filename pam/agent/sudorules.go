@@ -51,12 +51,18 @@ func (a *Agent) openRules(ctx context.Context, w *window, g broker.Grant, sudo s
 		return false, atomicfile.Remove(a.sudoersPath(g.Stem))
 	}
 	if a.Snapshot().MayStartPart(finding.Sudo, g) == nil {
-		if err = sudo.WriteRules(ctx, filepath.Join(a.config.RunDir, sudoersDir), g); err == nil {
+		if err = a.writeRules(ctx, sudo, g); err == nil {
 			return false, nil
 		}
 		a.retryRules(w, g, err)
 	}
 	return true, atomicfile.Remove(a.sudoersPath(g.Stem))
+}
+
+func (a *Agent) writeRules(ctx context.Context, sudo sudoers.Tools, g broker.Grant) error {
+	return a.yieldingToEnds(ctx, func(ctx context.Context) error {
+		return sudo.WriteRules(ctx, filepath.Join(a.config.RunDir, sudoersDir), g)
+	})
 }
 
 // hidesRules reports whether a grant's rules must be hidden now.
@@ -85,7 +91,7 @@ func (a *Agent) updateRules(ctx context.Context, s ledger.Snapshot, w *window, g
 		err = atomicfile.Remove(a.sudoersPath(g.Stem))
 		a.removedRules.add(g)
 	} else {
-		err = a.config.RunSpace.Use(func() error { return sudo.WriteRules(ctx, filepath.Join(a.config.RunDir, sudoersDir), g) })
+		err = a.config.RunSpace.Use(func() error { return a.writeRules(ctx, sudo, g) })
 	}
 	if err != nil {
 		a.retryRules(w, g, err)

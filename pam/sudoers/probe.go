@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -39,6 +40,9 @@ const (
 	classicSyntax = "Defaults pam_acct_mgmt, pam_session\nnobody ALL=(root) NOTAFTER=20300101000000Z ALL\n"
 )
 
+// toolTimeout is how long one run of visudo or cvtsudoers may take, on a machine that is busy or paging.
+const toolTimeout = 10 * time.Second
+
 // ErrNoAnswer means that visudo does not work just now, for example during an upgrade.
 var ErrNoAnswer = errors.New("cannot check which features sudo supports")
 
@@ -47,7 +51,7 @@ var ErrNoAnswer = errors.New("cannot check which features sudo supports")
 func (t Tools) Probe(ctx context.Context) (Tools, error) {
 	t.Visudo, t.Cvtsudoers = t.ofSudo(t.Visudo), t.ofSudo(t.Cvtsudoers)
 	if err := t.check(ctx, neededSyntax); err != nil {
-		if _, silent := t.understands(ctx, ""); silent != nil || !isRefusal(err) {
+		if !isRefusal(err) || t.check(ctx, "") != nil {
 			return t, fmt.Errorf("%w: %w", ErrNoAnswer, err)
 		}
 		return t, fmt.Errorf("this version of sudo does not support the rules that pim-ssh requires: %w", err)
@@ -104,7 +108,7 @@ func (t Tools) isLogFree(ctx context.Context) (bool, error) {
 
 // lacksDefaults reports whether sudoers can be read, and have no line of Defaults that fits.
 func (t Tools) lacksDefaults(ctx context.Context, fits func(Defaults) bool) (bool, error) {
-	out, err := system.Runner{Timeout: system.AgentTimeout}.Run(ctx, t.Cvtsudoers, "-c", "/dev/null", "-f", "json",
+	out, err := system.Runner{Timeout: toolTimeout}.Run(ctx, t.Cvtsudoers, "-c", "/dev/null", "-f", "json",
 		"-s", "aliases,privileges", t.Sudoers)
 	if err != nil && !isRefusal(err) {
 		return false, fmt.Errorf("%w: %w", ErrNoAnswer, err)
@@ -191,7 +195,7 @@ func (t Tools) understands(ctx context.Context, text string) (bool, error) {
 
 // check has visudo read a text. Not every sudo-rs knows "-" as a file.
 func (t Tools) check(ctx context.Context, text string) error {
-	_, err := system.Runner{Stdin: []byte(text), Timeout: system.AgentTimeout}.Run(ctx, t.Visudo, "-c", "-s", "-f", "/dev/stdin")
+	_, err := system.Runner{Stdin: []byte(text), Timeout: toolTimeout}.Run(ctx, t.Visudo, "-c", "-s", "-f", "/dev/stdin")
 	return err
 }
 

@@ -189,7 +189,7 @@ func (t Tools) verify(ctx context.Context, text []byte, want []Rule, terminal []
 		slices.Sort(names)
 		return t.CheckNames(ctx, slices.Compact(names)...)
 	}
-	runner := system.Runner{Stdin: text, Timeout: system.AgentTimeout}
+	runner := system.Runner{Stdin: text, Timeout: toolTimeout}
 	parsed, err := runner.Run(ctx, t.Cvtsudoers, "-c", "/dev/null", "-f", "json", "-")
 	if err != nil {
 		return err

@@ -1,14 +1,12 @@
 package system
 
 import (
-	"errors"
+	"context"
 	"os"
-	"os/user"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -69,8 +67,8 @@ func (p Passwd) Find(name string) (Account, bool) {
 // UIDs finds the uid of an account at each start of a session. It caches a passwd file until that changes, and asks
 // the name service for other accounts.
 type UIDs struct {
-	path   string
-	asking atomic.Int32 // calls into libc that have not returned
+	path      string
+	directory *directory
 
 	mu     sync.Mutex // guards seen and byName
 	seen   FileState
@@ -94,9 +92,10 @@ func StateOf(path string) FileState {
 }
 
 // NewUIDs returns a cache of the passwd file at path.
-func NewUIDs(path string) *UIDs { return &UIDs{path: path} }
+func NewUIDs(path string) *UIDs { return &UIDs{path: path, directory: newDirectory(askLibc)} }
 
-// Lookup returns the uid of an account.
+// Lookup returns the uid of an account, within AgentTimeout. While the name service is slow, it returns the uid that the
+// account last had, or else ErrNameServiceHangs.
 func (u *UIDs) Lookup(account statement.Account) (uint32, error) {
 	if uid, found := u.local(account); found {
 		return uid, nil
@@ -104,38 +103,25 @@ func (u *UIDs) Lookup(account statement.Account) (uint32, error) {
 	if account == "" {
 		return 0, ErrNoAccount
 	}
-	found, err := u.askNameService(account)
-	if err != nil {
-		return 0, err
-	}
-	uid, err := strconv.ParseUint(found.Uid, 10, 32)
-	return uint32(uid), err
+	return u.directory.uid(account)
 }
 
-// maxHungLookups bounds the threads that wait for a directory. Beyond it Lookup fails at once.
-const maxHungLookups = 256
+// NameServiceHangs reports whether the name service has left a lookup unanswered for AgentTimeout.
+func (u *UIDs) NameServiceHangs() bool { return u.directory.hangs() }
 
-var errNameServiceHangs = errors.New("the name service does not answer: check sssd and its directory")
+// probePause is the time between two probes. Each may reach the directory's server.
+const probePause = time.Minute
 
-// askNameService waits for AgentTimeout at most. The call into libc cannot be ended, and goes on alone.
-func (u *UIDs) askNameService(account statement.Account) (*user.User, error) {
-	if u.asking.Add(1) > maxHungLookups {
-		u.asking.Add(-1)
-		return nil, errNameServiceHangs
-	}
-	var found *user.User
-	answered := make(chan error, 1)
-	go func() {
-		defer u.asking.Add(-1)
-		var err error
-		found, err = user.Lookup(string(account))
-		answered <- err
-	}()
-	select {
-	case err := <-answered:
-		return found, err
-	case <-time.After(AgentTimeout):
-		return nil, errNameServiceHangs
+// ProbeNameService looks up an account that does not exist, until ctx ends. NameServiceHangs then notices a hang even
+// while nobody logs in.
+func (u *UIDs) ProbeNameService(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(probePause):
+			_, _ = u.directory.uid("pim-ssh-probe")
+		}
 	}
 }
 

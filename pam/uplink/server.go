@@ -39,6 +39,8 @@ type Server struct {
 	// ServeMetrics serves an endpoint until ctx ends. scrape asks root for its values.
 	ServeMetrics func(ctx context.Context, at link.Endpoint, scrape func(context.Context) (link.Metrics, error)) error
 
+	lastAddresses api.LastAddresses
+
 	mu       sync.Mutex // guards sessions
 	sessions map[string]*session
 }
@@ -123,6 +125,7 @@ func (s *Server) open(ctx context.Context, conn net.Conn, root *asker, call link
 	if key, given := call.Identity.Public().(ssh.CryptoPublicKey); given {
 		config.Identity = identity{key.CryptoPublicKey(), root}
 	}
+	config.LastAddresses = &s.lastAddresses
 	brokers, err := api.NewClient(config)
 	if err != nil {
 		return err

@@ -106,6 +106,11 @@ func meaning(id ID, about Subject) (Kind, Part) {
 	case RecorderMissing, RecordingStopped:
 		return Unfit, RecordedLogins + " " + RecordedSudo
 
+	case FilesExhausted, NameServiceHangs, PIDsExhausted, PolicyNotApplied:
+		return Unfit, ""
+	case PolicyPending:
+		return Connection, "" // it passes in seconds after an ordinary revision, and must raise no alert
+
 	case UserServices:
 		if about == AboutRoot {
 			return Unfit, "" // root can have systemd start anything anyway

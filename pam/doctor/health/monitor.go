@@ -18,6 +18,8 @@ import (
 type Agent interface {
 	Snapshot() ledger.Snapshot
 	IsEnforcing() bool
+	// IsApplyingPolicy reports whether the files in /etc were written for an earlier revision.
+	IsApplyingPolicy() bool
 	// OwnFindings returns what the agent knows to be wrong without any check.
 	OwnFindings() []finding.Finding
 	// SetFindings hands over what Checks.Access found.

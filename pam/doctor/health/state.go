@@ -40,6 +40,7 @@ type assessment struct {
 	mode     statement.Mode
 	checking bool // the doctor has not checked in this mode yet
 	untried  bool // the host observes, and enforce was not tried yet
+	applying bool // the host enforces, and has not applied the newest revision yet
 	findings []effect
 	checked  []finding.Finding // those of the findings that the doctor found
 }
@@ -48,7 +49,7 @@ type assessment struct {
 func (s assessment) byDoctor(c effect) bool { return slices.Contains(s.checked, c.Finding) }
 
 func (m *Monitor) assess() assessment {
-	now := assessment{mode: m.mode()}
+	now := assessment{mode: m.mode(), applying: m.c.Agent.IsApplyingPolicy()}
 	var rest []finding.Finding
 	m.mu.Lock()
 	if m.restMode == now.mode {
@@ -83,7 +84,7 @@ func skewFinding(skew statement.Seconds) []finding.Finding {
 // stateOf cuts an assessment to the size that brokers take.
 func (m *Monitor) stateOf(now assessment) hoststate.State {
 	state := hoststate.State{Mode: now.mode, Version: m.c.Version, PolicyVersion: policy.Version,
-		Checking: now.checking || now.untried, More: max(0, len(now.findings)-hoststate.MaxFindings)}
+		Checking: now.checking || now.untried || now.applying, More: max(0, len(now.findings)-hoststate.MaxFindings)}
 	short := func(s string) string { return text.Shorten(text.Printable(s), hoststate.MaxFindingText) }
 	for _, c := range now.findings[:len(now.findings)-state.More] {
 		sent := hoststate.Finding{ID: short(string(c.ID)), Where: short(c.Where), What: short(c.What), Next: short(c.Next),

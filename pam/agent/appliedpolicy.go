@@ -1,0 +1,68 @@
+package agent
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/doctor/finding"
+)
+
+// appliedPolicy is the revision for which sshd, sudo and PAM are configured.
+type appliedPolicy struct {
+	ref    statement.PolicyRef
+	logins map[statement.Account]bool // to which it gives logins here; nil if the revision is not known
+	err    error                      // why a newer one could not be applied
+}
+
+func (a *Agent) setApplied(now appliedPolicy) {
+	a.applied.Store(&now)
+	a.config.StateChanged.Set()
+}
+
+// loginsOn returns the accounts that roles give logins to on a host, with finding.OwnAccounts for users' own.
+func loginsOn(doc *policy.Document, host broker.Host) map[statement.Account]bool {
+	logins := map[statement.Account]bool{}
+	for _, role := range doc.Roles {
+		if !role.Hosts.Selects(host.Name, host.Labels) {
+			continue
+		}
+		g := broker.Grant{Accounts: role.Accounts, Account: finding.OwnAccounts, OwnAccount: role.OwnAccount}
+		for _, account := range g.Logins() {
+			logins[account] = true
+		}
+	}
+	return logins
+}
+
+// IsApplyingPolicy reports whether this host enforces with a configuration that was written for an earlier revision.
+func (a *Agent) IsApplyingPolicy() bool {
+	applied := a.applied.Load()
+	return a.config.ApplyPolicy != nil && (applied == nil || applied.ref != a.ledger.Chain().Ref()) && a.IsEnforcing()
+}
+
+// unappliedFindings names the accounts for which sshd does not accept certificates yet, and a failure to change that.
+func (a *Agent) unappliedFindings() (found []finding.Finding) {
+	applied, doc := a.applied.Load(), a.Policy()
+	if applied == nil || !a.IsApplyingPolicy() {
+		return nil
+	}
+	next := "wait a few seconds; if this lasts, run: pim-hostd enforce"
+	if applied.err != nil {
+		next = "pim-hostd enforce"
+		found = append(found, finding.New(finding.PolicyNotApplied, "enforce",
+			fmt.Sprintf("the agent cannot configure sshd and sudo for policy revision %d: %v", doc.Revision, applied.err), next))
+	}
+	for _, account := range slices.Sorted(maps.Keys(loginsOn(doc, a.ledger.Host()))) {
+		if applied.logins != nil && !applied.logins[account] {
+			f := finding.New(finding.PolicyPending, string(account),
+				fmt.Sprintf("sshd is not configured yet for the logins that policy revision %d adds", doc.Revision), next)
+			f.Fails, f.Account = finding.Parts(finding.Logins), account
+			found = append(found, f)
+		}
+	}
+	return found
+}

@@ -1,0 +1,42 @@
+package agent
+
+import (
+	"errors"
+	"fmt"
+
+	"golang.org/x/sys/unix"
+
+	"pim-ssh/pam/doctor/finding"
+	"pim-ssh/pam/system/pids"
+)
+
+// fewPIDs is about what it takes to open a grant, log in under it and run sudo.
+const fewPIDs = 16
+
+// shortageFindings says what the machine lacks that a new grant needs. Finding that out takes no process.
+func (a *Agent) shortageFindings() (found []finding.Finding) {
+	if room := pids.Read(); room.Free < fewPIDs {
+		f := finding.New(finding.PIDsExhausted, room.Limit,
+			"this host has almost no free process IDs, so new grants, logins and sudo runs may fail",
+			"stop the service with the most tasks in systemd-cgtop, or raise the limit in "+room.Limit)
+		if room.Free == 0 {
+			f.Fails = finding.EveryPart
+		}
+		found = append(found, f)
+	}
+	if fd, err := unix.Eventfd(0, unix.EFD_CLOEXEC); err == nil {
+		unix.Close(fd)
+	} else if errors.Is(err, unix.EMFILE) || errors.Is(err, unix.ENFILE) {
+		f := finding.New(finding.FilesExhausted, "agent",
+			fmt.Sprintf("the agent has no free file descriptor, so it cannot answer sshd or sudo: %v", err),
+			"systemctl restart pim-hostd; if it happens again, raise LimitNOFILE of pim-hostd.service or the sysctl fs.file-max")
+		f.Fails = finding.EveryPart
+		found = append(found, f)
+	}
+	if a.config.NameServiceHangs != nil && a.config.NameServiceHangs() {
+		found = append(found, finding.New(finding.NameServiceHangs, "/etc/nsswitch.conf",
+			"the name service does not answer, so logins, sudo and groups may fail for accounts that are not in /etc/passwd",
+			"check the sources of passwd in /etc/nsswitch.conf; for sssd, run: systemctl restart sssd"))
+	}
+	return found
+}

@@ -1,0 +1,78 @@
+// Package pids keeps the host's daemons running on a machine that has no free process IDs. It counts the free ones, and
+// starts the threads that the Go runtime will need while that is still possible.
+//
+// It starts no process, and changes no limit. It has only this file.
+package pids
+
+import (
+	"math"
+	"os"
+	"path"
+	"runtime"
+	"strconv"
+	"strings"
+	"sync"
+)
+
+// Headroom is how many more processes and threads may start, under the tightest limit.
+type Headroom struct {
+	Free  int
+	Limit string // the file that has this limit; "" if none could be read
+}
+
+// Read returns this process's headroom: by the kernel's limits, and by those of its cgroup and the cgroups above it.
+func Read() Headroom { return read("/") }
+
+func read(root string) Headroom {
+	text := func(file string) string {
+		data, _ := os.ReadFile(path.Join(root, file)) // a limit that cannot be read is left out
+		return strings.TrimSpace(string(data))
+	}
+	least := Headroom{Free: math.MaxInt}
+	consider := func(limitFile string, used func() string) {
+		limit, err := strconv.ParseUint(text(limitFile), 10, 31)
+		if err != nil { // "max"
+			return
+		}
+		if n, err := strconv.ParseUint(used(), 10, 31); err == nil && int(limit)-int(n) < least.Free {
+			least = Headroom{max(0, int(limit)-int(n)), limitFile}
+		}
+	}
+	_, tasks, _ := strings.Cut(text("/proc/loadavg"), "/")
+	tasks, _, _ = strings.Cut(tasks, " ")
+	for _, file := range []string{"/proc/sys/kernel/pid_max", "/proc/sys/kernel/threads-max"} {
+		consider(file, func() string { return tasks })
+	}
+	for line := range strings.Lines(text("/proc/self/cgroup")) {
+		fields := strings.SplitN(strings.TrimSpace(line), ":", 3)
+		if len(fields) != 3 || fields[1] != "" && fields[1] != "pids" {
+			continue
+		}
+		for group := path.Clean("/" + fields[2]); ; group = path.Dir(group) {
+			dir := path.Join("/sys/fs/cgroup", fields[1], group)
+			consider(dir+"/pids.max", func() string { return text(dir + "/pids.current") })
+			if group == "/" {
+				break
+			}
+		}
+	}
+	return least
+}
+
+// ReserveThreads makes the runtime start n threads, which it then keeps. The runtime starts a thread whenever all others
+// are in system calls, and aborts the program if it cannot. On a machine that is short of process IDs already, this
+// takes at most half of the free ones.
+func ReserveThreads(n int) {
+	n = min(n, Read().Free/2)
+	var locked, done sync.WaitGroup
+	locked.Add(n)
+	for range n {
+		done.Go(func() {
+			runtime.LockOSThread()
+			defer runtime.UnlockOSThread()
+			locked.Done()
+			locked.Wait()
+		})
+	}
+	done.Wait()
+}
