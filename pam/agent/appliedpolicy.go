@@ -1,8 +1,11 @@
 package agent
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
+	"os"
+	"path/filepath"
 	"slices"
 
 	"pim-ssh/broker"
@@ -21,6 +24,26 @@ type appliedPolicy struct {
 func (a *Agent) setApplied(now appliedPolicy) {
 	a.applied.Store(&now)
 	a.config.StateChanged.Set()
+	if now.logins != nil {
+		a.listLogins(now.logins)
+	}
+}
+
+// loginsDir, in RunDir, has an empty file for each account to which roles give logins. The PAM module asks the agent about
+// these before it looks at the state directory, whose disk may hang. No verdict depends on the files.
+const loginsDir = "logins"
+
+func (a *Agent) listLogins(logins map[statement.Account]bool) {
+	dir := filepath.Join(a.config.RunDir, loginsDir)
+	errs := []error{os.RemoveAll(dir), os.Mkdir(dir, 0o700)}
+	for account := range logins {
+		if account != finding.OwnAccounts {
+			errs = append(errs, os.WriteFile(filepath.Join(dir, string(account)), nil, 0o600))
+		}
+	}
+	if err := cmp.Or(errs...); err != nil {
+		a.log.Warn("cannot list the accounts of roles in /run; their logins will wait if /var hangs", "error", err)
+	}
 }
 
 // loginsOn returns the accounts that roles give logins to on a host, with finding.OwnAccounts for users' own.

@@ -181,4 +181,7 @@ func TestAHostIsNotReadyUntilARevisionIsApplied(t *testing.T) {
 	failure = nil
 	_ = a.applyPolicy(t.Context())
 	want("in the end", false)
+	if _, err := os.Stat(filepath.Join(a.config.RunDir, loginsDir, "deploy")); err != nil {
+		t.Error(err)
+	}
 }

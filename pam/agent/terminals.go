@@ -20,7 +20,7 @@ import (
 type device uint32
 
 const (
-	majorVirtual = 4   // consoles, and from minor 64 on serial lines; PID 1 sees them, the agent's own /dev lacks them
+	majorVirtual = 4   // consoles, and from minor 64 on serial lines
 	majorPseudo  = 136 // Unix98
 	firstSerial  = 64
 )

@@ -18,7 +18,9 @@
 #include <syslog.h>
 #include <unistd.h>
 
-static const char *const lists[] = { "/run/pim-ssh/blocked-keys", "/var/lib/pim-ssh/blocked-keys" };
+#define RUN_LIST "/run/pim-ssh/blocked-keys"
+#define DISK_LIST "/var/lib/pim-ssh/blocked-keys"
+#define RUN_LIST_IS_CURRENT "/run/pim-ssh/blocked-keys-current" /* then the disk, which may hang, is not read */
 
 /* The types of keys that a policy can list, and how many strings a public key has after its type. */
 static const struct key_type {
@@ -174,15 +176,14 @@ static bool is_blocked(char *line)
 	char *space = strchr(line, ' ');
 	struct bytes signer = { (const uint8_t *)line, 0 };
 	struct key key, ca;
+	bool is_current;
 
 	if (!space)
 		return false;
 	key = parse_key(space + 1, &signer);
 	ca = read_key(signer, NULL);
-	for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++)
-		if (lists_either(lists[i], &key, &ca))
-			return true;
-	return false;
+	is_current = access(RUN_LIST_IS_CURRENT, F_OK) == 0;
+	return lists_either(RUN_LIST, &key, &ca) || (!is_current && lists_either(DISK_LIST, &key, &ca));
 }
 
 bool pim_refuses_key(pam_handle_t *pamh, const char *state)

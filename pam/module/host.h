@@ -72,6 +72,9 @@ enum pim_opened_by {
 #define PIM_PATH_SIZE 256
 enum pim_opened_by pim_own_account(pam_handle_t *pamh, char keys[PIM_PATH_SIZE]);
 
+/* Whether dir has an entry for the account name; path is then set to it. (ownaccounts.c) */
+bool pim_has_file(const char *dir, const char *name, char path[PIM_PATH_SIZE]);
+
 /* Whether this login of sshd used one of the keys in that file. Only open_session knows. (ownaccounts.c) */
 bool pim_used_listed_key(pam_handle_t *pamh, const char *keys);
 

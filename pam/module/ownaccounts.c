@@ -64,7 +64,7 @@ static bool has_line(const char *path, bool (*is_of)(const char *, const char *)
 	return found;
 }
 
-static bool has_file(const char *dir, const char *name, char path[PIM_PATH_SIZE])
+bool pim_has_file(const char *dir, const char *name, char path[PIM_PATH_SIZE])
 {
 	return name[0] != 0 && name[0] != '.' && !strchr(name, '/') &&
 	       snprintf(path, PIM_PATH_SIZE, "%s/%s", dir, name) < PIM_PATH_SIZE && exists(path);
@@ -76,7 +76,7 @@ static bool is_directory_persons(const char *name)
 	char path[PIM_PATH_SIZE];
 
 	return exists(KEYS_DIR "/.directory") && !has_line(KEYS_DIR "/.directory", is_of_account, name) &&
-	       (has_file(NOTED_DIR, name, path) || !has_line("/etc/passwd", is_of_account, name));
+	       (pim_has_file(NOTED_DIR, name, path) || !has_line("/etc/passwd", is_of_account, name));
 }
 
 enum pim_opened_by pim_own_account(pam_handle_t *pamh, char keys[PIM_PATH_SIZE])
@@ -92,8 +92,8 @@ enum pim_opened_by pim_own_account(pam_handle_t *pamh, char keys[PIM_PATH_SIZE])
 	if (exists(keys))
 		return PIM_MADE_FOR_GRANTS;
 	first = pam_modutil_getpwuid(pamh, pw->pw_uid);
-	if (has_file(KEYS_DIR, pw->pw_name, keys) || has_file(KEYS_DIR, name, keys) ||
-	    (first && has_file(KEYS_DIR, first->pw_name, keys)))
+	if (pim_has_file(KEYS_DIR, pw->pw_name, keys) || pim_has_file(KEYS_DIR, name, keys) ||
+	    (first && pim_has_file(KEYS_DIR, first->pw_name, keys)))
 		return PIM_BY_LISTED_KEYS;
 	keys[0] = 0;
 	return is_directory_persons(pw->pw_name) ? PIM_BY_LISTED_KEYS : PIM_BY_ANYTHING;

@@ -282,27 +282,43 @@ static bool begin_recording(pam_handle_t *pamh, const struct pim_answer *a)
 
 /* ---- the verdict ---- */
 
-/* Asks the agent, shows its text and returns the result, which is always success while the host observes. */
-static int decide(pam_handle_t *pamh, const struct settings *s, char kind, int flags)
-{
-	bool enforcing = !pim_observing(s->state);
-	struct pim_connection connection;
-	struct pim_answer a;
-	bool yes = ask(pamh, s, kind, &a, &connection);
-
-	store_result(pamh, &a, &connection);
-	if (yes || enforcing)
-		show_text(pamh, &a, flags);
-	yes = yes && (kind != 'O' || begin_recording(pamh, &a));
-	return yes || !enforcing ? PAM_SUCCESS : PAM_PERM_DENIED;
-}
-
 static bool needs_grant(pam_handle_t *pamh, const struct settings *s)
 {
 	const char *name = item(pamh, PAM_USER);
 
 	return !pim_observing(s->state) &&
 	       (pim_is_grant_only(pamh, s->state, name) || pim_has_grant_group(pamh, s->members, name));
+}
+
+/*
+ * Whether the agent expects logins to this account by a grant. The module then asks it before looking at the state
+ * directory, whose disk may hang. This only changes the order: a file too many or too few changes no verdict.
+ */
+static bool is_expected_login(pam_handle_t *pamh)
+{
+	char path[PIM_PATH_SIZE];
+
+	return kind_of(item(pamh, PAM_SERVICE)) == SERVICE_SSHD &&
+	       pim_has_file("/run/pim-ssh/logins", item(pamh, PAM_USER), path);
+}
+
+/*
+ * Asks the agent, shows its text and returns the result, which is always success while the host observes. If the
+ * question is early, it is not known yet whether the account needs a grant.
+ */
+static int decide(pam_handle_t *pamh, const struct settings *s, char kind, bool early, int flags)
+{
+	struct pim_connection connection;
+	struct pim_answer a;
+	bool yes = ask(pamh, s, kind, &a, &connection);
+
+	store_result(pamh, &a, &connection);
+	if (!yes && (early ? !needs_grant(pamh, s) : pim_observing(s->state)))
+		return PAM_SUCCESS;
+	show_text(pamh, &a, flags);
+	if (!yes)
+		return PAM_PERM_DENIED;
+	return kind != 'O' || begin_recording(pamh, &a) || pim_observing(s->state) ? PAM_SUCCESS : PAM_PERM_DENIED;
 }
 
 /* The caller can forge this. But anybody who may use run0 may use systemd-run, which asks no PAM. */
@@ -365,11 +381,11 @@ static bool refuses_own_account(pam_handle_t *pamh, const struct settings *s, ch
 	enum pim_opened_by by;
 	const char *why;
 
-	if ((phase == 'O') != (kind == SERVICE_SSHD) || !(enters || kind == SERVICE_BACKGROUND) || pim_observing(s->state))
+	if ((phase == 'O') != (kind == SERVICE_SSHD) || !(enters || kind == SERVICE_BACKGROUND) ||
+	    (kind == SERVICE_SSHD && is_login_by_grant(pamh)) || pim_observing(s->state))
 		return false;
 	by = pim_own_account(pamh, keys);
-	if (by == PIM_BY_ANYTHING || (enters && pim_is_grant_only(pamh, s->state, item(pamh, PAM_USER))) ||
-	    (kind == SERVICE_SSHD && is_login_by_grant(pamh)))
+	if (by == PIM_BY_ANYTHING || (enters && pim_is_grant_only(pamh, s->state, item(pamh, PAM_USER))))
 		return false;
 	if (by == PIM_BY_LISTED_KEYS && (!enters || (kind == SERVICE_SSHD && pim_used_listed_key(pamh, keys))))
 		return false;
@@ -414,7 +430,9 @@ EXPORT int pam_sm_acct_mgmt(pam_handle_t *pamh, int flags, int argc, const char 
 		remember_root_caller(pamh);
 	if (refuses_own_account(pamh, &s, 'A'))
 		return PAM_PERM_DENIED;
-	return must_ask(pamh, &s, 'A') ? decide(pamh, &s, 'A', flags) : PAM_SUCCESS;
+	if (is_expected_login(pamh))
+		return decide(pamh, &s, 'A', true, flags);
+	return must_ask(pamh, &s, 'A') ? decide(pamh, &s, 'A', false, flags) : PAM_SUCCESS;
 }
 
 /* A person's own account keeps its usual tmux, also while a grant's Unix group puts its logins into a unit. */
@@ -445,7 +463,7 @@ EXPORT int pam_sm_open_session(pam_handle_t *pamh, int flags, int argc, const ch
 	}
 	if (pim_is_console_login(pamh, s.state))
 		pim_record_console_login(pamh);
-	verdict = must_ask(pamh, &s, 'O') ? decide(pamh, &s, 'O', flags) : PAM_SUCCESS;
+	verdict = must_ask(pamh, &s, 'O') ? decide(pamh, &s, 'O', false, flags) : PAM_SUCCESS;
 	/* sshd continues after a failed open_session, but not after this. */
 	if (verdict != PAM_SUCCESS && (kind_of(item(pamh, PAM_SERVICE)) == SERVICE_SSHD || is_login_by_grant(pamh)))
 		_exit(1);

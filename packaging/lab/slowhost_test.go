@@ -1,0 +1,29 @@
+//go:build lab
+
+package lab
+
+import (
+	"slices"
+	"testing"
+
+	"pim-ssh/packaging/lab/labtest"
+)
+
+// The agent and its uplink start without a writable /tmp or /var/tmp, and logins and sudo wait while the agent is paused.
+func TestGrantsWorkWithAReadOnlyTmpAndAPausedAgent(t *testing.T) {
+	t.Parallel()
+	s := newHostLab(t, 1)
+	host, key := s.hosts[0], newKey(t)
+	d := s.deployment.Dossier("alice", "db-admin", hostName(host), 600, key, "bob")
+	s.awaitGrant(t, host, s.addDossier(t, host, d))
+	s.root(t, host, "mount -t tmpfs -o ro tmpfs /tmp && mount -t tmpfs -o ro tmpfs /var/tmp && "+
+		"systemctl restart pim-hostd pim-uplink").Want(t, 0)
+	labtest.WaitFor(t, "the uplink", timeout, func() bool { return s.root(t, host, "pgrep -x pim-uplink").Code == 0 })
+	login := slices.Concat([]string{"ssh"}, s.putKey(t, "desk", "k-"+host, key, s.deployment.Certificate(d, key, nil)),
+		[]string{"postgres@" + host, "true"})
+	for _, command := range [][]string{login, {"ssh", "alice@" + host, "sudo -n -u postgres true"}} {
+		s.root(t, host, "systemctl kill -s STOP pim-hostd && "+
+			"systemd-run -q sh -c 'sleep 6; systemctl kill -s CONT pim-hostd'").Want(t, 0)
+		s.As(t, "alice", command...).Want(t, 0)
+	}
+}
