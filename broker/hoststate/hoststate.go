@@ -17,7 +17,7 @@ type State struct {
 	Mode          statement.Mode `json:"mode"`
 	Version       string         `json:"version"`           // of pim-hostd
 	PolicyVersion int            `json:"policy_version"`    // the newest version of policy documents that it can read
-	Checking      bool           `json:"checking,omitzero"` // its doctor has not looked in this mode yet: findings may follow
+	Checking      bool           `json:"checking,omitzero"` // findings may follow: its doctor has not looked, or it is applying a revision
 	// what is wrong; those that refuse something come first
 	Findings []Finding `json:"conditions,omitempty"`
 	More     int       `json:"more,omitzero"` // how many findings were left out

@@ -22,6 +22,7 @@ import (
 	"pim-ssh/pam/storage"
 	"pim-ssh/pam/sudoers"
 	"pim-ssh/pam/system"
+	"pim-ssh/pam/system/pids"
 )
 
 // Units runs the processes of each grant in a unit and ends them when the window is over, whether or not the agent
@@ -111,6 +112,7 @@ type Agent struct {
 	reload   clock.Event // has the loop read the spool again
 	rounds   rounds
 	progress progress
+	forks    pids.Probe
 
 	claimsDue clock.Event // has checkClaims look at the ledger
 

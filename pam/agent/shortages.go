@@ -13,13 +13,18 @@ import (
 // fewPIDs is about what it takes to open a grant, log in under it and run sudo.
 const fewPIDs = 16
 
-// shortageFindings says what the machine lacks that a new grant needs. Finding that out takes no process.
+// shortageFindings says what the machine lacks that a new grant needs.
 func (a *Agent) shortageFindings() (found []finding.Finding) {
-	if room := pids.Read(); room.Free < fewPIDs {
-		f := finding.New(finding.PIDsExhausted, room.Limit,
-			"this host has almost no free process IDs, so new grants, logins and sudo runs may fail",
-			"stop the service with the most tasks in systemd-cgtop, or raise the limit in "+room.Limit)
-		if room.Free == 0 {
+	room := pids.Read()
+	isExhausted, limit := room.Free == 0 || a.forks.IsExhausted(), "pids.max of this machine's container"
+	if room.Free < fewPIDs {
+		limit = room.Limit
+	}
+	if isExhausted || room.Free < fewPIDs {
+		f := finding.New(finding.PIDsExhausted, "processes",
+			"this host has too few free process IDs, so new grants, logins and sudo runs may fail",
+			"stop the service with the most tasks in systemd-cgtop, or raise "+limit)
+		if isExhausted {
 			f.Fails = finding.EveryPart
 		}
 		found = append(found, f)

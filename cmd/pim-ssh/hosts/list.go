@@ -40,7 +40,7 @@ type Host struct {
 	Ready *bool `json:"ready,omitempty"`
 	// it would start a grant now, of every role that reaches it
 	Granting *bool `json:"granting,omitempty"`
-	Checking bool  `json:"checking,omitzero"` // its doctor has not looked in this mode yet
+	Checking bool  `json:"checking,omitzero"` // its doctor has not looked in this mode yet, or it is applying a revision
 	// why it would refuse a grant, with the cure
 	Refusals   []hoststate.Finding `json:"refusals,omitempty"`
 	ReportedAt statement.Time      `json:"reported_at,omitzero"`

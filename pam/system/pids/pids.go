@@ -1,10 +1,11 @@
 // Package pids keeps the host's daemons running on a machine that has no free process IDs. It counts the free ones, and
 // starts the threads that the Go runtime will need while that is still possible.
 //
-// It starts no process, and changes no limit. It has only this file.
+// It runs no program, and changes no limit. It has only this file.
 package pids
 
 import (
+	"errors"
 	"math"
 	"os"
 	"path"
@@ -12,6 +13,8 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"syscall"
+	"time"
 )
 
 // Headroom is how many more processes and threads may start, under the tightest limit.
@@ -57,6 +60,31 @@ func read(root string) Headroom {
 		}
 	}
 	return least
+}
+
+// probePause is the time between two probes while they succeed.
+const probePause = 10 * time.Second
+
+// Probe finds a limit that Read cannot see, such as that of a container, by trying to fork. The zero value is ready.
+type Probe struct {
+	mu       sync.Mutex // guards forkedAt
+	forkedAt time.Time
+}
+
+// IsExhausted reports whether the kernel refuses a new process.
+func (p *Probe) IsExhausted() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if time.Since(p.forkedAt) < probePause {
+		return false
+	}
+	// The child exits when it cannot enter the directory, so the kernel's audit log gets no execve.
+	const nowhere = "/proc/pim-ssh-no-directory"
+	if _, err := syscall.ForkExec(nowhere, nil, &syscall.ProcAttr{Dir: nowhere}); errors.Is(err, syscall.EAGAIN) {
+		return true
+	}
+	p.forkedAt = time.Now()
+	return false
 }
 
 // ReserveThreads makes the runtime start n threads, which it then keeps. The runtime starts a thread whenever all others

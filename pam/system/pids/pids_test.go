@@ -61,13 +61,16 @@ func TestAProgramWithReservedThreadsSurvivesWithoutFreePIDs(t *testing.T) {
 		}
 		write("cgroup.procs", strconv.Itoa(os.Getpid()))
 		ReserveThreads(32)
+		if new(Probe).IsExhausted() {
+			t.Error("exhausted without a limit")
+		}
 		write("pids.max", "1")
 		var calls sync.WaitGroup
 		for range 20 {
 			calls.Go(func() { _ = syscall.Nanosleep(&syscall.Timespec{Nsec: 3e8}, nil) }) // each holds a thread
 		}
 		calls.Wait()
-		if got := Read(); got.Free != 0 {
+		if got := Read(); got.Free != 0 || !new(Probe).IsExhausted() {
 			t.Errorf("%+v", got)
 		}
 		return
