@@ -104,7 +104,7 @@ func TestSudoWithFewPIDsContinuesOrIsRefused(t *testing.T) {
 		"required": "pim-ssh: refused: the role requires session recording, and recording cannot start: pim-record did not start; " + outOfResources,
 	} {
 		t.Run(argument, func(t *testing.T) {
-			s, cgroup := newSudoer(t, argument, "!log_output"), limitPIDs(t, 5)
+			s, cgroup := newSudoer(t, argument, logSettings), limitPIDs(t, 5)
 			cmd := s.sh(t, `echo $$ >&7; exec sudo echo ran`)
 			procs, err := os.OpenFile(cgroup+"/cgroup.procs", os.O_WRONLY, 0)
 			check(t, err)

@@ -14,6 +14,7 @@
 
 #include "client.h"
 
+#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
@@ -22,6 +23,7 @@
 #include <string.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
+#include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -190,6 +192,45 @@ static void free_recorder(pam_handle_t *pamh, void *data, int status)
 	free(r);
 }
 
+static void remove_directory(const char *path)
+{
+	DIR *dir = opendir(path);
+
+	for (const struct dirent *entry; dir && (entry = readdir(dir));)
+		(void)unlinkat(dirfd(dir), entry->d_name, 0);
+	if (dir)
+		closedir(dir);
+	(void)rmdir(path);
+}
+
+/*
+ * Without a recorder, sudo's log of the terminal would fill /run with text that nobody collects. So its files are
+ * removed, and sudo gets /dev/null instead. sudo's caller can pass in files with such names from another mount namespace.
+ */
+static void discard_log(void)
+{
+	static const char logs[] = "/run/pim-ssh/iolog/";
+	char link[32], path[128], dir[sizeof path] = "";
+	int null = open("/dev/null", O_WRONLY | O_CLOEXEC);
+	struct stat opened, named;
+
+	for (int fd = STANDARD; null >= 0 && fd < 1024; fd++) {
+		(void)snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
+		memset(path, 0, sizeof path);
+		if (readlink(link, path, sizeof path - 1) < 0 || strncmp(path, logs, sizeof logs - 1) != 0 ||
+		    !strchr(path + sizeof logs - 1, '/') || lstat(path, &named) != 0 || fstat(fd, &opened) != 0 ||
+		    opened.st_dev != named.st_dev || opened.st_ino != named.st_ino)
+			continue;
+		(void)dup3(null, fd, O_CLOEXEC);
+		*strrchr(path, '/') = 0;
+		memcpy(dir, path, sizeof dir);
+	}
+	if (null >= 0)
+		close(null);
+	if (dir[0])
+		remove_directory(dir);
+}
+
 bool pim_start_recorder(pam_handle_t *pamh, bool required)
 {
 	char why[WHY_SIZE] = "pim-record did not start; the host may be out of processes, memory or file descriptors";
@@ -204,6 +245,7 @@ bool pim_start_recorder(pam_handle_t *pamh, bool required)
 			close(r->control);
 		free(r);
 	}
+	discard_log();
 	pim_make_printable(why);
 	if (required)
 		(void)dprintf(STDERR_FILENO, "pim-ssh: refused: the role requires session recording, and recording cannot start: %s\n", why);

@@ -7,8 +7,8 @@
 
 /*
  * Starts the recorder of this sudo run. Call it in open_session, when the process is in the session's
- * cgroup. If it returns false, nothing is recorded, the user has been told why, and sudo's descriptors are
- * as before.
+ * cgroup. If it returns false, nothing is recorded, the user has been told why, and sudo's standard
+ * descriptors are as before.
  */
 bool pim_start_recorder(pam_handle_t *pamh, bool required);
 
