@@ -194,6 +194,8 @@ type Unready struct {
 	Findings  []statement.HostName `json:"findings"` // of those that enforce
 	// those that would refuse the grant. Callers that know only rules before 6 get them among Findings
 	Refusing []HostRefusal `json:"refusing,omitempty"`
+	// those whose disk is full, read-only or hung, which refuses nothing; only for callers that know rules 7
+	FailingDisks []HostRefusal `json:"failing_disks,omitempty"`
 }
 
 // Renewals answers GET /v1/renewals: requests for a later end of an eligibility that no policy has answered, the oldest

@@ -101,6 +101,10 @@ func (f Finding) RefusesRole(role statement.RoleName) bool {
 	return len(f.Refuses) > 0 && (f.AllRoles || slices.Contains(f.Roles, role))
 }
 
+// IsAboutDisk reports whether the finding says that a disk is full, read-only or hung. Grants work in spite of that, but
+// lists of hosts and requests still show its cause.
+func (f Finding) IsAboutDisk() bool { return strings.HasPrefix(f.ID, "disk_") && len(f.Refuses) == 0 }
+
 // Refusal returns the first finding that keeps something from starting, and whether there is one.
 func (s State) Refusal() (Finding, bool) {
 	for _, f := range s.Findings {

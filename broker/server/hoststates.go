@@ -83,7 +83,9 @@ func (h *hostStates) of(hosts []statement.HostName, now time.Time) []api.HeardSt
 
 func withRefusalsOnly(state hoststate.State) hoststate.State {
 	refusals := slices.DeleteFunc(slices.Clone(state.Findings),
-		func(c hoststate.Finding) bool { return len(c.Refuses) == 0 && c.Issuer == "" && len(c.Unrecorded) == 0 })
+		func(c hoststate.Finding) bool {
+			return len(c.Refuses) == 0 && c.Issuer == "" && len(c.Unrecorded) == 0 && !c.IsAboutDisk()
+		})
 	state.Findings, state.More = refusals, state.More+len(state.Findings)-len(refusals)
 	return state
 }

@@ -152,6 +152,21 @@ func TestARequestLearnsWhyItsHostWouldRefuse(t *testing.T) {
 	}
 }
 
+func TestARequestAndTheListOfHostsShowAFailingDisk(t *testing.T) {
+	s := newTestBroker(t, nil, nil)
+	id := s.grant("alice", "db-admin", "db1", brokertest.Key(t), "bob").Stem().Request()
+	feed, _ := s.sendStates("db1")
+	state := readyState(hoststate.Finding{ID: "disk_hung", What: "the cause", Next: "the fix"})
+	s.publish("db1", feed, state, "disk_hung")
+	got, err := s.clientOf("alice").Unready(t.Context(), id)
+	if want := []api.HostRefusal{{Host: "db1", What: "the cause", Next: "the fix"}}; err != nil || !slices.Equal(got.FailingDisks, want) {
+		t.Errorf("%+v, %v", got, err)
+	}
+	if listed := withRefusalsOnly(state); len(listed.Findings) != 1 {
+		t.Errorf("the list has %+v", listed)
+	}
+}
+
 // A broker of 0.2.0 has no such route, and answers while the body is still open.
 func TestAHostFollowsABrokerThatTakesNoStates(t *testing.T) {
 	s := newTestBroker(t, nil, func(server *Server, _ *Listener) {

@@ -193,6 +193,10 @@ func (s *Server) unready(w http.ResponseWriter, r *http.Request) (any, error) {
 			view.State = hoststate.FromReport(*h.Readiness, doc.V)
 		}
 		addUnready(&answer, h.Name, view.State, role, knownRules(r) >= 6)
+		if i := slices.IndexFunc(view.State.Findings, hoststate.Finding.IsAboutDisk); i >= 0 && knownRules(r) >= 7 {
+			c := view.State.Findings[i]
+			answer.FailingDisks = append(answer.FailingDisks, api.HostRefusal{Host: h.Name, What: c.What, Next: c.Next})
+		}
 	}
 	return answer, nil
 }

@@ -57,6 +57,7 @@ type Host struct {
 	// what its last signed report says, and its state does not
 	onlySigned []string
 	unrecorded []hoststate.Finding // under which sessions start without their recording
+	diskFaults []hoststate.Finding // about disks that are full, read-only or hung
 	lacksKeys  []hoststate.Finding // about providers
 }
 
@@ -203,11 +204,12 @@ func (h Host) readinessCells(now statement.Time) []term.Cell {
 	return cells
 }
 
-// WarnOfTrouble names the hosts that refuse grants, are at their daily ceiling, cannot record, or lack a provider's keys.
+// WarnOfTrouble names the hosts that refuse grants, are at their daily ceiling, have a failing disk, cannot record,
+// or lack a provider's keys.
 func WarnOfTrouble(c *cli.Connection, shown []Host) {
 	warnOfRefusals(c, shown)
 	WarnOfCeilings(c, shown...)
-	for _, line := range unrecordedLines(shown) {
+	for _, line := range append(diskLines(shown), unrecordedLines(shown)...) {
 		c.Term.Warn("%s", line)
 	}
 	warnOfProviders(c, shown)

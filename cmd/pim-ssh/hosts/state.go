@@ -63,6 +63,7 @@ func (h *Host) setState(state hoststate.State) {
 	h.Refusals = slices.DeleteFunc(slices.Clone(state.Findings),
 		func(c hoststate.Finding) bool { return len(c.Refuses) == 0 })
 	h.lacksKeys = slices.DeleteFunc(slices.Clone(state.Findings), func(c hoststate.Finding) bool { return c.Issuer == "" })
+	h.diskFaults = slices.DeleteFunc(slices.Clone(state.Findings), func(c hoststate.Finding) bool { return !c.IsAboutDisk() })
 	h.unrecorded = slices.DeleteFunc(slices.Clone(state.Findings), func(c hoststate.Finding) bool { return len(c.Unrecorded) == 0 })
 	h.Ready, h.Granting = new(h.Count == 0 && !state.Checking && h.CeilingUntil == 0), new(state.Granting())
 }
@@ -245,6 +246,23 @@ func warnOfProviders(c *cli.Connection, all []Host) {
 	for _, issuer := range slices.Sorted(maps.Keys(names)) {
 		c.Term.Warn("%s: %s; try: %s", summary.Some(names[issuer], ", "), first[issuer].What, first[issuer].Next)
 	}
+}
+
+// diskLines says which hosts have a failing disk. Hosts with the same kind of failure share a line.
+func diskLines(all []Host) (lines []string) {
+	first, names := map[string]hoststate.Finding{}, map[string][]statement.HostName{}
+	for _, h := range all {
+		for _, f := range h.diskFaults {
+			if names[f.ID] = append(names[f.ID], h.Name); len(names[f.ID]) == 1 {
+				first[f.ID] = f
+			}
+		}
+	}
+	for _, id := range slices.Sorted(maps.Keys(names)) {
+		lines = append(lines, fmt.Sprintf("%s on %s: %s; on the host, try: %s", id, summary.Some(slices.Compact(names[id]), ", "),
+			first[id].What, first[id].Next))
+	}
+	return lines
 }
 
 // unrecordedLines says where sessions of a role with `record: true` start although the host cannot record them. Hosts with

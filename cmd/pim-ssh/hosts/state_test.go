@@ -46,6 +46,18 @@ func TestRolesThatRunUnrecordedAreNamed(t *testing.T) {
 	}
 }
 
+func TestAFailingDiskIsListedWithItsCauseAndFix(t *testing.T) {
+	hung := hoststate.Finding{ID: "disk_hung", What: "the disk is not responding", Next: "check the disk"}
+	all := []Host{{Name: "db1"}, {Name: "db2"}, {Name: "db3"}}
+	for i, f := range []hoststate.Finding{hung, hung, {ID: "clock_skew"}} {
+		all[i].setState(hoststate.State{Findings: []hoststate.Finding{f}})
+	}
+	const want = "disk_hung on db1, db2: the disk is not responding; on the host, try: check the disk"
+	if got := strings.Join(diskLines(all), "\n"); got != want {
+		t.Error(got)
+	}
+}
+
 func TestAHostAtItsCeilingIsNotShownAsReady(t *testing.T) {
 	host := Host{Name: "db1", Fresh: true, CeilingUntil: 1_800_000_000}
 	host.setState(hoststate.State{Mode: statement.Enforcing}) // a stolen or older host admits to nothing

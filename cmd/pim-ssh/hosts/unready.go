@@ -26,6 +26,9 @@ func PrintUnready(ctx context.Context, c *cli.Connection, id broker.RequestID) {
 		}
 		c.Term.Warn("%s is not ready for this grant: %s; on that host, an operator can try: %s", r.Host, r.What, r.Next)
 	}
+	for _, r := range unready.FailingDisks[:min(len(unready.FailingDisks), maxRefusals)] {
+		c.Term.Warn("%s has a disk problem: %s; on that host, try: %s", r.Host, r.What, r.Next)
+	}
 	if len(unready.Findings) > 0 {
 		c.Term.Info("problems were found on %s; if your login is refused, ask an operator to run: pim-ssh host show %s",
 			cli.List(unready.Findings), unready.Findings[0])
