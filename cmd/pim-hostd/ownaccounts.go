@@ -16,6 +16,7 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/accounts"
 	"pim-ssh/pam/enforce"
+	"pim-ssh/pam/storage"
 	"pim-ssh/pam/system"
 )
 
@@ -33,6 +34,14 @@ type accountOrder struct {
 
 // ownAccounts is the agent's way to accounts. The agent makes one at a time.
 type ownAccounts struct{ accounts.Files }
+
+// notedDisk keeps a hung state directory from holding up the checks of accounts.
+var notedDisk storage.Waiter
+
+// Note waits only briefly for the disk.
+func (o ownAccounts) Note(account statement.Account) (isNew bool, err error) {
+	return storage.Wait(&notedDisk, func() (bool, error) { return o.Files.Note(account) })
+}
 
 // Make runs in a unit of its own, because the agent's unit may write neither /etc nor /home.
 func (ownAccounts) Make(ctx context.Context, chain policy.Chain, g broker.Grant) error {

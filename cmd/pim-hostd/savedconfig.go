@@ -106,12 +106,13 @@ func (e *exemptions) keysNow() []policy.ExemptKey {
 func (e *exemptions) read() {
 	first := e.accounts == nil
 	e.seen = system.StateOf(e.path)
-	c, why := currentConfig(e.path, e.last)
+	c, why := readConfig(e.path)
 	if why != nil {
 		e.log.Error("cannot read host.yaml; its last valid version stays in effect", "error", why)
 		if !first {
-			return
+			return // without reading the copy, whose disk may hang while a login waits
 		}
+		c, _ = currentConfig(e.path, e.last)
 	}
 	e.accounts, e.keys = []statement.Account{}, c.ExemptKeys
 	for _, exempt := range c.Exempt {

@@ -74,7 +74,7 @@ var entryFiles = report.EntryFiles{Spool: configfiles.EntriesDir, Spare: runDir 
 
 var tools = func() sudoers.Tools {
 	sudo := enforce.SudoTools(platform.Sudo)
-	sudo.Log = spoolDir + "/sudo.json"
+	sudo.Log = runDir + "/sudo.json"
 	return sudo
 }()
 
@@ -112,14 +112,14 @@ func run(ctx context.Context) error {
 	pids.ReserveThreads(reservedThreads)
 	var name atomic.Value
 	name.Store("")
-	log := program.NewHostLog(func() string { return name.Load().(string) })
+	log := withQueue(program.NewHostLog(func() string { return name.Load().(string) }))
 	m, err := readMachine(log)
 	if err != nil {
 		return err
 	}
 	config, unread := currentConfig(configFile, lastConfig) // doctor names a mistake
 	if unread == nil {
-		if err := saveConfig(configFile, lastConfig); err != nil {
+		if err := new(storage.Waiter).Do(func() error { return saveConfig(configFile, lastConfig) }); err != nil {
 			log.Error("cannot save the fallback copy of host.yaml", "error", err)
 		}
 	}
@@ -134,6 +134,9 @@ func run(ctx context.Context) error {
 	defer l.Close()
 	runSpace = storage.NewHeadroom(runDir) // only now: the ledger's lock keeps out a second agent
 	name.Store(string(l.Host().Name))
+	if err := prepareSudoLog(tools.Log, m.spool); err != nil {
+		log.Error("cannot prepare sudo's log; commands may be reported as they were typed", "error", err)
+	}
 	recorders, err := agent.Listen(protocol.Socket, -1, 0o666)
 	if err != nil {
 		log.Error("cannot listen for pim-record; sessions are not recorded", "error", err)

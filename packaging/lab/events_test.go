@@ -139,7 +139,7 @@ func (s fullLab) runsWhileCutOff(t *testing.T) {
 	s.ExecAs(t, "db1", "alice", "sh", "-c", "for i in 1 2 3; do sudo -n -u postgres echo cut-off-$i; done").Want(t, 0)
 	labtest.WaitFor(t, "the reports in the spool", time.Minute, func() bool {
 		return strings.Contains(s.Journal(t, "db1", "pim-hostd"), "/usr/bin/echo cut-off-3") &&
-			s.Exec(t, "db1", "ls", "/var/lib/pim-ssh/host/sudo-taken.json").Code != 0
+			s.Exec(t, "db1", "ls", "/run/pim-ssh/sudo-taken.json").Code != 0
 	})
 	s.Exec(t, "db1", "systemctl", "kill", "-s", "KILL", "pim-hostd").Want(t, 0)
 	s.Heal(t, "db1")
@@ -159,7 +159,7 @@ func (s fullLab) withheldReports(t *testing.T) {
 	s.awaitSuccess(t, "db1", "alice", "sudo -n -u postgres echo withheld")
 	labtest.WaitFor(t, "its command line in the spool of reports", time.Minute, func() bool {
 		return strings.Contains(s.Journal(t, "db1", "pim-hostd"), "/usr/bin/echo withheld") &&
-			s.Exec(t, "db1", "ls", "/var/lib/pim-ssh/host/sudo-taken.json").Code != 0
+			s.Exec(t, "db1", "ls", "/run/pim-ssh/sudo-taken.json").Code != 0
 	})
 	s.Exec(t, "db1", "sh", "-c", "rm /var/lib/pim-ssh/host/reports/*").Want(t, 0)
 	s.awaitSuccess(t, "db1", "alice", "sudo -n -u postgres echo shown")

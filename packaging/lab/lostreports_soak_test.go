@@ -47,7 +47,7 @@ func TestAHostLosesNoReportSilently(t *testing.T) {
 		return r.Grant == grant && r.Service == "sshd"
 	})
 	review("e-1@" + host)
-	if journal := s.Journal(t, host, "pim-hostd"); !strings.Contains(journal, "cannot save reports in the state directory") {
+	if journal := s.Journal(t, host, "pim-hostd"); !strings.Contains(journal, "cannot write to the state directory") {
 		t.Fatalf("the disk was not full:\n%s", journal)
 	}
 	if got := alerts(); strings.Contains(got, "reports_missing") {

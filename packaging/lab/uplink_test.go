@@ -64,7 +64,7 @@ func (s fullLab) revokedWhileDown(t *testing.T) {
 		root("systemctl kill -s STOP pim-uplink")
 		s.ExecAs(t, "db1", "alice", "sh", "-c", "sudo -n -u postgres setsid -f "+sleep+" >/dev/null 2>&1").Want(t, 0)
 		s.awaitRunning(t, "db1", sleep)
-		s.awaitSuccess(t, "db1", "root", "journalctl -u pim-hostd | grep -q 'sudo ran.*"+sleep+"' && test ! -s /var/lib/pim-ssh/host/sudo.json")
+		s.awaitSuccess(t, "db1", "root", "journalctl -u pim-hostd | grep -q 'sudo ran.*"+sleep+"' && test ! -s /run/pim-ssh/sudo.json")
 		root(c.down)
 		if strings.Contains(c.down, "pim-hostd") {
 			root("systemctl kill -s CONT pim-uplink || true")

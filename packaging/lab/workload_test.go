@@ -228,7 +228,7 @@ func (w *workload) onFullDisks(t *testing.T) {
 	w.onWorkloadHosts(t, fillDisk)
 	w.work(t)
 	for _, h := range workloadHosts {
-		w.awaitJournal(t, h.machine, "pim-hostd", "cannot save reports in the state directory")
+		w.awaitJournal(t, h.machine, "pim-hostd", "cannot write to the state directory")
 	}
 	w.onWorkloadHosts(t, "rm /mnt/filler")
 }

@@ -3,10 +3,14 @@ package agent
 import (
 	"cmp"
 	"context"
+	"errors"
 	"time"
 
 	"pim-ssh/pam/storage"
 )
+
+// errPolicyUnsaved keeps an older revision from counting as applied: pim-hostd enforce reads the policy from the disk.
+var errPolicyUnsaved = errors.New("it is not saved yet, because the disk of the state directory is full, read-only or hung")
 
 // applyPolicies keeps /etc in step with the policy, also with revisions that came while no agent ran.
 func (a *Agent) applyPolicies(ctx context.Context) {
@@ -34,7 +38,11 @@ func (a *Agent) applyPolicy(ctx context.Context) error {
 		return nil
 	}
 	a.config.StateChanged.Set()
-	if err := a.RepairEtc(ctx); err != nil {
+	err := errPolicyUnsaved
+	if a.config.Spool.IsPolicySaved() {
+		err = a.RepairEtc(ctx)
+	}
+	if err != nil {
 		before := *cmp.Or(a.applied.Load(), &appliedPolicy{})
 		before.err = err
 		a.setApplied(before)

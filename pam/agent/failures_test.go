@@ -2,10 +2,8 @@ package agent
 
 import (
 	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 	"time"
 
@@ -13,7 +11,6 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
-	"pim-ssh/broker/watch"
 	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/storage"
 	"pim-ssh/pam/system"
@@ -242,147 +239,4 @@ func TestEndIsStoredOnAFullDisk(t *testing.T) {
 	a = m.startAgent()
 	a.reconcile(t.Context())
 	m.WantPresent(stem, false)
-}
-
-// On a full disk the host still follows its brokers: revoked grants end and new windows open, so that somebody can make
-// room. Ends have disk space of their own, and the next agent knows them. When that space is nearly used up, nothing
-// starts any more; once there is room, everything works again.
-func TestFullDiskKeepsAccessOpen(t *testing.T) {
-	deployment := brokertest.New(t, nil)
-	m := newMachine(t, deployment)
-	disk, start := m.onOwnDisk()
-	m.Enforce()
-	fill := func() string {
-		t.Helper()
-		file, err := os.CreateTemp(disk, "full")
-		for err == nil {
-			_, err = file.Write(make([]byte, 4096))
-		}
-		if !errors.Is(err, unix.ENOSPC) {
-			t.Fatal(err)
-		}
-		if err := file.Close(); err != nil { // an open file keeps its room after it was removed
-			t.Fatal(err)
-		}
-		return file.Name()
-	}
-	revoked := hosttest.DBAdminDossier("alice", "db1")(deployment)
-	m.StoreDossier(revoked)
-	a := start()
-	reserve := a.config.Spool.ReservedBytes()
-	files := []string{fill()}
-	late := hosttest.DBAdminDossier("erin", "db1")(deployment)
-	ended := &watch.EndedFrame{Request: revoked.Request.Hash(), How: broker.EndedByRevoke, At: brokertest.Now()}
-	for _, frame := range []watch.Frame{{Dossier: &late}, {Ended: ended}, {Beat: brokertest.Now()}} {
-		if err := a.take(frame); err != nil {
-			t.Fatalf("the stream breaks off: %v", err)
-		}
-	}
-	a.reconcile(t.Context())
-	if m.Units.Has(revoked.Stem()) || !m.Units.Has(late.Stem()) {
-		t.Errorf("revoked %v, new %v\n%s", m.Units.Has(revoked.Stem()), m.Units.Has(late.Stem()), m.Log)
-	}
-	if v, err := a.ledger.Proved(late.Stem()); err != nil || a.Snapshot().MayStart(v.Grant) != nil {
-		t.Errorf("nobody gets in to make room: %v, %v", err, a.Snapshot().MayStart(v.Grant))
-	}
-	if c := m.LoadSpool(); c.Tombstones[revoked.Request.Hash()].At == 0 {
-		t.Error("the next agent would not know of the end")
-	}
-	for a.config.Spool.ReservedBytes() >= storage.MinReserve { // others end meanwhile, and what fills the disk goes on
-		if err := a.takeEnded(hosttest.DBAdminDossier("alice", "db1")(deployment).Request.Hash(),
-			storage.Tombstone{How: "revoke", At: brokertest.Now()}); err != nil {
-			t.Fatal(err)
-		}
-		files = append(files, fill())
-	}
-	m.Clock.Pass(2 * shortPause)
-	a.reconcile(t.Context())
-	v, _ := a.ledger.Proved(late.Stem())
-	if a.Snapshot().MayStart(v.Grant) == nil {
-		t.Error("something starts where no end can be kept")
-	}
-	for _, file := range files {
-		if err := os.Remove(file); err != nil {
-			t.Fatal(err)
-		}
-	}
-	m.Clock.Pass(2 * shortPause)
-	a.reconcile(t.Context())
-	if err := a.Snapshot().MayStart(v.Grant); err != nil ||
-		!a.config.Spool.Has(storage.DossierDir, string(late.Stem())+".json") ||
-		a.config.Spool.ReservedBytes() != reserve {
-		t.Errorf("there is room again: %v, %d bytes held for ends\n%s", err, a.config.Spool.ReservedBytes(), m.Log)
-	}
-}
-
-// While the spool's disk is read-only nothing starts, because no end could be stored: not under open grants, not under
-// new ones, not under the next agent. Ends still happen, and everything works again when the disk is writable.
-func TestReadOnlyDiskStartsNothingButEndsGrants(t *testing.T) {
-	deployment := brokertest.New(t, nil)
-	m := newMachine(t, deployment)
-	disk, start := m.onOwnDisk()
-	remount := func(flags uintptr) {
-		t.Helper()
-		if err := unix.Mount("", disk, "", unix.MS_REMOUNT|flags, ""); err != nil {
-			t.Fatal(err)
-		}
-	}
-	mayStart := func(a *testAgent, stem broker.Stem) error {
-		t.Helper()
-		g, err := a.ledger.Proved(stem)
-		if err != nil {
-			return err
-		}
-		return a.Snapshot().MayStart(g.Grant)
-	}
-	d := hosttest.DBAdminDossier("alice", "db1")(deployment)
-	revoked, lapsing, lasting := m.StoreDossier(d),
-		m.StoreDossier(deployment.Dossier("alice", "db-admin", "db1", 60, brokertest.Key(t), "bob")),
-		m.StoreDossier(deployment.Dossier("alice", "db-admin", "db1", 900, brokertest.Key(t), "bob"))
-	a := start()
-	for _, stem := range []broker.Stem{revoked, lapsing, lasting} {
-		if err := mayStart(a, stem); err != nil || !m.Units.Has(stem) {
-			t.Fatalf("%s: %v, unit %v", stem, err, m.Units.Has(stem))
-		}
-	}
-
-	remount(unix.MS_RDONLY)
-	if err := a.takeDossier(deployment.Dossier("alice", "db-admin", "db1", 600, brokertest.Key(t),
-		"bob")); !strings.Contains(fmt.Sprint(err), unix.EROFS.Error()) {
-		t.Errorf("a new dossier: %v", err)
-	}
-	if err := a.takeEnded(d.Request.Hash(), storage.Tombstone{How: "revoke", At: brokertest.Now()}); !strings.Contains(fmt.Sprint(err), unix.EROFS.Error()) {
-		t.Errorf("an end: %v", err)
-	}
-	m.Clock.Pass(90 * time.Second)
-	a.reconcile(t.Context())
-	if m.Units.Has(revoked) || m.Units.Has(lapsing) {
-		t.Errorf("after the end: revoked %v, lapsed %v", m.Units.Has(revoked), m.Units.Has(lapsing))
-	}
-	if err := mayStart(a, lasting); err == nil || !m.Units.Has(lasting) {
-		t.Errorf("beside a disk that keeps no end: %v; what runs goes on: %v", err, m.Units.Has(lasting))
-	}
-
-	if err := a.Close(); err != nil {
-		t.Fatal(err)
-	}
-	a = start() // it cannot know of the revocation
-	for _, stem := range []broker.Stem{revoked, lapsing, lasting} {
-		if err := mayStart(a, stem); err == nil || stem != lasting && m.Units.Has(stem) {
-			t.Errorf("the next agent, %s: %v, unit %v", stem, err, m.Units.Has(stem))
-		}
-	}
-
-	remount(0)
-	if err := a.takeEnded(d.Request.Hash(), storage.Tombstone{How: "revoke", At: brokertest.Now()}); err != nil {
-		t.Error(err)
-	}
-	m.Clock.Pass(2 * shortPause)
-	a.reconcile(t.Context())
-	if err := mayStart(a, lasting); err != nil {
-		t.Errorf("the disk is back: %v", err)
-	}
-	if err := mayStart(a, revoked); err == nil || m.Units.Has(revoked) {
-		t.Error("revoked, and open")
-	}
 }

@@ -38,6 +38,7 @@ type machine struct {
 	brokerAddress string // the broker; nobody when empty
 	runDir        string // in place of Dir/run
 	runSpace      *storage.Headroom
+	reportsRunDir string // with it, the agent marks the disk as in use
 	limits        ledger.Limits
 	records       bool  // the agent has a sealer, which does not run
 	units         Units // Machine.Units, or systemd
@@ -71,7 +72,8 @@ func (m *machine) newAgent(clocks clock.Clock, log *slog.Logger) (*testAgent, er
 	}
 	m.T.Cleanup(func() { _ = l.Close() })
 	a := &testAgent{}
-	if a.reporter, err = report.New(report.Config{Host: l, Identity: l.Enrolment().Identity, Spool: files, Clock: clocks, Log: log}); err != nil {
+	if a.reporter, err = report.New(report.Config{Host: l, Identity: l.Enrolment().Identity, Spool: files, Clock: clocks, Log: log,
+		RunDir: m.reportsRunDir}); err != nil {
 		return nil, errors.Join(err, l.Close())
 	}
 	a.receiver = l.NewReceiver(a.reporter, func(statement.Restore, uint64) {})

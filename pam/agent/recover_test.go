@@ -42,9 +42,7 @@ func TestRecovery(t *testing.T) {
 			}
 		}, false},
 		"its dossier was lost": {func(t *testing.T, m *machine, d broker.Dossier) {
-			if err := m.Spool().DropDossier(d.Stem()); err != nil {
-				t.Fatal(err)
-			}
+			m.Spool().DropDossier(d.Stem())
 		}, false},
 		"its record was torn": {func(t *testing.T, m *machine, d broker.Dossier) {
 			if err := os.WriteFile(filepath.Join(m.Dir, "run", openDir, string(d.Stem())+".json"), []byte(`{"grant"`),

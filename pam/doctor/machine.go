@@ -127,7 +127,7 @@ func checkDiskSpace(_ context.Context, p HostState) []Finding {
 		if free >= leastBytes && (fs.Files == 0 || fs.Ffree >= leastFiles) {
 			continue
 		}
-		what := fmt.Sprintf("%s has only %d MB and %d inodes free; new sessions are refused once revocations cannot be saved",
+		what := fmt.Sprintf("%s has only %d MB and %d inodes free",
 			dir, free>>20, fs.Ffree)
 		found = append(found, finding.New(finding.DiskFull, dir, what, "free some space: df -h "+dir))
 	}

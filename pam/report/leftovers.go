@@ -16,7 +16,6 @@ import (
 	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/hostprivileges"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/text"
@@ -492,7 +491,7 @@ func (w *residueWatcher) removeUnusedSnapshots() {
 	names, err := w.Spool.List(storage.PrivilegesDir)
 	for _, name := range names {
 		if print, is := strings.CutSuffix(name, ".print"); is && !used[print] {
-			err = errors.Join(err, atomicfile.Remove(w.Spool.Path(storage.PrivilegesDir, name)))
+			w.Spool.Discard(storage.PrivilegesDir, name)
 		}
 	}
 	if err != nil {

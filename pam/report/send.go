@@ -273,7 +273,8 @@ func (o *outbox) sendNext(ctx context.Context, l *listing, at int,
 		}
 	}
 	switch {
-	case errors.Is(err, errChanged) || broker.KindOf(err) == broker.Unavailable || err != nil && ctx.Err() != nil:
+	case errors.Is(err, errChanged) || errors.Is(err, storage.ErrHung) || broker.KindOf(err) == broker.Unavailable ||
+		err != nil && ctx.Err() != nil:
 		return err
 	case broker.KindOf(err) == broker.Conflict && !o.isRenumbered:
 		return o.renumber(err)

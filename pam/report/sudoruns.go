@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -87,7 +88,7 @@ const (
 
 func newSudoRuns(c Config, out *outbox) *sudoRuns {
 	r := &sudoRuns{out: out, clock: c.Clock, journal: c.Log, begun: clock.NewEvent(), waiting: map[broker.Stem]bool{},
-		file: sudoers.Log{Path: c.SudoLog, Taken: c.Spool.Path(storage.SudoTakenFile)}}
+		file: sudoers.Log{Path: c.SudoLog, Taken: filepath.Join(filepath.Dir(c.SudoLog), storage.SudoTakenFile)}}
 	if r.file.Path != "" && !r.file.IsEmpty() {
 		r.behind = c.Clock.Wall()
 	}
@@ -195,8 +196,11 @@ func (r *sudoRuns) match(now time.Duration) {
 		}
 		return true
 	})
-	// sudo's log is on the same disk as the reports. If that is full, a session would wait in memory for nothing.
-	wall, isLogged := r.clock.Wall(), len(r.lines) > 0 || r.agent.SudoLogsRuns() && !r.out.spool.HasUnsaved()
+	// If sudo has no space for its log, a session would wait in memory for nothing.
+	if len(r.sessions) == 0 {
+		return
+	}
+	wall, isLogged := r.clock.Wall(), len(r.lines) > 0 || r.agent.SudoLogsRuns() && r.file.HasRoom()
 	r.sessions = slices.DeleteFunc(r.sessions, func(s *system.Session) bool {
 		switch {
 		case !isLogged:

@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/hostprivileges"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/privileges"
@@ -95,8 +94,10 @@ func (w *residueWatcher) saveIdle() {
 // takeIdle reads and removes idleFile.
 func (w *residueWatcher) takeIdle() (idle []broker.Stem) {
 	data, err := w.Spool.Read(storage.PrivilegesDir, idleFile)
-	if err != nil || atomicfile.Remove(w.Spool.Path(storage.PrivilegesDir, idleFile)) != nil ||
-		statement.DecodeStrict(data, &idle) != nil {
+	if err != nil {
+		return nil
+	}
+	if w.Spool.Discard(storage.PrivilegesDir, idleFile); statement.DecodeStrict(data, &idle) != nil {
 		return nil
 	}
 	return idle

@@ -4,9 +4,10 @@ import (
 	"errors"
 	"io/fs"
 	"maps"
+	"path/filepath"
+	"strings"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/statement"
 )
 
@@ -78,7 +79,7 @@ func (f *Forgotten) Rewind(now statement.Time) {
 
 // PutForgotten writes what stands in for deleted tombstones. On a full disk it uses the reserved room, because the
 // tombstones make room only after that.
-func (s *Spool) PutForgotten(f Forgotten) error { return s.PutEnd(f, ForgottenFile) }
+func (s *Spool) PutForgotten(f Forgotten) error { return s.PutJSON(f, ForgottenFile) }
 
 // loadForgotten reads what stands in for deleted tombstones. A damaged file counts as covering every request up to the
 // newest time that this host has seen, and is replaced by one that says so.
@@ -88,7 +89,7 @@ func (s *Spool) loadForgotten(newest statement.Time) Forgotten {
 	if err == nil {
 		err = statement.DecodeStrict(data, &f)
 	}
-	if err == nil || errors.Is(err, fs.ErrNotExist) {
+	if err == nil || errors.Is(err, fs.ErrNotExist) || errors.Is(err, ErrHung) { // Load fails on a hung disk
 		return f
 	}
 	f = Forgotten{Anybody: broker.WidestSpan(max(newest, statement.TimeOf(s.now())))}
@@ -97,21 +98,22 @@ func (s *Spool) loadForgotten(newest statement.Time) Forgotten {
 	return f
 }
 
-// DropRequests deletes the dossiers and then the tombstones of requests that Forgotten covers on disk. In this order,
-// no crash leaves a dossier without its tombstone.
-func (s *Spool) DropRequests(requests []statement.Hash) error {
+// DropRequests deletes the dossiers and then the tombstones of requests that Forgotten covers. In this order, no crash
+// leaves a dossier without its tombstone.
+func (s *Spool) DropRequests(requests []statement.Hash) {
 	for _, request := range requests {
-		if err := atomicfile.RemoveNoSync(s.Path(DossierDir, string(broker.StemOf(request))+".json")); err != nil {
-			return err
-		}
+		s.keepUnsynced(dossierPath(broker.StemOf(request)), change{isRemoved: true})
 	}
-	if err := atomicfile.SyncDir(s.Path(DossierDir)); err != nil {
-		return err
-	}
+	s.Sync(DossierDir)
 	for _, request := range requests {
-		if err := atomicfile.RemoveNoSync(s.Path(TombstoneDir, request.String()+".json")); err != nil {
-			return err
-		}
+		s.keepUnsynced(filepath.Join(TombstoneDir, request.String()+".json"), change{isRemoved: true})
 	}
-	return nil
+}
+
+// isTombstoneNeeded reports whether a file is a tombstone that must stay on disk for now, because the disk still has its
+// dossier or lacks what stands in for it.
+func (s *Spool) isTombstoneNeeded(path string) bool {
+	request, err := statement.ParseHash(strings.TrimSuffix(filepath.Base(path), ".json"))
+	return filepath.Dir(path) == TombstoneDir && err == nil &&
+		(!s.IsSaved(ForgottenFile) || !s.IsSaved(dossierPath(broker.StemOf(request))))
 }

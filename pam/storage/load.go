@@ -34,6 +34,16 @@ type Contents struct {
 // Load reads the whole spool. It fails if this host is not enrolled or its enrolment cannot be read. Every other file
 // that fails verification is set aside: that can cost access, but never gives any.
 func (s *Spool) Load() (Contents, error) {
+	failed := s.failedReads.Load()
+	c, err := s.load()
+	if s.failedReads.Load() != failed {
+		return Contents{}, fmt.Errorf("state directory: %w", ErrHung)
+	}
+	_, _ = s.Read(EnrolledFile) // so that a host whose disk hangs before its first connection does not enrol again
+	return c, err
+}
+
+func (s *Spool) load() (Contents, error) {
 	enrolment, err := s.LoadEnrolment()
 	if err != nil {
 		return Contents{}, err
@@ -204,7 +214,7 @@ func (s *Spool) readTombstone(name string) Tombstone {
 func (s *Spool) CheckNewest(chain policy.Chain) error {
 	data, err := s.Read(NewestPolicyFile)
 	if errors.Is(err, fs.ErrNotExist) {
-		return s.putNewest(chain.Ref())
+		return s.PutJSON(chain.Ref(), NewestPolicyFile)
 	}
 	var newest statement.PolicyRef
 	if err == nil {
@@ -220,16 +230,7 @@ func (s *Spool) CheckNewest(chain policy.Chain) error {
 			newest.Revision, s.Path(PolicyDir, PolicyName(newest.Revision)))
 	}
 	if newest.Revision < chain.Ref().Revision {
-		return s.putNewest(chain.Ref())
-	}
-	return nil
-}
-
-// putNewest notes the newest revision. It ignores errors of the disk: they are reported elsewhere, and do not make
-// the chain wrong.
-func (s *Spool) putNewest(ref statement.PolicyRef) error {
-	if err := s.PutJSON(ref, NewestPolicyFile); !IsDiskError(err) {
-		return err
+		return s.PutJSON(chain.Ref(), NewestPolicyFile)
 	}
 	return nil
 }

@@ -2,15 +2,12 @@ package storage
 
 import (
 	"errors"
-	"io/fs"
-	"os"
 
 	"golang.org/x/sys/unix"
 )
 
-// Nothing may start if its end cannot be stored: the next agent would not know of an end that is only in memory. So
-// the spool reserves some room for ends. On a full disk ends are written into that room, and windows still open while
-// enough of it is left, because somebody must be able to log in and free space.
+// An end that is only in memory and in /run does not survive a reboot, and any user may be able to fill the disk. So the
+// spool reserves some room, and writes ends into it when the disk is full.
 
 // Sizes of the room that is held for ends.
 const (
@@ -19,24 +16,20 @@ const (
 	// reserveStep is how much room one end takes from the reserve. It is more than the size of the file, because
 	// whatever fills the disk takes some of it too.
 	reserveStep = 16 << 10
-	// MinReserve is the reserve that must be left for anything to start on a full disk.
+	// MinReserve is the smallest reserve that is worth making.
 	MinReserve = 64 << 10
 )
 
 // IsFull reports whether a write failed because the disk or a quota is full.
 func IsFull(err error) bool { return errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) }
 
-// IsDiskError reports whether an error comes from the file system.
-func IsDiskError(err error) bool {
-	var path *fs.PathError
-	var link *os.LinkError
-	return errors.As(err, &path) || errors.As(err, &link)
-}
-
 // Reserve reserves room for ends, or as much as there is.
 func (s *Spool) Reserve() {
-	s.reserving.Lock()
-	defer s.reserving.Unlock()
+	_ = s.write(func() error { s.reserve(); return nil }) // Retry makes up for it
+}
+
+// reserve is Reserve for a caller that holds writing.
+func (s *Spool) reserve() {
 	var err error
 	for size := int64(reserveSize); size >= MinReserve; size /= 2 {
 		if err = placeholder(s.Path(reserveFile)).grow(size); !IsFull(err) {
@@ -44,23 +37,23 @@ func (s *Spool) Reserve() {
 		}
 	}
 	if err != nil && !IsFull(err) {
-		s.log.Warn("cannot reserve disk space for saving revocations; new grants will not work if the disk fills up", "error", err)
+		s.log.Warn("cannot reserve disk space for saving revocations", "error", err)
 	}
 }
 
 // ReservedBytes returns how much of that room is left.
 func (s *Spool) ReservedBytes() int64 { return placeholder(s.Path(reserveFile)).size() }
 
-// PutEnd writes something that takes access away, as PutJSON does. On a full disk it uses the reserved room.
-func (s *Spool) PutEnd(v any, parts ...string) error {
-	s.reserving.Lock()
-	defer s.reserving.Unlock()
-	err := s.PutJSON(v, parts...)
+// withReserve repeats a write that a full disk refuses, each time with some more of the reserved room. The caller holds
+// writing.
+func (s *Spool) withReserve(write func() error) error {
+	err := write()
 	for IsFull(err) && s.ReservedBytes() > 0 {
+		s.needsReserve.Store(true)
 		if cut := placeholder(s.Path(reserveFile)).shrink(reserveStep); cut != nil {
 			return errors.Join(err, cut)
 		}
-		err = s.PutJSON(v, parts...)
+		err = write()
 	}
 	return err
 }

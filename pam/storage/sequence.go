@@ -3,70 +3,46 @@ package storage
 import (
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
-
-	"pim-ssh/broker/statement"
 )
 
-// A host numbers its reports, and a number that brokers never see tells them that a report is lost. A disk can turn
-// read-only at any time, and then cannot record a loss. So the agent marks the disk when it starts, and removes the mark
-// when it stops with everything saved. An agent that finds the mark, and no complete copy in /run of what was unsaved,
-// skips every number that its predecessor may have used.
+// A host numbers its reports, and a number that brokers never see tells them that a report is lost. An agent whose disk
+// may be out of date (see copies.go) skips every number that its predecessor may have used.
 
 // UnknownNumbers is how many numbers a host skips when it does not know which it has used.
 const UnknownNumbers = 10_000
 
-const (
-	reportingFile = "reporting" // the mark; packaging/lab removes it from copies of running machines
-	copyDirPrefix = "reports-"  // in /run, followed by a hash of the identity
-	queuedFile    = "queued"    // in that directory, while reports are only in the agent's memory
-)
+// queuedFile exists beside the copies in /run while reports are only in the agent's memory.
+const queuedFile = "queued"
 
-// BeginReports takes over the unsaved reports that an earlier agent left in runDir, and leaves a gap in the numbers if
-// any may be lost. Only the agent calls it, before it makes a report.
+// BeginReports calls TakeOver, marks the disk as in use, and leaves a gap in the numbers if any report may be lost. Only
+// the agent calls it, before it makes a report.
 func (s *Spool) BeginReports(runDir string) error {
-	identity, err := s.Read(identityFile)
-	if err != nil {
-		return fmt.Errorf("identity key: %w", err)
+	if err := s.TakeOver(runDir); err != nil {
+		return err
 	}
-	dir := filepath.Join(runDir, copyDirPrefix+statement.HashOf(identity).String()[:16])
-	changes, unread := readCopies(dir)
-	has := func(name string) bool { _, err := os.Lstat(filepath.Join(dir, name)); return err == nil }
-	onDisk, _ := s.ReadNumber(sequenceFile) // lastUsed handles a damaged file
-	var skip uint64
-	switch {
-	case errors.Is(unread, fs.ErrNotExist) && !s.Has(reportingFile): // the last agent stopped with everything saved
-	case unread != nil || !has(completeFile):
-		skip = UnknownNumbers
-	case has(queuedFile):
-		skip = 1
+	dir := s.unsaved.copyDir
+	skip := dropOtherCopies(runDir, dir)
+	if s.unsaved.mayBeLost {
+		skip += UnknownNumbers
+	} else if hasFlag(filepath.Join(dir, queuedFile)) {
+		skip++
 	}
-	skip += dropOtherCopies(runDir, dir)
-
-	u := &s.unsaved
-	u.copyDir, u.identity, u.uncopied = dir, string(identity), map[string]bool{}
-	for path, c := range changes {
-		u.set(path, c)
-	}
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		s.log.Error("cannot create the directory for unsaved reports; restarting the agent may lose some", "error", err)
-	}
+	saved, _ := s.ReadNumber(sequenceFile) // lastUsed handles a damaged file
 	s.numbering.Lock()
-	s.usedNumber = max(onDisk, s.highestWaiting())
+	s.usedNumber = max(saved, s.highestWaiting())
 	s.reservedNumber = s.usedNumber
 	s.numbering.Unlock()
 	if skip > 0 {
 		s.log.Warn("reports may have been lost when the agent last stopped; the audit log will show a gap", "numbers", skip)
 		s.SkipSequence(skip)
 	}
-	s.Keep(nil, reportingFile)
-	s.Sync("")
+	s.keep(reportingFile, change{})
 	s.NoteQueued(false)
-	setFlag(filepath.Join(dir, completeFile), len(u.uncopied) == 0)
+	setFlag(filepath.Join(dir, lostFile), false)
 	return nil
 }
 
@@ -89,7 +65,7 @@ func dropOtherCopies(runDir, own string) (lost uint64) {
 	return lost
 }
 
-// EndReports tells the next agent that no report is lost, if everything is on disk. No report may follow it.
+// EndReports tells the next agent that nothing is lost, if everything is on disk. No change may follow it.
 func (s *Spool) EndReports() {
 	s.Retry()
 	others := s.unsaved.below("")
@@ -142,7 +118,7 @@ func (s *Spool) lastUsed() uint64 {
 		return s.usedNumber
 	}
 	saved, err := s.ReadNumber(sequenceFile)
-	if err != nil {
+	if err != nil && !errors.Is(err, ErrHung) {
 		s.SetAside(err, sequenceFile)
 		saved = max(s.usedNumber, s.highestWaiting()) + UnknownNumbers
 		s.reserveUpTo(saved)
@@ -155,13 +131,8 @@ func (s *Spool) lastUsed() uint64 {
 // reserveUpTo saves the highest number that may be used. On a full disk it takes some of the space for ends now and
 // then, so that the disk is never UnknownNumbers behind.
 func (s *Spool) reserveUpTo(number uint64) {
-	s.Keep(fmt.Appendln(nil, number), sequenceFile)
 	const step = UnknownNumbers / 2
-	if _, isUnsaved := s.unsaved.get(sequenceFile); !isUnsaved {
-		s.Sync("")
-	} else if number/step != s.reservedNumber/step && s.checkSameEnrolment() == nil {
-		_ = s.PutEnd(number, sequenceFile) // it fails on a read-only disk; brokers refuse a number that they have seen
-	}
+	s.keep(sequenceFile, change{data: fmt.Appendln(nil, number), mayUseReserve: number/step != s.reservedNumber/step})
 	s.reservedNumber = number
 }
 

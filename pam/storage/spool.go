@@ -7,10 +7,10 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/go-json-experiment/json"
@@ -41,6 +41,7 @@ const (
 	sequenceFile           = "sequence"
 	SumsFile               = "sums.json"       // reports past the daily budget, summed up
 	ContactFile            = "heard"           // when a broker last sent a valid beat
+	NeedsListFile          = "needs-list"      // exists while this host may have forgotten an end, until a broker has sent its list
 	SudoTakenFile          = "sudo-taken.json" // what was taken from sudo's log and is not reported yet
 	NewestTimeFile         = "floor"           // the newest time that this host has seen
 	CertainTimeFile        = "certain"         // a time that has come even if this host's clock is wrong
@@ -66,17 +67,19 @@ type Spool struct {
 	log *slog.Logger
 	now func() time.Time
 
-	// writing is held for the time of one write, so that List removes no temporary file that is in use.
-	writing sync.Mutex
-
-	// reserving is held while the room for ends grows or shrinks; it is locked before writing.
-	reserving sync.Mutex
+	// writing is held while the disk is changed. Only calls that writes runs take it, so nobody waits long for it.
+	writing       sync.Mutex
+	writes, reads Waiter
+	limitsReads   atomic.Bool // see LimitReads
+	failedReads   atomic.Uint64
+	needsReserve  atomic.Bool // the room for ends may have shrunk
 
 	// numbering guards the numbers of reports: the last that was used, and the last that the disk says is used.
 	numbering                  sync.Mutex
 	usedNumber, reservedNumber uint64
 
 	unsaved unsaved
+	known   known
 }
 
 // NewSpool makes the directories of a spool in dir, which must be on a persistent disk.
@@ -130,17 +133,28 @@ func (s *Spool) PutDossier(d broker.Dossier, keys ProviderKeys) error {
 }
 
 // DropDossier removes a dossier; its tombstone stays.
-func (s *Spool) DropDossier(stem broker.Stem) error {
-	return atomicfile.Remove(s.Path(DossierDir, string(stem)+".json"))
-}
+func (s *Spool) DropDossier(stem broker.Stem) { s.Discard(dossierPath(stem)) }
 
-// PutTombstone ends the grant of a request for ever. On a full disk it uses the reserved room.
+func dossierPath(stem broker.Stem) string { return filepath.Join(DossierDir, string(stem)+".json") }
+
+// PutTombstone ends the grant of a request for ever. On a full disk it uses the reserved room. If that does not help, as
+// when there are no inodes, it deletes the grant's dossier: without one a later agent opens nothing either.
 func (s *Spool) PutTombstone(request statement.Hash, t Tombstone) error {
-	return s.PutEnd(t, TombstoneDir, request.String()+".json")
+	path := filepath.Join(TombstoneDir, request.String()+".json")
+	err := s.PutJSON(t, path)
+	if !s.IsSaved(path) && IsFull(s.Failure()) {
+		s.DropDossier(broker.StemOf(request))
+		_ = s.writes.Do(func() error { return s.save(path, true) }) // else Retry saves it
+	}
+	return err
 }
 
-// Put replaces a file, and returns once that is on disk.
+// Put replaces a file, and returns once that is on disk. After TakeOver it never fails: see unsaved.go.
 func (s *Spool) Put(data []byte, parts ...string) error {
+	if s.unsaved.copyDir != "" {
+		s.keep(filepath.Join(parts...), change{data: data})
+		return nil
+	}
 	s.writing.Lock()
 	defer s.writing.Unlock()
 	return atomicfile.Write(s.Path(parts...), data, 0o600)
@@ -166,63 +180,17 @@ func (s *Spool) PutJSON(v any, parts ...string) error {
 // SetAside moves a file that failed verification to another directory and logs that. It is never read again, and
 // DropOldAside deletes it later.
 func (s *Spool) SetAside(why error, parts ...string) {
-	from := s.Path(parts...)
-	to := s.Path(AsideDir, fmt.Sprintf("%s.%d", strings.Join(parts, "-"), s.now().UnixNano()))
-	err := errors.Join(os.Rename(from, to), atomicfile.SyncDir(filepath.Dir(from)))
-	s.log.Error("moved an invalid state file to the aside directory", "file", from, "moved_to", to, "why", why, "error", err)
-}
-
-// List lists the files of one directory, sorted, and removes the temporary files of interrupted writes.
-func (s *Spool) List(dir string) ([]string, error) {
-	changes := s.unsaved.below(dir + "/") // first, so that a file that Retry saves meanwhile is not missed
-	s.writing.Lock()
-	defer s.writing.Unlock()
-	entries, err := os.ReadDir(s.Path(dir))
-	if err != nil && (len(changes) == 0 || !errors.Is(err, fs.ErrNotExist)) {
-		return nil, fmt.Errorf("state directory: %w", err)
+	if errors.Is(why, ErrHung) {
+		return // nothing is known to be wrong with the file
 	}
-	var names []string
-	for _, e := range entries {
-		if atomicfile.IsTemporary(e.Name()) {
-			_ = os.Remove(s.Path(dir, e.Name())) // on a read-only disk it stays
-		} else if _, isChanged := changes[e.Name()]; !isChanged {
-			names = append(names, e.Name())
-		}
+	from := filepath.Join(parts...)
+	to := filepath.Join(AsideDir, fmt.Sprintf("%s.%d", strings.Join(parts, "-"), s.now().UnixNano()))
+	err := s.move(from, to)
+	if !s.IsSaved(from) {
+		s.Discard(from)
 	}
-	for name, c := range changes {
-		if !c.isRemoved {
-			names = append(names, name)
-		}
-	}
-	slices.Sort(names)
-	return names, nil
-}
-
-// maxFile is the largest spool file in bytes that is read: a dossier of a thousand decisions fits.
-const maxFile = 8 << 20
-
-// Read returns the content of one file; the error of a missing one is fs.ErrNotExist.
-func (s *Spool) Read(parts ...string) ([]byte, error) {
-	path := s.Path(parts...)
-	if c, isChanged := s.unsaved.get(filepath.Join(parts...)); c.isRemoved {
-		return nil, &fs.PathError{Op: "open", Path: path, Err: fs.ErrNotExist}
-	} else if isChanged {
-		return c.data, nil
-	}
-	info, err := os.Lstat(path)
-	if err != nil {
-		return nil, err
-	}
-	if !info.Mode().IsRegular() || info.Size() > maxFile {
-		return nil, fmt.Errorf("%s: not a regular file of at most %d bytes", path, maxFile)
-	}
-	return os.ReadFile(path)
-}
-
-// Has reports whether a file exists, whatever it contains.
-func (s *Spool) Has(parts ...string) bool {
-	_, err := os.Lstat(s.Path(parts...))
-	return err == nil
+	s.log.Error("moved an invalid state file to the aside directory", "file", s.Path(from), "moved_to", s.Path(to), "why", why,
+		"error", err)
 }
 
 // readTime reads a file that holds one time. It returns zero for a missing or damaged file. Zero is safe for both

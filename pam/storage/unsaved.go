@@ -2,7 +2,6 @@ package storage
 
 import (
 	"errors"
-	"fmt"
 	"io/fs"
 	"maps"
 	"os"
@@ -10,160 +9,300 @@ import (
 	"slices"
 	"strings"
 	"sync"
-
-	"golang.org/x/sys/unix"
+	"time"
 
 	"pim-ssh/broker/atomicfile"
 )
 
-// Reports must reach the brokers while the state directory is full or read-only. So a change to one of their files that
-// the disk refuses stays in memory, where Read and List find it, until Retry has saved it. A copy in /run lets the next
-// agent continue. Files that decide access are never kept this way.
+// The agent must work while the state directory is full, read-only or hung. So each change is first made in memory, where
+// Read and List find it, and copied to /run for the next agent. The caller then waits a moment for the disk. A change that
+// the disk refuses, or does not take in time, stays in memory until Retry has saved it.
 
 // unsaved is the changes that are not on disk.
 type unsaved struct {
-	// BeginReports sets these two.
-	copyDir  string // in /run; "": no copies are made
-	identity string // the content of the identity file that the changes belong to
+	// TakeOver sets these.
+	copyDir      string // in /run; "": no copies are made
+	identity     string // the content of the identity file that the changes belong to
+	isFirstAgent bool   // since a boot or a clean stop
+	mayBeLost    bool   // an earlier agent may have had changes that have no copy
 
-	changing sync.Mutex // held during a whole change, and guards uncopied
+	mu       sync.Mutex         // guards the rest, and the copies; never held while waiting for the disk
+	changes  map[string]*change // by path in the spool
 	uncopied map[string]bool
-
-	mu      sync.Mutex        // guards changes; never held during a write
-	changes map[string]change // by path in the spool
+	refusal  error     // why the disk last refused a change; nil once all are saved
+	busyPath string    // the file that is being written now
+	busyFrom time.Time // since when the disk has been working on one change; zero if it is idle
 }
 
 // change is the new content of a file, or its removal.
 type change struct {
-	data      []byte
-	isRemoved bool
+	data          []byte
+	isRemoved     bool
+	mayUseReserve bool // although it is not an end
 }
 
-const (
-	// completeFile exists in copyDir while every unsaved change has a copy there.
-	completeFile = "complete"
-	// A copy is named copyPrefix and its path, with copySeparator for each slash. Its first byte is the kind of change.
-	copyPrefix, copySeparator = "file+", "+"
-	copyWritten, copyRemoved  = 'w', 'r'
-	// minFreeInRun is how many bytes the copies leave free in /run, which grants need.
-	minFreeInRun = 8 << 20
-)
+// isEnd reports whether a file takes access away. Such files may use the reserved room, and are saved first.
+func isEnd(path string) bool {
+	first, _, _ := strings.Cut(path, "/")
+	return slices.Contains([]string{TombstoneDir, forkDir, NewestPolicyFile, EpochFile, RemovalFile, ForgottenFile}, first)
+}
 
-// Keep replaces a file. If the disk refuses, it keeps the content until Retry succeeds. The caller syncs the directory.
+// Keep replaces a file, on disk or else in memory. The caller syncs the directory.
 func (s *Spool) Keep(data []byte, parts ...string) {
-	s.unsaved.changing.Lock()
-	defer s.unsaved.changing.Unlock()
-	s.apply(filepath.Join(parts...), change{data: data})
+	s.keepUnsynced(filepath.Join(parts...), change{data: data})
 }
 
-// Discard removes a file that Keep wrote. If the disk refuses, it hides the file until Retry succeeds.
-func (s *Spool) Discard(parts ...string) {
-	s.unsaved.changing.Lock()
-	defer s.unsaved.changing.Unlock()
-	s.apply(filepath.Join(parts...), change{isRemoved: true})
+// Discard removes a file. If the disk refuses, it hides the file until Retry succeeds.
+func (s *Spool) Discard(parts ...string) { s.keep(filepath.Join(parts...), change{isRemoved: true}) }
+
+func (s *Spool) keep(path string, c change) {
+	s.stage(path, c)
+	_ = s.writes.Do(func() error { return s.save(path, true) }) // Failure has the error
 }
 
-// Rename renames a file that Keep wrote. It fails only if the file cannot be read.
+func (s *Spool) keepUnsynced(path string, c change) {
+	s.stage(path, c)
+	_ = s.writes.Do(func() error { return s.save(path, false) }) // Failure has the error
+}
+
+// Rename renames a file. It fails only if the file cannot be read.
 func (s *Spool) Rename(dir, from, to string) error {
-	s.unsaved.changing.Lock()
-	defer s.unsaved.changing.Unlock()
 	from, to = filepath.Join(dir, from), filepath.Join(dir, to)
-	if _, isUnsaved := s.unsaved.get(from); !isUnsaved && os.Rename(s.Path(from), s.Path(to)) == nil {
-		s.unsaved.drop(to)
-		s.Sync(dir)
-		return nil
+	data, err := s.Read(from) // first, because a move that takes too long may still happen
+	if err == nil && s.move(from, to) != nil {
+		s.keep(to, change{data: data})
+		s.Discard(from)
 	}
-	data, err := s.Read(from)
-	if err != nil {
-		return err
-	}
-	s.apply(to, change{data: data})
-	s.apply(from, change{isRemoved: true})
-	return nil
+	return err
+}
+
+var errUnsaved = errors.New("the file is not on disk yet")
+
+// move renames a file on disk, unless either name has an unsaved change.
+func (s *Spool) move(from, to string) error {
+	return s.write(func() error {
+		s.unsaved.setBusy(to)
+		if !s.IsSaved(from) || !s.IsSaved(to) {
+			return errUnsaved
+		}
+		if err := os.Rename(s.Path(from), s.Path(to)); err != nil {
+			return err
+		}
+		s.known.noteMoved(from, to)
+		return atomicfile.SyncDir(filepath.Dir(s.Path(from)))
+	})
 }
 
 // Sync returns when the names of the files that Keep has written into a directory are on disk.
 func (s *Spool) Sync(dir string) {
-	if err := atomicfile.SyncDir(s.Path(dir)); err != nil && !s.HasUnsaved() {
+	err := s.write(func() error { return atomicfile.SyncDir(s.Path(dir)) })
+	if err != nil && !errors.Is(err, ErrHung) && !s.HasUnsaved() {
 		s.log.Error("cannot sync the state directory; a crash may lose reports", "error", err)
 	}
 }
 
-// HasUnsaved reports whether there is anything for Retry to do.
+// write runs a change to the disk while no other runs, and waits for it only briefly.
+func (s *Spool) write(change func() error) error {
+	return s.writes.Do(func() error {
+		defer s.lockDisk("")()
+		return change()
+	})
+}
+
+// lockDisk takes writing, and notes that the disk is busy until unlock is called.
+func (s *Spool) lockDisk(path string) (unlock func()) {
+	s.writing.Lock()
+	s.unsaved.setBusy(path)
+	return func() {
+		s.unsaved.mu.Lock()
+		s.unsaved.busyPath, s.unsaved.busyFrom = "", time.Time{}
+		s.unsaved.mu.Unlock()
+		s.writing.Unlock()
+	}
+}
+
+// HasUnsaved reports whether any change is not on disk.
 func (s *Spool) HasUnsaved() bool {
 	s.unsaved.mu.Lock()
 	defer s.unsaved.mu.Unlock()
 	return len(s.unsaved.changes) > 0
 }
 
-// Retry saves the changes that the disk has refused, until it refuses one again.
-func (s *Spool) Retry() {
-	s.unsaved.changing.Lock()
-	defer s.unsaved.changing.Unlock()
-	all := s.unsaved.below("")
-	for _, path := range slices.Sorted(maps.Keys(all)) {
-		if s.writeChange(path, all[path]) != nil || atomicfile.SyncDir(filepath.Dir(s.Path(path))) != nil {
-			return
-		}
-		s.unsaved.drop(path)
+// IsSaved reports whether the disk has the newest change of a file.
+func (s *Spool) IsSaved(parts ...string) bool { return s.unsaved.get(filepath.Join(parts...)) == nil }
+
+// IsPolicySaved reports whether other programs find the agent's policy on the disk.
+func (s *Spool) IsPolicySaved() bool { return len(s.unsaved.below(PolicyDir+"/")) == 0 }
+
+// hungAfter is how long one call to the disk may take before that is a failure, and not just a busy moment.
+const hungAfter = 3 * time.Second
+
+// Failure returns why changes are not being saved, or nil. It never waits for the disk.
+func (s *Spool) Failure() error {
+	u := &s.unsaved
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if !u.busyFrom.IsZero() && time.Since(u.busyFrom) > hungAfter || s.reads.overdueFor() > hungAfter {
+		return ErrHung
 	}
-	if len(all) > 0 {
-		s.log.Info("reports are saved in the state directory again")
-	}
+	return u.refusal
 }
 
-// apply makes a change on disk, or else in memory. The caller holds changing.
-func (s *Spool) apply(path string, c change) {
-	err := s.writeChange(path, c)
-	if err == nil {
-		s.unsaved.drop(path)
+// maxRefusals is how many refusals Retry takes for each kind of change. More than one, so that a single damaged file does
+// not hold up all others.
+const maxRefusals = 4
+
+// Retry saves the unsaved changes: first ends, then removals, which free space, and then the rest. On a slow disk it
+// continues in the background.
+func (s *Spool) Retry() {
+	if !s.HasUnsaved() && !s.needsReserve.Load() {
 		return
 	}
-	if !s.HasUnsaved() {
-		s.log.Error("cannot save reports in the state directory; they are still sent, but a reboot loses those that "+
-			"are waiting; run pim-hostd doctor", "error", err)
-	}
-	s.unsaved.put(path, c)
+	_ = s.writes.Do(func() error { // Failure has the errors
+		var kinds [3][]string
+		all := s.unsaved.below("")
+		for _, path := range slices.Sorted(maps.Keys(all)) {
+			kind := 2
+			if all[path].isRemoved {
+				kind = 1
+			} else if isEnd(path) {
+				kind = 0
+			}
+			kinds[kind] = append(kinds[kind], path)
+		}
+		for _, paths := range kinds {
+			for refusals := 0; len(paths) > 0 && refusals < maxRefusals; paths = paths[1:] {
+				if s.save(paths[0], true) != nil {
+					refusals++
+				}
+			}
+		}
+		// Last, because on a disk that is nearly full the reserve would take the room of the files above.
+		if !s.HasUnsaved() && s.needsReserve.Swap(false) {
+			defer s.lockDisk("")()
+			s.reserve()
+		}
+		return nil
+	})
 }
 
-func (s *Spool) writeChange(path string, c change) error {
-	if c.isRemoved {
-		if _, err := os.Lstat(s.Path(path)); errors.Is(err, fs.ErrNotExist) {
-			return nil // a read-only disk refuses even to remove this
+// stage makes a change in memory and in /run.
+func (s *Spool) stage(path string, c change) {
+	u := &s.unsaved
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	// A file that came and went while the disk hung leaves nothing to do. Otherwise memory would grow with every report.
+	if c.isRemoved && s.writes.isOverdue() && u.changes[path] != nil && u.busyPath != path && s.known.isAbsent(path) {
+		delete(u.changes, path)
+		u.dropCopy(path)
+		return
+	}
+	if u.changes == nil {
+		u.changes = map[string]*change{}
+	}
+	u.changes[path] = &c
+	u.putCopy(path, c)
+}
+
+// save writes the newest change of a file to the disk, however long that takes.
+func (s *Spool) save(path string, syncsDir bool) error {
+	defer s.lockDisk(path)()
+	u := &s.unsaved
+	c := u.get(path)
+	if c == nil {
+		return nil
+	}
+	var err error
+	switch {
+	case c.isRemoved:
+		err = s.removeFile(path, syncsDir)
+	case c.mayUseReserve || isEnd(path):
+		err = s.withReserve(func() error { return s.writeFile(path, c.data, syncsDir) })
+	default:
+		err = s.writeFile(path, c.data, syncsDir)
+	}
+	if errors.Is(err, errUnsaved) {
+		return nil // it waits for another change, whose refusal is the one to report
+	}
+
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if err != nil {
+		if u.refusal == nil {
+			s.log.Error("cannot write to the state directory; grants, revocations and reports still work, but a reboot "+
+				"loses what is not saved; run pim-hostd doctor", "error", err)
 		}
+		u.refusal = err
+		s.needsReserve.Store(true)
+		return err
+	}
+	s.known.noteSaved(path, *c)
+	if u.changes[path] == c {
+		delete(u.changes, path)
+		u.dropCopy(path)
+	}
+	if len(u.changes) == 0 && u.refusal != nil {
+		u.refusal = nil
+		s.log.Info("the state directory can be written again")
+	}
+	return nil
+}
+
+func (s *Spool) removeFile(path string, syncsDir bool) error {
+	switch _, err := os.Lstat(s.Path(path)); {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil // a read-only disk refuses even to remove this
+	case s.isTombstoneNeeded(path):
+		return errUnsaved
+	case syncsDir:
 		return atomicfile.Remove(s.Path(path))
 	}
+	return atomicfile.RemoveNoSync(s.Path(path))
+}
+
+func (s *Spool) writeFile(path string, data []byte, syncsDir bool) error {
 	if err := s.checkSameEnrolment(); err != nil {
 		return err
 	}
-	s.writing.Lock()
-	defer s.writing.Unlock()
-	err := atomicfile.WriteNoDirSync(s.Path(path), c.data, 0o600)
+	dir := filepath.Dir(s.Path(path))
+	err := atomicfile.WriteNoDirSync(s.Path(path), data, 0o600)
 	if errors.Is(err, fs.ErrNotExist) {
-		if err = os.MkdirAll(filepath.Dir(s.Path(path)), 0o700); err == nil {
-			err = atomicfile.WriteNoDirSync(s.Path(path), c.data, 0o600)
+		if err = os.MkdirAll(dir, 0o700); err == nil {
+			err = atomicfile.WriteNoDirSync(s.Path(path), data, 0o600)
 		}
+	}
+	if err == nil && syncsDir {
+		err = atomicfile.SyncDir(dir)
 	}
 	return err
 }
 
-// checkSameEnrolment keeps an agent that still runs after pim-hostd enrol from adding its reports to the new enrolment.
+// ErrNewEnrolment is the Failure of an agent that still runs after pim-hostd enrol.
+var ErrNewEnrolment = errors.New("the state directory belongs to a new enrolment, which the running agent does not use")
+
+// checkSameEnrolment keeps such an agent from adding its files to the new enrolment.
 func (s *Spool) checkSameEnrolment() error {
 	if s.unsaved.copyDir == "" {
 		return nil
 	}
-	identity, err := s.Read(identityFile)
+	identity, err := readFile(s.Path(identityFile))
 	if err == nil && string(identity) != s.unsaved.identity {
-		return errors.New("the state directory belongs to a new enrolment; run: systemctl restart pim-hostd")
+		return ErrNewEnrolment
 	}
 	return err
 }
 
-func (u *unsaved) get(path string) (c change, found bool) {
+func (u *unsaved) setBusy(path string) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	c, found = u.changes[path]
-	return c, found
+	u.busyPath, u.busyFrom = path, time.Now()
+}
+
+// get returns the unsaved change of a file, or nil.
+func (u *unsaved) get(path string) *change {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return u.changes[path]
 }
 
 // below returns the changes whose paths have a prefix, without it.
@@ -173,98 +312,8 @@ func (u *unsaved) below(prefix string) map[string]change {
 	found := map[string]change{}
 	for path, c := range u.changes {
 		if name, has := strings.CutPrefix(path, prefix); has {
-			found[name] = c
+			found[name] = *c
 		}
 	}
 	return found
-}
-
-func (u *unsaved) set(path string, c change) {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	if u.changes == nil {
-		u.changes = map[string]change{}
-	}
-	u.changes[path] = c
-}
-
-func (u *unsaved) put(path string, c change) {
-	u.set(path, c)
-	if u.copyDir == "" {
-		return
-	}
-	err := u.writeCopy(path, c)
-	if u.noteCopied(path, err == nil); err != nil {
-		_ = os.Remove(u.copyOf(path)) // it is out of date, if there is one
-	}
-}
-
-func (u *unsaved) drop(path string) {
-	u.mu.Lock()
-	_, found := u.changes[path]
-	delete(u.changes, path)
-	u.mu.Unlock()
-	if found && u.copyDir != "" {
-		u.noteCopied(path, atomicfile.RemoveNoSync(u.copyOf(path)) == nil)
-	}
-}
-
-// noteCopied keeps completeFile true. Removing a file works in a full /run, and a file that cannot be created only
-// costs a gap.
-func (u *unsaved) noteCopied(path string, isCopied bool) {
-	was := len(u.uncopied) == 0
-	if delete(u.uncopied, path); !isCopied {
-		u.uncopied[path] = true
-	}
-	if is := len(u.uncopied) == 0; is != was {
-		setFlag(filepath.Join(u.copyDir, completeFile), is)
-	}
-}
-
-// setFlag creates or removes an empty file, which needs no free space.
-func setFlag(path string, isSet bool) {
-	if isSet {
-		_ = os.WriteFile(path, nil, 0o600)
-	} else {
-		_ = os.Remove(path)
-	}
-}
-
-func (u *unsaved) copyOf(path string) string {
-	return filepath.Join(u.copyDir, copyPrefix+strings.ReplaceAll(path, "/", copySeparator))
-}
-
-func (u *unsaved) writeCopy(path string, c change) error {
-	var st unix.Statfs_t
-	if err := unix.Statfs(u.copyDir, &st); err != nil {
-		return err
-	}
-	if st.Blocks > 0 && st.Bavail*uint64(st.Bsize) < minFreeInRun { // a tmpfs without a limit has no blocks
-		return unix.ENOSPC
-	}
-	kind := byte(copyWritten)
-	if c.isRemoved {
-		kind = copyRemoved
-	}
-	return atomicfile.WriteNoSync(u.copyOf(path), append([]byte{kind}, c.data...))
-}
-
-// readCopies returns the changes in a directory of copies. If one cannot be read, it returns the others and an error.
-func readCopies(dir string) (map[string]change, error) {
-	entries, err := os.ReadDir(dir)
-	changes := map[string]change{}
-	for _, e := range entries {
-		name, isCopy := strings.CutPrefix(e.Name(), copyPrefix)
-		if !isCopy {
-			continue
-		}
-		path := strings.ReplaceAll(name, copySeparator, "/")
-		data, unread := os.ReadFile(filepath.Join(dir, e.Name()))
-		if unread != nil || len(data) == 0 || data[0] != copyWritten && data[0] != copyRemoved || !filepath.IsLocal(path) {
-			err = errors.Join(err, unread, fmt.Errorf("%s is damaged", e.Name()), os.Remove(filepath.Join(dir, e.Name())))
-			continue
-		}
-		changes[path] = change{data: data[1:], isRemoved: data[0] == copyRemoved}
-	}
-	return changes, err
 }

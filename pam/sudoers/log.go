@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"strings"
 	"time"
 
@@ -24,6 +25,9 @@ type Log struct {
 	Path  string // sudo appends here, under a lock
 	Taken string // what Take moved out of Path and is not reported yet
 }
+
+// FormerLog is where releases up to 0.3.0 had sudo log. The rules of grants name it until a newer agent rewrites them.
+const FormerLog = "/var/lib/pim-ssh/host/sudo.json"
 
 // maxTaken is how many bytes of sudo's log are read at once. The rest is dropped, and Take returns how much that was.
 const maxTaken = 16 << 20
@@ -79,6 +83,12 @@ func (l Log) IsEmpty() bool {
 		}
 	}
 	return true
+}
+
+// HasRoom reports whether the log's file system has space for more lines.
+func (l Log) HasRoom() bool {
+	var st unix.Statfs_t
+	return unix.Statfs(filepath.Dir(l.Path), &st) == nil && (st.Blocks == 0 || st.Bfree > 0)
 }
 
 // RemoveTaken removes what was taken. The caller has written its reports to the spool by then.

@@ -22,7 +22,7 @@ type Tools struct {
 	Visudo     string
 	Cvtsudoers string
 	Sudoers    string // the first file that sudo reads; needed with Log
-	Log        string // where sudo logs what runs under a grant, on a persistent disk; empty: sudo logs nothing there
+	Log        string // where sudo logs what runs under a grant, in /run, where no disk can hold it up; empty: sudo logs nothing there
 
 	// TerminalLog is where sudo logs the terminal of a recorded grant's run, for the program Recorder to empty. Probe
 	// clears it if this sudo cannot, the administrator has such a log, or the program is missing.
@@ -99,7 +99,7 @@ func (t Tools) isLogFree(ctx context.Context) (bool, error) {
 		return false, err
 	}
 	return t.lacksDefaults(ctx, func(d Defaults) bool {
-		isOurs := slices.ContainsFunc(d.Options, func(o Item) bool { return o["logfile"] == t.Log })
+		isOurs := slices.ContainsFunc(d.Options, func(o Item) bool { return o["logfile"] == t.Log || o["logfile"] == FormerLog })
 		return !isOurs && slices.ContainsFunc(d.Options, func(o Item) bool {
 			return o["logfile"] != nil && o["logfile"] != false || o["log_format"] != nil
 		})

@@ -50,10 +50,7 @@ func (l *Ledger) firstSeen(p statement.Proof) *announced {
 	data, err := l.spool.Read(storage.AnnouncedFile)
 	if err != nil || statement.DecodeStrict(data, &noted) != nil || noted.Proof.Hash() != p.Hash() {
 		noted = announced{Proof: p, Seen: l.clock.Now(), Boot: l.config.BootID, Since: wholeSeconds(l.clock.Boot())}
-		if err := l.spool.PutJSON(noted, storage.AnnouncedFile); err != nil {
-			l.log.Error("cannot save when the custodians' policy revision was first seen; its waiting period starts "+
-				"again after a restart", "error", err)
-		}
+		l.logIfInvalid(l.spool.PutJSON(noted, storage.AnnouncedFile))
 	}
 	if noted.Boot != l.config.BootID {
 		noted.Since = wholeSeconds(contactAt(noted.Seen, l.clock).Boot)

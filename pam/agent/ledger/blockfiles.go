@@ -16,6 +16,7 @@ import (
 	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/pam/storage"
 )
 
 // listName is the name of the list in StateDir and in RunDir. The PAM module reads both: the copy in /run can be
@@ -106,21 +107,45 @@ func (l *blockList) sync(doc *policy.Document) {
 	fresh := l.takePending(enforcing)
 	errs := []error{l.noteLogins(fresh, enforcing)} // before the lists too, in case the agent dies in between
 	hadGap := true                                  // no copy has refused the keys all the time since the last call
-	for _, f := range l.files {
+	for i, f := range l.files {
 		hadFailed := f.failed
-		wasChanged, err := l.syncFile(f)
+		var wasChanged bool
+		var err error
+		if i == 0 {
+			wasChanged, err = l.syncFile(f)
+			l.markRunListCurrent(err == nil)
+		} else {
+			wasChanged, err = storage.Wait(&l.disk, func() (bool, error) { return l.syncFile(f) })
+		}
 		hadGap, f.failed, errs = hadGap && (wasChanged || hadFailed), err != nil, append(errs, err)
 	}
 	if hadGap {
 		fresh = l.keys()
 	}
-	err := errors.Join(append(errs, l.noteLogins(fresh, enforcing), l.writeCount())...)
+	err := errors.Join(append(errs, l.noteLogins(fresh, enforcing), l.disk.Do(l.writeCount))...)
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if errors.Is(err, storage.ErrHung) && len(l.blocked) == 0 {
+		return // there is nothing to save, and the disk has its own finding
+	}
 	if err != nil && l.unwritten == nil {
 		l.config.Log.Error("cannot save the list of blocked keys; trying again", "error", err)
 	}
 	l.unwritten = err
+}
+
+// currentName is an empty file in RunDir. It exists while the list there is complete, or rightly absent, so that the PAM
+// module need not read the list on a disk that may hang.
+const currentName = listName + "-current"
+
+// markRunListCurrent creates or removes that file. Without it the module reads both lists, so errors do not matter.
+func (l *blockList) markRunListCurrent(isCurrent bool) {
+	path := filepath.Join(l.config.RunDir, currentName)
+	if _, err := os.Lstat(path); isCurrent && err != nil {
+		_ = os.WriteFile(path, nil, 0o600)
+	} else if !isCurrent {
+		_ = os.Remove(path)
+	}
 }
 
 // dropUnblockable removes the keys that a later revision gave to a custodian or a CA.

@@ -14,6 +14,7 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/clock"
 	"pim-ssh/pam/doctor/finding"
+	"pim-ssh/pam/storage"
 	"pim-ssh/pam/system"
 )
 
@@ -36,7 +37,8 @@ type blockList struct {
 	// syncing is held during sync, which alone uses files and count. Answers to sudo never wait for the disk.
 	syncing sync.Mutex
 	files   []*listFile
-	count   int // what CountFile says
+	count   int            // what CountFile says
+	disk    storage.Waiter // for the files in StateDir
 
 	mu         sync.Mutex // guards the fields below; locked after syncing
 	blocked    map[statement.Key]block

@@ -132,9 +132,7 @@ func (r *Receiver) logRefusedCheckpoint(shown audit.Signed, why error) {
 		return
 	}
 	log.Error("A BROKER'S AUDIT LOG CONTRADICTS AN EARLIER CHECKPOINT; treating this broker as unreachable")
-	if err := l.spool.Put(shown.Text, storage.AsideDir, storage.CheckpointFile+"-"+string(shown.Broker)); err != nil {
-		l.log.Error("cannot save the contradicting checkpoint as evidence", "error", err)
-	}
+	l.logIfInvalid(l.spool.Put(shown.Text, storage.AsideDir, storage.CheckpointFile+"-"+string(shown.Broker)))
 }
 
 // verifiedCheckpoint returns the newest checkpoint, or nil if the policy no longer lists the key that signed it: what
@@ -163,7 +161,7 @@ func (l *Ledger) setCheckpoint(verified *audit.Signed) {
 
 // saveCheckpoint makes a checkpoint the newest, on disk first.
 func (l *Ledger) saveCheckpoint(verified audit.Signed) error {
-	if err := l.spool.Put(verified.Text, storage.CheckpointFile); err != nil && !storage.IsFull(err) {
+	if err := l.spool.Put(verified.Text, storage.CheckpointFile); err != nil {
 		return fmt.Errorf("cannot save the checkpoint: %w", err)
 	}
 	l.setCheckpoint(&verified)

@@ -2,113 +2,91 @@ package ledger
 
 import (
 	"errors"
-	"fmt"
+	"io/fs"
+	"os"
 	"time"
 
+	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/storage"
 )
 
-// While the disk takes nothing, nothing starts: the next agent would undo an end that only memory holds. A full disk
-// still opens windows while the spool's reserve for ends lasts, so that somebody can log in and make room.
+// A disk that is full, read-only or hung stops nothing: the spool keeps every change in memory and in /run. A reboot loses
+// those, and with them perhaps a revocation or a policy revision. So if the disk may be out of date, nothing starts until a
+// broker has sent its policy and its list of live grants.
 
-// diskPause is the time between two tries to write to a disk that failed.
-const diskPause = time.Second
+const errNeedsList = StaleError("this host may have lost revocations in a crash or a disk failure, and has not " +
+	"reached a broker since")
 
-// diskState is whether the spool can be written.
-type diskState struct {
-	err        error         // of the last write that must not get lost; nil if it succeeded
-	hasReserve bool          // err says that the disk is full, and there is still room for ends
-	nextTryAt  time.Duration // boottime
+// checkUpToDate decides whether this host must wait for a broker's list. The answer is saved, because stopping this agent
+// cleanly would not make the disk any newer.
+func (l *Ledger) checkUpToDate() {
+	if l.needsList = l.spool.MayBeOutOfDate() || l.spool.Has(storage.NeedsListFile); l.needsList {
+		l.log.Warn("the state directory may lack recent revocations; new sessions wait until this host reaches a broker")
+		l.logIfInvalid(l.spool.Put(nil, storage.NeedsListFile))
+	}
 }
 
-// diskFailed notes that a write failed that must not get lost. The caller may hold saving.
-func (l *Ledger) diskFailed(err error) {
-	reserve := l.spool.ReservedBytes()
-	now := diskState{err: err, hasReserve: storage.IsFull(err) && reserve >= storage.MinReserve,
-		nextTryAt: l.clock.Boot() + diskPause}
+// noteListed is called when every grant that a broker's whole list lacks has been ended.
+func (l *Ledger) noteListed() {
 	l.mu.Lock()
-	before := l.disk
-	l.disk, l.stops[diskUnwritable] = now, nil
-	if !now.hasReserve {
-		l.stops[diskUnwritable] = fmt.Errorf("its state directory cannot be written: %w", err)
-	}
+	was := l.needsList
+	l.needsList = false
 	l.mu.Unlock()
-	switch {
-	case now.hasReserve && !before.hasReserve:
-		l.log.Error("the disk that holds the state directory is full; new grants work only until the reserved space "+
-			"is used up: free some space", "error", err,
-			"left", reserve-storage.MinReserve)
-	case !now.hasReserve && (before.err == nil || before.hasReserve):
-		l.log.Error("granting has stopped on this host until its state directory can be written", "error", err)
+	if was {
+		l.spool.Discard(storage.NeedsListFile)
+		l.changed.Set()
 	}
 }
 
-// diskWorks notes that such a write succeeded. The caller does not hold saving.
-func (l *Ledger) diskWorks() {
-	l.mu.Lock()
-	hadFailed := l.disk.err != nil
-	l.disk, l.stops[diskUnwritable] = diskState{}, nil
-	l.mu.Unlock()
-	if hadFailed {
-		l.log.Info("the state directory can be written again")
-		l.saveMissedFiles()
+// logIfInvalid takes the result of a write to the spool, which fails only for a value that cannot be encoded.
+func (l *Ledger) logIfInvalid(err error) {
+	if err != nil {
+		l.log.Error("cannot encode a state file", "error", err)
 	}
 }
 
-func (l *Ledger) isDiskFailing() bool {
-	l.mu.RLock()
-	defer l.mu.RUnlock()
-	return l.disk.err != nil
-}
-
-// checkDisk takes the result of the write that each beat causes, so that the host's state says within a beat whether
-// the disk takes writes. One file that fails stops nothing: the disk is tried with the file that Maintain writes.
-func (l *Ledger) checkDisk(result error) {
-	if l.isDiskFailing() {
-		l.changed.Set() // Maintain tries it again
-		return
-	}
-	if result == nil {
-		return
-	}
-	l.saving.Lock() // so that this write does not overtake one of a newer time
-	defer l.saving.Unlock()
-	if newest := l.Snapshot().NewestTime; newest != 0 {
-		if err := l.spool.PutTime(storage.NewestTimeFile, newest); err != nil {
-			l.diskFailed(err)
+// diskFindings says what is wrong with the disk.
+func (l *Ledger) diskFindings() []finding.Finding {
+	const effect = "; grants and revocations still work, but a reboot loses what is not saved"
+	dir := l.spool.Path()
+	var f finding.Finding
+	switch err := l.spool.Failure(); {
+	case err == nil:
+		return nil
+	case storage.IsFull(err):
+		f = finding.New(finding.DiskFull, dir, "the disk of its state directory is full or out of inodes"+effect,
+			"free some space: df -h "+dir+"; df -i "+dir)
+	case errors.Is(err, storage.ErrHung):
+		f = finding.New(finding.DiskHung, dir, "the disk of its state directory is not responding"+effect,
+			"check the disk or its server, and do not restart pim-hostd until it responds: journalctl -k")
+	case errors.Is(err, storage.ErrNewEnrolment):
+		f = finding.New(finding.DiskUnwritable, dir, err.Error(), "systemctl restart pim-hostd")
+	default:
+		for errors.Unwrap(err) != nil { // without the name of a temporary file, which changes with every attempt
+			err = errors.Unwrap(err)
 		}
+		f = finding.New(finding.DiskUnwritable, dir, "cannot write to its state directory ("+err.Error()+")"+effect,
+			"repair the disk (journalctl -k), or mount it read-write; then: systemctl restart pim-hostd")
 	}
+	return []finding.Finding{f}
 }
 
-// saveMissedFiles writes what a full disk did not take: policy revisions in their order, and dossiers.
-func (l *Ledger) saveMissedFiles() {
-	l.saving.Lock()
-	defer l.saving.Unlock()
-	chain := l.Chain()
-	var errs []error
-	for i, proof := range chain.Proofs() {
-		revision := uint64(i + 1)
-		if name := storage.PolicyName(revision); revision > l.enrolment.Chain.Ref().Revision && !l.spool.Has(storage.PolicyDir, name) {
-			errs = append(errs, l.spool.PutJSON(proof, storage.PolicyDir, name), l.spool.PutJSON(chain.Ref(), storage.NewestPolicyFile))
-		}
+// enforcingPatience is how long an answer to sshd or sudo waits for the disk, once.
+const enforcingPatience = 250 * time.Millisecond
+
+// IsEnforcing looks at the disk each time. While the disk hangs, the last answer stays valid.
+func (l *Ledger) IsEnforcing() bool {
+	is, err := storage.Wait(&l.enforcingDisk, func() (bool, error) { return l.readEnforcing(), nil })
+	if err != nil {
+		return l.wasEnforcing.Load()
 	}
-	unsaved := map[*heldDossier]heldDossier{}
-	l.mu.RLock()
-	for _, h := range l.dossiers {
-		if h.dossierUnsaved {
-			unsaved[h] = *h
-		}
-	}
-	l.mu.RUnlock()
-	for h, was := range unsaved {
-		err := l.spool.PutDossier(was.dossier, was.grant.kept)
-		l.mu.Lock()
-		h.dossierUnsaved = err != nil
-		l.mu.Unlock()
-		errs = append(errs, err)
-	}
-	l.spool.Reserve() // last: on a disk that is nearly full the reserve would take the room of the files above
-	if err := errors.Join(errs...); err != nil {
-		l.diskFailed(err)
-	}
+	l.wasEnforcing.Store(is)
+	return is
+}
+
+// readEnforcing follows the same rule as the C module: this host only observes when the directory is plainly absent, and
+// not when it cannot be read.
+func (l *Ledger) readEnforcing() bool {
+	_, err := os.Lstat(l.config.EnforcingDir)
+	return !errors.Is(err, fs.ErrNotExist)
 }

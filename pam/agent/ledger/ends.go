@@ -2,7 +2,6 @@ package ledger
 
 import (
 	"cmp"
-	"errors"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/statement"
@@ -12,8 +11,7 @@ import (
 // An end needs no proof, because it only takes access away. It counts in memory at once, is saved as a tombstone, and
 // is never undone.
 
-// EndLapsed notes for good that a grant's window is over, so that a clock that is set back does not open it again. An
-// error means that the end counts, but is not on disk yet.
+// EndLapsed notes for good that a grant's window is over, so that a clock that is set back does not open it again.
 func (l *Ledger) EndLapsed(stem broker.Stem) error {
 	l.mu.RLock()
 	h := l.dossiers[stem]
@@ -44,9 +42,7 @@ func (l *Ledger) revoke(why string, fits func(Grant) bool) {
 func (l *Ledger) revokeEach(why string, grants map[broker.GrantID]*heldDossier) {
 	for id, h := range grants {
 		l.log.Warn("ending a grant early", "grant", id, "why", why)
-		if err := l.end(h, storage.EndedByRevoke); err != nil {
-			l.log.Error("cannot save the end of a grant; trying again", "grant", id, "error", err)
-		}
+		l.logIfInvalid(l.end(h, storage.EndedByRevoke))
 	}
 	l.changed.Set()
 }
@@ -62,12 +58,7 @@ func (l *Ledger) end(h *heldDossier, how storage.EndedHow) error {
 	h.grant.Tombstone, h.grant.Unreported = &t, true
 	l.tombstones[request] = t
 	l.mu.Unlock()
-
-	err := l.saveTombstone(request, t)
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	h.endUnsaved = err != nil
-	return err
+	return l.saveTombstone(request, t)
 }
 
 // takeEnded accepts a broker's claim that a request has ended. It never refuses for lack of room: Prune makes room
@@ -95,7 +86,7 @@ func (r *Receiver) takeEnded(request statement.Hash, t storage.Tombstone) error 
 	}
 	l.mu.Unlock()
 
-	if t == old && l.spool.Has(storage.TombstoneDir, request.String()+".json") {
+	if t == old {
 		return nil
 	}
 	err := l.saveTombstone(request, t)
@@ -106,40 +97,10 @@ func (r *Receiver) takeEnded(request statement.Hash, t storage.Tombstone) error 
 	return err
 }
 
-// saveTombstone writes a tombstone. If the disk refuses it, it deletes the dossier of the same grant to make room:
-// without a dossier a later agent opens nothing either.
 func (l *Ledger) saveTombstone(request statement.Hash, t storage.Tombstone) error {
 	l.saving.Lock()
 	defer l.saving.Unlock()
-	err := l.spool.PutTombstone(request, t)
-	if err == nil {
-		return nil
-	}
-	stem := broker.StemOf(request)
-	l.log.Error("cannot save the end of a grant; deleting its grant proof to free disk space", "grant", stem.Grant(), "error", err)
-	if err = errors.Join(l.spool.DropDossier(stem), l.spool.PutTombstone(request, t)); err != nil {
-		l.diskFailed(err)
-	}
-	return err
-}
-
-// saveUnsavedEnds writes the tombstones that are only in memory.
-func (l *Ledger) saveUnsavedEnds() {
-	unsaved := map[*heldDossier]heldDossier{}
-	l.mu.RLock()
-	for _, h := range l.dossiers {
-		if h.endUnsaved {
-			unsaved[h] = *h
-		}
-	}
-	l.mu.RUnlock()
-	for h, was := range unsaved {
-		if l.saveTombstone(was.dossier.Request.Hash(), *was.grant.Tombstone) == nil {
-			l.mu.Lock()
-			h.endUnsaved = false
-			l.mu.Unlock()
-		}
-	}
+	return l.spool.PutTombstone(request, t)
 }
 
 // MarkReported notes that the agent reports the end of a grant, and returns the grant as it was before. Until then its

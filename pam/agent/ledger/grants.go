@@ -39,9 +39,7 @@ type heldDossier struct {
 	grant   Grant
 	heldAt  time.Duration // boottime at which this agent first held it
 
-	dossierUnsaved bool   // a full disk did not take the dossier
-	endUnsaved     bool   // the disk did not take the tombstone
-	loggedReason   string // why it opens nothing, as last logged
+	loggedReason string // why it opens nothing, as last logged
 }
 
 // prove is the only way from a dossier to a grant. When the policy changes, every dossier is proved again.

@@ -4,12 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"log/slog"
 	"maps"
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -56,8 +56,12 @@ type Ledger struct {
 
 	changed, policyChanged clock.Event
 
+	enforcingDisk storage.Waiter
+	wasEnforcing  atomic.Bool // when the disk last answered
+
 	// saving is held while the spool and memory change together, so that Reload and Prune never see one change without
-	// the other. It is held over disk writes and signature checks; no answer to sshd or sudo waits for it. It guards
+	// the other. It is held over signature checks and the spool's short waits for the disk;
+	// no answer to sshd or sudo waits for it. It guards
 	// forgotten.
 	saving    sync.Mutex
 	forgotten storage.Forgotten
@@ -81,7 +85,7 @@ type Ledger struct {
 	rules      int64
 	newestTime statement.Time
 	stops      stopReasons
-	disk       diskState
+	needsList  bool // see disk.go
 	findings   Findings
 	warnings   map[finding.ID]finding.Finding
 	keyCopies  map[statement.IssuerName]keyCopy
@@ -97,7 +101,10 @@ func Open(c Config) (*Ledger, error) {
 	l := &Ledger{config: c, spool: c.Spool, clock: c.Clock, log: c.Log, lockFile: lockFile,
 		changed: clock.NewEvent(), policyChanged: clock.NewEvent(),
 		dossiers: map[broker.Stem]*heldDossier{}, warnings: map[finding.ID]finding.Finding{}}
-	saved, err := l.spool.Load()
+	var saved storage.Contents
+	if err = l.spool.TakeOver(c.RunDir); err == nil {
+		saved, err = l.spool.Load()
+	}
 	if err == nil {
 		err = l.spool.CheckMachine(c.MachineID)
 	}
@@ -105,6 +112,8 @@ func Open(c Config) (*Ledger, error) {
 		return nil, errors.Join(err, l.Close())
 	}
 
+	l.enforcingDisk.Patience = enforcingPatience
+	l.wasEnforcing.Store(l.readEnforcing())
 	l.enrolment, l.host, l.chain, l.epoch = saved.Enrolment, saved.Enrolment.Host, saved.Chain, saved.Epoch
 	l.checkpoint = l.loadCheckpoint(saved.Chain)
 	l.contact, l.newestTime = contactAt(saved.Contact, l.clock), saved.NewestTime
@@ -129,9 +138,9 @@ func Open(c Config) (*Ledger, error) {
 		Clock: c.Clock, Log: c.Log})
 	l.blocks.sync(l.chain.Current())
 
-	// This write shows whether the disk takes any, before anything may start.
 	l.spool.Reserve()
 	l.saveNewestTime(max(l.newestTime, l.clock.Now()))
+	l.checkUpToDate() // after a write, which shows whether the disk takes any
 	l.proveWaiting()
 	return l, nil
 }
@@ -189,7 +198,7 @@ func (l *Ledger) Reload() error {
 		l.hold(d, proved[stem])
 	}
 	for stem, h := range l.dossiers {
-		if _, isSaved := saved.Dossiers[stem]; !isSaved && h.grant.Tombstone == nil && !h.dossierUnsaved {
+		if _, isSaved := saved.Dossiers[stem]; !isSaved && h.grant.Tombstone == nil {
 			h.grant.Refused = errNotInSpool
 		}
 		l.logIfRefused(h)
@@ -201,12 +210,12 @@ func (l *Ledger) Reload() error {
 	return nil
 }
 
-// Maintain does what is due by time alone: it advances the newest time seen, and tries a disk that failed again. The
-// agent's loop calls it at the start of each round.
+// Maintain does what is due by time alone: it advances the newest time seen. The agent's loop calls it at the start
+// of each round.
 func (l *Ledger) Maintain() {
+	l.spool.LimitReads() // the agent has started, and has read what it cannot do without
 	l.advanceCertainTime()
 	l.raiseNewestTime()
-	l.saveUnsavedEnds()
 }
 
 // Changed is set whenever a grant may have to be opened or ended. The agent's loop alone waits for it.
@@ -230,11 +239,4 @@ func (l *Ledger) Chain() policy.Chain {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	return l.chain
-}
-
-// IsEnforcing looks at the disk each time, by the same rule as the C module: this host only observes when the directory
-// is plainly absent, and not when it cannot be read.
-func (l *Ledger) IsEnforcing() bool {
-	_, err := os.Lstat(l.config.EnforcingDir)
-	return !errors.Is(err, fs.ErrNotExist)
 }

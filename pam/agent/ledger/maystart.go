@@ -25,6 +25,7 @@ type Snapshot struct {
 	Rules      int64             // version of the rules by which brokers decide, from the last beat; 0 before the first
 	NewestTime statement.Time    // that this host has seen
 	Findings   Findings
+	needsList  bool // see disk.go
 
 	Stopped   error // why nothing may start at all
 	Removed   error // who removed this host, and why; it is part of Stopped
@@ -35,7 +36,7 @@ type Snapshot struct {
 func (l *Ledger) Snapshot() Snapshot {
 	l.mu.RLock()
 	s := Snapshot{Host: l.host, Chain: l.chain, Epoch: l.epoch, Contact: l.contact, Skew: l.skew, Rules: l.rules,
-		NewestTime: l.newestTime, Findings: l.findings,
+		NewestTime: l.newestTime, Findings: l.findings, needsList: l.needsList,
 		Stopped: errors.Join(l.stops[:sudoUnsafe]...), Removed: l.stops[hostRemoved], SudoError: l.stops[sudoUnsafe]}
 	l.mu.RUnlock()
 	s.Moment = l.clock.Moment()
@@ -47,6 +48,9 @@ func (l *Ledger) Snapshot() Snapshot {
 func (s Snapshot) MayStart(g broker.Grant) error {
 	if err := s.MayOpen(g); err != nil {
 		return err
+	}
+	if s.needsList {
+		return errNeedsList
 	}
 	return s.Contact.CheckFresh(g.Offline, s.Moment)
 }
@@ -107,12 +111,11 @@ var (
 type stopReason int
 
 const (
-	hostRemoved    stopReason = iota // by an operator; this also ends every grant
-	hostCopied                       // another running machine has this identity
-	epochDamaged                     // the last restore cannot be read, so void requests are not known
-	policyBroken                     // a revision is missing, or the policy has a fork
-	diskUnwritable                   // an end could not be saved, and the next agent would undo it
-	sudoUnsafe                       // this machine's sudo cannot enforce; the last reason, and it stops sudo alone
+	hostRemoved  stopReason = iota // by an operator; this also ends every grant
+	hostCopied                     // another running machine has this identity
+	epochDamaged                   // the last restore cannot be read, so void requests are not known
+	policyBroken                   // a revision is missing, or the policy has a fork
+	sudoUnsafe                     // this machine's sudo cannot enforce; the last reason, and it stops sudo alone
 )
 
 // stopReasons is the set of reasons that hold now, each with its cause.

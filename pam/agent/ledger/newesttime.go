@@ -18,8 +18,7 @@ type certainTime struct {
 	saved statement.Time // what the spool has
 }
 
-// raiseNewestTime follows the clock and the statements of grants. Its regular write also shows whether the disk still
-// takes writes.
+// raiseNewestTime follows the clock and the statements of grants.
 func (l *Ledger) raiseNewestTime() {
 	m := l.clock.Moment()
 	newest := m.Now()
@@ -37,23 +36,16 @@ func (l *Ledger) raiseNewestTime() {
 	if raised {
 		l.newestTime = newest
 	}
-	isDue := raised || l.disk.err != nil && m.Boot >= l.disk.nextTryAt
 	l.mu.Unlock()
-	if isDue {
+	if raised {
 		l.saveNewestTime(newest)
 	}
 }
 
-// saveNewestTime writes the newest time, and notes by the outcome whether the disk works.
 func (l *Ledger) saveNewestTime(newest statement.Time) {
 	l.saving.Lock()
-	err := l.spool.PutTime(storage.NewestTimeFile, newest)
-	l.saving.Unlock()
-	if err != nil {
-		l.diskFailed(err)
-	} else {
-		l.diskWorks()
-	}
+	defer l.saving.Unlock()
+	l.logIfInvalid(l.spool.PutTime(storage.NewestTimeFile, newest))
 }
 
 // advanceCertainTime keeps the certain time. It also lowers the newest time seen if only this host's clock ever showed
@@ -82,7 +74,7 @@ func (l *Ledger) advanceCertainTime() {
 	}
 	if c.time.Sub(c.saved) >= clock.MaxBehind/2 || c.time < c.saved {
 		c.saved = c.time
-		_ = l.spool.PutTime(storage.CertainTimeFile, c.time) // saveNewestTime reports a disk that fails
+		l.logIfInvalid(l.spool.PutTime(storage.CertainTimeFile, c.time))
 	}
 }
 
@@ -94,7 +86,5 @@ func (l *Ledger) rewindForgotten(now statement.Time) {
 		return
 	}
 	l.forgotten.Rewind(now)
-	if err := l.spool.PutForgotten(l.forgotten); err != nil {
-		l.log.Error("cannot save forgotten.json after the clock was corrected; after a restart new requests may be refused", "error", err)
-	}
+	l.logIfInvalid(l.spool.PutForgotten(l.forgotten))
 }

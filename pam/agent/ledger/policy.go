@@ -5,7 +5,6 @@ import (
 	"maps"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/clock"
@@ -67,11 +66,10 @@ func (r *Receiver) followPolicy(next policy.Chain) error {
 		err = l.spool.PutNumber(storage.LogIndexFile, 0)
 	}
 	r.announced = nil
-	err = errors.Join(err, l.spool.PutPolicy(next), atomicfile.Remove(l.spool.Path(storage.AnnouncedFile)))
+	err = errors.Join(err, l.spool.PutPolicy(next))
+	l.spool.Discard(storage.AnnouncedFile)
 	broken := errors.Join(l.spool.CheckNewest(next), l.spool.CheckForks(next))
-	if storage.IsDiskError(err) {
-		l.diskFailed(err) // the policy is saved once the disk works, but what it takes away ends now
-	} else if err != nil {
+	if err != nil {
 		l.saving.Unlock()
 		return err
 	}

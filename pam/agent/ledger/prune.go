@@ -76,11 +76,8 @@ func (l *Ledger) forgetEnds(onMachine []broker.Stem) {
 	}
 	l.mu.Unlock()
 	err := l.spool.PutForgotten(l.forgotten)
-	if err == nil {
-		err = l.spool.DropRequests(requests)
-	}
-	if err != nil {
-		l.log.Error("cannot delete the files of old ended grants; trying again when pim-hostd next starts", "error", err)
+	if l.logIfInvalid(err); err == nil {
+		l.spool.DropRequests(requests)
 	}
 	if crowded || len(ends) == forgetAtOnce {
 		l.changed.Set() // there may be more
@@ -164,9 +161,7 @@ func (l *Ledger) dropIdleDossiers(onMachine []broker.Stem) {
 		l.mu.Lock()
 		delete(l.dossiers, stem)
 		l.mu.Unlock()
-		if err := l.spool.DropDossier(stem); err != nil {
-			l.log.Error("cannot delete the proof of an unusable grant", "grant", stem.Grant(), "error", err)
-		}
+		l.spool.DropDossier(stem)
 	}
 }
 
@@ -179,7 +174,7 @@ func (l *Ledger) surplusDossiers(onMachine []broker.Stem) []broker.Stem {
 	var ended, useless, waiting []broker.Stem
 	for _, stem := range slices.Sorted(maps.Keys(l.dossiers)) {
 		switch h := l.dossiers[stem]; {
-		case inUse[stem] || h.endUnsaved:
+		case inUse[stem]:
 		case h.grant.Tombstone != nil:
 			ended = append(ended, stem)
 		case h.grant.awaits != "":

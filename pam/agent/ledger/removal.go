@@ -31,16 +31,9 @@ func (r *Receiver) takeRemoval(p statement.Proof) error {
 	}
 	removed := storage.RemovedError{Removal: body}
 	l.setStop(hostRemoved, removed)
-	err = l.spool.PutEnd(p, storage.RemovalFile)
-	if r.removalSaved = err == nil; err != nil {
-		l.diskFailed(err)
-	}
+	err = l.spool.PutJSON(p, storage.RemovalFile)
 	l.log.Warn("THIS HOST WAS REMOVED FROM THE DEPLOYMENT: sessions under grants are being ended, and new ones are refused",
 		"operator", body.Person, "signed", body.Created, "why", body.Why, "try", storage.RemovedHint)
 	l.RevokeAll("this host was removed")
 	return errors.Join(removed, err)
 }
-
-// IsRemovalSaved reports whether this host was removed and has that on disk. Until then it needs brokers to show the
-// removal again.
-func (r *Receiver) IsRemovalSaved() bool { return r.removalSaved }

@@ -54,7 +54,7 @@ func TestThreatHostAcceptsOnlyValidRemovals(t *testing.T) {
 			_ = a.Close()
 			taken := c.want == nil
 			if again := openLedger(m); taken != (again.Snapshot().Removed != nil) || taken != (a.Snapshot().Removed != nil) ||
-				taken != a.IsRemovalSaved() {
+				taken != a.ledger.IsRemoved() {
 				t.Errorf("%v: removed %v, after a restart %v", err, a.Snapshot().Removed, again.Snapshot().Removed)
 			}
 			if !taken && !errors.Is(err, c.want) {

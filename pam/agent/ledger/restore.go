@@ -64,12 +64,11 @@ func checkRestore(chain policy.Chain, p statement.Proof) (body statement.Restore
 	return body, false, err
 }
 
-// beginEpoch ends everything. What it takes away is on disk before anything else happens. It drops the saved checkpoint
+// beginEpoch ends everything. What it takes away is saved before anything else happens. It drops the saved checkpoint
 // only if the restore says that its backup lacks events, and its signer is still an operator.
 func (r *Receiver) beginEpoch(e storage.Epoch, isOperator bool) error {
 	l := r.ledger
-	if err := errors.Join(l.spool.PutEnd(e.Proof, storage.EpochFile), l.spool.PutNumber(storage.LogIndexFile, 0)); err != nil {
-		l.diskFailed(err)
+	if err := errors.Join(l.spool.PutJSON(e.Proof, storage.EpochFile), l.spool.PutNumber(storage.LogIndexFile, 0)); err != nil {
 		return err
 	}
 	if isOperator && e.MayLackEvents() {

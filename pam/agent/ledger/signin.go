@@ -75,9 +75,7 @@ func (l *Ledger) proveWaiting() {
 		g, _ := l.Lookup(stem)
 		mayProve := g.Refused != nil && g.Refused != errNotInSpool && g.Tombstone == nil
 		if d, known := l.dossierOf(stem); known && mayProve && len(broker.SignInsOf(d)) > 0 {
-			if err := l.proveAndSave(d, false); err != nil {
-				l.diskFailed(err)
-			}
+			l.logIfInvalid(l.proveAndSave(d, false))
 		}
 		l.saving.Unlock()
 	}

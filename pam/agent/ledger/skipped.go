@@ -7,7 +7,6 @@ import (
 	"pim-ssh/broker/watch"
 	"pim-ssh/pam/clock"
 	"pim-ssh/pam/doctor/finding"
-	"pim-ssh/pam/storage"
 )
 
 // A frame that this host cannot take does not end the stream, because a revocation may come next. The host skips it,
@@ -18,16 +17,14 @@ import (
 
 // Pauses before the whole list is requested again.
 const (
-	relistSoon      = 10 * time.Second // since the last such request, when an end may be missing
-	relistAfterDisk = 30 * time.Second // since the disk last refused a frame, if it works again
-	relistLater     = time.Hour        // since something else was skipped: the same is likely to happen again
+	relistSoon  = 10 * time.Second // since the last such request, when an end may be missing
+	relistLater = time.Hour        // since something else was skipped: the same is likely to happen again
 )
 
 // skipped is what this host has not taken of the frames since its last whole list. Times are boottimes, and 0 is never.
 type skipped struct {
 	mayLackEnd      bool
-	firstAt         time.Duration // the first frame that was skipped for another reason than the disk
-	diskFailedAt    time.Duration // the last frame that the disk refused
+	firstAt         time.Duration // the first frame that was skipped
 	policyRefusedAt time.Duration // the last policy revision that was refused
 	relistedAt      time.Duration // the last request for the list because of these
 }
@@ -39,20 +36,10 @@ func (s *Stream) Skip(bad *watch.BadFrame) {
 
 // skipIfFailed skips a frame that was not taken, unless the error asks for a new stream.
 func (s *Stream) skipIfFailed(err error, mayBeEnd bool) error {
-	r, l := s.receiver, s.receiver.ledger
-	switch {
-	case err == nil, errors.Is(err, ErrStartOver):
+	if err == nil || errors.Is(err, ErrStartOver) {
 		return err
-	case storage.IsDiskError(err): // an end counts in memory all the same
-		s.skippedAny, r.skipped.diskFailedAt = true, l.clock.Boot()
-		l.warnOfSkipped(err)
-		l.diskFailed(err)
-		if !r.throttle.Recently("unsaved", clock.LogPause) {
-			l.log.Error("cannot save an update from a broker; it is requested again once the disk works", "error", err)
-		}
-	default:
-		s.skip(err, mayBeEnd)
 	}
+	s.skip(err, mayBeEnd)
 	return nil
 }
 
@@ -81,12 +68,6 @@ func (r *Receiver) mustRelist() bool {
 	}
 	s.relistedAt = now
 	return true
-}
-
-// diskWorksAgain reports whether the disk works again after it refused what a broker sent.
-func (r *Receiver) diskWorksAgain() bool {
-	failedAt := r.skipped.diskFailedAt
-	return failedAt != 0 && !r.ledger.isDiskFailing() && r.ledger.clock.Boot()-failedAt > relistAfterDisk
 }
 
 // forgetSkipped forgets what was skipped before a whole list that has just been taken.

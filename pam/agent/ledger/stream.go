@@ -41,7 +41,6 @@ type Receiver struct {
 	restoreProved    bool          // it was proved that the record continues the restored one
 	announced        *announced    // nil: no revision is announced
 	skipped          skipped
-	removalSaved     bool
 }
 
 // NewReceiver returns the receiver of a ledger.
@@ -51,7 +50,7 @@ func (l *Ledger) NewReceiver(reports Reports, beforeRestore func(restore stateme
 		l.log.Error("cannot read the last log index; continuing from the index of the next broker", "error", err)
 	}
 	return &Receiver{ledger: l, reports: reports, beforeRestore: beforeRestore, throttle: clock.NewThrottle(l.clock),
-		reachedIndex: index, removalSaved: l.Snapshot().Removed != nil}
+		reachedIndex: index}
 }
 
 // Stream is the frames of one connection to a broker.
@@ -89,14 +88,11 @@ var (
 	ErrInvalidRemoval = errors.New("the broker sent an invalid message that removes this host")
 )
 
-// Take verifies one frame and applies it. It returns an error only if the stream has to end: a frame that is refused or
-// cannot be saved is skipped, because a revocation may come next.
+// Take verifies one frame and applies it. It returns an error only if the stream has to end: a frame that is refused is
+// skipped, because a revocation may come next.
 func (s *Stream) Take(frame watch.Frame) error {
 	err := s.take(frame)
-	switch {
-	case errors.Is(err, ErrStartOver):
-		s.receiver.skipped.diskFailedAt = 0
-	case errors.Is(err, ErrOldEpoch):
+	if errors.Is(err, ErrOldEpoch) {
 		s.receiver.ledger.warnOfOldEpoch(err)
 	}
 	return err
@@ -189,21 +185,17 @@ func (l *Ledger) proveAndSave(d broker.Dossier, isNew bool) error {
 	before, _ := l.Lookup(d.Stem())
 	proved := l.proveWithCopies(d, before.kept) // without mu, so that answers do not wait for the signatures
 	mustSave := isNew || proved.Refused == nil
-	var saveErr error
 	if mustSave {
-		saveErr = l.spool.PutDossier(d, proved.kept)
-	}
-	if storage.IsFull(saveErr) {
-		l.diskFailed(saveErr) // the dossier is used now, and saved once there is room
-	} else if saveErr != nil {
-		return saveErr
+		if err := l.spool.PutDossier(d, proved.kept); err != nil {
+			return err
+		}
 	}
 
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	h := l.hold(d, proved)
 	if mustSave {
-		h.dossierUnsaved, h.loggedReason = saveErr != nil, ""
+		h.loggedReason = ""
 	}
 	l.logIfRefused(h)
 	l.changed.Set()
@@ -229,14 +221,14 @@ func encodeDossier(d broker.Dossier) []byte {
 // broker's record or clock.
 func (s *Stream) takeBeat(frame watch.Frame) error {
 	r, l := s.receiver, s.receiver.ledger
-	if r.diskWorksAgain() {
-		return ErrStartOver
-	}
 	if frame.Index != nil {
 		// A broker that is behind an index that this host has seen may lack grants that are live.
 		if s.fromBeginning && !s.listDone && *frame.Index >= r.reachedIndex {
 			l.revoke("the broker no longer lists it", func(g Grant) bool { return !s.listed[g.Stem] })
 			s.forgetSkipped()
+			if !s.mayLackEnd {
+				l.noteListed()
+			}
 		}
 		s.listDone, r.reachedIndex = true, max(r.reachedIndex, *frame.Index)
 	}
@@ -268,16 +260,13 @@ func (s *Stream) takeBeat(frame watch.Frame) error {
 // writePause is the time between two writes to disk or journal that a broker can cause.
 const writePause = time.Second
 
-// saveContact writes the time of the last contact and the log index.
+// saveContact writes the time of the last contact and the log index. These writes also show within a beat that the disk
+// has failed.
 func (r *Receiver) saveContact(contact statement.Time) {
 	l, now := r.ledger, r.ledger.clock.Boot()
 	if r.contactSavedAt != 0 && now-r.contactSavedAt < writePause {
 		return
 	}
 	r.contactSavedAt = now
-	err := errors.Join(l.spool.PutTime(storage.ContactFile, contact), l.spool.PutNumber(storage.LogIndexFile, r.reachedIndex))
-	l.checkDisk(err)
-	if err != nil && !r.throttle.Recently("contact", clock.LogPause) {
-		l.log.Error("cannot save the time of last contact", "error", err) // the next agent uses the older one on disk
-	}
+	l.logIfInvalid(errors.Join(l.spool.PutTime(storage.ContactFile, contact), l.spool.PutNumber(storage.LogIndexFile, r.reachedIndex)))
 }

@@ -20,16 +20,10 @@ import (
 func (l *Ledger) Warnings() []finding.Finding {
 	l.mu.RLock()
 	found := slices.Collect(maps.Values(l.warnings))
-	isFull := l.disk.hasReserve
 	l.mu.RUnlock()
 	found = append(found, l.blocks.findings()...)
 	slices.SortFunc(found, func(a, b finding.Finding) int { return cmp.Compare(a.ID, b.ID) })
-	found = append(found, l.crowdedEnds()...)
-	if isFull {
-		found = append(found, finding.New(finding.DiskFull, l.spool.Path(),
-			"the disk is full; new grants work only until the reserved space is used up", "free some space"))
-	}
-	return found
+	return slices.Concat(found, l.crowdedEnds(), l.diskFindings())
 }
 
 func (l *Ledger) setWarning(f finding.Finding) {

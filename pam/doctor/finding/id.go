@@ -38,6 +38,8 @@ const (
 	ContactStale          ID = "contact_stale"
 	DailyCeiling          ID = "daily_ceiling"
 	DiskFull              ID = "disk_full"
+	DiskHung              ID = "disk_hung"
+	DiskUnwritable        ID = "disk_unwritable"
 	EndsCrowded           ID = "ends_crowded"
 	EnforceRefuses        ID = "enforce_refuses"
 	EnforceUntried        ID = "enforce_untried"

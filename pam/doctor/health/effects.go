@@ -11,7 +11,6 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/doctor/finding"
-	"pim-ssh/pam/storage"
 )
 
 // There is no list of reasons to refuse here: effectsOf makes up a new grant for each role, and asks MayStartPart, as a
@@ -165,8 +164,6 @@ func findingOf(s ledger.Snapshot, err error, found []finding.Finding) finding.Fi
 		f.Next = "timedatectl"
 	case errors.Is(err, ledger.ErrCopy):
 		f.Next = "stop the clone, or enrol it with its own token: see HOST LIFECYCLE in pim-hostd(8)"
-	case s.Stopped != nil && storage.IsDiskError(err):
-		f.Next = "free some space on the disk that holds /var/lib/pim-ssh, or mount it read-write"
 	case s.Stopped != nil:
 	case s.SudoError != nil && errors.Is(err, s.SudoError):
 		f.ID, f.Where, f.Next = finding.VersionSudo, "sudo", "pim-hostd doctor"

@@ -44,7 +44,7 @@ type Disk struct {
 func NewDisk(t *testing.T, size int) Disk {
 	t.Helper()
 	d := Disk{t.TempDir(), t}
-	mount(t, d.Dir, "tmpfs", fmt.Sprintf("size=%dm", size))
+	mount(t, d.Dir, "tmpfs", fmt.Sprintf("size=%dm,nr_inodes=4096", size))
 	return d
 }
 
@@ -71,6 +71,19 @@ func (d Disk) Fill() {
 	}
 }
 
+// UseUpInodes leaves space, but no inode for another file.
+func (d Disk) UseUpInodes() {
+	d.t.Helper()
+	dir := filepath.Join(d.Dir, "filler")
+	err := os.MkdirAll(dir, 0o700)
+	for err == nil {
+		_, err = os.MkdirTemp(dir, "")
+	}
+	if !errors.Is(err, unix.ENOSPC) {
+		d.t.Fatal(err)
+	}
+}
+
 // MakeReadOnly remounts the disk read-only.
 func (d Disk) MakeReadOnly() {
 	d.t.Helper()
@@ -79,7 +92,7 @@ func (d Disk) MakeReadOnly() {
 	}
 }
 
-// Repair undoes Fill and MakeReadOnly.
+// Repair undoes Fill, UseUpInodes and MakeReadOnly.
 func (d Disk) Repair() {
 	d.t.Helper()
 	if err := errors.Join(unix.Mount("", d.Dir, "", unix.MS_REMOUNT, ""), os.RemoveAll(filepath.Join(d.Dir, "filler"))); err != nil {

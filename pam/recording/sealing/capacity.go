@@ -7,7 +7,6 @@ import (
 	"sync"
 
 	"filippo.io/age"
-	"golang.org/x/sys/unix"
 
 	"pim-ssh/broker"
 )
@@ -120,8 +119,8 @@ func (s *Sealer) checkCapacity(grant broker.GrantID, size int64, isSmall bool) e
 }
 
 func (s *Sealer) checkDisk(isSmall bool) error {
-	var disk unix.Statfs_t
-	if err := unix.Statfs(s.c.Spool.Path(), &disk); err != nil {
+	disk, err := s.c.Spool.Statfs()
+	if err != nil {
 		return fmt.Errorf("cannot check the disk that holds the queue of recordings: %w", err)
 	}
 	keep := s.limits.keepFree

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/storage"
@@ -111,10 +110,7 @@ func (f *Follower) allowNewToken() {
 func (f *Follower) noteKnownHost() {
 	f.enrolAgainAt = 0
 	f.warnings.clear(finding.HostUnknown)
-	if !f.spool.Has(storage.UnknownHostFile) {
-		return
-	}
-	if err := atomicfile.Remove(f.spool.Path(storage.UnknownHostFile)); err != nil {
-		f.log.Error("cannot delete the file that lets pim-hostd enrol accept a new token", "error", err)
+	if f.spool.Has(storage.UnknownHostFile) {
+		f.spool.Discard(storage.UnknownHostFile)
 	}
 }

@@ -115,7 +115,7 @@ func (f *Follower) follow(ctx context.Context) {
 	var logged string
 	var logAgainAt time.Duration
 	defer f.connection.stop()
-	for ctx.Err() == nil && !f.receiver.IsRemovalSaved() {
+	for ctx.Err() == nil && !f.ledger.IsRemoved() {
 		before := f.position
 		attempt, end := context.WithCancelCause(ctx)
 		f.connection.begin(end)

@@ -1,0 +1,82 @@
+package main
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"time"
+
+	"pim-ssh/pam/storage"
+)
+
+// journald stops reading when its disk hangs, and a full socket then blocks whoever logs. So the agent waits only briefly
+// for a line to be written, and keeps later lines in memory until the journal takes them again.
+
+const (
+	logPatience = 250 * time.Millisecond
+	// maxQueuedLines is how many lines may wait. Alerts have as much room again, so that no flood displaces them.
+	maxQueuedLines = 4096
+)
+
+// queuedLog is a slog.Handler that never waits long for the one it wraps.
+type queuedLog struct {
+	slog.Handler
+	queue *logQueue
+}
+
+type logQueue struct {
+	journal storage.Waiter
+	writing sync.Mutex // keeps the lines in order
+
+	mu      sync.Mutex // guards the rest
+	lines   []func()
+	dropped int
+}
+
+func withQueue(log *slog.Logger) *slog.Logger {
+	return slog.New(queuedLog{log.Handler(), &logQueue{journal: storage.Waiter{Patience: logPatience}}})
+}
+
+// WithAttrs returns a handler that shares the queue.
+func (h queuedLog) WithAttrs(attrs []slog.Attr) slog.Handler {
+	return queuedLog{h.Handler.WithAttrs(attrs), h.queue}
+}
+
+// WithGroup returns a handler that shares the queue.
+func (h queuedLog) WithGroup(name string) slog.Handler {
+	return queuedLog{h.Handler.WithGroup(name), h.queue}
+}
+
+// Handle returns when the line is written, unless the journal is stuck.
+func (h queuedLog) Handle(ctx context.Context, r slog.Record) error {
+	q, line := h.queue, r.Clone()
+	q.mu.Lock()
+	if len(q.lines) < maxQueuedLines || r.Level > slog.LevelError && len(q.lines) < 2*maxQueuedLines {
+		q.lines = append(q.lines, func() { _ = h.Handler.Handle(ctx, line) }) // there is nowhere to log its error
+	} else {
+		q.dropped++
+	}
+	q.mu.Unlock()
+	return q.journal.Do(func() error { h.writeAll(); return nil })
+}
+
+func (h queuedLog) writeAll() {
+	q := h.queue
+	q.writing.Lock()
+	defer q.writing.Unlock()
+	for {
+		q.mu.Lock()
+		lines, dropped := q.lines, q.dropped
+		q.lines, q.dropped = nil, 0
+		q.mu.Unlock()
+		if len(lines) == 0 {
+			return
+		}
+		for _, write := range lines {
+			write()
+		}
+		if dropped > 0 {
+			slog.New(h.Handler).Error("dropped log lines because the journal was not responding", "lines", dropped)
+		}
+	}
+}

@@ -1,0 +1,273 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/watch"
+	"pim-ssh/pam/agent/ledger"
+	"pim-ssh/pam/doctor/finding"
+	"pim-ssh/pam/hosttest"
+	"pim-ssh/pam/hosttest/mounttest"
+	"pim-ssh/pam/storage"
+)
+
+// diskMachine is an enforcing host whose state directory and /run are small file systems. Its agent has opened two grants.
+type diskMachine struct {
+	*machine
+	disk, run        mounttest.Disk
+	agent            *testAgent
+	revoked, lasting broker.Dossier
+	resume           func() // ends a hang
+}
+
+// diskFailure is one way in which a disk fails.
+type diskFailure struct {
+	begin func(*diskMachine)
+	id    finding.ID
+}
+
+var diskFailures = map[string]diskFailure{
+	"full":          {func(m *diskMachine) { m.disk.Fill() }, finding.DiskFull},
+	"out of inodes": {func(m *diskMachine) { m.disk.UseUpInodes() }, finding.DiskFull},
+	"read-only":     {func(m *diskMachine) { m.disk.MakeReadOnly() }, finding.DiskUnwritable},
+	"hung":          {func(m *diskMachine) { m.resume = mounttest.Hang(m.T.(*testing.T), m.disk.Dir) }, finding.DiskHung},
+}
+
+func onFailingDisks(t *testing.T, test func(*testing.T, *diskMachine, diskFailure)) {
+	if !mounttest.InNamespace(t) {
+		return
+	}
+	for name, failure := range diskFailures {
+		t.Run(name, func(t *testing.T) { test(t, newDiskMachine(t), failure) })
+	}
+}
+
+func newDiskMachine(t *testing.T) *diskMachine {
+	d := brokertest.New(t, nil)
+	m := &diskMachine{machine: newMachine(t, d), disk: mounttest.NewDisk(t, 4), run: mounttest.NewDisk(t, 32), resume: func() {},
+		revoked: hosttest.DBAdminDossier("alice", "db1")(d), lasting: hosttest.DBAdminDossier("erin", "db1")(d)}
+	m.must(os.CopyFS(filepath.Join(m.disk.Dir, "host"), os.DirFS(filepath.Join(m.Dir, "host"))))
+	m.Dir, m.runDir = m.disk.Dir, filepath.Join(m.run.Dir, "pim-ssh")
+	m.reportsRunDir, m.Units.Sudoers = m.runDir, filepath.Join(m.runDir, sudoersDir)
+	m.Enforce()
+	m.StoreDossier(m.revoked)
+	m.StoreDossier(m.lasting)
+	m.start()
+	m.list(m.revoked, m.lasting)
+	m.wantStarts(m.revoked, true)
+	return m
+}
+
+func (m *diskMachine) must(err error) {
+	m.T.Helper()
+	if err != nil {
+		m.T.Fatal(err)
+	}
+}
+
+func (m *diskMachine) start() {
+	m.agent = m.startAgent()
+	m.agent.reconcile(m.T.Context())
+}
+
+// restart kills the agent, and starts another.
+func (m *diskMachine) restart() {
+	m.must(m.agent.Close())
+	m.start()
+}
+
+// reboot is restart with an empty /run.
+func (m *diskMachine) reboot() {
+	m.must(errors.Join(m.agent.Close(), os.RemoveAll(m.runDir)))
+	m.start()
+}
+
+// list plays a broker that sends its whole list of live grants.
+func (m *diskMachine) list(live ...broker.Dossier) {
+	stream := m.agent.receiver.NewStream(true, nil)
+	for _, d := range live {
+		m.must(stream.Take(watch.Frame{Dossier: &d}))
+	}
+	m.must(stream.Take(watch.Frame{Beat: m.agent.clock.Now(), Index: new(uint64)}))
+	m.agent.reconcile(m.T.Context())
+}
+
+func (m *diskMachine) revoke() {
+	m.must(m.agent.takeEnded(m.revoked.Request.Hash(), storage.Tombstone{How: "revoke", At: brokertest.Now()}))
+	m.agent.reconcile(m.T.Context())
+}
+
+func (m *diskMachine) whyRefused(d broker.Dossier) error {
+	g, err := m.agent.ledger.Proved(d.Stem())
+	if err == nil {
+		err = m.agent.Snapshot().MayStart(g.Grant)
+	}
+	if err == nil && !m.Units.Has(d.Stem()) {
+		err = errNotOpen
+	}
+	return err
+}
+
+func (m *diskMachine) wantStarts(d broker.Dossier, want bool) {
+	m.T.Helper()
+	if err := m.whyRefused(d); (err == nil) != want {
+		m.T.Errorf("sessions may start under %s: want %v, got %v\n%s", d.Stem(), want, err, m.Log)
+	}
+}
+
+func (m *diskMachine) hasFinding(id finding.ID) bool {
+	return slices.ContainsFunc(m.agent.OwnFindings(), func(f finding.Finding) bool { return f.ID == id && f.Next != "" })
+}
+
+func TestGrantsOpenAndEndOnAFailingDisk(t *testing.T) {
+	onFailingDisks(t, func(t *testing.T, m *diskMachine, failure diskFailure) {
+		spool, reserve := m.agent.config.Spool, m.agent.config.Spool.ReservedBytes()
+		failure.begin(m)
+		late := hosttest.DBAdminDossier("alice", "db1")(m.Deployment)
+		m.must(m.agent.takeDossier(late))
+		m.revoke()
+		m.wantStarts(late, true)
+		m.wantStarts(m.revoked, false)
+		if m.Units.Has(m.revoked.Stem()) || !m.agent.IsEnforcing() {
+			t.Error("the revoked grant still has its unit, or the host has stopped enforcing")
+		}
+		hosttest.WaitFor(t, "the finding", func() bool { return m.hasFinding(failure.id) })
+
+		// The end must reach the brokers.
+		ctx, stop := context.WithCancel(t.Context())
+		m.agent.reporter.Flush()
+		m.agent.reporter.Send(ctx, func(_ context.Context, p statement.Proof) error {
+			var r statement.Report
+			if m.must(statement.DecodeStrict(p.Payload, &r)); r.What == statement.GrantEnded {
+				stop()
+			}
+			return nil
+		})
+		stop()
+
+		m.resume()
+		m.disk.Repair()
+		hosttest.WaitFor(t, "everything saved", func() bool {
+			spool.Retry()
+			return !spool.HasUnsaved() && !m.hasFinding(failure.id) && spool.ReservedBytes() == reserve
+		})
+		m.agent.reporter.Close()
+		m.reboot()
+		m.wantStarts(late, true)
+		m.list(m.revoked, m.lasting, late) // a lie
+		m.wantStarts(m.revoked, false)
+	})
+}
+
+func TestRestartingTheAgentUndoesNothingThatTheDiskMissed(t *testing.T) {
+	onFailingDisks(t, func(t *testing.T, m *diskMachine, failure diskFailure) {
+		failure.begin(m)
+		m.revoke()
+		next := hosttest.NextRevision(m.Deployment, func(doc *policy.Document) { doc.Operators = []statement.Person{"bob"} })
+		m.must(m.agent.takePolicy(next.Proofs()[1]))
+		if m.agent.config.Spool.IsPolicySaved() && failure.id != finding.DiskFull {
+			t.Error("enforce would apply the old policy as the new one")
+		}
+		m.resume() // no agent can start without reading its identity
+		m.restart()
+		if got := m.agent.ledger.Chain().Ref(); got != next.Ref() {
+			t.Errorf("the policy is back at revision %d", got.Revision)
+		}
+		m.wantStarts(m.lasting, true)
+		m.list(m.revoked, m.lasting) // a lie
+		m.wantStarts(m.revoked, false)
+	})
+}
+
+func TestAHostThatMayHaveLostARevocationWaitsForABroker(t *testing.T) {
+	onFailingDisks(t, func(t *testing.T, m *diskMachine, failure diskFailure) {
+		failure.begin(m)
+		m.revoke()
+		m.resume()
+		m.reboot()
+		m.wantStarts(m.revoked, false)
+		m.disk.Repair()
+		m.agent.reporter.Close() // a clean stop makes the disk no newer
+		m.reboot()
+		m.must(m.agent.takeBeat(m.agent.clock.Now())) // nor does a beat without a list
+		m.wantStarts(m.revoked, false)
+		if err := m.whyRefused(m.lasting); !errors.As(err, new(ledger.StaleError)) {
+			t.Errorf("before the list: %v", err)
+		}
+		m.list(m.lasting)
+		m.restart()
+		m.wantStarts(m.revoked, false)
+		m.wantStarts(m.lasting, true)
+	})
+}
+
+// Such a boot leaves nothing on the disk, not even the mark that an agent ran.
+func TestAHostThatBootsWithAReadOnlyDiskOpensGrantsOnceItHasTheList(t *testing.T) {
+	if !mounttest.InNamespace(t) {
+		return
+	}
+	m := newDiskMachine(t)
+	m.agent.reporter.Close()
+	m.disk.MakeReadOnly()
+	m.reboot()
+	m.list(m.revoked, m.lasting)
+	m.wantStarts(m.revoked, true)
+	m.revoke()
+	m.reboot()
+	m.wantStarts(m.revoked, false)
+	m.list(m.lasting)
+	m.wantStarts(m.lasting, true)
+}
+
+func TestARestartWithoutCopiesInRunWaitsForABroker(t *testing.T) {
+	if !mounttest.InNamespace(t) {
+		return
+	}
+	m := newDiskMachine(t)
+	m.disk.MakeReadOnly()
+	m.run.Fill()
+	m.revoke()
+	m.run.Repair()
+	m.restart()
+	m.wantStarts(m.revoked, false)
+	m.list(m.lasting)
+	m.wantStarts(m.lasting, true)
+}
+
+// Any user may be able to fill the disk, so that must not be enough to lose a revocation.
+func TestARevocationOnAFullDiskSurvivesAReboot(t *testing.T) {
+	if !mounttest.InNamespace(t) {
+		return
+	}
+	for _, name := range []string{"full", "out of inodes"} {
+		m := newDiskMachine(t)
+		diskFailures[name].begin(m)
+		m.revoke()
+		m.reboot()
+		m.list(m.revoked, m.lasting) // a lie
+		m.wantStarts(m.revoked, false)
+		m.wantStarts(m.lasting, true)
+	}
+}
+
+func TestReloadingFromAHungDiskEndsNoGrant(t *testing.T) {
+	if !mounttest.InNamespace(t) {
+		return
+	}
+	m := newDiskMachine(t)
+	diskFailures["hung"].begin(m)
+	if err := m.agent.ledger.Reload(); !errors.Is(err, storage.ErrHung) {
+		t.Errorf("reload: %v", err)
+	}
+	m.agent.reconcile(t.Context())
+	m.wantStarts(m.lasting, true)
+}

@@ -1,0 +1,159 @@
+package storage
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/statement"
+)
+
+// Each unsaved change has a copy in /run, so that restarting the agent undoes none. A reboot loses the copies, and a disk
+// that has turned read-only cannot record that loss. So the agent marks the disk when it starts, and removes the mark when
+// it stops with everything saved. An agent that finds the mark without a complete set of copies knows that the disk may
+// be out of date.
+
+const (
+	reportingFile = "reporting" // the mark; packaging/lab removes it from copies of running machines
+	copyDirPrefix = "reports-"  // in /run, followed by a hash of the identity
+	// completeFile exists in copyDir while every unsaved change has a copy there.
+	completeFile = "complete"
+	// lostFile exists in copyDir from when an agent finds that changes may be lost until the reports' numbers show a gap.
+	lostFile = "lost"
+	// A copy is named copyPrefix and its path, with copySeparator for each slash. Its first byte is the kind of change.
+	copyPrefix, copySeparator = "file+", "+"
+	copyWritten, copyRemoved  = 'w', 'r'
+	// minFreeInRun is how many bytes the copies leave free in /run, which grants need.
+	minFreeInRun = 8 << 20
+)
+
+// TakeOver makes this the agent's spool: from now on no write fails, and none waits long for the disk. It takes over the
+// unsaved changes that an earlier agent left in runDir. Call it before anything else uses the spool; later calls do nothing.
+func (s *Spool) TakeOver(runDir string) error {
+	u := &s.unsaved
+	if u.copyDir != "" {
+		return nil
+	}
+	identity, err := s.Read(identityFile)
+	if errors.Is(err, fs.ErrNotExist) && !s.Has(EnrolmentFile) {
+		return ErrNotEnrolled
+	}
+	if err != nil {
+		return fmt.Errorf("identity key: %w", err)
+	}
+	dir := filepath.Join(runDir, copyDirPrefix+statement.HashOf(identity).String()[:16])
+	changes, unread := readCopies(dir)
+	u.isFirstAgent = errors.Is(unread, fs.ErrNotExist)
+	if u.isFirstAgent {
+		u.mayBeLost = s.Has(reportingFile)
+	} else {
+		u.mayBeLost = unread != nil || !hasFlag(filepath.Join(dir, completeFile))
+	}
+	u.copyDir, u.identity, u.uncopied, u.changes = dir, string(identity), map[string]bool{}, map[string]*change{}
+	for path, c := range changes {
+		u.changes[path] = &c
+	}
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		s.log.Error("cannot create the directory for unsaved state; if the disk fails too, restarting the agent loses some", "error", err)
+	}
+	if u.mayBeLost = u.mayBeLost || hasFlag(filepath.Join(dir, lostFile)); u.mayBeLost {
+		setFlag(filepath.Join(dir, lostFile), true)
+	}
+	setFlag(filepath.Join(dir, completeFile), !u.mayBeLost || hasFlag(filepath.Join(dir, lostFile)))
+	return nil
+}
+
+// MayBeOutOfDate reports whether an earlier agent may have made changes that neither the disk nor /run has. That includes
+// a disk which refuses this agent's first writes, because it may have refused the last agent's mark too.
+func (s *Spool) MayBeOutOfDate() bool {
+	return s.unsaved.mayBeLost || s.unsaved.isFirstAgent && s.HasUnsaved()
+}
+
+// putCopy copies a change to /run. The caller holds mu.
+func (u *unsaved) putCopy(path string, c change) {
+	if u.copyDir == "" {
+		return
+	}
+	err := u.writeCopy(path, c)
+	if u.noteCopied(path, err == nil); err != nil {
+		_ = os.Remove(u.copyOf(path)) // it is out of date, if there is one
+	}
+}
+
+// dropCopy removes the copy of a change. The caller holds mu.
+func (u *unsaved) dropCopy(path string) {
+	if u.copyDir != "" {
+		u.noteCopied(path, atomicfile.RemoveNoSync(u.copyOf(path)) == nil)
+	}
+}
+
+func hasFlag(path string) bool {
+	_, err := os.Lstat(path)
+	return err == nil
+}
+
+// noteCopied keeps completeFile true. Removing a file works in a full /run, and a file that cannot be created only
+// costs a gap.
+func (u *unsaved) noteCopied(path string, isCopied bool) {
+	was := len(u.uncopied) == 0
+	if delete(u.uncopied, path); !isCopied {
+		u.uncopied[path] = true
+	}
+	if is := len(u.uncopied) == 0; is != was {
+		setFlag(filepath.Join(u.copyDir, completeFile), is)
+	}
+}
+
+// setFlag creates or removes an empty file, which needs no free space.
+func setFlag(path string, isSet bool) {
+	if isSet {
+		_ = os.WriteFile(path, nil, 0o600)
+	} else {
+		_ = os.Remove(path)
+	}
+}
+
+func (u *unsaved) copyOf(path string) string {
+	return filepath.Join(u.copyDir, copyPrefix+strings.ReplaceAll(path, "/", copySeparator))
+}
+
+func (u *unsaved) writeCopy(path string, c change) error {
+	var st unix.Statfs_t
+	if err := unix.Statfs(u.copyDir, &st); err != nil {
+		return err
+	}
+	if st.Blocks > 0 && st.Bavail*uint64(st.Bsize) < minFreeInRun { // a tmpfs without a limit has no blocks
+		return unix.ENOSPC
+	}
+	kind := byte(copyWritten)
+	if c.isRemoved {
+		kind = copyRemoved
+	}
+	return atomicfile.WriteNoSync(u.copyOf(path), append([]byte{kind}, c.data...))
+}
+
+// readCopies returns the changes in a directory of copies. If one cannot be read, it returns the others and an error.
+func readCopies(dir string) (map[string]change, error) {
+	entries, err := os.ReadDir(dir)
+	changes := map[string]change{}
+	for _, e := range entries {
+		name, isCopy := strings.CutPrefix(e.Name(), copyPrefix)
+		if !isCopy {
+			continue
+		}
+		path := strings.ReplaceAll(name, copySeparator, "/")
+		data, unread := os.ReadFile(filepath.Join(dir, e.Name()))
+		if unread != nil || len(data) == 0 || data[0] != copyWritten && data[0] != copyRemoved || !filepath.IsLocal(path) {
+			err = errors.Join(err, unread, fmt.Errorf("%s is damaged", e.Name()), os.Remove(filepath.Join(dir, e.Name())))
+			continue
+		}
+		changes[path] = change{data: data[1:], isRemoved: data[0] == copyRemoved}
+	}
+	return changes, err
+}

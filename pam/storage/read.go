@@ -1,0 +1,250 @@
+package storage
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+
+	"golang.org/x/sys/unix"
+
+	"pim-ssh/broker/atomicfile"
+)
+
+// Reads see the unsaved changes first, and then the disk, which other programs write too. While the disk hangs, they see
+// what it was last known to hold.
+
+// LimitReads makes reads give up on a disk that hangs. Until then they wait, because an agent that is starting has nothing
+// to fall back on, and a disk may be slow during a boot.
+func (s *Spool) LimitReads() { s.limitsReads.Store(true) }
+
+func readDisk[T any](s *Spool, read func() (T, error)) (T, error) {
+	if !s.limitsReads.Load() {
+		return read()
+	}
+	return Wait(&s.reads, read)
+}
+
+// maxFile is the largest spool file in bytes that is read: a dossier of a thousand decisions fits.
+const maxFile = 8 << 20
+
+// Read returns the content of one file; the error of a missing one is fs.ErrNotExist.
+func (s *Spool) Read(parts ...string) ([]byte, error) {
+	path := filepath.Join(parts...)
+	c := s.unsaved.get(path)
+	if c == nil {
+		version := s.known.version()
+		data, err := readDisk(s, func() ([]byte, error) { return readFile(s.Path(path)) })
+		if err == nil || errors.Is(err, fs.ErrNotExist) {
+			s.known.noteRead(version, path, change{data: data, isRemoved: err != nil})
+		}
+		if !errors.Is(err, ErrHung) {
+			return data, err
+		}
+		if c = s.known.file(path); c == nil {
+			s.failedReads.Add(1)
+			return nil, &fs.PathError{Op: "open", Path: s.Path(path), Err: err}
+		}
+	}
+	if c.isRemoved {
+		return nil, &fs.PathError{Op: "open", Path: s.Path(path), Err: fs.ErrNotExist}
+	}
+	return c.data, nil
+}
+
+func readFile(path string) ([]byte, error) {
+	info, err := os.Lstat(path)
+	if err != nil {
+		return nil, err
+	}
+	if !info.Mode().IsRegular() || info.Size() > maxFile {
+		return nil, fmt.Errorf("%s: not a regular file of at most %d bytes", path, maxFile)
+	}
+	return os.ReadFile(path)
+}
+
+// Has reports whether a file is known to exist, whatever it contains.
+func (s *Spool) Has(parts ...string) bool {
+	path := filepath.Join(parts...)
+	c := s.unsaved.get(path)
+	if c == nil {
+		_, err := readDisk(s, func() (fs.FileInfo, error) { return os.Lstat(s.Path(path)) })
+		if !errors.Is(err, ErrHung) {
+			return err == nil
+		}
+		c = s.known.file(path)
+	}
+	return c != nil && !c.isRemoved
+}
+
+// List lists the files of one directory, sorted, and removes the temporary files of interrupted writes.
+func (s *Spool) List(dir string) ([]string, error) {
+	changes := s.unsaved.below(dir + "/") // first, so that a file that Retry saves meanwhile is not missed
+	names, err := s.listDisk(dir)
+	if err != nil && (len(changes) == 0 || !errors.Is(err, fs.ErrNotExist)) {
+		return nil, fmt.Errorf("state directory: %w", err)
+	}
+	names = slices.DeleteFunc(names, func(name string) bool { _, isChanged := changes[name]; return isChanged })
+	for name, c := range changes {
+		if !c.isRemoved {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names, nil
+}
+
+func (s *Spool) listDisk(dir string) (names []string, err error) {
+	version := s.known.version()
+	entries, err := readDisk(s, func() ([]fs.DirEntry, error) { return os.ReadDir(s.Path(dir)) })
+	if errors.Is(err, ErrHung) {
+		if names, isKnown := s.known.list(dir); isKnown {
+			return names, nil
+		}
+		s.failedReads.Add(1)
+	}
+	for _, e := range entries {
+		if atomicfile.IsTemporary(e.Name()) {
+			// This waits for a write that still uses the file. On a read-only disk it stays.
+			_ = s.write(func() error { return os.Remove(s.Path(dir, e.Name())) })
+		} else {
+			names = append(names, e.Name())
+		}
+	}
+	if err == nil || errors.Is(err, fs.ErrNotExist) {
+		s.known.noteListed(version, dir, names)
+	}
+	return names, err
+}
+
+// Statfs returns the size and free space of the disk. It fails if the disk hangs, and waits for it only briefly.
+func (s *Spool) Statfs() (unix.Statfs_t, error) {
+	if err := s.Failure(); errors.Is(err, ErrHung) {
+		return unix.Statfs_t{}, err
+	}
+	return readDisk(s, func() (disk unix.Statfs_t, err error) {
+		err = unix.Statfs(s.dir, &disk)
+		return disk, err
+	})
+}
+
+// known is what the disk held when it last answered: the names in each directory that was listed, and the files that a
+// running agent reads again.
+type known struct {
+	mu      sync.Mutex
+	changes uint64 // counts changes to the disk, so that the result of an earlier read does not replace them
+	files   map[string]*change
+	size    int // of the files in directories
+	dirs    map[string]map[string]bool
+}
+
+// maxKnown is how many bytes of reports are remembered. If more were waiting when the disk hung, all wait for the disk.
+const maxKnown = 1 << 20
+
+func (k *known) version() uint64 {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.changes
+}
+
+func (k *known) noteRead(version uint64, path string, c change) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if version == k.changes {
+		k.setFile(path, &c)
+	}
+}
+
+func (k *known) noteListed(version uint64, dir string, names []string) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if version != k.changes {
+		return
+	}
+	if k.dirs == nil {
+		k.dirs = map[string]map[string]bool{}
+	}
+	k.dirs[dir] = make(map[string]bool, len(names))
+	for _, name := range names {
+		k.dirs[dir][name] = true
+	}
+}
+
+func (k *known) noteSaved(path string, c change) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.setFile(path, &c)
+	k.setName(path, !c.isRemoved)
+}
+
+func (k *known) noteMoved(from, to string) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	c := k.files[from]
+	k.setFile(from, &change{isRemoved: true})
+	k.setFile(to, c)
+	k.setName(from, false)
+	k.setName(to, true)
+}
+
+// setFile remembers a file if it is one that is read again; nil forgets it. The caller holds mu.
+func (k *known) setFile(path string, c *change) {
+	dir := filepath.Dir(path)
+	if old := k.files[path]; old != nil && dir != "." {
+		k.size -= len(old.data)
+	}
+	delete(k.files, path)
+	switch {
+	case c == nil:
+		return
+	case dir == ".":
+	case c.isRemoved:
+		return
+	case dir == forkDir, (dir == ReportDir || dir == submittedDir) && k.size+len(c.data) <= maxKnown:
+		k.size += len(c.data)
+	default:
+		return
+	}
+	if k.files == nil {
+		k.files = map[string]*change{}
+	}
+	k.files[path] = c
+}
+
+// setName notes a change to the disk. The caller holds mu.
+func (k *known) setName(path string, exists bool) {
+	k.changes++
+	if names := k.dirs[filepath.Dir(path)]; names != nil && exists {
+		names[filepath.Base(path)] = true
+	} else {
+		delete(names, filepath.Base(path))
+	}
+}
+
+// file returns the content or absence of a file, or nil if neither is known.
+func (k *known) file(path string) *change {
+	if k.isAbsent(path) {
+		return &change{isRemoved: true}
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.files[path]
+}
+
+func (k *known) isAbsent(path string) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	names, isListed := k.dirs[filepath.Dir(path)]
+	return isListed && !names[filepath.Base(path)]
+}
+
+func (k *known) list(dir string) (names []string, isKnown bool) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	all, isKnown := k.dirs[dir]
+	return slices.Collect(maps.Keys(all)), isKnown
+}

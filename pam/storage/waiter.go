@@ -1,0 +1,82 @@
+package storage
+
+import (
+	"errors"
+	"sync"
+	"time"
+)
+
+// ErrHung means that the disk has not answered in time. The call may still take effect later.
+var ErrHung = errors.New("the disk is not responding")
+
+// defaultPatience is how long a caller waits for the disk. It uses the real clock, because it measures a real disk.
+const defaultPatience = time.Second
+
+// Waiter limits how long callers wait for a disk. A system call cannot be cancelled, so one that takes too long continues
+// in the background. No further call starts until it has returned: a hung disk costs one wait, and few threads.
+// The zero value is ready for use.
+type Waiter struct {
+	Patience time.Duration // 0 means one second
+
+	mu      sync.Mutex
+	overdue int       // calls that nobody waits for any more
+	since   time.Time // when the first of them began
+}
+
+// Wait returns the result of call, or ErrHung. Because call may outlast Wait, it must not change its caller's variables.
+func Wait[T any](w *Waiter, call func() (T, error)) (T, error) {
+	var none, result T
+	if w.isOverdue() {
+		return none, ErrHung
+	}
+	var err error
+	var isDone, isAbandoned bool // guarded by mu
+	began, done := time.Now(), make(chan struct{})
+	go func() {
+		defer close(done)
+		result, err = call()
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		if isDone = true; isAbandoned {
+			w.overdue--
+		}
+	}()
+	patience := w.Patience
+	if patience == 0 {
+		patience = defaultPatience
+	}
+	timer := time.NewTimer(patience)
+	defer timer.Stop()
+	select {
+	case <-done:
+	case <-timer.C:
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if isDone {
+		return result, err
+	}
+	if w.overdue++; w.overdue == 1 {
+		w.since = began
+	}
+	isAbandoned = true
+	return none, ErrHung
+}
+
+// Do is Wait for a call without a result.
+func (w *Waiter) Do(call func() error) error {
+	_, err := Wait(w, func() (struct{}, error) { return struct{}{}, call() })
+	return err
+}
+
+func (w *Waiter) isOverdue() bool { return w.overdueFor() > 0 }
+
+// overdueFor returns for how long the disk has kept a call, or 0 if no call is overdue.
+func (w *Waiter) overdueFor() time.Duration {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.overdue == 0 {
+		return 0
+	}
+	return time.Since(w.since)
+}
