@@ -271,3 +271,38 @@ func TestReloadingFromAHungDiskEndsNoGrant(t *testing.T) {
 	m.agent.reconcile(t.Context())
 	m.wantStarts(m.lasting, true)
 }
+
+// The sealer is stuck in the disk with its lock held, and a new policy makes the host reconnect.
+func TestSudoAndRevocationsWorkOverANewConnectionWhileTheDiskHangs(t *testing.T) {
+	if !mounttest.InNamespace(t) {
+		return
+	}
+	m := newDiskMachine(t)
+	b := hosttest.NewScriptedBroker(t, m.Deployment, m.Deployment.BrokerKey)
+	m.brokerAddress, m.records = b.Address(), true
+	m.restart()
+	checkpoint := m.agent.config.Spool.Path("pieces", "checkpoint")
+	m.must(os.MkdirAll(checkpoint, 0o700))
+	defer mounttest.Hang(t, checkpoint)()
+	go m.agent.sealer.Run(t.Context(), m.agent, m.agent.reporter)
+	s := m.serveAgent(m.agent)
+	b.SendFrame(watch.Frame{Dossier: &m.revoked})
+	b.SendBeat(m.Machine, 7)
+	hosttest.WaitFor(t, "the list", func() bool { return !m.Units.Has(m.lasting.Stem()) })
+
+	defer mounttest.Hang(t, m.disk.Dir)()
+	next := hosttest.NextRevision(m.Deployment, func(doc *policy.Document) { doc.Operators = []statement.Person{"bob"} })
+	b.SendFrame(watch.Frame{Index: hosttest.Index(8), Policy: &next.Proofs()[1]})
+	hosttest.WaitFor(t, "a second stream", func() bool { return b.Watches() == 2 })
+	sudo := hosttest.NewCaller(t, hosttest.AliceUID, 0)
+	if got := sudo.Ask(s.pam, sudoAccount("alice")); !got.Allow {
+		t.Fatalf("%+v\n%s", got, m.Log)
+	}
+	b.SendFrame(watch.Frame{Index: hosttest.Index(9), Ended: &watch.EndedFrame{Request: m.revoked.Request.Hash(),
+		How: broker.EndedByRevoke, At: brokertest.Now()}})
+	hosttest.WaitFor(t, "the end of the sudo run", sudo.IsDead)
+	if got := hosttest.NewCaller(t, hosttest.AliceUID, 0).Ask(s.pam, sudoAccount("alice")); got.Allow {
+		t.Error("sudo is allowed after the revocation")
+	}
+	hosttest.WaitFor(t, "the finding", func() bool { return hasCondition(m.agent, string(finding.DiskHung)) })
+}

@@ -57,6 +57,7 @@ type testAgent struct {
 	*Agent
 	follower *follow.Follower
 	reporter *report.Reporter
+	sealer   *sealing.Sealer  // nil unless the machine records
 	receiver *ledger.Receiver // through which the test plays a broker
 }
 
@@ -77,16 +78,18 @@ func (m *machine) newAgent(clocks clock.Clock, log *slog.Logger) (*testAgent, er
 		return nil, errors.Join(err, l.Close())
 	}
 	a.receiver = l.NewReceiver(a.reporter, func(statement.Restore, uint64) {})
-	a.follower = follow.New(follow.Config{Ledger: l, Spool: files, Reports: a.reporter, Uplink: uplinktest.Start(m.T),
-		Broker: cmp.Or(m.brokerAddress, "127.0.0.1:1"), MachineID: hosttest.MachineID, HostKeys: hosttest.ReadHostKeys,
-		Clock: clocks, Log: log})
 	var recorder Recorder
+	var pieces follow.Pieces
 	if m.records {
-		if recorder, err = sealing.New(sealing.Config{Host: l, Identity: l.Enrolment().Identity, Spool: files,
+		if a.sealer, err = sealing.New(sealing.Config{Host: l, Identity: l.Enrolment().Identity, Spool: files,
 			Socket: new(net.UnixListener), Clock: clocks, Log: log}); err != nil {
 			return nil, errors.Join(err, l.Close())
 		}
+		recorder, pieces = a.sealer, a.sealer
 	}
+	a.follower = follow.New(follow.Config{Ledger: l, Spool: files, Reports: a.reporter, Uplink: uplinktest.Start(m.T),
+		Broker: cmp.Or(m.brokerAddress, "127.0.0.1:1"), MachineID: hosttest.MachineID, HostKeys: hosttest.ReadHostKeys,
+		Pieces: pieces, Clock: clocks, Log: log})
 	a.Agent, err = New(m.T.Context(), Config{
 		Recorder: recorder,
 		Ledger:   l, Spool: files, Observer: a.reporter, Connection: a.follower, Units: m.units, Names: m.NameService(),

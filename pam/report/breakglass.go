@@ -30,6 +30,8 @@ type entryWatcher struct {
 	// refused is Reporter.Refused.
 	refused func(service string, account statement.Account, grant broker.Stem, why string)
 
+	disk storage.Waiter // for writes to Entries.Spool, so that sessions are still reported while those hang
+
 	tracked trackedReports              // at the last poll
 	putAt   map[entryPart]time.Duration // boottime at which this agent last made each report of an open entry
 }
@@ -75,7 +77,7 @@ func (w *entryWatcher) run(ctx context.Context) {
 			now, known = w.reportNew(now, known), true
 		}
 		// The progress must not outlast the files in /run that it counts: enter.sh would use their numbers again.
-		err := w.Entries.saveSpare()
+		err := w.disk.Do(w.Entries.saveSpare)
 		if err == nil && known && (!isSaved || now.Last != saved.Last || !slices.Equal(now.Open, saved.Open)) {
 			if err = w.Spool.PutJSON(now, storage.EntriesFile); err == nil {
 				saved, isSaved = now, true
@@ -135,7 +137,7 @@ func (w *entryWatcher) reportNew(p entryProgress, known bool) entryProgress {
 			last++
 			taken = last
 		}
-		if err := w.Entries.writeLast(last); err != nil {
+		if err := w.Entries.writeLast(last, &w.disk); err != nil {
 			if w.out.logged.Recently("entries\x00uncounted", time.Hour) {
 				return p // it was reported, and would be reported again at each poll
 			}

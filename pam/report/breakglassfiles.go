@@ -13,6 +13,7 @@ import (
 
 	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/statement"
+	"pim-ssh/pam/storage"
 	"pim-ssh/pam/system"
 )
 
@@ -163,20 +164,21 @@ func (f EntryFiles) last() (last uint64, counted bool) {
 
 // writeLast writes the number of the last entry, in Spool or, if that fails, in Spare. enter.sh gives the next entry
 // the number after it.
-func (f EntryFiles) writeLast(last uint64) error {
-	var errs []error
-	for _, dir := range []string{f.Spool, f.Spare} {
-		err := os.MkdirAll(dir, 0o700)
-		if err == nil {
-			err = atomicfile.WriteNoDirSync(filepath.Join(dir, "last"), []byte(strconv.FormatUint(last, 10)+"\n"),
-				0o600)
+func (f EntryFiles) writeLast(last uint64, disk *storage.Waiter) error {
+	write := func(dir string) error {
+		if err := os.MkdirAll(dir, 0o700); err != nil {
+			return err
 		}
-		if err == nil {
-			return nil
-		}
-		errs = append(errs, err)
+		return atomicfile.WriteNoDirSync(filepath.Join(dir, "last"), fmt.Appendln(nil, last), 0o600)
 	}
-	return errors.Join(errs...)
+	err := disk.Do(func() error { return write(f.Spool) })
+	if err == nil {
+		return nil
+	}
+	if spareErr := write(f.Spare); spareErr != nil {
+		return errors.Join(err, spareErr)
+	}
+	return nil
 }
 
 // end reports whether an entry has ended. Fields of the end that were not written are zero.

@@ -19,6 +19,12 @@ func (f *Follower) shipPieces(ctx context.Context, route link.Route) {
 	if f.config.Pieces == nil {
 		return
 	}
+	select {
+	case <-ctx.Done():
+		return
+	case f.shipping <- struct{}{}:
+		defer func() { <-f.shipping }()
+	}
 	var opening sync.Mutex // guards client
 	var client *link.Client
 	open := func() (_ *link.Client, err error) {

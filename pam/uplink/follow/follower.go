@@ -70,6 +70,9 @@ type Follower struct {
 	hostKeys   atomic.Pointer[reportedKeys] // nil until they are read from the spool, or reported
 	sentForm   sentForm                     // only the goroutine that sends reports uses it
 
+	shippers sync.WaitGroup
+	shipping chan struct{} // full while one of them runs
+
 	readiness atomic.Pointer[statement.Report] // the newest that was submitted; nil: none
 	tally     atomic.Pointer[statement.Proof]  // the newest; nil: none
 
@@ -85,7 +88,7 @@ type Follower struct {
 // New makes a follower, which dials nothing before Run.
 func New(c Config) *Follower {
 	f := &Follower{config: c, ledger: c.Ledger, spool: c.Spool, clock: c.Clock, log: c.Log,
-		throttle: clock.NewThrottle(c.Clock), connected: clock.NewEvent()}
+		throttle: clock.NewThrottle(c.Clock), connected: clock.NewEvent(), shipping: make(chan struct{}, 1)}
 	f.providers.wake, f.providers.byName = clock.NewEvent(), map[statement.IssuerName]*provider{}
 	f.receiver = c.Ledger.NewReceiver(c.Reports, f.reportLostEntries)
 	return f
@@ -98,6 +101,7 @@ func (f *Follower) Run(ctx context.Context) {
 	tasks.Go(func() { f.keepTally(ctx) })
 	f.follow(ctx)
 	tasks.Wait()
+	f.shippers.Wait()
 }
 
 // Publish sends this host's state and tally over the present stream, or the next. It does not wait.
@@ -184,7 +188,7 @@ func (f *Follower) followOnce(ctx context.Context) error {
 	var sending sync.WaitGroup
 	sending.Go(func() { f.config.Reports.Send(ctx, submitter.submit) })
 	sending.Go(func() { f.fetchKeys(ctx, client) })
-	sending.Go(func() { f.shipPieces(ctx, route) })
+	f.shippers.Go(func() { f.shipPieces(ctx, route) }) // the next stream does not wait for it, because its disk may hang
 	defer sending.Wait()
 	defer stop()
 
