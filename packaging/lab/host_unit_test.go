@@ -150,3 +150,22 @@ func TestRemovedTimerIsReplaced(t *testing.T) {
 		t.Errorf("left: %s", got)
 	}
 }
+
+// Agents up to 0.3.0 set timers that fire once and need a process. A newer agent replaces them, and ends no session.
+func TestTimersOfAnOlderAgentAreReplaced(t *testing.T) {
+	t.Parallel()
+	s := newHostLab(t, 1)
+	host := s.hosts[0]
+	d := s.deployment.Dossier("alice", "db-admin", hostName(host), 600, newKey(t), "bob")
+	grant := s.grantOf(t, d)
+	s.awaitGrant(t, host, s.addDossier(t, host, d))
+	s.startSleep(t, host, "7901")
+	s.Kill(t, host)
+	for suffix, at := range map[string]time.Time{"-end": grant.Until.Std(), "-last": grant.Until.Add(2).Std()} {
+		s.root(t, host, fmt.Sprintf("systemctl stop %[1]s.timer && systemd-run -q --unit=%[1]s --on-calendar='%[2]s UTC' "+
+			"--on-active=500 systemctl kill --signal=SIGKILL %[3]s", grant.Stem.Principal()+suffix, at.Format(time.DateTime),
+			grant.Stem.Unit())).Want(t, 0)
+	}
+	s.Start(t, host)
+	s.wantUnit(t, host, grant, "after the upgrade")
+}

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"testing"
@@ -49,5 +50,23 @@ func TestTimersStayUntilTheEndIsFinished(t *testing.T) {
 	m.WantPresent(stem, false)
 	if a.removedRules.lastRemoval(g.SudoCaller(), nil) == notYetRemoved {
 		t.Error("the account's other grants stay refused")
+	}
+}
+
+// An end that cannot be finished does not keep the next agent from serving other grants.
+func TestAgentStartsDespiteAnUnfinishedEnd(t *testing.T) {
+	deployment := brokertest.New(t, nil)
+	m := newMachine(t, deployment)
+	a, stuck, _ := m.startWithGrant(deployment)
+	file := a.windowFilePath(stuck)
+	if err := errors.Join(a.Close(), os.Remove(file), os.MkdirAll(filepath.Join(file, "cannot be removed"), 0o700)); err != nil {
+		t.Fatal(err)
+	}
+	other := m.StoreDossier(hosttest.DBAdminDossier("erin", "db1")(deployment))
+	a = m.startAgent()
+	a.reconcile(t.Context())
+	m.WantPresent(other, true)
+	if open, _ := a.windows.state(stuck); open != nil || m.Units.Has(stuck) {
+		t.Error("the grant whose window file is unreadable is still open")
 	}
 }
