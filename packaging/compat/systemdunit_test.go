@@ -46,7 +46,9 @@ func (s *systemd) read(name string) map[string]dbus.Variant {
 		return text
 	}
 	for property, value := range u.properties {
-		if _, nested := value.Value().([][]any); !nested { // systemd returns those in another form
+		switch value.Value().(type) {
+		case [][]any, []any: // structures, which systemd returns in another form or the agent does not read
+		default:
 			text[property] = value
 		}
 	}
