@@ -255,7 +255,8 @@ func (s *systemd) removeGroup(name string) {
 			return nil
 		})
 		for _, dir := range slices.Backward(dirs) {
-			if err := os.Remove(dir); err != nil {
+			// All hosts of a test share one cgroup tree, so another host of the same grant may remove it first.
+			if err := os.Remove(dir); err != nil && !os.IsNotExist(err) {
 				s.t.Errorf("cgroup of %s: %v", name, err)
 			}
 		}
