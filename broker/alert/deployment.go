@@ -114,6 +114,9 @@ func (d *Detector) adoptPolicy(e *event.PolicyAdopted) {
 	}
 	d.observeKeepRecordings(next, about.Actors)
 	before := d.doc
+	for name, h := range d.Hosts {
+		h.Former = h.enrolment().FormerAfter(name, before, next, e.Index)
+	}
 	d.doc, d.Policy = next, e.Proof.Payload
 	d.updateEligibility()
 	d.announceRounds()

@@ -98,9 +98,9 @@ func (d *Detector) Observe(e event.Event) summary.Event {
 
 // CountsFor reports whether a report comes from a host of a request's grant.
 func (d *Detector) CountsFor(report *event.HostReported, id broker.RequestID) bool {
-	r, h := d.Requests[id], cmp.Or(d.Hosts[report.Host], &host{})
+	r := d.Requests[id]
 	return r != nil && summary.GrantScope{Filed: r.Index, Hosts: r.Hosts, Labels: r.Labels}.HasReporter(report,
-		summary.Enrolment{Index: h.Enrolled, Labels: h.Labels, Pool: h.Pool}.Under(d.doc))
+		d.EnrolmentOf(report.Host))
 }
 
 // getOrAdd returns a map's value, which it adds if there is none.

@@ -13,8 +13,8 @@ import (
 
 // host is what a host reported last.
 type host struct {
-	Enrolled   uint64            `json:",omitzero"` // the index of that event
-	Labels     map[string]string `json:",omitempty"`
+	Enrolled   uint64            `json:",omitzero"`  // the index of that event
+	Labels     map[string]string `json:",omitempty"` // of its token
 	Reported   statement.Time
 	Silent     bool               `json:",omitzero"` // the alert was raised
 	Pool       statement.PoolName `json:",omitzero"`
@@ -26,6 +26,20 @@ type host struct {
 	Privileges []uint64           `json:",omitempty"` // their hashes
 	HostKeys   []uint64           `json:",omitempty"` // their hashes
 	Drill      drill              `json:",omitzero"`
+
+	Former []summary.FormerLabels `json:",omitempty"`
+}
+
+func (h *host) enrolment() summary.Enrolment {
+	return summary.Enrolment{Index: h.Enrolled, Labels: h.Labels, Pool: h.Pool, Former: h.Former}
+}
+
+// EnrolmentOf returns a host's latest enrolment, with its labels under the policy in force; the zero one if it has none.
+func (d *Detector) EnrolmentOf(name statement.HostName) summary.Enrolment {
+	if h := d.Hosts[name]; h != nil {
+		return h.enrolment().Under(name, d.doc)
+	}
+	return summary.Enrolment{}
 }
 
 var entryTexts = map[string]string{

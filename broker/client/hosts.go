@@ -22,7 +22,7 @@ import (
 // Host is an enrolled host, as an operator's token and the host's own enrolment say. Nothing in it comes from a broker
 // alone.
 type Host struct {
-	Token     statement.HostToken // name, labels and addresses; in a pool, the labels are the current policy's
+	Token     statement.HostToken // name, addresses, and the labels that the host has under the current policy
 	Enrolment statement.Enrolment // what the host signed
 	Keys      []statement.Key     // of its sshd, as the enrolment or the newest report of the host says
 

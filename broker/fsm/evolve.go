@@ -326,7 +326,7 @@ func (s *State) adoptPolicy(e *event.PolicyAdopted) {
 	s.removeUnlisted(before.Brokers, e)
 	s.dropAnsweredRenewals()
 	s.dropOldUsage()
-	s.relabelPools()
+	s.relabelHosts()
 	for stem := range s.open {
 		switch r := s.requests[stem]; {
 		case r.live(s.now):
@@ -345,12 +345,13 @@ func (s *State) enrolHost(e *event.HostEnrolled) {
 func (s *State) putHost(h *EnrolledHost) {
 	enrolment := bodyOf[statement.Enrolment](h.Enrolment)
 	token := bodyOf[statement.HostToken](enrolment.Token)
-	h.Labels, h.Addresses, h.Token = token.Labels, token.Addresses, enrolment.Token.Hash()
+	h.TokenLabels, h.Addresses, h.Token = token.Labels, token.Addresses, enrolment.Token.Hash()
 	h.Identity, h.HostKeys, h.MachineID = enrolment.Identity, enrolment.HostKeys, enrolment.MachineID
 	if h.Rekeyed != nil {
 		h.HostKeys = bodyOf[statement.Report](*h.Rekeyed).HostKeys
 	}
 	s.putInPool(h, token.Pool)
+	h.Labels = h.labelsUnder(s.chain.Current())
 	s.useTokens(h.Name, h.Token, h.FirstToken)
 	s.identities[h.Identity] = h.Name
 	s.hostSums.Set(h.Name, h)

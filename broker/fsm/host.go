@@ -1,9 +1,12 @@
 package fsm
 
 import (
+	"reflect"
+
 	"pim-ssh/broker"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/hostverify"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/poolenrol"
 	"pim-ssh/broker/statement"
 )
@@ -27,12 +30,29 @@ type EnrolledHost struct {
 	FirstToken statement.Hash `json:"first_token,omitzero"`
 
 	Pool      statement.PoolName `json:"-"` // what the token says
-	Labels    map[string]string  `json:"-"` // what the token says, or the policy of the pool
+	Labels    map[string]string  `json:"-"` // under the current policy
 	Addresses []string           `json:"-"` // what the token says
 	Token     statement.Hash     `json:"-"` // the token's payload's hash
 	Identity  statement.Key      `json:"-"` // what the enrolment says
 	HostKeys  []statement.Key    `json:"-"` // what Rekeyed says, or else the enrolment
 	MachineID statement.Hash     `json:"-"` // what the enrolment says
+
+	TokenLabels map[string]string `json:"-"` // what the token says
+}
+
+func (h *EnrolledHost) labelsUnder(doc *policy.Document) map[string]string {
+	return doc.LabelsOf(h.Name, h.Pool, h.TokenLabels)
+}
+
+// relabelHosts gives every host its labels under the newest policy.
+func (s *State) relabelHosts() {
+	for name, old := range s.hosts {
+		if labels := old.labelsUnder(s.chain.Current()); !reflect.DeepEqual(labels, old.Labels) {
+			h := *old
+			h.Labels = labels
+			s.hosts[name] = &h
+		}
+	}
 }
 
 // enrolHost decides whether a machine may join. Open has already checked that the token is for this host and

@@ -80,22 +80,7 @@ func (s *State) putInPool(h *EnrolledHost, pool statement.PoolName) {
 		s.forgetDropped(d)
 	}
 	if h.Pool = pool; pool != "" {
-		h.Labels = s.chain.Current().Pools[pool].Labels
 		s.poolSizes[pool]++
-	}
-}
-
-// relabelPools gives the hosts of pools the labels of the newest policy.
-func (s *State) relabelPools() {
-	if len(s.poolSizes) == 0 {
-		return
-	}
-	for name, old := range s.hosts {
-		if old.Pool != "" {
-			h := *old
-			h.Labels = s.chain.Current().Pools[h.Pool].Labels
-			s.hosts[name] = &h
-		}
 	}
 }
 

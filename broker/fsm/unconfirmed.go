@@ -140,7 +140,7 @@ func (s *State) enrolledHostsOf(r *Request) (hosts []*EnrolledHost) {
 			return
 		}
 		revision := s.newestRevisionCovering(r, h.Name, h)
-		// A host whose pool got other labels is not told of the end. The new policy has ended its sessions, if it has
+		// A host that got other labels is not told of the end. The new policy has ended its sessions, if it has
 		// been in contact since.
 		relabelled := revision < uint64(len(s.adopted)) && !r.Grant.Names(h.Name, h.Labels)
 		if revision != 0 && !(relabelled && h.Reported > s.adopted[revision]) {
@@ -187,8 +187,8 @@ func (s *State) newestRevisionCovering(r *Request, name statement.HostName, enro
 // labelsUnder returns the labels that a host has under a policy revision, if they are known.
 func labelsUnder(doc *policy.Document, name statement.HostName, enrolled *EnrolledHost) (map[string]string, bool) {
 	if enrolled != nil && enrolled.Pool == "" {
-		return enrolled.Labels, true
+		return enrolled.labelsUnder(doc), true
 	}
 	pool, inPool := doc.PoolOf(string(name))
-	return doc.Pools[pool].Labels, inPool
+	return doc.LabelsOf(name, pool, nil), inPool
 }

@@ -47,7 +47,7 @@ var ErrNotPinned = errors.New("a former operator's key signed it, and the stewar
 // Host is a machine whose enrolment is genuine, unless it has a Doubt.
 type Host struct {
 	claim  Claim
-	labels []labelsUntil // the oldest first; only a pool's labels change
+	labels []labelsUntil // the oldest first
 	doubt  error
 }
 
@@ -133,14 +133,12 @@ func (c Claim) checkPool(t Trust, isKnown bool) (doubt, err error) {
 
 // labelsOf returns the labels that a host has had. A host keeps its labels when its pool leaves the policy.
 func labelsOf(c policy.Chain, token statement.HostToken) (all []labelsUntil) {
-	if token.Pool == "" {
-		return []labelsUntil{{token.Labels, c.Ref().Revision}}
-	}
 	for revision := token.Policy.Revision; revision <= c.Ref().Revision; revision++ {
 		doc, _ := c.At(revision)
-		pool, isListed := doc.Pools[token.Pool]
-		if isListed && (len(all) == 0 || !maps.Equal(all[len(all)-1].labels, pool.Labels)) {
-			all = append(all, labelsUntil{labels: pool.Labels})
+		_, hasPool := doc.Pools[token.Pool]
+		labels := doc.LabelsOf(token.Name, token.Pool, token.Labels)
+		if (hasPool || token.Pool == "") && (len(all) == 0 || !maps.Equal(all[len(all)-1].labels, labels)) {
+			all = append(all, labelsUntil{labels: labels})
 		}
 		if len(all) > 0 {
 			all[len(all)-1].revision = revision
@@ -161,7 +159,7 @@ func (h Host) Enrolment() statement.Enrolment { return h.claim.enrolment }
 // Proof returns the signed enrolment.
 func (h Host) Proof() statement.Proof { return h.claim.proof }
 
-// Token returns the host's token. In a pool, it has the labels that the policy gave the pool last.
+// Token returns the host's token. Its labels are replaced by those that the host has under the newest revision.
 func (h Host) Token() Token {
 	token := h.claim.token
 	if len(h.labels) > 0 {

@@ -177,7 +177,7 @@ func (g Grant) hosts() (named []statement.HostName, isByLabel bool) {
 }
 
 // CheckHost returns nil if a host could have honoured the grant. Hosts follow the newest revision, so that includes
-// the labels which a later revision gave its pool, and the hosts which a later revision gave the role.
+// the labels which a later revision gave the host, and the hosts which a later revision gave the role.
 func (g Grant) CheckHost(h Host) error {
 	if len(g.proofs) == 0 {
 		return errNoGrant

@@ -117,6 +117,7 @@ func (c *checker) checkRules() {
 	c.checkIssuers()
 	c.checkListedKeysOnly()
 	c.checkPools()
+	c.checkHostLabels()
 	c.checkRecordings()
 	c.checkArchive()
 	c.checkDailyBudget()

@@ -49,10 +49,14 @@ type Document struct {
 	Archive        *Archive        `json:"archive,omitzero"`          // from version 5 on
 	DailyBudget    DailyBudget     `json:"daily_budget,omitzero"`     // from version 5 on
 
+	HostLabels []HostLabels `json:"host_labels,omitempty"` // from version 6 on; see LabelsOf
+
 	owners   map[statement.Key]statement.Person // who holds each key; nil unless the document was parsed
 	subjects map[issuerSubject]statement.Person // with owners
 	accounts map[statement.Account]bool         // with owners: see AccountIsTaken
 	signIn   *SignIn                            // see As
+
+	labels map[statement.HostName]map[string]string // with owners: see ListedLabels
 }
 
 // Version is the newest version of documents, and OldestVersion the oldest that a release signed. The rules for an
@@ -95,6 +99,8 @@ func RulesFor(version int) int { return version + 1 }
 func (d *Document) MinVersion() int {
 	version := OldestVersion
 	switch {
+	case len(d.HostLabels) > 0:
+		version = hostLabelsVersion
 	case d.hasDottedNames():
 		version = dottedNamesVersion
 	case len(d.Pins) > 0 || d.usesIssuers() || d.ListedKeysOnly != nil || len(d.Pools) > 0 || d.Recordings != nil || d.Page != "" ||

@@ -37,7 +37,7 @@ func (s Selector) Selects(name statement.HostName, labels map[string]string) boo
 }
 
 // MayOverlap reports whether both may select the same host. It cannot compare names with labels, as a policy does not
-// have the labels of hosts, and then returns false.
+// have the labels of all hosts, and then returns false.
 func (s Selector) MayOverlap(other Selector) bool {
 	switch {
 	case s.Any || other.Any:

@@ -10,7 +10,8 @@ import (
 )
 
 // Follower reads events in order, and names the person of each. It may be given only some of a record's events: a row
-// is right if it was given the row's request and grant, and for a report the host's enrolment and the policy in force.
+// is right if it was given the row's request and grant, and for a report the host's enrolment and the policies in
+// force since the request.
 type Follower struct {
 	chain   policy.Chain
 	doc     *policy.Document // adopted last; nil before the first such event
@@ -63,9 +64,10 @@ func (f *Follower) Row(e event.Event) (row Event, complete bool) {
 	case *event.HostReported:
 		var host Enrolment
 		if m := f.hosts[e.Host]; m != nil {
-			host = m.Under(f.doc)
+			host = m.Under(e.Host, f.doc)
 		}
-		complete = len(t.scope.Labels) == 0 || f.hosts[e.Host] != nil && (host.Pool == "" || f.doc != nil)
+		needsPolicy := host.Pool != "" || f.chain.Current().CanLabelHosts()
+		complete = len(t.scope.Labels) == 0 || f.hosts[e.Host] != nil && (!needsPolicy || f.doc != nil)
 		if row.Request != "" && !t.scope.HasReporter(e, host) {
 			return row.WithoutGrant(), complete
 		}
@@ -86,13 +88,15 @@ func (f *Follower) policyFor(named uint64) *policy.Document {
 func (f *Follower) followHosts(ev event.Event) {
 	switch e := ev.(type) {
 	case *event.PolicyAdopted:
-		var known bool
+		before, known := f.doc, false
 		if f.doc, known = f.chain.At(e.Revision); !known {
 			f.doc, _ = policy.Parse(e.Proof.Payload) // audit verify names one that does not parse
 		}
-		for _, m := range f.hosts {
-			if m.Pool != "" && m.isListed() {
-				m.begin(e.At, f.doc)
+		for name, m := range f.hosts {
+			m.Former = m.FormerAfter(name, before, f.doc, e.Index)
+			if m.isListed() && !maps.Equal(m.terms[len(m.terms)-1].labels, m.Under(name, f.doc).Labels) {
+				m.end(e.At + 1) // it had both sets of labels within that second
+				m.begin(name, e.At, f.doc)
 			}
 		}
 	case *event.HostEnrolled:
@@ -100,10 +104,10 @@ func (f *Follower) followHosts(ev event.Event) {
 			f.hosts[e.Host] = &member{}
 		}
 		f.hosts[e.Host].Enrolment = EnrolmentOf(e)
-		f.hosts[e.Host].begin(e.At, f.doc)
+		f.hosts[e.Host].begin(e.Host, e.At, f.doc)
 	case *event.HostRenewed:
 		if m := f.hosts[e.Host]; m != nil && e.Returned {
-			m.begin(e.At, f.doc)
+			m.begin(e.Host, e.At, f.doc)
 		}
 	case *event.HostRemoved:
 		f.hosts[e.Host].end(e.At)
@@ -116,9 +120,9 @@ func (m *member) isListed() bool {
 	return m != nil && len(m.terms) > 0 && m.terms[len(m.terms)-1].until == 0
 }
 
-func (m *member) begin(at statement.Time, doc *policy.Document) {
+func (m *member) begin(name statement.HostName, at statement.Time, doc *policy.Document) {
 	m.end(at)
-	m.terms = append(m.terms, term{from: at, labels: m.Under(doc).Labels})
+	m.terms = append(m.terms, term{from: at, labels: m.Under(name, doc).Labels})
 }
 
 func (m *member) end(at statement.Time) {

@@ -4,21 +4,12 @@ import (
 	"fmt"
 
 	"pim-ssh/broker/event"
-	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
 
 // TokenIn returns the token in an enrolment.
 func TokenIn(enrolment statement.Proof) statement.HostToken {
 	return Body[statement.HostToken](Body[statement.Enrolment](enrolment).Token)
-}
-
-// Under returns the enrolment with the labels that a policy gives its pool, if it is in one.
-func (e Enrolment) Under(doc *policy.Document) Enrolment {
-	if e.Pool != "" && doc != nil {
-		e.Labels = doc.Pools[e.Pool].Labels
-	}
-	return e
 }
 
 func poolText(enrolment statement.Proof) string {

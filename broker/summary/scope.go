@@ -41,6 +41,7 @@ type Enrolment struct {
 	Admitted statement.Time // by its token; zero if it is not known
 	Labels   map[string]string
 	Pool     statement.PoolName // see Under
+	Former   []FormerLabels
 }
 
 // HasReporter reports whether a report belongs with the grant's events: any host can name any grant. It verifies nothing,
@@ -56,11 +57,14 @@ func (g GrantScope) HasReporter(report *event.HostReported, latest Enrolment) bo
 	if g.Filed < latest.Index && latest.Index <= report.Index {
 		host.Admitted = cmp.Or(latest.Admitted, broker.Never)
 	}
-	return hostverify.CheckHost(grant, host) == nil
+	return hostverify.CheckHost(grant, host) == nil || slices.ContainsFunc(latest.Former, func(f FormerLabels) bool {
+		host.Labels = f.Labels
+		return f.Until > g.Filed && hostverify.CheckHost(grant, host) == nil
+	})
 }
 
 // EnrolmentOf returns what an event enrols.
 func EnrolmentOf(e *event.HostEnrolled) Enrolment {
 	token := TokenIn(e.Proof)
-	return Enrolment{e.Index, token.AdmittedAt(), token.Labels, token.Pool}
+	return Enrolment{Index: e.Index, Admitted: token.AdmittedAt(), Labels: token.Labels, Pool: token.Pool}
 }

@@ -71,7 +71,8 @@ func commands(env *cli.Env) *cobra.Command {
 		requests.ExtendCommand(env), requests.CancelCommand(env), sudo.Command(env), requests.ConfirmCommand(env),
 		inbox, requests.ApproveCommand(env), requests.DenyCommand(env), requests.ExplainCommand(env), login.Command(env),
 		requests.RevokeCommand(env), block.Command(env), block.UnblockCommand(env),
-		breakglass.WithKitWarning(env, hosts.Command(env)), cluster.Command(env), policy.Command(env), breakglass.Command(env))
+		breakglass.WithKitWarning(env, hosts.Command(env, policy.ProposeLabels)), cluster.Command(env), policy.Command(env),
+		breakglass.Command(env))
 
 	// Released versions had all of these at the top level, where they keep working.
 	for noun, members := range map[*cobra.Command][]constructor{

@@ -29,7 +29,7 @@ type TokenFile struct {
 
 // Enrolment is a verified token file together with the host's own identity.
 type Enrolment struct {
-	Host     broker.Host // name and labels as the operator signed them; see HostUnder
+	Host     broker.Host // with its labels under Chain; see HostUnder
 	Identity crypto.Signer
 
 	Token       statement.Proof
@@ -60,10 +60,8 @@ func checkTokenFile(file TokenFile) (Enrolment, error) {
 	if key, err := PublicKey(secret); err != nil || key != token.Key {
 		return fail(errors.New("its secret does not match the token"))
 	}
-	host := broker.Host{Name: token.Name, Labels: token.Labels, Admitted: token.AdmittedAt()}
-	if token.Pool != "" {
-		host.Labels = chain.Current().Pools[token.Pool].Labels
-	}
+	host := broker.Host{Name: token.Name, Labels: chain.Current().LabelsOf(token.Name, token.Pool, token.Labels),
+		Admitted: token.AdmittedAt()}
 	return Enrolment{Host: host, Token: file.Token, TokenBody: token, TokenSigner: verified.Signer(), Secret: secret,
 		Chain: chain}, nil
 }
@@ -164,8 +162,8 @@ func (s *Spool) enrolledAlready() error {
 	if _, host, err := s.Policy(); err == nil {
 		name = string(host.Name)
 	}
-	return fmt.Errorf("this host is already enrolled; an operator must remove it first: pim-ssh host remove %s --why TEXT",
-		name)
+	return fmt.Errorf("this host is already enrolled; to change its labels, a steward runs: pim-ssh host label %s "+
+		"KEY=VALUE; to enrol it as a new host, an operator must remove it first: pim-ssh host remove %[1]s --why TEXT", name)
 }
 
 func (s *Spool) newIdentity(keyType statement.KeyType, random io.Reader) error {

@@ -10,19 +10,20 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// HostUnder returns this host under a policy. A host of a pool has the labels that the policy gives the pool. If the
+// HostUnder returns this host with the labels that it has under a policy. For a host of a pool, if the
 // policy has no such pool or name any more, the error says so, and the host keeps its last labels: without them its
 // accounts would open without a grant.
 func (e Enrolment) HostUnder(chain policy.Chain) (host broker.Host, outside error) {
 	host = e.Host
 	if e.TokenBody.Pool == "" {
+		host.Labels = chain.Current().LabelsOf(host.Name, "", e.TokenBody.Labels)
 		return host, nil
 	}
 	for revision := chain.Ref().Revision; revision > 0; revision-- {
 		doc, _ := chain.At(revision)
-		pool, err := poolenrol.Find(doc, e.TokenBody.Pool, host.Name)
+		_, err := poolenrol.Find(doc, e.TokenBody.Pool, host.Name)
 		if err == nil {
-			host.Labels = pool.Labels
+			host.Labels = doc.LabelsOf(host.Name, e.TokenBody.Pool, nil)
 			break
 		}
 		if outside == nil {

@@ -13,6 +13,7 @@ import (
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
 )
 
 // EndUnconfirmed is the code of the reason for a host that has not signed a report of a grant's end.
@@ -131,8 +132,20 @@ func (g *GrantReports) mustConfirm(endedAt statement.Time) []statement.HostName 
 		g.named = g.client.GrantedHosts(g.grant)
 	}
 	return slices.DeleteFunc(slices.Clone(g.named), func(name statement.HostName) bool {
-		return len(g.grant.Hosts) == 0 && g.hosts[name].Enrolment.Created > endedAt
+		return len(g.grant.Hosts) == 0 && (g.hosts[name].Enrolment.Created > endedAt || g.gotLabelsLater(name))
 	})
+}
+
+// gotLabelsLater reports whether stewards gave a host the grant's labels only after the request. That may have been after
+// the end too, so only brokers can say whether the host has to confirm it.
+func (g *GrantReports) gotLabelsLater(name statement.HostName) bool {
+	host, isEnrolled := g.hosts[name]
+	then, isKnown := g.client.Chain().At(g.request.Policy.Revision)
+	if !isEnrolled || !isKnown || host.Token.Pool != "" {
+		return false
+	}
+	token := summary.Body[statement.HostToken](host.Enrolment.Token)
+	return !hostverify.Names(g.grant, name, then.LabelsOf(name, "", token.Labels))
 }
 
 // ReadEndedOn returns the hosts that have signed a report that the grant is over there, whether or not it ended early.

@@ -52,6 +52,7 @@ func Difference(old, new *policy.Document) []string {
 	c.dailyBudget()
 	c.archive()
 	c.pools()
+	c.hostLabels()
 	for _, role := range keysOfBoth(old.Roles, new.Roles) {
 		c.role(role)
 	}

@@ -30,7 +30,7 @@ func TestManualNamesEveryField(t *testing.T) {
 		}
 	}
 	names := fieldNames(t, "read_policy.go", "read_role.go", "read_hours.go", "read_issuer.go", "ownaccount.go",
-		"pool.go", "recordings.go", "archive.go", "dailybudget.go")
+		"pool.go", "recordings.go", "archive.go", "dailybudget.go", "hostlabels.go")
 	for _, f := range roleFields {
 		names = append(names, f.key)
 	}

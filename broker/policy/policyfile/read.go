@@ -20,6 +20,8 @@ type File struct {
 	Document policy.Document   // sorted; Chain.Next fills in revision, previous and expires
 	Lifetime statement.Seconds // from signing to expiry
 	Notes    Errors            // not problems: how values were read that could also mean something else
+
+	HasHostLabels bool // the file has the key host_labels, even if the list is empty; see Next
 }
 
 // Error is one problem in a file.

@@ -47,6 +47,7 @@ func (r *reader) policy(root ast.Node) File {
 		field{"daily_budget", false, func(n ast.Node) { d.DailyBudget = r.dailyBudget(n) }},
 		field{"page", false, func(n ast.Node) { parseInto(r, n, "page", &d.Page, policy.ParsePage) }},
 		field{"archive", false, func(n ast.Node) { d.Archive = r.archive(n) }},
+		field{"host_labels", false, func(n ast.Node) { d.HostLabels, file.HasHostLabels = r.hostLabels(n), true }},
 	)
 	d.V = d.MinVersion()
 	file.Document = d.Sorted()

@@ -44,6 +44,7 @@ func Write(doc *policy.Document) string {
 	y.dailyBudget(doc)
 	y.archive(doc)
 	y.pools(doc)
+	y.hostLabels(doc)
 	if len(doc.Roles) > 0 {
 		y.line(0, "roles:")
 	}

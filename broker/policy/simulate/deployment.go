@@ -28,7 +28,7 @@ type deployment struct {
 const leadTime statement.Seconds = 60
 
 func newDeployment(doc policy.Document, file policyfile.Scenarios) (*deployment, error) {
-	file.Hosts = withLabelsOfPools(&doc, file.Hosts)
+	file.Hosts = withLabelsOfPolicy(&doc, file.Hosts)
 	d := &deployment{file: file, doc: doc}
 	first, last := file.List[0].At, file.List[0].At
 	for _, s := range file.List {
@@ -64,15 +64,12 @@ func newDeployment(doc policy.Document, file policyfile.Scenarios) (*deployment,
 	return d, nil
 }
 
-// withLabelsOfPools gives each host whose name is in a pool the labels of that pool, as an enrolment would.
-func withLabelsOfPools(doc *policy.Document, hosts map[statement.HostName]map[string]string) map[statement.HostName]map[string]string {
+// withLabelsOfPolicy gives each host the labels that it would have after its enrolment.
+func withLabelsOfPolicy(doc *policy.Document, hosts map[statement.HostName]map[string]string) map[statement.HostName]map[string]string {
 	hosts = maps.Clone(hosts)
 	for host := range hosts {
-		for _, pool := range doc.Pools {
-			if pool.Names.Matches(string(host)) {
-				hosts[host] = pool.Labels
-			}
-		}
+		pool, _ := doc.PoolOf(string(host))
+		hosts[host] = doc.LabelsOf(host, pool, hosts[host])
 	}
 	return hosts
 }

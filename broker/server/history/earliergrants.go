@@ -134,11 +134,7 @@ func (h *History) withLastReports(t thread) (events []event.Event, isPartial boo
 
 // enrolmentOf returns a host's latest enrolment; the zero one if it has none.
 func (h *History) enrolmentOf(name statement.HostName) (host summary.Enrolment) {
-	h.WithDetector(func(d *alert.Detector) {
-		if known := d.Hosts[name]; known != nil {
-			host = summary.Enrolment{Index: known.Enrolled, Labels: known.Labels, Pool: known.Pool}.Under(d.Document())
-		}
-	})
+	h.WithDetector(func(d *alert.Detector) { host = d.EnrolmentOf(name) })
 	return host
 }
 

@@ -173,6 +173,10 @@ func (x *index) addContext(ev event.Event, doc *policy.Document) {
 		for name, pool := range doc.Pools {
 			x.Pools[name] = x.Pools[name].with(pool.Labels)
 		}
+		for name, labels := range doc.LabelsByHost() {
+			h := entryOf(x.Hosts, name)
+			h.Labels = h.Labels.with(labels)
+		}
 	case *event.ProviderKeysChanged:
 		x.Keys.add(e.Index)
 	case *event.HostEnrolled:

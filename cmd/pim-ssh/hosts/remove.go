@@ -121,6 +121,9 @@ func warnOfLockout(c *cli.Connection, host Host) {
 			"to boot a rescue system")
 	}
 	c.Term.Warn("  to avoid this, run pim-hostd release on %s before you remove it", host.Name)
+	if _, inPool := doc.PoolOf(string(host.Name)); !inPool {
+		c.Term.Warn("  to change its labels, do not remove it: pim-ssh host label %s KEY=VALUE", host.Name)
+	}
 }
 
 // tokenLine returns the command that creates a token with these labels and addresses.

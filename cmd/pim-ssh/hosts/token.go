@@ -21,13 +21,13 @@ import (
 	"pim-ssh/pam/pool/tokenfile"
 )
 
-// Command is pim-ssh host.
-func Command(env *cli.Env) *cobra.Command {
-	cmd := &cobra.Command{Use: "host", Short: "enrol, list and remove hosts",
+// Command is pim-ssh host. host label hands its revision to propose.
+func Command(env *cli.Env, propose Proposer) *cobra.Command {
+	cmd := &cobra.Command{Use: "host", Short: "enrol, list, label and remove hosts",
 		Example: `  pim-ssh host token db1 --label tier=db
   pim-ssh host list
   pim-ssh host show db1`}
-	cmd.AddCommand(tokenCommand(env), listCommand(env), showCommand(env), removeCommand(env))
+	cmd.AddCommand(tokenCommand(env), listCommand(env), showCommand(env), labelCommand(env, propose), removeCommand(env))
 	return cli.Group(cmd)
 }
 
@@ -93,9 +93,10 @@ func runToken(ctx context.Context, env *cli.Env, flags tokenFlags) error {
 	}
 	enrolled := shownHosts(ctx, c)
 	if slices.ContainsFunc(enrolled, func(host api.HostView) bool { return host.Name == body.Name }) {
-		env.Term.Warn("%s is already enrolled; before another machine can use this token, run: pim-ssh host remove %[1]s",
-			body.Name)
+		env.Term.Warn("%s is already enrolled; to change its labels, run: pim-ssh host label %[1]s KEY=VALUE; only "+
+			"if another machine replaces it, run: pim-ssh host remove %[1]s", body.Name)
 	}
+	warnOfListedLabels(c, body)
 	warnOfSharedAddresses(env, enrolled, body)
 	warnOfLostSettings(env, flags, body)
 	path := cmp.Or(flags.file, flags.name+".token")

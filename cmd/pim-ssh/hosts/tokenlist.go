@@ -11,6 +11,7 @@ import (
 	"unicode"
 
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
 	"pim-ssh/broker/text"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/pam/pool/tokenfile"
@@ -42,11 +43,16 @@ func runTokens(ctx context.Context, env *cli.Env, flags tokenFlags) error {
 		return err
 	}
 	written := 0
+	var otherLabels []statement.HostName
 	for _, body := range bodies {
 		path := filepath.Join(dir, string(body.Name)+".token")
-		if _, is := enrolled[body.Name]; is {
+		if host, is := enrolled[body.Name]; is {
+			if !maps.Equal(host.Token.Labels, body.Labels) {
+				otherLabels = append(otherLabels, body.Name)
+			}
 			continue
 		}
+		warnOfListedLabels(c, body)
 		if old, there := tokenIn(path); there && old.Expires <= env.Clock() {
 			os.Remove(path)
 		} else if there && maps.Equal(old.Labels, body.Labels) && slices.Equal(old.Addresses, body.Addresses) {
@@ -56,12 +62,16 @@ func runTokens(ctx context.Context, env *cli.Env, flags tokenFlags) error {
 				"or addresses, and is valid until %s",
 				path, env.Instant(old.Expires))
 		}
-		env.Term.Info("%s: labels %s, addresses %s", body.Name, cmp.Or(cli.Labels(body.Labels), "none"),
+		env.Term.Info("%s: labels %s, addresses %s", body.Name, labelsOrNone(body.Labels),
 			cli.List(body.Addresses))
 		if err := cmp.Or(issueToken(ctx, c, body, life, path), context.Cause(ctx)); err != nil {
 			return err
 		}
 		written++
+	}
+	if len(otherLabels) > 0 {
+		env.Term.Warn("these hosts are already enrolled, with other labels than in %s: %s; to change labels, run: "+
+			"pim-ssh host label HOST KEY=VALUE", flags.from, summary.Some(otherLabels, ", "))
 	}
 	env.Term.Info("created %s, valid for %s; hosts skipped because they are enrolled or have a token: %d", cli.Count(written, "new token"),
 		cli.Duration(life), len(bodies)-written)

@@ -88,6 +88,7 @@ func approve(ctx context.Context, c *cli.Connection, p *client.Proposal, flags s
 		return err
 	}
 	j.warnOfChanges(ctx, c.Env, r)
+	j.readLabelEffects(ctx, &r)
 	second, err := j.warnOfSecondSignature(r)
 	if err != nil {
 		return err

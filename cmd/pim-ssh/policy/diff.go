@@ -52,7 +52,7 @@ func diffWithCurrent(ctx context.Context, env *cli.Env, path string) error {
 		return err
 	}
 	old := c.Policy()
-	next := c.Chain().Next(file.Document, old.Expires)
+	next := file.Next(c.Chain(), old.Expires)
 	warnOfRemovedKeys(ctx, env, c, old, &next)
 	return printDifference(env, fmt.Sprintf("revision %d", c.Chain().Ref().Revision), path, old, &next)
 }
@@ -65,6 +65,9 @@ func diffFiles(ctx context.Context, env *cli.Env, old, path string) error {
 	after, err := readFile(env, path)
 	if err != nil {
 		return err
+	}
+	if !after.HasHostLabels { // as when it is signed
+		after.Document.HostLabels = before.Document.HostLabels
 	}
 	warnOfRemovedKeys(ctx, env, nil, &before.Document, &after.Document)
 	return printDifference(env, old, path, &before.Document, &after.Document)

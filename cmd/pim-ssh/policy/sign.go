@@ -19,6 +19,7 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/text"
 	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/hosts"
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
@@ -125,7 +126,7 @@ func isChainFile(data []byte) bool {
 
 // draft compiles a file as the revision after a chain, and applies the guards and warnings of a first signature.
 func (j joined) draft(ctx context.Context, env *cli.Env, chain policy.Chain, file policyfile.File, flags signFlags) (revision, error) {
-	next := chain.Next(file.Document, env.Clock().Add(file.Lifetime))
+	next := file.Next(chain, env.Clock().Add(file.Lifetime))
 	if err := j.pinHosts(ctx, env, chain, &next, flags.pinHosts); err != nil {
 		return revision{}, err
 	}
@@ -146,6 +147,7 @@ func (j joined) draft(ctx context.Context, env *cli.Env, chain policy.Chain, fil
 	}
 	j.warnOfChanges(ctx, env, r)
 	j.warnOfChangedTerm(ctx, env, r, file.Lifetime)
+	j.readLabelEffects(ctx, &r)
 	_, err = j.warnOfSecondSignature(r)
 	return r, err
 }
@@ -192,6 +194,8 @@ type revision struct {
 	before policy.Chain // the revisions before it; zero: it is the first
 	doc    *policy.Document
 	proof  statement.Proof // with the signatures so far
+
+	labelEffects hosts.LabelEffects // see readLabelEffects
 }
 
 // signedBy returns the document whose stewards must sign: the revision before, or the first revision itself.
@@ -241,9 +245,9 @@ func (r revision) change() term.Card {
 	if len(lines) == 0 {
 		lines = []string{"only the revision number and the expiry date"}
 	}
-	return term.Card{Title: fmt.Sprintf("policy revision %d", r.doc.Revision), Fields: []term.Field{
-		{Label: "changes", Lines: lines}, {Label: "hash", Lines: []string{r.proof.Hash().String()}},
-	}}
+	return term.Card{Title: fmt.Sprintf("policy revision %d", r.doc.Revision), Fields: slices.Concat(
+		[]term.Field{{Label: "changes", Lines: lines}}, r.labelEffects.Fields(),
+		[]term.Field{{Label: "hash", Lines: []string{r.proof.Hash().String()}}})}
 }
 
 // cosign adds a signature to a revision that another steward wrote. So it shows the revision and asks.
@@ -281,6 +285,7 @@ func cosign(ctx context.Context, env *cli.Env, flags signFlags, data []byte) err
 	if _, err := j.warnOfSecondSignature(r); err != nil {
 		return err
 	}
+	j.readLabelEffects(ctx, &r)
 	if !flags.yes {
 		card, err := r.review(env.Clock())
 		if err != nil {

@@ -16,8 +16,9 @@ func warnOfUndoing(env *cli.Env, chain policy.Chain, next *policy.Document) {
 		return
 	}
 	newest := *chain.Current()
-	newest.Expires = earlier.Expires // every revision changes that
-	newest.Pins = nil                // they stay in force
+	newest.Expires = earlier.Expires       // every revision changes that
+	newest.Pins = nil                      // they stay in force
+	newest.HostLabels = earlier.HostLabels // see warnOfUndoingLabels
 	stays := policyfile.Difference(earlier, next)
 	for _, change := range policyfile.Difference(earlier, &newest) {
 		if !slices.Contains(stays, change) {

@@ -65,6 +65,15 @@ type Item struct {
 	// A terminal shows a request's reason alone in the WHY column, and the notes about it under the table.
 	reason string
 	notes  []string
+
+	addDetails func(*Item) // asks the brokers for more, so it runs only when the item is printed; may be nil
+}
+
+func (item Item) withDetails() Item {
+	if item.addDetails != nil {
+		item.addDetails(&item)
+	}
+	return item
 }
 
 // cells is Row for a table.
@@ -114,6 +123,9 @@ func listInbox(ctx context.Context, c *cli.Connection, reminded bool) error {
 	}
 	c.LearnHosts(ctx)
 	var rows [][]term.Cell
+	for i := range items {
+		items[i] = items[i].withDetails()
+	}
 	for _, item := range items {
 		if c.JSON() {
 			if err := c.Term.JSON(item.json); err != nil {
@@ -179,7 +191,7 @@ func printNewItems(ctx context.Context, c *cli.Connection, printed map[string]bo
 		if printed[item.Key] {
 			continue
 		}
-		printed[item.Key] = true
+		printed[item.Key], item = true, item.withDetails()
 		if c.JSON() {
 			if err := c.Term.JSON(item.json); err != nil {
 				return err
@@ -335,6 +347,7 @@ type proposalJSON struct {
 	At       statement.Time     `json:"at"`
 	Until    statement.Time     `json:"until"`
 	Changes  []string           `json:"changes"`
+	Effects  hosts.LabelEffects `json:"label_effects,omitzero"`
 }
 
 // proposalItems returns the policy revision that waits, unless the steward has signed it.
@@ -347,13 +360,26 @@ func proposalItems(ctx context.Context, c *cli.Connection) []Item {
 		return nil
 	}
 	hash, changes := p.Proof.Hash(), policyfile.Difference(c.Policy(), p.Next)
+	shown := proposalJSON{Revision: p.Next.Revision, Hash: hash, Person: p.By, Signers: p.Signed.Stewards,
+		Needed: p.Signed.Threshold, At: p.At, Until: p.Until, Changes: changes}
+	what := cli.Count(len(changes), "change")
+	if hosts.ChangesLabels(c.Policy(), p.Next) {
+		what += ", including labels of hosts"
+	}
 	return []Item{{
 		Key:  "revision " + hash.String(),
-		json: proposalJSON{p.Next.Revision, hash, p.By, p.Signed.Stewards, p.Signed.Threshold, p.At, p.Until, changes},
+		json: shown,
 		at:   p.At,
 		Row: []string{fmt.Sprintf("revision %d", p.Next.Revision), string(p.By), "", "", "signature",
 			cli.RoughDuration(c.Clock().Sub(p.At)) + " ago",
-			fmt.Sprintf("%s; %d of %d stewards have signed", cli.Count(len(changes), "change"), len(p.Signed.Stewards), p.Signed.Threshold)},
+			fmt.Sprintf("%s; %d of %d stewards have signed", what, len(p.Signed.Stewards), p.Signed.Threshold)},
 		Next: "to read and sign the revision, run: pim-ssh policy approve; to reject it: pim-ssh policy decline --why …",
+		addDetails: func(item *Item) {
+			shown.Effects = hosts.ReadLabelEffects(ctx, c, c.Policy(), p.Next)
+			item.json = shown
+			for _, field := range shown.Effects.Fields() {
+				item.notes = append(item.notes, field.Lines...)
+			}
+		},
 	}}
 }

@@ -217,7 +217,7 @@ func (f *Follower) followOnce(ctx context.Context) error {
 		}
 		f.position = frames.Position()
 		if frame.Policy != nil && f.ledger.Chain().Ref() != chain.Ref() && stream.HasList() {
-			// Other labels of its pool, or a role that reaches further, bring it under grants that it was never sent.
+			// Other labels, or a role that reaches further, bring it under grants that it was never sent.
 			if host := f.ledger.Host(); !maps.Equal(labels, host.Labels) || newlyReached(chain, f.ledger.Chain(), host) {
 				f.position = nil
 			}

@@ -1,0 +1,132 @@
+package policy
+
+import (
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"pim-ssh/broker/statement"
+)
+
+// hostLabelsVersion is the version of documents that added Document.HostLabels.
+const hostLabelsVersion = 6
+
+// HostLabels gives hosts their labels by name. They replace all labels of the enrolment, also for a machine that enrols
+// under one of the names later.
+type HostLabels struct {
+	Hosts  []statement.HostName `json:"hosts"`
+	Labels map[string]string    `json:"labels"`
+}
+
+// CanLabelHosts reports whether the document's version has HostLabels. If not, no earlier revision had them either.
+func (d *Document) CanLabelHosts() bool { return d.V >= hostLabelsVersion }
+
+// LabelsOf returns the labels that a host has under this revision, which the caller must not change. pool and enrolled
+// are the pool and the labels in the host's token. Brokers, hosts, clients and readers of the audit log all use it.
+func (d *Document) LabelsOf(name statement.HostName, pool statement.PoolName, enrolled map[string]string) map[string]string {
+	if pool != "" {
+		return d.Pools[pool].Labels
+	}
+	if labels, isListed := d.ListedLabels(name); isListed {
+		return labels
+	}
+	return enrolled
+}
+
+// ListedLabels returns the labels that HostLabels has for a name, if it lists the name.
+func (d *Document) ListedLabels(name statement.HostName) (labels map[string]string, isListed bool) {
+	if d.owners != nil {
+		labels, isListed = d.labels[name]
+		return labels, isListed
+	}
+	for _, entry := range d.HostLabels {
+		if slices.Contains(entry.Hosts, name) {
+			return entry.Labels, true
+		}
+	}
+	return nil, false
+}
+
+// LabelsByHost returns a new map from each name in HostLabels to its labels.
+func (d *Document) LabelsByHost() map[statement.HostName]map[string]string {
+	byHost := map[statement.HostName]map[string]string{}
+	for _, entry := range d.HostLabels {
+		for _, name := range entry.Hosts {
+			byHost[name] = entry.Labels
+		}
+	}
+	return byHost
+}
+
+// sortedHostLabels returns a copy with one entry for each set of labels, in the order of their first hosts.
+func sortedHostLabels(entries []HostLabels) (merged []HostLabels) {
+	positions := map[string]int{}
+	for _, entry := range entries {
+		key := labelsKey(entry.Labels)
+		if _, seen := positions[key]; !seen {
+			positions[key], merged = len(merged), append(merged, HostLabels{Labels: entry.Labels})
+		}
+		merged[positions[key]].Hosts = append(merged[positions[key]].Hosts, entry.Hosts...)
+	}
+	for _, entry := range merged {
+		slices.Sort(entry.Hosts)
+	}
+	slices.SortStableFunc(merged, compareHostLabels)
+	return merged
+}
+
+func compareHostLabels(a, b HostLabels) int { return slices.Compare(a.Hosts, b.Hosts) }
+
+// labelsKey returns a text that is the same only for equal sets of labels.
+func labelsKey(labels map[string]string) string {
+	var key strings.Builder
+	for _, name := range slices.Sorted(maps.Keys(labels)) {
+		key.WriteString(strconv.Quote(name) + strconv.Quote(labels[name]))
+	}
+	return key.String()
+}
+
+func (c *checker) checkHostLabels() {
+	entries, path := c.doc.HostLabels, at("host_labels")
+	if len(entries) > 0 {
+		c.checkVersion(path, hostLabelsVersion)
+	}
+	if !slices.IsSortedFunc(entries, compareHostLabels) {
+		c.report(path, "is out of order: lists must be sorted")
+	}
+	hosts, sets := map[statement.HostName]bool{}, map[string]bool{}
+	for _, entry := range entries {
+		if err := statement.CheckLabels(entry.Labels); err != nil {
+			c.report(path, "%v", err)
+		}
+		key := labelsKey(entry.Labels)
+		if sets[key] {
+			c.report(path, "has two entries with the same labels: merge them")
+		}
+		sets[key] = true
+		if len(entry.Hosts) == 0 {
+			c.report(path, "has an entry without hosts: add hosts, or remove the entry")
+		}
+		if !slices.IsSorted(entry.Hosts) {
+			c.report(path, "has hosts that are out of order: lists must be sorted")
+		}
+		for _, name := range entry.Hosts {
+			c.checkLabelledHost(path, name, hosts[name])
+			hosts[name] = true
+		}
+	}
+}
+
+func (c *checker) checkLabelledHost(path []string, name statement.HostName, isRepeated bool) {
+	pool, inPool := c.doc.PoolOf(string(name))
+	switch _, err := statement.ParseHostName(string(name)); {
+	case err != nil:
+		c.report(path, "%v", err)
+	case isRepeated:
+		c.report(path, "lists %s twice: one entry must have all of a host's labels", name)
+	case inPool:
+		c.report(path, "lists %s, a name of pool %s, whose hosts have the pool's labels: remove it here "+
+			"(pim-ssh host label %[1]s --reset), or change the pool's names", name, pool)
+	}
+}

@@ -1,0 +1,89 @@
+package policyfile
+
+import (
+	"slices"
+
+	"github.com/goccy/go-yaml/ast"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/yamlfile"
+)
+
+// Next returns the file as the next revision of a chain. A file without host_labels keeps those of the current revision,
+// because `pim-ssh host label` changes them without touching anyone's policy.yaml.
+func (f File) Next(chain policy.Chain, expires statement.Time) policy.Document {
+	if !f.HasHostLabels {
+		f.Document.HostLabels = chain.Current().HostLabels
+	}
+	return chain.Next(f.Document, expires)
+}
+
+func (r *reader) hostLabels(n ast.Node) (entries []policy.HostLabels) {
+	sequence, is := n.(*ast.SequenceNode)
+	if !is {
+		r.Report(n, "host_labels must be a list of {hosts: […], labels: {…}}, not %s", yamlfile.KindOf(n))
+		return nil
+	}
+	for _, item := range sequence.Values {
+		var entry policy.HostLabels
+		r.object(item, "an entry of host_labels", nil,
+			field{"hosts", true, func(n ast.Node) { entry.Hosts = textList(r, n, "hosts", statement.ParseHostName) }},
+			field{"labels", true, func(n ast.Node) { entry.Labels = r.labels(n) }},
+		)
+		entries = append(entries, entry)
+	}
+	return entries
+}
+
+func (y *yamlText) hostLabels(doc *policy.Document) {
+	const namesPerLine = 8
+	if len(doc.HostLabels) > 0 {
+		y.line(0, "host_labels:")
+	}
+	for _, entry := range doc.HostLabels {
+		y.line(1, "- labels: %s", flowMap(signed, entry.Labels))
+		if len(entry.Hosts) <= namesPerLine {
+			y.line(2, "hosts: %s", flowList(signed, entry.Hosts))
+			continue
+		}
+		y.line(2, "hosts: [")
+		for names := range slices.Chunk(entry.Hosts, namesPerLine) {
+			line := flowList(signed, names)
+			y.line(3, "%s,", line[1:len(line)-1])
+		}
+		y.line(3, "]")
+	}
+}
+
+// hostLabels adds one line for all hosts with the same change. It names every host, so that none can hide among many.
+func (c *changes) hostLabels() {
+	before, after := c.old.LabelsByHost(), c.new.LabelsByHost()
+	describe := func(labels map[string]string, isListed bool) string {
+		if !isListed {
+			return "the labels of the enrolment"
+		}
+		return describeLabels(labels)
+	}
+	var order [][2]string
+	hosts := map[[2]string][]statement.HostName{}
+	for _, name := range keysOfBoth(before, after) {
+		old, wasListed := before[name]
+		new, isListed := after[name]
+		change := [2]string{describe(old, wasListed), describe(new, isListed)}
+		if change[0] == change[1] {
+			continue
+		}
+		if hosts[change] == nil {
+			order = append(order, change)
+		}
+		hosts[change] = append(hosts[change], name)
+	}
+	for _, change := range order {
+		if names := hosts[change]; len(names) == 1 {
+			c.add("host %s has %s, instead of %s", names[0], change[1], change[0])
+		} else {
+			c.add("%d hosts have %s, instead of %s: %s", len(names), change[1], change[0], list(names))
+		}
+	}
+}

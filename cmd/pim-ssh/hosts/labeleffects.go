@@ -1,0 +1,287 @@
+package hosts
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/hostverify"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/term"
+)
+
+// LabelEffects says, in sentences, what follows when a revision changes the labels of hosts. It is computed from the two
+// revisions and from verified enrolments and grants. Brokers can leave out a host or a grant, but cannot invent one.
+type LabelEffects struct {
+	Labels   []string `json:"labels,omitempty"`
+	Access   []string `json:"access,omitempty"`   // who can request which role
+	Grants   []string `json:"grants,omitempty"`   // that are running or scheduled
+	Accounts []string `json:"accounts,omitempty"` // that require a grant, or a listed key
+	Notes    []string `json:"notes,omitempty"`
+}
+
+// Fields returns the effects as part of a card.
+func (e LabelEffects) Fields() []term.Field {
+	return []term.Field{{Label: "labels", Lines: e.Labels}, {Label: "access", Lines: e.Access},
+		{Label: "grants", Lines: e.Grants}, {Label: "accounts", Lines: e.Accounts}, {Label: "notes", Lines: e.Notes}}
+}
+
+// relabelled is a host before and after a revision that changes its labels.
+type relabelled struct{ before, after broker.Host }
+
+// ReadLabelEffects returns the effects of replacing one revision with the next; none if no host gets other labels. What
+// it cannot read becomes a note, because stewards must be able to sign without brokers. c is nil if none can be asked.
+func ReadLabelEffects(ctx context.Context, c *cli.Connection, before, next *policy.Document) (e LabelEffects) {
+	if len(before.People) == 0 || !ChangesLabels(before, next) {
+		return e
+	}
+	const unknown = "cannot show who gains or loses access through the new labels: "
+	if c == nil {
+		return LabelEffects{Notes: []string{unknown + "no broker was contacted"}}
+	}
+	seen, err := Seen(ctx, c)
+	if err != nil {
+		return LabelEffects{Notes: []string{unknown + err.Error()}}
+	}
+	var hosts []relabelled
+	var labels, accounts, notes hostsByLine
+	absent := next.LabelsByHost()
+	for _, host := range seen {
+		delete(absent, host.Name)
+		token := summary.Body[statement.HostToken](host.enrolled.Enrolment.Token)
+		under := func(doc *policy.Document) broker.Host {
+			return broker.Host{Name: host.Name, Labels: doc.LabelsOf(host.Name, token.Pool, token.Labels), Admitted: token.AdmittedAt()}
+		}
+		h := relabelled{under(before), under(next)}
+		if maps.Equal(h.before.Labels, h.after.Labels) {
+			continue
+		}
+		hosts = append(hosts, h)
+		labels.add(host.Name, "", ": "+describeLabelChange(h.before.Labels, h.after.Labels))
+		h.addAccounts(&accounts, before, next)
+		if !host.Fresh {
+			notes.add(host.Name, "offline hosts keep their old labels and sessions until they reconnect: ", "")
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(absent)) {
+		if old, wasListed := before.ListedLabels(name); !wasListed || !maps.Equal(old, absent[name]) {
+			notes.add(name, "the effects are unknown for hosts that the brokers do not list: ", "")
+		}
+	}
+	e = LabelEffects{Labels: labels.lines(), Accounts: accounts.lines(), Notes: notes.lines()}
+	if len(hosts) > 0 {
+		e.Access, e.Grants = accessEffects(hosts, before, next, c.Clock()), grantEffects(ctx, c, hosts, next)
+	}
+	return e
+}
+
+// ChangesLabels reports whether the next revision changes the labels of a named host or of a pool.
+func ChangesLabels(before, next *policy.Document) bool {
+	for name, pool := range next.Pools {
+		if old, existed := before.Pools[name]; existed && !maps.Equal(old.Labels, pool.Labels) {
+			return true
+		}
+	}
+	return !maps.EqualFunc(before.LabelsByHost(), next.LabelsByHost(), maps.Equal)
+}
+
+// describeLabelChange leaves out the labels that stay, so that hosts with the same change share a line.
+func describeLabelChange(before, after map[string]string) string {
+	var parts []string
+	for _, key := range slices.Sorted(maps.Keys(after)) {
+		if old, had := before[key]; !had {
+			parts = append(parts, key+"="+after[key]+" (new)")
+		} else if old != after[key] {
+			parts = append(parts, key+"="+after[key]+" (was "+old+")")
+		}
+	}
+	for _, key := range slices.Sorted(maps.Keys(before)) {
+		if _, stays := after[key]; !stays {
+			parts = append(parts, key+"="+before[key]+" (removed)")
+		}
+	}
+	return strings.Join(parts, ", ")
+}
+
+func labelsOrNone(labels map[string]string) string { return cmp.Or(cli.Labels(labels), "none") }
+
+// addAccounts adds what changes for logins without a grant, once the host enforces the policy.
+func (h relabelled) addAccounts(to *hostsByLine, before, next *policy.Document) {
+	name := h.after.Name
+	old, now := before.GrantOnlyAccounts(name, h.before.Labels), next.GrantOnlyAccounts(name, h.after.Labels)
+	for _, account := range missingFrom(old, now) {
+		to.add(name, string(account)+" becomes grant-only on ", ": its keys and password stop working")
+	}
+	for _, account := range missingFrom(now, old) {
+		to.add(name, string(account)+" is no longer grant-only on ", ": any keys and password that it has work without a grant")
+	}
+	onlyListed := func(doc *policy.Document, host broker.Host) bool {
+		return doc.ListedKeysOnly != nil && doc.ListedKeysOnly.Hosts.Selects(host.Name, host.Labels)
+	}
+	if was, is := onlyListed(before, h.before), onlyListed(next, h.after); is && !was {
+		to.add(name, "users' own accounts accept only listed keys on ", "")
+	} else if was && !is {
+		to.add(name, "users' own accounts are no longer restricted to listed keys on ", "")
+	}
+}
+
+// accessEffects says who can request which role on the hosts that they could not request before, and the reverse.
+func accessEffects(hosts []relabelled, before, next *policy.Document, now statement.Time) []string {
+	roles := map[statement.RoleName]policy.Role{}
+	maps.Copy(roles, before.Roles)
+	maps.Copy(roles, next.Roles)
+	var gains, losses hostsByLine
+	for _, role := range slices.Sorted(maps.Keys(roles)) {
+		var last [2][]policy.Name // most hosts are like the one before them, and expanding groups takes time
+		var gained, lost string
+		for i, h := range hosts {
+			names := [2][]policy.Name{eligibleOn(before.Roles[role], h.before, now), eligibleOn(next.Roles[role], h.after, now)}
+			if i == 0 || !reflect.DeepEqual(names, last) {
+				old, new := usersOf(before, names[0]), usersOf(next, names[1])
+				last, gained, lost = names, strings.Join(missingFrom(old, new), ", "), strings.Join(missingFrom(new, old), ", ")
+			}
+			if gained != "" {
+				gains.add(h.after.Name, gained+" can request "+string(role)+withoutApproval(next.Roles[role])+" on ", "")
+			}
+			if lost != "" {
+				losses.add(h.after.Name, lost+" can no longer request "+string(role)+" on ", "")
+			}
+		}
+	}
+	if lines := append(gains.lines(), losses.lines()...); len(lines) > 0 {
+		return lines
+	}
+	return []string{"nobody gains or loses a role"}
+}
+
+func withoutApproval(role policy.Role) string {
+	if role.NeedsNoApproval() {
+		return " (no approval needed)"
+	}
+	return ""
+}
+
+// eligibleOn returns the users and groups that can request a role on a host, now or later.
+func eligibleOn(role policy.Role, host broker.Host, now statement.Time) []policy.Name {
+	if !role.Hosts.Selects(host.Name, host.Labels) {
+		return nil
+	}
+	names := slices.Clone(role.Eligible)
+	for _, e := range slices.Concat(role.Dated, role.Active) {
+		if e.Covers(host.Name, host.Labels, max(now, e.From)) {
+			names = append(names, e.Who)
+		}
+	}
+	return names
+}
+
+// usersOf replaces the policy's groups with their members. Workload identities and SSO groups keep their names.
+func usersOf(doc *policy.Document, names []policy.Name) (users []string) {
+	for _, name := range names {
+		if members, isGroup := doc.Groups[policy.GroupName(name)]; isGroup {
+			users = append(users, cli.Strings(members)...)
+		} else {
+			users = append(users, string(name))
+		}
+	}
+	slices.Sort(users)
+	return slices.Compact(users)
+}
+
+// grantEffects says which running and scheduled grants end on the hosts, and which begin to cover them.
+func grantEffects(ctx context.Context, c *cli.Connection, hosts []relabelled, next *policy.Document) (lines []string) {
+	const unknown = "cannot show which grants end: "
+	if !c.Oversees() {
+		return []string{unknown + "only operators, auditors and stewards can list all grants"}
+	}
+	brokers, err := c.API(ctx)
+	if err != nil {
+		return []string{unknown + err.Error()}
+	}
+	views, err := brokers.Grants(ctx)
+	if err != nil {
+		return []string{unknown + err.Error()}
+	}
+	var changed hostsByLine
+	now := c.Clock()
+	for _, view := range views {
+		if view.Phase != broker.PhaseActive && view.Phase != broker.PhaseWaiting {
+			continue
+		}
+		r, err := c.VerifyGrantView(ctx, view)
+		if err != nil || r.Grant == nil {
+			lines = append(lines, fmt.Sprintf("cannot verify %s, so it may end too", cli.ShortID(view.ID)))
+			continue
+		}
+		grant, later := *r.Grant, *r.Grant
+		later.Reach = next.Roles[grant.Role].Hosts
+		whose := fmt.Sprintf("%s (%s, %s) ", cli.ShortID(grant.ID), grant.Person, grant.Role)
+		for _, h := range hosts {
+			switch old, new := untilOn(grant, h.before), untilOn(later, h.after); {
+			case old == new || max(old, new) <= now:
+			case new <= now:
+				changed.add(h.after.Name, whose+"ends on ", ", with its sessions")
+			case old <= now:
+				changed.add(h.after.Name, whose+"starts to cover ", "")
+			default:
+				changed.add(h.after.Name, whose+"lasts until "+c.Time(new)+" instead of "+c.Time(old)+" on ", "")
+			}
+		}
+	}
+	if lines = append(changed.lines(), lines...); len(lines) > 0 {
+		return lines
+	}
+	return []string{"no running grant is affected"}
+}
+
+// untilOn returns when a grant ends on a host, by the host's own rule; zero if it does not cover the host.
+func untilOn(g broker.Grant, host broker.Host) statement.Time {
+	if hostverify.CheckHost(g, host) != nil {
+		return 0
+	}
+	return g.On(host).Until
+}
+
+// missingFrom returns those of the members that a list lacks.
+func missingFrom[T comparable](list, members []T) []T {
+	has := map[T]bool{}
+	for _, member := range list {
+		has[member] = true
+	}
+	return slices.DeleteFunc(slices.Clone(members), func(member T) bool { return has[member] })
+}
+
+// hostsByLine collects sentences, each with the hosts that it is true for, in the order in which they first came.
+type hostsByLine struct {
+	order []sentence
+	hosts map[sentence][]statement.HostName
+}
+
+// sentence is the text before and after the names of hosts.
+type sentence struct{ start, end string }
+
+func (l *hostsByLine) add(host statement.HostName, start, end string) {
+	s := sentence{start, end}
+	if l.hosts == nil {
+		l.hosts = map[sentence][]statement.HostName{}
+	}
+	if l.hosts[s] == nil {
+		l.order = append(l.order, s)
+	}
+	l.hosts[s] = append(l.hosts[s], host)
+}
+
+func (l *hostsByLine) lines() (lines []string) {
+	for _, s := range l.order {
+		lines = append(lines, s.start+summary.Some(l.hosts[s], ", ")+s.end)
+	}
+	return lines
+}
