@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -65,16 +64,8 @@ func (h Host) writeSudoers(ctx context.Context, first bool) error {
 	if err != nil {
 		return withHint(err.Error(), h.Platform.Packages.Install(h.Platform.Packages.Sudo))
 	}
-	scratch, err := os.MkdirTemp("", "pim-ssh-sudoers-")
-	if err != nil {
-		return err
-	}
-	defer os.RemoveAll(scratch)
-	trial := filepath.Join(scratch, "trial")
-	if err := os.WriteFile(trial, []byte(strings.Replace(h.Sudoers(), configfiles.IncludeGrantRules, "", 1)), 0o440); err != nil {
-		return err
-	}
-	if err := CheckSudoers(ctx, sudo.Tools, trial); err != nil {
+	trial := strings.Replace(h.Sudoers(), configfiles.IncludeGrantRules, "", 1)
+	if err := runVisudo(ctx, sudo.Tools, []byte(trial), "/dev/stdin"); err != nil { // /tmp may be full or read-only
 		return fmt.Errorf("visudo rejects the rules that pim-hostd generated: %w", err)
 	}
 	if err := WriteFile(configfiles.SudoersDropIn, h.Sudoers(), 0o440); err != nil {
@@ -101,7 +92,11 @@ func CheckSudoers(ctx context.Context, sudo sudoers.Tools, file string) error {
 	if err := CheckSudoersIncludes(file); err != nil {
 		return err
 	}
-	_, err := system.Run(ctx, nil, sudo.Visudo, "-c", "-f", file)
+	return runVisudo(ctx, sudo, nil, file)
+}
+
+func runVisudo(ctx context.Context, sudo sudoers.Tools, stdin []byte, file string) error {
+	_, err := system.Run(ctx, stdin, sudo.Visudo, "-c", "-f", file)
 	if err == nil {
 		return nil
 	}
