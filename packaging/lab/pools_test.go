@@ -99,8 +99,12 @@ func TestPools(t *testing.T) {
 	})
 	t.Run("the silent leave, and one that was cut off returns", func(t *testing.T) {
 		s.KillMachine(t, "h5")
+		s.Exec(t, "h4", "systemd-run", "--on-active=1", "--timer-property=AccuracySec=1ms", "systemctl", "poweroff").Want(t, 0)
 		s.CutTo(t, "web1", "b1")
-		s.awaitHosts(t, "app-h4 web-i-21 web-i-23")
+		s.awaitHosts(t, "web-i-21 web-i-23")
+		s.awaitVerdict(t, "app-h4", "verified") // it said that it was powering off
+		s.awaitVerdict(t, "app-h5", "incomplete")
+		s.Start(t, "h4")
 		s.cloud.Down()
 		s.metadataDown.Store(true)
 		s.Heal(t, "web1")
@@ -248,6 +252,21 @@ func (s *cloudLab) awaitHosts(t *testing.T, want string) {
 		t.Log(s.Exec(t, machine, "journalctl", "-q", "-n", "20", "-u", "pim-hostd-pool", "-u", "cloud-final").Out)
 	}
 	t.Fatalf("want %s:\n%s", want, listed)
+}
+
+// awaitVerdict waits until `audit grants` has this verdict on the question who was root on a host. The grants for other
+// accounts are still active, and so incomplete.
+func (s *cloudLab) awaitVerdict(t *testing.T, host, want string) {
+	t.Helper()
+	var got labtest.Result
+	if !labtest.Poll(timeout, func() bool {
+		got = s.As(t, "frank", "pim-ssh", "audit", "grants", "--host", host, "--account", "root", "--since", "1h",
+			"--json", "--with-verdict")
+		lines := strings.Split(strings.TrimSpace(got.Out), "\n")
+		return strings.Contains(lines[len(lines)-1], `"verdict":{"state":"`+want+`"`)
+	}) {
+		t.Errorf("audit grants --host %s is not %s:\n%s%s", host, want, got.Out, got.Err)
+	}
 }
 
 func (s *cloudLab) events(t *testing.T) string {
