@@ -30,6 +30,7 @@ MORE := ACopyOfARunningHostIsRefused|BreakglassByThePrintedPage|BrokersUnderLoad
 MORE := $(MORE)|PackagesAreReproducible|ReadyMeansThatGrantsWork|Restore|SessionsAreWarnedBeforeTheEnd|ThreatDoctorFindsEveryHole|ThreatHostDrift
 MORE := $(MORE)|EnforceAndObserve|EntriesReachTheRecord|OwnAccounts|HostLifecycle|PurgeRestoresEtc|Record|ThreeBrokers|UpgradeInsideAWindow
 MORE := $(MORE)|CustodiansWithHybridCgroups|EnforceWaitsForBreakglass|RemovedTimerIsReplaced|SharedAccounts
+MORE := $(MORE)|BreakglassReachesARemovedHost|GrantOpensWithoutSpaceInRunOrDBus|WindowEndsOnAnExhaustedMachine
 RUN ?= .
 RUNS ?= 5
 COUNT ?= 50
@@ -97,6 +98,7 @@ test-more: deps ## run the rest of CI: upgrades from old releases, browsers, the
 	  "-tags soak -count=1 -vet=off -run ^TestTheGuideToTheArchive$$|^TestAnArchiveOutlivesAKill|^TestEverythingWorksAfterDrops|^TestABrokerWithAFullDiskDrops|^TestBackupAndRestoreBeside|^TestAStoppedRestore ./cmd/pim-brokerd" \
 	  "-tags browser -vet=off -count=1 ./packaging/browser/..." \
 	  "-short -vet=off $(RACE) -run ^TestChaos$$|^TestALeaderShows|^TestABrokerWithout ./cluster/clustertest -seeds 1" \
+	  "-tags lab,soak,browser $(LONG_LAB_TESTS) -run ^TestSickHosts$$ ./packaging/lab" \
 	  "-tags lab,soak,browser $(LONG_LAB_TESTS) -run ^Test($(MORE)|AFleetByAnsibleAndADraft|AHostLosesNoReportSilently|ApproversAnswerInABrowser|Directory|EveryLoginAndSudoRunIsAccountedFor|ForgedRecordings|ForgedSignIn|HostDecidesWhatIsRecorded|HostsGoOnAfterARestoreBesideAnArchive|HostsOfBothReleases|ManySudoRuns|MoshIsAGapOrIsEnded|PageRunsByItsUnit|Pools|PrometheusAndTheJournal|RecordedSudoKeepsItsStreams|Recordings|Runbooks|SequencesOfGrants|ThreatACompromisedPageWithRealTaps|WhoWasRootAndWhatDidTheyDo)$$ ./packaging/lab"
 test-s3: ## test the archive against a real S3 server (WEED=path to the weed program of SeaweedFS)
 	go test -tags s3 -count=1 -vet=off -run ABucketWithObjectLock ./broker/audit/archive/store ./cmd/pim-brokerd

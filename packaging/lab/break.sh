@@ -170,6 +170,9 @@ limited_cgroup() {
 limit_pids() {
   local dir
   dir=$(limited_cgroup "$1" pids)
+  # A real machine can read its limit.
+  [[ ! -d /sys/fs/cgroup/pids || -e /proc/$INIT/root/sys/fs/cgroup/pids/tasks ]] ||
+    nsenter -t "$INIT" -m -p -C mount -n --mkdir -t cgroup -o pids lab /sys/fs/cgroup/pids
   echo $(($2 == 0 ? 0 : $(<"$dir/pids.current") + $2)) >"$dir/pids.max"
 }
 

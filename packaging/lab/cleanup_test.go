@@ -12,6 +12,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -47,6 +48,29 @@ func TestLabLeavesNothing(t *testing.T) {
 			mustRun(t, lab("down"))
 			if err := background.Wait(); err == nil {
 				t.Error("a command outlived its machine")
+			}
+		},
+		"down while a machine has no free pids and waits for a hung disk": func(t *testing.T,
+			lab func(args ...string) *exec.Cmd) {
+			mustRun(t, lab(up...))
+			mustRun(t, lab("disks", "db1"))
+			mustRun(t, lab("break", "db1", "/tmp:full", "/:read-only", "/var:hung"))
+			for _, file := range []string{"/tmp/new", "/new"} {
+				if lab("exec", "db1", "--", "cp", "/etc/passwd", file).Run() == nil {
+					t.Errorf("%s can be written", file)
+				}
+			}
+			writer := lab("exec", "db1", "--", "touch", "/var/new")
+			if err := writer.Start(); err != nil {
+				t.Fatal(err)
+			}
+			mustRun(t, lab("break", "db1", "memory:64", "pids:0"))
+			if lab("as", "alice", "--", "ssh", "db1", "true").Run() == nil {
+				t.Error("a login starts")
+			}
+			mustRun(t, lab("down"))
+			if err := writer.Wait(); err == nil {
+				t.Error("/var can be written")
 			}
 		},
 		"up that cannot succeed": func(t *testing.T, lab func(args ...string) *exec.Cmd) {
@@ -162,6 +186,8 @@ func leftBehind(t *testing.T, name string) map[string][]string {
 		"cgroups":   listTree(t, "/sys/fs/cgroup", name),
 		"run":       listTree(t, "/run", name),
 		"processes": processes(t, name),
+		"disks": slices.DeleteFunc(strings.Split(mustRun(t, exec.Command("losetup", "--list")), "\n"),
+			func(line string) bool { return !strings.Contains(line, "/"+name+".") }),
 	}
 }
 

@@ -37,7 +37,7 @@ verb__mount() {
   if grep -qw /run "$STATE/machines/$1/disks"; then
     mount_image "$1" /run "$root/run"
   else
-    mount -t tmpfs -o mode=755,nosuid,nodev,size=32m,nr_inodes=4096 lab "$root/run"
+    mount -t tmpfs -o mode=755,nosuid,nodev,size=128m,nr_inodes=4096 lab "$root/run"
   fi
   for dir in / /tmp /var; do
     ! is_broken "$1" "$dir:read-only" || mount -o remount,ro "$root$dir"

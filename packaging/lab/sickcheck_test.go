@@ -1,0 +1,387 @@
+//go:build lab
+
+package lab
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"pim-ssh/packaging/lab/labtest"
+)
+
+// sickRoles need no approval. Each user has one grant on a host, so that no grant covers for another.
+const sickRoles = `
+roles:
+  probe:
+    hosts: any
+    accounts: [root]
+    sudo: [{as: root, commands: [ALL]}]
+    eligible: [alice, erin, bob, carol]
+    approvals: none
+    plain_key: true
+    longest: 1h
+  probe-recorded:
+    hosts: any
+    accounts: [root]
+    eligible: [gwen]
+    approvals: none
+    plain_key: true
+    longest: 1h
+    record: true
+`
+
+const (
+	// A check is tried for mustPassIn if it must pass, and otherwise for mayPassIn.
+	mustPassIn = 30 * time.Second
+	mayPassIn  = 6 * time.Second
+	// sickEndsBy is how long processes may outlive their window on a sick host, on a busy computer.
+	sickEndsBy = 15 * time.Second
+	// stubborn begins a command that only SIGKILL ends.
+	stubborn = "trap '' HUP TERM; "
+)
+
+// withoutSlashes makes a name that -run can select.
+var withoutSlashes = strings.NewReplacer("/ ", "root ", "/", "")
+
+// checkSicknesses runs the chosen rows, several at a time, in one lab.
+func checkSicknesses(t *testing.T, atOnce int, chosen func(sickness) bool) {
+	policy := filepath.Join(t.TempDir(), "policy.yaml")
+	text := strings.Replace(string(read(t, "policy.yaml")), "\nroles:\n", sickRoles, 1)
+	if err := os.WriteFile(policy, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	names := []string{"db1", "web1"}
+	for len(names) < 2*atOnce {
+		names = append(names, fmt.Sprint("h", len(names)+1))
+	}
+	flags := []string{"--policy", policy, "--hosts", strconv.Itoa(len(names))}
+	free := make(chan []string, atOnce)
+	for pair := range slices.Chunk(names, 2) {
+		flags = append(flags, "--stock", pair[1])
+		free <- pair
+	}
+	s := fullLab{labtest.Up(t, flags...)}
+	var rows sync.WaitGroup
+	for _, row := range sicknesses {
+		if !chosen(row) {
+			continue
+		}
+		pair := <-free
+		rows.Go(func() {
+			defer func() { free <- pair }()
+			t.Run(withoutSlashes.Replace(row.name), sickHost{s, row, pair[0], pair[1]}.check)
+		})
+	}
+	rows.Wait()
+}
+
+// sickHost is a row with its two machines: a host that enforces, and the control, which has no pim-ssh.
+type sickHost struct {
+	fullLab
+	sickness
+	host, control string
+}
+
+// try is how one check went.
+type try struct {
+	ok   bool
+	said string
+}
+
+// tries are the checks of one machine, by name.
+type tries map[string]try
+
+func (h sickHost) check(t *testing.T) {
+	t.Cleanup(func() {
+		if t.Failed() {
+			h.logJournal(t)
+		}
+		h.Repair(t, h.host)
+	})
+	h.freshStart(t, h.host)
+	required := h.tryControl(t)
+	got := h.tryGrants(t, required)
+	for _, name := range slices.Sorted(maps.Keys(got)) {
+		t.Logf("%s: control %v, pim-ssh %v %s", name, required[name], got[name].ok, got[name].said)
+		switch worse := slices.Contains(h.worse, name); {
+		case required[name] && !worse && !got[name].ok:
+			t.Errorf("%s: fails although the control passes", name)
+		case worse && got[name].ok:
+			t.Errorf("%s: passes, but the manual says that it fails", name)
+		}
+	}
+	h.checkHostList(t, got[checkLogin].ok && got[checkSudo].ok && got[checkNewGrant].ok)
+	h.checkExpiry(t, got[checkNewGrant].ok && !h.brief)
+}
+
+// freshStart reboots a machine, so that nothing is left of the row before.
+func (h sickHost) freshStart(t *testing.T, machine string) {
+	if strings.Contains(h.conditions, "/run:hung") || strings.Contains(h.conditions, "/run:read-only") {
+		h.OwnDisks(t, machine, "--run")
+	} else {
+		h.OwnDisks(t, machine)
+	}
+}
+
+// sicken applies the row's conditions, and returns what open starts: before them, or after the row's reboot.
+func (h sickHost) sicken(t *testing.T, machine string, open func()) {
+	if !h.reboot {
+		open()
+	}
+	h.Break(t, machine, strings.Fields(h.conditions)...)
+	if h.reboot {
+		h.Reboot(t, machine)
+		open()
+	}
+}
+
+// tryControl tries a plain key and stock sudo under the same conditions, and returns which checks must pass.
+func (h sickHost) tryControl(t *testing.T) map[string]bool {
+	h.freshStart(t, h.control)
+	defer h.Repair(t, h.control)
+	h.Exec(t, h.control, "sh", "-ec", "install -D -m 600 ~erin/.ssh/authorized_keys /root/.ssh/authorized_keys; "+
+		"echo 'erin ALL=(ALL) NOPASSWD: ALL' >/etc/sudoers.d/erin").Want(t, 0)
+	var shell *labtest.Session
+	h.sicken(t, h.control, func() { shell = h.openShell(t, "erin", h.control) })
+	got := h.tryAll(map[string]func() try{
+		checkLogin: func() try { return h.login(t, "erin", mayPassIn, plainKey("root@"+h.control)) },
+		checkSudo:  func() try { return sudoIn(t, shell, mayPassIn) },
+	})
+	login, sudo := got[checkLogin].ok, got[checkSudo].ok
+	return map[string]bool{checkLogin: login, checkSudo: sudo, checkNewGrant: login && sudo, checkRecorded: login,
+		checkRevocation: login, checkBreakglass: login && sudo}
+}
+
+// tryGrants makes the host sick. erin and gwen have grants from before, alice's is revoked, and bob asks for one.
+func (h sickHost) tryGrants(t *testing.T, required map[string]bool) tries {
+	limit := func(name string) time.Duration {
+		if required[name] && !slices.Contains(h.worse, name) {
+			return mustPassIn
+		}
+		return mayPassIn
+	}
+	held := h.take(t, "erin", "probe", "20m")
+	revoked := h.take(t, "alice", "probe", "20m")
+	recorded := h.take(t, "gwen", "probe-recorded", "20m")
+	if got := h.awaitLogin(t, recorded, timeout); !got.ok { // the last of the three
+		t.Fatalf("no login on the healthy host: %s", got.said)
+	}
+	probedHost{fullLab: h.fullLab, host: h.host}.awaitReady(t)
+	var erins, bobs *labtest.Session
+	h.sicken(t, h.host, func() {
+		erins, bobs = h.openShell(t, "erin", h.host), h.openShell(t, "bob", h.host)
+		if h.awaitLogin(t, revoked, limit(checkLogin)).ok { // after a reboot, the host must first hear from a broker
+			h.BeginLab(t, slices.Concat([]string{"as", "alice", "--"}, revoked.ssh(),
+				[]string{stubborn + "exec sleep 7802"})...)
+			h.awaitRunning(t, h.host, "sleep 7802")
+		}
+	})
+	if h.brief {
+		var repair sync.WaitGroup
+		defer repair.Wait()
+		repair.Go(func() {
+			<-time.After(2 * time.Second)
+			h.Repair(t, h.host)
+		})
+	}
+	triedNew := make(chan struct{})
+	return h.tryAll(map[string]func() try{
+		checkLogin:    func() try { return h.login(t, "erin", limit(checkLogin), held.ssh()) },
+		checkSudo:     func() try { return sudoIn(t, erins, limit(checkSudo)) },
+		checkRecorded: func() try { return h.login(t, "gwen", limit(checkRecorded), recorded.ssh()) },
+		checkNewGrant: func() try {
+			defer close(triedNew)
+			if got := h.awaitLogin(t, h.take(t, "bob", "probe", "20m"), limit(checkNewGrant)); !got.ok {
+				return got
+			}
+			return sudoIn(t, bobs, limit(checkNewGrant))
+		},
+		checkRevocation: func() try {
+			<-triedNew // which could use the space that a revocation frees
+			return h.revoke(t, revoked, limit(checkRevocation))
+		},
+		checkBreakglass: func() try {
+			return asRoot(h.Exec(t, "desk", slices.Concat(within(limit(checkBreakglass)), custodiansSSH, []string{"-i",
+				"/root/custodians/c1", "-i", "/root/custodians/c2", "breakglass@" + h.host, "sudo -n id"})...))
+		},
+	})
+}
+
+// tryAll runs checks side by side, or one after the other if they would compete for pids or memory.
+func (h sickHost) tryAll(checks map[string]func() try) tries {
+	var running sync.WaitGroup
+	var mu sync.Mutex
+	got := tries{}
+	// Sorted, so that the checks that end a shell, and so free its pids, come last.
+	for _, name := range slices.Sorted(maps.Keys(checks)) {
+		running.Go(func() {
+			result := checks[name]()
+			mu.Lock()
+			defer mu.Unlock()
+			got[name] = result
+		})
+		if h.conditions == "pids:5" || h.conditions == "memory:48" {
+			running.Wait()
+		}
+	}
+	running.Wait()
+	return got
+}
+
+// heldGrant is a grant on one host.
+type heldGrant struct {
+	ID, Person string
+	Hosts      []string
+	Until      time.Time
+	key        string // the file on desk
+}
+
+// take gets a grant, which is cancelled when the row ends.
+func (h sickHost) take(t *testing.T, person, role, length string) (g heldGrant) {
+	out := h.pim(t, person, "request", role+"@"+h.host, "--for", length, "--why", h.name, "-o", "json").Want(t, 0).Out
+	_, last, _ := strings.Cut(out, "\n") // the request comes first
+	if err := json.Unmarshal([]byte(last), &g); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	g.key = h.As(t, person, "sh", "-c", `printf %s "$XDG_RUNTIME_DIR"`).Out + "/pim-ssh/" + g.ID
+	t.Cleanup(func() { h.pim(t, person, "cancel", g.ID, "--no-wait") }) // it may have ended
+	return g
+}
+
+// ssh is a command line that logs in with this grant's certificate only.
+func (g heldGrant) ssh() []string { return sshWithKey(g.key, "root@"+g.Hosts[0]) }
+
+func plainKey(destination string) []string { return sshWithKey(".ssh/id_ed25519", destination) }
+
+func sshWithKey(key, destination string) []string {
+	return []string{"ssh", "-o", "BatchMode=yes", "-o", "IdentitiesOnly=yes", "-i", key, destination}
+}
+
+// within begins a command line that is killed after a time.
+func within(limit time.Duration) []string {
+	return []string{"timeout", "--foreground", "-s", "KILL", fmt.Sprint(limit.Seconds())}
+}
+
+// asRoot judges the output of id.
+func asRoot(r labtest.Result) try {
+	if r.Code == 0 && strings.Contains(r.Out, "uid=0") {
+		return try{ok: true, said: fmt.Sprintf("(%.1f s) %s", r.Took.Seconds(), r.Err)}
+	}
+	return try{said: fmt.Sprintf("(exit code %d) %.600s", r.Code, r.Out+r.Err)}
+}
+
+// login tries once.
+func (h sickHost) login(t *testing.T, person string, limit time.Duration, ssh []string) try {
+	return asRoot(h.As(t, person, slices.Concat(within(limit), ssh, []string{"id"})...))
+}
+
+// awaitLogin tries until the host has opened a grant.
+func (h sickHost) awaitLogin(t *testing.T, g heldGrant, limit time.Duration) (got try) {
+	labtest.Poll(limit, func() bool { got = h.login(t, g.Person, limit, g.ssh()); return got.ok })
+	return got
+}
+
+// openShell logs a user in to their own account, to run sudo later. So sudo is tested even where logins fail.
+func (h sickHost) openShell(t *testing.T, person, machine string) *labtest.Session {
+	shell := h.BeginLab(t, slices.Concat([]string{"as", person, "--"}, plainKey(machine),
+		[]string{"echo open; read _; sudo -n id; echo done $?; read _"})...)
+	labtest.Poll(timeout, func() bool { return strings.Contains(shell.Output(), "open\n") || shell.Ended() })
+	return shell
+}
+
+func sudoIn(t *testing.T, shell *labtest.Session, limit time.Duration) try {
+	if !shell.Ended() {
+		shell.Type(t, "")
+		labtest.Poll(limit, func() bool { return strings.Contains(shell.Output(), "done ") || shell.Ended() })
+	}
+	_, said, _ := strings.Cut(shell.Output(), "open\n")
+	return try{strings.Contains(said, "uid=0") && strings.Contains(said, "done 0"), strings.Join(strings.Fields(said), " ")}
+}
+
+// revoke passes if the grant's session ends and no other starts.
+func (h sickHost) revoke(t *testing.T, g heldGrant, limit time.Duration) try {
+	ended := func() bool { return len(h.running(t, h.host, "sleep 7802")) == 0 }
+	if ended() {
+		return try{said: "there is no session to end"}
+	}
+	h.pim(t, "dave", "revoke", g.ID, "--no-wait").Want(t, 0)
+	if !labtest.Poll(limit, ended) {
+		return try{said: "the session goes on"}
+	}
+	if h.login(t, g.Person, mayPassIn, g.ssh()).ok {
+		t.Error("a login starts after the host has ended the revoked grant's session")
+	}
+	return try{ok: true}
+}
+
+// checkHostList wants the host shown as not ready, with a cause, if grants do not work or the row names a finding.
+func (h sickHost) checkHostList(t *testing.T, grantsWork bool) {
+	var shown listedHost
+	var said string
+	if !labtest.Poll(mustPassIn, func() bool {
+		shown, said = (&hostLab{Lab: h.Lab}).shown(t, "dave", h.host), h.pim(t, "dave", "host", "show", h.host, "-o", "json").Out
+		ready := shown.Ready != nil && *shown.Ready
+		return grantsWork && h.finding == "" || !ready && strings.Contains(said, h.finding)
+	}) {
+		t.Errorf("host list: want not ready %s", h.finding)
+	}
+	_, said, _ = strings.Cut(said, `"fresh"`)
+	t.Logf("host list: %.900s", said)
+}
+
+// checkExpiry lets a short window end on the sick host while none of our programs runs. If the sick host opens no
+// grants, the window is opened while it is repaired.
+func (h sickHost) checkExpiry(t *testing.T, opensWhileSick bool) {
+	alive := func() int { return len(h.running(t, h.host, "sleep 7801")) }
+	for length := 8 * time.Second; length < 2*timeout; length *= 2 { // longer, if the computer is too busy
+		conditions := []string{"all:killed"}
+		if !opensWhileSick {
+			h.Repair(t, h.host)
+			probedHost{fullLab: h.fullLab, host: h.host}.awaitLine(t, "granting", func(l readyLine) bool { return l.Granting })
+			conditions = append(conditions, strings.Fields(h.conditions)...)
+		}
+		if opensWhileSick && (strings.Contains(h.conditions, ":full") || strings.Contains(h.conditions, ":no-inodes")) {
+			h.Break(t, h.host, strings.Fields(h.conditions)...) // takes what was freed meanwhile
+		}
+		g := h.take(t, "carol", "probe", fmt.Sprintf("%.0fs", length.Seconds()))
+		if !h.startSessions(t, g) {
+			continue
+		}
+		h.Break(t, h.host, conditions...)
+		if opensWhileSick = false; time.Until(g.Until) < time.Second {
+			continue
+		}
+		if !labtest.Poll(time.Until(g.Until.Add(sickEndsBy)), func() bool { return alive() == 0 }) {
+			t.Errorf("expiry: %d processes are alive %v after the end", alive(), sickEndsBy)
+		}
+		return
+	}
+	t.Error("expiry: no session started in time")
+}
+
+// startSessions starts a login and a sudo run under a grant, and reports whether both ran before its end.
+func (h sickHost) startSessions(t *testing.T, g heldGrant) bool {
+	if !h.awaitLogin(t, g, max(time.Until(g.Until), time.Second)).ok {
+		return false
+	}
+	h.BeginLab(t, slices.Concat([]string{"as", g.Person, "--"}, g.ssh(), []string{stubborn + "exec sleep 7801"})...)
+	h.BeginLab(t, "exec", h.host, "--as", g.Person, "--", "sudo", "-n", "sh", "-c", stubborn+"exec sleep 7801")
+	return labtest.Poll(time.Until(g.Until), func() bool { return len(h.running(t, h.host, "sleep 7801")) == 2 })
+}
+
+// logJournal logs what the sick host said, each line once.
+func (h sickHost) logJournal(t *testing.T) {
+	got := h.BeginLab(t, "exec", h.host, "--", "sh", "-c",
+		"journalctl -q -b -o cat -p notice | grep -v 'Failed to nuke' | awk '!seen[$0]++' | tail -n 40")
+	labtest.Poll(mayPassIn, got.Ended)
+	t.Logf("the end of the journal:\n%.6000s", got.Output())
+}

@@ -1,0 +1,111 @@
+//go:build lab
+
+package lab
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+)
+
+// sickness is a row of the table of sick hosts. sickcheck_test.go says what is checked in each. For a holder who uses up
+// pids, memory or disk, see exhausted_test.go.
+type sickness struct {
+	name       string // as in the manual
+	conditions string // for `lab break`, separated by spaces
+	reboot     bool   // the host boots with the conditions
+	brief      bool   // the host is repaired two seconds after people begin to log in
+
+	finding string   // the cause that `host list` must give, even if grants work
+	worse   []string // the checks that fail although the control passes
+	quick   bool     // the row runs in `make test`
+}
+
+// The checks that are compared with the control, as the manual names them.
+const (
+	checkLogin      = "login"
+	checkSudo       = "sudo"
+	checkNewGrant   = "new grants"
+	checkRecorded   = "recorded login"
+	checkRevocation = "revocation"
+	checkBreakglass = "break-glass"
+)
+
+var (
+	withoutAgent  = []string{checkLogin, checkSudo, checkNewGrant, checkRecorded, checkRevocation}
+	withoutBroker = []string{checkNewGrant, checkRevocation}
+)
+
+// sicknesses has the slowest rows first, so that they run beside the others.
+var sicknesses = []sickness{
+	{name: "NSS hangs", conditions: "nss:hung"},
+	{name: "/run hangs", conditions: "/run:hung"},
+	{name: "/var hangs", conditions: "/var:hung"},
+	{name: "The agent hangs", conditions: "agent:stalled", finding: "silent", worse: withoutAgent},
+	{name: "The agent cannot start", conditions: "agent:killed", finding: "silent", worse: withoutAgent},
+	{name: "The uplink hangs", conditions: "uplink:stalled"},
+	{name: "The uplink cannot start", conditions: "uplink:killed", finding: "silent", worse: withoutBroker},
+	{name: "No free pids", conditions: "pids:0", quick: true},
+	{name: "Five free pids", conditions: "pids:5"},
+	{name: "No free file descriptors", conditions: "fds:0"},
+	{name: "The agent has no free file descriptors", conditions: "agent:no-fds"},
+	{name: "No free memory", conditions: "memory:1"},
+	{name: "Little free memory", conditions: "memory:48"},
+	{name: "logind hangs", conditions: "logind:stalled"},
+	{name: "logind is stopped", conditions: "logind:stopped"},
+	{name: "D-Bus hangs", conditions: "dbus:stalled"},
+	{name: "D-Bus is stopped", conditions: "dbus:stopped"},
+	{name: "DNS hangs", conditions: "dns:hung"},
+	{name: "DNS hangs, after a reboot", conditions: "dns:hung", reboot: true, finding: "silent", worse: withoutAgent},
+	{name: "The agent pauses for two seconds", conditions: "agent:stalled", brief: true},
+
+	{name: "/ is full", conditions: "/:full"},
+	{name: "/ has no free inodes", conditions: "/:no-inodes"},
+	{name: "/ is read-only", conditions: "/:read-only"},
+	{name: "/ hangs", conditions: "/:hung"},
+	{name: "/tmp is full", conditions: "/tmp:full"},
+	{name: "/tmp has no free inodes", conditions: "/tmp:no-inodes"},
+	{name: "/tmp is read-only", conditions: "/tmp:read-only"},
+	{name: "/tmp hangs", conditions: "/tmp:hung"},
+	{name: "/run is full", conditions: "/run:full", quick: true},
+	{name: "/run has no free inodes", conditions: "/run:no-inodes"},
+	{name: "/run is read-only", conditions: "/run:read-only"},
+	{name: "/var is full", conditions: "/var:full"},
+	{name: "/var has no free inodes", conditions: "/var:no-inodes"},
+	{name: "/var is read-only", conditions: "/var:read-only"},
+	{name: "/tmp is read-only, after a reboot", conditions: "/tmp:read-only", reboot: true, quick: true},
+	{name: "Every disk is full, after a reboot", conditions: "/:full /tmp:full /var:full", reboot: true},
+	{name: "No disk has free inodes, after a reboot", conditions: "/:no-inodes /tmp:no-inodes /var:no-inodes",
+		reboot: true},
+	{name: "Every disk is read-only, after a reboot", conditions: "/:read-only /tmp:read-only /var:read-only",
+		reboot: true},
+}
+
+// TestSomeSickHosts runs a few rows of the table. TestSickHosts runs the others.
+func TestSomeSickHosts(t *testing.T) {
+	t.Parallel()
+	checkSicknesses(t, 3, func(s sickness) bool { return s.quick })
+}
+
+var worseRow = regexp.MustCompile(`(?m)^\| ([^|]+) \| ([^|]+) \| [^|]+ \|$`)
+
+func TestManualListsWhereASickHostDoesWorseThanStock(t *testing.T) {
+	t.Parallel()
+	_, section, _ := strings.Cut(string(read(t, "../doc/operate/sick-hosts.md")), "| Condition | What fails | Why |\n")
+	section, _, _ = strings.Cut(section, "\n\n")
+	listed, expected := map[string][]string{}, map[string][]string{}
+	for _, row := range worseRow.FindAllStringSubmatch(section, -1) {
+		listed[row[1]] = slices.Sorted(strings.SplitSeq(row[2], ", "))
+	}
+	for _, s := range sicknesses {
+		if s.worse != nil {
+			expected[s.name] = slices.Sorted(slices.Values(s.worse))
+		}
+	}
+	if diff := cmp.Diff(expected, listed); diff != "" {
+		t.Errorf("operate/sick-hosts.md differs from the table (-table +manual):\n%s", diff)
+	}
+}
