@@ -189,25 +189,39 @@ func TestRestartingTheAgentUndoesNothingThatTheDiskMissed(t *testing.T) {
 }
 
 func TestAHostThatMayHaveLostARevocationWaitsForABroker(t *testing.T) {
-	onFailingDisks(t, func(t *testing.T, m *diskMachine, failure diskFailure) {
-		failure.begin(m)
-		m.revoke()
-		m.resume()
-		m.reboot()
-		m.wantStarts(m.revoked, false)
-		m.disk.Repair()
-		m.agent.reporter.Close() // a clean stop makes the disk no newer
-		m.reboot()
-		m.must(m.agent.takeBeat(m.agent.clock.Now())) // nor does a beat without a list
-		m.wantStarts(m.revoked, false)
-		if err := m.whyRefused(m.lasting); !errors.As(err, new(ledger.StaleError)) {
-			t.Errorf("before the list: %v", err)
-		}
-		m.list(m.lasting)
-		m.restart()
-		m.wantStarts(m.revoked, false)
-		m.wantStarts(m.lasting, true)
-	})
+	if !mounttest.InNamespace(t) {
+		return
+	}
+	m := newDiskMachine(t)
+	m.disk.MakeReadOnly()
+	m.revoke()
+	m.reboot()
+	m.wantStarts(m.revoked, false)
+	m.disk.Repair()
+	m.agent.config.Spool.Retry()
+	m.agent.reporter.Close() // a clean stop makes the disk no newer
+	m.reboot()
+	m.must(m.agent.takeBeat(m.agent.clock.Now())) // nor does a beat without a list
+	m.wantStarts(m.revoked, false)
+	if err := m.whyRefused(m.lasting); !errors.As(err, new(ledger.StaleError)) {
+		t.Errorf("before the list: %v", err)
+	}
+	m.list(m.lasting)
+	m.restart()
+	m.wantStarts(m.revoked, false)
+	m.wantStarts(m.lasting, true)
+}
+
+// The brokers may have lost their power too.
+func TestGrantsWorkAfterAPowerCutWithoutABroker(t *testing.T) {
+	if !mounttest.InNamespace(t) {
+		return
+	}
+	m := newDiskMachine(t)
+	m.revoke()
+	m.reboot()
+	m.wantStarts(m.lasting, true)
+	m.wantStarts(m.revoked, false)
 }
 
 // Such a boot leaves nothing on the disk, not even the mark that an agent ran.

@@ -16,8 +16,8 @@ import (
 
 // Each unsaved change has a copy in /run, so that restarting the agent undoes none. A reboot loses the copies, and a disk
 // that has turned read-only cannot record that loss. So the agent marks the disk when it starts, and removes the mark when
-// it stops with everything saved. An agent that finds the mark without a complete set of copies knows that the disk may
-// be out of date.
+// it stops with everything saved. An agent that finds the mark without a complete set of copies knows that reports may
+// be lost.
 
 const (
 	reportingFile = "reporting" // the mark; packaging/lab removes it from copies of running machines
@@ -69,10 +69,14 @@ func (s *Spool) TakeOver(runDir string) error {
 	return nil
 }
 
-// MayBeOutOfDate reports whether an earlier agent may have made changes that neither the disk nor /run has. That includes
-// a disk which refuses this agent's first writes, because it may have refused the last agent's mark too.
+// MayBeOutOfDate reports whether there is a sign of changes that neither the disk nor /run has: the disk refuses the first
+// writes of this boot, or an earlier agent of this boot could not make its copies. The mark alone is no such sign, because
+// every power cut leaves it.
 func (s *Spool) MayBeOutOfDate() bool {
-	return s.unsaved.mayBeLost || s.unsaved.isFirstAgent && s.HasUnsaved()
+	if s.unsaved.isFirstAgent {
+		return s.HasUnsaved()
+	}
+	return s.unsaved.mayBeLost
 }
 
 // putCopy copies a change to /run. The caller holds mu.

@@ -11,10 +11,11 @@ import (
 )
 
 // A disk that is full, read-only or hung stops nothing: the spool keeps every change in memory and in /run. A reboot loses
-// those, and with them perhaps a revocation or a policy revision. So if the disk may be out of date, nothing starts until a
-// broker has sent its policy and its list of live grants.
+// those, and with them perhaps a revocation or a policy revision. So if the disk still fails after a reboot, nothing starts until
+// a broker has sent its policy and its list of live grants. If it works again, the host cannot tell the reboot from a power
+// cut, which must lock nobody out. It then acts as if it had been offline since the last contact that the disk saved.
 
-const errNeedsList = StaleError("this host may have lost revocations in a crash or a disk failure, and has not " +
+const errNeedsList = StaleError("this host may have lost revocations in a disk failure, and has not " +
 	"reached a broker since")
 
 // checkUpToDate decides whether this host must wait for a broker's list. The answer is saved, because stopping this agent
