@@ -31,6 +31,7 @@ MORE := $(MORE)|PackagesAreReproducible|ReadyMeansThatGrantsWork|Restore|Session
 MORE := $(MORE)|EnforceAndObserve|EntriesReachTheRecord|OwnAccounts|HostLifecycle|PurgeRestoresEtc|Record|ThreeBrokers|UpgradeInsideAWindow
 MORE := $(MORE)|CustodiansWithHybridCgroups|EnforceWaitsForBreakglass|RemovedTimerIsReplaced|SharedAccounts
 MORE := $(MORE)|BreakglassReachesARemovedHost|GrantOpensWithoutSpaceInRunOrDBus|WindowEndsOnAnExhaustedMachine
+MORE := $(MORE)|HostLabel|TimersOfAnOlderAgentAreReplaced
 RUN ?= .
 RUNS ?= 5
 COUNT ?= 50
