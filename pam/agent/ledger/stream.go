@@ -229,6 +229,8 @@ func (s *Stream) takeBeat(frame watch.Frame) error {
 			if !s.mayLackEnd {
 				l.noteListed()
 			}
+		} else if s.fromBeginning && !s.listDone && l.Snapshot().needsList {
+			r.skipped.mayLackEnd = true // so the list is requested again: later streams would only continue this one
 		}
 		s.listDone, r.reachedIndex = true, max(r.reachedIndex, *frame.Index)
 	}
