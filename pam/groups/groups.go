@@ -108,14 +108,10 @@ func (n NameService) check() error {
 	if err != nil {
 		return fmt.Errorf("cannot tell whether the name service reads userdb files: %w", err)
 	}
-	for line := range strings.Lines(string(text)) {
-		line, _, _ = strings.Cut(line, "#")
-		words := strings.Fields(line)
-		if len(words) == 0 || words[0] != "group:" && words[0] != "initgroups:" {
-			continue
-		}
-		if !slices.Contains(words, "systemd") {
-			return fmt.Errorf("%s: %q does not list systemd: install nss-systemd, and change the line to: %s files systemd", n.Switch, strings.Join(words, " "), words[0])
+	for _, line := range system.ParseSwitch(string(text)) {
+		if (line.Database == "group" || line.Database == "initgroups") && line.Index("systemd") < 0 {
+			return fmt.Errorf("%s: %q does not list systemd: install nss-systemd, and change the line to: %s", n.Switch, line,
+				line.WithSystemd())
 		}
 	}
 	return nil
@@ -252,7 +248,7 @@ func (r *Memberships) Add(ctx context.Context, stem broker.Stem, m Membership) e
 	for _, g := range m.Groups {
 		if !slices.Contains(has, g.GID) {
 			return fmt.Errorf("the name service ignores the userdb file that adds %s to %s: install nss-systemd 249 "+
-				"or later, and set this line in %s: group: files systemd", m.Account, g.Name, r.Names.Switch)
+				"or later, and check that no action in %s ends the lookup of groups before systemd", m.Account, g.Name, r.Names.Switch)
 		}
 	}
 	return nil

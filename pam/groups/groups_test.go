@@ -76,6 +76,8 @@ func TestGroupsThatAHostRefuses(t *testing.T) {
 		"a shared account":                 {account: "postgres", want: "an account that a role shares"},
 		"a name service without systemd": {want: "install nss-systemd",
 			spoil: func(n NameService) error { return os.WriteFile(n.Switch, []byte("group: files\n"), 0) }},
+		"a name service with a directory": {want: "change the line to: group: sss files systemd",
+			spoil: func(n NameService) error { return os.WriteFile(n.Switch, []byte("group: sss files\n"), 0) }},
 		"another line for initgroups": {want: "initgroups: files", spoil: func(n NameService) error {
 			return os.WriteFile(n.Switch, []byte("group: files systemd\ninitgroups: files\n"), 0)
 		}},
