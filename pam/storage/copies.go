@@ -74,7 +74,8 @@ func (s *Spool) TakeOver(runDir string) error {
 // every power cut leaves it.
 func (s *Spool) MayBeOutOfDate() bool {
 	if s.unsaved.isFirstAgent {
-		return s.HasUnsaved()
+		err := s.Failure()
+		return err != nil && !errors.Is(err, ErrHung) // a busy disk is slow after every power cut
 	}
 	return s.unsaved.mayBeLost
 }
