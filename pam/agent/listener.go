@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"pim-ssh/pam/clock"
+	"pim-ssh/pam/storage"
 	"pim-ssh/pam/system"
 )
 
@@ -142,7 +143,7 @@ func (c *Conn) isAbandoned() bool {
 func (c *Conn) peer(ctx context.Context) (*system.Peer, error) {
 	for {
 		p, err := system.SocketPeer(c.FD)
-		isShort := errors.Is(err, unix.EMFILE) || errors.Is(err, unix.ENFILE) || errors.Is(err, unix.ENOMEM)
+		isShort := storage.IsShortage(err)
 		if !isShort || c.isAbandoned() {
 			return p, err
 		}

@@ -129,6 +129,9 @@ func (w *entryWatcher) reopenIfRemoved(p entryProgress) entryProgress {
 // reportNew reports what no broker has or will get, and returns the new progress. If the numbers went back or the counter is
 // missing, somebody removed files: that is reported under a number of its own.
 func (w *entryWatcher) reportNew(p entryProgress, known bool) entryProgress {
+	if _, err := w.Entries.read("last"); storage.IsShortage(err) {
+		return p // every file would look lost
+	}
 	last, counted := w.Entries.last()
 	var taken uint64
 	if !counted || last < p.Last {

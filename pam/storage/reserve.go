@@ -23,6 +23,11 @@ const (
 // IsFull reports whether a write failed because the disk or a quota is full.
 func IsFull(err error) bool { return errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) }
 
+// IsShortage reports whether a call failed for lack of file descriptors or memory, which says nothing about the file.
+func IsShortage(err error) bool {
+	return errors.Is(err, unix.EMFILE) || errors.Is(err, unix.ENFILE) || errors.Is(err, unix.ENOMEM)
+}
+
 // Reserve reserves room for ends, or as much as there is.
 func (s *Spool) Reserve() {
 	_ = s.write(func() error { s.reserve(); return nil }) // Retry makes up for it

@@ -118,7 +118,7 @@ func (s *Spool) lastUsed() uint64 {
 		return s.usedNumber
 	}
 	saved, err := s.ReadNumber(sequenceFile)
-	if err != nil && !errors.Is(err, ErrHung) {
+	if err != nil && !errors.Is(err, ErrHung) && !IsShortage(err) {
 		s.SetAside(err, sequenceFile)
 		saved = max(s.usedNumber, s.highestWaiting()) + UnknownNumbers
 		s.reserveUpTo(saved)

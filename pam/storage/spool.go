@@ -180,7 +180,7 @@ func (s *Spool) PutJSON(v any, parts ...string) error {
 // SetAside moves a file that failed verification to another directory and logs that. It is never read again, and
 // DropOldAside deletes it later.
 func (s *Spool) SetAside(why error, parts ...string) {
-	if errors.Is(why, ErrHung) {
+	if errors.Is(why, ErrHung) || IsShortage(why) {
 		return // nothing is known to be wrong with the file
 	}
 	from := filepath.Join(parts...)
