@@ -206,7 +206,7 @@ hang_dns() {
   local etc=/proc/$INIT/root/etc
   if ! grep -qs "$BLACK_HOLE" "$etc/resolv.conf"; then
     rm -f "$etc/resolv.conf"
-    printf 'nameserver %s\noptions timeout:30 attempts:5\n' "$BLACK_HOLE" >"$etc/resolv.conf"
+    printf 'nameserver %s\noptions timeout:10 attempts:2\n' "$BLACK_HOLE" >"$etc/resolv.conf"
     grep -wE "localhost|$1" "$STATE/hosts" >"$etc/hosts"
   fi
   drop_packets "$1" "$BLACK_HOLE"

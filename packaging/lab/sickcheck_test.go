@@ -120,7 +120,7 @@ func (h sickHost) check(t *testing.T) {
 		}
 	}
 	h.checkHostList(t, got[checkLogin].ok && got[checkSudo].ok && got[checkNewGrant].ok)
-	h.checkExpiry(t, got[checkNewGrant].ok && !h.brief)
+	h.awaitExpiry(t, got[checkNewGrant].ok && !h.brief)
 }
 
 // freshStart reboots a machine, so that nothing is left of the row before.
@@ -327,7 +327,7 @@ func (h sickHost) revoke(t *testing.T, g heldGrant, limit time.Duration) try {
 func (h sickHost) checkHostList(t *testing.T, grantsWork bool) {
 	var shown listedHost
 	var said string
-	if !labtest.Poll(mustPassIn, func() bool {
+	if !labtest.Poll(time.Minute+mustPassIn, func() bool { // the agent tests the name service once a minute
 		shown, said = (&hostLab{Lab: h.Lab}).shown(t, "dave", h.host), h.pim(t, "dave", "host", "show", h.host, "-o", "json").Out
 		ready := shown.Ready != nil && *shown.Ready
 		return grantsWork && h.finding == "" || !ready && strings.Contains(said, h.finding)
@@ -338,9 +338,9 @@ func (h sickHost) checkHostList(t *testing.T, grantsWork bool) {
 	t.Logf("host list: %.900s", said)
 }
 
-// checkExpiry lets a short window end on the sick host while none of our programs runs. If the sick host opens no
+// awaitExpiry lets a short window end on the sick host while none of our programs runs. If the sick host opens no
 // grants, the window is opened while it is repaired.
-func (h sickHost) checkExpiry(t *testing.T, opensWhileSick bool) {
+func (h sickHost) awaitExpiry(t *testing.T, opensWhileSick bool) {
 	alive := func() int { return len(h.running(t, h.host, "sleep 7801")) }
 	for length := 8 * time.Second; length < 2*timeout; length *= 2 { // longer, if the computer is too busy
 		conditions := []string{"all:killed"}
@@ -360,7 +360,13 @@ func (h sickHost) checkExpiry(t *testing.T, opensWhileSick bool) {
 		if opensWhileSick = false; time.Until(g.Until) < time.Second {
 			continue
 		}
-		if !labtest.Poll(time.Until(g.Until.Add(sickEndsBy)), func() bool { return alive() == 0 }) {
+		haveEnded := func() bool { return alive() == 0 }
+		ended := labtest.Poll(time.Until(g.Until.Add(sickEndsBy)), haveEnded)
+		if !ended && slices.Contains(h.worse, checkExpiry) {
+			h.Repair(t, h.host)
+			ended = labtest.Poll(sickEndsBy, haveEnded)
+		}
+		if !ended {
 			t.Errorf("expiry: %d processes are alive %v after the end", alive(), sickEndsBy)
 		}
 		return

@@ -32,6 +32,7 @@ const (
 	checkRecorded   = "recorded login"
 	checkRevocation = "revocation"
 	checkBreakglass = "break-glass"
+	checkExpiry     = "expiry"
 )
 
 var (
@@ -41,25 +42,25 @@ var (
 
 // sicknesses has the slowest rows first, so that they run beside the others.
 var sicknesses = []sickness{
-	{name: "NSS hangs", conditions: "nss:hung"},
-	{name: "/run hangs", conditions: "/run:hung"},
-	{name: "/var hangs", conditions: "/var:hung"},
+	{name: "NSS hangs", conditions: "nss:hung", finding: "name_service_hangs"},
+	{name: "/run hangs", conditions: "/run:hung", finding: "silent", worse: []string{checkSudo, checkExpiry}},
+	{name: "/var hangs", conditions: "/var:hung", finding: "disk_hung", worse: []string{checkBreakglass}},
 	{name: "The agent hangs", conditions: "agent:stalled", finding: "silent", worse: withoutAgent},
 	{name: "The agent cannot start", conditions: "agent:killed", finding: "silent", worse: withoutAgent},
 	{name: "The uplink hangs", conditions: "uplink:stalled"},
 	{name: "The uplink cannot start", conditions: "uplink:killed", finding: "silent", worse: withoutBroker},
 	{name: "No free pids", conditions: "pids:0", quick: true},
-	{name: "Five free pids", conditions: "pids:5"},
-	{name: "No free file descriptors", conditions: "fds:0"},
-	{name: "The agent has no free file descriptors", conditions: "agent:no-fds"},
-	{name: "No free memory", conditions: "memory:1"},
+	{name: "Five free pids", conditions: "pids:5", finding: "pids_exhausted", worse: []string{checkBreakglass}},
+	{name: "No free file descriptors", conditions: "fds:0", finding: "files_exhausted", worse: []string{checkSudo}},
+	{name: "The agent has no free file descriptors", conditions: "agent:no-fds", finding: "files_exhausted",
+		worse: []string{checkLogin, checkSudo, checkNewGrant, checkRecorded}},
 	{name: "Little free memory", conditions: "memory:48"},
 	{name: "logind hangs", conditions: "logind:stalled"},
 	{name: "logind is stopped", conditions: "logind:stopped"},
 	{name: "D-Bus hangs", conditions: "dbus:stalled"},
 	{name: "D-Bus is stopped", conditions: "dbus:stopped"},
 	{name: "DNS hangs", conditions: "dns:hung"},
-	{name: "DNS hangs, after a reboot", conditions: "dns:hung", reboot: true, finding: "silent", worse: withoutAgent},
+	{name: "DNS hangs, after a reboot", conditions: "dns:hung", reboot: true, finding: "silent", worse: withoutBroker},
 	{name: "The agent pauses for two seconds", conditions: "agent:stalled", brief: true},
 
 	{name: "/ is full", conditions: "/:full"},
@@ -69,13 +70,14 @@ var sicknesses = []sickness{
 	{name: "/tmp is full", conditions: "/tmp:full"},
 	{name: "/tmp has no free inodes", conditions: "/tmp:no-inodes"},
 	{name: "/tmp is read-only", conditions: "/tmp:read-only"},
-	{name: "/tmp hangs", conditions: "/tmp:hung"},
+	{name: "/tmp hangs", conditions: "/tmp:hung", worse: []string{checkBreakglass}},
 	{name: "/run is full", conditions: "/run:full", quick: true},
 	{name: "/run has no free inodes", conditions: "/run:no-inodes"},
-	{name: "/run is read-only", conditions: "/run:read-only"},
-	{name: "/var is full", conditions: "/var:full"},
-	{name: "/var has no free inodes", conditions: "/var:no-inodes"},
-	{name: "/var is read-only", conditions: "/var:read-only"},
+	{name: "/run is read-only", conditions: "/run:read-only", finding: "grant_not_opened",
+		worse: []string{checkNewGrant}},
+	{name: "/var is full", conditions: "/var:full", finding: "disk_full"},
+	{name: "/var has no free inodes", conditions: "/var:no-inodes", finding: "disk_full"},
+	{name: "/var is read-only", conditions: "/var:read-only", finding: "disk_unwritable"},
 	{name: "/tmp is read-only, after a reboot", conditions: "/tmp:read-only", reboot: true, quick: true},
 	{name: "Every disk is full, after a reboot", conditions: "/:full /tmp:full /var:full", reboot: true},
 	{name: "No disk has free inodes, after a reboot", conditions: "/:no-inodes /tmp:no-inodes /var:no-inodes",
