@@ -195,7 +195,12 @@ func (h sickHost) tryGrants(t *testing.T, required map[string]bool) tries {
 	}
 	triedNew := make(chan struct{})
 	return h.tryAll(map[string]func() try{
-		checkLogin:    func() try { return h.login(t, "erin", limit(checkLogin), held.ssh()) },
+		checkLogin: func() try {
+			if h.checksCompete() { // a failed break-glass login holds its pids for up to 20 seconds
+				return h.awaitLogin(t, held, 2*mustPassIn)
+			}
+			return h.login(t, "erin", limit(checkLogin), held.ssh())
+		},
 		checkSudo:     func() try { return sudoIn(t, erins, limit(checkSudo)) },
 		checkRecorded: func() try { return h.login(t, "gwen", limit(checkRecorded), recorded.ssh()) },
 		checkNewGrant: func() try {
@@ -216,7 +221,12 @@ func (h sickHost) tryGrants(t *testing.T, required map[string]bool) tries {
 	})
 }
 
-// tryAll runs checks side by side, or one after the other if they would compete for pids or memory.
+// checksCompete reports whether the host has pids or memory for only one check at a time.
+func (h sickHost) checksCompete() bool {
+	return h.conditions == "pids:5" || h.conditions == "memory:48"
+}
+
+// tryAll runs checks side by side, unless they compete.
 func (h sickHost) tryAll(checks map[string]func() try) tries {
 	var running sync.WaitGroup
 	var mu sync.Mutex
@@ -229,7 +239,7 @@ func (h sickHost) tryAll(checks map[string]func() try) tries {
 			defer mu.Unlock()
 			got[name] = result
 		})
-		if h.conditions == "pids:5" || h.conditions == "memory:48" {
+		if h.checksCompete() {
 			running.Wait()
 		}
 	}
