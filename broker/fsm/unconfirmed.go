@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/hoststate"
 	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -141,9 +142,10 @@ func (s *State) enrolledHostsOf(r *Request) (hosts []*EnrolledHost) {
 		}
 		revision := s.newestRevisionCovering(r, h.Name, h)
 		// A host that got other labels is not told of the end. The new policy has ended its sessions, if it has
-		// been in contact since.
+		// been in contact since and can read that policy.
 		relabelled := revision < uint64(len(s.adopted)) && !r.Grant.Names(h.Name, h.Labels)
-		if revision != 0 && !(relabelled && h.Reported > s.adopted[revision]) {
+		canRead := h.Pool != "" || h.Readiness == nil || hoststate.ReadsHostLabels(h.Readiness.Version)
+		if revision != 0 && !(relabelled && canRead && h.Reported > s.adopted[revision]) {
 			hosts = append(hosts, h)
 		}
 	}

@@ -96,6 +96,13 @@ func PolicyVersionOfRelease(version string) int {
 	}
 }
 
+// ReadsHostLabels reports whether this version of pim-hostd accepts a policy with host_labels.
+func ReadsHostLabels(version string) bool { return !isBefore040(version) }
+
+func isBefore040(version string) bool {
+	return PolicyVersionOfRelease(version) != 0 || strings.HasPrefix(version, "0.3.")
+}
+
 // RefusesRole reports whether the finding keeps something from starting under a role.
 func (f Finding) RefusesRole(role statement.RoleName) bool {
 	return len(f.Refuses) > 0 && (f.AllRoles || slices.Contains(f.Roles, role))

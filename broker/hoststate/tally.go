@@ -2,7 +2,6 @@ package hoststate
 
 import (
 	"errors"
-	"strings"
 	"time"
 
 	"github.com/go-json-experiment/json"
@@ -25,9 +24,7 @@ const TallyEvery = 30 * time.Second
 
 // SignsTallies reports whether this version of pim-hostd signs tallies. A host signs its version in its readiness reports,
 // under any rules, so a broker that withholds the tallies cannot pass it off as an older release.
-func SignsTallies(version string) bool {
-	return PolicyVersionOfRelease(version) == 0 && !strings.HasPrefix(version, "0.3.")
-}
+func SignsTallies(version string) bool { return !isBefore040(version) }
 
 // tallyKind is the kind under which a host signs a tally, so that none counts as a report.
 const tallyKind statement.Kind = "tally"
