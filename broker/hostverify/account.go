@@ -246,8 +246,11 @@ func (a *Account) span(m *machine, own []int) (first, last int, c *Closing) {
 	c.entry, c.hasSudo = a.entry, a.grant != nil && len(a.grant.Body().Sudo) > 0
 	first = a.firstSinceStart(m, own)
 	lastOwn := -1
-	if len(own) > 0 {
-		lastOwn = own[len(own)-1]
+	for _, i := range own {
+		// Leftovers and refusals may be reported long after the end, and do not show that the access went on.
+		if what := m.reports[i].body.What; what != statement.ResidueFound && what != statement.SessionRefused {
+			lastOwn = i
+		}
 	}
 	for last = first; last < len(m.reports) && (last <= lastOwn || !c.IsClosed()); last++ {
 		r := &m.reports[last].body

@@ -114,6 +114,18 @@ func TestAGrantIsVerifiedOnceEveryHostHasClosedItsAccount(t *testing.T) {
 		"and returned in the window":   {func(p *pool) { p.drop("app-2", -600); p.enrol("app-2", 600) }, missing},
 		"one is dropped in the window": {func(p *pool) { p.drop("app-2", 600) }, missing},
 		"one enrols afterwards":        {func(p *pool) { ends(p); p.enrol("app-3", 5000) }, "verified"},
+		"a report is lost between the end and the scan for leftovers": {func(p *pool) {
+			ends(p)
+			p.report("app-2", 3, statement.ResidueFound, 3600, func(r *statement.Report) { r.Items = []string{"setuid: /tmp/sh"} })
+		}, "verified"},
+		"a report is lost between the end and a refused login": {func(p *pool) {
+			ends(p)
+			p.report("app-2", 3, statement.SessionRefused, 3600)
+		}, "verified"},
+		"a report is lost between the end and another session": {func(p *pool) {
+			ends(p)
+			p.report("app-2", 3, statement.SessionOpened, 3600)
+		}, missing},
 		"a later report may have overtaken a session": {func(p *pool) {
 			p.report("app-2", 1, statement.SessionOpened, 10)
 			p.report("app-2", 2, statement.LogRefused, 5000)

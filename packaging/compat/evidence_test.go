@@ -57,21 +57,21 @@ func (l *usedDeployment) wantReleasedVerdict(old build, e evidence, isReadable b
 // wantNoFailedGrant checks the verdicts of audit grants. Grants that are still open are incomplete, but none has failed.
 func (l *usedDeployment) wantNoFailedGrant(b build, when string) {
 	l.t.Helper()
-	states := map[string]any{}
+	verdicts := map[string]map[string]any{}
 	for _, line := range l.readJSON(b, "frank", "audit", "grants", "--since", "1d") {
 		grant := line.(map[string]any)
 		verdict, _ := grant["verdict"].(map[string]any)
 		if state := verdict["state"]; state != "verified" && state != "incomplete" {
 			l.t.Errorf("%s: %v", when, grant)
 		}
-		states[fmt.Sprint(grant["id"])] = verdict["state"]
+		verdicts[fmt.Sprint(grant["id"])] = verdict
 	}
 	for _, what := range []string{"open", "void", "revoked", "returned", "removed"} {
-		if states["g-"+l.stems[what]] == nil {
+		if verdicts["g-"+l.stems[what]] == nil {
 			l.t.Errorf("%s: audit grants lacks the grant %q", when, what)
 		}
 	}
-	if state := states["g-"+l.stems["revoked"]]; state != "verified" {
-		l.t.Errorf("%s: the grant whose end the released host confirmed is %v", when, state)
+	if verdict := verdicts["g-"+l.stems["revoked"]]; verdict["state"] != "verified" {
+		l.t.Errorf("%s: the grant whose end the released host confirmed: %v", when, verdict)
 	}
 }
