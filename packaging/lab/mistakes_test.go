@@ -101,7 +101,8 @@ var mistakes = []mistake{
 
 	{area: "accounts", sentence: "a line in /etc/passwd that is none",
 		plant: edited("/etc/passwd", "2i this is no account")},
-	{area: "accounts", sentence: "an account without a shadow line", plant: edited("/etc/shadow", "/^deploy:/d")},
+	{area: "accounts", sentence: "an account without a shadow line", says: "pam_unix.so refuses it",
+		plant: edited("/etc/shadow", "/^deploy:/d")},
 	{area: "accounts", sentence: "somebody leaves, whose account is deleted",
 		plant: edited("/etc/passwd", "/^mallory:/d") + "; " + edited("/etc/shadow", "/^mallory:/d")},
 	{area: "accounts", sentence: "locks that vipw left behind",

@@ -78,6 +78,8 @@ func (r pamRule) hint(pam configfiles.PAM, account string) string {
 	case "pam_access.so":
 		return "write +:" + account + ":ALL (or your users' networks) before the line that refuses it in " +
 			r.accessFiles()[0]
+	case "pam_unix.so":
+		return "run pwck, which repairs a missing or damaged line in /etc/shadow"
 	case "pam_nologin.so":
 		return "rm -f /etc/nologin /run/nologin"
 	}
