@@ -97,6 +97,18 @@ turn_off() { # MACHINE
   within ip link delete "vb-$1" 2>/dev/null || true
 }
 
+verb_poweroff() { # MACHINE
+  local deadline=$((SECONDS + 120))
+  need_machine "${1:-}"
+  init_of "$1"
+  [ -z "$INIT" ] || kill -s RTMIN+4 "$INIT" # systemd starts poweroff.target
+  while grep -qs 'populated 1' "$CGROUP/$1/cgroup.events"; do
+    [ $SECONDS -lt $deadline ] || die "$1 did not power off: $(tail -n 5 "$STATE/machines/$1/console")"
+    pause 0.1
+  done
+  turn_off "$1"
+}
+
 verb_reboot() { # MACHINE: as after a power failure
   need_machine "${1:-}"
   turn_off "$1"

@@ -99,7 +99,7 @@ func TestPools(t *testing.T) {
 	})
 	t.Run("the silent leave, and one that was cut off returns", func(t *testing.T) {
 		s.KillMachine(t, "h5")
-		s.Exec(t, "h4", "systemd-run", "--on-active=1", "--timer-property=AccuracySec=1ms", "systemctl", "poweroff").Want(t, 0)
+		s.PowerOff(t, "h4")
 		s.CutTo(t, "web1", "b1")
 		s.awaitHosts(t, "web-i-21 web-i-23")
 		s.awaitVerdict(t, "app-h4", "verified") // it said that it was powering off

@@ -132,7 +132,14 @@ func (l *Lab) KillMachine(t testing.TB, machine string) {
 	l.Do(t, "kill", machine, "--machine")
 }
 
-// Start undoes Kill and KillMachine, and returns when the machine is up.
+// PowerOff shuts a machine down cleanly, and returns when it is off.
+func (l *Lab) PowerOff(t testing.TB, machine string) {
+	t.Helper()
+	l.leave(machine) // or the shutdown waits 90 seconds for them
+	l.Do(t, "poweroff", machine)
+}
+
+// Start undoes Kill, KillMachine and PowerOff, and returns when the machine is up.
 func (l *Lab) Start(t testing.TB, machine string) { t.Helper(); l.Do(t, "start", machine) }
 
 // AwaitSSHD waits until a machine's sshd answers after a reload: systemctl returns before it listens again. It takes
