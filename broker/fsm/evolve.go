@@ -366,6 +366,9 @@ func (s *State) reportHost(e *event.HostReported) {
 	h, report := *old, bodyOf[statement.Report](e.Proof)
 	h.Sequence = report.Sequence
 	h.Reported, h.Last, h.SeenAt = e.Index, e.Proof.Hash(), e.At
+	if s.Rules() >= 7 {
+		h.Revision = report.Policy.Revision
+	}
 	last := broker.LastReport{Index: e.Index, At: min(report.At, e.At), Items: len(report.Items)}
 	switch report.What {
 	case statement.HostReady:

@@ -22,6 +22,9 @@ type EnrolledHost struct {
 	Last      statement.Hash     `json:"last"`     // its payload's hash
 	SeenAt    statement.Time     `json:"seen_at"`  // its event's time
 
+	// From rules 7: the policy revision that the host had when it signed its last report.
+	Revision uint64 `json:"revision,omitzero"`
+
 	Readiness         *broker.Readiness  `json:"readiness,omitempty"` // the last it reported, as Standing
 	StandingPrivilege *broker.LastReport `json:"standing,omitempty"`
 	Rekeyed           *statement.Proof   `json:"rekeyed,omitempty"` // the newest report of other ssh host keys

@@ -38,32 +38,20 @@ func TestBrokersTakeAHostsLabelsFromThePolicy(t *testing.T) {
 	dep.wantTier("later", "db")
 }
 
-// A host that is cut off keeps its old labels, and with them a grant by label.
-func TestARelabelledHostIsUnconfirmedUntilItIsInContact(t *testing.T) {
+// A host keeps its old labels, and with them a grant by label, while it is cut off or too old to read the revision.
+func TestARelabelledHostIsUnconfirmedUntilItReportsUnderTheNewPolicy(t *testing.T) {
 	dep := newDeployment(t)
 	dep.accept(dep.signRevision(changeRole("web-deploy", func(r *policy.Role) { r.ByLabel = true })))
 	request := dep.draftRequest("alice", "web-deploy", "web1")
 	request.Hosts, request.Labels = nil, map[string]string{"tier": "web"}
 	p := dep.sign(request, key("alice"))
 	dep.accept(p)
+	underOldPolicy := dep.signRefusalReport("web1", 1)
 	dep.accept(dep.signRevision(setTier("web1", "db")))
 	dep.accept(dep.signEnd("dave", statement.Revoke, p))
 	dep.wantUnconfirmed(p, "web1 enrolled")
-	dep.accept(dep.signRefusalReport("web1", 1))
+	dep.accept(underOldPolicy)
+	dep.wantUnconfirmed(p, "web1 enrolled")
+	dep.accept(dep.signRefusalReport("web1", 2))
 	dep.wantUnconfirmed(p, "")
-}
-
-// It refuses the revision, so it keeps its old labels however much it reports.
-func TestARelabelledHostOfAnOldReleaseStaysUnconfirmed(t *testing.T) {
-	dep := newDeployment(t)
-	dep.accept(dep.signRevision(changeRole("web-deploy", func(r *policy.Role) { r.ByLabel = true })))
-	request := dep.draftRequest("alice", "web-deploy", "web1")
-	request.Hosts, request.Labels = nil, map[string]string{"tier": "web"}
-	p := dep.sign(request, key("alice"))
-	dep.accept(p)
-	dep.accept(dep.signRevision(setTier("web1", "db")))
-	dep.accept(dep.signEnd("dave", statement.Revoke, p))
-	dep.accept(dep.signReport("web1", statement.Report{What: statement.HostReady, Service: "pim-hostd",
-		Mode: statement.Enforcing, Version: "0.3.0", At: dep.now}))
-	dep.wantUnconfirmed(p, "web1 enrolled")
 }

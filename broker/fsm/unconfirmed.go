@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/hoststate"
+
 	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -142,10 +142,9 @@ func (s *State) enrolledHostsOf(r *Request) (hosts []*EnrolledHost) {
 		}
 		revision := s.newestRevisionCovering(r, h.Name, h)
 		// A host that got other labels is not told of the end. The new policy has ended its sessions, if it has
-		// been in contact since and can read that policy.
+		// signed a report under that policy.
 		relabelled := revision < uint64(len(s.adopted)) && !r.Grant.Names(h.Name, h.Labels)
-		canRead := h.Pool != "" || h.Readiness == nil || hoststate.ReadsHostLabels(h.Readiness.Version)
-		if revision != 0 && !(relabelled && canRead && h.Reported > s.adopted[revision]) {
+		if revision != 0 && !(relabelled && h.Revision > revision) {
 			hosts = append(hosts, h)
 		}
 	}

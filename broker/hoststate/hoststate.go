@@ -96,9 +96,6 @@ func PolicyVersionOfRelease(version string) int {
 	}
 }
 
-// ReadsHostLabels reports whether this version of pim-hostd accepts a policy with host_labels.
-func ReadsHostLabels(version string) bool { return !isBefore040(version) }
-
 func isBefore040(version string) bool {
 	return PolicyVersionOfRelease(version) != 0 || strings.HasPrefix(version, "0.3.")
 }
