@@ -61,7 +61,7 @@ func (c *changes) hostLabels() {
 	before, after := c.old.LabelsByHost(), c.new.LabelsByHost()
 	describe := func(labels map[string]string, isListed bool) string {
 		if !isListed {
-			return "the labels of the enrolment"
+			return "the labels it enrolled with"
 		}
 		return describeLabels(labels)
 	}
