@@ -70,7 +70,7 @@ var sicknesses = []sickness{
 	{name: "/tmp is full", conditions: "/tmp:full"},
 	{name: "/tmp has no free inodes", conditions: "/tmp:no-inodes"},
 	{name: "/tmp is read-only", conditions: "/tmp:read-only"},
-	{name: "/tmp hangs", conditions: "/tmp:hung", worse: []string{checkBreakglass}},
+	{name: "/tmp hangs", conditions: "/tmp:hung"},
 	{name: "/run is full", conditions: "/run:full", quick: true},
 	{name: "/run has no free inodes", conditions: "/run:no-inodes"},
 	{name: "/run is read-only", conditions: "/run:read-only", finding: "grant_not_opened",

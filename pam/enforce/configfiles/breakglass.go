@@ -50,7 +50,6 @@ func (p Plan) CustodianSettings() []Setting {
 		{"ChrootDirectory", "none"},
 		{"PermitTTY", "yes"},
 		{"MaxSessions", "10"},
-		{"ExposeAuthInfo", "yes"},
 		{"PermitUserRC", "no"},
 	})
 }
