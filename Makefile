@@ -82,7 +82,7 @@ release: ## build all packages and archives, repository indexes, an SBOM and SHA
 lint: deps ## run gofmt, vet, shellcheck and staticcheck
 	@unformatted=$$(gofmt -l $(wildcard broker certs cluster cmd pam packaging)); [ -z "$$unformatted" ] || { echo "gofmt -w" $$unformatted >&2; exit 1; }
 	go vet -tags lab,onhost,soak,platforms,opensearch,browser,postfix,s3 ./...
-	shellcheck -x -P packaging/lab packaging/lab/{lab,demo,playground,*.sh,directory/*.sh} packaging/deb/{build.sh,*.{postinst,prerm,postrm}} packaging/*.sh packaging/{stage,release,rpm,selinux}/*.sh packaging/release/portable-cc packaging/ansible/roles/*/files/*.sh pam/module/enter.sh .ci/*
+	shellcheck -x -P packaging/lab packaging/lab/{lab,demo,playground,*.sh,directory/*.sh} packaging/deb/{build.sh,*.{postinst,prerm,postrm}} packaging/*.sh packaging/{stage,release,rpm,selinux}/*.sh packaging/release/portable-cc packaging/ansible/roles/*/files/*.sh pam/module/enter.sh pam/expiry/backstop.sh .ci/*
 	.ci/vet-other-systems
 	go run $(STATICCHECK) -tags lab,onhost,soak,platforms,opensearch,browser,postfix,s3 ./...
 

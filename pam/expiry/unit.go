@@ -29,10 +29,10 @@ type Window struct {
 	KillMembers []string
 }
 
-// Systemd runs each grant's processes in a transient unit of PID 1: pim-g-<stem>.service, with a sleeping process. Two
-// timers end the unit; timers.go has them. Once Open has returned, nothing of ours needs to live for the window to
-// end. Every call makes its own connection to /run/systemd/private, so that it works without dbus-daemon and across a
-// daemon-reexec.
+// Systemd runs each grant's processes in a transient unit of PID 1: pim-g-<stem>.service. Two timers end the unit
+// (timers.go), or its main process does if PID 1 hangs (backstop.go). Once Open has returned, nothing of ours needs to
+// live for the window to end. Every call makes its own connection to /run/systemd/private, so that it works without
+// dbus-daemon and across a daemon-reexec.
 type Systemd struct {
 	Hierarchies []system.Hierarchy
 	Monotonic   func() time.Duration // CLOCK_MONOTONIC, which timers count
@@ -107,10 +107,9 @@ func (s Systemd) startUnit(ctx context.Context, c *sd.Conn, w Window) error {
 	if state == "failed" {
 		_ = c.ResetFailedUnitContext(ctx, w.Stem.Unit()) // only to free the name; the start reports what is wrong
 	}
-	return start(ctx, c, w.Stem.Unit(), []sd.Property{
+	return start(ctx, c, w.Stem.Unit(), append(s.backstopProperties(w.Stem),
 		property("Description", "pim-ssh grant "+string(w.Stem.Grant())),
 		property("Type", "exec"),
-		sd.PropExecStart([]string{s.Sleep, "infinity"}, false),
 		// Delegate=yes, but no accounting that all other services would have to join
 		property("DelegateControllers", []string{}),
 		property("KillMode", "control-group"),
@@ -123,7 +122,7 @@ func (s Systemd) startUnit(ctx context.Context, c *sd.Conn, w Window) error {
 		property("OOMPolicy", "continue"), // a process out of memory ends no other session
 		property("TasksMax", maxTasks()),
 		property("CollectMode", "inactive-or-failed"),
-	}, nil)
+	), nil)
 }
 
 // checkUnit reads back that the unit runs, ends as a whole and within a second, and finds its cgroup.
@@ -151,9 +150,11 @@ func (s Systemd) checkUnit(ctx context.Context, c *sd.Conn, w Window) (system.Cg
 	return cgroup, nil
 }
 
+func controlGroup(stem broker.Stem) string { return "/system.slice/" + stem.Unit() }
+
 // Cgroup finds the cgroup of a grant's unit, without asking systemd.
 func (s Systemd) Cgroup(stem broker.Stem) (system.Cgroup, bool) {
-	cgroup, err := system.FindCgroup(s.Hierarchies, "/system.slice/"+stem.Unit())
+	cgroup, err := system.FindCgroup(s.Hierarchies, controlGroup(stem))
 	return cgroup, err == nil
 }
 

@@ -1,0 +1,54 @@
+package expiry
+
+import (
+	_ "embed"
+	"strconv"
+
+	sd "github.com/coreos/go-systemd/v22/dbus"
+
+	"pim-ssh/broker"
+)
+
+// The timers need PID 1, which may hang. So the main process of a grant's unit is a backstop: a script that kills the
+// unit's cgroup once the last timer is overdue. It runs as root in the system's bash, which can wait, tell the time and
+// kill without starting a process. The unit needs a main process anyway, so the backstop takes no extra pid.
+//
+// The script reads the end from the file in which systemd keeps the last timer. So it follows every change of the
+// window, also one by an older agent, and never has to be replaced. While that file is missing, the end that it last
+// read applies. It also counts its own pauses, so setting the clock back does not postpone the kill.
+//
+// It only kills. The sudo rules and groups stay until PID 1 resumes or an agent runs.
+
+// backstopScript is passed on standard input, so it needs no file of ours. systemd 252 would garble it as an argument.
+//
+//go:embed backstop.sh
+var backstopScript []byte
+
+const (
+	bash = "/bin/bash"
+	// backstopPause is how many seconds the backstop waits between checks, and how overdue the last timer must be.
+	backstopPause = 3
+)
+
+// backstopEnvironment makes bash compare times in UTC. Without SHELL, bash would wait for the name service.
+var backstopEnvironment = []string{"TZ=UTC0", "LC_ALL=C", "SHELL=" + bash}
+
+// backstopCommand is the command line of a backstop that watches a timer's file and kills these cgroups.
+func (s Systemd) backstopCommand(timerFile string, cgroupDirs []string) []string {
+	return append([]string{bash, "-s", s.Sleep, strconv.Itoa(backstopPause), timerFile}, cgroupDirs...)
+}
+
+// backstopProperties make the backstop the main process of a grant's unit.
+func (s Systemd) backstopProperties(stem broker.Stem) []sd.Property {
+	var dirs []string
+	for _, tree := range s.Hierarchies {
+		dirs = append(dirs, string(tree)+controlGroup(stem))
+	}
+	return []sd.Property{
+		sd.PropExecStart(s.backstopCommand("/run/systemd/transient/"+lastTimer.unit(stem), dirs), false),
+		property("Environment", backstopEnvironment),
+		property("StandardInput", "data"),
+		property("StandardInputData", backstopScript),
+		property("OOMScoreAdjust", int32(-900)), // sessions do not inherit it: they are not its children
+	}
+}
