@@ -12,7 +12,7 @@ verb_break() { # MACHINE CONDITION …
   need_running "${1:-}"
   [ $# -gt 1 ] || die "usage: lab break MACHINE CONDITION …" 2
   for condition in "${@:2}"; do
-    [[ $condition =~ ^(/(tmp|run|var)?:(full|no-inodes|read-only|hung)|(pids|memory):[0-9]+|(agent|uplink|all):(stalled|killed|no-fds)|(dbus|logind):(stalled|stopped)|(dns|nss):hung|fds:0)$ ]] ||
+    [[ $condition =~ ^(/(tmp|run|var)?:(full|no-inodes|read-only|hung)|(pids|memory):[0-9]+|(agent|uplink|all):(stalled|killed|no-fds)|(dbus|logind):(stalled|stopped)|systemd:stalled|(dns|nss):hung|fds:0)$ ]] ||
       die "unknown condition \"$condition\" (see: lab help)" 2
   done
   for condition in "${@:2}"; do
@@ -88,7 +88,7 @@ verb_repair() {
   done
 }
 
-# processes_of MACHINE [agent|uplink|all|dbus|logind|fds]: the pids of a machine or of one of its parts. "all" is every
+# processes_of MACHINE [agent|uplink|all|dbus|logind|systemd|fds]: the pids of a machine or of one of its parts. "all" is every
 # program of pim-ssh. "fds" leaves out PID 1, because the kernel's limit on open files does not apply to it.
 processes_of() {
   local pid programs program
@@ -108,6 +108,7 @@ programs_of() { # PART
     all) echo /usr/sbin/pim-hostd /usr/lib/pim-ssh/pim-{uplink,keyfetch,record} ;;
     dbus) echo /usr/bin/dbus-daemon ;;
     logind) echo /usr/lib/systemd/systemd-logind ;;
+    systemd) echo /usr/lib/systemd/systemd ;;
   esac
 }
 

@@ -109,6 +109,9 @@ func (h sickHost) check(t *testing.T) {
 	})
 	h.freshStart(t, h.host)
 	required := h.tryControl(t)
+	for _, name := range h.better {
+		required[name] = true
+	}
 	got := h.tryGrants(t, required)
 	for _, name := range slices.Sorted(maps.Keys(got)) {
 		t.Logf("%s: control %v, pim-ssh %v %s", name, required[name], got[name].ok, got[name].said)
@@ -370,13 +373,7 @@ func (h sickHost) awaitExpiry(t *testing.T, opensWhileSick bool) {
 		if opensWhileSick = false; time.Until(g.Until) < time.Second {
 			continue
 		}
-		haveEnded := func() bool { return alive() == 0 }
-		ended := labtest.Poll(time.Until(g.Until.Add(sickEndsBy)), haveEnded)
-		if !ended && slices.Contains(h.worse, checkExpiry) {
-			h.Repair(t, h.host)
-			ended = labtest.Poll(sickEndsBy, haveEnded)
-		}
-		if !ended {
+		if !labtest.Poll(time.Until(g.Until.Add(sickEndsBy)), func() bool { return alive() == 0 }) {
 			t.Errorf("expiry: %d processes are alive %v after the end", alive(), sickEndsBy)
 		}
 		return

@@ -21,6 +21,7 @@ type sickness struct {
 
 	finding string   // the cause that `host list` must give, even if grants work
 	worse   []string // the checks that fail although the control passes
+	better  []string // the checks that must pass even if the control fails
 	quick   bool     // the row runs in `make test`
 }
 
@@ -32,7 +33,6 @@ const (
 	checkRecorded   = "recorded login"
 	checkRevocation = "revocation"
 	checkBreakglass = "break-glass"
-	checkExpiry     = "expiry"
 )
 
 var (
@@ -43,7 +43,8 @@ var (
 // sicknesses has the slowest rows first, so that they run beside the others.
 var sicknesses = []sickness{
 	{name: "NSS hangs", conditions: "nss:hung", finding: "name_service_hangs"},
-	{name: "/run hangs", conditions: "/run:hung", finding: "silent", worse: []string{checkSudo, checkExpiry}},
+	{name: "/run hangs", conditions: "/run:hung", finding: "silent", worse: []string{checkSudo}},
+	{name: "systemd hangs", conditions: "systemd:stalled", finding: "grant_not_opened", better: []string{checkRevocation}},
 	{name: "/var hangs", conditions: "/var:hung", finding: "disk_hung", worse: []string{checkBreakglass}},
 	{name: "The agent hangs", conditions: "agent:stalled", finding: "silent", worse: withoutAgent},
 	{name: "The agent cannot start", conditions: "agent:killed", finding: "silent", worse: withoutAgent},

@@ -1,0 +1,48 @@
+//go:build lab
+
+package lab
+
+import (
+	"testing"
+	"time"
+
+	"pim-ssh/packaging/lab/labtest"
+)
+
+// backstopEndsBy is how long after a window's end the unit's main process kills it at the latest.
+const backstopEndsBy = 10 * time.Second
+
+func TestWindowEndsWhileSystemdHangs(t *testing.T) {
+	t.Parallel()
+	s := newHostLab(t, 1)
+	s.endWithoutSystemd(t, s.hosts[0])
+}
+
+// endWithoutSystemd extends a grant, and then stops PID 1, kills all our programs and leaves no free pid. The sessions
+// must outlive the old end and die after the new one. When PID 1 resumes, it removes the rest.
+func (s *hostLab) endWithoutSystemd(t *testing.T, host string) {
+	key := newKey(t)
+	r := s.startSessions(t, host, s.deployment.Dossier("alice", "db-admin", hostName(host), 600, key, "bob"), key)
+	s.root(t, host, "systemctl daemon-reexec").Want(t, 0)
+	_, extension := s.extend(t, host, &r, 15)
+	s.killEverything(t, host)
+	defer s.Repair(t, host)
+	s.Break(t, host, "systemd:stalled", "pids:0")
+
+	outside := fullLab{s.Lab}
+	alive := func() int {
+		return len(outside.running(t, host, "sleep 7801")) + len(outside.running(t, host, "sleep 7802"))
+	}
+	until(r.grant.Until, backstopEndsBy)
+	if n := alive(); n != 2 && time.Now().Before(extension.Until.Std()) {
+		t.Errorf("%d of 2 sessions are alive inside the extension", n)
+	}
+	until(extension.Until, 0)
+	labtest.WaitFor(t, "the sessions to end", timeout, func() bool { return alive() == 0 })
+	t.Logf("the sessions ended %v after the extension", time.Since(extension.Until.Std()).Round(time.Second/10))
+
+	s.Repair(t, host)
+	labtest.WaitFor(t, "the units and the sudo rules to be gone", timeout, func() bool {
+		return s.root(t, host, "systemctl list-units --all --no-legend --plain 'pim-g-*'; ls /run/pim-ssh/sudoers.d").Out == ""
+	})
+}
