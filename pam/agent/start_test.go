@@ -349,7 +349,7 @@ func TestNextAgentAdoptsSessions(t *testing.T) {
 			sudo.Kill()
 			s.waitNothingLeft(stem)
 			if begun {
-				s.wantSessionReports(0, 1) // the opening was its predecessor's to tell
+				s.wantSessionReports(1, 1) // its predecessor had only queued the opening
 				return
 			}
 			s.wantSessionReports(0, 0)

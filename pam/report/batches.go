@@ -21,10 +21,10 @@ const (
 	maxLead statement.Seconds = 20
 )
 
-// group is reports that are saved as one. first is the position of the earliest among all that were grouped.
+// group is reports that are saved as one. indexes are their places among all that were grouped.
 type group struct {
 	reports []statement.Report
-	first   int
+	indexes []int
 }
 
 // groupsOf returns the groups in the order in which they are numbered. No report passes one that is not routine, or an
@@ -37,9 +37,9 @@ func (o *outbox) groupsOf(reports []statement.Report) (groups []group) {
 		at, isOpen := ofGrant[r.Grant]
 		if !isRoutine || !isOpen || at < ofSession[r.Session] || len(groups[at].reports) == statement.MaxBatch ||
 			at < len(groups)-1 && r.At > groups[at].reports[0].At.Add(maxLead) {
-			at, groups = len(groups), append(groups, group{first: i})
+			at, groups = len(groups), append(groups, group{})
 		}
-		groups[at].reports = append(groups[at].reports, r)
+		groups[at].reports, groups[at].indexes = append(groups[at].reports, r), append(groups[at].indexes, i)
 		if isRoutine {
 			ofGrant[r.Grant], ofSession[r.Session] = at, at
 		} else {
@@ -50,13 +50,14 @@ func (o *outbox) groupsOf(reports []statement.Report) (groups []group) {
 }
 
 // writeGroup saves a group as one batch. One that is too large, or has a report that cannot be signed, is halved until
-// that report is alone. What finds no room as a batch goes to writeOne. coming is as for write, and the caller holds
-// filesMu.
-func (o *outbox) writeGroup(reports []statement.Report, coming int, writeOne func(statement.Report, int) error) error {
-	if len(reports) == 1 {
-		return writeOne(reports[0], coming)
+// that report is alone. What finds no room as a batch goes to writeOne. before is called with each part that is about to
+// take a number. coming is as for write, and the caller holds filesMu.
+func (o *outbox) writeGroup(g group, coming int, before func(group), writeOne func(statement.Report, int) error) error {
+	if len(g.reports) == 1 {
+		before(g)
+		return writeOne(g.reports[0], coming)
 	}
-	batch, err := o.completed(batchOf(reports, o.clock.Now()))
+	batch, err := o.completed(batchOf(g.reports, o.clock.Now()))
 	if err != nil {
 		return err
 	}
@@ -64,9 +65,11 @@ func (o *outbox) writeGroup(reports []statement.Report, coming int, writeOne fun
 	payload, err := statement.Encode(batch)
 	size := len(payload) + len("9007199254740991")
 	if err != nil || size > statement.MaxPayload || o.count+slotsFor(size) > o.maxWaiting*3/4 {
-		half := len(reports) / 2
-		return errors.Join(o.writeGroup(reports[:half], coming+1, writeOne), o.writeGroup(reports[half:], coming, writeOne))
+		half := len(g.reports) / 2
+		return errors.Join(o.writeGroup(group{g.reports[:half], g.indexes[:half]}, coming+1, before, writeOne),
+			o.writeGroup(group{g.reports[half:], g.indexes[half:]}, coming, before, writeOne))
 	}
+	before(g)
 	return o.write(batch, coming, fmt.Sprintf("%s%d", markBatch, slotsFor(size)))
 }
 

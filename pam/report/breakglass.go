@@ -159,6 +159,9 @@ func (w *entryWatcher) reportNew(p entryProgress, known bool) entryProgress {
 	if len(p.Open) == 0 {
 		return p
 	}
+	if w.out.hasQueued() { // perhaps by a killed agent; track sees only the spool
+		w.out.Flush()
+	}
 	var err error
 	if w.tracked, err = w.out.track(w.tracked); err != nil && !w.out.logged.Recently("entries\x00untracked", time.Hour) {
 		w.Log.Error("cannot list the reports of break-glass and console sessions; some may be sent twice", "error", err)

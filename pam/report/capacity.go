@@ -71,8 +71,8 @@ func (o *outbox) SaveIfRoom(reports []statement.Report) (saved int, err error) {
 	saved = len(reports)
 	groups := o.groupsOf(reports)
 	for i, g := range groups {
-		if err = o.writeGroup(g.reports, len(groups)-i, o.writeSingle); err != nil {
-			saved = g.first
+		if err = o.writeGroup(g, len(groups)-i, func(group) {}, o.writeSingle); err != nil {
+			saved = g.indexes[0]
 			break
 		}
 	}

@@ -210,7 +210,8 @@ func TestOnlyAStopThatMayLoseReportsLeavesAGap(t *testing.T) {
 	}{
 		"a reboot":                  {func(h *diskHost) { queue(h); h.Close(); h.reboot() }, 3, false},
 		"a kill":                    {func(h *diskHost) { queue(h); h.Flush(); h.restart() }, 3, false},
-		"a kill before the save":    {func(h *diskHost) { queue(h); h.restart() }, 2, true},
+		"a kill before the save":    {func(h *diskHost) { queue(h); h.restart() }, 3, false},
+		"a kill while /run is full": {func(h *diskHost) { queue(h); h.run.Fill(); queue(h); h.restart() }, 2, true},
 		"a power cut":               {func(h *diskHost) { queue(h); h.reboot() }, 2, true},
 		"a damaged file of numbers": {func(h *diskHost) { h.must(h.spool.Put([]byte("x"), "sequence")); h.restart() }, 2, true},
 	} {
@@ -218,6 +219,7 @@ func TestOnlyAStopThatMayLoseReportsLeavesAGap(t *testing.T) {
 			h := newDiskHost(t)
 			h.add(statement.SessionOpened, 1)
 			c.stop(h)
+			h.Flush() // as the next agent does when it starts
 			h.add(statement.GrantEnded, 1)
 			h.want(c.reports, c.hasGap)
 		})

@@ -5,8 +5,8 @@
 // numbers tells the brokers that a report is missing. The directory that holds the queue belongs to pam/storage. This
 // package never decides about access, and no access decision waits for it.
 //
-// Read reporter.go first. outbox.go signs and saves reports, and batches.go combines routine ones. capacity.go and
-// shares.go choose what to drop when the queue is full, send.go sets the order of sending, and sums.go summarises
-// reports beyond the daily budget. sudoruns.go, breakglass.go and leftovers.go each watch one source of reports.
-// breakglassacks.go finds the break-glass and console sessions that no broker has acknowledged.
+// Read reporter.go first. queue.go holds reports until outbox.go signs and saves them, and batches.go combines routine
+// ones. capacity.go and shares.go choose what to drop when the queue is full, send.go sets the order of sending, and
+// sums.go summarises reports beyond the daily budget. sudoruns.go, breakglass.go and leftovers.go each watch one source of
+// reports. breakglassacks.go finds the break-glass and console sessions that no broker has acknowledged.
 package report

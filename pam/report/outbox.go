@@ -48,9 +48,10 @@ type outbox struct {
 	flushMu sync.Mutex // held while the queue is saved, so that an earlier report has a lower number
 
 	queueMu sync.Mutex // guards the fields below; never held during a write, so Put does not wait for the disk
-	queue   []statement.Report
-	dropped int  // how many reports came while the queue was full, since it was last saved
-	isNoted bool // the next agent will know that reports were only in memory
+	queue   *queue     // nil while no report is queued
+	// inherited are the queues that a killed agent left. They are saved first.
+	inherited []*queue
+	isSaving  bool // a Flush has taken queues, and has not saved them all
 
 	filesMu sync.Mutex // guards the spool's directory of reports, their numbers, and the fields below
 	count   int        // slots that the files in that directory take
@@ -87,6 +88,10 @@ func newOutbox(c Config) (*outbox, error) {
 		saved: clock.NewEvent(), count: slotsOf(names), shares: map[statement.Account]*share{}, sums: loadSums(c.Spool),
 	}
 	o.unused.Store(o.sums.Unused)
+	if o.inherited = inheritQueues(c.Spool); len(o.inherited) > 0 { // saving them here would delay the start on a slow disk
+		o.queued.Set()
+		o.saveNow.Set()
+	}
 	return o, nil
 }
 
@@ -96,13 +101,15 @@ func (o *outbox) Put(report statement.Report) {
 		return
 	}
 	o.queueMu.Lock()
-	o.noteQueued(true)
-	if len(o.queue) < o.maxQueued || isKept(report.What) && len(o.queue) < o.maxQueued*3/2 {
-		o.queue = append(o.queue, report)
-	} else {
-		o.dropped++
+	if o.queue == nil {
+		o.queue = &queue{copy: o.spool.NewQueueCopy()}
 	}
-	isLong := len(o.queue) >= saveAt
+	if n := len(o.queue.reports); n < o.maxQueued || isKept(report.What) && n < o.maxQueued*3/2 {
+		o.queue.add(report, o.clock.Now())
+	} else {
+		o.queue.drop()
+	}
+	isLong := len(o.queue.reports) >= saveAt
 	o.queueMu.Unlock()
 	o.queued.Set()
 	switch report.What {
@@ -115,20 +122,11 @@ func (o *outbox) Put(report statement.Report) {
 	}
 }
 
-// noteQueued makes sure that an agent that is killed before it has saved its queue leaves a gap. The caller holds
-// queueMu.
-func (o *outbox) noteQueued(hasQueued bool) {
-	if o.isNoted != hasQueued {
-		o.isNoted = hasQueued
-		o.spool.NoteQueued(hasQueued)
-	}
-}
-
 // hasQueued reports whether any report is not in the spool yet. That includes those that a Flush is still saving.
 func (o *outbox) hasQueued() bool {
 	o.queueMu.Lock()
 	defer o.queueMu.Unlock()
-	return o.isNoted
+	return o.queue != nil || len(o.inherited) > 0 || o.isSaving
 }
 
 // saveBatches empties the queue until ctx ends, and saves what the disk refused as soon as it can.
@@ -154,28 +152,42 @@ func (o *outbox) Flush() {
 	o.flushMu.Lock()
 	defer o.flushMu.Unlock()
 	o.queueMu.Lock()
-	reports, dropped := o.queue, o.dropped
-	o.queue, o.dropped = nil, 0
-	o.queueMu.Unlock()
-	if dropped > 0 {
-		o.log.Error("dropped reports: they came faster than they could be saved", "reports", dropped)
-		o.skipNumber() // first, because the end of their grant may be among the reports
+	queues := o.inherited
+	if o.queue != nil {
+		queues = append(queues, o.queue)
 	}
-	o.save(reports...)
+	o.queue, o.inherited, o.isSaving = nil, nil, len(queues) > 0
+	o.queueMu.Unlock()
+	for _, q := range queues {
+		if q.dropped > 0 {
+			o.log.Error("lost reports: they came faster than they could be saved, or the agent was killed while /run was full",
+				"at_least", q.dropped)
+			o.skipNumber() // first, because the end of their grant may be among the reports
+		}
+		o.saveQueue(q)
+		q.copy.Remove()
+	}
 	o.spool.Sync(storage.ReportDir)
 	o.queueMu.Lock()
-	o.noteQueued(len(o.queue) > 0)
+	o.isSaving = false
 	o.queueMu.Unlock()
 	o.saved.Set()
 }
 
-// save signs reports and writes them into the spool.
-func (o *outbox) save(reports ...statement.Report) {
-	groups := o.groupsOf(reports)
+// saveQueue signs the reports of a queue and writes them into the spool.
+func (o *outbox) saveQueue(q *queue) {
+	noteNumber := func(g group) {
+		line := queueLine{Number: o.spool.LastSequence() + 1}
+		for _, i := range g.indexes {
+			line.Positions = append(line.Positions, q.positions[i])
+		}
+		q.note(line)
+	}
+	groups := o.groupsOf(q.reports)
 	for i, g := range groups {
 		o.logSessions(g.reports)
 		o.filesMu.Lock()
-		err := o.writeGroup(g.reports, len(groups)-i, o.writeUnlessFull)
+		err := o.writeGroup(g, len(groups)-i, noteNumber, o.writeUnlessFull)
 		if err != nil {
 			o.leaveGap()
 		}
@@ -245,6 +257,7 @@ func tidied(report statement.Report, now statement.Time) statement.Report {
 // to be written, with this one. The caller holds filesMu.
 func (o *outbox) write(report statement.Report, coming int, mark string) error {
 	report.Sequence, o.isGap = o.spool.NextSequence(coming), true
+	defer o.spool.NoteUsed()
 	name := fileOf(report).with(mark)
 	if err := o.writeSigned(name, report); err != nil {
 		return err

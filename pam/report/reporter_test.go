@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/statement"
 	"pim-ssh/pam/agent/agenttest"
 	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/hosttest"
@@ -19,6 +20,16 @@ type reportingHost struct {
 
 func newReportingHost(t *testing.T) *reportingHost {
 	return startReporter(hosttest.NewMachine(t, brokertest.New(t, nil)), Config{})
+}
+
+// save writes reports into the spool, past the queue.
+func (o *outbox) save(reports ...statement.Report) {
+	q := &queue{copy: o.spool.NewQueueCopy()}
+	for _, r := range reports {
+		q.add(r, o.clock.Now())
+	}
+	o.saveQueue(q)
+	q.copy.Remove()
 }
 
 // startReporter starts an agent whose reporter has the sources that c names.

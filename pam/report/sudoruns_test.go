@@ -165,11 +165,11 @@ func TestThreatDifferingRefusalsAreBounded(t *testing.T) {
 	if n := strings.Count(m.Log.String(), "sudo refused"); n < maxRefusals || n >= many {
 		t.Errorf("%d of %d refusals told, want %d\n%.2000s", n, many, maxRefusals, m.Log)
 	}
-	before := len(a.queue)
+	a.Flush()
 	for n := range many {
 		a.Refused("sshd", "erin", "", fmt.Sprint("pid ", n, " is gone"))
 	}
-	if n := len(a.queue) - before; n != maxRefusals {
+	if n := len(a.queue.reports); n != maxRefusals {
 		t.Errorf("%d of %d refusals told, want %d", n, many, maxRefusals)
 	}
 }

@@ -128,13 +128,21 @@ func (u *unsaved) copyOf(path string) string {
 	return filepath.Join(u.copyDir, copyPrefix+strings.ReplaceAll(path, "/", copySeparator))
 }
 
-func (u *unsaved) writeCopy(path string, c change) error {
+// checkRoomForCopies fails if /run is too full for more copies.
+func checkRoomForCopies(dir string) error {
 	var st unix.Statfs_t
-	if err := unix.Statfs(u.copyDir, &st); err != nil {
+	if err := unix.Statfs(dir, &st); err != nil {
 		return err
 	}
 	if st.Blocks > 0 && st.Bavail*uint64(st.Bsize) < minFreeInRun { // a tmpfs without a limit has no blocks
 		return unix.ENOSPC
+	}
+	return nil
+}
+
+func (u *unsaved) writeCopy(path string, c change) error {
+	if err := checkRoomForCopies(u.copyDir); err != nil {
+		return err
 	}
 	kind := byte(copyWritten)
 	if c.isRemoved {

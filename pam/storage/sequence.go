@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+
+	"pim-ssh/broker/atomicfile"
 )
 
 // A host numbers its reports, and a number that brokers never see tells them that a report is lost. An agent whose disk
@@ -15,8 +17,9 @@ import (
 // UnknownNumbers is how many numbers a host skips when it does not know which it has used.
 const UnknownNumbers = 10_000
 
-// queuedFile exists beside the copies in /run while reports are only in the agent's memory.
-const queuedFile = "queued"
+// unusedFile exists beside the copies in /run while numbers are reserved and have no report yet. It has the last number that
+// was used and the last that is reserved, so that the next agent can use those between them.
+const unusedFile = "unused"
 
 // BeginReports calls TakeOver, marks the disk as in use, and leaves a gap in the numbers if any report may be lost. Only
 // the agent calls it, before it makes a report.
@@ -28,22 +31,44 @@ func (s *Spool) BeginReports(runDir string) error {
 	skip := dropOtherCopies(runDir, dir)
 	if s.unsaved.mayBeLost {
 		skip += UnknownNumbers
-	} else if hasFlag(filepath.Join(dir, queuedFile)) {
-		skip++
 	}
-	saved, _ := s.ReadNumber(sequenceFile) // lastUsed handles a damaged file
-	s.numbering.Lock()
-	s.usedNumber = max(saved, s.highestWaiting())
-	s.reservedNumber = s.usedNumber
-	s.numbering.Unlock()
+	s.resumeNumbers()
 	if skip > 0 {
 		s.log.Warn("reports may have been lost when the agent last stopped; the audit log will show a gap", "numbers", skip)
 		s.SkipSequence(skip)
 	}
 	s.keep(reportingFile, change{})
-	s.NoteQueued(false)
 	setFlag(filepath.Join(dir, lostFile), false)
 	return nil
+}
+
+// resumeNumbers finds the last number that was used, and gives back those that a killed agent had only reserved.
+func (s *Spool) resumeNumbers() {
+	s.numbering.Lock()
+	defer s.numbering.Unlock()
+	saved, _ := s.ReadNumber(sequenceFile) // lastUsed handles a damaged file
+	waiting := s.highestWaiting()
+	s.usedNumber = max(saved, waiting)
+	s.reservedNumber = s.usedNumber
+	var used, reserved uint64
+	note, _ := os.ReadFile(filepath.Join(s.unsaved.copyDir, unusedFile)) // without it, they are a gap
+	if _, err := fmt.Sscan(string(note), &used, &reserved); err == nil && !s.unsaved.mayBeLost && saved <= reserved &&
+		max(used, waiting) < saved {
+		s.usedNumber = max(used, waiting)
+		s.reserveUpTo(s.usedNumber)
+	}
+	s.noteUnused(s.reservedNumber)
+}
+
+// noteUnused keeps unusedFile true. The caller holds numbering.
+func (s *Spool) noteUnused(reserved uint64) {
+	if s.unsaved.copyDir == "" {
+		return
+	}
+	path := filepath.Join(s.unsaved.copyDir, unusedFile)
+	if s.usedNumber >= reserved || atomicfile.WriteNoSync(path, fmt.Appendln(nil, s.usedNumber, reserved)) != nil {
+		setFlag(path, false)
+	}
 }
 
 // dropOtherCopies removes the copies that belong to earlier enrolments, and returns how many reports they had.
@@ -77,23 +102,25 @@ func (s *Spool) EndReports() {
 	}
 }
 
-// NoteQueued tells the next agent whether this one has reports that it has not passed to Keep yet. It touches only /run.
-func (s *Spool) NoteQueued(hasQueued bool) {
-	if dir := s.unsaved.copyDir; dir != "" {
-		setFlag(filepath.Join(dir, queuedFile), hasQueued)
-	}
-}
-
-// NextSequence returns the number of the next report. It saves the number first, so that a crash can lose a number but
-// never use one twice. It reserves as many numbers at a time as reports are about to be written.
+// NextSequence returns the number of the next report. It saves the number first, so that a power cut can lose a number but
+// never use one twice. It reserves as many numbers at a time as reports are about to be written. NoteUsed must follow.
 func (s *Spool) NextSequence(reports int) uint64 {
 	s.numbering.Lock()
 	defer s.numbering.Unlock()
 	if s.lastUsed() == s.reservedNumber {
+		s.noteUnused(s.usedNumber + uint64(reports))
 		s.reserveUpTo(s.usedNumber + uint64(reports))
 	}
 	s.usedNumber++
 	return s.usedNumber
+}
+
+// NoteUsed tells the next agent that the number from NextSequence is used. Until then only the report's file shows that,
+// so the file must not be removed. It touches only /run.
+func (s *Spool) NoteUsed() {
+	s.numbering.Lock()
+	defer s.numbering.Unlock()
+	s.noteUnused(s.reservedNumber)
 }
 
 // SkipSequence leaves out numbers, so that brokers see a gap.
@@ -103,9 +130,10 @@ func (s *Spool) SkipSequence(numbers uint64) {
 	if s.usedNumber = s.lastUsed() + numbers; s.usedNumber > s.reservedNumber {
 		s.reserveUpTo(s.usedNumber)
 	}
+	s.noteUnused(s.reservedNumber)
 }
 
-// LastSequence returns the number that was used last, or reserved before this process started.
+// LastSequence returns the number that was used last, or that an earlier process may have used.
 func (s *Spool) LastSequence() uint64 {
 	s.numbering.Lock()
 	defer s.numbering.Unlock()

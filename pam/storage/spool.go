@@ -39,13 +39,13 @@ const (
 	RemovalFile    = "removal.json" // an operator's removal of this host: nothing may start any more
 	// the highest report number that may have been used
 	sequenceFile           = "sequence"
-	SumsFile               = "sums.json"       // reports past the daily budget, summed up
-	ContactFile            = "heard"           // when a broker last sent a valid beat
-	NeedsListFile          = "needs-list"      // exists while this host may have forgotten an end, until a broker has sent its list
-	SudoTakenFile          = "sudo-taken.json" // what was taken from sudo's log and is not reported yet
-	NewestTimeFile         = "floor"           // the newest time that this host has seen
-	CertainTimeFile        = "certain"         // a time that has come even if this host's clock is wrong
-	ForgottenFile          = "forgotten.json"  // stands in for deleted tombstones
+	SumsFile               = "sums.json"        // reports past the daily budget, summed up
+	ContactFile            = "heard"            // when a broker last sent a valid beat
+	NeedsListFile          = "needs-list"       // exists while this host may have forgotten an end, until a broker has sent its list
+	SudoTakenFile          = "sudo-taken.json"  // what was taken from sudo's log and is not reported yet
+	NewestTimeFile         = "floor"            // the newest time that this host has seen
+	CertainTimeFile        = "certain"          // a time that has come even if this host's clock is wrong
+	ForgottenFile          = "forgotten.json"   // stands in for deleted tombstones
 	PolicyDir              = "policy"
 	DossierDir             = "dossiers"
 	TombstoneDir           = "tombstones"
@@ -77,6 +77,8 @@ type Spool struct {
 	// numbering guards the numbers of reports: the last that was used, and the last that the disk says is used.
 	numbering                  sync.Mutex
 	usedNumber, reservedNumber uint64
+
+	lastQueue atomic.Uint64 // the number in the name of the newest QueueCopy
 
 	unsaved unsaved
 	known   known

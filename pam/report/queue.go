@@ -1,0 +1,104 @@
+package report
+
+import (
+	"bytes"
+	"slices"
+
+	"github.com/go-json-experiment/json"
+
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/storage"
+)
+
+// Reports wait for up to a second before they are signed. So that killing the agent loses none, each is appended to a copy
+// in /run. Before reports are written into the spool, the copy also gets the number that they are about to take. The next
+// agent knows which numbers were used, and so saves exactly the reports that are missing.
+
+// queue is reports that are saved together.
+type queue struct {
+	reports   []statement.Report
+	positions []int // of each report in the copy
+	dropped   int   // how many more came, and are lost
+	copy      *storage.QueueCopy
+}
+
+// queueLine is one line of a queue's copy: a report, or the positions of those that take a number. A later line for a
+// number replaces an earlier one.
+type queueLine struct {
+	Report    *statement.Report `json:"report,omitzero"`
+	Number    uint64            `json:"number,omitzero"`
+	Positions []int             `json:"positions,omitempty"`
+}
+
+func (q *queue) add(report statement.Report, now statement.Time) {
+	q.reports, q.positions = append(q.reports, report), append(q.positions, len(q.reports))
+	report = tidied(report, now)
+	report.Head = statement.Head{Created: now, NotAfter: now} // a zero time cannot be encoded; signing replaces the head
+	q.note(queueLine{Report: &report})
+}
+
+// drop counts a report for which there is no room. The next agent then leaves a gap too.
+func (q *queue) drop() {
+	q.dropped++
+	q.copy.Abandon()
+}
+
+func (q *queue) note(line queueLine) {
+	data, err := json.Marshal(line)
+	if err != nil {
+		q.copy.Abandon()
+		return
+	}
+	q.copy.Append(append([]byte{'\n'}, data...)) // the newline comes first, because the last line may be torn
+}
+
+// inheritQueues returns what earlier agents queued and did not save, oldest first. Call it before any number is used.
+func inheritQueues(spool *storage.Spool) (queues []*queue) {
+	for _, c := range spool.QueueCopies() {
+		q, unused := parseQueue(c.Read(), spool.LastSequence())
+		q.copy = c
+		for _, number := range unused { // another report may take it
+			q.note(queueLine{Number: number})
+		}
+		queues = append(queues, q)
+	}
+	return queues
+}
+
+// parseQueue returns the reports of a copy that took no number up to lastUsed, and the higher numbers that the copy names.
+func parseQueue(data []byte, lastUsed uint64) (q *queue, unused []uint64) {
+	q = &queue{}
+	if len(data) == 0 {
+		q.dropped++
+	}
+	var reports []statement.Report
+	numbered := map[uint64][]int{}
+	for text := range bytes.Lines(bytes.TrimPrefix(data, []byte{'\n'})) {
+		var line queueLine
+		switch {
+		case json.Unmarshal(text, &line) != nil:
+			q.dropped++
+		case line.Report != nil:
+			reports = append(reports, *line.Report)
+		default:
+			numbered[line.Number] = line.Positions
+		}
+	}
+	isSaved := map[int]bool{}
+	for number, positions := range numbered {
+		if number > lastUsed {
+			unused = append(unused, number)
+			continue
+		}
+		for _, position := range positions {
+			isSaved[position] = true
+		}
+	}
+	for position, report := range reports {
+		if !isSaved[position] {
+			q.reports, q.positions = append(q.reports, report), append(q.positions, position)
+		}
+	}
+	slices.Sort(unused)
+	return q, unused
+}

@@ -1,0 +1,99 @@
+package report
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"testing"
+
+	"golang.org/x/crypto/ssh"
+
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/hosttest/mounttest"
+)
+
+// dyingSigner makes so many signatures, and never returns from the next. The report has its number by then, and no file.
+type dyingSigner struct {
+	ssh.Signer
+	left int
+	dead chan struct{}
+}
+
+func (s *dyingSigner) Sign(random io.Reader, data []byte) (*ssh.Signature, error) {
+	if s.left--; s.left < 0 {
+		close(s.dead)
+		select {} // like a kill, this runs no deferred call
+	}
+	return s.Signer.Sign(random, data)
+}
+
+// killWhileSaving kills the agent when it has saved so many files, starts the next, and reports whether more were to come.
+func (h *diskHost) killWhileSaving(files int) (wasSaving bool) {
+	signer, saved, dying := &dyingSigner{h.signer, files, make(chan struct{})}, make(chan struct{}), h.outbox
+	dying.signer = signer
+	go func() { dying.Flush(); close(saved) }()
+	select {
+	case <-signer.dead:
+		wasSaving = true
+	case <-saved:
+	}
+	h.restart()
+	return wasSaving
+}
+
+func TestAKilledAgentLosesNoReportAndRepeatsNone(t *testing.T) {
+	if !mounttest.InNamespace(t) {
+		return
+	}
+	const otherGrant = "g-bbbbbbbbbbbbbbbbbbbbbbbbbb"
+	for files, wasSaving := 0, true; wasSaving && !t.Failed(); files++ {
+		t.Run(fmt.Sprint("after ", files, " files"), func(t *testing.T) {
+			h := newDiskHost(t)
+			h.rules = batchRules
+			h.queueRuns(someGrant, 2, "/usr/bin/id")
+			h.queueRuns(otherGrant, 1, "/usr/bin/id")
+			h.queueRuns(someGrant, 1, "/usr/bin/id") // it passes the one before it
+			h.queueRuns("", 1, "/usr/bin/id")
+			h.queueRuns(someGrant, statement.MaxBatch, strings.Repeat("x", 2*statement.MaxPayload/statement.MaxBatch)) // halved
+			wasSaving = h.killWhileSaving(files)
+			h.sendEverything() // so that no file shows which numbers were used
+			h.queueRuns(someGrant, 1, "/usr/bin/id")
+			h.killWhileSaving(1)
+			h.Close()
+			h.reboot()
+			h.queueRuns(someGrant, 1, "/usr/bin/id")
+			h.Flush()
+			h.want(h.written, false)
+			if got := slices.Compact(slices.Sorted(slices.Values(h.sessions()))); len(got) != h.written {
+				t.Errorf("brokers have %d different reports, want %d", len(got), h.written)
+			}
+		})
+	}
+}
+
+func TestAReportIsKeptWhenAnotherTakesItsNumber(t *testing.T) {
+	if !mounttest.InNamespace(t) {
+		return
+	}
+	h := newDiskHost(t)
+	h.queueRuns(someGrant, 1, "/usr/bin/id")
+	h.killWhileSaving(0)
+	h.add(statement.SessionOpened, 1)
+	h.restart()
+	h.Flush()
+	h.want(2, false)
+}
+
+func FuzzQueueCopy(f *testing.F) {
+	const report = "\n" + `{"report":{"what":"opened"}}`
+	for _, seed := range []string{"", report, report + "\n" + `{"number":7,"positions":[0,-1,9]}`, report + "\n{\"rep"} {
+		f.Add([]byte(seed), uint64(7))
+	}
+	f.Fuzz(func(t *testing.T, data []byte, lastUsed uint64) {
+		q, unused := parseQueue(data, lastUsed)
+		if len(q.positions) != len(q.reports) || !slices.IsSorted(q.positions) || len(unused) > 0 && unused[0] <= lastUsed {
+			t.Errorf("%q is read as %+v, %v", data, q, unused)
+		}
+	})
+}

@@ -1,0 +1,84 @@
+package storage
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+)
+
+// queuePrefix begins the name of a QueueCopy. A number follows, which is higher for a later one.
+const queuePrefix = "queued-"
+
+// QueueCopy is a file in /run with reports that are not signed yet, for the next agent. pam/report chooses its content.
+// An empty file means that reports could not be copied. No method touches the disk, and none is safe for concurrent use.
+type QueueCopy struct {
+	path        string // "": no copies are made
+	isAbandoned bool
+}
+
+// NewQueueCopy returns a copy that has no file yet.
+func (s *Spool) NewQueueCopy() *QueueCopy {
+	if s.unsaved.copyDir == "" {
+		return &QueueCopy{}
+	}
+	return &QueueCopy{path: filepath.Join(s.unsaved.copyDir, fmt.Sprintf("%s%016d", queuePrefix, s.lastQueue.Add(1)))}
+}
+
+// QueueCopies returns the copies that earlier agents left, oldest first. Call it before NewQueueCopy.
+func (s *Spool) QueueCopies() (copies []*QueueCopy) {
+	entries, _ := os.ReadDir(s.unsaved.copyDir) // TakeOver has noted that reports may be lost
+	for _, e := range entries {
+		digits, isQueue := strings.CutPrefix(e.Name(), queuePrefix)
+		if number, err := strconv.ParseUint(digits, 10, 63); isQueue && err == nil {
+			s.lastQueue.Store(max(number, s.lastQueue.Load()))
+			copies = append(copies, &QueueCopy{path: filepath.Join(s.unsaved.copyDir, e.Name())})
+		}
+	}
+	return copies
+}
+
+// Read returns the content of the copy, or nothing if it cannot be read.
+func (q *QueueCopy) Read() []byte {
+	data, err := os.ReadFile(q.path)
+	if q.isAbandoned = err != nil || len(data) == 0; q.isAbandoned {
+		return nil
+	}
+	return data
+}
+
+// Append adds to the copy, or abandons it if /run has no room.
+func (q *QueueCopy) Append(data []byte) {
+	if q.path == "" || q.isAbandoned {
+		return
+	}
+	if checkRoomForCopies(filepath.Dir(q.path)) != nil {
+		q.Abandon()
+		return
+	}
+	f, err := os.OpenFile(q.path, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
+	if err == nil {
+		_, err = f.Write(data)
+		err = errors.Join(err, f.Close())
+	}
+	if err != nil {
+		q.Abandon()
+	}
+}
+
+// Abandon empties the copy and keeps it empty.
+func (q *QueueCopy) Abandon() {
+	if q.path != "" && !q.isAbandoned && os.Truncate(q.path, 0) != nil { // truncating needs no file descriptor
+		setFlag(q.path, true)
+	}
+	q.isAbandoned = true
+}
+
+// Remove removes the copy, once its reports have been passed to Keep.
+func (q *QueueCopy) Remove() {
+	if q.path != "" {
+		setFlag(q.path, false)
+	}
+}
