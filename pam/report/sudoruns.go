@@ -48,7 +48,8 @@ type sudoRuns struct {
 	typed    []*system.Session // the last maxTyped that were reported without a line; only run uses them
 	lines    []logLine         // lines without a session yet; only run uses them
 	runs     []matchedRun      // the last maxRuns; only run uses them
-	taken    bool              // file.Taken is kept until the last of lines is reported; only run uses it
+	taken    []byte            // the text of file.Taken, which is kept until the last of lines is reported; only run uses it
+	backup   []byte            // see sudobackup.go; only run uses it
 }
 
 // logLine is a line of sudo's log that waits for its session.
@@ -89,7 +90,10 @@ const (
 func newSudoRuns(c Config, out *outbox) *sudoRuns {
 	r := &sudoRuns{out: out, clock: c.Clock, journal: c.Log, begun: clock.NewEvent(), waiting: map[broker.Stem]bool{},
 		file: sudoers.Log{Path: c.SudoLog, Taken: filepath.Join(filepath.Dir(c.SudoLog), storage.SudoTakenFile)}}
-	if r.file.Path != "" && !r.file.IsEmpty() {
+	if r.file.Path == "" {
+		return r
+	}
+	if r.restore(); !r.file.IsEmpty() {
 		r.behind = c.Clock.Wall()
 	}
 	return r
@@ -123,7 +127,7 @@ func (r *sudoRuns) takeStarted() {
 func (r *sudoRuns) run(ctx context.Context) {
 	for r.file.Path != "" {
 		r.poll()
-		isIdle := len(r.sessions) == 0 && !r.taken
+		isIdle := len(r.sessions) == 0 && r.taken == nil
 		if awaitPoll(ctx, r.clock, batchPause, isIdle, r.begun); ctx.Err() != nil {
 			r.poll()
 			r.finish()
@@ -137,19 +141,21 @@ func (r *sudoRuns) run(ctx context.Context) {
 func (r *sudoRuns) poll() { r.pollAt(r.clock.Boot()) }
 
 func (r *sudoRuns) pollAt(now time.Duration) {
-	if !r.taken {
+	if r.taken == nil {
 		r.read(now)
 	}
 	r.match(now)
 	defer r.putSecondEnds()
-	if !r.taken || len(r.lines) > 0 {
+	if r.taken == nil || len(r.lines) > 0 {
+		r.backUp()
 		return
 	}
 	r.out.Flush()
+	r.taken = nil
+	r.backUp() // first, because the next agent restores the backup into an empty log
 	if err := r.file.RemoveTaken(); err != nil {
 		r.journal.Error("cannot remove the reported part of sudo's log; it is reported again after a restart", "error", err)
 	}
-	r.taken = false
 	r.read(now) // so that the next lines begin to wait at once
 }
 
@@ -160,7 +166,7 @@ func (r *sudoRuns) read(now time.Duration) {
 		err = fmt.Errorf("dropped %d bytes: sudo logged more than the agent reads at a time", lost)
 	}
 	if len(text) > 0 {
-		r.taken = true
+		r.taken = text
 		entries, torn := sudoers.ParseLog(text)
 		if torn != nil {
 			err = torn

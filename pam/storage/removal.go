@@ -36,7 +36,7 @@ const RemovedHint = "to restore /etc: pim-hostd release; to enrol this machine a
 // stay when the machine is enrolled again.
 var hostFiles = []string{DossierDir, ReportDir, forkDir, identityFile, machineFile, EnrolledFile, AppliedPolicyFile,
 	LogIndexFile, rulesFile, CheckpointFile, AnnouncedFile, sequenceFile, reportingFile, SumsFile, ContactFile,
-	HostKeysFile, StandingPrivilegesFile, EnrolmentFile, RemovalFile, UnknownHostFile}
+	SudoBackupFile, HostKeysFile, StandingPrivilegesFile, EnrolmentFile, RemovalFile, UnknownHostFile}
 
 // filesReplacedBy returns the files that a new enrolment starts without. An old token must not give back what a later
 // policy revision or restore took away, so those stay within one deployment.

@@ -43,6 +43,7 @@ const (
 	ContactFile            = "heard"            // when a broker last sent a valid beat
 	NeedsListFile          = "needs-list"       // exists while this host may have forgotten an end, until a broker has sent its list
 	SudoTakenFile          = "sudo-taken.json"  // what was taken from sudo's log and is not reported yet
+	SudoBackupFile         = "sudo-backup.json" // the lines of sudo's log in /run that are not reported yet
 	NewestTimeFile         = "floor"            // the newest time that this host has seen
 	CertainTimeFile        = "certain"          // a time that has come even if this host's clock is wrong
 	ForgottenFile          = "forgotten.json"   // stands in for deleted tombstones

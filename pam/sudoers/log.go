@@ -75,6 +75,20 @@ func (l Log) Take() (text []byte, lost int64, err error) {
 	return text, max(0, info.Size()-int64(len(text))), f.Truncate(0)
 }
 
+// Peek returns up to limit bytes of what sudo has written since Take, and leaves them in the log. The last entry may be torn.
+func (l Log) Peek(limit int) []byte {
+	f, err := os.OpenFile(l.Path, os.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK, 0)
+	if err != nil {
+		return nil // Take reports the error
+	}
+	defer f.Close()
+	text, _ := io.ReadAll(io.NewSectionReader(f, 0, int64(limit)))
+	return text
+}
+
+// Restore makes text what the next Take returns. It is for a log that is empty.
+func (l Log) Restore(text []byte) error { return atomicfile.WriteNoSync(l.Taken, text) }
+
 // IsEmpty reports whether Take would find nothing.
 func (l Log) IsEmpty() bool {
 	for _, path := range []string{l.Path, l.Taken} {

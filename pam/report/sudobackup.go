@@ -1,0 +1,43 @@
+package report
+
+import (
+	"bytes"
+	"errors"
+	"io/fs"
+	"slices"
+
+	"pim-ssh/pam/storage"
+)
+
+// sudo's log is in /run, so that sudo never waits for a disk. Its lines wait there for some seconds before they are
+// reported. Each poll saves them in the spool, so that a power cut does not lose them.
+
+// maxBackup is how many bytes of the log are saved, which is some hundred runs. Every power cut leaves a gap in the
+// reports' numbers, which stands for the rest.
+const maxBackup = 1 << 20
+
+// backUp saves the lines that are not reported yet, if they have changed.
+func (r *sudoRuns) backUp() {
+	text := r.taken[:min(len(r.taken), maxBackup)]
+	text = slices.Concat(text, r.file.Peek(maxBackup-len(text)))
+	switch {
+	case bytes.Equal(text, r.backup):
+	case len(text) == 0:
+		r.out.spool.Discard(storage.SudoBackupFile)
+	default:
+		r.out.spool.Keep(text, storage.SudoBackupFile)
+		r.out.spool.Sync("")
+	}
+	r.backup = text
+}
+
+// restore puts the saved lines back, unless the log still has them because there was no reboot.
+func (r *sudoRuns) restore() {
+	var err error
+	if r.backup, err = r.out.spool.Read(storage.SudoBackupFile); err == nil && r.file.IsEmpty() {
+		err = r.file.Restore(r.backup)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		r.journal.Error("cannot restore sudo's log; the last commands before the reboot are not reported", "error", err)
+	}
+}
