@@ -32,6 +32,7 @@ type breakage struct {
 	sentence    string
 	plant, back string
 	cause       string // the id that `host list` gives as the cause; "observing"; or "" if grants work in spite of it
+	warning     string // with no cause: the id of a finding that `host show` must give
 	deaf        bool   // the host does not take a new grant
 	late        bool   // the host finds it out when it opens a grant
 	cut         bool   // the host is cut off from its broker
@@ -51,7 +52,7 @@ var breakagesOfTheAgent = []breakage{
 		deaf: true},
 	{sentence: "the agent hangs", plant: "freeze", cause: "silent", deaf: true},
 	{sentence: "the broker cannot be reached", cut: true, cause: "silent", deaf: true},
-	{sentence: "the spool is read-only", cause: "granting_stopped", deaf: true,
+	{sentence: "the spool is read-only", warning: "disk_unwritable",
 		plant: "nsenter -t " + agentPID + " -m mount -o bind,ro " + hostSpool + " " + hostSpool, back: restartAgent},
 	{sentence: "its note of the last restore is torn", cause: "granting_stopped",
 		plant: "echo torn >" + hostSpool + "/epoch.json" + restartAgent,
@@ -195,7 +196,9 @@ func (p probedHost) wantAgreement(t *testing.T, line readyLine, grant string, de
 	t.Helper()
 	if !deaf { // else a refusal would prove nothing
 		labtest.WaitFor(t, "the grant on "+p.host, timeout, func() bool {
-			return p.Exec(t, p.host, "test", "-e", hostSpool+"/dossiers/"+grant[2:]+".json").Code == 0
+			// A dossier that the disk refuses has a copy in /run.
+			return p.Exec(t, p.host, "sh", "-c", `test -e "$0/dossiers/$1" || test -e /run/pim-ssh/reports-*/file+dossiers+"$1"`,
+				hostSpool, grant[2:]+".json").Code == 0
 		})
 	}
 	for _, part := range []string{"logins", "sudo"} {
@@ -209,6 +212,17 @@ func (p probedHost) wantAgreement(t *testing.T, line readyLine, grant string, de
 			t.Errorf("host list denies %s, which works: %+v", part, line)
 		}
 	}
+}
+
+// wantOnlyWarning checks that the host has a finding, and still promises logins and sudo.
+func (p probedHost) wantOnlyWarning(t *testing.T, line readyLine, id string) {
+	t.Helper()
+	if !line.Granting || !line.works("logins") || !line.works("sudo") {
+		t.Errorf("host list does not promise that grants work: %+v", line)
+	}
+	labtest.WaitFor(t, id+" in host show", timeout, func() bool {
+		return strings.Contains(p.pim(t, "dave", "host", "show", p.host).Want(t, 0).Out, id+": ")
+	})
 }
 
 // wantWorking checks a host that is ready.
@@ -250,6 +264,9 @@ func (p probedHost) breakAndMend(t *testing.T, b breakage) {
 		if warned == (line.works("logins") && line.works("sudo")) {
 			t.Errorf("host list says %+v, and request: %s", line, said)
 		}
+	}
+	if b.warning != "" {
+		p.wantOnlyWarning(t, line, b.warning)
 	}
 	p.wantAgreement(t, line, grant, b.deaf)
 	p.pim(t, p.person, "return", grant, "--no-wait").Want(t, 0)
