@@ -220,6 +220,19 @@ func TestSudoGoesOnWithoutAnAgentUnlessRequired(t *testing.T) {
 	})
 }
 
+// The recorder fails after it has removed the log's directory. sudo must not go on writing to the nameless files.
+func TestSudoKeepsNoLogInRunWhenItsRecorderFails(t *testing.T) {
+	s := newSudoer(t, "", logSettings)
+	s.put(t, "failing", "#!/bin/sh\nrm -r /run/pim-ssh/iolog/*\n")
+	s.put(t, "check", `head -c 200000 /dev/zero | tr '\0' x; echo; echo "used $(df --output=used /run | tail -1 | tr -d ' ') KiB"`)
+	check(t, os.Chmod(s.path("failing"), 0o755))
+	_, shown := s.onTerminal(t, `sudo mount --bind failing `+shared+`/pim-record; sudo sh check`)
+	shown.expect(t, " KiB")
+	if _, used, _ := strings.Cut(shown.String(), "\nused "); !strings.HasPrefix(used, "0 KiB") {
+		t.Errorf("/run holds %s", used)
+	}
+}
+
 // The kernel clears a file's setuid bit when it is written, unless the writer has root's capabilities.
 func TestSudoUsesItsCallersFilesWithoutRootsRights(t *testing.T) {
 	s := newSudoer(t, "required", logSettings)

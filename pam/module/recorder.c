@@ -49,6 +49,13 @@ struct recorder {
 	bool failed;
 };
 
+/* The files of the I/O log that sudo has open. */
+struct sudo_log {
+	int fds[MAX_SWAPS];
+	size_t count;
+	char dir[128];
+};
+
 static void close_from(int first)
 {
 #ifdef SYS_close_range
@@ -203,39 +210,52 @@ static void remove_directory(const char *path)
 	(void)rmdir(path);
 }
 
-/*
- * Without a recorder, sudo's log of the terminal would fill /run with text that nobody collects. So its files are
- * removed, and sudo gets /dev/null instead. sudo's caller can pass in files with such names from another mount namespace.
- */
-static void discard_log(void)
+/* sudo's caller can pass in files with such names from another mount namespace. */
+static void find_log(struct sudo_log *log)
 {
 	static const char logs[] = "/run/pim-ssh/iolog/";
-	char link[32], path[128], dir[sizeof path] = "";
-	int null = open("/dev/null", O_WRONLY | O_CLOEXEC);
+	char link[32], path[sizeof log->dir];
 	struct stat opened, named;
 
-	for (int fd = STANDARD; null >= 0 && fd < 1024; fd++) {
+	memset(log, 0, sizeof *log);
+	for (int fd = STANDARD; fd < 1024 && log->count < MAX_SWAPS; fd++) {
+		if (fcntl(fd, F_GETFD) < 0)
+			continue;
 		(void)snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
 		memset(path, 0, sizeof path);
 		if (readlink(link, path, sizeof path - 1) < 0 || strncmp(path, logs, sizeof logs - 1) != 0 ||
 		    !strchr(path + sizeof logs - 1, '/') || lstat(path, &named) != 0 || fstat(fd, &opened) != 0 ||
 		    opened.st_dev != named.st_dev || opened.st_ino != named.st_ino)
 			continue;
-		(void)dup3(null, fd, O_CLOEXEC);
+		log->fds[log->count++] = fd;
 		*strrchr(path, '/') = 0;
-		memcpy(dir, path, sizeof dir);
+		memcpy(log->dir, path, sizeof log->dir);
 	}
+}
+
+/*
+ * Without a recorder, sudo's log of the terminal would fill /run with text that nobody collects. So its files are
+ * removed, and sudo gets /dev/null instead.
+ */
+static void discard_log(const struct sudo_log *log)
+{
+	int null = open("/dev/null", O_WRONLY | O_CLOEXEC);
+
+	for (size_t i = 0; null >= 0 && i < log->count; i++)
+		(void)dup3(null, log->fds[i], O_CLOEXEC);
 	if (null >= 0)
 		close(null);
-	if (dir[0])
-		remove_directory(dir);
+	if (log->count > 0)
+		remove_directory(log->dir);
 }
 
 bool pim_start_recorder(pam_handle_t *pamh, bool required)
 {
 	char why[WHY_SIZE] = "pim-record did not start; the host may be out of processes, memory or file descriptors";
 	struct recorder *r = malloc(sizeof *r);
+	struct sudo_log log;
 
+	find_log(&log); /* first, because the recorder removes the files' names, and may fail after that */
 	if (r) {
 		*r = (struct recorder){ .sudo = getpid(), .control = spawn(required), .saved = { -1, -1, -1 } };
 		if (r->control >= 0 && swap(r, why) && pam_set_data(pamh, recorder_data, r, free_recorder) == PAM_SUCCESS)
@@ -245,7 +265,7 @@ bool pim_start_recorder(pam_handle_t *pamh, bool required)
 			close(r->control);
 		free(r);
 	}
-	discard_log();
+	discard_log(&log);
 	pim_make_printable(why);
 	if (required)
 		(void)dprintf(STDERR_FILENO, "pim-ssh: refused: the role requires session recording, and recording cannot start: %s\n", why);
