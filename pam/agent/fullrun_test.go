@@ -58,6 +58,9 @@ func TestGrantsOpenWhileRunIsFull(t *testing.T) {
 		t.Errorf("a session: %v", err)
 	}
 
+	if !slices.ContainsFunc(a.OwnFindings(), func(f finding.Finding) bool { return f.ID == finding.DiskFull && f.Fails == "" }) {
+		t.Errorf("no warning that /run is full: %+v", a.OwnFindings())
+	}
 	wantFinding := func(when, what, next string) {
 		t.Helper()
 		found := slices.DeleteFunc(a.OwnFindings(), func(f finding.Finding) bool { return f.ID != finding.GrantNotOpened })

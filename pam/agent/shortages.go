@@ -38,6 +38,11 @@ func (a *Agent) shortageFindings() (found []finding.Finding) {
 		f.Fails = finding.EveryPart
 		found = append(found, f)
 	}
+	if a.config.RunSpace.IsInUse() {
+		found = append(found, finding.New(finding.DiskFull, a.config.RunDir,
+			"/run is full or out of inodes; new grants work until the space that is reserved for them is used up",
+			fixForOpening(unix.ENOSPC)))
+	}
 	if a.config.NameServiceHangs != nil && a.config.NameServiceHangs() {
 		found = append(found, finding.New(finding.NameServiceHangs, "/etc/nsswitch.conf",
 			"the name service does not answer, so logins, sudo and groups may fail for accounts that are not in /etc/passwd",

@@ -133,6 +133,15 @@ func (h *Headroom) Check() error {
 	return nil
 }
 
+// IsInUse reports whether the file system is so full that tasks depend on the reserve.
+func (h *Headroom) IsInUse() bool {
+	if h == nil {
+		return false
+	}
+	free, err := h.free()
+	return err == nil && (free.bytes <= taskBlocks*free.blockSize || free.inodes <= taskInodes)
+}
+
 // freeSpace is what a file system has left.
 type freeSpace struct {
 	bytes, inodes, blockSize int64
