@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"net"
+	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -73,8 +74,12 @@ func checkAgent(ctx context.Context, p HostState) []Finding {
 	}
 	status, err := askAgent(p.PAMSocket)
 	if err != nil {
+		fix := enable
+		if errors.Is(err, os.ErrDeadlineExceeded) { // it runs, so starting it would change nothing
+			fix = "systemctl restart pim-hostd"
+		}
 		return append(found, finding.New(finding.AgentSilent, p.PAMSocket,
-			"the agent does not answer, so every login and sudo run that requires a grant is refused: "+oneLine(err.Error()), enable+
+			"the agent does not answer, so every login and sudo run that requires a grant is refused: "+oneLine(err.Error()), fix+
 				"; for the cause: journalctl -u pim-hostd"))
 	}
 	if status.Removed {

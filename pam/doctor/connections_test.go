@@ -3,7 +3,9 @@ package doctor
 import (
 	"io"
 	"log"
+	"net"
 	"net/http/httptest"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -22,5 +24,19 @@ func TestDoctorNamesABalancerThatEndsTLS(t *testing.T) {
 	found := checkBrokers(t.Context(), host)
 	if len(found) != 1 || found[0].ID != finding.BrokerUnreachable || !strings.Contains(found[0].Next, "plain TCP") {
 		t.Errorf("found %+v", found)
+	}
+}
+
+func TestAnAgentThatHangsMustBeRestarted(t *testing.T) {
+	t.Parallel()
+	socket := filepath.Join(t.TempDir(), "pam")
+	listener, err := net.Listen("unix", socket) // it never accepts
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer listener.Close()
+	found := checkAgent(t.Context(), HostState{PAMSocket: socket})
+	if last := found[len(found)-1]; last.ID != finding.AgentSilent || !strings.HasPrefix(last.Next, "systemctl restart pim-hostd") {
+		t.Errorf("got %+v", last)
 	}
 }

@@ -200,7 +200,7 @@ func warnOfRefusals(c *cli.Connection, all []Host) bool {
 		cause := h.Refusals[0]
 		if cause.ID == hoststate.SilentID {
 			c.Term.Warn("%s is not responding: %s; on that host, try: %s", h.Name, cause.What, cause.Next)
-			c.Term.Warn("  it may miss new grants and revocations; if its agent is running, existing grants work " +
+			c.Term.Warn("  it may miss new grants and revocations; if its agent still works, existing grants work " +
 				"until their role's offline limit")
 		} else {
 			c.Term.Warn("%s refuses %s: %s; on that host, try: %s", h.Name, refusedText(cause), cause.What, cause.Next)
