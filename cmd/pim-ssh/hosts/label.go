@@ -89,7 +89,7 @@ func parseLabelChange(args []string, flags labelFlags) (change labelChange, err 
 	for _, arg := range args {
 		key, value, isLabel := strings.Cut(arg, "=")
 		switch _, twice := change.set[key]; {
-				case !isLabel && strings.Contains(arg, ":"):
+		case !isLabel && strings.Contains(arg, ":"):
 			return change, cli.Usage(labelExample, "%q is neither a host nor a label: write a label as KEY=VALUE", arg)
 		case !isLabel:
 			patterns = append(patterns, arg)

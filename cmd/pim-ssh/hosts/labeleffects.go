@@ -228,7 +228,7 @@ func grantEffects(ctx context.Context, c *cli.Connection, hosts []relabelled, ne
 			switch old, new := untilOn(grant, h.before), untilOn(later, h.after); {
 			case old == new || max(old, new) <= now:
 			case new <= now:
-				changed.add(h.after.Name, whose+"ends on ", ", with its sessions")
+				changed.add(h.after.Name, whose+"ends on ", ", with its sessions; unless it is revoked, it works there again if the labels change back")
 			case old <= now:
 				changed.add(h.after.Name, whose+"starts to cover ", "")
 			default:
