@@ -21,6 +21,7 @@ type sickness struct {
 
 	finding string   // the cause that `host list` must give, even if grants work
 	worse   []string // the checks that fail although the control passes
+	mayPass []string // those of worse that do pass at times
 	better  []string // the checks that must pass even if the control fails
 	quick   bool     // the row runs in `make test`
 }
@@ -54,7 +55,7 @@ var sicknesses = []sickness{
 	{name: "Five free pids", conditions: "pids:5", finding: "pids_exhausted", worse: []string{checkBreakglass}},
 	{name: "No free file descriptors", conditions: "fds:0", finding: "files_exhausted", worse: []string{checkSudo}},
 	{name: "The agent has no free file descriptors", conditions: "agent:no-fds", finding: "files_exhausted",
-		worse: []string{checkLogin, checkSudo, checkNewGrant, checkRecorded}},
+		worse: withoutAgent, mayPass: []string{checkRevocation}}, // one descriptor is enough, if the agent happens to close one
 	{name: "Little free memory", conditions: "memory:48"},
 	{name: "logind hangs", conditions: "logind:stalled"},
 	{name: "logind is stopped", conditions: "logind:stopped"},
