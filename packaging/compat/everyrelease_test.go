@@ -30,7 +30,10 @@ func TestALogArchiveAndEvidenceOfEveryReleaseVerify(t *testing.T) {
 	wantAll := func(stage string) {
 		t.Helper()
 		l.verifyRecords(today)
-		frank.mustRun(today, 0, "audit", "grants", "--since", "1d", "--require-complete")
+		waitFor(t, "db1 has reconnected to the restarted brokers, so the list of grants is complete", func() bool {
+			_, _, code := frank.run(today, "audit", "grants", "--since", "1d", "--require-complete")
+			return code == 0
+		})
 		for _, e := range append(folders, l.writeEvidence(today, stage)) {
 			l.wantEvidence(today, e, grants...)
 			frank.mustRun(today, 0, "audit", "evidence", "verify", e.folder, "--deployment", e.deployment, "--require-complete")
