@@ -1,0 +1,138 @@
+// Package invite defines the line that one command prints and the next one takes, to add a broker, a host or a user.
+//
+// A line has an address, a hash and a secret. Its receiver fetches everything else from that address, and trusts only
+// what the hash or the secret vouches for, so neither a broker nor the network can swap anything. The package is trusted
+// code. It never reads the clock, the disk or the network. Read line.go first.
+package invite
+
+import (
+	"bytes"
+	"crypto/hkdf"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/base32"
+	"encoding/binary"
+	"net"
+	"net/url"
+	"strings"
+
+	"pim-ssh/broker/refusal"
+	"pim-ssh/broker/statement"
+)
+
+// Kind says what a line adds to a deployment.
+type Kind string
+
+// The kinds of lines.
+const (
+	Broker Kind = "broker" // a broker that waits for its first policy
+	Host   Kind = "host"   // one host
+	Pool   Kind = "pool"   // any number of hosts
+	User   Kind = "user"
+)
+
+// commands are those that print and take each kind of line.
+var commands = map[Kind]struct{ prints, takes string }{
+	Broker: {"pim-brokerd setup", "pim-ssh init"},
+	Host:   {"pim-ssh host add", "pim-hostd join"},
+	Pool:   {"pim-ssh host add", "pim-hostd join"},
+	User:   {"pim-ssh user add", "pim-ssh login"},
+}
+
+// Line is an invitation. Its text is pim1.KIND.ADDRESS.DATA, which needs no quotes in a shell.
+type Line struct {
+	Kind    Kind
+	Address string         // host:port of the broker to ask
+	Pin     statement.Hash // of the broker's keys for Broker; otherwise of a policy revision
+	Secret  [16]byte       // use it only through Derive
+	Expires statement.Time // only for a clear error: whoever accepts the secret enforces its expiry
+}
+
+const (
+	prefix = "pim1."
+	// MaxLength leaves room for the command and a flag within 200 characters.
+	MaxLength    = 174
+	checksumSize = 4
+	dataSize     = sha256.Size + 16 + 4 + checksumSize
+)
+
+var (
+	encoding = base32.NewEncoding("abcdefghijklmnopqrstuvwxyz234567").WithPadding(base32.NoPadding)
+	brackets = strings.NewReplacer("[", "%5b", "]", "%5d", "%", "%25") // of IPv6, which shells would expand
+)
+
+// New returns a line with a new secret.
+func New(kind Kind, address string, pin statement.Hash, expires statement.Time) (Line, error) {
+	l := Line{Kind: kind, Address: address, Pin: pin, Expires: expires}
+	rand.Read(l.Secret[:])
+	if _, err := Parse(l.Text()); err != nil {
+		return Line{}, refusal.Refusef(refusal.Invalid, "use a shorter name for the broker, or its IP address, with the port",
+			"the address %q does not fit into a line", address)
+	}
+	return l, nil
+}
+
+// Text returns the line, with its secret.
+func (l Line) Text() string {
+	head := prefix + string(l.Kind) + "." + brackets.Replace(l.Address) + "."
+	data := binary.BigEndian.AppendUint32(append(l.Pin[:], l.Secret[:]...), uint32(l.Expires))
+	sum := sha256.Sum256(append([]byte(head), data...))
+	return head + encoding.EncodeToString(append(data, sum[:checksumSize]...))
+}
+
+// String leaves out the secret, so that no log or error can show it.
+func (l Line) String() string { return "the " + string(l.Kind) + " line for " + l.Address }
+
+// IsLine reports whether an argument is meant as a line, and not as the name of a file or a host.
+func IsLine(argument string) bool { return strings.HasPrefix(strings.TrimSpace(argument), prefix) }
+
+// Parse reads a line. It ignores white space, which mail and terminals add when they wrap a line.
+func Parse(text string) (Line, error) {
+	const hint = "copy the whole line again; it starts with " + prefix
+	if len(text) > 4*MaxLength || !IsLine(text) {
+		return Line{}, refusal.Refusef(refusal.Invalid, hint, "this is not a line that pim-ssh printed")
+	}
+	text = strings.Join(strings.Fields(text), "")
+	kind, rest, _ := strings.Cut(text[len(prefix):], ".")
+	dot := strings.LastIndex(rest, ".")
+	data, err := encoding.DecodeString(rest[dot+1:])
+	damaged := refusal.Refusef(refusal.Invalid, hint, "the line is cut short or mistyped")
+	if dot < 0 || err != nil || len(data) != dataSize || len(text) > MaxLength {
+		return Line{}, damaged
+	}
+	l, fields := Line{Kind: Kind(kind)}, bytes.NewBuffer(data)
+	copy(l.Pin[:], fields.Next(len(l.Pin)))
+	copy(l.Secret[:], fields.Next(len(l.Secret)))
+	l.Expires = statement.Time(binary.BigEndian.Uint32(fields.Next(4)))
+	l.Address, _ = url.PathUnescape(rest[:dot]) // an error leaves it empty
+	if _, isKnown := commands[l.Kind]; !isKnown || !isAddress(l.Address) || l.Text() != text {
+		return Line{}, damaged
+	}
+	return l, nil
+}
+
+func isAddress(address string) bool {
+	const allowed = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-_:[]"
+	host, port, err := net.SplitHostPort(address)
+	return err == nil && host != "" && port != "" && strings.Trim(address, allowed) == ""
+}
+
+// Check returns an error if the line is meant for another command than lines of this kind, or has expired.
+func (l Line) Check(kind Kind, now statement.Time) error {
+	switch own := commands[l.Kind]; {
+	case own.takes != commands[kind].takes:
+		return refusal.Refusef(refusal.Invalid, own.takes+" LINE", "this line adds a %s, not a %s", l.Kind, kind)
+	case now >= l.Expires:
+		return refusal.Refusef(refusal.Denied, "get a new line from "+own.prints, "the line expired at %s", l.Expires)
+	}
+	return nil
+}
+
+// Derive returns a key for one purpose. It depends on the whole line, and reveals nothing about other purposes' keys.
+func (l Line) Derive(purpose string) [32]byte {
+	key, err := hkdf.Key(sha256.New, []byte(l.Text()), nil, "pim-ssh invite: "+purpose, sha256.Size)
+	if err != nil {
+		panic(err) // only for a length that SHA-256 cannot produce
+	}
+	return [32]byte(key)
+}
