@@ -1,0 +1,160 @@
+package keys
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/client"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/term"
+)
+
+// Wanted describes the key that a user is about to have listed in the policy.
+type Wanted struct {
+	Name         string                   // of the key that the user chose, as Finder names keys; "" is any
+	Touch        client.Touch             // unless it is NoTouch, the key is a security key that can show it
+	Taken        func(statement.Key) bool // reports the keys that cannot be used; may be nil
+	NoPassphrase bool                     // create a key without asking for a passphrase
+}
+
+// Own is one of the user's keys.
+type Own struct {
+	Key  statement.Key
+	Name string // by which a Finder finds it from any directory
+}
+
+// keyKinds lists, for each touch, the files in ~/.ssh that may hold such a key, and ssh-keygen's options for creating the
+// first of them. A public key does not show whether it asks for a PIN, so only our own file counts for that.
+var keyKinds = map[client.Touch]struct{ files, options []string }{
+	client.NoTouch:  {[]string{"id_ed25519", "id_ecdsa", "id_rsa"}, []string{"-t", "ed25519"}},
+	client.Touched:  {[]string{"id_ed25519_sk", "id_ecdsa_sk", pinKeyFile}, []string{"-t", "ed25519-sk"}},
+	client.Verified: {[]string{pinKeyFile}, []string{"-t", "ed25519-sk", "-O", "verify-required"}},
+}
+
+const pinKeyFile = "id_ed25519_sk_pin"
+
+// Own returns the key that the user named, or else a suitable one from ~/.ssh or the ssh-agent. If there is none, it
+// creates one in ~/.ssh, which the next call finds. It never replaces a file.
+func (f Finder) Own(ctx context.Context, w Wanted) (Own, error) {
+	if w.Name != "" {
+		return f.named(ctx, w)
+	}
+	if !filepath.IsAbs(f.Home) {
+		return Own{}, broker.Refusef(broker.Invalid, "export HOME=…, or add --key FILE", "HOME is not set to an absolute path")
+	}
+	kind, dir := keyKinds[w.Touch], filepath.Join(f.Home, ".ssh")
+	held, _ := f.InAgent() // without an ssh-agent, none
+	var found []Own
+	for _, name := range kind.files {
+		file, err := OpenFile(ctx, f.Term, filepath.Join(dir, name))
+		if err == nil && (exists(file.Path) || held[file.Key] != nil) {
+			found = append(found, Own{file.Key, file.Path})
+		}
+	}
+	if w.Touch != client.Verified {
+		for _, key := range slices.Sorted(maps.Keys(held)) {
+			found = append(found, Own{key, key.Fingerprint()})
+		}
+	}
+	for _, own := range found {
+		if own.Key.SecurityKey() == (w.Touch != client.NoTouch) && !w.isTaken(own.Key) {
+			return own, nil
+		}
+	}
+	w.Name = filepath.Join(dir, kind.files[0])
+	if err := f.create(ctx, w, kind.options); err != nil {
+		return Own{}, err
+	}
+	return f.named(ctx, w)
+}
+
+func (w Wanted) isTaken(key statement.Key) bool { return w.Taken != nil && w.Taken(key) }
+
+func exists(path string) bool {
+	_, err := os.Lstat(path)
+	return !errors.Is(err, fs.ErrNotExist)
+}
+
+// named returns the key of that name, if it is suitable.
+func (f Finder) named(ctx context.Context, w Wanted) (Own, error) {
+	own, err := f.lookUp(ctx, w.Name)
+	switch {
+	case err != nil:
+		return Own{}, err
+	case w.isTaken(own.Key):
+		return Own{}, broker.Refusef(broker.Invalid, "choose another key with --key FILE", "key %s is already in the policy", w.Name)
+	case w.Touch != client.NoTouch && !own.Key.SecurityKey():
+		return Own{}, broker.Refusef(broker.Invalid, "run the command without --key, and it creates one",
+			"a security key is required, and %s is not one", w.Name)
+	}
+	return own, nil
+}
+
+// lookUp finds a key by its name. A public key counts only if its private key is here too.
+func (f Finder) lookUp(ctx context.Context, name string) (Own, error) {
+	held, _ := f.InAgent() // without an ssh-agent, none
+	if strings.HasPrefix(name, "SHA256:") {
+		for key := range held {
+			if key.Fingerprint() == name {
+				return Own{key, name}, nil
+			}
+		}
+		return Own{}, broker.Refusef(broker.Missing, "ssh-add -l", "key %s is not in the ssh-agent", name)
+	}
+	path, err := filepath.Abs(name)
+	if err != nil {
+		return Own{}, err
+	}
+	file, err := OpenFile(ctx, f.Term, path)
+	if err != nil {
+		return Own{}, err
+	}
+	if !exists(file.Path) && held[file.Key] == nil {
+		return Own{}, broker.Refusef(broker.Missing, "ssh-add YOURKEY, or choose another key with --key FILE",
+			"the private key for %s is neither in %s nor in the ssh-agent", name, file.Path)
+	}
+	return Own{file.Key, file.Path}, nil
+}
+
+// create has ssh-keygen write the file w.Name. It asks for the passphrase, the PIN and the touch itself.
+func (f Finder) create(ctx context.Context, w Wanted, options []string) error {
+	if exists(w.Name) || exists(w.Name+".pub") {
+		return broker.Refusef(broker.Invalid, "create another key with ssh-keygen "+strings.Join(options, " ")+
+			" -f FILE, and add --key FILE", "%s cannot be used: it is unreadable, or already in the policy", w.Name)
+	}
+	if err := os.MkdirAll(filepath.Dir(w.Name), 0o700); err != nil {
+		return err
+	}
+	cmd := exec.CommandContext(ctx, "ssh-keygen", slices.Concat([]string{"-q", "-f", w.Name}, options)...)
+	onTerminal := term.IsTerminal(os.Stderr)
+	// The file of a security key is useless without the device, so it needs no passphrase.
+	if w.NoPassphrase || w.Touch != client.NoTouch || f.NoInput || !onTerminal {
+		cmd.Args = append(cmd.Args, "-N", "")
+	}
+	if f.NoInput || onTerminal { // else it prefers a graphical prompt, which may not be installed
+		cmd.Env = append(os.Environ(), "SSH_ASKPASS_REQUIRE=never")
+	}
+	if f.NoInput {
+		cmd.SysProcAttr = withoutTerminal()
+	}
+	hint := "create a key with ssh-keygen, and add --key FILE"
+	if w.Touch == client.NoTouch {
+		f.Term.Info("creating an SSH key for you: %s", w.Name)
+	} else {
+		f.Term.Warn("creating %s: plug in your security key, and touch it when it blinks", w.Name)
+		hint = "plug in the security key and try again; an older one needs ssh-keygen -t ecdsa-sk, then --key FILE"
+	}
+	if complaint, err := cmd.CombinedOutput(); err != nil {
+		return broker.Refusef(broker.Invalid, hint, "ssh-keygen could not create %s: %v: %s", w.Name, err,
+			strings.Join(strings.Fields(string(complaint)), " "))
+	}
+	return nil
+}
