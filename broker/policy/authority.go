@@ -92,7 +92,8 @@ func (s Signatures) Complete() bool {
 }
 
 // Signatures counts the stewards and custodians of this document who signed the next revision. Each person counts once,
-// however many keys they signed with. A signature of anybody else is an error.
+// however many keys they signed with. A signature of anybody else is an error, and so is a steward's without the
+// required MFA.
 func (d *Document) Signatures(next *Document, signers []statement.Signer) (Signatures, error) {
 	s := Signatures{Threshold: d.Stewards.Threshold}
 	if d.Breakglass != nil && !d.Breakglass.same(next.Breakglass) {
@@ -103,6 +104,9 @@ func (d *Document) Signatures(next *Document, signers []statement.Signer) (Signa
 		custodian, isCustodian := d.Breakglass.Custodian(signer.Key)
 		switch {
 		case isPerson && d.Steward(person):
+			if err := d.checkStewardFactor(next, person, signer); err != nil {
+				return Signatures{}, err
+			}
 			s.Stewards = append(s.Stewards, person)
 		case isCustodian:
 			s.Custodians = append(s.Custodians, custodian)

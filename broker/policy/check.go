@@ -109,6 +109,7 @@ func (c *checker) checkRules() {
 	c.checkStewards()
 	c.checkOffice(at("operators"), c.doc.Operators)
 	c.checkOffice(at("auditors"), c.doc.Auditors)
+	c.checkAdminFactors()
 	c.checkBrokers()
 	c.checkConsole()
 	c.checkBreakglass()

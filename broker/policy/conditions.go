@@ -15,7 +15,20 @@ const (
 	SecurityKey  FactorKind = "security-key" // a security key signs, with touch and verification; hosts check it
 	TOTP         FactorKind = "totp"         // a code of RFC 6238; only brokers can check it
 	SignInFactor FactorKind = "sign-in"      // the provider's token shows one; hosts check it
+
+	SecurityKeyTouch FactorKind = "security-key-touch" // SecurityKey without verification; only for stewards and operators
 )
+
+var factorRanks = map[FactorKind]int{TOTP: 1, SignInFactor: 1, SecurityKeyTouch: 2, SecurityKey: 3}
+
+// StrongerThan reports whether the method is harder to steal than the other.
+func (k FactorKind) StrongerThan(other FactorKind) bool { return factorRanks[k] > factorRanks[other] }
+
+// ShownBy reports whether a signature alone meets the requirement.
+func (k FactorKind) ShownBy(s statement.Signer) bool {
+	touched := s.Key.SecurityKey() && s.Presence && !s.Synced
+	return k == NoFactor || k == SecurityKeyTouch && touched || k == SecurityKey && touched && s.Verified
+}
 
 // Factors are the second factors that a role needs.
 type Factors struct {

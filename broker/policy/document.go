@@ -51,6 +51,8 @@ type Document struct {
 
 	HostLabels []HostLabels `json:"host_labels,omitempty"` // from version 6 on; see LabelsOf
 
+	OperatorSecondFactor FactorKind `json:"operator_second_factor,omitzero"` // from version 6 on; see adminfactor.go
+
 	owners   map[statement.Key]statement.Person // who holds each key; nil unless the document was parsed
 	subjects map[issuerSubject]statement.Person // with owners
 	accounts map[statement.Account]bool         // with owners: see AccountIsTaken
@@ -80,6 +82,8 @@ type PersonEntry struct {
 type Stewards struct {
 	Threshold int                `json:"threshold"`
 	People    []statement.Person `json:"people"`
+
+	SecondFactor FactorKind `json:"second_factor,omitzero"` // from version 6 on; see RevisionFactor
 }
 
 // Broker is one member of the cluster.
@@ -101,6 +105,8 @@ func (d *Document) MinVersion() int {
 	switch {
 	case len(d.HostLabels) > 0:
 		version = hostLabelsVersion
+	case d.hasAdminFactor():
+		version = adminFactorVersion
 	case d.hasDottedNames():
 		version = dottedNamesVersion
 	case len(d.Pins) > 0 || d.usesIssuers() || d.ListedKeysOnly != nil || len(d.Pools) > 0 || d.Recordings != nil || d.Page != "" ||

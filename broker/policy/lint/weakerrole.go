@@ -37,10 +37,8 @@ type source struct {
 
 // weaker reports whether the role needs fewer approvals than the other, or as many and a weaker factor.
 func (g source) weaker(than source) bool {
-	return g.slots < than.slots || g.slots == than.slots && factorRanks[g.factor] < factorRanks[than.factor]
+	return g.slots < than.slots || g.slots == than.slots && than.factor.StrongerThan(g.factor)
 }
-
-var factorRanks = map[policy.FactorKind]int{policy.NoFactor: 0, policy.TOTP: 1, policy.SignInFactor: 1, policy.SecurityKey: 2}
 
 // furtherOpener returns an issuer that could open the role alone but not the other, or "".
 func (g source) furtherOpener(than source) statement.IssuerName {

@@ -36,7 +36,9 @@ func Difference(old, new *policy.Document) []string {
 		c.add("%s must sign a revision%s", count(new.Stewards.Threshold, "steward"),
 			was(when(old.Stewards.Threshold != 0, strconv.Itoa(old.Stewards.Threshold))))
 	}
+	c.adminFactor("stewards", old.Stewards.SecondFactor, new.Stewards.SecondFactor)
 	c.office("an operator", old.Operators, new.Operators)
+	c.adminFactor("operators", old.OperatorSecondFactor, new.OperatorSecondFactor)
 	c.pins()
 	c.office("an auditor", old.Auditors, new.Auditors)
 	c.issuers()

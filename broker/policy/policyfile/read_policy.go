@@ -35,6 +35,7 @@ func (r *reader) policy(root ast.Node) File {
 		field{"machines", false, func(n ast.Node) { d.Machines = r.machines(n) }},
 		field{"stewards", true, func(n ast.Node) { d.Stewards = r.stewards(n) }},
 		field{"operators", true, func(n ast.Node) { d.Operators = textList(r, n, "operators", statement.ParsePerson) }},
+		field{"operator_second_factor", false, func(n ast.Node) { d.OperatorSecondFactor = r.adminFactor(n, "operator_second_factor") }},
 		field{"auditors", true, func(n ast.Node) { d.Auditors, d.AuditorGroups = r.auditors(n) }},
 		field{"brokers", true, func(n ast.Node) { d.Brokers = r.brokers(n) }},
 		field{"pools", false, func(n ast.Node) { d.Pools = r.pools(n) }},
@@ -133,6 +134,7 @@ func (r *reader) stewards(n ast.Node) policy.Stewards {
 	r.object(n, "stewards", nil,
 		field{"threshold", true, func(n ast.Node) { stewards.Threshold = r.number(n, "threshold") }},
 		field{"people", true, func(n ast.Node) { stewards.People = textList(r, n, "people", statement.ParsePerson) }},
+		field{"second_factor", false, func(n ast.Node) { stewards.SecondFactor = r.adminFactor(n, "second_factor") }},
 	)
 	return stewards
 }

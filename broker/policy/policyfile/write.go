@@ -27,8 +27,12 @@ func Write(doc *policy.Document) string {
 		y.line(1, "%s: %s", scalar(signed, name), flowList(signed, doc.Groups[name]))
 	}
 	y.issuers(doc)
-	y.line(0, "stewards: {threshold: %d, people: %s}", doc.Stewards.Threshold, flowList(signed, doc.Stewards.People))
+	y.line(0, "stewards: {threshold: %d, people: %s%s}", doc.Stewards.Threshold, flowList(signed, doc.Stewards.People),
+		when(doc.Stewards.SecondFactor != policy.NoFactor, ", second_factor: "+string(doc.Stewards.SecondFactor)))
 	y.line(0, "operators: %s", flowList(signed, doc.Operators))
+	if doc.OperatorSecondFactor != policy.NoFactor {
+		y.line(0, "operator_second_factor: %s", doc.OperatorSecondFactor)
+	}
 	y.line(0, "auditors: %s", flowList(signed, append(texts(doc.Auditors), texts(doc.AuditorGroups)...)))
 	y.line(0, "brokers:")
 	for _, name := range slices.Sorted(maps.Keys(doc.Brokers)) {

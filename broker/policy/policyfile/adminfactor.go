@@ -1,0 +1,37 @@
+package policyfile
+
+import (
+	"slices"
+
+	"github.com/goccy/go-yaml/ast"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/yamlfile"
+)
+
+// adminFactor reads the MFA that stewards or operators need.
+func (r *reader) adminFactor(n ast.Node, what string) policy.FactorKind {
+	words := []string{"none", string(policy.SecurityKey), string(policy.SecurityKeyTouch)}
+	written, is := r.text(n, what)
+	switch {
+	case !is || written == "none":
+		return policy.NoFactor
+	case !slices.Contains(words, written):
+		r.Report(n, "%s must be none, security-key or security-key-touch, not %q%s", what, yamlfile.Shorten(written),
+			didYouMean(written, words))
+	}
+	return policy.FactorKind(written)
+}
+
+func (c *changes) adminFactor(who string, before, after policy.FactorKind) {
+	describe := map[policy.FactorKind]string{policy.NoFactor: "any of their keys",
+		policy.SecurityKeyTouch: "a security key", policy.SecurityKey: "a security key and its PIN"}
+	switch {
+	case before == after:
+	case after.StrongerThan(before):
+		c.add("%s must sign with %s%s", who, describe[after], was(when(before != policy.NoFactor, describe[before])))
+	default:
+		c.add("%s can sign with %s, and no longer need %s", who, describe[after],
+			map[bool]string{true: "a security key", false: "its PIN"}[after == policy.NoFactor])
+	}
+}
