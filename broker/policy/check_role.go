@@ -11,7 +11,7 @@ func (c *checker) checkRole(name statement.RoleName, role Role) {
 	if _, err := statement.ParseRoleName(string(name)); err != nil {
 		c.report(path, "%v", err)
 	}
-	if !role.HasLogins() && len(role.Sudo) == 0 && len(role.Groups) == 0 {
+	if !role.HasLogins() && len(role.Sudo) == 0 && len(role.Groups) == 0 && role.Admin == "" {
 		c.report(path, "grants nothing: add accounts, sudo or groups")
 	}
 	for _, f := range roleFields {
@@ -28,6 +28,12 @@ func roleAt(path []string) statement.RoleName { return statement.RoleName(path[1
 
 // beside returns the path of another field of the same role.
 func beside(path []string, key string) []string { return below(path[:2], key) }
+
+func (c *checker) checkRoleHosts(path []string, role Role) {
+	if role.Admin == "" {
+		c.checkSelector(path, role.Hosts)
+	}
+}
 
 // checkGivenAccounts checks the accounts that a role gives.
 func (c *checker) checkGivenAccounts(path []string, accounts []statement.Account) {
@@ -62,6 +68,9 @@ func (c *checker) checkSudo(path []string, role Role) {
 }
 
 func (c *checker) checkOffline(path []string, role Role) {
+	if role.Admin != "" {
+		return
+	}
 	switch offline := role.Offline; offline.Mode {
 	case OfflineStrict, OfflineWindow:
 		if offline.Grace != 0 {

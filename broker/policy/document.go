@@ -57,6 +57,8 @@ type Document struct {
 	subjects map[issuerSubject]statement.Person // with owners
 	accounts map[statement.Account]bool         // with owners: see AccountIsTaken
 	signIn   *SignIn                            // see As
+	holder   statement.Person                   // see Holding
+	held     []statement.Admin                  // with holder
 
 	labels map[statement.HostName]map[string]string // with owners: see ListedLabels
 }

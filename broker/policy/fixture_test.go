@@ -110,10 +110,10 @@ const christmas statement.Time = 1798113600 // 2026-12-24T12:00:00Z
 
 var onlyDB1 = &Selector{Names: []statement.HostName{"db1"}}
 
-// withEveryField has roles that set every field of versions 2 to 5.
+// withEveryField has roles that set every field of versions 2 to 6.
 func withEveryField() Document {
 	d := example()
-	d.V = 5
+	d.V = 6
 	changeRole(&d, "root", func(r *Role) {
 		r.Dated = []Eligibility{{Who: "approvers", Until: christmas},
 			{Who: "erin", From: 1_790_000_000, Until: christmas, Hosts: onlyDB1}}
@@ -148,6 +148,8 @@ func withEveryField() Document {
 		r.Eligible, r.Approvals, r.PlainKey, r.Trusts, r.SignIn = []Name{"alice"}, Approvals{Count: 1, From: []Name{"bob"}}, false, nil, ""
 		r.Passkeys = 1
 	})
+	d.Roles["operator"] = Role{Admin: statement.Operator, Eligible: []Name{"alice"}, Approvals: Approvals{Count: 1, From: []Name{"bob"}},
+		Longest: hour, Default: hour, Pending: hour}
 	return d
 }
 

@@ -80,15 +80,11 @@ func (d *Document) Steward(person statement.Person) bool {
 	return d.countsByName(person) && slices.Contains(d.Stewards.People, person)
 }
 
-// Operator reports whether the person may enrol and remove hosts, and revoke.
-func (d *Document) Operator(person statement.Person) bool {
-	return d.countsByName(person) && slices.Contains(d.Operators, person)
-}
+// Operator reports whether the person may enrol and remove hosts now. See Is and MayBe.
+func (d *Document) Operator(person statement.Person) bool { return d.Is(statement.Operator, person) }
 
-// Auditor reports whether the person may read everything.
-func (d *Document) Auditor(person statement.Person) bool {
-	return d.countsByName(person) && slices.Contains(d.Auditors, person) || d.includes(d.AuditorGroups, person)
-}
+// Auditor reports whether the person may read everything now. See Is and MayBe.
+func (d *Document) Auditor(person statement.Person) bool { return d.Is(statement.Auditor, person) }
 
 // HoldsKey reports whether the key signs for the person, by the policy or by their sign-in.
 func (d *Document) HoldsKey(person statement.Person, key statement.Key) bool {

@@ -117,7 +117,7 @@ func (d Document) Sorted() Document {
 	}
 	d.Stewards.People = sorted(d.Stewards.People)
 	d.Operators, d.ListedKeysOnly = sorted(d.Operators), d.ListedKeysOnly.sorted()
-	d.Recordings = d.Recordings.sorted()
+	d.Recordings, d.holder, d.held = d.Recordings.sorted(), "", nil
 	d.Pools, d.HostLabels = sortedPools(d.Pools), sortedHostLabels(d.HostLabels)
 	d.Auditors, d.AuditorGroups, d.Issuers, d.signIn = sorted(d.Auditors), sorted(d.AuditorGroups), sortedIssuers(d.Issuers), nil
 	for name, role := range d.Roles {

@@ -58,6 +58,9 @@ type Role struct {
 	OwnAccount OwnAccount `json:"own_account,omitzero"` // an SSH login beside Accounts
 	Record     Record     `json:"record,omitzero"`
 	Passkeys   int        `json:"passkeys,omitzero"` // at most so many approvals of the quorum may be by passkey
+
+	// From version 6 on.
+	Admin statement.Admin `json:"admin,omitzero"` // what the holder is during the window; see admin.go
 }
 
 // roleField says what a signed document may hold under one key of a role. Package policyfile has a row of the same key
@@ -81,7 +84,7 @@ func (f roleField) version(r Role) int {
 // roleFields drives Sorted, MinVersion and Check. The rules of a released version never change.
 var roleFields = []roleField{
 	{key: "hosts", sort: func(r *Role) { r.Hosts.Names = sorted(r.Hosts.Names) },
-		check: func(c *checker, path []string, r Role) { c.checkSelector(path, r.Hosts) }},
+		check: (*checker).checkRoleHosts},
 	{key: "accounts", sort: func(r *Role) { r.Accounts = sorted(r.Accounts) },
 		check: func(c *checker, path []string, r Role) { c.checkGivenAccounts(path, r.Accounts) }},
 	{key: "sudo", sort: sortSudo, check: (*checker).checkSudo},
@@ -128,6 +131,8 @@ var roleFields = []roleField{
 		check: (*checker).checkRoleOwnAccount},
 	{key: "record", since: 5, used: func(r Role) bool { return r.Record != RecordNone }, check: (*checker).checkRecord},
 	{key: "passkeys", since: 5, used: func(r Role) bool { return r.Passkeys != 0 }, check: (*checker).checkRolePasskeys},
+
+	{key: "admin", since: adminRolesVersion, used: func(r Role) bool { return r.Admin != "" }, check: (*checker).checkAdminRole},
 }
 
 // OnFinding says what happens to a role's grants on a host that has another way to get privileges.

@@ -9,6 +9,7 @@ import (
 // Older hosts cannot read a name with a dot, so only a policy that has one may use version 6, and it must.
 func TestOnlyADottedNameRaisesTheVersionTo6(t *testing.T) {
 	plain := string(content(t, "testdata/good/every_field.yaml"))
+	plain = regexp.MustCompile(`(?m)^  operator:\n(    .*\n)+`).ReplaceAllString(plain, "") // an admin role needs version 6 too
 	before, err := Read("policy.yaml", []byte(plain))
 	if err != nil || before.V != 5 {
 		t.Fatalf("version %d: %v", before.V, err)

@@ -53,7 +53,7 @@ func (q Query) Role() policy.Role { return q.Policy.Roles[q.Name] }
 func (q Query) Rules() []Rule {
 	var rules []Rule
 	for _, f := range fieldsInOrder(explainOrder) {
-		if f.explain == nil {
+		if f.explain == nil || f.forHosts && q.Role().Admin != "" {
 			continue
 		}
 		rule := f.explain(q, q.Role())

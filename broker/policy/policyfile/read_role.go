@@ -17,12 +17,13 @@ func (r *reader) role(n ast.Node) policy.Role {
 	var role policy.Role
 	given := map[string]ast.Node{}
 	fields := make([]field, len(roleFields))
+	applies := func(f roleField) bool { return !f.forHosts || nodeAt(n, "admin") == nil }
 	for i, f := range roleFields {
-		fields[i] = field{f.key, f.required, func(n ast.Node) { given[f.key] = n; f.read(r, n, &role) }}
+		fields[i] = field{f.key, f.required && applies(f), func(n ast.Node) { given[f.key] = n; f.read(r, n, &role) }}
 	}
 	r.object(n, "a role", notYetInRole, fields...)
 	for _, f := range roleFields {
-		if f.complete != nil {
+		if f.complete != nil && applies(f) {
 			f.complete(&role, given[f.key])
 		}
 	}

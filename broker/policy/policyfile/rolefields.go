@@ -20,6 +20,7 @@ type roleField struct {
 	required    bool
 	people      string // the key, this one or one inside it, whose list names groups and people
 	onlyBrokers bool   // hosts cannot check it
+	forHosts    bool   // in an admin role it is not required, has no default and is not explained
 
 	read     func(r *reader, value ast.Node, into *policy.Role)
 	complete func(role *policy.Role, given ast.Node) // sets defaults once all keys are read; given may be nil
@@ -40,7 +41,7 @@ var defaultOffline = policy.Offline{Mode: policy.OfflineGrace, Grace: 900}
 // roleFields has a row for each key of a role, in the order in which they are written. Add new ones at the end.
 var roleFields = []roleField{
 	{
-		key: "hosts", required: true,
+		key: "hosts", required: true, forHosts: true,
 		read:  func(r *reader, n ast.Node, role *policy.Role) { role.Hosts = r.selector(n) },
 		write: func(s style, r policy.Role) string { return s.selector(r.Hosts) },
 		diff: diffValue("applies to %s", "applies to no host",
@@ -115,7 +116,7 @@ var roleFields = []roleField{
 		},
 	},
 	{
-		key:      "offline",
+		key: "offline", forHosts: true,
 		read:     func(r *reader, n ast.Node, role *policy.Role) { role.Offline = r.offline(n) },
 		complete: func(r *policy.Role, _ ast.Node) { r.Offline = cmp.Or(r.Offline, defaultOffline) },
 		write:    style.offline,
@@ -299,6 +300,7 @@ var roleFields = []roleField{
 	ownAccountField,
 	recordField,
 	passkeysField,
+	adminField,
 }
 
 // The orders in which released commands print fields. A field that is not listed follows, in the order of roleFields.

@@ -1,6 +1,7 @@
 package policyfile
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -29,11 +30,11 @@ func Write(doc *policy.Document) string {
 	y.issuers(doc)
 	y.line(0, "stewards: {threshold: %d, people: %s%s}", doc.Stewards.Threshold, flowList(signed, doc.Stewards.People),
 		when(doc.Stewards.SecondFactor != policy.NoFactor, ", second_factor: "+string(doc.Stewards.SecondFactor)))
-	y.line(0, "operators: %s", flowList(signed, doc.Operators))
+	y.line(0, "operators: %s", cmp.Or(flowList(signed, doc.Operators), "[]"))
 	if doc.OperatorSecondFactor != policy.NoFactor {
 		y.line(0, "operator_second_factor: %s", doc.OperatorSecondFactor)
 	}
-	y.line(0, "auditors: %s", flowList(signed, append(texts(doc.Auditors), texts(doc.AuditorGroups)...)))
+	y.line(0, "auditors: %s", cmp.Or(flowList(signed, append(texts(doc.Auditors), texts(doc.AuditorGroups)...)), "[]"))
 	y.line(0, "brokers:")
 	for _, name := range slices.Sorted(maps.Keys(doc.Brokers)) {
 		b := doc.Brokers[name]

@@ -191,6 +191,11 @@ roles:
     by_label: true
     record: required
     longest: 30m
+  operator:
+    admin: operator
+    eligible: [on]
+    approvals: {count: 1, from: [zoe]}
+    longest: 4h
 listed_keys_only: {hosts: {labels: {tier: db}}, except: [svc-backup, ansible]}
 recordings: {recipients: [age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p], keep: 400d}
 archive: {at: s3://corp-audit/pim-ssh, keep: 180d}

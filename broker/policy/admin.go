@@ -1,0 +1,138 @@
+package policy
+
+import (
+	"maps"
+	"slices"
+
+	"pim-ssh/broker/statement"
+)
+
+// An admin role gives nothing on hosts. It makes its holder an operator or an auditor for the window of a grant.
+//
+// Only brokers know whether a window is open when a message arrives, because a signer can write any time into a message.
+// They decide by Holding, and so does the replay of the audit log. Whoever verifies a single message later asks MayBe.
+
+// adminRolesVersion is the version of documents that added admin roles.
+const adminRolesVersion = 6
+
+// Is reports whether the user is an operator or an auditor now: permanently, or because the document is Holding it.
+func (d *Document) Is(admin statement.Admin, person statement.Person) bool {
+	return d.IsPermanent(admin, person) ||
+		d.holder == person && slices.Contains(d.held, admin) && len(d.AdminRolesOf(person, admin)) > 0
+}
+
+// IsPermanent reports whether the policy lists the user under operators or auditors.
+func (d *Document) IsPermanent(admin statement.Admin, person statement.Person) bool {
+	return d.countsByName(person) && slices.Contains(d.permanent(admin), person) ||
+		admin == statement.Auditor && d.includes(d.AuditorGroups, person)
+}
+
+// MayBe reports whether the user is such an admin permanently, or is eligible for a role that makes them one.
+func (d *Document) MayBe(admin statement.Admin, person statement.Person) bool {
+	return d.IsPermanent(admin, person) || len(d.AdminRolesOf(person, admin)) > 0
+}
+
+// Holding returns the document as it applies while the user has open windows of such admin roles.
+func (d *Document) Holding(person statement.Person, admins ...statement.Admin) *Document {
+	if len(admins) == 0 {
+		return d
+	}
+	view := *d
+	view.holder, view.held = person, admins
+	return &view
+}
+
+// Holding returns a chain whose Current is Document.Holding. Call As first, because it starts afresh.
+func (c Chain) Holding(person statement.Person, admins ...statement.Admin) Chain {
+	if len(admins) > 0 {
+		c.view = c.Current().Holding(person, admins...)
+	}
+	return c
+}
+
+// AdminRolesOf returns the roles that the user is eligible for and that make them one of these admins, sorted.
+func (d *Document) AdminRolesOf(person statement.Person, admins ...statement.Admin) []statement.RoleName {
+	var names []statement.RoleName
+	for name, role := range d.Roles {
+		if slices.Contains(admins, role.Admin) && d.Eligible(person, name) {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// Admins returns the listed users for whom MayBe is true, sorted.
+func (d *Document) Admins(admin statement.Admin) []statement.Person {
+	people := slices.Clone(d.permanent(admin))
+	for _, role := range d.Roles {
+		if role.Admin == admin {
+			people = append(people, d.Members(role.AskerNames())...)
+		}
+	}
+	slices.Sort(people)
+	return slices.Compact(people)
+}
+
+func (d *Document) permanent(admin statement.Admin) []statement.Person {
+	switch admin {
+	case statement.Operator:
+		return d.Operators
+	case statement.Auditor:
+		return d.Auditors
+	}
+	return nil
+}
+
+// checkAdmins checks the list of permanent operators or auditors. It may be empty if a role makes such admins.
+func (c *checker) checkAdmins(path []string, admin statement.Admin) {
+	for _, role := range c.doc.Roles {
+		if role.Admin == admin {
+			c.checkKnown(path, c.doc.permanent(admin))
+			return
+		}
+	}
+	c.checkOffice(path, c.doc.permanent(admin))
+}
+
+func (c *checker) checkAdminRole(path []string, role Role) {
+	if role.Admin == "" {
+		return
+	}
+	if _, err := statement.ParseAdmin(string(role.Admin)); err != nil {
+		c.report(path, "%v", err)
+	}
+	forHosts := map[string]bool{
+		"hosts": role.Hosts.Describe() != "", "accounts": len(role.Accounts) > 0, "own_account": role.OwnAccount != OwnAccountNone,
+		"sudo": len(role.Sudo) > 0, "groups": len(role.Groups) > 0, "permit": len(role.Permit) > 0, "by_label": role.ByLabel,
+		"record": role.Record != RecordNone, "offline": role.Offline != Offline{}, "on_finding": role.OnFinding != OnFindingContinue,
+	}
+	for _, key := range slices.Sorted(maps.Keys(forHosts)) {
+		if forHosts[key] {
+			c.report(beside(path, key), "does not apply, because an admin role gives nothing on hosts: move it to a separate role")
+		}
+	}
+	c.checkAdminEligibility(beside(path, "eligible"), role.Admin, role.Eligible, role.Dated)
+	c.checkAdminEligibility(beside(path, "active"), role.Admin, nil, role.Active)
+}
+
+// checkAdminEligibility refuses what hosts and clients could not check when they verify an operator's message: they know
+// neither when it was signed, nor the signer's directory groups.
+func (c *checker) checkAdminEligibility(path []string, admin statement.Admin, names []Name, limited []Eligibility) {
+	for _, e := range limited {
+		names = append(slices.Clip(names), e.Who)
+		switch one := below(path, e.String()); {
+		case e.Hosts != nil:
+			c.report(one, "cannot be limited to hosts, because an admin role applies to the whole deployment")
+		case admin == statement.Operator && (e.From != 0 || e.Until != 0):
+			c.report(one, "cannot have dates, because hosts cannot tell when an operator signed a message: write just "+
+				"the name, and remove it in a later revision")
+		}
+	}
+	for _, name := range names {
+		if admin == statement.Operator && c.doc.IssuerOf(name) != "" {
+			c.report(below(path, string(name)), "cannot be an operator, because operators sign with a key that the "+
+				"policy lists: name listed users, or a group of them")
+		}
+	}
+}

@@ -1,0 +1,20 @@
+package statement
+
+import "fmt"
+
+// Admin names the rights over pim-ssh itself that a role can give. The zero value gives none.
+type Admin string
+
+// The closed set of admins that can be roles. Stewards are always listed by name.
+const (
+	Operator Admin = "operator"
+	Auditor  Admin = "auditor"
+)
+
+// ParseAdmin accepts "operator" and "auditor".
+func ParseAdmin(s string) (Admin, error) {
+	if admin := Admin(s); admin == Operator || admin == Auditor {
+		return admin, nil
+	}
+	return "", fmt.Errorf("%.40q: expected operator or auditor", s)
+}
