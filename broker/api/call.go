@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"slices"
 	"strconv"
@@ -26,11 +27,15 @@ func (c *Client) get(ctx context.Context, pathAndQuery string, into any) error {
 }
 
 func (c *Client) post(ctx context.Context, path string, body, into any) error {
+	return c.sendJSON(ctx, http.MethodPost, path, body, into)
+}
+
+func (c *Client) sendJSON(ctx context.Context, method, path string, body, into any) error {
 	encoded, err := json.Marshal(body)
 	if err != nil {
 		return &broker.Error{Kind: broker.Invalid, Msg: "cannot encode the signed message: " + err.Error(), Err: err}
 	}
-	return c.call(ctx, http.MethodPost, path, encoded, into)
+	return c.call(ctx, method, path, encoded, into)
 }
 
 // call sends a request to one broker after the other. It tries the next one only when a broker is unreachable, silent
@@ -102,6 +107,13 @@ func (c *Client) send(ctx context.Context, address, method, pathAndQuery string,
 	request, err := c.newRequest(ctx, address, method, pathAndQuery, bytes.NewReader(body))
 	if err != nil {
 		return nil, err
+	}
+	if method == http.MethodPut && c.reader != nil {
+		headers, err := c.reader.sign(method, pathAndQuery, body)
+		if err != nil {
+			return nil, &signError{err}
+		}
+		maps.Copy(request.Header, headers)
 	}
 	if body != nil {
 		request.Header.Set("Content-Type", "application/json")

@@ -31,6 +31,10 @@ type Reader struct {
 
 // Sign returns the headers that prove one read of pathAndQuery with an empty body.
 func (r *Reader) Sign(method, pathAndQuery string) (http.Header, error) {
+	return r.sign(method, pathAndQuery, nil)
+}
+
+func (r *Reader) sign(method, pathAndQuery string, body []byte) (http.Header, error) {
 	nonce := make([]byte, 16)
 	if _, err := io.ReadFull(r.Random, nonce); err != nil {
 		return nil, fmt.Errorf("cannot generate a nonce: %w", err)
@@ -42,7 +46,7 @@ func (r *Reader) Sign(method, pathAndQuery string) (http.Header, error) {
 			Person: r.Person,
 			Nonce:  hex.EncodeToString(nonce), Created: now, NotAfter: now + ReadLife,
 		},
-		Method: method, PathAndQuery: pathAndQuery, BodySHA256: sha256.Sum256(nil),
+		Method: method, PathAndQuery: pathAndQuery, BodySHA256: sha256.Sum256(body),
 	}
 	proof, err := statement.Sign(read, r.Signer)
 	if err != nil {

@@ -24,6 +24,7 @@ const (
 	OperatorAuditorOrSteward     // an operator, an auditor or a steward, by a read proof
 	KeyHolder                    // anybody with a TLS key, who learns only about that key
 	Host                         // an enrolled host by its TLS key
+	OperatorOrSteward            // an operator or a steward, by a read proof
 )
 
 // String returns the caller's name.
@@ -45,6 +46,8 @@ func (w Who) String() string {
 		return "broker"
 	case OperatorAuditorOrSteward:
 		return "operator, auditor or steward"
+	case OperatorOrSteward:
+		return "operator or steward"
 	case KeyHolder:
 		return "key holder"
 	case Host:
@@ -80,6 +83,9 @@ const (
 	RouteProposals        RouteName = "proposals"
 	RouteHosts            RouteName = "hosts"
 	RouteHostReports      RouteName = "standing"
+	RoutePutLetter        RouteName = "put letter"
+	RouteMailbox          RouteName = "mailbox"
+	RouteReply            RouteName = "reply"
 	RouteAsk              RouteName = "ask"
 	RouteWatch            RouteName = "watch"
 	RouteHostWatch        RouteName = "host-watch"
@@ -180,6 +186,12 @@ func Routes() []Route {
 			"the enrolled hosts with their enrolment proofs; empty for an SSO user who has no rights"},
 		{RouteHostReports, http.MethodGet, "/v1/standing", []string{"after", "host"}, OperatorAuditorOrSteward, 0,
 			"the readiness and standing privileges that hosts reported: for the hosts after a name, or for one host"},
+		{RoutePutLetter, http.MethodPut, "/v1/mailboxes/{id}", []string{"expires"}, OperatorOrSteward, maxMailBody,
+			"creates a mailbox on this broker with an encrypted letter, or replaces the letter"},
+		{RouteMailbox, http.MethodGet, "/v1/mailboxes/{id}", nil, Anyone, 0,
+			"the encrypted letter and reply in a mailbox, for any caller who knows its ID"},
+		{RouteReply, http.MethodPost, "/v1/mailboxes/{id}/reply", nil, Anyone, maxMailBody,
+			"stores the one encrypted reply of a mailbox, for any caller who knows its ID"},
 		{RouteAsk, http.MethodGet, "/v1/asks/{code}", nil, PersonConcerned, 0,
 			"the request that the caller started on a host, by the code that was shown there"},
 		{RouteWatch, http.MethodGet, "/v1/watch", []string{"after"}, PersonOrHost, 0,

@@ -5,9 +5,11 @@ import (
 	"crypto/tls"
 	"errors"
 	"net/http"
-	"strconv"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/invite"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
 )
 
 // HintUnknownHost is the hint with which brokers of every release refuse the stream of a key that no host has. Hosts
@@ -28,19 +30,47 @@ func IsWrongBroker(err error) bool { return errors.Is(err, errWrongBroker) }
 // caller whose policy is so old that it knows no broker's key. It accepts any key and shows none of its own: policies
 // are public, and only the stewards' signatures prove them. The caller checks those with policy.Chain.
 func (c *Client) UnverifiedPolicies(ctx context.Context, after uint64, take func(Policies)) {
-	transport := c.transport.Clone()
-	transport.DialTLSContext = nil // that of a host pins keys, and shows its own
-	transport.TLSClientConfig = &tls.Config{MinVersion: tls.VersionTLS13, NextProtos: []string{ProtocolHTTP},
-		InsecureSkipVerify: true, SessionTicketsDisabled: true}
-	defer transport.CloseIdleConnections()
-	unpinned := Client{http: &http.Client{Transport: transport, CheckRedirect: c.http.CheckRedirect,
-		Timeout: answerTimeout}}
+	unpinned := c.unpinned()
+	defer unpinned.Close()
 	for _, address := range c.addresses {
-		var answer Policies
-		response, err := unpinned.send(ctx, address, http.MethodGet,
-			"/v1/policy?after="+strconv.FormatUint(after, 10), nil)
-		if err == nil && readAnswer(response, &answer) == nil {
+		if answer, err := unpinned.only(address).Policies(ctx, after); err == nil {
 			take(answer)
 		}
 	}
+}
+
+// UnverifiedPoliciesAt is UnverifiedPolicies for a caller that has no policy yet, and knows only one address.
+func UnverifiedPoliciesAt(ctx context.Context, address string, after uint64) ([]statement.Proof, error) {
+	c, err := NewClient(Config{Policy: &policy.Document{Brokers: map[statement.BrokerName]policy.Broker{"": {Address: address}}}})
+	if err != nil {
+		return nil, err
+	}
+	unpinned := c.unpinned()
+	defer unpinned.Close()
+	answer, err := unpinned.Policies(ctx, after)
+	if unavailable(err) { // its usual hint names a setting that does not apply to lines
+		return nil, broker.Refusef(broker.Unavailable, "check that this machine can reach "+address+", then repeat the command",
+			"%w", err)
+	}
+	return answer.Policies, err
+}
+
+// FetchHistory returns the verified policy history that ends with a line's pinned revision. It trusts neither the
+// broker nor the network.
+func FetchHistory(ctx context.Context, line invite.Line) (policy.Chain, error) {
+	return line.History(func(after uint64) ([]statement.Proof, error) {
+		return UnverifiedPoliciesAt(ctx, line.Address, after)
+	})
+}
+
+// unpinned returns a client with its own connections, which accepts any key and shows none.
+func (c *Client) unpinned() *Client {
+	u := c.As(nil)
+	u.blocks, u.timeout = statement.Hash{}, answerTimeout
+	u.transport = c.transport.Clone()
+	u.transport.DialTLSContext = nil // that of a host pins keys, and shows its own
+	u.transport.TLSClientConfig = &tls.Config{MinVersion: tls.VersionTLS13, NextProtos: []string{ProtocolHTTP},
+		InsecureSkipVerify: true, SessionTicketsDisabled: true}
+	u.http = &http.Client{Transport: explainingTransport{u.transport}, CheckRedirect: c.http.CheckRedirect}
+	return u
 }

@@ -289,6 +289,13 @@ func (m *accessTable) callMachineRoute(ctx context.Context, route api.Route, c a
 	case api.RouteHosts:
 		all, err := c.client.Hosts(ctx)
 		return okCount(len(all.Hosts)), err
+	case api.RoutePutLetter:
+		return "ok", c.client.PutLetter(ctx, m.broker.newLine(), []byte("letter"))
+	case api.RouteMailbox:
+		_, err := c.client.ReadMailbox(ctx, m.broker.lineWithLetter("letter"))
+		return "ok", err
+	case api.RouteReply:
+		return "ok", c.client.Reply(ctx, m.broker.lineWithLetter("letter"), []byte("reply"))
 	case api.RouteAsk:
 		_, err := c.client.Ask(ctx, askCode)
 		return "ok", err
@@ -446,7 +453,8 @@ func TestEveryRouteHasAHandler(t *testing.T) {
 			t.Errorf("%s is outside /v1/", route.Path)
 		}
 		if (route.MaxBody > 0) != (route.Name == api.RouteStatements || route.Name == api.RouteHostWatch ||
-			route.Name == api.RoutePutPiece || route.Name == api.RoutePeerPutPiece) {
+			route.Name == api.RoutePutPiece || route.Name == api.RoutePeerPutPiece ||
+			route.Name == api.RoutePutLetter || route.Name == api.RouteReply) {
 			t.Errorf("%s %s takes %d bytes", route.Method, route.Path, route.MaxBody)
 		}
 		delete(bound, route.Name)

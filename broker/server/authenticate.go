@@ -1,10 +1,8 @@
 package server
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"crypto/sha256"
 	"encoding/base64"
 	"net/http"
 
@@ -30,7 +28,10 @@ type signedRead struct {
 }
 
 // openRead opens the proofs in a request's headers and checks that they are for this request.
-func (s *Server) openRead(r *http.Request) (signedRead, error) {
+func (s *Server) openRead(r *http.Request) (signedRead, error) { return s.openSigned(r, nil) }
+
+// openSigned is openRead for a request with a body.
+func (s *Server) openSigned(r *http.Request, body []byte) (signedRead, error) {
 	opened, err := s.proofIn(r, api.HeaderProof, api.MaxHeaderProof)
 	if err != nil {
 		return signedRead{}, err
@@ -44,8 +45,7 @@ func (s *Server) openRead(r *http.Request) (signedRead, error) {
 			"signed read",
 			api.HeaderProof, opened.Body.Header().Kind)
 	}
-	empty := sha256.Sum256(nil)
-	if read.Method != r.Method || read.PathAndQuery != r.RequestURI || !bytes.Equal(read.BodySHA256[:], empty[:]) {
+	if read.Method != r.Method || read.PathAndQuery != r.RequestURI || read.BodySHA256 != statement.HashOf(body) {
 		return signedRead{}, broker.Refusef(broker.Denied, hintSign, "the signature is for a different API call: %.20q %.200q",
 			read.Method, read.PathAndQuery)
 	}

@@ -19,6 +19,7 @@ import (
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/server/mailbox"
 	"pim-ssh/broker/server/publish"
 	"pim-ssh/broker/server/recordingstore"
 	"pim-ssh/broker/statement"
@@ -63,7 +64,7 @@ func newTestBroker(t testing.TB, edit func(*policy.Document), adjust func(*Serve
 	store, err := recordingstore.Open(recordingstore.Config{Dir: t.TempDir(), Now: brokertest.Now, Log: s.record.Log})
 	s.must(err)
 	s.server = New(Config{Pieces: store, Cluster: s.node, CA: s.deployment.CA, Seeds: s.deployment.BrokerKey, Record: s.record.Read,
-		Member: soleMember{s.node}, Now: brokertest.Now, Random: rand.Reader,
+		Mailboxes: mailbox.Open(t.TempDir()), Member: soleMember{s.node}, Now: brokertest.Now, Random: rand.Reader,
 		Log: slog.New(slog.NewTextHandler(t.Output(), nil))})
 	if adjust != nil {
 		adjust(s.server, s.listener)

@@ -23,6 +23,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/server/history"
 	"pim-ssh/broker/server/hook"
+	"pim-ssh/broker/server/mailbox"
 	"pim-ssh/broker/server/ratelimit"
 	"pim-ssh/broker/server/recordingstore"
 	"pim-ssh/broker/statement"
@@ -98,6 +99,7 @@ type Config struct {
 	History    *history.History      // nil: the server has one of its own
 	Deliveries func() api.Deliveries // nil: it notifies nobody
 	Pieces     *recordingstore.Store // nil: it keeps no recordings
+	Mailboxes  *mailbox.Store        // nil: it stores no mailboxes
 }
 
 // Server answers every route of package api.
@@ -150,6 +152,7 @@ type Server struct {
 	policies     policyLog
 	blocks       blockLog
 	pieces       *recordingstore.Cluster
+	mailboxes    *mailbox.Store
 	batches      *batchGate
 	putting      inflight.Counter[statement.HostName] // chunks that are being stored
 	hostsPerPage int
@@ -171,8 +174,8 @@ func New(config Config) *Server {
 		refusals:   ratelimit.Limiter{KeepAll: true, Burst: refusalBurst, Refill: refusalRefill},
 		providers:  providers{wake: make(chan struct{}, 1)},
 		keyPipes:   keyPipes{slots: make(chan struct{}, maxKeyPipes), byHost: ratelimit.Limiter{KeepAll: true}},
-		formerKeys: config.FormerSeeds,
-		stopping:   make(chan struct{}), history: config.History, deliveries: config.Deliveries,
+		formerKeys: config.FormerSeeds, mailboxes: config.Mailboxes,
+		stopping: make(chan struct{}), history: config.History, deliveries: config.Deliveries,
 	}
 	s.published, s.publishWait = config.Published, 2*time.Second
 	if s.ownRecord = config.OwnRecord; s.ownRecord == nil {
@@ -221,6 +224,9 @@ func (s *Server) handlers() map[api.RouteName]handler {
 		api.RouteProposals:        s.proposals,
 		api.RouteHosts:            s.read(s.hosts),
 		api.RouteHostReports:      s.hostReports,
+		api.RoutePutLetter:        s.withMailboxes(s.putLetter),
+		api.RouteMailbox:          s.withMailboxes(s.readMailbox),
+		api.RouteReply:            s.withMailboxes(s.reply),
 		api.RouteAsk:              s.askByCode,
 		api.RouteWatch:            s.watch,
 		api.RouteHostWatch:        s.hostWatch,

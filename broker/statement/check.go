@@ -188,8 +188,8 @@ func (r Read) check() error {
 	if err := r.Head.check(KindRead, byEither); err != nil {
 		return err
 	}
-	if r.Method != "GET" {
-		return fmt.Errorf("method %.20q: expected GET", r.Method)
+	if r.Method != "GET" && r.Method != "PUT" { // PUT only creates a mailbox, which decides nothing
+		return fmt.Errorf("method %.20q: expected GET or PUT", r.Method)
 	}
 	if !strings.HasPrefix(r.PathAndQuery, "/") || len(r.PathAndQuery) > maxPath || !only(r.PathAndQuery, printable) {
 		return fmt.Errorf("path_and_query %.40q: must start with / and contain only printable ASCII", r.PathAndQuery)

@@ -26,6 +26,7 @@ import (
 
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/server"
+	"pim-ssh/broker/server/mailbox"
 	"pim-ssh/broker/server/publish"
 	"pim-ssh/broker/server/recordingstore"
 	"pim-ssh/broker/statement"
@@ -157,7 +158,8 @@ func (m *member) run(stopSignal context.Context, node *cluster.Node, ready func(
 	srv := server.New(server.Config{Cluster: decisions, Peer: m, Peers: m.calls, Member: m, CA: m.secrets.ca,
 		Seeds: m.secrets.private, Record: record.Read, OwnRecord: record.ReadOwn, Now: clock, Random: rand.Reader, Log: m.log,
 		FormerSeeds: m.formerIdentities(), History: oversight.history.History,
-		Deliveries: oversight.notifier.Deliveries, Pieces: m.pieces, Published: published})
+		Deliveries: oversight.notifier.Deliveries, Pieces: m.pieces, Published: published,
+		Mailboxes: mailbox.Open(filepath.Join(m.config.Dir, "mailboxes"))})
 	sweep := &server.Sweep{Cluster: node, Now: clock, Every: sweepEvery, Log: m.log}
 	parts.Go(func() error { return m.front.Run(ctx) })
 	parts.Go(func() error { return srv.Serve(ctx, m.front.HTTP()) })

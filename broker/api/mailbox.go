@@ -1,0 +1,66 @@
+package api
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"sync/atomic"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/invite"
+	"pim-ssh/broker/statement"
+)
+
+// maxMailBody is the size of an encrypted letter or reply as a JSON string.
+const maxMailBody = invite.MaxSealed*4/3 + 8
+
+// ReadyAddress returns the address of a broker that answers now, for a new line.
+func (c *Client) ReadyAddress(ctx context.Context) (ready string, err error) {
+	err = c.eachBroker(func(address string) error {
+		ready = address
+		return c.only(address).Health(ctx)
+	})
+	return ready, err
+}
+
+// PutLetter creates a line's mailbox. The caller must be an operator or a steward. If they call it again, the letter is
+// replaced and the reply stays.
+func (c *Client) PutLetter(ctx context.Context, line invite.Line, letter []byte) error {
+	err := c.only(line.Address).sendJSON(ctx, http.MethodPut,
+		fmt.Sprintf("%s?expires=%d", mailboxPath(line.Mailbox()), line.Expires), line.SealLetter(letter), &struct{}{})
+	if broker.KindOf(err) == broker.Missing { // it has no such route
+		return broker.Refusef(broker.Missing, "upgrade the brokers", "the broker at %s is too old to accept lines", line.Address)
+	}
+	return err
+}
+
+// ReadMailbox returns the decrypted content of a line's mailbox. A broker can withhold the reply or return an earlier
+// letter, but cannot forge either.
+func (c *Client) ReadMailbox(ctx context.Context, line invite.Line) (invite.Mail, error) {
+	sealed, err := c.only(line.Address).SealedMail(ctx, line.Mailbox())
+	if err != nil {
+		return invite.Mail{}, err
+	}
+	return line.Open(sealed)
+}
+
+// SealedMail returns the encrypted content of a mailbox, for a caller that does not hold the line.
+func (c *Client) SealedMail(ctx context.Context, id statement.Hash) (invite.SealedMail, error) {
+	var sealed invite.SealedMail
+	err := c.As(nil).get(ctx, mailboxPath(id), &sealed)
+	return sealed, err
+}
+
+// Reply puts the one reply into a line's mailbox. Repeating it is harmless; any other reply then fails with Conflict.
+func (c *Client) Reply(ctx context.Context, line invite.Line, reply []byte) error {
+	return c.only(line.Address).post(ctx, mailboxPath(line.Mailbox())+"/reply", line.SealReply(reply), &struct{}{})
+}
+
+func mailboxPath(id statement.Hash) string { return "/v1/mailboxes/" + id.String() }
+
+// only returns a client that calls one address. The brokers' keys stay pinned.
+func (c *Client) only(address string) *Client {
+	one := *c
+	one.addresses, one.first, one.hinted = []string{address}, new(atomic.Int32), new(atomic.Int32)
+	return &one
+}

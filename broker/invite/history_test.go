@@ -1,0 +1,50 @@
+package invite_test
+
+import (
+	"testing"
+
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/invite"
+	"pim-ssh/broker/refusal"
+	"pim-ssh/broker/statement"
+)
+
+// threeRevisions returns the policy history of a new deployment.
+func threeRevisions(t *testing.T) []statement.Proof {
+	d := brokertest.New(t, nil)
+	for range 2 {
+		doc := d.Chain.Current()
+		var err error
+		if d.Chain, err = d.Chain.Advance(d.SignPolicy(d.Chain.Next(*doc, doc.Expires), "dave")); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return d.Chain.Proofs()
+}
+
+func oneAtATime(proofs ...statement.Proof) func(uint64) ([]statement.Proof, error) {
+	return func(after uint64) ([]statement.Proof, error) {
+		return proofs[after:min(int(after)+1, len(proofs))], nil
+	}
+}
+
+func TestOnlyThePinnedHistoryIsAccepted(t *testing.T) {
+	own, other := threeRevisions(t), threeRevisions(t)
+	l := invite.Line{Kind: invite.Host, Address: "b1:7443", Pin: own[1].Hash()}
+	if chain, err := l.History(oneAtATime(own...)); err != nil || chain.Ref().Hash != l.Pin || chain.Deployment() != own[0].Hash() {
+		t.Fatalf("got %v, %v", chain.Ref(), err)
+	}
+	for name, fetch := range map[string]func(uint64) ([]statement.Proof, error){
+		"nothing":                oneAtATime(),
+		"another deployment":     oneAtATime(other...),
+		"an older history":       oneAtATime(own[0]),
+		"the revision alone":     oneAtATime(own[1]),
+		"another first revision": oneAtATime(other[0], own[1]),
+		"other signatures":       oneAtATime(own[0], statement.Proof{Payload: own[1].Payload, Signatures: other[1].Signatures}),
+		"no end":                 func(uint64) ([]statement.Proof, error) { return []statement.Proof{{}}, nil },
+	} {
+		if _, err := l.History(fetch); refusal.KindOf(err) != refusal.Denied {
+			t.Errorf("%s: got %v", name, err)
+		}
+	}
+}

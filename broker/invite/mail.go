@@ -1,0 +1,78 @@
+package invite
+
+import (
+	"crypto/aes"
+	"crypto/cipher"
+	"crypto/hmac"
+	"crypto/sha256"
+
+	"pim-ssh/broker/refusal"
+	"pim-ssh/broker/statement"
+)
+
+// Limits of a mailbox.
+const (
+	MaxLife    = 7 * statement.Day
+	MaxMessage = 32 << 10                         // bytes of a letter or a reply
+	MaxSealed  = nonceSize + MaxMessage + tagSize // the same, encrypted
+)
+
+const nonceSize, tagSize = 12, 16
+
+// Mail is the content of a line's mailbox, which the broker at the line's address keeps.
+type Mail struct {
+	Letter []byte // from the user who created the line
+	Reply  []byte // from whoever used the line first; nil until then
+}
+
+// SealedMail is Mail as a broker sees it: encrypted and authenticated with keys that are derived from the line.
+type SealedMail struct {
+	Letter []byte `json:"letter"`
+	Reply  []byte `json:"reply,omitempty"`
+}
+
+// Mailbox returns the ID of the line's mailbox.
+func (l Line) Mailbox() statement.Hash { return l.Derive("mailbox") }
+
+// SealLetter encrypts the letter of the user who created the line.
+func (l Line) SealLetter(letter []byte) []byte { return l.seal("letter", letter) }
+
+// SealReply encrypts a reply. The same reply gives the same bytes, so that a broker recognises a repetition.
+func (l Line) SealReply(reply []byte) []byte { return l.seal("reply", reply) }
+
+// Open decrypts a mailbox. It fails unless a holder of the line wrote each part.
+func (l Line) Open(sealed SealedMail) (mail Mail, err error) {
+	if mail.Letter, err = l.open("letter", sealed.Letter); err == nil && len(sealed.Reply) > 0 {
+		mail.Reply, err = l.open("reply", sealed.Reply)
+	}
+	if err != nil {
+		return Mail{}, err
+	}
+	return mail, nil
+}
+
+// seal derives the nonce from the message, so two different messages never share one.
+func (l Line) seal(part string, message []byte) []byte {
+	key := l.Derive(part + " nonce")
+	mac := hmac.New(sha256.New, key[:])
+	mac.Write(message)
+	nonce := mac.Sum(nil)[:nonceSize:nonceSize]
+	return l.cipher(part).Seal(nonce, nonce, message, nil)
+}
+
+func (l Line) open(part string, sealed []byte) ([]byte, error) {
+	if len(sealed) >= nonceSize && len(sealed) <= MaxSealed {
+		if message, err := l.cipher(part).Open([]byte{}, sealed[:nonceSize], sealed[nonceSize:], nil); err == nil {
+			return message, nil
+		}
+	}
+	return nil, refusal.Refusef(refusal.Denied, "tell an operator, and get a new line from "+commands[l.Kind].prints,
+		"the broker at %s returned a forged or damaged %s for this line", l.Address, part)
+}
+
+func (l Line) cipher(part string) cipher.AEAD {
+	key := l.Derive(part + " key")
+	block, _ := aes.NewCipher(key[:]) // fails only for another key size
+	aead, _ := cipher.NewGCM(block)   // fails only for another block size
+	return aead
+}

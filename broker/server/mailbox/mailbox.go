@@ -1,0 +1,192 @@
+// Package mailbox stores the mailboxes through which a new host or user receives an invitation and replies to it.
+//
+// A mailbox is one small file on one broker, outside Raft and backups. The broker never has its keys (see
+// broker/invite), and nothing in it decides access. If a mailbox is lost, someone creates a new line. Read mailbox.go.
+package mailbox
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"path/filepath"
+	"sync"
+
+	"github.com/go-json-experiment/json"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/invite"
+	"pim-ssh/broker/statement"
+)
+
+// How many mailboxes a broker keeps at a time.
+const (
+	maxTotal   = 1000
+	maxPerUser = 250
+)
+
+// Store is the mailboxes of one broker. It is safe for concurrent use.
+type Store struct {
+	dir string
+
+	mu    sync.Mutex               // guards index and the files
+	index map[statement.Hash]entry // nil until the directory was read
+}
+
+type entry struct {
+	Creator statement.Person `json:"creator"`
+	Expires statement.Time   `json:"expires"`
+}
+
+type file struct {
+	Entry entry             `json:"entry"`
+	Mail  invite.SealedMail `json:"mail"`
+}
+
+// Open returns the store in a directory. It reads or creates the directory at first use, so that a problem there does
+// not stop the broker.
+func Open(dir string) *Store { return &Store{dir: dir} }
+
+var errMissing = broker.Refusef(broker.Missing, "get a new line",
+	"this broker does not know the line: it has expired, or the broker was replaced")
+
+// Put creates a mailbox. If the same user has created it before, Put replaces only the letter.
+func (s *Store) Put(id statement.Hash, creator statement.Person, letter []byte, expires, now statement.Time) error {
+	if err := checkSize(letter); err != nil {
+		return err
+	}
+	if expires <= now || expires > now.Add(invite.MaxLife+broker.MaxAhead) {
+		return broker.Refusef(broker.Invalid, "choose another expiry, or check the clock of this machine",
+			"a line must expire within 7 days, but this one expires at %s and the broker's clock shows %s", expires, now)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	f, err := s.read(id, now)
+	if err == errMissing {
+		f, err = file{Entry: entry{creator, expires}}, s.checkCapacity(creator)
+	}
+	if err != nil {
+		return err
+	}
+	if f.Entry.Creator != creator {
+		return broker.Refusef(broker.Conflict, "get a new line", "another user created this line")
+	}
+	f.Mail.Letter = letter
+	return s.write(id, f)
+}
+
+// Get returns the content of a mailbox.
+func (s *Store) Get(id statement.Hash, now statement.Time) (invite.SealedMail, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	f, err := s.read(id, now)
+	return f.Mail, err
+}
+
+// Reply stores the first reply to a mailbox. After that, it accepts only the same bytes.
+func (s *Store) Reply(id statement.Hash, reply []byte, now statement.Time) error {
+	if err := checkSize(reply); err != nil {
+		return err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	f, err := s.read(id, now)
+	switch {
+	case err != nil || bytes.Equal(f.Mail.Reply, reply):
+		return err
+	case len(f.Mail.Reply) > 0:
+		return broker.Refusef(broker.Conflict, "if that was not you, tell whoever gave you the line; then get a new one",
+			"this line was already used")
+	}
+	f.Mail.Reply = reply
+	return s.write(id, f)
+}
+
+func checkSize(message []byte) error {
+	if len(message) == 0 || len(message) > invite.MaxSealed {
+		return broker.Refusef(broker.Invalid, "", "a message in a mailbox must have 1 to %d bytes", invite.MaxSealed)
+	}
+	return nil
+}
+
+func (s *Store) checkCapacity(creator statement.Person) error {
+	own := 0
+	for _, e := range s.index {
+		if e.Creator == creator {
+			own++
+		}
+	}
+	if own >= maxPerUser || len(s.index) >= maxTotal {
+		return broker.Refusef(broker.Denied, "wait until some expire; for many hosts, use one line: pim-ssh host add --pool NAME",
+			"this broker has too many unexpired lines: %d of yours (the limit is %d), and %d in all (the limit is %d)",
+			own, maxPerUser, len(s.index), maxTotal)
+	}
+	return nil
+}
+
+// read deletes the expired mailboxes, and returns one of the others.
+func (s *Store) read(id statement.Hash, now statement.Time) (file, error) {
+	if err := s.load(); err != nil {
+		return file{}, err
+	}
+	for other, e := range s.index {
+		if now >= e.Expires {
+			delete(s.index, other)
+			_ = atomicfile.RemoveNoSync(s.path(other)) // tried again after a restart
+		}
+	}
+	if _, exists := s.index[id]; !exists {
+		return file{}, errMissing
+	}
+	return readFile(s.path(id))
+}
+
+// load builds the index, and deletes what an interrupted write has left behind. A damaged mailbox counts as expired.
+func (s *Store) load() error {
+	if s.index != nil {
+		return nil
+	}
+	if err := os.MkdirAll(s.dir, 0o700); err != nil {
+		return err
+	}
+	files, err := os.ReadDir(s.dir)
+	if err != nil {
+		return err
+	}
+	s.index = map[statement.Hash]entry{}
+	for _, found := range files {
+		if id, err := statement.ParseHash(found.Name()); err == nil {
+			f, _ := readFile(s.path(id))
+			s.index[id] = f.Entry
+		} else if atomicfile.IsTemporary(found.Name()) {
+			_ = atomicfile.RemoveNoSync(filepath.Join(s.dir, found.Name())) // it only takes space
+		}
+	}
+	return nil
+}
+
+func readFile(path string) (file, error) {
+	var f file
+	data, err := os.ReadFile(path)
+	if err == nil {
+		err = statement.DecodeStrict(data, &f)
+	}
+	if err != nil {
+		return file{}, fmt.Errorf("cannot read a mailbox: %w", err)
+	}
+	return f, nil
+}
+
+func (s *Store) write(id statement.Hash, f file) error {
+	data, err := json.Marshal(f)
+	if err == nil {
+		err = atomicfile.Write(s.path(id), data, 0o600)
+	}
+	if err != nil {
+		return fmt.Errorf("cannot write a mailbox: %w", err)
+	}
+	s.index[id] = f.Entry
+	return nil
+}
+
+func (s *Store) path(id statement.Hash) string { return filepath.Join(s.dir, id.String()) }

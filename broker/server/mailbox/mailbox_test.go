@@ -1,0 +1,64 @@
+package mailbox
+
+import (
+	"fmt"
+	"os"
+	"testing"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/invite"
+	"pim-ssh/broker/statement"
+)
+
+const now statement.Time = 1_800_000_000
+
+func want(t *testing.T, what string, err error, kind broker.Kind) {
+	t.Helper()
+	if broker.KindOf(err) != kind || kind == "" && err != nil {
+		t.Errorf("%s: got %v, want %q", what, err, kind)
+	}
+}
+
+func TestAMailboxSurvivesARestartAndIsDeletedWhenItExpires(t *testing.T) {
+	dir, id, damaged := t.TempDir(), statement.Hash{1}, statement.Hash{2}
+	s := Open(dir)
+	want(t, "put", s.Put(id, "dave", []byte("letter"), now+60, now), "")
+	want(t, "reply", s.Reply(id, []byte("reply"), now), "")
+	want(t, "damage", os.WriteFile(s.path(damaged), []byte("{"), 0o600), "")
+
+	s = Open(dir)
+	want(t, "a second reply", s.Reply(id, []byte("other"), now), broker.Conflict)
+	want(t, "another user's letter", s.Put(id, "erin", []byte("other"), now+60, now), broker.Conflict)
+	want(t, "a later expiry", s.Put(id, "dave", []byte("newer"), now+600, now), "")
+	if mail, err := s.Get(id, now+59); err != nil || string(mail.Letter) != "newer" || string(mail.Reply) != "reply" {
+		t.Errorf("got %q, %v", mail, err)
+	}
+	_, err := s.Get(id, now+60)
+	want(t, "after the expiry", err, broker.Missing)
+	want(t, "a late reply", s.Reply(id, []byte("reply"), now+60), broker.Missing)
+	if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
+		t.Errorf("left behind: %v, %v", left, err)
+	}
+}
+
+func TestMailboxesAreLimitedInSizeLifeAndNumber(t *testing.T) {
+	s, id, letter := Open(t.TempDir()), statement.Hash{1}, []byte("letter")
+	want(t, "empty", s.Put(id, "dave", nil, now+60, now), broker.Invalid)
+	want(t, "too large", s.Put(id, "dave", make([]byte, invite.MaxSealed+1), now+60, now), broker.Invalid)
+	want(t, "expired", s.Put(id, "dave", letter, now, now), broker.Invalid)
+	want(t, "too long", s.Put(id, "dave", letter, now.Add(invite.MaxLife+statement.Day), now), broker.Invalid)
+	want(t, "the longest", s.Put(id, "dave", letter, now.Add(invite.MaxLife), now), "")
+
+	fill := func(creator statement.Person, total int) { // without a thousand synced writes
+		for len(s.index) < total {
+			s.index[statement.HashOf(fmt.Append(nil, len(s.index)))] = entry{creator, now + 60}
+		}
+	}
+	fill("dave", maxPerUser)
+	want(t, "over one user's limit", s.Put(statement.Hash{2}, "dave", letter, now+600, now), broker.Denied)
+	want(t, "replacing at the limit", s.Put(id, "dave", letter, now+600, now), "")
+	want(t, "another user", s.Put(statement.Hash{3}, "erin", letter, now+600, now), "")
+	fill("frank", maxTotal)
+	want(t, "over the total", s.Put(statement.Hash{2}, "erin", letter, now+600, now), broker.Denied)
+	want(t, "after others expired", s.Put(statement.Hash{2}, "dave", letter, now+600, now+60), "")
+}
