@@ -78,7 +78,7 @@ func collectionOf(n ast.Node) collection {
 
 func (e *Editor) spanOf(n ast.Node) span {
 	if pair, is := n.(*ast.MappingValueNode); is {
-		return span{e.spanOf(pair.Key).start, e.spanOf(pair.Value).end}
+		return span{e.spanOf(pair.Key).start, max(e.spanOf(pair.Value).end, e.spans[pair.Start].end)} // the value may be empty
 	}
 	switch c := collectionOf(n); {
 	case c.close != nil:
@@ -137,7 +137,11 @@ func (e *Editor) removeFirst(from ast.Node, matches func(ast.Node) bool) bool {
 	case c.close != nil:
 		e.load(commaBefore.ReplaceAllString(before, "") + after)
 	case len(c.items) == 1: // no lines at all would be null
-		e.load(e.text[:lines.start] + strings.Repeat(" ", item.start-lines.start) + "[]\n" + e.text[lines.end:])
+		empty := "[]\n"
+		if from.Type() == ast.MappingType {
+			empty = "{}\n"
+		}
+		e.load(e.text[:lines.start] + strings.Repeat(" ", item.start-lines.start) + empty + e.text[lines.end:])
 	default:
 		e.load(e.text[:lines.start] + e.text[lines.end:])
 	}

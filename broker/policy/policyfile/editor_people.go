@@ -35,17 +35,10 @@ func (e *Editor) AddPerson(person statement.Person, account statement.Account) {
 
 // SetSubject says who a person of the file is at an issuer, or NoSubject.
 func (e *Editor) SetSubject(person statement.Person, issuer statement.IssuerName, subject string) {
-	path := []string{"people", string(person), "subjects", string(issuer)}
-	pair := Word(issuer) + ": " + Word(subject)
-	switch old := e.find(path...); {
-	case e.err != nil:
-	case old != nil:
-		at := e.spanOf(old)
-		e.load(e.text[:at.start] + Word(subject) + e.text[at.end:])
-	case e.find(path[:3]...) != nil:
-		e.add(e.find(path[:3]...), pair)
-	default:
-		e.add(e.find(path[:2]...), "subjects: {"+pair+"}")
+	if path := []string{"people", string(person), "subjects"}; e.find(path...) == nil {
+		e.Set("{"+Word(issuer)+": "+Word(subject)+"}", path...)
+	} else {
+		e.Set(Word(subject), append(path, string(issuer))...)
 	}
 }
 

@@ -12,6 +12,9 @@ func TestEditorKeepsTheRest(t *testing.T) {
 	remove := func(e *Editor) { e.RemovePerson("al") }
 	join := func(e *Editor) { e.Join("null", "g") }
 	subject := func(e *Editor) { e.SetSubject("al", "corp", "007") }
+	set := func(e *Editor) { e.Set("2", "a", "b", "c") }
+	appendWord := func(e *Editor) { e.Append("al", "a", "b") }
+	removeKey := func(e *Editor) { e.Remove("a", "b") }
 	for name, c := range map[string]struct {
 		edit          func(*Editor)
 		before, after string
@@ -33,6 +36,20 @@ func TestEditorKeepsTheRest(t *testing.T) {
 		"another subject":     {subject, "people:\n al:\n  subjects:\n   corp: 12 # x\n", "people:\n al:\n  subjects:\n   corp: \"007\" # x\n"},
 		"into an empty list":  {join, "groups: {g: []}", `groups: {g: ["null"]}`},
 		"after the last line": {join, "groups:\n g:\n  - b # x", "groups:\n g:\n  - b # x\n  - \"null\"\n"},
+
+		"a value":                  {set, "a: {b: {c: 1}}  # x\n", "a: {b: {c: 2}}  # x\n"},
+		"a value of several lines": {set, "a:\n b:\n  c: # x\n  - 1\n  - 3\n  d: 1\n", "a:\n b:\n  c: 2 # x\n  d: 1\n"},
+		"an empty value":           {set, "a:\n b:\n  c: # x\nd: 1\n", "a:\n b:\n  c: 2 # x\nd: 1\n"},
+		"keys in brackets":         {set, "a: {x: 1} # x\n", "a: {x: 1, b: {c: 2}} # x\n"},
+		"keys on lines":            {set, "a:\n  x: 1 # x\nd: 1\n", "a:\n  x: 1 # x\n  b:\n    c: 2\nd: 1\n"},
+		"keys after an empty one":  {set, "a:\n  x:\nd: 1\n", "a:\n  x:\n  b:\n    c: 2\nd: 1\n"},
+		"keys in an empty one":     {set, "a:\nd: 1\n", "a: {b: {c: 2}}\nd: 1\n"},
+		"a new section":            {set, "d:\n  e: 1\n  # x", "d:\n  e: 1\n  # x\n\na:\n  b:\n    c: 2\n"},
+		"a new word":               {appendWord, "a: {b: [x]}", "a: {b: [x, al]}"},
+		"a word that is there":     {appendWord, "a: {b: ['al']}", "a: {b: ['al']}"},
+		"a new list":               {appendWord, "a: {x: 1}", "a: {x: 1, b: [al]}"},
+		"the only key":             {removeKey, "a:\n  b: 1\nd: 1\n", "a:\n  {}\nd: 1\n"},
+		"a key that is not there":  {removeKey, "d: 1\n", "d: 1\n"},
 	} {
 		e := NewEditor("policy.yaml", []byte(c.before))
 		c.edit(e)

@@ -21,6 +21,7 @@ type File struct {
 	Lifetime statement.Seconds // from signing to expiry
 	Notes    Errors            // not problems: how values were read that could also mean something else
 
+	HasLifetime   bool // the file has the key expires
 	HasHostLabels bool // the file has the key host_labels, even if the list is empty; see Next
 }
 

@@ -28,7 +28,7 @@ func (r *reader) policy(root ast.Node) File {
 	mergeBrokers(root)
 	r.object(root, "the policy", notYetInFile,
 		field{"version", false, r.version},
-		field{"expires", false, func(n ast.Node) { file.Lifetime = r.lifetime(n) }},
+		field{"expires", false, func(n ast.Node) { file.Lifetime, file.HasLifetime = r.lifetime(n), true }},
 		field{"people", true, func(n ast.Node) { d.People = r.people(n) }},
 		field{"groups", false, func(n ast.Node) { d.Groups = r.groups(n) }},
 		field{"issuers", false, func(n ast.Node) { d.Issuers = r.issuers(n) }},

@@ -1,0 +1,110 @@
+package policyfile
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/goccy/go-yaml/ast"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// Set writes a value, which is one line of YAML, at a path of keys. It creates the keys that are missing.
+func (e *Editor) Set(value string, path ...string) {
+	if e.err != nil {
+		return
+	}
+	pair := e.pairAt(path)
+	if pair == nil {
+		e.create(value, path)
+		return
+	}
+	colon, old, c := e.spans[pair.Start].end, e.spanOf(pair.Value), collectionOf(pair.Value)
+	switch {
+	case old == span{}: // nothing follows the key
+		e.load(e.text[:colon] + " " + value + e.text[colon:])
+	case len(c.items) > 0 && c.close == nil: // the old value has lines of its own
+		lines := e.lines(old)
+		e.load(e.text[:colon] + " " + value + e.text[colon:lines.start] + e.text[lines.end:])
+	default:
+		e.load(e.text[:old.start] + value + e.text[old.end:])
+	}
+}
+
+// Append adds an item, which is one line of YAML, to the list at a path, unless the list has that word already.
+func (e *Editor) Append(item string, path ...string) {
+	list, isList := e.find(path...).(*ast.SequenceNode)
+	if !isList {
+		e.Set("["+item+"]", path...)
+	} else if !slices.ContainsFunc(list.Values, func(n ast.Node) bool { return Word(n.GetToken().Value) == item }) {
+		e.add(list, item)
+	}
+}
+
+// Remove removes the key, or the word of a list, that a path ends in. It does nothing if there is none.
+func (e *Editor) Remove(path ...string) {
+	last := len(path) - 1
+	e.removeFirst(e.find(path[:last]...), names(statement.Person(path[last])))
+}
+
+// AddBroker lists a broker.
+func (e *Editor) AddBroker(name statement.BrokerName, b policy.Broker) {
+	e.Set(fmt.Sprintf("{address: %s, identity: %s, ca: %s, log: %s}", Word(b.Address), Word(b.Identity), Word(b.CA),
+		Word(b.Log)), "brokers", string(name))
+}
+
+// pairAt returns the key at a path with its value, or nil.
+func (e *Editor) pairAt(path []string) *ast.MappingValueNode {
+	last := len(path) - 1
+	if parent, is := e.find(path[:last]...).(*ast.MappingNode); is {
+		for _, pair := range parent.Values {
+			if sameText(pair.Key, path[last]) {
+				return pair
+			}
+		}
+	}
+	return nil
+}
+
+// create adds the keys of a path that the file does not have, in the style of the mapping that gets them.
+func (e *Editor) create(value string, path []string) {
+	have := len(path) - 1
+	for have > 0 && e.find(path[:have]...) == nil {
+		have--
+	}
+	missing := path[have:]
+	parent, isMapping := e.find(path[:have]...).(*ast.MappingNode)
+	switch {
+	case !isMapping && have == 0:
+		e.err = fmt.Errorf("%s is not a policy", e.name)
+	case !isMapping:
+		e.Set("{"+flowPair(value, missing)+"}", path[:have]...)
+	case parent.End != nil:
+		e.add(parent, flowPair(value, missing))
+	case have == 0: // at the very end, because comments there belong to the last section
+		e.load(strings.TrimSuffix(e.text, "\n") + "\n\n" + blockPair(value, missing, e.indentOf(parent)) + "\n")
+	default:
+		e.add(parent, strings.TrimSpace(blockPair(value, missing, e.indentOf(parent))))
+	}
+}
+
+func (e *Editor) indentOf(n ast.Node) int { return e.spanOf(n).start - e.lines(e.spanOf(n)).start }
+
+// flowPair writes "a: {b: value}".
+func flowPair(value string, keys []string) string {
+	if len(keys) > 1 {
+		value = "{" + flowPair(value, keys[1:]) + "}"
+	}
+	return Word(keys[0]) + ": " + value
+}
+
+// blockPair writes each key on a line of its own.
+func blockPair(value string, keys []string, indent int) string {
+	key := strings.Repeat(" ", indent) + Word(keys[0]) + ":"
+	if len(keys) > 1 {
+		return key + "\n" + blockPair(value, keys[1:], indent+2)
+	}
+	return key + " " + value
+}
