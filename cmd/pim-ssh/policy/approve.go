@@ -98,7 +98,10 @@ func approve(ctx context.Context, c *cli.Connection, p *client.Proposal, flags s
 			"not, add --allow-second",
 			"you have already signed a different revision %d", r.doc.Revision)
 	}
-	return signAndSend(ctx, c, r, flags)
+	if err := signAndSend(ctx, c, &r, flags); err != nil {
+		return err
+	}
+	return printProposed(c, r)
 }
 
 const declineIt = "pim-ssh policy decline --why \"…\""
@@ -185,8 +188,7 @@ func decline(ctx context.Context, c *cli.Connection, p *client.Proposal, why str
 			"revision %d first", a.Revision)
 	}
 	if c.JSON() {
-		return c.Term.JSON(proposedJSON{p.Next.Revision, p.Proof.Hash(), "declined", len(p.Signed.Stewards), p.Signed.Threshold,
-			len(p.Signed.Custodians), p.Signed.Needed})
+		return c.Term.JSON(newOutcome(p.Next.Revision, p.Proof.Hash(), "declined", p.Signed))
 	}
 	c.Term.Result("%s", p.Proof.Hash())
 	c.Term.Info("revision %d, proposed by %s, is no longer pending", p.Next.Revision, p.By)

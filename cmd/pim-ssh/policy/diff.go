@@ -36,7 +36,7 @@ func diffCommand(env *cli.Env) *cobra.Command {
 			case 1:
 				return diffWithCurrent(cmd.Context(), env, args[0])
 			}
-			return diffWithCurrent(cmd.Context(), env, "policy.yaml")
+			return diffWithCurrent(cmd.Context(), env, sourcePath(env, ""))
 		},
 	}
 }

@@ -1,11 +1,8 @@
 package policy
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -15,18 +12,18 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/policy/policyfile"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/yamlfile"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
 // personChange is one command of policy person: its flags, and the file that it changes.
 type personChange struct {
-	path, account       string
+	named, account      string // named is --policy
 	addKeys, removeKeys []string
 	join, leave         []string
 	subjects            []string
 	propose, yes        bool
 
+	path   string
 	person statement.Person
 	before policy.Document
 	after  policy.Document
@@ -59,7 +56,7 @@ func personCommand(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{Use: "person", Short: "add or remove users and their keys",
 		Example: "  # Edit policy.yaml\n" +
 			"  pim-ssh policy person add hana --key hana.pub --group engineers\n\n" +
-			"  # Change the current policy without a file\n" +
+			"  # Edit it and publish the change in one step\n" +
 			"  pim-ssh policy person remove erin --propose"}
 	cmd.AddCommand(add, remove, key, c.passkeyCommand(env))
 	return cli.Group(cmd)
@@ -75,15 +72,11 @@ func (c *personChange) command(env *cli.Env, edit func() error, use, short, exam
 			return c.complete(env, userNames)(cmd, args, typed)
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if c.propose && cmd.Flags().Changed("policy") {
-				return cli.Usage("the same command without --propose, then: pim-ssh policy propose "+c.path, "--propose changes the "+
-					"current policy, so it cannot be combined with --policy")
-			}
 			return c.run(cmd.Context(), env, args[0], edit)
 		}}
-	cmd.Flags().BoolVar(&c.propose, "propose", false, "propose the change to the current policy instead of editing a file")
+	cmd.Flags().BoolVar(&c.propose, "propose", false, "also sign the change and send it to the brokers")
 	cmd.Flags().BoolVarP(&c.yes, "yes", "y", false, "with --propose, sign without asking for confirmation")
-	cmd.Flags().StringVar(&c.path, "policy", "policy.yaml", "the policy `FILE` to edit")
+	cmd.Flags().StringVar(&c.named, "policy", "", policyUsage)
 	return cmd
 }
 
@@ -113,36 +106,59 @@ func (c *personChange) run(ctx context.Context, env *cli.Env, name string, edit 
 	return nil
 }
 
-// proposeChange changes the policy in force, and proposes the result.
+// proposeChange publishes the change. Unless --policy names a file, it also works with no file or an outdated one,
+// because removing a user or a key must not wait for that.
 func (c *personChange) proposeChange(ctx context.Context, env *cli.Env, edit func() error) error {
 	to, err := env.Connect(ctx)
 	if err != nil {
 		return err
 	}
-	c.path = fmt.Sprintf("revision %d", to.Chain().Ref().Revision)
-	if _, _, err := c.change([]byte(policyfile.Write(to.Policy())), edit); err != nil {
+	c.path = sourcePath(env, c.named)
+	if file, err := readSource(c.path); c.named != "" || err == nil && file.isInForce(to.Chain()) {
+		if err != nil {
+			return err
+		}
+		if _, _, err := c.apply(file, edit); err != nil && file.isInForce(to.Chain()) {
+			return err
+		}
+		outcome, err := Edit(ctx, to, EditFlags{Path: c.path, Yes: c.yes}, c.change(edit))
+		if err != nil {
+			return err
+		}
+		return outcome.Print(env)
+	}
+	outdated := c.path
+	current, err := exported(to.Chain())
+	if err != nil {
+		return err
+	}
+	c.path = current.path
+	if _, _, err := c.apply(current, edit); err != nil {
 		return err
 	}
 	if err := checkSteward(to); err != nil {
 		return err
 	}
-	return propose(ctx, to, policyfile.File{Document: c.after, Lifetime: keptTerm(ctx, to)}, signFlags{yes: c.yes})
+	err = propose(ctx, to, policyfile.File{Document: c.after, Lifetime: keptTerm(ctx, to)}, signFlags{yes: c.yes})
+	if err == nil && exists(outdated) {
+		env.Term.Warn("%s was not updated, because it was not the policy in force; to compare them, run: pim-ssh "+
+			"policy diff %[1]s", outdated)
+	}
+	return err
 }
 
 func (c *personChange) editFile(env *cli.Env, edit func() error) error {
-	before, err := cli.ReadFile(c.path, yamlfile.MaxSize)
+	c.path = sourcePath(env, c.named)
+	before, err := readSource(c.path)
 	if err != nil {
-		return cli.Invalid("--policy FILE, or: pim-ssh policy show --out policy.yaml", "%v", err)
+		return err
 	}
-	text, changes, err := c.change(before, edit)
+	text, changes, err := c.apply(before, edit)
 	if err != nil {
 		return err
 	}
 	for _, warning := range newWarnings(&c.before, &c.after, env.Clock()) {
 		env.Term.Warn("warning: %s", warning)
-	}
-	if bytes.Contains(before, []byte("\r")) {
-		text = bytes.ReplaceAll(text, []byte("\n"), []byte("\r\n"))
 	}
 	if err := cli.RewriteFile(c.path, text); err != nil {
 		return err
@@ -157,28 +173,25 @@ func (c *personChange) editFile(env *cli.Env, edit func() error) error {
 	return nil
 }
 
-// change edits the text of a policy. It returns the new text if that is still a sound policy, and what changed in words.
-func (c *personChange) change(before []byte, edit func() error) (text []byte, changes []string, err error) {
-	if c.before, err = policyfile.Read(c.path, before); err != nil {
+// change returns one of the methods that edit as a Change.
+func (c *personChange) change(edit func() error) Change {
+	return func(e *policyfile.Editor, doc *policy.Document) error {
+		c.editor, c.before = e, *doc
+		return edit()
+	}
+}
+
+// apply returns the edited text, and what changed in words. Changing nothing is an error.
+func (c *personChange) apply(before source, edit func() error) (text []byte, changes []string, err error) {
+	after, err := before.with(c.change(edit))
+	if err != nil {
 		return nil, nil, err
 	}
-	c.editor = policyfile.NewEditor(c.path, before)
-	if err := edit(); err != nil {
-		return nil, nil, err
-	}
-	if text, err = c.editor.Text(); err != nil {
-		return nil, nil, cli.Invalid("make this change in an editor", "%v", err)
-	}
-	c.after, err = policyfile.Read(c.path, text)
-	var mistakes policyfile.Errors
-	if errors.As(err, &mistakes) {
-		return nil, nil, cli.Invalid(fmt.Sprintf("see near line %d, and make this change in an editor", mistakes[0].Line),
-			"%s was not changed, because the result would be invalid: %s", c.path, mistakes[0].Msg)
-	}
+	c.after = after.Document
 	if changes = policyfile.Difference(&c.before, &c.after); len(changes) == 0 {
 		return nil, nil, cli.Usage("pim-ssh policy person add --help", "nothing to change in %s", c.path)
 	}
-	return text, changes, err
+	return after.text, changes, nil
 }
 
 func (c *personChange) add() error {

@@ -8,18 +8,14 @@ import (
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/policy/policyfile"
-	"pim-ssh/broker/yamlfile"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
 // complete completes names from the policy that the command would change: the file, or with --propose the current one.
 func (c *personChange) complete(env *cli.Env, names func(*policy.Document) []string) cobra.CompletionFunc {
 	return cli.Complete(env, func(_ context.Context, to *cli.Connection, _ string) []string {
-		if data, err := cli.ReadFile(c.path, yamlfile.MaxSize); err == nil && !c.propose {
-			if doc, err := policyfile.Read(c.path, data); err == nil {
-				return names(&doc)
-			}
+		if file, err := readSource(sourcePath(env, c.named)); err == nil && !c.propose {
+			return names(&file.Document)
 		}
 		return names(to.Policy())
 	})

@@ -3,14 +3,13 @@ package policy
 import (
 	"context"
 	"errors"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/policy/policyfile"
-	"pim-ssh/broker/statement"
-	"pim-ssh/broker/text"
 	"pim-ssh/broker/yamlfile"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
@@ -31,10 +30,7 @@ func proposeCommand(env *cli.Env) *cobra.Command {
 		Example: "  pim-ssh policy show --out policy.yaml\n  $EDITOR policy.yaml\n  pim-ssh policy propose",
 		Args:    cli.AtMostOneArg("FILE", "pim-ssh policy propose policy.yaml"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			path := "policy.yaml"
-			if len(args) > 0 {
-				path = args[0]
-			}
+			path := sourcePath(env, strings.Join(args, ""))
 			data, err := cli.ReadFile(path, yamlfile.MaxSize)
 			if err != nil {
 				return cli.Invalid("pim-ssh policy show --out "+path+", to export the current policy", "%v", err)
@@ -105,37 +101,52 @@ func (f *signFlags) addProposeFlags(cmd *cobra.Command) {
 	set.BoolVar(&f.pinHosts, "pin-hosts", false, pinHostsUsage)
 }
 
-// propose signs a file as the next revision and hands it to the brokers. It refuses before anything is signed what the
-// brokers would not take.
+// propose signs a file as the next revision, hands it to the brokers, and prints the result.
 func propose(ctx context.Context, c *cli.Connection, file policyfile.File, flags signFlags) error {
-	if err := checkSteward(c); err != nil {
+	r, err := submit(ctx, c, file, flags)
+	if err != nil {
 		return err
+	}
+	return printProposed(c, r)
+}
+
+// submit signs a file as the next revision and hands it to the brokers. It refuses before anything is signed what the
+// brokers would not take.
+func submit(ctx context.Context, c *cli.Connection, file policyfile.File, flags signFlags) (revision, error) {
+	if err := checkSteward(c); err != nil {
+		return revision{}, err
 	}
 	j := joined{c, true}
 	r, err := j.draft(ctx, c.Env, c.Chain(), file, flags)
 	if err != nil {
-		return err
+		return revision{}, err
 	}
 	need, err := r.signatures()
 	if err != nil {
-		return err
+		return revision{}, err
 	}
 	switch waiting, err := c.Proposal(ctx); {
 	case errors.Is(err, client.ErrNoProposals):
 		if need.Threshold > 1 || need.Needed > 0 {
-			return cli.Invalid(signAFile, "revision %d requires more signatures than yours, and %v", r.doc.Revision, err)
+			return revision{}, cli.Invalid(signAFile, "revision %d requires more signatures than yours, and %v", r.doc.Revision, err)
 		}
 	case err != nil:
-		return err
-	case waiting != nil && waiting.By == c.Person():
+		return revision{}, err
+	case waiting != nil:
+		return revision{}, anotherIsWaiting(c, waiting)
+	}
+	err = signAndSend(ctx, c, &r, flags)
+	return r, err
+}
+
+func anotherIsWaiting(c *cli.Connection, waiting *client.Proposal) error {
+	if waiting.By == c.Person() {
 		return broker.Refusef(broker.Conflict, "pim-ssh policy withdraw, then run this command again",
 			"your earlier revision %d is still waiting for signatures", waiting.Next.Revision)
-	case waiting != nil:
-		return broker.Refusef(broker.Conflict, "pim-ssh policy approve, or pim-ssh policy decline --why \"…\"; then "+
-			"run this command again",
-			"%s has proposed another revision %d, which is waiting for signatures", waiting.By, waiting.Next.Revision)
 	}
-	return signAndSend(ctx, c, r, flags)
+	return broker.Refusef(broker.Conflict, "pim-ssh policy approve, or pim-ssh policy decline --why \"…\"; then "+
+		"run this command again",
+		"%s has proposed another revision %d, which is waiting for signatures", waiting.By, waiting.Next.Revision)
 }
 
 func checkSteward(c *cli.Connection) error {
@@ -145,20 +156,8 @@ func checkSteward(c *cli.Connection) error {
 	return nil
 }
 
-// proposedJSON is what policy propose, renew and approve print with -o json.
-type proposedJSON struct {
-	Revision   uint64         `json:"revision"`
-	Hash       statement.Hash `json:"hash"`
-	State      string         `json:"state"` // waiting, announced, in-force or declined
-	Signatures int            `json:"signatures"`
-	Needed     int            `json:"needed"`
-
-	Custodians       int `json:"custodians,omitzero"`
-	CustodiansNeeded int `json:"custodians_needed,omitzero"`
-}
-
 // signAndSend shows a revision, asks, signs, and publishes it or lets it wait for more signatures.
-func signAndSend(ctx context.Context, c *cli.Connection, r revision, flags signFlags) error {
+func signAndSend(ctx context.Context, c *cli.Connection, r *revision, flags signFlags) error {
 	j := joined{c, true}
 	if err := r.checkBrokers(); err != nil {
 		return err
@@ -169,7 +168,7 @@ func signAndSend(ctx context.Context, c *cli.Connection, r revision, flags signF
 	if err := checkPoolNamesAreFree(ctx, c, r.proofs()); err != nil {
 		return err
 	}
-	signer, err := findSigner(ctx, c.Env, flags, r)
+	signer, err := findSigner(ctx, c.Env, flags, *r)
 	if err != nil {
 		return err
 	}
@@ -182,22 +181,22 @@ func signAndSend(ctx context.Context, c *cli.Connection, r revision, flags signF
 	} else if agreed, err := c.Term.Confirm(ctx, card, "sign this revision?"); err != nil {
 		return err
 	} else if !agreed {
-		return errNotSigned
+		return ErrNotSigned
 	}
 	// The person may have read for a long time.
 	if err := c.Update(ctx); err != nil {
 		return err
 	}
-	if j.knowsAnother(r) {
+	if j.knowsAnother(*r) {
 		return broker.Refusef(broker.Conflict, "pim-ssh policy log", "another revision %d was published in the "+
 			"meantime; nothing was signed", r.doc.Revision)
 	}
 	if len(r.proof.Signatures) > 0 { // somebody else proposed it
-		if err := checkStillWaits(ctx, c, r); err != nil {
+		if err := checkStillWaits(ctx, c, *r); err != nil {
 			return err
 		}
 	}
-	if err := j.addSignature(ctx, &r, signer); err != nil {
+	if err := j.addSignature(ctx, r, signer); err != nil {
 		return err
 	}
 	_, complete, err := r.complete()
@@ -211,45 +210,5 @@ func signAndSend(ctx context.Context, c *cli.Connection, r revision, flags signF
 	} else {
 		err = c.Propose(ctx, r.proof)
 	}
-	if err != nil {
-		return err
-	}
-	return printProposed(c, r)
-}
-
-func printProposed(c *cli.Connection, r revision) error {
-	have, err := r.signatures()
-	if err != nil {
-		return err
-	}
-	state, announced := "waiting", c.Announced()
-	if announced != nil && announced.Proof.Hash() == r.proof.Hash() {
-		state = "announced"
-	} else if c.Chain().Until(r.doc.Revision).Ref() == r.ref() {
-		state = "in-force"
-	}
-	if c.JSON() {
-		return c.Term.JSON(proposedJSON{r.doc.Revision, r.proof.Hash(), state, len(have.Stewards), have.Threshold,
-			len(have.Custodians), have.Needed})
-	}
-	c.Term.Result("%s", r.proof.Hash())
-	switch state {
-	case "in-force":
-		if c.Term.Columns() == 0 { // the client has just said so too; scripts may look for this line
-			c.Term.Info("revision %d is now in effect", r.doc.Revision)
-		}
-	case "announced":
-		c.Term.Info("the brokers have announced revision %d, and it takes effect after %s", r.doc.Revision, text.DurationInOneUnit(announced.Delay))
-	default:
-		c.Term.Info("revision %d is waiting in the stewards' inbox: %d of %d stewards have signed", r.doc.Revision, len(have.Stewards), have.Threshold)
-		if missing := have.Threshold - len(have.Stewards); missing > 0 {
-			c.Term.Info("%s: pim-ssh policy approve", cli.SomeOf(missing, without(r.signedBy().Stewards.People, have.Stewards)))
-		}
-		if missing := have.Needed - len(have.Custodians); missing > 0 {
-			c.Term.Info("it changes breakglass, so %s must also sign. On a steward's computer, they run: pim-ssh "+
-				"policy approve --custodian NAME --key FILE", cli.Count(missing, "more custodian"))
-			c.Term.Info("to let them sign elsewhere, export a file with: pim-ssh policy chain --proposed --out chain.partial")
-		}
-	}
-	return nil
+	return err
 }

@@ -38,7 +38,7 @@ func pruneCommand(env *cli.Env) *cobra.Command {
 			return err
 		},
 	}
-	cmd.Flags().StringVar(&change.path, "policy", "policy.yaml", "the policy `FILE` to edit")
+	cmd.Flags().StringVar(&change.named, "policy", "", policyUsage)
 	return cmd
 }
 

@@ -296,7 +296,7 @@ func cosign(ctx context.Context, env *cli.Env, flags signFlags, data []byte) err
 			return err
 		}
 		if !agreed {
-			return errNotSigned
+			return ErrNotSigned
 		}
 	}
 	if flags.out == "" {
@@ -319,7 +319,8 @@ func (r revision) checkBrokers() error {
 		"the policy keeps none of the brokers of the previous revision (%s), so no broker could vote", before)
 }
 
-var errNotSigned = errors.New("nothing was signed")
+// ErrNotSigned is returned when the steward answers no.
+var ErrNotSigned = errors.New("nothing was signed")
 
 // signToFile signs, and writes the chain file: whole, or partial while stewards are missing.
 func (j joined) signToFile(ctx context.Context, env *cli.Env, flags signFlags, r revision) error {

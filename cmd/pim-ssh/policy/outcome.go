@@ -1,0 +1,89 @@
+package policy
+
+import (
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/text"
+	"pim-ssh/cmd/pim-ssh/cli"
+)
+
+// Outcome says what has become of a proposed revision. The commands that propose or approve one print it with --json.
+type Outcome struct {
+	Revision   uint64         `json:"revision"`
+	Hash       statement.Hash `json:"hash"`
+	State      string         `json:"state"` // waiting, announced, in-force or declined
+	Signatures int            `json:"signatures"`
+	Needed     int            `json:"needed"`
+
+	Custodians       int `json:"custodians,omitzero"`
+	CustodiansNeeded int `json:"custodians_needed,omitzero"`
+
+	File string `json:"file,omitzero"` // the policy.yaml that Edit keeps up to date
+}
+
+// InForce reports whether the revision has taken effect.
+func (o Outcome) InForce() bool { return o.State == "in-force" }
+
+// Print prints the result of a command that has no other.
+func (o Outcome) Print(env *cli.Env) error {
+	if env.JSON() {
+		return env.Term.JSON(o)
+	}
+	env.Term.Result("%s", o.Hash)
+	return nil
+}
+
+func newOutcome(number uint64, hash statement.Hash, state string, have policy.Signatures) Outcome {
+	return Outcome{Revision: number, Hash: hash, State: state, Signatures: len(have.Stewards), Needed: have.Threshold,
+		Custodians: len(have.Custodians), CustodiansNeeded: have.Needed}
+}
+
+// outcomeOf returns the state of a revision that the brokers have received.
+func outcomeOf(c *cli.Connection, r revision) (Outcome, error) {
+	have, err := r.signatures()
+	state, announced := "waiting", c.Announced()
+	if announced != nil && announced.Proof.Hash() == r.proof.Hash() {
+		state = "announced"
+	} else if c.Chain().Until(r.doc.Revision).Ref() == r.ref() {
+		state = "in-force"
+	}
+	return newOutcome(r.doc.Revision, r.proof.Hash(), state, have), err
+}
+
+func printProposed(c *cli.Connection, r revision) error {
+	outcome, err := outcomeOf(c, r)
+	if err != nil {
+		return err
+	}
+	if err := outcome.Print(c.Env); err != nil || c.JSON() {
+		return err
+	}
+	return explainState(c, r, outcome.State)
+}
+
+// explainState says when a revision takes effect, and who must still sign it.
+func explainState(c *cli.Connection, r revision, state string) error {
+	have, err := r.signatures()
+	if err != nil {
+		return err
+	}
+	switch state {
+	case "in-force":
+		if c.Term.Columns() == 0 { // the client has just said so too; scripts may look for this line
+			c.Term.Info("revision %d is now in effect", r.doc.Revision)
+		}
+	case "announced":
+		c.Term.Info("the brokers have announced revision %d, and it takes effect after %s", r.doc.Revision, text.DurationInOneUnit(c.Announced().Delay))
+	default:
+		c.Term.Info("revision %d is waiting in the stewards' inbox: %d of %d stewards have signed", r.doc.Revision, len(have.Stewards), have.Threshold)
+		if missing := have.Threshold - len(have.Stewards); missing > 0 {
+			c.Term.Info("%s: pim-ssh policy approve", cli.SomeOf(missing, without(r.signedBy().Stewards.People, have.Stewards)))
+		}
+		if missing := have.Needed - len(have.Custodians); missing > 0 {
+			c.Term.Info("it changes breakglass, so %s must also sign. On a steward's computer, they run: pim-ssh "+
+				"policy approve --custodian NAME --key FILE", cli.Count(missing, "more custodian"))
+			c.Term.Info("to let them sign elsewhere, export a file with: pim-ssh policy chain --proposed --out chain.partial")
+		}
+	}
+	return nil
+}

@@ -1,0 +1,99 @@
+package policy
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/policy/policyfile"
+	"pim-ssh/broker/yamlfile"
+	"pim-ssh/cmd/pim-ssh/cli"
+)
+
+const sourceName = "policy.yaml"
+
+// DefaultPath returns where pim-ssh init writes policy.yaml. Commands look there if the current directory has none.
+func DefaultPath(env *cli.Env) (string, error) {
+	dir, err := env.ConfigDir()
+	return filepath.Join(dir, sourceName), err
+}
+
+// sourcePath returns the policy.yaml that a command works on: the one that the user named, or else the one in the
+// current directory, or else the one at DefaultPath. If there is none, it returns the name for the current directory.
+func sourcePath(env *cli.Env, named string) string {
+	if named != "" {
+		return named
+	}
+	if path, err := DefaultPath(env); err == nil && !exists(sourceName) && exists(path) {
+		return path
+	}
+	return sourceName
+}
+
+func exists(path string) bool {
+	_, err := os.Lstat(path)
+	return !errors.Is(err, fs.ErrNotExist)
+}
+
+// source is a policy.yaml as it is written, and what it says.
+type source struct {
+	path string
+	text []byte
+	policyfile.File
+}
+
+func readSource(path string) (source, error) {
+	text, err := cli.ReadFile(path, yamlfile.MaxSize)
+	if err != nil {
+		return source{}, cli.Invalid("run this command in the directory that has your policy.yaml, or add --policy "+
+			"FILE; if nobody has the file: pim-ssh policy show --out "+sourceName, "%v", err)
+	}
+	return parseSource(path, text)
+}
+
+func parseSource(path string, text []byte) (source, error) {
+	file, err := policyfile.Parse(path, text)
+	return source{path, text, file}, err
+}
+
+// exported returns the policy in force as a source without comments.
+func exported(chain policy.Chain) (source, error) {
+	return parseSource(fmt.Sprintf("revision %d", chain.Ref().Revision), []byte(policyfile.Write(chain.Current())))
+}
+
+// with returns the source after a change. It refuses a result that is not a valid policy.
+func (s source) with(change Change) (source, error) {
+	editor := policyfile.NewEditor(s.path, s.text)
+	if err := change(editor, &s.Document); err != nil {
+		return source{}, err
+	}
+	text, err := editor.Text()
+	if err != nil {
+		return source{}, cli.Invalid("make this change in an editor", "%v", err)
+	}
+	if bytes.Contains(s.text, []byte("\r")) {
+		text = bytes.ReplaceAll(text, []byte("\n"), []byte("\r\n"))
+	}
+	changed, err := parseSource(s.path, text)
+	if mistakes := policyfile.Errors(nil); errors.As(err, &mistakes) {
+		return source{}, cli.Invalid(fmt.Sprintf("see near line %d, and make this change in an editor", mistakes[0].Line),
+			"%s was not changed, because the result would be invalid: %s", s.path, mistakes[0].Msg)
+	}
+	return changed, err
+}
+
+// changesTo returns what signing the source after the chain would change compared with a revision. The expiry date and
+// the pins are left out, because no file has them.
+func (s source) changesTo(chain policy.Chain, doc policy.Document) []string {
+	next := s.Next(chain, doc.Expires)
+	return policyfile.Difference(&doc, &next)
+}
+
+// isInForce reports whether the source says the same as the newest revision.
+func (s source) isInForce(chain policy.Chain) bool {
+	return len(s.changesTo(chain, *chain.Current())) == 0
+}
