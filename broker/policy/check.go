@@ -113,6 +113,7 @@ func (c *checker) checkRules() {
 	c.checkBrokers()
 	c.checkConsole()
 	c.checkBreakglass()
+	c.checkDelay()
 	c.checkAlerts()
 	c.checkPins()
 	c.checkIssuers()

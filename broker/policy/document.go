@@ -85,7 +85,8 @@ type Stewards struct {
 	Threshold int                `json:"threshold"`
 	People    []statement.Person `json:"people"`
 
-	SecondFactor FactorKind `json:"second_factor,omitzero"` // from version 6 on; see RevisionFactor
+	SecondFactor FactorKind        `json:"second_factor,omitzero"` // from version 6 on; see RevisionFactor
+	Delay        statement.Seconds `json:"delay,omitzero"`         // from version 6 on: how long the next revision waits; see delay.go
 }
 
 // Broker is one member of the cluster.
@@ -109,6 +110,8 @@ func (d *Document) MinVersion() int {
 		version = hostLabelsVersion
 	case d.hasAdminFactor():
 		version = adminFactorVersion
+	case d.Stewards.Delay != 0:
+		version = delayVersion
 	case d.hasDottedNames():
 		version = dottedNamesVersion
 	case len(d.Pins) > 0 || d.usesIssuers() || d.ListedKeysOnly != nil || len(d.Pools) > 0 || d.Recordings != nil || d.Page != "" ||

@@ -37,6 +37,7 @@ func Difference(old, new *policy.Document) []string {
 			was(when(old.Stewards.Threshold != 0, strconv.Itoa(old.Stewards.Threshold))))
 	}
 	c.adminFactor("stewards", old.Stewards.SecondFactor, new.Stewards.SecondFactor)
+	c.delay()
 	c.office("an operator", old.Operators, new.Operators)
 	c.adminFactor("operators", old.OperatorSecondFactor, new.OperatorSecondFactor)
 	c.pins()
@@ -123,6 +124,18 @@ func (c *changes) office(office string, before, after []statement.Person) {
 	}
 	for _, person := range removed {
 		c.add("%s is no longer %s", person, office)
+	}
+}
+
+// delay reports how long later revisions wait.
+func (c *changes) delay() {
+	switch before, after := c.old.Stewards.Delay, c.new.Stewards.Delay; {
+	case before == after:
+	case after == 0:
+		c.add("later revisions take effect immediately, and no steward can stop them; the delay was %s", duration(before))
+	default:
+		c.add("later revisions wait %s, during which any steward can stop them%s", duration(after),
+			was(when(before != 0, duration(before))))
 	}
 }
 

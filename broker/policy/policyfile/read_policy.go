@@ -135,6 +135,7 @@ func (r *reader) stewards(n ast.Node) policy.Stewards {
 		field{"threshold", true, func(n ast.Node) { stewards.Threshold = r.number(n, "threshold") }},
 		field{"people", true, func(n ast.Node) { stewards.People = textList(r, n, "people", statement.ParsePerson) }},
 		field{"second_factor", false, func(n ast.Node) { stewards.SecondFactor = r.adminFactor(n, "second_factor") }},
+		field{"delay", false, func(n ast.Node) { stewards.Delay = r.duration(n, "delay") }},
 	)
 	return stewards
 }

@@ -28,8 +28,9 @@ func Write(doc *policy.Document) string {
 		y.line(1, "%s: %s", scalar(signed, name), flowList(signed, doc.Groups[name]))
 	}
 	y.issuers(doc)
-	y.line(0, "stewards: {threshold: %d, people: %s%s}", doc.Stewards.Threshold, flowList(signed, doc.Stewards.People),
-		when(doc.Stewards.SecondFactor != policy.NoFactor, ", second_factor: "+string(doc.Stewards.SecondFactor)))
+	y.line(0, "stewards: {threshold: %d, people: %s%s%s}", doc.Stewards.Threshold, flowList(signed, doc.Stewards.People),
+		when(doc.Stewards.SecondFactor != policy.NoFactor, ", second_factor: "+string(doc.Stewards.SecondFactor)),
+		when(doc.Stewards.Delay != 0, ", delay: "+duration(doc.Stewards.Delay)))
 	y.line(0, "operators: %s", cmp.Or(flowList(signed, doc.Operators), "[]"))
 	if doc.OperatorSecondFactor != policy.NoFactor {
 		y.line(0, "operator_second_factor: %s", doc.OperatorSecondFactor)
