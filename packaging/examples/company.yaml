@@ -60,6 +60,7 @@ people:
     subjects: {corp: c24b90f6}
     keys:
       - ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAILsRJIz+FlNobq3MJRyWFG32PCfF1RxsoH3yjw8UAZEO
+      - sk-ssh-ed25519@openssh.com AAAAGnNrLXNzaC1lZDI1NTE5QG9wZW5zc2guY29tAAAAIBacQdhKIN5XkF2V+A8EBAmHAGa/u+omlMinntuEtvUzAAAABHNzaDo=
 
 groups:
   sre: [bob, carol, gwen]
@@ -71,8 +72,12 @@ machines:
     issuer: github
     claims: {repository_id: 42, ref: refs/heads/main, event_name: push, environment: production}
 
-stewards: {threshold: 2, people: [carol, dave, frank]}    # any two of them sign a change to this file
+stewards:
+  threshold: 2                                            # any two of them sign a change to this file
+  people: [carol, dave, frank]
+  second_factor: security-key                             # each with a security key and its PIN
 operators: [dave, gwen]                                   # enrol hosts, revoke grants and block keys
+operator_second_factor: security-key                      # revoking and blocking never need it
 auditors: [frank, heidi]                                  # read the audit log and fetch recordings
 
 # `pim-brokerd init` prints these lines on each broker.

@@ -45,7 +45,9 @@ people:
       - sk-ssh-ed25519@openssh.com AAAAGnNrLXNzaC1lZDI1NTE5QG9wZW5zc2guY29tAAAAIBKVsOMUYNL00zRyLbmFnCJICxmIiBJO0VfOBXAP0iPOAAAABHNzaDo= gwen's security key
   dave:
     account: dave_ops               # his account on the hosts has a different name
-    keys: ["ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAILsRJIz+FlNobq3MJRyWFG32PCfF1RxsoH3yjw8UAZEO dave@laptop"]
+    keys:
+      - ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAILsRJIz+FlNobq3MJRyWFG32PCfF1RxsoH3yjw8UAZEO dave@laptop
+      - sk-ssh-ed25519@openssh.com AAAAGnNrLXNzaC1lZDI1NTE5QG9wZW5zc2guY29tAAAAIBacQdhKIN5XkF2V+A8EBAmHAGa/u+omlMinntuEtvUzAAAABHNzaDo= dave's security key
   frank:
     keys:
       - ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIOUhwMEd5xS5EzINgxd4aiX/dZ6zAj2dShLYCEL9FHAy frank@laptop
@@ -67,8 +69,10 @@ groups:
 stewards:
   threshold: 2
   people: [carol, dave, frank]
+  second_factor: security-key       # each signs with a security key and its PIN; checked by hosts
 
 operators: [dave]                   # may enrol hosts and revoke grants
+operator_second_factor: security-key    # needed to enrol hosts, but never to revoke or block
 auditors: [frank]                   # may read the whole audit log
 
 # Run `pim-brokerd init` on each broker to create its keys and print these lines.

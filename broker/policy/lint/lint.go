@@ -27,6 +27,7 @@ func Warnings(doc *policy.Document, now statement.Time) policy.Problems {
 func Risks(doc *policy.Document, now statement.Time) policy.Problems {
 	l := &linter{doc: doc}
 	l.stewards()
+	l.adminFactors()
 	l.breakglass()
 	l.issuers()
 	for _, name := range slices.Sorted(maps.Keys(doc.Roles)) {

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"unicode"
 
+	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/statement/signtest"
@@ -31,7 +32,9 @@ func goodPolicy(t testing.TB, name string) policy.Document {
 // withoutWarnings is the lab's policy, changed so that it causes no warnings.
 func withoutWarnings(t testing.TB) policy.Document {
 	d := goodPolicy(t, "lab")
-	d.Stewards = policy.Stewards{Threshold: 2, People: []statement.Person{"carol", "dave", "frank"}}
+	d.Stewards = policy.Stewards{Threshold: 2, People: []statement.Person{"dave", "frank", "mallory"}}
+	brokertest.AddSecurityKeys(&d, d.Stewards.People...)
+	brokertest.RequireAdminFactor(&d, policy.SecurityKey)
 	d.Breakglass = &policy.Breakglass{Needed: 2, Delay: hour,
 		Custodians: map[policy.CustodianName]statement.Key{"c1": "", "c2": "", "c3": ""}}
 	changeRole(&d, "db-admin", func(r *policy.Role) { r.Sudo = r.Sudo[1:] })

@@ -13,6 +13,8 @@ import (
 func withSignIn(t *testing.T) policy.Document {
 	d := goodPolicy(t, "sign_in")
 	d.Stewards = policy.Stewards{Threshold: 2, People: []statement.Person{"alice", "bob", "carol"}}
+	brokertest.AddSecurityKeys(&d, d.Stewards.People...)
+	brokertest.RequireAdminFactor(&d, policy.SecurityKey)
 	changingCorp(func(i *policy.Issuer) { i.SecondFactor = map[string][]string{"amr": {"mfa"}} })(&d)
 	return d
 }

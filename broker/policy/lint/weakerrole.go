@@ -59,14 +59,8 @@ func (g source) requirement() string {
 	case 1:
 		needs = "1 approval"
 	}
-	switch g.factor {
-	case policy.NoFactor:
-	case policy.TOTP:
-		needs += " and a TOTP code"
-	case policy.SignInFactor:
-		needs += " and SSO with MFA"
-	case policy.SecurityKey:
-		needs += " and a security key with touch and verification"
+	if g.factor != policy.NoFactor {
+		needs += " and " + describeFactor(g.factor)
 	}
 	return needs
 }

@@ -1,0 +1,27 @@
+package brokertest
+
+import (
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/statement/signtest"
+)
+
+// SecurityKey returns the user's security key. It reports touch and verification.
+func SecurityKey(person statement.Person) signtest.SecurityKey {
+	return signtest.SecurityEd25519(string(person))
+}
+
+// AddSecurityKeys lists each user's SecurityKey beside their other keys.
+func AddSecurityKeys(doc *policy.Document, people ...statement.Person) {
+	for _, person := range people {
+		entry := doc.People[person]
+		entry.Keys = append([]statement.Key{signtest.Public(SecurityKey(person))}, entry.Keys...)
+		doc.People[person] = entry
+	}
+}
+
+// RequireAdminFactor sets the MFA of both stewards and operators.
+func RequireAdminFactor(doc *policy.Document, factor policy.FactorKind) {
+	doc.Stewards.SecondFactor, doc.OperatorSecondFactor = factor, factor
+	doc.V = max(doc.V, doc.MinVersion())
+}

@@ -1,0 +1,64 @@
+package lint
+
+import (
+	"maps"
+	"slices"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// adminFactors warns if stewards or operators need weaker MFA than a role does, or cannot meet their own requirement.
+func (l *linter) adminFactors() {
+	stewards := l.doc.Stewards
+	stewardsAt, operatorsAt := []string{"stewards", "second_factor"}, []string{"operator_second_factor"}
+	role, strongest := strictestRole(l.doc)
+	enough := policy.SecurityKeyTouch
+	if strongest.StrongerThan(enough) {
+		enough = strongest
+	}
+	if strongest.StrongerThan(stewards.SecondFactor) {
+		l.warn(stewardsAt, "is weaker than role %s, which requires %s: stewards can give anyone that role; set it to %s",
+			role, describeFactor(strongest), enough)
+	}
+	if strongest.StrongerThan(l.doc.OperatorSecondFactor) {
+		l.warn(operatorsAt, "is weaker than role %s, which requires %s: operators can replace hosts and reset TOTP; set it to %s",
+			role, describeFactor(strongest), enough)
+	}
+	if stewards.SecondFactor != policy.NoFactor {
+		l.withoutSecurityKey(stewardsAt, namesOf(stewards.People), "sign revisions")
+	}
+	if l.doc.OperatorSecondFactor != policy.NoFactor {
+		l.withoutSecurityKey(operatorsAt, namesOf(l.doc.Operators), "enrol hosts")
+	}
+}
+
+// strictestRole returns the strongest MFA that any requester or approver needs, and the first role that requires it.
+func strictestRole(doc *policy.Document) (strictest statement.RoleName, strongest policy.FactorKind) {
+	for _, name := range slices.Sorted(maps.Keys(doc.Roles)) {
+		role := doc.Roles[name]
+		factors := []policy.FactorKind{role.Factors.Ask, role.Factors.Approve}
+		if role.NeedsTouch() && len(doc.Members(role.RequesterNames())) > 0 { // a CI job needs no touch
+			factors = append(factors, policy.SecurityKeyTouch)
+		}
+		for _, factor := range factors {
+			if factor.StrongerThan(strongest) {
+				strictest, strongest = name, factor
+			}
+		}
+	}
+	return strictest, strongest
+}
+
+func describeFactor(factor policy.FactorKind) string {
+	return map[policy.FactorKind]string{policy.TOTP: "a TOTP code", policy.SignInFactor: "SSO with MFA",
+		policy.SecurityKeyTouch: "a security key", policy.SecurityKey: "a security key with touch and verification"}[factor]
+}
+
+func namesOf(people []statement.Person) []policy.Name {
+	names := make([]policy.Name, len(people))
+	for i, person := range people {
+		names[i] = policy.Name(person)
+	}
+	return names
+}
