@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"pim-ssh/broker/mfa"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -37,7 +38,8 @@ func Unblockable(doc *policy.Document) []statement.Key {
 // CheckBlockOnHost verifies that a statement blocks a key, or lifts its block, and returns it with its signer's key.
 //
 // A block stays valid when its signer or the key leaves the policy, and counts before the host has the revision that it
-// names: it only takes access away. A lift gives access, so its signer must be a steward now.
+// names: it only takes access away. A lift gives access, so its signer must be a steward now, with the MFA
+// that stewards need.
 func CheckBlockOnHost(c policy.Chain, p statement.Proof, key statement.Key) (statement.Block, statement.Key, error) {
 	b, o, err := OpenStatement[statement.Block](c, p)
 	if err != nil && (b.Lift || KindOf(err) != Unavailable) {
@@ -47,7 +49,7 @@ func CheckBlockOnHost(c policy.Chain, p statement.Proof, key statement.Key) (sta
 	case !slices.Contains(b.Keys, key):
 		err = Refuse(Missing, "block-foreign-key", key.Fingerprint(), b.Of)
 	case b.Lift:
-		err = cmp.Or(CheckSigner(c.Current(), o), CheckMayLift(c.Current(), b))
+		err = cmp.Or(CheckSigner(c.Current(), o), CheckMayLift(c.Current(), b), mfa.CheckAdmin(c.Current(), o))
 	default:
 		err = cmp.Or(checkBlocker(c, b, o), checkHeldOnce(c, b.Of, key))
 	}

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"pim-ssh/broker/mfa"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -21,9 +22,9 @@ func CheckRestore(c policy.Chain, p statement.Proof) (statement.Restore, error) 
 	return body, nil
 }
 
-// CheckNewRestore is CheckRestore for somebody who has not accepted the restore before: where the policy has
-// custodians, as many as open a host must have signed it besides the operator. Once accepted, a restore stays valid
-// whoever the custodians are later.
+// CheckNewRestore is CheckRestore for somebody who has not accepted the restore before: it must show the MFA that
+// operators need, and where the policy has custodians, as many as open a host must have signed it besides the operator.
+// Once accepted, a restore stays valid whoever the custodians are later.
 func CheckNewRestore(c policy.Chain, p statement.Proof) (statement.Restore, error) {
 	body, err := CheckRestore(c, p)
 	if err != nil {
@@ -32,6 +33,9 @@ func CheckNewRestore(c policy.Chain, p statement.Proof) (statement.Restore, erro
 	o, err := statement.Open(p)
 	if err != nil {
 		return body, Refuse(Invalid, "statement-unsound", err)
+	}
+	if err := mfa.CheckAdmin(c.Current(), o); err != nil {
+		return body, err
 	}
 	breakglass, signed := c.Current().Breakglass, 0
 	for _, signer := range o.Signers[1:] {
@@ -65,6 +69,9 @@ func CheckRemoval(c policy.Chain, p statement.Proof) (statement.Removal, error) 
 	}
 	if !policyThen.Operator(body.Person) {
 		return statement.Removal{}, Refuse(Denied, "removal-signer-not-operator", body.Name, body.Person)
+	}
+	if err := mfa.CheckAdmin(policyThen, o); err != nil {
+		return statement.Removal{}, err
 	}
 	return body, nil
 }

@@ -38,24 +38,24 @@ func (c *Client) readListed() uint64 {
 	return revision
 }
 
-// signedByOperator is an enrolment or a removal, with the operator's key and the revision that they signed under.
+// signedByOperator is an enrolment or a removal, with the operator's signature and the revision that they signed under.
 type signedByOperator struct {
 	proof    statement.Proof
-	key      statement.Key
+	signer   statement.Signer
 	revision uint64
 }
 
 func (w signedByOperator) backing(chain policy.Chain) policy.Backing {
-	return chain.BackingOf(w.proof, w.key, w.revision)
+	return chain.BackingOfSigner(w.proof, w.signer, w.revision)
 }
 
 func (h Host) signed() signedByOperator {
-	return signedByOperator{h.proof, h.verified.Token().Signer(), h.Token.Policy.Revision}
+	return signedByOperator{h.proof, h.verified.Token().Signature(), h.Token.Policy.Revision}
 }
 
 func signedRemoval(chain policy.Chain, proof statement.Proof) (signedByOperator, error) {
 	removal, err := hostverify.VerifyRemoval(chain, proof)
-	return signedByOperator{proof, removal.Signer(), removal.Body().Policy.Revision}, err
+	return signedByOperator{proof, removal.Signature(), removal.Body().Policy.Revision}, err
 }
 
 var errNotPinned = fmt.Errorf("%w; if it is genuine, ask an operator to remove the host, and to enrol it again if it "+
@@ -66,7 +66,7 @@ func (c *Client) checkNewStatement(w signedByOperator, listed uint64) error {
 	switch backing := w.backing(c.chain); {
 	case backing == policy.LeftOut:
 		return errNotPinned
-	case backing == policy.Unpinned && listed > w.revision && !c.chain.Until(listed).Current().OperatorKey(w.key):
+	case backing == policy.Unpinned && listed > w.revision && !c.chain.Until(listed).Current().AcceptsOperator(w.signer):
 		return c.unpinned("it was not listed when you first fetched the hosts after that operator left")
 	}
 	return nil
@@ -159,7 +159,7 @@ func (c *Client) Pins(ctx context.Context, keys []statement.Key) (map[statement.
 	}
 	for _, view := range shown.Hosts {
 		host, err := openEnrolment(view.Enrolment).verify(c.chain, true) // whether it is believed is checked below
-		key := host.signed().key
+		key := host.signed().signer.Key
 		if _, wanted := pins[key]; err != nil || !wanted || host.Token.Pool != "" {
 			continue
 		}
@@ -170,8 +170,8 @@ func (c *Client) Pins(ctx context.Context, keys []statement.Key) (map[statement.
 		pins[key] = append(pins[key], policy.PinOf(host.proof))
 	}
 	for _, proof := range shown.Removed {
-		if w, err := signedRemoval(c.chain, proof); err == nil && pins[w.key] != nil {
-			pins[w.key] = append(pins[w.key], policy.PinOf(proof))
+		if w, err := signedRemoval(c.chain, proof); err == nil && pins[w.signer.Key] != nil {
+			pins[w.signer.Key] = append(pins[w.signer.Key], policy.PinOf(proof))
 		}
 	}
 	for key := range pins {

@@ -233,7 +233,7 @@ func (c *Client) addRemoval(removed *removals, known map[statement.HostName]Host
 			err = c.checkNewStatement(signed, listed)
 		}
 		if err != nil {
-			if isKnown && host.removal == nil && (isThisMachine || signed.key == "") {
+			if isKnown && host.removal == nil && (isThisMachine || signed.signer.Key == "") {
 				c.config.Warn("ignoring a removal of %s, reported by a broker: %s", named.Name, err)
 			}
 			return

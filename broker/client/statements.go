@@ -17,6 +17,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client/rolehint"
+	"pim-ssh/broker/mfa"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/certs"
@@ -241,9 +242,16 @@ func (c *Client) file(ctx context.Context, proof statement.Proof) (api.Answer, e
 	return answer, err
 }
 
-// Sign makes a statement's proof with the person's key. It looks for no key before the statement is well formed.
+// Sign makes a statement's proof with the person's key. It looks for no key before the statement is well formed. It
+// uses a security key where the policy requires one of stewards or operators, whatever touch says.
 func (c *Client) Sign(ctx context.Context, body statement.Body, touch Touch) (statement.Proof, error) {
 	head := body.Header()
+	switch mfa.RequiredOfAdmin(c.Policy(), body) {
+	case policy.SecurityKey:
+		touch = Verified
+	case policy.SecurityKeyTouch:
+		touch = max(touch, Touched)
+	}
 	if err := c.checkMaySign(head); err != nil {
 		return statement.Proof{}, err
 	}
@@ -407,7 +415,7 @@ func (t Touch) shownBy(proof statement.Proof) error {
 	case t == Verified && !signer.Verified:
 		return broker.Refusef(broker.Denied,
 			"ask a steward to add a key created with: ssh-keygen -t ed25519-sk -O verify-required",
-			"the security key %s was touched, but did not verify its user: this role requires a PIN or a fingerprint",
+			"the security key %s was touched, but did not verify its user: this requires a PIN or a fingerprint",
 			signer.Key.Fingerprint())
 	}
 	return nil

@@ -10,6 +10,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/mfa"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -378,6 +379,9 @@ func CheckBrokerAdded(c policy.Chain, p statement.Proof) (statement.Cluster, err
 	}
 	if body.Action != statement.AddBroker || !c.Current().Operator(body.Person) {
 		return statement.Cluster{}, broker.Refuse(broker.Denied, "broker-add-not-operator", body.Person)
+	}
+	if err := mfa.CheckAdmin(c.Current(), o); err != nil {
+		return statement.Cluster{}, err
 	}
 	return body, nil
 }

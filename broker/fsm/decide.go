@@ -8,6 +8,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/hostverify"
+	"pim-ssh/broker/mfa"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -202,6 +203,9 @@ func (t *transition) decideByKind(o statement.Opened, p statement.Proof) error {
 		return err
 	}
 	if err := t.checkPolicyInForce(o.Body); err != nil {
+		return err
+	}
+	if err := mfa.CheckAdmin(t.chain.Current(), o); err != nil {
 		return err
 	}
 	switch body := o.Body.(type) {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 
+	"pim-ssh/broker/mfa"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/poolenrol"
 	"pim-ssh/broker/statement"
@@ -86,6 +87,9 @@ func (c Claim) Verify(t Trust, isKnown bool) (Host, error) {
 func (c Claim) checkOperator(t Trust, isKnown bool) (doubt, err error) {
 	token := c.token.body
 	then := t.Chain.Until(token.Policy.Revision).Current()
+	if err := mfa.CheckAdmin(then, c.token.opened); err != nil {
+		return nil, err
+	}
 	if c.token.checkSigner(then) != nil {
 		return nil, fmt.Errorf("its token is signed by %s, who was not an operator with the key %s", token.Person,
 			c.token.Signer().Fingerprint())
@@ -93,7 +97,7 @@ func (c Claim) checkOperator(t Trust, isKnown bool) (doubt, err error) {
 	if err := poolenrol.CheckOutside(then, token); err != nil || isKnown {
 		return nil, err
 	}
-	switch t.Chain.BackingOf(c.proof, c.token.Signer(), token.Policy.Revision) {
+	switch t.Chain.BackingOfSigner(c.proof, c.token.Signature(), token.Policy.Revision) {
 	case policy.Backed:
 		return nil, nil
 	case policy.Unpinned:

@@ -9,7 +9,7 @@ import (
 // Removal is the removal of a machine, signed by someone who was an operator in the revision that it names.
 type Removal struct {
 	body   statement.Removal
-	signer statement.Key
+	signer statement.Signer
 }
 
 // VerifyRemoval verifies the removal of a host.
@@ -22,11 +22,11 @@ func VerifyRemoval(c policy.Chain, p statement.Proof) (Removal, error) {
 	if err != nil {
 		return Removal{}, err
 	}
-	return Removal{body, opened.Signers[0].Key}, nil
+	return Removal{body, opened.Signers[0]}, nil
 }
 
 // Body returns what the operator signed.
 func (r Removal) Body() statement.Removal { return r.body }
 
-// Signer returns the operator's key.
-func (r Removal) Signer() statement.Key { return r.signer }
+// Signature returns the operator's key with the MFA that it showed.
+func (r Removal) Signature() statement.Signer { return r.signer }

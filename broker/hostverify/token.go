@@ -2,6 +2,7 @@ package hostverify
 
 import (
 	"pim-ssh/broker"
+	"pim-ssh/broker/mfa"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/poolenrol"
 	"pim-ssh/broker/statement"
@@ -17,11 +18,14 @@ type Token struct {
 func (t Token) Body() statement.HostToken { return t.body }
 
 // Signer returns the key that signed the token.
-func (t Token) Signer() statement.Key {
+func (t Token) Signer() statement.Key { return t.Signature().Key }
+
+// Signature returns that key with the MFA that it showed.
+func (t Token) Signature() statement.Signer {
 	if len(t.opened.Signers) == 0 {
-		return ""
+		return statement.Signer{}
 	}
-	return t.opened.Signers[0].Key
+	return t.opened.Signers[0]
 }
 
 // VerifyNewToken verifies the token of a machine that enrols now, under the current policy. It does not check when an
@@ -64,7 +68,7 @@ func openToken(c policy.Chain, p statement.Proof) (Token, error) {
 	return Token{body, opened}, err
 }
 
-// checkSigner checks that the token's key belongs to an operator or to its pool.
+// checkSigner checks that the token's key belongs to its pool, or to an operator who used the required MFA.
 func (t Token) checkSigner(doc *policy.Document) error {
 	if t.body.Pool != "" {
 		return poolenrol.CheckMember(doc, t.body, t.Signer())
@@ -75,7 +79,7 @@ func (t Token) checkSigner(doc *policy.Document) error {
 	if !doc.Operator(t.body.Person) {
 		return broker.Refuse(broker.Denied, "token-not-operator", t.body.Name, t.body.Person)
 	}
-	return nil
+	return mfa.CheckAdmin(doc, t.opened)
 }
 
 func (t Token) checkNewInPool(c policy.Chain, now statement.Time) error {

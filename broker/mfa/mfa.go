@@ -1,4 +1,5 @@
-// Package mfa decides whether the signature on a message shows the MFA that a role requires.
+// Package mfa decides whether the signature on a message shows the MFA that a role requires, or that the policy
+// requires of stewards and operators.
 //
 // Of the three methods, a signature can show only one: a security key that was touched and verified its holder.
 // Package totp checks TOTP codes, which only brokers can do, and package idtoken/claims checks MFA at an identity
@@ -33,7 +34,7 @@ func check(required policy.FactorKind, s statement.Signer, refuse func(key strin
 	case policy.NoFactor, policy.TOTP, policy.SignInFactor: // no signature shows these
 		return nil
 	case policy.SecurityKey:
-		if s.Key.SecurityKey() && s.Presence && s.Verified && !s.Synced {
+		if required.ShownBy(s) {
 			return nil
 		}
 		return refuse(s.Key.Fingerprint())

@@ -10,7 +10,8 @@ import (
 
 // A host's token stays valid when its operator leaves. But whoever has that operator's key can go on signing tokens
 // under the old revision, and a lying broker can show them. So stewards can pin what the key has signed: a revision
-// lists it, and nothing else of that key counts. Later revisions need not repeat the list.
+// lists it, and nothing else of that key counts. Later revisions need not repeat the list. The same holds for
+// an operator's signatures that lack the MFA which the policy has come to require.
 
 // Pin names an enrolment or a removal by the first 128 bits of its hash, in base64.
 type Pin string
@@ -29,18 +30,25 @@ type Backing int
 // The closed set of backings. The zero value denies.
 const (
 	LeftOut  Backing = iota // stewards have pinned what its key signed, and it is not among that
-	Unpinned                // its key is no operator's any more, so it may have been signed at any time
-	Backed                  // its key is still an operator's, or stewards have pinned it
+	Unpinned                // its signature would not be accepted today, so it may have been signed at any time
+	Backed                  // its signature would still be accepted, or stewards have pinned it
 )
 
-// BackingOf returns the backing of a statement whose operator signed with a key under a revision.
+// BackingOf is BackingOfSigner for a signature that shows no MFA.
+//
+// Deprecated: use BackingOfSigner.
 func (c Chain) BackingOf(p statement.Proof, key statement.Key, revision uint64) Backing {
-	if c.Current().OperatorKey(key) {
+	return c.BackingOfSigner(p, statement.Signer{Key: key}, revision)
+}
+
+// BackingOfSigner returns the backing of a statement that an operator signed under a revision.
+func (c Chain) BackingOfSigner(p statement.Proof, signer statement.Signer, revision uint64) Backing {
+	if c.Current().AcceptsOperator(signer) {
 		return Backed
 	}
 	backing := Unpinned
 	for _, link := range c.links[min(revision, uint64(len(c.links))):] {
-		pins, isPinned := link.doc.Pins[key]
+		pins, isPinned := link.doc.Pins[signer.Key]
 		if !isPinned {
 			continue
 		}
@@ -57,6 +65,11 @@ func (d *Document) OperatorKey(key statement.Key) bool {
 	return slices.ContainsFunc(d.Operators, func(p statement.Person) bool { return d.ListsKey(p, key) })
 }
 
+// AcceptsOperator reports whether a signature is an operator's, and shows the MFA that operators need.
+func (d *Document) AcceptsOperator(s statement.Signer) bool {
+	return d.OperatorKey(s.Key) && d.OperatorSecondFactor.ShownBy(s)
+}
+
 func (c *checker) checkPins() {
 	if len(c.doc.Pins) > 0 {
 		c.checkVersion(at("pins"), 5)
@@ -66,7 +79,7 @@ func (c *checker) checkPins() {
 		if _, err := statement.ParseKey(string(key)); err != nil {
 			c.report(path, "%v", err)
 		}
-		if c.doc.OperatorKey(key) {
+		if c.doc.AcceptsOperator(statement.Signer{Key: key, Presence: key.SecurityKey()}) {
 			c.report(path, "is still an operator's key")
 		}
 		checkSet(c, path, c.doc.Pins[key])

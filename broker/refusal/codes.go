@@ -14,6 +14,8 @@ var codes = map[Code]struct {
 	text  string // a name in braces stands for that argument
 	hint  string // the next command to type
 }{
+	"admin-without-security-key": {7, "statement key",
+		"the policy requires a security key for the {statement}, but key {key} is not one", "ssh-add YOUR-SECURITY-KEY"},
 	"alert-ends-grant": {5, "role rule", "role {role} ends a grant when the alert {rule} is raised",
 		"ask an operator to check: pim-ssh alerts"},
 	"archive-beyond-record": {6, "size events", "cannot archive {size} events: the audit log has only {events}",

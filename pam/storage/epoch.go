@@ -6,6 +6,7 @@ import (
 	"io/fs"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/mfa"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -25,12 +26,16 @@ func (e Epoch) IsZero() bool { return e.Epoch == 0 }
 //
 // If the policy has custodians, enough of them must have signed the restore too, by the revision that it names or a
 // later one. A host that was away accepts a restore from before there were custodians, but it does not insist on one:
-// an operator's key alone can sign such a restore at any time.
+// an operator's key alone can sign such a restore at any time. The same holds for a restore without the MFA that
+// operators need now.
 func (e Epoch) MustBeShown(chain policy.Chain) bool {
 	if e.IsZero() {
 		return false
 	}
 	if _, err := broker.CheckRestore(chain, e.Proof); err != nil {
+		return false
+	}
+	if o, err := statement.Open(e.Proof); err != nil || mfa.CheckAdmin(chain.Current(), o) != nil {
 		return false
 	}
 	for revision := chain.Ref().Revision; revision >= e.Policy.Revision; revision-- {

@@ -29,7 +29,7 @@ func (l *linter) adminFactors() {
 		l.withoutSecurityKey(stewardsAt, namesOf(stewards.People), "sign revisions")
 	}
 	if l.doc.OperatorSecondFactor != policy.NoFactor {
-		l.withoutSecurityKey(operatorsAt, namesOf(l.doc.Operators), "enrol hosts")
+		l.withoutSecurityKey(operatorsAt, namesOf(l.doc.Admins(statement.Operator)), "enrol hosts")
 	}
 }
 

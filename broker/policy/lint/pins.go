@@ -8,19 +8,24 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// UnpinnedKeys returns the keys that were an operator's, are none in the next revision, and have no pins since; sorted.
+// UnpinnedKeys returns the keys that could sign for an operator in a way that the next revision does not accept, and
+// have no pins since; sorted. They are keys that are no longer an operator's, and keys that now need stronger MFA.
 func UnpinnedKeys(chain policy.Chain, next *policy.Document) []statement.Key {
-	keys := map[statement.Key]bool{}
+	weakest := map[statement.Key]statement.Signer{} // the weakest signature of each key that was accepted
 	for revision := range chain.Ref().Revision {
 		doc, _ := chain.At(revision + 1)
 		for key := range doc.Pins {
-			delete(keys, key)
+			delete(weakest, key)
 		}
-		for _, operator := range doc.Operators {
+		for _, operator := range doc.Admins(statement.Operator) {
 			for _, key := range doc.People[operator].Keys {
-				keys[key] = true
+				s := statement.Signer{Key: key, Presence: key.SecurityKey(), Verified: doc.OperatorSecondFactor == policy.SecurityKey}
+				if before, seen := weakest[key]; doc.OperatorSecondFactor.ShownBy(s) && (!seen || before.Verified) {
+					weakest[key] = s
+				}
 			}
 		}
 	}
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(keys)), next.OperatorKey)
+	maps.DeleteFunc(weakest, func(_ statement.Key, s statement.Signer) bool { return next.AcceptsOperator(s) })
+	return slices.Sorted(maps.Keys(weakest))
 }

@@ -276,7 +276,11 @@ func custodianQuorum(b *policy.Breakglass) string {
 func (c *changes) pins() {
 	for _, key := range slices.Sorted(maps.Keys(c.new.Pins)) {
 		if old, had := c.old.Pins[key]; !had || !slices.Equal(old, c.new.Pins[key]) {
-			c.add("the former operator's key %s is pinned: only the %d listed host enrolments and removals remain valid", describeKey(key), len(c.new.Pins[key]))
+			format := "the former operator's key %s is pinned: only the %d listed host enrolments and removals remain valid"
+			if c.new.OperatorKey(key) {
+				format = "the operator's key %s is pinned: without MFA, only the %d listed host enrolments and removals remain valid"
+			}
+			c.add(format, describeKey(key), len(c.new.Pins[key]))
 		}
 	}
 }

@@ -121,7 +121,8 @@ func (d *deployment) state() *fsm.State {
 func (d *deployment) withThrowAwayKeys() policy.Document {
 	doc := d.doc
 	doc.People, doc.Roles = maps.Clone(doc.People), maps.Clone(doc.Roles)
-	doc.Issuers, doc.Pools = withThrowAwayKey(doc.Issuers), nil // an operator enrols every host here
+	doc.Issuers, doc.Pools = withThrowAwayKey(doc.Issuers), nil                            // an operator enrols every host here
+	doc.Stewards.SecondFactor, doc.OperatorSecondFactor = policy.NoFactor, policy.NoFactor // no scenario depends on them
 	for _, person := range d.signers() {
 		entry, listed := doc.People[person]
 		if !listed {

@@ -15,7 +15,9 @@ func lockoutWarnings(before, next *policy.Document) (lines []string) {
 	}
 	withKnownKey := 0
 	for _, steward := range next.Stewards.People {
-		if slices.ContainsFunc(next.People[steward].Keys, func(key statement.Key) bool { return before.HoldsKey(steward, key) }) {
+		if slices.ContainsFunc(next.People[steward].Keys, func(key statement.Key) bool {
+			return before.HoldsKey(steward, key) && (key.SecurityKey() || next.Stewards.SecondFactor == policy.NoFactor)
+		}) {
 			withKnownKey++
 		}
 	}

@@ -12,17 +12,19 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// pinHosts adds to the next revision the pins of the keys that are no operator's any more. Unless it is asked to, it
-// does so only in a policy of version 5, which older programs cannot read, and a failure is only a warning: nothing may
-// keep stewards from removing an operator.
+// pinHosts adds to the next revision the pins of the keys that are no operator's any more, or need stronger MFA from
+// now on. Unless it is asked to, it does so only in a policy of version 5, which older programs cannot read, and a
+// failure is only a warning: nothing may keep stewards from removing an operator.
 func (j joined) pinHosts(ctx context.Context, env *cli.Env, chain policy.Chain, next *policy.Document,
 	asked bool) error {
 	keys := lint.UnpinnedKeys(chain, next)
-	if len(keys) == 0 || !asked && !slices.ContainsFunc(keys, chain.Current().OperatorKey) {
-		return nil
-	}
 	if !asked { // an older key may have been misused since: only a steward decides to pin that
-		keys = slices.DeleteFunc(keys, func(key statement.Key) bool { return !chain.Current().OperatorKey(key) })
+		keys = slices.DeleteFunc(keys, func(key statement.Key) bool {
+			return !chain.Current().AcceptsOperator(statement.Signer{Key: key, Presence: true, Verified: true})
+		})
+	}
+	if len(keys) == 0 {
+		return nil
 	}
 	err := errors.New("pinning requires release 0.3.0 on all hosts and brokers")
 	if asked || next.V >= 5 {
@@ -31,8 +33,12 @@ func (j joined) pinHosts(ctx context.Context, env *cli.Env, chain policy.Chain, 
 	if err == nil || asked {
 		return err
 	}
-	env.Term.Warn("an operator's key is being removed, but its hosts are not pinned (%v): with that key, a "+
-		"compromised broker could present a fake host to users who have not listed the hosts since", err)
+	what := "an operator's key is being removed"
+	if next.OperatorKey(keys[0]) {
+		what = "an operator's key will no longer be enough without MFA"
+	}
+	env.Term.Warn("%s, but its hosts are not pinned (%v): with that key, a "+
+		"compromised broker could present a fake host to users who have not listed the hosts since", what, err)
 	env.Term.Warn("  to pin them, in this revision or a later one: pim-ssh policy sign --pin-hosts")
 	return nil
 }

@@ -8,6 +8,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/client"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/text"
@@ -78,10 +79,10 @@ func custodianKey(ctx context.Context, env *cli.Env, flags signFlags, r revision
 func stewardKey(ctx context.Context, env *cli.Env, flags signFlags, r revision,
 	have policy.Signatures) (ssh.Signer, error) {
 	doc := r.signedBy()
-	person, key := statement.Person(flags.person), flags.key
-	if person == "" && key == "" {
+	person, usualKey := statement.Person(flags.person), ""
+	if person == "" && flags.key == "" {
 		if s, err := env.ReadSettings(); err == nil {
-			person, key = s.Person, s.Key
+			person, usualKey = s.Person, s.Key
 		}
 	}
 	if person != "" && !doc.Steward(person) {
@@ -96,7 +97,24 @@ func stewardKey(ctx context.Context, env *cli.Env, flags signFlags, r revision,
 			accepted = append(accepted, doc.People[steward].Keys...)
 		}
 	}
-	return env.Keys("").Find(ctx, key, accepted)
+	if doc.RevisionFactor(r.doc) == policy.NoFactor {
+		return env.Keys(usualKey).Signer(ctx, flags.key, accepted, client.NoTouch)
+	}
+	if err := r.checkSecurityKeysAreListed(); err != nil {
+		return nil, err
+	}
+	return env.Keys(usualKey).Signer(ctx, flags.key, accepted, client.Touched) // addSignature checks the PIN
+}
+
+// checkSecurityKeysAreListed refuses a revision that requires security keys which only it lists: nobody could sign it.
+func (r revision) checkSecurityKeysAreListed() error {
+	doc := r.signedBy()
+	lacking := slices.DeleteFunc(slices.Clone(doc.Stewards.People), doc.HasSecurityKey)
+	if len(doc.Stewards.People)-len(lacking) >= doc.Stewards.Threshold {
+		return nil
+	}
+	return cli.Invalid("publish the security keys in one revision, and set stewards.second_factor in the next",
+		"a revision that requires security keys must be signed with them, but the current policy lists none for %s", cli.List(lacking))
 }
 
 // printMissing says who still has to sign, and what they type.

@@ -110,6 +110,9 @@ func (j joined) addSignature(ctx context.Context, r *revision, signer ssh.Signer
 		return err
 	}
 	r.proof = r.proof.Add(signed.Signatures...)
+	if _, err := r.signatures(); err != nil { // only a signature shows whether a security key asked for its PIN
+		return cli.Denied("sign with a key created with: ssh-keygen -t ed25519-sk -O verify-required", "%v", err)
+	}
 	if j.c == nil {
 		return nil
 	}

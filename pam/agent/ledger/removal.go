@@ -6,6 +6,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/hostverify"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/storage"
 )
@@ -15,7 +16,8 @@ import (
 // removed host must not become an open one. Root can restore /etc, or enrol the machine again.
 
 // takeRemoval checks a removal that a broker shows. It must name this machine, and its signer must have been an
-// operator in the policy that it names. From then on nothing starts, and that is saved before anything else happens.
+// operator in the policy that it names. Anyone can name an old revision, so it must also be among the pins, if stewards
+// have pinned what that key signed. From then on nothing starts, and that is saved before anything else happens.
 func (r *Receiver) takeRemoval(p statement.Proof) error {
 	l := r.ledger
 	removal, err := hostverify.VerifyRemoval(l.Chain(), p)
@@ -25,6 +27,9 @@ func (r *Receiver) takeRemoval(p statement.Proof) error {
 	}
 	if err == nil && !storage.IsRemovalOf(l.enrolment.Identity, body) {
 		err = fmt.Errorf("it is for a different machine, %s", body.Name)
+	}
+	if err == nil && l.Chain().BackingOfSigner(p, removal.Signature(), body.Policy.Revision) == policy.LeftOut {
+		err = hostverify.ErrNotPinned
 	}
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrInvalidRemoval, err)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/mfa"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -31,7 +32,8 @@ func OpenStatement(p statement.Proof, chain policy.Chain) (statement.Archive, er
 		return body, fmt.Errorf("the operator's signed message about the archive: %w", err)
 	}
 	for revision := body.Policy.Revision; revision <= chain.Ref().Revision; revision++ {
-		if doc, _ := chain.At(revision); doc.Operator(body.Person) && broker.CheckSigner(doc, opened) == nil {
+		if doc, _ := chain.At(revision); doc.Operator(body.Person) && broker.CheckSigner(doc, opened) == nil &&
+			mfa.CheckAdmin(doc, opened) == nil {
 			return body, nil
 		}
 	}
