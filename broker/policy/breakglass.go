@@ -54,6 +54,13 @@ type Breakglass struct {
 	Delay statement.Seconds `json:"delay"`
 }
 
+// oneKeyVersion is the first version that allows IsOneKey.
+const oneKeyVersion = 6
+
+// IsOneKey reports whether break-glass is a single recovery key, as in a new deployment. As soon as there is a second
+// custodian, two are needed.
+func (b *Breakglass) IsOneKey() bool { return b != nil && b.Needed == 1 && len(b.Custodians) == 1 }
+
 // Custodians returns the custodians' keys by name; none if the policy has no break-glass.
 func (d *Document) Custodians() map[CustodianName]statement.Key {
 	if d.Breakglass == nil {
@@ -94,7 +101,7 @@ func (c *checker) checkConsole() {
 	}
 }
 
-// checkBreakglass refuses a section that one key could open, or that nobody could change again. It runs after
+// checkBreakglass refuses a section that any one of several keys could open, or that nobody could change again. It runs after
 // checkBrokers, which collects the machines' keys.
 func (c *checker) checkBreakglass() {
 	b, path := c.doc.Breakglass, at("breakglass")
@@ -106,7 +113,7 @@ func (c *checker) checkBreakglass() {
 	case number > MaxCustodians:
 		c.report(below(path, "custodians"), "has %d custodians, but the limit is %d, because sshd limits how many "+
 			"keys one login may try", number, MaxCustodians)
-	case b.Needed < 2:
+	case b.Needed < 2 && !(b.IsOneKey() && c.doc.V >= oneKeyVersion):
 		c.report(below(path, "needed"), "is %d, but must be at least 2: otherwise one stolen key would open every host", b.Needed)
 	case b.Needed > number:
 		c.report(below(path, "needed"), "is %d, but custodians lists only %d, so nobody could log in", b.Needed, number)

@@ -129,3 +129,18 @@ func TestBreakglassNeedsVersion4(t *testing.T) {
 		})
 	}
 }
+
+func TestOneRecoveryKeyRequiresVersion6AndNoOtherCustodian(t *testing.T) {
+	doc := withBreakglass()
+	doc.V, doc.Breakglass.Needed = 6, 1
+	if err := doc.Check(); err == nil {
+		t.Error("any one of three custodians is enough")
+	}
+	doc.Breakglass.Custodians = map[CustodianName]statement.Key{"recovery": key("c1")}
+	if err := doc.Check(); err != nil || doc.MinVersion() != 6 {
+		t.Errorf("version %d: %v", doc.MinVersion(), err)
+	}
+	if doc.V = 5; doc.Check() == nil {
+		t.Error("version 5 accepts what release 0.3.0 refuses")
+	}
+}

@@ -112,6 +112,8 @@ func (d *Document) MinVersion() int {
 		version = adminFactorVersion
 	case d.Stewards.Delay != 0:
 		version = delayVersion
+	case d.Breakglass.IsOneKey():
+		version = oneKeyVersion
 	case d.hasDottedNames():
 		version = dottedNamesVersion
 	case len(d.Pins) > 0 || d.usesIssuers() || d.ListedKeysOnly != nil || len(d.Pools) > 0 || d.Recordings != nil || d.Page != "" ||

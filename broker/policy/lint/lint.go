@@ -120,6 +120,9 @@ func (l *linter) breakglass() {
 		return
 	case b == nil:
 		return // no policy of 0.1.0 has the section, and `policy check --strict` must not fail in existing scripts
+	case b.IsOneKey():
+		l.warn(below(path, "needed"), "is 1: whoever steals that key can open every host, and without it break-glass is "+
+			"unusable; list three custodians and require two")
 	case b.Needed == len(b.Custodians):
 		l.warn(below(path, "needed"), "requires every custodian: one lost key would make break-glass unusable; add "+
 			"another custodian")
