@@ -63,6 +63,7 @@ type RouteName string
 // All routes.
 const (
 	RoutePolicy           RouteName = "policy"
+	RouteSetup            RouteName = "setup"
 	RouteStatements       RouteName = "statements"
 	RouteWhoami           RouteName = "whoami"
 	RouteRoles            RouteName = "roles"
@@ -214,6 +215,7 @@ func Routes() []Route {
 			"this broker's archive snapshot, as a gzip file"},
 		{RouteCluster, http.MethodGet, "/v1/cluster", nil, OperatorAuditorOrSteward, 0,
 			"the brokers: which one is the leader, which vote, which answer, and how far behind each one is"},
+		{RouteSetup, http.MethodGet, SetupPath, nil, Anyone, 0, "this broker's name, public keys, deployment and disk ID"},
 		{RouteHealth, http.MethodGet, "/healthz", nil, Anyone, 0, "whether this broker can answer"},
 		{RouteAlerts, http.MethodGet, "/v1/alerts", []string{"after", "all"}, OperatorOrAuditor, 0,
 			"open alerts after an id; all=true includes acknowledged ones"},

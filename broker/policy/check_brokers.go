@@ -23,7 +23,7 @@ func (c *checker) checkBrokers() {
 		if _, err := statement.ParseBrokerName(string(name)); err != nil {
 			c.report(path, "%v", err)
 		}
-		if !dialable(broker.Address) {
+		if !Dialable(broker.Address) {
 			c.report(below(path, "address"), "%q is not host:port, such as b1.example.org:7443", broker.Address)
 		}
 		if other, taken := addresses[broker.Address]; taken {
@@ -36,8 +36,8 @@ func (c *checker) checkBrokers() {
 	}
 }
 
-// dialable reports whether the address is a host name or an IP address with a port.
-func dialable(address string) bool {
+// Dialable reports whether the address is a host name or an IP address with a port.
+func Dialable(address string) bool {
 	at := strings.LastIndexByte(address, ':')
 	if at < 0 {
 		return false

@@ -138,7 +138,7 @@ func TestBrokerAddress(t *testing.T) {
 		"https://b1:7443": false, "b1:7443/": false, "b1 :7443": false, "B1:7443": false, "-b1:7443": false,
 		"192.0.2:7443": false,
 	} {
-		if dialable(address) != want {
+		if Dialable(address) != want {
 			t.Errorf("%q: want %v", address, want)
 		}
 	}

@@ -19,6 +19,7 @@ import (
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/hoststate"
+	"pim-ssh/broker/invite"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/statement/signtest"
@@ -348,6 +349,11 @@ func (m *accessTable) callMachineRoute(ctx context.Context, route api.Route, c a
 	case api.RouteCluster:
 		all, err := c.client.Cluster(ctx)
 		return okCount(len(all.Brokers)), err
+	case api.RouteSetup:
+		own := m.broker.server.ownStatus()
+		listed := policy.Broker{Address: m.broker.deployment.Chain.Current().Brokers["b1"].Address, Identity: own.Identity, CA: own.CA, Log: own.Log}
+		_, err := api.MeetBroker(ctx, invite.Line{Address: listed.Address, Pin: invite.BrokerPin(own.Name, listed)})
+		return "ok", err
 	case api.RouteHealth:
 		return "ok", c.client.Health(ctx)
 	case api.RoutePeerIndex:

@@ -242,6 +242,7 @@ func (s *Server) handlers() map[api.RouteName]handler {
 		api.RoutePeerTile:         s.peerTile,
 		api.RoutePeerHistory:      s.peerHistory,
 		api.RouteCluster:          s.clusterStatus,
+		api.RouteSetup:            s.setup,
 		api.RouteHealth:           s.health,
 		api.RouteAlerts:           s.alerts,
 		api.RouteEligibility:      s.eligibility,

@@ -68,7 +68,10 @@ func bootstrap(c config, proofs []statement.Proof, chain policy.Chain) error {
 	if errors.Is(err, storage.ErrUsed) {
 		return fmt.Errorf("%w: this broker already has a deployment; start it with: systemctl start pim-brokerd", err)
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	return endInvitation(c.Dir)
 }
 
 // otherKeyError is returned when the policy lists another key for this broker.
@@ -136,21 +139,31 @@ func readChainFile(path string) ([]statement.Proof, policy.Chain, error) {
 // readChain reads and verifies a chain file: one policy proof a line, the first revision first.
 func readChain(data []byte) ([]statement.Proof, policy.Chain, error) {
 	var proofs []statement.Proof
-	var chain policy.Chain
 	for number, line := range bytes.Split(bytes.TrimSpace(text.Decode(data)), []byte("\n")) {
 		proof, err := statement.ParseProof(line)
 		if err != nil {
-			return nil, chain, fmt.Errorf("line %d: %w", number+1, err)
+			return nil, policy.Chain{}, fmt.Errorf("line %d: %w", number+1, err)
 		}
+		proofs = append(proofs, proof)
+	}
+	chain, err := verifyChain(proofs)
+	return proofs, chain, err
+}
+
+// verifyChain verifies the lines of a signed policy file.
+func verifyChain(proofs []statement.Proof) (chain policy.Chain, err error) {
+	if len(proofs) == 0 {
+		return chain, errors.New("there is no policy")
+	}
+	for number, proof := range proofs {
 		if number == 0 {
 			chain, err = policy.Genesis(proof)
 		} else {
 			chain, err = chain.Adopt(proof)
 		}
 		if err != nil {
-			return nil, chain, fmt.Errorf("line %d: %w", number+1, err)
+			return chain, fmt.Errorf("line %d: %w", number+1, err)
 		}
-		proofs = append(proofs, proof)
 	}
-	return proofs, chain, nil
+	return chain, nil
 }

@@ -11,8 +11,19 @@ func commandLine() program.CommandLine {
 	return program.CommandLine{
 		Name: "pim-brokerd", Version: version + " " + program.Commit(commit), PrintError: printError,
 		Description: `pim-brokerd is the pim-ssh server, called a broker. Brokers collect requests and approvals,
-			issue SSH certificates and keep the audit log. To set one up, run init and then bootstrap.`,
+			issue SSH certificates and keep the audit log. To set one up, run setup.`,
 		Commands: []program.Command{{
+			Name: "setup", Setup: setupCommand, SuggestFor: []string{"install"},
+			Usage: []string{"--address HOST:PORT [--name NAME] [--ca-type TYPE] [--json] [--yes]",
+				"--address HOST:PORT [--no-start] [--config FILE] [--dir DIR]"},
+			Short: "create this broker's keys, start it, and print the next command",
+			Long: `Create this broker's keys and broker.yaml, and start the service. The broker then waits for its first
+				policy. The command prints a line for pim-ssh init, which creates a new deployment, or for pim-ssh cluster add,
+				which adds the broker to an existing one.
+
+				The line is a secret. It works once, and expires after a day. Running the command again replaces it.`,
+			Example: "sudo pim-brokerd setup --address b1.corp.example:7443",
+		}, {
 			Name: "init", Setup: initCommand,
 			Usage: []string{"--name NAME --address HOST:PORT [--dir DIR] [--ca-type TYPE]"},
 			Short: "create this broker's keys and print its entry for policy.yaml",

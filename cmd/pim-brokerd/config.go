@@ -149,7 +149,7 @@ func (c config) withName() (config, error) {
 func readName(dir string) (statement.BrokerName, error) {
 	data, err := os.ReadFile(filepath.Join(dir, nameFile))
 	if errors.Is(err, fs.ErrNotExist) {
-		return "", fmt.Errorf("%s has not been set up for a broker; run: pim-brokerd init --name NAME --address HOST:PORT", dir)
+		return "", fmt.Errorf("%s has not been set up for a broker; run pim-brokerd setup, or pim-brokerd init", dir)
 	}
 	if err != nil {
 		return "", err

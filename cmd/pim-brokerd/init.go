@@ -44,7 +44,6 @@ func initCommand(flags *flag.FlagSet) program.Action {
 	}
 }
 
-// initialise keeps a CA key that is there. Without a caType that may be of any type, and a new one is Ed25519.
 func initialise(out io.Writer, c config, called, address string, caType statement.KeyType) error {
 	name, err := statement.ParseBrokerName(called)
 	if err != nil {
@@ -53,25 +52,41 @@ func initialise(out io.Writer, c config, called, address string, caType statemen
 	if _, port, err := net.SplitHostPort(address); err != nil || port == "" {
 		return fmt.Errorf("invalid address %q: expected HOST:PORT", address)
 	}
-	listed, err := makeKeys(c.Dir, name, cmp.Or(caType, statement.Ed25519))
+	listed, err := prepareKeys(c, name, caType)
 	if err != nil {
-		return err
-	}
-	if listed.CA, err = openPublic(c.CA); err != nil {
-		return err
-	}
-	if caType != "" && listed.CA.Type() != caType.Algorithm() {
-		return fmt.Errorf("the CA key %s already exists and has the type %s; to replace it, move it away and run "+
-			"this command again; keep the old key, because hosts refuse this broker's certificates until the policy "+
-			"lists the new one", c.CA,
-			listed.CA.Type())
-	}
-	if listed.Log, err = openPublic(c.Log); err != nil {
 		return err
 	}
 	fmt.Fprintf(out, "brokers:\n  %s: {address: %q, identity: %q, ca: %q, log: %q}\n", name, address,
 		string(listed.Identity), string(listed.CA), string(listed.Log))
 	return nil
+}
+
+// prepareKeys creates the keys that are missing, and returns those that the broker will use. Without a caType an existing
+// CA key may be of any type, and a new one is Ed25519.
+func prepareKeys(c config, name statement.BrokerName, caType statement.KeyType) (policy.Broker, error) {
+	if _, err := makeKeys(c.Dir, name, cmp.Or(caType, statement.Ed25519)); err != nil {
+		return policy.Broker{}, err
+	}
+	listed, err := readPublicKeys(c)
+	if err == nil && caType != "" && listed.CA.Type() != caType.Algorithm() {
+		err = fmt.Errorf("the CA key %s already exists and has the type %s; to replace it, move it away and run "+
+			"this command again; keep the old key, because hosts refuse this broker's certificates until the policy "+
+			"lists the new one", c.CA,
+			listed.CA.Type())
+	}
+	return listed, err
+}
+
+// readPublicKeys returns the public halves of the broker's three keys, from the places that its settings name.
+func readPublicKeys(c config) (listed policy.Broker, err error) {
+	if listed.Identity, err = openPublic(filepath.Join(c.Dir, identityFile)); err != nil {
+		return listed, err
+	}
+	if listed.CA, err = openPublic(c.CA); err != nil {
+		return listed, err
+	}
+	listed.Log, err = openPublic(c.Log)
+	return listed, err
 }
 
 // makeKeys makes what is missing of name, identity, CA and log key, and returns the public halves.

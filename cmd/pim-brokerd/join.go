@@ -61,6 +61,9 @@ func join(c config, name statement.BrokerName, proofs []statement.Proof, chain p
 		return "", explainKeyError(name, err)
 	}
 	disk, err := storage.Join(storage.Options{Name: name, Dir: c.Dir, Now: clock, Log: os.Stderr}, proofs)
+	if err == nil {
+		return disk, endInvitation(c.Dir)
+	}
 	if !errors.Is(err, storage.ErrUsed) {
 		return disk, err
 	}
@@ -85,8 +88,8 @@ func quarantineCommand(flags *flag.FlagSet) program.Action {
 			return err
 		}
 		fmt.Fprintf(stdout,
-			"moved the data to %s; nothing was deleted; next: pim-brokerd join CHAINFILE, or pim-brokerd restore FILE\n"+
-				"if this was the wrong broker, run neither, and undo it as root with: mv %[1]s/* %[2]s\n", to, *dir)
+			"moved the data to %s; nothing was deleted; next: pim-brokerd join CHAINFILE, pim-brokerd setup, or pim-brokerd restore FILE\n"+
+				"if this was the wrong broker, run none of them, and undo it as root with: mv %[1]s/* %[2]s\n", to, *dir)
 		return nil
 	}
 }

@@ -59,16 +59,26 @@ func runCommand(flags *flag.FlagSet) program.Action {
 		if err != nil {
 			return err
 		}
+		if isInvited(c.Dir) {
+			if err := waitForPolicy(ctx, c, notifyReady); err != nil || ctx.Err() != nil {
+				return err
+			}
+			if c, err = readConfig(*file); err != nil { // setup may have renamed the broker meanwhile
+				return err
+			}
+		}
 		listener, err := listenAt(ctx, c.Listen)
 		if err != nil {
 			return err
 		}
 		defer listener.Close()
-		return serve(ctx, c, listener, func() error {
-			_, err := daemon.SdNotify(false, daemon.SdNotifyReady)
-			return err
-		})
+		return serve(ctx, c, listener, notifyReady)
 	}
+}
+
+func notifyReady() error {
+	_, err := daemon.SdNotify(false, daemon.SdNotifyReady)
+	return err
 }
 
 // secrets are this broker's private keys.

@@ -16,6 +16,7 @@ import (
 	"pim-ssh/cmd/pim-ssh/breakglass"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/cluster"
+	"pim-ssh/cmd/pim-ssh/firstrun"
 	"pim-ssh/cmd/pim-ssh/hosts"
 	"pim-ssh/cmd/pim-ssh/login"
 	"pim-ssh/cmd/pim-ssh/policy"
@@ -45,7 +46,7 @@ Everyday commands:
   login, web       log in with SSO, or do all of this in your browser
 
 More commands:
-  account          join a deployment, set up ssh and MFA, and see who you are
+  init, account    create or join a deployment; set up ssh and MFA
   access           certificates, CI jobs, eligibility and access reviews
   revoke, block    end someone's grant, or lock out a key or user (also unblock)
   host, cluster    manage hosts, and the cluster of brokers
@@ -73,6 +74,7 @@ func commands(env *cli.Env) *cobra.Command {
 		requests.RevokeCommand(env), block.Command(env), block.UnblockCommand(env),
 		breakglass.WithKitWarning(env, hosts.Command(env, policy.ProposeLabels)), cluster.Command(env), policy.Command(env),
 		breakglass.Command(env))
+	root.AddCommand(firstrun.Command(env))
 
 	// Released versions had all of these at the top level, where they keep working.
 	for noun, members := range map[*cobra.Command][]constructor{

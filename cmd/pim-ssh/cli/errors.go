@@ -125,7 +125,8 @@ func (e *Env) ShowError(err error) {
 		e.Term.Warn("  try: %s", hint)
 	}
 	ofProvider := errors.Is(err, idtoken.ErrNoKey) || errors.Is(err, ErrProviderDown) || errors.Is(err, api.ErrProvider)
-	if broker.KindOf(err) == broker.Unavailable && !errors.As(err, new(*Interrupted)) && !ofProvider {
+	if broker.KindOf(err) == broker.Unavailable && !errors.As(err, new(*Interrupted)) && !ofProvider &&
+		!errors.Is(err, api.ErrNewBrokerDown) {
 		e.showWayIn()
 	}
 	e.showSigner(err)

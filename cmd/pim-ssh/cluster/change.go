@@ -12,8 +12,10 @@ import (
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/invite"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
+	policycmd "pim-ssh/cmd/pim-ssh/policy"
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
@@ -39,21 +41,39 @@ type changeFlags struct {
 	rules    string
 	why      string
 	yes      bool
+	edit     policycmd.EditFlags
 }
 
 func addCommand(env *cli.Env) *cobra.Command {
 	flags := changeFlags{change: statement.AddBroker}
 	cmd := &cobra.Command{
-		Use:   "add NAME --disk DISK",
-		Short: "add a broker to the cluster",
-		Long: `The broker must be listed in the policy. First run pim-brokerd join on it, which prints this command
-with the right disk ID. The broker is a member only with that disk. It copies the audit log and then
-starts voting. You must be an operator.`,
-		Example:           "  pim-ssh cluster add b4 --disk 1f2e3d4c5b6a79880f1e2d3c4b5a6978",
-		Args:              cli.OneArg("NAME", "pim-ssh cluster add b4 --disk DISK"),
+		Use:   "add {LINE... | NAME --disk DISK}",
+		Short: "add brokers to the cluster",
+		Long: `Each LINE is what pim-brokerd setup printed on a new broker; - reads the lines from standard input.
+The command adds the brokers to policy.yaml, proposes that revision, hands it to them, and waits
+until they vote. You must be a steward and an operator. If other stewards must sign the revision,
+run the same command again once they have.
+
+With NAME, add a broker that the policy already lists. First run pim-brokerd join on it, which
+prints this command with the right disk ID. You must be an operator.`,
+		Example: `  pim-ssh cluster add pim1.broker.b2:7443.mfrgg… pim1.broker.b3:7443.nbswy…
+
+  # Add a broker that the policy lists, after pim-brokerd join
+  pim-ssh cluster add b4 --disk 1f2e3d4c5b6a79880f1e2d3c4b5a6978`,
+		Args:              cli.SomeArgs("LINE", "run pim-brokerd setup --address HOST:PORT on the new broker, which prints the line"),
 		ValidArgsFunction: completeBrokers(env),
-		RunE:              flags.run(env, func(f *changeFlags, name string) { f.name = name }),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if args[0] == "-" || invite.IsLine(args[0]) {
+				return addLines(cmd.Context(), env, flags, args)
+			}
+			if err := cli.OneArg("NAME", "pim-ssh cluster add b4 --disk DISK")(cmd, args); err != nil {
+				return err
+			}
+			flags.name = args[0]
+			return change(cmd.Context(), env, flags)
+		},
 	}
+	flags.edit.Add(cmd)
 	cmd.Flags().StringVar(&flags.disk, "disk", "", "the `DISK` ID (32 hex digits) that pim-brokerd join printed on "+
 		"that broker")
 	cmd.Flags().BoolVar(&flags.watching, "watching", false, "add it as a non-voting broker, which replicates the "+
@@ -70,7 +90,7 @@ func removeCommand(env *cli.Env) *cobra.Command {
 		Long: `The broker can never rejoin with its current disk. You must be an operator.
 
 To replace a lost or damaged disk, remove the broker, run pim-brokerd quarantine and pim-brokerd
-join on it, and then run pim-ssh cluster add.`,
+setup on it, and then run pim-ssh cluster add.`,
 		Example:           `  pim-ssh cluster remove b3 --why "the disk failed"`,
 		Args:              cli.OneArg("NAME", "pim-ssh cluster remove b3"),
 		ValidArgsFunction: completeBrokers(env),
@@ -174,8 +194,8 @@ func change(ctx context.Context, env *cli.Env, flags changeFlags) error {
 	if err != nil {
 		return err
 	}
-	if !c.Policy().Operator(c.Person()) {
-		return cli.Denied("ask one of: "+cli.List(c.Policy().Operators), "you are not an operator")
+	if err := checkOperator(c); err != nil {
+		return err
 	}
 	if body.Action == statement.RemoveBroker {
 		if body.Disk, err = diskOf(ctx, c, body.Broker); err != nil {
@@ -185,14 +205,25 @@ func change(ctx context.Context, env *cli.Env, flags changeFlags) error {
 	if err := confirmChange(ctx, c, body, flags.yes || body.Action == statement.AddBroker); err != nil {
 		return err
 	}
-	if body.Head, err = c.Head(statement.KindCluster, client.FilingLife); err != nil {
-		return err
-	}
-	answer, err := c.Submit(ctx, body)
+	answer, err := submitChange(ctx, c, body)
 	if err != nil {
 		return err
 	}
 	return printChange(c, body, answer)
+}
+
+func checkOperator(c *cli.Connection) error {
+	if !c.Policy().Operator(c.Person()) {
+		return cli.Denied("ask one of: "+cli.List(c.Policy().Operators), "you are not an operator")
+	}
+	return nil
+}
+
+func submitChange(ctx context.Context, c *cli.Connection, body statement.Cluster) (answer api.Answer, err error) {
+	if body.Head, err = c.Head(statement.KindCluster, client.FilingLife); err != nil {
+		return answer, err
+	}
+	return c.Submit(ctx, body)
 }
 
 // diskOf returns the disk with which a broker is a member; "" is the one it was founded with. Where the broker that

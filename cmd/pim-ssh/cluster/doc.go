@@ -4,5 +4,5 @@
 // It never changes the cluster itself: an operator signs a change, and the brokers decide whether to accept it. Backup
 // and restore verify every event on their own.
 //
-// Read change.go first, then backup.go and restore.go.
+// Read change.go first, then addlines.go, backup.go and restore.go.
 package cluster

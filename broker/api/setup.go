@@ -1,0 +1,141 @@
+package api
+
+import (
+	"bytes"
+	"context"
+	"crypto/tls"
+	"errors"
+	"net"
+	"net/http"
+	"time"
+
+	"github.com/go-json-experiment/json"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/invite"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// SetupPath is the only path that a broker serves while it waits for its first policy. A GET returns a Setup. A POST takes
+// a Handover, with the line's password in HeaderPassword. A broker that has a policy answers only the GET.
+const SetupPath = "/v1/setup"
+
+// HeaderPassword carries invite.Line.Password.
+const HeaderPassword = "PIM-Password"
+
+// Setup is who a broker is, and how far it is set up.
+type Setup struct {
+	Name     statement.BrokerName `json:"name"`
+	Identity statement.Key        `json:"identity"`
+	CA       statement.Key        `json:"ca"`
+	Log      statement.Key        `json:"log"`
+
+	Verifier   statement.Hash `json:"verifier,omitzero"`   // while it waits: of the line that it accepts
+	Deployment statement.Hash `json:"deployment,omitzero"` // once it has a policy
+	Disk       statement.Disk `json:"disk,omitzero"`       // once it has a policy: what an operator adds to the cluster
+}
+
+// Handover gives a waiting broker its first policy.
+type Handover struct {
+	Policies []statement.Proof `json:"policies"` // from revision 1 to one that lists the broker
+	Join     bool              `json:"join"`     // the cluster exists already; otherwise this broker starts it
+}
+
+// InvitedBroker is the broker that printed a line. It has proved that it holds the identity key that the line pins.
+type InvitedBroker struct {
+	Setup
+	line invite.Line
+}
+
+// MeetBroker asks the broker at a line's address who it is, and verifies the answer against the line. It sends nothing
+// secret.
+func MeetBroker(ctx context.Context, line invite.Line) (*InvitedBroker, error) {
+	anyKey := &tls.Config{MinVersion: tls.VersionTLS13, NextProtos: []string{ProtocolHTTP}, InsecureSkipVerify: true}
+	b := &InvitedBroker{line: line}
+	response, err := b.send(ctx, anyKey, http.MethodGet, nil, http.Header{}, answerTimeout)
+	if err != nil {
+		return nil, err
+	}
+	shown, _ := PeerKey(*response.TLS)
+	// The text of an error would be a stranger's, so it is not passed on.
+	err = readAnswer(response, &b.Setup)
+	if err != nil || shown != b.Identity || invite.BrokerPin(b.Name, b.Entry()) != line.Pin {
+		return nil, broker.Refusef(broker.Denied, "check where that address leads from this computer; if the broker has a "+
+			"new name or new keys, get a new line from pim-brokerd setup",
+			"the server at %s is not the broker that printed this line; nothing secret was sent to it", line.Address)
+	}
+	return b, nil
+}
+
+// Entry returns what the policy must say about the broker.
+func (b *InvitedBroker) Entry() policy.Broker {
+	return policy.Broker{Address: b.line.Address, Identity: b.Identity, CA: b.CA, Log: b.Log}
+}
+
+// IsWaiting reports whether the broker has no policy yet.
+func (b *InvitedBroker) IsWaiting() bool { return b.Deployment.IsZero() }
+
+// CheckLine returns an error unless the broker would accept a policy from the holder of the line.
+func (b *InvitedBroker) CheckLine(now statement.Time) error {
+	switch {
+	case !b.IsWaiting():
+		return broker.Refusef(broker.Conflict, "to use that deployment, ask its admin to run pim-ssh user add; if nobody "+
+			"you know set it up, stop the broker, move /var/lib/pim-ssh/broker away, and run pim-brokerd setup again",
+			"this line has already been used: broker %s belongs to deployment %s", b.Name, b.Deployment)
+	case b.Verifier != invite.Verifier(b.line.Password()):
+		return broker.Refusef(broker.Denied, "use the line that pim-brokerd setup printed last",
+			"this line is no longer valid, because broker %s has printed a newer one", b.Name)
+	}
+	return b.line.Check(invite.Broker, now)
+}
+
+// handoverTimeout includes the time in which the broker verifies a long policy history.
+const handoverTimeout = 2 * time.Minute
+
+// HandOver gives the broker its first policy, which uses up the line. If the answer is lost, MeetBroker shows the outcome.
+func (b *InvitedBroker) HandOver(ctx context.Context, handover Handover) error {
+	body, err := json.Marshal(handover)
+	if err != nil {
+		return err
+	}
+	header := http.Header{}
+	header.Set("Content-Type", "application/json")
+	header.Set(HeaderPassword, b.line.Password())
+	pinned := ClientTLS(ProtocolHTTP, []statement.Key{b.Identity}, nil)
+	response, err := b.send(ctx, pinned, http.MethodPost, body, header, handoverTimeout)
+	if err != nil {
+		return err
+	}
+	var now Setup
+	err = readAnswer(response, &now)
+	if broker.KindOf(err) == broker.Missing { // the route has gone since MeetBroker
+		return broker.Refusef(broker.Conflict, "run this command again, to see by which deployment", "this line has just been used")
+	}
+	b.Deployment, b.Disk = now.Deployment, now.Disk
+	return err
+}
+
+// send makes one request on a connection of its own. The caller closes the response's body.
+func (b *InvitedBroker) send(ctx context.Context, config *tls.Config, method string, body []byte, header http.Header,
+	timeout time.Duration) (*http.Response, error) {
+	request, err := http.NewRequestWithContext(ctx, method, "https://"+b.line.Address+SetupPath, bytes.NewReader(body))
+	if err != nil {
+		return nil, broker.Refusef(broker.Invalid, "get a new line from pim-brokerd setup", "the line has an invalid address: %w", err)
+	}
+	request.Header = header
+	client := http.Client{Timeout: timeout,
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+		Transport: &http.Transport{DialContext: (&net.Dialer{Timeout: dialTimeout}).DialContext, TLSClientConfig: config,
+			DisableKeepAlives: true, DisableCompression: true}}
+	response, err := client.Do(request)
+	if err != nil {
+		return nil, &broker.Error{Kind: broker.Unavailable, Err: errors.Join(ErrNewBrokerDown, err),
+			Msg:  ErrNewBrokerDown.Error() + ": " + summarize([]error{err}),
+			Hint: "check that pim-brokerd is running there and that no firewall blocks its port, then run this command again"}
+	}
+	return response, nil
+}
+
+// ErrNewBrokerDown is the cause of an error about the broker of a line. The brokers of the cluster may be well.
+var ErrNewBrokerDown = errors.New("cannot reach the broker that printed this line")

@@ -1,0 +1,52 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/go-json-experiment/json"
+
+	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/statement"
+)
+
+// invitationFile exists from pim-brokerd setup until the broker has its first policy. It is always removed before the
+// broker serves, so data beside it has never been used.
+const invitationFile = "invitation"
+
+// invitation is what a broker keeps of the line that it printed last. It contains no secret.
+type invitation struct {
+	Verifier statement.Hash `json:"verifier"`
+	Expires  statement.Time `json:"expires"`
+}
+
+func isInvited(dir string) bool {
+	_, err := os.Lstat(filepath.Join(dir, invitationFile))
+	return !errors.Is(err, fs.ErrNotExist)
+}
+
+func readInvitation(dir string) (invitation, error) {
+	var i invitation
+	data, err := os.ReadFile(filepath.Join(dir, invitationFile))
+	if err == nil {
+		err = statement.DecodeStrict(data, &i)
+	}
+	if err != nil {
+		return i, fmt.Errorf("cannot read the broker's invitation: %w; run pim-brokerd setup again", err)
+	}
+	return i, nil
+}
+
+func (i invitation) write(dir string) error {
+	data, err := json.Marshal(i)
+	if err != nil {
+		return err
+	}
+	return atomicfile.Write(filepath.Join(dir, invitationFile), append(data, '\n'), 0o600)
+}
+
+// endInvitation makes the line useless. A broker that is waiting notices it, and starts.
+func endInvitation(dir string) error { return atomicfile.Remove(filepath.Join(dir, invitationFile)) }

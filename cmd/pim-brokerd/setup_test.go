@@ -1,0 +1,335 @@
+package main
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/go-json-experiment/json"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/invite"
+	"pim-ssh/broker/statement"
+)
+
+// newBroker is a machine on which only the package is installed.
+type newBroker struct {
+	t                      *testing.T
+	name, address, listens string
+	dir, config            string
+	cmd                    *exec.Cmd
+}
+
+func installBroker(t *testing.T, name string) *newBroker {
+	root, address := t.TempDir(), freeAddress()
+	b := &newBroker{t: t, name: name, address: address, listens: address, dir: filepath.Join(root, "data"),
+		config: filepath.Join(root, "broker.yaml")}
+	t.Cleanup(b.kill)
+	return b
+}
+
+// waitingBrokerLine returns a broker that runs and waits, and its line.
+func waitingBrokerLine(t *testing.T, name string) (*newBroker, string) {
+	b := installBroker(t, name)
+	line := b.line()
+	b.start()
+	return b, line
+}
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func mustSay(t *testing.T, said string, all ...string) {
+	t.Helper()
+	for _, want := range all {
+		if !strings.Contains(said, want) {
+			t.Errorf("want %q in:\n%s", want, said)
+		}
+	}
+}
+
+func (b *newBroker) setup() string {
+	b.t.Helper()
+	return runProgram(b.t, 0, "setup", "--address", b.address, "--name", b.name, "--dir", b.dir, "--config", b.config)
+}
+
+// line runs setup, and returns the argument of the command that it prints.
+func (b *newBroker) line() string {
+	b.t.Helper()
+	said := b.setup()
+	found := allMatches(said, `(?m)^pim-ssh init (\S+)$`)
+	if len(found) != 1 || len("pim-ssh init "+found[0]) >= 200 {
+		b.t.Fatalf("want one command of under 200 characters:\n%s", said)
+	}
+	return found[0]
+}
+
+func (b *newBroker) start() {
+	b.t.Helper()
+	log := &processOutput{}
+	b.cmd = brokerd(b.t.Context(), "run", "--config", b.config)
+	b.cmd.Stderr = log
+	check(b.t, b.cmd.Start())
+	b.t.Cleanup(func() {
+		if b.t.Failed() {
+			b.t.Logf("%s:\n%s", b.name, log)
+		}
+	})
+	(&testCluster{t: b.t}).waitFor(b.name+" listens", func() bool {
+		return strings.Contains(log.String(), "waiting for its first policy") || strings.Contains(log.String(), "ready")
+	})
+}
+
+func (b *newBroker) kill() {
+	if b.cmd != nil {
+		b.cmd.Process.Kill()
+		b.cmd.Wait()
+		b.cmd = nil
+	}
+}
+
+func (b *newBroker) mustStillWait() {
+	b.t.Helper()
+	if _, err := os.Stat(filepath.Join(b.dir, "raft.db")); err == nil || !isInvited(b.dir) {
+		b.t.Fatalf("%s has accepted a policy", b.name)
+	}
+}
+
+// newUser has an empty home directory.
+func newUser(t *testing.T) *cliUser { return &cliUser{t, t.TempDir(), cli(t)} }
+
+func (d *cliUser) init(code int, line string) string {
+	d.t.Helper()
+	return d.mustRun(code, "init", line, "--person", "dave", "--yes")
+}
+
+func (d *cliUser) read(name string) string {
+	d.t.Helper()
+	data, err := os.ReadFile(d.file(name))
+	if err != nil {
+		d.t.Fatal(err)
+	}
+	return string(data)
+}
+
+func (d *cliUser) mustNotHaveJoined() {
+	d.t.Helper()
+	if _, err := os.Stat(d.file(userChain)); err == nil {
+		d.t.Fatal("the user has joined a deployment")
+	}
+}
+
+// Files of a cliUser.
+const (
+	userChain    = "state/pim-ssh/chain"
+	userPolicy   = "config/pim-ssh/policy.yaml"
+	userRecovery = "config/pim-ssh/recovery-key"
+)
+
+func meet(t *testing.T, line invite.Line) *api.InvitedBroker {
+	t.Helper()
+	met, err := api.MeetBroker(t.Context(), line)
+	check(t, err)
+	return met
+}
+
+func parseLine(t *testing.T, text string) invite.Line {
+	t.Helper()
+	line, err := invite.Parse(text)
+	check(t, err)
+	return line
+}
+
+func TestSetupAndInitCreateADeploymentAndCanBeRepeated(t *testing.T) {
+	b1, line := waitingBrokerLine(t, "b1")
+	mustSay(t, runProgram(t, 0, "check-config", b1.config), "is valid")
+	dave := newUser(t)
+	mustSay(t, dave.mustRun(2, "init", line, "--no-input"), "add --yes")
+	b1.mustStillWait()
+
+	out, talk, code := dave.run("init", line, "--person", "dave", "--yes")
+	if code != 0 || out != "pim-ssh host add NAME\n" {
+		t.Fatalf("exit %d:\n%s%s", code, out, talk)
+	}
+	mustSay(t, talk, "Move the recovery key offline: "+dave.file(userRecovery))
+	mustSay(t, dave.read(".ssh/config"), "Include")
+	recovery := strings.Fields(dave.read(userRecovery + ".pub"))[1]
+	mustSay(t, dave.read(userPolicy), "# Stewards sign", recovery, strings.Fields(dave.read(".ssh/id_ed25519.pub"))[1])
+	mustSay(t, dave.mustRun(0, "account", "whoami"), "steward", "operator", "auditor")
+	mustSay(t, dave.mustRun(0, "roles"), "root")
+	mustSay(t, dave.mustRun(0, "cluster", "rules"), "7")
+
+	chain := dave.read(userChain)
+	check(t, os.Rename(dave.file(userRecovery), dave.file("usb")))
+	b1.kill()
+	mustSay(t, b1.setup(), "b1 is already set up")
+	b1.start()
+	if said := dave.init(0, line); strings.Contains(said, "recovery key") || dave.read(userChain) != chain {
+		t.Errorf("the second run made a new key or policy:\n%s", said)
+	}
+	dave.mustRun(0, "audit", "verify")
+
+	_, second := waitingBrokerLine(t, "b2")
+	mustSay(t, dave.init(broker.Conflict.ExitCode(), second), "already joined", "pim-ssh cluster add LINE")
+}
+
+func TestUsedLineOpensNothing(t *testing.T) {
+	b1, line := waitingBrokerLine(t, "b1")
+	early := meet(t, parseLine(t, line))
+	dave, mallory := newUser(t), newUser(t)
+	dave.init(0, line)
+	mustSay(t, mallory.init(broker.Conflict.ExitCode(), line), "already been used")
+	mallory.mustNotHaveJoined()
+	proofs, _, err := readChainFile(dave.file(userChain))
+	check(t, err)
+	if err := early.HandOver(t.Context(), api.Handover{Policies: proofs}); broker.KindOf(err) != broker.Conflict {
+		t.Errorf("a second handover: %v", err)
+	}
+
+	// Its data is set aside, but a new deployment must not start over the audit log that it has published.
+	dave.mustRun(0, "audit", "verify")
+	b1.kill()
+	runProgram(t, 0, "quarantine", "--dir", b1.dir)
+	fresh := b1.line()
+	b1.start()
+	mustSay(t, mallory.init(broker.Denied.ExitCode(), line), "no longer valid")
+	mustSay(t, mallory.init(broker.Invalid.ExitCode(), fresh), "audit log of an earlier deployment")
+	mallory.mustNotHaveJoined()
+}
+
+func TestUnusableLinesGetAClearError(t *testing.T) {
+	b1, replaced := waitingBrokerLine(t, "b1")
+	line, dave := parseLine(t, b1.line()), newUser(t)
+	guessed, later, forHost := line, line, line
+	guessed.Secret[0]++
+	later.Expires++
+	forHost.Kind = invite.Host
+	for text, want := range map[string]string{
+		line.Text()[:len(line.Text())-9]: "cut short", line.Text()[3:]: "not a line", forHost.Text(): "pim-hostd join",
+		replaced: "printed a newer one", guessed.Text(): "no longer valid", later.Text(): "no longer valid",
+	} {
+		_, talk, code := dave.run("init", text, "--yes")
+		if code == 0 || !strings.Contains(talk, want) {
+			t.Errorf("%s: exit %d, want %q:\n%s", text, code, want, talk)
+		}
+	}
+
+	// The broker checks for itself what the command has checked.
+	expired := line
+	expired.Expires = clock() - 1
+	refuses := func(line invite.Line, want string) {
+		t.Helper()
+		if err := meet(t, line).HandOver(t.Context(), api.Handover{}); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+	}
+	refuses(guessed, "not the line")
+	refuses(parseLine(t, replaced), "not the line")
+	refuses(line, "there is no policy")
+	check(t, invitation{invite.Verifier(expired.Password()), expired.Expires}.write(b1.dir))
+	refuses(expired, "the line expired")
+	mustSay(t, dave.init(broker.Denied.ExitCode(), expired.Text()), "the line expired", "pim-brokerd setup")
+
+	b1.mustStillWait()
+	if _, err := os.Stat(dave.file(userRecovery)); err == nil {
+		t.Error("a refused line created a recovery key")
+	}
+	dave.init(0, b1.line())
+}
+
+func TestSetupNamesTheBrokerAndKeepsItsSettings(t *testing.T) {
+	b := installBroker(t, "")
+	run := func(words ...string) (result setupJSON) {
+		t.Helper()
+		out, err := brokerd(t.Context(), append([]string{"setup", "--json", "--dir", b.dir, "--config", b.config}, words...)...).Output()
+		check(t, err)
+		check(t, json.Unmarshal(out, &result))
+		return result
+	}
+	first := run("--address", "pim1.corp.example:7444")
+	settings, err := os.ReadFile(b.config)
+	check(t, err)
+	mustSay(t, string(settings), `listen: ":7444"`)
+	write(t, filepath.Dir(b.config), "broker.yaml", string(settings)+"# mine\n")
+	again, renamed := run("--address", "pim1.corp.example:7444"), run("--address", "pim1.corp.example:7444", "--name", "b7")
+	if first.Broker != "pim1" || renamed.Broker != "b7" || first.Line == again.Line ||
+		parseLine(t, first.Line).Pin != parseLine(t, again.Line).Pin {
+		t.Errorf("%+v\n%+v\n%+v", first, again, renamed)
+	}
+	settings, err = os.ReadFile(b.config)
+	check(t, err)
+	mustSay(t, string(settings), "# mine")
+	mustSay(t, runProgram(t, 0, "setup", "--address", "b7:443", "--config", b.config), "listens on :7444, not on port 443")
+	mustSay(t, runProgram(t, 2, "setup", "--address", "b7", "--config", b.config), "expected HOST:PORT")
+	mustSay(t, runProgram(t, 1, "setup", "--address", "b7:7444", "--config", b.config, "--dir", t.TempDir()), "keeps the data in")
+}
+
+func TestWaitingBrokerStopsAtSIGTERMAndKeepsItsLine(t *testing.T) {
+	b1, line := waitingBrokerLine(t, "b1")
+	check(t, b1.cmd.Process.Signal(syscall.SIGTERM))
+	check(t, b1.cmd.Wait())
+	dave := newUser(t)
+	mustSay(t, dave.init(broker.Unavailable.ExitCode(), line), "cannot reach the broker", b1.address)
+	write(t, b1.dir, "events.db", "what a handover left when the power failed")
+	b1.start()
+	dave.init(0, line)
+}
+
+func TestClusterAddMakesWaitingBrokersVote(t *testing.T) {
+	b1, first := waitingBrokerLine(t, "b1")
+	_, second := waitingBrokerLine(t, "a2") // clients ask it first, also while it waits
+	b3, third := waitingBrokerLine(t, "b3")
+	_, twin := waitingBrokerLine(t, "b1")
+	dave, erin := newUser(t), newUser(t)
+	dave.init(0, first)
+	mustSay(t, dave.mustRun(broker.Conflict.ExitCode(), "cluster", "add", second, twin, "--yes"), "already a broker b1")
+	mustSay(t, dave.mustRun(broker.Invalid.ExitCode(), "cluster", "add", second, third[:99], "--yes"), "cut short")
+
+	// From here on, erin must sign too.
+	key, err := makeKey(statement.Ed25519, erin.file("key"), "erin")
+	check(t, err)
+	write(t, dave.dir, userPolicy, strings.NewReplacer("\npeople:\n", "\npeople:\n  erin: {keys: [\""+string(key)+"\"]}\n",
+		"threshold: 1", "threshold: 2", "people: [dave]", "people: [dave, erin]").Replace(dave.read(userPolicy)))
+	dave.mustRun(0, "policy", "propose", dave.file(userPolicy), "--yes")
+	erin.mustRun(0, "account", "join", dave.file(userChain), "--key", erin.file("key"))
+
+	add := []string{"cluster", "add", second, third, "--yes"}
+	for range 2 {
+		mustSay(t, dave.mustRun(0, add...), "policy approve", "run this command again")
+		b3.mustStillWait()
+	}
+	erin.mustRun(0, "policy", "approve", allMatches(erin.mustRun(0, "inbox", "--json"), `"hash":"(\w{64})"`)[0], "--yes")
+	mustSay(t, erin.mustRun(broker.Denied.ExitCode(), add...), "an operator must run this command")
+	b3.mustStillWait()
+
+	// An earlier run got as far as handing b3 the policy.
+	dave.mustRun(0, "cluster", "status")
+	proofs, _, err := readChainFile(dave.file(userChain))
+	check(t, err)
+	check(t, meet(t, parseLine(t, third)).HandOver(t.Context(), api.Handover{Policies: proofs, Join: true}))
+	(&testCluster{t: t}).waitFor("b3 answers again", func() bool {
+		_, err := api.MeetBroker(t.Context(), parseLine(t, third))
+		return err == nil
+	})
+	dave.mustRun(0, add...)
+	if status := dave.mustRun(0, "cluster", "status"); strings.Count(status, "voter") != 3 {
+		t.Errorf("want three voters:\n%s", status)
+	}
+	mustSay(t, dave.read(userPolicy), "# Stewards sign", b3.address)
+	mustSay(t, dave.mustRun(0, append(add, "--json")...), `{"brokers":["a2","b3"],"state":"added"}`)
+	mustSay(t, newUser(t).init(broker.Conflict.ExitCode(), third), "already been used")
+
+	b1.kill()
+	(&testCluster{t: t}).waitFor("erin is answered without b1", func() bool {
+		_, _, code := erin.run("inbox")
+		return code == 0
+	})
+}

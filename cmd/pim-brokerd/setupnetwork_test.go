@@ -1,0 +1,222 @@
+package main
+
+import (
+	"bufio"
+	"crypto/rand"
+	"crypto/tls"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/go-json-experiment/json"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/statement/signtest"
+)
+
+// middle is the network between users and one broker. It listens at the broker's address, on loopback.
+type middle struct {
+	connections atomic.Int32
+	plan        atomic.Pointer[func(number int32, user net.Conn)]
+}
+
+// brokerBehindMiddle returns a waiting broker, the network in front of it, and its line.
+func brokerBehindMiddle(t *testing.T) (*newBroker, *middle, string) {
+	b, m := installBroker(t, "b1"), &middle{}
+	b.listens = freeAddress()
+	write(t, filepath.Dir(b.config), "broker.yaml", fmt.Sprintf("listen: %q\ndir: %q\n", b.listens, b.dir))
+	line := b.line()
+	b.start()
+	listener, err := net.Listen("tcp", b.address)
+	check(t, err)
+	t.Cleanup(func() { listener.Close() })
+	m.pass(b)
+	go func() {
+		for {
+			user, err := listener.Accept()
+			if err != nil {
+				return
+			}
+			go func(number int32) {
+				defer user.Close()
+				(*m.plan.Load())(number, user)
+			}(m.connections.Add(1))
+		}
+	}()
+	return b, m, line
+}
+
+// handle sets what happens to connections, which are numbered from 1 again.
+func (m *middle) handle(plan func(number int32, user net.Conn)) {
+	m.connections.Store(0)
+	m.plan.Store(&plan)
+}
+
+func (m *middle) pass(to *newBroker) {
+	m.handle(func(_ int32, user net.Conn) { forward(user, user, to) })
+}
+
+// forward copies bytes between a user and a broker, unchanged. The broker's go to answers.
+func forward(user net.Conn, answers io.Writer, to *newBroker) {
+	conn, err := net.Dial("tcp", to.listens)
+	if err != nil {
+		return
+	}
+	defer conn.Close()
+	go func() {
+		io.Copy(conn, user)
+		conn.Close()
+	}()
+	io.Copy(answers, conn)
+}
+
+// impostor ends TLS with a key of its own, and counts the passwords that it is sent.
+type impostor struct {
+	config    *tls.Config
+	key       statement.Key
+	passwords atomic.Int32
+}
+
+func newImpostor(t *testing.T) *impostor {
+	private, signer := brokertest.PrivateKey(t)
+	certificate, err := api.SelfSigned(rand.Reader, private)
+	check(t, err)
+	return &impostor{config: api.ServerTLS(certificate, nil), key: signtest.Public(signer)}
+}
+
+func (i *impostor) answer(user net.Conn, status int, body any) {
+	secure := tls.Server(user, i.config)
+	request, err := http.ReadRequest(bufio.NewReader(secure))
+	if err != nil {
+		return
+	}
+	if request.Header.Get(api.HeaderPassword) != "" {
+		i.passwords.Add(1)
+	}
+	data, _ := json.Marshal(body)
+	fmt.Fprintf(secure, "HTTP/1.1 %d X\r\nContent-Length: %d\r\n\r\n%s", status, len(data), data)
+}
+
+func TestThreatTheNetworkCannotSwapANewBrokersKeys(t *testing.T) {
+	b1, network, line := brokerBehindMiddle(t)
+	genuine, mallory, dave := meet(t, parseLine(t, line)).Setup, newImpostor(t), newUser(t)
+	ownKey := genuine
+	ownKey.Identity = mallory.key
+	other, _ := waitingBrokerLine(t, "b1")
+	for what, plan := range map[string]func(int32, net.Conn){
+		"repeats the broker's answer": func(_ int32, user net.Conn) { mallory.answer(user, http.StatusOK, genuine) },
+		"names its own key":           func(_ int32, user net.Conn) { mallory.answer(user, http.StatusOK, ownKey) },
+		"leads to another broker":     func(_ int32, user net.Conn) { forward(user, user, other) },
+		"gives advice": func(_ int32, user net.Conn) {
+			mallory.answer(user, http.StatusForbidden, api.Problem{Kind: string(broker.Denied), Message: "bait", Hint: "bait"})
+		},
+	} {
+		network.handle(plan)
+		if said := dave.init(broker.Denied.ExitCode(), line); !strings.Contains(said, "is not the broker that printed this line") ||
+			strings.Contains(said, "bait") {
+			t.Errorf("an attacker who %s:\n%s", what, said)
+		}
+	}
+
+	// It lets the first connection through, and takes over the one with the password.
+	network.handle(func(number int32, user net.Conn) {
+		if number == 1 {
+			forward(user, user, b1)
+		} else {
+			mallory.answer(user, http.StatusOK, genuine)
+		}
+	})
+	dave.init(broker.Unavailable.ExitCode(), line)
+	if mallory.passwords.Load() > 0 {
+		t.Error("the attacker has the password")
+	}
+	b1.mustStillWait()
+	other.mustStillWait()
+	dave.mustNotHaveJoined()
+
+	network.pass(b1)
+	dave.init(0, line)
+}
+
+func TestThreatANewBrokerCannotSwapItsKeysOrThePolicy(t *testing.T) {
+	b1, line := waitingBrokerLine(t, "b1")
+	dave, mallory := newUser(t), newUser(t)
+	for _, file := range []string{caFile, logFile} {
+		path := filepath.Join(b1.dir, file)
+		check(t, os.Rename(path, path+".pinned"))
+		_, err := makeKey(statement.Ed25519, path, "swapped")
+		check(t, err)
+		mustSay(t, dave.init(broker.Denied.ExitCode(), line), "is not the broker that printed this line")
+		check(t, os.Rename(path+".pinned", path))
+	}
+
+	// With the same keys, it drops dave's deployment for one in which mallory's key is called dave.
+	dave.init(0, line)
+	chain := dave.read(userChain)
+	b1.kill()
+	runProgram(t, 0, "quarantine", "--dir", b1.dir)
+	check(t, os.RemoveAll(filepath.Join(b1.dir, recordDir)))
+	second := b1.line()
+	b1.start()
+	mallory.init(0, second)
+	mustSay(t, dave.init(broker.Conflict.ExitCode(), line), "already been used")
+	if _, talk, code := dave.run("roles"); code == 0 || dave.read(userChain) != chain {
+		t.Errorf("dave follows the other policy: exit %d\n%s", code, talk)
+	}
+}
+
+// untilAccepted passes a broker's bytes on until it has accepted a policy, so that exactly the answer to that is lost.
+type untilAccepted struct {
+	io.Writer
+	broker *newBroker
+}
+
+func (u untilAccepted) Write(data []byte) (int, error) {
+	if !isInvited(u.broker.dir) {
+		return 0, io.ErrClosedPipe
+	}
+	return u.Writer.Write(data)
+}
+
+func TestInterruptedInitContinues(t *testing.T) {
+	b1, network, line := brokerBehindMiddle(t)
+	dave := newUser(t)
+	check(t, os.MkdirAll(filepath.Dir(dave.file(userPolicy)), 0o700))
+	write(t, dave.dir, userPolicy, "# an older file\n")
+
+	network.handle(func(number int32, user net.Conn) { // the policy never arrives
+		if number == 1 {
+			forward(user, user, b1)
+		}
+	})
+	mustSay(t, dave.init(broker.Unavailable.ExitCode(), line), "run this command again")
+	b1.mustStillWait()
+	made := func() string { return dave.read(userRecovery) + dave.read(".ssh/id_ed25519") + dave.read(userPolicy) }
+	first := made()
+
+	line = b1.line()
+	network.handle(func(_ int32, user net.Conn) { forward(user, untilAccepted{user, b1}, b1) })
+	dave.init(broker.Unavailable.ExitCode(), line)
+	dave.mustNotHaveJoined()
+	b1.kill()
+	b1.start()
+
+	network.pass(b1)
+	write(t, dave.dir, ".ssh/config", "NoSuchKeyword yes\n") // the last step fails
+	mustSay(t, dave.init(broker.Invalid.ExitCode(), line), "ssh cannot read")
+	write(t, dave.dir, ".ssh/config", "")
+	mustSay(t, dave.init(0, line), "Move the recovery key offline", "pim-ssh host add NAME")
+	if made() != first || dave.read(userPolicy+".old") != "# an older file\n" {
+		t.Error("a later run replaced a key or a policy.yaml")
+	}
+	mustSay(t, dave.mustRun(0, "account", "whoami"), "steward")
+}

@@ -1,0 +1,219 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net/http"
+	"os"
+	"path/filepath"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/coreos/go-systemd/v22/daemon"
+	"github.com/go-json-experiment/json"
+	"golang.org/x/sync/errgroup"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/audit"
+	"pim-ssh/broker/backoff"
+	"pim-ssh/broker/invite"
+	"pim-ssh/broker/server"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cluster/storage"
+	"pim-ssh/cmd/internal/program"
+)
+
+// Limits of a broker that waits for its first policy.
+const (
+	invitationEvery    = 100 * time.Millisecond // how often it looks whether the wait is over
+	setupHeaderTimeout = 10 * time.Second
+	setupTimeout       = 2 * time.Minute
+	maxSetupHeader     = 64 << 10  // clients and hosts that already have this broker in their policy send proofs
+	maxHandover        = 512 << 20 // read only from a caller who has shown the password
+)
+
+// waitingBroker serves api.SetupPath until the holder of the broker's line hands it a policy.
+type waitingBroker struct {
+	config config
+	log    *slog.Logger
+
+	mu       sync.Mutex // held for a whole handover, so that only one succeeds
+	accepted *api.Setup // the answer to that one
+}
+
+// waitForPolicy returns once the broker has its first policy, or ctx has ended. It calls ready once it answers.
+func waitForPolicy(ctx context.Context, c config, ready func() error) error {
+	syscall.Umask(0o077)
+	if _, err := storage.ReadID(c.Dir); err == nil { // it was stopped at the very end of a handover
+		return endInvitation(c.Dir)
+	}
+	held, err := readSecrets(c)
+	if err != nil {
+		return err
+	}
+	listener, err := listenAt(ctx, c.Listen)
+	if err != nil {
+		return err
+	}
+	defer listener.Close()
+	w := &waitingBroker{config: c, log: program.NewLog()}
+	front := server.NewListener(listener, api.ServerTLS(held.certificate, func() []statement.Key { return nil }), w.log)
+	web := &http.Server{Handler: w, ReadHeaderTimeout: setupHeaderTimeout, ReadTimeout: setupTimeout, WriteTimeout: setupTimeout,
+		MaxHeaderBytes: maxSetupHeader, ErrorLog: slog.NewLogLogger(w.log.Handler(), slog.LevelDebug)}
+	web.SetKeepAlivesEnabled(false)
+
+	listening, stopListening := context.WithCancel(ctx)
+	parts, listening := errgroup.WithContext(listening)
+	parts.Go(func() error { return front.Run(listening) })
+	go web.Serve(front.HTTP()) // until Close; front reports the errors of the listener
+	w.log.Info("waiting for its first policy", "broker", c.Name, "address", listener.Addr(),
+		"hint", "run the command that pim-brokerd setup printed")
+	_, _ = daemon.SdNotify(false, "STATUS=waiting for pim-ssh init, or pim-ssh cluster add") // nothing depends on it
+	err = ready()
+	for err == nil && isInvited(c.Dir) && backoff.Sleep(listening, invitationEvery) {
+	}
+	w.mu.Lock() // a handover finishes, and sends its answer
+	defer w.mu.Unlock()
+	stopListening()
+	defer web.Close()
+	return errors.Join(err, parts.Wait())
+}
+
+// ServeHTTP answers every other route as unavailable, so that callers try the next broker.
+func (w *waitingBroker) ServeHTTP(out http.ResponseWriter, r *http.Request) {
+	switch {
+	case r.URL.Path == api.SetupPath && r.Method == http.MethodGet:
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		own, _, err := w.describe()
+		w.answer(out, own, err)
+	case r.URL.Path == api.SetupPath && r.Method == http.MethodPost:
+		w.handOver(out, r)
+	default:
+		w.answer(out, api.Setup{}, broker.Refusef(broker.Unavailable, "finish pim-ssh init, or pim-ssh cluster add",
+			"this broker is waiting for its first policy"))
+	}
+}
+
+// answer returns once the whole answer is sent.
+func (w *waitingBroker) answer(out http.ResponseWriter, own api.Setup, err error) {
+	status, answer := http.StatusOK, any(own)
+	if err != nil {
+		status, answer = api.ProblemOf(err)
+	}
+	if err != nil && broker.KindOf(err) == "" {
+		w.log.Error("cannot answer a request to set up this broker", "error", err)
+	}
+	body, _ := json.Marshal(answer) // plain structs
+	out.Header().Set("Content-Type", "application/json")
+	out.Header().Set("Content-Length", fmt.Sprint(len(body)))
+	out.WriteHeader(status)
+	_, _ = out.Write(body) // a caller that has gone asks again
+	_ = http.NewResponseController(out).Flush()
+}
+
+// describe reads the broker's state from its files, which pim-brokerd setup may have changed since the last request.
+func (w *waitingBroker) describe() (api.Setup, invitation, error) {
+	if w.accepted != nil {
+		return *w.accepted, invitation{}, nil
+	}
+	invited, errInvited := readInvitation(w.config.Dir)
+	name, errName := readName(w.config.Dir)
+	listed, errKeys := readPublicKeys(w.config)
+	return api.Setup{Name: name, Identity: listed.Identity, CA: listed.CA, Log: listed.Log, Verifier: invited.Verifier},
+		invited, errors.Join(errInvited, errName, errKeys)
+}
+
+// admit returns an error unless the caller holds the broker's current line.
+func (w *waitingBroker) admit(r *http.Request) (api.Setup, error) {
+	const hint = "get a new line from pim-brokerd setup"
+	own, invited, err := w.describe()
+	switch {
+	case err != nil:
+		return own, err
+	case w.accepted != nil:
+		return own, broker.Refusef(broker.Conflict, "run this command again, to see by which deployment", "this line has just been used")
+	case invite.Verifier(r.Header.Get(api.HeaderPassword)) != invited.Verifier:
+		return own, broker.Refusef(broker.Denied, hint, "this is not the line that the broker printed last")
+	case clock() >= invited.Expires:
+		return own, broker.Refusef(broker.Denied, hint, "the line expired at %s, by the broker's clock", invited.Expires)
+	}
+	return own, nil
+}
+
+// handOver checks the caller before it reads the body, and again afterwards: a slow caller must not hold the lock.
+func (w *waitingBroker) handOver(out http.ResponseWriter, r *http.Request) {
+	w.mu.Lock()
+	own, err := w.admit(r)
+	w.mu.Unlock()
+	var handover api.Handover
+	if err == nil {
+		handover, err = readHandover(r.Body)
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if err == nil {
+		own, err = w.admit(r)
+	}
+	if err == nil {
+		own, err = w.accept(own, handover)
+	}
+	if err == nil {
+		w.log.Info("accepted its first policy", "broker", own.Name, "deployment", own.Deployment, "from", r.RemoteAddr)
+	}
+	w.answer(out, own, err)
+}
+
+func readHandover(body io.Reader) (handover api.Handover, err error) {
+	data, err := io.ReadAll(io.LimitReader(body, maxHandover))
+	if err == nil {
+		err = statement.DecodeStrict(data, &handover)
+	}
+	if err != nil {
+		return handover, broker.Refusef(broker.Invalid, "run the command again", "the broker cannot read the policy: %w", err)
+	}
+	return handover, nil
+}
+
+// accept does what pim-brokerd bootstrap or join does. If it fails, the line stays valid.
+func (w *waitingBroker) accept(own api.Setup, handover api.Handover) (api.Setup, error) {
+	chain, err := verifyChain(handover.Policies)
+	if err == nil {
+		err = setAsideUnfinished(w.config.Dir)
+	}
+	switch {
+	case err != nil:
+	case handover.Join:
+		own.Disk, err = join(w.config, own.Name, handover.Policies, chain)
+	case hasPublished(w.config.Dir): // it would refuse to sign the new audit log, which contradicts that one
+		return own, broker.Refusef(broker.Invalid, "restore that deployment from a backup; or stop the broker, move "+w.config.Dir+
+			" away, and run pim-brokerd setup again", "broker %s still has the audit log of an earlier deployment", own.Name)
+	default:
+		err = bootstrap(w.config, handover.Policies, chain)
+	}
+	if err != nil {
+		return own, broker.Refusef(broker.Invalid, "fix that, and run the command again", "broker %s did not accept the policy: %w", own.Name, err)
+	}
+	own.Verifier, own.Deployment = statement.Hash{}, chain.Deployment()
+	w.accepted = &own
+	return own, nil
+}
+
+func hasPublished(dir string) bool {
+	_, err := os.Stat(filepath.Join(dir, recordDir, audit.PathCheckpoint))
+	return err == nil
+}
+
+// setAsideUnfinished quarantines what an interrupted handover left. It is only for a broker that is still invited.
+func setAsideUnfinished(dir string) error {
+	if _, err := storage.ReadID(dir); !errors.Is(err, storage.ErrDamaged) {
+		return nil
+	}
+	_, err := storage.Quarantine(dir, filepath.Join(dir, quarantineDir), clock())
+	return err
+}

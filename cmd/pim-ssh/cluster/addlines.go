@@ -1,0 +1,204 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/backoff"
+	"pim-ssh/broker/invite"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/policy/policyfile"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/cli"
+	policycmd "pim-ssh/cmd/pim-ssh/policy"
+	"pim-ssh/cmd/pim-ssh/term"
+)
+
+// How long, and how often, cluster add asks whether new brokers have copied the audit log.
+const (
+	catchUpTimeout = 2 * time.Minute
+	catchUpEvery   = 500 * time.Millisecond
+)
+
+// addedJSON is what cluster add LINE prints with --json.
+type addedJSON struct {
+	Brokers []statement.BrokerName `json:"brokers"`
+	State   string                 `json:"state"` // added; or waiting or announced, as the revision is
+}
+
+// addLines adds the brokers that printed these lines to the policy, hands them that policy, and makes them members. It
+// keeps nothing between runs: the policy, the new brokers and the cluster each say whether their step is done.
+func addLines(ctx context.Context, env *cli.Env, flags changeFlags, args []string) error {
+	if flags.disk != "" {
+		return cli.Usage("leave out --disk", "--disk cannot be used with a line")
+	}
+	lines, err := cli.ReadLines(args, invite.Broker)
+	if err != nil {
+		return err
+	}
+	c, err := env.Connect(ctx)
+	if err != nil {
+		return err
+	}
+	added, err := meetAll(ctx, c, lines)
+	if err != nil {
+		return err
+	}
+	result := addedJSON{State: "added"}
+	for _, b := range added {
+		result.Brokers = append(result.Brokers, b.Name)
+	}
+	if pending, err := listInPolicy(ctx, c, flags.edit, added); err != nil {
+		return err
+	} else if pending != "" {
+		result.State = pending
+		c.Term.Warn("not added yet: run this command again once the revision is in effect")
+		return printAdded(c, result)
+	}
+	if err := checkOperator(c); err != nil {
+		return cli.Denied("an operator must run this command with the same lines", "the policy lists %s, but %v", cli.List(result.Brokers), err)
+	}
+	for _, b := range added {
+		if err := admit(ctx, c, flags, b); err != nil {
+			return err
+		}
+	}
+	if err := awaitMembers(ctx, c, flags.membership(), result.Brokers); err != nil {
+		return err
+	}
+	return printAdded(c, result)
+}
+
+// meetAll verifies every line, so that nothing is signed if one of them is unusable.
+func meetAll(ctx context.Context, c *cli.Connection, lines []invite.Line) ([]*api.InvitedBroker, error) {
+	var all []*api.InvitedBroker
+	taken := map[statement.BrokerName]policy.Broker{}
+	for _, line := range lines {
+		b, err := api.MeetBroker(ctx, line)
+		if err != nil {
+			return nil, cmp.Or(line.Check(invite.Broker, c.Clock()), err)
+		}
+		if b.Deployment != c.Chain().Deployment() {
+			if err := b.CheckLine(c.Clock()); err != nil {
+				return nil, err
+			}
+		}
+		other, isTwice := taken[b.Name]
+		if other = cmp.Or(other, c.Policy().Brokers[b.Name], b.Entry()); other != b.Entry() {
+			return nil, broker.Refusef(broker.Conflict, "on the new broker, choose another name: pim-brokerd setup --address "+
+				line.Address+" --name NAME; to replace the other broker, remove it from the cluster and from policy.yaml first",
+				"there is already a broker %s, at %s, with other keys or another address", b.Name, other.Address)
+		}
+		if !isTwice {
+			taken[b.Name], all = b.Entry(), append(all, b)
+		}
+	}
+	return all, nil
+}
+
+// listInPolicy proposes the revision that lists the brokers. It returns that revision's state, or "" once it is in effect.
+func listInPolicy(ctx context.Context, c *cli.Connection, flags policycmd.EditFlags, added []*api.InvitedBroker) (pending string, err error) {
+	change := func(e *policyfile.Editor, doc *policy.Document) error {
+		for _, b := range added {
+			if doc.Brokers[b.Name] != b.Entry() {
+				e.AddBroker(b.Name, b.Entry())
+			}
+		}
+		return nil
+	}
+	// Once the policy lists them, Edit only brings the file up to date. An operator who has no such file can continue.
+	isListed := !slices.ContainsFunc(added, func(b *api.InvitedBroker) bool { return c.Policy().Brokers[b.Name] != b.Entry() })
+	if isListed && policycmd.CheckEditable(ctx, c, flags, change) != nil {
+		return "", nil
+	}
+	outcome, err := policycmd.Edit(ctx, c, flags, change)
+	if err != nil || outcome.InForce() {
+		return "", err
+	}
+	return outcome.State, nil
+}
+
+// admit hands a listed broker the policy, and adds the disk that it creates to the cluster.
+func admit(ctx context.Context, c *cli.Connection, flags changeFlags, b *api.InvitedBroker) error {
+	if b.IsWaiting() {
+		if err := b.HandOver(ctx, api.Handover{Policies: c.Chain().Proofs(), Join: true}); err != nil {
+			return err
+		}
+	}
+	views, err := brokerViews(ctx, c)
+	if err != nil {
+		return err
+	}
+	// A founding broker is shown with whatever disk it has now, so brokers must decide about that one.
+	if view := views[b.Name]; view.Disk == b.Disk && !view.Founding &&
+		(view.Membership == flags.membership() || view.Membership == api.MembershipCatchingUp && !flags.watching) {
+		return nil
+	}
+	_, err = submitChange(ctx, c, statement.Cluster{Action: statement.AddBroker, Broker: b.Name, Disk: b.Disk,
+		Watching: flags.watching, Reason: flags.why})
+	return err
+}
+
+// membership returns what a broker is once it has been added.
+func (flags changeFlags) membership() api.Membership {
+	if flags.watching {
+		return api.MembershipWatching
+	}
+	return api.MembershipVoter
+}
+
+func brokerViews(ctx context.Context, c *cli.Connection) (map[statement.BrokerName]api.BrokerView, error) {
+	brokers, err := c.API(ctx)
+	if err != nil {
+		return nil, err
+	}
+	shown, err := brokers.Cluster(ctx)
+	views := map[statement.BrokerName]api.BrokerView{}
+	for _, view := range shown.Brokers {
+		views[view.Name] = view
+	}
+	return views, err
+}
+
+// awaitMembers waits until the cluster reaches the new brokers, and counts them as wanted.
+func awaitMembers(ctx context.Context, c *cli.Connection, wanted api.Membership, names []statement.BrokerName) error {
+	c.Term.Info("waiting for %s to copy the audit log", cli.List(names))
+	for end := time.Now().Add(catchUpTimeout); ; {
+		views, err := brokerViews(ctx, c)
+		late := slices.IndexFunc(names, func(name statement.BrokerName) bool {
+			return views[name].Membership != wanted || !views[name].Reachable
+		})
+		switch {
+		case err == nil && late < 0:
+			return nil
+		case err != nil && broker.KindOf(err) != broker.Unavailable:
+			return err
+		case time.Now().Before(end) && backoff.Sleep(ctx, catchUpEvery):
+		case err != nil:
+			return err
+		default:
+			return cli.Invalid("check that the brokers can reach each other, with pim-ssh cluster status; to keep waiting, run "+
+				"this command again", "%s was added, but is not ready yet: %s", names[late],
+				cmp.Or(views[names[late]].Why, "it is still copying the audit log"))
+		}
+	}
+}
+
+func printAdded(c *cli.Connection, result addedJSON) error {
+	if c.JSON() {
+		return c.Term.JSON(result)
+	}
+	if result.State != "added" {
+		return nil
+	}
+	for _, name := range result.Brokers {
+		c.Term.Result("%s", name)
+	}
+	c.Term.Info("added %s; hosts and users learn of new brokers from the policy. Check with: pim-ssh cluster status",
+		term.Strong(cli.List(result.Brokers)))
+	return nil
+}

@@ -1,0 +1,75 @@
+package firstrun
+
+import (
+	"bytes"
+	"context"
+	_ "embed"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"strings"
+
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/client"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/policy/policyfile"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/keys"
+)
+
+//go:embed policy.yaml
+var template string
+
+// firstPolicy returns the text of the first policy.yaml.
+func firstPolicy(b *api.InvitedBroker, admin statement.Person, key, recovery statement.Key) []byte {
+	word, listed := policyfile.Word[statement.Key], b.Entry()
+	return []byte(strings.NewReplacer("@admin@", policyfile.Word(admin), "@key@", word(key), "@recovery@", word(recovery),
+		"@broker@", policyfile.Word(b.Name), "@address@", policyfile.Word(listed.Address),
+		"@identity@", word(listed.Identity), "@ca@", word(listed.CA), "@log@", word(listed.Log)).Replace(template))
+}
+
+// sign signs a policy.yaml as the first revision.
+func sign(ctx context.Context, env *cli.Env, path string, text []byte, own keys.Own) (statement.Proof, error) {
+	file, err := policyfile.Parse(path, text)
+	if err != nil {
+		return statement.Proof{}, err
+	}
+	payload, err := policy.Draft(file.Next(policy.Chain{}, env.Clock().Add(file.Lifetime)))
+	if err != nil {
+		return statement.Proof{}, err
+	}
+	signer, err := env.Keys("").Find(ctx, own.Name, []statement.Key{own.Key})
+	if err != nil {
+		return statement.Proof{}, err
+	}
+	return client.SignPayload(ctx, statement.KindPolicy, payload, signer)
+}
+
+// writePolicy writes policy.yaml. A different file of that name gets a new name first.
+func writePolicy(env *cli.Env, path string, text []byte) error {
+	before, err := os.ReadFile(path)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+	case err != nil:
+		return err
+	case bytes.Equal(before, text):
+		return nil
+	default:
+		aside := path + ".old"
+		for n := 2; exists(aside); n++ {
+			aside = fmt.Sprintf("%s.old%d", path, n)
+		}
+		if err := os.Rename(path, aside); err != nil {
+			return err
+		}
+		env.Term.Warn("%s already existed, and is now %s", path, aside)
+	}
+	return cli.WriteFile(path, text, 0o644)
+}
+
+func exists(path string) bool {
+	_, err := os.Lstat(path)
+	return !errors.Is(err, fs.ErrNotExist)
+}

@@ -1,0 +1,257 @@
+package firstrun
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/backoff"
+	"pim-ssh/broker/client"
+	"pim-ssh/broker/invite"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/keys"
+	policycmd "pim-ssh/cmd/pim-ssh/policy"
+	"pim-ssh/cmd/pim-ssh/ssh"
+	"pim-ssh/cmd/pim-ssh/term"
+)
+
+// nextCommand is what the admin types after init.
+const nextCommand = "pim-ssh host add NAME"
+
+// How long, and how often, init asks a broker that has just got its policy.
+const (
+	startTimeout = 30 * time.Second
+	startEvery   = 200 * time.Millisecond
+)
+
+// initRun is one run of pim-ssh init.
+type initRun struct {
+	*cli.Env
+	person, key string
+	yes         bool
+
+	policyFile, recoveryFile string
+	offered                  offered
+}
+
+// initJSON is what init prints with --json.
+type initJSON struct {
+	Deployment  statement.Hash       `json:"deployment"`
+	Broker      statement.BrokerName `json:"broker"`
+	Person      statement.Person     `json:"person"`
+	File        string               `json:"file,omitzero"`
+	RecoveryKey string               `json:"recovery_key,omitzero"` // while it is on this computer
+	Next        string               `json:"next"`
+}
+
+// Command is pim-ssh init.
+func Command(env *cli.Env) *cobra.Command {
+	r := initRun{Env: env}
+	const hint = "run pim-brokerd setup --address HOST:PORT on the broker, which prints this command"
+	cmd := &cobra.Command{
+		Use:   "init LINE",
+		Short: "create a new deployment, with you as its admin",
+		Long: `LINE is what pim-brokerd setup printed on the first broker, or - to read it from standard input.
+
+The command writes and signs a first policy.yaml, hands it to the broker, and configures ssh. The
+policy makes you the admin, and lets you request root on every host without approval. The command
+also creates an SSH key if you have none, and a recovery key that you must move offline.
+
+If it is interrupted, run it again.`,
+		Example: "  pim-ssh init pim1.broker.b1:7443.mfrgg…\n\n" +
+			"  # Keep the line out of the shell history\n" +
+			"  ssh b1 sudo pim-brokerd setup --address b1:7443 | pim-ssh init -",
+		Args: cli.SomeArgs("LINE", hint),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			lines, err := cli.ReadLines(args, invite.Broker)
+			if err != nil {
+				return err
+			}
+			if len(lines) > 1 {
+				return cli.Usage("pim-ssh init with the first line, then pim-ssh cluster add with the others", "init takes one line")
+			}
+			return r.run(cmd.Context(), lines[0])
+		},
+	}
+	cmd.Flags().StringVar(&r.person, "person", "", "your `USER` name in the policy (default: your login name)")
+	cmd.Flags().StringVar(&r.key, "key", "", "sign with `KEY`: a file, or SHA256:… in the ssh-agent (default: your key in ~/.ssh)")
+	cmd.Flags().BoolVarP(&r.yes, "yes", "y", false, "do not ask for confirmation, or for a new key's passphrase")
+	return cmd
+}
+
+func (r *initRun) run(ctx context.Context, line invite.Line) error {
+	policyFile, errConfig := policycmd.DefaultPath(r.Env)
+	stateDir, errState := r.StateDir()
+	if err := cmp.Or(errConfig, errState); err != nil {
+		return err
+	}
+	r.policyFile, r.recoveryFile = policyFile, filepath.Join(filepath.Dir(policyFile), recoveryKeyFile)
+	r.offered = offeredIn(stateDir)
+	b, err := api.MeetBroker(ctx, line)
+	if err != nil {
+		return cmp.Or(line.Check(invite.Broker, r.Clock()), err)
+	}
+	switch c, err := r.Offline(); {
+	case errors.Is(err, client.ErrNotJoined):
+		if err := r.createAndJoin(ctx, b); err != nil {
+			return err
+		}
+	case err != nil:
+		return err
+	case b.IsWaiting():
+		return broker.Refusef(broker.Conflict, "pim-ssh cluster add LINE adds the broker to it; to leave it and start "+
+			"again, first run: mv "+stateDir+" "+stateDir+".old", "this account has already joined deployment %s", c.Chain().Deployment())
+	case b.Deployment != c.Chain().Deployment():
+		return b.CheckLine(r.Clock())
+	}
+	return r.finish(ctx, b)
+}
+
+// createAndJoin pins the deployment only after the broker has accepted it, so that a failure leaves the account free.
+func (r *initRun) createAndJoin(ctx context.Context, b *api.InvitedBroker) error {
+	first, err := r.offered.find(b.Deployment)
+	if err == nil && first == nil {
+		first, err = r.create(ctx, b)
+	}
+	if err != nil {
+		return err
+	}
+	file, errFile := client.FormatChainFile([]statement.Proof{*first})
+	config, errConfig := r.ClientConfig(cli.Settings{})
+	if err := cmp.Or(errFile, errConfig); err != nil {
+		return err
+	}
+	c, err := client.Join(config, file)
+	if err != nil {
+		return err
+	}
+	return c.Pin()
+}
+
+// create writes and signs the first policy, and hands it to the broker. Everything that a later run needs is on the disk
+// before the broker gets it.
+func (r *initRun) create(ctx context.Context, b *api.InvitedBroker) (*statement.Proof, error) {
+	if err := b.CheckLine(r.Clock()); err != nil {
+		return nil, err
+	}
+	admin, err := r.adminName()
+	if err != nil {
+		return nil, err
+	}
+	if err := r.confirm(ctx, b, admin); err != nil {
+		return nil, err
+	}
+	own, err := r.Keys("").Own(ctx, keys.Wanted{Name: r.key, NoPassphrase: r.yes})
+	if err != nil {
+		return nil, err
+	}
+	alone := policy.Document{Brokers: map[statement.BrokerName]policy.Broker{b.Name: b.Entry()}}
+	recovery, err := recoveryKey(ctx, r.Env, r.recoveryFile, alone.GrantKeyType()) // hosts in FIPS mode refuse Ed25519
+	if err != nil {
+		return nil, err
+	}
+	text := firstPolicy(b, admin, own.Key, recovery)
+	r.Term.Info("signing as %s with the key %s", admin, own.Name)
+	first, err := sign(ctx, r.Env, r.policyFile, text, own)
+	if err != nil {
+		return nil, err
+	}
+	if err := errors.Join(writePolicy(r.Env, r.policyFile, text), r.WriteSettings(cli.Settings{Person: admin, Key: own.Name}),
+		r.offered.add(first)); err != nil {
+		return nil, err
+	}
+	return &first, b.HandOver(ctx, api.Handover{Policies: []statement.Proof{first}})
+}
+
+// adminName is never root: a user's own account has their name, and root is the account that the role gives.
+func (r *initRun) adminName() (statement.Person, error) {
+	const hint = "add --person NAME, with a name in lower case such as dave"
+	login := strings.ToLower(cmp.Or(r.Getenv("USER"), r.Getenv("LOGNAME"), r.Getenv("USERNAME"), "root"))
+	if login == "root" {
+		login = "admin"
+	}
+	name, err := statement.ParsePerson(cmp.Or(r.person, login))
+	switch {
+	case err != nil:
+		return "", cli.Usage(hint, "%v", err)
+	case name == "root" || statement.Account(name) == policy.BreakglassAccount:
+		return "", cli.Usage(hint, "%s is an account on hosts, so it cannot be the name of a user", name)
+	}
+	return name, nil
+}
+
+func (r *initRun) confirm(ctx context.Context, b *api.InvitedBroker, admin statement.Person) error {
+	if r.yes {
+		return nil
+	}
+	card := term.Card{Title: "a new deployment", Fields: []term.Field{
+		{Label: "broker", Lines: []string{string(b.Name) + " at " + b.Entry().Address + "; its keys match the line"}},
+		{Label: "admin", Lines: []string{string(admin) + ", who signs the policy, adds hosts and reads the audit log"}},
+		{Label: "role root", Lines: []string{string(admin) + " can request root on every host, without approval"}},
+		{Label: "recovery", Lines: []string{"one key that opens every host when nothing else works"}}}}
+	agreed, err := r.Term.Confirm(ctx, card, "sign this policy and create the deployment?")
+	if err == nil && !agreed {
+		return cli.Invalid("", "nothing was signed; the line is still valid")
+	}
+	return err
+}
+
+// finish runs after the account has joined. It proves that the broker accepts the admin's key, and configures ssh.
+func (r *initRun) finish(ctx context.Context, b *api.InvitedBroker) error {
+	if err := r.offered.remove(); err != nil {
+		return err
+	}
+	c, err := r.connect(ctx)
+	if err != nil {
+		return err
+	}
+	onlyWarnings := r.With(term.New(io.Discard, r.Stderr, term.Options{Quiet: true, NoInput: r.NoInput}))
+	if err := ssh.Setup(ctx, onlyWarnings, false); err != nil {
+		return err
+	}
+	result := initJSON{Deployment: c.Chain().Deployment(), Broker: b.Name, Person: c.Person(), Next: nextCommand}
+	r.Term.Info("deployment %s is running on broker %s", result.Deployment, b.Name)
+	r.Term.Info("you are logged in as %s, and ssh now uses your grants", result.Person)
+	if exists(r.policyFile) {
+		result.File = r.policyFile
+		r.Term.Info("the policy is in %s; pim-ssh doctor lists what it lacks for production", r.policyFile)
+	}
+	if exists(r.recoveryFile) {
+		result.RecoveryKey = r.recoveryFile
+		r.Term.Warn("\n%s %s\nIt has no passphrase, opens every enforcing host, and can replace your own key. Put it on a USB "+
+			"stick in a safe place.", term.Strong("Move the recovery key offline:"), r.recoveryFile)
+	}
+	if r.JSON() {
+		return r.Term.JSON(result)
+	}
+	r.Term.Info("\nNext, add your first host:\n\n")
+	r.Term.Result(nextCommand)
+	return nil
+}
+
+// connect waits for the broker to start, and makes one signed read.
+func (r *initRun) connect(ctx context.Context) (*cli.Connection, error) {
+	for end := time.Now().Add(startTimeout); ; {
+		c, err := r.Connect(ctx)
+		if err == nil {
+			_, err = c.Hosts(ctx)
+		}
+		if broker.KindOf(err) != broker.Unavailable {
+			return c, err
+		}
+		if time.Now().After(end) || !backoff.Sleep(ctx, startEvery) {
+			return nil, broker.Refusef(broker.Unavailable, "see journalctl -u pim-brokerd on the broker, then run this command again",
+				"the broker has its policy, but does not answer: %w", err)
+		}
+	}
+}

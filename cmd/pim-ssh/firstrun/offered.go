@@ -1,0 +1,62 @@
+package firstrun
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/client"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/cli"
+)
+
+// offered is the path of a file with the first policies that this account has signed and sent, one per line. If a broker's
+// answer is lost, the next run recognises its own deployment by them. The file is removed once the account has joined.
+type offered string
+
+func offeredIn(stateDir string) offered { return offered(filepath.Join(stateDir, "first-policies")) }
+
+func (o offered) read() ([]statement.Proof, error) {
+	data, err := os.ReadFile(string(o))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	proofs, err := client.ParseChainFile(data)
+	if err != nil {
+		return nil, cli.Invalid("remove the file, and run this command again", "%s is damaged: %v", o, err)
+	}
+	return proofs, nil
+}
+
+func (o offered) add(proof statement.Proof) error {
+	proofs, err := o.read()
+	if err != nil {
+		return err
+	}
+	data, err := client.FormatChainFile(append(proofs, proof))
+	if err != nil {
+		return err
+	}
+	if err := os.MkdirAll(filepath.Dir(string(o)), 0o700); err != nil {
+		return err
+	}
+	return atomicfile.Write(string(o), data, 0o600)
+}
+
+// find returns the first policy of a deployment, or nil if this account did not offer it.
+func (o offered) find(deployment statement.Hash) (*statement.Proof, error) {
+	proofs, err := o.read()
+	for _, proof := range proofs {
+		if proof.Hash() == deployment {
+			return &proof, nil
+		}
+	}
+	return nil, err
+}
+
+func (o offered) remove() error { return atomicfile.Remove(string(o)) }

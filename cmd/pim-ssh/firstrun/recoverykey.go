@@ -1,0 +1,42 @@
+package firstrun
+
+import (
+	"context"
+	"encoding/pem"
+	"fmt"
+
+	"golang.org/x/crypto/ssh"
+
+	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/keys"
+)
+
+// recoveryKeyFile, beside policy.yaml, is the key of the first policy's only custodian.
+const recoveryKeyFile = "recovery-key"
+
+// recoveryKey returns the public half of the key at path, which it creates if an earlier run has not.
+func recoveryKey(ctx context.Context, env *cli.Env, path string, keyType statement.KeyType) (statement.Key, error) {
+	if exists(path) {
+		file, err := keys.OpenFile(ctx, env.Term, path)
+		if err != nil {
+			return "", err
+		}
+		return file.Key, nil
+	}
+	private, key, err := keyType.NewKey(env.Random)
+	if err != nil {
+		return "", err
+	}
+	const comment = "break-glass recovery"
+	block, err := ssh.MarshalPrivateKey(private, comment)
+	if err != nil {
+		return "", fmt.Errorf("cannot encode the recovery key: %w", err)
+	}
+	// The private key comes last, so that an interruption never leaves it beside the public half of an older key.
+	if err := cli.WriteFile(path+".pub", fmt.Appendf(nil, "%s %s\n", key, comment), 0o644); err != nil {
+		return "", err
+	}
+	return key, atomicfile.Write(path, pem.EncodeToMemory(block), 0o600)
+}
