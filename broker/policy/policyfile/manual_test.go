@@ -231,6 +231,7 @@ func TestExampleParsesAndNamesDefaults(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	short.HasLifetime = true // it says only whether the default is written out
 	if diff := cmp.Diff(file, short, unindexed); diff != "" {
 		t.Errorf("a line marked as a default is not one: %s", diff)
 	}
