@@ -53,7 +53,12 @@ func (c *Client) SealedMail(ctx context.Context, id statement.Hash) (invite.Seal
 
 // Reply puts the one reply into a line's mailbox. Repeating it is harmless; any other reply then fails with Conflict.
 func (c *Client) Reply(ctx context.Context, line invite.Line, reply []byte) error {
-	return c.only(line.Address).post(ctx, mailboxPath(line.Mailbox())+"/reply", line.SealReply(reply), &struct{}{})
+	return c.only(line.Address).SealedReply(ctx, line.Mailbox(), line.SealReply(reply))
+}
+
+// SealedReply is Reply for a caller that does not hold the line.
+func (c *Client) SealedReply(ctx context.Context, id statement.Hash, sealed []byte) error {
+	return c.post(ctx, mailboxPath(id)+"/reply", sealed, &struct{}{})
 }
 
 func mailboxPath(id statement.Hash) string { return "/v1/mailboxes/" + id.String() }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"flag"
 
+	"pim-ssh/broker/invite"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/internal/program"
 	"pim-ssh/pam/doctor"
@@ -18,11 +19,11 @@ func commandLine() program.CommandLine {
 		Description: `pim-hostd is the pim-ssh agent on a managed host. It allows SSH logins and sudo only with a grant,
 			and ends those sessions when the grant expires. Most commands require root.
 
-			To set up a host, run check, enrol, observe and then enforce. If something does not work, run doctor.`,
+			To set up a host, run the join command that "pim-ssh host add" prints. If something does not work, run doctor.`,
 		Version:    version + " " + program.Commit(commit),
 		PrintError: printError,
-		Commands: []program.Command{checkCommand, enrolCommand, observeCommand, enforceCommand, doctorCommand,
-			checkConfigCommand, standingCommand, drilledCommand, releaseCommand, runCommand, surfaceCommand,
+		Commands: []program.Command{joinCommand, checkCommand, observeCommand, enforceCommand, doctorCommand,
+			checkConfigCommand, enrolCommand, standingCommand, drilledCommand, releaseCommand, runCommand, surfaceCommand,
 			makeAccountCommand},
 	}
 }
@@ -42,10 +43,10 @@ var checkCommand = program.Command{
 }
 
 var enrolCommand = program.Command{
-	Name: "enrol", Aliases: []string{"enroll"}, SuggestFor: []string{"join", "register"},
+	Name: "enrol", Aliases: []string{"enroll"},
 	Usage: []string{"TOKENFILE [--key-type TYPE]", "--pool [--renew]"},
 	Args:  []string{"[TOKENFILE]"},
-	Short: "add this machine to a pim-ssh deployment",
+	Short: "add this machine to a deployment with a token file",
 	Long: `Add this machine to a deployment, using a token that an operator created with "pim-ssh host token". This does
 		not change anyone's access. The agent sends the enrolment when it first reaches a broker. The token file contains
 		a secret, so delete it afterwards.
@@ -67,6 +68,8 @@ pim-hostd enrol --pool --renew`,
 				return program.Usagef("--pool cannot be used with a token file")
 			case *pool && *keyType != "":
 				return program.Usagef("--pool cannot be used with --key-type; set key_type under pool in host.yaml")
+			case len(args) > 0 && invite.IsLine(args[0]):
+				return program.Usagef("enrol takes a token file; for a line, run: pim-hostd join LINE")
 			case *pool:
 				return enrolInPool(ctx, *renew)
 			case *renew:

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"syscall"
 
+	"pim-ssh/broker"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/text"
 	"pim-ssh/cmd/internal/program"
@@ -42,6 +43,8 @@ func printError(err error) {
 	if errors.As(err, &refusal) {
 		fmt.Fprintln(os.Stderr, "  try:", refusal.Next)
 		printAccept(os.Stderr, refusal.Finding)
+	} else if refused, is := errors.AsType[*broker.Error](err); is && refused.Hint != "" {
+		fmt.Fprintln(os.Stderr, "  try:", refused.Hint)
 	} else if errors.Is(err, fs.ErrPermission) && os.Geteuid() != 0 {
 		fmt.Fprintln(os.Stderr, "  try: run it as root")
 	}

@@ -25,10 +25,12 @@ import (
 )
 
 const (
-	poolLock = runDir + "/pool.lock"
+	// enrolLock is held by join and by enrol --pool.
+	enrolLock = runDir + "/pool.lock"
 	// poolBootFile exists once brokers have taken a token since this boot. The provider then has said who this machine is.
 	poolBootFile = runDir + "/pool-enrolled"
-	// poolEnforcedFile exists once enrol --pool has enforced. It never does again, so that root's observe or release lasts.
+	// poolEnforcedFile exists once enrol --pool has enforced, or join has run. enrol --pool then leaves the mode alone,
+	// so that root's observe or release lasts.
 	poolEnforcedFile = spoolDir + "/pool-enforced"
 )
 
@@ -78,14 +80,13 @@ func enrolInPool(ctx context.Context, renew bool) error {
 	if err := systemctl(ctx, "start", "pim-uplink.socket"); err != nil {
 		return err
 	}
-	lock, err := enforce.Lock(poolLock)
+	lock, err := enforce.Lock(enrolLock)
 	if err != nil {
 		return err
 	}
 	defer lock.Close()
 	m.Start = func(ctx context.Context) error {
-		err := errors.Join(systemctl(ctx, "enable", "pim-hostd.socket", "pim-hostd.service"),
-			systemctl(ctx, "restart", "pim-hostd.service"))
+		err := startAgent(ctx, true)
 		if err == nil {
 			_ = enforceOnce(ctx) // a host that cannot enforce still enrols, so that operators see it; the error comes below
 		}

@@ -77,6 +77,7 @@ func TestScripts(t *testing.T) {
 			"as": withScript((*script).as), "broker": withScript((*script).broker), "exits": exits,
 			"eventually": eventually, "screen": withScript((*script).screen),
 			"firstline": firstLine, "enrol": withScript((*script).enrol), "sshd": withScript((*script).sshd),
+			"hostjoin":   withScript((*script).hostJoin),
 			"enrolfleet": withScript((*script).enrolFleet),
 			"keyfile":    withScript((*script).keyfile),
 			"interrupt":  interrupt, "port": port, "id": firstID, "agekey": ageKey,

@@ -9,6 +9,7 @@ package uplink
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -93,6 +94,9 @@ func (s *Server) answer(ctx context.Context, conn net.Conn) error {
 		return s.open(ctx, conn, newAsker(conn, cancel), call)
 	case link.OpMetrics:
 		return s.ServeMetrics(ctx, call.Endpoint, newAsker(conn, cancel).scrape)
+	case link.OpPoliciesAt:
+		proofs, err := api.UnverifiedPoliciesAt(ctx, call.Route.Address, *cmp.Or(call.After, new(uint64)))
+		return done(conn, proofs, err)
 	}
 	s.mu.Lock()
 	session := s.sessions[call.Session]
@@ -171,6 +175,11 @@ func relay(ctx context.Context, root io.Writer, brokers *api.Client, call link.C
 			_ = send(root, link.KindItem, shown.Policies) // then done fails too
 		})
 		return done(root, struct{}{}, nil)
+	case link.OpMail:
+		mail, err := brokers.SealedMail(ctx, call.Mailbox)
+		return done(root, mail, err)
+	case link.OpReply:
+		return done(root, struct{}{}, brokers.SealedReply(ctx, call.Mailbox, call.Reply))
 	case link.OpClaimIdentity:
 		inUse, err := brokers.ClaimIdentity(ctx)
 		return done(root, inUse, err)

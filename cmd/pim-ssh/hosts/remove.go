@@ -141,13 +141,17 @@ func tokenLine(name statement.HostName, labels map[string]string, addresses []st
 // warnOfLostSettings warns if a token for the name of a removed host has no labels, or only the default address, while
 // that host had more. Hints name only "host token NAME", and with such a token no role might cover the machine.
 func warnOfLostSettings(env *cli.Env, flags tokenFlags, body statement.HostToken) {
-	former := env.RemovedHosts()[body.Name]
-	if len(flags.labels) == 0 && len(former.Labels) > 0 ||
-		len(flags.addresses) == 0 && len(former.Addresses) > 0 && !slices.Equal(former.Addresses, body.Addresses) {
+	if command, isLost := lostSettings(env, flags, body); isLost {
 		env.Term.Warn("warning: this token lacks the labels or addresses that %s had before it was removed, so users "+
-			"may be unable to reach it; to keep them, delete the token and run: %s", body.Name,
-			tokenLine(body.Name, former.Labels, former.Addresses))
+			"may be unable to reach it; to keep them, delete the token and run: %s", body.Name, command)
 	}
+}
+
+// lostSettings also returns the host token command that keeps the settings.
+func lostSettings(env *cli.Env, flags tokenFlags, body statement.HostToken) (command string, isLost bool) {
+	former := env.RemovedHosts()[body.Name]
+	return tokenLine(body.Name, former.Labels, former.Addresses), len(flags.labels) == 0 && len(former.Labels) > 0 ||
+		len(flags.addresses) == 0 && len(former.Addresses) > 0 && !slices.Equal(former.Addresses, body.Addresses)
 }
 
 // submitRemoval signs and files a removal, and prints the result.

@@ -3,6 +3,7 @@ package hosts
 import (
 	"cmp"
 	"context"
+	"crypto/ed25519"
 	"errors"
 	"io/fs"
 	"os"
@@ -21,13 +22,14 @@ import (
 	"pim-ssh/pam/pool/tokenfile"
 )
 
-// Command is pim-ssh host. host label hands its revision to propose.
-func Command(env *cli.Env, propose Proposer) *cobra.Command {
-	cmd := &cobra.Command{Use: "host", Short: "enrol, list, label and remove hosts",
-		Example: `  pim-ssh host token db1 --label tier=db
+// Command is pim-ssh host. host label hands its revision to propose, and host add --pool its change to edit.
+func Command(env *cli.Env, propose Proposer, edit PolicyEditor) *cobra.Command {
+	cmd := &cobra.Command{Use: "host", Short: "add, list, label and remove hosts",
+		Example: `  pim-ssh host add db1 --label tier=db
   pim-ssh host list
   pim-ssh host show db1`}
-	cmd.AddCommand(tokenCommand(env), listCommand(env), showCommand(env), labelCommand(env, propose), removeCommand(env))
+	cmd.AddCommand(addCommand(env, edit), listCommand(env), showCommand(env), labelCommand(env, propose), removeCommand(env),
+		tokenCommand(env))
 	return cli.Group(cmd)
 }
 
@@ -186,10 +188,20 @@ func parseLabels(typed []string) (map[string]string, error) {
 // signToken signs the body with a new one-time key in it, and returns the content of the file.
 func signToken(ctx context.Context, c *cli.Connection, body statement.HostToken,
 	life statement.Seconds) (tokenfile.File, error) {
+	private, _, err := client.NewKey(c.Random)
+	if err != nil {
+		return tokenfile.File{}, err
+	}
+	return signTokenFor(ctx, c, body, life, private)
+}
+
+// signTokenFor is signToken with a given one-time key.
+func signTokenFor(ctx context.Context, c *cli.Connection, body statement.HostToken, life statement.Seconds,
+	private ed25519.PrivateKey) (tokenfile.File, error) {
 	if err := poolenrol.CheckOutside(c.Policy(), body); err != nil {
 		return tokenfile.File{}, err
 	}
-	private, key, err := client.NewKey(c.Random)
+	key, err := client.PublicKey(private)
 	if err != nil {
 		return tokenfile.File{}, err
 	}

@@ -11,7 +11,6 @@ import (
 	"strings"
 	"time"
 
-	"pim-ssh/broker/client"
 	"pim-ssh/broker/client/hostaddr"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
@@ -44,7 +43,7 @@ func writeIncluded(ctx context.Context, env *cli.Env) (string, error) {
 	if err := checkPaths(`"%$*?[\`+"\n", path, logins.dir, program); err != nil {
 		return "", err
 	}
-	criteria, err := matchCriteria(program, env.Windows, client.SeenHostNames(filepath.Dir(path)))
+	criteria, err := matchCriteria(program, env.Windows, knownNames(env, filepath.Dir(path)))
 	if err != nil {
 		return "", err
 	}
@@ -120,25 +119,25 @@ func hostList(addresses []string) string {
 }
 
 // UpdateHostList tells ssh of the hosts that this program has learnt since setup. The included file has the time of
-// the hosts that it lists, so two calls of stat are enough to see that nothing is new.
+// the hosts that it lists, so three calls of stat are enough to see that nothing is new.
 func UpdateHostList(env *cli.Env) {
 	path, _ := includedPath(env) // none without a home
 	info, err := os.Stat(path)
 	if err != nil {
 		return
 	}
-	seenAt := client.HostsSeenAt(filepath.Dir(path))
+	seenAt := namesChangedAt(env, filepath.Dir(path))
 	if seenAt.IsZero() || seenAt.Equal(info.ModTime()) {
 		return
 	}
-	if err := replaceHostList(path); err != nil {
+	if err := replaceHostList(env, path); err != nil {
 		env.Term.Warn("cannot add new hosts to the ssh configuration: %s; try: pim-ssh account setup", err)
 		return
 	}
 	_ = os.Chtimes(path, time.Time{}, seenAt) // else the next command reads the hosts again
 }
 
-func replaceHostList(path string) error {
+func replaceHostList(env *cli.Env, path string) error {
 	data, err := os.ReadFile(path)
 	if err != nil {
 		return err
@@ -149,7 +148,7 @@ func replaceHostList(path string) error {
 	if !found {
 		return fmt.Errorf("no host list found in %s", path)
 	}
-	if list := hostList(client.SeenHostNames(filepath.Dir(path))); list != old {
+	if list := hostList(knownNames(env, filepath.Dir(path))); list != old {
 		return cli.WriteFile(path, []byte(before+start+list+`"`+after), 0o600)
 	}
 	return nil

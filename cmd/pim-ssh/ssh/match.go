@@ -86,7 +86,7 @@ func (d destination) hostName() statement.HostName {
 
 // match succeeds for an enrolled host, also without a grant: a host that only observes may let the person in.
 func match(ctx context.Context, env *cli.Env, d destination, request Requester) error {
-	if env.Getenv(askingSSH) != "" || d.check() != nil || !isOurs(env, d.address()) {
+	if env.Getenv(askingSSH) != "" || d.check() != nil || !isOurs(env, d.address()) && !isAdded(env, d) {
 		return cli.ErrNo
 	}
 	caller := findCaller()
@@ -95,7 +95,7 @@ func match(ctx context.Context, env *cli.Env, d destination, request Requester) 
 	if err != nil {
 		return err
 	}
-	if err := a.learnPoolHost(ctx, d); err != nil {
+	if err := a.learnNewHost(ctx, d); err != nil {
 		env.ShowError(cli.Cause(err))
 		return nil // so ssh accepts no unknown key for this name
 	}
@@ -135,27 +135,6 @@ func (a *attempt) findHost(d destination) error {
 	}
 	a.host = host
 	return nil
-}
-
-// learnPoolHost asks brokers about a name of a pool that was not seen: its host may have enrolled a moment ago.
-func (a *attempt) learnPoolHost(ctx context.Context, d destination) error {
-	pool, inPool := a.Policy().PoolOf(string(d.hostName()))
-	if !inPool || d.port != defaultPort || !errors.Is(a.findHost(d), cli.ErrNo) {
-		return nil
-	}
-	if err := a.allowQuestions(ctx); err != nil {
-		return err
-	}
-	soon, cancel := context.WithTimeout(ctx, brokerTimeout)
-	defer cancel()
-	if err := a.Update(soon); err != nil {
-		return err
-	}
-	enrolled, err := a.Hosts(ctx)
-	if _, is := enrolled[d.hostName()]; err == nil && !is {
-		return cli.Missing("pim-ssh host list", "pool %s currently has no host named %s", pool, d.hostName())
-	}
-	return err
 }
 
 // brokerTimeout is how long a login without a certificate waits for the first answer of a broker.

@@ -41,6 +41,9 @@ const (
 	OpPutPiece           Op = "put-piece"           // Done once brokers have a piece of a recording
 	OpPolicies           Op = "policies"            // Done with a list of proofs
 	OpUnverifiedPolicies Op = "unverified-policies" // an Item with such a list for each address that answers, then Done
+	OpPoliciesAt         Op = "policies-at"         // Done with such a list from the route's address; it needs no session
+	OpMail               Op = "mail"                // Done with the encrypted content of a mailbox
+	OpReply              Op = "reply"               // Done once the mailbox has the reply
 	OpClaimIdentity      Op = "claim-identity"      // Done with whether the identity was in use
 	OpAuditLog           Op = "record"              // Done with a file of the record
 	OpAuditLogOnce       Op = "record-once"         // the same, but no broker is asked twice
@@ -56,7 +59,7 @@ type Call struct {
 	Op      Op     `json:"op"`
 	Session string `json:"session,omitzero"` // from OpOpen
 
-	Route     Route           `json:"route,omitzero"`     // OpOpen
+	Route     Route           `json:"route,omitzero"`     // OpOpen, OpPoliciesAt
 	Identity  statement.Key   `json:"identity,omitzero"`  // OpOpen; without it the uplink shows brokers no key
 	Statement statement.Proof `json:"statement,omitzero"` // OpSubmit
 	After     *uint64         `json:"after,omitzero"`     // a policy revision, or for OpWatch an index of the record
@@ -65,6 +68,9 @@ type Call struct {
 
 	Issuer statement.IssuerName `json:"issuer,omitzero"` // OpKeyPipe
 	Piece  jsontext.Value       `json:"piece,omitzero"`  // OpPutPiece
+
+	Mailbox statement.Hash `json:"mailbox,omitzero"` // OpMail, OpReply
+	Reply   []byte         `json:"reply,omitzero"`   // OpReply
 }
 
 // Route says which brokers to call.

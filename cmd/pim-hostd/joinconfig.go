@@ -1,0 +1,75 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+
+	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/policy"
+	"pim-ssh/pam/enforce"
+	"pim-ssh/pam/join"
+)
+
+// The files that join writes for a pool's line.
+const (
+	poolChainFile = "/etc/pim-ssh/pool.chain"
+	poolKeyFile   = "/etc/pim-ssh/pool.key"
+)
+
+const newConfig = "# Settings of the pim-ssh agent. See host.yaml(5).\n"
+
+// writeJoinConfig creates host.yaml, or appends to it what the line requires.
+func writeJoinConfig(path string, in join.Invitation) error {
+	old, err := readConfigFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		old, err = nil, nil
+	}
+	if err != nil {
+		return err
+	}
+	text, err := configWith(path, old, in)
+	if err != nil || text == string(old) {
+		return err
+	}
+	if info, err := os.Stat(path); err == nil {
+		return atomicfile.Write(path, []byte(text), info.Mode().Perm())
+	}
+	return enforce.WriteFile(path, text, 0o644)
+}
+
+// configWith returns the text of host.yaml with the settings that a line requires. It never changes an existing setting.
+func configWith(path string, old []byte, in join.Invitation) (string, error) {
+	text := string(old)
+	if text == "" {
+		text = newConfig
+	}
+	c, err := parseConfig(path, []byte(text))
+	if err != nil {
+		return "", err
+	}
+	var added string
+	isListed := slices.ContainsFunc(slices.Collect(maps.Values(in.Chain.Current().Brokers)),
+		func(b policy.Broker) bool { return b.Address == in.Line.Address })
+	if c.Broker == "" && !isListed && !in.IsRepeated { // the operator reaches the brokers through another address
+		added = fmt.Sprintf("broker: %q\n", in.Line.Address)
+	}
+	switch {
+	case c.Pool == nil && in.Pool != "":
+		added += fmt.Sprintf("pool:\n  name: %q\n  chain: %s\n  key: %s\n", in.Pool, poolChainFile, poolKeyFile)
+	case c.Pool != nil && (c.Pool.Name != in.Pool || c.Pool.Chain != poolChainFile || c.Pool.Key != poolKeyFile):
+		return "", fmt.Errorf("%s has a pool section that does not match this line: remove it, then repeat this command", path)
+	}
+	if added == "" {
+		return text, nil
+	}
+	text = strings.TrimSuffix(text, "\n") + "\n" + added
+	if _, err := parseConfig(path, []byte(text)); err != nil {
+		return "", fmt.Errorf("cannot append to %s; add these settings to it, then repeat this command:\n%s", path, added)
+	}
+	return text, nil
+}

@@ -1,0 +1,230 @@
+package hosts
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/go-json-experiment/json"
+	"github.com/spf13/cobra"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/invite"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/cli"
+)
+
+// addFlags are those of host add, and its argument.
+type addFlags struct {
+	tokenFlags
+	pool poolFlags
+}
+
+const addExample = "pim-ssh host add db1 --label tier=db"
+
+func addCommand(env *cli.Env, edit PolicyEditor) *cobra.Command {
+	var flags addFlags
+	cmd := &cobra.Command{
+		Use:   "add NAME | --pool NAME",
+		Short: "print the command that sets up a new host",
+		Long: "Prints a pim-hostd join command, which you run as root on the machine after installing the package\n" +
+			"pim-ssh-host. Its line contains a secret, works for one machine, and expires.\n\n" +
+			"With --pool, it prints a line that many machines can use, for cloud-init or Ansible. That adds a\n" +
+			"pool to policy.yaml and proposes the revision, so you must be a steward.",
+		Example: "  " + addExample + "\n\n" +
+			"  # One line for up to 100 machines named web-*\n" +
+			"  " + poolExample,
+		Args: func(cmd *cobra.Command, args []string) error {
+			if flags.pool.name != "" {
+				return cli.NoArgs(poolExample)(cmd, args)
+			}
+			return cli.OneArg("NAME", addExample)(cmd, args)
+		},
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := checkAddFlags(cmd, flags.pool.name != ""); err != nil {
+				return err
+			}
+			if flags.pool.name != "" {
+				return addPool(cmd.Context(), env, flags, edit)
+			}
+			flags.name = args[0]
+			return addHost(cmd.Context(), env, flags.tokenFlags)
+		},
+	}
+	set := cmd.Flags()
+	set.StringSliceVar(&flags.labels, "label", nil, "a label, as `KEY=VALUE`, that roles use to select hosts; can be repeated")
+	set.StringSliceVar(&flags.addresses, "address", nil,
+		"the `ADDRESS` that ssh connects to, with an optional :PORT; can be repeated (default: NAME)")
+	set.StringVar(&flags.expires, "expires", "24h", "how long the line is valid, as a `DURATION` of at most 7d")
+	flags.pool.declare(set)
+	_ = cmd.RegisterFlagCompletionFunc("label", cli.Complete(env, completeLabels)) // fails only for an unknown flag
+	return cmd
+}
+
+// checkAddFlags refuses the flags of the command's other form.
+func checkAddFlags(cmd *cobra.Command, isPool bool) error {
+	for _, name := range []string{"address", "expires"} {
+		if isPool && cmd.Flags().Changed(name) {
+			return cli.Usage(poolExample, "--%s cannot be used with --pool", name)
+		}
+	}
+	for _, name := range []string{"network", "names", "most", "new-key", "policy"} {
+		if !isPool && cmd.Flags().Changed(name) {
+			return cli.Usage(poolExample, "--%s requires --pool", name)
+		}
+	}
+	return nil
+}
+
+// addedJSON is what host add prints with --json.
+type addedJSON struct {
+	Name    string         `json:"name"`
+	State   string         `json:"state"` // invited, enrolled, or waiting for a pool's revision
+	Line    string         `json:"line,omitzero"`
+	Expires statement.Time `json:"expires,omitzero"`
+	Next    string         `json:"next"`
+}
+
+func (a addedJSON) print(env *cli.Env) error {
+	if env.JSON() {
+		return env.Term.JSON(a)
+	}
+	env.Term.Result("%s", a.Next)
+	return nil
+}
+
+// invited returns the command for a line. It enforces only if custodians could get back in.
+func invited(c *cli.Connection, name string, line invite.Line) addedJSON {
+	next := "pim-hostd join " + line.Text()
+	if c.Policy().Breakglass != nil {
+		next += " --enforce"
+		c.Term.Info("to only log what would be refused, leave out --enforce")
+	} else {
+		c.Term.Info("the policy has no break-glass custodian, so hosts only log what they would refuse; see: pim-ssh doctor")
+	}
+	return addedJSON{Name: name, State: "invited", Line: line.Text(), Expires: line.Expires, Next: next}
+}
+
+func addHost(ctx context.Context, env *cli.Env, flags tokenFlags) error {
+	if flags.name == "NAME" {
+		return cli.Usage(addExample, "replace NAME with the name of the host")
+	}
+	body, err := flags.body()
+	if err != nil {
+		return err
+	}
+	c, life, err := connectAsOperator(ctx, env, flags)
+	if err != nil {
+		return err
+	}
+	if life > invite.MaxLife {
+		return cli.Usage("--expires 7d", "a line cannot be valid for longer than 7 days")
+	}
+	brokers, err := c.API(ctx)
+	if err != nil {
+		return err
+	}
+	shown, err := brokers.Hosts(ctx)
+	if err != nil {
+		return err
+	}
+	if slices.ContainsFunc(shown.Hosts, func(host api.HostView) bool { return host.Name == body.Name }) {
+		return confirmEnrolled(c, shown, flags, body)
+	}
+	warnOfListedLabels(c, body)
+	warnOfSharedAddresses(env, shown.Hosts, body)
+	if command, isLost := lostSettings(env, flags, body); isLost {
+		env.Term.Warn("warning: %s had other labels or addresses before it was removed; to keep them, run: %s", body.Name,
+			strings.Replace(command, "host token", "host add", 1))
+	}
+	line, err := hostLine(ctx, c, brokers, body, life)
+	if err != nil {
+		return err
+	}
+	result := invited(c, string(body.Name), line)
+	env.Term.Info("this line works once, until %s; install pim-ssh-host on %s, and run this there as root:",
+		env.Time(line.Expires), body.Name)
+	return result.print(env)
+}
+
+// confirmEnrolled answers for a name that is taken. It signs nothing, so it cannot give that host other labels.
+func confirmEnrolled(c *cli.Connection, shown api.Hosts, flags tokenFlags, wanted statement.HostToken) error {
+	verified, err := c.VerifyHosts(shown)
+	if err != nil {
+		return err
+	}
+	replace := fmt.Sprintf("if another machine replaces it, first run: pim-ssh host remove %s --why TEXT", wanted.Name)
+	host, isVerified := verified[wanted.Name]
+	switch {
+	case !isVerified:
+		return broker.Refusef(broker.Conflict, replace, "the brokers list a host %s, which cannot be verified", wanted.Name)
+	case len(flags.labels) > 0 && !maps.Equal(host.Token.Labels, wanted.Labels):
+		return broker.Refusef(broker.Conflict, fmt.Sprintf("to change them, a steward runs: pim-ssh host label %s KEY=VALUE",
+			wanted.Name), "%s is already enrolled with other labels (%s)", wanted.Name, labelsOrNone(host.Token.Labels))
+	case len(flags.addresses) > 0 && !slices.Equal(host.Token.Addresses, wanted.Addresses):
+		return broker.Refusef(broker.Conflict, replace, "%s is already enrolled with other addresses (%s)", wanted.Name,
+			cli.List(host.Token.Addresses))
+	}
+	c.Term.Info("%s is already enrolled; %s", wanted.Name, replace)
+	return addedJSON{Name: string(wanted.Name), State: "enrolled",
+		Next: invite.SSHCommand(c.Policy(), wanted.Name, host.Token.Labels)}.print(c.Env)
+}
+
+// hostLine returns the line that an earlier run printed if it is still good, and otherwise a new one.
+func hostLine(ctx context.Context, c *cli.Connection, brokers *api.Client, body statement.HostToken,
+	life statement.Seconds) (invite.Line, error) {
+	saved, err := c.SavedLines(invite.Host)
+	if err != nil {
+		return invite.Line{}, err
+	}
+	if line, exists := saved.Load(string(body.Name)); exists {
+		if token, isUnused := unusedToken(ctx, brokers, line); isUnused {
+			left := line.Expires.Sub(c.Clock())
+			if left <= life && left > life/2 && line.Pin == c.Chain().Ref().Hash && maps.Equal(token.Labels, body.Labels) &&
+				slices.Equal(token.Addresses, body.Addresses) {
+				return line, nil
+			}
+			c.Term.Warn("the earlier line for %s (%s) also stays valid until one of them is used, or until %s", body.Name,
+				labelsOrNone(token.Labels), c.Time(line.Expires))
+		}
+	}
+	line, err := newHostLine(ctx, c, brokers, body, life)
+	if err != nil {
+		return invite.Line{}, err
+	}
+	return line, saved.Save(string(body.Name), line)
+}
+
+// unusedToken returns the token of a line that no machine has used yet, as far as its broker says.
+func unusedToken(ctx context.Context, brokers *api.Client, line invite.Line) (token statement.HostToken, isUnused bool) {
+	mail, err := brokers.ReadMailbox(ctx, line)
+	if err != nil || mail.Reply != nil {
+		return token, false
+	}
+	proof, err := statement.ParseProof(mail.Letter)
+	return token, err == nil && statement.DecodeStrict(proof.Payload, &token) == nil
+}
+
+func newHostLine(ctx context.Context, c *cli.Connection, brokers *api.Client, body statement.HostToken,
+	life statement.Seconds) (invite.Line, error) {
+	address, err := brokers.ReadyAddress(ctx)
+	if err != nil {
+		return invite.Line{}, err
+	}
+	line, err := invite.New(invite.Host, address, c.Chain().Ref().Hash, c.Clock().Add(life))
+	if err != nil {
+		return invite.Line{}, err
+	}
+	file, err := signTokenFor(ctx, c, body, life, line.TokenKey())
+	if err != nil {
+		return invite.Line{}, err
+	}
+	letter, err := json.Marshal(file.Token)
+	if err != nil {
+		return invite.Line{}, err
+	}
+	return line, brokers.PutLetter(ctx, line, letter)
+}

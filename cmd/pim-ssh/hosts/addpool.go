@@ -1,0 +1,197 @@
+package hosts
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/pflag"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/client"
+	"pim-ssh/broker/invite"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/policy/policyfile"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/cli"
+)
+
+// PolicyEditor makes a change to the policy.yaml at a path, which may be empty, and proposes the revision.
+type PolicyEditor func(ctx context.Context, c *cli.Connection, path string, yes bool,
+	change func(*policyfile.Editor, *policy.Document) error) error
+
+// poolFlags are those of host add --pool.
+type poolFlags struct {
+	name, names, path string
+	networks          []string
+	most              int
+	newKey, yes       bool
+}
+
+const (
+	poolExample     = "pim-ssh host add --pool web --network 10.1.0.0/16 --label tier=web"
+	defaultPoolSize = 100
+)
+
+func (f *poolFlags) declare(set *pflag.FlagSet) {
+	set.StringVar(&f.name, "pool", "", "print a reusable line for the pool with this `NAME`, and create the pool if it is new")
+	set.StringSliceVar(&f.networks, "network", nil, "with --pool: a `NETWORK` that its hosts are in; can be repeated")
+	set.StringVar(&f.names, "names", "", "with --pool: the `PATTERN` of its hosts' names (default: NAME-*)")
+	set.IntVar(&f.most, "most", 0, "with --pool: the largest `NUMBER` of hosts (default: 100)")
+	set.BoolVar(&f.newKey, "new-key", false, "with --pool: add another provisioning key, to replace the current one")
+	set.StringVar(&f.path, "policy", "", "with --pool: the policy `FILE` to edit (default: ./policy.yaml, or the one from init)")
+	set.BoolVarP(&f.yes, "yes", "y", false, "sign without asking for confirmation")
+}
+
+// addPool prints a line whose secret is a provisioning key of a pool. The secret is saved before the key is proposed, so
+// a repeated command prints a line for the same key, which pins the newest revision.
+func addPool(ctx context.Context, env *cli.Env, flags addFlags, edit PolicyEditor) error {
+	name, wanted, err := flags.wantedPool()
+	if err != nil {
+		return err
+	}
+	c, err := env.Connect(ctx)
+	if err != nil {
+		return err
+	}
+	if err := checkPool(c.Policy(), name, wanted); err != nil {
+		return err
+	}
+	line, err := poolSecret(ctx, c, name, flags.pool.newKey)
+	if err != nil {
+		return err
+	}
+	key, err := client.PublicKey(line.ProvisioningKey())
+	if err != nil {
+		return err
+	}
+	_, wasListed := line.PoolIn(c.Policy())
+	err = edit(ctx, c, flags.pool.path, flags.pool.yes, func(e *policyfile.Editor, doc *policy.Document) error {
+		return listPoolKey(e, doc, name, wanted, key)
+	})
+	if err != nil && !wasListed {
+		return err
+	}
+	if err != nil {
+		env.Term.Warn("%s", err) // the line does not depend on the file
+	}
+	if _, isListed := line.PoolIn(c.Policy()); !isListed {
+		env.Term.Info("to get the line, run this when the revision is in effect:")
+		next := "pim-ssh host add --pool " + string(name)
+		return addedJSON{Name: string(name), State: "waiting", Next: next}.print(env)
+	}
+	c.LearnHosts(ctx) // tells ssh about the pool's names
+	line.Pin, line.Expires = c.Chain().Ref().Hash, c.Policy().Expires
+	result, pool := invited(c, string(name), line), c.Policy().Pools[name]
+	env.Term.Info("keep this line secret: until you remove the key %s from the pool, anyone with the line can enrol "+
+		"hosts named %s from %s", key.Fingerprint(), pool.Names, cli.List(pool.Networks))
+	env.Term.Info("repeat this command for a new line before %s; install pim-ssh-host on each machine, and run this "+
+		"there as root:", env.Time(line.Expires))
+	return result.print(env)
+}
+
+// wantedPool returns the settings that were typed. The others are zero.
+func (flags addFlags) wantedPool() (statement.PoolName, policy.Pool, error) {
+	name, err := statement.ParsePoolName(flags.pool.name)
+	if err != nil {
+		return "", policy.Pool{}, cli.Usage(poolExample, "%v", err)
+	}
+	pool := policy.Pool{Names: policy.NamePattern(flags.pool.names), Most: flags.pool.most}
+	for _, typed := range flags.pool.networks {
+		network, err := netip.ParsePrefix(typed)
+		if err != nil {
+			return "", policy.Pool{}, cli.Usage(poolExample, "invalid network %q: use a form such as 10.1.0.0/16", typed)
+		}
+		pool.Networks = append(pool.Networks, network.Masked().String())
+	}
+	pool.Networks = slices.Compact(slices.Sorted(slices.Values(pool.Networks)))
+	pool.Labels, err = parseLabels(flags.labels)
+	return name, pool, err
+}
+
+// checkPool refuses settings that differ from those of an existing pool, whose enrolled hosts they would affect.
+func checkPool(doc *policy.Document, name statement.PoolName, wanted policy.Pool) error {
+	pool, exists := doc.Pools[name]
+	switch {
+	case !exists:
+		return nil
+	case pool.By != "":
+		return broker.Refusef(broker.Conflict, "choose another name for a pool with a line",
+			"the hosts of pool %s enrol with the workload identity %s", name, pool.By)
+	case len(wanted.Labels) > 0 && !maps.Equal(wanted.Labels, pool.Labels), cmp.Or(wanted.Names, pool.Names) != pool.Names,
+		len(wanted.Networks) > 0 && !slices.Equal(wanted.Networks, pool.Networks), cmp.Or(wanted.Most, pool.Most) != pool.Most:
+		return broker.Refusef(broker.Conflict, "to change them, edit policy.yaml and run pim-ssh policy propose",
+			"pool %s already exists with other settings: names %s, labels %s, networks %s, at most %d hosts", name, pool.Names,
+			labelsOrNone(pool.Labels), cli.List(pool.Networks), pool.Most)
+	}
+	return nil
+}
+
+// poolSecret returns a line with the pool's saved secret, or saves a new one. A key that the stewards have removed is
+// never proposed again, because its line may have leaked.
+func poolSecret(ctx context.Context, c *cli.Connection, name statement.PoolName, wantsNew bool) (invite.Line, error) {
+	saved, err := c.SavedLines(invite.Pool)
+	if err != nil {
+		return invite.Line{}, err
+	}
+	brokers, err := c.API(ctx)
+	if err != nil {
+		return invite.Line{}, err
+	}
+	address, err := brokers.ReadyAddress(ctx)
+	if err != nil {
+		return invite.Line{}, err
+	}
+	line, err := invite.New(invite.Pool, address, c.Chain().Ref().Hash, c.Policy().Expires)
+	if err != nil {
+		return invite.Line{}, err
+	}
+	if old, exists := saved.Load(string(name)); exists {
+		if in, _ := old.PoolIn(c.Policy()); in == name && !wantsNew || !wasEverListed(c.Chain(), old) {
+			line.Secret = old.Secret
+			return line, nil
+		}
+	}
+	return line, saved.Save(string(name), line)
+}
+
+func wasEverListed(chain policy.Chain, line invite.Line) bool {
+	for revision := chain.Ref().Revision; revision > 0; revision-- {
+		if _, listed := line.PoolIn(chain.Until(revision).Current()); listed {
+			return true
+		}
+	}
+	return false
+}
+
+// listPoolKey adds a provisioning key to a pool, and creates the pool if it is new.
+func listPoolKey(e *policyfile.Editor, doc *policy.Document, name statement.PoolName, wanted policy.Pool, key statement.Key) error {
+	if err := checkPool(doc, name, wanted); err != nil {
+		return err
+	}
+	pool, exists := doc.Pools[name]
+	if !exists && len(wanted.Networks) == 0 {
+		return cli.Usage(poolExample, "a new pool requires --network, which limits where its hosts can enrol from")
+	}
+	if !exists {
+		var labels []string
+		for _, label := range slices.Sorted(maps.Keys(wanted.Labels)) {
+			labels = append(labels, fmt.Sprintf("%s: %s", policyfile.Word(label), policyfile.Word(wanted.Labels[label])))
+		}
+		e.Set(policyfile.Word(cmp.Or(string(wanted.Names), string(name)+"-*")), "pools", string(name), "names")
+		e.Set("{"+strings.Join(labels, ", ")+"}", "pools", string(name), "labels")
+		for _, network := range wanted.Networks {
+			e.Append(policyfile.Word(network), "pools", string(name), "networks")
+		}
+		e.Set(strconv.Itoa(cmp.Or(wanted.Most, defaultPoolSize)), "pools", string(name), "most")
+	}
+	if !slices.Contains(pool.Keys, key) {
+		e.Append(policyfile.Word(key), "pools", string(name), "keys")
+	}
+	return nil
+}

@@ -1,0 +1,16 @@
+package policy
+
+import (
+	"context"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/policy/policyfile"
+	"pim-ssh/cmd/pim-ssh/cli"
+)
+
+// EditPools is Edit for pim-ssh host add --pool, whose package cannot import this one.
+func EditPools(ctx context.Context, c *cli.Connection, path string, yes bool,
+	change func(*policyfile.Editor, *policy.Document) error) error {
+	_, err := Edit(ctx, c, EditFlags{Path: path, Yes: yes}, change)
+	return err
+}

@@ -1,0 +1,209 @@
+package join
+
+import (
+	"context"
+	"crypto/ed25519"
+	"crypto/rand"
+	"crypto/tls"
+	"io"
+	"log"
+	"log/slog"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"golang.org/x/crypto/ssh"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/invite"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/server"
+	"pim-ssh/broker/server/mailbox"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cluster"
+	clusterstorage "pim-ssh/cluster/storage"
+	"pim-ssh/cluster/transport"
+	"pim-ssh/pam/hosttest"
+	"pim-ssh/pam/storage"
+	"pim-ssh/pam/uplink/uplinktest"
+)
+
+// site is a deployment with a real broker, behind a proxy on loopback that has the broker's key. The proxy forwards
+// everything unless a test makes it lie.
+type site struct {
+	*brokertest.Pools
+	t       *testing.T
+	node    *cluster.Node
+	broker  http.Handler
+	address string
+	lie     atomic.Pointer[http.HandlerFunc]
+}
+
+func newSite(t *testing.T) *site {
+	t.Helper()
+	s := &site{t: t}
+	front, raft := listen(t), listen(t)
+	s.address = front.Addr().String()
+	s.Pools = brokertest.NewWithPools(t, func(doc *policy.Document) {
+		b1 := doc.Brokers["b1"]
+		b1.Address = s.address
+		doc.Brokers["b1"] = b1
+	})
+	dir := t.TempDir()
+	s.must(clusterstorage.Bootstrap(clusterstorage.Options{Name: "b1", Dir: dir, Now: brokertest.Now, Log: io.Discard}, s.Chain.Proofs()))
+	var err error
+	s.node, err = cluster.Open(cluster.Config{Name: "b1", Dir: dir, Now: brokertest.Now, Log: io.Discard,
+		Network: transport.Network{Listener: raft}})
+	s.must(err)
+	t.Cleanup(func() { s.node.Close() })
+	s.must(s.node.Ready(t.Context()))
+	s.broker = server.New(server.Config{Cluster: s.node, CA: s.CA, Now: brokertest.Now, Random: rand.Reader,
+		Log: slog.New(slog.DiscardHandler), Mailboxes: mailbox.Open(t.TempDir())})
+	s.serve(front, s.BrokerKey, func(w http.ResponseWriter, r *http.Request) {
+		if lie := s.lie.Load(); lie != nil {
+			(*lie)(w, r)
+			return
+		}
+		s.broker.ServeHTTP(w, r)
+	})
+	return s
+}
+
+func listen(t *testing.T) net.Listener {
+	t.Helper()
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return listener
+}
+
+func (s *site) serve(listener net.Listener, key ed25519.PrivateKey, handle http.HandlerFunc) {
+	own, err := api.SelfSigned(rand.Reader, key)
+	s.must(err)
+	proxy := &httptest.Server{Listener: listener, Config: &http.Server{Handler: handle, ErrorLog: log.New(io.Discard, "", 0)},
+		TLS: &tls.Config{Certificates: []tls.Certificate{own}}}
+	proxy.StartTLS()
+	s.t.Cleanup(func() { proxy.CloseClientConnections(); proxy.Close() })
+}
+
+// answer has the proxy answer the requests whose method and path begin with a prefix.
+func (s *site) answer(prefix string, handle http.HandlerFunc) {
+	s.lie.Store(new(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if strings.HasPrefix(r.Method+" "+r.URL.Path, prefix) {
+			handle(w, r)
+			return
+		}
+		s.broker.ServeHTTP(w, r)
+	})))
+}
+
+// with returns a handler that always gives the same answer.
+func (s *site) with(answer any) http.HandlerFunc {
+	return func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(hosttest.Encode(s.t, answer)) }
+}
+
+func (s *site) must(err error) {
+	s.t.Helper()
+	if err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+func (s *site) operator() *api.Client {
+	c, err := api.NewClient(api.Config{Policy: s.Chain.Current(), Reader: &api.Reader{Person: "dave",
+		Deployment: s.Chain.Deployment(), Policy: s.Chain.Ref, Signer: s.Keys["dave"], Now: brokertest.Now, Random: rand.Reader}})
+	s.must(err)
+	s.t.Cleanup(c.Close)
+	return c
+}
+
+func (s *site) newLine(kind invite.Kind) invite.Line {
+	line, err := invite.New(kind, s.address, s.Chain.Ref().Hash, brokertest.Now()+3600)
+	s.must(err)
+	return line
+}
+
+// letter returns a token for a line, signed by any key.
+func (s *site) letter(line invite.Line, name statement.HostName, signer ssh.Signer) []byte {
+	return hosttest.Encode(s.t, s.HostTokenBy("dave", signer, name, map[string]string{"tier": "db"}, func(t *statement.HostToken) {
+		t.Key, _ = storage.PublicKey(line.TokenKey())
+	}).Token)
+}
+
+// add does what pim-ssh host add does.
+func (s *site) add(name statement.HostName) invite.Line {
+	line := s.newLine(invite.Host)
+	s.must(s.operator().PutLetter(s.t.Context(), line, s.letter(line, name, s.Keys["dave"])))
+	return line
+}
+
+// identityOf returns the identity with which the broker has a host enrolled, or "".
+func (s *site) identityOf(name statement.HostName) (identity statement.Key) {
+	s.must(s.node.ReadLinearizable(s.t.Context(), func(state *fsm.State) {
+		host, _ := state.Host(name)
+		identity = host.Identity
+	}))
+	return identity
+}
+
+// machine is a machine with the package, and nothing else.
+type machine struct {
+	*Machine
+	t     *testing.T
+	clock *hosttest.FakeClock
+}
+
+func newMachine(t *testing.T) machine {
+	t.Helper()
+	m := machine{t: t, clock: new(hosttest.FakeClock)}
+	dir, silent := t.TempDir(), slog.New(slog.DiscardHandler)
+	spool, err := storage.NewSpool(filepath.Join(dir, "host"), silent, m.clock.Wall)
+	if err != nil {
+		t.Fatal(err)
+	}
+	m.Machine = &Machine{Spool: spool, Uplink: uplinktest.Start(t), ID: statement.HashOf([]byte(dir)),
+		HostKeys: hosttest.ReadHostKeys, Clock: m.clock.Clock(), Random: rand.Reader, Log: silent}
+	return m
+}
+
+func (m machine) join(ctx context.Context, line invite.Line) error {
+	in, err := m.Fetch(ctx, line)
+	if err != nil {
+		return err
+	}
+	return m.Enrol(ctx, in)
+}
+
+func (m machine) wantRefused(line invite.Line, kind broker.Kind, text string) {
+	m.t.Helper()
+	if err := m.join(m.t.Context(), line); err == nil || broker.KindOf(err) != kind || !strings.Contains(err.Error(), text) {
+		m.t.Errorf("got %v (%s), want %q (%s)", err, broker.KindOf(err), text, kind)
+	}
+}
+
+// wantUntouched checks that the machine has neither a token nor a policy.
+func (m machine) wantUntouched() {
+	m.t.Helper()
+	if policies, _ := os.ReadDir(m.Spool.Path(storage.PolicyDir)); m.Spool.Has(storage.EnrolmentFile) || len(policies) > 0 {
+		m.t.Error("the machine has saved a token or a policy")
+	}
+}
+
+func (m machine) identity() statement.Key {
+	m.t.Helper()
+	held, err := m.Spool.LoadEnrolment()
+	if err != nil {
+		m.t.Fatal(err)
+	}
+	key, _ := storage.PublicKey(held.Identity)
+	return key
+}

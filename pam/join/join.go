@@ -1,0 +1,212 @@
+// Package join enrols this machine with a line from pim-ssh host add.
+//
+// It runs in `pim-hostd join`, and reaches brokers only through the uplink, which never gets the line. It accepts only
+// the policy that the line pins and a token that the line's secret vouches for. It never changes sshd, sudo or PAM.
+// Every step can be repeated. Read join.go first; pool.go is for the line that many machines share.
+package join
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/invite"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/clock"
+	"pim-ssh/pam/pool/tokenfile"
+	"pim-ssh/pam/storage"
+	"pim-ssh/pam/uplink/link"
+)
+
+// Machine is this machine, and what joining needs of it.
+type Machine struct {
+	Spool    *storage.Spool
+	Uplink   link.Uplink
+	Broker   string // host:port to dial instead of the line's address; may be empty
+	ID       statement.Hash
+	HostKeys func(context.Context) ([]statement.Key, error)
+	Clock    clock.Clock
+	Random   io.Reader
+	Log      *slog.Logger
+}
+
+// Invitation is a line with what it vouches for.
+type Invitation struct {
+	Line  invite.Line
+	Chain policy.Chain       // ends with the pinned revision, or with a later one if the machine has used the line before
+	Pool  statement.PoolName // for a pool's line
+
+	IsRepeated bool // this machine has already enrolled with the line
+	ChangesKey bool // this machine is a host of the pool, and enrolled with another provisioning key
+
+	token statement.Proof // for a host's line that this machine has not used yet
+}
+
+const newLineHint = "get a new line from pim-ssh host add"
+
+// Fetch verifies a line, and that this machine may use it. It changes nothing, here or on the brokers. A machine that
+// has already enrolled with the line needs no broker for this, and may use the line after its expiry.
+func (m *Machine) Fetch(ctx context.Context, line invite.Line) (Invitation, error) {
+	if err := line.Check(invite.Host, 0); err != nil {
+		return Invitation{}, err
+	}
+	held, err := m.Spool.LoadEnrolment()
+	isEnrolled := err == nil
+	switch {
+	case isEnrolled && isEnrolledWith(held, line):
+		return m.resume(held, line)
+	case !isEnrolled && !errors.Is(err, storage.ErrNotEnrolled) && !m.Spool.MayEnrolAgain():
+		return Invitation{}, err
+	}
+	if err := line.Check(invite.Host, m.Clock.Now()); err != nil {
+		return Invitation{}, err
+	}
+	if line.Kind == invite.Pool {
+		return m.fetchPool(ctx, line, held)
+	}
+	if isEnrolled && !m.Spool.MayEnrolAgain() {
+		return Invitation{}, alreadyEnrolled(held)
+	}
+	chain, err := m.history(ctx, line)
+	if err != nil {
+		return Invitation{}, err
+	}
+	token, err := m.readToken(ctx, line, chain)
+	return Invitation{Line: line, Chain: chain, token: token}, err
+}
+
+func isEnrolledWith(held storage.Enrolment, line invite.Line) bool {
+	if line.Kind == invite.Host {
+		return held.Secret.Equal(line.TokenKey())
+	}
+	key, err := storage.PublicKey(line.ProvisioningKey())
+	return err == nil && held.TokenSigner == key
+}
+
+func (m *Machine) resume(held storage.Enrolment, line invite.Line) (Invitation, error) {
+	if m.Spool.Has(storage.RemovalFile) {
+		return Invitation{}, broker.Refusef(broker.Denied, "get a line for this one host: pim-ssh host add NAME",
+			"this machine has already used the line, and an operator has since removed host %s", held.Host.Name)
+	}
+	if err := m.Spool.CheckMachine(m.ID); err != nil {
+		return Invitation{}, err
+	}
+	chain, _, err := m.Spool.Policy()
+	return Invitation{Line: line, Chain: chain, Pool: held.TokenBody.Pool, IsRepeated: true}, err
+}
+
+func alreadyEnrolled(held storage.Enrolment) error {
+	return broker.Refusef(broker.Conflict, fmt.Sprintf("check that you are on the right machine; to change its labels: "+
+		"pim-ssh host label %s KEY=VALUE; to enrol it again, first: pim-ssh host remove %[1]s --why TEXT", held.Host.Name),
+		"this machine is already enrolled as %s, and not with this line", held.Host.Name)
+}
+
+func (m *Machine) history(ctx context.Context, line invite.Line) (policy.Chain, error) {
+	return line.History(func(after uint64) ([]statement.Proof, error) {
+		return m.Uplink.PoliciesAt(ctx, cmp.Or(m.Broker, line.Address), after)
+	})
+}
+
+// open begins a session with the line's broker, which must prove a key of the policy.
+func (m *Machine) open(ctx context.Context, line invite.Line, chain policy.Chain) (*link.Client, error) {
+	return m.Uplink.Open(ctx, link.Route{Brokers: chain.Current().Brokers, Address: cmp.Or(m.Broker, line.Address)}, nil)
+}
+
+var errUsed = broker.Refusef(broker.Conflict, "if you did not expect that, check pim-ssh host list and tell an operator; "+
+	newLineHint, "this line was already used by another machine")
+
+func (m *Machine) readToken(ctx context.Context, line invite.Line, chain policy.Chain) (statement.Proof, error) {
+	client, err := m.open(ctx, line, chain)
+	if err != nil {
+		return statement.Proof{}, err
+	}
+	defer client.Close()
+	sealed, err := client.Mail(ctx, line.Mailbox())
+	if err != nil {
+		return statement.Proof{}, err
+	}
+	mail, err := line.Open(sealed)
+	if err != nil {
+		return statement.Proof{}, err
+	}
+	if mail.Reply != nil && !bytes.Equal(mail.Reply, m.ID[:]) {
+		return statement.Proof{}, errUsed
+	}
+	return statement.ParseProof(mail.Letter)
+}
+
+// Enrol uses up a host's line, and returns once the brokers have accepted this machine. The caller then starts the agent.
+func (m *Machine) Enrol(ctx context.Context, in Invitation) error {
+	if in.IsRepeated && m.Spool.Has(storage.EnrolledFile) && !m.Spool.Has(storage.UnknownHostFile) {
+		return nil
+	}
+	keys, err := m.HostKeys(ctx)
+	if err != nil {
+		return err
+	}
+	client, err := m.open(ctx, in.Line, in.Chain)
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	if !in.IsRepeated {
+		if err := m.claim(ctx, client, in); err != nil {
+			return err
+		}
+	}
+	held, err := m.Spool.LoadEnrolment()
+	if err != nil {
+		return err
+	}
+	head, err := tokenfile.NewHead(statement.KindEnrolment, in.Chain, m.Clock.Now(), statement.Day, m.Random)
+	if err != nil {
+		return err
+	}
+	head.Host = held.Host.Name
+	if err := in.Line.Check(invite.Host, head.Created); err != nil {
+		return err
+	}
+	proof, err := held.Sign(head, m.ID, keys)
+	if err == nil {
+		_, err = client.Submit(ctx, proof)
+	}
+	if err != nil {
+		return fmt.Errorf("cannot enrol as %s: %w", held.Host.Name, withLineHint(err))
+	}
+	m.Spool.Discard(storage.UnknownHostFile)
+	return nil
+}
+
+// claim tells the mailbox that this machine uses the line, and saves the token. Until the brokers accept it, the machine
+// counts as unknown to them, so that another line can replace it.
+func (m *Machine) claim(ctx context.Context, client *link.Client, in Invitation) error {
+	err := client.Reply(ctx, in.Line.Mailbox(), in.Line.SealReply(m.ID[:]))
+	if broker.KindOf(err) == broker.Conflict {
+		return errUsed
+	}
+	if err != nil {
+		return err
+	}
+	data, err := tokenfile.File{Chain: in.Chain.Proofs(), Token: in.token, Secret: in.Line.TokenKey().Seed()}.Encode()
+	if err != nil {
+		return err
+	}
+	if _, err := m.Spool.Enrol(data, m.ID, statement.Ed25519, m.Random); err != nil {
+		return err
+	}
+	return m.Spool.PutTime(storage.UnknownHostFile, m.Clock.Now())
+}
+
+// withLineHint replaces the brokers' advice for a used or expired token, which is about token files.
+func withLineHint(err error) error {
+	if kind := broker.KindOf(err); kind == broker.Conflict || kind == broker.Expired {
+		return broker.Refusef(kind, newLineHint, "%w", err)
+	}
+	return err
+}

@@ -1,0 +1,214 @@
+package join
+
+import (
+	"context"
+	"net/http"
+	"net/http/httptest"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/invite"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/pool"
+	"pim-ssh/pam/storage"
+)
+
+func TestALineEnrolsOneMachineOnce(t *testing.T) {
+	t.Parallel()
+	s, db1, thief := newSite(t), newMachine(t), newMachine(t)
+	line := s.add("db1")
+	s.must(db1.join(t.Context(), line))
+	identity := db1.identity()
+
+	thief.wantRefused(line, broker.Conflict, "already used by another machine")
+	thief.wantUntouched()
+	thief.ID = db1.ID // a clone gets past the mailbox
+	thief.wantRefused(line, broker.Conflict, "already been used by host db1")
+
+	other := s.add("db2")
+	db1.wantRefused(other, broker.Conflict, "already enrolled as db1")
+	db1.wantRefused(s.add("db1"), broker.Conflict, "already enrolled as db1")
+	s.must(thief.join(t.Context(), other)) // neither refusal has used up the line or the machine
+
+	s.must(db1.join(t.Context(), line))
+	s.must(db1.Spool.PutTime(storage.EnrolledFile, brokertest.Now())) // as the agent does
+	db1.clock.Pass(48 * time.Hour)
+	s.must(db1.join(t.Context(), line))
+	if db1.identity() != identity || s.identityOf("db1") != identity {
+		t.Error("db1 has another identity")
+	}
+}
+
+func TestALineThatCannotWorkChangesNothing(t *testing.T) {
+	t.Parallel()
+	s, m := newSite(t), newMachine(t)
+	m.wantRefused(s.newLine(invite.User), broker.Invalid, "adds a user, not a host")
+	m.wantRefused(s.newLine(invite.Host), broker.Missing, "does not know the line")
+	m.wantRefused(s.newLine(invite.Pool), broker.Denied, "no pool in the policy accepts this line")
+	line := s.add("db1")
+	extended := line
+	extended.Expires += 3600
+	m.wantRefused(extended, broker.Missing, "does not know the line")
+	m.clock.Pass(time.Hour)
+	m.wantRefused(line, broker.Denied, "the line expired")
+	m.wantUntouched()
+}
+
+func TestALyingBrokerCannotSwapThePolicyOrTheHost(t *testing.T) {
+	t.Parallel()
+	s, m := newSite(t), newMachine(t)
+	line, other := s.add("db1"), s.add("db2")
+	own := brokertest.New(t, func(doc *policy.Document) { doc.Brokers = s.Chain.Current().Brokers })
+
+	s.answer("GET /v1/policy", func(w http.ResponseWriter, r *http.Request) {
+		if r.FormValue("after") == "0" {
+			s.with(api.Policies{Policies: own.Chain.Proofs()})(w, r)
+			return
+		}
+		s.with(api.Policies{})(w, r)
+	})
+	m.wantRefused(line, broker.Denied, "did not send the policy that this line names")
+
+	othersMail, err := s.operator().SealedMail(t.Context(), other.Mailbox())
+	s.must(err)
+	for _, mail := range []invite.SealedMail{othersMail, {Letter: s.letter(line, "db2", s.Keys["dave"])}, {}} {
+		s.answer("GET /v1/mailboxes/", s.with(mail))
+		m.wantRefused(line, broker.Denied, "forged or damaged letter")
+	}
+
+	// Even with the line, a broker cannot sign a token of its own.
+	s.answer("GET /v1/mailboxes/", s.with(invite.SealedMail{Letter: line.SealLetter(s.letter(line, "db2", s.BrokerSigner()))}))
+	m.wantRefused(line, "", "not signed by an operator")
+	m.wantUntouched()
+
+	s.lie.Store(nil)
+	s.must(m.join(t.Context(), line))
+}
+
+func TestSomeoneInTheMiddleSeesOnlyThePolicy(t *testing.T) {
+	t.Parallel()
+	s, m, middle := newSite(t), newMachine(t), listen(t)
+	line := s.add("db1")
+	key, _ := brokertest.PrivateKey(t)
+	s.serve(middle, key, func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path != "/v1/policy" {
+			t.Errorf("the proxy received %s", r.URL)
+		}
+		s.broker.ServeHTTP(w, r)
+	})
+	m.Broker = middle.Addr().String()
+	m.wantRefused(line, broker.Unavailable, "key is not in the policy")
+	m.wantUntouched()
+}
+
+func TestAnInterruptedJoinContinues(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	for name, step := range map[statement.HostName]struct {
+		request   string
+		isHandled bool // only the answer is lost
+	}{
+		"h1": {"GET /v1/policy", false}, "h2": {"GET /v1/mailboxes/", false},
+		"h3": {"POST /v1/mailboxes/", false}, "h4": {"POST /v1/mailboxes/", true},
+		"h5": {"POST /v1/statements", false}, "h6": {"POST /v1/statements", true},
+	} {
+		m, line := newMachine(t), s.add(name)
+		s.answer(step.request, func(_ http.ResponseWriter, r *http.Request) {
+			if step.isHandled {
+				s.broker.ServeHTTP(httptest.NewRecorder(), r)
+			}
+			panic(http.ErrAbortHandler)
+		})
+		m.wantRefused(line, broker.Unavailable, "")
+		s.lie.Store(nil)
+		if err := m.join(t.Context(), line); err != nil || s.identityOf(name) != m.identity() || m.Spool.MayEnrolAgain() {
+			t.Errorf("after %v: %v", step, err)
+		}
+	}
+}
+
+func TestANewLineReplacesOneThatWasInterruptedAndHasExpired(t *testing.T) {
+	t.Parallel()
+	s, m := newSite(t), newMachine(t)
+	line := s.add("db1")
+	s.answer("POST /v1/statements", func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
+	m.wantRefused(line, broker.Unavailable, "")
+	s.lie.Store(nil)
+	m.clock.Pass(time.Hour)
+	m.wantRefused(line, broker.Denied, "the line expired")
+	m.clock.Pass(-time.Hour)
+	s.must(m.join(t.Context(), s.add("db1")))
+	if s.identityOf("db1") != m.identity() {
+		t.Error("db1 is not enrolled")
+	}
+}
+
+// poolLine does what pim-ssh host add --pool app does.
+func (s *site) poolLine() invite.Line {
+	line := s.newLine(invite.Pool)
+	key, _ := storage.PublicKey(line.ProvisioningKey())
+	revision := s.SignPolicy(s.NextPolicy(func(doc *policy.Document) {
+		app := doc.Pools["app"]
+		app.Keys = append([]statement.Key{key}, app.Keys...)
+		doc.Pools = map[statement.PoolName]policy.Pool{"app": app}
+	}), "dave")
+	_, err := s.operator().Submit(s.t.Context(), revision)
+	s.must(err)
+	s.AdoptPolicy(revision)
+	line.Pin = revision.Hash()
+	return line
+}
+
+// joinPool does what pim-hostd join does with a pool's line.
+func (m machine) joinPool(s *site, line invite.Line, hostname string) Invitation {
+	m.t.Helper()
+	in, err := m.Fetch(m.t.Context(), line)
+	s.must(err)
+	chain, key, err := in.PoolFiles()
+	s.must(err)
+	dir := m.t.TempDir()
+	settings := pool.Settings{Name: in.Pool, Chain: filepath.Join(dir, "chain"), Key: filepath.Join(dir, "key"), KeyType: statement.Ed25519}
+	s.must(os.WriteFile(settings.Chain, chain, 0o600))
+	s.must(os.WriteFile(settings.Key, key, 0o600))
+	s.must((&pool.Machine{Settings: settings, Spool: m.Spool, RunDir: dir, Uplink: m.Uplink, ID: m.ID, Hostname: hostname,
+		Addresses: func() []netip.Addr { return []netip.Addr{netip.MustParseAddr(brokertest.PoolAddress)} },
+		HostKeys:  m.HostKeys, Clock: m.Clock, Random: m.Random, Log: m.Log,
+		Start: func(context.Context) error { return nil }}).Enrol(m.t.Context(), in.ChangesKey))
+	s.must(m.Spool.PutTime(storage.EnrolledFile, brokertest.Now()))
+	return in
+}
+
+func TestAPoolsLineEnrolsManyMachinesAndGivesThemANewKey(t *testing.T) {
+	t.Parallel()
+	s, one, two, db1 := newSite(t), newMachine(t), newMachine(t), newMachine(t)
+	s.must(db1.join(t.Context(), s.add("db1")))
+	line := s.poolLine()
+	var calls atomic.Int32
+	s.answer("GET /v1/policy", func(w http.ResponseWriter, r *http.Request) {
+		if calls.Add(1) == 1 { // the broker is down while the first machine boots
+			panic(http.ErrAbortHandler)
+		}
+		s.broker.ServeHTTP(w, r)
+	})
+	one.joinPool(s, line, "one")
+	two.joinPool(s, line, "app-two")
+	if s.identityOf("app-one") != one.identity() || s.identityOf("app-two") != two.identity() {
+		t.Error("the machines are not enrolled")
+	}
+	if _, err := db1.Fetch(t.Context(), line); err == nil || !strings.Contains(err.Error(), "not a host of this line's pool") {
+		t.Errorf("an enrolled host: %v", err)
+	}
+	newer := s.poolLine()
+	if one.joinPool(s, newer, "one").IsRepeated || !one.joinPool(s, newer, "one").IsRepeated || s.identityOf("app-one") != one.identity() {
+		t.Error("the host has not taken the new key")
+	}
+}

@@ -1,0 +1,67 @@
+package join
+
+import (
+	"context"
+	"encoding/pem"
+	"time"
+
+	"github.com/go-json-experiment/json"
+	"golang.org/x/crypto/ssh"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/backoff"
+	"pim-ssh/broker/invite"
+	"pim-ssh/broker/policy"
+	"pim-ssh/pam/storage"
+)
+
+// fetchPool verifies a pool's line. held is zero unless the machine is enrolled. A host of the same pool may take the
+// line, which is how it gets a new provisioning key.
+func (m *Machine) fetchPool(ctx context.Context, line invite.Line, held storage.Enrolment) (Invitation, error) {
+	chain, err := m.awaitHistory(ctx, line)
+	if err != nil {
+		return Invitation{}, err
+	}
+	name, listed := line.PoolIn(chain.Current())
+	switch {
+	case !listed:
+		return Invitation{}, broker.Refusef(broker.Denied, newLineHint, "no pool in the policy accepts this line")
+	case held.Identity != nil && (held.TokenBody.Pool != name || held.Chain.Deployment() != chain.Deployment()):
+		return Invitation{}, broker.Refusef(broker.Conflict, "check that you are on the right machine",
+			"this machine has been enrolled as %s, which is not a host of this line's pool %s", held.Host.Name, name)
+	}
+	return Invitation{Line: line, Chain: chain, Pool: name, ChangesKey: held.Identity != nil}, nil
+}
+
+// awaitHistory retries until ctx ends, because nobody repeats a command that fails while a machine boots.
+func (m *Machine) awaitHistory(ctx context.Context, line invite.Line) (policy.Chain, error) {
+	pauses := backoff.Pauses{First: time.Second, Max: 30 * time.Second}
+	for {
+		chain, err := m.history(ctx, line)
+		if broker.KindOf(err) != broker.Unavailable {
+			return chain, err
+		}
+		m.Log.Warn("cannot fetch the policy yet; retrying", "error", err)
+		select {
+		case <-ctx.Done():
+			return chain, err
+		case <-m.Clock.After(pauses.Next()):
+		}
+	}
+}
+
+// PoolFiles returns the signed policy file and the provisioning key with which pam/pool enrols this machine.
+func (in Invitation) PoolFiles() (chain, key []byte, err error) {
+	for _, proof := range in.Chain.Proofs() {
+		line, err := json.Marshal(proof)
+		if err != nil {
+			return nil, nil, err
+		}
+		chain = append(append(chain, line...), '\n')
+	}
+	block, err := ssh.MarshalPrivateKey(in.Line.ProvisioningKey(), "pool "+string(in.Pool))
+	if err != nil {
+		return nil, nil, err
+	}
+	return chain, pem.EncodeToMemory(block), nil
+}

@@ -1,0 +1,29 @@
+package link
+
+import (
+	"context"
+
+	"pim-ssh/broker/invite"
+	"pim-ssh/broker/statement"
+)
+
+// maxMail is the size of a mailbox's letter and reply in JSON.
+const maxMail = 3 * invite.MaxSealed
+
+// PoliciesAt returns the policy revisions after one, from whoever answers at an address. It is for a machine that has
+// no policy yet, and so needs no session.
+func (u Uplink) PoliciesAt(ctx context.Context, address string, after uint64) ([]statement.Proof, error) {
+	return callFor[revisions](ctx, &Client{uplink: u}, Call{Op: OpPoliciesAt, Route: Route{Address: address}, After: &after},
+		maxPolicies)
+}
+
+// Mail returns the encrypted content of a mailbox. The session's route must have the address of the mailbox's broker.
+func (c *Client) Mail(ctx context.Context, mailbox statement.Hash) (invite.SealedMail, error) {
+	return callFor[invite.SealedMail](ctx, c, Call{Op: OpMail, Mailbox: mailbox}, maxMail)
+}
+
+// Reply puts an encrypted reply into a mailbox.
+func (c *Client) Reply(ctx context.Context, mailbox statement.Hash, sealed []byte) error {
+	_, err := callFor[struct{}](ctx, c, Call{Op: OpReply, Mailbox: mailbox, Reply: sealed}, maxShort)
+	return err
+}
