@@ -25,6 +25,7 @@ import (
 	"pim-ssh/cmd/pim-ssh/ssh"
 	"pim-ssh/cmd/pim-ssh/sudo"
 	"pim-ssh/cmd/pim-ssh/totp"
+	"pim-ssh/cmd/pim-ssh/users"
 	"pim-ssh/cmd/pim-ssh/web"
 	"pim-ssh/cmd/pim-ssh/web/mobile"
 )
@@ -43,14 +44,14 @@ Everyday commands:
   inbox            see the requests that are waiting for you
   approve, deny    answer a request
   explain          find out why something was refused
-  login, web       log in with SSO, or do all of this in your browser
+  login, web       log in by invitation or SSO; do all of this in your browser
 
 More commands:
   init, account    create or join a deployment; set up ssh and MFA
   access           certificates, CI jobs, eligibility and access reviews
   revoke, block    end someone's grant, or lock out a key or user (also unblock)
   host, cluster    manage hosts, and the cluster of brokers
-  policy           edit, check and publish the access policy
+  policy, user     edit, check and publish the access policy; invite users
   audit, alerts    search and verify the audit log and recordings; handle alerts
   breakglass       get into a host when nothing else works
 Run "pim-ssh COMMAND --help" for examples and flags. Add --json for JSON output.`
@@ -93,7 +94,7 @@ func commands(env *cli.Env) *cobra.Command {
 	onPhone, browser := mobile.Command(env), web.Command(env)
 	onPhone.Use = "mobile"
 	browser.AddCommand(onPhone)
-	root.AddCommand(browser, hidden(mobile.Command(env)))
+	root.AddCommand(users.Command(env), browser, hidden(mobile.Command(env)))
 
 	for _, cmd := range []*cobra.Command{requests.WithdrawCommand(env), requests.ReturnCommand(env), block.KeyCommand(env),
 		block.SubjectCommand(env), versionCommand(env), ssh.KnownHostsCommand(env), ssh.MatchCommand(env, requests.Requester(env))} {

@@ -61,9 +61,13 @@ func WithHint(err error, hint string) error {
 type TimedOut struct {
 	Request broker.RequestID
 	Hint    string // replaces pim-ssh status
+	For     string // what was awaited, if it is not a request
 }
 
 func (e *TimedOut) Error() string {
+	if e.For != "" {
+		return "timed out waiting for " + e.For
+	}
 	return fmt.Sprintf("timed out waiting for an approver to answer %s", cmp.Or(string(e.Request), "your request"))
 }
 

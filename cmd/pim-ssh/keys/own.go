@@ -128,7 +128,7 @@ func (f Finder) lookUp(ctx context.Context, name string) (Own, error) {
 func (f Finder) create(ctx context.Context, w Wanted, options []string) error {
 	if exists(w.Name) || exists(w.Name+".pub") {
 		return broker.Refusef(broker.Invalid, "create another key with ssh-keygen "+strings.Join(options, " ")+
-			" -f FILE, and add --key FILE", "%s cannot be used: it is unreadable, or already in the policy", w.Name)
+			" -f FILE, and add --key FILE", "%s cannot be used: it is unreadable, or it is or was in the policy", w.Name)
 	}
 	if err := os.MkdirAll(filepath.Dir(w.Name), 0o700); err != nil {
 		return err

@@ -18,11 +18,13 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/idtoken"
+	"pim-ssh/broker/invite"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/policy/policyfile"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/ssh"
+	"pim-ssh/cmd/pim-ssh/users"
 )
 
 type options struct {
@@ -35,26 +37,44 @@ type options struct {
 // Command is pim-ssh login.
 func Command(env *cli.Env) *cobra.Command {
 	var o options
+	var invited users.AcceptOptions
 	var timeout string
 	cmd := &cobra.Command{
-		Use:   "login [ISSUER] [CHAINFILE]",
-		Short: "log in with SSO",
-		Long: "Opens your browser at the identity provider (OIDC) that the policy specifies. After you log in, the\n" +
-			"resulting SSO token is bound to one of your SSH keys: a key that the policy lists for you, or\n" +
-			"otherwise one that this command creates.\n\n" +
+		Use:   "login [LINE | [ISSUER] [CHAINFILE]]",
+		Short: "accept an invitation, or log in with SSO",
+		Long: "With the LINE that pim-ssh user add printed (or - to read it from standard input), sends your public\n" +
+			"key to the user who invited you, waits until it is in the policy, and configures ssh. If you have no\n" +
+			"suitable key, it creates one. If you interrupt it, run it again to continue.\n\n" +
+			"Otherwise, opens your browser at the identity provider (OIDC) that the policy specifies. After you\n" +
+			"log in, the resulting SSO token is bound to one of your SSH keys: a key that the policy lists for\n" +
+			"you, or else one that this command creates.\n\n" +
 			"The first time, pass CHAINFILE, the signed policy file. You get it from a steward, one of the\n" +
 			"users who sign the policy. If the policy has several identity providers, name one as ISSUER.\n\n" +
 			"With --check, the command tests the SSO configuration, reports any problems and prints your\n" +
 			"subject (your ID at the identity provider). It saves nothing, and also accepts an unsigned\n" +
 			"policy.yaml as the file.",
-		Example: "  # Log in for the first time, and configure ssh\n" +
+		Example: "  # Accept an invitation\n" +
+			"  pim-ssh login pim1.user.b1:7443.…\n\n" +
+			"  # Log in with SSO for the first time, and configure ssh\n" +
 			"  pim-ssh login chain --setup\n\n" +
 			"  # Log in again when your SSO session has expired\n" +
 			"  pim-ssh login\n\n" +
 			"  # Test the SSO settings of a policy before it is signed\n" +
 			"  pim-ssh login --check policy.yaml",
-		Args: cli.AtMostTwoArgs("argument", "pim-ssh login --help"),
+		Args: func(cmd *cobra.Command, args []string) error {
+			if hasLine(args) { // mail may have wrapped it into several words
+				return nil
+			}
+			return cli.AtMostTwoArgs("argument", "pim-ssh login --help")(cmd, args)
+		},
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if hasLine(args) {
+				invited.Key = o.key
+				return acceptLine(cmd, env, args, timeout, invited)
+			}
+			if invited.SecurityKey {
+				return cli.Usage("pim-ssh login --key FILE", "--security-key only applies to a LINE")
+			}
 			if err := o.read(env, args, timeout); err != nil {
 				return err
 			}
@@ -67,14 +87,37 @@ func Command(env *cli.Env) *cobra.Command {
 	flags := cmd.Flags()
 	flags.BoolVar(&o.check, "check", false, "test the SSO configuration and report problems, without saving anything")
 	flags.BoolVar(&o.fresh, "fresh", false, "authenticate again, even if your browser is already logged in")
-	flags.StringVar(&o.key, "key", "", "bind the SSO token to `KEY`: a file, or the SHA256:… fingerprint of a key in "+
-		"the ssh-agent")
+	flags.StringVar(&o.key, "key", "", "use `KEY`: a file, or the SHA256:… fingerprint of a key in the ssh-agent")
+	flags.BoolVar(&invited.SecurityKey, "security-key", false, "with LINE, use a security key with a PIN")
+	flags.BoolVarP(&invited.Yes, "yes", "y", false, "with LINE, create a key without asking for a passphrase")
 	flags.BoolVar(&o.noBrowser, "no-browser", false, "print the URL without opening a browser")
 	flags.IntVar(&o.port, "port", 0, "listen for the browser's redirect on this `PORT` of 127.0.0.1 (default: 7480, "+
 		"7481 or 7482)")
 	flags.BoolVar(&o.setup, "setup", false, "also configure ssh, as pim-ssh account setup does")
-	flags.StringVar(&timeout, "timeout", "", "stop waiting for the browser after `DURATION` (default: 5m)")
+	flags.StringVar(&timeout, "timeout", "", "stop waiting after `DURATION` (default: 5m for the browser, 1h with LINE)")
 	return cmd
+}
+
+func hasLine(args []string) bool { return len(args) > 0 && (args[0] == "-" || invite.IsLine(args[0])) }
+
+// acceptLine is pim-ssh login LINE.
+func acceptLine(cmd *cobra.Command, env *cli.Env, args []string, timeout string, o users.AcceptOptions) error {
+	for _, flag := range []string{"check", "fresh", "no-browser", "port"} {
+		if cmd.Flags().Changed(flag) {
+			return cli.Usage("pim-ssh login LINE", "--%s only applies to SSO", flag)
+		}
+	}
+	lines, err := cli.ReadLines(args, invite.User)
+	if err == nil && timeout != "" {
+		o.Timeout, err = cli.ParseDuration(timeout)
+	}
+	if err != nil {
+		return err
+	}
+	if len(lines) > 1 {
+		return cli.Usage("pim-ssh login LINE", "login takes one line")
+	}
+	return users.Accept(cmd.Context(), env, lines[0], o)
 }
 
 // read takes the arguments, and checks the flags.

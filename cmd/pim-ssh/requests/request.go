@@ -291,6 +291,9 @@ func printRequest(c *cli.Connection, r client.Request) error {
 	if r.At > c.Clock() {
 		c.Term.Info("starts at %s, if it is still allowed then", c.Time(r.At))
 	}
+	if len(r.Needs) > 0 {
+		c.Term.Info("to approve it, an approver runs:\n  pim-ssh approve %s", cli.ShortID(r.ID()))
+	}
 	printMissing(c, r)
 	return nil
 }

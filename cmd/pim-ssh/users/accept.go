@@ -1,0 +1,263 @@
+package users
+
+import (
+	"cmp"
+	"context"
+	"io"
+	"maps"
+	"slices"
+	"time"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/client"
+	"pim-ssh/broker/invite"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/text"
+	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/keys"
+	"pim-ssh/cmd/pim-ssh/ssh"
+	"pim-ssh/cmd/pim-ssh/term"
+)
+
+// AcceptOptions are the flags of pim-ssh login that apply to a line.
+type AcceptOptions struct {
+	Key         string // as keys.Finder names it
+	SecurityKey bool
+	Yes         bool
+	Timeout     statement.Seconds // 0: defaultWait
+}
+
+const defaultWait statement.Seconds = 60 * 60
+
+// answer is the user's side of an invitation. The exported fields are saved before the key is sent, and hold no secret.
+type answer struct {
+	Line    statement.Hash   `json:"line"` // tells one line from another
+	User    statement.Person `json:"user"`
+	From    statement.Person `json:"from"`
+	Key     statement.Key    `json:"key"`
+	KeyName string           `json:"key_name"`
+
+	env     *cli.Env
+	line    invite.Line
+	c       *client.Client
+	mailbox *api.Client
+}
+
+// Accept is pim-ssh login LINE. It sends the user's key to the steward who printed the line, waits until the policy lists
+// it, and sets up this computer.
+func Accept(ctx context.Context, env *cli.Env, line invite.Line, o AcceptOptions) error {
+	file, err := savedFileAt(env, "invitation.json")
+	if err != nil {
+		return err
+	}
+	var a answer
+	if err := file.read(&a); err != nil {
+		return err
+	}
+	id := statement.Hash(line.Derive("the saved answer"))
+	isNew := a.Line != id
+	if isNew { // a line that was answered in time may wait longer for the stewards
+		if err := line.Check(invite.User, env.Clock()); err != nil {
+			return err
+		}
+	}
+	a.Line, a.env, a.line = id, env, line
+	if err := a.join(ctx); err != nil {
+		return err
+	}
+	defer a.mailbox.Close()
+	defer a.c.Close()
+	if isNew {
+		if err := a.chooseKey(ctx, o); err != nil {
+			return err
+		}
+		if err := file.write(a); err != nil {
+			return err
+		}
+	}
+	if err := a.c.Pin(); err != nil {
+		return err
+	}
+	if err := a.sendAndWait(ctx, cmp.Or(o.Timeout, defaultWait)); err != nil {
+		return err
+	}
+	return a.setUp(ctx)
+}
+
+// join fetches the policy that the line pins.
+func (a *answer) join(ctx context.Context) error {
+	chain, err := api.FetchHistory(ctx, a.line)
+	if err != nil {
+		return err
+	}
+	data, err := client.FormatChainFile(chain.Proofs())
+	if err != nil {
+		return err
+	}
+	config, err := a.env.ClientConfig(cli.Settings{})
+	if err != nil {
+		return err
+	}
+	if a.c, err = client.Join(config, data); err != nil {
+		return err
+	}
+	a.mailbox, err = api.NewClient(api.Config{Policy: chain.Current()})
+	return err
+}
+
+// read returns the letter and whether our key is the reply. It refuses a line that was cancelled, or used with another key.
+func (a *answer) read(ctx context.Context, own statement.Key) (l letter, isSent bool, err error) {
+	mail, err := a.mailbox.ReadMailbox(ctx, a.line)
+	if err != nil {
+		return l, false, err
+	}
+	if l, err = parseLetter(mail.Letter); err != nil {
+		return l, false, err
+	}
+	switch {
+	case l.Cancelled:
+		err = cli.Denied("ask "+string(l.From)+" for a new line", "%s has cancelled this line", l.From)
+	case mail.Reply != nil && string(mail.Reply) != string(own):
+		err = broker.Refusef(broker.Conflict, "tell "+string(l.From)+" at once if that was not you. For a new line, they "+
+			"run: pim-ssh user add "+string(l.User)+" --new-line", "this line was already used")
+	}
+	return l, mail.Reply != nil, err
+}
+
+// chooseKey reads the letter, and finds or creates a key that meets it.
+func (a *answer) chooseKey(ctx context.Context, o AcceptOptions) error {
+	l, _, err := a.read(ctx, "")
+	if err != nil {
+		return err
+	}
+	if settings, _ := a.env.ReadSettings(); settings.Person != l.User { // there are none at first
+		if _, isListed := a.c.Policy().People[settings.Person]; isListed {
+			return cli.Invalid("run this command as "+string(l.User)+", on their computer or in their account",
+				"the line is for %s, but this account uses pim-ssh as %s", l.User, settings.Person)
+		}
+	}
+	if o.SecurityKey {
+		l.Factor = policy.SecurityKey
+	}
+	// A key that was removed from the policy may have been stolen, so the user must name it to use it again.
+	taken := func(key statement.Key) bool {
+		if owner, isListed := a.c.Policy().KeyOwner(key); isListed {
+			return owner != l.User
+		}
+		former, _ := a.c.Chain().LastOwner(key)
+		return former != "" && o.Key == ""
+	}
+	own, err := a.env.Keys("").Own(ctx, keys.Wanted{Name: o.Key, Touch: touches[l.Factor], Taken: taken, NoPassphrase: o.Yes})
+	a.User, a.From, a.Key, a.KeyName = l.User, l.From, own.Key, own.Name
+	return err
+}
+
+// sendAndWait makes sure that the mailbox has the key, until the policy lists it.
+func (a *answer) sendAndWait(ctx context.Context, timeout statement.Seconds) error {
+	late := &cli.TimedOut{For: string(a.From) + " to add your key", Hint: "repeat this command to keep waiting"}
+	ctx, cancel := context.WithTimeoutCause(ctx, time.Duration(timeout)*time.Second, late)
+	defer cancel()
+	told := false
+	return poll(ctx, a.env, func() (bool, error) {
+		unsent := a.send(ctx)
+		if err := a.c.Update(ctx); err != nil {
+			return false, err
+		}
+		if a.c.Policy().HoldsKey(a.User, a.Key) {
+			return true, nil
+		}
+		if owner, revision := a.c.Chain().LastOwner(a.Key); owner == a.User && revision > a.pinnedRevision() {
+			return false, cli.Denied("ask "+string(a.From)+" for a new line", "this line was already used, and its key has "+
+				"since been removed from the policy")
+		}
+		if unsent == nil && !told {
+			a.env.Term.Warn("%s invited you as %s; your key is %s", a.From, a.User, a.Key.Fingerprint())
+			a.env.Term.Info("waiting for %s to add it to the policy; you can press Ctrl-C, and repeat this command later", a.From)
+			told = true
+		}
+		return false, unsent
+	})
+}
+
+func (a *answer) pinnedRevision() uint64 {
+	return uint64(1 + slices.IndexFunc(a.c.Chain().Proofs(), func(p statement.Proof) bool { return p.Hash() == a.line.Pin }))
+}
+
+// send puts the key into the mailbox, unless it is there. A mailbox that is gone is no error: the steward may have
+// fetched the key before.
+func (a *answer) send(ctx context.Context) error {
+	if a.line.Expires <= a.env.Clock() {
+		return nil
+	}
+	_, isSent, err := a.read(ctx, a.Key)
+	if err == nil && !isSent {
+		err = a.mailbox.Reply(ctx, a.line, []byte(a.Key))
+	}
+	if broker.KindOf(err) == broker.Missing {
+		return nil
+	}
+	return err
+}
+
+// acceptedJSON is what login LINE prints with --json.
+type acceptedJSON struct {
+	Deployment statement.Hash   `json:"deployment"`
+	Person     statement.Person `json:"person"`
+	Key        statement.Key    `json:"key"`
+	Next       string           `json:"next"`
+}
+
+// setUp makes later commands and ssh work as the user.
+func (a *answer) setUp(ctx context.Context) error {
+	env := a.env
+	settings, _ := env.ReadSettings() // there are none at first
+	// A user who only adds a security key keeps the plain one for everything else.
+	_, lost := env.Keys("").Find(ctx, settings.Key, a.c.Policy().People[a.User].Keys)
+	if settings.Person != a.User || lost != nil {
+		settings = cli.Settings{Person: a.User, Key: a.KeyName}
+	}
+	if err := cmp.Or(env.WriteSettings(settings), a.forgetOtherSignIn()); err != nil {
+		return err
+	}
+	if !ssh.IsSetUp(env) {
+		if err := ssh.Setup(ctx, env.With(term.New(io.Discard, env.Stderr, term.Options{Quiet: true, NoInput: env.NoInput})), false); err != nil {
+			return err
+		}
+		env.Term.Info("added an Include to ~/.ssh/config, so that ssh uses your grants")
+	}
+	c, err := env.Offline()
+	if err != nil {
+		return err
+	}
+	next := nextCommand(ctx, c)
+	if env.JSON() {
+		return env.Term.JSON(acceptedJSON{c.Chain().Deployment(), a.User, a.Key, next})
+	}
+	env.Term.Info("you are logged in as %s; next, run:", a.User)
+	env.Term.Result("%s", next)
+	return nil
+}
+
+// forgetOtherSignIn ends an SSO session that would hide the listed key.
+func (a *answer) forgetOtherSignIn() error {
+	if s := a.c.SignedIn(); s != nil && (s.Person != a.User || !s.Listed) {
+		return a.c.ForgetSignIn()
+	}
+	return nil
+}
+
+// nextCommand returns a login that one of the user's roles opens, since ssh offers to request the role.
+func nextCommand(ctx context.Context, c *cli.Connection) string {
+	hosts, _ := c.Hosts(ctx) // without hosts, the list of roles is still of use
+	for _, name := range rolesOf(c.Policy(), c.Person()) {
+		role := c.Policy().Roles[name]
+		for _, host := range slices.Sorted(maps.Keys(hosts)) {
+			if len(role.Accounts) > 0 && role.Hosts.Selects(host, hosts[host].Token.Labels) {
+				return "ssh " + text.ShellWord(string(role.Accounts[0])+"@"+string(host))
+			}
+		}
+	}
+	return "pim-ssh roles"
+}

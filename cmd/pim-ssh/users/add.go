@@ -1,0 +1,208 @@
+package users
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"pim-ssh/broker/client"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/cli"
+	policycmd "pim-ssh/cmd/pim-ssh/policy"
+	"pim-ssh/cmd/pim-ssh/term"
+)
+
+type addOptions struct {
+	edit                                  policycmd.EditFlags
+	roles                                 []string
+	hasRoles                              bool // --role was given, perhaps empty
+	account                               string
+	steward, securityKey, newLine, noWait bool
+}
+
+// Command is pim-ssh user.
+func Command(env *cli.Env) *cobra.Command {
+	var o addOptions
+	add := &cobra.Command{
+		Use:   "add NAME",
+		Short: "invite a user, and add their key to the policy",
+		Long: "Prints a command for the new user to run, and waits for the key that it sends. It then edits\n" +
+			"policy.yaml, shows the change and asks you to sign it. You must be a steward.\n\n" +
+			"The line in that command is a secret: whoever uses it first is added. It expires after 24 hours.\n" +
+			"If you interrupt this command, run it again to continue with the same line.\n\n" +
+			"For a user who is already in the policy, it only adds the rights that you name.",
+		Example: "  pim-ssh user add bob\n" +
+			"  pim-ssh user add carol --role db-admin\n\n" +
+			"  # Add a second steward, with a security key\n" +
+			"  pim-ssh user add erin --steward --security-key",
+		Args: cli.OneArg("NAME", "pim-ssh user add bob"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			o.hasRoles = cmd.Flags().Changed("role")
+			return addUser(cmd.Context(), env, args[0], o)
+		},
+	}
+	flags := add.Flags()
+	flags.StringSliceVar(&o.roles, "role", nil, "make the user eligible for this `ROLE` (default: the policy's role, if it has only one)")
+	flags.BoolVar(&o.steward, "steward", false, "make the user a steward and an operator")
+	flags.StringVar(&o.account, "account", "", "the user's own `ACCOUNT` on hosts (default: NAME)")
+	flags.BoolVar(&o.securityKey, "security-key", false, "require a security key with a PIN, even if the policy does not")
+	flags.BoolVar(&o.newLine, "new-line", false, "cancel the earlier line and print a new one; for an existing user, add another key")
+	flags.BoolVar(&o.noWait, "no-wait", false, "print the line and exit; run the command again to continue")
+	o.edit.Add(add)
+	_ = add.RegisterFlagCompletionFunc("role", cli.Complete(env, cli.Roles)) // fails only for an unknown flag
+	cmd := &cobra.Command{Use: "user", Short: "invite users", Example: "  pim-ssh user add bob"}
+	cmd.AddCommand(add)
+	return cli.Group(cmd)
+}
+
+// addedJSON is the last object that user add prints with --json.
+type addedJSON struct {
+	User statement.Person `json:"user"`
+	Key  statement.Key    `json:"key,omitzero"`
+	policycmd.Outcome
+}
+
+func addUser(ctx context.Context, env *cli.Env, name string, o addOptions) error {
+	user, err := parseName(name)
+	if err != nil {
+		return err
+	}
+	c, err := env.Connect(ctx)
+	if err != nil {
+		return err
+	}
+	inv, err := loadInvitation(c, user)
+	if err != nil {
+		return err
+	}
+	ch, err := prepare(ctx, inv, o)
+	if err != nil {
+		return err
+	}
+	if inv.isOpen() {
+		if err := inv.receiveKey(ctx, o); err != nil || inv.Key == "" {
+			return err
+		}
+		ch.key = inv.Key
+		env.Term.Warn("received the key %s; check that %s sees the same fingerprint", ch.key.Fingerprint(), user)
+		if err := c.Update(ctx); err != nil {
+			return err
+		}
+	}
+	outcome, err := policycmd.Edit(ctx, c, o.edit, ch.apply)
+	switch {
+	case errors.Is(err, policycmd.ErrNotSigned):
+		return errors.Join(err, inv.cancel(ctx))
+	case err != nil:
+		return err
+	case outcome.InForce():
+		if err := inv.file.remove(); err != nil {
+			return err
+		}
+	}
+	return printAdded(c, ch, outcome)
+}
+
+func parseName(name string) (statement.Person, error) {
+	if person, err := statement.ParseAnyPerson(name); err == nil && person.FromDirectory() {
+		return "", cli.Usage("add them to a group at the identity provider", "a name with @ belongs to an SSO user, who "+
+			"needs no invitation")
+	}
+	user, err := statement.ParsePerson(name)
+	if err != nil {
+		return "", cli.Usage("a simpler name, and give the user's login with --account", "%v", err)
+	}
+	return user, nil
+}
+
+// prepare works out the change, and opens an invitation if the change needs a key and none is open. It checks first that
+// the change can be made, so that nobody answers an invitation in vain.
+func prepare(ctx context.Context, inv *invitation, o addOptions) (ch change, err error) {
+	c, doc := inv.c, inv.c.Policy()
+	if inv.isOpen() && !o.newLine {
+		doc = inv.policyAtStart()
+	}
+	_, isListed := doc.People[inv.user]
+	ch = change{user: inv.user, account: statement.Account(o.account), steward: o.steward}
+	for _, role := range o.roles {
+		ch.roles = append(ch.roles, statement.RoleName(role))
+	}
+	if !o.hasRoles && !isListed && len(doc.Roles) == 1 {
+		ch.roles = slices.Collect(maps.Keys(doc.Roles))
+	}
+	if inv.Key == "" || o.newLine {
+		if err := checkChange(ctx, c, o.edit, ch); err != nil {
+			return ch, err
+		}
+	}
+	if !isListed && len(doc.People) == 1 && doc.Roles[firstRole].Approvals.None {
+		if !inv.isOpen() || o.newLine {
+			if inv.Approval, err = offerApproval(ctx, c, inv.user, o.edit.Yes); err != nil {
+				return ch, err
+			}
+		}
+		if inv.Approval {
+			ch.approvers = []statement.Person{c.Person(), inv.user}
+		}
+	}
+	factor := ch.factor(c.Policy())
+	if o.securityKey {
+		factor = policy.SecurityKey
+	}
+	needsKey := !isListed || factor != policy.NoFactor && !doc.HasSecurityKey(inv.user)
+	if o.newLine || needsKey && (!inv.isOpen() || factor.StrongerThan(inv.Factor)) {
+		err = inv.open(ctx, factor)
+	}
+	return ch, err
+}
+
+// checkChange tries the change with a made-up key.
+func checkChange(ctx context.Context, c *cli.Connection, flags policycmd.EditFlags, ch change) (err error) {
+	if _, isListed := c.Policy().People[ch.user]; !isListed {
+		if _, ch.key, err = client.NewKey(c.Random); err != nil {
+			return err
+		}
+	}
+	return policycmd.CheckEditable(ctx, c, flags, ch.apply)
+}
+
+// offerApproval asks whether firstRole should need an approval, now that somebody can give one.
+func offerApproval(ctx context.Context, c *cli.Connection, user statement.Person, yes bool) (bool, error) {
+	card := term.Card{Title: fmt.Sprintf("With %s, there are two users, so %s can require approval", user, firstRole),
+		Fields: []term.Field{
+			{Label: "approvers", Lines: []string{fmt.Sprintf("%s and %s approve each other's requests", c.Person(), user)}},
+			{Label: "effect", Lines: []string{fmt.Sprintf("current grants for %s end, with their sessions", firstRole)}},
+		}}
+	if yes {
+		c.Term.StderrCard(card)
+		return true, nil
+	}
+	return c.Term.Confirm(ctx, card, fmt.Sprintf("require approval for %s?", firstRole))
+}
+
+func printAdded(c *cli.Connection, ch change, outcome policycmd.Outcome) error {
+	if c.JSON() {
+		return c.Term.JSON(addedJSON{ch.user, ch.key, outcome})
+	}
+	doc := c.Policy()
+	switch {
+	case !outcome.InForce():
+		c.Term.Info("%s gets access when revision %d takes effect", ch.user, outcome.Revision)
+	case len(rolesOf(doc, ch.user)) > 0:
+		c.Term.Info("%s is in the policy, and can request: %s", ch.user, cli.List(rolesOf(doc, ch.user)))
+		c.Term.Info("to see the requests that wait for your approval, run:\n  pim-ssh inbox")
+	default:
+		c.Term.Info("%s is in the policy, but cannot request any role; to change that, run:\n  pim-ssh user add %[1]s --role ROLE", ch.user)
+	}
+	return nil
+}
+
+// rolesOf returns the roles that a user is eligible for.
+func rolesOf(doc *policy.Document, user statement.Person) []statement.RoleName {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(doc.Roles)), func(role statement.RoleName) bool { return !doc.Eligible(user, role) })
+}

@@ -1,0 +1,83 @@
+package users
+
+import (
+	"fmt"
+	"slices"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/policy/policyfile"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/cli"
+)
+
+// firstRole is the role that pim-ssh init writes. It needs no approval while there is nobody to give one.
+const firstRole statement.RoleName = "root"
+
+// change is what user add does to the policy.
+type change struct {
+	user      statement.Person
+	account   statement.Account
+	key       statement.Key // "": the user's keys stay as they are
+	roles     []statement.RoleName
+	steward   bool
+	approvers []statement.Person // if there are any, firstRole needs the approval of one of them
+}
+
+// apply edits whatever the document still lacks.
+func (ch change) apply(e *policyfile.Editor, doc *policy.Document) error {
+	name := policyfile.Word(ch.user)
+	switch entry, isListed := doc.People[ch.user]; {
+	case !isListed:
+		e.AddPerson(ch.user, ch.account)
+	case ch.account != "" && ch.account != entry.Account:
+		return cli.Usage("the same command without --account", "%s is already in the policy, with the account %s", ch.user, entry.Account)
+	}
+	if ch.key != "" && !slices.Contains(doc.People[ch.user].Keys, ch.key) {
+		e.AddKey(ch.user, policyfile.PublicKey{Key: ch.key})
+	}
+	for _, role := range ch.roles {
+		if _, exists := doc.Roles[role]; !exists {
+			return cli.Missing("one of: "+cli.List(cli.RoleNames(doc)), "the policy has no role %s%s", role,
+				cli.DidYouMean(string(role), cli.RoleNames(doc)))
+		}
+		if !slices.Contains(doc.Members(doc.Roles[role].Eligible), ch.user) {
+			e.Append(name, "roles", string(role), "eligible")
+		}
+	}
+	if ch.steward {
+		e.Append(name, "stewards", "people")
+		if len(doc.Operators) > 0 { // otherwise operator is a role, and nobody is meant to be one permanently
+			e.Append(name, "operators")
+		}
+	}
+	if len(ch.approvers) > 0 && doc.Roles[firstRole].Approvals.None {
+		e.Set(fmt.Sprintf("{count: 1, from: [%s, %s]}", policyfile.Word(ch.approvers[0]), policyfile.Word(ch.approvers[1])),
+			"roles", string(firstRole), "approvals")
+		e.Remove("roles", string(firstRole), "plain_key")
+	}
+	return nil
+}
+
+// factor returns what the user's key must be able to show for the rights that the change gives.
+func (ch change) factor(doc *policy.Document) policy.FactorKind {
+	var needed []policy.FactorKind
+	if ch.steward {
+		needed = append(needed, doc.Stewards.SecondFactor, doc.OperatorSecondFactor)
+	}
+	for _, name := range ch.roles {
+		role := doc.Roles[name]
+		needed = append(needed, role.Factors.Ask)
+		if role.NeedsTouch() && (name != firstRole || len(ch.approvers) == 0) {
+			needed = append(needed, policy.SecurityKeyTouch)
+		}
+		if role.Admin == statement.Operator {
+			needed = append(needed, doc.OperatorSecondFactor)
+		}
+	}
+	for _, strongest := range []policy.FactorKind{policy.SecurityKey, policy.SecurityKeyTouch} {
+		if slices.Contains(needed, strongest) {
+			return strongest
+		}
+	}
+	return policy.NoFactor
+}

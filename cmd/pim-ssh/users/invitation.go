@@ -1,0 +1,203 @@
+package users
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/go-json-experiment/json"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/invite"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/cli"
+)
+
+// lineLife is how long a user has to answer, and the steward to fetch the answer.
+const lineLife = statement.Day
+
+// invitation is the steward's side. The exported fields are saved until the user is in the policy.
+type invitation struct {
+	Line     string            `json:"line"`     // "": none is open
+	Revision uint64            `json:"revision"` // the one that the line pins
+	Factor   policy.FactorKind `json:"factor,omitzero"`
+	Approval bool              `json:"approval,omitzero"` // the steward agreed that firstRole needs approval
+	// Key is the reply. It is read only once, so a line that leaks later is of no use even to a broker.
+	Key statement.Key `json:"key,omitzero"`
+
+	c    *cli.Connection
+	user statement.Person
+	file savedFile
+	line invite.Line
+}
+
+// loadInvitation returns the user's saved invitation if it can continue, and otherwise one that is not open.
+func loadInvitation(c *cli.Connection, user statement.Person) (*invitation, error) {
+	file, err := savedFileAt(c.Env, "invitations", string(user)+".json")
+	if err != nil {
+		return nil, err
+	}
+	inv := &invitation{c: c, user: user, file: file}
+	if err := file.read(inv); err != nil || !inv.isOpen() {
+		return inv, err
+	}
+	inv.line, err = invite.Parse(inv.Line)
+	switch {
+	case err != nil || inv.isOvertaken():
+		return inv, inv.forget()
+	case inv.Key == "" && inv.line.Expires <= c.Clock():
+		c.Term.Info("the earlier line for %s has expired", user)
+		return inv, inv.forget()
+	}
+	return inv, nil
+}
+
+func (inv *invitation) isOpen() bool { return inv.Line != "" }
+
+func (inv *invitation) policyAtStart() *policy.Document {
+	return inv.c.Chain().Until(inv.Revision).Current()
+}
+
+// isOvertaken reports whether the user's keys have changed since the invitation began, other than by its own revision
+// being the newest. Continuing then could bring back a key that the stewards have removed.
+func (inv *invitation) isOvertaken() bool {
+	chain := inv.c.Chain()
+	if chain.Place(statement.PolicyRef{Revision: inv.Revision, Hash: inv.line.Pin}) != policy.Known {
+		return true
+	}
+	before, newest := inv.policyAtStart().People[inv.user].Keys, chain.Ref().Revision
+	for revision := inv.Revision + 1; revision <= newest; revision++ {
+		doc, _ := chain.At(revision)
+		if keys := doc.People[inv.user].Keys; !slices.Equal(keys, before) {
+			return revision < newest || !slices.Contains(keys, inv.Key)
+		}
+	}
+	return false
+}
+
+// open makes a new line in place of any earlier one.
+func (inv *invitation) open(ctx context.Context, factor policy.FactorKind) error {
+	approval := inv.Approval
+	if err := inv.cancel(ctx); err != nil {
+		return err
+	}
+	brokers, err := inv.c.API(ctx)
+	if err != nil {
+		return err
+	}
+	address, err := brokers.ReadyAddress(ctx)
+	if err != nil {
+		return err
+	}
+	pinned := inv.c.Chain().Ref()
+	if inv.line, err = invite.New(invite.User, address, pinned.Hash, inv.c.Clock().Add(lineLife)); err != nil {
+		return err
+	}
+	inv.Line, inv.Revision, inv.Factor, inv.Approval = inv.line.Text(), pinned.Revision, factor, approval
+	return inv.file.write(inv)
+}
+
+func (inv *invitation) forget() error {
+	*inv = invitation{c: inv.c, user: inv.user, file: inv.file}
+	return inv.file.remove()
+}
+
+// cancel makes the line useless by forgetting it. The letter only tells its holder to stop waiting.
+func (inv *invitation) cancel(ctx context.Context) error {
+	if inv.isOpen() {
+		_ = inv.putLetter(ctx, true) // the mailbox may have expired, or its broker may be gone
+		inv.c.Term.Info("cancelled the line for %s", inv.user)
+	}
+	return inv.forget()
+}
+
+func (inv *invitation) putLetter(ctx context.Context, cancelled bool) error {
+	data, err := json.Marshal(letter{User: inv.user, From: inv.c.Person(), Factor: inv.Factor, Cancelled: cancelled})
+	if err != nil {
+		return err
+	}
+	brokers, err := inv.c.API(ctx)
+	if err != nil {
+		return err
+	}
+	return brokers.PutLetter(ctx, inv.line, data)
+}
+
+// invitedJSON is what user add prints with --json before it waits.
+type invitedJSON struct {
+	User    statement.Person `json:"user"`
+	State   string           `json:"state"` // invited
+	Line    string           `json:"line"`
+	Expires statement.Time   `json:"expires"`
+}
+
+// receiveKey sets Key to the user's reply. If there is none yet, it prints the line, and waits if it may.
+func (inv *invitation) receiveKey(ctx context.Context, o addOptions) error {
+	if inv.Key != "" {
+		return nil
+	}
+	c := inv.c
+	if err := inv.putLetter(ctx, false); err != nil {
+		return cli.WithHint(err, "run this command again; if that broker is gone, add --new-line")
+	}
+	if done, err := inv.readReply(ctx); done || err != nil {
+		return err
+	}
+	if c.JSON() {
+		if err := c.Term.JSON(invitedJSON{inv.user, "invited", inv.Line, inv.line.Expires}); err != nil {
+			return err
+		}
+	} else {
+		c.Term.Info("send this command to %s privately; it works once, until %s:", inv.user, c.Until(inv.line.Expires))
+		c.Term.Result("pim-ssh login %s", inv.Line)
+	}
+	repeat := "repeat this command"
+	if o.newLine {
+		repeat += " without --new-line"
+	}
+	if o.noWait {
+		c.Term.Info("when %s has run it, %s", inv.user, repeat)
+		return nil
+	}
+	c.Term.Info("waiting for %s; you can press Ctrl-C, and later %s", inv.user, repeat)
+	return poll(ctx, c.Env, func() (bool, error) { return inv.readReply(ctx) })
+}
+
+// readReply saves the user's key if it has arrived. The expiry is checked here, because a broker could ignore it.
+func (inv *invitation) readReply(ctx context.Context) (done bool, err error) {
+	const again = "repeat this command to get a new line"
+	brokers, err := inv.c.API(ctx)
+	if err != nil {
+		return false, err
+	}
+	mail, err := brokers.ReadMailbox(ctx, inv.line)
+	switch {
+	case inv.line.Expires <= inv.c.Clock():
+		return false, &cli.TimedOut{For: "the key of " + string(inv.user) + ", and the line has expired", Hint: again}
+	case broker.KindOf(err) == broker.Missing:
+		return false, cli.Missing("repeat this command", "the broker at %s has lost the invitation", inv.line.Address)
+	case err != nil || mail.Reply == nil:
+		return false, err
+	}
+	key, err := inv.parseReply(mail.Reply)
+	if err != nil {
+		return false, errors.Join(cli.Invalid(again, "cannot add the key that was sent for %s: %v", inv.user, err), inv.cancel(ctx))
+	}
+	inv.Key = key
+	return true, inv.file.write(inv)
+}
+
+func (inv *invitation) parseReply(reply []byte) (statement.Key, error) {
+	key, err := statement.ParseKey(string(reply))
+	if err != nil {
+		return "", err
+	}
+	if owner, isListed := inv.c.Policy().KeyOwner(key); isListed && owner != inv.user {
+		return "", errors.New("it belongs to " + string(owner))
+	}
+	if inv.Factor != policy.NoFactor && !key.SecurityKey() {
+		return "", errors.New("it is not a security key")
+	}
+	return key, nil
+}

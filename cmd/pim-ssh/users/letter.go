@@ -1,0 +1,61 @@
+package users
+
+import (
+	"context"
+	"time"
+
+	"github.com/go-json-experiment/json"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/backoff"
+	"pim-ssh/broker/client"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/cli"
+)
+
+// letter is what the steward leaves in the mailbox. The reply is the user's public key, as the policy writes it.
+type letter struct {
+	User      statement.Person  `json:"user"`
+	From      statement.Person  `json:"from"`
+	Factor    policy.FactorKind `json:"factor,omitzero"` // what the key must be able to show
+	Cancelled bool              `json:"cancelled,omitzero"`
+}
+
+// touches has the factors that a key can show.
+var touches = map[policy.FactorKind]client.Touch{policy.NoFactor: client.NoTouch, policy.SecurityKeyTouch: client.Touched,
+	policy.SecurityKey: client.Verified}
+
+func parseLetter(data []byte) (letter, error) {
+	var l letter
+	err := json.Unmarshal(data, &l)
+	_, badUser := statement.ParsePerson(string(l.User))
+	_, badSteward := statement.ParsePerson(string(l.From))
+	if _, isKnown := touches[l.Factor]; err != nil || badUser != nil || badSteward != nil || !isKnown {
+		return letter{}, cli.Invalid("upgrade pim-ssh, or ask for a new line", "cannot read the invitation")
+	}
+	return l, nil
+}
+
+// poll calls step until it is done or fails. It continues while the brokers are unavailable, and warns once of each outage.
+func poll(ctx context.Context, env *cli.Env, step func() (done bool, err error)) error {
+	pauses, wasDown := backoff.Pauses{First: 200 * time.Millisecond, Max: 2 * time.Second}, false
+	for {
+		done, err := step()
+		isDown := broker.KindOf(err) == broker.Unavailable
+		switch {
+		case done:
+			return err
+		case ctx.Err() != nil:
+			return context.Cause(ctx)
+		case err != nil && !isDown:
+			return err
+		case isDown && !wasDown:
+			env.Term.Warn("%s; still waiting", err)
+		}
+		wasDown = isDown
+		if !backoff.Sleep(ctx, pauses.Next()) {
+			return context.Cause(ctx)
+		}
+	}
+}

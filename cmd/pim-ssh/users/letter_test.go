@@ -1,0 +1,19 @@
+package users
+
+import "testing"
+
+func FuzzParseLetter(f *testing.F) {
+	f.Add([]byte(`{"user":"bob","from":"dave","factor":"security-key","cancelled":true}`))
+	f.Add([]byte(`{"user":"../bob","from":"dave"}`))
+	f.Add([]byte(`{"user":"bob","from":"dave","factor":"totp"}`))
+	f.Fuzz(func(t *testing.T, data []byte) {
+		l, err := parseLetter(data)
+		if err != nil {
+			return
+		}
+		_, isKnown := touches[l.Factor]
+		if _, err := parseName(string(l.User)); err != nil || !isKnown {
+			t.Errorf("accepted %+v", l)
+		}
+	})
+}

@@ -1,0 +1,45 @@
+package users
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/go-json-experiment/json"
+
+	"pim-ssh/cmd/pim-ssh/cli"
+)
+
+// savedFile is a file in the state directory that lets a repeated command continue.
+type savedFile string
+
+func savedFileAt(env *cli.Env, name ...string) (savedFile, error) {
+	dir, err := env.StateDir()
+	return savedFile(filepath.Join(dir, filepath.Join(name...))), err
+}
+
+// read leaves the value as it is if there is no file.
+func (f savedFile) read(value any) error {
+	data, err := os.ReadFile(string(f))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err == nil {
+		err = json.Unmarshal(data, value)
+	}
+	if err != nil {
+		return cli.Invalid("to start again: rm "+string(f), "cannot read the saved invitation: %v", err)
+	}
+	return nil
+}
+
+func (f savedFile) write(value any) error {
+	data, err := json.Marshal(value)
+	if err != nil {
+		return err
+	}
+	return cli.WriteFile(string(f), append(data, '\n'), 0o600)
+}
+
+func (f savedFile) remove() error { return os.RemoveAll(string(f)) }
