@@ -40,7 +40,7 @@ type Grant struct {
 	Earlier [][]policy.Eligibility `json:"earlier,omitempty"`
 
 	Extends GrantID        `json:"extends,omitzero"` // its sessions continue under this grant
-	Alarm   bool           `json:"alarm,omitzero"`   // nobody approved it beforehand, so opening it raises an alarm
+	Alarm   bool           `json:"alarm,omitzero"`   // nobody approved it beforehand; see RaisesAlarm
 	Newest  statement.Time `json:"newest"`           // when the newest statement in the dossier was created
 	Expires statement.Time `json:"policy_expires"`   // when the policy expires by which it was proven
 	Ended   *Ended         `json:"ended"`            // null while nothing ended it; Prove never sets it
@@ -50,9 +50,16 @@ type Grant struct {
 	RootEquivalent bool           `json:"-"` // the role says that a member of one of Groups is as good as root
 }
 
-// RaisesAlarm is Alarm, except for a grant that the stewards approved beforehand by an active assignment: the jobs of
-// services would bury the alarms of emergencies.
+// RaisesAlarm reports whether opening the grant raises an alert. An emergency grant does. Using a role that requires no
+// approval is routine, and raises one only if the policy asks for that.
 func (g Grant) RaisesAlarm(doc *policy.Document) bool {
+	role, set := doc.Roles[g.Role], doc.Alerts[policy.UnapprovedGrant]
+	isWanted := role.OnAlert[policy.UnapprovedGrant] != "" || set != policy.AlertSetting{} && set.Severity != policy.Off
+	return (role.Emergency || isWanted) && g.IsUnapproved(doc)
+}
+
+// IsUnapproved is Alarm, except for a grant that the stewards approved beforehand by an active assignment.
+func (g Grant) IsUnapproved(doc *policy.Document) bool {
 	doc = doc.As(g.SignIn)
 	active := doc.ActiveFor(g.Person, g.Role, g.Hosts, g.From) || doc.ActiveEverywhere(g.Person, g.Role, g.From)
 	return g.Alarm && (doc.Roles[g.Role].Emergency || !active)

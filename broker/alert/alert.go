@@ -1,6 +1,7 @@
 package alert
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"sort"
@@ -28,6 +29,16 @@ type Alert struct {
 	Drill    bool               `json:"drill,omitzero"` // read it through IsDrill; clients before 0.4.0 refuse it
 
 	AcknowledgedBy statement.Person `json:"acknowledged_by,omitzero"`
+	AlsoOn         string           `json:"also_on,omitzero"` // hosts that reported the same cause later; see Listed
+}
+
+// Listed returns the alert as clients get it, with AlsoOn as part of its text. Notifications leave those hosts out,
+// because a message that is sent again must be the same.
+func (a Alert) Listed() Alert {
+	if a.AlsoOn != "" {
+		a.Text, a.AlsoOn = a.Text+"; also on "+a.AlsoOn, ""
+	}
+	return a
 }
 
 // Summary returns the alert as a row beside those of events.
@@ -51,9 +62,17 @@ func (d *Detector) After(id statement.AlertID) []Alert {
 	return d.Alerts[sort.Search(len(d.Alerts), func(i int) bool { return d.Alerts[i].ID.Compare(id) > 0 }):]
 }
 
-// raise adds an alert, unless its rule is off.
+// find returns the alert with an id; nil if it was dropped or never raised.
+func (d *Detector) find(id statement.AlertID) *Alert {
+	if later := d.After(statement.AlertID{Event: id.Event, N: id.N - 1}); len(later) > 0 && later[0].ID == id {
+		return &later[0]
+	}
+	return nil
+}
+
+// raise adds an alert, unless its severity is off. If it has no severity, it gets its rule's.
 func (d *Detector) raise(rule policy.AlertRule, a Alert, format string, args ...any) {
-	if a.Severity = Setting(d.doc, rule).Severity; a.Severity == policy.Off {
+	if a.Severity = cmp.Or(a.Severity, Setting(d.doc, rule).Severity); a.Severity == policy.Off {
 		return
 	}
 	d.Raised++
@@ -117,8 +136,9 @@ func (d *Detector) dropAlerts() {
 const flood = 500
 
 // occurred raises an alert if this has happened to its person or host as often today as the rule's threshold says.
+// A threshold that is a duration is for the caller to check.
 func (d *Detector) occurred(rule policy.AlertRule, a Alert, format string, args ...any) {
-	if least := d.threshold(rule); least > 1 {
+	if least := d.threshold(rule); least > 1 && !rule.HasDuration() {
 		key := fmt.Sprint(rule, " ", a.Person, " ", a.Host)
 		if d.Today[key]++; d.Today[key] < least {
 			return
@@ -137,11 +157,10 @@ func (d *Detector) duration(rule policy.AlertRule) statement.Seconds {
 // acknowledge closes alerts. An acknowledged hour or network is usual from then on.
 func (d *Detector) acknowledge(body statement.Acknowledgement) {
 	for _, id := range body.Alerts {
-		later := d.After(statement.AlertID{Event: id.Event, N: id.N - 1})
-		if len(later) == 0 || later[0].ID != id || later[0].Involves(body.Person) || later[0].AcknowledgedBy != "" {
+		a := d.find(id)
+		if a == nil || a.Involves(body.Person) || a.AcknowledgedBy != "" {
 			continue
 		}
-		a := &later[0]
 		a.AcknowledgedBy = body.Person
 		switch a.Rule {
 		case policy.UnusualHour:

@@ -33,6 +33,7 @@ type Standing struct {
 func (d *Detector) Restart(s Standing) {
 	d.Events, d.Raised, d.Alerts, d.Due = s.Events, 0, nil, nil
 	d.Now, d.Checked, d.Since, d.Rules = s.At, s.At-s.At%hour, s.At, s.Rules
+	d.Shared, d.Term = nil, term{Began: d.Term.Began}
 	clear(d.Today)
 	for id, r := range d.Requests {
 		ended, isHeld := s.Ended[id]
@@ -48,7 +49,7 @@ func (d *Detector) Restart(s Standing) {
 		u.Reminded = s.At
 	}
 	for name, h := range d.Hosts {
-		if h.Reported = s.At; s.Enrolled(name) {
+		if h.Reported, h.Findings = s.At, nil; s.Enrolled(name) {
 			h.Dropped = 0
 		}
 	}

@@ -27,10 +27,12 @@ func (d *Detector) observeDeployment(ev event.Event, row summary.Event) {
 	case *event.PolicyAdopted:
 		d.adoptPolicy(e)
 	case *event.PolicyAnnounced:
+		d.Contested = true
 		d.occurred(policy.PolicyContested,
 			Alert{Next: "if the stewards still have their keys, they must sign another revision before then: pim-ssh policy sign"},
 			"custodians signed a policy revision instead of the stewards: revision %d takes effect at %s", e.Revision, e.From)
 	case *event.PolicyForked:
+		d.Contested = true
 		d.occurred(policy.PolicyContested, Alert{Next: "pim-ssh policy sign"},
 			"stewards signed two different policies as revision %d: no access is granted until they sign the next revision", e.Revision)
 	case *event.BrokerAdded, *event.BrokerRemoved, *event.RulesRaised, *event.EpochBegun, *event.RecordArchived:
@@ -66,7 +68,11 @@ func (d *Detector) observeDeployment(ev event.Event, row summary.Event) {
 		case e.Host != "":
 			about.Next = "to see every sudo run, on the host: journalctl -u pim-hostd"
 		}
-		d.occurred(policy.DailyBudgetSpent, about, "%s", row.Sentence())
+		if e.Host == "" {
+			d.occurred(policy.DailyBudgetSpent, about, "%s", row.Sentence())
+		} else {
+			d.occurredOnHost(policy.DailyBudgetSpent, coinciding(e.Ceiling, e.IsEnrolments()), about, "%s", row.Sentence())
+		}
 	case *event.HostEnrolled:
 		how := summary.EnrolmentOf(e)
 		d.Hosts[e.Host] = &host{Enrolled: e.Index, Labels: how.Labels, Pool: how.Pool, Reported: e.At,
@@ -80,7 +86,7 @@ func (d *Detector) observeDeployment(ev event.Event, row summary.Event) {
 	case *event.HostDropped:
 		getOrAdd(d.Hosts, e.Host).Dropped = e.At
 	case *event.HostRemoved:
-		delete(d.Hosts, e.Host)
+		d.observeRemoval(e)
 	case *event.GrantReviewed:
 		delete(d.Unreviewed, string(e.Grant))
 	case *event.EntryReviewed:
@@ -109,15 +115,20 @@ func (d *Detector) adoptPolicy(e *event.PolicyAdopted) {
 				about.Actors = append(about.Actors, steward)
 			}
 		}
-		d.occurred(policy.PolicyChange, about, "policy revision %d: %s", e.Revision,
-			cmp.Or(summary.Some(changes, "; "), "no changes"))
+		if !d.isQuiet() || !d.onlyRenews(*next) {
+			d.occurred(policy.PolicyChange, about, "policy revision %d: %s", e.Revision,
+				cmp.Or(summary.Some(changes, "; "), "no changes"))
+		}
 	}
 	d.observeKeepRecordings(next, about.Actors)
 	before := d.doc
 	for name, h := range d.Hosts {
 		h.Former = h.enrolment().FormerAfter(name, before, next, e.Index)
 	}
-	d.doc, d.Policy = next, e.Proof.Payload
+	if next.Expires != before.Expires {
+		d.Term = term{Began: d.Now}
+	}
+	d.doc, d.Policy, d.Contested = next, e.Proof.Payload, false
 	d.updateEligibility()
 	d.announceRounds()
 	if e.Index > 0 { // last, so that the alerts above have the same IDs as on brokers of 0.3.0

@@ -25,6 +25,8 @@ type Detector struct {
 
 	LastRestore statement.Time `json:",omitzero"`
 	Rules       int            `json:",omitzero"` // in force; it may be 0 while they are older than 7
+	Term        term           `json:",omitzero"`
+	Contested   bool           `json:",omitzero"` // custodians or a fork have contested the policy in force
 
 	Alerts []Alert            // sorted by id
 	Due    []event.GrantAlert // on which a role has not acted yet
@@ -37,6 +39,7 @@ type Detector struct {
 	Drills     map[uint64]*series     // that go on
 	Logins     map[string]drillLogin  // by the id of the entry
 	Today      map[string]int         // see occurred and observeAnchor
+	Shared     map[string]sharedAlert `json:",omitempty"` // by the hash of rule and cause
 
 	doc        *policy.Document
 	difference DifferenceFunc
@@ -63,6 +66,10 @@ func (d *Detector) Resume(difference DifferenceFunc) (err error) {
 // Document returns the policy in force.
 func (d *Detector) Document() *policy.Document { return d.doc }
 
+// isQuiet reports whether rules 7 are in force, under which routine use raises no alerts. Until then, brokers of 0.3.0
+// may be in the cluster, and an acknowledgement must close the same alert on all brokers.
+func (d *Detector) isQuiet() bool { return d.Rules >= 7 }
+
 // Position returns the id after which the next alert comes.
 func (d *Detector) Position() statement.AlertID {
 	return statement.AlertID{Event: max(d.Events, 1) - 1, N: d.Raised}
@@ -76,8 +83,9 @@ func (d *Detector) Observe(e event.Event) summary.Event {
 	}
 	d.Advance(row.At)
 	d.Events, d.Raised, d.Now = row.Index+1, 0, row.At
-	d.findLongLogins()
+	d.findFalseDrills()
 	d.endDrills()
+	d.checkExpiry()
 	if reported, is := e.(*event.HostReported); is && d.Requests[row.Request] != nil &&
 		!d.CountsFor(reported, row.Request) {
 		row = row.WithoutGrant()

@@ -6,5 +6,5 @@
 // releases. Never compare it: give the alert a field, as for IsDrill.
 //
 // Read detector.go first. The rules are in requests.go, hosts.go, deployment.go and hourly.go, their defaults in
-// broker/policy/alerts.go, and their description in pim-ssh-alerts(7).
+// settings.go, and their description in pim-ssh-alerts(7). cause.go joins the reports of many hosts into one alert.
 package alert

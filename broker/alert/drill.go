@@ -10,8 +10,11 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// A drill rings once, at its first entry, with the rule and severity of a real one. Its entries wait for a review.
-// Neither the host nor the custodians can call an entry a drill, because a thief has the same keys.
+// A drill raises one alert, at its first entry, which is at most a warning. Its entries wait for a review.
+//
+// Neither the host nor the custodians can call an entry a drill, because a thief has the same keys: an operator or
+// auditor must have announced it. Nobody who took part can acknowledge the alert, and an entry that does not end as a
+// drill does raises the alert of a real one.
 const drillText = drillPrefix + "%s: custodians logged in to %s by break-glass: %s; the drill's other " +
 	"sessions raise no alert, and are reviewed together as %s"
 
@@ -48,12 +51,16 @@ type series struct {
 	Silent     []statement.HostName // that have reported no result
 }
 
-// drillLogin is an entry that was taken for a drill's, and whose end its host has not reported.
+// drillLogin is an entry that was taken for a drill's, until its host has reported its end and the drill's result.
 type drillLogin struct {
 	Host   statement.HostName
 	Actors []statement.Person
 	Items  string
 	Since  statement.Time
+
+	Series      uint64 `json:",omitzero"`
+	Ended       bool   `json:",omitzero"`
+	NeedsResult bool   `json:",omitzero"`
 }
 
 func (d *Detector) expectDrill(e *event.DrillAnnounced) {
@@ -90,29 +97,56 @@ func (d *Detector) observeEntry(h *host, about Alert, index uint64, report state
 	if u := d.Unreviewed[id]; u != nil {
 		u.Drill, u.Index = h.Drill.Series, index
 	}
-	d.Logins[id] = drillLogin{about.Host, about.Actors, items, d.Now}
+	d.Logins[id] = drillLogin{Host: about.Host, Actors: about.Actors, Items: items, Since: d.Now, Series: h.Drill.Series,
+		NeedsResult: d.isQuiet()}
 	if !s.Rang {
 		s.Rang, about.Drill, about.Next = true, true, "pim-ssh inbox"
+		if d.isQuiet() {
+			about.Actors = append(slices.Clip(about.Actors), s.By)
+			if Setting(d.doc, policy.BreakglassEntry).Severity == policy.Critical {
+				about.Severity = policy.Warning
+			}
+		}
 		d.occurred(policy.BreakglassEntry, about, drillText, s.By, about.Host, items, summary.DrillID(h.Drill.Series))
+	}
+}
+
+// observeLeft notes the end of an entry.
+func (d *Detector) observeLeft(id string) {
+	if l, is := d.Logins[id]; is {
+		l.Ended = true
+		d.updateLogin(id, l)
+	}
+}
+
+func (d *Detector) updateLogin(id string, l drillLogin) {
+	if d.Logins[id] = l; l.Ended && !l.NeedsResult {
+		delete(d.Logins, id)
 	}
 }
 
 // observeDrilled notes a host's result.
 func (d *Detector) observeDrilled(h *host, about Alert, failures []string) {
 	h.Drill.Left = 0
+	for id, l := range d.Logins {
+		if l.Host == about.Host {
+			l.NeedsResult = false
+			d.updateLogin(id, l)
+		}
+	}
 	for _, s := range d.Drills {
 		s.Silent = slices.DeleteFunc(s.Silent, func(name statement.HostName) bool { return name == about.Host })
 	}
 	if len(failures) > 0 {
 		d.setApart(h.Drill.Series, about.Host)
-		d.occurred(policy.DrillFailed, about, "the break-glass drill on %s failed: %s", about.Host,
-			summary.Some(failures, "; "))
+		d.occurredOnHost(policy.DrillFailed, identical(h.Drill.Series, failures), about,
+			"the break-glass drill on %s failed: %s", about.Host, summary.Some(failures, "; "))
 	}
 }
 
-// findLongLogins makes a real entry of each that stays longer than a drill does. Else custodians could work on a host
-// under a drill that rang for another.
-func (d *Detector) findLongLogins() {
+// findFalseDrills makes a real entry of each that stays longer than a drill does, or after which the host reports no
+// result. Otherwise custodians could work on a host under the cover of an announcement.
+func (d *Detector) findFalseDrills() {
 	for _, id := range sortedKeys(d.Logins) {
 		l := d.Logins[id]
 		if d.Now <= l.Since.Add(drillLife) {
@@ -122,7 +156,13 @@ func (d *Detector) findLongLogins() {
 		if u := d.Unreviewed[id]; u != nil {
 			u.Drill = 0
 		}
-		d.occurred(policy.BreakglassEntry, Alert{Host: l.Host, Actors: l.Actors, Next: "pim-ssh show " + id},
+		about := Alert{Host: l.Host, Actors: l.Actors, Next: "pim-ssh show " + id}
+		if l.Ended {
+			d.occurredOnHost(policy.BreakglassEntry, identical(l.Series), about, "a break-glass session on %s was "+
+				"announced as a drill, but the host reported no drill within %d minutes: %s", l.Host, drillLife/60, l.Items)
+			continue
+		}
+		d.occurred(policy.BreakglassEntry, about,
 			"a break-glass session on %s began during a drill, and the host did not report its end within %d minutes: %s",
 			l.Host, drillLife/60, l.Items)
 	}

@@ -6,8 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"pim-ssh/broker/brokertest"
-	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -19,10 +17,6 @@ func TestOnlyTheEntriesOfAnAnnouncedDrillSayDrill(t *testing.T) {
 		entered++
 		r.Report(host, statement.Report{What: statement.HostEntered, Service: "sshd", Account: "breakglass",
 			Session: fmt.Sprint("e-", len(r.Events)), At: r.Now.Add(-ago), Items: items})
-	}
-	announce := func(r *record) {
-		r.Add(&event.DrillAnnounced{Person: "dave", Proof: brokertest.Unsigned(
-			statement.Drill{On: "db1", Custodians: []statement.Person{"c1", "c2"}})})
 	}
 	const c1, c2, c3 = "custodian: c1: x", "custodian: c2: x", "custodian: c3: x"
 	for name, c := range map[string]struct {
@@ -36,7 +30,7 @@ func TestOnlyTheEntriesOfAnAnnouncedDrillSayDrill(t *testing.T) {
 		}, []bool{true, false}},
 		"the host is announced again": {func(r *record) {
 			enter(r, "db1", 0, c1, c2)
-			announce(r)
+			r.announce("db1")
 			enter(r, "db1", 0, c1, c2)
 		}, []bool{true, true}},
 		"other custodians":  {func(r *record) { enter(r, "db1", 0, c1, c3) }, []bool{false}},
@@ -48,6 +42,7 @@ func TestOnlyTheEntriesOfAnAnnouncedDrillSayDrill(t *testing.T) {
 			session := fmt.Sprint("e-", len(r.Events))
 			enter(r, "db1", 0, c1, c2)
 			r.Report("db1", statement.Report{What: statement.HostLeft, Service: "sshd", Account: "breakglass", Session: session})
+			r.report(statement.HostDrilled, "")
 			r.Now += 601
 			r.report(statement.HostReady, statement.Enforcing)
 		}, []bool{true}},
@@ -68,7 +63,7 @@ func TestOnlyTheEntriesOfAnAnnouncedDrillSayDrill(t *testing.T) {
 			r := newRecord(t, nil)
 			entered = 0
 			r.report(statement.HostReady, statement.Enforcing)
-			announce(r)
+			r.announce("db1")
 			c.happens(r)
 			var got []bool
 			for _, a := range r.alerts(policy.BreakglassEntry) {
@@ -76,7 +71,7 @@ func TestOnlyTheEntriesOfAnAnnouncedDrillSayDrill(t *testing.T) {
 				if a.Text = "other words"; a.Summary().Drill != got[len(got)-1] {
 					t.Errorf("without its text, alert %s is taken for another kind", a.ID)
 				}
-				if a.Severity != policy.Critical {
+				if a.Severity != map[bool]policy.Severity{true: policy.Warning, false: policy.Critical}[a.IsDrill()] {
 					t.Errorf("%s: %s", a.Severity, a.Text)
 				}
 			}
@@ -84,5 +79,41 @@ func TestOnlyTheEntriesOfAnAnnouncedDrillSayDrill(t *testing.T) {
 				t.Errorf("say drill: %v, want %v; %d wait for a review", got, c.want, len(r.detector.Unreviewed))
 			}
 		})
+	}
+}
+
+func TestNobodyWhoTookPartAcknowledgesADrill(t *testing.T) {
+	r := newRecord(t, nil)
+	r.ready("db1")
+	r.drill("db1")
+	r.Now += hour
+	a := r.wantAlerts(t, policy.BreakglassEntry, 1)[0]
+	for _, by := range []statement.Person{"dave", "c1", "frank"} {
+		r.acknowledge(by, a)
+	}
+	if a = r.alerts(policy.BreakglassEntry)[0]; a.AcknowledgedBy != "frank" {
+		t.Errorf("%+v", a)
+	}
+}
+
+// The announcer and the custodians work on two hosts, beside a drill that they prolong by announcing other hosts.
+func TestThreatSessionsWithoutADrillsResultAreCritical(t *testing.T) {
+	r := newRecord(t, nil)
+	for _, host := range []statement.HostName{"db1", "db2"} {
+		r.ready(host)
+		r.announce(host)
+		r.session(host, statement.HostEntered, "e-1")
+		r.Now += 60
+		r.session(host, statement.HostLeft, "e-1")
+	}
+	for n := range 3 {
+		r.Now += 300
+		r.ready(weekHost(n))
+		r.drill(weekHost(n))
+	}
+	a := r.wantAlerts(t, policy.BreakglassEntry, 2)[1]
+	if a.Severity != policy.Critical || a.IsDrill() || a.Host != "db1" || a.AlsoOn != "db2" ||
+		r.detector.Unreviewed["e-1@db1"].Drill != 0 || r.detector.Unreviewed["e-1@db2"].Drill != 0 {
+		t.Errorf("%+v", a)
 	}
 }

@@ -28,7 +28,9 @@ type record struct {
 
 func newRecord(t *testing.T, edit func(*policy.Document)) *record {
 	d := brokertest.New(t, edit)
-	return &record{d.NewLog(monday), d, New(Difference)}
+	r := &record{d.NewLog(monday), d, New(Difference)}
+	r.Events[0].(*event.PolicyAdopted).Rules = policy.RulesFor(policy.Version)
+	return r
 }
 
 func changeRole(name statement.RoleName, change func(*policy.Role)) func(*policy.Document) {
@@ -83,4 +85,30 @@ func (r *record) acknowledge(by statement.Person, a Alert) {
 	r.Add(&event.AlertsAcknowledged{Person: by, Proof: brokertest.Unsigned(
 		statement.Acknowledgement{Head: statement.Head{Person: by, Deployment: r.deployment.Chain.Deployment()},
 			Alerts: []statement.AlertID{a.ID}})})
+}
+
+// announce adds dave's announcement that c1 and c2 will test a host.
+func (r *record) announce(host statement.HostName) {
+	r.Add(&event.DrillAnnounced{Person: "dave", Proof: brokertest.Unsigned(
+		statement.Drill{On: host, Custodians: []statement.Person{"c1", "c2"}})})
+}
+
+// session adds the beginning or end of a break-glass session of c1 and c2.
+func (r *record) session(host statement.HostName, what statement.ReportWhat, id string) {
+	report := statement.Report{What: what, Service: "sshd", Account: "breakglass", Session: id, At: r.Now}
+	if what == statement.HostEntered {
+		report.Items = []string{"custodian: c1: x", "custodian: c2: x"}
+	}
+	r.Report(host, report)
+}
+
+// drill adds the events of a drill on one host, in the order in which brokers get them.
+func (r *record) drill(host statement.HostName, failures ...string) {
+	r.announce(host)
+	r.session(host, statement.HostEntered, "e-1")
+	r.Now += 5
+	r.session(host, statement.HostEntered, "e-2")
+	r.session(host, statement.HostLeft, "e-2")
+	r.Report(host, statement.Report{What: statement.HostDrilled, Items: failures})
+	r.session(host, statement.HostLeft, "e-1")
 }

@@ -29,7 +29,8 @@ func (d *Detector) observeHostKeys(name statement.HostName, keys []statement.Key
 		}
 	}
 	if twin != "" {
-		d.occurred(policy.HostFinding, Alert{Host: name, Next: "pim-ssh host list"}, "%s claims the ssh host key of %s: "+
-			"either their image contains host keys, or one host is impersonating the other", name, twin)
+		d.occurredOnHost(policy.HostFinding, identical(twin), Alert{Host: name, Next: "pim-ssh host list"},
+			"%s claims the ssh host key of %s: either their image contains host keys, or one host is impersonating the other",
+			name, twin)
 	}
 }

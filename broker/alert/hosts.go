@@ -1,8 +1,11 @@
 package alert
 
 import (
+	"cmp"
 	"encoding/binary"
+	"fmt"
 	"slices"
+	"time"
 
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/hostprivileges"
@@ -16,6 +19,7 @@ type host struct {
 	Enrolled   uint64            `json:",omitzero"`  // the index of that event
 	Labels     map[string]string `json:",omitempty"` // of its token
 	Reported   statement.Time
+	Happened   statement.Time     `json:",omitzero"` // what it reported last, by its own clock
 	Silent     bool               `json:",omitzero"` // the alert was raised
 	Pool       statement.PoolName `json:",omitzero"`
 	Dropped    statement.Time     `json:",omitzero"` // from its pool, until it returns
@@ -24,6 +28,7 @@ type host struct {
 	Enforcing  bool               `json:",omitzero"`
 	Listed     bool               `json:",omitzero"`  // it has reported its standing privileges
 	Privileges []uint64           `json:",omitempty"` // their hashes
+	Findings   []uint64           `json:",omitempty"` // the hashes of their identities
 	HostKeys   []uint64           `json:",omitempty"` // their hashes
 	Drill      drill              `json:",omitzero"`
 
@@ -64,20 +69,18 @@ func (d *Detector) mayBeForgotten(token statement.HostToken) bool {
 
 func (d *Detector) observeReport(e *event.HostReported, row summary.Event) {
 	h, report := getOrAdd(d.Hosts, e.Host), row.Report()
-	h.Reported, h.Silent = e.At, false
-	about, items := Alert{Host: e.Host, Next: "on the host: pim-hostd doctor"}, summary.Some(report.Items, "; ")
 	if e.Missed > 0 && !h.Restored {
-		d.occurred(policy.ReportsMissing, about, "host reports are missing: %d from %s", e.Missed, e.Host)
+		d.observeGap(e, min(cmp.Or(h.Happened, h.Reported), h.Reported))
 	}
-	h.Restored = false
+	h.Reported, h.Happened, h.Silent, h.Restored = e.At, report.At, false, false
+	about := Alert{Host: e.Host, Next: "on the host: pim-hostd doctor"}
 	d.checkClock(h, about, report)
 	switch report.What {
 	case statement.HostReady:
-		if len(report.Items) > 0 && (report.Mode == statement.Enforcing || h.Enforcing) {
-			d.occurred(policy.HostFinding, about, "%s has findings: %s", e.Host, items)
-		}
+		d.observeFindings(h, about, report)
 		if report.Mode == statement.Observing && h.Enforcing {
-			d.occurred(policy.HostObserving, about, "%s stopped enforcing grants and is now in observe mode", e.Host)
+			d.occurredOnHost(policy.HostObserving, coinciding(), about,
+				"%s stopped enforcing grants and is now in observe mode", e.Host)
 		}
 		h.Enforcing = report.Mode == statement.Enforcing
 	case statement.HostPrivileges:
@@ -87,7 +90,7 @@ func (d *Detector) observeReport(e *event.HostReported, row summary.Event) {
 	case statement.HostEntered:
 		d.observeEntry(h, about, e.Index, report)
 	case statement.HostLeft:
-		delete(d.Logins, summary.EntryID(report.Session, e.Host))
+		d.observeLeft(summary.EntryID(report.Session, e.Host))
 	case statement.HostDrilled:
 		d.observeDrilled(h, about, report.Items)
 	case statement.SessionRecorded, statement.ReportsBatched:
@@ -100,8 +103,35 @@ func (d *Detector) observeReport(e *event.HostReported, row summary.Event) {
 		d.observeHostKeys(e.Host, report.HostKeys)
 	case statement.LogRefused:
 		about.Next = "pim-ssh audit verify"
-		d.occurred(policy.RecordContradicted, about, "a broker showed %s an audit log that contradicts an earlier one: %s", e.Host, report.Why)
+		d.occurredOnHost(policy.RecordContradicted, coinciding(), about,
+			"a broker showed %s an audit log that contradicts an earlier one: %s", e.Host, report.Why)
 	}
+}
+
+// observeGap raises the alert for report numbers that a host has skipped since a time. They do not count the lost
+// reports: a host skips one number for many reports that it had to drop, and many when it does not know what it lost.
+func (d *Detector) observeGap(e *event.HostReported, since statement.Time) {
+	about := Alert{Host: e.Host, Next: fmt.Sprintf("look for logins and sudo commands that the audit log lacks; on the "+
+		"host: journalctl -u pim-hostd --since '%s'", since.Std().Format(time.DateTime+" MST"))}
+	what := "host reports are missing: %s made reports after %s that never reached the brokers"
+	isUnclean := e.Missed >= statement.UnknownReports
+	if isUnclean {
+		what = "%s stopped uncleanly, as in a power cut, or was restored from a snapshot: its reports from after %s may be lost"
+	}
+	d.occurredOnHost(policy.ReportsMissing, coinciding(isUnclean), about, what, e.Host, since)
+}
+
+// observeRemoval raises an alert if the host was enforcing. One operator's key can remove a host, which locks its users
+// out, stops its reports and frees its name.
+func (d *Detector) observeRemoval(e *event.HostRemoved) {
+	if h := d.Hosts[e.Host]; h != nil && h.Enforcing && h.Dropped == 0 && d.isQuiet() {
+		about := Alert{Host: e.Host, Actors: []statement.Person{e.Person},
+			Next: "if the machine is still in use, enrol it again: pim-ssh host token " + string(e.Host)}
+		d.occurredOnHost(policy.HostRemoved, coinciding(e.Person), about,
+			"%s removed %s while it was enforcing, so it refuses all grants and sends no more reports: %s", e.Person, e.Host,
+			summary.Body[statement.Removal](e.Proof).Why)
+	}
+	delete(d.Hosts, e.Host)
 }
 
 // observeResidue names the holder of the grant only if the host says that they may have done it. Otherwise the alert is
@@ -123,11 +153,12 @@ func (d *Detector) observeResidue(about Alert, row summary.Event, report stateme
 	case residue.BesideText() != "":
 		what = "changes were left behind on %s by this grant or by another that was in use; the host cannot tell which"
 	}
-	if residue.BesideText() == "" {
-		d.occurred(policy.Residue, about, what+": %s", about.Host, residue.Summary())
-		return
+	details := residue.Summary()
+	if residue.BesideText() != "" {
+		details += "; also in use: " + residue.BesideText()
 	}
-	d.occurred(policy.Residue, about, what+": %s; also in use: %s", about.Host, residue.Summary(), residue.BesideText())
+	d.occurredOnHost(policy.Residue, identical(report.Grant, about.Request, report.Items, details), about, what+": %s",
+		about.Host, details)
 }
 
 // checkClock finds a clock that is ahead by the time of a report. An old time may only be a late report, so a clock
@@ -140,7 +171,8 @@ func (d *Detector) checkClock(h *host, about Alert, report statement.Report) {
 	skewed := max(skew, -skew) >= d.duration(policy.ClockSkew)
 	if skewed && !h.Skewed {
 		about.Next = "on the host and on the brokers: timedatectl"
-		d.raise(policy.ClockSkew, about, "the clock of %s differs from the brokers' clock by %+d s", about.Host, skew)
+		d.occurredOnHost(policy.ClockSkew, coinciding(skew > 0), about,
+			"the clock of %s differs from the brokers' clock by %+d s", about.Host, skew)
 	}
 	h.Skewed = skewed || h.Skewed && report.What != statement.HostReady
 }
@@ -155,7 +187,7 @@ func (d *Detector) comparePrivileges(h *host, name statement.HostName, items []s
 		}
 	}
 	if len(appeared) > 0 {
-		d.occurred(policy.StandingPrivilege, Alert{Host: name, Next: "pim-ssh standing"},
+		d.occurredOnHost(policy.StandingPrivilege, identical(appeared), Alert{Host: name, Next: "pim-ssh standing"},
 			"standing privileges (access without a grant) on %s: %d, of which %d new: %s", name, len(hashes), len(appeared),
 			summary.Some(hostprivileges.WorstFirst(appeared), "; "))
 	}

@@ -26,11 +26,13 @@ func (d *Detector) Advance(to statement.Time) {
 	for d.Events > 0 && d.Checked+hour <= to {
 		d.Checked += hour
 		d.Now = d.Checked
-		d.findLongLogins()
+		d.findFalseDrills()
 		d.endDrills()
 		d.findSilentHosts()
 		d.findOverdueReviews()
 		d.announceRounds()
+		d.checkExpiry()
+		d.dropEndedCauses()
 		if d.Now%day == 0 {
 			d.updateEligibility()
 			d.findUnusedRoles()

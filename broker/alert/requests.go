@@ -50,7 +50,8 @@ func (d *Detector) observeFiled(e *event.RequestFiled) {
 	if r.Network != "" {
 		from = " from " + r.Network
 	}
-	if from != "" && !d.isLearning() && usual.Located >= d.threshold(policy.NewNetwork) && !slices.Contains(usual.Networks, r.Network) {
+	if from != "" && !d.isLearning() && usual.Located >= d.threshold(policy.NewNetwork) &&
+		!slices.Contains(usual.Networks, r.Network) && !d.isRoamingJob(r, usual) {
 		from += ", a new network"
 		d.raise(policy.NewNetwork, about, "%s: %d earlier activations came from %s; this one came%s", r.Person, usual.Located,
 			summary.Some(usual.Networks, ", "), from)
@@ -60,6 +61,14 @@ func (d *Detector) observeFiled(e *event.RequestFiled) {
 		d.raise(policy.UnusualHour, about, "%s: %s; this one was on %s%s", r.Person, usual.Hours.describe(),
 			e.At.Std().Format("Monday at 15:04"), from)
 	}
+}
+
+// isRoamingJob reports whether a request is from a workload identity that has no usual network, such as a CI job on
+// hosted runners. A role that acts on new networks still gets its alerts.
+func (d *Detector) isRoamingJob(r *Request, usual *baseline) bool {
+	_, isJob := d.doc.Machines[r.Person]
+	return d.isQuiet() && isJob && d.doc.Roles[r.Role].OnAlert[policy.NewNetwork] == "" &&
+		2*len(usual.Networks) > min(usual.Located, maxNetworks)
 }
 
 func (d *Detector) observeRequest(ev event.Event, id broker.RequestID, r *Request) {
@@ -121,20 +130,22 @@ func (d *Detector) observeGrant(g broker.Grant, r *Request) {
 	}
 	d.learn(r)
 	d.countGrant(id, r)
-	if !g.RaisesAlarm(d.doc) {
+	if !g.IsUnapproved(d.doc) || d.isQuiet() && !g.RaisesAlarm(d.doc) {
 		return
 	}
-	rule, hosts := policy.UnapprovedGrant, summary.Some(summary.Scope(g.Hosts, g.Labels), ", ")
+	rule, about, hosts := policy.UnapprovedGrant, r.alert(id), summary.Some(summary.Scope(g.Hosts, g.Labels), ", ")
 	if d.doc.Roles[g.Role].Emergency {
 		rule = policy.EmergencyGrant
-		d.awaitReview(string(g.ID), r.alert(id))
+		d.awaitReview(string(g.ID), about)
+	} else if d.doc.Alerts[rule].Severity == "" {
+		about.Severity = policy.Warning // under older rules, it is on by default
 	}
 	if g.From > d.Now {
-		d.occurred(rule, r.alert(id), "a grant was scheduled without approval: %s has %s on %s from %s to %s",
+		d.occurred(rule, about, "a grant was scheduled without approval: %s has %s on %s from %s to %s",
 			g.Person, g.Role, hosts, g.From, g.Until)
 		return
 	}
-	d.occurred(rule, r.alert(id), "access was granted without approval: %s has %s on %s for %s", g.Person, g.Role,
+	d.occurred(rule, about, "access was granted without approval: %s has %s on %s for %s", g.Person, g.Role,
 		hosts, text.Duration(g.Until.Sub(g.From)))
 }
 

@@ -74,9 +74,10 @@ var ruleCases = map[policy.AlertRule]struct {
 		func(r *record) { r.Open(r.Ask("alice", "web-deploy", "web1", "", "x")) },
 		func(r *record) { r.Open(r.ask(office)) }, "without approval: alice has db-admin on db1 for 1h"},
 	policy.UnapprovedGrant: {
-		changeRole("db-admin", func(r *policy.Role) {
-			r.Active = []policy.Eligibility{{Who: "mallory", Until: 1 << 31}}
-		}),
+		func(doc *policy.Document) {
+			setting(policy.UnapprovedGrant, policy.Warning, 0)(doc)
+			changeRole("db-admin", func(r *policy.Role) { r.Active = []policy.Eligibility{{Who: "mallory", Until: 1 << 31}} })(doc)
+		},
 		func(r *record) { r.activate(1, "bob"); r.Open(r.Ask("mallory", "db-admin", "db1", "", "a job")) },
 		func(r *record) { r.Open(r.Ask("alice", "web-deploy", "web1", "", "x")) }, "alice has web-deploy"},
 	policy.BreakglassEntry: {nil,
@@ -107,6 +108,18 @@ var ruleCases = map[policy.AlertRule]struct {
 			r.report(statement.HostReady, "enforcing")
 		},
 		func(r *record) { r.report(statement.HostReady, statement.Observing) }, "db1 stopped enforcing grants"},
+	policy.HostRemoved: {nil,
+		func(r *record) {
+			r.report(statement.HostReady, statement.Observing)
+			r.ready("gone")
+			r.Add(&event.HostDropped{PoolHost: event.PoolHost{Host: "gone"}}, &event.HostRemoved{Host: "gone"},
+				&event.HostRemoved{Host: "db1"})
+		},
+		func(r *record) { r.ready("db2"); r.Add(&event.HostRemoved{Host: "db2", Person: "dave"}) },
+		"dave removed db2 while it was enforcing"},
+	policy.PolicyExpiry: {expiring(monday + 30*day),
+		func(r *record) { r.Now += 16*day - 1 },
+		func(r *record) { r.Now += 13 * day }, "the policy expires at 2026-12-16T09:00:00Z"},
 	policy.HostFinding: {nil,
 		func(r *record) {
 			r.report(statement.HostReady, "observing", "x")
@@ -122,7 +135,7 @@ var ruleCases = map[policy.AlertRule]struct {
 			r.Add(&event.EpochBegun{Epoch: 1, Person: "dave"})
 			r.Add(&event.HostReported{Host: "db1", Missed: 40}) // the backup lacks them
 		},
-		func(r *record) { r.Add(&event.HostReported{Host: "db1", Missed: 2}) }, "are missing: 2 from db1"},
+		func(r *record) { r.Add(&event.HostReported{Host: "db1", Missed: 2}) }, "are missing: db1 made reports after"},
 	policy.ClockSkew: {nil,
 		func(r *record) {
 			r.Report("db1", statement.Report{Head: statement.Head{Created: r.Now + 29}})

@@ -22,16 +22,18 @@ var defaults = map[policy.AlertRule]policy.AlertSetting{
 	policy.FactorFailures:     {Severity: policy.Warning, Threshold: 3},
 	policy.UnusedRole:         {Severity: policy.Info, Threshold: 90 * secondsPerDay},
 	policy.EmergencyGrant:     {Severity: policy.Critical, Threshold: 1},
-	policy.UnapprovedGrant:    {Severity: policy.Warning, Threshold: 1},
+	policy.UnapprovedGrant:    {Severity: policy.Off, Threshold: 1},
 	policy.BreakglassEntry:    {Severity: policy.Critical, Threshold: 1},
 	policy.Residue:            {Severity: policy.Warning, Threshold: 1},
 	policy.StandingPrivilege:  {Severity: policy.Warning, Threshold: 1},
 	policy.HostSilent:         {Severity: policy.Warning, Threshold: 26 * 3600},
 	policy.HostObserving:      {Severity: policy.Critical, Threshold: 1},
+	policy.HostRemoved:        {Severity: policy.Warning, Threshold: 1},
 	policy.HostFinding:        {Severity: policy.Warning, Threshold: 1},
 	policy.ReportsMissing:     {Severity: policy.Warning, Threshold: 1},
 	policy.ClockSkew:          {Severity: policy.Warning, Threshold: 30},
 	policy.PolicyChange:       {Severity: policy.Warning, Threshold: 1},
+	policy.PolicyExpiry:       {Severity: policy.Warning, Threshold: 14 * secondsPerDay},
 	policy.PolicyContested:    {Severity: policy.Critical, Threshold: 1},
 	policy.ClusterChange:      {Severity: policy.Warning, Threshold: 1},
 	policy.FactorChange:       {Severity: policy.Warning, Threshold: 1},
@@ -50,5 +52,19 @@ var defaults = map[policy.AlertRule]policy.AlertSetting{
 // Setting returns what a policy says about a rule, with the defaults filled in.
 func Setting(doc *policy.Document, rule policy.AlertRule) policy.AlertSetting {
 	set, usual := doc.Alerts[rule], defaults[rule]
+	if rule == policy.UnapprovedGrant && asksForUnapproved(doc) {
+		usual.Severity = policy.Warning
+	}
 	return policy.AlertSetting{Severity: cmp.Or(set.Severity, usual.Severity), Threshold: cmp.Or(set.Threshold, usual.Threshold)}
+}
+
+// asksForUnapproved reports whether a policy turns unapproved_grant on. That rule was on by default up to 0.3.0, so a
+// policy may rely on it without giving it a severity.
+func asksForUnapproved(doc *policy.Document) bool {
+	for _, role := range doc.Roles {
+		if role.OnAlert[policy.UnapprovedGrant] != "" {
+			return true
+		}
+	}
+	return doc.Alerts[policy.UnapprovedGrant] != policy.AlertSetting{}
 }

@@ -30,10 +30,12 @@ const (
 	StandingPrivilege  AlertRule = "standing_privilege"
 	HostSilent         AlertRule = "host_silent"
 	HostObserving      AlertRule = "host_observing"
+	HostRemoved        AlertRule = "host_removed"
 	HostFinding        AlertRule = "host_finding"
 	ReportsMissing     AlertRule = "reports_missing"
 	ClockSkew          AlertRule = "clock_skew"
 	PolicyChange       AlertRule = "policy_change"
+	PolicyExpiry       AlertRule = "policy_expiry"
 	PolicyContested    AlertRule = "policy_contested"
 	ClusterChange      AlertRule = "cluster_change"
 	FactorChange       AlertRule = "factor_change"
@@ -86,7 +88,7 @@ var alertRules = map[AlertRule]struct {
 	seconds      bool // the threshold is a duration
 	ofGrant      bool // a role may act on it
 	offByDefault bool
-	version5     bool // an older policy cannot name it
+	version      int  // the oldest policy that can name it, if that is not 4
 	ofRecordings bool // only a policy with recordings may name it, so its version is one that knows the rule
 }{
 	NewNetwork:      {ofGrant: true},
@@ -102,11 +104,13 @@ var alertRules = map[AlertRule]struct {
 	ClockSkew:       {seconds: true},
 	ReviewOverdue:   {seconds: true},
 	EligibilityDue:  {seconds: true},
-	DiskFilling:     {seconds: true, version5: true},
+	DiskFilling:     {seconds: true, version: 5},
+	PolicyExpiry:    {seconds: true, version: 6},
 	Denials:         {}, FactorFailures: {}, EmergencyGrant: {}, BreakglassEntry: {}, StandingPrivilege: {}, HostObserving: {},
 	HostFinding: {}, ReportsMissing: {}, PolicyChange: {}, PolicyContested: {}, ClusterChange: {}, FactorChange: {},
 	KeyBlock: {}, RecordContradicted: {}, DrillFailed: {},
-	DailyBudgetSpent: {version5: true},
+	DailyBudgetSpent: {version: 5},
+	HostRemoved:      {version: 6},
 	RecordingGap:     {ofRecordings: true}, RecordingsShortened: {ofRecordings: true},
 }
 
@@ -133,13 +137,12 @@ const (
 	EndGrant     AlertAction = "end"
 )
 
-func (d *Document) setsAlertOfVersion5() bool {
+// alertsVersion returns the oldest version that has the rules which the document configures; 0 if all versions do.
+func (d *Document) alertsVersion() (version int) {
 	for rule := range d.Alerts {
-		if alertRules[rule].version5 {
-			return true
-		}
+		version = max(version, alertRules[rule].version)
 	}
-	return false
+	return version
 }
 
 func (c *checker) checkAlerts() {
@@ -149,8 +152,8 @@ func (c *checker) checkAlerts() {
 		if !c.checkAlertRule(path, rule) {
 			continue
 		}
-		if alertRules[rule].version5 {
-			c.checkVersion(path, 5)
+		if version := alertRules[rule].version; version != 0 {
+			c.checkVersion(path, version)
 		}
 		if alertRules[rule].ofRecordings && c.doc.Recordings == nil {
 			c.report(path, "this rule is about session recordings, but the policy has no recordings section: remove the rule")

@@ -117,7 +117,7 @@ func (d *Document) MinVersion() int {
 	case d.hasDottedNames():
 		version = dottedNamesVersion
 	case len(d.Pins) > 0 || d.usesIssuers() || d.ListedKeysOnly != nil || len(d.Pools) > 0 || d.Recordings != nil || d.Page != "" ||
-		d.Archive != nil || d.setsAlertOfVersion5() || d.DailyBudget != (DailyBudget{}):
+		d.Archive != nil || d.DailyBudget != (DailyBudget{}):
 		version = 5
 	case d.Console != ConsoleOpens || d.Breakglass != nil || len(d.Alerts) > 0 || !d.hasPlainAccounts():
 		version = 4
@@ -127,7 +127,7 @@ func (d *Document) MinVersion() int {
 			version = max(version, f.version(role))
 		}
 	}
-	return version
+	return max(version, d.alertsVersion())
 }
 
 func (d *Document) hasPlainAccounts() bool {

@@ -83,7 +83,7 @@ func (s *Server) alerts(_ http.ResponseWriter, r *http.Request) (any, error) {
 			}
 			if a.AcknowledgedBy == "" || query.Get("all") == "true" {
 				a.Drill = a.IsDrill() && knownRules(r) >= 7 // older clients refuse members that they do not know
-				page.Alerts = append(page.Alerts, a)
+				page.Alerts = append(page.Alerts, a.Listed())
 			}
 		}
 	})

@@ -169,7 +169,10 @@ func describeReport(report statement.Report, missed uint64) string {
 	if report.Account != "" && !report.What.Entry() && report.What != statement.SessionRecorded {
 		what += " for " + string(report.Account)
 	}
-	if missed > 0 {
+	switch {
+	case missed >= statement.UnknownReports:
+		what = "the host stopped uncleanly, and reports before this one may be lost; " + what
+	case missed > 0:
 		what = count(missed, "report", "reports") + " before this one never arrived; " + what
 	}
 	return what

@@ -18,7 +18,9 @@ import (
 )
 
 func TestNotifyLosesNothingWhileBrokersAreKilled(t *testing.T) {
-	r := newTestCluster(t)
+	r := newTestClusterWithPolicy(t, func(doc *policy.Document) { // so that each grant raises an alert
+		doc.Alerts = map[policy.AlertRule]policy.AlertSetting{policy.UnapprovedGrant: {Severity: policy.Warning}}
+	})
 	dir, mailAt, syslogAt := filepath.Dir(r.chain), freeAddress(), freeAddress()
 	var down atomic.Bool
 	_, mail := r.startMail(mailAt)

@@ -305,7 +305,7 @@ func (g *attackedHost) factorForgeries(t *testing.T) {
 			g.awaitGrant(t, d)
 			g.wantLogin(t, "postgres", forger.CertificateKey(t, g.deployment.Certificate(d, a.key, nil), a.key))
 			if alarm := strings.Contains(g.read(t)[since:], "A GRANT WAS ACTIVATED WITHOUT APPROVAL\" grant="+
-				string(d.Stem().Grant())); alarm != (len(d.Decisions) == 0) {
+				string(d.Stem().Grant())); alarm != strings.HasPrefix(sentence, "an emergency") {
 				t.Errorf("alarm: %v\n%s", alarm, g.read(t)[since:])
 			}
 		})

@@ -17,7 +17,8 @@ func wantOneDrill(t *testing.T, l *labtest.Lab) {
 		return strings.Contains(l.As(t, "frank", "pim-ssh", "inbox").Out, "4 logins with break-glass keys")
 	})
 	alerts := l.As(t, "frank", "pim-ssh", "alerts", "-o", "json").Out
-	if strings.Count(alerts, `"severity":"critical"`) != 1 || !strings.Contains(alerts, "drill, announced by dave") {
+	if strings.Count(alerts, `"rule":"breakglass"`) != 1 || strings.Contains(alerts, `"severity":"critical"`) ||
+		!strings.Contains(alerts, "drill, announced by dave") {
 		t.Errorf("the drill rang %s", alerts)
 	}
 }

@@ -9,8 +9,8 @@ import (
 	"pim-ssh/broker/policy"
 )
 
-// A grant that opens without approval raises an alert on the host itself, once for each window, before anything can
-// start.
+// An emergency grant raises an alert on the host itself, once for each window, before anything can start. So does a role
+// without approval, if the policy asks for that.
 func TestUnapprovedGrantRaisesAlert(t *testing.T) {
 	for sentence, c := range map[string]struct {
 		role  func(*policy.Role)
@@ -18,6 +18,10 @@ func TestUnapprovedGrantRaisesAlert(t *testing.T) {
 	}{
 		"a role without approval": {func(r *policy.Role) {
 			r.Approvals, r.PlainKey = policy.Approvals{None: true}, true
+		}, 0},
+		"a role without approval that acts on the alert": {func(r *policy.Role) {
+			r.Approvals, r.PlainKey = policy.Approvals{None: true}, true
+			r.OnAlert = map[policy.AlertRule]policy.AlertAction{policy.UnapprovedGrant: policy.DemandReview}
 		}, 1},
 		"an active assignment":          {func(r *policy.Role) { r.Active = []policy.Eligibility{{Who: "alice"}} }, 0},
 		"an emergency role":             {func(r *policy.Role) { r.Emergency, r.PlainKey = true, true }, 1},

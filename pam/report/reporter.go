@@ -163,7 +163,7 @@ func (r *Reporter) Ended(grant broker.Stem, how storage.EndedHow, sessions, proc
 // levelAlert is the level of what a person is to look at at once: journald's alert.
 const levelAlert = slog.LevelError + 4
 
-// GrantOpening writes an alert to the journal if nobody approved the grant beforehand. The agent calls it before
+// GrantOpening writes an alert to the journal if the grant raises one. The agent calls it before
 // anything can start, so no broker can keep the line out of the journal.
 func (r *Reporter) GrantOpening(g broker.Grant, under *policy.Document) {
 	if g.RaisesAlarm(under) {

@@ -9,13 +9,14 @@ import (
 	"strings"
 
 	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/statement"
 )
 
 // A host numbers its reports, and a number that brokers never see tells them that a report is lost. An agent whose disk
 // may be out of date (see copies.go) skips every number that its predecessor may have used.
 
 // UnknownNumbers is how many numbers a host skips when it does not know which it has used.
-const UnknownNumbers = 10_000
+const UnknownNumbers = statement.UnknownReports
 
 // unusedFile exists beside the copies in /run while numbers are reserved and have no report yet. It has the last number that
 // was used and the last that is reserved, so that the next agent can use those between them.

@@ -262,13 +262,13 @@ func (q Query) plainKey(role policy.Role) Rule {
 	case role.Factors.Ask == policy.SecurityKey:
 		return Rule{}
 	case role.PlainKey:
-		return says("granted for any of the user's keys, without a touch; this raises an alert")
+		return says("granted for any of the user's keys, without a touch")
 	case !role.NeedsTouch():
 		return Rule{}
 	case q.isMachine():
 		return says("granted without approval for the workload identity's token")
 	}
-	r := says("granted without approval, so a security key must sign the request; this raises an alert")
+	r := says("granted without approval, so a security key must sign the request")
 	r.Stops = q.lacksSecurityKey()
 	return r
 }

@@ -188,7 +188,8 @@ func concerned(doc *policy.Document, row summary.Event, approvers []statement.Pe
 		return row.People()
 	case rule == policy.EligibilityDue && role.Review != nil:
 		return slices.Concat(doc.Members(role.Review.By), doc.Stewards.People)
-	case rule == policy.PolicyChange || rule == policy.PolicyContested || rule == policy.UnusedRole:
+	case rule == policy.PolicyChange || rule == policy.PolicyContested || rule == policy.PolicyExpiry ||
+		rule == policy.UnusedRole:
 		return slices.Concat(doc.Operators, doc.Auditors, doc.Stewards.People)
 	case rule == policy.EmergencyGrant || rule == policy.ReviewOverdue:
 		return slices.Concat(doc.Operators, doc.Auditors, row.People(), doc.Approvers(row.Role))

@@ -77,7 +77,7 @@ func accessRow(c *cli.Connection, r client.Request) requestRow {
 	default:
 		row.When = span(r.Grant.Until.Sub(now)) + " left"
 	}
-	if r.Grant.RaisesAlarm(r.Under) {
+	if r.Grant.IsUnapproved(r.Under) {
 		row.Notes = append(row.Notes, "granted without approval")
 	}
 	return row

@@ -159,7 +159,7 @@ func (m *month) countGrant(e *event.GrantOpened, row summary.Event) {
 	if known && !e.Grant.Alarm {
 		role.waits = append(role.waits, row.At.Sub(filed.At))
 	}
-	if e.Grant.RaisesAlarm(m.policy()) {
+	if e.Grant.IsUnapproved(m.policy()) {
 		m.unapprovedByDay[m.dayOf(row.At)]++
 	}
 	if m.policy().Roles[row.Role].Emergency {

@@ -1,0 +1,46 @@
+package alert
+
+import (
+	"bytes"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// term is the time until the policy expires. A revision that keeps the expiry continues it.
+type term struct {
+	Began   statement.Time `json:",omitzero"`
+	Warned  bool           `json:",omitzero"` // that it will expire
+	Expired bool           `json:",omitzero"` // that alert was raised too
+}
+
+// checkExpiry raises one alert before the policy expires, and one when it has.
+func (d *Detector) checkExpiry() {
+	if !d.isQuiet() {
+		return // the hosts' findings raise these alerts
+	}
+	expires, notice := d.doc.Expires, d.duration(policy.PolicyExpiry)
+	if length := expires.Sub(d.Term.Began); length <= notice {
+		notice = length / 2 // or each renewal would raise the alert
+	}
+	about := Alert{Next: "a steward must run: pim-ssh policy renew"}
+	switch {
+	case d.Now >= expires && !d.Term.Expired:
+		d.Term.Warned, d.Term.Expired = true, true
+		d.raise(policy.PolicyExpiry, about, "the policy expired at %s, so hosts refuse all grants", expires)
+	case d.Now.Add(notice) >= expires && !d.Term.Warned:
+		d.Term.Warned = true
+		d.raise(policy.PolicyExpiry, about, "the policy expires at %s; after that, hosts refuse all grants", expires)
+	}
+}
+
+// onlyRenews reports whether the next revision expires later, and changes nothing else. One that ends a dispute about
+// the policy does more than that.
+func (d *Detector) onlyRenews(next policy.Document) bool {
+	if d.Contested || next.Expires <= d.doc.Expires {
+		return false
+	}
+	next.Revision, next.Previous, next.Expires = d.doc.Revision, d.doc.Previous, d.doc.Expires
+	payload, err := policy.Draft(next)
+	return err == nil && bytes.Equal(payload, d.Policy)
+}

@@ -1,0 +1,60 @@
+package alert
+
+import (
+	"strings"
+	"testing"
+
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+func expiring(at statement.Time) func(*policy.Document) {
+	return func(doc *policy.Document) { doc.Expires = at }
+}
+
+// currentVersion keeps record.revise from changing the version.
+func currentVersion(doc *policy.Document) { doc.V, doc.Expires = policy.Version, monday+30*day }
+
+func TestExpiryRaisesOneAlertBeforeAndOneAfter(t *testing.T) {
+	r := newRecord(t, currentVersion)
+	r.Now += 20 * day
+	r.ready("db1", "policy_expires_soon: policy: policy revision 1 expires")
+	r.revise(func(doc *policy.Document) { emergency(doc); doc.Expires = monday + 30*day })
+	r.Now += 9 * day
+	r.wantAlerts(t, policy.PolicyExpiry, 1)
+	r.Now += 2 * day
+	r.ready("db1", "policy_expired: policy: policy revision 2 expired")
+	if a := r.wantAlerts(t, policy.PolicyExpiry, 2)[1]; !strings.HasPrefix(a.Text, "the policy expired at") {
+		t.Errorf("%+v", a)
+	}
+	r.wantAlerts(t, policy.HostFinding, 0)
+
+	r.revise(expiring(r.Now + 6*day)) // shorter than the notice
+	r.Now += 3*day - hour
+	r.wantAlerts(t, policy.PolicyExpiry, 2)
+	r.ready("db1", "policy_expired: policy: policy revision 2 expired") // it has missed the renewal
+	r.wantAlerts(t, policy.HostFinding, 1)
+	r.Now += hour
+	r.wantAlerts(t, policy.PolicyExpiry, 3)
+}
+
+func TestOnlyAPlainRenewalRaisesNoAlert(t *testing.T) {
+	renew := expiring(monday + 90*day)
+	for name, c := range map[string]struct {
+		happen func(*record)
+		alerts int
+	}{
+		"a renewal":           {func(r *record) { r.revise(renew) }, 0},
+		"an earlier expiry":   {func(r *record) { r.revise(expiring(monday + day)) }, 1},
+		"with another change": {func(r *record) { r.revise(func(doc *policy.Document) { renew(doc); emergency(doc) }) }, 1},
+		"against custodians":  {func(r *record) { r.Add(&event.PolicyAnnounced{Revision: 2}); r.revise(renew) }, 1},
+		"after a fork":        {func(r *record) { r.Add(&event.PolicyForked{Revision: 1}); r.revise(renew) }, 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRecord(t, currentVersion)
+			c.happen(r)
+			r.wantAlerts(t, policy.PolicyChange, c.alerts)
+		})
+	}
+}

@@ -1,0 +1,58 @@
+package alert
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+)
+
+// observeFindings raises an alert for the findings that an enforcing host did not have in its previous report. Hosts
+// repeat their findings every day.
+func (d *Detector) observeFindings(h *host, about Alert, report statement.Report) {
+	before := h.Findings
+	if h.Findings = nil; report.Mode != statement.Enforcing && !h.Enforcing {
+		return
+	}
+	var appeared, identities []string
+	for _, item := range report.Items {
+		if d.isQuiet() && d.hasOwnRule(item) {
+			continue
+		}
+		identity := identityOf(item)
+		if h.Findings = append(h.Findings, shortHash(identity)); !d.isQuiet() || !slices.Contains(before, shortHash(identity)) {
+			appeared, identities = append(appeared, item), append(identities, identity)
+		}
+	}
+	if slices.Sort(identities); len(appeared) > 0 {
+		d.occurredOnHost(policy.HostFinding, identical(identities), about, "%s has findings: %s", about.Host,
+			summary.Some(appeared, "; "))
+	}
+}
+
+// hasOwnRule reports whether another rule raises the alert for a finding. The IDs are those of pam/doctor/finding.
+func (d *Detector) hasOwnRule(item string) bool {
+	switch id, _, _ := strings.Cut(item, ": "); id {
+	case "policy_expires_soon", "clock_skew", "breakglass_drill_failed":
+		return true
+	case "policy_expired":
+		return d.Now.Add(coincidence) >= d.doc.Expires // otherwise the host has missed the renewal
+	}
+	return false
+}
+
+var numberOrTime = regexp.MustCompile(`\b\d[\dTZ:-]*`)
+
+// identityOf returns a finding, "ID: WHERE: WHAT; try: NEXT", without the parts that differ from day to day and from
+// host to host: the numbers and times in WHAT, and NEXT.
+func identityOf(item string) string {
+	item, _, _ = strings.Cut(item, "; try: ")
+	parts := strings.SplitN(item, ": ", 3)
+	if len(parts) == 3 {
+		parts[2] = numberOrTime.ReplaceAllString(parts[2], "")
+	}
+	return strings.Join(parts, ": ")
+}
