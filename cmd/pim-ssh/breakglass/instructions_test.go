@@ -84,7 +84,7 @@ func TestThePageNamesEachRefusalOfSSH(t *testing.T) {
 	for _, said := range []string{"Permission denied (publickey)", "UNPROTECTED PRIVATE KEY FILE",
 		"REMOTE HOST IDENTIFICATION HAS CHANGED", "Host key verification failed",
 		"Connection timed out", "Load key", "Could not resolve hostname", "No route to host", "Connection refused",
-		"Can't open user config file",
+		"Can't open user config file", "The authenticity of host",
 		`Authenticated using "publickey" with partial success.`} {
 		if !strings.Contains(page.text(), said) {
 			t.Errorf("%s", said)

@@ -55,9 +55,10 @@ func kitCommand(env *cli.Env) *cobra.Command {
 		Long: "Writes a folder to copy to each custodian's USB stick. It contains the hosts' addresses and keys\n" +
 			"for standard ssh, and printable instructions (page.txt and page.html). Apart from their keys, it is\n" +
 			"all that custodians need: it works without DNS or pim-ssh. It contains no secrets.\n\n" +
-			"If you name no HOST, the kit covers all hosts except those in pools. Create a new kit whenever\n" +
-			"hosts or custodians change. --check reports whether a kit is stale, and pim-ssh host list warns you\n" +
-			"when the last kit created on this computer is stale.",
+			"If you name no HOST, the kit covers all hosts except those in pools. It also reaches hosts that are\n" +
+			"added later, for which ssh asks for the fingerprint. Create a new kit when custodians change, or when a\n" +
+			"host that it lists changes or is removed. --check reports whether a kit is stale, and pim-ssh host list\n" +
+			"warns you when the last kit created on this computer is stale.",
 		Example: "  pim-ssh breakglass kit --out /media/usb/break-glass\n\n" +
 			"  # Check whether that kit is still up to date\n" +
 			"  pim-ssh breakglass kit --check --dir /media/usb/break-glass",
@@ -233,14 +234,16 @@ func (k kit) filesForSSH() map[string]string {
 	return map[string]string{"ssh_config": k.sshConfig(), "known_hosts": k.knownHosts(), "via": viaScript}
 }
 
-// sshConfig is for ssh -F, so that the person's own configuration does not count.
+// sshConfig is for ssh -F, so that the person's own configuration does not count. A listed host must show its listed key.
+// For a host that was added later ssh asks for the fingerprint, and saves the answer to /dev/null, not to the kit.
 func (k kit) sshConfig() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "# Break-glass kit, policy revision %d, %s. Use it from this directory; see page.txt.\n",
 		k.revision, k.made)
 	for _, host := range k.hosts {
 		address, port := hostaddr.Split(host.addresses[0])
-		fmt.Fprintf(&b, "Host %s\n    HostName %s\n    HostKeyAlias %[1]s\n", host.name, address)
+		fmt.Fprintf(&b, "Host %s\n    HostName %s\n    HostKeyAlias %[1]s\n    StrictHostKeyChecking yes\n",
+			host.name, address)
 		if port != "" {
 			fmt.Fprintf(&b, "    Port %s\n", port)
 		}
@@ -249,9 +252,9 @@ func (k kit) sshConfig() string {
     User ` + string(policy.BreakglassAccount) + `
     IdentitiesOnly yes
     PreferredAuthentications publickey
-    UserKnownHostsFile known_hosts
+    UserKnownHostsFile /dev/null known_hosts
     GlobalKnownHostsFile /dev/null
-    StrictHostKeyChecking yes
+    StrictHostKeyChecking ask
     UpdateHostKeys no
     CheckHostIP no
     ControlPath none
@@ -278,7 +281,7 @@ func (h kitHost) knownHosts() string {
 	return hostaddr.KnownHosts(names, h.keys)
 }
 
-// lastingHosts returns, sorted, the hosts of a kit for which none is named. Those of pools would make it stale at once.
+// lastingHosts returns, sorted, the hosts of a kit for which none is named. Those of pools would soon make it stale.
 func lastingHosts(known map[statement.HostName]client.Host) []statement.HostName {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(known)),
 		func(name statement.HostName) bool { return known[name].Token.Pool != "" })

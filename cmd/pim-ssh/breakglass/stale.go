@@ -17,28 +17,32 @@ import (
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
-// A kit is stale when hosts or custodians have changed since it was made. Its own files say what it has, so kits of
-// older releases can be checked too.
+// A kit is stale when the custodians or the hosts that it lists have changed since it was made. Adding a host does not
+// make it stale: the same keys open that host, and ssh asks for its fingerprint. A kit's own files say what it has, so
+// kits of older releases can be checked too.
 
 // comparedFiles are the files of a kit that changes reads. hosts.txt is there only if the page had no room.
 var comparedFiles = []string{"known_hosts", "page.txt", "hosts.txt"}
 
-// changes returns what the kit in a directory lacks of k. If k has all hosts, it also names those that are gone.
-func (k kit) changes(dir string, allHosts bool) ([]string, error) {
+// changes returns what makes the kit in a directory stale, and the hosts of k that it does not list. If k has all hosts,
+// the kit must list no others. If k has hosts that the user named, the kit must list them.
+func (k kit) changes(dir string, allHosts bool) (found []string, unlisted []statement.HostName, err error) {
 	files := map[string]string{}
 	for _, name := range comparedFiles {
 		data, err := os.ReadFile(filepath.Join(dir, name))
 		if err != nil && (name != "hosts.txt" || !errors.Is(err, fs.ErrNotExist)) {
-			return nil, err
+			return nil, nil, err
 		}
 		files[name] = string(data)
 	}
 	linesOf := linesByHost(files["known_hosts"])
-	var added, changed, gone []statement.HostName
+	var missing, changed, gone []statement.HostName
 	for _, host := range k.hosts {
 		switch lines, has := linesOf[host.name]; {
+		case !has && allHosts:
+			unlisted = append(unlisted, host.name)
 		case !has:
-			added = append(added, host.name)
+			missing = append(missing, host.name)
 		case !host.isIn(lines):
 			changed = append(changed, host.name)
 		}
@@ -47,12 +51,12 @@ func (k kit) changes(dir string, allHosts bool) ([]string, error) {
 	if allHosts {
 		gone = slices.Sorted(maps.Keys(linesOf))
 	}
-	found := slices.Concat(named("it is missing", added), named("it has outdated keys or addresses for", changed),
+	found = slices.Concat(named("it is missing", missing), named("it has outdated keys or addresses for", changed),
 		named("it still includes the removed", gone))
 	if !k.custodiansAreIn(files["page.txt"] + files["hosts.txt"]) {
 		found = append(found, "the custodians have changed")
 	}
-	return found, nil
+	return found, unlisted, nil
 }
 
 // warnOfLeftOut names the hosts that the kit in a directory loses when k, which has only named hosts, replaces it.
@@ -121,17 +125,23 @@ func named(what string, hosts []statement.HostName) []string {
 type checkJSON struct {
 	Dir     string   `json:"dir"`
 	Changes []string `json:"changes"` // none: the kit is up to date
+
+	Unlisted []statement.HostName `json:"unlisted,omitempty"` // ssh asks for their fingerprints
 }
 
 func checkKit(env *cli.Env, k kit, dir string, allHosts bool) error {
-	changes, err := k.changes(dir, allHosts)
+	changes, unlisted, err := k.changes(dir, allHosts)
 	if err != nil {
 		return cli.Invalid("specify the kit's folder with --dir", "%s is not a break-glass kit: %v", dir, err)
 	}
 	if env.JSON() {
-		err = env.Term.JSON(checkJSON{dir, append([]string{}, changes...)})
+		err = env.Term.JSON(checkJSON{dir, append([]string{}, changes...), unlisted})
 	} else if len(changes) == 0 {
 		env.Term.Result("%s: %s", dir, term.Cell{Text: "up to date", Tone: term.Good})
+		for _, hosts := range named("it does not list", unlisted) {
+			env.Term.Info("%s. Custodians can still log in, but need the host's address and fingerprint from an "+
+				"operator or its console. A new kit would include them", hosts)
+		}
 	}
 	if len(changes) > 0 {
 		return cli.Invalid("pim-ssh breakglass kit --dir "+dir+", for each custodian, and print the new instructions",
@@ -181,7 +191,7 @@ func warnOfStaleKit(env *cli.Env) bool {
 	for _, name := range lastingHosts(known) {
 		k.hosts = append(k.hosts, kitHost{name: name, keys: known[name].Keys})
 	}
-	changes, err := k.changes(dir, true)
+	changes, _, err := k.changes(dir, true)
 	if len(changes) > 0 {
 		env.Term.Warn("the last break-glass kit that you created is stale: %s. To create a new one, run: pim-ssh "+
 			"breakglass kit",
