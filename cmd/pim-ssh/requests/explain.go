@@ -169,8 +169,8 @@ func explainRole(ctx context.Context, c *cli.Connection, what string, who asker,
 		e.Problems = append(e.Problems, cli.NonEmpty(beside.Hosts().Stops)...)
 	}
 	blocked := e.addBlock(ctx, c, q)
-	role, asked := q.Role(), what
-	if host == "" {
+	role, asked := q.Role(), quoteSubject(what)
+	if !strings.Contains(what, "@") {
 		asked += "@HOST"
 	}
 	next := fmt.Sprintf("pim-ssh request %s --for %s --why \"…\"", asked, cli.Duration(role.Default))

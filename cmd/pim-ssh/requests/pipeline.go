@@ -48,8 +48,8 @@ func runPipeline(ctx context.Context, env *cli.Env, subject string, job login.Jo
 		return err
 	}
 	if request.reason == "" {
-		return cli.Usage(fmt.Sprintf("pim-ssh access pipeline %s --why \"…\"", subject), "a reason is required; it is kept "+
-			"in the audit log")
+		return cli.Usage(fmt.Sprintf("pim-ssh access pipeline %s --why \"…\"", quoteSubject(subject)),
+			"a reason is required; it is kept in the audit log")
 	}
 	if err := job.SignIn(ctx, env); err != nil {
 		return err

@@ -1,23 +1,29 @@
 package requests
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/requestview"
 )
 
-const scopeHint = "write ROLE@HOST, ROLE@HOST,HOST or ROLE@LABEL=VALUE"
+const scopeHint = "write ROLE@HOST, ROLE@HOST,HOST, ROLE@LABEL=VALUE, or 'ROLE@*' for all hosts of the role"
 
-// roleScope is the part after the @: host names, or labels of which a host must carry all. It is empty when nothing was
-// typed.
+// allHosts is the scope that names every host of a role. A word such as "all" could be the name of a host.
+const allHosts = "*"
+
+// roleScope is the part after the @: host names, labels of which a host must carry all, or allHosts. It is empty when
+// nothing was typed.
 type roleScope struct {
 	Names  []statement.HostName
 	Labels map[string]string
+	All    bool
 }
 
 // parseScope reads ROLE[@SCOPE].
@@ -27,8 +33,8 @@ func parseScope(text string) (statement.RoleName, roleScope, error) {
 	if err != nil {
 		return "", roleScope{}, cli.Usage("pim-ssh roles", "%v", err)
 	}
-	if !scoped {
-		return role, roleScope{}, nil
+	if !scoped || rest == allHosts {
+		return role, roleScope{All: scoped}, nil
 	}
 	parsed, err := parseHosts(rest)
 	return role, parsed, err
@@ -73,21 +79,39 @@ func (s roleScope) Expand(name statement.RoleName, role policy.Role,
 		return s.byName(name, hosts, reached)
 	case len(s.Labels) > 0:
 		return s.byLabel(name, hosts, reached)
-	case len(reached) == 1:
-		return reached, nil
 	case len(reached) == 0:
 		return nil, cli.Missing("ask an operator: pim-ssh host token NAME", "role %s does not cover any enrolled host", name)
+	case s.All && len(reached) > statement.MaxHosts:
+		return nil, cli.Usage("pim-ssh request "+string(name)+"@LABEL=VALUE", "role %s covers %d hosts, but one request "+
+			"can name at most %d; only a role with by_label can cover more", name, len(reached), statement.MaxHosts)
+	case s.All || len(reached) == 1:
+		return reached, nil
 	}
-	return nil, cli.Usage("pim-ssh request "+string(name)+"@"+cli.List(reached), "role %s covers %d hosts; name the "+
-		"ones that you need",
-		name, len(reached))
+	return nil, cli.Usage(fmt.Sprintf("pim-ssh request %s@%s, or for all of them: %s", name, reached[0], requestForAll(name)),
+		"role %s covers %d hosts; name the ones that you need: %s", name, len(reached), summary.Some(reached, ", "))
+}
+
+func requestForAll(role statement.RoleName) string {
+	return "pim-ssh request " + quoteSubject(string(role)+"@"+allHosts)
+}
+
+// quoteSubject returns ROLE[@SCOPE] as it must be typed in a shell.
+func quoteSubject(subject string) string {
+	if strings.HasSuffix(subject, allHosts) {
+		return "'" + subject + "'"
+	}
+	return subject
 }
 
 func (s roleScope) byName(role statement.RoleName, hosts map[statement.HostName]client.Host,
 	reached []statement.HostName) ([]statement.HostName, error) {
 	for _, name := range s.Names {
 		if _, known := hosts[name]; !known {
-			return nil, cli.Missing("pim-ssh roles", "no such host: %s", name)
+			hint := "pim-ssh roles"
+			if name == "all" || name == "any" {
+				hint = requestForAll(role)
+			}
+			return nil, cli.Missing(hint, "no such host: %s", name)
 		}
 		if !slices.Contains(reached, name) {
 			return nil, cli.Missing("pim-ssh roles", "role %s does not cover host %s", role, name)

@@ -1,6 +1,8 @@
 package requests
 
 import (
+	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -43,7 +45,11 @@ func TestScopesExpandToNamesThatTheRoleReaches(t *testing.T) {
 		"a label no host carries":            {"r@tier=gold", db, nil, 4},
 		"one label with two values":          {"r@tier=db,tier=web", db, nil, 2},
 		"labels and names mixed":             {"r@db1,tier=db", db, nil, 2},
-		"a star":                             {"r@*", db, nil, 2},
+		"all hosts of the role":              {"r@*", db, []statement.HostName{"db1", "db2"}, 0},
+		"all hosts of a role with none":      {"r@*", policy.Selector{}, nil, 4},
+		"a star in a list":                   {"r@db1,*", db, nil, 2},
+		"a star as a pattern":                {"r@db*", db, nil, 2},
+		"the word all is a name":             {"r@all", db, nil, 4},
 		"an empty scope":                     {"r@", db, nil, 2},
 		"an empty part":                      {"r@db1,", db, nil, 2},
 		"an empty label value":               {"r@tier=", db, nil, 2},
@@ -62,5 +68,16 @@ func TestScopesExpandToNamesThatTheRoleReaches(t *testing.T) {
 				t.Errorf("%s: exit %d (%v), want %d\n%s", c.asked, cli.ExitCode(err), err, c.code, diff)
 			}
 		})
+	}
+}
+
+func TestAllHostsOfARoleMustFitIntoOneRequest(t *testing.T) {
+	hosts := map[statement.HostName]client.Host{}
+	for n := range statement.MaxHosts + 1 {
+		hosts[statement.HostName(fmt.Sprint("h", n))] = client.Host{}
+	}
+	_, err := roleScope{All: true}.Expand("r", policy.Role{Hosts: policy.Selector{Any: true}}, hosts)
+	if cli.ExitCode(err) != 2 || !strings.Contains(err.Error(), "at most 1000") {
+		t.Errorf("got %v", err)
 	}
 }
