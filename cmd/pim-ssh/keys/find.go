@@ -35,12 +35,14 @@ type Finder struct {
 }
 
 // Signer returns the key that signs a statement. Where a security key has to, and none is named, it looks for one that
-// the person has.
+// the person has. Elsewhere it prefers a plain key: an ssh-agent also lists a security key that is not plugged in, and
+// that must not prevent a block or a revocation.
 func (f Finder) Signer(ctx context.Context, name string, accepted []statement.Key,
 	touch client.Touch) (ssh.Signer, error) {
 	switch {
 	case name == "" && touch == client.NoTouch:
-		return f.Find(ctx, f.Default, accepted)
+		plain := slices.DeleteFunc(slices.Clone(accepted), statement.Key.SecurityKey)
+		return f.Find(ctx, f.Default, append(plain, accepted...))
 	case name == "":
 		return f.securityKey(ctx, accepted)
 	}

@@ -148,3 +148,14 @@ func TestSignerFindsASecurityKeyInTheHomeDirectory(t *testing.T) {
 		t.Errorf("found %#v", signer)
 	}
 }
+
+func TestSignerPrefersAPlainKeyWhereNoSecurityKeyIsRequired(t *testing.T) {
+	plain, security := signtest.Ed25519("dave"), signtest.SecurityEd25519("dave")
+	accepted := []statement.Key{signtest.Public(security), signtest.Public(plain)} // sorted, as in a policy
+	finder := Finder{Socket: signtest.Agent(t, security, plain)}
+	for touch, want := range map[client.Touch]statement.Key{client.NoTouch: accepted[1], client.Touched: accepted[0]} {
+		if signer, err := finder.Signer(t.Context(), "", accepted, touch); err != nil || signtest.Public(signer) != want {
+			t.Errorf("touch %d: another key, or %v", touch, err)
+		}
+	}
+}
