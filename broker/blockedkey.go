@@ -56,9 +56,10 @@ func CheckBlockOnHost(c policy.Chain, p statement.Proof, key statement.Key) (sta
 	return b, o.Signers[0].Key, err
 }
 
-// CheckMayBlock lets operators and stewards block anybody's keys, and everybody their own.
+// CheckMayBlock lets operators and stewards block anybody's keys, and everybody their own. A block never waits
+// for the grant of an operator role.
 func CheckMayBlock(doc *policy.Document, b statement.Block) error {
-	if b.Person != b.Of && !doc.Operator(b.Person) && !doc.Steward(b.Person) {
+	if b.Person != b.Of && !doc.MayBe(statement.Operator, b.Person) && !doc.Steward(b.Person) {
 		return Refuse(Denied, "block-not-operator", b.Person)
 	}
 	return nil

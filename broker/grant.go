@@ -34,6 +34,8 @@ type Grant struct {
 	OwnAccount policy.OwnAccount `json:"own_account,omitzero"` // see Logins
 	Record     policy.Record     `json:"record,omitzero"`
 
+	Admin statement.Admin `json:"admin,omitzero"` // of an admin role; the grant then has no hosts and no keys
+
 	// What makes the person eligible, if all of it is limited in time or hosts.
 	Eligible []policy.Eligibility `json:"eligible,omitempty"`
 	// The same by each policy revision since the request that differs, so that no later one prolongs a window.
@@ -73,6 +75,9 @@ func (g Grant) Names(host statement.HostName, labels map[string]string) bool {
 	}
 	return policy.Selector{Names: g.Hosts, Labels: g.Labels}.Selects(host, labels)
 }
+
+// HasOpenHosts reports whether labels alone select the grant's hosts, so that nobody can list them from the grant.
+func (g Grant) HasOpenHosts() bool { return len(g.Hosts) == 0 && g.Admin == "" }
 
 // SudoCaller returns the account from which the grant's sudo rules work: the role's shared account if it names one,
 // else the person's own.

@@ -8,6 +8,8 @@ import (
 
 // CheckRestore opens a restore statement and checks that a current operator of this deployment signed it. Whether its
 // epoch comes after those that the caller knows is for the caller to check, with RestoreFollows.
+//
+// Being eligible for an operator role is enough, because no grant can be requested while the brokers are down.
 func CheckRestore(c policy.Chain, p statement.Proof) (statement.Restore, error) {
 	body, o, err := OpenStatement[statement.Restore](c, p)
 	if err != nil {
@@ -16,7 +18,7 @@ func CheckRestore(c policy.Chain, p statement.Proof) (statement.Restore, error) 
 	if err := CheckSigner(c.Current(), o); err != nil {
 		return statement.Restore{}, err
 	}
-	if !c.Current().Operator(body.Person) {
+	if !c.Current().MayBe(statement.Operator, body.Person) {
 		return statement.Restore{}, Refuse(Denied, "restore-not-operator", body.Person)
 	}
 	return body, nil
@@ -67,7 +69,7 @@ func CheckRemoval(c policy.Chain, p statement.Proof) (statement.Removal, error) 
 	if err := CheckSigner(policyThen, o); err != nil {
 		return statement.Removal{}, err
 	}
-	if !policyThen.Operator(body.Person) {
+	if !policyThen.MayBe(statement.Operator, body.Person) {
 		return statement.Removal{}, Refuse(Denied, "removal-signer-not-operator", body.Name, body.Person)
 	}
 	if err := mfa.CheckAdmin(policyThen, o); err != nil {

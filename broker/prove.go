@@ -145,6 +145,9 @@ func CheckEligible(doc *policy.Document, a SignedRequest) (policy.Role, error) {
 	if !doc.As(a.SignedIn).Eligible(a.Person, a.Role) {
 		return role, Refuse(Missing, "not-eligible", a.Person, a.Role)
 	}
+	if a.Admin != role.Admin {
+		return role, Refuse(Denied, "admin-role-mismatch", a.Role)
+	}
 	if len(a.Labels) > 0 && !role.ByLabel {
 		return role, Refuse(Denied, "labels-not-allowed", a.Role)
 	}
@@ -180,7 +183,7 @@ func (d CheckedDossier) grant(c policy.Chain, certificates []statement.Proof) (G
 	switch {
 	case len(entries) == 0:
 		return Grant{}, Refuse(Missing, "not-eligible-then", d.Request.Person, d.Request.Role, from)
-	case len(d.hosts) == 0 && !d.allHosts:
+	case len(d.hosts) == 0 && !d.allHosts && d.Role.Admin == "":
 		return Grant{}, Refuse(Denied, "approvals-leave-no-host", d.Request.Stem().Request())
 	case signInsEnd <= from:
 		return Grant{}, Refuse(Expired, "sign-in-ends-first", d.Request.Stem().Request(), from, signInsEnd)
@@ -199,6 +202,7 @@ func (d CheckedDossier) grant(c policy.Chain, certificates []statement.Proof) (G
 		Alarm: d.NeedsNoApproval(), Newest: max(d.Request.Created, d.newest), Expires: doc.Expires,
 		Asked: d.Request.Created, SudoFrom: d.Role.SudoFrom, Labels: d.Request.Labels,
 		SignIn: d.Request.SignedIn.Among(d.Role.AskerNames()), OwnAccount: d.Role.OwnAccount, Record: d.Role.Record,
+		Admin: d.Role.Admin,
 	}
 	if len(certificates) > MaxCertificates {
 		return Grant{}, Refuse(Denied, "certificates-too-many", g.ID, len(certificates), MaxCertificates)
@@ -221,6 +225,8 @@ func (g *Grant) addKey(c policy.Chain, a SignedRequest, p statement.Proof) error
 		return err
 	}
 	switch {
+	case g.Admin != "":
+		return Refuse(Denied, "certificate-for-admin", g.ID, g.Role)
 	case body.Person != g.Person:
 		return Refuse(Denied, "certificate-of-another", body.Person, g.ID, g.Person)
 	case body.Grant != string(g.ID):

@@ -133,7 +133,7 @@ func (d *Detector) observeGrant(g broker.Grant, r *Request) {
 	if !g.IsUnapproved(d.doc) || d.isQuiet() && !g.RaisesAlarm(d.doc) {
 		return
 	}
-	rule, about, hosts := policy.UnapprovedGrant, r.alert(id), summary.Some(summary.Scope(g.Hosts, g.Labels), ", ")
+	rule, about, hosts := policy.UnapprovedGrant, r.alert(id), summary.Some(summary.Where(g.Hosts, g.Labels), ", ")
 	if d.doc.Roles[g.Role].Emergency {
 		rule = policy.EmergencyGrant
 		d.awaitReview(string(g.ID), about)

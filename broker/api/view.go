@@ -50,6 +50,9 @@ type Whoami struct {
 	// brokers of the policy that the person's seed is not sealed to; only for callers that know rules 6
 	SeedUnreadableBy []statement.BrokerName `json:"seed_unreadable_by,omitempty"`
 	SignIn           *policy.SignIn         `json:"sign_in,omitzero"` // of the caller's session
+
+	// When the caller's open windows of admin roles end.
+	AdminUntil map[statement.Admin]statement.Time `json:"admin_until,omitempty"`
 }
 
 // FactorView is the state of a person's codes.

@@ -126,7 +126,7 @@ func (c *Client) proveOutline(o *summary.Outline, d broker.Dossier, like Request
 		return none, cmp.Or(r.unverified(), err)
 	}
 	g := r.Grant
-	o.ID, o.Where, o.From, o.Until = g.ID, summary.Scope(g.Hosts, g.Labels), g.From, g.Until
+	o.ID, o.Where, o.From, o.Until = g.ID, summary.Where(g.Hosts, g.Labels), g.From, g.Until
 	o.Reason, o.Ticket, o.Approvers = r.Reason, r.Ticket, nil
 	for _, d := range r.Decisions {
 		if d.Counts && d.Verdict == statement.Approve && !slices.Contains(o.Approvers, d.Person) {

@@ -260,7 +260,8 @@ func (c *Client) usualSignIn(kind statement.Kind) *policy.SignIn {
 			approvers = append(approvers, role.ApproverNames()...)
 		}
 	}
-	audits := !byName.Auditor(me) && c.isAmong(byName.AuditorGroups)
+	audits := !byName.Auditor(me) && c.isAmong(byName.AuditorGroups) ||
+		!byName.MayBe(statement.Auditor, me) && c.Policy().MayBe(statement.Auditor, me)
 	needed := false
 	switch kind {
 	case statement.KindSession:
@@ -268,7 +269,7 @@ func (c *Client) usualSignIn(kind statement.Kind) *policy.SignIn {
 	case statement.KindReview:
 		needed = audits || !byName.Auditor(me) && c.isAmong(approvers)
 	case statement.KindEnd:
-		needed = !byName.Operator(me) && c.isAmong(approvers)
+		needed = !byName.MayBe(statement.Operator, me) && c.isAmong(approvers)
 	case statement.KindAcknowledgement:
 		needed = audits && !byName.Operator(me)
 	}

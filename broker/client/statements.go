@@ -24,14 +24,15 @@ import (
 )
 
 // NewRequest drafts a request for a role on hosts, for the role's default duration. The caller adds a reason, the key
-// for the certificate (NewGrantKey makes one) and what else the role wants, and passes it to Request.
+// for the certificate (NewGrantKey makes one) and what else the role wants, and passes it to Request. An
+// admin role takes neither hosts nor a key.
 func (c *Client) NewRequest(name statement.RoleName, hosts ...statement.HostName) (statement.Request, error) {
 	role, known := c.Policy().Roles[name]
 	if !known {
 		return statement.Request{}, c.noSuchRole(name, hosts)
 	}
 	head, err := c.Head(statement.KindRequest, FilingLife)
-	return statement.Request{Head: head, Role: name, Hosts: hosts, Duration: role.Default,
+	return statement.Request{Head: head, Role: name, Hosts: hosts, Admin: role.Admin, Duration: role.Default,
 		Expires: head.Created.Add(role.Pending)}, err
 }
 

@@ -43,16 +43,16 @@ func (s *State) applyAlert(e *event.GrantAlerted) {
 
 // acknowledgeAlerts only records the statement: alerts follow from the record, and are not in the state.
 func (t *transition) acknowledgeAlerts(a statement.Acknowledgement, p statement.Proof) error {
-	if doc := t.chain.Current(); !doc.Operator(a.Person) && !doc.Auditor(a.Person) {
-		return broker.Refuse(broker.Denied, "alerts-not-allowed", a.Person)
+	if err := t.requireOperatorOrAuditor(); err != nil {
+		return err
 	}
 	t.addEvent(&event.AlertsAcknowledged{Person: a.Person, Proof: p})
 	return nil
 }
 
 func (t *transition) sendTestMessage(n statement.NotifyTest, p statement.Proof) error {
-	if doc := t.chain.Current(); !doc.Operator(n.Person) && !doc.Auditor(n.Person) {
-		return broker.Refuse(broker.Denied, "alerts-not-allowed", n.Person)
+	if err := t.requireOperatorOrAuditor(); err != nil {
+		return err
 	}
 	t.addEvent(&event.NotifyTested{Person: n.Person, Proof: p})
 	return nil

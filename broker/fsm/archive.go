@@ -40,9 +40,10 @@ func (s *State) KnownHostNames() map[statement.HostName]bool {
 
 func (t *transition) archiveRecord(a statement.Archive, p statement.Proof) error {
 	doc, retention := t.chain.Current(), t.state.retentionUnder(t.chain.Current())
+	if err := t.requireAdmin(broker.Refuse(broker.Denied, "not-operator", a.Person), statement.Operator); err != nil {
+		return err
+	}
 	switch {
-	case !doc.Operator(a.Person):
-		return broker.Refuse(broker.Denied, "not-operator", a.Person)
 	case doc.Archive == nil:
 		return broker.Refuse(broker.Denied, "archive-not-in-policy")
 	case a.Size > t.state.index:

@@ -73,7 +73,7 @@ func (t *transition) blockSubject(body statement.SubjectBlock, p statement.Proof
 	_, isIssuer := doc.Issuers[b.Issuer]
 	_, isMachine := doc.Machines[b.Of]
 	switch {
-	case !doc.Operator(b.By) && !doc.Steward(b.By):
+	case !doc.MayBe(statement.Operator, b.By) && !doc.Steward(b.By):
 		return broker.Refuse(broker.Denied, "subject-block-not-operator", b.By)
 	case b.Subject != "" && !isIssuer:
 		return broker.Refuse(broker.Missing, "issuer-missing", b.Issuer)

@@ -56,8 +56,12 @@ func needsRules5(b statement.Body) bool {
 // reviewEntry decides whether a person may review an entry, or all of a span.
 func (t *transition) reviewEntry(b statement.Review, p statement.Proof) error {
 	doc, entries := t.chain.Current(), t.state.entriesNamed(b)
-	if len(entries) == 0 || !doc.Auditor(b.Person) && !doc.Operator(b.Person) {
-		return broker.Refuse(broker.Missing, "entry-missing")
+	missing := broker.Refuse(broker.Missing, "entry-missing")
+	if err := t.requireAdmin(missing, statement.Auditor, statement.Operator); err != nil {
+		return err
+	}
+	if len(entries) == 0 {
+		return missing
 	}
 	for _, e := range entries {
 		switch {

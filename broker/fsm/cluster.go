@@ -134,7 +134,8 @@ func (c Command) WithRulesOf(s *State) Command {
 	case s.index == 0:
 		c.Founding = max(1, c.Founding)
 	case c.Kind == RaiseRules && c.Rules < event.Rules:
-		if b := bodyOf[statement.Cluster](c.Proof); b.Rules == c.Rules+1 && s.chain.Current().Operator(b.Person) {
+		b := bodyOf[statement.Cluster](c.Proof)
+		if b.Rules == c.Rules+1 && s.ChainFor(Signer{Person: b.Person}, max(s.now, c.At)).Current().Operator(b.Person) {
 			c.Rules++
 		}
 	}
@@ -173,8 +174,8 @@ func (t *transition) decideCluster(c Command) (Outcome, error) {
 // changeCluster decides an operator's statement about the brokers of the cluster. It checks the person before the
 // state, so that a refusal tells a stranger nothing.
 func (t *transition) changeCluster(b statement.Cluster, p statement.Proof) error {
-	if !t.chain.Current().Operator(b.Person) {
-		return broker.Refuse(broker.Denied, "not-operator", b.Person)
+	if err := t.requireAdmin(broker.Refuse(broker.Denied, "not-operator", b.Person), statement.Operator); err != nil {
+		return err
 	}
 	switch b.Action {
 	case statement.AddBroker:
@@ -377,7 +378,7 @@ func CheckBrokerAdded(c policy.Chain, p statement.Proof) (statement.Cluster, err
 	if err := broker.CheckSigner(c.Current(), o); err != nil {
 		return statement.Cluster{}, err
 	}
-	if body.Action != statement.AddBroker || !c.Current().Operator(body.Person) {
+	if body.Action != statement.AddBroker || !c.Current().MayBe(statement.Operator, body.Person) {
 		return statement.Cluster{}, broker.Refuse(broker.Denied, "broker-add-not-operator", body.Person)
 	}
 	if err := mfa.CheckAdmin(c.Current(), o); err != nil {

@@ -89,7 +89,7 @@ func decide(s *State, c Command, recheck func(t *transition, by statement.Hash))
 // transition decides one command: it reads the state and collects events.
 type transition struct {
 	state  *State
-	chain  policy.Chain // of the state, or with the policy just adopted; As the signer's sign-in
+	chain  policy.Chain // of the state, or with the policy just adopted; see State.ChainFor
 	signer Signer       // of a person's statement, once it is known to be authentic
 	now    statement.Time
 	rules  int // of the command: those in force, or the next ones when it raises them
@@ -172,7 +172,7 @@ func (t *transition) checkAuthentic(o statement.Opened) error {
 		return hostverify.CheckReporter(o, host.Name, host.Identity)
 	default:
 		signer, err := t.state.Identify(o, t.now)
-		t.signer, t.chain = signer, t.chain.As(signer.SignIn)
+		t.signer, t.chain = signer, t.state.ChainFor(signer, t.now)
 		return err
 	}
 }

@@ -9,11 +9,18 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// MaySee reports whether somebody may see a request and its grant: the requester, who approves the role today, and
-// operators, auditors and stewards. Nobody else learns that it exists.
+// MaySee reports whether somebody may see a request and its grant: whoever MaySeeActivity or may revoke the grant. Nobody
+// else learns that it exists.
 func MaySee(doc *policy.Document, r *Request, who Signer) bool {
+	return MaySeeActivity(doc, r.Asker(), r.Body.Role, who) ||
+		r.Grant != nil && MayRevoke(doc.As(who.SignIn), who.Person, r.Body.Role)
+}
+
+// MaySeeActivity reports whether somebody may see what was done under a grant: its holder, who approves the role today,
+// and operators, auditors and stewards.
+func MaySeeActivity(doc *policy.Document, holder Signer, role statement.RoleName, who Signer) bool {
 	doc, person := doc.As(who.SignIn), who.Person
-	return who.Owns(r.Asker()) || doc.Decides(person, r.Body.Role, policy.MaxWindow) ||
+	return who.Owns(holder) || doc.Decides(person, role, policy.MaxWindow) ||
 		doc.Operator(person) || doc.Auditor(person) || doc.Steward(person)
 }
 
@@ -90,9 +97,10 @@ func (t *transition) withdraw(e statement.End, p statement.Proof) error {
 	return nil
 }
 
-// MayRevoke reports whether a person may revoke a grant: operators, stewards, and the role's approvers of today.
+// MayRevoke reports whether a person may revoke a grant: operators, stewards, and the role's approvers of today. A
+// revocation never waits for the grant of an operator role.
 func MayRevoke(doc *policy.Document, person statement.Person, role statement.RoleName) bool {
-	return doc.Operator(person) || doc.Steward(person) || doc.Decides(person, role, policy.MaxWindow)
+	return doc.MayBe(statement.Operator, person) || doc.Steward(person) || doc.Decides(person, role, policy.MaxWindow)
 }
 
 // issueCertificate decides whether one more key of the holder may be certified.

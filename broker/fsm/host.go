@@ -100,13 +100,16 @@ func (t *transition) enrolledBefore(b statement.Body) (*EnrolledHost, bool) {
 
 // checkToken refuses an enrolment whose token no current operator or pool signed. A dropped host needs no new token:
 // its own was verified when it enrolled, and the provider may be down or have other keys by now.
-func (t *transition) checkToken(e statement.Enrolment) (err error) {
+func (t *transition) checkToken(e statement.Enrolment) error {
 	if t.state.returnsWithItsToken(e) {
-		_, err = hostverify.VerifyToken(t.chain, e.Token)
-	} else {
-		_, err = hostverify.VerifyNewToken(t.state.ChainForNewStatements(), e.Token, t.now)
+		_, err := hostverify.VerifyToken(t.chain, e.Token)
+		return err
 	}
-	return err
+	token, err := hostverify.VerifyNewToken(t.state.ChainForNewStatements(), e.Token, t.now)
+	if err != nil {
+		return err
+	}
+	return t.checkTokenWindow(token.Body())
 }
 
 // reportHost takes a host's report. Reports arrive late from a host that was cut off, but each once and in order.

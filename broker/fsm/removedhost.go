@@ -32,8 +32,8 @@ const removedHostKept = 30 * statement.Day
 
 // removeHost decides whether an operator may remove a host.
 func (t *transition) removeHost(r statement.Removal, p statement.Proof) error {
-	if !t.chain.Current().Operator(r.Person) {
-		return broker.Refuse(broker.Denied, "removal-not-operator", r.Person)
+	if err := t.requireAdmin(broker.Refuse(broker.Denied, "removal-not-operator", r.Person), statement.Operator); err != nil {
+		return err
 	}
 	switch h, enrolled := t.state.hosts[r.Name]; {
 	case !enrolled && t.state.wasDropped(r.Name, r.Identity): // or it could return to its pool

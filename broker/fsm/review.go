@@ -38,9 +38,9 @@ func (s *State) Reviews() (all []broker.Review) {
 }
 
 // MayReview reports whether a grant waits for a review that somebody may give.
-func (s *State) MayReview(id broker.GrantID, reviewer Signer) bool {
+func (s *State) MayReview(doc *policy.Document, id broker.GrantID, reviewer Signer) bool {
 	r, open := s.reviews[id]
-	return open && r.allows(s.chain.Current(), reviewer)
+	return open && r.allows(doc, reviewer)
 }
 
 // personRole is a person with a role.
@@ -86,7 +86,8 @@ func (t *transition) reviewGrant(b statement.Review, p statement.Proof) error {
 		return broker.Refuse(broker.Denied, "review-own")
 	}
 	if !open || !r.allows(t.chain.Current(), t.signer) {
-		return broker.Refuse(broker.Missing, "review-missing", b.Grant)
+		missing := broker.Refuse(broker.Missing, "review-missing", b.Grant)
+		return cmp.Or(t.requireAdmin(missing, statement.Auditor), error(missing))
 	}
 	t.addEvent(&event.GrantReviewed{Grant: r.Grant, Person: b.Person, Proof: p})
 	return nil

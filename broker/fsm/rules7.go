@@ -16,6 +16,8 @@ func needsRules7(b statement.Body) bool {
 		return b.HasFields() || hasDottedName(b)
 	case statement.Restore:
 		return b.HasFields() || hasDottedName(b)
+	case statement.Request:
+		return b.Admin != "" || hasDottedName(b)
 	}
 	return hasDottedName(b)
 }

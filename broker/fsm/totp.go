@@ -155,9 +155,10 @@ func (t *transition) changeFactor(b statement.Factor, p statement.Proof) error {
 }
 
 func (t *transition) resetFactor(b statement.Factor, p statement.Proof) error {
+	if err := t.requireAdmin(broker.Refuse(broker.Denied, "factor-reset-not-operator"), statement.Operator); err != nil {
+		return err
+	}
 	switch f := t.state.factors[b.Of]; {
-	case !t.chain.Current().Operator(b.Person):
-		return broker.Refuse(broker.Denied, "factor-reset-not-operator")
 	case b.Of == b.Person:
 		return broker.Refuse(broker.Denied, "factor-reset-own")
 	case f == nil || len(f.Sealed) == 0:

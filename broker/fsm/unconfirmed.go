@@ -151,7 +151,7 @@ func (s *State) enrolledHostsOf(r *Request) (hosts []*EnrolledHost) {
 	for _, name := range r.Grant.Hosts {
 		add(s.hosts[name])
 	}
-	if len(r.Grant.Hosts) == 0 {
+	if r.Grant.HasOpenHosts() {
 		for _, h := range s.hosts {
 			add(h)
 		}
@@ -165,7 +165,7 @@ func (s *State) enrolledHostsOf(r *Request) (hosts []*EnrolledHost) {
 func (s *State) newestRevisionCovering(r *Request, name statement.HostName, enrolled *EnrolledHost) uint64 {
 	g, newest := *r.Grant, s.chain.Ref().Revision
 	switch {
-	case len(g.Hosts) > 0 && !slices.Contains(g.Hosts, name):
+	case !g.HasOpenHosts() && !slices.Contains(g.Hosts, name):
 		return 0
 	case len(g.Labels) == 0:
 		return newest

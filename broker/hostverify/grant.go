@@ -111,7 +111,7 @@ func (g Grant) AsOpened(opened broker.Grant) (Grant, error) {
 		return Grant{}, errNoGrant
 	}
 	fits := func(p broker.Grant) bool {
-		return p.Person == opened.Person && p.Role == opened.Role && slices.Equal(p.Hosts, opened.Hosts) &&
+		return p.Person == opened.Person && p.Role == opened.Role && p.Admin == opened.Admin && slices.Equal(p.Hosts, opened.Hosts) &&
 			maps.Equal(p.Labels, opened.Labels) && p.From == opened.From && p.Until == opened.Until && givesSame(p, opened)
 	}
 	if fits(g.Body()) {
@@ -171,7 +171,7 @@ func (g Grant) Window() (from, until statement.Time) { return g.from, g.until }
 // hosts returns the hosts that the grant names, and whether labels select others.
 func (g Grant) hosts() (named []statement.HostName, isByLabel bool) {
 	for _, p := range g.proofs {
-		named, isByLabel = append(named, p.grant.Hosts...), isByLabel || len(p.grant.Hosts) == 0
+		named, isByLabel = append(named, p.grant.Hosts...), isByLabel || p.grant.HasOpenHosts()
 	}
 	return named, isByLabel
 }

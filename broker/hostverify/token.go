@@ -69,6 +69,7 @@ func openToken(c policy.Chain, p statement.Proof) (Token, error) {
 }
 
 // checkSigner checks that the token's key belongs to its pool, or to an operator who used the required MFA.
+// Only brokers can check that an operator by role had an open window.
 func (t Token) checkSigner(doc *policy.Document) error {
 	if t.body.Pool != "" {
 		return poolenrol.CheckMember(doc, t.body, t.Signer())
@@ -76,7 +77,7 @@ func (t Token) checkSigner(doc *policy.Document) error {
 	if err := broker.CheckSigner(doc, t.opened); err != nil {
 		return err
 	}
-	if !doc.Operator(t.body.Person) {
+	if !doc.MayBe(statement.Operator, t.body.Person) {
 		return broker.Refuse(broker.Denied, "token-not-operator", t.body.Name, t.body.Person)
 	}
 	return mfa.CheckAdmin(doc, t.opened)

@@ -17,19 +17,19 @@ const adminRolesVersion = 6
 
 // Is reports whether the user is an operator or an auditor now: permanently, or because the document is Holding it.
 func (d *Document) Is(admin statement.Admin, person statement.Person) bool {
-	return d.IsPermanent(admin, person) ||
-		d.holder == person && slices.Contains(d.held, admin) && len(d.AdminRolesOf(person, admin)) > 0
+	return d.isPermanent(admin, person) || d.holder == person && slices.Contains(d.held, admin) && d.MayBe(admin, person)
 }
 
-// IsPermanent reports whether the policy lists the user under operators or auditors.
-func (d *Document) IsPermanent(admin statement.Admin, person statement.Person) bool {
+// isPermanent reports whether the policy lists the user under operators or auditors.
+func (d *Document) isPermanent(admin statement.Admin, person statement.Person) bool {
 	return d.countsByName(person) && slices.Contains(d.permanent(admin), person) ||
 		admin == statement.Auditor && d.includes(d.AuditorGroups, person)
 }
 
 // MayBe reports whether the user is such an admin permanently, or is eligible for a role that makes them one.
 func (d *Document) MayBe(admin statement.Admin, person statement.Person) bool {
-	return d.IsPermanent(admin, person) || len(d.AdminRolesOf(person, admin)) > 0
+	_, eligible := d.AdminRoleFor(person, admin)
+	return eligible || d.isPermanent(admin, person)
 }
 
 // Holding returns the document as it applies while the user has open windows of such admin roles.
@@ -42,6 +42,11 @@ func (d *Document) Holding(person statement.Person, admins ...statement.Admin) *
 	return &view
 }
 
+// AssumingWindows returns the document in which Is says of the user what MayBe does.
+func (d *Document) AssumingWindows(person statement.Person) *Document {
+	return d.Holding(person, statement.Operator, statement.Auditor)
+}
+
 // Holding returns a chain whose Current is Document.Holding. Call As first, because it starts afresh.
 func (c Chain) Holding(person statement.Person, admins ...statement.Admin) Chain {
 	if len(admins) > 0 {
@@ -50,25 +55,45 @@ func (c Chain) Holding(person statement.Person, admins ...statement.Admin) Chain
 	return c
 }
 
-// AdminRolesOf returns the roles that the user is eligible for and that make them one of these admins, sorted.
-func (d *Document) AdminRolesOf(person statement.Person, admins ...statement.Admin) []statement.RoleName {
-	var names []statement.RoleName
-	for name, role := range d.Roles {
-		if slices.Contains(admins, role.Admin) && d.Eligible(person, name) {
-			names = append(names, name)
+// AdminRoleFor returns a role that the user is eligible for and that makes them one of these admins. It prefers the
+// admin that is named first, and then a role that is not for emergencies. The audit log stores the choice.
+func (d *Document) AdminRoleFor(person statement.Person, admins ...statement.Admin) (statement.RoleName, bool) {
+	for _, admin := range admins {
+		for _, name := range d.rolesMaking(admin) {
+			if d.Eligible(person, name) {
+				return name, true
+			}
 		}
 	}
-	slices.Sort(names)
-	return names
+	return "", false
+}
+
+// rolesMaking returns the roles that make such an admin, by name, with the emergency roles last.
+func (d *Document) rolesMaking(admin statement.Admin) []statement.RoleName {
+	if d.owners == nil {
+		return d.findAdminRoles()[admin]
+	}
+	return d.adminRoles[admin]
+}
+
+func (d *Document) findAdminRoles() map[statement.Admin][]statement.RoleName {
+	found := map[statement.Admin][]statement.RoleName{}
+	names := slices.Sorted(maps.Keys(d.Roles))
+	for _, emergency := range []bool{false, true} {
+		for _, name := range names {
+			if role := d.Roles[name]; role.Admin != "" && role.Emergency == emergency {
+				found[role.Admin] = append(found[role.Admin], name)
+			}
+		}
+	}
+	return found
 }
 
 // Admins returns the listed users for whom MayBe is true, sorted.
 func (d *Document) Admins(admin statement.Admin) []statement.Person {
 	people := slices.Clone(d.permanent(admin))
-	for _, role := range d.Roles {
-		if role.Admin == admin {
-			people = append(people, d.Members(role.AskerNames())...)
-		}
+	for _, name := range d.rolesMaking(admin) {
+		people = append(people, d.Members(d.Roles[name].AskerNames())...)
 	}
 	slices.Sort(people)
 	return slices.Compact(people)
@@ -86,13 +111,11 @@ func (d *Document) permanent(admin statement.Admin) []statement.Person {
 
 // checkAdmins checks the list of permanent operators or auditors. It may be empty if a role makes such admins.
 func (c *checker) checkAdmins(path []string, admin statement.Admin) {
-	for _, role := range c.doc.Roles {
-		if role.Admin == admin {
-			c.checkKnown(path, c.doc.permanent(admin))
-			return
-		}
+	if len(c.doc.rolesMaking(admin)) > 0 {
+		c.checkKnown(path, c.doc.permanent(admin))
+	} else {
+		c.checkOffice(path, c.doc.permanent(admin))
 	}
-	c.checkOffice(path, c.doc.permanent(admin))
 }
 
 func (c *checker) checkAdminRole(path []string, role Role) {

@@ -49,7 +49,7 @@ func (c *checker) checkAdminFactors() {
 			"never be changed again: add their sk- keys under people", able, d.Stewards.Threshold)
 	}
 	path = at("operator_second_factor")
-	if c.checkAdminFactor(path, d.OperatorSecondFactor) && d.countSecurityKeys(d.Operators) == 0 {
+	if c.checkAdminFactor(path, d.OperatorSecondFactor) && d.countSecurityKeys(d.Admins(statement.Operator)) == 0 {
 		c.report(path, "requires a security key, but no operator has one: add their sk- keys under people")
 	}
 }

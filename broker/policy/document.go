@@ -60,7 +60,8 @@ type Document struct {
 	holder   statement.Person                   // see Holding
 	held     []statement.Admin                  // with holder
 
-	labels map[statement.HostName]map[string]string // with owners: see ListedLabels
+	labels     map[statement.HostName]map[string]string // with owners: see ListedLabels
+	adminRoles map[statement.Admin][]statement.RoleName // with owners: see rolesMaking
 }
 
 // Version is the newest version of documents, and OldestVersion the oldest that a release signed. The rules for an

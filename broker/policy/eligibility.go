@@ -58,7 +58,7 @@ func (d *Document) eligibilitiesOf(all []Eligibility, person statement.Person) [
 
 // Preapproved reports whether the policy itself approves the whole request, by eligibilities of Active.
 func (d *Document) Preapproved(r statement.Request) bool {
-	if len(r.Labels) > 0 {
+	if len(r.Labels) > 0 || r.Admin != "" {
 		return d.ActiveEverywhere(r.Person, r.Role, r.EarliestStart())
 	}
 	return d.ActiveFor(r.Person, r.Role, r.Hosts, r.EarliestStart())

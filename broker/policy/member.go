@@ -114,7 +114,7 @@ func (d *Document) KeyOwner(key statement.Key) (statement.Person, bool) {
 // index prepares fast lookups of keys and members. The document must not change afterwards.
 func (d *Document) index() {
 	d.indexSignIns()
-	d.labels = d.LabelsByHost()
+	d.labels, d.adminRoles = d.LabelsByHost(), d.findAdminRoles()
 	d.owners = make(map[statement.Key]statement.Person, len(d.People))
 	for person, entry := range d.People {
 		for _, key := range entry.Keys {

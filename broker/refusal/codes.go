@@ -14,6 +14,11 @@ var codes = map[Code]struct {
 	text  string // a name in braces stands for that argument
 	hint  string // the next command to type
 }{
+	"admin-role-inactive": {7, "person role", "this requires the role {role}, and {person} has no active grant of it",
+		`pim-ssh request {role} --why "…"`},
+	"admin-role-mismatch": {7, "role",
+		"the request does not match role {role}, which is an admin role now or was one when it was requested",
+		"request it again; to see what it gives now: pim-ssh explain {role}"},
 	"admin-without-security-key": {7, "statement key",
 		"the policy requires a security key for the {statement}, but key {key} is not one", "ssh-add YOUR-SECURITY-KEY"},
 	"alert-ends-grant": {5, "role rule", "role {role} ends a grant when the alert {rule} is raised",
@@ -69,6 +74,8 @@ var codes = map[Code]struct {
 		"request a shorter time: --for {left}"},
 	"budget-spent": {4, "left time per role person used asked",
 		"the time budget is used up ({left} left): role {role} allows {time} per {per}, and {person} has used {used} and requests {asked} more",
+		"pim-ssh roles"},
+	"certificate-for-admin": {7, "grant role", "grant {grant} has no certificate, because role {role} gives nothing on hosts",
 		"pim-ssh roles"},
 	"certificate-misplaced": {4, "named grant", "the certificate request is for {named}, not for {grant}", ""},
 	"certificate-not-holder": {4, "person grant holder",
@@ -419,6 +426,9 @@ var codes = map[Code]struct {
 		"check the clock of the operator's computer"},
 	"token-not-operator": {4, "host person", "the token for {host} is signed by {person}, who is not an operator",
 		"ask an operator: pim-ssh host token"},
+	"token-operator-inactive": {7, "host person role",
+		"the token for {host} is signed by {person}, who has no active grant of the role {role}",
+		`ask {person} to run this, then try again: pim-ssh request {role} --why "…"`},
 	"token-used": {4, "host", "the token has already been used by host {host}",
 		"ask an operator for a new one: pim-ssh host token"},
 	"touch-missing": {4, "role", "role {role} is granted without approval, so a security key must sign the request",

@@ -7,6 +7,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 )
@@ -24,12 +25,12 @@ func (s *Server) activity(_ http.ResponseWriter, r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	var byPasskey bool
-	if err := s.openHistory(r, func(a personRead) error { byPasskey = a.byPasskey; return a.checkSeesActivity(id) }); err != nil {
+	var onlyEnds bool
+	if err := s.openHistory(r, func(a personRead) error { onlyEnds = a.seesOnlyEnds(id); return a.checkSeesActivity(id) }); err != nil {
 		return nil, err
 	}
 	first := s.cluster.First()
-	if byPasskey { // the mobile approval server verifies revocations, and must not learn what users did
+	if onlyEnds {
 		page, err := s.readActivity(id, max(after+1, first)-1)
 		page.Reports = slices.DeleteFunc(page.Reports, func(p statement.Proof) bool {
 			return summary.Body[statement.Report](p).What != statement.GrantEnded
@@ -81,9 +82,16 @@ func (s *Server) activityForOlderClient(rules int, id broker.GrantID, after, fir
 	return page, err
 }
 
+// seesOnlyEnds reports whether the caller may verify a revocation, but must not learn what the user did. That applies to
+// the mobile approval server, and to an operator by role outside a window.
+func (a personRead) seesOnlyEnds(id broker.GrantID) bool {
+	r, held := a.state.Request(id.Stem().Request())
+	return a.byPasskey || held && !fsm.MaySeeActivity(a.doc, r.Asker(), r.Body.Role, a.signer)
+}
+
 // checkSeesActivity refuses a grant that the person may not see. An open review outlasts its grant.
 func (a personRead) checkSeesActivity(id broker.GrantID) error {
-	if r, held := a.state.Request(id.Stem().Request()); held && a.concerns(r) || !a.byPasskey && a.state.MayReview(id, a.signer) {
+	if r, held := a.state.Request(id.Stem().Request()); held && a.concerns(r) || !a.byPasskey && a.state.MayReview(a.doc, id, a.signer) {
 		return nil
 	}
 	return broker.Refusef(broker.Missing, "pim-ssh status", "no such grant: %.30s", id)

@@ -38,8 +38,9 @@ func (s *Server) checkRecordReader(r *http.Request, look func(*fsm.State)) error
 		return err
 	}
 	return s.readAs(r.Context(), &shown, func(a personRead) error {
-		if !a.doc.Auditor(a.person) && !a.doc.Operator(a.person) {
-			return broker.Refusef(broker.Denied, "ask an auditor", "%s is not an auditor or an operator", a.person)
+		stranger := broker.Refusef(broker.Denied, "ask an auditor", "%s is not an auditor or an operator", a.person)
+		if err := a.requireAdmin(stranger); err != nil {
+			return err
 		}
 		look(a.state)
 		return nil
@@ -180,7 +181,7 @@ func (s *Server) checkArchive(ctx context.Context, body statement.Body) error {
 		return err
 	}
 	own, err := audit.Open([]byte(s.newestCheckpoint()), chain.Deployment(), chain.Current().LogKeys())
-	if err == nil && chain.Current().Operator(a.Person) &&
+	if err == nil && chain.Current().MayBe(statement.Operator, a.Person) &&
 		errors.Is(audit.Extends(s.ownRecord, statement.LogHead{Size: a.Size, Root: a.Root}, own.LogHead), audit.ErrForked) {
 		return broker.Refusef(broker.Conflict, "pim-ssh audit verify",
 			"the first %d events of the leader's audit log do not have the root hash %s, so no events were dropped", a.Size, a.Root)

@@ -96,8 +96,9 @@ func (s *Server) readAs(ctx context.Context, shown *signedRead, ask func(personR
 			if err != nil {
 				return err
 			}
-			return ask(personRead{state: state, doc: state.Chain().Current().As(reader.SignIn), now: now,
-				person: reader.Person, signer: reader, byPasskey: shown.byPasskey()})
+			doc := state.ChainFor(reader, now).Current()
+			return ask(personRead{state: state, doc: doc, now: now, person: reader.Person, signer: reader,
+				byPasskey: shown.byPasskey()})
 		})
 	})
 }

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -85,8 +86,9 @@ func (s *Server) clusterStatus(w http.ResponseWriter, r *http.Request) (any, err
 	var all clusterState
 	_, err := s.read(func(a personRead) (any, error) {
 		if !a.seesAllHosts() {
-			return nil, broker.Refusef(broker.Denied, "ask an operator or an auditor",
+			stranger := broker.Refusef(broker.Denied, "ask an operator or an auditor",
 				"%s is not an operator or an auditor", a.person)
+			return nil, cmp.Or(broker.RequireAdmin(a.doc, a.person, stranger, statement.Operator, statement.Auditor), error(stranger))
 		}
 		all = clusterStateOf(a.state)
 		return nil, nil

@@ -58,10 +58,12 @@ func (s *Server) openHistory(r *http.Request, check func(personRead) error) erro
 }
 
 func operatorOrAuditor(a personRead) error {
-	if a.doc.Operator(a.person) || a.doc.Auditor(a.person) {
-		return nil
-	}
-	return broker.Refuse(broker.Denied, "alerts-not-allowed", a.person)
+	return a.requireAdmin(broker.Refuse(broker.Denied, "alerts-not-allowed", a.person))
+}
+
+// requireAdmin accepts auditors and operators. See broker.RequireAdmin.
+func (a personRead) requireAdmin(otherwise error) error {
+	return broker.RequireAdmin(a.doc, a.person, otherwise, statement.Auditor, statement.Operator)
 }
 
 func (s *Server) alerts(_ http.ResponseWriter, r *http.Request) (any, error) {
@@ -96,7 +98,7 @@ func (s *Server) eligibility(_ http.ResponseWriter, r *http.Request) (any, error
 		if a.seesAllHosts() || a.doc.ReviewsEligibility(a.person, role) {
 			return nil
 		}
-		return broker.Refuse(broker.Denied, "attestation-not-reviewer", a.person, role)
+		return a.requireAdmin(broker.Refuse(broker.Denied, "attestation-not-reviewer", a.person, role))
 	}); err != nil {
 		return nil, err
 	}

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"errors"
 	"net/http"
 	"slices"
@@ -23,7 +24,14 @@ func (a personRead) seesAllHosts() bool {
 
 // refuseAllHosts is the answer to a caller for whom seesAllHosts is false.
 func (a personRead) refuseAllHosts() error {
-	return broker.Refusef(broker.Denied, "ask an auditor", "%s is not an operator, an auditor or a steward", a.person)
+	stranger := broker.Refusef(broker.Denied, "ask an auditor", "%s is not an operator, an auditor or a steward", a.person)
+	return cmp.Or(a.requireAdmin(stranger), error(stranger))
+}
+
+// seesBlocks reports whether the caller may see what is blocked, and whom they could block. A block never waits for the
+// grant of an operator role.
+func (a personRead) seesBlocks() bool {
+	return a.seesAllHosts() || !a.byPasskey && a.doc.MayBe(statement.Operator, a.person)
 }
 
 // hostReports answers GET /v1/standing: the newest reports of hosts. The state has only their indexes in the log. The

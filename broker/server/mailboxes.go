@@ -20,10 +20,11 @@ func (s *Server) putLetter(_ http.ResponseWriter, r *http.Request) (any, error) 
 	}
 	var creator statement.Person
 	err = s.readAs(r.Context(), &shown, func(a personRead) error {
-		if creator = a.person; !a.doc.Operator(creator) && !a.doc.Steward(creator) {
-			return broker.Refusef(broker.Denied, "ask an operator or a steward", "%s is not an operator or a steward", creator)
+		if creator = a.person; a.doc.Steward(creator) {
+			return nil
 		}
-		return nil
+		stranger := broker.Refusef(broker.Denied, "ask an operator or a steward", "%s is not an operator or a steward", creator)
+		return broker.RequireAdmin(a.doc, creator, stranger, statement.Operator)
 	})
 	if err != nil {
 		return nil, err

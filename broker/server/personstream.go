@@ -12,7 +12,7 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// personReader is a person, who gets the events that concern them; an auditor gets all.
+// personReader is a person, who gets the events that concern them; an auditor gets all, for as long as they are one.
 type personReader struct {
 	read signedRead
 	// when the signed read was checked: the stream may outlast it, but not the key or the session
@@ -39,7 +39,7 @@ func (p *personReader) checkAccess(state *fsm.State) error {
 		return err
 	}
 	p.signer, p.doc = signer, state.Chain().Current()
-	p.auditor = p.doc.As(signer.SignIn).Auditor(signer.Person)
+	p.auditor = state.ChainFor(signer, p.now()).Current().Auditor(signer.Person)
 	return nil
 }
 

@@ -18,7 +18,7 @@ import (
 // personRead is a person's read with the state that answers it.
 type personRead struct {
 	state   *fsm.State
-	doc     *policy.Document // As the reader's sign-in
+	doc     *policy.Document // see fsm.State.ChainFor
 	now     statement.Time
 	person  statement.Person // for questions to doc; what is theirs, signer says
 	signer  fsm.Signer
@@ -135,7 +135,7 @@ func whoami(a personRead) (any, error) {
 		Person: a.person, Account: entry.Account, Deployment: a.state.Chain().Deployment(),
 		Policy:  a.state.Chain().Ref(),
 		Steward: a.doc.Steward(a.person), Operator: a.doc.Operator(a.person), Auditor: a.doc.Auditor(a.person),
-		Keys: entry.Keys, SignIn: a.signer.SignIn,
+		Keys: entry.Keys, SignIn: a.signer.SignIn, AdminUntil: a.state.AdminWindows(a.signer, a.now),
 	}
 	sealed, locked := a.state.SealedSeed(a.person)
 	if !a.signer.Listed() {
@@ -158,7 +158,7 @@ func whoami(a personRead) (any, error) {
 
 func blockedKeys(a personRead) (any, error) {
 	return api.BlockedKeys{Keys: slices.DeleteFunc(a.state.BlockedKeys(), func(b broker.BlockedKey) bool {
-		return !a.signer.Owns(fsm.Signer{Person: b.Of}) && !a.seesAllHosts()
+		return !a.signer.Owns(fsm.Signer{Person: b.Of}) && !a.seesBlocks()
 	})}, nil
 }
 

@@ -125,7 +125,7 @@ func (s *Server) request(w http.ResponseWriter, r *http.Request) (any, error) {
 
 func reviews(a personRead) (any, error) {
 	open := slices.DeleteFunc(a.state.Reviews(), func(r broker.Review) bool {
-		return !a.doc.Auditor(a.person) && !a.state.MayReview(r.Grant, a.signer)
+		return !a.doc.Auditor(a.person) && !a.state.MayReview(a.doc, r.Grant, a.signer)
 	})
 	return api.Reviews{Reviews: open}, nil
 }

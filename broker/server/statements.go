@@ -238,7 +238,7 @@ func checkReviewable(state *fsm.State, body statement.Body, signer fsm.Signer, n
 	}
 	r, held := state.Request(broker.GrantID(review.Grant).Stem().Request())
 	if !held || r.Grant == nil || !live(*r.Grant, now) ||
-		!fsm.MayReview(state.Chain().Current().As(signer.SignIn), broker.Review{Person: r.Body.Person, Role: r.Body.Role},
+		!fsm.MayReview(state.ChainFor(signer, now).Current(), broker.Review{Person: r.Body.Person, Role: r.Body.Role},
 			signer.Person) {
 		return nil
 	}

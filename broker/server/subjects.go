@@ -9,7 +9,7 @@ import (
 
 // blockedSubjects answers GET /v1/blocked-subjects.
 func blockedSubjects(a personRead) (any, error) {
-	if !a.seesAllHosts() {
+	if !a.seesBlocks() {
 		return nil, a.refuseAllHosts()
 	}
 	var answer api.BlockedSubjects
@@ -22,7 +22,7 @@ func blockedSubjects(a personRead) (any, error) {
 // subjectsOf answers GET /v1/subjects/{person} from the history. The state forgets people.
 func (s *Server) subjectsOf(_ http.ResponseWriter, r *http.Request) (any, error) {
 	if err := s.openHistory(r, func(a personRead) error {
-		if !a.seesAllHosts() {
+		if !a.seesBlocks() {
 			return a.refuseAllHosts()
 		}
 		return nil

@@ -106,6 +106,10 @@ func (r Request) check() error {
 
 func (r Request) checkHosts() error {
 	switch {
+	case r.Admin != "" && len(r.Hosts)+len(r.Labels)+len(r.Keys) > 0:
+		return errors.New("an admin role is requested without hosts, labels or keys")
+	case r.Admin != "":
+		return checkParses("admin", r.Admin, ParseAdmin)
 	case len(r.Labels) == 0:
 		return checkSorted("hosts", r.Hosts, 1, MaxHosts, ParseHostName)
 	case len(r.Hosts) > 0:

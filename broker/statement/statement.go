@@ -69,7 +69,7 @@ type Body interface {
 type Request struct {
 	Head     `json:",embed"`
 	Role     RoleName   `json:"role"`
-	Hosts    []HostName `json:"hosts"` // 1–1000, sorted, unique; none with Labels
+	Hosts    []HostName `json:"hosts"` // 1–1000, sorted, unique; none with Labels or Admin
 	Duration Seconds    `json:"duration"`
 	Reason   string     `json:"reason"` // 1–1000 bytes of UTF-8
 	Ticket   string     `json:"ticket,omitzero"`
@@ -81,6 +81,8 @@ type Request struct {
 	Code    string `json:"code,omitzero"` // a second factor that brokers check: six digits, or a recovery code
 	// from rules 6 on: every host that has all of these, also one that enrols during the window
 	Labels map[string]string `json:"labels,omitempty"`
+	// from rules 7 on: what an admin role makes the requester. Such a request has no hosts, labels or keys.
+	Admin Admin `json:"admin,omitzero"`
 }
 
 // EarliestStart returns the earliest time at which the requested access can begin.

@@ -87,6 +87,9 @@ func (a *Access) People() []statement.Person {
 // Scope returns the hosts, or the labels.
 func (a *Access) Scope() []string { return Scope(a.Hosts, a.Labels) }
 
+// Where is Scope for people to read. It is never empty.
+func (a *Access) Where() []string { return Where(a.Hosts, a.Labels) }
+
 // CommandLines returns each command once, in the order in which they were reported.
 func (a *Access) CommandLines() []string {
 	var lines []string

@@ -77,7 +77,7 @@ func describe(ev event.Event) string {
 	case *event.StatementRefused:
 		return fmt.Sprintf("refused: %s: %s", e.Statement, e.Why)
 	case *event.GrantOpened:
-		return fmt.Sprintf("may use %s on %s until %s", e.Grant.Role, Join(Scope(e.Grant.Hosts, e.Grant.Labels), ","), e.Grant.Until)
+		return fmt.Sprintf("may use %s on %s until %s", e.Grant.Role, Join(Where(e.Grant.Hosts, e.Grant.Labels), ","), e.Grant.Until)
 	case *event.GrantReturned:
 		return "ends the grant early"
 	case *event.GrantRevoked:

@@ -94,7 +94,7 @@ func NotableText(r statement.Report) string {
 
 // SumUp fills in the outline, and the dossier's end.
 func (g *EarlierGrant) SumUp(a *Access) {
-	g.Outline = Outline{ID: broker.GrantID(a.ID), Where: a.Scope(), From: a.From, Until: a.Until, Reason: a.Reason,
+	g.Outline = Outline{ID: broker.GrantID(a.ID), Where: a.Where(), From: a.From, Until: a.Until, Reason: a.Reason,
 		Ticket: a.Ticket, Approvers: a.Approvers, State: broker.Phase(a.State), EndedAt: a.EndedAt, EndedBy: a.EndedBy,
 		EndedWhy: a.EndedWhy, Logins: a.Logins, SudoRuns: a.SudoRuns, Refusals: a.Refusals, Residues: len(a.Residue),
 		Partial: g.Partial, SummedReports: a.SummedReports, SummedRuns: a.SummedRuns}

@@ -27,6 +27,17 @@ func Scope(hosts []statement.HostName, labels map[string]string) []string {
 	return words
 }
 
+// AdminScope is shown where other roles show their hosts: an admin role applies to pim-ssh itself.
+const AdminScope = "pim-ssh"
+
+// Where is Scope for a sentence about a request or a grant. It is never empty.
+func Where(hosts []statement.HostName, labels map[string]string) []string {
+	if len(hosts)+len(labels) == 0 {
+		return []string{AdminScope}
+	}
+	return Scope(hosts, labels)
+}
+
 // GrantScope is what a grant names, as far as the record has been read. The zero value names no host.
 type GrantScope struct {
 	Filed  uint64         // the index of its request

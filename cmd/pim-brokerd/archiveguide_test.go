@@ -179,7 +179,7 @@ func (s *archiveStory) wantSame(before map[string]string) {
 // archiveTwice drops two periods. One grant is in the first, one reaches through both to the brokers, and one is there.
 func (s *archiveStory) archiveTwice() (old, young, since string) {
 	s.want(s.dave, 0, "audit archive --drop", "no events are old enough")
-	s.want(s.frank, 3, "audit archive", "frank is not an operator")
+	s.want(s.frank, 3, "audit archive", "you are not an operator")
 	asked := s.ask("alice")
 	s.file(asked)
 	old, long := string(broker.StemOf(asked.Hash()).Grant()), s.grant("alice")

@@ -48,6 +48,7 @@ type roleJSON struct {
 	SignIn         statement.IssuerName  `json:"sign_in,omitzero"`          // where people must have signed in
 	Exposure       []policyfile.Exposure `json:"exposure,omitempty"`
 	Record         policy.Record         `json:"record,omitzero"`
+	Admin          statement.Admin       `json:"admin,omitzero"`
 	Passkeys       int                   `json:"passkeys,omitzero"` // how many of Approvals may be by passkey
 }
 
@@ -121,7 +122,7 @@ func newRoleJSON(c *cli.Connection, name statement.RoleName, hosts map[statement
 		Role: name, Accounts: role.Accounts, Sudo: role.Sudo, Groups: role.Groups, Longest: role.Longest,
 		Default: role.Default, SudoFrom: role.SudoFrom, Record: role.Record, Passkeys: role.Passkeys,
 		Eligible: doc.Eligible(c.Person(), name), ApproverGroups: policy.DirectoryGroups(role.ApproverNames()),
-		SignIn: role.SignIn, Exposure: policyfile.Exposures(doc, name),
+		SignIn: role.SignIn, Exposure: policyfile.Exposures(doc, name), Admin: role.Admin,
 	}
 	if parts := role.Quorum(); len(parts) > 0 {
 		out.Approvals = policy.Slots(parts)

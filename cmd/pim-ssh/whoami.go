@@ -34,6 +34,9 @@ type whoamiJSON struct {
 	Codes      *totp.StatusJSON     `json:"codes,omitzero"` // unverified
 
 	SignIn *policy.SignIn `json:"sign_in,omitzero"` // with the groups that the policy names; it may be over
+
+	OperatorUntil statement.Time `json:"operator_until,omitzero"` // if Operator is by a grant
+	AuditorUntil  statement.Time `json:"auditor_until,omitzero"`
 }
 
 // endingJSON is a role that the person may ask for until then.
@@ -97,7 +100,7 @@ func showWhoami(ctx context.Context, c *cli.Connection) error {
 	c.Term.Card(card.With([]term.Field{
 		roles,
 		{Label: "approves", Lines: cli.Strings(me.Approves)},
-		{Label: "also", Lines: me.duties()},
+		{Label: "also", Lines: me.duties(c)},
 		{Label: "keys", Lines: cli.Fingerprints(me.Keys)},
 		{Label: "passkeys", Lines: cli.Fingerprints(me.Passkeys)},
 		{Label: totpLabel, Lines: cli.NonEmpty(codes.Text), Tone: codes.Tone},
@@ -119,6 +122,7 @@ func whoamiOf(c *cli.Connection) whoamiJSON {
 		Expires: doc.Expires,
 		Steward: doc.Steward(c.Person()), Operator: doc.Operator(c.Person()), Auditor: doc.Auditor(c.Person()),
 		Keys: entry.Keys, Passkeys: doc.People[c.Person()].Passkeys,
+		OperatorUntil: c.AdminUntil(statement.Operator), AuditorUntil: c.AdminUntil(statement.Auditor),
 	}
 	for _, name := range cli.RoleNames(doc) {
 		role := statement.RoleName(name)
@@ -150,13 +154,16 @@ func (w whoamiJSON) mayAsk(c *cli.Connection) []string {
 	return lines
 }
 
-func (w whoamiJSON) duties() []string {
+func (w whoamiJSON) duties(c *cli.Connection) []string {
 	var duties []string
 	for _, duty := range []struct {
-		has  bool
-		word string
-	}{{w.Steward, "steward"}, {w.Operator, "operator"}, {w.Auditor, "auditor"}} {
-		if duty.has {
+		has   bool
+		word  string
+		until statement.Time
+	}{{w.Steward, "steward", 0}, {w.Operator, "operator", w.OperatorUntil}, {w.Auditor, "auditor", w.AuditorUntil}} {
+		if duty.has && duty.until != 0 {
+			duties = append(duties, duty.word+", until "+c.Until(duty.until))
+		} else if duty.has {
 			duties = append(duties, duty.word)
 		}
 	}

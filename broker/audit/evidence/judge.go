@@ -115,7 +115,7 @@ func (f *Folder) tellGrant(a *Access, own []event.Event) {
 	checked, _ := broker.CheckDossier(then, d) // the first half of what has passed
 	r, g := checked.Request, opened.Grant
 	a.say("%s requested %s on %s at %s, signing with %s: %q", r.Person, r.Role,
-		strings.Join(summary.Scope(r.Hosts, r.Labels), ", "), r.Created, signedWith(r.Signer.Key, r.SignedIn), r.Reason)
+		strings.Join(summary.Where(r.Hosts, r.Labels), ", "), r.Created, signedWith(r.Signer.Key, r.SignedIn), r.Reason)
 	f.doubtSignIn(then, r.Head)
 	if r.Ticket != "" {
 		a.say("The request refers to the ticket %q.", r.Ticket)
@@ -125,7 +125,7 @@ func (f *Folder) tellGrant(a *Access, own []event.Event) {
 	}
 	f.tellApprovals(a, then, d, checked)
 	a.say("Revision %d of the policy proves the grant: %s may use %s on %s from %s until %s.", then.Ref().Revision, g.Person,
-		g.Role, strings.Join(summary.Scope(g.Hosts, g.Labels), ", "), g.From, g.Until)
+		g.Role, strings.Join(summary.Where(g.Hosts, g.Labels), ", "), g.From, g.Until)
 	a.say("The role allowed: %s.", strings.Join(policyfile.Gives(checked.Role), "; "))
 	if _, err := broker.Prove(f.chain, d); err != nil {
 		a.say("The newest revision in this folder, %d, would no longer grant it: %v.", f.chain.Ref().Revision, err)
@@ -133,7 +133,7 @@ func (f *Folder) tellGrant(a *Access, own []event.Event) {
 	if !isEnded {
 		a.remark(verify.Running, "the folder does not contain the end of %s: more may have happened afterwards", a.ID)
 	}
-	if len(g.Hosts) == 0 {
+	if g.HasOpenHosts() {
 		f.doubt("That it covers every host of a grant by label. It covers the hosts whose reports or recordings the " +
 			"brokers provided.")
 	}
@@ -264,7 +264,7 @@ func (f *Folder) tellSigned(a *Access, p statement.Proof, own []event.Event) err
 // whoMayJudge returns the rule for who may review the grant or entry, or else revoke it.
 func (a *Access) whoMayJudge(isReview bool) hostverify.Permission {
 	return func(doc *policy.Document, by statement.Person, _ *policy.SignIn) bool {
-		switch {
+		switch doc = doc.AssumingWindows(by); {
 		case a.Grant == nil:
 			return fsm.MayReviewEntry(doc, fsm.Entry{Custodians: strings.Split(a.Who, ", ")}, by)
 		case isReview:

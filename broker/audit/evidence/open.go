@@ -327,7 +327,7 @@ func (f *Folder) checkWriter() {
 	switch {
 	case err != nil:
 		f.files.fault(fileSignature, "the folder is not signed by an auditor: %v", err)
-	case !then.Current().As(signIn).Auditor(f.manifest.Person):
+	case !then.Current().As(signIn).MayBe(statement.Auditor, f.manifest.Person):
 		f.files.fault(fileSignature, "%s signed the folder, but is not an auditor", f.manifest.Person)
 	default:
 		f.doubtSignIn(then, f.manifest.Head)

@@ -133,7 +133,7 @@ func cached(source audit.Source) audit.Source {
 func (w *Writer) Add(g Gathered) (ofStores []verify.Remark, err error) {
 	g.Input.Known = nil // the verifier knows nothing
 	access, listed := verify.Open(g.Input), listedAccess{ID: g.Input.ID}
-	listed.AllHosts = g.Input.AllHosts && g.Input.Host == "" && access.Grant != nil && len(access.Grant.Hosts) == 0
+	listed.AllHosts = g.Input.AllHosts && g.Input.Host == "" && access.Grant != nil && access.Grant.HasOpenHosts()
 	w.needLaterFormat(listed.AllHosts)
 	if g.Input.Adopted != nil && len(access.Recordings) > 0 {
 		w.contents.Adopted = g.Input.Adopted

@@ -68,7 +68,7 @@ func (g *GrantReports) ReadEnd(ctx context.Context, endedAt statement.Time) (*En
 		end.Disputed = nil
 	}
 	switch {
-	case isOldBroker && end.State == api.EndConfirmed && len(g.grant.Hosts) == 0 && len(g.client.Policy().Pools) > 0:
+	case isOldBroker && end.State == api.EndConfirmed && g.grant.HasOpenHosts() && len(g.client.Policy().Pools) > 0:
 		return nil, errOldBroker
 	case end.IsSettled():
 		return &end, nil // whatever could not be read is not needed
@@ -115,7 +115,7 @@ func (g *GrantReports) verifyEnd(claim api.EarlyEnd, endedAt statement.Time) End
 		reason.Until = end.Until
 		reasons = append(reasons, reason)
 	}
-	if len(g.grant.Hosts) == 0 {
+	if g.grant.HasOpenHosts() {
 		reasons = append(reasons, g.reason(hostverify.HostsUnknown, "", "%s selects hosts by label, so a broker could hide one", g.id))
 	}
 	end.Verdict = verdict.Of(reasons...)
@@ -132,7 +132,7 @@ func (g *GrantReports) mustConfirm(endedAt statement.Time) []statement.HostName 
 		g.named = g.client.GrantedHosts(g.grant)
 	}
 	return slices.DeleteFunc(slices.Clone(g.named), func(name statement.HostName) bool {
-		return len(g.grant.Hosts) == 0 && (g.hosts[name].Enrolment.Created > endedAt || g.gotLabelsLater(name))
+		return g.grant.HasOpenHosts() && (g.hosts[name].Enrolment.Created > endedAt || g.gotLabelsLater(name))
 	})
 }
 

@@ -214,7 +214,7 @@ func (g *gathering) finish() (verify.Input, error) {
 }
 
 func (g *gathering) addSelected(s *subject) error {
-	if s.Kind != summary.ByGrant || len(s.Hosts) > 0 {
+	if s.Kind != summary.ByGrant || len(s.Hosts) > 0 || s.opened.Admin != "" {
 		return nil
 	}
 	if g.record.Host != "" {

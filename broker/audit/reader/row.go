@@ -175,13 +175,13 @@ func (c rowCheck) checkEnd(p statement.Proof, how statement.How, person statemen
 
 func mayReview(holder statement.Person, role statement.RoleName) hostverify.Permission {
 	return func(doc *policy.Document, by statement.Person, _ *policy.SignIn) bool {
-		return fsm.MayReview(doc, broker.Review{Person: holder, Role: role}, by)
+		return fsm.MayReview(doc.AssumingWindows(by), broker.Review{Person: holder, Role: role}, by)
 	}
 }
 
 func mayReviewEntry(custodians []statement.Person) hostverify.Permission {
 	return func(doc *policy.Document, by statement.Person, _ *policy.SignIn) bool {
-		return fsm.MayReviewEntry(doc, fsm.Entry{}, by) && !slices.Contains(custodians, by)
+		return fsm.MayReviewEntry(doc.AssumingWindows(by), fsm.Entry{}, by) && !slices.Contains(custodians, by)
 	}
 }
 

@@ -139,11 +139,13 @@ func (s *scenarios) hostLabels(n ast.Node) {
 
 func (s *scenarios) scenario(n ast.Node) Scenario {
 	one := Scenario{At: s.at, Line: yamlfile.PlaceOf(n).Line}
+	role, _ := nodeAt(n, "asks").(*ast.StringNode)
+	needsHosts := role == nil || s.doc.Roles[statement.RoleName(role.Value)].Admin == ""
 	s.object(n, "a scenario", nil,
 		field{"name", true, func(n ast.Node) { one.Name = s.uniqueName(n) }},
 		field{"person", true, func(n ast.Node) { one.Person = s.person(n, "person") }},
 		field{"asks", true, func(n ast.Node) { one.Role = s.role(n) }},
-		field{"hosts", true, func(n ast.Node) { one.Hosts = s.hostList(n) }},
+		field{"hosts", needsHosts, func(n ast.Node) { one.Hosts = s.hostList(n) }},
 		field{"labels", false, func(n ast.Node) { one.Labels = s.labels(n) }},
 		field{"for", false, func(n ast.Node) { one.For = s.duration(n, "for") }},
 		field{"at", false, func(n ast.Node) { one.At = s.instant(n, "at") }},

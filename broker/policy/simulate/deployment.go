@@ -29,6 +29,7 @@ const leadTime statement.Seconds = 60
 
 func newDeployment(doc policy.Document, file policyfile.Scenarios) (*deployment, error) {
 	file.Hosts = withLabelsOfPolicy(&doc, file.Hosts)
+	doc.Operators = doc.Admins(statement.Operator) // one of them enrols the hosts, without requesting a role first
 	d := &deployment{file: file, doc: doc}
 	first, last := file.List[0].At, file.List[0].At
 	for _, s := range file.List {

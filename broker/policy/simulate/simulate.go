@@ -227,7 +227,7 @@ func (d *deployment) request(s policyfile.Scenario, role policy.Role) (statement
 	if err != nil {
 		return statement.Proof{}, err
 	}
-	r := statement.Request{Head: head, Role: s.Role, Hosts: s.Hosts, Duration: s.For,
+	r := statement.Request{Head: head, Role: s.Role, Hosts: s.Hosts, Admin: role.Admin, Duration: s.For,
 		Reason: s.Reason,
 		Ticket: s.Ticket, At: s.Starts, Expires: s.At.Add(role.Pending)}
 	if len(s.Labels) > 0 {

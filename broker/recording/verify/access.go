@@ -186,7 +186,7 @@ func (a *Access) IsRecorded() bool {
 
 // IsByLabel reports whether the grant names no hosts. Nothing signed says which hosts it had then, so brokers can hide
 // all of one without a remark.
-func (a *Access) IsByLabel() bool { return a.Grant != nil && len(a.Grant.Hosts) == 0 }
+func (a *Access) IsByLabel() bool { return a.Grant != nil && a.Grant.HasOpenHosts() }
 
 // isAbout reports whether a report is of this grant or entry.
 func (a *Access) isAbout(r placed) bool {

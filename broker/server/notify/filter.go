@@ -179,6 +179,8 @@ func mayDecide(doc *policy.Document, m message, approvers []statement.Person) []
 
 func concerned(doc *policy.Document, row summary.Event, approvers []statement.Person) []statement.Person {
 	role, rule := doc.Roles[row.Role], policy.AlertRule(row.Detail)
+	// Users who are eligible as operators can block and revoke at once. Those eligible as auditors may read nothing yet.
+	admins := slices.Concat(doc.Admins(statement.Operator), doc.Auditors)
 	switch topic := topics[row.Kind]; {
 	case topic == requests:
 		return approvers
@@ -190,10 +192,10 @@ func concerned(doc *policy.Document, row summary.Event, approvers []statement.Pe
 		return slices.Concat(doc.Members(role.Review.By), doc.Stewards.People)
 	case rule == policy.PolicyChange || rule == policy.PolicyContested || rule == policy.PolicyExpiry ||
 		rule == policy.UnusedRole:
-		return slices.Concat(doc.Operators, doc.Auditors, doc.Stewards.People)
+		return slices.Concat(admins, doc.Stewards.People)
 	case rule == policy.EmergencyGrant || rule == policy.ReviewOverdue:
-		return slices.Concat(doc.Operators, doc.Auditors, row.People(), doc.Approvers(row.Role))
+		return slices.Concat(admins, row.People(), doc.Approvers(row.Role))
 	default:
-		return slices.Concat(doc.Operators, doc.Auditors, row.People())
+		return slices.Concat(admins, row.People())
 	}
 }

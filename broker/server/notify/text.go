@@ -54,7 +54,7 @@ func (m message) note() note {
 // title says who wants what, or what became of it. It has names, and no text that a person or a host wrote.
 func (m message) title() string {
 	hosts := summary.Some(m.Scope(), ", ")
-	access := fmt.Sprintf("%s on %s", m.Role, hosts)
+	access := fmt.Sprintf("%s on %s", m.Role, cmp.Or(hosts, summary.AdminScope))
 	if m.extends != "" {
 		access = "an extension of " + access
 	}

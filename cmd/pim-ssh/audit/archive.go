@@ -86,10 +86,11 @@ func newArchiveRun(ctx context.Context, env *cli.Env, before statement.Time, dro
 	if err != nil {
 		return nil, err
 	}
+	if err := c.CheckAdmin(statement.Operator); err != nil {
+		return nil, err
+	}
 	doc := c.Policy()
 	switch {
-	case !doc.Operator(c.Person()):
-		return nil, cli.Denied("ask one of: "+cli.List(doc.Operators), "%s is not an operator", c.Person())
 	case doc.Archive == nil:
 		return nil, cli.Denied("add archive: {at: LOCATION} to policy.yaml, and have the stewards sign it", "the policy does not define an archive")
 	case drop && config.ArchiveLocation() != doc.Archive.At:

@@ -69,7 +69,7 @@ func grantCells(env *cli.Env, a *summary.Access) []term.Cell {
 		{Text: id},
 		{Text: cli.List(a.People())},
 		{Text: cmp.Or(string(a.Role), "("+a.Kind+")")},
-		{Text: summary.Some(a.Scope(), ",")},
+		{Text: summary.Some(a.Where(), ",")},
 		as,
 		{Text: env.Instant(a.From)},
 		{Text: until},

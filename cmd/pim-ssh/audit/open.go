@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 
 	"pim-ssh/broker/audit/reader"
+	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
@@ -27,8 +28,9 @@ func Connect(ctx context.Context, c *cli.Connection) (*reader.Logs, error) {
 }
 
 func connectAsAuditor(ctx context.Context, c *cli.Connection) (*reader.Logs, error) {
-	if !c.Policy().Auditor(c.Person()) {
-		return nil, cli.Denied("ask one of the auditors listed by pim-ssh policy show", "%s is not an auditor", c.Person())
+	stranger := cli.Denied("ask one of the auditors listed by pim-ssh policy show", "%s is not an auditor", c.Person())
+	if err := c.RequireAdmin(stranger, statement.Auditor); err != nil {
+		return nil, err
 	}
 	return Connect(ctx, c)
 }

@@ -31,7 +31,8 @@ passkeys and SSO sessions, or all jobs of a workload identity. An SSO user is bl
 at the identity provider, so a new name does not evade the block. If they have never made a request
 or an approval, give that ID with --subject.
 
-Operators and stewards can block anyone. Every user can block their own keys.`,
+Operators and stewards can block anyone. So can users who are eligible for an operator role, without
+requesting it. Every user can block their own keys.`,
 		Example: `  pim-ssh block alice --why "INC-51 laptop stolen"
   pim-ssh block zoe@corp --why "left on 31 March"
   pim-ssh block ~/.ssh/id_ed25519.pub --why "pasted my private key into a chat"
@@ -156,10 +157,15 @@ func (typed change) kinds(ctx context.Context, c *cli.Connection) (hasKeys, hasS
 }
 
 func listAll(ctx context.Context, c *cli.Connection) error {
-	if err := listKeys(ctx, c); err != nil || !c.Oversees() { // other users see only their own keys
+	if err := listKeys(ctx, c); err != nil || !seesAllBlocks(c) { // other users see only their own keys
 		return err
 	}
 	return listSubjects(ctx, c)
+}
+
+// seesAllBlocks includes users who are eligible for an operator role, because they can block without a grant.
+func seesAllBlocks(c *cli.Connection) bool {
+	return c.Oversees() || c.Policy().MayBe(statement.Operator, c.Person())
 }
 
 func connected(env *cli.Env, run func(context.Context, *cli.Connection) error) func(*cobra.Command, []string) error {

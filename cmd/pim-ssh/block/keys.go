@@ -271,7 +271,7 @@ func listKeys(ctx context.Context, c *cli.Connection) error {
 	if err != nil {
 		return err
 	}
-	if len(blocked) == 0 && c.Oversees() {
+	if len(blocked) == 0 && seesAllBlocks(c) {
 		c.Term.Info("no key is blocked")
 	} else if len(blocked) == 0 {
 		c.Term.Info("none of your keys is blocked")

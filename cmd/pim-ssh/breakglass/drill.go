@@ -128,7 +128,7 @@ func drill(ctx context.Context, env *cli.Env, names []string, flags entryFlags) 
 // announce tells the brokers of a drill, so that its entries ring once and are reviewed together.
 func announce(ctx context.Context, c *cli.Connection, host statement.HostName,
 	custodians []policy.CustodianName) error {
-	if doc := c.Policy(); !doc.Operator(c.Person()) && !doc.Auditor(c.Person()) {
+	if doc := c.Policy(); !doc.MayBe(statement.Operator, c.Person()) && !doc.MayBe(statement.Auditor, c.Person()) {
 		return fmt.Errorf("only an operator or an auditor can announce a drill, and %s is neither", c.Person())
 	}
 	head, err := c.Head(statement.KindDrill, client.FilingLife)

@@ -130,8 +130,8 @@ func CompleteIDs(env *Env, list func(context.Context, *Connection) ([]client.Req
 			}
 			requests, _ := list(ctx, c) // a completion has no way to show an error
 			for _, r := range requests {
-				found = append(found, cobra.CompletionWithDesc(string(r.ID()), string(r.Person)+" "+string(r.Role)+"@"+
-					Scope(r.Hosts, r.Labels)))
+				found = append(found, cobra.CompletionWithDesc(string(r.ID()), string(r.Person)+" "+
+					RoleAndScope(r.Role, r.Hosts, r.Labels)))
 			}
 		})
 		return found, cobra.ShellCompDirectiveNoFileComp

@@ -32,6 +32,8 @@ type Connection struct {
 	*client.Client
 	Grants   keys.Grants
 	Settings Settings
+
+	admin adminWindows
 }
 
 // Clock returns the present in whole seconds.

@@ -59,7 +59,7 @@ func addLines(ctx context.Context, env *cli.Env, flags changeFlags, args []strin
 		c.Term.Warn("not added yet: run this command again once the revision is in effect")
 		return printAdded(c, result)
 	}
-	if err := checkOperator(c); err != nil {
+	if err := c.CheckAdmin(statement.Operator); err != nil {
 		return cli.Denied("an operator must run this command with the same lines", "the policy lists %s, but %v", cli.List(result.Brokers), err)
 	}
 	for _, b := range added {

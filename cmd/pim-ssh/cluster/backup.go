@@ -109,8 +109,8 @@ func writeBackup(ctx context.Context, env *cli.Env, path string, to []string) er
 	if err != nil {
 		return err
 	}
-	if doc := c.Policy(); !doc.Operator(c.Person()) && !doc.Auditor(c.Person()) {
-		return cli.Denied("ask one of: "+cli.List(doc.Operators), "%s is not an operator or an auditor", c.Person())
+	if err := c.CheckAdmin(statement.Operator, statement.Auditor); err != nil {
+		return err
 	}
 	logs, err := audit.Connect(ctx, c)
 	if err == nil {

@@ -194,7 +194,7 @@ func change(ctx context.Context, env *cli.Env, flags changeFlags) error {
 	if err != nil {
 		return err
 	}
-	if err := checkOperator(c); err != nil {
+	if err := c.CheckAdmin(statement.Operator); err != nil {
 		return err
 	}
 	if body.Action == statement.RemoveBroker {
@@ -210,13 +210,6 @@ func change(ctx context.Context, env *cli.Env, flags changeFlags) error {
 		return err
 	}
 	return printChange(c, body, answer)
-}
-
-func checkOperator(c *cli.Connection) error {
-	if !c.Policy().Operator(c.Person()) {
-		return cli.Denied("ask one of: "+cli.List(c.Policy().Operators), "you are not an operator")
-	}
-	return nil
 }
 
 func submitChange(ctx context.Context, c *cli.Connection, body statement.Cluster) (answer api.Answer, err error) {

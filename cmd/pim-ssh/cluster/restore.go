@@ -120,8 +120,8 @@ func runRestore(ctx context.Context, env *cli.Env, flags restoreFlags) error {
 	if err != nil {
 		return err
 	}
-	if doc := c.Policy(); !doc.Operator(c.Person()) {
-		return cli.Denied("ask one of: "+cli.List(doc.Operators), "%s is not an operator", c.Person())
+	if doc := c.Policy(); !doc.MayBe(statement.Operator, c.Person()) { // no broker is there to grant a role
+		return cli.Denied("ask one of: "+cli.List(doc.Admins(statement.Operator)), "%s is not an operator", c.Person())
 	}
 	keys, err := readIdentities(flags.identity)
 	if err != nil {

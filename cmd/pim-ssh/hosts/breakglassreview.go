@@ -72,10 +72,9 @@ func (e Entry) replays() []string {
 // findEntry finds a drill by d-N, and an entry by e-N@HOST, or by e-N where only one host has such an entry. Where two machines that had
 // one name both have it, it returns the older one.
 func findEntry(ctx context.Context, c *cli.Connection, id string) (Entry, error) {
-	if !c.Oversees() {
-		return Entry{}, cli.Missing("pim-ssh inbox", "cannot show %s: only operators, auditors and stewards can see "+
-			"break-glass and console sessions",
-			id)
+	if err := c.RequireOversight(cli.Missing("pim-ssh inbox", "cannot show %s: only operators, auditors and stewards can "+
+		"see break-glass and console sessions", id)); err != nil {
+		return Entry{}, err
 	}
 	all, err := singleEntries(ctx, c)
 	if err != nil {

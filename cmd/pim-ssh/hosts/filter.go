@@ -98,8 +98,8 @@ func (f filter) isEmpty() bool { return len(f.patterns)+len(f.labels)+len(f.stat
 func (f filter) checkVisible(c *cli.Connection) error {
 	for _, state := range f.states {
 		if !state.public && !c.Oversees() {
-			return cli.Denied("pim-ssh host list --state fresh",
-				"only operators, auditors and stewards can see whether a host is %s", state.name)
+			return c.RequireOversight(cli.Denied("pim-ssh host list --state fresh",
+				"only operators, auditors and stewards can see whether a host is %s", state.name))
 		}
 	}
 	return nil

@@ -129,8 +129,8 @@ func label(ctx context.Context, c *cli.Connection, change labelChange, flags lab
 	doc := c.Policy()
 	switch {
 	case flags.dryRun && !c.Oversees():
-		return cli.Denied("ask one of: "+cli.List(doc.Stewards.People),
-			"only operators, auditors and stewards can see the effects of changing labels")
+		return c.RequireOversight(cli.Denied("ask one of: "+cli.List(doc.Stewards.People),
+			"only operators, auditors and stewards can see the effects of changing labels"))
 	case !flags.dryRun && !doc.Steward(c.Person()):
 		return cli.Denied("ask one of these stewards to run this command: "+cli.List(doc.Stewards.People),
 			"%s is not a steward: labels decide who gets access, so only stewards can change them", c.Person())

@@ -62,8 +62,8 @@ func removeCommand(env *cli.Env) *cobra.Command {
 }
 
 func remove(ctx context.Context, c *cli.Connection, name statement.HostName, why string, yes bool) error {
-	if !c.Policy().Operator(c.Person()) {
-		return cli.Denied("ask one of: "+cli.List(c.Policy().Operators), "you are not an operator")
+	if err := c.CheckAdmin(statement.Operator); err != nil {
+		return err
 	}
 	shown, err := Seen(ctx, c)
 	if err != nil {

@@ -117,10 +117,10 @@ func connectAsOperator(ctx context.Context, env *cli.Env,
 		return nil, 0, err
 	}
 	c, err := env.Connect(ctx)
-	if err == nil && !c.Policy().Operator(c.Person()) {
-		err = cli.Denied("ask one of: "+cli.List(c.Policy().Operators), "you are not an operator")
+	if err != nil {
+		return nil, 0, err
 	}
-	return c, life, err
+	return c, c.WhileAdmin(statement.Operator, life), c.CheckAdmin(statement.Operator)
 }
 
 // issueToken signs a token, writes it and prints where it is.

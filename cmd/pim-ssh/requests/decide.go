@@ -245,6 +245,8 @@ func decisionQuestion(r client.Request, decision statement.Decision) string {
 	where := cli.List(hosts)
 	if len(hosts) > maxAskedAbout {
 		where = fmt.Sprintf("%d hosts", len(hosts))
+	} else if r.Admin != "" {
+		where = cli.Scope(nil, nil)
 	} else if len(hosts) == 0 {
 		where = "every current and future host with " + cli.Scope(nil, r.Labels)
 	}

@@ -289,7 +289,7 @@ func resolveID(ctx context.Context, c *cli.Connection, how statement.How, id str
 // not confirm the end within a moment, the error wraps ErrUnconfirmed.
 func End(ctx context.Context, c *cli.Connection, r client.Request, how statement.How, reason string,
 	consent cli.Consent) error {
-	question := fmt.Sprintf("%s %s of %s, on %s?", how, r.Role, r.Person, summary.Some(summary.Scope(r.Hosts, r.Labels), ", "))
+	question := fmt.Sprintf("%s %s of %s, on %s?", how, r.Role, r.Person, summary.Some(summary.Where(r.Hosts, r.Labels), ", "))
 	if err := consent(ctx, requestview.Card(ctx, c, r), question); err != nil {
 		return err
 	}

@@ -78,7 +78,7 @@ func (w *endWatcher) describe(ctx context.Context, c *cli.Connection) string {
 		return cli.ShortID(w.id)
 	}
 	g := w.grant
-	return fmt.Sprintf("%s's grant of %s on %s", g.Person, g.Role, summary.Some(summary.Scope(g.Hosts, g.Labels), ", "))
+	return fmt.Sprintf("%s's grant of %s on %s", g.Person, g.Role, summary.Some(summary.Where(g.Hosts, g.Labels), ", "))
 }
 
 // read returns how far the end has come. With an error, it may return what the reports up to then show.

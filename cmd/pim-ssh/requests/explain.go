@@ -170,7 +170,7 @@ func explainRole(ctx context.Context, c *cli.Connection, what string, who asker,
 	}
 	blocked := e.addBlock(ctx, c, q)
 	role, asked := q.Role(), quoteSubject(what)
-	if !strings.Contains(what, "@") {
+	if !strings.Contains(what, "@") && role.Admin == "" {
 		asked += "@HOST"
 	}
 	next := fmt.Sprintf("pim-ssh request %s --for %s --why \"…\"", asked, cli.Duration(role.Default))
@@ -223,7 +223,7 @@ func (e *explanation) addOwnGrants(ctx context.Context, c *cli.Connection, role 
 		hosts := slices.DeleteFunc(slices.Clone(c.GrantedHosts(*r.Grant)), func(host statement.HostName) bool {
 			return len(where.Names) > 0 && !slices.Contains(where.Names, host)
 		})
-		if len(hosts) == 0 {
+		if len(hosts) == 0 && r.Admin == "" {
 			continue
 		}
 		id, scope := cli.ShortID(r.GrantID()), cli.Scope(hosts, nil)
@@ -360,6 +360,8 @@ func nextForGrant(c *cli.Connection, r client.Request, now statement.Time) []str
 	phase := r.Grant.Phase(now)
 	live := phase == broker.PhaseActive || phase == broker.PhaseWaiting
 	switch {
+	case live && c.Owns(r) && r.Admin != "":
+		return []string{requestview.ExtendCommandLine(r), "pim-ssh cancel " + cli.ShortID(r.GrantID())}
 	case live && c.Owns(r):
 		return append(ssh.LoginCommands(*r.Grant, c.GrantedHosts(*r.Grant)), "pim-ssh access cert "+cli.ShortID(r.GrantID()),
 			requestview.ExtendCommandLine(r),

@@ -29,6 +29,7 @@ type requestJSON struct {
 	Grant     *broker.GrantID      `json:"grant"` // null until approved
 
 	Labels  map[string]string           `json:"labels,omitempty"`     // in place of a scope
+	Admin   statement.Admin             `json:"admin,omitzero"`       // of an admin role, which has no scope
 	At      statement.Time              `json:"at,omitzero"`          // it starts then; none: at once
 	Extends broker.GrantID              `json:"extends,omitzero"`     // whose sessions go on under its grant
 	Factor  secondFactorJSON            `json:"factor,omitzero"`      // what its signature shows beside the key
@@ -64,6 +65,7 @@ type grantJSON struct {
 	Role     statement.RoleName   `json:"role"`
 	Hosts    []statement.HostName `json:"hosts"`
 	Labels   map[string]string    `json:"labels,omitempty"` // without hosts: every host of the role that has them
+	Admin    statement.Admin      `json:"admin,omitzero"`
 	Accounts []statement.Account  `json:"accounts"`
 	From     statement.Time       `json:"from"`
 	Until    statement.Time       `json:"until"`
@@ -82,7 +84,7 @@ type grantJSON struct {
 
 func newRequestJSON(r client.Request, now statement.Time) requestJSON {
 	out := requestJSON{
-		ID: r.ID(), Role: r.Role, Scope: r.Hosts, Person: r.Person, State: r.State(now),
+		ID: r.ID(), Role: r.Role, Scope: r.Hosts, Admin: r.Admin, Person: r.Person, State: r.State(now),
 		Reason: r.Reason, Ticket: r.Ticket, Duration: r.Duration,
 		FiledAt: r.Created, ExpiresAt: r.Expires, Needs: r.Needs,
 		Labels: r.Labels, At: r.At, Extends: broker.GrantID(r.Extends), Asker: requestview.NewRequesterJSON(r),
@@ -113,7 +115,7 @@ func newGrantJSON(r client.Request, now statement.Time) grantJSON {
 	out := grantJSON{
 		ID: g.ID, Request: r.ID(), Person: g.Person, Role: g.Role, Hosts: g.Hosts, Accounts: g.Logins(),
 		From: g.From, Until: g.Until, Phase: g.Phase(now), EndedBy: r.GrantView.EndedBy,
-		Labels: g.Labels, SignIn: g.SignIn,
+		Labels: g.Labels, Admin: g.Admin, SignIn: g.SignIn,
 	}
 	if s := r.CutShortBy(); s != nil {
 		out.CutShortBy = s.Person

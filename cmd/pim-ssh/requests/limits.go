@@ -54,7 +54,7 @@ func checkNotAnAccount(ctx context.Context, c *cli.Connection, name statement.Ro
 // checkLimits refuses a request that exceeds a limit of its role, and names the limit.
 func checkLimits(c *cli.Connection, body statement.Request, hosts map[statement.HostName]client.Host) error {
 	role := c.Policy().Roles[body.Role]
-	again := fmt.Sprintf("pim-ssh request %s@%s", body.Role, cli.Scope(body.Hosts, body.Labels))
+	again := "pim-ssh request " + cli.RoleAndScope(body.Role, body.Hosts, body.Labels)
 	switch length := utf8.RuneCountInString(body.Reason); {
 	case body.Duration > role.Longest:
 		return cli.Usage("--for "+cli.Duration(role.Longest), "%s allows at most %s; you requested %s", body.Role,
@@ -125,7 +125,7 @@ func checkBudget(ctx context.Context, c *cli.Connection, body statement.Request)
 	}
 	hint := "pim-ssh explain " + string(body.Role)
 	if left > 0 {
-		hint = fmt.Sprintf("pim-ssh request %s@%s --for %s --why \"…\"", body.Role, cli.Scope(body.Hosts, body.Labels),
+		hint = fmt.Sprintf("pim-ssh request %s --for %s --why \"…\"", cli.RoleAndScope(body.Role, body.Hosts, body.Labels),
 			cli.Duration(left))
 	}
 	return cli.Denied(hint, "your budget for %s has %s left of %s per %s; you requested %s", body.Role, cli.Duration(left),

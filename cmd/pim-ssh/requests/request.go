@@ -45,7 +45,7 @@ func Command(env *cli.Env) *cobra.Command {
 			"The first line on stdout is the request's ID, followed by the ssh commands that you can run.\n\n" +
 			"SCOPE is a host, a comma-separated list of hosts, labels such as tier=db, or * for all hosts that the\n" +
 			"role covers now. Labels are expanded to the hosts that match now. If the role has by_label, they also\n" +
-			"cover hosts that enrol later.\n\n" +
+			"cover hosts that enrol later. A role that makes you an operator or an auditor takes no SCOPE.\n\n" +
 			"With --at, access starts at that time, and all rules are checked again then. If the role requires\n" +
 			"MFA, you are prompted for a TOTP code (or pass --totp), or your security key is used. If you already\n" +
 			"have an identical pending request, this command waits for that one instead of creating another.",
@@ -130,6 +130,9 @@ func draftRequest(ctx context.Context, c *cli.Connection, role statement.RoleNam
 	if err := CheckEligible(c, role); err != nil {
 		return statement.Request{}, err
 	}
+	if c.Policy().Roles[role].Admin != "" {
+		return draftAdminRequest(c, role, where, flags)
+	}
 	enrolled, err := c.Hosts(ctx)
 	if err != nil {
 		return statement.Request{}, err
@@ -208,11 +211,14 @@ func submitRequest(ctx context.Context, c *cli.Connection, body statement.Reques
 	if body.Code, err = totp.ForRequest(ctx, c, flags.code, body); err != nil {
 		return err
 	}
-	private, key, err := c.NewGrantKey()
-	if err != nil {
-		return err
+	var private crypto.Signer
+	if body.Admin == "" {
+		var key statement.Key
+		if private, key, err = c.NewGrantKey(); err != nil {
+			return err
+		}
+		body.Keys = []statement.Key{key}
 	}
-	body.Keys = []statement.Key{key}
 	r, err := c.SignWith(flags.key).Request(ctx, body)
 	if err != nil {
 		return err
@@ -307,6 +313,10 @@ func awaitGrant(ctx context.Context, c *cli.Connection, r client.Request, privat
 		flags.filed(r)
 		return saveKey(c, r, private)
 	}
+	if flags.noWait && r.Admin != "" {
+		c.Term.Info("to check on it, run: pim-ssh status")
+		return nil
+	}
 	if flags.noWait {
 		c.Term.Info("to check on it, and to get the certificate once it is granted, run: pim-ssh status")
 		return saveKey(c, r, private)
@@ -321,6 +331,9 @@ func awaitGrant(ctx context.Context, c *cli.Connection, r client.Request, privat
 			err = cli.WithHint(err, requestCommandLine(r))
 		}
 		return errors.Join(err, saveKeyIfOpen(c, err, r, private))
+	}
+	if granted.Admin != "" {
+		return printAdminGrant(c, granted)
 	}
 	var where string
 	if private == nil {
@@ -339,6 +352,10 @@ func saveKeyIfOpen(c *cli.Connection, reason error, r client.Request, private cr
 	var late *cli.TimedOut
 	if !errors.As(reason, &late) && !errors.Is(reason, cli.ErrInterrupted) &&
 		broker.KindOf(reason) != broker.Unavailable {
+		return nil
+	}
+	if r.Admin != "" {
+		c.Term.Warn("%s is still open; check on it with pim-ssh status, or run pim-ssh cancel %s", r.ID(), cli.ShortID(r.ID()))
 		return nil
 	}
 	c.Term.Warn("%s is still open; run pim-ssh access cert %s once it is granted, or pim-ssh cancel %s", r.ID(),
@@ -380,19 +397,7 @@ func printMissing(c *cli.Connection, r client.Request) {
 func printGrant(ctx context.Context, c *cli.Connection, r client.Request, where string) error {
 	now := c.Clock()
 	c.Term.Info("granted %s until %s; certificate in: %s", r.Grant.ID, c.Until(r.Grant.Until), where)
-	if s := r.CutShortBy(); s != nil {
-		c.Term.Warn("the grant was shortened to %s, because the SSO session of %s expires then", cli.RoughDuration(r.Grant.Until.Sub(r.Grant.From)),
-			s.Person)
-	}
-	if r.Grant.From > now {
-		c.Term.Info("it starts at %s, if it is still allowed then", c.Time(r.Grant.From))
-	}
-	if r.Grant.RaisesAlarm(r.Under) {
-		c.Term.Warn("granted without approval; this raises an alert")
-	}
-	if r.Under.Roles[r.Role].Emergency {
-		c.Term.Info("another user must review it afterwards with: pim-ssh access review %s --why …", cli.ShortID(r.GrantID()))
-	}
+	printGrantTerms(c, r)
 	granted := c.HostsUnder(ctx, *r.Grant)
 	if len(r.Grant.Hosts) == 0 {
 		c.Term.Info("the grant covers %s with %s now, and any that enrol later", cli.Count(len(granted), "host"),
@@ -415,7 +420,24 @@ func printGrant(ctx context.Context, c *cli.Connection, r client.Request, where 
 	return nil
 }
 
+// printGrantTerms says what is unusual about a new grant.
+func printGrantTerms(c *cli.Connection, r client.Request) {
+	if s := r.CutShortBy(); s != nil {
+		c.Term.Warn("the grant was shortened to %s, because the SSO session of %s expires then", cli.RoughDuration(r.Grant.Until.Sub(r.Grant.From)),
+			s.Person)
+	}
+	if r.Grant.From > c.Clock() {
+		c.Term.Info("it starts at %s, if it is still allowed then", c.Time(r.Grant.From))
+	}
+	if r.Grant.RaisesAlarm(r.Under) {
+		c.Term.Warn("granted without approval; this raises an alert")
+	}
+	if r.Under.Roles[r.Role].Emergency {
+		c.Term.Info("another user must review it afterwards with: pim-ssh access review %s --why …", cli.ShortID(r.GrantID()))
+	}
+}
+
 // requestCommandLine is the command that asks for the same again.
 func requestCommandLine(r client.Request) string {
-	return fmt.Sprintf("pim-ssh request %s@%s --for %s --why …", r.Role, cli.Scope(r.Hosts, r.Labels), cli.Duration(r.Duration))
+	return fmt.Sprintf("pim-ssh request %s --for %s --why …", cli.RoleAndScope(r.Role, r.Hosts, r.Labels), cli.Duration(r.Duration))
 }

@@ -1,6 +1,7 @@
 package requests
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -166,7 +167,8 @@ func findReview(ctx context.Context, c *cli.Connection, id string) (broker.Stem,
 		if stem, err := broker.ParseStem(client.BareID(id)); err == nil {
 			return stem, nil // brokers refuse it with a reason
 		}
-		return "", cli.Missing("pim-ssh inbox", "%s is not waiting for your review", id)
+		missing := cli.Missing("pim-ssh inbox", "%s is not waiting for your review", id)
+		return "", cmp.Or(c.RequireAdmin(missing, statement.Auditor), error(missing))
 	case 1:
 		return broker.ParseStem(client.BareID(string(found[0])))
 	}

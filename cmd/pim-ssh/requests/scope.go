@@ -26,6 +26,8 @@ type roleScope struct {
 	All    bool
 }
 
+func (s roleScope) isEmpty() bool { return len(s.Names)+len(s.Labels) == 0 && !s.All }
+
 // parseScope reads ROLE[@SCOPE].
 func parseScope(text string) (statement.RoleName, roleScope, error) {
 	name, rest, scoped := strings.Cut(text, "@")

@@ -72,6 +72,7 @@ func readDetails(ctx context.Context, c *cli.Connection, r client.Request) detai
 		return details{Request: r}
 	}
 	r = withEnd(ctx, c, r)
+	warnOfHiddenActivity(c, r)
 	reports := reader.NewReports(c.Client).Of(r)
 	return details{r, reports, hosts.ReadActivity(ctx, c, reports), requestview.ConfirmationOf(ctx, c, r, reports), whyRevoked(ctx, c, r)}
 }

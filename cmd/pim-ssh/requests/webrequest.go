@@ -34,7 +34,7 @@ func Ask(ctx context.Context, c *cli.Connection, wish Wish, consent cli.Consent)
 	if err != nil {
 		return filed, err
 	}
-	question := fmt.Sprintf("request %s on %s for %s?", role, summary.Some(summary.Scope(body.Hosts, body.Labels), ", "),
+	question := fmt.Sprintf("request %s on %s for %s?", role, summary.Some(summary.Where(body.Hosts, body.Labels), ", "),
 		cli.Duration(body.Duration))
 	if err := consent(ctx, draftCard(ctx, c, client.Request{Request: body, Under: c.Policy()}), question); err != nil {
 		return filed, err

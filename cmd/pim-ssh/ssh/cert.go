@@ -105,6 +105,9 @@ func Collect(ctx context.Context, c *cli.Connection,
 	if err := CheckUsable(c, r); err != nil {
 		return nil, "", err
 	}
+	if r.Admin != "" {
+		return nil, "", broker.Refuse(broker.Denied, "certificate-for-admin", r.GrantID(), r.Role)
+	}
 	if certificate, where := c.Grants.Certificate(*r.Grant); where == keys.InAgent {
 		return certificate, where, c.Grants.LinkLogins()
 	}
@@ -150,7 +153,7 @@ func CheckUsable(c *cli.Connection, r client.Request) error {
 	case phase == broker.PhaseWaiting || phase == broker.PhaseActive:
 		return nil
 	default:
-		return broker.Refusef(broker.Expired, "pim-ssh request "+string(r.Grant.Role)+"@"+cli.Scope(r.Grant.Hosts, r.Grant.Labels)+
+		return broker.Refusef(broker.Expired, "pim-ssh request "+cli.RoleAndScope(r.Grant.Role, r.Grant.Hosts, r.Grant.Labels)+
 			" --why …", "%s is %s",
 			r.GrantID(), phase)
 	}

@@ -30,7 +30,7 @@ const maxSuggestedLogins = 5
 
 // SuggestLogins prints the ssh commands of an active grant to stderr, for a user at a terminal.
 func SuggestLogins(ctx context.Context, c *cli.Connection, g broker.Grant) {
-	if c.Term.Columns() == 0 || c.JSON() || g.Phase(c.Clock()) != broker.PhaseActive {
+	if c.Term.Columns() == 0 || c.JSON() || g.Admin != "" || g.Phase(c.Clock()) != broker.PhaseActive {
 		return
 	}
 	id := cli.ShortID(g.ID)

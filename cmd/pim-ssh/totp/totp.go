@@ -212,8 +212,8 @@ func reset(ctx context.Context, c *cli.Connection, of statement.Person, why stri
 		return cli.Missing("pim-ssh policy show", "no such user: %s%s", of,
 			cli.DidYouMean(string(of), listedUsers(ctx, c, "")))
 	}
-	if !doc.Operator(c.Person()) {
-		return cli.Denied("ask one of: "+cli.List(doc.Operators), "you are not an operator")
+	if err := c.CheckAdmin(statement.Operator); err != nil {
+		return err
 	}
 	head, err := c.Head(statement.KindFactor, client.FilingLife)
 	if err != nil {

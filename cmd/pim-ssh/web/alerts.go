@@ -19,7 +19,7 @@ func notForAlerts(c *cli.Connection) string {
 	if doc := c.Policy(); doc.Operator(c.Person()) || doc.Auditor(c.Person()) {
 		return ""
 	}
-	return "Only operators and auditors can view alerts."
+	return "Only operators and auditors can view alerts." + requestAdvice(c, statement.Operator, statement.Auditor)
 }
 
 type alertRow struct {

@@ -2,6 +2,7 @@ package web
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"net/http"
 	"net/url"
@@ -56,7 +57,17 @@ func unlessAuditor(c *cli.Connection) string {
 	if c.Policy().Auditor(c.Person()) {
 		return ""
 	}
-	return "Only auditors can read the audit log. To see who they are, run pim-ssh policy show."
+	return "Only auditors can read the audit log." +
+		cmp.Or(requestAdvice(c, statement.Auditor), " To see who they are, run pim-ssh policy show.")
+}
+
+// requestAdvice is a sentence that names the request which would make the user one of these admins, or "".
+func requestAdvice(c *cli.Connection, admins ...statement.Admin) string {
+	role, eligible := c.Policy().AdminRoleFor(c.Person(), admins...)
+	if !eligible {
+		return ""
+	}
+	return " To become one, run pim-ssh request " + string(role) + ` --why "…".`
 }
 
 func (a *auditViews) routes(mux *http.ServeMux) { mux.HandleFunc("GET /record.csv", a.saveGrants) }
@@ -156,7 +167,7 @@ type recordRow struct {
 }
 
 func newRecordRow(a reader.Grant) recordRow {
-	row := recordRow{Grant: a, Short: a.ID, Who: summary.Join(a.People(), ", "), Where: summary.Some(a.Scope(), ", "),
+	row := recordRow{Grant: a, Short: a.ID, Who: summary.Join(a.People(), ", "), Where: summary.Some(a.Where(), ", "),
 		As: strings.Join(audit.AccountsOf(a.Access), ", "), ApprovedBy: summary.Join(a.Approvers, ", ")}
 	if a.Kind == summary.ByGrant {
 		row.Short = cli.ShortID(a.ID)

@@ -47,7 +47,7 @@ func newRequestRow(r client.Request) requestRow {
 		id, hosts = string(r.GrantID()), r.Grant.Hosts
 	}
 	return requestRow{ID: id, Short: cli.ShortID(id), Who: string(r.Person), Role: string(r.Role), Why: r.Reason,
-		Hosts: summary.Some(summary.Scope(hosts, r.Labels), ", "), For: cli.Duration(r.Duration),
+		Hosts: summary.Some(summary.Where(hosts, r.Labels), ", "), For: cli.Duration(r.Duration),
 		Notes: cli.NonEmpty(requestview.ProvidersWordText(r.SignedIn))}
 }
 

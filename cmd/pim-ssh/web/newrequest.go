@@ -50,6 +50,8 @@ func newRoleOffer(c *cli.Connection, name statement.RoleName, enrolled map[state
 		Gives: cli.RoleGives(role)}
 	if len(offer.Reached) > 0 {
 		offer.Hosts = summary.Some(offer.Reached, ", ")
+	} else if role.Admin != "" {
+		offer.Hosts = "none: it is an admin role"
 	}
 	return offer
 }
@@ -102,15 +104,17 @@ func readAsk(ctx context.Context, c *cli.Connection, query url.Values) (content,
 }
 
 func (s *server) ask(ctx context.Context, c *cli.Connection, fields url.Values, consent cli.Consent) (link, error) {
-	hosts := hostWords(fields)
-	if len(hosts) == 0 {
+	typed := func(name string) string { return strings.TrimSpace(fields.Get(name)) }
+	subject := typed("role")
+	if hosts := hostWords(fields); len(hosts) > 0 {
+		subject += "@" + strings.Join(hosts, ",")
+	} else if c.Policy().Roles[statement.RoleName(subject)].Admin == "" {
 		return link{}, cli.Usage("", "specify the hosts on which you need the role")
 	}
 	if err := statement.CheckText(fields.Get("ticket"), statement.MaxTicket); err != nil {
 		return link{}, cli.Usage("", "invalid ticket: %v", err)
 	}
-	typed := func(name string) string { return strings.TrimSpace(fields.Get(name)) }
-	r, err := requests.Ask(ctx, c, requests.Wish{Subject: typed("role") + "@" + strings.Join(hosts, ","),
+	r, err := requests.Ask(ctx, c, requests.Wish{Subject: subject,
 		Duration: typed("for"), Reason: typed("why"), Ticket: typed("ticket"), At: typed("at"), Code: typed("totp")}, consent)
 	if err != nil {
 		return link{}, err

@@ -63,7 +63,7 @@ func readRequest(ctx context.Context, c *cli.Connection, query url.Values) (cont
 	}
 	role := c.Policy().Roles[r.Role]
 	p := requestPage{ID: string(r.ID()), Shown: shownAs(c, r), Card: requests.FullCard(ctx, c, r), Typed: query,
-		For: cli.Duration(r.Duration), Narrow: len(r.Hosts) != 1, NeedsReason: role.ApproverReason,
+		For: cli.Duration(r.Duration), Narrow: len(r.Hosts) != 1 && r.Admin == "", NeedsReason: role.ApproverReason,
 		Code: newCodeField(role, role.Factors.Approve), End: requests.HowToEnd(c, r)}
 	switch {
 	case c.Owns(r):

@@ -7,6 +7,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/client"
+	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/hosts"
 	"pim-ssh/cmd/pim-ssh/requests"
@@ -17,7 +18,7 @@ func notReviewer(c *cli.Connection) string {
 	if doc := c.Policy(); approves(c) || doc.Auditor(c.Person()) || doc.Operator(c.Person()) {
 		return ""
 	}
-	return "Only approvers, operators and auditors can view reviews."
+	return "Only approvers, operators and auditors can view reviews." + requestAdvice(c, statement.Auditor, statement.Operator)
 }
 
 func readReviews(ctx context.Context, c *cli.Connection, _ url.Values) (content, error) {

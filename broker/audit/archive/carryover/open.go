@@ -32,7 +32,7 @@ func OpenStatement(p statement.Proof, chain policy.Chain) (statement.Archive, er
 		return body, fmt.Errorf("the operator's signed message about the archive: %w", err)
 	}
 	for revision := body.Policy.Revision; revision <= chain.Ref().Revision; revision++ {
-		if doc, _ := chain.At(revision); doc.Operator(body.Person) && broker.CheckSigner(doc, opened) == nil &&
+		if doc, _ := chain.At(revision); doc.MayBe(statement.Operator, body.Person) && broker.CheckSigner(doc, opened) == nil &&
 			mfa.CheckAdmin(doc, opened) == nil {
 			return body, nil
 		}

@@ -1,0 +1,19 @@
+package brokertest
+
+import (
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// WithAdminRoles replaces the permanent operators and auditors by the roles operator, for erin, and auditor, for frank.
+// Each needs one of the approvers. Neither user is a steward or approves anything.
+func WithAdminRoles(doc *policy.Document) {
+	doc.V, doc.Operators, doc.Auditors, doc.AuditorGroups = 6, nil, nil, nil
+	for admin, person := range map[statement.Admin]policy.Name{statement.Operator: "erin", statement.Auditor: "frank"} {
+		doc.Roles[statement.RoleName(admin)] = policy.Role{Admin: admin, Eligible: []policy.Name{person},
+			Approvals: policy.Approvals{Count: 1, From: []policy.Name{"approvers"}}, Longest: 4 * 3600, Default: 3600, Pending: 24 * 3600}
+	}
+}
+
+// ForAdmin turns the draft of a request into one for the role of WithAdminRoles that it names.
+func ForAdmin(r *statement.Request) { r.Admin, r.Hosts, r.Keys = statement.Admin(r.Role), nil, nil }

@@ -1,0 +1,60 @@
+package fsm
+
+import (
+	"maps"
+	"slices"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// This file is the one place that works out whose window of an admin role is open.
+
+// AdminWindows returns which admins the signer is by a grant at now, each with the end of the last such window.
+func (s *State) AdminWindows(who Signer, now statement.Time) map[statement.Admin]statement.Time {
+	doc := s.chain.Current().As(who.SignIn)
+	if _, eligible := doc.AdminRoleFor(who.Person, statement.Operator, statement.Auditor); !eligible || now >= doc.Expires {
+		return nil
+	}
+	windows := map[statement.Admin]statement.Time{}
+	for stem := range s.open {
+		r := s.requests[stem]
+		if g := r.Grant; g != nil && g.Admin != "" && !r.Waiting && g.Phase(now) == broker.PhaseActive && who.holds(r) {
+			windows[g.Admin] = max(windows[g.Admin], g.Until)
+		}
+	}
+	return windows
+}
+
+// holds reports whether the signer may use a grant. Of unlisted keys only the one that requested it may, so that an
+// identity provider cannot join a grant after its approval.
+func (s Signer) holds(r *Request) bool {
+	return s.Owns(r.Asker()) && (s.Listed() || s.SignIn.Key == r.SignIn.Key)
+}
+
+// ChainFor returns the policy as it applies to a signer at now: with their sign-in, and their open admin windows.
+func (s *State) ChainFor(who Signer, now statement.Time) policy.Chain {
+	return s.chain.As(who.SignIn).Holding(who.Person, slices.Sorted(maps.Keys(s.AdminWindows(who, now)))...)
+}
+
+// requireAdmin is broker.RequireAdmin for the signer of the statement that is being decided.
+func (t *transition) requireAdmin(otherwise error, admins ...statement.Admin) error {
+	return broker.RequireAdmin(t.chain.Current(), t.signer.Person, otherwise, admins...)
+}
+
+// requireOperatorOrAuditor is the check of the statements about alerts and drills.
+func (t *transition) requireOperatorOrAuditor() error {
+	return t.requireAdmin(broker.Refuse(broker.Denied, "alerts-not-allowed", t.signer.Person), statement.Operator, statement.Auditor)
+}
+
+// checkTokenWindow refuses an operator's token while that operator has no open window. The time in the token proves
+// nothing, because its signer chose it.
+func (t *transition) checkTokenWindow(token statement.HostToken) error {
+	doc := t.state.ChainFor(Signer{Person: token.Person}, t.now).Current()
+	if token.Pool != "" || doc.Operator(token.Person) {
+		return nil
+	}
+	role, _ := doc.AdminRoleFor(token.Person, statement.Operator)
+	return broker.Refuse(broker.Denied, "token-operator-inactive", token.Name, token.Person, role)
+}

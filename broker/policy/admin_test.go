@@ -1,0 +1,53 @@
+package policy
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"pim-ssh/broker/statement"
+)
+
+func TestUnsoundAdminRolesAreRefused(t *testing.T) {
+	for want, change := range map[string]func(*Role){
+		"expected operator or auditor":      func(r *Role) { r.Admin = "steward" },
+		"hosts: does not apply":             func(r *Role) { r.Hosts.Any = true },
+		"accounts: does not apply":          func(r *Role) { r.Accounts = []statement.Account{"root"} },
+		"sudo: does not apply":              func(r *Role) { r.Sudo = []SudoRule{{"root", []Command{All}}} },
+		"own_account: does not apply":       func(r *Role) { r.OwnAccount = OwnAccountCreate },
+		"by_label: does not apply":          func(r *Role) { r.ByLabel = true },
+		"cannot have dates":                 func(r *Role) { r.Dated = []Eligibility{{Who: "erin", Until: christmas}} },
+		"cannot be limited to hosts":        func(r *Role) { r.Active = []Eligibility{{Who: "erin", Hosts: onlyDB1}} },
+		"corp:dba: cannot be an operator":   func(r *Role) { r.Eligible = []Name{"corp:dba"} },
+		"corp:night: cannot be an operator": func(r *Role) { r.Active = []Eligibility{{Who: "corp:night"}} },
+	} {
+		d := withEveryField()
+		changeRole(&d, "operator", change)
+		if err := d.Check(); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("want %q, got %v", want, err)
+		}
+	}
+}
+
+func TestOnlyAnAdminRoleReplacesThePermanentAdminsOfItsKind(t *testing.T) {
+	d := withEveryField()
+	if d.Operators = nil; d.Check() != nil {
+		t.Error(d.Check())
+	}
+	if d.Auditors = nil; !strings.Contains(fmt.Sprint(d.Check()), "auditors: is empty") {
+		t.Errorf("without any auditor: %v", d.Check())
+	}
+}
+
+func TestOnlyAnEligibleHolderIsAnAdminByRole(t *testing.T) {
+	d := withEveryField()
+	held := d.Holding("alice", statement.Operator, statement.Auditor)
+	switch {
+	case d.Operator("alice") || !d.MayBe(statement.Operator, "alice") || !held.Operator("alice"):
+		t.Error("alice must be an operator exactly while she holds the role")
+	case held.Auditor("alice") || d.AssumingWindows("erin").Operator("erin"):
+		t.Error("a window counts without eligibility")
+	case held.As(&SignIn{Person: "alice", Issuer: "corp"}).MayBe(statement.Operator, "alice"):
+		t.Error("an identity provider can act as alice")
+	}
+}

@@ -1,0 +1,44 @@
+package requests
+
+import (
+	"pim-ssh/broker/client"
+	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/requestview"
+)
+
+// This file has what differs for a role that makes its holder an operator or an auditor.
+
+func draftAdminRequest(c *cli.Connection, role statement.RoleName, where roleScope, flags requestFlags) (statement.Request, error) {
+	if !where.isEmpty() {
+		return statement.Request{}, cli.Usage("pim-ssh request "+string(role)+` --why "…"`,
+			"%s is an admin role, so it is requested without hosts", role)
+	}
+	body, err := newRequest(c, flags, role, nil)
+	if err != nil {
+		return body, err
+	}
+	return body, checkLimits(c, body, nil)
+}
+
+func printAdminGrant(c *cli.Connection, r client.Request) error {
+	c.Term.Info("granted %s, which makes you an %s until %s", r.Grant.ID, r.Admin, c.Until(r.Grant.Until))
+	printGrantTerms(c, r)
+	if c.JSON() {
+		return c.Term.JSON(newGrantJSON(r, c.Clock()))
+	}
+	c.Term.Info("for more time: %s", requestview.ExtendCommandLine(r))
+	c.Term.Info("when you are done: pim-ssh cancel %s", cli.ShortID(r.GrantID()))
+	return nil
+}
+
+// warnOfHiddenActivity is for a user who sees a grant only because they may revoke it. It would otherwise look unused.
+func warnOfHiddenActivity(c *cli.Connection, r client.Request) {
+	doc := c.Policy()
+	holder, me := fsm.Signer{Person: r.Person, SignIn: r.SignedIn}, fsm.Signer{Person: c.Person(), SignIn: doc.SignInOf(c.Person())}
+	role, eligible := doc.AdminRoleFor(c.Person(), statement.Auditor, statement.Operator)
+	if eligible && !fsm.MaySeeActivity(doc, holder, r.Role, me) {
+		c.Term.Warn(`logins and commands are not shown; to see them, run: pim-ssh request %s --why "…"`, role)
+	}
+}
