@@ -164,7 +164,7 @@ func (m *month) countGrant(e *event.GrantOpened, row summary.Event) {
 	}
 	if m.policy().Roles[row.Role].Emergency {
 		m.addUnapproved(string(e.Grant.ID), &incident{At: row.At, Who: string(row.Person),
-			Where: summary.Some(row.Scope(), ", "), What: string(row.Role) + ": " + filed.Why})
+			Where: summary.Some(summary.Where(row.Hosts, row.Labels), ", "), What: string(row.Role) + ": " + filed.Why})
 	}
 }
 

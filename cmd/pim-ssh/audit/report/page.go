@@ -14,6 +14,7 @@ import (
 	"pim-ssh/broker/summary"
 	"pim-ssh/broker/text"
 	"pim-ssh/cmd/pim-ssh/audit"
+	"pim-ssh/cmd/pim-ssh/audit/standing"
 )
 
 //go:embed report.html
@@ -148,6 +149,9 @@ func (p *page) Period() string {
 
 // People returns how many the policy lists.
 func (p *page) People() int { return len(p.policy().People) }
+
+// Admins returns the permanent admins.
+func (p *page) Admins() []standing.Admins { return standing.PermanentAdmins(p.policy()) }
 
 // Listed returns how many listed people had a role.
 func (p *page) Listed() int { return p.All.People() - p.Unlisted() }

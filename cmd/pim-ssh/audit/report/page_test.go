@@ -65,6 +65,25 @@ func TestFiguresOfAMonth(t *testing.T) {
 	}
 }
 
+func TestTheReportListsEveryPermanentAdmin(t *testing.T) {
+	d := brokertest.New(t, func(doc *policy.Document) {
+		brokertest.NewProvider(t, "corp").AddTo(doc)
+		doc.AuditorGroups = []policy.Name{"corp:audit"}
+		doc.Stewards.People = []statement.Person{"carol", "dave"}
+	})
+	second := d.SignPolicy(d.NextPolicy(func(doc *policy.Document) { doc.Breakglass = d.Custodians(3600) }), "dave")
+	d.AdoptPolicy(second)
+	log := d.NewLog(statement.TimeOf(december))
+	log.Add(&event.PolicyAdopted{Revision: 2, Proof: second})
+	_, page := pageOf(t, d, log)
+	for _, want := range []string{"steward <td>carol, dave <td>any key", "operator <td>dave ", "auditor <td>frank, corp:audit ",
+		"custodian <td>c1, c2, c3 <td>break-glass key <td>any 2 together: become root"} {
+		if !strings.Contains(page, want) {
+			t.Errorf("the page lacks %s", want)
+		}
+	}
+}
+
 func TestTheReportNamesWhatItDoesNotCount(t *testing.T) {
 	d := brokertest.New(t, func(doc *policy.Document) {
 		brokertest.NewProvider(t, "corp").AddTo(doc)

@@ -1,12 +1,13 @@
-// Package standing finds standing privileges: access that the policy gives without approval, and privileges that hosts
-// report outside any grant. It implements pim-ssh audit standing, and tells the commands that block or remove a key
-// where that key can still log in.
+// Package standing finds standing privileges: access that the policy gives without approval, permanent admins, and
+// privileges that hosts report outside any grant. It implements pim-ssh audit standing, and tells the commands that block
+// or remove a key where that key can still log in.
 //
 // Each report is signed by its host, so a broker can omit one or return an older one, but never forge one. Read
 // standing.go first, then privileges.go.
 package standing
 
 import (
+	"cmp"
 	"context"
 	"strings"
 
@@ -55,7 +56,7 @@ func Command(env *cli.Env) *cobra.Command {
 		Short: "list standing privileges: access that requires no approval",
 		Long: `Lists every way to get access without approval in the verified policy: roles that the stewards,
 who sign the policy, approved in advance (active), roles that require no approval, and emergency
-roles.
+roles. It also lists the permanent admins: stewards, operators, auditors and custodians.
 
 Operators, auditors and stewards also see who has privileges on each host without a grant, as the
 host last reported, and which request could replace each privilege.`,
@@ -79,18 +80,26 @@ host last reported, and which request could replace each privilege.`,
 }
 
 func listStanding(ctx context.Context, c *cli.Connection, flags standingFlags) error {
-	var name statement.HostName
 	if flags.host != "" {
-		var err error
-		if name, err = statement.ParseHostName(flags.host); err != nil {
+		name, err := statement.ParseHostName(flags.host)
+		if err != nil {
 			return cli.Usage("pim-ssh host list", "%v", err)
 		}
-	} else if err := printExceptions(c); err != nil {
+		return listPrivileges(ctx, c, name, flags.check)
+	}
+	err := printExceptions(c)
+	if err != nil {
 		return err
 	}
-	if !c.Oversees() && flags.host == "" && !flags.check {
-		return nil
+	if c.Oversees() || flags.check {
+		err = listPrivileges(ctx, c, "", flags.check)
+	} else if role, eligible := c.Policy().AdminRoleFor(c.Person(), statement.Auditor, statement.Operator); eligible {
+		c.Term.Warn(`privileges on hosts are not shown; to see them, run: pim-ssh request %s --why "…"`, role)
 	}
+	return cmp.Or(err, printAdmins(c)) // last, because scripts may count on the order of the other lines
+}
+
+func listPrivileges(ctx context.Context, c *cli.Connection, name statement.HostName, check bool) error {
 	found, err := readPrivileges(ctx, c, name)
 	if err != nil {
 		return err
@@ -103,7 +112,7 @@ func listStanding(ctx context.Context, c *cli.Connection, flags standingFlags) e
 		found.print(c)
 	}
 	found.printGaps(c)
-	if flags.check {
+	if check {
 		return found.check()
 	}
 	return nil
@@ -154,13 +163,13 @@ func exceptions(doc *policy.Document, name statement.RoleName, now statement.Tim
 		found = append(found, standingJSON{
 			Exception: exceptionActive, Role: name, Who: who, People: doc.Members(who), Hosts: hostsText(role, e),
 			From: e.From, Until: e.Until,
-			Signed: "any key", Gives: cli.RoleGives(role),
+			Signed: signedWithAnyKey, Gives: cli.RoleGives(role),
 		})
 	}
 	if !role.NeedsNoApproval() {
 		return found
 	}
-	open := standingJSON{Exception: exceptionUnapproved, Role: name, Hosts: cli.Selector(role.Hosts),
+	open := standingJSON{Exception: exceptionUnapproved, Role: name, Hosts: hostsText(role, policy.Eligibility{}),
 		Signed: signedBy(doc, role), Gives: cli.RoleGives(role)}
 	if role.Emergency {
 		open.Exception = exceptionEmergency
@@ -177,13 +186,18 @@ func exceptions(doc *policy.Document, name statement.RoleName, now statement.Tim
 
 func hostsText(role policy.Role, e policy.Eligibility) string {
 	if e.Hosts == nil {
-		return cli.Selector(role.Hosts)
+		return cmp.Or(cli.Selector(role.Hosts), cli.Scope(nil, nil))
 	}
 	return cli.Selector(*e.Hosts)
 }
 
-// signedWithMFA is a released value of standingJSON.Signed, so only a terminal shows other words for it.
-const signedWithMFA = "sign-in with a second factor"
+// These are released values of standingJSON.Signed, so only a terminal shows other words for them.
+const (
+	signedWithAnyKey = "any key"
+	signedWithTouch  = "security key, touched"
+	signedWithPIN    = "security key, holder verified"
+	signedWithMFA    = "sign-in with a second factor"
+)
 
 var signedOnTerminal = map[string]string{signedWithMFA: "SSO with MFA"}
 
@@ -191,11 +205,11 @@ var signedOnTerminal = map[string]string{signedWithMFA: "SSO with MFA"}
 func signedBy(doc *policy.Document, role policy.Role) string {
 	switch {
 	case role.Factors.Ask == policy.SecurityKey:
-		return "security key, holder verified"
+		return signedWithPIN
 	case role.Factors.Ask == policy.SignInFactor:
 		return signedWithMFA
 	case role.NeedsTouch():
-		return "security key, touched"
+		return signedWithTouch
 	}
-	return "any key"
+	return signedWithAnyKey
 }

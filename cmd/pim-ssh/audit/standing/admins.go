@@ -1,0 +1,78 @@
+package standing
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/term"
+)
+
+// Admins are the users who hold one kind of right over pim-ssh itself, without requesting it. `standing --json` prints
+// one line for each kind.
+type Admins struct {
+	Kind   string   `json:"admin"`  // steward, operator, auditor or custodian
+	Who    []string `json:"who"`    // users, directory groups or custodians
+	Needed int      `json:"needed"` // how many of them must act together
+	Signed string   `json:"signed"` // what their signatures must show, as in standingJSON
+}
+
+// PermanentAdmins lists the stewards, operators, auditors and custodians of a policy revision. It leaves out a kind that
+// nobody holds permanently.
+func PermanentAdmins(doc *policy.Document) []Admins {
+	all := []Admins{
+		{"steward", cli.Strings(doc.Stewards.People), doc.Stewards.Threshold, signedWithFactor(doc.Stewards.SecondFactor)},
+		{string(statement.Operator), cli.Strings(doc.Operators), 1, signedWithFactor(doc.OperatorSecondFactor)},
+		{string(statement.Auditor), append(cli.Strings(doc.Auditors), cli.Strings(doc.AuditorGroups)...), 1, signedWithAnyKey},
+	}
+	if b := doc.Breakglass; b != nil {
+		all = append(all, Admins{"custodian", cli.Strings(slices.Sorted(maps.Keys(b.Custodians))), b.Needed, "break-glass key"})
+	}
+	return slices.DeleteFunc(all, func(a Admins) bool { return len(a.Who) == 0 })
+}
+
+func signedWithFactor(factor policy.FactorKind) string {
+	switch factor {
+	case policy.SecurityKey:
+		return signedWithPIN
+	case policy.SecurityKeyTouch:
+		return signedWithTouch
+	}
+	return signedWithAnyKey
+}
+
+var adminPowers = map[string]string{
+	"steward":   "change the policy, and so grant any access",
+	"operator":  "enrol and remove hosts, change the cluster, block, revoke, read the audit log",
+	"auditor":   "read the audit log and session recordings, review emergency access",
+	"custodian": "become root on every enforcing host, replace lost stewards",
+}
+
+// Powers says what these admins can do, and how many of them it takes.
+func (a Admins) Powers() string {
+	if a.Needed > 1 {
+		return fmt.Sprintf("any %d together: %s", a.Needed, adminPowers[a.Kind])
+	}
+	return adminPowers[a.Kind]
+}
+
+// Names returns all their names.
+func (a Admins) Names() string { return strings.Join(a.Who, ", ") }
+
+func printAdmins(c *cli.Connection) error {
+	all := PermanentAdmins(c.Policy())
+	if c.JSON() {
+		return term.JSONLines(c.Term, all)
+	}
+	rows := make([][]term.Cell, len(all))
+	for i, a := range all {
+		rows[i] = term.Cells(a.Kind, cli.List(a.Who), a.Signed, a.Powers())
+	}
+	c.Term.Result("")
+	c.Term.PrintTable(term.Table{Header: []string{"PERMANENT ADMIN", "WHO", "SIGNED BY", "CAN"}, Rows: rows, Whole: true})
+	return nil
+}
