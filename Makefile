@@ -29,6 +29,7 @@ LONG_LAB_TESTS := -count=1 -parallel 4 -timeout 45m
 MORE := ACopyOfARunningHostIsRefused|BreakglassByThePrintedPage|BrokersUnderLoad|EnforcedFilesAreRepaired|Guides|LostStewards
 MORE := $(MORE)|PackagesAreReproducible|ReadyMeansThatGrantsWork|Restore|SessionsAreWarnedBeforeTheEnd|ThreatDoctorFindsEveryHole|ThreatHostDrift
 MORE := $(MORE)|EnforceAndObserve|EntriesReachTheRecord|OwnAccounts|HostLifecycle|PurgeRestoresEtc|Record|ThreeBrokers|UpgradeInsideAWindow
+MORE := $(MORE)|CustodiansRestartABrokerThatIsUnderGrants
 MORE := $(MORE)|CustodiansWithHybridCgroups|EnforceWaitsForBreakglass|RemovedTimerIsReplaced|SharedAccounts
 MORE := $(MORE)|BreakglassReachesARemovedHost|GrantOpensWithoutSpaceInRunOrDBus|WindowEndsOnAnExhaustedMachine
 MORE := $(MORE)|HostLabel|TimersOfAnOlderAgentAreReplaced|WindowEndsWhileSystemdHangs

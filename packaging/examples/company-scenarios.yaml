@@ -84,3 +84,7 @@ scenarios:
 
   - {name: the CI job deploys with one approval, person: shop, asks: deploy, labels: {tier: web}, hosts: [web1], approved_by: [gwen], then: granted}
   - {name: the CI job cannot deploy alone, person: shop, asks: deploy, hosts: [web1], then: pending}
+
+  - {name: an SRE becomes an operator with one approval, person: gwen, asks: operator, key: security-key, approved_by: [bob], then: granted}
+  - {name: nobody becomes an operator alone, person: gwen, asks: operator, key: security-key, then: pending}
+  - {name: the security team reads the audit log with one approval, person: frank, asks: auditor, approved_by: [heidi], then: granted}

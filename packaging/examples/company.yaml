@@ -6,6 +6,8 @@
 #     root        SREs                       security keys, a ticket, 2 approvals   recorded root on every host
 #     emergency   SREs                       a security key; reviewed afterwards    root immediately, with an alert
 #     deploy      the shop's CI job          one SRE's approval                     deploy on the web hosts
+#     operator    SREs                       a security key, one SRE's approval     enrolling hosts, running the brokers
+#     auditor     the security team          one approval                           the audit log and recordings
 #
 # Replace every key, subject, address and id below. policy.yaml(5) explains each field. To check your changes, run:
 #
@@ -76,9 +78,9 @@ stewards:
   threshold: 2                                            # any two of them sign a change to this file
   people: [carol, dave, frank]
   second_factor: security-key                             # each with a security key and its PIN
-operators: [dave, gwen]                                   # enrol hosts, revoke grants and block keys
+operators: []                                             # nobody is one permanently: see the role operator
 operator_second_factor: security-key                      # revoking and blocking never need it
-auditors: [frank, heidi]                                  # read the audit log and fetch recordings
+auditors: []                                              # see the role auditor
 
 # `pim-brokerd init` prints these lines on each broker.
 brokers:
@@ -178,3 +180,18 @@ roles:
     approvals: {count: 1, from: [sre]}
     longest: 20m
     pending: 30m
+
+  # Running pim-ssh itself. Anyone who is eligible can block keys and revoke grants at once, without a request.
+  operator:
+    admin: operator
+    eligible: [sre]
+    approvals: {count: 1, from: [sre]}
+    second_factor: {ask: security-key}
+    longest: 4h
+
+  # Reading the audit log and fetching recordings.
+  auditor:
+    admin: auditor
+    eligible: [security]
+    approvals: {count: 1, from: [security, sre]}
+    longest: 8h

@@ -6,6 +6,7 @@
 #     tier 2   web-deploy   no approval: requires a security key, and is logged and time-limited
 #     rescue                immediate root for emergencies: raises an alert, and is reviewed afterwards
 #     db-backup             for a service account, preapproved by the stewards
+#     operator, auditor     rights over pim-ssh itself, requested like any other role
 #
 # scenarios.yaml in this folder tests this policy: pim-ssh policy test scenarios.yaml --policy policy.yaml
 #
@@ -71,9 +72,9 @@ stewards:
   people: [carol, dave, frank]
   second_factor: security-key       # each signs with a security key and its PIN; checked by hosts
 
-operators: [dave]                   # may enrol hosts and revoke grants
+operators: []                       # permanent operators; here they request the role operator instead
 operator_second_factor: security-key    # needed to enrol hosts, but never to revoke or block
-auditors: [frank]                   # may read the whole audit log
+auditors: []                        # permanent auditors; here they request the role auditor instead
 
 # Run `pim-brokerd init` on each broker to create its keys and print these lines.
 brokers:
@@ -196,3 +197,17 @@ roles:
       - {who: backup, until: 2027-06-30T22:00:00Z, hosts: {names: [db1]}}
     approvals: {count: 1, from: [sre]}
     longest: 1h
+
+  # An operator enrols hosts and runs the brokers. Anyone who is eligible can block keys and revoke grants without a request.
+  operator:
+    admin: operator
+    eligible: [dave, gwen]
+    approvals: {count: 1, from: [sre]}
+    longest: 4h
+
+  # An auditor reads the whole audit log.
+  auditor:
+    admin: auditor
+    eligible: [security]
+    approvals: {count: 1, from: [security, sre]}
+    longest: 8h

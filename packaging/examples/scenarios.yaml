@@ -94,3 +94,7 @@ scenarios:
   - {name: "rescue is not for everybody", person: alice, asks: rescue, hosts: [db1], key: security-key, then: refused, because: not eligible}
   - {name: "the backup asks nobody", person: backup, asks: db-backup, hosts: [db1], then: granted}
   - {name: "the backup of one host", person: backup, asks: db-backup, hosts: [db2], then: refused, because: not eligible}
+
+  # Admin roles are requested without hosts
+  - {name: "an operator needs an approval", person: dave, asks: operator, approved_by: [bob], then: granted}
+  - {name: "engineers cannot read the audit log", person: alice, asks: auditor, then: refused, because: not eligible}

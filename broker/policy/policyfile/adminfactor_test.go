@@ -34,7 +34,8 @@ func TestMFAOfAdminsIsReadWrittenAndCompared(t *testing.T) {
 			t.Errorf("%v: got %q", change, got)
 		}
 	}
-	if doc := read("none"); doc.V == policy.Version {
+	doc := read("none")
+	if doc.Roles = nil; doc.MinVersion() == policy.Version { // the example's admin roles need it
 		t.Error("none needs the newest version")
 	}
 	_, err := Read("policy.yaml", []byte(strings.Replace(example, "operator_second_factor: security-key", "operator_second_factor: totp", 1)))
