@@ -1,0 +1,123 @@
+package main
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/policy/policyfile"
+	"pim-ssh/broker/server/notify"
+	"pim-ssh/cmd/internal/program"
+)
+
+const (
+	dropInDir = "/etc/systemd/system/pim-brokerd.service.d"
+	maxURL    = 8 << 10
+)
+
+var (
+	destinationName = regexp.MustCompile(`^[a-z][a-z0-9-]{0,31}$`) // it is also part of file names
+	hasNotifyKey    = regexp.MustCompile(`(?m)^["']?notify["']? *:`)
+)
+
+// addNotify is the command add-notify.
+func addNotify(ctx context.Context, args []string) error {
+	name, url := args[0], args[1]
+	if !destinationName.MatchString(name) {
+		return program.Usagef("invalid name %.40q: use lower-case letters, digits and hyphens, as in approvers", name)
+	}
+	if url == "-" {
+		url, _ = bufio.NewReader(io.LimitReader(os.Stdin, maxURL)).ReadString('\n') // an empty URL is refused below
+	}
+	if err := writeDestination(configFile, dropInDir, name, strings.TrimSpace(url)); err != nil {
+		return err
+	}
+	for _, command := range [][]string{{"daemon-reload"}, {"try-restart", "pim-brokerd"}} {
+		if out, err := exec.CommandContext(ctx, "systemctl", command...).CombinedOutput(); err != nil {
+			return fmt.Errorf("the destination is saved, but systemctl %s failed (%w): %s; see: journalctl -u pim-brokerd",
+				strings.Join(command, " "), err, strings.TrimSpace(string(out)))
+		}
+	}
+	fmt.Fprintf(os.Stderr, "added %s to %s. Repeat this on the other brokers. Then, on your own computer, run:\n", name, configFile)
+	fmt.Fprintln(stdout, "pim-ssh alerts notify test")
+	return nil
+}
+
+// writeDestination saves a URL as a systemd credential, and lists it in broker.yaml. It writes each file before the one
+// that refers to it, so the broker can start at any point. Repeating it replaces only the URL.
+func writeDestination(settingsFile, dropIns, name, url string) error {
+	credential := "notify-" + name
+	if url == "" {
+		return program.Usagef("the URL is empty")
+	}
+	if checked, _ := notify.Check([]notify.Address{{Endpoint: notify.Endpoint{Name: name, URL: url}}}, nil, ""); checked[0].Err != nil {
+		return fmt.Errorf("nothing was changed: %w; for other kinds of destination, see broker.yaml(5)", checked[0].Err)
+	}
+	if target, err := filepath.EvalSymlinks(settingsFile); err == nil {
+		settingsFile = target
+	}
+	settings, err := withDestination(settingsFile, name, credential)
+	if err != nil {
+		return err
+	}
+	mode := fs.FileMode(0o644)
+	if info, err := os.Stat(settingsFile); err == nil {
+		mode = info.Mode().Perm()
+	}
+	secretFile := filepath.Join(filepath.Dir(settingsFile), credential+".url")
+	if err := errors.Join(os.MkdirAll(filepath.Dir(secretFile), 0o755), os.MkdirAll(dropIns, 0o755)); err != nil {
+		return err
+	}
+	if err := atomicfile.Write(secretFile, []byte(url+"\n"), 0o600); err != nil {
+		return err
+	}
+	unit := fmt.Appendf(nil, "[Service]\nLoadCredential=%s:%s\n", credential, secretFile)
+	if err := atomicfile.Write(filepath.Join(dropIns, credential+".conf"), unit, 0o644); err != nil {
+		return err
+	}
+	return atomicfile.Write(settingsFile, settings, mode)
+}
+
+// withDestination returns the text of broker.yaml with one more destination. Its comments and layout stay.
+func withDestination(path, name, credential string) ([]byte, error) {
+	text, err := os.ReadFile(path)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	c, err := parseConfig(path, text)
+	if err != nil {
+		return nil, err
+	}
+	at := slices.IndexFunc(c.Notify, func(a notify.Address) bool { return a.Name == name })
+	if at >= 0 && c.Notify[at].URLCredential == credential {
+		return text, nil
+	}
+	if at >= 0 || slices.ContainsFunc(c.Feed, func(f notify.Feed) bool { return f.Name == name }) {
+		return nil, fmt.Errorf("%s already has another destination named %s; choose another name", path, name)
+	}
+	item := fmt.Sprintf("{name: %s, url_credential: %s}", policyfile.Word(name), credential)
+	if hasNotifyKey.Match(text) {
+		editor := policyfile.NewEditor(path, text)
+		editor.Append(item, "notify")
+		text, err = editor.Text()
+	} else {
+		text = []byte(strings.TrimPrefix(strings.TrimSuffix(string(text), "\n")+"\nnotify:\n  - "+item+"\n", "\n"))
+	}
+	if err == nil {
+		_, err = parseConfig(path, text)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("cannot add the destination, so nothing was changed; use an editor: %w", err)
+	}
+	return text, nil
+}

@@ -1,0 +1,64 @@
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+const chatURL = "generic+https://chat.invalid/secret"
+
+func TestAddingADestinationKeepsBrokerYAMLAndHidesTheURL(t *testing.T) {
+	t.Parallel()
+	const item = "{name: chat, url_credential: notify-chat}"
+	for before, want := range map[string]string{
+		"":                                "notify:\n  - " + item + "\n",
+		"# ours\nlisten: \":1\"":          "# ours\nlisten: \":1\"\nnotify:\n  - " + item + "\n",
+		"notify:\n- name: a # x\ndir: /x": "notify:\n- name: a # x\n- " + item + "\ndir: /x",
+	} {
+		dir := t.TempDir()
+		settings := filepath.Join(dir, "broker.yaml")
+		if err := os.WriteFile(settings, []byte(before), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		for range 2 {
+			if err := writeDestination(settings, dir, "chat", chatURL); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if got, _ := os.ReadFile(settings); string(got) != want {
+			t.Errorf("broker.yaml is %q, want %q", got, want)
+		}
+		secret := filepath.Join(dir, "notify-chat.url")
+		if info, err := os.Stat(secret); err != nil || info.Mode().Perm() != 0o600 {
+			t.Errorf("the URL's file: %v, %v", info, err)
+		}
+		if unit, _ := os.ReadFile(filepath.Join(dir, "notify-chat.conf")); !strings.Contains(string(unit), "=notify-chat:"+secret) {
+			t.Errorf("the unit has %q", unit)
+		}
+	}
+}
+
+func TestARefusedDestinationChangesNothing(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct{ settings, url string }{
+		{"", ""},
+		{"", "https://webhook.invalid/secret"},
+		{"lisen: x\n", chatURL},
+		{"feed: [{name: chat}]\n", chatURL},
+		{"notify: [{name: chat}]\n", chatURL},
+	} {
+		dir := t.TempDir()
+		settings := filepath.Join(dir, "broker.yaml")
+		if err := os.WriteFile(settings, []byte(c.settings), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		err := writeDestination(settings, dir, "chat", c.url)
+		files, _ := os.ReadDir(dir)
+		if after, _ := os.ReadFile(settings); err == nil || strings.Contains(err.Error(), "/secret") || len(files) != 1 ||
+			string(after) != c.settings {
+			t.Errorf("%+v: %v, %v", c, err, files)
+		}
+	}
+}
