@@ -16,6 +16,7 @@ import (
 	"pim-ssh/cmd/pim-ssh/breakglass"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/cluster"
+	"pim-ssh/cmd/pim-ssh/doctor"
 	"pim-ssh/cmd/pim-ssh/firstrun"
 	"pim-ssh/cmd/pim-ssh/hosts"
 	"pim-ssh/cmd/pim-ssh/login"
@@ -43,7 +44,7 @@ Everyday commands:
   sudo, confirm    request a sudo command on a host; confirm it on your computer
   inbox            see the requests that are waiting for you
   approve, deny    answer a request
-  explain          find out why something was refused
+  explain, doctor  find out why something was refused, or what the setup lacks
   login, web       log in by invitation or SSO; do all of this in your browser
 
 More commands:
@@ -66,6 +67,8 @@ func commands(env *cli.Env) *cobra.Command {
 	inbox := requests.InboxCommand(env, block.WarnStewards)
 	status := requests.StatusCommand(env)
 	roles := rolesCommand(env)
+	policies := policy.Command(env)
+	policies.AddCommand(login.AddSSOCommand(env))
 	for _, lists := range []*cobra.Command{inbox, status, roles} {
 		lists.SuggestFor = append(lists.SuggestFor, "list", "ls")
 	}
@@ -73,9 +76,9 @@ func commands(env *cli.Env) *cobra.Command {
 		requests.ExtendCommand(env), requests.CancelCommand(env), sudo.Command(env), requests.ConfirmCommand(env),
 		inbox, requests.ApproveCommand(env), requests.DenyCommand(env), requests.ExplainCommand(env), login.Command(env),
 		requests.RevokeCommand(env), block.Command(env), block.UnblockCommand(env),
-		breakglass.WithKitWarning(env, hosts.Command(env, policy.ProposeLabels, policy.EditPools)), cluster.Command(env), policy.Command(env),
+		breakglass.WithKitWarning(env, hosts.Command(env, policy.ProposeLabels, policy.EditPools)), cluster.Command(env), policies,
 		breakglass.Command(env))
-	root.AddCommand(firstrun.Command(env))
+	root.AddCommand(firstrun.Command(env), doctor.Command(env))
 
 	// Released versions had all of these at the top level, where they keep working.
 	for noun, members := range map[*cobra.Command][]constructor{

@@ -87,7 +87,7 @@ set_up_pim() {
   [ -d "$STATE/machines/b1" ] || return 0
   fill_policy >"$STATE/policy"
   put desk dave policy.yaml <"$STATE/policy"
-  as dave pim-ssh policy sign policy.yaml --first -o chain
+  as dave pim-ssh policy sign policy.yaml --first --yes -o chain
   as dave cat chain >"$STATE/chain"
   while read -r machine; do
     [ "$(kind_of "$machine")" = broker ] || continue

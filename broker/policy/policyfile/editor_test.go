@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"testing"
 
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
 	"pim-ssh/broker/statement/signtest"
 )
 
@@ -15,6 +17,13 @@ func TestEditorKeepsTheRest(t *testing.T) {
 	set := func(e *Editor) { e.Set("2", "a", "b", "c") }
 	appendWord := func(e *Editor) { e.Append("al", "a", "b") }
 	removeKey := func(e *Editor) { e.Remove("a", "b") }
+	move := func(e *Editor) {
+		labels := func(site string, hosts ...statement.HostName) policy.HostLabels {
+			return policy.HostLabels{Hosts: hosts, Labels: map[string]string{"site": site}}
+		}
+		e.SetHostLabels(&policy.Document{HostLabels: []policy.HostLabels{labels("x", "a", "b"), labels("y", "c")}},
+			&policy.Document{HostLabels: []policy.HostLabels{labels("z", "a", "c"), labels("x", "b")}})
+	}
 	for name, c := range map[string]struct {
 		edit          func(*Editor)
 		before, after string
@@ -49,7 +58,9 @@ func TestEditorKeepsTheRest(t *testing.T) {
 		"a word that is there":     {appendWord, "a: {b: ['al']}", "a: {b: ['al']}"},
 		"a new list":               {appendWord, "a: {x: 1}", "a: {x: 1, b: [al]}"},
 		"the only key":             {removeKey, "a:\n  b: 1\nd: 1\n", "a:\n  {}\nd: 1\n"},
-		"a key that is not there":  {removeKey, "d: 1\n", "d: 1\n"},
+		"labels": {move, "host_labels:\n- hosts: [a, b] # 1\n  labels: {site: x}\n- labels: {site: y}\n  hosts:\n  - c\nd: 1\n",
+			"host_labels:\n- hosts: [b] # 1\n  labels: {site: x}\n- {hosts: [a, c], labels: {site: z}}\nd: 1\n"},
+		"a key that is not there": {removeKey, "d: 1\n", "d: 1\n"},
 	} {
 		e := NewEditor("policy.yaml", []byte(c.before))
 		c.edit(e)

@@ -1,6 +1,7 @@
 package policyfile
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/goccy/go-yaml/ast"
@@ -11,7 +12,7 @@ import (
 )
 
 // Next returns the file as the next revision of a chain. A file without host_labels keeps those of the current revision,
-// because `pim-ssh host label` changes them without touching anyone's policy.yaml.
+// because `pim-ssh host label` changes them without adding that key to policy.yaml.
 func (f File) Next(chain policy.Chain, expires statement.Time) policy.Document {
 	if !f.HasHostLabels {
 		f.Document.HostLabels = chain.Current().HostLabels
@@ -53,6 +54,31 @@ func (y *yamlText) hostLabels(doc *policy.Document) {
 			y.line(3, "%s,", line[1:len(line)-1])
 		}
 		y.line(3, "]")
+	}
+}
+
+// SetHostLabels changes the host_labels of a file that says doc into those of next. The entries of other hosts stay.
+func (e *Editor) SetHostLabels(doc, next *policy.Document) {
+	before, after := doc.LabelsByHost(), next.LabelsByHost()
+	isKept := func(name statement.HostName) bool {
+		old, wasListed := before[name]
+		new, isListed := after[name]
+		return wasListed == isListed && maps.Equal(old, new)
+	}
+	entries := func() []ast.Node { return collectionOf(e.find("host_labels")).items }
+	existing := len(entries())
+	for _, entry := range next.HostLabels {
+		if changed := slices.DeleteFunc(slices.Clone(entry.Hosts), isKept); len(changed) > 0 {
+			e.Append("{hosts: "+flowList(byHand, changed)+", labels: "+flowMap(byHand, entry.Labels)+"}", "host_labels")
+		}
+	}
+	isChanged := func(host ast.Node) bool { return !isKept(statement.HostName(host.GetToken().Value)) }
+	for i := existing - 1; i >= 0; i-- {
+		for e.removeFirst(nodeAt(entries()[i], "hosts"), isChanged) {
+		}
+		if entry := entries()[i]; len(collectionOf(nodeAt(entry, "hosts")).items) == 0 {
+			e.removeFirst(e.find("host_labels"), func(other ast.Node) bool { return other == entry })
+		}
 	}
 }
 

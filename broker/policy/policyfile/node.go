@@ -18,7 +18,7 @@ type field struct {
 }
 
 // whereFrom says for a missing key where its value comes from.
-var whereFrom = map[string]string{"brokers": ": append what pim-brokerd init prints on each broker"}
+var whereFrom = map[string]string{"brokers": ": under this one key, list the line that pim-brokerd init prints on each broker"}
 
 // object reads a mapping with a closed set of keys. It reports unknown keys, repeated keys, missing required keys, and
 // keys in later, which are not enforced yet.

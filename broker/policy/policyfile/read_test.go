@@ -243,7 +243,7 @@ func TestBrokersMayStandSeveralTimes(t *testing.T) {
 	for text, want := range map[string]string{
 		lab + printed("b1", "b2"):      fmt.Sprintf(`p:%d:3: duplicate key "b1"`, last),
 		lab + printed("b2", "no host"): fmt.Sprintf(`p:%d:17: brokers.b2.address: `, last),
-		"version: 1\n":                 "append what pim-brokerd init prints",
+		"version: 1\n":                 "list the line that pim-brokerd init prints",
 	} {
 		if _, err := Read("p", []byte(text)); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("got %v, want %s", err, want)

@@ -47,7 +47,7 @@ a passphrase.`,
 }
 
 func keygen(env *cli.Env, path string) error {
-	recipient, err := writeIdentity(path)
+	recipient, err := WriteIdentity(path)
 	if errors.Is(err, fs.ErrExist) {
 		return cli.Usage("choose another file name", "%s already exists", path)
 	}
@@ -62,8 +62,9 @@ func keygen(env *cli.Env, path string) error {
 	return nil
 }
 
-// writeIdentity never replaces a file: recordings may depend on the key in it.
-func writeIdentity(path string) (policy.Recipient, error) {
+// WriteIdentity creates an age key, and returns its public half. It never replaces a file: recordings or backups may
+// depend on the key in it.
+func WriteIdentity(path string) (policy.Recipient, error) {
 	identity, err := age.GenerateX25519Identity()
 	if err != nil {
 		return "", err

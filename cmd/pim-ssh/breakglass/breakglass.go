@@ -22,7 +22,7 @@ func Command(env *cli.Env) *cobra.Command {
 			"  pim-ssh breakglass keygen c1\n" +
 			"  pim-ssh breakglass kit --out /media/usb/break-glass",
 	}
-	cmd.AddCommand(keygenCommand(env), kitCommand(env), openCommand(env), drillCommand(env))
+	cmd.AddCommand(keygenCommand(env), custodiansCommand(env), kitCommand(env), openCommand(env), drillCommand(env))
 	return cli.Group(cmd)
 }
 
@@ -38,5 +38,5 @@ func (f *entryFlags) addTo(cmd *cobra.Command, env *cli.Env) {
 	_ = cmd.RegisterFlagCompletionFunc("via", cli.Complete(env, bastions)) // fails only for an unknown flag
 }
 
-var errNoCustodians = cli.Missing("pim-ssh breakglass keygen NAME, then add the line that it prints to policy.yaml "+
-	"under breakglass:", "break-glass access is not configured: the policy has no custodians")
+var errNoCustodians = cli.Missing("pim-ssh breakglass keygen NAME for each custodian, then: "+custodiansExample,
+	"break-glass access is not configured: the policy has no custodians")

@@ -195,7 +195,7 @@ func writeKeyCard(env *cli.Env, name policy.CustodianName, file string, key stat
 		return env.Term.JSON(keygenJSON{name, key, key.Fingerprint(), file, path})
 	}
 	env.Term.Result("%s", line)
-	env.Term.Info("wrote the key to %s and a printable card to %s. Add the line above to policy.yaml, under "+
-		"breakglass: custodians:", file, path)
+	env.Term.Info("wrote the key to %s and a printable card to %s. Give %[1]s.pub to a steward, who runs "+
+		"pim-ssh breakglass custodians with the files of all custodians", file, path)
 	return nil
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -21,6 +22,7 @@ import (
 	"pim-ssh/broker/audit/reader"
 	"pim-ssh/broker/audit/verifylog"
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/audit"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -30,7 +32,7 @@ const backupHint = "pim-ssh cluster backup FILE --to age1…"
 
 func backupCommand(env *cli.Env) *cobra.Command {
 	var to []string
-	var out string
+	var out, newKey string
 	cmd := &cobra.Command{
 		Use:   "backup FILE|DIRECTORY --to KEY",
 		Short: "write a verified, encrypted backup of the audit log",
@@ -38,8 +40,8 @@ func backupCommand(env *cli.Env) *cobra.Command {
 keep running, and verified in the same way as by pim-ssh audit verify. You must be an operator or an
 auditor.
 
-The backup is encrypted to the public keys given with --to. Create them with age-keygen, and do not
-store the private keys on the brokers. A backup does not contain the brokers' private keys. If the
+The backup is encrypted to the public keys given with --to. Create one with --new-key or age-keygen,
+and do not store it on the brokers. A backup does not contain the brokers' private keys. If the
 brokers have dropped archived events, it contains only their archive snapshot, so keep the archive.
 
 If you give a directory, backups are incremental: each run adds one part with the new events. When
@@ -65,12 +67,33 @@ never deletes files.`,
 			if len(args) > 0 {
 				out = args[0]
 			}
+			if newKey != "" {
+				recipient, err := createBackupKey(env, newKey)
+				if err != nil {
+					return err
+				}
+				to = append(to, string(recipient))
+			}
 			return writeBackup(cmd.Context(), env, out, to)
 		},
 	}
 	cmd.Flags().StringSliceVar(&to, "to", nil, "encrypt to this age public `KEY` (age1…); can be repeated")
+	cmd.Flags().StringVar(&newKey, "new-key", "", "create a secret key in `FILE`, and encrypt to it")
 	cli.OutFlag(cmd, env, &out, "write the backup to this `FILE` or directory, instead of giving it as an argument")
 	return cmd
+}
+
+// createBackupKey returns the public half of a new key. It never replaces a file, because backups may depend on it.
+func createBackupKey(env *cli.Env, path string) (policy.Recipient, error) {
+	recipient, err := audit.WriteIdentity(path)
+	if errors.Is(err, fs.ErrExist) {
+		return "", cli.Usage("--to with the public key in its first line, instead of --new-key", "%s already exists", path)
+	}
+	if err == nil {
+		env.Term.Warn("created %s: store it away from the brokers and the backups, because you cannot restore without it. "+
+			"For later backups, use: --to %s", path, recipient)
+	}
+	return recipient, err
 }
 
 // backupJSON is what a backup holds.
@@ -129,6 +152,7 @@ func writeBackup(ctx context.Context, env *cli.Env, path string, to []string) er
 			written, err = write(brokerRecord{r, env, checks})
 		}
 		if err == nil {
+			noteBackup(c)
 			return errors.Join(logs.Save(r.Signed, written.Epoch), printBackup(env, written, path))
 		}
 		if errors.Is(err, backup.ErrOtherDeployment) {

@@ -13,8 +13,8 @@ import (
 	"pim-ssh/cmd/pim-ssh/keys"
 )
 
-// recoveryKeyFile, beside policy.yaml, is the key of the first policy's only custodian.
-const recoveryKeyFile = "recovery-key"
+// RecoveryKeyFile, beside policy.yaml, is the key of the first policy's only custodian.
+const RecoveryKeyFile = "recovery-key"
 
 // recoveryKey returns the public half of the key at path, which it creates if an earlier run has not.
 func recoveryKey(ctx context.Context, env *cli.Env, path string, keyType statement.KeyType) (statement.Key, error) {

@@ -4,11 +4,9 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"fmt"
 
 	"github.com/spf13/cobra"
 
-	"pim-ssh/broker"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/policy/policyfile"
@@ -23,6 +21,11 @@ type Change func(e *policyfile.Editor, doc *policy.Document) error
 type EditFlags struct {
 	Path string // "": see sourcePath
 	Yes  bool
+
+	CustodianKeys []string // files of current custodians' keys, which also sign if the change needs them
+
+	key        string // the steward's
+	unreadable bool
 }
 
 const policyUsage = "the policy `FILE` to edit (default: ./policy.yaml, or else the one that pim-ssh init wrote)"
@@ -33,6 +36,25 @@ func (f *EditFlags) Add(cmd *cobra.Command) {
 	cmd.Flags().BoolVarP(&f.Yes, "yes", "y", false, "sign without asking for confirmation")
 }
 
+// AddAll is Add, and also adds --allow-unreadable. It is for changes that can require a newer release.
+func (f *EditFlags) AddAll(cmd *cobra.Command) {
+	f.Add(cmd)
+	cmd.Flags().BoolVar(&f.unreadable, "allow-unreadable", false, unreadableUsage)
+}
+
+// editAndPrint is a whole command that makes one change.
+func editAndPrint(ctx context.Context, env *cli.Env, flags EditFlags, change Change) error {
+	c, err := env.Connect(ctx)
+	if err != nil {
+		return err
+	}
+	outcome, err := Edit(ctx, c, flags, change)
+	if err != nil {
+		return err
+	}
+	return outcome.Print(env)
+}
+
 // Edit makes a change to policy.yaml, keeping its comments and layout, and proposes the result. It shows the change and
 // asks before it signs, and it writes the file only once the brokers have the revision. If they have it already, it
 // signs nothing. It refuses a file that differs from the policy in force in any other way. It prints only to stderr.
@@ -41,14 +63,22 @@ func Edit(ctx context.Context, c *cli.Connection, flags EditFlags, change Change
 	if err != nil {
 		return Outcome{}, err
 	}
+	custodians, err := findCustodians(ctx, c, flags.CustodianKeys, &p.after.Document)
+	if err != nil {
+		return Outcome{}, err
+	}
 	isNew := p.sent.doc == nil
 	if isNew {
-		if !p.after.HasLifetime {
-			p.after.Lifetime = keptTerm(ctx, c)
+		file := p.after.File
+		if !file.HasLifetime {
+			file.Lifetime = keptTerm(ctx, c)
 		}
-		if p.sent, err = submit(ctx, c, p.after.File, signFlags{yes: flags.Yes}); err != nil {
+		if p.sent, err = submit(ctx, c, file, signFlags{yes: flags.Yes, key: flags.key, unreadable: flags.unreadable}); err != nil {
 			return Outcome{}, err
 		}
+	}
+	if err := addCustodians(ctx, c, &p.sent, custodians, isNew || flags.Yes); err != nil {
+		return Outcome{}, err
 	}
 	outcome, err := outcomeOf(c, p.sent)
 	if err != nil {
@@ -79,6 +109,10 @@ type plannedEdit struct {
 	sent          revision // the revision that has the change, if the brokers have one
 }
 
+func (p plannedEdit) changesTerm() bool {
+	return p.after.Lifetime != p.before.Lifetime || p.after.HasLifetime != p.before.HasLifetime
+}
+
 func planEdit(ctx context.Context, c *cli.Connection, flags EditFlags, change Change) (p plannedEdit, err error) {
 	if err := checkSteward(c); err != nil {
 		return p, err
@@ -99,7 +133,8 @@ func planEdit(ctx context.Context, c *cli.Connection, flags EditFlags, change Ch
 		return p, err
 	}
 	switch announced := c.Announced(); {
-	case p.after.isInForce(chain):
+	case p.changesTerm() && waiting == nil: // only a new revision can have the new term
+	case p.after.isInForce(chain) && !p.changesTerm():
 		number := chain.Ref().Revision
 		p.sent = revision{before: chain.Until(number - 1), doc: chain.Current(), proof: chain.Proofs()[number-1]}
 	case announced != nil && len(p.after.changesTo(chain, *announced.Next)) == 0:
@@ -124,7 +159,7 @@ func (s source) differsOnlyBy(change Change, chain policy.Chain) bool {
 
 // write replaces the file, unless somebody has edited it while the command was waiting for an answer.
 func (p plannedEdit) write(c *cli.Connection) error {
-	if len(p.after.changesTo(c.Chain(), p.before.Next(c.Chain(), 0))) == 0 {
+	if bytes.Equal(p.after.text, p.before.text) {
 		return nil
 	}
 	now, err := readSource(p.before.path)
@@ -144,33 +179,13 @@ func (p plannedEdit) write(c *cli.Connection) error {
 
 // notInForce explains how a file differs from the policy in force, and what to do about it.
 func notInForce(c *cli.Connection, s source, waiting *client.Proposal) error {
-	chain := c.Chain()
-	current := chain.Ref().Revision
-	fact := fmt.Sprintf("%s is not the policy in force (revision %d)", s.path, current)
-	if waiting != nil && len(s.changesTo(chain, *waiting.Next)) == 0 {
+	p := published{chain: c.Chain()}
+	if announced := c.Announced(); announced != nil {
+		p.announced = announced.Next
+	}
+	if waiting != nil && len(s.changesTo(p.chain, *waiting.Next)) == 0 {
 		return anotherIsWaiting(c, waiting)
 	}
-	if a := c.Announced(); a != nil && len(s.changesTo(chain, *a.Next)) == 0 {
-		return broker.Refusef(broker.Conflict, "run this command again after that", "%s: it is revision %d, which "+
-			"takes effect %s", fact, a.Revision, c.Time(a.From))
-	}
-	if number := s.earlierRevision(chain); number > 0 {
-		return broker.Refusef(broker.Conflict, "get the newer file, for example with git pull; pim-ssh policy log "+
-			"shows what has changed since", "%s: it is the older revision %d", fact, number)
-	}
-	return broker.Refusef(broker.Conflict, fmt.Sprintf("pim-ssh policy diff %s; then undo those changes, or publish "+
-		"them with: pim-ssh policy propose %[1]s", s.path), "%s: it has %s that no steward has published", fact,
-		cli.Count(len(s.changesTo(chain, *chain.Current())), "change"))
-}
-
-// earlierRevision returns the newest revision before the current one that says the same as the source, or 0.
-func (s source) earlierRevision(chain policy.Chain) uint64 {
-	const searched = 50 // each comparison reads the whole policy
-	current := chain.Ref().Revision
-	for number := current - 1; number > 0 && number+searched >= current; number-- {
-		if s.isInForce(chain.Until(number)) {
-			return number
-		}
-	}
-	return 0
+	_, _, err := p.compare(c.Env, s)
+	return err
 }

@@ -13,8 +13,20 @@ import (
 	"pim-ssh/cmd/pim-ssh/hosts"
 )
 
-// ProposeLabels proposes the revision that pim-ssh host label has made.
+// ProposeLabels proposes the revision that pim-ssh host label has made. It also edits a policy.yaml that lists
+// host_labels, which would otherwise undo the change when it is next proposed.
 func ProposeLabels(ctx context.Context, c *cli.Connection, next policy.Document, options hosts.SignOptions) error {
+	if s, err := readSource(sourcePath(c.Env, "")); err == nil && s.HasHostLabels && s.isInForce(c.Chain()) {
+		flags := EditFlags{Yes: options.Yes, key: options.Key, unreadable: options.AllowUnreadable}
+		outcome, err := Edit(ctx, c, flags, func(e *policyfile.Editor, doc *policy.Document) error {
+			e.SetHostLabels(doc, &next)
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+		return outcome.Print(c.Env)
+	}
 	file := policyfile.File{Document: next, Lifetime: keptTerm(ctx, c), HasHostLabels: true}
 	return propose(ctx, c, file, signFlags{key: options.Key, yes: options.Yes, unreadable: options.AllowUnreadable})
 }

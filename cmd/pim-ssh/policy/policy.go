@@ -16,13 +16,15 @@ func Command(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{Use: "policy", Short: "edit, check and publish the access policy",
 		Long: "The policy says who may request which role, and who must approve. You write it as policy.yaml. A\n" +
 			"change takes effect once enough stewards, the users who sign the policy, have signed it.",
-		Example: "  # Export the current policy, edit it, and publish the change\n" +
-			"  pim-ssh policy show --out policy.yaml\n" +
+		Example: "  # Check that your file is up to date, edit it, and publish the change\n" +
+			"  pim-ssh policy status policy.yaml\n" +
+			"  $EDITOR policy.yaml\n" +
 			"  pim-ssh policy check policy.yaml\n" +
 			"  pim-ssh policy propose policy.yaml"}
 	cmd.AddCommand(initCommand(env), checkCommand(env), diffCommand(env), testCommand(env), signCommand(env),
 		proposeCommand(env), renewCommand(env), approveCommand(env), declineCommand(env), withdrawCommand(env),
-		chainCommand(env), applyCommand(env), showCommand(env), logCommand(env), personCommand(env), draftCommand(env), pruneCommand(env))
+		chainCommand(env), applyCommand(env), showCommand(env), logCommand(env), personCommand(env), draftCommand(env), pruneCommand(env),
+		statusCommand(env), setCommand(env), requireMFACommand(env), addAdminRolesCommand(env))
 	return cli.Group(cmd)
 }
 
@@ -65,7 +67,7 @@ func writeTemplate(env *cli.Env, path string) error {
 		return err
 	}
 	env.Term.Result("%s", path)
-	env.Term.Info("fill in the users and their keys, append the output of pim-brokerd init from each broker, then "+
+	env.Term.Info("fill in the users and their keys, add the line that pim-brokerd init prints on each broker, then "+
 		"run: pim-ssh policy sign %s --first --out chain", path)
 	return nil
 }
@@ -101,7 +103,7 @@ auditors:  [carol]                            # auditors can read the whole audi
 # issuers:
 #   corp: {url: "https://id.corp.example", keys: "https://id.corp.example/jwks", client: pim-ssh, groups: groups}
 
-# Brokers: run "pim-brokerd init" on each broker, and append the two lines that it prints to this file.
+# Brokers: run "pim-brokerd init" on each broker, and list the printed lines here, under a single brokers: key.
 
 # Break-glass: any two of three offline keys can log in to a host when nothing else works.
 # Create each key with "pim-ssh breakglass keygen NAME".

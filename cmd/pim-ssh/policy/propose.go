@@ -15,8 +15,7 @@ import (
 )
 
 // signAFile is the hint for a revision that cannot wait at the brokers.
-const signAFile = "sign a file instead: pim-ssh policy sign policy.yaml (create it with pim-ssh policy show " +
-	"--out policy.yaml), and pass the result to the next steward"
+const signAFile = "sign a file instead: pim-ssh policy sign policy.yaml, and pass the result to the next steward"
 
 func proposeCommand(env *cli.Env) *cobra.Command {
 	var flags signFlags
@@ -27,13 +26,13 @@ func proposeCommand(env *cli.Env) *cobra.Command {
 			"steward key and sends it to the brokers. Stewards are the users who sign the policy.\n\n" +
 			"If your signature is enough, the revision takes effect immediately. Otherwise it waits in the other\n" +
 			"stewards' inbox for up to 7 days, and they sign it with `pim-ssh policy approve`.",
-		Example: "  pim-ssh policy show --out policy.yaml\n  $EDITOR policy.yaml\n  pim-ssh policy propose",
+		Example: "  pim-ssh policy status\n  $EDITOR policy.yaml\n  pim-ssh policy propose",
 		Args:    cli.AtMostOneArg("FILE", "pim-ssh policy propose policy.yaml"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			path := sourcePath(env, strings.Join(args, ""))
 			data, err := cli.ReadFile(path, yamlfile.MaxSize)
 			if err != nil {
-				return cli.Invalid("pim-ssh policy show --out "+path+", to export the current policy", "%v", err)
+				return cli.Invalid(exportHint(path), "%v", err)
 			}
 			if isChainFile(data) {
 				return cli.Invalid("pim-ssh policy sign "+path+", or pim-ssh policy apply "+path, "%s is a signed policy "+
@@ -199,6 +198,11 @@ func signAndSend(ctx context.Context, c *cli.Connection, r *revision, flags sign
 	if err := j.addSignature(ctx, r, signer); err != nil {
 		return err
 	}
+	return send(ctx, c, *r)
+}
+
+// send publishes a revision that has all its signatures, and otherwise lets it wait for more.
+func send(ctx context.Context, c *cli.Connection, r revision) error {
 	_, complete, err := r.complete()
 	if err != nil {
 		return err

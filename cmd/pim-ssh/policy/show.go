@@ -23,8 +23,9 @@ func showCommand(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "show",
 		Short: "print the current policy as YAML or as the signed JSON",
-		Long:  "--out never replaces a file that has other content, so that you cannot lose your edits.",
-		Example: "  # Export the current policy to edit it\n" +
+		Long: "The output has no comments and no expires, because they are not signed. To change the policy, edit\n" +
+			"your own policy.yaml instead. --out never replaces a file that has other content.",
+		Example: "  # Recreate a policy.yaml that was lost\n" +
 			"  pim-ssh policy show --out policy.yaml\n\n" +
 			"  # Print an earlier revision exactly as it was signed\n" +
 			"  pim-ssh policy show --revision 3 --json",

@@ -89,8 +89,7 @@ func signCommand(env *cli.Env) *cobra.Command {
 			"in the ssh-agent)")
 	set.StringVar(&flags.custodian, "custodian", "", custodianUsage)
 	set.StringVar(&flags.key, "key", "", keyUsage)
-	set.BoolVarP(&flags.yes, "yes", "y", false, "add your signature to another steward's revision without asking for "+
-		"confirmation")
+	set.BoolVarP(&flags.yes, "yes", "y", false, "sign without asking for confirmation")
 	set.BoolVar(&flags.unreadable, "allow-unreadable", false, unreadableUsage)
 	set.BoolVar(&flags.pinHosts, "pin-hosts", false, pinHostsUsage)
 	cli.OutFlag(cmd, env, &flags.out, "write the signed policy to `FILE` (default: policy.chain)")
@@ -116,6 +115,12 @@ func sign(ctx context.Context, env *cli.Env, flags signFlags) error {
 	r, err := j.draft(ctx, env, chain, file, flags)
 	if err != nil {
 		return err
+	}
+	// Scripts have always signed their own file without --yes, so only a user at a terminal is asked.
+	if !flags.yes && term.IsTerminal(os.Stdin) {
+		if err := confirm(ctx, env, r, "sign this revision?"); err != nil && !errors.Is(err, term.ErrNoInput) {
+			return err
+		}
 	}
 	return j.signToFile(ctx, env, flags, r)
 }
@@ -287,22 +292,27 @@ func cosign(ctx context.Context, env *cli.Env, flags signFlags, data []byte) err
 	}
 	j.readLabelEffects(ctx, &r)
 	if !flags.yes {
-		card, err := r.review(env.Clock())
-		if err != nil {
+		if err := confirm(ctx, env, r, "add your signature to this revision?"); err != nil {
 			return err
-		}
-		agreed, err := env.Term.Confirm(ctx, card, "add your signature to this revision?")
-		if err != nil {
-			return err
-		}
-		if !agreed {
-			return ErrNotSigned
 		}
 	}
 	if flags.out == "" {
 		flags.out = strings.TrimSuffix(flags.file, partialSuffix)
 	}
 	return j.signToFile(ctx, env, flags, r)
+}
+
+// confirm shows a revision and asks whether to sign it. No is an error.
+func confirm(ctx context.Context, env *cli.Env, r revision, question string) error {
+	card, err := r.review(env.Clock())
+	if err != nil {
+		return err
+	}
+	agreed, err := env.Term.Confirm(ctx, card, question)
+	if err == nil && !agreed {
+		return ErrNotSigned
+	}
+	return err
 }
 
 // checkBrokers refuses a revision that keeps none of the brokers' names. Nobody in it would have a vote, so brokers

@@ -49,10 +49,14 @@ type source struct {
 func readSource(path string) (source, error) {
 	text, err := cli.ReadFile(path, yamlfile.MaxSize)
 	if err != nil {
-		return source{}, cli.Invalid("run this command in the directory that has your policy.yaml, or add --policy "+
-			"FILE; if nobody has the file: pim-ssh policy show --out "+sourceName, "%v", err)
+		return source{}, cli.Invalid(exportHint(sourceName), "%v", err)
 	}
 	return parseSource(path, text)
+}
+
+func exportHint(path string) string {
+	return "run this command in the directory that has your policy.yaml; if nobody has that file, export one without " +
+		"comments: pim-ssh policy show --out " + path
 }
 
 func parseSource(path string, text []byte) (source, error) {
@@ -96,4 +100,16 @@ func (s source) changesTo(chain policy.Chain, doc policy.Document) []string {
 // isInForce reports whether the source says the same as the newest revision.
 func (s source) isInForce(chain policy.Chain) bool {
 	return len(s.changesTo(chain, *chain.Current())) == 0
+}
+
+// earlierRevision returns the newest revision before the current one that says the same as the source, or 0.
+func (s source) earlierRevision(chain policy.Chain) uint64 {
+	const searched = 50 // each comparison reads the whole policy
+	current := chain.Ref().Revision
+	for number := current - 1; number > 0 && number+searched >= current; number-- {
+		if s.isInForce(chain.Until(number)) {
+			return number
+		}
+	}
+	return 0
 }

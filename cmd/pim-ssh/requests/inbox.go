@@ -330,8 +330,7 @@ func renewalItems(ctx context.Context, c *cli.Connection) ([]Item, error) {
 			at:   r.At,
 			Row: []string{"renewal", string(r.Person), string(r.Role), "", "until " + r.Until.String(),
 				cli.RoughDuration(c.Clock().Sub(r.At)) + " ago", r.Reason + cli.Unverified},
-			Next: "to renew an eligibility, change the policy: run pim-ssh policy show --out policy.yaml, edit the file, " +
-				"then run pim-ssh policy propose",
+			Next: "to renew an eligibility, edit policy.yaml, then run pim-ssh policy propose",
 		})
 	}
 	return items, err

@@ -1,0 +1,146 @@
+package breakglass
+
+import (
+	"context"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/policy/policyfile"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/firstrun"
+	policycmd "pim-ssh/cmd/pim-ssh/policy"
+)
+
+const custodiansExample = "pim-ssh breakglass custodians c1.pub c2.pub c3.pub"
+
+func custodiansCommand(env *cli.Env) *cobra.Command {
+	var flags policycmd.EditFlags
+	var needed int
+	cmd := &cobra.Command{
+		Use:   "custodians FILE...",
+		Short: "set who holds the break-glass keys",
+		Long: "Makes the holders of these public keys the only custodians, in policy.yaml, and proposes the result.\n" +
+			"Each FILE is the NAME.pub that `pim-ssh breakglass keygen NAME` wrote.\n\n" +
+			"The current custodians must sign the change too. The command signs with each --key, or else with\n" +
+			"the recovery key if it is still where `pim-ssh init` wrote it.",
+		Example: "  " + custodiansExample + " --key /media/usb/recovery-key",
+		Args:    cli.SomeArgs("FILE", custodiansExample),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			wanted, err := readCustodians(args)
+			if err != nil {
+				return err
+			}
+			if !cmd.Flags().Changed("needed") {
+				needed = 0
+			} else if needed < 2 {
+				return cli.Usage("--needed 2", "--needed must be at least 2: otherwise one stolen key would open every host")
+			}
+			return setCustodians(cmd.Context(), env, flags, wanted, needed)
+		},
+	}
+	cmd.Flags().IntVar(&needed, "needed", 0, "`N` custodians must act together (default: as now, and at least 2)")
+	cmd.Flags().StringArrayVar(&flags.CustodianKeys, "key", nil, "also sign with a current custodian's key in `FILE` (repeatable)")
+	flags.AddAll(cmd)
+	return cmd
+}
+
+// readCustodians names each key after its file.
+func readCustodians(files []string) (map[policy.CustodianName]statement.Key, error) {
+	custodians := map[policy.CustodianName]statement.Key{}
+	for _, file := range files {
+		found, err := cli.PublicKeys(file)
+		if err != nil {
+			return nil, err
+		}
+		name, err := policy.ParseCustodianName(strings.TrimSuffix(filepath.Base(file), ".pub"))
+		switch _, twice := custodians[name]; {
+		case err != nil:
+			return nil, cli.Usage("rename the file to NAME.pub", "%v", err)
+		case twice:
+			return nil, cli.Usage(custodiansExample, "two files are named %s", name)
+		case len(found) != 1:
+			return nil, cli.Invalid(custodiansExample, "%s has %d keys, but a custodian has one", file, len(found))
+		}
+		custodians[name] = found[0].Key
+	}
+	return custodians, nil
+}
+
+// setCustodians keeps the number of custodians that must act together if needed is 0.
+func setCustodians(ctx context.Context, env *cli.Env, flags policycmd.EditFlags,
+	wanted map[policy.CustodianName]statement.Key, needed int) error {
+	c, err := env.Connect(ctx)
+	if err != nil {
+		return err
+	}
+	current := c.Policy().Breakglass
+	if needed == 0 {
+		if needed = 2; current != nil {
+			needed = max(needed, current.Needed)
+		}
+	}
+	if len(wanted) < needed {
+		return cli.Usage(custodiansExample, "%d custodians must act together, so give at least %[1]d public keys: the list "+
+			"replaces all current custodians", needed)
+	}
+	recovery := recoveryKeyOf(env, current)
+	if len(flags.CustodianKeys) == 0 && recovery != "" {
+		flags.CustodianKeys = []string{recovery}
+	}
+	outcome, err := policycmd.Edit(ctx, c, flags, func(e *policyfile.Editor, doc *policy.Document) error {
+		e.Set(strconv.Itoa(needed), "breakglass", "needed")
+		for _, name := range slices.Sorted(maps.Keys(wanted)) {
+			if doc.Custodians()[name] != wanted[name] {
+				e.Set(policyfile.Word(wanted[name]), "breakglass", "custodians", string(name))
+			}
+		}
+		for name := range doc.Custodians() {
+			if _, stays := wanted[name]; !stays {
+				e.Remove("breakglass", "custodians", string(name))
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	if outcome.InForce() {
+		env.Term.Info("keep the old keys until pim-ssh breakglass drill HOST succeeds with the new ones: a host that is " +
+			"offline still accepts only the old keys")
+		env.Term.Info("next, create the kit for the new custodians:")
+		env.Term.Info("pim-ssh breakglass kit")
+	}
+	return outcome.Print(env)
+}
+
+// recoveryKeyOf returns the path of the key that pim-ssh init wrote, if it is still there and still a custodian's.
+func recoveryKeyOf(env *cli.Env, current *policy.Breakglass) string {
+	dir, err := env.ConfigDir()
+	path := filepath.Join(dir, firstrun.RecoveryKeyFile)
+	if _, missing := os.Stat(path); err != nil || missing != nil {
+		return ""
+	}
+	found, _ := cli.PublicKeys(path + ".pub") // without it, the user names the key
+	if len(found) == 1 {
+		if _, isCustodian := current.Custodian(found[0].Key); isCustodian {
+			return path
+		}
+	}
+	return ""
+}
+
+// HasKitFor reports whether the last kit that this account created is for these custodians.
+func HasKitFor(env *cli.Env, custodians policy.Breakglass) bool {
+	dir, err := lastKitDir(env)
+	page, _ := os.ReadFile(filepath.Join(dir, "page.txt")) // a missing file names no custodian
+	rest, _ := os.ReadFile(filepath.Join(dir, "hosts.txt"))
+	return err == nil && kit{Breakglass: custodians}.custodiansAreIn(string(page)+string(rest))
+}

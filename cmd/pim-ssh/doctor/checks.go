@@ -1,0 +1,236 @@
+package doctor
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/text"
+	"pim-ssh/cmd/pim-ssh/breakglass"
+	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/cluster"
+	policycmd "pim-ssh/cmd/pim-ssh/policy"
+)
+
+// checks are in order of importance, which is also an order in which their commands work. The delay comes last, because
+// it makes every later change wait.
+var checks = []struct {
+	id, title string
+	run       func(context.Context, *cli.Connection) result
+}{
+	{"expiry", "Policy", checkExpiry},
+	{"brokers", "Brokers", checkBrokers},
+	{"custodians", "Custodians", checkCustodians},
+	{"mfa", "MFA", checkMFA},
+	{"stewards", "Stewards", checkStewards},
+	{"kit", "Break-glass kit", checkKit},
+	{"backups", "Backups", checkBackups},
+	{"notifications", "Notifications", checkNotifications},
+	{"sso", "SSO", checkSSO},
+	{"threshold", "Review of changes", checkThreshold},
+	{"admin-roles", "Admin roles", checkAdminRoles},
+	{"delay", "Delay", checkDelay},
+}
+
+func examine(ctx context.Context, c *cli.Connection) (results []result) {
+	for _, check := range checks {
+		r := check.run(ctx, c)
+		r.Check, r.title = check.id, check.title
+		results = append(results, r)
+	}
+	return results
+}
+
+const (
+	enoughBrokers = 3
+	renewalNotice = 14 * statement.Day
+	oldestBackup  = 2 * statement.Day // a daily backup may be late once
+)
+
+func checkExpiry(_ context.Context, c *cli.Connection) result {
+	switch doc := c.Policy(); {
+	case doc.Expires <= c.Clock():
+		return missing("it expired at %s, so no new access can start", c.Instant(doc.Expires)).run("pim-ssh policy renew")
+	case doc.Expires <= c.Clock().Add(renewalNotice):
+		return missing("it expires at %s, and then no new access can start", c.Instant(doc.Expires)).run("pim-ssh policy renew")
+	default:
+		return present("revision %d is valid until %s", doc.Revision, c.Instant(doc.Expires))
+	}
+}
+
+func checkBrokers(ctx context.Context, c *cli.Connection) result {
+	if listed := len(c.Policy().Brokers); listed < enoughBrokers {
+		more := enoughBrokers - listed
+		return missing("the policy has %s, so one failure stops all new access", cli.Count(listed, "broker")).
+			runAt("as root on "+cli.Count(more, "new machine")+"; it prints a LINE", "pim-brokerd setup --address HOST:7443").
+			run("pim-ssh cluster add" + strings.Repeat(" LINE", more))
+	}
+	brokers, err := c.API(ctx)
+	if err != nil {
+		return unchecked(err)
+	}
+	shown, err := brokers.Cluster(ctx)
+	if err != nil {
+		return unchecked(err)
+	}
+	var voters, answering int
+	for _, b := range shown.Brokers {
+		if b.Membership == api.MembershipVoter {
+			voters++
+			if b.Reachable {
+				answering++
+			}
+		}
+	}
+	if majority := voters/2 + 1; answering <= majority {
+		return missing("%s of %d in the policy can vote now, so one failure stops all new access", cli.Count(answering, "broker"),
+			len(c.Policy().Brokers)).run("pim-ssh cluster status")
+	}
+	return present("%d of %d voting brokers answer, as reported by %s", answering, voters, shown.AnsweredBy)
+}
+
+func checkCustodians(_ context.Context, c *cli.Connection) result {
+	var r result
+	switch b := c.Policy().Breakglass; {
+	case b == nil:
+		r = missing("there are none, so only a host's console lets you in when pim-ssh is down")
+	case b.Needed < 2:
+		r = missing("one key alone opens every host")
+	case len(b.Custodians) == b.Needed:
+		return missing("all %d are needed, so one lost key makes break-glass unusable", b.Needed).
+			runAt("one more custodian, on an offline computer; it writes NAME.pub", "pim-ssh breakglass keygen NAME").
+			run("pim-ssh breakglass custodians " + strings.Join(cli.Strings(slices.Sorted(maps.Keys(b.Custodians))), ".pub ") +
+				".pub NAME.pub")
+	default:
+		return present("any %d of %d must act together", b.Needed, len(b.Custodians))
+	}
+	return r.runAt("each of three custodians, on an offline computer; it writes NAME.pub", "pim-ssh breakglass keygen NAME").
+		run("pim-ssh breakglass custodians NAME.pub NAME.pub NAME.pub")
+}
+
+func checkMFA(_ context.Context, c *cli.Connection) result {
+	doc := c.Policy()
+	var r result
+	keyless := policycmd.AdminsWithoutSecurityKey(doc)
+	isRequired := doc.Stewards.SecondFactor != policy.NoFactor && doc.OperatorSecondFactor != policy.NoFactor
+	switch {
+	case isRequired && len(keyless) == 0:
+		return present("stewards and operators must sign with a security key, and each has one")
+	case isRequired:
+		r = missing("a security key is required, but the policy lists none for %s", cli.List(keyless))
+	case doc.Stewards.SecondFactor == policy.NoFactor:
+		r = missing("stewards need no security key, so stolen key files can change the policy")
+	default:
+		r = missing("operators need no security key, so a stolen key file can add hosts and remove brokers")
+	}
+	for _, person := range keyless {
+		if isRequired || person != c.Person() { // require-mfa adds the user's own
+			r = r.run("pim-ssh user add " + string(person) + " --security-key")
+		}
+	}
+	if isRequired {
+		return r
+	}
+	return r.run("pim-ssh policy require-mfa")
+}
+
+const addSteward = "pim-ssh user add NAME --steward --security-key"
+
+func checkStewards(_ context.Context, c *cli.Connection) result {
+	switch s := c.Policy().Stewards; {
+	case len(s.People) == 1:
+		return missing("only %s can change or renew the policy", s.People[0]).run(addSteward)
+	case len(s.People) <= s.Threshold:
+		return missing("all %d must sign, so the policy cannot be renewed while one is away", s.Threshold).run(addSteward)
+	default:
+		return present("any %d of %s can change and renew the policy", s.Threshold, cli.List(s.People))
+	}
+}
+
+func checkKit(_ context.Context, c *cli.Connection) result {
+	if b := c.Policy().Breakglass; b != nil && breakglass.HasKitFor(c.Env, *b) {
+		return present("you created one for the current custodians")
+	}
+	return missing("you have not created one for the current custodians on this computer").run("pim-ssh breakglass kit")
+}
+
+func checkBackups(_ context.Context, c *cli.Connection) result {
+	const elsewhere = "; backups that are made elsewhere cannot be seen from here"
+	switch last := cluster.LastBackup(c); {
+	case last == 0:
+		return missing("you have made none on this computer" + elsewhere).run("pim-ssh cluster backup FILE --new-key backup.key")
+	case last.Add(oldestBackup) < c.Clock():
+		return missing("your last one on this computer was at %s"+elsewhere, c.Instant(last)).run("pim-ssh cluster backup FILE --to KEY")
+	default:
+		return present("you made one at %s; whether they are scheduled was not checked", c.Instant(last))
+	}
+}
+
+func checkNotifications(ctx context.Context, c *cli.Connection) result {
+	brokers, err := c.API(ctx)
+	if err != nil {
+		return unchecked(err)
+	}
+	all, err := brokers.Deliveries(ctx)
+	if err != nil {
+		return unchecked(err)
+	}
+	if len(all) == 0 {
+		return missing("the leader has no destination, so nobody is told of requests and alerts").
+			runAt("as root on each broker, one at a time", "pim-brokerd add-notify NAME URL")
+	}
+	names := slices.Sorted(maps.Keys(all))
+	for _, name := range names {
+		switch d := all[name]; {
+		case d.Invalid || d.Error != "":
+			return missing("sending to %s fails", name).run("pim-ssh alerts notify status")
+		case d.Sent == 0:
+			return missing("nothing has been delivered to %s yet", name).run("pim-ssh alerts notify test")
+		}
+	}
+	return present("the leader reports deliveries to %s; other brokers' settings were not checked", cli.List(names))
+}
+
+func checkSSO(_ context.Context, c *cli.Connection) result {
+	issuers := maps.Clone(c.Policy().Issuers)
+	maps.DeleteFunc(issuers, func(_ statement.IssuerName, i policy.Issuer) bool { return i.Client == "" }) // those of CI jobs
+	if len(issuers) == 0 {
+		return missing("there is no identity provider, so every joiner and leaver needs a policy change").
+			run("pim-ssh policy add-sso NAME --url URL --client ID")
+	}
+	return present("the policy lists %s; no login was tested", cli.List(slices.Sorted(maps.Keys(issuers))))
+}
+
+func checkThreshold(_ context.Context, c *cli.Connection) result {
+	s := c.Policy().Stewards
+	if s.Threshold > 1 {
+		return present("%d stewards must sign each revision", s.Threshold)
+	}
+	r := missing("one steward alone can give anyone any role")
+	if len(s.People) < 3 {
+		return r.runAt("once there are three stewards", "pim-ssh policy set stewards.threshold=2")
+	}
+	return r.run("pim-ssh policy set stewards.threshold=2")
+}
+
+func checkAdminRoles(_ context.Context, c *cli.Connection) result {
+	doc := c.Policy()
+	permanent := slices.Concat(cli.Strings(doc.Operators), cli.Strings(doc.Auditors), cli.Strings(doc.AuditorGroups))
+	if slices.Sort(permanent); len(permanent) > 0 {
+		return missing("these are permanent operators or auditors: %s", cli.List(slices.Compact(permanent))).
+			run("pim-ssh policy add-admin-roles")
+	}
+	return present("the policy lists no permanent operator or auditor")
+}
+
+func checkDelay(_ context.Context, c *cli.Connection) result {
+	if delay := c.Policy().Stewards.Delay; delay > 0 {
+		return present("revisions wait for %s, and any steward can stop them", text.DurationInOneUnit(delay))
+	}
+	return missing("revisions apply at once, so nobody has time to stop a bad one; turn this on last").
+		run("pim-ssh policy set stewards.delay=24h")
+}

@@ -1,0 +1,117 @@
+package doctor
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/term"
+)
+
+// state is how a check turned out.
+type state string
+
+const (
+	isPresent   state = "ok"
+	isMissing   state = "missing"
+	isUnchecked state = "not-checked"
+)
+
+// result is the outcome of one check, and one line of doctor --json.
+type result struct {
+	Check   string `json:"check"`
+	State   state  `json:"state"`
+	Summary string `json:"summary"`
+	Steps   []step `json:"steps,omitempty"`
+
+	title string
+}
+
+// step is a command that adds what is missing. Words in capitals are for the user to fill in.
+type step struct {
+	Where   string `json:"where,omitzero"` // "": here
+	Command string `json:"command"`
+}
+
+func present(format string, args ...any) result {
+	return result{State: isPresent, Summary: fmt.Sprintf(format, args...)}
+}
+
+func missing(format string, args ...any) result {
+	return result{State: isMissing, Summary: fmt.Sprintf(format, args...)}
+}
+
+func unchecked(err error) result { return result{State: isUnchecked, Summary: err.Error()} }
+
+// run adds a step for this computer.
+func (r result) run(command string) result { return r.runAt("", command) }
+
+func (r result) runAt(where, command string) result {
+	r.Steps = append(r.Steps, step{where, command})
+	return r
+}
+
+// Command is pim-ssh doctor.
+func Command(env *cli.Env) *cobra.Command {
+	return &cobra.Command{
+		Use:   "doctor",
+		Short: "list what the deployment lacks for production",
+		Long: "Lists what is missing, most important first, each with the command that adds it. Replace the words\n" +
+			"in capitals. It changes nothing, and exits with 0 even if something is missing.\n\n" +
+			"To check a host, run `pim-hostd doctor` there.",
+		Example: "  pim-ssh doctor",
+		Args:    cli.NoArgs("pim-ssh doctor"),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			c, err := env.Connect(cmd.Context())
+			if err != nil {
+				return err
+			}
+			results := examine(cmd.Context(), c)
+			if env.JSON() {
+				return term.JSONLines(env.Term, results)
+			}
+			printResults(env.Term, results)
+			return nil
+		},
+	}
+}
+
+func printResults(t *term.Terminal, results []result) {
+	with := func(s state) []result {
+		return slices.DeleteFunc(slices.Clone(results), func(r result) bool { return r.State != s })
+	}
+	lacking := with(isMissing)
+	if len(lacking) > 0 {
+		t.Result("%s", term.Strong("Missing for production, most important first:"))
+	}
+	for i, r := range lacking {
+		t.Result("\n%d. %s: %s", i+1, term.Strong(r.title), r.Summary)
+		where := ""
+		for _, s := range r.Steps {
+			if s.Where != where {
+				t.Result("   # %s", cmp.Or(s.Where, "then here"))
+			}
+			t.Result("   %s", s.Command)
+			where = s.Where
+		}
+	}
+	separator := ""
+	if len(lacking) > 0 {
+		separator = "\n"
+	}
+	for _, group := range []struct {
+		heading string
+		results []result
+	}{{"Not checked:", with(isUnchecked)}, {"In place:", with(isPresent)}} {
+		if len(group.results) > 0 {
+			t.Result(separator+"%s", term.Strong(group.heading))
+			separator = "\n"
+		}
+		for _, r := range group.results {
+			t.Result("   %s: %s", r.title, r.Summary)
+		}
+	}
+}

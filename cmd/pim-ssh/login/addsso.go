@@ -1,0 +1,92 @@
+package login
+
+import (
+	"context"
+	"errors"
+
+	"github.com/spf13/cobra"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/policy/policyfile"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/cli"
+	policycmd "pim-ssh/cmd/pim-ssh/policy"
+)
+
+const addSSOExample = "pim-ssh policy add-sso corp --url https://id.corp.example --client pim-ssh"
+
+// AddSSOCommand is pim-ssh policy add-sso.
+func AddSSOCommand(env *cli.Env) *cobra.Command {
+	var flags policycmd.EditFlags
+	var entry policy.Issuer
+	var groups, caFile string
+	cmd := &cobra.Command{
+		Use:   "add-sso NAME --url URL --client ID",
+		Short: "add an identity provider to policy.yaml, and propose the result",
+		Long: "First register a public application at the identity provider, with the redirect URIs\n" +
+			"http://127.0.0.1:7480/callback and the same with 7481 and 7482. The command reads the provider's\n" +
+			"OIDC configuration, and adds it to the policy as NAME.\n\n" +
+			"SSO users get no access until a role names one of their groups, as in NAME:dba.",
+		Example: "  " + addSSOExample,
+		Args:    cli.OneArg("NAME", addSSOExample),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			name, err := statement.ParseIssuerName(args[0])
+			switch {
+			case err != nil:
+				return cli.Usage(addSSOExample, "%v", err)
+			case !isHTTPS(entry.URL) || entry.Client == "":
+				return cli.Usage(addSSOExample, "--client and an https --url are required")
+			case caFile != "":
+				pem, err := cli.ReadFile(caFile, statement.MaxPayload)
+				if err != nil {
+					return cli.Invalid("--ca with a file of PEM certificates", "%v", err)
+				}
+				entry.CA = string(pem)
+			}
+			return addSSO(cmd.Context(), env, flags, name, entry, groups)
+		},
+	}
+	set := cmd.Flags()
+	set.StringVar(&entry.URL, "url", "", "the identity provider's issuer `URL`")
+	set.StringVar(&entry.Client, "client", "", "the client `ID` of the application that you registered")
+	set.StringVar(&groups, "groups", "groups", "the `CLAIM` of the ID token that lists the user's groups")
+	set.StringVar(&caFile, "ca", "", "a `FILE` with the certificates of the provider's private CA")
+	flags.AddAll(cmd)
+	return cmd
+}
+
+func addSSO(ctx context.Context, env *cli.Env, flags policycmd.EditFlags, name statement.IssuerName, entry policy.Issuer,
+	groups string) error {
+	c, err := env.Connect(ctx)
+	if err != nil {
+		return err
+	}
+	p, err := discover(ctx, name, entry)
+	if refused, is := errors.AsType[*broker.Error](err); is { // its hints are for a provider that is in the policy
+		return broker.Refusef(refused.Kind, "check --url, and add --ca FILE if the provider uses a private CA", "%w", err)
+	}
+	if err != nil {
+		return err
+	}
+	outcome, err := policycmd.Edit(ctx, c, flags, func(e *policyfile.Editor, doc *policy.Document) error {
+		if old, exists := doc.Issuers[name]; exists && (old.URL != entry.URL || old.Client != entry.Client) {
+			return cli.Invalid("choose another name, or edit policy.yaml", "the policy already has another identity provider named %s", name)
+		} else if exists {
+			return nil
+		}
+		for _, setting := range [][2]string{{"url", entry.URL}, {"keys", p.says.KeysURL}, {"client", entry.Client},
+			{"groups", groups}, {"ca", entry.CA}} {
+			if setting[1] != "" {
+				e.Set(policyfile.Word(setting[1]), "issuers", string(name), setting[0])
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	env.Term.Info("no login has been tested yet; to test one, run:")
+	env.Term.Info("pim-ssh login --check %s", outcome.File)
+	return outcome.Print(env)
+}

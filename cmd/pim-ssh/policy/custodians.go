@@ -1,0 +1,75 @@
+package policy
+
+import (
+	"context"
+	"slices"
+
+	"golang.org/x/crypto/ssh"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/keys"
+)
+
+// custodianSigner is the key of a current custodian.
+type custodianSigner struct {
+	name policy.CustodianName
+	ssh.Signer
+}
+
+// findCustodians opens key files before anything is signed, so that a wrong one leaves no revision behind. It returns
+// none if the next document needs no custodian's signature.
+func findCustodians(ctx context.Context, c *cli.Connection, files []string, next *policy.Document) ([]custodianSigner, error) {
+	if need, err := c.Policy().Signatures(next, nil); err != nil || need.Needed == 0 {
+		return nil, err
+	}
+	var found []custodianSigner
+	for _, path := range files {
+		file, err := keys.OpenFile(ctx, c.Term, path)
+		if err != nil {
+			return nil, err
+		}
+		name, isCustodian := c.Policy().Breakglass.Custodian(file.Key)
+		if !isCustodian {
+			return nil, cli.Denied("give the keys of the custodians who are being replaced", "%s is not the key of a current custodian", path)
+		}
+		signer, err := c.Keys("").Find(ctx, path, []statement.Key{file.Key})
+		if err != nil {
+			return nil, err
+		}
+		found = append(found, custodianSigner{name, signer})
+	}
+	return found, nil
+}
+
+// addCustodians adds custodians' signatures to a revision that the brokers have, for as long as it needs more. It asks
+// first, unless the user has agreed to this revision already.
+func addCustodians(ctx context.Context, c *cli.Connection, r *revision, custodians []custodianSigner, agreed bool) error {
+	for _, custodian := range custodians {
+		have, err := r.signatures()
+		if err != nil || len(have.Custodians) >= have.Needed {
+			return err
+		}
+		if slices.Contains(have.Custodians, custodian.name) {
+			continue
+		}
+		if !agreed {
+			if err := confirm(ctx, c.Env, *r, "add the custodians' signatures to this revision?"); err != nil {
+				return err
+			}
+			agreed = true
+		}
+		if err := checkStillWaits(ctx, c, *r); err != nil {
+			return err
+		}
+		c.Term.Info("signing as custodian %s", custodian.name)
+		if err := (joined{c, true}).addSignature(ctx, r, custodian.Signer); err != nil {
+			return err
+		}
+		if err := send(ctx, c, *r); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,107 @@
+package policy
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"slices"
+
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/cli"
+)
+
+// published is the policy as the brokers have it. Every revision is verified. That none is newer, and that the delay of
+// each has ended, is only what a broker reports.
+type published struct {
+	chain     policy.Chain
+	announced *policy.Document // the next revision, if it is waiting for its delay to end
+	waiting   *policy.Document // the next revision, if it is waiting for signatures and this user may know that
+}
+
+// readPublished asks a broker that proves a key of the chain's newest revision. It needs no key of its own, and saves nothing.
+func readPublished(ctx context.Context, env *cli.Env, known policy.Chain) (published, error) {
+	brokers, err := api.NewClient(api.Config{Policy: known.Current(), Address: env.Getenv("PIM_SSH_BROKER")})
+	if err != nil {
+		return published{}, err
+	}
+	defer brokers.Close()
+	var last api.Policies
+	// The broker must send the newest known revision itself: that revision may have been signed, but never published.
+	chain, err := extend(known.Until(known.Ref().Revision-1), known.Deployment(), func(after uint64) ([]statement.Proof, error) {
+		var err error
+		last, err = brokers.Policies(ctx, after)
+		return last.Policies, err
+	})
+	if err != nil {
+		return published{}, err
+	}
+	if chain.Until(known.Ref().Revision).Ref() != known.Ref() {
+		return published{}, cli.Denied("tell the stewards and an operator", "the brokers do not have revision %d, %s, "+
+			"although it is signed", known.Ref().Revision, known.Ref().Hash)
+	}
+	p := published{chain: chain}
+	if last.Announced != nil {
+		if next, err := chain.Adopt(*last.Announced); err == nil {
+			p.announced = next.Current()
+		}
+	}
+	return p, nil
+}
+
+// readAsStranger is readPublished for a computer that has not joined. It learns the brokers' keys from the history that
+// any address in the file sends, so the file need not be trusted.
+func readAsStranger(ctx context.Context, env *cli.Env, id string, file *policy.Document) (published, error) {
+	deployment, err := statement.ParseHash(id)
+	if err != nil {
+		return published{}, cli.Usage("a steward sees the ID with: pim-ssh account whoami", "invalid --deployment: %v", err)
+	}
+	var failures []error
+	for _, name := range slices.Sorted(maps.Keys(file.Brokers)) {
+		address := cmp.Or(env.Getenv("PIM_SSH_BROKER"), file.Brokers[name].Address)
+		chain, err := extend(policy.Chain{}, deployment, func(after uint64) ([]statement.Proof, error) {
+			return api.UnverifiedPoliciesAt(ctx, address, after)
+		})
+		var p published
+		if err == nil {
+			p, err = readPublished(ctx, env, chain)
+		}
+		if err == nil {
+			return p, nil
+		}
+		failures = append(failures, err)
+	}
+	return published{}, errors.Join(failures...)
+}
+
+// extend verifies and adds the revisions that fetch returns, until it returns none. The result has at least one.
+func extend(chain policy.Chain, deployment statement.Hash, fetch func(after uint64) ([]statement.Proof, error)) (policy.Chain, error) {
+	const hint = "check the deployment ID, and the brokers' addresses in the file"
+	for {
+		page, err := fetch(chain.Ref().Revision)
+		switch {
+		case err != nil:
+			return chain, err
+		case chain.Ref().Revision == 0 && (len(page) == 0 || page[0].Hash() != deployment):
+			return chain, cli.Denied(hint, "the server that answered is not a broker of deployment %s", deployment)
+		case len(page) == 0:
+			return chain, nil
+		}
+		for _, proof := range page {
+			before := chain.Ref().Revision
+			if before == 0 {
+				chain, err = policy.Genesis(proof)
+			} else {
+				chain, err = chain.Adopt(proof)
+			}
+			if err == nil && chain.Ref().Revision == before {
+				err = errors.New("it repeats an earlier one")
+			}
+			if err != nil {
+				return chain, cli.Denied(hint, "the server sent a revision %d that fails verification: %v", before+1, err)
+			}
+		}
+	}
+}

@@ -1,0 +1,104 @@
+package policy
+
+import (
+	"context"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"pim-ssh/broker/client"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/policy/policyfile"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/keys"
+)
+
+func requireMFACommand(env *cli.Env) *cobra.Command {
+	var flags EditFlags
+	var key string
+	var noPIN bool
+	cmd := &cobra.Command{
+		Use:   "require-mfa",
+		Short: "require security keys of stewards and operators",
+		Long: "Plug in a FIDO2 security key first. If the policy lists none for you, the command creates an SSH key\n" +
+			"on it, and proposes a revision that adds that key. A second revision then turns MFA on. You sign\n" +
+			"that one with the security key, which proves that it works.\n\n" +
+			"The other stewards and operators must already have security keys. If the first revision has to\n" +
+			"wait, run the command again once it is in effect.",
+		Example: "  pim-ssh policy require-mfa",
+		Args:    cli.NoArgs("pim-ssh policy require-mfa"),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			c, err := env.Connect(cmd.Context())
+			if err != nil {
+				return err
+			}
+			factor, touch := policy.SecurityKey, client.Verified
+			if noPIN {
+				factor, touch = policy.SecurityKeyTouch, client.Touched
+			}
+			outcome, err := requireMFA(cmd.Context(), c, flags, factor, keys.Wanted{Name: key, Touch: touch})
+			if err != nil {
+				return err
+			}
+			return outcome.Print(env)
+		},
+	}
+	cmd.Flags().StringVar(&key, "key", "", "add the security key in `FILE`, instead of creating one")
+	cmd.Flags().BoolVar(&noPIN, "no-pin", false, "require only a touch of the security key, not its PIN")
+	flags.AddAll(cmd)
+	return cmd
+}
+
+// AdminsWithoutSecurityKey returns the stewards and operators who could not sign if the policy required MFA of them.
+func AdminsWithoutSecurityKey(doc *policy.Document) []statement.Person {
+	admins := slices.Concat(doc.Stewards.People, doc.Admins(statement.Operator))
+	slices.Sort(admins)
+	return slices.DeleteFunc(slices.Compact(admins), doc.HasSecurityKey)
+}
+
+func requireMFA(ctx context.Context, c *cli.Connection, flags EditFlags, factor policy.FactorKind, wanted keys.Wanted) (Outcome, error) {
+	if err := checkSteward(c); err != nil {
+		return Outcome{}, err
+	}
+	if others := without(AdminsWithoutSecurityKey(c.Policy()), []statement.Person{c.Person()}); len(others) > 0 {
+		return Outcome{}, cli.Invalid("pim-ssh user add "+string(others[0])+" --security-key", "MFA would lock out the "+
+			"stewards and operators who have no security key in the policy: %s", cli.List(others))
+	}
+	file, err := readSource(sourcePath(c.Env, flags.Path))
+	if err != nil {
+		return Outcome{}, err
+	}
+	own := slices.DeleteFunc(slices.Clone(c.Policy().People[c.Person()].Keys), func(k statement.Key) bool { return !k.SecurityKey() })
+	if len(own) == 0 || wanted.Name != "" {
+		created, err := c.Keys("").Own(ctx, wanted)
+		if err != nil {
+			return Outcome{}, err
+		}
+		own = []statement.Key{created.Key}
+	}
+	isListed := func(doc *policy.Document) bool { return len(without(own, doc.People[c.Person()].Keys)) == 0 }
+	if !isListed(c.Policy()) || !isListed(&file.Document) {
+		outcome, err := Edit(ctx, c, flags, func(e *policyfile.Editor, doc *policy.Document) error {
+			for _, key := range without(own, doc.People[c.Person()].Keys) {
+				e.Append(policyfile.Word(key), "people", string(c.Person()), "keys")
+			}
+			return nil
+		})
+		if err == nil && !outcome.InForce() {
+			c.Term.Warn("MFA is not required yet; once revision %d is in effect, run this command again", outcome.Revision)
+		}
+		if err != nil || !outcome.InForce() {
+			return outcome, err
+		}
+	}
+	return Edit(ctx, c, flags, func(e *policyfile.Editor, doc *policy.Document) error {
+		if factor.StrongerThan(doc.Stewards.SecondFactor) {
+			e.Set(string(factor), "stewards", "second_factor")
+		}
+		if factor.StrongerThan(doc.OperatorSecondFactor) {
+			e.Set(string(factor), "operator_second_factor")
+		}
+		return nil
+	})
+}
