@@ -25,7 +25,7 @@ func identical(what ...any) cause { return cause{what: fmt.Sprintf("%#v", what)}
 
 // coinciding is the cause of reports that only their time connects, such as those of a power cut. Each must come from
 // another host, within coincidence of the previous one.
-func coinciding(what ...any) cause { return cause{what: fmt.Sprint(what), byTime: true} }
+func coinciding(what ...any) cause { return cause{what: fmt.Sprintf("%#v", what), byTime: true} }
 
 const (
 	coincidence statement.Seconds = 10 * 60
