@@ -110,9 +110,10 @@ func (p *knownPolicies) learn(proofs []statement.Proof) error {
 }
 
 // learnFromPeer is learn for what another broker sent. A policy that custodians signed in place of the stewards waits
-// until the log adopts it: a compromised broker with stolen keys could otherwise name new brokers at once.
+// until the log adopts it: a compromised broker with stolen keys could otherwise name new brokers at once. The
+// stewards' own delay is left to the peer, because a broker that was offline must learn the key of a new leader.
 func (p *knownPolicies) learnFromPeer(proofs []statement.Proof) error {
-	return p.extend(proofs, policy.Chain.Advance)
+	return p.extend(proofs, policy.Chain.CatchUp)
 }
 
 func (p *knownPolicies) extend(proofs []statement.Proof,

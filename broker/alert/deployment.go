@@ -27,10 +27,7 @@ func (d *Detector) observeDeployment(ev event.Event, row summary.Event) {
 	case *event.PolicyAdopted:
 		d.adoptPolicy(e)
 	case *event.PolicyAnnounced:
-		d.Contested = true
-		d.occurred(policy.PolicyContested,
-			Alert{Next: "if the stewards still have their keys, they must sign another revision before then: pim-ssh policy sign"},
-			"custodians signed a policy revision instead of the stewards: revision %d takes effect at %s", e.Revision, e.From)
+		d.announcePolicy(e)
 	case *event.PolicyForked:
 		d.Contested = true
 		d.occurred(policy.PolicyContested, Alert{Next: "pim-ssh policy sign"},
@@ -100,6 +97,28 @@ func (d *Detector) observeDeployment(ev event.Event, row summary.Event) {
 	}
 }
 
+// announcePolicy raises the alert for a revision that waits for its delay.
+func (d *Detector) announcePolicy(e *event.PolicyAnnounced) {
+	if len(e.Stewards) == 0 {
+		d.Contested = true
+		command := "pim-ssh policy sign"
+		if d.doc.Stewards.Delay != 0 {
+			command = "pim-ssh policy renew" // most other revisions would wait too
+		}
+		d.occurred(policy.PolicyContested,
+			Alert{Next: "if the stewards still have their keys, they must sign another revision before then: " + command},
+			"custodians signed a policy revision instead of the stewards: revision %d takes effect at %s", e.Revision, e.From)
+		return
+	}
+	next, err := policy.Parse(e.Proof.Payload)
+	if err != nil {
+		return // brokers announce no such policy
+	}
+	d.raise(policy.PolicyChange, // whatever the rule's threshold is, because stewards have a deadline
+		Alert{Actors: e.Stewards, Next: "to review it: pim-ssh policy log; any steward can stop it: pim-ssh policy stop"},
+		"policy revision %d is waiting, and takes effect at %s: %s", e.Revision, e.From, summary.Some(d.difference(d.doc, next), "; "))
+}
+
 // adoptPolicy raises its alert by the settings from before: a revision cannot hide itself.
 func (d *Detector) adoptPolicy(e *event.PolicyAdopted) {
 	next, err := policy.Parse(e.Proof.Payload)
@@ -115,7 +134,12 @@ func (d *Detector) adoptPolicy(e *event.PolicyAdopted) {
 				about.Actors = append(about.Actors, steward)
 			}
 		}
-		if !d.isQuiet() || !d.onlyRenews(*next) {
+		if e.StoppedBy != "" {
+			changes = []string{string(e.StoppedBy) + " stopped the waiting revision; the policy is unchanged"}
+		} else if e.Overtakes {
+			changes = append([]string{"the waiting revision is discarded, and must be proposed again"}, changes...)
+		}
+		if e.StoppedBy != "" || e.Overtakes || !d.isQuiet() || !d.onlyRenews(*next) {
 			d.occurred(policy.PolicyChange, about, "policy revision %d: %s", e.Revision,
 				cmp.Or(summary.Some(changes, "; "), "no changes"))
 		}

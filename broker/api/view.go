@@ -10,9 +10,10 @@ import (
 type Policies struct {
 	Policies []statement.Proof `json:"policies"`
 
-	// A policy that custodians signed in place of the stewards and that is not in force yet. Callers that know only
-	// rules before 5 do not get it.
+	// The next revision, while it waits for its delay. Callers that know only rules before 5 do not get it.
 	Announced *statement.Proof `json:"announced,omitzero"`
+	// When it takes effect, if stewards signed it. Callers that know only rules before 7 do not get it.
+	AnnouncedFrom statement.Time `json:"announced_from,omitzero"`
 }
 
 // Answer answers POST /v1/statements: the statement's index in the log, and the request and grant that it made or

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -14,8 +15,9 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Announced is the next policy revision, which custodians signed in place of the stewards. It counts after a delay, so
-// that the stewards can sign another.
+// Announced is the next policy revision while it waits for its delay, so that stewards can object. If custodians signed
+// it, this client measures the delay itself. If stewards did, From is as the brokers report it: otherwise a user who
+// runs the client once a week could not verify anything for a whole delay after each revision.
 type Announced struct {
 	*policy.Announced
 	Proof   statement.Proof
@@ -57,10 +59,13 @@ func (c *Client) firstSeen(revision statement.Hash) (statement.Time, error) {
 
 var errDelayed = errors.New("its delay has not ended yet")
 
-// followAnnounced returns the chain with a revision that custodians signed, or errDelayed.
-func (c *Client) followAnnounced(proof statement.Proof, from origin) (policy.Chain, error) {
-	if from != fromPerson {
-		if err := c.noteAnnounced(&proof, from == fromBrokers); err != nil {
+// followAnnounced returns the chain with a revision that has a delay, or errDelayed.
+func (c *Client) followAnnounced(early *policy.Announced, proof statement.Proof, from origin) (policy.Chain, error) {
+	switch {
+	case len(early.Stewards) > 0 && from == fromFile:
+		return policy.Chain{}, errDelayed
+	case len(early.Stewards) == 0 && from != fromPerson:
+		if err := c.noteAnnounced(&proof, from == fromBrokers, 0); err != nil {
 			return policy.Chain{}, err
 		}
 		if from == fromFile || c.Clock() < c.announced.From {
@@ -70,8 +75,9 @@ func (c *Client) followAnnounced(proof statement.Proof, from origin) (policy.Cha
 	return c.chain.Adopt(proof)
 }
 
-// noteAnnounced warns once of a revision that custodians signed. One that is not rightly signed is ignored.
-func (c *Client) noteAnnounced(proof *statement.Proof, inForce bool) error {
+// noteAnnounced notes a revision that has a delay, and warns once if custodians signed it. One that is not rightly signed
+// is ignored. brokersFrom is api.Policies.AnnouncedFrom.
+func (c *Client) noteAnnounced(proof *statement.Proof, inForce bool, brokersFrom statement.Time) error {
 	if proof == nil {
 		return nil
 	}
@@ -82,6 +88,10 @@ func (c *Client) noteAnnounced(proof *statement.Proof, inForce bool) error {
 	_, err := c.chain.Advance(*proof)
 	var next *policy.Announced
 	if !errors.As(err, &next) {
+		return nil
+	}
+	if len(next.Stewards) > 0 {
+		c.announced = &Announced{Announced: next, Proof: *proof, From: cmp.Or(brokersFrom, c.Clock().Add(next.Delay))}
 		return nil
 	}
 	seen, err := c.firstSeen(proof.Hash())

@@ -94,7 +94,7 @@ func (c *Client) Pin() error {
 	return c.write(chainFile, data)
 }
 
-// origin is who showed a policy revision. It matters for one that custodians signed in place of the stewards.
+// origin is who showed a policy revision. It matters for one that has a delay.
 type origin int
 
 const (
@@ -128,7 +128,7 @@ func (c *Client) followBrokers(ctx context.Context) error {
 		if len(shown.Policies) < 2 && shown.Announced == nil {
 			c.announced = nil // a restore drops an announcement
 		}
-		return c.noteAnnounced(shown.Announced, false)
+		return c.noteAnnounced(shown.Announced, false, shown.AnnouncedFrom)
 	}
 }
 
@@ -146,7 +146,7 @@ func (c *Client) NewerChain(ctx context.Context) (policy.Chain, error) {
 			return chain, err
 		}
 		for _, proof := range shown.Policies {
-			if chain, err = chain.Advance(proof); err != nil {
+			if chain, err = chain.CatchUp(proof); err != nil {
 				return policy.Chain{}, fmt.Errorf("cannot update to the brokers' policy: %w", err)
 			}
 		}
@@ -171,8 +171,8 @@ func (c *Client) advance(proofs []statement.Proof, from origin) error {
 			continue // every answer begins with it, and a large policy is slow to parse
 		}
 		next, err := c.chain.Advance(proof)
-		if errors.Is(err, policy.ErrAnnounced) {
-			next, err = c.followAnnounced(proof, from)
+		if early := (*policy.Announced)(nil); errors.As(err, &early) {
+			next, err = c.followAnnounced(early, proof, from)
 		}
 		var fork *policy.Fork
 		switch {
@@ -200,12 +200,16 @@ func (c *Client) refusal(proof statement.Proof, err error) error {
 	if _, unfit := c.chain.Until(newest - 1).Adopt(proof); unfit != nil || !errors.Is(err, policy.ErrForeign) {
 		return foreignPolicy(err)
 	}
-	// Somebody joined with the custodians' file before it counted, or with the stewards' after that. The client cannot
-	// switch by itself: the keys of lost stewards may be stolen.
+	// Somebody joined with a file before its revision counted, or with the stewards' after the custodians' did. The client
+	// cannot switch by itself: the keys of lost stewards may be stolen.
+	who := "the stewards and the custodians each signed a revision"
+	if c.chain.Until(newest-1).Current().Stewards.Delay != 0 {
+		who = "a waiting revision was stopped or replaced, so there are two versions of revision"
+	}
 	return broker.Refusef(broker.Denied,
 		"ask the stewards and custodians which one is valid; to switch to the other: rm "+
 			filepath.Join(c.config.Dir, chainFile)+", then pim-ssh join CHAINFILE with their file",
-		"the stewards and the custodians each signed a revision %d: this computer uses %s, and received %s", newest,
+		"%s %d: this computer uses %s, and received %s", who, newest,
 		c.chain.Ref().Hash, proof.Hash())
 }
 
@@ -213,7 +217,11 @@ func (c *Client) pinMoved(before statement.PolicyRef) error {
 	if c.chain.Ref() == before {
 		return nil
 	}
-	c.config.Info("policy revision %d is now in effect (was %d)", c.chain.Ref().Revision, before.Revision)
+	note := ""
+	if c.chain.Current().Stops != "" {
+		note = "; it changes nothing, and stops the waiting revision"
+	}
+	c.config.Info("policy revision %d is now in effect (was %d)%s", c.chain.Ref().Revision, before.Revision, note)
 	return c.Pin()
 }
 

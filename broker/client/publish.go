@@ -26,11 +26,15 @@ func (c *Client) PublishPolicy(ctx context.Context,
 	var waiting *Announced
 	for _, proof := range chain.Proofs()[held:] {
 		if waiting != nil {
+			who := "custodians"
+			if len(waiting.Stewards) > 0 {
+				who = "stewards"
+			}
 			return newest, filed, broker.Refusef(broker.Conflict, "apply the file again once that revision is in effect",
-				"revision %d, which custodians signed, has not taken effect yet, so the brokers cannot accept a later one",
-				waiting.Revision)
+				"revision %d, which %s signed, has not taken effect yet, so the brokers cannot accept a later one",
+				waiting.Revision, who)
 		}
-		// The client may know the same payload with the custodians' signatures alone.
+		// The client may know the same payload with fewer signatures, and so with a delay.
 		if i := slices.IndexFunc(proofs, func(p statement.Proof) bool { return p.Hash() == proof.Hash() }); i >= 0 {
 			proof = proofs[i]
 		}
@@ -57,10 +61,11 @@ func (c *Client) publish(ctx context.Context, before policy.Chain, proof stateme
 	if _, err := before.Advance(proof); !errors.As(err, &early) {
 		return nil, nil
 	}
-	if inForce, err := c.published(ctx, early.Revision); inForce != nil || err != nil {
+	shown, err := brokers.Policies(ctx, early.Revision-1)
+	if err != nil || len(shown.Policies) > 0 {
 		return nil, err
 	}
-	return &Announced{Announced: early, Proof: proof, From: c.Clock().Add(early.Delay)}, nil
+	return &Announced{Announced: early, Proof: proof, From: cmp.Or(shown.AnnouncedFrom, c.Clock().Add(early.Delay))}, nil
 }
 
 // published returns the revision of this number that the brokers follow, or nil. It is not verified.
@@ -107,7 +112,7 @@ func (c *Client) CheckNotTaken(ctx context.Context, before policy.Chain, next st
 func taken(before policy.Chain, theirs statement.Proof) error {
 	revision := before.Ref().Revision + 1
 	var early *policy.Announced
-	switch _, err := before.Advance(theirs); {
+	switch _, err := before.CatchUp(theirs); {
 	case err == nil:
 		return Overtaken(revision)
 	case errors.As(err, &early):

@@ -132,15 +132,23 @@ type PolicyAdopted struct {
 	Rules    int             `json:"rules,omitzero"`    // only in the first: in force from here on
 	Founding uint64          `json:"founding,omitzero"` // only in the first: its brokers found the cluster
 	Proof    statement.Proof `json:"proof"`
+
+	// From rules 7 on, under a policy with stewards.delay.
+	Announced statement.Time   `json:"announced,omitzero"`  // since when it had waited
+	StoppedBy statement.Person `json:"stopped_by,omitzero"` // it changes nothing: this steward stopped the waiting one
+	Overtakes bool             `json:"overtakes,omitzero"`  // it did not wait, and the stewards' waiting revision is discarded
 }
 
-// PolicyAnnounced: custodians signed the next revision in place of the stewards. PolicyAdopted follows, unless the
-// stewards sign another revision before.
+// PolicyAnnounced: the next revision waits for its delay. PolicyAdopted follows, unless another revision with its
+// number is adopted before.
 type PolicyAnnounced struct {
 	Header   `json:",embed"`
 	Revision uint64          `json:"revision"`
 	From     statement.Time  `json:"from"` // when it comes into force
 	Proof    statement.Proof `json:"proof"`
+
+	// From rules 7 on: who signed it. It is empty if custodians did, in place of the stewards.
+	Stewards []statement.Person `json:"stewards,omitempty"`
 }
 
 // PolicyForked: the stewards signed two policies with the same number. Nothing is granted until a later revision is

@@ -9,14 +9,16 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Announced is the next policy revision, signed by custodians in place of the stewards. It comes into force at From,
-// unless the stewards sign another before. Only the first such revision is announced: if a second one could replace it,
+// Announced is the next policy revision while it waits for its delay. It comes into force at From, unless a
+// revision that does not wait is adopted before. Only the first such revision is announced: if a second one could replace it,
 // the two could keep each other from ever coming into force.
 type Announced struct {
 	Revision uint64          `json:"revision"`
 	Index    uint64          `json:"index"` // of its PolicyAnnounced
 	From     statement.Time  `json:"from"`
 	Proof    statement.Proof `json:"proof"`
+
+	Stewards []statement.Person `json:"stewards,omitempty"` // as in event.PolicyAnnounced
 }
 
 // Announced returns the announced revision, if there is one.
@@ -27,7 +29,7 @@ func (s *State) Announced() (Announced, bool) {
 	return *s.announced, true
 }
 
-// announce decides a revision that custodians signed in place of the stewards. The first time, the revision is
+// announce decides a revision that has a delay. The first time, the revision is
 // announced. The same revision again, after its delay, is adopted. A Tick asks for the same, so the record can be
 // decided again from the events alone.
 func (t *transition) announce(early *policy.Announced, p statement.Proof) (Outcome, error) {
@@ -40,15 +42,45 @@ func (t *transition) announce(early *policy.Announced, p statement.Proof) (Outco
 	}
 	switch announced := t.state.announced; {
 	case announced == nil:
-		t.addEvent(&event.PolicyAnnounced{Revision: early.Revision, From: t.now.Add(early.Delay), Proof: p})
+		t.addEvent(&event.PolicyAnnounced{Revision: early.Revision, From: t.now.Add(early.Delay), Proof: p,
+			Stewards: early.Stewards})
+	case announced.Proof.Hash() != p.Hash() && len(announced.Stewards) > 0:
+		return Outcome{}, broker.Refuse(broker.Conflict, "policy-waits", announced.Revision, announced.From)
 	case announced.Proof.Hash() != p.Hash():
 		return Outcome{}, broker.Refuse(broker.Conflict, "policy-announced", announced.Revision, announced.From)
 	case t.now < announced.From:
 		return Outcome{Index: announced.Index}, nil
 	default:
-		t.adoptRevision(next, &event.PolicyAdopted{Revision: early.Revision, Proof: announced.Proof})
+		adopted := &event.PolicyAdopted{Revision: early.Revision, Proof: announced.Proof}
+		if len(announced.Stewards) > 0 {
+			adopted.Announced = announced.From.Add(-t.chain.Current().Stewards.Delay)
+		}
+		t.adoptRevision(next, adopted)
 	}
 	return outcomeOf(p.Hash(), t.events), nil
+}
+
+// addAnnounced applies an announcement. If it is of the stewards' proposal, that no longer waits for signatures.
+func (s *State) addAnnounced(e *event.PolicyAnnounced) {
+	s.announced = &Announced{Revision: e.Revision, Index: e.Index, From: e.From, Proof: e.Proof, Stewards: e.Stewards}
+	if p, waits := s.Proposal(e.At); waits && s.stewardsAnnounced(p.Hash) {
+		s.setProposalProof(nil)
+	}
+}
+
+// stewardsAnnounced reports whether the revision with this hash has the stewards' signatures and waits for its delay.
+func (s *State) stewardsAnnounced(revision statement.Hash) bool {
+	return s.announced != nil && len(s.announced.Stewards) > 0 && s.announced.Proof.Hash() == revision
+}
+
+// stoppedBy returns the steward who signed the chain's newest revision, if that is a stop.
+func stoppedBy(next policy.Chain, p statement.Proof) statement.Person {
+	if next.Current().Stops == "" {
+		return ""
+	}
+	signers, _ := statement.OpenPayload(statement.KindPolicy, p)    // the chain has verified them
+	signed, _ := next.Current().Signatures(next.Current(), signers) // a stop keeps the stewards
+	return signed.Stewards[0]
 }
 
 // announcedIsDue reports whether time alone puts the announced revision in force by now. A revision that lists no

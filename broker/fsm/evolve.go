@@ -36,7 +36,7 @@ func (s *State) apply(e event.Event) {
 	case *event.PolicyAdopted:
 		s.adoptPolicy(e)
 	case *event.PolicyAnnounced:
-		s.announced = &Announced{Revision: e.Revision, Index: e.Index, From: e.From, Proof: e.Proof}
+		s.addAnnounced(e)
 	case *event.RevisionProposed:
 		s.addProposal(e)
 	case *event.RevisionSigned:

@@ -44,7 +44,10 @@ func (t *transition) adoptPolicy(c Command) (Outcome, error) {
 			errors.New("a policy with on_finding, console, breakglass, permit, alerts, on_alert, review or a " +
 				"directory account requires rules version 5: pim-ssh cluster rules 5"))
 	}
-	adopted := &event.PolicyAdopted{Revision: next.Ref().Revision, Proof: p}
+	adopted := &event.PolicyAdopted{Revision: next.Ref().Revision, Proof: p, StoppedBy: stoppedBy(next, p)}
+	if waiting := t.state.announced; waiting != nil && len(waiting.Stewards) > 0 {
+		adopted.Overtakes = adopted.StoppedBy == "" && waiting.Proof.Hash() != hash
+	}
 	if t.state.index == 0 {
 		adopted.Rules, adopted.Founding = c.Rules, c.Founding
 	}

@@ -59,6 +59,8 @@ func (t *transition) propose(p statement.Proof, unsigned error) (Outcome, error)
 		return Outcome{}, err
 	case len(stewards) == 0:
 		return Outcome{}, policyRefusal(unsigned)
+	case t.state.stewardsAnnounced(p.Hash()):
+		return Outcome{Index: t.state.announced.Index}, nil
 	case joins && len(p.Signatures) == len(waiting.Proof.Signatures):
 		return Outcome{Index: waiting.Index}, nil
 	case joins:

@@ -20,8 +20,12 @@ func (d *Document) hasAdminFactor() bool {
 
 // RevisionFactor returns the MFA with which this document's stewards must sign the next revision: the stronger of what
 // the two require. So lowering the requirement needs the old one, and raising it proves that the stewards' keys can meet
-// the new one. A public key does not show whether its security key asks for a PIN.
+// the new one. A public key does not show whether its security key asks for a PIN. A stop changes nothing, and
+// needs no MFA.
 func (d *Document) RevisionFactor(next *Document) FactorKind {
+	if next.Stops != "" {
+		return NoFactor
+	}
 	if next.Stewards.SecondFactor.StrongerThan(d.Stewards.SecondFactor) {
 		return next.Stewards.SecondFactor
 	}

@@ -18,38 +18,53 @@ import (
 // sees the revision, by its own clock, so that compromised brokers cannot shorten it. Meanwhile the revision is
 // announced everywhere, and the stewards can sign another of the same number, which counts at once. A change of the
 // custodians themselves always needs stewards and custodians together.
+//
+// Stewards.Delay applies the same mechanism to the stewards' own revisions (delay.go), and lets any one of them stop
+// such a revision (stop.go). A revision that stewards and custodians sign together never waits. That is the way to make an
+// urgent change, and to remove a steward who stops everything.
 type authority int
 
 const (
-	unsigned authority = iota
-	byStewards
-	byCustodians
+	unsigned          authority = iota
+	byStewards                  // counts at once
+	byCustodians                // counts after Breakglass.Delay
+	byStewardsDelayed           // counts after Stewards.Delay
+	byOneSteward                // a stop; counts at once
 )
 
 // ErrAnnounced refuses a revision whose delay is not over; errors.As gives the *Announced.
-var ErrAnnounced = errors.New("it was signed by custodians instead of stewards, and its delay has not passed yet")
+var ErrAnnounced = errors.New("its delay has not passed yet")
 
-// Announced is a next revision that custodians signed in place of the stewards.
+// Announced is a next revision that counts only after a delay: custodians signed it in place of the stewards, or the
+// policy makes the stewards' own revisions wait.
 type Announced struct {
 	Revision uint64
-	By       []CustodianName   // sorted
-	Delay    statement.Seconds // starts when a judge first sees the revision
-	Next     *Document         // the revision itself; the caller must not change it
+	By       []CustodianName    // sorted; empty if stewards signed it
+	Stewards []statement.Person // sorted; empty if custodians signed it in their place
+	Delay    statement.Seconds  // each broker and host measures it itself
+	Next     *Document          // the revision itself; the caller must not change it
 }
 
 // Error names who signed, and the delay.
 func (a *Announced) Error() string {
-	return fmt.Sprintf("policy revision %d: %v: %s signed it, and it takes effect %s after it was first seen",
-		a.Revision, ErrAnnounced, list(a.By), duration(a.Delay))
+	if len(a.Stewards) > 0 {
+		return fmt.Sprintf("policy revision %d: %v: %s signed it, and it takes effect %s after the brokers received it",
+			a.Revision, ErrAnnounced, list(a.Stewards), duration(a.Delay))
+	}
+	return fmt.Sprintf("policy revision %d: it was signed by custodians instead of stewards, and %v: %s signed it, and "+
+		"it takes effect %s after it was first seen", a.Revision, ErrAnnounced, list(a.By), duration(a.Delay))
 }
 
 // Is makes errors.Is(err, ErrAnnounced) true.
 func (a *Announced) Is(target error) bool { return target == ErrAnnounced }
 
-// announced describes a link that custodians signed. The document before it sets the delay.
+// announced describes a link that has a delay. The document before it sets the delay.
 func (l link) announced(before *Document) *Announced {
 	signers, _ := statement.OpenPayload(statement.KindPolicy, l.proof) // verified before
 	signed, _ := before.Signatures(l.doc, signers)
+	if l.by == byStewardsDelayed {
+		return &Announced{Revision: l.doc.Revision, Stewards: signed.Stewards, Delay: before.Stewards.Delay, Next: l.doc}
+	}
 	return &Announced{Revision: l.doc.Revision, By: signed.Custodians, Delay: before.Breakglass.Delay, Next: l.doc}
 }
 
@@ -63,6 +78,10 @@ func (d *Document) authorize(next *Document, signers []statement.Signer) (author
 	enoughStewards := s.Threshold > 0 && len(s.Stewards) >= s.Threshold
 	enoughCustodians := d.Breakglass.enough(len(s.Custodians))
 	switch {
+	case next.Stops != "":
+		return d.authorizeStop(next, s)
+	case s.Complete() && !enoughCustodians && d.Delays(next):
+		return byStewardsDelayed, nil
 	case s.Complete():
 		return byStewards, nil
 	case enoughStewards:
@@ -86,7 +105,7 @@ type Signatures struct {
 	Needed     int                // how many custodians are needed too; 0 when the revision does not change break-glass
 }
 
-// Complete reports whether the revision has every signature it needs, and so counts at once.
+// Complete reports whether the revision has every signature it needs. It may still wait: see Document.Delays.
 func (s Signatures) Complete() bool {
 	return s.Threshold > 0 && len(s.Stewards) >= s.Threshold && len(s.Custodians) >= s.Needed
 }
@@ -96,6 +115,9 @@ func (s Signatures) Complete() bool {
 // required MFA.
 func (d *Document) Signatures(next *Document, signers []statement.Signer) (Signatures, error) {
 	s := Signatures{Threshold: d.Stewards.Threshold}
+	if next.Stops != "" {
+		s.Threshold = 1
+	}
 	if d.Breakglass != nil && !d.Breakglass.same(next.Breakglass) {
 		s.Needed = d.Breakglass.Needed
 	}

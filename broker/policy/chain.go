@@ -60,8 +60,8 @@ func (p Placement) String() string {
 // Chain is every verified revision, from the first to the current one. It is an immutable value: Advance returns a new
 // one. The zero Chain has no policy and denies everything.
 //
-// A Chain has no clock. A revision that custodians signed in place of the stewards (authority.go) counts only after a
-// delay, which each judge measures itself. Advance refuses such a revision with *Announced; Adopt accepts it.
+// A Chain has no clock. Some revisions count only after a delay (authority.go), which the caller measures. Advance
+// refuses such a revision with *Announced; Adopt accepts it.
 type Chain struct {
 	links []link    // links[i] is revision i+1; never changed in place
 	keys  []KeySet  // see WithKeys
@@ -96,7 +96,7 @@ func Genesis(p statement.Proof) (Chain, error) {
 //   - ErrKnown: the chain has this revision already
 //   - ErrGap: a revision before it is missing
 //   - *Fork: the stewards signed another revision of the same number
-//   - *Announced: custodians signed it in place of the stewards
+//   - *Announced: it counts only after a delay
 //   - ErrUnsigned, ErrForeign: anything else
 //
 // The receiver does not change.
@@ -105,13 +105,23 @@ func (c Chain) Advance(p statement.Proof) (Chain, error) {
 	if err != nil {
 		return Chain{}, err
 	}
-	if newest := next.links[len(next.links)-1]; newest.by == byCustodians {
+	if newest := next.links[len(next.links)-1]; newest.by == byCustodians || newest.by == byStewardsDelayed {
 		return Chain{}, newest.announced(c.Current())
 	}
 	return next, nil
 }
 
-// Adopt is Advance without the delay of revisions that custodians signed. Callers must know that the delay is over: the
+// CatchUp is Advance for a revision that an authenticated broker says is in force, and a caller that cannot tell since
+// when it has existed. It relies on the broker for the stewards' delay, but never for the custodians'.
+func (c Chain) CatchUp(p statement.Proof) (Chain, error) {
+	next, err := c.Advance(p)
+	if early := (*Announced)(nil); errors.As(err, &early) && len(early.Stewards) > 0 {
+		return c.Adopt(p)
+	}
+	return next, err
+}
+
+// Adopt is Advance without any delay. Callers must know that the delay is over: the
 // revision was in force here before, the replicated log says so, or the chain comes from a trusted source.
 func (c Chain) Adopt(p statement.Proof) (Chain, error) {
 	if len(c.links) == 0 {
@@ -157,13 +167,15 @@ func (c Chain) follows(doc *Document, signers []statement.Signer, p statement.Pr
 }
 
 // conflict returns the error for another validly signed revision of this link's number. It is a fork only if stewards
-// signed both. Between stewards and custodians the first revision that counted stays: stewards can overtake custodians
-// during the delay, but lost stewards' keys that turn up after custodians replaced them have no effect.
+// signed both to count at once. Otherwise the first revision that counted stays. So a revision that was stopped or
+// overtaken during its delay is harmless, and so are lost stewards' keys that turn up after custodians replaced them.
 func (l link) conflict(by authority, other statement.Proof) error {
 	switch {
 	case l.by == byStewards && by == byStewards:
 		return &Fork{Revision: l.doc.Revision, Known: l.proof, Other: other}
-	case l.by == byStewards:
+	case l.doc.Stops == other.Hash().String():
+		return fmt.Errorf("a steward has stopped it: %w", ErrForeign)
+	case l.by != byCustodians:
 		return fmt.Errorf("the stewards signed a different revision with this number, which is already in effect: %w", ErrForeign)
 	}
 	return fmt.Errorf("custodians signed a different revision with this number, which is already in effect: %w", ErrForeign)
@@ -241,7 +253,7 @@ func (c Chain) Next(doc Document, expires statement.Time) Document {
 		doc.V = max(c.Current().V, doc.MinVersion())
 	}
 	doc.V, doc.Kind, doc.Expires, doc.owners = max(doc.V, doc.MinVersion()), statement.KindPolicy, expires, nil
-	doc.Revision, doc.Previous = uint64(len(c.links))+1, ""
+	doc.Revision, doc.Previous, doc.Stops = uint64(len(c.links))+1, "", ""
 	if len(c.links) > 0 {
 		doc.Previous = c.links[len(c.links)-1].hash.String()
 	}

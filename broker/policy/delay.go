@@ -1,10 +1,162 @@
 package policy
 
-// delayVersion is the version of documents that added Stewards.Delay.
+import (
+	"bytes"
+	"slices"
+
+	"github.com/go-json-experiment/json"
+
+	"pim-ssh/broker/statement"
+)
+
+// With Stewards.Delay, a revision that stewards signed waits, unless it can give nobody anything. This file decides
+// which revisions those are. It lists what may shrink, and requires everything else to be unchanged, so a change to a
+// field that is added later waits too.
+
+// delayVersion is the version of documents that added Stewards.Delay and Document.Stops.
 const delayVersion = 6
+
+// Delays reports whether this document makes the next revision wait if only stewards sign it.
+func (d *Document) Delays(next *Document) bool {
+	return d.Stewards.Delay != 0 && !d.onlyRemoves(next)
+}
+
+// onlyRemoves reports whether next differs from this document only by its expiry, and by removing users, keys or
+// eligibility.
+//
+// Some removals give more power, and do not count: that of a steward or a steward's key, who could then stop nothing; of
+// a role, whose accounts would accept ordinary logins again; of a part of a quorum or of any other condition; and of a
+// user's SSO subject, which would turn one user into two who can approve each other.
+func (d *Document) onlyRemoves(next *Document) bool {
+	rest := next.rules()
+	rest.People, rest.Groups, rest.Machines, rest.Roles = d.People, d.Groups, d.Machines, d.Roles
+	rest.Operators, rest.Auditors, rest.AuditorGroups = d.Operators, d.Auditors, d.AuditorGroups
+	for key := range next.Pins {
+		if !d.OperatorKey(key) { // pinning an earlier operator's key makes statements valid that were in doubt
+			return false
+		}
+	}
+	return d.onlyRemovesPeople(next) &&
+		shrinks(d.Groups, next.Groups, isSubset) &&
+		shrinks(d.Machines, next.Machines, isSame) &&
+		isSubset(d.Operators, next.Operators) && isSubset(d.Auditors, next.Auditors) &&
+		isSubset(d.AuditorGroups, next.AuditorGroups) &&
+		len(d.Roles) == len(next.Roles) && shrinks(d.Roles, next.Roles, Role.onlyRemoves) &&
+		isSame(d.rules(), rest)
+}
+
+func (d *Document) onlyRemovesPeople(next *Document) bool {
+	for _, steward := range d.Stewards.People {
+		if !slices.Equal(d.People[steward].Keys, next.People[steward].Keys) {
+			return false
+		}
+	}
+	if len(next.People) < len(d.People) && d.opensDirectoryAccounts() {
+		return false // a directory user with the same account name could log in to the removed user's account
+	}
+	return shrinks(d.People, next.People, func(before, after PersonEntry) bool {
+		shrunk := isSubset(before.Keys, after.Keys) && isSubset(before.Passkeys, after.Passkeys)
+		after.Keys, after.Passkeys = before.Keys, before.Passkeys
+		return shrunk && isSame(before, after)
+	})
+}
+
+// opensDirectoryAccounts reports whether a role logs users in to an account that an identity provider names.
+func (d *Document) opensDirectoryAccounts() bool {
+	for _, role := range d.Roles {
+		if role.OwnAccount != OwnAccountNone && len(DirectoryGroups(role.AskerNames())) > 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// onlyRemoves reports whether next is this role with fewer users who may request, approve or review it, or with
+// eligibility that ends earlier.
+func (r Role) onlyRemoves(next Role) bool {
+	requesters := slices.Clone(r.Dated)
+	for _, name := range r.Eligible {
+		requesters = append(requesters, Eligibility{Who: name})
+	}
+	shrunk := isSubset(r.Eligible, next.Eligible) && covers(requesters, next.Dated, Eligibility.contains) &&
+		covers(r.Active, next.Active, Eligibility.contains) &&
+		covers(r.Fallback, next.Fallback, func(a, b Fallback) bool { return a.After == b.After && isSubset(a.From, b.From) })
+	next.Eligible, next.Dated, next.Active, next.Fallback = r.Eligible, r.Dated, r.Active, r.Fallback
+	if r.Review != nil && next.Review != nil && isSubset(r.Review.By, next.Review.By) {
+		review := *next.Review
+		review.By, next.Review = r.Review.By, &review
+	}
+	return shrunk && isSame(r.withApproversOf(next), next)
+}
+
+// withApproversOf returns the role with the same quorum, but without the names that are in no part of the other's.
+func (r Role) withApproversOf(other Role) Role {
+	kept := slices.Clone(other.Approvals.From)
+	for _, part := range other.And {
+		kept = append(kept, part.From...)
+	}
+	keep := func(names []Name) []Name {
+		return slices.DeleteFunc(slices.Clone(names), func(name Name) bool { return !slices.Contains(kept, name) })
+	}
+	r.Approvals.From, r.And = keep(r.Approvals.From), slices.Clone(r.And)
+	for i := range r.And {
+		r.And[i].From = keep(r.And[i].From)
+	}
+	sortQuorum(&r)
+	return r
+}
+
+// contains reports whether the other eligibility gives nothing beyond this one.
+func (e Eligibility) contains(other Eligibility) bool {
+	return e.Who == other.Who && e.From <= other.From && (e.Until == 0 || other.Until != 0 && other.Until <= e.Until) &&
+		(e.Hosts == nil || isSame(e.Hosts, other.Hosts))
+}
+
+// rules returns a copy of the document without the fields that belong to one revision only.
+func (d *Document) rules() Document {
+	rules := *d
+	rules.Revision, rules.Previous, rules.Pins, rules.Stops = 0, "", nil, ""
+	rules.Expires = 1 // the zero time has no encoding
+	return rules
+}
+
+// shrinks reports whether after has no new keys, and each of its values is within the one before.
+func shrinks[K comparable, V any](before, after map[K]V, within func(before, after V) bool) bool {
+	for key, value := range after {
+		if old, had := before[key]; !had || !within(old, value) {
+			return false
+		}
+	}
+	return true
+}
+
+// covers reports whether each item of after is within some item of before.
+func covers[T any](before, after []T, within func(before, after T) bool) bool {
+	return !slices.ContainsFunc(after, func(item T) bool {
+		return !slices.ContainsFunc(before, func(old T) bool { return within(old, item) })
+	})
+}
+
+// isSubset reports whether before has every member of after. Both are sorted.
+func isSubset[T ~string](before, after []T) bool {
+	return !slices.ContainsFunc(after, func(member T) bool {
+		_, had := slices.BinarySearch(before, member)
+		return !had
+	})
+}
+
+// isSame reports whether two parts of documents would be signed as the same bytes.
+func isSame[T any](a, b T) bool {
+	x, errA := json.Marshal(a, json.Deterministic(true))
+	y, errB := json.Marshal(b, json.Deterministic(true))
+	return errA == nil && errB == nil && bytes.Equal(x, y)
+}
 
 func (c *checker) checkDelay() {
 	delay, path := c.doc.Stewards.Delay, at("stewards", "delay")
+	if _, err := statement.ParseHash(c.doc.Stops); c.doc.Stops != "" && (err != nil || delay == 0 || c.doc.Revision < 2) {
+		c.report(at("stops"), "must be the hash of a revision that stewards.delay made wait")
+	}
 	if delay == 0 {
 		return
 	}

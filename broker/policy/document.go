@@ -51,6 +51,9 @@ type Document struct {
 
 	HostLabels []HostLabels `json:"host_labels,omitempty"` // from version 6 on; see LabelsOf
 
+	// From version 6 on: the hash of the waiting revision that this one stops. policy.yaml has no word for it: see stop.go.
+	Stops string `json:"stops,omitzero"`
+
 	OperatorSecondFactor FactorKind `json:"operator_second_factor,omitzero"` // from version 6 on; see adminfactor.go
 
 	owners   map[statement.Key]statement.Person // who holds each key; nil unless the document was parsed

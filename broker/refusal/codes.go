@@ -261,6 +261,8 @@ var codes = map[Code]struct {
 	"policy-signed-twice": {4, "revision", "policy revision {revision} was signed twice, with different contents",
 		"ask the stewards to sign the next revision"},
 	"policy-unsigned": {4, "", "", "pim-ssh policy sign"},
+	"policy-waits": {7, "revision from", "a different policy revision {revision} is waiting, and takes effect at {from}",
+		"wait for it and sign the next revision, or stop it first: pim-ssh policy stop"},
 	"policy-without-voter": {4, "voters", "the policy would list no voting broker; the voters are {voters}",
 		"keep one of them in the policy, or add another voter first: pim-ssh cluster add"},
 	"pool-address-outside": {6, "pool address networks",

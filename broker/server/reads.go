@@ -69,6 +69,9 @@ func (s *Server) policy(w http.ResponseWriter, r *http.Request) (any, error) {
 	if is && knownRules(r) >= 5 {
 		answer.Announced = &announced.Proof
 	}
+	if len(announced.Stewards) > 0 && knownRules(r) >= 7 {
+		answer.AnnouncedFrom = announced.From
+	}
 	s.logFailure(r, s.writePolicies(w, answer))
 	return nil, nil
 }
@@ -110,7 +113,11 @@ func (s *Server) writePolicies(w http.ResponseWriter, answer api.Policies) error
 		if err != nil {
 			return err
 		}
-		end = `],"announced":` + string(encoded) + "}\n"
+		end = `],"announced":` + string(encoded)
+		if answer.AnnouncedFrom != 0 {
+			end += `,"announced_from":"` + answer.AnnouncedFrom.String() + `"`
+		}
+		end += "}\n"
 	}
 	_, err := w.Write([]byte(before + end))
 	return err

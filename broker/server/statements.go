@@ -159,7 +159,7 @@ func (s *Server) propose(ctx context.Context, proof statement.Proof, command fsm
 	if err := limiter.Take(who, s.now(), weight); err != nil {
 		return filed{}, err
 	}
-	if err := cmp.Or(s.checkClusterChange(ctx, command), s.checkArchive(ctx, body)); err != nil {
+	if err := cmp.Or(s.checkClusterChange(ctx, command), s.checkArchive(ctx, body), s.checkStop(ctx, command)); err != nil {
 		limiter.Refund(who, weight)
 		return filed{}, err
 	}

@@ -27,8 +27,17 @@ func describe(ev event.Event) string {
 	case *event.RequestExpired:
 		return "expired"
 	case *event.PolicyAdopted:
+		if e.StoppedBy != "" {
+			return fmt.Sprintf("policy revision %d: %s stops the waiting revision; the policy is unchanged", e.Revision, e.StoppedBy)
+		}
+		if e.Overtakes {
+			return fmt.Sprintf("policy revision %d, which discards the waiting revision", e.Revision)
+		}
 		return fmt.Sprintf("policy revision %d", e.Revision)
 	case *event.PolicyAnnounced:
+		if len(e.Stewards) > 0 {
+			return fmt.Sprintf("policy revision %d is waiting; it takes effect at %s unless a steward stops it", e.Revision, e.From)
+		}
 		return fmt.Sprintf("custodians sign policy revision %d instead of the stewards; it takes effect at %s", e.Revision,
 			e.From)
 	case *event.PolicyForked:

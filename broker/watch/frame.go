@@ -45,7 +45,7 @@ type Frame struct {
 	Removal *statement.Proof `json:"removal,omitzero"` // an operator's removal of this host
 	Beat    statement.Time   `json:"beat,omitzero"`    // the broker's clock
 
-	// Announced is a policy that custodians signed in place of the stewards. Hosts of 0.1.0 do not get it.
+	// Announced is the next policy revision, while it waits for its delay. Hosts of 0.1.0 do not get it.
 	Announced *statement.Proof `json:"announced,omitzero"`
 
 	// CopyAt is the address of another machine that has this host's identity. Hosts of 0.1.0 do not get it.

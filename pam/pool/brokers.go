@@ -19,7 +19,7 @@ func (m *Machine) open(ctx context.Context, chain policy.Chain) (*link.Client, e
 func (m *Machine) catchUp(ctx context.Context, chain policy.Chain) (policy.Chain, error) {
 	follow := func(proofs []statement.Proof) {
 		for _, proof := range proofs {
-			next, err := chain.Advance(proof)
+			next, err := chain.CatchUp(proof)
 			if err != nil {
 				return // what custodians signed waits for the agent, which measures its delay
 			}
@@ -34,7 +34,7 @@ func (m *Machine) catchUp(ctx context.Context, chain policy.Chain) (policy.Chain
 		}
 		proofs, err := client.Policies(ctx, before.Revision)
 		if follow(proofs); link.IsWrongBroker(err) { // they have other keys by now
-			client.UnverifiedPolicies(ctx, before.Revision, follow)
+			client.UnverifiedPolicies(ctx, before.Revision, func(proofs []statement.Proof) { chain = chain.AdvanceUnverified(proofs) })
 		}
 		client.Close()
 		if chain.Ref() == before {

@@ -165,7 +165,10 @@ func (f *Folder) advance(p statement.Proof, deployment statement.Hash) (err erro
 		return err
 	}
 	next, err := f.chain.Advance(p)
-	if errors.As(err, new(*policy.Announced)) {
+	if early := (*policy.Announced)(nil); errors.As(err, &early) && len(early.Stewards) > 0 {
+		next, err = f.chain.Adopt(p)
+		f.doubt("That no steward stopped a policy revision during its delay. Compare the newest revision with pim-ssh policy log.")
+	} else if early != nil {
 		next, err = f.chain.Adopt(p)
 		f.doubt("That policy revision %d took effect. Custodians signed it instead of the stewards, who could "+
 			"override it during a waiting period.", next.Ref().Revision)

@@ -13,7 +13,7 @@ func TestMFAOfAdminsIsReadWrittenAndCompared(t *testing.T) {
 	read := func(word string) policy.Document {
 		t.Helper()
 		text := strings.NewReplacer("\n  second_factor: security-key", "\n  second_factor: "+word,
-			"operator_second_factor: security-key", "operator_second_factor: "+word).Replace(example)
+			"operator_second_factor: security-key", "operator_second_factor: "+word, "  delay: 24h", "").Replace(example)
 		doc, err := Read("policy.yaml", []byte(text))
 		if err == nil {
 			doc, err = Read("policy.yaml", []byte(Write(&doc)))

@@ -24,6 +24,9 @@ func Difference(old, new *policy.Document) []string {
 	}
 	c := &changes{old: old, new: new, memberCache: map[memberKey][]string{},
 		changedCache: map[[2]string][2][]string{}, fields: fieldsInOrder(diffOrder)}
+	if new.Stops != "" && new.Revision == old.Revision+1 {
+		c.add("none: it stops the waiting revision %s", new.Stops)
+	}
 	if old.Expires != new.Expires && new.Expires != 0 {
 		c.add("the policy expires %s%s", new.Expires, was(old.Expires.String()))
 	}

@@ -1,6 +1,9 @@
 package history
 
 import (
+	"cmp"
+	"slices"
+
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -15,26 +18,38 @@ const (
 
 // NewestRevision returns the number of the newest policy revision, and when brokers first received it: when it was
 // proposed, or else when it was adopted. It returns zeros if it cannot read that event, which may be archived.
+// A stop keeps the expiry of the revision before it, and so has that revision's time.
 func (h *History) NewestRevision() (revision uint64, received statement.Time) {
-	var last uint64
+	var revisions []uint64 // their events
 	h.mu.RLock()
 	for index := range h.derived.Index.Policies.all {
-		last = index
+		revisions = append(revisions, index)
 	}
 	h.mu.RUnlock()
-	e, _ := h.Event(last)
-	adopted, is := e.(*event.PolicyAdopted)
-	if !is {
-		return 0, 0
+	for _, index := range slices.Backward(revisions) {
+		e, _ := h.Event(index)
+		adopted, is := e.(*event.PolicyAdopted)
+		if !is {
+			break
+		}
+		if revision = max(revision, adopted.Revision); adopted.StoppedBy == "" {
+			return revision, h.firstReceived(adopted)
+		}
 	}
+	return 0, 0
+}
+
+// firstReceived returns when a revision was proposed, or else announced, or else adopted.
+func (h *History) firstReceived(adopted *event.PolicyAdopted) statement.Time {
+	received := cmp.Or(adopted.Announced, adopted.At)
 	doc, err := policy.Parse(adopted.Proof.Payload)
 	if err != nil {
-		return 0, 0
+		return received
 	}
-	received, from := adopted.At, h.FirstAt(adopted.At.Add(-longestWait))
+	from := h.FirstAt(received.Add(-longestWait))
 	for _, steward := range doc.Stewards.People {
 		for _, index := range h.EventsOf(steward, from, maxStewardEvents) {
-			if index > last {
+			if index > adopted.Index {
 				break
 			}
 			e, _ := h.Event(index)
@@ -43,5 +58,5 @@ func (h *History) NewestRevision() (revision uint64, received statement.Time) {
 			}
 		}
 	}
-	return adopted.Revision, received
+	return received
 }

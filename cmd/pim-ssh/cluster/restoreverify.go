@@ -19,6 +19,7 @@ import (
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/text"
 	"pim-ssh/cmd/pim-ssh/audit"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
@@ -64,6 +65,10 @@ func (r *restoration) read(ctx context.Context, keys []age.Identity) (err error)
 			return err
 		}
 	}
+	if waiting, is := state.Announced(); is && len(waiting.Stewards) > 0 {
+		r.Term.Warn("policy revision %d was waiting at the time of the backup, and the restore discards it; if it has taken "+
+			"effect since, first get it from a steward who has it: pim-ssh account join CHAINFILE", waiting.Revision)
+	}
 	return nil
 }
 
@@ -99,12 +104,17 @@ func (r *restoration) raiseRules(ctx context.Context, state *fsm.State) error {
 	return nil
 }
 
-// adoptAnnounced puts in force what custodians signed in place of the stewards while there was no broker. Its delay
-// counts from the newest event of the backup, because no broker could announce it.
+// adoptAnnounced puts in force a revision that has a delay and is newer than the backup. Its delay counts from the newest
+// event of the backup, because there may have been no broker to announce it.
 func (r *restoration) adoptAnnounced(state *fsm.State) error {
 	announced, is := state.Announced()
 	if !is {
 		return nil
+	}
+	if len(announced.Stewards) > 0 {
+		if err := r.checkStewardsDelay(state.Chain().Current(), announced); err != nil {
+			return err
+		}
 	}
 	if r.Clock() < announced.From {
 		return cli.Denied("run the command again after that time", "custodians signed policy revision %d, but it does not "+
@@ -112,6 +122,30 @@ func (r *restoration) adoptAnnounced(state *fsm.State) error {
 			announced.Revision, r.Time(announced.From))
 	}
 	return r.add(state, announced.Proof, announced.From)
+}
+
+// checkStewardsDelay refuses a revision that waits for stewards.delay if that is not over, or if hosts could never get
+// it: they accept such a revision only from a broker whose key they already know.
+func (r *restoration) checkStewardsDelay(before *policy.Document, announced fsm.Announced) error {
+	dir, _ := r.StateDir()
+	cosign := fmt.Sprintf("have the custodians sign it too, so that it does not wait: pim-ssh policy sign FILE --custodian NAME "+
+		"--key KEY; then rm %s, and run pim-ssh account join FILE", filepath.Join(dir, "chain"))
+	next, _ := r.Chain().At(announced.Revision)
+	keepsBroker := false
+	for name, b := range next.Brokers {
+		keepsBroker = keepsBroker || before.Brokers[name].Identity == b.Identity
+	}
+	switch {
+	case !keepsBroker:
+		return cli.Denied(cosign, "policy revision %d replaces every broker, but hosts accept a revision that has a delay "+
+			"only from a broker that they already know", announced.Revision)
+	case r.Clock() < announced.From:
+		return cli.Denied(cosign, "policy revision %d does not take effect until %s", announced.Revision, r.Time(announced.From))
+	case announced.Revision == r.Chain().Ref().Revision:
+		r.Term.Warn("hosts that do not have policy revision %d yet accept it only %s after their last contact with a broker",
+			announced.Revision, text.DurationInOneUnit(before.Stewards.Delay))
+	}
+	return nil
 }
 
 // withoutVoters adds a hint to the refusal of a revision that leaves no broker with a vote. No broker and no host has
@@ -205,11 +239,11 @@ func (r *restoration) compare() (err error) {
 // demandedCheckpoints reads those that --seen names.
 func (r *restoration) demandedCheckpoints() (all []verifylog.Seen, err error) {
 	for _, path := range r.flags.seen {
-		text, err := os.ReadFile(path)
+		data, err := os.ReadFile(path)
 		if err != nil {
 			return nil, cli.Invalid(restoreHint, "%v", err)
 		}
-		signed, err := verifylog.OpenCheckpoint(r.Chain(), text)
+		signed, err := verifylog.OpenCheckpoint(r.Chain(), data)
 		if err != nil {
 			return nil, cli.Invalid("give a checkpoint file from this deployment", "%s: %v", path, err)
 		}

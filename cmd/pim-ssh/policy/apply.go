@@ -12,7 +12,6 @@ import (
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/text"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
@@ -21,7 +20,7 @@ type appliedJSON struct {
 	Policy statement.PolicyRef `json:"policy"`
 	Filed  int                 `json:"filed"` // revisions that were new to the brokers
 
-	Announced uint64 `json:"announced,omitzero"` // the revision that custodians signed, and that counts later
+	Announced uint64 `json:"announced,omitzero"` // the revision that waits for its delay
 }
 
 func applyCommand(env *cli.Env) *cobra.Command {
@@ -72,8 +71,7 @@ func apply(ctx context.Context, env *cli.Env, path string) error {
 	return printApplied(c, newest, filed)
 }
 
-// printApplied says which revision is in force, or that the brokers announce one that custodians signed in place of the
-// stewards.
+// printApplied says which revision is in force, or that the brokers announce one that has a delay.
 func printApplied(c *cli.Connection, newest statement.PolicyRef, filed int) error {
 	announced := c.Announced() != nil && !c.Announced().InForce && c.Announced().Revision == newest.Revision
 	if c.JSON() {
@@ -86,8 +84,7 @@ func printApplied(c *cli.Connection, newest statement.PolicyRef, filed int) erro
 	c.Term.Result("%d", newest.Revision)
 	switch {
 	case announced:
-		c.Term.Info("the brokers have announced revision %d, and it takes effect after %s", newest.Revision,
-			text.DurationInOneUnit(c.Announced().Delay))
+		explainAnnounced(c)
 	case filed == 0:
 		c.Term.Info("the brokers already have revision %d", newest.Revision)
 	default:

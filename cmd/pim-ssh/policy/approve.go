@@ -57,19 +57,27 @@ func connectToProposal(ctx context.Context, env *cli.Env, hash string) (*cli.Con
 	if err != nil {
 		return nil, nil, err
 	}
+	p, err := findProposal(ctx, c, hash)
+	return c, p, err
+}
+
+func findProposal(ctx context.Context, c *cli.Connection, hash string) (*client.Proposal, error) {
 	p, err := c.Proposal(ctx)
 	switch {
 	case errors.Is(err, client.ErrNoProposals):
-		return nil, nil, cli.Invalid("ask the steward for the signed policy file, then run: pim-ssh policy sign FILE", "%v", err)
+		return nil, cli.Invalid("ask the steward for the signed policy file, then run: pim-ssh policy sign FILE", "%v", err)
 	case err != nil:
-		return nil, nil, err
+		return nil, err
+	case p == nil && c.WaitingRevision() != nil:
+		return nil, cli.Missing("pim-ssh policy stop, to keep it from taking effect", "revision %d has all its signatures, "+
+			"and takes effect %s", c.Announced().Revision, c.Time(c.Announced().From))
 	case p == nil:
-		return nil, nil, cli.Missing("pim-ssh policy log", "no revision is waiting for signatures; the current revision is %d", c.Chain().Ref().Revision)
+		return nil, cli.Missing("pim-ssh policy log", "no revision is waiting for signatures; the current revision is %d", c.Chain().Ref().Revision)
 	case !strings.HasPrefix(p.Proof.Hash().String(), hash):
-		return nil, nil, cli.Missing("pim-ssh inbox", "%s is not waiting for signatures; the pending revision is %s, "+
+		return nil, cli.Missing("pim-ssh inbox", "%s is not waiting for signatures; the pending revision is %s, "+
 			"proposed by %s", hash, p.Proof.Hash(), p.By)
 	}
-	return c, p, nil
+	return p, nil
 }
 
 // approve applies the guards that a revision in a file meets, and signs.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"pim-ssh/broker"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/policy/policyfile"
 	"pim-ssh/broker/statement"
@@ -34,25 +35,27 @@ func chainCommand(env *cli.Env) *cobra.Command {
 		RunE:    func(cmd *cobra.Command, _ []string) error { return writeChain(cmd.Context(), env, path, proposed) },
 	}
 	cli.OutFlag(cmd, env, &path, "write the signed policy to `FILE` instead of standard output")
-	cmd.Flags().BoolVar(&proposed, "proposed", false, "include the revision that is waiting for signatures, for "+
+	cmd.Flags().BoolVar(&proposed, "proposed", false, "include the revision that is waiting for signatures or for its delay, for "+
 		"custodians who sign a file")
 	return cmd
 }
 
-func writeChain(ctx context.Context, env *cli.Env, path string, proposed bool) (err error) {
-	var c *cli.Connection
-	var waiting *client.Proposal
+func writeChain(ctx context.Context, env *cli.Env, path string, proposed bool) error {
+	connect := env.ConnectOrOffline
 	if proposed {
-		c, waiting, err = connectToProposal(ctx, env, "")
-	} else {
-		c, err = env.ConnectOrOffline(ctx)
+		connect = env.Connect
 	}
+	c, err := connect(ctx)
 	if err != nil {
 		return err
 	}
 	proofs := c.Chain().Proofs()
 	if proposed {
-		proofs = append(proofs, waiting.Proof)
+		next, err := nextToSign(ctx, c)
+		if err != nil {
+			return err
+		}
+		proofs = append(proofs, next)
 	}
 	data, err := client.FormatChainFile(proofs)
 	if err != nil {
@@ -82,6 +85,18 @@ func writeChain(ctx context.Context, env *cli.Env, path string, proposed bool) (
 		env.Term.Info("new machines can enrol in a pool with this file until %s; rebuild images that contain it before then", doc.Expires)
 	}
 	return nil
+}
+
+// nextToSign returns the revision that waits for signatures, or else the one that waits for stewards.delay.
+func nextToSign(ctx context.Context, c *cli.Connection) (statement.Proof, error) {
+	p, err := findProposal(ctx, c, "")
+	switch waiting := c.WaitingRevision(); {
+	case err == nil:
+		return p.Proof, nil
+	case waiting != nil && broker.KindOf(err) == broker.Missing:
+		return waiting.Proof, nil
+	}
+	return statement.Proof{}, err
 }
 
 // checkReplaceable refuses to write a signed policy file over a policy.yaml, whose comments no command can bring back.

@@ -3,7 +3,6 @@ package policy
 import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/text"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
@@ -17,6 +16,8 @@ type Outcome struct {
 
 	Custodians       int `json:"custodians,omitzero"`
 	CustodiansNeeded int `json:"custodians_needed,omitzero"`
+
+	From statement.Time `json:"from,omitzero"` // when an announced revision takes effect
 
 	File string `json:"file,omitzero"` // the policy.yaml that Edit keeps up to date
 }
@@ -41,13 +42,13 @@ func newOutcome(number uint64, hash statement.Hash, state string, have policy.Si
 // outcomeOf returns the state of a revision that the brokers have received.
 func outcomeOf(c *cli.Connection, r revision) (Outcome, error) {
 	have, err := r.signatures()
-	state, announced := "waiting", c.Announced()
-	if announced != nil && announced.Proof.Hash() == r.proof.Hash() {
-		state = "announced"
+	outcome := newOutcome(r.doc.Revision, r.proof.Hash(), "waiting", have)
+	if announced := c.Announced(); announced != nil && announced.Proof.Hash() == r.proof.Hash() {
+		outcome.State, outcome.From = "announced", announced.From
 	} else if c.Chain().Until(r.doc.Revision).Ref() == r.ref() {
-		state = "in-force"
+		outcome.State = "in-force"
 	}
-	return newOutcome(r.doc.Revision, r.proof.Hash(), state, have), err
+	return outcome, err
 }
 
 func printProposed(c *cli.Connection, r revision) error {
@@ -73,7 +74,7 @@ func explainState(c *cli.Connection, r revision, state string) error {
 			c.Term.Info("revision %d is now in effect", r.doc.Revision)
 		}
 	case "announced":
-		c.Term.Info("the brokers have announced revision %d, and it takes effect after %s", r.doc.Revision, text.DurationInOneUnit(c.Announced().Delay))
+		explainAnnounced(c)
 	default:
 		c.Term.Info("revision %d is waiting in the stewards' inbox: %d of %d stewards have signed", r.doc.Revision, len(have.Stewards), have.Threshold)
 		if missing := have.Threshold - len(have.Stewards); missing > 0 {

@@ -24,7 +24,7 @@ func Command(env *cli.Env) *cobra.Command {
 	cmd.AddCommand(initCommand(env), checkCommand(env), diffCommand(env), testCommand(env), signCommand(env),
 		proposeCommand(env), renewCommand(env), approveCommand(env), declineCommand(env), withdrawCommand(env),
 		chainCommand(env), applyCommand(env), showCommand(env), logCommand(env), personCommand(env), draftCommand(env), pruneCommand(env),
-		statusCommand(env), setCommand(env), requireMFACommand(env), addAdminRolesCommand(env))
+		stopCommand(env), statusCommand(env), setCommand(env), requireMFACommand(env), addAdminRolesCommand(env))
 	return cli.Group(cmd)
 }
 

@@ -25,7 +25,8 @@ func proposeCommand(env *cli.Env) *cobra.Command {
 		Long: "Reads FILE (default: policy.yaml), shows what changes, asks you to confirm, signs it with your\n" +
 			"steward key and sends it to the brokers. Stewards are the users who sign the policy.\n\n" +
 			"If your signature is enough, the revision takes effect immediately. Otherwise it waits in the other\n" +
-			"stewards' inbox for up to 7 days, and they sign it with `pim-ssh policy approve`.",
+			"stewards' inbox for up to 7 days, and they sign it with `pim-ssh policy approve`. If the policy has\n" +
+			"stewards.delay, most revisions then wait for that long, and any steward can stop them.",
 		Example: "  pim-ssh policy status\n  $EDITOR policy.yaml\n  pim-ssh policy propose",
 		Args:    cli.AtMostOneArg("FILE", "pim-ssh policy propose policy.yaml"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -61,7 +62,8 @@ func renewCommand(env *cli.Env) *cobra.Command {
 		Use:   "renew",
 		Short: "propose the current policy again with a new expiry date",
 		Long: "Works like `pim-ssh policy propose`, but changes only the expiry date. You can also use it after the\n" +
-			"policy has expired. The policy keeps its term: one that was signed for 180 days gets another 180.",
+			"policy has expired. The policy keeps its term: one that was signed for 180 days gets another 180.\n" +
+			"A renewal does not wait for stewards.delay.",
 		Example: "  pim-ssh policy renew\n" +
 			"  pim-ssh policy renew --expires 30d",
 		Args: cli.NoArgs("pim-ssh policy renew"),
@@ -159,6 +161,9 @@ func checkSteward(c *cli.Connection) error {
 func signAndSend(ctx context.Context, c *cli.Connection, r *revision, flags signFlags) error {
 	j := joined{c, true}
 	if err := r.checkBrokers(); err != nil {
+		return err
+	}
+	if err := checkNoOtherWaits(c, *r); err != nil && flags.custodian == "" {
 		return err
 	}
 	if err := checkPinsAreComplete(ctx, c, r.proofs()); err != nil {

@@ -84,6 +84,7 @@ func show(c *cli.Connection, number uint64, out string) error {
 	if !c.JSON() {
 		c.Term.Info("revision %d, expires %s", number, c.Time(doc.Expires))
 	}
+	c.WarnOfWaitingRevision()
 	return write(c.Term)
 }
 
@@ -162,6 +163,9 @@ func printLog(c *cli.Connection) error {
 			{Label: "expires", Lines: []string{c.Time(entry.Expires)}},
 			{Label: "changes", Lines: entry.Changes},
 		}})
+	}
+	if a := c.WaitingRevision(); a != nil && !c.JSON() {
+		c.Term.Info("any steward can stop revision %d before it takes effect: pim-ssh policy stop", a.Revision)
 	}
 	return nil
 }

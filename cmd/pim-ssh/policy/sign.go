@@ -223,6 +223,7 @@ func (r revision) proofs() []statement.Proof { return append(r.before.Proofs(), 
 func (r revision) review(now statement.Time) (term.Card, error) {
 	have, err := r.signatures()
 	return r.change().With([]term.Field{
+		{Label: "takes effect", Lines: r.timing()},
 		{Label: "warnings", Lines: newWarnings(r.before.Current(), r.doc, now)},
 		{Label: "signed by", Lines: cli.Strings(have.Stewards)},
 		{Label: "custodians", Lines: cli.Strings(have.Custodians)},
@@ -375,8 +376,7 @@ func (j joined) signToFile(ctx context.Context, env *cli.Env, flags signFlags, r
 	return printSigned(env, r, path, complete, announced)
 }
 
-// complete reports whether enough people have signed. When custodians signed in place of the stewards, it also returns
-// when that counts.
+// complete reports whether enough people have signed. If the revision has a delay, it also returns that.
 func (r revision) complete() (announced *policy.Announced, complete bool, err error) {
 	if r.doc.Revision == 1 {
 		_, err = policy.Genesis(r.proof)
@@ -408,6 +408,12 @@ func printSigned(env *cli.Env, r revision, path string, complete bool, announced
 		r.printMissing(env, have, path)
 	case r.doc.Revision == 1:
 		env.Term.Info("the deployment ID is %s; start the deployment with: pim-brokerd bootstrap %s", r.proof.Hash(), path)
+	case announced != nil && len(announced.Stewards) > 0:
+		env.Term.Info("it takes effect %s after it is published, unless a steward stops it; nobody should join with this "+
+			"file before then", text.DurationInOneUnit(announced.Delay))
+		env.Term.Info("to skip the delay, have %s sign it too: pim-ssh policy sign %s --custodian NAME --key FILE",
+			cli.Count(r.before.Current().Breakglass.Needed-len(have.Custodians), "more custodian"), path)
+		env.Term.Info("publish it with: pim-ssh policy apply %s", path)
 	case announced != nil:
 		env.Term.Info("custodians %s signed it instead of the stewards: it takes effect %s after the brokers receive "+
 			"it, unless the stewards sign another revision",

@@ -68,11 +68,11 @@ func (j joined) checkNumberIsFree(ctx context.Context, r revision) error {
 	case j.knowsAnother(r):
 		j.c.Term.Warn("you joined with a different revision %d; if any broker or host ever received that one, "+
 			"signing this one forks the policy", r.doc.Revision)
-	case a != nil && a.Revision == r.doc.Revision && a.Proof.Hash() != r.proof.Hash():
+	case a != nil && len(a.Stewards) == 0 && !r.waits() && a.Revision == r.doc.Revision && a.Proof.Hash() != r.proof.Hash():
 		j.c.Term.Info("if stewards sign and apply this before the custodians' revision %d takes effect, that "+
 			"revision is discarded; to accept it instead, sign the custodians' file", a.Revision)
 	}
-	return nil
+	return checkTiming(j.c, r)
 }
 
 // warnOfChanges names the changes that may be mistakes: what comes back from an old copy, and keys that leave.
@@ -87,14 +87,16 @@ func (j joined) warnOfChanges(ctx context.Context, env *cli.Env, r revision) {
 	}
 }
 
-// warnOfSecondSignature warns, and reports, if this account has signed another revision of the same number.
+// warnOfSecondSignature warns, and reports, if this account has signed another revision of the same number. A
+// revision that waits for stewards.delay forks nothing, so it does not count.
 func (j joined) warnOfSecondSignature(r revision) (second bool, err error) {
-	if j.c == nil {
+	if j.c == nil || r.waits() {
 		return false, nil
 	}
+	waiting := j.c.WaitingRevision()
 	signed, err := j.c.SignedRevisions()
 	for _, other := range signed {
-		if other.Revision == r.doc.Revision && other != r.ref() {
+		if other.Revision == r.doc.Revision && other != r.ref() && (waiting == nil || other.Hash != waiting.Proof.Hash()) {
 			second = true
 			j.c.Term.Warn("you already signed a different revision %d, %s. That signature stays valid: if both "+
 				"revisions get enough signatures, the policy forks", other.Revision, other.Hash)

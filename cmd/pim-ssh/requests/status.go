@@ -43,6 +43,7 @@ func StatusCommand(env *cli.Env) *cobra.Command {
 			if len(args) == 1 {
 				return showStatus(cmd.Context(), c, args[0])
 			}
+			defer c.WarnOfWaitingRevision()
 			return listStatus(cmd.Context(), c, all)
 		},
 	}

@@ -11,20 +11,27 @@ import (
 	"pim-ssh/pam/storage"
 )
 
-// announced is the next policy revision, which custodians signed in place of the stewards. This host adopts it when
-// brokers do, but not before the delay in the policy has passed since the host first saw it, by its own clock. So
-// stewards have that long to object, even if an attacker controls brokers and holds stolen keys.
+// announced is the next policy revision, while it waits for its delay. This host adopts it when brokers do, but not
+// before the delay in the policy has passed by its own clock. So stewards have that long to object, even if an attacker
+// controls brokers and holds stolen keys.
+//
+// The custodians' delay starts when the host first sees the revision. The stewards' delay starts at the host's last
+// contact before that, when brokers did not have the revision yet. Such revisions are routine, and a host that was
+// offline must not be unusable for another delay for each one that it missed.
 type announced struct {
 	Proof statement.Proof   `json:"proof"`
 	Seen  statement.Time    `json:"seen"`  // by the wall clock, which is used after a boot
 	Boot  string            `json:"boot"`  // id of the boot in which Since was read
 	Since statement.Seconds `json:"since"` // boottime of Seen, which setting the clock does not change
+	// how much of the delay had passed at Seen, because the host had no contact
+	Offline statement.Seconds `json:"offline,omitzero"`
 
-	delay   time.Duration
-	inForce bool // brokers have adopted it: they sent it as a policy, and not as announced
+	delay      time.Duration
+	byStewards bool
+	inForce    bool // brokers have adopted it: they sent it as a policy, and not as announced
 }
 
-// takeAnnounced notes a revision that custodians signed. It ignores other announced revisions.
+// takeAnnounced notes a revision that has a delay. It ignores other announced revisions.
 func (r *Receiver) takeAnnounced(p statement.Proof, inForce bool) error {
 	l := r.ledger
 	_, err := l.Chain().Advance(p)
@@ -33,34 +40,61 @@ func (r *Receiver) takeAnnounced(p statement.Proof, inForce bool) error {
 		return nil
 	}
 	if r.announced == nil || r.announced.Proof.Hash() != p.Hash() {
-		r.announced = l.firstSeen(p)
-		r.announced.delay = early.Delay.Std()
-		l.log.Error("POLICY RECOVERY: a policy revision was signed by break-glass custodians instead of the stewards", "revision", early.Revision,
-			"custodians", early.By, "counts from", statement.TimeOf(l.clock.Wall().Add(r.announced.remaining(l.clock))),
-			"hint", "unless the stewards have lost their keys, tell them immediately")
+		r.announced = l.firstSeen(p, early)
+		l.logAnnounced(early, r.announced.remaining(l.clock))
 	}
-	r.announced.inForce = r.announced.inForce || inForce
-	return r.followAnnounced()
+	heldBack := r.announced.inForce
+	r.announced.inForce = heldBack || inForce
+	err = r.followAnnounced()
+	if errors.Is(err, ErrStartOver) && len(early.Stewards) > 0 && !heldBack {
+		return nil // it was adopted on arrival, so nothing was skipped
+	}
+	return err
+}
+
+func (l *Ledger) logAnnounced(early *policy.Announced, remaining time.Duration) {
+	from := statement.TimeOf(l.clock.Wall().Add(remaining))
+	switch {
+	case len(early.Stewards) == 0:
+		l.log.Error("POLICY RECOVERY: a policy revision was signed by break-glass custodians instead of the stewards", "revision", early.Revision,
+			"custodians", early.By, "counts from", from, "hint", "unless the stewards have lost their keys, tell them immediately")
+	case remaining > 0:
+		l.log.Warn("a policy revision is waiting for its delay", "revision", early.Revision, "stewards", early.Stewards,
+			"not before", from, "hint", "any steward can stop it: pim-ssh policy stop")
+	}
 }
 
 // firstSeen returns since when this host knows a revision. It reads that from disk, so that a restarted agent does
 // not wait from the start again.
-func (l *Ledger) firstSeen(p statement.Proof) *announced {
+func (l *Ledger) firstSeen(p statement.Proof, early *policy.Announced) *announced {
 	var noted announced
 	data, err := l.spool.Read(storage.AnnouncedFile)
 	if err != nil || statement.DecodeStrict(data, &noted) != nil || noted.Proof.Hash() != p.Hash() {
 		noted = announced{Proof: p, Seen: l.clock.Now(), Boot: l.config.BootID, Since: wholeSeconds(l.clock.Boot())}
+		if len(early.Stewards) > 0 {
+			noted.Offline = l.timeOffline(early.Delay)
+		}
 		l.logIfInvalid(l.spool.PutJSON(noted, storage.AnnouncedFile))
 	}
 	if noted.Boot != l.config.BootID {
 		noted.Since = wholeSeconds(contactAt(noted.Seen, l.clock).Boot)
 	}
+	noted.delay, noted.byStewards = early.Delay.Std(), len(early.Stewards) > 0
 	return &noted
+}
+
+// timeOffline returns the time since the last contact, up to a limit. It returns the limit for a new host.
+func (l *Ledger) timeOffline(limit statement.Seconds) statement.Seconds {
+	contact := l.Snapshot().Contact
+	if contact.Wall == 0 {
+		return limit
+	}
+	return min(wholeSeconds(l.clock.Boot()-contact.Boot), limit)
 }
 
 // remaining is how long this host still waits; ≤ 0 when the delay is over.
 func (a *announced) remaining(c clock.Clock) time.Duration {
-	return a.delay - (c.Boot() - a.Since.Std())
+	return a.delay - a.Offline.Std() - (c.Boot() - a.Since.Std())
 }
 
 func wholeSeconds(d time.Duration) statement.Seconds { return statement.Seconds(d / time.Second) }

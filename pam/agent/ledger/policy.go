@@ -44,11 +44,12 @@ func (r *Receiver) takePolicy(p statement.Proof) error {
 }
 
 // TakeStewardsPolicies follows revisions from a source that is not known to be a broker, as far as stewards signed
-// them. What custodians signed in their place counts only from brokers, who announce it to everybody.
+// them and they have no delay. The others count only from brokers, who announce them to everybody.
 func (r *Receiver) TakeStewardsPolicies(proofs []statement.Proof) {
-	for _, proof := range proofs {
-		next, err := r.ledger.Chain().Advance(proof)
-		if err != nil || r.followPolicy(next) != nil {
+	known := r.ledger.Chain()
+	newest := known.AdvanceUnverified(proofs)
+	for revision := known.Ref().Revision + 1; revision <= newest.Ref().Revision; revision++ {
+		if r.followPolicy(newest.Until(revision)) != nil {
 			return
 		}
 	}

@@ -63,9 +63,13 @@ func (r *Receiver) warnOfDelay() {
 		l.clearWarning(finding.PolicyDelayed)
 		return
 	}
+	which, next := "that custodians signed", "wait"
+	if r.announced.byStewards {
+		which, next = "before its delay has ended", "tell the stewards: a broker may be compromised, or its clock may be wrong"
+	}
 	f := finding.New(finding.PolicyDelayed, "policy",
-		fmt.Sprintf("the brokers use a policy revision that custodians signed; it takes effect on this host in %s",
-			r.announced.remaining(l.clock).Round(time.Minute)), "wait")
+		fmt.Sprintf("the brokers use a policy revision %s; it takes effect on this host in %s", which,
+			r.announced.remaining(l.clock).Round(time.Minute)), next)
 	f.Fails = finding.EveryPart
 	l.setWarning(f)
 }

@@ -1,0 +1,191 @@
+package policy
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+
+	"pim-ssh/broker/statement"
+)
+
+// withDelay has the stewards carol, dave and frank, two of whom sign, and three custodians.
+func withDelay() Document {
+	d, guarded := withEveryField(), withBreakglass()
+	d.Stewards, d.Breakglass = guarded.Stewards, guarded.Breakglass
+	d.Stewards.Delay, d.Operators = 24*hour, []statement.Person{"dave", "gwen"}
+	d.People["ivan"] = person("ivan")
+	for _, name := range []string{"alice", "dave"} {
+		d.People[statement.Person(name)] = PersonEntry{Keys: []statement.Key{key(name), key(name + "-spare")}, Account: statement.Account(name)}
+	}
+	d.People["erin"] = PersonEntry{Keys: []statement.Key{key("erin")}, Account: "erin", Subjects: map[statement.IssuerName]string{"corp": "17"}}
+	return d
+}
+
+// delayedAfter signs a change of withDelay as the revision after the chain.
+func delayedAfter(t *testing.T, c Chain, change func(*Document), signers string) statement.Proof {
+	t.Helper()
+	doc := c.Next(withDelay(), c.Current().Expires+1)
+	change(&doc)
+	return signed(t, doc, strings.Fields(signers)...)
+}
+
+func addMallory(d *Document) { d.Groups["engineers"] = append(d.Groups["engineers"], "mallory") }
+
+func inRoot(change func(*Role)) func(*Document) {
+	return func(d *Document) { changeRole(d, "root", change) }
+}
+
+func TestARevisionThatOnlyRemovesDoesNotWait(t *testing.T) {
+	chain := genesis(t, withDelay(), "carol", "dave")
+	for what, change := range map[string]func(*Document){
+		"a renewal":        func(d *Document) { d.Expires += 1000 },
+		"a user":           func(d *Document) { delete(d.People, "ivan") },
+		"a user's key":     func(d *Document) { d.People["alice"] = person("alice") },
+		"a group's member": func(d *Document) { d.Groups["engineers"] = []statement.Person{"alice"} },
+		"an operator who is an approver, with pins": func(d *Document) {
+			delete(d.People, "gwen")
+			d.Operators, d.Groups["approvers"] = []statement.Person{"dave"}, []statement.Person{"bob", "carol"}
+			d.Pins = map[statement.Key][]Pin{key("gwen"): {}}
+		},
+		"an eligibility":            inRoot(func(r *Role) { r.Eligible = []Name{"alice"} }),
+		"a preapproval":             inRoot(func(r *Role) { r.Active = nil }),
+		"the end of an eligibility": inRoot(func(r *Role) { r.Dated[0].Until-- }),
+		"a permanent one gets dates": inRoot(func(r *Role) {
+			r.Eligible, r.Dated = []Name{"alice"}, append(r.Dated, Eligibility{Who: "bob", Until: christmas})
+		}),
+		"one of a part's approvers": inRoot(func(r *Role) { r.And[0].From = []Name{"frank"} }),
+		"a fallback":                inRoot(func(r *Role) { r.Fallback = r.Fallback[:1] }),
+		"a reviewer":                inRoot(func(r *Role) { r.Review.By = []Name{"dave"} }),
+	} {
+		if _, err := chain.Advance(delayedAfter(t, chain, change, "carol dave")); err != nil {
+			t.Errorf("%s: %v", what, err)
+		}
+	}
+}
+
+func TestThreatARemovalThatGivesPowerWaits(t *testing.T) {
+	chain := genesis(t, withDelay(), "carol", "dave")
+	for what, change := range map[string]func(*Document){
+		"the steward who would object": func(d *Document) { d.Stewards.People = []statement.Person{"carol", "dave"} },
+		"a steward's key":              func(d *Document) { d.People["dave"] = person("dave") },
+		"a lower threshold":            func(d *Document) { d.Stewards.Threshold = 1 },
+		"the delay":                    func(d *Document) { d.Stewards.Delay = 0 },
+		"a longer delay":               func(d *Document) { d.Stewards.Delay++ },
+		"a role":                       func(d *Document) { delete(d.Roles, "db-admin") },
+		"an SSO subject":               func(d *Document) { d.People["erin"] = person("erin") },
+		"an alert setting":             func(d *Document) { d.Alerts = nil },
+		"a required approver":          inRoot(func(r *Role) { r.And = nil }),
+		"an approver moves to another part": inRoot(func(r *Role) {
+			r.Approvals.From, r.And[0].From = []Name{"approvers", "dave"}, []Name{"frank"}
+		}),
+		"MFA":                          inRoot(func(r *Role) { r.Factors = Factors{} }),
+		"the end of an eligibility":    inRoot(func(r *Role) { r.Dated[1].Until = 0 }),
+		"the start of an eligibility":  inRoot(func(r *Role) { r.Dated[1].From = 0 }),
+		"the hosts of a preapproval":   inRoot(func(r *Role) { r.Active[0].Hosts = nil }),
+		"eligible becomes preapproved": inRoot(func(r *Role) { r.Eligible, r.Active[0].Who = []Name{"alice"}, "bob" }),
+		"an earlier fallback":          inRoot(func(r *Role) { r.Fallback[0].After-- }),
+		"a new eligibility":            inRoot(func(r *Role) { r.Eligible = append(r.Eligible, "ivan") }),
+		"a new member":                 addMallory,
+		"a new user":                   func(d *Document) { d.People["heidi"] = person("heidi") },
+		"a new operator":               func(d *Document) { d.Operators = []statement.Person{"dave", "ivan"} },
+		"a new auditor":                func(d *Document) { d.Auditors = []statement.Person{"ivan"} },
+		"a replaced key":               func(d *Document) { d.People["bob"] = PersonEntry{Keys: []statement.Key{key("thief")}, Account: "bob"} },
+		"host labels":                  func(d *Document) { d.HostLabels = []HostLabels{labelled("web", "db1")} },
+		"pins of another key":          func(d *Document) { d.Pins = map[statement.Key][]Pin{key("thief"): {}} },
+		"a broker": func(d *Document) {
+			d.Brokers["b2"] = Broker{Address: "b2:7443", Identity: key("b2"), CA: key("b2-ca"), Log: key("b2-log")}
+		},
+	} {
+		_, err := chain.Advance(delayedAfter(t, chain, change, "carol dave"))
+		var waits *Announced
+		if !errors.As(err, &waits) || waits.Delay != 24*hour || !slices.Equal(waits.Stewards, []statement.Person{"carol", "dave"}) {
+			t.Errorf("%s: %v", what, err)
+		}
+	}
+}
+
+func TestRemovingAUserWaitsWhereADirectoryUserCouldGetTheAccount(t *testing.T) {
+	doc := withDelay()
+	changeRole(&doc, "reports", func(r *Role) { r.OwnAccount = OwnAccountOpen })
+	next := withDelay()
+	next.Roles = doc.Roles
+	delete(next.People, "ivan")
+	if doc, next := doc.Sorted(), next.Sorted(); !doc.Delays(&next) || doc.Delays(&doc) {
+		t.Error("only the removal should wait")
+	}
+}
+
+func TestStewardsAndCustodiansTogetherDoNotWait(t *testing.T) {
+	chain := genesis(t, withDelay(), "carol", "dave")
+	for signers, want := range map[string]error{"carol dave c1 c2": nil, "carol dave c1": ErrAnnounced, "carol c1": ErrUnsigned} {
+		if _, err := chain.Advance(delayedAfter(t, chain, addMallory, signers)); !errors.Is(err, want) {
+			t.Errorf("%s: got %v, want %v", signers, err, want)
+		}
+	}
+	if _, err := chain.CatchUp(delayedAfter(t, chain, addMallory, "c1 c2")); !errors.Is(err, ErrAnnounced) {
+		t.Errorf("the custodians' delay is left to a broker: %v", err)
+	}
+}
+
+func TestADelayRequiresCustodians(t *testing.T) {
+	doc := withDelay()
+	doc.Breakglass = nil
+	if _, err := Draft(doc); err == nil || !strings.Contains(err.Error(), "requires breakglass") {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestAStoppedOrOvertakenRevisionIsRefusedAndForksNothing(t *testing.T) {
+	chain := genesis(t, withDelay(), "carol", "dave")
+	waiting := delayedAfter(t, chain, addMallory, "carol dave")
+	stop, renewal := signed(t, chain.Stop(waiting.Hash()), "frank"), delayedAfter(t, chain, func(*Document) {}, "carol dave")
+	for _, pair := range [][2]statement.Proof{{stop, waiting}, {renewal, waiting}, {waiting, stop}, {renewal, stop}} {
+		next, err := chain.Adopt(pair[0])
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := next.Adopt(pair[1]); !errors.Is(err, ErrForeign) {
+			t.Errorf("got %v", err)
+		}
+	}
+}
+
+func TestThreatAStopChangesNothing(t *testing.T) {
+	chain := genesis(t, withDelay(), "carol", "dave")
+	hash := statement.HashOf([]byte("waiting"))
+	for what, change := range map[string]func(*Document){
+		"the expiry":  func(d *Document) { d.Expires++ },
+		"a removal":   func(d *Document) { d.Operators = d.Operators[:1] },
+		"an addition": func(d *Document) { d.Auditors = []statement.Person{"frank", "mallory"} },
+		"pins":        func(d *Document) { d.Pins = map[statement.Key][]Pin{key("thief"): {}} },
+	} {
+		stop := chain.Stop(hash)
+		change(&stop)
+		if _, err := chain.Adopt(signed(t, stop, "frank")); err == nil {
+			t.Errorf("one steward has changed %s", what)
+		}
+	}
+	for _, signers := range [][]string{{"alice"}, {"c1", "c2"}} {
+		if _, err := chain.Adopt(signed(t, chain.Stop(hash), signers...)); !errors.Is(err, ErrUnsigned) {
+			t.Errorf("%s: %v", signers, err)
+		}
+	}
+}
+
+func TestThreatAnUnverifiedSourceGivesNoWaitingRevisionAndNoFinalStop(t *testing.T) {
+	chain := genesis(t, withDelay(), "carol", "dave")
+	waiting := delayedAfter(t, chain, addMallory, "carol dave")
+	stop := signed(t, chain.Stop(waiting.Hash()), "frank")
+	stopped, err := chain.Advance(stop)
+	if err != nil {
+		t.Fatal(err)
+	}
+	renewal := delayedAfter(t, stopped, func(*Document) {}, "carol dave")
+	for i, want := range []uint64{1, 1, 3} {
+		proofs := [][]statement.Proof{{waiting}, {stop}, {stop, renewal}}[i]
+		if got := chain.AdvanceUnverified(proofs).Ref().Revision; got != want {
+			t.Errorf("case %d: it follows to revision %d, not %d", i, got, want)
+		}
+	}
+}

@@ -1,0 +1,33 @@
+package server
+
+import (
+	"testing"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+func TestThreatOneStewardStopsOnlyTheStewardsWaitingRevision(t *testing.T) {
+	s := newTestBroker(t, nil, nil)
+	d := s.deployment
+	s.revise(func(doc *policy.Document) {
+		doc.V, doc.Breakglass = policy.Version, d.Custodians(3600)
+		doc.Stewards = policy.Stewards{Threshold: 2, People: []statement.Person{"carol", "dave", "frank"}, Delay: 3600}
+	})
+	stopOf := func(p statement.Proof) statement.Proof { return d.SignPolicy(d.Chain.Stop(p.Hash()), "frank") }
+	removeFrank := func(doc *policy.Document) { doc.Stewards.People = []statement.Person{"carol", "dave"} }
+
+	waiting := d.SignPolicy(d.NextPolicy(removeFrank), "carol", "dave")
+	s.mustRefuse(stopOf(waiting), broker.Conflict) // nothing is waiting
+	s.mustSubmit(waiting)
+	s.mustRefuse(stopOf(statement.Proof{Payload: []byte("another")}), broker.Conflict)
+	stop := stopOf(waiting)
+	s.mustSubmit(stop)
+	s.mustSubmit(stop)
+	d.AdoptPolicy(stop)
+
+	recovery := d.SignPolicy(d.NextPolicy(removeFrank), "c1", "c2")
+	s.mustSubmit(recovery)
+	s.mustRefuse(stopOf(recovery), broker.Denied)
+}

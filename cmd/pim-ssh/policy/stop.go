@@ -1,0 +1,109 @@
+package policy
+
+import (
+	"context"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/client"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/term"
+)
+
+func stopCommand(env *cli.Env) *cobra.Command {
+	var flags signFlags
+	cmd := &cobra.Command{
+		Use:   "stop [HASH]",
+		Short: "stop a signed revision that is waiting for its delay",
+		Long: "If the policy has stewards.delay, a signed revision waits before it takes effect, and any one steward\n" +
+			"can stop it. This shows the waiting revision, asks you to confirm, and publishes a revision with the\n" +
+			"same number that changes nothing. It needs no MFA, and works even if your key has been blocked.\n\n" +
+			"With HASH, only that revision is stopped.",
+		Example: "  pim-ssh policy stop",
+		Args:    cli.AtMostOneArg("HASH", "pim-ssh policy stop"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			c, err := env.Connect(cmd.Context())
+			if err != nil {
+				return err
+			}
+			return stop(cmd.Context(), c, strings.Join(args, ""), flags)
+		},
+	}
+	cmd.Flags().BoolVarP(&flags.yes, "yes", "y", false, "stop it without asking for confirmation")
+	cmd.Flags().StringVar(&flags.key, "key", "", keyUsage)
+	return cmd
+}
+
+// stoppedJSON is what policy stop prints with -o json.
+type stoppedJSON struct {
+	Stopped string              `json:"stopped"` // the hash of the revision that was waiting
+	Policy  statement.PolicyRef `json:"policy"`  // the revision that took its number
+}
+
+func stop(ctx context.Context, c *cli.Connection, hash string, flags signFlags) error {
+	if err := checkSteward(c); err != nil {
+		return err
+	}
+	a, stopped := c.WaitingRevision(), c.Policy().Stops
+	switch {
+	case a != nil && strings.HasPrefix(a.Proof.Hash().String(), hash):
+		if err := publishStop(ctx, c, a, flags); err != nil {
+			return err
+		}
+	case a != nil:
+		return cli.Missing("pim-ssh policy log", "%s is not waiting; the waiting revision is %s", hash, a.Proof.Hash())
+	case c.Announced() != nil:
+		return cli.Denied("have enough stewards sign another revision before it takes effect: pim-ssh policy renew",
+			"custodians signed revision %d, so one steward cannot stop it", c.Announced().Revision)
+	case stopped == "" || !strings.HasPrefix(stopped, hash):
+		return cli.Missing("pim-ssh policy log; to reject a revision that still lacks signatures: "+declineIt,
+			"no revision is waiting for its delay; revision %d is in effect", c.Chain().Ref().Revision)
+	}
+	if c.JSON() {
+		return c.Term.JSON(stoppedJSON{c.Policy().Stops, c.Chain().Ref()})
+	}
+	c.Term.Result("%s", c.Policy().Stops)
+	c.Term.Info("the waiting revision is stopped; revision %d has taken its place, and changes nothing", c.Chain().Ref().Revision)
+	c.Term.Info("if its signers did not sign it, block their keys now: pim-ssh key block USER")
+	return nil
+}
+
+// publishStop shows the waiting revision, asks, and publishes the revision that stops it.
+func publishStop(ctx context.Context, c *cli.Connection, a *client.Announced, flags signFlags) error {
+	payload, err := policy.Draft(c.Chain().Stop(a.Proof.Hash()))
+	if err != nil {
+		return err
+	}
+	r := revision{before: c.Chain(), proof: statement.Proof{Payload: payload}}
+	if r.doc, err = policy.Parse(payload); err != nil {
+		return err
+	}
+	signer, err := findSigner(ctx, c.Env, flags, r)
+	if err != nil {
+		return err
+	}
+	card := revision{before: c.Chain(), doc: a.Next, proof: a.Proof}.change().With([]term.Field{
+		{Label: "signed by", Lines: cli.Strings(a.Stewards)},
+		{Label: "takes effect", Lines: []string{c.Time(a.From)}},
+	})
+	if flags.yes {
+		c.Term.StderrCard(card)
+	} else if agreed, err := c.Term.Confirm(ctx, card, "stop this revision?"); err != nil {
+		return err
+	} else if !agreed {
+		return ErrNotSigned
+	}
+	if r.proof, err = client.SignPayload(ctx, statement.KindPolicy, payload, signer); err != nil {
+		return err
+	}
+	_, _, err = c.PublishPolicy(ctx, r.proofs())
+	if err != nil && c.Update(ctx) == nil && c.Chain().Until(a.Revision).Ref().Hash == a.Proof.Hash() {
+		return broker.Refusef(broker.Conflict, "undo its changes in a new revision: pim-ssh policy propose",
+			"revision %d took effect before it could be stopped", a.Revision)
+	}
+	return err
+}

@@ -1,0 +1,79 @@
+package policy
+
+import (
+	"pim-ssh/broker"
+	"pim-ssh/broker/text"
+	"pim-ssh/cmd/pim-ssh/cli"
+)
+
+// This file has what stewards are told, and refused, when the policy has stewards.delay.
+
+// waits reports whether the revision will wait for stewards.delay, unless more custodians sign it.
+func (r revision) waits() bool {
+	before := r.before.Current()
+	if !before.Delays(r.doc) {
+		return false
+	}
+	have, _ := r.signatures() // the callers refuse invalid signatures
+	return have.Needed == 0 && len(have.Custodians) < before.Breakglass.Needed
+}
+
+// timing says when the revision takes effect. It is empty for a policy without a delay.
+func (r revision) timing() []string {
+	switch delay := r.before.Current().Stewards.Delay; {
+	case delay == 0:
+		return nil
+	case r.waits():
+		return []string{text.DurationInOneUnit(delay) + " after it is published, unless a steward stops it"}
+	}
+	if have, _ := r.signatures(); len(have.Custodians) > 0 && len(have.Stewards) < have.Threshold && have.Needed == 0 {
+		return nil // custodians are signing instead of the stewards, with their own delay
+	}
+	return []string{"as soon as it is published"}
+}
+
+// checkTiming refuses a revision that would expire while it waits. It warns if the current policy would, and if the
+// revision replaces a waiting one.
+func checkTiming(c *cli.Connection, r revision) error {
+	before := r.before.Current()
+	from := c.Clock().Add(before.Stewards.Delay)
+	switch a := c.WaitingRevision(); {
+	case !r.waits() && a != nil && a.Revision == r.doc.Revision && a.Proof.Hash() != r.proof.Hash():
+		c.Term.Warn("warning: this discards the waiting revision %d, signed by %s; its changes must be proposed again, and "+
+			"will wait again", a.Revision, cli.List(a.Stewards))
+	case r.waits() && r.doc.Expires <= from:
+		return cli.Invalid("write a longer expires in policy.yaml", "revision %d would expire before its delay of %s ends",
+			r.doc.Revision, text.DurationInOneUnit(before.Stewards.Delay))
+	case r.waits() && before.Expires < from:
+		c.Term.Warn("warning: the current policy expires at %s, before this revision can take effect, and nobody can get "+
+			"access in between; first run pim-ssh policy renew, which does not wait", c.Instant(before.Expires))
+	}
+	return nil
+}
+
+// checkNoOtherWaits refuses a revision that would wait while another one does, because brokers hold only one.
+func checkNoOtherWaits(c *cli.Connection, r revision) error {
+	a := c.Announced()
+	switch {
+	case a == nil || a.Revision != r.doc.Revision || a.Proof.Hash() == r.proof.Hash() || !r.waits():
+		return nil
+	case len(a.Stewards) == 0:
+		return broker.Refusef(broker.Conflict, "to discard their revision now: pim-ssh policy renew",
+			"custodians signed another revision %d, which takes effect before this one could", a.Revision)
+	}
+	return broker.Refusef(broker.Conflict, "run this command again after that, or stop it: pim-ssh policy stop",
+		"another revision %d is waiting and takes effect %s; only a "+
+		"revision that does nothing but remove users, keys or eligibility can overtake it", a.Revision, c.Time(a.From))
+}
+
+// explainAnnounced says when the revision that the brokers have announced takes effect.
+func explainAnnounced(c *cli.Connection) {
+	a := c.Announced()
+	if len(a.Stewards) == 0 {
+		c.Term.Info("the brokers have announced revision %d, and it takes effect after %s", a.Revision, text.DurationInOneUnit(a.Delay))
+		return
+	}
+	c.Term.Info("revision %d is waiting, and takes effect %s", a.Revision, c.Time(a.From))
+	c.Term.Info("until then, any steward can stop it: pim-ssh policy stop")
+	c.Term.Info("if it cannot wait, custodians can sign it too; start with: pim-ssh policy chain --proposed --out urgent.chain")
+}

@@ -1,0 +1,87 @@
+package ledger
+
+import (
+	"testing"
+	"time"
+
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/watch"
+	"pim-ssh/pam/hosttest"
+)
+
+// newMachineWithDelay returns a host that has just had contact, under a revision 2 with a delay of one hour.
+func newMachineWithDelay(t *testing.T) (*hosttest.Machine, *testLedger) {
+	t.Helper()
+	d := brokertest.New(t, nil)
+	d.AdoptPolicy(d.SignPolicy(d.NextPolicy(func(doc *policy.Document) {
+		doc.V, doc.Breakglass, doc.Stewards.Delay = policy.Version, d.Custodians(60), 3600
+	}), "dave"))
+	m := hosttest.NewMachine(t, d)
+	a := openLedger(m)
+	a.handleFrames(t, nil, beatOf(m))
+	return m, a
+}
+
+func signNewAuditor(m *hosttest.Machine, name statement.Person) *statement.Proof {
+	d := m.Deployment
+	return new(d.SignPolicy(d.NextPolicy(func(doc *policy.Document) { doc.Auditors = []statement.Person{name} }), "dave"))
+}
+
+func (a *testLedger) wantRevision(t *testing.T, want uint64) {
+	t.Helper()
+	if got := a.Snapshot().Chain.Ref().Revision; got != want {
+		t.Fatalf("it uses revision %d, not %d", got, want)
+	}
+}
+
+// The host was offline for 20 minutes of the hour. A restart changes nothing.
+func TestThreatHostileBrokersDoNotShortenTheStewardsDelay(t *testing.T) {
+	t.Parallel()
+	m, a := newMachineWithDelay(t)
+	inForce := watch.Frame{Policy: signNewAuditor(m, "mallory")}
+	m.Clock.Pass(20 * time.Minute)
+	a.handleFrames(t, nil, inForce, beatOf(m))
+	m.Clock.Pass(39 * time.Minute)
+	if err := a.Close(); err != nil {
+		t.Fatal(err)
+	}
+	a = openLedger(m)
+	a.handleFrames(t, nil, inForce, beatOf(m))
+	a.wantRevision(t, 2)
+	m.Clock.Pass(time.Minute + time.Second)
+	a.handleFrames(t, ErrStartOver, beatOf(m))
+	a.wantRevision(t, 3)
+}
+
+func TestAHostThatWasOfflineForTheDelayCatchesUpAtOnce(t *testing.T) {
+	t.Parallel()
+	m, a := newMachineWithDelay(t)
+	m.Clock.Pass(2 * time.Hour)
+	for _, name := range []statement.Person{"alice", "bob"} {
+		p := signNewAuditor(m, name)
+		a.NewStream(false, nil).receiver.TakeStewardsPolicies([]statement.Proof{*p})
+		a.wantRevision(t, m.Deployment.Chain.Ref().Revision) // but only from a broker
+		a.handleFrames(t, nil, watch.Frame{Policy: p})
+		m.Deployment.Chain = a.Snapshot().Chain
+	}
+	a.wantRevision(t, 4)
+}
+
+func TestThreatHostileBrokersDoNotBringBackAStoppedRevision(t *testing.T) {
+	t.Parallel()
+	m, a := newMachineWithDelay(t)
+	waiting := signNewAuditor(m, "mallory")
+	stop := m.Deployment.SignPolicy(m.Deployment.Chain.Stop(waiting.Hash()), "dave")
+	a.handleFrames(t, nil, watch.Frame{Announced: waiting}, watch.Frame{Policy: waiting}, watch.Frame{Policy: &stop})
+	if err := a.Close(); err != nil {
+		t.Fatal(err)
+	}
+	m.Clock.Pass(2 * time.Hour)
+	a = openLedger(m)
+	a.handleFrames(t, nil, watch.Frame{Policy: waiting}, beatOf(m))
+	if s := a.Snapshot(); s.Chain.Ref().Hash != stop.Hash() || s.Stopped != nil {
+		t.Errorf("it uses %v, and has stopped because of %v", s.Chain.Ref(), s.Stopped)
+	}
+}
