@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -111,6 +112,15 @@ func (d *cliUser) init(code int, line string) string {
 	return d.mustRun(code, "init", line, "--person", "dave", "--yes")
 }
 
+// eventually repeats a command until it succeeds, while brokers elect a leader or publish the audit log.
+func (d *cliUser) eventually(words ...string) {
+	d.t.Helper()
+	(&testCluster{t: d.t}).waitFor("pim-ssh "+strings.Join(words, " ")+" succeeds", func() bool {
+		_, _, code := d.run(words...)
+		return code == 0
+	})
+}
+
 func (d *cliUser) read(name string) string {
 	d.t.Helper()
 	data, err := os.ReadFile(d.file(name))
@@ -175,7 +185,7 @@ func TestSetupAndInitCreateADeploymentAndCanBeRepeated(t *testing.T) {
 	if said := dave.init(0, line); strings.Contains(said, "recovery key") || dave.read(userChain) != chain {
 		t.Errorf("the second run made a new key or policy:\n%s", said)
 	}
-	dave.mustRun(0, "audit", "verify")
+	dave.eventually("audit", "verify")
 
 	_, second := waitingBrokerLine(t, "b2")
 	mustSay(t, dave.init(broker.Conflict.ExitCode(), second), "already joined", "pim-ssh cluster add LINE")
@@ -195,7 +205,7 @@ func TestUsedLineOpensNothing(t *testing.T) {
 	}
 
 	// Its data is set aside, but a new deployment must not start over the audit log that it has published.
-	dave.mustRun(0, "audit", "verify")
+	dave.eventually("audit", "verify")
 	b1.kill()
 	runProgram(t, 0, "quarantine", "--dir", b1.dir)
 	fresh := b1.line()
@@ -315,10 +325,8 @@ func TestClusterAddMakesWaitingBrokersVote(t *testing.T) {
 	proofs, _, err := readChainFile(dave.file(userChain))
 	check(t, err)
 	check(t, meet(t, parseLine(t, third)).HandOver(t.Context(), api.Handover{Policies: proofs, Join: true}))
-	(&testCluster{t: t}).waitFor("b3 answers again", func() bool {
-		_, err := api.MeetBroker(t.Context(), parseLine(t, third))
-		return err == nil
-	})
+	b3.kill()
+	b3.start()
 	dave.mustRun(0, add...)
 	if status := dave.mustRun(0, "cluster", "status"); strings.Count(status, "voter") != 3 {
 		t.Errorf("want three voters:\n%s", status)
@@ -328,8 +336,41 @@ func TestClusterAddMakesWaitingBrokersVote(t *testing.T) {
 	mustSay(t, newUser(t).init(broker.Conflict.ExitCode(), third), "already been used")
 
 	b1.kill()
-	(&testCluster{t: t}).waitFor("erin is answered without b1", func() bool {
-		_, _, code := erin.run("inbox")
-		return code == 0
+	erin.eventually("inbox")
+}
+
+func TestClusterAddReplacesTheDiskOfAFoundingBroker(t *testing.T) {
+	b1, first := waitingBrokerLine(t, "b1")
+	_, second := waitingBrokerLine(t, "b2")
+	_, third := waitingBrokerLine(t, "b3")
+	dave := newUser(t)
+	dave.init(0, first)
+	mustSay(t, dave.mustRun(0, "cluster", "add", "pim-ssh", "init", second, "--yes"), "with two voting brokers")
+	dave.mustRun(0, "cluster", "add", third, "--yes")
+
+	b1.kill()
+	runProgram(t, 0, "quarantine", "--dir", b1.dir)
+	add := []string{"cluster", "add", b1.line(), "--yes"}
+	b1.start()
+	(&testCluster{t: t}).waitFor("another broker leads", func() bool {
+		status, _, _ := dave.run("cluster", "status")
+		return strings.Contains(status, "leads")
+	})
+	mustSay(t, dave.mustRun(broker.Conflict.ExitCode(), add...), "pim-ssh cluster remove b1")
+	b1.kill()
+	b1.start() // now the cluster shows the founder with its new disk
+	mustSay(t, dave.mustRun(broker.Conflict.ExitCode(), add...), "pim-ssh cluster remove b1")
+	dave.mustRun(0, "cluster", "remove", "b1", "--yes")
+	dave.mustRun(0, add...)
+	dave.eventually("audit", "verify")
+}
+
+func FuzzHandover(f *testing.F) {
+	f.Add([]byte(`{"policies":[{"payload":"e30=","signatures":["AA=="]}],"join":true}`))
+	f.Fuzz(func(t *testing.T, body []byte) {
+		handover, _ := readHandover(bytes.NewReader(body))
+		if _, err := verifyChain(handover.Policies); err == nil {
+			t.Error("a policy that nobody signed was verified")
+		}
 	})
 }

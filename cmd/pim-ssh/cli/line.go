@@ -20,18 +20,10 @@ func ReadLines(args []string, kind invite.Kind) ([]invite.Line, error) {
 		if err != nil {
 			return nil, Invalid("", "cannot read standard input: %v", err)
 		}
-		args = strings.Fields(string(data))
-		args = args[max(0, slices.IndexFunc(args, invite.IsLine)):] // a whole command may have been piped in
-	}
-	texts := []string{""}
-	for i, word := range args {
-		if i > 0 && invite.IsLine(word) {
-			texts = append(texts, "")
-		}
-		texts[len(texts)-1] += word // mail and terminals wrap long lines
+		args = []string{string(data)}
 	}
 	var lines []invite.Line
-	for _, text := range texts {
+	for _, text := range splitLines(strings.Fields(strings.Join(args, " "))) {
 		line, err := invite.Parse(text)
 		if err == nil {
 			err = line.Check(kind, 0)
@@ -42,4 +34,20 @@ func ReadLines(args []string, kind invite.Kind) ([]invite.Line, error) {
 		lines = append(lines, line)
 	}
 	return lines, nil
+}
+
+// splitLines returns at least one text, each of which should be a line. It joins the parts of a line that mail or a
+// terminal has wrapped, and drops a command such as "pim-ssh init" that was copied with its line.
+func splitLines(words []string) []string {
+	texts := []string{""}
+	for i := 0; i < len(words); i++ {
+		if words[i] == "pim-ssh" && i+2 < len(words) && invite.IsLine(words[i+2]) {
+			i += 2
+		}
+		if invite.IsLine(words[i]) && texts[len(texts)-1] != "" {
+			texts = append(texts, "")
+		}
+		texts[len(texts)-1] += words[i]
+	}
+	return texts
 }

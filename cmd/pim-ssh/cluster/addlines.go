@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"pim-ssh/broker"
@@ -28,6 +29,11 @@ const (
 type addedJSON struct {
 	Brokers []statement.BrokerName `json:"brokers"`
 	State   string                 `json:"state"` // added; or waiting or announced, as the revision is
+}
+
+// isLineOrCommand reports whether an argument has a line in it. No broker's name does, because a name has no dot.
+func isLineOrCommand(argument string) bool {
+	return slices.ContainsFunc(strings.Fields(argument), invite.IsLine)
 }
 
 // addLines adds the brokers that printed these lines to the policy, hands them that policy, and makes them members. It
@@ -60,7 +66,8 @@ func addLines(ctx context.Context, env *cli.Env, flags changeFlags, args []strin
 		return printAdded(c, result)
 	}
 	if err := c.CheckAdmin(statement.Operator); err != nil {
-		return cli.Denied("an operator must run this command with the same lines", "the policy lists %s, but %v", cli.List(result.Brokers), err)
+		c.Term.Warn("the policy lists %s; to finish, an operator must run this command with the same lines", cli.List(result.Brokers))
+		return err
 	}
 	for _, b := range added {
 		if err := admit(ctx, c, flags, b); err != nil {
@@ -174,6 +181,7 @@ func awaitMembers(ctx context.Context, c *cli.Connection, wanted api.Membership,
 		})
 		switch {
 		case err == nil && late < 0:
+			warnOfTwoVoters(c, views)
 			return nil
 		case err != nil && broker.KindOf(err) != broker.Unavailable:
 			return err
@@ -185,6 +193,19 @@ func awaitMembers(ctx context.Context, c *cli.Connection, wanted api.Membership,
 				"this command again", "%s was added, but is not ready yet: %s", names[late],
 				cmp.Or(views[names[late]].Why, "it is still copying the audit log"))
 		}
+	}
+}
+
+// warnOfTwoVoters warns of the one size at which a cluster fails more often than a single broker.
+func warnOfTwoVoters(c *cli.Connection, views map[statement.BrokerName]api.BrokerView) {
+	voters := 0
+	for _, view := range views {
+		if view.Membership == api.MembershipVoter {
+			voters++
+		}
+	}
+	if voters == 2 {
+		c.Term.Warn("warning: with two voting brokers, nobody can get new access if either of them fails; add a third")
 	}
 }
 

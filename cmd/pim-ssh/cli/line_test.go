@@ -1,0 +1,39 @@
+package cli
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"pim-ssh/broker/invite"
+)
+
+var (
+	firstLine  = invite.Line{Kind: invite.Broker, Address: "pim1.corp.example:7443", Expires: 1}
+	secondLine = invite.Line{Kind: invite.Broker, Address: "b2:7443", Expires: 1}
+)
+
+func TestLinesMayBeWrappedOrCopiedWithTheirCommand(t *testing.T) {
+	a, b := firstLine.Text(), secondLine.Text()
+	for _, typed := range []string{a + " " + b, a[:70] + "\r\n" + a[70:] + " " + b, "pim-ssh init " + a + "\npim-ssh init " + b} {
+		for _, args := range [][]string{{typed}, strings.Fields(typed)} {
+			if got, err := ReadLines(args, invite.Broker); !slices.Equal(got, []invite.Line{firstLine, secondLine}) {
+				t.Errorf("%q: %v, %v", args, got, err)
+			}
+		}
+	}
+	for _, typed := range []string{"", "pim-ssh init", a[1:] + " " + b, a + " " + b[1:], a[:70] + " " + b} {
+		if got, err := ReadLines([]string{typed}, invite.Broker); err == nil {
+			t.Errorf("%q: %v", typed, got)
+		}
+	}
+}
+
+func FuzzReadLines(f *testing.F) {
+	f.Add("pim-ssh init " + firstLine.Text() + "\n" + secondLine.Text())
+	f.Fuzz(func(t *testing.T, typed string) {
+		if lines, err := ReadLines([]string{typed, ""}, invite.Broker); err == nil && len(lines) == 0 {
+			t.Error("neither a line nor an error")
+		}
+	})
+}
