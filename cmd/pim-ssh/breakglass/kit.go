@@ -56,9 +56,9 @@ func kitCommand(env *cli.Env) *cobra.Command {
 			"for standard ssh, and printable instructions (page.txt and page.html). Apart from their keys, it is\n" +
 			"all that custodians need: it works without DNS or pim-ssh. It contains no secrets.\n\n" +
 			"If you name no HOST, the kit covers all hosts except those in pools. It also reaches hosts that are\n" +
-			"added later, for which ssh asks for the fingerprint. Create a new kit when custodians change, or when a\n" +
-			"host that it lists changes or is removed. --check reports whether a kit is stale, and pim-ssh host list\n" +
-			"warns you when the last kit created on this computer is stale.",
+			"added later, for which ssh asks for the fingerprint. Create a new kit when custodians change, or\n" +
+			"when a host that it lists changes or is removed. --check reports whether a kit is stale, and\n" +
+			"pim-ssh host list warns you when the last kit created on this computer is stale.",
 		Example: "  pim-ssh breakglass kit --out /media/usb/break-glass\n\n" +
 			"  # Check whether that kit is still up to date\n" +
 			"  pim-ssh breakglass kit --check --dir /media/usb/break-glass",

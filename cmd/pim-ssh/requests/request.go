@@ -43,9 +43,10 @@ func Command(env *cli.Env) *cobra.Command {
 		Short: "request temporary access to hosts",
 		Long: "This waits until the role is granted. You can then use plain ssh until the grant expires.\n" +
 			"The first line on stdout is the request's ID, followed by the ssh commands that you can run.\n\n" +
-			"SCOPE is a host, a comma-separated list of hosts, labels such as tier=db, or * for all hosts that the\n" +
-			"role covers now. Labels are expanded to the hosts that match now. If the role has by_label, they also\n" +
-			"cover hosts that enrol later. A role that makes you an operator or an auditor takes no SCOPE.\n\n" +
+			"SCOPE is a host, a comma-separated list of hosts, labels such as tier=db, or * for all hosts that\n" +
+			"the role covers now. Labels are expanded to the hosts that match now. If the role has by_label,\n" +
+			"they also cover hosts that enrol later. A role that makes you an operator or an auditor takes no\n" +
+			"SCOPE.\n\n" +
 			"With --at, access starts at that time, and all rules are checked again then. If the role requires\n" +
 			"MFA, you are prompted for a TOTP code (or pass --totp), or your security key is used. If you already\n" +
 			"have an identical pending request, this command waits for that one instead of creating another.",
