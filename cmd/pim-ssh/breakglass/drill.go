@@ -229,7 +229,7 @@ func (a *custodianAgent) withoutAgent(ctx context.Context, host statement.HostNa
 		failures = append(failures, "second login: "+lastLine(string(out), stderr.String(), err))
 	}
 	alone := a.ssh(ctx, a.chosen()[:1], host, "true")
-	if alone.Run() == nil {
+	if !a.kit.IsOneKey() && alone.Run() == nil {
 		failures = append(failures, fmt.Sprintf("sshd: the key of %s alone opens this host", a.chosen()[0]))
 	}
 	return failures

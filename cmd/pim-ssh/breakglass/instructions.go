@@ -18,8 +18,8 @@ import (
 func (k kit) page() (sheet, *sheet) {
 	page := sheet{title: "BREAK-GLASS: emergency access to a server when nothing else works"}
 	page.parts = []sheetPart{
-		{"", wrapped(k.quorum() + " (key holders) can log in together and become root. " +
-			"You do not need DNS or pim-ssh. Users on the server are notified, and the session is recorded and reviewed.")},
+		{"", wrapped(k.whoCanLogIn() +
+			" You do not need DNS or pim-ssh. Users on the server are notified, and the session is recorded and reviewed.")},
 		{"WHAT YOU NEED", k.atHand()},
 		{fmt.Sprintf("WHAT TO TYPE (replace %s with the name of your server)", k.hosts[0].name), k.steps()},
 		{"IT WORKED IF YOU SEE", k.success()},
@@ -43,7 +43,17 @@ func (k kit) page() (sheet, *sheet) {
 // quorum is part of the format of kits, released ones too: custodiansAreIn looks for it. Other words here would make
 // every kit in a safe stale.
 func (k kit) quorum() string {
+	if k.IsOneKey() {
+		return "The holder of the one recovery key"
+	}
 	return fmt.Sprintf("Any %d of the %d custodians", k.Needed, len(k.Custodians))
+}
+
+func (k kit) whoCanLogIn() string {
+	if k.IsOneKey() {
+		return k.quorum() + " can log in and become root."
+	}
+	return k.quorum() + " (key holders) can log in together and become root."
 }
 
 // withoutTheFolder has ssh ask for the server's fingerprint. Under the alias no file of known hosts has a key, so an
@@ -86,10 +96,11 @@ func wrapped(text string) []string {
 func (k kit) sorted() []policy.CustodianName { return slices.Sorted(maps.Keys(k.Custodians)) }
 
 func (k kit) atHand() []string {
-	return []string{
-		"  The break-glass folder, on a computer that has ssh and can reach the server.",
-		fmt.Sprintf("  %d custodians, each with their key file and its passphrase or security key.", k.Needed),
+	keys := fmt.Sprintf("  %d custodians, each with their key file and its passphrase or security key.", k.Needed)
+	if k.IsOneKey() {
+		keys = "  The recovery key's file, and its passphrase if it has one."
 	}
+	return []string{"  The break-glass folder, on a computer that has ssh and can reach the server.", keys}
 }
 
 func (k kit) custodians() []string {
@@ -127,10 +138,11 @@ func (k kit) steps() []string {
 }
 
 func (k kit) success() []string {
-	return []string{
-		"  Authenticated using \"publickey\" with partial success.   (one key accepted)",
-		fmt.Sprintf("  %s@%s:/$   (you are logged in)", policy.BreakglassAccount, k.hosts[0].name),
+	prompt := fmt.Sprintf("  %s@%s:/$   (you are logged in)", policy.BreakglassAccount, k.hosts[0].name)
+	if k.IsOneKey() {
+		return []string{prompt}
 	}
+	return []string{"  Authenticated using \"publickey\" with partial success.   (one key accepted)", prompt}
 }
 
 func (k kit) refusals() []string {
@@ -138,9 +150,13 @@ func (k kit) refusals() []string {
 	if k.console == policy.ConsoleRefuses {
 		console = "Boot the server from a rescue system."
 	}
+	denied := fmt.Sprintf("Fewer than %d different keys were accepted.", k.Needed)
+	if k.IsOneKey() {
+		denied = "The key was not accepted."
+	}
 	return []string{
 		"  Permission denied (publickey)   (\"Load key …\" means that file is damaged)",
-		fmt.Sprintf("      Fewer than %d different keys were accepted. To see whose key a file is:", k.Needed),
+		"      " + denied + " To see whose key a file is:",
 		"\tssh-keygen -lf ~/bg/" + string(k.sorted()[0]),
 		"  UNPROTECTED PRIVATE KEY FILE, bad permissions",
 		"      Other users can read the copies. Repeat step 1 exactly as shown.",

@@ -97,6 +97,19 @@ func TestThePageNamesEachRefusalOfSSH(t *testing.T) {
 	}
 }
 
+func TestThePageForOneRecoveryKeyAsksForNoOthers(t *testing.T) {
+	k := kitOf(t, 2, 1, 1)
+	page, _ := k.page()
+	for _, wrong := range []string{"1 custodians", "together", "partial success", "Fewer than"} {
+		if strings.Contains(page.text(), wrong) {
+			t.Errorf("the page says %q:\n%s", wrong, page.text())
+		}
+	}
+	if !k.custodiansAreIn(page.text()) {
+		t.Error("a new kit is stale")
+	}
+}
+
 // TestAHostIsFoundWithoutDNS by what DNS answered when it was asked last.
 func TestAHostIsFoundWithoutDNS(t *testing.T) {
 	state := t.TempDir()
