@@ -12,18 +12,20 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy/policyfile"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/statement/signtest"
 )
 
 // aroundExcerpts is what a policy needs beside a page's excerpts.
 const aroundExcerpts = `people:
-  dave: {keys: ["ssh-ed25519 …"]}
-  erin: {keys: ["ssh-ed25519 …"]}
-  frank: {keys: ["ssh-ed25519 …"]}
+  dave: {keys: ["SECURITY-KEY"]}
+  erin: {keys: ["SECURITY-KEY"]}
+  frank: {keys: ["SECURITY-KEY"]}
 groups:
   approvers: [dave, erin]
 stewards:
   threshold: 2
   people: [dave, erin, frank]
+  second_factor: security-key
 operators:
   - dave
 auditors:
@@ -53,10 +55,13 @@ func policyOf(t *testing.T, page string) string {
 			sections[found[1]] += found[2]
 		}
 	}
-	whole := "version: 1\n"
+	whole := "version: 1\noperator_second_factor: security-key\n"
 	for name, lines := range sections {
 		whole += name + ":\n" + lines
 	}
+	whole = regexp.MustCompile("SECURITY-KEY").ReplaceAllStringFunc(whole, func(string) string {
+		return string(signtest.Public(signtest.SecurityEd25519(brokertest.Nonce())))
+	})
 	return regexp.MustCompile("ssh-ed25519 …").ReplaceAllStringFunc(whole, func(string) string {
 		key, _ := statement.KeyOf(brokertest.Key(t).PublicKey())
 		return string(key)

@@ -113,7 +113,7 @@ func (r revision) checkSecurityKeysAreListed() error {
 	if len(doc.Stewards.People)-len(lacking) >= doc.Stewards.Threshold {
 		return nil
 	}
-	return cli.Invalid("publish the security keys in one revision, and set stewards.second_factor in the next",
+	return cli.Invalid("pim-ssh policy require-mfa, which adds your security key in one revision and requires it in the next",
 		"a revision that requires security keys must be signed with them, but the current policy lists none for %s", cli.List(lacking))
 }
 
