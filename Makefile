@@ -33,6 +33,7 @@ MORE := $(MORE)|CustodiansRestartABrokerThatIsUnderGrants
 MORE := $(MORE)|CustodiansWithHybridCgroups|EnforceWaitsForBreakglass|RemovedTimerIsReplaced|SharedAccounts
 MORE := $(MORE)|BreakglassReachesARemovedHost|GrantOpensWithoutSpaceInRunOrDBus|WindowEndsOnAnExhaustedMachine
 MORE := $(MORE)|AStoppedRevisionNeverOpensAHost|HostLabel|TimersOfAnOlderAgentAreReplaced|WindowEndsWhileSystemdHangs
+MORE := $(MORE)|FirstLoginTakesFiveCommandsAndASecondUserFourMore
 RUN ?= .
 RUNS ?= 5
 COUNT ?= 50

@@ -20,18 +20,18 @@ import (
 // their output, carries files from one to another, and edits the policy.
 type guideReader struct {
 	fullLab
-	test    *testing.T                  // commands that wait last from section to section
-	values  map[string]string           // what each example stands for now
-	printed map[string]string           // by broker or custodian: the line that it printed for the policy
-	edit    func(policy string) string  // what the reader does in the editor
-	revised func(t *testing.T)          // if set, what the reader waits for after a steward's approval
-	waiting map[string]*labtest.Session // by prompt: the command that waits for an approval
-	shell   *labtest.Session            // the custodians' login, into which the account breakglass types
+	test    *testing.T                 // commands that wait last from section to section
+	values  map[string]string          // what each example stands for now
+	printed map[string]string          // by broker or custodian: the line that it printed for the policy
+	edit    func(policy string) string // what the reader does in the editor
+	revised func(t *testing.T)         // if set, what the reader waits for after a steward's approval
+	waiting map[string]*typedCommand   // by prompt: the command that waits for another user
+	shell   *labtest.Session           // the open login, into which the account breakglass types
 }
 
 func newGuideReader(t *testing.T, l *labtest.Lab) *guideReader {
 	r := &guideReader{fullLab: fullLab{l}, test: t, values: map[string]string{}, printed: map[string]string{},
-		waiting: map[string]*labtest.Session{}}
+		waiting: map[string]*typedCommand{}}
 	r.Put(t, "desk", "/srv/editor", 0o755, []byte("#!/bin/sh\ncat /srv/edited >\"$1\"\n"))
 	return r
 }
@@ -47,6 +47,12 @@ var examples = map[string]string{
 	"1f2e…":           `[0-9a-f]{8,}`,
 	"age1…":           `age1[0-9a-z]+`,
 	deploymentExample: `[0-9a-f]{64}`,
+
+	"pim1.broker.b1:7443.…": `pim1\.broker\.b1:7443\.[a-z2-7]{90}`,
+	"pim1.broker.b2:7443.…": `pim1\.broker\.b2:7443\.[a-z2-7]{90}`,
+	"pim1.broker.b3:7443.…": `pim1\.broker\.b3:7443\.[a-z2-7]{90}`,
+	"pim1.host.b1:7443.…":   `pim1\.host\.b[0-9]:7443\.[a-z2-7]{90}`,
+	"pim1.user.b1:7443.…":   `pim1\.user\.b[0-9]:7443\.[a-z2-7]{90}`,
 }
 
 // deploymentExample stands for the one value that must be the same wherever it is shown.
@@ -67,9 +73,7 @@ var (
 	onlyLooks = regexp.MustCompile(`^(pim-ssh (cluster status|host list|audit|alerts$|inbox|status)|pim-hostd doctor)`)
 	// shellPrompt matches the last line of a command that opens a shell.
 	shellPrompt = regexp.MustCompile(`^[a-z]+@[a-z0-9]+:\S+[#$]$`)
-	// question matches output that ends with a question.
-	question   = regexp.MustCompile(`(\[y/N\]|(?i:passphrase)[^\n]*:|the same again:) $`)
-	policyLine = regexp.MustCompile(`(?m)^ *"?([bc][0-9])"?: (?:\{address|"ssh-)[^\r\n]*`)
+	policyLine  = regexp.MustCompile(`(?m)^ *"?([bc][0-9])"?: (?:\{address|"ssh-)[^\r\n]*`)
 )
 
 // follow types all commands of a section. Each gets a new shell, so a cd or an export is repeated for the later
@@ -99,13 +103,13 @@ func (r *guideReader) follow(t *testing.T, s guideSection) {
 	r.logOut(t)
 }
 
-// logOut leaves the custodians' shell, and the one that sudo may have started in it.
+// logOut leaves the open shell, and the one that sudo may have started in that of the custodians.
 func (r *guideReader) logOut(t *testing.T) {
 	t.Helper()
 	if r.shell == nil {
 		return
 	}
-	if strings.Contains(r.shell.Output(), "root@") {
+	if output := r.shell.Output(); strings.Contains(output, "breakglass@") && strings.Contains(output, "root@") {
 		r.typeInShell(t, guideCommand{line: "exit", shows: []string{"breakglass@"}})
 	}
 	r.shell.Type(t, "exit")
@@ -125,12 +129,18 @@ func (r *guideReader) typeInShell(t *testing.T, c guideCommand) labtest.Result {
 	return labtest.Result{Out: r.shell.Output()[before:]}
 }
 
-// finish waits for the command that still runs at a prompt.
+// finish waits for the command that still runs at a prompt. It may depend on the answer to another's question.
 func (r *guideReader) finish(t *testing.T, prompt string) {
 	t.Helper()
 	if s := r.waiting[prompt]; s != nil {
+		labtest.Poll(2*time.Minute, func() bool {
+			for _, other := range r.waiting {
+				other.answer(t)
+			}
+			return s.Ended()
+		})
 		delete(r.waiting, prompt)
-		s.Wait(t, time.Minute).Want(t, 0)
+		s.Wait(t, time.Second).Want(t, 0)
 	}
 }
 
@@ -201,22 +211,10 @@ func (r *guideReader) run(t *testing.T, c guideCommand) labtest.Result {
 	}
 	waits := len(c.shows) > 0 && strings.Contains(c.shows[len(c.shows)-1], "waiting")
 	opensShell := len(c.shows) > 0 && shellPrompt.MatchString(c.shows[len(c.shows)-1])
-	s, answered := r.Begin(r.test, person, command...), 0
-	labtest.Poll(2*time.Minute, func() bool {
-		output := s.Output()
-		if asked := question.FindString(output[answered:]); asked != "" {
-			answered = len(output)
-			switch asked {
-			case "[y/N] ":
-				s.Type(t, "y")
-			default:
-				s.Type(t, "four words without meaning")
-			}
-		}
-		return s.Ended() || (waits || opensShell) && len(r.compare(c.shows, output)) == 0
-	})
+	s := &typedCommand{Session: r.Begin(r.test, person, command...), line: c.line}
+	s.answerUntil(t, func(output string) bool { return (waits || opensShell) && len(r.compare(c.shows, output)) == 0 })
 	if opensShell && !s.Ended() {
-		r.shell = s
+		r.shell = s.Session
 		return labtest.Result{Out: s.Output()}
 	}
 	if waits && !s.Ended() {

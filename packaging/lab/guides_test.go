@@ -21,14 +21,30 @@ func TestQuickstart(t *testing.T) {
 	debs := packages(t)
 	r := newGuideReader(t, labtest.Up(t, "--bare", "--brokers", "1", "--hosts", "1"))
 	r.givePackages(t, debs, "b1", "db1", "desk")
-	r.editPolicyOf(t, "quickstart.md")
 	r.followGuide(t, "quickstart.md", guideChecks{
-		"4. Enrol the host": func(t *testing.T, follow func()) {
+		"3. Add the host": func(t *testing.T, follow func()) {
 			follow()
 			r.AwaitSSHD(t, "db1")
-			r.wantNoAccess(t, "alice", "db1", "root")
+			r.wantNoAccess(t, "dave", "db1", "root")
 		},
 	})
+}
+
+// The README has the commands of the quickstart, which TestQuickstart runs.
+func TestTheReadmeBeginsWithTheQuickstart(t *testing.T) {
+	t.Parallel()
+	var typed []string
+	for _, s := range readGuide(t, "quickstart.md").sections[2:] { // after the installation
+		for _, c := range s.commands {
+			typed = append(typed, regexp.MustCompile(`pim1\.\S+`).ReplaceAllString(c.line, "LINE")+" ")
+		}
+	}
+	blocks := fencedBlock.FindAllStringSubmatch(string(read(t, filepath.Join(top, "README.md"))), 2)
+	for i, line := range strings.Split(strings.TrimSpace(blocks[0][2]+blocks[1][2]), "\n") {
+		if command, _, _ := strings.Cut(line, "#"); !strings.HasPrefix(typed[i], strings.TrimSpace(command)+" ") {
+			t.Errorf("the README has %q where the quickstart has %q", line, typed[i])
+		}
+	}
 }
 
 // TestGuides follows the guides for deploying, using and auditing word for word, starting from bare machines.
