@@ -198,13 +198,13 @@ func TestNobodyBetweenThemCanSwapAnInvitedUsersKeyOrPolicy(t *testing.T) {
 	foreign := map[string]any{"/v1/policy?after=0": api.Policies{Policies: []statement.Proof{p.forged(policy.Chain{}, mallory)}}}
 	for _, identity := range []ed25519.PrivateKey{newKey(t), p.identity} {
 		p.behave(identity, foreign)
-		p.want(hana, 3, "did not send the policy that this line names", "login", line.Text())
+		p.want(hana, 3, "did not send the policy that this line names", "login", line.Text(), "--timeout", "1m")
 	}
 	// Someone in the middle who passes on the real policy gets no further.
 	p.behave(newKey(t), nil)
-	p.want(hana, 69, "key is not in the policy", "login", line.Text())
+	p.want(hana, 69, "key is not in the policy", "login", line.Text(), "--timeout", "1m")
 	p.behave(p.identity, map[string]any{"/v1/mailboxes/": invite.SealedMail{Letter: guess.SealLetter([]byte(`{"user":"erin","from":"dave"}`))}})
-	p.want(hana, 3, "forged or damaged letter", "login", line.Text())
+	p.want(hana, 3, "forged or damaged letter", "login", line.Text(), "--timeout", "1m")
 	p.wantNotJoined(hana)
 
 	p.behave(p.identity, nil)
@@ -220,7 +220,7 @@ func TestNobodyBetweenThemCanSwapAnInvitedUsersKeyOrPolicy(t *testing.T) {
 	// She does not follow a revision that the stewards did not sign, although it lists her.
 	revisions := []statement.Proof{p.chain.Proofs()[0], p.forged(p.chain, statement.Key("ssh-ed25519 "+key))}
 	p.behave(p.identity, map[string]any{"/v1/policy": api.Policies{Policies: revisions}})
-	p.want(hana, 3, "revision 2", "login", line.Text())
+	p.want(hana, 3, "revision 2", "login", line.Text(), "--timeout", "1m")
 
 	// Once dave has her key, even a broker that has learnt the line cannot replace it.
 	p.behave(p.identity, nil)
@@ -228,7 +228,7 @@ func TestNobodyBetweenThemCanSwapAnInvitedUsersKeyOrPolicy(t *testing.T) {
 	p.behave(p.identity, map[string]any{"/v1/mailboxes/": invite.SealedMail{Letter: letter, Reply: line.SealReply([]byte(mallory))}})
 	p.add("hana", 0, "hana is in the policy")
 	p.behave(p.identity, nil)
-	p.want(hana, 0, "you are logged in as hana", "login", line.Text())
+	p.want(hana, 0, "you are logged in as hana", "login", line.Text(), "--timeout", "1m")
 	if text := string(p.read(p.policyFile)); !strings.Contains(text, key) || strings.Contains(text, string(mallory)) {
 		t.Errorf("the policy does not list her key alone:\n%s", text)
 	}
@@ -240,14 +240,14 @@ func TestAnExpiredLineAddsNobodyButAnAnsweredOneContinues(t *testing.T) {
 	tomorrow := func() time.Time { return time.Now().Add(25 * time.Hour) }
 	line, hana := p.invite("hana"), newUser(t, t.TempDir())
 	hana.now = tomorrow
-	p.want(hana, 3, "the line expired at", "login", line.Text())
+	p.want(hana, 3, "the line expired at", "login", line.Text(), "--timeout", "1m")
 	p.wantNotJoined(hana)
 
 	hana.now = time.Now
 	p.reply(hana, line)
 	p.add("hana", 0, "hana is in the policy")
 	hana.now = tomorrow
-	p.want(hana, 0, "you are logged in as hana", "login", line.Text())
+	p.want(hana, 0, "you are logged in as hana", "login", line.Text(), "--timeout", "1m")
 
 	// The broker still has this reply, but dave's clock decides.
 	line = p.invite("ivan")
