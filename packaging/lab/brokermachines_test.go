@@ -23,7 +23,9 @@ func TestCustodiansRestartABrokerThatIsUnderGrants(t *testing.T) {
 	r.followGuide(t, "deploy/admin-roles.md", nil)
 
 	r.givePackages(t, debs, "b1")
-	r.Exec(t, "b1", "sh", "-ec", "systemctl unmask ssh sshd; systemctl start ssh").Want(t, 0) // the lab's brokers run no sshd
+	// The lab's brokers run no sshd, and have no password for the console.
+	r.Exec(t, "b1", "sh", "-ec", `systemctl unmask ssh sshd; systemctl start ssh
+		echo "root:$(head -c 18 /dev/urandom | base64)" | chpasswd`).Want(t, 0)
 	r.addRolesOf(t, "deploy/broker-machines.md")
 	r.followGuide(t, "deploy/broker-machines.md", guideChecks{
 		"2. Enrol one machine at a time": func(t *testing.T, follow func()) {
