@@ -42,6 +42,8 @@ var checkCommand = program.Command{
 	},
 }
 
+const keyTypeUsage = "the `TYPE` of the host's identity key: ed25519 (the default) or ecdsa"
+
 var enrolCommand = program.Command{
 	Name: "enrol", Aliases: []string{"enroll"},
 	Usage: []string{"TOKENFILE [--key-type TYPE]", "--pool [--renew]"},
@@ -59,7 +61,7 @@ systemctl enable --now pim-hostd.socket pim-hostd.service
 # Renew the token of a pool host now
 pim-hostd enrol --pool --renew`,
 	Setup: func(flags *flag.FlagSet) program.Action {
-		keyType := flags.String("key-type", "", "the `TYPE` of the host's identity key: ed25519 (the default) or ecdsa")
+		keyType := flags.String("key-type", "", keyTypeUsage)
 		pool := flags.Bool("pool", false, "enrol in the pool that host.yaml names, and enforce grants")
 		renew := flags.Bool("renew", false, "with --pool: renew the token even if it is not due")
 		return func(ctx context.Context, args []string) error {

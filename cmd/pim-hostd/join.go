@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -25,7 +26,7 @@ import (
 
 var joinCommand = program.Command{
 	Name: "join", SuggestFor: []string{"register", "add"},
-	Usage: []string{"LINE [--enforce] [--json | -o FORMAT]"},
+	Usage: []string{"LINE [--enforce] [--key-type TYPE] [--json | -o FORMAT]"},
 	Args:  []string{"LINE"},
 	Short: "set up this host with a line from pim-ssh host add",
 	Long: `Check this machine, write host.yaml, enrol it, and start the agent. LINE is what "pim-ssh host add" printed.
@@ -37,6 +38,7 @@ var joinCommand = program.Command{
 	Setup: func(flags *flag.FlagSet) program.Action {
 		var asJSON bool
 		enforces := flags.Bool("enforce", false, "require grants at once, instead of observing first")
+		keyTypeName := flags.String("key-type", "", keyTypeUsage)
 		flags.Bool("yes", false, "has no effect, because join asks no questions")
 		formatFlags(flags, &asJSON)
 		return func(ctx context.Context, args []string) error {
@@ -44,10 +46,11 @@ var joinCommand = program.Command{
 			if err == nil {
 				err = line.Check(invite.Host, 0)
 			}
-			if err != nil {
+			var keyType statement.KeyType
+			if err := cmp.Or(err, keyType.Set(cmp.Or(*keyTypeName, "ed25519"))); err != nil {
 				return err
 			}
-			result, err := joinQuietly(ctx, line, *enforces)
+			result, err := joinQuietly(ctx, line, keyType, *enforces)
 			if err != nil {
 				return err
 			}
@@ -80,14 +83,14 @@ func (j joined) print(asJSON bool) error {
 }
 
 // joinQuietly sends what check, observe and enforce print to stderr, so that stdout has only the result of join.
-func joinQuietly(ctx context.Context, line invite.Line, enforces bool) (joined, error) {
+func joinQuietly(ctx context.Context, line invite.Line, keyType statement.KeyType, enforces bool) (joined, error) {
 	results := stdout
 	stdout = &program.Output{To: os.Stderr}
 	defer func() { stdout = results }()
-	return joinHere(ctx, line, enforces)
+	return joinHere(ctx, line, keyType, enforces)
 }
 
-func joinHere(ctx context.Context, line invite.Line, enforces bool) (joined, error) {
+func joinHere(ctx context.Context, line invite.Line, keyType statement.KeyType, enforces bool) (joined, error) {
 	if os.Geteuid() != 0 {
 		return joined{}, fmt.Errorf("join must run as root: %w", fs.ErrPermission)
 	}
@@ -99,7 +102,7 @@ func joinHere(ctx context.Context, line invite.Line, enforces bool) (joined, err
 		return joined{}, err
 	}
 	defer lock.Close()
-	m, err := joiningMachine()
+	m, err := joiningMachine(keyType)
 	if err != nil {
 		return joined{}, err
 	}
@@ -125,12 +128,12 @@ func joinHere(ctx context.Context, line invite.Line, enforces bool) (joined, err
 	return joined{host.Name, host.Labels, mode, invite.SSHCommand(chain.Current(), host.Name, host.Labels)}, nil
 }
 
-func joiningMachine() (*join.Machine, error) {
+func joiningMachine(keyType statement.KeyType) (*join.Machine, error) {
 	config, err := readConfig(configFile)
 	if err != nil {
 		return nil, err
 	}
-	m := &join.Machine{Uplink: uplink, Broker: config.Broker, Random: random, Log: program.NewLog(),
+	m := &join.Machine{Uplink: uplink, Broker: config.Broker, KeyType: keyType, Random: random, Log: program.NewLog(),
 		HostKeys: (&sshd.HostKeys{Server: sshd.Server{SSH: platform.SSH}}).Read, Clock: clock.Clock{Wall: time.Now, After: time.After}}
 	if m.Spool, err = openSpool(m.Log); err != nil {
 		return nil, err
@@ -151,7 +154,7 @@ func enrolWithLine(ctx context.Context, m *join.Machine, line invite.Line, enfor
 	if err := checkBeforeJoining(ctx, enforces && in.Pool == ""); err != nil {
 		return err
 	}
-	if err := writeJoinConfig(configFile, in); err != nil {
+	if err := writeJoinConfig(configFile, in, m.KeyType); err != nil {
 		return err
 	}
 	if in.Pool != "" {

@@ -11,6 +11,7 @@ import (
 
 	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
 	"pim-ssh/pam/enforce"
 	"pim-ssh/pam/join"
 )
@@ -24,7 +25,7 @@ const (
 const newConfig = "# Settings of the pim-ssh agent. See host.yaml(5).\n"
 
 // writeJoinConfig creates host.yaml, or appends to it what the line requires.
-func writeJoinConfig(path string, in join.Invitation) error {
+func writeJoinConfig(path string, in join.Invitation, keyType statement.KeyType) error {
 	old, err := readConfigFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		old, err = nil, nil
@@ -32,7 +33,7 @@ func writeJoinConfig(path string, in join.Invitation) error {
 	if err != nil {
 		return err
 	}
-	text, err := configWith(path, old, in)
+	text, err := configWith(path, old, in, keyType)
 	if err != nil || text == string(old) {
 		return err
 	}
@@ -43,7 +44,7 @@ func writeJoinConfig(path string, in join.Invitation) error {
 }
 
 // configWith returns the text of host.yaml with the settings that a line requires. It never changes an existing setting.
-func configWith(path string, old []byte, in join.Invitation) (string, error) {
+func configWith(path string, old []byte, in join.Invitation, keyType statement.KeyType) (string, error) {
 	text := string(old)
 	if text == "" {
 		text = newConfig
@@ -61,6 +62,9 @@ func configWith(path string, old []byte, in join.Invitation) (string, error) {
 	switch {
 	case c.Pool == nil && in.Pool != "":
 		added += fmt.Sprintf("pool:\n  name: %q\n  chain: %s\n  key: %s\n", in.Pool, poolChainFile, poolKeyFile)
+		if keyType == statement.ECDSA {
+			added += "  key_type: ecdsa\n"
+		}
 	case c.Pool != nil && (c.Pool.Name != in.Pool || c.Pool.Chain != poolChainFile || c.Pool.Key != poolKeyFile):
 		return "", fmt.Errorf("%s has a pool section that does not match this line: remove it, then repeat this command", path)
 	}

@@ -26,7 +26,7 @@ func (s *script) hostJoin(ts *testscript.TestScript, neg bool, args []string) {
 	spool, err := storage.NewSpool(ts.MkAbs("machine-"+args[1]), silent, time.Now)
 	ts.Check(err)
 	m := hostjoin.Machine{Spool: spool, Uplink: uplinktest.Start(s.t), ID: statement.HashOf([]byte(args[1])), Random: rand.Reader,
-		Clock: clock.Clock{Wall: time.Now, After: time.After}, Log: silent,
+		Clock: clock.Clock{Wall: time.Now, After: time.After}, Log: silent, KeyType: statement.Ed25519,
 		HostKeys: func(context.Context) ([]statement.Key, error) { return []statement.Key{publicKeyIn(ts, args[2])}, nil }}
 	in, err := m.Fetch(s.t.Context(), line)
 	if err == nil && in.Pool == "" {

@@ -96,7 +96,7 @@ func checkLoginsUnlessSkipped(ctx context.Context, p HostState) []Finding {
 
 func (p HostState) notEnrolled() Finding {
 	return finding.New(finding.NotEnrolled, p.Spool, oneLine(p.Unread.Error()),
-		"on an operator's machine: pim-ssh host token NAME; then on this host: pim-hostd enrol NAME.token")
+		"on an operator's machine: pim-ssh host add NAME; then on this host: the pim-hostd join command that it prints")
 }
 
 // CheckEnforcement returns Findings, and checks that settings and enrolment can be read. On a host that only observes

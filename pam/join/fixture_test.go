@@ -171,7 +171,7 @@ func newMachine(t *testing.T) machine {
 		t.Fatal(err)
 	}
 	m.Machine = &Machine{Spool: spool, Uplink: uplinktest.Start(t), ID: statement.HashOf([]byte(dir)),
-		HostKeys: hosttest.ReadHostKeys, Clock: m.clock.Clock(), Random: rand.Reader, Log: silent}
+		KeyType: statement.Ed25519, HostKeys: hosttest.ReadHostKeys, Clock: m.clock.Clock(), Random: rand.Reader, Log: silent}
 	return m
 }
 

@@ -30,6 +30,7 @@ type Machine struct {
 	Uplink   link.Uplink
 	Broker   string // host:port to dial instead of the line's address; may be empty
 	ID       statement.Hash
+	KeyType  statement.KeyType // of a new identity
 	HostKeys func(context.Context) ([]statement.Key, error)
 	Clock    clock.Clock
 	Random   io.Reader
@@ -128,6 +129,11 @@ func (m *Machine) readToken(ctx context.Context, line invite.Line, chain policy.
 	}
 	defer client.Close()
 	sealed, err := client.Mail(ctx, line.Mailbox())
+	if link.IsWrongBroker(err) {
+		return statement.Proof{}, broker.Refusef(broker.Denied, "tell an operator; if a broker was replaced, "+newLineHint,
+			"the server at %s does not have a broker's key, so someone may be intercepting the connection",
+			cmp.Or(m.Broker, line.Address))
+	}
 	if err != nil {
 		return statement.Proof{}, err
 	}
@@ -197,7 +203,7 @@ func (m *Machine) claim(ctx context.Context, client *link.Client, in Invitation)
 	if err != nil {
 		return err
 	}
-	if _, err := m.Spool.Enrol(data, m.ID, statement.Ed25519, m.Random); err != nil {
+	if _, err := m.Spool.Enrol(data, m.ID, m.KeyType, m.Random); err != nil {
 		return err
 	}
 	return m.Spool.PutTime(storage.UnknownHostFile, m.Clock.Now())

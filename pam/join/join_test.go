@@ -106,7 +106,7 @@ func TestSomeoneInTheMiddleSeesOnlyThePolicy(t *testing.T) {
 		s.broker.ServeHTTP(w, r)
 	})
 	m.Broker = middle.Addr().String()
-	m.wantRefused(line, broker.Unavailable, "key is not in the policy")
+	m.wantRefused(line, broker.Denied, "does not have a broker's key")
 	m.wantUntouched()
 }
 
@@ -156,16 +156,20 @@ func TestANewLineReplacesOneThatWasInterruptedAndHasExpired(t *testing.T) {
 func (s *site) poolLine() invite.Line {
 	line := s.newLine(invite.Pool)
 	key, _ := storage.PublicKey(line.ProvisioningKey())
+	s.setPoolKeys(append([]statement.Key{key}, s.Chain.Current().Pools["app"].Keys...)...)
+	line.Pin = s.Chain.Ref().Hash
+	return line
+}
+
+func (s *site) setPoolKeys(keys ...statement.Key) {
 	revision := s.SignPolicy(s.NextPolicy(func(doc *policy.Document) {
 		app := doc.Pools["app"]
-		app.Keys = append([]statement.Key{key}, app.Keys...)
+		app.Keys = keys
 		doc.Pools = map[statement.PoolName]policy.Pool{"app": app}
 	}), "dave")
 	_, err := s.operator().Submit(s.t.Context(), revision)
 	s.must(err)
 	s.AdoptPolicy(revision)
-	line.Pin = revision.Hash()
-	return line
 }
 
 // joinPool does what pim-hostd join does with a pool's line.
@@ -211,4 +215,11 @@ func TestAPoolsLineEnrolsManyMachinesAndGivesThemANewKey(t *testing.T) {
 	if one.joinPool(s, newer, "one").IsRepeated || !one.joinPool(s, newer, "one").IsRepeated || s.identityOf("app-one") != one.identity() {
 		t.Error("the host has not taken the new key")
 	}
+
+	key, _ := storage.PublicKey(newer.ProvisioningKey())
+	s.setPoolKeys(key)
+	for i, revision := range s.Chain.Proofs() { // as the agent does
+		s.must(one.Spool.PutJSON(revision, storage.PolicyDir, storage.PolicyName(uint64(i+1))))
+	}
+	one.wantRefused(line, broker.Denied, "no pool in the policy accepts this line")
 }

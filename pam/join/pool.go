@@ -23,6 +23,9 @@ func (m *Machine) fetchPool(ctx context.Context, line invite.Line, held storage.
 		return Invitation{}, err
 	}
 	name, listed := line.PoolIn(chain.Current())
+	if own, _, err := m.Spool.Policy(); err == nil && own.Place(chain.Ref()) == policy.Known {
+		name, listed = line.PoolIn(own.Current()) // a revoked line must not replace the key that works
+	}
 	switch {
 	case !listed:
 		return Invitation{}, broker.Refusef(broker.Denied, newLineHint, "no pool in the policy accepts this line")

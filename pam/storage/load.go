@@ -255,7 +255,7 @@ func (s *Spool) CheckForks(chain policy.Chain) error {
 }
 
 // ErrNotEnrolled means that the spool has no enrolment. One that is damaged gives another error.
-var ErrNotEnrolled = errors.New("this host is not enrolled; run: pim-hostd enrol TOKENFILE")
+var ErrNotEnrolled = errors.New("this host is not enrolled; run pim-hostd join LINE, or pim-hostd enrol TOKENFILE")
 
 // ReadPolicy is Policy for the spool in dir. Unlike NewSpool it makes no directories and changes no modes.
 func ReadPolicy(dir string, log *slog.Logger) (policy.Chain, broker.Host, error) {

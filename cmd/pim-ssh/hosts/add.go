@@ -71,7 +71,7 @@ func checkAddFlags(cmd *cobra.Command, isPool bool) error {
 			return cli.Usage(poolExample, "--%s cannot be used with --pool", name)
 		}
 	}
-	for _, name := range []string{"network", "names", "most", "new-key", "policy"} {
+	for _, name := range []string{"network", "names", "most", "new-key", "policy", "allow-unreadable"} {
 		if !isPool && cmd.Flags().Changed(name) {
 			return cli.Usage(poolExample, "--%s requires --pool", name)
 		}

@@ -22,15 +22,16 @@ import (
 )
 
 // PolicyEditor makes a change to the policy.yaml at a path, which may be empty, and proposes the revision.
-type PolicyEditor func(ctx context.Context, c *cli.Connection, path string, yes bool,
+type PolicyEditor func(ctx context.Context, c *cli.Connection, path string, options SignOptions,
 	change func(*policyfile.Editor, *policy.Document) error) error
 
 // poolFlags are those of host add --pool.
 type poolFlags struct {
+	SignOptions
 	name, names, path string
 	networks          []string
 	most              int
-	newKey, yes       bool
+	newKey            bool
 }
 
 const (
@@ -45,7 +46,9 @@ func (f *poolFlags) declare(set *pflag.FlagSet) {
 	set.IntVar(&f.most, "most", 0, "with --pool: the largest `NUMBER` of hosts (default: 100)")
 	set.BoolVar(&f.newKey, "new-key", false, "with --pool: add another provisioning key, to replace the current one")
 	set.StringVar(&f.path, "policy", "", "with --pool: the policy `FILE` to edit (default: ./policy.yaml, or the one from init)")
-	set.BoolVarP(&f.yes, "yes", "y", false, "sign without asking for confirmation")
+	set.BoolVarP(&f.Yes, "yes", "y", false, "sign without asking for confirmation")
+	set.BoolVar(&f.AllowUnreadable, "allow-unreadable", false,
+		"with --pool: sign even if some hosts or brokers may be too old to read the revision")
 }
 
 // addPool prints a line whose secret is a provisioning key of a pool. The secret is saved before the key is proposed, so
@@ -70,8 +73,14 @@ func addPool(ctx context.Context, env *cli.Env, flags addFlags, edit PolicyEdito
 	if err != nil {
 		return err
 	}
+	if proposed, isProposed := proposedPool(ctx, c, line); isProposed && len(wanted.Networks) == 0 {
+		wanted.Names, wanted.Networks = cmp.Or(wanted.Names, proposed.Names), proposed.Networks
+		if wanted.Most = cmp.Or(wanted.Most, proposed.Most); len(wanted.Labels) == 0 {
+			wanted.Labels = proposed.Labels
+		}
+	}
 	_, wasListed := line.PoolIn(c.Policy())
-	err = edit(ctx, c, flags.pool.path, flags.pool.yes, func(e *policyfile.Editor, doc *policy.Document) error {
+	err = edit(ctx, c, flags.pool.path, flags.pool.SignOptions, func(e *policyfile.Editor, doc *policy.Document) error {
 		return listPoolKey(e, doc, name, wanted, key)
 	})
 	if err != nil && !wasListed {
@@ -158,6 +167,19 @@ func poolSecret(ctx context.Context, c *cli.Connection, name statement.PoolName,
 		}
 	}
 	return line, saved.Save(string(name), line)
+}
+
+// proposedPool returns the line's pool in a revision that is not in effect yet, so that the command can be repeated
+// without that pool's settings.
+func proposedPool(ctx context.Context, c *cli.Connection, line invite.Line) (policy.Pool, bool) {
+	next := new(policy.Document)
+	if announced := c.Announced(); announced != nil {
+		next = announced.Next
+	} else if waiting, _ := c.Proposal(ctx); waiting != nil { // editing the policy reports an error
+		next = waiting.Next
+	}
+	name, isListed := line.PoolIn(next)
+	return next.Pools[name], isListed
 }
 
 func wasEverListed(chain policy.Chain, line invite.Line) bool {

@@ -153,7 +153,7 @@ func list(ctx context.Context, c *cli.Connection, wanted filter) error {
 	case !c.Oversees():
 		c.Term.Info("no hosts to show: either none is enrolled, or the policy gives you no access; see: pim-ssh roles")
 	default:
-		c.Term.Info("no hosts are enrolled; to add one, create a token with: pim-ssh host token NAME")
+		c.Term.Info("no hosts are enrolled; to add one, run: pim-ssh host add NAME")
 	}
 	if c.JSON() {
 		return term.JSONLines(c.Term, shown)
