@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -30,4 +32,20 @@ func TestThreatOneStewardStopsOnlyTheStewardsWaitingRevision(t *testing.T) {
 	recovery := d.SignPolicy(d.NextPolicy(removeFrank), "c1", "c2")
 	s.mustSubmit(recovery)
 	s.mustRefuse(stopOf(recovery), broker.Denied)
+}
+
+// The backup lacks both the waiting revision and its stop, and hosts that have the stop submit it.
+func TestRestoredBrokersAcceptAStopThatTheyLost(t *testing.T) {
+	s := newTestBroker(t, nil, nil)
+	d := s.deployment
+	s.revise(func(doc *policy.Document) {
+		doc.V, doc.Breakglass, doc.Stewards.Delay = policy.Version, d.Custodians(3600), 3600
+	})
+	restore, err := statement.SignPayload(statement.KindRestore, s.restore().Payload, d.Keys["dave"], d.Keys["c1"], d.Keys["c2"])
+	s.must(err)
+	command, err := fsm.CommandFor(restore, brokertest.Now())
+	s.must(err)
+	_, err = s.node.Propose(t.Context(), command)
+	s.must(err)
+	s.mustSubmit(d.SignPolicy(d.Chain.Stop(statement.HashOf([]byte("lost"))), "dave"))
 }

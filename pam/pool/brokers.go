@@ -14,14 +14,15 @@ func (m *Machine) open(ctx context.Context, chain policy.Chain) (*link.Client, e
 	return m.Uplink.Open(ctx, link.Route{Brokers: chain.Current().Brokers, Address: m.Broker}, nil)
 }
 
-// catchUp follows the revisions that brokers have, as far as stewards signed them. Also with an error it returns the
+// catchUp follows the revisions that brokers have, as far as advance accepts them. Also with an error it returns the
 // chain that it has come to.
-func (m *Machine) catchUp(ctx context.Context, chain policy.Chain) (policy.Chain, error) {
+func (m *Machine) catchUp(ctx context.Context, chain policy.Chain,
+	advance func(policy.Chain, statement.Proof) (policy.Chain, error)) (policy.Chain, error) {
 	follow := func(proofs []statement.Proof) {
 		for _, proof := range proofs {
-			next, err := chain.CatchUp(proof)
+			next, err := advance(chain, proof)
 			if err != nil {
-				return // what custodians signed waits for the agent, which measures its delay
+				return // a revision that has a delay waits for the agent, which measures it
 			}
 			chain = next
 		}

@@ -98,7 +98,7 @@ func (m *Machine) attempt(ctx context.Context, first, renew bool) error {
 }
 
 func (m *Machine) enrolFirst(ctx context.Context, held storage.Enrolment, chain policy.Chain) error {
-	chain, unreached := m.catchUp(ctx, chain)
+	chain, unreached := m.catchUp(ctx, chain, policy.Chain.CatchUp)
 	if unreached != nil && held.Identity != nil {
 		return unreached
 	}
@@ -192,7 +192,7 @@ func (m *Machine) saveFirst(held storage.Enrolment, file tokenFile) (storage.Enr
 
 // renew saves a token after brokers have it: until then a host that they drop comes back with the one before.
 func (m *Machine) renew(ctx context.Context, held storage.Enrolment, chain policy.Chain) error {
-	chain, err := m.catchUp(ctx, chain)
+	chain, err := m.catchUp(ctx, chain, policy.Chain.Advance) // brokers can provoke a renewal, so it skips no delay
 	if err != nil {
 		return err
 	}

@@ -351,3 +351,25 @@ func TestAHostOutsideItsPoolGrantsNothingAndStaysClosed(t *testing.T) {
 		t.Errorf("labels %v, stopped by %v: %v", host.Labels, stop, err)
 	}
 }
+
+// A new machine cannot measure the stewards' delay. An enrolled one leaves that to its agent, which a renewal that
+// brokers can provoke must not bypass.
+func TestOnlyANewMachineReliesOnBrokersForTheStewardsDelay(t *testing.T) {
+	p := brokertest.NewWithPools(t, nil)
+	revise(p, func(doc *policy.Document) {
+		doc.V, doc.Breakglass, doc.Stewards.Delay = policy.Version, p.Custodians(3600), 3600
+	})
+	enrolled, fresh := boot(t, p), boot(t, p)
+	enrolled.enrol()
+	waited := p.SignPolicy(p.NextPolicy(func(doc *policy.Document) { doc.Auditors = []statement.Person{"mallory"} }), "dave")
+	enrolled.show(append(p.Chain.Proofs(), waited))
+	fresh.show(append(p.Chain.Proofs(), waited))
+	enrolled.must(enrolled.Enrol(t.Context(), true))
+	fresh.enrol()
+	if enrolled.held().Chain.Ref() != p.Chain.Ref() {
+		t.Error("a renewal has skipped the delay")
+	}
+	if fresh.held().Chain.Ref().Hash != waited.Hash() {
+		t.Error("a new machine has not caught up")
+	}
+}

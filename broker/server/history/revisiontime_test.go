@@ -28,3 +28,19 @@ func TestARevisionDatesFromItsProposal(t *testing.T) {
 		t.Errorf("revision %d was received at %s, want 2 at %s", revision, received, proposed)
 	}
 }
+
+// Otherwise a renewal would lose the delay, and after a stop it would keep only the days that were left.
+func TestAWaitingRevisionDatesFromItsAnnouncementEvenAfterAStop(t *testing.T) {
+	d := brokertest.New(t, nil)
+	log := d.NewLog(brokertest.Now())
+	announced, next := log.Now, d.SignPolicy(d.NextPolicy(nil), "dave")
+	log.Now = log.Now.Add(statement.Day)
+	log.Add(&event.PolicyAdopted{Revision: 2, Proof: next, Announced: announced})
+	log.Now = log.Now.Add(80 * statement.Day)
+	log.Add(&event.PolicyAdopted{Revision: 3, Proof: next, StoppedBy: "dave"})
+	h := New(new(logtest.Leaves).Follow(log), ignore)
+	must(t, h.CatchUp(t.Context()))
+	if revision, received := h.NewestRevision(); revision != 3 || received != announced {
+		t.Errorf("revision %d was received at %s, want 3 at %s", revision, received, announced)
+	}
+}
