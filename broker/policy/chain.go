@@ -121,8 +121,8 @@ func (c Chain) CatchUp(p statement.Proof) (Chain, error) {
 	return next, err
 }
 
-// Adopt is Advance without any delay. Callers must know that the delay is over: the
-// revision was in force here before, the replicated log says so, or the chain comes from a trusted source.
+// Adopt is Advance without any delay. Callers must know that the delay is over: the revision was in force here before,
+// the replicated log says so, or the chain comes from a trusted source.
 func (c Chain) Adopt(p statement.Proof) (Chain, error) {
 	if len(c.links) == 0 {
 		return Chain{}, fmt.Errorf("the policy history has no first revision: %w", ErrGap)
