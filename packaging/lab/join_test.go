@@ -4,7 +4,6 @@ package lab
 
 import (
 	"fmt"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -25,13 +24,8 @@ roles:
 func TestHostsJoinWithLines(t *testing.T) {
 	t.Parallel()
 	debs := packages(t)
-	s := fullLab{labtest.Up(t, "--bare", "--brokers", "1", "--hosts", "3")}
-	for machine, name := range map[string]string{"desk": "pim-ssh", "b1": "pim-ssh-broker", "db1": "pim-ssh-host",
-		"web1": "pim-ssh-host", "h3": "pim-ssh-host"} {
-		path := "/root/" + filepath.Base(debs[name])
-		s.Put(t, machine, path, 0o644, read(t, debs[name]))
-		s.Exec(t, machine, "apt-get", "install", "--yes", path).Want(t, 0)
-	}
+	s := &newDeployment{fullLab: fullLab{labtest.Up(t, "--bare", "--brokers", "1", "--hosts", "3")}}
+	s.installPackages(t, debs)
 	dave := func(script string) string {
 		t.Helper()
 		return strings.TrimSpace(s.As(t, "dave", "sh", "-ec", script).Want(t, 0).Out)
@@ -61,8 +55,8 @@ func TestHostsJoinWithLines(t *testing.T) {
 	root("db1", "echo 'NoSuchKeyword yes' >/etc/ssh/sshd_config.d/broken.conf; "+join+" --enforce", 1, "nothing was changed")
 	root("db1", "rm /etc/ssh/sshd_config.d/broken.conf; test ! -e /etc/pim-ssh/host.yaml", 0)
 
-	// It is killed once it has enrolled. Without a custodian, it then only observes.
-	root("db1", join+" & until test -e /var/lib/pim-ssh/host/unknown-host || ! kill -0 $!; do :; done; kill -9 $! || true", 0)
+	// It is killed once it has saved its token. Without a custodian, it then only observes.
+	root("db1", join+" & until test -e /var/lib/pim-ssh/host/enrolment.json || ! kill -0 $!; do :; done; kill -9 $! || true", 0)
 	root("db1", join+" --enforce", 1, "no break-glass custodian")
 	root("db1", join+" --json", 0, `"mode":"observing","next":"ssh root@db1"`)
 	root("web1", join, 1, "already used by another machine")
