@@ -35,7 +35,7 @@ func chainCommand(env *cli.Env) *cobra.Command {
 		RunE:    func(cmd *cobra.Command, _ []string) error { return writeChain(cmd.Context(), env, path, proposed) },
 	}
 	cli.OutFlag(cmd, env, &path, "write the signed policy to `FILE` instead of standard output")
-	cmd.Flags().BoolVar(&proposed, "proposed", false, "include the revision that is waiting for signatures or for its delay, for "+
+	cmd.Flags().BoolVar(&proposed, "proposed", false, "include the revision that is waiting, for "+
 		"custodians who sign a file")
 	return cmd
 }

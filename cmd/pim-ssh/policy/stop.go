@@ -19,9 +19,10 @@ func stopCommand(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "stop [HASH]",
 		Short: "stop a signed revision that is waiting for its delay",
-		Long: "If the policy has stewards.delay, a signed revision waits before it takes effect, and any one steward\n" +
-			"can stop it. This shows the waiting revision, asks you to confirm, and publishes a revision with the\n" +
-			"same number that changes nothing. It needs no MFA, and works even if your key has been blocked.\n\n" +
+		Long: "If the policy has stewards.delay, a signed revision waits before it takes effect, and any one\n" +
+			"steward can stop it. This shows the waiting revision, asks you to confirm, and publishes a\n" +
+			"revision with the same number that changes nothing. It needs no MFA, and works even if your key\n" +
+			"has been blocked.\n\n" +
 			"With HASH, only that revision is stopped.",
 		Example: "  pim-ssh policy stop",
 		Args:    cli.AtMostOneArg("HASH", "pim-ssh policy stop"),

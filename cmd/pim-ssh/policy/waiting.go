@@ -63,7 +63,7 @@ func checkNoOtherWaits(c *cli.Connection, r revision) error {
 	}
 	return broker.Refusef(broker.Conflict, "run this command again after that, or stop it: pim-ssh policy stop",
 		"another revision %d is waiting and takes effect %s; only a "+
-		"revision that does nothing but remove users, keys or eligibility can overtake it", a.Revision, c.Time(a.From))
+			"revision that does nothing but remove users, keys or eligibility can overtake it", a.Revision, c.Time(a.From))
 }
 
 // explainAnnounced says when the revision that the brokers have announced takes effect.
