@@ -68,7 +68,7 @@ var manyPrompts = map[string][]string{
 
 var (
 	// travelling are the files that the guides have somebody hand to somebody else.
-	travelling = []string{"chain", "chain.partial", "db1.token", "b1.token", "bastion.token", "record.tar", "epoch", "new-epoch", "c1", "c2"}
+	travelling = []string{"chain", "chain.partial", "db1.token", "bastion.token", "record.tar", "epoch", "new-epoch", "c1", "c2"}
 	// onlyLooks matches commands that a reader repeats until they show what the guide says.
 	onlyLooks = regexp.MustCompile(`^(pim-ssh (cluster status|host list|audit|alerts$|inbox|status)|pim-hostd doctor)`)
 	// shellPrompt matches the last line of a command that opens a shell.
