@@ -9,7 +9,7 @@ import (
 
 // BrokerPin returns what a broker's line pins: everything that the policy will say about that broker.
 func BrokerPin(name statement.BrokerName, b policy.Broker) statement.Hash {
-	return statement.HashOf(fmt.Appendf(nil, "pim-ssh invite: broker\n%q\n%q\n%q\n%q\n%q\n", string(name), b.Address,
+	return statement.HashOf(fmt.Appendf(nil, "pim-ssh-invite: broker\n%q\n%q\n%q\n%q\n%q\n", string(name), b.Address,
 		string(b.Identity), string(b.CA), string(b.Log)))
 }
 

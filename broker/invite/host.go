@@ -20,7 +20,7 @@ func (l Line) TokenKey() ed25519.PrivateKey {
 // ProvisioningKey returns the key of a pool's line, which has no mailbox. The key depends only on the secret, because
 // the pinned revision lists it. It is therefore valid until the stewards remove it, whatever the line's expiry.
 func (l Line) ProvisioningKey() ed25519.PrivateKey {
-	seed, _ := hkdf.Key(sha256.New, l.Secret[:], nil, "pim-ssh invite: provisioning key", ed25519.SeedSize) // see Derive
+	seed, _ := hkdf.Key(sha256.New, l.Secret[:], nil, "pim-ssh-invite: provisioning key", ed25519.SeedSize) // see Derive
 	return ed25519.NewKeyFromSeed(seed)
 }
 

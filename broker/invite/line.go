@@ -90,7 +90,7 @@ func IsLine(argument string) bool { return strings.HasPrefix(strings.TrimSpace(a
 func Parse(text string) (Line, error) {
 	const hint = "copy the whole line again; it starts with " + prefix
 	if len(text) > 4*MaxLength || !IsLine(text) {
-		return Line{}, refusal.Refusef(refusal.Invalid, hint, "this is not a line that pim-ssh printed")
+		return Line{}, refusal.Refusef(refusal.Invalid, hint, "this is not a line that pim-ssh has printed")
 	}
 	text = strings.Join(strings.Fields(text), "")
 	kind, rest, _ := strings.Cut(text[len(prefix):], ".")
@@ -130,7 +130,7 @@ func (l Line) Check(kind Kind, now statement.Time) error {
 
 // Derive returns a key for one purpose. It depends on the whole line, and reveals nothing about other purposes' keys.
 func (l Line) Derive(purpose string) [32]byte {
-	key, err := hkdf.Key(sha256.New, []byte(l.Text()), nil, "pim-ssh invite: "+purpose, sha256.Size)
+	key, err := hkdf.Key(sha256.New, []byte(l.Text()), nil, "pim-ssh-invite: "+purpose, sha256.Size)
 	if err != nil {
 		panic(err) // only for a length that SHA-256 cannot produce
 	}

@@ -74,7 +74,7 @@ func TestCommandLine(t *testing.T) {
 		{"enrol --pool none.token", 2, "cannot be used with a token file"},
 		{"enrol --pool --key-type ecdsa", 2, "set key_type"},
 		{"join", 2, "LINE"},
-		{"join db1.token", 1, "not a line that pim-ssh printed"},
+		{"join db1.token", 1, "not a line that pim-ssh has printed"},
 		{"join pim1.host.b1:7443.abcdefgh --enforce", 1, "cut short or mistyped\n  try: copy the whole line again"},
 		{"enrol pim1.host.b1:7443.abcdefgh", 2, "pim-hostd join LINE"},
 		{"docter", 2, "did you mean doctor?"},
