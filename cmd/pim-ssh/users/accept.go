@@ -159,7 +159,7 @@ func (a *answer) sendAndWait(ctx context.Context, timeout statement.Seconds) err
 	late := &cli.TimedOut{For: string(a.From) + " to add your key", Hint: "repeat this command to keep waiting"}
 	ctx, cancel := context.WithTimeoutCause(ctx, time.Duration(timeout)*time.Second, late)
 	defer cancel()
-	told := false
+	told, toldOfDelay := false, false
 	return poll(ctx, a.env, func() (bool, error) {
 		unsent := a.send(ctx)
 		if err := a.c.Update(ctx); err != nil {
@@ -176,6 +176,10 @@ func (a *answer) sendAndWait(ctx context.Context, timeout statement.Seconds) err
 			a.env.Term.Warn("%s invited you as %s; your key is %s", a.From, a.User, a.Key.Fingerprint())
 			a.env.Term.Info("waiting for %s to add it to the policy; you can press Ctrl-C, and repeat this command later", a.From)
 			told = true
+		}
+		if next := a.c.Announced(); next != nil && slices.Contains(next.Next.People[a.User].Keys, a.Key) && !toldOfDelay {
+			a.env.Term.Warn("your key is in revision %d, which takes effect at %s", next.Revision, a.env.Until(next.From))
+			late.For, toldOfDelay = "that revision to take effect", true
 		}
 		return false, unsent
 	})
