@@ -135,7 +135,7 @@ func (a *answer) chooseKey(ctx context.Context, o AcceptOptions) error {
 	if settings, _ := a.env.ReadSettings(); settings.Person != l.User { // there are none at first
 		if _, isListed := a.c.Policy().People[settings.Person]; isListed {
 			return cli.Invalid("run this command as "+string(l.User)+", on their computer or in their account",
-				"the line is for %s, but this account uses pim-ssh as %s", l.User, settings.Person)
+				"the line is for %s, but this account is logged in as %s", l.User, settings.Person)
 		}
 	}
 	if o.SecurityKey {
