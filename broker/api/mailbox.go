@@ -24,10 +24,13 @@ func (c *Client) ReadyAddress(ctx context.Context) (ready string, err error) {
 }
 
 // PutLetter creates a line's mailbox. The caller must be an operator or a steward. If they call it again, the letter is
-// replaced and the reply stays.
+// replaced and the reply stays. A host's reply erases the letter.
 func (c *Client) PutLetter(ctx context.Context, line invite.Line, letter []byte) error {
-	err := c.only(line.Address).sendJSON(ctx, http.MethodPut,
-		fmt.Sprintf("%s?expires=%d", mailboxPath(line.Mailbox()), line.Expires), line.SealLetter(letter), &struct{}{})
+	path := fmt.Sprintf("%s?expires=%d", mailboxPath(line.Mailbox()), line.Expires)
+	if line.Kind == invite.Host {
+		path += "&once=true"
+	}
+	err := c.only(line.Address).sendJSON(ctx, http.MethodPut, path, line.SealLetter(letter), &struct{}{})
 	if broker.KindOf(err) == broker.Missing { // it has no such route
 		return broker.Refusef(broker.Missing, "upgrade the brokers", "the broker at %s is too old to accept lines", line.Address)
 	}

@@ -3,18 +3,56 @@ package invite
 import (
 	"crypto/ed25519"
 	"crypto/hkdf"
+	"crypto/rand"
 	"crypto/sha256"
+	"errors"
 	"slices"
+
+	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
 
-// TokenKey returns the one-time key of a host's line. The letter in the line's mailbox is an operator's enrolment token
-// for this key, and the reply is the ID of the machine that uses it.
-func (l Line) TokenKey() ed25519.PrivateKey {
-	seed := l.Derive("host token key")
-	return ed25519.NewKeyFromSeed(seed[:])
+// HostLetter is the letter of a host's line. The reply is the ID of the machine that uses the line, and makes the broker
+// erase the letter. The key cannot be derived from the line, so a used line is of no use even to a later, hostile broker.
+type HostLetter struct {
+	Key   ed25519.PrivateKey // from NewTokenKey
+	Token statement.Proof    // an operator's enrolment token for that key
+}
+
+// Encode returns the key's seed, followed by the token as JSON.
+func (h HostLetter) Encode() ([]byte, error) {
+	token, err := json.Marshal(h.Token)
+	return append(h.Key.Seed(), token...), err
+}
+
+// ParseHostLetter reads what Encode wrote. It does not verify the token.
+func ParseHostLetter(data []byte) (HostLetter, error) {
+	if len(data) < ed25519.SeedSize {
+		return HostLetter{}, errors.New("the letter is too short")
+	}
+	token, err := statement.ParseProof(data[ed25519.SeedSize:])
+	return HostLetter{ed25519.NewKeyFromSeed(data[:ed25519.SeedSize]), token}, err
+}
+
+// tokenKeyRandom is how many bytes of a token key's seed are random. The others are a MAC of them, by the line.
+const tokenKeyRandom = 16
+
+// NewTokenKey returns a random one-time key that IsTokenKey recognises.
+func (l Line) NewTokenKey() ed25519.PrivateKey {
+	random := make([]byte, tokenKeyRandom)
+	rand.Read(random)
+	return l.tokenKey(random)
+}
+
+// IsTokenKey reports whether a key was made for this line. That is how an enrolled machine recognises its own line.
+func (l Line) IsTokenKey(key ed25519.PrivateKey) bool {
+	return key.Equal(l.tokenKey(key.Seed()[:tokenKeyRandom]))
+}
+
+func (l Line) tokenKey(random []byte) ed25519.PrivateKey {
+	return ed25519.NewKeyFromSeed(slices.Concat(random, l.mac("token key", random))[:ed25519.SeedSize])
 }
 
 // ProvisioningKey returns the key of a pool's line, which has no mailbox. The key depends only on the secret, because

@@ -21,7 +21,7 @@ const nonceSize, tagSize = 12, 16
 
 // Mail is the content of a line's mailbox, which the broker at the line's address keeps.
 type Mail struct {
-	Letter []byte // from the user who created the line
+	Letter []byte // from the user who created the line; nil once a host has replied
 	Reply  []byte // from whoever used the line first; nil until then
 }
 
@@ -42,7 +42,10 @@ func (l Line) SealReply(reply []byte) []byte { return l.seal("reply", reply) }
 
 // Open decrypts a mailbox. It fails unless a holder of the line wrote each part.
 func (l Line) Open(sealed SealedMail) (mail Mail, err error) {
-	if mail.Letter, err = l.open("letter", sealed.Letter); err == nil && len(sealed.Reply) > 0 {
+	if isErased := l.Kind == Host && len(sealed.Letter) == 0 && len(sealed.Reply) > 0; !isErased {
+		mail.Letter, err = l.open("letter", sealed.Letter)
+	}
+	if err == nil && len(sealed.Reply) > 0 {
 		mail.Reply, err = l.open("reply", sealed.Reply)
 	}
 	if err != nil {
@@ -53,11 +56,15 @@ func (l Line) Open(sealed SealedMail) (mail Mail, err error) {
 
 // seal derives the nonce from the message, so two different messages never share one.
 func (l Line) seal(part string, message []byte) []byte {
-	key := l.Derive(part + " nonce")
+	nonce := l.mac(part+" nonce", message)[:nonceSize:nonceSize]
+	return l.cipher(part).Seal(nonce, nonce, message, nil)
+}
+
+func (l Line) mac(purpose string, message []byte) []byte {
+	key := l.Derive(purpose)
 	mac := hmac.New(sha256.New, key[:])
 	mac.Write(message)
-	nonce := mac.Sum(nil)[:nonceSize:nonceSize]
-	return l.cipher(part).Seal(nonce, nonce, message, nil)
+	return mac.Sum(nil)
 }
 
 func (l Line) open(part string, sealed []byte) ([]byte, error) {

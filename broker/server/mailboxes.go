@@ -5,6 +5,7 @@ import (
 	"net/http"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/server/mailbox"
 	"pim-ssh/broker/statement"
 )
 
@@ -37,7 +38,8 @@ func (s *Server) putLetter(_ http.ResponseWriter, r *http.Request) (any, error) 
 	if err != nil {
 		return nil, err
 	}
-	return struct{}{}, s.mailboxes.Put(id, creator, letter, statement.Time(expires), s.now())
+	return struct{}{}, s.mailboxes.Put(id, mailbox.Letter{Creator: creator, Sealed: letter, Expires: statement.Time(expires),
+		Once: r.URL.Query().Get("once") == "true"}, s.now())
 }
 
 // readMailbox answers anyone who knows the mailbox's ID.

@@ -134,9 +134,13 @@ func (s *site) newLine(kind invite.Kind) invite.Line {
 
 // letter returns a token for a line, signed by any key.
 func (s *site) letter(line invite.Line, name statement.HostName, signer ssh.Signer) []byte {
-	return hosttest.Encode(s.t, s.HostTokenBy("dave", signer, name, map[string]string{"tier": "db"}, func(t *statement.HostToken) {
-		t.Key, _ = storage.PublicKey(line.TokenKey())
-	}).Token)
+	key := line.NewTokenKey()
+	token := s.HostTokenBy("dave", signer, name, map[string]string{"tier": "db"}, func(t *statement.HostToken) {
+		t.Key, _ = storage.PublicKey(key)
+	}).Token
+	letter, err := invite.HostLetter{Key: key, Token: token}.Encode()
+	s.must(err)
+	return letter
 }
 
 // add does what pim-ssh host add does.

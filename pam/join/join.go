@@ -6,7 +6,6 @@
 package join
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -46,7 +45,7 @@ type Invitation struct {
 	IsRepeated bool // this machine has already enrolled with the line
 	ChangesKey bool // this machine is a host of the pool, and enrolled with another provisioning key
 
-	token statement.Proof // for a host's line that this machine has not used yet
+	letter invite.HostLetter // for a host's line that this machine has not used yet
 }
 
 const newLineHint = "get a new line from pim-ssh host add"
@@ -78,13 +77,13 @@ func (m *Machine) Fetch(ctx context.Context, line invite.Line) (Invitation, erro
 	if err != nil {
 		return Invitation{}, err
 	}
-	token, err := m.readToken(ctx, line, chain)
-	return Invitation{Line: line, Chain: chain, token: token}, err
+	letter, err := m.readLetter(ctx, line, chain)
+	return Invitation{Line: line, Chain: chain, letter: letter}, err
 }
 
 func isEnrolledWith(held storage.Enrolment, line invite.Line) bool {
 	if line.Kind == invite.Host {
-		return held.Secret.Equal(line.TokenKey())
+		return line.IsTokenKey(held.Secret)
 	}
 	key, err := storage.PublicKey(line.ProvisioningKey())
 	return err == nil && held.TokenSigner == key
@@ -122,29 +121,29 @@ func (m *Machine) open(ctx context.Context, line invite.Line, chain policy.Chain
 var errUsed = broker.Refusef(broker.Conflict, "if you did not expect that, check pim-ssh host list and tell an operator; "+
 	newLineHint, "this line was already used by another machine")
 
-func (m *Machine) readToken(ctx context.Context, line invite.Line, chain policy.Chain) (statement.Proof, error) {
+func (m *Machine) readLetter(ctx context.Context, line invite.Line, chain policy.Chain) (invite.HostLetter, error) {
 	client, err := m.open(ctx, line, chain)
 	if err != nil {
-		return statement.Proof{}, err
+		return invite.HostLetter{}, err
 	}
 	defer client.Close()
 	sealed, err := client.Mail(ctx, line.Mailbox())
 	if link.IsWrongBroker(err) {
-		return statement.Proof{}, broker.Refusef(broker.Denied, "tell an operator; if a broker was replaced, "+newLineHint,
+		return invite.HostLetter{}, broker.Refusef(broker.Denied, "tell an operator; if a broker was replaced, "+newLineHint,
 			"the server at %s does not have a broker's key, so someone may be intercepting the connection",
 			cmp.Or(m.Broker, line.Address))
 	}
 	if err != nil {
-		return statement.Proof{}, err
+		return invite.HostLetter{}, err
 	}
 	mail, err := line.Open(sealed)
 	if err != nil {
-		return statement.Proof{}, err
+		return invite.HostLetter{}, err
 	}
-	if mail.Reply != nil && !bytes.Equal(mail.Reply, m.ID[:]) {
-		return statement.Proof{}, errUsed
+	if mail.Reply != nil {
+		return invite.HostLetter{}, errUsed
 	}
-	return statement.ParseProof(mail.Letter)
+	return invite.ParseHostLetter(mail.Letter)
 }
 
 // Enrol uses up a host's line, and returns once the brokers have accepted this machine. The caller then starts the agent.
@@ -162,7 +161,7 @@ func (m *Machine) Enrol(ctx context.Context, in Invitation) error {
 	}
 	defer client.Close()
 	if !in.IsRepeated {
-		if err := m.claim(ctx, client, in); err != nil {
+		if err := m.save(in); err != nil {
 			return err
 		}
 	}
@@ -178,6 +177,9 @@ func (m *Machine) Enrol(ctx context.Context, in Invitation) error {
 	if err := in.Line.Check(invite.Host, head.Created); err != nil {
 		return err
 	}
+	if err := m.claim(ctx, client, in.Line); err != nil {
+		return err
+	}
 	proof, err := held.Sign(head, m.ID, keys)
 	if err == nil {
 		_, err = client.Submit(ctx, proof)
@@ -189,17 +191,22 @@ func (m *Machine) Enrol(ctx context.Context, in Invitation) error {
 	return nil
 }
 
-// claim tells the mailbox that this machine uses the line, and saves the token. Until the brokers accept it, the machine
-// counts as unknown to them, so that another line can replace it.
-func (m *Machine) claim(ctx context.Context, client *link.Client, in Invitation) error {
-	err := client.Reply(ctx, in.Line.Mailbox(), in.Line.SealReply(m.ID[:]))
-	if broker.KindOf(err) == broker.Conflict {
+// claim tells the mailbox that this machine uses the line. The broker then erases the letter, so save must come first.
+func (m *Machine) claim(ctx context.Context, client *link.Client, line invite.Line) error {
+	err := client.Reply(ctx, line.Mailbox(), line.SealReply(m.ID[:]))
+	switch broker.KindOf(err) {
+	case broker.Conflict:
 		return errUsed
+	case broker.Missing: // the broker has lost the mailbox since, and the token is enough
+		return nil
 	}
-	if err != nil {
-		return err
-	}
-	data, err := tokenfile.File{Chain: in.Chain.Proofs(), Token: in.token, Secret: in.Line.TokenKey().Seed()}.Encode()
+	return err
+}
+
+// save saves the token. Until the brokers accept it, the machine counts as unknown to them, so that another line can
+// replace it.
+func (m *Machine) save(in Invitation) error {
+	data, err := tokenfile.File{Chain: in.Chain.Proofs(), Token: in.letter.Token, Secret: in.letter.Key.Seed()}.Encode()
 	if err != nil {
 		return err
 	}

@@ -31,8 +31,8 @@ func TestALineEnrolsOneMachineOnce(t *testing.T) {
 
 	thief.wantRefused(line, broker.Conflict, "already used by another machine")
 	thief.wantUntouched()
-	thief.ID = db1.ID // a clone gets past the mailbox
-	thief.wantRefused(line, broker.Conflict, "already been used by host db1")
+	thief.ID = db1.ID // a clone
+	thief.wantRefused(line, broker.Conflict, "already used by another machine")
 
 	other := s.add("db2")
 	db1.wantRefused(other, broker.Conflict, "already enrolled as db1")
@@ -45,6 +45,36 @@ func TestALineEnrolsOneMachineOnce(t *testing.T) {
 	s.must(db1.join(t.Context(), line))
 	if db1.identity() != identity || s.identityOf("db1") != identity {
 		t.Error("db1 has another identity")
+	}
+}
+
+// With the token's key, a thief could sign an enrolment of another machine, and a hostile broker could show it to users.
+func TestThreatAUsedLineDoesNotGiveTheTokensKey(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	line := s.add("db1")
+	s.must(newMachine(t).join(t.Context(), line))
+	if kept, err := s.operator().SealedMail(t.Context(), line.Mailbox()); err != nil || len(kept.Letter) > 0 {
+		t.Errorf("the broker still has a letter of %d bytes: %v", len(kept.Letter), err)
+	}
+}
+
+func TestOfTwoMachinesThatReadTheLetterOnlyOneEnrols(t *testing.T) {
+	t.Parallel()
+	s, first, second, clone := newSite(t), newMachine(t), newMachine(t), newMachine(t)
+	line := s.add("db1")
+	clone.ID = first.ID // so it gets past the mailbox
+	in, err := second.Fetch(t.Context(), line)
+	s.must(err)
+	s.must(first.join(t.Context(), line))
+	for m, want := range map[machine]string{second: "already used by another machine", clone: "already been used by host db1"} {
+		if err := m.Enrol(t.Context(), in); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+		m.wantRefused(line, broker.Conflict, want)
+		if !m.Spool.MayEnrolAgain() {
+			t.Error("the machine would refuse a new line")
+		}
 	}
 }
 

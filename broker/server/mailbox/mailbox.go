@@ -41,6 +41,15 @@ type entry struct {
 type file struct {
 	Entry entry             `json:"entry"`
 	Mail  invite.SealedMail `json:"mail"`
+	Once  bool              `json:"once,omitzero"`
+}
+
+// Letter is what a mailbox is created with.
+type Letter struct {
+	Creator statement.Person
+	Sealed  []byte
+	Expires statement.Time
+	Once    bool // the reply erases it
 }
 
 // Open returns the store in a directory. It reads or creates the directory at first use, so that a problem there does
@@ -51,27 +60,27 @@ var errMissing = broker.Refusef(broker.Missing, "get a new line",
 	"this broker does not know the line: it has expired, or the broker was replaced")
 
 // Put creates a mailbox. If the same user has created it before, Put replaces only the letter.
-func (s *Store) Put(id statement.Hash, creator statement.Person, letter []byte, expires, now statement.Time) error {
-	if err := checkSize(letter); err != nil {
+func (s *Store) Put(id statement.Hash, l Letter, now statement.Time) error {
+	if err := checkSize(l.Sealed); err != nil {
 		return err
 	}
-	if expires <= now || expires > now.Add(invite.MaxLife+broker.MaxAhead) {
+	if l.Expires <= now || l.Expires > now.Add(invite.MaxLife+broker.MaxAhead) {
 		return broker.Refusef(broker.Invalid, "choose another expiry, or check the clock of this machine",
-			"a line must expire within 7 days, but this one expires at %s and the broker's clock shows %s", expires, now)
+			"a line must expire within 7 days, but this one expires at %s and the broker's clock shows %s", l.Expires, now)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	f, err := s.read(id, now)
 	if err == errMissing {
-		f, err = file{Entry: entry{creator, expires}}, s.checkCapacity(creator)
+		f, err = file{Entry: entry{l.Creator, l.Expires}, Once: l.Once}, s.checkCapacity(l.Creator)
 	}
 	if err != nil {
 		return err
 	}
-	if f.Entry.Creator != creator {
+	if f.Entry.Creator != l.Creator {
 		return broker.Refusef(broker.Conflict, "get a new line", "another user created this line")
 	}
-	f.Mail.Letter = letter
+	f.Mail.Letter = l.Sealed
 	return s.write(id, f)
 }
 
@@ -98,7 +107,9 @@ func (s *Store) Reply(id statement.Hash, reply []byte, now statement.Time) error
 		return broker.Refusef(broker.Conflict, "if that was not you, tell whoever gave you the line; then get a new one",
 			"this line was already used")
 	}
-	f.Mail.Reply = reply
+	if f.Mail.Reply = reply; f.Once {
+		f.Mail.Letter = nil
+	}
 	return s.write(id, f)
 }
 

@@ -22,14 +22,14 @@ func want(t *testing.T, what string, err error, kind broker.Kind) {
 func TestAMailboxSurvivesARestartAndIsDeletedWhenItExpires(t *testing.T) {
 	dir, id, damaged := t.TempDir(), statement.Hash{1}, statement.Hash{2}
 	s := Open(dir)
-	want(t, "put", s.Put(id, "dave", []byte("letter"), now+60, now), "")
+	want(t, "put", s.Put(id, Letter{"dave", []byte("letter"), now + 60, false}, now), "")
 	want(t, "reply", s.Reply(id, []byte("reply"), now), "")
 	want(t, "damage", os.WriteFile(s.path(damaged), []byte("{"), 0o600), "")
 
 	s = Open(dir)
 	want(t, "a second reply", s.Reply(id, []byte("other"), now), broker.Conflict)
-	want(t, "another user's letter", s.Put(id, "erin", []byte("other"), now+60, now), broker.Conflict)
-	want(t, "a later expiry", s.Put(id, "dave", []byte("newer"), now+600, now), "")
+	want(t, "another user's letter", s.Put(id, Letter{"erin", []byte("other"), now + 60, false}, now), broker.Conflict)
+	want(t, "a later expiry", s.Put(id, Letter{"dave", []byte("newer"), now + 600, false}, now), "")
 	if mail, err := s.Get(id, now+59); err != nil || string(mail.Letter) != "newer" || string(mail.Reply) != "reply" {
 		t.Errorf("got %q, %v", mail, err)
 	}
@@ -43,11 +43,11 @@ func TestAMailboxSurvivesARestartAndIsDeletedWhenItExpires(t *testing.T) {
 
 func TestMailboxesAreLimitedInSizeLifeAndNumber(t *testing.T) {
 	s, id, letter := Open(t.TempDir()), statement.Hash{1}, []byte("letter")
-	want(t, "empty", s.Put(id, "dave", nil, now+60, now), broker.Invalid)
-	want(t, "too large", s.Put(id, "dave", make([]byte, invite.MaxSealed+1), now+60, now), broker.Invalid)
-	want(t, "expired", s.Put(id, "dave", letter, now, now), broker.Invalid)
-	want(t, "too long", s.Put(id, "dave", letter, now.Add(invite.MaxLife+statement.Day), now), broker.Invalid)
-	want(t, "the longest", s.Put(id, "dave", letter, now.Add(invite.MaxLife), now), "")
+	want(t, "empty", s.Put(id, Letter{"dave", nil, now + 60, false}, now), broker.Invalid)
+	want(t, "too large", s.Put(id, Letter{"dave", make([]byte, invite.MaxSealed+1), now + 60, false}, now), broker.Invalid)
+	want(t, "expired", s.Put(id, Letter{"dave", letter, now, false}, now), broker.Invalid)
+	want(t, "too long", s.Put(id, Letter{"dave", letter, now.Add(invite.MaxLife + statement.Day), false}, now), broker.Invalid)
+	want(t, "the longest", s.Put(id, Letter{"dave", letter, now.Add(invite.MaxLife), false}, now), "")
 
 	fill := func(creator statement.Person, total int) { // without a thousand synced writes
 		for len(s.index) < total {
@@ -55,10 +55,10 @@ func TestMailboxesAreLimitedInSizeLifeAndNumber(t *testing.T) {
 		}
 	}
 	fill("dave", maxPerUser)
-	want(t, "over one user's limit", s.Put(statement.Hash{2}, "dave", letter, now+600, now), broker.Denied)
-	want(t, "replacing at the limit", s.Put(id, "dave", letter, now+600, now), "")
-	want(t, "another user", s.Put(statement.Hash{3}, "erin", letter, now+600, now), "")
+	want(t, "over one user's limit", s.Put(statement.Hash{2}, Letter{"dave", letter, now + 600, false}, now), broker.Denied)
+	want(t, "replacing at the limit", s.Put(id, Letter{"dave", letter, now + 600, false}, now), "")
+	want(t, "another user", s.Put(statement.Hash{3}, Letter{"erin", letter, now + 600, false}, now), "")
 	fill("frank", maxTotal)
-	want(t, "over the total", s.Put(statement.Hash{2}, "erin", letter, now+600, now), broker.Denied)
-	want(t, "after others expired", s.Put(statement.Hash{2}, "dave", letter, now+600, now+60), "")
+	want(t, "over the total", s.Put(statement.Hash{2}, Letter{"erin", letter, now + 600, false}, now), broker.Denied)
+	want(t, "after others expired", s.Put(statement.Hash{2}, Letter{"dave", letter, now + 600, false}, now+60), "")
 }

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/go-json-experiment/json"
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker"
@@ -204,8 +203,8 @@ func unusedToken(ctx context.Context, brokers *api.Client, line invite.Line) (to
 	if err != nil || mail.Reply != nil {
 		return token, false
 	}
-	proof, err := statement.ParseProof(mail.Letter)
-	return token, err == nil && statement.DecodeStrict(proof.Payload, &token) == nil
+	letter, err := invite.ParseHostLetter(mail.Letter)
+	return token, err == nil && statement.DecodeStrict(letter.Token.Payload, &token) == nil
 }
 
 func newHostLine(ctx context.Context, c *cli.Connection, brokers *api.Client, body statement.HostToken,
@@ -218,11 +217,12 @@ func newHostLine(ctx context.Context, c *cli.Connection, brokers *api.Client, bo
 	if err != nil {
 		return invite.Line{}, err
 	}
-	file, err := signTokenFor(ctx, c, body, life, line.TokenKey())
+	key := line.NewTokenKey()
+	file, err := signTokenFor(ctx, c, body, life, key)
 	if err != nil {
 		return invite.Line{}, err
 	}
-	letter, err := json.Marshal(file.Token)
+	letter, err := invite.HostLetter{Key: key, Token: file.Token}.Encode()
 	if err != nil {
 		return invite.Line{}, err
 	}
