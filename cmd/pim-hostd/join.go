@@ -67,17 +67,19 @@ const (
 
 // joined is what join prints with --json.
 type joined struct {
-	Name   statement.HostName `json:"name"`
-	Labels map[string]string  `json:"labels"`
-	Mode   string             `json:"mode"` // as doctor names it
-	Next   string             `json:"next"`
+	Name     statement.HostName `json:"name"`
+	Labels   map[string]string  `json:"labels"`
+	Identity statement.Key      `json:"identity"`
+	Mode     string             `json:"mode"` // as doctor names it
+	Next     string             `json:"next"`
 }
 
 func (j joined) print(asJSON bool) error {
 	if asJSON {
 		return json.NewEncoder(stdout).Encode(j)
 	}
-	fmt.Fprintf(os.Stderr, "\n%s has joined; next, on your own computer, run:\n", j.Name)
+	fmt.Fprintf(os.Stderr, "\n%s has joined with the identity %s; next, on your own computer, run:\n", j.Name,
+		j.Identity.Fingerprint())
 	_, err := fmt.Fprintln(stdout, j.Next)
 	return err
 }
@@ -116,6 +118,14 @@ func joinHere(ctx context.Context, line invite.Line, keyType statement.KeyType, 
 	if err != nil {
 		return joined{}, err
 	}
+	held, err := m.Spool.LoadEnrolment()
+	if err != nil {
+		return joined{}, err
+	}
+	identity, err := storage.PublicKey(held.Identity)
+	if err != nil {
+		return joined{}, err
+	}
 	fmt.Fprintf(stdout, "enrolled as %s%s\n", host.Name, labels(host.Labels))
 	hasWayBack := chain.Current().Breakglass != nil
 	if err := withLock(ctx, func(ctx context.Context) error { return setMode(ctx, enforces, hasWayBack) }); err != nil {
@@ -125,7 +135,7 @@ func joinHere(ctx context.Context, line invite.Line, keyType statement.KeyType, 
 	if enforce.Enforcing() {
 		mode = "enforcing"
 	}
-	return joined{host.Name, host.Labels, mode, invite.SSHCommand(chain.Current(), host.Name, host.Labels)}, nil
+	return joined{host.Name, host.Labels, identity, mode, invite.SSHCommand(chain.Current(), host.Name, host.Labels)}, nil
 }
 
 func joiningMachine(keyType statement.KeyType) (*join.Machine, error) {

@@ -11,6 +11,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/client"
 	"pim-ssh/broker/invite"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -130,8 +131,12 @@ func addHost(ctx context.Context, env *cli.Env, flags tokenFlags) error {
 	if err != nil {
 		return err
 	}
+	verified, err := c.VerifyHosts(shown) // so that ssh does not take a removed host of this name for the new one
+	if err != nil {
+		return err
+	}
 	if slices.ContainsFunc(shown.Hosts, func(host api.HostView) bool { return host.Name == body.Name }) {
-		return confirmEnrolled(c, shown, flags, body)
+		return confirmEnrolled(c, verified, flags, body)
 	}
 	warnOfListedLabels(c, body)
 	warnOfSharedAddresses(env, shown.Hosts, body)
@@ -150,11 +155,8 @@ func addHost(ctx context.Context, env *cli.Env, flags tokenFlags) error {
 }
 
 // confirmEnrolled answers for a name that is taken. It signs nothing, so it cannot give that host other labels.
-func confirmEnrolled(c *cli.Connection, shown api.Hosts, flags tokenFlags, wanted statement.HostToken) error {
-	verified, err := c.VerifyHosts(shown)
-	if err != nil {
-		return err
-	}
+func confirmEnrolled(c *cli.Connection, verified map[statement.HostName]client.Host, flags tokenFlags,
+	wanted statement.HostToken) error {
 	replace := fmt.Sprintf("if another machine replaces it, first run: pim-ssh host remove %s --why TEXT", wanted.Name)
 	host, isVerified := verified[wanted.Name]
 	switch {
@@ -167,7 +169,7 @@ func confirmEnrolled(c *cli.Connection, shown api.Hosts, flags tokenFlags, wante
 		return broker.Refusef(broker.Conflict, replace, "%s is already enrolled with other addresses (%s)", wanted.Name,
 			cli.List(host.Token.Addresses))
 	}
-	c.Term.Info("%s is already enrolled; %s", wanted.Name, replace)
+	c.Term.Info("%s is already enrolled, with the identity %s; %s", wanted.Name, host.Enrolment.Identity.Fingerprint(), replace)
 	return addedJSON{Name: string(wanted.Name), State: "enrolled",
 		Next: invite.SSHCommand(c.Policy(), wanted.Name, host.Token.Labels)}.print(c.Env)
 }

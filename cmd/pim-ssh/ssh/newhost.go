@@ -24,8 +24,15 @@ func (a *attempt) learnNewHost(ctx context.Context, d destination) error {
 	if !isAdded && (!inPool || d.port != defaultPort) {
 		return nil
 	}
+	welcome := func(host client.Host) {
+		if isAdded && host.Token.Name == name {
+			a.Term.Warn("%s has joined with the identity %s; check that pim-hostd join printed the same", name,
+				host.Enrolment.Identity.Fingerprint())
+			added.Forget(string(name))
+		}
+	}
 	if !errors.Is(a.findHost(d), cli.ErrNo) {
-		added.Forget(string(name))
+		welcome(a.host)
 		return nil
 	}
 	if err := a.allowQuestions(ctx); err != nil {
@@ -37,11 +44,11 @@ func (a *attempt) learnNewHost(ctx context.Context, d destination) error {
 		return err
 	}
 	enrolled, err := a.Hosts(ctx)
-	switch _, isEnrolled := enrolled[name]; {
+	switch host, isEnrolled := enrolled[name]; {
 	case err != nil:
 		return err
 	case isEnrolled:
-		added.Forget(string(name))
+		welcome(host)
 		return nil
 	case inPool:
 		return cli.Missing("pim-ssh host list", "pool %s currently has no host named %s", pool, name)
