@@ -132,19 +132,22 @@ func (p *knownPolicies) extend(proofs []statement.Proof,
 	return nil
 }
 
-// save stores the adopted policies, when there are more than were stored.
-func (p *knownPolicies) save(adopted policy.Chain, events uint64) error {
-	before := p.newest().Ref().Revision
-	if adopted.Ref().Revision <= before && events < p.scanned+policiesScan {
-		return nil
+// followLog takes the chain that the log has adopted, unless that is only behind. It reports whether anything changed.
+// A peer may have sent another revision of the same number: one that was then stopped, or the other half of a fork.
+func (p *knownPolicies) followLog(adopted policy.Chain) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.chain.Until(adopted.Ref().Revision).Ref() == adopted.Ref() {
+		return false
 	}
-	if adopted.Ref().Revision > before {
-		if err := p.learn(adopted.Proofs()[before:]); err != nil {
-			// stewards signed two, and this broker was shown the other one
-			p.mu.Lock()
-			p.chain = adopted
-			p.mu.Unlock()
-		}
+	p.chain = adopted
+	return true
+}
+
+// save stores the adopted policies, if they are new here or many events have followed.
+func (p *knownPolicies) save(adopted policy.Chain, events uint64) error {
+	if !p.followLog(adopted) && events < p.scanned+policiesScan {
+		return nil
 	}
 	data, err := json.Marshal(storedPolicies{events, adopted.Proofs()}, json.Deterministic(true))
 	if err != nil {

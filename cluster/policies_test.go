@@ -99,3 +99,49 @@ func TestPoliciesWithoutStewardsSignaturesAreIgnored(t *testing.T) {
 		t.Errorf("the right one: %v", err)
 	}
 }
+
+// newDelayedWorld has a policy whose revisions wait, and returns a revision that does.
+func newDelayedWorld(t *testing.T) (*brokertest.Deployment, statement.Proof) {
+	world := brokertest.New(t, nil)
+	world.AdoptPolicy(world.SignPolicy(world.NextPolicy(func(doc *policy.Document) {
+		doc.V, doc.Breakglass, doc.Stewards.Delay = policy.Version, world.Custodians(3600), 3600
+	}), "dave"))
+	return world, world.SignPolicy(world.NextPolicy(addAuditor), "dave")
+}
+
+func addAuditor(doc *policy.Document) { doc.Auditors = append(doc.Auditors, "mallory") }
+
+func TestBrokerCatchesUpFromAPeerPastAStopAndADelayedRevision(t *testing.T) {
+	world, stopped := newDelayedWorld(t)
+	p := &knownPolicies{chain: world.Chain}
+	world.AdoptPolicy(world.SignPolicy(world.Chain.Stop(stopped.Hash()), "dave"))
+	next := world.NextPolicy(addAuditor)
+	err := p.learnFromPeer(append(world.Chain.Proofs(), world.SignPolicy(next, "c1", "c2")))
+	if !errors.Is(err, policy.ErrAnnounced) || p.newest().Ref() != world.Chain.Ref() {
+		t.Errorf("past a stop, up to the custodians' revision: revision %d, %v", p.newest().Ref().Revision, err)
+	}
+	delayed := world.SignPolicy(next, "dave")
+	if err := p.learnFromPeer([]statement.Proof{delayed}); err != nil || p.newest().Ref().Hash != delayed.Hash() {
+		t.Errorf("past the stewards' delayed revision: revision %d, %v", p.newest().Ref().Revision, err)
+	}
+}
+
+func TestBrokerForgetsAPeersRevisionThatTheLogHasStopped(t *testing.T) {
+	world, waiting := newDelayedWorld(t)
+	store, err := storage.OpenRaft(t.TempDir(), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer store.Close()
+	p := &knownPolicies{store: store, chain: world.Chain}
+	if err := errors.Join(p.learnFromPeer([]statement.Proof{waiting}), p.save(world.Chain, 1)); err != nil {
+		t.Fatal(err)
+	}
+	if p.newest().Ref().Hash != waiting.Hash() {
+		t.Error("a log that is only behind has undone what the peer sent")
+	}
+	world.AdoptPolicy(world.SignPolicy(world.Chain.Stop(waiting.Hash()), "dave"))
+	if err := p.save(world.Chain, 2); err != nil || p.newest().Ref() != world.Chain.Ref() {
+		t.Errorf("the broker still has the stopped revision: %v", err)
+	}
+}
