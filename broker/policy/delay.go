@@ -32,7 +32,8 @@ func (d *Document) onlyRemoves(next *Document) bool {
 	rest.People, rest.Groups, rest.Machines, rest.Roles = d.People, d.Groups, d.Machines, d.Roles
 	rest.Operators, rest.Auditors, rest.AuditorGroups = d.Operators, d.Auditors, d.AuditorGroups
 	for key := range next.Pins {
-		if !d.OperatorKey(key) { // pinning an earlier operator's key makes statements valid that were in doubt
+		// Pinning a key that can no longer sign for an operator makes statements valid that were in doubt.
+		if !d.AcceptsOperator(statement.Signer{Key: key, Presence: true, Verified: true}) {
 			return false
 		}
 	}

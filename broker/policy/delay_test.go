@@ -189,3 +189,13 @@ func TestThreatAnUnverifiedSourceGivesNoWaitingRevisionAndNoFinalStop(t *testing
 		}
 	}
 }
+
+func TestPinningAKeyThatMFAHasRuledOutWaits(t *testing.T) {
+	doc := withDelay().Sorted()
+	doc.OperatorSecondFactor = SecurityKey
+	next := doc
+	next.Pins = map[statement.Key][]Pin{key("gwen"): {}}
+	if !doc.Delays(&next) {
+		t.Error("hosts that a plain key has enrolled become valid at once")
+	}
+}
