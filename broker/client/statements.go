@@ -247,11 +247,7 @@ func (c *Client) file(ctx context.Context, proof statement.Proof) (api.Answer, e
 // uses a security key where the policy requires one of stewards or operators, whatever touch says.
 func (c *Client) Sign(ctx context.Context, body statement.Body, touch Touch) (statement.Proof, error) {
 	head := body.Header()
-	doc := c.Policy()
-	if head.Policy.Revision < c.undisputed().Revision { // a restore signs for the past, when the key may not be listed yet
-		doc = c.chain.Until(head.Policy.Revision).Current()
-	}
-	switch mfa.RequiredOfAdmin(doc, body) {
+	switch mfa.RequiredOfAdmin(c.Policy(), body) {
 	case policy.SecurityKey:
 		touch = Verified
 	case policy.SecurityKeyTouch:

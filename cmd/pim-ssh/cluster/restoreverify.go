@@ -59,7 +59,7 @@ func (r *restoration) read(ctx context.Context, keys []age.Identity) (err error)
 			return err
 		}
 		if err := r.add(state, proof, state.Now()); err != nil {
-			return r.withoutVoters(state.Chain().Ref().Revision+1, err)
+			return r.explainRefusal(state.Chain().Ref().Revision+1, err)
 		}
 		if err := r.adoptAnnounced(state); err != nil {
 			return err
@@ -87,21 +87,41 @@ func (r *restoration) raiseRules(ctx context.Context, state *fsm.State) error {
 	next, _ := r.Chain().At(state.Chain().Ref().Revision + 1)
 	needed := policy.RulesFor(next.V)
 	for state.Rules() < needed {
-		head, err := r.Head(statement.KindCluster, client.FilingLife)
-		if err != nil {
-			return err
-		}
-		head.Policy = state.Chain().Ref()
-		proof, err := r.Sign(ctx, statement.Cluster{Head: head, Action: statement.SetRulesVersion,
-			Rules: state.Rules() + 1, Reason: "restore"}, client.NoTouch)
+		proof, err := r.signNextRules(ctx, state)
 		if err == nil {
-			err = r.add(state, proof, head.Created)
+			err = r.add(state, proof, state.Now())
 		}
 		if err != nil {
 			return fmt.Errorf("policy revision %d requires rules version %d: %w", next.Revision, needed, err)
 		}
 	}
 	return nil
+}
+
+// signNextRules signs as the operator would have done at this point of the audit log: with a key that its policy lists,
+// and at its time. At today's time, the delay of every later revision would start again with each attempt.
+func (r *restoration) signNextRules(ctx context.Context, state *fsm.State) (statement.Proof, error) {
+	head, err := r.Head(statement.KindCluster, client.FilingLife)
+	if err != nil {
+		return statement.Proof{}, err
+	}
+	head.Policy, head.Created, head.NotAfter = state.Chain().Ref(), state.Now(), state.Now().Add(client.FilingLife)
+	payload, err := statement.Encode(statement.Cluster{Head: head, Action: statement.SetRulesVersion,
+		Rules: state.Rules() + 1, Reason: "restore"})
+	if err != nil {
+		return statement.Proof{}, err
+	}
+	then, touch := state.Chain().Current(), client.NoTouch
+	if then.OperatorSecondFactor != policy.NoFactor {
+		touch = client.Touched
+	}
+	for _, usualKey := range []string{r.Settings.Key, ""} {
+		if signer, err := r.Keys(usualKey).Signer(ctx, "", then.People[r.Person()].Keys, touch); err == nil {
+			return client.SignPayload(ctx, statement.KindCluster, payload, signer)
+		}
+	}
+	return statement.Proof{}, cli.Denied("ssh-add that key, use a newer backup, or ask another operator",
+		"raising the version needs a key that revision %d lists for you, and none was found", then.Revision)
 }
 
 // adoptAnnounced puts in force a revision that has a delay and is newer than the backup. Its delay counts from the newest
@@ -127,9 +147,6 @@ func (r *restoration) adoptAnnounced(state *fsm.State) error {
 // checkStewardsDelay refuses a revision that waits for stewards.delay if that is not over, or if hosts could never get
 // it: they accept such a revision only from a broker whose key they already know.
 func (r *restoration) checkStewardsDelay(before *policy.Document, announced fsm.Announced) error {
-	dir, _ := r.StateDir()
-	cosign := fmt.Sprintf("have the custodians sign it too, so that it does not wait: pim-ssh policy sign FILE --custodian NAME "+
-		"--key KEY; then rm %s, and run pim-ssh account join FILE", filepath.Join(dir, "chain"))
 	next, _ := r.Chain().At(announced.Revision)
 	keepsBroker := false
 	for name, b := range next.Brokers {
@@ -137,10 +154,10 @@ func (r *restoration) checkStewardsDelay(before *policy.Document, announced fsm.
 	}
 	switch {
 	case !keepsBroker:
-		return cli.Denied(cosign, "policy revision %d replaces every broker, but hosts accept a revision that has a delay "+
+		return cli.Denied(r.cosignHint(), "policy revision %d replaces every broker, but hosts accept a revision that has a delay "+
 			"only from a broker that they already know", announced.Revision)
 	case r.Clock() < announced.From:
-		return cli.Denied(cosign, "policy revision %d does not take effect until %s", announced.Revision, r.Time(announced.From))
+		return cli.Denied(r.cosignHint(), "policy revision %d does not take effect until %s", announced.Revision, r.Time(announced.From))
 	case announced.Revision == r.Chain().Ref().Revision:
 		r.Term.Warn("hosts that do not have policy revision %d yet accept it only %s after their last contact with a broker",
 			announced.Revision, text.DurationInOneUnit(before.Stewards.Delay))
@@ -148,9 +165,20 @@ func (r *restoration) checkStewardsDelay(before *policy.Document, announced fsm.
 	return nil
 }
 
-// withoutVoters adds a hint to the refusal of a revision that leaves no broker with a vote. No broker and no host has
-// seen it, so the stewards may sign another in its place.
-func (r *restoration) withoutVoters(revision uint64, err error) error {
+// cosignHint says how to take the stewards' delay off a revision while no broker runs.
+func (r *restoration) cosignHint() string {
+	dir, _ := r.StateDir()
+	return fmt.Sprintf("have the custodians sign it too, so that it does not wait: pim-ssh policy sign FILE --custodian NAME "+
+		"--key KEY; then rm %s, and run pim-ssh account join FILE", filepath.Join(dir, "chain"))
+}
+
+// explainRefusal gives the refusal of a revision a hint that works while no broker runs. If the revision leaves no broker
+// with a vote, no broker and no host has seen it, so the stewards may sign another in its place.
+func (r *restoration) explainRefusal(revision uint64, err error) error {
+	if broker.ReasonOf(err).Code == "policy-waits" {
+		return cli.Denied(r.cosignHint(), "another policy revision %d was waiting at the time of the backup, and only a "+
+			"revision without a delay can replace it", revision)
+	}
 	if broker.KindOf(err) != broker.Denied {
 		return err
 	}
