@@ -63,6 +63,7 @@ func addLines(ctx context.Context, env *cli.Env, flags changeFlags, args []strin
 	} else if pending != "" {
 		result.State = pending
 		c.Term.Warn("not added yet: run this command again once the revision is in effect")
+		warnOfExpiringLines(c, lines)
 		return printAdded(c, result)
 	}
 	if err := c.CheckAdmin(statement.Operator); err != nil {
@@ -78,6 +79,18 @@ func addLines(ctx context.Context, env *cli.Env, flags changeFlags, args []strin
 		return err
 	}
 	return printAdded(c, result)
+}
+
+// warnOfExpiringLines warns if stewards.delay outlasts a line, so that the same command cannot be repeated.
+func warnOfExpiringLines(c *cli.Connection, lines []invite.Line) {
+	from := c.Clock().Add(c.Policy().Stewards.Delay)
+	if waiting := c.WaitingRevision(); waiting != nil {
+		from = waiting.From
+	}
+	if slices.ContainsFunc(lines, func(line invite.Line) bool { return line.Expires <= from }) {
+		c.Term.Warn("the lines expire before the revision can take effect; when it has, repeat pim-brokerd setup on the new " +
+			"brokers, which keep their keys, and use the new lines")
+	}
 }
 
 // meetAll verifies every line, so that nothing is signed if one of them is unusable.

@@ -16,6 +16,10 @@ import (
 // ProposeLabels proposes the revision that pim-ssh host label has made. It also edits a policy.yaml that lists
 // host_labels, which would otherwise undo the change when it is next proposed.
 func ProposeLabels(ctx context.Context, c *cli.Connection, next policy.Document, options hosts.SignOptions) error {
+	file := policyfile.File{Document: next, HasHostLabels: true}
+	if a := c.WaitingRevision(); a != nil && len(source{File: file}.changesTo(c.Chain(), *a.Next)) == 0 { // a repetition
+		return printProposed(c, revision{before: c.Chain(), doc: a.Next, proof: a.Proof})
+	}
 	if s, err := readSource(sourcePath(c.Env, "")); err == nil && s.HasHostLabels && s.isInForce(c.Chain()) {
 		flags := EditFlags{Yes: options.Yes, key: options.Key, unreadable: options.AllowUnreadable}
 		outcome, err := Edit(ctx, c, flags, func(e *policyfile.Editor, doc *policy.Document) error {
@@ -27,7 +31,7 @@ func ProposeLabels(ctx context.Context, c *cli.Connection, next policy.Document,
 		}
 		return outcome.Print(c.Env)
 	}
-	file := policyfile.File{Document: next, Lifetime: keptTerm(ctx, c), HasHostLabels: true}
+	file.Lifetime = keptTerm(ctx, c)
 	return propose(ctx, c, file, signFlags{key: options.Key, yes: options.Yes, unreadable: options.AllowUnreadable})
 }
 

@@ -163,7 +163,7 @@ func signAndSend(ctx context.Context, c *cli.Connection, r *revision, flags sign
 	if err := r.checkBrokers(); err != nil {
 		return err
 	}
-	if err := checkNoOtherWaits(c, *r); err != nil && flags.custodian == "" {
+	if err := checkNoOtherWaits(c, *r); err != nil && flags.custodian == "" { // custodians' signatures end the wait
 		return err
 	}
 	if err := checkPinsAreComplete(ctx, c, r.proofs()); err != nil {
@@ -176,7 +176,7 @@ func signAndSend(ctx context.Context, c *cli.Connection, r *revision, flags sign
 	if err != nil {
 		return err
 	}
-	card, err := r.review(c.Clock())
+	card, err := r.review(c.Clock(), flags.custodian != "")
 	if err != nil {
 		return err
 	}

@@ -118,7 +118,7 @@ func sign(ctx context.Context, env *cli.Env, flags signFlags) error {
 	}
 	// Scripts have always signed their own file without --yes, so only a user at a terminal is asked.
 	if !flags.yes && term.IsTerminal(os.Stdin) {
-		if err := confirm(ctx, env, r, "sign this revision?"); err != nil && !errors.Is(err, term.ErrNoInput) {
+		if err := confirm(ctx, env, r, flags.custodian != "", "sign this revision?"); err != nil && !errors.Is(err, term.ErrNoInput) {
 			return err
 		}
 	}
@@ -220,10 +220,10 @@ func (r revision) proofs() []statement.Proof { return append(r.before.Proofs(), 
 
 // review is change, with what else a steward should know before signing: the warnings that the revision brings, and
 // who has signed it.
-func (r revision) review(now statement.Time) (term.Card, error) {
+func (r revision) review(now statement.Time, asCustodian bool) (term.Card, error) {
 	have, err := r.signatures()
 	return r.change().With([]term.Field{
-		{Label: "takes effect", Lines: r.timing()},
+		{Label: "applies", Lines: r.timing(asCustodian)},
 		{Label: "warnings", Lines: newWarnings(r.before.Current(), r.doc, now)},
 		{Label: "signed by", Lines: cli.Strings(have.Stewards)},
 		{Label: "custodians", Lines: cli.Strings(have.Custodians)},
@@ -293,7 +293,7 @@ func cosign(ctx context.Context, env *cli.Env, flags signFlags, data []byte) err
 	}
 	j.readLabelEffects(ctx, &r)
 	if !flags.yes {
-		if err := confirm(ctx, env, r, "add your signature to this revision?"); err != nil {
+		if err := confirm(ctx, env, r, flags.custodian != "", "add your signature to this revision?"); err != nil {
 			return err
 		}
 	}
@@ -304,8 +304,8 @@ func cosign(ctx context.Context, env *cli.Env, flags signFlags, data []byte) err
 }
 
 // confirm shows a revision and asks whether to sign it. No is an error.
-func confirm(ctx context.Context, env *cli.Env, r revision, question string) error {
-	card, err := r.review(env.Clock())
+func confirm(ctx context.Context, env *cli.Env, r revision, asCustodian bool, question string) error {
+	card, err := r.review(env.Clock(), asCustodian)
 	if err != nil {
 		return err
 	}

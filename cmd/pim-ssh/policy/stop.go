@@ -89,7 +89,7 @@ func publishStop(ctx context.Context, c *cli.Connection, a *client.Announced, fl
 	}
 	card := revision{before: c.Chain(), doc: a.Next, proof: a.Proof}.change().With([]term.Field{
 		{Label: "signed by", Lines: cli.Strings(a.Stewards)},
-		{Label: "takes effect", Lines: []string{c.Time(a.From)}},
+		{Label: "applies", Lines: []string{c.Time(a.From)}},
 	})
 	if flags.yes {
 		c.Term.StderrCard(card)

@@ -18,16 +18,21 @@ func (r revision) waits() bool {
 	return have.Needed == 0 && len(have.Custodians) < before.Breakglass.Needed
 }
 
-// timing says when the revision takes effect. It is empty for a policy without a delay.
-func (r revision) timing() []string {
-	switch delay := r.before.Current().Stewards.Delay; {
-	case delay == 0:
+// timing tells the next signer when the revision takes effect. It is empty for a policy without a delay.
+func (r revision) timing(asCustodian bool) []string {
+	before := r.before.Current()
+	have, _ := r.signatures() // the callers refuse invalid signatures
+	delay := text.DurationInOneUnit(before.Stewards.Delay)
+	switch {
+	case before.Stewards.Delay == 0:
 		return nil
+	case asCustodian && have.Needed == 0 && len(have.Stewards) < have.Threshold:
+		return []string{text.DurationInOneUnit(before.Breakglass.Delay) + " after it is published, if custodians sign instead of the stewards",
+			"as soon as it is published, if both sign"}
+	case asCustodian && r.waits():
+		return []string{"without the delay of " + delay + ", once enough custodians have signed", "no steward can stop it then"}
 	case r.waits():
-		return []string{text.DurationInOneUnit(delay) + " after it is published, unless a steward stops it"}
-	}
-	if have, _ := r.signatures(); len(have.Custodians) > 0 && len(have.Stewards) < have.Threshold && have.Needed == 0 {
-		return nil // custodians are signing instead of the stewards, with their own delay
+		return []string{delay + " after it is published, unless a steward stops it"}
 	}
 	return []string{"as soon as it is published"}
 }
