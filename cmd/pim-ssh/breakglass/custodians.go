@@ -91,7 +91,7 @@ func setCustodians(ctx context.Context, env *cli.Env, flags policycmd.EditFlags,
 		return cli.Usage(custodiansExample, "%d custodians must act together, so give at least %[1]d public keys: the list "+
 			"replaces all current custodians", needed)
 	}
-	recovery := recoveryKeyOf(env, current)
+	recovery := RecoveryKeyFile(env, current)
 	if len(flags.CustodianKeys) == 0 && recovery != "" {
 		flags.CustodianKeys = []string{recovery}
 	}
@@ -112,17 +112,20 @@ func setCustodians(ctx context.Context, env *cli.Env, flags policycmd.EditFlags,
 	if err != nil {
 		return err
 	}
+	if err := outcome.Print(env); err != nil {
+		return err
+	}
 	if outcome.InForce() {
 		env.Term.Info("keep the old keys until pim-ssh breakglass drill HOST succeeds with the new ones: a host that is " +
 			"offline still accepts only the old keys")
 		env.Term.Info("next, create the kit for the new custodians:")
 		env.Term.Info("pim-ssh breakglass kit")
 	}
-	return outcome.Print(env)
+	return nil
 }
 
-// recoveryKeyOf returns the path of the key that pim-ssh init wrote, if it is still there and still a custodian's.
-func recoveryKeyOf(env *cli.Env, current *policy.Breakglass) string {
+// RecoveryKeyFile returns the path of the key that pim-ssh init wrote, if it is still there and still a custodian's.
+func RecoveryKeyFile(env *cli.Env, current *policy.Breakglass) string {
 	dir, err := env.ConfigDir()
 	path := filepath.Join(dir, firstrun.RecoveryKeyFile)
 	if _, missing := os.Stat(path); err != nil || missing != nil {

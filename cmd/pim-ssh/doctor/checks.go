@@ -95,11 +95,15 @@ func checkBrokers(ctx context.Context, c *cli.Connection) result {
 
 func checkCustodians(_ context.Context, c *cli.Connection) result {
 	var r result
+	command := "pim-ssh breakglass custodians NAME.pub NAME.pub NAME.pub"
 	switch b := c.Policy().Breakglass; {
 	case b == nil:
-		r = missing("there are none, so only a host's console lets you in when pim-ssh is down")
+		r = missing("there are none, so only a host's console lets you in during an outage")
 	case b.Needed < 2:
 		r = missing("one key alone opens every host")
+		if breakglass.RecoveryKeyFile(c.Env, b) == "" { // it has been moved offline
+			command += " --key RECOVERYKEY"
+		}
 	case len(b.Custodians) == b.Needed:
 		return missing("all %d are needed, so one lost key makes break-glass unusable", b.Needed).
 			runAt("one more custodian, on an offline computer; it writes NAME.pub", "pim-ssh breakglass keygen NAME").
@@ -108,8 +112,7 @@ func checkCustodians(_ context.Context, c *cli.Connection) result {
 	default:
 		return present("any %d of %d must act together", b.Needed, len(b.Custodians))
 	}
-	return r.runAt("each of three custodians, on an offline computer; it writes NAME.pub", "pim-ssh breakglass keygen NAME").
-		run("pim-ssh breakglass custodians NAME.pub NAME.pub NAME.pub")
+	return r.runAt("each of three custodians, on an offline computer; it writes NAME.pub", "pim-ssh breakglass keygen NAME").run(command)
 }
 
 func checkMFA(_ context.Context, c *cli.Connection) result {

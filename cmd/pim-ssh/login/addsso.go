@@ -86,7 +86,8 @@ func addSSO(ctx context.Context, env *cli.Env, flags policycmd.EditFlags, name s
 	if err != nil {
 		return err
 	}
+	err = outcome.Print(env)
 	env.Term.Info("no login has been tested yet; to test one, run:")
 	env.Term.Info("pim-ssh login --check %s", outcome.File)
-	return outcome.Print(env)
+	return err
 }
