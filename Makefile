@@ -2,7 +2,7 @@
 SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
-PACKAGES := mmdebstrap wget systemd-container iproute2 util-linux e2fsprogs gcc libc6-dev libpam0g-dev binutils sudo openssh-server openssh-client shellcheck git oathtool rsync zip unzip \
+PACKAGES := mmdebstrap wget systemd-container iproute2 util-linux e2fsprogs gcc libc6-dev libpam0g-dev libssl-dev binutils sudo openssh-server openssh-client shellcheck git oathtool rsync zip unzip \
   ansible-core python3-paramiko gpg-agent prometheus rsyslog rsyslog-openssl python3-aiosmtpd openssl
 BROWSER_PACKAGES := chromium fonts-dejavu-core
 RELEASE_PACKAGES := gcc gcc-aarch64-linux-gnu wget rpm zip apt-utils createrepo-c
@@ -33,7 +33,7 @@ MORE := $(MORE)|CustodiansRestartABrokerThatIsUnderGrants
 MORE := $(MORE)|CustodiansWithHybridCgroups|EnforceWaitsForBreakglass|RemovedTimerIsReplaced|SharedAccounts
 MORE := $(MORE)|BreakglassReachesARemovedHost|GrantOpensWithoutSpaceInRunOrDBus|WindowEndsOnAnExhaustedMachine
 MORE := $(MORE)|AStoppedRevisionNeverOpensAHost|HostsJoinWithLines|HostLabel|TimersOfAnOlderAgentAreReplaced|WindowEndsWhileSystemdHangs
-MORE := $(MORE)|FirstLoginTakesFiveCommandsAndASecondUserFourMore
+MORE := $(MORE)|FirstLoginTakesFiveCommandsAndASecondUserFourMore|FollowingDoctorGrowsADeploymentInTwelveCommands
 RUN ?= .
 RUNS ?= 5
 COUNT ?= 50

@@ -124,7 +124,7 @@ type typedCommand struct {
 // start types a command as a user on desk ("dave$"), or as root on a machine ("b1#").
 func (d *newDeployment) start(t *testing.T, prompt, line string) *typedCommand {
 	t.Helper()
-	if len(line) > longestCommand {
+	if len(line) > longestCommand && strings.Count(line, " pim1.") < 2 { // several lines are pasted one by one
 		t.Errorf("this command has %d characters: %s", len(line), line)
 	}
 	d.typed = append(d.typed, line)
@@ -144,6 +144,7 @@ var answers = map[*regexp.Regexp]string{
 	regexp.MustCompile(`\[y/N\] $`):                                 "y",
 	regexp.MustCompile(`((?i:passphrase)[^\n]*|the same again): $`): typedPassphrase,
 	regexp.MustCompile(`enter a reason.*: $`):                       "trying it out",
+	regexp.MustCompile(`Enter PIN.*: $`):                            securityKeyPIN,
 }
 
 // answer answers the question that the command is asking, if there is one.

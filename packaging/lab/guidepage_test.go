@@ -30,14 +30,27 @@ import (
 var guides = []string{
 	"quickstart.md", "use/request-access.md", "use/approve.md", "use/troubleshooting.md",
 	"deploy/production.md", "deploy/break-glass.md", "deploy/bastion.md", "deploy/admin-roles.md", "deploy/broker-machines.md",
-	"operate/runbooks.md", "operate/backup.md", "operate/troubleshooting.md", "audit/audit-log.md",
+	"operate/runbooks.md", "operate/backup.md", "operate/troubleshooting.md", "audit/audit-log.md", manualSetup,
 }
+
+// manualSetup is not in the manual. It has the commands with which earlier releases were set up.
+const manualSetup = "../lab/testdata/manual-setup.md"
 
 // guide is one page.
 type guide struct {
 	sections []guideSection
 	policy   string   // its block of YAML
 	named    []string // the commands that its sentences name
+}
+
+// section returns the section with a heading.
+func (g guide) section(t *testing.T, heading string) guideSection {
+	t.Helper()
+	at := slices.IndexFunc(g.sections, func(s guideSection) bool { return s.heading == heading })
+	if at < 0 {
+		t.Fatalf("the guide has no section %q", heading)
+	}
+	return g.sections[at]
 }
 
 // guideSection is the text under one heading of the second level.

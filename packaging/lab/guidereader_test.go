@@ -68,7 +68,8 @@ var manyPrompts = map[string][]string{
 
 var (
 	// travelling are the files that the guides have somebody hand to somebody else.
-	travelling = []string{"chain", "chain.partial", "db1.token", "bastion.token", "record.tar", "epoch", "new-epoch", "c1", "c2"}
+	travelling = []string{"chain", "chain.partial", "db1.token", "bastion.token", "record.tar", "epoch", "new-epoch", "c1", "c2",
+		"c1.pub", "c2.pub", "c3.pub"}
 	// onlyLooks matches commands that a reader repeats until they show what the guide says.
 	onlyLooks = regexp.MustCompile(`^(pim-ssh (cluster status|host list|audit|alerts$|inbox|status)|pim-hostd doctor)`)
 	// shellPrompt matches the last line of a command that opens a shell.
@@ -209,7 +210,7 @@ func (r *guideReader) run(t *testing.T, c guideCommand) labtest.Result {
 	if onHost {
 		command = []string{"ssh", "-t", host, c.line}
 	}
-	waits := len(c.shows) > 0 && strings.Contains(c.shows[len(c.shows)-1], "waiting")
+	waits := !c.fails && len(c.shows) > 0 && strings.Contains(c.shows[len(c.shows)-1], "waiting")
 	opensShell := len(c.shows) > 0 && shellPrompt.MatchString(c.shows[len(c.shows)-1])
 	s := &typedCommand{Session: r.Begin(r.test, person, command...), line: c.line}
 	s.answerUntil(t, func(output string) bool { return (waits || opensShell) && len(r.compare(c.shows, output)) == 0 })

@@ -5,7 +5,6 @@ package lab
 import (
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -13,7 +12,7 @@ import (
 	"pim-ssh/packaging/lab/labtest"
 )
 
-// runbooks is a deployment made by deploy/production.md, to which everything in the operators' guides happens.
+// runbooks is a deployment like that of deploy/production.md, to which everything in the operators' guides happens.
 type runbooks struct {
 	*guideReader
 	debs map[string]string
@@ -106,11 +105,11 @@ func (r runbooks) change(t *testing.T, follow func()) {
 		return head + "\nroles:" + strings.Replace(roles, "longest: 4h", "longest: 2h", 1)
 	}
 	follow()
+	r.As(t, "dave", "grep", "-q", "# everything, on every host", "policy.yaml").Want(t, 0)
 	r.pim(t, "alice", "request", "db-admin@db1", "--for", "3h", "--why", "too long", "--no-wait").Want(t, 2)
 }
 
 func (r runbooks) joiner(t *testing.T, follow func()) {
-	r.give(t, "dave$", "gwen.pub", []byte(r.publicKey(t, "gwen")))
 	follow()
 	r.wantGrantWorks(t, "gwen")
 }
@@ -165,7 +164,7 @@ func (r runbooks) replaceBroker(t *testing.T, follow func()) {
 func (r runbooks) compromisedBroker(t *testing.T, follow func()) {
 	r.Cut(t, "b3")
 	r.edit = func(policy string) string {
-		return regexp.MustCompile(`(?m)^  "b3": .*\n`).ReplaceAllString(policy, "")
+		return regexp.MustCompile(`(?m)^  b3: .*\n`).ReplaceAllString(policy, "")
 	}
 	follow()
 	if policy := r.pim(t, "alice", "policy", "show").Want(t, 0).Out; strings.Contains(policy, "b3:7443") {
@@ -176,8 +175,7 @@ func (r runbooks) compromisedBroker(t *testing.T, follow func()) {
 	r.edit = func(policy string) string {
 		return strings.Replace(policy, "\nbrokers:\n", "\nbrokers:\n  "+r.printed["b3"]+"\n", 1)
 	}
-	sections := readGuide(t, "operate/runbooks.md").sections
-	replace := sections[slices.IndexFunc(sections, func(s guideSection) bool { return s.heading == "Replace a broker" })]
+	replace := readGuide(t, "operate/runbooks.md").section(t, "Replace a broker")
 	r.follow(t, guideSection{commands: replace.commands[1:]})
 	labtest.WaitFor(t, "three verified audit logs", time.Minute, func() bool {
 		return strings.Count(r.pim(t, "frank", "audit", "verify").Out, ": verified: ") == 3

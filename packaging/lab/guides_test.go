@@ -53,8 +53,66 @@ func TestGuides(t *testing.T) {
 	t.Parallel()
 	debs := packages(t)
 	r := newGuideReader(t, labtest.Up(t, "--bare", "--brokers", "3", "--hosts", "2"))
-	r.install(t, debs)
+	r.givePackages(t, debs, guideMachines...)
+	r.plugInSecurityKeys(t)
+	const production = "deploy/production.md"
+	r.followGuide(t, production, guideChecks{
+		"6. Add stewards and users": func(t *testing.T, follow func()) {
+			follow()
+			r.addOtherUsers(t, readGuide(t, production).section(t, "6. Add stewards and users"))
+		},
+		"7. Write the roles": func(t *testing.T, follow func()) {
+			replaced := regexp.MustCompile(`(?m)^(stewards|operators|operator_second_factor|auditors|roles):.*\n( .*\n)*`)
+			r.edit = func(policy string) string {
+				return replaced.ReplaceAllString(policy, "") + readGuide(t, production).policy
+			}
+			follow()
+		},
+		"9. Enforce": r.wantEnforcing,
+		"12. Turn on admin roles and the delay": func(t *testing.T, follow func()) {
+			r.followDailyGuides(t, debs) // their examples have permanent admins, and revisions that apply at once
+			follow()
+			r.wantAdminsAreRestricted(t)
+		},
+	})
+}
+
+// addOtherUsers repeats the commands that added carol.
+func (r *guideReader) addOtherUsers(t *testing.T, forCarol guideSection) {
+	t.Helper()
+	for _, user := range []string{"frank", "alice", "erin", "bob"} {
+		var s guideSection
+		for _, c := range forCarol.commands {
+			if user != "frank" {
+				c.line = strings.TrimSuffix(c.line, " --steward --security-key")
+			}
+			c.prompt, c.line = strings.Replace(c.prompt, "carol", user, 1), strings.Replace(c.line, "carol", user, 1)
+			c.shows = strings.Split(strings.ReplaceAll(strings.Join(c.shows, "\n"), "carol", user), "\n")
+			s.commands = append(s.commands, c)
+		}
+		r.follow(t, s)
+	}
+}
+
+// wantAdminsAreRestricted checks the effects of the last step of deploy/production.md.
+func (r *guideReader) wantAdminsAreRestricted(t *testing.T) {
+	t.Helper()
+	r.pim(t, "frank", "audit", "verify").Refused(t)
+	r.follow(t, guideSection{commands: []guideCommand{
+		{prompt: "dave$", line: "pim-ssh policy set roles.root.longest=2h"},
+		{prompt: "carol$", line: "pim-ssh policy approve"},
+		{prompt: "dave$", line: "pim-ssh policy status --json", fails: true, shows: []string{`"state":"announced"`}},
+	}})
+}
+
+// followDailyGuides follows the guides for using and auditing a deployment, for break-glass and for a bastion.
+func (r *guideReader) followDailyGuides(t *testing.T, debs map[string]string) {
+	t.Helper()
 	r.pim(t, "alice", "cancel", r.values["r-7k2mq"]).Want(t, 0)
+	// These guides also have users who join with the signed policy file, and sign with whatever is in their ssh-agent.
+	r.pim(t, "dave", "policy", "chain", "--out", "chain").Want(t, 0)
+	r.carry(t, "chain", "alice$")
+	r.pim(t, "alice", "account", "join", "chain").Want(t, 0)
 
 	r.followGuide(t, "use/request-access.md", guideChecks{
 		"Use ssh and sudo": r.wantRestartOfPostgres,
@@ -101,6 +159,8 @@ func TestGuides(t *testing.T) {
 	})
 	r.followBreakGlass(t)
 	r.followBastion(t, debs)
+	r.Heal(t, "desk")
+	r.Heal(t, "db1")
 }
 
 // onBrokers starts or stops brokers, all at the same time.
@@ -175,7 +235,11 @@ func (r *guideReader) followBastion(t *testing.T, debs map[string]string) {
 			}
 			follow()
 			r.revised = nil
-			r.grant(t, "alice", "root@bastion", "1h", "bob", "carol")
+			r.follow(t, guideSection{commands: []guideCommand{ // on terminals, because carol types a PIN
+				{prompt: "alice$", line: "pim-ssh request root@bastion --why 'no permit'", shows: []string{"r-7k2mq…", "waiting"}},
+				{prompt: "bob$", line: "pim-ssh approve r-7k2mq"},
+				{prompt: "carol$", line: "pim-ssh approve r-7k2mq"},
+			}})
 			labtest.WaitFor(t, "the bastion to refuse a jump under a role without permit", time.Minute, func() bool {
 				got := r.As(t, "alice", "ssh", "-J", "root@bastion", "postgres@db1", "true")
 				return got.Code == 255 && strings.Contains(got.Err, "administratively prohibited")
@@ -213,30 +277,34 @@ func (r *guideReader) editPolicyOf(t *testing.T, page string) {
 	r.edit = func(string) string { return r.pastePrinted(policy) }
 }
 
-// install follows deploy/production.md, with the policy that it prints.
+// install sets up the deployment of deploy/production.md as earlier releases did, and without MFA.
 func (r *guideReader) install(t *testing.T, debs map[string]string) {
 	t.Helper()
 	r.givePackages(t, debs, guideMachines...)
-	r.editPolicyOf(t, "deploy/production.md")
-	r.followGuide(t, "deploy/production.md", guideChecks{
+	r.editPolicyOf(t, manualSetup)
+	r.followGuide(t, manualSetup, guideChecks{
 		"5. Enrol the host": func(t *testing.T, follow func()) {
 			follow()
 			r.As(t, "dave", "rm", "db1.token").Want(t, 0)
 			r.Exec(t, "db1", "rm", "db1.token").Want(t, 0)
 		},
-		"6. Enforce": func(t *testing.T, follow func()) {
-			r.Put(t, "db1", "/etc/sudoers.d/mallory", 0o440, []byte("mallory ALL=(ALL:ALL) NOPASSWD: ALL\n"))
-			r.AwaitSSHD(t, "db1")
-			r.ssh(t, "mallory", "db1", "sudo -n id").Want(t, 0)
-			follow()
-			r.AwaitSSHD(t, "db1")
-			r.ssh(t, "mallory", "db1", "sudo -n id").Want(t, 1)
-			r.wantNoAccess(t, "alice", "db1", "postgres")
-			if kit := r.Get(t, "desk", "/home/dave/break-glass/ssh_config"); !strings.Contains(string(kit), "db1") {
-				t.Errorf("the kit lacks db1:\n%s", kit)
-			}
-		},
+		"6. Enforce": r.wantEnforcing,
 	})
+}
+
+// wantEnforcing checks that db1 begins to enforce, and that the kit has it.
+func (r *guideReader) wantEnforcing(t *testing.T, follow func()) {
+	t.Helper()
+	r.Put(t, "db1", "/etc/sudoers.d/mallory", 0o440, []byte("mallory ALL=(ALL:ALL) NOPASSWD: ALL\n"))
+	r.AwaitSSHD(t, "db1")
+	r.ssh(t, "mallory", "db1", "sudo -n id").Want(t, 0)
+	follow()
+	r.AwaitSSHD(t, "db1")
+	r.ssh(t, "mallory", "db1", "sudo -n id").Want(t, 1)
+	r.wantNoAccess(t, "alice", "db1", "postgres")
+	if kit := r.Get(t, "desk", "/home/dave/break-glass/ssh_config"); !strings.Contains(string(kit), "db1") {
+		t.Errorf("the kit lacks db1:\n%s", kit)
+	}
 }
 
 // awaitLogin waits until a person's grant opens postgres on db1.

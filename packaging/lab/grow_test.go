@@ -1,0 +1,96 @@
+//go:build lab
+
+package lab
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"pim-ssh/packaging/lab/labtest"
+)
+
+// TestFollowingDoctorGrowsADeploymentInTwelveCommands starts from the quickstart's deployment. It types only what
+// pim-ssh doctor and the other commands print, with the words in capitals filled in.
+func TestFollowingDoctorGrowsADeploymentInTwelveCommands(t *testing.T) {
+	t.Parallel()
+	d := firstLogin(t, "--brokers", "3")
+	d.addSecondUser(t)
+	d.plugInSecurityKeys(t)
+	session := d.Begin(t, "bob", "ssh", "-t", "root@db1", "echo logged in as $(id -un); exec cat")
+	session.Expect(t, "logged in as root", time.Minute)
+
+	d.typed = nil
+	doctor := d.start(t, "dave$", "pim-ssh doctor").finish(t)
+	advice := func(beginning, word string, values ...string) string {
+		command := doctor.next(t, beginning)
+		for _, value := range values {
+			command = strings.Replace(command, word, value, 1)
+		}
+		return command
+	}
+	var lines []string
+	for _, broker := range []string{"b2", "b3"} {
+		setup := d.start(t, broker+"#", advice("pim-brokerd setup", "HOST", broker)).finish(t)
+		lines = append(lines, setup.await(t, `pim1\.broker\.\S+`))
+	}
+	d.start(t, "dave$", advice("pim-ssh cluster add", "LINE", lines...)).finish(t)
+	custodians := []string{"c1", "c2", "c3"}
+	for _, name := range custodians {
+		d.start(t, "mallory$", advice("pim-ssh breakglass keygen", "NAME", name)).finish(t)
+		d.Put(t, "desk", "/home/dave/"+name+".pub", 0o644, d.Get(t, "desk", "/home/mallory/"+name+".pub"))
+	}
+	d.start(t, "dave$", advice("pim-ssh breakglass custodians", "NAME", custodians...)).finish(t)
+	d.start(t, "dave$", advice("pim-ssh policy require-mfa", "")).finish(t)
+	adding := d.start(t, "dave$", advice("pim-ssh user add", "NAME", "bob"))
+	login := d.start(t, "bob$", adding.next(t, "pim-ssh login "))
+	login.await(t, "waiting for dave")
+	adding.finish(t)
+	login.finish(t)
+	_, inPlace, _ := strings.Cut(d.start(t, "dave$", "pim-ssh doctor").finish(t).Output(), "In place:")
+	if len(d.typed) > 12 {
+		t.Errorf("it took %d commands: %q", len(d.typed), d.typed)
+	}
+	for _, claim := range []string{"Brokers: 3 of 3", "Custodians: any 2 of 3", "MFA: ", "Stewards: any 1 of bob,dave"} {
+		if !strings.Contains(inPlace, claim) {
+			t.Errorf("doctor does not say %q", claim)
+		}
+	}
+
+	d.wantGrownDeploymentWorks(t)
+	session.Type(t, "still here")
+	session.Expect(t, "still here\r\nstill here", time.Minute)
+}
+
+// wantGrownDeploymentWorks tries out what doctor says is in place.
+func (d *newDeployment) wantGrownDeploymentWorks(t *testing.T) {
+	t.Helper()
+	d.As(t, "dave", "sh", "-ec", "pim-ssh policy status; grep '^# Stewards sign' ~/.config/pim-ssh/policy.yaml").Want(t, 0)
+
+	// A destination on each broker's own loopback, where nothing listens.
+	for _, broker := range []string{"b1", "b2", "b3"} {
+		d.Exec(t, broker, "sh", "-c", "echo generic+http://127.0.0.1:8080/ | pim-brokerd add-notify chat -").Want(t, 0)
+	}
+	labtest.WaitFor(t, "the leader to use the destination's credential", 2*time.Minute, func() bool {
+		return strings.Contains(d.pim(t, "dave", "alerts", "notify", "test").Out, "connection refused")
+	})
+	if said := d.pim(t, "dave", "doctor").Want(t, 0).Out; !strings.Contains(said, "Notifications: sending to chat fails") {
+		t.Errorf("doctor says:\n%s", said)
+	}
+
+	d.Kill(t, "b1")
+	labtest.WaitFor(t, "b2 and b3 to answer", time.Minute, func() bool {
+		return strings.Contains(d.pim(t, "dave", "doctor").Out, "Brokers: 2 brokers of 3")
+	})
+	d.As(t, "bob", "sh", "-c", "pim-ssh policy renew --yes --key ~/.ssh/id_ed25519").Refused(t)
+	d.start(t, "bob$", "pim-ssh policy renew").finish(t)
+	ssh := d.start(t, "dave$", "pim-ssh request root@db1 --why 'without b1' && ssh root@db1")
+	d.start(t, "bob$", "pim-ssh approve "+ssh.await(t, `r-[a-z2-7]{5,}`)).finish(t)
+	ssh.wantRoot(t)
+
+	d.Exec(t, "desk", "install", "-o", "dave", "-m", "600", "-t", "/home/dave", "/home/mallory/c1", "/home/mallory/c3").Want(t, 0)
+	breakglass := d.start(t, "dave$", "pim-ssh breakglass open db1 --key c1 --key c3")
+	breakglass.await(t, `breakglass@db1:\S+\$`)
+	breakglass.Type(t, "exec sudo -i")
+	breakglass.wantRoot(t)
+}
