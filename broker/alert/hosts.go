@@ -126,7 +126,7 @@ func (d *Detector) observeGap(e *event.HostReported, since statement.Time) {
 func (d *Detector) observeRemoval(e *event.HostRemoved) {
 	if h := d.Hosts[e.Host]; h != nil && h.Enforcing && h.Dropped == 0 && d.isQuiet() {
 		about := Alert{Host: e.Host, Actors: []statement.Person{e.Person},
-			Next: "if the machine is still in use, enrol it again: pim-ssh host token " + string(e.Host)}
+			Next: "if the machine is still in use, enrol it again: pim-ssh host add " + string(e.Host)}
 		d.occurredOnHost(policy.HostRemoved, coinciding(e.Person), about,
 			"%s removed %s while it was enforcing, so it refuses all grants and sends no more reports: %s", e.Person, e.Host,
 			summary.Body[statement.Removal](e.Proof).Why)

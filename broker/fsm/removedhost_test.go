@@ -110,7 +110,7 @@ func TestThreatARemovedHostsTokenAndIdentityStayTaken(t *testing.T) {
 	report := dep.sign(statement.Report{Head: h, Sequence: 1, What: statement.SessionRefused, Service: "sudo",
 		At: dep.now}, key("db3 identity"))
 	if refusal := dep.refuse(broker.Denied, report); !strings.Contains(refusal.Msg, "until dave removed it") ||
-		!strings.Contains(refusal.Hint, "host token db3") {
+		!strings.Contains(refusal.Hint, "host add db3") {
 		t.Errorf("%+v", refusal)
 	}
 	// a new token, and the old identity

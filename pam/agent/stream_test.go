@@ -156,7 +156,7 @@ func TestTheDoctorGetsWhatBrokersRefused(t *testing.T) {
 	}
 	hosttest.WaitFor(t, "the refusal", func() bool { _, has := refusal(); return has })
 	if f, _ := refusal(); f.What != "the brokers refuse this machine's enrolment: no" ||
-		!strings.Contains(f.Next, "pim-ssh host token") {
+		!strings.Contains(f.Next, "pim-ssh host add") {
 		t.Errorf("%+v", f)
 	}
 	b.Refuse(statement.KindEnrolment, 0)

@@ -48,7 +48,7 @@ func checkListening(ctx context.Context, p HostState) []Finding {
 	known := strings.Join(p.Addresses, ",")
 	f := finding.New(finding.SSHDPort, known,
 		fmt.Sprintf("this host is enrolled with the address %s (port 22 by default), but sshd listens on %v", known, at),
-		"configure sshd to listen on that address too, or enrol this host again: pim-ssh host token "+string(p.Host.Name)+" --address [HOST]:PORT")
+		"configure sshd to listen on that address too, or enrol this host again: pim-ssh host add "+string(p.Host.Name)+" --address [HOST]:PORT")
 	if p.host().Accepts(f) {
 		return nil // a gateway forwards the port, which is no privilege that operators must see
 	}

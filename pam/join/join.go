@@ -185,7 +185,7 @@ func (m *Machine) Enrol(ctx context.Context, in Invitation) error {
 		_, err = client.Submit(ctx, proof)
 	}
 	if err != nil {
-		return fmt.Errorf("cannot enrol as %s: %w", held.Host.Name, withLineHint(err))
+		return fmt.Errorf("cannot enrol as %s: %w", held.Host.Name, err)
 	}
 	m.Spool.Discard(storage.UnknownHostFile)
 	return nil
@@ -214,12 +214,4 @@ func (m *Machine) save(in Invitation) error {
 		return err
 	}
 	return m.Spool.PutTime(storage.UnknownHostFile, m.Clock.Now())
-}
-
-// withLineHint replaces the brokers' advice for a used or expired token, which is about token files.
-func withLineHint(err error) error {
-	if kind := broker.KindOf(err); kind == broker.Conflict || kind == broker.Expired {
-		return broker.Refusef(kind, newLineHint, "%w", err)
-	}
-	return err
 }

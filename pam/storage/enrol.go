@@ -129,7 +129,7 @@ func (s *Spool) Enrol(data []byte, machineID statement.Hash, keyType statement.K
 	token := enrolment.TokenBody
 	if now := statement.TimeOf(s.now()); now > token.Expires || now > token.NotAfter {
 		return broker.Host{},
-			fmt.Errorf("the token expired at %s: ask an operator to create a new one with pim-ssh host token %s",
+			fmt.Errorf("the token expired at %s: ask an operator to run pim-ssh host add %s",
 				token.Expires, token.Name)
 	}
 	if err := s.removeHostFiles(s.filesReplacedBy(enrolment)); err != nil {
@@ -222,7 +222,7 @@ func (s *Spool) CheckMachine(machineID statement.Hash) error {
 		return fmt.Errorf("state directory: %w", err)
 	case string(data) != machineID.String()+"\n":
 		return errors.New("the state directory was copied from a machine with a different machine-id: enrol this " +
-			"machine with its own token (pim-ssh host token)")
+			"machine with its own line (pim-ssh host add)")
 	}
 	return nil
 }

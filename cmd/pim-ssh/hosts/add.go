@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -140,9 +139,9 @@ func addHost(ctx context.Context, env *cli.Env, flags tokenFlags) error {
 	}
 	warnOfListedLabels(c, body)
 	warnOfSharedAddresses(env, shown.Hosts, body)
-	if command, isLost := lostSettings(env, flags, body); isLost {
-		env.Term.Warn("warning: %s had other labels or addresses before it was removed; to keep them, run: %s", body.Name,
-			strings.Replace(command, "host token", "host add", 1))
+	if arguments, isLost := lostSettings(env, flags, body); isLost {
+		env.Term.Warn("warning: %s had other labels or addresses before it was removed; to keep them, run: pim-ssh host add %s",
+			body.Name, arguments)
 	}
 	line, err := hostLine(ctx, c, brokers, body, life)
 	if err != nil {

@@ -90,7 +90,8 @@ func remove(ctx context.Context, c *cli.Connection, name statement.HostName, why
 	}
 	c.Term.Info("to restore the host's /etc, run pim-hostd release on it")
 	if host.Pool == "" {
-		c.Term.Info("to enrol it again, or another machine with this name, run: %s", tokenLine(name, host.Labels, host.Addresses))
+		c.Term.Info("to enrol it again, or another machine with this name, run: %s",
+			"pim-ssh host add "+hostArguments(name, host.Labels, host.Addresses))
 	}
 	return nil
 }
@@ -126,9 +127,9 @@ func warnOfLockout(c *cli.Connection, host Host) {
 	}
 }
 
-// tokenLine returns the command that creates a token with these labels and addresses.
-func tokenLine(name statement.HostName, labels map[string]string, addresses []string) string {
-	line := "pim-ssh host token " + string(name)
+// hostArguments returns the arguments of host add or host token for these labels and addresses.
+func hostArguments(name statement.HostName, labels map[string]string, addresses []string) string {
+	line := string(name)
 	for _, label := range summary.Scope(nil, labels) {
 		line += " --label " + text.ShellWord(label)
 	}
@@ -139,18 +140,18 @@ func tokenLine(name statement.HostName, labels map[string]string, addresses []st
 }
 
 // warnOfLostSettings warns if a token for the name of a removed host has no labels, or only the default address, while
-// that host had more. Hints name only "host token NAME", and with such a token no role might cover the machine.
+// that host had more. Hints name only "host add NAME", and with such a token no role might cover the machine.
 func warnOfLostSettings(env *cli.Env, flags tokenFlags, body statement.HostToken) {
-	if command, isLost := lostSettings(env, flags, body); isLost {
+	if arguments, isLost := lostSettings(env, flags, body); isLost {
 		env.Term.Warn("warning: this token lacks the labels or addresses that %s had before it was removed, so users "+
-			"may be unable to reach it; to keep them, delete the token and run: %s", body.Name, command)
+			"may be unable to reach it; to keep them, delete the token and run: pim-ssh host token %s", body.Name, arguments)
 	}
 }
 
-// lostSettings also returns the host token command that keeps the settings.
-func lostSettings(env *cli.Env, flags tokenFlags, body statement.HostToken) (command string, isLost bool) {
+// lostSettings also returns the arguments that keep the settings.
+func lostSettings(env *cli.Env, flags tokenFlags, body statement.HostToken) (arguments string, isLost bool) {
 	former := env.RemovedHosts()[body.Name]
-	return tokenLine(body.Name, former.Labels, former.Addresses), len(flags.labels) == 0 && len(former.Labels) > 0 ||
+	return hostArguments(body.Name, former.Labels, former.Addresses), len(flags.labels) == 0 && len(former.Labels) > 0 ||
 		len(flags.addresses) == 0 && len(former.Addresses) > 0 && !slices.Equal(former.Addresses, body.Addresses)
 }
 

@@ -148,7 +148,7 @@ func saveToken(env *cli.Env, file tokenfile.File, path string, expires statement
 func (flags tokenFlags) body() (statement.HostToken, error) {
 	name, err := statement.ParseHostName(flags.name)
 	if err != nil {
-		return statement.HostToken{}, cli.Usage("pim-ssh host token db1 --label tier=db", "%v", err)
+		return statement.HostToken{}, cli.Usage("a name such as db1", "%v", err)
 	}
 	labels, err := parseLabels(flags.labels)
 	if err != nil {

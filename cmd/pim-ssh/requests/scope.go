@@ -82,7 +82,7 @@ func (s roleScope) Expand(name statement.RoleName, role policy.Role,
 	case len(s.Labels) > 0:
 		return s.byLabel(name, hosts, reached)
 	case len(reached) == 0:
-		return nil, cli.Missing("ask an operator: pim-ssh host token NAME", "role %s does not cover any enrolled host", name)
+		return nil, cli.Missing("ask an operator: pim-ssh host add NAME", "role %s does not cover any enrolled host", name)
 	case s.All && len(reached) > statement.MaxHosts:
 		return nil, cli.Usage("pim-ssh request "+string(name)+"@LABEL=VALUE", "role %s covers %d hosts, but one request "+
 			"can name at most %d; only a role with by_label can cover more", name, len(reached), statement.MaxHosts)

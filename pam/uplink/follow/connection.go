@@ -40,8 +40,8 @@ var (
 )
 
 // newTokenHint is the cure for an enrolment that brokers refuse.
-const newTokenHint = "on an operator's machine: pim-ssh host token NAME, with a name that pim-ssh host list does not " +
-	"show; then on this host: pim-hostd enrol NAME.token; systemctl restart pim-hostd"
+const newTokenHint = "on an operator's machine: pim-ssh host add NAME, with a name that pim-ssh host list does not " +
+	"show; then on this host: pim-hostd join LINE"
 
 // connection is how the follower is connected, for the goroutines that answer questions.
 type connection struct {

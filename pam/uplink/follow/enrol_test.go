@@ -19,7 +19,7 @@ func TestAHostWhoseEnrolmentIsRefusedTakesANewToken(t *testing.T) {
 	b.Refuse(statement.KindEnrolment, 403)
 	s := startFollower(m, b)
 	hosttest.WaitFor(t, "the refusal", func() bool { return len(s.disconnected()) > 0 })
-	if cure := s.disconnected()[0].Next; !strings.Contains(cure, "on this host: pim-hostd enrol") {
+	if cure := s.disconnected()[0].Next; !strings.Contains(cure, "on this host: pim-hostd join") {
 		t.Errorf("the cure is %q", cure)
 	}
 	s.stop()
