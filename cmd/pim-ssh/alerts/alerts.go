@@ -116,6 +116,11 @@ func (c connection) acknowledge(ctx context.Context, names []string, why string)
 	if c.JSON() {
 		return c.Term.JSON(map[string]any{"acknowledged": ids})
 	}
+	for _, a := range open { // a notification does not name the hosts that were added to its alert later
+		if _, isClosed := slices.BinarySearchFunc(ids, a.ID, statement.AlertID.Compare); isClosed {
+			c.Term.Info("%s  %s", a.ID, a.Text)
+		}
+	}
 	c.Term.Info("acknowledged %s", cli.Count(len(ids), "alert"))
 	return nil
 }
