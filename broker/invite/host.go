@@ -12,6 +12,7 @@ import (
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/text"
 )
 
 // HostLetter is the letter of a host's line. The reply is the ID of the machine that uses the line, and makes the broker
@@ -88,5 +89,5 @@ func SSHCommand(doc *policy.Document, host statement.HostName, labels map[string
 	case slices.Contains(accounts, "root"):
 		return "ssh root@" + string(host)
 	}
-	return "ssh " + string(slices.Min(accounts)) + "@" + string(host)
+	return "ssh " + text.ShellWord(string(slices.Min(accounts))+"@"+string(host))
 }

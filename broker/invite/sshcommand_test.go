@@ -1,0 +1,17 @@
+package invite
+
+import (
+	"testing"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+func TestTheSSHCommandQuotesAnAccountOfADomain(t *testing.T) {
+	role := policy.Role{Accounts: []statement.Account{`CORP\alice`}}
+	role.Hosts.Names = []statement.HostName{"db1"}
+	doc := &policy.Document{Roles: map[statement.RoleName]policy.Role{"shell": role}}
+	if got, want := SSHCommand(doc, "db1", nil), `ssh "CORP\alice@db1"`; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
