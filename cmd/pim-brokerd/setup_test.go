@@ -171,6 +171,7 @@ func TestSetupAndInitCreateADeploymentAndCanBeRepeated(t *testing.T) {
 	}
 	mustSay(t, talk, "Move the recovery key offline: "+dave.file(userRecovery))
 	mustSay(t, dave.read(".ssh/config"), "Include")
+	mustSay(t, dave.read("config/pim-ssh/.gitignore"), "recovery-key\n")
 	recovery := strings.Fields(dave.read(userRecovery + ".pub"))[1]
 	mustSay(t, dave.read(userPolicy), "# Stewards sign", recovery, strings.Fields(dave.read(".ssh/id_ed25519.pub"))[1])
 	mustSay(t, dave.mustRun(0, "account", "whoami"), "steward", "operator", "auditor")

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/pem"
 	"fmt"
+	"path/filepath"
 
 	"golang.org/x/crypto/ssh"
 
@@ -33,6 +34,11 @@ func recoveryKey(ctx context.Context, env *cli.Env, path string, keyType stateme
 	block, err := ssh.MarshalPrivateKey(private, comment)
 	if err != nil {
 		return "", fmt.Errorf("cannot encode the recovery key: %w", err)
+	}
+	if ignored := filepath.Join(filepath.Dir(path), ".gitignore"); !exists(ignored) { // policy.yaml is meant for git
+		if err := cli.WriteFile(ignored, []byte(RecoveryKeyFile+"\n"), 0o644); err != nil {
+			return "", err
+		}
 	}
 	// The private key comes last, so that an interruption never leaves it beside the public half of an older key.
 	if err := cli.WriteFile(path+".pub", fmt.Appendf(nil, "%s %s\n", key, comment), 0o644); err != nil {
