@@ -48,7 +48,7 @@ func Command(env *cli.Env) *cobra.Command {
 	}
 	flags := add.Flags()
 	flags.StringSliceVar(&o.roles, "role", nil, "make the user eligible for this `ROLE` (default: the policy's role, if it has only one)")
-	flags.BoolVar(&o.steward, "steward", false, "make the user a steward and an operator")
+	flags.BoolVar(&o.steward, "steward", false, "make the user a steward, and an operator unless that is a role")
 	flags.StringVar(&o.account, "account", "", "the user's own `ACCOUNT` on hosts (default: NAME)")
 	flags.BoolVar(&o.securityKey, "security-key", false, "require a security key with a PIN, even if the policy does not")
 	flags.BoolVar(&o.newLine, "new-line", false, "cancel the earlier line and print a new one; for an existing user, add another key")
