@@ -127,6 +127,9 @@ func joinHere(ctx context.Context, line invite.Line, keyType statement.KeyType, 
 		return joined{}, err
 	}
 	fmt.Fprintf(stdout, "enrolled as %s%s\n", host.Name, labels(host.Labels))
+	if hostname, err := os.Hostname(); err == nil && line.Kind == invite.Host {
+		fmt.Fprint(stdout, otherNameWarning(host.Name, hostname))
+	}
 	hasWayBack := chain.Current().Breakglass != nil
 	if err := withLock(ctx, func(ctx context.Context) error { return setMode(ctx, enforces, hasWayBack) }); err != nil {
 		return joined{}, err
@@ -262,4 +265,14 @@ func setMode(ctx context.Context, enforces, hasWayBack bool) error {
 	return broker.Refusef(broker.Denied, "add custodians (pim-ssh doctor shows how), then repeat this command",
 		"this host does not enforce yet: the policy has no break-glass custodian, so nobody could log in while the "+
 			"brokers are down")
+}
+
+// otherNameWarning is empty unless the enrolled name differs from the machine's own, as after a typo in host add.
+func otherNameWarning(name statement.HostName, hostname string) string {
+	enrolled, _, _ := strings.Cut(string(name), ".")
+	if own, _, _ := strings.Cut(hostname, "."); strings.EqualFold(own, enrolled) {
+		return ""
+	}
+	return fmt.Sprintf("warning: this machine is called %s, but grants work only for the name %s; keep this shell open "+
+		"until ssh works\n  if the name is wrong, run pim-ssh host remove %[2]s, then add and join the host again\n", hostname, name)
 }
