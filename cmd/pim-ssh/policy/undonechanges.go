@@ -19,6 +19,7 @@ func warnOfUndoing(env *cli.Env, chain policy.Chain, next *policy.Document) {
 	newest.Expires = earlier.Expires       // every revision changes that
 	newest.Pins = nil                      // they stay in force
 	newest.HostLabels = earlier.HostLabels // see warnOfUndoingLabels
+	newest.Stops = ""                      // a stop changes nothing
 	stays := policyfile.Difference(earlier, next)
 	for _, change := range policyfile.Difference(earlier, &newest) {
 		if !slices.Contains(stays, change) {
