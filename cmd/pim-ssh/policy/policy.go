@@ -153,7 +153,8 @@ func printNotes(env *cli.Env, notes policyfile.Errors) {
 func readText(path string) ([]byte, error) {
 	text, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, cli.Invalid("pim-ssh policy init "+path+", to create a new policy", "no such file: %s", path)
+		return nil, cli.Invalid("pim-ssh policy init "+path+", to create a new policy; to get the one in force: "+
+			"pim-ssh policy show --out "+path, "no such file: %s", path)
 	}
 	if err != nil {
 		return nil, cli.Invalid("", "%v", err)
