@@ -118,7 +118,7 @@ func (h sickHost) check(t *testing.T) {
 		switch worse := slices.Contains(h.worse, name); {
 		case required[name] && !worse && !got[name].ok:
 			t.Errorf("%s: fails although the control passes", name)
-		case worse && got[name].ok && !slices.Contains(h.mayPass, name):
+		case worse && got[name].ok && !h.canEase():
 			t.Errorf("%s: passes, but the manual says that it fails", name)
 		}
 	}

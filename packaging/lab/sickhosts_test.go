@@ -21,7 +21,6 @@ type sickness struct {
 
 	finding string   // the cause that `host list` must give, even if grants work
 	worse   []string // the checks that fail although the control passes
-	mayPass []string // those of worse that do pass at times
 	better  []string // the checks that must pass even if the control fails
 	quick   bool     // the row runs in `make test`
 }
@@ -41,6 +40,12 @@ var (
 	withoutBroker = []string{checkNewGrant, checkRevocation}
 )
 
+// canEase reports whether the row's shortage eases when some process happens to end or to close a file. The checks in
+// worse can then pass.
+func (s sickness) canEase() bool {
+	return slices.Contains([]string{"pids:5", "fds:0", "agent:no-fds"}, s.conditions)
+}
+
 // sicknesses has the slowest rows first, so that they run beside the others.
 var sicknesses = []sickness{
 	{name: "NSS hangs", conditions: "nss:hung", finding: "name_service_hangs"},
@@ -55,7 +60,7 @@ var sicknesses = []sickness{
 	{name: "Five free pids", conditions: "pids:5", finding: "pids_exhausted", worse: []string{checkBreakglass}},
 	{name: "No free file descriptors", conditions: "fds:0", finding: "files_exhausted", worse: []string{checkSudo}},
 	{name: "The agent has no free file descriptors", conditions: "agent:no-fds", finding: "files_exhausted",
-		worse: withoutAgent, mayPass: []string{checkRevocation}}, // one descriptor is enough, if the agent happens to close one
+		worse: withoutAgent},
 	{name: "Little free memory", conditions: "memory:48"},
 	{name: "logind hangs", conditions: "logind:stalled"},
 	{name: "logind is stopped", conditions: "logind:stopped"},
