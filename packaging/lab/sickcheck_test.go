@@ -198,20 +198,15 @@ func (h sickHost) tryGrants(t *testing.T, required map[string]bool) tries {
 	}
 	triedNew := make(chan struct{})
 	return h.tryAll(map[string]func() try{
-		checkLogin: func() try {
-			if h.checksCompete() { // a failed break-glass login holds its pids for up to 20 seconds
-				return h.awaitLogin(t, held, 2*mustPassIn)
-			}
-			return h.login(t, "erin", limit(checkLogin), held.ssh())
-		},
-		checkSudo:     func() try { return sudoIn(t, erins, limit(checkSudo)) },
-		checkRecorded: func() try { return h.login(t, "gwen", limit(checkRecorded), recorded.ssh()) },
+		checkLogin:    h.retried(func() try { return h.login(t, "erin", limit(checkLogin), held.ssh()) }),
+		checkSudo:     h.retried(func() try { return sudoIn(t, erins, limit(checkSudo)) }),
+		checkRecorded: h.retried(func() try { return h.login(t, "gwen", limit(checkRecorded), recorded.ssh()) }),
 		checkNewGrant: func() try {
 			defer close(triedNew)
 			if got := h.awaitLogin(t, h.take(t, "bob", "probe", "20m"), limit(checkNewGrant)); !got.ok {
 				return got
 			}
-			return sudoIn(t, bobs, limit(checkNewGrant))
+			return h.retried(func() try { return sudoIn(t, bobs, limit(checkNewGrant)) })()
 		},
 		checkRevocation: func() try {
 			<-triedNew // which could use the space that a revocation frees
@@ -227,6 +222,18 @@ func (h sickHost) tryGrants(t *testing.T, required map[string]bool) tries {
 // checksCompete reports whether the host has pids or memory for only one check at a time.
 func (h sickHost) checksCompete() bool {
 	return h.conditions == "pids:5" || h.conditions == "memory:48"
+}
+
+// retried repeats a check if checks compete. The agent's periodic scans use the last free pids at times, and a failed
+// break-glass login holds them for up to 20 seconds.
+func (h sickHost) retried(check func() try) func() try {
+	if !h.checksCompete() {
+		return check
+	}
+	return func() (got try) {
+		labtest.Poll(2*mustPassIn, func() bool { got = check(); return got.ok })
+		return got
+	}
 }
 
 // tryAll runs checks side by side, unless they compete.
@@ -306,17 +313,20 @@ func (h sickHost) awaitLogin(t *testing.T, g heldGrant, limit time.Duration) (go
 // openShell logs a user in to their own account, to run sudo later. So sudo is tested even where logins fail.
 func (h sickHost) openShell(t *testing.T, person, machine string) *labtest.Session {
 	shell := h.BeginLab(t, slices.Concat([]string{"as", person, "--"}, plainKey(machine),
-		[]string{"echo open; read _; sudo -n id; echo done $?; read _"})...)
+		[]string{"echo open; while read _; do sudo -n id; echo done $?; done"})...)
 	labtest.Poll(timeout, func() bool { return strings.Contains(shell.Output(), "open\n") || shell.Ended() })
 	return shell
 }
 
+// sudoIn runs sudo once in a shell from openShell.
 func sudoIn(t *testing.T, shell *labtest.Session, limit time.Duration) try {
-	if !shell.Ended() {
-		shell.Type(t, "")
-		labtest.Poll(limit, func() bool { return strings.Contains(shell.Output(), "done ") || shell.Ended() })
+	before := len(shell.Output())
+	if shell.Ended() {
+		return try{said: "the shell has ended: " + shell.Output()}
 	}
-	_, said, _ := strings.Cut(shell.Output(), "open\n")
+	shell.Type(t, "")
+	labtest.Poll(limit, func() bool { return strings.Contains(shell.Output()[before:], "done ") || shell.Ended() })
+	said := shell.Output()[before:]
 	return try{strings.Contains(said, "uid=0") && strings.Contains(said, "done 0"), strings.Join(strings.Fields(said), " ")}
 }
 
