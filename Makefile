@@ -42,7 +42,7 @@ SEED ?= 1
 SEEDS ?= $(if $(filter-out 0,$(MINUTES)),1000000000,1000)
 MINUTES ?= 0
 JOBS ?= $(shell nproc)
-.PHONY: help deps build install pim-ssh pim-brokerd pim-hostd pim-uplink pim-keyfetch pim-record man package portable archives release lint test test-more test-platforms test-s3 unit lab-test stress repeat try demo playground playground-down pictures fuzz bench chaos soak clean
+.PHONY: help deps build install pim-ssh pim-brokerd pim-hostd pim-uplink pim-keyfetch pim-record man package portable archives release lint test test-more test-platforms test-s3 unit lab-test stress repeat try demo playground playground-down pictures fuzz bench mutate chaos soak clean
 
 help: ## show this list
 	@sed -nE 's/^([a-z-]+):.*## (.*)/\1\t\2/p' Makefile | expand -t 18
@@ -137,6 +137,8 @@ fuzz: deps ## run every fuzz target for FUZZTIME (30s)
 bench: deps ## run the benchmarks and compare with the saved results (RUN=Activation selects, KEEP=1 saves)
 	@.ci/deps linux-perf $(BROWSER_PACKAGES)
 	go run ./packaging/bench -run '$(RUN)' $(if $(KEEP),-keep)
+mutate: deps ## run mutation tests on the code that can give access (FILES selects files or packages, FORCE=1, JOBS)
+	@go run ./packaging/mutate -jobs $(JOBS) $(if $(FORCE),-force) $(FILES)
 chaos: deps ## test a cluster under random faults (SEED, SEEDS, MINUTES, JOBS); failures are saved in build/
 	@mkdir -p build
 	go test -c -o build/chaos.test ./cluster/clustertest

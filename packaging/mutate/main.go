@@ -1,0 +1,79 @@
+package main
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"runtime"
+)
+
+// Paths relative to the top of the module.
+const (
+	reasonsDir = "packaging/mutate/survivors"
+	usersFile  = "packaging/mutate/users.txt"
+	workDir    = "build/mutate"
+)
+
+type options struct {
+	top   string   // the module's directory
+	paths []string // files and packages, relative to top
+	force bool
+	jobs  int
+}
+
+func main() {
+	becomeSandboxIfAsked()
+	var o options
+	flag.BoolVar(&o.force, "force", false, "ignore the results of earlier runs")
+	flag.IntVar(&o.jobs, "jobs", runtime.NumCPU(), "how many tests run at once")
+	flag.Parse()
+	o.paths = flag.Args()
+	var err error
+	if o.top, err = os.Getwd(); err == nil {
+		err = run(o, os.Stdout)
+	}
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "mutate:", err)
+		os.Exit(1)
+	}
+}
+
+func run(o options, out io.Writer) error {
+	if len(o.paths) == 0 {
+		return errors.New("name the files or packages to mutate, as in: make mutate FILES=certs")
+	}
+	if err := os.MkdirAll(filepath.Join(o.top, workDir), 0o755); err != nil {
+		return err
+	}
+	targets, err := loadTargets(o.top, o.paths)
+	if err != nil {
+		return err
+	}
+	for _, t := range targets {
+		if t.reasons, err = readReasons(filepath.Join(o.top, t.reasonsFile())); err != nil {
+			return err
+		}
+	}
+	users, err := readUsers(filepath.Join(o.top, usersFile))
+	if err != nil {
+		return err
+	}
+	results, err := openResults(filepath.Join(o.top, workDir, "results.jsonl"))
+	if err != nil {
+		return err
+	}
+	defer results.file.Close()
+	if err := writeOverlay(o.top, targets); err != nil {
+		return err
+	}
+	r := runner{options: o, targets: targets, results: results, suites: map[string]*suite{}, out: out}
+	for _, t := range targets {
+		if err := r.tryTarget(t, append([]string{t.dir}, users[t.dir]...)); err != nil {
+			return err
+		}
+	}
+	return report(out, targets)
+}

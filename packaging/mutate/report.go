@@ -1,0 +1,51 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"text/tabwriter"
+)
+
+// report prints the survivors without a reason, the reasons without a survivor, and a table. It fails if there is any
+// of the first two.
+func report(out io.Writer, targets []*target) error {
+	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(table, "package\tmutants\tkilled\texplained\tleft")
+	allLeft, stale := 0, 0
+	for _, t := range targets {
+		killed, explained, left := 0, 0, 0
+		unused := maps.Clone(t.reasons)
+		for _, m := range t.mutants {
+			switch {
+			case !m.selected:
+			case m.result.Killer != "":
+				killed++
+				continue
+			case t.reasons[m.name]:
+				explained++
+			case m.result.Reached:
+				left++
+				fmt.Fprintf(out, "%s: survived: %s\n", m.position, m.name)
+			default:
+				left++
+				fmt.Fprintf(out, "%s: not reached: %s\n", m.position, m.name)
+			}
+			delete(unused, m.name)
+		}
+		for _, name := range slices.Sorted(maps.Keys(unused)) {
+			fmt.Fprintf(out, "%s: no such survivor: %s\n", t.reasonsFile(), name)
+		}
+		fmt.Fprintf(table, "%s\t%d\t%d\t%d\t%d\n", t.dir, killed+explained+left, killed, explained, left)
+		allLeft, stale = allLeft+left, stale+len(unused)
+	}
+	if err := table.Flush(); err != nil {
+		return err
+	}
+	if allLeft+stale > 0 {
+		return fmt.Errorf("survivors without a reason: %d; reasons without a survivor: %d; add a test, or edit %s",
+			allLeft, stale, reasonsDir)
+	}
+	return nil
+}

@@ -1,0 +1,48 @@
+package main
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"io"
+	"os"
+)
+
+// A result is what is known about a mutant. Its key contains a hash of the function's text and no file or line, so it
+// stays valid until the function changes.
+type result struct {
+	Key               string
+	KillerDir, Killer string            // the test that failed, if any
+	Reached           bool              // by any test
+	Passed            map[string]string // the packages whose tests were tried, each with a hash of its test files
+}
+
+// results is a file with one result per line. The last line with a key is valid.
+type results struct {
+	file  *os.File
+	byKey map[string]result // as they were before this run
+}
+
+func openResults(path string) (*results, error) {
+	file, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_APPEND, 0o644)
+	if err != nil {
+		return nil, err
+	}
+	data, err := io.ReadAll(file)
+	r := &results{file, map[string]result{}}
+	for line := range bytes.Lines(data) {
+		var known result
+		if json.Unmarshal(line, &known) == nil { // an interrupted run may have left half a line
+			r.byKey[known.Key] = known
+		}
+	}
+	return r, err
+}
+
+func (r *results) add(known result) error { return json.NewEncoder(r.file).Encode(known) }
+
+func hashOf(data []byte) string {
+	sum := sha256.Sum256(data)
+	return hex.EncodeToString(sum[:8])
+}

@@ -1,0 +1,210 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+const (
+	sandboxVariable = "PIM_MUTATE_SANDBOX"
+	reachedInside   = "/tmp/mutants-reached"
+	memoryLimit     = 4 << 30
+
+	// exitTestFailed differs from the exit codes of a sandbox that could not start, which must never kill a mutant.
+	exitTestFailed = 10
+)
+
+// A sandbox runs one command in its own PID, mount, network, IPC and UTS namespaces. All of this machine's file systems
+// are read-only in it, cgroups included. It has an empty /tmp, an empty /run, which hides the sockets of systemd and
+// D-Bus, and a /dev without disks. This protects against accidents, not against code that tries to escape.
+type sandbox struct {
+	Top     string // the module, which stays visible even if it is below /tmp
+	Dir     string
+	Command []string
+	Mutant  string // the value of PIM_MUTANT
+	Reached string // a directory that is writable at reachedInside; only for runs without a mutant
+	CPU     time.Duration
+	Wall    time.Duration
+}
+
+type outcome struct {
+	passed    bool
+	output    []byte
+	cpu, wall time.Duration
+}
+
+// run starts this program again as the first process of the namespaces. When that ends, the kernel kills all others.
+func (s sandbox) run() (outcome, error) {
+	spec, err := json.Marshal(s)
+	if err != nil {
+		return outcome{}, err
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), s.Wall)
+	defer cancel()
+	var output limitedBuffer
+	cmd := exec.CommandContext(ctx, "/proc/self/exe")
+	cmd.Env = append(os.Environ(), sandboxVariable+"="+string(spec), "PIM_MUTANT="+s.Mutant, "TMPDIR=/tmp")
+	cmd.Stdout, cmd.Stderr = &output, &output
+	cmd.SysProcAttr = &syscall.SysProcAttr{
+		Cloneflags: unix.CLONE_NEWPID | unix.CLONE_NEWNS | unix.CLONE_NEWNET | unix.CLONE_NEWIPC | unix.CLONE_NEWUTS,
+		Setsid:     true, // Ctrl-C must not look like a failed test
+		Pdeathsig:  syscall.SIGKILL,
+	}
+	start := time.Now()
+	err = cmd.Run()
+	state := cmd.ProcessState
+	if state == nil || err != nil && state.ExitCode() != exitTestFailed && ctx.Err() == nil {
+		return outcome{}, fmt.Errorf("the sandbox failed (it requires root): %w\n%s", err, output.kept.Bytes())
+	}
+	return outcome{state.Success(), output.kept.Bytes(), state.UserTime() + state.SystemTime(), time.Since(start)}, nil
+}
+
+// limitedBuffer keeps the beginning of the output, because a mutant may print without end.
+type limitedBuffer struct{ kept bytes.Buffer }
+
+func (b *limitedBuffer) Write(p []byte) (int, error) {
+	if b.kept.Len() < 1<<20 {
+		b.kept.Write(p)
+	}
+	return len(p), nil
+}
+
+// becomeSandboxIfAsked does not return in a process that sandbox.run started.
+func becomeSandboxIfAsked() {
+	spec := os.Getenv(sandboxVariable)
+	if spec == "" || os.Getpid() != 1 {
+		return
+	}
+	passed, err := runInside(spec)
+	switch {
+	case err != nil:
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
+	case !passed:
+		os.Exit(exitTestFailed)
+	}
+	os.Exit(0)
+}
+
+func runInside(spec string) (passed bool, err error) {
+	var s sandbox
+	if err := json.Unmarshal([]byte(spec), &s); err != nil {
+		return false, err
+	}
+	if err := s.mountAll(); err != nil {
+		return false, err
+	}
+	seconds := uint64(s.CPU.Seconds()) + 1
+	if err := errors.Join(startLoopback(), os.Unsetenv(sandboxVariable),
+		unix.Setrlimit(unix.RLIMIT_CPU, &unix.Rlimit{Cur: seconds, Max: seconds}),
+		unix.Setrlimit(unix.RLIMIT_DATA, &unix.Rlimit{Cur: memoryLimit, Max: memoryLimit})); err != nil {
+		return false, err
+	}
+	child, err := syscall.ForkExec(s.Command[0], s.Command,
+		&syscall.ProcAttr{Dir: s.Dir, Env: os.Environ(), Files: []uintptr{0, 1, 2}})
+	if err != nil {
+		return false, fmt.Errorf("%s: %w", s.Command[0], err)
+	}
+	for { // the first process also collects orphans
+		var status syscall.WaitStatus
+		pid, err := syscall.Wait4(-1, &status, 0, nil)
+		if err != nil && err != syscall.EINTR {
+			return false, err
+		}
+		if pid == child {
+			return status.ExitStatus() == 0, nil
+		}
+	}
+}
+
+func (s sandbox) mountAll() error {
+	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
+		return fmt.Errorf("make mounts private: %w", err)
+	}
+	// The first error skips all later steps.
+	var err error
+	step := func(what string, do func() error) {
+		if err == nil {
+			if err = do(); err != nil {
+				err = fmt.Errorf("%s: %w", what, err)
+			}
+		}
+	}
+	// keep copies a mount as it is now, and returns a function that attaches the copy.
+	keep := func(from, to string) func() {
+		var fd int
+		step(from, func() (err error) {
+			fd, err = unix.OpenTree(unix.AT_FDCWD, from, unix.OPEN_TREE_CLONE|unix.OPEN_TREE_CLOEXEC)
+			return err
+		})
+		return func() { step(to, func() error { return attach(fd, to) }) }
+	}
+	mount := func(kind, dir, options string) {
+		step(dir, func() error { return errors.Join(os.MkdirAll(dir, 0o755), unix.Mount(kind, dir, kind, 0, options)) })
+	}
+	readOnly := func(dir string) {
+		step(dir, func() error {
+			return unix.MountSetattr(unix.AT_FDCWD, dir, unix.AT_RECURSIVE, &unix.MountAttr{Attr_set: unix.MOUNT_ATTR_RDONLY})
+		})
+	}
+
+	var kept []func()
+	if s.Reached != "" {
+		kept = append(kept, keep(s.Reached, reachedInside))
+	}
+	readOnly("/")
+	for _, path := range []string{s.Top, "/dev/null", "/dev/zero", "/dev/full", "/dev/random", "/dev/urandom", "/dev/tty"} {
+		kept = append(kept, keep(path, path))
+	}
+	mount("proc", "/proc", "")
+	keep("/proc/sys", "/proc/sys")()
+	readOnly("/proc/sys")
+	mount("tmpfs", "/tmp", "size=1g")
+	mount("tmpfs", "/run", "size=64m,mode=755")
+	mount("tmpfs", "/dev", "size=64m,mode=755")
+	mount("devpts", "/dev/pts", "newinstance,ptmxmode=666")
+	for _, attach := range kept {
+		attach()
+	}
+	for link, to := range map[string]string{"ptmx": "pts/ptmx", "fd": "/proc/self/fd", "stdin": "fd/0", "stdout": "fd/1",
+		"stderr": "fd/2"} {
+		step(link, func() error { return os.Symlink(to, filepath.Join("/dev", link)) })
+	}
+	return err
+}
+
+// attach mounts a copied mount, and creates the mount point if necessary.
+func attach(fd int, to string) error {
+	var stat unix.Stat_t
+	err := unix.Fstat(fd, &stat)
+	if stat.Mode&unix.S_IFMT == unix.S_IFDIR {
+		err = errors.Join(err, os.MkdirAll(to, 0o755))
+	} else {
+		err = errors.Join(err, os.WriteFile(to, nil, 0o644))
+	}
+	return errors.Join(err, unix.MoveMount(fd, "", unix.AT_FDCWD, to, unix.MOVE_MOUNT_F_EMPTY_PATH))
+}
+
+func startLoopback() error {
+	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_DGRAM, 0)
+	if err != nil {
+		return err
+	}
+	defer unix.Close(fd)
+	request, err := unix.NewIfreq("lo")
+	if err != nil {
+		return err
+	}
+	request.SetUint16(unix.IFF_UP)
+	return unix.IoctlIfreq(fd, unix.SIOCSIFFLAGS, request)
+}

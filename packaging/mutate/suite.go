@@ -1,0 +1,115 @@
+package main
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+)
+
+// unmutatedLimit is how long one test may take without a mutant.
+const unmutatedLimit = 10 * time.Minute
+
+// A suite is the test binary of one package, with the mutants of all targets compiled in.
+type suite struct {
+	dir, binary string
+	tests       []*test
+}
+
+// A test is a top-level test, with what its run without a mutant showed.
+type test struct {
+	name      string
+	cpu, wall time.Duration
+	reached   map[*target][]byte // by the mutant's ID; nil if the test failed
+	success   float64            // rises when it kills a mutant, and falls when it does not
+}
+
+// testSources returns the text of a package's test files.
+func testSources(top, dir string) ([]byte, error) {
+	entries, err := os.ReadDir(filepath.Join(top, dir))
+	if err != nil {
+		return nil, err
+	}
+	var all []byte
+	for _, entry := range entries {
+		if strings.HasSuffix(entry.Name(), "_test.go") {
+			source, err := os.ReadFile(filepath.Join(top, dir, entry.Name()))
+			if err != nil {
+				return nil, err
+			}
+			all = append(all, source...)
+		}
+	}
+	return all, nil
+}
+
+// suite builds a package's tests and runs each without a mutant, the first time that they are needed.
+func (r *runner) suite(dir string) (*suite, error) {
+	if s := r.suites[dir]; s != nil {
+		return s, nil
+	}
+	s := &suite{dir: dir, binary: filepath.Join(r.top, workDir, labelOf(dir)+".test")}
+	_, err := goCommand(r.top, "test", "-c", "-vet=off", "-ldflags=-s -w", "-overlay", overlayFile, "-o", s.binary, "./"+dir)
+	if err != nil {
+		return nil, err
+	}
+	list, err := r.sandbox(s, "-test.list=^(Test|Fuzz|Example)").run()
+	if err != nil {
+		return nil, err
+	}
+	if !list.passed {
+		return nil, fmt.Errorf("the tests of %s do not start:\n%s", dir, list.output)
+	}
+	var group errgroup.Group
+	group.SetLimit(r.jobs)
+	for name := range strings.FieldsSeq(string(list.output)) {
+		t := &test{name: name}
+		s.tests = append(s.tests, t)
+		group.Go(func() error { return r.recordReach(s, t) })
+	}
+	r.suites[dir] = s
+	return s, group.Wait()
+}
+
+func (r *runner) sandbox(s *suite, argument string) sandbox {
+	return sandbox{
+		Top: r.top, Dir: filepath.Join(r.top, s.dir), Command: []string{s.binary, "-test.short", "-test.failfast", argument},
+		CPU: unmutatedLimit, Wall: unmutatedLimit,
+	}
+}
+
+func (t *test) argument() string { return "-test.run=^" + t.name + "$" }
+
+// recordReach runs a test without a mutant. If it fails even so, it is left out, because it would kill every mutant.
+func (r *runner) recordReach(s *suite, t *test) error {
+	dir, err := os.MkdirTemp("", "mutate")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
+	for _, target := range r.targets {
+		if err := os.WriteFile(filepath.Join(dir, target.label()), make([]byte, len(target.mutants)), 0o600); err != nil {
+			return err
+		}
+	}
+	box := r.sandbox(s, t.argument())
+	box.Reached = dir
+	o, err := box.run()
+	if err != nil {
+		return err
+	}
+	if !o.passed {
+		r.printf("%s: %s is left out, because it fails in the sandbox without a mutant:\n%.600s\n", s.dir, t.name, o.output)
+		return nil
+	}
+	t.cpu, t.wall, t.reached = o.cpu, o.wall, map[*target][]byte{}
+	for _, target := range r.targets {
+		if t.reached[target], err = os.ReadFile(filepath.Join(dir, target.label())); err != nil {
+			return err
+		}
+	}
+	return nil
+}

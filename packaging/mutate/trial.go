@@ -1,0 +1,121 @@
+package main
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"io"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+)
+
+// A mutant that makes a test exceed a limit is killed. The limit on CPU time does not depend on how busy the machine
+// is. The one on elapsed time only ends tests that block, so it can be very long.
+const (
+	cpuFactor, cpuExtra   = 10, 2 * time.Second
+	wallFactor, wallExtra = 20, 2 * time.Minute
+)
+
+// A runner tries mutants against tests.
+type runner struct {
+	options
+	targets []*target
+	suites  map[string]*suite
+
+	mu      sync.Mutex // for the following, and for each test's success
+	results *results
+	out     io.Writer
+}
+
+func (r *runner) printf(format string, args ...any) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	fmt.Fprintf(r.out, format, args...)
+}
+
+// tryTarget tries the selected mutants against the tests of each package in turn, except where the result is known.
+func (r *runner) tryTarget(t *target, testDirs []string) error {
+	sources := map[string][]byte{}
+	for _, dir := range testDirs {
+		var err error
+		if sources[dir], err = testSources(r.top, dir); err != nil {
+			return err
+		}
+	}
+	for _, m := range t.mutants {
+		m.result = result{Key: t.dir + " " + m.function + " " + m.name, Passed: map[string]string{}}
+		known, found := r.results.byKey[m.result.Key]
+		killerExists := bytes.Contains(sources[known.KillerDir], []byte("func "+known.Killer+"("))
+		if found && !r.force && (known.Killer == "" || killerExists) {
+			m.result = known
+		}
+	}
+	for _, dir := range testDirs {
+		version := hashOf(sources[dir])
+		pending := slices.DeleteFunc(slices.Clone(t.mutants), func(m *mutant) bool {
+			passed, tried := m.result.Passed[dir]
+			return !m.selected || m.result.Killer != "" || passed == version || tried && t.reasons[m.name]
+		})
+		if len(pending) == 0 || len(sources[dir]) == 0 {
+			continue
+		}
+		r.printf("%s %s: trying %d mutants with the tests of %s\n", time.Now().Format(time.TimeOnly), t.dir, len(pending), dir)
+		s, err := r.suite(dir)
+		if err != nil {
+			return err
+		}
+		var group errgroup.Group
+		group.SetLimit(r.jobs)
+		for _, m := range pending {
+			group.Go(func() error { return r.tryMutant(t, m, s, version) })
+		}
+		if err := group.Wait(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// tryMutant runs the tests that reach a mutant until one fails, and stores the result.
+func (r *runner) tryMutant(t *target, m *mutant, s *suite, version string) error {
+	for _, test := range r.candidates(t, m, s) {
+		box := r.sandbox(s, test.argument())
+		box.Mutant = fmt.Sprintf("%s:%d", t.label(), m.id)
+		box.CPU, box.Wall = cpuFactor*test.cpu+cpuExtra, wallFactor*test.wall+wallExtra
+		o, err := box.run()
+		if err != nil {
+			return err
+		}
+		m.result.Reached = true
+		r.mu.Lock()
+		test.success /= 2
+		if !o.passed {
+			test.success += 4
+			m.result.KillerDir, m.result.Killer = s.dir, test.name
+		}
+		r.mu.Unlock()
+		if !o.passed {
+			break
+		}
+	}
+	m.result.Passed[s.dir] = version
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.results.add(m.result)
+}
+
+// candidates returns the tests that reach a mutant, the cheap and recently successful ones first.
+func (r *runner) candidates(t *target, m *mutant, s *suite) []*test {
+	tests := slices.DeleteFunc(slices.Clone(s.tests), func(test *test) bool {
+		return test.reached == nil || test.reached[t][m.id] == 0
+	})
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	slices.SortStableFunc(tests, func(a, b *test) int {
+		return cmp.Compare(a.cpu.Seconds()/(1+a.success), b.cpu.Seconds()/(1+b.success))
+	})
+	return tests
+}
