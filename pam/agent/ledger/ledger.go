@@ -117,7 +117,7 @@ func Open(c Config) (*Ledger, error) {
 	l.enrolment, l.host, l.chain, l.epoch = saved.Enrolment, saved.Enrolment.Host, saved.Chain, saved.Epoch
 	l.checkpoint = l.loadCheckpoint(saved.Chain)
 	l.contact, l.newestTime = contactAt(saved.Contact, l.clock), saved.NewestTime
-	l.certain = certainTime{time: saved.CertainTime, boot: l.clock.Boot(), saved: saved.CertainTime}
+	l.certain = l.loadCertainTime(saved.CertainTime)
 	l.tombstones, l.forgotten = saved.Tombstones, saved.Forgotten
 	if saved.NewestTimeRemoved {
 		l.rewindForgotten(l.clock.Now())

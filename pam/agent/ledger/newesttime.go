@@ -1,8 +1,13 @@
 package ledger
 
 import (
+	"os"
+	"path/filepath"
 	"time"
 
+	"github.com/go-json-experiment/json"
+
+	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/clock"
 	"pim-ssh/pam/storage"
@@ -15,7 +20,38 @@ import (
 type certainTime struct {
 	time  statement.Time // 0: no broker has agreed yet
 	boot  time.Duration  // the same moment on the boottime clock
-	saved statement.Time // what the spool has
+	saved statement.Time // what this agent last saved
+}
+
+// certainFile, in /run, has the certain time together with its boottime. So the time during which no agent runs counts
+// too, as long as the machine does not reboot.
+const certainFile = "certain-time.json"
+
+// certainInBoot is the content of certainFile.
+type certainInBoot struct {
+	Time     statement.Time `json:"time"`
+	BootID   string         `json:"boot_id"`
+	Boottime int64          `json:"boottime"` // nanoseconds
+}
+
+// loadCertainTime continues from the last agent of this boot, or else from the time in the spool.
+func (l *Ledger) loadCertainTime(inSpool statement.Time) certainTime {
+	var f certainInBoot
+	data, err := os.ReadFile(filepath.Join(l.config.RunDir, certainFile))
+	if err != nil || statement.DecodeStrict(data, &f) != nil || f.BootID != l.config.BootID || f.Time != inSpool {
+		return certainTime{time: inSpool, boot: l.clock.Boot()}
+	}
+	return certainTime{time: f.Time, boot: time.Duration(f.Boottime)}
+}
+
+func (l *Ledger) saveCertainTime() {
+	c := &l.certain
+	c.saved = c.time
+	l.logIfInvalid(l.spool.PutTime(storage.CertainTimeFile, c.time))
+	data, err := json.Marshal(certainInBoot{c.time, l.config.BootID, int64(c.boot)})
+	if l.logIfInvalid(err); err == nil {
+		_ = atomicfile.WriteNoSync(filepath.Join(l.config.RunDir, certainFile), data) // or else the spool has it
+	}
 }
 
 // raiseNewestTime follows the clock and the statements of grants.
@@ -73,8 +109,7 @@ func (l *Ledger) advanceCertainTime() {
 		l.rewindForgotten(lowered)
 	}
 	if c.time.Sub(c.saved) >= clock.MaxBehind/2 || c.time < c.saved {
-		c.saved = c.time
-		l.logIfInvalid(l.spool.PutTime(storage.CertainTimeFile, c.time))
+		l.saveCertainTime()
 	}
 }
 

@@ -330,6 +330,19 @@ func TestThreatBrokerAndClockSetBackOpenNoOldWindow(t *testing.T) {
 	}
 }
 
+// The same attack, when the window passes while the agent is stopped and the machine keeps running.
+func TestThreatTimeWithoutAnAgentIsNotTakenBack(t *testing.T) {
+	h := newAgingHost(t)
+	h.pass(time.Hour)
+	then, keptBack := h.clock.Now(), h.approve(h.request("alice", nil))
+	h.m.Clock.Pass(time.Hour)
+	h.restart()
+	h.runLoop()
+	h.setClockTo(then + 5)
+	h.beat()
+	h.show(keptBack, false)
+}
+
 // A hostile broker cannot fill memory or disk with dossiers that open nothing. Open grants and all ends stay.
 func TestDossiersThatOpenNothingAreBounded(t *testing.T) {
 	deployment := brokertest.New(t, nil)
