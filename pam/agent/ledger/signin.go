@@ -27,8 +27,8 @@ func withKeptKeys(chain policy.Chain, kept storage.ProviderKeys) policy.Chain {
 }
 
 // proveWithCopies is prove for a dossier that may need more keys than it has kept: it takes them from the believed
-// copies. A dossier keeps them only by proving a grant that is not dated ahead. Otherwise a stolen key could be laid in
-// store now, for a window long after the provider has withdrawn it.
+// copies, or from the policy's list. A dossier keeps them only by proving a grant that is not dated ahead. Otherwise a
+// stolen key could be stored now, for a window long after the provider or the stewards have withdrawn it.
 func (l *Ledger) proveWithCopies(d broker.Dossier, kept storage.ProviderKeys) Grant {
 	chain, host := l.Chain(), l.Host()
 	if len(chain.Current().Issuers) == 0 {
@@ -55,7 +55,7 @@ func (l *Ledger) proveWithCopies(d broker.Dossier, kept storage.ProviderKeys) Gr
 	switch {
 	case g.Refused != nil:
 		g.kept, g.awaits = kept, lacks
-	case copied != "" && g.Newest > l.clock.Now().Add(broker.MaxAhead):
+	case g.Newest > l.clock.Now().Add(broker.MaxAhead):
 		ahead := broker.Refuse(broker.Denied, "grant-future", g.ID, g.Newest)
 		if g = prove(chain, d, kept, host); g.Refused != nil {
 			g.Refused, g.awaits, g.isAhead = ahead, copied, true // this host's clock may be behind

@@ -151,3 +151,17 @@ func TestDossierThatIsDatedAheadKeepsNoKey(t *testing.T) {
 	l.must(l.fetch())
 	l.wantProved(ahead, true)
 }
+
+// A thief of a listed provider key signs a grant for later, and the stewards then replace the list by the provider's URL.
+func TestThreatGrantDatedAheadKeepsNoListedKey(t *testing.T) {
+	l := newSignInLedger(t)
+	stolen, fetched := brokertest.NewProvider(t, "corp"), l.Chain().Current().Issuers["corp"]
+	l.revise(func(i *policy.Issuer) { *i = stolen.Issuer() })
+	l.machine.Clock.Set(-time.Hour, 0)
+	ahead := l.approve(stolen)
+	l.wantProved(ahead, true)
+	l.revise(func(i *policy.Issuer) { *i = fetched })
+	l.machine.Clock.Pass(time.Hour)
+	l.must(l.fetch())
+	l.wantProved(ahead, false)
+}
