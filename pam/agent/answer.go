@@ -148,10 +148,7 @@ func refusalText(r verdict) string {
 // timeLeft returns how long what starts now under a part of a grant may last, or why nothing may start. Every login and
 // every sudo run passes here.
 func (a *Agent) timeLeft(s ledger.Snapshot, g broker.Grant, part finding.Part) (time.Duration, error) {
-	if err := s.MayStartPart(part, g); err != nil {
-		return 0, err
-	}
-	if err := a.ledger.CheckSigners(g.Stem); err != nil {
+	if err := a.mayStart(s, part, g); err != nil {
 		return 0, err
 	}
 	open, _ := a.windows.state(g.Stem)
@@ -162,6 +159,14 @@ func (a *Agent) timeLeft(s ledger.Snapshot, g broker.Grant, part finding.Part) (
 		return 0, fmt.Errorf("grant %s has expired", g.ID)
 	}
 	return s.Remaining(open.sessionsEnd), nil
+}
+
+// mayStart returns why the ledger lets nothing start under a part of a grant.
+func (a *Agent) mayStart(s ledger.Snapshot, part finding.Part, g broker.Grant) error {
+	if err := s.MayStartPart(part, g); err != nil {
+		return err
+	}
+	return a.ledger.CheckSigners(g.Stem)
 }
 
 var errNotOpen = errors.New("this host is still setting up the grant: try again in a moment")

@@ -54,3 +54,52 @@ func TestThreatGrantOfABlockedKeyStartsNothing(t *testing.T) {
 		return slices.ContainsFunc(s.ledger.Warnings(), func(f finding.Finding) bool { return f.Where == list })
 	})
 }
+
+// block shows the agent that dave has blocked a user's key.
+func (a *testAgent) block(d *brokertest.Deployment, of statement.Person) {
+	d.T.Helper()
+	key := d.Chain.Current().People[of].Keys[0]
+	proof := d.Sign(statement.Block{Head: d.Head(statement.KindBlock, "dave"), Of: of, Keys: []statement.Key{key},
+		Why: "INC-51"}, "dave")
+	frame := watch.BlocksFrame{Keys: []watch.KeyStatement{{Key: key, Proof: proof}}}
+	if err := a.take(watch.Frame{Blocks: &frame}); err != nil {
+		d.T.Fatal(err)
+	}
+}
+
+func TestGrantOfABlockedKeyDoesNotHoldUpSudoUnderAnother(t *testing.T) {
+	x := newGrantHost(t, nil)
+	root := x.deployment.Dossier("alice", "root", "db1", 1200, brokertest.Key(t), "bob", "carol")
+	x.takeDossiers(root)
+	x.block(x.deployment, "carol")
+	x.settle()
+	if _, hasRules, _ := x.m.Present(root.Stem()); hasRules {
+		t.Error("sudo still reads the rules that carol approved")
+	}
+	x.startSudoRun("alice", hosttest.AliceUID)
+}
+
+func TestExtensionApprovedByABlockedKeyProlongsNothing(t *testing.T) {
+	x := newGrantHost(t, nil)
+	x.block(x.deployment, "carol")
+	x.takeDossiers(x.deployment.Extension(x.first, 600, brokertest.Key(t), nil, "carol"))
+	if left := x.secondsLeftFor("alice"); left > 600 {
+		t.Errorf("a new run has %d s", left)
+	}
+}
+
+func TestGrantOfABlockedKeyGivesNoGroups(t *testing.T) {
+	d := newDeploymentWithGroups(t, nil, "www")
+	m := newMachine(t, d)
+	m.Enforce()
+	m.StoreDossier(d.Dossier("alice", "web-deploy", "db1", 600, brokertest.Key(t)))
+	a := m.startAgent()
+	if err := a.takeBeat(a.clock.Now()); err != nil {
+		t.Fatal(err)
+	}
+	a.reconcile(t.Context())
+	m.wantMembers("before the block", "alice:www")
+	a.block(d, "alice")
+	a.reconcile(t.Context())
+	m.wantMembers("after it")
+}

@@ -55,7 +55,8 @@ func (a *Agent) lastExtension(s ledger.Snapshot, g broker.Grant) (best *broker.G
 		}
 		// One that is on the machine already continues, as sessions do.
 		hasLapsed := next.Tombstone != nil
-		if !hasLapsed && !a.windows.of(stem).onMachine && s.MayExtend(next.Grant) != nil {
+		if !hasLapsed && !a.windows.of(stem).onMachine &&
+			(s.MayExtend(next.Grant) != nil || a.ledger.CheckSigners(stem) != nil) {
 			continue
 		}
 		last := a.lastExtension(s, next.Grant)

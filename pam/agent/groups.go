@@ -19,7 +19,7 @@ const loginDelay = 5 * time.Second
 // joinGroups makes sure that the account of a grant is in the grant's groups exactly while sessions may begin under the
 // grant.
 func (a *Agent) joinGroups(ctx context.Context, s ledger.Snapshot, w *window, g broker.Grant) {
-	want := len(w.membership.Groups) > 0 && w.open != nil && a.IsEnforcing() && s.MayStart(g) == nil &&
+	want := len(w.membership.Groups) > 0 && w.open != nil && a.IsEnforcing() && a.mayStart(s, "", g) == nil &&
 		(w.joined || s.WhyWithheld(finding.Groups, g) == nil) // who is in them stays
 	switch {
 	case want && w.joined && a.groups.FilesExist(w.membership):

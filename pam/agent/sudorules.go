@@ -37,7 +37,8 @@ func (a *Agent) accountsWithSudo() map[statement.Account]bool {
 	s := a.Snapshot()
 	for _, stem := range a.windows.onMachine() {
 		g, _ := a.ledger.Lookup(stem)
-		if a.windows.of(stem).open != nil && len(g.Sudo) > 0 && !found[g.SudoCaller()] && s.MayStartPart(finding.Sudo, g.Grant) == nil {
+		if a.windows.of(stem).open != nil && len(g.Sudo) > 0 && !found[g.SudoCaller()] &&
+			a.mayStart(s, finding.Sudo, g.Grant) == nil {
 			found[g.SudoCaller()] = true
 		}
 	}
@@ -50,7 +51,7 @@ func (a *Agent) openRules(ctx context.Context, w *window, g broker.Grant, sudo s
 	if len(sudoers.RulesOf(g)) == 0 {
 		return false, atomicfile.Remove(a.sudoersPath(g.Stem))
 	}
-	if a.Snapshot().MayStartPart(finding.Sudo, g) == nil {
+	if a.mayStart(a.Snapshot(), finding.Sudo, g) == nil {
 		if err = a.writeRules(ctx, sudo, g); err == nil {
 			return false, nil
 		}
@@ -69,7 +70,7 @@ func (a *Agent) writeRules(ctx context.Context, sudo sudoers.Tools, g broker.Gra
 func (a *Agent) hidesRules(s ledger.Snapshot, g broker.Grant) bool {
 	return len(g.Sudo) > 0 &&
 		(s.Findings.Withheld[finding.SudoRules] != nil ||
-			a.loop.maySudo[g.SudoCaller()] && s.MayStartPart(finding.Sudo, g) != nil)
+			a.loop.maySudo[g.SudoCaller()] && a.mayStart(s, finding.Sudo, g) != nil)
 }
 
 // areRulesOutdated reports whether an open grant's sudo rules must be removed, written again, or written for another
@@ -215,7 +216,7 @@ func (a *Agent) checkRulesUsed(live []ledger.Grant, c caller, p *system.Peer) er
 		if len(missing(commands(opened.grant.Sudo), has)) == 0 {
 			continue
 		}
-		if opened.grant.SudoFrom != "" && a.Snapshot().MayStartPart(finding.Sudo, opened.grant) == nil {
+		if opened.grant.SudoFrom != "" && a.mayStart(a.Snapshot(), finding.Sudo, opened.grant) == nil {
 			return fmt.Errorf("another user's grant of role %s currently gives %s more sudo rules, and sudo cannot "+
 				"tell that user from you: ask a steward to give the roles different accounts", opened.grant.Role, c.account)
 		}

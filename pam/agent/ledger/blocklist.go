@@ -147,27 +147,24 @@ func (l *blockList) digest() statement.Hash {
 	return broker.BlocksDigest(orders)
 }
 
-// isEmpty reports whether no key is blocked.
-func (l *blockList) isEmpty() bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return len(l.blocked) == 0
+// signersOf returns the keys that requested a grant, decided on it, or named a key for it.
+func signersOf(d broker.Dossier) (keys []statement.Key) {
+	for _, p := range slices.Concat([]statement.Proof{d.Request}, d.Decisions, d.Certificates) {
+		if o, err := statement.Open(p); err == nil { // else it proves nothing
+			keys = append(keys, o.Signers[0].Key)
+		}
+	}
+	return keys
 }
 
-// checkSigners refuses a grant that a blocked key asked for, approved, or named a key for. Honest brokers have ended
-// such a grant, unless a restore made them forget the block.
-func (l *blockList) checkSigners(d broker.Dossier) error {
-	for _, p := range slices.Concat([]statement.Proof{d.Request}, d.Decisions, d.Certificates) {
-		o, err := statement.Open(p)
-		if err != nil {
-			continue // it proves nothing
-		}
-		l.mu.Lock()
-		b, isBlocked := l.blocked[o.Signers[0].Key]
-		l.mu.Unlock()
-		if isBlocked {
+// checkSigners refuses a grant if one of its signers is blocked.
+func (l *blockList) checkSigners(id broker.GrantID, signers []statement.Key) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, key := range signers {
+		if b, isBlocked := l.blocked[key]; isBlocked {
 			return fmt.Errorf("grant %s was signed with the key %s of %s, which is blocked on this host",
-				d.Stem().Grant(), o.Signers[0].Key.Fingerprint(), b.of)
+				id, key.Fingerprint(), b.of)
 		}
 	}
 	return nil

@@ -327,11 +327,11 @@ func TestGrantThatABlockedKeySignedIsRefused(t *testing.T) {
 	h := newHost(t)
 	h.take(h.sign("frank", false, 0))
 	by := func(p statement.Person) statement.Proof { return h.sign(p, false, 0) } // only the signer matters
-	h.must(h.checkSigners(broker.Dossier{Request: by("alice"), Decisions: []statement.Proof{by("carol")}}))
+	h.must(h.checkSigners("", signersOf(broker.Dossier{Request: by("alice"), Decisions: []statement.Proof{by("carol")}})))
 	for _, d := range []broker.Dossier{{Request: by("bob")},
 		{Request: by("alice"), Decisions: []statement.Proof{by("carol"), by("bob")}},
 		{Request: by("alice"), Certificates: []statement.Proof{by("bob")}}} {
-		if h.checkSigners(d) == nil {
+		if h.checkSigners("", signersOf(d)) == nil {
 			t.Errorf("a dossier with %d decisions passes", len(d.Decisions))
 		}
 	}

@@ -23,6 +23,7 @@ func (r *Receiver) takeBlocks(frame watch.BlocksFrame) {
 		l.blocks.complete(frame.All)
 	}
 	l.blocks.sync(chain.Current())
+	l.changed.Set()
 }
 
 // blockRepairPause is the time between two looks at the files that list the blocked keys.
@@ -47,14 +48,11 @@ func (l *Ledger) BlocksDigest() statement.Hash { return l.blocks.digest() }
 // CheckSigners refuses a grant that a blocked key asked for, approved, or named a key for. Honest brokers have ended
 // such a grant, unless a restore made them forget the block.
 func (l *Ledger) CheckSigners(stem broker.Stem) error {
-	if l.blocks.isEmpty() {
-		return nil
-	}
-	d, known := l.dossierOf(stem)
+	g, known := l.Lookup(stem)
 	if !known {
 		return unknownGrant(stem)
 	}
-	return l.blocks.checkSigners(d)
+	return l.blocks.checkSigners(g.ID, g.signers)
 }
 
 // CheckCaller refuses a process of a person's own account if a blocked key of that person may control it. It also

@@ -27,6 +27,8 @@ type Grant struct {
 	Claim          *broker.Grant // the grant with the account that a token claims; nil if none does. See account.go.
 	IsClaimChecked bool          // SetAccount was called for it
 
+	signers []statement.Key // of its statements, if it is proved; see CheckSigners
+
 	// See signin.go.
 	kept    storage.ProviderKeys // that proved it
 	awaits  statement.IssuerName // it is refused, and this issuer's keys may change that
@@ -47,6 +49,9 @@ func prove(chain policy.Chain, d broker.Dossier, kept storage.ProviderKeys, host
 	whole, err := broker.Prove(withKeptKeys(chain, kept), d)
 	g := Grant{Grant: whole.On(host), Certified: whole.Until, Refused: err, kept: kept}
 	g.Stem, g.ID = d.Stem(), d.Stem().Grant()
+	if err == nil {
+		g.signers = signersOf(d)
+	}
 	return g.withoutClaimedAccount(chain.Current())
 }
 
