@@ -15,7 +15,7 @@ type prohibition struct {
 	why               string
 }
 
-// prohibitions are all the rules about imports, beside the list of trusted code in trusted_test.go.
+// prohibitions are all the rules about imports.
 var prohibitions = []prohibition{{
 	who: []string{"cmd/pim-hostd"}, linked: true,
 	what: []string{"net/http/...", "crypto/tls", "broker/api", "broker/client", "github.com/prometheus/..."},

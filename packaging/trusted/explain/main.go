@@ -1,0 +1,36 @@
+// Command explain shows how package trusted arrives at the list of trusted code. Run it at the top of the repository.
+//
+//	go run ./packaging/trusted/explain                  the size of both columns, by package
+//	go run ./packaging/trusted/explain broker/prove.go  why the files that begin with a path can give access
+//	go run ./packaging/trusted/explain -claims          the entry points and boundaries, with their reasons
+package main
+
+import (
+	"flag"
+	"fmt"
+	"os"
+
+	"pim-ssh/packaging/trusted"
+)
+
+func main() {
+	root := flag.String("root", ".", "the top of the repository")
+	claims := flag.Bool("claims", false, "print the entry points and boundaries")
+	flag.Parse()
+	list, err := trusted.Derive(*root)
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "explain:", err)
+		os.Exit(1)
+	}
+	for _, prefix := range flag.Args() {
+		list.PrintWhy(os.Stdout, prefix)
+	}
+	if *claims {
+		list.PrintClaims(os.Stdout)
+	} else if flag.NArg() == 0 {
+		list.PrintTotals(os.Stdout)
+	}
+	for _, name := range list.Stale {
+		fmt.Fprintln(os.Stderr, "explain: the search never meets", name)
+	}
+}

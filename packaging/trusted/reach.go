@@ -1,0 +1,100 @@
+package trusted
+
+import (
+	"go/types"
+	"slices"
+)
+
+// reach is one breadth-first search of the graph.
+type reach struct {
+	*graph
+	isBoundary func(*declaration) bool
+
+	order     []*declaration                // everything that was reached
+	from      map[*declaration]*declaration // who refers to it first; nil for an entry point
+	stoppedAt map[*declaration]*declaration // the same for boundaries
+	libraries map[string]bool               // other people's packages that are referred to
+
+	held   []*types.Named // our types of which reached code has a value
+	called []*declaration // the methods of our interfaces that reached code calls
+}
+
+// search follows references from the entry points. A call through one of our interfaces reaches that method of every
+// type that implements the interface, and of which reached code has a value.
+func (g *graph) search(entries []*declaration, isBoundary func(*declaration) bool) *reach {
+	r := &reach{graph: g, isBoundary: isBoundary, from: map[*declaration]*declaration{},
+		stoppedAt: map[*declaration]*declaration{}, libraries: map[string]bool{}}
+	for _, d := range entries {
+		r.visit(d, nil)
+	}
+	for i := 0; i < len(r.order); i++ {
+		r.follow(r.order[i])
+	}
+	return r
+}
+
+func (r *reach) has(d *declaration) bool {
+	_, reached := r.from[d]
+	return reached
+}
+
+func (r *reach) visit(d, from *declaration) {
+	switch {
+	case d == nil || r.has(d) || r.stoppedAt[d] != nil:
+	case from != nil && r.isBoundary(d):
+		r.stoppedAt[d] = from
+	default:
+		r.from[d], r.order = from, append(r.order, d)
+	}
+}
+
+func (r *reach) follow(d *declaration) {
+	for _, used := range d.uses {
+		if used.Pkg() != nil && used.Pkg() != d.object.Pkg() {
+			r.libraries[used.Pkg().Path()] = true
+		}
+		r.visit(r.byObject[used], d)
+	}
+	for _, t := range d.holds {
+		if r.byObject[t.Obj()] != nil && !slices.Contains(r.held, t) {
+			r.held = append(r.held, t)
+			for _, method := range r.called {
+				r.dispatch(method, t)
+			}
+		}
+	}
+	if interfaceOf(d.object) != nil {
+		r.called = append(r.called, d)
+		for _, t := range r.held {
+			r.dispatch(d, t)
+		}
+	}
+}
+
+// dispatch visits t's implementation of an interface's method, if it has one.
+func (r *reach) dispatch(method *declaration, t *types.Named) {
+	found, _, _ := types.LookupFieldOrMethod(t, true, method.object.Pkg(), method.object.Name())
+	if found != nil && implements(t, interfaceOf(method.object)) {
+		r.visit(r.byObject[origin(found)], method)
+	}
+}
+
+// interfaceOf returns the interface that declares a method, and nil for anything else.
+func interfaceOf(o types.Object) *types.Interface {
+	f, is := o.(*types.Func)
+	if !is || f.Signature().Recv() == nil {
+		return nil
+	}
+	i, _ := f.Signature().Recv().Type().Underlying().(*types.Interface)
+	return i
+}
+
+// pathTo returns the shortest chain of references from an entry point to a declaration.
+func (r *reach) pathTo(d *declaration) []string {
+	var names []string
+	for ; d != nil; d = r.from[d] {
+		names = append(names, d.name)
+	}
+	slices.Reverse(names)
+	return names
+}

@@ -1,0 +1,72 @@
+package trusted
+
+import (
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// example has one file for each way in which code is reached, or is not.
+var example = map[string]string{
+	"main.go":      "func main() { decide(); help() }",
+	"decide.go":    "func decide() { var j judge = wired{}; j.allows(); _ = message{}; _ = state{}.n; warn() }",
+	"judge.go":     "type judge interface{ allows() bool }\ntype wired struct{}\ntype unwired struct{}",
+	"wired.go":     "func (wired) allows() bool { return true }\nfunc unused() {}",
+	"unwired.go":   "func (unwired) allows() bool { return true }",
+	"message.go":   "type message struct{ Name name `json:\"name\"` }\ntype name string",
+	"decoder.go":   "import \"encoding\"\nvar _ encoding.TextUnmarshaler\nfunc (*name) UnmarshalText([]byte) error { return nil }",
+	"state.go":     "type state struct{ n int; other other }",
+	"other.go":     "type other int",
+	"init.go":      "func init() {}",
+	"warn.go":      "func warn() { behind() }",
+	"behind.go":    "func behind() {}",
+	"help.go":      "func help() {}",
+	"c/module.c":   "",
+	"c/refusals.c": "",
+}
+
+func TestTheColumnsFollowFromReferences(t *testing.T) {
+	root := t.TempDir()
+	write := func(name, text string) {
+		path := filepath.Join(root, name)
+		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	write("go.mod", "module example\ngo 1.26\n")
+	for name, text := range example {
+		write("p/"+name, "package main\n"+text+"\n")
+	}
+	list, err := rules{programs: []string{"p"}, otherFiles: []string{"p/c/*.c"},
+		entries:    []claim{{names: []string{"p.decide", "p.renamed"}}},
+		boundaries: []claim{{names: []string{"p.warn", "p/c/refusals.c", "p/help.go"}}}}.derive(root)
+	if err != nil {
+		t.Fatal(err)
+	}
+	got := map[string]bool{}
+	for _, f := range list.Files {
+		got[strings.TrimPrefix(f.Path, "p/")] = f.GivesAccess
+	}
+	want := map[string]bool{"decide.go": true, "judge.go": true, "wired.go": true, "message.go": true,
+		"decoder.go": true, "state.go": true, "init.go": true, "c/module.c": true,
+		"main.go": false, "help.go": false, "warn.go": false, "behind.go": false, "c/refusals.c": false}
+	if !maps.Equal(got, want) {
+		t.Errorf("got %v\nwant %v", got, want)
+	}
+	if want := []string{"p.renamed", "p/help.go"}; !slices.Equal(list.Stale, want) {
+		t.Errorf("stale: got %v, want %v", list.Stale, want)
+	}
+	var why strings.Builder
+	list.PrintWhy(&why, "p/wired.go")
+	const wantWhy = "p/wired.go: 1 of 3 lines reached\n  path: decide > judge.allows > wired.allows\n" +
+		"  used from other files: wired.allows < judge.allows\n  not reached: unused 1\n"
+	if why.String() != wantWhy {
+		t.Errorf("got:\n%swant:\n%s", why.String(), wantWhy)
+	}
+}
