@@ -1,0 +1,150 @@
+package model
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+)
+
+// mayOperate reports whether a user is an operator, or eligible to become one. Hosts cannot check the window of an admin
+// role, because a signer can write any time into a message.
+func (p *Policy) mayOperate(user string) bool {
+	for _, role := range p.Roles {
+		for _, e := range slices.Concat(role.eligibilities(), role.Active) {
+			if role.Admin == "operator" && p.isAmong(actor{name: user, listed: true}, e.Who) {
+				return true
+			}
+		}
+	}
+	return slices.Contains(p.Operators, user)
+}
+
+// checkOperator checks that an operator signed a message, with a listed key and with MFA.
+func (p *Policy) checkOperator(m *message) Reason {
+	switch {
+	case !p.lists(m.Person, m.signature.Key):
+		return UnlistedKey
+	case !p.mayOperate(m.Person):
+		return NotAdmin
+	case !m.signature.shows(p.OperatorSecondFactor):
+		return MissingMFA
+	}
+	return OK
+}
+
+// Admit says which host a token lets a machine enrol as. An operator signs it, or else a pool's key or instance.
+func (c Chain) Admit(token Signed, published Published, now Time) (Host, Reason) {
+	m := decode(token)
+	switch why := cmp.Or(c.checkHeader(m, "host-token"), c.checkTokenSigner(m, published)); {
+	case why != OK:
+		return Host{}, why
+	case now >= m.Expires:
+		return Host{}, Expired
+	}
+	return Host{Name: m.Name, Labels: m.Labels, Pool: m.Pool, Admitted: cmp.Or(m.Admitted, m.Created)}, OK
+}
+
+func (c Chain) checkTokenSigner(m *message, published Published) Reason {
+	p := c.Newest()
+	if m.Pool == "" {
+		for _, pool := range p.Pools {
+			if pool.hasName(m.Name) || slices.ContainsFunc(m.Addresses, pool.hasName) {
+				return NotInPool
+			}
+		}
+		return p.checkOperator(m)
+	}
+	pool := p.Pools[m.Pool]
+	if !pool.hasName(m.Name) || len(m.Labels) > 0 || len(m.Addresses) != 1 || !inNetworks(m.Addresses[0], pool.Networks) {
+		return NotInPool
+	}
+	if m.SignIn == nil {
+		if !slices.Contains(pool.Keys, m.signature.Key) {
+			return UnlistedKey
+		}
+		return OK
+	}
+	a, why := c.identify(m, published)
+	instance := a.claims.text(pool.Instance)
+	instance = instance[strings.LastIndex(instance, "/")+1:]
+	if why == OK && (!a.machine || a.name != pool.By || m.Name != strings.Replace(pool.Names, "*", instance, 1)) {
+		return NotInPool
+	}
+	return why
+}
+
+// hasName reports whether a name matches the pool's pattern, whose star matches some characters other than a dot.
+func (p Pool) hasName(name string) bool {
+	prefix, suffix, isPattern := strings.Cut(p.Names, "*")
+	rest, begins := strings.CutPrefix(name, prefix)
+	star, ends := strings.CutSuffix(rest, suffix)
+	return isPattern && begins && ends && star != "" && !strings.Contains(star, ".")
+}
+
+// Block is a valid block or unblock.
+type Block struct {
+	Keys     []string // that it really blocks or unblocks
+	Lift     bool
+	Revision uint64
+	At       Time
+}
+
+func (b Block) isNewerThan(other Block) bool {
+	return cmp.Or(cmp.Compare(b.Revision, other.Revision), cmp.Compare(b.At, other.At)) > 0
+}
+
+// Block checks a block or an unblock as a host does. A block is judged by the revision that it names, and needs no MFA.
+// An unblock is judged by the newest revision.
+func (c Chain) Block(s Signed) (Block, Reason) {
+	m := decode(s)
+	if why := c.checkHeader(m, "block"); why != OK {
+		return Block{}, why
+	}
+	p := c[m.Policy.Revision-1]
+	if m.Lift {
+		p = c.Newest()
+	}
+	steward := slices.Contains(p.Stewards.People, m.Person)
+	ownKeys := m.Of == m.Person && all(m.Keys, func(key string) bool { return p.ownerOf(key) == m.Person })
+	switch {
+	case !p.lists(m.Person, m.signature.Key):
+		return Block{}, UnlistedKey
+	case m.Lift && (!steward || m.Of == m.Person), !steward && !p.mayOperate(m.Person) && !ownKeys:
+		return Block{}, NotAdmin
+	case m.Lift && !m.signature.shows(p.Stewards.SecondFactor):
+		return Block{}, MissingMFA
+	}
+	protected := c.Newest().custodianKeys()
+	for _, broker := range c.Newest().Brokers {
+		protected = append(protected, broker.CA)
+	}
+	keys := filter(m.Keys, func(key string) bool { return !slices.Contains(protected, key) })
+	return Block{Keys: keys, Lift: m.Lift, Revision: m.Policy.Revision, At: m.Created}, OK
+}
+
+// Restore checks the message that the brokers were restored, which voids every request up to its time. An operator
+// signs it first. If the policy has custodians, enough of them must sign it too.
+func (c Chain) Restore(s Signed) (epoch uint64, at Time, why Reason) {
+	first := min(1, len(s.Signatures))
+	m, p := decode(Signed{Payload: s.Payload, Signatures: s.Signatures[:first]}), c.Newest()
+	byCustodian := func(s Signature) bool { return s.isFor("restore") && slices.Contains(p.custodianKeys(), s.Key) }
+	switch why := cmp.Or(c.checkHeader(m, "restore"), p.checkOperator(m)); {
+	case why != OK:
+		return 0, 0, why
+	case !all(s.Signatures[first:], byCustodian):
+		return 0, 0, BadSignature
+	case p.Breakglass != nil && !p.enoughCustodians(s):
+		return 0, 0, TooFewCustodians
+	}
+	return m.Epoch, m.Created, OK
+}
+
+// Removal checks the message that removes the host with this name and identity key. It is judged by the revision that
+// it names, so it stays valid after its operator has left.
+func (c Chain) Removal(s Signed) (name, identity string, why Reason) {
+	m := decode(s)
+	if why := c.checkHeader(m, "removal"); why != OK {
+		return "", "", why
+	}
+	return m.Name, m.Identity, c[m.Policy.Revision-1].checkOperator(m)
+}

@@ -1,0 +1,155 @@
+package model
+
+import "slices"
+
+// Now is one moment on two clocks. Windows and the policy's expiry go by Wall, which can be set. Delays and offline
+// limits go by True, which never jumps and also runs while the host is down.
+type Now struct{ Wall, True Time }
+
+// HostView is what one host has been shown, genuine or not. It gives an upper bound: the real host may refuse more.
+type HostView struct {
+	world    *World
+	chain    Chain
+	host     Host
+	identity string
+
+	contact   Time // the last heartbeat, on the true clock; zero if there was none
+	revisions []shownRevision
+	due       int              // the number of the newest revision that the host had to apply
+	ended     map[string]bool  // by grant ID
+	blocked   map[string]Block // by key: the newest block
+	epoch     uint64
+	removed   bool
+	forked    bool
+}
+
+// shownRevision is a revision with the signatures that it had when it was shown.
+type shownRevision struct {
+	Signed
+	hash        string
+	at, contact Time // when it was shown, and the last heartbeat before that
+}
+
+// NewHostView returns the view of a host that has just enrolled, with this identity key.
+func NewHostView(w *World, c Chain, h Host, identity string, _ Now) *HostView {
+	return &HostView{world: w, chain: c, host: h, identity: identity, ended: map[string]bool{}, blocked: map[string]Block{}}
+}
+
+// Chain returns the revisions that the host follows.
+func (v *HostView) Chain() Chain { return v.chain }
+
+// Contact records a broker's heartbeat.
+func (v *HostView) Contact(now Now) { v.contact = now.True }
+
+// ShowEnd records that a grant was revoked or returned. That needs no signature, and is final.
+func (v *HostView) ShowEnd(grantID string) { v.ended[grantID] = true }
+
+// ShowBlock records a block, or an unblock that is newer than every block of the key.
+func (v *HostView) ShowBlock(s Signed) {
+	b, _ := v.chain.Block(s)
+	for _, key := range b.Keys {
+		if newer := b.isNewerThan(v.blocked[key]); newer && b.Lift {
+			delete(v.blocked, key)
+		} else if newer {
+			v.blocked[key] = b
+		}
+	}
+}
+
+// ShowRestore records a restore that begins a new epoch.
+func (v *HostView) ShowRestore(s Signed) {
+	if epoch, at, why := v.chain.Restore(s); why == OK && epoch >= v.epoch {
+		v.epoch, v.host.Restored = epoch, max(v.host.Restored, at)
+	}
+}
+
+// ShowRemoval records a removal of this host.
+func (v *HostView) ShowRemoval(s Signed) {
+	if name, identity, why := v.chain.Removal(s); why == OK && name == v.host.Name && identity == v.identity {
+		v.removed = true
+	}
+}
+
+// ShowAnnounced records a revision that a broker says is waiting for its delay.
+func (v *HostView) ShowAnnounced(s Signed, now Now) {
+	v.revisions = append(v.revisions, shownRevision{s, s.Hash(), now.True, v.contact})
+}
+
+// ShowRevision records a revision that a broker says is in force. Call Follow afterwards. The host must apply the next
+// revision if it has no delay, and must stop granting if the stewards signed two such revisions with one number.
+func (v *HostView) ShowRevision(s Signed, now Now) {
+	v.ShowAnnounced(s, now)
+	p, why := decodePolicy(s)
+	if why != OK || p.Revision < 2 || p.Revision > uint64(len(v.chain)+1) {
+		return
+	}
+	n := int(p.Revision)
+	switch step, _ := v.chain[:n-1].Next(s); {
+	case n > len(v.chain) && (step.By == ByStewards || step.By == ByStop):
+		v.due = n
+	case n <= len(v.chain) && step.By == ByStewards && v.chain[n-1].by == ByStewards && v.chain[n-1].Hash != p.Hash:
+		v.forked = true
+	}
+}
+
+// Follow checks the hashes of the real host's revisions, and then follows the same ones. The host may move only
+// forwards, and only to revisions that are valid and due.
+func (v *HostView) Follow(hashes []string, now Now) Reason {
+	for i, p := range v.chain {
+		if i >= len(hashes) || hashes[i] != p.Hash {
+			return RolledBack
+		}
+	}
+	for _, hash := range hashes[len(v.chain):] {
+		if why := v.adopt(hash, now); why != OK {
+			return why
+		}
+	}
+	if len(v.chain) < v.due && v.mayStartAnything() == OK {
+		return RevisionIgnored
+	}
+	return OK
+}
+
+// adopt follows a revision if any of the ways in which it was shown allows that now.
+func (v *HostView) adopt(hash string, now Now) Reason {
+	shown := filter(v.revisions, func(r shownRevision) bool { return r.hash == hash })
+	why := RevisionUnseen
+	for _, r := range shown {
+		var step Step
+		if step, why = v.chain.Next(r.Signed); why != OK {
+			continue
+		}
+		since := shown[0].at
+		if step.By == AfterDelay {
+			since = shown[0].contact
+		}
+		if now.True >= since+step.Delay {
+			v.chain = step.Chain
+			return OK
+		}
+		why = RevisionEarly
+	}
+	return why
+}
+
+// mayStartAnything says why the host grants nothing at all.
+func (v *HostView) mayStartAnything() Reason {
+	switch {
+	case v.removed:
+		return HostRemoved
+	case v.forked:
+		return Forked
+	}
+	return OK
+}
+
+// isOffline reports whether the host has been out of contact for longer than a role allows.
+func (v *HostView) isOffline(role Role, now Now) bool {
+	const connected Seconds = 15 // three heartbeats
+	return role.Offline.Mode != "window" && now.True-v.contact > max(role.Offline.Grace, connected)
+}
+
+func (v *HostView) isBlocked(m *message) bool {
+	return slices.Contains(v.blocked[m.signature.Key].Keys, m.signature.Key)
+}

@@ -1,0 +1,239 @@
+package model
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/base64"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// actor is who signed a message, as far as the policy and an identity provider vouch for it.
+type actor struct {
+	name    string
+	listed  bool   // the policy lists the key for this name; otherwise only the provider vouches
+	machine bool   // a workload identity
+	account string // their own account, or ""
+
+	// The rest comes from an SSO token.
+	issuer, subject string
+	groups          []string // such as corp:dba
+	passedMFA       bool
+	since, until    Time // of the SSO session; until is never without one
+	claims          claims
+}
+
+// isAmong reports whether one of the names means the actor. A token alone never gives the rights of a listed user.
+func (p *Policy) isAmong(a actor, names ...string) bool {
+	return slices.ContainsFunc(names, func(name string) bool {
+		return slices.Contains(a.groups, name) || a.machine && name == a.name ||
+			a.listed && (name == a.name || slices.Contains(p.Groups[name], a.name))
+	})
+}
+
+// isSame reports whether two actors are one user, who may have two names after being renamed at the provider.
+func (a actor) isSame(b actor) bool {
+	return a.name == b.name || a.subject != "" && a.issuer == b.issuer && a.subject == b.subject
+}
+
+// identify returns who signed a message. It is always judged by the newest revision.
+func (c Chain) identify(m *message, published Published) (actor, Reason) {
+	p := c.Newest()
+	user := p.People[m.Person]
+	a := actor{name: m.Person, listed: p.lists(m.Person, m.signature.Key), account: user.Account, until: never}
+	switch {
+	case m.signature.Origin != "":
+		if m.SignIn != nil || m.signature.Origin != p.Page || !slices.Contains(user.Passkeys, m.signature.Key) {
+			return actor{}, PasskeyMisused
+		}
+		a.listed = true
+		return a, OK
+	case m.SignIn != nil:
+		return c.identifyByToken(a, m, published)
+	case !a.listed:
+		return actor{}, UnlistedKey
+	}
+	return a, OK
+}
+
+// identifyByToken adds what the message's SSO token says to what the policy says.
+func (c Chain) identifyByToken(a actor, m *message, published Published) (actor, Reason) {
+	p := c.Newest()
+	issuer, known := p.Issuers[m.SignIn.Issuer]
+	header, token := decodeToken(m.SignIn.Token)
+	signed := slices.ContainsFunc(slices.Concat(issuer.Keys, published[issuer.KeysURL]), func(k ProviderKey) bool {
+		return k.Public == m.tokenSigner && (k.ID == header.text("kid") || header.text("kid") == "")
+	})
+	owner := p.ownerOf(m.signature.Key)
+	switch {
+	case !known || token.text("iss") != issuer.URL:
+		return actor{}, UnknownIssuer
+	case !signed:
+		return actor{}, ForgedToken
+	case !token.hasAll(issuer.Claims):
+		return actor{}, WrongClaims
+	case owner != "" && !a.listed:
+		return actor{}, ForeignKey
+	}
+	a.issuer, a.claims = m.SignIn.Issuer, token
+
+	sum := sha256.Sum256(fmt.Appendf(nil, "pim-ssh sign-in 1\n%s\n%s\n%s\n", c[0].Hash, m.signature.Key, m.SignIn.Salt))
+	binding := "pim-ssh." + base64.RawURLEncoding.EncodeToString(sum[:])
+	var why Reason
+	if machine, is := p.Machines[a.name]; is {
+		why = a.readJob(machine, binding)
+	} else {
+		why = a.readUser(p, issuer, binding)
+	}
+	switch {
+	case why != OK:
+		return actor{}, why
+	case a.since == 0 || max(a.since, token.time("iat"), token.time("nbf")) > m.Created+skew || m.Created >= a.until:
+		return actor{}, TokenTime
+	}
+	return a, OK
+}
+
+// readJob reads the token of a workload identity, which is bound to the signing key by its audience.
+func (a *actor) readJob(machine Machine, binding string) Reason {
+	a.machine, a.subject, a.since = true, a.claims.text("sub"), a.claims.time("iat")
+	a.until = a.since + machine.Lasts
+	switch {
+	case machine.Issuer != a.issuer:
+		return UnknownIssuer
+	case !slices.Equal(a.claims.list("aud"), []string{binding}):
+		return UnboundToken
+	case !a.claims.hasAll(machine.Claims):
+		return WrongClaims
+	}
+	return OK
+}
+
+// readUser reads the token of a user, which is bound to the signing key by its nonce.
+func (a *actor) readUser(p *Policy, issuer Issuer, binding string) Reason {
+	token := a.claims
+	a.subject, a.since = token.text(issuer.Subject), token.time("auth_time")
+	if issuer.SinceIssued {
+		a.since = token.time("iat")
+	}
+	a.until = a.since + issuer.Lasts
+	for _, group := range token.list(issuer.Groups) {
+		a.groups = append(a.groups, a.issuer+":"+group)
+	}
+	for claim, values := range issuer.SecondFactor {
+		for _, value := range token.list(claim) {
+			a.passedMFA = a.passedMFA || slices.Contains(values, value)
+		}
+	}
+	switch {
+	case issuer.Client == "" || !slices.Equal(token.list("aud"), []string{issuer.Client}):
+		return WrongAudience
+	case token.text("nonce") != binding:
+		return UnboundToken
+	case a.subject == "":
+		return WrongClaims
+	}
+
+	// A subject that the policy lists is that user, under no other name.
+	for name, user := range p.People {
+		if user.Subjects[a.issuer] == a.subject {
+			if name != a.name {
+				return WrongName
+			}
+			return OK
+		}
+	}
+	name := strings.TrimSuffix(strings.ToLower(token.text(issuer.Name)), "@"+issuer.Domain)
+	a.account = strings.TrimSuffix(token.text(issuer.Account), "@"+issuer.Domain)
+	switch {
+	case a.name != name+"@"+a.issuer:
+		return WrongName
+	case a.account != "" && p.isTaken(a.account):
+		return AccountTaken
+	}
+	return OK
+}
+
+// isTaken reports whether a token must not claim this account.
+func (p *Policy) isTaken(account string) bool {
+	for _, user := range p.People {
+		if user.Account == account {
+			return true
+		}
+	}
+	return p.isShared(account) || p.ListedKeysOnly != nil && slices.Contains(p.ListedKeysOnly.Except, account)
+}
+
+// claims is the header or the payload of a JWT.
+type claims map[string]any
+
+func decodeToken(jwt string) (header, payload claims) {
+	parts := strings.Split(jwt, ".")
+	if len(parts) != 3 {
+		return nil, nil
+	}
+	return decodeClaims(parts[0]), decodeClaims(parts[1])
+}
+
+func decodeClaims(part string) (c claims) {
+	data, err := base64.RawURLEncoding.DecodeString(part)
+	decoder := json.NewDecoder(bytes.NewReader(data))
+	decoder.UseNumber()
+	if err != nil || decoder.Decode(&c) != nil {
+		return nil
+	}
+	return c
+}
+
+// find returns a claim by its name, or by a path such as realm_access.roles. Names can contain dots too.
+func (c claims) find(path string) any {
+	if value, found := c[path]; found && path != "" {
+		return value
+	}
+	for i, char := range path {
+		if inner, is := c[path[:i]].(map[string]any); is && char == '.' {
+			return claims(inner).find(path[i+1:])
+		}
+	}
+	return nil
+}
+
+// text returns a string, a number or a boolean as it is written, and "" for anything else.
+func (c claims) text(path string) string {
+	switch value := c.find(path).(type) {
+	case string, json.Number, bool:
+		return fmt.Sprint(value)
+	}
+	return ""
+}
+
+// list returns a list of strings. A single string is a list of one.
+func (c claims) list(path string) (texts []string) {
+	switch value := c.find(path).(type) {
+	case string:
+		return []string{value}
+	case []any:
+		for _, item := range value {
+			text, _ := item.(string)
+			texts = append(texts, text)
+		}
+	}
+	return texts
+}
+
+func (c claims) time(name string) Time {
+	number, _ := c[name].(json.Number)
+	seconds, _ := number.Float64()
+	return Time(seconds)
+}
+
+func (c claims) hasAll(required map[string]string) bool {
+	for path, value := range required {
+		if c.text(path) != value {
+			return false
+		}
+	}
+	return true
+}

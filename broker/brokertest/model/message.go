@@ -1,0 +1,178 @@
+package model
+
+import (
+	"crypto/sha256"
+	"encoding/base32"
+	"encoding/hex"
+	"encoding/json"
+	"slices"
+	"strings"
+	"time"
+)
+
+// Time is in seconds since 1970. Zero means that it is not set.
+type Time int64
+
+// Seconds is a duration.
+type Seconds = Time
+
+const (
+	never Time    = 1 << 62
+	skew  Seconds = 60 // how far two clocks may differ
+)
+
+// UnmarshalJSON reads a time in RFC 3339, or a duration in seconds.
+func (t *Time) UnmarshalJSON(data []byte) error {
+	if data[0] != '"' {
+		return json.Unmarshal(data, (*int64)(t))
+	}
+	var parsed time.Time
+	err := parsed.UnmarshalJSON(data)
+	*t = Time(parsed.Unix())
+	return err
+}
+
+// Signature is the truth about one signature. The zero value stands for one that nobody made for these bytes.
+type Signature struct {
+	Key       string // as in authorized_keys, without a comment
+	Namespace string // such as request@pim-ssh
+	Touched   bool   // security keys and passkeys: the user was present
+	Verified  bool   // security keys and passkeys: the user gave a PIN or a fingerprint
+	Origin    string // only for passkeys: the URL of the page that asked for the signature
+	Synced    bool   // passkeys: it can be copied to other devices
+	Framed    bool   // passkeys: the page was in a frame of another origin
+}
+
+// isFor reports whether the signature is valid for a kind of message. A security key must always be touched.
+func (s Signature) isFor(kind string) bool {
+	if s.Origin != "" && (!s.Verified || s.Framed) {
+		return false
+	}
+	return s.Key != "" && s.Namespace == kind+"@pim-ssh" && (s.Touched || !strings.HasPrefix(s.Key, "sk-"))
+}
+
+// shows reports whether the signature satisfies an MFA setting that asks for a security key. Other settings pass.
+func (s Signature) shows(factor string) bool {
+	touched := strings.HasPrefix(s.Key, "sk-") && s.Touched && !s.Synced
+	switch factor {
+	case "security-key":
+		return touched && s.Verified
+	case "security-key-touch":
+		return touched
+	}
+	return true
+}
+
+// Signed is a payload with the truth about its signatures.
+type Signed struct {
+	Payload    []byte
+	Signatures []Signature
+	// TokenSigner is the identity provider's key (PKIX in base64) that really signed the SSO token in the payload, with
+	// RS256 or ES256. It is empty if none did.
+	TokenSigner string
+}
+
+// Hash returns the SHA-256 of the payload, in hex.
+func (s Signed) Hash() string {
+	sum := sha256.Sum256(s.Payload)
+	return hex.EncodeToString(sum[:])
+}
+
+// GrantID returns the ID of the grant that this request would become.
+func (s Signed) GrantID() string {
+	sum := sha256.Sum256(s.Payload)
+	return "g-" + strings.ToLower(base32.StdEncoding.EncodeToString(sum[:])[:26])
+}
+
+// message has the fields of every kind of signed message that can affect access on a host.
+type message struct {
+	V          int    `json:"v"`
+	Kind       string `json:"kind"`
+	Deployment string `json:"deployment"`
+	Policy     struct {
+		Revision uint64 `json:"revision"`
+		Hash     string `json:"hash"`
+	} `json:"policy"`
+	Person   string `json:"person"`
+	Created  Time   `json:"created"`
+	NotAfter Time   `json:"not_after"`
+	SignIn   *struct {
+		Issuer string `json:"issuer"`
+		Token  string `json:"token"`
+		Salt   string `json:"salt"`
+	} `json:"sign_in"`
+
+	Role      string            `json:"role"`      // request
+	Ticket    string            `json:"ticket"`    // request
+	At        Time              `json:"at"`        // request
+	Extends   string            `json:"extends"`   // request
+	Admin     string            `json:"admin"`     // request
+	Hosts     []string          `json:"hosts"`     // request, decision
+	Duration  Seconds           `json:"duration"`  // request, decision
+	Reason    string            `json:"reason"`    // request, decision
+	Keys      []string          `json:"keys"`      // request, block
+	Labels    map[string]string `json:"labels"`    // request, host-token
+	Expires   Time              `json:"expires"`   // request, host-token
+	Request   string            `json:"request"`   // decision
+	Verdict   string            `json:"verdict"`   // decision
+	Grant     string            `json:"grant"`     // certificate
+	Key       string            `json:"key"`       // certificate
+	Name      string            `json:"name"`      // host-token, removal
+	Addresses []string          `json:"addresses"` // host-token
+	Pool      string            `json:"pool"`      // host-token
+	Admitted  Time              `json:"admitted"`  // host-token
+	Identity  string            `json:"identity"`  // removal
+	Of        string            `json:"of"`        // block
+	Lift      bool              `json:"lift"`      // block
+	Epoch     uint64            `json:"epoch"`     // restore
+
+	hash, grantID string
+	signature     Signature
+	tokenSigner   string
+}
+
+// decode reads a message. One that cannot be read has no kind, and one with several signatures has none.
+func decode(s Signed) *message {
+	m := &message{hash: s.Hash(), grantID: s.GrantID(), tokenSigner: s.TokenSigner}
+	if json.Unmarshal(s.Payload, m) != nil || m.V != 1 {
+		m.Kind = ""
+	}
+	if len(s.Signatures) == 1 {
+		m.signature = s.Signatures[0]
+	}
+	return m
+}
+
+// checkHeader checks that somebody signed the message as this kind, for this deployment, under one of its revisions.
+func (c Chain) checkHeader(m *message, kind string) Reason {
+	switch n := m.Policy.Revision; {
+	case m.Kind == "":
+		return Malformed
+	case m.Kind != kind:
+		return WrongKind
+	case !m.signature.isFor(kind):
+		return BadSignature
+	case m.signature.Origin != "" && kind != "decision":
+		return PasskeyMisused
+	case m.Deployment != c[0].Hash:
+		return OtherDeployment
+	case n < 1 || n > uint64(len(c)) || c[n-1].Hash != m.Policy.Hash:
+		return UnknownRevision
+	}
+	return OK
+}
+
+// filter returns the items for which keep is true.
+func filter[T any](items []T, keep func(T) bool) []T {
+	return slices.DeleteFunc(slices.Clone(items), func(item T) bool { return !keep(item) })
+}
+
+// all reports whether ok is true for every item.
+func all[T any](items []T, ok func(T) bool) bool {
+	return !slices.ContainsFunc(items, func(item T) bool { return !ok(item) })
+}
+
+// subset reports whether every item of some is in whole.
+func subset(some, whole []string) bool {
+	return all(some, func(item string) bool { return slices.Contains(whole, item) })
+}

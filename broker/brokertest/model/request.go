@@ -1,0 +1,182 @@
+package model
+
+import (
+	"cmp"
+	"net/netip"
+	"regexp"
+	"slices"
+	"time"
+	"unicode/utf8"
+)
+
+// request is a request that meets its role's demands under the newest revision.
+type request struct {
+	*message
+	policy *Policy
+	role   Role
+	by     actor
+	active bool // the stewards approved it in advance
+}
+
+// earliestStart returns when the window starts if no approval comes later.
+func (m *message) earliestStart() Time { return max(m.Created, m.At) }
+
+func (c Chain) checkRequest(m *message, published Published) (request, Reason) {
+	if why := c.checkHeader(m, "request"); why != OK {
+		return request{}, why
+	}
+	by, why := c.identify(m, published)
+	if why != OK {
+		return request{}, why
+	}
+	for _, p := range c[m.Policy.Revision-1:] {
+		if _, exists := p.Roles[m.Role]; !exists {
+			return request{}, UnknownRole // a new role with an old name is another role
+		}
+	}
+	p := c.Newest()
+	r := request{message: m, policy: p, role: p.Roles[m.Role], by: by}
+	r.active = r.isActiveUnder(p)
+	return r, cmp.Or(r.checkContent(), r.checkSigner())
+}
+
+func (r request) checkContent() Reason {
+	_, listedUser := r.policy.People[r.Person]
+	switch {
+	case r.Admin != r.role.Admin, len(r.Labels) > 0 && !r.role.ByLabel:
+		return WrongScope
+	case r.Admin != "" && len(r.Hosts)+len(r.Labels)+len(r.Keys) > 0:
+		return WrongScope
+	case r.role.OwnAccount != "" && !r.by.listed && (listedUser || r.by.account == ""):
+		return NoOwnAccount
+	case !all(r.Keys, r.mayCertify):
+		return ForeignKey
+	case utf8.RuneCountInString(r.Reason) < r.role.ReasonLeast:
+		return ReasonOrTicket
+	}
+	if r.role.Ticket != "" {
+		if fits, _ := regexp.MatchString("^(?:"+r.role.Ticket+")$", r.Ticket); !fits {
+			return ReasonOrTicket
+		}
+	}
+	return OK
+}
+
+// mayCertify reports whether the requester may have a certificate for a key: not if it is another user's.
+func (r request) mayCertify(key string) bool {
+	owner := r.policy.ownerOf(key)
+	return owner == "" || owner == r.Person
+}
+
+// checkSigner checks the requester's key and SSO session.
+func (r request) checkSigner() Reason {
+	if r.needsTouch() && !(r.by.listed && r.signature.shows("security-key-touch")) {
+		return MissingTouch
+	}
+	at := r.Created
+	if r.role.needsNoApproval() {
+		at = r.earliestStart() // no approver would notice a request that is backdated
+	}
+	return r.role.checkMFA(r.factor(), r.by, r.signature, at)
+}
+
+// factor returns the MFA that the requester needs.
+func (r request) factor() string {
+	if r.active {
+		return ""
+	}
+	return r.role.Factors.Ask
+}
+
+// needsTouch reports whether a copy of a key file would otherwise be enough to get the role.
+func (r request) needsTouch() bool {
+	return r.role.needsNoApproval() && !r.role.PlainKey && r.role.Factors.Ask != "sign-in" && !r.active && !r.by.machine
+}
+
+func (r Role) needsNoApproval() bool { return r.Approvals.None || r.Emergency }
+
+// checkMFA checks sign_in and second_factor, for a requester or an approver. A TOTP code passes, because only brokers
+// can check it. Software can set the flags of a security key, so they count only for a key that the policy lists.
+func (r Role) checkMFA(factor string, a actor, s Signature, at Time) Reason {
+	switch {
+	case r.SignIn != "" && a.issuer != r.SignIn:
+		return MissingSSO
+	case factor == "security-key" && !(a.listed && s.shows(factor)):
+		return MissingMFA
+	case factor == "sign-in" && (!a.passedMFA || r.Factors.Fresh != 0 && at-a.since > r.Factors.Fresh):
+		return MissingMFA
+	}
+	return OK
+}
+
+// eligibilities returns the entries of eligible, with or without limits.
+func (r Role) eligibilities() []Eligibility {
+	entries := slices.Clone(r.Dated)
+	for _, name := range r.Eligible {
+		entries = append(entries, Eligibility{Who: name})
+	}
+	return entries
+}
+
+func (e Eligibility) end() Time { return cmp.Or(e.Until, never) }
+
+// validFor returns the entries that name the actor and are valid at a moment.
+func (p *Policy) validFor(a actor, at Time, entries []Eligibility) []Eligibility {
+	return filter(entries, func(e Eligibility) bool { return p.isAmong(a, e.Who) && e.From <= at && at < e.end() })
+}
+
+// isActiveUnder reports whether active covers every host of the request at its earliest start.
+func (r request) isActiveUnder(p *Policy) bool {
+	var hosts []string
+	for _, e := range p.validFor(r.by, r.earliestStart(), p.Roles[r.Role].Active) {
+		if e.Hosts == nil {
+			return true
+		}
+		hosts = append(hosts, e.Hosts.Names...)
+	}
+	return len(r.Hosts) > 0 && subset(r.Hosts, hosts)
+}
+
+// eligibleUntil returns when the requester's eligibility under a revision ends, for a window that starts at from. It is
+// zero if there is none. With a host, only the entries for that host count.
+func (r request) eligibleUntil(p *Policy, from Time, h *Host) (until Time) {
+	role := p.Roles[r.Role]
+	entries := role.Active
+	if !r.isActiveUnder(p) {
+		entries = slices.Concat(entries, role.eligibilities())
+	}
+	for _, e := range p.validFor(r.by, from, entries) {
+		if h == nil || e.Hosts == nil || r.policy.selects(*e.Hosts, *h) {
+			until = max(until, e.end())
+		}
+	}
+	return until
+}
+
+// BrokersAllow checks hours and networks, which hosts leave to the brokers. An empty address skips networks.
+func (r Role) BrokersAllow(at Time, address string) Reason {
+	if address != "" && len(r.Networks) > 0 && !inNetworks(address, r.Networks) {
+		return OutsideNetwork
+	}
+	if r.Hours == nil {
+		return OK
+	}
+	if zone, err := time.LoadLocation(r.Hours.Zone); err == nil {
+		local := time.Unix(int64(at), 0).In(zone)
+		minute := (int(local.Weekday())+6)%7*24*60 + local.Hour()*60 + local.Minute()
+		for _, span := range r.Hours.Weekly {
+			if span.From <= minute && minute < span.Until {
+				return OK
+			}
+		}
+	}
+	return OutsideHours
+}
+
+func inNetworks(address string, networks []string) bool {
+	ip, _ := netip.ParseAddr(address)
+	return slices.ContainsFunc(networks, func(network string) bool {
+		prefix, _ := netip.ParsePrefix(network)
+		return prefix.Contains(ip.Unmap())
+	})
+}

@@ -1,0 +1,155 @@
+package model
+
+import "slices"
+
+// World is everything that was ever really signed. Brokers that lie can put any of it into a grant proof.
+type World struct {
+	Published Published // every key that the host may have fetched from an identity provider
+	messages  []*message
+}
+
+// Add records a signed message of any kind, valid or not.
+func (w *World) Add(s Signed) {
+	for _, signature := range s.Signatures {
+		m := decode(Signed{s.Payload, []Signature{signature}, s.TokenSigner})
+		if !slices.ContainsFunc(w.messages, func(o *message) bool { return o.hash == m.hash && o.signature == signature }) {
+			w.messages = append(w.messages, m)
+		}
+	}
+}
+
+// MayStart searches for a grant that allows a login or a sudo run now. It returns the one that ends last on this host.
+func (v *HostView) MayStart(u Use, now Now) (best Grant, until Time, why Reason) {
+	if why := v.mayStartAnything(); why != OK {
+		return Grant{}, 0, why
+	}
+	why = NoGrant
+	usable := filter(v.world.messages, func(m *message) bool { return !v.isBlocked(m) })
+	for _, m := range v.world.messages {
+		if m.Kind != "request" || u.Grant != "" && u.Grant != m.grantID {
+			continue
+		}
+		grants, refused := v.grantsOf(v.chain, m, usable)
+		if v.isBlocked(m) {
+			grants, refused = nil, KeyBlocked
+		}
+		if refused != OK {
+			why = refused
+		}
+		for _, g := range grants {
+			g = v.withKey(g, u.Key, usable)
+			end, refused := g.On(v.host, now.Wall)
+			switch {
+			case refused != OK:
+				why = refused
+			case g.Allows(u) != OK:
+				why = g.Allows(u)
+			case v.isOffline(g.Rights, now):
+				why = TooLongOffline
+			case end > until:
+				best, until = g, end
+			}
+		}
+	}
+	if until == 0 {
+		return Grant{}, 0, why
+	}
+	return best, until, OK
+}
+
+// MayLast returns until when a session that began under a grant may run, on the wall clock. It is zero if the session
+// must be gone. A block, a lost connection and an expired policy end no session.
+func (v *HostView) MayLast(grantID string, u Use) Time {
+	if v.removed || v.ended[grantID] {
+		return 0
+	}
+	until := v.latestEnd(v.chain, grantID, u, never)
+	for _, m := range v.world.messages {
+		if m.Kind == "request" && m.Extends == grantID && v.continues(m, u) {
+			until = max(until, v.MayLast(m.grantID, u))
+		}
+	}
+	return until
+}
+
+// continues reports whether an extension can keep a session alive: it is for the same user and role, and it starts no
+// later than the extended grant ends. That may have happened under an earlier revision.
+func (v *HostView) continues(extension *message, u Use) bool {
+	if !slices.ContainsFunc(v.world.messages, func(m *message) bool {
+		return m.grantID == extension.Extends && m.Person == extension.Person && m.Role == extension.Role
+	}) {
+		return false
+	}
+	for n := len(v.chain); n > 0; n-- {
+		end := v.latestEnd(v.chain[:n], extension.Extends, u, never)
+		if end != 0 && v.latestEnd(v.chain[:n], extension.grantID, u, end) != 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// latestEnd returns the latest end on this host of any window of a grant that starts by some time and covers a session.
+func (v *HostView) latestEnd(c Chain, grantID string, u Use, startsBy Time) (until Time) {
+	for _, m := range filter(v.world.messages, func(m *message) bool { return m.grantID == grantID }) {
+		grants, _ := v.grantsOf(c, m, v.world.messages)
+		for _, g := range grants {
+			g.Keys = []string{u.Key} // the key matters only when a session starts
+			if end, why := g.endOn(v.host); why == OK && g.From <= startsBy && g.Allows(u) == OK {
+				until = max(until, end)
+			}
+		}
+	}
+	return until
+}
+
+// grantsOf returns what a request gives with each choice of decisions. Brokers can leave out any decision, and one more
+// than the quorum needs can only take access away.
+func (v *HostView) grantsOf(c Chain, m *message, usable []*message) (grants []Grant, why Reason) {
+	if v.ended[m.grantID] {
+		return nil, Ended
+	}
+	r, why := c.checkRequest(m, v.world.Published)
+	if why != OK {
+		return nil, why
+	}
+	why = NoQuorum
+	decisions := filter(usable, func(d *message) bool { return d.Request == m.hash && c.checkDecision(r, d) == OK })
+	for _, chosen := range choose(len(r.seats()), decisions) {
+		if g, refused := c.grant(r, chosen, v.world.Published); refused == OK {
+			grants = append(grants, g)
+		} else {
+			why = refused
+		}
+	}
+	if len(grants) == 0 {
+		return nil, why
+	}
+	return grants, OK
+}
+
+// withKey adds a key to a grant if the holder has asked for a certificate for it. It takes the oldest such message.
+func (v *HostView) withKey(g Grant, key string, usable []*message) Grant {
+	best := g
+	for _, m := range usable {
+		if m.Grant == g.ID && m.Key == key {
+			if more, why := v.chain.addKey(g, m); why == OK && (!slices.Contains(best.Keys, key) || more.newest < best.newest) {
+				best = more
+			}
+		}
+	}
+	return best
+}
+
+// choose returns every set of n messages.
+func choose(n int, from []*message) (sets [][]*message) {
+	if n == 0 {
+		return [][]*message{nil}
+	}
+	for i, first := range from {
+		for _, rest := range choose(n-1, from[i+1:]) {
+			sets = append(sets, append(rest, first))
+		}
+	}
+	return sets
+}
