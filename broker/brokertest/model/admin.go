@@ -35,27 +35,35 @@ func (p *Policy) checkOperator(m *message) Reason {
 // Admit says which host a token lets a machine enrol as. An operator signs it, or else a pool's key or instance.
 func (c Chain) Admit(token Signed, published Published, now Time) (Host, Reason) {
 	m := decode(token)
-	switch why := cmp.Or(c.checkHeader(m, "host-token"), c.checkTokenSigner(m, published)); {
+	switch why := c.checkToken(m, published, now); {
 	case why != OK:
 		return Host{}, why
-	case now >= m.Expires:
+	case now > min(m.Expires, m.NotAfter):
 		return Host{}, Expired
 	}
 	return Host{Name: m.Name, Labels: m.Labels, Pool: m.Pool, Admitted: cmp.Or(m.Admitted, m.Created)}, OK
 }
 
-func (c Chain) checkTokenSigner(m *message, published Published) Reason {
+func (c Chain) checkToken(m *message, published Published, now Time) Reason {
+	if why := c.checkHeader(m, "host-token"); why != OK {
+		return why
+	}
 	p := c.Newest()
+	var addresses []string
+	for _, address := range m.Addresses {
+		address, _, _ = strings.Cut(strings.TrimPrefix(address, "["), "]") // [address]:port
+		addresses = append(addresses, strings.TrimSuffix(address, "."))
+	}
 	if m.Pool == "" {
 		for _, pool := range p.Pools {
-			if pool.hasName(m.Name) || slices.ContainsFunc(m.Addresses, pool.hasName) {
+			if pool.hasName(m.Name) || slices.ContainsFunc(addresses, pool.hasName) {
 				return NotInPool
 			}
 		}
 		return p.checkOperator(m)
 	}
 	pool := p.Pools[m.Pool]
-	if !pool.hasName(m.Name) || len(m.Labels) > 0 || len(m.Addresses) != 1 || !inNetworks(m.Addresses[0], pool.Networks) {
+	if !pool.hasName(m.Name) || len(m.Labels) > 0 || len(addresses) != 1 || !inNetworks(addresses[0], pool.Networks) {
 		return NotInPool
 	}
 	if m.SignIn == nil {
@@ -65,6 +73,9 @@ func (c Chain) checkTokenSigner(m *message, published Published) Reason {
 		return OK
 	}
 	a, why := c.identify(m, published)
+	if why == OK && now >= a.until {
+		return Expired
+	}
 	instance := a.claims.text(pool.Instance)
 	instance = instance[strings.LastIndex(instance, "/")+1:]
 	if why == OK && (!a.machine || a.name != pool.By || m.Name != strings.Replace(pool.Names, "*", instance, 1)) {
@@ -84,6 +95,7 @@ func (p Pool) hasName(name string) bool {
 // Block is a valid block or unblock.
 type Block struct {
 	Keys     []string // that it really blocks or unblocks
+	Of       string   // whose keys they are
 	Lift     bool
 	Revision uint64
 	At       Time
@@ -93,33 +105,37 @@ func (b Block) isNewerThan(other Block) bool {
 	return cmp.Or(cmp.Compare(b.Revision, other.Revision), cmp.Compare(b.At, other.At)) > 0
 }
 
-// Block checks a block or an unblock as a host does. A block is judged by the revision that it names, and needs no MFA.
-// An unblock is judged by the newest revision.
+// Block checks a block or an unblock as a host does. A block only takes access away, so it is valid if the revision
+// that it names or a later one allows it, even before the host has that revision. Only a steward of the newest revision
+// can unblock, and only another user's keys.
 func (c Chain) Block(s Signed) (Block, Reason) {
-	m := decode(s)
+	m, newest := decode(s), c.Newest()
+	if !m.Lift && m.Policy.Revision > newest.Revision {
+		m.Policy.Revision, m.Policy.Hash = newest.Revision, newest.Hash
+	}
 	if why := c.checkHeader(m, "block"); why != OK {
 		return Block{}, why
 	}
-	p := c[m.Policy.Revision-1]
-	if m.Lift {
-		p = c.Newest()
+	mayBlock := func(p *Policy) bool {
+		return p.lists(m.Person, m.signature.Key) &&
+			(m.Of == m.Person || p.mayOperate(m.Person) || p.listsSteward(m.signature.Key))
 	}
-	steward := slices.Contains(p.Stewards.People, m.Person)
-	ownKeys := m.Of == m.Person && all(m.Keys, func(key string) bool { return p.ownerOf(key) == m.Person })
 	switch {
-	case !p.lists(m.Person, m.signature.Key):
-		return Block{}, UnlistedKey
-	case m.Lift && (!steward || m.Of == m.Person), !steward && !p.mayOperate(m.Person) && !ownKeys:
+	case !m.Lift && !slices.ContainsFunc(c[m.Policy.Revision-1:], mayBlock):
 		return Block{}, NotAdmin
-	case m.Lift && !m.signature.shows(p.Stewards.SecondFactor):
+	case m.Lift && (!mayBlock(newest) || !newest.listsSteward(m.signature.Key) || m.Of == m.Person):
+		return Block{}, NotAdmin
+	case m.Lift && !m.signature.shows(newest.Stewards.SecondFactor):
 		return Block{}, MissingMFA
 	}
-	protected := c.Newest().custodianKeys()
-	for _, broker := range c.Newest().Brokers {
-		protected = append(protected, broker.CA)
-	}
-	keys := filter(m.Keys, func(key string) bool { return !slices.Contains(protected, key) })
-	return Block{Keys: keys, Lift: m.Lift, Revision: m.Policy.Revision, At: m.Created}, OK
+	keys := filter(m.Keys, func(key string) bool { return m.Lift || c.canBlock(m.Of, key) })
+	return Block{Keys: keys, Of: m.Of, Lift: m.Lift, Revision: m.Policy.Revision, At: m.Created}, OK
+}
+
+// canBlock reports whether a key was ever the user's, and is not a custodian's or a CA's now.
+func (c Chain) canBlock(user, key string) bool {
+	return slices.ContainsFunc(c, func(p *Policy) bool { return p.ownerOf(key) == user }) &&
+		!slices.Contains(c.Newest().custodianKeys(), key) && !c.Newest().isCA(key)
 }
 
 // Restore checks the message that the brokers were restored, which voids every request up to its time. An operator

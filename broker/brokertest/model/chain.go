@@ -1,9 +1,11 @@
 package model
 
 import (
+	"cmp"
 	"encoding/json"
 	"reflect"
 	"slices"
+	"strings"
 )
 
 // Chain is the history of the policy, from revision 1. It is never changed in place.
@@ -33,13 +35,14 @@ type Step struct {
 // Genesis checks the first revision, which its own stewards sign.
 func Genesis(s Signed) (Chain, Reason) {
 	p, why := decodePolicy(s)
-	switch {
-	case why != OK:
+	if why != OK {
 		return nil, why
-	case p.Revision != 1 || p.Previous != "" || p.Stops != "":
+	}
+	if p.Revision != 1 || p.Previous != "" || p.Stops != "" {
 		return nil, NotNext
-	case p.countStewards(s, p.Stewards.SecondFactor) < p.Stewards.Threshold:
-		return nil, TooFewStewards
+	}
+	if stewards, why := p.countStewards(s, p.Stewards.SecondFactor); why != OK || stewards < p.Stewards.Threshold {
+		return nil, cmp.Or(why, TooFewStewards)
 	}
 	return Chain{p}, OK
 }
@@ -58,17 +61,20 @@ func (c Chain) Next(s Signed) (Step, Reason) {
 		next.by = by
 		return Step{append(slices.Clone(c), next), by, delay}, OK
 	}
-	if next.Stops != "" {
-		if old.Stewards.Delay == 0 || old.countStewards(s) == 0 || !sameExcept(old, next, bookkeeping...) {
+	if next.Stops != "" { // one steward repeats the policy, without MFA
+		if signed, _ := old.countStewards(s); signed == 0 || old.Stewards.Delay == 0 || !repeats(old, next) {
 			return Step{}, InvalidStop
 		}
 		return step(ByStop, 0)
 	}
 
-	stewards := old.countStewards(s, old.Stewards.SecondFactor, next.Stewards.SecondFactor) >= old.Stewards.Threshold
+	signed, why := old.countStewards(s, old.Stewards.SecondFactor, next.Stewards.SecondFactor)
+	stewards := signed >= old.Stewards.Threshold
 	custodians := old.enoughCustodians(s)
 	changesBreakglass := old.Breakglass != nil && !reflect.DeepEqual(old.Breakglass, next.Breakglass)
 	switch {
+	case why != OK:
+		return Step{}, why
 	case changesBreakglass && !custodians:
 		return Step{}, TooFewCustodians
 	case stewards && (old.Stewards.Delay == 0 || custodians || onlyRemoves(old, next)):
@@ -81,17 +87,22 @@ func (c Chain) Next(s Signed) (Step, Reason) {
 	return Step{}, TooFewStewards
 }
 
-// countStewards returns how many stewards signed, each with one signature that satisfies all the MFA settings.
-func (p *Policy) countStewards(s Signed, factors ...string) int {
+// countStewards returns how many stewards signed. Every signature must be a custodian's, or a steward's that satisfies
+// all the MFA settings.
+func (p *Policy) countStewards(s Signed, factors ...string) (int, Reason) {
 	signed := map[string]bool{}
 	for _, signature := range s.Signatures {
-		for _, steward := range p.Stewards.People {
-			if p.lists(steward, signature.Key) && all(factors, signature.shows) {
-				signed[steward] = true
-			}
+		switch {
+		case slices.Contains(p.custodianKeys(), signature.Key):
+		case !p.listsSteward(signature.Key):
+			return 0, NotAdmin
+		case !all(factors, signature.shows):
+			return 0, MissingMFA
+		default:
+			signed[p.ownerOf(signature.Key)] = true
 		}
 	}
-	return len(signed)
+	return len(signed), OK
 }
 
 // enoughCustodians reports whether as many custodians signed as the policy needs.
@@ -125,16 +136,11 @@ func (p *Policy) isSafe() bool {
 	var accounts, subjects []string
 	for _, user := range p.People {
 		keys = slices.Concat(keys, user.Keys, user.Passkeys)
-		accounts = append(accounts, user.Account)
+		accounts = append(accounts, strings.ToLower(user.Account))
 		for issuer, subject := range user.Subjects {
 			if subject != "" {
 				subjects = append(subjects, issuer+" "+subject)
 			}
-		}
-	}
-	for _, broker := range p.Brokers {
-		if slices.Contains(keys, broker.CA) {
-			return false
 		}
 	}
 	for _, role := range p.Roles {
@@ -146,7 +152,7 @@ func (p *Policy) isSafe() bool {
 		return false
 	}
 	return p.Stewards.Threshold >= 1 && distinct(keys) && distinct(accounts) && distinct(subjects) &&
-		!slices.ContainsFunc(accounts, p.isShared)
+		!slices.ContainsFunc(keys, p.isCA) && !slices.ContainsFunc(accounts, p.isShared)
 }
 
 func distinct(items []string) bool {

@@ -1,7 +1,5 @@
 package model
 
-import "slices"
-
 // Now is one moment on two clocks. Windows and the policy's expiry go by Wall, which can be set. Delays and offline
 // limits go by True, which never jumps and also runs while the host is down.
 type Now struct{ Wall, True Time }
@@ -44,14 +42,16 @@ func (v *HostView) Contact(now Now) { v.contact = now.True }
 // ShowEnd records that a grant was revoked or returned. That needs no signature, and is final.
 func (v *HostView) ShowEnd(grantID string) { v.ended[grantID] = true }
 
-// ShowBlock records a block, or an unblock that is newer than every block of the key.
+// ShowBlock records a block, or an unblock that is newer than every block of the key. A blocked key cannot unblock.
 func (v *HostView) ShowBlock(s Signed) {
 	b, _ := v.chain.Block(s)
 	for _, key := range b.Keys {
-		if newer := b.isNewerThan(v.blocked[key]); newer && b.Lift {
-			delete(v.blocked, key)
-		} else if newer {
+		switch known := v.blocked[key]; {
+		case !b.isNewerThan(known):
+		case !b.Lift:
 			v.blocked[key] = b
+		case b.Of == known.Of && !v.isBlocked(decode(s)):
+			delete(v.blocked, key)
 		}
 	}
 }
@@ -150,6 +150,9 @@ func (v *HostView) isOffline(role Role, now Now) bool {
 	return role.Offline.Mode != "window" && now.True-v.contact > max(role.Offline.Grace, connected)
 }
 
+// isBlocked reports whether a blocked key signed the message. A certificate for a blocked key is not the agent's concern:
+// the PAM module refuses it.
 func (v *HostView) isBlocked(m *message) bool {
-	return slices.Contains(v.blocked[m.signature.Key].Keys, m.signature.Key)
+	_, blocked := v.blocked[m.signature.Key]
+	return blocked
 }

@@ -2,6 +2,7 @@ package model
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/json"
@@ -63,8 +64,9 @@ func (c Chain) identifyByToken(a actor, m *message, published Published) (actor,
 	p := c.Newest()
 	issuer, known := p.Issuers[m.SignIn.Issuer]
 	header, token := decodeToken(m.SignIn.Token)
+	kid := header.text("kid")
 	signed := slices.ContainsFunc(slices.Concat(issuer.Keys, published[issuer.KeysURL]), func(k ProviderKey) bool {
-		return k.Public == m.tokenSigner && (k.ID == header.text("kid") || header.text("kid") == "")
+		return k.Public == m.tokenSigner && (k.ID == kid || k.ID == "" || kid == "")
 	})
 	owner := p.ownerOf(m.signature.Key)
 	switch {
@@ -72,8 +74,6 @@ func (c Chain) identifyByToken(a actor, m *message, published Published) (actor,
 		return actor{}, UnknownIssuer
 	case !signed:
 		return actor{}, ForgedToken
-	case !token.hasAll(issuer.Claims):
-		return actor{}, WrongClaims
 	case owner != "" && !a.listed:
 		return actor{}, ForeignKey
 	}
@@ -87,10 +87,17 @@ func (c Chain) identifyByToken(a actor, m *message, published Published) (actor,
 	} else {
 		why = a.readUser(p, issuer, binding)
 	}
+	for _, p := range c[m.Policy.Revision-1:] { // no later revision makes a session longer
+		lasts := p.Issuers[a.issuer].Lasts
+		if a.machine {
+			lasts = p.Machines[a.name].Lasts
+		}
+		a.until = min(a.until, a.since+cmp.Or(lasts, never))
+	}
 	switch {
 	case why != OK:
 		return actor{}, why
-	case a.since == 0 || max(a.since, token.time("iat"), token.time("nbf")) > m.Created+skew || m.Created >= a.until:
+	case a.since <= 0 || max(token.time("iat"), token.time("nbf")) > m.Created+skew || m.Created >= a.until:
 		return actor{}, TokenTime
 	}
 	return a, OK
@@ -99,7 +106,6 @@ func (c Chain) identifyByToken(a actor, m *message, published Published) (actor,
 // readJob reads the token of a workload identity, which is bound to the signing key by its audience.
 func (a *actor) readJob(machine Machine, binding string) Reason {
 	a.machine, a.subject, a.since = true, a.claims.text("sub"), a.claims.time("iat")
-	a.until = a.since + machine.Lasts
 	switch {
 	case machine.Issuer != a.issuer:
 		return UnknownIssuer
@@ -114,11 +120,10 @@ func (a *actor) readJob(machine Machine, binding string) Reason {
 // readUser reads the token of a user, which is bound to the signing key by its nonce.
 func (a *actor) readUser(p *Policy, issuer Issuer, binding string) Reason {
 	token := a.claims
-	a.subject, a.since = token.text(issuer.Subject), token.time("auth_time")
-	if issuer.SinceIssued {
-		a.since = token.time("iat")
+	a.subject, a.since = token.text(issuer.Subject), token.time("iat")
+	if !issuer.SinceIssued {
+		a.since = min(a.since, token.time("auth_time"))
 	}
-	a.until = a.since + issuer.Lasts
 	for _, group := range token.list(issuer.Groups) {
 		a.groups = append(a.groups, a.issuer+":"+group)
 	}
@@ -130,10 +135,14 @@ func (a *actor) readUser(p *Policy, issuer Issuer, binding string) Reason {
 	switch {
 	case issuer.Client == "" || !slices.Equal(token.list("aud"), []string{issuer.Client}):
 		return WrongAudience
+	case token.find("azp") != nil && token.text("azp") != issuer.Client:
+		return WrongAudience
 	case token.text("nonce") != binding:
 		return UnboundToken
-	case a.subject == "":
+	case a.subject == "" || !token.hasAll(issuer.Claims):
 		return WrongClaims
+	case token.find("_claim_names."+issuer.Groups) != nil, issuer.Groups == "groups" && token.find("hasgroups") != nil:
+		return WrongClaims // the provider left the groups out
 	}
 
 	// A subject that the policy lists is that user, under no other name.
@@ -145,25 +154,32 @@ func (a *actor) readUser(p *Policy, issuer Issuer, binding string) Reason {
 			return OK
 		}
 	}
-	name := strings.TrimSuffix(strings.ToLower(token.text(issuer.Name)), "@"+issuer.Domain)
-	a.account = strings.TrimSuffix(token.text(issuer.Account), "@"+issuer.Domain)
+	name := strings.ToLower(issuer.withoutDomain(token.text(issuer.Name)))
+	a.account = issuer.withoutDomain(token.text(issuer.Account))
 	switch {
 	case a.name != name+"@"+a.issuer:
 		return WrongName
-	case a.account != "" && p.isTaken(a.account):
+	case issuer.Account != "" && (a.account == "" || p.isTaken(a.account)):
 		return AccountTaken
 	}
 	return OK
 }
 
+func (i Issuer) withoutDomain(name string) string {
+	if at := strings.LastIndex(name, "@"); at >= 0 && i.Domain != "" && strings.EqualFold(name[at+1:], i.Domain) {
+		return name[:at]
+	}
+	return name
+}
+
 // isTaken reports whether a token must not claim this account.
 func (p *Policy) isTaken(account string) bool {
 	for _, user := range p.People {
-		if user.Account == account {
+		if strings.EqualFold(user.Account, account) {
 			return true
 		}
 	}
-	return p.isShared(account) || p.ListedKeysOnly != nil && slices.Contains(p.ListedKeysOnly.Except, account)
+	return p.isShared(account)
 }
 
 // claims is the header or the payload of a JWT.
@@ -200,25 +216,25 @@ func (c claims) find(path string) any {
 	return nil
 }
 
-// text returns a string, a number or a boolean as it is written, and "" for anything else.
-func (c claims) text(path string) string {
-	switch value := c.find(path).(type) {
+func (c claims) text(path string) string { return textOf(c.find(path)) }
+
+// textOf returns a string, a number or a boolean as it is written, and "" for anything else.
+func textOf(value any) string {
+	switch value.(type) {
 	case string, json.Number, bool:
 		return fmt.Sprint(value)
 	}
 	return ""
 }
 
-// list returns a list of strings. A single string is a list of one.
+// list returns the texts in a list. A single value is a list of one.
 func (c claims) list(path string) (texts []string) {
-	switch value := c.find(path).(type) {
-	case string:
-		return []string{value}
-	case []any:
-		for _, item := range value {
-			text, _ := item.(string)
-			texts = append(texts, text)
-		}
+	items, isList := c.find(path).([]any)
+	if !isList && c.find(path) != nil {
+		return []string{c.text(path)}
+	}
+	for _, item := range items {
+		texts = append(texts, textOf(item))
 	}
 	return texts
 }

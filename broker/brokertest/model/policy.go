@@ -3,6 +3,7 @@ package model
 import (
 	"maps"
 	"slices"
+	"strings"
 )
 
 // Policy is one signed revision. policy.yaml(5) explains the fields.
@@ -20,12 +21,13 @@ type Policy struct {
 	Page     string              `json:"page"`
 	Roles    map[string]Role     `json:"roles"`
 
-	Stewards             Stewards    `json:"stewards"`
-	Breakglass           *Breakglass `json:"breakglass"`
-	Operators            []string    `json:"operators"`
-	OperatorSecondFactor string      `json:"operator_second_factor"`
-	Auditors             []string    `json:"auditors"`
-	AuditorGroups        []string    `json:"auditor_groups"`
+	Stewards             Stewards            `json:"stewards"`
+	Breakglass           *Breakglass         `json:"breakglass"`
+	Operators            []string            `json:"operators"`
+	OperatorSecondFactor string              `json:"operator_second_factor"`
+	Pins                 map[string][]string `json:"pins"`
+	Auditors             []string            `json:"auditors"`
+	AuditorGroups        []string            `json:"auditor_groups"`
 
 	Brokers        map[string]Broker `json:"brokers"`
 	Pools          map[string]Pool   `json:"pools"`
@@ -120,6 +122,9 @@ type Role struct {
 
 	Hours    *Hours   `json:"hours"`
 	Networks []string `json:"networks"`
+	Review   struct {
+		By []string `json:"by"`
+	} `json:"review"`
 }
 
 // Selector selects hosts.
@@ -243,6 +248,11 @@ func (p *Policy) selects(s Selector, h Host) bool {
 // lists reports whether the key is one of the user's SSH keys.
 func (p *Policy) lists(user, key string) bool { return slices.Contains(p.People[user].Keys, key) }
 
+// listsSteward reports whether the key is an SSH key of a steward.
+func (p *Policy) listsSteward(key string) bool {
+	return slices.ContainsFunc(p.Stewards.People, func(steward string) bool { return p.lists(steward, key) })
+}
+
 // ownerOf returns the user who has this SSH key or passkey, or "".
 func (p *Policy) ownerOf(key string) string {
 	for name, user := range p.People {
@@ -261,14 +271,24 @@ func (p *Policy) custodianKeys() []string {
 	return slices.Collect(maps.Values(p.Breakglass.Custodians))
 }
 
+func (p *Policy) isCA(key string) bool {
+	return slices.ContainsFunc(slices.Collect(maps.Values(p.Brokers)), func(b Broker) bool { return b.CA == key })
+}
+
 // isShared reports whether an account belongs to pim-ssh, to root or to a role, so that it is no user's own account.
 func (p *Policy) isShared(account string) bool {
 	for _, role := range p.Roles {
-		if slices.Contains(role.Accounts, account) {
+		runsAs := func(rule SudoRule) bool { return strings.EqualFold(rule.As, account) }
+		if hasAccount(role.Accounts, account) || slices.ContainsFunc(role.Sudo, runsAs) {
 			return true
 		}
 	}
-	return account == "root" || account == "breakglass" || account == "pim-principals"
+	return hasAccount([]string{"root", "breakglass", "pim-principals"}, account)
+}
+
+// hasAccount ignores case, as a directory may.
+func hasAccount(accounts []string, account string) bool {
+	return slices.ContainsFunc(accounts, func(other string) bool { return strings.EqualFold(other, account) })
 }
 
 // OpensWithoutGrant reports whether listed_keys_only lets a key log in to an account on a host.

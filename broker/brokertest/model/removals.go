@@ -2,26 +2,33 @@ package model
 
 import (
 	"encoding/json"
+	"fmt"
 	"reflect"
 	"slices"
 	"strings"
 )
 
-// bookkeeping lists the fields in which any two revisions may differ.
-var bookkeeping = []string{"v", "revision", "previous", "stops"}
+// repeats reports whether a revision changes nothing, as a stop must.
+func repeats(old, next *Policy) bool { return len(next.Pins) == 0 && sameExcept(old, next) }
 
-// removable lists the fields that onlyRemoves compares one by one. A star stands for any name or index.
+// removable lists the fields that onlyRemoves compares one by one. A star stands for any name.
 var removable = []string{
-	"expires", "pins", "people", "machines", "groups", "operators", "auditors", "auditor_groups",
-	"roles.*.eligible", "roles.*.dated", "roles.*.active",
-	"roles.*.approvals.from", "roles.*.and.*.from", "roles.*.fallback",
+	"expires", "people", "machines", "groups", "operators", "auditors", "auditor_groups",
+	"roles.*.eligible", "roles.*.dated", "roles.*.active", "roles.*.review.by",
+	"roles.*.approvals.count", "roles.*.approvals.from", "roles.*.and", "roles.*.fallback",
 }
 
 // onlyRemoves reports whether a revision need not wait for stewards.delay; see deploy/policy-delay.md. A difference in
 // any other field makes it wait, even in one that the model does not know.
 func onlyRemoves(old, next *Policy) bool {
-	if !sameExcept(old, next, slices.Concat(bookkeeping, removable)...) {
+	if !sameExcept(old, next, removable...) {
 		return false
+	}
+	for key := range next.Pins {
+		strongest := Signature{Key: key, Touched: true, Verified: true}
+		if old.checkOperator(&message{Person: old.ownerOf(key), signature: strongest}) != OK {
+			return false // pinning a former operator's key confirms hosts that were in doubt
+		}
 	}
 	for name, user := range next.People {
 		was, listed := old.People[name]
@@ -47,7 +54,7 @@ func onlyRemoves(old, next *Policy) bool {
 		if !role.isWithin(old.Roles[name]) {
 			return false
 		}
-		if len(next.People) < len(old.People) && role.OwnAccount != "" && role.isOpenToDirectory() {
+		if len(next.People) < len(old.People) && role.OwnAccount != "" && old.Roles[name].isOpenToDirectory() {
 			return false // an SSO user could claim the account of the user who left
 		}
 	}
@@ -55,23 +62,33 @@ func onlyRemoves(old, next *Policy) bool {
 		subset(next.AuditorGroups, old.AuditorGroups)
 }
 
-// isWithin reports whether the role has no requester or approver that it did not have before.
+// isWithin reports whether the role has no requester, approver or reviewer that it did not have before.
 func (r Role) isWithin(old Role) bool {
-	for i, part := range r.parts() {
-		if !subset(part.From, old.parts()[i].From) {
-			return false
-		}
+	var approvers []string
+	for _, part := range r.parts() {
+		approvers = append(approvers, part.From...)
 	}
-	return all(r.Fallback, func(f Fallback) bool {
+	// The parts must be the old ones, in any order, without the names that have left all of them.
+	quorum := func(role Role) (parts []string) {
+		for _, part := range role.parts() {
+			stay := filter(part.From, func(name string) bool { return slices.Contains(approvers, name) })
+			parts = append(parts, fmt.Sprint(part.Count, stay))
+		}
+		return slices.Sorted(slices.Values(parts))
+	}
+	wasFallback := func(f Fallback) bool {
 		return slices.ContainsFunc(old.Fallback, func(o Fallback) bool { return f.After == o.After && subset(f.From, o.From) })
-	}) && endNoLater(r.eligibilities(), old.eligibilities()) && endNoLater(r.Active, old.Active)
+	}
+	return slices.Equal(quorum(r), quorum(old)) && all(r.Fallback, wasFallback) && subset(r.Review.By, old.Review.By) &&
+		areWithin(r.eligibilities(), old.eligibilities()) && areWithin(r.Active, old.Active)
 }
 
-// endNoLater reports whether each entry is one of the old ones, perhaps with an earlier end.
-func endNoLater(entries, old []Eligibility) bool {
+// areWithin reports whether each entry is one of the old ones, perhaps for a shorter time or now limited to some hosts.
+func areWithin(entries, old []Eligibility) bool {
 	return all(entries, func(e Eligibility) bool {
 		return slices.ContainsFunc(old, func(o Eligibility) bool {
-			return e.Who == o.Who && e.From == o.From && reflect.DeepEqual(e.Hosts, o.Hosts) && e.end() <= o.end()
+			return e.Who == o.Who && e.From >= o.From && e.end() <= o.end() &&
+				(o.Hosts == nil || reflect.DeepEqual(e.Hosts, o.Hosts))
 		})
 	})
 }
@@ -81,13 +98,14 @@ func (r Role) isOpenToDirectory() bool {
 		func(e Eligibility) bool { return strings.Contains(e.Who, ":") })
 }
 
-// sameExcept reports whether the JSON of two revisions is the same, apart from some fields.
+// sameExcept reports whether the JSON of two revisions is the same, apart from some fields and from those
+// that belong to a single revision.
 func sameExcept(a, b *Policy, fields ...string) bool {
 	var x, y any
 	if json.Unmarshal(a.payload, &x) != nil || json.Unmarshal(b.payload, &y) != nil {
 		return false
 	}
-	for _, field := range fields {
+	for _, field := range append([]string{"revision", "previous", "stops", "pins"}, fields...) {
 		deleteField(x, strings.Split(field, "."))
 		deleteField(y, strings.Split(field, "."))
 	}
@@ -95,18 +113,12 @@ func sameExcept(a, b *Policy, fields ...string) bool {
 }
 
 func deleteField(value any, path []string) {
-	switch value := value.(type) {
-	case []any:
-		for _, item := range value {
+	object, _ := value.(map[string]any)
+	for name, item := range object {
+		if len(path) == 1 && name == path[0] {
+			delete(object, name)
+		} else if len(path) > 1 && (name == path[0] || path[0] == "*") {
 			deleteField(item, path[1:])
-		}
-	case map[string]any:
-		for name, item := range value {
-			if len(path) == 1 && name == path[0] {
-				delete(value, name)
-			} else if len(path) > 1 && (name == path[0] || path[0] == "*") {
-				deleteField(item, path[1:])
-			}
 		}
 	}
 }

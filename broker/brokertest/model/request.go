@@ -99,7 +99,7 @@ func (r Role) needsNoApproval() bool { return r.Approvals.None || r.Emergency }
 // can check it. Software can set the flags of a security key, so they count only for a key that the policy lists.
 func (r Role) checkMFA(factor string, a actor, s Signature, at Time) Reason {
 	switch {
-	case r.SignIn != "" && a.issuer != r.SignIn:
+	case r.SignIn != "" && a.issuer != r.SignIn && !a.machine:
 		return MissingSSO
 	case factor == "security-key" && !(a.listed && s.shows(factor)):
 		return MissingMFA

@@ -42,8 +42,8 @@ func (v *HostView) MayStart(u Use, now Now) (best Grant, until Time, why Reason)
 			switch {
 			case refused != OK:
 				why = refused
-			case g.Allows(u) != OK:
-				why = g.Allows(u)
+			case g.allowsOnHost(u) != OK:
+				why = g.allowsOnHost(u)
 			case v.isOffline(g.Rights, now):
 				why = TooLongOffline
 			case end > until:
@@ -57,13 +57,24 @@ func (v *HostView) MayStart(u Use, now Now) (best Grant, until Time, why Reason)
 	return best, until, OK
 }
 
+// allowsOnHost adds a check that only hosts make: a token cannot claim an account that listed_keys_only leaves alone.
+func (g Grant) allowsOnHost(u Use) Reason {
+	p := g.request.policy
+	if _, listed := p.People[g.Person]; !listed && p.ListedKeysOnly != nil && hasAccount(p.ListedKeysOnly.Except, g.Account) {
+		g.Account = ""
+	}
+	return g.Allows(u)
+}
+
 // MayLast returns until when a session that began under a grant may run, on the wall clock. It is zero if the session
 // must be gone. A block, a lost connection and an expired policy end no session.
-func (v *HostView) MayLast(grantID string, u Use) Time {
-	if v.removed || v.ended[grantID] {
+func (v *HostView) MayLast(grantID string, u Use) (until Time) {
+	if v.removed {
 		return 0
 	}
-	until := v.latestEnd(v.chain, grantID, u, never)
+	for _, g := range v.windows(v.chain, grantID, u) {
+		until = max(until, g.Until)
+	}
 	for _, m := range v.world.messages {
 		if m.Kind == "request" && m.Extends == grantID && v.continues(m, u) {
 			until = max(until, v.MayLast(m.grantID, u))
@@ -72,35 +83,40 @@ func (v *HostView) MayLast(grantID string, u Use) Time {
 	return until
 }
 
-// continues reports whether an extension can keep a session alive: it is for the same user and role, and it starts no
-// later than the extended grant ends. That may have happened under an earlier revision.
+// continues reports whether an extension can keep a session alive: it is for the same holder and role, and it leaves no
+// gap. The windows may have met under an earlier revision.
 func (v *HostView) continues(extension *message, u Use) bool {
-	if !slices.ContainsFunc(v.world.messages, func(m *message) bool {
-		return m.grantID == extension.Extends && m.Person == extension.Person && m.Role == extension.Role
-	}) {
-		return false
-	}
 	for n := len(v.chain); n > 0; n-- {
-		end := v.latestEnd(v.chain[:n], extension.Extends, u, never)
-		if end != 0 && v.latestEnd(v.chain[:n], extension.grantID, u, end) != 0 {
-			return true
+		for _, first := range v.windows(v.chain[:n], extension.Extends, u) {
+			for _, next := range v.windows(v.chain[:n], extension.grantID, u) {
+				if next.Role == first.Role && next.request.hasSameHolder(first.request) && next.From <= first.Until {
+					return true
+				}
+			}
 		}
 	}
 	return false
 }
 
-// latestEnd returns the latest end on this host of any window of a grant that starts by some time and covers a session.
-func (v *HostView) latestEnd(c Chain, grantID string, u Use, startsBy Time) (until Time) {
+// hasSameHolder compares users whom only a provider vouches for by their key, or another job could extend a grant.
+func (r request) hasSameHolder(other request) bool {
+	return r.Person == other.Person && r.by.listed == other.by.listed &&
+		(r.by.listed || r.signature.Key == other.signature.Key)
+}
+
+// windows returns each way in which a grant can cover a session on this host, with Until set to its end here.
+func (v *HostView) windows(c Chain, grantID string, u Use) (found []Grant) {
 	for _, m := range filter(v.world.messages, func(m *message) bool { return m.grantID == grantID }) {
 		grants, _ := v.grantsOf(c, m, v.world.messages)
 		for _, g := range grants {
 			g.Keys = []string{u.Key} // the key matters only when a session starts
-			if end, why := g.endOn(v.host); why == OK && g.From <= startsBy && g.Allows(u) == OK {
-				until = max(until, end)
+			if end, why := g.endOn(v.host); why == OK && g.allowsOnHost(u) == OK {
+				g.Until = end
+				found = append(found, g)
 			}
 		}
 	}
-	return until
+	return found
 }
 
 // grantsOf returns what a request gives with each choice of decisions. Brokers can leave out any decision, and one more

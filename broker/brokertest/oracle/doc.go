@@ -1,9 +1,12 @@
-// Package oracle is a second, deliberately simple implementation of the rules for requests, written from policy.yaml(5)
-// for use in tests. Names are strings, times are seconds, and it uses brute force where the real code computes.
+// Package oracle models what honest brokers do with a request over its life: filing, approving, denying, withdrawing,
+// revoking, expiring and dropping it, who may see it, and the kind of each refusal. It also models the review of a
+// break-glass session. The random walks of broker/fsm and the chaos tests of cluster/clustertest compare the brokers
+// with it, step by step. It shares no logic with them, and no program links it.
 //
-// Tests compare the real code with it on single requests under random policies, on random histories step by step, and
-// on what users and hosts observed in clusters with injected faults. It shares no code with the real implementation,
-// and no program links it.
+// It is not the model of the policy. That is broker/brokertest/model, where every new setting belongs. This package
+// knows only as much of policy version 2 as it needs to tell when a request opens: listed users, groups, eligibility,
+// quorums, fallbacks, reasons and tickets. Its requests are unsigned and its policies are Go values, so it cannot call
+// that model.
 //
 // Read policy.go for what one policy allows, then request.go and step.go for the life of a request.
 package oracle
