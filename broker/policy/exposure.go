@@ -13,8 +13,9 @@ type Exposure struct {
 	Opens    bool `json:"opens"`    // with nobody's help
 }
 
-// Exposure returns what each issuer that a role rests on could do to it. A provider can make up as many people as it
-// likes, and claim any second factor of its own; it cannot show a listed security key.
+// Exposure returns the issuers that a role depends on, and what the names in the role allow each of them. Check uses it
+// to decide which roles need trusts, so its results must never change. It ignores dates, hosts, the lifetime of tokens
+// and keys that issuers share; package exposure takes those into account.
 func (d *Document) Exposure(name statement.RoleName) map[statement.IssuerName]Exposure {
 	role, all := d.Roles[name], map[statement.IssuerName]Exposure{}
 	for issuer, entry := range d.Issuers {

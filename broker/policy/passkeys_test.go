@@ -81,31 +81,3 @@ func TestCheckOfPasskeys(t *testing.T) {
 		}
 	}
 }
-
-func TestOpenersWithPageAskAndLeaveNoApprovalToAnSSHKey(t *testing.T) {
-	two := Approvals{Count: 2, From: []Name{"bob", "carol"}}
-	for what, c := range map[string]struct {
-		change func(*Role)
-		opens  bool
-	}{
-		"the provider asks, a tap approves": {func(*Role) {}, true},
-		"no passkeys":                       {func(r *Role) { r.Passkeys = 0 }, false},
-		"only a listed key asks":            {func(r *Role) { r.Eligible = []Name{"alice"} }, false},
-		"fewer passkeys than approvals":     {func(r *Role) { r.Approvals = two }, false},
-		"as many":                           {func(r *Role) { r.Approvals, r.Passkeys = two, 2 }, true},
-		"the provider gives the rest":       {func(r *Role) { r.And = []Part{{2, []Name{"corp:leads"}}} }, true},
-		"the approver has no passkey":       {func(r *Role) { r.Approvals.From = []Name{"dave"} }, false},
-		"the provider needs no page":        {func(r *Role) { r.Approvals.From = []Name{"corp:leads"} }, false},
-	} {
-		d := withEveryField()
-		setPasskeys(&d, "bob", passkey("bob"))
-		setPasskeys(&d, "carol", passkey("carol"))
-		changeRole(&d, "phoned", func(r *Role) {
-			r.Eligible = []Name{"corp:analysts"}
-			c.change(r)
-		})
-		if got := d.OpenersWithPage("phoned"); (len(got) == 1) != c.opens {
-			t.Errorf("%s: %v", what, got)
-		}
-	}
-}

@@ -2,13 +2,15 @@ package policy
 
 import "pim-ssh/broker/statement"
 
-// Programs written against broker/client of 0.2.0 may call the two methods below. No host needs them, so their bodies
+// Programs written against a released broker/client may call the methods below. No host needs them, so their bodies
 // are outside the trusted code, in packages that import this one. Importing broker/client connects them.
 
 // Released holds the bodies of the deprecated methods. Only broker/client sets it, and only those methods read it.
 var Released struct {
 	Warnings func(*Document, statement.Time) Problems
 	Alert    func(*Document, AlertRule) AlertSetting
+
+	OpenersWithPage func(*Document, statement.RoleName) []statement.IssuerName
 }
 
 // Warnings lists what is allowed but probably a mistake. In a program without broker/client its one warning says that
@@ -30,4 +32,12 @@ func (d *Document) Alert(rule AlertRule) AlertSetting {
 		panic("policy.Document.Alert has no defaults: call alert.Setting, or import pim-ssh/broker/client")
 	}
 	return Released.Alert(d, rule)
+}
+
+// OpenersWithPage returns the issuers that could not obtain a role alone, but could with a compromised mobile approval
+// server. In a program without broker/client it panics.
+//
+// Deprecated: use exposure.Analysis.Page.
+func (d *Document) OpenersWithPage(name statement.RoleName) []statement.IssuerName {
+	return Released.OpenersWithPage(d, name)
 }

@@ -122,7 +122,7 @@ func newRoleJSON(c *cli.Connection, name statement.RoleName, hosts map[statement
 		Role: name, Accounts: role.Accounts, Sudo: role.Sudo, Groups: role.Groups, Longest: role.Longest,
 		Default: role.Default, SudoFrom: role.SudoFrom, Record: role.Record, Passkeys: role.Passkeys,
 		Eligible: doc.Eligible(c.Person(), name), ApproverGroups: policy.DirectoryGroups(role.ApproverNames()),
-		SignIn: role.SignIn, Exposure: policyfile.Exposures(doc, name), Admin: role.Admin,
+		SignIn: role.SignIn, Exposure: policyfile.Exposures(doc, name, c.Clock()), Admin: role.Admin,
 	}
 	if parts := role.Quorum(); len(parts) > 0 {
 		out.Approvals = policy.Slots(parts)

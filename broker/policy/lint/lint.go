@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/policy/exposure"
 	"pim-ssh/broker/statement"
 )
 
@@ -25,7 +26,7 @@ func Warnings(doc *policy.Document, now statement.Time) policy.Problems {
 // Risks lists what gives more than it seems to or depends on one person: a role that undoes another's rules, commands
 // that start a shell, quorums of one, eligibility that has ended, a provider's word. The document must pass Check.
 func Risks(doc *policy.Document, now statement.Time) policy.Problems {
-	l := &linter{doc: doc}
+	l := &linter{doc: doc, exposure: exposure.Of(doc, now)}
 	l.stewards()
 	l.adminFactors()
 	l.breakglass()
@@ -65,6 +66,7 @@ func Risks(doc *policy.Document, now statement.Time) policy.Problems {
 // linter collects the warnings of one document.
 type linter struct {
 	doc      *policy.Document
+	exposure exposure.Analysis
 	warnings policy.Problems
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/policy/exposure"
 )
 
 func TestWarningsOfPasskeys(t *testing.T) {
@@ -26,7 +27,7 @@ func TestWarningsOfPasskeys(t *testing.T) {
 		role.Eligible, role.Passkeys = []policy.Name{"alice"}, 1
 		c.change(&role)
 		d.Roles["db-admin"] = role
-		l := &linter{doc: &d}
+		l := &linter{doc: &d, exposure: exposure.Of(&d, 0)}
 		l.passkeys(nil, "db-admin")
 		if got := l.warnings.Error(); !strings.Contains(got, c.want) || c.want == "" && got != "" {
 			t.Errorf("got %q, want %q", got, c.want)

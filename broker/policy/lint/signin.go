@@ -14,7 +14,7 @@ import (
 func (l *linter) signIns(path []string, name statement.RoleName) {
 	role, openers := l.doc.Roles[name], openersOf(l.doc, name)
 	for _, issuer := range role.Trusts {
-		if !slices.Contains(openers, issuer) {
+		if !slices.Contains(openers, issuer) && !l.exposure.Providers(name)[issuer].Opens {
 			l.warn(below(path, "trusts", string(issuer)), "has no effect now, but would let a later revision expose "+
 				"this role to %s without an error: remove it", issuer)
 		} else if how := givesRoot(role); how != "" {
@@ -27,6 +27,7 @@ func (l *linter) signIns(path []string, name statement.RoleName) {
 				issuer, role.Hosts.Describe())
 		}
 	}
+	l.untrustedOpeners(path, name)
 	l.shortSignIns(path, name)
 	l.withoutSignInFactor(below(path, "eligible"), role.Factors.Ask, role.RequesterNames(), "request it")
 	l.withoutSignInFactor(below(path, "approvals"), role.Factors.Approve, role.ApproverNames(), "approve it")
@@ -36,6 +37,19 @@ func (l *linter) signIns(path []string, name statement.RoleName) {
 			"let some users request it with only a key listed in the policy")
 	}
 	l.partialReview(below(path, "review"), role)
+}
+
+// untrustedOpeners warns of a role that one provider could obtain alone although Check does not require trusts for it,
+// because the policy lists that provider's keys under more than one name.
+func (l *linter) untrustedOpeners(path []string, name statement.RoleName) {
+	providers := l.exposure.Providers(name)
+	for _, issuer := range slices.Sorted(maps.Keys(providers)) {
+		if providers[issuer].Opens && !slices.Contains(l.doc.Roles[name].Trusts, issuer) {
+			l.warn(below(path, "trusts"), "does not list %s, but anyone who controls it could obtain this role alone, "+
+				"because its keys also sign for another identity provider: require approval from users listed in the "+
+				"policy, or accept the risk by adding it", issuer)
+		}
+	}
 }
 
 // partialReview warns of a review that leaves out directory groups or machines.
@@ -57,7 +71,7 @@ func (l *linter) partialReview(path []string, role policy.Role) {
 	}
 }
 
-// openersOf returns the issuers that could open a role alone, sorted.
+// openersOf returns the issuers that Check requires in a role's trusts, sorted.
 func openersOf(doc *policy.Document, name statement.RoleName) []statement.IssuerName {
 	exposure := doc.Exposure(name)
 	maps.DeleteFunc(exposure, func(_ statement.IssuerName, e policy.Exposure) bool { return !e.Opens })

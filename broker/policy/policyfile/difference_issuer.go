@@ -3,12 +3,12 @@ package policyfile
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 	"strconv"
 
 	"pim-ssh/broker/idtoken"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/policy/exposure"
 	"pim-ssh/broker/statement"
 )
 
@@ -202,12 +202,12 @@ func (c roleChange) trusts() {
 	for _, issuer := range removed {
 		c.add("%s no longer trusts %s to grant it alone", c.name, issuer)
 	}
-	before, after := c.old.Exposure(c.name), c.new.Exposure(c.name)
-	for _, issuer := range slices.Sorted(maps.Keys(after)) {
-		old, had := before[issuer]
-		if e := after[issuer]; !had || e != old {
-			c.addMarked(e.Asks && !old.Asks || e.Approves && !old.Approves || e.Opens && !old.Opens, "%s: %s", c.name,
-				exposureText(c.new, c.after, issuer, e))
+	before := exposure.Of(c.old, 0).Providers(c.name)
+	for _, e := range Exposures(c.new, c.name, 0) {
+		if old, had := before[e.Issuer]; !had || e.Provider != old {
+			widens := e.Asks && !old.Asks || e.Approves && !old.Approves || e.Opens && !old.Opens ||
+				e.ApprovesAll && !old.ApprovesAll || e.Reviews && !old.Reviews
+			c.addMarked(widens, "%s: %s", c.name, e.Text)
 		}
 	}
 }

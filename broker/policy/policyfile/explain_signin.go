@@ -13,7 +13,7 @@ import (
 
 // trusts describes what compromised providers could do to the role.
 func (q Query) trusts(role policy.Role) Rule {
-	lines := ExposureLines(q.Policy, q.Name)
+	lines := ExposureLines(q.Policy, q.Name, statement.TimeOf(q.Now))
 	if len(lines) == 0 && len(q.Policy.Issuers) > 0 {
 		lines = []string{NoExposure + " to this role"}
 	}

@@ -7,68 +7,116 @@ import (
 	"strings"
 
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/policy/exposure"
 	"pim-ssh/broker/statement"
 )
 
 // Exposure is what one compromised provider could do to one role. `policy check` and `explain` print it with -o json.
 type Exposure struct {
-	Role            statement.RoleName   `json:"role"`
-	Issuer          statement.IssuerName `json:"issuer"`
-	policy.Exposure `json:",embed"`
-	Text            string `json:"says"` // "a compromised corp could open this role alone"
+	Role              statement.RoleName   `json:"role"`
+	Issuer            statement.IssuerName `json:"issuer"`
+	exposure.Provider `json:",embed"`
+	Text              string `json:"says"` // "a compromised corp could obtain this role alone"
 }
 
-// NoExposure is what to say of a role that rests on no provider, in a policy that has some.
+// NoExposure is what to say of a role without ExposureLines, in a policy that has providers.
 const NoExposure = "a compromised identity provider could do nothing"
 
-// Exposures returns what each provider that a role rests on could do to it, sorted by issuer.
-func Exposures(doc *policy.Document, name statement.RoleName) []Exposure {
-	var all []Exposure
-	byIssuer := doc.Exposure(name)
+// Exposures returns what each provider that a role depends on could do to it from now on, sorted by issuer.
+func Exposures(doc *policy.Document, name statement.RoleName, now statement.Time) (all []Exposure) {
+	a := exposure.Of(doc, now)
+	byIssuer := a.Providers(name)
 	for _, issuer := range slices.Sorted(maps.Keys(byIssuer)) {
-		e := byIssuer[issuer]
-		all = append(all, Exposure{name, issuer, e, exposureText(doc, doc.Roles[name], issuer, e)})
+		p, as := byIssuer[issuer], signedInNames(doc, a.RequestsAs(name, issuer), "any member of ")
+		text := providerText(p, "request it as "+strings.Join(as, " or "))
+		if p.FakesMFA && !p.Opens && (p.Asks || p.Approves || p.Reviews) {
+			text += "; it could also fake the MFA of listed users"
+		}
+		all = append(all, Exposure{name, issuer, p, compromised(a, issuer) + " could " + text})
 	}
 	return all
 }
 
-// ExposureLines returns the sentences of Exposures. A role that rests on no provider has none.
-func ExposureLines(doc *policy.Document, name statement.RoleName) []string {
-	var lines []string
-	for _, e := range Exposures(doc, name) {
+// ExposureLines returns the sentences of Exposures, and those about auditors and pools that concern the role.
+func ExposureLines(doc *policy.Document, name statement.RoleName, now statement.Time) (lines []string) {
+	for _, e := range Exposures(doc, name, now) {
 		lines = append(lines, e.Text)
+	}
+	a := exposure.Of(doc, now)
+	if doc.Roles[name].Emergency {
+		for _, e := range a.Auditors() {
+			lines = append(lines, compromised(a, e.Issuer)+" could review its emergency grants as an auditor")
+		}
+	}
+	for _, e := range a.Pools() {
+		if slices.Contains(e.Roles, name) {
+			lines = append(lines, fmt.Sprintf("%s could pose as a host in pool %s", compromised(a, e.Issuer), e.Pool))
+		}
 	}
 	return lines
 }
 
-func exposureText(doc *policy.Document, role policy.Role, issuer statement.IssuerName, e policy.Exposure) string {
-	could := fmt.Sprintf("a compromised %s could ", issuer)
-	askers := slices.DeleteFunc(role.AskerNames(), func(n policy.Name) bool { return doc.IssuerOf(n) != issuer })
-	asks := "request it as " + strings.Join(signedInNames(doc, askers, "any member of "), " or ")
-	switch {
-	case e.Opens:
-		return could + "obtain this role alone"
-	case e.Asks && e.Approves:
-		return could + asks + ", and give some of the approvals; someone else must give the rest"
-	case e.Asks:
-		return could + asks + "; someone else must still approve"
-	case e.Approves && approvesAlone(doc, role, issuer):
-		return could + "give every approval; someone else must still request it"
-	case e.Approves:
-		return could + "give some of the approvals; someone else must request it and give the rest"
-	case usesFactor(role, policy.SignInFactor):
-		return could + "lock users out or fake their MFA; it could neither request nor approve"
-	}
-	return could + "lock users out; it could neither request nor approve"
+// compromised returns the subject of a sentence about an issuer.
+func compromised(a exposure.Analysis, issuer statement.IssuerName) string {
+	others := a.SharingKeys(issuer)
+	return "a compromised " + string(issuer) + when(len(others) > 0, ", whose keys also sign for "+list(others)+",")
 }
 
-// approvesAlone reports whether groups of an issuer can fill every part of a role's quorum.
-func approvesAlone(doc *policy.Document, role policy.Role, issuer statement.IssuerName) bool {
-	among := func(names []policy.Name) bool {
-		return slices.ContainsFunc(names, func(n policy.Name) bool { return doc.IssuerOf(n) == issuer })
+func providerText(p exposure.Provider, asks string) string {
+	switch {
+	case p.Opens:
+		return "obtain this role alone"
+	case p.Asks && p.ApprovesAll:
+		return asks + ", or give every approval for someone else's request"
+	case p.Asks && p.Approves:
+		return asks + ", and give some of the approvals; someone else must give the rest"
+	case p.Asks:
+		return asks + "; someone else must still approve"
+	case p.ApprovesAll:
+		return "give every approval; someone else must still request it"
+	case p.Approves:
+		return "give some of the approvals; someone else must request it and give the rest"
+	case p.Reviews:
+		return "review and revoke its emergency grants; it could not request it"
+	case p.FakesMFA:
+		return "lock users out or fake their MFA; it could neither request nor approve"
+	case p.LocksOut:
+		return "lock users out; it could neither request nor approve"
 	}
-	return slices.ContainsFunc(role.Fallback, func(f policy.Fallback) bool { return among(f.From) }) ||
-		!slices.ContainsFunc(role.Quorum(), func(part policy.Part) bool { return !among(part.From) })
+	return "neither request nor approve it"
+}
+
+// AuditorExposure is how a compromised provider could act as an auditor. `policy check` prints it with -o json.
+type AuditorExposure struct {
+	exposure.Auditor `json:",embed"`
+	Text             string `json:"says"`
+}
+
+// AuditorExposures returns the providers that could act as auditors.
+func AuditorExposures(doc *policy.Document, now statement.Time) (all []AuditorExposure) {
+	a := exposure.Of(doc, now)
+	for _, e := range a.Auditors() {
+		ways := slices.Concat(each("impersonating any member of ", e.Groups), each("obtaining the role ", e.Roles))
+		all = append(all, AuditorExposure{e, compromised(a, e.Issuer) + " could act as an auditor by " +
+			strings.Join(ways, " or ")})
+	}
+	return all
+}
+
+// PoolExposure is what a compromised provider could do to a pool. `policy check` prints it with -o json.
+type PoolExposure struct {
+	exposure.Pool `json:",embed"`
+	Text          string `json:"says"`
+}
+
+// PoolExposures returns the pools in which providers could enrol their own machines.
+func PoolExposures(doc *policy.Document) (all []PoolExposure) {
+	a := exposure.Of(doc, 0)
+	for _, e := range a.Pools() {
+		text := fmt.Sprintf("%s could enrol its own machines as %s", compromised(a, e.Issuer), doc.Pools[e.Pool].Names)
+		all = append(all, PoolExposure{e, text + when(len(e.Roles) > 0, ", and receive the logins for "+list(e.Roles))})
+	}
+	return all
 }
 
 // signedInNames returns in words those of the names that a provider speaks for, sorted: "machine deploy", and each

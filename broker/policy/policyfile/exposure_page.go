@@ -4,47 +4,54 @@ import (
 	"fmt"
 
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/policy/exposure"
 	"pim-ssh/broker/statement"
 )
 
-// PageExposure is what a compromised page could do to one role. `policy check` prints it with -o json.
+// PageExposure is what a compromised mobile approval server could do to one role. `policy check` prints it with -o json.
 type PageExposure struct {
 	Role      statement.RoleName     `json:"role"`
 	Approvals int                    `json:"approvals"`  // that the role needs
-	Passkeys  int                    `json:"passkeys"`   // how many of them the page could get
-	OpensWith []statement.IssuerName `json:"opens_with"` // providers that could open the role with the page, but not alone
-	Lines     []string               `json:"says"`
+	Passkeys  int                    `json:"passkeys"`   // how many of them the role accepts by passkey
+	OpensWith []statement.IssuerName `json:"opens_with"` // providers that could obtain the role with it, but not alone
+	Lines     []string               `json:"says"`       // about approvals
+
+	Approves int  `json:"approves"` // how many approvals it could give with the passkeys that the policy lists
+	Revokes  bool `json:"revokes"`  // see PageDenies
 }
 
-// PageDenies is what a compromised page could do to every role.
-const PageDenies = "a compromised mobile approval server could turn a passkey tap into a denial or a revocation, and " +
-	"read the requests and grants of the user who taps"
+const pageCould = "a compromised mobile approval server could "
 
-// PageApprovesNothing is what to say of a role that takes no passkeys.
-const PageApprovesNothing = "a compromised mobile approval server could not approve anything"
+// What a compromised mobile approval server could do, apart from giving approvals.
+const (
+	PageApprovesNothing = pageCould + "not approve anything"
+	PageDenies          = pageCould + "turn a passkey tap into a denial or a revocation"
+	PageReads           = pageCould + "read the requests and grants of the user who taps"
+)
 
-// PageExposureOf returns what a compromised page could do to a role, beside PageDenies.
-func PageExposureOf(doc *policy.Document, name statement.RoleName) PageExposure {
-	role := doc.Roles[name]
+// PageExposureOf returns what a compromised mobile approval server could do to a role from now on.
+func PageExposureOf(doc *policy.Document, name statement.RoleName, now statement.Time) PageExposure {
+	role, a := doc.Roles[name], exposure.Of(doc, now)
+	page := a.Page(name)
 	e := PageExposure{Role: name, Approvals: policy.Slots(role.Quorum()), Passkeys: role.Passkeys,
-		OpensWith: doc.OpenersWithPage(name), Lines: []string{pageExposureText(role)}}
+		OpensWith: page.OpensWith, Approves: page.Approves, Revokes: page.Revokes,
+		Lines: []string{pageExposureText(role, page.Approves)}}
 	for _, issuer := range e.OpensWith {
-		e.Lines = append(e.Lines, fmt.Sprintf("a compromised %s and a compromised mobile approval server could "+
-			"obtain this role together", issuer))
+		e.Lines = append(e.Lines, compromised(a, issuer)+" and a compromised mobile approval server could obtain this "+
+			"role together")
 	}
 	return e
 }
 
-func pageExposureText(role policy.Role) string {
-	const could = "a compromised mobile approval server could "
+// pageExposureText describes a server that could give so many approvals.
+func pageExposureText(role policy.Role, approves int) string {
 	switch slots := policy.Slots(role.Quorum()); {
-	case role.Passkeys == 0:
-		return PageApprovesNothing
-	case role.Passkeys < slots:
-		return fmt.Sprintf(could+"turn passkey taps into %d of the %d approvals; someone else must request the role "+
-			"and give the rest",
-			role.Passkeys, slots)
+	case approves == 0:
+		return PageApprovesNothing + when(role.Passkeys > 0, " until an approver has a passkey to use")
+	case approves < slots:
+		return fmt.Sprintf(pageCould+"turn passkey taps into %d of the %d approvals; someone else must request the "+
+			"role and give the rest", approves, slots)
 	}
-	return could + "turn passkey taps into every approval for a request of its choice; an eligible user must still " +
-		"make the request"
+	return pageCould + "turn passkey taps into every approval for a request of its choice; an eligible user must " +
+		"still make the request"
 }

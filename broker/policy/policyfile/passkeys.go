@@ -24,14 +24,15 @@ var passkeysField = roleField{
 		case c.after.Passkeys < c.before.Passkeys:
 			c.add("%s accepts %s; grants that depend on more will end", c.name, after)
 		default:
-			c.add("%s accepts %s: %s", c.name, after, pageExposureText(c.after))
+			c.add("%s accepts %s: %s", c.name, after, pageExposureText(c.after, c.after.Passkeys))
 		}
 	},
 	explain: func(q Query, r policy.Role) Rule {
 		if r.Passkeys == 0 {
 			return Rule{}
 		}
-		return says(fmt.Sprintf("accepts %s, on %s", Passkeys(r), q.Policy.Page), pageExposureText(r))
+		accepts := fmt.Sprintf("accepts %s, on %s", Passkeys(r), q.Policy.Page)
+		return says(append([]string{accepts}, PageExposureOf(q.Policy, q.Name, statement.TimeOf(q.Now)).Lines...)...)
 	},
 }
 

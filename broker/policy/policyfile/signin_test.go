@@ -131,7 +131,7 @@ func TestExposureInWords(t *testing.T) {
 	} {
 		doc := signInWith(t, askers, test.eligible, approvers, test.approvals, inRole, "    "+test.more,
 			`QZ1H"]}`, `QZ1H"], subjects: {corp: a11ce}}`, inCorp, inCorp+"\n    second_factor: {amr: mfa}")
-		if got := list(ExposureLines(doc, "db-admin")); got != test.want {
+		if got := list(ExposureLines(doc, "db-admin", 0)); got != test.want {
 			t.Errorf("%+v: %q", test, got)
 		}
 	}

@@ -22,7 +22,10 @@ type checkJSON struct {
 	Exposure   []policyfile.Exposure `json:"exposure,omitempty"`
 	Recording  []hostFindingsJSON    `json:"cannot_record,omitempty"`
 
-	Page []policyfile.PageExposure `json:"page_exposure,omitempty"`
+	Page      []policyfile.PageExposure     `json:"page_exposure,omitempty"`
+	Auditors  []policyfile.AuditorExposure  `json:"auditor_exposure,omitempty"`
+	Pools     []policyfile.PoolExposure     `json:"pool_exposure,omitempty"`
+	Operators []policyfile.OperatorExposure `json:"operator_exposure"`
 }
 
 type warningJSON struct {
@@ -40,8 +43,8 @@ func checkCommand(env *cli.Env) *cobra.Command {
 		Long: "Reports errors in FILE with their line and column. Unknown keys and malformed values are reported\n" +
 			"first. Once those are fixed, it reports undefined names and rules that contradict each other.\n\n" +
 			"It also warns about valid but risky settings: commands that can start a shell, roles that undercut\n" +
-			"each other, and approvals or stewards that depend on one user. If the policy has identity providers\n" +
-			"or a mobile approval server, it shows what each could do to each role if it were compromised.",
+			"each other, and approvals or stewards that depend on one user. It shows what an attacker could do\n" +
+			"with an operator's key, or by compromising an identity provider or the mobile approval server.",
 		Example: "  pim-ssh policy check policy.yaml\n\n" +
 			"  # In CI, fail on warnings too\n" +
 			"  pim-ssh policy check policy.yaml --strict",
@@ -67,13 +70,16 @@ func check(ctx context.Context, env *cli.Env, path string, strict bool) error {
 		for _, w := range warnings {
 			all = append(all, warningJSON{w.Line, w.Column, w.Msg})
 		}
-		if err := env.Term.JSON(checkJSON{path, people, roles, all, findings, exposures(&file.Document), unrecorded,
-			pageExposures(&file.Document)}); err != nil {
+		doc, now := &file.Document, env.Clock()
+		if err := env.Term.JSON(checkJSON{path, people, roles, all, findings, exposures(doc, now), unrecorded,
+			pageExposures(doc, now), policyfile.AuditorExposures(doc, now), policyfile.PoolExposures(doc),
+			policyfile.OperatorExposures(doc, now)}); err != nil {
 			return err
 		}
 	} else {
 		printExposures(env, &file.Document)
 		printPageExposures(env, &file.Document)
+		printOperatorExposures(env, &file.Document)
 		printWarnings(env, warnings)
 		env.Term.Info("%s is %s: %s, %s%s", path, term.Cell{Text: "valid", Tone: term.Good}, cli.Count(people, "user"),
 			cli.Count(roles, "role"), warningCount(warnings))

@@ -3,6 +3,7 @@ package policy
 import (
 	"maps"
 	"slices"
+	"strings"
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/policy/policyfile"
@@ -11,50 +12,52 @@ import (
 )
 
 // exposures returns what each compromised provider could do to each role.
-func exposures(doc *policy.Document) []policyfile.Exposure {
-	var all []policyfile.Exposure
+func exposures(doc *policy.Document, now statement.Time) (all []policyfile.Exposure) {
 	for _, role := range slices.Sorted(maps.Keys(doc.Roles)) {
-		all = append(all, policyfile.Exposures(doc, role)...)
+		all = append(all, policyfile.Exposures(doc, role, now)...)
 	}
 	return all
 }
 
 // printExposures says what compromised providers could do, if the policy has any.
 func printExposures(env *cli.Env, doc *policy.Document) {
-	var untouched []statement.RoleName
-	for _, role := range slices.Sorted(maps.Keys(doc.Roles)) {
-		lines := policyfile.ExposureLines(doc, role)
-		for _, line := range lines {
-			env.Term.Result("%s: %s", role, line)
-		}
-		if len(lines) == 0 {
-			untouched = append(untouched, role)
-		}
+	now := env.Clock()
+	for _, e := range exposures(doc, now) {
+		env.Term.Result("%s: %s", e.Role, e.Text)
 	}
+	untouched := slices.DeleteFunc(slices.Sorted(maps.Keys(doc.Roles)), func(role statement.RoleName) bool {
+		return len(policyfile.ExposureLines(doc, role, now)) > 0
+	})
 	if len(untouched) > 0 && len(doc.Issuers) > 0 {
 		env.Term.Result("%s: %s", someOf(cli.Strings(untouched)), policyfile.NoExposure)
 	}
-	for _, group := range doc.AuditorGroups {
-		env.Term.Result("auditors: a compromised %s could act as an auditor by impersonating any member of %s", doc.IssuerOf(group), group)
+	for _, e := range policyfile.AuditorExposures(doc, now) {
+		env.Term.Result("auditors: %s", e.Text)
+	}
+	for _, e := range policyfile.PoolExposures(doc) {
+		env.Term.Result("pool %s: %s", e.Pool.Pool, e.Text)
 	}
 }
 
-// pageExposures returns what a compromised page could do to each role, if the policy has one.
-func pageExposures(doc *policy.Document) (all []policyfile.PageExposure) {
+// pageExposures returns what a compromised mobile approval server could do to each role, if the policy has one.
+func pageExposures(doc *policy.Document, now statement.Time) (all []policyfile.PageExposure) {
 	if doc.Page == "" {
 		return nil
 	}
 	for _, role := range slices.Sorted(maps.Keys(doc.Roles)) {
-		all = append(all, policyfile.PageExposureOf(doc, role))
+		all = append(all, policyfile.PageExposureOf(doc, role, now))
 	}
 	return all
 }
 
 func printPageExposures(env *cli.Env, doc *policy.Document) {
-	var untouched []statement.RoleName
-	for _, e := range pageExposures(doc) {
+	var untouched, revocable []string
+	for _, e := range pageExposures(doc, env.Clock()) {
+		if e.Revokes {
+			revocable = append(revocable, string(e.Role))
+		}
 		if e.Passkeys == 0 {
-			untouched = append(untouched, e.Role)
+			untouched = append(untouched, string(e.Role))
 			continue
 		}
 		for _, line := range e.Lines {
@@ -62,9 +65,37 @@ func printPageExposures(env *cli.Env, doc *policy.Document) {
 		}
 	}
 	if len(untouched) > 0 {
-		env.Term.Result("%s: %s", someOf(cli.Strings(untouched)), policyfile.PageApprovesNothing)
+		env.Term.Result("%s: %s", someOf(untouched), policyfile.PageApprovesNothing)
 	}
-	if doc.Page != "" {
-		env.Term.Result("all roles: %s", policyfile.PageDenies)
+	if len(revocable) > 0 && len(revocable) == len(doc.Roles) {
+		revocable = []string{"all roles"}
+	}
+	if len(revocable) > 0 {
+		env.Term.Result("%s: %s", someOf(revocable), policyfile.PageDenies)
+	}
+	hasPasskey := func(p policy.PersonEntry) bool { return len(p.Passkeys) > 0 }
+	if slices.ContainsFunc(slices.Collect(maps.Values(doc.People)), hasPasskey) {
+		env.Term.Result("all roles: %s", policyfile.PageReads)
+	}
+}
+
+// printOperatorExposures prints each sentence once, with all the operators that it applies to.
+func printOperatorExposures(env *cli.Env, doc *policy.Document) {
+	var lines []string
+	operators := map[string][]string{}
+	for _, e := range policyfile.OperatorExposures(doc, env.Clock()) {
+		for _, line := range e.Lines {
+			if operators[line] == nil {
+				lines = append(lines, line)
+			}
+			operators[line] = append(operators[line], string(e.Person))
+		}
+	}
+	for _, line := range lines {
+		who := "operator"
+		if len(operators[line]) > 1 {
+			who = "operators"
+		}
+		env.Term.Result("%s %s: %s", who, strings.Join(operators[line], ", "), line)
 	}
 }

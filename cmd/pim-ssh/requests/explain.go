@@ -296,7 +296,7 @@ func newRoleQuery(c *cli.Connection, who asker, name statement.RoleName, host st
 
 // addRules adds a role's rules, what of them stops the person, and which of them only brokers check.
 func (e *explanation) addRules(q policyfile.Query) {
-	e.Rules, e.Exposure = q.Rules(), policyfile.Exposures(q.Policy, q.Name)
+	e.Rules, e.Exposure = q.Rules(), policyfile.Exposures(q.Policy, q.Name, statement.TimeOf(q.Now))
 	for _, r := range e.Rules {
 		if r.Stops != "" {
 			e.Problems = append(e.Problems, r.Stops)
@@ -425,8 +425,8 @@ func explainHost(c *cli.Connection, name statement.HostName, who asker,
 		}
 		q := newRoleQuery(c, who, statement.RoleName(role), name, hosts)
 		says := []string{strings.Join(policyfile.Gives(q.Role()), "; "), strings.Join(q.Approvals().Lines, "; ")}
-		says = append(says, policyfile.ExposureLines(doc, q.Name)...)
-		e.Exposure = append(e.Exposure, policyfile.Exposures(doc, q.Name)...)
+		says = append(says, policyfile.ExposureLines(doc, q.Name, c.Clock())...)
+		e.Exposure = append(e.Exposure, policyfile.Exposures(doc, q.Name, c.Clock())...)
 		e.Rules = append(e.Rules, policyfile.Rule{Key: role, Lines: says, CheckedBy: policyfile.Everybody,
 			Stops: q.Eligibility().Stops})
 		if q.Eligibility().Stops == "" {

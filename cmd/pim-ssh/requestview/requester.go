@@ -38,7 +38,7 @@ func NewRequesterJSON(r client.Request) *RequesterJSON {
 		return nil
 	}
 	out := &RequesterJSON{KnownBy: byListedKey, SignIn: r.SignedIn.Among(r.Under.Roles[r.Role].AskerNames()),
-		Claims: machineClaims(r), Exposure: policyfile.Exposures(r.Under, r.Role)}
+		Claims: machineClaims(r), Exposure: policyfile.Exposures(r.Under, r.Role, r.Created)}
 	if r.SignedIn.ProvidersWord() {
 		out.KnownBy = byProvider
 	}
@@ -102,7 +102,7 @@ func askerFields(c *cli.Connection, r client.Request) []term.Field {
 	if r.SignedIn != nil && r.SignedIn.Machine {
 		fields = append(fields, term.Field{Label: "matches", Lines: claimLines(r.Under.Machines[r.Person])})
 	}
-	return append(fields, term.Field{Label: "trust", Lines: policyfile.ExposureLines(r.Under, r.Role)})
+	return append(fields, term.Field{Label: "trust", Lines: policyfile.ExposureLines(r.Under, r.Role, r.Created)})
 }
 
 func claimLines(m policy.Machine) []string {

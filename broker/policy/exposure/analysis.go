@@ -1,0 +1,177 @@
+package exposure
+
+import (
+	"maps"
+	"slices"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// Analysis answers questions about one policy that passes Check.
+type Analysis struct {
+	doc *policy.Document
+	now statement.Time
+}
+
+// Of returns the analysis of a policy from now on: eligibility that has expired does not count, and eligibility that
+// begins later does. With a zero time, all eligibility counts.
+func Of(doc *policy.Document, now statement.Time) Analysis { return Analysis{doc.As(nil), now} }
+
+func (a Analysis) roleNames() []statement.RoleName { return slices.Sorted(maps.Keys(a.doc.Roles)) }
+
+// role is a role with the names whose eligibility can still be used.
+type role struct {
+	policy.Role
+	doc        *policy.Document
+	name       statement.RoleName
+	requesters []policy.Name // need the role's approvals and MFA
+	active     []policy.Name // need neither
+}
+
+func (a Analysis) role(name statement.RoleName) role {
+	r := role{Role: a.doc.Roles[name], doc: a.doc, name: name}
+	usable := func(all []policy.Eligibility) (names []policy.Name) {
+		for _, e := range all {
+			if (e.Until == 0 || e.Until > a.now) && (e.Hosts == nil || a.mayOverlap(r.Hosts, *e.Hosts)) {
+				names = append(names, e.Who)
+			}
+		}
+		return names
+	}
+	r.requesters, r.active = append(usable(r.Dated), r.Eligible...), usable(r.Active)
+	return r
+}
+
+// mayOverlap reports whether a host could exist that both selectors select.
+func (a Analysis) mayOverlap(x, y policy.Selector) bool {
+	if len(x.Names) == 0 {
+		x, y = y, x
+	}
+	if len(x.Names) == 0 {
+		return x.MayOverlap(y)
+	}
+	return slices.ContainsFunc(x.Names, func(host statement.HostName) bool {
+		pool, _ := a.doc.PoolOf(string(host))
+		return y.Selects(host, a.doc.LabelsOf(host, pool, y.Labels)) // an operator may enrol it with any labels
+	})
+}
+
+// demand is what a role requires of a listed user's request or approval.
+type demand struct {
+	securityKey bool
+	ssoWithMFA  bool
+	ssoAt       statement.IssuerName
+}
+
+func (r role) demandOfRequesters() demand {
+	factor := r.Factors.Ask
+	return demand{factor == policy.SecurityKey || r.NeedsTouch(), factor == policy.SignInFactor, r.SignIn}
+}
+
+func (r role) demandOfApprovers() demand {
+	factor := r.Factors.Approve
+	return demand{factor == policy.SecurityKey, factor == policy.SignInFactor, r.SignIn}
+}
+
+func (r role) demandOfActive() demand { return demand{ssoAt: r.SignIn} }
+
+func (d demand) needsSSO() bool { return d.ssoWithMFA || d.ssoAt != "" }
+
+// isMetBy reports whether a listed key alone meets the demand.
+func (d demand) isMetBy(isSecurityKey bool) bool {
+	return !d.needsSSO() && (isSecurityKey || !d.securityKey)
+}
+
+// issuersFor returns the issuers whose token a listed user can meet a demand for SSO with.
+func (r role) issuersFor(person statement.Person, d demand) (issuers []statement.IssuerName) {
+	if !d.needsSSO() || d.securityKey && !r.doc.HasSecurityKey(person) {
+		return nil
+	}
+	for issuer, subject := range r.doc.People[person].Subjects {
+		showsMFA := len(r.doc.Issuers[issuer].SecondFactor) > 0
+		if subject != "" && (d.ssoAt == "" || d.ssoAt == issuer) && (showsMFA || !d.ssoWithMFA) {
+			issuers = append(issuers, issuer)
+		}
+	}
+	return issuers
+}
+
+// requester is somebody who can make a request that needs the role's approvals.
+type requester struct {
+	name policy.Name
+	// waits is the greatest age at which their request can still become a grant, which limits the fallbacks that apply.
+	waits statement.Seconds
+}
+
+// waitsWith returns requester.waits for a token that lasts so long. A token may be dated slightly after its request.
+func waitsWith(lasts statement.Seconds) statement.Seconds { return lasts + statement.MaxAhead - 1 }
+
+// providedRequesters returns the directory groups and workload identities that can request the role.
+func (r role) providedRequesters() (all []requester) {
+	for _, name := range r.requesters {
+		if machine, is := r.doc.Machines[statement.Person(name)]; is {
+			all = append(all, requester{name, waitsWith(machine.Lasts)})
+		} else if issuer, is := name.Issuer(); is {
+			all = append(all, requester{name, waitsWith(r.doc.Issuers[issuer].Lasts)})
+		}
+	}
+	return all
+}
+
+// allRequesters returns providedRequesters, and the listed users who can request the role.
+func (r role) allRequesters() []requester {
+	all, d := r.providedRequesters(), r.demandOfRequesters()
+	for _, person := range r.doc.Members(r.requesters) {
+		if d.isMetBy(r.doc.HasSecurityKey(person)) {
+			all = append(all, requester{policy.Name(person), policy.MaxWindow})
+		}
+		for _, issuer := range r.issuersFor(person, d) {
+			all = append(all, requester{policy.Name(person), waitsWith(r.doc.Issuers[issuer].Lasts)})
+		}
+	}
+	return all
+}
+
+// longestWait returns the greatest requester.waits, and 0 without requesters.
+func longestWait(requesters []requester) (waits statement.Seconds) {
+	for _, r := range requesters {
+		waits = max(waits, r.waits)
+	}
+	return waits
+}
+
+// approversOf returns the names that can approve for the parts once a request has this age.
+func (r role) approversOf(age statement.Seconds, parts ...policy.Part) (names []policy.Name) {
+	for _, part := range parts {
+		names = append(names, part.From...)
+	}
+	for _, fallback := range r.Fallback {
+		if fallback.After <= age && len(parts) > 0 {
+			names = append(names, fallback.From...)
+		}
+	}
+	return names
+}
+
+// approvalsFrom returns how many approvals of the parts some listed users can give for a request.
+func (r role) approvalsFrom(people []statement.Person, parts []policy.Part, of requester) int {
+	return policy.Filled(parts, people, func(person statement.Person, part policy.Part) bool {
+		return policy.Name(person) != of.name && r.doc.Approves(person, r.name, part, of.waits)
+	})
+}
+
+// mostApprovalsFrom is approvalsFrom for the whole quorum, and for the requester with whom it is greatest.
+func (r role) mostApprovalsFrom(people []statement.Person) (most int) {
+	if len(people) == 0 {
+		return 0
+	}
+	parts := r.Quorum()
+	for _, of := range r.allRequesters() {
+		most = max(most, r.approvalsFrom(people, parts, of))
+		if of.waits >= r.Pending && !slices.Contains(people, statement.Person(of.name)) {
+			break // no other requester allows more
+		}
+	}
+	return most
+}

@@ -1,0 +1,91 @@
+package exposure
+
+import (
+	"slices"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// Management says whether a key can do what takes an operator: enrol and remove hosts, change the cluster, reset TOTP.
+type Management string
+
+// The closed set of values.
+const (
+	ManagesNever Management = "never" // the key lacks the MFA that operators need
+	ManagesAlone Management = "alone"
+	// The key's owner is only eligible for an operator role, which the key alone cannot obtain. Only brokers check that.
+	ManagesWithGrant Management = "with-grant"
+)
+
+// OperatorKey is what one stolen key of an operator could do, including what its owner may do as a user or a steward.
+// Every such key can block users and revoke grants. A security key is taken to be stolen together with its PIN.
+type OperatorKey struct {
+	Person      statement.Person `json:"person"`
+	SecurityKey bool             `json:"security_key"` // the entry is for each of their security keys, or each other key
+
+	Manages  Management `json:"manages"`
+	Restores bool       `json:"restores"` // without custodians
+
+	ChangesPolicy  bool `json:"changes_policy"` // alone, though perhaps only after stewards.delay
+	StopsRevisions bool `json:"stops_revisions"`
+	Unblocks       bool `json:"unblocks"` // other users
+
+	Opens    []statement.RoleName `json:"opens"`    // with nobody's help
+	Asks     []statement.RoleName `json:"asks"`     // other roles, which someone else must approve
+	Approves []statement.RoleName `json:"approves"` // it could give one approval
+}
+
+// OperatorKeys returns an entry for each kind of key of each user who is or may become an operator, sorted by user.
+func (a Analysis) OperatorKeys() (all []OperatorKey) {
+	var roles []role
+	for _, name := range a.roleNames() {
+		roles = append(roles, a.role(name))
+	}
+	for _, person := range a.doc.Admins(statement.Operator) {
+		for _, isSecurityKey := range []bool{false, true} {
+			keys := a.doc.People[person].Keys
+			if i := slices.IndexFunc(keys, func(k statement.Key) bool { return k.SecurityKey() == isSecurityKey }); i >= 0 {
+				all = append(all, a.operatorKey(person, keys[i], roles))
+			}
+		}
+	}
+	return all
+}
+
+func (a Analysis) operatorKey(person statement.Person, key statement.Key, roles []role) OperatorKey {
+	doc, signer := a.doc, statement.Signer{Key: key, Presence: true, Verified: true}
+	o := OperatorKey{Person: person, SecurityKey: key.SecurityKey(), Manages: ManagesNever}
+	for _, r := range roles {
+		o.addRole(r)
+	}
+	if doc.OperatorSecondFactor.ShownBy(signer) {
+		o.Manages, o.Restores = ManagesWithGrant, doc.Breakglass == nil
+		makesOperator := func(name statement.RoleName) bool { return doc.Roles[name].Admin == statement.Operator }
+		if slices.Contains(doc.Operators, person) || slices.ContainsFunc(o.Opens, makesOperator) {
+			o.Manages = ManagesAlone
+		}
+	}
+	if doc.Steward(person) {
+		o.StopsRevisions = doc.Stewards.Delay != 0
+		o.Unblocks = doc.Stewards.SecondFactor.ShownBy(signer)
+		o.ChangesPolicy = o.Unblocks && doc.Stewards.Threshold == 1
+	}
+	return o
+}
+
+func (o *OperatorKey) addRole(r role) {
+	meets := func(names []policy.Name, d demand) bool {
+		isOwner := func(person statement.Person) bool { return person == o.Person }
+		return d.isMetBy(o.SecurityKey) && len(r.doc.FindMembers(names, 1, isOwner)) > 0
+	}
+	switch asks := meets(r.requesters, r.demandOfRequesters()); {
+	case asks && r.NeedsNoApproval(), meets(r.active, r.demandOfActive()):
+		o.Opens = append(o.Opens, r.name)
+	case asks:
+		o.Asks = append(o.Asks, r.name)
+	}
+	if meets(r.ApproverNames(), r.demandOfApprovers()) && r.mostApprovalsFrom([]statement.Person{o.Person}) > 0 {
+		o.Approves = append(o.Approves, r.name)
+	}
+}

@@ -1,0 +1,41 @@
+package exposure
+
+import (
+	"slices"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// Page is what a compromised mobile approval server could do to one role, if every user who has a passkey taps for it.
+// The policy does not show whether a passkey is synced, so each is taken to count as a security key.
+type Page struct {
+	Approves  int                    // how many approvals of one request it could give
+	Revokes   bool                   // the role's grants; with an approver's passkey it could also deny requests
+	OpensWith []statement.IssuerName // providers that could obtain the role with its help, but not alone; sorted
+}
+
+// Page returns what a compromised mobile approval server could do to a role.
+func (a Analysis) Page(name statement.RoleName) Page {
+	r := a.role(name)
+	hasPasskey := func(person statement.Person) bool { return len(a.doc.People[person].Passkeys) > 0 }
+	approvers := a.doc.FindMembers(r.ApproverNames(), len(a.doc.People), hasPasskey)
+	admins := slices.Concat(a.doc.Stewards.People, a.doc.Admins(statement.Operator))
+	p := Page{Revokes: len(approvers) > 0 || slices.ContainsFunc(admins, hasPasskey)}
+	if r.Passkeys == 0 {
+		return p
+	}
+	p.Approves = min(r.Passkeys, r.mostApprovalsFrom(approvers))
+	alone := a.Providers(name)
+	for _, issuer := range a.issuerNames() {
+		held := a.controlledWith(issuer)
+		opens := func(of requester) bool {
+			left := r.partsBeyond(held, of.waits)
+			return min(r.Passkeys, r.approvalsFrom(approvers, left, of)) == policy.Slots(left)
+		}
+		if !alone[issuer].Opens && slices.ContainsFunc(r.requestersOf(held), opens) {
+			p.OpensWith = append(p.OpensWith, issuer)
+		}
+	}
+	return p
+}

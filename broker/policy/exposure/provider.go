@@ -1,0 +1,167 @@
+package exposure
+
+import (
+	"maps"
+	"slices"
+
+	"pim-ssh/broker/idtoken"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// Provider is what a compromised identity provider could do to one role. It can make up any number of users and claim
+// that they used MFA, but it has no key that the policy lists for a user.
+type Provider struct {
+	policy.Exposure `json:",embed"`
+
+	ApprovesAll bool `json:"approves_all,omitzero"` // every approval that a request needs
+	Reviews     bool `json:"reviews,omitzero"`      // emergency grants, as an approver
+	LocksOut    bool `json:"locks_out,omitzero"`    // listed users, who need an SSO session for the role
+	FakesMFA    bool `json:"fakes_mfa,omitzero"`    // of listed users, for someone who has stolen their key
+}
+
+// issuers are the issuers whose tokens one attacker can sign.
+type issuers []statement.IssuerName
+
+// SharingKeys returns the other issuers whose tokens an issuer's keys can sign, sorted.
+func (a Analysis) SharingKeys(name statement.IssuerName) (others []statement.IssuerName) {
+	own := a.doc.Issuers[name]
+	isOwn := func(key idtoken.Key) bool {
+		return slices.ContainsFunc(own.Keys, func(k idtoken.Key) bool { return k.Public == key.Public })
+	}
+	for _, other := range a.issuerNames() {
+		i := a.doc.Issuers[other]
+		if other != name && (own.KeysURL != "" && i.KeysURL == own.KeysURL || slices.ContainsFunc(i.Keys, isOwn)) {
+			others = append(others, other)
+		}
+	}
+	return others
+}
+
+func (a Analysis) issuerNames() []statement.IssuerName {
+	return slices.Sorted(maps.Keys(a.doc.Issuers))
+}
+
+func (a Analysis) controlledWith(name statement.IssuerName) issuers {
+	return append(a.SharingKeys(name), name)
+}
+
+// among returns those of the names that the issuers can sign tokens for.
+func (held issuers) among(doc *policy.Document, names []policy.Name) []policy.Name {
+	return slices.DeleteFunc(slices.Clone(names), func(n policy.Name) bool {
+		return !slices.Contains(held, doc.IssuerOf(n))
+	})
+}
+
+// Providers returns what each issuer could do to a role, if the role depends on it or it could do anything.
+func (a Analysis) Providers(name statement.RoleName) map[statement.IssuerName]Provider {
+	r, depends, all := a.role(name), a.doc.Exposure(name), map[statement.IssuerName]Provider{}
+	if len(depends) == 0 {
+		return all
+	}
+	waits := longestWait(r.allRequesters())
+	for issuer := range a.doc.Issuers {
+		p := r.exposureTo(a.controlledWith(issuer), waits)
+		if _, isNamed := depends[issuer]; isNamed || p != (Provider{}) {
+			all[issuer] = p
+		}
+	}
+	return all
+}
+
+// RequestsAs returns the directory groups and workload identities as which a compromised issuer could request a role.
+func (a Analysis) RequestsAs(name statement.RoleName, issuer statement.IssuerName) []policy.Name {
+	r := a.role(name)
+	return a.controlledWith(issuer).among(a.doc, slices.Concat(r.requesters, r.active))
+}
+
+// exposureTo returns what the issuers could do. waits is the longestWait of all who can request the role.
+func (r role) exposureTo(held issuers, waits statement.Seconds) (p Provider) {
+	own, isActive := r.requestersOf(held), len(held.among(r.doc, r.active)) > 0
+	p.Asks = isActive || len(own) > 0
+	p.Opens = isActive || len(own) > 0 && len(r.partsBeyond(held, longestWait(own))) == 0
+	p.Reviews = r.Emergency && len(held.among(r.doc, r.ApproverNames())) > 0
+	dependsOn := func(names []policy.Name, d demand) {
+		usesHeld := func(person statement.Person) bool {
+			return slices.ContainsFunc(r.issuersFor(person, d), func(i statement.IssuerName) bool {
+				return slices.Contains(held, i)
+			})
+		}
+		if d.needsSSO() && len(r.doc.FindMembers(names, 1, usesHeld)) > 0 {
+			p.LocksOut, p.FakesMFA = true, p.FakesMFA || d.ssoWithMFA
+		}
+	}
+	dependsOn(r.requesters, r.demandOfRequesters())
+	dependsOn(r.active, r.demandOfActive())
+	if parts := r.Quorum(); len(parts) > 0 && waits > 0 {
+		left := len(r.partsBeyond(held, waits))
+		p.Approves, p.ApprovesAll = left < len(parts), left == 0
+		dependsOn(r.approversOf(waits, parts...), r.demandOfApprovers())
+	}
+	return p
+}
+
+func (r role) requestersOf(held issuers) []requester {
+	return slices.DeleteFunc(r.providedRequesters(), func(of requester) bool {
+		return !slices.Contains(held, r.doc.IssuerOf(of.name))
+	})
+}
+
+// partsBeyond returns the parts of the quorum that the issuers cannot fill for a request of this age.
+func (r role) partsBeyond(held issuers, age statement.Seconds) []policy.Part {
+	return slices.DeleteFunc(r.Quorum(), func(part policy.Part) bool {
+		return len(held.among(r.doc, r.approversOf(age, part))) > 0
+	})
+}
+
+// Auditor is how a compromised identity provider could become an auditor with nobody's help.
+type Auditor struct {
+	Issuer statement.IssuerName `json:"issuer"`
+	Groups []policy.Name        `json:"groups,omitempty"` // that the policy lists under auditors
+	Roles  []statement.RoleName `json:"roles,omitempty"`  // admin roles that it could obtain
+}
+
+// Auditors returns the issuers that could act as auditors, sorted.
+func (a Analysis) Auditors() (all []Auditor) {
+	for _, issuer := range a.issuerNames() {
+		held := a.controlledWith(issuer)
+		one := Auditor{Issuer: issuer, Groups: held.among(a.doc, a.doc.AuditorGroups)}
+		for _, name := range a.roleNames() {
+			if a.doc.Roles[name].Admin == statement.Auditor && a.Providers(name)[issuer].Opens {
+				one.Roles = append(one.Roles, name)
+			}
+		}
+		if len(one.Groups)+len(one.Roles) > 0 {
+			all = append(all, one)
+		}
+	}
+	return all
+}
+
+// Pool is a pool in which a compromised identity provider could enrol its own machines.
+type Pool struct {
+	Pool   statement.PoolName   `json:"pool"`
+	Issuer statement.IssuerName `json:"issuer"`
+	Roles  []statement.RoleName `json:"roles"` // whose users could connect to such a machine
+}
+
+// Pools returns the pools that issuers could enrol machines in, sorted by pool and issuer.
+func (a Analysis) Pools() (all []Pool) {
+	for _, name := range slices.Sorted(maps.Keys(a.doc.Pools)) {
+		pool := a.doc.Pools[name]
+		for _, issuer := range a.issuerNames() {
+			if slices.Contains(a.controlledWith(issuer), a.doc.IssuerOf(policy.Name(pool.By))) {
+				all = append(all, Pool{name, issuer, a.rolesReaching(pool)})
+			}
+		}
+	}
+	return all
+}
+
+func (a Analysis) rolesReaching(pool policy.Pool) []statement.RoleName {
+	inPool := func(host statement.HostName) bool { return pool.Names.Matches(string(host)) }
+	return slices.DeleteFunc(a.roleNames(), func(name statement.RoleName) bool {
+		hosts := a.doc.Roles[name].Hosts
+		return !slices.ContainsFunc(hosts.Names, inPool) && !hosts.Selects("", pool.Labels)
+	})
+}
