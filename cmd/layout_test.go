@@ -92,6 +92,7 @@ func TestNoProgramReachesThroughSeams(t *testing.T) {
 var testSupport = []string{"pam/hosttest", "pam/agent/agenttest", "broker/brokertest", "broker/brokertest/oracle", "broker/statement/signtest", "cluster/clustertest",
 	"cluster/clustertest/network", "pam/hosttest/killtest", "pam/module/pamtest", "pam/uplink/uplinktest", "packaging/lab",
 	"packaging/lab/labtest", "packaging/lab/forger", "broker/idtoken/issuer/issuertest", "packaging/browser/browsertest",
+	"broker/brokertest/seeded", "broker/brokertest/generate", "broker/brokertest/differential",
 	"broker/brokertest/fleet", "broker/brokertest/logtest", "pam/hosttest/mounttest", "broker/brokertest/model"}
 
 var forbiddenNames = []string{"util", "utils", "common", "helper", "helpers", "types", "models", "manager", "base",
