@@ -1,0 +1,146 @@
+package generate
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"reflect"
+
+	"github.com/go-json-experiment/json"
+
+	"pim-ssh/broker/brokertest/model"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// Deployment is a history of policy revisions with every private key, and the record of what those keys have signed.
+type Deployment struct {
+	Rand    *rand.Rand
+	Chain   policy.Chain    // has the Fetched keys
+	Model   model.Chain     // the same history
+	Fetched []policy.KeySet // what identity providers publish
+
+	OnSign func(statement.Proof) // if set, SignPayload calls it with each proof
+
+	record *record
+}
+
+// New draws a policy with one role for each way in, lets the edits change it, and signs it as revision 1. That costs as
+// much as ten requests, so share the result between seeds, and Fork it.
+func New(r *rand.Rand, edits ...func(*policy.Document)) *Deployment {
+	d := &Deployment{Rand: r, Fetched: publishedKeys(), record: newRecord(nil)}
+	doc := randomPolicy(r)
+	for _, edit := range edits {
+		edit(&doc)
+	}
+	first := d.SignPolicy(doc, stewardKeys(r, &doc, &doc)...)
+	d.Chain = must(policy.Genesis(first)).WithKeys(d.Fetched)
+	var why model.Reason
+	if d.Model, why = model.Genesis(d.Signed(first)); why != model.OK {
+		panic(fmt.Sprintf("the model refuses the first revision (%s): %s", why, first.Payload))
+	}
+	return d
+}
+
+// Fork returns a copy that goes its own way, and knows what d has signed. Several goroutines can fork a deployment that
+// no longer changes.
+func (d *Deployment) Fork(r *rand.Rand) *Deployment {
+	fork := *d
+	fork.Rand, fork.record = r, newRecord(d.record)
+	return &fork
+}
+
+// At returns the deployment as it was at a revision. Both share Rand and the record.
+func (d *Deployment) At(revision uint64) *Deployment {
+	then := *d
+	then.Chain = d.Chain.Until(revision)
+	count := then.Chain.Ref().Revision
+	then.Model = d.Model[:count:count]
+	return &then
+}
+
+func (d *Deployment) doc() *policy.Document { return d.Chain.Current() }
+
+// Draft returns a deep copy of the newest revision as the next one, with the same expiry.
+func (d *Deployment) Draft() policy.Document {
+	var doc policy.Document
+	proofs := d.Chain.Proofs()
+	if err := json.Unmarshal(proofs[len(proofs)-1].Payload, &doc); err != nil {
+		panic(err)
+	}
+	doc.Pins = nil
+	return d.Chain.Next(doc, doc.Expires)
+}
+
+// RandomDraft returns a valid Draft with so many random Edits, and their names.
+func (d *Deployment) RandomDraft(edits int) (doc policy.Document, names []string) {
+	var err error
+	for range 100 {
+		doc, names = d.Draft(), nil
+		for range edits {
+			edit := Pick(d.Rand, Edits...)
+			edit.Apply(d.Rand, &doc)
+			names = append(names, edit.Name)
+		}
+		doc = doc.Sorted()
+		if err = doc.Check(); err == nil && stewardKeys(d.Rand, d.doc(), &doc) != nil {
+			return doc, names
+		}
+	}
+	panic(fmt.Sprintf("no edits give a valid policy: %v: %v", names, err))
+}
+
+// Stewards returns the keys of as many current stewards as must sign the next revision, with the MFA that they need. It
+// is nil if too few have that.
+func (d *Deployment) Stewards(next *policy.Document) []Key { return stewardKeys(d.Rand, d.doc(), next) }
+
+func stewardKeys(r *rand.Rand, doc, next *policy.Document) (keys []Key) {
+	needsMFA := doc.Stewards.SecondFactor != policy.NoFactor || next.Stewards.SecondFactor != policy.NoFactor
+	for _, steward := range some(r, len(doc.Stewards.People), doc.Stewards.People...) {
+		if key := strongestKey(doc, steward); key.isSecurityKey() || !needsMFA {
+			keys = append(keys, key)
+		}
+		if len(keys) == doc.Stewards.Threshold {
+			return keys
+		}
+	}
+	return nil
+}
+
+// Custodians returns the keys of as many custodians as break-glass needs; none if the policy has no break-glass.
+func (d *Deployment) Custodians() (keys []Key) {
+	if b := d.doc().Breakglass; b != nil {
+		for _, name := range some(d.Rand, b.Needed, sortedKeys(b.Custodians)...) {
+			keys = append(keys, KeyFor(b.Custodians[name]))
+		}
+	}
+	return keys
+}
+
+// SignPolicy sorts and signs a document, whether or not it is valid.
+func (d *Deployment) SignPolicy(doc policy.Document, keys ...Key) statement.Proof {
+	return d.SignPayload(statement.KindPolicy, encode(new(doc.Sorted())), keys...)
+}
+
+// Adopt appends a revision to both histories, without any delay. If either refuses it, neither changes.
+func (d *Deployment) Adopt(p statement.Proof) error {
+	chain, err := d.Chain.Adopt(p)
+	if err != nil {
+		return err
+	}
+	next, why := d.Model.Next(d.Signed(p))
+	if why != model.OK {
+		return fmt.Errorf("the model refuses a revision that the product accepts (%s): %s", why, p.Payload)
+	}
+	d.Chain, d.Model = chain, next.Chain
+	return nil
+}
+
+// Revise has a valid draft signed by those who must sign it, and adopts it.
+func (d *Deployment) Revise(doc policy.Document) statement.Proof {
+	keys := d.Stewards(&doc)
+	if !reflect.DeepEqual(d.doc().Breakglass, doc.Breakglass) {
+		keys = append(keys, d.Custodians()...)
+	}
+	p := d.SignPolicy(doc, keys...)
+	return must(p, d.Adopt(p))
+}

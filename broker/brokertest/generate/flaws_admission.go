@@ -1,0 +1,71 @@
+package generate
+
+import "pim-ssh/broker/statement"
+
+type admissionFlaw struct {
+	name  string
+	fits  func(*Admission) bool
+	apply func(*Deployment, *Admission)
+}
+
+func isByOperator(a *Admission) bool { return a.Token.Pool == "" }
+
+func isInPool(a *Admission) bool { return a.Token.Pool != "" }
+
+func isByInstance(a *Admission) bool { return a.By.Token != nil }
+
+var admissionFlaws = []admissionFlaw{
+	{"by any user", isByOperator, func(d *Deployment, a *Admission) { a.By = d.User(d.otherUser("")) }},
+	{"operator without MFA", isByOperator, func(d *Deployment, a *Admission) {
+		if a.By.Key.PIN = false; Chance(d.Rand, 50) {
+			a.By.Key = PlainKey(string(a.By.Person))
+		}
+	}},
+	{"operator takes a pool's name", isByOperator, func(d *Deployment, a *Admission) {
+		if Chance(d.Rand, 40) {
+			a.Token.Name = Pick[statement.HostName](d.Rand, "app-2", "vm-1", "app-2.example")
+		} else {
+			a.Token.Addresses = append(a.Token.Addresses, Pick(d.Rand, "app-2", "[app-2]:22", "vm-1.", "app-2.example"))
+		}
+	}},
+	{"operator signs for a pool", isInPool, func(d *Deployment, a *Admission) { a.By = d.Operator() }},
+	{"pool's token without the pool", isInPool, func(_ *Deployment, a *Admission) {
+		a.Token.Pool, a.Token.Name = "", "db1"
+	}},
+	{"other pool", isInPool, func(d *Deployment, a *Admission) {
+		a.Token.Pool = Pick(d.Rand, without([]statement.PoolName{"app", "vm", "unknown"}, a.Token.Pool)...)
+		a.Token.Name = Pick(d.Rand, a.Token.Name, statement.HostName(a.Token.Pool+"-1"))
+	}},
+	{"other name", isInPool, func(d *Deployment, a *Admission) {
+		a.Token.Name = Pick(d.Rand, "db1", a.Token.Name+"0", a.Token.Name+".example", "x"+a.Token.Name)
+	}},
+	{"other address", isInPool, func(d *Deployment, a *Admission) {
+		a.Token.Addresses = []string{Pick(d.Rand, "10.2.0.0", "10.0.255.255", "10.1.255.255", "[10.1.0.7]:2222",
+			"[10.2.0.7]:2222", "db1", "2001:db8::7", "2001:db9::7")}
+	}},
+	{"own labels", isInPool, func(d *Deployment, a *Admission) { a.Token.Labels = randomLabels(d.Rand, 1) }},
+	{"admitted earlier", isInPool, func(_ *Deployment, a *Admission) { a.Token.Admitted = a.Token.Created.Add(-hour) }},
+	{"message expires before the token", isInPool, func(_ *Deployment, a *Admission) {
+		a.Token.NotAfter = a.Token.Created.Add(step)
+	}},
+	{"token expires before the message", isInPool, func(_ *Deployment, a *Admission) {
+		a.Token.Expires = a.Token.Created.Add(step)
+	}},
+	{"other instance", isByInstance, func(d *Deployment, a *Admission) {
+		a.By.Token.set(instanceClaim, Pick[any](d.Rand, "", "2", "1/2", "1.example", 1, "zones/1/"))
+	}},
+	{"other workload identity", isByInstance, func(d *Deployment, a *Admission) {
+		a.By = d.Job("deploy-job", "1", a.Token.Created)
+		a.By.Token.set(instanceClaim, "1")
+	}},
+}
+
+// SpoilAdmission gives a host's token a random flaw, and returns its name.
+func (d *Deployment) SpoilAdmission(a *Admission) string {
+	if Chance(d.Rand, 45) {
+		return d.SpoilMessage(Message{&a.Token.Head, &a.By})
+	}
+	flaw := Pick(d.Rand, only(admissionFlaws, func(f admissionFlaw) bool { return f.fits(a) })...)
+	flaw.apply(d, a)
+	return flaw.name
+}

@@ -1,0 +1,141 @@
+package generate
+
+import (
+	"slices"
+	"strings"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// planFlaw returns a flaw that fits the plans for which fits is true.
+func planFlaw(name string, fits func(policy.Role, *Plan) bool, apply func(*Deployment, *Plan)) Flaw {
+	return Flaw{name, func(d *Deployment, p *Plan) bool {
+		if _, exists := d.doc().Roles[p.Request.Role]; !exists || !fits(d.role(p), p) {
+			return false
+		}
+		apply(d, p)
+		return true
+	}}
+}
+
+func always(policy.Role, *Plan) bool { return true }
+
+func isForHosts(_ policy.Role, p *Plan) bool { return p.Request.Admin == "" }
+
+func namesHosts(_ policy.Role, p *Plan) bool { return len(p.Request.Hosts) > 0 }
+
+func hasLimits(role policy.Role, _ *Plan) bool { return len(role.Dated)+len(role.Active) > 0 }
+
+var requestFlaws = []Flaw{
+	planFlaw("request: other role", always, func(d *Deployment, p *Plan) {
+		p.Request.Role = Pick(d.Rand, append(sortedKeys(d.doc().Roles), "unknown", "unknown", "unknown")...)
+	}),
+	planFlaw("request: other requester", always, func(d *Deployment, p *Plan) {
+		p.Requester = d.member(Pick(d.Rand, requesterName(d.Rand), requesterName(d.Rand), "corp:dev", "partner:dev",
+			"corp:dba", "test-job", "deploy-job"), d.role(p), policy.SecurityKey, p.Request.Created)
+	}),
+	planFlaw("request: listed user with an unlisted key in a directory group", func(role policy.Role, _ *Plan) bool {
+		return slices.Contains(role.Eligible, "corp:dev")
+	}, func(d *Deployment, p *Plan) {
+		p.Requester = d.SSO("corp", string(d.otherUser("ivan")), p.Request.Created, "dev")
+	}),
+	planFlaw("request: no approvals", func(_ policy.Role, p *Plan) bool { return len(p.Approvals) > 0 },
+		func(_ *Deployment, p *Plan) { p.Approvals = nil }),
+	planFlaw("request: one more host", namesHosts, func(d *Deployment, p *Plan) {
+		p.Host = Pick(d.Rand, Hosts...)
+		p.Request.Hosts = withHost(p.Request.Hosts, p.Host.Name)
+	}),
+	planFlaw("request: labels instead of hosts", isForHosts, func(d *Deployment, p *Plan) {
+		p.Request.Hosts, p.Request.Labels = nil, randomLabels(d.Rand, 1+d.Rand.IntN(2))
+	}),
+	planFlaw("request: other admin rights", always, func(d *Deployment, p *Plan) {
+		r := &p.Request
+		r.Admin = Pick(d.Rand, without([]statement.Admin{"", statement.Operator, statement.Auditor}, r.Admin)...)
+		r.Hosts, r.Labels, r.Keys = when(r.Admin == "", []statement.HostName{p.Host.Name}), nil, nil
+	}),
+	planFlaw("request: listed key to be certified", isForHosts, func(d *Deployment, p *Plan) {
+		key := d.anyKey(Pick(d.Rand, p.Requester.Person, d.otherUser(p.Requester.Person))).Public
+		p.Request.Keys = slices.Sorted(slices.Values(toggle(p.Request.Keys, key, true)))
+	}),
+	planFlaw("request: duration at the limit", always, func(d *Deployment, p *Plan) {
+		p.Request.Duration = Near(d.Rand, d.role(p).Longest)
+	}),
+	planFlaw("request: reason at the limit", func(role policy.Role, _ *Plan) bool { return role.ReasonLeast > 0 },
+		func(d *Deployment, p *Plan) {
+			p.Request.Reason = strings.Repeat(Pick(d.Rand, "x", "é"), d.role(p).ReasonLeast-d.Rand.IntN(2))
+		}),
+	planFlaw("request: other ticket", func(role policy.Role, _ *Plan) bool { return role.Ticket != "" },
+		func(d *Deployment, p *Plan) {
+			p.Request.Ticket = Pick(d.Rand, "", "INC-42x", "xCHG-42", "inc-42", "CHG-7")
+		}),
+	planFlaw("request: later start", always, func(d *Deployment, p *Plan) {
+		p.Request.At = p.Request.Created.Add(Pick(d.Rand, 1, step, 3*step, hour, 2*hour))
+	}),
+	planFlaw("request: dated back, with a later start", always, func(d *Deployment, p *Plan) {
+		start := p.start()
+		p.shift(-Pick(d.Rand, step, 3*step, hour, 3*hour))
+		p.Request.At = start
+	}),
+	planFlaw("request: at an end of the eligibility", hasLimits, func(d *Deployment, p *Plan) {
+		role := d.role(p)
+		e := Pick(d.Rand, slices.Concat(role.Dated, role.Active)...)
+		if edge := Pick(d.Rand, e.From, e.Until, shifted(e.Until, -step)); edge != 0 {
+			p.shift(Near(d.Rand, edge).Sub(Pick(d.Rand, p.start(), p.start(), p.Request.Created)))
+		}
+	}),
+	planFlaw("request: active user waits for approval", func(role policy.Role, p *Plan) bool {
+		return len(role.Active) > 0 && len(p.Approvals) == 0
+	}, func(d *Deployment, p *Plan) { d.planApprovals(p, "", d.role(p)) }),
+	planFlaw("request: as the policy expires", always, func(d *Deployment, p *Plan) {
+		p.shift(d.doc().Expires.Sub(p.start()) - Pick(d.Rand, 0, 1, step))
+	}),
+	planFlaw("request: login at the limit of fresh", func(role policy.Role, p *Plan) bool {
+		return role.Factors.Fresh > 0 && hasUserToken(&p.Requester)
+	}, func(d *Deployment, p *Plan) {
+		p.Requester.Token.date(p.Request.Created.Add(-d.role(p).Factors.Fresh - Pick[statement.Seconds](d.Rand, 0, 1)))
+	}),
+	planFlaw("request: start at the limit of fresh", func(role policy.Role, p *Plan) bool {
+		return role.Factors.Fresh > 0 && hasUserToken(&p.Requester) && role.NeedsNoApproval()
+	}, func(d *Deployment, p *Plan) {
+		p.Requester.Token.date(p.Request.Created)
+		p.Request.At = Near(d.Rand, p.Request.Created.Add(d.role(p).Factors.Fresh))
+	}),
+}
+
+// certificateFlaw returns a flaw of a request for a further certificate. It adds one if the plan has none.
+func certificateFlaw(name string, fits func(policy.Role, *Plan) bool, apply func(*Deployment, *Plan, *Certificate)) Flaw {
+	return planFlaw("certificate: "+name, fits, func(d *Deployment, p *Plan) {
+		if len(p.Certificates) == 0 {
+			d.addCertificate(p)
+		}
+		apply(d, p, &p.Certificates[0])
+	})
+}
+
+var certificateFlaws = []Flaw{
+	certificateFlaw("for an admin role", func(_ policy.Role, p *Plan) bool { return p.Request.Admin != "" },
+		func(*Deployment, *Plan, *Certificate) {}),
+	certificateFlaw("for another grant", always, func(d *Deployment, _ *Plan, c *Certificate) {
+		c.Certificate.Grant = randomGrantID(d)
+	}),
+	certificateFlaw("by another user", always, func(d *Deployment, p *Plan, c *Certificate) {
+		c.By = d.User(d.otherUser(p.Requester.Person))
+	}),
+	certificateFlaw("by the holder's weakest key", func(role policy.Role, p *Plan) bool {
+		return usesSecurityKey(&p.Requester) && (role.NeedsNoApproval() || role.Factors.Ask != policy.NoFactor)
+	}, func(d *Deployment, p *Plan, c *Certificate) {
+		if c.By.Key.PIN = false; Chance(d.Rand, 60) {
+			c.By.Key = PlainKey(string(p.Requester.Person))
+		}
+	}),
+	certificateFlaw("by another login or CI job", func(_ policy.Role, p *Plan) bool { return hasToken(&p.Requester) },
+		func(_ *Deployment, _ *Plan, c *Certificate) { c.By.Key = PlainKey("job 3") }),
+	certificateFlaw("for a listed key", always, func(d *Deployment, p *Plan, c *Certificate) {
+		c.Certificate.Key = d.anyKey(Pick(d.Rand, p.Requester.Person, d.otherUser(p.Requester.Person))).Public
+	}),
+	certificateFlaw("as the window ends", always, func(d *Deployment, p *Plan, c *Certificate) {
+		end := p.start().Add(min(p.Request.Duration, d.role(p).Longest))
+		Message{&c.Certificate.Head, &c.By}.moveTo(end.Add(-Pick(d.Rand, 0, 0, 1, step)))
+	}),
+}

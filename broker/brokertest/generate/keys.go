@@ -1,0 +1,116 @@
+package generate
+
+import (
+	"bytes"
+	"crypto/ed25519"
+	"crypto/sha256"
+	"fmt"
+	"sync"
+
+	"github.com/hiddeco/sshsig"
+	"golang.org/x/crypto/ssh"
+
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/statement/signtest"
+)
+
+// Key is a key pair, with what its signatures report. The same name always gives the same pair.
+type Key struct {
+	Public     statement.Key
+	Touch, PIN bool // of a security key or a passkey
+
+	Origin         string // of a passkey: the page on which it signs
+	Synced, Framed bool   // of a passkey
+
+	name   string
+	signer ssh.Signer
+}
+
+// keyPool has each Key that was made, under its keyName and under its public key.
+var keyPool sync.Map
+
+type keyName struct{ kind, name string }
+
+func pooledKey(kind, name string, create func() Key) Key {
+	if k, isMade := keyPool.Load(keyName{kind, name}); isMade {
+		return k.(Key)
+	}
+	k := create()
+	k.name, k.Public = name, statement.Key(bytes.TrimSpace(ssh.MarshalAuthorizedKey(k.signer.PublicKey())))
+	keyPool.Store(k.Public, k)
+	keyPool.Store(keyName{kind, name}, k)
+	return k
+}
+
+// PlainKey returns the Ed25519 key of a name.
+func PlainKey(name string) Key {
+	return pooledKey("ed25519", name, func() Key { return Key{signer: signtest.Ed25519(name)} })
+}
+
+// SecurityKey returns the security key of a name. It reports touch and PIN.
+func SecurityKey(name string) Key {
+	return pooledKey("sk-ed25519", name, func() Key {
+		return Key{Touch: true, PIN: true, signer: signtest.SecurityEd25519("security key " + name)}
+	})
+}
+
+// Passkey returns the passkey of a name for Page.
+func Passkey(name string) Key {
+	return pooledKey("passkey", name, func() Key {
+		return Key{Touch: true, PIN: true, Origin: string(Page), signer: signtest.NewPasskey(name, string(Page))}
+	})
+}
+
+func ecdsaKey(name string) Key {
+	return pooledKey("ecdsa", name, func() Key { return Key{signer: signtest.ECDSA(name)} })
+}
+
+func ecdsaSecurityKey(name string) Key {
+	return pooledKey("sk-ecdsa", name, func() Key {
+		return Key{Touch: true, PIN: true, signer: signtest.SecurityECDSA("security key " + name)}
+	})
+}
+
+// rsaKey is the only RSA key. It is slow, so few policies list it.
+func rsaKey() Key {
+	return pooledKey("rsa", "", func() Key { return Key{signer: signtest.RSA(3072)} })
+}
+
+// KeyFor returns the pair of a public key that this package made.
+func KeyFor(public statement.Key) Key {
+	k, isMade := keyPool.Load(public)
+	if !isMade {
+		panic(fmt.Sprintf("key %q was not generated", public))
+	}
+	return k.(Key)
+}
+
+// Signer returns a signer that reports the key's flags. Its signatures are not recorded.
+func (k Key) Signer() ssh.Signer {
+	flags := when(k.Touch, signtest.Presence) | when(k.PIN, signtest.Verification)
+	switch signer := k.signer.(type) {
+	case signtest.SecurityKey:
+		return signer.WithFlags(flags)
+	case signtest.Passkey:
+		signer.Origin, signer.Flags = k.Origin, flags|when(k.Synced, signtest.Synced)
+		signer.After = fmt.Sprintf(`,"crossOrigin":%t}`, k.Framed)
+		return signer
+	}
+	return k.signer
+}
+
+// Private returns the private half of a PlainKey.
+func (k Key) Private() ed25519.PrivateKey {
+	seed := sha256.Sum256([]byte(k.name))
+	return ed25519.NewKeyFromSeed(seed[:])
+}
+
+func (k Key) isPasskey() bool { return k.Origin != "" }
+
+func (k Key) isSecurityKey() bool { return k.Public.SecurityKey() && !k.isPasskey() }
+
+func (k Key) sign(kind statement.Kind, hash sshsig.HashAlgorithm, payload []byte) []byte {
+	return must(sshsig.Sign(bytes.NewReader(payload), k.Signer(), hash, namespaceOf(kind))).Marshal()
+}
+
+func namespaceOf(kind statement.Kind) string { return string(kind) + "@pim-ssh" }

@@ -1,0 +1,118 @@
+package generate
+
+import (
+	"bytes"
+	"cmp"
+	"reflect"
+
+	"github.com/hiddeco/sshsig"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/brokertest/model"
+	"pim-ssh/broker/statement"
+)
+
+// record is the truth about the signatures that a deployment has made.
+type record struct {
+	parent     *record // of the deployment that this one was forked from
+	signatures map[signedBytes]model.Signature
+	tokens     map[string]string // the provider's public key that signed each token
+}
+
+type signedBytes struct{ payload, signature statement.Hash }
+
+func newRecord(parent *record) *record {
+	return &record{parent, map[signedBytes]model.Signature{}, map[string]string{}}
+}
+
+func (r *record) signature(of signedBytes) model.Signature {
+	if truth, isKnown := r.signatures[of]; isKnown || r.parent == nil {
+		return truth
+	}
+	return r.parent.signature(of)
+}
+
+func (r *record) tokenSigner(token string) string {
+	if signer, isKnown := r.tokens[token]; isKnown || r.parent == nil {
+		return signer
+	}
+	return r.parent.tokenSigner(token)
+}
+
+// SignPayload signs any bytes in the namespace of a kind, and records who did.
+func (d *Deployment) SignPayload(kind statement.Kind, payload []byte, keys ...Key) statement.Proof {
+	p := statement.Proof{Payload: payload}
+	hash := p.Hash()
+	for _, k := range keys {
+		signature := k.sign(kind, sshsig.HashSHA512, payload)
+		p.Signatures = append(p.Signatures, signature)
+		hasFlags := k.Public.SecurityKey()
+		d.record.signatures[signedBytes{hash, statement.HashOf(signature)}] = model.Signature{
+			Key: string(k.Public), Namespace: namespaceOf(kind), Touched: hasFlags && k.Touch,
+			Verified: hasFlags && k.PIN, Origin: k.Origin, Synced: k.Synced, Framed: k.Framed}
+	}
+	if d.OnSign != nil {
+		d.OnSign(p)
+	}
+	return p
+}
+
+// Sign signs a statement, whether or not it is valid. body is a pointer, such as *statement.Request. Sign fills in
+// the actor's name, unless the head names a host, and the actor's token if there is one.
+func (d *Deployment) Sign(body any, by Actor, cosigners ...Key) statement.Proof {
+	head := reflect.ValueOf(body).Elem().FieldByName("Head").Addr().Interface().(*statement.Head)
+	if head.Host == "" {
+		head.Person = by.Person
+	}
+	if by.Token != nil {
+		head.SignIn = d.signToken(by.Token, head.Deployment, by.Key.Public)
+	}
+	p := d.SignPayload(cmp.Or(by.Namespace, head.Kind), encode(body), append([]Key{by.Key}, cosigners...)...)
+	if by.Tamper != nil {
+		return by.Tamper(p)
+	}
+	return p
+}
+
+// Head returns the head of a new statement under the newest revision.
+func (d *Deployment) Head(kind statement.Kind, at statement.Time) statement.Head {
+	return statement.Head{V: statement.Version, Kind: kind, Deployment: d.Chain.Deployment(), Policy: d.Chain.Ref(),
+		Nonce: nonce(d.Rand), Created: at, NotAfter: at.Add(hour)}
+}
+
+// Signed translates a proof for the model. A signature that is not in the record for these bytes is nobody's.
+func (d *Deployment) Signed(p statement.Proof) model.Signed {
+	s, hash := model.Signed{Payload: p.Payload}, p.Hash()
+	for _, signature := range p.Signatures {
+		s.Signatures = append(s.Signatures, d.record.signature(signedBytes{hash, statement.HashOf(signature)}))
+	}
+	if _, rest, hasToken := bytes.Cut(p.Payload, []byte(`"sign_in":{`)); hasToken {
+		_, rest, _ = bytes.Cut(rest, []byte(`"token":"`))
+		token, _, _ := bytes.Cut(rest, []byte(`"`))
+		s.TokenSigner = d.record.tokenSigner(string(token))
+	}
+	return s
+}
+
+// GrantProof translates a dossier for the model, without its unsigned end.
+func (d *Deployment) GrantProof(dossier broker.Dossier) model.GrantProof {
+	proof := model.GrantProof{Request: d.Signed(dossier.Request)}
+	for _, p := range dossier.Decisions {
+		proof.Decisions = append(proof.Decisions, d.Signed(p))
+	}
+	for _, p := range dossier.Certificates {
+		proof.Certificates = append(proof.Certificates, d.Signed(p))
+	}
+	return proof
+}
+
+// Published translates Fetched for the model.
+func (d *Deployment) Published() model.Published {
+	published := model.Published{}
+	for _, set := range d.Fetched {
+		for _, key := range set.Keys {
+			published[set.From.URL] = append(published[set.From.URL], model.ProviderKey{ID: key.ID, Public: key.Public})
+		}
+	}
+	return published
+}
