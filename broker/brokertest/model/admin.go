@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// mayOperate reports whether a user is an operator, or eligible to become one. Hosts cannot check the window of an admin
-// role, because a signer can write any time into a message.
+// mayOperate reports whether a user is an operator, or eligible to become one. Hosts cannot check the window of an
+// admin role, because a signer can write any time into a message.
 func (p *Policy) mayOperate(user string) bool {
 	for _, role := range p.Roles {
 		for _, e := range slices.Concat(role.eligibilities(), role.Active) {

@@ -25,7 +25,7 @@ var harmless = map[string]string{
 	"policy.brokers.address":              "the model lets anybody speak as a broker",
 	"policy.brokers.identity":             "the model lets anybody speak as a broker",
 	"policy.brokers.log":                  "it verifies the audit log, on which no grant depends",
-	"policy.issuers.ca":                   "it verifies the fetch of a provider's keys, whose result the model is given",
+	"policy.issuers.ca":                   "it secures the fetch of a provider's keys, which the model is given",
 	"policy.issuers.client_secret":        "only pim-ssh login uses it",
 	"policy.issuers.scopes":               "only pim-ssh login uses it",
 	"policy.pools.most":                   "brokers refuse further hosts",

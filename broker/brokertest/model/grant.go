@@ -94,8 +94,8 @@ func (c Chain) grant(r request, decisions []*message, published Published) (Gran
 	return g, OK
 }
 
-// eligibleUntil returns when the holder's eligibility ends, or zero if they have none when the window starts. The newest
-// revision decides whether they are eligible, but it cannot move an end that an earlier one has set.
+// eligibleUntil returns when the holder's eligibility ends, or zero if they have none when the window starts. The
+// newest revision decides whether they are eligible, but it cannot move an end that an earlier one has set.
 func (g Grant) eligibleUntil(h *Host) Time {
 	until := g.request.eligibleUntil(g.request.policy, g.From, h)
 	for _, p := range g.since {

@@ -30,7 +30,8 @@ type shownRevision struct {
 
 // NewHostView returns the view of a host that has just enrolled, with this identity key.
 func NewHostView(w *World, c Chain, h Host, identity string, _ Now) *HostView {
-	return &HostView{world: w, chain: c, host: h, identity: identity, ended: map[string]bool{}, blocked: map[string]Block{}}
+	return &HostView{world: w, chain: c, host: h, identity: identity,
+		ended: map[string]bool{}, blocked: map[string]Block{}}
 }
 
 // Chain returns the revisions that the host follows.
@@ -150,8 +151,8 @@ func (v *HostView) isOffline(role Role, now Now) bool {
 	return role.Offline.Mode != "window" && now.True-v.contact > max(role.Offline.Grace, connected)
 }
 
-// isBlocked reports whether a blocked key signed the message. A certificate for a blocked key is not the agent's concern:
-// the PAM module refuses it.
+// isBlocked reports whether a blocked key signed the message. A certificate for a blocked key is not the agent's
+// concern: the PAM module refuses it.
 func (v *HostView) isBlocked(m *message) bool {
 	_, blocked := v.blocked[m.signature.Key]
 	return blocked

@@ -77,7 +77,8 @@ func (r Role) isWithin(old Role) bool {
 		return slices.Sorted(slices.Values(parts))
 	}
 	wasFallback := func(f Fallback) bool {
-		return slices.ContainsFunc(old.Fallback, func(o Fallback) bool { return f.After == o.After && subset(f.From, o.From) })
+		return slices.ContainsFunc(old.Fallback,
+			func(o Fallback) bool { return f.After == o.After && subset(f.From, o.From) })
 	}
 	return slices.Equal(quorum(r), quorum(old)) && all(r.Fallback, wasFallback) && subset(r.Review.By, old.Review.By) &&
 		areWithin(r.eligibilities(), old.eligibilities()) && areWithin(r.Active, old.Active)

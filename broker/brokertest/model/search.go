@@ -12,7 +12,8 @@ type World struct {
 func (w *World) Add(s Signed) {
 	for _, signature := range s.Signatures {
 		m := decode(Signed{s.Payload, []Signature{signature}, s.TokenSigner})
-		if !slices.ContainsFunc(w.messages, func(o *message) bool { return o.hash == m.hash && o.signature == signature }) {
+		same := func(o *message) bool { return o.hash == m.hash && o.signature == signature }
+		if !slices.ContainsFunc(w.messages, same) {
 			w.messages = append(w.messages, m)
 		}
 	}
@@ -59,8 +60,8 @@ func (v *HostView) MayStart(u Use, now Now) (best Grant, until Time, why Reason)
 
 // allowsOnHost adds a check that only hosts make: a token cannot claim an account that listed_keys_only leaves alone.
 func (g Grant) allowsOnHost(u Use) Reason {
-	p := g.request.policy
-	if _, listed := p.People[g.Person]; !listed && p.ListedKeysOnly != nil && hasAccount(p.ListedKeysOnly.Except, g.Account) {
+	_, listed := g.request.policy.People[g.Person]
+	if only := g.request.policy.ListedKeysOnly; !listed && only != nil && hasAccount(only.Except, g.Account) {
 		g.Account = ""
 	}
 	return g.Allows(u)
@@ -149,7 +150,8 @@ func (v *HostView) withKey(g Grant, key string, usable []*message) Grant {
 	best := g
 	for _, m := range usable {
 		if m.Grant == g.ID && m.Key == key {
-			if more, why := v.chain.addKey(g, m); why == OK && (!slices.Contains(best.Keys, key) || more.newest < best.newest) {
+			more, why := v.chain.addKey(g, m)
+			if why == OK && (!slices.Contains(best.Keys, key) || more.newest < best.newest) {
 				best = more
 			}
 		}
