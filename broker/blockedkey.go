@@ -49,7 +49,7 @@ func CheckBlockOnHost(c policy.Chain, p statement.Proof, key statement.Key) (sta
 	case !slices.Contains(b.Keys, key):
 		err = Refuse(Missing, "block-foreign-key", key.Fingerprint(), b.Of)
 	case b.Lift:
-		err = cmp.Or(CheckSigner(c.Current(), o), CheckMayLift(c.Current(), b), mfa.CheckAdmin(c.Current(), o))
+		err = cmp.Or(CheckSigner(c.Current(), o), CheckMayLift(c.Current(), b), mfa.CheckSteward(c.Current(), o))
 	default:
 		err = cmp.Or(checkBlocker(c, b, o), checkHeldOnce(c, b.Of, key))
 	}
@@ -106,4 +106,19 @@ func BlocksDigest(blocked map[statement.Key]BlockOrder) statement.Hash {
 		text = fmt.Appendf(text, "%s %d %s\n", key, blocked[key].Revision, blocked[key].Created)
 	}
 	return statement.HashOf(text)
+}
+
+// SignersOf returns the keys that validly signed a dossier's statements, whoever holds them.
+func SignersOf(d Dossier) []statement.Key {
+	return slices.Concat(signersOf[statement.Request](d.Request), signersOf[statement.Decision](d.Decisions...),
+		signersOf[statement.Certificate](d.Certificates...))
+}
+
+func signersOf[B statement.Body](proofs ...statement.Proof) (keys []statement.Key) {
+	for _, p := range proofs {
+		if _, o, err := statement.OpenAs[B](p); err == nil {
+			keys = append(keys, o.Signers[0].Key)
+		}
+	}
+	return keys
 }

@@ -1,11 +1,6 @@
 package broker
 
-import (
-	"bytes"
-	"slices"
-
-	"pim-ssh/broker/statement"
-)
+import "pim-ssh/broker/statement"
 
 // EndedHow says how access was taken away before its window was over.
 type EndedHow string
@@ -35,57 +30,3 @@ type Dossier struct {
 
 // Stem returns the stem that the request's bytes give.
 func (d Dossier) Stem() Stem { return StemOf(d.Request.Hash()) }
-
-// Merge returns the union of two dossiers of one request: every statement of either, once for each payload, and the
-// earlier end. An end is never dropped. Dossiers of different requests are a conflict. Merge verifies only to choose
-// between two sets of signatures for the same payload: it keeps the valid one.
-func Merge(a, b Dossier) (Dossier, error) {
-	if a.Request.Hash() != b.Request.Hash() {
-		return Dossier{}, Refuse(Conflict, "dossiers-differ", a.Stem().Request(), b.Stem().Request())
-	}
-	return Dossier{
-		Request:      betterSigned(a.Request, b.Request),
-		Decisions:    union(a.Decisions, b.Decisions),
-		Certificates: union(a.Certificates, b.Certificates),
-		Ended:        earlierEnd(a.Ended, b.Ended),
-	}, nil
-}
-
-func union(a, b []statement.Proof) []statement.Proof {
-	sum := slices.Clone(a)
-	for _, p := range b {
-		at := slices.IndexFunc(sum, func(q statement.Proof) bool { return bytes.Equal(p.Payload, q.Payload) })
-		if at < 0 {
-			sum = append(sum, p)
-			continue
-		}
-		sum[at] = betterSigned(sum[at], p)
-	}
-	return sum
-}
-
-// betterSigned returns a, or b when only b's signatures are valid, so that nobody can replace a good statement by one
-// with broken signatures.
-func betterSigned(a, b statement.Proof) statement.Proof {
-	if slices.EqualFunc(a.Signatures, b.Signatures, bytes.Equal) {
-		return a
-	}
-	if _, err := statement.Open(a); err == nil {
-		return a
-	}
-	if _, err := statement.Open(b); err == nil {
-		return b
-	}
-	return a
-}
-
-func earlierEnd(a, b *Ended) *Ended {
-	switch {
-	case a == nil:
-		return b
-	case b == nil || a.At <= b.At:
-		return a
-	default:
-		return b
-	}
-}

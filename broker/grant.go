@@ -52,21 +52,6 @@ type Grant struct {
 	RootEquivalent bool           `json:"-"` // the role says that a member of one of Groups is as good as root
 }
 
-// RaisesAlarm reports whether opening the grant raises an alert. An emergency grant does. Using a role that requires no
-// approval is routine, and raises one only if the policy asks for that.
-func (g Grant) RaisesAlarm(doc *policy.Document) bool {
-	role, set := doc.Roles[g.Role], doc.Alerts[policy.UnapprovedGrant]
-	isWanted := role.OnAlert[policy.UnapprovedGrant] != "" || set != policy.AlertSetting{} && set.Severity != policy.Off
-	return (role.Emergency || isWanted) && g.IsUnapproved(doc)
-}
-
-// IsUnapproved is Alarm, except for a grant that the stewards approved beforehand by an active assignment.
-func (g Grant) IsUnapproved(doc *policy.Document) bool {
-	doc = doc.As(g.SignIn)
-	active := doc.ActiveFor(g.Person, g.Role, g.Hosts, g.From) || doc.ActiveEverywhere(g.Person, g.Role, g.From)
-	return g.Alarm && (doc.Roles[g.Role].Emergency || !active)
-}
-
 // Names reports whether request and approvals cover a host. A grant by label has Hosts only if an approver named some.
 // The role must reach the host as well.
 func (g Grant) Names(host statement.HostName, labels map[string]string) bool {
@@ -90,34 +75,6 @@ func (g Grant) Extensions() []string {
 		names = append(names, "permit-"+string(permission))
 	}
 	return names
-}
-
-// Phase is the stage of a grant's life. Waiting, active and lapsed are computed from time.
-type Phase string
-
-// The phases.
-const (
-	PhaseWaiting  Phase = "waiting"
-	PhaseActive   Phase = "active"
-	PhaseLapsed   Phase = "lapsed"
-	PhaseReturned Phase = "returned"
-	PhaseRevoked  Phase = "revoked"
-)
-
-// Phase returns the grant's phase at now. Every end but a return counts as revoked.
-func (g Grant) Phase(now statement.Time) Phase {
-	switch {
-	case g.Ended != nil && g.Ended.How == EndedByReturn:
-		return PhaseReturned
-	case g.Ended != nil:
-		return PhaseRevoked
-	case now >= g.Until:
-		return PhaseLapsed
-	case now < g.From:
-		return PhaseWaiting
-	default:
-		return PhaseActive
-	}
 }
 
 // Host is one machine, as it knows itself. A request from before Admitted or Restored is void there: whoever made it

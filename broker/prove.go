@@ -86,14 +86,12 @@ const MaxDecisions = 1000
 // OpenStatement opens a proof as one kind of statement and checks its deployment and policy revision. It does not check
 // whose key signed it: CheckSigner does.
 func OpenStatement[B statement.Body](c policy.Chain, p statement.Proof) (B, statement.Opened, error) {
-	var none B
-	o, err := statement.Open(p)
-	if err != nil {
-		return none, o, Refuse(Invalid, "statement-unsound", err)
+	body, o, err := statement.OpenAs[B](p)
+	if other, is := err.(statement.OtherKindError); is {
+		return body, o, Refuse(Invalid, "statement-misplaced", other.Got)
 	}
-	body, fits := o.Body.(B)
-	if !fits {
-		return none, o, Refuse(Invalid, "statement-misplaced", o.Body.Header().Kind)
+	if err != nil {
+		return body, o, Refuse(Invalid, "statement-unsound", err)
 	}
 	return body, o, CheckHead(c, body.Header())
 }

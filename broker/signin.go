@@ -28,9 +28,12 @@ func Identify(c policy.Chain, o statement.Opened) (*policy.SignIn, error) {
 // SignInsOf returns the sign-ins in a dossier's statements. It verifies none of them.
 func SignInsOf(d Dossier) []statement.SignIn {
 	var all []statement.SignIn
-	for _, p := range slices.Concat([]statement.Proof{d.Request}, d.Decisions[:min(len(d.Decisions), MaxDecisions)]) {
-		if o, err := statement.Open(p); err == nil && !o.Body.Header().SignIn.IsZero() {
-			all = append(all, o.Body.Header().SignIn)
+	if r, _, err := statement.OpenAs[statement.Request](d.Request); err == nil && !r.SignIn.IsZero() {
+		all = append(all, r.SignIn)
+	}
+	for _, p := range d.Decisions[:min(len(d.Decisions), MaxDecisions)] {
+		if decision, _, err := statement.OpenAs[statement.Decision](p); err == nil && !decision.SignIn.IsZero() {
+			all = append(all, decision.SignIn)
 		}
 	}
 	return all

@@ -21,19 +21,17 @@ type Claim struct {
 
 // OpenEnrolment checks the signatures of an enrolment and of its token, and that both are for the same host.
 func OpenEnrolment(p statement.Proof) (Claim, error) {
-	opened, err := statement.Open(p)
-	if err != nil {
-		return Claim{}, err
-	}
-	enrolment, fits := opened.Body.(statement.Enrolment)
-	if !fits {
+	enrolment, _, err := statement.OpenAs[statement.Enrolment](p)
+	if _, isOther := err.(statement.OtherKindError); isOther {
 		return Claim{}, errors.New("it is not an enrolment")
 	}
-	signed, err := statement.Open(enrolment.Token)
 	if err != nil {
 		return Claim{}, err
 	}
-	token, _ := signed.Body.(statement.HostToken) // the first Open has checked its kind
+	token, signed, err := statement.OpenAs[statement.HostToken](enrolment.Token)
+	if err != nil {
+		return Claim{}, err
+	}
 	return Claim{p, enrolment, Token{token, signed}}, nil
 }
 
@@ -87,7 +85,7 @@ func (c Claim) Verify(t Trust, isKnown bool) (Host, error) {
 func (c Claim) checkOperator(t Trust, isKnown bool) (doubt, err error) {
 	token := c.token.body
 	then := t.Chain.Until(token.Policy.Revision).Current()
-	if err := mfa.CheckAdmin(then, c.token.opened); err != nil {
+	if err := mfa.CheckOperator(then, c.token.opened); err != nil {
 		return nil, err
 	}
 	if c.token.checkSigner(then) != nil {

@@ -18,7 +18,7 @@ func VerifyRemoval(c policy.Chain, p statement.Proof) (Removal, error) {
 	if err != nil {
 		return Removal{}, err
 	}
-	opened, err := statement.Open(p)
+	_, opened, err := statement.OpenAs[statement.Removal](p)
 	if err != nil {
 		return Removal{}, err
 	}

@@ -25,7 +25,10 @@ var ErrOtherKind = errors.New("it is another kind of report")
 
 // Report verifies that this host signed a report.
 func (h Host) Report(p statement.Proof) (Report, error) {
-	opened, err := statement.Open(p)
+	_, opened, err := statement.OpenAs[statement.Report](p)
+	if _, isOther := err.(statement.OtherKindError); isOther {
+		return Report{}, ErrOtherKind
+	}
 	if err != nil {
 		return Report{}, err
 	}

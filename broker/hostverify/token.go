@@ -28,27 +28,6 @@ func (t Token) Signature() statement.Signer {
 	return t.opened.Signers[0]
 }
 
-// VerifyNewToken verifies the token of a machine that enrols now, under the current policy. It does not check when an
-// operator's token expires, because brokers log that refusal.
-//
-// Brokers decide by it, so its refusals and their order must not change for released rules.
-func VerifyNewToken(c policy.Chain, p statement.Proof, now statement.Time) (Token, error) {
-	t, err := openToken(c, p)
-	if err == nil && t.body.Pool == "" {
-		err = t.checkSigner(c.Current())
-	}
-	if err == nil && t.body.Created > now.Add(broker.MaxAhead) {
-		err = broker.Refuse(broker.Denied, "token-future", t.body.Name, t.body.Created)
-	}
-	if err == nil && t.body.Pool != "" {
-		err = t.checkNewInPool(c, now)
-	}
-	if err != nil {
-		return Token{}, err
-	}
-	return t, nil
-}
-
 // VerifyToken checks that the current policy admits a token, at any time and without a cloud provider's signature. It
 // is for a broker that has verified the token with VerifyNewToken before, and for the host that holds the token.
 // Everyone else uses Claim.Verify.
@@ -80,15 +59,7 @@ func (t Token) checkSigner(doc *policy.Document) error {
 	if !doc.MayBe(statement.Operator, t.body.Person) {
 		return broker.Refuse(broker.Denied, "token-not-operator", t.body.Name, t.body.Person)
 	}
-	return mfa.CheckAdmin(doc, t.opened)
-}
-
-func (t Token) checkNewInPool(c policy.Chain, now statement.Time) error {
-	until, err := poolenrol.CheckToken(c, t.body, t.opened)
-	if err == nil && now > until {
-		return broker.Refuse(broker.Expired, "pool-token-expired", t.body.Name, until)
-	}
-	return err
+	return mfa.CheckOperator(doc, t.opened)
 }
 
 // checkProvider checks that a pool admits the token, including the signature of the pool's cloud provider.

@@ -2,7 +2,6 @@ package mfa
 
 import (
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/refusal"
 	"pim-ssh/broker/statement"
 )
 
@@ -32,15 +31,8 @@ func RequiredOfAdmin(doc *policy.Document, body statement.Body) policy.FactorKin
 	return policy.NoFactor
 }
 
-// CheckAdmin refuses a message whose signature lacks the MFA of RequiredOfAdmin. The caller checks that its signer is a
-// steward or an operator.
+// CheckAdmin refuses a message of any kind whose signature lacks the MFA of RequiredOfAdmin. The caller checks that its
+// signer is a steward or an operator.
 func CheckAdmin(doc *policy.Document, o statement.Opened) error {
-	kind, signer := o.Body.Header().Kind, o.Signers[0]
-	switch {
-	case RequiredOfAdmin(doc, o.Body).ShownBy(signer):
-		return nil
-	case signer.Key.SecurityKey():
-		return refusal.Refuse(refusal.Denied, "security-key-missing", kind, signer.Key.Fingerprint())
-	}
-	return refusal.Refuse(refusal.Denied, "admin-without-security-key", kind, signer.Key.Fingerprint())
+	return checkAdminFactor(RequiredOfAdmin(doc, o.Body), o)
 }

@@ -42,3 +42,24 @@ func check(required policy.FactorKind, s statement.Signer, refuse func(key strin
 		return refusal.Refuse(refusal.Denied, "factor-unknown", fmt.Sprintf("%q", required))
 	}
 }
+
+// CheckOperator refuses a message whose signature lacks the MFA that the policy requires of operators.
+func CheckOperator(doc *policy.Document, o statement.Opened) error {
+	return checkAdminFactor(doc.OperatorSecondFactor, o)
+}
+
+// CheckSteward refuses a message whose signature lacks the MFA that the policy requires of stewards.
+func CheckSteward(doc *policy.Document, o statement.Opened) error {
+	return checkAdminFactor(doc.Stewards.SecondFactor, o)
+}
+
+func checkAdminFactor(required policy.FactorKind, o statement.Opened) error {
+	kind, signer := o.Body.Header().Kind, o.Signers[0]
+	switch {
+	case required.ShownBy(signer):
+		return nil
+	case signer.Key.SecurityKey():
+		return refusal.Refuse(refusal.Denied, "security-key-missing", kind, signer.Key.Fingerprint())
+	}
+	return refusal.Refuse(refusal.Denied, "admin-without-security-key", kind, signer.Key.Fingerprint())
+}

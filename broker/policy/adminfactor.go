@@ -2,7 +2,6 @@ package policy
 
 import (
 	"fmt"
-	"slices"
 
 	"pim-ssh/broker/statement"
 )
@@ -13,10 +12,6 @@ import (
 
 // adminFactorVersion is the version of documents that added Stewards.SecondFactor and Document.OperatorSecondFactor.
 const adminFactorVersion = 6
-
-func (d *Document) hasAdminFactor() bool {
-	return d.Stewards.SecondFactor != NoFactor || d.OperatorSecondFactor != NoFactor
-}
 
 // RevisionFactor returns the MFA with which this document's stewards must sign the next revision: the stronger of what
 // the two require. So lowering the requirement needs the old one, and raising it proves that the stewards' keys can meet
@@ -43,40 +38,4 @@ func (d *Document) checkStewardFactor(next *Document, steward statement.Person, 
 	}
 	return fmt.Errorf("stewards must sign it with a security key, but key %s of %s is not one: %w",
 		s.Key.Fingerprint(), steward, ErrUnsigned)
-}
-
-func (c *checker) checkAdminFactors() {
-	d := c.doc
-	path := at("stewards", "second_factor")
-	if able := d.countSecurityKeys(d.Stewards.People); c.checkAdminFactor(path, d.Stewards.SecondFactor) && able < d.Stewards.Threshold {
-		c.report(path, "requires a security key, but only %d of the %d required stewards have one, so the policy could "+
-			"never be changed again: add their sk- keys under people", able, d.Stewards.Threshold)
-	}
-	path = at("operator_second_factor")
-	if c.checkAdminFactor(path, d.OperatorSecondFactor) && d.countSecurityKeys(d.Admins(statement.Operator)) == 0 {
-		c.report(path, "requires a security key, but no operator has one: add their sk- keys under people")
-	}
-}
-
-// checkAdminFactor checks one setting, and reports whether it requires a security key.
-func (c *checker) checkAdminFactor(path []string, factor FactorKind) bool {
-	if factor == NoFactor {
-		return false
-	}
-	c.checkVersion(path, adminFactorVersion)
-	known := slices.Contains([]FactorKind{SecurityKey, SecurityKeyTouch}, factor)
-	if !known {
-		c.report(path, "unknown MFA method %q: use security-key or security-key-touch", factor)
-	}
-	return known
-}
-
-// countSecurityKeys returns how many of the users have a security key.
-func (d *Document) countSecurityKeys(people []statement.Person) (n int) {
-	for _, person := range people {
-		if d.HasSecurityKey(person) {
-			n++
-		}
-	}
-	return n
 }

@@ -246,20 +246,6 @@ func (c Chain) Place(ref statement.PolicyRef) Placement {
 	return Foreign
 }
 
-// Next returns the document as the next revision of this chain: with its number, the current hash as previous, the
-// expiry, and the chain's version or the later one that the document needs. It is not yet drafted, checked or signed.
-func (c Chain) Next(doc Document, expires statement.Time) Document {
-	if len(c.links) > 0 {
-		doc.V = max(c.Current().V, doc.MinVersion())
-	}
-	doc.V, doc.Kind, doc.Expires, doc.owners = max(doc.V, doc.MinVersion()), statement.KindPolicy, expires, nil
-	doc.Revision, doc.Previous, doc.Stops = uint64(len(c.links))+1, "", ""
-	if len(c.links) > 0 {
-		doc.Previous = c.links[len(c.links)-1].hash.String()
-	}
-	return doc
-}
-
 // LastOwner returns who holds a key or passkey in the newest revision that lists it, and that revision; 0 if none does.
 func (c Chain) LastOwner(key statement.Key) (statement.Person, uint64) {
 	for _, link := range slices.Backward(c.links) {

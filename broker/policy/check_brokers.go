@@ -2,10 +2,7 @@ package policy
 
 import (
 	"maps"
-	"net/netip"
 	"slices"
-	"strconv"
-	"strings"
 
 	"golang.org/x/crypto/ssh"
 
@@ -34,28 +31,6 @@ func (c *checker) checkBrokers() {
 		c.checkMachineKey(below(path, "ca"), broker.CA)
 		c.checkMachineKey(below(path, "log"), broker.Log)
 	}
-}
-
-// Dialable reports whether the address is a host name or an IP address with a port.
-func Dialable(address string) bool {
-	at := strings.LastIndexByte(address, ':')
-	if at < 0 {
-		return false
-	}
-	host, port := address[:at], address[at+1:]
-	if number, err := strconv.ParseUint(port, 10, 16); err != nil || number == 0 ||
-		strconv.FormatUint(number, 10) != port {
-		return false
-	}
-	if inner, bracketed := strings.CutPrefix(host, "["); bracketed {
-		ip, err := netip.ParseAddr(strings.TrimSuffix(inner, "]"))
-		return err == nil && ip.Is6() && ip.Zone() == "" && host == "["+ip.String()+"]"
-	}
-	if ip, err := netip.ParseAddr(host); err == nil {
-		return ip.Is4()
-	}
-	_, err := statement.ParseHostName(host)
-	return err == nil
 }
 
 // checkMachineKey checks that a broker's key has one purpose: it is no other broker's, no CA's and no person's key.

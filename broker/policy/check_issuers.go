@@ -193,16 +193,3 @@ func (c *checker) checkDirectoryGroup(path []string, group Name) bool {
 	}
 	return len(c.problems) == before
 }
-
-func sortedIssuers(issuers map[statement.IssuerName]Issuer) map[statement.IssuerName]Issuer {
-	issuers = maps.Clone(issuers)
-	for name, issuer := range issuers {
-		issuer.Keys = slices.SortedFunc(slices.Values(issuer.Keys), idtoken.Compare)
-		issuer.Scopes, issuer.SecondFactor = sorted(issuer.Scopes), maps.Clone(issuer.SecondFactor)
-		for claim, values := range issuer.SecondFactor {
-			issuer.SecondFactor[claim] = sorted(values)
-		}
-		issuers[name] = issuer
-	}
-	return issuers
-}

@@ -83,48 +83,4 @@ func (c *checker) checkFallback(path []string, role Role) bool {
 	return len(c.problems) == before
 }
 
-// checkReachable reports each asker for whom the quorum can never be filled. It fills the quorum once with everybody
-// and then tries only the people who got a slot as askers: without anybody else the quorum is as full as before.
-func (c *checker) checkReachable(path []string, role Role, parts []Part) {
-	at, with, able := below(path, "count"), "", anybody
-	if role.Factors.Approve == SecurityKey {
-		at, with, able = beside(path, "second_factor"), " with security keys", c.doc.HasSecurityKey
-	}
-	fits := func(person statement.Person, part Part) bool {
-		return able(person) && c.doc.includes(part.From, person)
-	}
-	approvers := c.candidates(parts, able)
-	m := fill(parts, approvers, fits)
-	if m.filled < Slots(parts) {
-		c.report(at, "requires %s from different users%s, but at most %d can be given", count(Slots(parts), "approval"),
-			with, m.filled)
-		return
-	}
-	for _, asker := range m.holders() {
-		if !c.doc.mayRequest(asker, role) {
-			continue
-		}
-		others := slices.DeleteFunc(slices.Clone(approvers), func(p statement.Person) bool { return p == asker })
-		if most := Filled(parts, others, fits); most < Slots(parts) {
-			c.report(at, "requires %s from different users%s, but when %s is the requester, at most %d can be given",
-				count(Slots(parts), "approval"), with, asker, most)
-		}
-	}
-}
-
-// candidates returns enough people of each part to fill all parts as far as everybody could, even without one of them.
-func (c *checker) candidates(parts []Part, able func(statement.Person) bool) []statement.Person {
-	var all []statement.Person
-	for _, part := range parts {
-		all = append(all, c.doc.FindMembers(part.From, Slots(parts)+1, able)...)
-	}
-	slices.Sort(all)
-	return slices.Compact(all)
-}
-
 func anybody(statement.Person) bool { return true }
-
-// mayRequest reports whether the person may ask for the role. Active does not count: it needs no approval.
-func (d *Document) mayRequest(person statement.Person, role Role) bool {
-	return d.includes(role.Eligible, person) || len(d.eligibilitiesOf(role.Dated, person)) > 0
-}

@@ -85,12 +85,6 @@ func (c *checker) checkOffline(path []string, role Role) {
 	}
 }
 
-func (c *checker) checkDefault(path []string, role Role) {
-	if role.Default < 1 || role.Default > role.Longest {
-		c.report(path, "must be between 1s and longest")
-	}
-}
-
 func (c *checker) checkOnFinding(path []string, role Role) {
 	if role.OnFinding != OnFindingContinue && role.OnFinding != OnFindingWithhold {
 		c.report(path, "must be withhold, or left out")

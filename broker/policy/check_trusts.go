@@ -51,26 +51,6 @@ func (c *checker) checkTrusts(path []string, role Role) {
 	}
 }
 
-// checkSignIn checks a role that only people who are still in a directory may ask for and approve.
-func (c *checker) checkSignIn(path []string, role Role) {
-	if role.SignIn == "" || !c.checkIssuerOfPeople(path, role.SignIn) {
-		return
-	}
-	for _, person := range c.doc.Members(role.Names()) {
-		if c.doc.People[person].Subjects[role.SignIn] == "" {
-			c.report(path, "%s cannot log in with SSO: add subjects: {%s: …} to the user (pim-ssh login --check "+
-				"shows the subject)",
-				person, role.SignIn)
-			return
-		}
-	}
-	for _, issuer := range issuersOfGroups(role.Names()) {
-		if issuer != role.SignIn {
-			c.report(path, "the role also lists groups of %s, whose users cannot log in at %s", issuer, role.SignIn)
-		}
-	}
-}
-
 // checkOneHuman refuses a role in which one human could count as two: once by sign-in, and once by a listed key or by
 // another sign-in.
 func (c *checker) checkOneHuman(path []string, role Role) {
@@ -117,23 +97,6 @@ func (c *checker) checkSignedInAskers(path []string, role Role) {
 	}
 }
 
-// checkSignedInFactor refuses a second factor that one of the names could never show.
-func (c *checker) checkSignedInFactor(path []string, kind FactorKind, names []Name) {
-	for _, name := range names {
-		issuer, inDirectory := name.Issuer()
-		switch {
-		case kind == NoFactor || c.doc.IssuerOf(name) == "":
-		case !inDirectory:
-			c.report(path, "workload identity %s cannot use MFA: list it under active, or give it a separate role", name)
-		case kind != SignInFactor:
-			c.report(path, "%s only works for users listed in the policy, but the role lists %s: use sign-in instead", kind, name)
-		case len(c.doc.Issuers[issuer].SecondFactor) == 0:
-			c.report(path, "identity provider %s has no claim that indicates MFA: set second_factor for it under "+
-				"issuers, such as {amr: [mfa]}", issuer)
-		}
-	}
-}
-
 // issuersOfGroups returns the issuers in whose directories some of the names are, sorted.
 func issuersOfGroups(names []Name) []statement.IssuerName {
 	var issuers []statement.IssuerName
@@ -142,15 +105,4 @@ func issuersOfGroups(names []Name) []statement.IssuerName {
 		issuers = append(issuers, issuer)
 	}
 	return slices.Compact(sorted(issuers))
-}
-
-// checkSomebodyShowsFactor refuses second_factor: sign-in where no issuer can show one.
-func (c *checker) checkSomebodyShowsFactor(path []string) {
-	c.checkVersion(path, 5)
-	for _, issuer := range c.doc.Issuers {
-		if len(issuer.SecondFactor) > 0 {
-			return
-		}
-	}
-	c.report(path, "sign-in requires an entry under issuers that sets second_factor, such as {amr: [mfa]}")
 }

@@ -9,7 +9,8 @@
 // Every zero value denies: a zero Document has no users, a zero Selector selects no host, a zero Chain has no revision,
 // and an empty list means nobody.
 //
-// Read document.go and role.go first, then payload.go, check.go and chain.go.
+// Read document.go and role.go first, then payload.go, check.go and chain.go. No access decision depends on draft.go,
+// sort.go, version.go, check_usable.go or check_brokeronly.go.
 //
 // # Adding a field to a role
 //

@@ -1,10 +1,6 @@
 package policy
 
-import (
-	"slices"
-
-	"pim-ssh/broker/statement"
-)
+import "pim-ssh/broker/statement"
 
 // GroupName names a group of people: ^[a-z][a-z0-9-]{0,62}$, and never the name of a person.
 type GroupName string
@@ -99,48 +95,4 @@ type Broker struct {
 	Identity statement.Key `json:"identity"` // ssh-ed25519: its TLS and statement key
 	CA       statement.Key `json:"ca"`       // signs certificates, never a security key
 	Log      statement.Key `json:"log"`      // ssh-ed25519: signs checkpoints of the record and nothing else
-}
-
-// RulesFor returns the oldest rules under which brokers adopt a version: version 4 came with rules 5, version 5
-// with rules 6, and version 6 with rules 7.
-func RulesFor(version int) int { return version + 1 }
-
-// MinVersion returns the oldest version that has all fields the document uses. Documents are written in that version,
-// so that brokers and hosts of older builds can read them as long as possible.
-func (d *Document) MinVersion() int {
-	version := OldestVersion
-	switch {
-	case len(d.HostLabels) > 0:
-		version = hostLabelsVersion
-	case d.hasAdminFactor():
-		version = adminFactorVersion
-	case d.Stewards.Delay != 0:
-		version = delayVersion
-	case d.Breakglass.IsOneKey():
-		version = oneKeyVersion
-	case d.hasDottedNames():
-		version = dottedNamesVersion
-	case len(d.Pins) > 0 || d.usesIssuers() || d.ListedKeysOnly != nil || len(d.Pools) > 0 || d.Recordings != nil || d.Page != "" ||
-		d.Archive != nil || d.DailyBudget != (DailyBudget{}):
-		version = 5
-	case d.Console != ConsoleOpens || d.Breakglass != nil || len(d.Alerts) > 0 || !d.hasPlainAccounts():
-		version = 4
-	}
-	for _, role := range d.Roles {
-		for _, f := range roleFields {
-			version = max(version, f.version(role))
-		}
-	}
-	return max(version, d.alertsVersion())
-}
-
-func (d *Document) hasPlainAccounts() bool {
-	accounts := make([]statement.Account, 0, len(d.People))
-	for _, person := range d.People {
-		accounts = append(accounts, person.Account)
-	}
-	for _, role := range d.Roles {
-		accounts = append(accounts, role.GrantOnlyAccounts()...)
-	}
-	return !slices.ContainsFunc(accounts, func(a statement.Account) bool { return !a.IsPlain() })
 }

@@ -19,9 +19,6 @@ type HostLabels struct {
 	Labels map[string]string    `json:"labels"`
 }
 
-// CanLabelHosts reports whether the document's version has HostLabels. If not, no earlier revision had them either.
-func (d *Document) CanLabelHosts() bool { return d.V >= hostLabelsVersion }
-
 // LabelsOf returns the labels that a host has under this revision, which the caller must not change. pool and enrolled
 // are the pool and the labels in the host's token. Brokers, hosts, clients and readers of the audit log all use it.
 func (d *Document) LabelsOf(name statement.HostName, pool statement.PoolName, enrolled map[string]string) map[string]string {
@@ -57,23 +54,6 @@ func (d *Document) LabelsByHost() map[statement.HostName]map[string]string {
 		}
 	}
 	return byHost
-}
-
-// sortedHostLabels returns a copy with one entry for each set of labels, in the order of their first hosts.
-func sortedHostLabels(entries []HostLabels) (merged []HostLabels) {
-	positions := map[string]int{}
-	for _, entry := range entries {
-		key := labelsKey(entry.Labels)
-		if _, seen := positions[key]; !seen {
-			positions[key], merged = len(merged), append(merged, HostLabels{Labels: entry.Labels})
-		}
-		merged[positions[key]].Hosts = append(merged[positions[key]].Hosts, entry.Hosts...)
-	}
-	for _, entry := range merged {
-		slices.Sort(entry.Hosts)
-	}
-	slices.SortStableFunc(merged, compareHostLabels)
-	return merged
 }
 
 func compareHostLabels(a, b HostLabels) int { return slices.Compare(a.Hosts, b.Hosts) }

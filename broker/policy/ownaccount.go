@@ -66,16 +66,6 @@ func (c *checker) checkListedKeysOnly() {
 	}
 }
 
-// sorted returns a copy with sorted lists. It is nil for nil.
-func (l *ListedKeysOnly) sorted() *ListedKeysOnly {
-	if l == nil {
-		return nil
-	}
-	out := *l
-	out.Hosts.Names, out.Except = sorted(l.Hosts.Names), sorted(l.Except)
-	return &out
-}
-
 // HasDirectoryAccounts reports whether people whom the policy does not list can have own accounts.
 func (d *Document) HasDirectoryAccounts() bool {
 	return slices.ContainsFunc(slices.Collect(maps.Values(d.Issuers)), func(i Issuer) bool { return i.Account != "" })

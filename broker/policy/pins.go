@@ -60,16 +60,6 @@ func (c Chain) BackingOfSigner(p statement.Proof, signer statement.Signer, revis
 	return backing
 }
 
-// OperatorKey reports whether the key belongs to an operator, or to a user who is eligible to be one.
-func (d *Document) OperatorKey(key statement.Key) bool {
-	return slices.ContainsFunc(d.Admins(statement.Operator), func(p statement.Person) bool { return d.ListsKey(p, key) })
-}
-
-// AcceptsOperator reports whether a signature is an operator's, and shows the MFA that operators need.
-func (d *Document) AcceptsOperator(s statement.Signer) bool {
-	return d.OperatorKey(s.Key) && d.OperatorSecondFactor.ShownBy(s)
-}
-
 func (c *checker) checkPins() {
 	if len(c.doc.Pins) > 0 {
 		c.checkVersion(at("pins"), 5)

@@ -82,15 +82,6 @@ func (d *Document) PoolOf(name string) (statement.PoolName, bool) {
 	return "", false
 }
 
-func sortedPools(pools map[statement.PoolName]Pool) map[statement.PoolName]Pool {
-	pools = maps.Clone(pools)
-	for name, pool := range pools {
-		pool.Networks, pool.Keys = sorted(pool.Networks), sorted(pool.Keys)
-		pools[name] = pool
-	}
-	return pools
-}
-
 func (c *checker) checkPools() {
 	if len(c.doc.Pools) > 0 {
 		c.checkVersion(at("pools"), 5)

@@ -140,17 +140,6 @@ type matching struct {
 	filled int   // how many slots are taken
 }
 
-// holders returns the people who have a slot, sorted.
-func (m *matching) holders() []statement.Person {
-	var holders []statement.Person
-	for _, person := range m.taken {
-		if person != nobody {
-			holders = append(holders, m.people[person])
-		}
-	}
-	return slices.Sorted(slices.Values(holders))
-}
-
 // place finds a slot for a person, along an augmenting path. It reports whether there is one.
 func (m *matching) place(person int, tried []bool) bool {
 	for i, part := range m.slots {
@@ -164,4 +153,17 @@ func (m *matching) place(person int, tried []bool) bool {
 		}
 	}
 	return false
+}
+
+// sortQuorum puts the first part in order into Approvals, and the others into And.
+func sortQuorum(r *Role) {
+	parts := append([]Part{{r.Approvals.Count, r.Approvals.From}}, r.And...)
+	for i := range parts {
+		parts[i].From = sorted(parts[i].From)
+	}
+	slices.SortStableFunc(parts, compareParts)
+	r.Approvals.Count, r.Approvals.From = parts[0].Count, parts[0].From
+	if len(r.And) > 0 {
+		r.And = parts[1:]
+	}
 }

@@ -67,11 +67,3 @@ func (c *checker) checkRecordings() {
 		c.report(below(path, "keep"), "must be between 1d and 3660d")
 	}
 }
-
-// sorted returns a copy with a sorted list. It is nil for nil.
-func (r *Recordings) sorted() *Recordings {
-	if r == nil {
-		return nil
-	}
-	return &Recordings{Recipients: sorted(r.Recipients), Keep: r.Keep}
-}

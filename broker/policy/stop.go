@@ -11,13 +11,6 @@ import (
 // This "stop" repeats the current policy exactly, so one steward's signature is enough, and it needs no MFA. Because the
 // history only moves forwards, whoever has the stop can never be given the stopped revision, and needs no other state.
 
-// Stop returns the revision that stops the waiting one with this hash. It is the same whichever steward signs it.
-func (c Chain) Stop(waiting statement.Hash) Document {
-	stop := c.Next(*c.Current(), c.Current().Expires)
-	stop.Pins, stop.Stops = nil, waiting.String()
-	return stop
-}
-
 // authorizeStop is authorize for a stop.
 func (d *Document) authorizeStop(stop *Document, s Signatures) (authority, error) {
 	if stop.Expires != d.Expires || len(stop.Pins) > 0 || !isSame(d.rules(), stop.rules()) {

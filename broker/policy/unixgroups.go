@@ -71,9 +71,3 @@ func (c *checker) checkUnixGroups(path []string, role Role) {
 		}
 	}
 }
-
-func (c *checker) checkRootEquivalent(path []string, role Role) {
-	if role.RootEquivalent && !slices.ContainsFunc(role.Groups, func(g UnixGroup) bool { return RootEquivalent(g) != "" }) {
-		c.report(path, "has no effect, because none of the role's groups is equivalent to root: remove it")
-	}
-}

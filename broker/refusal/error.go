@@ -18,32 +18,6 @@ const (
 	Unavailable Kind = "unavailable" // not now: the same statement may be accepted later
 )
 
-// outcomes maps each kind to its HTTP status and exit code.
-var outcomes = map[Kind]struct{ status, exit int }{
-	Invalid:     {400, 1},
-	Denied:      {403, 3},
-	Missing:     {404, 4},
-	Conflict:    {409, 7},
-	Expired:     {410, 6},
-	Unavailable: {503, 69},
-}
-
-// HTTPStatus returns the status an answer of this kind carries; 500 for anything outside the closed set.
-func (k Kind) HTTPStatus() int {
-	if o, known := outcomes[k]; known {
-		return o.status
-	}
-	return 500
-}
-
-// ExitCode returns what pim-ssh exits with; 1 for anything outside the closed set.
-func (k Kind) ExitCode() int {
-	if o, known := outcomes[k]; known {
-		return o.exit
-	}
-	return 1
-}
-
 // Error is a refusal: Msg says in lower case what is refused and why, Hint names the next command to type, Err is the
 // wrapped error.
 type Error struct {
@@ -75,4 +49,31 @@ func KindOf(err error) Kind {
 		return refused.Kind
 	}
 	return ""
+}
+
+// Refuse makes a refusal that may be recorded. The arguments are those of the code, in order; an error after them is
+// the cause. The audit log stores each argument as fmt.Sprint prints it, so that form must not change for any type that
+// is passed here.
+func Refuse(kind Kind, code Code, args ...any) *Error {
+	e := &Error{Kind: kind, Reason: Reason{Code: code}}
+	for _, arg := range args {
+		if cause, is := arg.(error); is {
+			why := ReasonOf(cause)
+			e.Err, e.Reason.Cause = cause, &why
+			continue
+		}
+		e.Reason.Args = append(e.Reason.Args, fmt.Sprint(arg))
+	}
+	w := e.Reason.wording()
+	e.Msg, e.Hint = w.Text, w.Hint
+	return e
+}
+
+// ReasonOf returns the reason of a refusal, and of any other error its text.
+func ReasonOf(err error) Reason {
+	var e *Error
+	if errors.As(err, &e) && e.Reason.Code != "" {
+		return e.Reason
+	}
+	return Reason{Text: err.Error()}
 }

@@ -3,7 +3,6 @@ package refusal
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"math"
 	"strconv"
 	"strings"
@@ -92,33 +91,6 @@ func (r Reason) fill(text string) string {
 		}
 	}
 	return strings.NewReplacer(places...).Replace(text)
-}
-
-// Refuse makes a refusal that may be recorded. The arguments are those of the code, in order; an error after them is
-// the cause. The audit log stores each argument as fmt.Sprint prints it, so that form must not change for any type that
-// is passed here.
-func Refuse(kind Kind, code Code, args ...any) *Error {
-	e := &Error{Kind: kind, Reason: Reason{Code: code}}
-	for _, arg := range args {
-		if cause, is := arg.(error); is {
-			why := ReasonOf(cause)
-			e.Err, e.Reason.Cause = cause, &why
-			continue
-		}
-		e.Reason.Args = append(e.Reason.Args, fmt.Sprint(arg))
-	}
-	w := e.Reason.wording()
-	e.Msg, e.Hint = w.Text, w.Hint
-	return e
-}
-
-// ReasonOf returns the reason of a refusal, and of any other error its text.
-func ReasonOf(err error) Reason {
-	var e *Error
-	if errors.As(err, &e) && e.Reason.Code != "" {
-		return e.Reason
-	}
-	return Reason{Text: err.Error()}
 }
 
 // Refusal returns the refusal that a recorded reason stands for. Rules 4 recorded the hint too.

@@ -18,6 +18,8 @@ type Archive struct {
 	Carryover Hash   `json:"carryover"` // of what brokers keep in their place: see package broker/audit/archive/carryover
 }
 
+func (Archive) kind() Kind { return KindArchive }
+
 func (a Archive) check() error {
 	switch {
 	case a.Size == 0 || a.Size%ArchiveStep != 0:

@@ -17,6 +17,8 @@ type Block struct {
 
 const maxBlockedKeys = 256
 
+func (Block) kind() Kind { return KindBlock }
+
 func (b Block) check() error {
 	if strings.Trim(b.Why, " ") == "" {
 		return errors.New("a reason is required: give one with --why")

@@ -27,6 +27,8 @@ type Cluster struct {
 	Reason   string `json:"reason,omitzero"`
 }
 
+func (Cluster) kind() Kind { return KindCluster }
+
 func (c Cluster) check() error {
 	if err := firstError(c.Head.check(KindCluster, byPerson), checkReason(c.Reason, false)); err != nil {
 		return err
@@ -66,3 +68,18 @@ func (c Cluster) checkNoRules() error {
 	}
 	return nil
 }
+
+// Disk identifies the disk that stores a broker's record. It is drawn when the storage is created: 32 lower-case hex
+// digits.
+type Disk string
+
+// ParseDisk reads the id of a broker's disk.
+func ParseDisk(s string) (Disk, error) {
+	if len(s) != 32 || !only(s, hexDigits) {
+		return "", fmt.Errorf("disk %.40q: expected 32 lower-case hex digits, as printed by pim-brokerd join", s)
+	}
+	return Disk(s), nil
+}
+
+// UnmarshalText parses strictly, so that decoding is parsing.
+func (d *Disk) UnmarshalText(b []byte) error { return parseInto(d, b, ParseDisk) }

@@ -5,5 +5,6 @@
 // those keys are allowed to sign it. This package never reads a clock, a disk, the network or randomness, and it
 // imports no other package of the project.
 //
-// Read statement.go first (the kinds of messages), then proof.go (bytes and signatures), then key.go.
+// Read proof.go first (bytes and signatures), then open.go, statement.go (what all kinds share) and key.go. Each kind has
+// its own file: a grant is made of request.go, decision.go and certificate.go.
 package statement

@@ -13,6 +13,8 @@ type Drill struct {
 	Custodians []Person `json:"custodians"` // sorted, unique
 }
 
+func (Drill) kind() Kind { return KindDrill }
+
 func (d Drill) check() error {
 	return firstError(d.Head.check(KindDrill, byPerson), checkParses("on", d.On, ParseHostName),
 		checkSorted("custodians", d.Custodians, 1, maxEntered, ParsePerson))

@@ -28,6 +28,8 @@ type Factor struct {
 	Reason string       `json:"reason,omitzero"`
 }
 
+func (Factor) kind() Kind { return KindFactor }
+
 func (f Factor) check() error {
 	if err := firstError(f.Head.check(KindFactor, byPerson),
 		checkReason(f.Reason, f.Action == ResetFactor)); err != nil {
@@ -52,21 +54,6 @@ func (f Factor) check() error {
 	}
 }
 
-// checkCode accepts six digits, a recovery code (5+1+5 of a-z 2-7), or "" for none.
-func checkCode(field, code string) error {
-	switch {
-	case code == "", len(code) == 6 && only(code, digits), RecoveryCode(code):
-		return nil
-	default:
-		return fmt.Errorf("%s: expected six digits, or a recovery code such as abcde-fgh23", field)
-	}
-}
-
-// RecoveryCode reports whether a code has the form of a recovery code.
-func RecoveryCode(code string) bool {
-	return len(code) == 11 && code[5] == '-' && only(code[:5]+code[6:], lower+"234567")
-}
-
 // Review records that somebody checked what was done under an emergency grant or during an entry. It names exactly one
 // of Grant and Entry.
 type Review struct {
@@ -76,6 +63,8 @@ type Review struct {
 	Span   *EntrySpan `json:"span,omitzero"`  // from rules 6 on: several entries at once
 	Reason string     `json:"reason"`
 }
+
+func (Review) kind() Kind { return KindReview }
 
 func (r Review) check() error {
 	if err := firstError(r.Head.check(KindReview, byPerson), checkReason(r.Reason, true)); err != nil {
@@ -101,6 +90,8 @@ type Renewal struct {
 	Until  Time     `json:"until"`
 	Reason string   `json:"reason"`
 }
+
+func (Renewal) kind() Kind { return KindRenewal }
 
 func (r Renewal) check() error {
 	return firstError(

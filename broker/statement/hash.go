@@ -36,3 +36,9 @@ func (h Hash) MarshalText() ([]byte, error) { return []byte(h.String()), nil }
 
 // UnmarshalText parses strictly.
 func (h *Hash) UnmarshalText(b []byte) error { return parseInto(h, b, ParseHash) }
+
+// LogHead identifies the first Size entries of the audit log by the root of their Merkle tree.
+type LogHead struct {
+	Size uint64 `json:"size"`
+	Root Hash   `json:"root"`
+}

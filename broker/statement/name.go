@@ -17,10 +17,6 @@ type RoleName string
 // BrokerName names a broker in the policy: ^[a-z][a-z0-9-]{0,62}$.
 type BrokerName string
 
-// Disk identifies the disk that stores a broker's record. It is drawn when the storage is created: 32 lower-case hex
-// digits.
-type Disk string
-
 const (
 	lower  = "abcdefghijklmnopqrstuvwxyz"
 	digits = "0123456789"
@@ -49,14 +45,6 @@ func ParseBrokerName(s string) (BrokerName, error) {
 		return "", fmt.Errorf("broker %.80q: expected a lower-case letter followed by at most 62 characters from a-z 0-9 -", s)
 	}
 	return BrokerName(s), nil
-}
-
-// ParseDisk reads the id of a broker's disk.
-func ParseDisk(s string) (Disk, error) {
-	if len(s) != 32 || !only(s, hexDigits) {
-		return "", fmt.Errorf("disk %.40q: expected 32 lower-case hex digits, as printed by pim-brokerd join", s)
-	}
-	return Disk(s), nil
 }
 
 // ParseHostName reads a host's name. It refuses a last label of digits only, because that is an address.
@@ -90,9 +78,6 @@ func (r *RoleName) UnmarshalText(b []byte) error { return parseInto(r, b, ParseR
 
 // UnmarshalText parses strictly, so that decoding is parsing.
 func (n *BrokerName) UnmarshalText(b []byte) error { return parseInto(n, b, ParseBrokerName) }
-
-// UnmarshalText parses strictly, so that decoding is parsing.
-func (d *Disk) UnmarshalText(b []byte) error { return parseInto(d, b, ParseDisk) }
 
 func parseInto[T any](into *T, text []byte, parse func(string) (T, error)) error {
 	v, err := parse(string(text))

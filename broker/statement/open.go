@@ -16,16 +16,37 @@ const (
 	flagVerification = 0x04
 )
 
-// Open checks that a proof is one well-formed statement of any kind but policy, and that every signature on it is
-// valid. The caller must then judge whether the signers may make the statement.
-func Open(p Proof) (Opened, error) {
+// OpenAs checks that a proof is one well-formed statement of B's kind, and that every signature on it is valid. It never
+// decodes the payload as another kind. The caller must then judge whether the signers may make the statement.
+// B must be the type of one kind, and not Body itself: use Open for that.
+func OpenAs[B Body](p Proof) (B, Opened, error) {
+	var none B
+	if claimed := claimedKind(p.Payload); claimed != "" && claimed != none.kind() {
+		return none, Opened{}, OtherKindError{Got: claimed, Want: none.kind()}
+	}
+	o, err := openCached(p, decodeAs[B])
+	if err != nil {
+		return none, Opened{}, err
+	}
+	return o.Body.(B), o, nil
+}
+
+// OtherKindError refuses a payload that says it is of another kind. Nothing else about it has been checked.
+type OtherKindError struct{ Got, Want Kind }
+
+// Error names both kinds.
+func (e OtherKindError) Error() string {
+	return fmt.Sprintf("signed message: its kind is %s, not %s", e.Got, e.Want)
+}
+
+func openCached(p Proof, decode func([]byte) (Body, error)) (Opened, error) {
 	if err := p.checkSize(); err != nil {
 		return Opened{}, err
 	}
 	var err error
 	o, known := verified.get(p)
 	if !known {
-		if o, err = open(p); err == nil {
+		if o, err = open(p, decode); err == nil {
 			verified.put(o, p)
 		}
 	} else if o.Body == nil {
@@ -34,12 +55,15 @@ func Open(p Proof) (Opened, error) {
 	return o, err
 }
 
-func open(p Proof) (Opened, error) {
+// A signersChecker is a body with a rule about the keys that sign it.
+type signersChecker interface{ checkSigners([]Signer) error }
+
+func open(p Proof, decode func([]byte) (Body, error)) (Opened, error) {
 	b, err := decode(p.Payload)
 	if err != nil {
 		return Opened{}, fmt.Errorf("signed message: %w", err)
 	}
-	kind := b.Header().Kind
+	kind := b.kind()
 	if want, more := kind.signatures(); len(p.Signatures) < want || len(p.Signatures) > want+more {
 		return Opened{}, fmt.Errorf("%s: has %d signatures, expected %d", kind, len(p.Signatures), want)
 	}
@@ -47,19 +71,16 @@ func open(p Proof) (Opened, error) {
 	if err != nil {
 		return Opened{}, err
 	}
-	if e, ok := b.(Enrolment); ok {
-		if err := e.checkToken(signers); err != nil {
+	if b, is := b.(signersChecker); is {
+		if err := b.checkSigners(signers); err != nil {
 			return Opened{}, fmt.Errorf("%s: %w", kind, err)
 		}
-	}
-	if e, ok := b.(End); ok && e.How != Revoke && signers[0].ByPasskey() {
-		return Opened{}, fmt.Errorf("%s: %w", kind, errNotByPasskey)
 	}
 	return Opened{Hash: p.Hash(), Body: b, Signers: signers}, nil
 }
 
 // OpenPayload verifies every signature of a proof under the kind's namespace and returns the distinct signers in order.
-// It does not read the payload. It is Open for policies, whose fields are checked in package policy.
+// It does not read the payload. It is OpenAs for policies, whose fields are checked in package policy.
 func OpenPayload(kind Kind, p Proof) ([]Signer, error) {
 	if err := p.checkSize(); err != nil {
 		return nil, err

@@ -42,6 +42,8 @@ type Acknowledgement struct {
 	Reason string    `json:"reason"`
 }
 
+func (Acknowledgement) kind() Kind { return KindAcknowledgement }
+
 func (a Acknowledgement) check() error {
 	if len(a.Alerts) == 0 || len(a.Alerts) > MaxListed {
 		return fmt.Errorf("alerts: %d given, but 1 to %d are required", len(a.Alerts), MaxListed)
@@ -58,6 +60,8 @@ type Attestation struct {
 	Reason string   `json:"reason"`
 }
 
+func (Attestation) kind() Kind { return KindAttestation }
+
 func (a Attestation) check() error {
 	return firstError(a.Head.check(KindAttestation, byPerson), checkParses("role", a.Role, ParseRoleName),
 		checkSorted("people", a.People, 1, MaxListed, ParsePerson), checkReason(a.Reason, true))
@@ -67,5 +71,7 @@ func (a Attestation) check() error {
 type NotifyTest struct {
 	Head `json:",embed"`
 }
+
+func (NotifyTest) kind() Kind { return KindNotifyTest }
 
 func (n NotifyTest) check() error { return n.Head.check(KindNotifyTest, byPerson) }

@@ -42,7 +42,7 @@ type Opened struct {
 	Signers []Signer // in the order of Proof.Signatures, at least one, distinct keys
 }
 
-// ParseProof reads a proof's JSON strictly. It verifies no signature; Open does.
+// ParseProof reads a proof's JSON strictly. It verifies no signature; OpenAs does.
 func ParseProof(data []byte) (Proof, error) {
 	if len(data) > MaxProof {
 		return Proof{}, fmt.Errorf("proof: %d bytes is over the limit of %d", len(data), MaxProof)

@@ -14,6 +14,8 @@ type Removal struct {
 	Why      string   `json:"why"`      // 1–1000 bytes of UTF-8
 }
 
+func (Removal) kind() Kind { return KindRemoval }
+
 func (r Removal) check() error {
 	if strings.Trim(r.Why, " ") == "" {
 		return errors.New("a reason is required: give one with --why")

@@ -1,92 +1,97 @@
 package statement
 
-import (
-	"errors"
-	"fmt"
-)
+import "slices"
 
-// Limits of reports.
+// ReportWhat says what happened on a host.
+type ReportWhat string
+
+// The closed set of kinds of reports.
 const (
-	MaxCommand  = 2048 // bytes of a command line
-	MaxItems    = 100
-	MaxItem     = 300 // bytes
-	maxCount    = 1_000_000
-	maxSoftware = 64 // bytes of a version
+	SessionOpened  ReportWhat = "opened"
+	SessionClosed  ReportWhat = "closed"
+	SessionRefused ReportWhat = "refused"
+	LogRefused     ReportWhat = "log-refused" // a broker showed a record that contradicts the one this host knows
+
+	GrantEnded   ReportWhat = "ended"   // the grant is over on this host, whether or not anything ran under it
+	CommandRan   ReportWhat = "ran"     // a command line from sudo's log
+	ResidueFound ReportWhat = "residue" // privileges that a grant left behind on the host
+	// why the host cannot enforce grants, or nothing; sent when it changes, and once a day
+	HostReady ReportWhat = "readiness"
+	// privileges that exist without a grant; sent when they change, and once a day
+	HostPrivileges   ReportWhat = "standing"
+	HostKeysChanged  ReportWhat = "host-keys" // the new ssh host keys, which replace those of the enrolment
+	CommandRequested ReportWhat = "asked"     // somebody on the host asks to run a command that no grant covers
+
+	HostEntered ReportWhat = "entered" // somebody entered without a grant, by break-glass or as root at the console
+	HostLeft    ReportWhat = "left"    // such an entry ended
+	HostDrilled ReportWhat = "drilled" // custodians tested break-glass; the items say what failed
+
+	SessionRecorded ReportWhat = "recorded" // how far a recording has come; from rules 6 on
+	ReportsBatched  ReportWhat = "batch"    // routine reports of one grant; from rules 6 on
+	ReportsSummed   ReportWhat = "summed"   // stands for reports past the host's daily budget; from rules 6 on
 )
 
-// UnknownReports is how many report numbers a host skips when it does not know which it has used, as after a power cut.
-// A gap of this size is therefore not a count of lost reports.
-const UnknownReports = 10_000
+// Mode says whether a host enforces grants or only observes.
+type Mode string
 
-// checkWhat checks that a report has the fields of its kind and no others.
-func (r Report) checkWhat() error {
-	rest := r
-	rest.Sessions, rest.Processes, rest.Command, rest.Mode, rest.Version, rest.Items = 0, 0, "", "", "", nil
-	switch r.What {
-	case SessionOpened, SessionClosed, SessionRefused, LogRefused, HostKeysChanged, SessionRecorded, ReportsBatched,
-		ReportsSummed:
-	case GrantEnded:
-		if r.Grant == "" || r.Sessions < 0 || r.Sessions > maxCount || r.Processes < 0 || r.Processes > maxCount {
-			return fmt.Errorf("ended: requires a grant, and counts of sessions and processes between 0 and %d", maxCount)
-		}
-		rest.Sessions, rest.Processes = r.Sessions, r.Processes
-	case CommandRan:
-		if r.Account == "" || r.Command == "" {
-			return errors.New("ran: requires an account and a command")
-		}
-		rest.Command = r.Command
-	case ResidueFound:
-		if r.Grant == "" || len(r.Items) == 0 {
-			return errors.New("residue: requires a grant and items")
-		}
-		rest.Items = r.Items
-	case HostReady:
-		if r.Mode != Observing && r.Mode != Enforcing {
-			return fmt.Errorf("mode %.20q: expected observing or enforcing", r.Mode)
-		}
-		if !matches(r.Version, versionLetters, versionLetters+".+~-", maxSoftware) {
-			return fmt.Errorf("version %.80q: expected 1 to %d characters from letters, digits and . + ~ -", r.Version, maxSoftware)
-		}
-		rest.Mode, rest.Version, rest.Items = r.Mode, r.Version, r.Items
-	case HostPrivileges, HostEntered, HostLeft, HostDrilled:
-		rest.Items = r.Items
-	case CommandRequested:
-		rest.Command = r.Command
-	default:
-		return fmt.Errorf("what %.20q: expected opened, closed, refused, log-refused, ended, ran, residue, "+
-			"readiness, standing, asked, entered, left, drilled, recorded, batch or summed", r.What)
-	}
-	if rest.Sessions != r.Sessions || rest.Processes != r.Processes || rest.Command != r.Command ||
-		rest.Mode != r.Mode || rest.Version != r.Version || len(rest.Items) != len(r.Items) {
-		return fmt.Errorf("%s: has fields that belong to another kind of report", r.What)
-	}
-	return firstError(inField("command", CheckText(r.Command, MaxCommand)), checkItems(r.Items), r.checkHostKeys(),
-		r.checkCommandRequest(), r.checkEntry(), r.checkAnchor(), r.checkBatch(), r.checkSum(), r.checkFacts())
+// The closed set of modes.
+const (
+	Observing Mode = "observing"
+	Enforcing Mode = "enforcing"
+)
+
+// Report is a host's signed report of one event. Sequence counts 1, 2, 3 … for each host.
+type Report struct {
+	Head     `json:",embed"`
+	Sequence uint64     `json:"sequence"`
+	What     ReportWhat `json:"what"`
+	Grant    string     `json:"grant,omitzero"` // g-<stem>
+	Session  string     `json:"session,omitzero"`
+	Service  string     `json:"service"`
+	Account  Account    `json:"account,omitzero"`
+	At       Time       `json:"at"`
+	Why      string     `json:"why,omitzero"`
+	Log      LogHead    `json:"log,omitzero"`   // the newest verified head of the audit log
+	Epoch    uint64     `json:"epoch,omitzero"` // the newest restore that the host knows; 0: none
+
+	// The following fields belong to single kinds of reports.
+	Sessions  int    `json:"sessions,omitzero"`  // ended: how many sessions the host ended
+	Processes int    `json:"processes,omitzero"` // ended: how many processes it killed
+	Command   string `json:"command,omitzero"`   // ran: the command line, in one line
+	Mode      Mode   `json:"mode,omitzero"`      // readiness
+	Version   string `json:"version,omitzero"`   // readiness: of pim-hostd
+	// "kind: subject: detail", or see breakglass.go; the last item may count those left out
+	Items    []string        `json:"items,omitempty"`
+	HostKeys []Key           `json:"host_keys,omitempty"` // host-keys: sorted, unique, 1–8
+	Asked    *CommandRequest `json:"asked,omitzero"`      // asked: the report also has the command and the reason
+	Anchor   *Anchor         `json:"anchor,omitzero"`     // recorded
+	Batch    []Routine       `json:"batch,omitempty"`     // batch: see Each
+	Sum      *Sum            `json:"sum,omitzero"`        // summed
+
+	// From rules 7 on. Read them through the methods in facts.go, which also understand older reports.
+	Order   Order    `json:"order,omitzero"`
+	Residue *Residue `json:"residue,omitzero"` // residue: what the items say
+	Skew    Seconds  `json:"skew,omitzero"`    // readiness: the seconds of the finding clock_skew
+	Extra   Extra    `json:"extra,omitzero"`
 }
 
-func (r Report) checkHostKeys() error {
-	if r.What == HostKeysChanged {
-		return checkSorted("host_keys", r.HostKeys, 1, MaxKeys, ParseKey)
-	}
-	if len(r.HostKeys) > 0 {
-		return fmt.Errorf("%s: has fields that belong to another kind of report", r.What)
-	}
-	return nil
-}
+func (Report) kind() Kind { return KindReport }
 
-const versionLetters = lower + digits + "ABCDEFGHIJKLMNOPQRSTUVWXYZ"
-
-func checkItems(items []string) error {
-	if len(items) > MaxItems {
-		return fmt.Errorf("items: %d given, but at most %d are allowed", len(items), MaxItems)
+// clone returns nil for the reports that are rare.
+func (r Report) clone() Body {
+	if r.Items != nil || r.HostKeys != nil || r.Asked != nil || r.Sum != nil {
+		return nil
 	}
-	for _, item := range items {
-		if item == "" {
-			return errors.New("items: an item is empty")
-		}
-		if err := inField("items", CheckText(item, MaxItem)); err != nil {
-			return err
+	if r.Anchor != nil {
+		r.Anchor = new(*r.Anchor)
+	}
+	r.Batch = slices.Clone(r.Batch)
+	for i, one := range r.Batch {
+		if one.Anchor != nil {
+			r.Batch[i].Anchor = new(*one.Anchor)
 		}
 	}
-	return nil
+	return r
 }
+
+func (r Report) isBatch() bool { return r.What == ReportsBatched }

@@ -79,6 +79,8 @@ func (r Restore) DespiteText() string {
 // RestoredHead returns the head of the restored record.
 func (r Restore) RestoredHead() LogHead { return LogHead{Size: r.Size, Root: r.Root} }
 
+func (Restore) kind() Kind { return KindRestore }
+
 func (r Restore) check() error {
 	switch {
 	case r.Epoch == 0 || r.Epoch > maxEpoch:

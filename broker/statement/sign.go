@@ -20,7 +20,7 @@ func Sign(b Body, signers ...ssh.Signer) (Proof, error) {
 	if err != nil {
 		return Proof{}, err
 	}
-	if _, err := open(p); err != nil {
+	if _, err := open(p, decodeAny); err != nil {
 		return Proof{}, err
 	}
 	return p, nil

@@ -20,6 +20,8 @@ type SubjectBlock struct {
 	Why     string     `json:"why"` // 1–1000 bytes of UTF-8
 }
 
+func (SubjectBlock) kind() Kind { return KindSubjectBlock }
+
 func (b SubjectBlock) check() error {
 	if strings.Trim(b.Why, " ") == "" {
 		return errors.New("a reason is required: give one with --why")

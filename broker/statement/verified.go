@@ -1,14 +1,13 @@
 package statement
 
 import (
-	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
 )
 
-// verifiedProofs remembers the results of Open. The rules open a request again with each decision of its dossier. A hit
-// needs the same payload and the same signatures, so Open stays a pure function.
+// verifiedProofs remembers the results of Open and OpenAs. The rules open a request again with each decision of its
+// dossier. A hit needs the same payload and the same signatures, so both stay pure functions.
 type verifiedProofs struct {
 	mu           sync.Mutex
 	newer, older map[Hash]verifiedProof
@@ -18,7 +17,7 @@ type verifiedProofs struct {
 // rememberedBatch is the body of a large batch. A broker needs it several times within a moment, and then never again.
 type rememberedBatch struct {
 	hash Hash
-	body Report
+	body Body
 }
 
 type verifiedProof struct {
@@ -74,15 +73,15 @@ func (v *verifiedProofs) put(o Opened, p Proof) {
 		return
 	}
 	known := verifiedProof{signatures: hashOfSignatures(p), signers: slices.Clone(o.Signers)}
-	var batch Report
-	if r, _ := o.Body.(Report); len(p.Payload) <= maxRemembered {
+	var batch Body
+	if len(p.Payload) <= maxRemembered {
 		known.body = copyOf(o.Body)
-	} else if r.What == ReportsBatched {
-		batch = copyOfReport(r)
+	} else if b, is := o.Body.(batcher); is && b.isBatch() {
+		batch = copyOf(o.Body)
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if batch.What == ReportsBatched {
+	if batch != nil {
 		v.batches = append(slices.Delete(v.batches, 0, max(0, len(v.batches)+1-maxBatches)), rememberedBatch{o.Hash, batch})
 	}
 	if v.newer == nil || len(v.newer) >= generationSize {
@@ -91,37 +90,20 @@ func (v *verifiedProofs) put(o Opened, p Proof) {
 	v.newer[o.Hash] = known
 }
 
-// copyOf returns a body that shares no memory with b, or nil for a kind that is rare.
-func copyOf(b Body) Body {
-	switch b := b.(type) {
-	case Request:
-		b.Hosts, b.Keys, b.Labels = slices.Clone(b.Hosts), slices.Clone(b.Keys), maps.Clone(b.Labels)
-		return b
-	case Decision:
-		b.Hosts = slices.Clone(b.Hosts)
-		return b
-	case Report:
-		if b.Items == nil && b.HostKeys == nil && b.Asked == nil && b.Sum == nil {
-			return copyOfReport(b)
-		}
-	case Certificate, End, Session:
-		return b
-	}
-	return nil
+// A cloner is a body of a frequent kind, which is worth remembering.
+type cloner interface {
+	// clone returns a body that shares no memory with this one, or nil if it is not to be remembered.
+	clone() Body
 }
 
-// copyOfReport is copyOf for a report without items, keys, request and sum.
-func copyOfReport(r Report) Report {
-	if r.Anchor != nil {
-		r.Anchor = new(*r.Anchor)
+// A batcher is a body that may be a batch of reports.
+type batcher interface{ isBatch() bool }
+
+func copyOf(b Body) Body {
+	if b, is := b.(cloner); is {
+		return b.clone()
 	}
-	r.Batch = slices.Clone(r.Batch)
-	for i, one := range r.Batch {
-		if one.Anchor != nil {
-			r.Batch[i].Anchor = new(*one.Anchor)
-		}
-	}
-	return r
+	return nil
 }
 
 // Remembered returns the body of a proof that Open has verified lately, or nil. It saves decoding it again.

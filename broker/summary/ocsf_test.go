@@ -174,7 +174,7 @@ func TestOCSFOfEveryKindFitsTheSchema(t *testing.T) {
 
 // kindsOfReport reads them from the source, so that a new one is checked too.
 func kindsOfReport(t *testing.T) (all []statement.ReportWhat) {
-	source, _ := os.ReadFile("../statement/statement.go")
+	source, _ := os.ReadFile("../statement/report.go")
 	for _, match := range regexp.MustCompile(`ReportWhat = "(.+?)"`).FindAllSubmatch(source, -1) {
 		all = append(all, statement.ReportWhat(match[1]))
 	}

@@ -25,7 +25,10 @@ func TestThePageListsTheTrustedCode(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, name := range list.Stale {
-		t.Errorf("the search never meets %s: correct or remove it in proof.go or host.go", name)
+		t.Errorf("%s names nothing: correct or remove it in proof.go or host.go", name)
+	}
+	if open := list.gives.named([]string{"broker/statement.Open"})[0]; list.gives.has(open) {
+		t.Errorf("use OpenAs, so that only the expected kind is decoded: %v", list.gives.pathTo(open))
 	}
 	page, err := os.ReadFile(pagePath)
 	if err != nil {

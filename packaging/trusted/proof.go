@@ -10,7 +10,60 @@ var proofEntries = []claim{{
 }, {
 	[]string{"certs.Check"},
 	"it decides whether a certificate gives no more than its grant",
+}, {
+	[]string{"broker/invite.Parse"},
+	"it reads the join line, which names the deployment that a new host trusts",
 }}
 
 // proofBoundaries are the code in broker/ and certs/ that the first column calls, but that cannot give access.
-var proofBoundaries = []claim{}
+var proofBoundaries = []claim{{
+	[]string{"broker/refusal/codes.go", "broker/refusal.Reason.*", "broker/refusal.Kind.HTTPStatus",
+		"broker/policy/problem.go", "broker/statement.Restore.DespiteText", "broker/text/display.go",
+		"broker/text/duration.go", "broker/text/nearest.go", "broker/text/shell.go", "broker/yamlfile/locate.go",
+		"broker/yamlfile/pasted.go"},
+	"they word a message or a refusal, and do not decide whether there is one",
+}, {
+	[]string{"broker/statement.Sign", "broker/statement.KeyType.NewKey", "broker/statement.KeyOfPublic",
+		"broker/statement.ParsePrivateKey"},
+	"a host signs only its own token, enrolment and reports, and none of those counts towards a grant",
+}, {
+	[]string{"broker.Merge"},
+	"Prove verifies whatever it returns, and brokers can send any selection of statements anyway",
+}, {
+	[]string{"broker/blockedkey.go", "broker/statement.Block.*", "broker.CheckRemoval", "broker/hostverify/removal.go",
+		"broker/hostverify.ErrNotPinned", "broker/statement.Removal.*", "broker/policy.Chain.BackingOfSigner",
+		"broker/policy.LeftOut", "broker/audit/", "broker/statement.Restore.MayLackEvents"},
+	"key blocks, a host's removal and a contradictory audit log only stop grants that are validly signed",
+}, {
+	[]string{"broker/watch/"},
+	"a frame proves nothing: the ledger verifies what is in it",
+}, {
+	inPolicy("sortSudo", "sortFallback", "sortHours", "sortReview", "sortedEligibilities", "VersionOf"),
+	"they prepare a revision for signing, or explain a refused one",
+}, {
+	append(inPolicy("checker.checkBudget", "checker.checkHours", "checker.checkNetworks", "checker.checkHook"),
+		"broker/policy/alerts.go", "broker/policy/archive.go", "broker/policy/dailybudget.go",
+		"broker/policy/eligibilityreview.go", "broker/policy/hours.go"),
+	"only brokers enforce these settings, so hosts assume that they are ignored",
+}, {
+	inPolicy("checker.checkReachable", "checker.checkSecurityKeys", "checker.checkReason",
+		"checker.checkApproverReason", "checker.checkEmergency", "checker.checkPlainKey", "checker.checkDefault",
+		"checker.checkRootEquivalent", "checker.checkSignIn", "checker.checkSignedInFactor",
+		"checker.checkSomebodyShowsFactor", "checker.checkAdminFactors", "Dialable"),
+	"they refuse settings that nobody could satisfy or that have no effect; the proof enforces each setting as written",
+}, {
+	append(inPolicy("checker.checkDottedName", "checker.checkPins", "Pin", "Document.GrantKeyType"),
+		"broker/statement.Extra.*"),
+	"they check the form of fields that no grant depends on, or choose between two accepted key types",
+}, {
+	[]string{"broker/statement.Report.*", "broker/statement.LogRefused", "broker/statement.RecordingID.*",
+		"broker/hostprivileges/", "broker/recording/", "broker/client/hostaddr/"},
+	"they are the formats of reports, recordings and addresses, on which no grant depends",
+}}
+
+func inPolicy(names ...string) []string {
+	for i, name := range names {
+		names[i] = "broker/policy." + name
+	}
+	return names
+}

@@ -49,7 +49,7 @@ type List struct {
 	Libraries []File
 	Linked    int // our lines in the packages that the first program links, whether it uses them or not
 
-	// Stale has the entry points and boundaries that name nothing, or that the search never meets.
+	// Stale has the entry points and boundaries that name nothing.
 	Stale []string
 
 	rules rules
@@ -151,15 +151,9 @@ func (l *List) addOtherFiles(root string) error {
 }
 
 func (l *List) findStale() {
-	for _, name := range namesOf(l.rules.entries) {
-		if len(l.gives.named([]string{name})) == 0 {
-			l.Stale = append(l.Stale, name)
-		}
-	}
-	for _, name := range namesOf(l.rules.boundaries) {
-		isMet := func(d *declaration) bool { return l.gives.stoppedAt[d] != nil }
-		isOtherFile := func(f File) bool { return f.Path == name && path.Ext(name) != ".go" }
-		if !slices.ContainsFunc(l.gives.named([]string{name}), isMet) && !slices.ContainsFunc(l.Files, isOtherFile) {
+	for _, name := range namesOf(slices.Concat(l.rules.entries, l.rules.boundaries)) {
+		isListed := slices.ContainsFunc(l.Files, func(f File) bool { return f.Path == name })
+		if !isListed && len(l.gives.named([]string{name})) == 0 {
 			l.Stale = append(l.Stale, name)
 		}
 	}

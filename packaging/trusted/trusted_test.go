@@ -45,7 +45,7 @@ func TestTheColumnsFollowFromReferences(t *testing.T) {
 	}
 	list, err := rules{programs: []string{"p"}, otherFiles: []string{"p/c/*.c"},
 		entries:    []claim{{names: []string{"p.decide", "p.renamed"}}},
-		boundaries: []claim{{names: []string{"p.warn", "p/c/refusals.c", "p/help.go"}}}}.derive(root)
+		boundaries: []claim{{names: []string{"p.warn", "p/c/refusals.c", "p/gone.go"}}}}.derive(root)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -59,7 +59,7 @@ func TestTheColumnsFollowFromReferences(t *testing.T) {
 	if !maps.Equal(got, want) {
 		t.Errorf("got %v\nwant %v", got, want)
 	}
-	if want := []string{"p.renamed", "p/help.go"}; !slices.Equal(list.Stale, want) {
+	if want := []string{"p.renamed", "p/gone.go"}; !slices.Equal(list.Stale, want) {
 		t.Errorf("stale: got %v, want %v", list.Stale, want)
 	}
 	var why strings.Builder

@@ -35,7 +35,8 @@ func (e Epoch) MustBeShown(chain policy.Chain) bool {
 	if _, err := broker.CheckRestore(chain, e.Proof); err != nil {
 		return false
 	}
-	if o, err := statement.Open(e.Proof); err != nil || mfa.CheckAdmin(chain.Current(), o) != nil {
+	_, o, err := statement.OpenAs[statement.Restore](e.Proof)
+	if err != nil || mfa.CheckOperator(chain.Current(), o) != nil {
 		return false
 	}
 	for revision := chain.Ref().Revision; revision >= e.Policy.Revision; revision-- {

@@ -236,7 +236,7 @@ func (f *Folder) tellSigned(a *Access, p statement.Proof, own []event.Event) err
 	review, isReview := o.Body.(statement.Review)
 	certificate, _ := o.Body.(statement.Certificate)
 	if isReview || end.How == statement.Revoke {
-		if _, err := hostverify.VerifyPerson[statement.Body](hostverify.Trust{Chain: f.chain}, p, a.whoMayJudge(isReview)); err != nil {
+		if _, err := hostverify.VerifyPersonAnyKind(hostverify.Trust{Chain: f.chain}, p, a.whoMayJudge(isReview)); err != nil {
 			return err
 		}
 	}

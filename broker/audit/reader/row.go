@@ -213,7 +213,7 @@ func (c rowCheck) checkRevocation(e *event.GrantRevoked) error {
 		return fmt.Errorf("it says that %s revoked the grant, but follows no message of theirs that could have", e.Person)
 	}
 	p, _ := event.ProofOf(cause)
-	body, err := hostverify.VerifyPerson[statement.Body](c.trust, p, anyone)
+	body, err := hostverify.VerifyPersonAnyKind(c.trust, p, anyone)
 	if err != nil {
 		return err
 	}

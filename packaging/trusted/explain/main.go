@@ -31,6 +31,6 @@ func main() {
 		list.PrintTotals(os.Stdout)
 	}
 	for _, name := range list.Stale {
-		fmt.Fprintln(os.Stderr, "explain: the search never meets", name)
+		fmt.Fprintln(os.Stderr, "explain: there is no", name)
 	}
 }

@@ -147,16 +147,6 @@ func (l *blockList) digest() statement.Hash {
 	return broker.BlocksDigest(orders)
 }
 
-// signersOf returns the keys that requested a grant, decided on it, or named a key for it.
-func signersOf(d broker.Dossier) (keys []statement.Key) {
-	for _, p := range slices.Concat([]statement.Proof{d.Request}, d.Decisions, d.Certificates) {
-		if o, err := statement.Open(p); err == nil { // else it proves nothing
-			keys = append(keys, o.Signers[0].Key)
-		}
-	}
-	return keys
-}
-
 // checkSigners refuses a grant if one of its signers is blocked.
 func (l *blockList) checkSigners(id broker.GrantID, signers []statement.Key) error {
 	l.mu.Lock()

@@ -326,12 +326,16 @@ func TestKeyIsRefusedWhileTheDiskTakesNothing(t *testing.T) {
 func TestGrantThatABlockedKeySignedIsRefused(t *testing.T) {
 	h := newHost(t)
 	h.take(h.sign("frank", false, 0))
-	by := func(p statement.Person) statement.Proof { return h.sign(p, false, 0) } // only the signer matters
-	h.must(h.checkSigners("", signersOf(broker.Dossier{Request: by("alice"), Decisions: []statement.Proof{by("carol")}})))
-	for _, d := range []broker.Dossier{{Request: by("bob")},
-		{Request: by("alice"), Decisions: []statement.Proof{by("carol"), by("bob")}},
-		{Request: by("alice"), Certificates: []statement.Proof{by("bob")}}} {
-		if h.checkSigners("", signersOf(d)) == nil {
+	ask := func(p statement.Person) statement.Proof { return h.Ask(p, "db-admin", "db1", 600, h.Keys[p], nil) }
+	request := ask("alice")
+	carols, bobs := h.Approve("carol", request, nil), h.Approve("bob", request, nil)
+	certificate := h.Sign(statement.Certificate{Head: h.Head(statement.KindCertificate, "bob"),
+		Grant: string(broker.StemOf(request.Hash()).Grant()), Key: h.bob}, "bob")
+	h.must(h.checkSigners("", broker.SignersOf(broker.Dossier{Request: request, Decisions: []statement.Proof{carols}})))
+	for _, d := range []broker.Dossier{{Request: ask("bob")},
+		{Request: request, Decisions: []statement.Proof{carols, bobs}},
+		{Request: request, Certificates: []statement.Proof{certificate}}} {
+		if h.checkSigners("", broker.SignersOf(d)) == nil {
 			t.Errorf("a dossier with %d decisions passes", len(d.Decisions))
 		}
 	}

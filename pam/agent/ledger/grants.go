@@ -50,7 +50,7 @@ func prove(chain policy.Chain, d broker.Dossier, kept storage.ProviderKeys, host
 	g := Grant{Grant: whole.On(host), Certified: whole.Until, Refused: err, kept: kept}
 	g.Stem, g.ID = d.Stem(), d.Stem().Grant()
 	if err == nil {
-		g.signers = signersOf(d)
+		g.signers = broker.SignersOf(d)
 	}
 	return g.withoutClaimedAccount(chain.Current())
 }

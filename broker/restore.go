@@ -32,11 +32,11 @@ func CheckNewRestore(c policy.Chain, p statement.Proof) (statement.Restore, erro
 	if err != nil {
 		return body, err
 	}
-	o, err := statement.Open(p)
+	_, o, err := statement.OpenAs[statement.Restore](p)
 	if err != nil {
 		return body, Refuse(Invalid, "statement-unsound", err)
 	}
-	if err := mfa.CheckAdmin(c.Current(), o); err != nil {
+	if err := mfa.CheckOperator(c.Current(), o); err != nil {
 		return body, err
 	}
 	breakglass, signed := c.Current().Breakglass, 0
@@ -56,24 +56,4 @@ func CheckNewRestore(c policy.Chain, p statement.Proof) (statement.Restore, erro
 // by time. An old restore that is shown again never does.
 func RestoreFollows(r, before statement.Restore) bool {
 	return r.Epoch > before.Epoch || r.Epoch == before.Epoch && r.Created > before.Created
-}
-
-// CheckRemoval opens a host's removal and checks that an operator of this deployment signed it: an operator by the
-// policy revision that it names, so that it stays valid when that operator leaves.
-func CheckRemoval(c policy.Chain, p statement.Proof) (statement.Removal, error) {
-	body, o, err := OpenStatement[statement.Removal](c, p)
-	if err != nil {
-		return statement.Removal{}, err
-	}
-	policyThen := c.Until(body.Policy.Revision).Current()
-	if err := CheckSigner(policyThen, o); err != nil {
-		return statement.Removal{}, err
-	}
-	if !policyThen.MayBe(statement.Operator, body.Person) {
-		return statement.Removal{}, Refuse(Denied, "removal-signer-not-operator", body.Name, body.Person)
-	}
-	if err := mfa.CheckAdmin(policyThen, o); err != nil {
-		return statement.Removal{}, err
-	}
-	return body, nil
 }

@@ -1,0 +1,49 @@
+package broker
+
+import (
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// Phase is the stage of a grant's life. Waiting, active and lapsed are computed from time.
+type Phase string
+
+// The phases.
+const (
+	PhaseWaiting  Phase = "waiting"
+	PhaseActive   Phase = "active"
+	PhaseLapsed   Phase = "lapsed"
+	PhaseReturned Phase = "returned"
+	PhaseRevoked  Phase = "revoked"
+)
+
+// Phase returns the grant's phase at now. Every end but a return counts as revoked.
+func (g Grant) Phase(now statement.Time) Phase {
+	switch {
+	case g.Ended != nil && g.Ended.How == EndedByReturn:
+		return PhaseReturned
+	case g.Ended != nil:
+		return PhaseRevoked
+	case now >= g.Until:
+		return PhaseLapsed
+	case now < g.From:
+		return PhaseWaiting
+	default:
+		return PhaseActive
+	}
+}
+
+// RaisesAlarm reports whether opening the grant raises an alert. An emergency grant does. Using a role that requires no
+// approval is routine, and raises one only if the policy asks for that.
+func (g Grant) RaisesAlarm(doc *policy.Document) bool {
+	role, set := doc.Roles[g.Role], doc.Alerts[policy.UnapprovedGrant]
+	isWanted := role.OnAlert[policy.UnapprovedGrant] != "" || set != policy.AlertSetting{} && set.Severity != policy.Off
+	return (role.Emergency || isWanted) && g.IsUnapproved(doc)
+}
+
+// IsUnapproved is Alarm, except for a grant that the stewards approved beforehand by an active assignment.
+func (g Grant) IsUnapproved(doc *policy.Document) bool {
+	doc = doc.As(g.SignIn)
+	active := doc.ActiveFor(g.Person, g.Role, g.Hosts, g.From) || doc.ActiveEverywhere(g.Person, g.Role, g.From)
+	return g.Alarm && (doc.Roles[g.Role].Emergency || !active)
+}

@@ -1,0 +1,37 @@
+package hostverify
+
+import (
+	"pim-ssh/broker"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/poolenrol"
+	"pim-ssh/broker/statement"
+)
+
+// VerifyNewToken verifies the token of a machine that enrols now, under the current policy. It does not check when an
+// operator's token expires, because brokers log that refusal.
+//
+// Brokers decide by it, so its refusals and their order must not change for released rules.
+func VerifyNewToken(c policy.Chain, p statement.Proof, now statement.Time) (Token, error) {
+	t, err := openToken(c, p)
+	if err == nil && t.body.Pool == "" {
+		err = t.checkSigner(c.Current())
+	}
+	if err == nil && t.body.Created > now.Add(broker.MaxAhead) {
+		err = broker.Refuse(broker.Denied, "token-future", t.body.Name, t.body.Created)
+	}
+	if err == nil && t.body.Pool != "" {
+		err = t.checkNewInPool(c, now)
+	}
+	if err != nil {
+		return Token{}, err
+	}
+	return t, nil
+}
+
+func (t Token) checkNewInPool(c policy.Chain, now statement.Time) error {
+	until, err := poolenrol.CheckToken(c, t.body, t.opened)
+	if err == nil && now > until {
+		return broker.Refuse(broker.Expired, "pool-token-expired", t.body.Name, until)
+	}
+	return err
+}

@@ -1,0 +1,61 @@
+package policy
+
+import (
+	"fmt"
+
+	"pim-ssh/broker/statement"
+)
+
+// This file prepares a revision for signing. Whoever receives the revision checks it again, with Parse.
+
+// Draft checks the document and returns the canonical payload that stewards sign. Version and kind may be zero. The
+// document itself does not change.
+func Draft(doc Document) ([]byte, error) {
+	if doc.V == 0 && doc.Kind == "" {
+		doc.V, doc.Kind = doc.MinVersion(), statement.KindPolicy
+	}
+	doc = doc.Sorted()
+	if err := doc.Check(); err != nil {
+		return nil, err
+	}
+	payload, err := encode(&doc)
+	if err != nil {
+		return nil, err
+	}
+	if len(payload) > statement.MaxPolicy {
+		return nil, fmt.Errorf("the policy is %d bytes, but the limit is %d", len(payload), statement.MaxPolicy)
+	}
+	return payload, nil
+}
+
+// Size returns at most how many bytes the document has once it is drafted: its size now, and room for the fields that
+// Chain.Next fills in.
+func (d *Document) Size() int {
+	const filledIn = 200
+	payload, err := encode(d)
+	if err != nil {
+		return 0 // Draft returns the error
+	}
+	return len(payload) + filledIn
+}
+
+// Next returns the document as the next revision of this chain: with its number, the current hash as previous, the
+// expiry, and the chain's version or the later one that the document needs. It is not yet drafted, checked or signed.
+func (c Chain) Next(doc Document, expires statement.Time) Document {
+	if len(c.links) > 0 {
+		doc.V = max(c.Current().V, doc.MinVersion())
+	}
+	doc.V, doc.Kind, doc.Expires, doc.owners = max(doc.V, doc.MinVersion()), statement.KindPolicy, expires, nil
+	doc.Revision, doc.Previous, doc.Stops = uint64(len(c.links))+1, "", ""
+	if len(c.links) > 0 {
+		doc.Previous = c.links[len(c.links)-1].hash.String()
+	}
+	return doc
+}
+
+// Stop returns the revision that stops the waiting one with this hash. It is the same whichever steward signs it.
+func (c Chain) Stop(waiting statement.Hash) Document {
+	stop := c.Next(*c.Current(), c.Current().Expires)
+	stop.Pins, stop.Stops = nil, waiting.String()
+	return stop
+}

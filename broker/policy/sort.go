@@ -1,0 +1,137 @@
+package policy
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"pim-ssh/broker/idtoken"
+	"pim-ssh/broker/statement"
+)
+
+// Sorted returns a copy of the document with sorted lists, as Check wants them.
+func (d Document) Sorted() Document {
+	d.People, d.Groups, d.Roles, d.owners = maps.Clone(d.People), maps.Clone(d.Groups), maps.Clone(d.Roles), nil
+	for person, entry := range d.People {
+		entry.Keys, entry.Passkeys = sorted(entry.Keys), sorted(entry.Passkeys)
+		d.People[person] = entry
+	}
+	for group, people := range d.Groups {
+		d.Groups[group] = sorted(people)
+	}
+	d.Stewards.People = sorted(d.Stewards.People)
+	d.Operators, d.ListedKeysOnly = sorted(d.Operators), d.ListedKeysOnly.sorted()
+	d.Recordings, d.holder, d.held = d.Recordings.sorted(), "", nil
+	d.Pools, d.HostLabels = sortedPools(d.Pools), sortedHostLabels(d.HostLabels)
+	d.Auditors, d.AuditorGroups, d.Issuers, d.signIn = sorted(d.Auditors), sorted(d.AuditorGroups), sortedIssuers(d.Issuers), nil
+	for name, role := range d.Roles {
+		for _, f := range roleFields {
+			if f.sort != nil {
+				f.sort(&role)
+			}
+		}
+		d.Roles[name] = role
+	}
+	return d
+}
+
+func sortSudo(r *Role) {
+	r.Sudo = slices.Clone(r.Sudo)
+	for i := range r.Sudo {
+		r.Sudo[i].Commands = sorted(r.Sudo[i].Commands)
+	}
+	slices.SortStableFunc(r.Sudo, func(a, b SudoRule) int { return cmp.Compare(a.As, b.As) })
+}
+
+func sortFallback(r *Role) {
+	r.Fallback = slices.Clone(r.Fallback)
+	for i := range r.Fallback {
+		r.Fallback[i].From = sorted(r.Fallback[i].From)
+	}
+	slices.SortStableFunc(r.Fallback, func(a, b Fallback) int { return cmp.Compare(a.After, b.After) })
+}
+
+func sortHours(r *Role) {
+	if r.Hours != nil {
+		r.Hours = &Hours{Zone: r.Hours.Zone, Weekly: slices.Clone(r.Hours.Weekly)}
+		slices.SortStableFunc(r.Hours.Weekly, func(a, b Span) int { return cmp.Compare(a.From, b.From) })
+	}
+}
+
+func sortReview(r *Role) {
+	if r.Review != nil {
+		review := *r.Review
+		review.By = sorted(review.By)
+		r.Review = &review
+	}
+}
+
+func sortedEligibilities(eligibilities []Eligibility) []Eligibility {
+	eligibilities = slices.Clone(eligibilities)
+	for i, e := range eligibilities {
+		if e.Hosts != nil {
+			hosts := *e.Hosts
+			hosts.Names = sorted(hosts.Names)
+			eligibilities[i].Hosts = &hosts
+		}
+	}
+	slices.SortStableFunc(eligibilities, compareEligibilities)
+	return eligibilities
+}
+
+func sortedIssuers(issuers map[statement.IssuerName]Issuer) map[statement.IssuerName]Issuer {
+	issuers = maps.Clone(issuers)
+	for name, issuer := range issuers {
+		issuer.Keys = slices.SortedFunc(slices.Values(issuer.Keys), idtoken.Compare)
+		issuer.Scopes, issuer.SecondFactor = sorted(issuer.Scopes), maps.Clone(issuer.SecondFactor)
+		for claim, values := range issuer.SecondFactor {
+			issuer.SecondFactor[claim] = sorted(values)
+		}
+		issuers[name] = issuer
+	}
+	return issuers
+}
+
+func sortedPools(pools map[statement.PoolName]Pool) map[statement.PoolName]Pool {
+	pools = maps.Clone(pools)
+	for name, pool := range pools {
+		pool.Networks, pool.Keys = sorted(pool.Networks), sorted(pool.Keys)
+		pools[name] = pool
+	}
+	return pools
+}
+
+// sortedHostLabels returns a copy with one entry for each set of labels, in the order of their first hosts.
+func sortedHostLabels(entries []HostLabels) (merged []HostLabels) {
+	positions := map[string]int{}
+	for _, entry := range entries {
+		key := labelsKey(entry.Labels)
+		if _, seen := positions[key]; !seen {
+			positions[key], merged = len(merged), append(merged, HostLabels{Labels: entry.Labels})
+		}
+		merged[positions[key]].Hosts = append(merged[positions[key]].Hosts, entry.Hosts...)
+	}
+	for _, entry := range merged {
+		slices.Sort(entry.Hosts)
+	}
+	slices.SortStableFunc(merged, compareHostLabels)
+	return merged
+}
+
+// sorted returns a copy with sorted lists. It is nil for nil.
+func (l *ListedKeysOnly) sorted() *ListedKeysOnly {
+	if l == nil {
+		return nil
+	}
+	out := *l
+	out.Hosts.Names, out.Except = sorted(l.Hosts.Names), sorted(l.Except)
+	return &out
+}
+
+// sorted returns a copy with a sorted list. It is nil for nil.
+func (r *Recordings) sorted() *Recordings {
+	if r == nil {
+		return nil
+	}
+	return &Recordings{Recipients: sorted(r.Recipients), Keep: r.Keep}
+}

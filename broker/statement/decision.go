@@ -1,0 +1,62 @@
+package statement
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+)
+
+// Verdict is an approver's answer.
+type Verdict string
+
+// The closed set of verdicts.
+const (
+	Approve Verdict = "approve"
+	Deny    Verdict = "deny"
+)
+
+// Decision is one approver's answer to exactly the bytes with this hash. Hosts and Duration can only narrow the
+// request.
+type Decision struct {
+	Head     `json:",embed"`
+	Request  Hash       `json:"request"`
+	Verdict  Verdict    `json:"verdict"`
+	Reason   string     `json:"reason,omitzero"`
+	Hosts    []HostName `json:"hosts,omitzero"`
+	Duration Seconds    `json:"duration,omitzero"`
+	Code     string     `json:"code,omitzero"` // as in Request
+}
+
+func (Decision) kind() Kind { return KindDecision }
+
+func (d Decision) check() error {
+	if err := firstError(d.Head.check(KindDecision, byPerson), checkCode("code", d.Code)); err != nil {
+		return err
+	}
+	if d.Request.IsZero() {
+		return errors.New("request: the hash is missing")
+	}
+	if err := checkReason(d.Reason, false); err != nil {
+		return err
+	}
+	switch d.Verdict {
+	case Approve:
+		if d.Hosts != nil {
+			return firstError(checkSorted("hosts", d.Hosts, 1, MaxHosts, ParseHostName),
+				checkOptionalDuration(d.Duration))
+		}
+		return checkOptionalDuration(d.Duration)
+	case Deny:
+		if d.Hosts != nil || d.Duration != 0 {
+			return errors.New("a denial cannot have hosts or a duration")
+		}
+		return nil
+	default:
+		return fmt.Errorf("verdict %.20q: expected approve or deny", d.Verdict)
+	}
+}
+
+func (d Decision) clone() Body {
+	d.Hosts = slices.Clone(d.Hosts)
+	return d
+}

@@ -1,0 +1,57 @@
+package statement
+
+import (
+	"errors"
+	"fmt"
+)
+
+// Enrolment binds a host's identity and ssh host keys to an operator's token. It has two signatures: by the token's
+// key, then by the identity key.
+type Enrolment struct {
+	Head      `json:",embed"`
+	Token     Proof `json:"token"`
+	MachineID Hash  `json:"machine_id"` // sha256 of /etc/machine-id's content without newline
+	Identity  Key   `json:"identity"`   // ssh-ed25519; from rules 6 on also ecdsa-sha2-nistp256
+	HostKeys  []Key `json:"host_keys"`  // sorted, unique, 1–8
+}
+
+func (Enrolment) kind() Kind { return KindEnrolment }
+
+func (e Enrolment) check() error {
+	if err := e.Head.check(KindEnrolment, byHost); err != nil {
+		return err
+	}
+	if e.MachineID.IsZero() {
+		return errors.New("machine_id is missing")
+	}
+	return firstError(
+		inField("token", e.Token.checkSize()),
+		checkIdentity("identity", e.Identity),
+		checkSorted("host_keys", e.HostKeys, 1, MaxKeys, ParseKey),
+	)
+}
+
+// checkSigners checks an enrolment against its token. The token must be validly signed, for this host and deployment, and
+// not expired. The enrolment must be signed by the token's key, then by the identity.
+func (e Enrolment) checkSigners(signers []Signer) error {
+	token, _, err := OpenAs[HostToken](e.Token)
+	if other, is := errors.AsType[OtherKindError](err); is {
+		return fmt.Errorf("token: a signed %s message is not an enrolment token", other.Got)
+	}
+	if err != nil {
+		return fmt.Errorf("token: %w", err)
+	}
+	switch {
+	case token.Deployment != e.Deployment:
+		return errors.New("token: it is for another deployment")
+	case token.Name != e.Host:
+		return fmt.Errorf("token: it is for host %s, not %s", token.Name, e.Host)
+	case e.Created > token.Expires && token.Pool == "": // a host that brokers dropped comes back with its old token
+		return fmt.Errorf("token: expired at %s: ask an operator for a new one with pim-ssh host token", token.Expires)
+	case len(signers) != 2 || signers[0].Key != token.Key:
+		return errors.New("the first signature was not made by the token's key")
+	case signers[1].Key != e.Identity:
+		return errors.New("the second signature was not made by the host's identity key")
+	}
+	return nil
+}

@@ -1,0 +1,44 @@
+package statement_test
+
+import (
+	"errors"
+	"reflect"
+	"testing"
+
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/statement/signtest"
+)
+
+func TestOpenAsOpensOnlyTheExpectedKind(t *testing.T) {
+	for _, body := range bodies(t) {
+		kind := body.Header().Kind
+		p := sign(t, body, signers(kind, signtest.Ed25519("opened as one kind"))...)
+		for range 2 { // Open remembers the proof for the second turn
+			request, got, err := statement.OpenAs[statement.Request](p)
+			want, _ := statement.Open(p)
+			if kind != statement.KindRequest {
+				if err != (statement.OtherKindError{Got: kind, Want: statement.KindRequest}) || got.Body != nil {
+					t.Errorf("%s opens as a request: %+v, %v", kind, got, err)
+				}
+			} else if err != nil || !reflect.DeepEqual(got, want) || !reflect.DeepEqual(request, want.Body) {
+				t.Errorf("a request opens as %+v, %v", got, err)
+			}
+		}
+	}
+}
+
+func TestOpenAsDoesNotDecodeAnotherKind(t *testing.T) {
+	p := statement.Proof{Payload: []byte(`{"v":1,"kind":"report",not JSON`), Signatures: [][]byte{{1}}}
+	_, _, err := statement.OpenAs[statement.Request](p)
+	if other, is := errors.AsType[statement.OtherKindError](err); !is || other.Got != statement.KindReport {
+		t.Errorf("got %v, want a refusal of the kind", err)
+	}
+}
+
+func TestOpenAsDoesNotRepeatAnUnprintableKind(t *testing.T) {
+	p := statement.Proof{Payload: []byte("{\"v\":1,\"kind\":\"a\x1b[2J\"}"), Signatures: [][]byte{{1}}}
+	_, _, err := statement.OpenAs[statement.Request](p)
+	if _, is := errors.AsType[statement.OtherKindError](err); is || err == nil {
+		t.Errorf("got %q, want a syntax error", err)
+	}
+}

@@ -1,0 +1,90 @@
+package statement
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+)
+
+// Request asks for one role for one duration, on named hosts or on all that have some labels.
+type Request struct {
+	Head     `json:",embed"`
+	Role     RoleName   `json:"role"`
+	Hosts    []HostName `json:"hosts"` // 1–1000, sorted, unique; none with Labels or Admin
+	Duration Seconds    `json:"duration"`
+	Reason   string     `json:"reason"` // 1–1000 bytes of UTF-8
+	Ticket   string     `json:"ticket,omitzero"`
+	At       Time       `json:"at,omitzero"` // scheduled start
+	Expires  Time       `json:"expires"`     // a request without an answer expires then
+	Keys     []Key      `json:"keys"`        // keys that certificates may be issued for: sorted, unique, at most 8
+	// g-<stem>: a grant of the same role, whose sessions continue under this one
+	Extends string `json:"extends,omitzero"`
+	Code    string `json:"code,omitzero"` // a second factor that brokers check: six digits, or a recovery code
+	// from rules 6 on: every host that has all of these, also one that enrols during the window
+	Labels map[string]string `json:"labels,omitempty"`
+	// from rules 7 on: what an admin role makes the requester. Such a request has no hosts, labels or keys.
+	Admin Admin `json:"admin,omitzero"`
+}
+
+func (Request) kind() Kind { return KindRequest }
+
+func (r Request) check() error {
+	return firstError(
+		r.Head.check(KindRequest, byPerson),
+		checkParses("role", r.Role, ParseRoleName),
+		r.checkHosts(),
+		checkDuration(r.Duration),
+		checkReason(r.Reason, true),
+		inField("ticket", CheckText(r.Ticket, MaxTicket)),
+		checkOptional("at", r.At, r.Created, r.Created.Add(MaxLifetime)),
+		checkBetween("expires", r.Expires, r.Created+1, r.Created.Add(MaxLifetime)),
+		checkSorted("keys", r.Keys, 0, MaxKeys, ParseKey),
+		r.checkExtends(),
+		checkCode("code", r.Code),
+	)
+}
+
+func (r Request) checkHosts() error {
+	switch {
+	case r.Admin != "" && len(r.Hosts)+len(r.Labels)+len(r.Keys) > 0:
+		return errors.New("an admin role is requested without hosts, labels or keys")
+	case r.Admin != "":
+		return checkParses("admin", r.Admin, ParseAdmin)
+	case len(r.Labels) == 0:
+		return checkSorted("hosts", r.Hosts, 1, MaxHosts, ParseHostName)
+	case len(r.Hosts) > 0:
+		return errors.New("hosts and labels cannot both be given")
+	}
+	return CheckLabels(r.Labels)
+}
+
+func (r Request) checkExtends() error {
+	if r.Extends == "" {
+		return nil
+	}
+	return checkID("extends", r.Extends, "g-")
+}
+
+// EarliestStart returns the earliest time at which the requested access can begin.
+func (r Request) EarliestStart() Time { return max(r.Created, r.At) }
+
+func (r Request) clone() Body {
+	r.Hosts, r.Keys, r.Labels = slices.Clone(r.Hosts), slices.Clone(r.Keys), maps.Clone(r.Labels)
+	return r
+}
+
+// checkCode accepts six digits, a recovery code (5+1+5 of a-z 2-7), or "" for none.
+func checkCode(field, code string) error {
+	switch {
+	case code == "", len(code) == 6 && only(code, digits), RecoveryCode(code):
+		return nil
+	default:
+		return fmt.Errorf("%s: expected six digits, or a recovery code such as abcde-fgh23", field)
+	}
+}
+
+// RecoveryCode reports whether a code has the form of a recovery code.
+func RecoveryCode(code string) bool {
+	return len(code) == 11 && code[5] == '-' && only(code[:5]+code[6:], lower+"234567")
+}

@@ -1,0 +1,48 @@
+package statement
+
+import (
+	"fmt"
+	"strings"
+)
+
+// Session lets Key sign reads (and nothing else) for the person until Until, at most 12 h after Created.
+type Session struct {
+	Head  `json:",embed"`
+	Key   Key  `json:"key"`
+	Until Time `json:"until"`
+}
+
+func (Session) kind() Kind { return KindSession }
+
+func (s Session) check() error {
+	return firstError(
+		s.Head.check(KindSession, byPerson),
+		checkParses("key", s.Key, ParseKey),
+		checkBetween("until", s.Until, s.Created+1, s.Created.Add(MaxSession)),
+	)
+}
+
+func (s Session) clone() Body { return s }
+
+// Read authenticates one GET request for at most 60 s. It covers method, path with query, and body.
+type Read struct {
+	Head         `json:",embed"`
+	Method       string `json:"method"`
+	PathAndQuery string `json:"path_and_query"`
+	BodySHA256   Hash   `json:"body_sha256"`
+}
+
+func (Read) kind() Kind { return KindRead }
+
+func (r Read) check() error {
+	if err := r.Head.check(KindRead, byEither); err != nil {
+		return err
+	}
+	if r.Method != "GET" && r.Method != "PUT" { // PUT only creates a mailbox, which decides nothing
+		return fmt.Errorf("method %.20q: expected GET or PUT", r.Method)
+	}
+	if !strings.HasPrefix(r.PathAndQuery, "/") || len(r.PathAndQuery) > maxPath || !only(r.PathAndQuery, printable) {
+		return fmt.Errorf("path_and_query %.40q: must start with / and contain only printable ASCII", r.PathAndQuery)
+	}
+	return nil
+}
