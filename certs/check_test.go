@@ -3,6 +3,7 @@ package certs_test
 import (
 	"bytes"
 	"encoding/base64"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -38,6 +39,8 @@ func TestWrongCertificateIsRefused(t *testing.T) {
 	}{
 		"none":                 {nil, "is missing"},
 		"the zero certificate": {&cert{}, "is missing"},
+		"without a key":        {altered(func(c *cert) { c.Key = nil }), "certificate is missing"},
+		"without a ca":         {altered(func(c *cert) { c.SignatureKey = nil }), "certificate is missing"},
 		"a foreign ca's": {signCertificate(t, signtest.Ed25519("foreign"), func(*cert) {}),
 			"not the CA of a broker"},
 		"the holder's own": {signCertificate(t, laptop, func(*cert) {}), "not the CA of a broker"},
@@ -57,7 +60,7 @@ func TestWrongCertificateIsRefused(t *testing.T) {
 		"for breakglass": {made(func(c *cert) { c.ValidPrincipals = []string{"breakglass"} }),
 			"principals"},
 		"for another grant": {made(func(c *cert) { c.ValidPrincipals = []string{another} }),
-			"principals"},
+			"expected exactly"},
 		"for the grant and root": {made(func(c *cert) { c.ValidPrincipals = []string{principal, "root"} }),
 			"principals"},
 		"for the grant twice": {made(func(c *cert) {
@@ -94,7 +97,8 @@ func TestWrongCertificateIsRefused(t *testing.T) {
 		"valid backwards": {made(func(c *cert) {
 			c.ValidAfter, c.ValidBefore = c.ValidBefore, c.ValidAfter
 		}), "window"},
-		"over": {made(func(c *cert) { c.ValidBefore = uint64(from + 1800) }), "expired"},
+		"valid for no time": {made(func(c *cert) { c.ValidBefore = c.ValidAfter }), "window"},
+		"over":              {made(func(c *cert) { c.ValidBefore = uint64(from + 1800) }), "expired at"},
 		"not begun": {made(func(c *cert) { c.ValidAfter = uint64(from + 1801) }),
 			"not valid before"},
 		"edited after signing":            {altered(func(c *cert) { c.Serial++ }), "does not verify"},
@@ -129,6 +133,32 @@ func TestSHA1SignatureByAnRSACAIsRefused(t *testing.T) {
 	if err := certs.Check(signCertificate(t, old, func(*ssh.Certificate) {}), w, from); err == nil ||
 		!strings.Contains(err.Error(), "does not match") {
 		t.Errorf("got %v", err)
+	}
+}
+
+func TestCertificateIsCheckedAgainstWhatIsWanted(t *testing.T) {
+	securityKey := signtest.SecurityEd25519("ca")
+	for name, c := range map[string]struct {
+		by   ssh.Signer
+		edit func(*certs.Want, *ssh.Certificate)
+		want string
+	}{
+		"an extension that the role permits": {ca, func(w *certs.Want, c *ssh.Certificate) {
+			w.Extensions, c.Extensions["permit-port-forwarding"] = []string{"permit-port-forwarding"}, ""
+		}, "<nil>"},
+		"a CA in a security key": {securityKey, func(w *certs.Want, _ *ssh.Certificate) {
+			w.CAs = []statement.Key{signtest.Public(securityKey)}
+		}, "<nil>"},
+		"a principal that names no grant": {ca, func(w *certs.Want, c *ssh.Certificate) {
+			w.Principal, c.ValidPrincipals = "root", []string{"root"}
+		}, "principal: id"},
+		"an empty window": {ca, func(w *certs.Want, _ *ssh.Certificate) { w.Until = w.From }, "is empty"},
+	} {
+		w := want()
+		cert := signCertificate(t, c.by, func(cert *ssh.Certificate) { c.edit(&w, cert) })
+		if err := certs.Check(cert, w, from); !strings.Contains(fmt.Sprint(err), c.want) {
+			t.Errorf("%s: got %v, want %q", name, err, c.want)
+		}
 	}
 }
 
@@ -212,20 +242,42 @@ func TestWrongLineIsRefused(t *testing.T) {
 	}
 }
 
+func TestParseSaysWhatIsWrongWithALine(t *testing.T) {
+	cert := signCertificate(t, ca, func(*ssh.Certificate) {})
+	respelled := wireOf(cert.Marshal())
+	respelled.Extensions = string(ssh.Marshal(struct{ Name, Value string }{certs.PermitPTY, "\x00\x00\x00\x00"}))
+	for line, want := range map[string]string{
+		strings.Repeat("A", certs.MaxLine):                                            "expected a type and base64 data",
+		strings.Repeat("A", certs.MaxLine+1):                                          "over the limit",
+		cert.Type() + " " + base64.StdEncoding.EncodeToString(ssh.Marshal(respelled)): "not in canonical form",
+	} {
+		if _, err := certs.Parse([]byte(line)); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+	}
+}
+
+// wire has the fields of an Ed25519 certificate as they are encoded.
+type wire struct {
+	Type, Nonce, Key                        string
+	Serial                                  uint64
+	CertType                                uint32
+	KeyID, Principals                       string
+	After, Before                           uint64
+	Options, Extensions, Reserved, CA, Sign string
+}
+
+func wireOf(blob []byte) (w wire) {
+	if err := ssh.Unmarshal(blob, &w); err != nil {
+		panic(err)
+	}
+	return w
+}
+
 // nest puts certificates where the CA's public key belongs, one inside the other.
 func nest(blob []byte, depth int) []byte {
 	for range depth {
-		var w struct {
-			Type, Nonce, Key                        string
-			Serial                                  uint64
-			CertType                                uint32
-			KeyID, Principals                       string
-			After, Before                           uint64
-			Options, Extensions, Reserved, CA, Sign string
-		}
-		if err := ssh.Unmarshal(blob, &w); err != nil {
-			panic(err)
-		}
+		w := wireOf(blob)
 		w.CA = string(blob)
 		blob = ssh.Marshal(w)
 	}

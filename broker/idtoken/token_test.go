@@ -1,9 +1,6 @@
 package idtoken_test
 
 import (
-	"crypto/ed25519"
-	"crypto/rand"
-	"crypto/rsa"
 	"encoding/base64"
 	"slices"
 	"strings"
@@ -26,7 +23,7 @@ func TestClaimsAreFoundByTheirPath(t *testing.T) {
 		t.Fatal(err)
 	}
 	for path, want := range map[string]string{"a.b": "whole", "https://sts.example/.id": "true", "a.c": "", "a": "",
-		"big": "12345678901234567890", "none": "", "none.x": "", "A.B": ""} {
+		"big": "12345678901234567890", "none": "", "none.x": "", "A.B": "", "a_b": ""} {
 		if got := token.Text(path); got != want {
 			t.Errorf("%s is %q, want %q", path, got, want)
 		}
@@ -39,11 +36,21 @@ func TestClaimsAreFoundByTheirPath(t *testing.T) {
 	}
 }
 
+func TestTimesOutsideTheRangeAreZero(t *testing.T) {
+	for text, want := range map[string]statement.Time{"-5": 0, "0.5": 0, "1": 1, "1e11": 1e11, "100000000001": 0} {
+		if got := (idtoken.Claims{"at": []byte(text)}).Time("at"); got != want {
+			t.Errorf("%s is %d, want %d", text, got, want)
+		}
+	}
+}
+
 func TestMalformedTokensAreRefused(t *testing.T) {
 	for token, want := range map[string]string{
-		unsigned(`{"sub":"a","sub":"b"}`): "duplicate",
-		unsigned(`[]`):                    "its claims",
-		"a.b":                             "not a signed JWT",
+		unsigned(`{"sub":"a","sub":"b"}`):         "duplicate",
+		unsigned(`[]`):                            "its claims",
+		"a.b":                                     "not a signed JWT",
+		"eyJhbGciOiJIUzI1NiJ9.e30.AAAA":           `its algorithm is "HS256"`,
+		strings.Repeat("a", statement.MaxToken):   "not a signed JWT",
 		strings.Repeat("a", statement.MaxToken+1): "the limit is 16384; configure the identity provider to send fewer groups",
 	} {
 		if _, err := idtoken.Parse(token); err == nil || !strings.Contains(err.Error(), want) {
@@ -52,15 +59,23 @@ func TestMalformedTokensAreRefused(t *testing.T) {
 	}
 }
 
-func TestWeakAndForeignKeysAreRefused(t *testing.T) {
-	short, err := rsa.GenerateKey(rand.Reader, 1024)
+func TestVerifyTriesOnlyTheKeysThatATokenCanName(t *testing.T) {
+	p := brokertest.NewProvider(t, "corp")
+	token, err := idtoken.Parse(p.Token(brokertest.Claims{"sub": "zoe"}))
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, errShort := idtoken.KeyOf("", short.Public())
-	_, errType := idtoken.KeyOf("", make(ed25519.PublicKey, ed25519.PublicKeySize))
-	if errShort == nil || errType == nil {
-		t.Errorf("RSA with 1024 bits: %v; Ed25519: %v", errShort, errType)
+	for name, c := range map[string]struct {
+		keys []idtoken.Key
+		want error
+	}{
+		"the key has no ID":          {[]idtoken.Key{{Public: p.Key.Public}}, nil},
+		"the key has another ID":     {[]idtoken.Key{{ID: "other", Public: p.Key.Public}}, idtoken.ErrNoKey},
+		"a damaged key comes before": {[]idtoken.Key{{Public: "damaged"}, p.Key}, nil},
+	} {
+		if _, err := token.Verify(c.keys); err != c.want {
+			t.Errorf("%s: got %v, want %v", name, err, c.want)
+		}
 	}
 }
 
