@@ -38,6 +38,8 @@ func (c Chain) Admit(token Signed, published Published, now Time) (Host, Reason)
 	switch why := c.checkToken(m, published, now); {
 	case why != OK:
 		return Host{}, why
+	case now+skew < m.Created:
+		return Host{}, NotYet
 	case now > min(m.Expires, m.NotAfter):
 		return Host{}, Expired
 	}

@@ -7,6 +7,7 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -159,11 +160,13 @@ func (a *actor) readUser(p *Policy, issuer Issuer, binding string) Reason {
 	switch {
 	case a.name != name+"@"+a.issuer:
 		return WrongName
-	case issuer.Account != "" && (a.account == "" || p.isTaken(a.account)):
+	case issuer.Account != "" && (!accountName.MatchString(a.account) || p.isTaken(a.account)):
 		return AccountTaken
 	}
 	return OK
 }
+
+var accountName = regexp.MustCompile(`^[A-Za-z0-9_.@'\\-]{1,128}$`)
 
 func (i Issuer) withoutDomain(name string) string {
 	if at := strings.LastIndex(name, "@"); at >= 0 && i.Domain != "" && strings.EqualFold(name[at+1:], i.Domain) {

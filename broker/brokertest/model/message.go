@@ -150,6 +150,10 @@ func (c Chain) checkHeader(m *message, kind string) Reason {
 		return Malformed
 	case m.Kind != kind:
 		return WrongKind
+	case m.SignIn == nil && strings.Contains(m.Person, "@"):
+		return Malformed // only a token can prove such a name
+	case m.SignIn != nil && m.Pool == "" && !slices.Contains([]string{"request", "decision", "certificate"}, kind):
+		return Malformed // operators and stewards sign without a token
 	case !m.signature.isFor(kind):
 		return BadSignature
 	case m.signature.Origin != "" && kind != "decision":

@@ -55,7 +55,7 @@ func (r request) checkContent() Reason {
 		return ReasonOrTicket
 	}
 	if r.role.Ticket != "" {
-		if fits, _ := regexp.MatchString("^(?:"+r.role.Ticket+")$", r.Ticket); !fits {
+		if fits, _ := regexp.MatchString("^(?:"+r.role.Ticket+")$", r.Ticket); !fits || r.Ticket == "" {
 			return ReasonOrTicket
 		}
 	}

@@ -1,0 +1,158 @@
+package differential
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+
+	"pim-ssh/broker/brokertest/generate"
+	"pim-ssh/broker/brokertest/model"
+	"pim-ssh/broker/hostverify"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/poolenrol"
+	"pim-ssh/broker/statement"
+)
+
+// compareAdmission compares whether a token admits a machine now, and as which host.
+func (a *accessCase) compareAdmission() error {
+	then := a.earlier()
+	admission := then.Admission(generate.Pick(a.Rand, generate.Hosts[2:]...))
+	if a.flaws = nil; a.chance(60) {
+		a.flaws = []string{then.SpoilAdmission(admission)}
+	}
+	body, proof := admission.Token, a.d.HostToken(admission)
+	a.proofs = []statement.Proof{proof}
+
+	now, doc := body.Created, a.d.Chain.Current()
+	if a.chance(30) {
+		now = generate.Near(a.Rand, generate.Pick(a.Rand, now.Add(-statement.MaxAhead), min(body.Expires, body.NotAfter),
+			now.Add(doc.Machines["web-vm"].Lasts)))
+	}
+	if body.Pool == "" {
+		now = min(now, body.Expires) // brokers check the expiry of an operator's token themselves
+	}
+	token, err := hostverify.VerifyNewToken(a.d.Chain, proof, now)
+	if err == nil && body.Pool == "" {
+		err = poolenrol.CheckOutside(doc, token.Body())
+	}
+	want, why := a.d.Model.Admit(a.d.Signed(proof), a.d.Published(), model.Time(now))
+	if disagreement := a.agree("the host's token at "+now.String(), err, why); disagreement != nil {
+		return disagreement
+	}
+	if got := token.Body(); err == nil {
+		if string(got.Name) != want.Name || string(got.Pool) != want.Pool || !maps.Equal(got.Labels, want.Labels) ||
+			model.Time(got.AdmittedAt()) != want.Admitted {
+			return fmt.Errorf("the product admits %+v, but the model %+v", got, want)
+		}
+		a.Count("admitted: by " + admitter(got))
+	}
+	if a.chance(50) {
+		return nil
+	}
+	return a.compareEnrolment(body, proof)
+}
+
+func admitter(token statement.HostToken) string {
+	switch {
+	case token.Pool == "":
+		return "an operator"
+	case token.SignIn.IsZero():
+		return "a pool's key"
+	}
+	return "the instance"
+}
+
+// enrol signs an enrolment with a token. isHonest is false if the enrolment does not fit its token.
+func (a *accessCase) enrol(body statement.HostToken, token statement.Proof) (p statement.Proof, isHonest bool) {
+	once, identity, stranger := generate.KeyFor(body.Key), generate.PlainKey("host"), generate.PlainKey("stranger")
+	e := statement.Enrolment{Head: a.d.Head(statement.KindEnrolment, body.Expires), Token: token,
+		MachineID: statement.Hash{1}, Identity: identity.Public, HostKeys: []statement.Key{identity.Public}}
+	e.Host = body.Name
+	switch a.Rand.IntN(24) {
+	case 0:
+		once = stranger
+	case 1:
+		identity = stranger
+	case 2:
+		once, identity = identity, once
+	case 3:
+		e.Host += "0"
+	case 4:
+		e.Deployment = statement.Hash{1}
+	case 5:
+		e.Created++
+		isHonest = body.Pool != "" // a host that was dropped from its pool returns with its old token
+	default:
+		isHonest = true
+	}
+	return a.d.Sign(&e, generate.Actor{Key: once}, identity), isHonest
+}
+
+// compareEnrolment compares what a reader concludes later from an enrolment. An operator's token is judged by the
+// revision that it names, and a pool's by the newest.
+func (a *accessCase) compareEnrolment(body statement.HostToken, token statement.Proof) error {
+	proof, isHonest := a.enrol(body, token)
+	admit := func(d *generate.Deployment) model.Reason {
+		_, why := d.Model.Admit(a.d.Signed(token), a.d.Published(), model.Time(body.Created))
+		return why
+	}
+	why := admit(a.d)
+	whyNow := why
+	if body.Pool == "" {
+		why = admit(a.d.At(body.Policy.Revision))
+	}
+	if !isHonest {
+		why = model.Malformed
+	}
+	var host hostverify.Host
+	claim, err := hostverify.OpenEnrolment(proof)
+	if err == nil {
+		host, err = claim.Verify(hostverify.Trust{Chain: a.d.Chain, CurrentPools: true}, false)
+	}
+	if disagreement := a.agree("the enrolment", err, why); disagreement != nil || err != nil {
+		a.Count("enrolment: refused")
+		return disagreement
+	}
+	signer := host.Token().Signer()
+	if owner, isListed := a.d.Chain.Current().KeyOwner(signer); isListed && owner != a.signerOf(token) {
+		return nil // the key has passed to another user, who may be an operator too
+	}
+	isFormer := slices.Contains([]model.Reason{model.UnlistedKey, model.NotAdmin, model.MissingMFA}, whyNow)
+	if isInDoubt := host.Doubt() != nil; isInDoubt != isFormer && whyNow != model.NotInPool {
+		return fmt.Errorf("the enrolment's doubt is %q, but the model says %q of its token", host.Doubt(), whyNow)
+	}
+	if !isFormer {
+		a.Count("enrolment: verified")
+		return nil
+	}
+	a.Count("enrolment: in doubt")
+	return a.comparePins(claim, proof, signer)
+}
+
+func (a *accessCase) signerOf(token statement.Proof) statement.Person {
+	var body statement.HostToken
+	_ = statement.DecodeStrict(token.Payload, &body) // the product has verified it
+	return body.Person
+}
+
+// comparePins has the stewards pin the hosts of a former operator's key, with or without this enrolment.
+func (a *accessCase) comparePins(claim hostverify.Claim, proof statement.Proof, signer statement.Key) error {
+	isPinned, pin := a.chance(50), policy.PinOf(proof)
+	if !isPinned {
+		pin = policy.PinOf(statement.Proof{})
+	}
+	d := a.d.Fork(a.Rand)
+	doc := d.Draft()
+	doc.Pins = map[statement.Key][]policy.Pin{signer: {pin}}
+	if doc.Check() != nil || d.Stewards(&doc) == nil {
+		return nil
+	}
+	d.Revise(doc)
+	host, err := claim.Verify(hostverify.Trust{Chain: d.Chain}, false)
+	if isPinned && cmp.Or(err, host.Doubt()) != nil || !isPinned && err == nil {
+		return fmt.Errorf("pinned: %t, but the enrolment gives %v and the doubt %v", isPinned, err, host.Doubt())
+	}
+	a.Count(map[bool]string{true: "enrolment: pinned", false: "enrolment: left out of the pins"}[isPinned])
+	return nil
+}

@@ -1,0 +1,196 @@
+package differential
+
+import (
+	"crypto/rand"
+	"fmt"
+	"slices"
+	"time"
+
+	"golang.org/x/crypto/ssh"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/brokertest/generate"
+	"pim-ssh/broker/brokertest/model"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/certs"
+	"pim-ssh/pam/sudoers"
+)
+
+func compareGrantFields(got broker.Grant, want model.Grant) error {
+	const format = "%s of %s (account %q) for role %s on %v %v from %d until %d, keys %v, admin %q, extends %q, " +
+		"offline %s %d"
+	product := fmt.Sprintf(format, got.ID, got.Person, got.Account, got.Role, got.Hosts, got.Labels, int64(got.From),
+		int64(got.Until), got.Keys, got.Admin, got.Extends, got.Offline.Mode, got.Offline.Grace)
+	expected := fmt.Sprintf(format, want.ID, want.Person, want.Account, want.Role, want.Hosts, want.Labels, want.From,
+		want.Until, want.Keys, want.Admin, want.Extends, want.Rights.Offline.Mode, want.Rights.Offline.Grace)
+	if product != expected {
+		return fmt.Errorf("the grants differ:\nproduct: %s\nmodel:   %s", product, expected)
+	}
+	return nil
+}
+
+// compareHosts compares on which hosts and at which times a grant is live, at each edge that it has.
+func (a *accessCase) compareHosts(p *generate.Plan, got broker.Grant, want model.Grant) error {
+	doc, created := a.d.Chain.Current(), p.Request.Created
+	for _, h := range generate.Hosts {
+		var restored statement.Time
+		if a.chance(10) {
+			h.Admitted = generate.Near(a.Rand, created)
+		} else if a.chance(10) {
+			restored = generate.Near(a.Rand, created)
+		}
+		host, modelHost := h.Under(doc), h.Model()
+		host.Restored, modelHost.Restored = restored, model.Time(restored)
+		here := got.On(host)
+		times := []statement.Time{got.From, here.Until - 1}
+		if h.Name == p.Host.Name {
+			ahead := got.Newest.Add(-broker.MaxAhead)
+			times = append(times, got.From-1, here.Until, ahead-1, ahead, doc.Expires-1, doc.Expires)
+		}
+		for _, now := range times {
+			until, why := want.On(modelHost, model.Time(now))
+			if err := a.agree("a start", here.LiveOn(host, now), why); err != nil {
+				return fmt.Errorf("on %+v at %s: %w", host, now, err)
+			}
+			if why == model.OK && statement.Time(until) != here.Until {
+				return fmt.Errorf("on %+v the window ends at %s, but in the model at %s", host, here.Until,
+					statement.Time(until))
+			}
+		}
+	}
+	return compareRightsAtBrokers(doc.Roles[got.Role], got, want)
+}
+
+// compareRightsAtBrokers compares what no host checks: the window of an admin role, and a role's hours.
+func compareRightsAtBrokers(role policy.Role, got broker.Grant, want model.Grant) error {
+	for _, now := range []statement.Time{got.From - 1, got.From, got.Until - 1, got.Until} {
+		for _, admin := range []statement.Admin{statement.Operator, statement.Auditor} {
+			holds := got.Admin == admin && got.Phase(now) == broker.PhaseActive
+			if holds != want.HoldsAdmin(string(admin), model.Time(now)) {
+				return fmt.Errorf("%s at %s: the product says %t, but not the model", admin, now, holds)
+			}
+		}
+		isOpen := role.Hours == nil || role.Hours.Holds(now.Std()) // generated hours are in UTC
+		if isOpen != (want.Rights.BrokersAllow(model.Time(now), "") == model.OK) {
+			return fmt.Errorf("within hours at %s: the product says %t, but not the model", now, isOpen)
+		}
+	}
+	return nil
+}
+
+// compareUses compares the logins, Unix groups and sudo rules of a grant, for each account.
+func (a *accessCase) compareUses(got broker.Grant, want model.Grant) error {
+	rules, logins := sudoers.RulesOf(got), got.Logins()
+	lastSecond := time.Unix(int64(want.Until)-1, 0).UTC().Format("20060102150405Z")
+	for _, rule := range rules {
+		if rule.NotAfter != lastSecond {
+			return fmt.Errorf("sudo obeys a rule until %s, but the window's last second is %s", rule.NotAfter, lastSecond)
+		}
+	}
+	for _, account := range generate.Accounts {
+		if len(want.Keys) > 0 {
+			login := model.Use{Account: string(account), Key: want.Keys[0]}
+			if is := slices.Contains(logins, account); is != (want.Allows(login) == model.OK) {
+				return fmt.Errorf("login as %s: the product says %t, but not the model", account, is)
+			}
+		}
+		for _, group := range []policy.UnixGroup{"adm", "docker"} {
+			joins := account == got.Account && slices.Contains(got.Groups, group)
+			if joins != want.JoinsGroup(string(account), string(group)) {
+				return fmt.Errorf("%s in group %s: the product says %t, but not the model", account, group, joins)
+			}
+		}
+		if err := compareSudo(account, rules, want); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func compareSudo(account statement.Account, rules []sudoers.Rule, want model.Grant) error {
+	commands := []policy.Command{"/bin/sh", "/usr/bin/id", "/usr/bin/systemctl restart postgresql",
+		"/usr/bin/systemctl restart app"}
+	for _, as := range []statement.Account{"root", "postgres", "deploy"} {
+		for _, command := range commands {
+			runs := slices.ContainsFunc(rules, func(r sudoers.Rule) bool {
+				return r.Account == account && r.As == as && (r.Command == command || r.Command == policy.All)
+			})
+			use := model.Use{Sudo: true, Account: string(account), As: string(as), Command: string(command)}
+			if runs != (want.Allows(use) == model.OK) {
+				return fmt.Errorf("sudo %+v: the product says %t, but not the model", use, runs)
+			}
+		}
+	}
+	return nil
+}
+
+// accessCertificate is a certificate that a broker is about to sign, and the time at which it is shown.
+type accessCertificate struct {
+	ssh.Certificate
+	ca       generate.Key
+	now      statement.Time
+	isForged bool // its signature is then made for other contents
+}
+
+// compareCertificate has a broker issue a certificate that may give more than the grant, and checks it as a host does.
+func (a *accessCase) compareCertificate(h generate.Host, got broker.Grant, want model.Grant) error {
+	doc := a.d.Chain.Current()
+	until, why := want.On(h.Model(), want.From)
+	if why != model.OK || len(got.Logins()) == 0 || len(want.Keys) == 0 {
+		return nil
+	}
+	ca, principal := doc.Brokers["b1"].CA, "pim-"+want.ID
+	c := accessCertificate{ca: generate.KeyFor(ca), Certificate: ssh.Certificate{CertType: ssh.UserCert,
+		Key: statement.Key(generate.Pick(a.Rand, want.Keys...)).Public(), ValidPrincipals: []string{principal},
+		ValidAfter: uint64(want.From), ValidBefore: uint64(until),
+		Permissions: ssh.Permissions{Extensions: map[string]string{"permit-pty": ""}}},
+		now: statement.Time(generate.Pick(a.Rand, want.From, until-1))}
+	a.spoilCertificate(&c)
+	if err := c.SignCert(rand.Reader, c.ca.Signer()); err != nil {
+		return err
+	}
+	if c.isForged {
+		c.Serial++
+	}
+
+	key, _ := statement.KeyOf(c.Key)
+	why = want.Allows(model.Use{Account: string(got.Logins()[0]), Key: string(key)})
+	isValid := !c.isForged && c.ca.Public == ca && c.CertType == ssh.UserCert && len(c.CriticalOptions) == 0 &&
+		slices.Equal(c.ValidPrincipals, []string{principal}) &&
+		uint64(want.From) <= c.ValidAfter && c.ValidAfter <= uint64(c.now) &&
+		uint64(c.now) < c.ValidBefore && c.ValidBefore <= uint64(until)
+	for extension := range c.Extensions {
+		isValid = isValid && (extension == "permit-pty" || want.Permits(extension[len("permit-"):]))
+	}
+	if !isValid {
+		why = model.WrongCertificate
+	}
+	here := got.On(h.Under(doc))
+	err := certs.Check(&c.Certificate, certs.Want{Principal: here.Stem.Principal(), Keys: here.Keys, From: here.From,
+		Until: here.Until, CAs: doc.CAKeys(), Extensions: here.Extensions()}, c.now)
+	a.Count(fmt.Sprintf("certificate accepted: %t", err == nil))
+	if err := a.agree("the certificate", err, why); err != nil {
+		return fmt.Errorf("%w\n%+v", err, c)
+	}
+	return nil
+}
+
+func (a *accessCase) spoilCertificate(c *accessCertificate) {
+	r, other := a.Rand, broker.StemOf(statement.Hash{1}).Principal()
+	generate.Pick(r,
+		func() {},
+		func() { c.isForged = true },
+		func() { c.CertType = ssh.HostCert },
+		func() { c.Key = generate.PlainKey(generate.Pick(r, "stranger", "alice")).Public.Public() },
+		func() { c.ca = generate.PlainKey(generate.Pick(r, "b1 ca", "b1 ca 2", "b1 identity", "b1 log")) },
+		func() { c.ValidPrincipals = generate.Pick(r, nil, []string{other}, append(c.ValidPrincipals, "root")) },
+		func() { c.CriticalOptions = map[string]string{"force-command": "/bin/sh"} },
+		func() {
+			c.Extensions["permit-"+generate.Pick(r, "port-forwarding", "agent-forwarding", "user-rc")] = ""
+		},
+		func() { c.ValidAfter = uint64(generate.Near(r, int64(c.ValidAfter))) },
+		func() { c.ValidBefore = generate.Pick(r, c.ValidBefore-1, c.ValidBefore+1, ssh.CertTimeInfinity) },
+		func() { c.now = statement.Time(generate.Pick(r, c.ValidAfter-1, c.ValidBefore)) },
+	)()
+}

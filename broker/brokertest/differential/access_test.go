@@ -1,0 +1,225 @@
+package differential
+
+import (
+	"cmp"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/brokertest/generate"
+	"pim-ssh/broker/brokertest/model"
+	"pim-ssh/broker/brokertest/seeded"
+	"pim-ssh/broker/idtoken"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/refusal"
+	"pim-ssh/broker/statement"
+)
+
+const (
+	accessCases          = 5000
+	accessCasesPerPolicy = 50
+)
+
+// accessWays has those ways twice that the roles of other ways seldom use too.
+var accessWays = append([]model.Way{model.WayFallback, model.WayExtension, model.WayAdminRole}, model.AllWays...)
+
+// TestAccess compares what the product and the model allow. Each case has one request with its approvals. Some also
+// have a host's token, or a message of an operator or a steward.
+func TestAccess(t *testing.T) {
+	history := seeded.Shared(accessCasesPerPolicy, accessHistory)
+	outcomes := seeded.Run(t, accessCases, func(c *seeded.Case) error {
+		d := history(c).Fork(c.Rand)
+		newest := d.Chain.Ref().Revision
+		a := &accessCase{Case: c, d: d.At(max(1+c.Rand.Uint64N(newest), 1+c.Rand.Uint64N(newest)))}
+		err := a.compareGrant()
+		if err == nil && a.chance(25) {
+			err = a.compareAdmission()
+		}
+		if err == nil && a.chance(15) {
+			err = a.compareAdminMessage()
+		}
+		if err != nil {
+			return fmt.Errorf("%w\n%s", err, a.describe())
+		}
+		return nil
+	})
+	for _, way := range model.AllWays {
+		outcomes.Require(t, 2, "granted: "+string(way))
+	}
+	outcomes.Require(t, 2, "granted: sudo_from", "granted: groups", "granted: request under an older revision",
+		"admitted: by an operator", "admitted: by a pool's key", "admitted: by the instance")
+	outcomes.Require(t, 0, "enrolment: verified", "enrolment: in doubt", "enrolment: refused", "enrolment: pinned",
+		"enrolment: left out of the pins", "valid: block", "valid: unblock", "valid: restore", "valid: removal")
+	for _, flaw := range generate.Flaws {
+		outcomes.Require(t, 0, "flaw: "+flaw.Name)
+	}
+	requireEveryRefusal(t, outcomes)
+}
+
+// accessHistory returns a deployment with up to five revisions. Each changes many roles, so that most requests under an
+// older revision meet a change.
+func accessHistory(r *rand.Rand) *generate.Deployment {
+	d := generate.New(r)
+	var removed map[statement.RoleName]policy.Role
+	for range 1 + r.IntN(4) {
+		if len(removed) > 0 { // the roles return as they were
+			doc := d.Draft()
+			for name, role := range removed {
+				doc.Roles[name] = role
+			}
+			d.Revise(doc)
+			removed = nil
+			continue
+		}
+		doc, _ := d.RandomDraft(3)
+		removes := generate.Chance(r, 10)
+		removed = map[statement.RoleName]policy.Role{}
+		for _, way := range model.AllWays {
+			name := statement.RoleName(way)
+			if role, exists := doc.Roles[name]; exists && role.Admin == "" && removes && generate.Chance(r, 25) {
+				removed[name] = role
+				delete(doc.Roles, name)
+			} else if role.Admin == "" && generate.Chance(r, 50) {
+				generate.EditRole(r, &doc, name)
+			}
+		}
+		d.Revise(doc)
+	}
+	// Keys that were fetched from the same URL under another CA must count for nothing. The model never sees them.
+	sets := slices.Clone(d.Fetched)
+	for _, set := range d.Fetched {
+		sets = append(sets, policy.KeySet{From: policy.KeySource{URL: set.From.URL, CA: "another CA"},
+			Keys: []idtoken.Key{generate.Provider("stranger").Public}})
+	}
+	d.Chain = d.Chain.WithKeys(sets)
+	return d
+}
+
+type accessCase struct {
+	*seeded.Case
+	d *generate.Deployment // with the revisions that the verifier has
+
+	flaws  []string          // of what is being compared
+	proofs []statement.Proof // of what is being compared
+}
+
+func (a *accessCase) chance(percent int) bool { return generate.Chance(a.Rand, percent) }
+
+// earlier returns the deployment as a signer knew it: at the newest revision, or before.
+func (a *accessCase) earlier() *generate.Deployment {
+	return a.d.At(1 + a.Rand.Uint64N(a.d.Chain.Ref().Revision))
+}
+
+// agree counts a refusal, and returns an error unless product and model both allow or both refuse.
+func (a *accessCase) agree(what string, err error, why model.Reason) error {
+	a.countRefusal(err)
+	switch {
+	case err == nil && why != model.OK:
+		return fmt.Errorf("%s: the product allows it, but the model refuses: %s", what, why)
+	case err != nil && why == model.OK:
+		return fmt.Errorf("%s: the model allows it, but the product refuses: %w", what, err)
+	}
+	return nil
+}
+
+func (a *accessCase) countRefusal(err error) {
+	if err == nil {
+		return
+	}
+	for reason := new(refusal.ReasonOf(err)); reason != nil && reason.Code != ""; reason = reason.Cause {
+		a.Count("refused: " + string(reason.Code))
+	}
+}
+
+// describe returns the messages of a failed comparison, and the role of each revision if there is a request.
+func (a *accessCase) describe() string {
+	var text strings.Builder
+	fmt.Fprintf(&text, "flaws: %q\nverified under revision %d", a.flaws, a.d.Chain.Ref().Revision)
+	for _, p := range a.proofs[:min(len(a.proofs), 8)] {
+		fmt.Fprintf(&text, "\n%s\n\tsigned: %+v", p.Payload, a.d.Signed(p).Signatures)
+	}
+	var request statement.Request
+	if len(a.proofs) > 0 && statement.DecodeStrict(a.proofs[0].Payload, &request) == nil {
+		for revision := uint64(1); revision <= a.d.Chain.Ref().Revision; revision++ {
+			doc, _ := a.d.Chain.At(revision)
+			fmt.Fprintf(&text, "\nrole in revision %d: %+v", revision, doc.Roles[request.Role])
+		}
+	}
+	return text.String()
+}
+
+// plan draws a request. For most cases it first chooses a flaw, and then looks for a plan that the flaw fits, so that a
+// flaw of a rare feature is as frequent as any other.
+func (a *accessCase) plan() *generate.Plan {
+	then, flaw, isHonest := a.earlier(), generate.Pick(a.Rand, generate.Flaws...), a.chance(28)
+	for tries := 0; ; tries++ {
+		p := then.Honest(generate.Pick(a.Rand, accessWays...), generate.Moment(a.Rand))
+		if p == nil {
+			continue
+		}
+		for i := range p.Approvals {
+			p.Approvals[i].Decision.Policy = generate.Pick(a.Rand, then, a.d).Chain.Ref()
+		}
+		if isHonest || tries > 200 {
+			return p
+		}
+		if flaw.Apply(then, p) {
+			a.flaws = []string{flaw.Name}
+			a.Count("flaw: " + flaw.Name)
+			if a.chance(12) {
+				a.flaws = append(a.flaws, then.Spoil(p))
+			}
+			return p
+		}
+	}
+}
+
+func (a *accessCase) compareGrant() error {
+	p := a.plan()
+	dossier := a.d.Dossier(p)
+	a.proofs = slices.Concat([]statement.Proof{dossier.Request}, dossier.Decisions, dossier.Certificates)
+	got, err := broker.Prove(a.d.Chain, dossier)
+	want, why := a.d.Model.Prove(a.d.GrantProof(dossier), a.d.Published())
+	if disagreement := a.agree("the grant", err, why); disagreement != nil || err != nil {
+		return disagreement
+	}
+	a.countWays(p, want)
+	return cmp.Or(compareGrantFields(got, want), a.compareHosts(p, got, want), a.compareUses(got, want),
+		a.compareCertificate(p.Host, got, want), a.compareUnsignedChanges(dossier, got))
+}
+
+func (a *accessCase) countWays(p *generate.Plan, g model.Grant) {
+	a.Count("granted")
+	for _, way := range g.Ways {
+		a.Count("granted: " + string(way))
+	}
+	for way, isUsed := range map[string]bool{"sudo_from": g.Rights.SudoFrom != "", "groups": len(g.Rights.Groups) > 0,
+		"request under an older revision": p.Request.Policy != a.d.Chain.Ref()} {
+		if isUsed {
+			a.Count("granted: " + way)
+		}
+	}
+}
+
+// compareUnsignedChanges checks what a broker can do to a valid dossier without any key: claim an end, or repeat a
+// message beyond the limits. The model knows neither.
+func (a *accessCase) compareUnsignedChanges(dossier broker.Dossier, g broker.Grant) error {
+	switch ended := (&broker.Ended{How: generate.Pick(a.Rand, broker.EndedByRevoke, "unknown"), At: g.Until}); {
+	case a.chance(3):
+		dossier.Ended, g.Ended = ended, ended
+		if err := a.agree("an ended grant", g.LiveOn(broker.Host{}, g.From), model.Ended); err != nil {
+			return err
+		}
+	case len(dossier.Decisions) > 0 && a.chance(3):
+		dossier.Decisions = slices.Repeat(dossier.Decisions, broker.MaxDecisions+1)[:broker.MaxDecisions+1]
+	case len(dossier.Certificates) > 0 && a.chance(8):
+		dossier.Certificates = slices.Repeat(dossier.Certificates[:1], broker.MaxCertificates+1)
+	default:
+		return nil
+	}
+	_, err := broker.Prove(a.d.Chain, dossier)
+	return a.agree("an ended or oversized grant proof", err, model.Malformed)
+}
