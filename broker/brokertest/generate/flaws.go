@@ -21,7 +21,7 @@ type messageFlaw struct {
 
 // Flaws are all the flaws of a plan.
 var Flaws = slices.Concat(requestFlaws, approvalFlaws, certificateFlaws,
-	flawsOf(statement.KindRequest, signatureFlaws, tokenFlaws),
+	flawsOf(statement.KindRequest, signatureFlaws, tokenFlaws, jobTokenFlaws),
 	flawsOf(statement.KindDecision, signatureFlaws, tokenFlaws, passkeyFlaws),
 	flawsOf(statement.KindCertificate, signatureFlaws))
 
@@ -47,7 +47,8 @@ func (d *Deployment) Spoil(p *Plan) string {
 // SpoilMessage gives a statement of any kind a random flaw in its head, signature or token, and returns the flaw's name.
 func (d *Deployment) SpoilMessage(m Message) string {
 	for {
-		if flaw := Pick(d.Rand, Pick(d.Rand, signatureFlaws, tokenFlaws)...); flaw.apply(d, m) {
+		flaws := Pick(d.Rand, signatureFlaws, slices.Concat(tokenFlaws, jobTokenFlaws))
+		if flaw := Pick(d.Rand, flaws...); flaw.apply(d, m) {
 			return flaw.name
 		}
 	}

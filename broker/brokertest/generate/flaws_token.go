@@ -121,6 +121,10 @@ var tokenFlaws = []messageFlaw{
 		m.By.Token.Claims["posix_login"] = Pick[any](d.Rand, nil, "no name", "root", "Root", "postgres", "deploy",
 			"alice", "Bob", "breakglass", "backup")
 	}),
+}
+
+// jobTokenFlaws fit no honest approval, because a CI job never approves.
+var jobTokenFlaws = []messageFlaw{
 	onlyIf("job with other claims", hasJobToken, func(d *Deployment, m Message) {
 		claims := m.By.Token.Claims
 		claim := Pick(d.Rand, only([]string{"ref", "repository_id", "project"},

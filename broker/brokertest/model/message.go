@@ -45,7 +45,7 @@ type Signature struct {
 
 // isFor reports whether the signature is valid for a kind of message. A security key must always be touched.
 func (s Signature) isFor(kind string) bool {
-	if s.Origin != "" && (!s.Verified || s.Framed) {
+	if s.Origin != "" && (!s.Verified || s.Framed || !strings.HasPrefix(s.Origin, "https://")) {
 		return false
 	}
 	return s.Key != "" && s.Namespace == kind+"@pim-ssh" && (s.Touched || !strings.HasPrefix(s.Key, "sk-"))
