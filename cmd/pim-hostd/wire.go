@@ -37,6 +37,7 @@ import (
 	"pim-ssh/pam/recording/sealing"
 	"pim-ssh/pam/report"
 	"pim-ssh/pam/storage"
+	"pim-ssh/pam/storage/reserve"
 	"pim-ssh/pam/sudoers"
 	"pim-ssh/pam/sudorequest"
 	"pim-ssh/pam/system"
@@ -65,7 +66,7 @@ const (
 var random = rand.Reader
 
 // runSpace is the space that the agent reserves in /run. It is nil in the other commands.
-var runSpace *storage.Headroom
+var runSpace *reserve.Headroom
 
 var uplink = link.Uplink{Socket: runDir + "/uplink.sock"}
 
@@ -132,7 +133,7 @@ func run(ctx context.Context) error {
 		return err
 	}
 	defer l.Close()
-	runSpace = storage.NewHeadroom(runDir) // only now: the ledger's lock keeps out a second agent
+	runSpace = reserve.NewHeadroom(runDir) // only now: the ledger's lock keeps out a second agent
 	name.Store(string(l.Host().Name))
 	if err := prepareSudoLog(tools.Log, m.spool); err != nil {
 		log.Error("cannot prepare sudo's log; commands may be reported as they were typed", "error", err)

@@ -20,6 +20,7 @@ import (
 	"pim-ssh/pam/expiry"
 	"pim-ssh/pam/groups"
 	"pim-ssh/pam/storage"
+	"pim-ssh/pam/storage/reserve"
 	"pim-ssh/pam/sudoers"
 	"pim-ssh/pam/system"
 	"pim-ssh/pam/system/pids"
@@ -64,7 +65,7 @@ type Config struct {
 	Helper   uint32 // uid of pim-principals
 
 	// RunSpace is the space that is reserved in /run. It may be nil.
-	RunSpace *storage.Headroom
+	RunSpace *reserve.Headroom
 
 	// Lookup asks the machine's own user database.
 	Lookup func(account statement.Account) (uid uint32, err error)

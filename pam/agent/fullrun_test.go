@@ -15,7 +15,7 @@ import (
 	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/hosttest/mounttest"
-	"pim-ssh/pam/storage"
+	"pim-ssh/pam/storage/reserve"
 	"pim-ssh/pam/system"
 )
 
@@ -31,7 +31,7 @@ func TestGrantsOpenWhileRunIsFull(t *testing.T) {
 	if err := unix.Mount("", run.Dir, "", unix.MS_REMOUNT, "nr_inodes=1000"); err != nil {
 		t.Fatal(err)
 	}
-	m.runDir, m.runSpace = run.Dir, storage.NewHeadroom(run.Dir)
+	m.runDir, m.runSpace = run.Dir, reserve.NewHeadroom(run.Dir)
 	fill := func() error {
 		run.Fill()
 		for {

@@ -25,6 +25,7 @@ import (
 	"pim-ssh/pam/recording/sealing"
 	"pim-ssh/pam/report"
 	"pim-ssh/pam/storage"
+	"pim-ssh/pam/storage/reserve"
 	"pim-ssh/pam/sudoers"
 	"pim-ssh/pam/system"
 	"pim-ssh/pam/uplink/follow"
@@ -37,7 +38,7 @@ type machine struct {
 	visudo        string // another program in its place
 	brokerAddress string // the broker; nobody when empty
 	runDir        string // in place of Dir/run
-	runSpace      *storage.Headroom
+	runSpace      *reserve.Headroom
 	reportsRunDir string // with it, the agent marks the disk as in use
 	limits        ledger.Limits
 	records       bool  // the agent has a sealer, which does not run

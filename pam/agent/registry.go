@@ -18,7 +18,7 @@ import (
 	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/storage"
+	"pim-ssh/pam/storage/reserve"
 	"pim-ssh/pam/system"
 )
 
@@ -26,7 +26,7 @@ import (
 // grants each session belongs.
 type registry struct {
 	dir     string
-	space   *storage.Headroom // may be nil
+	space   *reserve.Headroom // may be nil
 	writing sync.Mutex        // guards the files in dir; locked before mu
 
 	mu          sync.Mutex // guards the fields below, and is never held over a system call that may wait

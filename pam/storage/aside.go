@@ -1,6 +1,8 @@
 package storage
 
 import (
+	"errors"
+	"fmt"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -22,4 +24,20 @@ func (s *Spool) DropOldAside(now statement.Time) error {
 		}
 	}
 	return err
+}
+
+// SetAside moves a file that failed verification to another directory and logs that. It is never read again, and
+// DropOldAside deletes it later.
+func (s *Spool) SetAside(why error, parts ...string) {
+	if errors.Is(why, ErrHung) || IsShortage(why) {
+		return // nothing is known to be wrong with the file
+	}
+	from := filepath.Join(parts...)
+	to := filepath.Join(AsideDir, fmt.Sprintf("%s.%d", strings.Join(parts, "-"), s.now().UnixNano()))
+	err := s.move(from, to)
+	if !s.IsSaved(from) {
+		s.Discard(from)
+	}
+	s.log.Error("moved an invalid state file to the aside directory", "file", s.Path(from), "moved_to", s.Path(to), "why", why,
+		"error", err)
 }

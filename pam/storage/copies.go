@@ -69,17 +69,6 @@ func (s *Spool) TakeOver(runDir string) error {
 	return nil
 }
 
-// MayBeOutOfDate reports whether there is a sign of changes that neither the disk nor /run has: the disk refuses the first
-// writes of this boot, or an earlier agent of this boot could not make its copies. The mark alone is no such sign, because
-// every power cut leaves it.
-func (s *Spool) MayBeOutOfDate() bool {
-	if s.unsaved.isFirstAgent {
-		err := s.Failure()
-		return err != nil && !errors.Is(err, ErrHung) // a busy disk is slow after every power cut
-	}
-	return s.unsaved.mayBeLost
-}
-
 // putCopy copies a change to /run. The caller holds mu.
 func (u *unsaved) putCopy(path string, c change) {
 	if u.copyDir == "" {

@@ -9,6 +9,7 @@
 // only root can write to the directory. It never decides whether a grant is valid; pam/agent/ledger does that with
 // broker.Prove.
 //
-// Read spool.go first, then load.go (what the agent reads at startup) and enrol.go. unsaved.go keeps the agent's
-// changes while the disk is full, read-only or hung, and sequence.go numbers reports so that a loss shows as a gap.
+// Read spool.go first, then load.go (what the agent reads at startup), enrolment.go and policy.go. unsaved.go keeps the
+// agent's changes while the disk is full, read-only or hung, and sequence.go numbers reports so that a loss shows as a
+// gap.
 package storage

@@ -4,13 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"maps"
 	"os"
 	"path/filepath"
 	"slices"
-	"sync"
-
-	"golang.org/x/sys/unix"
 
 	"pim-ssh/broker/atomicfile"
 )
@@ -119,132 +115,4 @@ func (s *Spool) listDisk(dir string) (names []string, err error) {
 		s.known.noteListed(version, dir, names)
 	}
 	return names, err
-}
-
-// Statfs returns the size and free space of the disk. It fails if the disk hangs, and waits for it only briefly.
-func (s *Spool) Statfs() (unix.Statfs_t, error) {
-	if err := s.Failure(); errors.Is(err, ErrHung) {
-		return unix.Statfs_t{}, err
-	}
-	return readDisk(s, func() (disk unix.Statfs_t, err error) {
-		err = unix.Statfs(s.dir, &disk)
-		return disk, err
-	})
-}
-
-// known is what the disk held when it last answered: the names in each directory that was listed, and the files that a
-// running agent reads again.
-type known struct {
-	mu      sync.Mutex
-	changes uint64 // counts changes to the disk, so that the result of an earlier read does not replace them
-	files   map[string]*change
-	size    int // of the files in directories
-	dirs    map[string]map[string]bool
-}
-
-// maxKnown is how many bytes of reports are remembered. If more were waiting when the disk hung, all wait for the disk.
-const maxKnown = 1 << 20
-
-func (k *known) version() uint64 {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return k.changes
-}
-
-func (k *known) noteRead(version uint64, path string, c change) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if version == k.changes {
-		k.setFile(path, &c)
-	}
-}
-
-func (k *known) noteListed(version uint64, dir string, names []string) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if version != k.changes {
-		return
-	}
-	if k.dirs == nil {
-		k.dirs = map[string]map[string]bool{}
-	}
-	k.dirs[dir] = make(map[string]bool, len(names))
-	for _, name := range names {
-		k.dirs[dir][name] = true
-	}
-}
-
-func (k *known) noteSaved(path string, c change) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	k.setFile(path, &c)
-	k.setName(path, !c.isRemoved)
-}
-
-func (k *known) noteMoved(from, to string) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	c := k.files[from]
-	k.setFile(from, &change{isRemoved: true})
-	k.setFile(to, c)
-	k.setName(from, false)
-	k.setName(to, true)
-}
-
-// setFile remembers a file if it is one that is read again; nil forgets it. The caller holds mu.
-func (k *known) setFile(path string, c *change) {
-	dir := filepath.Dir(path)
-	if old := k.files[path]; old != nil && dir != "." {
-		k.size -= len(old.data)
-	}
-	delete(k.files, path)
-	switch {
-	case c == nil:
-		return
-	case dir == ".":
-	case c.isRemoved:
-		return
-	case dir == forkDir, (dir == ReportDir || dir == submittedDir) && k.size+len(c.data) <= maxKnown:
-		k.size += len(c.data)
-	default:
-		return
-	}
-	if k.files == nil {
-		k.files = map[string]*change{}
-	}
-	k.files[path] = c
-}
-
-// setName notes a change to the disk. The caller holds mu.
-func (k *known) setName(path string, exists bool) {
-	k.changes++
-	if names := k.dirs[filepath.Dir(path)]; names != nil && exists {
-		names[filepath.Base(path)] = true
-	} else {
-		delete(names, filepath.Base(path))
-	}
-}
-
-// file returns the content or absence of a file, or nil if neither is known.
-func (k *known) file(path string) *change {
-	if k.isAbsent(path) {
-		return &change{isRemoved: true}
-	}
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return k.files[path]
-}
-
-func (k *known) isAbsent(path string) bool {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	names, isListed := k.dirs[filepath.Dir(path)]
-	return isListed && !names[filepath.Base(path)]
-}
-
-func (k *known) list(dir string) (names []string, isKnown bool) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	all, isKnown := k.dirs[dir]
-	return slices.Collect(maps.Keys(all)), isKnown
 }

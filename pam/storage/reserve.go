@@ -3,7 +3,7 @@ package storage
 import (
 	"errors"
 
-	"golang.org/x/sys/unix"
+	"pim-ssh/pam/storage/reserve"
 )
 
 // An end that is only in memory and in /run does not survive a reboot, and any user may be able to fill the disk. So the
@@ -20,14 +20,6 @@ const (
 	MinReserve = 64 << 10
 )
 
-// IsFull reports whether a write failed because the disk or a quota is full.
-func IsFull(err error) bool { return errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) }
-
-// IsShortage reports whether a call failed for lack of file descriptors or memory, which says nothing about the file.
-func IsShortage(err error) bool {
-	return errors.Is(err, unix.EMFILE) || errors.Is(err, unix.ENFILE) || errors.Is(err, unix.ENOMEM)
-}
-
 // Reserve reserves room for ends, or as much as there is.
 func (s *Spool) Reserve() {
 	_ = s.write(func() error { s.reserve(); return nil }) // Retry makes up for it
@@ -37,7 +29,7 @@ func (s *Spool) Reserve() {
 func (s *Spool) reserve() {
 	var err error
 	for size := int64(reserveSize); size >= MinReserve; size /= 2 {
-		if err = placeholder(s.Path(reserveFile)).grow(size); !IsFull(err) {
+		if err = reserve.Placeholder(s.Path(reserveFile)).Grow(size); !IsFull(err) {
 			break
 		}
 	}
@@ -47,7 +39,7 @@ func (s *Spool) reserve() {
 }
 
 // ReservedBytes returns how much of that room is left.
-func (s *Spool) ReservedBytes() int64 { return placeholder(s.Path(reserveFile)).size() }
+func (s *Spool) ReservedBytes() int64 { return reserve.Placeholder(s.Path(reserveFile)).Size() }
 
 // withReserve repeats a write that a full disk refuses, each time with some more of the reserved room. The caller holds
 // writing.
@@ -55,7 +47,7 @@ func (s *Spool) withReserve(write func() error) error {
 	err := write()
 	for IsFull(err) && s.ReservedBytes() > 0 {
 		s.needsReserve.Store(true)
-		if cut := placeholder(s.Path(reserveFile)).shrink(reserveStep); cut != nil {
+		if cut := reserve.Placeholder(s.Path(reserveFile)).Shrink(reserveStep); cut != nil {
 			return errors.Join(err, cut)
 		}
 		err = write()

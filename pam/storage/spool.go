@@ -15,10 +15,7 @@ import (
 
 	"github.com/go-json-experiment/json"
 
-	"pim-ssh/broker"
 	"pim-ssh/broker/atomicfile"
-	"pim-ssh/broker/idtoken"
-	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
 
@@ -107,51 +104,6 @@ func (s *Spool) Path(parts ...string) string {
 	return filepath.Join(append([]string{s.dir}, parts...)...)
 }
 
-// PolicyName is the file name of a policy revision.
-func PolicyName(revision uint64) string { return fmt.Sprintf("%08d.json", revision) }
-
-// PutPolicy writes the newest revision of a verified chain. CheckNewest notes that it is the newest.
-func (s *Spool) PutPolicy(chain policy.Chain) error {
-	proofs := chain.Proofs()
-	return s.PutJSON(proofs[len(proofs)-1], PolicyDir, PolicyName(chain.Ref().Revision))
-}
-
-// PutFork writes the evidence of a fork.
-func (s *Spool) PutFork(fork *policy.Fork) error {
-	return s.PutJSON(fork.Other, forkDir, PolicyName(fork.Revision))
-}
-
-// ProviderKeys are the keys that signed the tokens of one dossier, and were their providers' when it was proved.
-type ProviderKeys map[statement.IssuerName][]idtoken.Key
-
-// dossierFile is a dossier on disk. Without keys it is what every release wrote.
-type dossierFile struct {
-	broker.Dossier
-	ProviderKeys ProviderKeys `json:"provider_keys,omitempty"`
-}
-
-// PutDossier writes a dossier, with the keys that proved it if it rests on a sign-in.
-func (s *Spool) PutDossier(d broker.Dossier, keys ProviderKeys) error {
-	return s.PutJSON(dossierFile{d, keys}, DossierDir, string(d.Stem())+".json")
-}
-
-// DropDossier removes a dossier; its tombstone stays.
-func (s *Spool) DropDossier(stem broker.Stem) { s.Discard(dossierPath(stem)) }
-
-func dossierPath(stem broker.Stem) string { return filepath.Join(DossierDir, string(stem)+".json") }
-
-// PutTombstone ends the grant of a request for ever. On a full disk it uses the reserved room. If that does not help, as
-// when there are no inodes, it deletes the grant's dossier: without one a later agent opens nothing either.
-func (s *Spool) PutTombstone(request statement.Hash, t Tombstone) error {
-	path := filepath.Join(TombstoneDir, request.String()+".json")
-	err := s.PutJSON(t, path)
-	if !s.IsSaved(path) && IsFull(s.Failure()) {
-		s.DropDossier(broker.StemOf(request))
-		_ = s.writes.Do(func() error { return s.save(path, true) }) // else Retry saves it
-	}
-	return err
-}
-
 // Put replaces a file, and returns once that is on disk. After TakeOver it never fails: see unsaved.go.
 func (s *Spool) Put(data []byte, parts ...string) error {
 	if s.unsaved.copyDir != "" {
@@ -178,22 +130,6 @@ func (s *Spool) PutJSON(v any, parts ...string) error {
 		return fmt.Errorf("state directory: %w", err)
 	}
 	return nil
-}
-
-// SetAside moves a file that failed verification to another directory and logs that. It is never read again, and
-// DropOldAside deletes it later.
-func (s *Spool) SetAside(why error, parts ...string) {
-	if errors.Is(why, ErrHung) || IsShortage(why) {
-		return // nothing is known to be wrong with the file
-	}
-	from := filepath.Join(parts...)
-	to := filepath.Join(AsideDir, fmt.Sprintf("%s.%d", strings.Join(parts, "-"), s.now().UnixNano()))
-	err := s.move(from, to)
-	if !s.IsSaved(from) {
-		s.Discard(from)
-	}
-	s.log.Error("moved an invalid state file to the aside directory", "file", s.Path(from), "moved_to", s.Path(to), "why", why,
-		"error", err)
 }
 
 // readTime reads a file that holds one time. It returns zero for a missing or damaged file. Zero is safe for both
@@ -240,4 +176,13 @@ func (s *Spool) ReadNumber(name string) (uint64, error) {
 // PutNumber writes a file that holds one number.
 func (s *Spool) PutNumber(name string, n uint64) error {
 	return s.Put([]byte(strconv.FormatUint(n, 10)+"\n"), name)
+}
+
+// ReadProof reads a file that holds one signed statement.
+func (s *Spool) ReadProof(parts ...string) (statement.Proof, error) {
+	data, err := s.Read(parts...)
+	if err != nil {
+		return statement.Proof{}, err
+	}
+	return statement.ParseProof(data)
 }

@@ -1,6 +1,10 @@
 package storage
 
 import (
+	"cmp"
+	"path/filepath"
+	"strings"
+
 	"pim-ssh/broker"
 	"pim-ssh/broker/statement"
 )
@@ -46,5 +50,80 @@ func (how EndedHow) PastTense() string {
 		return "revoked"
 	default:
 		return string(how)
+	}
+}
+
+// PutTombstone ends the grant of a request for ever. On a full disk it uses the reserved room. If that does not help, as
+// when there are no inodes, it deletes the grant's dossier: without one a later agent opens nothing either.
+func (s *Spool) PutTombstone(request statement.Hash, t Tombstone) error {
+	path := filepath.Join(TombstoneDir, request.String()+".json")
+	err := s.PutJSON(t, path)
+	if !s.IsSaved(path) && IsFull(s.Failure()) {
+		s.DropDossier(broker.StemOf(request))
+		_ = s.writes.Do(func() error { return s.save(path, true) }) // else Retry saves it
+	}
+	return err
+}
+
+// loadTombstones reads all tombstones. The file name is enough: a damaged tombstone still ends its grant.
+func (s *Spool) loadTombstones() (map[statement.Hash]Tombstone, error) {
+	names, err := s.List(TombstoneDir)
+	if err != nil {
+		return nil, err
+	}
+	found := map[statement.Hash]Tombstone{}
+	for _, name := range names {
+		request, err := statement.ParseHash(strings.TrimSuffix(name, ".json"))
+		if err != nil {
+			s.SetAside(err, TombstoneDir, name)
+			continue
+		}
+		found[request] = s.readTombstone(name)
+	}
+	return found, nil
+}
+
+func (s *Spool) readTombstone(name string) Tombstone {
+	var t Tombstone
+	data, err := s.Read(TombstoneDir, name)
+	if err == nil {
+		err = statement.DecodeStrict(data, &t)
+	}
+	if err != nil {
+		s.log.Error("the file that marks a grant as ended is damaged; the grant stays ended", "file", name, "error", err)
+		return Tombstone{How: EndedByRevoke}
+	}
+	return t
+}
+
+// addTombstones writes a tombstone for every end that a dossier contains, because a broker may show the dossier again
+// without it. On a host that was removed, it ends every grant.
+func (s *Spool) addTombstones(c Contents) error {
+	for _, d := range c.Dossiers {
+		request := d.Request.Hash()
+		if _, known := c.Tombstones[request]; known || d.Ended == nil && c.Removed == nil {
+			continue
+		}
+		t := Tombstone{How: EndedByRevoke, At: statement.TimeOf(s.now())}
+		if d.Ended != nil {
+			t = Tombstone{How: HowEnded(d.Ended.How), At: d.Ended.At}
+		}
+		t.Span = d.Span()
+		if err := s.PutTombstone(request, t); err != nil {
+			return err
+		}
+		c.Tombstones[request] = t
+	}
+	return nil
+}
+
+// addSpans gives each tombstone the span of its dossier, if that is still there. One without any span gets the widest.
+func (s *Spool) addSpans(c Contents) {
+	for request, t := range c.Tombstones {
+		if d, held := c.Dossiers[broker.StemOf(request)]; held {
+			t.Span = d.Span()
+		}
+		t.Span = cmp.Or(t.Span, broker.WidestSpan(cmp.Or(t.At, max(c.NewestTime, statement.TimeOf(s.now())))))
+		c.Tombstones[request] = t
 	}
 }

@@ -3,7 +3,6 @@ package storage
 import (
 	"errors"
 	"io/fs"
-	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -121,70 +120,8 @@ func (s *Spool) lockDisk(path string) (unlock func()) {
 	}
 }
 
-// HasUnsaved reports whether any change is not on disk.
-func (s *Spool) HasUnsaved() bool {
-	s.unsaved.mu.Lock()
-	defer s.unsaved.mu.Unlock()
-	return len(s.unsaved.changes) > 0
-}
-
 // IsSaved reports whether the disk has the newest change of a file.
 func (s *Spool) IsSaved(parts ...string) bool { return s.unsaved.get(filepath.Join(parts...)) == nil }
-
-// IsPolicySaved reports whether other programs find the agent's policy on the disk.
-func (s *Spool) IsPolicySaved() bool { return len(s.unsaved.below(PolicyDir+"/")) == 0 }
-
-// hungAfter is how long one call to the disk may take before that is a failure, and not just a busy moment.
-const hungAfter = 3 * time.Second
-
-// Failure returns why changes are not being saved, or nil. It never waits for the disk.
-func (s *Spool) Failure() error {
-	u := &s.unsaved
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	if !u.busyFrom.IsZero() && time.Since(u.busyFrom) > hungAfter || s.reads.overdueFor() > hungAfter {
-		return ErrHung
-	}
-	return u.refusal
-}
-
-// maxRefusals is how many refusals Retry takes for each kind of change. More than one, so that a single damaged file does
-// not hold up all others.
-const maxRefusals = 4
-
-// Retry saves the unsaved changes: first ends, then removals, which free space, and then the rest. On a slow disk it
-// continues in the background.
-func (s *Spool) Retry() {
-	if !s.HasUnsaved() && !s.needsReserve.Load() {
-		return
-	}
-	_ = s.writes.Do(func() error { // Failure has the errors
-		var kinds [3][]string
-		all := s.unsaved.below("")
-		for _, path := range slices.Sorted(maps.Keys(all)) {
-			kind := 2
-			if all[path].isRemoved {
-				kind = 1
-			} else if isEnd(path) {
-				kind = 0
-			}
-			kinds[kind] = append(kinds[kind], path)
-		}
-		for _, paths := range kinds {
-			for refusals := 0; len(paths) > 0 && refusals < maxRefusals; paths = paths[1:] {
-				if s.save(paths[0], true) != nil {
-					refusals++
-				}
-			}
-		}
-		// Last, because on a disk that is nearly full the reserve would take the room of the files above.
-		if !s.HasUnsaved() && s.needsReserve.Swap(false) {
-			defer s.lockDisk("")()
-			s.reserve()
-		}
-		return nil
-	})
-}
 
 // stage makes a change in memory and in /run.
 func (s *Spool) stage(path string, c change) {

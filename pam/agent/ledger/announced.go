@@ -52,18 +52,6 @@ func (r *Receiver) takeAnnounced(p statement.Proof, inForce bool) error {
 	return err
 }
 
-func (l *Ledger) logAnnounced(early *policy.Announced, remaining time.Duration) {
-	from := statement.TimeOf(l.clock.Wall().Add(remaining))
-	switch {
-	case len(early.Stewards) == 0:
-		l.log.Error("POLICY RECOVERY: a policy revision was signed by break-glass custodians instead of the stewards", "revision", early.Revision,
-			"custodians", early.By, "counts from", from, "hint", "unless the stewards have lost their keys, tell them immediately")
-	case remaining > 0:
-		l.log.Warn("a policy revision is waiting for its delay", "revision", early.Revision, "stewards", early.Stewards,
-			"not before", from, "hint", "any steward can stop it: pim-ssh policy stop")
-	}
-}
-
 // firstSeen returns since when this host knows a revision. It reads that from disk, so that a restarted agent does
 // not wait from the start again.
 func (l *Ledger) firstSeen(p statement.Proof, early *policy.Announced) *announced {

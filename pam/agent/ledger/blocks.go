@@ -15,14 +15,14 @@ import (
 func (r *Receiver) takeBlocks(frame watch.BlocksFrame) {
 	l, chain := r.ledger, r.ledger.Chain()
 	for _, s := range frame.Keys {
-		if err := l.blocks.take(chain, s.Key, s.Proof); err != nil && !r.throttle.Recently("block", clock.LogPause) {
+		if err := l.blocks.Take(chain, s.Key, s.Proof); err != nil && !r.throttle.Recently("block", clock.LogPause) {
 			l.log.Error("refused a signed message that blocks or unblocks a key", "key", s.Key.Fingerprint(), "error", err)
 		}
 	}
 	if !frame.More {
-		l.blocks.complete(frame.All)
+		l.blocks.Complete(frame.All)
 	}
-	l.blocks.sync(chain.Current())
+	l.blocks.Sync(chain.Current())
 	l.changed.Set()
 }
 
@@ -37,13 +37,13 @@ func (l *Ledger) RepairBlockFiles(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-l.clock.Tick(blockRepairPause):
-			l.blocks.sync(l.Chain().Current())
+			l.blocks.Sync(l.Chain().Current())
 		}
 	}
 }
 
 // BlocksDigest returns the hash by which a broker sees whether this host lacks a block or a lift.
-func (l *Ledger) BlocksDigest() statement.Hash { return l.blocks.digest() }
+func (l *Ledger) BlocksDigest() statement.Hash { return l.blocks.Digest() }
 
 // CheckSigners refuses a grant that a blocked key asked for, approved, or named a key for. Honest brokers have ended
 // such a grant, unless a restore made them forget the block.
@@ -52,11 +52,11 @@ func (l *Ledger) CheckSigners(stem broker.Stem) error {
 	if !known {
 		return unknownGrant(stem)
 	}
-	return l.blocks.checkSigners(g.ID, g.signers)
+	return l.blocks.CheckSigners(g.ID, g.signers)
 }
 
 // CheckCaller refuses a process of a person's own account if a blocked key of that person may control it. It also
 // returns what the person types then.
 func (l *Ledger) CheckCaller(account statement.Account, uid uint32, pid int) (next string, err error) {
-	return l.blocks.checkCaller(l.Chain(), account, uid, pid)
+	return l.blocks.CheckCaller(l.Chain(), account, uid, pid)
 }

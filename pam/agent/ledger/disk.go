@@ -1,14 +1,6 @@
 package ledger
 
-import (
-	"errors"
-	"io/fs"
-	"os"
-	"time"
-
-	"pim-ssh/pam/doctor/finding"
-	"pim-ssh/pam/storage"
-)
+import "pim-ssh/pam/storage"
 
 // A disk that is full, read-only or hung stops nothing: the spool keeps every change in memory and in /run. A reboot loses
 // those, and with them perhaps a revocation or a policy revision. So if the disk still fails after a reboot, nothing starts until
@@ -37,57 +29,4 @@ func (l *Ledger) noteListed() {
 		l.spool.Discard(storage.NeedsListFile)
 		l.changed.Set()
 	}
-}
-
-// logIfInvalid takes the result of a write to the spool, which fails only for a value that cannot be encoded.
-func (l *Ledger) logIfInvalid(err error) {
-	if err != nil {
-		l.log.Error("cannot encode a state file", "error", err)
-	}
-}
-
-// diskFindings says what is wrong with the disk.
-func (l *Ledger) diskFindings() []finding.Finding {
-	const effect = "; grants and revocations still work, but a reboot loses what is not saved"
-	dir := l.spool.Path()
-	var f finding.Finding
-	switch err := l.spool.Failure(); {
-	case err == nil:
-		return nil
-	case storage.IsFull(err):
-		f = finding.New(finding.DiskFull, dir, "the disk of its state directory is full or out of inodes"+effect,
-			"free some space: df -h "+dir+"; df -i "+dir)
-	case errors.Is(err, storage.ErrHung):
-		f = finding.New(finding.DiskHung, dir, "the disk of its state directory is not responding"+effect,
-			"check the disk or its server, and do not restart pim-hostd until it responds: journalctl -k")
-	case errors.Is(err, storage.ErrNewEnrolment):
-		f = finding.New(finding.DiskUnwritable, dir, err.Error(), "systemctl restart pim-hostd")
-	default:
-		for errors.Unwrap(err) != nil { // without the name of a temporary file, which changes with every attempt
-			err = errors.Unwrap(err)
-		}
-		f = finding.New(finding.DiskUnwritable, dir, "cannot write to its state directory ("+err.Error()+")"+effect,
-			"repair the disk (journalctl -k), or mount it read-write; then: systemctl restart pim-hostd")
-	}
-	return []finding.Finding{f}
-}
-
-// enforcingPatience is how long an answer to sshd or sudo waits for the disk, once.
-const enforcingPatience = 250 * time.Millisecond
-
-// IsEnforcing looks at the disk each time. While the disk hangs, the last answer stays valid.
-func (l *Ledger) IsEnforcing() bool {
-	is, err := storage.Wait(&l.enforcingDisk, func() (bool, error) { return l.readEnforcing(), nil })
-	if err != nil {
-		return l.wasEnforcing.Load()
-	}
-	l.wasEnforcing.Store(is)
-	return is
-}
-
-// readEnforcing follows the same rule as the C module: this host only observes when the directory is plainly absent, and
-// not when it cannot be read.
-func (l *Ledger) readEnforcing() bool {
-	_, err := os.Lstat(l.config.EnforcingDir)
-	return !errors.Is(err, fs.ErrNotExist)
 }

@@ -10,6 +10,7 @@
 // providers' keys. pam/uplink/follow passes frames to it through a Receiver, and pam/agent applies its answers to the
 // machine.
 //
-// Read ledger.go first (the state and its locks), then maystart.go (the rule), stream.go (what each frame does) and
-// ends.go. Grants of SSO users also involve providerkeys.go, signin.go and account.go.
+// Read ledger.go first (the state and its locks), then maystart.go (the rule), stream.go (what each frame does),
+// dossiers.go, policy.go and ends.go. Grants of SSO users also involve providerkeys.go, signin.go and account.go.
+// packaging/doc/dev/trusted-code.md says which files can give access, and which can only take it away.
 package ledger

@@ -70,23 +70,6 @@ func (l *Ledger) hold(d broker.Dossier, proved Grant) *heldDossier {
 	return h
 }
 
-// logIfRefused logs why a dossier opens nothing now, once for each reason. The caller holds mu.
-func (l *Ledger) logIfRefused(h *heldDossier) {
-	why := h.grant.Refused
-	if t := h.grant.Tombstone; t != nil {
-		why = fmt.Errorf("it has ended (%s)", t.How)
-	} else if why == nil {
-		why = h.grant.LiveOn(l.host, l.clock.Now())
-	}
-	if h.grant.Tombstone == nil && h.grant.awaits != "" && !h.grant.isAhead {
-		why = l.whyWaiting(h.grant.awaits)
-	}
-	if why != nil && h.loggedReason != why.Error() {
-		h.loggedReason = why.Error()
-		l.log.Warn("grant cannot be used on this host", "grant", h.grant.ID, "why", why)
-	}
-}
-
 // IsOver reports whether nothing may ever start under the grant again.
 func (g Grant) IsOver(now statement.Time) bool {
 	return g.Tombstone != nil || g.Refused == nil && now >= g.Until

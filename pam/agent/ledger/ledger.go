@@ -18,6 +18,7 @@ import (
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/pam/agent/blocklist"
 	"pim-ssh/pam/clock"
 	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/storage"
@@ -52,7 +53,7 @@ type Ledger struct {
 	log       *slog.Logger
 	lockFile  *os.File
 	enrolment storage.Enrolment
-	blocks    *blockList
+	blocks    *blocklist.List
 
 	changed, policyChanged clock.Event
 
@@ -133,10 +134,10 @@ func Open(c Config) (*Ledger, error) {
 		l.logIfRefused(l.hold(d, prove(l.chain, d, saved.ProviderKeys[stem], l.host)))
 	}
 	l.keyCopies, l.keyErrors = l.loadKeyCopies(), map[statement.IssuerName]error{}
-	l.blocks = openBlockList(blockConfig{StateDir: filepath.Dir(c.EnforcingDir), RunDir: c.RunDir,
+	l.blocks = blocklist.Open(blocklist.Config{StateDir: filepath.Dir(c.EnforcingDir), RunDir: c.RunDir,
 		CountFile: l.spool.Path(storage.BlockCountFile), Hierarchies: c.Hierarchies, IsEnforcing: l.IsEnforcing,
 		Clock: c.Clock, Log: c.Log})
-	l.blocks.sync(l.chain.Current())
+	l.blocks.Sync(l.chain.Current())
 
 	l.spool.Reserve()
 	l.saveNewestTime(max(l.newestTime, l.clock.Now()))

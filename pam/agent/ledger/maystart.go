@@ -3,7 +3,6 @@ package ledger
 import (
 	"errors"
 	"fmt"
-	"time"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/policy"
@@ -106,85 +105,3 @@ var (
 		"(or, if that later time was wrong, delete /var/lib/pim-ssh/host/floor and restart pim-hostd)")
 	ErrCopy = errors.New("this machine is a clone of another running host")
 )
-
-// stopReason is a reason why this host starts nothing. Sessions that run are not affected.
-type stopReason int
-
-const (
-	hostRemoved  stopReason = iota // by an operator; this also ends every grant
-	hostCopied                     // another running machine has this identity
-	epochDamaged                   // the last restore cannot be read, so void requests are not known
-	policyBroken                   // a revision is missing, or the policy has a fork
-	sudoUnsafe                     // this machine's sudo cannot enforce; the last reason, and it stops sudo alone
-)
-
-// stopReasons is the set of reasons that hold now, each with its cause.
-type stopReasons [sudoUnsafe + 1]error
-
-// setStop sets the cause of a reason, nil if the reason does not hold, and returns the cause before.
-func (l *Ledger) setStop(reason stopReason, cause error) (before error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	before, l.stops[reason] = l.stops[reason], cause
-	return before
-}
-
-// SetCopied says whether another running machine has this host's identity. A copy starts nothing.
-func (l *Ledger) SetCopied(isCopy bool) {
-	if isCopy {
-		l.setStop(hostCopied, ErrCopy)
-	} else {
-		l.setStop(hostCopied, nil)
-	}
-}
-
-// SetSudoError says why no sudo may start under grants, nil if it may, and returns what was said before.
-func (l *Ledger) SetSudoError(cause error) (before error) {
-	defer l.changed.Set()
-	return l.setStop(sudoUnsafe, cause)
-}
-
-// strictLimit is the greatest age of the last contact under `offline: strict`: three beats.
-const strictLimit = 15 * time.Second
-
-// StaleError is returned when the last contact is older than a role allows. A retry does not help: somebody has to
-// reconnect the host to its brokers.
-type StaleError string
-
-func (s StaleError) Error() string { return string(s) }
-
-// StaleHint says what a person can do about a StaleError.
-const StaleHint = "pim-ssh host list, and tell an operator that this host cannot reach the brokers"
-
-// Contact is when this host last had a valid beat from a broker, on both clocks, so that setting the wall clock back
-// does not make a contact newer. The zero value means never.
-type Contact struct {
-	Wall statement.Time
-	Boot time.Duration // the same moment on this boot's boottime clock
-}
-
-// contactAt makes a Contact of a wall time, which may be from before a restart.
-func contactAt(wall statement.Time, clock clock.Clock) Contact {
-	age := max(0, clock.Wall().Sub(wall.Std()))
-	return Contact{Wall: wall, Boot: clock.Boot() - age}
-}
-
-// CheckFresh returns an error if the last contact is too old for new starts under a role. Sessions that run continue.
-func (c Contact) CheckFresh(offline policy.Offline, m clock.Moment) error {
-	limit := strictLimit
-	switch offline.Mode {
-	case policy.OfflineWindow:
-		return nil
-	case policy.OfflineGrace:
-		limit = offline.Grace.Std()
-	}
-	if c.Wall == 0 {
-		return StaleError(fmt.Sprintf("this host has not reached a broker yet (offline: %s)", offline.Mode))
-	}
-	if age := max(m.Wall.Sub(c.Wall.Std()), m.Boot-c.Boot); age > limit {
-		return StaleError(fmt.Sprintf("this host last reached a broker %s ago, and the role allows no new sessions "+
-			"after %s without contact (offline: %s)",
-			age.Round(time.Second), limit, offline.Mode))
-	}
-	return nil
-}

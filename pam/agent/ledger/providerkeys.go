@@ -3,7 +3,6 @@ package ledger
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io/fs"
 	"maps"
 	"net"
@@ -39,19 +38,6 @@ type keyCopy struct {
 type savedKeys struct {
 	BootID string                           `json:"boot_id"`
 	Copies map[statement.IssuerName]keyCopy `json:"copies"`
-}
-
-// KeysAge returns the age of the copy of an issuer's keys, by the clock that makes it older. Without a copy from the
-// address in the policy it returns KeysLife.
-func (l *Ledger) KeysAge(name statement.IssuerName) time.Duration {
-	m := l.clock.Moment()
-	l.mu.RLock()
-	defer l.mu.RUnlock()
-	c, has := l.keyCopies[name]
-	if !has || c.Set.From != l.chain.Current().Issuers[name].KeySource() {
-		return KeysLife
-	}
-	return c.age(m)
 }
 
 func (c keyCopy) age(m clock.Moment) time.Duration {
@@ -128,13 +114,4 @@ func (l *Ledger) loadKeyCopies() map[statement.IssuerName]keyCopy {
 		return map[statement.IssuerName]keyCopy{}
 	}
 	return saved.Copies
-}
-
-// whyWaiting says why a dossier waits for an issuer's keys. The caller holds mu.
-func (l *Ledger) whyWaiting(name statement.IssuerName) error {
-	if err := l.keyErrors[name]; err != nil {
-		return fmt.Errorf("this host cannot fetch the signing keys of the identity provider %s: %w", name, err)
-	}
-	return fmt.Errorf("this host has not yet fetched the key that signed the SSO token from the identity provider "+
-		"%s: try again in a minute", name)
 }

@@ -8,6 +8,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/statement"
+	"pim-ssh/pam/storage"
 )
 
 // What the host's own statements need of the ledger. Nothing in this file decides whether something starts or ends.
@@ -43,4 +44,30 @@ func (l *Ledger) IsRemoved() bool {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	return l.stops[hostRemoved] != nil
+}
+
+// Reports takes what the brokers are to know. Nothing that it does or returns allows a start.
+type Reports interface {
+	// Put queues a report, and never waits.
+	Put(statement.Report)
+	// Refused reports that somebody was refused; grant may be empty.
+	Refused(service string, account statement.Account, grant broker.Stem, why string)
+	// Ended reports that a grant is over on this host, and how many sessions and processes ended with it.
+	Ended(grant broker.Stem, how storage.EndedHow, sessions, processes int)
+	// HasRoom reports whether one more report may wait without another being dropped.
+	HasRoom() bool
+}
+
+// MarkReported notes that the agent reports the end of a grant, and returns the grant as it was before. Until then its
+// tombstone is not forgotten.
+func (l *Ledger) MarkReported(stem broker.Stem) Grant {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	h := l.dossiers[stem]
+	if h == nil {
+		return Grant{}
+	}
+	before := h.grant
+	h.grant.Unreported = false
+	return before
 }

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"maps"
 	"slices"
-	"time"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/idtoken"
@@ -79,25 +78,4 @@ func (l *Ledger) proveWaiting() {
 		}
 		l.saving.Unlock()
 	}
-}
-
-// Waiting is a dossier that proves no grant, and that the next fetch of an issuer's keys may help.
-type Waiting struct {
-	Grant    broker.GrantID
-	Issuer   statement.IssuerName
-	Since    time.Duration // boottime
-	LacksKey bool          // else it is dated ahead
-}
-
-// WaitingForKeys returns the dossiers that wait and whose windows may still come, in no order.
-func (l *Ledger) WaitingForKeys() (found []Waiting) {
-	now := l.clock.Now()
-	l.mu.RLock()
-	defer l.mu.RUnlock()
-	for _, h := range l.dossiers {
-		if h.grant.awaits != "" && h.grant.Tombstone == nil && now < h.dossier.Span().Until {
-			found = append(found, Waiting{h.grant.ID, h.grant.awaits, h.heldAt, !h.grant.isAhead})
-		}
-	}
-	return found
 }

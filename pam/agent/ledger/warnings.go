@@ -2,6 +2,7 @@ package ledger
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -21,7 +22,7 @@ func (l *Ledger) Warnings() []finding.Finding {
 	l.mu.RLock()
 	found := slices.Collect(maps.Values(l.warnings))
 	l.mu.RUnlock()
-	found = append(found, l.blocks.findings()...)
+	found = append(found, l.blocks.Findings()...)
 	slices.SortFunc(found, func(a, b finding.Finding) int { return cmp.Compare(a.ID, b.ID) })
 	return slices.Concat(found, l.crowdedEnds(), l.diskFindings())
 }
@@ -141,6 +142,32 @@ func (l *Ledger) crowdedEnds() []finding.Finding {
 		f.What = fmt.Sprintf("requests that ended early use over half of the %d slots that this host has for them; "+
 			"the brokers do not report whose they are", limit)
 		f.Next = "upgrade the brokers; pim-ssh audit list shows who withdraws requests"
+	}
+	return []finding.Finding{f}
+}
+
+// diskFindings says what is wrong with the disk.
+func (l *Ledger) diskFindings() []finding.Finding {
+	const effect = "; grants and revocations still work, but a reboot loses what is not saved"
+	dir := l.spool.Path()
+	var f finding.Finding
+	switch err := l.spool.Failure(); {
+	case err == nil:
+		return nil
+	case storage.IsFull(err):
+		f = finding.New(finding.DiskFull, dir, "the disk of its state directory is full or out of inodes"+effect,
+			"free some space: df -h "+dir+"; df -i "+dir)
+	case errors.Is(err, storage.ErrHung):
+		f = finding.New(finding.DiskHung, dir, "the disk of its state directory is not responding"+effect,
+			"check the disk or its server, and do not restart pim-hostd until it responds: journalctl -k")
+	case errors.Is(err, storage.ErrNewEnrolment):
+		f = finding.New(finding.DiskUnwritable, dir, err.Error(), "systemctl restart pim-hostd")
+	default:
+		for errors.Unwrap(err) != nil { // without the name of a temporary file, which changes with every attempt
+			err = errors.Unwrap(err)
+		}
+		f = finding.New(finding.DiskUnwritable, dir, "cannot write to its state directory ("+err.Error()+")"+effect,
+			"repair the disk (journalctl -k), or mount it read-write; then: systemctl restart pim-hostd")
 	}
 	return []finding.Finding{f}
 }

@@ -6,6 +6,7 @@ import (
 	"crypto"
 	"errors"
 	"fmt"
+	"net"
 	"time"
 
 	"github.com/go-json-experiment/json/jsontext"
@@ -176,4 +177,19 @@ func decodeDone[Result any](c *conn, limit int, timeout time.Duration, into *Res
 	}
 	*into = result
 	return nil
+}
+
+// KeyPipe returns a connection to the uplink whose further bytes a broker carries to and from an issuer's provider.
+// Either of them may lead it elsewhere. Root reads nothing of it: the caller passes it to KeyFetcher.Fetch, and closes it.
+func (c *Client) KeyPipe(ctx context.Context, issuer statement.IssuerName) (*net.UnixConn, error) {
+	conn, err := c.dial(ctx, Call{Op: OpKeyPipe, Issuer: issuer})
+	if err != nil {
+		return nil, err
+	}
+	if _, err := conn.expect(KindDone, maxShort, callTimeout); err != nil {
+		conn.close()
+		return nil, err
+	}
+	conn.detach()
+	return conn.socket.(*net.UnixConn), nil
 }

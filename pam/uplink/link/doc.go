@@ -9,6 +9,6 @@
 // signature in what it returns. The host's identity key never leaves the agent, which signs only TLS handshakes for the
 // uplink.
 //
-// Read message.go first, then client.go. pam/uplink is the other end. keyfetch.go is the agent's call to pim-keyfetch,
-// whose answer it does trust.
+// Read message.go first, then call.go and client.go. pam/uplink is the other end. keyfetch.go is the agent's call to
+// pim-keyfetch, whose answer it does trust.
 package link

@@ -15,21 +15,6 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// KeyPipe returns a connection to the uplink whose further bytes a broker carries to and from an issuer's provider.
-// Either of them may lead it elsewhere. Root reads nothing of it: the caller passes it to KeyFetcher.Fetch, and closes it.
-func (c *Client) KeyPipe(ctx context.Context, issuer statement.IssuerName) (*net.UnixConn, error) {
-	conn, err := c.dial(ctx, Call{Op: OpKeyPipe, Issuer: issuer})
-	if err != nil {
-		return nil, err
-	}
-	if _, err := conn.expect(KindDone, maxShort, callTimeout); err != nil {
-		conn.close()
-		return nil, err
-	}
-	conn.detach()
-	return conn.socket.(*net.UnixConn), nil
-}
-
 // KeyFetcher is where systemd starts pim-keyfetch for each connection. Root believes its answer, and no other word
 // about a provider's keys.
 type KeyFetcher struct {

@@ -4,15 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"io"
-
-	"github.com/go-json-experiment/json/jsontext"
-
-	"pim-ssh/broker/policy"
-	"pim-ssh/broker/statement"
 )
-
-// Version is that of the protocol. Both ends come in one package, and differ only in the middle of an upgrade.
-const Version = 2
 
 // Kind is the first byte of a message. Four bytes of length follow, big-endian, and then the body.
 type Kind byte
@@ -29,64 +21,6 @@ const (
 	KindFailed Kind = 'F' // a Failure; it ends the connection
 	KindItem   Kind = 'I' // one of several results
 	KindAsk    Kind = 'A' // a question to root: for a signature after OpOpen, for metrics after OpMetrics
-)
-
-// Op is what root asks for.
-type Op string
-
-// The ops, each with what the uplink answers.
-const (
-	OpOpen               Op = "open"                // Done with a session, which lasts as long as this connection
-	OpSubmit             Op = "submit"              // Done with the statement's index in the record
-	OpPutPiece           Op = "put-piece"           // Done once brokers have a piece of a recording
-	OpPolicies           Op = "policies"            // Done with a list of proofs
-	OpUnverifiedPolicies Op = "unverified-policies" // an Item with such a list for each address that answers, then Done
-	OpPoliciesAt         Op = "policies-at"         // Done with such a list from the route's address; it needs no session
-	OpMail               Op = "mail"                // Done with the encrypted content of a mailbox
-	OpReply              Op = "reply"               // Done once the mailbox has the reply
-	OpClaimIdentity      Op = "claim-identity"      // Done with whether the identity was in use
-	OpAuditLog           Op = "record"              // Done with a file of the record
-	OpAuditLogOnce       Op = "record-once"         // the same, but no broker is asked twice
-	OpHealth             Op = "health"              // Done
-	OpWatch              Op = "watch"               // Done, then an Item for each frame; root sends lines with its state
-	OpKeyPipe            Op = "key-pipe"            // Done, then the bytes of a provider, without messages
-	OpMetrics            Op = "metrics"             // an Ask for each request; the port is open as long as this connection
-)
-
-// Call is the first message of a connection, in JSON.
-type Call struct {
-	Version int    `json:"version"`
-	Op      Op     `json:"op"`
-	Session string `json:"session,omitzero"` // from OpOpen
-
-	Route     Route           `json:"route,omitzero"`     // OpOpen, OpPoliciesAt
-	Identity  statement.Key   `json:"identity,omitzero"`  // OpOpen; without it the uplink shows brokers no key
-	Statement statement.Proof `json:"statement,omitzero"` // OpSubmit
-	After     *uint64         `json:"after,omitzero"`     // a policy revision, or for OpWatch an index of the record
-	Path      string          `json:"path,omitzero"`      // OpAuditLog, OpAuditLogOnce
-	Endpoint  Endpoint        `json:"endpoint,omitzero"`  // OpMetrics
-
-	Issuer statement.IssuerName `json:"issuer,omitzero"` // OpKeyPipe
-	Piece  jsontext.Value       `json:"piece,omitzero"`  // OpPutPiece
-
-	Mailbox statement.Hash `json:"mailbox,omitzero"` // OpMail, OpReply
-	Reply   []byte         `json:"reply,omitzero"`   // OpReply
-}
-
-// Route says which brokers to call.
-type Route struct {
-	Brokers map[statement.BrokerName]policy.Broker `json:"brokers"`
-
-	Address string         `json:"address,omitzero"` // dial only this host:port instead; the keys stay pinned
-	Skip    int            `json:"skip,omitzero"`    // begin with a later broker: the host refused the ones before
-	Blocks  statement.Hash `json:"blocks,omitzero"`  // the digest of the keys that the host refuses
-}
-
-// The largest bodies, in bytes. A frame's is watch.MaxFrame.
-const (
-	maxShort    = 16 << 10 // a Failure, a session, an index, a hash
-	maxTile     = 64 << 10 // a checkpoint, or a tile of hashes; hosts read no events
-	maxPolicies = 64 << 20 // a chain of policies
 )
 
 // Write sends one message.

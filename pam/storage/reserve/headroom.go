@@ -1,4 +1,4 @@
-package storage
+package reserve
 
 import (
 	"errors"
@@ -24,7 +24,7 @@ const (
 // and what the task did not use is reserved again afterwards. A nil Headroom reserves nothing.
 type Headroom struct {
 	dir    string
-	blocks placeholder
+	blocks Placeholder
 
 	mu     sync.Mutex // guards the fields below and the files
 	inodes int        // how many empty files exist; they are numbered from 0
@@ -34,7 +34,7 @@ type Headroom struct {
 // NewHeadroom keeps its files in a new directory in parent, or takes over those that are there.
 func NewHeadroom(parent string) *Headroom {
 	dir := filepath.Join(parent, "reserve")
-	h := &Headroom{dir: dir, blocks: placeholder(filepath.Join(dir, "blocks"))}
+	h := &Headroom{dir: dir, blocks: Placeholder(filepath.Join(dir, "blocks"))}
 	files, _ := os.ReadDir(filepath.Dir(h.inodeFile(0))) // none at first
 	h.inodes = len(files)
 	h.Refill()
@@ -78,7 +78,7 @@ func (h *Headroom) release(keepHalf bool) {
 		keepBytes, keepInodes = headroomBytes/2, headroomInodes/2
 	}
 	if lacking := taskBlocks*free.blockSize - free.bytes; lacking > 0 {
-		_ = h.blocks.shrink(max(0, min(lacking, h.blocks.size()-keepBytes)))
+		_ = h.blocks.Shrink(max(0, min(lacking, h.blocks.Size()-keepBytes)))
 	}
 	for ; free.inodes < taskInodes && h.inodes > keepInodes; free.inodes++ {
 		if err := os.Remove(h.inodeFile(h.inodes - 1)); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -95,7 +95,7 @@ func (h *Headroom) Refill() {
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	size := h.blocks.size()
+	size := h.blocks.Size()
 	if h.tasks > 0 || size >= headroomBytes && h.inodes >= headroomInodes {
 		return
 	}
@@ -104,7 +104,7 @@ func (h *Headroom) Refill() {
 		_ = os.MkdirAll(filepath.Dir(h.inodeFile(0)), 0o700)
 	}
 	if free, err := h.free(); err == nil && free.bytes > 0 {
-		_ = h.blocks.grow(min(headroomBytes, size+free.bytes))
+		_ = h.blocks.Grow(min(headroomBytes, size+free.bytes))
 	}
 	for h.inodes < headroomInodes && os.WriteFile(h.inodeFile(h.inodes), nil, 0o600) == nil {
 		h.inodes++
@@ -125,7 +125,7 @@ func (h *Headroom) Check() error {
 		return err
 	case free.isReadOnly:
 		return unix.EROFS
-	case free.bytes+h.blocks.size() < taskBlocks*free.blockSize/2:
+	case free.bytes+h.blocks.Size() < taskBlocks*free.blockSize/2:
 		return fmt.Errorf("%w, and the reserve for grants is used up", unix.ENOSPC)
 	case free.inodes+int64(h.inodes) < taskInodes/2:
 		return fmt.Errorf("%w (no free inodes), and the reserve for grants is used up", unix.ENOSPC)

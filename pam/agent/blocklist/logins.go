@@ -1,4 +1,4 @@
-package ledger
+package blocklist
 
 import (
 	"errors"
@@ -27,9 +27,9 @@ const loginsName = "blocked-logins.json"
 // earlierLogins says which logins a blocked key may have opened.
 type earlierLogins struct {
 	Moments  []moment `json:"moments"`  // a key is in one of them at most
-	Observed bool     `json:"observed"` // the host only observed at the last sync, so blocked keys opened accounts
+	Observed bool     `json:"observed"` // the host only observed at the last Sync, so blocked keys opened accounts
 
-	pending []statement.Key // blocked since the last sync
+	pending []statement.Key // blocked since the last Sync
 	unsaved bool
 }
 
@@ -40,7 +40,7 @@ type moment struct {
 	Cgroups map[string]uint64 `json:"cgroups"` // logind's sessions and user managers: the inode by the directory
 }
 
-func readLogins(c blockConfig) (logins earlierLogins) {
+func readLogins(c Config) (logins earlierLogins) {
 	data := readRegular(filepath.Join(c.RunDir, loginsName))
 	if data == nil {
 		return logins
@@ -53,7 +53,7 @@ func readLogins(c blockConfig) (logins earlierLogins) {
 }
 
 // takePending returns the keys that could open accounts until now.
-func (l *blockList) takePending(enforcing bool) []statement.Key {
+func (l *List) takePending(enforcing bool) []statement.Key {
 	l.mu.Lock()
 	keys, observed := l.logins.pending, l.logins.Observed
 	l.logins.pending = nil
@@ -65,7 +65,7 @@ func (l *blockList) takePending(enforcing bool) []statement.Key {
 }
 
 // noteLogins notes that the keys may have opened every login that exists now.
-func (l *blockList) noteLogins(keys []statement.Key, enforcing bool) error {
+func (l *List) noteLogins(keys []statement.Key, enforcing bool) error {
 	now := moment{Keys: keys, Tick: uint64(l.config.Clock.Boot() / system.Tick)}
 	if len(keys) > 0 {
 		now.Cgroups = loginCgroups(l.config.Hierarchies)
@@ -128,9 +128,9 @@ func inodeOf(dir string) uint64 {
 	return info.Sys().(*syscall.Stat_t).Ino
 }
 
-// checkCaller refuses a process of a person's own account if a blocked key of that person may control it. It also
+// CheckCaller refuses a process of a person's own account if a blocked key of that person may control it. It also
 // returns what the person types then.
-func (l *blockList) checkCaller(chain policy.Chain, account statement.Account, uid uint32,
+func (l *List) CheckCaller(chain policy.Chain, account statement.Account, uid uint32,
 	pid int) (next string, err error) {
 	m, key, found := l.newestMoment(chain, account)
 	if !found {
@@ -151,7 +151,7 @@ func (l *blockList) checkCaller(chain policy.Chain, account statement.Account, u
 
 // newestMoment returns the last moment at which a key of the account's owner, which is still blocked, could log in.
 // A passkey never could.
-func (l *blockList) newestMoment(chain policy.Chain, account statement.Account) (moment, statement.Key, bool) {
+func (l *List) newestMoment(chain policy.Chain, account statement.Account) (moment, statement.Key, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, m := range slices.Backward(l.logins.Moments) {

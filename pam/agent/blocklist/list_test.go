@@ -1,4 +1,4 @@
-package ledger
+package blocklist
 
 import (
 	"log/slog"
@@ -23,7 +23,7 @@ import (
 
 // host is a list in directories of its own. dave is steward and operator, carol a steward, frank an operator.
 type host struct {
-	*blockList
+	*List
 	*brokertest.Deployment
 	t         *testing.T
 	enforcing bool
@@ -41,7 +41,7 @@ func newHost(t *testing.T) *host {
 		h.must(unix.ClockGettime(unix.CLOCK_BOOTTIME, &now))
 		return time.Duration(now.Nano()) + h.ahead
 	}
-	h.start(blockConfig{StateDir: t.TempDir(), RunDir: t.TempDir(), CountFile: filepath.Join(t.TempDir(), "count"),
+	h.start(Config{StateDir: t.TempDir(), RunDir: t.TempDir(), CountFile: filepath.Join(t.TempDir(), "count"),
 		Hierarchies: []system.Hierarchy{system.Hierarchy(t.TempDir())}, IsEnforcing: func() bool { return h.enforcing },
 		Clock: clock.Clock{Boot: boot}, Log: slog.New(slog.DiscardHandler)})
 	return h
@@ -54,8 +54,8 @@ func (h *host) must(err error) {
 	}
 }
 
-func (h *host) start(c blockConfig) {
-	h.blockList = openBlockList(c)
+func (h *host) start(c Config) {
+	h.List = Open(c)
 	h.sync()
 }
 
@@ -65,7 +65,7 @@ func (h *host) reboot() {
 	h.start(c)
 }
 
-func (h *host) sync() { h.blockList.sync(h.Chain.Current()) }
+func (h *host) sync() { h.List.Sync(h.Chain.Current()) }
 
 func (h *host) keyOf(p statement.Person) statement.Key { return h.Chain.Current().People[p].Keys[0] }
 
@@ -86,7 +86,7 @@ func (h *host) signOf(by, of statement.Person, key statement.Key, lift bool, ahe
 
 // take gives the list a statement about bob's key, and reports whether both files have that key afterwards.
 func (h *host) take(p statement.Proof) bool {
-	_ = h.blockList.take(h.Chain, h.bob, p) // the files show the outcome
+	_ = h.List.Take(h.Chain, h.bob, p) // the files show the outcome
 	h.sync()
 	return h.listsBob()
 }
@@ -105,11 +105,11 @@ func (h *host) listsBob() bool {
 func (h *host) wantFindings(ids ...string) {
 	h.t.Helper()
 	var got []string
-	for _, f := range h.findings() {
+	for _, f := range h.Findings() {
 		got = append(got, string(f.ID))
 	}
 	if !slices.Equal(got, ids) {
-		h.t.Errorf("findings %v, want %v", h.findings(), ids)
+		h.t.Errorf("findings %v, want %v", h.Findings(), ids)
 	}
 }
 
@@ -178,7 +178,7 @@ func TestThreatWhichBlocksCount(t *testing.T) {
 		t.Run(sentence, func(t *testing.T) {
 			h := newHost(t)
 			block := c.block(h)
-			if err := h.blockList.take(h.Chain, h.bob, block); (err == nil) != c.counts || h.take(block) != c.counts {
+			if err := h.List.Take(h.Chain, h.bob, block); (err == nil) != c.counts || h.take(block) != c.counts {
 				t.Errorf("listed: %v; error: %v", h.listsBob(), err)
 			}
 		})
@@ -210,13 +210,13 @@ func TestThreatWhichLiftsCount(t *testing.T) {
 			return h.sign("dave", true, 10)
 		}, false},
 		"one by a steward's blocked key": {func(h *host) statement.Proof {
-			h.must(h.blockList.take(h.Chain, h.keyOf("dave"), h.signOf("frank", "dave", h.keyOf("dave"), false, 0)))
+			h.must(h.List.Take(h.Chain, h.keyOf("dave"), h.signOf("frank", "dave", h.keyOf("dave"), false, 0)))
 			return h.sign("dave", true, 10)
 		}, false},
 		"one after a former operator's block that names a revision far ahead": {func(h *host) statement.Proof {
 			head := h.Head(statement.KindBlock, "frank")
 			head.Policy.Revision += 1000
-			h.must(h.blockList.take(h.Chain, h.bob,
+			h.must(h.List.Take(h.Chain, h.bob,
 				h.Sign(statement.Block{Head: head, Of: "bob", Keys: []statement.Key{h.bob}, Why: "x"}, "frank")))
 			h.revise(func(doc *policy.Document) { doc.Operators = []statement.Person{"dave"} })
 			return h.sign("dave", true, 10)
@@ -231,7 +231,7 @@ func TestThreatWhichLiftsCount(t *testing.T) {
 			h := newHost(t)
 			h.take(h.sign("frank", false, 0))
 			if h.take(c.lift(h)) == c.counts {
-				t.Errorf("listed: %v; %v", h.listsBob(), h.findings())
+				t.Errorf("listed: %v; %v", h.listsBob(), h.Findings())
 			}
 			if c.counts {
 				h.wantFindings()
@@ -249,10 +249,10 @@ func TestThreatWhichLiftsCount(t *testing.T) {
 func TestBlockOutlastsARestoreAndIsNamed(t *testing.T) {
 	h := newHost(t)
 	h.take(h.sign("frank", false, 0))
-	h.complete(true)
-	h.complete(false)
+	h.Complete(true)
+	h.Complete(false)
 	h.wantFindings()
-	h.complete(true) // restored brokers name no key
+	h.Complete(true) // restored brokers name no key
 	if h.sync(); !h.listsBob() {
 		t.Error("the block is gone")
 	}
@@ -282,7 +282,7 @@ func TestDamagedListIsRepairedAndShown(t *testing.T) {
 			h := newHost(t)
 			block := h.sign("frank", false, 0)
 			h.take(block)
-			whole := h.digest()
+			whole := h.Digest()
 			for _, then := range []func(){h.sync, func() { h.start(h.config) }} {
 				h.must(damage(filepath.Join(h.config.StateDir, listName)))
 				if then(); !h.listsBob() {
@@ -296,11 +296,11 @@ func TestDamagedListIsRepairedAndShown(t *testing.T) {
 			h.reboot()
 			h.reboot()
 			h.ahead += repairShownFor
-			if h.wantFindings("blocked_keys_lost"); h.digest() == whole {
+			if h.wantFindings("blocked_keys_lost"); h.Digest() == whole {
 				t.Error("a broker would not see that the key is lost")
 			}
-			h.complete(true)
-			if !h.take(block) || h.digest() != whole {
+			h.Complete(true)
+			if !h.take(block) || h.Digest() != whole {
 				t.Error("not repaired by what a broker sends")
 			}
 			h.wantFindings()
@@ -311,7 +311,7 @@ func TestDamagedListIsRepairedAndShown(t *testing.T) {
 func TestKeyIsRefusedWhileTheDiskTakesNothing(t *testing.T) {
 	h := newHost(t)
 	h.must(os.Remove(h.config.StateDir))
-	h.must(h.blockList.take(h.Chain, h.bob, h.sign("frank", false, 0)))
+	h.must(h.List.Take(h.Chain, h.bob, h.sign("frank", false, 0)))
 	if h.sync(); !strings.Contains(string(readRegular(filepath.Join(h.config.RunDir, listName))), string(h.bob)) {
 		t.Error("the list in /run lacks the key")
 	}
@@ -331,11 +331,11 @@ func TestGrantThatABlockedKeySignedIsRefused(t *testing.T) {
 	carols, bobs := h.Approve("carol", request, nil), h.Approve("bob", request, nil)
 	certificate := h.Sign(statement.Certificate{Head: h.Head(statement.KindCertificate, "bob"),
 		Grant: string(broker.StemOf(request.Hash()).Grant()), Key: h.bob}, "bob")
-	h.must(h.checkSigners("", broker.SignersOf(broker.Dossier{Request: request, Decisions: []statement.Proof{carols}})))
+	h.must(h.CheckSigners("", broker.SignersOf(broker.Dossier{Request: request, Decisions: []statement.Proof{carols}})))
 	for _, d := range []broker.Dossier{{Request: ask("bob")},
 		{Request: request, Decisions: []statement.Proof{carols, bobs}},
 		{Request: request, Certificates: []statement.Proof{certificate}}} {
-		if h.checkSigners("", broker.SignersOf(d)) == nil {
+		if h.CheckSigners("", broker.SignersOf(d)) == nil {
 			t.Errorf("a dossier with %d decisions passes", len(d.Decisions))
 		}
 	}
@@ -349,7 +349,7 @@ func TestLoginFromBeforeTheBlockGetsNoSudo(t *testing.T) {
 	t.Cleanup(func() { child.Process.Kill(); child.Wait() })
 	want := func(what string, account statement.Account, words string) {
 		t.Helper()
-		next, err := h.checkCaller(h.Chain, account, 4711, child.Process.Pid)
+		next, err := h.CheckCaller(h.Chain, account, 4711, child.Process.Pid)
 		if (err == nil) != (words == "") || !strings.Contains(next, words) {
 			t.Errorf("%s: %v; try: %s", what, err, next)
 		}

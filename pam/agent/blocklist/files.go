@@ -1,4 +1,4 @@
-package ledger
+package blocklist
 
 import (
 	"bytes"
@@ -27,14 +27,14 @@ const listName = "blocked-keys"
 type listFile struct {
 	path    string
 	seen    fs.FileInfo // when it was last found right or written; nil: it did not exist
-	changes uint64      // blockList.changes at that time; 0: never
+	changes uint64      // List.changes at that time; 0: never
 	failed  bool        // the last write failed
 }
 
-// openBlockList reads both copies of the list. A key is blocked if either has it. openBlockList cannot fail: what is
-// lost is a finding until a broker sends it again. The caller calls sync next.
-func openBlockList(c blockConfig) *blockList {
-	l := &blockList{config: c, blocked: map[statement.Key]block{}, changes: 1, notLifted: map[statement.Key]error{},
+// Open reads both copies of the list. A key is blocked if either has it. Open cannot fail: what is
+// lost is a finding until a broker sends it again. The caller calls Sync next.
+func Open(c Config) *List {
+	l := &List{config: c, blocked: map[statement.Key]block{}, changes: 1, notLifted: map[statement.Key]error{},
 		named: map[statement.Key]bool{}, forgotten: map[statement.Key]bool{},
 		files: []*listFile{{path: filepath.Join(c.RunDir, listName)}, {path: filepath.Join(c.StateDir, listName)}}}
 	run, runDamaged := parseList(readRegular(l.files[0].path))
@@ -97,9 +97,9 @@ func formatList(blocked map[statement.Key]block) (text []byte) {
 	return text
 }
 
-// sync writes the copies of the list that are out of date or were changed, and notes the logins from before each new
+// Sync writes the copies of the list that are out of date or were changed, and notes the logins from before each new
 // block. It costs two stat calls while nothing changes. What fails is a finding, and the next call tries again.
-func (l *blockList) sync(doc *policy.Document) {
+func (l *List) Sync(doc *policy.Document) {
 	l.syncing.Lock()
 	defer l.syncing.Unlock()
 	l.dropUnblockable(doc)
@@ -139,7 +139,7 @@ func (l *blockList) sync(doc *policy.Document) {
 const currentName = listName + "-current"
 
 // markRunListCurrent creates or removes that file. Without it the module reads both lists, so errors do not matter.
-func (l *blockList) markRunListCurrent(isCurrent bool) {
+func (l *List) markRunListCurrent(isCurrent bool) {
 	path := filepath.Join(l.config.RunDir, currentName)
 	if _, err := os.Lstat(path); isCurrent && err != nil {
 		_ = os.WriteFile(path, nil, 0o600)
@@ -149,7 +149,7 @@ func (l *blockList) markRunListCurrent(isCurrent bool) {
 }
 
 // dropUnblockable removes the keys that a later revision gave to a custodian or a CA.
-func (l *blockList) dropUnblockable(doc *policy.Document) {
+func (l *List) dropUnblockable(doc *policy.Document) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, key := range broker.Unblockable(doc) {
@@ -160,14 +160,14 @@ func (l *blockList) dropUnblockable(doc *policy.Document) {
 	}
 }
 
-func (l *blockList) keys() []statement.Key {
+func (l *List) keys() []statement.Key {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return slices.Collect(maps.Keys(l.blocked))
 }
 
 // syncFile makes one copy right, and reports whether somebody else had changed it.
-func (l *blockList) syncFile(f *listFile) (wasChanged bool, err error) {
+func (l *List) syncFile(f *listFile) (wasChanged bool, err error) {
 	info, _ := os.Lstat(f.path) // nil if it is missing
 	wasChanged = f.changes != 0 && !isSameVersion(info, f.seen)
 	l.mu.Lock()
@@ -216,7 +216,7 @@ func replace(path string, there fs.FileInfo, text []byte) error {
 	return atomicfile.Write(path, text, 0o600)
 }
 
-func (l *blockList) noteRepair(f *listFile) {
+func (l *List) noteRepair(f *listFile) {
 	l.config.Log.Error("the list of blocked keys is missing or was changed; restoring it", "file", f.path)
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -224,7 +224,7 @@ func (l *blockList) noteRepair(f *listFile) {
 }
 
 // writeCount notes how many keys are blocked. While keys are lost the old number stays, for the next agent.
-func (l *blockList) writeCount() error {
+func (l *List) writeCount() error {
 	l.mu.Lock()
 	count, isComplete := len(l.blocked), l.lost == 0
 	l.mu.Unlock()

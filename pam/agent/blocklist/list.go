@@ -1,4 +1,4 @@
-package ledger
+package blocklist
 
 import (
 	"errors"
@@ -18,8 +18,8 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// blockConfig is what a list needs of the host.
-type blockConfig struct {
+// Config is what a list needs of the host.
+type Config struct {
 	StateDir    string // /var/lib/pim-ssh
 	RunDir      string // /run/pim-ssh
 	CountFile   string // in the spool: how many keys are blocked, so that a lost list is noticed after a reboot
@@ -29,12 +29,12 @@ type blockConfig struct {
 	Log         *slog.Logger
 }
 
-// blockList is the blocked keys of a host. Only keys that a policy revision has listed can be in it, so the stewards
+// List is the blocked keys of a host. Only keys that a policy revision has listed can be in it, so the stewards
 // bound its size. It is safe for concurrent use.
-type blockList struct {
-	config blockConfig
+type List struct {
+	config Config
 
-	// syncing is held during sync, which alone uses files and count. Answers to sudo never wait for the disk.
+	// syncing is held during Sync, which alone uses files and count. Answers to sudo never wait for the disk.
 	syncing sync.Mutex
 	files   []*listFile
 	count   int            // what CountFile says
@@ -46,9 +46,9 @@ type blockList struct {
 	logins     earlierLogins
 	lost       int                     // keys that the files had lost at the start, until a broker has sent them all
 	notLifted  map[statement.Key]error // why the lift that brokers show does not count here
-	named      map[statement.Key]bool  // blocked keys that brokers have named since the last complete
+	named      map[statement.Key]bool  // blocked keys that brokers have named since the last Complete
 	forgotten  map[statement.Key]bool  // blocked keys that the brokers do not know of
-	unwritten  error                   // why the last sync failed
+	unwritten  error                   // why the last Sync failed
 	repaired   string                  // the file that was repaired last
 	repairedAt time.Duration           // boottime
 }
@@ -59,11 +59,11 @@ type block struct {
 	order broker.BlockOrder
 }
 
-// take verifies a block or a lift of one key and applies it. sync then writes the change.
+// Take verifies a block or a lift of one key and applies it. Sync then writes the change.
 //
 // A valid block always counts, also an old one: brokers can take access away in other ways too. A lift counts only if
 // it comes after the newest block that this host knows.
-func (l *blockList) take(chain policy.Chain, key statement.Key, p statement.Proof) error {
+func (l *List) Take(chain policy.Chain, key statement.Key, p statement.Proof) error {
 	b, signer, err := broker.CheckBlockOnHost(chain, p, key)
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -95,7 +95,7 @@ func (l *blockList) take(chain policy.Chain, key statement.Key, p statement.Proo
 }
 
 // lift ends the block of a key, unless the statement is invalid or does not fit that block. The caller holds mu.
-func (l *blockList) lift(key statement.Key, b statement.Block, signer statement.Key, invalid error) error {
+func (l *List) lift(key statement.Key, b statement.Block, signer statement.Key, invalid error) error {
 	known := l.blocked[key]
 	_, signerIsBlocked := l.blocked[signer]
 	switch {
@@ -115,16 +115,16 @@ func (l *blockList) lift(key statement.Key, b statement.Block, signer statement.
 }
 
 // remove takes a key off the list. The caller holds mu.
-func (l *blockList) remove(key statement.Key) {
+func (l *List) remove(key statement.Key) {
 	delete(l.blocked, key)
 	delete(l.notLifted, key)
 	delete(l.forgotten, key)
 	l.changes++
 }
 
-// complete says that a broker has sent every block that this host lacked. With all, it has just named every key that
+// Complete says that a broker has sent every block that this host lacked. With all, it has just named every key that
 // it knows of. The others stay blocked.
-func (l *blockList) complete(all bool) {
+func (l *List) Complete(all bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.lost = 0
@@ -136,8 +136,8 @@ func (l *blockList) complete(all bool) {
 	clear(l.named)
 }
 
-// digest returns the hash by which a broker sees whether this host lacks a block or a lift.
-func (l *blockList) digest() statement.Hash {
+// Digest returns the hash by which a broker sees whether this host lacks a block or a lift.
+func (l *List) Digest() statement.Hash {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	orders := make(map[statement.Key]broker.BlockOrder, len(l.blocked))
@@ -147,8 +147,8 @@ func (l *blockList) digest() statement.Hash {
 	return broker.BlocksDigest(orders)
 }
 
-// checkSigners refuses a grant if one of its signers is blocked.
-func (l *blockList) checkSigners(id broker.GrantID, signers []statement.Key) error {
+// CheckSigners refuses a grant if one of its signers is blocked.
+func (l *List) CheckSigners(id broker.GrantID, signers []statement.Key) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, key := range signers {
@@ -163,8 +163,8 @@ func (l *blockList) checkSigners(id broker.GrantID, signers []statement.Key) err
 // repairShownFor is how long a repair stays among the findings, so that operators hear of it.
 const repairShownFor = 10 * time.Minute
 
-// findings returns what is wrong with the list, one finding for each id at most. None keeps a grant from starting.
-func (l *blockList) findings() []finding.Finding {
+// Findings returns what is wrong with the list, one finding for each id at most. None keeps a grant from starting.
+func (l *List) Findings() []finding.Finding {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	var found []finding.Finding

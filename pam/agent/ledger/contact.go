@@ -1,0 +1,71 @@
+package ledger
+
+import (
+	"errors"
+	"time"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/watch"
+	"pim-ssh/pam/clock"
+	"pim-ssh/pam/storage"
+)
+
+// Contact is when this host last had a valid beat from a broker, on both clocks, so that setting the wall clock back
+// does not make a contact newer. The zero value means never.
+type Contact struct {
+	Wall statement.Time
+	Boot time.Duration // the same moment on this boot's boottime clock
+}
+
+// contactAt makes a Contact of a wall time, which may be from before a restart.
+func contactAt(wall statement.Time, clock clock.Clock) Contact {
+	age := max(0, clock.Wall().Sub(wall.Std()))
+	return Contact{Wall: wall, Boot: clock.Boot() - age}
+}
+
+// takeBeat completes the list, and counts the beat as contact unless this host may have missed an end, or doubts the
+// broker's record or clock.
+func (s *Stream) takeBeat(frame watch.Frame) error {
+	r, l := s.receiver, s.receiver.ledger
+	if frame.Index != nil {
+		s.completeList(*frame.Index)
+	}
+	if err := r.followAnnounced(); err != nil {
+		return err
+	}
+	r.warnOfDelay()
+	if r.skipped.mayLackEnd || r.takeCheckpoint(frame.Checkpoint, s.auditLog) != nil {
+		return nil // both were logged
+	}
+
+	now := l.clock.Now()
+	skew := now.Sub(frame.Beat)
+	isContact := max(skew, -skew) <= broker.MaxAhead
+	l.mu.Lock()
+	l.skew, l.rules = skew, int64(frame.Rules)
+	if isContact {
+		l.contact = contactAt(now, l.clock)
+	}
+	l.mu.Unlock()
+	if isContact {
+		r.saveContact(now)
+	} else if !r.throttle.Recently("skew", writePause) {
+		l.log.Error("the clocks of this host and the broker differ too much; treating this broker as unreachable", "broker", frame.Beat, "host", now)
+	}
+	return nil
+}
+
+// writePause is the time between two writes to disk or journal that a broker can cause.
+const writePause = time.Second
+
+// saveContact writes the time of the last contact and the log index. These writes also show within a beat that the disk
+// has failed.
+func (r *Receiver) saveContact(contact statement.Time) {
+	l, now := r.ledger, r.ledger.clock.Boot()
+	if r.contactSavedAt != 0 && now-r.contactSavedAt < writePause {
+		return
+	}
+	r.contactSavedAt = now
+	l.logIfInvalid(errors.Join(l.spool.PutTime(storage.ContactFile, contact), l.spool.PutNumber(storage.LogIndexFile, r.reachedIndex)))
+}

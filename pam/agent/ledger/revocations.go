@@ -1,0 +1,89 @@
+package ledger
+
+import (
+	"cmp"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/storage"
+)
+
+// A grant can end before its window does. That needs no proof, because it only takes access away.
+
+// RevokeAll ends every grant for good. It is for a host that would not hear of a revocation.
+func (l *Ledger) RevokeAll(why string) { l.revoke(why, func(Grant) bool { return true }) }
+
+// revoke ends the grants that fit and are not over yet. It calls fits with mu held.
+func (l *Ledger) revoke(why string, fits func(Grant) bool) {
+	now := l.clock.Now()
+	found := map[broker.GrantID]*heldDossier{}
+	l.mu.RLock()
+	for _, h := range l.dossiers {
+		if !h.grant.IsOver(now) && fits(h.grant) {
+			found[h.grant.ID] = h
+		}
+	}
+	l.mu.RUnlock()
+	l.revokeEach(why, found)
+}
+
+func (l *Ledger) revokeEach(why string, grants map[broker.GrantID]*heldDossier) {
+	for id, h := range grants {
+		l.log.Warn("ending a grant early", "grant", id, "why", why)
+		l.logIfInvalid(l.end(h, storage.EndedByRevoke))
+	}
+	l.changed.Set()
+}
+
+// takeEnded accepts a broker's claim that a request has ended. It never refuses for lack of room: Prune makes room
+// afterwards.
+func (r *Receiver) takeEnded(request statement.Hash, t storage.Tombstone) error {
+	l, stem := r.ledger, broker.StemOf(request)
+	l.mu.Lock()
+	h := l.dossiers[stem]
+	if h != nil && h.grant.Tombstone == nil {
+		l.mu.Unlock()
+		defer l.changed.Set()
+		return l.end(h, t.How) // the agent reports it, once nothing of the grant is left
+	}
+	if h != nil {
+		t.Span = h.dossier.Span()
+	}
+	t.Span = cmp.Or(t.Span, broker.WidestSpan(cmp.Or(t.At, l.clock.Now())))
+	old, wasKnown := l.tombstones[request]
+	if wasKnown { // a span only widens: the broker that spoke first may have lied
+		t = storage.Tombstone{How: old.How, At: old.At, Span: old.Span.Join(t.Span)}
+	}
+	l.tombstones[request] = t
+	if len(l.tombstones) > l.config.Limits.Tombstones {
+		l.changed.Set()
+	}
+	l.mu.Unlock()
+
+	if t == old {
+		return nil
+	}
+	err := l.saveTombstone(request, t)
+	// A withdrawn request had no grant, so nobody waits for a report.
+	if err == nil && !wasKnown && t.How != storage.EndedHow(broker.EndedByWithdraw) && r.reports.HasRoom() {
+		r.reports.Ended(stem, t.How, 0, 0)
+	}
+	return err
+}
+
+// completeList takes the log index of a beat. The first one of a stream from the beginning ends every grant that the
+// broker did not list.
+func (s *Stream) completeList(index uint64) {
+	r, l := s.receiver, s.receiver.ledger
+	// A broker that is behind an index that this host has seen may lack grants that are live.
+	if s.fromBeginning && !s.listDone && index >= r.reachedIndex {
+		l.revoke("the broker no longer lists it", func(g Grant) bool { return !s.listed[g.Stem] })
+		s.forgetSkipped()
+		if !s.mayLackEnd {
+			l.noteListed()
+		}
+	} else if s.fromBeginning && !s.listDone && l.Snapshot().needsList {
+		r.skipped.mayLackEnd = true // so the list is requested again: later streams would only continue this one
+	}
+	s.listDone, r.reachedIndex = true, max(r.reachedIndex, index)
+}

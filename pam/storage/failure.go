@@ -1,0 +1,104 @@
+package storage
+
+import (
+	"errors"
+	"maps"
+	"slices"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// Whether the disk works, and how the changes that it refused are saved later.
+
+// hungAfter is how long one call to the disk may take before that is a failure, and not just a busy moment.
+const hungAfter = 3 * time.Second
+
+// Failure returns why changes are not being saved, or nil. It never waits for the disk.
+func (s *Spool) Failure() error {
+	u := &s.unsaved
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if !u.busyFrom.IsZero() && time.Since(u.busyFrom) > hungAfter || s.reads.overdueFor() > hungAfter {
+		return ErrHung
+	}
+	return u.refusal
+}
+
+// HasUnsaved reports whether any change is not on disk.
+func (s *Spool) HasUnsaved() bool {
+	s.unsaved.mu.Lock()
+	defer s.unsaved.mu.Unlock()
+	return len(s.unsaved.changes) > 0
+}
+
+// IsPolicySaved reports whether other programs find the agent's policy on the disk.
+func (s *Spool) IsPolicySaved() bool { return len(s.unsaved.below(PolicyDir+"/")) == 0 }
+
+// maxRefusals is how many refusals Retry takes for each kind of change. More than one, so that a single damaged file does
+// not hold up all others.
+const maxRefusals = 4
+
+// Retry saves the unsaved changes: first ends, then removals, which free space, and then the rest. On a slow disk it
+// continues in the background.
+func (s *Spool) Retry() {
+	if !s.HasUnsaved() && !s.needsReserve.Load() {
+		return
+	}
+	_ = s.writes.Do(func() error { // Failure has the errors
+		var kinds [3][]string
+		all := s.unsaved.below("")
+		for _, path := range slices.Sorted(maps.Keys(all)) {
+			kind := 2
+			if all[path].isRemoved {
+				kind = 1
+			} else if isEnd(path) {
+				kind = 0
+			}
+			kinds[kind] = append(kinds[kind], path)
+		}
+		for _, paths := range kinds {
+			for refusals := 0; len(paths) > 0 && refusals < maxRefusals; paths = paths[1:] {
+				if s.save(paths[0], true) != nil {
+					refusals++
+				}
+			}
+		}
+		// Last, because on a disk that is nearly full the reserve would take the room of the files above.
+		if !s.HasUnsaved() && s.needsReserve.Swap(false) {
+			defer s.lockDisk("")()
+			s.reserve()
+		}
+		return nil
+	})
+}
+
+// Statfs returns the size and free space of the disk. It fails if the disk hangs, and waits for it only briefly.
+func (s *Spool) Statfs() (unix.Statfs_t, error) {
+	if err := s.Failure(); errors.Is(err, ErrHung) {
+		return unix.Statfs_t{}, err
+	}
+	return readDisk(s, func() (disk unix.Statfs_t, err error) {
+		err = unix.Statfs(s.dir, &disk)
+		return disk, err
+	})
+}
+
+// MayBeOutOfDate reports whether there is a sign of changes that neither the disk nor /run has: the disk refuses the first
+// writes of this boot, or an earlier agent of this boot could not make its copies. The mark alone is no such sign, because
+// every power cut leaves it.
+func (s *Spool) MayBeOutOfDate() bool {
+	if s.unsaved.isFirstAgent {
+		err := s.Failure()
+		return err != nil && !errors.Is(err, ErrHung) // a busy disk is slow after every power cut
+	}
+	return s.unsaved.mayBeLost
+}
+
+// IsFull reports whether a write failed because the disk or a quota is full.
+func IsFull(err error) bool { return errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) }
+
+// IsShortage reports whether a call failed for lack of file descriptors or memory, which says nothing about the file.
+func IsShortage(err error) bool {
+	return errors.Is(err, unix.EMFILE) || errors.Is(err, unix.ENFILE) || errors.Is(err, unix.ENOMEM)
+}

@@ -1,0 +1,56 @@
+package storage
+
+import (
+	"crypto"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"io"
+
+	"golang.org/x/crypto/ssh"
+
+	"pim-ssh/broker/statement"
+)
+
+// The host's identity key signs its enrolment and its reports. No grant depends on it.
+
+func (s *Spool) newIdentity(keyType statement.KeyType, random io.Reader) error {
+	private, _, err := keyType.NewKey(random)
+	if err != nil {
+		return fmt.Errorf("identity key: %w", err)
+	}
+	block, err := ssh.MarshalPrivateKey(private, "pim-ssh host")
+	if err != nil {
+		return fmt.Errorf("identity key: %w", err)
+	}
+	return s.Put(pem.EncodeToMemory(block), identityFile)
+}
+
+func (s *Spool) loadIdentity() (crypto.Signer, error) {
+	data, err := s.Read(identityFile)
+	if err != nil {
+		return nil, fmt.Errorf("identity key: %w", err)
+	}
+	key, err := statement.ParsePrivateKey(data)
+	if err != nil {
+		return nil, fmt.Errorf("identity key: %w", err)
+	}
+	return key, nil
+}
+
+// PublicKey returns the public half of a key in the form that statements use.
+func PublicKey(private crypto.Signer) (statement.Key, error) {
+	return statement.KeyOfPublic(private.Public())
+}
+
+// Sign returns the statement by which this machine enrols, signed with the token's secret and the identity.
+func (e Enrolment) Sign(head statement.Head, machineID statement.Hash, hostKeys []statement.Key) (statement.Proof, error) {
+	public, publicErr := PublicKey(e.Identity)
+	secret, secretErr := ssh.NewSignerFromKey(e.Secret)
+	identity, identityErr := ssh.NewSignerFromKey(e.Identity)
+	if err := errors.Join(publicErr, secretErr, identityErr); err != nil {
+		return statement.Proof{}, err
+	}
+	return statement.Sign(statement.Enrolment{Head: head, Token: e.Token, MachineID: machineID, Identity: public,
+		HostKeys: hostKeys}, secret, identity)
+}

@@ -1,0 +1,125 @@
+package storage
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// PolicyName is the file name of a policy revision.
+func PolicyName(revision uint64) string { return fmt.Sprintf("%08d.json", revision) }
+
+// PutPolicy writes the newest revision of a verified chain. CheckNewest notes that it is the newest.
+func (s *Spool) PutPolicy(chain policy.Chain) error {
+	proofs := chain.Proofs()
+	return s.PutJSON(proofs[len(proofs)-1], PolicyDir, PolicyName(chain.Ref().Revision))
+}
+
+// PutFork writes the evidence of a fork.
+func (s *Spool) PutFork(fork *policy.Fork) error {
+	return s.PutJSON(fork.Other, forkDir, PolicyName(fork.Revision))
+}
+
+// loadPolicies adds the stored revisions to the chain of the enrolment. It sets aside a revision that does not
+// follow, and all after it: the chain ends before the gap.
+func (s *Spool) loadPolicies(chain policy.Chain) (policy.Chain, error) {
+	names, err := s.List(PolicyDir)
+	if err != nil {
+		return chain, err
+	}
+	for _, name := range names {
+		proof, err := s.ReadProof(PolicyDir, name)
+		if err != nil {
+			s.SetAside(err, PolicyDir, name)
+			continue
+		}
+		next, err := chain.Adopt(proof)
+		var fork *policy.Fork
+		switch {
+		case err == nil:
+			chain = next
+		case errors.Is(err, policy.ErrKnown):
+		case errors.As(err, &fork):
+			if err := s.PutFork(fork); err != nil {
+				return chain, err
+			}
+			s.SetAside(err, PolicyDir, name)
+		default:
+			s.SetAside(err, PolicyDir, name)
+		}
+	}
+	return chain, nil
+}
+
+// Policy returns the name and labels of this host and the newest policy that its spool proves. It changes nothing, so
+// it may run beside an agent.
+func (s *Spool) Policy() (policy.Chain, broker.Host, error) {
+	enrolment, err := s.LoadEnrolment()
+	if err != nil {
+		return policy.Chain{}, broker.Host{}, err
+	}
+	chain := enrolment.Chain
+	for {
+		next := PolicyName(chain.Ref().Revision + 1)
+		proof, err := s.ReadProof(PolicyDir, next)
+		if errors.Is(err, fs.ErrNotExist) {
+			host, _ := enrolment.HostUnder(chain) // outside its pool it goes on enforcing
+			return chain, host, nil
+		}
+		if err == nil {
+			chain, err = chain.Adopt(proof)
+		}
+		if err != nil {
+			return policy.Chain{}, broker.Host{}, fmt.Errorf("state file %s: %w", next, err)
+		}
+	}
+}
+
+// CheckNewest returns an error if the policy is older than one that this host has verified before: a lost file must
+// not give back what a later revision took away.
+func (s *Spool) CheckNewest(chain policy.Chain) error {
+	data, err := s.Read(NewestPolicyFile)
+	if errors.Is(err, fs.ErrNotExist) {
+		return s.PutJSON(chain.Ref(), NewestPolicyFile)
+	}
+	var newest statement.PolicyRef
+	if err == nil {
+		err = statement.DecodeStrict(data, &newest)
+	}
+	if err != nil {
+		s.SetAside(err, NewestPolicyFile)
+		return fmt.Errorf("the file that names the newest policy revision is damaged: %w", err)
+	}
+	if chain.Place(newest) != policy.Known {
+		return fmt.Errorf("this host has verified policy revision %d before, but its file is now missing: restore "+
+			"%s, or wait for a broker to send it again",
+			newest.Revision, s.Path(PolicyDir, PolicyName(newest.Revision)))
+	}
+	if newest.Revision < chain.Ref().Revision {
+		return s.PutJSON(chain.Ref(), NewestPolicyFile)
+	}
+	return nil
+}
+
+// CheckForks returns an error for each fork whose stored evidence verifies.
+func (s *Spool) CheckForks(chain policy.Chain) error {
+	names, err := s.List(forkDir)
+	if err != nil {
+		return err
+	}
+	var forks []error
+	for _, name := range names {
+		proof, err := s.ReadProof(forkDir, name)
+		if err == nil {
+			_, err = chain.Advance(proof)
+		}
+		if errors.Is(err, policy.ErrFork) {
+			forks = append(forks, err)
+		}
+	}
+	return errors.Join(forks...)
+}
