@@ -15,6 +15,8 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/agent/ledger"
+	"pim-ssh/pam/agent/shortage"
+	"pim-ssh/pam/agent/terminals"
 	"pim-ssh/pam/clock"
 	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/expiry"
@@ -23,7 +25,6 @@ import (
 	"pim-ssh/pam/storage/reserve"
 	"pim-ssh/pam/sudoers"
 	"pim-ssh/pam/system"
-	"pim-ssh/pam/system/pids"
 )
 
 // Units runs the processes of each grant in a unit and ends them when the window is over, whether or not the agent
@@ -105,15 +106,15 @@ type Agent struct {
 	removedRules removedRules
 	sudo         atomic.Pointer[sudoers.Tools] // Config.Tools, as this machine's sudo needs them
 	groups       *groups.Memberships
-	terminals    *notifier
+	terminals    *terminals.Notifier
 	status       func() string // Sockets.Status
 
-	loop     loopState
-	wake     clock.Event // starts a round of the loop; the ledger sets it too
-	reload   clock.Event // has the loop read the spool again
-	rounds   rounds
-	progress progress
-	forks    pids.Probe
+	loop      loopState
+	wake      clock.Event // starts a round of the loop; the ledger sets it too
+	reload    clock.Event // has the loop read the spool again
+	rounds    rounds
+	progress  progress
+	shortages shortage.Probe
 
 	claimsDue clock.Event // has checkClaims look at the ledger
 
@@ -140,9 +141,10 @@ const (
 // when the program exits: windows end without the agent.
 func New(ctx context.Context, c Config) (*Agent, error) {
 	a := &Agent{config: c, ledger: c.Ledger, observer: c.Observer, clock: c.Clock, log: c.Log,
-		throttle: clock.NewThrottle(c.Clock), openGrants: newIndex(), terminals: newNotifier(c.Log),
+		throttle: clock.NewThrottle(c.Clock), openGrants: newIndex(), terminals: terminals.NewNotifier(c.Log),
 		wake: c.Ledger.Changed(), reload: clock.NewEvent(), startExpected: clock.NewEvent(), maxConnections: 4096}
 	a.claimsDue = clock.NewEvent()
+	a.shortages = shortage.Probe{RunDir: c.RunDir, RunSpace: c.RunSpace, NameServiceHangs: c.NameServiceHangs}
 	a.rounds.done.L = &a.rounds.mu
 	_, err := os.Stat(filepath.Join(c.RunDir, sudoersDir))
 	isFirstSinceBoot := errors.Is(err, fs.ErrNotExist)
@@ -194,7 +196,7 @@ func (a *Agent) Run(ctx context.Context, s Sockets, tasks ...func(context.Contex
 	for _, task := range append([]func(context.Context){a.applyPolicies, a.ledger.RepairBlockFiles}, tasks...) {
 		slow.Go(func() { task(ctx) })
 	}
-	for _, task := range []func(context.Context){a.runLoop, a.checkClaims, a.keepCgroupLockFast, a.terminals.run} {
+	for _, task := range []func(context.Context){a.runLoop, a.checkClaims, a.keepCgroupLockFast, a.terminals.Run} {
 		all.Go(func() { task(answering) })
 	}
 	all.Go(func() {
@@ -216,3 +218,6 @@ func (a *Agent) Snapshot() ledger.Snapshot { return a.ledger.Snapshot() }
 
 // IsEnforcing reports whether this host refuses, or only observes.
 func (a *Agent) IsEnforcing() bool { return a.ledger.IsEnforcing() }
+
+// Policy returns the policy in force.
+func (a *Agent) Policy() *policy.Document { return a.ledger.Chain().Current() }

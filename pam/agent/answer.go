@@ -10,7 +10,6 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/text"
 	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/module/wire"
@@ -30,16 +29,7 @@ type verdict struct {
 	hint        string // for the person, on a denial: the next thing to type
 }
 
-func deny(why error, hint string) verdict {
-	if s := ledger.StaleError(""); errors.As(why, &s) {
-		hint = ledger.StaleHint
-	} else if errors.Is(why, errCannotRecord) {
-		hint = "pim-ssh host list, and tell an operator"
-	} else if errors.Is(why, ledger.ErrCopy) {
-		hint = "log in to the original machine, and tell an operator"
-	}
-	return verdict{why: why, hint: hint}
-}
+func deny(why error, hint string) verdict { return verdict{why: why, hint: hintFor(why, hint)} }
 
 // under names the grant in a refusal, whose report then names the holder.
 func (r verdict) under(grant broker.Stem) verdict {
@@ -72,7 +62,8 @@ func (a *Agent) answer(ctx context.Context, q wire.Question, p *system.Peer) (wi
 		case "sudo", "sudo-i":
 			r = a.startSudo(ctx, q, p)
 		default:
-			r = a.refuseService(q.Service, statement.Account(q.User))
+			hint, why := a.whyNotService(q.Service, statement.Account(q.User))
+			r = deny(why, hint)
 		}
 		return a.toAnswer(q.Service, q.User, p, r), r
 	case *wire.Open:
@@ -87,24 +78,6 @@ func (a *Agent) answer(ctx context.Context, q wire.Question, p *system.Peer) (wi
 		return a.toAnswer(q.Service, q.User, p, r), r
 	default:
 		return wire.Answer{}, r
-	}
-}
-
-// refuseService refuses a service other than sshd and sudo: what it starts would be in no grant's unit.
-func (a *Agent) refuseService(service string, account statement.Account) verdict {
-	host, doc := a.ledger.Host().Name, a.Policy()
-	switch {
-	case a.isPersonal(account):
-		return deny(fmt.Errorf("%s cannot be used as %q while a grant adds that account to a Unix group: only ssh "+
-			"and sudo can", service, account),
-			"ssh "+text.ShellWord(fmt.Sprintf("%s@%s", account, host)))
-	case service == "login" && account == "root" && doc.Console == policy.ConsoleRefuses && doc.Breakglass != nil:
-		return deny(errors.New("the policy does not allow root to log in at this machine's console"),
-			fmt.Sprintf("break-glass, with the custodians' keys: ssh %s@%s", policy.BreakglassAccount, host))
-	default:
-		return deny(fmt.Errorf("%s cannot be used to become %q: that account requires a grant, and grants work only "+
-			"with ssh and sudo", service, account),
-			a.suggestCommand(account, ""))
 	}
 }
 
@@ -130,19 +103,6 @@ func (a *Agent) toAnswer(service, user string, p *system.Peer, r verdict) wire.A
 	log.Warn("refused", "hint", r.hint)
 	a.observer.Refused(service, account, r.grant, r.why.Error())
 	return wire.Answer{Text: refusalText(r)}
-}
-
-// maxText keeps an answer well below wire.MaxAnswer.
-const maxText = 600
-
-// refusalText is one line: why not, and what to type next. `pim-ssh sudo` of every release splits it at the prefix and
-// at "; try: ", so those must not change.
-func refusalText(r verdict) string {
-	s := "pim-ssh: " + r.why.Error()
-	if r.hint != "" {
-		s += "; try: " + r.hint
-	}
-	return text.Shorten(text.Printable(s), maxText)
 }
 
 // timeLeft returns how long what starts now under a part of a grant may last, or why nothing may start. Every login and
@@ -178,46 +138,8 @@ func (a *Agent) retryWhenOpen(ctx context.Context, ask func() error) error {
 	if !errors.Is(err, errNotOpen) {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, waitsOf(ctx).opening)
-	defer cancel()
-	a.awaitRound(ctx)
+	a.awaitOpening(ctx)
 	return ask()
-}
-
-// catchUp is for a refusal on a host that may not have heard of a new grant. It reports whether the host has heard
-// from a broker just now, in time to judge again.
-func (a *Agent) catchUp(ctx context.Context) bool {
-	ctx, cancel := context.WithTimeout(ctx, waitsOf(ctx).broker)
-	defer cancel()
-	return a.config.Connection.CatchUp(ctx)
-}
-
-// waits are how long an answer may wait for something else.
-type waits struct {
-	opening time.Duration // for the loop to open a grant
-	broker  time.Duration // for a broker, before a refusal
-}
-
-// waitsKey is the context key of a function that returns a question's waits. A context with a deadline would start a
-// timer for each question, and wake a second thread for it, while hardly any answer waits.
-type waitsKey struct{}
-
-// maxOpeningWait is the wait of a caller that asks again, as pim-principals does, or that gives up after 0.8 s.
-const maxOpeningWait = 500 * time.Millisecond
-
-// waitsFor returns the waits of a question. On a host that enforces, PAM asks once and waits for moduleWait.
-func (a *Agent) waitsFor(q wire.Question) waits {
-	if _, asksAgain := q.(*wire.Principals); asksAgain || !a.IsEnforcing() {
-		return waits{maxOpeningWait, maxOpeningWait}
-	}
-	return waits{opening: newGrant.Std(), broker: 1300 * time.Millisecond}
-}
-
-func waitsOf(ctx context.Context) waits {
-	if w, has := ctx.Value(waitsKey{}).(func() waits); has {
-		return w()
-	}
-	return waits{maxOpeningWait, maxOpeningWait}
 }
 
 // isGrantOnly reports whether a role that reaches this host gives the account, so that only a grant opens it.
@@ -242,30 +164,4 @@ func (a *Agent) isPersonal(account statement.Account) bool {
 		}
 	}
 	return account != "" && len(a.openGrants.forHolder(account)) > 0 && !a.isGrantOnly(account)
-}
-
-// suggestCommand names what to type: a role here that the login's person may ask for, or any role that reaches the
-// account.
-func (a *Agent) suggestCommand(login, account statement.Account) string {
-	s := a.Snapshot()
-	if s.Removed != nil {
-		return "ask an operator: this machine was removed from the deployment"
-	}
-	doc := s.Chain.Current()
-	ownsLogin := func(p statement.Person) bool { return doc.People[p].Account == login }
-	mayBeInDirectory := len(doc.Issuers) > 0 && !doc.AccountIsTaken(login)
-	var fitting []string
-	for name, role := range doc.Roles {
-		if !role.Hosts.Selects(s.Host.Name, s.Host.Labels) || account != "" && !slices.Contains(role.Accounts, account) {
-			continue
-		}
-		if login == "" || role.SudoFrom == login || role.SudoFrom == "" && len(role.Sudo) > 0 &&
-			(slices.ContainsFunc(doc.Members(role.Eligible), ownsLogin) || mayBeInDirectory && IsForDirectory(doc, role)) {
-			fitting = append(fitting, "pim-ssh request "+string(name)+"@"+string(s.Host.Name))
-		}
-	}
-	if len(fitting) == 0 {
-		return "pim-ssh roles"
-	}
-	return slices.Min(fitting)
 }

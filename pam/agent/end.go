@@ -10,6 +10,7 @@ import (
 	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/hostverify"
 	"pim-ssh/pam/agent/ledger"
+	"pim-ssh/pam/agent/socketdir"
 	"pim-ssh/pam/expiry"
 	"pim-ssh/pam/groups"
 	"pim-ssh/pam/system"
@@ -111,7 +112,9 @@ func (a *Agent) withhold(ctx context.Context, w *window, why error) error {
 // returns nil.
 func (a *Agent) endGrant(ctx context.Context, w *window) error {
 	err := a.endAllButWindowFile(ctx, w)
-	a.removeSocketDir(w.stem)
+	if err := socketdir.Remove(a.config.RunDir, w.stem); err != nil {
+		a.log.Warn("cannot remove the socket directory for tmux and screen", "grant", w.stem.Grant(), "error", err)
+	}
 	if err != nil {
 		return err // the next agent needs the window file, which names the groups
 	}
@@ -185,18 +188,4 @@ func (a *Agent) killSessionsInOtherUnits(ctx context.Context, stem broker.Stem) 
 		}
 	}
 	return expiry.KillAll(ctx, cgroups)
-}
-
-// reportEndOnce reports that a grant ended, once nothing of it is left on this machine.
-func (a *Agent) reportEndOnce(w *window) {
-	g := a.ledger.MarkReported(w.stem)
-	isNew := g.Unreported || w.endUnreported
-	w.endUnreported = false
-	sessions, processes := w.termination.Found()
-	if g.Refused != nil && sessions == 0 && !a.observer.HasRoom() {
-		return // a broker may have made it up, and takes no reports
-	}
-	if g.Tombstone != nil && (isNew || sessions > 0) {
-		a.observer.Ended(w.stem, g.Tombstone.How, sessions, processes)
-	}
 }

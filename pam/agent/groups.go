@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"pim-ssh/broker"
@@ -82,18 +81,6 @@ func (a *Agent) setMembership(ctx context.Context, w *window, g broker.Grant) er
 	w.membership = m
 	a.reportRefusedGroups(w, g, refused)
 	return nil
-}
-
-// reportRefusedGroups logs and reports, once, which of a grant's groups cannot be given here and why.
-func (a *Agent) reportRefusedGroups(w *window, g broker.Grant, err error) {
-	if err == nil || w.refusedGroups == err.Error() {
-		return
-	}
-	w.refusedGroups = err.Error()
-	for why := range strings.Lines(err.Error()) {
-		a.log.Error("cannot add an account to a group of its grant", "grant", g.ID, "person", g.Person, "why", strings.TrimSpace(why))
-	}
-	a.observer.Refused("groups", g.Account, g.Stem, strings.ReplaceAll(err.Error(), "\n", "; "))
 }
 
 // savedMembership returns which groups a grant gave to which account, by its window file; by its files among the

@@ -29,12 +29,12 @@ func TestRevokedSessionsAreWarnedThenKilled(t *testing.T) {
 		return []string{"/bin/sh", "-c", "cd " + dir + "; " + line + "; touch " + name +
 			".ready; while :; do sleep 0.01; done"}
 	}
-	shells := map[string]*testTerminal{
-		"a shell on a terminal": newTestTerminal(t, nil,
+	shells := map[string]*hosttest.Terminal{
+		"a shell on a terminal": hosttest.NewTerminal(t, nil,
 			script("hup", `trap 'echo hup >hup; exit' HUP; trap 'echo term >hup; exit' TERM`)...),
-		"one that ignores the line": newTestTerminal(t, nil,
+		"one that ignores the line": hosttest.NewTerminal(t, nil,
 			script("term", `trap '' HUP; trap 'echo term >term; exit' TERM`)...),
-		"one that ignores both": newTestTerminal(t, nil, script("none", `trap '' HUP TERM`)...),
+		"one that ignores both": hosttest.NewTerminal(t, nil, script("none", `trap '' HUP TERM`)...),
 	}
 	daemon := hosttest.StartShell(t, strings.Join(script("daemon",
 		`trap 'echo hup >daemon' HUP; trap 'echo term >>daemon; exit' TERM`)[2:], ""))
@@ -43,7 +43,7 @@ func TestRevokedSessionsAreWarnedThenKilled(t *testing.T) {
 	}
 	n := 90
 	for _, s := range shells {
-		s.moveTo(t, cgroup, "s-"+string(rune('0'+n%10))+"9").startReading()
+		s.MoveTo(t, cgroup, "s-"+string(rune('0'+n%10))+"9").StartReading()
 		n++
 	}
 	if err := hosttest.MoveProcess(cgroup.Child("s-99"), daemon.Process.Pid); err != nil {
@@ -58,7 +58,7 @@ func TestRevokedSessionsAreWarnedThenKilled(t *testing.T) {
 	})
 	for sentence, s := range shells {
 		want := "pim-ssh: " + string(stem.Grant()) + " ends now: ended by revoke"
-		hosttest.WaitFor(t, sentence+" is told", func() bool { return strings.Contains(s.output(), want) })
+		hosttest.WaitFor(t, sentence+" is told", func() bool { return strings.Contains(s.Output(), want) })
 	}
 	x.passTime(expiry.HangUpAfter)
 	hosttest.WaitFor(t, "a shell that heard of it", func() bool { return signalsOf("hup") != "" })
@@ -83,9 +83,9 @@ func TestSessionsAreTerminatedBeforeTheTimersKill(t *testing.T) {
 	x := newGrantHost(t, nil)
 	cgroup, _ := x.cgroupOf(x.first.Stem())
 	dir := t.TempDir()
-	s := newTestTerminal(t, nil, "/bin/sh", "-c", "cd "+dir+
-		"; trap 'echo hup >hup; exit' HUP; touch ready; while :; do sleep 0.01; done").moveTo(t, cgroup, "s-99")
-	s.startReading()
+	s := hosttest.NewTerminal(t, nil, "/bin/sh", "-c", "cd "+dir+
+		"; trap 'echo hup >hup; exit' HUP; touch ready; while :; do sleep 0.01; done").MoveTo(t, cgroup, "s-99")
+	s.StartReading()
 	hosttest.WaitFor(t, "a shell", func() bool { _, err := os.Stat(filepath.Join(dir, "ready")); return err == nil })
 	grant, err := broker.Prove(x.deployment.Chain, x.first)
 	if err != nil {
@@ -93,7 +93,7 @@ func TestSessionsAreTerminatedBeforeTheTimersKill(t *testing.T) {
 	}
 	x.m.Clock.Stop()
 	x.passTime(grant.Until.Std().Sub(x.m.Clock.Wall()) - expiry.Grace)
-	hosttest.WaitFor(t, "she is told", func() bool { return strings.Contains(s.output(), "ends now: the grant has expired") })
+	hosttest.WaitFor(t, "she is told", func() bool { return strings.Contains(s.Output(), "ends now: the grant has expired") })
 	x.passTime(expiry.HangUpAfter)
 	hosttest.WaitFor(t, "hung up", func() bool { _, err := os.Stat(filepath.Join(dir, "hup")); return err == nil })
 	if _, sudoers, _ := x.m.Present(x.first.Stem()); !sudoers {
@@ -128,18 +128,18 @@ func TestOnlyEndingSessionsAreSignalled(t *testing.T) {
 	x := m.serve()
 	hosttest.WaitFor(t, "both open", func() bool { return strings.Count(m.Log.String(), "grant open") == 2 })
 	cgroup, _ := x.cgroupOf(goesOn.Stem())
-	s := newTestTerminal(t, nil, "/bin/sleep", "600").moveTo(t, cgroup, "s-99")
-	s.startReading()
+	s := hosttest.NewTerminal(t, nil, "/bin/sleep", "600").MoveTo(t, cgroup, "s-99")
+	s.StartReading()
 	if err := x.takeEnded(ended.Request.Hash(), storage.Tombstone{How: "return", At: brokertest.Now()}); err != nil {
 		t.Fatal(err)
 	}
 	m.WaitPresent(ended.Stem(), false)
-	if err := s.device(t).write("still here"); err != nil {
+	if err := os.WriteFile(s.Path, []byte("still here\n"), 0); err != nil {
 		t.Fatal(err)
 	}
-	hosttest.WaitFor(t, "her terminal", func() bool { return strings.Contains(s.output(), "still here") })
-	if strings.Contains(s.output(), "ends now") {
-		t.Errorf("erin was told of alice's end: %q", s.output())
+	hosttest.WaitFor(t, "her terminal", func() bool { return strings.Contains(s.Output(), "still here") })
+	if strings.Contains(s.Output(), "ends now") {
+		t.Errorf("erin was told of alice's end: %q", s.Output())
 	}
 }
 

@@ -45,13 +45,6 @@ func needsAccount(g broker.Grant) bool {
 	return len(g.Sudo) > 0 && g.SudoFrom == "" || len(g.Groups) > 0 || g.OwnAccount != policy.OwnAccountNone
 }
 
-// IsForDirectory reports whether people whom the policy does not list may hold a role with an account of their own.
-func IsForDirectory(doc *policy.Document, role policy.Role) bool {
-	return slices.ContainsFunc(policy.DirectoryGroups(role.AskerNames()), func(group policy.Name) bool {
-		return doc.Issuers[doc.IssuerOf(group)].Account != ""
-	})
-}
-
 // untilClaimIsChecked returns how long the loop still leaves a grant as it is, because its claim is being checked. After
 // a restart of the agent that is longer if the holder is in groups: opening without them would end their sessions.
 func (w *window) untilClaimIsChecked(now time.Duration, g ledger.Grant) time.Duration {

@@ -3,16 +3,15 @@ package agent
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"net"
+	"os"
 	"sync"
 	"time"
 
-	"golang.org/x/sys/unix"
-
+	"pim-ssh/broker/atomicfile"
 	"pim-ssh/pam/clock"
-	"pim-ssh/pam/storage"
-	"pim-ssh/pam/system"
 )
 
 // Listener accepts connections on a Unix socket and answers each in a goroutine of its own.
@@ -96,138 +95,31 @@ func (l *Listener) accept(ctx context.Context) *Conn {
 	}
 }
 
-// exchangeTime is how long one question and its answer may take, unless the caller of Serve sets another deadline.
-const exchangeTime = 700 * time.Millisecond
-
-// Conn is an accepted connection, for one question and its answer.
-type Conn struct {
-	*net.UnixConn
-	FD       int // for system calls that package net does not offer
-	detached bool
-	listener *Listener
-	release  func() // gives up its slot among those that are answered at once
-}
-
-func newConn(socket *net.UnixConn) (*Conn, error) {
-	raw, err := socket.SyscallConn()
+// ListenOwn makes the two sockets without systemd. The PAM socket is root's from the first moment; who may connect to
+// the other is widened after it exists, never narrowed.
+func ListenOwn(pamPath, principalsPath string, helperGroup int) (Sockets, error) {
+	pam, err := Listen(pamPath, -1, 0o600)
 	if err != nil {
-		return nil, err
+		return Sockets{}, err
 	}
-	c := &Conn{UnixConn: socket}
-	return c, errors.Join(raw.Control(func(fd uintptr) { c.FD = int(fd) }), c.SetDeadline(time.Now().Add(exchangeTime)))
-}
-
-// detach returns the connection without a deadline, and makes Close of c leave it open. The caller has to close the
-// returned one.
-func (c *Conn) detach() *Conn {
-	kept := *c
-	c.detached = true
-	_ = kept.SetDeadline(time.Time{}) // fails only for a closed connection, and the next read reports that
-	return &kept
-}
-
-// isClosed reports whether the other end has closed the connection. Everything that it wrote can be read by then.
-func (c *Conn) isClosed() bool {
-	n, err := unix.Poll([]unix.PollFd{{Fd: int32(c.FD), Events: unix.POLLRDHUP}}, 0)
-	return err == nil && n == 1
-}
-
-// isAbandoned reports whether the other end can no longer read an answer.
-func (c *Conn) isAbandoned() bool {
-	fds := []unix.PollFd{{Fd: int32(c.FD)}}
-	_, err := unix.Poll(fds, 0)
-	return err == nil && fds[0].Revents&unix.POLLHUP != 0
-}
-
-// peer identifies the caller. That takes a descriptor, so it waits out a shortage for as long as the caller waits.
-func (c *Conn) peer(ctx context.Context) (*system.Peer, error) {
-	for {
-		p, err := system.SocketPeer(c.FD)
-		isShort := storage.IsShortage(err)
-		if !isShort || c.isAbandoned() {
-			return p, err
-		}
-		select {
-		case <-ctx.Done():
-			return nil, err
-		case <-c.listener.clock.After(retryPause):
-		}
+	principals, err := Listen(principalsPath, helperGroup, 0o660)
+	if err != nil {
+		return Sockets{}, errors.Join(err, pam.Close())
 	}
+	return Sockets{PAM: pam, Principals: principals}, nil
 }
 
-// Close closes the connection, unless detach was called.
-func (c *Conn) Close() error {
-	if c.detached {
-		return nil
+// Listen makes a socket. A group of -1 is left as it is.
+func Listen(path string, group int, mode os.FileMode) (*net.UnixListener, error) {
+	if err := atomicfile.RemoveNoSync(path); err != nil {
+		return nil, fmt.Errorf("socket: %w", err)
 	}
-	return c.UnixConn.Close()
-}
-
-// Any account can make setuid sudo connect and then stop it. So the questions of accounts have slots of their own,
-// apart from those of sshd and root, and one account gets a quarter of them.
-const (
-	accountsAtOnce = 64
-	perAccount     = 16
-)
-
-var errCrowded = errors.New("too many sudo processes are waiting for pim-hostd")
-
-// shares are the slots of accounts.
-type shares struct {
-	all chan struct{}
-
-	mu sync.Mutex // guards by
-	by map[uint32]*share
-}
-
-type share struct {
-	slots   chan struct{}
-	callers int // that have a slot or wait for one
-}
-
-// moveToShare gives up the connection's slot among those that the listener answers at once, and waits for one of an
-// account's, for as long as the PAM module waits or until ctx ends.
-func (c *Conn) moveToShare(ctx context.Context, uid uint32) error {
-	c.release()
-	s := &c.listener.shares
-	own := s.join(uid)
-	c.release = func() { s.leave(uid) }
-	var limit <-chan time.Time // made only when needed: a timer wakes another thread
-	for _, slots := range []chan struct{}{own, s.all} {
-		select {
-		case slots <- struct{}{}:
-		default:
-			if limit == nil {
-				limit = c.listener.clock.After(moduleWait)
-			}
-			select {
-			case slots <- struct{}{}:
-			case <-limit:
-				return errCrowded
-			case <-ctx.Done():
-				return errCrowded
-			}
-		}
-		before := c.release
-		c.release = func() { <-slots; before() }
+	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: path, Net: "unix"})
+	if err != nil {
+		return nil, fmt.Errorf("socket: %w", err)
 	}
-	return nil
-}
-
-func (s *shares) join(uid uint32) chan struct{} {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.by[uid] == nil {
-		s.by[uid] = &share{slots: make(chan struct{}, perAccount)}
+	if err := errors.Join(os.Chmod(path, 0o600), os.Chown(path, -1, group), os.Chmod(path, mode)); err != nil {
+		return nil, errors.Join(fmt.Errorf("socket: %w", err), l.Close())
 	}
-	s.by[uid].callers++
-	return s.by[uid].slots
-}
-
-func (s *shares) leave(uid uint32) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.by[uid].callers--; s.by[uid].callers == 0 {
-		delete(s.by, uid)
-	}
+	return l, nil
 }

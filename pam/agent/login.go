@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"golang.org/x/crypto/ssh"
 
@@ -121,54 +120,18 @@ func (a *Agent) answerPrincipals(ctx context.Context, q *wire.Principals, p *sys
 	if isCatchingUp {
 		g, err = a.judgePrincipals(ctx, q)
 	}
-	isClosed := errors.Is(err, errNotOpen)
-	mayBeUnderWay := errors.Is(err, ledger.ErrUnknownGrant) && a.isYounger(q, dossierDelay)
-	if mayBeUnderWay || err != nil && (isCatchingUp || isClosed) && a.isYounger(q, newGrant) ||
-		isClosed && a.isOpening(g.Stem) {
+	if err != nil && a.shouldAskAgain(q, g.Stem, err, isCatchingUp) {
 		return wire.Answer{Seconds: 1} // pim-principals asks again
 	}
-	if err == nil {
-		s := system.Session{Account: statement.Account(q.Account), Record: g.Record}
-		if err := a.checkRecording(&s); err != nil && a.IsEnforcing() {
-			// PAM refuses, and can tell the person why. Its account phase does not learn whose login it is.
-			a.observer.Refused("sshd", s.Account, g.Stem, err.Error())
-		}
-		return wire.Answer{Allow: true, Principal: g.Stem.Principal(), Record: recorderOf(s)}
+	if err != nil {
+		return wire.Answer{Text: a.reportRefusedCertificate(q, p, g.Stem, err)}
 	}
-	account, _ := statement.ParseAccount(q.Account)
-	a.log.Warn("certificate refused", "account", q.Account, "pid", p.PID, "why", err)
-	why := err.Error()
-	if errors.Is(err, ledger.ErrUnknownGrant) || errors.Is(err, errOtherAccount) {
-		why = "ssh offered a certificate that is not for this login (ssh tries every certificate it has): " + why
+	s := system.Session{Account: statement.Account(q.Account), Record: g.Record}
+	if err := a.checkRecording(&s); err != nil && a.IsEnforcing() {
+		// PAM refuses, and can tell the person why. Its account phase does not learn whose login it is.
+		a.observer.Refused("sshd", s.Account, g.Stem, err.Error())
 	}
-	a.observer.Refused("sshd", account, g.Stem, why)
-	return wire.Answer{Text: refusalText(deny(err, a.suggestCommand("", account)))}
-}
-
-// newGrant is how long after its start a grant may still be on its way to being open here: a script logs in at once, and
-// a busy host may need some seconds for a provider's keys and the unit.
-const newGrant statement.Seconds = 10
-
-// dossierDelay is how long after its start a grant may be unknown although the stream works. It is short, because ssh
-// may also offer the certificate of another host's grant, and waits up to twice that for the refusal.
-const dossierDelay statement.Seconds = 3
-
-// isYounger reports whether the certificate's window began less than age ago.
-func (a *Agent) isYounger(q *wire.Principals, age statement.Seconds) bool {
-	cert, err := certs.Parse([]byte(q.KeyType + " " + q.Certificate))
-	now := a.clock.Now()
-	return err == nil && cert.ValidAfter <= uint64(now) && now < statement.Time(cert.ValidAfter).Add(age)
-}
-
-// isOpening reports whether the loop has only just begun to open a grant. It opens old ones too: after a restart, and
-// when a provider's keys come late.
-func (a *Agent) isOpening(stem broker.Stem) bool {
-	w := a.windows.find(stem)
-	if w == nil {
-		return false
-	}
-	since := time.Duration(w.dueAt.Load())
-	return since != 0 && a.clock.Boot()-since < newGrant.Std()
+	return wire.Answer{Allow: true, Principal: g.Stem.Principal(), Record: recorderOf(s)}
 }
 
 func (a *Agent) judgePrincipals(ctx context.Context, q *wire.Principals) (ledger.Grant, error) {

@@ -2,7 +2,6 @@ package agent
 
 import (
 	"context"
-	"sync"
 	"time"
 
 	"pim-ssh/broker"
@@ -120,49 +119,4 @@ func (a *Agent) reconcile(ctx context.Context) time.Duration {
 	a.signalAlive(a.clock.Boot())
 	a.loop.isIdle = false
 	return pause
-}
-
-// signalAlive notes that the loop has done one more step. It calls Watchdog at most once a second, because each call
-// wakes PID 1.
-func (a *Agent) signalAlive(now time.Duration) {
-	if a.progress.busySince.Load() != 0 {
-		a.progress.busySince.Store(int64(now))
-	}
-	if a.config.Watchdog == nil || a.loop.watchdogAt != 0 && now-a.loop.watchdogAt < shortPause {
-		return
-	}
-	a.loop.watchdogAt = now
-	a.config.Watchdog()
-}
-
-// rounds counts the loop's whole rounds; interrupted ones do not count.
-type rounds struct {
-	mu    sync.Mutex // guards count
-	count uint64
-	done  sync.Cond // broadcast after each
-}
-
-func (r *rounds) finish() {
-	r.mu.Lock()
-	r.count++
-	r.mu.Unlock()
-	r.done.Broadcast()
-}
-
-// awaitRound waits until the loop has gone through the whole ledger once more, or until ctx ends: a login may arrive
-// in the moment in which its grant is being opened.
-func (a *Agent) awaitRound(ctx context.Context) {
-	r := &a.rounds
-	r.mu.Lock() // so that no round ends between the look at count and the wait
-	defer r.mu.Unlock()
-	stop := context.AfterFunc(ctx, func() {
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		r.done.Broadcast()
-	})
-	defer stop()
-	for from := r.count; r.count < from+2 && ctx.Err() == nil; { // the next one may have begun before us
-		a.wake.Set()
-		r.done.Wait()
-	}
 }

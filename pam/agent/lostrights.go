@@ -123,12 +123,6 @@ func (a *Agent) withdrawRights(before, now *policy.Document) {
 	}
 }
 
-// right is one thing that a role gives: a command as an account, or the login to it, which has no command.
-type right struct {
-	as      statement.Account
-	command policy.Command
-}
-
 // ownLogin is the login to the holder's own account, whatever its name is.
 var ownLogin = right{}
 
@@ -144,26 +138,6 @@ func rights(roles ...policy.Role) []right {
 		all = append(all, commands(role.Sudo)...)
 	}
 	return all
-}
-
-func commands(rules []policy.SudoRule) []right {
-	var all []right
-	for _, rule := range rules {
-		for _, command := range rule.Commands {
-			all = append(all, right{rule.As, command})
-		}
-	}
-	return all
-}
-
-// isCoveredBy reports whether some rights include this one.
-func (r right) isCoveredBy(has []right) bool {
-	return slices.Contains(has, r) || r.command != "" && slices.Contains(has, right{r.as, policy.All})
-}
-
-// missing returns those of the rights in had that has does not cover.
-func missing(had, has []right) []right {
-	return slices.DeleteFunc(had, func(r right) bool { return r.isCoveredBy(has) })
 }
 
 // losesRight reports whether something that may have let a session in is gone, comparing what the roles of its grants
@@ -219,4 +193,19 @@ func (a *Agent) endSessionsWithoutRights(ctx context.Context) time.Duration {
 	a.loop.lostRights = lostRights{checked: n.checked}
 	a.writeCheckedRevision()
 	return longPause
+}
+
+// askEnd notes that a session is to be ended.
+func (r *registry) askEnd(n uint64, why string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.ends[n] = why
+}
+
+// takeEnds returns what askEnd noted since the last call.
+func (r *registry) takeEnds() map[uint64]string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	defer clear(r.ends)
+	return maps.Clone(r.ends)
 }

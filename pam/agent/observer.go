@@ -1,9 +1,14 @@
 package agent
 
 import (
+	"errors"
+	"strings"
+
 	"pim-ssh/broker"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
 	"pim-ssh/pam/agent/ledger"
+	"pim-ssh/pam/module/wire"
 	"pim-ssh/pam/system"
 )
 
@@ -22,4 +27,42 @@ type Observer interface {
 	Recovered(isClosed func(broker.Stem) bool)
 	// PrivilegesChanged is called when a policy was applied to /etc.
 	PrivilegesChanged()
+}
+
+// reportRefusedCertificate logs and reports the refusal of a certificate, and returns the text for pim-principals.
+func (a *Agent) reportRefusedCertificate(q *wire.Principals, p *system.Peer, grant broker.Stem, err error) string {
+	account, _ := statement.ParseAccount(q.Account)
+	a.log.Warn("certificate refused", "account", q.Account, "pid", p.PID, "why", err)
+	why := err.Error()
+	if errors.Is(err, ledger.ErrUnknownGrant) || errors.Is(err, errOtherAccount) {
+		why = "ssh offered a certificate that is not for this login (ssh tries every certificate it has): " + why
+	}
+	a.observer.Refused("sshd", account, grant, why)
+	return RefusalText(err, a.suggestCommand("", account))
+}
+
+// reportRefusedGroups logs and reports, once, which of a grant's groups cannot be given here and why.
+func (a *Agent) reportRefusedGroups(w *window, g broker.Grant, err error) {
+	if err == nil || w.refusedGroups == err.Error() {
+		return
+	}
+	w.refusedGroups = err.Error()
+	for why := range strings.Lines(err.Error()) {
+		a.log.Error("cannot add an account to a group of its grant", "grant", g.ID, "person", g.Person, "why", strings.TrimSpace(why))
+	}
+	a.observer.Refused("groups", g.Account, g.Stem, strings.ReplaceAll(err.Error(), "\n", "; "))
+}
+
+// reportEndOnce reports that a grant ended, once nothing of it is left on this machine.
+func (a *Agent) reportEndOnce(w *window) {
+	g := a.ledger.MarkReported(w.stem)
+	isNew := g.Unreported || w.endUnreported
+	w.endUnreported = false
+	sessions, processes := w.termination.Found()
+	if g.Refused != nil && sessions == 0 && !a.observer.HasRoom() {
+		return // a broker may have made it up, and takes no reports
+	}
+	if g.Tombstone != nil && (isNew || sessions > 0) {
+		a.observer.Ended(w.stem, g.Tombstone.How, sessions, processes)
+	}
 }

@@ -8,6 +8,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/policy"
 	"pim-ssh/pam/agent/ledger"
+	"pim-ssh/pam/agent/socketdir"
 	"pim-ssh/pam/clock"
 	"pim-ssh/pam/expiry"
 	"pim-ssh/pam/system"
@@ -42,7 +43,7 @@ func (a *Agent) open(ctx context.Context, w *window, g broker.Grant) error {
 	if err != nil {
 		return err
 	}
-	if err := a.makeSocketDir(g); err != nil {
+	if err := socketdir.Make(a.config.RunDir, g); err != nil {
 		a.log.Warn("cannot create the socket directory for tmux and screen", "grant", g.ID, "error", err)
 	}
 	sudo := *a.sudo.Load()

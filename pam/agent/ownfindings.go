@@ -8,6 +8,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/pam/agent/ledger"
+	"pim-ssh/pam/agent/shortage"
 	"pim-ssh/pam/doctor/finding"
 )
 
@@ -22,12 +23,12 @@ type progress struct {
 // Snapshot.MayStartPart returns them.
 func (a *Agent) OwnFindings() []finding.Finding {
 	return slices.Concat(
-		a.shortageFindings(),
+		a.shortages.Findings(),
 		a.unappliedFindings(),
 		a.ledger.Warnings(),
 		a.config.Connection.Findings(),
 		a.stuckFinding(),
-		a.cannotOpenFindings(),
+		a.shortages.CannotOpen(),
 		a.unopenedFinding(),
 		a.unwrittenFinding(),
 		a.recorderFinding(),
@@ -70,7 +71,8 @@ func (a *Agent) unopenedFinding() []finding.Finding {
 		return nil
 	}
 	return []finding.Finding{{ID: finding.GrantNotOpened, Where: "agent", Kind: finding.Unfit, Fails: finding.EveryPart,
-		What: fmt.Sprintf("the agent could not activate its most recent grant (%s): %v", g.ID, failure.err), Next: fixForOpening(failure.err)}}
+		What: fmt.Sprintf("the agent could not activate its most recent grant (%s): %v", g.ID, failure.err),
+		Next: shortage.Fix(failure.err)}}
 }
 
 // unwrittenFinding lasts while a grant is open without the sudo rules that could not be written.
@@ -84,5 +86,19 @@ func (a *Agent) unwrittenFinding() []finding.Finding {
 		return nil
 	}
 	return []finding.Finding{{ID: finding.GrantNotOpened, Where: "sudo", Kind: finding.Unfit, Fails: finding.Parts(finding.Sudo),
-		What: fmt.Sprintf("the sudo rules of grant %s are missing: %v", g.ID, failure.err), Next: fixForOpening(failure.err)}}
+		What: fmt.Sprintf("the sudo rules of grant %s are missing: %v", g.ID, failure.err),
+		Next: shortage.Fix(failure.err)}}
+}
+
+// signalAlive notes that the loop has done one more step. It calls Watchdog at most once a second, because each call
+// wakes PID 1.
+func (a *Agent) signalAlive(now time.Duration) {
+	if a.progress.busySince.Load() != 0 {
+		a.progress.busySince.Store(int64(now))
+	}
+	if a.config.Watchdog == nil || a.loop.watchdogAt != 0 && now-a.loop.watchdogAt < shortPause {
+		return
+	}
+	a.loop.watchdogAt = now
+	a.config.Watchdog()
 }

@@ -15,9 +15,6 @@ import (
 
 // What reports, metrics and pim-ssh sudo read of the agent. These answers start nothing.
 
-// Policy returns the policy in force.
-func (a *Agent) Policy() *policy.Document { return a.ledger.Chain().Current() }
-
 // HasWindowFile reports whether an agent opened the grant since the machine started.
 func (a *Agent) HasWindowFile(stem broker.Stem) bool {
 	_, err := os.Lstat(a.windowFilePath(stem))
@@ -104,6 +101,3 @@ func (a *Agent) MaySudo(account statement.Account, uid uint32, fit func([]policy
 	}
 	return false, why
 }
-
-// RefusalText is the line that a person is shown: why not, and what to type next.
-func RefusalText(why error, hint string) string { return refusalText(deny(why, hint)) }

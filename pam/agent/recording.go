@@ -142,3 +142,14 @@ func (a *Agent) raiseRecording() {
 		}
 	}
 }
+
+// setRecord notes that a revision asks more of a session's recording.
+func (r *registry) setRecord(n uint64, record policy.Record, unrecorded string) error {
+	r.mu.Lock()
+	if s, known := r.all[n]; known {
+		s.Record, s.Unrecorded = record, unrecorded
+		r.all[n] = s
+	}
+	r.mu.Unlock()
+	return r.save(n)
+}

@@ -16,7 +16,6 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/atomicfile"
-	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/storage/reserve"
 	"pim-ssh/pam/system"
@@ -191,63 +190,6 @@ func (r *registry) setUnit(n uint64, stem broker.Stem) error {
 	return r.save(n)
 }
 
-// setRecord notes that a revision asks more of a session's recording.
-func (r *registry) setRecord(n uint64, record policy.Record, unrecorded string) error {
-	r.mu.Lock()
-	if s, known := r.all[n]; known {
-		s.Record, s.Unrecorded = record, unrecorded
-		r.all[n] = s
-	}
-	r.mu.Unlock()
-	return r.save(n)
-}
-
-// markRunning notes that a pending session runs a command, and as which account. The caller calls save afterwards.
-func (r *registry) markRunning(n uint64, account statement.Account, at statement.Time) (system.Session, error) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	s, known := r.all[n]
-	if !known || !s.IsPending() {
-		return system.Session{N: n}, errors.New("the session is not waiting to start")
-	}
-	s.Account, s.Opened = account, at
-	r.all[n] = s
-	return s, nil
-}
-
-// markDisconnected notes that the connection that started a session is closed.
-func (r *registry) markDisconnected(n uint64) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if s, known := r.all[n]; known && s.Connected {
-		s.Connected = false
-		r.all[n] = s
-		r.connections--
-	}
-}
-
-// askEnd notes that a session is to be ended.
-func (r *registry) askEnd(n uint64, why string) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.ends[n] = why
-}
-
-// takeEnds returns what askEnd noted since the last call.
-func (r *registry) takeEnds() map[uint64]string {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	defer clear(r.ends)
-	return maps.Clone(r.ends)
-}
-
-// connectionCount returns how many sessions are Connected.
-func (r *registry) connectionCount() int {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.connections
-}
-
 // prepare makes an empty cgroup in a grant's unit for a later session.
 func (r *registry) prepare(stem broker.Stem, unit system.Cgroup) error {
 	another, err := r.makeCgroup(unit)
@@ -282,15 +224,6 @@ func (r *registry) ofGrant(stem broker.Stem) []system.Session {
 	return r.filter(func(s system.Session) bool { return slices.Contains(s.Grants, stem) })
 }
 
-// ofProcess returns the session that a process started.
-func (r *registry) ofProcess(p system.Process) (system.Session, bool) {
-	found := r.filter(func(s system.Session) bool { return s.Process == p })
-	if len(found) == 0 {
-		return system.Session{}, false
-	}
-	return found[len(found)-1], true
-}
-
 // list returns all sessions, by number.
 func (r *registry) list() []system.Session {
 	return r.filter(func(system.Session) bool { return true })
@@ -307,20 +240,6 @@ func (r *registry) filter(fits func(system.Session) bool) []system.Session {
 		}
 	}
 	return found
-}
-
-// markClosed notes that PAM closed a session, whose processes may still run. It returns true if the end is to be
-// reported: the session was not closed before and is not pending.
-func (r *registry) markClosed(n uint64) (system.Session, bool) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	s, known := r.all[n]
-	if !known || s.Closed || s.IsPending() {
-		return system.Session{}, false
-	}
-	s.Closed = true
-	r.all[n] = s
-	return s, true
 }
 
 // remove removes a session that has no processes, and returns whether its end is still to be reported.

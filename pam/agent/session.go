@@ -5,9 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"pim-ssh/broker/statement"
 	"pim-ssh/pam/agent/ledger"
-	"pim-ssh/pam/module/wire"
 	"pim-ssh/pam/system"
 )
 
@@ -76,47 +74,6 @@ func (a *Agent) finishStart(w *window, s system.Session, p *system.Peer) {
 	}
 	if err := a.sessions.prepare(w.stem, w.open.cgroup); err != nil {
 		a.log.Warn("cannot prepare a cgroup for the next session", "grant", w.stem.Grant(), "error", err)
-	}
-}
-
-func (a *Agent) logUnsavedSession(s system.Session, err error) {
-	a.log.Error("cannot save a session; a restart of pim-hostd may end it", "session", s.Name(), "error", err)
-}
-
-// sessionBegan notes that a session that the account question started has begun: then sudo needs no open_session
-// question.
-func (a *Agent) sessionBegan(s system.Session, q *wire.Begun) {
-	account, err := statement.ParseAccount(q.User)
-	if err == nil {
-		s, err = a.sessions.markRunning(s.N, account, a.clock.Now())
-	}
-	if err != nil {
-		a.log.Warn("ignored a session start message from sudo", "session", s.Name(), "grant", s.Stem.Grant(),
-			"account", q.User, "why", err)
-		return
-	}
-	a.observer.SessionOpened(s)
-	if err := a.sessions.save(s.N); err != nil {
-		a.logUnsavedSession(s, err)
-	}
-}
-
-// sessionClosedBy notes that PAM closed the session which this process opened.
-func (a *Agent) sessionClosedBy(p *system.Peer) {
-	process, err := p.Process()
-	if err != nil {
-		return // it is gone; the loop finds that out
-	}
-	if s, found := a.sessions.ofProcess(process); found {
-		a.closeSession(s.N)
-	}
-}
-
-// closeSession reports a session's end, once. The session stays known until no process lives in it: what `sudo -b` left
-// must end with the session's grants.
-func (a *Agent) closeSession(n uint64) {
-	if s, unreported := a.sessions.markClosed(n); unreported {
-		a.observer.SessionClosed(s)
 	}
 }
 

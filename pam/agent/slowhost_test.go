@@ -113,7 +113,7 @@ func TestAGrantOpensWhileTheNameServiceHangs(t *testing.T) {
 	a := m.startAgent()
 	hung, recovered := context.WithTimeout(t.Context(), 30*time.Second)
 	defer recovered()
-	a.config.NameServiceHangs = func() bool { return hung.Err() == nil }
+	a.shortages.NameServiceHangs = func() bool { return hung.Err() == nil }
 	a.config.Lookup = func(account statement.Account) (uint32, error) {
 		<-hung.Done()
 		return hosttest.LookupUID(account)

@@ -4,15 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net"
-	"os"
 	"sync"
 	"time"
 
-	"golang.org/x/sys/unix"
-
-	"pim-ssh/broker/atomicfile"
 	"pim-ssh/pam/module/wire"
 	"pim-ssh/pam/system"
 )
@@ -28,42 +23,10 @@ type Sockets struct {
 // moduleWait is how long the PAM module and pim-principals wait for an answer at most: PIM_WAIT_MS in client.h.
 const moduleWait = 15 * time.Second
 
-// errLate is wrapped by the error of a question whose caller stopped waiting, or did not ask in time.
-var errLate = errors.New("the caller timed out or was interrupted")
-
 // quietTime is how long this agent does nothing for a sudo run that it has just put into its unit, because any work
 // beside sudo slows it down. Messages on the connection wait there, and the session's file waits too: when an agent
 // is killed within that time, the next agent ends the run.
 const quietTime = 25 * time.Millisecond
-
-// ListenOwn makes the two sockets without systemd. The PAM socket is root's from the first moment; who may connect to
-// the other is widened after it exists, never narrowed.
-func ListenOwn(pamPath, principalsPath string, helperGroup int) (Sockets, error) {
-	pam, err := Listen(pamPath, -1, 0o600)
-	if err != nil {
-		return Sockets{}, err
-	}
-	principals, err := Listen(principalsPath, helperGroup, 0o660)
-	if err != nil {
-		return Sockets{}, errors.Join(err, pam.Close())
-	}
-	return Sockets{PAM: pam, Principals: principals}, nil
-}
-
-// Listen makes a socket. A group of -1 is left as it is.
-func Listen(path string, group int, mode os.FileMode) (*net.UnixListener, error) {
-	if err := atomicfile.RemoveNoSync(path); err != nil {
-		return nil, fmt.Errorf("socket: %w", err)
-	}
-	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: path, Net: "unix"})
-	if err != nil {
-		return nil, fmt.Errorf("socket: %w", err)
-	}
-	if err := errors.Join(os.Chmod(path, 0o600), os.Chown(path, -1, group), os.Chmod(path, mode)); err != nil {
-		return nil, errors.Join(fmt.Errorf("socket: %w", err), l.Close())
-	}
-	return l, nil
-}
 
 // serve answers the sockets until ctx ends, and returns when the last answer is given. It closes them.
 func (a *Agent) serve(ctx context.Context, s Sockets) error {
@@ -158,49 +121,6 @@ func (a *Agent) answerQuestion(ctx context.Context, t *Conn,
 		r.afterAnswer()
 	}
 	return r, err
-}
-
-// readQuestion waits for a slow caller as long as that caller would wait for us, but only briefly once ctx has ended.
-func readQuestion(ctx context.Context, t *Conn) (wire.Question, error) {
-	if err := t.SetDeadline(time.Now().Add(moduleWait)); err != nil {
-		return nil, err
-	}
-	stop := context.AfterFunc(ctx, func() { _ = t.SetReadDeadline(time.Now().Add(exchangeTime)) })
-	defer stop()
-	return wire.ReadQuestion(t)
-}
-
-// markIfLate wraps errLate around an error which says only that the caller has gone or that its time has run out.
-func markIfLate(err error) error {
-	for _, late := range []error{os.ErrDeadlineExceeded, io.EOF, unix.EPIPE, unix.ECONNRESET} {
-		if errors.Is(err, late) {
-			return fmt.Errorf("%w: %w", errLate, err)
-		}
-	}
-	return err
-}
-
-// watchSession reads the connection that started a session. It learns from it that the session begins and that it is
-// over, which is when the last process that holds the other end has exited. Nothing that it reads can start, move or
-// prolong anything.
-func (a *Agent) watchSession(ctx context.Context, line io.ReadCloser, s system.Session) {
-	defer a.sessions.markDisconnected(s.N)
-	stop := context.AfterFunc(ctx, func() { _ = line.Close() })
-	defer stop()
-	defer line.Close()
-	q, err := wire.ReadQuestion(line)
-	if begun, isBegun := q.(*wire.Begun); isBegun {
-		a.sessionBegan(s, begun)
-	}
-	more, _ := io.Copy(io.Discard, line)
-	if ctx.Err() != nil {
-		return // the next agent has no such connection, and looks at the processes
-	}
-	if _, isBegun := q.(*wire.Begun); more > 0 || !isBegun && !errors.Is(err, io.EOF) {
-		a.log.Warn("unexpected message from a session", "session", s.Name(), "grant", s.Stem.Grant(), "question",
-			fmt.Sprintf("%T", q), "more", more, "error", err)
-	}
-	a.closeSession(s.N)
 }
 
 // mayAskPAM refuses callers other than root and questions other than PAM's on the PAM socket. The socket's mode does

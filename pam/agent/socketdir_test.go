@@ -11,6 +11,11 @@ import (
 	"pim-ssh/pam/storage"
 )
 
+// socketDirOf returns the path that the PAM module gives to tmux.
+func (x *grantHost) socketDirOf(stem broker.Stem) string {
+	return filepath.Join(x.config.RunDir, "sockets", string(stem))
+}
+
 // putSocket stands for tmux, which resolves the links in its directory's name once, and returns that name.
 func (x *grantHost) putSocket(of broker.Dossier) string {
 	x.t.Helper()
@@ -53,7 +58,7 @@ func TestSocketsOutliveAnExtensionInTheMiddle(t *testing.T) {
 
 	x.passSeconds(1800)
 	hosttest.WaitFor(t, "no directory left", func() bool {
-		left, err := os.ReadDir(filepath.Join(x.config.RunDir, socketsDir))
+		left, err := os.ReadDir(filepath.Join(x.config.RunDir, "sockets"))
 		return err == nil && len(left) == 0
 	})
 }

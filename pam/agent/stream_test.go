@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -19,6 +20,7 @@ import (
 	"pim-ssh/pam/doctor/health"
 	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/module/wire"
+	"pim-ssh/pam/system"
 )
 
 func hasCondition(a *testAgent, id string) bool {
@@ -124,15 +126,15 @@ func TestASudoRunThatTheAgentRefusesMakesTheHostDial(t *testing.T) {
 	dossier := hosttest.DBAdminDossier("alice", "db1")(d)
 	b.SendFrame(watch.Frame{Dossier: &dossier})
 	b.SendBeat(m.Machine, 7)
-	refused := deny(errors.New("no grant"), "")
-	if r := a.catchUpForSudo(patient(t), refused, hosttest.AliceUID, "alice"); r.allow || !errors.Is(r.why, errHeardTooLate) {
+	_, r := a.sudoGrants(patient(t), caller{account: "alice", uid: hosttest.AliceUID}, &system.Peer{PID: os.Getpid()})
+	if r.allow || !errors.Is(r.why, errHeardTooLate) {
 		t.Fatalf("%+v\n%s", r, m.Log)
 	}
 	if _, r := a.sudoGrantsNow(hosttest.AliceUID, "alice"); !r.allow || !a.monitor().State().Granting() {
 		t.Errorf("the next run: %v; the state: %+v", r.why, a.monitor().State())
 	}
-	if r := a.catchUpForSudo(patient(t), refused, hosttest.ErinUID, "erin"); r.why != refused.why || b.Watches() != 2 {
-		t.Errorf("a refusal beside a working stream: %v, %d streams", r.why, b.Watches())
+	if late := a.heardTooLate(patient(t), hosttest.ErinUID, "erin"); late || b.Watches() != 2 {
+		t.Errorf("a refusal beside a working stream: heard too late: %v, %d streams", late, b.Watches())
 	}
 }
 

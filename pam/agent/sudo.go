@@ -135,11 +135,14 @@ func (a *Agent) sudoGrants(ctx context.Context, c caller, p *system.Peer) (live 
 	})
 	if r.allow {
 		live, r = a.keepCallersGrants(live, r, c.account, p)
-	} else {
-		r = a.catchUpForSudo(ctx, r, c.uid, c.account)
+	} else if a.heardTooLate(ctx, c.uid, c.account) {
+		r = deny(errHeardTooLate, "")
 	}
 	if !r.allow {
-		return nil, a.explainSudoCaller(r, c.account, p)
+		if grant, hint, why := a.whyOtherSudoCaller(c.account, p); why != nil {
+			r = deny(why, hint).under(grant)
+		}
+		return nil, r
 	}
 	if err := a.checkRulesUsed(live, c, p); err != nil {
 		return nil, deny(err, "").under(r.grant)
@@ -194,26 +197,6 @@ func (a *Agent) liveSudo(s ledger.Snapshot, grants []ledger.Grant, name statemen
 		refusal.why = fmt.Errorf("%s has no active grant that allows sudo on %s", name, s.Host.Name)
 	}
 	return live, left, refusal
-}
-
-var errHeardTooLate = errors.New("this host has only just received your grant: run the command again")
-
-// catchUpForSudo returns a better reason for a refusal if the caller holds a grant after all. The run stays refused,
-// because sudo read its rules before it asked. A host that only observes lets no sudo wait.
-//
-// sudo asks only when a rule matches, as under an open grant whose contact is stale. A caller without any rule has to
-// wait for the next dial.
-func (a *Agent) catchUpForSudo(ctx context.Context, r verdict, uid uint32, name statement.Account) verdict {
-	if !a.IsEnforcing() || !a.catchUp(ctx) {
-		return r
-	}
-	if err := a.retryWhenOpen(ctx, func() error {
-		_, again := a.sudoGrantsNow(uid, name)
-		return again.why
-	}); err != nil && !errors.Is(err, errNotOpen) {
-		return r
-	}
-	return deny(errHeardTooLate, "")
 }
 
 // runAs names the accounts that sudo rules of the grants run commands as, except for those that are withheld.

@@ -6,7 +6,6 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/text"
 	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/system"
 )
@@ -60,27 +59,4 @@ func (a *Agent) addLoginGrant(live []ledger.Grant, login broker.Stem) []ledger.G
 		}
 	}
 	return live
-}
-
-// explainSudoCaller replaces a refusal if the caller runs under a grant whose sudo rules work from another account.
-func (a *Agent) explainSudoCaller(r verdict, name statement.Account, p *system.Peer) verdict {
-	g, inside := a.grantOfProcess(p)
-	if !inside || len(g.Sudo) == 0 || g.SudoCaller() == name || !a.isGrantOnly(name) {
-		return r
-	}
-	r = deny(fmt.Errorf("the sudo rules of %s work from the account %s, not from %s", g.Role, g.SudoCaller(), name),
-		a.wayToSudoCaller(g.Grant))
-	r.grant = g.Stem
-	return r
-}
-
-// wayToSudoCaller returns what to type to get into the account from which a grant's sudo rules work. Somebody from a
-// directory may have no way in but a grant.
-func (a *Agent) wayToSudoCaller(g broker.Grant) string {
-	_, listed := a.Policy().People[g.Person]
-	opens := func(other broker.Grant) bool { return ledger.SameHolder(g, other) && other.OpensOwn(g.Account) }
-	if !listed && g.SudoFrom == "" && len(a.ledger.FindAmong(a.openGrants.forHolder(g.Account), opens)) == 0 {
-		return "pim-ssh roles (none of your grants allows logging in to that account)"
-	}
-	return "ssh " + text.ShellWord(fmt.Sprintf("%s@%s", g.SudoCaller(), a.ledger.Host().Name))
 }

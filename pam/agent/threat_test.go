@@ -11,8 +11,6 @@ import (
 	"syscall"
 	"testing"
 
-	"golang.org/x/sys/unix"
-
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/statement"
@@ -27,16 +25,16 @@ import (
 func TestThreatBrokerSendsNoEscapesToTerminals(t *testing.T) {
 	x := newGrantHost(t, nil)
 	cgroup, _ := x.cgroupOf(x.first.Stem())
-	s := newTestTerminal(t, nil, "/bin/sleep", "600").moveTo(t, cgroup, "s-99")
-	s.startReading()
+	s := hosttest.NewTerminal(t, nil, "/bin/sleep", "600").MoveTo(t, cgroup, "s-99")
+	s.StartReading()
 	const word = "\x1b]0;id >/root/owned\a\x1b[21t\r\n[sudo] password for alice: \u009b21t"
 	if err := x.take(watch.Frame{Ended: &watch.EndedFrame{Request: x.first.Request.Hash(),
 		How: broker.EndedHow(word), At: brokertest.Now()}}); err != nil {
 		t.Fatal(err)
 	}
-	hosttest.WaitFor(t, "she is told", func() bool { return strings.Contains(s.output(), "ends now") })
+	hosttest.WaitFor(t, "she is told", func() bool { return strings.Contains(s.Output(), "ends now") })
 	x.waitPresent(x.first, false)
-	if got := s.output(); strings.ContainsAny(got, "\x1b\a\u009b") || strings.Contains(got, "password") {
+	if got := s.Output(); strings.ContainsAny(got, "\x1b\a\u009b") || strings.Contains(got, "password") {
 		t.Errorf("the broker wrote %q", got)
 	}
 }
@@ -181,44 +179,4 @@ func TestThreatThousandsOfProcessesDelayNoEnd(t *testing.T) {
 		t.Fatal(err)
 	}
 	x.waitPresent(x.first, false)
-}
-
-// Attack: everybody can mount other terminals in a namespace of their own, with the numbers of other people's
-// terminals. The line about alice's window must not appear on those.
-func TestThreatTerminalOfAnotherNamespaceGetsNoLine(t *testing.T) {
-	u := hosttest.NewCgroupUnits(t)
-	unit := hosttest.OpenUnit(t, u, stemForTests)
-	victim := newTestTerminal(t, nil, "/bin/sleep", "600")
-	victim.startReading()
-	victimsDevice := victim.device(t)
-	path, _ := victimsDevice.path()
-	if err := os.Chown(path, hosttest.ErinUID, -1); err != nil {
-		t.Fatal(err)
-	}
-	dir, ready := t.TempDir(), filepath.Join(t.TempDir(), "ready")
-	c := exec.Command(hosttest.CompileProgram(t, fmt.Sprintf(`
-		unshare(CLONE_NEWNS); mount("none", "/", 0, MS_REC | MS_PRIVATE, 0); mount("devpts", %q, "devpts", 0, "newinstance,ptmxmode=0666,mode=666");
-		int n = -1, no = 0; char name[200];
-		while (n != %d) { int fd = open(%q, O_RDWR | O_NOCTTY); if (fd < 0) return 1; ioctl(fd, TIOCGPTN, &n); ioctl(fd, TIOCSPTLCK, &no); }
-		snprintf(name, sizeof name, "%%s/%%d", %q, n); setsid(); if (open(name, O_RDWR) < 0) return 2;
-		creat(%q, 0600); setuid(%d); for (;;) pause();`, dir, unix.Minor(uint64(victimsDevice)), dir+"/ptmx", dir, ready, hosttest.AliceUID)))
-	if err := c.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = c.Process.Kill(); _ = c.Wait() })
-	hosttest.WaitFor(t, "her own terminal", func() bool { _, err := os.Stat(ready); return err == nil })
-	if err := hosttest.MoveProcess(unit.Child("s-1"), c.Process.Pid); err != nil {
-		t.Fatal(err)
-	}
-	if m, err := system.ReadStat(c.Process.Pid); err != nil || device(m.Terminal) != victimsDevice {
-		t.Fatalf("her terminal is %v, want %v: %v", m.Terminal, victimsDevice, err)
-	}
-	newNotifier((&hosttest.Journal{}).Logger()).write([]system.Cgroup{unit}, "1 minute left")
-	if err := victimsDevice.write("all"); err != nil {
-		t.Fatal(err)
-	}
-	hosttest.WaitFor(t, "what was written", func() bool { return strings.Contains(victim.output(), "all") })
-	if strings.Contains(victim.output(), "left") {
-		t.Errorf("somebody else's terminal shows %q", victim.output())
-	}
 }

@@ -50,7 +50,7 @@ func (a *Agent) warnBeforeEnd(m clock.Moment, w *window) {
 		left = "1 minute"
 	}
 	if cgroup, exists := a.cgroupOf(w.stem); exists {
-		a.terminals.notify([]system.Cgroup{cgroup},
+		a.terminals.Notify([]system.Cgroup{cgroup},
 			fmt.Sprintf(`pim-ssh: %s left; to extend, run: pim-ssh extend %s --why "..."`, left, cmp.Or(w.extension, w.stem.Grant())))
 	}
 }

@@ -69,13 +69,13 @@ func TestPeopleAreWarnedOnTheirTerminals(t *testing.T) {
 	if !exists {
 		t.Fatal("no unit")
 	}
-	s := newTestTerminal(t, nil, "/bin/sleep", "600").moveTo(t, cgroup, "s-99")
-	s.startReading()
+	s := hosttest.NewTerminal(t, nil, "/bin/sleep", "600").MoveTo(t, cgroup, "s-99")
+	s.StartReading()
 	want := ""
 	wantWarning := func(minutes string, by broker.GrantID) {
 		t.Helper()
 		want += fmt.Sprintf("\r\npim-ssh: %s left; to extend, run: pim-ssh extend %s --why \"...\"\r\n", minutes, by)
-		hosttest.WaitFor(t, minutes, func() bool { return s.output() == want })
+		hosttest.WaitFor(t, minutes, func() bool { return s.Output() == want })
 	}
 	x.passSeconds(250) // of 600 seconds: at 10 minutes nothing is said
 	x.passSeconds(60)
@@ -96,7 +96,7 @@ func TestPeopleAreWarnedOnTheirTerminals(t *testing.T) {
 	wantWarning("5 minutes", second.ID)
 	x.passSeconds(240)
 	wantWarning("1 minute", second.ID)
-	if n := strings.Count(s.output(), "left"); n != 4 {
-		t.Errorf("warned %d times:\n%s", n, s.output())
+	if n := strings.Count(s.Output(), "left"); n != 4 {
+		t.Errorf("warned %d times:\n%s", n, s.Output())
 	}
 }

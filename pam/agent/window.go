@@ -75,13 +75,6 @@ func (w *window) setOpen(open *openWindow) {
 	w.dueAt.Store(0)
 }
 
-// noteDue notes the first round in which a window that is not open should be.
-func (w *window) noteDue(now time.Duration) {
-	if w.open == nil {
-		w.dueAt.CompareAndSwap(0, int64(now))
-	}
-}
-
 func (w *window) setJoined(joined bool) {
 	w.gate.Lock()
 	defer w.gate.Unlock()

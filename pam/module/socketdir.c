@@ -1,7 +1,7 @@
 /*
  * socketdir.c: gives tmux and screen a directory of the grant for their sockets, so that two people
  * in one account never share a server. The agent makes and removes the grant's directory, which only
- * root can write (pam/agent/socketdir.go). See host.h.
+ * root can write (pam/agent/socketdir). See host.h.
  */
 #define _GNU_SOURCE
 #include "host.h"

@@ -1,9 +1,7 @@
-package agent
+package terminals
 
 import (
-	"context"
 	"fmt"
-	"log/slog"
 	"maps"
 	"slices"
 	"strconv"
@@ -100,58 +98,4 @@ func (t device) belongsTo(all map[int]system.Stat) bool {
 		}
 	}
 	return false
-}
-
-// notice is a line for everybody who works in some cgroups.
-type notice struct {
-	cgroups []system.Cgroup
-	line    string
-}
-
-// maxNotices is how many notices may wait to be written.
-const maxNotices = 256
-
-// notifier writes lines on terminals, one after another.
-type notifier struct {
-	log     *slog.Logger
-	notices chan notice
-}
-
-// newNotifier makes a notifier. Its run has to run for notify to write anything.
-func newNotifier(log *slog.Logger) *notifier { return &notifier{log, make(chan notice, maxNotices)} }
-
-// notify queues a line for the terminals of those who work in some cgroups; run writes it. It never waits for a
-// terminal.
-func (n *notifier) notify(cgroups []system.Cgroup, line string) {
-	select {
-	case n.notices <- notice{cgroups, line}:
-	default:
-		n.log.Warn("dropped a warning for terminals: too many are queued", "line", line)
-	}
-}
-
-// run writes the lines until ctx ends.
-func (n *notifier) run(ctx context.Context) {
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case next := <-n.notices:
-			n.write(next.cgroups, next.line)
-		}
-	}
-}
-
-// write writes a line on the terminals of those who work in some cgroups.
-func (n *notifier) write(cgroups []system.Cgroup, line string) {
-	all := system.ProcessesIn(cgroups...)
-	for _, d := range devicesOf(all) {
-		if !d.belongsTo(all) {
-			n.log.Debug("skipped a terminal that belongs to another session", "device", uint32(d))
-			continue
-		}
-		if err := d.write(line); err != nil {
-			n.log.Debug("cannot write to a terminal", "error", err)
-		}
-	}
 }

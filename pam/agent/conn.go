@@ -1,0 +1,107 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"pim-ssh/pam/module/wire"
+	"pim-ssh/pam/storage"
+	"pim-ssh/pam/system"
+)
+
+// exchangeTime is how long one question and its answer may take, unless the caller of Serve sets another deadline.
+const exchangeTime = 700 * time.Millisecond
+
+// Conn is an accepted connection, for one question and its answer.
+type Conn struct {
+	*net.UnixConn
+	FD       int // for system calls that package net does not offer
+	detached bool
+	listener *Listener
+	release  func() // gives up its slot among those that are answered at once
+}
+
+func newConn(socket *net.UnixConn) (*Conn, error) {
+	raw, err := socket.SyscallConn()
+	if err != nil {
+		return nil, err
+	}
+	c := &Conn{UnixConn: socket}
+	return c, errors.Join(raw.Control(func(fd uintptr) { c.FD = int(fd) }), c.SetDeadline(time.Now().Add(exchangeTime)))
+}
+
+// detach returns the connection without a deadline, and makes Close of c leave it open. The caller has to close the
+// returned one.
+func (c *Conn) detach() *Conn {
+	kept := *c
+	c.detached = true
+	_ = kept.SetDeadline(time.Time{}) // fails only for a closed connection, and the next read reports that
+	return &kept
+}
+
+// isClosed reports whether the other end has closed the connection. Everything that it wrote can be read by then.
+func (c *Conn) isClosed() bool {
+	n, err := unix.Poll([]unix.PollFd{{Fd: int32(c.FD), Events: unix.POLLRDHUP}}, 0)
+	return err == nil && n == 1
+}
+
+// isAbandoned reports whether the other end can no longer read an answer.
+func (c *Conn) isAbandoned() bool {
+	fds := []unix.PollFd{{Fd: int32(c.FD)}}
+	_, err := unix.Poll(fds, 0)
+	return err == nil && fds[0].Revents&unix.POLLHUP != 0
+}
+
+// peer identifies the caller. That takes a descriptor, so it waits out a shortage for as long as the caller waits.
+func (c *Conn) peer(ctx context.Context) (*system.Peer, error) {
+	for {
+		p, err := system.SocketPeer(c.FD)
+		isShort := storage.IsShortage(err)
+		if !isShort || c.isAbandoned() {
+			return p, err
+		}
+		select {
+		case <-ctx.Done():
+			return nil, err
+		case <-c.listener.clock.After(retryPause):
+		}
+	}
+}
+
+// Close closes the connection, unless detach was called.
+func (c *Conn) Close() error {
+	if c.detached {
+		return nil
+	}
+	return c.UnixConn.Close()
+}
+
+// errLate is wrapped by the error of a question whose caller stopped waiting, or did not ask in time.
+var errLate = errors.New("the caller timed out or was interrupted")
+
+// readQuestion waits for a slow caller as long as that caller would wait for us, but only briefly once ctx has ended.
+func readQuestion(ctx context.Context, t *Conn) (wire.Question, error) {
+	if err := t.SetDeadline(time.Now().Add(moduleWait)); err != nil {
+		return nil, err
+	}
+	stop := context.AfterFunc(ctx, func() { _ = t.SetReadDeadline(time.Now().Add(exchangeTime)) })
+	defer stop()
+	return wire.ReadQuestion(t)
+}
+
+// markIfLate wraps errLate around an error which says only that the caller has gone or that its time has run out.
+func markIfLate(err error) error {
+	for _, late := range []error{os.ErrDeadlineExceeded, io.EOF, unix.EPIPE, unix.ECONNRESET} {
+		if errors.Is(err, late) {
+			return fmt.Errorf("%w: %w", errLate, err)
+		}
+	}
+	return err
+}

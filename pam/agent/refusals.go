@@ -1,0 +1,119 @@
+package agent
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/text"
+	"pim-ssh/pam/agent/ledger"
+	"pim-ssh/pam/system"
+)
+
+// What a user is told about a refusal, and what to type next. Nothing in this file returns a verdict, so nothing in it
+// can allow a start.
+
+// hintFor returns the hint that some reasons always have, and else the given one.
+func hintFor(why error, hint string) string {
+	switch {
+	case errors.As(why, new(ledger.StaleError)):
+		return ledger.StaleHint
+	case errors.Is(why, errCannotRecord):
+		return "pim-ssh host list, and tell an operator"
+	case errors.Is(why, ledger.ErrCopy):
+		return "log in to the original machine, and tell an operator"
+	}
+	return hint
+}
+
+// maxText keeps an answer well below wire.MaxAnswer.
+const maxText = 600
+
+// refusalText is one line: why not, and what to type next. `pim-ssh sudo` of every release splits it at the prefix and
+// at "; try: ", so those must not change.
+func refusalText(r verdict) string {
+	s := "pim-ssh: " + r.why.Error()
+	if r.hint != "" {
+		s += "; try: " + r.hint
+	}
+	return text.Shorten(text.Printable(s), maxText)
+}
+
+// RefusalText is the line that a person is shown: why not, and what to type next.
+func RefusalText(why error, hint string) string { return refusalText(deny(why, hint)) }
+
+// suggestCommand names what to type: a role here that the login's person may ask for, or any role that reaches the
+// account.
+func (a *Agent) suggestCommand(login, account statement.Account) string {
+	s := a.Snapshot()
+	if s.Removed != nil {
+		return "ask an operator: this machine was removed from the deployment"
+	}
+	doc := s.Chain.Current()
+	ownsLogin := func(p statement.Person) bool { return doc.People[p].Account == login }
+	mayBeInDirectory := len(doc.Issuers) > 0 && !doc.AccountIsTaken(login)
+	var fitting []string
+	for name, role := range doc.Roles {
+		if !role.Hosts.Selects(s.Host.Name, s.Host.Labels) || account != "" && !slices.Contains(role.Accounts, account) {
+			continue
+		}
+		if login == "" || role.SudoFrom == login || role.SudoFrom == "" && len(role.Sudo) > 0 &&
+			(slices.ContainsFunc(doc.Members(role.Eligible), ownsLogin) || mayBeInDirectory && IsForDirectory(doc, role)) {
+			fitting = append(fitting, "pim-ssh request "+string(name)+"@"+string(s.Host.Name))
+		}
+	}
+	if len(fitting) == 0 {
+		return "pim-ssh roles"
+	}
+	return slices.Min(fitting)
+}
+
+// IsForDirectory reports whether people whom the policy does not list may hold a role with an account of their own.
+func IsForDirectory(doc *policy.Document, role policy.Role) bool {
+	return slices.ContainsFunc(policy.DirectoryGroups(role.AskerNames()), func(group policy.Name) bool {
+		return doc.Issuers[doc.IssuerOf(group)].Account != ""
+	})
+}
+
+// whyNotService explains the refusal of a service other than sshd and sudo: what it starts would be in no grant's unit.
+func (a *Agent) whyNotService(service string, account statement.Account) (hint string, why error) {
+	host, doc := a.ledger.Host().Name, a.Policy()
+	switch {
+	case a.isPersonal(account):
+		return "ssh " + text.ShellWord(fmt.Sprintf("%s@%s", account, host)),
+			fmt.Errorf("%s cannot be used as %q while a grant adds that account to a Unix group: only ssh "+
+				"and sudo can", service, account)
+	case service == "login" && account == "root" && doc.Console == policy.ConsoleRefuses && doc.Breakglass != nil:
+		return fmt.Sprintf("break-glass, with the custodians' keys: ssh %s@%s", policy.BreakglassAccount, host),
+			errors.New("the policy does not allow root to log in at this machine's console")
+	default:
+		return a.suggestCommand(account, ""),
+			fmt.Errorf("%s cannot be used to become %q: that account requires a grant, and grants work only "+
+				"with ssh and sudo", service, account)
+	}
+}
+
+// whyOtherSudoCaller returns a better reason for a refusal of sudo if the caller runs under a grant whose sudo rules
+// work from another account, and else nil.
+func (a *Agent) whyOtherSudoCaller(name statement.Account, p *system.Peer) (grant broker.Stem, hint string, why error) {
+	g, inside := a.grantOfProcess(p)
+	if !inside || len(g.Sudo) == 0 || g.SudoCaller() == name || !a.isGrantOnly(name) {
+		return "", "", nil
+	}
+	return g.Stem, a.wayToSudoCaller(g.Grant),
+		fmt.Errorf("the sudo rules of %s work from the account %s, not from %s", g.Role, g.SudoCaller(), name)
+}
+
+// wayToSudoCaller returns what to type to get into the account from which a grant's sudo rules work. Somebody from a
+// directory may have no way in but a grant.
+func (a *Agent) wayToSudoCaller(g broker.Grant) string {
+	_, listed := a.Policy().People[g.Person]
+	opens := func(other broker.Grant) bool { return ledger.SameHolder(g, other) && other.OpensOwn(g.Account) }
+	if !listed && g.SudoFrom == "" && len(a.ledger.FindAmong(a.openGrants.forHolder(g.Account), opens)) == 0 {
+		return "pim-ssh roles (none of your grants allows logging in to that account)"
+	}
+	return "ssh " + text.ShellWord(fmt.Sprintf("%s@%s", g.SudoCaller(), a.ledger.Host().Name))
+}

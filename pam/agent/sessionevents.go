@@ -1,0 +1,133 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/module/wire"
+	"pim-ssh/pam/system"
+)
+
+// The agent notes when a session begins and closes, for reports and recordings. Nothing in this file starts a session,
+// moves it or changes its grants.
+
+// watchSession reads the connection that started a session. It learns from it that the session begins and that it is
+// over, which is when the last process that holds the other end has exited. Nothing that it reads can start, move or
+// prolong anything.
+func (a *Agent) watchSession(ctx context.Context, line io.ReadCloser, s system.Session) {
+	defer a.sessions.markDisconnected(s.N)
+	stop := context.AfterFunc(ctx, func() { _ = line.Close() })
+	defer stop()
+	defer line.Close()
+	q, err := wire.ReadQuestion(line)
+	if begun, isBegun := q.(*wire.Begun); isBegun {
+		a.sessionBegan(s, begun)
+	}
+	more, _ := io.Copy(io.Discard, line)
+	if ctx.Err() != nil {
+		return // the next agent has no such connection, and looks at the processes
+	}
+	if _, isBegun := q.(*wire.Begun); more > 0 || !isBegun && !errors.Is(err, io.EOF) {
+		a.log.Warn("unexpected message from a session", "session", s.Name(), "grant", s.Stem.Grant(), "question",
+			fmt.Sprintf("%T", q), "more", more, "error", err)
+	}
+	a.closeSession(s.N)
+}
+
+// sessionBegan notes that a session that the account question started has begun: then sudo needs no open_session
+// question.
+func (a *Agent) sessionBegan(s system.Session, q *wire.Begun) {
+	account, err := statement.ParseAccount(q.User)
+	if err == nil {
+		s, err = a.sessions.markRunning(s.N, account, a.clock.Now())
+	}
+	if err != nil {
+		a.log.Warn("ignored a session start message from sudo", "session", s.Name(), "grant", s.Stem.Grant(),
+			"account", q.User, "why", err)
+		return
+	}
+	a.observer.SessionOpened(s)
+	if err := a.sessions.save(s.N); err != nil {
+		a.logUnsavedSession(s, err)
+	}
+}
+
+// sessionClosedBy notes that PAM closed the session which this process opened.
+func (a *Agent) sessionClosedBy(p *system.Peer) {
+	process, err := p.Process()
+	if err != nil {
+		return // it is gone; the loop finds that out
+	}
+	if s, found := a.sessions.ofProcess(process); found {
+		a.closeSession(s.N)
+	}
+}
+
+// closeSession reports a session's end, once. The session stays known until no process lives in it: what `sudo -b` left
+// must end with the session's grants.
+func (a *Agent) closeSession(n uint64) {
+	if s, unreported := a.sessions.markClosed(n); unreported {
+		a.observer.SessionClosed(s)
+	}
+}
+
+func (a *Agent) logUnsavedSession(s system.Session, err error) {
+	a.log.Error("cannot save a session; a restart of pim-hostd may end it", "session", s.Name(), "error", err)
+}
+
+// markRunning notes that a pending session runs a command, and as which account. The caller calls save afterwards.
+func (r *registry) markRunning(n uint64, account statement.Account, at statement.Time) (system.Session, error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	s, known := r.all[n]
+	if !known || !s.IsPending() {
+		return system.Session{N: n}, errors.New("the session is not waiting to start")
+	}
+	s.Account, s.Opened = account, at
+	r.all[n] = s
+	return s, nil
+}
+
+// markClosed notes that PAM closed a session, whose processes may still run. It returns true if the end is to be
+// reported: the session was not closed before and is not pending.
+func (r *registry) markClosed(n uint64) (system.Session, bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	s, known := r.all[n]
+	if !known || s.Closed || s.IsPending() {
+		return system.Session{}, false
+	}
+	s.Closed = true
+	r.all[n] = s
+	return s, true
+}
+
+// markDisconnected notes that the connection that started a session is closed.
+func (r *registry) markDisconnected(n uint64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if s, known := r.all[n]; known && s.Connected {
+		s.Connected = false
+		r.all[n] = s
+		r.connections--
+	}
+}
+
+// connectionCount returns how many sessions are Connected.
+func (r *registry) connectionCount() int {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.connections
+}
+
+// ofProcess returns the session that a process started.
+func (r *registry) ofProcess(p system.Process) (system.Session, bool) {
+	found := r.filter(func(s system.Session) bool { return s.Process == p })
+	if len(found) == 0 {
+		return system.Session{}, false
+	}
+	return found[len(found)-1], true
+}

@@ -1,0 +1,100 @@
+// Package shortage finds what this machine lacks for a new grant: process IDs, file descriptors, space in /run, a name
+// service or a working systemd.
+//
+// Its findings go into the host's status, so that operators hear of a shortage before a login fails. No decision of the
+// agent depends on them. It has one file.
+package shortage
+
+import (
+	"errors"
+	"fmt"
+
+	"golang.org/x/sys/unix"
+
+	"pim-ssh/pam/doctor/finding"
+	"pim-ssh/pam/expiry"
+	"pim-ssh/pam/storage"
+	"pim-ssh/pam/storage/reserve"
+	"pim-ssh/pam/system"
+	"pim-ssh/pam/system/pids"
+)
+
+// fewPIDs is about what it takes to open a grant, log in under it and run sudo.
+const fewPIDs = 16
+
+// Probe looks for shortages.
+type Probe struct {
+	RunDir           string
+	RunSpace         *reserve.Headroom // may be nil
+	NameServiceHangs func() bool       // may be nil
+
+	forks pids.Probe
+}
+
+// Findings says what the machine lacks that a new grant needs.
+func (p *Probe) Findings() (found []finding.Finding) {
+	room := pids.Read()
+	isExhausted, limit := room.Free == 0 || p.forks.IsExhausted(), "pids.max of this machine's container"
+	if room.Free < fewPIDs {
+		limit = room.Limit
+	}
+	if isExhausted || room.Free < fewPIDs {
+		f := finding.New(finding.PIDsExhausted, "processes",
+			"this host has too few free process IDs, so new grants, logins and sudo runs may fail",
+			"stop the service with the most tasks in systemd-cgtop, or raise "+limit)
+		if isExhausted {
+			f.Fails = finding.EveryPart
+		}
+		found = append(found, f)
+	}
+	if fd, err := unix.Eventfd(0, unix.EFD_CLOEXEC); err == nil {
+		unix.Close(fd)
+	} else if errors.Is(err, unix.EMFILE) || errors.Is(err, unix.ENFILE) {
+		f := finding.New(finding.FilesExhausted, "agent",
+			fmt.Sprintf("the agent has no free file descriptor, so it cannot answer sshd or sudo: %v", err),
+			"systemctl restart pim-hostd; if it happens again, raise LimitNOFILE of pim-hostd.service or the sysctl fs.file-max")
+		f.Fails = finding.EveryPart
+		found = append(found, f)
+	}
+	if p.RunSpace.IsInUse() {
+		found = append(found, finding.New(finding.DiskFull, p.RunDir,
+			"/run is full or out of inodes; new grants work until the space that is reserved for them is used up",
+			Fix(unix.ENOSPC)))
+	}
+	if p.NameServiceHangs != nil && p.NameServiceHangs() {
+		found = append(found, finding.New(finding.NameServiceHangs, "/etc/nsswitch.conf",
+			"the name service does not answer, so logins, sudo and groups may fail for accounts that are not in /etc/passwd",
+			"check the sources of passwd in /etc/nsswitch.conf; for sssd, run: systemctl restart sssd"))
+	}
+	return found
+}
+
+// CannotOpen says why the next grant would not open, before any has failed.
+func (p *Probe) CannotOpen() []finding.Finding {
+	var found []finding.Finding
+	add := func(where, what string, cause error) {
+		found = append(found, finding.Finding{ID: finding.GrantNotOpened, Where: where, Kind: finding.Unfit,
+			Fails: finding.EveryPart, What: what, Next: Fix(cause)})
+	}
+	if err := p.RunSpace.Check(); err != nil {
+		add("/run", "new grants cannot be activated, because their files cannot be written to /run: "+err.Error(), err)
+	}
+	if init, err := system.ReadStat(1); err == nil && init.IsStopped {
+		add("systemd", "new grants cannot be activated, because systemd (PID 1) is stopped and could not end them",
+			expiry.ErrNoAnswer)
+	}
+	return found
+}
+
+// Fix returns what an administrator should do about an error that keeps grants from opening.
+func Fix(err error) string {
+	switch {
+	case errors.Is(err, expiry.ErrNoAnswer):
+		return "check its state with ps -o stat,wchan -p 1; resume it with kill -CONT 1, or reboot the host"
+	case errors.Is(err, unix.EROFS):
+		return "mount -o remount,rw /run"
+	case storage.IsFull(err):
+		return "free space in /run: df /run; df -i /run; du -xh /run | sort -h | tail"
+	}
+	return "journalctl -u pim-hostd -p err"
+}

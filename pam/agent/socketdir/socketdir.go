@@ -1,0 +1,70 @@
+// Package socketdir gives each grant its own directory for the sockets of tmux and screen.
+//
+// Those programs find their server by a socket that depends on the account alone. Under a shared account, one user's
+// jobs would then run in another's server, and end with the other's window. So the PAM module points both programs to
+// the grant's directory (pam/module/socketdir.c). This is a convenience and no barrier between users of one account, so
+// grants open and end whether or not it works.
+//
+// A grant and its extensions share one directory, which never moves, because tmux remembers its real path. Each
+// grant's name is a hard link of one symbolic link to it. So the link count says how many grants still use it.
+package socketdir
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"golang.org/x/sys/unix"
+
+	"pim-ssh/broker"
+)
+
+func linkOf(runDir string, stem broker.Stem) string {
+	return filepath.Join(runDir, "sockets", string(stem))
+}
+
+// Make gives a grant the directory of the grant that it extends, or else a new one.
+func Make(runDir string, g broker.Grant) error {
+	link := linkOf(runDir, g.Stem)
+	if err := makeSearchableDir(filepath.Dir(link)); err != nil {
+		return err
+	}
+	if g.Extends != "" && os.Link(linkOf(runDir, g.Extends.Stem()), link) == nil {
+		return nil
+	}
+	if err := os.Symlink(string(g.Stem)+".d", link); err != nil && !errors.Is(err, fs.ErrExist) {
+		return err
+	}
+	dir, err := readSocketLink(link)
+	if err != nil {
+		return err
+	}
+	return makeSearchableDir(dir)
+}
+
+func makeSearchableDir(path string) error {
+	if err := os.Mkdir(path, 0o711); err != nil && !errors.Is(err, fs.ErrExist) {
+		return err
+	}
+	return os.Chmod(path, 0o711) // the agent's umask is 077
+}
+
+func readSocketLink(link string) (dir string, err error) {
+	name, err := os.Readlink(link)
+	return filepath.Join(filepath.Dir(link), name), err
+}
+
+// Remove removes a grant's link, and the directory with its last link.
+func Remove(runDir string, stem broker.Stem) error {
+	link := linkOf(runDir, stem)
+	var st unix.Stat_t
+	dir, err := readSocketLink(link)
+	if err == nil && unix.Lstat(link, &st) == nil && st.Nlink == 1 {
+		err = os.RemoveAll(dir)
+	}
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return errors.Join(err, os.Remove(link))
+}

@@ -1,0 +1,6 @@
+// Package terminals writes a line on the terminals of the users who work in some cgroups, such as the warning that a
+// grant is about to end.
+//
+// It only informs: it knows nothing about grants, returns nothing to the agent, and never makes it wait. Users control
+// their own terminals, so it opens only device files, and checks who owns them. Read notifier.go first.
+package terminals

@@ -1,0 +1,91 @@
+package hosttest
+
+import (
+	"os"
+	"os/exec"
+	"strconv"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"pim-ssh/pam/system"
+)
+
+// Terminal is a pseudo-terminal with a program on it. It keeps the program's process and what the terminal showed.
+type Terminal struct {
+	Cmd    *exec.Cmd
+	Master *os.File
+	Path   string // of the program's end
+
+	mu   sync.Mutex
+	text strings.Builder
+}
+
+// NewTerminal starts a program as the first of its own session on a terminal of its own; out is where its output
+// goes, the terminal when nil.
+func NewTerminal(t *testing.T, out *os.File, program ...string) *Terminal {
+	t.Helper()
+	master, err := os.OpenFile("/dev/ptmx", os.O_RDWR, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	n, err := unix.IoctlGetInt(int(master.Fd()), unix.TIOCGPTN)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := unix.IoctlSetPointerInt(int(master.Fd()), unix.TIOCSPTLCK, 0); err != nil {
+		t.Fatal(err)
+	}
+	path := "/dev/pts/" + strconv.Itoa(n)
+	slave, err := os.OpenFile(path, os.O_RDWR|unix.O_NOCTTY, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = slave.Close() }()
+	s := &Terminal{Cmd: exec.Command(program[0], program[1:]...), Master: master, Path: path}
+	s.Cmd.Stdin, s.Cmd.Stdout, s.Cmd.Stderr = slave, slave, slave
+	if out != nil {
+		s.Cmd.Stdout, s.Cmd.Stderr = out, out
+	}
+	s.Cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
+	if err := s.Cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = s.Cmd.Process.Kill(); _ = s.Cmd.Wait(); _ = master.Close() })
+	return s
+}
+
+// StartReading starts to read what the terminal shows.
+func (s *Terminal) StartReading() {
+	go func() {
+		buffer := make([]byte, 4096)
+		for {
+			n, err := s.Master.Read(buffer)
+			if err != nil {
+				return
+			}
+			s.mu.Lock()
+			s.text.Write(buffer[:n])
+			s.mu.Unlock()
+		}
+	}()
+}
+
+// Output returns everything that the terminal showed; a terminal that is not raw makes \r\n of each \n.
+func (s *Terminal) Output() string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return strings.ReplaceAll(s.text.String(), "\r\r\n", "\r\n")
+}
+
+// MoveTo moves the terminal's process into a session of a unit.
+func (s *Terminal) MoveTo(t *testing.T, unit system.Cgroup, session string) *Terminal {
+	t.Helper()
+	if err := MoveProcess(unit.Child(session), s.Cmd.Process.Pid); err != nil {
+		t.Fatal(err)
+	}
+	return s
+}
