@@ -1,9 +1,18 @@
 package main
 
 import (
+	"errors"
+	"fmt"
+	"log/slog"
 	"net"
 	"os"
+	"os/user"
 	"strconv"
+	"time"
+
+	"github.com/coreos/go-systemd/v22/daemon"
+
+	"pim-ssh/pam/agent"
 )
 
 // passedListeners returns the sockets that systemd passes, as sd_listen_fds(3) describes; none if it passes none. The
@@ -32,4 +41,65 @@ func passedListeners() ([]net.Listener, error) {
 		listeners = append(listeners, listener)
 	}
 	return listeners, nil
+}
+
+// listen returns the sockets that systemd passes, or creates them.
+func listen(log *slog.Logger) (agent.Sockets, error) {
+	given, err := passedListeners()
+	if err != nil {
+		return agent.Sockets{}, fmt.Errorf("cannot use the sockets that systemd passed: %w", err)
+	}
+	if len(given) == 0 {
+		group, err := user.LookupGroup(helperAccount)
+		if err != nil {
+			return agent.Sockets{}, err
+		}
+		gid, err := strconv.Atoi(group.Gid)
+		if err != nil {
+			return agent.Sockets{}, err
+		}
+		log.Warn("systemd passed no sockets, so pim-hostd creates its own")
+		return agent.ListenOwn(pamSocket, principalsSocket, gid)
+	}
+	var s agent.Sockets
+	for _, l := range given {
+		unixListener, ok := l.(*net.UnixListener)
+		switch {
+		case ok && l.Addr().String() == pamSocket:
+			s.PAM = unixListener
+		case ok && l.Addr().String() == principalsSocket:
+			s.Principals = unixListener
+		default:
+			return agent.Sockets{}, fmt.Errorf("systemd passed an unknown socket: %s", l.Addr())
+		}
+	}
+	if s.PAM == nil || s.Principals == nil {
+		return agent.Sockets{},
+			errors.New("systemd passed only one of the two sockets; run: systemctl restart pim-hostd.socket")
+	}
+	s.PAM.SetUnlinkOnClose(false)
+	s.Principals.SetUnlinkOnClose(false)
+	return s, nil
+}
+
+// notify tells systemd about the agent's state. It gives up if PID 1 does not read its socket, because the loop calls
+// it, and must still end grants then.
+func notify(log *slog.Logger, state string) {
+	socket := os.Getenv("NOTIFY_SOCKET")
+	if socket == "" {
+		return
+	}
+	conn, err := net.Dial("unixgram", socket)
+	if err == nil {
+		limit := time.Minute // at the start, systemd is waiting for this message
+		if state == daemon.SdNotifyWatchdog {
+			limit = 50 * time.Millisecond // the next one follows soon
+		}
+		_ = conn.SetWriteDeadline(time.Now().Add(limit)) // it fails only on a closed connection
+		_, err = conn.Write([]byte(state))
+		err = errors.Join(err, conn.Close())
+	}
+	if err != nil {
+		log.Error("cannot notify systemd", "state", state, "error", err)
+	}
 }

@@ -19,6 +19,7 @@ import (
 	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/doctor/health"
 	"pim-ssh/pam/enforce"
+	"pim-ssh/pam/pool"
 	"pim-ssh/pam/storage"
 	"pim-ssh/pam/system/sshd"
 )
@@ -173,9 +174,6 @@ func printAccept(w io.Writer, f finding.Finding) {
 	}
 }
 
-// urgent gives a unit priority over everything that runs under grants.
-var urgent = []string{"--property=Nice=-5", "--property=CPUWeight=10000"}
-
 // doctorLimit limits one run, including its wait for a running enforce.
 const doctorLimit = enforceLimit + time.Minute
 
@@ -233,4 +231,11 @@ func (c *restCheck) run(ctx context.Context) ([]finding.Finding, error) {
 		c.unaltered, c.until = state, time.Now().Add(time.Hour)
 	}
 	return found, err
+}
+
+// poolState returns what doctor checks of a pool's host.
+func poolState(s pool.Settings) doctor.Pool {
+	failure := pool.LastFailure(runDir)
+	return doctor.Pool{Key: s.Key, TokenCommand: s.TokenCommand, RenewalError: failure.Why, OldAddress: failure.OldAddress,
+		TokenCreated: storage.ReadPoolTokenTime(spoolDir, program.NewLog()), ImageExpires: s.ImageExpires()}
 }

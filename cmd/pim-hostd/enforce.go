@@ -4,15 +4,15 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"strings"
+	"time"
 
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/internal/program"
 	"pim-ssh/pam/doctor"
 	"pim-ssh/pam/enforce"
 	"pim-ssh/pam/enforce/configfiles"
 )
-
-// These commands change /etc, and print what they changed.
 
 // unattendedVariable is set in the environment of an enforce that the agent starts.
 const unattendedVariable = "PIM_HOSTD_UNATTENDED"
@@ -77,65 +77,39 @@ func planHere(config config) (hostPlan, error) {
 	return hostPlan{host.Name, p, chain.Current()}, nil
 }
 
-func grantOnlyNames(p configfiles.Plan) string {
-	var names []string
-	for _, a := range p.GrantOnly {
-		names = append(names, string(a))
+// enforceLimit limits one enforce, including its wait for another. It asks sshd about each account in passwd, which
+// takes some 15 ms each.
+const enforceLimit = 3 * time.Minute
+
+// reapply updates /etc for a new policy if this host enforces. It runs in a unit of its own, because the agent's unit
+// may not write there. The unit has a fixed name, so that removing the package can stop it first. systemd ends a run
+// that hangs, and with it the lock. If systemd does not answer, the agent tries again later.
+func reapply(ctx context.Context) error {
+	if !enforce.Enforcing() {
+		return nil
 	}
-	if len(names) == 0 {
-		return "no account (no role applies to this host)"
-	}
-	return strings.Join(names, ", ")
+	_, err := runInUnit(ctx, "pim-hostd-enforce", enforceLimit, []string{"--setenv=" + unattendedVariable + "=1"},
+		platform.Programs.Hostd, "enforce")
+	return err
 }
 
-func observeHere(ctx context.Context) error {
-	back := doctor.IneffectiveRules(ctx, platform.Sudo)
-	enforced := enforce.Enforcing()
-	if err := enforce.Observe(ctx, platform); err != nil {
+// withLock calls change while no other process changes /etc.
+func withLock(ctx context.Context, change func(context.Context) error) error {
+	if err := os.MkdirAll(runDir, 0o755); err != nil {
 		return err
 	}
-	if enforced {
-		defer warnOfClosedWays()
-	}
-	fmt.Fprintln(stdout, "this host is in observe mode: it refuses nothing, and logs what it would refuse")
-	printEffectiveAgain(back)
-	config, why := currentConfig(configFile, lastConfig)
-	if why != nil {
-		fmt.Fprintln(os.Stderr, "pim-hostd:", why)
-	}
-	if f, err := planHere(config); err == nil { // a host that is not enrolled has no policy yet
-		f.printRefused(stdout, "after enforce", recentSudoCommands(ctx), recentLogins(ctx))
-		f.printUnlistedLogins(ctx, stdout, "after enforce")
-		printUserServices(stdout, "enforce would refuse", f.plan)
-		fmt.Fprintln(stdout, "to check whether enforce would work on this host, run: pim-hostd doctor")
-	}
-	return nil
-}
-
-func releaseHere(ctx context.Context) error {
-	back := doctor.IneffectiveRules(ctx, platform.Sudo)
-	enforced := enforce.Enforcing()
-	if err := enforce.Release(ctx, platform); err != nil {
+	lock, err := enforce.Lock(enforceLock)
+	if err != nil {
 		return err
 	}
-	if enforced {
-		defer warnOfClosedWays()
-	}
-	fmt.Fprintln(stdout, "all changes to /etc have been undone: logins and sudo work as they did before pim-ssh")
-	printEffectiveAgain(back)
-	return nil
+	defer lock.Close()
+	return change(ctx)
 }
 
-// warnOfClosedWays is for whoever got root through pim-ssh: the keys and sudo rules from before it may be long gone.
-func warnOfClosedWays() {
-	fmt.Fprintln(os.Stderr, "pim-hostd: grants and break-glass keys no longer give access to this host; before you log "+
-		"out, check from another terminal that you can log in and become root without them")
-}
-
-// printEffectiveAgain lists the sudo rules that had no effect while this host enforced. Somebody may have added them
-// meanwhile.
-func printEffectiveAgain(rules []string) {
-	for _, rule := range rules {
-		fmt.Fprintln(stdout, "in effect again:", rule)
-	}
+// hostPlan is what a host must enforce. The first enforcement prints it, because it may lock out the person who runs
+// it.
+type hostPlan struct {
+	host statement.HostName
+	plan configfiles.Plan
+	doc  *policy.Document
 }

@@ -17,14 +17,6 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// hostPlan is what a host must enforce. The first enforcement prints it, because it may lock out the person who runs
-// it.
-type hostPlan struct {
-	host statement.HostName
-	plan configfiles.Plan
-	doc  *policy.Document
-}
-
 // maxShown limits the commands and logins that are printed.
 const maxShown = 20
 
@@ -145,4 +137,15 @@ func printUserServices(w io.Writer, verb string, p configfiles.Plan) {
 	for _, line := range (enforce.Host{Plan: p}).ManagersInUse() {
 		fmt.Fprintf(w, "%s: %s\n", verb, line)
 	}
+}
+
+func grantOnlyNames(p configfiles.Plan) string {
+	var names []string
+	for _, a := range p.GrantOnly {
+		names = append(names, string(a))
+	}
+	if len(names) == 0 {
+		return "no account (no role applies to this host)"
+	}
+	return strings.Join(names, ", ")
 }

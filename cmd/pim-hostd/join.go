@@ -22,6 +22,7 @@ import (
 	"pim-ssh/pam/join"
 	"pim-ssh/pam/storage"
 	"pim-ssh/pam/system/sshd"
+	"pim-ssh/pam/system/sshd/hostkeys"
 )
 
 var joinCommand = program.Command{
@@ -147,7 +148,7 @@ func joiningMachine(keyType statement.KeyType) (*join.Machine, error) {
 		return nil, err
 	}
 	m := &join.Machine{Uplink: uplink, Broker: config.Broker, KeyType: keyType, Random: random, Log: program.NewLog(),
-		HostKeys: (&sshd.HostKeys{Server: sshd.Server{SSH: platform.SSH}}).Read, Clock: clock.Clock{Wall: time.Now, After: time.After}}
+		HostKeys: (&hostkeys.Reader{Server: sshd.Server{SSH: platform.SSH}}).Read, Clock: clock.Clock{Wall: time.Now, After: time.After}}
 	if m.Spool, err = openSpool(m.Log); err != nil {
 		return nil, err
 	}

@@ -19,9 +19,9 @@ import (
 	"pim-ssh/pam/doctor"
 	"pim-ssh/pam/enforce"
 	"pim-ssh/pam/pool"
-	"pim-ssh/pam/storage"
 	"pim-ssh/pam/system"
 	"pim-ssh/pam/system/sshd"
+	"pim-ssh/pam/system/sshd/hostkeys"
 )
 
 const (
@@ -118,7 +118,7 @@ func poolMachine() (*pool.Machine, error) {
 		return nil, err
 	}
 	m := &pool.Machine{Settings: *config.Pool, RunDir: runDir, Uplink: uplink, Broker: config.Broker, Addresses: doctor.OwnAddresses,
-		HostKeys: (&sshd.HostKeys{Server: sshd.Server{SSH: platform.SSH}}).Read, Random: random, Log: program.NewLog(),
+		HostKeys: (&hostkeys.Reader{Server: sshd.Server{SSH: platform.SSH}}).Read, Random: random, Log: program.NewLog(),
 		Clock: clock.Clock{Wall: time.Now, Boot: clockOf(unix.CLOCK_BOOTTIME), After: time.After}}
 	if m.Spool, err = openSpool(m.Log); err != nil {
 		return nil, err
@@ -128,13 +128,6 @@ func poolMachine() (*pool.Machine, error) {
 	}
 	m.ID, err = machineID()
 	return m, err
-}
-
-// poolState returns what doctor checks of a pool's host.
-func poolState(s pool.Settings) doctor.Pool {
-	failure := pool.LastFailure(runDir)
-	return doctor.Pool{Key: s.Key, TokenCommand: s.TokenCommand, RenewalError: failure.Why, OldAddress: failure.OldAddress,
-		TokenCreated: storage.ReadPoolTokenTime(spoolDir, program.NewLog()), ImageExpires: s.ImageExpires()}
 }
 
 func enforceOnce(ctx context.Context) error {

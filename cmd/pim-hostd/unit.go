@@ -75,3 +75,6 @@ func runScanInUnit(ctx context.Context, unit string, limit time.Duration, proper
 	}
 	return runInUnit(ctx, unit, limit, properties, program...)
 }
+
+// urgent gives a unit priority over everything that runs under grants.
+var urgent = []string{"--property=Nice=-5", "--property=CPUWeight=10000"}

@@ -3,13 +3,10 @@ package main
 import (
 	"context"
 	"crypto/rand"
-	"errors"
 	"fmt"
 	"log/slog"
-	"net"
 	"os"
 	"os/signal"
-	"os/user"
 	"runtime"
 	"strconv"
 	"strings"
@@ -44,6 +41,7 @@ import (
 	"pim-ssh/pam/system/filewatch"
 	"pim-ssh/pam/system/pids"
 	"pim-ssh/pam/system/sshd"
+	"pim-ssh/pam/system/sshd/hostkeys"
 	"pim-ssh/pam/uplink/follow"
 	"pim-ssh/pam/uplink/link"
 )
@@ -157,7 +155,7 @@ func run(ctx context.Context) error {
 		return err
 	}
 	defer reporter.Close()
-	hostKeys := sshd.HostKeys{Server: sshd.Server{SSH: platform.SSH}, Watch: new(filewatch.Watch)}
+	hostKeys := hostkeys.Reader{Server: sshd.Server{SSH: platform.SSH}, Watch: new(filewatch.Watch)}
 	follower := follow.New(follow.Config{Ledger: l, Spool: m.spool, Reports: reporter, Pieces: sealer, Uplink: uplink,
 		Broker: config.Broker, MachineID: m.id, HostKeys: hostKeys.Read, Clock: clocks, Log: log})
 	programs, exempt := platform.Programs, newExemptions(configFile, lastConfig, log)
@@ -260,67 +258,6 @@ func readMachine(log *slog.Logger) (m machine, err error) {
 	return m, nil
 }
 
-// notify tells systemd about the agent's state. It gives up if PID 1 does not read its socket, because the loop calls
-// it, and must still end grants then.
-func notify(log *slog.Logger, state string) {
-	socket := os.Getenv("NOTIFY_SOCKET")
-	if socket == "" {
-		return
-	}
-	conn, err := net.Dial("unixgram", socket)
-	if err == nil {
-		limit := time.Minute // at the start, systemd is waiting for this message
-		if state == daemon.SdNotifyWatchdog {
-			limit = 50 * time.Millisecond // the next one follows soon
-		}
-		_ = conn.SetWriteDeadline(time.Now().Add(limit)) // it fails only on a closed connection
-		_, err = conn.Write([]byte(state))
-		err = errors.Join(err, conn.Close())
-	}
-	if err != nil {
-		log.Error("cannot notify systemd", "state", state, "error", err)
-	}
-}
-
-// listen returns the sockets that systemd passes, or creates them.
-func listen(log *slog.Logger) (agent.Sockets, error) {
-	given, err := passedListeners()
-	if err != nil {
-		return agent.Sockets{}, fmt.Errorf("cannot use the sockets that systemd passed: %w", err)
-	}
-	if len(given) == 0 {
-		group, err := user.LookupGroup(helperAccount)
-		if err != nil {
-			return agent.Sockets{}, err
-		}
-		gid, err := strconv.Atoi(group.Gid)
-		if err != nil {
-			return agent.Sockets{}, err
-		}
-		log.Warn("systemd passed no sockets, so pim-hostd creates its own")
-		return agent.ListenOwn(pamSocket, principalsSocket, gid)
-	}
-	var s agent.Sockets
-	for _, l := range given {
-		unixListener, ok := l.(*net.UnixListener)
-		switch {
-		case ok && l.Addr().String() == pamSocket:
-			s.PAM = unixListener
-		case ok && l.Addr().String() == principalsSocket:
-			s.Principals = unixListener
-		default:
-			return agent.Sockets{}, fmt.Errorf("systemd passed an unknown socket: %s", l.Addr())
-		}
-	}
-	if s.PAM == nil || s.Principals == nil {
-		return agent.Sockets{},
-			errors.New("systemd passed only one of the two sockets; run: systemctl restart pim-hostd.socket")
-	}
-	s.PAM.SetUnlinkOnClose(false)
-	s.Principals.SetUnlinkOnClose(false)
-	return s, nil
-}
-
 func machineID() (statement.Hash, error) {
 	id, err := os.ReadFile("/etc/machine-id")
 	if err != nil {
@@ -329,18 +266,5 @@ func machineID() (statement.Hash, error) {
 	return ledger.HashMachineID(string(id)), nil
 }
 
-// enforceLimit limits one enforce, including its wait for another. It asks sshd about each account in passwd, which
-// takes some 15 ms each.
-const enforceLimit = 3 * time.Minute
-
-// reapply updates /etc for a new policy if this host enforces. It runs in a unit of its own, because the agent's unit
-// may not write there. The unit has a fixed name, so that removing the package can stop it first. systemd ends a run
-// that hangs, and with it the lock. If systemd does not answer, the agent tries again later.
-func reapply(ctx context.Context) error {
-	if !enforce.Enforcing() {
-		return nil
-	}
-	_, err := runInUnit(ctx, "pim-hostd-enforce", enforceLimit, []string{"--setenv=" + unattendedVariable + "=1"},
-		platform.Programs.Hostd, "enforce")
-	return err
-}
+// platform is this machine's kind of system.
+var platform = enforce.DetectPlatform()

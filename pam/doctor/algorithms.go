@@ -10,6 +10,7 @@ import (
 
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/system/sshd"
+	"pim-ssh/pam/system/sshd/hostkeys"
 )
 
 // A refusal is why a login fails, and what to do. The zero value refuses nothing.
@@ -51,7 +52,7 @@ func refusalOfHostKeys(ctx context.Context, s sshd.Server, have sshd.Settings) r
 	if slices.Contains(strings.Split(have.Get("HostKeyAlgorithms"), ","), statement.Ed25519.Algorithm()) {
 		return refusal{}
 	}
-	keys, err := (&sshd.HostKeys{Server: s}).Read(ctx) // the agent reports keys that cannot be read
+	keys, err := (&hostkeys.Reader{Server: s}).Read(ctx) // the agent reports keys that cannot be read
 	if err != nil || slices.ContainsFunc(keys, func(key statement.Key) bool { return accepts(have, "HostKeyAlgorithms", key) }) {
 		return refusal{}
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"pim-ssh/pam/doctor/finding"
+	"pim-ssh/pam/doctor/sshdcheck"
 	"pim-ssh/pam/enforce"
 	"pim-ssh/pam/enforce/configfiles"
 	"pim-ssh/pam/system"
@@ -23,7 +24,7 @@ func Findings(ctx context.Context, host enforce.Host) []Finding {
 func findingsOf(ctx context.Context, host enforce.Host, all sshd.Found) []Finding {
 	host, err := host.WithAccounts()
 	if err != nil {
-		return enforce.Unreadable(system.PasswdFile, err)
+		return finding.CannotRead(system.PasswdFile, err)
 	}
 	var refused []Finding
 	if enforce.Enforcing() {
@@ -34,10 +35,11 @@ func findingsOf(ctx context.Context, host enforce.Host, all sshd.Found) []Findin
 	written := slices.DeleteFunc(p.Verify(), func(f Finding) bool { // without sudo's answer its text is not known
 		return unasked != nil && f.ID == finding.FileChanged && f.Where == configfiles.SudoersDropIn
 	})
-	servers, found := p.readSSHDConfigs(all)
+	sshdCheck := sshdcheck.Host{Plan: p.Plan, OtherAccounts: p.OtherAccounts()}
+	servers, found := sshdCheck.ReadConfigs(all)
 	found = slices.Concat(refused, sudo.Refused, found, verifySudoers(configfiles.SudoersFile, configfiles.SudoersDropIn),
 		verifySudoSources(), p.verifyPAM(), written,
-		verifyRuleFiles(configfiles.GrantRulesDir, openWindows), verifyOwners(p.Platform), p.verifySSHDAnswers(ctx, servers),
+		verifyRuleFiles(configfiles.GrantRulesDir, openWindows), verifyOwners(p.Platform), sshdCheck.AskServers(ctx, servers),
 		p.verifySudoRules(ctx, sudo.Tools), p.VerifyBreakglass(ctx), p.verifyCustodianLogin(ctx, servers), p.VerifySELinux())
 	for i, f := range found {
 		found[i].Accepted = p.Accepts(f)

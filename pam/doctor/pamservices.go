@@ -44,7 +44,7 @@ func verifyServices(pam configfiles.PAM) []Finding {
 		for _, phase := range d.phases {
 			lines, err := readPhase(pam, d.service, phase, 0)
 			if err != nil {
-				found = append(found, enforce.Unreadable("/etc/pam.d/"+d.service, err)...)
+				found = append(found, finding.CannotRead("/etc/pam.d/"+d.service, err)...)
 			} else {
 				found = append(found, verifyPhase(pam, d.service, phase, lines)...)
 			}
@@ -184,7 +184,7 @@ func (p checker) verifyPAM() []Finding {
 		file := "/etc/pam.d/" + stack.name
 		lines, err := readStack(file)
 		if err != nil {
-			found = append(found, enforce.Unreadable(file, err)...)
+			found = append(found, finding.CannotRead(file, err)...)
 		} else if !stack.holds(lines) {
 			found = append(found, finding.NewAbout(stack.about, finding.PAMCommon, file, file+" does not "+stack.want,
 				enforce.RunEnforce))

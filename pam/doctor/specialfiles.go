@@ -19,7 +19,7 @@ var fileKeywords = map[string]struct{ name, unknown string }{
 // not stop enforce: Google's OS Login, for example, supplies its CA keys through a pipe.
 func checkSpecialFiles(ctx context.Context, p HostState) (found []Finding) {
 	for _, s := range p.servers(ctx).Servers {
-		config, _ := sshd.ReadConfig(s.ConfigFile()) // readSSHDConfigs reports the error
+		config, _ := sshd.ReadConfig(s.ConfigFile()) // sshdcheck reports the error
 		for _, d := range append(s.Options(), config...) {
 			setting, namesFile := fileKeywords[d.Keyword]
 			if !namesFile || !system.IsSpecial(d.Value) {

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"pim-ssh/broker/statement"
+	"pim-ssh/pam/doctor/sshdcheck"
 	"pim-ssh/pam/enforce"
 	"pim-ssh/pam/enforce/configfiles"
 	"pim-ssh/pam/system"
@@ -33,12 +34,12 @@ func TestSpecialFilesInTheConfigurationAreNotRead(t *testing.T) {
 	server := sshd.Server{SSH: configfiles.Debian().SSH, Args: []string{"-f", config}}
 	servers := sshd.Found{Servers: []sshd.Server{server}}
 	host := HostState{Servers: func() sshd.Found { return servers }}
-	p := checkerOf(configfiles.Plan{CAs: []statement.Key{"ssh-ed25519 AAAA"}})
+	p := sshdcheck.Host{Plan: configfiles.Plan{CAs: []statement.Key{"ssh-ed25519 AAAA"}}}
 
 	for _, file := range []string{pipe, socket, "/dev/zero"} {
 		for _, keyword := range []string{"TrustedUserCAKeys", "RevokedKeys"} {
 			write(keyword + " " + file)
-			if _, refusals := p.readSSHDConfigs(servers); refusals != nil {
+			if _, refusals := p.ReadConfigs(servers); refusals != nil {
 				t.Errorf("%s %s stops enforce: %+v", keyword, file, refusals)
 			}
 			host.Accept = nil
@@ -52,7 +53,7 @@ func TestSpecialFilesInTheConfigurationAreNotRead(t *testing.T) {
 		}
 
 		write("Include " + file)
-		if _, found := p.readSSHDConfigs(servers); !slices.Equal(ids(found), []string{"sshd_unread"}) {
+		if _, found := p.ReadConfigs(servers); !slices.Equal(ids(found), []string{"sshd_unread"}) {
 			t.Errorf("Include %s: %+v", file, found)
 		}
 		if err := server.Check(t.Context()); !errors.Is(err, system.ErrNotRegular) {
@@ -73,7 +74,7 @@ func TestSpecialFilesInTheConfigurationAreNotRead(t *testing.T) {
 	}
 
 	write("Include /dev/null\nRevokedKeys /dev/null")
-	if _, found := p.readSSHDConfigs(servers); found != nil || checkSpecialFiles(t.Context(), host) != nil {
+	if _, found := p.ReadConfigs(servers); found != nil || checkSpecialFiles(t.Context(), host) != nil {
 		t.Errorf("/dev/null is not an empty file: %+v", found)
 	}
 }

@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"pim-ssh/pam/doctor/finding"
-	"pim-ssh/pam/enforce"
 	"pim-ssh/pam/enforce/configfiles"
 	"pim-ssh/pam/system"
 )
@@ -19,7 +18,7 @@ import (
 func verifySudoers(file, dropIn string) []Finding {
 	text, err := system.ReadRegular(file)
 	if err != nil {
-		return enforce.Unreadable(file, err)
+		return finding.CannotRead(file, err)
 	}
 	var found []Finding
 	dir, lines := filepath.Dir(dropIn), sudoersLines(text)
@@ -37,7 +36,7 @@ func verifySudoers(file, dropIn string) []Finding {
 	}
 	entries, err := os.ReadDir(dir)
 	if err != nil {
-		return append(found, enforce.Unreadable(dir, err)...)
+		return append(found, finding.CannotRead(dir, err)...)
 	}
 	for _, e := range entries {
 		name := e.Name()
@@ -61,12 +60,12 @@ func verifySudoSources() []Finding {
 	var found []Finding
 	sources, err := linesOf(nsswitch)
 	if err != nil {
-		found = append(found, enforce.Unreadable(nsswitch, err)...)
+		found = append(found, finding.CannotRead(nsswitch, err)...)
 	}
 	found = append(found, verifySudoSource(nsswitch, sources)...)
 	plugins, err := linesOf(conf)
 	if err != nil {
-		found = append(found, enforce.Unreadable(conf, err)...)
+		found = append(found, finding.CannotRead(conf, err)...)
 	}
 	return slices.Concat(found, verifySudoPlugins(conf, plugins), verifyOneSudoers(configfiles.SudoersFile, configfiles.SudoersRSFile))
 }

@@ -36,7 +36,7 @@ func (p checker) verifySudoRules(ctx context.Context, sudo sudoers.Tools) []Find
 	}
 	all, err := allSudoers(ctx, sudo)
 	if err != nil {
-		return append(refused, enforce.Unreadable(configfiles.SudoersFile, err)...)
+		return append(refused, finding.CannotRead(configfiles.SudoersFile, err)...)
 	}
 	return slices.Concat(refused, p.verifyOrder(all.Specs), p.verifyCustodiansRule(all.Specs), verifyAsksPAM(all))
 }
@@ -223,7 +223,7 @@ func verifyRuleFiles(rules, windows string) []Finding {
 		return nil // before the agent has run
 	}
 	if err != nil {
-		return enforce.Unreadable(rules, err)
+		return finding.CannotRead(rules, err)
 	}
 	var found []Finding
 	for _, e := range entries {

@@ -138,12 +138,6 @@ func TestIneffectiveRules(t *testing.T) {
 	}
 }
 
-func TestOnlyPrincipalKeywordsWithholdLogins(t *testing.T) {
-	if aboutKeyword("AuthorizedPrincipalsFile") != finding.AboutPrincipals || aboutKeyword("AuthorizedKeysFile") != "" {
-		t.Error("the keywords by which sshd asks the agent are not told from the others")
-	}
-}
-
 // The agent keeps earlier findings for the parts that an unread finding names.
 func TestLineThatSudoSkipsKeepsNoFindingAlive(t *testing.T) {
 	for basic, want := range map[bool]finding.Parts{true: "", false: "sudo sudo_rules"} {

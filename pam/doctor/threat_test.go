@@ -6,11 +6,9 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"testing"
 
 	"pim-ssh/pam/enforce/configfiles"
-	"pim-ssh/pam/system/sshd"
 )
 
 // Grants end while the host is checked. A rule file whose window file is gone meanwhile is no finding; a finding would
@@ -85,22 +83,6 @@ func TestThreatPAMLinesInCapitalsAreFound(t *testing.T) {
 		if !configfiles.CallsSystemd(line) {
 			t.Errorf("%q moves sessions out of their units", line)
 		}
-	}
-}
-
-// An sshd with another PAM service name uses a stack without our module.
-func TestThreatSSHDWithAnotherPAMServiceIsFound(t *testing.T) {
-	have := sshd.ParseSettings("usepam yes\npamservicename sshd\n")
-	for _, s := range (configfiles.Plan{}).GrantOnlySettings() {
-		have[strings.ToLower(s.Keyword)] = []string{s.Value}
-	}
-	if found := (checker{}).verifyGrantOnly(sshd.Server{}, "root", sshd.Local(), have); len(found) > 0 {
-		t.Errorf("%q", ids(found))
-	}
-	have["pamservicename"] = []string{"other"}
-	if found := ids((checker{}).verifyGrantOnly(sshd.Server{}, "root", sshd.Local(), have)); !slices.Equal(found,
-		[]string{"sshd_without_pam"}) {
-		t.Errorf("%q", found)
 	}
 }
 

@@ -69,7 +69,7 @@ func (h Host) verifyCustodianStacks() []finding.Finding {
 			continue
 		}
 		if err != nil {
-			found = append(found, Unreadable(s.file, err)...)
+			found = append(found, finding.CannotRead(s.file, err)...)
 			continue
 		}
 		lines := slices.Collect(strings.Lines(string(text)))

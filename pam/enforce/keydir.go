@@ -79,7 +79,7 @@ func (d keyDir) others() ([]string, error) {
 func (d keyDir) verify() []finding.Finding {
 	wrong, err := d.others()
 	if err != nil {
-		return Unreadable(d.path, err)
+		return finding.CannotRead(d.path, err)
 	}
 	for _, account := range slices.Sorted(maps.Keys(d.files)) {
 		path := filepath.Join(d.path, string(account))

@@ -85,13 +85,13 @@ func (h Host) Verify() []finding.Finding {
 func (h Host) verifyOwnStacks() []finding.Finding {
 	files, err := h.ownStacks()
 	if err != nil {
-		return Unreadable(configfiles.PAMDir, err)
+		return finding.CannotRead(configfiles.PAMDir, err)
 	}
 	var found []finding.Finding
 	for _, path := range files {
 		text, err := os.ReadFile(path)
 		if err != nil {
-			found = append(found, Unreadable(path, err)...)
+			found = append(found, finding.CannotRead(path, err)...)
 			continue
 		}
 		if configfiles.WithInsideLines(string(text)) != string(text) {
@@ -102,9 +102,4 @@ func (h Host) verifyOwnStacks() []finding.Finding {
 		}
 	}
 	return found
-}
-
-// Unreadable returns the finding for a file that cannot be read: anything could be in it.
-func Unreadable(path string, err error) []finding.Finding {
-	return []finding.Finding{finding.New(finding.Unreadable, path, err.Error(), "check the file: ls -l "+path)}
 }

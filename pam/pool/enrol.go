@@ -16,7 +16,7 @@ import (
 	"pim-ssh/broker/poolenrol"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/clock"
-	"pim-ssh/pam/pool/tokenfile"
+	"pim-ssh/pam/pool/trustroot"
 	"pim-ssh/pam/storage"
 	"pim-ssh/pam/uplink/link"
 )
@@ -98,7 +98,7 @@ func (m *Machine) attempt(ctx context.Context, first, renew bool) error {
 }
 
 func (m *Machine) enrolFirst(ctx context.Context, held storage.Enrolment, chain policy.Chain) error {
-	chain, unreached := m.catchUp(ctx, chain, policy.Chain.CatchUp)
+	chain, unreached := trustroot.ForFirstEnrolment(ctx, m.open, chain)
 	if unreached != nil && held.Identity != nil {
 		return unreached
 	}
@@ -119,7 +119,7 @@ func (m *Machine) enrolFirst(ctx context.Context, held storage.Enrolment, chain 
 func (m *Machine) load() (storage.Enrolment, policy.Chain, error) {
 	held, err := m.Spool.LoadEnrolment()
 	if errors.Is(err, storage.ErrNotEnrolled) {
-		chain, err := m.imageChain()
+		chain, err := trustroot.FromImage(m.Chain, m.Clock.Now())
 		return storage.Enrolment{}, chain, err
 	}
 	switch {
@@ -138,25 +138,6 @@ func (m *Machine) load() (storage.Enrolment, policy.Chain, error) {
 	}
 	chain, _, err := m.Spool.Policy()
 	return held, chain, err
-}
-
-// imageChain returns the policy that a new machine starts from.
-func (m *Machine) imageChain() (policy.Chain, error) {
-	chain, err := readChain(m.Chain)
-	if err != nil {
-		return chain, err
-	}
-	if err := tokenfile.CheckFresh(chain, m.Clock.Now()); err != nil {
-		return policy.Chain{}, fmt.Errorf("%s: %w: replace it with the output of pim-ssh policy chain, here and in the "+
-			"image or the user data", m.Chain, err)
-	}
-	return chain, nil
-}
-
-// ImageExpires returns when machines with this signed policy file can no longer enrol; zero if it cannot be read.
-func (s Settings) ImageExpires() statement.Time {
-	chain, _ := readChain(s.Chain) // an enrolled host does not need the file
-	return chain.Current().Expires
 }
 
 // isDue reports whether a host needs a new token.
@@ -192,7 +173,7 @@ func (m *Machine) saveFirst(held storage.Enrolment, file tokenFile) (storage.Enr
 
 // renew saves a token after brokers have it: until then a host that they drop comes back with the one before.
 func (m *Machine) renew(ctx context.Context, held storage.Enrolment, chain policy.Chain) error {
-	chain, err := m.catchUp(ctx, chain, policy.Chain.Advance) // brokers can provoke a renewal, so it skips no delay
+	chain, err := trustroot.ForRenewal(ctx, m.open, chain)
 	if err != nil {
 		return err
 	}

@@ -9,6 +9,8 @@ import (
 
 	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/pool/trustroot"
 	"pim-ssh/pam/storage"
 )
 
@@ -61,4 +63,10 @@ func LastFailure(runDir string) Failure {
 		return Failure{Why: "the cause could not be saved"}
 	}
 	return f
+}
+
+// ImageExpires returns when machines with this signed policy file can no longer enrol; zero if it cannot be read.
+func (s Settings) ImageExpires() statement.Time {
+	chain, _ := trustroot.ReadFile(s.Chain) // an enrolled host does not need the file
+	return chain.Current().Expires
 }

@@ -1,7 +1,6 @@
 package pool
 
 import (
-	"bytes"
 	"context"
 	"crypto/ed25519"
 	"fmt"
@@ -15,10 +14,7 @@ import (
 	"pim-ssh/broker/idtoken/tokencommand"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/text"
 	"pim-ssh/pam/pool/tokenfile"
-	"pim-ssh/pam/storage"
-	"pim-ssh/pam/system"
 )
 
 // tokenLife is how long brokers take a token that this machine made.
@@ -114,26 +110,4 @@ func (m *Machine) addressIn(pool policy.Pool) (string, error) {
 			strings.Join(pool.Networks, ", "), m.Name)
 	}
 	return own[at].String(), nil
-}
-
-// readChain reads a chain file, which has one signed revision a line.
-func readChain(path string) (policy.Chain, error) {
-	data, err := system.ReadRegular(path)
-	if err != nil {
-		return policy.Chain{}, fmt.Errorf("cannot read the signed policy file, which the image or the user data must "+
-			"provide: %w", err)
-	}
-	var proofs []statement.Proof
-	for line := range bytes.Lines(bytes.TrimSpace(text.Decode(data))) {
-		proof, err := statement.ParseProof(line)
-		if err != nil {
-			return policy.Chain{}, fmt.Errorf("%s: line %d is not a signed policy: %w", path, len(proofs)+1, err)
-		}
-		proofs = append(proofs, proof)
-	}
-	chain, err := storage.VerifyChain(proofs)
-	if err != nil {
-		return policy.Chain{}, fmt.Errorf("%s: %w", path, err)
-	}
-	return chain, nil
 }

@@ -17,6 +17,7 @@ import (
 	"pim-ssh/pam/clock"
 	"pim-ssh/pam/storage"
 	"pim-ssh/pam/sudoers"
+	"pim-ssh/pam/sudoers/sudolog"
 	"pim-ssh/pam/system"
 )
 
@@ -35,7 +36,7 @@ type sudoRuns struct {
 	agent   Agent
 	clock   clock.Clock
 	journal *slog.Logger
-	file    sudoers.Log
+	file    sudolog.Log
 	begun   clock.Event // set by each session
 
 	mu      sync.Mutex           // guards the next four fields, and is never held for long: a sudo run waits for it
@@ -54,13 +55,13 @@ type sudoRuns struct {
 
 // logLine is a line of sudo's log that waits for its session.
 type logLine struct {
-	sudoers.LogEntry
+	sudolog.Entry
 	read time.Duration // boottime
 }
 
 // matchedRun is a line with its session, in which its sub-commands run too.
 type matchedRun struct {
-	entry   sudoers.LogEntry
+	entry   sudolog.Entry
 	session system.Session
 }
 
@@ -89,7 +90,7 @@ const (
 
 func newSudoRuns(c Config, out *outbox) *sudoRuns {
 	r := &sudoRuns{out: out, clock: c.Clock, journal: c.Log, begun: clock.NewEvent(), waiting: map[broker.Stem]bool{},
-		file: sudoers.Log{Path: c.SudoLog, Taken: filepath.Join(filepath.Dir(c.SudoLog), storage.SudoTakenFile)}}
+		file: sudolog.Log{Path: c.SudoLog, Taken: filepath.Join(filepath.Dir(c.SudoLog), storage.SudoTakenFile)}}
 	if r.file.Path == "" {
 		return r
 	}
@@ -167,7 +168,7 @@ func (r *sudoRuns) read(now time.Duration) {
 	}
 	if len(text) > 0 {
 		r.taken = text
-		entries, torn := sudoers.ParseLog(text)
+		entries, torn := sudolog.Parse(text)
 		if torn != nil {
 			err = torn
 		}
@@ -277,7 +278,7 @@ func (r *sudoRuns) reportMatched(l logLine, rule matchRule) bool {
 // noteMatch remembers a run for the lines of its sub-commands.
 func (r *sudoRuns) noteMatch(l logLine, s *system.Session) {
 	l.Argv = "" // it can be long
-	r.runs = append(r.runs[len(r.runs)/maxRuns:], matchedRun{l.LogEntry, *s})
+	r.runs = append(r.runs[len(r.runs)/maxRuns:], matchedRun{l.Entry, *s})
 }
 
 // wasReportedAsTyped reports whether a line comes too late for its session, as it does when the disk was full. Each

@@ -17,7 +17,7 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/storage"
-	"pim-ssh/pam/sudoers"
+	"pim-ssh/pam/sudoers/sudolog"
 	"pim-ssh/pam/system"
 )
 
@@ -175,7 +175,7 @@ func TestThreatDifferingRefusalsAreBounded(t *testing.T) {
 }
 
 func TestSessionsThatWaitForSudosLogAreLimited(t *testing.T) {
-	r := &sudoRuns{file: sudoers.Log{Path: "sudo.json"}, waiting: map[broker.Stem]bool{}}
+	r := &sudoRuns{file: sudolog.Log{Path: "sudo.json"}, waiting: map[broker.Stem]bool{}}
 	for n := range maxSessions + 1 {
 		r.sessionStarted(system.Session{Service: "sudo", Asked: int64(n)})
 	}

@@ -1,9 +1,9 @@
-// Package sudoers writes the sudo rules of a grant and reads sudo's log.
+// Package sudoers writes the sudo rules of a grant.
 //
 // It renders rules from typed values only, has sudo's own parsers read them back, compares the result with the intended
 // rules, and then writes the file atomically. Probe finds out which features this machine's sudo supports. Parse reads
-// the output of cvtsudoers, and Log is the file in which sudo logs the commands it ran. The package never decides which
-// rules a grant has (broker.Grant does) or when their file exists (pam/agent does).
+// the output of cvtsudoers. The package never decides which rules a grant has (broker.Grant does) or when their file
+// exists (pam/agent does).
 //
-// Read rules.go first, then probe.go, cvtsudoers.go and log.go.
+// Read rules.go first, then probe.go, cvtsudoers.go and logging.go.
 package sudoers

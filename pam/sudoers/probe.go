@@ -11,7 +11,6 @@ import (
 	"strings"
 	"time"
 
-	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/system"
 )
@@ -120,28 +119,6 @@ func (t Tools) lacksDefaults(ctx context.Context, fits func(Defaults) bool) (boo
 	return err == nil && unread == nil && !slices.ContainsFunc(all.Defaults, fits), nil
 }
 
-// UnknownSettings returns those settings of Defaults, such as "!intercept", that this machine's sudo does not have.
-func (t Tools) UnknownSettings(ctx context.Context, settings []string) ([]string, error) {
-	all := ""
-	for _, setting := range settings {
-		all += "Defaults " + setting + "\n"
-	}
-	if known, err := t.understands(ctx, all); known || err != nil {
-		return nil, err
-	}
-	var unknown []string
-	for _, setting := range settings {
-		known, err := t.understands(ctx, "Defaults "+setting+"\n")
-		if err != nil {
-			return nil, err
-		}
-		if !known {
-			unknown = append(unknown, setting)
-		}
-	}
-	return unknown, nil
-}
-
 // CheckNames returns an error unless a basic sudo reads each name to its end. Within quotes sudo-rs stops at a
 // character that it does not know, and takes "o'brien" for the account o. Without quotes it refuses that character.
 func (t Tools) CheckNames(ctx context.Context, names ...statement.Account) error {
@@ -156,24 +133,6 @@ func (t Tools) CheckNames(ctx context.Context, names ...statement.Account) error
 		}
 		if !known {
 			return fmt.Errorf("this version of sudo would confuse the account %s with a different account", name)
-		}
-	}
-	return nil
-}
-
-// CheckPatterns returns an error unless this sudo matches each pattern as classic sudo does. A basic one knows a last *
-// at most. One that takes wildcards in other places compares them all as letters.
-func (t Tools) CheckPatterns(ctx context.Context, patterns []policy.Pattern) error {
-	if !t.Basic || len(patterns) == 0 {
-		return nil
-	}
-	asLetters, err := t.understands(ctx, "nobody ALL=(root) /bin/true a*z\n")
-	if err != nil {
-		return err
-	}
-	for _, p := range patterns {
-		if asLetters || !p.OnlyLastStar() {
-			return fmt.Errorf("this version of sudo does not support the wildcards in %q", p)
 		}
 	}
 	return nil

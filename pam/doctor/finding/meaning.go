@@ -132,3 +132,8 @@ func meaning(id ID, about Subject) (Kind, Part) {
 	}
 	return OtherWay, "" // an unknown id raises an alarm and locks nobody out
 }
+
+// CannotRead returns the finding for a file that cannot be read: anything could be in it.
+func CannotRead(path string, err error) []Finding {
+	return []Finding{New(Unreadable, path, err.Error(), "check the file: ls -l "+path)}
+}

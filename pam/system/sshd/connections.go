@@ -48,43 +48,6 @@ func (all Config) MatchedConnections() []Connection {
 	return from
 }
 
-// Origins returns connections from other machines, so that each Match that depends on the connection is tried with each
-// of its patterns, the negated ones too.
-func (all Config) Origins() []Connection {
-	var from []Connection
-	add := func(c Connection) {
-		if !IsLoopback(c.addr) && !IsLoopback(c.host) && !slices.Contains(from, c) {
-			from = append(from, c)
-		}
-	}
-	far := Remote()
-	add(far)
-	for _, d := range all {
-		matching, differs := far.matching(d.Match)
-		if !differs {
-			continue
-		}
-		for _, c := range remoteConnections {
-			add(c)
-		}
-		for criterion, patterns := range criteria(d.Match) {
-			for pattern := range strings.SplitSeq(patterns, ",") {
-				c, _ := matching.matching(criterion + " " + pattern)
-				add(c)
-			}
-		}
-	}
-	return slices.DeleteFunc(from, func(c Connection) bool {
-		_, err := netip.ParseAddr(c.addr)
-		return err != nil // no connection comes from there
-	})
-}
-
-// IsLoopback reports whether a host name or address means this machine itself.
-func IsLoopback(host string) bool {
-	return host == "localhost" || host == "::1" || strings.HasPrefix(host, "127.")
-}
-
 // matching returns the connection changed to fit the criteria of a Match, as far as they concern connections.
 func (c Connection) matching(match string) (_ Connection, differs bool) {
 	for criterion, patterns := range criteria(match) {

@@ -1,6 +1,7 @@
 package sshd
 
 import (
+	"net/netip"
 	"path"
 	"slices"
 	"strings"
@@ -51,4 +52,41 @@ func hostsOfUser(pattern, account string) (hosts string, named bool) {
 func matchesPattern(pattern, name string) bool {
 	is, _ := path.Match(strings.NewReplacer(`\`, `\\`, "[", `\[`).Replace(pattern), name) // escaped, so well formed
 	return is
+}
+
+// Origins returns connections from other machines, so that each Match that depends on the connection is tried with each
+// of its patterns, the negated ones too.
+func (all Config) Origins() []Connection {
+	var from []Connection
+	add := func(c Connection) {
+		if !IsLoopback(c.addr) && !IsLoopback(c.host) && !slices.Contains(from, c) {
+			from = append(from, c)
+		}
+	}
+	far := Remote()
+	add(far)
+	for _, d := range all {
+		matching, differs := far.matching(d.Match)
+		if !differs {
+			continue
+		}
+		for _, c := range remoteConnections {
+			add(c)
+		}
+		for criterion, patterns := range criteria(d.Match) {
+			for pattern := range strings.SplitSeq(patterns, ",") {
+				c, _ := matching.matching(criterion + " " + pattern)
+				add(c)
+			}
+		}
+	}
+	return slices.DeleteFunc(from, func(c Connection) bool {
+		_, err := netip.ParseAddr(c.addr)
+		return err != nil // no connection comes from there
+	})
+}
+
+// IsLoopback reports whether a host name or address means this machine itself.
+func IsLoopback(host string) bool {
+	return host == "localhost" || host == "::1" || strings.HasPrefix(host, "127.")
 }

@@ -1,15 +1,12 @@
-package sudoers
+package sudolog
 
 import (
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/google/go-cmp/cmp"
-	"golang.org/x/sys/unix"
 
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/text"
@@ -50,7 +47,7 @@ func TestParseLogReadsWhatSudoWrites(t *testing.T) {
 			[]string{text.Shorten(`/bin/sh "`+strings.Repeat("é", 2000), text.MaxCommandLine)}, false},
 	} {
 		t.Run(sentence, func(t *testing.T) {
-			runs, err := ParseLog([]byte(c.text))
+			runs, err := Parse([]byte(c.text))
 			if (err != nil) != c.bad {
 				t.Errorf("error %v, want one: %v", err, c.bad)
 			}
@@ -66,94 +63,6 @@ func TestParseLogReadsWhatSudoWrites(t *testing.T) {
 				t.Error(diff)
 			}
 		})
-	}
-}
-
-// sudoHere makes sudo on this machine log into l for an account, and returns how that account runs a shell line.
-func sudoHere(t *testing.T, l Log, rule string) func(line string) string {
-	t.Helper()
-	const name = "pimlogtest"
-	alone(t, "/run/lock/"+name)
-	_ = exec.Command("userdel", "-r", name).Run() // of a run that was killed
-	if out, err := exec.Command("useradd", "-m", name).CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
-	t.Cleanup(func() { _ = exec.Command("userdel", "-r", name).Run() })
-	file := "/etc/sudoers.d/" + name
-	if err := os.WriteFile(file, []byte(logDefaults(name, l.Path)+name+" ALL=(nobody) NOPASSWD: "+rule+"\n"),
-		0o440); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = os.Remove(file) })
-	return func(line string) string {
-		out, _ := exec.Command("su", name, "-s", "/bin/sh", "-c", line).CombinedOutput() // sudo's own refusals are rows
-		return string(out)
-	}
-}
-
-// alone keeps other runs of these tests on this machine waiting until the test ends.
-func alone(t *testing.T, file string) {
-	t.Helper()
-	lock, err := os.OpenFile(file, os.O_CREATE|os.O_RDWR, 0o600)
-	if err == nil {
-		t.Cleanup(func() { _ = lock.Close() })
-		err = unix.Flock(int(lock.Fd()), unix.LOCK_EX)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
-// TestNoEntryOfRealSudoIsLostWhileItsLogIsTaken: sudo runs side by side while the log is taken again and again.
-func TestNoEntryOfRealSudoIsLostWhileItsLogIsTaken(t *testing.T) {
-	t.Parallel()
-	dir := t.TempDir()
-	l := Log{Path: filepath.Join(dir, "sudo.json"), Taken: filepath.Join(dir, "sudo-taken.json")}
-	run := sudoHere(t, l, "/usr/bin/printf")
-	ended := make(chan string)
-	go func() {
-		ended <- run(`for j in 1 2 3 4; do (for i in $(seq 10); do sudo -n -u nobody printf "$j-$i\n" >/dev/null; done) & done; wait; sudo -n -u nobody cat /etc/shadow`)
-	}()
-	seen, refused := map[string]int{}, 0
-	take := func() {
-		text, lost, err := l.Take()
-		if err != nil || lost != 0 {
-			t.Fatal(lost, err)
-		}
-		runs, err := ParseLog(text)
-		if err != nil {
-			t.Fatalf("%v\n%s", err, text)
-		}
-		for _, r := range runs {
-			if r.Accepted {
-				seen[r.Command]++
-			} else {
-				refused++
-			}
-		}
-		if err := l.RemoveTaken(); err != nil {
-			t.Fatal(err)
-		}
-	}
-	again := time.NewTicker(time.Millisecond)
-	defer again.Stop()
-	for running := true; running; {
-		select {
-		case out := <-ended:
-			t.Log(out)
-			running = false
-		case <-again.C:
-		}
-		take()
-	}
-	take()
-	if len(seen) != 40 || refused != 1 {
-		t.Errorf("%d runs, %d refusals, want 40 and 1", len(seen), refused)
-	}
-	for command, n := range seen {
-		if n != 1 {
-			t.Errorf("%s: %d times", command, n)
-		}
 	}
 }
 
@@ -205,30 +114,10 @@ func TestTakeIsBoundedAndFollowsNoLink(t *testing.T) {
 // Attack: the reason that sudo logs for a refusal may be as long as a command line, and the agent remembers a
 // thousand of them.
 func TestThreatLongRefusalIsShortened(t *testing.T) {
-	runs, err := ParseLog([]byte(`{"reject": {"submituser": "alice", "reason": "` + strings.Repeat("NAME ", 1<<18) +
+	runs, err := Parse([]byte(`{"reject": {"submituser": "alice", "reason": "` + strings.Repeat("NAME ", 1<<18) +
 		`"}}`))
 	if err != nil || len(runs) != 1 || len(runs[0].Reason) > statement.MaxReason {
 		t.Errorf("%d entries, %d bytes, %v", len(runs), len(runs[0].Reason), err)
-	}
-}
-
-// Attack: strange bytes in a command line, a directory or a variable make sudo write an entry that cannot be parsed,
-// which would hide the entries after it.
-func TestThreatStrangeBytesHideNoLaterEntry(t *testing.T) {
-	dir := t.TempDir()
-	l := Log{Path: filepath.Join(dir, "sudo.json"), Taken: filepath.Join(dir, "sudo-taken.json")}
-	sudo := sudoHere(t, l, "/usr/bin/printf")
-	sudo(`all=$(perl -e 'print map chr, 1..9, 11..255'); mkdir "/tmp/$$$(printf '\001\033\177\377')" && cd "/tmp/$$$(printf '\001\033\177\377')"
-		sudo -n -u nobody /usr/bin/printf x "$all" >/dev/null
-		sudo -n -u nobody "$all=x" /usr/bin/printf x; sudo -n -u nobody "/bin/$all" x; sudo -n -u nobody -D "$PWD" /usr/bin/printf x
-		cd /; sudo -n -u nobody /usr/bin/printf last; rm -r /tmp/$$*`)
-	text, _, err := l.Take()
-	if err != nil {
-		t.Fatal(err)
-	}
-	runs, err := ParseLog(text)
-	if err != nil || len(runs) < 3 || runs[len(runs)-1].Command != "/usr/bin/printf last" {
-		t.Errorf("%v, %d entries of\n%q", err, len(runs), text)
 	}
 }
 
@@ -241,7 +130,7 @@ func TestSudosWarningsAreNotRefusals(t *testing.T) {
 		"sorry, you are not allowed to set the following environment variables: LD_X": 1,
 		"user not allowed to change directory to /unable to write to I/O log file":    1,
 	} {
-		if entries, err := ParseLog([]byte(`{"alert": {"reason": "` + reason + `"}}`)); err != nil || len(entries) != want {
+		if entries, err := Parse([]byte(`{"alert": {"reason": "` + reason + `"}}`)); err != nil || len(entries) != want {
 			t.Errorf("%s: %d entries, %v", reason, len(entries), err)
 		}
 	}

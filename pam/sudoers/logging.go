@@ -68,3 +68,11 @@ func (t Tools) isOthersIOLog(d Defaults) bool {
 			"log_ttyout", "log_servers"}, func(name string) bool { return o[name] != nil && o[name] != false })
 	})
 }
+
+// FormerLog is where releases up to 0.3.0 had sudo log. The rules of grants name it until a newer agent rewrites them.
+const FormerLog = "/var/lib/pim-ssh/host/sudo.json"
+
+// logDefaults makes sudo log what an account runs under a grant to the file path, in addition to syslog.
+func logDefaults(account statement.Account, path string) string {
+	return fmt.Sprintf("Defaults:%s log_format=json, logfile=%s, log_allowed, log_denied\n", account.Sudoers(), path)
+}

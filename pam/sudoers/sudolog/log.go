@@ -1,4 +1,8 @@
-package sudoers
+// Package sudolog reads the log in which sudo records, in JSON, the commands that it ran under grants.
+//
+// pam/report turns its entries into reports. The package only reads what has already run, and no decision of the agent
+// depends on it. pam/sudoers writes the lines that make sudo keep this log. It has one file.
+package sudolog
 
 import (
 	"bytes"
@@ -25,9 +29,6 @@ type Log struct {
 	Path  string // sudo appends here, under a lock
 	Taken string // what Take moved out of Path and is not reported yet
 }
-
-// FormerLog is where releases up to 0.3.0 had sudo log. The rules of grants name it until a newer agent rewrites them.
-const FormerLog = "/var/lib/pim-ssh/host/sudo.json"
 
 // maxTaken is how many bytes of sudo's log are read at once. The rest is dropped, and Take returns how much that was.
 const maxTaken = 16 << 20
@@ -108,8 +109,8 @@ func (l Log) HasRoom() bool {
 // RemoveTaken removes what was taken. The caller has written its reports to the spool by then.
 func (l Log) RemoveTaken() error { return atomicfile.RemoveNoSync(l.Taken) }
 
-// LogEntry is one entry of sudo's log.
-type LogEntry struct {
+// Entry is one entry of sudo's log.
+type Entry struct {
 	Accepted    bool      // sudo allowed the command
 	Reason      string    // why sudo refused it
 	Caller      string    // who ran sudo
@@ -142,12 +143,12 @@ type jsonTime struct {
 
 func (t jsonTime) time() time.Time { return time.Unix(t.Seconds, t.Nanoseconds) }
 
-// ParseLog reads the entries of sudo's log. Before 1.9.17 sudo writes one object whose names repeat, and since then
-// an object for each entry. ParseLog skips warnings and unknown kinds of entries. When it meets text that it cannot
+// Parse reads the entries of sudo's log. Before 1.9.17 sudo writes one object whose names repeat, and since then
+// an object for each entry. Parse skips warnings and unknown kinds of entries. When it meets text that it cannot
 // parse, it returns the entries before that together with an error.
-func ParseLog(text []byte) ([]LogEntry, error) {
+func Parse(text []byte) ([]Entry, error) {
 	d := jsontext.NewDecoder(bytes.NewReader(text), jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
-	var entries []LogEntry
+	var entries []Entry
 	for {
 		token, err := d.ReadToken()
 		switch {
@@ -178,7 +179,7 @@ func isFault(reason string) bool {
 	return strings.HasPrefix(reason, "unable to ") || strings.HasPrefix(reason, "/")
 }
 
-func (e jsonEntry) entry(ran bool) LogEntry {
+func (e jsonEntry) entry(ran bool) Entry {
 	words := []string{e.Command}
 	if len(e.Args) > 1 {
 		words = append(words, e.Args[1:]...)
@@ -192,21 +193,16 @@ func (e jsonEntry) entry(ran bool) LogEntry {
 			inherited = text.Shorten(value, text.MaxCommandLine)
 		}
 	}
-	return LogEntry{Accepted: ran, Reason: text.Shorten(e.Reason, statement.MaxReason), Caller: e.By, RunAs: e.As,
+	return Entry{Accepted: ran, Reason: text.Shorten(e.Reason, statement.MaxReason), Caller: e.By, RunAs: e.As,
 		Started: e.Asked.time(), Logged: e.Logged.time(), Command: text.CommandLine(words),
 		Argv: "\x00" + strings.Join(e.Args, "\x00") + "\x00", Terminal: e.TTY, SudoCommand: inherited}
 }
 
 // IsSubCommandOf reports whether log_subcmds logged this entry for a program that an earlier run started. sudo 1.9.13
 // gives both one time. With 1.9.16 only the environment shows it, which a sub-command may have cleared.
-func (e LogEntry) IsSubCommandOf(run LogEntry) bool {
+func (e Entry) IsSubCommandOf(run Entry) bool {
 	cleared := e.SudoCommand == "" && e.Logged.Sub(run.Logged) < time.Minute
 	inherits := run.SudoCommand != "" && (cleared || e.SudoCommand == run.SudoCommand)
 	return e.Caller == run.Caller && e.RunAs == run.RunAs && e.Logged.After(run.Logged) &&
 		(e.Started.Equal(run.Started) || inherits && e.Terminal == run.Terminal && e.Command != run.Command)
-}
-
-// logDefaults makes sudo log what an account runs under a grant to the file path, in addition to syslog.
-func logDefaults(account statement.Account, path string) string {
-	return fmt.Sprintf("Defaults:%s log_format=json, logfile=%s, log_allowed, log_denied\n", account.Sudoers(), path)
 }

@@ -1,4 +1,4 @@
-package sshd
+package hostkeys
 
 import (
 	"errors"
@@ -14,6 +14,7 @@ import (
 	"pim-ssh/pam/enforce/configfiles"
 	"pim-ssh/pam/system"
 	"pim-ssh/pam/system/filewatch"
+	"pim-ssh/pam/system/sshd"
 )
 
 // TestHostKeysFollowsSSHD rotates the host keys as an administrator does.
@@ -40,7 +41,8 @@ func TestHostKeysFollowsSSHD(t *testing.T) {
 		words := strings.Fields(string(public))
 		return statement.Key(words[0] + " " + words[1])
 	}
-	keys := HostKeys{Server: Server{configfiles.Debian().SSH, []string{"-f", config}}, Watch: new(filewatch.Watch)}
+	keys := Reader{Server: sshd.Server{SSH: configfiles.Debian().SSH, Args: []string{"-f", config}},
+		Watch: new(filewatch.Watch)}
 	wants := func(step string, want ...statement.Key) {
 		t.Helper()
 		slices.Sort(want)

@@ -1,4 +1,8 @@
-package sshd
+// Package hostkeys reads the public host keys of an sshd on this machine.
+//
+// The host sends them to the brokers, so that users' ssh can verify the host without asking. They play no part in who
+// may log in. The package has one file.
+package hostkeys
 
 import (
 	"context"
@@ -17,12 +21,13 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/system"
 	"pim-ssh/pam/system/filewatch"
+	"pim-ssh/pam/system/sshd"
 )
 
-// HostKeys reads the host keys of an sshd, from its own view of its configuration. It asks sshd again only if a file
+// Reader reads the host keys of an sshd, from its own view of its configuration. It asks sshd again only if a file
 // changed.
-type HostKeys struct {
-	Server Server
+type Reader struct {
+	Server sshd.Server
 	Watch  *filewatch.Watch // for a caller that polls; may be nil
 
 	mu    sync.Mutex                  // guards the rest, for the whole of Read
@@ -31,7 +36,7 @@ type HostKeys struct {
 	keys  []statement.Key
 }
 
-func (h *HostKeys) fileStates() map[string]system.FileState {
+func (h *Reader) fileStates() map[string]system.FileState {
 	config := h.Server.ConfigFile()
 	dropIns, _ := filepath.Glob(config + ".d/*") // the patterns are valid
 	keys, _ := filepath.Glob(filepath.Dir(config) + "/ssh_host_*")
@@ -45,7 +50,7 @@ func (h *HostKeys) fileStates() map[string]system.FileState {
 }
 
 // Read returns the keys, sorted. It leaves out types that statements do not accept.
-func (h *HostKeys) Read(ctx context.Context) ([]statement.Key, error) {
+func (h *Reader) Read(ctx context.Context) ([]statement.Key, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if !h.Watch.Changed() && h.seen != nil {
@@ -86,12 +91,12 @@ func (h *HostKeys) Read(ctx context.Context) ([]statement.Key, error) {
 
 // keyFiles returns the server's HostKey files. If sshd may need DNS to say so, it reads them from the configuration:
 // the agent has no network, and no Match can change them.
-func (h *HostKeys) keyFiles(ctx context.Context) ([]string, error) {
+func (h *Reader) keyFiles(ctx context.Context) ([]string, error) {
 	if !h.Server.NeedsResolver() {
-		settings, err := h.Server.Settings(ctx, "root", Local())
+		settings, err := h.Server.Settings(ctx, "root", sshd.Local())
 		return settings.All("HostKey"), err
 	}
-	config, err := ReadConfig(h.Server.ConfigFile())
+	config, err := sshd.ReadConfig(h.Server.ConfigFile())
 	var files []string
 	for _, d := range config {
 		if d.Keyword == "hostkey" {

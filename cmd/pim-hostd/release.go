@@ -1,0 +1,62 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"os"
+
+	"pim-ssh/pam/doctor"
+	"pim-ssh/pam/enforce"
+)
+
+func observeHere(ctx context.Context) error {
+	back := doctor.IneffectiveRules(ctx, platform.Sudo)
+	enforced := enforce.Enforcing()
+	if err := enforce.Observe(ctx, platform); err != nil {
+		return err
+	}
+	if enforced {
+		defer warnOfClosedWays()
+	}
+	fmt.Fprintln(stdout, "this host is in observe mode: it refuses nothing, and logs what it would refuse")
+	printEffectiveAgain(back)
+	config, why := currentConfig(configFile, lastConfig)
+	if why != nil {
+		fmt.Fprintln(os.Stderr, "pim-hostd:", why)
+	}
+	if f, err := planHere(config); err == nil { // a host that is not enrolled has no policy yet
+		f.printRefused(stdout, "after enforce", recentSudoCommands(ctx), recentLogins(ctx))
+		f.printUnlistedLogins(ctx, stdout, "after enforce")
+		printUserServices(stdout, "enforce would refuse", f.plan)
+		fmt.Fprintln(stdout, "to check whether enforce would work on this host, run: pim-hostd doctor")
+	}
+	return nil
+}
+
+func releaseHere(ctx context.Context) error {
+	back := doctor.IneffectiveRules(ctx, platform.Sudo)
+	enforced := enforce.Enforcing()
+	if err := enforce.Release(ctx, platform); err != nil {
+		return err
+	}
+	if enforced {
+		defer warnOfClosedWays()
+	}
+	fmt.Fprintln(stdout, "all changes to /etc have been undone: logins and sudo work as they did before pim-ssh")
+	printEffectiveAgain(back)
+	return nil
+}
+
+// warnOfClosedWays is for whoever got root through pim-ssh: the keys and sudo rules from before it may be long gone.
+func warnOfClosedWays() {
+	fmt.Fprintln(os.Stderr, "pim-hostd: grants and break-glass keys no longer give access to this host; before you log "+
+		"out, check from another terminal that you can log in and become root without them")
+}
+
+// printEffectiveAgain lists the sudo rules that had no effect while this host enforced. Somebody may have added them
+// meanwhile.
+func printEffectiveAgain(rules []string) {
+	for _, rule := range rules {
+		fmt.Fprintln(stdout, "in effect again:", rule)
+	}
+}

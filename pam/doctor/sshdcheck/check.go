@@ -1,0 +1,72 @@
+package sshdcheck
+
+import (
+	"context"
+
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/doctor/finding"
+	"pim-ssh/pam/enforce/configfiles"
+	"pim-ssh/pam/system/sshd"
+)
+
+// Host is what a machine's sshd must enforce.
+type Host struct {
+	configfiles.Plan
+	OtherAccounts []statement.Account // the local accounts that are not grant-only
+}
+
+// ReadConfigs reads the configuration of every sshd. It returns those that must also be asked with sshd -T: the
+// ones that read our drop-in.
+func (h Host) ReadConfigs(servers sshd.Found) (worth []sshd.Server, found []finding.Finding) {
+	for _, other := range servers.Others {
+		found = append(found, finding.New(finding.SSHDOfAnotherMake, other.Name,
+			other.Name+" (process "+other.PID+") lets people in without asking pim-ssh",
+			"stop it, or remove its package: "+h.Platform.Packages.Remove(other.Name)))
+	}
+	if servers.ProcessesErr != nil {
+		found = append(found, finding.CannotRead("/proc", servers.ProcessesErr)...)
+	}
+	if servers.ServicesErr != nil {
+		found = append(found, finding.New(finding.Unreadable, "systemd", servers.ServicesErr.Error(),
+			"systemctl status"))
+	}
+	for _, s := range servers.Servers {
+		all, err := sshd.ReadConfig(s.ConfigFile())
+		if err != nil {
+			found = append(found, finding.New(finding.SSHDUnread, s.String(), s.String()+": "+err.Error(),
+				"stop that sshd, or fix "+s.ConfigFile()))
+			continue
+		}
+		found = append(found, h.verifyCA(all)...)
+		found = append(found, h.verifyFirst(s.ConfigFile(), all)...)
+		if len(h.AccountSettings()) == 0 || all.IncludesOurs() {
+			worth = append(worth, s)
+		}
+	}
+	return worth, found
+}
+
+// AskServers asks each sshd for its settings by account: grant-only accounts must open only with our
+// certificates, and no other account may accept our CA.
+func (h Host) AskServers(ctx context.Context, servers []sshd.Server) []finding.Finding {
+	var found []finding.Finding
+	for _, s := range servers {
+		all, err := sshd.ReadConfig(s.ConfigFile())
+		if err != nil {
+			found = append(found, finding.CannotRead(s.ConfigFile(), err)...)
+			continue
+		}
+		found = append(found, h.verifyAccounts(ctx, s, all)...)
+		others := h.OtherAccounts
+		if !all.MatchesByUser() {
+			others = others[:min(1, len(others))]
+		}
+		found = append(found, h.verifyOthers(ctx, s, others, all.MatchedConnections())...)
+	}
+	return found
+}
+
+func sshdRefuses(s sshd.Server, err error) finding.Finding {
+	return finding.New(finding.SSHDRefuses, s.String(), err.Error(),
+		"fix "+s.ConfigFile()+"; to see what is wrong: "+s.String()+" -t")
+}

@@ -1,0 +1,121 @@
+package sshdcheck
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/doctor/finding"
+	"pim-ssh/pam/enforce/configfiles"
+	"pim-ssh/pam/system/sshd"
+)
+
+// verifyAccounts checks the grant-only accounts for each kind of connection. It reports each account and keyword once.
+func (h Host) verifyAccounts(ctx context.Context, s sshd.Server, all sshd.Config) []finding.Finding {
+	var found []finding.Finding
+	reported := map[string]bool{}
+	from := all.Connections()
+	for _, a := range h.accountsToCheck(all) {
+		for _, c := range from {
+			have, err := s.Settings(ctx, string(a), c)
+			if err != nil {
+				return append(found, sshdRefuses(s, err))
+			}
+			found = append(found, slices.DeleteFunc(h.verifyGrantOnly(s, string(a), c, have), func(f finding.Finding) bool {
+				again := reported[f.Name()]
+				reported[f.Name()] = true
+				return again
+			})...)
+		}
+	}
+	return found
+}
+
+// accountsToCheck returns the grant-only accounts for which sshd may have different settings. One is enough if our own
+// Match names all of them and no other Match depends on the user.
+func (h Host) accountsToCheck(all sshd.Config) []statement.Account {
+	text, err := os.ReadFile(configfiles.SSHDDropIn)
+	if err != nil || string(text) != h.SSHD() || all.MatchesByUser() {
+		return h.GrantOnly
+	}
+	return h.GrantOnly[:min(1, len(h.GrantOnly))]
+}
+
+// verifyGrantOnly compares sshd's settings for a grant-only account with our keywords. UsePAM holds for the whole
+// server and is reported once.
+func (h Host) verifyGrantOnly(s sshd.Server, account string, c sshd.Connection, have sshd.Settings) []finding.Finding {
+	var found []finding.Finding
+	for _, want := range h.GrantOnlySettings() {
+		if got := have.Get(want.Keyword); !sshd.SameValue(got, want.Value) {
+			found = append(found, finding.NewAbout(aboutKeyword(want.Keyword), finding.SSHDOverruled,
+				s.String()+" "+want.Keyword+" "+account,
+				fmt.Sprintf("%s: %s for %s is %q, not %q", s, want.Keyword, account, got, want.Value),
+				"find the setting that overrides "+configfiles.SSHDDropIn+": "+s.SettingsCommand(account, c)))
+		}
+	}
+	return append(found, verifyUsesPAM(s, have)...)
+}
+
+func verifyUsesPAM(s sshd.Server, have sshd.Settings) (found []finding.Finding) {
+	if have.Get("UsePAM") != "yes" {
+		found = append(found, finding.New(finding.SSHDWithoutPAM, s.String(),
+			s.String()+": UsePAM is off, so sessions would not end when their grant expires",
+			"set UsePAM yes in "+s.ConfigFile()+", and remove UsePAM from sshd's command line"))
+	}
+	if service := have.Get("PAMServiceName"); service != "" && service != "sshd" { // since OpenSSH 9.8
+		found = append(found, finding.New(finding.SSHDWithoutPAM, s.String(),
+			s.String()+": PAMServiceName is "+service+", not sshd, so sessions would not end when their grant expires",
+			"remove PAMServiceName from "+s.ConfigFile()+" and from sshd's command line"))
+	}
+	return found
+}
+
+// principalKeywords make sshd ask the agent which principal a certificate needs.
+var principalKeywords = []string{"authorizedprincipalscommand", "authorizedprincipalscommanduser",
+	"authorizedprincipalsfile"}
+
+// aboutKeyword returns the subject of a finding about a keyword.
+func aboutKeyword(keyword string) finding.Subject {
+	if slices.Contains(principalKeywords, strings.ToLower(keyword)) {
+		return finding.AboutPrincipals
+	}
+	return ""
+}
+
+// verifyFirst checks that no Match block before our drop-in has another value for our keywords. `sshd -T` would not
+// show it, because it answers for one connection only.
+func (h Host) verifyFirst(config string, all sshd.Config) []finding.Finding {
+	settings := h.AccountSettings()
+	if len(settings) == 0 {
+		return nil
+	}
+	if !all.IncludesOurs() {
+		return []finding.Finding{finding.New(finding.SSHDNotIncluded, config, config+" does not include "+configfiles.SSHDDropIn,
+			"make this the first line of "+config+": Include /etc/ssh/sshd_config.d/*.conf")}
+	}
+	ours := map[string]string{}
+	for _, s := range slices.Backward(settings) {
+		ours[strings.ToLower(s.Keyword)] = s.Value
+	}
+	var found []finding.Finding
+	for _, d := range all {
+		switch want, cares := ours[d.Keyword]; {
+		case d.File == configfiles.SSHDDropIn && d.Match != "" && !strings.EqualFold(d.Match, "all"):
+			return append(found, finding.New(finding.SSHDIncludedForSome, config,
+				config+" includes "+configfiles.SSHDDropIn+" for some connections only",
+				"move its Include line before the first Match"))
+		case d.File == configfiles.SSHDDropIn:
+			return found
+		case cares && d.Match != "" && !sshd.SameValue(d.Value, want):
+			what := fmt.Sprintf("%s: %s %s, in Match %s, is read before %s and overrules it",
+				d.Where(), d.Keyword, d.Value, d.Match, configfiles.SSHDDropIn)
+			where := d.File + " Match " + d.Match + " " + d.Keyword // no line number, so that host.yaml can accept it
+			found = append(found, finding.NewAbout(aboutKeyword(d.Keyword), finding.SSHDMatchBeforeOurs, where, what,
+				"remove the line from "+d.File+", or move that Match block after "+configfiles.SSHDDropIn))
+		}
+	}
+	return found
+}

@@ -1,0 +1,76 @@
+package sshdcheck
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/doctor/finding"
+	"pim-ssh/pam/enforce/configfiles"
+	"pim-ssh/pam/system"
+	"pim-ssh/pam/system/sshd"
+)
+
+// verifyCA checks that only our drop-in trusts our CA's key, whichever file has it. Elsewhere sshd accepts its
+// certificates without asking the agent.
+func (h Host) verifyCA(all sshd.Config) []finding.Finding {
+	var found []finding.Finding
+	for _, d := range all {
+		if d.Keyword == "trustedusercakeys" && d.File != configfiles.SSHDDropIn && h.hasOurCA(d.Value) {
+			found = append(found, finding.New(finding.SSHDCAElsewhere, d.Where(),
+				d.Where()+": TrustedUserCAKeys "+d.Value+" lets certificates from the pim-ssh CA log in to accounts "+
+					"that no role gives on this host",
+				"remove the line from "+d.File+", or remove the pim-ssh CA key from "+d.Value))
+		}
+	}
+	return found
+}
+
+// verifyOthers checks the other accounts, for a local connection and for those that a Match depends on.
+func (h Host) verifyOthers(ctx context.Context, s sshd.Server, others []statement.Account, from []sshd.Connection) []finding.Finding {
+	var found []finding.Finding
+	// With grant-only accounts, verifyGrantOnly has checked that.
+	needsPAM := len(h.GrantOnly) == 0 && (h.OwnLogins || h.ListedKeys != nil)
+	for _, account := range others {
+		name := string(account)
+		for _, c := range append([]sshd.Connection{sshd.Local()}, from...) {
+			have, err := s.Settings(ctx, name, c)
+			if err != nil {
+				return append(found, sshdRefuses(s, err))
+			}
+			if needsPAM {
+				found, needsPAM = append(found, verifyUsesPAM(s, have)...), false
+			}
+			if h.hasOurCA(have.Get("TrustedUserCAKeys")) && !(h.OpensOwnAccounts() && h.asksAgent(have)) {
+				found = append(found, finding.New(finding.SSHDCAForOthers, s.String()+" "+name,
+					s.String()+": "+name+" accepts certificates from the pim-ssh CA, but no role gives that account "+
+						"on this host",
+					"find the setting that overrides "+configfiles.SSHDDropIn+": "+s.SettingsCommand(name, c)))
+				break
+			}
+		}
+	}
+	return found
+}
+
+// asksAgent reports whether sshd accepts a certificate of our CA only if the agent names its principal.
+func (h Host) asksAgent(have sshd.Settings) bool {
+	return !slices.ContainsFunc(h.CertificateSettings(), func(want configfiles.Setting) bool {
+		return !sshd.SameValue(have.Get(want.Keyword), want.Value)
+	})
+}
+
+// hasOurCA is false for a special file, which pam/doctor reports.
+func (h Host) hasOurCA(file string) bool {
+	text, err := system.ReadRegular(file)
+	if err != nil {
+		return file == configfiles.CAFile // sshd accepts no key from a file that it cannot read
+	}
+	for _, key := range h.CAs {
+		if fields := strings.Fields(string(key)); len(fields) > 1 && strings.Contains(string(text), fields[1]) {
+			return true
+		}
+	}
+	return file == configfiles.CAFile
+}

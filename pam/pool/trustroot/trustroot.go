@@ -1,0 +1,100 @@
+// Package trustroot chooses the policy that a machine in a pool enrols with. That policy is the host's root of trust:
+// the agent accepts only what follows from it.
+//
+// A new machine starts from the signed policy file in its image or user data, unless that has expired. It trusts
+// neither the brokers nor the uplink, and takes later revisions from them only as far as stewards signed them. pam/pool
+// makes the token and submits it. The package has one file.
+package trustroot
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/text"
+	"pim-ssh/pam/pool/tokenfile"
+	"pim-ssh/pam/storage"
+	"pim-ssh/pam/system"
+	"pim-ssh/pam/uplink/link"
+)
+
+// FromImage returns the policy that a new machine starts from.
+func FromImage(path string, now statement.Time) (policy.Chain, error) {
+	chain, err := ReadFile(path)
+	if err != nil {
+		return chain, err
+	}
+	if err := tokenfile.CheckFresh(chain, now); err != nil {
+		return policy.Chain{}, fmt.Errorf("%s: %w: replace it with the output of pim-ssh policy chain, here and in the "+
+			"image or the user data", path, err)
+	}
+	return chain, nil
+}
+
+// ReadFile reads a signed policy file, which has one signed revision a line.
+func ReadFile(path string) (policy.Chain, error) {
+	data, err := system.ReadRegular(path)
+	if err != nil {
+		return policy.Chain{}, fmt.Errorf("cannot read the signed policy file, which the image or the user data must "+
+			"provide: %w", err)
+	}
+	var proofs []statement.Proof
+	for line := range bytes.Lines(bytes.TrimSpace(text.Decode(data))) {
+		proof, err := statement.ParseProof(line)
+		if err != nil {
+			return policy.Chain{}, fmt.Errorf("%s: line %d is not a signed policy: %w", path, len(proofs)+1, err)
+		}
+		proofs = append(proofs, proof)
+	}
+	chain, err := storage.VerifyChain(proofs)
+	if err != nil {
+		return policy.Chain{}, fmt.Errorf("%s: %w", path, err)
+	}
+	return chain, nil
+}
+
+// Dial connects to the brokers of a policy.
+type Dial func(context.Context, policy.Chain) (*link.Client, error)
+
+// ForFirstEnrolment adds the revisions that stewards have signed since the image was made, without waiting for their
+// delays. Also with an error it returns the policy that it has come to.
+func ForFirstEnrolment(ctx context.Context, dial Dial, chain policy.Chain) (policy.Chain, error) {
+	return catchUp(ctx, dial, chain, policy.Chain.CatchUp)
+}
+
+// ForRenewal adds the revisions that have no delay. It skips none, because brokers can provoke a renewal.
+func ForRenewal(ctx context.Context, dial Dial, chain policy.Chain) (policy.Chain, error) {
+	return catchUp(ctx, dial, chain, policy.Chain.Advance)
+}
+
+// catchUp follows the revisions that brokers have, as far as advance accepts them. Also with an error it returns the
+// chain that it has come to.
+func catchUp(ctx context.Context, dial Dial, chain policy.Chain,
+	advance func(policy.Chain, statement.Proof) (policy.Chain, error)) (policy.Chain, error) {
+	follow := func(proofs []statement.Proof) {
+		for _, proof := range proofs {
+			next, err := advance(chain, proof)
+			if err != nil {
+				return // a revision that has a delay waits for the agent, which measures it
+			}
+			chain = next
+		}
+	}
+	for {
+		before := chain.Ref()
+		client, err := dial(ctx, chain)
+		if err != nil {
+			return chain, err
+		}
+		proofs, err := client.Policies(ctx, before.Revision)
+		if follow(proofs); link.IsWrongBroker(err) { // they have other keys by now
+			client.UnverifiedPolicies(ctx, before.Revision, func(proofs []statement.Proof) { chain = chain.AdvanceUnverified(proofs) })
+		}
+		client.Close()
+		if chain.Ref() == before {
+			return chain, err
+		}
+	}
+}

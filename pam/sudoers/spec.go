@@ -1,0 +1,60 @@
+package sudoers
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// What pam/doctor and pam/enforce ask about the rules that a host already has.
+
+// UserNames lists the users of a rule, separated by commas, without the signs for their kind.
+func (s Spec) UserNames() string {
+	var names []string
+	for _, user := range s.Users {
+		for _, kind := range []string{"username", "usergroup", "netgroup", "useralias", "userid"} {
+			if name, is := user[kind]; is {
+				names = append(names, fmt.Sprint(name))
+			}
+		}
+	}
+	return strings.Join(names, ",")
+}
+
+// CommandNames lists the commands of a rule as sudoers does.
+func (s Spec) CommandNames() string {
+	var names []string
+	for _, c := range s.Commands {
+		for _, command := range c.Commands {
+			names = append(names, command.String())
+		}
+	}
+	return strings.Join(names, ", ")
+}
+
+// DeniesAll recognises `ALL, !#0 ALL=(ALL:ALL) !ALL`, which denies everything to everybody but root.
+func (s Spec) DeniesAll() bool {
+	if len(s.Users) != 2 || s.Users[0]["username"] != "ALL" || s.Users[1]["userid"] != float64(0) ||
+		s.Users[1]["negated"] != true ||
+		len(s.Commands) != 1 {
+		return false
+	}
+	c := s.Commands[0]
+	return len(c.Commands) == 1 && c.Commands[0]["command"] == "ALL" && c.Commands[0]["negated"] == true &&
+		len(c.Users) == 1 &&
+		c.Users[0]["username"] == "ALL"
+}
+
+// Denies reports whether a rule denies a command.
+func (s Spec) Denies() bool {
+	return slices.ContainsFunc(s.Commands, func(c SpecCommands) bool {
+		return slices.ContainsFunc(c.Commands, func(command Item) bool { return command["negated"] == true })
+	})
+}
+
+// HasNotAfter reports whether every command of a rule has a NOTAFTER.
+func (s Spec) HasNotAfter() bool {
+	return !slices.ContainsFunc(s.Commands, func(c SpecCommands) bool {
+		return !slices.ContainsFunc(c.Options, func(o Item) bool { return o["notafter"] != nil })
+	})
+}
