@@ -22,6 +22,10 @@
 //   - nil for the error in `return f()` where f has several results
 //   - any for an `if err != nil` that only returns the error of an I/O call (see ioPackages)
 //
+// In C (c.go) the mutants are the conditions, the results of bool functions, the operands and the comparisons. Tests
+// compile that code themselves, so the sandbox shows them the mutated files and a gcc with a cache. Shell scripts are
+// not mutated.
+//
 // A mutated test may run as root and remove or kill the wrong thing, so every test runs in a sandbox (sandbox.go).
 //
 // Read main.go first, then operators.go and trial.go.

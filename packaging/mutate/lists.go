@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
+	"slices"
 	"strings"
 )
 
@@ -42,6 +44,17 @@ func readReasons(path string) (map[string]bool, error) {
 		return nil, fmt.Errorf("%s: no indented reason follows %q", path, unexplained)
 	}
 	return names, nil
+}
+
+// checkReasonsFiles fails if a file in survivors/ belongs to none of the targets.
+func checkReasonsFiles(top string, targets []*target) error {
+	paths, err := filepath.Glob(filepath.Join(top, reasonsDir, "*"))
+	for _, path := range paths {
+		if !slices.ContainsFunc(targets, func(t *target) bool { return filepath.Join(top, t.reasonsFile()) == path }) {
+			return fmt.Errorf("%s: no file of that package can give access; remove these reasons", path)
+		}
+	}
+	return err
 }
 
 // readUsers returns, for each package, the other packages whose tests are tried on its mutants.

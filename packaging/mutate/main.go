@@ -1,13 +1,14 @@
 package main
 
 import (
-	"errors"
 	"flag"
 	"fmt"
 	"io"
 	"os"
 	"path/filepath"
 	"runtime"
+
+	"pim-ssh/packaging/trusted"
 )
 
 // Paths relative to the top of the module.
@@ -18,10 +19,11 @@ const (
 )
 
 type options struct {
-	top   string   // the module's directory
-	paths []string // files and packages, relative to top
-	force bool
-	jobs  int
+	top     string   // the module's directory
+	paths   []string // files and packages, relative to top; none for all of trusted
+	trusted []string // the files that can give access
+	force   bool
+	jobs    int
 }
 
 func main() {
@@ -33,6 +35,9 @@ func main() {
 	o.paths = flag.Args()
 	var err error
 	if o.top, err = os.Getwd(); err == nil {
+		o.trusted, err = firstColumn(o.top)
+	}
+	if err == nil {
 		err = run(o, os.Stdout)
 	}
 	if err != nil {
@@ -41,19 +46,36 @@ func main() {
 	}
 }
 
-func run(o options, out io.Writer) error {
-	if len(o.paths) == 0 {
-		return errors.New("name the files or packages to mutate, as in: make mutate FILES=certs")
+// firstColumn returns the Go and C files in the first column of packaging/doc/dev/trusted-code.md.
+func firstColumn(top string) ([]string, error) {
+	list, err := trusted.Derive(top)
+	if err != nil {
+		return nil, err
 	}
+	var paths []string
+	for _, file := range list.Files {
+		if file.GivesAccess && filepath.Ext(file.Path) != ".sh" {
+			paths = append(paths, file.Path)
+		}
+	}
+	return paths, nil
+}
+
+func run(o options, out io.Writer) error {
 	if err := os.MkdirAll(filepath.Join(o.top, workDir), 0o755); err != nil {
 		return err
 	}
-	targets, err := loadTargets(o.top, o.paths)
+	targets, err := loadTargets(o)
 	if err != nil {
 		return err
 	}
 	for _, t := range targets {
 		if t.reasons, err = readReasons(filepath.Join(o.top, t.reasonsFile())); err != nil {
+			return err
+		}
+	}
+	if len(o.paths) == 0 {
+		if err := checkReasonsFiles(o.top, targets); err != nil {
 			return err
 		}
 	}

@@ -42,11 +42,12 @@ func expect(t *testing.T, o options, success bool, texts ...string) string {
 
 func tinyModule(t *testing.T, paths ...string) options {
 	o := options{top: t.TempDir(), paths: paths, jobs: 2}
+	o.trusted = []string{"door/door.go", "door/moved.go", "lock/lock.c"}
 	if err := os.CopyFS(o.top, os.DirFS("testdata/tiny")); err != nil {
 		t.Fatal(err)
 	}
 	write(t, o.top, "go.mod", "module tiny\n\ngo 1.26\n")
-	write(t, o.top, usersFile, "door: hall\n")
+	write(t, o.top, usersFile, "door: hall\nlock: lock/locktest\n")
 	return o
 }
 
@@ -88,6 +89,24 @@ func TestSurvivorsNeedATestOrAReason(t *testing.T) {
 	}
 }
 
+func TestWithoutFilesAllGoAndCFilesThatCanGiveAccessAreMutated(t *testing.T) {
+	o := tinyModule(t)
+	write(t, o.top, "door/sign.go", "package door\nfunc Lit(hour int) bool { return hour == 22 }\n")
+	expect(t, o, false, "door 12 7 0 5", "lock 10 8 0 2",
+		"lock/lock.c:6: not reached: opens: tries >= 3 => >", "lock/lock.c:8: survived: opens: pin == 911 => dropped")
+
+	o.trusted = []string{"lock/lock.c"}
+	write(t, o.top, reasonsDir+"/lock.txt", "opens: tries >= 3 => >\nopens: pin == 911 => dropped\n\tWhy.\n")
+	expect(t, o, true, "lock 10 8 2 0")
+
+	write(t, o.top, reasonsDir+"/door.txt", "Lit: return hour == 22 => true\n\tWhy.\n")
+	if err := run(o, io.Discard); err == nil || !strings.Contains(err.Error(), "door.txt") {
+		t.Errorf("reasons for a package that cannot give access: %v", err)
+	}
+	o.trusted = append(o.trusted, "door/door.go")
+	expect(t, o, false, "no such survivor: Lit: return hour == 22 => true")
+}
+
 func TestSandboxHidesTheMachine(t *testing.T) {
 	top := t.TempDir()
 	write(t, top, "kept", "")
@@ -98,8 +117,10 @@ func TestSandboxHidesTheMachine(t *testing.T) {
 		test "$PPID" = 1
 		test -z "$(ls /run; find /dev -type b)"
 		test "$(grep -c : /proc/net/dev)" = 1
-		test ! -w /etc -a ! -w /sys/fs/cgroup -a ! -w /proc/sys/kernel/core_pattern`
-	o, err := sandbox{Top: top, Dir: top, Command: []string{"/bin/sh", "-c", script}, CPU: time.Minute, Wall: time.Hour}.run()
+		test ! -w /etc -a ! -w /proc/sys/kernel/core_pattern
+		grep -x 0::/ /proc/self/cgroup; test -z "$(find "$0" -mindepth 1 -type d)"; mkdir "$0/left"`
+	command := []string{"/bin/sh", "-c", script, cgroupRoot()}
+	o, err := sandbox{Top: top, Dir: top, Command: command, CPU: time.Minute, Wall: time.Hour}.run()
 	if err != nil || !o.passed {
 		t.Errorf("%v\n%s", err, o.output)
 	}

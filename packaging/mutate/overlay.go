@@ -4,6 +4,7 @@ import (
 	"cmp"
 	_ "embed"
 	"encoding/json"
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
@@ -11,10 +12,20 @@ import (
 	"strings"
 )
 
-const overlayFile = workDir + "/overlay.json"
+const (
+	overlayFile = workDir + "/overlay.json"
+	gccDir      = workDir + "/gcc" // first in the PATH of tests if C is mutated
+	gccCache    = gccDir + "/cache"
+)
 
-//go:embed switches.go.txt
-var goSwitches string
+var (
+	//go:embed switches.go.txt
+	goSwitches string
+	//go:embed switches.h.txt
+	cSwitches string
+	//go:embed gcc.sh.txt
+	gccWrapper []byte
+)
 
 // An edit replaces a range of bytes, which may be empty.
 type edit struct {
@@ -38,9 +49,12 @@ func applyEdits(source []byte, edits []edit) []byte {
 func writeOverlay(top string, targets []*target) error {
 	replace := map[string]string{}
 	for _, t := range targets {
-		t.sources["mutant_switches.go"] = []byte(strings.NewReplacer("{{name}}", t.name, "{{label}}", t.label(),
-			"{{reached}}", reachedInside, "{{count}}", strconv.Itoa(len(t.mutants))).Replace(goSwitches))
-		dir := filepath.Join(top, workDir, "_sources", t.label()) // the underscore hides it from ./...
+		if !t.isC {
+			t.sources["mutant_switches.go"] = t.fillIn(goSwitches)
+		} else if err := writeGCC(top, t); err != nil {
+			return err
+		}
+		dir := filepath.Join(top, t.sourcesDir())
 		if err := os.MkdirAll(dir, 0o755); err != nil {
 			return err
 		}
@@ -56,4 +70,19 @@ func writeOverlay(top string, targets []*target) error {
 		return err
 	}
 	return os.WriteFile(filepath.Join(top, overlayFile), data, 0o644)
+}
+
+// sourcesDir has the mutated sources. The underscore hides it from ./...
+func (t *target) sourcesDir() string { return filepath.Join(workDir, "_sources", t.label()) }
+
+func (t *target) fillIn(template string) []byte {
+	return []byte(strings.NewReplacer("{{name}}", t.name, "{{label}}", t.label(), "{{reached}}", reachedInside,
+		"{{selected}}", selectedInside, "{{count}}", strconv.Itoa(len(t.mutants))).Replace(template))
+}
+
+// writeGCC writes the script that tests run as gcc, with an empty cache. It supports one directory of C files.
+func writeGCC(top string, t *target) error {
+	return errors.Join(os.RemoveAll(filepath.Join(top, gccDir)), os.MkdirAll(filepath.Join(top, gccCache), 0o755),
+		os.WriteFile(filepath.Join(top, gccDir, "gcc"), gccWrapper, 0o755),
+		os.WriteFile(filepath.Join(top, gccDir, "switches.h"), t.fillIn(cSwitches), 0o644))
 }

@@ -19,6 +19,8 @@ func report(out io.Writer, targets []*target) error {
 		unused := maps.Clone(t.reasons)
 		for _, m := range t.mutants {
 			switch {
+			case !m.selected && t.whole: // its file cannot give access, so it needs no reason
+				continue
 			case !m.selected:
 			case m.result.Killer != "":
 				killed++

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -18,23 +19,27 @@ import (
 const (
 	sandboxVariable = "PIM_MUTATE_SANDBOX"
 	reachedInside   = "/tmp/mutants-reached"
+	selectedInside  = "/tmp/mutant-selected" // a link to the value of PIM_MUTANT
 	memoryLimit     = 4 << 30
 
 	// exitTestFailed differs from the exit codes of a sandbox that could not start, which must never kill a mutant.
 	exitTestFailed = 10
 )
 
-// A sandbox runs one command in its own PID, mount, network, IPC and UTS namespaces. All of this machine's file systems
-// are read-only in it, cgroups included. It has an empty /tmp, an empty /run, which hides the sockets of systemd and
-// D-Bus, and a /dev without disks. This protects against accidents, not against code that tries to escape.
+// A sandbox runs one command in its own PID, mount, network, IPC, UTS and cgroup namespaces. All of this machine's file
+// systems are read-only in it. It has its own tree of cgroups, an empty /tmp, an empty /run, which hides the sockets of
+// systemd and D-Bus, and a /dev without disks. This protects against accidents, not against code that tries to escape.
 type sandbox struct {
 	Top     string // the module, which stays visible even if it is below /tmp
 	Dir     string
 	Command []string
 	Mutant  string // the value of PIM_MUTANT
-	Reached string // a directory that is writable at reachedInside; only for runs without a mutant
 	CPU     time.Duration
 	Wall    time.Duration
+
+	Writable map[string]string // directories by their path inside; only for runs without a mutant
+	Replaced map[string]string // read-only files by their path inside
+	Programs string            // a directory that comes first in PATH
 }
 
 type outcome struct {
@@ -44,21 +49,31 @@ type outcome struct {
 }
 
 // run starts this program again as the first process of the namespaces. When that ends, the kernel kills all others.
-func (s sandbox) run() (outcome, error) {
+func (s sandbox) run() (_ outcome, err error) {
 	spec, err := json.Marshal(s)
 	if err != nil {
 		return outcome{}, err
 	}
+	cgroup, err := newCgroup()
+	if err != nil {
+		return outcome{}, fmt.Errorf("the sandbox requires root and cgroup version 2: %w", err)
+	}
+	defer func() { err = errors.Join(err, removeCgroup(cgroup)) }()
 	ctx, cancel := context.WithTimeout(context.Background(), s.Wall)
 	defer cancel()
 	var output limitedBuffer
 	cmd := exec.CommandContext(ctx, "/proc/self/exe")
 	cmd.Env = append(os.Environ(), sandboxVariable+"="+string(spec), "PIM_MUTANT="+s.Mutant, "TMPDIR=/tmp")
+	if s.Programs != "" {
+		cmd.Env = append(cmd.Env, "PATH="+s.Programs+":"+os.Getenv("PATH"))
+	}
 	cmd.Stdout, cmd.Stderr = &output, &output
 	cmd.SysProcAttr = &syscall.SysProcAttr{
-		Cloneflags: unix.CLONE_NEWPID | unix.CLONE_NEWNS | unix.CLONE_NEWNET | unix.CLONE_NEWIPC | unix.CLONE_NEWUTS,
-		Setsid:     true, // Ctrl-C must not look like a failed test
-		Pdeathsig:  syscall.SIGKILL,
+		Cloneflags: unix.CLONE_NEWPID | unix.CLONE_NEWNS | unix.CLONE_NEWNET | unix.CLONE_NEWIPC | unix.CLONE_NEWUTS |
+			unix.CLONE_NEWCGROUP,
+		UseCgroupFD: true, CgroupFD: int(cgroup.Fd()),
+		Setsid:    true, // Ctrl-C must not look like a failed test
+		Pdeathsig: syscall.SIGKILL,
 	}
 	start := time.Now()
 	err = cmd.Run()
@@ -104,10 +119,14 @@ func runInside(spec string) (passed bool, err error) {
 	if err := s.mountAll(); err != nil {
 		return false, err
 	}
-	seconds := uint64(s.CPU.Seconds()) + 1
+	seconds, memory := uint64(s.CPU.Seconds())+1, uint64(memoryLimit)
+	if s.Programs != "" {
+		memory = unix.RLIM_INFINITY // tests of C code use AddressSanitizer, which reserves terabytes
+	}
 	if err := errors.Join(startLoopback(), os.Unsetenv(sandboxVariable),
+		os.Symlink(cmp.Or(s.Mutant, "none"), selectedInside),
 		unix.Setrlimit(unix.RLIMIT_CPU, &unix.Rlimit{Cur: seconds, Max: seconds}),
-		unix.Setrlimit(unix.RLIMIT_DATA, &unix.Rlimit{Cur: memoryLimit, Max: memoryLimit})); err != nil {
+		unix.Setrlimit(unix.RLIMIT_DATA, &unix.Rlimit{Cur: memory, Max: memory})); err != nil {
 		return false, err
 	}
 	child, err := syscall.ForkExec(s.Command[0], s.Command,
@@ -158,14 +177,23 @@ func (s sandbox) mountAll() error {
 		})
 	}
 
-	var kept []func()
-	if s.Reached != "" {
-		kept = append(kept, keep(s.Reached, reachedInside))
+	var kept, onTop []func()
+	for to, from := range s.Writable {
+		onTop = append(onTop, keep(from, to))
 	}
 	readOnly("/")
-	for _, path := range []string{s.Top, "/dev/null", "/dev/zero", "/dev/full", "/dev/random", "/dev/urandom", "/dev/tty"} {
-		kept = append(kept, keep(path, path))
+	for _, path := range []string{s.Top, "/dev/null", "/dev/zero", "/dev/full", "/dev/random", "/dev/urandom",
+		"/dev/tty", "/dev/fuse"} {
+		if _, err := os.Stat(path); err == nil {
+			kept = append(kept, keep(path, path))
+		}
 	}
+	for to, from := range s.Replaced {
+		onTop = append(onTop, keep(from, to))
+	}
+	cgroups := cgroupRoot()
+	mount("tmpfs", cgroups, "") // the kernel refuses to mount a file system directly on itself
+	mount("cgroup2", cgroups, "")
 	mount("proc", "/proc", "")
 	keep("/proc/sys", "/proc/sys")()
 	readOnly("/proc/sys")
@@ -173,7 +201,7 @@ func (s sandbox) mountAll() error {
 	mount("tmpfs", "/run", "size=64m,mode=755")
 	mount("tmpfs", "/dev", "size=64m,mode=755")
 	mount("devpts", "/dev/pts", "newinstance,ptmxmode=666")
-	for _, attach := range kept {
+	for _, attach := range append(kept, onTop...) {
 		attach()
 	}
 	for link, to := range map[string]string{"ptmx": "pts/ptmx", "fd": "/proc/self/fd", "stdin": "fd/0", "stdout": "fd/1",
@@ -189,7 +217,7 @@ func attach(fd int, to string) error {
 	err := unix.Fstat(fd, &stat)
 	if stat.Mode&unix.S_IFMT == unix.S_IFDIR {
 		err = errors.Join(err, os.MkdirAll(to, 0o755))
-	} else {
+	} else if _, missing := os.Stat(to); missing != nil {
 		err = errors.Join(err, os.WriteFile(to, nil, 0o644))
 	}
 	return errors.Join(err, unix.MoveMount(fd, "", unix.AT_FDCWD, to, unix.MOVE_MOUNT_F_EMPTY_PATH))

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -52,7 +53,8 @@ func (r *runner) suite(dir string) (*suite, error) {
 		return s, nil
 	}
 	s := &suite{dir: dir, binary: filepath.Join(r.top, workDir, labelOf(dir)+".test")}
-	_, err := goCommand(r.top, "test", "-c", "-vet=off", "-ldflags=-s -w", "-overlay", overlayFile, "-o", s.binary, "./"+dir)
+	_, err := goCommand(r.top, "test", "-c", "-vet=off", "-ldflags=-s -w", "-overlay", overlayFile,
+		"-o", s.binary, "./"+dir)
 	if err != nil {
 		return nil, err
 	}
@@ -75,10 +77,19 @@ func (r *runner) suite(dir string) (*suite, error) {
 }
 
 func (r *runner) sandbox(s *suite, argument string) sandbox {
-	return sandbox{
+	box := sandbox{
 		Top: r.top, Dir: filepath.Join(r.top, s.dir), Command: []string{s.binary, "-test.short", "-test.failfast", argument},
 		CPU: unmutatedLimit, Wall: unmutatedLimit,
 	}
+	for _, t := range r.targets {
+		if t.isC {
+			box.Programs, box.Replaced = filepath.Join(r.top, gccDir), map[string]string{}
+			for name := range t.sources {
+				box.Replaced[filepath.Join(r.top, t.dir, name)] = filepath.Join(r.top, t.sourcesDir(), name)
+			}
+		}
+	}
+	return box
 }
 
 func (t *test) argument() string { return "-test.run=^" + t.name + "$" }
@@ -90,13 +101,21 @@ func (r *runner) recordReach(s *suite, t *test) error {
 		return err
 	}
 	defer os.RemoveAll(dir)
+	reached := filepath.Join(dir, "reached") // open to the test's other users, but only inside the sandbox
+	if err := os.Mkdir(reached, 0o755); err != nil {
+		return err
+	}
 	for _, target := range r.targets {
-		if err := os.WriteFile(filepath.Join(dir, target.label()), make([]byte, len(target.mutants)), 0o600); err != nil {
+		path := filepath.Join(reached, target.label())
+		if err := errors.Join(os.WriteFile(path, make([]byte, len(target.mutants)), 0), os.Chmod(path, 0o666)); err != nil {
 			return err
 		}
 	}
 	box := r.sandbox(s, t.argument())
-	box.Reached = dir
+	box.Writable = map[string]string{reachedInside: reached}
+	if cache := filepath.Join(r.top, gccCache); box.Programs != "" {
+		box.Writable[cache] = cache
+	}
 	o, err := box.run()
 	if err != nil {
 		return err
@@ -107,7 +126,7 @@ func (r *runner) recordReach(s *suite, t *test) error {
 	}
 	t.cpu, t.wall, t.reached = o.cpu, o.wall, map[*target][]byte{}
 	for _, target := range r.targets {
-		if t.reached[target], err = os.ReadFile(filepath.Join(dir, target.label())); err != nil {
+		if t.reached[target], err = os.ReadFile(filepath.Join(reached, target.label())); err != nil {
 			return err
 		}
 	}

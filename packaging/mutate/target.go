@@ -22,6 +22,8 @@ import (
 type target struct {
 	dir     string // relative to the top of the module
 	name    string // of the Go package
+	isC     bool   // a directory of C files, which tests compile with gcc
+	whole   bool   // the package was named, and not just some of its files
 	mutants []*mutant
 	sources map[string][]byte // the files with all mutants compiled in, by name
 	reasons map[string]bool   // the names of the mutants that have a stated reason to survive
@@ -64,19 +66,28 @@ func mutantName(function, source, change string) string {
 	return fmt.Sprintf("%s: %s => %s", function, string(text), change)
 }
 
-// loadTargets finds the mutants of the given files and packages, in the order given.
-func loadTargets(top string, paths []string) ([]*target, error) {
+// loadTargets finds the mutants of the given files and packages, in the order given. A package stands for its files
+// that can give access.
+func loadTargets(o options) ([]*target, error) {
+	paths := slices.Clone(o.paths)
+	if len(paths) == 0 {
+		for _, file := range o.trusted {
+			paths = append(paths, filepath.Dir(file))
+		}
+	}
 	var dirs []string
-	selected := map[string]bool{}
+	named := map[string]bool{}
 	for _, path := range paths {
 		path = filepath.Clean(path)
-		info, err := os.Stat(filepath.Join(top, path))
+		info, err := os.Stat(filepath.Join(o.top, path))
 		if err != nil {
 			return nil, err
 		}
-		selected[path] = true
+		named[path] = true
 		if !info.IsDir() {
 			path = filepath.Dir(path)
+		} else if !slices.ContainsFunc(o.trusted, func(file string) bool { return filepath.Dir(file) == path }) {
+			return nil, fmt.Errorf("no file of %s can give access; name the files to mutate them anyway", path)
 		}
 		if !slices.Contains(dirs, path) {
 			dirs = append(dirs, path)
@@ -84,8 +95,17 @@ func loadTargets(top string, paths []string) ([]*target, error) {
 	}
 	var targets []*target
 	for _, dir := range dirs {
-		t := &target{dir: dir, sources: map[string][]byte{}}
-		err := t.loadGo(top, func(file string) bool { return selected[dir] || selected[filepath.Join(dir, file)] })
+		t := &target{dir: dir, whole: named[dir], sources: map[string][]byte{}}
+		selected := func(file string) bool {
+			path := filepath.Join(dir, file)
+			return named[path] || t.whole && slices.Contains(o.trusted, path)
+		}
+		cFiles, err := filepath.Glob(filepath.Join(o.top, dir, "*.[ch]"))
+		if t.isC = len(cFiles) > 0; t.isC {
+			err = t.loadC(o.top, cFiles, selected)
+		} else if err == nil {
+			err = t.loadGo(o.top, selected)
+		}
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", dir, err)
 		}

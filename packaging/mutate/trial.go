@@ -57,12 +57,15 @@ func (r *runner) tryTarget(t *target, testDirs []string) error {
 		version := hashOf(sources[dir])
 		pending := slices.DeleteFunc(slices.Clone(t.mutants), func(m *mutant) bool {
 			passed, tried := m.result.Passed[dir]
-			return !m.selected || m.result.Killer != "" || passed == version || tried && t.reasons[m.name]
+			// Only a run on everything checks whether new tests kill a mutant that has a reason.
+			explained := tried && t.reasons[m.name] && len(r.paths) > 0
+			return !m.selected || m.result.Killer != "" || passed == version || explained
 		})
 		if len(pending) == 0 || len(sources[dir]) == 0 {
 			continue
 		}
-		r.printf("%s %s: trying %d mutants with the tests of %s\n", time.Now().Format(time.TimeOnly), t.dir, len(pending), dir)
+		r.printf("%s %s: trying %d mutants with the tests of %s\n", time.Now().Format(time.TimeOnly), t.dir,
+			len(pending), dir)
 		s, err := r.suite(dir)
 		if err != nil {
 			return err
