@@ -68,6 +68,9 @@ func (a *accessCase) compareRestore(then *generate.Deployment) error {
 			custodians = append(custodians, generate.PlainKey(generate.Pick(a.Rand, "stranger", "b1 log")))
 		}
 	}
+	if len(custodians) == 2 && a.chance(10) && len(a.d.Custodians()) == 2 {
+		custodians[1] = custodians[0]
+	}
 	r := statement.Restore{Head: then.Head(statement.KindRestore, generate.Start), Epoch: 1, Size: 1,
 		Root: statement.Hash{1}, Why: "all disks were lost"}
 	proof := a.signAsAdmin(then, &r, &r.Head, then.Operator(), custodians...)

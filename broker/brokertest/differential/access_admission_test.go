@@ -14,10 +14,14 @@ import (
 	"pim-ssh/broker/statement"
 )
 
+// edgeHost is in a pool whose names end in a domain.
+var edgeHost = generate.Host{Name: "edge1.example", Pool: "edge", Admitted: generate.Hosts[0].Admitted}
+
 // compareAdmission compares whether a token admits a machine now, and as which host.
 func (a *accessCase) compareAdmission() error {
 	then := a.earlier()
-	admission := then.Admission(generate.Pick(a.Rand, generate.Hosts[2:]...))
+	admission := then.Admission(generate.Pick(a.Rand, generate.Hosts[2], generate.Hosts[4],
+		generate.Pick(a.Rand, generate.Hosts[3], edgeHost)))
 	if a.flaws = nil; a.chance(60) {
 		a.flaws = []string{then.SpoilAdmission(admission)}
 	}
@@ -40,6 +44,9 @@ func (a *accessCase) compareAdmission() error {
 	if disagreement := a.agree("the host's token at "+now.String(), err, why); disagreement != nil {
 		return disagreement
 	}
+	if err := a.compareOwnToken(proof, why); err != nil {
+		return err
+	}
 	if got := token.Body(); err == nil {
 		if string(got.Name) != want.Name || string(got.Pool) != want.Pool || !maps.Equal(got.Labels, want.Labels) ||
 			model.Time(got.AdmittedAt()) != want.Admitted {
@@ -51,6 +58,36 @@ func (a *accessCase) compareAdmission() error {
 		return nil
 	}
 	return a.compareEnrolment(body, proof)
+}
+
+// compareOwnToken compares what a host concludes from its own token. It checks neither times nor a provider's signature.
+func (a *accessCase) compareOwnToken(proof statement.Proof, why model.Reason) error {
+	checked := []model.Reason{model.OK, model.BadSignature, model.OtherDeployment, model.UnknownRevision,
+		model.UnlistedKey, model.NotAdmin, model.MissingMFA, model.UnboundToken, model.WrongClaims}
+	if !slices.Contains(checked, why) {
+		return nil
+	}
+	_, err := hostverify.VerifyToken(a.d.Chain, proof)
+	return a.agree("the token, on its host", err, why)
+}
+
+// compareReport checks that only a host's identity key signs its reports.
+func (a *accessCase) compareReport(host hostverify.Host) error {
+	r := statement.Report{Head: a.d.Head(statement.KindReport, generate.Start), Sequence: 1, What: statement.SessionRefused,
+		Service: "sshd", Account: "root", At: generate.Start, Why: "no grant"}
+	r.Host = generate.Pick(a.Rand, host.Name(), host.Name(), host.Name()+"0")
+	key, why := generate.PlainKey(generate.Pick(a.Rand, "host", "host", "stranger")), model.WrongKey
+	if r.Host == host.Name() && key.Public == host.Identity() {
+		why = model.OK
+	}
+	proof := a.d.Sign(&r, generate.Actor{Key: key})
+	_, opened, err := statement.OpenAs[statement.Report](proof)
+	if err != nil {
+		return err
+	}
+	_, err = host.Report(proof)
+	return cmp.Or(a.agree("the report", err, why),
+		a.agree("the report, at a broker", hostverify.CheckReporter(opened, host.Name(), host.Identity()), why))
 }
 
 func admitter(token statement.HostToken) string {
@@ -124,7 +161,7 @@ func (a *accessCase) compareEnrolment(body statement.HostToken, token statement.
 	}
 	if !isFormer {
 		a.Count("enrolment: verified")
-		return nil
+		return a.compareReport(host)
 	}
 	a.Count("enrolment: in doubt")
 	return a.comparePins(claim, proof, signer)

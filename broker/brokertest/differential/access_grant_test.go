@@ -1,9 +1,13 @@
 package differential
 
 import (
+	"cmp"
 	"crypto/rand"
+	"errors"
 	"fmt"
+	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"golang.org/x/crypto/ssh"
@@ -11,6 +15,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest/generate"
 	"pim-ssh/broker/brokertest/model"
+	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/certs"
@@ -19,11 +24,12 @@ import (
 
 func compareGrantFields(got broker.Grant, want model.Grant) error {
 	const format = "%s of %s (account %q) for role %s on %v %v from %d until %d, keys %v, admin %q, extends %q, " +
-		"offline %s %d"
+		"offline %s %d, own account %q"
 	product := fmt.Sprintf(format, got.ID, got.Person, got.Account, got.Role, got.Hosts, got.Labels, int64(got.From),
-		int64(got.Until), got.Keys, got.Admin, got.Extends, got.Offline.Mode, got.Offline.Grace)
+		int64(got.Until), got.Keys, got.Admin, got.Extends, got.Offline.Mode, got.Offline.Grace, got.OwnAccount)
 	expected := fmt.Sprintf(format, want.ID, want.Person, want.Account, want.Role, want.Hosts, want.Labels, want.From,
-		want.Until, want.Keys, want.Admin, want.Extends, want.Rights.Offline.Mode, want.Rights.Offline.Grace)
+		want.Until, want.Keys, want.Admin, want.Extends, want.Rights.Offline.Mode, want.Rights.Offline.Grace,
+		want.Rights.OwnAccount)
 	if product != expected {
 		return fmt.Errorf("the grants differ:\nproduct: %s\nmodel:   %s", product, expected)
 	}
@@ -33,7 +39,7 @@ func compareGrantFields(got broker.Grant, want model.Grant) error {
 // compareHosts compares on which hosts and at which times a grant is live, at each edge that it has.
 func (a *accessCase) compareHosts(p *generate.Plan, got broker.Grant, want model.Grant) error {
 	doc, created := a.d.Chain.Current(), p.Request.Created
-	for _, h := range generate.Hosts {
+	for _, h := range append(slices.Clip(generate.Hosts), a.lookalike(p.Host)) {
 		var restored statement.Time
 		if a.chance(10) {
 			h.Admitted = generate.Near(a.Rand, created)
@@ -43,6 +49,11 @@ func (a *accessCase) compareHosts(p *generate.Plan, got broker.Grant, want model
 		host, modelHost := h.Under(doc), h.Model()
 		host.Restored, modelHost.Restored = restored, model.Time(restored)
 		here := got.On(host)
+		if _, why := want.On(modelHost, max(want.From, model.Time(got.Newest))); why == model.OK || why == model.WrongHost {
+			if err := a.agree("covering the host", hostverify.CheckHost(got, host), why); err != nil {
+				return fmt.Errorf("on %+v: %w", host, err)
+			}
+		}
 		times := []statement.Time{got.From, here.Until - 1}
 		if h.Name == p.Host.Name {
 			ahead := got.Newest.Add(-broker.MaxAhead)
@@ -59,11 +70,46 @@ func (a *accessCase) compareHosts(p *generate.Plan, got broker.Grant, want model
 			}
 		}
 	}
-	return compareRightsAtBrokers(doc.Roles[got.Role], got, want)
+	if role := doc.Roles[got.Role]; got.Record != role.Record || got.RootEquivalent != role.RootEquivalent {
+		return fmt.Errorf("the grant has record %q and root_equivalent %t, unlike its role", got.Record, got.RootEquivalent)
+	}
+	return a.compareRightsAtBrokers(doc, got, want)
+}
+
+// lookalike returns a host that differs from another by a little of its name or of one label.
+func (a *accessCase) lookalike(h generate.Host) generate.Host {
+	labels := map[string]string{}
+	maps.Copy(labels, h.Under(a.d.Chain.Current()).Labels)
+	h.Pool, h.Labels = "", labels
+	label := generate.Pick(a.Rand, "tier", "site")
+	switch value := labels[label]; a.Rand.IntN(3) {
+	case 0:
+		h.Name = generate.Pick(a.Rand, h.Name+"0", h.Name+".example", "x"+h.Name, h.Name[:len(h.Name)-1])
+	case 1:
+		labels[label] = generate.Pick(a.Rand, value+"2", "x"+value, strings.ToUpper(value), value[:len(value)/2])
+	default:
+		delete(labels, label)
+		labels[label+"2"] = value
+	}
+	return h
 }
 
 // compareRightsAtBrokers compares what no host checks: the window of an admin role, and a role's hours.
-func compareRightsAtBrokers(role policy.Role, got broker.Grant, want model.Grant) error {
+func (a *accessCase) compareRightsAtBrokers(doc *policy.Document, got broker.Grant, want model.Grant) error {
+	role := doc.Roles[got.Role]
+	if got.Admin == statement.Operator {
+		outside := model.NotAdmin
+		if slices.Contains(a.d.Model.Newest().Operators, want.Person) {
+			outside = model.OK
+		}
+		require := func(doc *policy.Document) error {
+			return broker.RequireAdmin(doc, got.Person, errors.New("not an operator"), statement.Operator)
+		}
+		if err := cmp.Or(a.agree("operating in the window", require(doc.Holding(got.Person, got.Admin)), model.OK),
+			a.agree("operating outside it", require(doc.Holding(got.Person, statement.Auditor)), outside)); err != nil {
+			return err
+		}
+	}
 	for _, now := range []statement.Time{got.From - 1, got.From, got.Until - 1, got.Until} {
 		for _, admin := range []statement.Admin{statement.Operator, statement.Auditor} {
 			holds := got.Admin == admin && got.Phase(now) == broker.PhaseActive
@@ -94,6 +140,9 @@ func (a *accessCase) compareUses(got broker.Grant, want model.Grant) error {
 			if is := slices.Contains(logins, account); is != (want.Allows(login) == model.OK) {
 				return fmt.Errorf("login as %s: the product says %t, but not the model", account, is)
 			}
+		}
+		if own := string(account) == want.Account && want.Rights.OwnAccount != ""; got.OpensOwn(account) != own {
+			return fmt.Errorf("%s as the holder's own account: the model says %t, but not the product", account, own)
 		}
 		for _, group := range []policy.UnixGroup{"adm", "docker"} {
 			joins := account == got.Account && slices.Contains(got.Groups, group)
@@ -130,7 +179,8 @@ type accessCertificate struct {
 	ssh.Certificate
 	ca       generate.Key
 	now      statement.Time
-	isForged bool // its signature is then made for other contents
+	isForged bool   // its signature is then made for other contents
+	trailer  []byte // follows its signature
 }
 
 // compareCertificate has a broker issue a certificate that may give more than the grant, and checks it as a host does.
@@ -153,10 +203,12 @@ func (a *accessCase) compareCertificate(h generate.Host, got broker.Grant, want 
 	if c.isForged {
 		c.Serial++
 	}
+	c.Signature.Rest = c.trailer
 
 	key, _ := statement.KeyOf(c.Key)
 	why = want.Allows(model.Use{Account: string(got.Logins()[0]), Key: string(key)})
 	isValid := !c.isForged && c.ca.Public == ca && c.CertType == ssh.UserCert && len(c.CriticalOptions) == 0 &&
+		len(c.Reserved)+len(c.trailer) == 0 && c.Extensions["permit-pty"] == "" &&
 		slices.Equal(c.ValidPrincipals, []string{principal}) &&
 		uint64(want.From) <= c.ValidAfter && c.ValidAfter <= uint64(c.now) &&
 		uint64(c.now) < c.ValidBefore && c.ValidBefore <= uint64(until)
@@ -167,8 +219,11 @@ func (a *accessCase) compareCertificate(h generate.Host, got broker.Grant, want 
 		why = model.WrongCertificate
 	}
 	here := got.On(h.Under(doc))
-	err := certs.Check(&c.Certificate, certs.Want{Principal: here.Stem.Principal(), Keys: here.Keys, From: here.From,
-		Until: here.Until, CAs: doc.CAKeys(), Extensions: here.Extensions()}, c.now)
+	parsed, err := certs.Parse(ssh.MarshalAuthorizedKey(&c.Certificate))
+	if err == nil {
+		err = certs.Check(parsed, certs.Want{Principal: here.Stem.Principal(), Keys: here.Keys, From: here.From,
+			Until: here.Until, CAs: doc.CAKeys(), Extensions: here.Extensions()}, c.now)
+	}
 	a.Count(fmt.Sprintf("certificate accepted: %t", err == nil))
 	if err := a.agree("the certificate", err, why); err != nil {
 		return fmt.Errorf("%w\n%+v", err, c)
@@ -185,9 +240,14 @@ func (a *accessCase) spoilCertificate(c *accessCertificate) {
 		func() { c.Key = generate.PlainKey(generate.Pick(r, "stranger", "alice")).Public.Public() },
 		func() { c.ca = generate.PlainKey(generate.Pick(r, "b1 ca", "b1 ca 2", "b1 identity", "b1 log")) },
 		func() { c.ValidPrincipals = generate.Pick(r, nil, []string{other}, append(c.ValidPrincipals, "root")) },
+		func() { c.ValidPrincipals[0] = generate.Pick(r, c.ValidPrincipals[0]+"a", c.ValidPrincipals[0][:12]) },
+		func() { c.Reserved = []byte{1} },
+		func() { c.trailer = []byte{1} },
+		func() { c.Extensions["permit-pty"] = "yes" },
+		func() { c.CriticalOptions = map[string]string{"source-address": "0.0.0.0/0"} },
 		func() { c.CriticalOptions = map[string]string{"force-command": "/bin/sh"} },
 		func() {
-			c.Extensions["permit-"+generate.Pick(r, "port-forwarding", "agent-forwarding", "user-rc")] = ""
+			c.Extensions["permit-"+generate.Pick(r, "port-forwarding", "agent-forwarding", "user-rc", "X11-forwarding")] = ""
 		},
 		func() { c.ValidAfter = uint64(generate.Near(r, int64(c.ValidAfter))) },
 		func() { c.ValidBefore = generate.Pick(r, c.ValidBefore-1, c.ValidBefore+1, ssh.CertTimeInfinity) },

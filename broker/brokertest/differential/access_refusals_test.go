@@ -19,12 +19,9 @@ var accessPackages = []string{".", "statement", "policy", "mfa", "idtoken", "idt
 
 // accessUnreachable says why the functions that TestAccess calls cannot give a refusal.
 var accessUnreachable = map[string]string{
-	"admin-role-inactive": "only brokers call RequireAdmin, because hosts cannot tell when an operator signed",
-	"dossiers-differ":     "Merge gives it, which joins two dossiers and proves neither",
-	"factor-unknown":      "a policy with an unknown MFA method is refused",
-	"own-account-none":    "a policy is refused if it gives own_account to a job, or to SSO users without an account",
-	"report-unsigned":     "it is for the reports of hosts, which give no access",
-	"window-empty":        "every limit of a window lies after its start, or has a refusal of its own that comes first",
+	"factor-unknown":   "a policy with an unknown MFA method is refused",
+	"own-account-none": "a policy is refused if it gives own_account to a job, or to SSO users without an account",
+	"window-empty":     "every limit of a window lies after its start, or has a refusal of its own that comes first",
 }
 
 // requireEveryRefusal fails for each refusal in the source that no case reached, unless accessUnreachable lists it.

@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	accessCases          = 5000
+	accessCases          = 8000
 	accessCasesPerPolicy = 50
 )
 
@@ -49,10 +49,12 @@ func TestAccess(t *testing.T) {
 	for _, way := range model.AllWays {
 		outcomes.Require(t, 2, "granted: "+string(way))
 	}
-	outcomes.Require(t, 2, "granted: sudo_from", "granted: groups", "granted: request under an older revision",
+	outcomes.Require(t, 2, "granted: on a host in a pool", "granted: on a relabelled host", "granted: sudo_from",
+		"granted: groups", "granted: request under an older revision",
 		"admitted: by an operator", "admitted: by a pool's key", "admitted: by the instance")
 	outcomes.Require(t, 0, "enrolment: verified", "enrolment: in doubt", "enrolment: refused", "enrolment: pinned",
-		"enrolment: left out of the pins", "valid: block", "valid: unblock", "valid: restore", "valid: removal")
+		"enrolment: left out of the pins", "valid: block", "valid: unblock", "valid: restore", "valid: removal",
+		"reader: proved", "reader: refused", "certificate accepted: true", "certificate accepted: false")
 	for _, flaw := range generate.Flaws {
 		outcomes.Require(t, 0, "flaw: "+flaw.Name)
 	}
@@ -62,7 +64,11 @@ func TestAccess(t *testing.T) {
 // accessHistory returns a deployment with up to five revisions. Each changes many roles, so that most requests under an
 // older revision meet a change.
 func accessHistory(r *rand.Rand) *generate.Deployment {
-	d := generate.New(r)
+	d := generate.New(r, func(doc *policy.Document) {
+		pool := doc.Pools["app"]
+		pool.Names, pool.Keys = "edge*.example", []statement.Key{generate.PlainKey("pool edge").Public}
+		doc.Pools[edgeHost.Pool] = pool
+	})
 	var removed map[statement.RoleName]policy.Role
 	for range 1 + r.IntN(4) {
 		if len(removed) > 0 { // the roles return as they were
@@ -183,12 +189,17 @@ func (a *accessCase) compareGrant() error {
 	a.proofs = slices.Concat([]statement.Proof{dossier.Request}, dossier.Decisions, dossier.Certificates)
 	got, err := broker.Prove(a.d.Chain, dossier)
 	want, why := a.d.Model.Prove(a.d.GrantProof(dossier), a.d.Published())
-	if disagreement := a.agree("the grant", err, why); disagreement != nil || err != nil {
+	disagreement := a.agree("the grant", err, why)
+	if disagreement == nil && a.chance(8) {
+		disagreement = a.compareReader(dossier, p.Request.Policy.Revision)
+	}
+	if disagreement != nil || err != nil {
 		return disagreement
 	}
 	a.countWays(p, want)
 	return cmp.Or(compareGrantFields(got, want), a.compareHosts(p, got, want), a.compareUses(got, want),
-		a.compareCertificate(p.Host, got, want), a.compareUnsignedChanges(dossier, got))
+		a.compareCertificate(p.Host, got, want), a.compareUnsignedChanges(dossier, got),
+		a.compareReplacedSignature(dossier), a.compareWhatHostsKeep(dossier, want))
 }
 
 func (a *accessCase) countWays(p *generate.Plan, g model.Grant) {
@@ -196,30 +207,13 @@ func (a *accessCase) countWays(p *generate.Plan, g model.Grant) {
 	for _, way := range g.Ways {
 		a.Count("granted: " + string(way))
 	}
+	_, why := g.On(p.Host.Model(), g.From)
+	_, isRelabelled := a.d.Chain.Current().ListedLabels(p.Host.Name)
 	for way, isUsed := range map[string]bool{"sudo_from": g.Rights.SudoFrom != "", "groups": len(g.Rights.Groups) > 0,
+		"on a host in a pool": why == model.OK && p.Host.Pool != "", "on a relabelled host": why == model.OK && isRelabelled,
 		"request under an older revision": p.Request.Policy != a.d.Chain.Ref()} {
 		if isUsed {
 			a.Count("granted: " + way)
 		}
 	}
-}
-
-// compareUnsignedChanges checks what a broker can do to a valid dossier without any key: claim an end, or repeat a
-// message beyond the limits. The model knows neither.
-func (a *accessCase) compareUnsignedChanges(dossier broker.Dossier, g broker.Grant) error {
-	switch ended := (&broker.Ended{How: generate.Pick(a.Rand, broker.EndedByRevoke, "unknown"), At: g.Until}); {
-	case a.chance(3):
-		dossier.Ended, g.Ended = ended, ended
-		if err := a.agree("an ended grant", g.LiveOn(broker.Host{}, g.From), model.Ended); err != nil {
-			return err
-		}
-	case len(dossier.Decisions) > 0 && a.chance(3):
-		dossier.Decisions = slices.Repeat(dossier.Decisions, broker.MaxDecisions+1)[:broker.MaxDecisions+1]
-	case len(dossier.Certificates) > 0 && a.chance(8):
-		dossier.Certificates = slices.Repeat(dossier.Certificates[:1], broker.MaxCertificates+1)
-	default:
-		return nil
-	}
-	_, err := broker.Prove(a.d.Chain, dossier)
-	return a.agree("an ended or oversized grant proof", err, model.Malformed)
 }

@@ -4,10 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"path/filepath"
 	"slices"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest/generate"
@@ -21,6 +23,7 @@ import (
 )
 
 func TestPolicyCheckSaysWhatASearchAchieves(t *testing.T) {
+	dir := t.TempDir()
 	outcomes := seeded.Run(t, 24, func(c *seeded.Case) error {
 		d := generate.New(c.Rand, func(doc *policy.Document) { exposedPolicy(c.Rand, doc) })
 		s := &policySearch{Case: c, d: d, doc: d.Chain.Current()}
@@ -28,9 +31,14 @@ func TestPolicyCheckSaysWhatASearchAchieves(t *testing.T) {
 			s.roles = append(s.roles, searchRole(d, name))
 		}
 		c.Count("policies")
+		var err error
+		if s.printed, err = runPolicyCheck(filepath.Join(dir, fmt.Sprint(c.Seed)), s.doc); err != nil {
+			return err
+		}
 		s.compareProviders()
 		s.compareApprovalServer()
 		s.compareOperators()
+		s.compareText()
 		if len(s.differences) > 0 {
 			return fmt.Errorf("%w\n%s", errors.Join(s.differences...), d.Chain.Proofs()[0].Payload)
 		}
@@ -54,11 +62,13 @@ type policySearch struct {
 	d           *generate.Deployment
 	doc         *policy.Document
 	roles       []*roleSearch
+	printed     printedCheck
+	expected    []string // the claims that the text must make; see claimsOfText
 	differences []error
 }
 
 func (s *policySearch) compare(what string, reported, found any) {
-	if diff := cmp.Diff(reported, found); diff != "" {
+	if diff := cmp.Diff(reported, found, cmpopts.EquateEmpty()); diff != "" {
 		s.differences = append(s.differences, fmt.Errorf("%s (-reported +achieved):\n%s", what, diff))
 	}
 }
@@ -99,12 +109,15 @@ func (s *policySearch) compareProviders() {
 	touched := map[statement.RoleName]bool{}
 	for _, role := range s.roles {
 		reported := map[statement.IssuerName]exposure.Provider{}
-		for _, e := range policyfile.Exposures(s.doc, role.name, generate.Start) {
-			reported[e.Issuer] = e.Provider
+		for _, e := range s.printed.Providers {
+			if e.Role == role.name {
+				reported[e.Issuer] = e.Provider
+			}
 		}
 		for _, issuer := range s.issuers() {
 			p, byNames := s.searchProvider(role, s.keyOf(issuer)), s.doc.Exposure(role.name)[issuer]
 			s.compare(fmt.Sprintf("role %s, provider %s", role.name, issuer), reported[issuer], p)
+			s.expectOfProvider(role.name, issuer, p)
 			touched[role.name] = touched[role.name] || p != exposure.Provider{}
 			s.countIf(map[string]bool{"provider: asks": p.Asks, "provider: opens": p.Opens, "provider: reviews": p.Reviews,
 				"provider: approves all": p.ApprovesAll, "provider: approves some": p.Approves && !p.ApprovesAll,
@@ -115,7 +128,7 @@ func (s *policySearch) compareProviders() {
 	}
 	isAuditor, poolRoles := s.compareAuditors(), s.comparePools()
 	for _, role := range s.roles {
-		if len(policyfile.ExposureLines(s.doc, role.name, generate.Start)) == 0 {
+		if s.printed.says(role.name, "a compromised identity provider could do nothing") {
 			s.Count("provider: nothing")
 			s.compare(fmt.Sprintf("role %s, whether any provider could do anything", role.name), false,
 				touched[role.name] || isAuditor && role.role.Emergency || slices.Contains(poolRoles, role.name))
@@ -138,7 +151,7 @@ func (s *policySearch) searchProvider(role *roleSearch, key string) (p exposure.
 // compareAuditors reports whether any provider can act as an auditor.
 func (s *policySearch) compareAuditors() bool {
 	var reported, found []exposure.Auditor
-	for _, e := range policyfile.AuditorExposures(s.doc, generate.Start) {
+	for _, e := range s.printed.Auditors {
 		reported = append(reported, e.Auditor)
 	}
 	for _, issuer := range s.issuers() {
@@ -153,6 +166,7 @@ func (s *policySearch) compareAuditors() bool {
 		}
 		if one.Groups != nil || one.Roles != nil {
 			s.Count("provider: is an auditor")
+			s.expect("auditors", issuer, "act as an auditor")
 			found = append(found, one)
 		}
 	}
@@ -163,7 +177,7 @@ func (s *policySearch) compareAuditors() bool {
 // comparePools returns the roles that select a machine which some provider can enrol.
 func (s *policySearch) comparePools() (reached []statement.RoleName) {
 	var reported, found []exposure.Pool
-	for _, e := range policyfile.PoolExposures(s.doc) {
+	for _, e := range s.printed.Pools {
 		reported = append(reported, e.Pool)
 	}
 	for _, pool := range []statement.PoolName{"app", "vm"} {
@@ -184,6 +198,8 @@ func (s *policySearch) comparePools() (reached []statement.RoleName) {
 					one.Roles = append(one.Roles, role.name)
 				}
 			}
+			s.expect("pool "+pool, issuer, "enrol its own machines")
+			s.expectRoles("pool "+pool, issuer, "receive the logins for", one.Roles...)
 			found, reached = append(found, one), append(reached, one.Roles...)
 		}
 	}
@@ -204,7 +220,8 @@ func (s *policySearch) compareApprovalServer() {
 				page.OpensWith = append(page.OpensWith, issuer)
 			}
 		}
-		e := policyfile.PageExposureOf(s.doc, role.name, generate.Start)
+		e := s.printed.Page[slices.IndexFunc(s.printed.Page, func(e policyfile.PageExposure) bool { return e.Role == role.name })]
+		s.expectOfApprovalServer(role, page)
 		s.compare(fmt.Sprintf("role %s, mobile approval server", role.name),
 			exposure.Page{Approves: e.Approves, Revokes: e.Revokes, OpensWith: e.OpensWith}, page)
 		s.countIf(map[string]bool{"server: approves": page.Approves > 0, "server: revokes": page.Revokes,
@@ -215,7 +232,7 @@ func (s *policySearch) compareApprovalServer() {
 
 func (s *policySearch) compareOperators() {
 	reported, found := map[string]exposure.OperatorKey{}, map[string]exposure.OperatorKey{}
-	for _, e := range policyfile.OperatorExposures(s.doc, generate.Start) {
+	for _, e := range s.printed.Operators {
 		reported[fmt.Sprint(e.Person, " ", e.SecurityKey)] = e.OperatorKey
 	}
 	for _, user := range slices.Sorted(maps.Keys(s.doc.People)) {
@@ -228,6 +245,7 @@ func (s *policySearch) compareOperators() {
 			}
 			if isReported || s.enrols(by) {
 				found[name] = s.searchOperator(by)
+				s.expectOfOperator(found[name])
 			}
 		}
 	}

@@ -7,11 +7,14 @@ import (
 	"slices"
 	"testing"
 
+	"golang.org/x/crypto/ssh"
+
 	"pim-ssh/broker/brokertest/generate"
 	"pim-ssh/broker/brokertest/model"
 	"pim-ssh/broker/brokertest/seeded"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/statement/signtest"
 )
 
 // Each case has one flaw that could give access, in a revision that everybody needed has signed. The model knows some of
@@ -83,6 +86,10 @@ func accountOfKim(account statement.Account) func(*policy.Document) {
 	return inUser("kim", func(u *policy.PersonEntry) { u.Account = account })
 }
 
+func sudoRule(as statement.Account, command policy.Command) func(*policy.Document) {
+	return inTarget(func(r *policy.Role) { r.Sudo = []policy.SudoRule{{As: as, Commands: []policy.Command{command}}} })
+}
+
 func operatorRole(change func(*policy.Role)) func(*policy.Document) {
 	return inTarget(func(r *policy.Role) {
 		*r = policy.Role{Admin: statement.Operator, Eligible: r.Eligible, Approvals: r.Approvals, Longest: 1, Default: 1,
@@ -112,9 +119,7 @@ var unsafeChanges = map[string]func(*policy.Document){
 		d.Roles = map[statement.RoleName]policy.Role{"target": d.Roles["target"]}
 		accountOfKim("root")(d)
 	},
-	"a user's account as a sudo target": inTarget(func(r *policy.Role) {
-		r.Sudo = []policy.SudoRule{{As: "jo", Commands: []policy.Command{policy.All}}}
-	}),
+	"a user's account as a sudo target": sudoRule("jo", policy.All),
 	"the break-glass account in a role": inTarget(func(r *policy.Role) { r.Accounts[0] = policy.BreakglassAccount }),
 
 	"a group with a user's name":   func(d *policy.Document) { d.Groups["jo"] = d.Groups["spare"] },
@@ -148,18 +153,17 @@ var unsafeChanges = map[string]func(*policy.Document){
 		d.HostLabels = []policy.HostLabels{{Hosts: []statement.HostName{"app-1"}, Labels: map[string]string{"tier": "db"}}}
 	},
 
-	"no approval needed by count":  inTarget(func(r *policy.Role) { r.Approvals.Count = 0 }),
-	"a part that needs nobody":     inTarget(func(r *policy.Role) { r.And[0].Count = 0 }),
-	"none beside a quorum":         inTarget(func(r *policy.Role) { r.Approvals.None, r.PlainKey, r.Fallback = true, true, nil }),
-	"a fallback from the start":    inTarget(func(r *policy.Role) { r.Fallback[0].After = 0 }),
-	"any host beside names":        inTarget(func(r *policy.Role) { r.Hosts.Names = []statement.HostName{"db1"} }),
-	"a window of over a week":      inTarget(func(r *policy.Role) { r.Longest = policy.MaxWindow + 1 }),
-	"an unknown MFA method":        inTarget(func(r *policy.Role) { r.Factors.Ask = policy.SecurityKeyTouch }),
-	"more passkeys than approvals": inTarget(func(r *policy.Role) { r.Passkeys = 3 }),
-	"passkeys with SSO as MFA":     inTarget(func(r *policy.Role) { r.Passkeys, r.Factors.Approve = 1, policy.SignInFactor }),
-	"a wildcard in a command": inTarget(func(r *policy.Role) {
-		r.Sudo = []policy.SudoRule{{As: "root", Commands: []policy.Command{"/usr/bin/*"}}}
-	}),
+	"no approval needed by count":     inTarget(func(r *policy.Role) { r.Approvals.Count = 0 }),
+	"a part that needs nobody":        inTarget(func(r *policy.Role) { r.And[0].Count = 0 }),
+	"none beside a quorum":            inTarget(func(r *policy.Role) { r.Approvals.None, r.PlainKey, r.Fallback = true, true, nil }),
+	"a fallback from the start":       inTarget(func(r *policy.Role) { r.Fallback[0].After = 0 }),
+	"any host beside names":           inTarget(func(r *policy.Role) { r.Hosts.Names = []statement.HostName{"db1"} }),
+	"a window of over a week":         inTarget(func(r *policy.Role) { r.Longest = policy.MaxWindow + 1 }),
+	"an unknown MFA method":           inTarget(func(r *policy.Role) { r.Factors.Ask = policy.SecurityKeyTouch }),
+	"more passkeys than approvals":    inTarget(func(r *policy.Role) { r.Passkeys = 3 }),
+	"passkeys with SSO as MFA":        inTarget(func(r *policy.Role) { r.Passkeys, r.Factors.Approve = 1, policy.SignInFactor }),
+	"a wildcard in a command":         sudoRule("root", "/usr/bin/*"),
+	"a wildcard in an argument":       sudoRule("root", "/usr/bin/cat /var/log/*"),
 	"an untrusted provider is active": inTarget(func(r *policy.Role) { r.Active[0].Who = "corp:dev" }),
 	"an untrusted job is active":      inTarget(func(r *policy.Role) { r.Active[0].Who = "spare-job" }),
 	"an untrusted provider requests and approves": inTarget(func(r *policy.Role) {
@@ -178,5 +182,52 @@ var unsafeChanges = map[string]func(*policy.Document){
 	"an operator role with dates": operatorRole(func(r *policy.Role) {
 		r.Dated = []policy.Eligibility{{Who: "jo", Until: generate.Start}}
 	}),
+	"a security key for SSO requesters": inTarget(func(r *policy.Role) {
+		r.Eligible[1], r.Factors.Ask = "corp:dev", policy.SecurityKey
+	}),
+	"a security key for SSO approvers": inTarget(func(r *policy.Role) {
+		r.Fallback[0].From[0], r.Factors.Approve = "corp:leads", policy.SecurityKey
+	}),
+	"a touch from SSO users": inTarget(func(r *policy.Role) {
+		r.Eligible[1], r.Emergency, r.Fallback, r.Trusts = "corp:dev", true, nil, []statement.IssuerName{"corp"}
+	}),
+	"an untrusted provider needs no approval": inTarget(func(r *policy.Role) {
+		r.Eligible[1], r.Emergency, r.Fallback, r.PlainKey = "corp:dev", true, nil, true
+	}),
+	"an own account for a job": inTarget(func(r *policy.Role) {
+		r.Eligible[1], r.OwnAccount = "spare-job", policy.OwnAccountOpen
+	}),
+	"active by label": inTarget(func(r *policy.Role) {
+		r.Active[0].Hosts = &policy.Selector{Labels: map[string]string{"tier": "db"}}
+	}),
+	"an unknown requester":           inTarget(func(r *policy.Role) { r.Eligible[1] = "nobody" }),
+	"an unknown member":              func(d *policy.Document) { d.Groups["spare"][1] = "nobody" },
+	"an unknown offline mode":        inTarget(func(r *policy.Role) { r.Offline.Mode = "always" }),
+	"an unknown permission":          inTarget(func(r *policy.Role) { r.Permit = []policy.Permission{"user-rc"} }),
+	"docker without root_equivalent": inTarget(func(r *policy.Role) { r.Groups = []policy.UnixGroup{"docker"} }),
+	"a relative command":             sudoRule("root", "id"),
+	"a command that leaves a path":   sudoRule("root", "/usr/bin/cat /var/log/../../etc/shadow"),
+	"a second line in a command":     sudoRule("root", "/usr/bin/id -u\nALL"),
+	"sudoedit as a command":          sudoRule("root", "/usr/bin/sudoedit /etc/motd"),
+	"sudo as break-glass":            sudoRule(policy.BreakglassAccount, policy.All),
+	"sudo as a number":               sudoRule("0", policy.All),
+	"sudo from another account": func(d *policy.Document) {
+		sudoRule("root", policy.All)(d)
+		editRole(d, "target", func(r *policy.Role) { r.SudoFrom = "www" })
+	},
+	"different rules from one account": func(d *policy.Document) {
+		sudoRule("root", policy.All)(d)
+		editRole(d, "target", func(r *policy.Role) { r.SudoFrom = "reports" })
+		d.Roles["weaker"] = d.Roles["target"]
+		sudoRule("root", "/usr/bin/id")(d)
+	},
+	"a short RSA key": addKeyToKim(statement.Key(bytes.TrimSpace(ssh.MarshalAuthorizedKey(signtest.RSA(2048).PublicKey())))),
+	"a key for which anybody can sign": addKeyToKim(
+		"ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAEAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA"),
+	"a custodian's key for a pool": inPool(func(p *policy.Pool) { p.Keys[0] = generate.PlainKey("custodian c1").Public }),
+	"a pool with keys and a job":   inPool(func(p *policy.Pool) { p.By, p.Instance = "web-vm", "id" }),
+	"tokens that last for over a week": func(d *policy.Document) {
+		d.Machines["spare-job"] = policy.Machine{Issuer: "ci", Claims: map[string]string{"a": "1"}, Lasts: policy.MaxWindow + 1}
+	},
 	"an admin role with a login": operatorRole(func(r *policy.Role) { r.Accounts = []statement.Account{"reports"} }),
 }

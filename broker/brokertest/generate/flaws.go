@@ -20,7 +20,7 @@ type messageFlaw struct {
 }
 
 // Flaws are all the flaws of a plan.
-var Flaws = slices.Concat(requestFlaws, approvalFlaws, certificateFlaws,
+var Flaws = slices.Concat(requestFlaws, approvalFlaws, certificateFlaws, demandFlaws, malformedFlaws,
 	flawsOf(statement.KindRequest, signatureFlaws, tokenFlaws, jobTokenFlaws),
 	flawsOf(statement.KindDecision, signatureFlaws, tokenFlaws, passkeyFlaws),
 	flawsOf(statement.KindCertificate, signatureFlaws))

@@ -1,6 +1,10 @@
 package generate
 
-import "pim-ssh/broker/statement"
+import (
+	"strings"
+
+	"pim-ssh/broker/statement"
+)
 
 type admissionFlaw struct {
 	name  string
@@ -28,6 +32,14 @@ var admissionFlaws = []admissionFlaw{
 			a.Token.Addresses = append(a.Token.Addresses, Pick(d.Rand, "app-2", "[app-2]:22", "vm-1.", "app-2.example"))
 		}
 	}},
+	{"operator backdates the admission", isByOperator, func(_ *Deployment, a *Admission) {
+		a.By.Tamper = malformed(a.By.Key, func(t *statement.HostToken) { t.Admitted = t.Created.Add(-hour) })
+	}},
+	{"token valid for over a week", isInPool, func(_ *Deployment, a *Admission) {
+		a.By.Tamper = malformed(a.By.Key, func(t *statement.HostToken) {
+			t.Expires = t.Created.Add(7*statement.Day + 1)
+		})
+	}},
 	{"operator signs for a pool", isInPool, func(d *Deployment, a *Admission) { a.By = d.Operator() }},
 	{"pool's token without the pool", isInPool, func(_ *Deployment, a *Admission) {
 		a.Token.Pool, a.Token.Name = "", "db1"
@@ -42,6 +54,20 @@ var admissionFlaws = []admissionFlaw{
 	{"other address", isInPool, func(d *Deployment, a *Admission) {
 		a.Token.Addresses = []string{Pick(d.Rand, "10.2.0.0", "10.0.255.255", "10.1.255.255", "[10.1.0.7]:2222",
 			"[10.2.0.7]:2222", "db1", "2001:db8::7", "2001:db9::7")}
+	}},
+	{"key of another pool", isInPool, func(d *Deployment, a *Admission) {
+		a.By.Key, a.By.Token = PlainKey(Pick(d.Rand, "pool app", "pool edge", "pool 2")), nil
+	}},
+	{"pool's key with an instance's token", isInPool, func(d *Deployment, a *Admission) {
+		a.By.Token = d.Job("web-vm", "1", a.Token.Created).Token
+	}},
+	{"name beside the pattern", isInPool, func(d *Deployment, a *Admission) {
+		prefix, suffix, _ := strings.Cut(string(d.doc().Pools[a.Token.Pool].Names), "*")
+		a.Token.Name = statement.HostName(Pick(d.Rand, prefix+"1.evil"+suffix, prefix+"1",
+			strings.TrimSuffix(prefix, "-")+suffix))
+	}},
+	{"second address", isInPool, func(d *Deployment, a *Admission) {
+		a.Token.Addresses = append(a.Token.Addresses, Pick(d.Rand, "10.2.0.7", "db1"))
 	}},
 	{"own labels", isInPool, func(d *Deployment, a *Admission) { a.Token.Labels = randomLabels(d.Rand, 1) }},
 	{"admitted earlier", isInPool, func(_ *Deployment, a *Admission) { a.Token.Admitted = a.Token.Created.Add(-hour) }},

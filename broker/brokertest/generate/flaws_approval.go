@@ -48,13 +48,16 @@ var approvalFlaws = []Flaw{
 			a.By.Key = d.User(a.By.Person).Key
 		}
 	}),
-	approvalFlaw("by an approver who is the requester", func(role policy.Role, _ *Plan) bool {
-		return slices.Contains(role.Eligible, "engineers")
-	}, func(_ *Deployment, p *Plan, a *Approval) {
-		if !a.By.Key.isPasskey() {
-			p.Requester = a.By.clone()
+	{"decision: by an approver who is the requester", func(d *Deployment, p *Plan) bool {
+		i := slices.IndexFunc(p.Approvals, func(a Approval) bool { return d.doc().Eligible(a.By.Person, p.Request.Role) })
+		if i < 0 {
+			return false
 		}
-	}),
+		by := p.Approvals[i].By
+		p.Requester, p.Certificates = d.User(by.Person), nil
+		p.Requester.Token = by.Token.clone()
+		return true
+	}},
 	approvalFlaw("by the requester through SSO", takesDirectoryApprovers, func(d *Deployment, p *Plan, a *Approval) {
 		a.By = d.asLead(p.Requester, a.Decision.Created)
 	}),

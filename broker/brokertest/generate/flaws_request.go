@@ -67,7 +67,7 @@ var requestFlaws = []Flaw{
 		}),
 	planFlaw("request: other ticket", func(role policy.Role, _ *Plan) bool { return role.Ticket != "" },
 		func(d *Deployment, p *Plan) {
-			p.Request.Ticket = Pick(d.Rand, "", "INC-42x", "xCHG-42", "inc-42", "CHG-7")
+			p.Request.Ticket = Pick(d.Rand, "", "INC-42x", "xCHG-42", "inc-42", "CHG-7", "xINC-42", "CHG-42x")
 		}),
 	planFlaw("request: later start", always, func(d *Deployment, p *Plan) {
 		p.Request.At = p.Request.Created.Add(Pick(d.Rand, 1, step, 3*step, hour, 2*hour))
@@ -87,6 +87,25 @@ var requestFlaws = []Flaw{
 	planFlaw("request: active user waits for approval", func(role policy.Role, p *Plan) bool {
 		return len(role.Active) > 0 && len(p.Approvals) == 0
 	}, func(d *Deployment, p *Plan) { d.planApprovals(p, "", d.role(p)) }),
+	planFlaw("request: active user goes beyond their hosts", func(role policy.Role, p *Plan) bool {
+		return len(p.Approvals) == 0 && !role.NeedsNoApproval() &&
+			slices.ContainsFunc(role.Active, func(e policy.Eligibility) bool { return e.Hosts != nil })
+	}, func(d *Deployment, p *Plan) {
+		if d.role(p).ByLabel {
+			p.Request.Hosts, p.Request.Labels = nil, randomLabels(d.Rand, 1)
+		} else {
+			p.Request.Hosts = withHost(p.Request.Hosts, Pick(d.Rand, Hosts...).Name)
+		}
+	}),
+	planFlaw("request: at an end of being active", func(role policy.Role, p *Plan) bool {
+		return len(p.Approvals) == 0 && !role.NeedsNoApproval() && len(role.Active) > 0
+	}, func(d *Deployment, p *Plan) {
+		e := Pick(d.Rand, d.role(p).Active...)
+		if edge := Pick(d.Rand, e.From, e.Until); edge != 0 {
+			p.Request.At = when(Chance(d.Rand, 50), p.Request.Created.Add(step))
+			p.shift(Near(d.Rand, edge).Sub(p.start()))
+		}
+	}),
 	planFlaw("request: as the policy expires", always, func(d *Deployment, p *Plan) {
 		p.shift(d.doc().Expires.Sub(p.start()) - Pick(d.Rand, 0, 1, step))
 	}),
@@ -109,7 +128,10 @@ func certificateFlaw(name string, fits func(policy.Role, *Plan) bool, apply func
 		if len(p.Certificates) == 0 {
 			d.addCertificate(p)
 		}
-		apply(d, p, &p.Certificates[0])
+		if Chance(d.Rand, 30) {
+			d.addCertificate(p)
+		}
+		apply(d, p, &p.Certificates[d.Rand.IntN(len(p.Certificates))])
 	})
 }
 

@@ -102,12 +102,21 @@ var passkeyFlaws = []messageFlaw{
 		m.By.Key.Origin = string(Pick(d.Rand, Page, Page+":8443", Page+".evil.test", "https://evil.approve.example",
 			policy.Page("http://approve.example")))
 	}),
-	onlyIf("passkey in a frame", usesPasskey, func(_ *Deployment, m Message) { m.By.Key.Framed = true }),
+	onlyIf("passkey in a frame", usesPasskey, func(d *Deployment, m Message) {
+		m.By.Key.Framed, m.By.Key.hasTopOrigin = true, Chance(d.Rand, 50)
+	}),
+	onlyIf("passkey's counter changed after signing", usesPasskey, func(_ *Deployment, m Message) {
+		m.By.Tamper = func(p statement.Proof) statement.Proof {
+			afterCounter := max(bytes.Index(p.Signatures[0], []byte("https://"))-4, 1) // the origin and its length
+			return flipBit(len(p.Signatures[0])-afterCounter+1, 0x01)(p)
+		}
+	}),
 	onlyIf("synced passkey", usesPasskey, func(_ *Deployment, m Message) { m.By.Key.Synced = true }),
 	onlyIf("passkey without PIN or touch", usesPasskey, func(d *Deployment, m Message) {
 		m.By.Key.PIN = Chance(d.Rand, 30)
 		m.By.Key.Touch = !m.By.Key.PIN
 	}),
+	onlyIf("passkey that is not listed", usesPasskey, func(_ *Deployment, m Message) { m.By.Key = Passkey("stranger") }),
 	onlyIf("passkey of another user", usesPasskey, func(d *Deployment, m Message) {
 		m.By.Key = Passkey(string(d.otherUser(m.By.Person)))
 	}),

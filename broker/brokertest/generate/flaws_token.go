@@ -44,6 +44,13 @@ var tokenFlaws = []messageFlaw{
 		t.By = Provider(Pick(d.Rand, "stranger", string(Pick(d.Rand, without(issuerNames, t.Issuer)...))))
 		t.By.Public.ID = Pick(d.Rand, id, t.By.Public.ID, "")
 	}),
+	onlyIf("token that brings its own key", hasToken, func(_ *Deployment, m Message) {
+		m.By.Token.By, m.By.Token.bringsKey = Provider("stranger"), true
+	}),
+	onlyIf("token that names no key", hasToken, func(_ *Deployment, m Message) { m.By.Token.Binding = "state" }),
+	onlyIf("token for a weak key or SHA-1", hasToken, func(d *Deployment, m Message) {
+		m.By.Key = Pick(d.Rand, shortRSAKey, sha1RSAKey)()
+	}),
 	onlyIf("token with another key ID", hasToken, func(d *Deployment, m Message) {
 		m.By.Token.By.Public.ID = Pick(d.Rand, "", "other")
 	}),
@@ -54,7 +61,8 @@ var tokenFlaws = []messageFlaw{
 	}),
 	onlyIf("token with another iss", hasToken, func(d *Deployment, m Message) {
 		url := issuerURL(m.By.Token.Issuer)
-		m.By.Token.Claims["iss"] = Pick[any](d.Rand, nil, url+"/", url+".evil.test", strings.ToUpper(url))
+		m.By.Token.Claims["iss"] = Pick[any](d.Rand, nil, url+"/", url+".evil.test", url[:len(url)-1],
+			strings.ToUpper(url))
 	}),
 	onlyIf("token changed after signing", hasToken, func(d *Deployment, m Message) {
 		header := Pick(d.Rand, map[string]any{"alg": "none"}, map[string]any{"alg": "HS256"},
@@ -85,7 +93,8 @@ var tokenFlaws = []messageFlaw{
 	}),
 	onlyIf("other audience", hasUserToken, func(d *Deployment, m Message) {
 		client := d.issuerOf(m).Client
-		m.By.Token.Claims["aud"] = Pick[any](d.Rand, nil, "wiki", []string{client, "wiki"}, []string{client})
+		m.By.Token.Claims["aud"] = Pick[any](d.Rand, nil, "wiki", client+"-test", []string{}, []string{client, "wiki"},
+			[]string{"wiki", client}, []string{client})
 	}),
 	onlyIf("other authorized party", hasUserToken, func(d *Deployment, m Message) {
 		m.By.Token.Claims["azp"] = Pick(d.Rand, "wiki", "wiki", d.issuerOf(m).Client)
@@ -109,8 +118,37 @@ var tokenFlaws = []messageFlaw{
 		m.By.Token.set(d.issuerOf(m).Subject,
 			Pick[any](d.Rand, nil, "", "id-nobody", "id-"+string(d.otherUser(m.By.Person))))
 	}),
-	onlyIf("required claim differs", hasUserToken, func(d *Deployment, m Message) {
-		m.By.Token.Claims[Pick(d.Rand, "hd", "email_verified")] = Pick[any](d.Rand, nil, false, "corp.example.evil")
+	onlyIf("subject like a listed user's", func(a *Actor) bool { return hasUserToken(a) && isListedName(a) },
+		func(d *Deployment, m Message) {
+			name := string(m.By.Person)
+			m.By.Token.set(d.issuerOf(m).Subject, Pick(d.Rand, "ID-"+name, "id-"+name+"2", "p-"+name, name))
+		}),
+	{"required claim differs", func(d *Deployment, m Message) bool {
+		if !hasUserToken(m.By) || d.issuerOf(m).Claims == nil {
+			return false
+		}
+		m.By.Token.Claims[Pick(d.Rand, "hd", "email_verified")] = Pick[any](d.Rand, nil, nil, "", false,
+			"corp.example.evil", "Corp.Example")
+		return true
+	}},
+	onlyIf("same groups at another provider", isKnownOnlyByToken, func(d *Deployment, m Message) {
+		other := Pick(d.Rand, without([]statement.IssuerName{"corp", "partner"}, m.By.Token.Issuer)...)
+		*m.By = d.SSO(other, "walt", m.Head.Created, "dev", "dba", "leads", "corp:dev", "corp:leads")
+	}),
+	onlyIf("listed user's name in the token", isKnownOnlyByToken, func(d *Deployment, m Message) {
+		user := d.otherUser("")
+		m.By.Token.set(d.issuerOf(m).Name, string(user))
+		m.By.Person = Pick(d.Rand, user, user+"@"+statement.Person(m.By.Token.Issuer))
+	}),
+	onlyIf("name in a similar domain", isKnownOnlyByToken, func(d *Deployment, m Message) {
+		name, _, _ := strings.Cut(string(m.By.Person), "@")
+		domain := string(m.By.Token.Issuer) + ".example"
+		m.By.Token.set(d.issuerOf(m).Name,
+			name+"@"+Pick(d.Rand, "evil"+domain, "evil."+domain, domain+".evil", "evil@"+domain, strings.ToUpper(domain)))
+	}),
+	onlyIf("account of the system or of a role", isKnownOnlyByToken, func(d *Deployment, m Message) {
+		m.By.Token.Claims["posix_login"] = Pick(d.Rand, "ROOT", "Postgres", "pim-principals", "0", "ALL", "%adm",
+			"alice@corp.example", "root@corp.example")
 	}),
 	onlyIf("other name in the token", isKnownOnlyByToken, func(d *Deployment, m Message) {
 		name, _, _ := strings.Cut(string(m.By.Person), "@")

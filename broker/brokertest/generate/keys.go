@@ -5,6 +5,7 @@ import (
 	"crypto/ed25519"
 	"crypto/sha256"
 	"fmt"
+	"io"
 	"sync"
 
 	"github.com/hiddeco/sshsig"
@@ -24,6 +25,9 @@ type Key struct {
 
 	name   string
 	signer ssh.Signer
+
+	isWeak       bool // its signatures prove nothing, so they stay out of the record
+	hasTopOrigin bool // of a Framed passkey: the browser reports the frame by topOrigin alone
 }
 
 // keyPool has each Key that was made, under its keyName and under its public key.
@@ -76,6 +80,23 @@ func rsaKey() Key {
 	return pooledKey("rsa", "", func() Key { return Key{signer: signtest.RSA(3072)} })
 }
 
+func shortRSAKey() Key {
+	return pooledKey("rsa", "short", func() Key { return Key{signer: signtest.RSA(2048), isWeak: true} })
+}
+
+// sha1RSAKey is the pair of rsaKey, signing with the algorithm ssh-rsa.
+func sha1RSAKey() Key {
+	k := rsaKey()
+	k.signer, k.isWeak = sha1Signer{k.signer.(ssh.AlgorithmSigner)}, true
+	return k
+}
+
+type sha1Signer struct{ ssh.AlgorithmSigner }
+
+func (s sha1Signer) SignWithAlgorithm(random io.Reader, data []byte, _ string) (*ssh.Signature, error) {
+	return s.AlgorithmSigner.SignWithAlgorithm(random, data, ssh.KeyAlgoRSA)
+}
+
 // KeyFor returns the pair of a public key that this package made.
 func KeyFor(public statement.Key) Key {
 	k, isMade := keyPool.Load(public)
@@ -94,6 +115,9 @@ func (k Key) Signer() ssh.Signer {
 	case signtest.Passkey:
 		signer.Origin, signer.Flags = k.Origin, flags|when(k.Synced, signtest.Synced)
 		signer.After = fmt.Sprintf(`,"crossOrigin":%t}`, k.Framed)
+		if k.Framed && k.hasTopOrigin {
+			signer.After = `,"topOrigin":"https://evil.test"}`
+		}
 		return signer
 	}
 	return k.signer

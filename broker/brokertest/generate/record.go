@@ -46,6 +46,9 @@ func (d *Deployment) SignPayload(kind statement.Kind, payload []byte, keys ...Ke
 	for _, k := range keys {
 		signature := k.sign(kind, sshsig.HashSHA512, payload)
 		p.Signatures = append(p.Signatures, signature)
+		if k.isWeak {
+			continue
+		}
 		hasFlags := k.Public.SecurityKey()
 		d.record.signatures[signedBytes{hash, statement.HashOf(signature)}] = model.Signature{
 			Key: string(k.Public), Namespace: namespaceOf(kind), Touched: hasFlags && k.Touch,

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/go-jose/go-jose/v4"
 	"github.com/go-json-experiment/json"
 	"golang.org/x/crypto/ssh"
 
@@ -71,6 +72,8 @@ type Token struct {
 	ForDeployment statement.Hash // it names this deployment instead of the statement's
 
 	Tamper func(token string) string // is applied after signing
+
+	bringsKey bool // its header has the public key that signed it
 }
 
 func (t *Token) clone() *Token {
@@ -112,7 +115,11 @@ func (d *Deployment) signToken(t *Token, deployment statement.Hash, key statemen
 	claims["exp"] = int64(t.Issued.Add(statement.Day))
 	maps.DeleteFunc(claims, func(_ string, value any) bool { return value == nil })
 
-	signed := tokenPart(map[string]any{"alg": t.By.algorithm, "kid": t.By.Public.ID}) + "." + tokenPart(claims)
+	header := map[string]any{"alg": t.By.algorithm, "kid": t.By.Public.ID}
+	if t.bringsKey {
+		header["jwk"] = jose.JSONWebKey{Key: must(t.By.Public.Parse())}
+	}
+	signed := tokenPart(header) + "." + tokenPart(claims)
 	token := signed + "." + base64.RawURLEncoding.EncodeToString(t.By.sign([]byte(signed)))
 	d.record.tokens[token] = t.By.Public.Public
 	if t.Tamper != nil {

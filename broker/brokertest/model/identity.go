@@ -160,13 +160,18 @@ func (a *actor) readUser(p *Policy, issuer Issuer, binding string) Reason {
 	switch {
 	case a.name != name+"@"+a.issuer:
 		return WrongName
-	case issuer.Account != "" && (!accountName.MatchString(a.account) || p.isTaken(a.account)):
+	case issuer.Account != "" && (!isAccountName(a.account) || p.isTaken(a.account)):
 		return AccountTaken
 	}
 	return OK
 }
 
 var accountName = regexp.MustCompile(`^[A-Za-z0-9_.@'\\-]{1,128}$`)
+
+// isAccountName excludes a number, which tools take for a uid, and sudo's word for everybody.
+func isAccountName(name string) bool {
+	return accountName.MatchString(name) && strings.Trim(name, "0123456789") != "" && name != "ALL"
+}
 
 func (i Issuer) withoutDomain(name string) string {
 	if at := strings.LastIndex(name, "@"); at >= 0 && i.Domain != "" && strings.EqualFold(name[at+1:], i.Domain) {

@@ -1,0 +1,110 @@
+package differential
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/brokertest/generate"
+	"pim-ssh/broker/brokertest/model"
+	"pim-ssh/broker/hostverify"
+	"pim-ssh/broker/statement"
+)
+
+// compareUnsignedChanges checks what a broker can do to a valid dossier without any key: claim an end, or repeat a
+// message beyond the limits. The model knows neither.
+func (a *accessCase) compareUnsignedChanges(dossier broker.Dossier, g broker.Grant) error {
+	switch ended := (&broker.Ended{How: generate.Pick(a.Rand, broker.EndedByRevoke, "unknown"), At: g.Until}); {
+	case a.chance(3):
+		dossier.Ended, g.Ended = ended, ended
+		if err := a.agree("an ended grant", g.LiveOn(broker.Host{}, g.From), model.Ended); err != nil {
+			return err
+		}
+	case len(dossier.Decisions) > 0 && a.chance(3):
+		dossier.Decisions = slices.Repeat(dossier.Decisions, broker.MaxDecisions+1)[:broker.MaxDecisions+1]
+	case len(dossier.Certificates) > 0 && a.chance(8):
+		dossier.Certificates = slices.Repeat(dossier.Certificates[:1], broker.MaxCertificates+1)
+	default:
+		return nil
+	}
+	_, err := broker.Prove(a.d.Chain, dossier)
+	return a.agree("an ended or oversized grant proof", err, model.Malformed)
+}
+
+// withStrangersSignature returns a dossier in which one message keeps its payload, but has a stranger's signature or a
+// damaged one.
+func (a *accessCase) withStrangersSignature(d broker.Dossier, isDamaged bool) broker.Dossier {
+	d.Decisions = slices.Clone(d.Decisions)
+	p, kind := &d.Request, statement.KindRequest
+	if len(d.Decisions) > 0 && a.chance(50) {
+		p, kind = &d.Decisions[a.Rand.IntN(len(d.Decisions))], statement.KindDecision
+	}
+	if *p = a.d.SignPayload(kind, p.Payload, generate.PlainKey("impostor")); isDamaged {
+		p.Signatures[0][len(p.Signatures[0])-1] ^= 1
+	}
+	return d
+}
+
+// compareReplacedSignature checks that a payload gains nothing from having been verified with another signature.
+func (a *accessCase) compareReplacedSignature(dossier broker.Dossier) error {
+	if !a.chance(5) {
+		return nil
+	}
+	dossier = a.withStrangersSignature(dossier, a.chance(50))
+	_, err := broker.Prove(a.d.Chain, dossier)
+	_, why := a.d.Model.Prove(a.d.GrantProof(dossier), a.d.Published())
+	return a.agree("the grant with a replaced signature", err, why)
+}
+
+// compareWhatHostsKeep checks what a host derives from a valid dossier to apply blocks, and to remember that it ended.
+func (a *accessCase) compareWhatHostsKeep(dossier broker.Dossier, want model.Grant) error {
+	if !a.chance(10) {
+		return nil
+	}
+	var signers []statement.Key
+	for _, p := range a.proofs {
+		signers = append(signers, statement.Key(a.d.Signed(p).Signatures[0].Key))
+	}
+	if got := broker.SignersOf(dossier); !slices.Equal(got, signers) {
+		return fmt.Errorf("the signers are %v, but the product says %v", signers, got)
+	}
+	if span := dossier.Span(); model.Time(span.Until) < want.Until || string(span.Person) != want.Person {
+		return fmt.Errorf("the request's span %+v does not cover its window, which ends at %d", span, want.Until)
+	}
+
+	// Two brokers send the dossier, in either order. One of them has damaged a signature, and one says that it has ended.
+	both := []broker.Dossier{dossier, a.withStrangersSignature(dossier, true)}
+	both[a.Rand.IntN(2)].Ended = &broker.Ended{How: broker.EndedByRevoke, At: statement.Time(want.From)}
+	first := a.Rand.IntN(2)
+	merged, err := broker.Merge(both[first], both[1-first])
+	if err != nil || merged.Ended == nil {
+		return fmt.Errorf("merging two dossiers lost the end: %v", err)
+	}
+	merged.Ended = nil
+	got, err := broker.Prove(a.d.Chain, merged)
+	if err := cmp.Or(err, compareGrantFields(got, want)); err != nil {
+		return fmt.Errorf("the merged dossier: %w", err)
+	}
+	_, err = broker.Merge(dossier, broker.Dossier{Request: a.d.Chain.Proofs()[0]})
+	return a.agree("merging dossiers of different requests", err, model.Malformed)
+}
+
+// compareReader compares what a reader of the audit log concludes: the grant under the oldest revision that proves it.
+// A reader also refuses an approval that never counted, which only a flaw or a change of the policy can cause.
+func (a *accessCase) compareReader(dossier broker.Dossier, since uint64) error {
+	got, err := hostverify.ProveGrant(hostverify.Trust{Chain: a.d.Chain}, dossier)
+	if err != nil {
+		a.Count("reader: refused")
+		if len(dossier.Decisions) > 0 {
+			return nil
+		}
+	}
+	for revision := since; revision <= a.d.Chain.Ref().Revision; revision++ {
+		if want, why := a.d.At(revision).Model.Prove(a.d.GrantProof(dossier), a.d.Published()); why == model.OK {
+			a.Count("reader: proved")
+			return cmp.Or(a.agree("the grant, for a reader", err, why), compareGrantFields(got.Body(), want))
+		}
+	}
+	return a.agree("the grant, for a reader", err, model.NoGrant)
+}
