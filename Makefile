@@ -142,8 +142,11 @@ mutate: deps ## run mutation tests on the code that can give access (FILES selec
 chaos: deps ## test a cluster under random faults (SEED, SEEDS, MINUTES, JOBS); failures are saved in build/
 	@mkdir -p build
 	go test -c -o build/chaos.test ./cluster/clustertest
+	@touch build/chaos.started
 	seq 0 $$(($(JOBS) - 1)) | GOGC=400 xargs -P $(JOBS) -I{} build/chaos.test -test.v -test.run '^TestChaos$$' -jobs $(JOBS) -job {} \
-	  -seeds $(SEEDS) -first $(SEED) -minutes $(MINUTES) -keep '$(CURDIR)/build' | grep -vE '^(=== |PASS| *--- PASS)'
+	  -seeds $(SEEDS) -first $(SEED) -minutes $(MINUTES) -keep '$(CURDIR)/build' | grep -vE '^(=== |PASS| *--- PASS)' || \
+	  { echo 'make chaos failed. These files have the seed, the history and, after a crash, the stack trace:'; \
+	    find build -maxdepth 1 -name 'chaos-*.txt' -newer build/chaos.started; exit 1; } >&2
 soak: chaos ## run chaos, the full-length random tests, and hundreds of crashes on real machines
 	@.ci/suite "-count=1 -timeout 60m ./..." "-count=1 -timeout 60m $(RACE) ./broker/server ./broker/api ./cluster/..."
 	LAB_SOAK=1 LAB_SEED=$(SEED) .ci/suite "-tags lab,soak -count=1 -parallel 2 -timeout 60m ./packaging/lab"

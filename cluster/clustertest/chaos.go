@@ -105,6 +105,7 @@ func Play(t testing.TB, seed uint64, options Options) *Run {
 	options = options.withDefaults(seed)
 	r := &Run{Seed: seed, options: options, faults: map[string]int{}}
 	r.cluster = New(t, options.Brokers, seed, options.Shape)
+	r.cluster.log.note("options %+v", options)
 	r.beginEpoch(nil)
 	for name, tier := range map[statement.HostName]string{"db1": "db", "db2": "db", "web1": "web"} {
 		r.hosts = append(r.hosts, r.machine(name, tier, seed))

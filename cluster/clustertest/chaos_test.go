@@ -26,7 +26,7 @@ var (
 	job       = flag.Uint64("job", 0, "which of them this is, from 0")
 	restore   = flag.Duration("restore", 0, "how long a storm every seed has in a second epoch; 0: one in five")
 	archiving = flag.Int64("archive", 0, "after how many seconds every seed may archive an event; 0: one in two archives")
-	keep      = flag.String("keep", os.TempDir(), "where the history of a bad seed is kept")
+	keep      = flag.String("keep", os.TempDir(), "where the history of a bad seed, or of a crash, is kept")
 )
 
 // play runs one seed in a bubble of its own, with keys that are the seed's too.
@@ -61,9 +61,13 @@ func TestChaos(t *testing.T) {
 			break
 		}
 		good := t.Run(fmt.Sprintf("seed %d", seed), func(t *testing.T) {
-			run := play(t, seed, Options{Restore: *restore, Keep: statement.Seconds(*archiving)})
+			report := openCrashReport(t, seed)
+			run := play(t, seed, Options{Restore: *restore, Keep: statement.Seconds(*archiving),
+				Shape: Setup{Live: report, Tune: crashIfAsked}})
 			all.Add(run)
-			if wrong := run.Failures(); len(wrong) > 0 {
+			wrong := run.Failures()
+			removeCrashReport(t, report) // not deferred, because a panic runs deferred calls
+			if len(wrong) > 0 {
 				file := filepath.Join(*keep, fmt.Sprintf("chaos-seed-%d.txt", seed))
 				err := os.WriteFile(file, []byte(strings.Join(wrong, "\n")+"\n\n"+run.Text()), 0o600)
 				t.Errorf("%d things are wrong; all of it is in %s (%v)\n%s", len(wrong), file, err,

@@ -51,6 +51,8 @@ type Setup struct {
 	NoCommitTimer bool // raft tells followers of a commit only with the next entry
 	CheckRaft     bool // raft's invariants are checked; not for tests that bring old disks back
 
+	// Live gets the journal and the history while they are written, so that a crash leaves them. It may be nil.
+	Live io.Writer
 	// Tune changes how a broker runs raft. It may be nil.
 	Tune func(statement.BrokerName, *raft.Config)
 	// Peers stands between a broker and how it asks the others. It may be nil.
@@ -109,7 +111,8 @@ func New(t testing.TB, count int, seed uint64, shape Setup) *Cluster {
 		t.Fatal(err)
 	}
 	c := &Cluster{Network: network.NewNetwork(seed), shape: shape, root: root,
-		brokers: map[statement.BrokerName]*Broker{}, log: newJournal(), reached: map[string]int{}}
+		brokers: map[statement.BrokerName]*Broker{}, log: &journal{live: shape.Live}, reached: map[string]int{}}
+	c.log.note("the disks are in %s", root)
 	c.invariants = newInvariants(c.fail)
 	for n := range count + 1 + shape.Spares {
 		c.Names = append(c.Names, statement.BrokerName(fmt.Sprintf("b%d", n+1)))

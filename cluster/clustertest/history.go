@@ -89,6 +89,11 @@ type stateRead struct {
 	acknowledged uint64 // the largest index anybody had been told when it was asked, plus one
 }
 
+// String describes the read in one line.
+func (l stateRead) String() string {
+	return fmt.Sprintf("%6d..%6d look at %s: %d events, %s, %.8s", l.call, l.back, l.at, l.index, l.now, l.digest)
+}
+
 // History is every operation and every read state, in the order in which they happened.
 type History struct {
 	mu           sync.Mutex // guards the fields below
@@ -117,6 +122,7 @@ func (h *History) begin(op *Op) {
 	op.Call = h.tick
 	op.Lo = h.cluster.Now()
 	h.ops = append(h.ops, op)
+	h.cluster.log.trace("CALL", op)
 }
 
 // end notes what came of it.
@@ -129,6 +135,7 @@ func (h *History) end(op *Op, heard result) {
 	if heard.kind == "" && op.Body != nil {
 		h.acknowledged = max(h.acknowledged, heard.index+1)
 	}
+	h.cluster.log.trace("RETURN", op)
 }
 
 // clock notes that brokers' clocks changed, and how wrong they are now.
@@ -173,6 +180,7 @@ func (h *History) addRead(l stateRead) {
 	h.tick++
 	l.back = h.tick
 	h.reads = append(h.reads, l)
+	h.cluster.log.trace("READ", l)
 }
 
 // before returns a place in the order, and how much had been acknowledged by then.
@@ -192,7 +200,7 @@ func (h *History) text() string {
 		fmt.Fprintln(&b, op)
 	}
 	for _, l := range h.reads {
-		fmt.Fprintf(&b, "%6d..%6d look at %s: %d events, %s, %.8s\n", l.call, l.back, l.at, l.index, l.now, l.digest)
+		fmt.Fprintln(&b, l)
 	}
 	return b.String()
 }

@@ -12,18 +12,38 @@ import (
 
 // journal keeps what brokers say, and what was done to them.
 type journal struct {
-	mu  sync.Mutex // guards all
-	all bytes.Buffer
+	mu   sync.Mutex // guards all, and orders the writes to live
+	all  bytes.Buffer
+	live io.Writer // gets each line at once; may be nil
 }
 
 const journalMax = 8 << 20
 
-func newJournal() *journal { return &journal{} }
+// add keeps a line. The caller holds mu.
+func (j *journal) add(format string, args ...any) {
+	from := j.all.Len()
+	fmt.Fprintf(&j.all, "%s "+format, append([]any{timestamp()}, args...)...)
+	if j.live != nil {
+		_, _ = j.live.Write(j.all.Bytes()[from:]) // a run does not depend on its copy
+	}
+}
+
+// trace writes a step of the history to live only. The history keeps it too.
+func (j *journal) trace(what string, step fmt.Stringer) {
+	if j.live == nil {
+		return
+	}
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	fmt.Fprintln(j.live, timestamp(), what, step)
+}
+
+func timestamp() string { return time.Now().UTC().Format("15:04:05.000") }
 
 func (j *journal) note(format string, args ...any) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	fmt.Fprintf(&j.all, "%s "+format+"\n", append([]any{time.Now().UTC().Format("15:04:05.000")}, args...)...)
+	j.add(format+"\n", args...)
 }
 
 // contains reports whether a broker has said something.
@@ -51,7 +71,7 @@ func (v brokerLog) Write(p []byte) (int, error) {
 	v.to.mu.Lock()
 	defer v.to.mu.Unlock()
 	if v.to.all.Len() < journalMax {
-		fmt.Fprintf(&v.to.all, "%s %s: %s", time.Now().UTC().Format("15:04:05.000"), v.name, p)
+		v.to.add("%s: %s", v.name, p)
 	}
 	return len(p), nil
 }
