@@ -136,7 +136,7 @@ func (d *dropper) setAside(bytes int64) {
 	if bytes <= d.spare {
 		return
 	}
-	if bytes += bytes / 8; storage.SetAside(d.machine.disk.Dir, bytes) {
+	if bytes += bytes / 8; storage.SetAside(d.machine.disk.Dir, bytes, d.seams.Events) {
 		d.spare = bytes
 	}
 }

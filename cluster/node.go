@@ -90,7 +90,7 @@ func Open(config Config) (*Node, error) {
 		return nil, errors.Join(err, store.Close())
 	}
 	log.Hooks = config.Seams.Events
-	kept, err := storage.OpenReserve(config.Dir)
+	kept, err := storage.OpenReserve(config.Dir, log.Hooks)
 	if err != nil {
 		return nil, errors.Join(err, log.Close(), store.Close())
 	}

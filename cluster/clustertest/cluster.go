@@ -369,7 +369,7 @@ func (l *process) seams() cluster.Seams {
 			tune(l.broker.Name, c)
 		}
 	}}
-	s.Events = storage.Hooks{Before: l.step, AlwaysRewrite: l.broker.cluster.shape.Rewrites}
+	s.Events = storage.Hooks{Before: l.step, AlwaysRewrite: l.broker.cluster.shape.Rewrites, Allocate: allocateNothing}
 	if l.broker.cluster.shape.CheckRaft {
 		s.NewRaft = l.newCheckedRaft
 	}

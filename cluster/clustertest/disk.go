@@ -89,6 +89,10 @@ func (l *process) failWrite(at cluster.Point, err error, do func() error) error 
 	return &fs.PathError{Op: "write", Path: string(at), Err: err}
 }
 
+// allocateNothing pretends to reserve blocks. A full disk is simulated, so no broker needs them, and in memory they
+// would cost up to 26 MiB of zeroed pages at each start.
+func allocateNothing(*os.File, int64, int64) error { return nil }
+
 // delay takes as long as the disk, or the process, is held up.
 func (l *process) delay(cluster.Point) {
 	l.broker.mu.Lock()

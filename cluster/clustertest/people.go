@@ -189,7 +189,7 @@ func (c *client) request(ctx context.Context) {
 	if c.dice.IntN(8) == 0 {
 		r.At = r.Created + statement.Time(c.dice.IntN(8))
 	}
-	proof := c.run.world().Sign(r, c.person)
+	proof := c.run.sign(r, c.person)
 	a := signedRequest{proof, r, targetOf(r)}
 	c.run.board.add(a)
 	c.file(ctx, &Op{Who: c.who, Action: ActionRequest, Target: a.wish, About: proof.Hash(), Person: c.person, Body: r},
@@ -216,7 +216,7 @@ func (c *client) decide(ctx context.Context, about signedRequest) {
 		d.Hosts = about.body.Hosts[c.dice.IntN(2):][:1]
 	}
 	c.file(ctx, &Op{Who: c.who, Action: ActionDecide, Target: about.wish, About: about.proof.Hash(), Person: c.person,
-		Body: d}, c.run.world().Sign(d, c.person))
+		Body: d}, c.run.sign(d, c.person))
 }
 
 func (c *client) end(ctx context.Context, about signedRequest, how statement.How) {
@@ -231,14 +231,14 @@ func (c *client) end(ctx context.Context, about signedRequest, how statement.How
 		e.Grant, did = string(about.stem().Grant()), ActionRevoke
 	}
 	c.file(ctx, &Op{Who: c.who, Action: did, Target: about.wish, About: about.proof.Hash(), Person: c.person, Body: e},
-		c.run.world().Sign(e, c.person))
+		c.run.sign(e, c.person))
 }
 
 func (c *client) certificate(ctx context.Context, about signedRequest) {
 	body := statement.Certificate{Head: c.head(statement.KindCertificate), Grant: string(about.stem().Grant()),
 		Key: c.key(c.spare)}
 	c.file(ctx, &Op{Who: c.who, Action: ActionCertificate, Target: about.wish, About: about.proof.Hash(),
-		Person: c.person, Body: body}, c.run.world().Sign(body, c.person))
+		Person: c.person, Body: body}, c.run.sign(body, c.person))
 }
 
 func (c *client) key(s ssh.Signer) statement.Key {

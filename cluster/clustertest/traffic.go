@@ -36,7 +36,7 @@ func (r *Run) burst(ctx context.Context, events int) {
 		body := statement.Request{Head: frank.head(statement.KindRequest), Role: "root", Hosts: []statement.HostName{"ghost"},
 			Reason: "chaos", Duration: 60, Keys: []statement.Key{frank.key(r.world().Keys[frank.person])}}
 		body.Expires = body.Created + 60
-		proof := r.world().Sign(body, frank.person)
+		proof := r.sign(body, frank.person)
 		asking.Go(func() { _ = r.propose(ctx, proof) })
 	}
 	asking.Wait()
@@ -74,9 +74,5 @@ func (h *host) batch(commands int) statement.Proof {
 		one.Command = fmt.Sprint("/bin/echo ", strings.Repeat("chaos ", 150), n)
 		all = append(all, one)
 	}
-	proof, err := statement.Sign(brokertest.Batch(all...), h.signer)
-	if err != nil {
-		panic(err)
-	}
-	return proof
+	return signUnchecked(brokertest.Batch(all...), h.signer)
 }

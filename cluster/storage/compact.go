@@ -218,7 +218,7 @@ func (l *EventLog) copyTo(path string) (*bbolt.DB, error) {
 		})
 	})
 	if err == nil {
-		err = reserveIn(path)
+		err = reserveIn(path, l.Hooks)
 	}
 	if err != nil {
 		return nil, errors.Join(err, db.Close())

@@ -1,11 +1,28 @@
 package storage
 
-// Hooks are where test support changes an event log, before anything else uses it. The zero value is production.
+import (
+	"os"
+
+	"golang.org/x/sys/unix"
+)
+
+// Hooks are where test support changes an event log and the reserved disk space, before anything else uses them. The
+// zero value is production.
 type Hooks struct {
 	// Before is called before a step, with the log's locks held. If it returns an error, the step fails with that.
 	Before func(Step) error
 	// AlwaysRewrite has Compact write events.db anew however little there is to prune.
 	AlwaysRewrite bool
+	// Allocate stands in for the system call that reserves blocks.
+	Allocate func(file *os.File, offset, length int64) error
+}
+
+// allocate gives a file blocks, and leaves its size as it is.
+func (h Hooks) allocate(file *os.File, offset, length int64) error {
+	if h.Allocate != nil {
+		return h.Allocate(file, offset, length)
+	}
+	return unix.Fallocate(int(file.Fd()), unix.FALLOC_FL_KEEP_SIZE, offset, length)
 }
 
 // Step is one of the changes to the disk that Compact and Drop make in turn.

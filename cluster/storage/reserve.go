@@ -25,7 +25,8 @@ const (
 // Reserve is disk space that no other program can take: blocks behind the used part of each database file, into which
 // bbolt grows. A file system that copies on write cannot reserve any; there only floorBytes remain.
 type Reserve struct {
-	dir string
+	dir   string
+	hooks Hooks
 
 	mu         sync.Mutex // guards the fields below
 	files      []*os.File // raft.db and events.db
@@ -35,8 +36,8 @@ type Reserve struct {
 }
 
 // OpenReserve reserves room in the databases of a broker's directory. The caller closes it.
-func OpenReserve(dir string) (*Reserve, error) {
-	r := &Reserve{dir: dir}
+func OpenReserve(dir string, hooks Hooks) (*Reserve, error) {
+	r := &Reserve{dir: dir, hooks: hooks}
 	for _, name := range []string{RaftFile, EventsFile} {
 		file, end, err := openToReserve(filepath.Join(dir, name))
 		if err != nil {
@@ -70,7 +71,7 @@ func (r *Reserve) Fill() error {
 	for i, file := range r.files {
 		used, err := usedBytes(file)
 		if err == nil {
-			r.ends[i], err = allocate(file, used, r.ends[i])
+			r.ends[i], err = allocate(file, used, r.ends[i], r.hooks)
 		}
 		if err != nil {
 			return fmt.Errorf("%s: %w", file.Name(), err)
@@ -124,7 +125,7 @@ func openToReserve(path string) (*os.File, uint64, error) {
 }
 
 // reserveIn gives a new database all of its reserve, or returns errNoRoom.
-func reserveIn(path string) error {
+func reserveIn(path string, hooks Hooks) error {
 	file, end, err := openToReserve(path)
 	if err != nil {
 		return err
@@ -132,7 +133,7 @@ func reserveIn(path string) error {
 	defer file.Close()
 	used, err := usedBytes(file)
 	if err == nil {
-		end, err = allocate(file, used, end)
+		end, err = allocate(file, used, end, hooks)
 	}
 	if err == nil && end < used+reserveBytes {
 		return errNoRoom
@@ -157,13 +158,13 @@ func writtenEnd(file *os.File) (uint64, error) {
 // allocate gives a file blocks up to reserveBytes behind what it uses, or as far as there are any, and returns how far.
 // What has blocks is not asked for again: some file systems look at each, and so the longer the file the longer it
 // would take.
-func allocate(file *os.File, used, before uint64) (uint64, error) {
+func allocate(file *os.File, used, before uint64, hooks Hooks) (uint64, error) {
 	for step := uint64(reserveSteps); step > 0; step-- {
 		end := used + step*reserveBytes/reserveSteps
 		if end <= before {
 			return before, nil
 		}
-		err := unix.Fallocate(int(file.Fd()), unix.FALLOC_FL_KEEP_SIZE, int64(before), int64(end-before))
+		err := hooks.allocate(file, int64(before), int64(end-before))
 		switch {
 		case err == nil, errors.Is(err, unix.EOPNOTSUPP):
 			return end, nil

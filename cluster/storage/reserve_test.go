@@ -82,7 +82,7 @@ func TestReserveIsAllocatedBehindTheUsedPart(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	r, err := OpenReserve(dir)
+	r, err := OpenReserve(dir, Hooks{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -113,7 +113,7 @@ func TestReserveIsAllocatedBehindTheUsedPart(t *testing.T) {
 	if has := blocks(); has != whole-gone {
 		t.Errorf("what was written is looked at again: %d of %d bytes have blocks", has, whole-gone)
 	}
-	again, err := OpenReserve(dir)
+	again, err := OpenReserve(dir, Hooks{})
 	if err != nil {
 		t.Fatal(err)
 	}

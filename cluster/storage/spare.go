@@ -14,7 +14,7 @@ const SpareFile = "spare"
 
 // SetAside gives SpareFile so many bytes of blocks, and reports whether it has them. It takes none from a disk that has
 // less than twice as much left.
-func SetAside(dir string, bytes int64) bool {
+func SetAside(dir string, bytes int64, hooks Hooks) bool {
 	file, err := os.OpenFile(filepath.Join(dir, SpareFile), os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
 		return false
@@ -25,8 +25,7 @@ func SetAside(dir string, bytes int64) bool {
 		return false
 	}
 	lacks := bytes - at.Blocks*statBlock
-	return lacks <= 0 || freeBytes(dir) > 2*uint64(lacks)+floorBytes &&
-		unix.Fallocate(int(file.Fd()), unix.FALLOC_FL_KEEP_SIZE, 0, bytes) == nil
+	return lacks <= 0 || freeBytes(dir) > 2*uint64(lacks)+floorBytes && hooks.allocate(file, 0, bytes) == nil
 }
 
 // FreeSpare frees what was set aside.

@@ -127,7 +127,7 @@ func workedDisk(t *testing.T) string {
 // TestTheReserveHoldsAThousandEnds measures what one statement takes in each database.
 func TestTheReserveHoldsAThousandEnds(t *testing.T) {
 	d := newTestDisk(t)
-	r, err := OpenReserve(d.config.Dir)
+	r, err := OpenReserve(d.config.Dir, Hooks{})
 	d.must(err)
 	defer r.Close()
 	used := func() (all [2]uint64) {

@@ -1,0 +1,29 @@
+package clustertest
+
+import (
+	"bytes"
+
+	"github.com/hiddeco/sshsig"
+	"golang.org/x/crypto/ssh"
+
+	"pim-ssh/broker/statement"
+)
+
+// sign signs a statement with a user's key.
+func (r *Run) sign(body statement.Body, by statement.Person) statement.Proof {
+	return signUnchecked(body, r.world().Keys[by])
+}
+
+// signUnchecked is statement.Sign without its check of the result, which costs twice as much as signing. The broker
+// that receives the statement verifies it.
+func signUnchecked(body statement.Body, signer ssh.Signer) statement.Proof {
+	payload, err := statement.Encode(body)
+	if err != nil {
+		panic(err)
+	}
+	signature, err := sshsig.Sign(bytes.NewReader(payload), signer, sshsig.HashSHA512, body.Header().Kind.Namespace())
+	if err != nil {
+		panic(err)
+	}
+	return statement.Proof{Payload: payload, Signatures: [][]byte{signature.Marshal()}}
+}
