@@ -6,11 +6,9 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"io"
 	"os"
 	"os/exec"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -19,7 +17,6 @@ import (
 	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/doctor/health"
 	"pim-ssh/pam/enforce"
-	"pim-ssh/pam/pool"
 	"pim-ssh/pam/storage"
 	"pim-ssh/pam/system/sshd"
 )
@@ -132,48 +129,6 @@ func hostState() doctor.HostState {
 	return p
 }
 
-// printReport prints a line about the host, then each finding with the next step.
-func printReport(w io.Writer, r doctor.Report) error {
-	var b strings.Builder
-	if r.Policy == 0 {
-		fmt.Fprintf(&b, "not enrolled: %s, pim-ssh %s\n", r.Mode, r.Version)
-	} else {
-		fmt.Fprintf(&b, "%s: %s, pim-ssh %s, policy revision %d until %s\n", r.Host, r.Mode, r.Version, r.Policy,
-			r.PolicyExpires)
-	}
-	if r.Drilled != 0 {
-		fmt.Fprintf(&b, "the last break-glass drill was at %s\n", r.Drilled)
-	}
-	for _, f := range r.Findings {
-		printFinding(&b, f)
-	}
-	if len(r.Findings) == 0 {
-		b.WriteString("no problems found\n")
-	}
-	_, err := io.WriteString(w, b.String())
-	return err
-}
-
-func printFinding(b *strings.Builder, f finding.Finding) {
-	if f.Accepted {
-		fmt.Fprintf(b, "%s: %s\n  accepted in host.yaml\n", f.ID, f.What)
-		return
-	}
-	fmt.Fprintf(b, "%s: %s\n  try: %s\n", f.ID, f.What, f.Next)
-	printAccept(b, f)
-}
-
-// configFileHint names host.yaml where root is told to write it. Installing puts nothing into /etc, so its directory
-// may be missing.
-const configFileHint = configFile + " (after mkdir -p /etc/pim-ssh)"
-
-// printAccept prints the line of host.yaml that accepts a finding, if it can be accepted.
-func printAccept(w io.Writer, f finding.Finding) {
-	if f.IsAcceptable() {
-		fmt.Fprintf(w, "  or, if this is intended, add to %s: accept: [%q]\n", configFileHint, f.Name())
-	}
-}
-
 // doctorLimit limits one run, including its wait for a running enforce.
 const doctorLimit = enforceLimit + time.Minute
 
@@ -205,37 +160,4 @@ func checks(repair func(context.Context) error) health.Checks {
 		Trial:       doctorInUnit("pim-hostd-holes", "--trial"), // it never runs beside Access
 		Repair:      repair,
 	}
-}
-
-// restCheck runs doctor --rest for the agent.
-type restCheck struct {
-	unaltered string    // doctor.PackageState before the package's tool last found nothing wrong
-	until     time.Time // then it is asked anyway: a disk that fails changes no time of a file
-}
-
-// run returns the findings that the agent does not have from its look after each change. It takes that look only while
-// the host enforces.
-func (c *restCheck) run(ctx context.Context) ([]finding.Finding, error) {
-	args := []string{"--rest"}
-	if enforce.Enforcing() {
-		args = append(args, "--no-logins")
-	}
-	state := doctor.PackageState(platform)
-	if state == c.unaltered && time.Now().Before(c.until) {
-		return doctorInUnit("pim-hostd-doctor", append(args, "--no-package")...)(ctx)
-	}
-	found, err := doctorInUnit("pim-hostd-doctor", args...)(ctx)
-	if err == nil && !slices.ContainsFunc(found, func(f finding.Finding) bool {
-		return f.ID == finding.FileAltered || f.ID == finding.PackageUnknown
-	}) {
-		c.unaltered, c.until = state, time.Now().Add(time.Hour)
-	}
-	return found, err
-}
-
-// poolState returns what doctor checks of a pool's host.
-func poolState(s pool.Settings) doctor.Pool {
-	failure := pool.LastFailure(runDir)
-	return doctor.Pool{Key: s.Key, TokenCommand: s.TokenCommand, RenewalError: failure.Why, OldAddress: failure.OldAddress,
-		TokenCreated: storage.ReadPoolTokenTime(spoolDir, program.NewLog()), ImageExpires: s.ImageExpires()}
 }

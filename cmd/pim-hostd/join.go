@@ -1,15 +1,11 @@
 package main
 
 import (
-	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
-	"flag"
 	"fmt"
 	"io/fs"
 	"os"
-	"strings"
 	"time"
 
 	"pim-ssh/broker"
@@ -17,7 +13,6 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/internal/program"
 	"pim-ssh/pam/clock"
-	"pim-ssh/pam/doctor"
 	"pim-ssh/pam/enforce"
 	"pim-ssh/pam/join"
 	"pim-ssh/pam/storage"
@@ -25,73 +20,11 @@ import (
 	"pim-ssh/pam/system/sshd/hostkeys"
 )
 
-var joinCommand = program.Command{
-	Name: "join", SuggestFor: []string{"register", "add"},
-	Usage: []string{"LINE [--enforce] [--key-type TYPE] [--json | -o FORMAT]"},
-	Args:  []string{"LINE"},
-	Short: "set up this host with a line from pim-ssh host add",
-	Long: `Check this machine, write host.yaml, enrol it, and start the agent. LINE is what "pim-ssh host add" printed.
-		It contains a secret; give - to read it from standard input instead.
-
-		Without --enforce, the host is in observe mode, and only logs what it would refuse. It enforces only if the
-		policy has a break-glass custodian. If the command is interrupted, run it again and it continues.`,
-	Example: "pim-hostd join LINE --enforce\n\n# Keep the line out of ps and the shell history\npim-hostd join - < line.txt",
-	Setup: func(flags *flag.FlagSet) program.Action {
-		var asJSON bool
-		enforces := flags.Bool("enforce", false, "require grants at once, instead of observing first")
-		keyTypeName := flags.String("key-type", "", keyTypeUsage)
-		flags.Bool("yes", false, "has no effect, because join asks no questions")
-		formatFlags(flags, &asJSON)
-		return func(ctx context.Context, args []string) error {
-			line, err := invite.Read(args[0], os.Stdin)
-			if err == nil {
-				err = line.Check(invite.Host, 0)
-			}
-			var keyType statement.KeyType
-			if err := cmp.Or(err, keyType.Set(cmp.Or(*keyTypeName, "ed25519"))); err != nil {
-				return err
-			}
-			result, err := joinQuietly(ctx, line, keyType, *enforces)
-			if err != nil {
-				return err
-			}
-			return result.print(asJSON)
-		}
-	},
-}
-
 // How long join waits.
 const (
 	joinLimit    = 10 * time.Minute // for the network and the brokers, with a pool's line
 	contactLimit = time.Minute      // for the agent to reach a broker
 )
-
-// joined is what join prints with --json.
-type joined struct {
-	Name     statement.HostName `json:"name"`
-	Labels   map[string]string  `json:"labels"`
-	Identity statement.Key      `json:"identity"`
-	Mode     string             `json:"mode"` // as doctor names it
-	Next     string             `json:"next"`
-}
-
-func (j joined) print(asJSON bool) error {
-	if asJSON {
-		return json.NewEncoder(stdout).Encode(j)
-	}
-	fmt.Fprintf(os.Stderr, "\n%s has joined with the identity %s; next, on your own computer, run:\n", j.Name,
-		j.Identity.Fingerprint())
-	_, err := fmt.Fprintln(stdout, j.Next)
-	return err
-}
-
-// joinQuietly sends what check, observe and enforce print to stderr, so that stdout has only the result of join.
-func joinQuietly(ctx context.Context, line invite.Line, keyType statement.KeyType, enforces bool) (joined, error) {
-	results := stdout
-	stdout = &program.Output{To: os.Stderr}
-	defer func() { stdout = results }()
-	return joinHere(ctx, line, keyType, enforces)
-}
 
 func joinHere(ctx context.Context, line invite.Line, keyType statement.KeyType, enforces bool) (joined, error) {
 	if os.Geteuid() != 0 {
@@ -180,24 +113,6 @@ func enrolWithLine(ctx context.Context, m *join.Machine, line invite.Line, enfor
 	return startAgent(ctx, !m.Spool.Has(storage.EnrolledFile))
 }
 
-// checkBeforeJoining prints why this machine cannot enforce, if that is so.
-func checkBeforeJoining(ctx context.Context, mustPass bool) error {
-	if enforce.Enforcing() {
-		return nil
-	}
-	v := doctor.Judge(ctx, hostState(), tryEnforce(ctx, checkTrialFlag))
-	var problems strings.Builder
-	for _, f := range v.Findings {
-		printFinding(&problems, f)
-	}
-	fmt.Fprint(stdout, problems.String())
-	if mustPass && !v.CanEnforce {
-		return broker.Refusef(broker.Denied, "fix them and repeat this command, or leave out --enforce to observe first",
-			"this machine cannot enforce grants because of the problems above; nothing was changed")
-	}
-	return nil
-}
-
 // joinPool enrols as enrol --pool does, and leaves the renewal of the host's token to that command's timer.
 func joinPool(ctx context.Context, in join.Invitation) error {
 	chain, key, err := in.PoolFiles()
@@ -236,21 +151,6 @@ func startAgent(ctx context.Context, restart bool) error {
 		systemctl(ctx, verb, "pim-hostd.service"))
 }
 
-// awaitContact waits until the agent has heard from a broker, and so has the current policy.
-func awaitContact(ctx context.Context, spool *storage.Spool) error {
-	ctx, cancel := context.WithTimeout(ctx, contactLimit)
-	defer cancel()
-	for !spool.Has(storage.ContactFile) {
-		select {
-		case <-ctx.Done():
-			return broker.Refusef(broker.Unavailable, "pim-hostd doctor; then repeat this command",
-				"this host is enrolled, but its agent has not reached a broker")
-		case <-time.After(100 * time.Millisecond):
-		}
-	}
-	return nil
-}
-
 // setMode never turns enforcement off, so that repeating join without --enforce cannot open a host.
 func setMode(ctx context.Context, enforces, hasWayBack bool) error {
 	if enforce.Enforcing() && !enforces {
@@ -266,14 +166,4 @@ func setMode(ctx context.Context, enforces, hasWayBack bool) error {
 	return broker.Refusef(broker.Denied, "add custodians (pim-ssh doctor shows how), then repeat this command",
 		"this host does not enforce yet: the policy has no break-glass custodian, so nobody could log in while the "+
 			"brokers are down")
-}
-
-// otherNameWarning is empty unless the enrolled name differs from the machine's own, as after a typo in host add.
-func otherNameWarning(name statement.HostName, hostname string) string {
-	enrolled, _, _ := strings.Cut(string(name), ".")
-	if own, _, _ := strings.Cut(hostname, "."); strings.EqualFold(own, enrolled) {
-		return ""
-	}
-	return fmt.Sprintf("warning: this machine is called %s, but grants work only for the name %s; keep this shell open "+
-		"until ssh works\n  if the name is wrong, run pim-ssh host remove %[2]s, then add and join the host again\n", hostname, name)
 }

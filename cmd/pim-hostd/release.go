@@ -46,17 +46,3 @@ func releaseHere(ctx context.Context) error {
 	printEffectiveAgain(back)
 	return nil
 }
-
-// warnOfClosedWays is for whoever got root through pim-ssh: the keys and sudo rules from before it may be long gone.
-func warnOfClosedWays() {
-	fmt.Fprintln(os.Stderr, "pim-hostd: grants and break-glass keys no longer give access to this host; before you log "+
-		"out, check from another terminal that you can log in and become root without them")
-}
-
-// printEffectiveAgain lists the sudo rules that had no effect while this host enforced. Somebody may have added them
-// meanwhile.
-func printEffectiveAgain(rules []string) {
-	for _, rule := range rules {
-		fmt.Fprintln(stdout, "in effect again:", rule)
-	}
-}

@@ -2,7 +2,6 @@ package doctor
 
 import (
 	"context"
-	"fmt"
 	"path"
 	"slices"
 	"strings"
@@ -70,28 +69,6 @@ type Report struct {
 	Drilled       statement.Time     `json:"drilled,omitzero"` // when custodians last tested break-glass
 	CheckedAt     statement.Time     `json:"checked_at"`
 	Findings      []Finding          `json:"findings"` // never null
-}
-
-// CheckHealth checks everything that CheckEnforcement does not.
-func CheckHealth(ctx context.Context, p HostState) Report {
-	r := p.report()
-	for _, check := range []func(context.Context, HostState) []Finding{checkAdvice, checkVersions, checkClock,
-		checkConnections, checkLoginsUnlessSkipped,
-		checkPolicyExpiry, checkGroupLookup, checkPackageFiles, checkDiskSpace, checkDrills, checkConsole, checkPool,
-		checkSpecialFiles} {
-		r.Findings = append(r.Findings, finished(check(ctx, p))...)
-	}
-	if !enforce.Enforcing() { // else CheckEnforcement has them, because the agent refuses by them
-		r.Findings = append(r.Findings, finished(checkRecording(ctx, p))...)
-	}
-	return r
-}
-
-func checkLoginsUnlessSkipped(ctx context.Context, p HostState) []Finding {
-	if p.SkipLogins {
-		return nil
-	}
-	return CheckLogins(ctx, p)
 }
 
 func (p HostState) notEnrolled() Finding {
@@ -207,25 +184,4 @@ func oneLine(s string) string {
 	return strings.Join(strings.FieldsFunc(strings.ToValidUTF8(s, "?"), func(c rune) bool {
 		return c < ' ' || c == 0x7f
 	}), " ")
-}
-
-// expiryNotice is how long before a policy revision expires the checks warn of it.
-const expiryNotice = 14 * statement.Day
-
-// checkPolicyExpiry warns before the policy expires, because then no new grants start.
-func checkPolicyExpiry(_ context.Context, p HostState) []Finding {
-	if p.Unread != nil {
-		return nil
-	}
-	now, expires := statement.TimeOf(p.Now()), p.Chain.Current().Expires
-	revision, next := p.Chain.Ref().Revision, "ask a steward: pim-ssh policy renew"
-	switch {
-	case now >= expires:
-		return []Finding{finding.New(finding.PolicyExpired, "policy",
-			fmt.Sprintf("policy revision %d expired at %s, so new sessions are refused", revision, expires), next)}
-	case now.Add(expiryNotice) >= expires:
-		return []Finding{finding.New(finding.PolicyExpiresSoon, "policy",
-			fmt.Sprintf("policy revision %d expires at %s", revision, expires), next)}
-	}
-	return nil
 }

@@ -46,14 +46,3 @@ func findingsOf(ctx context.Context, host enforce.Host, all sshd.Found) []Findin
 	}
 	return found
 }
-
-// checkAdvice finds what gives nobody a privilege but should be repaired: sudo Defaults that turn an allowed command
-// into another, secrets that others can read, and accounts that linger.
-func checkAdvice(ctx context.Context, p HostState) []Finding {
-	if p.Unread != nil || !enforce.Enforcing() {
-		return nil
-	}
-	sudo, _ := enforce.SudoTools(p.Platform.Sudo).Probe(ctx) // checkVersions reports the error
-	all, _ := allSudoers(ctx, sudo)                          // and Findings this one
-	return slices.Concat(verifyDefaults(all), verifySecrets(), p.host().VerifyLinger())
-}

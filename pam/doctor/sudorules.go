@@ -7,7 +7,6 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -161,59 +160,6 @@ func (p checker) ruleAbout(r sudoers.Spec) finding.Subject {
 		}
 	}
 	return finding.AboutServiceAccount
-}
-
-// wideningDefaults are Defaults that let an allowed command run another one, through the caller's environment or files,
-// or through somebody else's code.
-var wideningDefaults = []struct {
-	option string
-	value  any            // nil: any value
-	holds  *regexp.Regexp // a pattern for the members of a list; nil: any
-}{
-	{"env_reset", false, nil},
-	{"setenv", true, nil},
-	{"env_keep", nil,
-		regexp.MustCompile(`^(\*|LD_|PYTHON|PERL|RUBY|BASH_ENV|ENV$|IFS|GCONV|LOCPATH|NLSPATH|PATH$|SHELLOPTS|PS4|NODE_|JAVA)`)},
-	{"sudoedit_follow", true, nil},
-	{"sudoedit_checkdir", false, nil},
-	{"group_plugin", nil, nil},
-	{"noexec_file", nil, nil},
-}
-
-func verifyDefaults(all sudoers.File) []Finding {
-	var found []Finding
-	for _, d := range all.Defaults {
-		for _, option := range d.Options {
-			found = append(found, verifyOptions(option)...)
-		}
-	}
-	return found
-}
-
-func verifyOptions(option sudoers.Item) []Finding {
-	var found []Finding
-	for _, w := range wideningDefaults {
-		value, set := option[w.option]
-		if !set || w.value != nil && value != w.value || w.holds != nil && !lists(option, w.option, w.holds) {
-			continue
-		}
-		found = append(found, finding.New(finding.SudoersDefaults, w.option,
-			fmt.Sprintf("Defaults %s (%v) in sudoers lets a user with a grant run other commands than the grant allows", w.option, value),
-			"find the line and remove it: grep -rn "+w.option+" /etc/sudoers /etc/sudoers.d"))
-	}
-	return found
-}
-
-// lists reports whether a value of the option matches. An option that removes values from a list never does.
-func lists(option sudoers.Item, name string, pattern *regexp.Regexp) bool {
-	if option["operation"] == "list_remove" {
-		return false
-	}
-	values, isList := option[name].([]any)
-	if !isList {
-		values = []any{option[name]}
-	}
-	return slices.ContainsFunc(values, func(v any) bool { return pattern.MatchString(fmt.Sprint(v)) })
 }
 
 // verifyRuleFiles checks that the directory of grants' rules has only files of open grants.

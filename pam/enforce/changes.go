@@ -2,10 +2,17 @@ package enforce
 
 import (
 	"bytes"
+	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/pam/enforce/configfiles"
+	"pim-ssh/pam/system/sshd"
 )
 
 // Change is one thing that a first enforcement changes. Its JSON is that of `pim-hostd check -o json`.
@@ -50,4 +57,60 @@ func changedFiles(dir, upper string, below *os.Root) ([]Change, error) {
 		return nil
 	})
 	return changes, err
+}
+
+// Changes lists for people what a first enforcement changes.
+func (h Host) Changes() []string {
+	files := []string{configfiles.SSHDDropIn, configfiles.CAFile, configfiles.SudoersDropIn, "the PAM stacks in /etc/pam.d", strings.Join(denyFiles, " and "),
+		"the systemd user managers of accounts that require a grant (masked)"}
+	for _, file := range []string{configfiles.NeedrestartDropIn, configfiles.PenaltiesDropIn, configfiles.ExemptKeysDir, configfiles.OwnKeysDir} {
+		if _, err := os.Lstat(file); err == nil {
+			files = append(files, file)
+		}
+	}
+	if h.Breakglass != nil {
+		files = append(files, "the account breakglass", configfiles.CustodianKeysFile, configfiles.BreakglassUnitFile)
+	}
+	return files
+}
+
+// Overrides lists the administrator's settings that our drop-in replaces for some accounts. It leaves out what we only
+// turn off.
+func (h Host) Overrides(ctx context.Context) []Change {
+	return h.overrides(hostSettings(sshd.Find(ctx, h.Platform).Servers))
+}
+
+func (h Host) overrides(own sshd.Config) []Change {
+	h = h.withSettings(own)
+	var changes []Change
+	compare := func(ours []configfiles.Setting, accounts string) {
+		for _, s := range ours {
+			for _, d := range own {
+				if strings.EqualFold(d.Keyword, s.Keyword) && s.Value != "no" && !sshd.SameValue(d.Value, s.Value) {
+					changes = append(changes, Change{SSHDSetting, d.File,
+						fmt.Sprintf("%s %s is overridden for %s", s.Keyword, d.Value, accounts)})
+				}
+			}
+		}
+	}
+	compare(h.GlobalSettings(), "all accounts: it becomes VERBOSE")
+	if len(h.GrantOnly) > 0 {
+		compare(h.GrantOnlySettings(), "accounts that require a grant")
+	}
+	compare(h.ListedKeySettings(), "users' own accounts")
+	if h.Breakglass != nil {
+		compare(h.CustodianSettings(), "the account "+string(policy.BreakglassAccount))
+	}
+	return changes
+}
+
+// ManagersInUse says for people what StopServices would stop, one line for each account.
+func (h Host) ManagersInUse() []string {
+	var lines []string
+	for _, f := range h.userServices() {
+		if !f.Accepted {
+			lines = append(lines, describeManager(f.Where, h.managerUnit(f.Where)))
+		}
+	}
+	return lines
 }

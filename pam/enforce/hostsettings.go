@@ -1,14 +1,11 @@
 package enforce
 
 import (
-	"context"
-	"fmt"
 	"io/fs"
 	"os"
 	"slices"
 	"strings"
 
-	"pim-ssh/broker/policy"
 	"pim-ssh/pam/enforce/configfiles"
 	"pim-ssh/pam/system/sshd"
 )
@@ -40,36 +37,6 @@ func hostSettings(servers []sshd.Server) sshd.Config {
 		}
 	}
 	return own
-}
-
-// Overrides lists the administrator's settings that our drop-in replaces for some accounts. It leaves out what we only
-// turn off.
-func (h Host) Overrides(ctx context.Context) []Change {
-	return h.overrides(hostSettings(sshd.Find(ctx, h.Platform).Servers))
-}
-
-func (h Host) overrides(own sshd.Config) []Change {
-	h = h.withSettings(own)
-	var changes []Change
-	compare := func(ours []configfiles.Setting, accounts string) {
-		for _, s := range ours {
-			for _, d := range own {
-				if strings.EqualFold(d.Keyword, s.Keyword) && s.Value != "no" && !sshd.SameValue(d.Value, s.Value) {
-					changes = append(changes, Change{SSHDSetting, d.File,
-						fmt.Sprintf("%s %s is overridden for %s", s.Keyword, d.Value, accounts)})
-				}
-			}
-		}
-	}
-	compare(h.GlobalSettings(), "all accounts: it becomes VERBOSE")
-	if len(h.GrantOnly) > 0 {
-		compare(h.GrantOnlySettings(), "accounts that require a grant")
-	}
-	compare(h.ListedKeySettings(), "users' own accounts")
-	if h.Breakglass != nil {
-		compare(h.CustodianSettings(), "the account "+string(policy.BreakglassAccount))
-	}
-	return changes
 }
 
 // dropInMode returns the mode of our drop-ins for sshd: nobody reads them who may not read sshd_config.

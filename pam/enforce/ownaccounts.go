@@ -8,7 +8,6 @@ import (
 
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/accounts"
-	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/enforce/configfiles"
 	"pim-ssh/pam/system/sshd"
 )
@@ -68,21 +67,4 @@ func methodsWithoutKey(own sshd.Config) string {
 		return ""
 	}
 	return own[at].Where()
-}
-
-// VerifyOwnLogins finds that sshd cannot open own accounts as the policy says. It needs WithServers.
-func (h Host) VerifyOwnLogins() []finding.Finding {
-	if h.keylessMethods != "" && len(h.ListedKeyAccounts()) > 0 {
-		return []finding.Finding{finding.New(finding.OwnAccountsClosed, "sshd",
-			"users cannot log in to their own accounts: those accept only keys that the policy lists, and "+h.keylessMethods+" does not allow public keys",
-			"add publickey to AuthenticationMethods, or remove this host from listed_keys_only")}
-	}
-	if !h.OwnLogins || h.OpensOwnAccounts() {
-		return nil
-	}
-	return []finding.Finding{finding.New(finding.OwnAccountsClosed, "sshd",
-		"grants cannot be used to log in to users' own accounts: "+h.OwnCertificates+" configures another certificate authority, and sshd "+
-			"supports only one such configuration",
-		"trust that CA with cert-authority lines in an AuthorizedKeysFile instead, or remove this host from roles "+
-			"with own_account")}
 }

@@ -299,20 +299,6 @@ func (h Host) verifySchedulers() []finding.Finding {
 	return append(found, h.userServices()...)
 }
 
-// VerifyLinger finds grant-only accounts that linger while their user managers are masked. This opens nothing, because
-// nothing starts by it. Anybody in a session of such an account can make it linger at any time.
-func (h Host) VerifyLinger() []finding.Finding {
-	var found []finding.Finding
-	kept := h.keptManagers()
-	for _, a := range h.GrantOnly {
-		if _, err := os.Lstat(filepath.Join(units.LingerDir, string(a))); err == nil && !kept[h.managerUnit(string(a))] {
-			found = append(found, finding.New(finding.Linger, string(a),
-				string(a)+" has lingering enabled, which has no effect while this host enforces", RunEnforce))
-		}
-	}
-	return found
-}
-
 // verifyDenied checks that crontab and at refuse an account. They never refuse root.
 func (h Host) verifyDenied(deny, account string) []finding.Finding {
 	if account == "root" {

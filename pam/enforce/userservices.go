@@ -54,17 +54,6 @@ func (h Host) userServices() []finding.Finding {
 	return found
 }
 
-// ManagersInUse says for people what StopServices would stop, one line for each account.
-func (h Host) ManagersInUse() []string {
-	var lines []string
-	for _, f := range h.userServices() {
-		if !f.Accepted {
-			lines = append(lines, describeManager(f.Where, h.managerUnit(f.Where)))
-		}
-	}
-	return lines
-}
-
 func describeManager(account, unit string) string {
 	return fmt.Sprintf("%s has a systemd user manager, which %s", account, units.ReadManager(account, unit))
 }

@@ -5,7 +5,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/pam/doctor/finding"
@@ -15,21 +14,6 @@ import (
 
 // RunEnforce is the next step for findings that enforce repairs.
 const RunEnforce = "pim-hostd enforce"
-
-// Changes lists for people what a first enforcement changes.
-func (h Host) Changes() []string {
-	files := []string{configfiles.SSHDDropIn, configfiles.CAFile, configfiles.SudoersDropIn, "the PAM stacks in /etc/pam.d", strings.Join(denyFiles, " and "),
-		"the systemd user managers of accounts that require a grant (masked)"}
-	for _, file := range []string{configfiles.NeedrestartDropIn, configfiles.PenaltiesDropIn, configfiles.ExemptKeysDir, configfiles.OwnKeysDir} {
-		if _, err := os.Lstat(file); err == nil {
-			files = append(files, file)
-		}
-	}
-	if h.Breakglass != nil {
-		files = append(files, "the account breakglass", configfiles.CustodianKeysFile, configfiles.BreakglassUnitFile)
-	}
-	return files
-}
 
 // Files returns by path the content of the files that Apply writes whole, and that follow the policy.
 func (h Host) Files(ctx context.Context) (map[string]string, error) {

@@ -1,8 +1,6 @@
 package expiry
 
 import (
-	"context"
-	"errors"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -89,16 +87,4 @@ func signal(cgroups []system.Cgroup, s unix.Signal, fits func(system.Stat) bool)
 		}
 		cgroup.Signal(chosen, s, unix.SIGCONT)
 	}
-}
-
-// KillAll kills every process in the cgroups. It gives up after twice the grace, so that a process that does not die
-// delays no other end for long.
-func KillAll(ctx context.Context, cgroups map[string]system.Cgroup) error {
-	ctx, cancel := context.WithTimeout(ctx, 2*Grace)
-	defer cancel()
-	var errs []error
-	for _, cgroup := range cgroups {
-		errs = append(errs, cgroup.Kill(ctx))
-	}
-	return errors.Join(errs...)
 }

@@ -283,3 +283,15 @@ func waitForJob(ctx context.Context, unit string, done <-chan string) error {
 		return fmt.Errorf("%w for %s: %w; see: systemctl list-jobs", errUnfinished, unit, ctx.Err())
 	}
 }
+
+// KillAll kills every process in the cgroups. It gives up after twice the grace, so that a process that does not die
+// delays no other end for long.
+func KillAll(ctx context.Context, cgroups map[string]system.Cgroup) error {
+	ctx, cancel := context.WithTimeout(ctx, 2*Grace)
+	defer cancel()
+	var errs []error
+	for _, cgroup := range cgroups {
+		errs = append(errs, cgroup.Kill(ctx))
+	}
+	return errors.Join(errs...)
+}

@@ -1,6 +1,6 @@
 /*
  * recorder.c: starts `pim-record sudo` with sudo's standard descriptors and a socket, and lets it
- * replace descriptors of sudo with its pipes. The recorder decides which (pam/recording/recorder/sudo.go).
+ * replace descriptors of sudo with its pipes. The recorder decides which (pam/recording/recorder/sudostreams.go).
  * The messages on the socket:
  *
  *   recorder  a count and that many numbers of descriptors, with a replacement for each;

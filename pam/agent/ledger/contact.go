@@ -69,3 +69,6 @@ func (r *Receiver) saveContact(contact statement.Time) {
 	r.contactSavedAt = now
 	l.logIfInvalid(errors.Join(l.spool.PutTime(storage.ContactFile, contact), l.spool.PutNumber(storage.LogIndexFile, r.reachedIndex)))
 }
+
+// strictLimit is the greatest age of the last contact under `offline: strict`: three beats.
+const strictLimit = 15 * time.Second

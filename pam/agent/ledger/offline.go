@@ -10,9 +10,6 @@ import (
 
 // A role's offline limit refuses new sessions on a host that has not reached a broker for too long.
 
-// strictLimit is the greatest age of the last contact under `offline: strict`: three beats.
-const strictLimit = 15 * time.Second
-
 // StaleError is returned when the last contact is older than a role allows. A retry does not help: somebody has to
 // reconnect the host to its brokers.
 type StaleError string

@@ -5,6 +5,6 @@
 // the standard file descriptors of its process, so Run is called once, and the process then exits.
 //
 // Read launch.c first: it runs before main in every program that imports this package, and handles a recorder that cannot
-// start. Then read login.go for sshd's forced command, sudo.go for what pam_pim.so starts, and stream.go for the code
-// they share.
+// start. Then read login.go for sshd's forced command, sudo.go and sudostreams.go for what pam_pim.so starts, and
+// stream.go for the code they share.
 package recorder

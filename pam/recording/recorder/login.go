@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -262,4 +263,20 @@ func relay(s stream, until latch) {
 
 func (l *login) recordAs(kind recording.Kind) func([]byte) {
 	return func(data []byte) { l.sender.Add(kind, data) }
+}
+
+// signalSession signals the processes of a session, and reports whether it reached any. A shell's jobs are in its
+// session, but not in its process group.
+func signalSession(leader int, signal unix.Signal) (reached bool) {
+	entries, _ := os.ReadDir("/proc")
+	for _, entry := range entries {
+		pid, err := strconv.Atoi(entry.Name())
+		if err != nil {
+			continue
+		}
+		if p, err := readProcess(pid); err == nil && p.session == leader && p.state != 'Z' {
+			reached = unix.Kill(pid, signal) == nil || reached
+		}
+	}
+	return reached
 }

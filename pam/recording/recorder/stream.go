@@ -8,15 +8,6 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The package works on plain descriptors. Those that it inherits are shared with other processes, so it never changes
-// their flags, and expects EAGAIN from each.
-const (
-	stdin   = 0
-	stdout  = 1
-	discard = 2  // /dev/null; the session's standard error is stderr
-	none    = -1 // poll passes over it
-)
-
 const bufferSize = 64 << 10 // what a pipe holds
 
 // stream carries bytes from one descriptor to another.
@@ -94,71 +85,11 @@ func awaitBytes(from, to int, until latch) error {
 	}
 }
 
-func writeAll(fd int, data []byte) error {
-	for len(data) > 0 {
-		n, err := unix.Write(fd, data)
-		switch {
-		case isTransient(err):
-			poll(fd, unix.POLLOUT, -1)
-		case err != nil:
-			return err
-		default:
-			data = data[n:]
-		}
-	}
-	return nil
-}
-
-func isTransient(err error) bool { return err == unix.EINTR || err == unix.EAGAIN }
-
-// poll returns what happened to one descriptor within some milliseconds; -1 has no limit.
-func poll(fd int, events int16, milliseconds int) int16 {
-	fds := []unix.PollFd{{Fd: int32(fd), Events: events}}
-	for {
-		if _, err := unix.Poll(fds, milliseconds); err != unix.EINTR {
-			return fds[0].Revents
-		}
-	}
-}
-
 // unread returns how many bytes wait in a pipe. Either end can ask.
 func unread(fd int) int {
 	n, _ := unix.IoctlGetUint32(fd, unix.TIOCINQ)
 	return int(n)
 }
-
-// release closes descriptors. A standard one becomes /dev/null, so that no other file takes its number.
-func release(fds ...int) {
-	for _, fd := range fds {
-		if fd == stdin || fd == stdout || fd == stderr {
-			_ = unix.Dup3(discard, fd, unix.O_CLOEXEC)
-		} else if fd != none {
-			unix.Close(fd)
-		}
-	}
-}
-
-func openNull() (int, error) { return unix.Open("/dev/null", unix.O_RDWR|unix.O_CLOEXEC, 0) }
-
-type pipe struct{ read, write int }
-
-func newPipe() (pipe, error) {
-	var ends [2]int
-	err := unix.Pipe2(ends[:], unix.O_CLOEXEC)
-	return pipe{ends[0], ends[1]}, err
-}
-
-// latch is a descriptor that stays readable once it is set, and so ends any number of polls.
-type latch int
-
-const never latch = none
-
-func newLatch() (latch, error) {
-	fd, err := unix.Eventfd(0, unix.EFD_CLOEXEC)
-	return latch(fd), err
-}
-
-func (l latch) set() { _ = writeAll(int(l), []byte{1, 0, 0, 0, 0, 0, 0, 1}) } // no zero in either byte order
 
 // byLines returns a function that takes bytes, and calls each for every line in them. A line without end is cut.
 func byLines(end string, each func(line []byte)) func([]byte) {

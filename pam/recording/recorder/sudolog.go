@@ -8,7 +8,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"pim-ssh/broker/recording"
 	"pim-ssh/pam/recording/iolog"
 )
 
@@ -49,28 +48,3 @@ func isSameFile(a, b string) bool {
 }
 
 func (log sudoLog) hasTerminal() bool { return log.fds["ttyout"] != 0 }
-
-// pipeLog replaces the log's files. What sudo writes to the others, such as keystrokes, goes nowhere.
-func (r *run) pipeLog(log sudoLog) (err error) {
-	for name, fd := range log.fds {
-		switch name {
-		case "ttyout":
-			err = r.pipeOutput(fd, none, func(data []byte) {
-				r.settleInput()
-				r.sender.AddAll(recording.KindOutput, data)
-			})
-		case "timing":
-			err = r.pipeOutput(fd, none, byLines("\n", func(line []byte) {
-				if entry, _ := iolog.ParseEntry(string(line)); entry.Size != "" {
-					r.sender.Add(recording.KindResize, []byte(entry.Size))
-				}
-			}))
-		default:
-			r.swaps[fd], err = openNull()
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return nil
-}

@@ -1,8 +1,8 @@
 // Package sudoersfile parses sudoers the way classic sudo does, and returns it in the form of `cvtsudoers -e -f json`.
 //
 // cvtsudoers itself is not enough: sudo-rs does not include it, it rejects files that sudo accepts with a warning, and
-// its JSON omits options and the scope of Defaults. No grant depends on this package. Read read.go first, then
-// parse.go.
+// its JSON omits options and the scope of Defaults. doctor's checks of sudo rules depend on it. Read read.go first,
+// then parse.go.
 package sudoersfile
 
 import (
