@@ -12,7 +12,7 @@ import (
 //
 //	broker.Prove, pam/agent.Agent.checkLogin    a declaration
 //	pam/agent.Observer.*                        a type with all its members and methods
-//	pam/agent/terminals.go                      a file
+//	pam/agent/refusals.go                       a file
 //	pam/report/                                 a package
 type claim struct {
 	names []string
