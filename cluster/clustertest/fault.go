@@ -406,6 +406,7 @@ func (r *Run) settleClocks() {
 	silent := time.Duration(0)
 	for over := false; !over; {
 		time.Sleep(operatorTimeout / 5)
+		r.startAll() // a broker that was dying when the faults ended still looked as if it ran
 		r.catchUp()
 		leader := r.cluster.leaderOfMost()
 		if leader == "" || r.cluster.index(r.cluster.brokers[leader]) == 0 {
