@@ -149,9 +149,9 @@ func (n *Node) start(config Config, mark string, store *raftboltdb.BoltStore) er
 	}
 	disk := n.machine.disk
 	tuned := n.seams.tune(raftConfig(n.id, config.Log))
-	n.raft, err = n.seams.newRaft()(tuned, n.machine, storage.NewFailStopLog(seamedLog{n.entries, n.seams}, disk),
+	err = n.startRaft(tuned, storage.NewFailStopLog(seamedLog{n.entries, n.seams}, disk),
 		storage.FailStopValues{StableStore: storage.CheckedValues{StableStore: seamedVotes{store, n.seams}},
-			Disk: disk}, incomingSnapshots{kept, n}, n.transport)
+			Disk: disk}, incomingSnapshots{kept, n})
 	if err != nil {
 		return errors.Join(fmt.Errorf("raft: %w", err), n.transport.Close())
 	}
@@ -174,6 +174,19 @@ func (n *Node) start(config Config, mark string, store *raftboltdb.BoltStore) er
 	n.closers = append([]func() error{n.stopBackground, func() error { return n.raft.Shutdown().Error() },
 		n.transport.Close}, n.closers...)
 	return nil
+}
+
+// startRaft starts raft. Before it starts any goroutine, raft reads the entries after the newest snapshot that it can
+// load, and panics if one is missing or malformed.
+func (n *Node) startRaft(config *raft.Config, log raft.LogStore, values raft.StableStore,
+	snapshots raft.SnapshotStore) (err error) {
+	defer func() {
+		if cause := recover(); cause != nil {
+			err = fmt.Errorf("cannot read the entries after the newest snapshot (%v): %w", cause, storage.ErrDamaged)
+		}
+	}()
+	n.raft, err = n.seams.newRaft()(config, n.machine, log, values, snapshots, n.transport)
+	return err
 }
 
 func (n *Node) stopBackground() error {

@@ -8,6 +8,7 @@ import (
 	"syscall"
 	"time"
 
+	"pim-ssh/broker/statement"
 	"pim-ssh/cluster"
 	"pim-ssh/cluster/clustertest/network"
 )
@@ -56,7 +57,7 @@ func (l *process) write(at cluster.Point, do func() error) error {
 	l.waitIfHeld(at)
 	l.delay(at)
 	if err := l.broker.writeError(at); err != nil {
-		return l.failWrite(at, err, do)
+		return &fs.PathError{Op: "write", Path: string(at), Err: err}
 	}
 	if l.broker.cluster.shape.Breakage == NoSync && at == cluster.PointLog {
 		l.saveUnsynced()
@@ -79,16 +80,6 @@ func (l *process) write(at cluster.Point, do func() error) error {
 	}
 }
 
-// failWrite is a write that fails. Raft itself ends the process when its term or vote is not written.
-func (l *process) failWrite(at cluster.Point, err error, do func() error) error {
-	if at == cluster.PointVote {
-		l.broker.cluster.log.note("%s ends: its vote is not written: %v", l.broker.Name, err)
-		l.kill(false, nil)
-		return do()
-	}
-	return &fs.PathError{Op: "write", Path: string(at), Err: err}
-}
-
 // allocateNothing pretends to reserve blocks. A full disk is simulated, so no broker needs them, and in memory they
 // would cost up to 26 MiB of zeroed pages at each start.
 func allocateNothing(*os.File, int64, int64) error { return nil }
@@ -109,12 +100,11 @@ func (l *process) delay(cluster.Point) {
 	_ = l.broker.cluster.Network.WaitUnfrozen(l.ctx, l.broker.Name)
 }
 
-// writeError returns the error that a write meets. A disk that fails for good does so under other writes than a vote:
-// raft panics there, and would take this process with it.
+// writeError returns the error that a write meets.
 func (b *Broker) writeError(at cluster.Point) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.diskFaults.fails == 0 || b.diskFaults.fails != syscall.ENOSPC && at == cluster.PointVote {
+	if b.diskFaults.fails == 0 {
 		return nil
 	}
 	if b.diskFaults.fails != syscall.ENOSPC || at != cluster.PointSeal && at != cluster.PointDrop { // these only wait for room
@@ -150,6 +140,11 @@ func (b *Broker) setDiskFaults(is diskFaults) {
 	defer b.mu.Unlock()
 	is.injected = b.diskFaults.injected
 	b.diskFaults = is
+}
+
+// FailWrites makes a broker's writes fail with an I/O error from now on.
+func (c *Cluster) FailWrites(name statement.BrokerName) {
+	c.brokers[name].setDiskFaults(diskFaults{fails: syscall.EIO})
 }
 
 // writeTorn does a write and dies in the middle of it: what reached the disk is what a database that syncs its pages

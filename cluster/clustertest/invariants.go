@@ -96,6 +96,9 @@ func (s checkedValues) SetUint64(key []byte, term uint64) error {
 	if err := s.StableStore.SetUint64(key, term); err != nil || string(key) != "CurrentTerm" {
 		return err
 	}
+	if stored, err := s.GetUint64(key); err != nil || stored != term {
+		return nil // the write failed and the broker stops, which raft is not told
+	}
 	s.process.checkTerm()
 	s.process.checkInvariants(func(v *invariants) {
 		if had := v.terms[s.disk]; term < had {

@@ -89,7 +89,7 @@ func (s failStopLog) DeleteRange(first, last uint64) error {
 	return err
 }
 
-// FailStopValues are raft's own values on a disk that may fail. Raft panics when it cannot write them.
+// FailStopValues are raft's own values on a disk that may fail.
 type FailStopValues struct {
 	raft.StableStore
 	Disk *FailStop
@@ -100,7 +100,14 @@ func (s FailStopValues) Set(key, value []byte) error {
 	return s.Disk.Do(RaftFile, func() error { return s.StableStore.Set(key, value) })
 }
 
-// SetUint64 stores a number.
+// SetUint64 stores a number. Raft panics if it is told that its term was not stored, so that failure stops the broker
+// and returns no error. This is safe because every later write fails: the broker can neither vote in that term nor
+// accept an entry or a snapshot.
 func (s FailStopValues) SetUint64(key []byte, value uint64) error {
-	return s.Disk.Do(RaftFile, func() error { return s.StableStore.SetUint64(key, value) })
+	err := s.Disk.Do(RaftFile, func() error { return s.StableStore.SetUint64(key, value) })
+	if err == nil || string(key) != termKey {
+		return err
+	}
+	s.Disk.end(fmt.Errorf("cannot store raft's term: %w", err))
+	return nil
 }

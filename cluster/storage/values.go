@@ -20,9 +20,10 @@ type CheckedValues struct {
 }
 
 // raftValues are the names that raft gives its values.
-var raftValues = []string{"CurrentTerm", "LastVoteCand", "LastVoteTerm"}
+var raftValues = []string{termKey, "LastVoteCand", "LastVoteTerm"}
 
 const (
+	termKey        = "CurrentTerm"
 	checksumLength = sha256.Size
 	numberLength   = 8
 	// checksumOf begins the name of the checksum of one of this package's own values.

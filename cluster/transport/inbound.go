@@ -189,8 +189,14 @@ func (r snapshotReader) Read(p []byte) (int, error) {
 	return r.state.Read(p)
 }
 
-// admit refuses a message that names another sender, and one that a leader stamped ahead of most clocks.
+// admit refuses a message that is malformed, names another sender, or was stamped ahead of most clocks.
 func (t *Transport) admit(id raft.ServerID, rpc raft.RPC, from net.Conn) bool {
+	if err := checkWellFormed(rpc.Command); err != nil {
+		t.admission.logRefused(SeatOf(id).Name, err)
+		rpc.Respond(nil, err)
+		from.Close()
+		return false
+	}
 	ahead, err := t.clocks.check(id, rpc.Command)
 	if !namesItsSender(id, rpc.Command) {
 		err = fmt.Errorf("it sent a %T in another broker's name", rpc.Command)
