@@ -21,6 +21,9 @@ func TestAGrantByLabelCoversLaterHosts(t *testing.T) {
 		return d
 	}
 	all, one := c.prove(approved("db-admin", nil)), c.prove(approved("db-admin", []statement.HostName{"db1"}, nil))
+	if !all.HasOpenHosts() || one.HasOpenHosts() {
+		t.Errorf("open hosts: by label: %v; narrowed to db1: %v", all.HasOpenHosts(), one.HasOpenHosts())
+	}
 	now := brokertest.Now()
 	host := func(name statement.HostName, tier, site string, admitted statement.Time) broker.Host {
 		return broker.Host{Name: name, Labels: map[string]string{"tier": tier, "site": site}, Admitted: admitted}

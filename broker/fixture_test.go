@@ -112,3 +112,15 @@ func (dep *deployment) signEditedDecision(by ssh.Signer, d statement.Decision, c
 func (*deployment) dossier(request statement.Proof, decisions ...statement.Proof) broker.Dossier {
 	return broker.Dossier{Request: request, Decisions: decisions}
 }
+
+// codeOf returns the innermost code of a refusal, and "" for nil.
+func codeOf(err error) broker.Code {
+	if err == nil {
+		return ""
+	}
+	why := broker.ReasonOf(err)
+	for why.Cause != nil && why.Cause.Code != "" {
+		why = *why.Cause
+	}
+	return why.Code
+}

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"encoding"
 	"strings"
 	"testing"
 
@@ -22,7 +23,7 @@ func TestIDsShareTheStemAndParseStrictly(t *testing.T) {
 		t.Error("ids do not share the stem")
 	}
 	good := strings.Repeat("a", 26)
-	for _, bad := range []string{"", "r-", "g-" + good, "r-" + good[1:], "r-" + good + "a", "r-" +
+	for _, bad := range []string{"", "r-", good, "g-" + good, "r-" + good[1:], "r-" + good + "a", "r-" +
 		strings.ToUpper(good), "r-" + good[1:] + "1", "r-" + good[1:] + "/", " r-" + good} {
 		if id, err := ParseRequestID(bad); err == nil {
 			t.Errorf("%q parsed as %s", bad, id)
@@ -37,6 +38,17 @@ func TestIDsShareTheStemAndParseStrictly(t *testing.T) {
 	for _, bad := range []string{"", "pim-g-" + good, "pim-g-" + good + ".scope", "x/pim-g-" + good + ".service"} {
 		if stem, err := ParseUnit(bad); err == nil {
 			t.Errorf("unit %q parsed as %s", bad, stem)
+		}
+	}
+}
+
+func TestDecodingAnIDParsesIt(t *testing.T) {
+	stem := strings.Repeat("a", 26)
+	for text, into := range map[string]encoding.TextUnmarshaler{
+		stem: new(Stem), "r-" + stem: new(RequestID), "g-" + stem: new(GrantID),
+	} {
+		if into.UnmarshalText([]byte(text)) != nil || into.UnmarshalText([]byte(text+"/")) == nil {
+			t.Errorf("%T does not accept exactly %s", into, text)
 		}
 	}
 }

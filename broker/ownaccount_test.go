@@ -4,6 +4,7 @@ import (
 	"slices"
 	"testing"
 
+	"pim-ssh/broker"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -19,6 +20,20 @@ func TestOwnAccountIsForListedKeysAndDirectoryPeople(t *testing.T) {
 	}
 	c.signIn("alice", "alice", nil) // with a key that the policy does not list
 	c.refuses(c.dossier("alice", "bob"), "own-account-unlisted-key")
+}
+
+// No valid policy lets a CI job request such a role, so this check is the second of two.
+func TestOwnAccountNeedsASignInThatNamesOne(t *testing.T) {
+	doc := &policy.Document{Roles: map[statement.RoleName]policy.Role{
+		"shell": {Eligible: []policy.Name{"deploy"}, OwnAccount: policy.OwnAccountOpen}}}
+	r := broker.SignedRequest{SignedIn: &policy.SignIn{Person: "deploy", Machine: true}}
+	r.Person, r.Role = "deploy", "shell"
+	if _, err := broker.CheckEligible(doc, r); codeOf(err) != "own-account-none" {
+		t.Errorf("got %v", err)
+	}
+	if (broker.Grant{OwnAccount: policy.OwnAccountOpen}).OpensOwn("") {
+		t.Error("a grant without an account opens the empty one")
+	}
 }
 
 func TestOwnAccountIsClosedUnlessTheRoleSaysSo(t *testing.T) {

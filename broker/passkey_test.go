@@ -82,6 +82,20 @@ func TestThreatPasskeyCountsOnlyOnThePolicysPage(t *testing.T) {
 	}
 }
 
+func TestAPasskeysApprovalIsRefusedWithItsReason(t *testing.T) {
+	for takes, want := range []broker.Code{"passkey-not-taken", "key-foreign"} {
+		d := withPasskeys(t, 1, takes, policy.NoFactor)
+		if want == "key-foreign" { // a passkey signs without a token
+			d.SignedIn("bob", d.Keys["bob"], statement.SignIn{Issuer: "corp", Token: "a.b.c", Salt: brokertest.Nonce()})
+		}
+		dossier := d.Dossier("alice", "db-admin", "db1", 600, d.Keys["alice"])
+		dossier.Decisions = append(dossier.Decisions, d.ApproveBy("bob", brokertest.Passkey("bob"), dossier.Request))
+		if _, err := broker.Prove(d.Chain, dossier); codeOf(err) != want {
+			t.Errorf("got %v, want %s", err, want)
+		}
+	}
+}
+
 func TestThreatPasskeySignsNoRequestCertificateOrPolicy(t *testing.T) {
 	d := withPasskeys(t, 1, 1, policy.NoFactor)
 	key := brokertest.Passkey("alice")

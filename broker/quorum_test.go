@@ -72,6 +72,10 @@ func TestAnApprovalCountsOnlyAsTheRoleDemands(t *testing.T) {
 	fallback := func(r *policy.Role) { r.Fallback = []policy.Fallback{{After: 600, From: []policy.Name{"dave"}}} }
 	withReason := func(r *policy.Role) { r.ApproverReason = true }
 	two := func(r *policy.Role) { r.Approvals.Count = 2 }
+	twoParts := func(r *policy.Role) {
+		r.Approvals.From, r.And = []policy.Name{"bob", "gwen"}, []policy.Part{part(1, "carol")}
+		r.Fallback = []policy.Fallback{{After: 600, From: []policy.Name{"bob"}}}
+	}
 	type yes struct {
 		person statement.Person
 		after  statement.Seconds // each counts for 300 s
@@ -84,6 +88,8 @@ func TestAnApprovalCountsOnlyAsTheRoleDemands(t *testing.T) {
 	}{
 		"a fallback approver before the delay": {fallback, []yes{{"dave", 599, ""}}, false},
 		"a fallback approver after the delay":  {fallback, []yes{{"dave", 600, ""}}, true},
+		"for another part, after the delay":    {twoParts, []yes{{"gwen", 500, ""}, {"bob", 600, ""}}, true},
+		"for another part, before the delay":   {twoParts, []yes{{"bob", 500, ""}, {"gwen", 600, ""}}, false},
 		"without the reason":                   {withReason, []yes{{"bob", 0, ""}}, false},
 		"with the reason":                      {withReason, []yes{{"bob", 0, "seen the ticket"}}, true},
 		"the second while the first counts":    {two, []yes{{"bob", 0, ""}, {"gwen", 300, ""}}, true},
@@ -101,6 +107,36 @@ func TestAnApprovalCountsOnlyAsTheRoleDemands(t *testing.T) {
 		if _, err := broker.Prove(dep.Chain, d); (err == nil) != c.granted {
 			t.Errorf("%s: got %v, want a grant: %v", name, err, c.granted)
 		}
+	}
+}
+
+// An approval counts only for the part for which it was valid, and an expired one hides no other.
+func TestApprovalsAtDifferentTimesAreNotCombined(t *testing.T) {
+	dep := newDeployment(t)
+	dep.revise(changeRole("db-admin", func(r *policy.Role) {
+		r.Approvals.From, r.And = []policy.Name{"bob", "gwen"}, []policy.Part{part(1, "carol")}
+		r.Fallback = []policy.Fallback{{After: 600, From: []policy.Name{"bob"}}}
+	}))
+	r, doc := dep.draftRequest("alice", "db-admin", "db1"), dep.Chain.Current()
+	yes := func(person statement.Person, from, until statement.Time, signIn *policy.SignIn) broker.Approval {
+		return broker.Approval{Person: person, Created: dep.now + from, Until: dep.now + until, SignIn: signIn}
+	}
+	same := &policy.SignIn{Issuer: "corp", Subject: "one user"}
+	for missing, filed := range [][]broker.Approval{
+		{yes("bob", 0, 10, same), yes("gwen", 20, 30, same), yes("carol", 20, 30, nil)},
+		{yes("bob", 0, 900, nil), yes("bob", 600, 610, nil), yes("gwen", 700, 900, nil)},
+	} {
+		if got := broker.TallyApprovals(doc, r, doc.Roles["db-admin"], filed).Missing(); got != missing {
+			t.Errorf("%d approvals are missing, want %d", got, missing)
+		}
+	}
+}
+
+func TestNobodyMayDecideTheirOwnRequest(t *testing.T) {
+	dep := newDeployment(t)
+	r, doc := dep.draftRequest("bob", "root", "db1"), dep.Chain.Current()
+	if broker.MayDecide(doc, r, "bob", dep.now) || !broker.MayDecide(doc, r, "carol", dep.now) {
+		t.Error("want carol, and not bob")
 	}
 }
 

@@ -81,16 +81,8 @@ func (c company) prove(d broker.Dossier) broker.Grant {
 // refuses checks the innermost code of Prove's refusal.
 func (c company) refuses(d broker.Dossier, want broker.Code) {
 	c.T.Helper()
-	_, err := broker.Prove(c.Chain, d)
-	if err == nil {
-		c.T.Fatalf("it is a grant; want %s", want)
-	}
-	why := broker.ReasonOf(err)
-	for why.Cause != nil && why.Cause.Code != "" {
-		why = *why.Cause
-	}
-	if why.Code != want {
-		c.T.Errorf("refused with %s, want %s: %v", why.Code, want, err)
+	if _, err := broker.Prove(c.Chain, d); codeOf(err) != want {
+		c.T.Errorf("refused with %q, want %s: %v", codeOf(err), want, err)
 	}
 }
 
@@ -207,6 +199,17 @@ func TestOnlyKeysFromThePolicysAddressCount(t *testing.T) {
 	c.prove(d)
 }
 
+func TestOnlyStatementsWithATokenHaveASignIn(t *testing.T) {
+	c := newCompany(t, directoryApproves(1))
+	d := c.dossier("alice", "bob", c.Join(c.corp, "lea", "leads"))
+	if got := broker.SignInsOf(d); len(got) != 1 || got[0].Issuer != "corp" {
+		t.Errorf("got %v", got)
+	}
+	if got := broker.IssuersOf(c.Chain, d); got != nil {
+		t.Errorf("the policy lists the keys, but those of %v are to be fetched", got)
+	}
+}
+
 func TestThreatAWindowOutlastsItsSignIn(t *testing.T) {
 	c := newCompany(t, directoryApproves(1))
 	old := secondsAgo(statement.Day - 600)
@@ -226,7 +229,8 @@ func TestThreatAWindowOutlastsItsSignIn(t *testing.T) {
 	back := c.Ask("zoe@corp", "db-admin", "db1", 3600, brokertest.Key(t), func(r *statement.Request) {
 		r.Created, r.NotAfter = then, then+60
 	})
-	c.refuses(broker.Dossier{Request: back, Decisions: []statement.Proof{c.Approve("bob", back, nil)}}, "sign-in-ends-first")
+	atItsEnd := c.Approve("bob", back, func(d *statement.Decision) { d.Created = then.Add(statement.Day) })
+	c.refuses(broker.Dossier{Request: back, Decisions: []statement.Proof{atItsEnd}}, "sign-in-ends-first")
 
 	c.AdoptPolicy(c.SignPolicy(c.NextPolicy(func(doc *policy.Document) {
 		corp := doc.Issuers["corp"]
@@ -318,6 +322,10 @@ func TestASecondFactorBySignIn(t *testing.T) {
 	c.refuses(try(claims{"amr": mfa, "auth_time": secondsAgo(400)}, claims{"amr": mfa}), "sign-in-not-fresh")
 	c.refuses(try(claims{"amr": mfa}, claims{"amr": mfa, "auth_time": secondsAgo(400)}), "sign-in-not-fresh")
 	c.refuses(c.dossier("alice", "lea@corp"), "sign-in-without-factor")
+
+	d := try(claims{"amr": mfa}, claims{"amr": mfa, "auth_time": secondsAgo(400), "iat": secondsAgo(400)})
+	d.Decisions[0] = c.Approve("lea@corp", d.Request, func(d *statement.Decision) { d.Created -= 400 })
+	c.refuses(d, "sign-in-not-fresh") // dating the approval back does not help
 }
 
 func TestARoleCanNeedListedPeopleToSignIn(t *testing.T) {

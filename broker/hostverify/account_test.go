@@ -282,3 +282,20 @@ func TestAnApprovalThatOnceWasValidIsNoForgery(t *testing.T) {
 		t.Error("bob approved under the revision that had removed him")
 	}
 }
+
+func TestWhichHostsAGrantIsMeantFor(t *testing.T) {
+	web, db1 := map[string]string{"tier": "web"}, []statement.HostName{"db1"}
+	for name, c := range map[string]struct {
+		grant broker.Grant
+		want  bool
+	}{
+		"by name, whatever the role reaches": {broker.Grant{Hosts: db1}, true},
+		"by another name":                    {broker.Grant{Hosts: []statement.HostName{"db2"}}, false},
+		"by label":                           {broker.Grant{Labels: web, Reach: policy.Selector{Names: db1}}, true},
+		"by label, outside the role":         {broker.Grant{Labels: web}, false},
+	} {
+		if hostverify.Names(c.grant, "db1", web) != c.want {
+			t.Errorf("%s: want %v", name, c.want)
+		}
+	}
+}

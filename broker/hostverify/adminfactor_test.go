@@ -47,3 +47,17 @@ func TestThreatHostsEnrolledWithoutTheOperatorsMFA(t *testing.T) {
 		}
 	}
 }
+
+func TestAHostsOwnTokenNeedsTheOperatorsMFA(t *testing.T) {
+	d := brokertest.New(t, func(doc *policy.Document) {
+		brokertest.AddSecurityKeys(doc, "dave")
+		doc.V, doc.OperatorSecondFactor = 6, policy.SecurityKey
+	})
+	for i, operator := range []ssh.Signer{brokertest.SecurityKey("dave"), d.Keys["dave"]} {
+		body, _ := d.DraftEnrolment(d.HostTokenBy("dave", operator, "db1", nil, nil), "db1", brokertest.Key(t))
+		token, err := hostverify.VerifyToken(d.Chain, body.Token)
+		if withMFA := i == 0; (err == nil) != withMFA || token.Signature().Verified != withMFA {
+			t.Errorf("with MFA: %v: signed by %+v, %v", withMFA, token.Signature(), err)
+		}
+	}
+}

@@ -1,6 +1,7 @@
 package invite_test
 
 import (
+	"io"
 	"testing"
 
 	"pim-ssh/broker/brokertest"
@@ -35,16 +36,32 @@ func TestOnlyThePinnedHistoryIsAccepted(t *testing.T) {
 		t.Fatalf("got %v, %v", chain.Ref(), err)
 	}
 	for name, fetch := range map[string]func(uint64) ([]statement.Proof, error){
-		"nothing":                oneAtATime(),
-		"another deployment":     oneAtATime(other...),
-		"an older history":       oneAtATime(own[0]),
-		"the revision alone":     oneAtATime(own[1]),
-		"another first revision": oneAtATime(other[0], own[1]),
-		"other signatures":       oneAtATime(own[0], statement.Proof{Payload: own[1].Payload, Signatures: other[1].Signatures}),
-		"no end":                 func(uint64) ([]statement.Proof, error) { return []statement.Proof{{}}, nil },
+		"nothing":                   oneAtATime(),
+		"another deployment":        oneAtATime(other...),
+		"an older history":          oneAtATime(own[0]),
+		"the revision alone":        oneAtATime(own[1]),
+		"another first revision":    oneAtATime(other[0], own[1]),
+		"a first revision too many": oneAtATime(statement.Proof{}, own[0], own[1]),
+		"a stranger in between":     oneAtATime(own[0], other[1], own[1]),
+		"other signatures":          oneAtATime(own[0], statement.Proof{Payload: own[1].Payload, Signatures: other[1].Signatures}),
+		"no end":                    func(uint64) ([]statement.Proof, error) { return []statement.Proof{{}}, nil },
 	} {
 		if _, err := l.History(fetch); refusal.KindOf(err) != refusal.Denied {
 			t.Errorf("%s: got %v", name, err)
 		}
+	}
+}
+
+func TestAnEndlessHistoryIsCutOffAtItsLimits(t *testing.T) {
+	l := invite.Line{Kind: invite.Host, Address: "b1:7443"}
+	for size, want := range map[int]int{0: 1 << 16, 1 << 20: 256} {
+		page, fetched := []statement.Proof{{Signatures: [][]byte{make([]byte, size)}}}, 0
+		_, err := l.History(func(uint64) ([]statement.Proof, error) { fetched++; return page, nil })
+		if err == nil || fetched != want {
+			t.Errorf("%d revisions of %d bytes were fetched, want %d: %v", fetched, size, want, err)
+		}
+	}
+	if _, err := l.History(func(uint64) ([]statement.Proof, error) { return nil, io.EOF }); err != io.EOF {
+		t.Errorf("a failed fetch is reported as %v", err)
 	}
 }

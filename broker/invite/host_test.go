@@ -3,9 +3,12 @@ package invite_test
 import (
 	"bytes"
 	"crypto/ed25519"
+	"reflect"
 	"testing"
 
 	"pim-ssh/broker/invite"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
 )
 
 func TestALineRecognisesItsTokenKeyButDoesNotDetermineIt(t *testing.T) {
@@ -16,6 +19,30 @@ func TestALineRecognisesItsTokenKeyButDoesNotDetermineIt(t *testing.T) {
 	}
 	if key.Equal(l.NewTokenKey()) {
 		t.Error("the line alone gives the key")
+	}
+}
+
+func TestAHostLetterHasAKeyAndAToken(t *testing.T) {
+	letter := invite.HostLetter{Key: newLine(t, invite.Host, "b1:7443").NewTokenKey(),
+		Token: statement.Proof{Payload: []byte("{}"), Signatures: [][]byte{{1}}}}
+	data, _ := letter.Encode()
+	if got, err := invite.ParseHostLetter(data); err != nil || !reflect.DeepEqual(got, letter) {
+		t.Errorf("got %v, %v", got, err)
+	}
+	if _, err := invite.ParseHostLetter(data[:len(data)-1]); err == nil {
+		t.Error("a cut token is accepted")
+	}
+}
+
+func TestALineFindsOnlyThePoolOfItsKey(t *testing.T) {
+	l := newLine(t, invite.Pool, "b1:7443")
+	key, _ := statement.KeyOfPublic(l.ProvisioningKey().Public())
+	doc := &policy.Document{Pools: map[statement.PoolName]policy.Pool{"web": {Keys: []statement.Key{key}}}}
+	if name, found := l.PoolIn(doc); name != "web" || !found {
+		t.Errorf("got %q, %v", name, found)
+	}
+	if name, found := newLine(t, invite.Pool, "b1:7443").PoolIn(doc); found {
+		t.Errorf("another line is in the pool %q", name)
 	}
 }
 

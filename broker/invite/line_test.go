@@ -38,7 +38,7 @@ func TestALineSurvivesShellsAndWrapping(t *testing.T) {
 }
 
 func TestAnAddressThatDoesNotFitIsRefused(t *testing.T) {
-	for _, address := range []string{"", "b1", ":7443", "b 1:7443", "b1;id:7443", strings.Repeat("b", 80) + ":7443"} {
+	for _, address := range []string{"", "b1", "b1:", ":7443", "b 1:7443", "b1;id:7443", strings.Repeat("b", 80) + ":7443"} {
 		if _, err := invite.New(invite.Host, address, statement.Hash{}, expires); err == nil {
 			t.Errorf("%q is accepted", address)
 		}
@@ -55,6 +55,25 @@ func TestEveryCutAndEveryTypoIsRefused(t *testing.T) {
 				t.Errorf("%s is accepted", damaged)
 			}
 		}
+	}
+}
+
+func TestALineOfAnUnknownKindOrInMuchWhiteSpaceIsRefused(t *testing.T) {
+	if _, err := invite.New("steward", "b1:7443", statement.Hash{}, expires); err == nil {
+		t.Error("an unknown kind is accepted")
+	}
+	padded := fmt.Sprintf("%-*s", 4*invite.MaxLength, newLine(t, invite.Host, "b1:7443").Text())
+	if _, err := invite.Parse(padded); err != nil {
+		t.Error(err)
+	}
+	if _, err := invite.Parse(padded + " "); err == nil {
+		t.Error("one space more is accepted")
+	}
+}
+
+func TestALineWithoutAnAddressIsRefused(t *testing.T) {
+	if _, err := invite.Parse(strings.Replace(newLine(t, invite.Host, "b1:7443").Text(), "b1:7443.", "", 1)); err == nil {
+		t.Error("it is accepted")
 	}
 }
 

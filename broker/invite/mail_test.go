@@ -21,16 +21,37 @@ func TestABrokerCanNeitherReadNorAlterAMailbox(t *testing.T) {
 	flipped := bytes.Clone(reply)
 	flipped[len(flipped)/2] ^= 1
 	for name, sealed := range map[string]invite.SealedMail{
-		"no letter":               {},
-		"a cut letter":            {Letter: letter[:len(letter)-1]},
-		"another line's letter":   {Letter: other.SealLetter([]byte("the letter"))},
-		"the reply as the letter": {Letter: reply},
-		"the letter as the reply": {Letter: letter, Reply: letter},
-		"another line's reply":    {Letter: letter, Reply: other.SealReply([]byte("the reply"))},
-		"an altered reply":        {Letter: letter, Reply: flipped},
+		"no letter":                 {},
+		"a reply alone":             {Reply: reply},
+		"a cut letter with a reply": {Letter: letter[1:], Reply: reply},
+		"a letter over the limit":   {Letter: l.SealLetter(make([]byte, invite.MaxMessage+1))},
+		"a cut letter":              {Letter: letter[:len(letter)-1]},
+		"another line's letter":     {Letter: other.SealLetter([]byte("the letter"))},
+		"the reply as the letter":   {Letter: reply},
+		"the letter as the reply":   {Letter: letter, Reply: letter},
+		"another line's reply":      {Letter: letter, Reply: other.SealReply([]byte("the reply"))},
+		"an altered reply":          {Letter: letter, Reply: flipped},
 	} {
 		if mail, err := l.Open(sealed); refusal.KindOf(err) != refusal.Denied || mail.Letter != nil {
 			t.Errorf("%s: got %q, %v", name, mail, err)
+		}
+	}
+}
+
+func TestOnlyAReplyErasesAHostsLetter(t *testing.T) {
+	l := newLine(t, invite.Host, "b1:7443")
+	letter, reply := l.SealLetter(make([]byte, invite.MaxMessage)), l.SealReply([]byte("the reply"))
+	for name, c := range map[string]struct {
+		sealed invite.SealedMail
+		opens  bool
+	}{
+		"the largest letter":     {invite.SealedMail{Letter: letter}, true},
+		"a reply alone":          {invite.SealedMail{Reply: reply}, true},
+		"nothing":                {invite.SealedMail{}, false},
+		"a cut letter and reply": {invite.SealedMail{Letter: letter[1:], Reply: reply}, false},
+	} {
+		if _, err := l.Open(c.sealed); (err == nil) != c.opens {
+			t.Errorf("%s: %v", name, err)
 		}
 	}
 }

@@ -15,3 +15,14 @@ func TestTheSSHCommandQuotesAnAccountOfADomain(t *testing.T) {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }
+
+func TestTheSSHCommandPrefersRootAndNamesOnlyAccountsOfTheHost(t *testing.T) {
+	role := policy.Role{Accounts: []statement.Account{"deploy", "root"}}
+	role.Hosts.Names = []statement.HostName{"db1"}
+	doc := &policy.Document{Roles: map[statement.RoleName]policy.Role{"shell": role}}
+	for host, want := range map[statement.HostName]string{"db1": "ssh root@db1", "db2": "ssh db2"} {
+		if got := SSHCommand(doc, host, nil); got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}

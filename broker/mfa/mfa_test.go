@@ -62,12 +62,15 @@ func TestWhichMessagesNeedTheMFAOfAdmins(t *testing.T) {
 
 func TestAnAdminIsToldWhetherTheKeyOrThePINIsMissing(t *testing.T) {
 	doc := &policy.Document{OperatorSecondFactor: policy.SecurityKey}
+	stewards := &policy.Document{Stewards: policy.Stewards{SecondFactor: policy.SecurityKey}}
 	for signer, want := range map[statement.Signer]refusal.Code{
 		plain: "admin-without-security-key", touched: "security-key-missing", withPIN: "",
 	} {
-		err := mfa.CheckAdmin(doc, statement.Opened{Body: statement.Removal{}, Signers: []statement.Signer{signer}})
-		if codeOf(err) != want {
-			t.Errorf("%+v: got %v, want %q", signer, err, want)
+		o := statement.Opened{Body: statement.Removal{}, Signers: []statement.Signer{signer}}
+		for _, err := range []error{mfa.CheckAdmin(doc, o), mfa.CheckOperator(doc, o), mfa.CheckSteward(stewards, o)} {
+			if codeOf(err) != want {
+				t.Errorf("%+v: got %v, want %q", signer, err, want)
+			}
 		}
 	}
 }

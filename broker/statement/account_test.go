@@ -21,3 +21,17 @@ func TestAccountsOfDirectories(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyPlainAccountsGoUnquotedIntoSudoers(t *testing.T) {
+	for account, want := range map[statement.Account]string{"postgres": "postgres", "ADMIN": `"ADMIN"`} {
+		if got := account.Sudoers(); got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}
+
+func TestAnAccountWithAControlCharacterGetsAHintAboutYAML(t *testing.T) {
+	if _, err := statement.ParseAccount("CORP\alice"); err == nil || !strings.Contains(err.Error(), "single quotes") {
+		t.Errorf("got %v", err)
+	}
+}

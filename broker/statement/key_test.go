@@ -4,6 +4,7 @@ import (
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
+	"crypto/rsa"
 	"encoding/base64"
 	"encoding/hex"
 	"io"
@@ -13,6 +14,7 @@ import (
 	"testing"
 
 	"golang.org/x/crypto/ssh"
+	"golang.org/x/crypto/ssh/agent"
 
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/statement/signtest"
@@ -104,13 +106,14 @@ func TestWrongKeyIsRefused(t *testing.T) {
 		"rsa of 3071 bits": spelt(rsaKey{"ssh-rsa", big.NewInt(65537), new(big.Int).Rsh(odd, 1)}),
 		"rsa of 8193 bits": spelt(rsaKey{"ssh-rsa", big.NewInt(65537),
 			new(big.Int).SetBit(big.NewInt(1), 8192, 1)}),
-		"a negative rsa modulus":        spelt(rsaKey{"ssh-rsa", big.NewInt(65537), new(big.Int).Neg(odd)}),
-		"ed25519 of 31 bytes":           spelt(pair{"ssh-ed25519", point[:31]}),
-		"a second spelling of zero":     spelt(pair{"ssh-ed25519", "\xed" + strings.Repeat("\xff", 30) + "\x7f"}),
-		"a point that is not canonical": spelt(pair{"ssh-ed25519", "\xf5" + strings.Repeat("\xff", 30) + "\x7f"}),
-		"a security key for a web site": spelt(security{ssh.KeyAlgoSKED25519, point, "https://example.org"}),
-		"a security key for nothing":    spelt(security{ssh.KeyAlgoSKED25519, point, ""}),
-		"a security key, escapes in it": spelt(security{ssh.KeyAlgoSKED25519, point, "ssh:\x1b[2J"}),
+		"a negative rsa modulus":          spelt(rsaKey{"ssh-rsa", big.NewInt(65537), new(big.Int).Neg(odd)}),
+		"ed25519 of 31 bytes":             spelt(pair{"ssh-ed25519", point[:31]}),
+		"a second spelling of zero":       spelt(pair{"ssh-ed25519", "\xed" + strings.Repeat("\xff", 30) + "\x7f"}),
+		"a point that is not canonical":   spelt(pair{"ssh-ed25519", "\xf5" + strings.Repeat("\xff", 30) + "\x7f"}),
+		"a security key for a web site":   spelt(security{ssh.KeyAlgoSKED25519, point, "https://example.org"}),
+		"a security key with a long name": spelt(security{ssh.KeyAlgoSKED25519, point, "ssh:" + strings.Repeat("a", 61)}),
+		"a security key for nothing":      spelt(security{ssh.KeyAlgoSKED25519, point, ""}),
+		"a security key, escapes in it":   spelt(security{ssh.KeyAlgoSKED25519, point, "ssh:\x1b[2J"}),
 		"a security key of small order": spelt(security{ssh.KeyAlgoSKED25519, "\x01" + strings.Repeat("\x00", 31),
 			"ssh:"}),
 		"a point off the curve": spelt(struct{ Type, Curve, Point string }{ssh.KeyAlgoECDSA256, "nistp256",
@@ -128,6 +131,58 @@ func TestWrongKeyIsRefused(t *testing.T) {
 	for name, s := range cases {
 		if k, err := statement.ParseKey(s); err == nil {
 			t.Errorf("%s: parsed as %q", name, k)
+		}
+	}
+	ones := strings.Repeat("\xff", 29)
+	for name, s := range map[string]string{
+		"rsa of 8192 bits":    spelt(rsaKey{"ssh-rsa", big.NewInt(65537), new(big.Int).SetBit(big.NewInt(1), 8191, 1)}),
+		"the longest name":    spelt(security{ssh.KeyAlgoSKED25519, point, "ssh:" + strings.Repeat("a", 60)}),
+		"a lower first byte":  spelt(pair{"ssh-ed25519", "\xeb\xff" + ones + "\x7f"}),
+		"a lower second byte": spelt(pair{"ssh-ed25519", "\xff\xfe" + ones + "\x7f"}),
+		"a lower last byte":   spelt(pair{"ssh-ed25519", "\xff\xff" + ones + "\x7e"}),
+	} {
+		if _, err := statement.ParseKey(s); err != nil {
+			t.Errorf("%s, which is just inside the limit: %v", name, err)
+		}
+	}
+	if _, err := statement.ParseKey(cases["rsa of 2048 bits"]); err == nil || !strings.Contains(err.Error(), "2048 bits") {
+		t.Errorf("a weak key is refused without its size: %v", err)
+	}
+	even, _ := ssh.NewPublicKey(&rsa.PublicKey{N: odd, E: 65538})
+	if _, err := statement.KeyOf(even); err == nil {
+		t.Error("an even exponent is accepted")
+	}
+	if statement.Key(good+"!").Public() != nil {
+		t.Error("a key with invalid base64 has a public key")
+	}
+}
+
+// An ssh-agent lists keys that nobody has parsed.
+func TestAnAgentsMalformedKeyIsRefused(t *testing.T) {
+	keys := []ssh.PublicKey{nil, &agent.Key{Format: ssh.KeyAlgoED25519,
+		Blob: ssh.Marshal(struct{ Type, Point string }{ssh.KeyAlgoED25519, "short"})}}
+	for _, signer := range []ssh.Signer{signtest.Ed25519("a"), signtest.SecurityEd25519("a"),
+		signtest.SecurityECDSA("a"), signtest.RSA(3072)} {
+		keys = append(keys, &agent.Key{Format: signer.PublicKey().Type(), Blob: append(signer.PublicKey().Marshal(), 0)})
+	}
+	for _, public := range keys {
+		if k, err := statement.KeyOf(public); err == nil {
+			t.Errorf("%s is accepted", k)
+		}
+	}
+}
+
+func TestAKeyNamesItsKind(t *testing.T) {
+	for k, want := range map[statement.Key]struct {
+		label   string
+		ed25519 bool
+	}{
+		signtest.Public(signtest.Ed25519("a")):         {"(ed25519)", true},
+		signtest.Public(signtest.SecurityEd25519("a")): {"(security key)", true},
+		phone.Key(): {"(passkey)", false},
+	} {
+		if !strings.HasSuffix(k.Label(), want.label) || k.IsEd25519() != want.ed25519 {
+			t.Errorf("%s, Ed25519: %v; want %v", k.Label(), k.IsEd25519(), want)
 		}
 	}
 }

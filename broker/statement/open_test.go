@@ -124,7 +124,7 @@ func TestWrongSignatureIsRefused(t *testing.T) {
 		"a huge one": {by(bytes.Repeat([]byte("x"), statement.MaxSignature+1)),
 			"signature has 4097"},
 		"too many": {by(bytes.SplitAfter(bytes.Repeat([]byte("x"), 65), []byte("x"))[:65]...),
-			"65 signatures"},
+			"65 signatures, but must have 1 to 64"},
 		"rubbish": {by([]byte("SSHSIG")), "short read"},
 		"two where one is wanted": {by(right, signWithEdits(t, good, requestNS, "sha512", bob)),
 			"2 signatures, expected 1"},
@@ -133,7 +133,10 @@ func TestWrongSignatureIsRefused(t *testing.T) {
 			"did not verify"},
 		"for another kind": {by(signWithEdits(t, good, "decision@pim-ssh", "sha512", alice)),
 			"namespace"},
-		"for git": {by(signWithEdits(t, good, "git", "sha512", alice)), "namespace"},
+		"for git": {by(signWithEdits(t, good, "git", "sha512", alice)), "signed for namespace"},
+		"by another algorithm": {edited(func(f *signatureFields) {
+			f.Signature = strings.Replace(f.Signature, "ed25519", "ed00448", 1)
+		}), "does not match a key"},
 		"for the namespace and more": {by(signWithEdits(t, good, requestNS+"\x00", "sha512", alice)),
 			"namespace"},
 		"for git, relabelled": {by(signWithEdits(t, good, "git", "sha512", alice,
@@ -183,7 +186,7 @@ func TestSignaturesByRefusedKeysAreRefused(t *testing.T) {
 	for name, signer := range weakSigners(t) {
 		t.Run(name, func(t *testing.T) {
 			blob := signWithEdits(t, good, requestNS, "sha512", signer)
-			checkRefused(t, statement.Proof{Payload: good, Signatures: [][]byte{blob}}, "key of type")
+			checkRefused(t, statement.Proof{Payload: good, Signatures: [][]byte{blob}}, `key of type "`)
 			if _, err := statement.Sign(request(), signer); err == nil {
 				t.Error("signed")
 			}
@@ -231,8 +234,22 @@ func TestLargestProofFitsTheLimit(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	wire = append(wire, bytes.Repeat([]byte(" "), statement.MaxProof-len(wire))...)
 	if _, err := statement.ParseProof(wire); err != nil {
 		t.Error(err)
+	}
+	if _, err := statement.ParseProof(append(wire, ' ')); err == nil {
+		t.Error("one byte more is accepted")
+	}
+}
+
+func TestAPolicyNeedsASignatureAndHasALimit(t *testing.T) {
+	if _, err := statement.OpenPayload(statement.KindPolicy, statement.Proof{Payload: []byte("{}")}); err == nil {
+		t.Error("it opens without signatures")
+	}
+	large := make([]byte, statement.MaxPolicy+1)
+	if _, err := statement.SignPayload(statement.KindPolicy, large, signtest.Ed25519("dave")); err == nil {
+		t.Error("it opens with one byte too many")
 	}
 }
 

@@ -3,6 +3,7 @@ package statement_test
 import (
 	"errors"
 	"reflect"
+	"strings"
 	"testing"
 
 	"pim-ssh/broker/statement"
@@ -36,9 +37,17 @@ func TestOpenAsDoesNotDecodeAnotherKind(t *testing.T) {
 }
 
 func TestOpenAsDoesNotRepeatAnUnprintableKind(t *testing.T) {
-	p := statement.Proof{Payload: []byte("{\"v\":1,\"kind\":\"a\x1b[2J\"}"), Signatures: [][]byte{{1}}}
-	_, _, err := statement.OpenAs[statement.Request](p)
-	if _, is := errors.AsType[statement.OtherKindError](err); is || err == nil {
-		t.Errorf("got %q, want a syntax error", err)
+	for _, payload := range []string{"{\"v\":1,\"kind\":\"a\x1b[2J\"}", "report"} {
+		_, _, err := statement.OpenAs[statement.Request](statement.Proof{Payload: []byte(payload), Signatures: [][]byte{{1}}})
+		if _, is := errors.AsType[statement.OtherKindError](err); is || err == nil {
+			t.Errorf("got %q, want a syntax error", err)
+		}
+	}
+}
+
+func TestOpenAsDoesNotDecodeALargePayload(t *testing.T) {
+	p := statement.Proof{Payload: make([]byte, statement.MaxPayload+1), Signatures: [][]byte{{1}}}
+	if _, _, err := statement.OpenAs[statement.Request](p); err == nil || !strings.Contains(err.Error(), "the limit") {
+		t.Errorf("got %v", err)
 	}
 }

@@ -44,6 +44,9 @@ func TestBothFormsOfARestoreSayTheSame(t *testing.T) {
 			}
 		}
 	}
+	if !(Restore{Despite: "no newer backup"}).MayLackEvents() || !(Restore{Extra: `{"a":1}`}).HasFields() {
+		t.Error("a reason alone, or an extra field, is overlooked")
+	}
 	if (Restore{Epoch: 3}).MayLackEvents() {
 		t.Error("a restore that says nothing may lack events")
 	}

@@ -214,9 +214,12 @@ func TestInvalidBodyCannotBeSigned(t *testing.T) {
 		"a cluster changed in two lines":  {edit(bodyOfType[clu](t), func(c *clu) { c.Reason = "a\nb" }), "reason"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			_, err := statement.Sign(c.body, signtest.Ed25519("token"), signtest.Ed25519("db1"))
-			if err == nil || !strings.Contains(err.Error(), c.want) {
-				t.Errorf("got %v, want %q in it", err, c.want)
+			_, errEncode := statement.Encode(c.body)
+			_, errSign := statement.Sign(c.body, signtest.Ed25519("token"), signtest.Ed25519("db1"))
+			for _, err := range []error{errEncode, errSign} {
+				if err == nil || !strings.Contains(err.Error(), c.want) {
+					t.Errorf("got %v, want %q in it", err, c.want)
+				}
 			}
 		})
 	}

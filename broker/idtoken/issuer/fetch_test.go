@@ -71,10 +71,38 @@ func TestKeysComeOnlyFromTheProvidersServer(t *testing.T) {
 		{URL: server.URL + "/encryption", CA: ca}: "no key for RS256 or ES256",
 		{URL: server.URL + "/endless", CA: ca}:    "more than 262144 bytes",
 		{URL: server.URL + "/moved", CA: ca}:      "302 Found",
+		{URL: server.URL + "/keys", CA: "none"}:   "does not contain a certificate",
+		{URL: server.URL + "/%", CA: ca}:          "invalid URL escape",
 		{URL: server.URL + "/", CA: ca}:           "jwks_uri",
 	} {
-		if _, err := issuer.Fetch(t.Context(), from, pipe); err == nil || !strings.Contains(err.Error(), want) {
+		_, err := issuer.Fetch(t.Context(), from, pipe)
+		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), `Get "`) {
 			t.Errorf("%s: %v; want %s", from.URL, err, want)
+		}
+	}
+}
+
+func TestOnlyADirectConnectionUsesTheProxy(t *testing.T) {
+	for _, dial := range []issuer.Dial{nil, new(net.Dialer).DialContext} {
+		client, err := issuer.HTTPClient("", dial)
+		if err != nil || (client.Transport.(*http.Transport).Proxy != nil) != (dial == nil) {
+			t.Errorf("direct: %v: %v", dial == nil, err)
+		}
+	}
+}
+
+func TestLimitsOfAKeySet(t *testing.T) {
+	key := jwkOf(t, brokertest.NewProvider(t, "corp"), "")
+	most := `{"keys":[` + strings.Repeat(key+",", idtoken.MaxKeys-1) + key + `]}`
+	if _, err := issuer.ParseKeySet(fmt.Appendf(nil, "%-*s", issuer.MaxKeySet, most)); err != nil {
+		t.Errorf("the largest set: %v", err)
+	}
+	if _, err := issuer.ParseKey([]byte(`{"x5t":"AAAA",` + key[1:])); err == nil {
+		t.Error("a key with a malformed thumbprint is accepted")
+	}
+	for _, text := range []string{`{}`, `{"keys":[` + key + `]} and more`} {
+		if _, err := issuer.ParseKeySet([]byte(text)); err == nil || !strings.Contains(err.Error(), "jwks_uri") {
+			t.Errorf("%s: %v", text, err)
 		}
 	}
 }

@@ -29,6 +29,34 @@ func TestRunNamesTheCauseAndNoOutput(t *testing.T) {
 	}
 }
 
+func TestRunAcceptsTheLargestOutput(t *testing.T) {
+	if token, err := Run(t.Context(), "printf %065536d 0", "us"); len(token) != maxOutput || err != nil {
+		t.Errorf("got %d bytes, %v", len(token), err)
+	}
+}
+
+func TestRunAcceptsADaemonThatKeepsTheOutputOpen(t *testing.T) {
+	if token, err := Run(t.Context(), "echo token; while echo >&2; do sleep 1; done &", "us"); token != "token" || err != nil {
+		t.Errorf("got %q, %v", token, err)
+	}
+}
+
+func TestRunQuotesNothingOfASilentCommand(t *testing.T) {
+	if _, err := Run(t.Context(), "exit 3", "us"); err == nil || !strings.HasSuffix(err.Error(), "exit status 3") {
+		t.Errorf("got %q", err)
+	}
+}
+
+func TestTheCommandIsStoppedAtTheFirstByteTooMany(t *testing.T) {
+	stopped := false
+	output := capped{full: func() { stopped = true }}
+	for _, size := range []int{maxOutput, 1} {
+		if output.Write(make([]byte, size)); stopped != (size == 1) {
+			t.Errorf("after %d bytes, stopped: %v", len(output.data), stopped)
+		}
+	}
+}
+
 func TestRunEndsWithItsContext(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
