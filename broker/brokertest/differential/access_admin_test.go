@@ -1,6 +1,7 @@
 package differential
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -8,12 +9,14 @@ import (
 	"pim-ssh/broker/brokertest/generate"
 	"pim-ssh/broker/brokertest/model"
 	"pim-ssh/broker/hostverify"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
 
 // compareAdminMessage compares whether a host accepts a block, an unblock, a restore or its own removal.
 func (a *accessCase) compareAdminMessage() error {
-	return generate.Pick(a.Rand, a.compareBlock, a.compareBlock, a.compareRestore, a.compareRemoval)(a.earlier())
+	compare := generate.Pick(a.Rand, a.compareBlock, a.compareBlock, a.compareRestore, a.compareRemoval)
+	return cmp.Or(compare(a.earlier()), compareOrders())
 }
 
 // signAsAdmin signs a message as the one who should or as any user, and sometimes with a flaw.
@@ -49,6 +52,9 @@ func (a *accessCase) compareBlock(then *generate.Deployment) error {
 	if a.chance(15) {
 		verifier = a.earlier() // it may lack the revision that the block names
 	}
+	if a.chance(4) {
+		verifier = a.withKeyAsCA(key)
+	}
 	_, _, err := broker.CheckBlockOnHost(verifier.Chain, proof, key)
 	want, why := verifier.Model.Block(a.d.Signed(proof))
 	if why == model.OK && !slices.Contains(want.Keys, string(key)) {
@@ -58,6 +64,39 @@ func (a *accessCase) compareBlock(then *generate.Deployment) error {
 		a.Count(map[bool]string{false: "valid: block", true: "valid: unblock"}[b.Lift])
 	}
 	return a.agree(fmt.Sprintf("the block under revision %d", verifier.Chain.Ref().Revision), err, why)
+}
+
+// withKeyAsCA returns the deployment after a user's key has become the CA's, if the policy allows that.
+func (a *accessCase) withKeyAsCA(key statement.Key) *generate.Deployment {
+	d := a.d.Fork(a.Rand)
+	doc := d.Draft()
+	owner, isListed := doc.KeyOwner(key)
+	if !isListed {
+		return d
+	}
+	editUser(&doc, owner, func(u *policy.PersonEntry) {
+		u.Keys = slices.DeleteFunc(u.Keys, func(k statement.Key) bool { return k == key })
+	})
+	if inBroker(func(b *policy.Broker) { b.CA = key })(&doc); doc.Check() == nil && d.Stewards(&doc) != nil {
+		d.Revise(doc)
+	}
+	return d
+}
+
+// compareOrders checks that blocks and restores are ordered by their number first, and then by their time.
+func compareOrders() error {
+	for number := range uint64(3) {
+		for at := range statement.Time(3) {
+			isLater := number > 1 || number == 1 && at > 1
+			block := broker.BlockOrder{Revision: number, Created: at}.After(broker.BlockOrder{Revision: 1, Created: 1})
+			restore := broker.RestoreFollows(statement.Restore{Epoch: number, Head: statement.Head{Created: at}},
+				statement.Restore{Epoch: 1, Head: statement.Head{Created: 1}})
+			if block != isLater || restore != isLater {
+				return fmt.Errorf("(%d, %d) after (1, 1): %t for a block, %t for a restore", number, at, block, restore)
+			}
+		}
+	}
+	return nil
 }
 
 func (a *accessCase) compareRestore(then *generate.Deployment) error {

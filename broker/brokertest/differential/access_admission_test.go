@@ -2,6 +2,7 @@ package differential
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -28,39 +29,45 @@ func (a *accessCase) compareAdmission() error {
 	body, proof := admission.Token, a.d.HostToken(admission)
 	a.proofs = []statement.Proof{proof}
 
-	now, doc := body.Created, a.d.Chain.Current()
-	if a.chance(30) {
-		now = generate.Near(a.Rand, generate.Pick(a.Rand, now.Add(-statement.MaxAhead), min(body.Expires, body.NotAfter),
-			now.Add(doc.Machines["web-vm"].Lasts)))
+	why, err := a.compareAdmissionAt(body.Created, body, proof)
+	if why == model.OK {
+		end := min(body.Expires, body.NotAfter)
+		for _, now := range []statement.Time{end + 1, generate.Near(a.Rand, generate.Pick(a.Rand, end,
+			body.Created.Add(-statement.MaxAhead), body.Created.Add(a.d.Chain.Current().Machines["web-vm"].Lasts)))} {
+			_, disagreement := a.compareAdmissionAt(now, body, proof)
+			err = cmp.Or(err, disagreement)
+		}
 	}
+	if err = cmp.Or(err, a.compareOwnToken(proof, why)); err != nil || a.chance(50) {
+		return err
+	}
+	return a.compareEnrolment(body, proof)
+}
+
+func (a *accessCase) compareAdmissionAt(now statement.Time, body statement.HostToken,
+	proof statement.Proof) (model.Reason, error) {
 	if body.Pool == "" {
 		now = min(now, body.Expires) // brokers check the expiry of an operator's token themselves
 	}
 	token, err := hostverify.VerifyNewToken(a.d.Chain, proof, now)
 	if err == nil && body.Pool == "" {
-		err = poolenrol.CheckOutside(doc, token.Body())
+		err = poolenrol.CheckOutside(a.d.Chain.Current(), token.Body())
 	}
 	want, why := a.d.Model.Admit(a.d.Signed(proof), a.d.Published(), model.Time(now))
-	if disagreement := a.agree("the host's token at "+now.String(), err, why); disagreement != nil {
-		return disagreement
+	if disagreement := a.agree("the host's token at "+now.String(), err, why); disagreement != nil || err != nil {
+		return why, disagreement
 	}
-	if err := a.compareOwnToken(proof, why); err != nil {
-		return err
+	got := token.Body()
+	if string(got.Name) != want.Name || string(got.Pool) != want.Pool || !maps.Equal(got.Labels, want.Labels) ||
+		model.Time(got.AdmittedAt()) != want.Admitted {
+		return why, fmt.Errorf("the product admits %+v, but the model %+v", got, want)
 	}
-	if got := token.Body(); err == nil {
-		if string(got.Name) != want.Name || string(got.Pool) != want.Pool || !maps.Equal(got.Labels, want.Labels) ||
-			model.Time(got.AdmittedAt()) != want.Admitted {
-			return fmt.Errorf("the product admits %+v, but the model %+v", got, want)
-		}
-		a.Count("admitted: by " + admitter(got))
-	}
-	if a.chance(50) {
-		return nil
-	}
-	return a.compareEnrolment(body, proof)
+	a.Count("admitted: by " + admitter(got))
+	return why, nil
 }
 
-// compareOwnToken compares what a host concludes from its own token. It checks neither times nor a provider's signature.
+// compareOwnToken compares what a host concludes from its own token. It checks neither times nor a provider's
+// signature.
 func (a *accessCase) compareOwnToken(proof statement.Proof, why model.Reason) error {
 	checked := []model.Reason{model.OK, model.BadSignature, model.OtherDeployment, model.UnknownRevision,
 		model.UnlistedKey, model.NotAdmin, model.MissingMFA, model.UnboundToken, model.WrongClaims}
@@ -73,7 +80,8 @@ func (a *accessCase) compareOwnToken(proof statement.Proof, why model.Reason) er
 
 // compareReport checks that only a host's identity key signs its reports.
 func (a *accessCase) compareReport(host hostverify.Host) error {
-	r := statement.Report{Head: a.d.Head(statement.KindReport, generate.Start), Sequence: 1, What: statement.SessionRefused,
+	r := statement.Report{Head: a.d.Head(statement.KindReport, generate.Start), Sequence: 1,
+		What:    statement.SessionRefused,
 		Service: "sshd", Account: "root", At: generate.Start, Why: "no grant"}
 	r.Host = generate.Pick(a.Rand, host.Name(), host.Name(), host.Name()+"0")
 	key, why := generate.PlainKey(generate.Pick(a.Rand, "host", "host", "stranger")), model.WrongKey
@@ -105,7 +113,7 @@ func (a *accessCase) enrol(body statement.HostToken, token statement.Proof) (p s
 	once, identity, stranger := generate.KeyFor(body.Key), generate.PlainKey("host"), generate.PlainKey("stranger")
 	e := statement.Enrolment{Head: a.d.Head(statement.KindEnrolment, body.Expires), Token: token,
 		MachineID: statement.Hash{1}, Identity: identity.Public, HostKeys: []statement.Key{identity.Public}}
-	e.Host = body.Name
+	e.Host, e.Deployment = body.Name, body.Deployment
 	switch a.Rand.IntN(24) {
 	case 0:
 		once = stranger
@@ -149,7 +157,14 @@ func (a *accessCase) compareEnrolment(body statement.HostToken, token statement.
 	}
 	if disagreement := a.agree("the enrolment", err, why); disagreement != nil || err != nil {
 		a.Count("enrolment: refused")
+		if disagreement == nil && isHonest && body.Pool != "" && slices.Contains(refusedByPool, why) {
+			return a.compareFormerMember(claim, admit(a.d.At(body.Policy.Revision)))
+		}
 		return disagreement
+	}
+	got, want := host.Token().Body().Labels, a.d.Chain.Current().LabelsOf(body.Name, body.Pool, body.Labels)
+	if !maps.Equal(got, want) {
+		return fmt.Errorf("a reader gives the host the labels %v, but the policy %v", got, want)
 	}
 	signer := host.Token().Signer()
 	if owner, isListed := a.d.Chain.Current().KeyOwner(signer); isListed && owner != a.signerOf(token) {
@@ -165,6 +180,21 @@ func (a *accessCase) compareEnrolment(body statement.HostToken, token statement.
 	}
 	a.Count("enrolment: in doubt")
 	return a.comparePins(claim, proof, signer)
+}
+
+var refusedByPool = []model.Reason{model.NotInPool, model.UnlistedKey}
+
+// compareFormerMember compares what a reader of the past concludes about a host that its pool does not admit now. It
+// is in doubt if the pool admitted it then, and otherwise refused.
+func (a *accessCase) compareFormerMember(claim hostverify.Claim, whyThen model.Reason) error {
+	host, err := claim.Verify(hostverify.Trust{Chain: a.d.Chain}, false)
+	if err == nil && host.Doubt() == nil {
+		return errors.New("a reader has no doubt about a host that its pool does not admit")
+	}
+	if !slices.Contains(refusedByPool, whyThen) {
+		return nil // its provider's keys may have changed since
+	}
+	return a.agree("the enrolment, under its own revision", err, whyThen)
 }
 
 func (a *accessCase) signerOf(token statement.Proof) statement.Person {

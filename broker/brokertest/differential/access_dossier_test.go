@@ -14,11 +14,12 @@ import (
 
 // compareUnsignedChanges checks what a broker can do to a valid dossier without any key: claim an end, or repeat a
 // message beyond the limits. The model knows neither.
-func (a *accessCase) compareUnsignedChanges(dossier broker.Dossier, g broker.Grant) error {
+func (a *accessCase) compareUnsignedChanges(h generate.Host, dossier broker.Dossier, g broker.Grant) error {
 	switch ended := (&broker.Ended{How: generate.Pick(a.Rand, broker.EndedByRevoke, "unknown"), At: g.Until}); {
 	case a.chance(3):
 		dossier.Ended, g.Ended = ended, ended
-		if err := a.agree("an ended grant", g.LiveOn(broker.Host{}, g.From), model.Ended); err != nil {
+		live := g.LiveOn(h.Under(a.d.Chain.Current()), g.From)
+		if err := a.agree("an ended grant", live, model.Ended); err != nil {
 			return err
 		}
 	case len(dossier.Decisions) > 0 && a.chance(3):
@@ -73,7 +74,8 @@ func (a *accessCase) compareWhatHostsKeep(dossier broker.Dossier, want model.Gra
 		return fmt.Errorf("the request's span %+v does not cover its window, which ends at %d", span, want.Until)
 	}
 
-	// Two brokers send the dossier, in either order. One of them has damaged a signature, and one says that it has ended.
+	// Two brokers send the dossier, in either order. One of them has damaged a signature, and one says that it has
+	// ended.
 	both := []broker.Dossier{dossier, a.withStrangersSignature(dossier, true)}
 	both[a.Rand.IntN(2)].Ended = &broker.Ended{How: broker.EndedByRevoke, At: statement.Time(want.From)}
 	first := a.Rand.IntN(2)

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"golang.org/x/crypto/ssh"
@@ -18,6 +19,7 @@ import (
 	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/statement/signtest"
 	"pim-ssh/certs"
 	"pim-ssh/pam/sudoers"
 )
@@ -49,7 +51,8 @@ func (a *accessCase) compareHosts(p *generate.Plan, got broker.Grant, want model
 		host, modelHost := h.Under(doc), h.Model()
 		host.Restored, modelHost.Restored = restored, model.Time(restored)
 		here := got.On(host)
-		if _, why := want.On(modelHost, max(want.From, model.Time(got.Newest))); why == model.OK || why == model.WrongHost {
+		if _, why := want.On(modelHost, max(want.From, model.Time(got.Newest))); why == model.OK ||
+			why == model.WrongHost {
 			if err := a.agree("covering the host", hostverify.CheckHost(got, host), why); err != nil {
 				return fmt.Errorf("on %+v: %w", host, err)
 			}
@@ -71,7 +74,8 @@ func (a *accessCase) compareHosts(p *generate.Plan, got broker.Grant, want model
 		}
 	}
 	if role := doc.Roles[got.Role]; got.Record != role.Record || got.RootEquivalent != role.RootEquivalent {
-		return fmt.Errorf("the grant has record %q and root_equivalent %t, unlike its role", got.Record, got.RootEquivalent)
+		return fmt.Errorf("the grant has record %q and root_equivalent %t, unlike its role", got.Record,
+			got.RootEquivalent)
 	}
 	return a.compareRightsAtBrokers(doc, got, want)
 }
@@ -106,6 +110,7 @@ func (a *accessCase) compareRightsAtBrokers(doc *policy.Document, got broker.Gra
 			return broker.RequireAdmin(doc, got.Person, errors.New("not an operator"), statement.Operator)
 		}
 		if err := cmp.Or(a.agree("operating in the window", require(doc.Holding(got.Person, got.Admin)), model.OK),
+			a.agree("operating in another user's", require(doc.Holding("nobody", got.Admin)), outside),
 			a.agree("operating outside it", require(doc.Holding(got.Person, statement.Auditor)), outside)); err != nil {
 			return err
 		}
@@ -131,7 +136,8 @@ func (a *accessCase) compareUses(got broker.Grant, want model.Grant) error {
 	lastSecond := time.Unix(int64(want.Until)-1, 0).UTC().Format("20060102150405Z")
 	for _, rule := range rules {
 		if rule.NotAfter != lastSecond {
-			return fmt.Errorf("sudo obeys a rule until %s, but the window's last second is %s", rule.NotAfter, lastSecond)
+			return fmt.Errorf("sudo obeys a rule until %s, but the window's last second is %s", rule.NotAfter,
+				lastSecond)
 		}
 	}
 	for _, account := range generate.Accounts {
@@ -179,9 +185,13 @@ type accessCertificate struct {
 	ssh.Certificate
 	ca       generate.Key
 	now      statement.Time
-	isForged bool   // its signature is then made for other contents
-	trailer  []byte // follows its signature
+	isForged bool // its signature is then made for other contents
+
+	rsaAlgorithm string // if it is set, rsaCA signs instead, as a further CA
+	trailer      []byte // follows its signature
 }
+
+var rsaCA = sync.OnceValue(func() signtest.Key { return signtest.RSA(3072) })
 
 // compareCertificate has a broker issue a certificate that may give more than the grant, and checks it as a host does.
 func (a *accessCase) compareCertificate(h generate.Host, got broker.Grant, want model.Grant) error {
@@ -197,7 +207,12 @@ func (a *accessCase) compareCertificate(h generate.Host, got broker.Grant, want 
 		Permissions: ssh.Permissions{Extensions: map[string]string{"permit-pty": ""}}},
 		now: statement.Time(generate.Pick(a.Rand, want.From, until-1))}
 	a.spoilCertificate(&c)
-	if err := c.SignCert(rand.Reader, c.ca.Signer()); err != nil {
+	signer, cas := c.ca.Signer(), doc.CAKeys()
+	if c.rsaAlgorithm != "" {
+		signer, _ = ssh.NewSignerWithAlgorithms(rsaCA(), []string{c.rsaAlgorithm})
+		cas = append(cas, signtest.Public(signer))
+	}
+	if err := c.SignCert(rand.Reader, signer); err != nil {
 		return err
 	}
 	if c.isForged {
@@ -208,7 +223,7 @@ func (a *accessCase) compareCertificate(h generate.Host, got broker.Grant, want 
 	key, _ := statement.KeyOf(c.Key)
 	why = want.Allows(model.Use{Account: string(got.Logins()[0]), Key: string(key)})
 	isValid := !c.isForged && c.ca.Public == ca && c.CertType == ssh.UserCert && len(c.CriticalOptions) == 0 &&
-		len(c.Reserved)+len(c.trailer) == 0 && c.Extensions["permit-pty"] == "" &&
+		c.rsaAlgorithm != ssh.KeyAlgoRSA && len(c.Reserved)+len(c.trailer) == 0 && c.Extensions["permit-pty"] == "" &&
 		slices.Equal(c.ValidPrincipals, []string{principal}) &&
 		uint64(want.From) <= c.ValidAfter && c.ValidAfter <= uint64(c.now) &&
 		uint64(c.now) < c.ValidBefore && c.ValidBefore <= uint64(until)
@@ -222,7 +237,7 @@ func (a *accessCase) compareCertificate(h generate.Host, got broker.Grant, want 
 	parsed, err := certs.Parse(ssh.MarshalAuthorizedKey(&c.Certificate))
 	if err == nil {
 		err = certs.Check(parsed, certs.Want{Principal: here.Stem.Principal(), Keys: here.Keys, From: here.From,
-			Until: here.Until, CAs: doc.CAKeys(), Extensions: here.Extensions()}, c.now)
+			Until: here.Until, CAs: cas, Extensions: here.Extensions()}, c.now)
 	}
 	a.Count(fmt.Sprintf("certificate accepted: %t", err == nil))
 	if err := a.agree("the certificate", err, why); err != nil {
@@ -241,13 +256,15 @@ func (a *accessCase) spoilCertificate(c *accessCertificate) {
 		func() { c.ca = generate.PlainKey(generate.Pick(r, "b1 ca", "b1 ca 2", "b1 identity", "b1 log")) },
 		func() { c.ValidPrincipals = generate.Pick(r, nil, []string{other}, append(c.ValidPrincipals, "root")) },
 		func() { c.ValidPrincipals[0] = generate.Pick(r, c.ValidPrincipals[0]+"a", c.ValidPrincipals[0][:12]) },
+		func() { c.rsaAlgorithm = generate.Pick(r, "", "", "", "", ssh.KeyAlgoRSA, ssh.KeyAlgoRSASHA512) },
 		func() { c.Reserved = []byte{1} },
 		func() { c.trailer = []byte{1} },
 		func() { c.Extensions["permit-pty"] = "yes" },
 		func() { c.CriticalOptions = map[string]string{"source-address": "0.0.0.0/0"} },
 		func() { c.CriticalOptions = map[string]string{"force-command": "/bin/sh"} },
 		func() {
-			c.Extensions["permit-"+generate.Pick(r, "port-forwarding", "agent-forwarding", "user-rc", "X11-forwarding")] = ""
+			c.Extensions["permit-"+generate.Pick(r, "port-forwarding", "agent-forwarding", "user-rc",
+				"X11-forwarding")] = ""
 		},
 		func() { c.ValidAfter = uint64(generate.Near(r, int64(c.ValidAfter))) },
 		func() { c.ValidBefore = generate.Pick(r, c.ValidBefore-1, c.ValidBefore+1, ssh.CertTimeInfinity) },

@@ -19,33 +19,19 @@ import (
 )
 
 const (
-	accessCases          = 8000
-	accessCasesPerPolicy = 50
+	accessCases          = 7000
+	accessCasesPerPolicy = 60
 )
 
 // accessWays has those ways twice that the roles of other ways seldom use too.
-var accessWays = append([]model.Way{model.WayFallback, model.WayExtension, model.WayAdminRole}, model.AllWays...)
+var accessWays = append([]model.Way{model.WayFallback, model.WayExtension, model.WayAdminRole,
+	model.WayEmergency}, model.AllWays...)
 
 // TestAccess compares what the product and the model allow. Each case has one request with its approvals. Some also
 // have a host's token, or a message of an operator or a steward.
 func TestAccess(t *testing.T) {
 	history := seeded.Shared(accessCasesPerPolicy, accessHistory)
-	outcomes := seeded.Run(t, accessCases, func(c *seeded.Case) error {
-		d := history(c).Fork(c.Rand)
-		newest := d.Chain.Ref().Revision
-		a := &accessCase{Case: c, d: d.At(max(1+c.Rand.Uint64N(newest), 1+c.Rand.Uint64N(newest)))}
-		err := a.compareGrant()
-		if err == nil && a.chance(25) {
-			err = a.compareAdmission()
-		}
-		if err == nil && a.chance(15) {
-			err = a.compareAdminMessage()
-		}
-		if err != nil {
-			return fmt.Errorf("%w\n%s", err, a.describe())
-		}
-		return nil
-	})
+	outcomes := seeded.Run(t, accessCases, func(c *seeded.Case) error { return compareAccess(c, history(c)) })
 	for _, way := range model.AllWays {
 		outcomes.Require(t, 2, "granted: "+string(way))
 	}
@@ -59,6 +45,23 @@ func TestAccess(t *testing.T) {
 		outcomes.Require(t, 0, "flaw: "+flaw.Name)
 	}
 	requireEveryRefusal(t, outcomes)
+}
+
+func compareAccess(c *seeded.Case, history *generate.Deployment) error {
+	d := history.Fork(c.Rand)
+	newest := d.Chain.Ref().Revision
+	a := &accessCase{Case: c, d: d.At(max(1+c.Rand.Uint64N(newest), 1+c.Rand.Uint64N(newest)))}
+	err := a.compareGrant()
+	if err == nil && a.chance(30) {
+		err = a.compareAdmission()
+	}
+	if err == nil && a.chance(15) {
+		err = a.compareAdminMessage()
+	}
+	if err != nil {
+		return fmt.Errorf("%w\n%s", err, a.describe())
+	}
+	return nil
 }
 
 // accessHistory returns a deployment with up to five revisions. Each changes many roles, so that most requests under an
@@ -81,6 +84,9 @@ func accessHistory(r *rand.Rand) *generate.Deployment {
 			continue
 		}
 		doc, _ := d.RandomDraft(3)
+		if generate.Chance(r, 10) && slices.ContainsFunc(doc.Operators, doc.HasSecurityKey) {
+			doc.OperatorSecondFactor = policy.SecurityKey
+		}
 		removes := generate.Chance(r, 10)
 		removed = map[statement.RoleName]policy.Role{}
 		for _, way := range model.AllWays {
@@ -198,7 +204,7 @@ func (a *accessCase) compareGrant() error {
 	}
 	a.countWays(p, want)
 	return cmp.Or(compareGrantFields(got, want), a.compareHosts(p, got, want), a.compareUses(got, want),
-		a.compareCertificate(p.Host, got, want), a.compareUnsignedChanges(dossier, got),
+		a.compareCertificate(p.Host, got, want), a.compareUnsignedChanges(p.Host, dossier, got),
 		a.compareReplacedSignature(dossier), a.compareWhatHostsKeep(dossier, want))
 }
 
@@ -210,7 +216,8 @@ func (a *accessCase) countWays(p *generate.Plan, g model.Grant) {
 	_, why := g.On(p.Host.Model(), g.From)
 	_, isRelabelled := a.d.Chain.Current().ListedLabels(p.Host.Name)
 	for way, isUsed := range map[string]bool{"sudo_from": g.Rights.SudoFrom != "", "groups": len(g.Rights.Groups) > 0,
-		"on a host in a pool": why == model.OK && p.Host.Pool != "", "on a relabelled host": why == model.OK && isRelabelled,
+		"on a host in a pool": why == model.OK && p.Host.Pool != "", "on a relabelled host": why == model.OK &&
+			isRelabelled,
 		"request under an older revision": p.Request.Policy != a.d.Chain.Ref()} {
 		if isUsed {
 			a.Count("granted: " + way)

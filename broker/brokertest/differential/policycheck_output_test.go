@@ -88,11 +88,12 @@ func outputOfCheck(path string, asJSON bool) ([]byte, error) {
 
 // The text is compared claim by claim. A claim is a subject, an attacker, and one of the phrases below.
 var (
-	attackerInText = regexp.MustCompile(
-		`^a (?:compromised|stolen) (.+?)(?:, whose keys also sign for [a-z, ]+?,| with its PIN)?(?: and a compromised .*)? could `)
+	attackerInText = regexp.MustCompile(`^a (?:compromised|stolen) (.+?)` +
+		`(?:, whose keys also sign for [a-z, ]+?,| with its PIN)?(?: and a compromised .*)? could `)
 	phraseInText = regexp.MustCompile(strings.Join([]string{
 		"obtain this role alone", "obtain this role together", "request it as", "give every approval",
-		"give some of the approvals", "review and revoke", "lock users out", "fake (?:their|the) MFA", "act as an auditor",
+		"give some of the approvals", "review and revoke", "lock users out", "fake (?:their|the) MFA",
+		"act as an auditor",
 		"enrol its own machines", `into \d+ of the \d+ approvals`, "into every approval", "into a denial",
 		"change the policy alone", "unless a steward stops", "enrol and remove hosts", "only with a grant",
 		"block any user", "sign a restore", "unblock other users", "stop a waiting revision"}, "|"))
@@ -134,7 +135,8 @@ func claimsOfText(lines []printedLine) (claims []string) {
 }
 
 func (s *policySearch) compareText() {
-	s.compare("the text", slices.Sorted(slices.Values(claimsOfText(s.printed.lines))), slices.Sorted(slices.Values(s.expected)))
+	s.compare("the text", slices.Sorted(slices.Values(claimsOfText(s.printed.lines))),
+		slices.Sorted(slices.Values(s.expected)))
 }
 
 // expectOfProvider expects the worst that a provider can do. The text leaves out the lesser things.
@@ -146,7 +148,8 @@ func (s *policySearch) expectOfProvider(role statement.RoleName, issuer statemen
 	signs := p.Asks || p.Approves || p.Reviews
 	s.expectIf(role, issuer, map[string]bool{"request it as": p.Asks, "give every approval": p.ApprovesAll,
 		"give some of the approvals": p.Approves && !p.ApprovesAll, "review and revoke": p.Reviews && !p.Asks,
-		"lock users out": p.LocksOut && !signs, "fake their MFA": p.FakesMFA && !signs, "fake the MFA": p.FakesMFA && signs})
+		"lock users out": p.LocksOut && !signs, "fake their MFA": p.FakesMFA && !signs, "fake the MFA": p.FakesMFA &&
+			signs})
 }
 
 func (s *policySearch) expectOfApprovalServer(role *roleSearch, page exposure.Page) {
@@ -167,7 +170,8 @@ func (s *policySearch) expectOfOperator(o exposure.OperatorKey) {
 	}
 	s.expectIf(o.Person, key, map[string]bool{"change the policy alone": o.ChangesPolicy,
 		"unless a steward stops": o.ChangesPolicy, "enrol and remove hosts": o.Manages != exposure.ManagesNever,
-		"only with a grant": o.Manages == exposure.ManagesWithGrant, "block any user": true, "sign a restore": o.Restores,
+		"only with a grant": o.Manages == exposure.ManagesWithGrant, "block any user": true,
+		"sign a restore":      o.Restores,
 		"unblock other users": o.Unblocks, "stop a waiting revision": o.StopsRevisions})
 	s.expectRoles(o.Person, key, "could obtain", o.Opens...)
 	s.expectRoles(o.Person, key, "could request", o.Asks...)

@@ -36,7 +36,8 @@ func exposedPolicy(r *rand.Rand, doc *policy.Document) {
 		doc.Issuers[name] = issuer
 	}
 	if generate.Chance(r, 40) {
-		doc.Machines["deploy-job"] = policy.Machine{Issuer: "corp", Claims: map[string]string{"job": "1"}, Lasts: anHour}
+		doc.Machines["deploy-job"] = policy.Machine{Issuer: "corp", Claims: map[string]string{"job": "1"},
+			Lasts: anHour}
 	}
 	doc.Roles = map[statement.RoleName]policy.Role{}
 	for _, name := range []statement.RoleName{"first", "second"} {
@@ -53,7 +54,8 @@ func exposedUsers(r *rand.Rand, doc *policy.Document) {
 	atPartner := generate.Pick(r, nil, []string{"alice"}, []string{"alice", "bob", "carol", "dave", "erin", "frank"})
 	for _, name := range []string{"alice", "bob", "carol", "dave", "erin", "frank"} {
 		plain, security := generate.PlainKey(name).Public, generate.SecurityKey(name).Public
-		user := policy.PersonEntry{Account: statement.Account(name), Keys: []statement.Key{generate.Pick(r, plain, security)},
+		user := policy.PersonEntry{Account: statement.Account(name),
+			Keys:     []statement.Key{generate.Pick(r, plain, security)},
 			Subjects: map[statement.IssuerName]string{"corp": "id-" + name, "partner": ""}}
 		if name == "dave" {
 			user.Keys = []statement.Key{plain, security}
@@ -130,11 +132,13 @@ func exposedRole(r *rand.Rand, doc *policy.Document) policy.Role {
 func exposedQuorum(r *rand.Rand, role *policy.Role) {
 	type names = []policy.Name
 	role.Approvals = policy.Approvals{Count: generate.Pick(r, 1, 1, 2),
-		From: generate.Pick(r, names{"approvers"}, names{"approvers"}, names{"corp:leads"}, names{"approvers", "corp:leads"})}
+		From: generate.Pick(r, names{"approvers"}, names{"approvers"}, names{"corp:leads"},
+			names{"approvers", "corp:leads"})}
 	if generate.Chance(r, 30) {
 		role.And = []policy.Part{{Count: 1, From: generate.Pick(r, names{"carol"}, names{"corp:leads"})}}
 	}
-	if generate.Chance(r, 30) { // a token that lasts an hour can be dated so that it outlasts its request by a minute more
+	if generate.Chance(r, 30) {
+		// A token that lasts an hour can be dated so that it outlasts its request by a minute more.
 		role.Fallback = []policy.Fallback{{After: generate.Pick(r, anHour+59, anHour+60, 13*anHour),
 			From: generate.Pick(r, names{"corp:leads"}, names{"corp:leads"}, names{"dave"})}}
 	}

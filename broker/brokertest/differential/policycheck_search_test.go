@@ -10,8 +10,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// This file finds out what can be done to a role. It signs requests and approvals with every key, token and passkey that
-// exists, and keeps those that the product accepts. An attacker can then do whatever is possible with their share.
+// This file finds out what can be done to a role. It signs requests and approvals with every key, token and passkey
+// that exists, and keeps those that the product accepts. An attacker can then do whatever is possible with their share.
 
 // party is one way to sign: a listed key, a passkey or a provider's token for a key of its choice.
 type party struct {
@@ -124,7 +124,8 @@ func (s *roleSearch) listed(users ...statement.Person) (all []party) {
 	for _, user := range users {
 		entry := s.d.Chain.Current().People[user]
 		for _, key := range slices.Concat(entry.Keys, entry.Passkeys) {
-			all = append(all, party{Actor: generate.Actor{Person: user, Key: generate.KeyFor(key)}, name: policy.Name(user),
+			all = append(all, party{Actor: generate.Actor{Person: user, Key: generate.KeyFor(key)},
+				name:     policy.Name(user),
 				isListed: true})
 		}
 	}
@@ -161,7 +162,8 @@ func (s *roleSearch) request(p party) (statement.Proof, bool) {
 	r := statement.Request{Head: s.d.Head(statement.KindRequest, searchTime), Role: s.name, Admin: s.role.Admin,
 		Duration: 60, Reason: "a search", Expires: searchTime.Add(s.role.Pending)}
 	if s.role.Admin == "" {
-		r.Hosts, r.Keys = []statement.HostName{"db1", "other1", "vm-1", "web1"}, []statement.Key{generate.PlainKey("ssh").Public}
+		r.Hosts, r.Keys = []statement.HostName{"db1", "other1", "vm-1", "web1"},
+			[]statement.Key{generate.PlainKey("ssh").Public}
 	}
 	for _, e := range s.role.Active {
 		if e.Who == p.name && e.Hosts != nil {

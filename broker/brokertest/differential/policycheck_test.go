@@ -89,8 +89,8 @@ func (s *policySearch) keyOf(issuer statement.IssuerName) string {
 	return s.doc.Issuers[issuer].Keys[0].Public
 }
 
-// policyFor has a party sign a revocation, and returns the policy as brokers apply it to that message. It is nil if they
-// would not accept the signature.
+// policyFor has a party sign a revocation, and returns the policy as brokers apply it to that message. It is nil if
+// they would not accept the signature.
 func (s *policySearch) policyFor(p party) *policy.Document {
 	end := statement.End{Head: s.d.Head(statement.KindEnd, searchTime), How: statement.Revoke,
 		Grant: string(broker.StemOf(s.d.Chain.Deployment()).Grant()), Reason: "a search"}
@@ -119,7 +119,8 @@ func (s *policySearch) compareProviders() {
 			s.compare(fmt.Sprintf("role %s, provider %s", role.name, issuer), reported[issuer], p)
 			s.expectOfProvider(role.name, issuer, p)
 			touched[role.name] = touched[role.name] || p != exposure.Provider{}
-			s.countIf(map[string]bool{"provider: asks": p.Asks, "provider: opens": p.Opens, "provider: reviews": p.Reviews,
+			s.countIf(map[string]bool{"provider: asks": p.Asks, "provider: opens": p.Opens,
+				"provider: reviews":      p.Reviews,
 				"provider: approves all": p.ApprovesAll, "provider: approves some": p.Approves && !p.ApprovesAll,
 				"provider: fakes MFA":                        p.FakesMFA,
 				"provider: less than the role's names allow": byNames.Asks && !p.Asks || byNames.Opens && !p.Opens,
@@ -143,7 +144,8 @@ func (s *policySearch) searchProvider(role *roleSearch, key string) (p exposure.
 	p.LocksOut = role.uses(func(p party) bool { return p.isListed && p.hasTokenOf(key) })
 	p.FakesMFA = role.uses(func(p party) bool { return p.isListed && p.hasTokenOf(key) && p.needsMFA })
 	p.Reviews = role.role.Emergency && slices.ContainsFunc(role.approvers(), func(p party) bool {
-		return provider(key)(p) && fsm.MayReview(s.policyFor(p), broker.Review{Role: role.name, Person: "alice"}, p.Person)
+		return provider(key)(p) && fsm.MayReview(s.policyFor(p), broker.Review{Role: role.name, Person: "alice"},
+			p.Person)
 	})
 	return p
 }
@@ -220,7 +222,8 @@ func (s *policySearch) compareApprovalServer() {
 				page.OpensWith = append(page.OpensWith, issuer)
 			}
 		}
-		e := s.printed.Page[slices.IndexFunc(s.printed.Page, func(e policyfile.PageExposure) bool { return e.Role == role.name })]
+		e := s.printed.Page[slices.IndexFunc(s.printed.Page,
+			func(e policyfile.PageExposure) bool { return e.Role == role.name })]
 		s.expectOfApprovalServer(role, page)
 		s.compare(fmt.Sprintf("role %s, mobile approval server", role.name),
 			exposure.Page{Approves: e.Approves, Revokes: e.Revokes, OpensWith: e.OpensWith}, page)
@@ -237,7 +240,8 @@ func (s *policySearch) compareOperators() {
 	}
 	for _, user := range slices.Sorted(maps.Keys(s.doc.People)) {
 		for _, key := range s.doc.People[user].Keys {
-			name, by := fmt.Sprint(user, " ", key.SecurityKey()), generate.Actor{Person: user, Key: generate.KeyFor(key)}
+			name, by := fmt.Sprint(user, " ", key.SecurityKey()),
+				generate.Actor{Person: user, Key: generate.KeyFor(key)}
 			_, isReported := reported[name]
 			// Only operators and stewards can block someone else, so this also shows whether an operator is missing.
 			if blocks := s.blocks(by, false); isReported || !s.doc.Steward(user) {
@@ -269,7 +273,8 @@ func (s *policySearch) enrols(by generate.Actor) bool {
 }
 
 func (s *policySearch) searchOperator(by generate.Actor) exposure.OperatorKey {
-	o := exposure.OperatorKey{Person: by.Person, SecurityKey: by.Key.Public.SecurityKey(), Manages: exposure.ManagesNever}
+	o := exposure.OperatorKey{Person: by.Person, SecurityKey: by.Key.Public.SecurityKey(),
+		Manages: exposure.ManagesNever}
 	holding := s.doc
 	for _, role := range s.roles {
 		a := role.with(thief(by.Key.Public))

@@ -153,8 +153,8 @@ func TestRemovingAUserWaitsWhenTheModelSaysSo(t *testing.T) {
 	outcomes.Require(t, 30, "accepted: stewards", "accepted: delayed")
 }
 
-// changeAnyValue removes or changes one value in the JSON of a document so that it stays valid, and says which. It needs
-// no list of fields, so it also reaches those that are added later.
+// changeAnyValue removes or changes one value in the JSON of a document so that it stays valid, and says which. It
+// needs no list of fields, so it also reaches those that are added later.
 func changeAnyValue(r *rand.Rand, doc policy.Document) (policy.Document, string) {
 	payload, err := json.Marshal(doc)
 	for err == nil {

@@ -22,7 +22,8 @@ func plainPolicy(r *rand.Rand, doc *policy.Document) {
 	delete(doc.Roles, "root")
 	for _, user := range stewardCandidates {
 		editUser(doc, user, func(u *policy.PersonEntry) {
-			u.Keys = append(u.Keys, generate.SecurityKey(string(user)).Public, generate.SecurityKey(string(user)+" 2").Public)
+			u.Keys = append(u.Keys, generate.SecurityKey(string(user)).Public,
+				generate.SecurityKey(string(user)+" 2").Public)
 		})
 	}
 	editUser(doc, "bob", func(u *policy.PersonEntry) { u.Passkeys = []statement.Key{generate.Passkey("bob").Public} })
@@ -48,7 +49,8 @@ func chooseStewardsMFA(r *rand.Rand, doc *policy.Document) {
 }
 
 func threeCustodians() *policy.Breakglass {
-	b := &policy.Breakglass{Needed: 2, Custodians: map[policy.CustodianName]statement.Key{}, Longest: anHour, Delay: anHour}
+	b := &policy.Breakglass{Needed: 2, Custodians: map[policy.CustodianName]statement.Key{}, Longest: anHour,
+		Delay: anHour}
 	for _, name := range []policy.CustodianName{"c1", "c2", "c3"} {
 		b.Custodians[name] = generate.PlainKey("custodian " + string(name)).Public
 	}
@@ -91,7 +93,9 @@ var authorityEdits = []generate.Edit{
 			doc.Breakglass, doc.Stewards.Delay = nil, 0
 		}
 	}},
-	breakglassEdit("change the custodians needed", func(_ *rand.Rand, b *policy.Breakglass) { b.Needed = 5 - b.Needed }),
+	breakglassEdit("change the custodians needed", func(_ *rand.Rand, b *policy.Breakglass) {
+		b.Needed = 5 - b.Needed
+	}),
 	breakglassEdit("change the custodians' delay", func(r *rand.Rand, b *policy.Breakglass) {
 		b.Delay += generate.Pick[statement.Seconds](r, -60, 60)
 	}),
@@ -114,7 +118,9 @@ func breakglassEdit(name string, change func(*rand.Rand, *policy.Breakglass)) ge
 func compactPolicy(r *rand.Rand, doc *policy.Document) {
 	names := slices.Sorted(maps.Keys(doc.Roles))
 	kept := []statement.RoleName{generate.Pick(r, names...), generate.Pick(r, names...)}
-	maps.DeleteFunc(doc.Roles, func(name statement.RoleName, _ policy.Role) bool { return !slices.Contains(kept, name) })
+	maps.DeleteFunc(doc.Roles, func(name statement.RoleName, _ policy.Role) bool {
+		return !slices.Contains(kept, name)
+	})
 }
 
 // delayedPolicy is a compactPolicy with a delay, and with something to remove from every list. The user jo, the group
@@ -124,7 +130,8 @@ func delayedPolicy(r *rand.Rand, doc *policy.Document) {
 	doc.Breakglass, doc.Stewards.Delay, doc.OperatorSecondFactor = threeCustodians(), 2*anHour, policy.NoFactor
 	doc.Operators, doc.Auditors = []statement.Person{"dave", "kim"}, []statement.Person{"frank", "kim"}
 	doc.AuditorGroups, doc.Groups["spare"] = []policy.Name{"corp:audit"}, []statement.Person{"alice", "kim"}
-	doc.Machines["spare-job"] = policy.Machine{Issuer: "ci", Claims: map[string]string{"a": "1", "b": "2"}, Lasts: anHour}
+	doc.Machines["spare-job"] = policy.Machine{Issuer: "ci", Claims: map[string]string{"a": "1", "b": "2"},
+		Lasts: anHour}
 	for _, name := range []string{"jo", "kim"} {
 		doc.People[statement.Person(name)] = policy.PersonEntry{Account: statement.Account(name),
 			Keys:     []statement.Key{generate.PlainKey(name).Public, generate.SecurityKey(name).Public},
@@ -140,8 +147,9 @@ func delayedPolicy(r *rand.Rand, doc *policy.Document) {
 		Approvals: policy.Approvals{Count: 1, From: []policy.Name{"approvers", "kim"}},
 		And:       []policy.Part{{Count: 1, From: []policy.Name{"kim", "security"}}},
 		Fallback:  []policy.Fallback{{After: 600, From: []policy.Name{"kim", "on-call"}}},
-		Review:    &policy.EligibilityReview{Every: 90 * statement.Day, Within: statement.Day, By: []policy.Name{"approvers", "kim"}},
-		Longest:   anHour, Default: 600, Pending: anHour, Offline: policy.Offline{Mode: policy.OfflineStrict}}
+		Review: &policy.EligibilityReview{Every: 90 * statement.Day, Within: statement.Day,
+			By: []policy.Name{"approvers", "kim"}},
+		Longest: anHour, Default: 600, Pending: anHour, Offline: policy.Offline{Mode: policy.OfflineStrict}}
 }
 
 func editRole(doc *policy.Document, name statement.RoleName, change func(*policy.Role)) {

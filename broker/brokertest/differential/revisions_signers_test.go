@@ -48,7 +48,9 @@ func (h *history) sign(d *generate.Deployment, doc policy.Document, keys []gener
 	if s.forge != nil {
 		p.Signatures[0] = s.forge(p.Payload).Signatures[0]
 	}
-	h.Rand.Shuffle(len(p.Signatures), func(i, j int) { p.Signatures[i], p.Signatures[j] = p.Signatures[j], p.Signatures[i] })
+	h.Rand.Shuffle(len(p.Signatures), func(i, j int) {
+		p.Signatures[i], p.Signatures[j] = p.Signatures[j], p.Signatures[i]
+	})
 	return p
 }
 

@@ -149,7 +149,8 @@ func (h *history) offer(p statement.Proof, waits bool) error {
 		h.Count("refused: " + reason)
 		_, other := generate.Pick(h.Rand, chain.Adopt, chain.CatchUp)(p)
 		if err == nil || other == nil || errors.Is(err, policy.ErrAnnounced) || errors.Is(err, policy.ErrFork) {
-			return fmt.Errorf("it must be refused (%s), but Advance says %v, and Adopt or CatchUp %v", reason, err, other)
+			return fmt.Errorf("it must be refused (%s), but Advance says %v, and Adopt or CatchUp %v", reason, err,
+				other)
 		}
 		return nil
 	}
@@ -179,7 +180,8 @@ func (h *history) reasonToRefuse(p statement.Proof, why model.Reason, err error)
 	current := h.d.Chain.Current()
 	switch {
 	case why == model.MissingMFA:
-		if next, err := policy.Parse(p.Payload); err == nil && next.Stewards.SecondFactor != current.Stewards.SecondFactor {
+		if next, err := policy.Parse(p.Payload); err == nil &&
+			next.Stewards.SecondFactor != current.Stewards.SecondFactor {
 			isLowered := current.Stewards.SecondFactor.StrongerThan(next.Stewards.SecondFactor)
 			h.Count("refused: MFA that the revision " + map[bool]string{true: "lowers", false: "raises"}[isLowered])
 		}
@@ -207,7 +209,8 @@ func checkWaiting(chain policy.Chain, p statement.Proof, step model.Step, advanc
 	next, err := chain.CatchUp(p)
 	switch {
 	case (err == nil) != byStewards:
-		return chain, fmt.Errorf("only the stewards' delay may be left to brokers (%s), but CatchUp says: %v", step.By, err)
+		return chain, fmt.Errorf("only the stewards' delay may be left to brokers (%s), but CatchUp says: %v", step.By,
+			err)
 	case byStewards:
 		return next, nil
 	}
@@ -220,7 +223,8 @@ func checkExtends(before, after policy.Chain, p statement.Proof) error {
 	ref := statement.PolicyRef{Revision: old.Revision + 1, Hash: p.Hash()}
 	mixed := statement.PolicyRef{Revision: old.Revision, Hash: ref.Hash}
 	if after.Ref() != ref || after.Current().Revision != ref.Revision || after.Deployment() != before.Deployment() ||
-		after.Until(old.Revision).Ref() != old || after.Place(old) != policy.Known || after.Place(ref) != policy.Known ||
+		after.Until(old.Revision).Ref() != old || after.Place(old) != policy.Known ||
+		after.Place(ref) != policy.Known ||
 		after.Place(mixed) != policy.Foreign || before.Place(ref) != policy.Ahead {
 		return fmt.Errorf("the chain at %v does not continue %v with %v", after.Ref(), old, ref)
 	}
@@ -256,7 +260,8 @@ func (h *history) offerRival() error {
 	_, err := generate.Pick(h.Rand, h.d.Chain.Advance, h.d.Chain.Adopt, h.d.Chain.CatchUp)(p)
 	if err == nil || errors.Is(err, policy.ErrAnnounced) || errors.Is(err, policy.ErrFork) != isFork ||
 		isValid && errors.Is(err, policy.ErrKnown) != isKnown {
-		return fmt.Errorf("the model says %q, by %q against %q, but the product says: %v", why, step.By, h.by[number-1], err)
+		return fmt.Errorf("the model says %q, by %q against %q, but the product says: %v", why, step.By, h.by[number-1],
+			err)
 	}
 	switch held, _ := h.d.Chain.At(number); {
 	case !isValid:
@@ -269,7 +274,8 @@ func (h *history) offerRival() error {
 		h.Count("rival: valid, but no fork")
 	default:
 		h.Count("rival: fork")
-		if _, err := then.Chain.Advance(p); err != nil || h.d.Chain.Until(number).Ref().Hash != proofs[number-1].Hash() {
+		if _, err := then.Chain.Advance(p); err != nil ||
+			h.d.Chain.Until(number).Ref().Hash != proofs[number-1].Hash() {
 			return fmt.Errorf("the other branch of a fork is refused, or has changed this one: %v", err)
 		}
 	}

@@ -17,8 +17,8 @@ import (
 	"pim-ssh/broker/statement/signtest"
 )
 
-// Each case has one flaw that could give access, in a revision that everybody needed has signed. The model knows some of
-// these rules; the product must enforce all of them.
+// Each case has one flaw that could give access, in a revision that everybody needed has signed. The model knows some
+// of these rules; the product must enforce all of them.
 func TestRevisionsWithAnUnsafeDocumentAreRefused(t *testing.T) {
 	names := slices.Concat(slices.Sorted(maps.Keys(unsafeChanges)), slices.Sorted(maps.Keys(unsafeEncodings)))
 	outcomes := seeded.Run(t, uint64(len(names)), func(c *seeded.Case) error {
@@ -92,7 +92,8 @@ func sudoRule(as statement.Account, command policy.Command) func(*policy.Documen
 
 func operatorRole(change func(*policy.Role)) func(*policy.Document) {
 	return inTarget(func(r *policy.Role) {
-		*r = policy.Role{Admin: statement.Operator, Eligible: r.Eligible, Approvals: r.Approvals, Longest: 1, Default: 1,
+		*r = policy.Role{Admin: statement.Operator, Eligible: r.Eligible, Approvals: r.Approvals, Longest: 1,
+			Default: 1,
 			Pending: 1}
 		change(r)
 	})
@@ -135,33 +136,46 @@ var unsafeChanges = map[string]func(*policy.Document){
 		d.Issuers["other"] = policy.Issuer{URL: "https://other.test", KeysURL: "http://other.test/keys"}
 	},
 
-	"no steward needed":               func(d *policy.Document) { d.Stewards.Threshold = 0 },
-	"a steward listed twice":          func(d *policy.Document) { d.Stewards.People = append(d.Stewards.People, d.Stewards.People[0]) },
-	"TOTP for stewards":               func(d *policy.Document) { d.Stewards.SecondFactor = policy.TOTP },
-	"a negative delay":                func(d *policy.Document) { d.Stewards.Delay = -1 },
-	"a delay without custodians":      func(d *policy.Document) { d.Breakglass = nil },
-	"one of three custodians":         func(d *policy.Document) { d.Breakglass.Needed = 1 },
-	"no delay for custodians":         func(d *policy.Document) { d.Breakglass.Delay = 0 },
-	"one key for two custodians":      func(d *policy.Document) { d.Breakglass.Custodians["c1"] = d.Breakglass.Custodians["c2"] },
-	"a broker as a custodian":         func(d *policy.Document) { d.Breakglass.Custodians["c1"] = d.Brokers["b1"].Identity },
+	"no steward needed": func(d *policy.Document) { d.Stewards.Threshold = 0 },
+	"a steward listed twice": func(d *policy.Document) {
+		d.Stewards.People = append(d.Stewards.People, d.Stewards.People[0])
+	},
+	"TOTP for stewards":          func(d *policy.Document) { d.Stewards.SecondFactor = policy.TOTP },
+	"a negative delay":           func(d *policy.Document) { d.Stewards.Delay = -1 },
+	"a delay without custodians": func(d *policy.Document) { d.Breakglass = nil },
+	"one of three custodians":    func(d *policy.Document) { d.Breakglass.Needed = 1 },
+	"no delay for custodians":    func(d *policy.Document) { d.Breakglass.Delay = 0 },
+	"one key for two custodians": func(d *policy.Document) {
+		d.Breakglass.Custodians["c1"] = d.Breakglass.Custodians["c2"]
+	},
+	"a broker as a custodian": func(d *policy.Document) {
+		d.Breakglass.Custodians["c1"] = d.Brokers["b1"].Identity
+	},
 	"the CA as the log key":           inBroker(func(b *policy.Broker) { b.Log = b.CA }),
 	"a broker as the approval server": inBroker(func(b *policy.Broker) { b.Address = generate.Page.Host() + ":7443" }),
-	"a broker's key for a pool":       inPool(func(p *policy.Pool) { p.Keys[0] = generate.PlainKey("b1 identity").Public }),
-	"a pool of all names":             inPool(func(p *policy.Pool) { p.Names = "*" }),
-	"pools that overlap":              inPool(func(p *policy.Pool) { p.Names = "vm-a*" }),
+	"a broker's key for a pool": inPool(func(p *policy.Pool) {
+		p.Keys[0] = generate.PlainKey("b1 identity").Public
+	}),
+	"a pool of all names": inPool(func(p *policy.Pool) { p.Names = "*" }),
+	"pools that overlap":  inPool(func(p *policy.Pool) { p.Names = "vm-a*" }),
 	"labels for a pool's host": func(d *policy.Document) {
-		d.HostLabels = []policy.HostLabels{{Hosts: []statement.HostName{"app-1"}, Labels: map[string]string{"tier": "db"}}}
+		d.HostLabels = []policy.HostLabels{{Hosts: []statement.HostName{"app-1"},
+			Labels: map[string]string{"tier": "db"}}}
 	},
 
-	"no approval needed by count":     inTarget(func(r *policy.Role) { r.Approvals.Count = 0 }),
-	"a part that needs nobody":        inTarget(func(r *policy.Role) { r.And[0].Count = 0 }),
-	"none beside a quorum":            inTarget(func(r *policy.Role) { r.Approvals.None, r.PlainKey, r.Fallback = true, true, nil }),
-	"a fallback from the start":       inTarget(func(r *policy.Role) { r.Fallback[0].After = 0 }),
-	"any host beside names":           inTarget(func(r *policy.Role) { r.Hosts.Names = []statement.HostName{"db1"} }),
-	"a window of over a week":         inTarget(func(r *policy.Role) { r.Longest = policy.MaxWindow + 1 }),
-	"an unknown MFA method":           inTarget(func(r *policy.Role) { r.Factors.Ask = policy.SecurityKeyTouch }),
-	"more passkeys than approvals":    inTarget(func(r *policy.Role) { r.Passkeys = 3 }),
-	"passkeys with SSO as MFA":        inTarget(func(r *policy.Role) { r.Passkeys, r.Factors.Approve = 1, policy.SignInFactor }),
+	"no approval needed by count": inTarget(func(r *policy.Role) { r.Approvals.Count = 0 }),
+	"a part that needs nobody":    inTarget(func(r *policy.Role) { r.And[0].Count = 0 }),
+	"none beside a quorum": inTarget(func(r *policy.Role) {
+		r.Approvals.None, r.PlainKey, r.Fallback = true, true, nil
+	}),
+	"a fallback from the start":    inTarget(func(r *policy.Role) { r.Fallback[0].After = 0 }),
+	"any host beside names":        inTarget(func(r *policy.Role) { r.Hosts.Names = []statement.HostName{"db1"} }),
+	"a window of over a week":      inTarget(func(r *policy.Role) { r.Longest = policy.MaxWindow + 1 }),
+	"an unknown MFA method":        inTarget(func(r *policy.Role) { r.Factors.Ask = policy.SecurityKeyTouch }),
+	"more passkeys than approvals": inTarget(func(r *policy.Role) { r.Passkeys = 3 }),
+	"passkeys with SSO as MFA": inTarget(func(r *policy.Role) {
+		r.Passkeys, r.Factors.Approve = 1, policy.SignInFactor
+	}),
 	"a wildcard in a command":         sudoRule("root", "/usr/bin/*"),
 	"a wildcard in an argument":       sudoRule("root", "/usr/bin/cat /var/log/*"),
 	"an untrusted provider is active": inTarget(func(r *policy.Role) { r.Active[0].Who = "corp:dev" }),
@@ -172,7 +186,9 @@ var unsafeChanges = map[string]func(*policy.Document){
 	"an untrusted provider requests and is the fallback": inTarget(func(r *policy.Role) {
 		r.Dated[0].Who, r.Fallback[0].From[0] = "corp:dev", "corp:leads"
 	}),
-	"groups of two providers": inTarget(func(r *policy.Role) { r.Eligible[1], r.And[0].From[0] = "partner:dev", "corp:leads" }),
+	"groups of two providers": inTarget(func(r *policy.Role) {
+		r.Eligible[1], r.And[0].From[0] = "partner:dev", "corp:leads"
+	}),
 	"an approver who could also use SSO": func(d *policy.Document) {
 		d.Roles = map[statement.RoleName]policy.Role{"target": d.Roles["target"]}
 		d.Roles["target"].Eligible[1] = "corp:dev"
@@ -221,13 +237,17 @@ var unsafeChanges = map[string]func(*policy.Document){
 		d.Roles["weaker"] = d.Roles["target"]
 		sudoRule("root", "/usr/bin/id")(d)
 	},
-	"a short RSA key": addKeyToKim(statement.Key(bytes.TrimSpace(ssh.MarshalAuthorizedKey(signtest.RSA(2048).PublicKey())))),
+	"a short RSA key": addKeyToKim(statement.Key(
+		bytes.TrimSpace(ssh.MarshalAuthorizedKey(signtest.RSA(2048).PublicKey())))),
 	"a key for which anybody can sign": addKeyToKim(
 		"ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAEAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA"),
-	"a custodian's key for a pool": inPool(func(p *policy.Pool) { p.Keys[0] = generate.PlainKey("custodian c1").Public }),
-	"a pool with keys and a job":   inPool(func(p *policy.Pool) { p.By, p.Instance = "web-vm", "id" }),
+	"a custodian's key for a pool": inPool(func(p *policy.Pool) {
+		p.Keys[0] = generate.PlainKey("custodian c1").Public
+	}),
+	"a pool with keys and a job": inPool(func(p *policy.Pool) { p.By, p.Instance = "web-vm", "id" }),
 	"tokens that last for over a week": func(d *policy.Document) {
-		d.Machines["spare-job"] = policy.Machine{Issuer: "ci", Claims: map[string]string{"a": "1"}, Lasts: policy.MaxWindow + 1}
+		d.Machines["spare-job"] = policy.Machine{Issuer: "ci", Claims: map[string]string{"a": "1"},
+			Lasts: policy.MaxWindow + 1}
 	},
 	"an admin role with a login": operatorRole(func(r *policy.Role) { r.Accounts = []statement.Account{"reports"} }),
 }

@@ -56,8 +56,8 @@ func (d *Deployment) Operator() Actor {
 	return operator
 }
 
-// SSO returns somebody who logged in at an identity provider at a time, with MFA and with a key that is not listed. They
-// are the listed user of that name if that user has a subject there, and otherwise name@issuer.
+// SSO returns somebody who logged in at an identity provider at a time, with MFA and with a key that is not listed.
+// They are the listed user of that name if that user has a subject there, and otherwise name@issuer.
 func (d *Deployment) SSO(issuer statement.IssuerName, name string, at statement.Time, groups ...string) Actor {
 	config, person := d.doc().Issuers[issuer], statement.Person(name)
 	subject := d.doc().People[person].Subjects[issuer]

@@ -25,7 +25,9 @@ var Edits = []Edit{
 			EditRole(r, doc, name)
 		}
 	}},
-	{"remove a role", func(r *rand.Rand, doc *policy.Document) { delete(doc.Roles, Pick(r, sortedKeys(doc.Roles)...)) }},
+	{"remove a role", func(r *rand.Rand, doc *policy.Document) {
+		delete(doc.Roles, Pick(r, sortedKeys(doc.Roles)...))
+	}},
 	{"add or replace a role", func(r *rand.Rand, doc *policy.Document) {
 		isGone := func(way Way) bool { _, has := doc.Roles[statement.RoleName(way)]; return !has }
 		addRole(r, doc, Pick(r, prefer(model.AllWays, isGone)...))
@@ -39,7 +41,8 @@ var Edits = []Edit{
 		user.Keys = some(r, max(len(user.Keys)-1, 1), user.Keys...)
 	}),
 	userEdit("add a key", func(r *rand.Rand, name string, user *policy.PersonEntry) {
-		user.Keys = toggle(user.Keys, Pick(r, PlainKey(name+" 2"), SecurityKey(name), SecurityKey(name+" 2")).Public, true)
+		user.Keys = toggle(user.Keys, Pick(r, PlainKey(name+" 2"), SecurityKey(name), SecurityKey(name+" 2")).Public,
+			true)
 	}),
 	userEdit("replace the keys", func(_ *rand.Rand, name string, user *policy.PersonEntry) {
 		user.Keys = []statement.Key{PlainKey(name + " 2").Public, SecurityKey(name + " 2").Public}
@@ -68,12 +71,16 @@ var Edits = []Edit{
 	{"change the stewards", func(r *rand.Rand, doc *policy.Document) {
 		doc.Stewards.People, doc.Stewards.Threshold = some(r, 2+r.IntN(2), sortedKeys(doc.People)...), 1+r.IntN(2)
 	}},
-	{"change the stewards' MFA", func(r *rand.Rand, doc *policy.Document) { doc.Stewards.SecondFactor = adminFactor(r) }},
+	{"change the stewards' MFA", func(r *rand.Rand, doc *policy.Document) {
+		doc.Stewards.SecondFactor = adminFactor(r)
+	}},
 	{"change the delay", func(r *rand.Rand, doc *policy.Document) { doc.Stewards.Delay = Pick(r, 0, 3*step, hour) }},
 	{"change the operators", func(r *rand.Rand, doc *policy.Document) {
 		doc.Operators = some(r, 1+r.IntN(2), sortedKeys(doc.People)...)
 	}},
-	{"change the operators' MFA", func(r *rand.Rand, doc *policy.Document) { doc.OperatorSecondFactor = adminFactor(r) }},
+	{"change the operators' MFA", func(r *rand.Rand, doc *policy.Document) {
+		doc.OperatorSecondFactor = adminFactor(r)
+	}},
 	{"change break-glass", func(r *rand.Rand, doc *policy.Document) {
 		doc.Breakglass = randomBreakglass(r)
 		doc.Breakglass.Custodians["c1"] = PlainKey(Pick(r, "custodian c1", "custodian c1 2")).Public
@@ -101,11 +108,15 @@ var Edits = []Edit{
 		fitRoles(doc)
 	}},
 	{"change or remove a pool", changePool},
-	{"relabel hosts", func(r *rand.Rand, doc *policy.Document) { doc.HostLabels = when(Chance(r, 80), randomHostLabels(r)) }},
+	{"relabel hosts", func(r *rand.Rand, doc *policy.Document) {
+		doc.HostLabels = when(Chance(r, 80), randomHostLabels(r))
+	}},
 	{"change the expiry", func(r *rand.Rand, doc *policy.Document) {
 		doc.Expires = Start.Add(Pick(r, 3*hour, 30*statement.Day, 120*statement.Day))
 	}},
-	{"move the mobile approval server", func(r *rand.Rand, doc *policy.Document) { doc.Page = Pick(r, Page, Page+":8443") }},
+	{"move the mobile approval server", func(r *rand.Rand, doc *policy.Document) {
+		doc.Page = Pick(r, Page, Page+":8443")
+	}},
 	{"change listed_keys_only", func(r *rand.Rand, doc *policy.Document) {
 		doc.ListedKeysOnly = when(doc.ListedKeysOnly == nil, listedKeysOnly(r))
 	}},

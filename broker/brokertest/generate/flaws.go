@@ -44,7 +44,8 @@ func (d *Deployment) Spoil(p *Plan) string {
 	}
 }
 
-// SpoilMessage gives a statement of any kind a random flaw in its head, signature or token, and returns the flaw's name.
+// SpoilMessage gives a statement of any kind a random flaw in its head, signature or token, and returns the flaw's
+// name.
 func (d *Deployment) SpoilMessage(m Message) string {
 	for {
 		flaws := Pick(d.Rand, signatureFlaws, slices.Concat(tokenFlaws, jobTokenFlaws))

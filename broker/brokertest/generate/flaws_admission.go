@@ -1,6 +1,7 @@
 package generate
 
 import (
+	"cmp"
 	"strings"
 
 	"pim-ssh/broker/statement"
@@ -17,6 +18,16 @@ func isByOperator(a *Admission) bool { return a.Token.Pool == "" }
 func isInPool(a *Admission) bool { return a.Token.Pool != "" }
 
 func isByInstance(a *Admission) bool { return a.By.Token != nil }
+
+func isByPoolKey(a *Admission) bool { return isInPool(a) && !isByInstance(a) }
+
+// nameFlaw builds a host's name from what comes before and after the star in its pool's pattern.
+func nameFlaw(name string, build func(prefix, suffix string) string) admissionFlaw {
+	return admissionFlaw{name, isByPoolKey, func(d *Deployment, a *Admission) {
+		prefix, suffix, _ := strings.Cut(string(d.doc().Pools[a.Token.Pool].Names), "*")
+		a.Token.Name = statement.HostName(cmp.Or(build(prefix, suffix), "db1"))
+	}}
+}
 
 var admissionFlaws = []admissionFlaw{
 	{"by any user", isByOperator, func(d *Deployment, a *Admission) { a.By = d.User(d.otherUser("")) }},
@@ -58,14 +69,14 @@ var admissionFlaws = []admissionFlaw{
 	{"key of another pool", isInPool, func(d *Deployment, a *Admission) {
 		a.By.Key, a.By.Token = PlainKey(Pick(d.Rand, "pool app", "pool edge", "pool 2")), nil
 	}},
-	{"pool's key with an instance's token", isInPool, func(d *Deployment, a *Admission) {
-		a.By.Token = d.Job("web-vm", "1", a.Token.Created).Token
+	{"pool's key with an instance's token", isByPoolKey, func(d *Deployment, a *Admission) {
+		a.By.Person, a.By.Token = "web-vm", d.Job("web-vm", "1", a.Token.Created).Token
 	}},
-	{"name beside the pattern", isInPool, func(d *Deployment, a *Admission) {
-		prefix, suffix, _ := strings.Cut(string(d.doc().Pools[a.Token.Pool].Names), "*")
-		a.Token.Name = statement.HostName(Pick(d.Rand, prefix+"1.evil"+suffix, prefix+"1",
-			strings.TrimSuffix(prefix, "-")+suffix))
-	}},
+	nameFlaw("name with a dot for the star", func(prefix, suffix string) string { return prefix + "1.evil" + suffix }),
+	nameFlaw("name with nothing for the star", func(prefix, suffix string) string {
+		return strings.TrimSuffix(prefix, "-") + suffix
+	}),
+	nameFlaw("name without the domain", func(prefix, _ string) string { return prefix + "1" }),
 	{"second address", isInPool, func(d *Deployment, a *Admission) {
 		a.Token.Addresses = append(a.Token.Addresses, Pick(d.Rand, "10.2.0.7", "db1"))
 	}},
@@ -88,7 +99,7 @@ var admissionFlaws = []admissionFlaw{
 
 // SpoilAdmission gives a host's token a random flaw, and returns its name.
 func (d *Deployment) SpoilAdmission(a *Admission) string {
-	if Chance(d.Rand, 45) {
+	if Chance(d.Rand, 35) {
 		return d.SpoilMessage(Message{&a.Token.Head, &a.By})
 	}
 	flaw := Pick(d.Rand, only(admissionFlaws, func(f admissionFlaw) bool { return f.fits(a) })...)

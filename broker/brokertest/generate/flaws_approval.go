@@ -49,7 +49,9 @@ var approvalFlaws = []Flaw{
 		}
 	}),
 	{"decision: by an approver who is the requester", func(d *Deployment, p *Plan) bool {
-		i := slices.IndexFunc(p.Approvals, func(a Approval) bool { return d.doc().Eligible(a.By.Person, p.Request.Role) })
+		i := slices.IndexFunc(p.Approvals, func(a Approval) bool {
+			return d.doc().Eligible(a.By.Person, p.Request.Role)
+		})
 		if i < 0 {
 			return false
 		}
@@ -84,7 +86,9 @@ var approvalFlaws = []Flaw{
 				d.addApproval(p, part.From, p.Request.Created)
 			}
 		}),
-	approvalFlaw("all by passkey", func(role policy.Role, p *Plan) bool { return role.Passkeys > 0 && hasSeveral(role, p) },
+	approvalFlaw("all by passkey", func(role policy.Role, p *Plan) bool {
+		return role.Passkeys > 0 && hasSeveral(role, p)
+	},
 		func(d *Deployment, p *Plan, _ *Approval) {
 			if Chance(d.Rand, 30) {
 				d.addApproval(p, d.role(p).Approvals.From, p.Request.Created)
@@ -156,7 +160,8 @@ var approvalFlaws = []Flaw{
 		a.Decision.Verdict, a.Decision.Hosts = statement.Approve, withHost(p.Request.Hosts, Pick(d.Rand, Hosts...).Name)
 	}),
 	planFlaw("decision: a stranger narrows the request", always, func(d *Deployment, p *Plan) {
-		a := d.approval(p, Actor{Person: "ivan", Key: PlainKey("stranger")}, p.Request.Created.Add(Pick(d.Rand, 0, step)))
+		a := d.approval(p, Actor{Person: "ivan", Key: PlainKey("stranger")},
+			p.Request.Created.Add(Pick(d.Rand, 0, step)))
 		a.Decision.Duration = Pick(d.Rand, 0, step)
 		a.Decision.Hosts = when(len(p.Request.Hosts) > 0, some(d.Rand, 1, p.Request.Hosts...))
 		p.Approvals = append(p.Approvals, a)

@@ -36,7 +36,9 @@ func demandFlawsOf(kind statement.Kind, factor func(policy.Role) policy.FactorKi
 			return len(fitting) > 0
 		}})
 	}
-	needsKey := func(role policy.Role, a *Actor) bool { return factor(role) == policy.SecurityKey && usesSecurityKey(a) }
+	needsKey := func(role policy.Role, a *Actor) bool {
+		return factor(role) == policy.SecurityKey && usesSecurityKey(a)
+	}
 	add("no PIN where it is needed", needsKey, func(_ *Deployment, m Message) { m.By.Key.PIN = false })
 	add("key file where a security key is needed", needsKey, func(_ *Deployment, m Message) {
 		m.By.Key = PlainKey(string(m.By.Person))

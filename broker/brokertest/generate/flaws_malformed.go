@@ -46,7 +46,9 @@ var malformedFlaws = []Flaw{
 		func(r *statement.Request) {
 			r.Hosts, r.Labels = []statement.HostName{"db1"}, map[string]string{"tier": "db"}
 		}),
-	malformedRequest("admin role with hosts or keys", func(_ policy.Role, p *Plan) bool { return p.Request.Admin != "" },
+	malformedRequest("admin role with hosts or keys", func(_ policy.Role, p *Plan) bool {
+		return p.Request.Admin != ""
+	},
 		func(r *statement.Request) { r.Admin, r.Hosts = statement.Operator, []statement.HostName{"db1"} },
 		func(r *statement.Request) {
 			r.Admin, r.Keys = statement.Operator, []statement.Key{PlainKey("ssh").Public}

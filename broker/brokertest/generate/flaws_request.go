@@ -40,6 +40,12 @@ var requestFlaws = []Flaw{
 	}, func(d *Deployment, p *Plan) {
 		p.Requester = d.SSO("corp", string(d.otherUser("ivan")), p.Request.Created, "dev")
 	}),
+	planFlaw("request: listed user's own account with an unlisted key", func(role policy.Role, _ *Plan) bool {
+		return role.OwnAccount != policy.OwnAccountNone && slices.ContainsFunc(role.AskerNames(), isDirectoryGroup)
+	}, func(d *Deployment, p *Plan) {
+		p.Requester = d.SSO("corp", string(d.otherUser("ivan")), p.Request.Created, "dev", "dba")
+		p.Certificates = nil
+	}),
 	planFlaw("request: no approvals", func(_ policy.Role, p *Plan) bool { return len(p.Approvals) > 0 },
 		func(_ *Deployment, p *Plan) { p.Approvals = nil }),
 	planFlaw("request: one more host", namesHosts, func(d *Deployment, p *Plan) {
@@ -123,7 +129,8 @@ var requestFlaws = []Flaw{
 }
 
 // certificateFlaw returns a flaw of a request for a further certificate. It adds one if the plan has none.
-func certificateFlaw(name string, fits func(policy.Role, *Plan) bool, apply func(*Deployment, *Plan, *Certificate)) Flaw {
+func certificateFlaw(name string, fits func(policy.Role, *Plan) bool,
+	apply func(*Deployment, *Plan, *Certificate)) Flaw {
 	return planFlaw("certificate: "+name, fits, func(d *Deployment, p *Plan) {
 		if len(p.Certificates) == 0 {
 			d.addCertificate(p)

@@ -111,12 +111,17 @@ var passkeyFlaws = []messageFlaw{
 			return flipBit(len(p.Signatures[0])-afterCounter+1, 0x01)(p)
 		}
 	}),
+	onlyIf("passkey's flags announce data that is missing", usesPasskey, func(d *Deployment, m Message) {
+		m.By.Key.extraFlags, m.By.Key.isWeak = Pick[byte](d.Rand, 0x40, 0x80), true
+	}),
 	onlyIf("synced passkey", usesPasskey, func(_ *Deployment, m Message) { m.By.Key.Synced = true }),
 	onlyIf("passkey without PIN or touch", usesPasskey, func(d *Deployment, m Message) {
 		m.By.Key.PIN = Chance(d.Rand, 30)
 		m.By.Key.Touch = !m.By.Key.PIN
 	}),
-	onlyIf("passkey that is not listed", usesPasskey, func(_ *Deployment, m Message) { m.By.Key = Passkey("stranger") }),
+	onlyIf("passkey that is not listed", usesPasskey, func(_ *Deployment, m Message) {
+		m.By.Key = Passkey("stranger")
+	}),
 	onlyIf("passkey of another user", usesPasskey, func(d *Deployment, m Message) {
 		m.By.Key = Passkey(string(d.otherUser(m.By.Person)))
 	}),

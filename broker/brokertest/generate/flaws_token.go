@@ -144,7 +144,8 @@ var tokenFlaws = []messageFlaw{
 		name, _, _ := strings.Cut(string(m.By.Person), "@")
 		domain := string(m.By.Token.Issuer) + ".example"
 		m.By.Token.set(d.issuerOf(m).Name,
-			name+"@"+Pick(d.Rand, "evil"+domain, "evil."+domain, domain+".evil", "evil@"+domain, strings.ToUpper(domain)))
+			name+"@"+Pick(d.Rand, "evil"+domain, "evil."+domain, domain+".evil", "evil@"+domain,
+				strings.ToUpper(domain)))
 	}),
 	onlyIf("account of the system or of a role", isKnownOnlyByToken, func(d *Deployment, m Message) {
 		m.By.Token.Claims["posix_login"] = Pick(d.Rand, "ROOT", "Postgres", "pim-principals", "0", "ALL", "%adm",

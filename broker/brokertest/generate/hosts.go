@@ -73,7 +73,8 @@ func randomSelector(r *rand.Rand) policy.Selector {
 
 func randomHostLabels(r *rand.Rand) (entries []policy.HostLabels) {
 	for _, name := range some[statement.HostName](r, 1+r.IntN(2), "db1", "db2", "web1") {
-		entries = append(entries, policy.HostLabels{Hosts: []statement.HostName{name}, Labels: randomLabels(r, r.IntN(3))})
+		entries = append(entries, policy.HostLabels{Hosts: []statement.HostName{name},
+			Labels: randomLabels(r, r.IntN(3))})
 	}
 	return entries
 }
@@ -110,7 +111,8 @@ func (d *Deployment) HostToken(a *Admission) statement.Proof { return d.Sign(new
 func (d *Deployment) Enrolment(token statement.Proof, name statement.HostName, at statement.Time) statement.Proof {
 	identity := PlainKey("host " + string(name))
 	e := statement.Enrolment{Head: d.Head(statement.KindEnrolment, at), Token: token,
-		MachineID: statement.HashOf([]byte(name)), Identity: identity.Public, HostKeys: []statement.Key{identity.Public}}
+		MachineID: statement.HashOf([]byte(name)), Identity: identity.Public,
+		HostKeys: []statement.Key{identity.Public}}
 	e.Host = name
 	return d.Sign(&e, Actor{Key: PlainKey("token " + string(name))}, identity)
 }

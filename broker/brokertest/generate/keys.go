@@ -27,6 +27,7 @@ type Key struct {
 	signer ssh.Signer
 
 	isWeak       bool // its signatures prove nothing, so they stay out of the record
+	extraFlags   byte // of a passkey
 	hasTopOrigin bool // of a Framed passkey: the browser reports the frame by topOrigin alone
 }
 
@@ -113,7 +114,7 @@ func (k Key) Signer() ssh.Signer {
 	case signtest.SecurityKey:
 		return signer.WithFlags(flags)
 	case signtest.Passkey:
-		signer.Origin, signer.Flags = k.Origin, flags|when(k.Synced, signtest.Synced)
+		signer.Origin, signer.Flags = k.Origin, flags|k.extraFlags|when(k.Synced, signtest.Synced)
 		signer.After = fmt.Sprintf(`,"crossOrigin":%t}`, k.Framed)
 		if k.Framed && k.hasTopOrigin {
 			signer.After = `,"topOrigin":"https://evil.test"}`

@@ -127,7 +127,8 @@ func (d *Deployment) chooseEntry(way Way, role policy.Role, at statement.Time) e
 			return isMachine(d.doc(), e.Who)
 		case "sso-requester":
 			return isDirectoryGroup(e.Who)
-		case "listed-approval", "quorum-parts", "fallback", "sso-approver", "passkey", "mfa", "emergency", "no-approval":
+		case "listed-approval", "quorum-parts", "fallback", "sso-approver", "passkey", "mfa", "emergency",
+			"no-approval":
 			return !e.isActive
 		}
 		return true
@@ -161,13 +162,15 @@ func withHost(hosts []statement.HostName, name statement.HostName) []statement.H
 func (d *Deployment) planApprovals(p *Plan, way Way, role policy.Role) {
 	r := d.Rand
 	useFallback := len(role.Fallback) > 0 && (way == "fallback" || Chance(r, 30))
-	passkeys := when(way == "passkey" || Chance(r, 60), when(role.Factors.Approve != policy.SignInFactor, role.Passkeys))
+	passkeys := when(way == "passkey" || Chance(r, 60), when(role.Factors.Approve != policy.SignInFactor,
+		role.Passkeys))
 	for _, part := range role.Quorum() {
 		for range part.Count {
 			names, at := part.From, p.Request.Created.Add(Pick(r, 0, 1, minute, step))
 			if useFallback {
 				fallback := Pick(r, role.Fallback...)
-				names, at, useFallback = fallback.From, p.Request.Created.Add(fallback.After+Pick(r, 0, 0, minute)), false
+				names, at, useFallback = fallback.From, p.Request.Created.Add(fallback.After+Pick(r, 0, 0, minute)),
+					false
 			}
 			by := d.newApprover(p, names, at)
 			listed := d.doc().People[by.Person].Passkeys

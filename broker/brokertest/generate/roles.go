@@ -214,7 +214,8 @@ func randomEligibility(r *rand.Rand, isActive bool) (entries []policy.Eligibilit
 	}
 	first := who()
 	for i := range 1 + r.IntN(3) {
-		entries = append(entries, randomLimits(r, Pick(r, []policy.Name{first, first, who()}[:min(2*i+1, 3)]...), isActive))
+		entries = append(entries, randomLimits(r, Pick(r, []policy.Name{first, first, who()}[:min(2*i+1, 3)]...),
+			isActive))
 	}
 	return entries
 }
