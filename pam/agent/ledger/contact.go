@@ -24,6 +24,14 @@ func contactAt(wall statement.Time, clock clock.Clock) Contact {
 	return Contact{Wall: wall, Boot: clock.Boot() - age}
 }
 
+// contactFile, in /run, has the boottime of the last contact. So setting the clock does not change its age for a new
+// agent either, as long as the machine does not reboot.
+const contactFile = "last-contact.json"
+
+func (l *Ledger) loadContact(inSpool statement.Time) Contact {
+	return Contact{Wall: inSpool, Boot: l.loadBoottime(contactFile, inSpool, contactAt(inSpool, l.clock).Boot)}
+}
+
 // takeBeat completes the list, and counts the beat as contact unless this host may have missed an end, or doubts the
 // broker's record or clock.
 func (s *Stream) takeBeat(frame watch.Frame) error {
@@ -41,15 +49,15 @@ func (s *Stream) takeBeat(frame watch.Frame) error {
 
 	now := l.clock.Now()
 	skew := now.Sub(frame.Beat)
-	isContact := max(skew, -skew) <= broker.MaxAhead
+	contact, isContact := contactAt(now, l.clock), max(skew, -skew) <= broker.MaxAhead
 	l.mu.Lock()
 	l.skew, l.rules = skew, int64(frame.Rules)
 	if isContact {
-		l.contact = contactAt(now, l.clock)
+		l.contact = contact
 	}
 	l.mu.Unlock()
 	if isContact {
-		r.saveContact(now)
+		r.saveContact(contact)
 	} else if !r.throttle.Recently("skew", writePause) {
 		l.log.Error("the clocks of this host and the broker differ too much; treating this broker as unreachable", "broker", frame.Beat, "host", now)
 	}
@@ -61,13 +69,15 @@ const writePause = time.Second
 
 // saveContact writes the time of the last contact and the log index. These writes also show within a beat that the disk
 // has failed.
-func (r *Receiver) saveContact(contact statement.Time) {
+func (r *Receiver) saveContact(contact Contact) {
 	l, now := r.ledger, r.ledger.clock.Boot()
 	if r.contactSavedAt != 0 && now-r.contactSavedAt < writePause {
 		return
 	}
 	r.contactSavedAt = now
-	l.logIfInvalid(errors.Join(l.spool.PutTime(storage.ContactFile, contact), l.spool.PutNumber(storage.LogIndexFile, r.reachedIndex)))
+	l.saveBoottime(contactFile, contact.Wall, contact.Boot)
+	l.logIfInvalid(errors.Join(l.spool.PutTime(storage.ContactFile, contact.Wall),
+		l.spool.PutNumber(storage.LogIndexFile, r.reachedIndex)))
 }
 
 // strictLimit is the greatest age of the last contact under `offline: strict`: three beats.

@@ -117,7 +117,7 @@ func Open(c Config) (*Ledger, error) {
 	l.wasEnforcing.Store(l.readEnforcing())
 	l.enrolment, l.host, l.chain, l.epoch = saved.Enrolment, saved.Enrolment.Host, saved.Chain, saved.Epoch
 	l.checkpoint = l.loadCheckpoint(saved.Chain)
-	l.contact, l.newestTime = contactAt(saved.Contact, l.clock), saved.NewestTime
+	l.contact, l.newestTime = l.loadContact(saved.Contact), saved.NewestTime
 	l.certain = l.loadCertainTime(saved.CertainTime)
 	l.tombstones, l.forgotten = saved.Tombstones, saved.Forgotten
 	if saved.NewestTimeRemoved {
@@ -186,13 +186,14 @@ func (l *Ledger) Reload() error {
 	for stem, d := range saved.Dossiers {
 		proved[stem] = prove(saved.Chain, d, saved.ProviderKeys[stem], saved.Enrolment.Host)
 	}
+	contact := l.loadContact(saved.Contact)
 
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.chain, l.host.Labels, l.stops[policyBroken] = saved.Chain, saved.Enrolment.Host.Labels, saved.PolicyError
 	l.newestTime = max(l.newestTime, saved.NewestTime)
 	if saved.Contact != 0 {
-		l.contact = contactAt(saved.Contact, l.clock)
+		l.contact = contact
 	}
 	maps.Copy(l.tombstones, saved.Tombstones)
 	for stem, d := range saved.Dossiers {

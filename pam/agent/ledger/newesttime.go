@@ -27,30 +27,39 @@ type certainTime struct {
 // too, as long as the machine does not reboot.
 const certainFile = "certain-time.json"
 
-// certainInBoot is the content of certainFile.
-type certainInBoot struct {
-	Time     statement.Time `json:"time"`
-	BootID   string         `json:"boot_id"`
-	Boottime int64          `json:"boottime"` // nanoseconds
-}
-
 // loadCertainTime continues from the last agent of this boot, or else from the time in the spool.
 func (l *Ledger) loadCertainTime(inSpool statement.Time) certainTime {
-	var f certainInBoot
-	data, err := os.ReadFile(filepath.Join(l.config.RunDir, certainFile))
-	if err != nil || statement.DecodeStrict(data, &f) != nil || f.BootID != l.config.BootID || f.Time != inSpool {
-		return certainTime{time: inSpool, boot: l.clock.Boot()}
-	}
-	return certainTime{time: f.Time, boot: time.Duration(f.Boottime)}
+	return certainTime{time: inSpool, boot: l.loadBoottime(certainFile, inSpool, l.clock.Boot())}
 }
 
 func (l *Ledger) saveCertainTime() {
 	c := &l.certain
 	c.saved = c.time
 	l.logIfInvalid(l.spool.PutTime(storage.CertainTimeFile, c.time))
-	data, err := json.Marshal(certainInBoot{c.time, l.config.BootID, int64(c.boot)})
+	l.saveBoottime(certainFile, c.time, c.boot)
+}
+
+// timeInBoot is the content of a file in /run that says at which boottime a time in the spool was current.
+type timeInBoot struct {
+	Time     statement.Time `json:"time"`
+	BootID   string         `json:"boot_id"`
+	Boottime int64          `json:"boottime"` // nanoseconds
+}
+
+// loadBoottime returns the boottime that was saved for a time during this boot, or else the fallback.
+func (l *Ledger) loadBoottime(file string, t statement.Time, fallback time.Duration) time.Duration {
+	var f timeInBoot
+	data, err := os.ReadFile(filepath.Join(l.config.RunDir, file))
+	if err != nil || statement.DecodeStrict(data, &f) != nil || f.BootID != l.config.BootID || f.Time != t {
+		return fallback
+	}
+	return time.Duration(f.Boottime)
+}
+
+func (l *Ledger) saveBoottime(file string, t statement.Time, boot time.Duration) {
+	data, err := json.Marshal(timeInBoot{t, l.config.BootID, int64(boot)})
 	if l.logIfInvalid(err); err == nil {
-		_ = atomicfile.WriteNoSync(filepath.Join(l.config.RunDir, certainFile), data) // or else the spool has it
+		_ = atomicfile.WriteNoSync(filepath.Join(l.config.RunDir, file), data) // or else the spool has the time
 	}
 }
 

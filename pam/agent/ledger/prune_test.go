@@ -343,6 +343,23 @@ func TestThreatTimeWithoutAnAgentIsNotTakenBack(t *testing.T) {
 	h.show(keptBack, false)
 }
 
+// The offline limit and the stewards' delay both count from the last contact.
+func TestThreatClockDoesNotChangeTheAgeOfTheLastContact(t *testing.T) {
+	for _, clockShows := range []statement.Seconds{0, statement.Day} {
+		h := newAgingHost(t)
+		then := h.clock.Now()
+		h.m.Clock.Pass(time.Minute)
+		h.setClockTo(then.Add(clockShows))
+		for _, load := range []func(){func() { h.must(h.Reload()) }, h.restart} {
+			load()
+			s := h.Snapshot()
+			if age := s.Boot - s.Contact.Boot; age.Round(time.Minute) != time.Minute {
+				t.Errorf("with the clock %d s after the last contact, its age is %s, want a minute", clockShows, age)
+			}
+		}
+	}
+}
+
 // A hostile broker cannot fill memory or disk with dossiers that open nothing. Open grants and all ends stay.
 func TestDossiersThatOpenNothingAreBounded(t *testing.T) {
 	deployment := brokertest.New(t, nil)
