@@ -44,17 +44,23 @@ func (v *HostView) Contact(now Now) { v.contact = now.True }
 func (v *HostView) ShowEnd(grantID string) { v.ended[grantID] = true }
 
 // ShowBlock records a block, or an unblock that is newer than every block of the key. A blocked key cannot unblock.
-func (v *HostView) ShowBlock(s Signed) {
+func (v *HostView) ShowBlock(s Signed, now Now) {
 	b, _ := v.chain.Block(s)
 	for _, key := range b.Keys {
 		switch known := v.blocked[key]; {
-		case !b.isNewerThan(known):
+		case !b.isNewerThan(known, now.Wall):
 		case !b.Lift:
 			v.blocked[key] = b
 		case b.Of == known.Of && !v.isBlocked(decode(s)):
 			delete(v.blocked, key)
 		}
 	}
+}
+
+// HasBlocked reports whether a key is blocked on the host.
+func (v *HostView) HasBlocked(key string) bool {
+	_, blocked := v.blocked[key]
+	return blocked
 }
 
 // ShowRestore records a restore that begins a new epoch.
@@ -153,7 +159,4 @@ func (v *HostView) isOffline(role Role, now Now) bool {
 
 // isBlocked reports whether a blocked key signed the message. A certificate for a blocked key is not the agent's
 // concern: the PAM module refuses it.
-func (v *HostView) isBlocked(m *message) bool {
-	_, blocked := v.blocked[m.signature.Key]
-	return blocked
-}
+func (v *HostView) isBlocked(m *message) bool { return v.HasBlocked(m.signature.Key) }

@@ -43,7 +43,7 @@ func newHost(t *testing.T) *host {
 	}
 	h.start(Config{StateDir: t.TempDir(), RunDir: t.TempDir(), CountFile: filepath.Join(t.TempDir(), "count"),
 		Hierarchies: []system.Hierarchy{system.Hierarchy(t.TempDir())}, IsEnforcing: func() bool { return h.enforcing },
-		Clock: clock.Clock{Boot: boot}, Log: slog.New(slog.DiscardHandler)})
+		Clock: clock.Clock{Wall: h.Head(statement.KindBlock, "frank").Created.Std, Boot: boot}, Log: slog.New(slog.DiscardHandler)})
 	return h
 }
 
@@ -203,6 +203,14 @@ func TestThreatWhichLiftsCount(t *testing.T) {
 			}
 			h.reboot()
 			h.take(h.sign("frank", false, 0))
+			return lift
+		}, false},
+		"one from before a block that came ahead of its revision": {func(h *host) statement.Proof {
+			old := h.Chain
+			h.revise(nil)
+			first, lift := h.sign("frank", false, 5), h.sign("dave", true, 10)
+			h.must(h.List.Take(old, h.bob, h.sign("frank", false, 20)))
+			h.take(first)
 			return lift
 		}, false},
 		"a former steward's, under the old revision": {func(h *host) statement.Proof {
