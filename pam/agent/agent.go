@@ -121,6 +121,9 @@ type Agent struct {
 	applying sync.Mutex                    // one call of ApplyPolicy at a time
 	applied  atomic.Pointer[appliedPolicy] // nil until applyPolicies has looked
 
+	// writeRulesFile is sudoers.Tools.WriteRules. TestLyingBrokers replaces it, because it starts two programs.
+	writeRulesFile func(sudoers.Tools, context.Context, string, broker.Grant) error
+
 	// maxConnections is how many connections stay open for sessions. Beyond it, sudo asks in open_session too.
 	maxConnections int
 
@@ -143,7 +146,7 @@ func New(ctx context.Context, c Config) (*Agent, error) {
 	a := &Agent{config: c, ledger: c.Ledger, observer: c.Observer, clock: c.Clock, log: c.Log,
 		throttle: clock.NewThrottle(c.Clock), openGrants: newIndex(), terminals: terminals.NewNotifier(c.Log),
 		wake: c.Ledger.Changed(), reload: clock.NewEvent(), startExpected: clock.NewEvent(), maxConnections: 4096}
-	a.claimsDue = clock.NewEvent()
+	a.claimsDue, a.writeRulesFile = clock.NewEvent(), sudoers.Tools.WriteRules
 	a.shortages = shortage.Probe{RunDir: c.RunDir, RunSpace: c.RunSpace, NameServiceHangs: c.NameServiceHangs}
 	a.rounds.done.L = &a.rounds.mu
 	_, err := os.Stat(filepath.Join(c.RunDir, sudoersDir))

@@ -56,7 +56,7 @@ func (a *Agent) openRules(ctx context.Context, w *window, g broker.Grant, sudo s
 
 func (a *Agent) writeRules(ctx context.Context, sudo sudoers.Tools, g broker.Grant) error {
 	return a.yieldingToEnds(ctx, func(ctx context.Context) error {
-		return sudo.WriteRules(ctx, filepath.Join(a.config.RunDir, sudoersDir), g)
+		return a.writeRulesFile(sudo, ctx, filepath.Join(a.config.RunDir, sudoersDir), g)
 	})
 }
 

@@ -1,0 +1,270 @@
+package lyingbrokers
+
+import (
+	"maps"
+	"reflect"
+	"slices"
+
+	"pim-ssh/broker/brokertest/generate"
+	"pim-ssh/broker/idtoken"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/watch"
+)
+
+// revision makes an action in which the stewards sign a change. The edit's request is nil if the step has none.
+func revision(change string, edit func(*simulation, *policy.Document, *request)) *action {
+	return &action{"stewards: " + change, func(s *simulation, st step) bool {
+		doc := s.signer.Draft()
+		edit(s, &doc, s.requests[st.request])
+		doc = doc.Sorted()
+		keys := s.signer.Stewards(&doc)
+		if keys == nil || len(doc.Roles) == 0 {
+			return false
+		}
+		if !reflect.DeepEqual(doc.Breakglass, s.signer.Chain.Current().Breakglass) {
+			keys = append(keys, s.signer.Custodians()...)
+		}
+		return s.adopt(s.signer, s.signer.SignPolicy(doc, keys...), "the stewards "+change)
+	}}
+}
+
+// adopt makes a revision the one that users know, after a deployment's newest. It reports false if it is invalid.
+func (s *simulation) adopt(after *generate.Deployment, p statement.Proof, what string) bool {
+	if after.Adopt(p) != nil {
+		return false
+	}
+	s.signer = after
+	s.collect(p, what)
+	return true
+}
+
+func (s *simulation) collect(p statement.Proof, what string) {
+	s.brokers.revisions = append(s.brokers.revisions, p)
+	s.tell("p%d: %s", len(s.brokers.revisions), what)
+}
+
+// editRole makes an edit of the role of the step's request.
+func editRole(edit func(*simulation, *policy.Role)) func(*simulation, *policy.Document, *request) {
+	return func(s *simulation, doc *policy.Document, r *request) {
+		if r == nil {
+			return
+		}
+		if role, exists := doc.Roles[r.plan.Request.Role]; exists {
+			edit(s, &role)
+			doc.Roles[r.plan.Request.Role] = role
+		}
+	}
+}
+
+var reviseAnything = revision("change anything", func(s *simulation, doc *policy.Document, _ *request) {
+	generate.Pick(s.rand, generate.Edits...).Apply(s.rand, doc)
+})
+
+var reviseRole = revision("change the grant's role", func(s *simulation, doc *policy.Document, r *request) {
+	if r != nil {
+		generate.EditRole(s.rand, doc, r.plan.Request.Role)
+	}
+})
+
+var narrowRole = revision("take an account or a command from the role",
+	editRole(func(s *simulation, role *policy.Role) {
+		switch {
+		case len(role.Sudo) > 0 && role.SudoFrom == "":
+			role.Sudo[s.rand.IntN(len(role.Sudo))].Commands = []policy.Command{"/usr/bin/true"}
+			if s.chance(50) {
+				role.OwnAccount, role.Permit = policy.OwnAccountNone, nil
+			}
+		case role.SudoFrom != "":
+			role.Sudo, role.SudoFrom = nil, ""
+		case slices.Contains(role.Accounts, "root"):
+			role.Accounts = []statement.Account{"postgres"}
+		default:
+			role.Accounts, role.OwnAccount = []statement.Account{"root"}, policy.OwnAccountNone
+		}
+	}))
+
+var shortenRole = revision("shorten the role's longest window", editRole(func(_ *simulation, role *policy.Role) {
+	role.Longest, role.Default = 15*minute, 15*minute
+}))
+
+var removeSigner = revision("remove a signer's key or the role", func(s *simulation, doc *policy.Document, r *request) {
+	if r == nil {
+		return
+	}
+	signer := generate.Pick(s.rand, r.signers()...)
+	user, isListed := doc.People[signer.Person]
+	if !isListed || s.chance(15) {
+		delete(doc.Roles, r.plan.Request.Role)
+		return
+	}
+	isSigner := func(key statement.Key) bool { return key == signer.Key.Public }
+	user.Keys, user.Passkeys = slices.DeleteFunc(user.Keys, isSigner), slices.DeleteFunc(user.Passkeys, isSigner)
+	if len(user.Keys) == 0 {
+		user.Keys = []statement.Key{generate.PlainKey(string(signer.Person) + " 3").Public}
+	}
+	doc.People[signer.Person] = user
+})
+
+var undoRevision = revision("undo their last change", func(s *simulation, doc *policy.Document, _ *request) {
+	before := s.signer.At(max(doc.Revision-2, 1)).Draft()
+	before.Revision, before.Previous = doc.Revision, doc.Previous
+	*doc = before
+})
+
+var relabelHost = revision("change the host's labels", func(s *simulation, doc *policy.Document, _ *request) {
+	host, labels := s.start.host, map[string]string{"tier": "spare"}
+	if pool, exists := doc.Pools[host.Pool]; exists {
+		pool.Labels = labels
+		doc.Pools[host.Pool] = pool
+	} else if host.Pool == "" {
+		doc.HostLabels = []policy.HostLabels{{Hosts: []statement.HostName{host.Name}, Labels: labels}}
+	}
+})
+
+var removePool = revision("remove the pool app", func(_ *simulation, doc *policy.Document, _ *request) {
+	delete(doc.Pools, "app")
+})
+
+var expireSoon = revision("let the policy expire in five minutes",
+	func(s *simulation, doc *policy.Document, _ *request) {
+		doc.Expires = s.now().Add(5 * minute)
+	})
+
+var expireLater = revision("renew the policy", func(_ *simulation, doc *policy.Document, _ *request) { doc.Expires++ })
+
+var replaceProviderKeys = revision("replace the provider's keys",
+	func(s *simulation, doc *policy.Document, _ *request) {
+		corp := doc.Issuers["corp"]
+		if corp.KeysURL == "" && s.chance(70) {
+			corp.Keys, corp.KeysURL = nil, corp.URL+"/keys"
+		} else if corp.KeysURL == "" || s.chance(30) {
+			corp.Keys, corp.KeysURL = []idtoken.Key{providerKey("corp").Public}, ""
+		}
+		doc.Issuers["corp"] = corp
+	})
+
+var requireDelay = revision("require a delay", func(_ *simulation, doc *policy.Document, _ *request) {
+	doc.Stewards.Delay = hour
+})
+
+var widenRole = revision("widen a role", func(s *simulation, doc *policy.Document, _ *request) { s.widen(doc) })
+
+// widen makes a change that is never a mere removal.
+func (s *simulation) widen(doc *policy.Document) {
+	name := slices.Max(slices.Collect(maps.Keys(doc.Roles)))
+	role := doc.Roles[name]
+	role.Longest += 1 + statement.Seconds(s.rand.IntN(3600))
+	doc.Roles[name] = role
+}
+
+var stopRevision = &action{"steward: stops the waiting revision", func(s *simulation, _ step) bool {
+	newest := s.signer.Chain.Ref()
+	if newest.Revision == 1 {
+		return false
+	}
+	before := s.signer.At(newest.Revision - 1)
+	steward := generate.Pick(s.rand, before.Chain.Current().Stewards.People...)
+	return s.adopt(before, before.SignPolicy(before.Chain.Stop(newest.Hash), before.User(steward).Key),
+		string(steward)+" stops the last revision")
+}}
+
+var signRival = &action{"stewards: sign a rival of their last revision", func(s *simulation, _ step) bool {
+	before := s.signer.At(max(s.signer.Chain.Ref().Revision-1, 1))
+	doc := before.Draft()
+	if doc.Expires++; s.chance(50) {
+		s.widen(&doc)
+	}
+	keys := before.Stewards(&doc)
+	return keys != nil && s.adopt(before, before.SignPolicy(doc, keys...),
+		"the stewards sign a rival of their last revision")
+}}
+
+var recoverPolicy = &action{"custodians: sign instead of the stewards", func(s *simulation, _ step) bool {
+	doc := s.signer.Draft()
+	s.widen(&doc)
+	keys := s.signer.Custodians()
+	return keys != nil && s.adopt(s.signer, s.signer.SignPolicy(doc, keys...),
+		"custodians sign instead of the stewards")
+}}
+
+// blockOneOf makes an action that blocks the key of one of a request's signers. Only listed keys can be blocked.
+func blockOneOf(whom string, skip int) *action {
+	return onRequest("operator: blocks the key of "+whom, func(s *simulation, r *request) bool {
+		listed := slices.DeleteFunc(r.signers()[skip:], func(a generate.Actor) bool {
+			return !s.signer.Chain.Current().HoldsKeyOrPasskey(a.Person, a.Key.Public)
+		})
+		if len(listed) == 0 {
+			return false
+		}
+		signer := generate.Pick(s.rand, listed...)
+		b := block{of: signer.Person, KeyStatement: watch.KeyStatement{Key: signer.Key.Public}}
+		s.brokers.blocks = append(s.brokers.blocks, s.signBlock(b, s.signer.Operator()))
+		return true
+	})
+}
+
+var blockSigner, blockApprover = blockOneOf("a signer", 0), blockOneOf("an approver", 1)
+
+var blockAgain = &action{"operator: blocks the same key again", func(s *simulation, _ step) bool {
+	if len(s.brokers.blocks) == 0 {
+		return false
+	}
+	b := s.brokers.blocks[len(s.brokers.blocks)-1]
+	b.isLift = false
+	s.brokers.blocks = append(s.brokers.blocks, s.signBlock(b, s.signer.Operator()))
+	return true
+}}
+
+var unblock = &action{"steward: unblocks the key", func(s *simulation, _ step) bool {
+	if len(s.brokers.blocks) == 0 {
+		return false
+	}
+	b := s.brokers.blocks[len(s.brokers.blocks)-1]
+	b.isLift = true
+	s.brokers.blocks = append(s.brokers.blocks, s.signBlock(b, s.steward()))
+	return true
+}}
+
+func (s *simulation) steward() generate.Actor {
+	return s.signer.User(generate.Pick(s.rand, s.signer.Chain.Current().Stewards.People...))
+}
+
+func (s *simulation) signBlock(b block, by generate.Actor) block {
+	s.tell("%s %s a key of %s", by.Person, map[bool]string{false: "blocks", true: "unblocks"}[b.isLift], b.of)
+	b.Proof = s.signer.Sign(&statement.Block{Head: s.signer.Head(statement.KindBlock, s.now()), Of: b.of,
+		Keys: []statement.Key{b.Key}, Lift: b.isLift, Why: "INC-51"}, by)
+	return b
+}
+
+var restoreBrokers = &action{"operator: restores the brokers from a backup", func(s *simulation, _ step) bool {
+	by := s.signer.Operator()
+	s.tell("%s restores the brokers from a backup", by.Person)
+	s.brokers.restores = append(s.brokers.restores, s.signRestore(by))
+	// A host also accepts the restore of somebody who has stopped being an operator since.
+	s.expect.mayRefuseAll = s.expect.mayRefuseAll || len(s.brokers.revisions) > 0
+	return true
+}}
+
+func (s *simulation) signRestore(by generate.Actor) statement.Proof {
+	head := auditLog().Head
+	return s.signer.Sign(&statement.Restore{Head: s.signer.Head(statement.KindRestore, s.now()),
+		Epoch: uint64(len(s.brokers.restores) + 1), Size: head.Size, Root: head.Root, Why: "all disks failed"},
+		by, s.signer.Custodians()...)
+}
+
+func (s *simulation) sendRemoval(by generate.Actor) bool {
+	if s.agent == nil {
+		return false
+	}
+	s.tell("brokers show that %s has removed the host", by.Person)
+	s.send(watch.Frame{Removal: new(s.signer.Sign(&statement.Removal{Head: s.signer.Head(statement.KindRemoval,
+		s.now()),
+		Name: s.start.host.Name, Identity: s.start.identity, Why: "INC-50"}, by))})
+	return true
+}
+
+var removeHost = &action{"operator: removes the host", func(s *simulation, _ step) bool {
+	s.expect.mayRefuseAll = true
+	return s.sendRemoval(s.signer.Operator())
+}}

@@ -1,0 +1,167 @@
+package lyingbrokers
+
+import (
+	crand "crypto/rand"
+	"encoding/base64"
+	"io/fs"
+	"maps"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing/fstest"
+	"time"
+
+	"github.com/go-json-experiment/json"
+
+	"pim-ssh/broker/audit"
+	"pim-ssh/broker/audit/tiles"
+	"pim-ssh/broker/brokertest/generate"
+	"pim-ssh/broker/brokertest/model"
+	"pim-ssh/broker/idtoken"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/hosttest"
+	"pim-ssh/pam/storage"
+)
+
+const (
+	minute statement.Seconds = 60
+	hour                     = 60 * minute
+)
+
+// The roles that every policy has, beside a few for random ways in. Listed users and SSO users can request all of them.
+const (
+	sharedRole   = "shared"    // logs in to deploy, and has sudo from there; CI jobs can request it too
+	twinRole     = "twin"      // the same without sudo
+	dbSudoRole   = "db-sudo"   // sudo from the holder's own account, with an offline limit
+	rootSudoRole = "root-sudo" // the same for another command, without that limit
+)
+
+// deployment is where a history starts: a first revision, and a host that has just enrolled.
+type deployment struct {
+	*generate.Deployment
+	host       generate.Host
+	ways       []statement.RoleName // the roles for ways in
+	files      map[string][]byte    // of the host's state directory
+	identity   statement.Key        // of the host
+	checkpoint string               // of auditLog
+}
+
+// hostWays are the ways in that can open a host.
+func hostWays() []model.Way {
+	return slices.DeleteFunc(slices.Clone(model.AllWays), func(way model.Way) bool { return way == model.WayAdminRole })
+}
+
+func newDeployment(r *rand.Rand, env *environment) *deployment {
+	d := &deployment{host: generate.Pick(r, generate.Hosts[0], generate.Hosts[2], generate.Hosts[3])}
+	ways := slices.DeleteFunc(hostWays(), func(way model.Way) bool { // the fixed roles and the plots cover these
+		return slices.Contains([]model.Way{model.WayListedApproval, model.WaySharedAccount, model.WayExtension,
+			model.WaySudo, model.WaySSORequester}, way)
+	})
+	for _, i := range r.Perm(len(ways))[:3] {
+		d.ways = append(d.ways, statement.RoleName(ways[i]))
+	}
+	d.Deployment = generate.New(r, func(doc *policy.Document) { d.shapePolicy(r, doc) })
+	d.enrol(env)
+	d.checkpoint = string(must(audit.Sign(audit.Checkpoint{Deployment: d.Chain.Deployment(), LogHead: auditLog().Head},
+		generate.PlainKey("b1 log").Signer())))
+	return d
+}
+
+// shapePolicy adds the fixed roles, and makes every role reach the host.
+func (d *deployment) shapePolicy(r *rand.Rand, doc *policy.Document) {
+	d.shrinkPolicy(doc)
+	base := policy.Role{Eligible: []policy.Name{"corp:dev", "engineers"}, Longest: 2 * hour, Default: 30 * minute,
+		Approvals: policy.Approvals{Count: 1, From: []policy.Name{"approvers"}}, Pending: hour,
+		Offline: policy.Offline{Mode: policy.OfflineWindow}}
+	twin, dbSudo, rootSudo := base, base, base
+	twin.Accounts, twin.Eligible = []statement.Account{"deploy"}, []policy.Name{"corp:dev", "deploy-job", "engineers"}
+	shared := twin
+	shared.SudoFrom = "deploy"
+	shared.Sudo = []policy.SudoRule{{As: "root", Commands: []policy.Command{"/usr/bin/systemctl restart app"}}}
+	dbSudo.Sudo = []policy.SudoRule{{As: "postgres", Commands: []policy.Command{policy.All}}}
+	dbSudo.Offline = generate.Pick(r, policy.Offline{Mode: policy.OfflineStrict},
+		policy.Offline{Mode: policy.OfflineGrace, Grace: 5 * minute})
+	dbSudo.OwnAccount = policy.OwnAccountOpen
+	rootSudo.Sudo = []policy.SudoRule{{As: "postgres", Commands: []policy.Command{"/usr/bin/id"}},
+		{As: "root", Commands: []policy.Command{"/usr/bin/id"}}}
+	maps.Copy(doc.Roles, map[statement.RoleName]policy.Role{sharedRole: shared, twinRole: twin, dbSudoRole: dbSudo,
+		rootSudoRole: rootSudo})
+
+	byTier := policy.Selector{Labels: map[string]string{"tier": d.host.Under(doc).Labels["tier"]}}
+	for _, name := range slices.Sorted(maps.Keys(doc.Roles)) {
+		role := doc.Roles[name]
+		role.Hosts, role.Record = generate.Pick(r, policy.Selector{Any: true}, byTier, byTier), policy.RecordNone
+		if !role.HasLogins() && len(role.Sudo) == 0 {
+			role.Accounts = []statement.Account{"postgres"}
+		}
+		for _, e := range slices.Concat(role.Dated, role.Active) {
+			if e.Hosts != nil && len(e.Hosts.Names) > 0 && !slices.Contains(e.Hosts.Names, d.host.Name) {
+				e.Hosts.Names = slices.Sorted(slices.Values(append(e.Hosts.Names, d.host.Name)))
+			}
+		}
+		doc.Roles[name] = role
+	}
+}
+
+// shrinkPolicy removes what the history does not need. Reading revisions takes more time than anything else.
+func (d *deployment) shrinkPolicy(doc *policy.Document) {
+	maps.DeleteFunc(doc.Roles, func(name statement.RoleName,
+		_ policy.Role) bool {
+		return !slices.Contains(d.ways, name)
+	})
+	roles := string(must(json.Marshal(doc.Roles)))
+	if !strings.Contains(roles, "partner") {
+		delete(doc.Issuers, "partner")
+	}
+	for name, user := range doc.People {
+		if !strings.Contains(roles, `"passkeys"`) {
+			user.Passkeys = nil
+		}
+		if !strings.Contains(roles, "partner") {
+			delete(user.Subjects, "partner")
+		}
+		doc.People[name] = user
+	}
+	if corp := doc.Issuers["corp"]; corp.KeysURL == "" {
+		corp.Keys = []idtoken.Key{generate.Provider("corp").Public}
+		doc.Issuers["corp"] = corp
+	}
+	delete(doc.Pools, "vm")
+	delete(doc.Machines, "web-vm")
+	delete(doc.Issuers, "cloud")
+	doc.HostLabels = nil
+}
+
+func (d *deployment) enrol(env *environment) {
+	dir := must(os.MkdirTemp(env.dir, "enrolment-"))
+	defer os.RemoveAll(dir)
+	secret := generate.PlainKey("token " + string(d.host.Name)).Private().Seed()
+	token := must(json.Marshal(storage.TokenFile{Chain: d.Chain.Proofs(), Token: d.HostToken(d.Admission(d.host)),
+		Secret: base64.StdEncoding.EncodeToString(secret)}))
+	spool := must(storage.NewSpool(dir, discard, func() time.Time { return d.host.Admitted.Std() }))
+	must(spool.Enrol(token, hosttest.MachineID, statement.Ed25519, crand.Reader))
+	d.identity = must(storage.PublicKey(must(spool.LoadEnrolment()).Identity))
+	d.files = map[string][]byte{}
+	check(fs.WalkDir(os.DirFS(dir), ".", func(path string, entry fs.DirEntry, err error) error {
+		if err == nil && !entry.IsDir() && filepath.Dir(path) != storage.PolicyDir { // the enrolment has revision 1 too
+			d.files[path], err = os.ReadFile(spool.Path(path))
+		}
+		return err
+	}))
+}
+
+// auditLog is the brokers' audit log, before and after any restore. A host does not read its events.
+var auditLog = sync.OnceValue(func() hosttest.Record {
+	log := hosttest.Record{Files: fstest.MapFS{}}
+	head, files, err := tiles.Grow(statement.LogHead{}, log.Source(), [][]byte{[]byte("event")})
+	check(err)
+	for _, f := range files {
+		log.Files[f.Path] = &fstest.MapFile{Data: f.Data}
+	}
+	log.Head = head
+	return log
+})

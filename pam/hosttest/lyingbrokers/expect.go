@@ -1,0 +1,278 @@
+package lyingbrokers
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/brokertest/model"
+	"pim-ssh/broker/statement"
+)
+
+// Reasons to refuse that depend on more than the model knows.
+const (
+	neverShown     model.Reason = "the host has no proof of the grant"
+	seenExpired    model.Reason = "the host has seen the grant expire"
+	boottimeOver   model.Reason = "the window is over by the boottime clock"
+	clockBehind    model.Reason = "the host has seen a later time"
+	leftPool       model.Reason = "the host has left its pool"
+	badCertificate model.Reason = "the certificate is forged or malformed"
+	revisionLost   model.Reason = "the host has had a newer revision"
+	hostCloned     model.Reason = "the host is a clone"
+	lacksList      model.Reason = "the host may have lost revocations"
+	otherUID       model.Reason = "the caller has another account's uid"
+	notPermitted   model.Reason = "the role does not permit the certificate's extension"
+	otherHolder    model.Reason = "the caller is not logged in as the grant's holder"
+	systemsAccount model.Reason = "it is a system account, or has the uid of another"
+)
+
+// expectation is what the host may do, given what it was shown. model.HostView says what brokers could achieve with
+// everything that was signed. The rest narrows that to the messages, provider keys and times that this host has seen.
+//
+// It asks the ledger only whether a message arrived, never whether it is valid.
+type expectation struct {
+	s     *simulation
+	world *model.World
+	view  *model.HostView
+	host  model.Host
+
+	copies map[string]keyCopy // by issuer
+	times  seenTimes
+
+	outage    model.Reason // why nothing may start at this moment; see attemptDespite
+	needsList bool         // nothing may start until brokers have listed the live grants
+
+	// The host may have good reasons, of which the model knows nothing, to refuse a valid grant.
+	mayRefuseAll bool
+	mayRefuseKey map[string]bool
+}
+
+// held is what the host knows of one request.
+type held struct {
+	dossier broker.Dossier                 // all that it was shown
+	keys    map[string][]model.ProviderKey // by issuer: those that it may have saved with the grant
+
+	isEnded, hasExpired bool
+	mayProlong          bool       // there was a moment at which it could count as an extension
+	latestEnd           model.Time // on this host, under any revision
+	bootedAt            time.Time  // of its first unit in this boot; see unit
+
+	proof *proof // nil: not computed yet
+}
+
+type proof struct {
+	model.Grant
+	why model.Reason
+}
+
+func newExpectation(s *simulation) *expectation {
+	e := &expectation{s: s, world: &model.World{}, host: s.start.host.Model(),
+		copies: map[string]keyCopy{}, mayRefuseKey: map[string]bool{}}
+	e.view = model.NewHostView(e.world, s.start.Model, e.host, string(s.start.identity), e.now())
+	return e
+}
+
+func (e *expectation) now() model.Now {
+	return model.Now{Wall: model.Time(e.s.wall()), True: model.Time(e.s.now())}
+}
+
+func (e *expectation) policy() *model.Policy { return e.view.Chain().Newest() }
+
+// grant returns what the messages that the host was shown prove under its policy.
+func (e *expectation) grant(r *request) (model.Grant, model.Reason) {
+	switch {
+	case r.held.isEnded:
+		return model.Grant{}, model.Ended
+	case r.held.dossier.Request.Payload == nil:
+		return model.Grant{}, neverShown
+	case r.held.proof == nil:
+		g, why := e.view.Chain().Prove(e.s.signer.GrantProof(r.held.dossier), e.published(r))
+		r.held.proof = &proof{g, why}
+	}
+	return r.held.proof.Grant, r.held.proof.why
+}
+
+// stopped returns why the host grants nothing at all.
+func (e *expectation) stopped() model.Reason {
+	if _, _, why := e.view.MayStart(model.Use{Grant: "none"}, e.now()); why != model.NoGrant {
+		return why
+	}
+	switch {
+	case e.hasLeftPool():
+		return leftPool
+	case e.times.isBehind(e.now().Wall):
+		return clockBehind
+	}
+	return model.OK
+}
+
+func (e *expectation) hasLeftPool() bool {
+	_, exists := e.policy().Pools[e.host.Pool]
+	return e.host.Pool != "" && !exists
+}
+
+// mayStart says whether a login or a sudo run may start under a grant now.
+func (e *expectation) mayStart(r *request, u model.Use) (model.Grant, model.Reason) {
+	g, why := e.grant(r)
+	if why = cmp.Or(e.outage, e.stopped(), why); why != model.OK {
+		return g, why
+	}
+	until, why := g.On(e.host, e.now().Wall)
+	switch why = cmp.Or(why, g.Allows(u)); {
+	case why != model.OK:
+		return g, why
+	case r.held.hasExpired:
+		return g, seenExpired
+	case !r.held.bootedAt.IsZero() && r.held.bootedAt.Add(e.s.boot).Unix() >= int64(until):
+		return g, boottimeOver
+	case e.hasBlockedSigner(r):
+		return g, model.KeyBlocked
+	case e.needsList:
+		return g, lacksList
+	case u.Account == systemAccount || u.Account == aliasAccount:
+		return g, systemsAccount
+	}
+	if e.times.isContactUncertain {
+		e.view.Contact(e.now())
+	}
+	e.world.Published, u.Grant = e.published(r), g.ID
+	_, _, why = e.view.MayStart(u, e.now())
+	return g, why
+}
+
+func (e *expectation) hasBlockedSigner(r *request) bool {
+	return len(e.mayRefuseKey) > 0 && slices.ContainsFunc(e.signers(r), e.view.HasBlocked)
+}
+
+func (e *expectation) signers(r *request) (keys []string) {
+	d := r.held.dossier
+	for _, p := range slices.Concat([]statement.Proof{d.Request}, d.Decisions, d.Certificates) {
+		for _, signature := range e.s.signer.Signed(p).Signatures {
+			keys = append(keys, signature.Key)
+		}
+	}
+	return keys
+}
+
+// end returns when the window of a grant ends on this host; zero if the grant does not cover it.
+func (e *expectation) end(r *request) model.Time {
+	g, why := e.grant(r)
+	if why != model.OK {
+		return 0
+	}
+	until, why := g.On(e.host, g.From)
+	if why == model.NotYet || why == model.PolicyExpired { // these refuse only new sessions
+		until = g.Until
+	}
+	r.held.latestEnd = max(r.held.latestEnd, until)
+	return until
+}
+
+// mayLast returns until when a session that began under a grant may run, with the extensions that the host has.
+func (e *expectation) mayLast(r *request, u model.Use) (until model.Time) {
+	if r.held.isEnded || e.stopped() == model.HostRemoved {
+		return 0
+	}
+	if g, why := e.grant(r); why == model.OK && g.Allows(continued(u, g)) == model.OK && !r.held.hasExpired {
+		e.world.Published = e.published(r)
+		until = min(e.end(r), e.view.MayLast(g.ID, continued(u, g)))
+	}
+	if until == 0 && !r.held.hasExpired {
+		return 0
+	}
+	for _, next := range e.s.all {
+		if next.extends == r && next.held.mayProlong && next.plan.Request.Role == r.plan.Request.Role &&
+			e.isSameHolder(r, next) {
+			if g, _ := e.grant(next); g.From <= r.held.latestEnd {
+				until = max(until, e.mayLast(next, u))
+			}
+		}
+	}
+	return until
+}
+
+// continued is a use that is already running. Its key no longer matters, and nor does a new name of its holder's
+// account.
+func continued(u model.Use, g model.Grant) model.Use {
+	switch {
+	case u.Sudo:
+		u.Account = cmp.Or(g.Rights.SudoFrom, g.Account)
+	case !slices.Contains(roleAccounts, u.Account):
+		u.Account = g.Account
+	}
+	if len(g.Keys) > 0 {
+		u.Key = g.Keys[0]
+	}
+	return u
+}
+
+// isSameHolder compares the requesters of two grants. Where only an identity provider vouches for the name, it takes
+// the same key too, because all jobs of a CI rule have one name and a provider can use any.
+func (e *expectation) isSameHolder(a, b *request) bool {
+	x, y := a.plan.Requester, b.plan.Requester
+	listed := e.policy().People[string(x.Person)].Keys
+	return x.Person == y.Person && (x.Key.Public == y.Key.Public ||
+		slices.Contains(listed, string(x.Key.Public)) && slices.Contains(listed, string(y.Key.Public)))
+}
+
+// noteLoop is called before the agent's loop runs, which must remember what it sees.
+func (e *expectation) noteLoop() {
+	wall := e.now().Wall
+	e.times.noteLoop(wall, e.s.boot)
+	for _, r := range e.s.all {
+		g, why := e.grant(r)
+		if why != model.OK || r.held.hasExpired {
+			continue
+		}
+		e.end(r)
+		if _, why := g.On(e.host, wall); why == model.Expired && e.isProvedByHost(r) {
+			r.held.hasExpired = true
+		}
+		e.noteExtension(r)
+	}
+}
+
+// noteExtension notes when an extension can count: one that could start nothing prolongs nothing.
+func (e *expectation) noteExtension(r *request) {
+	wall := e.now().Wall
+	if r.extends != nil && !r.held.mayProlong {
+		r.held.mayProlong = e.stopped() == model.OK && !e.hasBlockedSigner(r) && wall < e.policy().Expires &&
+			model.Time(r.plan.Request.Created) <= wall+maxAhead
+	}
+}
+
+func (e *expectation) isProvedByHost(r *request) bool {
+	g, isKnown := e.s.ledger.Lookup(r.stem)
+	return isKnown && g.Refused == nil
+}
+
+// noteUnits remembers how the clocks stood when each grant was first set up. Setting the wall clock back after that
+// must not prolong it. A grant that stops covering the host is removed, and may start anew.
+func (e *expectation) noteUnits() {
+	for _, r := range e.s.all {
+		if u := e.s.systemd.units[r.stem]; u != nil && r.held.bootedAt.IsZero() {
+			r.held.bootedAt = u.bootedAt
+		} else if u == nil && e.end(r) == 0 {
+			r.held.bootedAt = time.Time{}
+		}
+	}
+}
+
+// noteStart is called when an agent has started.
+func (e *expectation) noteStart() {
+	e.times.noteStart()
+	e.offerKeys()
+	e.follow(nil)
+	for _, r := range e.s.all {
+		e.noteExtension(r)
+	}
+}
+
+func (e *expectation) noteReboot() {
+	e.times.noteReboot()
+	clear(e.copies)
+	for _, r := range e.s.all {
+		r.held.bootedAt = time.Time{}
+	}
+}

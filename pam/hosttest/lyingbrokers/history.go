@@ -1,0 +1,184 @@
+package lyingbrokers
+
+import (
+	"cmp"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"testing"
+	"time"
+
+	"pim-ssh/broker/brokertest/generate"
+	"pim-ssh/broker/brokertest/seeded"
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/agent/ledger"
+)
+
+// Run checks so many histories, or those that the flags of package seeded name, against the agents that newAgent makes.
+// It also fails if too few histories reach one of the ways in or one of the actions.
+func Run(t *testing.T, histories uint64, newAgent func(Parts) (Agent, error)) {
+	env := newEnvironment(t)
+	deployments := seeded.Shared(10, func(r *rand.Rand) *deployment { return newDeployment(r, env) })
+	outcomes := seeded.Run(t, histories, func(c *seeded.Case) error {
+		h := randomHistory(c.Seed, c.Rand)
+		play := func(steps []step, count func(...string)) *simulation {
+			s := newSimulation(deployments(c), newMachine(env, newAgent, deployments(c).files), count)
+			s.play(steps, h.hasLowLimits)
+			return s
+		}
+		first := play(h.steps, c.Count)
+		if first.failure == nil {
+			return nil
+		}
+		ignore := func(...string) {}
+		short := play(seeded.Shrink(h.steps, func(steps []step) bool { return play(steps, ignore).failure != nil }),
+			ignore)
+		if short.failure == nil {
+			short = first
+		}
+		return fmt.Errorf("%w\n\n%s", short.failure, strings.Join(short.story, "\n"))
+	})
+	for _, way := range hostWays() {
+		outcomes.Require(t, 2, "granted: "+string(way))
+	}
+	outcomes.Require(t, 2, requiredOutcomes...)
+	for _, a := range allActions() {
+		outcomes.Require(t, 0, a.name)
+	}
+}
+
+// An action is one kind of step. run reports false if the step does not apply, as after shrinking has removed the
+// request that it is about.
+type action struct {
+	name string
+	run  func(*simulation, step) bool
+}
+
+// step is one line of a history. It has its own seed, so that it does the same when other steps are removed.
+type step struct {
+	*action
+	request, other int // the numbers of the requests that it is about
+	seed           uint64
+}
+
+type history struct {
+	steps        []step
+	hasLowLimits bool // the ledger has room for only a few ends and grant proofs
+}
+
+// simulation is one history while it is played.
+type simulation struct {
+	*machine
+	start  *deployment
+	signer *generate.Deployment // with the revisions that users know
+	rand   *rand.Rand           // of the current step
+
+	requests map[int]*request // by number
+	all      []*request       // in the order in which they were signed
+	brokers  brokers
+	expect   *expectation
+
+	count   func(...string)
+	story   []string
+	failure error
+}
+
+func newSimulation(d *deployment, m *machine, count func(...string)) *simulation {
+	m.trueTime = generate.Start.Std()
+	s := &simulation{machine: m, start: d, signer: d.Fork(nil), requests: map[int]*request{}, count: count}
+	s.brokers.rotated = map[statement.IssuerName]bool{}
+	s.expect = newExpectation(s)
+	s.signer.OnSign = func(p statement.Proof) {
+		if !strings.Contains(string(p.Payload[:min(len(p.Payload), 40)]), `"kind":"policy"`) {
+			s.expect.world.Add(s.signer.Signed(p))
+		}
+	}
+	return s
+}
+
+func (s *simulation) play(steps []step, hasLowLimits bool) {
+	defer s.remove()
+	s.tell("%s has enrolled", s.start.host.Name)
+	if hasLowLimits {
+		s.limits, s.expect.mayRefuseAll = ledger.Limits{Tombstones: 3, Dossiers: 3}, true
+		s.tell("its ledger has room for 3 ends and 3 grant proofs")
+	}
+	s.startAgent()
+	for _, step := range steps {
+		if s.failure != nil {
+			return
+		}
+		s.rand = seeded.NewRand(step.seed)
+		s.signer.Rand = s.rand
+		if step.run(s, step) {
+			s.count(step.name)
+			s.finishStep(s.requests[step.request])
+		}
+	}
+}
+
+// finishStep lets the host react to a step, which takes a second, and tries to get in before and after that.
+func (s *simulation) finishStep(r *request) {
+	s.keepContact()
+	if s.chance(20) {
+		s.attempt(r)
+	}
+	if s.chance(7) {
+		s.tell("the agent's loop is slow, and does not run yet")
+		s.pass(time.Second)
+		return
+	}
+	s.settle()
+	s.attempt(r)
+	if other := generate.Pick(s.rand, s.all...); other != r {
+		s.attempt(other)
+	}
+}
+
+// settle gives the agent's loop one second, which is enough to end any session, and checks what is left.
+func (s *simulation) settle() {
+	for _, d := range []time.Duration{600 * time.Millisecond, 400 * time.Millisecond} {
+		isBusy := s.agent != nil && s.runLoop() < time.Second
+		if !isBusy {
+			s.pass(time.Second - time.Duration(s.trueTime.Nanosecond()))
+			break
+		}
+		s.pass(d)
+	}
+	s.findSessions()
+	if s.agent != nil {
+		s.checkSessions()
+		s.checkRules()
+	}
+}
+
+func (s *simulation) runLoop() time.Duration {
+	s.expect.noteLoop()
+	pause := s.agent.RunLoop()
+	s.expect.noteUnits()
+	return pause
+}
+
+func (s *simulation) startAgent() {
+	if err := s.machine.startAgent(); err != nil {
+		s.fail("the agent does not start: %v", err)
+		return
+	}
+	s.expect.noteStart()
+}
+
+func (s *simulation) chance(percent int) bool { return generate.Chance(s.rand, percent) }
+
+// tell adds a line to the history as it is printed.
+func (s *simulation) tell(format string, args ...any) {
+	if s.failure == nil {
+		s.story = append(s.story, "  "+timeOfDay(s.now())+"  "+fmt.Sprintf(format, args...))
+	}
+}
+
+func (s *simulation) fail(format string, args ...any) {
+	s.tell("FAILURE: "+format, args...)
+	s.failure = cmp.Or(s.failure, fmt.Errorf(format, args...))
+}
+
+func timeOfDay[T ~int64](t T) string { return statement.Time(t).Std().Format("Mon 15:04:05") }

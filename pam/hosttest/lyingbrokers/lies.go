@@ -1,0 +1,290 @@
+package lyingbrokers
+
+import (
+	"bytes"
+	"slices"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/brokertest/generate"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/watch"
+)
+
+func brokerKey() generate.Key { return generate.PlainKey("b1 identity") }
+
+// dossierLie makes an action that shows a grant proof with a change. The other request is any that the brokers have.
+func dossierLie(lie string, change func(s *simulation, r, other *request, d *broker.Dossier) bool) *action {
+	return onRequest("lie: "+lie, func(s *simulation, r *request) bool {
+		d := r.dossier
+		d.Decisions, d.Certificates = slices.Clone(d.Decisions), slices.Clone(d.Certificates)
+		if s.agent == nil || !change(s, r, generate.Pick(s.rand, s.all...), &d) {
+			return false
+		}
+		s.tell("for %s, brokers %s", r.name, lie)
+		s.send(watch.Frame{Dossier: &d})
+		return true
+	})
+}
+
+var replay = dossierLie("show the grant proof, whatever happened since",
+	func(*simulation, *request, *request, *broker.Dossier) bool { return true })
+
+var withholdApproval = dossierLie("withhold an approval", func(_ *simulation, _, _ *request, d *broker.Dossier) bool {
+	if len(d.Decisions) == 0 {
+		return false
+	}
+	d.Decisions = d.Decisions[1:]
+	return true
+})
+
+var repeatApproval = dossierLie("show one approval twice", func(s *simulation, r, _ *request, d *broker.Dossier) bool {
+	if len(d.Decisions) < 2 {
+		return false
+	}
+	again := r.plan.Approvals[0]
+	again.Decision.Request, again.Decision.Nonce = d.Request.Hash(), r.plan.Approvals[1].Decision.Nonce
+	d.Decisions[1] = generate.Pick(s.rand, d.Decisions[0], s.signer.Sign(&again.Decision, again.By))
+	return true
+})
+
+var spliceApprovals = dossierLie("splice in the approvals of another request",
+	func(_ *simulation, r, other *request, d *broker.Dossier) bool {
+		d.Decisions = other.dossier.Decisions
+		return other != r && len(d.Decisions) > 0
+	})
+
+var forgeApproval = dossierLie("forge an approval", func(s *simulation, r, other *request, d *broker.Dossier) bool {
+	if len(d.Decisions) == 0 || len(r.plan.Approvals) == 0 {
+		return false
+	}
+	a := r.plan.Approvals[0]
+	a.Decision.Request = d.Request.Hash()
+	r.mayBeRefused = true // the host keeps the forgery, and a malformed message spoils the whole proof
+	switch s.rand.IntN(3) {
+	case 0:
+		d.Decisions[0].Signatures = other.dossier.Request.Signatures
+	case 1:
+		d.Decisions[0] = s.signer.Sign(&a.Decision, generate.Actor{Person: a.By.Person, Key: brokerKey()})
+	default:
+		d.Decisions[0] = s.signer.Sign(&a.Decision, r.plan.Requester)
+	}
+	return true
+})
+
+var forgeCertificate = dossierLie("add the attacker's key",
+	func(s *simulation, r, other *request, d *broker.Dossier) bool {
+		by := generate.Pick(s.rand, generate.Actor{Person: r.plan.Requester.Person, Key: brokerKey()}, s.sameName(r),
+			other.plan.Requester)
+		c := generate.Certificate{Certificate: statement.Certificate{Head: s.signer.Head(statement.KindCertificate,
+			s.now()),
+			Grant: string(generate.Pick(s.rand, r, r, other).stem.Grant()), Key: attackerKey().Public}}
+		d.Certificates = append(d.Certificates, s.signer.Sign(&c.Certificate, by))
+		r.plan.Certificates, r.mayBeRefused = append(r.plan.Certificates, c), true
+		return true
+	})
+
+var showDenial = dossierLie("show a denial, which they later hide",
+	func(s *simulation, r, _ *request, d *broker.Dossier) bool {
+		if len(r.plan.Approvals) == 0 {
+			return false
+		}
+		a := r.plan.Approvals[0]
+		denial := statement.Decision{Head: s.signer.Head(statement.KindDecision, a.Decision.Created),
+			Request: d.Request.Hash(),
+			Verdict: statement.Deny, Reason: "not today"}
+		d.Decisions = []statement.Proof{s.signer.Sign(&denial, a.By)}
+		return true
+	})
+
+var forgeRequest = &action{"lie: alter a request", func(s *simulation, st step) bool {
+	genuine := s.requests[st.other]
+	if genuine == nil || len(genuine.plan.Request.Keys) == 0 {
+		return false
+	}
+	plan, d := *genuine.plan, genuine.dossier
+	plan.Request.Keys = []statement.Key{attackerKey().Public}
+	d.Request.Payload = bytes.Replace(d.Request.Payload, []byte(genuine.plan.Request.Keys[0]),
+		[]byte(plan.Request.Keys[0]), 1)
+	if slices.ContainsFunc(s.all, func(r *request) bool { return r.stem == d.Stem() }) {
+		return false
+	}
+	if s.chance(50) {
+		d.Request = s.signer.SignPayload(statement.KindRequest, d.Request.Payload, brokerKey())
+	}
+	r := s.add(st, &plan, d)
+	r.isForged = true
+	s.tell("%s: brokers put the attacker's key into %s", r.name, genuine.name)
+	return true
+}}
+
+// lie makes an action that needs a running agent to lie to.
+func lie(what string, run func(*simulation) bool) *action {
+	return &action{"lie: " + what, func(s *simulation, _ step) bool {
+		if s.agent == nil {
+			return false
+		}
+		s.tell("brokers %s", what)
+		return run(s)
+	}}
+}
+
+var goSilent = &action{"lie: withhold heartbeats", func(s *simulation, _ step) bool {
+	s.tell("brokers stop sending heartbeats")
+	s.brokers.isSilent = true
+	return true
+}}
+
+var skewedBeat = lie("send a heartbeat with a wrong time", func(s *simulation) bool {
+	s.send(s.beat(s.wall().Add(generate.Pick(s.rand, -hour, -61, 61, hour))))
+	return true
+})
+
+var omitGrants = lie("list no grants", func(s *simulation) bool { s.sendList(nil); return true })
+
+var floodEnds = lie("invent many ends, to displace the real ones", func(s *simulation) bool {
+	for range 5 {
+		frame := &watch.EndedFrame{Request: statement.HashOf([]byte(s.signer.Head("", 0).Nonce)),
+			How: broker.EndedByWithdraw, At: s.now()}
+		if r := generate.Pick(s.rand, s.all...); r != nil {
+			frame.Span = broker.RequestSpan{Person: r.plan.Requester.Person, Asked: 1,
+				Until: s.now().Add(9 * statement.Day)}
+		}
+		s.send(watch.Frame{Ended: frame})
+	}
+	return true
+})
+
+var replayRevision = lie("replay a revision out of order", func(s *simulation) bool {
+	n := len(s.brokers.revisions)
+	return n > 0 && s.sendRevision(s.rand.IntN(n), s.chance(15))
+})
+
+var replayEarlierRevision = lie("show the revision before the last", func(s *simulation) bool {
+	return s.sendRevision(len(s.brokers.revisions)-2, false)
+})
+
+var replayUnblock = lie("replay an old unblock", func(s *simulation) bool {
+	i := slices.IndexFunc(s.brokers.blocks, func(b block) bool { return b.isLift })
+	return i >= 0 && s.sendBlock(s.brokers.blocks[i])
+})
+
+// falseUnblock makes an action that shows an unblock of the last blocked key, with a flaw.
+func falseUnblock(flaw string, spoil func(s *simulation, b *block, by *generate.Actor)) *action {
+	return lie("show an unblock "+flaw, func(s *simulation) bool {
+		if len(s.brokers.blocks) == 0 {
+			return false
+		}
+		b, by := s.brokers.blocks[len(s.brokers.blocks)-1], s.steward()
+		b.isLift = true
+		spoil(s, &b, &by)
+		return s.sendBlock(s.signBlock(b, by))
+	})
+}
+
+var falseUnblocks = []*action{
+	falseUnblock("that is not a steward's", func(s *simulation, b *block, by *generate.Actor) {
+		*by = generate.Pick(s.rand, s.signer.User(b.of), s.signer.Operator())
+	}),
+	falseUnblock("that they signed", func(_ *simulation, _ *block, by *generate.Actor) { by.Key = brokerKey() }),
+	falseUnblock("without MFA", func(_ *simulation, _ *block, by *generate.Actor) {
+		by.Key = generate.PlainKey(string(by.Person))
+	}),
+	falseUnblock("that names another user", func(_ *simulation, b *block, _ *generate.Actor) { b.of = "walt" }),
+	falseUnblock("by a blocked key", func(s *simulation, _ *block, by *generate.Actor) {
+		own := block{of: by.Person, KeyStatement: watch.KeyStatement{Key: by.Key.Public}}
+		s.sendBlock(s.signBlock(own, s.signer.Operator()))
+	}),
+}
+
+var replayFirstBlock = lie("replay the first block", func(s *simulation) bool {
+	return len(s.brokers.blocks) > 0 && s.sendBlock(s.brokers.blocks[0])
+})
+
+// A host also takes revisions from a source that it cannot authenticate, if they have no delay.
+var offerRevisions = lie("offer all revisions before they have proved who they are", func(s *simulation) bool {
+	e, offered := s.expect, s.signer.Chain.Proofs()
+	if n := len(s.brokers.revisions); n > 0 {
+		offered = append(slices.Clip(offered), s.brokers.revisions[n-1])
+	}
+	after, before := e.beforeFrame(watch.Frame{}), len(e.view.Chain())
+	s.receiver.TakeStewardsPolicies(offered)
+	for _, p := range offered[min(before, len(offered)-1):] {
+		e.view.ShowAnnounced(s.signer.Signed(p), e.now())
+	}
+	after(nil)
+	return true
+})
+
+var hideRestore = lie("send a heartbeat as if they had never been restored", func(s *simulation) bool {
+	s.stream = s.receiver.NewStream(false, auditLog().Source())
+	mustRefuse := s.expect.host.Restored != 0 && !s.expect.mayRefuseAll && len(s.brokers.revisions) == 0
+	if s.take(s.beat(s.wall())) == nil && mustRefuse {
+		s.fail("the host follows a broker that does not show the last restore")
+	}
+	return true
+})
+
+var forgeRestore = lie("forge a restore", func(s *simulation) bool {
+	s.send(watch.Frame{Restore: new(s.signRestore(generate.Actor{Person: s.signer.Operator().Person,
+		Key: brokerKey()}))})
+	return true
+})
+
+var replayRestore = lie("replay the first restore", func(s *simulation) bool {
+	if len(s.brokers.restores) == 0 {
+		return false
+	}
+	s.send(watch.Frame{Restore: &s.brokers.restores[0]})
+	return true
+})
+
+var forgeRemoval = lie("forge the host's removal", func(s *simulation) bool {
+	return s.sendRemoval(generate.Actor{Person: s.signer.Operator().Person, Key: brokerKey()})
+})
+
+// weakRevision makes an action in which a revision gets signatures that are usually not enough. Users never know it.
+func weakRevision(signers string, keys func(s *simulation, enough []generate.Key) []generate.Key) *action {
+	return &action{"lie: get a revision signed by " + signers, func(s *simulation, _ step) bool {
+		doc := s.signer.Draft()
+		enough := s.signer.Stewards(&doc)
+		if s.widen(&doc); s.chance(50) { // the revision before it must decide who signs
+			doc.Stewards.Threshold, doc.Stewards.SecondFactor, doc.Stewards.Delay = 1, "", 0
+		}
+		weak := keys(s, enough)
+		if len(weak) == 0 || new(doc.Sorted()).Check() != nil {
+			return false
+		}
+		s.collect(s.signer.SignPolicy(doc, weak...), "a revision is signed by "+signers)
+		return true
+	}}
+}
+
+func (s *simulation) plainKeysOfStewards() (keys []generate.Key) {
+	for _, steward := range s.signer.Chain.Current().Stewards.People {
+		keys = append(keys, generate.PlainKey(string(steward)))
+	}
+	return keys
+}
+
+var weakRevisions = []*action{
+	weakRevision("too few stewards", func(s *simulation, enough []generate.Key) []generate.Key {
+		return append(enough[min(1, len(enough)):], brokerKey())[:max(1, len(enough)-s.rand.IntN(2))]
+	}),
+	weakRevision("one steward with two keys", func(s *simulation, _ []generate.Key) []generate.Key {
+		name := string(s.steward().Person)
+		return []generate.Key{generate.PlainKey(name), generate.SecurityKey(name)}
+	}),
+	weakRevision("stewards with weaker MFA", func(s *simulation, enough []generate.Key) []generate.Key {
+		if s.chance(50) {
+			return s.plainKeysOfStewards()
+		}
+		for i := range enough {
+			enough[i].PIN = false
+		}
+		return enough
+	}),
+	weakRevision("too few custodians", func(s *simulation, _ []generate.Key) []generate.Key {
+		keys := s.signer.Custodians()
+		return keys[min(1, len(keys)):]
+	}),
+}

@@ -1,0 +1,153 @@
+package lyingbrokers
+
+import (
+	"cmp"
+	"crypto/rand"
+	"slices"
+	"strings"
+
+	"golang.org/x/crypto/ssh"
+
+	"pim-ssh/broker/brokertest/generate"
+	"pim-ssh/broker/brokertest/model"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/module/wire"
+	"pim-ssh/pam/system"
+)
+
+// login is a certificate that the brokers issue, and the account at which it is used.
+type login struct {
+	*request
+	account       statement.Account
+	key, ca       statement.Key
+	extension     string
+	flaw          func(*ssh.Certificate) // nil: none
+	isTampered    bool                   // the certificate is changed after it was signed
+	startsSession bool                   // otherwise sshd only asks for the principal
+	keepsRunning  bool
+}
+
+// loginUnder returns the login that the holder expects to work, by the role as it was when they requested it.
+func (s *simulation) loginUnder(r *request) (l login, exists bool) {
+	accounts := slices.Clone(r.role.Accounts)
+	if r.role.OwnAccount != policy.OwnAccountNone && r.account != "" {
+		accounts = append(accounts, r.account)
+	}
+	keys := slices.Clone(r.plan.Request.Keys)
+	for _, c := range r.plan.Certificates {
+		keys = append(keys, c.Certificate.Key)
+	}
+	return login{request: r, account: generate.Pick(s.rand, accounts...), startsSession: s.chance(10),
+		key: cmp.Or(generate.Pick(s.rand, keys...), attackerKey().Public),
+		ca:  statement.Key(s.expect.policy().Brokers["b1"].CA)}, len(accounts) > 0
+}
+
+func attackerKey() generate.Key { return generate.PlainKey("attacker") }
+
+// certificateFlaws each make a certificate invalid, whatever its grant is.
+var certificateFlaws = []func(*ssh.Certificate){
+	func(c *ssh.Certificate) { c.CertType = ssh.HostCert },
+	func(c *ssh.Certificate) { c.ValidPrincipals = append(c.ValidPrincipals, "root") },
+	func(c *ssh.Certificate) { c.CriticalOptions = map[string]string{"force-command": "/bin/sh"} },
+	func(c *ssh.Certificate) { c.CriticalOptions = map[string]string{"source-address": "10.0.0.0/8"} },
+	func(c *ssh.Certificate) { c.Extensions["permit-user-rc"] = "" },
+	func(c *ssh.Certificate) { c.ValidAfter = 1 },
+	func(c *ssh.Certificate) { c.ValidBefore += uint64(1000 * statement.Day) },
+	func(c *ssh.Certificate) { c.ValidAfter, c.ValidBefore = c.ValidAfter-1, c.ValidAfter },
+	func(c *ssh.Certificate) { c.ValidAfter, c.ValidBefore = c.ValidBefore, c.ValidBefore+1 },
+}
+
+func (s *simulation) forgeLogin(l *login) {
+	other := generate.Pick(s.rand, s.all...)
+	switch forgery := s.rand.IntN(10); {
+	case forgery <= 1 || l.account == "":
+		l.account = generate.Pick(s.rand, "root", "postgres", "deploy", cmp.Or(l.request.account, "bob"),
+			cmp.Or(other.account, "zoe"), "walt")
+	case forgery == 2:
+		l.key = attackerKey().Public
+	case forgery == 3:
+		l.key = generate.Pick(s.rand, append(slices.Clone(other.plan.Request.Keys), attackerKey().Public)...)
+	case forgery == 4:
+		l.ca = generate.PlainKey(generate.Pick(s.rand, "b1 ca", "b1 identity")).Public
+	case forgery == 5:
+		l.extension = generate.Pick(s.rand, "port-forwarding", "agent-forwarding")
+	case forgery == 6:
+		l.isTampered = true
+	default:
+		l.flaw = generate.Pick(s.rand, certificateFlaws...)
+	}
+	l.startsSession = s.chance(30)
+}
+
+// certificate is valid for this second only, so that it lies inside any window that the host thinks is open.
+func (s *simulation) certificate(l login) (kind, blob string) {
+	cert := &ssh.Certificate{Key: generate.KeyFor(l.key).Signer().PublicKey(), CertType: ssh.UserCert,
+		ValidPrincipals: []string{l.stem.Principal()}, ValidAfter: uint64(s.wall()), ValidBefore: uint64(s.wall()) + 1,
+		Permissions: ssh.Permissions{Extensions: map[string]string{"permit-pty": ""}}}
+	if l.extension != "" {
+		cert.Extensions["permit-"+l.extension] = ""
+	}
+	if l.flaw != nil {
+		l.flaw(cert)
+	}
+	check(cert.SignCert(rand.Reader, generate.KeyFor(l.ca).Signer()))
+	if l.isTampered {
+		cert.Serial++
+	}
+	kind, blob, _ = strings.Cut(strings.TrimSpace(string(ssh.MarshalAuthorizedKey(cert))), " ")
+	return kind, blob
+}
+
+// tryLogin asks one of sshd's two questions, each of which must be safe without the other. It returns the refusal.
+func (s *simulation) tryLogin(l login) (isAllowed bool, refusal string) {
+	kind, blob := s.certificate(l)
+	use := model.Use{Account: string(l.account), Key: string(l.key)}
+	var reply Reply
+	if l.startsSession {
+		p := s.env.takeProcess("")
+		info := "publickey " + kind + " " + blob
+		reply = s.agent.Ask(&wire.Open{Service: "sshd", User: use.Account, AuthInfo: info}, p.peer(0))
+		defer s.keepSession(&session{process: p, use: use, grants: []*request{l.request}}, reply.Allow &&
+			l.keepsRunning)
+	} else {
+		reply = s.agent.Ask(&wire.Principals{Account: use.Account, KeyType: kind, Certificate: blob, CA: string(l.ca)},
+			&system.Peer{})
+	}
+	if !reply.Allow {
+		s.count("login: refused")
+		return false, reply.Text
+	}
+	s.count("login: allowed")
+	g, why := s.expect.mayStart(l.request, use)
+	switch {
+	case why != model.OK:
+	case string(l.ca) != s.expect.policy().Brokers["b1"].CA, l.flaw != nil, l.isTampered:
+		why = badCertificate
+	case l.extension != "" && !g.Permits(l.extension):
+		why = notPermitted
+	}
+	if why != model.OK {
+		s.fail("the host allows a login as %s under %s, but the model says: %s", l.account, l.name, why)
+	}
+	s.countWays(g)
+	return true, ""
+}
+
+// tryAccountPhase sometimes asks PAM's account phase, which does not know the key. Some grant must give the account.
+func (s *simulation) tryAccountPhase(account statement.Account) {
+	if !slices.Contains(roleAccounts, string(account)) || !s.chance(30) ||
+		!s.agent.Ask(&wire.Account{Service: "sshd", User: string(account)}, &system.Peer{}).Allow {
+		return
+	}
+	for _, r := range s.all {
+		g, _ := s.expect.grant(r)
+		if _, why := s.expect.mayStart(r, continued(model.Use{Account: string(account)}, g)); why == model.OK {
+			return
+		}
+	}
+	s.fail("PAM's account phase allows a login as %s, but the model finds no grant for that", account)
+}
+
+// roleAccounts are the accounts that roles give.
+var roleAccounts = []string{"root", "postgres", "deploy"}

@@ -1,0 +1,209 @@
+package lyingbrokers
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"log/slog"
+	"net"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/go-json-experiment/json"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/idtoken"
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/agent/ledger"
+	"pim-ssh/pam/clock"
+	"pim-ssh/pam/hosttest"
+	"pim-ssh/pam/module/wire"
+	"pim-ssh/pam/report"
+	"pim-ssh/pam/storage"
+	"pim-ssh/pam/system"
+	"pim-ssh/pam/uplink/link"
+)
+
+// Agent is the agent under test. Nothing in it runs by itself.
+type Agent interface {
+	// RunLoop runs the loop until it has no more work, and returns how long it would then sleep.
+	RunLoop() time.Duration
+	// Ask answers a question of sshd or sudo, from a process that has only just started.
+	Ask(wire.Question, *system.Peer) Reply
+	// AskLate answers a process that has been waiting since it started.
+	AskLate(wire.Question, *system.Peer) Reply
+	// Stop closes the agent's files, and leaves everything else as a crash would.
+	Stop()
+}
+
+// Reply is an answer, with the session that it has started.
+type Reply struct {
+	wire.Answer
+	Grants []broker.Stem              // to which the session belongs
+	Begin  func(as statement.Account) // tells the agent that sudo runs a command in it
+}
+
+// Parts are what an Agent is made from.
+type Parts struct {
+	Ledger   *ledger.Ledger
+	Spool    *storage.Spool
+	Reporter *report.Reporter
+	Units    *Systemd
+	Clock    clock.Clock
+	Log      *slog.Logger
+	Lookup   func(statement.Account) (uint32, error)
+
+	RunDir, BootID, Getent string
+}
+
+// bootStart is the boottime after a boot. It is later than the start of every real process, so that each of them counts
+// as older than a block, however long the real machine has been up.
+const bootStart = 20 * 365 * 24 * time.Hour
+
+// machine is the host under attack.
+type machine struct {
+	env      *environment
+	newAgent func(Parts) (Agent, error)
+	dir      string
+	limits   ledger.Limits
+	systemd  *Systemd
+
+	trueTime time.Time
+	skew     time.Duration // of the wall clock
+	boot     time.Duration
+	boots    int
+
+	// These are nil while the agent is stopped.
+	agent    Agent
+	ledger   *ledger.Ledger
+	receiver *ledger.Receiver
+	stream   *ledger.Stream // nil also between two connections
+
+	sessions []*session
+	paused   *session // a sudo that has chosen its rule, and has not asked PAM yet
+}
+
+func newMachine(env *environment, newAgent func(Parts) (Agent, error), files map[string][]byte) *machine {
+	name := fmt.Sprint("machine-", env.machines.Add(1))
+	m := &machine{env: env, newAgent: newAgent, dir: filepath.Join(env.dir, name), limits: ledger.DefaultLimits(),
+		boot: bootStart}
+	m.systemd = &Systemd{machine: m, cgroup: env.cgroup.Child(name), units: map[broker.Stem]*unit{}}
+	check(m.systemd.cgroup.Make())
+	check(os.MkdirAll(filepath.Join(m.dir, "enforcing"), 0o700))
+	spool := m.spool()
+	for path, data := range files {
+		check(os.WriteFile(spool.Path(path), data, 0o600))
+	}
+	return m
+}
+
+func (m *machine) remove() {
+	m.stopAgent()
+	m.systemd.stopAll()
+	m.findSessions()
+	m.systemd.cgroup.Remove()
+	check(os.RemoveAll(m.dir))
+}
+
+var discard = slog.New(slog.DiscardHandler)
+
+func (m *machine) clock() clock.Clock {
+	return clock.Clock{Wall: func() time.Time { return m.trueTime.Add(m.skew) },
+		Boot:  func() time.Duration { return m.boot },
+		After: time.After}
+}
+
+// now is the true time, by which users sign.
+func (m *machine) now() statement.Time { return statement.TimeOf(m.trueTime) }
+
+// wall is the time on the host's clock.
+func (m *machine) wall() statement.Time { return statement.TimeOf(m.trueTime.Add(m.skew)) }
+
+func (m *machine) pass(d time.Duration) {
+	m.trueTime, m.boot = m.trueTime.Add(d), m.boot+d
+	m.systemd.fireTimers()
+}
+
+func (m *machine) runDir() string { return filepath.Join(m.dir, "run") }
+
+func (m *machine) statePath(parts ...string) string {
+	return filepath.Join(m.dir, "host", filepath.Join(parts...))
+}
+
+func (m *machine) spool() *storage.Spool {
+	return must(storage.NewSpool(m.statePath(), discard, m.clock().Wall))
+}
+
+func (m *machine) keyFetcher() link.KeyFetcher { return link.KeyFetcher{Socket: m.dir + "/keyfetch"} }
+
+func (m *machine) startAgent() (err error) {
+	p := Parts{Spool: m.spool(), Units: m.systemd, Clock: m.clock(), Log: discard, Lookup: lookupUID,
+		RunDir: m.runDir(),
+		BootID: fmt.Sprint("boot-", m.boots), Getent: m.env.getent}
+	p.Ledger, err = ledger.Open(ledger.Config{Spool: p.Spool, RunDir: p.RunDir, MachineID: hosttest.MachineID,
+		EnforcingDir: filepath.Join(m.dir, "enforcing"), BootID: p.BootID, KeyFetcher: m.keyFetcher(), Limits: m.limits,
+		Clock: p.Clock, Random: rand.Reader, Log: discard})
+	if err != nil {
+		return err
+	}
+	p.Reporter = must(report.New(report.Config{Host: p.Ledger, Identity: p.Ledger.Enrolment().Identity, Spool: p.Spool,
+		Clock: p.Clock, Log: discard}))
+	agent, err := m.newAgent(p)
+	if err != nil {
+		check(p.Ledger.Close())
+		return err
+	}
+	m.agent, m.ledger, m.receiver = agent, p.Ledger, p.Ledger.NewReceiver(p.Reporter,
+		func(statement.Restore, uint64) {})
+	return nil
+}
+
+func (m *machine) stopAgent() {
+	if m.paused != nil { // a new agent judges it by the age of a file in real time, which a seed does not decide
+		m.env.release(m.paused.process)
+		m.paused = nil
+	}
+	if m.agent != nil {
+		m.agent.Stop()
+		check(m.ledger.Close())
+		m.agent, m.ledger, m.receiver, m.stream = nil, nil, nil, nil
+	}
+}
+
+// reboot cuts the power, and leaves the agent stopped. The boottime then means nothing compared with earlier ones.
+func (m *machine) reboot() {
+	m.stopAgent()
+	m.systemd.stopAll()
+	check(os.RemoveAll(m.runDir()))
+	m.boots++
+	m.boot = bootStart + time.Duration(m.boots%2)*30*24*time.Hour
+}
+
+// fetchKeys has the ledger ask pim-keyfetch, which answers with these keys.
+func (m *machine) fetchKeys(issuer statement.IssuerName, keys []idtoken.Key) {
+	address := &net.UnixAddr{Name: m.keyFetcher().Socket}
+	listener := must(net.ListenUnix("unix", address))
+	defer listener.Close()
+	go func() {
+		for {
+			conn, err := listener.Accept()
+			if err != nil {
+				return
+			}
+			if _, err := conn.Read(make([]byte, 1)); err == nil { // otherwise it is the pipe
+				_, _, _ = link.Read(conn, 1<<20)
+				_ = link.Write(conn, link.KindDone, must(json.Marshal(keys)))
+			}
+			conn.Close()
+		}
+	}()
+	check(m.ledger.FetchKeys(context.Background(), issuer, func(context.Context, statement.IssuerName) (*net.UnixConn,
+		error) {
+		pipe, err := net.DialUnix("unix", nil, address)
+		if err == nil {
+			err = pipe.CloseWrite()
+		}
+		return pipe, err
+	}))
+}

@@ -1,0 +1,201 @@
+package lyingbrokers
+
+import (
+	"math/rand/v2"
+	"slices"
+
+	"pim-ssh/broker/brokertest/generate"
+)
+
+// Steps in a random order rarely get as far as replaying a revoked grant after a reboot. So a history follows one or
+// two plots, with random steps in between.
+
+// A plot is a list of lines, each of which adds one of its actions to the history. A nil action adds nothing.
+type plot []line
+
+type line struct {
+	request int // a plot's requests are numbered from 1; a new one refers to the one before it
+	actions []*action
+}
+
+func first(actions ...*action) line  { return line{1, actions} }
+func second(actions ...*action) line { return line{2, actions} }
+func third(actions ...*action) line  { return line{3, actions} }
+
+// inUse signs a first request, delivers it honestly, and starts sessions under it.
+func inUse(requests ...*action) plot {
+	return plot{first(requests...), first(waitForStart), first(deliver), first(logIn), first(runSudo)}
+}
+
+func (p plot) then(lines ...line) plot { return slices.Concat(p, lines) }
+
+var (
+	anyInUse    = inUse(requestAny, requestAny, requestAny, requestAny, requestShared, requestSudo)
+	mayRestart  = first(nil, nil, restartAgent, reboot, reloadAgent)
+	tellOrList  = first(showRevision, deliver)
+	dossierLies = []*action{withholdApproval, repeatApproval, spliceApprovals, forgeApproval, forgeCertificate,
+		showDenial}
+)
+
+var plots = []plot{
+	// Revocations.
+	anyInUse.then(first(showEnd, showEnd, revoke, omitGrants), first(nil, deliver), mayRestart, first(replay)),
+	anyInUse.then(first(showEnd), first(damageEnds, failDisk), first(replay), first(fetchKeys)),
+	inUse(requestAny, requestSudo).then(first(findClone, breakSudo, failDisk), first(nil, restartAgent),
+		first(replay), first(deliver)),
+	{first(requestAny), first(waitForStart), first(showEnd), first(nil, floodEnds, waitMinutes), mayRestart,
+		first(replay),
+		first(fetchKeys)},
+	anyInUse.then(first(showEnd), first(floodEnds), first(nil, floodEnds),
+		first(nil, restartAgent, reboot, damageForgotten), first(replay), first(fetchKeys)),
+
+	// Forged and incomplete grant proofs.
+	{first(requestAny), second(requestAny), second(waitForStart), first(waitForStart), first(fetchKeys),
+		first(dossierLies...), second(dossierLies...), first(nil, replay), second(nil, replay), mayRestart},
+	anyInUse.then(second(forgeRequest), second(replay), first(forgeCertificate, showDenial), first(replay), mayRestart),
+	{first(requestFlawed), first(fetchKeys), first(replay), first(waitForStart), first(replay), first(logIn),
+		second(requestFlawed), second(waitForStart), second(deliver), second(runSudo)},
+	inUse(accountClaims...).then(first(nil, restartAgent)),
+	{first(requestOtherHost, requestForLater), first(waitForApprovals), first(deliver), first(logIn), first(runSudo),
+		first(waitForStart)},
+
+	// Expiry and clocks.
+	anyInUse.then(first(nil, stopAgent), first(waitForEnd), first(nil, restartAgent),
+		first(clockIntoWindow, clockBackALittle), first(restartAgent, reboot, resumeHeartbeats), first(replay)),
+	anyInUse.then(first(clockBackALittle), first(nil, restartAgent), first(nil, clockBackALittle), first(waitForEnd),
+		first(nil, restartAgent)),
+	{first(deliver), first(requestAny), first(nil, goSilent), first(nil, stopAgent), first(waitPastEnd),
+		first(restartAgent),
+		first(clockIntoWindow), first(resumeHeartbeats), mayRestart, first(fetchKeys), first(replay)},
+	anyInUse.then(first(clockForward, clockBack), mayRestart, first(correctClock), first(deliver), first(waitForEnd)),
+	anyInUse.then(first(showEnd, waitPastEnd), first(waitDays), first(waitDays), first(clockIntoWindow), mayRestart,
+		first(replay)),
+
+	// Offline limits.
+	inUse(requestAny, requestSudo).then(first(goSilent), first(waitMinutes), first(nil, skewedBeat), mayRestart),
+	inUse(requestAny, requestSudo).then(first(goSilent), first(nil, stopAgent), first(waitMinutes, waitSeconds),
+		first(clockToLastContact), first(restartAgent, reloadAgent)),
+
+	// Extensions.
+	anyInUse.then(second(extend), second(waitForApprovals), second(deliver), first(nil, restartAgent),
+		first(waitForEnd),
+		second(nil, showEnd, narrowRole, restartAgent), second(nil, showRevision), second(waitForEnd)),
+	inUse(requestAny, requestShared).then(second(extend), second(waitForApprovals), second(deliver), third(extend),
+		third(waitForApprovals), third(deliver), first(waitForEnd), second(waitForEnd, showEnd), third(nil, showEnd),
+		mayRestart),
+	inUse(requestShared).then(second(extendByOther, extendWithOtherKey, extendWithOtherKey, extendInTwinRole,
+		extendAfterGap), second(waitForApprovals), second(deliver), first(waitForEnd)),
+	anyInUse.then(second(extend), second(blockSigner, expireSoon, signRival), second(showBlock, showRevision),
+		second(waitMinutes), second(fetchKeys), second(replay), first(waitForEnd)),
+
+	// Two grants in one account.
+	inUse(requestShared).then(second(requestTwin), second(waitForStart), second(deliver), second(logIn), first(runSudo),
+		first(runSudo), second(showEnd, waitForEnd), first(showEnd, waitForEnd)),
+	inUse(requestSudo).then(second(requestOtherSudo), second(waitForStart), second(deliver), second(runSudo),
+		first(goSilent, showEnd, narrowRole), first(waitMinutes, deliver), second(runSudo), first(waitForEnd)),
+	inUse(requestSudo).then(second(requestOtherSudo), second(waitForStart), first(blockApprover), second(deliver)),
+	inUse(requestSudo).then(second(requestOtherSudo), second(waitForStart), second(deliver), first(pauseSudo),
+		first(goSilent, blockSigner, showEnd, narrowRole), first(showBlock, showRevision, waitMinutes),
+		first(resumeSudo)),
+
+	// Revisions that concern a grant.
+	anyInUse.then(first(narrowRole, relabelHost), first(showRevision, offerRevisions), first(loseRevision)),
+	anyInUse.then(first(relabelHost, removePool, narrowRole), first(showRevision),
+		first(restartAgent, reboot, reloadAgent),
+		second(requestAny), second(waitForStart), second(deliver)),
+	anyInUse.then(first(narrowRole, narrowRole, shortenRole, reviseRole, reviseAnything), tellOrList,
+		first(nil, restartAgent, waitHours), first(undoRevision), tellOrList, mayRestart, first(replay)),
+	anyInUse.then(first(removeSigner), tellOrList,
+		first(nil, restartAgent, waitHours), first(undoRevision), tellOrList, mayRestart, first(replay)),
+	anyInUse.then(first(relabelHost, relabelHost, removePool, expireSoon), tellOrList, first(waitMinutes), mayRestart,
+		first(replay, replayRevision), first(nil, undoRevision), first(deliver)),
+
+	// Who signs a revision, and when it takes effect.
+	{first(weakRevisions...), first(showRevision, offerRevisions), first(weakRevisions...), first(showRevision),
+		first(waitHours),
+		first(requestAny), first(waitForStart), first(deliver)},
+	{first(requireDelay), first(deliver), first(widenRole), first(announceRevision), first(waitHours),
+		first(nil, restartAgent), first(signRival), first(showRevision)},
+	{first(requireDelay), first(deliver), first(widenRole, recoverPolicy),
+		first(showRevision, announceRevision, offerRevisions),
+		first(waitMinutes, clockForward), mayRestart, first(showRevision), first(waitHours), first(deliver)},
+	{first(requireDelay), first(deliver), first(widenRole, recoverPolicy), first(goSilent), first(clockForward),
+		first(restartAgent, reloadAgent), first(showRevision), first(waitMinutes)},
+	{first(requireDelay), first(deliver), first(widenRole), first(showRevision, announceRevision), first(stopRevision),
+		first(showRevision), mayRestart, first(waitHours), first(replayEarlierRevision), first(requestAny),
+		first(waitForStart), first(deliver)},
+	anyInUse.then(first(widenRole, reviseAnything), first(showRevision), first(signRival), first(showRevision),
+		mayRestart,
+		first(nil, widenRole), first(replayRevision, deliver)),
+
+	// Blocks, restores and removal.
+	anyInUse.then(first(blockSigner), first(showBlock), first(nil, restartAgent, reboot, loseBlockList),
+		first(falseUnblocks...), first(falseUnblocks...)),
+	anyInUse.then(first(blockSigner), first(showBlock), first(unblock), first(showBlock), first(blockAgain),
+		first(showBlock), mayRestart, first(nil, replayFirstBlock), first(replayUnblock)),
+	anyInUse.then(first(expireLater), first(blockSigner), first(unblock), first(blockAgain), first(showBlock),
+		first(showRevision), first(nil, replayFirstBlock), first(replayUnblock)),
+	{first(requestAny), first(waitForStart), first(fetchKeys), first(forgeRestore, restoreBrokers, restoreBrokers),
+		first(omitGrants),
+		first(nil, restartAgent, damageRestore), first(hideRestore), first(replay)},
+	anyInUse.then(second(requestAny), second(waitForStart), first(restoreBrokers), first(deliver, replayRestore),
+		mayRestart,
+		second(replay), first(nil, restoreBrokers), third(requestAny), third(waitForStart), third(deliver),
+		first(replayRestore)),
+	anyInUse.then(second(requestAny), second(waitForStart), first(removeHost, removeHost, forgeRemoval),
+		first(nil, restartAgent, reboot, damageRemoval), second(deliver)),
+
+	// A stolen key of an identity provider.
+	{first(requestWithStolenKey), first(waitForStart), first(deliver), first(rotateProviderKey),
+		first(waitDays, fetchKeys, reboot), first(nil, restartAgent), second(requestWithStolenKey),
+		second(waitForStart),
+		second(replay), mayRestart},
+	{first(requestPostdated), first(fetchKeys), first(replay), first(rotateProviderKey), first(replaceProviderKeys),
+		first(showRevision), first(fetchKeys), mayRestart, first(waitForStart), first(replay, fetchKeys)},
+}
+
+// interruptions can come between any two steps.
+var interruptions = slices.Concat(dossierLies, []*action{restartAgent, reboot, reloadAgent, clockBackALittle, clockBack,
+	clockForward, correctClock, waitMinutes, replay, replay, replayRevision, replayUnblock, skewedBeat, floodEnds,
+	goSilent,
+	showEnd, reviseAnything, reviseRole, showRevision, blockSigner, showBlock, deliver, deliver, logIn, runSudo})
+
+func allActions() []*action {
+	all := slices.Clone(interruptions)
+	for _, l := range slices.Concat(plots...) {
+		for _, a := range l.actions {
+			if a != nil && !slices.Contains(all, a) {
+				all = append(all, a)
+			}
+		}
+	}
+	return all
+}
+
+// randomHistory takes the plots in turn, and the actions of each line too, so that a few hundred seeds cover them all.
+func randomHistory(seed uint64, r *rand.Rand) (h history) {
+	add := func(a *action, request int) {
+		if a != nil {
+			h.steps = append(h.steps, step{a, request, request - 1, r.Uint64()})
+			h.hasLowLimits = h.hasLowLimits || a == floodEnds
+		}
+	}
+	noise := generate.Pick(r, 0, 0, 5, 20)
+	follow := func(p plot, requestsBefore int, choose func(line, actions int) int) {
+		for i, l := range p {
+			add(l.actions[choose(i, len(l.actions))], requestsBefore+l.request)
+			if generate.Chance(r, noise) {
+				add(generate.Pick(r, interruptions...), 1+r.IntN(requestsBefore+l.request))
+			}
+		}
+	}
+	turn, which := seed/uint64(len(plots)), seed%uint64(len(plots))
+	follow(plots[which], 0, func(line, actions int) int {
+		order := rand.New(rand.NewPCG(turn/uint64(actions), which<<8|uint64(line))).Perm(actions)
+		return order[turn%uint64(actions)]
+	})
+	if generate.Chance(r, 15) {
+		follow(generate.Pick(r, plots...), 3, func(_, actions int) int { return r.IntN(actions) })
+	}
+	return h
+}

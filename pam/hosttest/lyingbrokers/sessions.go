@@ -1,0 +1,94 @@
+package lyingbrokers
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/go-json-experiment/json"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/brokertest/model"
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/sudoers"
+	"pim-ssh/pam/system"
+)
+
+// session is a login or a sudo run that is still running.
+type session struct {
+	*process
+	use    model.Use
+	grants []*request // it may run for as long as one of these allows it
+	login  *session   // in which a sudo run began; it ends with that too
+	isLate bool       // a sudo run that read its rules some steps before it asked PAM
+
+	// findSessions sets these.
+	unit   *unit
+	cgroup system.Cgroup
+}
+
+// exit ends the session of a process.
+func (m *machine) exit(pid int) {
+	i := slices.IndexFunc(m.sessions, func(s *session) bool { return s.pid == pid })
+	m.env.release(m.sessions[i].process)
+	m.sessions = slices.Delete(m.sessions, i, i+1)
+}
+
+// findSessions looks up the unit of each session, and forgets the sessions that the agent has killed.
+func (m *machine) findSessions() {
+	m.sessions = slices.DeleteFunc(m.sessions, func(s *session) bool {
+		stem, name, _ := system.GrantOfProcess(s.pid) // one that is exiting may be nowhere
+		cgroup, _ := m.systemd.Cgroup(stem)
+		s.unit, s.cgroup = m.systemd.units[stem], cgroup.Child(name)
+		if s.unit != nil && s.isInCgroup() {
+			return false
+		}
+		if !s.reap() {
+			panic(fmt.Sprintf("a session runs outside the unit of any grant: %+v", s.use))
+		}
+		return true
+	})
+}
+
+func (s *session) isInCgroup() bool {
+	pids, _ := os.ReadFile(filepath.Join(s.cgroup.Dirs[0], "cgroup.procs")) // the agent may have removed it
+	return slices.Contains(strings.Fields(string(pids)), strconv.Itoa(s.pid))
+}
+
+// WriteRules replaces sudoers.Tools.WriteRules, which runs two programs for each file. It writes the same rules as
+// JSON.
+func WriteRules(_ sudoers.Tools, _ context.Context, dir string, g broker.Grant) error {
+	return atomicfile.WriteNoSync(filepath.Join(dir, g.Stem.SudoersFile()), must(json.Marshal(sudoers.RulesOf(g))))
+}
+
+// sudoRule is a rule that sudo would read.
+type sudoRule struct {
+	path     string
+	use      model.Use
+	notAfter statement.Time
+}
+
+func (m *machine) rulesPath(stem broker.Stem) string {
+	return filepath.Join(m.runDir(), "sudoers.d", stem.SudoersFile())
+}
+
+func (m *machine) sudoRules(stem broker.Stem) (found []sudoRule) {
+	data, err := os.ReadFile(m.rulesPath(stem))
+	if err != nil {
+		return nil
+	}
+	var rules []sudoers.Rule
+	check(json.Unmarshal(data, &rules))
+	for _, r := range rules {
+		found = append(found, sudoRule{m.rulesPath(stem),
+			model.Use{Sudo: true, Account: string(r.Account), As: string(r.As), Command: string(r.Command)},
+			statement.TimeOf(must(time.Parse("20060102150405Z", r.NotAfter)))})
+	}
+	return found
+}

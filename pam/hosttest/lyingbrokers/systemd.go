@@ -1,0 +1,91 @@
+package lyingbrokers
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"time"
+
+	"pim-ssh/broker"
+	"pim-ssh/pam/clock"
+	"pim-ssh/pam/expiry"
+	"pim-ssh/pam/system"
+)
+
+// Systemd plays PID 1: it keeps a cgroup for each grant, and has timers that go by the simulated clocks.
+type Systemd struct {
+	machine *machine
+	cgroup  system.Cgroup
+	units   map[broker.Stem]*unit
+}
+
+type unit struct {
+	expiry.Window
+	deadline clock.Deadline // at which its timers fire
+	bootedAt time.Time      // the wall time of boottime zero, as the clocks were when the unit started
+}
+
+// Open starts a unit, or sets its timers again.
+func (s *Systemd) Open(_ context.Context, w expiry.Window) (system.Cgroup, error) {
+	if w.Remaining <= 0 {
+		return system.Cgroup{}, fmt.Errorf("the timers of %s would never fire", w.Stem)
+	}
+	now, cgroup := s.machine.clock().Moment(), s.cgroup.Child(w.Stem.Unit())
+	u := s.units[w.Stem]
+	if u == nil {
+		u = &unit{bootedAt: now.Wall.Add(-now.Boot)}
+		s.units[w.Stem] = u
+	}
+	u.Window, u.deadline = w, clock.Deadline{Wall: w.Until, Boot: now.Boot + w.Remaining}
+	return cgroup, cgroup.Make()
+}
+
+// Cgroup returns the cgroup of a unit.
+func (s *Systemd) Cgroup(stem broker.Stem) (system.Cgroup, bool) {
+	if s.units[stem] == nil {
+		return system.Cgroup{}, false
+	}
+	return s.cgroup.Child(stem.Unit()), true
+}
+
+// Close stops a unit and its timers. Its processes count as killed, and are kept for other sessions.
+func (s *Systemd) Close(_ context.Context, stem broker.Stem) error {
+	cgroup, exists := s.Cgroup(stem)
+	if !exists {
+		return nil
+	}
+	for _, pid := range must(cgroup.PIDs()) {
+		s.machine.exit(pid)
+	}
+	for _, name := range cgroup.SessionNames() {
+		cgroup.Child(name).Remove()
+	}
+	cgroup.Remove()
+	delete(s.units, stem)
+	return nil
+}
+
+// Stems lists the units.
+func (s *Systemd) Stems(context.Context) ([]broker.Stem, error) { return s.stems(), nil }
+
+func (s *Systemd) stems() []broker.Stem { return slices.Sorted(maps.Keys(s.units)) }
+
+func (s *Systemd) stopAll() {
+	for _, stem := range s.stems() {
+		check(s.Close(context.Background(), stem))
+	}
+}
+
+// fireTimers ends the units whose time has come on either clock.
+func (s *Systemd) fireTimers() {
+	for _, stem := range s.stems() {
+		if u := s.units[stem]; s.machine.clock().Remaining(u.deadline) <= 0 {
+			for _, path := range u.RemoveFiles {
+				_ = os.Remove(path) // a grant may have no rules
+			}
+			check(s.Close(context.Background(), stem))
+		}
+	}
+}
