@@ -93,7 +93,8 @@ var testSupport = []string{"pam/hosttest", "pam/agent/agenttest", "broker/broker
 	"cluster/clustertest/network", "pam/hosttest/killtest", "pam/module/pamtest", "pam/uplink/uplinktest", "packaging/lab",
 	"packaging/lab/labtest", "packaging/lab/forger", "broker/idtoken/issuer/issuertest", "packaging/browser/browsertest",
 	"broker/brokertest/seeded", "broker/brokertest/generate", "broker/brokertest/differential",
-	"broker/brokertest/fleet", "broker/brokertest/logtest", "pam/hosttest/mounttest", "broker/brokertest/model"}
+	"broker/brokertest/fleet", "broker/brokertest/logtest", "pam/hosttest/mounttest", "broker/brokertest/model",
+	"pam/hosttest/lyingbrokers"}
 
 var forbiddenNames = []string{"util", "utils", "common", "helper", "helpers", "types", "models", "manager", "base",
 	"misc"}
