@@ -43,8 +43,9 @@ func TestOnlyThePinnedHistoryIsAccepted(t *testing.T) {
 		"another first revision":    oneAtATime(other[0], own[1]),
 		"a first revision too many": oneAtATime(statement.Proof{}, own[0], own[1]),
 		"a stranger in between":     oneAtATime(own[0], other[1], own[1]),
-		"other signatures":          oneAtATime(own[0], statement.Proof{Payload: own[1].Payload, Signatures: other[1].Signatures}),
-		"no end":                    func(uint64) ([]statement.Proof, error) { return []statement.Proof{{}}, nil },
+		"other signatures": oneAtATime(own[0],
+			statement.Proof{Payload: own[1].Payload, Signatures: other[1].Signatures}),
+		"no end": func(uint64) ([]statement.Proof, error) { return []statement.Proof{{}}, nil },
 	} {
 		if _, err := l.History(fetch); refusal.KindOf(err) != refusal.Denied {
 			t.Errorf("%s: got %v", name, err)

@@ -38,7 +38,8 @@ func TestALineSurvivesShellsAndWrapping(t *testing.T) {
 }
 
 func TestAnAddressThatDoesNotFitIsRefused(t *testing.T) {
-	for _, address := range []string{"", "b1", "b1:", ":7443", "b 1:7443", "b1;id:7443", strings.Repeat("b", 80) + ":7443"} {
+	for _, address := range []string{"", "b1", "b1:", ":7443", "b 1:7443", "b1;id:7443",
+		strings.Repeat("b", 80) + ":7443"} {
 		if _, err := invite.New(invite.Host, address, statement.Hash{}, expires); err == nil {
 			t.Errorf("%q is accepted", address)
 		}

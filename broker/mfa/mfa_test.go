@@ -30,7 +30,8 @@ func TestARolesSecurityKeyNeedsItsPIN(t *testing.T) {
 		"an unknown MFA is unmet": {"iris", withPIN, false},
 	} {
 		request := mfa.CheckRequest(c.required, c.signer, "root")
-		approval := mfa.CheckMessage(c.required, statement.Opened{Body: statement.Decision{}, Signers: []statement.Signer{c.signer}})
+		approval := mfa.CheckMessage(c.required, statement.Opened{Body: statement.Decision{},
+			Signers: []statement.Signer{c.signer}})
 		if (request == nil) != c.passes || (approval == nil) != c.passes {
 			t.Errorf("%s: request: %v; approval: %v", name, request, approval)
 		}

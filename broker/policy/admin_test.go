@@ -51,3 +51,26 @@ func TestOnlyAnEligibleHolderIsAnAdminByRole(t *testing.T) {
 		t.Error("an identity provider can act as alice")
 	}
 }
+
+func TestAWindowMakesOnlyItsHolderThatAdmin(t *testing.T) {
+	d := withEverySection()
+	d.AuditorGroups = []Name{"corp:audit"}
+	changeRole(&d, "operator", func(r *Role) { r.Eligible = []Name{"alice", "erin"} })
+	d.Roles["emergency"] = d.Roles["operator"]
+	changeRole(&d, "emergency", func(r *Role) { r.Emergency, r.PlainKey = true, true })
+	chain := genesis(t, d, "dave")
+	held, zoe := chain.Holding("alice", statement.Operator).Current(), d.As(&SignIn{Person: "zoe@corp",
+		Groups: d.AuditorGroups})
+	if !held.Operator("alice") || held.Operator("erin") || d.Holding("alice", statement.Auditor).Operator("alice") {
+		t.Error("want only alice to be an operator, and only in an operator's window")
+	}
+	if !held.Holding("erin").Operator("alice") {
+		t.Error("holding no role changes the document")
+	}
+	if !zoe.MayBe(statement.Auditor, "zoe@corp") || zoe.Operator("zoe@corp") {
+		t.Error("want a member of an auditors' SSO group to be an auditor only")
+	}
+	if name, _ := d.AdminRoleFor("alice", "", statement.Operator); name != "operator" {
+		t.Errorf("alice's role is %s, want the one that is not for emergencies", name)
+	}
+}

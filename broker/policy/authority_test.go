@@ -2,12 +2,14 @@ package policy
 
 import (
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
 
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/statement/signtest"
 )
 
 // withChangedCustodian has custodian c4 in place of c3.
@@ -176,5 +178,46 @@ func TestThreatFirstOfTwoRevisionsBySignersOfBothKindsStays(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+func TestARefusedRevisionSaysWhichSignatureIsMissing(t *testing.T) {
+	plain, guarded, changed := example(), withBreakglass(), withChangedCustodian()
+	withPINs := withStewardFactor(SecurityKey)
+	by := func(keys ...statement.Key) (signers []statement.Signer) {
+		for _, key := range keys {
+			signers = append(signers, statement.Signer{Key: key, Presence: true})
+		}
+		return signers
+	}
+	for _, c := range []struct {
+		before, next Document
+		signers      []statement.Signer
+		want         string
+	}{
+		{plain, guarded, by(key("dave")), "<nil>"},
+		{plain, plain, by(key("c1")), "key " + key("c1").Fingerprint() + " does not belong to a steward:"},
+		{guarded, guarded, by(key("c1"), key("c2")), "0 of the 2 required stewards"},
+		{guarded, changed, by(key("c1")), "0 of the 2 required stewards"},
+		{withPINs, withPINs, by(key("dave")), "stewards must sign it with a security key, but"},
+		{withPINs, withPINs, by(signtest.Public(withPIN("dave"))), "stewards must sign it with a security key and its PIN"},
+	} {
+		if _, err := c.before.authorize(&c.next, c.signers); !strings.HasPrefix(fmt.Sprint(err), c.want) {
+			t.Errorf("got %v, want %q", err, c.want)
+		}
+	}
+	if (Signatures{}).Complete() {
+		t.Error("no signatures are complete")
+	}
+}
+
+func TestEveryChangeOfBreakglassNeedsCustodians(t *testing.T) {
+	before := withBreakglass()
+	for i, change := range []func(*Breakglass){func(b *Breakglass) { b.Needed++ }, func(b *Breakglass) { b.Longest++ }} {
+		next := withBreakglass()
+		change(next.Breakglass)
+		if s, _ := before.Signatures(&next, nil); s.Needed != before.Breakglass.Needed {
+			t.Errorf("change %d needs %d custodians", i, s.Needed)
+		}
 	}
 }

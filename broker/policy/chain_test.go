@@ -3,6 +3,8 @@ package policy
 import (
 	"bytes"
 	"errors"
+	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -131,6 +133,12 @@ func TestForkCarriesBothProofs(t *testing.T) {
 	}
 	if diff := cmp.Diff(Fork{Revision: 2, Known: mine, Other: theirs}, *fork); diff != "" {
 		t.Error(diff)
+	}
+}
+
+func TestAForkOrAWaitingRevisionIsNoOtherError(t *testing.T) {
+	if errors.Is(&Fork{}, ErrKnown) || errors.Is(&Announced{}, ErrKnown) {
+		t.Error("it counts as already known")
 	}
 }
 
@@ -275,4 +283,42 @@ func advance(t testing.TB, c Chain, doc Document, names ...string) Chain {
 		t.Fatal(err)
 	}
 	return next
+}
+
+func TestTheFormatCannotBeDowngraded(t *testing.T) {
+	chain := genesis(t, withEveryField(), "dave")
+	next := chain.Next(example(), christmas)
+	next.V = OldestVersion
+	if _, err := chain.Advance(signed(t, next, "dave")); !errors.Is(err, ErrForeign) {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestAChainRemembersEarlierRevisions(t *testing.T) {
+	withIvan := example()
+	withIvan.People["ivan"] = person("ivan")
+	chain := genesis(t, withIvan, "dave")
+	for _, doc := range []Document{example(), withIvan, withIvan} {
+		chain = advance(t, chain, doc, "dave")
+	}
+	if owner, revision := chain.Until(2).LastOwner(key("ivan")); owner != "ivan" || revision != 1 {
+		t.Errorf("while ivan was removed, his key was last listed for %q in revision %d", owner, revision)
+	}
+	if since := chain.ListedSince("ivan"); since != 3 {
+		t.Errorf("ivan has been listed since revision %d", since)
+	}
+	if _, known := chain.At(5); known {
+		t.Error("a later revision is known")
+	}
+}
+
+func TestParseSaysWhereAPayloadIsWrong(t *testing.T) {
+	good := string(signed(t, example(), "dave").Payload)
+	for payload, want := range map[string]string{
+		`{"x":1,` + good[1:]: "unknown", "{ " + good[1:]: "at byte 1\n", good + " ": fmt.Sprintln("at byte", len(good)),
+	} {
+		if _, err := Parse([]byte(payload)); !strings.Contains(fmt.Sprintln(err), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+	}
 }

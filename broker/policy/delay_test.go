@@ -55,6 +55,7 @@ func TestARevisionThatOnlyRemovesDoesNotWait(t *testing.T) {
 			r.Eligible, r.Dated = []Name{"alice"}, append(r.Dated, Eligibility{Who: "bob", Until: christmas})
 		}),
 		"one of a part's approvers": inRoot(func(r *Role) { r.And[0].From = []Name{"frank"} }),
+		"an eligibility gets hosts": inRoot(func(r *Role) { r.Dated[0].Hosts = onlyDB1 }),
 		"a fallback":                inRoot(func(r *Role) { r.Fallback = r.Fallback[:1] }),
 		"a reviewer":                inRoot(func(r *Role) { r.Review.By = []Name{"dave"} }),
 	} {
@@ -85,14 +86,26 @@ func TestThreatARemovalThatGivesPowerWaits(t *testing.T) {
 		"the hosts of a preapproval":   inRoot(func(r *Role) { r.Active[0].Hosts = nil }),
 		"eligible becomes preapproved": inRoot(func(r *Role) { r.Eligible, r.Active[0].Who = []Name{"alice"}, "bob" }),
 		"an earlier fallback":          inRoot(func(r *Role) { r.Fallback[0].After-- }),
-		"a new eligibility":            inRoot(func(r *Role) { r.Eligible = append(r.Eligible, "ivan") }),
-		"a new member":                 addMallory,
-		"a new user":                   func(d *Document) { d.People["heidi"] = person("heidi") },
-		"a new operator":               func(d *Document) { d.Operators = []statement.Person{"dave", "ivan"} },
-		"a new auditor":                func(d *Document) { d.Auditors = []statement.Person{"ivan"} },
-		"a replaced key":               func(d *Document) { d.People["bob"] = PersonEntry{Keys: []statement.Key{key("thief")}, Account: "bob"} },
-		"host labels":                  func(d *Document) { d.HostLabels = []HostLabels{labelled("web", "db1")} },
-		"pins of another key":          func(d *Document) { d.Pins = map[statement.Key][]Pin{key("thief"): {}} },
+		"a later end":                  inRoot(func(r *Role) { r.Dated[0].Until++ }),
+		"another fallback approver":    inRoot(func(r *Role) { r.Fallback[0].From = []Name{"ivan"} }),
+		"another reviewer":             inRoot(func(r *Role) { r.Review.By = []Name{"bob", "ivan"} }),
+		"the review":                   inRoot(func(r *Role) { r.Review = nil }),
+		"a new review": changingRole("db-admin",
+			func(r *Role) { r.Review = withDelay().Roles["root"].Review }),
+		"a new CI job":            func(d *Document) { d.Machines = withEverySection().Machines },
+		"a new group of auditors": func(d *Document) { d.AuditorGroups = []Name{"corp:audit"} },
+		"a new passkey":           func(d *Document) { setPasskeys(d, "bob", passkey("bob")) },
+		"a new eligibility":       inRoot(func(r *Role) { r.Eligible = append(r.Eligible, "ivan") }),
+		"a new member":            addMallory,
+		"a new user":              func(d *Document) { d.People["heidi"] = person("heidi") },
+		"a new operator":          func(d *Document) { d.Operators = []statement.Person{"dave", "ivan"} },
+		"a new auditor":           func(d *Document) { d.Auditors = []statement.Person{"ivan"} },
+		"a replaced key": func(d *Document) {
+			d.People["bob"] = PersonEntry{Keys: []statement.Key{key("thief")},
+				Account: "bob"}
+		},
+		"host labels":         func(d *Document) { d.HostLabels = []HostLabels{labelled("web", "db1")} },
+		"pins of another key": func(d *Document) { d.Pins = map[statement.Key][]Pin{key("thief"): {}} },
 		"a broker": func(d *Document) {
 			d.Brokers["b2"] = Broker{Address: "b2:7443", Identity: key("b2"), CA: key("b2-ca"), Log: key("b2-log")}
 		},
@@ -128,6 +141,29 @@ func TestStewardsAndCustodiansTogetherDoNotWait(t *testing.T) {
 	}
 }
 
+func TestCatchingUpLeavesTheStewardsDelayToTheBroker(t *testing.T) {
+	chain := genesis(t, withDelay(), "carol", "dave")
+	waiting := delayedAfter(t, chain, addMallory, "carol dave")
+	for _, p := range []statement.Proof{waiting, delayedAfter(t, chain, func(*Document) {}, "carol dave")} {
+		if _, err := chain.CatchUp(p); err != nil {
+			t.Error(err)
+		}
+	}
+	if _, err := chain.Advance(waiting); err == nil || !strings.Contains(err.Error(), "carol, dave signed it") {
+		t.Errorf("without a broker: %v", err)
+	}
+}
+
+func TestOneStewardStopsWithoutMFA(t *testing.T) {
+	doc := withDelay()
+	doc.Stewards.SecondFactor = SecurityKey
+	stop := doc
+	stop.Stops = statement.HashOf([]byte("waiting")).String()
+	if s, err := doc.Signatures(&stop, []statement.Signer{{Key: key("frank")}}); err != nil || !s.Complete() {
+		t.Errorf("%+v, %v", s, err)
+	}
+}
+
 func TestADelayRequiresCustodians(t *testing.T) {
 	doc := withDelay()
 	doc.Breakglass = nil
@@ -145,7 +181,8 @@ func TestAStoppedOrOvertakenRevisionIsRefusedAndForksNothing(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := next.Adopt(pair[1]); !errors.Is(err, ErrForeign) {
+		_, err = next.Adopt(pair[1])
+		if !errors.Is(err, ErrForeign) || strings.Contains(err.Error(), "stopped") != (pair[0].Hash() == stop.Hash()) {
 			t.Errorf("got %v", err)
 		}
 	}

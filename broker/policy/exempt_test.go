@@ -87,3 +87,23 @@ func FuzzParseExemptKey(f *testing.F) {
 		}
 	})
 }
+
+func TestLimitsOfExemptionsAndCommands(t *testing.T) {
+	longest := strings.Repeat("a", maxKeyOption)
+	for from, want := range map[string]bool{"": true, longest: true, longest + "a": false} {
+		k, err := ParseExemptKey("backup", exemptKey, longest, from)
+		if (err == nil) != want || want && strings.Contains(k.AuthorizedKey(), "from=") != (from != "") {
+			t.Errorf("from has %d bytes: %.40s, %v", len(from), k.AuthorizedKey(), err)
+		}
+	}
+	if _, err := ParseExemptKey("backup", "none", "", ""); err == nil || !strings.Contains(err.Error(), `key "none"`) {
+		t.Errorf("without a key: %v", err)
+	}
+	for _, size := range []int{MaxCommand, MaxCommand + 1} {
+		_, errCommand := ParseCommand("/bin/ls " + longest[:size-8])
+		_, errPattern := ParsePattern("/bin/ls [a-z]" + longest[:size-13])
+		if want := size == MaxCommand; (errCommand == nil) != want || (errPattern == nil) != want {
+			t.Errorf("%d bytes: %v; %v", size, errCommand, errPattern)
+		}
+	}
+}

@@ -154,7 +154,12 @@ func withEveryField() Document {
 }
 
 func changeRole(d *Document, name statement.RoleName, change func(*Role)) {
-	role := d.Roles[name]
-	change(&role)
-	d.Roles[name] = role
+	changeAt(d.Roles, name, change)
+}
+
+// changeAt changes one value of a map.
+func changeAt[K comparable, V any](all map[K]V, key K, change func(*V)) {
+	value := all[key]
+	change(&value)
+	all[key] = value
 }

@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -80,5 +81,38 @@ func TestMembersApproversAndOffices(t *testing.T) {
 	}
 	if owner, held := doc.KeyOwner(key("b1")); held {
 		t.Errorf("a broker's key belongs to %q", owner)
+	}
+}
+
+func TestWhichSelectorsMayOverlap(t *testing.T) {
+	db2, anyHost := Selector{Names: []statement.HostName{"db2"}}, Selector{Any: true}
+	label := func(name, value string) Selector { return Selector{Labels: map[string]string{name: value}} }
+	for _, c := range []struct {
+		a, b Selector
+		want bool
+	}{
+		{*onlyDB1, anyHost, true}, {*onlyDB1, *onlyDB1, true}, {*onlyDB1, db2, false}, {db2, label("tier", "db"), false},
+		{label("tier", "db"), label("site", "a"), true},
+	} {
+		if c.a.MayOverlap(c.b) != c.want || c.b.MayOverlap(c.a) != c.want {
+			t.Errorf("%s and %s: want %v", c.a.Describe(), c.b.Describe(), c.want)
+		}
+	}
+}
+
+func TestARoleGivesTheAccountsThatItRunsCommandsAs(t *testing.T) {
+	d := example()
+	for account, want := range map[statement.Account][]statement.RoleName{"root": {"db-admin", "root"}, "nobody": nil} {
+		if got := d.RolesGiving(account, Selector{Any: true}); !slices.Equal(got, want) {
+			t.Errorf("%s is given by %v, want %v", account, got, want)
+		}
+	}
+}
+
+func TestDecodingRefusesInvalidNames(t *testing.T) {
+	custodian, group := CustodianName("safe"), UnixGroup("adm")
+	if custodian.UnmarshalText([]byte("Safe")) == nil || group.UnmarshalText([]byte("Adm")) == nil ||
+		custodian != "safe" || group != "adm" {
+		t.Errorf("a name in capitals is accepted, or changes the value: %q, %q", custodian, group)
 	}
 }

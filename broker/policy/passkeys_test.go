@@ -81,3 +81,18 @@ func TestCheckOfPasskeys(t *testing.T) {
 		}
 	}
 }
+
+func TestKeysAndPasskeysBelongOnlyToTheirUser(t *testing.T) {
+	d := withEveryField()
+	setPasskeys(&d, "bob", passkey("bob"))
+	for k, want := range map[statement.Key]bool{key("bob"): true, passkey("bob"): true, passkey("stranger"): false} {
+		owner, listed := d.KeyOrPasskeyOwner(k)
+		if listed != want || (owner == "bob") != want || d.HoldsKeyOrPasskey("bob", k) != want {
+			t.Errorf("%s belongs to %q; want bob: %v", k.Label(), owner, want)
+		}
+	}
+	here, elsewhere := statement.Signer{Key: passkey("bob"), Origin: string(page)}, statement.Signer{Key: passkey("bob")}
+	if !d.SignsOnPage("bob", here) || d.SignsOnPage("carol", here) || d.SignsOnPage("bob", elsewhere) {
+		t.Error("want only bob's signature from the policy's origin")
+	}
+}

@@ -18,7 +18,8 @@ type signed struct {
 }
 
 func (s signed) check(c policy.Chain) (statement.Time, error) {
-	return poolenrol.CheckToken(c, s.HostToken, statement.Opened{Body: s.HostToken, Signers: []statement.Signer{{Key: s.by}}})
+	return poolenrol.CheckToken(c, s.HostToken, statement.Opened{Body: s.HostToken,
+		Signers: []statement.Signer{{Key: s.by}}})
 }
 
 // tokens returns the tokens of the hosts app-1, by the provisioning key, and web-1, by its workload identity.

@@ -107,7 +107,8 @@ func TestLimitsOfASignIn(t *testing.T) {
 		"a salt that is not hex":  {with(func(s *in) { s.Salt = diskID[1:] + "g" }), "salt"},
 		"an issuer in capitals":   {with(func(s *in) { s.Issuer = "Corp" }), "issuer"},
 		"an SSO user without one": {with(func(s *in) { *s = in{} }), "requires an SSO token"},
-		"a read by an SSO user":   {edit(bodyOfType[statement.Read](t), func(r *statement.Read) { r.Person = "zoe@corp" }), ""},
+		"a read by an SSO user": {edit(bodyOfType[statement.Read](t), func(r *statement.Read) { r.Person = "zoe@corp" }),
+			""},
 		"on a restore": {edit(bodyOfType[statement.Restore](t), func(r *statement.Restore) { r.SignIn = good }),
 			"requires a key that the policy lists"},
 	})

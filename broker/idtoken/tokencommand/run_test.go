@@ -36,7 +36,8 @@ func TestRunAcceptsTheLargestOutput(t *testing.T) {
 }
 
 func TestRunAcceptsADaemonThatKeepsTheOutputOpen(t *testing.T) {
-	if token, err := Run(t.Context(), "echo token; while echo >&2; do sleep 1; done &", "us"); token != "token" || err != nil {
+	if token, err := Run(t.Context(), "echo token; while echo >&2; do sleep 1; done &", "us"); token != "token" ||
+		err != nil {
 		t.Errorf("got %q, %v", token, err)
 	}
 }
