@@ -63,7 +63,8 @@ func (s sandbox) run() (_ outcome, err error) {
 	defer cancel()
 	var output limitedBuffer
 	cmd := exec.CommandContext(ctx, "/proc/self/exe")
-	cmd.Env = append(os.Environ(), sandboxVariable+"="+string(spec), "PIM_MUTANT="+s.Mutant, "TMPDIR=/tmp")
+	cmd.Env = append(os.Environ(), sandboxVariable+"="+string(spec), "PIM_MUTANT="+s.Mutant, "TMPDIR=/tmp",
+		"RAPID_SEED=1", "RAPID_SHRINKTIME=0") // random tests must kill the same mutants in every run
 	if s.Programs != "" {
 		cmd.Env = append(cmd.Env, "PATH="+s.Programs+":"+os.Getenv("PATH"))
 	}
