@@ -133,6 +133,12 @@ var expireSoon = revision("let the policy expire in five minutes",
 
 var expireLater = revision("renew the policy", func(_ *simulation, doc *policy.Document, _ *request) { doc.Expires++ })
 
+var listProviderKey = revision("list the provider's first key", func(_ *simulation, doc *policy.Document, _ *request) {
+	corp := doc.Issuers["corp"]
+	corp.Keys, corp.KeysURL = []idtoken.Key{generate.Provider("corp").Public}, ""
+	doc.Issuers["corp"] = corp
+})
+
 var replaceProviderKeys = revision("replace the provider's keys",
 	func(s *simulation, doc *policy.Document, _ *request) {
 		corp := doc.Issuers["corp"]

@@ -64,7 +64,7 @@ var plots = []plot{
 		first(clockIntoWindow, clockBackALittle), first(restartAgent, reboot, resumeHeartbeats), first(replay)),
 	anyInUse.then(first(clockBackALittle), first(nil, restartAgent), first(nil, clockBackALittle), first(waitForEnd),
 		first(nil, restartAgent)),
-	{first(deliver), first(requestAny), first(nil, goSilent), first(nil, stopAgent), first(waitPastEnd),
+	{first(deliver), first(requestAny), first(goSilent), first(nil, stopAgent, stopAgent), first(waitPastEnd),
 		first(restartAgent),
 		first(clockIntoWindow), first(resumeHeartbeats), mayRestart, first(fetchKeys), first(replay)},
 	anyInUse.then(first(clockForward, clockBack), mayRestart, first(correctClock), first(deliver), first(waitForEnd)),
@@ -150,7 +150,8 @@ var plots = []plot{
 		first(waitDays, fetchKeys, reboot), first(nil, restartAgent), second(requestWithStolenKey),
 		second(waitForStart),
 		second(replay), mayRestart},
-	{first(requestPostdated), first(fetchKeys), first(replay), first(rotateProviderKey), first(replaceProviderKeys),
+	{first(nil, listProviderKey), first(deliver), first(requestPostdated),
+		first(fetchKeys), first(replay), first(rotateProviderKey), first(replaceProviderKeys),
 		first(showRevision), first(fetchKeys), mayRestart, first(waitForStart), first(replay, fetchKeys)},
 }
 
