@@ -101,7 +101,9 @@ func (t *target) loadC(top string, paths []string, selected func(file string) bo
 				start = i + 1
 			}
 		}
-		t.sources[name] = applyEdits(source, m.edits)
+		if len(m.edits) > 0 {
+			t.sources[name] = applyEdits(source, m.edits)
+		}
 	}
 	return nil
 }

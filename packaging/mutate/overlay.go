@@ -48,11 +48,17 @@ func applyEdits(source []byte, edits []edit) []byte {
 // writeOverlay writes the mutated sources, and the file that makes the go command use them.
 func writeOverlay(top string, targets []*target) error {
 	replace := map[string]string{}
+	if err := writeGCC(top); err != nil {
+		return err
+	}
 	for _, t := range targets {
-		if !t.isC {
+		for name, source := range t.sources {
+			if filepath.Ext(name) != ".go" {
+				t.sources[name] = append(t.fillIn(cSwitches), source...)
+			}
+		}
+		if t.name != "" {
 			t.sources["mutant_switches.go"] = t.fillIn(goSwitches)
-		} else if err := writeGCC(top, t); err != nil {
-			return err
 		}
 		dir := filepath.Join(top, t.sourcesDir())
 		if err := os.MkdirAll(dir, 0o755); err != nil {
@@ -80,9 +86,8 @@ func (t *target) fillIn(template string) []byte {
 		"{{selected}}", selectedInside, "{{count}}", strconv.Itoa(len(t.mutants))).Replace(template))
 }
 
-// writeGCC writes the script that tests run as gcc, with an empty cache. It supports one directory of C files.
-func writeGCC(top string, t *target) error {
+// writeGCC writes the script that tests run as gcc, with an empty cache.
+func writeGCC(top string) error {
 	return errors.Join(os.RemoveAll(filepath.Join(top, gccDir)), os.MkdirAll(filepath.Join(top, gccCache), 0o755),
-		os.WriteFile(filepath.Join(top, gccDir, "gcc"), gccWrapper, 0o755),
-		os.WriteFile(filepath.Join(top, gccDir, "switches.h"), t.fillIn(cSwitches), 0o644))
+		os.WriteFile(filepath.Join(top, gccDir, "gcc"), gccWrapper, 0o755))
 }

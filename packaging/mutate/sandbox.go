@@ -193,7 +193,8 @@ func (s sandbox) mountAll() error {
 		onTop = append(onTop, keep(from, to))
 	}
 	cgroups := cgroupRoot()
-	mount("tmpfs", cgroups, "") // the kernel refuses to mount a file system directly on itself
+	// This hides the hierarchies of version 1. Also, the kernel refuses to mount a file system directly on itself.
+	mount("tmpfs", "/sys/fs/cgroup", "")
 	mount("cgroup2", cgroups, "")
 	mount("proc", "/proc", "")
 	keep("/proc/sys", "/proc/sys")()

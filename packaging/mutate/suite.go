@@ -81,10 +81,13 @@ func (r *runner) sandbox(s *suite, argument string) sandbox {
 		Top: r.top, Dir: filepath.Join(r.top, s.dir), Command: []string{s.binary, "-test.short", "-test.failfast", argument},
 		CPU: unmutatedLimit, Wall: unmutatedLimit,
 	}
+	box.Replaced = map[string]string{}
 	for _, t := range r.targets {
-		if t.isC {
-			box.Programs, box.Replaced = filepath.Join(r.top, gccDir), map[string]string{}
-			for name := range t.sources {
+		if t.hasC {
+			box.Programs = filepath.Join(r.top, gccDir)
+		}
+		for name := range t.sources {
+			if filepath.Ext(name) != ".go" {
 				box.Replaced[filepath.Join(r.top, t.dir, name)] = filepath.Join(r.top, t.sourcesDir(), name)
 			}
 		}

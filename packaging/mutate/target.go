@@ -21,8 +21,8 @@ import (
 // selected, so that reasons can be checked and the build cache does not depend on the selection.
 type target struct {
 	dir     string // relative to the top of the module
-	name    string // of the Go package
-	isC     bool   // a directory of C files, which tests compile with gcc
+	name    string // of the Go package; empty if the directory has only C files
+	hasC    bool   // it has C files, which tests compile with gcc, or cgo does
 	whole   bool   // the package was named, and not just some of its files
 	mutants []*mutant
 	sources map[string][]byte // the files with all mutants compiled in, by name
@@ -100,10 +100,11 @@ func loadTargets(o options) ([]*target, error) {
 			path := filepath.Join(dir, file)
 			return named[path] || t.whole && slices.Contains(o.trusted, path)
 		}
-		cFiles, err := filepath.Glob(filepath.Join(o.top, dir, "*.[ch]"))
-		if t.isC = len(cFiles) > 0; t.isC {
-			err = t.loadC(o.top, cFiles, selected)
-		} else if err == nil {
+		cFiles, _ := filepath.Glob(filepath.Join(o.top, dir, "*.[ch]"))
+		goFiles, _ := filepath.Glob(filepath.Join(o.top, dir, "*.go"))
+		t.hasC = len(cFiles) > 0
+		err := t.loadC(o.top, cFiles, selected)
+		if err == nil && len(goFiles) > 0 {
 			err = t.loadGo(o.top, selected)
 		}
 		if err != nil {
