@@ -16,6 +16,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"golang.org/x/crypto/ssh"
 
@@ -176,6 +177,14 @@ func newMachine(t *testing.T) machine {
 	}
 	m.Machine = &Machine{Spool: spool, Uplink: uplinktest.Start(t), ID: statement.HashOf([]byte(dir)),
 		KeyType: statement.Ed25519, HostKeys: hosttest.ReadHostKeys, Clock: m.clock.Clock(), Random: rand.Reader, Log: silent}
+	hasRetried := false
+	m.Clock.After = func(time.Duration) <-chan time.Time {
+		if hasRetried {
+			t.Fatal("the machine retries a second time")
+		}
+		hasRetried = true
+		return time.After(0)
+	}
 	return m
 }
 

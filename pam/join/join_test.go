@@ -2,6 +2,7 @@ package join
 
 import (
 	"context"
+	"errors"
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
@@ -10,6 +11,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/iotest"
 	"time"
 
 	"pim-ssh/broker"
@@ -182,6 +184,95 @@ func TestANewLineReplacesOneThatWasInterruptedAndHasExpired(t *testing.T) {
 	}
 }
 
+func TestAnEnrolledMachineRepeatsItsLineWithoutBrokersUnlessItIsACopyOrRemoved(t *testing.T) {
+	t.Parallel()
+	s, m := newSite(t), newMachine(t)
+	line := s.add("db1")
+	s.must(m.join(t.Context(), line))
+	s.answer("", func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
+	m.wantRefused(line, broker.Unavailable, "") // the agent has not confirmed the enrolment yet
+	s.must(m.Spool.PutTime(storage.EnrolledFile, brokertest.Now()))
+	s.must(m.join(t.Context(), line))
+
+	asUsers := line
+	asUsers.Kind = invite.User
+	m.wantRefused(asUsers, broker.Invalid, "adds a user, not a host")
+
+	s.must(m.Spool.PutTime(storage.UnknownHostFile, brokertest.Now()))
+	m.wantRefused(line, broker.Unavailable, "")
+
+	own := m.ID
+	m.ID = statement.HashOf([]byte("a copy"))
+	m.wantRefused(line, "", "different machine-id")
+	m.ID = own
+
+	s.must(m.Spool.Put([]byte("{"), storage.PolicyDir, storage.PolicyName(2)))
+	m.wantRefused(line, "", storage.PolicyName(2))
+
+	s.must(m.Spool.Put([]byte("{}"), storage.RemovalFile))
+	m.wantRefused(line, broker.Denied, "an operator has since removed host db1")
+}
+
+func TestADamagedEnrolmentIsReplacedOnlyAfterTheHostWasRemoved(t *testing.T) {
+	t.Parallel()
+	s, m := newSite(t), newMachine(t)
+	s.must(m.Spool.Put([]byte("{"), storage.EnrolmentFile))
+	line := s.add("db1")
+	if _, err := m.Fetch(t.Context(), line); err == nil || !strings.Contains(err.Error(), storage.EnrolmentFile) {
+		t.Errorf("got %v", err)
+	}
+	s.must(m.Spool.PutTime(storage.EnrolledFile, brokertest.Now()))
+	s.must(m.Spool.Put([]byte("{}"), storage.RemovalFile))
+	s.must(m.join(t.Context(), line))
+	if s.identityOf("db1") != m.identity() {
+		t.Error("db1 is not enrolled")
+	}
+}
+
+func TestAFaultOfTheMachineIsReportedAndDoesNotUseUpTheLine(t *testing.T) {
+	t.Parallel()
+	s, fault := newSite(t), errors.New("a local fault")
+	line := s.add("db1")
+	for want, spoil := range map[string]func(machine){
+		"no host keys": func(m machine) {
+			m.HostKeys = func(context.Context) ([]statement.Key, error) { return nil, errors.New("no host keys") }
+		},
+		fault.Error():    func(m machine) { m.Random = iotest.ErrReader(fault) },
+		"cannot connect": func(m machine) { m.Uplink.Socket = filepath.Join(t.TempDir(), "none") },
+	} {
+		m := newMachine(t)
+		in, err := m.Fetch(t.Context(), line)
+		s.must(err)
+		spoil(m)
+		if err := m.Enrol(t.Context(), in); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+	}
+	m := newMachine(t)
+	s.must(m.join(t.Context(), line))
+
+	in, err := m.Fetch(t.Context(), line) // now from the saved token
+	s.must(err)
+	m.Random = iotest.ErrReader(fault)
+	if err := m.Enrol(t.Context(), in); !errors.Is(err, fault) {
+		t.Errorf("without random bytes: %v", err)
+	}
+	s.must(m.Spool.Put([]byte("{"), storage.EnrolmentFile))
+	if err := m.Enrol(t.Context(), in); err == nil || !strings.Contains(err.Error(), storage.EnrolmentFile) {
+		t.Errorf("with a damaged token: %v", err)
+	}
+}
+
+func TestATokenIsEnoughIfTheBrokerLosesTheMailbox(t *testing.T) {
+	t.Parallel()
+	s, m := newSite(t), newMachine(t)
+	s.answer("POST /v1/mailboxes/", func(w http.ResponseWriter, r *http.Request) {
+		w.WriteHeader(http.StatusNotFound)
+		s.with(api.Problem{Kind: string(broker.Missing), Message: "no such mailbox"})(w, r)
+	})
+	s.must(m.join(t.Context(), s.add("db1")))
+}
+
 // poolLine does what pim-ssh host add --pool app does.
 func (s *site) poolLine() invite.Line {
 	line := s.newLine(invite.Pool)
@@ -233,7 +324,9 @@ func TestAPoolsLineEnrolsManyMachinesAndGivesThemANewKey(t *testing.T) {
 		}
 		s.broker.ServeHTTP(w, r)
 	})
-	one.joinPool(s, line, "one")
+	if one.joinPool(s, line, "one").ChangesKey {
+		t.Error("a new machine has no key to change")
+	}
 	two.joinPool(s, line, "app-two")
 	if s.identityOf("app-one") != one.identity() || s.identityOf("app-two") != two.identity() {
 		t.Error("the machines are not enrolled")
@@ -241,6 +334,8 @@ func TestAPoolsLineEnrolsManyMachinesAndGivesThemANewKey(t *testing.T) {
 	if _, err := db1.Fetch(t.Context(), line); err == nil || !strings.Contains(err.Error(), "not a host of this line's pool") {
 		t.Errorf("an enrolled host: %v", err)
 	}
+	other := newSite(t)
+	one.wantRefused(other.poolLine(), broker.Conflict, "not a host of this line's pool")
 	newer := s.poolLine()
 	if one.joinPool(s, newer, "one").IsRepeated || !one.joinPool(s, newer, "one").IsRepeated || s.identityOf("app-one") != one.identity() {
 		t.Error("the host has not taken the new key")
@@ -252,4 +347,30 @@ func TestAPoolsLineEnrolsManyMachinesAndGivesThemANewKey(t *testing.T) {
 		s.must(one.Spool.PutJSON(revision, storage.PolicyDir, storage.PolicyName(uint64(i+1))))
 	}
 	one.wantRefused(line, broker.Denied, "no pool in the policy accepts this line")
+}
+
+func TestAPoolsLineIsRefusedOnceItHasExpiredOrIfThePolicyIsNotThePinnedOne(t *testing.T) {
+	t.Parallel()
+	s, m := newSite(t), newMachine(t)
+	line := s.poolLine()
+	otherPin := line
+	otherPin.Pin = statement.HashOf([]byte("another policy"))
+	m.wantRefused(otherPin, broker.Denied, "did not send the policy that this line names")
+	m.clock.Pass(time.Hour)
+	if _, err := m.Fetch(t.Context(), line); err == nil || !strings.Contains(err.Error(), "the line expired") {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestAMachineThatStopsWaitingForBrokersDoesNotBlameTheLine(t *testing.T) {
+	t.Parallel()
+	s, m := newSite(t), newMachine(t)
+	line := s.poolLine()
+	s.answer("", func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	m.Clock.After = func(time.Duration) <-chan time.Time { cancel(); return nil }
+	if _, err := m.Fetch(ctx, line); broker.KindOf(err) != broker.Unavailable {
+		t.Errorf("got %v", err)
+	}
 }

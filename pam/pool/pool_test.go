@@ -52,6 +52,10 @@ func boot(t *testing.T, p *brokertest.Pools) *booted {
 		Settings: Settings{Name: "app", Chain: filepath.Join(dir, "chain"), Key: filepath.Join(dir, "key"), KeyType: statement.Ed25519},
 		Hostname: "VM7.internal", HostKeys: hosttest.ReadHostKeys, Clock: b.clock.Clock(), Random: rand.Reader, Log: log,
 		Start: func(context.Context) error { b.starts++; return nil }}
+	b.Clock.After = func(time.Duration) <-chan time.Time {
+		t.Fatal("the machine waits to try again")
+		return nil
+	}
 	b.moveTo(brokertest.PoolAddress)
 	chain, err := client.FormatChainFile(p.Chain.Proofs())
 	b.must(err)
@@ -187,6 +191,7 @@ func TestAFormerStewardGivesAnExpiredImageNoPolicy(t *testing.T) {
 		b.broker = hosttest.NewScriptedBroker(t, p.Deployment, brokerKey)
 		b.Broker = b.broker.Address()
 		b.show(append(p.Chain.Proofs(), theirs))
+		b.clock.Stop()
 		b.clock.Pass(b.ImageExpires().Sub(b.Clock.Now()).Std())
 		b.wantError(false, "new machines cannot enrol with it")
 		if b.starts != 0 || b.Spool.Has(storage.EnrolmentFile) {
@@ -248,12 +253,15 @@ func TestAMachineEnforcesWhileItWaitsForBrokers(t *testing.T) {
 	b := boot(t, brokertest.NewWithPools(t, nil))
 	b.broker.Policies.Store(nil)
 	b.broker.Refuse(statement.KindEnrolment, http.StatusServiceUnavailable)
+	waits := 0
 	b.Clock.After = func(time.Duration) <-chan time.Time {
-		if b.starts != 1 {
-			t.Errorf("it waits after %d starts", b.starts)
+		if waits++; b.starts != 1 || waits > 2 {
+			t.Fatalf("wait %d comes after %d starts", waits, b.starts)
 		}
-		b.show(b.pools.Chain.Proofs())
-		b.broker.Refuse(statement.KindEnrolment, 0)
+		if waits == 2 {
+			b.show(b.pools.Chain.Proofs())
+			b.broker.Refuse(statement.KindEnrolment, 0)
+		}
 		return time.After(0)
 	}
 	if posted := b.enrol(); posted != 1 {
