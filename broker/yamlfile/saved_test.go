@@ -38,9 +38,12 @@ func TestDecodeSavedReadsWhatReleasesAccepted(t *testing.T) {
 }
 
 func TestDecodeSavedRefusesMistakesAndKeepsTheLimits(t *testing.T) {
-	for _, file := range []string{"unknown: 1\n", "broker: a\nbroker: b\n", "accept: " + strings.Repeat("[", 100_000)} {
+	for _, file := range []string{"unknown: 1\n", "broker: a\nbroker: b\n", "accept: " + strings.Repeat("[", 1000),
+		aliasesOfAliases(), "broker: a\n" + strings.Repeat(" ", MaxSize)} {
 		if err := DecodeSaved("a.yaml", []byte(file), new(savedSettings)); err == nil {
 			t.Errorf("accepted %.40q", file)
+		} else if strings.Contains(err.Error(), "invalid YAML") {
+			t.Errorf("the parser got %.40q: %v", file, err)
 		}
 	}
 }

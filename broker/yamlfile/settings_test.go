@@ -78,6 +78,7 @@ var acceptedSettings = map[string]string{
 	"a no-break space in quotes":     "listen: \"a\u00a0\"\n",
 	"a byte order mark and CRLF":     "\ufefflisten: a\r\naccept: [b]\r\n",
 	"UTF-16":                         "\xff\xfel\x00i\x00s\x00t\x00e\x00n\x00:\x00 \x00a\x00",
+	"a no-break space in block text": "listen: |-\n  a\u00a0\naccept:\n- >-\n  b\u00a0\n",
 	"empty values":                   "listen:\naccept:\npool:\n",
 	"JSON":                           `{"listen": ":7443", "feed": [{"url": "https://a/b", "max_line": 9}], "quota": "2GB"}`,
 }
@@ -120,8 +121,14 @@ var refusedSettings = map[string]struct{ file, want string }{
 	"a tab as indent":           {"pool:\n\tname: a\n", "a.yaml:2:1: this is a tab"},
 	"an unknown alias":          {"accept: [*a]\n", "a.yaml:1:10: unknown alias *a"},
 	"an alias of itself":        {"pool: &a {<<: *a}\n", "unknown alias *a"},
+	"a no-break space behind":   {"listen: a\u00a0\n", "a.yaml:1:9: this looks like a space"},
+	"a zero-width space first":  {"listen: \u200ba\n", "a.yaml:1:9: this is a tab, a control"},
+	"a directive after a value": {"listen: a\n...\n%YAML 1.2\n", "a.yaml:2:1: the document end marker"},
+	"a list of merged keys":     {"pool: {<<: [{url: a}, {nme: b}]}\n", `a.yaml:1:24: unknown key "nme"`},
+	"a mapping for text":        {"listen: {a: b}\n", "a.yaml:1:9: listen must be a single value, not a mapping"},
+	"a huge number":             {"feed: [{max_line: 18446744073709551615}]\n", "a.yaml:1:19: cannot unmarshal"},
 	"a billion laughs":          {aliasesOfAliases(), "aliases (*) in this file expand to more than"},
-	"100 000 nested brackets":   {"feed: " + strings.Repeat("[", 100_000), "a.yaml:1:23: lists and mappings are nested too deeply"},
+	"1000 nested brackets":      {"feed: " + strings.Repeat("[", 1000), "a.yaml:1:23: " + nestedTooDeeply},
 }
 
 func aliasesOfAliases() string {
@@ -137,6 +144,26 @@ func TestMistakesInSettingsAreReportedWithTheirPlace(t *testing.T) {
 		err := Decode("a.yaml", []byte(c.file), allKeys, new(settings))
 		if err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: got %v, want %q", what, err, c.want)
+		}
+	}
+}
+
+func TestOnlyTheMistakeIsReported(t *testing.T) {
+	const valid = "listen:\naccept: [a]\nquota: 2GB\npool: {<<: {url: a}}\n" +
+		"feed: [{max_line: 0x10}, {max_line: '7'}, null]\n"
+	for file, want := range map[string]string{
+		valid + "xxxxxxx: a\n": `6:1: unknown key "xxxxxxx": the keys allowed here are ` +
+			"accept, feed, listen, pool, quota",
+		"listen: a\nlisten: [b]\n":   `2:1: duplicate key "listen": it is already defined on line 1`,
+		strings.Repeat("[", 17):      "1:17: " + nestedTooDeeply,
+		"pool: a\n":                  "1:7: pool must be a mapping (key: value), not text",
+		"listen: a\n---\nb: c\nd: [": "2:1: " + secondDocument,
+		"listen: a\n...\nb: c\nd: [": "2:1: " + endOfDocument,
+		"*a : b\n": "1:1: unknown alias *a: define &a above it, " +
+			"or put text that begins with * in quotes",
+	} {
+		if err := Decode("a.yaml", []byte(file), allKeys, new(settings)); err == nil || err.Error() != "a.yaml:"+want {
+			t.Errorf("%q: got %v, want %q", file, err, want)
 		}
 	}
 }
