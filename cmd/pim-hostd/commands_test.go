@@ -9,10 +9,13 @@ import (
 	"unicode/utf8"
 )
 
-// TestMain runs main when the test binary is started under the name pim-hostd.
+// TestMain runs main when the test binary is started under the name pim-hostd, or by pim-hostd itself.
 func TestMain(m *testing.M) {
-	if os.Args[0] == "pim-hostd" {
+	switch os.Args[0] {
+	case "pim-hostd", "/proc/self/exe":
 		main()
+	case activatedName:
+		printSockets()
 	}
 	os.Exit(m.Run())
 }

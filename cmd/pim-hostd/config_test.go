@@ -12,9 +12,13 @@ import (
 	"pim-ssh/broker/statement"
 )
 
+const dumpKey = "{account: postgres, command: dump, " +
+	"key: ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIOMqqnkVzrm0SdG6UOoqKLsabgH5C9okWi0dh2l9GKJl}"
+
 func TestReadConfigRefusesMistakes(t *testing.T) {
-	const dumpKey = "{account: postgres, command: dump, " +
-		"key: ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIOMqqnkVzrm0SdG6UOoqKLsabgH5C9okWi0dh2l9GKJl}"
+	twoKeys := func(inFirst, inSecond string) string {
+		return "exempt_keys: [" + dumpKey + ", " + strings.Replace(dumpKey, inFirst, inSecond, 1) + "]"
+	}
 	for sentence, c := range map[string]struct{ text, want string }{
 		"empty":                     {"", ""},
 		"only a comment":            {"# nothing\n", ""},
@@ -36,6 +40,17 @@ func TestReadConfigRefusesMistakes(t *testing.T) {
 		"a key for a shell":         {"exempt_keys: [" + strings.Replace(dumpKey, "command: dump, ", "", 1) + "]", "no command"},
 		"an accepted finding":       {"accept: [\"sshd_not_included /etc/ssh/two\"]\n", ""},
 		"one without its place":     {"accept: [sshd_not_included]\n", "ID WHERE"},
+		"an accepted place alone":   {"accept: [\" /etc/ssh/two\"]\n", "ID WHERE"},
+		"a target of uid grammar":   {`exempt: [{account: backup, as: "#0", commands: [/bin/true]}]`, "as: "},
+		"one key for two accounts":  {twoKeys("postgres", "git"), ""},
+		"two keys for one account":  {twoKeys("9GKJl", "9GKJm"), ""},
+		"a pool with a command":     {"pool: {name: a, chain: /c, token_command: t, address: 10.0.0.1}", ""},
+		"a pool without a name":     {"pool: {chain: /c, key: /k}", "pool: name: "},
+		"a relative policy file":    {"pool: {name: a, chain: c, key: /k}", "pool: chain: "},
+		"a relative pool key":       {"pool: {name: a, chain: /c, key: k}", "pool: key: "},
+		"a key and a command":       {"pool: {name: a, chain: /c, key: /k, token_command: t}", "exactly one of"},
+		"an invalid pool address":   {"pool: {name: a, chain: /c, key: /k, address: a b}", "pool: address: "},
+		"an unknown key type":       {"pool: {name: a, chain: /c, key: /k, key_type: rot13}", "ecdsa"},
 		"not a map":                 {"- exempt\n", ":1:1: "},
 	} {
 		t.Run(sentence, func(t *testing.T) {
@@ -57,6 +72,63 @@ func TestReadConfigRefusesMistakes(t *testing.T) {
 	}
 	if _, err := readConfig(filepath.Join(t.TempDir(), "none")); err != nil {
 		t.Errorf("no file at all: %v", err)
+	}
+	if _, err := readConfig(t.TempDir()); err == nil {
+		t.Error("a file that cannot be read is taken as empty")
+	}
+}
+
+func TestAnExemptionIsForRootOnlyIfItNamesNoOtherAccount(t *testing.T) {
+	c, err := parseConfig("host.yaml", []byte(exemptBackup+"  - {account: backup, as: postgres, commands: [/bin/id]}\n"))
+	if err != nil || c.Exempt[0].As != "root" || c.Exempt[1].As != "postgres" {
+		t.Errorf("got %+v, %v", c.Exempt, err)
+	}
+}
+
+func TestAKeyThatIsRemovedFromTheFileIsNoLongerExempt(t *testing.T) {
+	last := writeConfig(t, "exempt_keys: ["+dumpKey+"]")
+	path := writeConfig(t, "exempt_keys: ["+dumpKey+"]")
+	e := newExemptions(path, last, slog.New(slog.DiscardHandler))
+	if len(e.keysNow()) != 1 {
+		t.Fatal("the key is not exempt")
+	}
+	for _, text := range []string{"exempt_keys: []", "a later mistake"} { // which must not bring back the older copy
+		if err := os.WriteFile(path, []byte(text+"\n#"+text), 0o644); err != nil {
+			t.Fatal(err)
+		}
+		if len(e.keysNow()) != 0 {
+			t.Errorf("the key is exempt after %q", text)
+		}
+	}
+}
+
+func TestAMistakeIsLoggedOnceAndNotAtEachLogin(t *testing.T) {
+	var log strings.Builder
+	path := writeConfig(t, "a mistake")
+	e := newExemptions(path, path+".none", slog.New(slog.NewTextHandler(&log, nil)))
+	if len(e.now())+len(e.keysNow()) != 0 || strings.Count(log.String(), "\n") != 1 {
+		t.Errorf("%q are exempt, and the log has:\n%s", e.now(), &log)
+	}
+}
+
+func TestADamagedCopyExemptsNobody(t *testing.T) {
+	path := writeConfig(t, exemptBackup+"---\nbroker: a:1\n")
+	if c, _ := currentConfig(path, writeConfig(t, exemptBackup+"unknown: 1\n")); len(c.Exempt) > 0 {
+		t.Errorf("got %+v", c.Exempt)
+	}
+}
+
+// A stale copy would bring back old exemptions after the next mistake.
+func TestSaveConfigReportsACopyThatItCannotUpdate(t *testing.T) {
+	path := writeConfig(t, exemptBackup)
+	dir, none := filepath.Dir(path), path+".none"
+	for _, c := range [][2]string{{path, dir}, {none, dir}, {dir, none}} {
+		if saveConfig(c[0], c[1]) == nil {
+			t.Errorf("saved %s as %s", c[0], c[1])
+		}
+	}
+	if err := saveConfig(none, none); err != nil {
+		t.Errorf("with neither file: %v", err)
 	}
 }
 
@@ -97,6 +169,9 @@ func TestBrokenConfigKeepsTheLastOne(t *testing.T) {
 	}
 	write(both)
 	want(e, "backup", "monitor")
+	if c, why := currentConfig(path, last); len(c.Exempt) != 2 || why != nil {
+		t.Errorf("a valid file does not replace the copy: %+v, %v", c, why)
+	}
 	if err := errors.Join(os.Remove(path), saveConfig(path, last)); err != nil {
 		t.Fatal(err)
 	}

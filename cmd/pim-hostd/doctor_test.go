@@ -2,13 +2,18 @@ package main
 
 import (
 	"context"
+	"encoding/json"
+	"errors"
 	"flag"
 	"io"
+	"os"
+	"slices"
 	"strings"
 	"testing"
 
 	"pim-ssh/cmd/internal/program"
 	"pim-ssh/pam/doctor"
+	"pim-ssh/pam/doctor/finding"
 )
 
 // parseDoctorOptions returns the options with which doctor would run, and the exit code so far.
@@ -33,7 +38,7 @@ func TestParseDoctorOptions(t *testing.T) {
 		}
 	}
 	for _, line := range []string{"-o", "-o yaml", "--holes --rest", "--logins", "db1", "--all", "--trial --rest",
-		"--no-package", "--holes --no-logins"} {
+		"--trial --holes", "--no-package", "--holes --no-logins"} {
 		if _, exit := parseDoctorOptions(strings.Fields(line)); exit != 2 {
 			t.Errorf("%q: exit code %d", line, exit)
 		}
@@ -68,4 +73,88 @@ func TestPrintReportHasTheNextStep(t *testing.T) {
 		!strings.HasSuffix(b.String(), "\nowner: of uid 7\n  accepted in host.yaml\n") {
 		t.Errorf("%v, %q", err, b.String())
 	}
+}
+
+// doctor returns the IDs of the findings, and checks that they decide the exit code.
+func (h *testHost) doctor(o doctorOptions) (ids []string) {
+	h.t.Helper()
+	h.output()
+	o.json = true
+	err := runDoctor(h.t.Context(), o)
+	var report struct{ Findings []doctor.Finding }
+	h.must(json.Unmarshal([]byte(h.output()), &report))
+	for _, f := range report.Findings {
+		ids = append(ids, string(f.ID))
+	}
+	if errors.Is(err, errFindings) != (len(ids) > 0) {
+		h.t.Fatalf("got %v with the findings %q", err, ids)
+	}
+	return ids
+}
+
+func TestEachFlagOfDoctorSelectsItsChecks(t *testing.T) {
+	h := newTestHost(t)
+	if h == nil {
+		return
+	}
+	platform.Packages.Verify = []string{"true"}
+	h.must(h.enrol(h.token("db1", nil)))
+	// Each of these findings stands for one group of checks.
+	const bypass, trial, logins, rest = "file_missing", "enforce_untried", "account_unusable", "agent_silent"
+	for _, c := range []struct {
+		enforcing bool
+		options   doctorOptions
+		want      []string
+	}{
+		{false, doctorOptions{}, []string{trial, logins, rest}},
+		{false, doctorOptions{enforcement: true}, nil},
+		{false, doctorOptions{enforcement: true, logins: true}, []string{logins}},
+		{true, doctorOptions{rest: true, noLogins: true}, []string{rest}},
+		{true, doctorOptions{trial: true}, []string{bypass}},
+	} {
+		h.setEnforcing(c.enforcing)
+		found := h.doctor(c.options)
+		got := slices.DeleteFunc([]string{bypass, trial, logins, rest}, func(id string) bool {
+			return !slices.Contains(found, id)
+		})
+		if !slices.Equal(got, c.want) {
+			t.Errorf("%+v: got %q", c, found)
+		}
+	}
+	h.write("/etc/key", "anybody can read this")
+	h.write(configFile, "pool: {name: app, chain: /c, key: /etc/key}\n")
+	found := h.doctor(doctorOptions{rest: true, noLogins: true})
+	if !slices.Contains(found, string(finding.ReadableByOthers)) {
+		t.Errorf("with an exposed provisioning key: got %q", found)
+	}
+}
+
+func TestDoctorSavesOnlyValidSettingsAndFailsIfItCannotCheck(t *testing.T) {
+	h := newTestHost(t)
+	if h == nil {
+		return
+	}
+	h.want(runDoctor(t.Context(), doctorOptions{logins: true}), "--logins requires --holes")
+	h.write(configFile, exemptBackup)
+	if found := h.doctor(doctorOptions{trial: true}); len(found) != 1 || exists(lastConfig) {
+		t.Errorf("a trial on a host that is not enrolled found %q, or saved host.yaml", found)
+	}
+	for _, text := range []string{exemptBackup, "a mistake"} {
+		h.write(configFile, text)
+		h.want(runDoctor(t.Context(), doctorOptions{enforcement: true}), errFindings.Error())
+		if saved, err := os.ReadFile(lastConfig); string(saved) != exemptBackup {
+			t.Errorf("the fallback copy has %q, %v", saved, err)
+		}
+	}
+	if printed := h.output(); !strings.HasPrefix(printed, "not enrolled: observing") {
+		t.Errorf("got %q", printed)
+	}
+	unblock := h.block(enforceLock)
+	h.want(runDoctor(t.Context(), doctorOptions{enforcement: true, logins: true}), enforceLock)
+	h.want(runDoctor(t.Context(), doctorOptions{}), enforceLock)
+	unblock()
+	full, err := os.OpenFile("/dev/full", os.O_WRONLY, 0)
+	h.must(err)
+	stdout = &program.Output{To: full}
+	h.want(runDoctor(t.Context(), doctorOptions{enforcement: true}), "no space left")
 }

@@ -15,6 +15,8 @@ func TestJoinOnlyAppendsToHostYAML(t *testing.T) {
 	host := join.Invitation{Chain: chain, Line: invite.Line{Address: chain.Current().Brokers["b1"].Address}}
 	pool, forwarded := host, host
 	pool.Pool, forwarded.Line.Address = "web", "[fd00::5]:7443"
+	repeated := forwarded
+	repeated.IsRepeated = true
 	const own = "# ours\naccept: [\"a b\"]"
 	const section = "pool:\n  name: \"web\"\n  chain: /etc/pim-ssh/pool.chain\n  key: /etc/pim-ssh/pool.key\n"
 	for _, c := range []struct {
@@ -30,6 +32,9 @@ func TestJoinOnlyAppendsToHostYAML(t *testing.T) {
 		{old: "broker: b9:1\n", in: forwarded, want: "broker: b9:1\n"},
 		{old: section, in: host, err: "does not match this line"},
 		{old: strings.Replace(section, "web", "app", 1), in: pool, err: "does not match this line"},
+		{old: strings.Replace(section, "pool.chain", "own.chain", 1), in: pool, err: "does not match this line"},
+		{old: strings.Replace(section, "pool.key", "own.key", 1), in: pool, err: "does not match this line"},
+		{old: own, in: repeated, want: own},
 		{old: "{accept: []}", in: pool, err: "add these settings"},
 		{old: "acept: []", in: host, err: "acept"},
 	} {

@@ -1,0 +1,112 @@
+package main
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+
+	"pim-ssh/broker"
+	"pim-ssh/pam/accounts"
+	"pim-ssh/pam/enforce/configfiles"
+)
+
+// unitEnds makes the next units print a text and exit with a code.
+func (h *testHost) unitEnds(unit, prints, code string) {
+	h.tool("systemd-run", "printf '"+prints+"' >>"+runDir+"/"+unit+".out; exit "+code)
+}
+
+// The agent starts grants if doctor has no findings, so a doctor that failed must not look like that.
+func TestOnlyACompleteReportOfDoctorIsBelieved(t *testing.T) {
+	h := newTestHost(t)
+	if h == nil {
+		return
+	}
+	const none, one = `{"findings":[]}`, `{"findings":[{"id":"linger"}]}`
+	for _, c := range []struct {
+		prints, code string
+		findings     int
+		says         string
+	}{
+		{none, "0", 0, ""},
+		{one, "1", 1, ""},
+		{none, "2", 0, "exit status 2"},
+		{"", "1", 0, "exit status 1"},
+		{"", "0", 0, "cannot parse"},
+		{one[:20], "1", 0, "cannot parse"},
+	} {
+		h.unitEnds("pim-hostd-holes", c.prints, c.code)
+		found, err := checks(nil).Access(t.Context())
+		if h.want(err, c.says); len(found) != c.findings {
+			t.Errorf("%+v: got %+v", c, found)
+		}
+	}
+	if calls := h.calls(); strings.Contains(calls, "systemctl stop") {
+		t.Errorf("a unit that does not exist was stopped:\n%s", calls)
+	}
+	h.write("/run/systemd/transient/pim-hostd-holes.service", "")
+	h.block(platform.Programs.SystemdRun)
+	_, err := checks(nil).Access(t.Context())
+	h.want(err, "permission denied")
+	if calls := h.calls(); !strings.Contains(calls, "systemctl stop pim-hostd-holes.service") {
+		t.Errorf("the run of an earlier agent was not stopped:\n%s", calls)
+	}
+}
+
+func TestAnOwnAccountIsMadeOnlyIfItsUnitSucceedsSilently(t *testing.T) {
+	h := newTestHost(t)
+	if h == nil {
+		return
+	}
+	order := func() error {
+		return ownAccounts{accounts.Machine}.Make(t.Context(), h.Chain, broker.Grant{Person: "alice", Account: "alice"})
+	}
+	for _, c := range []struct{ prints, code, says string }{
+		{"", "0", ""}, {"the name is taken", "0", "the name is taken"}, {"", "1", "exit status 1"},
+		{"half a sentence", "1", "exit status 1"},
+	} {
+		h.unitEnds(accountUnit, c.prints, c.code)
+		h.want(order(), c.says)
+	}
+	h.unitEnds(accountUnit, "", "0")
+	h.block(accountOrderFile)
+	h.want(order(), accountOrderFile)
+}
+
+func TestMakeAccountPrintsARefusalAndRequiresAnOrder(t *testing.T) {
+	h := newTestHost(t)
+	if h == nil {
+		return
+	}
+	h.want(makeAccount(t.Context()), "no such file")
+	h.write(accountOrderFile, `{"account":"alice","unknown":1}`)
+	h.want(makeAccount(t.Context()), "only the agent runs")
+	h.write(accountOrderFile, `{"account":"alice","owners":[]}`)
+	h.want(makeAccount(t.Context()), "")
+	if printed := h.output(); !strings.HasPrefix(printed, "cannot create the account") {
+		t.Errorf("got %q", printed)
+	}
+}
+
+// Nothing would refuse a login to the new account on a host that has stopped enforcing meanwhile.
+func TestAMadeAccountHasNoKeysOrIsExpired(t *testing.T) {
+	h := newTestHost(t)
+	if h == nil {
+		return
+	}
+	const keys = configfiles.OwnKeysDir + "/alice"
+	h.write(accountOrderFile, `{"account":"alice","owners":[]}`)
+	h.write("/etc/passwd", fmt.Sprintf("alice:x:%d:0:made by pim-ssh:/:/bin/sh\n", accounts.FirstUID))
+	h.write("/etc/shadow", "alice:*:1::::::\n")
+	h.write(keys, "an earlier owner's key\n")
+	h.tool("chage", "exit 1")
+	h.want(makeAccount(t.Context()), "chage --expiredate")
+
+	h.setEnforcing(true)
+	h.want(makeAccount(t.Context()), "")
+	if got, err := os.ReadFile(keys); string(got) != configfiles.NoKeys {
+		t.Errorf("the account has the keys %q, %v", got, err)
+	}
+	h.block(keys)
+	h.want(makeAccount(t.Context()), keys)
+}
