@@ -177,7 +177,7 @@ func (s pamFile) insert(at int, line string) pamFile {
 }
 
 var (
-	controlPattern = regexp.MustCompile(`^\s*\S+\s+\[[^]]*\]`)
+	controlPattern = regexp.MustCompile(`^(?:\s|\\\n)*\S+(?:\s|\\\n)+\[[^]]*\]`) // a backslash may join lines
 	jumpPattern    = regexp.MustCompile(`=[1-9]\d{0,3}\b`)
 )
 

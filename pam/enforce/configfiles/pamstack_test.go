@@ -44,6 +44,20 @@ session required pam_unix.so
 +inside
 session optional pam_systemd.so
 `,
+	"a jump in a continued line": `+session
+session \
+	[success={1|2} default=ignore] pam_succeed_if.so uid=1 # no continuation \
++inside
+session optional \
+	pam_systemd.so
+`,
+	"a jump before an include": `+session
+session [success=3 default=ignore] pam_succeed_if.so uid=1
+-Session Include company
++inside
+session optional pam_systemd.so
+`,
+	"no call of pam_systemd":           "+session\nsession pam_systemd.so\nauth optional pam_systemd.so\n",
 	"an include before the first line": "+account\n@include company\naccount required pam_unix.so\n",
 	"no phase of ours":                 "auth required pam_unix.so\n",
 }
@@ -92,10 +106,15 @@ func TestCallsModuleWantsLinesThatTakeEffect(t *testing.T) {
 		start + "session optional pam_umask.so\n" + ours:    true,
 		"session sufficient pam_permit.so\n" + start + ours: false,
 		ours + start + ours: false,
-		InsideLine + "session optional pam_systemd.so\n" + ours:     false,
-		ours + "session optional pam_systemd.so\n":                  false,
-		"account sufficient pam_sss.so\n" + moduleLine("account"):   false,
-		moduleLine("account") + "account sufficient pam_sss.so\n\n": true,
+		start + ours:        true,
+		"session required pam_unix.so\n@include company\n" + ours:            false,
+		"account required pam_unix.so\n" + moduleLine("account"):             false,
+		"auth required pam_unix.so\n@include company\n" + ours:               true,
+		"session required pam_unix.so\nauth sufficient pam_unix.so\n" + ours: true,
+		InsideLine + "session optional pam_systemd.so\n" + ours:              false,
+		ours + "session optional pam_systemd.so\n":                           false,
+		"account sufficient pam_sss.so\n" + moduleLine("account"):            false,
+		moduleLine("account") + "account sufficient pam_sss.so\n\n":          true,
 	} {
 		if got := Debian().PAM.CallsModule(text, true); got != want {
 			t.Errorf("%v for\n%s", got, text)
@@ -117,4 +136,53 @@ func FuzzModuleLinesAreUndone(f *testing.F) {
 			t.Errorf("%q becomes %q", text, with)
 		}
 	})
+}
+
+func TestAnObservingHostLeavesPAMSystemdAlone(t *testing.T) {
+	const systemd = "session optional pam_systemd.so\n"
+	pam, ours := Debian().PAM, moduleLine("session")
+	if got := WithModuleLines(systemd, false); got != ours+systemd || !pam.CallsModule(got, false) {
+		t.Error(got)
+	}
+	if pam.CallsModule(systemd+ours, false) {
+		t.Error("our line counts after pam_systemd has moved the session")
+	}
+}
+
+func TestInsideLineAtTheStartOfAFile(t *testing.T) {
+	const systemd, jump = "session optional pam_systemd.so\n", "session [success=1 default=ignore] pam_x.so\n"
+	for text, want := range map[string]string{systemd: InsideLine + systemd,
+		jump + systemd: strings.Replace(jump, "1", "2", 1) + InsideLine + systemd} {
+		if got := WithInsideLines(text); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
+func TestNoPasswordLineBeginsTheAuthPhase(t *testing.T) {
+	const auth, account = "auth required pam_unix.so\n", "account required pam_unix.so\n"
+	for text, want := range map[string]string{
+		account:                           account,
+		account + auth:                    account + NoPasswordLine + auth,
+		auth + NoPasswordLine:             NoPasswordLine + auth,
+		"@include common-auth\n":          NoPasswordLine + "@include common-auth\n",
+		"# why\n" + NoPasswordLine + auth: "# why\n" + NoPasswordLine + auth,
+	} {
+		if got := WithNoPasswordLine(text); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
+func TestControlsThatMayEndAPhase(t *testing.T) {
+	for control, want := range map[string]struct{ account, session bool }{
+		"required": {}, "optional": {}, "[success=ok ignore=ignore default=bad]": {},
+		"requisite": {false, true}, "[success=ok default=die]": {false, true},
+		"sufficient": {true, true}, "[success=done default=bad]": {true, true}, "[success=1]": {true, true},
+	} {
+		if MayEnd("account "+control+" pam_x.so", "account") != want.account ||
+			MayEnd("session "+control+" pam_x.so", "session") != want.session {
+			t.Errorf("%s: want %+v", control, want)
+		}
+	}
 }
