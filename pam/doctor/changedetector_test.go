@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"pim-ssh/pam/enforce/configfiles"
+	"pim-ssh/pam/hosttest/ostest"
 )
 
 func BenchmarkFingerprint(b *testing.B) {
@@ -52,4 +53,27 @@ func TestPackageStateCoversThePackage(t *testing.T) {
 			t.Errorf("packageFiles lacks %s", words[2])
 		}
 	}
+}
+
+func TestFingerprintFollowsWhatTheChecksRead(t *testing.T) {
+	ostest.Run(t, ostest.Cases{"one file at a time": func(o *ostest.OS) {
+		const rules = configfiles.GrantRulesDir + "/"
+		const dropIn = "/etc/systemd/system/ssh.service.d/a.conf"
+		for _, path := range []string{rules + "g-0", dropIn, configfiles.SudoersDropIn, spoolDir + "/state"} {
+			o.Write(path, "")
+		}
+		detector := ChangeDetector{Platform: o.Platform}
+		for _, c := range []struct {
+			path    string
+			matters bool
+		}{
+			{configfiles.SudoersDropIn, true}, {dropIn, true}, {"/run/nologin", true}, {rules + "planted", true},
+			{rules + "g-1", false}, {rules + "being.written", false}, {spoolDir + "/state", false},
+		} {
+			before := detector.Fingerprint()
+			if o.Append(c.path, "# changed\n"); (detector.Fingerprint() != before) != c.matters {
+				o.Errorf("%+v", c)
+			}
+		}
+	}})
 }

@@ -38,7 +38,8 @@ func TestPAMThatLetsAnAccountPassIsFound(t *testing.T) {
 }
 
 func TestOneLineRemovesControlCharacters(t *testing.T) {
-	for output, want := range map[string]string{"a\nb\x1b[2J": "a b [2J", "\xff": "?", " plain ": " plain "} {
+	for output, want := range map[string]string{"a\nb\x1b[2J": "a b [2J", "\xff": "?", "a\x7fb": "a b",
+		" plain ": " plain "} {
 		if got := oneLine(output); got != want {
 			t.Errorf("%q: %q, want %q", output, got, want)
 		}

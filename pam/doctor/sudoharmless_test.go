@@ -31,6 +31,7 @@ func TestOnlyHarmlessSettingsMayFollowOurSudoRules(t *testing.T) {
 		"Defaults use_pty, !pam_acct_mgmt":      false,
 		"Defaults use_pty, \\\n  setenv":        false,
 		"Defaults mailto=a\\\nDefaults use_pty": false,
+		"Defaults use_pty # \\":                 false,
 		"Defaults env_keep += LD_PRELOAD":       false,
 		"Defaults secure_path=/tmp":             false,
 		"Defaults !log_output":                  false,

@@ -7,10 +7,12 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/enforce"
 	"pim-ssh/pam/enforce/configfiles"
+	"pim-ssh/pam/hosttest/ostest"
 	"pim-ssh/pam/sudoers"
 )
 
@@ -100,15 +102,20 @@ func ids(found []Finding) []string {
 func TestSudoDefaultsThatSkipPAM(t *testing.T) {
 	const ours = `{"Binding":[{"command":"ALL"}],` +
 		`"Options":[{"pam_acct_mgmt":true},{"pam_session":true},{"pam_service":"sudo"}]}`
+	const off = `{"Binding":[{"command":"/bin/sh"}],"Options":[{"pam_session":false}]}`
 	for defaults, want := range map[string]int{
 		ours: 0,
-		`{"Options":[{"pam_session":false}]},` + ours:                                         0,
-		ours + `,{"Binding":[{"username":"alice"}],"Options":[{"pam_session":false}]}`:        0,
-		ours + `,{"Binding":[{"command":"/usr/bin/id"}],"Options":[{"pam_acct_mgmt":false}]}`: 1,
-		ours + `,{"Binding":[{"cmndalias":"X"}],"Options":[{"pam_service":"other"}]}`:         1,
-		`{"Options":[{"pam_session":false},{"pam_acct_mgmt":false}]}`:                         2,
-		`{"Options":[{"pam_session":true},{"use_pty":true}]}`:                                 0,
-		`{"Binding":[{"command":"/usr/bin/id"}],"Options":[{"pam_acct_mgmt":false}]},` + ours: 0,
+		`{"Binding":[{"command":"ALL"}],"Options":[{"pam_session":false}]}`:                      1,
+		off + `,{"Binding":[{"command":"ALL"}],"Options":[{"use_pty":true}]}`:                    1,
+		off + `,{"Binding":[{"command":"/usr/bin/id"}],"Options":[{"pam_session":true}]}`:        1,
+		off + `,{"Binding":[{"command":"ALL","negated":true}],"Options":[{"pam_session":true}]}`: 1,
+		`{"Options":[{"pam_session":false}]},` + ours:                                            0,
+		ours + `,{"Binding":[{"username":"alice"}],"Options":[{"pam_session":false}]}`:           0,
+		ours + `,{"Binding":[{"command":"/usr/bin/id"}],"Options":[{"pam_acct_mgmt":false}]}`:    1,
+		ours + `,{"Binding":[{"cmndalias":"X"}],"Options":[{"pam_service":"other"}]}`:            1,
+		`{"Options":[{"pam_session":false},{"pam_acct_mgmt":false}]}`:                            2,
+		`{"Options":[{"pam_session":true},{"use_pty":true}]}`:                                    0,
+		`{"Binding":[{"command":"/usr/bin/id"}],"Options":[{"pam_acct_mgmt":false}]},` + ours:    0,
 	} {
 		var all sudoers.File
 		if err := json.Unmarshal([]byte(`{"Defaults":[`+defaults+`]}`), &all); err != nil {
@@ -158,4 +165,38 @@ func TestRuleForAnUnlistedAccountWithholdsSudoIfADirectoryMayHaveIt(t *testing.T
 			t.Errorf("%+v: %q", c, got)
 		}
 	}
+}
+
+func TestOnlyAPolicyWithCustodiansExemptsTheirRule(t *testing.T) {
+	rule := func(account string) sudoers.Spec { return sudoers.Spec{Users: []sudoers.Item{{"username": account}}} }
+	with, without := checkerOf(configfiles.Plan{Breakglass: &policy.Breakglass{}}), checkerOf(configfiles.Plan{})
+	if !with.exempts(rule("breakglass")) || with.exempts(rule("alice")) || without.exempts(rule("breakglass")) {
+		t.Error("exempts is wrong")
+	}
+}
+
+func TestSudoRulesOfAHost(t *testing.T) {
+	const grant, later = configfiles.GrantRulesDir + "/g-1", "/etc/sudoers.d/zzz"
+	with := func(sudo sudoers.Tools) func(*ostest.OS) []Finding {
+		return func(o *ostest.OS) []Finding { return checkerOf(configfiles.Plan{}).verifySudoRules(o.Context(), sudo) }
+	}
+	const accepts, refuses = "/usr/bin/true", "/usr/bin/false"
+	ostest.Run(t, ostest.Cases{
+		"classic: cvtsudoers fails": afterChange(with(sudoers.Tools{Visudo: accepts, Cvtsudoers: refuses}),
+			func(o *ostest.OS) {
+				_, err := allSudoers(o.Context(), sudoers.Tools{Cvtsudoers: refuses})
+				o.WantError(err, refuses)
+			}, "unread"),
+		"classic: cvtsudoers is not given a device": func(o *ostest.OS) {
+			o.Write(later, "@include /dev/zero\n")
+			_, err := allSudoers(o.Context(), sudoers.Tools{Cvtsudoers: refuses})
+			o.WantError(err, "/dev/zero")
+		},
+		"sudo-rs: rules of grants have no end": afterChange(with(sudoers.Tools{Basic: true, Visudo: accepts}),
+			writing(allowAll, grant)),
+		"sudo-rs: a refused line hides no rule": afterChange(with(sudoers.Tools{Basic: true, Visudo: refuses}),
+			writing(allowAll, later), "sudoers_refused", "sudoers_rule_behind_deny"),
+		"sudo-rs: a line that we cannot parse": afterChange(with(sudoers.Tools{Basic: true, Visudo: accepts}),
+			writing("alice ALL=(\n", later), "unread"),
+	})
 }

@@ -9,6 +9,7 @@ import (
 
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/enforce/configfiles"
+	"pim-ssh/pam/hosttest/ostest"
 	"pim-ssh/pam/system"
 	"pim-ssh/pam/system/sshd"
 )
@@ -88,5 +89,45 @@ func TestListedKeysLeaveTheAdministratorsMethods(t *testing.T) {
 		if found := h.withSettings(c.own).VerifyOwnLogins(); len(found) > 0 != takesNoKey {
 			t.Errorf("%v: %v", c.own, found)
 		}
+	}
+}
+
+// Our settings for certificates would mix with the administrator's, so that sshd would not ask the agent.
+func TestOwnAccountsStayClosedBesideAnotherCA(t *testing.T) {
+	beside := func(lines string, opens bool) func(*ostest.OS) {
+		return func(o *ostest.OS) {
+			h := dbHost(o)
+			h.OwnLogins = true
+			o.Write(configfiles.SSHDDropIn, h.SSHD())
+			o.Append(configfiles.SSHDConfig, lines+"\n")
+			if h = h.WithServers([]sshd.Server{{}}); h.OpensOwnAccounts() != opens {
+				o.Errorf("the administrator's certificates are at %q", h.OwnCertificates)
+			}
+		}
+	}
+	ostest.Run(t, ostest.Cases{
+		"only our own":    beside("", true),
+		"the default":     beside("TrustedUserCAKeys None", true),
+		"another CA":      beside("TrustedUserCAKeys /etc/ssh/ca.pub", false),
+		"none in a Match": beside("Match User alice\nAuthorizedPrincipalsCommand none", false),
+	})
+}
+
+func TestWhichOfTheAdministratorsSettingsCount(t *testing.T) {
+	own := sshd.Config{{Keyword: "loglevel", Value: "DEBUG", Match: "User alice"},
+		{Keyword: "banner", Value: "debug.txt"},
+		{Keyword: "authenticationmethods", Value: "password", Match: "User sftp"}}
+	if h := (Host{}).withSettings(own); h.OwnLogLevel || h.OwnMaxAuthTries || h.keylessMethods != "" {
+		t.Errorf("settings for some accounts count for all: %+v", h)
+	}
+	if h := (Host{}).withSettings(sshd.Config{{Keyword: "loglevel", Value: "debug3"}}); !h.OwnLogLevel {
+		t.Error("the first line does not count")
+	}
+	server := sshd.Server{Args: []string{"-f", "/dev/null", "-o", "UsePAM=yes"}}
+	if got := hostSettings([]sshd.Server{server, server}); len(got) != 1 {
+		t.Errorf("a setting of two servers is listed as %v", got)
+	}
+	if h := (Host{}).withSettings(own[:2]); h.OwnAuthMethods {
+		t.Error("another keyword counts as AuthenticationMethods")
 	}
 }

@@ -24,6 +24,7 @@ func TestOnlyDropInsThatChangeStartOrEndOverruleTheSessionUnit(t *testing.T) {
 		"no kill":                 {map[string]string{all: "KillMode=process\nSendSIGKILL=no\nTimeoutStopSec=1h"}, 3},
 		"a restart":               {map[string]string{"pim-.service.d/x.conf": "Restart=always"}, 1},
 		"no start":                {map[string]string{all: "ExecStartPre=/bin/false\n[Unit]\nConditionHost=x"}, 2},
+		"a second file":           {map[string]string{ours: "", "service.d/y.conf": "Restart=always"}, 1},
 		"hidden by an empty file": {map[string]string{all: "Restart=always", ours: ""}, 0},
 	} {
 		dir := t.TempDir()

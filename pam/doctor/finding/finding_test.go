@@ -92,3 +92,48 @@ func TestWhatWidensCannotBeAccepted(t *testing.T) {
 		}
 	}
 }
+
+func TestWhatHostYAMLCanAccept(t *testing.T) {
+	for _, c := range []struct {
+		id    ID
+		where string
+		want  bool
+	}{
+		{FileMode, "", true}, {ConsoleClosed, "", true}, {SSHDPort, "", true}, {UserServices, "", true},
+		{SSHDSpecialFile, "", true}, {BreakglassSSHD, FromSomeAddresses, true}, {BreakglassSSHD, "sshd", false},
+		{FileChanged, "", false},
+	} {
+		if New(c.id, c.where, "", "").IsAcceptable() != c.want {
+			t.Errorf("%+v", c)
+		}
+	}
+}
+
+func TestKindDecidesAlertAndRepair(t *testing.T) {
+	for kind, want := range map[Kind]struct{ bypass, repairable bool }{
+		Written: {true, true}, Mended: {false, true}, Widens: {true, false}, OtherWay: {true, false},
+		Unread: {}, Unfit: {}, Connection: {},
+	} {
+		f := Finding{Kind: kind}
+		if f.IsWayPast() != want.bypass || f.IsRepairable() != want.repairable ||
+			(Finding{Kind: kind, Accepted: true}).IsWayPast() {
+			t.Errorf("%s: want %+v, and no bypass once it is accepted", kind, want)
+		}
+	}
+}
+
+func TestRootsUserServicesBlockNoGrant(t *testing.T) {
+	if f := NewAbout(AboutRoot, UserServices, "root", "", ""); f.Withholds != "" {
+		t.Errorf("%+v", f)
+	}
+}
+
+func TestFindingSpoilsOnlyItsOwnRecordings(t *testing.T) {
+	all := New(RecorderOverruled, "sshd", "", "")
+	one := all
+	one.Account = "postgres"
+	if !all.SpoilsRecording(RecordedLogins, "root") || all.SpoilsRecording(RecordedSudo, "root") ||
+		!one.SpoilsRecording(RecordedLogins, "root", "postgres") || one.SpoilsRecording(RecordedLogins, "root") {
+		t.Error("SpoilsRecording is wrong")
+	}
+}

@@ -7,8 +7,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/hoststate"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/agent/agenttest"
 	"pim-ssh/pam/agent/ledger"
@@ -100,5 +102,46 @@ func (h *watchedHost) observe() {
 	h.m.T.Helper()
 	if err := os.Remove(filepath.Join(h.m.Dir, "enforcing")); err != nil {
 		h.m.T.Fatal(err)
+	}
+}
+
+func TestRunChecksWhatItIsGiven(t *testing.T) {
+	for _, access := range []bool{true, false} {
+		h := newWatchedHost(t)
+		ran := make(chan struct{})
+		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+		check := func(context.Context) ([]finding.Finding, error) { close(ran); cancel(); return nil, nil }
+		h.c.Publish = func(hoststate.State) {}
+		if h.c.Checks.Rest = check; access {
+			h.c.Checks.Access, h.c.Checks.Rest = check, nil
+		}
+		h.Monitor.Run(ctx)
+		cancel()
+		select {
+		case <-ran:
+		default:
+			t.Errorf("access %v: the check did not run", access)
+		}
+	}
+}
+
+func TestRepeatWaitsForThePauseOrTheNextTick(t *testing.T) {
+	var waits []time.Duration
+	m := New(Config{Clock: clock.Clock{Boot: func() time.Duration { return 0 },
+		After: func(d time.Duration) <-chan time.Time {
+			waits = append(waits, d)
+			return time.After(0)
+		}}})
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	m.repeat(ctx, func(context.Context) time.Duration {
+		if len(waits) == 0 {
+			return time.Hour
+		}
+		cancel()
+		return 0
+	})
+	if !slices.Equal(waits, []time.Duration{time.Hour, pollPause}) {
+		t.Error(waits)
 	}
 }

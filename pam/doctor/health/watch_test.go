@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/clock"
 	"pim-ssh/pam/doctor/finding"
 )
 
@@ -159,6 +161,116 @@ func TestRepairIsTriedOnceMoreWithoutAPause(t *testing.T) {
 		a.m.Clock.Pass(c.pass)
 		if w.poll(t.Context()); l.repairs != c.repairs {
 			t.Fatalf("%d: %d repairs, want %d", i, l.repairs, c.repairs)
+		}
+	}
+}
+
+func TestWhenTheNextCheckRuns(t *testing.T) {
+	broken := []finding.Finding{finding.New(finding.FileChanged, "", "", "")}
+	type check struct {
+		found []finding.Finding
+		err   error
+		next  time.Duration
+	}
+	failed := errors.New("timed out")
+	for sentence, checks := range map[string][]check{
+		"a new finding is confirmed soon":   {{wayPast, nil, retryPause}, {wayPast, nil, checkPause}},
+		"a failed check is always repeated": {{nil, failed, retryPause}, {nil, failed, retryPause}},
+		"only a failed repair is hurried":   {{broken, nil, 0}, {broken, nil, retryPause}, {nil, failed, retryPause}},
+		"never twice in a row":              {{broken, nil, 0}, {slices.Concat(broken, wayPast), nil, retryPause}},
+	} {
+		a := newWatchedHost(t)
+		a.m.Clock.Stop()
+		a.c.Checks = a.script.asChecks()
+		w := accessWatch{m: a.Monitor}
+		for i, c := range checks {
+			a.script.findings, a.script.err = c.found, c.err
+			pause := w.poll(t.Context())
+			if next := w.nextCheckAt - a.m.Clock.Boot(); a.script.checks != i+1 || next != c.next ||
+				pause != pollPause {
+				t.Errorf("%s: %d checks, the next in %v, a pause of %v", sentence, a.script.checks, next, pause)
+			}
+			a.m.Clock.Pass(c.next)
+		}
+	}
+}
+
+func TestUnreadableFileKeepsOnlyWhatItHides(t *testing.T) {
+	planted, other := finding.New(finding.SudoersOfNoGrant, "a", "", ""),
+		finding.New(finding.SudoersOfNoGrant, "b", "", "")
+	unread := finding.New(finding.SudoersRefused, "", "", "")
+	if got := stillCounted([]finding.Finding{planted}, []finding.Finding{other}); len(got) > 0 {
+		t.Errorf("another finding keeps %+v", got)
+	}
+	if got := stillCounted([]finding.Finding{planted}, []finding.Finding{planted, unread}); len(got) > 0 {
+		t.Errorf("%+v is listed twice", got)
+	}
+}
+
+func TestInterruptedOrFailedCheckChangesNothing(t *testing.T) {
+	a := newWatchedHost(t)
+	l := &scriptedCheck{fingerprint: "1", findings: []finding.Finding{{Kind: finding.Written}}, err: context.Canceled}
+	a.c.Checks = l.asChecks()
+	a.c.Checks.Repair = func(context.Context) error { l.repairs++; return nil }
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	if (&accessWatch{m: a.Monitor}).poll(ctx); l.repairs > 0 || len(a.Snapshot().Findings.All) > 0 {
+		t.Errorf("%d repairs, %+v", l.repairs, a.Snapshot().Findings)
+	}
+}
+
+// A change during a check that found nothing is left to the next poll.
+func TestCheckWithoutFindingsIsNotRepeatedAtOnce(t *testing.T) {
+	a := newWatchedHost(t)
+	a.c.Checks.Access = func(context.Context) ([]finding.Finding, error) {
+		a.script.checks++
+		a.script.fingerprint += "+"
+		return nil, nil
+	}
+	w := accessWatch{m: a.Monitor}
+	for want := 1; want <= 2; want++ {
+		if w.poll(t.Context()); a.script.checks != want {
+			t.Fatalf("%d checks, want %d", a.script.checks, want)
+		}
+	}
+}
+
+func TestEachFindingIsLoggedOnceWithItsMeaning(t *testing.T) {
+	a := newWatchedHost(t)
+	a.script.findings = []finding.Finding{{ID: "written", Kind: finding.Written}, {ID: "mended", Kind: finding.Mended},
+		{ID: "unfit", Kind: finding.Unfit}, {ID: "allowed", Kind: finding.OtherWay, Accepted: true}}
+	a.c.Checks = a.script.asChecks()
+	a.c.Checks.Repair = func(context.Context) error { return errors.New("disk full") }
+	(&accessWatch{m: a.Monitor}).poll(t.Context())
+	a.logFindings("many", make([]finding.Finding, maxLogged+5))
+	for text, want := range map[string]int{
+		`restoring the configuration" id=written`: 1, `BYPASSED" id=written`: 1, "id=written": 2,
+		`restoring it" id=mended`: 1, `failed" id=mended`: 1, "id=mended": 2, "id=unfit": 1,
+		`host.yaml" id=allowed`: 1, "id=allowed": 1, "disk full": 1, "many": maxLogged + 1, "more=5": 1,
+	} {
+		if got := strings.Count(a.m.Log.String(), text); got != want {
+			t.Errorf("%q is logged %d times, want %d\n%s", text, got, want, a.m.Log)
+		}
+	}
+}
+
+func TestOnlyAcceptedFindingsArePrivileges(t *testing.T) {
+	got := AcceptedPrivileges([]finding.Finding{{ID: "open"}, {ID: "allowed", Accepted: true}})
+	if len(got) != 1 || got[0].Subject != "allowed" {
+		t.Errorf("%+v", got)
+	}
+}
+
+func TestStateIsPublishedAfterEachCheckAndChangeOfMode(t *testing.T) {
+	a := newWatchedHost(t)
+	for i, c := range []struct {
+		mode      statement.Mode
+		published bool
+	}{{statement.Enforcing, true}, {statement.Enforcing, true}, {statement.Observing, true},
+		{statement.Observing, false}} {
+		a.c.Changed = clock.NewEvent()
+		if a.setFindings(nil, c.mode); (len(a.c.Changed) == 1) != c.published {
+			t.Errorf("%d: want %+v", i, c)
 		}
 	}
 }

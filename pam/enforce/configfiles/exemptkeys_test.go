@@ -19,6 +19,12 @@ func TestOnlyProgramsKeysOfGrantOnlyAccountsAreWritten(t *testing.T) {
 		p.ExemptKeyFiles()["postgres"] != header+`restrict,command="dump" `+string(ca)+"\n" {
 		t.Errorf("%s%v", p.SSHD(), p.ExemptKeyFiles())
 	}
+	p.ExemptKeys = append(p.ExemptKeys, policy.ExemptKey{Account: "postgres", Key: ca, Command: "restore"})
+	if p, refused := p.WithoutRefusedExemptions(); refused != nil ||
+		strings.Count(p.ExemptKeyFiles()["postgres"], ca) != 2 {
+		t.Errorf("two keys of one account: %v, %v", refused, p.ExemptKeyFiles())
+	}
+	p.ExemptKeys = p.ExemptKeys[:1]
 	p.PeoplesKeys = []statement.Key{ca}
 	if p, refused := p.WithoutRefusedExemptions(); len(refused) != 1 || len(p.ExemptKeyFiles()) > 0 {
 		t.Errorf("a person's key: %v, %v", refused, p.ExemptKeyFiles())

@@ -9,6 +9,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -44,5 +45,24 @@ func TestNobodyCanMakeThePrincipalsFileOfOwnAccounts(t *testing.T) {
 	}
 	if _, err := os.OpenFile(file, os.O_CREATE|os.O_WRONLY, 0o600); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("making it: %v", err)
+	}
+}
+
+func TestListedKeysOnlyHoldsOnTheHostsThatItSelects(t *testing.T) {
+	db, web := map[string]string{"tier": "db"}, map[string]string{"tier": "web"}
+	chain := brokertest.New(t, func(doc *policy.Document) {
+		doc.V, doc.ListedKeysOnly = 5, &policy.ListedKeysOnly{Hosts: policy.Selector{Labels: db}}
+	}).Chain
+	files := ForChain(Debian(), chain, "db1", db).OwnKeyFiles()
+	if key := string(chain.Current().People["alice"].Keys[0]); files["alice"] != header+key+"\n" ||
+		files[directoryFile] != "" {
+		t.Errorf("on a selected host: %q", files)
+	}
+	for _, p := range []Plan{ForChain(Debian(), chain, "web1", web),
+		ForChain(Debian(), brokertest.New(t, nil).Chain, "db1", db)} {
+		if p = p.WithMadeAccounts([]statement.Account{"alice"}); len(p.OwnKeyFiles()) > 0 ||
+			p.ListedKeySettings() != nil {
+			t.Errorf("on another host, or without the setting: %q", p.OwnKeyFiles())
+		}
 	}
 }

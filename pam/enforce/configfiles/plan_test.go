@@ -4,6 +4,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -11,6 +12,7 @@ import (
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/pam/doctor/finding"
 )
 
 const ca = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIKDBYuTm7bUvKSsr0e8s6Vg0o2H3K1lO7b9kOq3A6aZb"
@@ -157,5 +159,87 @@ func TestRefusedExemptionKeepsTheOthers(t *testing.T) {
 	if len(p.Exempt) != 1 || p.Exempt[0].Account != "backup" || len(refused) != 1 ||
 		refused[0].ID != "exemption_refused" || refused[0].Where != "postgres" {
 		t.Errorf("exempt are %+v, refused %+v", p.Exempt, refused)
+	}
+}
+
+func TestAnAccountThatDoesNotExistHasNoAliases(t *testing.T) {
+	p := Plan{GrantOnly: []statement.Account{"deploy"}}.WithAliases(map[statement.Account]uint32{"root": 0})
+	if diff := cmp.Diff([]statement.Account{"deploy"}, p.GrantOnly); diff != "" {
+		t.Error(diff)
+	}
+}
+
+func TestOneRoleIsEnoughForOwnLoginsOrRecording(t *testing.T) {
+	login := []statement.Account{"deploy"}
+	for sentence, c := range map[string]struct {
+		role         policy.Role
+		own, records bool
+	}{
+		"a login":               {policy.Role{Accounts: login}, false, false},
+		"a recorded login":      {policy.Role{Accounts: login, Record: policy.RecordOn}, false, true},
+		"recorded sudo":         {policy.Role{Record: policy.RecordOn}, false, false},
+		"own accounts":          {policy.Role{OwnAccount: policy.OwnAccountOpen}, true, false},
+		"recorded own accounts": {policy.Role{OwnAccount: policy.OwnAccountOpen, Record: policy.RecordOn}, true, true},
+	} {
+		c.role.Hosts.Any = true
+		doc := &policy.Document{Roles: map[statement.RoleName]policy.Role{"a": c.role, "b": {Hosts: c.role.Hosts}}}
+		for range 200 { // the roles come in any order
+			if p := For(Debian(), doc, "h", nil); p.OwnLogins != c.own || p.RecordsLogins != c.records {
+				t.Fatalf("%s: own logins %v, records %v", sentence, p.OwnLogins, p.RecordsLogins)
+			}
+		}
+	}
+}
+
+func TestHostAcceptsOnlyNamedFindingsThatMayBeAccepted(t *testing.T) {
+	bypass, widens := finding.New(finding.FileMode, "/a", "", ""), finding.New(finding.SSHDCAElsewhere, "/a", "", "")
+	p := Plan{Accept: []string{bypass.Name(), widens.Name()}}
+	if !p.Accepts(bypass) || p.Accepts(widens) || p.Accepts(finding.New(finding.FileMode, "/b", "", "")) {
+		t.Error("Accepts is wrong")
+	}
+}
+
+func TestModuleNames(t *testing.T) {
+	p := db1(Debian())
+	if got := p.ModuleNames(); !slices.Equal(got, p.GrantOnly) || strings.Contains(p.Sudoers(), "breakglass") {
+		t.Errorf("without custodians: %q\n%s", got, p.Sudoers())
+	}
+	p.Breakglass, p.Console = &policy.Breakglass{}, policy.ConsoleRefuses
+	if got := p.ModuleNames(); !slices.Equal(got,
+		[]statement.Account{"postgres", "root", "breakglass", ConsoleRefused}) {
+		t.Error(got)
+	}
+}
+
+func TestSSHDDropInHasOnlyWhatThePlanNeeds(t *testing.T) {
+	root := []statement.Account{"root"}
+	const ownAccounts = "Match User *,!root,!breakglass\n"
+	for sentence, c := range map[string]struct {
+		plan       Plan
+		has, lacks string
+	}{
+		"no role":               {Plan{}, header, "Match"},
+		"only own accounts":     {Plan{OwnLogins: true}, ownAccounts, "AuthorizedKeysFile"},
+		"own accounts and a CA": {Plan{OwnLogins: true, OwnCertificates: "sshd_config line 3"}, header, "Match"},
+		"only custodians": {Plan{Breakglass: &policy.Breakglass{Needed: 1}}, "Match User breakglass\n",
+			ownAccounts},
+		"custodians with RSA keys": {Plan{Breakglass: &policy.Breakglass{Needed: 1,
+			Custodians: map[policy.CustodianName]statement.Key{"c1": "ssh-rsa AAAA"}}}, "rsa-sha2-512", "ed25519"},
+		"a role permits agent forwarding": {Plan{GrantOnly: root, Permit: []policy.Permission{policy.AgentForwarding}},
+			"AllowTcpForwarding no", "AllowAgentForwarding"},
+		"a name with a quote": {Plan{GrantOnly: []statement.Account{"o'neil"}}, `Match User "o'neil"`, ownAccounts},
+	} {
+		if text := c.plan.SSHD(); !strings.Contains(text, c.has) || strings.Contains(text, c.lacks) {
+			t.Errorf("%s:\n%s", sentence, text)
+		}
+	}
+	if got := (Plan{}).GlobalSettings(); got != nil {
+		t.Errorf("a host without roles gets %v", got)
+	}
+}
+
+func TestSharedCAFileHasNoKey(t *testing.T) {
+	if text := (Plan{CAs: []statement.Key{ca}, CAFileShared: true}).CAKeys(); strings.Contains(text, ca) {
+		t.Error(text)
 	}
 }

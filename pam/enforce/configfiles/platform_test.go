@@ -66,7 +66,7 @@ func TestOnlyDebianGoNamesWhatDebianHas(t *testing.T) {
 		t.Fatal("the sources have moved")
 	}
 	for _, path := range append(inPAM, inHostd...) {
-		isTestSupport := strings.HasSuffix(filepath.Dir(path), "test") // such as hosttest and agenttest
+		isTestSupport := strings.Contains(path, "test/") // such as hosttest and agenttest
 		if strings.HasSuffix(path, "_test.go") || isTestSupport || path == "../../enforce/configfiles/debian.go" ||
 			path == "../../enforce/configfiles/rhel.go" {
 			continue

@@ -28,6 +28,7 @@ func TestHintsNameTheStackThatAServiceIncludes(t *testing.T) {
 	for want, got := range map[string]string{
 		"account include password-auth": RHEL().PAM.IncludeLine("sshd", "account"),
 		"session include system-auth":   RHEL().PAM.IncludeLine("sudo", "session"),
+		"@include common-session":       Debian().PAM.IncludeLine("sshd", "session"),
 		"@include common-account":       Debian().PAM.IncludeLine("sudo", "account"),
 	} {
 		if got != want {

@@ -2,6 +2,7 @@ package sshd
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -11,6 +12,7 @@ import (
 
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/enforce/configfiles"
+	"pim-ssh/pam/hosttest/ostest"
 )
 
 func TestDirectivesAreReadInSSHDOrder(t *testing.T) {
@@ -96,5 +98,41 @@ func TestEditorLockFilesAreSkipped(t *testing.T) {
 		if err != nil || strings.Join(got, " ") != want {
 			t.Errorf("%s: %q, %v, want %q", patterns, got, err, want)
 		}
+	}
+}
+
+func TestIncludes(t *testing.T) {
+	ostest.Run(t, ostest.Cases{
+		"a relative path is below /etc/ssh": func(o *ostest.OS) {
+			o.Write(configfiles.SSHDDropIn, "Port 1\n")
+			for line, want := range map[string]bool{"Include sshd_config.d/*.conf": true,
+				"Include other/*.conf": false} {
+				o.Write(configfiles.SSHDConfig, "Port 2\n"+line)
+				if all, err := ReadConfig(configfiles.SSHDConfig); err != nil || all.IncludesOurs() != want {
+					o.Errorf("%s: %v, %v", line, all, err)
+				}
+			}
+		},
+		"sshd follows 16 levels": func(o *ostest.OS) {
+			for n := range 17 {
+				o.Write(fmt.Sprint("/etc/ssh/", n), fmt.Sprint("Include ", n+1))
+			}
+			_, err := ReadConfig("/etc/ssh/0")
+			o.Must(err)
+			o.Write("/etc/ssh/17", "")
+			_, err = ReadConfig("/etc/ssh/0")
+			o.WantError(err, "too deeply")
+		},
+		"a malformed pattern is not taken as no file": func(o *ostest.OS) {
+			o.Write(configfiles.SSHDConfig, "Include [a")
+			_, err := ReadConfig(configfiles.SSHDConfig)
+			o.WantError(err, "syntax error")
+		},
+	})
+}
+
+func TestGlobTakesARelativePattern(t *testing.T) {
+	if files, err := Glob("do?.go"); err != nil || len(files) != 1 {
+		t.Error(files, err)
 	}
 }

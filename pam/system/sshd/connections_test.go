@@ -10,6 +10,11 @@ func TestMatchedConnections(t *testing.T) {
 	for match, want := range map[string]string{
 		"":                                 "",
 		"all":                              "",
+		"User":                             "",
+		"all LocalPort 2222":               "user=a,host=localhost,addr=127.0.0.1,laddr=127.0.0.1,lport=2222",
+		"Address 10.*":                     "user=a,host=localhost,addr=10.1.1.1,laddr=127.0.0.1,lport=22",
+		"Address 2001:db8::*":              "user=a,host=localhost,addr=2001:db8::1,laddr=127.0.0.1,lport=22",
+		"Address 10.1.2.3.4":               "user=a,host=localhost,addr=10.1.2.3.4,laddr=127.0.0.1,lport=22",
 		"User postgres":                    "",
 		"Address 10.0.0.0/8":               "user=a,host=localhost,addr=10.0.0.1,laddr=127.0.0.1,lport=22",
 		"Address 2001:db8::/32 User b":     "user=a,host=localhost,addr=2001:db8::1,laddr=127.0.0.1,lport=22",
@@ -41,7 +46,7 @@ func TestMatchesByUser(t *testing.T) {
 	for match, want := range map[string]bool{
 		"": false, "all": false, "Address 10.0.0.0/8 LocalPort 22": false, "Host user": false,
 		"User alice": true, "user=alice": true, "Address 10.0.0.0/8 Group staff": true, "Group sftp": true,
-		"invalid-user": true, "Version x": true,
+		"invalid-user": true, "Version x": true, "User alice Host db1": true,
 	} {
 		if got := (Config{{File: configfiles.SSHDConfig, Match: match}}).MatchesByUser(); got != want {
 			t.Errorf("%q: %v", match, got)

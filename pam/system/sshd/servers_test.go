@@ -2,6 +2,7 @@ package sshd
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -10,6 +11,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"pim-ssh/pam/enforce/configfiles"
+	"pim-ssh/pam/hosttest/ostest"
 )
 
 func TestConfigOptionsReadsLikeSSHD(t *testing.T) {
@@ -22,9 +24,11 @@ func TestConfigOptionsReadsLikeSSHD(t *testing.T) {
 		"sshd: /usr/sbin/sshd -E -f -f /two [listener] 0": {"-f", "/two"},
 		"sshd: /usr/sbin/sshd -D -o AuthorizedKeysCommand /keys %u %f -o UsePAM yes [listener] 0": {"-o",
 			"AuthorizedKeysCommand /keys %u %f", "-o", "UsePAM yes"},
-		"/usr/sbin/sshd\x00-o\x00UsePAM no\x00$SSHD_OPTS": {"-o", "UsePAM no"},
-		"sshd: alice [priv]\x00":                          {},
-		"sshd: alice@pts/0\x00":                           {},
+		"/usr/sbin/sshd\x00-o\x00UsePAM no\x00$SSHD_OPTS":               {"-o", "UsePAM no"},
+		"sshd: alice -f /x [priv]":                                      {},
+		"/usr/sbin/sshd\x00$OPTIONS_of_it\x00-f\x00/two\x00stray\x00-p": {"-f", "/two"},
+		"sshd: alice [priv]\x00":                                        {},
+		"sshd: alice@pts/0\x00":                                         {},
 	} {
 		if diff := cmp.Diff(want, append([]string{}, configOptions(serverWords([]byte(cmdline)))...)); diff != "" {
 			t.Errorf("%q: %s", cmdline, diff)
@@ -91,4 +95,73 @@ func TestOurUnitsNameNoSSHD(t *testing.T) {
 			t.Error(err)
 		}
 	}
+}
+
+func wantServers(o *ostest.OS, want string) Found {
+	o.Helper()
+	found := Find(o.Context(), o.Platform)
+	if got := fmt.Sprint(found.Servers, found.Others); got != want {
+		o.Errorf("found %s, want %s", got, want)
+	}
+	return found
+}
+
+func TestFindRunningServers(t *testing.T) {
+	const program = "/usr/sbin/sshd"
+	listener := func(config string) string { return "sshd: " + program + " -f " + config + " [listener] 0 of 10" }
+	ostest.Run(t, ostest.Cases{
+		"each of root's servers is found once": func(o *ostest.OS) {
+			o.AddProcess(10, program, "sshd: "+program+" -D [listener] 0 of 10")
+			o.AddProcess(11, program+" (deleted)", listener("/two"))
+			o.AddProcess(12, program, listener("/two"))
+			o.AddProcess(13, "/usr/sbin/dropbear", "dropbear")
+			o.AddProcess(14, "/usr/bin/sleep", listener("/sleep"))
+			found := wantServers(o, "[sshd sshd -f /two] [{dropbear 13}]")
+			o.Must(found.ProcessesErr, found.ServicesErr)
+		},
+		"containers, other users and connections are left out": func(o *ostest.OS) {
+			o.Link(o.AddProcess(10, program, listener("/container"))+"/ns/pid", "pid:[2]")
+			o.Must(os.Chown(o.AddProcess(11, program, listener("/alice")), 1000, 1000))
+			o.AddProcess(12, program, "sshd: alice [priv]")
+			o.Remove(o.AddProcess(13, program, "") + "/cmdline")
+			if found, _, err := runningServers(); found != nil || err != nil || belongsToRoot("/proc/14") {
+				o.Error(found, err)
+			}
+		},
+		"the last argument has blanks": func(o *ostest.OS) {
+			o.StartSystemd().SetCommands("ssh.service", []string{program, "-f", "/a b"})
+			o.AddProcess(10, program, listener("/a b"))
+			wantServers(o, "[sshd sshd -f '/a b'] []")
+		},
+	})
+}
+
+func TestFindServersOfServices(t *testing.T) {
+	const program = "/usr/sbin/sshd"
+	withSecond := func(o *ostest.OS) *ostest.Systemd {
+		o.Write("/etc/systemd/system/two.service", "ExecStart="+program)
+		o.Tool("systemctl", `printf 'Id=cron.service\n\nExecStart=sshd\n\nId=two.service\nExecStart=sshd\n'`)
+		return o.StartSystemd()
+	}
+	ostest.Run(t, ostest.Cases{
+		"only the packaged units": func(o *ostest.OS) {
+			o.Write("/opt/units/ssh.service", "ExecStart="+program)
+			o.Write("/opt/units/ssh@.service", "ExecStart="+program)
+			o.Write("/opt/units/directory.service/README", "")
+			o.Link("/etc/systemd/system/sshd.service", "/opt/units/ssh.service")
+			o.StartSystemd().SetCommands("ssh.service", []string{program, "-o", "UsePAM=no"})
+			wantServers(o, "[sshd sshd -o UsePAM=no] []")
+			o.WantCalls("")
+		},
+		"a second service": func(o *ostest.OS) {
+			withSecond(o).SetCommands("two.service", []string{"/bin/rm", "-f", "/x"}, []string{program, "-f", "/two"})
+			o.Must(wantServers(o, "[sshd sshd -f /two] []").ServicesErr)
+		},
+		"systemd does not answer": func(o *ostest.OS) {
+			withSecond(o)
+			o.WantError(Find(o.Context(), o.Platform).ServicesErr, "no such unit")
+			o.FailCalls("systemctl show")
+			o.WantError(Find(o.Context(), o.Platform).ServicesErr, "systemctl show")
+		},
+	})
 }

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"pim-ssh/pam/enforce/configfiles"
 )
 
 func TestSettingsTakeKeywordsInAnyCase(t *testing.T) {
@@ -26,7 +28,8 @@ func TestKeywordThatSSHDRenamesOrLacksIsNoDifference(t *testing.T) {
 		if !SameValue(s.Get("GSSAPIAuthentication"), "no") {
 			t.Error("a feature that sshd lacks counts as on")
 		}
-		if SameValue(s.Get("TrustedUserCAKeys"), "/ca") || SameValue("yes", "no") {
+		if SameValue(s.Get("TrustedUserCAKeys"), "/ca") || SameValue("yes", "no") ||
+			SameValue("yes", "prohibit-password") || SameValue("without-password", "no") {
 			t.Error("a setting that differs counts as the same")
 		}
 	}
@@ -37,6 +40,26 @@ func TestLimitOfKeyQueriesIsNoPubkeyAuthOption(t *testing.T) {
 		if got := ParseSettings("PubkeyAuthOptions " + want + " max-pk-ok:6\n").Get("PubkeyAuthOptions"); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
+	}
+}
+
+func TestOnlyPubkeyAuthOptionsLoseTheLimit(t *testing.T) {
+	if got := ParseSettings("ForceCommand a max-pk-ok:6\n").Get("ForceCommand"); got != "a max-pk-ok:6" {
+		t.Error(got)
+	}
+}
+
+func TestServerWithOptions(t *testing.T) {
+	s := Server{SSH: configfiles.SSH{PrivsepDir: t.TempDir()},
+		Args: []string{"-f", "/dev/null", "-o", "NoSuchKeyword 1"}}
+	if got := s.String(); got != "sshd -f /dev/null -o 'NoSuchKeyword 1'" {
+		t.Error(got)
+	}
+	if got := s.Options(); len(got) != 1 || got[0].Keyword != "nosuchkeyword" {
+		t.Error(got)
+	}
+	if got, err := s.Settings(t.Context(), "root", Local()); err == nil {
+		t.Errorf("an sshd that refuses its options has the settings %q", got)
 	}
 }
 

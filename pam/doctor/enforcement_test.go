@@ -1,0 +1,87 @@
+package doctor
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"testing"
+	"time"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/policy"
+	"pim-ssh/pam/doctor/finding"
+	"pim-ssh/pam/enforce"
+	"pim-ssh/pam/enforce/configfiles"
+	"pim-ssh/pam/hosttest/ostest"
+)
+
+// enrolled returns a host of the test policy that has not enforced yet. Its libpam refuses every account.
+func enrolled(o *ostest.OS, edit func(*policy.Document)) HostState {
+	return HostState{Platform: o.Platform, Chain: brokertest.New(o, edit).Chain, Now: time.Now,
+		Host:    broker.Host{Name: "db1", Labels: map[string]string{"tier": "db"}},
+		Account: func(string, string) error { return errors.New("refused") }}
+}
+
+// enforced returns enrolled after enforce has run on it.
+func enforced(o *ostest.OS) HostState {
+	p := enrolled(o, nil)
+	o.Write(configfiles.EnforcingDir+"/root", "")
+	_, err := p.host().Apply(o.Context(), func(context.Context, enforce.Host) []Finding { return nil })
+	o.Must(err)
+	return p
+}
+
+// withoutPackageFiles drops the findings that our package is not installed.
+func withoutPackageFiles(found []Finding) []Finding {
+	return slices.DeleteFunc(found, func(f Finding) bool { return f.ID == finding.FileMissing })
+}
+
+func wantReport(o *ostest.OS, p HostState, mode string, want ...string) {
+	o.Helper()
+	r := CheckEnforcement(o.Context(), p)
+	if o.WantFindings(withoutPackageFiles(r.Findings), want...); r.Mode != mode || r.Policy != 1 {
+		o.Errorf("mode %s, revision %d", r.Mode, r.Policy)
+	}
+}
+
+// The real sshd, visudo and cvtsudoers read what enforce wrote.
+func TestCheckEnforcement(t *testing.T) {
+	ostest.Run(t, ostest.Cases{
+		"an enforcing host": func(o *ostest.OS) {
+			p := enforced(o)
+			wantReport(o, p, "enforcing")
+			o.Append(configfiles.SudoersDropIn, "alice ALL=(ALL) ALL\n")
+			p.Exempt = []configfiles.Exempt{{Account: "alice", As: "root", Commands: []policy.Command{"/bin/id"}}}
+			p.Account = func(string, string) error { return nil }
+			wantReport(o, p, "enforcing", "exemption_refused", "file_changed", "sudoers_rule_behind_deny",
+				"pam_lets_pass")
+		},
+		"without sudo's answer, only the text of our sudoers file is not judged": func(o *ostest.OS) {
+			p := enforced(o)
+			p.Platform.Sudo = configfiles.Sudo{Visudo: "/usr/bin/false"}
+			o.Append(configfiles.SudoersDropIn, "# changed\n")
+			o.Append(configfiles.CAFile, "# changed\n")
+			wantReport(o, p, "enforcing", "file_changed "+configfiles.CAFile, "sudoers_refused")
+			o.Remove(configfiles.SudoersDropIn)
+			wantReport(o, p, "enforcing", "file_changed "+configfiles.CAFile, "file_gone", "sudoers_refused")
+		},
+	})
+}
+
+func TestCheckEnforcementWithLittleToCheck(t *testing.T) {
+	ostest.Run(t, ostest.Cases{
+		"an observing host": func(o *ostest.OS) { wantReport(o, enrolled(o, nil), "observing") },
+		"accounts cannot be read": func(o *ostest.OS) {
+			o.Write(configfiles.EnforcingDir+"/root", "")
+			o.Remove("/etc/passwd")
+			wantReport(o, enrolled(o, nil), "enforcing", "unread /etc/passwd")
+			wantReport(o, enrolled(o, func(doc *policy.Document) {
+				for name, role := range doc.Roles {
+					role.Hosts = policy.Selector{Labels: map[string]string{"tier": "other"}}
+					doc.Roles[name] = role
+				}
+			}), "enforcing", "unread /etc/passwd")
+		},
+	})
+}
