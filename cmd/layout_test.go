@@ -90,7 +90,8 @@ func TestNoProgramReachesThroughSeams(t *testing.T) {
 
 // Test support may be imported by tests and by other test support only.
 var testSupport = []string{"pam/hosttest", "pam/agent/agenttest", "broker/brokertest", "broker/brokertest/oracle", "broker/statement/signtest", "cluster/clustertest",
-	"cluster/clustertest/network", "pam/hosttest/killtest", "pam/module/pamtest", "pam/uplink/uplinktest", "packaging/lab",
+	"cluster/clustertest/network", "pam/hosttest/killtest", "pam/hosttest/ctest",
+	"pam/module/pamtest", "pam/uplink/uplinktest", "packaging/lab",
 	"packaging/lab/labtest", "packaging/lab/forger", "broker/idtoken/issuer/issuertest", "packaging/browser/browsertest",
 	"broker/brokertest/seeded", "broker/brokertest/generate", "broker/brokertest/differential",
 	"broker/brokertest/fleet", "broker/brokertest/logtest", "pam/hosttest/mounttest", "broker/brokertest/model",

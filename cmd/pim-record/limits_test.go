@@ -19,6 +19,8 @@ func limitPIDs(t *testing.T, most int) string {
 	parent := "/sys/fs/cgroup/pids"
 	if _, err := os.Stat(parent); err != nil {
 		parent = filepath.Dir(parent)
+		_, err := os.Stat(parent + "/cgroup.procs") // or the next line would create a plain file
+		check(t, err)
 		check(t, os.WriteFile(parent+"/cgroup.subtree_control", []byte("+pids"), 0))
 	}
 	dir, err := os.MkdirTemp(parent, "pim-record-test")

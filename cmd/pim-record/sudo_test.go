@@ -249,6 +249,7 @@ func TestThreatTheRecorderWritesNothingAsRoot(t *testing.T) {
 		"it has an account":                  {"pim-record:x:871:872::/:/usr/sbin/nologin\n", 871, 872},
 		"an upgrade has not created one yet": {"", 65534, 65534},
 		"its account has uid 0":              {"pim-record:x:0:872::/:/usr/sbin/nologin\n", 65534, 65534},
+		"its account has gid 0":              {"pim-record:x:871:0::/:/usr/sbin/nologin\n", 65534, 65534},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newSudoer(t, "required", logSettings)

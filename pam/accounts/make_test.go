@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -62,6 +63,58 @@ func (m testMaker) withSSSD(status string) {
 	m.write("bin/sssctl", "#!/bin/sh\n[ $1 = domain-list ] && echo corp || echo 'Online status: "+status+"'\n")
 }
 
+// withGetent replaces getent by one that knows nothing, except for a case of the shell on its arguments.
+func (m testMaker) withGetent(exception string) {
+	m.must(os.Remove(m.dir + "/bin/getent"))
+	m.write("bin/getent", "#!/bin/sh\ncase $* in "+exception+"; esac\nexit 2\n")
+}
+
+// withSSSDChanging changes the status of sssd while an account is looked up.
+func (m testMaker) withSSSDChanging(before, after string) {
+	m.withSSSD(before)
+	m.withGetent("*) sed -i s/:." + before + "/:\\ " + after + "/ " + m.dir + "/bin/sssctl")
+}
+
+func TestMakeContinuesAfterAnInterruption(t *testing.T) {
+	uid := zoe.preferredUID()
+	for _, account := range []statement.Account{"z", statement.Account(strings.Repeat("z", 32))} {
+		t.Run(string(account), func(t *testing.T) {
+			m := newMaker(t)
+			attempt := func(wantError bool, wantCalls string) {
+				t.Helper()
+				m.write("calls", "")
+				err := m.Make(t.Context(), account, []Owner{zoe})
+				if got := regexp.MustCompile(` .*\n`).ReplaceAllString(m.calls(), ";"); (err != nil) != wantError || got != wantCalls {
+					t.Fatalf("%v, after %q", err, m.calls())
+				}
+			}
+			fails := func(tool string) { m.write("bin/"+tool, "#!/bin/sh\necho "+tool+" - >>"+m.dir+"/calls; exit 1\n") }
+			if m.Make(t.Context(), account, nil) == nil {
+				t.Error("an account was made for nobody")
+			}
+			m.write("bindings/not-a-uid", "")
+			attempt(false, "groupadd;useradd;")
+			fails("groupadd")
+			attempt(true, "groupadd;")
+			m.withGetent(fmt.Sprintf(`"group -- z"*) echo %s:x:%d; exit`, account, uid))
+			m.write("home/"+string(account)+"/notes", "")
+			m.must(os.Chown(m.Homes+"/"+string(account), int(uid), 0))
+			attempt(false, "useradd;")
+			fails("useradd")
+			attempt(true, "useradd;")
+		})
+	}
+}
+
+func TestNewAccountGetsNoUIDThatIsInUse(t *testing.T) {
+	m, uid := newMaker(t), zoe.preferredUID()
+	m.withGetent(fmt.Sprintf(`"passwd -- %d" | "group -- %d") echo taken; exit`, uid, uid+1))
+	m.must(m.Make(t.Context(), "zoe", []Owner{zoe}))
+	if b, err := m.readBinding(uid + 2); err != nil || b.Owner != zoe {
+		t.Errorf("%+v, %v, after %q", b, err, m.calls())
+	}
+}
+
 func TestMakeRefuses(t *testing.T) {
 	for _, c := range []struct {
 		account statement.Account
@@ -73,6 +126,19 @@ func TestMakeRefuses(t *testing.T) {
 		{"zoe", func(m testMaker) { m.write("sssd/conf.d/corp.conf", "") }, "install sssd-tools"},
 		{"zoe", func(m testMaker) { m.withSSSD("Offline") }, "domain corp is offline"},
 		{"zoe", func(m testMaker) { m.write("home/zoe/notes", "") }, "has a different owner"},
+		{"", nil, "cannot create the account"},
+		{"-zoe", nil, "cannot create the account"},
+		{statement.Account(strings.Repeat("z", 33)), nil, "cannot create the account"},
+		{"zoe", func(m testMaker) { m.write("home", "") }, "move it out of the way"},
+		{"zoe", func(m testMaker) { m.write("bindings", "") }, "open /"},
+		{"zoe", func(m testMaker) { m.withGetent(`"passwd -- zoe") exit 1`) }, "getent passwd -- zoe"},
+		{"zoe", func(m testMaker) { m.withGetent(`"group -- zoe") exit 1`) }, "getent group -- zoe"},
+		{"zoe", func(m testMaker) { m.withGetent(`"passwd -- 2"*) echo x; exit 1`) }, "getent passwd -- 2"},
+		{"zoe", func(m testMaker) { m.withGetent(`"group -- zoe") echo zoe:x; exit`) }, "a group named zoe"},
+		{"zoe", func(m testMaker) { m.must(os.Symlink("/proc/self", m.Bindings)) }, "bindings/"},
+		{"zoe", func(m testMaker) { m.withSSSD("Online'; [ $1 = domain-list ] || exit 1 #") }, "exit status 1"},
+		{"zoe", func(m testMaker) { m.withSSSDChanging("Online", "Offline") }, "domain corp is offline"},
+		{"zoe", func(m testMaker) { m.withSSSDChanging("Offline", "Online") }, "domain corp is offline"},
 		{"tty", nil, "a group named tty already exists"},
 		{"Zoe", func(m testMaker) { m.must(m.saveBinding(7, Binding{"zoe", Owner{Person: "zoe"}})) }, "created on this host for a different user"},
 		{"zoe", func(m testMaker) { m.write("bindings/7", "{") }, "cannot tell which user owns uid 7"},
@@ -181,5 +247,34 @@ func TestAccountWithoutItsBindingIsNobodys(t *testing.T) {
 	}
 	if unbound := m.Unbound(); len(unbound) != 1 || unbound["zoe"] == nil {
 		t.Errorf("unbound: %v", unbound)
+	}
+	if isNew, err := m.Note("zoe"); isNew || err != nil {
+		t.Errorf("it is noted as an account from a directory: %v", err)
+	}
+	m.write(fmt.Sprint("bindings/", FirstUID), "{")
+	if err := m.CheckOwner(policy.Chain{}, broker.Grant{}, "zoe"); !strings.Contains(fmt.Sprint(err), "cannot tell") {
+		t.Errorf("with a damaged binding: %v", err)
+	}
+}
+
+func TestOwnerIsCheckedOnlyAgainstWhatCanBeRead(t *testing.T) {
+	m, chain := newMaker(t), brokertest.New(t, nil).Chain
+	_, errNote := m.Note("zoe")
+	if errCheck := m.CheckOwner(chain, broker.Grant{}, "zoe"); errCheck == nil || errNote == nil {
+		t.Errorf("without passwd: %v; %v", errCheck, errNote)
+	}
+	m.write("passwd", "zoe:x:1500:1::/:/bin/sh\nyann:x:1501:1::/:/bin/sh\n")
+	m.must(os.Symlink("/proc/self", m.Noted))
+	if _, err := m.Note("yann"); err == nil {
+		t.Error("a note that cannot be written counts as saved")
+	}
+	withoutSubject := broker.Grant{Person: "zoe@corp", SignIn: &policy.SignIn{Issuer: "corp"}}
+	for _, owner := range []Owner{{}, {Person: "yann"}} {
+		m.must(m.saveBinding(1500, Binding{"zoe", owner}))
+		for _, holder := range []broker.Grant{withoutSubject, {Person: "alice"}, {SignIn: &policy.SignIn{Subject: "x"}}} {
+			if err := m.CheckOwner(chain, holder, "zoe"); err == nil || strings.Contains(err.Error(), "same user") {
+				t.Errorf("%+v for an account of %+v: %v", holder, owner, err)
+			}
+		}
 	}
 }

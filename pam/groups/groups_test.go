@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"reflect"
 	"strings"
 	"syscall"
 	"testing"
@@ -46,7 +47,7 @@ done <%s/group
 true
 `, n.UserDB, dir), 0o755)
 	r := &Memberships{RunDir: dir, Names: n, Log: slog.New(slog.DiscardHandler),
-		Lookup:   func(statement.Account) (uint32, error) { return aliceUID, nil },
+		Lookup:   lookUp,
 		IsShared: func(account statement.Account) bool { return account == "postgres" }}
 	if err := r.Prepare(); err != nil {
 		t.Fatal(err)
@@ -58,6 +59,18 @@ true
 func members(r *Memberships) string {
 	files, _ := filepath.Glob(r.Names.UserDB + "/*")
 	return strings.NewReplacer(r.Names.UserDB+"/", "", ".membership", "").Replace(strings.Join(files, " "))
+}
+
+func getentPrints(line string) func(NameService) error {
+	return func(n NameService) error { return os.WriteFile(n.Getent, []byte("#!/bin/sh\necho "+line+"\n"), 0) }
+}
+
+func lookUp(account statement.Account) (uint32, error) {
+	uid, found := map[statement.Account]uint32{"alice": aliceUID, "toor": 0}[account]
+	if !found {
+		return 0, system.ErrNoAccount
+	}
+	return uid, nil
 }
 
 func TestGroupsThatAHostRefuses(t *testing.T) {
@@ -87,6 +100,29 @@ func TestGroupsThatAHostRefuses(t *testing.T) {
 			spoil: func(n NameService) error { return os.WriteFile(n.Cache, nil, 0o600) }},
 		"a directory that others can write": {want: "only root can write",
 			spoil: func(n NameService) error { return errors.Join(os.Mkdir(n.UserDB, 0o777), os.Chmod(n.UserDB, 0o777)) }},
+		"a directory of another user": {want: "only root can write",
+			spoil: func(n NameService) error {
+				return errors.Join(os.Mkdir(n.UserDB, 0o755), os.Chown(n.UserDB, aliceUID, 0))
+			}},
+		"a file in the directory's place": {want: "only root can write",
+			spoil: func(n NameService) error { return os.WriteFile(n.UserDB, nil, 0o644) }},
+		"a userdb file that cannot be written": {want: "www.membership", given: "alice:www",
+			spoil: func(n NameService) error { return os.MkdirAll(n.userDBFile("alice", "www")+"/x", 0o755) }},
+		"systemd first, and not for hosts": {given: "alice:www", spoil: func(n NameService) error {
+			return os.WriteFile(n.Switch, []byte("hosts: dns\ngroup: systemd files\n"), 0)
+		}},
+		"an invalid account":         {account: "../alice", want: "only a user's own account"},
+		"an invalid group":           {groups: []policy.UnixGroup{"w.w"}, want: "invalid group name"},
+		"an unknown account":         {account: "ghost", want: "useradd -m ghost"},
+		"uid 0":                      {account: "toor", want: "has uid 0"},
+		"another group's line":       {want: "a different group", spoil: getentPrints("root:x:0:")},
+		"a short line":               {want: "a different group", spoil: getentPrints("www:x")},
+		"a gid that is no number":    {want: "invalid syntax", spoil: getentPrints("www:x:y")},
+		"gid 0 without a group root": {want: "its gid is 0", spoil: getentPrints("www:x:0:")},
+		"groups that cannot be listed": {want: "exit status 1",
+			spoil: func(n NameService) error { return os.WriteFile(n.ID, []byte("#!/bin/sh\nexit 1\n"), 0) }},
+		"groups that are no numbers": {want: "invalid syntax",
+			spoil: func(n NameService) error { return os.WriteFile(n.ID, []byte("#!/bin/sh\necho www\n"), 0) }},
 		"a link in the directory's place": {want: "only root can write",
 			spoil: func(n NameService) error { return os.Symlink(t.TempDir(), n.UserDB) }},
 	} {
@@ -119,11 +155,20 @@ func TestMembershipEndsWithItsLastGrant(t *testing.T) {
 	if err := errors.Join(r.Add(t.Context(), "one", www), r.Add(t.Context(), "two", www)); err != nil {
 		t.Fatal(err)
 	}
+	if m, err := r.Resolve(t.Context(), broker.Grant{Account: "alice", Groups: []policy.UnixGroup{"www"}}); err != nil {
+		t.Errorf("a third grant gets %+v: %v", m, err)
+	}
+	if m := r.FindMembership(t.Context(), "one"); !reflect.DeepEqual(m, www) {
+		t.Errorf("the files say %+v", m)
+	}
 	if err := Run(t.Context(), r.RemoveCommand("one", www)); err != nil || members(r) != "alice:www" {
 		t.Errorf("after the first: %q, %v", members(r), err)
 	}
 	if err := Run(t.Context(), r.RemoveCommand("two", www)); err != nil || members(r) != "" {
 		t.Errorf("after the last: %q, %v", members(r), err)
+	}
+	if r.FilesExist(www) {
+		t.Error("its files still count as existing")
 	}
 }
 
@@ -146,21 +191,25 @@ func TestLinkInPlaceOfAUserDBFileIsReplaced(t *testing.T) {
 
 // The command of the timers kills every process of the account with the group, and no other process.
 func TestKillCommandKillsOnlyProcessesWithTheGroup(t *testing.T) {
-	start := func(uid uint32, groups ...uint32) *exec.Cmd {
-		cmd := exec.Command("sleep", "600")
-		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: uid, Gid: uid, Groups: groups}}
-		if err := cmd.Start(); err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() { _ = cmd.Process.Kill(); _ = cmd.Wait() })
-		return cmd
-	}
-	want := map[*exec.Cmd]syscall.Signal{start(aliceUID, 61132, 61133): syscall.SIGKILL,
-		start(aliceUID+1, 61133): syscall.SIGTERM, start(aliceUID, 6113, 611330): syscall.SIGTERM}
+	want := map[*exec.Cmd]syscall.Signal{start(t, aliceUID, aliceUID, 61132, 61133): syscall.SIGKILL,
+		start(t, aliceUID+1, aliceUID, 61133): syscall.SIGTERM, start(t, aliceUID, aliceUID, 6113, 611330): syscall.SIGTERM}
 	command := newMachine(t).KillCommand(www)
 	if _, err := system.Run(t.Context(), nil, command[0], command[1:]...); err != nil {
 		t.Fatal(err)
 	}
+	wantEndedBy(t, want)
+}
+
+func start(t *testing.T, uid, gid uint32, groups ...uint32) *exec.Cmd {
+	cmd := exec.Command("sleep", "600")
+	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: uid, Gid: gid, Groups: groups}}
+	must(t, cmd.Start())
+	t.Cleanup(func() { _ = cmd.Process.Kill(); _ = cmd.Wait() })
+	return cmd
+}
+
+func wantEndedBy(t *testing.T, want map[*exec.Cmd]syscall.Signal) {
+	t.Helper()
 	for cmd, signal := range want {
 		_ = cmd.Process.Signal(syscall.SIGTERM) // ends those that were spared
 		_ = cmd.Wait()

@@ -2,10 +2,15 @@ package sudoers
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
 )
 
 // visudoWithout returns this machine's tools, with a visudo that refuses texts with some words, as an older one would.
@@ -47,6 +52,7 @@ func TestProbeLeavesAnAdministratorsLogAlone(t *testing.T) {
 		"Defaults use_pty, log_year, timestamp_timeout=5\n": true,
 		"Defaults !logfile\n":                               true,
 		logDefaults("alice", log):                           true,
+		logDefaults("alice", FormerLog):                     true,
 		"Defaults logfile=\"/var/log/sudo.log\"\n":          false,
 		"Defaults:%adm logfile=/var/log/adm.log\n":          false,
 		"Defaults!/bin/sh logfile=/var/log/sh.log\n":        false,
@@ -93,8 +99,15 @@ func TestToolsFollowTheLinkToSudo(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	t.Chdir(dir)
+	for _, sudo := range []string{"", dir + "/rs/sudo"} {
+		if got := (Tools{Sudo: sudo}).ofSudo(dir + "/visudo"); got != dir+"/visudo" {
+			t.Errorf("%q is no link, but leads to %s", sudo, got)
+		}
+	}
 	for target, want := range map[string][2]string{
 		"sudo.ws": {dir + "/visudo.ws", dir + "/cvtsudoers.ws"},
+		"missing": {dir + "/visudo", dir + "/cvtsudoers"},
 		"rs/sudo": {dir + "/rs/visudo", dir + "/cvtsudoers"},
 	} {
 		linked := Tools{Sudo: filepath.Join(t.TempDir(), "sudo")}
@@ -103,6 +116,89 @@ func TestToolsFollowTheLinkToSudo(t *testing.T) {
 		}
 		if got := [2]string{linked.ofSudo(dir + "/visudo"), linked.ofSudo(dir + "/cvtsudoers")}; got != want {
 			t.Errorf("%s: %q", target, got)
+		}
+	}
+}
+
+// script returns a program that runs a line of the shell.
+func script(t *testing.T, line string) string {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "tool")
+	if err := os.WriteFile(path, []byte("#!/bin/sh\n"+line+"\n"), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
+// visudoExiting returns a visudo that accepts every text, except that it exits with a code if the text has a word.
+func visudoExiting(t *testing.T, code int, word string) string {
+	return script(t, fmt.Sprintf("case $(cat) in *%s*) exit %d; esac", word, code))
+}
+
+func TestProbeTellsAnOldSudoFromABrokenOne(t *testing.T) {
+	for _, c := range []struct {
+		visudo, cvtsudoers string
+		want               string // a part of the error, or the log and the terminal's log
+	}{
+		{visudoExiting(t, 1, "sudoedit"), "true", "does not support the rules"},
+		{visudoExiting(t, 2, "sudoedit"), "true", ErrNoAnswer.Error()},
+		{visudoExiting(t, 2, "NOTAFTER"), "true", ErrNoAnswer.Error()},
+		{visudoExiting(t, 2, "log_format"), "true", ErrNoAnswer.Error()},
+		{visudoExiting(t, 2, "log_stdout"), "true", ErrNoAnswer.Error()},
+		{"/usr/bin/true", "exit 2", ErrNoAnswer.Error()},
+		{"/usr/bin/true", "true", "[/log /terminal]"},
+		{visudoExiting(t, 1, "log_format"), "true", "[ /terminal]"},
+		{visudoExiting(t, 1, "NOTAFTER"), "true", "[ ]"},
+		{"/usr/bin/true", "echo {}; exit 1", "[ ]"},
+		{"/usr/bin/true", "echo garbage", "[ ]"},
+	} {
+		given := Tools{Visudo: c.visudo, Cvtsudoers: script(t, c.cvtsudoers), Log: "/log", TerminalLog: "/terminal",
+			Recorder: "/bin/sh"}
+		probed, err := given.Probe(t.Context())
+		got := fmt.Sprint([]string{probed.Log, probed.TerminalLog})
+		if err != nil {
+			got = err.Error()
+		}
+		if !strings.Contains(got, c.want) {
+			t.Errorf("got %s, want %s", got, c.want)
+		}
+	}
+	withoutLogs := Tools{Visudo: "/usr/bin/true", Cvtsudoers: "/nonexistent", Recorder: "/bin/sh"}
+	if _, err := withoutLogs.Probe(t.Context()); err != nil {
+		t.Errorf("without logs it still needs cvtsudoers: %v", err)
+	}
+	withoutLogs.TerminalLog = "/terminal"
+	if _, err := withoutLogs.Probe(t.Context()); !errors.Is(err, ErrNoAnswer) {
+		t.Errorf("the terminal's log without cvtsudoers: %v", err)
+	}
+}
+
+func TestSettingIsNotUnknownIfVisudoCrashesOnIt(t *testing.T) {
+	crashes := Tools{Visudo: script(t, "case $(cat) in *one*two*) exit 1;; *two*) exit 2; esac")}
+	if got, err := crashes.UnknownSettings(t.Context(), []string{"one", "two"}); !errors.Is(err, ErrNoAnswer) {
+		t.Errorf("%q, %v", got, err)
+	}
+}
+
+func TestBasicSudoGetsOnlyNamesAndPatternsThatItReadsCorrectly(t *testing.T) {
+	for _, c := range []struct {
+		basic    bool
+		code     int // of visudo, for the account o'brien and for a wildcard inside an argument
+		account  statement.Account
+		patterns []policy.Pattern
+		want     [2]bool // whether the account and the patterns are accepted
+	}{
+		{false, 2, "o'brien", []policy.Pattern{"/bin/a x*y"}, [2]bool{true, true}},
+		{true, 2, "brien", nil, [2]bool{true, true}},
+		{true, 2, "o'brien", []policy.Pattern{"/bin/a *"}, [2]bool{false, false}},
+		{true, 1, "o'brien", []policy.Pattern{"/bin/a *"}, [2]bool{false, true}},
+		{true, 1, "Alice", []policy.Pattern{"/bin/a *", "/bin/a x*y"}, [2]bool{true, false}},
+		{true, 0, "o'brien", []policy.Pattern{"/bin/a *"}, [2]bool{true, false}},
+	} {
+		given := Tools{Basic: c.basic, Visudo: visudoExiting(t, c.code, `brien*|*a\*z`)}
+		names, patterns := given.CheckNames(t.Context(), c.account), given.CheckPatterns(t.Context(), c.patterns)
+		if [2]bool{names == nil, patterns == nil} != c.want || names != nil && errors.Is(names, ErrNoAnswer) != (c.code == 2) {
+			t.Errorf("%+v: %v; %v", c, names, patterns)
 		}
 	}
 }

@@ -2,6 +2,7 @@ package sudoers
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -74,38 +75,97 @@ func TestReadBackRefusesOtherRules(t *testing.T) {
 		t.Fatalf("the meant one: %v", err)
 	}
 	for sentence, text := range map[string]string{
-		"empty":                     "",
-		"torn behind the path":      "alice ALL=(root) NOTAFTER=20301231235959Z NOPASSWD: /usr/bin/systemctl",
-		"torn in an argument":       rule[:len(rule)-4],
-		"any arguments":             strings.Replace(rule, " restart postgresql", "", 1),
-		"a wildcard":                strings.Replace(rule, "postgresql", "*", 1),
-		"a pattern":                 strings.Replace(rule, "restart postgresql", "^.*$", 1),
-		"another account":           strings.Replace(rule, "alice", "mallory", 1),
-		"a group":                   strings.Replace(rule, "alice", "%alice", 1),
-		"a numeric uid":             strings.Replace(rule, "alice", "#1001", 1),
-		"everybody":                 strings.Replace(rule, "alice", "ALL", 1),
-		"as anybody":                strings.Replace(rule, "(root)", "(ALL)", 1),
-		"as root or postgres":       strings.Replace(rule, "(root)", "(root, postgres)", 1),
-		"with a group to run as":    strings.Replace(rule, "(root)", "(root:adm)", 1),
-		"a later end":               strings.Replace(rule, "2030", "2031", 1),
-		"no end":                    strings.Replace(rule, "NOTAFTER=20301231235959Z ", "", 1),
-		"a password asked":          strings.Replace(rule, "NOPASSWD: ", "", 1),
-		"the environment kept":      strings.Replace(rule, "NOPASSWD:", "NOPASSWD: SETENV:", 1),
-		"one command more":          strings.Replace(rule, "\n", ", /usr/bin/id \"\"\n", 1),
-		"one rule more":             rule + "alice ALL=(root) NOTAFTER=20301231235959Z NOPASSWD: ALL\n",
-		"the rule twice":            rule + rule,
-		"a default":                 rule + "Defaults !pam_acct_mgmt\n",
-		"an alias":                  "User_Alias PIM = alice\n" + rule,
-		"an include":                rule + "@include /etc/sudoers\n",
-		"not sudoers at all":        "{}",
-		"one host only":             strings.Replace(rule, "ALL=", "db1=", 1),
-		"another working directory": strings.Replace(rule, "NOPASSWD:", "CWD=* NOPASSWD:", 1),
+		"empty":                       "",
+		"torn behind the path":        "alice ALL=(root) NOTAFTER=20301231235959Z NOPASSWD: /usr/bin/systemctl",
+		"torn in an argument":         rule[:len(rule)-4],
+		"any arguments":               strings.Replace(rule, " restart postgresql", "", 1),
+		"a wildcard":                  strings.Replace(rule, "postgresql", "*", 1),
+		"a pattern":                   strings.Replace(rule, "restart postgresql", "^.*$", 1),
+		"another account":             strings.Replace(rule, "alice", "mallory", 1),
+		"a group":                     strings.Replace(rule, "alice", "%alice", 1),
+		"a numeric uid":               strings.Replace(rule, "alice", "#1001", 1),
+		"everybody":                   strings.Replace(rule, "alice", "ALL", 1),
+		"as anybody":                  strings.Replace(rule, "(root)", "(ALL)", 1),
+		"as root or postgres":         strings.Replace(rule, "(root)", "(root, postgres)", 1),
+		"with a group to run as":      strings.Replace(rule, "(root)", "(root:adm)", 1),
+		"a later end":                 strings.Replace(rule, "2030", "2031", 1),
+		"no end":                      strings.Replace(rule, "NOTAFTER=20301231235959Z ", "", 1),
+		"a password asked":            strings.Replace(rule, "NOPASSWD: ", "", 1),
+		"the environment kept":        strings.Replace(rule, "NOPASSWD:", "NOPASSWD: SETENV:", 1),
+		"one command more":            strings.Replace(rule, "\n", ", /usr/bin/id \"\"\n", 1),
+		"one rule more":               rule + "alice ALL=(root) NOTAFTER=20301231235959Z NOPASSWD: ALL\n",
+		"the rule twice":              rule + rule,
+		"a default":                   rule + "Defaults !pam_acct_mgmt\n",
+		"an alias":                    "User_Alias PIM = alice\n" + rule,
+		"an include":                  rule + "@include /etc/sudoers\n",
+		"not sudoers at all":          "{}",
+		"a second user to run as":     strings.Replace(rule, "\n", ", (postgres) /usr/bin/id \"\"\n", 1),
+		"a negated account":           strings.Replace(rule, "alice", "!alice", 1),
+		"a negated command":           strings.Replace(rule, ": /usr", ": !/usr", 1),
+		"a password asked explicitly": strings.Replace(rule, "NOPASSWD", "PASSWD", 1),
+		"one host only":               strings.Replace(rule, "ALL=", "db1=", 1),
+		"another working directory":   strings.Replace(rule, "NOPASSWD:", "CWD=* NOPASSWD:", 1),
 	} {
 		t.Run(sentence, func(t *testing.T) {
 			if tools.verify(t.Context(), []byte(text), want, nil) == nil {
 				t.Errorf("accepted:\n%s", text)
 			}
 		})
+	}
+}
+
+func TestReadBackRefusesWhatOurRulesNeverHave(t *testing.T) {
+	const (
+		rule = `{"User_List":[{"username":"alice"}],"Host_List":[{"hostname":"ALL"}],"Cmnd_Specs":[{"runasusers":` +
+			`[{"username":"root"}],"Options":[{"authenticate":false}],"Commands":[{"command":"/bin/id -u"}]}]}`
+		file = `{"User_Specs":[` + rule + `]}`
+	)
+	if rules, err := readBack([]byte(file), "", nil); err != nil || len(rules) != 1 {
+		t.Fatalf("%v, %v", rules, err)
+	}
+	if rules, err := readBack([]byte("{}"), "/log", []Item{}); err != nil || len(rules) != 0 {
+		t.Errorf("an empty file: %v, %v", rules, err)
+	}
+	for _, edit := range [][2]string{
+		{`]}]}]}`, `]}]}],"User_Aliases":{}}`},
+		{`"username":"alice"`, `"usergroup":"alice"`},
+		{`"username":"root"`, `"userid":0`},
+		{`/bin/id -u`, `/bin/id`},
+		{`false}`, `false},{"runcwd":"*"}`},
+	} {
+		if rules, err := readBack([]byte(strings.Replace(file, edit[0], edit[1], 1)), "", nil); err == nil {
+			t.Errorf("%s was read as %v", edit[1], rules)
+		}
+	}
+	defaults := `{"Defaults":[{"Binding":[{"username":"alice"}],"Options":[{"log_output":false}]}],` + file[1:]
+	if _, err := readBack([]byte(defaults), "", []Item{{"log_output": true}}); err == nil {
+		t.Error("other Defaults were accepted")
+	}
+}
+
+func TestRulesAreWrittenOnlyIfSudoConfirmsThem(t *testing.T) {
+	g := broker.Grant{Stem: stem27, Account: "o'brien", Until: 2_000_000_000,
+		Sudo: []policy.SudoRule{{As: "root", Commands: []policy.Command{"/usr/bin/id"}}}}
+	basic := visudoWithout(t, "xo.brien")
+	basic.Basic = true
+	for want, given := range map[string]Tools{
+		"/usr/bin/false -c -s":      {Visudo: "/usr/bin/false", Cvtsudoers: tools.Cvtsudoers},
+		"/usr/bin/false -c /dev":    {Visudo: tools.Visudo, Cvtsudoers: "/usr/bin/false"},
+		"does not read the":         {Visudo: tools.Visudo, Cvtsudoers: "/usr/bin/echo"},
+		"would confuse the account": basic,
+	} {
+		dir := t.TempDir()
+		err := given.WriteRules(t.Context(), dir, g)
+		if entries, _ := os.ReadDir(dir); len(entries) > 0 || !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%v with %d files, want %q", err, len(entries), want)
+		}
+	}
+	if tools.WriteRules(t.Context(), "/nonexistent", g) == nil {
+		t.Error("rules count as written to a missing directory")
+	}
+	g.Account = "ALL"
+	if err := (Tools{Visudo: "/usr/bin/true", Basic: true}).WriteRules(t.Context(), t.TempDir(), g); err == nil {
+		t.Error("an invalid account was accepted")
 	}
 }
 

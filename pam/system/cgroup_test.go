@@ -6,12 +6,15 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"runtime"
 	"slices"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
+
+	"pim-ssh/broker"
 )
 
 // newCgroup makes a real cgroup, and removes it with its sessions after the test.
@@ -199,5 +202,143 @@ func TestFindCgroupRefusesOtherPaths(t *testing.T) {
 		if p, err := FindCgroup(trees, group); err == nil {
 			t.Errorf("%q is %v", group, p)
 		}
+	}
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// plainCgroup returns a directory that only looks like a cgroup. Its cgroup.procs has this text.
+func plainCgroup(t *testing.T, procs string) Cgroup {
+	dir := t.TempDir()
+	must(t, os.WriteFile(dir+"/cgroup.procs", []byte(procs), 0o644))
+	return Cgroup{[]string{dir}}
+}
+
+// noProcess is above the kernel's highest pid.
+const noProcess = 1 << 23
+
+func TestOnlyExistingCgroupsAreFound(t *testing.T) {
+	dir := plainCgroup(t, "").Dirs[0]
+	parent, name := filepath.Split(dir)
+	if trees, err := Hierarchies(parent); err == nil {
+		t.Errorf("hierarchies: %v", trees)
+	}
+	trees := []Hierarchy{"/nonexistent", Hierarchy(parent)}
+	for group, want := range map[string]bool{"/" + name: true, name: false, "/" + name + "/../" + name: false} {
+		if c, err := FindCgroup(trees, group); (err == nil) != want || want && len(c.Dirs) != 1 {
+			t.Errorf("%s: %v, %v", group, c, err)
+		}
+	}
+}
+
+func TestChangesReachEveryHierarchy(t *testing.T) {
+	one, two := t.TempDir()+"/s-1", t.TempDir()+"/s-1"
+	both := Cgroup{[]string{one, two}}
+	must(t, both.Make())
+	if !both.Remove() {
+		t.Error("an empty cgroup stays")
+	}
+	must(t, errors.Join(both.Make(), both.Add(noProcess)))
+	if pids, err := both.PIDs(); err != nil || len(pids) != 2 {
+		t.Errorf("%v, %v", pids, err)
+	}
+}
+
+func TestFailuresInACgroupAreReported(t *testing.T) {
+	garbled, stuck, empty := plainCgroup(t, "x\n"), plainCgroup(t, fmt.Sprintln(noProcess)), plainCgroup(t, "0\n")
+	belowAFile, missing := garbled.Child("cgroup.procs/s-1"), empty.Child("a/b")
+	ignoresWrites, closed := Cgroup{[]string{t.TempDir()}}, Cgroup{[]string{t.TempDir()}}
+	must(t, errors.Join(os.Symlink(os.DevNull, ignoresWrites.Dirs[0]+"/cgroup.procs"),
+		os.Mkdir(closed.Dirs[0]+"/cgroup.procs", 0o755), os.Mkdir(stuck.Child("s-1").Dirs[0], 0o755)))
+	unkillable := plainCgroup(t, "")
+	must(t, os.Mkdir(unkillable.Dirs[0]+"/cgroup.kill", 0o755))
+	ended, cancel := context.WithCancel(t.Context())
+	cancel()
+	_, errList := belowAFile.PIDs()
+	_, errOpen := closed.Open()
+	for _, c := range []struct {
+		err  error
+		want string
+	}{
+		{errList, "not a directory"},
+		{errOpen, "is a directory"},
+		{moveProcess(missing, noProcess), "mkdir"},
+		{moveProcess(ignoresWrites, noProcess), "did not move"},
+		{empty.MoveAllTo(missing), "mkdir"},
+		{garbled.MoveAllTo(empty), "invalid syntax"},
+		{stuck.MoveAllTo(closed), "is a directory"},
+		{stuck.MoveAllTo(ignoresWrites), "fork faster"},
+		{unkillable.Kill(ended), "is a directory"},
+		{garbled.Kill(ended), "invalid syntax"},
+		{stuck.Kill(ended), "still run after SIGKILL: context canceled"},
+		{empty.Kill(ended), "<nil>"}, // 0 is a process in another pid namespace
+		{missing.Kill(ended), "<nil>"},
+		{ignoreGone(syscall.ENODEV), "<nil>"},
+	} {
+		if !strings.Contains(fmt.Sprint(c.err), c.want) {
+			t.Errorf("got %v, want %s", c.err, c.want)
+		}
+	}
+	if (&OpenCgroup{cgroup: garbled}).Empty() || (*OpenCgroup)(nil).Empty() || !missing.Remove() || empty.Remove() {
+		t.Error("Empty or Remove is wrong")
+	}
+}
+
+func TestProcessesAreMovedAndSignalledOnlyByTheirCgroup(t *testing.T) {
+	unit := newCgroup(t)
+	from, to := unit.Child("s-1"), unit.Child("s-2")
+	opened, err := from.Open()
+	must(t, err)
+	defer opened.Close()
+	inside, outside := exec.CommandContext(t.Context(), "sleep", "600"), exec.CommandContext(t.Context(), "sleep", "600")
+	must(t, errors.Join(inside.Start(), outside.Start()))
+	pid := inside.Process.Pid
+	must(t, opened.Add(pid))
+	if opened.Empty() {
+		t.Error("it is empty with a process")
+	}
+	must(t, errors.Join(from.MoveAllTo(to), to.Add(noProcess)))
+	if found := ProcessesIn(to, plainCgroup(t, fmt.Sprintln(noProcess))); !opened.Empty() || len(found) != 1 ||
+		found[pid].Parent != os.Getpid() {
+		t.Errorf("after the move: %+v", found)
+	}
+
+	before, _ := os.ReadDir("/proc/self/fd")
+	to.Signal([]int{pid, pid, outside.Process.Pid, noProcess}, syscall.SIGKILL)
+	if after, _ := os.ReadDir("/proc/self/fd"); len(after) > len(before) {
+		t.Error("a descriptor stays open")
+	}
+	for cmd, want := range map[*exec.Cmd]string{inside: "signal: killed", outside: "signal: terminated"} {
+		_ = cmd.Process.Signal(syscall.SIGTERM)
+		if err := cmd.Wait(); fmt.Sprint(err) != want {
+			t.Errorf("got %v, want %s", err, want)
+		}
+	}
+
+	old := plainCgroup(t, "") // before Linux 5.14 the file is missing, and a cgroup refuses to create it
+	must(t, errors.Join(os.Symlink(to.Dirs[0]+"/missing", old.Dirs[0]+"/cgroup.kill"), old.Kill(t.Context())))
+}
+
+func TestGrantOfProcessComesFromItsCgroup(t *testing.T) {
+	stem := broker.Stem(strings.Repeat("a", 26))
+	unit := newCgroup(t).Child(stem.Unit())
+	t.Cleanup(func() {
+		waitFor(t, "the unit removed", func() bool { return unit.Child("s-7").Remove() && unit.Remove() })
+	})
+	pid := startShell(t, "exec sleep 600").Process.Pid
+	if got, _, err := GrantOfProcess(pid); got != "" || err != nil {
+		t.Errorf("outside: %q, %v", got, err)
+	}
+	must(t, errors.Join(unit.Make(), moveProcess(unit.Child("s-7"), pid)))
+	if got, session, err := GrantOfProcess(pid); got != stem || session != "s-7" || err != nil {
+		t.Errorf("inside: %q, %q, %v", got, session, err)
+	}
+	if _, _, err := GrantOfProcess(noProcess); err == nil {
+		t.Error("a process that has exited is in no unit")
 	}
 }

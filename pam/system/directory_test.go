@@ -47,3 +47,43 @@ func TestAHungNameServiceDelaysOneLookupAndKeepsKnownAccounts(t *testing.T) {
 		t.Errorf("an account that has since been removed has uid %d", uid)
 	}
 }
+
+func TestDirectoryRemembersOnlyAnswersAndOnlySoMany(t *testing.T) {
+	d := newDirectory(func(account statement.Account) (uint32, error) {
+		if account == "ghost" {
+			return 0, ErrNoAccount
+		}
+		return 5000, nil
+	})
+	u := UIDs{directory: d}
+	hang := func(account statement.Account, since time.Duration) {
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		d.pending[account] = &lookup{begun: time.Now().Add(-since), done: make(chan struct{})}
+	}
+	want := func(account statement.Account, want error) {
+		t.Helper()
+		if uid, err := d.uid(account); err != want {
+			t.Errorf("%s: %d, %v", account, uid, err)
+		}
+	}
+	want("ghost", ErrNoAccount)
+	for i := range maxNames {
+		d.last[statement.Account(fmt.Sprint(i))] = 1
+	}
+	want("alice", nil)
+	if hang("new", -time.Hour); u.NameServiceHangs() {
+		t.Error("a lookup that has just begun counts as hung")
+	}
+	for _, account := range []statement.Account{"ghost", "alice"} {
+		hang(account, time.Hour)
+		want(account, ErrNameServiceHangs)
+	}
+	for i := len(d.pending); i < maxNames; i++ {
+		hang(statement.Account(fmt.Sprint(i)), time.Hour)
+	}
+	want("bob", ErrNameServiceHangs)
+	if !u.NameServiceHangs() {
+		t.Error("the hang is not reported")
+	}
+}

@@ -19,3 +19,16 @@ func FuzzParseSwitch(f *testing.F) {
 		}
 	})
 }
+
+func TestHintChangesALineOnlyAsFarAsNeeded(t *testing.T) {
+	for text, want := range map[string]string{
+		"no database\ngroup: files systemd sss":     "group: files systemd sss",
+		"group: [x] sss [NOTFOUND=return] # files":  "group: sss [NOTFOUND=return] files systemd",
+		"group: systemd sss files [SUCCESS=merge] ": "group: sss files [SUCCESS=merge] systemd",
+	} {
+		lines := ParseSwitch(text)
+		if len(lines) != 1 || lines[0].WithSystemd().String() != want || lines[0].Index("[NOTFOUND=return]") >= 0 {
+			t.Errorf("%q: %q, want %q", text, lines, want)
+		}
+	}
+}

@@ -60,3 +60,24 @@ func FuzzParsePasswd(f *testing.F) {
 		}
 	})
 }
+
+func TestPasswdHasOnlyWellFormedLines(t *testing.T) {
+	accounts := ParsePasswd(":x:0:0:::\nodd:x:0:minus:::\nalice:x:1:1:::\nbob:x:2:2:::\n")
+	for name, want := range map[string]uint32{"alice": 1, "bob": 2, "odd": 0, "": 0} {
+		if got, found := accounts.Find(name); got.UID != want || found != (want != 0) {
+			t.Errorf("%q: %+v, %v", name, got, found)
+		}
+	}
+	if _, err := ReadPasswd("/nonexistent"); err == nil {
+		t.Error("a missing file counts as empty")
+	}
+}
+
+func TestUnreadablePasswdGivesNoUID(t *testing.T) {
+	u := NewUIDs(t.TempDir())
+	for _, account := range []statement.Account{"nobody-at-all", ""} {
+		if uid, err := u.Lookup(account); err == nil || account == "" && err != ErrNoAccount {
+			t.Errorf("%q: %d, %v", account, uid, err)
+		}
+	}
+}

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 )
 
 // Attack: a tool of this machine, or what it started, hangs, and the loop with it; or the tool is killed while
@@ -52,5 +53,14 @@ func TestToolGetsItsInputAndNothingOfOurEnvironment(t *testing.T) {
 	var exit *exec.ExitError
 	if string(out) != "in\nC 1 []\n" || !errors.As(err, &exit) || exit.ExitCode() != 3 || !strings.Contains(err.Error(), "42") {
 		t.Errorf("%q, %v", out, err)
+	}
+}
+
+func TestToolIsEndedAtItsTimeout(t *testing.T) {
+	if _, err := (Runner{Timeout: time.Millisecond}).Run(t.Context(), "sleep", "20"); err == nil {
+		t.Error("it ran to its end")
+	}
+	if out, err := (Runner{Stderr: true}).Run(t.Context(), "/bin/sh", "-c", "echo a >&2"); string(out) != "a\n" {
+		t.Errorf("standard error: %q, %v", out, err)
 	}
 }

@@ -118,14 +118,19 @@ func TestWhatCannotBeWritten(t *testing.T) {
 		want error
 	}{
 		"a NUL in a field":             {&Account{User: "al\x00ce"}, errNUL},
+		"a NUL at its start":           {&Account{User: "\x00"}, errNUL},
 		"a field over 65535 bytes":     {&Open{AuthInfo: strings.Repeat("x", 65536)}, errSize},
 		"a question one byte too long": {&Open{AuthInfo: strings.Repeat("x", maxQuestion-17+1)}, errSize},
 		"a question of the full size":  {&Open{AuthInfo: strings.Repeat("x", maxQuestion-17)}, nil},
 	}
 	for sentence, c := range questions {
 		t.Run(sentence, func(t *testing.T) {
-			if _, err := EncodeQuestion(c.q); !errors.Is(err, c.want) {
+			var b bytes.Buffer
+			if err := WriteQuestion(&b, c.q); !errors.Is(err, c.want) {
 				t.Errorf("got %v, want %v", err, c.want)
+			}
+			if _, err := ReadQuestion(&b); (err == nil) != (c.want == nil) {
+				t.Errorf("reading it back: %v", err)
 			}
 		})
 	}
@@ -139,6 +144,37 @@ func TestAnAllowanceTooLongToSendBecomesADenial(t *testing.T) {
 	}
 	if a, err := ReadAnswer(&b); err != nil || a != (Answer{}) {
 		t.Errorf("sent %+v (%v), want a bare denial", a, err)
+	}
+}
+
+func TestAnAllowanceWithANULBecomesADenial(t *testing.T) {
+	var b bytes.Buffer
+	err := WriteAnswer(&b, Answer{Allow: true, Principal: "\x00"})
+	if a, bad := ReadAnswer(&b); !errors.Is(err, errNUL) || bad != nil || a != (Answer{}) {
+		t.Errorf("%v; sent %+v (%v), want a bare denial", err, a, bad)
+	}
+}
+
+func TestMalformedFramesAreRefused(t *testing.T) {
+	for frame, want := range map[string]error{
+		"\x08\x00\x00\x00PIM1B\x01\x00\x00": errNUL,
+		"\x09\x00\x00\x00PIM1B\x01\x00a":    errShort,
+		"\x08\x00\x00\x00PIM1B\x02\x00a":    errShort,
+	} {
+		if _, err := decodeQuestion([]byte(frame)); !errors.Is(err, want) {
+			t.Errorf("%q: got %v, want %v", frame, err, want)
+		}
+	}
+	if q, err := ReadQuestion(strings.NewReader("\x07\x00\x00\x00PIM1B")); err == nil {
+		t.Errorf("the missing bytes were read as zeros: %+v", q)
+	}
+}
+
+func TestFailedWriteIsAnError(t *testing.T) {
+	r, w := io.Pipe()
+	r.Close()
+	if err := WriteQuestion(w, &Status{}); err == nil {
+		t.Error("the question counts as sent")
 	}
 }
 

@@ -1,4 +1,4 @@
-package pamtest
+package ctest
 
 import (
 	"bufio"
@@ -13,10 +13,11 @@ import (
 	"sync"
 	"testing"
 
+	"pim-ssh/pam/module/pamtest"
 	"pim-ssh/pam/module/wire"
 )
 
-const wireVectors = "../wire/testdata/"
+const wireVectors = "../../module/wire/testdata/"
 
 // vectorRunner builds client.c with testdata/vectors.c, under ASan and UBSan.
 func vectorRunner(t testing.TB) string {
@@ -31,8 +32,8 @@ var builtVectors = sync.OnceValues(func() (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return Build(builds, Program{Output: "vectors", Sources: []string{source}, Flags: []string{"-D_DEFAULT_SOURCE"}},
-		Sanitized)
+	program := pamtest.Program{Output: "vectors", Sources: []string{source}, Flags: []string{"-D_DEFAULT_SOURCE"}}
+	return pamtest.Build(builds, program, pamtest.Sanitized)
 })
 
 func TestClientPassesTheWireVectors(t *testing.T) {
@@ -61,6 +62,8 @@ func TestMakePrintableLeavesOnlyPrintableUTF8(t *testing.T) {
 		"newlines, tabs and bells go":          {"a\nb\rc\td\ae\x7f", "abcde"},
 		"C1 controls go, as bytes and as code": {"a\x9bb\u009bc", "abc"},
 		"text that turns around goes":          {"a\u202eb\u2066c\u200fd\u061ce", "abcde"},
+		"the edges of those ranges go":         {"a\u200eb\u2069c\xf8\x90\x80\x80d", "abcd"},
+		"their neighbours stay":                {"\u00a0\ue000\U0010ffff", "\u00a0\ue000\U0010ffff"},
 		"line separators go":                   {"a\u2028b\u2029c", "abc"},
 		"overlong forms go":                    {"a\xc0\xafb\xe0\x80\xafc\xf0\x80\x80\xafd", "abcd"},
 		"surrogates and beyond Unicode go":     {"a\xed\xa0\x80b\xf4\x90\x80\x80c\xf8\x88\x80\x80\x80d", "abcd"},
@@ -98,6 +101,7 @@ func TestListHasOnlyWholeWords(t *testing.T) {
 		"nobody, of nobody":         {"", "", false},
 		"a space, of spaces":        {"   ", " ", false},
 		"nobody, between two words": {"postgres  root", "", false},
+		"nobody, before a space":    {" root", "", false},
 		"of an empty list":          {"", "root", false},
 		"behind two spaces":         {"postgres  root", "root", true},
 	} {
