@@ -84,11 +84,15 @@ func TestMakeContinuesAfterAnInterruption(t *testing.T) {
 				t.Helper()
 				m.write("calls", "")
 				err := m.Make(t.Context(), account, []Owner{zoe})
-				if got := regexp.MustCompile(` .*\n`).ReplaceAllString(m.calls(), ";"); (err != nil) != wantError || got != wantCalls {
+				if got := regexp.MustCompile(` .*\n`).ReplaceAllString(m.calls(),
+					";"); (err != nil) != wantError || got != wantCalls {
 					t.Fatalf("%v, after %q", err, m.calls())
 				}
 			}
-			fails := func(tool string) { m.write("bin/"+tool, "#!/bin/sh\necho "+tool+" - >>"+m.dir+"/calls; exit 1\n") }
+			fails := func(tool string) {
+				m.write("bin/"+tool,
+					"#!/bin/sh\necho "+tool+" - >>"+m.dir+"/calls; exit 1\n")
+			}
 			if m.Make(t.Context(), account, nil) == nil {
 				t.Error("an account was made for nobody")
 			}
@@ -271,7 +275,8 @@ func TestOwnerIsCheckedOnlyAgainstWhatCanBeRead(t *testing.T) {
 	withoutSubject := broker.Grant{Person: "zoe@corp", SignIn: &policy.SignIn{Issuer: "corp"}}
 	for _, owner := range []Owner{{}, {Person: "yann"}} {
 		m.must(m.saveBinding(1500, Binding{"zoe", owner}))
-		for _, holder := range []broker.Grant{withoutSubject, {Person: "alice"}, {SignIn: &policy.SignIn{Subject: "x"}}} {
+		for _, holder := range []broker.Grant{withoutSubject, {Person: "alice"},
+			{SignIn: &policy.SignIn{Subject: "x"}}} {
 			if err := m.CheckOwner(chain, holder, "zoe"); err == nil || strings.Contains(err.Error(), "same user") {
 				t.Errorf("%+v for an account of %+v: %v", holder, owner, err)
 			}

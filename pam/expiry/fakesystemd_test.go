@@ -78,7 +78,8 @@ func newFakeSystemd(t *testing.T) *fakeSystemd {
 func (f *fakeSystemd) serve(conn net.Conn) {
 	defer conn.Close()
 	in := bufio.NewReader(conn)
-	for _, reply := range []string{"REJECTED EXTERNAL\r\n", "OK 0123456789abcdef0123456789abcdef\r\n", "ERROR\r\n", ""} {
+	for _, reply := range []string{"REJECTED EXTERNAL\r\n", "OK 0123456789abcdef0123456789abcdef\r\n",
+		"ERROR\r\n", ""} {
 		if _, err := in.ReadString('\n'); err != nil {
 			return
 		}

@@ -183,7 +183,8 @@ func TestFailedCallsToSystemdAreReported(t *testing.T) {
 			if reached && err == nil {
 				c.harmless--
 			}
-			if c.harmless < 0 || err != nil && (!strings.Contains(err.Error(), injected) || errors.Is(err, ErrNoAnswer)) {
+			if c.harmless < 0 || err != nil && (!strings.Contains(err.Error(), injected) || errors.Is(err,
+				ErrNoAnswer)) {
 				t.Fatalf("%s, when call %d fails: %v", name, n, err)
 			}
 		}
@@ -205,10 +206,11 @@ func TestCloseKillsTheUnitAndThenStopsItsTimers(t *testing.T) {
 		isMoved, isStuck, cannotKill bool
 		want, wantError              string
 	}{
-		"a unit that runs":          {state: "active", want: "stop g.service, " + stopsTimers},
-		"one that has stopped":      {state: "inactive", want: stopsTimers},
-		"one that has failed":       {state: "failed", want: stopsTimers},
-		"one that is just gone":     {state: "active", stopError: "org.freedesktop.systemd1.NoSuchUnit", want: stopsTimers},
+		"a unit that runs":     {state: "active", want: "stop g.service, " + stopsTimers},
+		"one that has stopped": {state: "inactive", want: stopsTimers},
+		"one that has failed":  {state: "failed", want: stopsTimers},
+		"one that is just gone": {state: "active", stopError: "org.freedesktop.systemd1.NoSuchUnit",
+			want: stopsTimers},
 		"one in another slice":      {state: "inactive", isMoved: true, want: stopsTimers},
 		"systemd refuses":           {state: "active", stopError: injected, wantError: injected},
 		"the kill fails":            {state: "active", cannotKill: true, wantError: "cgroup.kill"},

@@ -192,7 +192,8 @@ func TestLinkInPlaceOfAUserDBFileIsReplaced(t *testing.T) {
 // The command of the timers kills every process of the account with the group, and no other process.
 func TestKillCommandKillsOnlyProcessesWithTheGroup(t *testing.T) {
 	want := map[*exec.Cmd]syscall.Signal{start(t, aliceUID, aliceUID, 61132, 61133): syscall.SIGKILL,
-		start(t, aliceUID+1, aliceUID, 61133): syscall.SIGTERM, start(t, aliceUID, aliceUID, 6113, 611330): syscall.SIGTERM}
+		start(t, aliceUID+1, aliceUID, 61133): syscall.SIGTERM, start(t, aliceUID, aliceUID, 6113,
+			611330): syscall.SIGTERM}
 	command := newMachine(t).KillCommand(www)
 	if _, err := system.Run(t.Context(), nil, command[0], command[1:]...); err != nil {
 		t.Fatal(err)

@@ -295,7 +295,8 @@ func TestProcessesAreMovedAndSignalledOnlyByTheirCgroup(t *testing.T) {
 	opened, err := from.Open()
 	must(t, err)
 	defer opened.Close()
-	inside, outside := exec.CommandContext(t.Context(), "sleep", "600"), exec.CommandContext(t.Context(), "sleep", "600")
+	inside, outside := exec.CommandContext(t.Context(), "sleep", "600"), exec.CommandContext(t.Context(),
+		"sleep", "600")
 	must(t, errors.Join(inside.Start(), outside.Start()))
 	pid := inside.Process.Pid
 	must(t, opened.Add(pid))

@@ -39,7 +39,8 @@ esac`), 0o755))
 }
 
 func TestWhichAccountsBelongToTheSystem(t *testing.T) {
-	for account, want := range map[Account]bool{{UID: 999}: true, {UID: 1000}: false, {UID: 65534}: true, {UID: 65535}: true,
+	for account, want := range map[Account]bool{{UID: 999}: true, {UID: 1000}: false, {UID: 65534}: true,
+		{UID: 65535}:     true,
 		{UID: 1<<32 - 3}: false, {UID: 1<<32 - 2}: true, {UID: 1000, Shell: "/sbin/nologin"}: true,
 		{UID: 1000, Shell: "/bin/false"}: true} {
 		if account.IsSystem() != want {

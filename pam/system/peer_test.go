@@ -33,7 +33,8 @@ func TestPeerIsKnownOnlyWhileItLives(t *testing.T) {
 	must(t, err)
 	defer p.Close()
 	process, err := p.Process()
-	if err != nil || process.PID != caller.Process.Pid || process.Start == 0 || p.EffectiveUID != 0 || p.RealUID != 61001 {
+	if err != nil || process.PID != caller.Process.Pid || process.Start == 0 || p.EffectiveUID != 0 ||
+		p.RealUID != 61001 {
 		t.Errorf("%+v, %+v, %v", p, process, err)
 	}
 	if uid, err := RealUID(p.PID); uid != 61001 || err != nil {
@@ -81,9 +82,11 @@ func TestParseStatIgnoresWhatANameClaims(t *testing.T) {
 }
 
 func TestSessionBelongsToTheGrantThatAllowedIt(t *testing.T) {
-	asked, running := Session{Stem: "ends-first"}, Session{Stem: "ends-first", Grants: []broker.Stem{"allows", "ends-first"},
+	asked, running := Session{Stem: "ends-first"}, Session{Stem: "ends-first", Grants: []broker.Stem{"allows",
+		"ends-first"},
 		Account: "root"}
-	if asked.AllowedBy() != "ends-first" || running.AllowedBy() != "allows" || !asked.IsPending() || running.IsPending() {
+	if asked.AllowedBy() != "ends-first" || running.AllowedBy() != "allows" || !asked.IsPending() ||
+		running.IsPending() {
 		t.Errorf("%+v, %+v", asked, running)
 	}
 }

@@ -52,7 +52,8 @@ func TestFailuresOnTheConnectionRefuse(t *testing.T) {
 		"clock_gettime:2", "clock_gettime"} {
 		scenarios = append(scenarios, scenario{fault, "fail=" + fault + " account", noAnswer})
 	}
-	for _, fault := range []string{"connect:1:EINTR", "connect:1:EAGAIN", "poll:1:EINTR", "send:1:EINTR", "send:1:EAGAIN",
+	for _, fault := range []string{"connect:1:EINTR", "connect:1:EAGAIN", "poll:1:EINTR", "send:1:EINTR",
+		"send:1:EAGAIN",
 		"recv:1:EINTR", "recv:1:EAGAIN"} {
 		scenarios = append(scenarios, scenario{fault, "fail=" + fault + " account", allowed})
 	}
@@ -87,8 +88,10 @@ func TestPrincipalsPrintsOnlyWhatTheAgentAllows(t *testing.T) {
 		{"an argument is missing", "principals=", "denied"},
 		{"it cannot print", "fail=printf principals=postgres", "ask P; denied"},
 		{"it cannot flush", "fail=fflush principals=postgres", "ask P; " + principal + "; denied"},
-		{"a grant that is opening", "answer=opening then=allow principals=postgres", "ask P; " + printed + "; waited 200 ms"},
-		{"one that never opens", "answer=opening principals=postgres", strings.Repeat("ask P; ", 50) + "denied; waited"},
+		{"a grant that is opening", "answer=opening then=allow principals=postgres", "ask P; " + printed +
+			"; waited 200 ms"},
+		{"one that never opens", "answer=opening principals=postgres", strings.Repeat("ask P; ", 50) +
+			"denied; waited"},
 		{"a role's account waits", "delay=9000 principals=postgres", printed + "; waited 9000 ms"},
 		{"a created account waits", "/etc/directory=zoe:x:7:7:made%20by%20pim-ssh:/:/%0a delay=9000 principals=zoe",
 			printed + "; waited 9000 ms"},

@@ -105,7 +105,8 @@ func TestWhichAccountsOnlyAGrantOpens(t *testing.T) {
 		{"a member whom the name service lost", member + "fail=getpwnam service=cron account", refused},
 		{"members that cannot be read", "/run/pim-ssh/members= service=cron account", refused},
 		{"members behind a long path", "arg=members=" + tooLong[2:] + "/run service=cron account", refused},
-		{"the longest member", "/run/pim-ssh/members/" + longest + "/ service=cron account user=" + longest + " account",
+		{"the longest member", "/run/pim-ssh/members/" + longest + "/ service=cron account user=" + longest +
+			" account",
 			"ok; " + refused},
 		{"invalid names are no members", member + "/run/pim-ssh/members/alice/x/ /run/pim-ssh/members/a" + longest +
 			"/ service=cron user= account user=. account user=alice/x account user=a" + longest + " account",
@@ -174,7 +175,8 @@ func TestOwnAccountsOpenOnlyAsThePolicySays(t *testing.T) {
 		{"with a key of a created account", directory + "/etc/pim-ssh-accounts/ user=bob" + key + "MINE open", closed},
 		{"an exception", directory + "user=carol open", "ok"},
 		{"a local account", directory + "open", "ok"},
-		{"one that a user from the directory had", directory + "/var/lib/pim-ssh/directory-accounts/alice= open", closed},
+		{"one that a user from the directory had", directory +
+			"/var/lib/pim-ssh/directory-accounts/alice= open", closed},
 		{"a directory that the policy leaves alone", directory + "-" + keysDir[1:] + ".directory user=bob open", "ok"},
 	})
 }
@@ -221,9 +223,11 @@ func TestBreakglassAndConsole(t *testing.T) {
 			"pim-breakglass@7.service%0a account", refused},
 		{"another service with a long name", sudo + "ruser=breakglass /proc/self/cgroup=0::/pim-brokerd-and-more." +
 			"service%0a account", refused},
-		{"a line that is cut off", sudo + "ruser=breakglass" + strings.TrimSuffix(inUnit, "%0a ") + " account", refused},
+		{"a line that is cut off", sudo + "ruser=breakglass" + strings.TrimSuffix(inUnit, "%0a ") + " account",
+			refused},
 		{"their unit is no grant's", "arg=inside user=breakglass" + inUnit + all, "ignored; ok; ok"},
-		{"nor is it a grant's session", sudo + inUnit + "answer=session account answer=deny open", "ask A; ok; ask O; denied"},
+		{"nor is it a grant's session", sudo + inUnit + "answer=session account answer=deny open",
+			"ask A; ok; ask O; denied"},
 
 		{"root at the console", console + all, "ok; enter console(tty1); ok; ok"},
 		{"a policy that refuses it", console + state + "/.console-refused=" + all, refused + "; ok; ok"},
@@ -231,7 +235,8 @@ func TestBreakglassAndConsole(t *testing.T) {
 		{"another service", console + "service=ftp account", refused},
 		{"another name", console + "user=toor account", refused},
 		{"another machine", console + "rhost=192.0.2.7 account", refused},
-		{"a state directory with too long a path", console + "arg=state=" + strings.Repeat("/", 4076) + "run /run/root= " +
+		{"a state directory with too long a path", console + "arg=state=" + strings.Repeat("/", 4076) +
+			"run /run/root= " +
 			"account", refused},
 	}
 	for _, tty := range []string{"/dev/ttyS0", "a0", "zs0"} {

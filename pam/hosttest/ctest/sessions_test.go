@@ -27,7 +27,8 @@ func TestSudoContinuesOnlyTheSessionThatWasAllowed(t *testing.T) {
 		{"no memory to store the answer", "fail=malloc:2 account open", asksAgain},
 		{"libpam does not store it", "fail=pam_set_data:1 account open", asksAgain},
 		{"a connection that cannot be identified", "fail=fstat:1 account close", "ask A; ok; ask C; ok"},
-		{"the same session in two hierarchies", in("1::/" + session + "%0a2::/%0a0::/" + session + "%0a3::/%0a"), begins},
+		{"the same session in two hierarchies", in("1::/" + session + "%0a2::/%0a0::/" + session +
+			"%0a3::/%0a"), begins},
 		{"another session in one", in("1::/" + session + "%0a0::/" + principal + ".service/s-8%0a"), asksAgain},
 		{"a shorter name", in("0::/" + principal + ".service/s-%0a"), asksAgain},
 		{"no unit", in("0::/system.slice%0a"), asksAgain},
@@ -114,7 +115,8 @@ func TestSudoRunsOnlyWithItsRequiredRecorder(t *testing.T) {
 			"ask A; ok; ask B; required recorder; ok"},
 		{"no process", "fail=fork trace=waitpid open", "ask O; " + noRecorder + unrecorded},
 		// The module has looked at the descriptors 3 to 1023 before.
-		{"a socket that it would not inherit", "fail=fcntl:1022 numbers=0 files=0 open", "ask O; " + noRecorder + unrecorded},
+		{"a socket that it would not inherit", "fail=fcntl:1022 numbers=0 files=0 open", "ask O; " +
+			noRecorder + unrecorded},
 		{"an old kernel", "hold=9:/dev/null fail=syscall open", started + "ok"},
 		{"inherited descriptors", "hold=9:/dev/null open", started + "ok"},
 		{"limits that cannot be removed", "fail=setrlimit:1 open", started + "ok"},
@@ -130,9 +132,11 @@ func TestSudoRunsOnlyWithItsRequiredRecorder(t *testing.T) {
 		{"it is killed", "last= open", started + "ok; pim-ssh: pim-record was; exit 1"},
 		{"its last message is lost", "open fail=recv", started + "ok; pim-ssh: pim-record was; exit 1"},
 		{"sudo's child leaves it alone", "open fork where=1", started + "ok; child continues; /recorded"},
-		{"also after it failed", "last=x open close fork", started + "ok; pim-ssh: x; ask C; ok; child continues; exit 1"},
+		{"also after it failed", "last=x open close fork", started +
+			"ok; pim-ssh: x; ask C; ok; child continues; exit 1"},
 	}
-	for _, fault := range []string{"malloc:2", "socketpair", "fork:2", "setsid", "setresgid", "setresuid", "chdir", "dup2"} {
+	for _, fault := range []string{"malloc:2", "socketpair", "fork:2", "setsid", "setresgid", "setresuid",
+		"chdir", "dup2"} {
 		scenarios = append(scenarios, scenario{fault, "fail=" + fault + " open", "ask O; " + noRecorder + unrecorded})
 	}
 	for _, words := range []string{"fail=poll:4", "fail=recvmsg", "fail=fcntl:1023", "fail=dup3:1", "fail=dup3:2",

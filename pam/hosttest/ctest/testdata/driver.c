@@ -1,5 +1,5 @@
 /*
- * driver.c: `driver ROOT WORD...` changes its root directory, and follows the words in order. It appends events to /log.
+ * driver.c: `driver ROOT WORD...` changes its root directory, follows the words, and appends events to /log.
  *
  *   auth, account, open, close   call the module, and note its result
  *   principals=ACCOUNT           run pim-principals; launch=ARG,ARG runs the launcher of pim-record

@@ -1,4 +1,4 @@
-/* libpam.c: stands in for libpam. It takes the items from the script, and notes what the module shows, logs and sets. */
+/* libpam.c: stands in for libpam. It takes items from the script, and notes what the module shows, logs and sets. */
 #include "driver.h"
 
 #include <security/pam_ext.h>
