@@ -44,8 +44,10 @@ func chooseStewards(r *rand.Rand, doc *policy.Document) {
 	doc.Stewards.Threshold = generate.Pick(r, 1, 2, 2, 2, 3)
 }
 
+var stewardsMFA = []policy.FactorKind{policy.NoFactor, policy.SecurityKeyTouch, policy.SecurityKey}
+
 func chooseStewardsMFA(r *rand.Rand, doc *policy.Document) {
-	doc.Stewards.SecondFactor = generate.Pick(r, policy.NoFactor, policy.SecurityKeyTouch, policy.SecurityKey)
+	doc.Stewards.SecondFactor = generate.Pick(r, stewardsMFA...)
 }
 
 func threeCustodians() *policy.Breakglass {

@@ -37,9 +37,6 @@ func (h *history) sign(d *generate.Deployment, doc policy.Document, keys []gener
 	s := &signing{d: d, next: &doc, keys: slices.Clone(keys)}
 	if generate.Chance(h.Rand, flawed) {
 		flaw := generate.Pick(h.Rand, signerFlaws...)
-		if doc.Stewards.SecondFactor != d.Chain.Current().Stewards.SecondFactor && generate.Chance(h.Rand, 70) {
-			flaw = generate.Pick(h.Rand, signerFlaws[:2]...)
-		}
 		flaw.apply(s)
 		h.Count("signers: " + flaw.name)
 		h.logf("  signed with a flaw: %s", flaw.name)
@@ -54,7 +51,7 @@ func (h *history) sign(d *generate.Deployment, doc policy.Document, keys []gener
 	return p
 }
 
-// signerFlaws leave a revision nearly signed. Some leave it valid, which the model decides. The first two weaken MFA.
+// signerFlaws leave a revision nearly signed. Some leave it valid, which the model decides.
 var signerFlaws = []struct {
 	name  string
 	apply func(*signing)
@@ -110,6 +107,9 @@ var signerFlaws = []struct {
 		}
 	}},
 }
+
+// weakerMFA are the flaws that weaken the MFA of one signature.
+var weakerMFA = signerFlaws[:3]
 
 // otherKey returns another key of the same user, if they have one of that kind, and otherwise the same key.
 func (s *signing) otherKey(key generate.Key, isSecurityKey bool) generate.Key {

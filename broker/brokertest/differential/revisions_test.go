@@ -39,11 +39,33 @@ func TestRevisionHistoriesAgreeWithTheModel(t *testing.T) {
 		"refused: too-few-stewards", "refused: too-few-custodians", "refused: missing-mfa", "refused: not-admin",
 		"refused: bad-signature", "refused: not-next", "refused: invalid-stop", "genesis accepted", "genesis refused",
 		"rival: fork", "rival: valid, but no fork", "rival: invalid")
-	outcomes.Require(t, 1, "rival: known", "rival: was stopped", "refused: an older format",
-		"refused: MFA that the revision lowers", "refused: MFA that the revision raises", "a shorter delay waits")
+	outcomes.Require(t, 1, "rival: known", "rival: was stopped", "refused: an older format", "a shorter delay waits")
 	for _, flaw := range signerFlaws {
 		outcomes.Require(t, 5, "signers: "+flaw.name)
 	}
+}
+
+// Random histories seldom combine a change of the stewards' MFA with a signature that is just too weak, so this test
+// tries every level before and after the change, with every weakening of one signature.
+func TestRevisionsThatChangeTheStewardsMFA(t *testing.T) {
+	levels, flaws := uint64(len(stewardsMFA)), uint64(len(weakerMFA))
+	outcomes := seeded.Run(t, 2*levels*levels*flaws, func(c *seeded.Case) error {
+		before, after := stewardsMFA[c.Seed%levels], stewardsMFA[c.Seed/levels%levels]
+		flaw := weakerMFA[c.Seed/levels/levels%flaws]
+		h := &history{Case: c, d: generate.New(c.Rand, func(doc *policy.Document) {
+			plainPolicy(c.Rand, doc)
+			doc.Stewards.SecondFactor, doc.V = before, policy.Version
+		})}
+		doc := h.d.Draft()
+		doc.Stewards.SecondFactor = after
+		s := &signing{d: h.d, next: &doc, keys: h.d.Stewards(&doc)}
+		flaw.apply(s)
+		if err := h.offer(h.d.SignPolicy(doc, s.keys...), true); err != nil {
+			return fmt.Errorf("from %q to %q, with %s: %w", before, after, flaw.name, err)
+		}
+		return nil
+	})
+	outcomes.Require(t, 10, "refused: missing-mfa", "accepted: stewards")
 }
 
 // history offers revisions to the product and to the model, and follows those that both accept.
@@ -177,18 +199,10 @@ func (h *history) offer(p statement.Proof, waits bool) error {
 
 // reasonToRefuse returns the model's reason, or that of a rule which the model leaves to the product.
 func (h *history) reasonToRefuse(p statement.Proof, why model.Reason, err error) string {
-	current := h.d.Chain.Current()
 	switch {
-	case why == model.MissingMFA:
-		if next, err := policy.Parse(p.Payload); err == nil &&
-			next.Stewards.SecondFactor != current.Stewards.SecondFactor {
-			isLowered := current.Stewards.SecondFactor.StrongerThan(next.Stewards.SecondFactor)
-			h.Count("refused: MFA that the revision " + map[bool]string{true: "lowers", false: "raises"}[isLowered])
-		}
-		return string(why)
 	case why != model.OK:
 		return string(why)
-	case policy.VersionOf(p.Payload) < current.V:
+	case policy.VersionOf(p.Payload) < h.d.Chain.Current().V:
 		return "an older format"
 	case repeatsAKey(h.d.Signed(p)):
 		return "one key signed twice"
