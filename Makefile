@@ -41,8 +41,10 @@ FUZZTIME ?= 30s
 SEED ?= 1
 SEEDS ?= $(if $(filter-out 0,$(MINUTES)),1000000000,1000)
 MINUTES ?= 0
+CASES ?= 1000000
+HISTORIES ?= 100000
 JOBS ?= $(shell nproc)
-.PHONY: help deps build install pim-ssh pim-brokerd pim-hostd pim-uplink pim-keyfetch pim-record man package portable archives release lint test test-more test-platforms test-s3 unit lab-test stress repeat try demo playground playground-down pictures fuzz bench mutate chaos soak clean
+.PHONY: help deps build install pim-ssh pim-brokerd pim-hostd pim-uplink pim-keyfetch pim-record man package portable archives release lint test test-more test-platforms test-s3 unit lab-test stress repeat try demo playground playground-down pictures fuzz bench model mutate chaos soak clean
 
 help: ## show this list
 	@sed -nE 's/^([a-z-]+):.*## (.*)/\1\t\2/p' Makefile | expand -t 18
@@ -137,6 +139,11 @@ fuzz: deps ## run every fuzz target for FUZZTIME (30s)
 bench: deps ## run the benchmarks and compare with the saved results (RUN=Activation selects, KEEP=1 saves)
 	@.ci/deps linux-perf $(BROWSER_PACKAGES)
 	go run ./packaging/bench -run '$(RUN)' $(if $(KEEP),-keep)
+model: deps ## compare the trusted code with the model of the policy, at full length (SEED, CASES, HISTORIES)
+	@compare() { GOGC=400 go test -count=1 -vet=off -v -timeout 0 "$$1" -run "$$2" -seed $(SEED) -seeds "$$3"; }
+	compare ./broker/brokertest/differential '^TestAccess$$' $(CASES)
+	compare ./broker/brokertest/differential '^Test(Re|PolicyCheck)' $$(($(CASES) / 1000 + 1))
+	compare ./pam/agent '^TestLyingBrokers$$' $(HISTORIES)
 mutate: deps ## run mutation tests on the code that can give access (FILES selects files or packages, FORCE=1, JOBS)
 	@go run ./packaging/mutate -jobs $(JOBS) $(if $(FORCE),-force) $(FILES)
 chaos: deps ## test a cluster under random faults (SEED, SEEDS, MINUTES, JOBS); failures are saved in build/
@@ -147,7 +154,7 @@ chaos: deps ## test a cluster under random faults (SEED, SEEDS, MINUTES, JOBS); 
 	  -seeds $(SEEDS) -first $(SEED) -minutes $(MINUTES) -keep '$(CURDIR)/build' | grep -vE '^(=== |PASS| *--- PASS)' || \
 	  { echo 'make chaos failed. These files have the seed, the history and, after a crash, the stack trace:'; \
 	    find build -maxdepth 1 -name 'chaos-*.txt' -newer build/chaos.started; exit 1; } >&2
-soak: chaos ## run chaos, the full-length random tests, and hundreds of crashes on real machines
+soak: chaos model ## run chaos, model, the other full-length random tests, and hundreds of crashes on real machines
 	@.ci/suite "-count=1 -timeout 60m ./..." "-count=1 -timeout 60m $(RACE) ./broker/server ./broker/api ./cluster/..."
 	LAB_SOAK=1 LAB_SEED=$(SEED) .ci/suite "-tags lab,soak -count=1 -parallel 2 -timeout 60m ./packaging/lab"
 clean: ## remove build/ and the cached Debian images
