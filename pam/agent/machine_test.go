@@ -163,11 +163,7 @@ func (m *machine) reportsOf(a *testAgent) []statement.Report {
 
 func (m *machine) ownProcs() string {
 	m.T.Helper()
-	trees, err := system.Hierarchies("/sys/fs/cgroup")
-	if err != nil {
-		m.T.Fatal(err)
-	}
-	path, err := OwnProcs(trees)
+	path, err := OwnProcs(m.Units.Trees)
 	if err != nil {
 		m.T.Fatal(err)
 	}

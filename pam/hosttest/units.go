@@ -36,6 +36,12 @@ func NewCgroupUnits(t testing.TB) *CgroupUnits {
 	if err != nil {
 		t.Fatal(err)
 	}
+	// make mutate gives tests only version 2, and leaves a version 1 hierarchy read-only.
+	isReadOnly := func(h system.Hierarchy) bool { return unix.Access(string(h), unix.W_OK) == unix.EROFS }
+	trees = slices.DeleteFunc(trees, isReadOnly)
+	if len(trees) == 0 {
+		t.Fatal("every cgroup hierarchy is read-only")
+	}
 	u := &CgroupUnits{T: t, Trees: trees, Group: fmt.Sprintf("/pim-test-%d-%d", os.Getpid(), time.Now().UnixNano()),
 		Windows: map[broker.Stem]expiry.Window{}}
 	for _, tree := range trees {
