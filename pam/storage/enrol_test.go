@@ -6,14 +6,18 @@ import (
 	"encoding/base64"
 	"io"
 	"log/slog"
+	"os"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/go-json-experiment/json"
+	"golang.org/x/sys/unix"
 
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/pam/hosttest/mounttest"
 )
 
 func TestEnrolRefuses(t *testing.T) {
@@ -85,5 +89,125 @@ func TestEnrolTwiceIsRefused(t *testing.T) {
 	}
 	if c := loadSpool(t, s); c.Enrolment.Host.Name != "db1" || c.Enrolment.Host.Labels["tier"] != "db" {
 		t.Errorf("host is %v", c.Enrolment.Host)
+	}
+}
+
+func TestEnrolSaysWhatIsWrongWithATokenFile(t *testing.T) {
+	d := brokertest.New(t, nil)
+	edited := func(edit func(*TokenFile)) []byte {
+		var f TokenFile
+		must(t, json.Unmarshal(d.HostToken("db1", nil), &f))
+		edit(&f)
+		return encode(t, f)
+	}
+	unsigned := d.SignPolicy(d.NextPolicy(func(*policy.Document) {}), "mallory")
+	_, notFirst := policy.Genesis(unsigned)
+	_, notSigned := d.Chain.Adopt(unsigned)
+	for want, data := range map[string][]byte{
+		"after top-level value":     append(d.HostToken("db1", nil), '{'),
+		"not signed by an operator": d.HostTokenBy("bob", d.Keys["bob"], "db1", nil, nil).File(t),
+		"not an ed25519 seed":       edited(func(f *TokenFile) { f.Secret = strings.Repeat("A", 43) + "=!" }),
+		notFirst.Error():            edited(func(f *TokenFile) { f.Chain[0] = unsigned }),
+		notSigned.Error():           edited(func(f *TokenFile) { f.Chain = append(f.Chain, unsigned) }),
+	} {
+		_, err := openSpool(t, t.TempDir()).Enrol(data, machineID, statement.Ed25519, rand.Reader)
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+	}
+}
+
+func TestATokenEnrolsUntilTheEarlierOfItsTwoEnds(t *testing.T) {
+	d, end := brokertest.New(t, nil), brokertest.Now()+100
+	for _, ends := range [][2]statement.Time{{end, end + 50}, {end + 50, end}} {
+		token := d.HostTokenBy("dave", d.Keys["dave"], "db1", nil, func(b *statement.HostToken) {
+			b.Expires, b.NotAfter = ends[0], ends[1]
+		}).File(t)
+		for _, now := range []statement.Time{end, end + 1} {
+			s := openSpool(t, t.TempDir())
+			s.now = now.Std
+			if _, err := s.Enrol(token, machineID, statement.Ed25519, rand.Reader); (err == nil) != (now == end) {
+				t.Errorf("ends %v, at %s: %v", ends, now, err)
+			}
+		}
+	}
+}
+
+func TestEnrollingAgainKeepsTheNewestRevision(t *testing.T) {
+	d := brokertest.New(t, nil)
+	s := newEnrolled(t, d, io.Discard)
+	if !s.HasRef(NewestPolicyFile, d.Chain.Ref()) {
+		t.Error("the token's revision is not noted")
+	}
+	must(t, s.CheckNewest(withOperators(t, d, "dave", "gwen")), s.Put(nil, UnknownHostFile))
+	_, err := s.Enrol(d.HostToken("db2", nil), machineID, statement.Ed25519, rand.Reader)
+	must(t, err)
+	if loadSpool(t, s).PolicyError == nil {
+		t.Error("an old token brought back an old policy")
+	}
+}
+
+func TestEnrolmentOnAFullDiskFailsOrIsComplete(t *testing.T) {
+	if !mounttest.InNamespace(t) {
+		return
+	}
+	token, disk := brokertest.New(t, nil).HostToken("db1", nil), mounttest.NewDisk(t, 1)
+	for free := 0; ; free += 4096 {
+		must(t, os.RemoveAll(disk.Dir+"/host"), os.WriteFile(disk.Dir+"/filler", make([]byte, 1<<20-free), 0o600))
+		s := openSpool(t, disk.Dir+"/host")
+		if _, err := s.Enrol(token, machineID, statement.Ed25519, rand.Reader); !IsFull(err) {
+			must(t, err, loadSpool(t, s).PolicyError)
+			return
+		}
+	}
+}
+
+func TestDamagedEnrolmentIsAnError(t *testing.T) {
+	d := brokertest.New(t, nil)
+	for want, damage := range map[string]func(s *Spool){
+		"not a regular file": func(s *Spool) { occupy(t, s.Path(EnrolmentFile)) },
+		"after top-level":    func(s *Spool) { writeSpoolFile(t, s, append(d.HostToken("db1", nil), '{'), EnrolmentFile) },
+		"identity key":       func(s *Spool) { writeSpoolFile(t, s, nil, identityFile) },
+		"not signed by an operator": func(s *Spool) {
+			writeSpoolFile(t, s, d.HostTokenBy("bob", d.Keys["bob"], "db1", nil, nil).File(t), EnrolmentFile)
+		},
+	} {
+		s := newEnrolled(t, d, io.Discard)
+		damage(s)
+		if _, _, err := s.Policy(); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+		if addresses := ReadAddresses(s.dir, s.log); addresses != nil {
+			t.Errorf("%s: it has the addresses %q", want, addresses)
+		}
+	}
+}
+
+func TestStateDirectoryBelongsToOneMachine(t *testing.T) {
+	s, other := openSpool(t, t.TempDir()), statement.HashOf([]byte("m2"))
+	must(t, s.CheckMachine(machineID), s.CheckMachine(machineID))
+	if s.CheckMachine(other) == nil {
+		t.Error("another machine may use it")
+	}
+	occupy(t, s.Path(machineFile))
+	if err := s.CheckMachine(machineID); err == nil || strings.Contains(err.Error(), "copied") {
+		t.Errorf("an unreadable machine-id: %v", err)
+	}
+}
+
+func TestEnrolmentFailsIfOldFilesStayOrNoKeyCanBeMade(t *testing.T) {
+	if !mounttest.InNamespace(t) {
+		return
+	}
+	token, s := brokertest.New(t, nil).HostToken("db1", nil), openSpool(t, t.TempDir())
+	if _, err := s.Enrol(token, machineID, statement.Ed25519, strings.NewReader("")); err == nil {
+		t.Fatal("it enrolled without an identity")
+	}
+	s = enrolWith(t, token)
+	must(t, s.Put(nil, UnknownHostFile))
+	must(t, unix.Mount("tmpfs", s.Path(DossierDir), "tmpfs", 0, "")) // a mount point cannot be removed
+	defer func() { must(t, unix.Unmount(s.Path(DossierDir), 0)) }()
+	if _, err := s.Enrol(token, machineID, statement.Ed25519, rand.Reader); err == nil {
+		t.Error("it enrolled beside the files of an earlier enrolment")
 	}
 }

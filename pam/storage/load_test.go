@@ -4,6 +4,7 @@ import (
 	"crypto/rand"
 	"io"
 	"log/slog"
+	"maps"
 	"os"
 	"strings"
 	"testing"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/go-json-experiment/json"
 
+	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -230,5 +232,65 @@ func TestInvalidForkEvidenceIsIgnored(t *testing.T) {
 	writeSpoolFile(t, s, []byte("{"), forkDir, PolicyName(2))
 	if c := loadSpool(t, s); c.PolicyError != nil {
 		t.Error(c.PolicyError)
+	}
+}
+
+// A directory that cannot be listed may hold a revocation, a revision or a fork.
+func TestUnreadableDirectoryStopsGranting(t *testing.T) {
+	original := newEnrolled(t, brokertest.New(t, nil), io.Discard)
+	for _, dir := range []string{PolicyDir, TombstoneDir, DossierDir, forkDir} {
+		s := copySpool(t, original, t.TempDir())
+		must(t, os.RemoveAll(s.Path(dir)))
+		if c, err := s.Load(); err == nil && c.PolicyError == nil {
+			t.Errorf("granting continues without %s", dir)
+		}
+	}
+}
+
+func TestPolicyIsTheNewestStoredRevision(t *testing.T) {
+	d := brokertest.New(t, nil)
+	s, two := newEnrolled(t, d, io.Discard), withOperators(t, d, "dave", "gwen")
+	must(t, s.PutPolicy(two), os.Remove(s.Path(NewestPolicyFile)), loadSpool(t, s).PolicyError)
+	if chain, _, err := s.Policy(); err != nil || chain.Ref() != two.Ref() {
+		t.Errorf("it is %v, %v", chain.Ref(), err)
+	}
+	unsigned := d.SignPolicy(d.NextPolicy(func(*policy.Document) {}), "mallory")
+	for _, data := range [][]byte{[]byte("{"), encode(t, unsigned)} {
+		writeSpoolFile(t, s, data, PolicyDir, PolicyName(2))
+		if _, _, err := s.Policy(); err == nil {
+			t.Errorf("%.20s was accepted", data)
+		}
+		if c := loadSpool(t, s); c.PolicyError == nil || c.Chain.Ref() != d.Chain.Ref() {
+			t.Errorf("after %.20s: revision %v, %v", data, c.Chain.Ref(), c.PolicyError)
+		}
+	}
+}
+
+func TestLoadGivesEveryEndATombstone(t *testing.T) {
+	d := brokertest.New(t, nil)
+	s := newEnrolled(t, d, io.Discard)
+	var live, returned, lapsed broker.Dossier
+	for _, dossier := range []*broker.Dossier{&live, &returned, &lapsed} {
+		*dossier = d.Dossier("alice", "db-admin", "db1", 600, brokertest.Key(t), "bob")
+	}
+	returned.Ended = &broker.Ended{How: broker.EndedByReturn, At: brokertest.Now()}
+	lapsed.Ended = returned.Ended
+	torn, newest := statement.HashOf([]byte("a request")), brokertest.Now()+3600
+	must(t, s.PutDossier(live, nil), s.PutDossier(returned, nil), s.PutDossier(lapsed, nil),
+		s.PutTombstone(lapsed.Request.Hash(), Tombstone{How: EndedByLapse, At: 1}), s.PutTime(NewestTimeFile, newest),
+		s.Put(nil, TombstoneDir, torn.String()+".json"), s.Put(nil, TombstoneDir, "stray"))
+	must(t, s.PutTombstone(machineID, Tombstone{How: EndedByRevoke, At: 1, Span: live.Span()}))
+	want := map[statement.Hash]Tombstone{
+		machineID:               {How: EndedByRevoke, At: 1, Span: live.Span()},
+		returned.Request.Hash(): {How: "return", At: returned.Ended.At, Span: returned.Span()},
+		lapsed.Request.Hash():   {How: EndedByLapse, At: 1, Span: lapsed.Span()},
+		torn:                    {How: EndedByRevoke, Span: broker.WidestSpan(newest)},
+	}
+	if got := loadSpool(t, s).Tombstones; !maps.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+	writeSpoolFile(t, s, nil, RemovalFile)
+	if got := loadSpool(t, s).Tombstones[live.Request.Hash()]; got.How != EndedByRevoke {
+		t.Errorf("on a removed host, a live grant has the tombstone %v", got)
 	}
 }

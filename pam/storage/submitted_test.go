@@ -1,7 +1,10 @@
 package storage
 
 import (
+	"errors"
+	"io/fs"
 	"log/slog"
+	"os"
 	"testing"
 	"time"
 
@@ -20,5 +23,24 @@ func TestOnlyTheNewestSubmittedReportsAreKept(t *testing.T) {
 	}
 	if all, err := s.ListSubmitted(); err != nil || len(all) != maxSubmitted || all[0].Index != 2 {
 		t.Errorf("%v: %v", all, err)
+	}
+}
+
+func TestSubmittedReportsAreReadBack(t *testing.T) {
+	s, at := openSpool(t, t.TempDir()), LogPosition{Epoch: 1, Index: 2}
+	if _, err := s.ReadSubmitted(at); !errors.Is(err, fs.ErrNotExist) {
+		t.Errorf("before it was saved: %v", err)
+	}
+	must(t, s.PutSubmitted(at, statement.Proof{Payload: []byte(`{"session":"s-1"}`), Signatures: [][]byte{{1}}}))
+	writeSpoolFile(t, s, nil, submittedDir, "1-2.json")
+	if all, err := s.ListSubmitted(); err != nil || len(all) != 1 {
+		t.Errorf("beside a stray file: %v, %v", all, err)
+	}
+	if report, err := s.ReadSubmitted(at); err != nil || report.Session != "s-1" {
+		t.Errorf("%+v, %v", report, err)
+	}
+	must(t, os.RemoveAll(s.Path(submittedDir)), s.Put(nil, submittedDir))
+	if s.PutSubmitted(at, statement.Proof{}) == nil {
+		t.Error("a directory that cannot be listed is no error")
 	}
 }

@@ -1,0 +1,132 @@
+package storage
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"pim-ssh/pam/hosttest/mounttest"
+)
+
+func FuzzReadCopies(f *testing.F) {
+	f.Add("reports+0000000000000001.json", []byte("w{}"))
+	f.Add("..+identity", []byte("r"))
+	f.Add("sequence", []byte(""))
+	f.Fuzz(func(t *testing.T, name string, data []byte) {
+		dir := t.TempDir()
+		if filepath.Base(name) != name || os.WriteFile(filepath.Join(dir, copyPrefix+name), data, 0o600) != nil {
+			return
+		}
+		changes, err := readCopies(dir)
+		if (err == nil) != (len(changes) == 1) {
+			t.Errorf("%d changes: %v", len(changes), err)
+		}
+		for path := range changes {
+			if !filepath.IsLocal(path) {
+				t.Errorf("%q is outside the state directory", path)
+			}
+		}
+	})
+}
+
+// startAgent returns the spool of the next agent.
+func startAgent(t *testing.T, dir, runDir string) *Spool {
+	t.Helper()
+	s := openSpool(t, dir)
+	if !s.Has(identityFile) {
+		must(t, s.Put([]byte("key"), identityFile))
+	}
+	must(t, s.TakeOver(runDir))
+	return s
+}
+
+func TestTakeOverNeedsAnIdentity(t *testing.T) {
+	s := openSpool(t, t.TempDir())
+	if err := s.TakeOver(t.TempDir()); !errors.Is(err, ErrNotEnrolled) {
+		t.Errorf("without an enrolment: %v", err)
+	}
+	repair := occupy(t, s.Path(identityFile))
+	unreadable := s.TakeOver(t.TempDir())
+	repair()
+	must(t, s.Put(nil, EnrolmentFile))
+	for _, err := range []error{unreadable, s.TakeOver(t.TempDir())} {
+		if err == nil || errors.Is(err, ErrNotEnrolled) {
+			t.Errorf("with a damaged identity: %v", err)
+		}
+	}
+}
+
+func TestNextAgentGetsTheUnsavedChanges(t *testing.T) {
+	dir, runDir := t.TempDir(), t.TempDir()
+	s := startAgent(t, dir, runDir)
+	must(t, s.Put([]byte("old"), "removed"), s.Put([]byte("old"), "saved"), s.TakeOver(t.TempDir()))
+	writeSpoolFile(t, s, []byte("by another program"), "saved")
+	defer hang(t, &s.writes)()
+	must(t, s.Put([]byte("end"), "tombstones/1"))
+	s.Discard("removed")
+
+	next := startAgent(t, dir, runDir)
+	wantFile(t, next, "tombstones/1", "end")
+	wantFile(t, next, "removed", "missing")
+	wantFile(t, next, "saved", "by another program")
+	if next.MayBeOutOfDate() {
+		t.Error("it waits for a broker although nothing is lost")
+	}
+}
+
+func TestNextAgentKnowsThatAChangeMayBeLost(t *testing.T) {
+	for name, lose := range map[string]func(s *Spool){
+		"a copy could not be written": func(s *Spool) {
+			must(t, s.Put([]byte("old"), "file"))
+			occupy(t, filepath.Join(s.unsaved.copyDir, ".tmp-file+file~"))
+			must(t, s.Put([]byte("new"), "file"), s.Put(nil, "other"))
+		},
+		"a copy is empty":      func(s *Spool) { must(t, os.WriteFile(s.unsaved.copyOf("file"), nil, 0o600)) },
+		"a copy is of no kind": func(s *Spool) { must(t, os.WriteFile(s.unsaved.copyOf("file"), []byte("?"), 0o600)) },
+	} {
+		dir, runDir := t.TempDir(), t.TempDir()
+		s := startAgent(t, dir, runDir)
+		defer hang(t, &s.writes)()
+		lose(s)
+		for range 2 { // until an agent has left a gap in the numbers of its reports
+			if s = startAgent(t, dir, runDir); !s.MayBeOutOfDate() || s.Has("file") {
+				t.Errorf("%s: out of date %v, the file exists %v", name, s.MayBeOutOfDate(), s.Has("file"))
+			}
+		}
+		must(t, s.BeginReports(runDir))
+		if startAgent(t, dir, runDir).MayBeOutOfDate() {
+			t.Errorf("%s: it is still out of date after the gap", name)
+		}
+	}
+}
+
+func TestPowerCutLeavesAGapInTheReports(t *testing.T) {
+	dir := t.TempDir()
+	for _, want := range []uint64{0, UnknownNumbers} {
+		runDir := t.TempDir()
+		s := startAgent(t, dir, runDir)
+		if must(t, s.BeginReports(runDir)); s.LastSequence() != want {
+			t.Errorf("the last number is %d, want %d", s.LastSequence(), want)
+		}
+	}
+}
+
+func TestCopiesLeaveSpaceInRun(t *testing.T) {
+	if !mounttest.InNamespace(t) {
+		return
+	}
+	for mebibytes, isCopied := range map[int]bool{0: true, 7: false, 8: true} { // 0 is unlimited
+		dir, runDir := t.TempDir(), mounttest.NewDisk(t, mebibytes).Dir
+		s := startAgent(t, dir, runDir)
+		resume := hang(t, &s.writes)
+		must(t, s.Put(nil, "file"))
+		if _, err := os.Stat(s.unsaved.copyOf("file")); (err == nil) != isCopied {
+			t.Errorf("with %d MiB: %v", mebibytes, err)
+		}
+		resume()
+		if s.Retry(); startAgent(t, dir, runDir).MayBeOutOfDate() {
+			t.Errorf("with %d MiB, the next agent waits for a broker although everything is saved", mebibytes)
+		}
+	}
+}

@@ -1,0 +1,132 @@
+package storage
+
+import (
+	"errors"
+	"io"
+	"io/fs"
+	"log/slog"
+	"os"
+	"testing"
+	"time"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/hosttest/mounttest"
+)
+
+func must(t testing.TB, errs ...error) {
+	t.Helper()
+	if err := errors.Join(errs...); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// openSpool returns a spool that does not take a busy test machine for a hung disk.
+func openSpool(t testing.TB, dir string) *Spool {
+	t.Helper()
+	s, err := NewSpool(dir, slog.New(slog.DiscardHandler), time.Now)
+	must(t, err)
+	s.reads.Patience, s.writes.Patience = time.Minute, time.Minute
+	return s
+}
+
+// copySpool returns a copy of a spool in another directory.
+func copySpool(t testing.TB, s *Spool, dir string) *Spool {
+	t.Helper()
+	must(t, os.CopyFS(dir, os.DirFS(s.dir)))
+	return openSpool(t, dir)
+}
+
+// occupy puts a directory in a file's place, so that the file cannot be read, written or removed.
+func occupy(t testing.TB, path string) (repair func()) {
+	t.Helper()
+	must(t, os.RemoveAll(path), os.MkdirAll(path+"/entry", 0o700))
+	return func() { must(t, os.RemoveAll(path)) }
+}
+
+func TestOnlyRootCanEnterTheStateDirectory(t *testing.T) {
+	dir := t.TempDir()
+	must(t, os.Chmod(dir, 0o777))
+	openSpool(t, dir)
+	if info, err := os.Stat(dir); err != nil || info.Mode().Perm() != 0o700 {
+		t.Errorf("%v, %v", info, err)
+	}
+}
+
+func TestSavedValuesAreReadBack(t *testing.T) {
+	s := newEnrolled(t, brokertest.New(t, nil), io.Discard)
+	if c := loadSpool(t, s); !c.NewestTimeRemoved || countSetAside(t, s) != 0 {
+		t.Errorf("without the newest time: %+v", c)
+	}
+	at, ref := brokertest.Now(), loadSpool(t, s).Chain.Ref()
+	must(t, s.PutTime(NewestTimeFile, at), s.PutNumber(LogIndexFile, 7), s.PutJSON(ref, AppliedPolicyFile))
+	if c := loadSpool(t, s); c.NewestTime != at || c.NewestTimeRemoved {
+		t.Errorf("the newest time is %s, removed %v", c.NewestTime, c.NewestTimeRemoved)
+	}
+	if n, err := s.ReadNumber(LogIndexFile); n != 7 || err != nil {
+		t.Errorf("the index is %d, %v", n, err)
+	}
+	if !s.HasRef(AppliedPolicyFile, ref) || s.HasRef(AppliedPolicyFile, statement.PolicyRef{Revision: ref.Revision}) {
+		t.Error("the applied revision is not told from another")
+	}
+
+	writeSpoolFile(t, s, []byte("damaged"), LogIndexFile)
+	writeSpoolFile(t, s, []byte("damaged"), NewestTimeFile)
+	writeSpoolFile(t, s, append(encode(t, ref), "damaged"...), AppliedPolicyFile)
+	if _, err := s.ReadNumber(LogIndexFile); err == nil || s.HasRef(AppliedPolicyFile, ref) {
+		t.Error("a damaged file was accepted")
+	}
+	if c := loadSpool(t, s); c.NewestTime != 0 || countSetAside(t, s) != 1 {
+		t.Errorf("a damaged time is %s, and %d files were set aside", c.NewestTime, countSetAside(t, s))
+	}
+	if _, err := s.ReadProof("missing"); !errors.Is(err, fs.ErrNotExist) {
+		t.Errorf("a missing statement: %v", err)
+	}
+	if s.PutJSON("\xff", SumsFile) == nil {
+		t.Error("a value without a JSON form was saved")
+	}
+}
+
+// Only the agent keeps changes in memory. Every other program must learn that nothing was saved.
+func TestWritesToAReadOnlyDiskFail(t *testing.T) {
+	if !mounttest.InNamespace(t) {
+		return
+	}
+	d, disk := brokertest.NewWithPools(t, nil), mounttest.NewDisk(t, 1)
+	one, two := withOperators(t, d.Deployment, "dave", "gwen"), withOperators(t, d.Deployment, "dave", "bob")
+	dossier := d.Dossier("alice", "db-admin", "db1", 600, brokertest.Key(t), "bob")
+	dossier.Ended = &broker.Ended{How: broker.EndedByRevoke, At: brokertest.Now()}
+	token := d.ByKey("app-1").File(t)
+	original := enrolWith(t, token)
+	enrolled, bare := copySpool(t, original, disk.Dir+"/enrolled"), openSpool(t, disk.Dir+"/bare")
+	ended, forked := copySpool(t, original, disk.Dir+"/ended"), copySpool(t, original, disk.Dir+"/forked")
+	must(t, ended.PutDossier(dossier, nil), forked.PutPolicy(one), forked.PutJSON(two.Proofs()[1], PolicyDir, "9"))
+	openSpool(t, disk.Dir+"/open")
+	must(t, os.Chmod(disk.Dir+"/open", 0o777))
+	disk.MakeReadOnly()
+
+	openSpool(t, enrolled.dir) // the agent still starts
+	_, openErr := NewSpool(disk.Dir+"/open", bare.log, time.Now)
+	_, endedErr := ended.Load()
+	_, forkedErr := forked.Load()
+	for name, err := range map[string]error{
+		"a time":                    bare.PutTime(ContactFile, 1),
+		"a number":                  bare.PutNumber(LogIndexFile, 1),
+		"a grant proof":             bare.PutDossier(dossier, nil),
+		"a tombstone":               bare.PutTombstone(dossier.Request.Hash(), Tombstone{}),
+		"a policy":                  bare.PutPolicy(one),
+		"the machine-id":            bare.CheckMachine(machineID),
+		"the first newest revision": bare.CheckNewest(one),
+		"a later newest revision":   enrolled.CheckNewest(one),
+		"another token":             enrolled.ReplaceToken(token),
+		"the directory's mode":      openErr,
+		"an end that Load finds":    endedErr,
+		"a fork that Load finds":    forkedErr,
+	} {
+		if err == nil {
+			t.Errorf("%s counts as saved", name)
+		}
+	}
+	must(t, enrolled.CheckNewest(d.Chain))
+}
