@@ -1,6 +1,7 @@
 package ledger
 
 import (
+	"errors"
 	"testing"
 	"time"
 
@@ -83,5 +84,51 @@ func TestThreatHostileBrokersDoNotBringBackAStoppedRevision(t *testing.T) {
 	a.handleFrames(t, nil, watch.Frame{Policy: waiting}, beatOf(m))
 	if s := a.Snapshot(); s.Chain.Ref().Hash != stop.Hash() || s.Stopped != nil {
 		t.Errorf("it uses %v, and has stopped because of %v", s.Chain.Ref(), s.Stopped)
+	}
+}
+
+func TestEachRevisionWaitsForItsOwnDelay(t *testing.T) {
+	t.Parallel()
+	m, a := newMachineWithDelay(t)
+	m.Clock.Stop()
+	m.Clock.Set(0, time.Second-m.Clock.Boot()%time.Second)
+	first, second := signNewAuditor(m, "alice"), signNewAuditor(m, "mallory")
+	a.handleFrames(t, nil, watch.Frame{Announced: &m.Deployment.Chain.Proofs()[1]}, watch.Frame{Announced: first})
+	m.Clock.Pass(50 * time.Minute)
+	a.handleFrames(t, nil, beatOf(m), watch.Frame{Policy: second}, watch.Frame{Announced: second})
+	m.Clock.Pass(58 * time.Minute)
+	a.handleFrames(t, nil, beatOf(m))
+	a.wantRevision(t, 2)
+	m.Clock.Pass(2 * time.Minute)
+	a.handleFrames(t, ErrStartOver, watch.Frame{Announced: second})
+	if a.Chain().Ref().Hash != second.Hash() {
+		t.Error("it did not adopt the second revision")
+	}
+}
+
+func TestARebootDoesNotShortenADelay(t *testing.T) {
+	t.Parallel()
+	m, a := newMachineWithDelay(t)
+	inForce := watch.Frame{Policy: signNewAuditor(m, "mallory")}
+	a.handleFrames(t, nil, inForce)
+	m.BootID += "+"
+	m.Clock.Set(time.Minute, 2*time.Hour) // this boot's clock has nothing to do with the last one's
+	a = a.reopen()
+	a.handleFrames(t, nil, inForce, beatOf(m))
+	a.wantRevision(t, 2)
+}
+
+func TestAReloadedStopEndsTheWaitingRevision(t *testing.T) {
+	t.Parallel()
+	m, a := newMachineWithDelay(t)
+	waiting := signNewAuditor(m, "mallory")
+	a.handleFrames(t, nil, watch.Frame{Policy: waiting})
+	m.Deployment.AdoptPolicy(m.Deployment.SignPolicy(m.Deployment.Chain.Stop(waiting.Hash()), "dave"))
+	if err := errors.Join(a.spool.PutPolicy(m.Deployment.Chain), a.Reload()); err != nil {
+		t.Fatal(err)
+	}
+	m.Clock.Pass(2 * time.Hour)
+	if a.handleFrames(t, nil, beatOf(m)); a.Chain().Ref() != m.Deployment.Chain.Ref() {
+		t.Errorf("it uses %v", a.Chain().Ref())
 	}
 }

@@ -21,6 +21,7 @@ func TestThreatAProvidersLoginUsesAnotherKeysSudo(t *testing.T) {
 	}{
 		"a listed key, with and without a sign-in": {listed, signedIn, true},
 		"the provider in a listed person's name":   {listed, word("alice", "its own"), false},
+		"two users with one key":                   {word("zoe@corp", "hers"), word("yann@corp", "hers"), false},
 		"two sign-ins for one key":                 {word("zoe@corp", "hers"), word("zoe@corp", "hers"), true},
 		"the provider with zoe's subject":          {word("zoe@corp", "hers"), word("zoe@corp", "its own"), false},
 	} {

@@ -176,3 +176,94 @@ func TestAnEndedDossierIsEndedForEver(t *testing.T) {
 	a.runLoop()
 	a.wantOpens(d.Stem(), false)
 }
+
+func TestAHostThatIsNotEnrolledOrDamagedHasNoLedger(t *testing.T) {
+	for _, file := range []string{"identity", storage.EnrolmentFile} {
+		c := configOf(hosttest.NewMachine(t, brokertest.New(t, nil)))
+		if err := os.Remove(c.Spool.Path(file)); err != nil {
+			t.Fatal(err)
+		}
+		if l, err := Open(c); err == nil {
+			t.Errorf("it opened without %s (%v)", file, l.Close())
+		}
+	}
+}
+
+func TestACloneStartsNothingWhileTheOriginalRuns(t *testing.T) {
+	h := newAgingHost(t)
+	d := h.grant("alice")
+	for _, isCopy := range []bool{true, false} {
+		h.SetCopied(isCopy)
+		h.wantOpens(d.Stem(), !isCopy)
+	}
+	if h.SetSudoError(ErrCopy) != nil || h.SetSudoError(nil) != ErrCopy {
+		t.Error("the agent does not learn that sudo has changed")
+	}
+}
+
+func TestAHostKeepsItsModeWhileTheDiskHangs(t *testing.T) {
+	for _, enforces := range []bool{false, true} {
+		h := newAgingHost(t)
+		if enforces {
+			h.m.Enforce()
+		}
+		h.restart()
+		release := make(chan struct{})
+		h.enforcingDisk.Patience = 1
+		_ = h.enforcingDisk.Do(func() error { <-release; return nil })
+		if h.IsEnforcing() != enforces {
+			t.Errorf("while the disk hangs, want enforcing %v", enforces)
+		}
+		close(release)
+		if h.restart(); h.IsEnforcing() != enforces {
+			t.Errorf("want enforcing %v", enforces)
+		}
+	}
+}
+
+func TestReloadTakesAccessAwayAndGivesNoneBack(t *testing.T) {
+	h := newAgingHost(t)
+	dropped, revoked := h.grant("alice"), h.revoke(h.grant("erin"))
+	newest, contact := h.Snapshot().NewestTime, h.clock.Now()-100
+	h.spool.DropDossier(dropped.Stem())
+	h.spool.DropDossier(revoked.Stem())
+	h.must(errors.Join(h.spool.PutTime(storage.NewestTimeFile, newest-100), h.spool.PutTime(storage.ContactFile, contact),
+		h.Reload()))
+	h.wantOpens(dropped.Stem(), false)
+	h.spool.Discard(storage.ContactFile)
+	h.must(h.Reload())
+	if s := h.Snapshot(); s.NewestTime != newest || s.Contact.Wall != contact {
+		t.Errorf("the newest time is %s, the last contact %s", s.NewestTime, s.Contact.Wall)
+	}
+	if g, _ := h.Lookup(revoked.Stem()); g.Refused != nil {
+		t.Errorf("the revoked grant no longer says whose it was: %v", g.Refused)
+	}
+
+	h.must(h.takePolicy(hosttest.NextRevision(h.d, replaceBroker).Proofs()[1]))
+	for _, lose := range [][2]string{{"policy/" + storage.PolicyName(2), "older"},
+		{storage.EnrolmentFile, "not enrolled"}} {
+		h.spool.Discard(lose[0])
+		if err := h.Reload(); err == nil || !strings.Contains(err.Error(), lose[1]) {
+			t.Errorf("without %s: %v", lose[0], err)
+		}
+		h.wantRevision(t, 2)
+	}
+}
+
+func TestAForkOrALostRevisionStillStopsGrantingAfterTheNextRevision(t *testing.T) {
+	for _, isFork := range []bool{true, false} {
+		h := newAgingHost(t)
+		two, other := hosttest.NextRevision(h.d, replaceBroker), hosttest.NextRevision(h.d, replaceBroker)
+		h.d.Chain = two
+		three := hosttest.NextRevision(h.d, func(*policy.Document) {})
+		h.must(h.takePolicy(two.Proofs()[1]))
+		if isFork {
+			h.must(h.takePolicy(other.Proofs()[1]))
+		} else {
+			h.must(h.spool.PutJSON(statement.PolicyRef{Revision: 9, Hash: two.Ref().Hash}, storage.NewestPolicyFile))
+		}
+		if h.must(h.takePolicy(three.Proofs()[2])); h.Snapshot().Stopped == nil {
+			t.Errorf("fork %v: granting continues", isFork)
+		}
+	}
+}

@@ -4,8 +4,10 @@ import (
 	"testing"
 	"time"
 
+	"pim-ssh/broker"
 	"pim-ssh/broker/policy"
 	"pim-ssh/pam/clock"
+	"pim-ssh/pam/doctor/finding"
 )
 
 func TestStaleHostStartsNothing(t *testing.T) {
@@ -60,5 +62,36 @@ func TestContactKeepsItsAgeOverARestart(t *testing.T) {
 	}
 	if err := contactAt(2_000_000_000-14, clocks).CheckFresh(strict, clocks.Moment()); err != nil {
 		t.Error(err)
+	}
+}
+
+func TestWhatStopsStartsAndExtensions(t *testing.T) {
+	h := newAgingHost(t)
+	grant, _ := h.Lookup(h.grant("alice").Stem())
+	now := h.clock.Now()
+	behind, ahead := now.Add(clock.MaxBehind), now.Add(broker.MaxAhead)
+	for name, c := range map[string]struct {
+		edit            func(*Snapshot, *broker.Grant)
+		starts, extends bool
+	}{
+		"nothing":                {func(*Snapshot, *broker.Grant) {}, true, true},
+		"a stop":                 {func(s *Snapshot, _ *broker.Grant) { s.Stopped = ErrCopy }, false, false},
+		"a lost revocation":      {func(s *Snapshot, _ *broker.Grant) { s.needsList = true }, false, true},
+		"an unsafe sudo":         {func(s *Snapshot, _ *broker.Grant) { s.SudoError = ErrCopy }, false, true},
+		"a clock a bit behind":   {func(s *Snapshot, _ *broker.Grant) { s.NewestTime = behind }, true, true},
+		"one further behind":     {func(s *Snapshot, _ *broker.Grant) { s.NewestTime = behind + 1 }, false, false},
+		"the policy's end":       {func(_ *Snapshot, g *broker.Grant) { g.Expires = now }, false, false},
+		"a signer's clock ahead": {func(_ *Snapshot, g *broker.Grant) { g.Newest = ahead }, true, true},
+		"one further ahead":      {func(_ *Snapshot, g *broker.Grant) { g.Newest = ahead + 1 }, false, false},
+		"no contact under strict": {func(s *Snapshot, g *broker.Grant) {
+			s.Contact, g.Offline.Mode = Contact{}, policy.OfflineStrict
+		}, false, true},
+	} {
+		s, g := h.Snapshot(), grant.Grant
+		c.edit(&s, &g)
+		start, extend := s.MayStartPart(finding.Sudo, g), s.MayExtend(g)
+		if (start == nil) != c.starts || (extend == nil) != c.extends {
+			t.Errorf("%s: start: %v; extension: %v", name, start, extend)
+		}
 	}
 }

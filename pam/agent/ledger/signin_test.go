@@ -2,6 +2,7 @@ package ledger
 
 import (
 	"context"
+	"errors"
 	"net"
 	"os"
 	"path/filepath"
@@ -120,6 +121,10 @@ func TestCopyOfKeysProvesNewGrantsForADay(t *testing.T) {
 			l.machine.Clock.Set(0, KeysLife)
 			l.testLedger = l.reopen()
 		}, false},
+		"exactly a day later": {func(l *signInLedger) {
+			l.machine.Clock.Stop()
+			l.machine.Clock.Set(0, l.keyCopies["corp"].Boot.Std()+KeysLife-l.clock.Boot())
+		}, false},
 		"a day later in a machine that was paused": {func(l *signInLedger) { l.machine.Clock.Set(KeysLife, 0) }, false},
 		"after a reboot": {func(l *signInLedger) { l.machine.BootID += "+"; l.testLedger = l.reopen() }, false},
 		"from a damaged file": {func(l *signInLedger) {
@@ -142,6 +147,9 @@ func TestDossierThatIsDatedAheadKeepsNoKey(t *testing.T) {
 	l.machine.Clock.Set(-time.Hour, 0)
 	l.must(l.fetch())
 	ahead := l.approve(l.corp)
+	if _, err := l.Proved(ahead); broker.ReasonOf(err).Code != "grant-future" || len(l.WaitingForKeys()) != 1 {
+		t.Errorf("%v; waiting: %v", err, l.WaitingForKeys())
+	}
 	l.keys.List(brokertest.NewProvider(t, "corp"))
 	l.machine.Clock.Pass(time.Hour)
 	l.must(l.fetch())
@@ -164,4 +172,28 @@ func TestThreatGrantDatedAheadKeepsNoListedKey(t *testing.T) {
 	l.machine.Clock.Pass(time.Hour)
 	l.must(l.fetch())
 	l.wantProved(ahead, false)
+}
+
+func TestAGrantThatWaitsForKeysSaysWhy(t *testing.T) {
+	l := newSignInLedger(t)
+	stem, down := l.approve(l.corp), errors.New("no route")
+	open := func(context.Context, statement.IssuerName) (*net.UnixConn, error) { return nil, down }
+	stopped, stop := context.WithCancel(t.Context())
+	stop()
+	if err := l.FetchKeys(stopped, "corp", open); !errors.Is(err, context.Canceled) {
+		t.Errorf("an interrupted fetch: %v", err)
+	}
+	_ = l.FetchKeys(t.Context(), "corp", open)
+	if _, err := l.Proved(stem); !errors.Is(err, down) {
+		t.Errorf("the refusal is %v", err)
+	}
+}
+
+func TestAFetchBringsBackNoGrantThatRootRemoved(t *testing.T) {
+	l := newSignInLedger(t)
+	l.must(l.fetch())
+	stem := l.approve(l.corp)
+	l.spool.DropDossier(stem)
+	l.must(errors.Join(l.Reload(), l.fetch()))
+	l.wantProved(stem, false)
 }

@@ -3,11 +3,13 @@ package ledger
 import (
 	"crypto/ed25519"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
@@ -148,12 +150,13 @@ func TestBrokerThatIsBehindEndsNothing(t *testing.T) {
 
 func TestBeatWithAnotherClockIsNoContact(t *testing.T) {
 	m := hosttest.NewMachine(t, brokertest.New(t, nil))
+	m.Clock.Stop()
 	a := openLedger(m)
 	for sentence, c := range map[string]struct {
 		skew  statement.Seconds
 		fresh bool
 	}{
-		"an hour ahead": {3600, false}, "an hour behind": {-3600, false}, "a minute ahead": {59, true},
+		"an hour ahead": {3600, false}, "an hour behind": {-3600, false}, "a minute ahead": {broker.MaxAhead, true},
 		"now": {0, true},
 	} {
 		t.Run(sentence, func(t *testing.T) {
@@ -165,5 +168,89 @@ func TestBeatWithAnotherClockIsNoContact(t *testing.T) {
 				t.Errorf("fresh %v", got)
 			}
 		})
+	}
+}
+
+func TestABrokerThatStartsOverListsEveryGrant(t *testing.T) {
+	h := newAgingHost(t)
+	listed, first := h.grant("erin"), h.d.Chain.Proofs()[0]
+	for name, c := range map[string]struct {
+		frame  watch.Frame
+		isList bool
+	}{
+		"a policy without an index":      {watch.Frame{Policy: &first}, true},
+		"a grant proof without an index": {watch.Frame{Dossier: &listed}, true},
+		"a grant proof with an index":    {watch.Frame{Index: hosttest.Index(1), Dossier: &listed}, false},
+		"an index alone":                 {watch.Frame{Index: hosttest.Index(1)}, false},
+		"a beat without an index":        {beatOf(h.m), false},
+	} {
+		t.Log("the stream begins with", name)
+		unlisted, s := h.grant("alice"), h.NewStream(false, nil)
+		if h.must(s.Take(c.frame)); s.HasList() {
+			t.Error("the list is complete before its beat")
+		}
+		if h.must(s.Take(watch.Frame{Index: hosttest.Index(1), Beat: h.clock.Now()})); !s.HasList() {
+			t.Error("the list is not complete after its beat")
+		}
+		h.wantOpens(unlisted.Stem(), !c.isList)
+	}
+}
+
+func TestAHostThatMayHaveMissedAnEndHasNoContactUntilTheNextList(t *testing.T) {
+	h := newAgingHost(t)
+	d, s := h.grant("alice"), h.NewStream(false, nil)
+	s.Skip(&watch.BadFrame{Err: errors.New("not JSON")})
+	h.must(s.Take(watch.Frame{Ended: &watch.EndedFrame{Request: d.Request.Hash(), How: broker.EndedByRevoke}}))
+	h.wantOpens(d.Stem(), false)
+	h.m.Clock.Pass(time.Minute)
+	h.must(h.NewStream(true, nil).Take(beatOf(h.m)))
+	h.must(h.NewStream(true, nil).Take(watch.Frame{}))
+	if h.Snapshot().Contact.Wall == h.clock.Now() {
+		t.Error("a beat counts as contact")
+	}
+	h.handleFrames(t, ErrStartOver, beatOf(h.m))
+	h.must(h.NewStream(true, nil).Take(watch.Frame{Index: hosttest.Index(1), Beat: h.clock.Now()}))
+	if h.Snapshot().Contact.Wall != h.clock.Now() {
+		t.Error("the list is no contact")
+	}
+}
+
+func TestOnlyABeatWithAValidCheckpointIsContactAndIsSaved(t *testing.T) {
+	h := newAgingHost(t)
+	h.pass(time.Minute)
+	want := h.clock.Now()
+	h.m.Clock.Pass(time.Minute)
+	h.send(watch.Frame{Beat: h.clock.Now(), Checkpoint: "forged"})
+	if got, saved := h.Snapshot().Contact.Wall, h.m.LoadSpool().Contact; got != want || saved != want {
+		t.Errorf("the last contact is %s, and on disk %s; want %s", got, saved, want)
+	}
+}
+
+func TestBlocksRestoresAndRemovalsArriveInAStream(t *testing.T) {
+	h := newAgingHost(t)
+	d, key := h.grant("alice"), h.Chain().Current().People["bob"].Keys[0]
+	h.must(h.CheckSigners(d.Stem()))
+	block := h.d.Sign(statement.Block{Head: h.d.Head(statement.KindBlock, "dave"), Of: "bob", Keys: []statement.Key{key},
+		Why: "INC-51"}, "dave")
+	h.send(watch.Frame{Blocks: &watch.BlocksFrame{Keys: []watch.KeyStatement{{Key: key, Proof: block}}}})
+	if h.CheckSigners(d.Stem()) == nil {
+		t.Error("a grant that a blocked key approved may start")
+	}
+
+	restore := hosttest.SignRestore(h.d, nil)
+	forged := hosttest.SignRestore(h.d, func(r *statement.Restore) { r.Person = "bob" })
+	h.handleFrames(t, ErrStartOver, watch.Frame{Restore: &restore})
+	old, current := h.NewStream(true, nil), h.NewStream(true, nil)
+	h.must(errors.Join(current.Take(watch.Frame{Restore: &restore}), current.Take(watch.Frame{Dossier: &d})))
+	warnings := len(h.Warnings())
+	for _, frame := range []watch.Frame{{Restore: &forged}, {Dossier: &d}} {
+		if err := old.Take(frame); !errors.Is(err, ErrOldEpoch) || len(h.Warnings()) != warnings+1 {
+			t.Errorf("a broker without the restore: %v; warnings %v", err, h.Warnings())
+		}
+	}
+
+	removal := hosttest.SignRemoval(h.enrolment.Identity, h.d, nil)
+	if err := current.Take(watch.Frame{Removal: &removal}); err == nil || h.Snapshot().Removed == nil {
+		t.Errorf("after the removal: %v", err)
 	}
 }
