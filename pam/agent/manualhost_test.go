@@ -1,0 +1,152 @@
+package agent
+
+import (
+	"context"
+	"os/exec"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+
+	"golang.org/x/crypto/ssh"
+	"golang.org/x/sys/unix"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/hosttest"
+	"pim-ssh/pam/module/wire"
+	"pim-ssh/pam/storage"
+	"pim-ssh/pam/system"
+)
+
+// manualHost is an enforcing host whose loop and clocks only the test moves, so that no test has to wait for them.
+type manualHost struct {
+	*testAgent
+	t *testing.T
+	m *machine
+	d *brokertest.Deployment
+}
+
+// newManualHost returns a host with the roles of hosttest.AddRoles, and a variant of db-admin for each edit.
+func newManualHost(t *testing.T, variants map[statement.RoleName]func(*policy.Role)) *manualHost {
+	d := brokertest.New(t, func(doc *policy.Document) {
+		doc.V = policy.Version
+		hosttest.AddRoles(doc)
+		for name, edit := range variants {
+			role := doc.Roles["db-admin"]
+			edit(&role)
+			doc.Roles[name] = role
+		}
+	})
+	m := newMachine(t, d)
+	m.Enforce()
+	m.Clock.Stop()
+	return &manualHost{m.startAgent(), t, m, d}
+}
+
+func (h *manualHost) must(err error) {
+	h.t.Helper()
+	if err != nil {
+		h.t.Fatal(err)
+	}
+}
+
+// step runs the loop until it has nothing to do at this moment.
+func (h *manualHost) step() {
+	h.t.Helper()
+	for rounds := 0; h.reconcile(h.t.Context()) == 0 || len(h.wake) > 0; rounds++ {
+		if rounds == 20 {
+			h.t.Fatalf("the loop never rests\n%s", h.m.Log)
+		}
+	}
+}
+
+func (h *manualHost) give(d broker.Dossier) broker.Dossier {
+	h.t.Helper()
+	h.m.Clock.Stop() // the dossier was signed by the real clock
+	h.must(h.takeDossier(d))
+	h.step()
+	return d
+}
+
+func (h *manualHost) grant(p statement.Person, role statement.RoleName, duration statement.Seconds) broker.Dossier {
+	h.t.Helper()
+	return h.give(h.d.Dossier(p, role, "db1", duration, h.d.Keys[p], "bob", "carol"))
+}
+
+// revoke tells the ledger alone. The machine changes with the next step.
+func (h *manualHost) revoke(d broker.Dossier) {
+	h.t.Helper()
+	h.must(h.takeEnded(d.Request.Hash(), storage.Tombstone{How: storage.EndedByRevoke, At: h.clock.Now()}))
+}
+
+// process starts a process that has a command line and never runs.
+func (h *manualHost) process(uid uint32, cmdline string) *system.Peer {
+	h.t.Helper()
+	before := ticksAfterBoot()
+	hosttest.WaitFor(h.t, "a tick after the last change of rules", func() bool { return ticksAfterBoot() > before })
+	cmd := exec.Command("/bin/true")
+	cmd.Args, cmd.SysProcAttr = strings.Fields(cmdline), &syscall.SysProcAttr{Ptrace: true}
+	h.must(cmd.Start())
+	h.t.Cleanup(func() { _ = cmd.Process.Kill(); _ = cmd.Wait() })
+	_, err := unix.Wait4(cmd.Process.Pid, nil, 0, nil) // until it has stopped
+	h.must(err)
+	pidfd, err := unix.PidfdOpen(cmd.Process.Pid, 0)
+	h.must(err)
+	p := &system.Peer{PID: cmd.Process.Pid, RealUID: uid, Pidfd: pidfd}
+	h.t.Cleanup(func() { p.Close() })
+	return p
+}
+
+// ask answers a question without waiting for the loop or a broker. It also returns the session that was started.
+func (h *manualHost) ask(q wire.Question, p *system.Peer) (wire.Answer, system.Session) {
+	ctx, cancel := context.WithCancel(h.t.Context())
+	cancel()
+	answer, r := h.answer(ctx, q, p)
+	if r.afterAnswer != nil {
+		r.afterAnswer()
+		h.sessions.markDisconnected(r.started.N)
+	}
+	return answer, r.started
+}
+
+// wantSession checks that a question starts a session which ends with each of the grants, and is in the unit of the
+// first.
+func (h *manualHost) wantSession(q wire.Question, p *system.Peer, grants ...broker.Dossier) wire.Answer {
+	h.t.Helper()
+	var want []broker.Stem
+	for _, d := range grants {
+		want = append(want, d.Stem())
+	}
+	answer, s := h.ask(q, p)
+	unit, _, _ := system.GrantOfProcess(p.PID)
+	if !answer.Allow || unit != want[0] ||
+		!slices.Equal(slices.Sorted(slices.Values(s.Grants)), slices.Sorted(slices.Values(want))) {
+		h.t.Errorf("%+v of %q: %+v under %v in %q; want %v", q, p.Cmdline(), answer, s.Grants, unit, want)
+	}
+	return answer
+}
+
+func (h *manualHost) wantRefusal(q wire.Question, p *system.Peer, why string) {
+	h.t.Helper()
+	if answer, _ := h.ask(q, p); answer.Allow || !strings.Contains(answer.Text, why) {
+		h.t.Errorf("%.100v: %+v; want a refusal with %q", q, answer, why)
+	}
+}
+
+// loginWith is the question of a login by the certificate of a grant.
+func (h *manualHost) loginWith(account string, d broker.Dossier) *wire.Open {
+	g, _ := h.ledger.Lookup(d.Stem())
+	cert := h.d.Certificate(d, h.d.Keys[g.Person], nil)
+	return &wire.Open{Service: "sshd", User: account, AuthInfo: "publickey " + string(ssh.MarshalAuthorizedKey(cert))}
+}
+
+// shell logs in with a grant, and returns a process of that session.
+func (h *manualHost) shell(account string, d broker.Dossier) *system.Peer {
+	h.t.Helper()
+	p := h.process(hosttest.Accounts[statement.Account(account)], "sudo id")
+	h.wantSession(h.loginWith(account, d), p, d)
+	return p
+}

@@ -1,0 +1,249 @@
+package agent
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/agent/ledger"
+	"pim-ssh/pam/doctor/finding"
+	"pim-ssh/pam/hosttest"
+	"pim-ssh/pam/module/wire"
+	"pim-ssh/pam/sudoers"
+	"pim-ssh/pam/system"
+)
+
+type variants = map[statement.RoleName]func(*policy.Role)
+
+func withRule(as statement.Account, commands ...policy.Command) func(*policy.Role) {
+	return func(r *policy.Role) { r.Sudo = []policy.SudoRule{{As: as, Commands: commands}} }
+}
+
+func withGroup(r *policy.Role) { r.Sudo, r.Groups = nil, []policy.UnixGroup{"www"} }
+
+func TestSudoRunEndsWithTheGrantsThatMayHaveAllowedIt(t *testing.T) {
+	h := newManualHost(t, variants{"id": withRule("root", "/usr/bin/id"), "other-id": withRule("root", "/bin/id"),
+		"du": withRule("root", "/usr/bin/du"), "dba": withRule("postgres", policy.All)})
+	id, du, otherID := h.grant("alice", "id", 600), h.grant("alice", "du", 700), h.grant("alice", "other-id", 800)
+	dba, laterDU := h.grant("alice", "dba", 900), h.grant("alice", "du", 1000)
+	all := []broker.Dossier{id, du, otherID, dba, laterDU}
+	for _, c := range []struct {
+		cmdline, as, runAs string
+		want               []broker.Dossier
+	}{
+		{"sudo du", "root", "root", []broker.Dossier{laterDU}},
+		{"sudo id", "root", "root", []broker.Dossier{id, otherID}},
+		{"sudo -u postgres id", "postgres", "postgres", []broker.Dossier{dba}},
+		{"sudo uptime", "root", "root", all},
+		{"sudo --unknown -u postgres id", "postgres", "root", all},
+		{"sudo -u Postgres id", "", "postgres", all},
+	} {
+		got := h.wantSession(sudoAccount("alice"), h.process(hosttest.AliceUID, c.cmdline), c.want...)
+		if got.RunAs != c.runAs {
+			t.Errorf("%s may run as %q without another question, want %q", c.cmdline, got.RunAs, c.runAs)
+		}
+		if c.as != "" {
+			h.wantSession(sudoOpen("alice", c.as), h.process(hosttest.AliceUID, c.cmdline), c.want...)
+		}
+	}
+
+	_, s := h.ask(sudoOpen("alice", "root"), h.process(hosttest.AliceUID, "sudo --unknown"))
+	inShell := h.process(hosttest.AliceUID, "sudo -u postgres id")
+	unit, _ := h.cgroupOf(s.Stem)
+	h.must(hosttest.MoveProcess(unit.Child(s.Name()), inShell.PID))
+	h.wantSession(sudoAccount("alice"), inShell, all...) // it cannot leave the grants of its session
+
+	root := h.grant("alice", "root", 1100)
+	h.wantSession(sudoAccount("alice"), h.process(hosttest.AliceUID, "sudo id"), root)
+	h.wantSession(sudoAccount("alice"), h.process(hosttest.AliceUID, "sudo du"), root)
+	_, s = h.ask(sudoOpen("alice", "root"), h.process(hosttest.AliceUID, "sudo --unknown"))
+	want := []broker.Stem{root.Stem(), id.Stem(), du.Stem(), otherID.Stem(), laterDU.Stem(), dba.Stem()}
+	if !slices.Equal(s.Grants, want) {
+		t.Errorf("a run is reported under %v, want %v", s.Grants, want)
+	}
+}
+
+func TestSudoFromASharedAccountIsOnlyForTheHolder(t *testing.T) {
+	h := newManualHost(t, variants{"shared": func(r *policy.Role) { r.SudoFrom = "postgres" }})
+	alices, erins := h.grant("alice", "db-login", 600), h.grant("erin", "db-login", 500)
+	shared := h.grant("alice", "shared", 900)
+	const notHolder = "works only in a session of a user whose grant allows it"
+	sudo := sudoAccount("postgres")
+	h.wantSession(sudo, h.shell("postgres", shared), shared)
+	h.wantSession(sudo, h.shell("postgres", alices), alices, shared)
+	h.wantRefusal(sudo, h.shell("postgres", erins), notHolder)
+	h.wantRefusal(sudo, h.process(hosttest.PostgresUID, "sudo id"), notHolder)
+	h.wantRefusal(sudoAccount("alice"), h.process(hosttest.AliceUID, "sudo id"), "no active grant")
+
+	// An account with a user manager can give its cgroups any name.
+	_, real := h.ask(h.loginWith("postgres", shared), h.process(0, "sshd"))
+	impostor := h.process(hosttest.PostgresUID, "sudo id")
+	unit := hosttest.OpenUnit(t, hosttest.NewCgroupUnits(t), shared.Stem())
+	h.must(hosttest.MoveProcess(unit.Child(real.Name()), impostor.PID))
+	h.wantRefusal(sudo, impostor, notHolder)
+
+	h.grant("alice", "db-login", 300) // another login of hers has nothing to do with this run
+	h.wantSession(sudo, h.shell("postgres", alices), alices, shared)
+	erinsShared := h.grant("erin", "shared", 800)
+	h.wantSession(sudo, h.shell("postgres", shared), shared)
+	h.wantSession(sudo, h.shell("postgres", erins), erins, erinsShared)
+
+	h.revoke(erinsShared)
+	h.step()
+	inShared := h.shell("postgres", h.grant("erin", "db-admin", 400))
+	h.wantRefusal(sudo, inShared, "work from the account erin")
+
+	late := h.shell("postgres", alices)
+	h.revoke(alices)
+	h.wantRefusal(sudo, late, "which has ended")
+	h.wantRefusal(sudoOpen("postgres", "root"), late, "which has ended")
+}
+
+func TestSudoCannotLeaveTheSessionThatItRunsIn(t *testing.T) {
+	h := newManualHost(t, variants{"own": func(r *policy.Role) { r.Sudo, r.OwnAccount = nil, policy.OwnAccountOpen }})
+	own, login, admin := h.grant("alice", "own", 500), h.grant("alice", "db-login", 600), h.grant("alice", "db-admin", 900)
+	sudo := sudoAccount("alice")
+	h.wantSession(sudo, h.shell("alice", own), own, admin)
+	inShared := h.shell("postgres", login)
+	inShared.RealUID = hosttest.AliceUID
+	h.wantRefusal(sudo, inShared, "this session belongs to grant")
+	exited := h.process(hosttest.AliceUID, "sudo id")
+	exited.PID = -1
+	if _, err := h.addGroupGrants(nil, "alice", exited); err == nil {
+		t.Error("a process whose cgroup cannot be read counts as outside every session")
+	}
+
+	_, other := h.ask(sudo, h.process(hosttest.AliceUID, "sudo id"))
+	unit, _ := h.cgroupOf(login.Stem())
+	for _, name := range []string{"s-999", other.Name(), "stray"} {
+		p := h.process(hosttest.AliceUID, "sudo id")
+		h.must(hosttest.MoveProcess(unit.Child(name), p.PID))
+		h.wantRefusal(sudo, p, "does not know which grants")
+	}
+}
+
+func TestSudoInASessionOfAnExpiredGrantRunsUnderItsExtension(t *testing.T) {
+	h := newManualHost(t, nil)
+	first, p := h.grant("alice", "db-admin", 600), h.process(hosttest.AliceUID, "sudo -u postgres id")
+	h.wantSession(sudoAccount("alice"), p, first)
+	second := h.give(h.d.Extension(first, 600, h.d.Keys["alice"], nil, "bob"))
+	h.m.Clock.Pass(601 * time.Second)
+	h.step()
+	h.wantSession(sudoAccount("alice"), p, second)
+}
+
+func TestSudoRunEndsWithTheGrantsThatGiveItsCallerGroups(t *testing.T) {
+	h := newManualHost(t, variants{"www": withGroup,
+		"both": func(r *policy.Role) { r.Groups = []policy.UnixGroup{"logs"} }})
+	www, both := h.grant("alice", "www", 600), h.grant("alice", "both", 900)
+	h.wantSession(sudoAccount("alice"), h.process(hosttest.AliceUID, "sudo -u postgres id"), www, both)
+	h.wantSession(sudoOpen("alice", "postgres"), h.process(hosttest.AliceUID, "sudo -u postgres id"), www, both)
+}
+
+func TestWithheldAccountStartsNothing(t *testing.T) {
+	h := newManualHost(t, nil)
+	admin := h.grant("alice", "db-admin", 600)
+	h.SetFindings([]finding.Finding{{Where: "postgres", Kind: "widens", Withholds: finding.Parts(finding.OneAccount)}})
+	h.wantRefusal(h.loginWith("postgres", admin), h.process(0, "sshd"), "account is blocked")
+	h.wantRefusal(sudoOpen("alice", "postgres"), h.process(hosttest.AliceUID, "sudo id"), "account is blocked")
+	h.wantRefusal(sudoOpen("alice", "erin"), h.process(hosttest.AliceUID, "sudo id"), "running commands as")
+	if got := h.wantSession(sudoAccount("alice"), h.process(hosttest.AliceUID, "sudo id"), admin); got.RunAs != "root" {
+		t.Errorf("%+v", got)
+	}
+}
+
+func TestOnlyServiceAccountsAreExemptFromSudoGrants(t *testing.T) {
+	h := newManualHost(t, variants{"as-zoe": withRule("zoe", policy.All),
+		"www": func(r *policy.Role) { r.Accounts = []statement.Account{"www"} },
+		"elsewhere": func(r *policy.Role) {
+			r.Hosts.Labels, r.Accounts = map[string]string{"tier": "web"}, []statement.Account{"backup"}
+		}})
+	h.config.Exempt = func() []statement.Account { return []statement.Account{"backup", "alice", "postgres", "zoe"} }
+	if !h.isGrantOnly("www") {
+		t.Error("an account that a role only logs in to needs no grant")
+	}
+	for _, account := range h.config.Exempt() {
+		p := h.process(hosttest.Accounts[account], "sudo id")
+		for _, q := range []wire.Question{sudoAccount(string(account)), sudoOpen(string(account), "root")} {
+			if got, _ := h.ask(q, p); got.Allow != (account == "backup") {
+				t.Errorf("%+v: %+v", q, got)
+			}
+		}
+	}
+}
+
+func TestSudoIsRefusedUntilTheRulesOfAnEndedGrantAreGone(t *testing.T) {
+	h := newManualHost(t, nil)
+	admin, root := h.grant("alice", "db-admin", 600), h.grant("alice", "root", 900)
+	h.revoke(root)
+	waiting := h.process(hosttest.AliceUID, "sudo id")
+	h.wantRefusal(sudoAccount("alice"), waiting, "still being removed")
+	h.step()
+	h.wantRefusal(sudoAccount("alice"), waiting, "rules changed after this process started")
+	h.wantSession(sudoAccount("alice"), h.process(hosttest.AliceUID, "sudo id"), admin)
+
+	h.revoke(h.grant("alice", "db-admin", 700)) // it has no rule that the first one lacks
+	h.wantSession(sudoAccount("alice"), h.process(hosttest.AliceUID, "sudo id"), admin)
+}
+
+func TestSudoFollowsTheUIDOfTheGrantsAccount(t *testing.T) {
+	h := newManualHost(t, nil)
+	admin := h.grant("alice", "db-admin", 600)
+	h.config.Lookup = func(a statement.Account) (uint32, error) {
+		if a == "a.smith" {
+			a = "alice"
+		}
+		return hosttest.LookupUID(a)
+	}
+	hosttest.WaitFor(t, "the index has the uid", func() bool { return h.openGrants.lookups.Load() == 0 })
+	h.wantSession(sudoAccount("a.smith"), h.process(hosttest.AliceUID, "sudo id"), admin)
+	h.config.Lookup = func(a statement.Account) (uint32, error) {
+		if a == "alice" {
+			return hosttest.AliceUID, system.ErrNoAccount
+		}
+		return hosttest.AliceUID, nil
+	}
+	h.wantRefusal(sudoAccount("a.smith"), h.process(hosttest.AliceUID, "sudo id"), "no active grant")
+}
+
+func TestSudoNeedsTheCallersOwnNameAndUID(t *testing.T) {
+	h := newManualHost(t, nil)
+	h.grant("alice", "db-admin", 600)
+	for _, c := range []struct {
+		name string
+		uid  uint32
+		why  string
+	}{{"alice", hosttest.ErinUID, "real uid is"}, {"toor", 0, "do not apply to uid 0"}, {"mallory", 0, "unknown account"}} {
+		p := h.process(c.uid, "sudo id")
+		h.wantRefusal(sudoAccount(c.name), p, c.why)
+		h.wantRefusal(sudoOpen(c.name, "root"), p, c.why)
+	}
+	_, invalid := statement.ParseAccount("#0")
+	h.wantRefusal(sudoAccount("#0"), h.process(0, "sudo id"), invalid.Error())
+}
+
+func TestGrantWhoseRulesAreNotWrittenAllowsOnlyLogins(t *testing.T) {
+	h := newManualHost(t, nil)
+	h.sudo.Store(&sudoers.Tools{Visudo: "/bin/false"})
+	h.shell("postgres", h.grant("alice", "db-admin", 600))
+	h.wantRefusal(sudoAccount("alice"), h.process(hosttest.AliceUID, "sudo id"), "still setting up")
+}
+
+func TestGrantThatEndsWhileASessionStartsRefusesIt(t *testing.T) {
+	h := newManualHost(t, nil)
+	g, _ := h.ledger.Lookup(h.grant("alice", "db-admin", 600).Stem())
+	h.m.Clock.Pass(h.clock.Remaining(h.windows.find(g.Stem).end))
+	p := h.process(0, "sshd")
+	if h.moveIntoUnit([]ledger.Grant{g}, system.Session{Process: system.Process{PID: p.PID}}, p).allow {
+		t.Error("it started")
+	}
+}
+
+func TestSudoAsAnAccountDoesNotReplaceALostLogin(t *testing.T) {
+	if len(missing([]right{{as: "postgres"}}, []right{{"postgres", policy.All}})) == 0 {
+		t.Error("a login would outlive the revision that takes it away")
+	}
+}
