@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"strings"
 	"testing"
 
@@ -108,5 +109,86 @@ func TestGrantOpensOnlyItsHoldersOwnAccount(t *testing.T) {
 	}
 	if !strings.Contains(shared.Cgroups(), "pim-g-") {
 		t.Error("it ended the login to postgres too")
+	}
+}
+
+// makingAccounts has real bindings, and counts the accounts that it is asked to make.
+type makingAccounts struct {
+	accounts.Files
+	made *int
+}
+
+func (a makingAccounts) Make(context.Context, policy.Chain, broker.Grant) error {
+	*a.made++
+	return errors.New("useradd failed")
+}
+
+func TestAccountIsMadeOnlyForALiveGrantThatAsksForIt(t *testing.T) {
+	h := newManualHost(t, variants{"create": func(r *policy.Role) { r.OwnAccount = policy.OwnAccountCreate }})
+	h.m.WriteFile(h.m.NameService().Getent, directory, 0o755)
+	var made int
+	h.config.OwnAccounts = makingAccounts{accounts.Files{Bindings: h.m.Dir, Passwd: h.m.Dir + "/passwd"}, &made}
+	h.m.WriteFile(h.m.Dir+"/passwd", "", 0o644)
+	missing := h.grant("erin", "create", 600)
+	h.wantRefusal(h.loginWith("erin", missing), h.process(0, "sshd"), "still setting up")
+	if len(h.claimsDue) == 0 {
+		t.Error("the loop does not have the account checked")
+	}
+	g, _ := h.ledger.Lookup(missing.Stem())
+	for name, c := range map[string]struct {
+		edit func(*broker.Grant)
+		want int
+	}{
+		"a missing account":      {func(*broker.Grant) {}, 1},
+		"an existing account":    {func(g *broker.Grant) { g.Account = "alice" }, 0},
+		"a role that only opens": {func(g *broker.Grant) { g.OwnAccount = policy.OwnAccountOpen }, 0},
+		"an expired grant":       {func(g *broker.Grant) { g.Until = h.clock.Now() }, 0},
+	} {
+		claim := *g.Claim
+		c.edit(&claim)
+		made = 0
+		_, err := h.resolveOwn(t.Context(), h.ledger.Chain(), claim, nil)
+		if made != c.want || (made == 1) != strings.Contains(fmt.Sprint(err), "useradd failed") {
+			t.Errorf("%s: %d accounts made, %v", name, made, err)
+		}
+	}
+	made = 0
+	h.must(os.Remove(h.m.Dir + "/enforcing"))
+	if h.checkDueClaims(t.Context(), nil); made != 0 {
+		t.Error("a host in observe mode makes an account")
+	}
+	h.m.Enforce()
+	h.wantRefusal(h.loginWith("erin", missing), h.process(0, "sshd"), "does not allow logging in as")
+}
+
+func TestAccountThatWasMadeForAnotherUserGetsNothing(t *testing.T) {
+	h := newManualHost(t, variants{"www": withGroup, "shared": func(r *policy.Role) { r.SudoFrom = "postgres" },
+		"own": func(r *policy.Role) { r.Sudo, r.OwnAccount = nil, policy.OwnAccountOpen }})
+	own := h.grant("alice", "own", 600)
+	h.wantRefusal(h.loginWith("erin", own), h.process(0, "sshd"), "does not allow logging in as")
+	h.wantRefusal(h.loginWith("alice", h.grant("alice", "db-login", 600)), h.process(0, "sshd"), "does not allow")
+	twice := h.loginWith("alice", own)
+	twice.AuthInfo += twice.AuthInfo
+	h.wantRefusal(twice, h.process(0, "sshd"), "only one grant")
+
+	h.config.OwnAccounts = boundAccounts{accounts.Files{Bindings: h.m.Dir, Passwd: h.m.Dir + "/passwd"}}
+	h.m.WriteFile(h.m.Dir+"/passwd", fmt.Sprintf("alice:x:%d:1::/:/bin/sh\n", hosttest.AliceUID), 0o644)
+	h.m.WriteFile(fmt.Sprint(h.m.Dir, "/", hosttest.AliceUID),
+		`{"account":"alice","owner":{"issuer":"https://corp.test","subject":"another"}}`, 0o600)
+	h.wantRefusal(h.loginWith("alice", own), h.process(0, "sshd"), "")
+	for role, opens := range map[statement.RoleName]bool{"db-admin": false, "www": false, "own": false,
+		"db-login": true, "shared": true} {
+		if h.isOpen(h.grant("alice", role, 600)) != opens {
+			t.Errorf("%s: want it open: %v", role, opens)
+		}
+	}
+}
+
+func TestEveryKeyThatMayNameAGrantIsChecked(t *testing.T) {
+	plain := "publickey " + string(ssh.MarshalAuthorizedKey(brokertest.Key(t).PublicKey()))
+	for info, want := range map[string]int{plain: 0, "hostbased type !\n": 0, plain + "publickey type !\n": 1} {
+		if got := grantCertificates(info); len(got) != want {
+			t.Errorf("%q: %q", info, got)
+		}
 	}
 }
