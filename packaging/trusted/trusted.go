@@ -56,22 +56,6 @@ type List struct {
 	gives *reach
 }
 
-// FilesThatGiveAccess returns the Go files of the first column, as sorted paths from root, the top of the repository.
-func FilesThatGiveAccess(root string) ([]string, error) {
-	list, err := Derive(root)
-	if err != nil {
-		return nil, err
-	}
-	var paths []string
-	for _, f := range list.Files {
-		if f.GivesAccess && path.Ext(f.Path) == ".go" {
-			paths = append(paths, f.Path)
-		}
-	}
-	slices.Sort(paths)
-	return paths, nil
-}
-
 // Derive computes the list for the repository at root.
 func Derive(root string) (*List, error) { return ourRules.derive(root) }
 
