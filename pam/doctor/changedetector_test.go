@@ -77,3 +77,9 @@ func TestFingerprintFollowsWhatTheChecksRead(t *testing.T) {
 		}
 	}})
 }
+
+func TestAFileIsWatchedBeforeItExists(t *testing.T) {
+	if files := expand([]string{"/nowhere/file"}); !slices.Contains(files, "/nowhere/file") {
+		t.Error(files)
+	}
+}

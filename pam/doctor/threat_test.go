@@ -96,7 +96,8 @@ func TestThreatOtherLinesThatMoveSessionsAreFound(t *testing.T) {
 	for _, line := range []string{"session required pam_systemd.so",
 		"session optional /usr/lib/x86_64-linux-gnu/security/pam_systemd.so",
 		"-session optional pam_systemd.so class=user"} {
-		if hasInsideLines(append([]string{line}, ours...)) || hasInsideLines(append(slices.Clone(ours), line)) {
+		if hasInsideLines([]string{line}) || hasInsideLines(append([]string{line}, ours...)) ||
+			hasInsideLines(append(slices.Clone(ours), line)) {
 			t.Errorf("%q is not seen", line)
 		}
 	}

@@ -3,6 +3,7 @@ package health
 import (
 	"context"
 	"errors"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -204,6 +205,10 @@ func TestUnreadableFileKeepsOnlyWhatItHides(t *testing.T) {
 	}
 	if got := stillCounted([]finding.Finding{planted}, []finding.Finding{planted, unread}); len(got) > 0 {
 		t.Errorf("%+v is listed twice", got)
+	}
+	if got := stillCounted([]finding.Finding{unread},
+		finding.CannotRead("/etc/other", os.ErrPermission)); len(got) > 0 {
+		t.Errorf("%+v outlasts its cause", got)
 	}
 }
 

@@ -178,7 +178,11 @@ func TestReadIncludesTheFilesThatSudoReads(t *testing.T) {
 func TestReadFailsIfAFileCannotBeRead(t *testing.T) {
 	for _, line := range []string{"@includedir /main", "@include /main/x", "@include /memory"} {
 		root := t.TempDir()
-		writeRules(t, root, map[string]string{"main": line})
+		writeRules(t, root, map[string]string{"d/skipped.bak": "",
+			"main": strings.Repeat("@include /empty\n@includedir /d\n", maxDepth) + line})
+		if err := os.WriteFile(root+"/empty", nil, 0o440); err != nil {
+			t.Fatal(err)
+		}
 		if err := os.Symlink("/proc/self/mem",
 			root+"/memory"); err != nil { // a regular file whose start cannot be read
 			t.Fatal(err)
@@ -189,6 +193,14 @@ func TestReadFailsIfAFileCannotBeRead(t *testing.T) {
 	}
 	if _, err := Read(t.TempDir(), "", "/main"); err == nil {
 		t.Error("a missing sudoers is no error")
+	}
+}
+
+func TestTheLargestAllowedSudoersIsReadWhole(t *testing.T) {
+	r := &reader{items: maxItems - 1}
+	r.Specs = []sudoers.Spec{{Users: []sudoers.Item{{"username": "alice"}}}}
+	if r.expandAliases(); r.failed != nil || usersOf(r.Sudoers) != "alice" {
+		t.Errorf("%+v, %v", r.Specs, r.failed)
 	}
 }
 

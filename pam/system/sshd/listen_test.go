@@ -111,3 +111,18 @@ func TestReadDump(t *testing.T) {
 		}
 	}
 }
+
+// The kernel's answer takes several datagrams.
+func TestManyListeningSocketsAreAllFound(t *testing.T) {
+	const many = 200
+	for range many {
+		l, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer l.Close()
+	}
+	if sockets, err := listening(); err != nil || len(heldBy(sockets, "/proc/self")) != many {
+		t.Errorf("found %d, %v", len(heldBy(sockets, "/proc/self")), err)
+	}
+}
