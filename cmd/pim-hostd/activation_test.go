@@ -58,7 +58,7 @@ func TestEachSocketFromSystemdServesOnlyItsOwnCaller(t *testing.T) {
 			t.Errorf("got %q, want %q", got, says)
 		}
 	}
-	want(served, "own", "2", principals, pam)
+	want(served, "own", "2", principals, pam, other) // a descriptor beyond the count is not ours
 	if !exists(pamSocket) || !exists(principalsSocket) {
 		t.Error("the agent removed a socket of systemd")
 	}
