@@ -49,7 +49,7 @@ func newSudoer(t *testing.T, moduleArgument, settings string) sudoer {
 // sh runs a script as daemon, without a terminal. ./small is a file system of 64 KiB. The script fails if sudo's log
 // is left behind.
 func (s sudoer) sh(t *testing.T, script string) *exec.Cmd {
-	cmd := s.command(t, "unshare", "--mount", "--uts", "sh", "-ec", `echo localhost >/proc/sys/kernel/hostname
+	cmd := s.command(t, "unshare", "--mount", "--uts", "sh", "-ec", `hostname localhost
 		mount -t tmpfs none /run; mkdir -p /run/pim-ssh/iolog small; ln -s $PWD/record.sock /run/pim-ssh
 		mount --bind pam.d /etc/pam.d; mount --bind sudoers /etc/sudoers; mount -t tmpfs -o size=64k none small
 		[ ! -e passwd ] || mount --bind passwd /etc/passwd

@@ -209,6 +209,9 @@ func TestBreakglassAndConsole(t *testing.T) {
 		{"also if their account is unknown", custodian + "/proc/self/loginuid= fail=getpwnam open", entered},
 		{"enter leaves the shell's domain", custodian + selinux + "/proc/self/attr/exec= open",
 			"enter; /proc/self/attr/exec 0; ok"},
+		{"both without a standard input", custodian + selinux +
+			"/proc/self/loginuid= /proc/self/attr/exec= drop=0 open",
+			"closes 0; enter; /proc/self/loginuid 61020; /proc/self/attr/exec 0; closes 0; ok"},
 		{"only with SELinux", custodian + "/proc/self/attr/exec= open", entered},
 		{"a signal while enter runs", custodian + "fail=waitpid:1:EINTR open", entered},
 		{"a caller that ignores SIGCHLD", console + "fail=waitpid:0:ECHILD fail=sanitize open", "ok; left a child"},

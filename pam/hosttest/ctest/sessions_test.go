@@ -42,7 +42,7 @@ func TestSudoContinuesOnlyTheSessionThatWasAllowed(t *testing.T) {
 
 func TestInsideSucceedsOnlyInAUnitOfOurs(t *testing.T) {
 	const inside, outside = "ignored; ok; ok", "ignored; ignored; ignored"
-	var scenarios []scenario
+	scenarios := []scenario{{"without a standard input", inSession + "drop=0 open", "closes 0; ok"}}
 	for path, want := range map[string]string{
 		session:                             inside,
 		"a.service/" + session:              inside,

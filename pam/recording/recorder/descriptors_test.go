@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"pim-ssh/pam/hosttest/mounttest"
 )
 
 func must(t *testing.T, err error) {
@@ -52,5 +54,19 @@ func TestNothingIsCreatedWithoutFreeDescriptors(t *testing.T) {
 	must(t, unix.Setrlimit(unix.RLIMIT_NOFILE, &limit))
 	if errPipe == nil || errLatch == nil || errSignaller == nil || errProcess == nil {
 		t.Errorf("%v; %v; %v; %v", errPipe, errLatch, errSignaller, errProcess)
+	}
+}
+
+func TestReleasedStandardDescriptorsKeepTheirNumbers(t *testing.T) {
+	if !mounttest.InNamespace(t) { // for a process of its own
+		return
+	}
+	other, err := openNull()
+	must(t, err)
+	release(stdin, stdout, other, none)
+	for fd, want := range map[int]error{stdin: nil, stdout: nil, other: unix.EBADF} {
+		if _, err := unix.FcntlInt(uintptr(fd), unix.F_GETFD, 0); err != want {
+			t.Errorf("descriptor %d: %v, want %v", fd, err, want)
+		}
 	}
 }
