@@ -62,11 +62,14 @@ func TestTheColumnsFollowFromReferences(t *testing.T) {
 	if want := []string{"p.renamed", "p/gone.go"}; !slices.Equal(list.Stale, want) {
 		t.Errorf("stale: got %v, want %v", list.Stale, want)
 	}
-	var why strings.Builder
-	list.PrintWhy(&why, "p/wired.go")
-	const wantWhy = "p/wired.go: 1 of 3 lines reached\n  path: decide > judge.allows > wired.allows\n" +
-		"  used from other files: wired.allows < judge.allows\n  not reached: unused 1\n"
-	if why.String() != wantWhy {
-		t.Errorf("got:\n%swant:\n%s", why.String(), wantWhy)
+	const wired = "p/wired.go: 1 of 3 lines reached\n" +
+		"  path: decide, which uses judge.allows, which uses wired.allows\n" +
+		"  used from other files: wired.allows (used by judge.allows)\n  not reached, with lines: unused 1\n"
+	for prefix, want := range map[string]string{"p/wired.go": wired, "./p/wired.go": wired, "p/wried.go": "",
+		"p/help.go": "p/help.go: second column; the search for code that can give access does not reach it\n"} {
+		var why strings.Builder
+		if err := list.PrintWhy(&why, prefix); why.String() != want || (err != nil) != (want == "") {
+			t.Errorf("%s: got error %v and:\n%swant:\n%s", prefix, err, why.String(), want)
+		}
 	}
 }

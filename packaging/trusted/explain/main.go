@@ -1,7 +1,7 @@
 // Command explain shows how package trusted arrives at the list of trusted code. Run it at the top of the repository.
 //
 //	go run ./packaging/trusted/explain                  the size of both columns, by package
-//	go run ./packaging/trusted/explain broker/prove.go  why the files that begin with a path can give access
+//	go run ./packaging/trusted/explain broker/prove.go  the column of each file that begins with a path, and why
 //	go run ./packaging/trusted/explain -claims          the entry points and boundaries, with their reasons
 package main
 
@@ -23,7 +23,10 @@ func main() {
 		os.Exit(1)
 	}
 	for _, prefix := range flag.Args() {
-		list.PrintWhy(os.Stdout, prefix)
+		if err := list.PrintWhy(os.Stdout, prefix); err != nil {
+			fmt.Fprintln(os.Stderr, "explain:", err)
+			os.Exit(1)
+		}
 	}
 	if *claims {
 		list.PrintClaims(os.Stdout)
