@@ -27,6 +27,7 @@ type printedCheck struct {
 	Auditors  []policyfile.AuditorExposure  `json:"auditor_exposure"`
 	Pools     []policyfile.PoolExposure     `json:"pool_exposure"`
 	Operators []policyfile.OperatorExposure `json:"operator_exposure"`
+	Indirect  []policyfile.IndirectExposure `json:"indirect_exposure"`
 
 	lines []printedLine
 }
@@ -88,17 +89,18 @@ func outputOfCheck(path string, asJSON bool) ([]byte, error) {
 
 // The text is compared claim by claim. A claim is a subject, an attacker, and one of the phrases below.
 var (
-	attackerInText = regexp.MustCompile(`^a (?:compromised|stolen) (.+?)` +
-		`(?:, whose keys also sign for [a-z, ]+?,| with its PIN)?(?: and a compromised .*)? could `)
+	attackerInText = regexp.MustCompile(`(?:a compromised|a stolen|any stolen) (.+?)` +
+		`(?:, whose keys also sign for [a-z, ]+?,| and PIN)?(?: and a compromised .*)? could `)
 	phraseInText = regexp.MustCompile(strings.Join([]string{
-		"obtain this role alone", "obtain this role together", "request it as", "give every approval",
-		"give some of the approvals", "review and revoke", "lock users out", "fake (?:their|the) MFA",
-		"act as an auditor",
-		"enrol its own machines", `into \d+ of the \d+ approvals`, "into every approval", "into a denial",
-		"change the policy alone", "unless a steward stops", "enrol and remove hosts", "only with a grant",
-		"block any user", "sign a restore", "unblock other users", "stop a waiting revision"}, "|"))
-	rolesInText = regexp.MustCompile(
-		`(could obtain|could request|give one approval for|receive the logins for) ((?:(?:first|second)(?:, )?)+)`)
+		"obtain this role alone", "obtain this role together", `and a compromised \w+`, "request it as",
+		"give every approval", "give some of the approvals", "review and revoke", "lock users out",
+		"fake (?:their|the) MFA", "act as an auditor", "review its emergency grants", `pose as a host in pool \w+`,
+		`use the role \w+ to log in as deploy`, "enrol its own machines", `give \d+ of the \d+ approvals`,
+		"deny or revoke", "change the policy alone", "unless a steward stops", "enrol and remove hosts",
+		"with an operator grant", "with an admin grant", "read the audit log", "block any user", "sign a restore",
+		"unblock other users", "stop a waiting revision"}, "|"))
+	rolesInText = regexp.MustCompile(`(?:could obtain|could request|give one approval for|receive the logins for) ` +
+		`the roles? (?:first, second|first|second)`)
 )
 
 func (s *policySearch) expect(about, attacker, phrase any) {
@@ -107,7 +109,8 @@ func (s *policySearch) expect(about, attacker, phrase any) {
 
 func (s *policySearch) expectRoles(about, attacker any, phrase string, roles ...statement.RoleName) {
 	if len(roles) > 0 {
-		s.expect(about, attacker, phrase+" "+strings.Join(cli.Strings(roles), ", "))
+		s.expect(about, attacker, phrase+map[int]string{1: " the role ", 2: " the roles "}[len(roles)]+
+			strings.Join(cli.Strings(roles), ", "))
 	}
 }
 
@@ -154,26 +157,41 @@ func (s *policySearch) expectOfProvider(role statement.RoleName, issuer statemen
 
 func (s *policySearch) expectOfApprovalServer(role *roleSearch, page exposure.Page) {
 	needed := policy.Slots(role.role.Quorum())
-	s.expectIf(role.name, "mobile approval server", map[string]bool{"into a denial": page.Revokes,
-		"into every approval": page.Approves > 0 && page.Approves == needed,
-		fmt.Sprintf("into %d of the %d approvals", page.Approves, needed): page.Approves > 0 && page.Approves < needed})
+	s.expectIf(role.name, "mobile approval server", map[string]bool{"deny or revoke": page.Revokes,
+		"give every approval": page.Approves > 0 && page.Approves == needed,
+		fmt.Sprintf("give %d of the %d approvals", page.Approves, needed): page.Approves > 0 && page.Approves < needed})
 	for _, issuer := range page.OpensWith {
+		s.expect(role.name, issuer, "and a compromised mobile")
 		s.expect(role.name, issuer, "obtain this role together")
 	}
 }
 
-func (s *policySearch) expectOfOperator(o exposure.OperatorKey) {
-	key := map[bool]string{false: "key file", true: "security key"}[o.SecurityKey]
+// expectOfOperator expects what a key can do beyond its owner's key file, which is the zero value if there is none.
+func (s *policySearch) expectOfOperator(o, file exposure.OperatorKey) {
+	key := map[bool]string{false: "key", true: "security key"}[o.SecurityKey]
+	changes, isFirst := o.ChangesPolicy && !file.ChangesPolicy, file.Person == ""
 	if o.ChangesPolicy && s.doc.Stewards.Delay == 0 {
-		s.expect(o.Person, key, "change the policy alone") // which includes everything else
+		s.expectIf(o.Person, key, map[string]bool{"change the policy alone": changes}) // which includes everything else
 		return
 	}
-	s.expectIf(o.Person, key, map[string]bool{"change the policy alone": o.ChangesPolicy,
-		"unless a steward stops": o.ChangesPolicy, "enrol and remove hosts": o.Manages != exposure.ManagesNever,
-		"only with a grant": o.Manages == exposure.ManagesWithGrant, "block any user": true,
-		"sign a restore":      o.Restores,
-		"unblock other users": o.Unblocks, "stop a waiting revision": o.StopsRevisions})
-	s.expectRoles(o.Person, key, "could obtain", o.Opens...)
-	s.expectRoles(o.Person, key, "could request", o.Asks...)
-	s.expectRoles(o.Person, key, "give one approval for", o.Approves...)
+	manages := o.Manages != exposure.ManagesNever && o.Manages != file.Manages
+	s.expectIf(o.Person, key, map[string]bool{
+		"change the policy alone": changes,
+		"unless a steward stops":  changes,
+		"enrol and remove hosts":  manages,
+		"with an operator grant":  manages && o.Manages == exposure.ManagesWithGrant,
+		"block any user":          isFirst,
+		"read the audit log":      isFirst || o.Reads && !file.Reads,
+		"with an admin grant":     isFirst && !o.Reads,
+		"sign a restore":          o.Restores && !file.Restores,
+		"unblock other users":     o.Unblocks && !file.Unblocks,
+		"stop a waiting revision": o.StopsRevisions && !file.StopsRevisions,
+	})
+	expectFurther := func(phrase string, roles, known []statement.RoleName) {
+		isKnown := func(role statement.RoleName) bool { return slices.Contains(known, role) }
+		s.expectRoles(o.Person, key, phrase, slices.DeleteFunc(slices.Clone(roles), isKnown)...)
+	}
+	expectFurther("could obtain", o.Opens, file.Opens)
+	expectFurther("could request", o.Asks, file.Asks)
+	expectFurther("give one approval for", o.Approves, file.Approves)
 }

@@ -198,15 +198,34 @@ func (r route) approvalsOf(holds attacker) (proofs []statement.Proof) {
 	return proofs
 }
 
-// opens reports whether an attacker's share of a route gives a grant that works on some host, or makes an admin.
-func (s *roleSearch) opens(r route, holds attacker) bool {
+// grant returns the grant that an attacker's share of a route gives, if any.
+func (s *roleSearch) grant(r route, holds attacker) (g broker.Grant, isGranted bool) {
 	if !holds(r.request.by) {
-		return false
+		return g, false
 	}
 	g, err := broker.Prove(s.d.Chain, broker.Dossier{Request: r.request.proof, Decisions: r.approvalsOf(holds)})
-	return err == nil && (g.Admin != "" || slices.ContainsFunc(possibleHosts(), func(h generate.Host) bool {
-		return g.LiveOn(h.Under(s.d.Chain.Current()), g.From) == nil
-	}))
+	return g, err == nil
+}
+
+func (s *roleSearch) worksOn(g broker.Grant, hosts policy.Selector) bool {
+	return slices.ContainsFunc(possibleHosts(), func(h generate.Host) bool {
+		host := h.Under(s.d.Chain.Current())
+		return hosts.Selects(h.Name, host.Labels) && g.LiveOn(host, g.From) == nil
+	})
+}
+
+// opens reports whether an attacker's share of a route gives a grant that works on some host, or makes an admin.
+func (s *roleSearch) opens(r route, holds attacker) bool {
+	g, isGranted := s.grant(r, holds)
+	return isGranted && (g.Admin != "" || s.worksOn(g, policy.Selector{Any: true}))
+}
+
+// opensOn reports whether an attacker can get a grant that works on one of the hosts.
+func (s *roleSearch) opensOn(hosts policy.Selector, holds attacker) bool {
+	return slices.ContainsFunc(s.routes, func(r route) bool {
+		g, isGranted := s.grant(r, holds)
+		return isGranted && s.worksOn(g, hosts)
+	})
 }
 
 // achieved is the most that an attacker can do to a role.

@@ -36,6 +36,7 @@ func TestPolicyCheckSaysWhatASearchAchieves(t *testing.T) {
 			return err
 		}
 		s.compareProviders()
+		s.compareIndirect()
 		s.compareApprovalServer()
 		s.compareOperators()
 		s.compareText()
@@ -51,6 +52,7 @@ func TestPolicyCheckSaysWhatASearchAchieves(t *testing.T) {
 		return // too few for the rare outcomes
 	}
 	outcomes.Require(t, 1, "provider: approves some", "provider: reviews", "provider: nothing",
+		"provider: opens with another", "provider: uses another role",
 		"provider: less than the role's names allow", "provider: more than the role's names allow",
 		"server: approves less than the role allows", "server: opens with a provider", "operator: manages with-grant",
 		"operator: opens", "operator: asks", "operator: approves", "operator: stops revisions")
@@ -169,6 +171,9 @@ func (s *policySearch) compareAuditors() bool {
 		if one.Groups != nil || one.Roles != nil {
 			s.Count("provider: is an auditor")
 			s.expect("auditors", issuer, "act as an auditor")
+			for _, role := range s.roles {
+				s.expectIf(role.name, issuer, map[string]bool{"review its emergency grants": role.role.Emergency})
+			}
 			found = append(found, one)
 		}
 	}
@@ -198,6 +203,7 @@ func (s *policySearch) comparePools() (reached []statement.RoleName) {
 			for _, role := range s.roles {
 				if role.role.Hosts.Selects(host.Name, host.Under(s.doc).Labels) {
 					one.Roles = append(one.Roles, role.name)
+					s.expect(role.name, issuer, "pose as a host in pool "+pool)
 				}
 			}
 			s.expect("pool "+pool, issuer, "enrol its own machines")
@@ -207,6 +213,42 @@ func (s *policySearch) comparePools() (reached []statement.RoleName) {
 	}
 	s.compare("pools", fmt.Sprint(reported), fmt.Sprint(found))
 	return reached
+}
+
+// compareIndirect searches with the keys of two providers, and for another role on the same host. Every role that has
+// hosts logs in as deploy.
+func (s *policySearch) compareIndirect() {
+	var found []policyfile.IndirectExposure
+	for _, role := range s.roles {
+		needHelp := slices.DeleteFunc(s.issuers(), func(issuer statement.IssuerName) bool {
+			return role.with(provider(s.keyOf(issuer))).opens
+		})
+		for _, issuer := range needHelp {
+			for _, other := range s.roles {
+				if other.opensOn(role.role.Hosts, provider(s.keyOf(issuer))) {
+					s.Count("provider: uses another role")
+					s.expect(role.name, issuer, "use the role "+other.name+" to log in as deploy")
+					found = append(found,
+						policyfile.IndirectExposure{Role: role.name, Issuer: issuer, Through: other.name})
+				}
+			}
+		}
+		for i, issuer := range needHelp {
+			for _, with := range needHelp[i+1:] {
+				both := func(p party) bool { return provider(s.keyOf(issuer))(p) || provider(s.keyOf(with))(p) }
+				if role.with(both).opens {
+					s.Count("provider: opens with another")
+					s.expect(role.name, issuer, "and a compromised "+with)
+					s.expect(role.name, issuer, "obtain this role together")
+					found = append(found, policyfile.IndirectExposure{Role: role.name, Issuer: issuer, With: with})
+				}
+			}
+		}
+	}
+	for i := range s.printed.Indirect {
+		s.printed.Indirect[i].Text = "" // compareText checks the sentences
+	}
+	s.compare("indirect exposure", s.printed.Indirect, found)
 }
 
 func (s *policySearch) compareApprovalServer() {
@@ -249,8 +291,14 @@ func (s *policySearch) compareOperators() {
 			}
 			if isReported || s.enrols(by) {
 				found[name] = s.searchOperator(by)
-				s.expectOfOperator(found[name])
 			}
+		}
+		file, hasFile := found[fmt.Sprint(user, " ", false)]
+		if hasFile {
+			s.expectOfOperator(file, exposure.OperatorKey{})
+		}
+		if o, has := found[fmt.Sprint(user, " ", true)]; has {
+			s.expectOfOperator(o, file)
 		}
 	}
 	s.compare("operators", reported, found)
@@ -289,8 +337,11 @@ func (s *policySearch) searchOperator(by generate.Actor) exposure.OperatorKey {
 		if a.opens && role.role.Admin == statement.Operator {
 			holding = s.doc.Holding(by.Person, statement.Operator)
 		}
+		o.Reads = o.Reads || a.opens && role.role.Admin != ""
 		s.compare("whether an operator can revoke", true, fsm.MayRevoke(s.doc, by.Person, role.name))
 	}
+	o.Reads = o.Reads ||
+		broker.RequireAdmin(s.doc, by.Person, errors.New("not an admin"), statement.Auditor, statement.Operator) == nil
 	if s.enrols(by) {
 		o.Manages = exposure.ManagesWithGrant
 		if broker.RequireAdmin(holding, by.Person, errors.New("not an operator"), statement.Operator) == nil {

@@ -30,10 +30,15 @@ type role struct {
 }
 
 func (a Analysis) role(name statement.RoleName) role {
+	return a.roleOn(name, policy.Selector{Any: true})
+}
+
+// roleOn returns a role without the eligibility that is limited to other hosts.
+func (a Analysis) roleOn(name statement.RoleName, hosts policy.Selector) role {
 	r := role{Role: a.doc.Roles[name], doc: a.doc, name: name}
 	usable := func(all []policy.Eligibility) (names []policy.Name) {
 		for _, e := range all {
-			if (e.Until == 0 || e.Until > a.now) && (e.Hosts == nil || a.mayOverlap(r.Hosts, *e.Hosts)) {
+			if (e.Until == 0 || e.Until > a.now) && (e.Hosts == nil || a.mayOverlap(r.Hosts, *e.Hosts, hosts)) {
 				names = append(names, e.Who)
 			}
 		}
@@ -43,17 +48,23 @@ func (a Analysis) role(name statement.RoleName) role {
 	return r
 }
 
-// mayOverlap reports whether a host could exist that both selectors select.
-func (a Analysis) mayOverlap(x, y policy.Selector) bool {
-	if len(x.Names) == 0 {
-		x, y = y, x
+// mayOverlap reports whether a host could exist that all the selectors select.
+func (a Analysis) mayOverlap(all ...policy.Selector) bool {
+	var names []statement.HostName
+	labels := map[string]string{} // an operator may enrol a host with any labels
+	for _, s := range all {
+		names = append(names, s.Names...)
+		maps.Copy(labels, s.Labels)
 	}
-	if len(x.Names) == 0 {
-		return x.MayOverlap(y)
+	allSelect := func(host statement.HostName, labels map[string]string) bool {
+		return !slices.ContainsFunc(all, func(s policy.Selector) bool { return !s.Selects(host, labels) })
 	}
-	return slices.ContainsFunc(x.Names, func(host statement.HostName) bool {
+	if len(names) == 0 {
+		return allSelect("", labels)
+	}
+	return slices.ContainsFunc(names, func(host statement.HostName) bool {
 		pool, _ := a.doc.PoolOf(string(host))
-		return y.Selects(host, a.doc.LabelsOf(host, pool, y.Labels)) // an operator may enrol it with any labels
+		return allSelect(host, a.doc.LabelsOf(host, pool, labels))
 	})
 }
 

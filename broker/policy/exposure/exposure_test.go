@@ -176,7 +176,8 @@ func TestWhatEachKeyOfAnOperatorCouldDo(t *testing.T) {
 		r.Approvals.From, r.Factors.Ask = names{"bob", "dave"}, policy.SecurityKey
 	}), now).OperatorKeys()
 	want := []exposure.OperatorKey{
-		{Person: "dave", Manages: exposure.ManagesNever, ChangesPolicy: true, Unblocks: true, Approves: roles{"db-admin"}},
+		{Person: "dave", Manages: exposure.ManagesNever, ChangesPolicy: true, Unblocks: true, Reads: true,
+			Approves: roles{"db-admin"}},
 		{Person: "erin", Manages: exposure.ManagesNever, Opens: roles{"web-deploy"}, Asks: roles{"operate"}},
 		{Person: "erin", SecurityKey: true, Manages: exposure.ManagesWithGrant, Restores: true,
 			Opens: roles{"web-deploy"}, Asks: roles{"db-admin", "operate"}},

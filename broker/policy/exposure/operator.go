@@ -26,6 +26,7 @@ type OperatorKey struct {
 
 	Manages  Management `json:"manages"`
 	Restores bool       `json:"restores"` // without custodians
+	Reads    bool       `json:"reads"`    // the audit log, without a grant that someone else must approve
 
 	ChangesPolicy  bool `json:"changes_policy"` // alone, though perhaps only after stewards.delay
 	StopsRevisions bool `json:"stops_revisions"`
@@ -59,6 +60,9 @@ func (a Analysis) operatorKey(person statement.Person, key statement.Key, roles 
 	for _, r := range roles {
 		o.addRole(r)
 	}
+	isAdminRole := func(name statement.RoleName) bool { return doc.Roles[name].Admin != "" }
+	o.Reads = slices.Contains(doc.Operators, person) || slices.Contains(doc.Auditors, person) ||
+		slices.ContainsFunc(o.Opens, isAdminRole)
 	if doc.OperatorSecondFactor.ShownBy(signer) {
 		o.Manages, o.Restores = ManagesWithGrant, doc.Breakglass == nil
 		makesOperator := func(name statement.RoleName) bool { return doc.Roles[name].Admin == statement.Operator }

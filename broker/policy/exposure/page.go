@@ -7,7 +7,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Page is what a compromised mobile approval server could do to one role, if every user who has a passkey taps for it.
+// Page is what a compromised mobile approval server could do to one role, if it can sign with every passkey: by
+// misusing a tap, or because it substituted its own key at enrolment.
 // The policy does not show whether a passkey is synced, so each is taken to count as a security key.
 type Page struct {
 	Approves  int                    // how many approvals of one request it could give

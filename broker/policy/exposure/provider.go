@@ -77,9 +77,8 @@ func (a Analysis) RequestsAs(name statement.RoleName, issuer statement.IssuerNam
 
 // exposureTo returns what the issuers could do. waits is the longestWait of all who can request the role.
 func (r role) exposureTo(held issuers, waits statement.Seconds) (p Provider) {
-	own, isActive := r.requestersOf(held), len(held.among(r.doc, r.active)) > 0
-	p.Asks = isActive || len(own) > 0
-	p.Opens = isActive || len(own) > 0 && len(r.partsBeyond(held, longestWait(own))) == 0
+	p.Opens = r.opensFor(held)
+	p.Asks = p.Opens || len(r.requestersOf(held)) > 0
 	p.Reviews = r.Emergency && len(held.among(r.doc, r.ApproverNames())) > 0
 	dependsOn := func(names []policy.Name, d demand) {
 		usesHeld := func(person statement.Person) bool {
@@ -99,6 +98,12 @@ func (r role) exposureTo(held issuers, waits statement.Seconds) (p Provider) {
 		dependsOn(r.approversOf(waits, parts...), r.demandOfApprovers())
 	}
 	return p
+}
+
+// opensFor reports whether the issuers could obtain the role with nobody's help.
+func (r role) opensFor(held issuers) bool {
+	own := r.requestersOf(held)
+	return len(held.among(r.doc, r.active)) > 0 || len(own) > 0 && len(r.partsBeyond(held, longestWait(own))) == 0
 }
 
 func (r role) requestersOf(held issuers) []requester {

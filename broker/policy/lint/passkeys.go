@@ -20,9 +20,10 @@ func (l *linter) passkeys(path []string, name statement.RoleName) {
 		l.warn(path, "lets %s and the mobile approval server together obtain this role without any user's SSH key: "+
 			"lower it, or give the two systems different administrators", issuer)
 	}
+	// With one approval there is no lower setting that still allows passkeys, so there is no warning.
 	if slots := policy.Slots(role.Quorum()); slots > 1 && role.Passkeys == slots {
-		l.warn(path, "allows all %d approvals by passkey, so a compromised mobile approval server could misuse "+
-			"passkey taps for all of them: set it to %d", slots, slots-1)
+		l.warn(path, "allows all %d approvals by passkey, so a compromised mobile approval server could give "+
+			"all of them: set it to %d", slots, slots-1)
 	}
 	if role.Factors.Approve == policy.SecurityKey {
 		l.warn(path, "weakens second_factor: a passkey that is not synced counts as a security key, and the mobile "+

@@ -37,9 +37,13 @@ func Exposures(doc *policy.Document, name statement.RoleName, now statement.Time
 	return all
 }
 
-// ExposureLines returns the sentences of Exposures, and those about auditors and pools that concern the role.
+// ExposureLines returns the sentences of Exposures and IndirectExposures, and those about auditors and pools that
+// concern the role.
 func ExposureLines(doc *policy.Document, name statement.RoleName, now statement.Time) (lines []string) {
 	for _, e := range Exposures(doc, name, now) {
+		lines = append(lines, e.Text)
+	}
+	for _, e := range IndirectExposures(doc, name, now) {
 		lines = append(lines, e.Text)
 	}
 	a := exposure.Of(doc, now)
@@ -114,9 +118,24 @@ func PoolExposures(doc *policy.Document) (all []PoolExposure) {
 	a := exposure.Of(doc, 0)
 	for _, e := range a.Pools() {
 		text := fmt.Sprintf("%s could enrol its own machines as %s", compromised(a, e.Issuer), doc.Pools[e.Pool].Names)
-		all = append(all, PoolExposure{e, text + when(len(e.Roles) > 0, ", and receive the logins for "+list(e.Roles))})
+		text += when(len(e.Roles) > 0, ", and receive the logins for "+someRoles(e.Roles))
+		all = append(all, PoolExposure{e, text})
 	}
 	return all
+}
+
+// theRoles writes "the role a" or "the roles a, b".
+func theRoles(roles []statement.RoleName) string {
+	return "the role" + when(len(roles) > 1, "s") + " " + list(roles)
+}
+
+// someRoles is theRoles for a short list, and counts a long one.
+func someRoles(roles []statement.RoleName) string {
+	const maxNamed = 4
+	if len(roles) > maxNamed {
+		return count(len(roles), "role")
+	}
+	return theRoles(roles)
 }
 
 // signedInNames returns in words those of the names that a provider speaks for, sorted: "machine deploy", and each

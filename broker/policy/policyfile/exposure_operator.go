@@ -2,6 +2,7 @@ package policyfile
 
 import (
 	"slices"
+	"strings"
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/policy/exposure"
@@ -18,32 +19,82 @@ type OperatorExposure struct {
 // OperatorExposures returns what each operator's keys could do from now on.
 func OperatorExposures(doc *policy.Document, now statement.Time) (all []OperatorExposure) {
 	for _, o := range exposure.Of(doc, now).OperatorKeys() {
-		could := "a stolen key file could "
-		if o.SecurityKey {
-			could = "a stolen security key with its PIN could "
-		}
-		all = append(all, OperatorExposure{o, each(could, operatorKeyTexts(doc, o))})
+		all = append(all, OperatorExposure{o, withoutEmpty(operatorKeyTexts(doc, o, exposure.OperatorKey{})...)})
 	}
 	return all
 }
 
-func operatorKeyTexts(doc *policy.Document, o exposure.OperatorKey) []string {
-	const changes = "change the policy alone, and so obtain any access"
+// OperatorLine is a sentence about a stolen key, and the operators that it applies to.
+type OperatorLine struct {
+	Operators []statement.Person
+	Text      string
+	rank      int
+}
+
+// OperatorLines summarises OperatorExposures, the worst first. Each sentence appears once, and those about a security
+// key leave out what its owner's key files could do too.
+func OperatorLines(doc *policy.Document, now statement.Time) (lines []OperatorLine) {
+	keyFiles := map[statement.Person]exposure.OperatorKey{}
+	for _, o := range exposure.Of(doc, now).OperatorKeys() {
+		for rank, sentence := range operatorKeyTexts(doc, o, keyFiles[o.Person]) {
+			if i := slices.IndexFunc(lines, func(l OperatorLine) bool { return l.Text == sentence }); i >= 0 {
+				lines[i].Operators = append(lines[i].Operators, o.Person)
+			} else if sentence != "" {
+				lines = append(lines, OperatorLine{[]statement.Person{o.Person}, sentence, rank})
+			}
+		}
+		keyFiles[o.Person] = o // a user's key files come first
+	}
+	slices.SortStableFunc(lines, func(a, b OperatorLine) int { return a.rank - b.rank })
+	return lines
+}
+
+// operatorKeyTexts says what a key could do beyond a weaker key of the same user, which may be the zero value. Each
+// kind of sentence has a fixed index, the worst first, and is "" if it does not apply.
+func operatorKeyTexts(doc *policy.Document, o, weaker exposure.OperatorKey) []string {
+	could := func(joint string, actions ...string) string {
+		key, words := "any stolen key", strings.Join(withoutEmpty(actions...), joint)
+		if o.SecurityKey {
+			key = "a stolen security key and PIN"
+		}
+		return when(words != "", key+" could "+words)
+	}
 	delay := doc.Stewards.Delay
+	changes := when(o.ChangesPolicy && !weaker.ChangesPolicy,
+		when(delay != 0, "unless a steward stops it within "+text.Duration(delay)+", ")+
+			could("", "change the policy alone, and so obtain any access"))
 	if o.ChangesPolicy && delay == 0 {
 		return []string{changes}
 	}
-	const manages = "enrol and remove hosts, and so redirect ssh to another machine; change the cluster; reset TOTP"
-	lines := []string{
-		when(o.ChangesPolicy, changes+", unless a steward stops the revision within "+text.Duration(delay)),
-		when(len(o.Opens) > 0, "obtain "+list(o.Opens)+" alone"),
-		when(len(o.Asks) > 0, "request "+list(o.Asks)+"; someone else must still approve"),
-		when(len(o.Approves) > 0, "give one approval for "+list(o.Approves)),
-		when(o.Manages == exposure.ManagesAlone, manages),
-		when(o.Manages == exposure.ManagesWithGrant, manages+" (only with a grant for an operator role, or with "+
-			"compromised brokers)"),
-		"block any user and revoke any grant" + when(o.Restores, "; sign a restore, which ends all access") +
-			when(o.Unblocks, "; unblock other users") + when(o.StopsRevisions, "; stop a waiting revision"),
+	manages := func(how exposure.Management, condition string) string {
+		return when(o.Manages == how && weaker.Manages != how,
+			condition+could("", "enrol and remove hosts, redirect ssh, change the cluster and reset TOTP"))
 	}
+	further := func(roles, known []statement.RoleName) []statement.RoleName {
+		isKnown := func(role statement.RoleName) bool { return slices.Contains(known, role) }
+		return slices.DeleteFunc(slices.Clone(roles), isKnown)
+	}
+	opens, asks := further(o.Opens, weaker.Opens), further(o.Asks, weaker.Asks)
+	approves := further(o.Approves, weaker.Approves)
+	basics := when(o.Reads && !weaker.Reads, "read the audit log")
+	if weaker.Person == "" {
+		basics = "block any user, revoke any grant and" + when(!o.Reads, ", with an admin grant,") +
+			" read the audit log"
+	}
+	return []string{
+		changes,
+		could("", when(len(opens) > 0, "obtain "+theRoles(opens)+" alone")),
+		manages(exposure.ManagesAlone, ""),
+		manages(exposure.ManagesWithGrant, "with an operator grant or compromised brokers, "),
+		could("; ", when(o.Restores && !weaker.Restores, "sign a restore, which ends all access"),
+			when(o.Unblocks && !weaker.Unblocks, "unblock other users"),
+			when(o.StopsRevisions && !weaker.StopsRevisions, "stop a waiting revision")),
+		could("", basics),
+		could(", and ", when(len(asks) > 0, "request "+someRoles(asks)),
+			when(len(approves) > 0, "give one approval for "+someRoles(approves))),
+	}
+}
+
+func withoutEmpty(lines ...string) []string {
 	return slices.DeleteFunc(lines, func(line string) bool { return line == "" })
 }

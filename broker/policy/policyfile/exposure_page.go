@@ -25,8 +25,10 @@ const pageCould = "a compromised mobile approval server could "
 // What a compromised mobile approval server could do, apart from giving approvals.
 const (
 	PageApprovesNothing = pageCould + "not approve anything"
-	PageDenies          = pageCould + "turn a passkey tap into a denial or a revocation"
-	PageReads           = pageCould + "read the requests and grants of the user who taps"
+	PageDenies          = pageCould + "deny or revoke as a user who has a passkey"
+	PageReads           = pageCould + "read the requests and grants of a user who has a passkey"
+	PageSigns           = pageCould + "misuse any passkey tap, and needs no tap if it substituted its own key " +
+		"at enrolment"
 )
 
 // PageExposureOf returns what a compromised mobile approval server could do to a role from now on.
@@ -49,9 +51,9 @@ func pageExposureText(role policy.Role, approves int) string {
 	case approves == 0:
 		return PageApprovesNothing + when(role.Passkeys > 0, " until an approver has a passkey to use")
 	case approves < slots:
-		return fmt.Sprintf(pageCould+"turn passkey taps into %d of the %d approvals; someone else must request the "+
+		return fmt.Sprintf(pageCould+"give %d of the %d approvals; someone else must request the "+
 			"role and give the rest", approves, slots)
 	}
-	return pageCould + "turn passkey taps into every approval for a request of its choice; an eligible user must " +
+	return pageCould + "give every approval for a request of its choice; an eligible user must " +
 		"still make the request"
 }

@@ -26,6 +26,7 @@ type checkJSON struct {
 	Auditors  []policyfile.AuditorExposure  `json:"auditor_exposure,omitempty"`
 	Pools     []policyfile.PoolExposure     `json:"pool_exposure,omitempty"`
 	Operators []policyfile.OperatorExposure `json:"operator_exposure"`
+	Indirect  []policyfile.IndirectExposure `json:"indirect_exposure,omitempty"`
 }
 
 type warningJSON struct {
@@ -73,7 +74,7 @@ func check(ctx context.Context, env *cli.Env, path string, strict bool) error {
 		doc, now := &file.Document, env.Clock()
 		if err := env.Term.JSON(checkJSON{path, people, roles, all, findings, exposures(doc, now), unrecorded,
 			pageExposures(doc, now), policyfile.AuditorExposures(doc, now), policyfile.PoolExposures(doc),
-			policyfile.OperatorExposures(doc, now)}); err != nil {
+			policyfile.OperatorExposures(doc, now), indirectExposures(doc, now)}); err != nil {
 			return err
 		}
 	} else {

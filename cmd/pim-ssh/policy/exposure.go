@@ -19,17 +19,37 @@ func exposures(doc *policy.Document, now statement.Time) (all []policyfile.Expos
 	return all
 }
 
-// printExposures says what compromised providers could do, if the policy has any.
-func printExposures(env *cli.Env, doc *policy.Document) {
-	now := env.Clock()
-	for _, e := range exposures(doc, now) {
-		env.Term.Result("%s: %s", e.Role, e.Text)
+func indirectExposures(doc *policy.Document, now statement.Time) (all []policyfile.IndirectExposure) {
+	for _, role := range slices.Sorted(maps.Keys(doc.Roles)) {
+		all = append(all, policyfile.IndirectExposures(doc, role, now)...)
 	}
-	untouched := slices.DeleteFunc(slices.Sorted(maps.Keys(doc.Roles)), func(role statement.RoleName) bool {
-		return len(policyfile.ExposureLines(doc, role, now)) > 0
-	})
+	return all
+}
+
+// printExposures says what compromised providers could do, if the policy has any. It prints each sentence once, with
+// all the roles that it applies to.
+func printExposures(env *cli.Env, doc *policy.Document) {
+	var sentences, untouched []string
+	now, roles := env.Clock(), map[string][]string{}
+	for _, role := range cli.RoleNames(doc) {
+		lines := policyfile.ExposureLines(doc, statement.RoleName(role), now)
+		if len(lines) == 0 {
+			untouched = append(untouched, role)
+		}
+		for _, line := range lines {
+			if roles[line] == nil {
+				sentences = append(sentences, line)
+			}
+			roles[line] = append(roles[line], role)
+		}
+	}
+	for _, line := range sentences {
+		for some := range slices.Chunk(roles[line], maxNamed) {
+			env.Term.Result("%s: %s", strings.Join(some, ", "), line)
+		}
+	}
 	if len(untouched) > 0 && len(doc.Issuers) > 0 {
-		env.Term.Result("%s: %s", someOf(cli.Strings(untouched)), policyfile.NoExposure)
+		env.Term.Result("%s: %s", someOf(untouched), policyfile.NoExposure)
 	}
 	for _, e := range policyfile.AuditorExposures(doc, now) {
 		env.Term.Result("auditors: %s", e.Text)
@@ -76,26 +96,16 @@ func printPageExposures(env *cli.Env, doc *policy.Document) {
 	hasPasskey := func(p policy.PersonEntry) bool { return len(p.Passkeys) > 0 }
 	if slices.ContainsFunc(slices.Collect(maps.Values(doc.People)), hasPasskey) {
 		env.Term.Result("all roles: %s", policyfile.PageReads)
+		env.Term.Result("all roles: %s", policyfile.PageSigns)
 	}
 }
 
-// printOperatorExposures prints each sentence once, with all the operators that it applies to.
 func printOperatorExposures(env *cli.Env, doc *policy.Document) {
-	var lines []string
-	operators := map[string][]string{}
-	for _, e := range policyfile.OperatorExposures(doc, env.Clock()) {
-		for _, line := range e.Lines {
-			if operators[line] == nil {
-				lines = append(lines, line)
-			}
-			operators[line] = append(operators[line], string(e.Person))
-		}
-	}
-	for _, line := range lines {
+	for _, line := range policyfile.OperatorLines(doc, env.Clock()) {
 		who := "operator"
-		if len(operators[line]) > 1 {
+		if len(line.Operators) > 1 {
 			who = "operators"
 		}
-		env.Term.Result("%s %s: %s", who, strings.Join(operators[line], ", "), line)
+		env.Term.Result("%s %s: %s", who, strings.Join(cli.Strings(line.Operators), ", "), line.Text)
 	}
 }

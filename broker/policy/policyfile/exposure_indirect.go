@@ -1,0 +1,67 @@
+package policyfile
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/policy/exposure"
+	"pim-ssh/broker/policy/lint"
+	"pim-ssh/broker/statement"
+)
+
+// IndirectExposure is what a compromised provider could do to a role together with a second provider, or through
+// another role. `policy check` prints it with -o json.
+type IndirectExposure struct {
+	Role    statement.RoleName   `json:"role"`
+	Issuer  statement.IssuerName `json:"issuer"`
+	With    statement.IssuerName `json:"with,omitzero"`
+	Through statement.RoleName   `json:"through,omitzero"`
+	Text    string               `json:"says"`
+}
+
+// IndirectExposures returns the indirect ways in which providers could get a role's access from now on.
+func IndirectExposures(doc *policy.Document, name statement.RoleName, now statement.Time) (all []IndirectExposure) {
+	a := exposure.Of(doc, now)
+	for _, issuer := range slices.Sorted(maps.Keys(doc.Issuers)) {
+		for _, other := range a.Neighbours(name, issuer) {
+			if access := sharedAccess(doc.Roles[name], doc.Roles[other]); access != "" {
+				all = append(all, IndirectExposure{Role: name, Issuer: issuer, Through: other, Text: fmt.Sprintf(
+					"%s could use the role %s to %s on some of the same hosts", compromised(a, issuer), other, access)})
+			}
+		}
+	}
+	for _, pair := range a.Pairs(name) {
+		all = append(all, IndirectExposure{Role: name, Issuer: pair[0], With: pair[1],
+			Text: compromised(a, pair[0]) + " and " + compromised(a, pair[1]) + " could obtain this role together"})
+	}
+	return all
+}
+
+// sharedAccess describes the worst that the holder of other can do with the accounts and groups of role, or returns "".
+func sharedAccess(role, other policy.Role) string {
+	if lint.GivesRoot(other) {
+		return "become root"
+	}
+	accounts := slices.Concat(role.Accounts, sudoAccounts(role))
+	if shared := inBoth(other.Accounts, accounts); len(shared) > 0 {
+		return "log in as " + list(shared)
+	}
+	if shared := inBoth(sudoAccounts(other), accounts); len(shared) > 0 {
+		return "run commands as " + list(shared)
+	}
+	shared := inBoth(other.Groups, role.Groups)
+	return when(len(shared) > 0, "act as a member of "+list(shared))
+}
+
+func sudoAccounts(role policy.Role) (accounts []statement.Account) {
+	for _, rule := range role.Sudo {
+		accounts = append(accounts, rule.As)
+	}
+	return accounts
+}
+
+func inBoth[T comparable](a, b []T) []T {
+	return slices.DeleteFunc(slices.Clone(a), func(item T) bool { return !slices.Contains(b, item) })
+}
