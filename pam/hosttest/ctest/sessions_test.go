@@ -117,6 +117,7 @@ func TestSudoRunsOnlyWithItsRequiredRecorder(t *testing.T) {
 		// The module has looked at the descriptors 3 to 1023 before.
 		{"a socket that it would not inherit", "fail=fcntl:1022 numbers=0 files=0 open", "ask O; " +
 			noRecorder + unrecorded},
+		{"no socket for it", "fail=dup2 trace=fork open", "ask O; fork; " + noRecorder + unrecorded},
 		{"an old kernel", "hold=9:/dev/null fail=syscall open", started + "ok"},
 		{"inherited descriptors", "hold=9:/dev/null open", started + "ok"},
 		{"limits that cannot be removed", "fail=setrlimit:1 open", started + "ok"},
@@ -136,7 +137,7 @@ func TestSudoRunsOnlyWithItsRequiredRecorder(t *testing.T) {
 			"ok; pim-ssh: x; ask C; ok; child continues; exit 1"},
 	}
 	for _, fault := range []string{"malloc:2", "socketpair", "fork:2", "setsid", "setresgid", "setresuid",
-		"chdir", "dup2"} {
+		"chdir"} {
 		scenarios = append(scenarios, scenario{fault, "fail=" + fault + " open", "ask O; " + noRecorder + unrecorded})
 	}
 	for _, words := range []string{"fail=poll:4", "fail=recvmsg", "fail=fcntl:1023", "fail=dup3:1", "fail=dup3:2",
