@@ -1,7 +1,9 @@
 package agent
 
 import (
+	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -12,6 +14,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/hosttest"
+	"pim-ssh/pam/system"
 )
 
 // directory is a getent that knows accounts as sssd does: in any case, and with or without their domain. While the file
@@ -149,5 +152,36 @@ func TestRemovedRulesDoNotGrowWithTheDirectory(t *testing.T) {
 	}
 	if n := len(removed.byAccount); n > maxRemovedAccounts {
 		t.Errorf("%d accounts", n)
+	}
+}
+
+func TestClaimIsRefusedForTheNameOfAnAccountThatDoesNotExistYet(t *testing.T) {
+	m, _ := newDirectoryMachine(t)
+	a := m.startAgent()
+	for _, taken := range []statement.Account{"ZOE@corp.example", "ZOE"} { // as claimed, and as the directory spells it
+		others := &otherAccounts{whose: map[statement.Account]string{taken: "used by a role"}}
+		if _, err := a.resolveClaim(t.Context(), "zoe@corp.example", others); !errors.Is(err, errAccountTaken) {
+			t.Errorf("beside %s: %v", taken, err)
+		}
+	}
+	if _, err := a.resolveClaim(t.Context(), "unknown", &otherAccounts{}); !errors.Is(err, system.ErrNoAccount) {
+		t.Errorf("an account that may have to be made: %v", err)
+	}
+	if _, err := a.resolveClaim(t.Context(), "zoe", &otherAccounts{err: io.EOF}); err == nil {
+		t.Error("a claim was accepted although the other accounts are not known")
+	}
+}
+
+func TestClaimIsCheckedAgainAfterAPauseAndNeverTakesAnExemptAccount(t *testing.T) {
+	m, corp := newDirectoryMachine(t)
+	stem, a := m.StoreDossier(claiming(m, corp, "zoe")), m.startAgent()
+	checks := a.checkDueClaims(t.Context(), nil)
+	a.config.ExemptKeys = func() []policy.ExemptKey { return []policy.ExemptKey{{Account: "zoe"}} }
+	for _, want := range []statement.Account{"zoe", ""} {
+		checks = a.checkDueClaims(t.Context(), checks)
+		if g, _ := a.ledger.Lookup(stem); g.Account != want {
+			t.Errorf("the account is %q, want %q", g.Account, want)
+		}
+		m.Clock.Pass(acceptedClaimPause)
 	}
 }

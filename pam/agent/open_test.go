@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"context"
 	"errors"
 	"os"
 	"path/filepath"
@@ -13,6 +14,7 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/hosttest"
+	"pim-ssh/pam/sudoers"
 	"pim-ssh/pam/system"
 )
 
@@ -136,7 +138,11 @@ func TestSudoRulesAreHiddenWhileAnotherGrantWouldAllowTheirUse(t *testing.T) {
 	wantRules("after the next contact", true)
 	h.SetFindings([]finding.Finding{{Kind: "widens", Withholds: "sudo_rules"}})
 	wantRules("while sudo does not ask PAM", false)
-	if late := h.grant("erin", "db-admin", 600); h.rulesOf(other)+h.rulesOf(late) != "" || !h.isOpen(late) {
+	h.writeRulesFile = func(sudoers.Tools, context.Context, string, broker.Grant) error {
+		t.Error("rules are written while sudo does not ask PAM")
+		return nil
+	}
+	if late := h.grant("erin", "db-admin", 600); h.rulesOf(other) != "" || !h.isOpen(late) {
 		t.Error("a grant has rules while sudo does not ask PAM, or allows no login")
 	}
 }
@@ -149,7 +155,10 @@ func TestTimersFollowTheLastUsableExtension(t *testing.T) {
 	h.extend(first, 200)
 	h.wantTimers(first, long)
 	h.revoke(long)
+	h.m.Units.OpenError = errors.New("systemd is reloading")
 	h.step()
+	h.m.Units.OpenError = nil
+	h.pass(2 * shortPause)
 	h.wantTimers(first, short)
 
 	h.ledger.SetCopied(true)
@@ -172,16 +181,22 @@ func TestTimersFollowTheLastUsableExtension(t *testing.T) {
 	h.m.WantPresent(first.Stem(), false)
 }
 
-func TestExtensionThatCannotBeSavedOrWasBlockedProlongsNothing(t *testing.T) {
+func TestUnusableExtensionProlongsNothing(t *testing.T) {
 	h := newManualHost(t, nil)
 	first := h.grant("alice", "db-admin", 600)
+	h.block(h.d, "gwen")
+	h.give(h.d.Extension(first, 600, h.d.Keys["alice"], nil, "gwen"))
+	h.wantTimers(first, first)
+	h.give(h.d.ExtensionBy("erin", first, 600, h.d.Keys["erin"], nil, "bob"))
+	h.wantTimers(first, first)
+	h.must(h.ledger.EndLapsed(h.extend(first, 600).Stem())) // the clock was set past its end, and back
+	h.step()
+	h.wantTimers(first, first)
 	unreadable := h.d.Extension(first, 600, h.d.Keys["alice"], nil, "bob")
 	h.occupy(h.windowFilePath(unreadable.Stem()))
 	h.give(unreadable)
 	h.wantTimers(first, first)
-	h.block(h.d, "carol")
-	h.give(h.d.Extension(first, 600, h.d.Keys["alice"], nil, "carol"))
-	h.wantTimers(first, first)
+	h.revoke(unreadable)
 	h.must(os.RemoveAll(filepath.Join(h.config.RunDir, openDir)))
 	h.extend(first, 600)
 	h.wantTimers(first, first)
@@ -266,6 +281,13 @@ func TestSudoIsRefusedWhileOldRulesCannotBeRemoved(t *testing.T) {
 }
 
 func TestEveryChangeOfAnOpenGrantIsApplied(t *testing.T) {
+	rule := func(as statement.Account, command policy.Command) broker.Grant {
+		return broker.Grant{Sudo: []policy.SudoRule{{As: as, Commands: []policy.Command{command}}}}
+	}
+	all := rule("root", policy.All)
+	if sameRules(all, rule("dba", policy.All)) || sameRules(all, rule("root", "/bin/id")) {
+		t.Error("a changed sudo rule leaves the host as it is")
+	}
 	for name, changed := range map[string]broker.Grant{"end": {Until: 1}, "account": {Account: "zoe"},
 		"root_equivalent": {RootEquivalent: true}, "record": {Record: policy.RecordRequired}} {
 		if sameRules(broker.Grant{}, changed) {
@@ -307,4 +329,26 @@ func TestSudoIsRefusedIfAnyRuleThatItMayHaveUsedIsGone(t *testing.T) {
 	if all != 20 || withID != 15 {
 		t.Errorf("the last removals are %d and %d", all, withID)
 	}
+}
+
+func TestNextAgentEndsAnEndedGrantBeforeItsFirstAnswer(t *testing.T) {
+	h := newManualHost(t, nil)
+	revoked, expired := h.grant("alice", "db-admin", 600), h.grant("erin", "db-admin", 600)
+	h.extend(revoked, 600)
+	h.revoke(revoked)
+	h.must(h.ledger.EndLapsed(expired.Stem())) // the clock was set past its end, and back
+	h.m.restart(h.testAgent)
+	h.m.WantPresent(revoked.Stem(), false)
+	h.m.WantPresent(expired.Stem(), false)
+}
+
+func TestGrantThatEndedOrLostItsProofDoesNotContinue(t *testing.T) {
+	h := newManualHost(t, nil)
+	removed, expired := h.grant("alice", "db-admin", 600), h.grant("erin", "db-admin", 600)
+	h.extend(removed, 600)
+	h.config.Spool.DropDossier(removed.Stem())
+	h.must(errors.Join(h.ledger.Reload(), h.ledger.EndLapsed(expired.Stem())))
+	h.step()
+	h.m.WantPresent(removed.Stem(), false)
+	h.m.WantPresent(expired.Stem(), false)
 }

@@ -192,3 +192,16 @@ func TestEveryKeyThatMayNameAGrantIsChecked(t *testing.T) {
 		}
 	}
 }
+
+func TestListedKeysOnlyAppliesToTheLocalAccountOfAnSSOUser(t *testing.T) {
+	m, corp := newDirectoryMachine(t)
+	m.StoreDossier(claiming(m, corp, "zoe"))
+	m.WriteFile(m.Dir+"/passwd", fmt.Sprintf("zoe:x:%d:1::/:/bin/sh\n", hosttest.ZoeUID), 0o644)
+	a := m.startAgent()
+	a.config.OwnAccounts = boundAccounts{accounts.Files{Bindings: m.Dir, Noted: m.Dir + "/noted",
+		Passwd: m.Dir + "/passwd"}}
+	a.checkDueClaims(t.Context(), nil)
+	if _, err := os.Stat(m.Dir + "/noted/zoe"); err != nil {
+		t.Errorf("the PAM module is not told: %v", err)
+	}
+}

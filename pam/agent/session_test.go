@@ -64,3 +64,25 @@ func TestThreatRecreatedUnitTakesTheNextRun(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// A session whose file is not trusted is unknown to the next agent, which ends it.
+func TestDamagedSessionFilesAreNotLoaded(t *testing.T) {
+	m, dir := newMachine(t, brokertest.New(t, nil)), t.TempDir()
+	session := func(n uint64) string { return string(hosttest.Encode(t, system.Session{N: n, Stem: stemForTests})) }
+	for name, text := range map[string]string{"s-7.json": session(7), "s-8.json": session(8) + "{",
+		"s-9.json": session(10)} {
+		m.WriteFile(filepath.Join(dir, name), text, 0o600)
+	}
+	r, err := loadSessions(dir, m.Log.Logger())
+	if err != nil || len(r.list()) != 1 || len(r.ofGrant(stemForTests)) != 0 || r.lastNumber != 7 {
+		t.Fatalf("%+v, %v", r, err)
+	}
+	for name, want := range map[string]bool{"s-7": true, "s-07": false, "s-0": false, "stray": false} {
+		if _, known := r.byName(name); known != want {
+			t.Errorf("%s is known: %v", name, known)
+		}
+	}
+	if r.skipNumbers([]string{"s-20", "s-3"}); r.lastNumber != 20 {
+		t.Errorf("the next session follows number %d", r.lastNumber)
+	}
+}

@@ -247,3 +247,20 @@ func TestSudoAsAnAccountDoesNotReplaceALostLogin(t *testing.T) {
 		t.Error("a login would outlive the revision that takes it away")
 	}
 }
+
+func TestSudoFromASharedAccountIsRefusedBesideAnotherUsersWiderRules(t *testing.T) {
+	h := newManualHost(t, variants{"shared": func(r *policy.Role) { r.SudoFrom = "postgres" }})
+	shell, erins := h.shell("postgres", h.grant("alice", "shared", 600)), h.grant("erin", "shared", 600)
+	w := h.windows.find(erins.Stem())
+	wider := *w.open // as between a revision and the loop's next round
+	wider.grant.Sudo = []policy.SudoRule{{As: "root", Commands: []policy.Command{policy.All}}}
+	w.setOpen(&wider)
+	h.wantRefusal(sudoAccount("postgres"), shell, "another user's grant")
+}
+
+func TestSudoFromASessionOlderThanTheBlockOfItsUsersKeyIsRefused(t *testing.T) {
+	h := newManualHost(t, nil)
+	old := h.process(hosttest.AliceUID, "sudo id")
+	h.block(h.d, "alice")
+	h.wantRefusal(sudoAccount("alice"), old, "started before the block")
+}
