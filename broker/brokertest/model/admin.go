@@ -103,11 +103,8 @@ type Block struct {
 	At       Time
 }
 
-// isNewerThan compares revisions, and then dates. An earlier date is never newer, unless the other is in the future.
-func (b Block) isNewerThan(other Block, now Time) bool {
-	if b.At < other.At && other.At <= now+skew {
-		return false
-	}
+// isNewerThan compares revisions, and then dates.
+func (b Block) isNewerThan(other Block) bool {
 	return cmp.Or(cmp.Compare(b.Revision, other.Revision), cmp.Compare(b.At, other.At)) > 0
 }
 

@@ -29,7 +29,7 @@ type shownRevision struct {
 }
 
 // NewHostView returns the view of a host that has just enrolled, with this identity key.
-func NewHostView(w *World, c Chain, h Host, identity string, _ Now) *HostView {
+func NewHostView(w *World, c Chain, h Host, identity string) *HostView {
 	return &HostView{world: w, chain: c, host: h, identity: identity,
 		ended: map[string]bool{}, blocked: map[string]Block{}}
 }
@@ -44,11 +44,11 @@ func (v *HostView) Contact(now Now) { v.contact = now.True }
 func (v *HostView) ShowEnd(grantID string) { v.ended[grantID] = true }
 
 // ShowBlock records a block, or an unblock that is newer than every block of the key. A blocked key cannot unblock.
-func (v *HostView) ShowBlock(s Signed, now Now) {
+func (v *HostView) ShowBlock(s Signed) {
 	b, _ := v.chain.Block(s)
 	for _, key := range b.Keys {
 		switch known := v.blocked[key]; {
-		case !b.isNewerThan(known, now.Wall):
+		case !b.isNewerThan(known):
 		case !b.Lift:
 			v.blocked[key] = b
 		case b.Of == known.Of && !v.isBlocked(decode(s)):

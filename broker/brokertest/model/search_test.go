@@ -33,7 +33,7 @@ func TestTheSearchFindsWhatTheProductProvesUntilTheHostSeesItEnd(t *testing.T) {
 		use := model.Use{Account: string(g.Logins()[0]), Key: string(generate.Pick(c.Rand, g.Keys...))}
 		at := model.Time(max(g.From, g.Newest))
 		now, end := model.Now{Wall: at, True: at}, model.Time(g.On(host).Until)
-		view := model.NewHostView(world, d.Model, plan.Host.Model(), "", now)
+		view := model.NewHostView(world, d.Model, plan.Host.Model(), "")
 		view.Contact(now)
 		if _, until, why := view.MayStart(use, now); at < end && (why != model.OK || until < end) {
 			return fmt.Errorf("the product allows a login until %d, the model until %d (%s)", end, until, why)

@@ -87,19 +87,11 @@ func (l *List) Take(chain policy.Chain, key statement.Key, p statement.Proof) er
 	// A signer can name any future revision, and no lift would ever come after that. If the revision is real, brokers
 	// send the block again once this host has it, because the digests differ.
 	order.Revision = min(order.Revision, chain.Ref().Revision)
-	if !isBlocked || l.isNewer(order, known.order) {
+	if !isBlocked || order.After(known.order) {
 		l.blocked[key] = block{b.Of, order}
 		l.changes++
 	}
 	return nil
-}
-
-// isNewer reports whether a block or a lift comes after a known block. A later revision is not enough if its date is
-// earlier, because the known block may have named that revision before this host had it. A date in the future is
-// ignored, so that no block can be made permanent.
-func (l *List) isNewer(order, known broker.BlockOrder) bool {
-	isDatedAhead := known.Created > l.config.Clock.Now().Add(broker.MaxAhead)
-	return order.After(known) && (order.Created >= known.Created || isDatedAhead)
 }
 
 // lift ends the block of a key, unless the statement is invalid or does not fit that block. The caller holds mu.
@@ -113,7 +105,7 @@ func (l *List) lift(key statement.Key, b statement.Block, signer statement.Key, 
 		l.notLifted[key] = fmt.Errorf("it names the user %s, but the blocked key belongs to %s", b.Of, known.of)
 	case signerIsBlocked:
 		l.notLifted[key] = fmt.Errorf("%s signed it with a blocked key", b.Person)
-	case !l.isNewer(broker.OrderOf(b), known.order):
+	case !broker.OrderOf(b).After(known.order):
 		l.notLifted[key] = errors.New("it is not newer than the block")
 	default:
 		l.config.Log.Warn("block lifted", "key", key.Fingerprint(), "of", b.Of, "by", b.Person, "why", b.Why)

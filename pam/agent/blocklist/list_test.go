@@ -43,7 +43,7 @@ func newHost(t *testing.T) *host {
 	}
 	h.start(Config{StateDir: t.TempDir(), RunDir: t.TempDir(), CountFile: filepath.Join(t.TempDir(), "count"),
 		Hierarchies: []system.Hierarchy{system.Hierarchy(t.TempDir())}, IsEnforcing: func() bool { return h.enforcing },
-		Clock: clock.Clock{Wall: h.Head(statement.KindBlock, "frank").Created.Std, Boot: boot}, Log: slog.New(slog.DiscardHandler)})
+		Clock: clock.Clock{Boot: boot}, Log: slog.New(slog.DiscardHandler)})
 	return h
 }
 
@@ -205,14 +205,16 @@ func TestThreatWhichLiftsCount(t *testing.T) {
 			h.take(h.sign("frank", false, 0))
 			return lift
 		}, false},
-		"one from before a block that came ahead of its revision": {func(h *host) statement.Proof {
-			old := h.Chain
+		"one from before the revision of a second block, whose signer's clock is slow": {func(h *host) statement.Proof {
+			lift := h.sign("dave", true, 10)
 			h.revise(nil)
-			first, lift := h.sign("frank", false, 5), h.sign("dave", true, 10)
-			h.must(h.List.Take(old, h.bob, h.sign("frank", false, 20)))
-			h.take(first)
+			h.take(h.sign("frank", false, -10))
 			return lift
 		}, false},
+		"one under a later revision, from a steward whose clock is slow": {func(h *host) statement.Proof {
+			h.revise(nil)
+			return h.sign("dave", true, -10)
+		}, true},
 		"a former steward's, under the old revision": {func(h *host) statement.Proof {
 			defer h.revise(func(doc *policy.Document) { doc.Stewards.People = []statement.Person{"carol"} })
 			return h.sign("dave", true, 10)

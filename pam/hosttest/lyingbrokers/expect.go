@@ -69,7 +69,7 @@ type proof struct {
 func newExpectation(s *simulation) *expectation {
 	e := &expectation{s: s, world: &model.World{}, host: s.start.host.Model(),
 		copies: map[string]keyCopy{}, mayRefuseKey: map[string]bool{}}
-	e.view = model.NewHostView(e.world, s.start.Model, e.host, string(s.start.identity), e.now())
+	e.view = model.NewHostView(e.world, s.start.Model, e.host, string(s.start.identity))
 	return e
 }
 

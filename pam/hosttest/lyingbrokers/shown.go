@@ -33,7 +33,7 @@ func (e *expectation) beforeFrame(f watch.Frame) (after func(refusal error)) {
 		case f.Blocks != nil:
 			for _, k := range f.Blocks.Keys {
 				e.mayRefuseKey[string(k.Key)] = true
-				e.view.ShowBlock(signed(k.Proof), e.now())
+				e.view.ShowBlock(signed(k.Proof))
 			}
 		case f.Restore != nil:
 			e.showRestore(signed(*f.Restore))
