@@ -118,6 +118,7 @@ func Open(c Config) (*Ledger, error) {
 	l.enrolment, l.host, l.chain, l.epoch = saved.Enrolment, saved.Enrolment.Host, saved.Chain, saved.Epoch
 	l.checkpoint = l.loadCheckpoint(saved.Chain)
 	l.contact, l.newestTime = l.loadContact(saved.Contact), saved.NewestTime
+	l.saveBoottime(contactFile, l.contact.Wall, l.contact.Boot) // so that the wall clock gives its age only once
 	l.certain = l.loadCertainTime(saved.CertainTime)
 	l.tombstones, l.forgotten = saved.Tombstones, saved.Forgotten
 	if saved.NewestTimeRemoved {
@@ -131,7 +132,7 @@ func Open(c Config) (*Ledger, error) {
 		l.log.Error("granting has stopped on this host", "why", saved.Removed, "try", storage.RemovedHint)
 	}
 	for stem, d := range saved.Dossiers {
-		l.logIfRefused(l.hold(d, prove(l.chain, d, saved.ProviderKeys[stem], l.host)))
+		l.logIfRefused(l.hold(d, l.proveSaved(saved, stem)))
 	}
 	l.keyCopies, l.keyErrors = l.loadKeyCopies(), map[statement.IssuerName]error{}
 	l.blocks = blocklist.Open(blocklist.Config{StateDir: filepath.Dir(c.EnforcingDir), RunDir: c.RunDir,
@@ -183,8 +184,8 @@ func (l *Ledger) Reload() error {
 		return fmt.Errorf("the state directory has policy revision %d, which is older than the current revision %d", onDisk, known)
 	}
 	proved := map[broker.Stem]Grant{}
-	for stem, d := range saved.Dossiers {
-		proved[stem] = prove(saved.Chain, d, saved.ProviderKeys[stem], saved.Enrolment.Host)
+	for stem := range saved.Dossiers {
+		proved[stem] = l.proveSaved(saved, stem)
 	}
 	contact := l.loadContact(saved.Contact)
 
@@ -192,7 +193,7 @@ func (l *Ledger) Reload() error {
 	defer l.mu.Unlock()
 	l.chain, l.host.Labels, l.stops[policyBroken] = saved.Chain, saved.Enrolment.Host.Labels, saved.PolicyError
 	l.newestTime = max(l.newestTime, saved.NewestTime)
-	if saved.Contact != 0 {
+	if saved.Contact != 0 && saved.Contact != l.contact.Wall {
 		l.contact = contact
 	}
 	maps.Copy(l.tombstones, saved.Tombstones)

@@ -63,6 +63,19 @@ func (l *Ledger) proveWithCopies(d broker.Dossier, kept storage.ProviderKeys) Gr
 	return g
 }
 
+// proveSaved proves a dossier of the spool with its saved keys. If it is dated ahead, it loses them, on disk too: version
+// 0.3.0 saved listed keys with such dossiers.
+func (l *Ledger) proveSaved(saved storage.Contents, stem broker.Stem) Grant {
+	d, host := saved.Dossiers[stem], saved.Enrolment.Host
+	g := prove(saved.Chain, d, saved.ProviderKeys[stem], host)
+	date := max(g.Newest, d.Span().Asked) // a dossier that proves nothing yet has only the second
+	if len(g.kept) == 0 || date <= max(l.clock.Now(), saved.NewestTime).Add(broker.MaxAhead) {
+		return g
+	}
+	l.logIfInvalid(l.spool.PutDossier(d, nil))
+	return prove(saved.Chain, d, nil, host)
+}
+
 // proveWaiting proves those dossiers again that prove nothing, and that a provider's keys may help. It takes the lock
 // for one at a time, so that a revocation waits for no more than that.
 func (l *Ledger) proveWaiting() {
