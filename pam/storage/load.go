@@ -27,13 +27,13 @@ type Contents struct {
 	Removed           error // why nothing may ever start: this host was removed
 }
 
-// Load reads the whole spool. It fails if this host is not enrolled or its enrolment cannot be read. Every other file
-// that fails verification is set aside: that can cost access, but never gives any.
+// Load reads the whole spool. It fails if this host is not enrolled, if its enrolment cannot be read, or if a hung disk
+// or a shortage hid a file. Every other file that fails verification is set aside.
 func (s *Spool) Load() (Contents, error) {
-	failed := s.failedReads.Load()
+	before := s.failedRead.Load()
 	c, err := s.load()
-	if s.failedReads.Load() != failed {
-		return Contents{}, fmt.Errorf("state directory: %w", ErrHung)
+	if failed := s.failedRead.Load(); failed != before {
+		return Contents{}, fmt.Errorf("state directory: %w", *failed)
 	}
 	_, _ = s.Read(EnrolledFile) // so that a host whose disk hangs before its first connection does not enrol again
 	return c, err

@@ -38,11 +38,14 @@ func (s *Spool) Read(parts ...string) ([]byte, error) {
 		if err == nil || errors.Is(err, fs.ErrNotExist) {
 			s.known.noteRead(version, path, change{data: data, isRemoved: err != nil})
 		}
+		if IsShortage(err) {
+			s.failedRead.Store(new(err))
+		}
 		if !errors.Is(err, ErrHung) {
 			return data, err
 		}
 		if c = s.known.file(path); c == nil {
-			s.failedReads.Add(1)
+			s.failedRead.Store(new(err))
 			return nil, &fs.PathError{Op: "open", Path: s.Path(path), Err: err}
 		}
 	}
@@ -101,7 +104,7 @@ func (s *Spool) listDisk(dir string) (names []string, err error) {
 		if names, isKnown := s.known.list(dir); isKnown {
 			return names, nil
 		}
-		s.failedReads.Add(1)
+		s.failedRead.Store(new(err))
 	}
 	for _, e := range entries {
 		if atomicfile.IsTemporary(e.Name()) {

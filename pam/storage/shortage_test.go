@@ -1,11 +1,15 @@
 package storage
 
 import (
+	"errors"
 	"log/slog"
+	"os"
 	"testing"
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"pim-ssh/broker/brokertest"
 )
 
 // It changes a limit of the whole process, so it must not run in parallel.
@@ -28,5 +32,37 @@ func TestAFileIsNotDamagedBecauseFileDescriptorsRanOut(t *testing.T) {
 	}
 	if aside, _ := s.List(AsideDir); last != 1 || len(aside) > 0 {
 		t.Errorf("the last number is %d, and %v were set aside", last, aside)
+	}
+}
+
+// onWrite is a log that calls a function for each line.
+type onWrite func()
+
+func (f onWrite) Write(line []byte) (int, error) { f(); return len(line), nil }
+
+// The files before and after the newest time are damaged, and their log lines start and end the shortage.
+func TestThreatAShortageDoesNotLoseTheNewestTime(t *testing.T) {
+	var limit unix.Rlimit
+	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &limit); err != nil {
+		t.Fatal(err)
+	}
+	defer unix.Setrlimit(unix.RLIMIT_NOFILE, &limit)
+	limits := []unix.Rlimit{{Max: limit.Max}, limit}
+	s := newEnrolled(t, brokertest.New(t, nil), onWrite(func() {
+		if err := unix.Setrlimit(unix.RLIMIT_NOFILE, &limits[0]); err != nil {
+			t.Error(err)
+		}
+		limits = limits[1:]
+	}))
+	newest := brokertest.Now()
+	if err := errors.Join(os.Mkdir(s.Path(ContactFile), 0o700), s.PutTime(NewestTimeFile, newest),
+		os.Mkdir(s.Path(CertainTimeFile), 0o700)); err != nil {
+		t.Fatal(err)
+	}
+	if c, err := s.Load(); !errors.Is(err, unix.EMFILE) {
+		t.Errorf("got the newest time %s and the error %v", c.NewestTime, err)
+	}
+	if c := loadSpool(t, s); c.NewestTime != newest {
+		t.Errorf("after the shortage, the newest time is %s", c.NewestTime)
 	}
 }

@@ -68,9 +68,9 @@ type Spool struct {
 	// writing is held while the disk is changed. Only calls that writes runs take it, so nobody waits long for it.
 	writing       sync.Mutex
 	writes, reads Waiter
-	limitsReads   atomic.Bool // see LimitReads
-	failedReads   atomic.Uint64
-	needsReserve  atomic.Bool // the room for ends may have shrunk
+	limitsReads   atomic.Bool           // see LimitReads
+	failedRead    atomic.Pointer[error] // the last read that says nothing about its file; see Load
+	needsReserve  atomic.Bool           // the room for ends may have shrunk
 
 	// numbering guards the numbers of reports: the last that was used, and the last that the disk says is used.
 	numbering                  sync.Mutex
@@ -132,8 +132,8 @@ func (s *Spool) PutJSON(v any, parts ...string) error {
 	return nil
 }
 
-// readTime reads a file that holds one time. It returns zero for a missing or damaged file. Zero is safe for both
-// files: it means that there was no contact yet, and the newest time seen is soon raised again.
+// readTime reads a file that holds one time. It returns zero for a missing or damaged file, so the time that it held
+// is lost. After a hung read or a shortage, Load fails instead.
 func (s *Spool) readTime(name string) statement.Time {
 	data, err := s.Read(name)
 	if errors.Is(err, fs.ErrNotExist) {
