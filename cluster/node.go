@@ -6,6 +6,7 @@ import (
 	"io"
 	"log/slog"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -177,16 +178,25 @@ func (n *Node) start(config Config, mark string, store *raftboltdb.BoltStore) er
 }
 
 // startRaft starts raft. Before it starts any goroutine, raft reads the entries after the newest snapshot that it can
-// load, and panics if one is missing or malformed.
+// load, and panics if one is missing or malformed. Any other panic is a bug, and keeps its stack trace.
 func (n *Node) startRaft(config *raft.Config, log raft.LogStore, values raft.StableStore,
 	snapshots raft.SnapshotStore) (err error) {
 	defer func() {
-		if cause := recover(); cause != nil {
+		if cause := recover(); isAboutAnEntry(cause) {
 			err = fmt.Errorf("cannot read the entries after the newest snapshot (%v): %w", cause, storage.ErrDamaged)
+		} else if cause != nil {
+			panic(cause)
 		}
 	}()
 	n.raft, err = n.seams.newRaft()(config, n.machine, log, values, snapshots, n.transport)
 	return err
+}
+
+// isAboutAnEntry reports whether raft panicked over a missing, altered or malformed entry. The last has no error value.
+func isAboutAnEntry(cause any) bool {
+	err, isError := cause.(error)
+	return isError && (errors.Is(err, raft.ErrLogNotFound) || errors.Is(err, storage.ErrDamaged) ||
+		strings.HasPrefix(err.Error(), "failed to decode configuration"))
 }
 
 func (n *Node) stopBackground() error {

@@ -111,6 +111,32 @@ func TestALogThatBeginsAfterTheSnapshotIsRefused(t *testing.T) {
 	}
 }
 
+func TestRaftsPanicOverAMalformedConfigurationIsRecognised(t *testing.T) {
+	defer func() {
+		if cause := recover(); !isAboutAnEntry(cause) {
+			t.Errorf("got the panic %v", cause)
+		}
+	}()
+	raft.DecodeConfiguration([]byte{0xc1})
+}
+
+func TestABugAtStartupIsNotReportedAsDamage(t *testing.T) {
+	for _, bug := range []any{"a bug", errors.New("a bug")} {
+		n := &Node{seams: Seams{NewRaft: func(*raft.Config, raft.FSM, raft.LogStore, raft.StableStore,
+			raft.SnapshotStore, raft.Transport) (*raft.Raft, error) {
+			panic(bug)
+		}}}
+		func() {
+			defer func() {
+				if cause := recover(); cause != bug {
+					t.Errorf("got the panic %v, want %v", cause, bug)
+				}
+			}()
+			t.Errorf("it returned %v", n.startRaft(nil, nil, nil, nil))
+		}()
+	}
+}
+
 // crashDirVariable names the disk on which a child process is to crash.
 const crashDirVariable = "PIM_TEST_CRASH_DIR"
 
