@@ -153,7 +153,9 @@ func (h Host) maskManagers(ctx context.Context, u *undo) error {
 		if err := atomicfile.RemoveNoSync(filepath.Join(units.LingerDir, string(a))); err != nil {
 			return err
 		}
-		if unit != "" && !(before && units.IsMasked(unit)) && !slices.Contains(names, unit) {
+		// An administrator's lasting mask is not recorded as ours, so that it stays.
+		isMasked := before && units.IsMasked(unit) || units.IsMaskedPersistently(unit)
+		if unit != "" && !isMasked && !slices.Contains(names, unit) {
 			names = append(names, unit)
 		}
 	}

@@ -57,6 +57,15 @@ func TestUserManagersAreMaskedAndRestored(t *testing.T) {
 			o.Must(h.lockSchedulers(o.Context()), h.unlockSchedulers(o.Context()))
 			o.WantCalls("", mask, mask, unmask)
 		},
+		"an administrator's mask stays": func(o *ostest.OS) {
+			o.Link("/etc/systemd/system/"+postgresManager, "/dev/null")
+			h, before := postgresHost(o), o.Files()
+			o.Must(h.lockSchedulers(o.Context()))
+			o.WantFindings(h.verifySchedulers())
+			o.Must(h.unlockSchedulers(o.Context()))
+			o.WantCalls("")
+			wantFiles(o, before)
+		},
 		"a mask until the next boot is not enough": func(o *ostest.OS) {
 			o.Link("/run/systemd/system/"+postgresManager, "/dev/null")
 			o.Must(postgresHost(o).lockSchedulers(o.Context()))

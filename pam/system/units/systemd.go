@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"slices"
 	"time"
 
 	sd "github.com/coreos/go-systemd/v22/dbus"
@@ -74,8 +73,13 @@ func Dirs(platform configfiles.Platform) []string {
 
 // IsMasked checks the links that systemctl mask makes, with and without --runtime.
 func IsMasked(unit string) bool {
-	return slices.ContainsFunc([]string{"/etc/systemd/system/", "/run/systemd/system/"}, func(dir string) bool {
-		target, err := os.Readlink(dir + unit)
-		return err == nil && target == os.DevNull
-	})
+	return IsMaskedPersistently(unit) || isMask("/run/systemd/system/"+unit)
+}
+
+// IsMaskedPersistently reports whether a unit has a mask that outlasts a reboot.
+func IsMaskedPersistently(unit string) bool { return isMask("/etc/systemd/system/" + unit) }
+
+func isMask(path string) bool {
+	target, _ := os.Readlink(path)
+	return target == os.DevNull
 }
