@@ -142,12 +142,17 @@ func doctorInUnit(unit string, args ...string) func(context.Context) ([]finding.
 		if err != nil && !(errors.As(err, &exit) && exit.ExitCode() == 1 && len(out) > 0) {
 			return nil, err
 		}
-		var report doctor.Report
-		if err := json.Unmarshal(out, &report); err != nil {
-			return nil, fmt.Errorf("cannot parse the output of pim-hostd doctor, %.200q: %w", out, err)
-		}
-		return report.Findings, nil
+		return findingsIn(out)
 	}
+}
+
+// findingsIn reads only the findings of a doctor.Report, whose host is no valid name if the policy is unreadable.
+func findingsIn(out []byte) ([]finding.Finding, error) {
+	var report struct{ Findings []finding.Finding }
+	if err := json.Unmarshal(out, &report); err != nil {
+		return nil, fmt.Errorf("cannot parse the output of pim-hostd doctor, %.200q: %w", out, err)
+	}
+	return report.Findings, nil
 }
 
 // checks returns the functions by which the agent notices that the host no longer enforces.

@@ -92,6 +92,17 @@ func (h *testHost) doctor(o doctorOptions) (ids []string) {
 	return ids
 }
 
+func TestTheAgentReadsTheFindingsOfAHostWithoutAReadablePolicy(t *testing.T) {
+	out, err := json.Marshal(doctor.Report{CheckedAt: 1,
+		Findings: []doctor.Finding{finding.New(finding.NotEnrolled, "a", "b", "c")}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if found, err := findingsIn(out); err != nil || len(found) != 1 {
+		t.Errorf("got %v, %v from %s", found, err, out)
+	}
+}
+
 func TestEachFlagOfDoctorSelectsItsChecks(t *testing.T) {
 	h := newTestHost(t)
 	if h == nil {
