@@ -53,15 +53,15 @@ var hostBoundaries = []claim{{
 	[]string{"pam/agent/ledger/prune.go", "pam/storage/forgotten.go", "pam/storage/aside.go", "broker/requestspan.go"},
 	"they drop stored data, which can lose a grant or a revocation; the clocks still end every window",
 }, {
-	[]string{"pam/storage/failure.go", "pam/storage/reserve.go", "pam/storage/reserve/", "pam/system/pids/"},
+	[]string{"pam/storage/reserve.go", "pam/storage/reserve/", "pam/system/pids/"},
 	"they keep the agent working on a machine that lacks resources; at worst a write or a start fails",
 }, {
 	append(in("pam/doctor/", "checkhealth.go", "custodians.go", "recording.go", "sshdlogin.go", "pamaccount.go",
 		"pool.go"), "pam/doctor.CheckLogins", "pam/enforce/selinux.go", "cmd/pim-hostd/doctorrest.go"),
 	"they find what would refuse a valid login or lose a recording, and give advice",
 }, {
-	[]string{"pam/doctor/owners.go", "pam/doctor/ineffectiverules.go"},
-	"they find privileges that exist without pim-ssh, and that no certificate or rule of ours widens",
+	[]string{"pam/doctor/ineffectiverules.go"},
+	"it finds privileges that exist without pim-ssh, and that no certificate or rule of ours widens",
 }, {
 	[]string{"pam/doctor/trial.go", "pam/doctor/trialverdict.go", "pam/doctor/health/trial.go", "pam/enforce/trial.go",
 		"cmd/pim-hostd/doctortrial.go", "cmd/pim-hostd.checkBeforeJoining"},
@@ -101,8 +101,8 @@ var hostBoundaries = []claim{{
 		"pam/report/", "pam/privileges/", "pam/enforce/touched.go", "pam/sudorequest/"),
 	"they send reports, metrics and unsigned requests, and no decision reads their results",
 }, {
-	[]string{"pam/storage/identity.go", "pam/system/sshd/hostkeys/", "pam/system/filewatch/", "pam/pool/brokers.go",
-		"pam/pool/failure.go", "pam/doctor.OwnAddresses"},
+	[]string{"pam/storage/identity.go", "pam/system/sshd/hostkeys/", "pam/pool/brokers.go", "pam/pool/failure.go",
+		"pam/doctor.OwnAddresses"},
 	"they identify the host to brokers and users, and have no part in who may log in",
 }, {
 	[]string{"pam/agent/socketdir/", "pam/module/socketdir.c"},
