@@ -21,6 +21,7 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/statement/signtest"
 	"pim-ssh/certs"
+	"pim-ssh/pam/accounts"
 	"pim-ssh/pam/sudoers"
 )
 
@@ -159,6 +160,21 @@ func (a *accessCase) compareUses(got broker.Grant, want model.Grant) error {
 		if err := compareSudo(account, rules, want); err != nil {
 			return err
 		}
+	}
+	return nil
+}
+
+// compareOwners compares whose created accounts the holder of a grant may use.
+func (a *accessCase) compareOwners(got broker.Grant, want model.Grant) error {
+	owners := map[model.Owner]bool{}
+	for _, o := range accounts.OwnersOf(a.d.Chain, got) {
+		owners[model.Owner{Person: string(o.Person), Since: o.Since, Issuer: o.Issuer, Subject: o.Subject}] = true
+		if o.Since > 1 {
+			a.Count("granted: to a user who was listed again")
+		}
+	}
+	if expected := a.d.Model.Owners(want); !maps.Equal(owners, expected) {
+		return fmt.Errorf("the holder may use the accounts of %v, but in the model those of %v", owners, expected)
 	}
 	return nil
 }

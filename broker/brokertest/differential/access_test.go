@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"math/rand/v2"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"testing"
@@ -30,6 +31,7 @@ var accessWays = append([]model.Way{model.WayFallback, model.WayExtension, model
 // TestAccess compares what the product and the model allow. Each case has one request with its approvals. Some also
 // have a host's token, or a message of an operator or a steward.
 func TestAccess(t *testing.T) {
+	defer debug.SetGCPercent(debug.SetGCPercent(400)) // cases make much garbage, and keep little
 	history := seeded.Shared(accessCasesPerPolicy, accessHistory)
 	outcomes := seeded.Run(t, accessCases, func(c *seeded.Case) error { return compareAccess(c, history(c)) })
 	for _, way := range model.AllWays {
@@ -40,7 +42,8 @@ func TestAccess(t *testing.T) {
 		"admitted: by an operator", "admitted: by a pool's key", "admitted: by the instance")
 	outcomes.Require(t, 0, "enrolment: verified", "enrolment: in doubt", "enrolment: refused", "enrolment: pinned",
 		"enrolment: left out of the pins", "valid: block", "valid: unblock", "valid: restore", "valid: removal",
-		"reader: proved", "reader: refused", "certificate accepted: true", "certificate accepted: false")
+		"reader: proved", "reader: refused", "certificate accepted: true", "certificate accepted: false",
+		"granted: to a user who was listed again")
 	for _, flaw := range generate.Flaws {
 		outcomes.Require(t, 0, "flaw: "+flaw.Name)
 	}
@@ -64,37 +67,26 @@ func compareAccess(c *seeded.Case, history *generate.Deployment) error {
 	return nil
 }
 
-// accessHistory returns a deployment with up to five revisions. Each changes many roles, so that most requests under an
+// accessHistory returns a deployment with up to six revisions. Each changes many roles, so that most requests under an
 // older revision meet a change.
 func accessHistory(r *rand.Rand) *generate.Deployment {
 	d := generate.New(r, func(doc *policy.Document) {
 		pool := doc.Pools["app"]
 		pool.Names, pool.Keys = "edge*.example", []statement.Key{generate.PlainKey("pool edge").Public}
 		doc.Pools[edgeHost.Pool] = pool
+		generate.CombineSettings(r, doc)
 	})
-	var removed map[statement.RoleName]policy.Role
-	for range 1 + r.IntN(4) {
-		if len(removed) > 0 { // the roles return as they were
-			doc := d.Draft()
-			for name, role := range removed {
-				doc.Roles[name] = role
-			}
-			d.Revise(doc)
-			removed = nil
+	for revisions := 2 + r.Uint64N(4); d.Chain.Ref().Revision < revisions; {
+		if generate.Chance(r, 15) {
+			d.RemoveAndRestore()
 			continue
 		}
 		doc, _ := d.RandomDraft(3)
 		if generate.Chance(r, 10) && slices.ContainsFunc(doc.Operators, doc.HasSecurityKey) {
 			doc.OperatorSecondFactor = policy.SecurityKey
 		}
-		removes := generate.Chance(r, 10)
-		removed = map[statement.RoleName]policy.Role{}
 		for _, way := range model.AllWays {
-			name := statement.RoleName(way)
-			if role, exists := doc.Roles[name]; exists && role.Admin == "" && removes && generate.Chance(r, 25) {
-				removed[name] = role
-				delete(doc.Roles, name)
-			} else if role.Admin == "" && generate.Chance(r, 50) {
+			if name := statement.RoleName(way); doc.Roles[name].Admin == "" && generate.Chance(r, 50) {
 				generate.EditRole(r, &doc, name)
 			}
 		}
@@ -167,6 +159,9 @@ func (a *accessCase) describe() string {
 // flaw of a rare feature is as frequent as any other.
 func (a *accessCase) plan() *generate.Plan {
 	then, flaw, isHonest := a.earlier(), generate.Pick(a.Rand, generate.Flaws...), a.chance(28)
+	if a.chance(9) {
+		flaw, isHonest = generate.Pick(a.Rand, generate.TimeFlaws...), false
+	}
 	for tries := 0; ; tries++ {
 		p := then.Honest(generate.Pick(a.Rand, accessWays...), generate.Moment(a.Rand))
 		if p == nil {
@@ -175,7 +170,7 @@ func (a *accessCase) plan() *generate.Plan {
 		for i := range p.Approvals {
 			p.Approvals[i].Decision.Policy = generate.Pick(a.Rand, then, a.d).Chain.Ref()
 		}
-		if isHonest || tries > 200 {
+		if isHonest || tries > 120 {
 			return p
 		}
 		if flaw.Apply(then, p) {
@@ -204,7 +199,8 @@ func (a *accessCase) compareGrant() error {
 	}
 	a.countWays(p, want)
 	return cmp.Or(compareGrantFields(got, want), a.compareHosts(p, got, want), a.compareUses(got, want),
-		a.compareCertificate(p.Host, got, want), a.compareUnsignedChanges(p.Host, dossier, got),
+		a.compareOwners(got, want), a.compareCertificate(p.Host, got, want),
+		a.compareUnsignedChanges(p.Host, dossier, got),
 		a.compareReplacedSignature(dossier), a.compareWhatHostsKeep(dossier, want))
 }
 

@@ -1,6 +1,7 @@
 package generate
 
 import (
+	"cmp"
 	"slices"
 
 	"pim-ssh/broker/policy"
@@ -127,6 +128,9 @@ func fitMFA(doc *policy.Document, role *policy.Role) {
 	case hasGroup && f.Ask != policy.NoFactor:
 		f.Ask = policy.SignInFactor
 	}
+	if f.Ask == policy.SignInFactor && !showsMFA(doc, requesters) {
+		f.Ask = policy.NoFactor
+	}
 	if role.NeedsTouch() && (hasGroup || lacksKey) {
 		role.PlainKey = true
 	}
@@ -138,6 +142,9 @@ func fitMFA(doc *policy.Document, role *policy.Role) {
 	case f.Approve == policy.SecurityKey && !canApprove(doc, *role, doc.HasSecurityKey):
 		f.Approve = policy.NoFactor
 	}
+	if f.Approve == policy.SignInFactor && !showsMFA(doc, role.ApproverNames()) {
+		f.Approve = policy.NoFactor
+	}
 	lacksSSO := func(user statement.Person) bool { return doc.People[user].Subjects[role.SignIn] == "" }
 	if role.SignIn != "" && slices.ContainsFunc(doc.Members(role.Names()), lacksSSO) {
 		role.SignIn = ""
@@ -145,4 +152,12 @@ func fitMFA(doc *policy.Document, role *policy.Role) {
 	role.Passkeys = when(role.SignIn == "" && f.Approve != policy.SignInFactor, role.Passkeys)
 	ages := func(kind policy.FactorKind) bool { return kind == policy.TOTP || kind == policy.SignInFactor }
 	f.Fresh = when(ages(f.Ask) || ages(f.Approve), f.Fresh)
+}
+
+// showsMFA reports whether tokens can show MFA for all of the names. Listed users log in at corp.
+func showsMFA(doc *policy.Document, names []policy.Name) bool {
+	return !slices.ContainsFunc(names, func(name policy.Name) bool {
+		issuer, exists := doc.Issuers[cmp.Or(doc.IssuerOf(name), "corp")]
+		return exists && issuer.Client != "" && len(issuer.SecondFactor) == 0
+	})
 }

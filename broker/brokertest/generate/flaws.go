@@ -20,7 +20,8 @@ type messageFlaw struct {
 }
 
 // Flaws are all the flaws of a plan.
-var Flaws = slices.Concat(requestFlaws, approvalFlaws, certificateFlaws, demandFlaws, malformedFlaws,
+var Flaws = slices.Concat(requestFlaws, approvalFlaws, certificateFlaws, demandFlaws, malformedFlaws, TimeFlaws,
+	extensionFlaws,
 	flawsOf(statement.KindRequest, signatureFlaws, tokenFlaws, jobTokenFlaws),
 	flawsOf(statement.KindDecision, signatureFlaws, tokenFlaws, passkeyFlaws),
 	flawsOf(statement.KindCertificate, signatureFlaws))

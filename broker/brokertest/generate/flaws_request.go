@@ -46,8 +46,7 @@ var requestFlaws = []Flaw{
 		p.Requester = d.SSO("corp", string(d.otherUser("ivan")), p.Request.Created, "dev", "dba")
 		p.Certificates = nil
 	}),
-	planFlaw("request: no approvals", func(_ policy.Role, p *Plan) bool { return len(p.Approvals) > 0 },
-		func(_ *Deployment, p *Plan) { p.Approvals = nil }),
+	planFlaw("request: no approvals", hasApprovals, func(_ *Deployment, p *Plan) { p.Approvals = nil }),
 	planFlaw("request: one more host", namesHosts, func(d *Deployment, p *Plan) {
 		p.Host = Pick(d.Rand, Hosts...)
 		p.Request.Hosts = withHost(p.Request.Hosts, p.Host.Name)
@@ -115,17 +114,6 @@ var requestFlaws = []Flaw{
 	planFlaw("request: as the policy expires", always, func(d *Deployment, p *Plan) {
 		p.shift(d.doc().Expires.Sub(p.start()) - Pick(d.Rand, 0, 1, step))
 	}),
-	planFlaw("request: login at the limit of fresh", func(role policy.Role, p *Plan) bool {
-		return role.Factors.Fresh > 0 && hasUserToken(&p.Requester)
-	}, func(d *Deployment, p *Plan) {
-		p.Requester.Token.date(p.Request.Created.Add(-d.role(p).Factors.Fresh - Pick[statement.Seconds](d.Rand, 0, 1)))
-	}),
-	planFlaw("request: start at the limit of fresh", func(role policy.Role, p *Plan) bool {
-		return role.Factors.Fresh > 0 && hasUserToken(&p.Requester) && role.NeedsNoApproval()
-	}, func(d *Deployment, p *Plan) {
-		p.Requester.Token.date(p.Request.Created)
-		p.Request.At = Near(d.Rand, p.Request.Created.Add(d.role(p).Factors.Fresh))
-	}),
 }
 
 // certificateFlaw returns a flaw of a request for a further certificate. It adds one if the plan has none.
@@ -150,6 +138,9 @@ var certificateFlaws = []Flaw{
 	}),
 	certificateFlaw("by another user", always, func(d *Deployment, p *Plan, c *Certificate) {
 		c.By = d.User(d.otherUser(p.Requester.Person))
+	}),
+	certificateFlaw("by an approver", hasApprovals, func(_ *Deployment, p *Plan, c *Certificate) {
+		c.By = p.Approvals[0].By.clone()
 	}),
 	certificateFlaw("by the holder's weakest key", func(role policy.Role, p *Plan) bool {
 		return usesSecurityKey(&p.Requester) && (role.NeedsNoApproval() || role.Factors.Ask != policy.NoFactor)

@@ -102,6 +102,9 @@ var passkeyFlaws = []messageFlaw{
 		m.By.Key.Origin = string(Pick(d.Rand, Page, Page+":8443", Page+".evil.test", "https://evil.approve.example",
 			policy.Page("http://approve.example")))
 	}),
+	onlyIf("passkey on another port", usesPasskey, func(_ *Deployment, m Message) {
+		m.By.Key.Origin = string(Page + ":9443")
+	}),
 	onlyIf("passkey in a frame", usesPasskey, func(d *Deployment, m Message) {
 		m.By.Key.Framed, m.By.Key.hasTopOrigin = true, Chance(d.Rand, 50)
 	}),

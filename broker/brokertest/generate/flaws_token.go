@@ -171,6 +171,13 @@ var jobTokenFlaws = []messageFlaw{
 		claims[claim] = Pick[any](d.Rand, nil, 421, "42", "refs/heads/main2", "refs/heads/test", "refs/heads/Main",
 			[]any{claims[claim]})
 	}),
+	onlyIf("job with a claim in another case", hasJobToken, func(_ *Deployment, m Message) {
+		for _, claim := range []string{"ref", "project"} {
+			if value, has := m.By.Token.Claims[claim].(string); has {
+				m.By.Token.Claims[claim] = strings.ToUpper(value)
+			}
+		}
+	}),
 	onlyIf("job with a second audience", hasJobToken, func(d *Deployment, m Message) {
 		m.By.Token.Claims["aud"] = Pick(d.Rand, []string{"wiki"}, []string{})
 	}),

@@ -1,0 +1,30 @@
+package model
+
+// Owner names the human for whom a host has created an account: a listed user, or a subject at an identity provider.
+type Owner struct {
+	Person          string
+	Since           uint64 // a name that was removed and listed again may be somebody else's
+	Issuer, Subject string // Issuer is the provider's URL
+}
+
+// Owners returns whose created accounts the holder of a grant may use.
+func (c Chain) Owners(g Grant) map[Owner]bool {
+	p, by := c.Newest(), g.request.by
+	user, listed := p.People[g.Person]
+	if !listed {
+		return map[Owner]bool{{Issuer: p.Issuers[by.issuer].URL, Subject: by.subject}: true}
+	}
+	since := uint64(1)
+	for _, earlier := range c {
+		if _, listed := earlier.People[g.Person]; !listed {
+			since = earlier.Revision + 1
+		}
+	}
+	owners := map[Owner]bool{{Person: g.Person, Since: since}: true}
+	for issuer, subject := range user.Subjects {
+		if subject != "" {
+			owners[Owner{Issuer: p.Issuers[issuer].URL, Subject: subject}] = true
+		}
+	}
+	return owners
+}
