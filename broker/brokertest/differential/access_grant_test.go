@@ -124,7 +124,7 @@ func (a *accessCase) compareRightsAtBrokers(doc *policy.Document, got broker.Gra
 			}
 		}
 		isOpen := role.Hours == nil || role.Hours.Holds(now.Std()) // generated hours are in UTC
-		if isOpen != (want.Rights.BrokersAllow(model.Time(now), "") == model.OK) {
+		if isOpen != want.Rights.IsWithinHours(model.Time(now)) {
 			return fmt.Errorf("within hours at %s: the product says %t, but not the model", now, isOpen)
 		}
 	}

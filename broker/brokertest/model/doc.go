@@ -6,20 +6,32 @@
 // the truth about it (see Signature). It also leaves syntax and size limits to the product. So if the product refuses a
 // payload as malformed, or a policy as invalid, while the model accepts it, the two do not disagree.
 //
-// Read the files in this order:
+// # The core
 //
-//	reason.go     the names of refusals and of the ways in
-//	message.go    signed messages, and what is known about their signatures
-//	policy.go     one revision of the policy
-//	chain.go      which revision may follow which, and after what delay
-//	removals.go   which revisions need not wait
-//	identity.go   who signed a message: a listed user, an SSO user or a CI job
-//	request.go    what a role demands of a request
+// Four files, about 750 lines, answer who may do what, where and until when. Start at Chain.Prove in grant.go, which
+// calls the other three in this order:
+//
+//	identity.go   who: a listed user, an SSO user or a CI job (skip the JWT decoding, from type claims on)
+//	request.go    what a role demands of a request, and who is eligible
 //	approvals.go  which approvals count, and when the quorum is complete
-//	grant.go      the window, and what it allows on a host
-//	admin.go      host tokens, pools, blocks, restores and removals
-//	hostview.go   what a host has been shown by brokers that may lie
-//	search.go     the most that such brokers can get from that host
+//	grant.go      until when (Chain.grant), where (Grant.On) and what (Grant.Allows)
+//
+// They use the types in message.go and policy.go. Read only Signature and checkHeader in the first, and selects in the
+// second. The rest mirrors the JSON, so look it up when you need it.
+//
+// # Other questions
+//
+// Skip these files unless you have their question. The core does not depend on their rules.
+//
+//	chain.go       which revision may follow which, and after what delay
+//	removals.go    which revisions need not wait
+//	owner.go       who may use an account that a host has created
+//	admin.go       which host tokens, pools, blocks, restores and removals are valid
+//	conditions.go  when a role's hours are open, and which addresses are in a pool's networks
+//	hostview.go    what a host has been shown by brokers that may lie
+//	search.go      the most that such brokers can get from that host
+//
+// reason.go and ways.go decide nothing: they name refusals and ways in, so that tests can count them.
 //
 // fields_test.go lists every field of the product's policy and messages that the model does not read, with the reason
 // why it cannot give access.

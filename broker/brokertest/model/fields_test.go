@@ -33,6 +33,7 @@ var harmless = map[string]string{
 	"policy.roles.default":                "the client writes it into the request, where the model reads it",
 	"policy.roles.pending":                "brokers refuse a request that expires later",
 	"policy.roles.budget":                 "brokers refuse requests beyond it",
+	"policy.roles.networks":               "brokers refuse requests and approvals from elsewhere",
 	"policy.roles.hook":                   "it can only make brokers refuse, or require more approvals",
 	"policy.roles.on_alert":               "it can only make brokers end a grant",
 	"policy.roles.on_finding":             "it can only make a host end a grant",

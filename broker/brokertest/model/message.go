@@ -78,8 +78,8 @@ func (s Signed) Hash() string {
 	return hex.EncodeToString(sum[:])
 }
 
-// GrantID returns the ID of the grant that this request would become.
-func (s Signed) GrantID() string {
+// grantID returns the ID of the grant that this request would become.
+func (s Signed) grantID() string {
 	sum := sha256.Sum256(s.Payload)
 	return "g-" + strings.ToLower(base32.StdEncoding.EncodeToString(sum[:])[:26])
 }
@@ -133,7 +133,7 @@ type message struct {
 
 // decode reads a message. One that cannot be read has no kind, and one with several signatures has none.
 func decode(s Signed) *message {
-	m := &message{hash: s.Hash(), grantID: s.GrantID(), tokenSigner: s.TokenSigner}
+	m := &message{hash: s.Hash(), grantID: s.grantID(), tokenSigner: s.TokenSigner}
 	if json.Unmarshal(s.Payload, m) != nil || m.V != 1 {
 		m.Kind = ""
 	}

@@ -120,9 +120,8 @@ type Role struct {
 	ApproverReason bool       `json:"approver_reason"`
 	Passkeys       int        `json:"passkeys"`
 
-	Hours    *Hours   `json:"hours"`
-	Networks []string `json:"networks"`
-	Review   struct {
+	Hours  *Hours `json:"hours"`
+	Review struct {
 		By []string `json:"by"`
 	} `json:"review"`
 }
@@ -158,15 +157,6 @@ type Part struct {
 type Fallback struct {
 	After Seconds  `json:"after"`
 	From  []string `json:"from"`
-}
-
-// Hours are ranges of minutes since Monday 00:00.
-type Hours struct {
-	Zone   string `json:"zone"`
-	Weekly []struct {
-		From  int `json:"from"`
-		Until int `json:"until"`
-	} `json:"weekly"`
 }
 
 // Stewards sign the next revision.

@@ -58,17 +58,15 @@ const (
 
 // Reasons to refuse a login or a sudo run.
 const (
-	WrongHost      Reason = "wrong-host"
-	BeforeHost     Reason = "before-host"
-	BeforeRestore  Reason = "before-restore"
-	NotYet         Reason = "not-yet"
-	Expired        Reason = "expired"
-	PolicyExpired  Reason = "policy-expired"
-	WrongAccount   Reason = "wrong-account"
-	WrongKey       Reason = "wrong-key"
-	WrongCommand   Reason = "wrong-command"
-	OutsideHours   Reason = "outside-hours"
-	OutsideNetwork Reason = "outside-network"
+	WrongHost     Reason = "wrong-host"
+	BeforeHost    Reason = "before-host"
+	BeforeRestore Reason = "before-restore"
+	NotYet        Reason = "not-yet"
+	Expired       Reason = "expired"
+	PolicyExpired Reason = "policy-expired"
+	WrongAccount  Reason = "wrong-account"
+	WrongKey      Reason = "wrong-key"
+	WrongCommand  Reason = "wrong-command"
 )
 
 // Reasons to refuse what an admin or a pool signed.
@@ -90,36 +88,3 @@ const (
 	RevisionEarly   Reason = "revision-early"
 	RevisionIgnored Reason = "revision-ignored"
 )
-
-// Way is a feature of the policy that a grant relies on. Tests count them, to show that each one is reached.
-type Way string
-
-// The ways in.
-const (
-	WayListedApproval     Way = "listed-approval"
-	WayQuorumParts        Way = "quorum-parts"
-	WayFallback           Way = "fallback"
-	WayNoApproval         Way = "no-approval"
-	WayActive             Way = "active"
-	WayEmergency          Way = "emergency"
-	WaySSORequester       Way = "sso-requester"
-	WaySSOApprover        Way = "sso-approver"
-	WayCIJob              Way = "ci-job"
-	WayPasskey            Way = "passkey"
-	WayMFA                Way = "mfa"
-	WayLimitedEligibility Way = "limited-eligibility"
-	WayByLabel            Way = "by-label"
-	WaySharedAccount      Way = "shared-account"
-	WayOwnAccount         Way = "own-account"
-	WaySudo               Way = "sudo"
-	WayFurtherCertificate Way = "further-certificate"
-	WayExtension          Way = "extension"
-	WayAdminRole          Way = "admin-role"
-)
-
-// AllWays lists every Way.
-var AllWays = []Way{
-	WayListedApproval, WayQuorumParts, WayFallback, WayNoApproval, WayActive, WayEmergency, WaySSORequester,
-	WaySSOApprover, WayCIJob, WayPasskey, WayMFA, WayLimitedEligibility, WayByLabel, WaySharedAccount, WayOwnAccount,
-	WaySudo, WayFurtherCertificate, WayExtension, WayAdminRole,
-}

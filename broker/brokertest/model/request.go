@@ -2,10 +2,8 @@ package model
 
 import (
 	"cmp"
-	"net/netip"
 	"regexp"
 	"slices"
-	"time"
 	"unicode/utf8"
 )
 
@@ -151,32 +149,4 @@ func (r request) eligibleUntil(p *Policy, from Time, h *Host) (until Time) {
 		}
 	}
 	return until
-}
-
-// BrokersAllow checks hours and networks, which hosts leave to the brokers. An empty address skips networks.
-func (r Role) BrokersAllow(at Time, address string) Reason {
-	if address != "" && len(r.Networks) > 0 && !inNetworks(address, r.Networks) {
-		return OutsideNetwork
-	}
-	if r.Hours == nil {
-		return OK
-	}
-	if zone, err := time.LoadLocation(r.Hours.Zone); err == nil {
-		local := time.Unix(int64(at), 0).In(zone)
-		minute := (int(local.Weekday())+6)%7*24*60 + local.Hour()*60 + local.Minute()
-		for _, span := range r.Hours.Weekly {
-			if span.From <= minute && minute < span.Until {
-				return OK
-			}
-		}
-	}
-	return OutsideHours
-}
-
-func inNetworks(address string, networks []string) bool {
-	ip, _ := netip.ParseAddr(address)
-	return slices.ContainsFunc(networks, func(network string) bool {
-		prefix, _ := netip.ParsePrefix(network)
-		return prefix.Contains(ip.Unmap())
-	})
 }

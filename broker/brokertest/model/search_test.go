@@ -73,12 +73,3 @@ func TestListedKeysOpenTheSameAccountsAsInSSHDsFiles(t *testing.T) {
 		return nil
 	}).Require(t, 0, "opens: true", "opens: false")
 }
-
-func TestBrokersAllowOnlyTheRolesNetworks(t *testing.T) {
-	role := model.Role{Networks: []string{"10.0.0.0/8"}}
-	for address, want := range map[string]model.Reason{"10.1.2.3": model.OK, "11.1.2.3": model.OutsideNetwork} {
-		if got := role.BrokersAllow(1, address); got != want {
-			t.Errorf("from %s: got %q, want %q", address, got, want)
-		}
-	}
-}
