@@ -137,6 +137,47 @@ func TestShorterEligibilitySetsNewTimers(t *testing.T) {
 	m.WantPresent(stem, false)
 }
 
+func TestClockSetBackDoesNotProlongAShortenedWindow(t *testing.T) {
+	d := brokertest.New(t, func(doc *policy.Document) { doc.V = policy.Version })
+	m := newMachine(t, d)
+	stem := m.StoreDossier(d.Dossier("alice", "db-admin", "db1", 600, brokertest.Key(t), "bob"))
+	a := m.startAgent()
+	a.reconcile(t.Context())
+	m.Clock.Pass(100 * time.Second)
+	m.Clock.Set(-50*time.Second, 0)
+	shorter := hosttest.NextRevision(d, withEligibility(policy.Eligibility{Until: brokertest.Now() + 300}))
+	if err := a.takePolicy(shorter.Proofs()[1]); err != nil {
+		t.Fatal(err)
+	}
+	a.reconcile(t.Context())
+	m.WantPresent(stem, true)
+	m.Clock.Pass(220 * time.Second)
+	a.reconcile(t.Context())
+	m.WantPresent(stem, false)
+}
+
+// The timers must end the sessions on time without an agent, also if nothing may start when the window becomes shorter.
+func TestGrantThatMayNotOpenGetsShorterTimers(t *testing.T) {
+	d := brokertest.New(t, func(doc *policy.Document) { doc.V = policy.Version })
+	m := newMachine(t, d)
+	stem := m.StoreDossier(d.Dossier("alice", "db-admin", "db1", 600, brokertest.Key(t), "bob"))
+	a := m.startAgent()
+	a.reconcile(t.Context())
+	m.Clock.Set(-time.Hour, 0)
+	soon := brokertest.Now() + 300
+	shorter := hosttest.NextRevision(d, withEligibility(policy.Eligibility{Until: soon}))
+	if err := a.takePolicy(shorter.Proofs()[1]); err != nil {
+		t.Fatal(err)
+	}
+	a.reconcile(t.Context())
+	if armed := m.Units.Windows[stem]; armed.Until != soon || armed.Remaining > 10*time.Minute {
+		t.Errorf("armed for %s, in %s; want %s\n%s", armed.Until, armed.Remaining, soon, m.Log)
+	}
+	m.Clock.Set(time.Hour, 0)
+	a.reconcile(t.Context())
+	m.WantPresent(stem, true)
+}
+
 // An extension continues the window as it is on this host: where an eligibility ended the first grant earlier, there is
 // a gap.
 func TestExtensionJoinsNoWindowThatEndedEarlier(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/policy"
 	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/agent/socketdir"
@@ -108,7 +109,11 @@ func (a *Agent) openIfDue(ctx context.Context, w *window) time.Duration {
 		a.joinGroups(ctx, a.Snapshot(), w, g) // the rules may have taken a while
 		return max(0, min(shortPause, a.clock.Remaining(w.open.end)))
 	}
-	err := a.config.RunSpace.Use(func() error { return a.open(ctx, w, g) })
+	setUp := a.open
+	if s.MayOpen(g) != nil {
+		setUp = a.correctTimers
+	}
+	err := a.config.RunSpace.Use(func() error { return setUp(ctx, w, g) })
 	if a.progress.unopened.Store(&grantFailure{g.Stem, err}); err != nil {
 		w.failedOpens++
 		w.nextOpenAt = s.Boot + pauseAfter(w.failedOpens) // the time spent waiting for systemd is part of the pause
@@ -136,6 +141,9 @@ func (a *Agent) untilDue(s ledger.Snapshot, w *window) (broker.Grant, time.Durat
 		}
 		return g, min(shortPause, s.Remaining(w.open.end))
 	case s.MayOpen(g) != nil:
+		if a.mayHaveLateTimers(s, w, g) {
+			return g, w.nextOpenAt - s.Boot
+		}
 		if wait := g.From.Std().Sub(s.Wall); wait > 0 {
 			return g, min(shortPause, wait)
 		}
@@ -143,6 +151,40 @@ func (a *Agent) untilDue(s ledger.Snapshot, w *window) (broker.Grant, time.Durat
 	default:
 		return g, max(w.nextOpenAt-s.Boot, w.untilClaimIsChecked(s.Boot, held))
 	}
+}
+
+// mayHaveLateTimers reports whether a grant's unit may outlast its window, which has become shorter or has lost an
+// extension.
+func (a *Agent) mayHaveLateTimers(s ledger.Snapshot, w *window, g broker.Grant) bool {
+	if !w.onMachine || hostverify.CheckHost(g, s.Host) != nil { // endIfOver ends a grant that no longer covers the host
+		return false
+	}
+	if _, exists := a.cgroupOf(w.stem); !exists {
+		return false
+	}
+	sessionsEnd, _ := a.sessionsEnd(s, g, w.end)
+	return w.timersFor == 0 || g.Until < w.end.Wall || sessionsEnd.Wall < w.timersFor
+}
+
+// correctTimers sets the timers of a grant that may start nothing now, as when the policy has expired or the clock is
+// behind. Sudo rules that were written for a longer window are removed until it opens again.
+func (a *Agent) correctTimers(ctx context.Context, w *window, g broker.Grant) error {
+	end, err := a.deadlineOf(g)
+	if err != nil {
+		return err
+	}
+	if a.clock.Remaining(end) <= 0 {
+		return a.ledger.EndLapsed(g.Stem)
+	}
+	if f, err := a.readWindowFile(g.Stem); err != nil || g.Until < f.Until {
+		if err := a.stopStarts(w); err != nil {
+			return err
+		}
+	}
+	w.end = end
+	sessionsEnd, extension := a.sessionsEnd(a.Snapshot(), g, end)
+	_, err = a.startUnit(ctx, w, g, sessionsEnd, extension)
+	return err
 }
 
 // isUpToDate reports whether the unit, timers, rules and groups of an open grant are those it needs now.

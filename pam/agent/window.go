@@ -193,7 +193,7 @@ func (a *Agent) readWindowFile(stem broker.Stem) (f windowFile, err error) {
 }
 
 // deadlineOf returns the end of a grant's window, or the end in its window file when this boot wrote one that is
-// earlier.
+// earlier. If the window has become shorter since then, the end in the file is that much earlier too.
 func (a *Agent) deadlineOf(g broker.Grant) (clock.Deadline, error) {
 	d := a.clock.Deadline(g.Until)
 	f, err := a.readWindowFile(g.Stem)
@@ -203,7 +203,7 @@ func (a *Agent) deadlineOf(g broker.Grant) (clock.Deadline, error) {
 	case err != nil:
 		return clock.Deadline{}, fmt.Errorf("cannot read the window file of %s: %w", g.ID, err)
 	case f.BootID == a.config.BootID:
-		d.Boot = min(d.Boot, time.Duration(f.Boottime))
+		d.Boot = min(d.Boot, time.Duration(f.Boottime)-max(0, f.Until.Sub(g.Until).Std()))
 	}
 	return d, nil
 }
