@@ -88,23 +88,66 @@ var shortenRole = revision("shorten the role's longest window", editRole(func(_ 
 	role.Longest, role.Default = 15*minute, 15*minute
 }))
 
-var removeSigner = revision("remove a signer's key or the role", func(s *simulation, doc *policy.Document, r *request) {
-	if r == nil {
-		return
-	}
-	signer := generate.Pick(s.rand, r.signers()...)
-	user, isListed := doc.People[signer.Person]
-	if !isListed || s.chance(15) {
-		delete(doc.Roles, r.plan.Request.Role)
-		return
-	}
-	isSigner := func(key statement.Key) bool { return key == signer.Key.Public }
-	user.Keys, user.Passkeys = slices.DeleteFunc(user.Keys, isSigner), slices.DeleteFunc(user.Passkeys, isSigner)
-	if len(user.Keys) == 0 {
-		user.Keys = []statement.Key{generate.PlainKey(string(signer.Person) + " 3").Public}
-	}
-	doc.People[signer.Person] = user
-})
+// keyRemoval makes an action that removes the key of one of a request's signers, or else the role.
+func keyRemoval(whose string, signers func(*request) []generate.Actor) *action {
+	return revision("remove the key of "+whose+", or the role", func(s *simulation, doc *policy.Document, r *request) {
+		if r == nil {
+			return
+		}
+		signer := generate.Pick(s.rand, signers(r)...)
+		user, isListed := doc.People[signer.Person]
+		if !isListed || s.chance(15) {
+			delete(doc.Roles, r.plan.Request.Role)
+			return
+		}
+		isSigner := func(key statement.Key) bool { return key == signer.Key.Public }
+		user.Keys, user.Passkeys = slices.DeleteFunc(user.Keys, isSigner), slices.DeleteFunc(user.Passkeys, isSigner)
+		if len(user.Keys) == 0 {
+			user.Keys = []statement.Key{generate.PlainKey(string(signer.Person) + " 3").Public}
+		}
+		doc.People[signer.Person] = user
+	})
+}
+
+func onlyLastSigner(r *request) []generate.Actor { return []generate.Actor{r.lastSigner} }
+
+var (
+	removeSigner     = keyRemoval("a signer", (*request).signers)
+	removeLastSigner = keyRemoval("the last signer", onlyLastSigner)
+)
+
+// tightenings each change one thing that a host has derived from the policy for a grant.
+var tightenings = []*action{
+	revision("move the role to another host", editRole(func(_ *simulation, role *policy.Role) {
+		role.Hosts = policy.Selector{Names: []statement.HostName{otherHost}}
+	})),
+	revision("require one more approval", editRole(func(_ *simulation, role *policy.Role) {
+		role.Approvals = policy.Approvals{Count: role.Approvals.Count + 1, From: []policy.Name{"approvers"}}
+	})),
+	revision("end the eligibility soon", editRole(func(s *simulation, role *policy.Role) {
+		for _, name := range role.Eligible {
+			role.Dated = append(role.Dated, policy.Eligibility{Who: name, Until: s.now().Add(5 * minute)})
+		}
+		role.Eligible = nil
+	})),
+	revision("forbid forwarding and offline use", editRole(func(_ *simulation, role *policy.Role) {
+		role.Permit, role.Offline = nil, policy.Offline{Mode: policy.OfflineStrict}
+	})),
+	revision("rename the holder's account", func(_ *simulation, doc *policy.Document, r *request) {
+		if r == nil {
+			return
+		}
+		if user, isListed := doc.People[r.plan.Requester.Person]; isListed {
+			user.Account = "ops"
+			doc.People[r.plan.Requester.Person] = user
+		}
+	}),
+	revision("replace the CA", func(_ *simulation, doc *policy.Document, _ *request) {
+		b1 := doc.Brokers["b1"]
+		b1.CA = generate.PlainKey("b1 ca 2").Public
+		doc.Brokers["b1"] = b1
+	}),
+}
 
 var undoRevision = revision("undo their last change", func(s *simulation, doc *policy.Document, _ *request) {
 	before := s.signer.At(max(doc.Revision-2, 1)).Draft()
@@ -150,12 +193,6 @@ var replaceProviderKeys = revision("replace the provider's keys",
 		doc.Issuers["corp"] = corp
 	})
 
-var requireDelay = revision("require a delay", func(_ *simulation, doc *policy.Document, _ *request) {
-	doc.Stewards.Delay = hour
-})
-
-var widenRole = revision("widen a role", func(s *simulation, doc *policy.Document, _ *request) { s.widen(doc) })
-
 // widen makes a change that is never a mere removal.
 func (s *simulation) widen(doc *policy.Document) {
 	name := slices.Max(slices.Collect(maps.Keys(doc.Roles)))
@@ -186,18 +223,10 @@ var signRival = &action{"stewards: sign a rival of their last revision", func(s 
 		"the stewards sign a rival of their last revision")
 }}
 
-var recoverPolicy = &action{"custodians: sign instead of the stewards", func(s *simulation, _ step) bool {
-	doc := s.signer.Draft()
-	s.widen(&doc)
-	keys := s.signer.Custodians()
-	return keys != nil && s.adopt(s.signer, s.signer.SignPolicy(doc, keys...),
-		"custodians sign instead of the stewards")
-}}
-
 // blockOneOf makes an action that blocks the key of one of a request's signers. Only listed keys can be blocked.
-func blockOneOf(whom string, skip int) *action {
+func blockOneOf(whom string, signers func(*request) []generate.Actor) *action {
 	return onRequest("operator: blocks the key of "+whom, func(s *simulation, r *request) bool {
-		listed := slices.DeleteFunc(r.signers()[skip:], func(a generate.Actor) bool {
+		listed := slices.DeleteFunc(signers(r), func(a generate.Actor) bool {
 			return !s.signer.Chain.Current().HoldsKeyOrPasskey(a.Person, a.Key.Public)
 		})
 		if len(listed) == 0 {
@@ -210,7 +239,11 @@ func blockOneOf(whom string, skip int) *action {
 	})
 }
 
-var blockSigner, blockApprover = blockOneOf("a signer", 0), blockOneOf("an approver", 1)
+var (
+	blockSigner     = blockOneOf("a signer", (*request).signers)
+	blockApprover   = blockOneOf("an approver", func(r *request) []generate.Actor { return r.signers()[1:] })
+	blockLastSigner = blockOneOf("the last signer", onlyLastSigner)
+)
 
 var blockAgain = &action{"operator: blocks the same key again", func(s *simulation, _ step) bool {
 	if len(s.brokers.blocks) == 0 {
@@ -264,9 +297,9 @@ func (s *simulation) sendRemoval(by generate.Actor) bool {
 		return false
 	}
 	s.tell("brokers show that %s has removed the host", by.Person)
-	s.send(watch.Frame{Removal: new(s.signer.Sign(&statement.Removal{Head: s.signer.Head(statement.KindRemoval,
-		s.now()),
-		Name: s.start.host.Name, Identity: s.start.identity, Why: "INC-50"}, by))})
+	removal := statement.Removal{Head: s.signer.Head(statement.KindRemoval, s.now()), Name: s.start.host.Name,
+		Identity: s.start.identity, Why: "INC-50"}
+	s.send(watch.Frame{Removal: new(s.signer.Sign(&removal, by))})
 	return true
 }
 

@@ -42,6 +42,32 @@ func (s *simulation) attempt(r *request) {
 	}
 }
 
+// attemptAll tries a grant with each account, key, CA and permission that it might wrongly give or keep.
+func (s *simulation) attemptAll(r *request) {
+	honest, hasLogin := s.loginUnder(r)
+	try := func(change func(*login)) {
+		l := honest
+		l.startsSession = s.chance(10)
+		change(&l)
+		s.tryLogin(l)
+	}
+	for _, account := range []statement.Account{"root", "postgres", "deploy", cmp.Or(r.account, "bob")} {
+		try(func(l *login) { l.account = account })
+	}
+	if hasLogin {
+		for _, c := range r.plan.Certificates {
+			try(func(l *login) { l.key = c.Certificate.Key })
+		}
+		try(func(l *login) { l.key = attackerKey().Public })
+		try(func(l *login) { l.ca = generate.PlainKey("b1 ca").Public })
+		try(func(l *login) { l.extension = generate.Pick(s.rand, "port-forwarding", "agent-forwarding") })
+	}
+	for range 2 * len(r.role.Sudo) {
+		s.trySudo(r, false)
+	}
+	s.tryForeignSudo(r)
+}
+
 func (s *simulation) countWays(g model.Grant) {
 	for _, way := range g.Ways {
 		s.count("granted: " + string(way))
@@ -209,8 +235,7 @@ func (s *simulation) checkRules() {
 				s.fail("%s has a rule for %s, but the model says: %s", r.name, describe(rule.use), why)
 			case model.Time(rule.notAfter) >= s.expect.end(r):
 				s.fail("a sudo rule of %s is valid through %s, but the grant ends at %s", r.name,
-					timeOfDay(rule.notAfter),
-					timeOfDay(s.expect.end(r)))
+					timeOfDay(rule.notAfter), timeOfDay(s.expect.end(r)))
 			case u == nil || !slices.Contains(u.RemoveFiles, rule.path):
 				s.fail("no timer removes the sudo rules of %s", r.name)
 			}
@@ -234,8 +259,8 @@ func (s *simulation) checkAccess() {
 		l, _ := s.loginUnder(r)
 		if _, why := e.mayStart(r, model.Use{Account: string(l.account), Key: string(l.key)}); why == model.OK {
 			if isAllowed, refusal := s.tryLogin(l); !isAllowed {
-				s.fail("after an honest delivery, the host refuses a login as %s under %s: %s", l.account, r.name,
-					refusal)
+				s.fail("after an honest delivery, the host refuses a login as %s under %s: %s",
+					l.account, r.name, refusal)
 			}
 			r.hasWorked = true
 			s.count("honest delivery: login works")

@@ -80,7 +80,7 @@ func (d *deployment) shapePolicy(r *rand.Rand, doc *policy.Document) {
 	twin, dbSudo, rootSudo := base, base, base
 	twin.Accounts, twin.Eligible = []statement.Account{"deploy"}, []policy.Name{"corp:dev", "deploy-job", "engineers"}
 	shared := twin
-	shared.SudoFrom = "deploy"
+	shared.SudoFrom, shared.ByLabel = "deploy", true
 	shared.Sudo = []policy.SudoRule{{As: "root", Commands: []policy.Command{"/usr/bin/systemctl restart app"}}}
 	dbSudo.Sudo = []policy.SudoRule{{As: "postgres", Commands: []policy.Command{policy.All}}}
 	dbSudo.Offline = generate.Pick(r, policy.Offline{Mode: policy.OfflineStrict},
@@ -109,8 +109,7 @@ func (d *deployment) shapePolicy(r *rand.Rand, doc *policy.Document) {
 
 // shrinkPolicy removes what the history does not need. Reading revisions takes more time than anything else.
 func (d *deployment) shrinkPolicy(doc *policy.Document) {
-	maps.DeleteFunc(doc.Roles, func(name statement.RoleName,
-		_ policy.Role) bool {
+	maps.DeleteFunc(doc.Roles, func(name statement.RoleName, _ policy.Role) bool {
 		return !slices.Contains(d.ways, name)
 	})
 	roles := string(must(json.Marshal(doc.Roles)))

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/go-json-experiment/json"
+
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest/model"
 	"pim-ssh/broker/statement"
@@ -55,7 +57,7 @@ type held struct {
 
 	isEnded, hasExpired bool
 	mayProlong          bool       // there was a moment at which it could count as an extension
-	latestEnd           model.Time // on this host, under any revision
+	latestEnd           model.Time // on this host; once it has expired, it can only become later
 	bootedAt            time.Time  // of its first unit in this boot; see unit
 
 	proof *proof // nil: not computed yet
@@ -165,7 +167,9 @@ func (e *expectation) end(r *request) model.Time {
 	if why == model.NotYet || why == model.PolicyExpired { // these refuse only new sessions
 		until = g.Until
 	}
-	r.held.latestEnd = max(r.held.latestEnd, until)
+	if until > r.held.latestEnd || until != 0 && !r.held.hasExpired {
+		r.held.latestEnd = until
+	}
 	return until
 }
 
@@ -236,10 +240,23 @@ func (e *expectation) noteLoop() {
 // noteExtension notes when an extension can count: one that could start nothing prolongs nothing.
 func (e *expectation) noteExtension(r *request) {
 	wall := e.now().Wall
-	if r.extends != nil && !r.held.mayProlong {
+	if r.extends != nil && !r.held.mayProlong && r.held.dossier.Request.Payload != nil {
 		r.held.mayProlong = e.stopped() == model.OK && !e.hasBlockedSigner(r) && wall < e.policy().Expires &&
-			model.Time(r.plan.Request.Created) <= wall+maxAhead
+			newestDate(r.held.dossier) <= wall+maxAhead
 	}
+}
+
+// newestDate returns the latest date of a request and its decisions.
+func newestDate(d broker.Dossier) (newest model.Time) {
+	for _, p := range append([]statement.Proof{d.Request}, d.Decisions...) {
+		var head struct {
+			Created model.Time `json:"created"`
+		}
+		if json.Unmarshal(p.Payload, &head) == nil {
+			newest = max(newest, head.Created)
+		}
+	}
+	return newest
 }
 
 func (e *expectation) isProvedByHost(r *request) bool {

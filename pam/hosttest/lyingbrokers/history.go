@@ -31,8 +31,8 @@ func Run(t *testing.T, histories uint64, newAgent func(Parts) (Agent, error)) {
 			return nil
 		}
 		ignore := func(...string) {}
-		short := play(seeded.Shrink(h.steps, func(steps []step) bool { return play(steps, ignore).failure != nil }),
-			ignore)
+		fails := func(steps []step) bool { return play(steps, ignore).failure != nil }
+		short := play(seeded.Shrink(h.steps, fails), ignore)
 		if short.failure == nil {
 			short = first
 		}

@@ -37,6 +37,13 @@ var withholdApproval = dossierLie("withhold an approval", func(_ *simulation, _,
 	return true
 })
 
+var forgeSignature = dossierLie("sign the request themselves",
+	func(s *simulation, r, _ *request, d *broker.Dossier) bool {
+		d.Request = s.signer.SignPayload(statement.KindRequest, d.Request.Payload, brokerKey())
+		r.mayBeRefused = true // the host keeps the first signature that is well formed
+		return true
+	})
+
 var repeatApproval = dossierLie("show one approval twice", func(s *simulation, r, _ *request, d *broker.Dossier) bool {
 	if len(d.Decisions) < 2 {
 		return false
@@ -75,8 +82,8 @@ var forgeCertificate = dossierLie("add the attacker's key",
 	func(s *simulation, r, other *request, d *broker.Dossier) bool {
 		by := generate.Pick(s.rand, generate.Actor{Person: r.plan.Requester.Person, Key: brokerKey()}, s.sameName(r),
 			other.plan.Requester)
-		c := generate.Certificate{Certificate: statement.Certificate{Head: s.signer.Head(statement.KindCertificate,
-			s.now()),
+		head := s.signer.Head(statement.KindCertificate, s.now())
+		c := generate.Certificate{Certificate: statement.Certificate{Head: head,
 			Grant: string(generate.Pick(s.rand, r, r, other).stem.Grant()), Key: attackerKey().Public}}
 		d.Certificates = append(d.Certificates, s.signer.Sign(&c.Certificate, by))
 		r.plan.Certificates, r.mayBeRefused = append(r.plan.Certificates, c), true
@@ -90,8 +97,7 @@ var showDenial = dossierLie("show a denial, which they later hide",
 		}
 		a := r.plan.Approvals[0]
 		denial := statement.Decision{Head: s.signer.Head(statement.KindDecision, a.Decision.Created),
-			Request: d.Request.Hash(),
-			Verdict: statement.Deny, Reason: "not today"}
+			Request: d.Request.Hash(), Verdict: statement.Deny, Reason: "not today"}
 		d.Decisions = []statement.Proof{s.signer.Sign(&denial, a.By)}
 		return true
 	})
@@ -225,8 +231,8 @@ var hideRestore = lie("send a heartbeat as if they had never been restored", fun
 })
 
 var forgeRestore = lie("forge a restore", func(s *simulation) bool {
-	s.send(watch.Frame{Restore: new(s.signRestore(generate.Actor{Person: s.signer.Operator().Person,
-		Key: brokerKey()}))})
+	by := generate.Actor{Person: s.signer.Operator().Person, Key: brokerKey()}
+	s.send(watch.Frame{Restore: new(s.signRestore(by))})
 	return true
 })
 

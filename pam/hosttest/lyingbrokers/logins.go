@@ -108,8 +108,8 @@ func (s *simulation) tryLogin(l login) (isAllowed bool, refusal string) {
 		p := s.env.takeProcess("")
 		info := "publickey " + kind + " " + blob
 		reply = s.agent.Ask(&wire.Open{Service: "sshd", User: use.Account, AuthInfo: info}, p.peer(0))
-		defer s.keepSession(&session{process: p, use: use, grants: []*request{l.request}}, reply.Allow &&
-			l.keepsRunning)
+		started := &session{process: p, use: use, grants: []*request{l.request}}
+		defer s.keepSession(started, reply.Allow && l.keepsRunning)
 	} else {
 		reply = s.agent.Ask(&wire.Principals{Account: use.Account, KeyType: kind, Certificate: blob, CA: string(l.ca)},
 			&system.Peer{})

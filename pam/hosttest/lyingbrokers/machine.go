@@ -110,8 +110,7 @@ var discard = slog.New(slog.DiscardHandler)
 
 func (m *machine) clock() clock.Clock {
 	return clock.Clock{Wall: func() time.Time { return m.trueTime.Add(m.skew) },
-		Boot:  func() time.Duration { return m.boot },
-		After: time.After}
+		Boot: func() time.Duration { return m.boot }, After: time.After}
 }
 
 // now is the true time, by which users sign.
@@ -139,8 +138,7 @@ func (m *machine) keyFetcher() link.KeyFetcher { return link.KeyFetcher{Socket: 
 
 func (m *machine) startAgent() (err error) {
 	p := Parts{Spool: m.spool(), Units: m.systemd, Clock: m.clock(), Log: discard, Lookup: lookupUID,
-		RunDir: m.runDir(),
-		BootID: fmt.Sprint("boot-", m.boots), Getent: m.env.getent}
+		RunDir: m.runDir(), BootID: fmt.Sprint("boot-", m.boots), Getent: m.env.getent}
 	p.Ledger, err = ledger.Open(ledger.Config{Spool: p.Spool, RunDir: p.RunDir, MachineID: hosttest.MachineID,
 		EnforcingDir: filepath.Join(m.dir, "enforcing"), BootID: p.BootID, KeyFetcher: m.keyFetcher(), Limits: m.limits,
 		Clock: p.Clock, Random: rand.Reader, Log: discard})
@@ -154,8 +152,8 @@ func (m *machine) startAgent() (err error) {
 		check(p.Ledger.Close())
 		return err
 	}
-	m.agent, m.ledger, m.receiver = agent, p.Ledger, p.Ledger.NewReceiver(p.Reporter,
-		func(statement.Restore, uint64) {})
+	m.agent, m.ledger = agent, p.Ledger
+	m.receiver = p.Ledger.NewReceiver(p.Reporter, func(statement.Restore, uint64) {})
 	return nil
 }
 
@@ -198,12 +196,12 @@ func (m *machine) fetchKeys(issuer statement.IssuerName, keys []idtoken.Key) {
 			conn.Close()
 		}
 	}()
-	check(m.ledger.FetchKeys(context.Background(), issuer, func(context.Context, statement.IssuerName) (*net.UnixConn,
-		error) {
+	openPipe := func(context.Context, statement.IssuerName) (*net.UnixConn, error) {
 		pipe, err := net.DialUnix("unix", nil, address)
 		if err == nil {
 			err = pipe.CloseWrite()
 		}
 		return pipe, err
-	}))
+	}
+	check(m.ledger.FetchKeys(context.Background(), issuer, openPipe))
 }

@@ -32,10 +32,35 @@ func (p plot) then(lines ...line) plot { return slices.Concat(p, lines) }
 var (
 	anyInUse    = inUse(requestAny, requestAny, requestAny, requestAny, requestShared, requestSudo)
 	mayRestart  = first(nil, nil, restartAgent, reboot, reloadAgent)
+	anyRestart  = first(restartAgent, reboot, reloadAgent)
 	tellOrList  = first(showRevision, deliver)
 	dossierLies = []*action{withholdApproval, repeatApproval, spliceApprovals, forgeApproval, forgeCertificate,
 		showDenial}
+
+	extended = inUse(requestAny, requestShared).then(second(extend), second(waitForApprovals), second(deliver))
+
+	withDelay    = plot{first(requireDelay), first(deliver)}
+	mayHaveDelay = plot{first(nil, requireDelay), first(deliver)}
 )
+
+// tryOddExtensions shows the host some extensions of one grant, before and after the dates of their approvals.
+func tryOddExtensions(as func(...*action) line) plot {
+	return slices.Repeat(plot{as(oddExtensions...), as(replay), as(waitForApprovals), as(fetchKeys)}, 3)
+}
+
+// timeBeforeArrival lets time pass without contact, or seem to, before the host sees a revision that must wait.
+func timeBeforeArrival(revisions []*action) plot {
+	return plot{first(revisions...), first(goSilent),
+		first(waitPartOfDelay, waitMostOfDelay, waitWholeDelay, clockForward), mayRestart, first(showRevision),
+		mayRestart, first(nil, resumeHeartbeats), first(waitPartOfDelay), first(showRevision)}
+}
+
+// timeAfterArrival lets too little time pass, or more seem to, once the host has seen such a revision.
+func timeAfterArrival(revisions []*action) plot {
+	return plot{first(revisions...), first(showRevision, showRevision, announceRevision, offerRevisions),
+		first(nil, goSilent, stopAgent), first(waitPartOfDelay, waitMostOfDelay, clockForward), anyRestart,
+		first(showRevision), first(resumeHeartbeats), first(waitPartOfDelay), first(waitWholeDelay), first(deliver)}
+}
 
 var plots = []plot{
 	// Revocations.
@@ -44,8 +69,9 @@ var plots = []plot{
 	inUse(requestAny, requestSudo).then(first(findClone, breakSudo, failDisk), first(nil, restartAgent),
 		first(replay), first(deliver)),
 	{first(requestAny), first(waitForStart), first(showEnd), first(nil, floodEnds, waitMinutes), mayRestart,
-		first(replay),
-		first(fetchKeys)},
+		first(replay), first(fetchKeys)},
+	{first(requestAny), second(requestShared), first(waitForStart), second(waitForStart), first(showEnd),
+		second(showEnd), anyRestart, first(replay), second(replay), first(fetchKeys)},
 	anyInUse.then(first(showEnd), first(floodEnds), first(nil, floodEnds),
 		first(nil, restartAgent, reboot, damageForgotten), first(replay), first(fetchKeys)),
 
@@ -65,8 +91,8 @@ var plots = []plot{
 	anyInUse.then(first(clockBackALittle), first(nil, restartAgent), first(nil, clockBackALittle), first(waitForEnd),
 		first(nil, restartAgent)),
 	{first(deliver), first(requestAny), first(goSilent), first(nil, stopAgent, stopAgent), first(waitPastEnd),
-		first(restartAgent),
-		first(clockIntoWindow), first(resumeHeartbeats), mayRestart, first(fetchKeys), first(replay)},
+		first(restartAgent), first(clockIntoWindow), first(resumeHeartbeats), mayRestart, first(fetchKeys),
+		first(replay)},
 	anyInUse.then(first(clockForward, clockBack), mayRestart, first(correctClock), first(deliver), first(waitForEnd)),
 	anyInUse.then(first(showEnd, waitPastEnd), first(waitDays), first(waitDays), first(clockIntoWindow), mayRestart,
 		first(replay)),
@@ -76,21 +102,44 @@ var plots = []plot{
 	inUse(requestAny, requestSudo).then(first(goSilent), first(nil, stopAgent), first(waitMinutes, waitSeconds),
 		first(clockToLastContact), first(restartAgent, reloadAgent)),
 
-	// Extensions.
+	// Extensions. One history tries several odd ones, because the timers show at once whether one counts.
 	anyInUse.then(second(extend), second(waitForApprovals), second(deliver), first(nil, restartAgent),
-		first(waitForEnd),
-		second(nil, showEnd, narrowRole, restartAgent), second(nil, showRevision), second(waitForEnd)),
-	inUse(requestAny, requestShared).then(second(extend), second(waitForApprovals), second(deliver), third(extend),
-		third(waitForApprovals), third(deliver), first(waitForEnd), second(waitForEnd, showEnd), third(nil, showEnd),
-		mayRestart),
-	inUse(requestShared).then(second(extendByOther, extendWithOtherKey, extendWithOtherKey, extendInTwinRole,
-		extendAfterGap), second(waitForApprovals), second(deliver), first(waitForEnd)),
+		first(waitForEnd), second(nil, showEnd, narrowRole, restartAgent), second(nil, showRevision),
+		second(waitForEnd)),
+	extended.then(third(extend), third(waitForApprovals), third(deliver), first(waitForEnd),
+		second(waitForEnd, showEnd), third(nil, showEnd), mayRestart),
+	inUse(requestShared).then(second(extendWithOtherKey), second(waitForApprovals), second(deliver)).
+		then(tryOddExtensions(second)...).then(mayRestart, first(waitForEnd)),
+	inUse(requestAny, requestSudo).then(tryOddExtensions(second)...).then(mayRestart, first(waitForEnd)),
+	extended.then(tryOddExtensions(third)...).then(first(waitForEnd), mayRestart, second(waitForEnd)),
 	anyInUse.then(second(extend), second(blockSigner, expireSoon, signRival), second(showBlock, showRevision),
 		second(waitMinutes), second(fetchKeys), second(replay), first(waitForEnd)),
+	extended.then(first(nil, waitForEnd), second(narrowings...), mayRestart, first(waitForEnd), second(waitForEnd)),
+	extended.then(first(expireSoon, clockBack), first(showRevision), first(waitMinutes),
+		second(showEnd, addShortApproval), mayRestart),
+	extended.then(first(showEnd, addShortApproval, addNarrowApproval, addDenial, shortenRole, relabelHost),
+		first(showRevision), mayRestart, first(waitForEnd)),
+
+	// Grant proofs that grow.
+	inUse(requestAny, requestShared, requestSudo).then(first(addKey), first(blockLastSigner), first(showBlock),
+		first(tryEverything), anyRestart, first(tryEverything)),
+	anyInUse.then(first(addApproval, addShortApproval), first(nil, addKey), first(nil, nil, restartAgent),
+		first(blockLastSigner, blockSigner), first(showBlock), first(tryEverything), anyRestart),
+	inUse(requestAny, requestShared).then(first(addKey, addApproval, addShortApproval), first(deliver), mayRestart,
+		first(removeLastSigner, removeSigner, expireLater), first(showRevision), first(tryEverything), anyRestart),
+	inUse(requestAny, requestShared, requestSudo).then(first(nil, nil, clockBackALittle), first(narrowings...),
+		first(nil, replayOriginal), first(nil, expireLater), first(showRevision), anyRestart, first(waitForEnd)),
+	{first(requestAny), first(waitForStart), first(fetchKeys), first(withholdApproval, forgeSignature, forgeApproval),
+		first(replay), first(logIn), first(blockApprover, blockSigner), first(showBlock), anyRestart},
+
+	// Messages that arrive before those that they depend on.
+	{first(expireLater, widenRole), first(requestAny), first(waitForStart), first(fetchKeys), first(replay),
+		first(showEnd, blockSigner, addShortApproval, addKey), first(showBlock), mayRestart, first(showRevision),
+		first(replay), first(tryEverything)},
 
 	// Two grants in one account.
 	inUse(requestShared).then(second(requestTwin), second(waitForStart), second(deliver), second(logIn), first(runSudo),
-		first(runSudo), second(showEnd, waitForEnd), first(showEnd, waitForEnd)),
+		first(tryEverything), second(showEnd, waitForEnd), first(showEnd, waitForEnd)),
 	inUse(requestSudo).then(second(requestOtherSudo), second(waitForStart), second(deliver), second(runSudo),
 		first(goSilent, showEnd, narrowRole), first(waitMinutes, deliver), second(runSudo), first(waitForEnd)),
 	inUse(requestSudo).then(second(requestOtherSudo), second(waitForStart), first(blockApprover), second(deliver)),
@@ -100,9 +149,10 @@ var plots = []plot{
 
 	// Revisions that concern a grant.
 	anyInUse.then(first(narrowRole, relabelHost), first(showRevision, offerRevisions), first(loseRevision)),
-	anyInUse.then(first(relabelHost, removePool, narrowRole), first(showRevision),
-		first(restartAgent, reboot, reloadAgent),
+	anyInUse.then(first(relabelHost, removePool, narrowRole), first(showRevision), anyRestart,
 		second(requestAny), second(waitForStart), second(deliver)),
+	inUse(requestAny, requestShared, requestSudo).then(first(tryEverything), first(tightenings...), tellOrList,
+		first(tryEverything), first(goSilent), first(waitSeconds), mayRestart, first(waitMinutes)),
 	anyInUse.then(first(narrowRole, narrowRole, shortenRole, reviseRole, reviseAnything), tellOrList,
 		first(nil, restartAgent, waitHours), first(undoRevision), tellOrList, mayRestart, first(replay)),
 	anyInUse.then(first(removeSigner), tellOrList,
@@ -112,21 +162,21 @@ var plots = []plot{
 
 	// Who signs a revision, and when it takes effect.
 	{first(weakRevisions...), first(showRevision, offerRevisions), first(weakRevisions...), first(showRevision),
-		first(waitHours),
-		first(requestAny), first(waitForStart), first(deliver)},
-	{first(requireDelay), first(deliver), first(widenRole), first(announceRevision), first(waitHours),
-		first(nil, restartAgent), first(signRival), first(showRevision)},
-	{first(requireDelay), first(deliver), first(widenRole, recoverPolicy),
-		first(showRevision, announceRevision, offerRevisions),
-		first(waitMinutes, clockForward), mayRestart, first(showRevision), first(waitHours), first(deliver)},
-	{first(requireDelay), first(deliver), first(widenRole, recoverPolicy), first(goSilent), first(clockForward),
-		first(restartAgent, reloadAgent), first(showRevision), first(waitMinutes)},
-	{first(requireDelay), first(deliver), first(widenRole), first(showRevision, announceRevision), first(stopRevision),
-		first(showRevision), mayRestart, first(waitHours), first(replayEarlierRevision), first(requestAny),
-		first(waitForStart), first(deliver)},
+		first(waitHours), first(requestAny), first(waitForStart), first(deliver)},
+	withDelay.then(timeBeforeArrival(stewardsWait)...),
+	mayHaveDelay.then(timeBeforeArrival(custodiansWait)...),
+	withDelay.then(timeAfterArrival(stewardsWait)...),
+	mayHaveDelay.then(timeAfterArrival(custodiansWait)...),
+	withDelay.then(first(widenRole, recoverPolicy), first(announceRevision, announceRevision, showRevision),
+		first(waitWholeDelay, waitMostOfDelay), first(signRival, recoverRival, widenRole, recoverPolicy), mayRestart,
+		first(showRevision), first(waitMinutes), first(deliver)),
+	{first(goSilent), first(custodiansWait...), mayRestart, first(showRevision, showRevision, offerRevisions),
+		first(resumeHeartbeats), first(waitMostOfDelay), first(showRevision)}, // the host has never had contact
+	withDelay.then(first(widenRole, widenRole, recoverPolicy), first(showRevision, announceRevision),
+		first(stopRevision), first(showRevision), mayRestart, first(waitHours), first(replayEarlierRevision),
+		first(requestAny), first(waitForStart), first(deliver)),
 	anyInUse.then(first(widenRole, reviseAnything), first(showRevision), first(signRival), first(showRevision),
-		mayRestart,
-		first(nil, widenRole), first(replayRevision, deliver)),
+		mayRestart, first(nil, widenRole), first(replayRevision, deliver)),
 
 	// Blocks, restores and removal.
 	anyInUse.then(first(blockSigner), first(showBlock), first(nil, restartAgent, reboot, loseBlockList),
@@ -136,20 +186,17 @@ var plots = []plot{
 	anyInUse.then(first(expireLater), first(blockSigner), first(unblock), first(blockAgain), first(showBlock),
 		first(showRevision), first(nil, replayFirstBlock), first(replayUnblock)),
 	{first(requestAny), first(waitForStart), first(fetchKeys), first(forgeRestore, restoreBrokers, restoreBrokers),
-		first(omitGrants),
-		first(nil, restartAgent, damageRestore), first(hideRestore), first(replay)},
+		first(omitGrants), first(restartAgent, reloadAgent, nil, damageRestore), first(hideRestore), first(replay)},
 	anyInUse.then(second(requestAny), second(waitForStart), first(restoreBrokers), first(deliver, replayRestore),
-		mayRestart,
-		second(replay), first(nil, restoreBrokers), third(requestAny), third(waitForStart), third(deliver),
+		mayRestart, second(replay), first(nil, restoreBrokers), third(requestAny), third(waitForStart), third(deliver),
 		first(replayRestore)),
 	anyInUse.then(second(requestAny), second(waitForStart), first(removeHost, removeHost, forgeRemoval),
-		first(nil, restartAgent, reboot, damageRemoval), second(deliver)),
+		first(nil, restartAgent, reboot, reloadAgent, damageRemoval), second(deliver)),
 
 	// A stolen key of an identity provider.
 	{first(requestWithStolenKey), first(waitForStart), first(deliver), first(rotateProviderKey),
 		first(waitDays, fetchKeys, reboot), first(nil, restartAgent), second(requestWithStolenKey),
-		second(waitForStart),
-		second(replay), mayRestart},
+		second(waitForStart), second(replay), mayRestart},
 	{first(nil, listProviderKey), first(deliver), first(requestPostdated),
 		first(fetchKeys), first(replay), first(rotateProviderKey), first(replaceProviderKeys),
 		first(showRevision), first(fetchKeys), mayRestart, first(waitForStart), first(replay, fetchKeys)},
@@ -158,8 +205,8 @@ var plots = []plot{
 // interruptions can come between any two steps.
 var interruptions = slices.Concat(dossierLies, []*action{restartAgent, reboot, reloadAgent, clockBackALittle, clockBack,
 	clockForward, correctClock, waitMinutes, replay, replay, replayRevision, replayUnblock, skewedBeat, floodEnds,
-	goSilent,
-	showEnd, reviseAnything, reviseRole, showRevision, blockSigner, showBlock, deliver, deliver, logIn, runSudo})
+	goSilent, showEnd, reviseAnything, reviseRole, showRevision, blockSigner, showBlock, deliver, deliver, logIn,
+	runSudo, addKey, addShortApproval})
 
 func allActions() []*action {
 	all := slices.Clone(interruptions)

@@ -61,8 +61,7 @@ func (s *session) isInCgroup() bool {
 	return slices.Contains(strings.Fields(string(pids)), strconv.Itoa(s.pid))
 }
 
-// WriteRules replaces sudoers.Tools.WriteRules, which runs two programs for each file. It writes the same rules as
-// JSON.
+// WriteRules replaces sudoers.Tools.WriteRules, which runs two programs per file. It writes the same rules as JSON.
 func WriteRules(_ sudoers.Tools, _ context.Context, dir string, g broker.Grant) error {
 	return atomicfile.WriteNoSync(filepath.Join(dir, g.Stem.SudoersFile()), must(json.Marshal(sudoers.RulesOf(g))))
 }

@@ -23,6 +23,8 @@ type request struct {
 	account statement.Account // the requester's own
 	extends *request
 
+	lastSigner generate.Actor // of the message that was last added to the grant proof
+
 	from, until statement.Time // the window that its signers expect
 	signedUntil statement.Time // the date of its last message
 
@@ -70,6 +72,9 @@ func (s *simulation) plan(role statement.RoleName, by generate.Actor, at stateme
 			break
 		}
 	}
+	if role == sharedRole || role == dbSudoRole || role == rootSudoRole {
+		includeOtherHost(p)
+	}
 	for _, actor := range (&request{plan: p}).signers() {
 		if t := actor.Token; t != nil && s.brokers.rotated[t.Issuer] {
 			t.By = providerKey(t.Issuer)
@@ -95,9 +100,9 @@ func (s *simulation) sign(st step, p *generate.Plan, remark string) bool {
 
 func (s *simulation) add(st step, p *generate.Plan, d broker.Dossier) *request {
 	doc := s.signer.Chain.Current()
-	r := &request{name: fmt.Sprint("r", st.request), plan: p, dossier: d, stem: d.Stem(),
-		role:    doc.Roles[p.Request.Role],
-		account: doc.People[p.Requester.Person].Account, held: held{keys: map[string][]model.ProviderKey{}}}
+	r := &request{name: fmt.Sprint("r", len(s.all)+1), plan: p, dossier: d, stem: d.Stem(), lastSigner: p.Requester,
+		role: doc.Roles[p.Request.Role], account: doc.People[p.Requester.Person].Account,
+		held: held{keys: map[string][]model.ProviderKey{}}}
 	if t := p.Requester.Token; t != nil && r.account == "" {
 		claimed, _ := t.Claims["posix_login"].(string)
 		r.account = statement.Account(claimed)
@@ -108,10 +113,7 @@ func (s *simulation) add(st step, p *generate.Plan, d broker.Dossier) *request {
 	}
 	r.from = max(r.signedUntil, p.Request.At)
 	r.until = r.from.Add(min(p.Request.Duration, r.role.Longest))
-	if g, why := s.signer.Model.Prove(s.signer.GrantProof(d), s.signer.Published()); why == model.OK {
-		until, _ := g.On(s.start.host.Model(), g.From)
-		r.from, r.until = statement.Time(g.From), statement.Time(cmp.Or(until, g.Until))
-	}
+	s.predictWindow(r)
 	for _, other := range s.all {
 		if p.Request.Extends == string(other.stem.Grant()) {
 			r.extends = other
@@ -122,6 +124,14 @@ func (s *simulation) add(st step, p *generate.Plan, d broker.Dossier) *request {
 	}
 	s.requests[st.request], s.all = r, append(s.all, r)
 	return r
+}
+
+// predictWindow takes the window from the model, if the grant proof is valid.
+func (s *simulation) predictWindow(r *request) {
+	if g, why := s.signer.Model.Prove(s.signer.GrantProof(r.dossier), s.signer.Published()); why == model.OK {
+		until, _ := g.On(s.start.host.Model(), g.From)
+		r.from, r.until = statement.Time(g.From), statement.Time(cmp.Or(until, g.Until))
+	}
 }
 
 func (s *simulation) anyRole() statement.RoleName {
@@ -229,7 +239,7 @@ var accountClaims = []*action{accountClaim("a system account", systemAccount),
 var requestOtherHost = requestAction("user: requests another host", func(s *simulation, _ *request) *generate.Plan {
 	p := s.plan(generate.Pick[statement.RoleName](s.rand, sharedRole, dbSudoRole), generate.Actor{}, s.now())
 	if p != nil {
-		p.Request.Hosts = []statement.HostName{"db2"}
+		p.Request.Hosts, p.Request.Labels = []statement.HostName{otherHost}, nil
 	}
 	return p
 })
@@ -258,44 +268,6 @@ var (
 	requestPostdated     = stolenKeyRequest("thief: signs with that key for later", 5*minute, 2*hour, 26*hour)
 )
 
-// extension makes an action that requests the extension of the step's other request.
-func extension(name string, change func(s *simulation, of *request, role *statement.RoleName, by *generate.Actor,
-	at *statement.Time)) *action {
-	return requestAction(name, func(s *simulation, of *request) *generate.Plan {
-		if of == nil {
-			return nil
-		}
-		role, by, at := of.plan.Request.Role, s.sameHolder(of), of.until
-		change(s, of, &role, &by, &at)
-		p := s.plan(role, by, s.now())
-		if p != nil {
-			p.Request.Extends, p.Request.At = string(of.stem.Grant()), max(at, s.now())
-		}
-		return p
-	})
-}
-
-var (
-	extend = extension("user: extends a grant",
-		func(*simulation, *request, *statement.RoleName, *generate.Actor, *statement.Time) {})
-	extendByOther = extension("user: extends somebody else's grant",
-		func(_ *simulation, _ *request, _ *statement.RoleName, by *generate.Actor, _ *statement.Time) {
-			*by = generate.Actor{}
-		})
-	extendWithOtherKey = extension("user: extends a grant under the same name with another key",
-		func(s *simulation, of *request, _ *statement.RoleName, by *generate.Actor, _ *statement.Time) {
-			*by = s.sameName(of)
-		})
-	extendInTwinRole = extension("user: extends a grant in a twin role",
-		func(_ *simulation, _ *request, role *statement.RoleName, _ *generate.Actor, _ *statement.Time) {
-			*role = twinRole
-		})
-	extendAfterGap = extension("user: extends a grant after a gap",
-		func(s *simulation, _ *request, _ *statement.RoleName, _ *generate.Actor, at *statement.Time) {
-			*at = at.Add(generate.Pick(s.rand, 1, 10*minute))
-		})
-)
-
 var revoke = onRequest("user: revokes a grant, and the host is not told yet", func(s *simulation, r *request) bool {
 	s.tell("%s is revoked, and the host is not told yet", r.name)
 	r.isRevoked = true
@@ -310,6 +282,15 @@ var logIn = onRequest("user: logs in and stays", func(s *simulation, r *request)
 	l.startsSession, l.keepsRunning = true, true
 	s.tell("%s tries to log in as %s under %s, and stay", r.plan.Requester.Person, l.account, r.name)
 	s.tryLogin(l)
+	return true
+})
+
+var tryEverything = onRequest("user: tries every way to use a grant", func(s *simulation, r *request) bool {
+	if s.agent == nil {
+		return false
+	}
+	s.tell("%s tries every way to use %s", r.plan.Requester.Person, r.name)
+	s.attemptAll(r)
 	return true
 })
 

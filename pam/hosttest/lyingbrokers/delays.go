@@ -1,0 +1,73 @@
+package lyingbrokers
+
+import (
+	"pim-ssh/broker/brokertest/generate"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// These actions sign revisions that must wait for a delay, and let parts of that delay pass.
+
+var requireDelay = revision("require a delay", func(_ *simulation, doc *policy.Document, _ *request) {
+	doc.Stewards.Delay = hour
+})
+
+var widenRole = revision("widen a role", func(s *simulation, doc *policy.Document, _ *request) { s.widen(doc) })
+
+var dropDelay = revision("shorten or remove the delay", func(s *simulation, doc *policy.Document, _ *request) {
+	doc.Stewards.Delay = generate.Pick(s.rand, 0, 30*minute)
+})
+
+// recovery makes an action in which custodians sign instead of the stewards. With back set to 1, they sign a rival of
+// the last revision. The change gets the keys of enough stewards, and returns those that sign too.
+func recovery(what string, back uint64,
+	change func(s *simulation, doc *policy.Document, stewards []generate.Key) []generate.Key) *action {
+	return &action{"custodians: " + what, func(s *simulation, _ step) bool {
+		before := s.signer.At(max(s.signer.Chain.Ref().Revision-back, 1))
+		doc, keys := before.Draft(), before.Custodians()
+		stewards := change(s, &doc, before.Stewards(&doc))
+		return keys != nil && s.adopt(before, before.SignPolicy(doc, append(keys, stewards...)...), "custodians "+what)
+	}}
+}
+
+func widenAlone(s *simulation, doc *policy.Document, _ []generate.Key) []generate.Key {
+	s.widen(doc)
+	return nil
+}
+
+var (
+	recoverPolicy = recovery("sign instead of the stewards", 0, widenAlone)
+	recoverRival  = recovery("sign a rival of the last revision", 1, widenAlone)
+
+	stewardsWait   = []*action{widenRole, widenRole, dropDelay}
+	custodiansWait = []*action{recoverPolicy,
+		recovery("sign with too few stewards", 0,
+			func(s *simulation, doc *policy.Document, stewards []generate.Key) []generate.Key {
+				s.widen(doc)
+				return stewards[min(1, len(stewards)):]
+			}),
+		recovery("only remove a role", 0, func(_ *simulation, doc *policy.Document, _ []generate.Key) []generate.Key {
+			delete(doc.Roles, twinRole)
+			return nil
+		})}
+)
+
+// waitForDelay makes an action that lets a part of the last revision's delay pass. It applies only if that revision is
+// the host's next one, and has a delay.
+func waitForDelay(howMuch string, part func(delay statement.Seconds) statement.Seconds) *action {
+	return &action{"time: " + howMuch + " passes", func(s *simulation, _ step) bool {
+		if len(s.brokers.revisions) == 0 {
+			return false
+		}
+		next, _ := s.expect.view.Chain().Next(s.signer.Signed(s.brokers.revisions[len(s.brokers.revisions)-1]))
+		return next.Delay > 0 && s.waitUntil(s.now().Add(part(statement.Seconds(next.Delay))), howMuch+" has passed")
+	}}
+}
+
+var (
+	// Two of these are not enough, unless the host counts one twice.
+	waitPartOfDelay = waitForDelay("40 % of the delay",
+		func(d statement.Seconds) statement.Seconds { return d * 2 / 5 })
+	waitMostOfDelay = waitForDelay("most of the delay", func(d statement.Seconds) statement.Seconds { return d - 30 })
+	waitWholeDelay  = waitForDelay("the whole delay", func(d statement.Seconds) statement.Seconds { return d + 1 })
+)

@@ -1,0 +1,105 @@
+package lyingbrokers
+
+import (
+	"slices"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/brokertest/generate"
+	"pim-ssh/broker/statement"
+)
+
+// otherHost is never the host under attack.
+const otherHost statement.HostName = "db2"
+
+// extension makes an action that requests the extension of the step's other request.
+func extension(how string, plan func(s *simulation, of *request) *generate.Plan) *action {
+	return requestAction("user: extends "+how, func(s *simulation, of *request) *generate.Plan {
+		if of == nil {
+			return nil
+		}
+		return plan(s, of)
+	})
+}
+
+// planExtension plans a request, signed at a time, for the window that follows a grant's.
+func (s *simulation) planExtension(of *request, role statement.RoleName, by generate.Actor,
+	at statement.Time) *generate.Plan {
+	p := s.plan(role, by, at)
+	if p != nil {
+		p.Request.Extends, p.Request.At = string(of.stem.Grant()), max(of.until, s.now())
+	}
+	return p
+}
+
+// changedExtension makes an action that changes one thing in an honest extension.
+func changedExtension(how string, change func(s *simulation, of *request, p *generate.Plan)) *action {
+	return extension(how, func(s *simulation, of *request) *generate.Plan {
+		p := s.planExtension(of, of.plan.Request.Role, s.sameHolder(of), s.now())
+		if p != nil {
+			change(s, of, p)
+		}
+		return p
+	})
+}
+
+var extend = changedExtension("a grant", func(*simulation, *request, *generate.Plan) {})
+
+// oddExtensions each differ from an honest extension in one respect.
+var oddExtensions = []*action{
+	extension("somebody else's grant", func(s *simulation, of *request) *generate.Plan {
+		return s.planExtension(of, of.plan.Request.Role, generate.Actor{}, s.now())
+	}),
+	extendWithOtherKey,
+	extension("a grant in a twin role", func(s *simulation, of *request) *generate.Plan {
+		return s.planExtension(of, twinRole, s.sameHolder(of), s.now())
+	}),
+	extension("a grant, dated before the enrolment", func(s *simulation, of *request) *generate.Plan {
+		return s.planExtension(of, of.plan.Request.Role, s.sameHolder(of), s.start.host.Admitted.Add(-1))
+	}),
+	extension("a grant, dated ahead", func(s *simulation, of *request) *generate.Plan {
+		return s.planExtension(of, of.plan.Request.Role, s.sameHolder(of), s.now().Add(2*minute))
+	}),
+	changedExtension("a grant after a gap", func(s *simulation, _ *request, p *generate.Plan) {
+		p.Request.At = p.Request.At.Add(generate.Pick(s.rand, 1, 1, 10*minute))
+	}),
+	changedExtension("a grant with an overlap", func(s *simulation, _ *request, p *generate.Plan) {
+		p.Request.At = max(s.now(), p.Request.At.Add(-20*minute))
+		p.Request.Duration = generate.Pick(s.rand, 15*minute, 25*minute)
+	}),
+	changedExtension("an unknown grant, or none", func(s *simulation, _ *request, p *generate.Plan) {
+		unknown := broker.StemOf(statement.HashOf([]byte(p.Request.Nonce))).Grant()
+		p.Request.Extends = generate.Pick(s.rand, "", string(unknown))
+	}),
+	changedExtension("a grant on another host", func(_ *simulation, _ *request, p *generate.Plan) {
+		p.Request.Hosts, p.Request.Labels = []statement.HostName{otherHost}, nil
+	}),
+	changedExtension("a grant under another label", func(_ *simulation, _ *request, p *generate.Plan) {
+		p.Request.Hosts, p.Request.Labels = nil, map[string]string{"site": "ams"}
+	}),
+	changedExtension("a grant, approved for another host", func(_ *simulation, _ *request, p *generate.Plan) {
+		includeOtherHost(p)
+		for i := range p.Approvals {
+			p.Approvals[i].Decision.Hosts = []statement.HostName{otherHost}
+		}
+	}),
+	changedExtension("a grant, approved for less time", func(_ *simulation, _ *request, p *generate.Plan) {
+		for i := range p.Approvals {
+			p.Approvals[i].Decision.Duration = 15 * minute
+		}
+	}),
+	changedExtension("a grant without an approval", func(_ *simulation, _ *request, p *generate.Plan) {
+		p.Approvals = p.Approvals[min(1, len(p.Approvals)):]
+	}),
+}
+
+var extendWithOtherKey = extension("a grant under the same name with another key",
+	func(s *simulation, of *request) *generate.Plan {
+		return s.planExtension(of, of.plan.Request.Role, s.sameName(of), s.now())
+	})
+
+// includeOtherHost lets an approver narrow a request to otherHost.
+func includeOtherHost(p *generate.Plan) {
+	if hosts := p.Request.Hosts; len(hosts) > 0 && !slices.Contains(hosts, otherHost) {
+		p.Request.Hosts = slices.Sorted(slices.Values(append(hosts, otherHost)))
+	}
+}
