@@ -153,6 +153,18 @@ var approvalFlaws = []Flaw{
 	approvalFlaw("fewer hosts", isForHosts, narrowHosts),
 	approvalFlaw("names for a request by label", func(_ policy.Role, p *Plan) bool { return len(p.Request.Labels) > 0 },
 		narrowHosts),
+	{"decision: names a host of the role without the requested labels", func(d *Deployment, p *Plan) bool {
+		requested := policy.Selector{Labels: p.Request.Labels}
+		outside := only(Hosts, func(h Host) bool {
+			labels := h.Under(d.doc()).Labels
+			return d.role(p).Hosts.Selects(h.Name, labels) && !requested.Selects(h.Name, labels)
+		})
+		if len(p.Approvals) == 0 || len(p.Request.Labels) == 0 || len(outside) == 0 {
+			return false
+		}
+		p.Approvals[0].Decision.Hosts = withHost([]statement.HostName{p.Host.Name}, Pick(d.Rand, outside...).Name)
+		return true
+	}},
 	approvalFlaw("no host in common", func(role policy.Role, p *Plan) bool {
 		return hasSeveral(role, p) && isForHosts(role, p) && len(p.Request.Hosts) != 1
 	}, narrowHosts),
