@@ -1,7 +1,6 @@
 package generate
 
 import (
-	"cmp"
 	"slices"
 
 	"pim-ssh/broker/policy"
@@ -156,8 +155,9 @@ func fitMFA(doc *policy.Document, role *policy.Role) {
 
 // showsMFA reports whether tokens can show MFA for all of the names. Listed users log in at corp.
 func showsMFA(doc *policy.Document, names []policy.Name) bool {
-	return !slices.ContainsFunc(names, func(name policy.Name) bool {
-		issuer, exists := doc.Issuers[cmp.Or(doc.IssuerOf(name), "corp")]
-		return exists && issuer.Client != "" && len(issuer.SecondFactor) == 0
-	})
+	lacksMFA := func(name statement.IssuerName) bool {
+		return doc.Issuers[name].Client != "" && len(doc.Issuers[name].SecondFactor) == 0
+	}
+	return !lacksMFA("corp") &&
+		!slices.ContainsFunc(names, func(name policy.Name) bool { return lacksMFA(doc.IssuerOf(name)) })
 }
