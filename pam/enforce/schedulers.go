@@ -144,8 +144,7 @@ func (h Host) maskManagers(ctx context.Context, u *undo) error {
 		if kept[unit] {
 			continue
 		}
-		before := slices.Contains(u.Masked, unit)
-		if !before { // lingering that a session set up under a grant is not restored later
+		if !slices.Contains(u.Masked, unit) { // lingering that a session set up under a grant is not restored later
 			if err := saveLinger(string(a), u); err != nil {
 				return err
 			}
@@ -154,8 +153,7 @@ func (h Host) maskManagers(ctx context.Context, u *undo) error {
 			return err
 		}
 		// An administrator's lasting mask is not recorded as ours, so that it stays.
-		isMasked := before && units.IsMasked(unit) || units.IsMaskedPersistently(unit)
-		if unit != "" && !isMasked && !slices.Contains(names, unit) {
+		if unit != "" && !units.IsMaskedPersistently(unit) && !slices.Contains(names, unit) {
 			names = append(names, unit)
 		}
 	}

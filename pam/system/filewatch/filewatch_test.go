@@ -1,12 +1,14 @@
 package filewatch
 
 import (
+	"errors"
 	"os/exec"
 	"path/filepath"
 	"testing"
-	"time"
 
 	"golang.org/x/sys/unix"
+
+	"pim-ssh/pam/hosttest/mounttest"
 )
 
 // tree is a directory with some watched paths in it.
@@ -42,14 +44,13 @@ func (tr *tree) run(script string) {
 // awaitQuiet polls until nothing has changed after a script. Other tests may mount something meanwhile.
 func (tr *tree) awaitQuiet(script string) {
 	tr.t.Helper()
-	for end := time.Now().Add(time.Minute); ; tr.watch.Add(tr.paths...) {
+	for range 100 {
 		if tr.run(script); !tr.watch.Changed() {
 			return
 		}
-		if time.Now().After(end) {
-			tr.t.Fatalf("%q always counts as a change", script)
-		}
+		tr.watch.Add(tr.paths...)
 	}
+	tr.t.Fatalf("%q always counts as a change", script)
 }
 
 func TestEachChangeIsNoticed(t *testing.T) {
@@ -110,9 +111,80 @@ func TestWhatCannotBeWatchedHasAlwaysChanged(t *testing.T) {
 	} {
 		tr := newTree(t)
 		for range 3 {
-			if tr.watch.Add(path(tr.dir)); !tr.watch.Changed() {
+			if tr.watch.Add(append([]string{path(tr.dir)}, tr.paths...)...); !tr.watch.Changed() {
 				t.Errorf("%s, and it counts as unchanged", name)
 			}
 		}
+	}
+}
+
+func TestAMountIsAChange(t *testing.T) {
+	if !mounttest.InNamespace(t) {
+		return
+	}
+	tr := newTree(t)
+	tr.awaitQuiet(":")
+	disk := mounttest.NewDisk(t, 1)
+	if !tr.watch.Changed() {
+		t.Error("it is not noticed")
+	}
+	tr.paths = []string{disk.Dir + "/file"}
+	tr.awaitQuiet(":")
+	if tr.run("chmod 700 " + disk.Dir); !tr.watch.Changed() {
+		t.Error("the mode of a mounted directory is not noticed")
+	}
+}
+
+func TestANewPathMayHaveChangedBeforeItWasAdded(t *testing.T) {
+	tr := newTree(t)
+	tr.awaitQuiet(":")
+	if tr.watch.Add(tr.dir + "/bin/two"); !tr.watch.Changed() {
+		t.Error("it counts as unchanged")
+	}
+}
+
+func TestWithoutAWatchEverythingHasChanged(t *testing.T) {
+	var none *Watch
+	if none.Add("/"); !none.Changed() {
+		t.Error("nil says that nothing has changed")
+	}
+}
+
+func TestAPathThatCanNoLongerBeWatchedHasChanged(t *testing.T) {
+	tr := newTree(t)
+	tr.paths = []string{tr.dir + "/etc/new/below", tr.dir + "/bin/one/below", tr.dir + "/etc/loop"}
+	tr.awaitQuiet(":")
+	if tr.watch.Add(tr.dir + "/etc/loop/below"); !tr.watch.Changed() {
+		t.Error("it counts as unchanged")
+	}
+}
+
+// It changes a limit of the whole process, so it must not run in parallel.
+func TestAWatchNeedsTwoDescriptorsAndNoMore(t *testing.T) {
+	tr := newTree(t)
+	var limit unix.Rlimit
+	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &limit); err != nil {
+		t.Fatal(err)
+	}
+	// changedWith polls three times while only so many descriptors are free.
+	changedWith := func(free int) bool {
+		lowest, err := unix.Open("/", unix.O_RDONLY, 0)
+		if err = errors.Join(err, unix.Close(lowest),
+			unix.Setrlimit(unix.RLIMIT_NOFILE, &unix.Rlimit{Cur: uint64(lowest + free), Max: limit.Max})); err != nil {
+			t.Fatal(err)
+		}
+		defer unix.Setrlimit(unix.RLIMIT_NOFILE, &limit)
+		for range 3 {
+			tr.watch.Add(tr.paths...)
+		}
+		return tr.watch.Changed()
+	}
+	if !changedWith(0) || !changedWith(1) {
+		t.Error("nothing has changed, although nothing could be watched")
+	}
+	tr.awaitQuiet(":")
+	inotify := tr.watch.inotify
+	if tr.watch.Add(tr.paths...); tr.watch.inotify != inotify {
+		t.Error("it opened another descriptor")
 	}
 }
