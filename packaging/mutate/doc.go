@@ -6,7 +6,8 @@
 // compiles all mutants into the test binaries at once, through `go test -overlay`, and an environment variable selects
 // one. It first runs each top-level test without a mutant, and records which mutants would have changed a value in it.
 // A mutant then gets only those tests, until one fails: first those of its own package, then those of the packages in
-// users.txt. A mutant that no test reaches survives without a run.
+// users.txt. A mutant that no test reaches survives without a run. The tests in slow.txt never run, because every
+// survivor would cost a run of each.
 //
 // The mutants are:
 //

@@ -15,6 +15,7 @@ import (
 const (
 	reasonsDir = "packaging/mutate/survivors"
 	usersFile  = "packaging/mutate/users.txt"
+	slowFile   = "packaging/mutate/slow.txt"
 	workDir    = "build/mutate"
 )
 
@@ -83,6 +84,10 @@ func run(o options, out io.Writer) error {
 	if err != nil {
 		return err
 	}
+	slow, err := readLines(filepath.Join(o.top, slowFile))
+	if err != nil {
+		return err
+	}
 	results, err := openResults(filepath.Join(o.top, workDir, "results.jsonl"))
 	if err != nil {
 		return err
@@ -91,7 +96,7 @@ func run(o options, out io.Writer) error {
 	if err := writeOverlay(o.top, targets); err != nil {
 		return err
 	}
-	r := runner{options: o, targets: targets, results: results, suites: map[string]*suite{}, out: out}
+	r := runner{options: o, targets: targets, slow: slow, results: results, suites: map[string]*suite{}, out: out}
 	for _, t := range targets {
 		if err := r.tryTarget(t, append([]string{t.dir}, users[t.dir]...)); err != nil {
 			return err

@@ -78,6 +78,13 @@ func TestSurvivorsNeedATestOrAReason(t *testing.T) {
 	expect(t, o, false, "no such survivor: Gone: a => true", "no such survivor: checkLength: len(name) > 8 => false")
 
 	write(t, o.top, reasonsDir+"/door.txt", reasons)
+	write(t, o.top, slowFile, "door TestLong\n")
+	expect(t, o, false, "door 12 7 3 2")
+
+	write(t, o.top, slowFile, "")
+	o.force = true
+	expect(t, o, true, "door 12 9 3 0")
+	o.force = false
 	if err := os.Remove(filepath.Join(o.top, "door/long_test.go")); err != nil {
 		t.Fatal(err)
 	}

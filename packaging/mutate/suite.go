@@ -68,6 +68,9 @@ func (r *runner) suite(dir string) (*suite, error) {
 	var group errgroup.Group
 	group.SetLimit(r.jobs)
 	for name := range strings.FieldsSeq(string(list.output)) {
+		if r.isSlow(dir, name) {
+			continue
+		}
 		t := &test{name: name}
 		s.tests = append(s.tests, t)
 		group.Go(func() error { return r.recordReach(s, t) })

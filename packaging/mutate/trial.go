@@ -23,6 +23,7 @@ const (
 type runner struct {
 	options
 	targets []*target
+	slow    []string // the lines of slowFile
 	suites  map[string]*suite
 
 	mu      sync.Mutex // for the following, and for each test's success
@@ -35,6 +36,9 @@ func (r *runner) printf(format string, args ...any) {
 	defer r.mu.Unlock()
 	fmt.Fprintf(r.out, format, args...)
 }
+
+// isSlow reports whether a test is left out. Its kills in earlier runs are then ignored too.
+func (r *runner) isSlow(dir, test string) bool { return slices.Contains(r.slow, dir+" "+test) }
 
 // tryTarget tries the selected mutants against the tests of each package in turn, except where the result is known.
 func (r *runner) tryTarget(t *target, testDirs []string) error {
@@ -49,7 +53,7 @@ func (r *runner) tryTarget(t *target, testDirs []string) error {
 		m.result = result{Key: t.dir + " " + m.function + " " + m.name, Passed: map[string]string{}}
 		known, found := r.results.byKey[m.result.Key]
 		killerExists := bytes.Contains(sources[known.KillerDir], []byte("func "+known.Killer+"("))
-		if found && !r.force && (known.Killer == "" || killerExists) {
+		if found && !r.force && (known.Killer == "" || killerExists && !r.isSlow(known.KillerDir, known.Killer)) {
 			m.result = known
 		}
 	}
@@ -72,8 +76,12 @@ func (r *runner) tryTarget(t *target, testDirs []string) error {
 		}
 		var group errgroup.Group
 		group.SetLimit(r.jobs)
-		for _, m := range pending {
-			group.Go(func() error { return r.tryMutant(t, m, s, version) })
+		for _, explained := range []bool{false, true} { // those with a reason cost most, so they come last
+			for _, m := range pending {
+				if t.reasons[m.name] == explained {
+					group.Go(func() error { return r.tryMutant(t, m, s, version) })
+				}
+			}
 		}
 		if err := group.Wait(); err != nil {
 			return err
