@@ -96,8 +96,12 @@ func (a *Agent) saveExtension(extension *broker.Grant) error {
 	if err != nil {
 		return err
 	}
-	w.onMachine, w.end, w.sessionsEnd = true, end, end
-	return a.saveWindowFile(w, *extension)
+	w.end, w.sessionsEnd = end, end
+	if err := a.saveWindowFile(w, *extension); err != nil {
+		return err
+	}
+	w.onMachine = true // not earlier, or the next attempt would move the timers without the file
+	return nil
 }
 
 // continueUnderExtension keeps what runs under a lapsed grant for as long as an extension carries it, and reports

@@ -1,15 +1,20 @@
 package agent
 
 import (
+	"errors"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
+	"pim-ssh/broker"
 	"pim-ssh/broker/policy"
 	"pim-ssh/pam/clock"
+	"pim-ssh/pam/groups"
 	"pim-ssh/pam/hosttest"
+	"pim-ssh/pam/system"
 )
 
 func TestTimersDoNotMoveUntilTheExtensionAndItsSessionsAreInPlace(t *testing.T) {
@@ -104,4 +109,145 @@ func TestRevokedGrantDoesNotContinueUnderItsExtension(t *testing.T) {
 	h.revoke(first)
 	h.step()
 	h.m.WantPresent(first.Stem(), false)
+}
+
+func TestAgentDoesNotStartIfItCannotEndWhatItFinds(t *testing.T) {
+	for _, paths := range [][]string{
+		{"run/leave.sh"},
+		{"run/open/" + string(stemForTests) + ".json"},
+		{"userdb/alice:www.membership", "run/members/alice/www"},
+	} {
+		h := newManualHost(t, nil)
+		h.must(h.Close())
+		h.occupy(filepath.Join(h.m.Dir, paths[0]))
+		for _, dir := range paths[1:] {
+			h.must(os.MkdirAll(filepath.Join(h.m.Dir, dir), 0o755))
+		}
+		if _, err := h.m.newAgent(h.clock, h.log); err == nil {
+			t.Errorf("it started despite %s", paths[0])
+		}
+	}
+}
+
+func TestStrayFileAmongTheMembersIsNotTakenForAGrant(t *testing.T) {
+	h := newManualHost(t, nil)
+	h.occupy(filepath.Join(h.config.RunDir, groups.MembersDir, "erin", "logs"))
+	h.m.restart(h.testAgent)
+	h.wantLogged("cleaning up a grant", 0)
+}
+
+func TestExtensionWithADamagedWindowFileIsIgnored(t *testing.T) {
+	h := newManualHost(t, nil)
+	first := h.d.Dossier("alice", "db-login", "db1", 600, h.d.Keys["alice"], "bob")
+	second := h.d.Extension(first, 600, h.d.Keys["alice"], nil, "bob")
+	h.m.WriteFile(h.windowFilePath(second.Stem()), "{", 0o600)
+	h.must(h.takeDossier(second))
+	h.wantTimers(h.give(first), first)
+	if g := h.grantOf(second); h.saveExtension(&g.Grant) == nil {
+		t.Error("the damaged file was replaced")
+	}
+}
+
+func TestTimersDoNotMoveWhileTheExtensionCannotBeSaved(t *testing.T) {
+	h := newManualHost(t, nil)
+	first := h.grant("alice", "db-login", 600)
+	second := h.d.Extension(first, 600, h.d.Keys["alice"], nil, "bob")
+	file := h.windowFilePath(second.Stem())
+	h.must(errors.Join(h.takeDossier(second), os.RemoveAll(filepath.Dir(file))))
+	extension := h.grantOf(second).Grant
+	for range 2 {
+		if _, err := h.startUnit(t.Context(), h.windows.find(first.Stem()), h.grantOf(first).Grant,
+			h.clock.Deadline(extension.Until), &extension); err == nil {
+			t.Error("no error")
+		}
+		h.wantTimers(first, first)
+	}
+	h.must(os.Mkdir(filepath.Dir(file), 0o700))
+	h.step()
+	h.wantTimers(first, second)
+	if _, err := os.Stat(file); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestTimersDoNotMoveWhenAMovedSessionCannotBeSaved(t *testing.T) {
+	h := newManualHost(t, nil)
+	first, root := h.grant("alice", "db-admin", 600), h.grant("alice", "root", 900)
+	h.wantSession(sudoAccount("alice"), h.process(hosttest.AliceUID, "sudo --unknown"), first, root)
+	h.occupy(filepath.Join(h.sessions.dir, h.sessions.list()[0].Name()+".json"))
+	h.extend(first, 600)
+	h.wantTimers(first, first)
+}
+
+func TestRevokedExtensionGivesNoTimeWhileSystemdFails(t *testing.T) {
+	h := newManualHost(t, nil)
+	first := h.grant("alice", "db-login", 600)
+	h.revoke(h.extend(first, 600))
+	h.m.Units.OpenError = io.EOF
+	h.step()
+	if got := h.wantSession(h.loginWith("postgres", first), h.process(0, "sshd"), first); got.Seconds > 600 {
+		t.Errorf("%+v", got)
+	}
+}
+
+func TestHandoverToAnExtensionIsRepeatedUntilItSucceeds(t *testing.T) {
+	h := newManualHost(t, variants{"www": withGroup})
+	first := h.grant("alice", "www", 600)
+	second := h.extend(first, 600)
+	w, g := h.windows.find(first.Stem()), h.grantOf(first).Grant
+	want := func(when string, continues, fails bool) {
+		t.Helper()
+		if got, err := h.continueUnderExtension(t.Context(), w, g); got != continues || (err != nil) != fails {
+			t.Errorf("%s: %v, %v", when, got, err)
+		}
+	}
+	h.shell("postgres", first)
+	h.m.Clock.Pass(601 * time.Second)
+	repair := h.occupy(filepath.Join(h.config.RunDir, groups.MembersDir, "alice", "www", string(first.Stem())))
+	want("while its group stays", true, true)
+	repair()
+	h.m.Units.OpenError = io.EOF
+	want("while systemd fails", true, true)
+	h.m.Units.OpenError = nil
+	want("in the end", true, false)
+	h.m.Units.OpenError = io.EOF
+	want("once it is done", true, false)
+	h.m.Clock.Pass(h.clock.Remaining(h.windows.find(second.Stem()).end))
+	want("at the extension's end", false, false)
+}
+
+func TestNextAgentKeepsNoGrantAtItsEndOrWithADamagedWindowFile(t *testing.T) {
+	h := newManualHost(t, nil)
+	alone, first, damaged := h.grant("alice", "db-login", 300), h.grant("alice", "db-login", 600),
+		h.grant("alice", "db-login", 1200)
+	second := h.extend(first, 300)
+	h.extend(damaged, 600)
+	h.m.WriteFile(h.windowFilePath(damaged.Stem()), "{", 0o600)
+	for i, c := range []struct{ grant, atEndOf broker.Dossier }{{alone, alone}, {first, second}, {damaged, second}} {
+		h.m.Clock.Pass(h.clock.Remaining(h.windows.find(c.atEndOf.Stem()).end))
+		if _, err := h.keepUntil(h.grantOf(c.grant)); err == nil {
+			t.Errorf("grant %d is kept", i)
+		}
+	}
+}
+
+func TestSessionMovesOnlyBetweenGrantsThatContinue(t *testing.T) {
+	h := newManualHost(t, nil)
+	long, short := h.grant("alice", "db-login", 900).Stem(), h.grant("alice", "db-login", 600)
+	want := func(when string, in, other, unit broker.Stem) {
+		t.Helper()
+		if got := h.firstToEnd(system.Session{Stem: in, Grants: []broker.Stem{in, other}}); got != unit {
+			t.Errorf("%s: it belongs in %s, want %s", when, got, unit)
+		}
+	}
+	want("both continue", long, short.Stem(), short.Stem())
+	want("the other is unknown", long, stemForTests, long)
+	want("its own is unknown", stemForTests, long, stemForTests)
+	for _, gone := range []broker.Stem{long, short.Stem()} {
+		h.windows.find(gone).onMachine = false
+		want("one has been removed", long, short.Stem(), long)
+		h.windows.find(gone).onMachine = true
+	}
+	h.revoke(short)
+	want("the other is revoked", long, short.Stem(), long)
 }

@@ -2,6 +2,7 @@ package agent
 
 import (
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -218,4 +219,19 @@ func TestFindingsOfAnOlderAgentWithholdEverything(t *testing.T) {
 	if parts := ledger.NewFindings(a.loadFindings()).Parts(); len(parts) != 3 {
 		t.Errorf("withheld are %q", parts)
 	}
+}
+
+func TestOnlyAnEnforcingAgentStartsWithTheSavedFindings(t *testing.T) {
+	h := newManualHost(t, nil)
+	want := func(findings []finding.Finding) {
+		t.Helper()
+		if h.testAgent = h.m.restart(h.testAgent); !slices.Equal(h.Snapshot().Findings.All, findings) {
+			t.Errorf("%+v, want %+v", h.Snapshot().Findings.All, findings)
+		}
+	}
+	want(nil)
+	h.SetFindings(wayPast)
+	want(wayPast)
+	h.must(os.Remove(h.m.Dir + "/enforcing"))
+	want(nil)
 }

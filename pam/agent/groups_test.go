@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -299,5 +300,55 @@ func TestTimersKillProcessesWithTheGroup(t *testing.T) {
 		} else if state() == "Z" {
 			t.Errorf("%s was killed", name)
 		}
+	}
+}
+
+func TestLateLoginWithAGroupIsKilled(t *testing.T) {
+	h := newManualHost(t, variants{"www": withGroup})
+	h.grant("alice", "www", 600)
+	late := exec.Command("sleep", "600")
+	late.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: hosttest.AliceUID,
+		Gid: hosttest.AliceUID, Groups: []uint32{61133}}}
+	h.must(late.Start())
+	h.pass(time.Second)
+	_ = late.Process.Signal(syscall.SIGTERM) // ends it if the agent did not
+	if err := late.Wait(); !strings.Contains(fmt.Sprint(err), "killed") {
+		t.Errorf("%v\n%s", err, h.m.Log)
+	}
+}
+
+func TestPauseAfterAFailureDelaysJoiningButNotLeaving(t *testing.T) {
+	h := newManualHost(t, variants{"www": withGroup})
+	id := h.m.NameService().ID
+	script, err := os.ReadFile(id)
+	h.must(err)
+	h.m.WriteFile(id, "#!/bin/sh\necho 61001\n", 0o755)
+	www, admin := h.grant("alice", "www", 900), h.grant("alice", "db-admin", 600)
+	h.m.WriteFile(id, string(script), 0o755)
+	h.step()
+	h.m.wantMembers("during the pause")
+	h.wantSession(sudoAccount("alice"), h.process(hosttest.AliceUID, "sudo id"), admin, www)
+	h.pass(longPause)
+	h.m.wantMembers("after the pause", "alice:www")
+	h.windows.find(www.Stem()).nextJoinAt = h.clock.Boot() + longPause
+	h.must(os.Remove(h.m.Dir + "/enforcing"))
+	h.step()
+	h.m.wantMembers("in observe mode")
+}
+
+func TestGroupsOfAGrantAreKnownFromEitherOfItsFiles(t *testing.T) {
+	h := newManualHost(t, variants{"www": withGroup})
+	d := h.grant("alice", "www", 600)
+	w, g := h.windows.find(d.Stem()), h.grantOf(d).Grant
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	if err := h.setMembership(ctx, w, g); !strings.Contains(fmt.Sprint(err), "interrupted the lookup") {
+		t.Errorf("an interrupted lookup: %v", err)
+	}
+	h.must(h.saveWindowFile(&window{}, g))
+	byMembers := h.savedMembership(t.Context(), d.Stem())
+	h.must(errors.Join(h.saveWindowFile(w, g), os.RemoveAll(filepath.Join(h.config.RunDir, groups.MembersDir))))
+	if byWindow := h.savedMembership(t.Context(), d.Stem()); len(byMembers.Groups) != 1 || len(byWindow.Groups) != 1 {
+		t.Errorf("%+v and %+v", byMembers, byWindow)
 	}
 }

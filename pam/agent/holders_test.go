@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -8,11 +9,14 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/pam/agent/ledger"
+	"pim-ssh/pam/groups"
 	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/system"
 )
@@ -183,5 +187,65 @@ func TestClaimIsCheckedAgainAfterAPauseAndNeverTakesAnExemptAccount(t *testing.T
 			t.Errorf("the account is %q, want %q", g.Account, want)
 		}
 		m.Clock.Pass(acceptedClaimPause)
+	}
+}
+
+func TestGrantWaitsOnlyBrieflyForTheCheckOfItsClaim(t *testing.T) {
+	claim := &broker.Grant{OwnAccount: policy.OwnAccountOpen}
+	member := groups.Membership{Groups: []groups.Group{{Name: "www"}}}
+	for name, c := range map[string]struct {
+		g          ledger.Grant
+		membership groups.Membership
+		want       time.Duration
+	}{
+		"unchecked":             {g: ledger.Grant{Claim: claim}, want: claimPatience},
+		"unchecked, in a group": {ledger.Grant{Claim: claim}, member, system.NameServiceTimeout},
+		"checked":               {g: ledger.Grant{Claim: claim, IsClaimChecked: true}},
+		"not needed":            {g: ledger.Grant{Claim: &broker.Grant{}}},
+	} {
+		if got := (&window{membership: c.membership}).untilClaimIsChecked(time.Hour, c.g); got != c.want {
+			t.Errorf("%s: %v, want %v", name, got, c.want)
+		}
+	}
+}
+
+// The check of a claim may create the account.
+func TestClaimIsCheckedOnlyOnItsHostAndShortlyBeforeItsWindow(t *testing.T) {
+	h := newManualHost(t, variants{"create": func(r *policy.Role) { r.OwnAccount = policy.OwnAccountCreate }})
+	h.m.WriteFile(h.m.NameService().Getent, directory, 0o755)
+	now := h.grant("erin", "create", 1800) // her account is missing, and this agent can make none
+	later := h.give(h.d.Extension(now, 600, h.d.Keys["erin"], nil, "bob"))
+	elsewhere := h.give(h.d.Dossier("erin", "create", "db2", 600, h.d.Keys["erin"], "bob"))
+	want := func(ctx context.Context, checked ...bool) {
+		t.Helper()
+		h.checkDueClaims(ctx, nil)
+		for i, d := range []broker.Dossier{now, later, elsewhere} {
+			if h.grantOf(d).IsClaimChecked != checked[i] {
+				t.Errorf("claim %d: want it checked: %v", i, checked[i])
+			}
+		}
+	}
+	stopped, cancel := context.WithCancel(t.Context())
+	cancel()
+	want(stopped, false, false, false)
+	want(t.Context(), true, false, false)
+	h.m.Clock.Pass((h.grantOf(later).From.Sub(h.clock.Now()) - broker.MaxAhead).Std())
+	want(t.Context(), true, true, false)
+}
+
+func TestDirectoryThatIsDownTakesNoAccountAndInvalidNamesGiveNone(t *testing.T) {
+	m, corp := newDirectoryMachine(t)
+	stem, a := m.StoreDossier(claiming(m, corp, "zoe")), m.startAgent()
+	a.checkDueClaims(t.Context(), nil)
+	m.WriteFile(m.Dir+"/down", "", 0o600)
+	a.checkDueClaims(t.Context(), nil)
+	if g, _ := a.ledger.Lookup(stem); g.Account != "zoe" || strings.Contains(m.Log.String(), "account refused") {
+		t.Errorf("the account is %q\n%s", g.Account, m.Log)
+	}
+	for claimed, found := range map[statement.Account]string{"zoe,ALL": "zoe", "zoe": "zoe,ALL"} {
+		m.WriteFile(m.NameService().Getent, "#!/bin/sh\necho "+found+":x:61003:1::/:/bin/sh\n", 0o755)
+		if got, err := a.resolveClaim(t.Context(), claimed, &otherAccounts{}); !errors.Is(err, errAccountTaken) {
+			t.Errorf("%s, found as %s: %q, %v", claimed, found, got, err)
+		}
 	}
 }

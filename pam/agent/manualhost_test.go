@@ -15,6 +15,7 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/module/wire"
 	"pim-ssh/pam/storage"
@@ -149,4 +150,69 @@ func (h *manualHost) shell(account string, d broker.Dossier) *system.Peer {
 	p := h.process(hosttest.Accounts[statement.Account(account)], "sudo id")
 	h.wantSession(h.loginWith(account, d), p, d)
 	return p
+}
+
+// wantLogged checks how often the journal has a text.
+func (h *manualHost) wantLogged(text string, times int) {
+	h.t.Helper()
+	if got := strings.Count(h.m.Log.String(), text); got != times {
+		h.t.Errorf("%q is logged %d times, want %d\n%s", text, got, times, h.m.Log)
+	}
+}
+
+func (h *manualHost) grantOf(d broker.Dossier) ledger.Grant {
+	g, _ := h.ledger.Lookup(d.Stem())
+	return g
+}
+
+// withLoop calls do, and runs a round of the loop only when do asks for one.
+func (h *manualHost) withLoop(do func()) {
+	select {
+	case <-h.wake:
+	default:
+	}
+	done := make(chan struct{})
+	go func() { defer close(done); do() }()
+	for {
+		select {
+		case <-done:
+			return
+		case <-h.wake:
+			h.reconcile(h.t.Context())
+		}
+	}
+}
+
+// eventCounter passes events on to the real observer and counts them.
+type eventCounter struct {
+	Observer
+	openings, ends, sessionsOpened, sessionsClosed int
+	afterChange                                    func() // called when a grant has opened or closed
+}
+
+func (h *manualHost) countEvents() *eventCounter {
+	c := &eventCounter{Observer: h.observer, afterChange: func() {}}
+	h.observer = c
+	return c
+}
+
+func (c *eventCounter) GrantOpening(g broker.Grant, under *policy.Document) {
+	c.openings++
+	c.Observer.GrantOpening(g, under)
+}
+
+func (c *eventCounter) Ended(stem broker.Stem, how storage.EndedHow, sessions, processes int) {
+	c.ends++
+	c.Observer.Ended(stem, how, sessions, processes)
+}
+
+func (c *eventCounter) GrantOpened(g broker.Grant) { c.Observer.GrantOpened(g); c.afterChange() }
+func (c *eventCounter) GrantClosed(s broker.Stem)  { c.Observer.GrantClosed(s); c.afterChange() }
+func (c *eventCounter) SessionOpened(s system.Session) {
+	c.sessionsOpened++
+	c.Observer.SessionOpened(s)
+}
+func (c *eventCounter) SessionClosed(s system.Session) {
+	c.sessionsClosed++
+	c.Observer.SessionClosed(s)
 }

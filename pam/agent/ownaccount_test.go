@@ -15,8 +15,10 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/accounts"
+	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/module/wire"
+	"pim-ssh/pam/system"
 )
 
 // boundAccounts has real bindings, and can make no account.
@@ -203,5 +205,38 @@ func TestListedKeysOnlyAppliesToTheLocalAccountOfAnSSOUser(t *testing.T) {
 	a.checkDueClaims(t.Context(), nil)
 	if _, err := os.Stat(m.Dir + "/noted/zoe"); err != nil {
 		t.Errorf("the PAM module is not told: %v", err)
+	}
+}
+
+func TestAccountOfARoleIsNobodysOwn(t *testing.T) {
+	h := newManualHost(t, nil)
+	g := broker.Grant{Stem: stemForTests, Account: "postgres", OwnAccount: policy.OwnAccountOpen}
+	h.openGrants.add(g, hosttest.LookupUID)
+	h.wantRefusal(sshdAccount("postgres"), &system.Peer{}, "no active grant")
+	if h.checkGivesLogin(ledger.Grant{Grant: g}, "postgres") == nil {
+		t.Error("a grant opens a role's account as its holder's own")
+	}
+}
+
+func TestOnlyAnAccountThatAnSSOUserLogsInToIsNoted(t *testing.T) {
+	h := newManualHost(t, nil)
+	h.m.WriteFile(h.m.NameService().Getent, directory, 0o755)
+	h.m.WriteFile(h.m.Dir+"/passwd", "zoe:x:61003:1::/:/bin/sh\nalice:x:61001:1::/:/bin/sh\n", 0o644)
+	h.config.OwnAccounts = boundAccounts{accounts.Files{Bindings: h.m.Dir, Noted: h.m.Dir + "/noted",
+		Passwd: h.m.Dir + "/passwd"}}
+	for _, c := range []struct {
+		g            broker.Grant
+		fails, noted bool
+	}{
+		{broker.Grant{Person: "alice", Account: "alice", OwnAccount: policy.OwnAccountOpen}, false, false},
+		{broker.Grant{Person: "zoe@corp", Account: "unknown"}, true, false},
+		{broker.Grant{Person: "zoe@corp", Account: "zoe"}, false, false},
+		{broker.Grant{Person: "zoe@corp", Account: "zoe", OwnAccount: policy.OwnAccountOpen}, false, true},
+	} {
+		_, err := h.resolveOwn(t.Context(), h.ledger.Chain(), c.g, func() *otherAccounts { return &otherAccounts{} })
+		if _, missing := os.Stat(h.m.Dir + "/noted/" + string(c.g.Account)); (err != nil) != c.fails ||
+			(missing == nil) != c.noted {
+			t.Errorf("%s: %v, %v", c.g.Account, err, missing)
+		}
 	}
 }

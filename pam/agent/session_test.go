@@ -1,9 +1,12 @@
 package agent
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"testing"
+
+	"golang.org/x/sys/unix"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
@@ -84,5 +87,82 @@ func TestDamagedSessionFilesAreNotLoaded(t *testing.T) {
 	}
 	if r.skipNumbers([]string{"s-20", "s-3"}); r.lastNumber != 20 {
 		t.Errorf("the next session follows number %d", r.lastNumber)
+	}
+}
+
+func TestLoginIsReportedWhenItOpensAndWhenItsProcessesAreGone(t *testing.T) {
+	h := newManualHost(t, nil)
+	events, d := h.countEvents(), h.grant("alice", "db-login", 600)
+	p := h.shell("postgres", d)
+	if s := h.sessions.list()[0]; s.Process.Start == 0 || len(h.sessions.prepared[d.Stem()]) != 1 {
+		t.Errorf("%+v, and %v are prepared", s, h.sessions.prepared)
+	}
+	h.must(unix.PidfdSendSignal(p.Pidfd, unix.SIGKILL, nil, 0))
+	_, err := unix.Wait4(p.PID, nil, 0, nil)
+	h.must(err)
+	if h.step(); events.sessionsOpened != 1 || events.sessionsClosed != 1 {
+		t.Errorf("%+v", events)
+	}
+}
+
+func TestSessionIsSavedOnlyWhileTheNextAgentNeedsIt(t *testing.T) {
+	h := newManualHost(t, nil)
+	stem, r := h.grant("alice", "db-login", 600).Stem(), h.sessions
+	unit, _ := h.cgroupOf(stem)
+	p := h.process(0, "sudo id")
+	isSaved := func(s system.Session) bool {
+		_, err := os.Stat(filepath.Join(r.dir, s.Name()+".json"))
+		return err == nil
+	}
+	for name, c := range map[string]struct {
+		s                 system.Session
+		meanwhile         func(n uint64)
+		saved, unreported bool
+	}{
+		"pending": {system.Session{Connected: true}, func(uint64) {}, false, false},
+		"running": {system.Session{Account: "root"}, func(uint64) {}, true, true},
+		"closed":  {system.Session{Account: "root"}, func(n uint64) { r.markClosed(n) }, false, false},
+		"moved":   {system.Session{}, func(n uint64) { h.must(r.setUnit(n, stemForTests)) }, true, false},
+		"removed": {system.Session{}, func(n uint64) { r.remove(n); h.must(r.setUnit(n, stem)) }, false, false},
+	} {
+		c.s.Stem, c.s.Process.PID = stem, p.PID
+		s, err := r.start(c.s, unit)
+		h.must(errors.Join(err, hosttest.MoveProcess(unit.Child("elsewhere"), p.PID))) // its cgroup is empty
+		if (r.connectionCount() == 1) != s.Connected {
+			t.Errorf("%s: %d connections", name, r.connectionCount())
+		}
+		r.markDisconnected(s.N)
+		if c.meanwhile(s.N); isSaved(s) {
+			t.Errorf("%s: saved before its start is finished", name)
+		}
+		h.must(r.finishStart(s, 0))
+		saved := isSaved(s)
+		if _, unreported := r.remove(s.N); saved != c.saved || unreported != c.unreported {
+			t.Errorf("%s: saved %v, its end is to be reported: %v", name, saved, unreported)
+		}
+	}
+	if isSaved(system.Session{}) {
+		t.Error("an unknown session was saved")
+	}
+}
+
+func TestNoSessionStartsOutsideACgroup(t *testing.T) {
+	h := newManualHost(t, nil)
+	r, unit := h.sessions, hosttest.OpenUnit(t, h.m.Units, stemForTests)
+	for _, in := range []system.Cgroup{{}, unit} {
+		if _, err := r.start(system.Session{Process: system.Process{PID: 1 << 30}}, in); err == nil { // no such pid
+			t.Errorf("a session started in %v", in)
+		}
+	}
+	if r.prepare(stemForTests, system.Cgroup{}) == nil {
+		t.Error("a cgroup was prepared without a unit")
+	}
+	for range maxPrepared + 1 {
+		h.must(r.prepare(stemForTests, unit))
+	}
+	last := r.lastNumber
+	if r.skipNumbers([]string{"s-99999999999999999999"}); r.lastNumber != last ||
+		len(r.prepared[stemForTests]) != maxPrepared {
+		t.Errorf("the last number is %d, and %v are prepared", r.lastNumber, r.prepared)
 	}
 }

@@ -1,6 +1,8 @@
 package agent
 
 import (
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -9,8 +11,10 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/storage"
+	"pim-ssh/pam/system"
 )
 
 // Attack: alice holds a strict role and one that goes on while the host is cut off. PAM allows her because of the
@@ -102,5 +106,72 @@ func TestThreatAPersonsAccountIsNotExempt(t *testing.T) {
 	}
 	if got := hosttest.NewCaller(t, hosttest.ErinUID, 0).Ask(s.pam, sudoAccount("erin")); got.Allow {
 		t.Errorf("erin: %+v", got)
+	}
+}
+
+func TestNextAgentRefusesOnlyASudoThatIsOlderThanTheLastChangeOfRules(t *testing.T) {
+	h := newManualHost(t, nil)
+	start := func() *system.Peer { // well apart from other events, because file times are coarse
+		wait := func() {
+			from := ticksAfterBoot()
+			hosttest.WaitFor(t, "a later tick", func() bool { return ticksAfterBoot() > from+3 })
+		}
+		wait()
+		defer wait()
+		return h.process(hosttest.AliceUID, "sudo id")
+	}
+	beforeFirstAgent := start()
+	h.must(os.Remove(filepath.Join(h.config.RunDir, sudoersDir))) // as after a boot
+	h.testAgent = h.m.restart(h.testAgent)
+	old := start()
+	d := h.grant("alice", "db-admin", 600)
+	h.wantSession(sudoAccount("alice"), beforeFirstAgent, d)
+	young := start()
+	h.testAgent = h.m.restart(h.testAgent)
+	h.step()
+	h.wantRefusal(sudoAccount("alice"), old, "without exec")
+	h.openGrants.add(broker.Grant{Stem: stemForTests, Account: "alice"}, hosttest.LookupUID) // one that is just closing
+	h.wantSession(sudoAccount("alice"), young, d)
+}
+
+func TestRulesFollowAChangeOfSudo(t *testing.T) {
+	h := newManualHost(t, nil)
+	d, login := h.grant("alice", "db-admin", 600), h.grant("alice", "db-login", 600)
+	w := h.windows.find(d.Stem())
+	wantNotAfter := func(when string, want bool) {
+		t.Helper()
+		if rules := h.rulesOf(d); rules == "" || strings.Contains(rules, "NOTAFTER") != want {
+			t.Errorf("%s:\n%s", when, rules)
+		}
+	}
+	basic := *h.sudo.Load()
+	basic.Basic = true
+	h.sudo.Store(&basic)
+	w.nextOpenAt = h.clock.Boot() + time.Second
+	h.step()
+	wantNotAfter("during the pause after a failure", true)
+	h.pass(time.Second)
+	wantNotAfter("for a basic sudo", false)
+	for _, hasChanged := range []bool{true, false} {
+		from := h.rounds.count
+		h.withLoop(func() { h.CheckSudo(t.Context()) })
+		if waited := h.rounds.count >= from+2; waited != hasChanged || h.SudoLogsRuns() {
+			t.Errorf("changed %v: it waited for the loop: %v, logs: %v", hasChanged, waited, h.SudoLogsRuns())
+		}
+		wantNotAfter("after the check", true)
+	}
+	h.wantLogged("adapted the sudo rules", 1)
+	h.wantLogged("rewrote the sudo rules", 2)
+
+	w.nextOpenAt = h.clock.Boot() + time.Second
+	h.SetFindings([]finding.Finding{{ID: "planted", Kind: "widens", Withholds: finding.Parts(finding.SudoRules)}})
+	if h.step(); h.rulesOf(d) != "" {
+		t.Error("the pause delays the removal of rules")
+	}
+	logging := basic
+	logging.Log = "/run/log"
+	if h.sudo.Store(&logging); !h.SudoLogsRuns() || h.areRulesOutdated(h.Snapshot(), w, h.grantOf(d).Grant) ||
+		h.hidesRules(h.Snapshot(), h.grantOf(login).Grant) {
+		t.Error("sudo is said not to log, or rules that do not exist are to be changed")
 	}
 }

@@ -1,0 +1,108 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"pim-ssh/pam/hosttest"
+	"pim-ssh/pam/module/wire"
+	"pim-ssh/pam/system"
+)
+
+func TestFailedExchangeIsLoggedWithItsCause(t *testing.T) {
+	const late, malformed = "ended before pim-hostd answered", "malformed or unauthorised"
+	h := newManualHost(t, nil)
+	for name, c := range map[string]struct {
+		q    wire.Question
+		then func(ours *Conn, theirs *Conn) error
+		want string
+	}{
+		"an answered question": {&wire.Status{}, nil, ""},
+		"no question":          {nil, func(_, c *Conn) error { return c.CloseWrite() }, late},
+		"garbage": {nil, func(_, c *Conn) error {
+			_, err := c.Write([]byte(strings.Repeat("\xff", 64)))
+			return errors.Join(err, c.CloseWrite())
+		}, malformed},
+		"the other socket's question": {&wire.Principals{Account: "a", KeyType: "b", Certificate: "c", CA: "d"}, nil,
+			malformed},
+		"an unknown caller":           {nil, func(c, _ *Conn) error { c.FD = -1; return nil }, malformed},
+		"a caller that does not read": {&wire.Status{}, func(_, c *Conn) error { return c.CloseRead() }, late},
+		"a caller that has gone":      {sshdAccount("postgres"), func(_, c *Conn) error { return c.Close() }, late},
+		"the close of a session":      {&wire.Close{}, func(_, c *Conn) error { return c.Close() }, ""},
+	} {
+		a, b := socketPair(t)
+		ours, err := newConn(a)
+		h.must(err)
+		if c.q != nil {
+			h.must(wire.WriteQuestion(b, c.q))
+		}
+		if c.then != nil {
+			h.must(c.then(ours, &Conn{UnixConn: b}))
+		}
+		var log hosttest.Journal
+		h.handler(t.Context(), &Listener{log: log.Logger()}, h.mayAskPAM)(ours)
+		if got := log.String(); !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
+			t.Errorf("%s: %q, want %q", name, got, c.want)
+		}
+	}
+	h.wantLogged("msg=refused", 0) // nothing is decided for a caller that has gone
+	if err := h.mayAskPrincipals(&wire.Principals{}, &system.Peer{}); err != nil {
+		t.Errorf("root cannot diagnose a certificate: %v", err)
+	}
+}
+
+func TestConnectionKnowsWhenItsCallerHasFinished(t *testing.T) {
+	ours, theirs := socketPair(t)
+	c, err := newConn(ours)
+	if err != nil || c.isClosed() {
+		t.Fatalf("closed at once: %v", err)
+	}
+	if err := theirs.CloseWrite(); err != nil || !c.isClosed() || c.isAbandoned() {
+		t.Errorf("after its last message: %v", err)
+	}
+}
+
+// listen answers PAM's questions without the loop. stop returns when nothing is left to do for any answer.
+func (h *manualHost) listen(edit func(*Listener)) (path string, stop func()) {
+	path = filepath.Join(h.m.Dir, "s")
+	socket, err := Listen(path, -1, 0o600)
+	h.must(err)
+	l := NewListener(socket, h.clock, h.log)
+	edit(l)
+	ctx, cancel := context.WithCancel(h.t.Context())
+	served := make(chan error)
+	go func() { served <- l.Serve(ctx, h.handler(ctx, l, h.mayAskPAM)) }()
+	return path, func() { cancel(); h.must(<-served) }
+}
+
+func TestBusyAccountsDelayNeitherRootNorTheHelper(t *testing.T) {
+	h := newManualHost(t, nil)
+	h.status = func() string { return "ready" }
+	path, stop := h.listen(func(l *Listener) {
+		l.shares.all = nil // no slot is ever free
+		l.clock.After = func(time.Duration) <-chan time.Time { return time.After(0) }
+	})
+	defer stop()
+	for uid, want := range map[int]string{0: "ready", hosttest.HelperUID: "ready", hosttest.AliceUID: ""} {
+		if got := hosttest.NewCaller(t, uid, 0).Ask(path, &wire.Status{}); got.Text != want {
+			t.Errorf("uid %d: %+v", uid, got)
+		}
+	}
+}
+
+func TestAnsweredSessionsAreSaved(t *testing.T) {
+	h := newManualHost(t, nil)
+	d := h.grant("alice", "db-admin", 600)
+	path, stop := h.listen(func(*Listener) {})
+	hosttest.NewCaller(t, 0, 0).Ask(path, h.loginWith("postgres", d))
+	hosttest.NewCaller(t, hosttest.AliceUID, 0).Ask(path, sudoAccount("alice"))
+	stop()
+	if files, err := os.ReadDir(h.sessions.dir); len(files) != 2 {
+		t.Errorf("%v, %v\n%s", files, err, h.m.Log)
+	}
+}
