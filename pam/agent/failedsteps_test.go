@@ -251,3 +251,57 @@ func TestSessionMovesOnlyBetweenGrantsThatContinue(t *testing.T) {
 	h.revoke(short)
 	want("the other is revoked", long, short.Stem(), long)
 }
+
+func TestHaltedHostRepeatsTheCorrectionOfItsTimers(t *testing.T) {
+	h := newManualHost(t, nil)
+	first := h.grant("alice", "db-login", 600)
+	second := h.extend(first, 600)
+	h.ledger.SetCopied(true)
+	h.revoke(second)
+	h.m.Units.OpenError = io.EOF
+	h.step()
+	h.wantLogged("cannot activate a grant", 1)
+	w, g := h.windows.find(first.Stem()), h.grantOf(first).Grant
+	elsewhere := h.Snapshot()
+	elsewhere.Host.Name = "db2"
+	if h.mayHaveLateTimers(elsewhere, w, g) || h.mayHaveLateTimers(h.Snapshot(), &window{stem: w.stem}, g) {
+		t.Error("timers are to be set for another host's grant, or for one that was never set up")
+	}
+	h.m.Units.OpenError = nil
+	h.pass(longPause)
+	h.wantTimers(first, first)
+}
+
+func TestCorrectingTimersLeavesNoRulesOfALongerWindow(t *testing.T) {
+	h := newManualHost(t, nil)
+	for name, c := range map[string]struct {
+		change           func(w *window, g *broker.Grant)
+		fails, rulesStay bool
+	}{
+		"a shorter window": {func(_ *window, g *broker.Grant) { g.Until -= 100 }, false, false},
+		"no window file": {func(w *window, g *broker.Grant) {
+			h.must(os.Remove(h.windowFilePath(w.stem)))
+		}, false, false},
+		"a damaged window file": {func(w *window, _ *broker.Grant) {
+			h.m.WriteFile(h.windowFilePath(w.stem), "{", 0o600)
+		}, true, true},
+		"rules that cannot be removed": {func(w *window, g *broker.Grant) {
+			g.Until -= 100
+			h.occupy(h.sudoersPath(w.stem))
+		}, true, true},
+	} {
+		d := h.grant("alice", "db-admin", 600)
+		w, g := h.windows.find(d.Stem()), h.grantOf(d).Grant
+		c.change(w, &g)
+		err := h.correctTimers(t.Context(), w, g)
+		if _, hasRules, _ := h.m.Present(w.stem); (err != nil) != c.fails || hasRules != c.rulesStay {
+			t.Errorf("%s: %v, rules %v", name, err, hasRules)
+		}
+	}
+	d := h.grant("alice", "db-login", 600)
+	w := h.windows.find(d.Stem())
+	h.m.Clock.Pass(h.clock.Remaining(w.end))
+	if h.must(h.correctTimers(t.Context(), w, h.grantOf(d).Grant)); h.grantOf(d).Tombstone == nil {
+		t.Error("a window that has run out is not ended")
+	}
+}

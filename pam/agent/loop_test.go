@@ -54,7 +54,7 @@ func TestGrantIsDueOnlyWhenItMayOpen(t *testing.T) {
 		}
 	}
 	if h.openIfDue(t.Context(), h.windows.find(next.Stem())); h.isOpen(next) || h.isOpening(next.Stem()) ||
-		events.openings != 1 {
+		h.m.Units.Has(next.Stem()) || events.openings != 1 {
 		t.Errorf("a grant opens before its window; %d openings", events.openings)
 	}
 	h.windows.find(first.Stem()).setJoined(true) // as after a failure to take back its groups

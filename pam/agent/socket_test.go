@@ -46,7 +46,8 @@ func TestFailedExchangeIsLoggedWithItsCause(t *testing.T) {
 		}
 		var log hosttest.Journal
 		h.handler(t.Context(), &Listener{log: log.Logger()}, h.mayAskPAM)(ours)
-		if got := log.String(); !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
+		if got := log.String(); !strings.Contains(got, c.want) || (got == "") != (c.want == "") ||
+			strings.Contains(got, "<nil>") {
 			t.Errorf("%s: %q, want %q", name, got, c.want)
 		}
 	}
