@@ -34,7 +34,7 @@ func TestOnlyAnAdminRoleReplacesThePermanentAdminsOfItsKind(t *testing.T) {
 	if d.Operators = nil; d.Check() != nil {
 		t.Error(d.Check())
 	}
-	if d.Auditors = nil; !strings.Contains(fmt.Sprint(d.Check()), "auditors: is empty") {
+	if d.Auditors = nil; !strings.Contains(fmt.Sprint(d.Check()), "auditors: names no user") {
 		t.Errorf("without any auditor: %v", d.Check())
 	}
 }

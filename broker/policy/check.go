@@ -237,7 +237,7 @@ func (c *checker) checkStewards() {
 // checkOffice checks a list of people that must not be empty.
 func (c *checker) checkOffice(path []string, people []statement.Person) {
 	if len(people) == 0 {
-		c.report(path, "is empty: add at least one user")
+		c.report(path, "names no user: add at least one from people")
 	}
 	c.checkKnown(path, people)
 }

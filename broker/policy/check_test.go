@@ -37,7 +37,7 @@ func TestThreatPolicyThatLocksPeopleOutIsRefused(t *testing.T) {
 		"one person under two names": {changingRole("db-admin", func(r *Role) {
 			r.Approvals = Approvals{Count: 4, From: []Name{"approvers", "bob"}}
 		}), "from covers only 3 users"},
-		"last steward removed": {func(d *Document) { d.Stewards.People = nil }, "stewards.people: is empty"},
+		"last steward removed": {func(d *Document) { d.Stewards.People = nil }, "stewards.people: names no user"},
 		"stewards out of reach": {func(d *Document) { d.Stewards.Threshold = 2 },
 			"stewards.threshold: is 2, but people lists only 1"},
 		"stewards nobody needs": {func(d *Document) { d.Stewards.Threshold = 0 }, "stewards.threshold: is 0"},
@@ -45,8 +45,8 @@ func TestThreatPolicyThatLocksPeopleOutIsRefused(t *testing.T) {
 			`stewards.people.dave: "dave" is not listed under people`},
 		"a steward without keys": {func(d *Document) { d.People["dave"] = PersonEntry{Account: "dave"} },
 			"people.dave.keys: dave has no key"},
-		"last operator removed": {func(d *Document) { d.Operators = nil }, "operators: is empty"},
-		"last auditor removed":  {func(d *Document) { d.Auditors = nil }, "auditors: is empty"},
+		"last operator removed": {func(d *Document) { d.Operators = nil }, "operators: names no user"},
+		"last auditor removed":  {func(d *Document) { d.Auditors = nil }, "auditors: names no user"},
 		"last broker removed":   {func(d *Document) { d.Brokers = nil }, "brokers: is empty"},
 		"everybody removed":     {func(d *Document) { d.People = nil }, "people: is empty"},
 		"a second account of one person for self-approval": {

@@ -29,4 +29,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:11:1: operators: is empty: add at least one user
+# want: policy.yaml:11:1: operators: names no user: add at least one from people

@@ -29,4 +29,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:10:3: stewards.people: is empty: add at least one user
+# want: policy.yaml:10:3: stewards.people: names no user: add at least one from people
