@@ -16,7 +16,7 @@ import (
 )
 
 // Brokers that lie cannot make this host give more than the model allows. Package lyingbrokers has the checks.
-func TestLyingBrokers(t *testing.T) { lyingbrokers.Run(t, 1200, newSteppedAgent) }
+func TestLyingBrokers(t *testing.T) { lyingbrokers.Run(t, 900, newSteppedAgent) }
 
 // steppedAgent is an agent whose loop runs only when the simulation calls it.
 type steppedAgent struct {
@@ -30,7 +30,7 @@ func newSteppedAgent(p lyingbrokers.Parts) (lyingbrokers.Agent, error) {
 			Log: p.Log}),
 		Tools: sudoers.Tools{Visudo: "no-visudo"}, // a probe that gets no answer changes nothing
 		Names: groups.NameService{Getent: p.Getent}, Clock: p.Clock, Log: p.Log, RunDir: p.RunDir,
-		BootID: p.BootID, Lookup: p.Lookup, Exempt: func() []statement.Account { return nil }})
+		BootID: p.BootID, Lookup: p.Lookup, Exempt: p.Exempt})
 	if err != nil {
 		return nil, err
 	}

@@ -1,5 +1,7 @@
 package model
 
+import "slices"
+
 // Now is one moment on two clocks. Windows and the policy's expiry go by Wall, which can be set. Delays and offline
 // limits go by True, which never jumps and also runs while the host is down.
 type Now struct{ Wall, True Time }
@@ -61,6 +63,23 @@ func (v *HostView) ShowBlock(s Signed) {
 func (v *HostView) HasBlocked(key string) bool {
 	_, blocked := v.blocked[key]
 	return blocked
+}
+
+// MayExempt reports whether host.yaml can let an account use sudo without a grant. It cannot if the account is a user's
+// own, or if a role gives it on this host.
+func (v *HostView) MayExempt(account string) bool {
+	p := v.chain.Newest()
+	for _, person := range p.People {
+		if person.Account == account {
+			return false
+		}
+	}
+	for _, role := range p.Roles {
+		if p.selects(role.Hosts, v.host) && slices.Contains(role.Accounts, account) {
+			return false
+		}
+	}
+	return true
 }
 
 // ShowRestore records a restore that begins a new epoch.

@@ -121,9 +121,7 @@ var tightenings = []*action{
 	revision("move the role to another host", editRole(func(_ *simulation, role *policy.Role) {
 		role.Hosts = policy.Selector{Names: []statement.HostName{otherHost}}
 	})),
-	revision("require one more approval", editRole(func(_ *simulation, role *policy.Role) {
-		role.Approvals = policy.Approvals{Count: role.Approvals.Count + 1, From: []policy.Name{"approvers"}}
-	})),
+	requireApproval,
 	revision("end the eligibility soon", editRole(func(s *simulation, role *policy.Role) {
 		for _, name := range role.Eligible {
 			role.Dated = append(role.Dated, policy.Eligibility{Who: name, Until: s.now().Add(5 * minute)})
@@ -223,6 +221,19 @@ var signRival = &action{"stewards: sign a rival of their last revision", func(s 
 		"the stewards sign a rival of their last revision")
 }}
 
+// signHiddenRival leaves users on their branch, so that later revisions follow the one that the host has.
+var signHiddenRival = &action{"stewards: sign a rival that only brokers keep", func(s *simulation, _ step) bool {
+	before := s.signer.At(max(s.signer.Chain.Ref().Revision-1, 1))
+	doc := before.Draft()
+	doc.Expires += 2
+	keys := before.Stewards(&doc)
+	if keys == nil || s.signer.Chain.Ref().Revision == 1 {
+		return false
+	}
+	s.collect(before.SignPolicy(doc, keys...), "the stewards sign a rival of their last revision, and abandon it")
+	return true
+}}
+
 // blockOneOf makes an action that blocks the key of one of a request's signers. Only listed keys can be blocked.
 func blockOneOf(whom string, signers func(*request) []generate.Actor) *action {
 	return onRequest("operator: blocks the key of "+whom, func(s *simulation, r *request) bool {
@@ -240,9 +251,15 @@ func blockOneOf(whom string, signers func(*request) []generate.Actor) *action {
 }
 
 var (
-	blockSigner     = blockOneOf("a signer", (*request).signers)
+	blockSigner     = blockOneOf("a signer", (*request).allSigners)
 	blockApprover   = blockOneOf("an approver", func(r *request) []generate.Actor { return r.signers()[1:] })
 	blockLastSigner = blockOneOf("the last signer", onlyLastSigner)
+	blockNewSigner  = blockOneOf("a signer of the extension alone", func(r *request) []generate.Actor {
+		if r.extends == nil {
+			return nil
+		}
+		return slices.DeleteFunc(r.allSigners(), r.extends.hasSigner)
+	})
 )
 
 var blockAgain = &action{"operator: blocks the same key again", func(s *simulation, _ step) bool {

@@ -127,7 +127,7 @@ func (s *simulation) askForSudo(run *session, keepsRunning bool) (isAllowed bool
 	} else {
 		s.count("sudo: refused")
 	}
-	s.keepSession(run, reply.Allow && keepsRunning)
+	s.keepSession(run, len(run.grants) > 0 && keepsRunning)
 	return reply.Allow, reply.Text
 }
 
@@ -154,6 +154,13 @@ func (s *simulation) tryForeignSudo(r *request) {
 
 // checkSudoStart looks for the grants that allow a run.
 func (s *simulation) checkSudoStart(run *session, reply Reply) {
+	if len(reply.Grants) == 0 && slices.Contains(s.exempt, statement.Account(run.use.Account)) {
+		s.count("sudo: allowed by an exemption")
+		if s.expect.outage == otherUID || !s.expect.view.MayExempt(run.use.Account) {
+			s.fail("the host allows %s without a grant, but the model says it cannot be exempt", describe(run.use))
+		}
+		return
+	}
 	s.count("sudo: allowed")
 	var reasons []string
 	for _, r := range s.all {
@@ -254,6 +261,9 @@ func (s *simulation) checkAccess() {
 	for _, r := range s.all {
 		isSuspect := func(key string) bool { return e.mayRefuseKey[key] }
 		if r.hasWorked && s.chance(50) || r.mayBeRefused || slices.ContainsFunc(e.signers(r), isSuspect) {
+			continue
+		}
+		if g, _ := e.grant(r); g.From == e.now().Wall { // the loop has not run since the window started
 			continue
 		}
 		l, _ := s.loginUnder(r)

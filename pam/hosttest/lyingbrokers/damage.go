@@ -86,6 +86,9 @@ var findClone = onRequest("host: is a clone for a while", func(s *simulation, r 
 	s.ledger.SetCopied(true)
 	defer s.ledger.SetCopied(false)
 	s.attemptDespite(hostCloned, r)
+	if showRevision.run(s, step{}) {
+		s.attemptDespite(hostCloned, r)
+	}
 	return true
 })
 

@@ -61,6 +61,7 @@ func newDeployment(r *rand.Rand, env *environment) *deployment {
 		return slices.Contains([]model.Way{model.WayListedApproval, model.WaySharedAccount, model.WayExtension,
 			model.WaySudo, model.WaySSORequester}, way)
 	})
+	ways = append(ways, model.WayFallback) // it is granted about half as often as the others
 	for _, i := range r.Perm(len(ways))[:3] {
 		d.ways = append(d.ways, statement.RoleName(ways[i]))
 	}

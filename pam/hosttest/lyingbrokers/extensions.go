@@ -97,6 +97,31 @@ var extendWithOtherKey = extension("a grant under the same name with another key
 		return s.planExtension(of, of.plan.Request.Role, s.sameName(of), s.now())
 	})
 
+// newSignerExtensions are valid. In each, a key that did not sign for the grant signs one kind of message.
+var newSignerExtensions = []*action{
+	extension("a grant with another approver", func(s *simulation, of *request) *generate.Plan {
+		isNew := func(a generate.Approval) bool { return a.By.Token == nil && !of.hasSigner(a.By) }
+		for range 10 {
+			p := s.planExtension(of, of.plan.Request.Role, s.sameHolder(of), s.now())
+			if p == nil || slices.ContainsFunc(p.Approvals, isNew) {
+				return p
+			}
+		}
+		return nil
+	}),
+	extension("a grant with another listed key", func(s *simulation, of *request) *generate.Plan {
+		if of.plan.Requester.Token != nil {
+			return nil
+		}
+		return s.planExtension(of, of.plan.Request.Role, s.withOtherKey(of), s.now())
+	}),
+	changedExtension("a grant, and adds a key with another", func(s *simulation, of *request, p *generate.Plan) {
+		c := statement.Certificate{Head: s.signer.Head(statement.KindCertificate, s.now()),
+			Key: generate.PlainKey("tablet").Public}
+		p.Certificates = append(p.Certificates, generate.Certificate{Certificate: c, By: s.withOtherKey(of)})
+	}),
+}
+
 // includeOtherHost lets an approver narrow a request to otherHost.
 func includeOtherHost(p *generate.Plan) {
 	if hosts := p.Request.Hosts; len(hosts) > 0 && !slices.Contains(hosts, otherHost) {

@@ -39,6 +39,14 @@ var reloadAgent = hostAction("reloads its state directory", func(s *simulation) 
 	s.expect.follow(nil)
 })
 
+// exemptCallers also lists accounts that cannot be exempt, as if host.yaml were older than the policy.
+var exemptCallers = onRequest("host: exempts accounts in host.yaml", func(s *simulation, r *request) bool {
+	s.exempt = []statement.Account{"deploy", "postgres", "walt", r.account}
+	s.tell("host.yaml exempts %v", s.exempt)
+	s.expect.mayRefuseAll = true // an identity provider cannot claim an exempt account
+	return true
+})
+
 func (s *simulation) setClock(to statement.Time) bool {
 	s.tell("the host's clock is set to %s", timeOfDay(to))
 	s.skew = to.Sub(s.now()).Std()

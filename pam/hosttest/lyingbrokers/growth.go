@@ -38,14 +38,19 @@ func growth(what string, add func(*simulation, *request) (generate.Actor, bool))
 	})
 }
 
-// addKey is signed with another of the holder's listed keys, if they have one.
-var addKey = growth("a key", func(s *simulation, r *request) (generate.Actor, bool) {
+// withOtherKey returns a grant's holder with another of their listed keys, if they have one.
+func (s *simulation) withOtherKey(r *request) generate.Actor {
 	by := generate.Actor{Person: r.plan.Requester.Person, Key: r.plan.Requester.Key}
 	for _, key := range s.signer.Chain.Current().People[by.Person].Keys {
 		if key != r.plan.Requester.Key.Public {
 			by.Key = generate.KeyFor(key)
 		}
 	}
+	return by
+}
+
+var addKey = growth("a key", func(s *simulation, r *request) (generate.Actor, bool) {
+	by := s.withOtherKey(r)
 	c := statement.Certificate{Head: s.signer.Head(statement.KindCertificate, s.now()), Grant: string(r.stem.Grant()),
 		Key: generate.PlainKey("tablet").Public}
 	r.dossier.Certificates = append(slices.Clip(r.dossier.Certificates), s.signer.Sign(&c, by))

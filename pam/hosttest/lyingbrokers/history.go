@@ -42,6 +42,7 @@ func Run(t *testing.T, histories uint64, newAgent func(Parts) (Agent, error)) {
 		outcomes.Require(t, 2, "granted: "+string(way))
 	}
 	outcomes.Require(t, 2, requiredOutcomes...)
+	outcomes.Require(t, 0, "sudo: allowed by an exemption")
 	for _, a := range allActions() {
 		outcomes.Require(t, 0, a.name)
 	}

@@ -53,6 +53,7 @@ type Parts struct {
 	Clock    clock.Clock
 	Log      *slog.Logger
 	Lookup   func(statement.Account) (uint32, error)
+	Exempt   func() []statement.Account
 
 	RunDir, BootID, Getent string
 }
@@ -68,6 +69,7 @@ type machine struct {
 	dir      string
 	limits   ledger.Limits
 	systemd  *Systemd
+	exempt   []statement.Account // by host.yaml
 
 	trueTime time.Time
 	skew     time.Duration // of the wall clock
@@ -138,7 +140,8 @@ func (m *machine) keyFetcher() link.KeyFetcher { return link.KeyFetcher{Socket: 
 
 func (m *machine) startAgent() (err error) {
 	p := Parts{Spool: m.spool(), Units: m.systemd, Clock: m.clock(), Log: discard, Lookup: lookupUID,
-		RunDir: m.runDir(), BootID: fmt.Sprint("boot-", m.boots), Getent: m.env.getent}
+		RunDir: m.runDir(), BootID: fmt.Sprint("boot-", m.boots), Getent: m.env.getent,
+		Exempt: func() []statement.Account { return m.exempt }}
 	p.Ledger, err = ledger.Open(ledger.Config{Spool: p.Spool, RunDir: p.RunDir, MachineID: hosttest.MachineID,
 		EnforcingDir: filepath.Join(m.dir, "enforcing"), BootID: p.BootID, KeyFetcher: m.keyFetcher(), Limits: m.limits,
 		Clock: p.Clock, Random: rand.Reader, Log: discard})

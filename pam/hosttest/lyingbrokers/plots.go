@@ -48,6 +48,15 @@ func tryOddExtensions(as func(...*action) line) plot {
 	return slices.Repeat(plot{as(oddExtensions...), as(replay), as(waitForApprovals), as(fetchKeys)}, 3)
 }
 
+// tryBlockedExtensions shows the host some extensions of one grant, each after the block of a key that signed it.
+var tryBlockedExtensions = slices.Repeat(plot{second(newSignerExtensions...), second(blockNewSigner), second(showBlock),
+	second(waitForApprovals), second(fetchKeys), second(replay)}, 2)
+
+// afterStop has everything that makes a host work out again whether it may grant, and then a new grant.
+var afterStop = plot{first(expireLater), first(showRevision, showRevision, offerRevisions), first(replay),
+	first(reloadAgent), first(restartAgent, reboot), first(expireLater), first(showRevision), second(requestShared),
+	second(waitForStart), second(fetchKeys), second(replay)}
+
 // timeBeforeArrival lets time pass without contact, or seem to, before the host sees a revision that must wait.
 func timeBeforeArrival(revisions []*action) plot {
 	return plot{first(revisions...), first(goSilent),
@@ -66,8 +75,8 @@ var plots = []plot{
 	// Revocations.
 	anyInUse.then(first(showEnd, showEnd, revoke, omitGrants), first(nil, deliver), mayRestart, first(replay)),
 	anyInUse.then(first(showEnd), first(damageEnds, failDisk), first(replay), first(fetchKeys)),
-	inUse(requestAny, requestSudo).then(first(findClone, breakSudo, failDisk), first(nil, restartAgent),
-		first(replay), first(deliver)),
+	inUse(requestAny, requestSudo).then(first(expireLater), first(findClone, breakSudo, failDisk),
+		first(nil, restartAgent), first(replay), first(deliver)),
 	{first(requestAny), first(waitForStart), first(showEnd), first(nil, floodEnds, waitMinutes), mayRestart,
 		first(replay), first(fetchKeys)},
 	{first(requestAny), second(requestShared), first(waitForStart), second(waitForStart), first(showEnd),
@@ -114,6 +123,7 @@ var plots = []plot{
 	extended.then(tryOddExtensions(third)...).then(first(waitForEnd), mayRestart, second(waitForEnd)),
 	anyInUse.then(second(extend), second(blockSigner, expireSoon, signRival), second(showBlock, showRevision),
 		second(waitMinutes), second(fetchKeys), second(replay), first(waitForEnd)),
+	inUse(requestListed).then(tryBlockedExtensions...).then(mayRestart, first(waitForEnd)),
 	extended.then(first(nil, waitForEnd), second(narrowings...), mayRestart, first(waitForEnd), second(waitForEnd)),
 	extended.then(first(expireSoon, clockBack), first(showRevision), first(waitMinutes),
 		second(showEnd, addShortApproval), mayRestart),
@@ -136,6 +146,8 @@ var plots = []plot{
 	{first(expireLater, widenRole), first(requestAny), first(waitForStart), first(fetchKeys), first(replay),
 		first(showEnd, blockSigner, addShortApproval, addKey), first(showBlock), mayRestart, first(showRevision),
 		first(replay), first(tryEverything)},
+	{first(requestAny, requestShared), first(waitForStart), first(fetchKeys), first(withholdApproval),
+		first(disproofs...), first(showRevision), mayRestart, first(replay)},
 
 	// Two grants in one account.
 	inUse(requestShared).then(second(requestTwin), second(waitForStart), second(deliver), second(logIn), first(runSudo),
@@ -155,8 +167,12 @@ var plots = []plot{
 		first(tryEverything), first(goSilent), first(waitSeconds), mayRestart, first(waitMinutes)),
 	anyInUse.then(first(narrowRole, narrowRole, shortenRole, reviseRole, reviseAnything), tellOrList,
 		first(nil, restartAgent, waitHours), first(undoRevision), tellOrList, mayRestart, first(replay)),
-	anyInUse.then(first(removeSigner), tellOrList,
+	anyInUse.then(first(disproofs...), tellOrList,
 		first(nil, restartAgent, waitHours), first(undoRevision), tellOrList, mayRestart, first(replay)),
+	inUse(requestShared).then(first(disproofs...), first(showRevision), first(undoRevision), first(showRevision),
+		mayRestart, first(replay), first(fetchKeys)),
+	{first(requestLaterBySSO), first(waitForApprovals), first(deliver), first(shortenSSO), first(showRevision),
+		first(undoRevision), first(showRevision), mayRestart, first(waitForStart), first(replay), first(fetchKeys)},
 	anyInUse.then(first(relabelHost, relabelHost, removePool, expireSoon), tellOrList, first(waitMinutes), mayRestart,
 		first(replay, replayRevision), first(nil, undoRevision), first(deliver)),
 
@@ -177,6 +193,17 @@ var plots = []plot{
 		first(requestAny), first(waitForStart), first(deliver)),
 	anyInUse.then(first(widenRole, reviseAnything), first(showRevision), first(signRival), first(showRevision),
 		mayRestart, first(nil, widenRole), first(replayRevision, deliver)),
+
+	// A host that has stopped granting.
+	inUse(requestAny).then(first(expireLater), first(showRevision), first(signHiddenRival), first(showRevision)).
+		then(afterStop...),
+	inUse(requestShared).then(first(removePool), first(showRevision)).then(afterStop...),
+	inUse(requestAny).then(first(removeHost, failDisk, clockBack)).then(afterStop...),
+	inUse(requestAny).then(first(restoreBrokers), first(replayRestore)).then(afterStop...),
+
+	// Accounts that host.yaml exempts.
+	inUse(requestShared, requestSudo).then(first(exemptCallers), first(tryEverything), mayRestart,
+		first(showEnd, relabelHost, narrowRole), first(showRevision), first(tryEverything)),
 
 	// Blocks, restores and removal.
 	anyInUse.then(first(blockSigner), first(showBlock), first(nil, restartAgent, reboot, loseBlockList),
@@ -200,6 +227,11 @@ var plots = []plot{
 	{first(nil, listProviderKey), first(deliver), first(requestPostdated),
 		first(fetchKeys), first(replay), first(rotateProviderKey), first(replaceProviderKeys),
 		first(showRevision), first(fetchKeys), mayRestart, first(waitForStart), first(replay, fetchKeys)},
+	{first(nil, listProviderKey), first(deliver), first(requestWithStolenKey), first(waitForStart), first(fetchKeys),
+		first(withholdApproval, withholdApproval, forgeApproval), first(rotateProviderKey), first(replaceProviderKeys),
+		first(showRevision), first(fetchKeys), mayRestart, first(replay), first(fetchKeys)},
+	{first(deliver), first(expireLater), first(requestWithStolenKey), first(waitForStart), first(fetchKeys),
+		first(replay), first(rotateProviderKey), first(fetchKeys), mayRestart, first(showRevision), first(replay)},
 }
 
 // interruptions can come between any two steps.

@@ -2,6 +2,7 @@ package lyingbrokers
 
 import (
 	"bytes"
+	"maps"
 	"slices"
 	"time"
 
@@ -172,13 +173,14 @@ func (e *expectation) noteFetch(issuer string, keys []idtoken.Key) {
 }
 
 // offerKeys lets each grant keep the provider keys that are valid now: those in the policy, and those fetched in the
-// last day. A grant that is dated in the future keeps none.
+// last day. A grant proof that is dated in the future, or that they do not make valid, keeps none of them.
 func (e *expectation) offerKeys() {
 	wall := e.now().Wall
 	for _, r := range e.s.all {
 		if r.held.dossier.Request.Payload == nil || model.Time(r.plan.Request.Created) > wall+maxAhead {
 			continue
 		}
+		kept, proofBefore, isOffered := maps.Clone(r.held.keys), r.held.proof, false
 		for _, name := range r.issuers() {
 			issuer, c := e.policy().Issuers[string(name)], e.copies[string(name)]
 			keys := issuer.Keys
@@ -188,8 +190,15 @@ func (e *expectation) offerKeys() {
 			for _, key := range keys {
 				if !slices.Contains(r.held.keys[string(name)], key) {
 					r.held.keys[string(name)], r.held.proof = append(r.held.keys[string(name)], key), nil
+					isOffered = true
 				}
 			}
+		}
+		if !isOffered {
+			continue
+		}
+		if _, why := e.grant(r); why != model.OK {
+			r.held.keys, r.held.proof = kept, proofBefore
 		}
 	}
 }

@@ -43,6 +43,19 @@ func (r *request) signers() []generate.Actor {
 	return actors
 }
 
+// allSigners also has those who signed a certificate message.
+func (r *request) allSigners() []generate.Actor {
+	actors := r.signers()
+	for _, c := range r.plan.Certificates {
+		actors = append(actors, c.By)
+	}
+	return actors
+}
+
+func (r *request) hasSigner(a generate.Actor) bool {
+	return slices.ContainsFunc(r.allSigners(), func(b generate.Actor) bool { return a.Key.Public == b.Key.Public })
+}
+
 func (r *request) issuers() (names []statement.IssuerName) {
 	for _, actor := range r.signers() {
 		if actor.Token != nil {
@@ -196,6 +209,15 @@ var (
 	requestSudo   = requestOf("user: requests sudo", dbSudoRole, rootSudoRole)
 )
 
+// requestListed is for plots with blocks, which apply only to keys that the policy lists.
+var requestListed = requestAction("user: requests by listed key", func(s *simulation, _ *request) *generate.Plan {
+	engineers := s.signer.Chain.Current().Groups["engineers"]
+	if len(engineers) == 0 {
+		return nil
+	}
+	return s.plan(sharedRole, s.signer.User(generate.Pick(s.rand, engineers...)), s.now())
+})
+
 var requestOtherSudo = requestAction("user: requests more sudo", func(s *simulation, other *request) *generate.Plan {
 	if other == nil {
 		return nil
@@ -251,6 +273,15 @@ var requestForLater = requestAction("user: requests a later window", func(s *sim
 	}
 	return p
 })
+
+var requestLaterBySSO = requestAction("user: requests a later window with SSO",
+	func(s *simulation, _ *request) *generate.Plan {
+		p := s.plan(twinRole, s.signer.SSO("corp", "zoe", s.now(), "dev"), s.now())
+		if p != nil {
+			p.Request.At = s.now().Add(hour + minute)
+		}
+		return p
+	})
 
 // stolenKeyRequest signs with the provider's first key, whether or not it was withdrawn, and dates that ahead.
 func stolenKeyRequest(name string, ahead ...statement.Seconds) *action {

@@ -1,0 +1,40 @@
+package lyingbrokers
+
+import (
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// After each of these revisions, a grant proof is no longer valid. They differ in the reason for the refusal, on which
+// it must not depend whether the grant ends for good.
+var disproofs = []*action{
+	removeSigner,
+	requireApproval,
+	revision("remove the role", func(_ *simulation, doc *policy.Document, r *request) {
+		if r != nil {
+			delete(doc.Roles, r.plan.Request.Role)
+		}
+	}),
+	revision("make only a CI job eligible", editRole(func(_ *simulation, role *policy.Role) {
+		role.Eligible, role.Dated, role.Active = []policy.Name{"test-job"}, nil, nil
+	})),
+	revision("let the eligibility start tomorrow", editRole(func(s *simulation, role *policy.Role) {
+		for _, name := range role.Eligible {
+			role.Dated = append(role.Dated, policy.Eligibility{Who: name, From: s.now().Add(statement.Day),
+				Until: s.now().Add(2 * statement.Day)})
+		}
+		role.Eligible = nil
+	})),
+	revision("require a longer reason", editRole(func(_ *simulation, role *policy.Role) { role.ReasonLeast = 150 })),
+}
+
+var requireApproval = revision("require one more approval", editRole(func(_ *simulation, role *policy.Role) {
+	role.Approvals = policy.Approvals{Count: role.Approvals.Count + 1, From: []policy.Name{"approvers"}}
+}))
+
+// shortenSSO disproves the grant of requestLaterBySSO, whose window then starts after the SSO login has expired.
+var shortenSSO = revision("let SSO logins expire after an hour", func(_ *simulation, doc *policy.Document, _ *request) {
+	corp := doc.Issuers["corp"]
+	corp.Lasts = hour
+	doc.Issuers["corp"] = corp
+})
