@@ -88,6 +88,18 @@ func TestExtensionApprovedByABlockedKeyProlongsNothing(t *testing.T) {
 	}
 }
 
+func TestExtensionApprovedByABlockedKeyProlongsNothingOnceItsWindowHasBegun(t *testing.T) {
+	x := newGrantHost(t, nil)
+	x.block(x.deployment, "carol")
+	overlap := func(r *statement.Request) { r.At = r.At.Add(-300) }
+	x.takeDossiers(x.deployment.Extension(x.first, 600, brokertest.Key(t), overlap, "carol"))
+	x.passSeconds(301)
+	x.settle() // the first round might have opened the extension, and only this one moves the timers
+	if left := x.secondsLeftFor("alice"); left > 300 {
+		t.Errorf("a new run has %d s", left)
+	}
+}
+
 func TestGrantOfABlockedKeyGivesNoGroups(t *testing.T) {
 	d := newDeploymentWithGroups(t, nil, "www")
 	m := newMachine(t, d)

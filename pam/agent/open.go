@@ -148,6 +148,8 @@ func (a *Agent) untilDue(s ledger.Snapshot, w *window) (broker.Grant, time.Durat
 			return g, min(shortPause, wait)
 		}
 		return g, shortPause // refused for what only an event, or a clock that somebody sets, can change
+	case !w.onMachine && a.ledger.CheckSigners(w.stem) != nil:
+		return g, shortPause // once on the machine, it would count as an extension despite the block
 	default:
 		return g, max(w.nextOpenAt-s.Boot, w.untilClaimIsChecked(s.Boot, held))
 	}

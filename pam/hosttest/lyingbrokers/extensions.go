@@ -119,6 +119,7 @@ var newSignerExtensions = []*action{
 		c := statement.Certificate{Head: s.signer.Head(statement.KindCertificate, s.now()),
 			Key: generate.PlainKey("tablet").Public}
 		p.Certificates = append(p.Certificates, generate.Certificate{Certificate: c, By: s.withOtherKey(of)})
+		p.Request.At = generate.Pick(s.rand, p.Request.At, s.now()) // its window may begin while the grant's is open
 	}),
 }
 
