@@ -43,12 +43,14 @@ type machine struct {
 	limits        ledger.Limits
 	records       bool  // the agent has a sealer, which does not run
 	units         Units // Machine.Units, or systemd
+
+	trees []system.Hierarchy // in which those units have their cgroups
 }
 
 func newMachine(t testing.TB, d *brokertest.Deployment) *machine {
 	t.Helper()
 	m := hosttest.NewMachine(t, d)
-	return &machine{Machine: m, units: m.Units, limits: ledger.DefaultLimits()}
+	return &machine{Machine: m, units: m.Units, trees: m.Units.Trees, limits: ledger.DefaultLimits()}
 }
 
 const stemForTests = broker.Stem("abcdefghijklmnopqrstuvwx27")
@@ -163,7 +165,7 @@ func (m *machine) reportsOf(a *testAgent) []statement.Report {
 
 func (m *machine) ownProcs() string {
 	m.T.Helper()
-	path, err := OwnProcs(m.Units.Trees)
+	path, err := OwnProcs(m.trees)
 	if err != nil {
 		m.T.Fatal(err)
 	}

@@ -110,7 +110,7 @@ func (r *real) start() {
 		return time.Duration(now.Nano())
 	}
 	m := &machine{Machine: &hosttest.Machine{T: r.t, Dir: r.dir, Clock: r.clock, Log: r.log, BootID: "boot-1"},
-		limits: ledger.DefaultLimits(), units: expiry.Systemd{Hierarchies: trees, Monotonic: monotonic,
+		limits: ledger.DefaultLimits(), trees: trees, units: expiry.Systemd{Hierarchies: trees, Monotonic: monotonic,
 			Sleep: "/usr/bin/sleep", Systemctl: "/usr/bin/systemctl", Rm: "/usr/bin/rm"}}
 	r.agent = m.startAgent()
 }
