@@ -15,6 +15,8 @@ func approvalFlaw(name string, fits func(policy.Role, *Plan) bool, apply func(*D
 		func(d *Deployment, p *Plan) { apply(d, p, &p.Approvals[len(p.Approvals)-1]) })
 }
 
+func hasApprovers(role policy.Role, _ *Plan) bool { return len(role.ApproverNames()) > 0 }
+
 func hasSeveral(_ policy.Role, p *Plan) bool { return len(p.Approvals) > 1 }
 
 func takesDirectoryApprovers(role policy.Role, _ *Plan) bool {
@@ -40,7 +42,7 @@ func (d *Deployment) asLead(a Actor, at statement.Time) Actor {
 
 var approvalFlaws = []Flaw{
 	approvalFlaw("one too few", always, func(_ *Deployment, p *Plan, _ *Approval) { p.Approvals = p.Approvals[1:] }),
-	approvalFlaw("one more than needed", always, func(d *Deployment, p *Plan, _ *Approval) {
+	approvalFlaw("one more than needed", hasApprovers, func(d *Deployment, p *Plan, _ *Approval) {
 		d.addApproval(p, d.role(p).ApproverNames(), p.Request.Created.Add(Pick(d.Rand, 0, 2*step, 3*step)))
 	}),
 	approvalFlaw("by the requester", always, func(d *Deployment, p *Plan, a *Approval) {
