@@ -59,6 +59,7 @@ var dependencies = map[string]string{
 	"github.com/rogpeppe/go-internal":     "file locks on every system, and testscript for the CLI's tests",
 	"github.com/spf13/cobra":              "the CLI's commands and completions",
 	"github.com/spf13/pflag":              "cobra's flags: the manual names every one",
+	"github.com/tidwall/btree":            "a copy-on-write sorted map, so that brokers read a large state without blocking decisions",
 	"github.com/yuin/goldmark":            "parses Markdown as GitHub does, to check the manual's links; tests only",
 	"github.com/zitadel/oidc/v3":          "a certified OpenID provider in the test's process; tests only",
 	"go.etcd.io/bbolt":                    "the event log beside raft's",

@@ -51,7 +51,7 @@ func TestEveryOperatorsStatementNeedsAnOpenWindow(t *testing.T) {
 	for _, sign := range []func() statement.Proof{
 		func() statement.Proof {
 			return dep.sign(statement.Removal{Head: dep.head(statement.KindRemoval, "erin"), Name: "web1",
-				Identity: dep.state.hosts["web1"].Identity, Why: "retired"}, erin)
+				Identity: dep.state.hosts.at("web1").Identity, Why: "retired"}, erin)
 		},
 		func() statement.Proof { return dep.signFactorReset("erin", "alice") },
 		func() statement.Proof { return dep.signBrokerAdded("erin", "b2", disk("b2"), true) },

@@ -28,9 +28,9 @@ func (s *State) Archived() []Archived { return slices.Clone(s.cluster.Archived) 
 
 // KnownHostNames returns the names of the enrolled hosts, and of those that can come back to their pool.
 func (s *State) KnownHostNames() map[statement.HostName]bool {
-	names := make(map[statement.HostName]bool, len(s.hosts))
-	for name := range s.hosts {
-		names[name] = true
+	names := make(map[statement.HostName]bool, s.hosts.len())
+	for h := range s.hosts.values() {
+		names[h.Name] = true
 	}
 	for _, d := range s.droppedHosts {
 		names[d.Host.Name] = true

@@ -18,7 +18,7 @@ func (s *State) Concerns(r Request, name statement.HostName) bool {
 	if len(r.Body.Labels) == 0 {
 		return slices.Contains(r.Body.Hosts, name)
 	}
-	host, enrolled := s.hosts[name]
+	host, enrolled := s.hosts.get(name)
 	if !enrolled || !(policy.Selector{Labels: r.Body.Labels}).Selects(name, host.Labels) {
 		return false
 	}
@@ -29,11 +29,11 @@ func (s *State) Concerns(r Request, name statement.HostName) bool {
 func (s *State) HostsOf(r Request) []EnrolledHost {
 	names := r.Body.Hosts
 	if len(r.Body.Labels) > 0 {
-		names = slices.Sorted(maps.Keys(s.hosts))
+		names = s.hosts.tree.Keys()
 	}
 	var hosts []EnrolledHost
 	for _, name := range names {
-		if host, enrolled := s.hosts[name]; enrolled && (len(r.Body.Labels) == 0 || s.Concerns(r, name)) {
+		if host, enrolled := s.hosts.get(name); enrolled && (len(r.Body.Labels) == 0 || s.Concerns(r, name)) {
 			hosts = append(hosts, *host)
 		}
 	}

@@ -111,7 +111,7 @@ func (t *transition) checkDailyBudget(b statement.Body) error {
 	}
 	r, is := b.(statement.Report)
 	who := event.Spender{Host: r.Host}
-	if is && r.Sequence > t.state.hosts[r.Host].Sequence && t.spentToday(who).isOver(t.state.budgetOf(who)) && r.MayBeSummed() {
+	if is && r.Sequence > t.state.hosts.at(r.Host).Sequence && t.spentToday(who).isOver(t.state.budgetOf(who)) && r.MayBeSummed() {
 		return broker.Refuse(broker.Expired, "daily-budget-spent", r.Host, dayOf(t.now).Add(statement.Day))
 	}
 	return nil

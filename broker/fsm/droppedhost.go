@@ -40,7 +40,7 @@ func DropSilent(hosts []event.PoolHost, at statement.Time) Command {
 func (t *transition) dropSilent(silent []event.PoolHost) {
 	var last statement.HostName
 	for _, named := range silent {
-		h, enrolled := t.state.hosts[named.Host]
+		h, enrolled := t.state.hosts.get(named.Host)
 		if enrolled && last < h.Name && h.Pool != "" && h.Identity == named.Identity {
 			t.addEvent(&event.HostDropped{PoolHost: named, Pool: h.Pool})
 			last = h.Name
@@ -76,7 +76,7 @@ func (s *State) wasDropped(name statement.HostName, identity statement.Key) bool
 }
 
 func (s *State) dropHost(e *event.HostDropped) {
-	h, enrolled := s.hosts[e.Host]
+	h, enrolled := s.hosts.get(e.Host)
 	if !enrolled {
 		return
 	}

@@ -50,7 +50,7 @@ func TestThreatAlteredECDSASignatureMakesNoSecondStatement(t *testing.T) {
 	altered := statement.Proof{Payload: enrolment.Payload, Signatures: [][]byte{enrolment.Signatures[0], signature.Marshal()}}
 	decided, err := Decide(dep.state, dep.command(altered))
 	if err != nil || len(decided.Events) != 0 || bytes.Equal(altered.Signatures[1], enrolment.Signatures[1]) ||
-		decided.Outcome.Index != dep.state.hosts["db3"].Index {
+		decided.Outcome.Index != dep.state.hosts.at("db3").Index {
 		t.Errorf("the altered enrolment gave %+v, %v; want the first outcome again", decided, err)
 	}
 }

@@ -355,11 +355,11 @@ func (s *State) putHost(h *EnrolledHost) {
 	s.useTokens(h.Name, h.Token, h.FirstToken)
 	s.identities[h.Identity] = h.Name
 	s.hostSums.Set(h.Name, h)
-	s.hosts[h.Name] = h
+	s.hosts.set(h.Name, h)
 }
 
 func (s *State) reportHost(e *event.HostReported) {
-	old, ok := s.hosts[e.Host]
+	old, ok := s.hosts.get(e.Host)
 	if !ok {
 		return
 	}
@@ -388,7 +388,7 @@ func (s *State) reportHost(e *event.HostReported) {
 		s.endEntry(e, report)
 	}
 	s.hostSums.Set(h.Name, &h)
-	s.hosts[e.Host] = &h
+	s.hosts.set(e.Host, &h)
 }
 
 // putEndedOn notes that a grant is over on a host.

@@ -49,11 +49,11 @@ func (h *EnrolledHost) labelsUnder(doc *policy.Document) map[string]string {
 
 // relabelHosts gives every host its labels under the newest policy.
 func (s *State) relabelHosts() {
-	for name, old := range s.hosts {
+	for old := range s.HostList().All() {
 		if labels := old.labelsUnder(s.chain.Current()); !reflect.DeepEqual(labels, old.Labels) {
 			h := *old
 			h.Labels = labels
-			s.hosts[name] = &h
+			s.hosts.set(h.Name, &h)
 		}
 	}
 }
@@ -71,7 +71,7 @@ func (t *transition) enrolHost(e statement.Enrolment, p statement.Proof) error {
 	if by, used := t.state.tokens[e.Token.Hash()]; used {
 		return broker.Refuse(broker.Conflict, "token-used", by)
 	}
-	if _, enrolled := t.state.hosts[e.Host]; enrolled {
+	if _, enrolled := t.state.hosts.get(e.Host); enrolled {
 		return broker.Refuse(broker.Conflict, "host-name-taken", e.Host)
 	}
 	if by, used := t.state.identities[e.Identity]; used {
@@ -94,7 +94,7 @@ func namesECDSAHost(b statement.Body) bool {
 // enrolledBefore finds a host that enrols again, with the same token and identity, because it never got the answer.
 func (t *transition) enrolledBefore(b statement.Body) (*EnrolledHost, bool) {
 	e, is := b.(statement.Enrolment)
-	h, enrolled := t.state.hosts[b.Header().Host]
+	h, enrolled := t.state.hosts.get(b.Header().Host)
 	return h, is && enrolled && h.Identity == e.Identity && h.Token == e.Token.Hash()
 }
 
@@ -114,7 +114,7 @@ func (t *transition) checkToken(e statement.Enrolment) error {
 
 // reportHost takes a host's report. Reports arrive late from a host that was cut off, but each once and in order.
 func (t *transition) reportHost(r statement.Report, p statement.Proof) error {
-	h := t.state.hosts[r.Host]
+	h := t.state.hosts.at(r.Host)
 	if r.Sequence == h.Sequence {
 		return broker.Refuse(broker.Conflict, "report-number-taken", r.Host, h.Sequence)
 	}
@@ -125,7 +125,7 @@ func (t *transition) reportHost(r statement.Report, p statement.Proof) error {
 // checkReportOrder refuses a report from before the last one. The refusal is not recorded, because anybody could send
 // old reports again and again.
 func (t *transition) checkReportOrder(r statement.Report) error {
-	if last := t.state.hosts[r.Host].Sequence; r.Sequence < last {
+	if last := t.state.hosts.at(r.Host).Sequence; r.Sequence < last {
 		return broker.Refuse(broker.Conflict, "report-number-passed", r.Host, last)
 	}
 	return nil

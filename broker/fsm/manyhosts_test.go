@@ -3,6 +3,7 @@ package fsm
 import (
 	"crypto/ed25519"
 	"fmt"
+	"math/rand/v2"
 	"runtime"
 	"testing"
 	"time"
@@ -16,7 +17,7 @@ import (
 
 // enrolUnsigned adds hosts that differ in name and identity. They have the signatures of the first, which Evolve does
 // not verify.
-func (dep *deployment) enrolUnsigned(b *testing.B, n int) (names []statement.HostName) {
+func (dep *deployment) enrolUnsigned(b testing.TB, n int) (names []statement.HostName) {
 	proof := dep.signEnrolment("w", "web")
 	enrolment := bodyOf[statement.Enrolment](proof)
 	token := bodyOf[statement.HostToken](enrolment.Token)
@@ -63,11 +64,12 @@ func BenchmarkHundredThousandHosts(b *testing.B) {
 		b.ReportMetric(float64(memory.HeapAlloc>>20), "memory-MB")
 		measure("list-ms", time.Millisecond, func() { s.Hosts() })
 		measure("digest-ms", time.Millisecond, func() {
-			s.hostSums.Set(names[0], s.hosts[names[0]])
+			s.hostSums.Set(names[0], s.hosts.at(names[0]))
 			s.Digest()
 		})
 		measure("ended-us", n*time.Microsecond, func() {
-			for name := range s.hosts {
+			for _, i := range rand.Perm(n) {
+				name := names[i]
 				s.changeRequest(stem, func(r *Request) { r.EndedOn = r.EndedOn.with(broker.EndedOn{Host: name, At: dep.now}) })
 			}
 		})

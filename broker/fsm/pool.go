@@ -33,7 +33,7 @@ func (t *transition) enrolInPool(e statement.Enrolment, name statement.PoolName,
 	if by, used := t.state.tokens[e.Token.Hash()]; used && !t.state.returnsWithItsToken(e) {
 		return broker.Refuse(broker.Conflict, "token-used", by)
 	}
-	h, nameTaken := t.state.hosts[e.Host]
+	h, nameTaken := t.state.hosts.get(e.Host)
 	by, identityTaken := t.state.identities[e.Identity]
 	switch {
 	case nameTaken && h.Identity == e.Identity && h.Pool == name:
@@ -58,7 +58,7 @@ func (s *State) renewHost(e *event.HostRenewed) {
 	if d, dropped := s.droppedHosts[bodyOf[statement.Enrolment](e.Proof).Identity]; dropped {
 		h = d.Host
 		h.Token = d.Token
-	} else if old, enrolled := s.hosts[e.Host]; enrolled {
+	} else if old, enrolled := s.hosts.get(e.Host); enrolled {
 		h = *old
 		s.deleteHost(old)
 		delete(s.tokens, old.Token)
@@ -86,7 +86,7 @@ func (s *State) putInPool(h *EnrolledHost, pool statement.PoolName) {
 
 // deleteHost takes a host out of the list. Its token stays used.
 func (s *State) deleteHost(h *EnrolledHost) {
-	delete(s.hosts, h.Name)
+	s.hosts.delete(h.Name)
 	s.hostSums.Set(h.Name, nil)
 	delete(s.identities, h.Identity)
 	if h.Pool == "" {

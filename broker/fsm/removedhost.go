@@ -35,7 +35,7 @@ func (t *transition) removeHost(r statement.Removal, p statement.Proof) error {
 	if err := t.requireAdmin(broker.Refuse(broker.Denied, "removal-not-operator", r.Person), statement.Operator); err != nil {
 		return err
 	}
-	switch h, enrolled := t.state.hosts[r.Name]; {
+	switch h, enrolled := t.state.hosts.get(r.Name); {
 	case !enrolled && t.state.wasDropped(r.Name, r.Identity): // or it could return to its pool
 	case !enrolled:
 		return broker.Refuse(broker.Missing, "removal-host-missing", r.Name)
@@ -80,7 +80,7 @@ func (s *State) sortedRemovedHosts() []*RemovedHost {
 
 // removeHost takes a host out. Its name is free again; its identity and its token are not.
 func (s *State) removeHost(e *event.HostRemoved) {
-	h, enrolled := s.hosts[e.Host]
+	h, enrolled := s.hosts.get(e.Host)
 	if !enrolled {
 		s.removeDropped(e)
 		return

@@ -159,7 +159,7 @@ func (t *transition) checkRequest(a broker.SignedRequest) error {
 	}
 	entries := t.chain.Current().EligibilityOf(a.Person, a.Role)
 	for _, name := range a.Hosts {
-		host, enrolled := t.state.hosts[name]
+		host, enrolled := t.state.hosts.get(name)
 		if !enrolled {
 			return broker.Refuse(broker.Missing, "host-missing", name)
 		}

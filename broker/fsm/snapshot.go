@@ -119,9 +119,7 @@ func EncodeState(s *State) ([]byte, error) {
 	for _, stem := range slices.Sorted(maps.Keys(s.requests)) {
 		form.Requests = append(form.Requests, s.requests[stem])
 	}
-	for _, name := range slices.Sorted(maps.Keys(s.hosts)) {
-		form.Hosts = append(form.Hosts, s.hosts[name])
-	}
+	form.Hosts = slices.Collect(s.hosts.values())
 	for _, first := range s.outcomes {
 		form.Seen = append(form.Seen, first)
 	}

@@ -2,7 +2,6 @@ package fsm
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 
 	"pim-ssh/broker"
@@ -23,7 +22,7 @@ type State struct {
 	adopted      []uint64 // adopted[i] is the index of the event that adopted revision i+1
 	forked       uint64   // the revision that was signed twice, while it is the newest; else 0
 	requests     map[broker.Stem]*Request
-	hosts        map[statement.HostName]*EnrolledHost
+	hosts        *hostTable
 	outcomes     map[statement.Hash]*firstOutcome
 	cluster      cluster
 	factors      map[statement.Person]*factor
@@ -88,7 +87,7 @@ type storedRefusal struct {
 func NewState() *State {
 	return &State{
 		requests:     map[broker.Stem]*Request{},
-		hosts:        map[statement.HostName]*EnrolledHost{},
+		hosts:        &hostTable{},
 		outcomes:     map[statement.Hash]*firstOutcome{},
 		factors:      map[statement.Person]*factor{},
 		usage:        map[usageKey]*usage{},
@@ -120,7 +119,7 @@ func NewState() *State {
 func (s *State) Index() uint64 { return s.index }
 
 // Size returns how many requests and hosts the state has, which is what a snapshot costs.
-func (s *State) Size() int { return len(s.requests) + len(s.hosts) }
+func (s *State) Size() int { return len(s.requests) + s.hosts.len() }
 
 // Now returns the time of the latest event. It goes back only when a restore begins a new epoch.
 func (s *State) Now() statement.Time { return s.now }
@@ -248,16 +247,16 @@ func (s *State) Needs(id broker.RequestID, now statement.Time) []broker.Need {
 
 // Hosts returns every enrolled host, sorted by name.
 func (s *State) Hosts() []EnrolledHost {
-	all := make([]EnrolledHost, 0, len(s.hosts))
-	for _, name := range slices.Sorted(maps.Keys(s.hosts)) {
-		all = append(all, *s.hosts[name])
+	all := make([]EnrolledHost, 0, s.hosts.len())
+	for h := range s.hosts.values() {
+		all = append(all, *h)
 	}
 	return all
 }
 
 // Host returns an enrolled host by its name.
 func (s *State) Host(name statement.HostName) (EnrolledHost, bool) {
-	h, ok := s.hosts[name]
+	h, ok := s.hosts.get(name)
 	if !ok {
 		return EnrolledHost{}, false
 	}
@@ -274,7 +273,7 @@ func (s *State) outcomeBefore(o statement.Opened) (Outcome, error, bool) {
 	if first, ok := s.outcomes[o.Hash]; ok {
 		return first.Outcome, first.Refused.err(), true
 	}
-	h, enrolled := s.hosts[o.Body.Header().Host]
+	h, enrolled := s.hosts.get(o.Body.Header().Host)
 	switch {
 	case enrolled && h.Enrolment.Hash() == o.Hash:
 		return Outcome{Index: h.Index}, nil, true

@@ -119,7 +119,7 @@ func (s *State) earlyEnd(r Request, until statement.Time) EarlyEnd {
 		former(UnconfirmedHost{Name: f.Name, Listing: HostRemoved}, f.Index, f.At)
 	}
 	for _, name := range r.Grant.Hosts { // a dropped host may have been forgotten
-		if !known[name] && s.hosts[name] == nil {
+		if !known[name] && s.hosts.at(name) == nil {
 			_, confirmed := r.EndedOn.of(name)
 			count(UnconfirmedHost{Name: name, Listing: HostDropped}, confirmed)
 		}
@@ -149,10 +149,10 @@ func (s *State) enrolledHostsOf(r *Request) (hosts []*EnrolledHost) {
 		}
 	}
 	for _, name := range r.Grant.Hosts {
-		add(s.hosts[name])
+		add(s.hosts.at(name))
 	}
 	if r.Grant.HasOpenHosts() {
-		for _, h := range s.hosts {
+		for h := range s.hosts.values() {
 			add(h)
 		}
 	}

@@ -40,9 +40,16 @@ func (s *Server) read(answer func(personRead) (any, error)) handler {
 			body, err = answer(a)
 			return err
 		})
+		if finish, is := body.(afterUnlock); is && err == nil {
+			return finish()
+		}
 		return body, err
 	}
 }
+
+// afterUnlock is an answer that read computes after it has released the state's lock, so that decisions do not wait for
+// it. It may use an fsm.HostList and the policy, but not personRead.state.
+type afterUnlock func() (any, error)
 
 // policy answers anybody: the chain is signed.
 func (s *Server) policy(w http.ResponseWriter, r *http.Request) (any, error) {
