@@ -43,6 +43,7 @@ type Detector struct {
 
 	doc        *policy.Document
 	difference DifferenceFunc
+	keyClaims  map[uint64][]statement.HostName // an index of Hosts by HostKeys; nil until claimsOf builds it
 }
 
 // DifferenceFunc is policyfile.Difference. Clients import this package, and must not need that package's YAML parser.

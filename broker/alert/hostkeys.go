@@ -20,12 +20,17 @@ func (d *Detector) observeHostKeys(name statement.HostName, keys []statement.Key
 	if h.HostKeys = all; len(added) == 0 {
 		return
 	}
-	isAdded := func(hash uint64) bool { return slices.Contains(added, hash) }
 	var twin statement.HostName
-	for otherName, other := range d.Hosts {
-		if (h.Pool != "" || other.Pool != "") && other != h && other.Dropped == 0 &&
-			slices.ContainsFunc(other.HostKeys, isAdded) && (twin == "" || otherName < twin) {
-			twin = otherName
+	for _, hash := range added {
+		for _, otherName := range d.claimsOf(hash) {
+			other := d.Hosts[otherName]
+			if other != nil && (h.Pool != "" || other.Pool != "") && other != h && other.Dropped == 0 &&
+				slices.Contains(other.HostKeys, hash) && (twin == "" || otherName < twin) {
+				twin = otherName
+			}
+		}
+		if !slices.Contains(d.keyClaims[hash], name) {
+			d.keyClaims[hash] = append(d.keyClaims[hash], name)
 		}
 	}
 	if twin != "" {
@@ -33,4 +38,17 @@ func (d *Detector) observeHostKeys(name statement.HostName, keys []statement.Key
 			"%s claims the ssh host key of %s: either their image contains host keys, or one host is impersonating the other",
 			name, twin)
 	}
+}
+
+// claimsOf returns the hosts that have a host key, and perhaps some that had it earlier today.
+func (d *Detector) claimsOf(hash uint64) []statement.HostName {
+	if d.keyClaims == nil {
+		d.keyClaims = map[uint64][]statement.HostName{}
+		for name, h := range d.Hosts {
+			for _, key := range h.HostKeys {
+				d.keyClaims[key] = append(d.keyClaims[key], name)
+			}
+		}
+	}
+	return d.keyClaims[hash]
 }

@@ -125,6 +125,7 @@ func (d *Detector) hasLeft(p statement.Person) bool {
 
 func (d *Detector) dropOld() {
 	clear(d.Today)
+	d.keyClaims = nil
 	maps.DeleteFunc(d.Hosts, func(_ statement.HostName, h *host) bool {
 		return h.Dropped != 0 && d.Now.Sub(h.Dropped) > statement.MaxPoolToken
 	})

@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -54,20 +55,56 @@ type HostRefusal struct {
 	Next string             `json:"next"` // what root does on the host
 }
 
-// HostStates returns the states of all hosts, with only those findings that refuse something or name an issuer. If
-// host is not empty, it returns the whole state of that one. Brokers before 0.3.0 refuse with broker.Missing.
-func (c *Client) HostStates(ctx context.Context, host statement.HostName) ([]HostStateView, error) {
-	path := "/v1/host-states"
-	if host != "" {
-		path += "?host=" + string(host)
+// HostStates returns the states of the named hosts, or of all hosts if no name is given. Empty names are ignored.
+//
+// For one name it returns the whole state, and refuses an unknown host with broker.Missing. Otherwise it leaves unknown
+// hosts out, and the states have only those findings that refuse something or name an issuer. Brokers before 0.3.0
+// refuse with broker.Missing.
+func (c *Client) HostStates(ctx context.Context, hosts ...statement.HostName) ([]HostStateView, error) {
+	hosts = slices.DeleteFunc(slices.Sorted(slices.Values(hosts)), func(h statement.HostName) bool { return h == "" })
+	if len(hosts) <= 1 {
+		return c.hostStates(ctx, hosts)
+	}
+	hosts = slices.Compact(hosts)
+	longest := slices.MaxFunc(hosts, func(a, b statement.HostName) int { return len(a) - len(b) })
+	var views []HostStateView
+	for some := range slices.Chunk(hosts, min(MaxNamedHosts, max(1, maxHostsQuery/len("&host="+longest)))) {
+		if len(some) == 1 {
+			some = append(some, some[0]) // a name alone asks for the whole state
+		}
+		more, err := c.hostStates(ctx, some)
+		if broker.KindOf(err) == broker.Invalid { // a broker of 0.3.0 takes one name or none
+			views, err = c.hostStates(ctx, nil)
+			return slices.DeleteFunc(views, func(v HostStateView) bool {
+				_, isNamed := slices.BinarySearch(hosts, v.Host)
+				return !isNamed
+			}), err
+		}
+		if err != nil {
+			return nil, err
+		}
+		views = append(views, more...)
+	}
+	return views, nil
+}
+
+func (c *Client) hostStates(ctx context.Context, hosts []statement.HostName) ([]HostStateView, error) {
+	path, separator := "/v1/host-states", "?"
+	for _, host := range hosts {
+		path += separator + "host=" + string(host)
+		separator = "&"
 	}
 	var answer HostStates
 	err := c.get(ctx, path, &answer)
 	return answer.Hosts, err
 }
 
-// MaxNamedHosts is how many hosts one broker may name when it asks another for their states.
-const MaxNamedHosts = 100
+const (
+	// MaxNamedHosts is how many hosts one request for their states may name.
+	MaxNamedHosts = 200
+	// maxHostsQuery keeps such a request within the 4096 bytes of a signed read's path.
+	maxHostsQuery = 4000
+)
 
 // HostStates asks a broker for the whole states of some hosts. Without names it returns those of all hosts, with only
 // the findings that refuse something or name an issuer. Unknown members are ignored: the broker may be a later build.

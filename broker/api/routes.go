@@ -201,7 +201,7 @@ func Routes() []Route {
 		{RouteHostWatch, http.MethodPost, "/v1/host-watch", []string{"after"}, Host, math.MaxInt64,
 			"the watch stream for a host, which sends its state in the body for as long as the stream is open"},
 		{RouteHostStates, http.MethodGet, "/v1/host-states", []string{"host"}, OperatorAuditorOrSteward, 0,
-			"whether hosts would start a grant now, as they reported to any broker: all hosts, or one with all its findings"},
+			"whether hosts would start a grant now, as they reported to any broker: all hosts, up to 200 named ones, or one with all its findings"},
 		{RouteIdentityUse, http.MethodPost, "/v1/identity-use", nil, KeyHolder, 0,
 			"whether a host with the caller's TLS key has a stream open here; that stream is notified and closed"},
 		{RouteKeyPipe, http.MethodPost, "/v1/key-pipe/{issuer}", nil, Host, 0,

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"iter"
 	"maps"
 	"slices"
 	"strings"
@@ -19,25 +20,22 @@ func (s *State) Concerns(r Request, name statement.HostName) bool {
 		return slices.Contains(r.Body.Hosts, name)
 	}
 	host, enrolled := s.hosts.get(name)
-	if !enrolled || !(policy.Selector{Labels: r.Body.Labels}).Selects(name, host.Labels) {
-		return false
-	}
-	return r.Dossier.Ended != nil || s.chain.Current().Roles[r.Body.Role].Hosts.Selects(name, host.Labels)
+	return enrolled && r.labelsConcern(host, s.chain.Current().Roles[r.Body.Role].Hosts)
 }
 
-// HostsOf returns the enrolled hosts that a request concerns, sorted.
-func (s *State) HostsOf(r Request) []EnrolledHost {
-	names := r.Body.Hosts
-	if len(r.Body.Labels) > 0 {
-		names = s.hosts.tree.Keys()
+func (r *Request) labelsConcern(h *EnrolledHost, reach policy.Selector) bool {
+	return policy.Selector{Labels: r.Body.Labels}.Selects(h.Name, h.Labels) &&
+		(r.Dossier.Ended != nil || reach.Selects(h.Name, h.Labels))
+}
+
+// HostsOf returns the enrolled hosts that a request concerns now, sorted. Iterate after the state's lock is released,
+// because labels are compared with every host.
+func (s *State) HostsOf(r Request) iter.Seq[*EnrolledHost] {
+	hosts, reach := s.HostList(), s.chain.Current().Roles[r.Body.Role].Hosts
+	if len(r.Body.Labels) == 0 {
+		return hosts.Named(r.Body.Hosts)
 	}
-	var hosts []EnrolledHost
-	for _, name := range names {
-		if host, enrolled := s.hosts.get(name); enrolled && (len(r.Body.Labels) == 0 || s.Concerns(r, name)) {
-			hosts = append(hosts, *host)
-		}
-	}
-	return hosts
+	return hosts.Where(func(h *EnrolledHost) bool { return r.labelsConcern(h, reach) })
 }
 
 // GrantNames reports whether a grant names an enrolled host, or one that was removed by its name.

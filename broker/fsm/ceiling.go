@@ -35,7 +35,7 @@ func (u spending) isAtCeiling(ceiling int64) bool { return u.Capped && u.Bytes >
 // CeilingUntil returns until when a host is at its ceiling, and zero if it is not.
 func (s *State) CeilingUntil(host statement.HostName, now statement.Time) statement.Time {
 	who, tomorrow := event.Spender{Host: host}, dayOf(s.now).Add(statement.Day)
-	if now >= tomorrow || !s.spendings[who].isAtCeiling(s.ceilingOf(who)) {
+	if now >= tomorrow || !s.spendings.at(spenderKey(who)).isAtCeiling(s.ceilingOf(who)) {
 		return 0
 	}
 	return tomorrow

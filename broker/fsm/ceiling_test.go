@@ -18,7 +18,7 @@ var (
 
 // spend stands for more reports than a test has time for.
 func (dep *deployment) spend(host statement.HostName, change func(*spending)) {
-	u := dep.state.spendings[event.Spender{Host: host}]
+	u := dep.state.spendings.at(spenderKey(event.Spender{Host: host}))
 	u.Spender.Host = host
 	change(&u)
 	dep.state.putSpending(u)
@@ -129,7 +129,7 @@ func TestRenewalsCountAgainstTheCeilingAndAReplacementStartsAfresh(t *testing.T)
 	dep.accept(dep.sign(statement.Removal{Head: dep.head(statement.KindRemoval, "dave"), Name: "db1",
 		Identity: publicKeyOf("db1 identity"), Why: "stolen"}, key("dave")))
 	dep.accept(dep.signEnrolmentWith("db1", "another", dep.signToken("db1", "db", "dave")))
-	if u, counted := dep.state.spendings[event.Spender{Host: "db1"}]; counted {
+	if u, counted := dep.state.spendings.get(spenderKey(event.Spender{Host: "db1"})); counted {
 		t.Errorf("the replacement starts with %+v", u)
 	}
 	dep.reload()
@@ -154,7 +154,7 @@ func TestRefusedEnrolmentsHaveTheirOwnBudget(t *testing.T) {
 			t.Errorf("%s: %v", with, err)
 		}
 	}
-	if u, counted := dep.state.spendings[event.Spender{Host: "db1"}]; counted {
+	if u, counted := dep.state.spendings.get(spenderKey(event.Spender{Host: "db1"})); counted {
 		t.Errorf("the host pays for another machine: %+v", u)
 	}
 }

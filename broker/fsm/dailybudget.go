@@ -2,8 +2,7 @@ package fsm
 
 import (
 	"cmp"
-	"maps"
-	"slices"
+	"strconv"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/event"
@@ -99,7 +98,7 @@ func (t *transition) spentToday(who event.Spender) spending {
 	if dayOf(t.now) != dayOf(t.state.now) {
 		return spending{}
 	}
-	return t.state.spendings[who]
+	return t.state.spendings.at(spenderKey(who))
 }
 
 // checkDailyBudget refuses what a host sends above its ceiling, and below that a report that the host is to sum up.
@@ -163,10 +162,8 @@ func (t *transition) sumRefusals(sum event.RefusalSum) {
 // countSpending counts an event. before is the time of the one before it.
 func (s *State) countSpending(e event.Event, before statement.Time) {
 	if dayOf(before) != dayOf(s.now) {
-		for who := range s.spendings {
-			s.spendingSums.Set(who, nil)
-		}
-		clear(s.spendings)
+		s.spendings = &table[string, spending]{}
+		s.spendingSums = digestMap[event.Spender]{}
 	}
 	switch e := e.(type) {
 	case *event.BudgetSpent:
@@ -174,7 +171,7 @@ func (s *State) countSpending(e event.Event, before statement.Time) {
 	case *event.HostEnrolled:
 		if who := (event.Spender{Host: e.Host}); s.Rules() >= 7 { // a replacement does not pay for the machine before it
 			s.spendingSums.Set(who, nil)
-			delete(s.spendings, who)
+			s.spendings.delete(spenderKey(who))
 		}
 	default:
 		if who, bytes := s.chargeOf(e); bytes > 0 {
@@ -184,7 +181,7 @@ func (s *State) countSpending(e event.Event, before statement.Time) {
 }
 
 func (s *State) charge(who event.Spender, bytes int64) {
-	u := s.spendings[who]
+	u := s.spendings.at(spenderKey(who))
 	u.Spender, u.Told, u.Capped = who, u.isOver(s.budgetOf(who)), u.isAtCeiling(s.ceilingOf(who))
 	if u.Capped {
 		u.Reserve += bytes
@@ -195,7 +192,7 @@ func (s *State) charge(who event.Spender, bytes int64) {
 }
 
 func (s *State) noteSpent(e *event.BudgetSpent) {
-	u := s.spendings[e.Spender]
+	u := s.spendings.at(spenderKey(e.Spender))
 	u.Spender = e.Spender
 	switch {
 	case e.Ceiling:
@@ -210,28 +207,31 @@ func (s *State) noteSpent(e *event.BudgetSpent) {
 
 func (s *State) putSpending(u spending) {
 	s.spendingSums.Set(u.Spender, u)
-	s.spendings[u.Spender] = u
+	s.spendings.set(spenderKey(u.Spender), u)
 }
 
-func (s *State) sortedSpendings() []spending {
-	return slices.SortedFunc(maps.Values(s.spendings), func(x, y spending) int {
-		a, b := x.Spender, y.Spender
-		order := cmp.Or(cmp.Compare(a.Host, b.Host), cmp.Compare(a.Person, b.Person), cmp.Compare(a.With, b.With))
-		switch {
-		case order != 0 || a.Blocked == b.Blocked:
-			return order
-		case a.Blocked:
-			return 1
-		}
-		return -1
-	})
+// spenderKey is unique, because the names of hosts and users contain no line breaks.
+func spenderKey(who event.Spender) string {
+	return string(who.Host) + "\n" + string(who.Person) + "\n" + who.With + "\n" + strconv.FormatBool(who.Blocked)
+}
+
+func compareSpendings(x, y spending) int {
+	a, b := x.Spender, y.Spender
+	order := cmp.Or(cmp.Compare(a.Host, b.Host), cmp.Compare(a.Person, b.Person), cmp.Compare(a.With, b.With))
+	switch {
+	case order != 0 || a.Blocked == b.Blocked:
+		return order
+	case a.Blocked:
+		return 1
+	}
+	return -1
 }
 
 // dailyBudgetUsed returns how much of its budget the busiest host or key has spent today, from 0 to 1. For a
 // host without a budget, the ceiling counts.
 func (s *State) dailyBudgetUsed(now statement.Time) (used float64) {
-	for who, u := range s.spendings {
-		if budget := cmp.Or(s.budgetOf(who), s.ceilingOf(who)); budget > 0 && dayOf(now) == dayOf(s.now) {
+	for u := range s.spendings.values() {
+		if budget := cmp.Or(s.budgetOf(u.Spender), s.ceilingOf(u.Spender)); budget > 0 && dayOf(now) == dayOf(s.now) {
 			used = max(used, min(1, float64(u.Bytes)/float64(budget)))
 		}
 	}

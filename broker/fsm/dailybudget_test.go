@@ -105,8 +105,8 @@ func TestWithoutADailyBudgetNothingIsCounted(t *testing.T) {
 		dep.wantReported("db1", r, "HostReported")
 	}
 	dep.refuse(broker.Denied, dep.signDrill("alice"))
-	if len(dep.state.spendings) > 0 {
-		t.Errorf("counted: %v", dep.state.spendings)
+	if dep.state.spendings.len() > 0 {
+		t.Errorf("%d spenders are counted", dep.state.spendings.len())
 	}
 }
 

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"fmt"
+	"hash/crc32"
 	"maps"
 	"slices"
 	"sync"
@@ -281,6 +282,9 @@ func (dep *deployment) tickCommand(at statement.Time, state *StateAt) Command {
 func (dep *deployment) apply(c Command) (Decided, error) {
 	dep.t.Helper()
 	d, err := dep.decideOnly(c)
+	if !dep.skipDigests && len(d.Events) > 0 && len(dep.commands) < 12 {
+		defer dep.watchFrozen()()
+	}
 	for _, e := range d.Events {
 		Evolve(dep.state, e)
 	}
@@ -288,6 +292,19 @@ func (dep *deployment) apply(c Command) (Decided, error) {
 	dep.commands = append(dep.commands, c)
 	dep.chain = dep.state.Chain()
 	return d, err
+}
+
+// watchFrozen returns a check that later events have changed neither a frozen state nor a digest that is still to come.
+func (dep *deployment) watchFrozen() func() {
+	digest, later := dep.state.Digest(), dep.state.DigestLater()
+	frozen, before, after := dep.state.Freeze(), crc32.NewIEEE(), crc32.NewIEEE()
+	frozen.form.Policy = nil // large, and immutable
+	err := frozen.Encode(before)
+	return func() {
+		if err != nil || frozen.Encode(after) != nil || after.Sum32() != before.Sum32() || later() != digest {
+			dep.t.Fatalf("an event changed a frozen state or its digest: %v", err)
+		}
+	}
 }
 
 func (dep *deployment) decideOnly(c Command) (Decided, error) {

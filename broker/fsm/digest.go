@@ -3,8 +3,8 @@ package fsm
 import (
 	"bytes"
 	"crypto/sha256"
+	"maps"
 	"slices"
-	"sync"
 
 	"pim-ssh/broker/statement"
 
@@ -14,13 +14,64 @@ import (
 // These hashes give equal states equal digests, in whatever order they were built. They are in the record, so they
 // never change.
 
+// Digest returns one hash of the state: equal states have equal digests on every broker. The newest policy's hash
+// stands for the whole chain.
+func (s *State) Digest() statement.Hash { return s.DigestLater()() }
+
+// DigestLater returns a function that computes the digest of the state as it is now. Call it after the state's lock is
+// released, so that decisions do not wait for the hashing.
+func (s *State) DigestLater() func() statement.Hash {
+	var factors []statement.Hash
+	for _, f := range s.factors {
+		factors = append(factors, f.sum)
+	}
+	parts := []any{StateVersion, s.index, s.now, s.chain.Ref(), s.adopted, s.forked, s.requestSums.Later(),
+		s.hostSums.Later(), s.outcomeSums.Later(), s.cluster,
+		[]any{digestOfSetLater(factors), s.usageSums.Later(), s.sortedReviews(), s.Renewals()}}
+	addIf := func(isPresent bool, more ...any) {
+		if isPresent {
+			parts = append(parts, more...)
+		}
+	}
+	var formers []statement.Hash
+	for _, f := range s.removedHosts {
+		formers = append(formers, f.sum)
+	}
+	addIf(len(formers) > 0, digestOfSetLater(formers))
+	addIf(len(s.asks) > 0, s.Asks())
+	addIf(len(s.entries) > 0, []laterHash{digestOfSetLater(s.entrySums())})
+	addIf(s.announced != nil, s.announced)
+	addIf(len(s.blocked) > 0, s.BlockedKeys())
+	addIf(len(s.proposals) > 0, slices.Clone(s.proposals))
+	addIf(len(s.providers) > 0, s.providers)
+	dropped, subjects, spendings := s.droppedSums.Later(), s.blockedSubjectSums.Later(), s.spendingSums.Later()
+	addIf(len(s.droppedHosts) > 0, "dropped", dropped)
+	addIf(len(s.blockedSubjects) > 0, "blocked subjects", subjects)
+	addIf(s.spendings.len() > 0, "spendings", spendings)
+	addIf(len(s.unblockedAt) > 0, "unblocked", maps.Clone(s.unblockedAt))
+	return func() statement.Hash {
+		_, _, _ = dropped(), subjects(), spendings() // also those of empty maps, to free their changes
+		return digestOf(parts)
+	}
+}
+
+// laterHash is a hash that is computed when it is encoded.
+type laterHash func() statement.Hash
+
+// MarshalText encodes it as a statement.Hash.
+func (h laterHash) MarshalText() ([]byte, error) { return h().MarshalText() }
+
+func digestOfSetLater(set []statement.Hash) laterHash {
+	return func() statement.Hash { return digestOfSet(set) }
+}
+
 // digestOf returns the hash of a value's only valid encoding.
 func digestOf(value any) statement.Hash {
-	data, err := json.Marshal(value, json.Deterministic(true))
-	if err != nil {
+	whole := sha256.New()
+	if err := json.MarshalWrite(whole, value, json.Deterministic(true)); err != nil {
 		return statement.Hash{} // no event that parses leads here
 	}
-	return statement.HashOf(data)
+	return statement.Hash(whole.Sum(nil))
 }
 
 // digestOfSet returns one hash of a set of hashes, which it sorts.
@@ -41,72 +92,4 @@ func ofSorted(set []statement.Hash) statement.Hash {
 	return statement.Hash(whole.Sum(nil))
 }
 
-// digestMap is OfSet of the hashes of a map's values, for a map that is large and changes often. A value is hashed when
-// a digest is asked for, not at each change, and the sorted list is merged, not sorted again.
-type digestMap[K comparable] struct {
-	mu      sync.Mutex // several readers of a state may ask for its digest
-	changed map[K]any  // nil: deleted
-	sums    map[K]statement.Hash
-	sorted  []statement.Hash
-	hash    statement.Hash
-}
-
-// Set notes a key's new value, which nobody changes from now on. nil deletes the key.
-func (s *digestMap[K]) Set(key K, value any) {
-	if s.changed == nil {
-		s.changed = map[K]any{}
-	}
-	s.changed[key] = value
-	if _, hashed := s.sums[key]; value == nil && !hashed {
-		delete(s.changed, key)
-	}
-}
-
 func compareHashes(a, b statement.Hash) int { return bytes.Compare(a[:], b[:]) }
-
-// Hash returns the hash of all values.
-func (s *digestMap[K]) Hash() statement.Hash {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.sums == nil {
-		s.sums = map[K]statement.Hash{}
-	} else if len(s.changed) == 0 {
-		return s.hash
-	}
-	var gone, added []statement.Hash
-	for key, value := range s.changed {
-		if old, had := s.sums[key]; had {
-			gone = append(gone, old)
-		}
-		if delete(s.sums, key); value != nil {
-			s.sums[key] = digestOf(value)
-			added = append(added, s.sums[key])
-		}
-	}
-	s.changed = nil
-	s.remove(gone)
-	s.insert(added)
-	s.hash = ofSorted(s.sorted)
-	return s.hash
-}
-
-func (s *digestMap[K]) remove(gone []statement.Hash) {
-	slices.SortFunc(gone, compareHashes)
-	kept, rest := s.sorted[:0], s.sorted
-	for _, h := range gone {
-		at, _ := slices.BinarySearchFunc(rest, h, compareHashes)
-		kept, rest = append(kept, rest[:at]...), rest[at+1:]
-	}
-	s.sorted = append(kept, rest...)
-}
-
-func (s *digestMap[K]) insert(added []statement.Hash) {
-	slices.SortFunc(added, compareHashes)
-	end := len(s.sorted)
-	s.sorted = append(s.sorted, added...)
-	for i, h := range slices.Backward(added) {
-		at, _ := slices.BinarySearchFunc(s.sorted[:end], h, compareHashes)
-		copy(s.sorted[at+i+1:], s.sorted[at:end])
-		s.sorted[at+i], end = h, at
-	}
-}

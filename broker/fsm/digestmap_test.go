@@ -4,6 +4,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"slices"
+	"sync"
 	"testing"
 
 	"pim-ssh/broker/statement"
@@ -11,13 +12,18 @@ import (
 
 func TestAMapHasTheHashOfItsValues(t *testing.T) {
 	var m digestMap[int]
+	var hashing sync.WaitGroup
+	defer hashing.Wait()
 	random, plain := rand.New(rand.NewPCG(1, 2)), map[int]statement.Hash{}
 	for step := range 20_000 {
 		switch key, value := random.IntN(500), random.IntN(2000); { // some values are equal
 		case random.IntN(30) == 0 || step == 0:
-			if m.Hash() != digestOfSet(slices.Collect(maps.Values(plain))) {
-				t.Fatalf("another hash after %d steps", step)
-			}
+			later, want := m.Later(), digestOfSet(slices.Collect(maps.Values(plain)))
+			hashing.Go(func() {
+				if later() != want {
+					t.Errorf("another hash after %d steps", step)
+				}
+			})
 		case random.IntN(3) == 0:
 			m.Set(key, nil)
 			delete(plain, key)

@@ -1,14 +1,11 @@
 package fsm
 
 import (
-	"cmp"
+	"fmt"
 	"maps"
-	"slices"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/event"
-	"pim-ssh/broker/hostverify"
-	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
 
@@ -48,28 +45,6 @@ func (t *transition) dropSilent(silent []event.PoolHost) {
 	}
 }
 
-// recheckPools drops the hosts that the policy just adopted no longer admits.
-func (t *transition) recheckPools() {
-	before, doc := t.state.chain.Current(), t.chain.Current()
-	if len(t.state.poolSizes) == 0 || poolRulesOf(before) == poolRulesOf(doc) {
-		return // most revisions: they cost no signature for each host
-	}
-	for _, h := range t.state.Hosts() {
-		if h.Pool == "" {
-			continue
-		}
-		if _, err := hostverify.VerifyToken(t.chain, bodyOf[statement.Enrolment](h.Enrolment).Token); err != nil {
-			t.addEvent(&event.HostDropped{PoolHost: event.PoolHost{Host: h.Name, Identity: h.Identity}, Pool: h.Pool,
-				Why: t.reasonFor(err)})
-		}
-	}
-}
-
-// poolRulesOf is a hash of the parts of a policy by which stewards admit hosts to pools.
-func poolRulesOf(doc *policy.Document) statement.Hash {
-	return digestOf([]any{doc.Pools, doc.Machines, doc.Issuers})
-}
-
 func (s *State) wasDropped(name statement.HostName, identity statement.Key) bool {
 	d, dropped := s.droppedHosts[identity]
 	return dropped && d.Host.Name == name
@@ -86,7 +61,7 @@ func (s *State) dropHost(e *event.HostDropped) {
 	d.Host.Enrolment = statement.Proof{}
 	s.putDropped(d)
 	if len(s.droppedHosts) > maxDroppedHosts {
-		s.forgetDropped(slices.MinFunc(slices.Collect(maps.Values(s.droppedHosts)), compareDropped))
+		s.forgetDropped(s.dropOrder.first())
 	}
 }
 
@@ -110,7 +85,11 @@ func (s *State) removeDropped(e *event.HostRemoved) {
 }
 
 func (s *State) putDropped(d *droppedHost) {
+	if old, has := s.droppedHosts[d.Identity]; has {
+		s.dropOrder.delete(old.orderKey())
+	}
 	s.droppedHosts[d.Identity] = d
+	s.dropOrder.set(d.orderKey(), d)
 	s.useTokens(d.Host.Name, d.Token, d.Host.FirstToken)
 	s.droppedSums.Set(d.Identity, d)
 	s.sweepAt = min(s.sweepAt, d.At.Add(droppedHostKept))
@@ -118,6 +97,7 @@ func (s *State) putDropped(d *droppedHost) {
 
 func (s *State) forgetDropped(d *droppedHost) {
 	delete(s.droppedHosts, d.Identity)
+	s.dropOrder.delete(d.orderKey())
 	delete(s.tokens, d.Token)
 	delete(s.tokens, d.Host.FirstToken)
 	s.droppedSums.Set(d.Identity, nil)
@@ -133,4 +113,4 @@ func (s *State) sweepDropped() {
 	}
 }
 
-func compareDropped(a, b *droppedHost) int { return cmp.Compare(a.Index, b.Index) }
+func (d *droppedHost) orderKey() string { return fmt.Sprintf("%016x %s", d.Index, d.Identity) }

@@ -326,7 +326,7 @@ func (s *State) adoptPolicy(e *event.PolicyAdopted) {
 	s.removeUnlisted(before.Brokers, e)
 	s.dropAnsweredRenewals()
 	s.dropOldUsage()
-	s.relabelHosts()
+	s.relabelHosts(before)
 	for stem := range s.open {
 		switch r := s.requests[stem]; {
 		case r.live(s.now):
@@ -349,6 +349,9 @@ func (s *State) putHost(h *EnrolledHost) {
 	h.Identity, h.HostKeys, h.MachineID = enrolment.Identity, enrolment.HostKeys, enrolment.MachineID
 	if h.Rekeyed != nil {
 		h.HostKeys = bodyOf[statement.Report](*h.Rekeyed).HostKeys
+	}
+	if token.Pool != "" {
+		h.TokenKey = signingKeyOf(enrolment.Token)
 	}
 	s.putInPool(h, token.Pool)
 	h.Labels = h.labelsUnder(s.chain.Current())

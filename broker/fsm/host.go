@@ -1,7 +1,9 @@
 package fsm
 
 import (
+	"maps"
 	"reflect"
+	"slices"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/event"
@@ -41,22 +43,47 @@ type EnrolledHost struct {
 	MachineID statement.Hash     `json:"-"` // what the enrolment says
 
 	TokenLabels map[string]string `json:"-"` // what the token says
+	TokenKey    statement.Key     `json:"-"` // which signed the token; only for a pool's host
 }
 
 func (h *EnrolledHost) labelsUnder(doc *policy.Document) map[string]string {
 	return doc.LabelsOf(h.Name, h.Pool, h.TokenLabels)
 }
 
-// relabelHosts gives every host its labels under the newest policy.
-func (s *State) relabelHosts() {
-	for old := range s.HostList().All() {
-		if labels := old.labelsUnder(s.chain.Current()); !reflect.DeepEqual(labels, old.Labels) {
-			h := *old
-			h.Labels = labels
-			s.hosts.set(h.Name, &h)
+// relabelHosts gives new labels to the hosts for which the newest policy differs from the one before.
+func (s *State) relabelHosts(before *policy.Document) {
+	doc := s.chain.Current()
+	relabel := func(old *EnrolledHost) {
+		h := *old
+		h.Labels = h.labelsUnder(doc)
+		s.hosts.set(h.Name, &h)
+	}
+	if !reflect.DeepEqual(before.HostLabels, doc.HostLabels) {
+		for _, entry := range slices.Concat(before.HostLabels, doc.HostLabels) {
+			for _, name := range entry.Hosts {
+				if h, enrolled := s.hosts.get(name); enrolled && !sameLabels(h.Labels, h.labelsUnder(doc)) {
+					relabel(h)
+				}
+			}
+		}
+	}
+	var pools []statement.PoolName
+	for name := range s.poolSizes {
+		if !sameLabels(before.Pools[name].Labels, doc.Pools[name].Labels) {
+			pools = append(pools, name)
+		}
+	}
+	if len(pools) == 0 {
+		return
+	}
+	for h := range s.HostList().All() {
+		if slices.Contains(pools, h.Pool) {
+			relabel(h)
 		}
 	}
 }
+
+func sameLabels(a, b map[string]string) bool { return (a == nil) == (b == nil) && maps.Equal(a, b) }
 
 // enrolHost decides whether a machine may join. Open has already checked that the token is for this host and
 // deployment, and the two signatures by the token's key and the identity.

@@ -31,3 +31,25 @@ func (l HostList) All() iter.Seq[*EnrolledHost] { return l.From("") }
 
 // From iterates over the hosts whose name is name or sorts after it.
 func (l HostList) From(name statement.HostName) iter.Seq[*EnrolledHost] { return l.table().from(name) }
+
+// Where iterates over the hosts that wanted accepts.
+func (l HostList) Where(wanted func(*EnrolledHost) bool) iter.Seq[*EnrolledHost] {
+	return func(yield func(*EnrolledHost) bool) {
+		for h := range l.All() {
+			if wanted(h) && !yield(h) {
+				return
+			}
+		}
+	}
+}
+
+// Named iterates over the hosts with these names, in the order given. It skips names that are not enrolled.
+func (l HostList) Named(names []statement.HostName) iter.Seq[*EnrolledHost] {
+	return func(yield func(*EnrolledHost) bool) {
+		for _, name := range names {
+			if h, enrolled := l.Get(name); enrolled && !yield(h) {
+				return
+			}
+		}
+	}
+}

@@ -67,16 +67,13 @@ func (s *State) RemovedHost(identity statement.Key) (RemovedHost, bool) {
 // RemovedHosts returns every removed machine that is kept, in the order removed.
 func (s *State) RemovedHosts() []RemovedHost {
 	all := make([]RemovedHost, 0, len(s.removedHosts))
-	for _, f := range s.sortedRemovedHosts() {
+	for _, f := range slices.SortedFunc(maps.Values(s.removedHosts), compareRemoved) {
 		all = append(all, *f)
 	}
 	return all
 }
 
-func (s *State) sortedRemovedHosts() []*RemovedHost {
-	return slices.SortedFunc(maps.Values(s.removedHosts),
-		func(a, b *RemovedHost) int { return cmp.Compare(a.Index, b.Index) })
-}
+func compareRemoved(a, b *RemovedHost) int { return cmp.Compare(a.Index, b.Index) }
 
 // removeHost takes a host out. Its name is free again; its identity and its token are not.
 func (s *State) removeHost(e *event.HostRemoved) {

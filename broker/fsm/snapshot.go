@@ -3,8 +3,10 @@ package fsm
 import (
 	"bytes"
 	"cmp"
+	"crypto/sha256"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"slices"
 
@@ -50,85 +52,53 @@ type snapshot struct {
 	Unblocked map[Holder]statement.Time `json:"unblocked,omitempty"`
 }
 
-// Digest returns one hash of the state: equal states have equal digests on every broker. The newest policy's hash
-// stands for the whole chain.
-func (s *State) Digest() statement.Hash {
-	parts := []any{StateVersion, s.index, s.now, s.chain.Ref(), s.adopted, s.forked, s.requestSums.Hash(),
-		s.hostSums.Hash(), s.outcomeSums.Hash(), s.cluster, s.limitHashes()}
-	if len(s.removedHosts) > 0 {
-		var formers []statement.Hash
-		for _, f := range s.removedHosts {
-			formers = append(formers, f.sum)
-		}
-		parts = append(parts, digestOfSet(formers))
-	}
-	if len(s.asks) > 0 {
-		parts = append(parts, s.Asks())
-	}
-	if len(s.entries) > 0 {
-		parts = append(parts, []statement.Hash{digestOfSet(s.entrySums())})
-	}
-	if s.announced != nil {
-		parts = append(parts, s.announced)
-	}
-	if len(s.blocked) > 0 {
-		parts = append(parts, s.BlockedKeys())
-	}
-	if len(s.proposals) > 0 {
-		parts = append(parts, s.proposals)
-	}
-	if len(s.providers) > 0 {
-		parts = append(parts, s.providers)
-	}
-	if len(s.droppedHosts) > 0 {
-		parts = append(parts, "dropped", s.droppedSums.Hash())
-	}
-	if len(s.blockedSubjects) > 0 {
-		parts = append(parts, "blocked subjects", s.blockedSubjectSums.Hash())
-	}
-	if len(s.spendings) > 0 {
-		parts = append(parts, "spendings", s.spendingSums.Hash())
-	}
-	if len(s.unblockedAt) > 0 {
-		parts = append(parts, "unblocked", s.unblockedAt)
-	}
-	return digestOf(parts)
+// Frozen is what a snapshot holds of a state at one moment. It may be encoded after the state's lock is released, by
+// one goroutine.
+type Frozen struct {
+	form      snapshot // its long lists are not sorted yet, and it lacks those below
+	hosts     *hostTable
+	spendings *table[string, spending]
 }
 
-// limitHashes returns what the digest covers of second factors, budgets, reviews and renewals.
-func (s *State) limitHashes() []any {
-	var factors []statement.Hash
-	for _, f := range s.factors {
-		factors = append(factors, f.sum)
+// Freeze copies references only, and none for each enrolled host.
+func (s *State) Freeze() *Frozen {
+	return &Frozen{hosts: s.hosts.clone(), spendings: s.spendings.clone(), form: snapshot{
+		V: StateVersion, Index: s.index, Now: s.now, Policy: s.chain.Proofs(), Adopted: s.adopted, Forked: s.forked,
+		Cluster: s.cluster, Reviews: s.sortedReviews(), Renewals: s.Renewals(), Asks: s.Asks(), Announced: s.announced,
+		Entries: s.Entries(), Blocked: s.BlockedKeys(), Proposals: slices.Clone(s.proposals), Providers: s.providers,
+		Subjects: s.BlockedSubjects(), Unblocked: maps.Clone(s.unblockedAt), Dropped: slices.Collect(s.dropOrder.values()),
+		Requests: valuesOf(s.requests), Seen: valuesOf(s.outcomes), Factors: valuesOf(s.factors),
+		Spent: valuesOf(s.usage), Former: valuesOf(s.removedHosts),
+	}}
+}
+
+func valuesOf[K comparable, V any](m map[K]V) []V {
+	return slices.AppendSeq(make([]V, 0, len(m)), maps.Values(m))
+}
+
+// Encode writes the state's only valid encoding.
+func (f *Frozen) Encode(to io.Writer) error {
+	form := f.form
+	form.Hosts = slices.Collect(f.hosts.values())
+	form.Spendings = slices.SortedFunc(f.spendings.values(), compareSpendings)
+	slices.SortFunc(form.Requests, func(a, b *Request) int { return cmp.Compare(a.ID, b.ID) })
+	slices.SortFunc(form.Seen, func(a, b *firstOutcome) int { return compareHashes(a.Hash, b.Hash) })
+	slices.SortFunc(form.Factors, func(a, b *factor) int { return cmp.Compare(a.Person, b.Person) })
+	slices.SortFunc(form.Spent, compareUsage)
+	slices.SortFunc(form.Former, compareRemoved)
+	if err := json.MarshalWrite(to, form, json.Deterministic(true)); err != nil {
+		return fmt.Errorf("state at index %d: %w", form.Index, err)
 	}
-	return []any{digestOfSet(factors), s.usageSums.Hash(), s.sortedReviews(), s.Renewals()}
+	return nil
 }
 
 // EncodeState returns the state's only valid encoding, for snapshots.
 func EncodeState(s *State) ([]byte, error) {
-	form := snapshot{V: StateVersion, Index: s.index, Now: s.now, Policy: s.chain.Proofs(), Adopted: s.adopted,
-		Forked: s.forked, Cluster: s.cluster, Reviews: s.sortedReviews(), Renewals: s.Renewals(),
-		Former: s.sortedRemovedHosts(), Asks: s.Asks(), Announced: s.announced, Entries: s.Entries(),
-		Blocked: s.BlockedKeys(), Proposals: s.proposals, Providers: s.providers, Subjects: s.BlockedSubjects()}
-	form.Factors = slices.SortedFunc(maps.Values(s.factors),
-		func(a, b *factor) int { return cmp.Compare(a.Person, b.Person) })
-	form.Dropped = slices.SortedFunc(maps.Values(s.droppedHosts), compareDropped)
-	form.Unblocked = s.unblockedAt
-	form.Spendings = s.sortedSpendings()
-	form.Spent = slices.SortedFunc(maps.Values(s.usage), compareUsage)
-	for _, stem := range slices.Sorted(maps.Keys(s.requests)) {
-		form.Requests = append(form.Requests, s.requests[stem])
+	var data bytes.Buffer
+	if err := s.Freeze().Encode(&data); err != nil {
+		return nil, err
 	}
-	form.Hosts = slices.Collect(s.hosts.values())
-	for _, first := range s.outcomes {
-		form.Seen = append(form.Seen, first)
-	}
-	slices.SortFunc(form.Seen, func(a, b *firstOutcome) int { return bytes.Compare(a.Hash[:], b.Hash[:]) })
-	data, err := json.Marshal(form, json.Deterministic(true))
-	if err != nil {
-		return nil, fmt.Errorf("state at index %d: %w", s.index, err)
-	}
-	return data, nil
+	return data.Bytes(), nil
 }
 
 // DecodeState reads a snapshot strictly and verifies its policy chain again. It refuses bytes that are not exactly the
@@ -151,11 +121,11 @@ func DecodeState(data []byte) (*State, error) {
 	if err != nil {
 		return nil, err
 	}
-	again, err := EncodeState(s)
-	if err != nil {
+	again := sha256.New()
+	if err := s.Freeze().Encode(again); err != nil {
 		return nil, err
 	}
-	if !bytes.Equal(again, data) {
+	if [sha256.Size]byte(again.Sum(nil)) != sha256.Sum256(data) {
 		return nil, errors.New("state: not in canonical form")
 	}
 	return s, nil

@@ -40,8 +40,8 @@ type State struct {
 	providers []providerKeys // in the order of their last changes; chain has their keys
 
 	blockedSubjects map[Holder]BlockedSubject
-	unblockedAt     map[Holder]statement.Time  // see unblocked.go
-	spendings       map[event.Spender]spending // on the day of now
+	unblockedAt     map[Holder]statement.Time // see unblocked.go
+	spendings       *table[string, spending]  // by spenderKey, on the day of now
 
 	// What follows is derived from the above and never encoded.
 	open       map[broker.Stem]statement.Time       // requests without ClosedAt, and when time alone closes each
@@ -52,8 +52,9 @@ type State struct {
 	byLabel    []broker.Stem                        // requests that name labels
 	tokens     map[statement.Hash]statement.HostName
 	identities map[statement.Key]statement.HostName
-	poolSizes  map[statement.PoolName]int // how many of hosts each pool has
-	sweepAt    statement.Time             // nothing is due to be dropped before now passes this
+	poolSizes  map[statement.PoolName]int  // how many of hosts each pool has
+	dropOrder  table[string, *droppedHost] // droppedHosts, the oldest first
+	sweepAt    statement.Time              // nothing is due to be dropped before now passes this
 
 	usageSweepAt statement.Time // the same for usage, which is large and seldom due
 
@@ -111,7 +112,7 @@ func NewState() *State {
 
 		blockedSubjects: map[Holder]BlockedSubject{},
 		unblockedAt:     map[Holder]statement.Time{},
-		spendings:       map[event.Spender]spending{},
+		spendings:       &table[string, spending]{},
 	}
 }
 
@@ -187,6 +188,15 @@ func (s *State) RequestsWhere(wanted func(*Request) bool) []Request {
 	}
 	slices.SortFunc(all, func(a, b Request) int { return cmp.Compare(a.Index, b.Index) })
 	return all
+}
+
+// OpenRequests returns the requests whose end is not recorded yet, in no order. They are read only.
+func (s *State) OpenRequests() []*Request {
+	open := make([]*Request, 0, len(s.open))
+	for stem := range s.open {
+		open = append(open, s.requests[stem])
+	}
+	return open
 }
 
 // RequestsAt returns every stored request that concerns a host, in the order filed.

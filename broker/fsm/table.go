@@ -25,6 +25,12 @@ func (t *table[K, V]) at(key K) V {
 	return value
 }
 
+// first returns the value of the least key.
+func (t *table[K, V]) first() V {
+	_, value, _ := t.tree.Min()
+	return value
+}
+
 // values iterates in the order of the keys. The table must not change meanwhile.
 func (t *table[K, V]) values() iter.Seq[V] { return t.from("") }
 

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"cmp"
+	"iter"
 	"slices"
 
 	"pim-ssh/broker"
@@ -40,27 +41,43 @@ const (
 	HostRemoved  Listing = "removed" // by an operator; brokers take no more reports from it
 )
 
-// EarlyEndOf returns how far the end of a grant has come, and false if the grant has not ended early.
-func (s *State) EarlyEndOf(r Request, now statement.Time) (EarlyEnd, bool) {
+// EarlyEndOf returns how far the end of a grant has come, and nothing if the grant has not ended early. Iterate after
+// the state's lock is released, because a grant by label is compared with every host.
+func (s *State) EarlyEndOf(r Request, now statement.Time) iter.Seq[EarlyEnd] {
 	if !r.endedEarly(now) {
-		return EarlyEnd{}, false
+		return slices.Values([]EarlyEnd(nil))
 	}
-	return s.earlyEnd(r, sessionsUntil(&r, s.extensions())), true
+	machines, until := s.machines(), sessionsUntil(&r, s.extensions())
+	return func(yield func(EarlyEnd) bool) { yield(machines.earlyEnd(r, until)) }
 }
 
 // UnconfirmedEnds returns the early ends that some host has not confirmed and whose window is not over, in the order
-// filed. It looks only at the requests that wanted accepts.
-func (s *State) UnconfirmedEnds(now statement.Time, wanted func(*Request) bool) []EarlyEnd {
-	var ends []EarlyEnd
-	extensions := s.extensions()
-	for _, r := range s.RequestsWhere(func(r *Request) bool {
-		return r.endedEarly(now) && now < sessionsUntil(r, extensions) && wanted(r)
-	}) {
-		if end := s.earlyEnd(r, sessionsUntil(&r, extensions)); len(end.Unconfirmed) > 0 {
-			ends = append(ends, end)
+// filed. It looks only at the requests that wanted accepts. Iterate after the state's lock is released.
+func (s *State) UnconfirmedEnds(now statement.Time, wanted func(*Request) bool) iter.Seq[EarlyEnd] {
+	machines, extensions := s.machines(), s.extensions()
+	ended := slices.DeleteFunc(valuesOf(s.requests), func(r *Request) bool {
+		return !r.endedEarly(now) || now >= sessionsUntil(r, extensions) || !wanted(r)
+	})
+	return func(yield func(EarlyEnd) bool) {
+		slices.SortFunc(ended, func(a, b *Request) int { return cmp.Compare(a.Index, b.Index) })
+		for _, r := range ended {
+			if end := machines.earlyEnd(*r, sessionsUntil(r, extensions)); len(end.Unconfirmed) > 0 && !yield(end) {
+				return
+			}
 		}
 	}
-	return ends
+}
+
+// machines is the present and former hosts at one moment, with the policies that label them. It never changes.
+type machines struct {
+	chain   policy.Chain
+	hosts   *hostTable
+	dropped *table[string, *droppedHost]
+	removed []*RemovedHost
+}
+
+func (s *State) machines() *machines {
+	return &machines{s.chain, s.hosts.clone(), s.dropOrder.clone(), valuesOf(s.removedHosts)}
 }
 
 func (r *Request) endedEarly(now statement.Time) bool {
@@ -88,7 +105,7 @@ func sessionsUntil(r *Request, extensions map[broker.GrantID][]*Request) stateme
 	return until
 }
 
-func (s *State) earlyEnd(r Request, until statement.Time) EarlyEnd {
+func (m *machines) earlyEnd(r Request, until statement.Time) EarlyEnd {
 	end := EarlyEnd{Request: r, Until: until}
 	count := func(host UnconfirmedHost, confirmed bool) {
 		if confirmed {
@@ -98,13 +115,13 @@ func (s *State) earlyEnd(r Request, until statement.Time) EarlyEnd {
 		}
 	}
 	known := map[statement.HostName]bool{}
-	for _, h := range s.enrolledHostsOf(&r) {
+	for _, h := range m.enrolledHostsOf(&r) {
 		_, confirmed := r.EndedOn.of(h.Name)
 		count(UnconfirmedHost{h.Name, HostEnrolled, h.SeenAt}, confirmed)
 	}
 	// Reports are kept by name. One from after a machine left is from another machine that has its name now.
 	former := func(host UnconfirmedHost, leftIndex uint64, leftAt statement.Time) {
-		if leftIndex > r.Index && s.newestRevisionCovering(&r, host.Name, nil) != 0 {
+		if leftIndex > r.Index && m.newestRevisionCovering(&r, host.Name, nil) != 0 {
 			ended, reported := r.EndedOn.of(host.Name)
 			count(host, reported && ended.At < leftAt)
 		}
@@ -112,14 +129,14 @@ func (s *State) earlyEnd(r Request, until statement.Time) EarlyEnd {
 			known[host.Name] = true
 		}
 	}
-	for _, d := range s.droppedHosts {
+	for d := range m.dropped.values() {
 		former(UnconfirmedHost{d.Host.Name, HostDropped, d.Host.SeenAt}, d.Index, d.At)
 	}
-	for _, f := range s.removedHosts {
+	for _, f := range m.removed {
 		former(UnconfirmedHost{Name: f.Name, Listing: HostRemoved}, f.Index, f.At)
 	}
 	for _, name := range r.Grant.Hosts { // a dropped host may have been forgotten
-		if !known[name] && s.hosts.at(name) == nil {
+		if !known[name] && m.hosts.at(name) == nil {
 			_, confirmed := r.EndedOn.of(name)
 			count(UnconfirmedHost{Name: name, Listing: HostDropped}, confirmed)
 		}
@@ -131,7 +148,7 @@ func (s *State) earlyEnd(r Request, until statement.Time) EarlyEnd {
 }
 
 // enrolledHostsOf returns the enrolled hosts that may have had a grant before it ended, in no order.
-func (s *State) enrolledHostsOf(r *Request) (hosts []*EnrolledHost) {
+func (m *machines) enrolledHostsOf(r *Request) (hosts []*EnrolledHost) {
 	endedAt := r.Grant.Until
 	if r.Grant.Ended != nil {
 		endedAt = r.Grant.Ended.At
@@ -140,19 +157,19 @@ func (s *State) enrolledHostsOf(r *Request) (hosts []*EnrolledHost) {
 		if h == nil || h.At > endedAt {
 			return
 		}
-		revision := s.newestRevisionCovering(r, h.Name, h)
+		revision := m.newestRevisionCovering(r, h.Name, h)
 		// A host that got other labels is not told of the end. The new policy has ended its sessions, if it has
 		// signed a report under that policy.
-		relabelled := revision < uint64(len(s.adopted)) && !r.Grant.Names(h.Name, h.Labels)
+		relabelled := revision < m.chain.Ref().Revision && !r.Grant.Names(h.Name, h.Labels)
 		if revision != 0 && !(relabelled && h.Revision > revision) {
 			hosts = append(hosts, h)
 		}
 	}
 	for _, name := range r.Grant.Hosts {
-		add(s.hosts.at(name))
+		add(m.hosts.at(name))
 	}
 	if r.Grant.HasOpenHosts() {
-		for h := range s.hosts.values() {
+		for h := range m.hosts.values() {
 			add(h)
 		}
 	}
@@ -162,8 +179,8 @@ func (s *State) enrolledHostsOf(r *Request) (hosts []*EnrolledHost) {
 // newestRevisionCovering returns the newest policy revision under which a grant covers a host, and 0 if none since the
 // request does. All of them count, because a host that is cut off keeps the revision that it has. enrolled is nil for
 // a machine that has left; the state then knows its labels only if it was in a pool.
-func (s *State) newestRevisionCovering(r *Request, name statement.HostName, enrolled *EnrolledHost) uint64 {
-	g, newest := *r.Grant, s.chain.Ref().Revision
+func (m *machines) newestRevisionCovering(r *Request, name statement.HostName, enrolled *EnrolledHost) uint64 {
+	g, newest := *r.Grant, m.chain.Ref().Revision
 	switch {
 	case !g.HasOpenHosts() && !slices.Contains(g.Hosts, name):
 		return 0
@@ -172,7 +189,7 @@ func (s *State) newestRevisionCovering(r *Request, name statement.HostName, enro
 	}
 	var inPool bool
 	for revision := newest; revision >= max(r.Body.Policy.Revision, 1); revision-- {
-		doc, _ := s.chain.At(revision)
+		doc, _ := m.chain.At(revision)
 		labels, known := labelsUnder(doc, name, enrolled)
 		if g.Reach = doc.Roles[g.Role].Hosts; known && hostverify.Names(g, name, labels) {
 			return revision

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -15,7 +16,7 @@ func (dep *deployment) wantUnconfirmed(request statement.Proof, want string) (en
 	dep.t.Helper()
 	for _, s := range []*State{dep.state, dep.fromSnapshot()} {
 		var got []string
-		for _, end = range s.UnconfirmedEnds(dep.now, func(r *Request) bool { return r.Dossier.Request.Hash() == request.Hash() }) {
+		for end = range s.UnconfirmedEnds(dep.now, func(r *Request) bool { return r.Dossier.Request.Hash() == request.Hash() }) {
 			for _, host := range end.Unconfirmed {
 				got = append(got, fmt.Sprint(host.Name, " ", host.Listing))
 			}
@@ -196,7 +197,7 @@ func TestAGrantThatRanItsTimeDidNotEndEarly(t *testing.T) {
 	dep := newDeployment(t)
 	p := dep.openGrant()
 	dep.passTo(dep.requestOf(p).Grant.Until)
-	if _, early := dep.state.EarlyEndOf(dep.requestOf(p), dep.now); early || dep.requestOf(p).Grant.Phase(dep.now) != broker.PhaseLapsed {
+	if early := slices.Collect(dep.state.EarlyEndOf(dep.requestOf(p), dep.now)); early != nil || dep.requestOf(p).Grant.Phase(dep.now) != broker.PhaseLapsed {
 		t.Error("a grant that expired counts as ended early")
 	}
 }

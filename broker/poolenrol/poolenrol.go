@@ -41,7 +41,7 @@ func CheckMember(doc *policy.Document, token statement.HostToken, signer stateme
 		return err
 	}
 	for _, address := range token.Addresses {
-		if !pool.HasAddress(ipOf(address)) {
+		if !pool.HasAddress(IPOf(address)) {
 			return refusal.Refuse(refusal.Denied, "pool-address-outside", token.Pool, address, pool.Networks)
 		}
 	}
@@ -92,8 +92,8 @@ func InstanceName(doc *policy.Document, token statement.HostToken, signer statem
 	return name, nil
 }
 
-// ipOf returns the IP address of "address" or "[address]:port"; the zero address for a name.
-func ipOf(address string) netip.Addr {
+// IPOf returns the IP address of "address" or "[address]:port"; the zero address for a name.
+func IPOf(address string) netip.Addr {
 	if inner, bracketed := strings.CutPrefix(address, "["); bracketed {
 		address, _, _ = strings.Cut(inner, "]")
 	}

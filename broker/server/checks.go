@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 	"net/netip"
+	"slices"
 	"time"
 
 	"pim-ssh/broker"
@@ -123,7 +124,7 @@ func (s *Server) askHook(ctx context.Context, q *neededChecks, command fsm.Comma
 		return nil, nil
 	}
 	fine := false
-	var covered []fsm.EnrolledHost
+	covered := fsm.HostList{}.All()
 	if err := s.cluster.ReadLinearizable(ctx, func(state *fsm.State) {
 		try := command.WithRulesOf(state)
 		try.At, try.Checks.Hook = s.now(), &broker.HookVerdict{}
@@ -135,7 +136,7 @@ func (s *Server) askHook(ctx context.Context, q *neededChecks, command fsm.Comma
 	}); err != nil || !fine {
 		return nil, err
 	}
-	if err := q.hook.SetHosts(covered); err != nil {
+	if err := q.hook.SetHosts(slices.Collect(covered)); err != nil {
 		return nil, err
 	}
 	q.hook.Source = command.Checks.Source

@@ -7,6 +7,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/statement"
 )
 
 // earlyEnds answers GET /v1/early-ends. A grant that does not concern the caller gets the same empty answer as one that
@@ -22,28 +23,35 @@ func (s *Server) earlyEnds(a personRead) (any, error) {
 		if !held || !a.concerns(r) {
 			return answer, nil
 		}
-		if end, early := a.state.EarlyEndOf(r, a.now); early {
-			view := s.earlyEndView(a, end, len(end.Unconfirmed))
-			view.EndedOn = r.EndedOn.All()
-			answer.Ends = append(answer.Ends, view)
+		ends := a.state.EarlyEndOf(r, a.now)
+		return afterUnlock(func() (any, error) {
+			for end := range ends {
+				view := s.earlyEndView(a.now, end, len(end.Unconfirmed))
+				view.EndedOn = r.EndedOn.All()
+				answer.Ends = append(answer.Ends, view)
+			}
+			return answer, nil
+		}), nil
+	}
+	ends := a.state.UnconfirmedEnds(a.now, func(r *fsm.Request) bool { return a.concerns(*r) })
+	return afterUnlock(func() (any, error) {
+		for end := range ends {
+			answer.Ends = append(answer.Ends, s.earlyEndView(a.now, end, api.MaxListedHosts))
 		}
+		slices.Reverse(answer.Ends)
 		return answer, nil
-	}
-	for _, end := range slices.Backward(a.state.UnconfirmedEnds(a.now, func(r *fsm.Request) bool { return a.concerns(*r) })) {
-		answer.Ends = append(answer.Ends, s.earlyEndView(a, end, api.MaxListedHosts))
-	}
-	return answer, nil
+	}), nil
 }
 
 // earlyEndView describes an early end, and names at most limit of its unconfirmed hosts.
-func (s *Server) earlyEndView(a personRead, end fsm.EarlyEnd, limit int) api.EarlyEnd {
+func (s *Server) earlyEndView(now statement.Time, end fsm.EarlyEnd, limit int) api.EarlyEnd {
 	g := end.Grant
-	view := api.EarlyEnd{Grant: g.ID, Person: g.Person, Role: g.Role, Phase: g.Phase(a.now), State: api.EndUnconfirmed,
+	view := api.EarlyEnd{Grant: g.ID, Person: g.Person, Role: g.Role, Phase: g.Phase(now), State: api.EndUnconfirmed,
 		Until: end.Until, Hosts: end.Confirmed + len(end.Unconfirmed), Confirmed: end.Confirmed}
 	switch {
 	case len(end.Unconfirmed) == 0:
 		view.State = api.EndConfirmed
-	case a.now >= end.Until:
+	case now >= end.Until:
 		view.State = api.EndExpired
 	}
 	for _, host := range end.Unconfirmed[:min(limit, len(end.Unconfirmed))] {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"net/http"
-	"slices"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
@@ -38,7 +37,7 @@ func (a personRead) seesBlocks() bool {
 // log is read after the state is released.
 func (s *Server) hostReports(w http.ResponseWriter, r *http.Request) (any, error) {
 	answer := api.HostReports{}
-	var hosts []fsm.EnrolledHost
+	var hosts []*fsm.EnrolledHost
 	if _, err := s.read(func(a personRead) (any, error) {
 		if !a.seesAllHosts() {
 			return nil, a.refuseAllHosts()
@@ -68,7 +67,7 @@ func (s *Server) hostReports(w http.ResponseWriter, r *http.Request) (any, error
 }
 
 // hostPage returns the host that is asked for, or those after a name, one more than an answer holds.
-func (a personRead) hostPage() ([]fsm.EnrolledHost, error) {
+func (a personRead) hostPage() ([]*fsm.EnrolledHost, error) {
 	query := a.request.URL.Query()
 	if query.Has("host") && query.Has("after") {
 		return nil, broker.Refusef(broker.Invalid, "", "the parameters host and after cannot be used together")
@@ -79,11 +78,19 @@ func (a personRead) hostPage() ([]fsm.EnrolledHost, error) {
 			return nil, broker.Refusef(broker.Missing, "pim-ssh host list", "no such host: %.80s",
 				query.Get("host"))
 		}
-		return []fsm.EnrolledHost{host}, nil
+		return []*fsm.EnrolledHost{&host}, nil
 	}
 	after := statement.HostName(query.Get("after"))
-	hosts := slices.DeleteFunc(a.state.Hosts(), func(h fsm.EnrolledHost) bool { return h.Name <= after })
-	return hosts[:min(len(hosts), hostReportsPage+1)], nil
+	var hosts []*fsm.EnrolledHost
+	for h := range a.state.HostList().From(after) {
+		if len(hosts) > hostReportsPage {
+			break
+		}
+		if h.Name != after {
+			hosts = append(hosts, h)
+		}
+	}
+	return hosts, nil
 }
 
 // reportUnlessArchived is report, with nil for one that brokers have dropped.

@@ -110,7 +110,7 @@ func TestAHostWithoutAState(t *testing.T) {
 		"a broker that gave no answer is named": {reported("0.3.0"), gathered{unanswered: []string{"b2"}},
 			"it is not connected to any broker (no response from b2)"},
 	} {
-		view, known := c.heard.view(c.host)
+		view, known := c.heard.view(&c.host)
 		if cause, _ := view.State.Refusal(); known != (c.silent != "") || cause.What != c.silent {
 			t.Errorf("%s: %+v, %v", sentence, view, known)
 		}

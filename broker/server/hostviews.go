@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"iter"
 	"net/http"
 	"slices"
 	"strings"
@@ -24,12 +25,16 @@ import (
 type gathered struct {
 	newest     map[statement.HostName]api.HeardState
 	unanswered []string // the brokers that gave no answer
+	whole      bool     // keep the findings that refuse nothing
 	older      bool     // a broker before 0.3.0 runs: it may serve any host, and has no states
 }
 
 func (g *gathered) add(states []api.HeardState) {
 	for _, heard := range states {
 		if known, has := g.newest[heard.Host]; !has || heard.AgeMillis < known.AgeMillis {
+			if !g.whole {
+				heard.State = withRefusalsOnly(heard.State)
+			}
 			g.newest[heard.Host] = heard
 		}
 	}
@@ -43,14 +48,14 @@ func (g *gathered) heardWithin(host statement.HostName, limit time.Duration) boo
 
 // isComplete reports whether another broker can add nothing: each host that sends states has sent its last line to
 // a broker that answered.
-func (g *gathered) isComplete(hosts []fsm.EnrolledHost) bool {
-	return !slices.ContainsFunc(hosts, func(h fsm.EnrolledHost) bool {
+func (g *gathered) isComplete(hosts []*fsm.EnrolledHost) bool {
+	return !slices.ContainsFunc(hosts, func(h *fsm.EnrolledHost) bool {
 		return !sendsNoState(h) && !g.heardWithin(h.Name, hoststate.Every+time.Second)
 	})
 }
 
 // sendsNoState reports whether a host's last report was by a release that sends no state.
-func sendsNoState(h fsm.EnrolledHost) bool {
+func sendsNoState(h *fsm.EnrolledHost) bool {
 	return h.Readiness != nil && hoststate.PolicyVersionOfRelease(h.Readiness.Version) != 0
 }
 
@@ -62,14 +67,17 @@ type peerStates struct {
 
 // gather collects the states of some hosts. It stops as soon as it has all, so that a dead broker delays nobody. With
 // whole, and few enough hosts, the states have all their conditions.
-func (s *Server) gather(ctx context.Context, doc *policy.Document, hosts []fsm.EnrolledHost, whole bool) gathered {
+func (s *Server) gather(ctx context.Context, doc *policy.Document, hosts []*fsm.EnrolledHost, whole bool) gathered {
 	var names []statement.HostName
-	if whole && len(hosts) <= api.MaxNamedHosts {
+	if len(hosts) <= api.MaxNamedHosts {
 		for _, h := range hosts {
 			names = append(names, h.Name)
 		}
 	}
-	g := gathered{newest: map[statement.HostName]api.HeardState{}}
+	g := gathered{newest: map[statement.HostName]api.HeardState{}, whole: whole}
+	if len(hosts) == 0 {
+		return g
+	}
 	g.add(s.hostStates.of(names, time.Now()))
 	if s.peers == nil || g.isComplete(hosts) {
 		return g
@@ -102,7 +110,7 @@ func (s *Server) gather(ctx context.Context, doc *policy.Document, hosts []fsm.E
 }
 
 // view returns how a host is, or false if only its reports can say that.
-func (g *gathered) view(h fsm.EnrolledHost) (api.HostStateView, bool) {
+func (g *gathered) view(h *fsm.EnrolledHost) (api.HostStateView, bool) {
 	heard, has := g.newest[h.Name]
 	if g.heardWithin(h.Name, api.SilentAfter) {
 		return api.HostStateView{Host: h.Name, State: heard.State}, true
@@ -123,13 +131,13 @@ func (g *gathered) view(h fsm.EnrolledHost) (api.HostStateView, bool) {
 }
 
 // HostStates returns how some hosts are, as api.HostStates says, with only the conditions that refuse something.
-func (s *Server) HostStates(ctx context.Context, doc *policy.Document, hosts []fsm.EnrolledHost) []api.HostStateView {
+func (s *Server) HostStates(ctx context.Context, doc *policy.Document, hosts []*fsm.EnrolledHost) []api.HostStateView {
 	g := s.gather(ctx, doc, hosts, false)
 	return g.views(hosts)
 }
 
-func (g *gathered) views(hosts []fsm.EnrolledHost) []api.HostStateView {
-	var views []api.HostStateView
+func (g *gathered) views(hosts []*fsm.EnrolledHost) []api.HostStateView {
+	views := make([]api.HostStateView, 0, len(hosts))
 	for _, h := range hosts {
 		if view, known := g.view(h); known {
 			views = append(views, view)
@@ -140,23 +148,29 @@ func (g *gathered) views(hosts []fsm.EnrolledHost) []api.HostStateView {
 
 // hostStatesAnswer answers GET /v1/host-states. The other brokers are asked after the state is released.
 func (s *Server) hostStatesAnswer(w http.ResponseWriter, r *http.Request) (any, error) {
+	var names []statement.HostName
+	for _, name := range r.URL.Query()["host"] {
+		names = append(names, statement.HostName(name))
+	}
 	var doc *policy.Document
-	var hosts []fsm.EnrolledHost
-	one := r.URL.Query().Has("host")
+	var enrolled fsm.HostList
 	if _, err := s.read(func(a personRead) (_ any, err error) {
-		switch doc = a.doc; {
+		switch doc, enrolled = a.doc, a.state.HostList(); {
 		case !a.seesAllHosts():
 			err = a.refuseAllHosts()
-		case one:
-			hosts, err = a.hostPage()
-		default:
-			hosts = a.state.Hosts()
+		case len(names) == 1:
+			_, err = a.hostPage() // refuses an unknown name
 		}
 		return nil, err
 	})(w, r); err != nil {
 		return nil, err
 	}
-	g := s.gather(r.Context(), doc, hosts, one)
+	wanted := enrolled.All()
+	if len(names) > 0 {
+		wanted = enrolled.Named(slices.Compact(slices.Sorted(slices.Values(names))))
+	}
+	hosts := slices.Collect(wanted)
+	g := s.gather(r.Context(), doc, hosts, len(names) == 1)
 	return api.HostStates{Hosts: forRules(g.views(hosts), knownRules(r))}, nil
 }
 
@@ -174,17 +188,18 @@ func forRules(views []api.HostStateView, rules int) []api.HostStateView {
 func (s *Server) unready(w http.ResponseWriter, r *http.Request) (any, error) {
 	var doc *policy.Document
 	var role statement.RoleName
-	var hosts []fsm.EnrolledHost
+	var concerned iter.Seq[*fsm.EnrolledHost]
 	if _, err := s.read(func(a personRead) (any, error) {
 		request, err := a.find("request", a.state.FindRequest, false)
 		if err != nil {
 			return nil, err
 		}
-		doc, role, hosts = a.doc, request.Body.Role, a.state.HostsOf(request)
+		doc, role, concerned = a.doc, request.Body.Role, a.state.HostsOf(request)
 		return nil, nil
 	})(w, r); err != nil {
 		return nil, err
 	}
+	hosts := slices.Collect(concerned)
 	g := s.gather(r.Context(), doc, hosts, true)
 	var answer api.Unready
 	for _, h := range hosts {

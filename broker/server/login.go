@@ -55,8 +55,8 @@ func (s *Server) loginRefusal(ctx context.Context, doc *policy.Document, host fs
 	role statement.RoleName, signIn *policy.SignIn) api.HostRefusal {
 	ctx, cancel := context.WithTimeout(ctx, loginGatherTimeout)
 	defer cancel()
-	heard := s.gather(ctx, doc, []fsm.EnrolledHost{host}, true)
-	view, known := heard.view(host)
+	heard := s.gather(ctx, doc, []*fsm.EnrolledHost{&host}, true)
+	view, known := heard.view(&host)
 	if !known || view.Silent && len(heard.unanswered) > 0 {
 		return api.HostRefusal{}
 	}

@@ -84,12 +84,12 @@ func (s *lastSeen) forgetPoolHosts(doc *policy.Document, oldest statement.Time) 
 }
 
 // poolHostsAsLeader returns the hosts of pools, sorted by name; none on a broker that does not lead.
-func (s *Server) poolHostsAsLeader(ctx context.Context) (doc *policy.Document, hosts []fsm.EnrolledHost) {
+func (s *Server) poolHostsAsLeader(ctx context.Context) (doc *policy.Document, hosts []*fsm.EnrolledHost) {
+	var enrolled fsm.HostList
 	if len(s.member.Chain().Current().Pools) == 0 || s.readAsLeader(ctx, func(state *fsm.State) {
-		doc = state.Chain().Current()
-		hosts = slices.DeleteFunc(state.Hosts(), func(h fsm.EnrolledHost) bool { return h.Pool == "" })
+		doc, enrolled = state.Chain().Current(), state.HostList()
 	}) != nil {
 		return nil, nil
 	}
-	return doc, hosts
+	return doc, slices.Collect(enrolled.Where(func(h *fsm.EnrolledHost) bool { return h.Pool != "" }))
 }

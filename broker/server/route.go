@@ -51,18 +51,26 @@ func (g checkedRoute) check(r *http.Request) error {
 	return g.checkQuery(r.URL.RawQuery)
 }
 
-// checkQuery accepts only the parameters that the route names, each once and without escapes.
+// checkQuery accepts only the parameters that the route names, without escapes.
 func (g checkedRoute) checkQuery(raw string) error {
 	values, err := url.ParseQuery(raw)
 	if err != nil || strings.ContainsAny(raw, "%+") {
 		return broker.Refusef(broker.Invalid, "", "the query string is malformed or contains escapes")
 	}
 	for name, given := range values {
-		if !slices.Contains(g.route.Query, name) || len(given) != 1 {
+		if !slices.Contains(g.route.Query, name) || len(given) > g.maxValues() {
 			return broker.Refusef(broker.Invalid, "", "%s has an unknown or repeated query parameter", g.route.Path)
 		}
 	}
 	return nil
+}
+
+// maxValues is how often a query parameter may be given.
+func (g checkedRoute) maxValues() int {
+	if g.route.Name == api.RouteHostStates {
+		return api.MaxNamedHosts
+	}
+	return 1
 }
 
 // logFailure logs causes that the answer does not contain.

@@ -50,9 +50,11 @@ func (s *Sweep) Run(ctx context.Context) {
 // once proposes a Tick when there is something to record, or enough events to compare states.
 func (s *Sweep) once(ctx context.Context) {
 	var tick *fsm.Command
+	var digest func() statement.Hash
 	err := s.Cluster.ReadLinearizableAsLeader(ctx, func(state *fsm.State) {
 		if state.Due(s.Now()) || state.Index() >= s.compared+compareAfter {
-			command := fsm.TickAt(s.Now(), &fsm.StateAt{Index: state.Index(), Digest: state.Digest()})
+			command := fsm.TickAt(s.Now(), &fsm.StateAt{Index: state.Index()})
+			digest = state.DigestLater()
 			for _, start := range state.Starts(s.Now()) {
 				within, local := start.Hours.At(start.From, time.LoadLocation) // by the requested time, as the request was
 				command.Starts = append(command.Starts,
@@ -64,6 +66,7 @@ func (s *Sweep) once(ctx context.Context) {
 	if err != nil || tick == nil {
 		return // another broker leads, or nothing is due
 	}
+	tick.State.Digest = digest()
 	if _, err := s.Cluster.Propose(ctx, *tick); err != nil {
 		s.Log.Warn("cannot record expired grants and requests; retrying", "error", err)
 	}

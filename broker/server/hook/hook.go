@@ -51,7 +51,7 @@ type Question struct {
 
 // SetHosts sets the hosts that a request by label covers. It refuses too many: a hook that judges by hosts would allow
 // those that were left out.
-func (q *Question) SetHosts(covered []fsm.EnrolledHost) error {
+func (q *Question) SetHosts(covered []*fsm.EnrolledHost) error {
 	if len(covered) > maxHookHosts {
 		return broker.Refusef(broker.Denied, "narrow the request with more labels, or name the hosts",
 			"the labels match %d hosts, but the hook of role %s can be asked about at most %d", len(covered), q.Role, maxHookHosts)

@@ -244,7 +244,7 @@ func TestHooksAtOnceAreLimited(t *testing.T) {
 }
 
 func TestAQuestionAboutTooManyHostsIsRefused(t *testing.T) {
-	if new(Question).SetHosts(make([]fsm.EnrolledHost, maxHookHosts+1)) == nil {
+	if new(Question).SetHosts(make([]*fsm.EnrolledHost, maxHookHosts+1)) == nil {
 		t.Error("a question has no bound")
 	}
 }

@@ -2,7 +2,9 @@ package metrics
 
 import (
 	"context"
+	"iter"
 	"log/slog"
+	"slices"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -59,12 +61,11 @@ func (b *Broker) Exporter(config exporter.Config, log *slog.Logger) exporter.Ser
 		s.Add("pim_broker_hosts_connected", "Hosts connected to this broker.", float64(b.Server.ConnectedHosts()))
 		s.Add("pim_broker_malformed_total", "API calls that were malformed or had an invalid signature.", float64(b.Server.Malformed()))
 		s.Add("pim_broker_signatures_total", "Signatures verified.", float64(statement.Verifications()))
-		_ = node.ReadStaleUnsynced(func(state *fsm.State) { b.scrapeState(s, state) }) // a failed node is about to stop
+		b.scrapeState(s)
 		for name, failing := range b.Server.FailingIssuers() {
 			s.Flag("pim_broker_issuer_failing", "Whether the leader's last attempt to fetch the identity provider's "+
 				"keys failed.", failing, "issuer", string(name))
 		}
-		b.scrapeHosts(s)
 		b.scrapeAlerts(s)
 		b.scrapeLimits(s)
 	}
@@ -73,36 +74,49 @@ func (b *Broker) Exporter(config exporter.Config, log *slog.Logger) exporter.Ser
 		Ready:      func(ctx context.Context) error { return node.ReadLinearizable(ctx, func(*fsm.State) {}) }}
 }
 
-func (b *Broker) scrapeState(s exporter.Scrape, state *fsm.State) {
-	if state.Index() == 0 {
+// scrapeState holds the state's lock only for what does not grow with the fleet.
+func (b *Broker) scrapeState(s exporter.Scrape) {
+	var doc *policy.Document
+	var hosts fsm.HostList
+	var requests []*fsm.Request
+	var ends iter.Seq[fsm.EarlyEnd]
+	var events uint64
+	var reviews int
+	now := b.Now()
+	_ = b.Node.ReadStaleUnsynced(func(state *fsm.State) { // a failed node is about to stop
+		doc, events = state.Chain().Current(), state.Index()
+		hosts, requests = state.HostList(), state.OpenRequests()
+		reviews = len(state.Reviews()) + len(state.Entries())
+		ends = state.UnconfirmedEnds(now, func(*fsm.Request) bool { return true })
+	})
+	if events == 0 {
 		return
 	}
 	var pending, active, oldest, enforcing, findings float64
-	now, hosts := b.Now(), state.Hosts()
-	for _, r := range state.Requests() {
+	for _, r := range requests {
 		if r.StateAt(now) == broker.StatePending {
 			pending, oldest = pending+1, max(oldest, float64(now-r.FiledAt))
 		} else if r.Grant != nil && r.Grant.Phase(now) == broker.PhaseActive {
 			active++
 		}
 	}
-	for _, h := range hosts {
+	for h := range hosts.All() {
 		if h.Readiness != nil && h.Readiness.Mode == statement.Enforcing {
 			enforcing, findings = enforcing+1, findings+float64(min(h.Readiness.Items, 1))
 		}
 	}
-	s.Add("pim_broker_record_events", "Events in the audit log.", float64(state.Index()))
-	s.Add("pim_broker_policy_expiry_timestamp_seconds", "When the policy expires.",
-		float64(state.Chain().Current().Expires))
+	s.Add("pim_broker_record_events", "Events in the audit log.", float64(events))
+	s.Add("pim_broker_policy_expiry_timestamp_seconds", "When the policy expires.", float64(doc.Expires))
 	s.Add("pim_broker_requests_pending", "Requests waiting for approval.", pending)
 	s.Add("pim_broker_oldest_request_seconds", "How long the oldest pending request has been waiting.", oldest)
 	s.Add("pim_broker_grants_active", "Active grants.", active)
 	s.Add("pim_broker_reviews_open", "Grants, break-glass sessions and console sessions waiting for review.",
-		float64(len(state.Reviews())+len(state.Entries())))
-	s.Add("pim_broker_hosts_enrolled", "Enrolled hosts.", float64(len(hosts)))
+		float64(reviews))
+	s.Add("pim_broker_hosts_enrolled", "Enrolled hosts.", float64(hosts.Len()))
 	s.Add("pim_broker_hosts_enforcing", "Hosts in enforce mode, according to their last report.", enforcing)
 	s.Add("pim_broker_hosts_with_findings", "Hosts in enforce mode that have findings.", findings)
-	scrapeRevocations(s, state.UnconfirmedEnds(now, func(*fsm.Request) bool { return true }))
+	scrapeRevocations(s, slices.Collect(ends))
+	b.scrapeHosts(s, doc, slices.Collect(hosts.All()))
 }
 
 // scrapeRevocations counts hosts and does not name them, because anybody who reaches the port can read the metrics.
@@ -126,17 +140,7 @@ func scrapeRevocations(s exporter.Scrape, ends []fsm.EarlyEnd) {
 }
 
 // scrapeHosts adds what hosts say about themselves to any broker.
-func (b *Broker) scrapeHosts(s exporter.Scrape) {
-	var doc *policy.Document
-	var hosts []fsm.EnrolledHost
-	_ = b.Node.ReadStaleUnsynced(func(state *fsm.State) { // a failed node is about to stop
-		if state.Index() > 0 {
-			doc, hosts = state.Chain().Current(), state.Hosts()
-		}
-	})
-	if doc == nil {
-		return
-	}
+func (b *Broker) scrapeHosts(s exporter.Scrape, doc *policy.Document, hosts []*fsm.EnrolledHost) {
 	var granting float64
 	refusing := map[string]float64{hoststate.SilentID: 0}
 	for _, host := range b.Server.HostStates(context.Background(), doc, hosts) {

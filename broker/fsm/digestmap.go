@@ -1,0 +1,91 @@
+package fsm
+
+import (
+	"slices"
+	"sync"
+
+	"pim-ssh/broker/statement"
+)
+
+// digestMap is digestOfSet of the hashes of a map's values, for a map that is large and changes often. A value is hashed
+// when a digest is computed, not at each change.
+type digestMap[K comparable] struct {
+	mu      sync.Mutex      // several readers of a state may call Later; it is not held while hashing
+	changed map[K]any       // since newest; nil: deleted
+	newest  laterHash       // what Later returned last
+	hashes  *valueHashes[K] // used only by the results of Later, each of which waits for the one before
+}
+
+// Set notes a key's new value, which nobody changes from now on. nil deletes the key.
+func (s *digestMap[K]) Set(key K, value any) {
+	if s.changed == nil {
+		s.changed = map[K]any{}
+	}
+	s.changed[key] = value
+	if value == nil && s.newest == nil { // a replay of the audit log asks for no digest until its end
+		delete(s.changed, key)
+	}
+}
+
+// Later returns the hash of the values that are set now. It may be computed while others are set.
+func (s *digestMap[K]) Later() laterHash {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.newest == nil {
+		s.hashes = &valueHashes[K]{sums: map[K]statement.Hash{}}
+		s.newest = digestOfSetLater(nil)
+	}
+	if len(s.changed) > 0 {
+		previous, hashes, changed := s.newest, s.hashes, s.changed
+		s.changed = nil
+		s.newest = sync.OnceValue(func() statement.Hash {
+			previous()
+			return hashes.update(changed)
+		})
+	}
+	return s.newest
+}
+
+// valueHashes has the hash of each value of a map. Changes are merged into the sorted list, which is never sorted again.
+type valueHashes[K comparable] struct {
+	sums   map[K]statement.Hash
+	sorted []statement.Hash
+}
+
+// update applies changes, and returns the hash of all values.
+func (s *valueHashes[K]) update(changed map[K]any) statement.Hash {
+	var gone, added []statement.Hash
+	for key, value := range changed {
+		if old, had := s.sums[key]; had {
+			gone = append(gone, old)
+		}
+		if delete(s.sums, key); value != nil {
+			s.sums[key] = digestOf(value)
+			added = append(added, s.sums[key])
+		}
+	}
+	s.remove(gone)
+	s.insert(added)
+	return ofSorted(s.sorted)
+}
+
+func (s *valueHashes[K]) remove(gone []statement.Hash) {
+	slices.SortFunc(gone, compareHashes)
+	kept, rest := s.sorted[:0], s.sorted
+	for _, h := range gone {
+		at, _ := slices.BinarySearchFunc(rest, h, compareHashes)
+		kept, rest = append(kept, rest[:at]...), rest[at+1:]
+	}
+	s.sorted = append(kept, rest...)
+}
+
+func (s *valueHashes[K]) insert(added []statement.Hash) {
+	slices.SortFunc(added, compareHashes)
+	end := len(s.sorted)
+	s.sorted = append(s.sorted, added...)
+	for i, h := range slices.Backward(added) {
+		at, _ := slices.BinarySearchFunc(s.sorted[:end], h, compareHashes)
+		copy(s.sorted[at+i+1:], s.sorted[at:end])
+		s.sorted[at+i], end = h, at
+	}
+}

@@ -1,0 +1,95 @@
+package fsm
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/hiddeco/sshsig"
+
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/hostverify"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/poolenrol"
+	"pim-ssh/broker/statement"
+)
+
+// recheckPools drops the hosts that the policy just adopted no longer admits. Decisions wait for it, so it opens only
+// the tokens that the revision may affect.
+func (t *transition) recheckPools() {
+	before, doc := t.state.chain.Current(), t.chain.Current()
+	if len(t.state.poolSizes) == 0 || poolRulesOf(before) == poolRulesOf(doc) {
+		return
+	}
+	isUnaffected := map[statement.PoolName]func(*EnrolledHost) bool{}
+	for name := range t.state.poolSizes {
+		isUnaffected[name] = unaffectedHosts(t.state.chain, doc, name)
+	}
+	for h := range t.state.hosts.values() {
+		if h.Pool == "" || isUnaffected[h.Pool](h) {
+			continue
+		}
+		if _, err := hostverify.VerifyToken(t.chain, bodyOf[statement.Enrolment](h.Enrolment).Token); err != nil {
+			t.addEvent(&event.HostDropped{PoolHost: event.PoolHost{Host: h.Name, Identity: h.Identity}, Pool: h.Pool,
+				Why: t.reasonFor(err)})
+		}
+	}
+}
+
+// poolRulesOf is a hash of the parts of a policy by which stewards admit hosts to pools.
+func poolRulesOf(doc *policy.Document) statement.Hash {
+	return digestOf([]any{doc.Pools, doc.Machines, doc.Issuers})
+}
+
+// unaffectedHosts returns a test for the enrolled hosts of a pool. It is true only if poolenrol.CheckMember is certain
+// to admit the host under the next revision, so it must cover everything that CheckMember reads from a policy.
+func unaffectedHosts(chain policy.Chain, next *policy.Document, name statement.PoolName) func(*EnrolledHost) bool {
+	old := chain.Current().Pools[name]
+	pool, listed := next.Pools[name]
+	if !listed || pool.By != old.By || pool.By != "" && !admitsSameInstances(chain, next, name) {
+		return func(*EnrolledHost) bool { return false }
+	}
+	isRenamed := pool.Names != old.Names
+	isNarrowed := slices.ContainsFunc(old.Networks, func(n string) bool { return !slices.Contains(pool.Networks, n) })
+	isOutside := func(address string) bool { return !pool.HasAddress(poolenrol.IPOf(address)) }
+	return func(h *EnrolledHost) bool {
+		switch {
+		case h.TokenKey == "", isRenamed && !pool.Names.Matches(string(h.Name)),
+			isNarrowed && slices.ContainsFunc(h.Addresses, isOutside):
+			return false
+		case pool.By == "":
+			return slices.Contains(pool.Keys, h.TokenKey)
+		}
+		return policy.CheckKeyOwner(next, pool.By, h.TokenKey) == nil
+	}
+}
+
+// admitsSameInstances reports whether the next revision reads a cloud provider's tokens for a pool as the chain does.
+func admitsSameInstances(chain policy.Chain, next *policy.Document, name statement.PoolName) bool {
+	for revision := range chain.Ref().Revision {
+		if doc, _ := chain.At(revision + 1); doc.V > next.V { // an older version parses fewer tokens
+			return false
+		}
+	}
+	before := chain.Current()
+	old, pool := before.Pools[name], next.Pools[name]
+	was := before.Machines[pool.By]
+	machine, listed := next.Machines[pool.By]
+	return listed && pool.Names == old.Names && pool.Instance == old.Instance && machine.Issuer == was.Issuer &&
+		maps.Equal(machine.Claims, was.Claims) && next.Issuers[machine.Issuer].URL == before.Issuers[was.Issuer].URL
+}
+
+// signingKeyOf returns the key of a proof whose one signature Decide has verified, or "" if it is no SSH key.
+func signingKeyOf(p statement.Proof) statement.Key {
+	if len(p.Signatures) != 1 {
+		return ""
+	}
+	signature, err := sshsig.ParseSignature(p.Signatures[0])
+	if err != nil || signature.Signature.Format == statement.PasskeyFormat {
+		return ""
+	}
+	key, err := statement.KeyOf(signature.PublicKey)
+	if err != nil {
+		return ""
+	}
+	return key
+}
