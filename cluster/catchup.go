@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -40,13 +41,7 @@ func (m *machine) catchUp(snapshot *fsm.State) error {
 		return fmt.Errorf("the snapshot has %d events, but %s has only %d: %w", snapshot.Index(), storage.EventsFile,
 			m.log.Len(), storage.ErrDamaged)
 	}
-	m.mu.RLock()
-	data, err := fsm.EncodeState(m.state)
-	m.mu.RUnlock()
-	if err := errors.Join(err, m.flush()); err != nil { // the event log must reach as far as the copy
-		return err
-	}
-	folded, err := fsm.DecodeState(data) // a copy: raft may yet send the commands themselves
+	folded, err := m.copyState() // raft may yet send the commands themselves
 	if err != nil {
 		return err
 	}
@@ -66,6 +61,19 @@ func (m *machine) catchUp(snapshot *fsm.State) error {
 		return err
 	}
 	return nil
+}
+
+// copyState returns a copy of the state, whose events are all in the event log.
+func (m *machine) copyState() (*fsm.State, error) {
+	var frozen *fsm.Frozen
+	if err := m.read(func(state *fsm.State) { frozen = state.Freeze() }); err != nil {
+		return nil, err
+	}
+	var data bytes.Buffer
+	if err := errors.Join(frozen.Encode(&data), m.flush()); err != nil {
+		return nil, err
+	}
+	return fsm.DecodeState(data.Bytes())
 }
 
 // skipArchived returns the state of a carryover that ends behind an index. An earlier attempt may have stored one.

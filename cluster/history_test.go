@@ -111,11 +111,7 @@ func snapshotOf(dir string, state *fsm.State, index uint64) error {
 	if err != nil {
 		return err
 	}
-	data, err := fsm.EncodeState(state)
-	if err != nil {
-		return err
-	}
-	return encodedState{of: &machine{disk: &storage.FailStop{}}, data: data}.Persist(sink)
+	return frozenState{of: &machine{disk: &storage.FailStop{}}, state: state.Freeze()}.Persist(sink)
 }
 
 func opened(t testing.TB, config Config) *Node {

@@ -30,6 +30,9 @@ func (a incomingSnapshots) Create(version raft.SnapshotVersion, index, term uint
 	return &incomingSink{SnapshotSink: sink, node: a.node, index: index, term: term}, nil
 }
 
+// snapshotFlushBytes is how much of a snapshot goes to the disk at once. Commits would wait behind one large flush.
+const snapshotFlushBytes = 1 << 20
+
 // incomingSink is a snapshot being written.
 type incomingSink struct {
 	raft.SnapshotSink
@@ -37,6 +40,7 @@ type incomingSink struct {
 	index, term uint64 // of raft's newest entry in it
 	own         bool   // of this broker's own state: its events are here
 	state       bytes.Buffer
+	unflushed   int // bytes
 }
 
 // Write writes some of the state.
@@ -44,6 +48,10 @@ func (s *incomingSink) Write(data []byte) (int, error) {
 	n, err := s.SnapshotSink.Write(data)
 	if !s.own {
 		s.state.Write(data[:n])
+	}
+	if s.unflushed += n; s.unflushed >= snapshotFlushBytes {
+		s.unflushed = 0
+		storage.WriteBackSnapshot(s.node.machine.disk.Dir, s.ID())
 	}
 	return n, err
 }

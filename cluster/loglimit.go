@@ -1,6 +1,10 @@
 package cluster
 
-import "github.com/hashicorp/raft"
+import (
+	"errors"
+
+	"github.com/hashicorp/raft"
+)
 
 const (
 	usualEntry   = 4 << 10 // bytes: raft's settings count entries, and are chosen for smaller ones than this
@@ -26,4 +30,23 @@ func forEntrySize(config raft.ReloadableConfig, log raft.LogStore) raft.Reloadab
 	config.TrailingLogs = (config.TrailingLogs + times - 1) / times
 	config.SnapshotThreshold = (config.SnapshotThreshold + times - 1) / times
 	return config
+}
+
+// deleteStep is how many old entries one transaction deletes. New entries wait for it.
+const deleteStep = 1024
+
+// deleteInSteps deletes a range at either end of raft's log. The start goes in short transactions, because a snapshot
+// of a large state covers 200 000 entries. The end goes in one, so that a crash leaves no gap.
+func deleteInSteps(log raft.LogStore, first, last uint64) error {
+	oldest, errFirst := log.FirstIndex()
+	newest, errLast := log.LastIndex()
+	if err := errors.Join(errFirst, errLast); err != nil {
+		return err
+	}
+	for first = max(first, oldest); last < newest && first+deleteStep <= last; first += deleteStep {
+		if err := log.DeleteRange(first, first+deleteStep-1); err != nil {
+			return err
+		}
+	}
+	return log.DeleteRange(first, last)
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -200,66 +199,3 @@ func (m *machine) grows() <-chan struct{} {
 	defer m.mu.RUnlock()
 	return m.changed
 }
-
-// Snapshot encodes the state for raft to store.
-func (m *machine) Snapshot() (raft.FSMSnapshot, error) {
-	if err := m.flush(); err != nil { // raft drops the commands that a snapshot covers
-		return nil, err
-	}
-	data, err := fsm.EncodeState(m.state)
-	return encodedState{m, data, m.state.Index()}, err
-}
-
-// Restore replaces the state by a stored one. The event log must reach as far.
-func (m *machine) Restore(stored io.ReadCloser) error {
-	defer stored.Close()
-	data, err := io.ReadAll(stored)
-	if err != nil {
-		return fmt.Errorf("cannot read the snapshot: %w", err)
-	}
-	state, err := fsm.DecodeState(data)
-	if err != nil {
-		return fmt.Errorf("cannot decode the snapshot: %w", err)
-	}
-	if err := m.flush(); err != nil {
-		return err
-	}
-	if err := m.catchUp(state); err != nil {
-		return err
-	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.state, m.stored = state, state.Index()
-	m.snapshotted.Store(state.Index())
-	m.notifyGrown()
-	return nil
-}
-
-// encodedState is an encoded state on its way into a snapshot.
-type encodedState struct {
-	of     *machine
-	data   []byte
-	events uint64
-}
-
-// Persist writes the state.
-func (f encodedState) Persist(sink raft.SnapshotSink) error {
-	if into, is := sink.(*incomingSink); is {
-		into.own = true
-	}
-	err := f.of.disk.Do(storage.SnapshotsDir, func() error {
-		return f.of.seams.write(PointSnapshot, func() error {
-			if _, err := sink.Write(f.data); err != nil {
-				return errors.Join(err, sink.Cancel())
-			}
-			return sink.Close()
-		})
-	})
-	if err == nil {
-		f.of.snapshotted.Store(f.events)
-	}
-	return err
-}
-
-// Release has nothing to release.
-func (f encodedState) Release() {}

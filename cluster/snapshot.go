@@ -1,0 +1,80 @@
+package cluster
+
+import (
+	"bufio"
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/hashicorp/raft"
+
+	"pim-ssh/broker/fsm"
+	"pim-ssh/cluster/storage"
+)
+
+// Snapshot freezes the state. Raft then calls Persist on another goroutine, while commands are applied.
+func (m *machine) Snapshot() (raft.FSMSnapshot, error) {
+	if err := m.flush(); err != nil { // raft drops the commands that a snapshot covers
+		return nil, err
+	}
+	return frozenState{m, m.state.Freeze(), m.state.Index()}, nil
+}
+
+// Restore replaces the state by a stored one. The event log must reach as far.
+func (m *machine) Restore(stored io.ReadCloser) error {
+	defer stored.Close()
+	data, err := io.ReadAll(stored)
+	if err != nil {
+		return fmt.Errorf("cannot read the snapshot: %w", err)
+	}
+	state, err := fsm.DecodeState(data)
+	if err != nil {
+		return fmt.Errorf("cannot decode the snapshot: %w", err)
+	}
+	if err := m.flush(); err != nil {
+		return err
+	}
+	if err := m.catchUp(state); err != nil {
+		return err
+	}
+	state.Digest() // the first digest hashes every host; a Tick must not have to wait for that
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.state, m.stored = state, state.Index()
+	m.snapshotted.Store(state.Index())
+	m.notifyGrown()
+	return nil
+}
+
+// frozenState is a state on its way into a snapshot.
+type frozenState struct {
+	of     *machine
+	state  *fsm.Frozen
+	events uint64
+}
+
+// Persist encodes and writes the state.
+func (f frozenState) Persist(sink raft.SnapshotSink) error {
+	if into, is := sink.(*incomingSink); is {
+		into.own = true
+	}
+	var errEncode error // on its own, it does not mean that the disk has failed
+	err := f.of.disk.Do(storage.SnapshotsDir, func() error {
+		return f.of.seams.write(PointSnapshot, func() error {
+			buffered := bufio.NewWriterSize(sink, 64<<10)
+			errEncode = f.state.Encode(buffered)
+			if err := buffered.Flush(); err != nil || errEncode != nil {
+				return errors.Join(err, sink.Cancel())
+			}
+			return sink.Close()
+		})
+	})
+	if err = cmp.Or(err, errEncode); err == nil {
+		f.of.snapshotted.Store(f.events)
+	}
+	return err
+}
+
+// Release has nothing to release.
+func (f frozenState) Release() {}
