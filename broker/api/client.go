@@ -274,6 +274,9 @@ func (c *Client) Renewals(ctx context.Context) ([]broker.Renewal, error) {
 // maxHostPages is how many answers the list of hosts may take.
 const maxHostPages = 25
 
+var errTooManyHostPages = &broker.Error{Kind: broker.Invalid, Hint: errOutOfOrder.Hint,
+	Msg: fmt.Sprintf("the broker's list of hosts has more than %d pages", maxHostPages)}
+
 // Hosts returns the enrolled hosts, and the removals of those that were.
 func (c *Client) Hosts(ctx context.Context) (Hosts, error) {
 	var last Hosts // the removals are on the last page
@@ -281,8 +284,7 @@ func (c *Client) Hosts(ctx context.Context) (Hosts, error) {
 	all, err := pagedList[HostView, statement.HostName]{
 		fetch: func(after statement.HostName) ([]HostView, bool, error) {
 			if pages++; pages > maxHostPages {
-				return nil, false, &broker.Error{Kind: broker.Invalid, Hint: errOutOfOrder.Hint,
-					Msg: fmt.Sprintf("the broker's list of hosts has more than %d pages", maxHostPages)}
+				return nil, false, errTooManyHostPages
 			}
 			query := ""
 			if after != "" { // brokers of older releases take no query

@@ -83,6 +83,7 @@ const (
 	RouteRenewals         RouteName = "renewals"
 	RouteProposals        RouteName = "proposals"
 	RouteHosts            RouteName = "hosts"
+	RouteHostSearch       RouteName = "host search"
 	RouteHostReports      RouteName = "standing"
 	RoutePutLetter        RouteName = "put letter"
 	RouteMailbox          RouteName = "mailbox"
@@ -154,7 +155,8 @@ func Routes() []Route {
 		{RouteStatements, http.MethodPost, "/v1/statements", nil, Anyone, MaxPolicyBody,
 			"submits one signed message; its signature identifies the caller"},
 		{RouteWhoami, http.MethodGet, "/v1/whoami", nil, Person, 0, "who the caller is in the current policy"},
-		{RouteRoles, http.MethodGet, "/v1/roles", nil, Person, 0, "the roles, what they reach, and who approves them"},
+		{RouteRoles, http.MethodGet, "/v1/roles", []string{"hosts"}, Person, 0,
+			"the roles, what they reach (unless hosts=false), and who approves them"},
 		{RouteRequests, http.MethodGet, "/v1/requests", []string{"all"}, PersonConcerned, 0,
 			"requests that the caller made or may decide; all=true includes ended ones"},
 		{RouteRequest, http.MethodGet, "/v1/requests/{id}", nil, PersonConcerned, 0,
@@ -186,6 +188,8 @@ func Routes() []Route {
 			"the SSO subjects that most recently signed messages under a user name; blockers may ask too"},
 		{RouteHosts, http.MethodGet, "/v1/hosts", []string{"after", "dropped"}, Person, 0,
 			"the enrolled hosts with their enrolment proofs; empty for an SSO user who has no rights"},
+		{RouteHostSearch, http.MethodGet, "/v1/host-search", []string{"q"}, Person, 0,
+			"the enrolled hosts that match a filter, and which hosts have changed"},
 		{RouteHostReports, http.MethodGet, "/v1/standing", []string{"after", "host"}, OperatorAuditorOrSteward, 0,
 			"the readiness and standing privileges that hosts reported: for the hosts after a name, or for one host"},
 		{RoutePutLetter, http.MethodPut, "/v1/mailboxes/{id}", []string{"expires", "once"}, OperatorOrSteward, maxMailBody,

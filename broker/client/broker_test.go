@@ -23,6 +23,7 @@ import (
 type testBroker struct {
 	*brokertest.Deployment
 	address string
+	routes  *http.ServeMux
 
 	mu      sync.Mutex
 	filed   []statement.Body
@@ -32,7 +33,12 @@ type testBroker struct {
 
 func startBroker(t *testing.T) *testBroker {
 	t.Helper()
-	b := &testBroker{Deployment: brokertest.New(t, nil)}
+	return startBrokerOf(t, brokertest.New(t, nil))
+}
+
+func startBrokerOf(t *testing.T, d *brokertest.Deployment) *testBroker {
+	t.Helper()
+	b := &testBroker{Deployment: d, routes: http.NewServeMux()}
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -42,7 +48,7 @@ func startBroker(t *testing.T) *testBroker {
 	if err != nil {
 		t.Fatal(err)
 	}
-	routes := http.NewServeMux()
+	routes := b.routes
 	routes.HandleFunc("GET /v1/policy", b.policies)
 	routes.HandleFunc("POST /v1/statements", b.file)
 	routes.HandleFunc("GET /v1/requests/{id}", b.request)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"io"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/crypto/ssh"
@@ -51,6 +52,7 @@ type shared struct {
 	passkey       *passkeySession     // nil: none
 	keySources    map[policy.KeySource]*keySource
 	enrolments    openedEnrolments
+	hostWarnings  atomic.Int64 // calls of warnOfHost
 }
 
 // Connect opens the deployment that the program joined, and updates its policy.

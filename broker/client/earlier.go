@@ -141,7 +141,7 @@ func (c *Client) proveOutline(o *summary.Outline, d broker.Dossier, like Request
 func (c *Client) isSignedUnder(g hostverify.Grant, name statement.HostName, report, enrolment statement.Proof,
 	removed *removals) bool {
 	var known []statement.Enrolment
-	hosts, _ := c.readHosts(string(name)) // a file that cannot be read names no host
+	hosts, _ := c.seenHosts(string(name)) // a file that cannot be read names no host
 	if host, isKnown := hosts[name]; isKnown {
 		known = append(known, host.Enrolment)
 	}

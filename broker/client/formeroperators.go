@@ -11,9 +11,11 @@ import (
 	"strings"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/api"
 	"pim-ssh/broker/client/hostaddr"
 	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/policy/lint"
 	"pim-ssh/broker/statement"
 )
 
@@ -22,7 +24,7 @@ import (
 // forged. Even that first list replaces no known host, takes no name or address from one, and brings no new DNS domain
 // to somebody who knew hosts before.
 
-// listedFile has the policy revision under which hostsFile was written last.
+// listedFile has the policy revision under which the client last verified the whole list.
 const listedFile = "hosts-listed"
 
 // maxTokenAhead is how far ahead of this clock a token may be dated: brokers and clients each differ a little.
@@ -36,6 +38,22 @@ func (c *Client) readListed() uint64 {
 	data, _ := os.ReadFile(filepath.Join(c.config.Dir, listedFile)) // versions before 0.3.0 wrote none
 	revision, _ := strconv.ParseUint(strings.TrimSpace(string(data)), 10, 64)
 	return revision
+}
+
+// hasNewUnpinnedKey reports whether that first list is due: an operator has left without pins since the last one.
+func (c *Client) hasNewUnpinnedKey() bool {
+	listed := c.readListed()
+	if listed >= c.chain.Ref().Revision {
+		return false
+	}
+	var before []statement.Key
+	if listed > 0 {
+		then := c.chain.Until(listed)
+		before = lint.UnpinnedKeys(then, then.Current())
+	}
+	return slices.ContainsFunc(lint.UnpinnedKeys(c.chain, c.chain.Current()), func(key statement.Key) bool {
+		return !slices.Contains(before, key)
+	})
 }
 
 // signedByOperator is an enrolment or a removal, with the operator's signature and the revision that they signed under.
@@ -99,7 +117,7 @@ func (c *Client) checkNewHost(h Host, known map[statement.HostName]Host, limits 
 		return c.unpinned("you already know a different machine by that name")
 	}
 	for i, name := range h.Names() {
-		whole, bare := spellings(name)
+		whole, bare := hostaddr.Spellings(name)
 		if _, isTaken := limits.names[whole]; isTaken || limits.names[bare] {
 			return c.unpinned("another host already uses the name " + name)
 		}
@@ -121,7 +139,7 @@ func limitsBy(known map[statement.HostName]Host, knewHosts bool) unpinnedLimits 
 	limits := unpinnedLimits{names: map[string]bool{}, domains: map[string]bool{"": true}}
 	for _, host := range known {
 		for _, name := range host.Names() {
-			whole, bare := spellings(name)
+			whole, bare := hostaddr.Spellings(name)
 			limits.domains[domainOf(bare)] = true
 			if host.removal == nil {
 				limits.names[bare] = limits.names[bare] || whole == bare
@@ -135,12 +153,6 @@ func limitsBy(known map[statement.HostName]Host, knewHosts bool) unpinnedLimits 
 	return limits
 }
 
-// spellings returns a name or address as it is compared, with and without its port.
-func spellings(name string) (whole, bare string) {
-	whole = hostaddr.Normalize(name)
-	return whole, withoutPort(whole)
-}
-
 func domainOf(name string) string {
 	_, domain, _ := strings.Cut(name, ".")
 	return domain
@@ -149,10 +161,11 @@ func domainOf(name string) string {
 // Pins returns, for each of some former operators' keys, what the brokers show of it now. It fails if this client does
 // not believe all of that: a pin would make everybody believe it, and a host without one is lost for everybody.
 func (c *Client) Pins(ctx context.Context, keys []statement.Key) (map[statement.Key][]policy.Pin, error) {
-	shown, believed, err := c.fetchHosts(ctx)
+	found, err := c.FindHosts(ctx, api.HostFilter{})
 	if err != nil {
 		return nil, err
 	}
+	shown, believed := found.Shown, found.Hosts
 	pins := map[statement.Key][]policy.Pin{}
 	for _, key := range keys {
 		pins[key] = []policy.Pin{}

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/client/hostaddr"
 	"pim-ssh/broker/statement"
 )
 
@@ -39,7 +40,7 @@ func (c *Client) ignoreCopiedKeys(known, before map[statement.HostName]Host, sho
 	for _, name := range names {
 		if h := known[name]; h.Token.Pool == "" {
 			if owner := claims.victimOf(h); owner != "" {
-				c.config.Warn("ignoring new ssh host keys of %s: it claims the ssh host key of %s; tell an operator", name, owner)
+				c.warnOfHost("ignoring new ssh host keys of %s: it claims the ssh host key of %s; tell an operator", name, owner)
 				known[name] = claims.withoutReport(h)
 			}
 		}
@@ -48,7 +49,7 @@ func (c *Client) ignoreCopiedKeys(known, before map[statement.HostName]Host, sho
 	for _, name := range names {
 		if h := known[name]; h.Token.Pool != "" {
 			if rival := claims.rivalOf(h); rival != "" {
-				c.config.Warn("ignoring host %s: it claims the ssh host key of %s, so ssh could connect to the wrong "+
+				c.warnOfHost("ignoring host %s: it claims the ssh host key of %s, so ssh could connect to the wrong "+
 					"machine; ask an operator to give it new host keys or to remove it", name, rival)
 				doubted = append(doubted, name)
 			}
@@ -132,7 +133,7 @@ func ipsOf(h Host) (ips []netip.Addr) {
 		return []netip.Addr{{}}
 	}
 	for _, address := range h.Token.Addresses {
-		ip, _ := netip.ParseAddr(withoutPort(address))
+		ip, _ := netip.ParseAddr(hostaddr.WithoutPort(address))
 		ips = append(ips, ip.Unmap())
 	}
 	return ips

@@ -1,90 +1,151 @@
 package client
 
 import (
-	"bytes"
-	"errors"
-	"fmt"
-	"io/fs"
+	"cmp"
 	"maps"
-	"os"
 	"path/filepath"
 	"slices"
-	"strings"
+	"time"
 
-	"github.com/go-json-experiment/json"
-
+	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/client/hostaddr"
+	"pim-ssh/broker/client/hoststore"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
 )
 
-// hostsFile has a line for each signed statement about a host: the names that ssh may look for it by, and the proof.
-// The enrolment comes first, then the host's newest report of its keys, then its removal. Removed hosts outside
-// pools stay in the file, so that their enrolment is not believed when a broker shows it again.
-const hostsFile = "hosts"
+// hostsFile has the signed statements about each host. Removed hosts outside pools stay in it, so that their enrolment
+// is not believed when a broker shows it again.
+const hostsFile = hoststore.File
 
-// everyHost as a name asks for all hosts.
-const everyHost = ""
-
-// KnownHosts returns the hosts that Hosts has seen and that answer to a name, or all of them for "". It asks no broker.
+// KnownHosts returns the hosts that Hosts or FindHosts has seen and that answer to a name, or all of them for "". It asks
+// no broker.
 func (c *Client) KnownHosts(name string) (map[statement.HostName]Host, error) {
-	known, err := c.readHosts(name)
+	known, err := c.seenHosts(name)
 	maps.DeleteFunc(known, func(_ statement.HostName, host Host) bool { return host.removal != nil })
 	return known, err
+}
+
+// seenHosts is KnownHosts with the removed hosts.
+func (c *Client) seenHosts(name string) (map[statement.HostName]Host, error) {
+	store, err := hoststore.Open(c.config.Dir)
+	if err != nil {
+		return nil, err
+	}
+	defer store.Close()
+	if name == "" {
+		return c.readAllHosts(store)
+	}
+	return c.readHosts(store, []string{name}, nil)
 }
 
 // HasSeenHost reports whether a client with this Config.Dir has seen a host of that name, or a pool that has it.
 // It verifies nothing, so it answers also when Open fails.
 func HasSeenHost(dir, name string) bool {
-	data, _ := os.ReadFile(filepath.Join(dir, hostsFile)) // a file that cannot be read names no host
-	for line := range strings.Lines(string(data)) {
-		if names, _, _ := strings.Cut(line, " "); anyNamed(strings.Split(names, ","), name) ||
-			policy.NamePattern(names).Matches(hostaddr.Normalize(name)) {
-			return true
-		}
-	}
-	return false
-}
-
-func (c *Client) writeHosts(known map[statement.HostName]Host) error {
-	lines := bytes.NewBuffer(poolLines(c.chain.Current()))
-	for _, name := range slices.Sorted(maps.Keys(known)) {
-		host := known[name]
-		for _, proof := range []*statement.Proof{&host.proof, host.report, host.removal} {
-			if proof == nil {
-				continue
-			}
-			line, err := json.Marshal(proof)
-			if err != nil {
-				return err
-			}
-			fmt.Fprintf(lines, "%s %s\n", strings.Join(host.Names(), ","), line)
-		}
-	}
-	return c.write(hostsFile, lines.Bytes())
-}
-
-// readHosts verifies the hosts file again, and passes over what does not verify. It does not parse the lines of hosts
-// with other names than the one asked for: ssh asks at every connection, and signatures cost time.
-func (c *Client) readHosts(asked string) (map[statement.HostName]Host, error) {
-	known := map[statement.HostName]Host{}
-	data, err := os.ReadFile(filepath.Join(c.config.Dir, hostsFile))
-	if errors.Is(err, fs.ErrNotExist) {
-		return known, nil
-	}
+	store, err := hoststore.Open(dir)
 	if err != nil {
-		return nil, err
+		return false
 	}
-	var proofs []statement.Proof
-	for line := range bytes.Lines(data) {
-		names, rest, _ := strings.Cut(strings.TrimSuffix(string(line), "\n"), " ")
-		if asked != everyHost && !anyNamed(strings.Split(names, ","), asked) {
+	defer store.Close()
+	// A file that cannot be read names no host.
+	if hosts, _ := store.AnsweringTo(name); len(hosts) > 0 {
+		return true
+	}
+	pools, _ := store.Pools()
+	return slices.ContainsFunc(pools, func(p policy.NamePattern) bool { return p.Matches(hostaddr.Normalize(name)) })
+}
+
+// SeenHostNames returns the names and addresses of all hosts that a client with this Config.Dir has seen, and the
+// patterns of pools, sorted. Like HasSeenHost it verifies nothing.
+func SeenHostNames(dir string) (all []string) {
+	store, err := hoststore.Open(dir)
+	if err != nil {
+		return nil
+	}
+	defer store.Close()
+	// A file that cannot be read names no host.
+	hosts, _ := store.Summaries("")
+	pools, _ := store.Pools()
+	for _, host := range hosts {
+		all = append(all, host.Names...)
+	}
+	for _, pattern := range pools {
+		all = append(all, string(pattern))
+	}
+	slices.Sort(all)
+	return slices.Compact(all)
+}
+
+// HostsSeenAt returns when the answer of SeenHostNames may have changed last; zero before the first host.
+func HostsSeenAt(dir string) time.Time { return hoststore.ChangedAt(dir) }
+
+// openHostsToWrite opens the saved hosts. A user who has deleted hostsFile wants to start over, so it then deletes the
+// files that belong to it. The caller holds the lock.
+func (c *Client) openHostsToWrite() (*hoststore.Store, error) {
+	if hoststore.ChangedAt(c.config.Dir).IsZero() {
+		for _, name := range []string{listedFile, poolsListedFile, poolsLeftFile, removedFile, hoststore.ProgressFile} {
+			if err := atomicfile.RemoveNoSync(filepath.Join(c.config.Dir, name)); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return hoststore.Open(c.config.Dir)
+}
+
+func toSave(hosts map[statement.HostName]Host) (all []hoststore.Host) {
+	for _, h := range hosts {
+		saved := hoststore.Host{Keys: h.Keys,
+			Summary: hoststore.Summary{Names: h.Names(), Pool: h.Token.Pool, Labels: h.tokenLabels, Removed: h.removal != nil}}
+		for _, proof := range []*statement.Proof{&h.proof, h.report, h.removal} {
+			if proof != nil {
+				saved.Proofs = append(saved.Proofs, *proof)
+			}
+		}
+		all = append(all, saved)
+	}
+	return all
+}
+
+// readConcerned reads the saved hosts that an answer may change or contradict. It goes by the signed names and keys, not
+// by those that the broker put beside them.
+func (c *Client) readConcerned(store *hoststore.Store, shown hostAnswer, opened []openedEnrolment) (map[statement.HostName]Host, error) {
+	if shown.isWhole {
+		return c.readAllHosts(store)
+	}
+	names := slices.Clone(shown.asked)
+	var keys []statement.Key
+	for i, view := range shown.Hosts.Hosts {
+		enrolment, token := opened[i].claim.Unverified()
+		if names = append(names, string(token.Name)); token.Pool == "" {
 			continue
 		}
-		if proof, err := statement.ParseProof([]byte(rest)); err == nil {
-			proofs = append(proofs, proof)
+		if keys = append(keys, enrolment.HostKeys...); view.Rekeyed != nil {
+			keys = append(keys, summary.Body[statement.Report](*view.Rekeyed).HostKeys...)
 		}
 	}
+	for _, proof := range shown.Removed {
+		names = append(names, string(removalIn(proof).Name))
+	}
+	return c.readHosts(store, names, keys)
+}
+
+// readHosts returns the saved hosts that answer to one of some names, or are outside pools and have one of some keys.
+func (c *Client) readHosts(store *hoststore.Store, names []string, keys []statement.Key) (map[statement.HostName]Host, error) {
+	named, errNames := store.AnsweringTo(names...)
+	owners, errKeys := store.WithKeys(keys)
+	proofs, errProofs := store.Proofs(append(named, owners...)...)
+	return c.verifySaved(proofs), cmp.Or(errNames, errKeys, errProofs)
+}
+
+func (c *Client) readAllHosts(store *hoststore.Store) (map[statement.HostName]Host, error) {
+	proofs, err := store.AllProofs()
+	return c.verifySaved(proofs), err
+}
+
+// verifySaved verifies saved hosts under the current policy, and skips what does not verify.
+func (c *Client) verifySaved(proofs []statement.Proof) map[statement.HostName]Host {
+	known := map[statement.HostName]Host{}
 	var last statement.HostName
 	for i, opened := range c.enrolments.open(proofs) {
 		proof := proofs[i]
@@ -97,12 +158,13 @@ func (c *Client) readHosts(asked string) (map[statement.HostName]Host, error) {
 		if !is {
 			continue
 		}
-		if host, err = host.withKeys(proof); err != nil {
+		host, err := host.withKeys(proof)
+		if err != nil {
 			host, _ = host.withRemoval(c.chain, proof)
 		}
 		known[last] = host
 	}
 	// a removed host stays, so that nothing older takes its name
 	maps.DeleteFunc(known, func(_ statement.HostName, h Host) bool { return h.removal == nil && !c.stillCounts(h) })
-	return known, nil
+	return known
 }

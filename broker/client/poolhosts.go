@@ -7,8 +7,9 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
+
+	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -52,9 +53,6 @@ func (h Host) SignedBy() string {
 const poolsListedFile = "pools-listed"
 
 func (c *Client) readPoolsListed() statement.Time {
-	if _, err := os.Stat(filepath.Join(c.config.Dir, hostsFile)); err != nil {
-		return 0
-	}
 	data, _ := os.ReadFile(filepath.Join(c.config.Dir, poolsListedFile)) // missing before the first host of a pool
 	listed, _ := statement.ParseTime(strings.TrimSpace(string(data)))
 	return listed
@@ -80,7 +78,7 @@ func (c *Client) addPoolHosts(known map[statement.HostName]Host, hosts []shownHo
 	if len(hosts) == 0 {
 		return nil
 	}
-	taken, listed := limitsBy(withoutPools(known), false).names, c.readPoolsListed()
+	taken, listed, left := limitsBy(withoutPools(known), false).names, c.readPoolsListed(), c.readPoolsLeft()
 	for _, host := range hosts {
 		name := host.Token.Name
 		older, seen := known[name]
@@ -94,11 +92,14 @@ func (c *Client) addPoolHosts(known map[statement.HostName]Host, hosts []shownHo
 			err = fmt.Errorf("it is older than hosts that you have already seen, so its machine may have left the "+
 				"pool; if an operator confirms that it is genuine, run: rm %s",
 				filepath.Join(c.config.Dir, poolsListedFile))
+		case !isKnown && host.Enrolment.Created <= left[name]:
+			err = fmt.Errorf("you have seen its machine leave the pool; if an operator confirms that it is genuine, "+
+				"run: rm %s", filepath.Join(c.config.Dir, poolsLeftFile))
 		}
 		if err == nil {
 			known[name] = c.newerHost(known, host.Host, host.rekeyed)
 		} else {
-			c.config.Warn("ignoring the enrolment of %s, listed by a broker: %s", name, err)
+			c.warnOfHost("ignoring the enrolment of %s, listed by a broker: %s", name, err)
 		}
 		if err == nil || isKnown {
 			names = append(names, name)
@@ -113,20 +114,47 @@ func withoutPools(known map[statement.HostName]Host) map[statement.HostName]Host
 	return others
 }
 
-// forgetDropped forgets the hosts of pools that brokers no longer show. That needs no proof: ssh then refuses the name.
-// A removed one is remembered in removedFile.
-func forgetDropped(known, shown map[statement.HostName]Host) {
-	maps.DeleteFunc(known, func(name statement.HostName, h Host) bool {
-		_, isShown := shown[name]
-		return h.Token.Pool != "" && !isShown
-	})
+// poolsLeftFile does the work of poolsListedFile between two whole lists. It has, in JSON, the time of the enrolment of
+// each host that the client saw leave its pool.
+const poolsLeftFile = "pools-left"
+
+func (c *Client) readPoolsLeft() map[statement.HostName]statement.Time {
+	var left map[statement.HostName]statement.Time
+	data, _ := os.ReadFile(filepath.Join(c.config.Dir, poolsLeftFile)) // usually missing
+	if json.Unmarshal(data, &left) != nil || left == nil {
+		return map[statement.HostName]statement.Time{}
+	}
+	return left
 }
 
-// poolLines are the lines of hostsFile for the patterns of pools. They have no proof: they only make ssh ask about a
-// host that has enrolled since.
-func poolLines(doc *policy.Document) (lines []byte) {
-	for _, name := range slices.Sorted(maps.Keys(doc.Pools)) {
-		lines = fmt.Appendf(lines, "%s \n", doc.Pools[name].Names)
+// forgetDropped forgets the hosts of pools that brokers no longer show. That needs no proof: ssh then refuses the name.
+// A removed one is remembered in removedFile.
+func (c *Client) forgetDropped(known, shown map[statement.HostName]Host, isWholeList bool) error {
+	dropped := map[statement.HostName]statement.Time{}
+	for name, h := range known {
+		if _, isShown := shown[name]; h.Token.Pool != "" && !isShown {
+			// Another command may have saved a host that enrolled after this answer.
+			dropped[name] = min(h.Enrolment.Created, c.Clock().Add(-maxTokenAhead))
+			delete(known, name)
+		}
 	}
-	return lines
+	if isWholeList || len(dropped) == 0 {
+		return nil
+	}
+	left, listed := c.readPoolsLeft(), c.readPoolsListed()
+	maps.Copy(left, dropped)
+	maps.DeleteFunc(left, func(_ statement.HostName, at statement.Time) bool { return at.Add(maxTokenAhead) < listed })
+	data, err := json.Marshal(left, json.Deterministic(true))
+	if err != nil {
+		return err
+	}
+	return c.write(poolsLeftFile, data)
+}
+
+// poolPatterns are saved with the hosts. They only make ssh ask about a host that has enrolled since.
+func (c *Client) poolPatterns() (patterns []policy.NamePattern) {
+	for _, pool := range c.chain.Current().Pools {
+		patterns = append(patterns, pool.Names)
+	}
+	return patterns
 }

@@ -53,20 +53,12 @@ type savedRemoval struct {
 	proof    string
 }
 
-// readRemovals reads removedFile. Deleting hostsFile makes the client forget these too.
 func (c *Client) readRemovals() (*removals, error) {
-	var data []byte
-	_, err := os.Stat(filepath.Join(c.config.Dir, hostsFile))
-	if err == nil {
-		data, err = os.ReadFile(filepath.Join(c.config.Dir, removedFile))
-	}
-	all := parseRemovals(string(data))
+	data, err := os.ReadFile(filepath.Join(c.config.Dir, removedFile))
 	if errors.Is(err, fs.ErrNotExist) {
-		_, err := os.Stat(filepath.Join(c.config.Dir, removedFile))
-		all.isChanged = err == nil // it is left over, and must not apply again with the next hostsFile
-		return all, nil
+		err = nil
 	}
-	return all, err
+	return parseRemovals(string(data)), err
 }
 
 // parseRemovals skips damaged lines.
@@ -234,7 +226,7 @@ func (c *Client) addRemoval(removed *removals, known map[statement.HostName]Host
 		}
 		if err != nil {
 			if isKnown && host.removal == nil && (isThisMachine || signed.signer.Key == "") {
-				c.config.Warn("ignoring a removal of %s, reported by a broker: %s", named.Name, err)
+				c.warnOfHost("ignoring a removal of %s, reported by a broker: %s", named.Name, err)
 			}
 			return
 		}

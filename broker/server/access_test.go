@@ -293,6 +293,9 @@ func (m *accessTable) callMachineRoute(ctx context.Context, route api.Route, c a
 	case api.RouteHosts:
 		all, err := c.client.Hosts(ctx)
 		return okCount(len(all.Hosts)), err
+	case api.RouteHostSearch:
+		found, err := c.client.SearchHosts(ctx, api.HostSearch{})
+		return okCount(len(found.Hosts)), err
 	case api.RoutePutLetter:
 		return "ok", c.client.PutLetter(ctx, m.broker.newLine(), []byte("letter"))
 	case api.RouteMailbox:

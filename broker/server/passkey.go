@@ -8,7 +8,8 @@ import (
 // passkeyRoutes are all that a session may read if a passkey signed it. The page holds that session's key, and must not
 // get an auditor's or operator's view with it.
 var passkeyRoutes = []api.RouteName{api.RouteWhoami, api.RouteInbox, api.RouteRequests, api.RouteRequest,
-	api.RouteGrants, api.RouteGrant, api.RouteUnready, api.RouteHosts, api.RouteEarlier, api.RouteEarlyEnds,
+	api.RouteGrants, api.RouteGrant, api.RouteUnready, api.RouteHosts, api.RouteHostSearch,
+	api.RouteEarlier, api.RouteEarlyEnds,
 	api.RouteActivity} // only the reports of a grant's end
 
 // byPasskey reports whether a passkey signed the read's session.

@@ -178,9 +178,9 @@ func blockedKeys(a personRead) (any, error) {
 
 func roles(a personRead) (any, error) {
 	answer := api.Roles{}
-	var enrolled []fsm.EnrolledHost
-	if a.seesHosts() {
-		enrolled = a.state.Hosts()
+	var enrolled fsm.HostList
+	if a.seesHosts() && a.request.URL.Query().Get("hosts") != "false" {
+		enrolled = a.state.HostList()
 	}
 	for _, name := range slices.Sorted(maps.Keys(a.doc.Roles)) {
 		role := a.doc.Roles[name]
@@ -201,55 +201,17 @@ func roles(a personRead) (any, error) {
 				return p == a.person
 			})
 		}
-		for _, host := range enrolled {
-			if role.Hosts.Selects(host.Name, host.Labels) {
-				view.Hosts = append(view.Hosts, host.Name)
-			}
-		}
 		answer.Roles = append(answer.Roles, view)
 	}
-	return answer, nil
-}
-
-// seesHosts reports whether the caller may learn which hosts there are. Not everybody in a directory may.
-func (a personRead) seesHosts() bool {
-	return a.signer.HasRights(a.doc) || a.state.HasOpenRequests(a.signer)
-}
-
-// hosts lists the enrolled hosts and the removals of former ones. A host was last seen at its last report in the log,
-// or when this broker last served its stream.
-func (s *Server) hosts(a personRead) (any, error) {
-	answer := api.Hosts{}
-	if !a.seesHosts() {
-		return answer, nil
-	}
-	if name := a.request.URL.Query().Get("dropped"); name != "" {
-		return api.Hosts{Dropped: a.state.DroppedAs(statement.HostName(name))}, nil
-	}
-	after := statement.HostName(a.request.URL.Query().Get("after"))
-	hosts := slices.DeleteFunc(a.state.Hosts(), func(h fsm.EnrolledHost) bool { return h.Name <= after })
-	if answer.More = len(hosts) > s.hostsPerPage && knownRules(a.request) >= 6; answer.More {
-		hosts = hosts[:s.hostsPerPage]
-	}
-	for _, host := range hosts {
-		view := api.HostView{
-			Name: host.Name, Labels: host.Labels, Addresses: host.Addresses, Enrolment: host.Enrolment,
-			EnrolledAt: host.At, LastSeen: max(host.SeenAt, s.lastSeen.of(host.Name)),
-			Rekeyed: host.Rekeyed,
-		}
-		if a.seesAllHosts() {
-			view.Readiness, view.StandingPrivilege = host.Readiness, host.StandingPrivilege
-			if knownRules(a.request) >= 7 {
-				view.CeilingUntil = a.state.CeilingUntil(host.Name, s.now())
+	return afterUnlock(func() (any, error) {
+		for i, view := range answer.Roles {
+			reach := a.doc.Roles[view.Role].Hosts
+			for host := range enrolled.All() {
+				if reach.Selects(host.Name, host.Labels) {
+					answer.Roles[i].Hosts = append(answer.Roles[i].Hosts, host.Name)
+				}
 			}
 		}
-		answer.Hosts = append(answer.Hosts, view)
-	}
-	if answer.More {
 		return answer, nil
-	}
-	for _, former := range a.state.RemovedHosts() {
-		answer.Removed = append(answer.Removed, former.Removal)
-	}
-	return answer, nil
+	}), nil
 }

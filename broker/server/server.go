@@ -223,6 +223,7 @@ func (s *Server) handlers() map[api.RouteName]handler {
 		api.RouteUnready:          s.unready,
 		api.RouteRenewals:         s.read(renewals),
 		api.RouteProposals:        s.proposals,
+		api.RouteHostSearch:       s.read(s.searchHosts),
 		api.RouteHosts:            s.read(s.hosts),
 		api.RouteHostReports:      s.hostReports,
 		api.RoutePutLetter:        s.withMailboxes(s.putLetter),

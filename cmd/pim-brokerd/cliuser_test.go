@@ -67,12 +67,18 @@ func (r *testCluster) person(person statement.Person) *cliUser {
 	return d
 }
 
-func (d *cliUser) run(words ...string) (out, talk string, code int) {
-	d.t.Helper()
-	cmd := exec.CommandContext(d.t.Context(), d.cli, words...)
+// command returns a program that runs with the user's directories.
+func (d *cliUser) command(program string, words ...string) *exec.Cmd {
+	cmd := exec.CommandContext(d.t.Context(), program, words...)
 	cmd.Dir = d.dir
 	cmd.Env = append(os.Environ(), "HOME="+d.dir, "XDG_CONFIG_HOME="+d.dir+"/config", "XDG_STATE_HOME="+d.dir+"/state",
 		"XDG_RUNTIME_DIR="+d.dir, "SSH_AUTH_SOCK=", "PIM_SSH_BROKER=")
+	return cmd
+}
+
+func (d *cliUser) run(words ...string) (out, talk string, code int) {
+	d.t.Helper()
+	cmd := d.command(d.cli, words...)
 	var said, told strings.Builder
 	cmd.Stdout, cmd.Stderr = &said, &told
 	_ = cmd.Run() // the exit code says it

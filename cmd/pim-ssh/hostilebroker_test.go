@@ -84,6 +84,9 @@ func (o *hostileBroker) routes() http.Handler {
 		}
 		answer(w, shown, 200)
 	})
+	mux.HandleFunc("GET /v1/host-search", func(w http.ResponseWriter, r *http.Request) { // as in release 0.3.0
+		answer(w, api.Problem{Kind: string(broker.Missing), Message: "no such route"}, 404)
+	})
 	mux.HandleFunc("GET /v1/standing", func(w http.ResponseWriter, r *http.Request) {
 		answer(w, api.HostReports{Hosts: o.standing}, 200)
 	})

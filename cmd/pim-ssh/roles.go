@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"maps"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -78,7 +79,7 @@ func rolesCommand(env *cli.Env) *cobra.Command {
 }
 
 func listRoles(ctx context.Context, c *cli.Connection, all bool) error {
-	hosts, err := c.Hosts(ctx)
+	hosts, err := hostsOfRoles(ctx, c, all)
 	if err != nil {
 		return err
 	}
@@ -86,7 +87,7 @@ func listRoles(ctx context.Context, c *cli.Connection, all bool) error {
 	if err != nil {
 		return err
 	}
-	views, err := brokers.Roles(ctx)
+	views, err := brokers.RolesWithoutHosts(ctx)
 	if err != nil {
 		c.Term.Warn("cannot show budget usage: %s", err)
 	}
@@ -104,7 +105,7 @@ func listRoles(ctx context.Context, c *cli.Connection, all bool) error {
 			}
 			continue
 		}
-		rows = append(rows, roleRow(c, role))
+		rows = append(rows, roleRow(c, role, hosts != nil))
 		if role.Description != "" {
 			descriptions = append(descriptions, []string{name, role.Description})
 		}
@@ -124,6 +125,36 @@ func listRoles(ctx context.Context, c *cli.Connection, all bool) error {
 	c.Term.Info("for the details of a role, run: pim-ssh explain ROLE@HOST")
 	requests.WarnOfEligibilityEnd(c, whoamiOf(c).Eligible...)
 	return nil
+}
+
+// hostsOfRoles returns the hosts that the listed roles cover. In a large fleet, only JSON lists them; the table shows each
+// role's selector instead, and the result is nil.
+func hostsOfRoles(ctx context.Context, c *cli.Connection, all bool) (map[statement.HostName]client.Host, error) {
+	found, err := c.FindHosts(ctx, api.HostFilter{Limit: 1}) // a small fleet comes whole
+	switch {
+	case err != nil, found.Omitted == 0:
+		return found.Hosts, err
+	case !c.JSON():
+		return nil, nil
+	}
+	selectors := map[string]policy.Selector{}
+	for name, role := range c.Policy().Roles {
+		if !all && !c.Policy().Eligible(c.Person(), name) {
+			continue
+		}
+		if role.Hosts.Any {
+			return c.Hosts(ctx)
+		}
+		selectors[fmt.Sprint(role.Hosts)] = role.Hosts
+	}
+	for _, selector := range selectors {
+		more, err := c.FindHosts(ctx, api.HostFilter{}.Within(selector))
+		if err != nil {
+			return nil, err
+		}
+		maps.Copy(found.Hosts, more.Hosts)
+	}
+	return found.Hosts, nil
 }
 
 func newRoleJSON(c *cli.Connection, name statement.RoleName, hosts map[statement.HostName]client.Host) roleJSON {
@@ -163,11 +194,14 @@ func (r *roleJSON) addBudget(views []api.RoleView) {
 	}
 }
 
-func roleRow(c *cli.Connection, r roleJSON) []term.Cell {
+func roleRow(c *cli.Connection, r roleJSON, listsHosts bool) []term.Cell {
 	role := c.Policy().Roles[r.Role]
-	tone := requestview.RoleTone(role)
+	tone, hosts := requestview.RoleTone(role), cli.List(r.Hosts)
+	if !listsHosts && role.Admin == "" {
+		hosts = cli.Selector(role.Hosts)
+	}
 	return []term.Cell{
-		{Text: string(r.Role), Tone: tone}, {Text: cli.List(r.Hosts)}, {Text: cli.Duration(r.Longest)},
+		{Text: string(r.Role), Tone: tone}, {Text: hosts}, {Text: cli.Duration(r.Longest)},
 		{Text: requestview.ShortApprovals(c.Policy(), r.Role, c.Person())}, {Text: strings.Join(r.extras(c), "; ")},
 		{Text: strings.Join(cli.RoleGives(role), "; "), Tone: tone},
 	}

@@ -1,6 +1,8 @@
 package breakglass
 
 import (
+	"maps"
+
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/client/formerhosts"
 	"pim-ssh/broker/client/hostaddr"
@@ -14,7 +16,7 @@ import (
 // A named host may have been removed. It then still has the custodians of the time of its removal. One kit has one set
 // of custodians, so those apply if it is named first.
 func chooseHosts(c *cli.Connection, names []string) (chosen []client.Host, doc *policy.Document, err error) {
-	known, err := c.KnownHosts("")
+	known, err := knownHosts(c, names)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -52,6 +54,23 @@ func chooseHosts(c *cli.Connection, names []string) (chosen []client.Host, doc *
 			"hosts that you name")
 	}
 	return chosen, doc, nil
+}
+
+// knownHosts returns at least the saved hosts that answer to some names. Without names, or to explain one that is unknown,
+// it returns all.
+func knownHosts(c *cli.Connection, names []string) (map[statement.HostName]client.Host, error) {
+	all := map[statement.HostName]client.Host{}
+	for _, name := range names {
+		known, err := c.KnownHosts(name)
+		if err != nil || len(known) == 0 {
+			return c.KnownHosts("")
+		}
+		maps.Copy(all, known)
+	}
+	if len(names) == 0 {
+		return c.KnownHosts("")
+	}
+	return all, nil
 }
 
 // findRemoved returns a removed host with the SSH keys that this computer verified while it was enrolled. If there is

@@ -2,23 +2,20 @@ package breakglass
 
 import (
 	"context"
-	"maps"
-	"slices"
 	"strings"
 
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
 // savedHosts completes a host name without contacting a broker, because in an emergency none may answer.
-func savedHosts(_ context.Context, c *cli.Connection, _ string) []string {
-	known, _ := c.KnownHosts("") // a completion has no way to show an error
-	return cli.Strings(slices.Sorted(maps.Keys(known)))
+func savedHosts(_ context.Context, c *cli.Connection, typed string) []string {
+	return c.SavedHostNames(typed)
 }
 
 // bastions completes [YOU@]HOST.
 func bastions(ctx context.Context, c *cli.Connection, typed string) []string {
 	login := typed[:strings.LastIndex(typed, "@")+1]
-	hosts := savedHosts(ctx, c, typed)
+	hosts := savedHosts(ctx, c, typed[len(login):])
 	for i, host := range hosts {
 		hosts[i] = login + host
 	}

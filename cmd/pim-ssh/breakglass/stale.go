@@ -166,9 +166,15 @@ func remember(env *cli.Env, files map[string]string) error {
 	return err
 }
 
-// WithKitWarning makes the commands below cmd warn afterwards if the last kit that this account made is stale.
+// WithKitWarning makes the commands below cmd warn afterwards if the last kit that this account made is stale. That
+// reads every saved host, so in a large fleet a command about some hosts does without.
 func WithKitWarning(env *cli.Env, cmd *cobra.Command) *cobra.Command {
-	cmd.PersistentPostRun = func(*cobra.Command, []string) { warnOfStaleKit(env) }
+	cmd.PersistentPostRun = func(ran *cobra.Command, args []string) {
+		isAboutSome := cmd.Name() == "host" && (len(args) > 0 || ran.Flags().Changed("label"))
+		if !isAboutSome || !env.IsLargeFleet() {
+			warnOfStaleKit(env)
+		}
+	}
 	return cmd
 }
 

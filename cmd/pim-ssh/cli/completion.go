@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
-	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
@@ -83,23 +83,10 @@ func Users(_ context.Context, c *Connection, _ string) []string {
 	return Strings(slices.Concat(slices.Sorted(maps.Keys(doc.People)), slices.Sorted(maps.Keys(doc.Machines))))
 }
 
-// Hosts are the names of HostsToComplete.
+// Hosts are the names of the enrolled hosts.
 func Hosts(ctx context.Context, c *Connection, typed string) []string {
-	return Strings(slices.Sorted(maps.Keys(c.HostsToComplete(ctx, typed))))
-}
-
-// HostsToComplete returns the saved hosts. It asks a broker only if none of their names starts with what was typed.
-func (c *Connection) HostsToComplete(ctx context.Context, typed string) map[statement.HostName]client.Host {
-	saved, _ := c.KnownHosts("") // without saved hosts, a broker is asked
-	for name := range saved {
-		if strings.HasPrefix(string(name), typed) {
-			return saved
-		}
-	}
-	if fetched, err := c.Hosts(ctx); err == nil {
-		return fetched
-	}
-	return saved
+	names, _ := c.HostWords(ctx, api.HostFilter{Patterns: []string{typed + "*"}}, typed)
+	return names
 }
 
 // flagCandidates complete the flags that many commands have. Without an entry, the shell would offer file names.

@@ -14,7 +14,6 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/audit/reader"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/text"
@@ -79,7 +78,7 @@ func (e *Env) Offline() (*Connection, error) {
 func (e *Env) connection(c *client.Client, settings Settings) *Connection {
 	e.client = c
 	return &Connection{Env: e, Client: c, Settings: settings,
-		Grants: keys.Grants{Client: c, Dir: e.RuntimeDir, Socket: e.Getenv("SSH_AUTH_SOCK")}}
+		Grants: keys.Grants{Client: c, Dir: e.RuntimeDir, SavedHosts: e.SavedHosts, Socket: e.Getenv("SSH_AUTH_SOCK")}}
 }
 
 // ClientConfig returns the configuration of a client for the person that the settings name.
@@ -138,16 +137,6 @@ func (e *Env) WriteSettings(s Settings) error {
 func (c *Connection) Oversees() bool {
 	doc := c.Policy()
 	return doc.Operator(c.Person()) || doc.Auditor(c.Person()) || doc.Steward(c.Person())
-}
-
-// Hosts returns the verified hosts. A web page may share them with others, so the caller must not change the map.
-func (c *Connection) Hosts(ctx context.Context) (map[statement.HostName]client.Host, error) {
-	return reader.VerifiedHosts(ctx, c.Client)
-}
-
-// LearnHosts updates the hosts and keys that ssh is told of.
-func (c *Connection) LearnHosts(ctx context.Context) {
-	_, _ = c.Hosts(ctx) // the caller has its own reads, which report a broker's or a key's fault
 }
 
 // OwnAccount returns the person's own login on hosts. A machine has none, and a person of a directory may have none.

@@ -30,8 +30,12 @@ func FindHost(hosts map[statement.HostName]client.Host, asked string) (client.Ho
 			return newestFirst[at], nil
 		}
 	}
-	return client.Host{}, Missing("pim-ssh roles", "no host %s is enrolled%s", asked,
-		DidYouMean(asked, Strings(slices.Sorted(maps.Keys(hosts)))))
+	return client.Host{}, NotEnrolled(asked, Strings(slices.Sorted(maps.Keys(hosts))))
+}
+
+// NotEnrolled is the error for an unknown host, with the nearest of the known names.
+func NotEnrolled(asked string, known []string) error {
+	return Missing("pim-ssh roles", "no host %s is enrolled%s", asked, DidYouMean(asked, known))
 }
 
 // HostAddress returns where ssh dials: the host's name when the token lists it, else the token's first address.

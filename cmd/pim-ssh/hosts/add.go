@@ -126,19 +126,15 @@ func addHost(ctx context.Context, env *cli.Env, flags tokenFlags) error {
 	if err != nil {
 		return err
 	}
-	shown, err := brokers.Hosts(ctx)
+	found, err := c.FindHosts(ctx, api.HostsNamed(body.Name)) // also so that ssh does not take a removed host for the new one
 	if err != nil {
 		return err
 	}
-	verified, err := c.VerifyHosts(shown) // so that ssh does not take a removed host of this name for the new one
-	if err != nil {
-		return err
-	}
-	if slices.ContainsFunc(shown.Hosts, func(host api.HostView) bool { return host.Name == body.Name }) {
-		return confirmEnrolled(c, verified, flags, body)
+	if slices.ContainsFunc(found.Shown.Hosts, func(host api.HostView) bool { return host.Name == body.Name }) {
+		return confirmEnrolled(c, found.Hosts, flags, body)
 	}
 	warnOfListedLabels(c, body)
-	warnOfSharedAddresses(env, shown.Hosts, body)
+	warnOfSharedAddresses(env, shownBeside(ctx, c, body), body)
 	if arguments, isLost := lostSettings(env, flags, body); isLost {
 		env.Term.Warn("warning: %s had other labels or addresses before it was removed; to keep them, run: pim-ssh host add %s",
 			body.Name, arguments)

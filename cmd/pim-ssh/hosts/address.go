@@ -2,6 +2,7 @@ package hosts
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"slices"
 
@@ -32,14 +33,28 @@ func (b addressBook) warnOfShared(env *cli.Env, addresses addressBook) {
 	}
 }
 
-// shownHosts returns the enrolled hosts for a warning. It verifies nothing, and returns none if brokers fail.
-func shownHosts(ctx context.Context, c *cli.Connection) []api.HostView {
+// shownBeside returns, for a warning, at least the enrolled hosts that have the name or an address of some tokens. It
+// verifies nothing, and returns none if brokers fail.
+func shownBeside(ctx context.Context, c *cli.Connection, tokens ...statement.HostToken) []api.HostView {
 	brokers, err := c.API(ctx)
 	if err != nil {
 		return nil
 	}
-	shown, _ := brokers.Hosts(ctx)
-	return shown.Hosts
+	var filter api.HostFilter
+	for _, token := range tokens {
+		filter.AnswersTo = append(append(filter.AnswersTo, string(token.Name)), token.Addresses...)
+	}
+	return shownHosts(ctx, brokers, filter)
+}
+
+// shownHosts returns at least the hosts that match a filter, unverified, and none if brokers fail.
+func shownHosts(ctx context.Context, brokers *api.Client, filter api.HostFilter) []api.HostView {
+	found, err := brokers.SearchHosts(ctx, api.HostSearch{Filter: filter})
+	if !errors.Is(err, api.ErrCannotSearch) {
+		return found.Hosts
+	}
+	all, _ := brokers.Hosts(ctx)
+	return all.Hosts
 }
 
 // warnOfSharedAddresses names the addresses that new tokens share with each other or with enrolled hosts.
@@ -55,7 +70,7 @@ func warnOfSharedAddresses(env *cli.Env, enrolled []api.HostView, tokens ...stat
 	all.warnOfShared(env, added)
 }
 
-// warnOfListedAddresses names the addresses that listed hosts share with any enrolled host.
+// warnOfListedAddresses names the addresses that listed hosts share with any host that was fetched.
 func warnOfListedAddresses(env *cli.Env, enrolled, listed []Host) {
 	addressesOf(enrolled).warnOfShared(env, addressesOf(listed))
 }

@@ -115,7 +115,11 @@ func singleEntries(ctx context.Context, c *cli.Connection) ([]Entry, error) {
 	if err != nil || len(views) == 0 {
 		return nil, err
 	}
-	hosts, err := c.Hosts(ctx)
+	var names []statement.HostName
+	for _, view := range views {
+		names = append(names, view.Host)
+	}
+	hosts, err := c.HostsNamed(ctx, names...)
 	if err != nil {
 		return nil, err
 	}

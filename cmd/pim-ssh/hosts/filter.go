@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"pim-ssh/broker/api"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -81,16 +82,31 @@ func splitAtCommas(arguments []string) (patterns []string) {
 }
 
 // explainUnknownLabels names the label keys that no host has, each with the nearest one that exists.
-func (f filter) explainUnknownLabels(c *cli.Connection, all []Host) {
-	known := map[string]string{}
-	for _, host := range all {
-		maps.Copy(known, host.Labels)
+func (f filter) explainUnknownLabels(ctx context.Context, c *cli.Connection) {
+	known := map[string]bool{}
+	for _, prefix := range append(slices.Collect(maps.Keys(f.labels)), "") { // the list of all labels may be cut
+		for _, label := range completeLabels(ctx, c, prefix) {
+			key, _, _ := strings.Cut(label, "=")
+			known[key] = true
+		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(f.labels)) {
-		if _, exists := known[key]; !exists {
+		if !known[key] {
 			c.Term.Info("no host has a label named %s%s", key, cli.DidYouMean(key, slices.Collect(maps.Keys(known))))
 		}
 	}
+}
+
+// forBrokers returns the part of the filter that brokers can apply.
+func (f filter) forBrokers() api.HostFilter {
+	if strings.ContainsAny(strings.Join(f.patterns, ""), `*?[\`) {
+		return api.HostFilter{Patterns: f.patterns, Labels: f.labels}
+	}
+	exact := api.HostFilter{Labels: f.labels}
+	for _, name := range f.patterns {
+		exact.Names = append(exact.Names, statement.HostName(name))
+	}
+	return exact
 }
 
 func (f filter) isEmpty() bool { return len(f.patterns)+len(f.labels)+len(f.states) == 0 }
@@ -117,12 +133,7 @@ func (f filter) matches(h Host) bool {
 }
 
 // completeLabels returns the labels of the hosts, as KEY=VALUE.
-func completeLabels(ctx context.Context, c *cli.Connection, _ string) []string {
-	found := map[string]bool{}
-	for _, host := range c.HostsToComplete(ctx, "") {
-		for key, value := range host.Token.Labels {
-			found[key+"="+value] = true
-		}
-	}
-	return slices.Sorted(maps.Keys(found))
+func completeLabels(ctx context.Context, c *cli.Connection, typed string) []string {
+	_, labels := c.HostWords(ctx, api.HostFilter{}, typed)
+	return labels
 }

@@ -139,7 +139,7 @@ func label(ctx context.Context, c *cli.Connection, change labelChange, flags lab
 	if err != nil {
 		return err
 	}
-	selected, err := change.selectHosts(c, enrolled)
+	selected, err := change.selectHosts(ctx, c, enrolled)
 	if err != nil {
 		return err
 	}
@@ -165,7 +165,8 @@ func label(ctx context.Context, c *cli.Connection, change labelChange, flags lab
 }
 
 // selectHosts returns the hosts to change. Every name and pattern must match one, so that a typo is not overlooked.
-func (change labelChange) selectHosts(c *cli.Connection, enrolled map[statement.HostName]client.Host) ([]Host, error) {
+func (change labelChange) selectHosts(ctx context.Context, c *cli.Connection,
+	enrolled map[statement.HostName]client.Host) ([]Host, error) {
 	var all []Host
 	for _, name := range slices.Sorted(maps.Keys(enrolled)) {
 		all = append(all, newHost(enrolled[name]))
@@ -197,7 +198,7 @@ func (change labelChange) selectHosts(c *cli.Connection, enrolled map[statement.
 		return nil, cli.Invalid(editPool, "only hosts of pools match (%s), and they have their pool's labels",
 			summary.Some(inPools, ", "))
 	case len(selected) == 0:
-		change.hosts.explainUnknownLabels(c, all)
+		change.hosts.explainUnknownLabels(ctx, c)
 		return nil, cli.Missing("pim-ssh host list", "no matching host has the labels %s", cli.Labels(change.hosts.labels))
 	case len(inPools) > 0:
 		c.Term.Warn("skipping hosts of pools, which have their pool's labels: %s", summary.Some(inPools, ", "))

@@ -3,18 +3,14 @@ package hosts
 import (
 	"cmp"
 	"context"
-	"maps"
 	"slices"
 	"strings"
-	"sync"
 
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/audit/reader"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/hoststate"
-	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -135,7 +131,11 @@ func showCommand(env *cli.Env) *cobra.Command {
 }
 
 func list(ctx context.Context, c *cli.Connection, wanted filter) error {
-	all, err := Seen(ctx, c)
+	var fetched api.HostFilter
+	if !wanted.isEmpty() && isLargeFleet(ctx, c) { // else all hosts, to warn of addresses that the listed ones share with others
+		fetched = wanted.forBrokers()
+	}
+	all, err := seenMatching(ctx, c, fetched)
 	if err != nil {
 		return err
 	}
@@ -147,8 +147,8 @@ func list(ctx context.Context, c *cli.Connection, wanted filter) error {
 	}
 	switch {
 	case len(shown) > 0:
-	case len(all) > 0:
-		wanted.explainUnknownLabels(c, all)
+	case len(all) > 0, !fetched.SelectsAll():
+		wanted.explainUnknownLabels(ctx, c)
 		c.Term.Info("no hosts match the filter; to list all hosts, run: pim-ssh host list")
 	case c.JSON():
 	case !c.Oversees():
@@ -218,7 +218,7 @@ func WarnOfTrouble(c *cli.Connection, shown []Host) {
 
 // Named returns one host as Seen does, and with its findings for those who oversee.
 func Named(ctx context.Context, c *cli.Connection, name statement.HostName) (Host, error) {
-	shown, err := Seen(ctx, c)
+	shown, err := seenMatching(ctx, c, api.HostsNamed(name))
 	if err != nil {
 		return Host{}, err
 	}
@@ -316,92 +316,4 @@ func (h Host) Readiness(now statement.Time) []string {
 		seen = "stale: " + cli.RoughDuration(now.Sub(h.LastSeen))
 	}
 	return []string{seen, cmp.Or(string(h.Mode), "-"), cmp.Or(h.Version, "-"), h.readyText()}
-}
-
-// Seen returns the enrolled hosts, sorted by name, with what brokers know of how they are. Each broker sees only the
-// hosts that are connected to it, so Seen asks all of them. One has to answer.
-func Seen(ctx context.Context, c *cli.Connection) ([]Host, error) {
-	list, err := reader.ReadHostList(ctx, c.Client)
-	if err != nil {
-		return nil, err
-	}
-	return SeenIn(ctx, c, list)
-}
-
-// SeenIn is Seen for a list that the caller has just read.
-func SeenIn(ctx context.Context, c *cli.Connection, list reader.HostList) ([]Host, error) {
-	answer, enrolled := list.Shown, list.Verified
-	lastSeen := map[statement.HostName]statement.Time{}
-	for _, view := range append(answer.Hosts, askEachBroker(ctx, c)...) {
-		lastSeen[view.Name] = max(lastSeen[view.Name], view.LastSeen)
-	}
-	views := map[statement.HostName]api.HostView{}
-	for _, view := range answer.Hosts {
-		views[view.Name] = view
-	}
-	states, err := readStates(ctx, c, "")
-	if err != nil {
-		return nil, err
-	}
-	var seen []Host
-	for _, name := range slices.Sorted(maps.Keys(enrolled)) {
-		host := newHost(enrolled[name])
-		host.LastSeen = lastSeen[name]
-		host.Fresh = c.Clock().Sub(host.LastSeen) <= freshFor
-		host.CeilingUntil = views[name].CeilingUntil
-		if readiness := views[name].Readiness; readiness != nil {
-			host.setReported(*readiness, c.Policy().V)
-		}
-		if state, known := states[name]; known {
-			host.setLive(state)
-		}
-		seen = append(seen, host)
-	}
-	return seen, nil
-}
-
-// askEachBroker asks every broker by itself, and leaves out those that do not answer.
-func askEachBroker(ctx context.Context, c *cli.Connection) []api.HostView {
-	listed := c.Policy().Brokers
-	if len(listed) < 2 || c.Getenv("PIM_SSH_BROKER") != "" {
-		return nil
-	}
-	reader, err := c.Reader(ctx)
-	if err != nil {
-		return nil
-	}
-	var all []api.HostView
-	var mu sync.Mutex
-	var asking sync.WaitGroup
-	for name, b := range listed {
-		asking.Go(func() {
-			doc := *c.Policy()
-			doc.Brokers = map[statement.BrokerName]policy.Broker{name: b}
-			one, err := api.NewClient(api.Config{Policy: &doc, Reader: reader})
-			if err != nil {
-				return
-			}
-			defer one.Close()
-			answer, err := one.Hosts(ctx)
-			if err != nil {
-				return
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			all = append(all, answer.Hosts...)
-		})
-	}
-	asking.Wait()
-	return all
-}
-
-func newHost(host client.Host) Host {
-	h := Host{
-		Name: host.Token.Name, Labels: host.Token.Labels, Addresses: host.Token.Addresses, Operator: host.Token.Person,
-		EnrolledAt: host.Enrolment.Created, HostKeys: host.Keys, enrolled: host,
-	}
-	if h.Pool = host.Token.Pool; h.Pool != "" {
-		h.Operator, h.EnrolledAt = "", host.Token.AdmittedAt()
-	}
-	return h
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -65,13 +66,13 @@ func remove(ctx context.Context, c *cli.Connection, name statement.HostName, why
 	if err := c.CheckAdmin(statement.Operator); err != nil {
 		return err
 	}
-	shown, err := Seen(ctx, c)
+	shown, err := seenMatching(ctx, c, api.HostsNamed(name))
 	if err != nil {
 		return err
 	}
 	at := slices.IndexFunc(shown, func(h Host) bool { return h.Name == name })
 	if at < 0 {
-		return removeUnlisted(ctx, c, name, why, yes, shown)
+		return removeUnlisted(ctx, c, name, why, yes)
 	}
 	host := shown[at]
 	warnOfLockout(c, host)
@@ -164,7 +165,7 @@ func submitRemoval(ctx context.Context, c *cli.Connection, body statement.Remova
 	if err != nil {
 		return err
 	}
-	if _, err := c.Hosts(ctx); err != nil { // which takes it from this person's known-hosts
+	if _, err := c.HostsNamed(ctx, body.Name); err != nil { // which takes it from this person's known-hosts
 		c.Term.Warn("cannot remove %s from your known hosts yet: %v", body.Name, err)
 	}
 	if c.JSON() {
@@ -180,11 +181,7 @@ func claimedIdentity(ctx context.Context, c *cli.Connection, name statement.Host
 	if err != nil {
 		return "", err
 	}
-	shown, err := brokers.Hosts(ctx)
-	if err != nil {
-		return "", err
-	}
-	for _, view := range shown.Hosts {
+	for _, view := range shownHosts(ctx, brokers, api.HostsNamed(name)) {
 		if enrolment := summary.Body[statement.Enrolment](view.Enrolment); enrolment.Host == name {
 			return enrolment.Identity, nil
 		}
@@ -194,11 +191,15 @@ func claimedIdentity(ctx context.Context, c *cli.Connection, name statement.Host
 
 // removeUnlisted removes a machine that has left its pool and could return, or whose enrolment is unverified. Only brokers
 // know its identity, so one of a listed host is refused: that host would obey the removal.
-func removeUnlisted(ctx context.Context, c *cli.Connection, name statement.HostName, why string, yes bool, listed []Host) error {
+func removeUnlisted(ctx context.Context, c *cli.Connection, name statement.HostName, why string, yes bool) error {
 	missing := noSuchHost(c, name)
 	pool, inPool := c.Policy().PoolOf(string(name))
 	if !inPool {
 		return missing
+	}
+	listed, err := Seen(ctx, c)
+	if err != nil {
+		return err
 	}
 	identity, err := claimedIdentity(ctx, c, name)
 	if err != nil || identity == "" ||

@@ -18,9 +18,9 @@ import (
 // maxRefusals is for how many hosts, or causes, a command says why a grant would be refused.
 const maxRefusals = 5
 
-// readStates returns the states of all hosts or of one, for those who may see them. Brokers before 0.3.0 have none.
+// readStates returns the states of all hosts or of some, for those who may see them. Brokers before 0.3.0 have none.
 func readStates(ctx context.Context, c *cli.Connection,
-	host statement.HostName) (map[statement.HostName]api.HostStateView, error) {
+	only ...statement.HostName) (map[statement.HostName]api.HostStateView, error) {
 	if !c.Oversees() {
 		return nil, nil
 	}
@@ -28,7 +28,7 @@ func readStates(ctx context.Context, c *cli.Connection,
 	if err != nil {
 		return nil, err
 	}
-	views, err := brokers.HostStates(ctx, host)
+	views, err := brokers.HostStates(ctx, only...)
 	if err != nil && broker.KindOf(err) != broker.Missing {
 		return nil, err
 	}
@@ -168,7 +168,7 @@ func (h Host) readyText() string {
 // WarnOfRefusingHosts names the hosts that are silent or would refuse a grant now, and reports whether it printed
 // anything. It leaves out hosts that send no state.
 func WarnOfRefusingHosts(ctx context.Context, c *cli.Connection) bool {
-	states, err := readStates(ctx, c, "")
+	states, err := readStates(ctx, c)
 	if err != nil {
 		c.Term.Warn("cannot check whether hosts are silent or refuse grants: %v; try: pim-ssh host list", err)
 		return true

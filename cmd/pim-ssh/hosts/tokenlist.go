@@ -33,11 +33,15 @@ func runTokens(ctx context.Context, env *cli.Env, flags tokenFlags) error {
 	if err != nil {
 		return err
 	}
-	enrolled, err := c.Hosts(ctx)
+	var names []statement.HostName
+	for _, body := range bodies {
+		names = append(names, body.Name)
+	}
+	enrolled, err := c.HostsNamed(ctx, names...)
 	if err != nil {
 		return err
 	}
-	warnOfSharedAddresses(env, shownHosts(ctx, c), bodies...)
+	warnOfSharedAddresses(env, shownBeside(ctx, c, bodies...), bodies...)
 	dir := cmp.Or(flags.file, "tokens")
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err

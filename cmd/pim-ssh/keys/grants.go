@@ -16,6 +16,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/client"
+	"pim-ssh/broker/client/hoststore"
 	"pim-ssh/broker/statement"
 	"pim-ssh/certs"
 )
@@ -27,8 +28,9 @@ import (
 // machines and goes with the login. A lost key costs one more signature: `pim-ssh cert` names a new one.
 type Grants struct {
 	*client.Client
-	Dir    func() (string, error) // the runtime directory, made if need be
-	Socket string                 // of the ssh-agent; "": none is running
+	Dir        func() (string, error) // the runtime directory, made if need be
+	SavedHosts func(prefix string) []hoststore.Summary
+	Socket     string // of the ssh-agent; "": none is running
 }
 
 // InAgent is where Put and Certificate say that a certificate is, when the ssh-agent has it.

@@ -8,11 +8,11 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/client"
+	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/statement"
 )
 
@@ -54,24 +54,37 @@ func (g Grants) grantsByLogin() (map[string]*broker.Grant, error) {
 	}
 	now := g.Clock()
 	slices.SortFunc(saved, func(a, b client.Request) int { return Prefer(*a.Grant, *b.Grant, now) })
-	known := sync.OnceValue(func() map[statement.HostName]client.Host {
-		hosts, _ := g.KnownHosts("") // without them no grant counts as void
-		return hosts
-	})
+	admitted := func(host statement.HostName) statement.Time {
+		known, _ := g.KnownHosts(string(host)) // without it no grant counts as void
+		return known[host].Token.AdmittedAt()
+	}
 	logins := map[string]*broker.Grant{}
 	for _, r := range saved {
 		if certificate, _ := g.CertificateInFile(*r.Grant); certificate == nil {
 			continue
 		}
-		for name, host := range loginNames(r.Grant, g.GrantedHosts(*r.Grant)) {
+		for name, host := range loginNames(r.Grant, g.HostsOf(*r.Grant)) {
 			// Verifying the hosts takes time, so it is done only where a newer grant could take the name.
 			if other := logins[name]; other == nil ||
-				other.Asked < r.Grant.Asked && r.Grant.From <= now && other.Asked < known()[host].Token.AdmittedAt() {
+				other.Asked < r.Grant.Asked && r.Grant.From <= now && other.Asked < admitted(host) {
 				logins[name] = r.Grant
 			}
 		}
 	}
 	return logins, err
+}
+
+// HostsOf is GrantedHosts without verifying the saved hosts again.
+func (g Grants) HostsOf(grant broker.Grant) (names []statement.HostName) {
+	if !grant.HasOpenHosts() {
+		return grant.Hosts
+	}
+	for _, host := range g.SavedHosts("") {
+		if hostverify.Names(grant, host.Name(), host.LabelsUnder(g.Policy())) {
+			names = append(names, host.Name())
+		}
+	}
+	return names
 }
 
 // loginNames returns the names of a grant's logins, each with its host.

@@ -177,5 +177,5 @@ func SetUpJob(ctx context.Context, env *cli.Env) error {
 			"ssh -F %s",
 			home, account.HomeDir, filepath.Join(home, ".ssh", "config"))
 	}
-	return ssh.Setup(ctx, env, false)
+	return ssh.SetupForJob(ctx, env)
 }

@@ -7,8 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
-	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/requestview"
@@ -66,50 +66,27 @@ func completeSubject(env *cli.Env, candidates ...cli.Candidates) cobra.Completio
 	}
 }
 
-// completeScope tries the saved hosts first, so that it usually answers without a broker.
-func completeScope(ctx context.Context, c *cli.Connection, name statement.RoleName, typed string) []string {
+// completeScope completes the last item of a scope. Like parseHosts, it never mixes hosts and labels, and it offers only
+// labels that still match a host together with the earlier ones.
+func completeScope(ctx context.Context, c *cli.Connection, name statement.RoleName, typed string) (scopes []string) {
 	role, known := c.Policy().Roles[name]
-	if !known {
+	before := typed[:strings.LastIndexByte(typed, ',')+1]
+	chosen, err := parseHosts(strings.TrimSuffix(before, ","))
+	if !known || before != "" && err != nil {
 		return nil
 	}
-	saved, _ := c.KnownHosts("") // without saved hosts, a broker is asked
-	if found := scopesStartingWith(typed, role, saved); len(found) > 0 {
-		return found
-	}
-	fetched, _ := c.Hosts(ctx) // a completion has no way to show an error
-	return scopesStartingWith(typed, role, fetched)
-}
-
-// scopesStartingWith completes the last item of a scope. Like parseHosts, it never mixes hosts and labels, and it offers
-// only labels that still match a host together with the earlier ones.
-func scopesStartingWith(typed string, role policy.Role, hosts map[statement.HostName]client.Host) []string {
-	before := typed[:strings.LastIndexByte(typed, ',')+1]
-	var chosen roleScope
-	if before != "" {
-		var err error
-		if chosen, err = parseHosts(strings.TrimSuffix(before, ",")); err != nil {
-			return nil
+	names, labels := c.HostWords(ctx, api.HostFilter{Labels: chosen.Labels}.Within(role.Hosts), typed[len(before):])
+	for _, name := range names {
+		if len(chosen.Labels) == 0 && !slices.Contains(chosen.Names, statement.HostName(name)) {
+			scopes = append(scopes, before+name)
 		}
 	}
-	var names, labels []string
-	for _, name := range requestview.Reached(role, hosts) {
-		if len(chosen.Labels) == 0 && !slices.Contains(chosen.Names, name) {
-			names = append(names, before+string(name))
-		}
-		has := hosts[name].Token.Labels
-		if before != "" && !(policy.Selector{Labels: chosen.Labels}).Selects(name, has) {
-			continue
-		}
-		for key, value := range has {
-			if _, given := chosen.Labels[key]; !given {
-				labels = append(labels, before+key+"="+value)
-			}
+	for _, label := range labels {
+		if key, _, _ := strings.Cut(label, "="); len(chosen.Names) == 0 && chosen.Labels[key] == "" {
+			scopes = append(scopes, before+label)
 		}
 	}
-	slices.Sort(labels)
-	return slices.DeleteFunc(append(names, slices.Compact(labels)...), func(scope string) bool {
-		return !strings.HasPrefix(scope, typed)
-	})
+	return scopes
 }
 
 // completeRequestedHosts completes --hosts with the hosts of the request or grant that the first argument names.
@@ -123,8 +100,11 @@ func completeRequestedHosts(env *cli.Env) cobra.CompletionFunc {
 			if err != nil {
 				return nil
 			}
-			names, _ := requestview.RequestedHosts(ctx, c, r) // a completion has no way to show an error
-			return cli.Strings(names)
+			if len(r.Labels) == 0 {
+				return cli.Strings(r.Hosts)
+			}
+			names, _ := c.HostWords(ctx, requestview.HostsFilter(r, api.HostFilter{}), typed)
+			return names
 		})(cmd, args, typed)
 	}
 }

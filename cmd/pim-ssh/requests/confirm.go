@@ -10,6 +10,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/requestview"
 	"pim-ssh/cmd/pim-ssh/term"
@@ -68,7 +69,7 @@ func confirmRequest(ctx context.Context, env *cli.Env, typed string, flags reque
 	if flags, err = asked.defaults(flags); err != nil {
 		return err
 	}
-	names, err := roleScope{Names: []statement.HostName{asked.Host}}.Expand(role, c.Policy().Roles[role], hosts)
+	names, err := roleScope{Names: []statement.HostName{asked.Host}}.Expand(role, c.Policy().Roles[role], client.FoundHosts{Hosts: hosts})
 	if err != nil {
 		return err
 	}
@@ -103,7 +104,7 @@ func readHostRequest(ctx context.Context, c *cli.Connection,
 	if err != nil {
 		return hostRequest{}, nil, err
 	}
-	hosts, err := c.Hosts(ctx)
+	hosts, err := c.HostsNamed(ctx, summary.Body[statement.Report](proof).Host)
 	if err != nil {
 		return hostRequest{}, nil, err
 	}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -11,6 +13,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/requestview"
@@ -183,11 +186,29 @@ func newDecision(ctx context.Context, c *cli.Connection, r client.Request,
 	if len(flags.Hosts) == 0 {
 		return decision, nil
 	}
-	requested, err := requestview.RequestedHosts(ctx, c, r)
-	if err == nil {
-		decision.Hosts, err = chooseHosts(requested, flags.Hosts)
-	}
+	decision.Hosts, err = narrowHosts(ctx, c, r.Hosts, requestview.HostsFilter(r, api.HostFilter{}), flags.Hosts)
 	return decision, err
+}
+
+// narrowHosts is chooseHosts for a request or grant that either lists its hosts, or covers those that match a filter.
+func narrowHosts(ctx context.Context, c *cli.Connection, listed []statement.HostName, covered api.HostFilter,
+	named []string) ([]statement.HostName, error) {
+	if len(listed) > 0 {
+		return chooseHosts(listed, named)
+	}
+	var wanted policy.Selector
+	for _, name := range named {
+		wanted.Names = append(wanted.Names, statement.HostName(name))
+	}
+	found, err := c.FindHosts(ctx, covered.Within(wanted))
+	if err != nil {
+		return nil, err
+	}
+	if covered.Limit = cli.FewHosts; len(found.Hosts) < len(named) {
+		others, _ := c.FindHosts(ctx, covered) // they only improve the hint
+		maps.Copy(found.Hosts, others.Hosts)
+	}
+	return chooseHosts(slices.Sorted(maps.Keys(found.Hosts)), named)
 }
 
 // chooseHosts returns the requested hosts that are named. All that are named must be among them.

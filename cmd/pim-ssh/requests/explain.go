@@ -103,11 +103,7 @@ func askerOf(c *cli.Connection, person string, groups []string) (asker, error) {
 }
 
 func explain(ctx context.Context, c *cli.Connection, what string, who asker) error {
-	hosts, err := c.Hosts(ctx)
-	if err != nil {
-		return err
-	}
-	e, err := explainSubject(ctx, c, what, who, hosts)
+	e, err := explainSubject(ctx, c, what, who)
 	if err != nil {
 		return err
 	}
@@ -119,35 +115,42 @@ func explain(ctx context.Context, c *cli.Connection, what string, who asker) err
 }
 
 // explainSubject explains an id, a role or a host, whichever the text names.
-func explainSubject(ctx context.Context, c *cli.Connection, what string, who asker,
-	hosts map[statement.HostName]client.Host) (explanation, error) {
+func explainSubject(ctx context.Context, c *cli.Connection, what string, who asker) (explanation, error) {
+	if what == "" {
+		return explainRefusal(ctx, c, who)
+	}
 	name, _, _ := strings.Cut(what, "@")
-	_, isRole := c.Policy().Roles[statement.RoleName(name)]
-	_, isHost := hosts[statement.HostName(what)]
-	switch {
-	case what == "":
-		return explainRefusal(ctx, c, who, hosts)
-	case isRole:
-		return explainRole(ctx, c, what, who, hosts)
-	case isHost:
-		return explainHost(c, statement.HostName(what), who, hosts), nil
-	case strings.HasPrefix(what, "r-") || strings.HasPrefix(what, "g-"):
-		return explainRequest(ctx, c, what, hosts)
+	if _, isRole := c.Policy().Roles[statement.RoleName(name)]; isRole {
+		return explainRole(ctx, c, what, who)
+	}
+	if host, err := statement.ParseHostName(what); err == nil {
+		switch found, err := c.FindHosts(ctx, api.HostsNamed(host)); {
+		case err != nil:
+			return explanation{}, err
+		case len(found.Hosts) > 0:
+			return explainHost(c, host, who, found), nil
+		}
+	}
+	if strings.HasPrefix(what, "r-") || strings.HasPrefix(what, "g-") {
+		return explainRequest(ctx, c, what)
 	}
 	if account, where, err := parseScope(what); err == nil {
 		if err := checkNotAnAccount(ctx, c, account, where); err != nil {
 			return explanation{}, err
 		}
 	}
-	known := append(cli.RoleNames(c.Policy()), cli.Strings(slices.Sorted(maps.Keys(hosts)))...)
+	known := append(cli.RoleNames(c.Policy()), c.SavedHostNames("")...)
 	return explanation{}, cli.Missing("pim-ssh roles --all", "no such role, host or ID: %s%s", name,
 		cli.DidYouMean(name, known))
 }
 
 // explainRole explains a role for a person, on each of the hosts that are named.
-func explainRole(ctx context.Context, c *cli.Connection, what string, who asker,
-	hosts map[statement.HostName]client.Host) (explanation, error) {
+func explainRole(ctx context.Context, c *cli.Connection, what string, who asker) (explanation, error) {
 	name, where, err := parseScope(what)
+	if err != nil {
+		return explanation{}, err
+	}
+	hosts, err := c.FindHosts(ctx, api.HostsNamed(where.Names...))
 	if err != nil {
 		return explanation{}, err
 	}
@@ -220,9 +223,7 @@ func (e *explanation) addOwnGrants(ctx context.Context, c *cli.Connection, role 
 		if err != nil || !c.Owns(r) || r.Role != role || r.Grant == nil || !requestview.IsOpen(r, c.Clock()) {
 			continue
 		}
-		hosts := slices.DeleteFunc(slices.Clone(c.GrantedHosts(*r.Grant)), func(host statement.HostName) bool {
-			return len(where.Names) > 0 && !slices.Contains(where.Names, host)
-		})
+		hosts, _ := c.HostsUnder(ctx, *r.Grant, api.HostFilter{Names: where.Names})
 		if len(hosts) == 0 && r.Admin == "" {
 			continue
 		}
@@ -281,11 +282,11 @@ func signingInMayHelp(q policyfile.Query) bool {
 
 // newRoleQuery asks what a role means for a person on a host, or anywhere if host is "".
 func newRoleQuery(c *cli.Connection, who asker, name statement.RoleName, host statement.HostName,
-	hosts map[statement.HostName]client.Host) policyfile.Query {
-	if len(hosts) == 0 && c.Policy().SignInOf(c.Person()).ProvidersWord() {
+	hosts client.FoundHosts) policyfile.Query {
+	if hosts.Enrolled == 0 && c.Policy().SignInOf(c.Person()).ProvidersWord() {
 		host = "" // brokers show no hosts to somebody without any right
 	}
-	known, enrolled := hosts[host]
+	known, enrolled := hosts.Hosts[host]
 	q := policyfile.Query{Policy: c.Policy(), Name: name, Person: who.Person, Host: host, Enrolled: enrolled,
 		Labels: known.Token.Labels, Now: c.Now(), FormatTime: func(t, _ statement.Time) string { return c.Time(t) }}
 	if who.supposed {
@@ -308,8 +309,7 @@ func (e *explanation) addRules(q policyfile.Query) {
 }
 
 // explainRequest explains the state of a request, and the rules that decide it.
-func explainRequest(ctx context.Context, c *cli.Connection, id string,
-	hosts map[statement.HostName]client.Host) (explanation, error) {
+func explainRequest(ctx context.Context, c *cli.Connection, id string) (explanation, error) {
 	r, err := c.Find(ctx, id)
 	if err != nil {
 		return explanation{}, err
@@ -317,8 +317,12 @@ func explainRequest(ctx context.Context, c *cli.Connection, id string,
 	now := c.Clock()
 	title := fmt.Sprintf("%s: %s on %s", r.ID(), r.Role, cli.Scope(r.Hosts, r.Labels))
 	e := explanation{What: title + " for " + string(r.Person), title: title, Person: r.Person, Needs: r.Needs}
+	hosts, err := c.FindHosts(ctx, requestview.HostsFilter(r, api.HostFilter{Limit: 1}))
+	if err != nil {
+		return explanation{}, err
+	}
 	var first statement.HostName
-	if names := slices.Concat(r.Hosts, requestview.ReachedByLabel(r.Request, r.Under.Roles[r.Role], hosts)); len(names) > 0 {
+	if names := slices.Concat(r.Hosts, slices.Sorted(maps.Keys(hosts.Hosts))); len(names) > 0 {
 		first = names[0]
 	}
 	q := newRoleQuery(c, asker{Person: r.Person}, r.Role, first, hosts)
@@ -329,7 +333,7 @@ func explainRequest(ctx context.Context, c *cli.Connection, id string,
 		e.Lines = []string{fmt.Sprintf("%s is %s, from %s to %s", r.GrantID(), r.Grant.Phase(now), c.Instant(r.Grant.From),
 			c.Time(r.Grant.Until))}
 		e.Problems = whyEnded(c, r)
-		e.Next = nextForGrant(c, r, now)
+		e.Next = nextForGrant(ctx, c, r, now)
 	case r.Invalid != nil && state == api.Pending:
 		e.Lines, e.Problems = []string{"pending, but it can no longer be granted"}, append(e.Problems, r.Invalid.Error())
 		e.Next = []string{"pim-ssh cancel " + cli.ShortID(r.ID())}
@@ -356,14 +360,15 @@ func whyEnded(c *cli.Connection, r client.Request) []string {
 }
 
 // nextForGrant returns the commands that fit a grant.
-func nextForGrant(c *cli.Connection, r client.Request, now statement.Time) []string {
+func nextForGrant(ctx context.Context, c *cli.Connection, r client.Request, now statement.Time) []string {
 	phase := r.Grant.Phase(now)
 	live := phase == broker.PhaseActive || phase == broker.PhaseWaiting
 	switch {
 	case live && c.Owns(r) && r.Admin != "":
 		return []string{requestview.ExtendCommandLine(r), "pim-ssh cancel " + cli.ShortID(r.GrantID())}
 	case live && c.Owns(r):
-		return append(ssh.LoginCommands(*r.Grant, c.GrantedHosts(*r.Grant)), "pim-ssh access cert "+cli.ShortID(r.GrantID()),
+		hosts, _ := c.HostsUnder(ctx, *r.Grant, api.HostFilter{})
+		return append(ssh.LoginCommands(*r.Grant, hosts), "pim-ssh access cert "+cli.ShortID(r.GrantID()),
 			requestview.ExtendCommandLine(r),
 			"pim-ssh cancel "+cli.ShortID(r.GrantID()))
 	case live:
@@ -387,15 +392,14 @@ func nextForPending(c *cli.Connection, r client.Request, now statement.Time) []s
 }
 
 // explainRefusal shows the last refusal, and explains what it was about.
-func explainRefusal(ctx context.Context, c *cli.Connection, who asker,
-	hosts map[statement.HostName]client.Host) (explanation, error) {
+func explainRefusal(ctx context.Context, c *cli.Connection, who asker) (explanation, error) {
 	last, err := c.LastRefusal()
 	if err != nil {
 		return explanation{}, err
 	}
 	e := explanation{Person: who.Person}
 	if last.About != "" {
-		if about, err := explainSubject(ctx, c, last.About, who, hosts); err == nil {
+		if about, err := explainSubject(ctx, c, last.About, who); err == nil {
 			e = about
 		}
 	}
@@ -411,8 +415,8 @@ func explainRefusal(ctx context.Context, c *cli.Connection, who asker,
 
 // explainHost lists the roles that reach a host, and which of them the person may ask for.
 func explainHost(c *cli.Connection, name statement.HostName, who asker,
-	hosts map[statement.HostName]client.Host) explanation {
-	doc, host := c.Policy(), hosts[name]
+	hosts client.FoundHosts) explanation {
+	doc, host := c.Policy(), hosts.Hosts[name]
 	e := explanation{What: string(name), Person: who.Person}
 	e.Lines = []string{
 		fmt.Sprintf("enrolled with a token that %s created at %s", host.SignedBy(), host.Token.Created),

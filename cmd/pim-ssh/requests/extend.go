@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -67,11 +68,11 @@ func draftExtension(ctx context.Context, c *cli.Connection, id string, only []st
 	}
 	names := r.Grant.Hosts
 	if len(only) > 0 {
-		if names, err = chooseHosts(c.HostsUnder(ctx, *r.Grant), only); err != nil {
+		if names, err = narrowHosts(ctx, c, names, requestview.HostsFilter(r, api.HostFilter{}), only); err != nil {
 			return body, err
 		}
 	}
-	hosts, err := c.Hosts(ctx)
+	hosts, err := c.HostsNamed(ctx, names...)
 	if err != nil {
 		return body, err
 	}

@@ -41,7 +41,7 @@ func checkNotAnAccount(ctx context.Context, c *cli.Connection, name statement.Ro
 	if _, isRole := c.Policy().Roles[name]; isRole {
 		return nil
 	}
-	enrolled, _ := c.Hosts(ctx) // without their labels, the hint may name more roles
+	enrolled, _ := c.HostsNamed(ctx, where.Names...) // without their labels, the hint may name more roles
 	var hosts []broker.Host
 	for _, host := range where.Names {
 		hosts = append(hosts, broker.Host{Name: host, Labels: enrolled[host].Token.Labels})
@@ -139,7 +139,7 @@ func budgetOf(ctx context.Context, c *cli.Connection, role statement.RoleName) (
 	if err != nil {
 		return nil, err
 	}
-	views, err := brokers.Roles(ctx)
+	views, err := brokers.RolesWithoutHosts(ctx)
 	for _, view := range views {
 		if view.Role == role {
 			return view.Budget, err

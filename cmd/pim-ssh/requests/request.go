@@ -135,12 +135,12 @@ func draftRequest(ctx context.Context, c *cli.Connection, role statement.RoleNam
 	if c.Policy().Roles[role].Admin != "" {
 		return draftAdminRequest(c, role, where, flags)
 	}
-	enrolled, err := c.Hosts(ctx)
+	enrolled, err := c.FindHosts(ctx, where.filter(c.Policy().Roles[role]))
 	if err != nil {
 		return statement.Request{}, err
 	}
 	for _, name := range where.Names {
-		if _, is := enrolled[name]; is {
+		if _, is := enrolled.Hosts[name]; is {
 			continue
 		}
 		if err := c.CheckNotRemoved(string(name)); err != nil {
@@ -156,7 +156,7 @@ func draftRequest(ctx context.Context, c *cli.Connection, role statement.RoleNam
 	} else if body.Hosts, err = where.Expand(role, c.Policy().Roles[role], enrolled); err != nil {
 		return statement.Request{}, err
 	}
-	if err := checkLimits(c, body, enrolled); err != nil {
+	if err := checkLimits(c, body, enrolled.Hosts); err != nil {
 		return statement.Request{}, err
 	}
 	warnOfUnmatchedLabels(c, body, enrolled)
@@ -407,7 +407,7 @@ func printGrant(ctx context.Context, c *cli.Connection, r client.Request, where 
 	now := c.Clock()
 	c.Term.Info("granted %s until %s; certificate in: %s", r.Grant.ID, c.Until(r.Grant.Until), where)
 	printGrantTerms(c, r)
-	granted := c.HostsUnder(ctx, *r.Grant)
+	granted, _ := c.HostsUnder(ctx, *r.Grant, api.HostFilter{})
 	if len(r.Grant.Hosts) == 0 {
 		c.Term.Info("the grant covers %s with %s now, and any that enrol later", cli.Count(len(granted), "host"),
 			cli.Scope(nil, r.Labels))

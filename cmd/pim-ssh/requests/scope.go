@@ -5,10 +5,10 @@ import (
 	"slices"
 	"strings"
 
+	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/requestview"
 )
@@ -71,26 +71,38 @@ func parseHosts(text string) (roleScope, error) {
 	return s, nil
 }
 
+// filter selects the hosts that it takes to draft a request for the scope, or to say what is wrong with it.
+func (s roleScope) filter(role policy.Role) api.HostFilter {
+	if len(s.Names) > 0 {
+		return api.HostsNamed(s.Names...)
+	}
+	filter := api.HostFilter{Labels: s.Labels, Limit: statement.MaxHosts}
+	if s.isEmpty() || role.ByLabel && len(s.Labels) > 0 {
+		filter.Limit = cli.FewHosts
+	}
+	return filter.Within(role.Hosts)
+}
+
 // Expand turns a scope into the names of hosts that the role reaches, sorted. Without a scope the role must reach
-// exactly one host, so that leaving it out never means all.
-func (s roleScope) Expand(name statement.RoleName, role policy.Role,
-	hosts map[statement.HostName]client.Host) ([]statement.HostName, error) {
-	reached := requestview.Reached(role, hosts)
+// exactly one host, so that leaving it out never means all. It never returns a part of a list that was cut.
+func (s roleScope) Expand(name statement.RoleName, role policy.Role, found client.FoundHosts) ([]statement.HostName, error) {
+	reached := requestview.Reached(role, found.Hosts)
+	total := len(reached) + found.Omitted
 	switch {
 	case len(s.Names) > 0:
-		return s.byName(name, hosts, reached)
+		return s.byName(name, found.Hosts, reached)
+	case !s.isEmpty() && (found.Omitted > 0 || total > statement.MaxHosts):
+		return nil, cli.Usage("pim-ssh request "+string(name)+"@LABEL=VALUE", "this covers %d hosts of role %s, but one "+
+			"request can name at most %d; only a role with by_label can cover more", total, name, statement.MaxHosts)
 	case len(s.Labels) > 0:
-		return s.byLabel(name, hosts, reached)
+		return s.byLabel(name, found.Hosts, reached)
 	case len(reached) == 0:
 		return nil, cli.Missing("ask an operator: pim-ssh host add NAME", "role %s does not cover any enrolled host", name)
-	case s.All && len(reached) > statement.MaxHosts:
-		return nil, cli.Usage("pim-ssh request "+string(name)+"@LABEL=VALUE", "role %s covers %d hosts, but one request "+
-			"can name at most %d; only a role with by_label can cover more", name, len(reached), statement.MaxHosts)
-	case s.All || len(reached) == 1:
+	case s.All || total == 1:
 		return reached, nil
 	}
 	return nil, cli.Usage(fmt.Sprintf("pim-ssh request %s@%s, or for all of them: %s", name, reached[0], requestForAll(name)),
-		"role %s covers %d hosts; name the ones that you need: %s", name, len(reached), summary.Some(reached, ", "))
+		"role %s covers %d hosts; name the ones that you need: %s", name, total, requestview.SomeHosts(found))
 }
 
 func requestForAll(role statement.RoleName) string {
@@ -138,8 +150,8 @@ func (s roleScope) byLabel(role statement.RoleName, hosts map[statement.HostName
 }
 
 // warnOfUnmatchedLabels does not refuse: the hosts may be about to enrol.
-func warnOfUnmatchedLabels(c *cli.Connection, r statement.Request, hosts map[statement.HostName]client.Host) {
-	if len(r.Labels) > 0 && len(requestview.ReachedByLabel(r, c.Policy().Roles[r.Role], hosts)) == 0 {
+func warnOfUnmatchedLabels(c *cli.Connection, r statement.Request, found client.FoundHosts) {
+	if len(r.Labels) > 0 && len(found.Hosts)+found.Omitted == 0 {
 		c.Term.Warn("no host of role %s currently has %s; unless you expect one to enrol, check the spelling with: "+
 			"pim-ssh host list", r.Role,
 			cli.Scope(nil, r.Labels))

@@ -62,7 +62,7 @@ func TestScopesExpandToNamesThatTheRoleReaches(t *testing.T) {
 			role, where, err := parseScope(c.asked)
 			var got []statement.HostName
 			if err == nil {
-				got, err = where.Expand(role, policy.Role{Hosts: c.reach}, hosts)
+				got, err = where.Expand(role, policy.Role{Hosts: c.reach}, client.FoundHosts{Hosts: hosts})
 			}
 			if diff := cmp.Diff(c.want, got); diff != "" || cli.ExitCode(err) != c.code {
 				t.Errorf("%s: exit %d (%v), want %d\n%s", c.asked, cli.ExitCode(err), err, c.code, diff)
@@ -76,7 +76,7 @@ func TestAllHostsOfARoleMustFitIntoOneRequest(t *testing.T) {
 	for n := range statement.MaxHosts + 1 {
 		hosts[statement.HostName(fmt.Sprint("h", n))] = client.Host{}
 	}
-	_, err := roleScope{All: true}.Expand("r", policy.Role{Hosts: policy.Selector{Any: true}}, hosts)
+	_, err := roleScope{All: true}.Expand("r", policy.Role{Hosts: policy.Selector{Any: true}}, client.FoundHosts{Hosts: hosts})
 	if cli.ExitCode(err) != 2 || !strings.Contains(err.Error(), "at most 1000") {
 		t.Errorf("got %v", err)
 	}

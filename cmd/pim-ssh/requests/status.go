@@ -11,6 +11,7 @@ import (
 	"pim-ssh/broker/audit/reader"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/idtoken"
+	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/hosts"
@@ -69,11 +70,11 @@ func listStatus(ctx context.Context, c *cli.Connection, all bool) error {
 	if err != nil {
 		return err
 	}
-	enrolled, unknownHosts := c.Hosts(ctx)
 	now := c.Clock()
 	var own, shown []client.Request
 	views = slices.DeleteFunc(views, func(view api.RequestView) bool { return !c.MayOwn(view.Person) })
 	verified := VerifiedRequests(ctx, c, views)
+	enrolled, unknownHosts := c.HostsNamed(ctx, grantedHosts(verified, now)...)
 	for _, r := range verified {
 		if !c.Owns(r) {
 			continue
@@ -122,6 +123,16 @@ func listStatus(ctx context.Context, c *cli.Connection, all bool) error {
 	}
 	printStartsAndEnds(c, shown)
 	return nil
+}
+
+// grantedHosts returns the hosts that the active and scheduled grants list.
+func grantedHosts(requests []client.Request, now statement.Time) (names []statement.HostName) {
+	for _, r := range requests {
+		if r.Grant != nil && requestview.IsOpen(r, now) {
+			names = append(names, r.Grant.Hosts...)
+		}
+	}
+	return names
 }
 
 // VerifiedRequests returns the requests of a list that verify, and warns of the others.

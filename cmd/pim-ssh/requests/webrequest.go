@@ -89,5 +89,6 @@ func Logins(ctx context.Context, c *cli.Connection, r client.Request) []string {
 	if certificate, _ := c.Grants.Certificate(*r.Grant); certificate == nil {
 		return nil
 	}
-	return ssh.LoginCommands(*r.Grant, c.HostsUnder(ctx, *r.Grant))
+	hosts, _ := c.HostsUnder(ctx, *r.Grant, api.HostFilter{})
+	return ssh.LoginCommands(*r.Grant, hosts)
 }

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -20,24 +21,22 @@ func Reached(role policy.Role, hosts map[statement.HostName]client.Host) []state
 	})
 }
 
-// ReachedByLabel returns the enrolled hosts that a request by label covers now.
-func ReachedByLabel(r statement.Request, role policy.Role, hosts map[statement.HostName]client.Host) []statement.HostName {
-	if len(r.Labels) == 0 {
-		return nil
+// HostsFilter narrows a filter to the hosts that a request covers now.
+func HostsFilter(r client.Request, filter api.HostFilter) api.HostFilter {
+	if filter = filter.Within(policy.Selector{Names: r.Hosts, Labels: r.Labels}); len(r.Labels) == 0 {
+		return filter
 	}
-	wanted := policy.Selector{Labels: r.Labels}
-	return slices.DeleteFunc(Reached(role, hosts), func(name statement.HostName) bool {
-		return !wanted.Selects(name, hosts[name].Token.Labels)
-	})
+	return filter.Within(r.Under.Roles[r.Role].Hosts)
 }
 
-// RequestedHosts returns the hosts to which an approver can narrow a request.
-func RequestedHosts(ctx context.Context, c *cli.Connection, r client.Request) ([]statement.HostName, error) {
-	if len(r.Labels) == 0 {
-		return r.Hosts, nil
+// SomeHosts lists the first hosts that were found, and counts the rest.
+func SomeHosts(found client.FoundHosts) string {
+	names := slices.Sorted(maps.Keys(found.Hosts))
+	if found.Omitted == 0 {
+		return summary.Some(names, ", ")
 	}
-	enrolled, err := c.Hosts(ctx)
-	return ReachedByLabel(r.Request, r.Under.Roles[r.Role], enrolled), err
+	first := names[:min(len(names), cli.FewHosts)]
+	return fmt.Sprintf("%s and %d more (counted by the brokers)", summary.Join(first, ", "), len(names)-len(first)+found.Omitted)
 }
 
 // HostsLines shows where a request would work. Whoever approves labels must know that they approve hosts to come.
@@ -47,12 +46,12 @@ func HostsLines(ctx context.Context, c *cli.Connection, r client.Request) []stri
 	}
 	lines := []string{"EVERY host of the role with " + cli.Scope(nil, r.Labels) + ",",
 		"with no limit, including hosts that enrol during the window"}
-	switch now, err := RequestedHosts(ctx, c, r); {
+	switch now, err := c.FindHosts(ctx, HostsFilter(r, api.HostFilter{Limit: cli.FewHosts})); {
 	case err != nil:
 		return append(lines, "cannot list the hosts that match now: "+err.Error())
-	case len(now) == 0:
+	case len(now.Hosts)+now.Omitted == 0:
 		return append(lines, "no host has these labels now")
 	default:
-		return append(lines, fmt.Sprintf("%s now: %s", cli.Count(len(now), "host"), summary.Some(now, ", ")))
+		return append(lines, fmt.Sprintf("%s now: %s", cli.Count(len(now.Hosts)+now.Omitted, "host"), SomeHosts(now)))
 	}
 }

@@ -163,7 +163,7 @@ func (a *attempt) takeHost(ctx context.Context, news api.Login) (changed bool) {
 		return false
 	}
 	err := a.allowQuestions(ctx)
-	enrolled, errHosts := a.Hosts(ctx)
+	enrolled, errHosts := a.HostsNamed(ctx, name)
 	if err = cmp.Or(err, errHosts); err != nil {
 		a.warn("the brokers report that %s was removed or enrolled again, but the host list could not be fetched: "+
 			"%s; try: pim-ssh status", name, cli.Cause(err))

@@ -3,11 +3,13 @@ package ssh
 import (
 	"context"
 	"crypto"
+	"slices"
 
 	"github.com/spf13/cobra"
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -109,6 +111,7 @@ func Collect(ctx context.Context, c *cli.Connection,
 		return nil, "", broker.Refuse(broker.Denied, "certificate-for-admin", r.GrantID(), r.Role)
 	}
 	if certificate, where := c.Grants.Certificate(*r.Grant); where == keys.InAgent {
+		learnHostsOf(ctx, c, *r.Grant)
 		return certificate, where, c.Grants.LinkLogins()
 	}
 	private, err := c.Grants.SavedKey(r.Dossier.Stem())
@@ -141,8 +144,27 @@ func CollectFor(ctx context.Context, c *cli.Connection, r client.Request,
 	if err := c.Grants.SaveDossier(r.Dossier); err != nil {
 		return nil, "", err
 	}
+	learnHostsOf(ctx, c, *r.Grant)
 	where, err = c.Grants.Put(*r.Grant, private, certificate, usesAgent(c.Env))
 	return certificate, where, err
+}
+
+// learnHostsOf saves the hosts of a grant, so that ssh reaches them also while no broker answers.
+func learnHostsOf(ctx context.Context, c *cli.Connection, g broker.Grant) {
+	if g.HasOpenHosts() {
+		c.HostsUnder(ctx, g, api.HostFilter{})
+		return
+	}
+	unknown := slices.DeleteFunc(slices.Clone(g.Hosts), func(name statement.HostName) bool {
+		known, _ := c.KnownHosts(string(name)) // a file that cannot be read names no host
+		return len(known) > 0
+	})
+	if len(unknown) == 0 {
+		return
+	}
+	if _, err := c.HostsNamed(ctx, unknown...); err != nil {
+		c.Term.Warn("cannot fetch the hosts of %s, so ssh may not know them: %s; try: pim-ssh status", cli.ShortID(g.ID), cli.Cause(err))
+	}
 }
 
 // CheckUsable reports why the person cannot use a grant, now or once it starts.

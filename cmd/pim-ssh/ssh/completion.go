@@ -20,7 +20,7 @@ func destinations(ctx context.Context, c *cli.Connection, typed string) []string
 	}
 	logins := savedLogins(c)
 	if slices.ContainsFunc(logins, func(login string) bool { return strings.HasPrefix(login, typed) }) {
-		name = "" // the start of an account is no reason to ask a broker for more hosts
+		return append(logins, c.SavedHostNames(name)...) // the start of an account is no reason to ask a broker
 	}
 	return append(logins, cli.Hosts(ctx, c, name)...)
 }
@@ -29,13 +29,9 @@ func destinations(ctx context.Context, c *cli.Connection, typed string) []string
 func savedLogins(c *cli.Connection) []string {
 	// A completion has no way to show an error.
 	grants, _ := c.Grants.Saved()
-	hosts, _ := c.KnownHosts("")
 	var logins []string
 	for _, r := range grants {
-		for name, host := range hosts {
-			if !covers(*r.Grant, host) {
-				continue
-			}
+		for _, name := range c.Grants.HostsOf(*r.Grant) {
 			for _, account := range r.Grant.Logins() {
 				logins = append(logins, string(account)+"@"+string(name))
 			}

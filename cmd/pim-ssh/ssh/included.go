@@ -99,7 +99,8 @@ func matchCriteria(program string, windows bool, addresses []string) (string, er
 		command), err
 }
 
-// hostList returns the patterns of ssh_config that match these names and addresses on any port, and nothing else.
+// hostList returns the patterns of ssh_config that match these names and addresses on any port. Unless there are very
+// many, they match nothing else.
 func hostList(addresses []string) string {
 	var patterns []string
 	for _, address := range addresses {
@@ -115,11 +116,50 @@ func hostList(addresses []string) string {
 		}
 	}
 	slices.Sort(patterns)
-	return strings.Join(append([]string{"!" + probeHost}, slices.Compact(patterns)...), ",") // a list cannot be empty
+	patterns = shorten(slices.Compact(patterns))
+	excluded := []string{"!" + probeHost} // a list cannot be empty
+	if slices.ContainsFunc(patterns, func(pattern string) bool { return strings.Contains(pattern, "*") }) {
+		for _, c := range "'" + cmdSpecial { // as for accounts
+			excluded = append(excluded, "!*"+string(c)+"*")
+		}
+	}
+	return strings.Join(append(excluded, patterns...), ",")
+}
+
+// maxPatterns keeps ssh fast: it reads the list at every connection, to any host.
+const maxPatterns = 4000
+
+// shorten cuts sorted patterns to the longest prefixes of which there are at most maxPatterns. For a host that only
+// shares such a prefix, pim-ssh match runs and says that it is not enrolled.
+func shorten(patterns []string) []string {
+	if len(patterns) <= maxPatterns {
+		return patterns
+	}
+	cut := func(length int) (prefixes []string) {
+		for _, pattern := range patterns {
+			if prefix := pattern[:min(length, len(pattern))]; len(prefixes) == 0 || prefixes[len(prefixes)-1] != prefix {
+				if prefixes = append(prefixes, prefix); len(prefixes) > maxPatterns {
+					break
+				}
+			}
+		}
+		return prefixes
+	}
+	length := 1
+	for len(cut(length+1)) <= maxPatterns {
+		length++
+	}
+	prefixes := cut(length)
+	for i, prefix := range prefixes {
+		if len(prefix) == length {
+			prefixes[i] += "*"
+		}
+	}
+	return prefixes
 }
 
 // UpdateHostList tells ssh of the hosts that this program has learnt since setup. The included file has the time of
-// the hosts that it lists, so three calls of stat are enough to see that nothing is new.
+// the hosts that it lists, so a few calls of stat are enough to see that nothing is new.
 func UpdateHostList(env *cli.Env) {
 	path, _ := includedPath(env) // none without a home
 	info, err := os.Stat(path)

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/api"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/text"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -38,7 +39,8 @@ func SuggestLogins(ctx context.Context, c *cli.Connection, g broker.Grant) {
 		c.Term.Info("to use %s on this computer, first run: pim-ssh access cert %s", id, id)
 		return
 	}
-	commands := LoginCommands(g, c.HostsUnder(ctx, g))
+	hosts, moreHosts := c.HostsUnder(ctx, g, api.HostFilter{Limit: maxSuggestedLogins})
+	commands := LoginCommands(g, hosts)
 	if len(commands) == 0 {
 		return
 	}
@@ -51,7 +53,7 @@ func SuggestLogins(ctx context.Context, c *cli.Connection, g broker.Grant) {
 		}
 		c.Term.Info("  %s"+strings.Repeat(`\%s`, len(parts)-1), parts...)
 	}
-	if more := len(commands) - maxSuggestedLogins; more > 0 {
+	if more := len(commands)/len(hosts)*(len(hosts)+moreHosts) - maxSuggestedLogins; more > 0 {
 		c.Term.Info("  and %d more; to list them all: pim-ssh explain %s", more, id)
 	}
 }

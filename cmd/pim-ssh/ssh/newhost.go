@@ -43,7 +43,7 @@ func (a *attempt) learnNewHost(ctx context.Context, d destination) error {
 	if err := a.Update(soon); err != nil {
 		return err
 	}
-	enrolled, err := a.Hosts(ctx)
+	enrolled, err := a.HostsNamed(ctx, name)
 	switch host, isEnrolled := enrolled[name]; {
 	case err != nil:
 		return err

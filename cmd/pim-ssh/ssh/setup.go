@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"pim-ssh/broker/api"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
@@ -49,13 +50,24 @@ type setupJSON struct {
 	Keys    string `json:"keys"` // the directory of ACCOUNT@HOST and ACCOUNT@HOST-cert.pub
 }
 
-// Setup makes ssh use the person's grants. With agent, certificates go into the ssh-agent too.
-func Setup(ctx context.Context, env *cli.Env, agent bool) error {
+// Setup makes ssh use the person's grants. With agent, certificates go into the ssh-agent too. It fetches all hosts, so
+// that ssh knows them by name, also without a grant or a broker.
+func Setup(ctx context.Context, env *cli.Env, agent bool) error { return setup(ctx, env, agent, true) }
+
+// SetupForJob is Setup for a job, which starts afresh each time and uses only the hosts that it requests.
+func SetupForJob(ctx context.Context, env *cli.Env) error { return setup(ctx, env, false, false) }
+
+func setup(ctx context.Context, env *cli.Env, agent, allHosts bool) error {
 	c, err := env.ConnectOrOffline(ctx)
 	if err != nil {
 		return err
 	}
-	if _, err := c.Hosts(ctx); err != nil {
+	found, err := c.FindHosts(ctx, api.HostsNamed())
+	if err == nil && allHosts && c.IsLargeFleet() {
+		env.Term.Info("fetching and verifying %d hosts …", found.Enrolled)
+		_, err = c.Hosts(ctx)
+	}
+	if err != nil {
 		env.Term.Warn("cannot fetch the host list, so ssh will get it on your next pim-ssh request: %s", err)
 	}
 	keys, err := env.RuntimeDir()

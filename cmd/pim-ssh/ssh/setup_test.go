@@ -88,7 +88,14 @@ func TestSSHReadsAListOfTenThousandHosts(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for host, port := range map[string]string{"db0": "7", "DB9999.zrh.bank.example.": "7", "db10000": "22"} {
+	if patterns := strings.Count(criteria, ",db"); patterns > maxPatterns {
+		t.Errorf("ssh has to read %d patterns", patterns)
+	}
+	// ssh refuses a quote in a name on its command line, but not in HostName.
+	if settings, _ := askSSH(t.Context(), "-F", config, "-o", `HostName "db9999'x'"`, "x"); settings.first("port") != "22" {
+		t.Errorf("a name with a quote reached the shell: port %q", settings.first("port"))
+	}
+	for host, port := range map[string]string{"db0": "7", "DB9999.zrh.bank.example.": "7", "db0x": "22", "git.example": "22"} {
 		if settings, err := askSSH(t.Context(), "-F", config, host); err != nil || settings.first("port") != port {
 			t.Errorf("%s has port %s: %v", host, settings.first("port"), err)
 		}

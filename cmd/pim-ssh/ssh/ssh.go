@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/client/hostaddr"
 	"pim-ssh/broker/statement"
@@ -106,12 +107,12 @@ func (a *attempt) onlineIdentity(ctx context.Context, asked string, account stat
 	if err := a.Update(ctx); err != nil {
 		return identity{}, err
 	}
-	enrolled, err := a.Hosts(ctx)
+	found, err := a.FindHosts(ctx, api.HostFilter{AnswersTo: []string{asked}})
 	if err != nil {
 		return identity{}, err
 	}
-	if a.host, err = cli.FindHost(enrolled, asked); err != nil {
-		return identity{}, cmp.Or(a.CheckNotRemoved(asked), err)
+	if a.host, err = cli.FindHost(found.Hosts, asked); err != nil {
+		return identity{}, cmp.Or(a.CheckNotRemoved(asked), cli.NotEnrolled(asked, a.SavedHostNames("")))
 	}
 	return collectIdentity(ctx, a.Connection, a.host, account)
 }

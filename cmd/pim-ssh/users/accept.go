@@ -254,13 +254,15 @@ func (a *answer) forgetOtherSignIn() error {
 
 // nextCommand returns a login that one of the user's roles opens, since ssh offers to request the role.
 func nextCommand(ctx context.Context, c *cli.Connection) string {
-	hosts, _ := c.Hosts(ctx) // without hosts, the list of roles is still of use
 	for _, name := range rolesOf(c.Policy(), c.Person()) {
 		role := c.Policy().Roles[name]
-		for _, host := range slices.Sorted(maps.Keys(hosts)) {
-			if len(role.Accounts) > 0 && role.Hosts.Selects(host, hosts[host].Token.Labels) {
-				return "ssh " + text.ShellWord(string(role.Accounts[0])+"@"+string(host))
-			}
+		if len(role.Accounts) == 0 {
+			continue
+		}
+		// Without hosts, the list of roles is still of use.
+		if found, _ := c.FindHosts(ctx, api.HostFilter{Limit: 1}.Within(role.Hosts)); len(found.Hosts) > 0 {
+			host := slices.Min(slices.Collect(maps.Keys(found.Hosts)))
+			return "ssh " + text.ShellWord(string(role.Accounts[0])+"@"+string(host))
 		}
 	}
 	return "pim-ssh roles"

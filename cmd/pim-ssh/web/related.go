@@ -72,7 +72,7 @@ func newSummaryList(ctx context.Context, c *cli.Connection, path string, query u
 	if name == "" {
 		return layout.NewSummaryList(path, query, all), nil
 	}
-	enrolled, err := c.Hosts(ctx)
+	enrolled, err := c.HostsNamed(ctx, name)
 	return layout.NewSummaryList(path, query, all, onlyFor("host", "Host", name, func(s requestview.Summary) bool {
 		return coversHost(c.Policy(), s, name, enrolled[name].Token.Labels)
 	})), err

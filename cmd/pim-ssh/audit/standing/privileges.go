@@ -66,10 +66,15 @@ func readPrivileges(ctx context.Context, c *cli.Connection, name statement.HostN
 	if err != nil {
 		return reported{}, err
 	}
-	hosts, err := c.Hosts(ctx)
+	var filter api.HostFilter
+	if name != "" {
+		filter = api.HostsNamed(name)
+	}
+	enrolled, err := c.FindHosts(ctx, filter)
 	if err != nil {
 		return reported{}, err
 	}
+	hosts := enrolled.Hosts
 	var found reported
 	add := func(shown api.HostReport) error {
 		found.add(c, shown, hosts[shown.Host])

@@ -1,0 +1,81 @@
+package api
+
+import (
+	"maps"
+	"path"
+	"slices"
+
+	"pim-ssh/broker/client/hostaddr"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// HostFilter selects the hosts that meet all of its conditions. The zero filter selects every host.
+type HostFilter struct {
+	// One of these is the host's name. An empty list that is not nil selects no host.
+	Names []statement.HostName `json:"names,omitzero"`
+	// ssh may mean the host by one of these names or addresses.
+	AnswersTo []string `json:"answers_to,omitempty"`
+	// One of these shell patterns matches the host's name.
+	Patterns []string          `json:"patterns,omitempty"`
+	Labels   map[string]string `json:"labels,omitempty"`
+	// The caller needs only the first so many hosts by name, but may get more. With 0, it needs all.
+	Limit int `json:"limit,omitzero"`
+}
+
+// HostsNamed selects exactly these hosts, and without any names none.
+func HostsNamed(names ...statement.HostName) HostFilter {
+	return HostFilter{Names: append([]statement.HostName{}, names...)}
+}
+
+// SelectsAll reports whether the filter asks for the whole list.
+func (f HostFilter) SelectsAll() bool {
+	return f.Names == nil && len(f.AnswersTo)+len(f.Patterns)+len(f.Labels)+f.Limit == 0
+}
+
+// Within narrows the filter to the hosts that a selector covers.
+func (f HostFilter) Within(s policy.Selector) HostFilter {
+	switch {
+	case s.Any:
+		return f
+	case len(s.Names)+len(s.Labels) == 0:
+		return HostsNamed()
+	case len(s.Names) > 0:
+		f.Names = slices.DeleteFunc(slices.Clone(s.Names), func(name statement.HostName) bool {
+			return f.Names != nil && !slices.Contains(f.Names, name)
+		})
+	}
+	labels := map[string]string{}
+	maps.Copy(labels, f.Labels)
+	for key, value := range s.Labels {
+		if other, has := labels[key]; has && other != value {
+			return HostsNamed()
+		}
+		labels[key] = value
+	}
+	f.Labels = labels
+	return f
+}
+
+// Matcher returns the filter as a function. Its addresses are those that an operator signed, so none in a pool.
+func (f HostFilter) Matcher() func(name statement.HostName, addresses []string, labels map[string]string) bool {
+	names, asked := map[statement.HostName]bool{}, map[string]bool{}
+	for _, name := range f.Names {
+		names[name] = true
+	}
+	for _, address := range f.AnswersTo {
+		whole, bare := hostaddr.Spellings(address)
+		asked[whole], asked[bare] = true, true
+	}
+	isAsked := func(address string) bool { return asked[hostaddr.Normalize(address)] }
+	return func(name statement.HostName, addresses []string, labels map[string]string) bool {
+		fits := func(pattern string) bool {
+			matches, _ := path.Match(pattern, string(name)) // a malformed pattern matches nothing
+			return matches
+		}
+		return (f.Names == nil || names[name]) &&
+			(len(f.Patterns) == 0 || slices.ContainsFunc(f.Patterns, fits)) &&
+			(len(f.Labels) == 0 || policy.Selector{Labels: f.Labels}.Selects(name, labels)) &&
+			(len(asked) == 0 || asked[string(name)] || slices.ContainsFunc(addresses, isAsked))
+	}
+}

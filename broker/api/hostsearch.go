@@ -1,0 +1,152 @@
+package api
+
+import (
+	"cmp"
+	"context"
+	"encoding/base64"
+	"errors"
+	"slices"
+
+	"github.com/go-json-experiment/json"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/statement"
+)
+
+// SmallFleet is the number of hosts up to which every client keeps the whole list.
+const SmallFleet = 200
+
+const (
+	maxSearch   = 4000 // bytes of an encoded search, which must fit into the path of a signed read
+	maxPatterns = 32
+)
+
+// LogPosition is a point in the audit log. A restore starts a new epoch, in which indexes are used again.
+type LogPosition struct {
+	Epoch uint64 `json:"epoch"`
+	Index uint64 `json:"index"`
+}
+
+// HostSearch is the parameter q of GET /v1/host-search, as JSON in unpadded base64url.
+type HostSearch struct {
+	Filter HostFilter         `json:"filter"`
+	After  statement.HostName `json:"after,omitzero"` // the last host of the page before
+	// Also name the hosts that changed from this position on.
+	Since LogPosition `json:"since,omitzero"`
+	// Instead of the hosts, list their names and labels that start with this.
+	Complete *string `json:"complete,omitzero"`
+}
+
+// HostMatches answers a HostSearch. Only the proofs in it can be verified.
+type HostMatches struct {
+	Hosts   []HostView `json:"hosts"`            // sorted by name
+	More    bool       `json:"more,omitzero"`    // another page follows
+	Omitted int        `json:"omitted,omitzero"` // how many matches are past the limit
+	// other hosts that claim the SSH host key or the name of one of Hosts, where a pool is involved
+	Rivals []HostView `json:"rivals,omitempty"`
+	// operators' removals of machines with the names that were asked for or found
+	Removed []statement.Proof `json:"removed,omitempty"`
+	// For Complete: names, then KEY=VALUE. A list that is cut keeps its last word, so that its common prefix is right.
+	Words []string `json:"words,omitempty"`
+
+	Enrolled int            `json:"enrolled"`         // how many hosts there are; 0 for a caller who may not see them
+	Version  statement.Hash `json:"version,omitzero"` // of the whole list, in a small fleet
+
+	// In a large fleet: what happened from Since until before Position.
+	Changed  []statement.HostName `json:"changed,omitempty"` // removed, replaced, or with new SSH host keys
+	Added    []statement.HostName `json:"added,omitempty"`   // enrolled outside pools; left out if there are many
+	Position LogPosition          `json:"position"`
+}
+
+// ParseHostSearch reads the parameter q.
+func ParseHostSearch(q string) (s HostSearch, err error) {
+	data, err := base64.RawURLEncoding.DecodeString(q)
+	if err == nil {
+		err = statement.DecodeStrict(data, &s)
+	}
+	if err != nil || len(q) > maxSearch || s.Filter.Limit < 0 || len(s.Filter.Patterns) > maxPatterns {
+		return HostSearch{}, broker.Refusef(broker.Invalid, "", "the search for hosts is malformed, or has more than "+
+			"%d bytes or %d patterns", maxSearch, maxPatterns)
+	}
+	return s, nil
+}
+
+// ErrCannotSearch means that the caller has to filter the whole list itself: the broker is older than 0.4.0, or the
+// filter is too long.
+var ErrCannotSearch = errors.New("the broker cannot search for these hosts")
+
+// SearchHosts returns all pages of the answer to a search.
+func (c *Client) SearchHosts(ctx context.Context, s HostSearch) (all HostMatches, err error) {
+	if q, err := s.encode(); err != nil || len(q) > maxSearch-400 || len(s.Filter.Patterns) > maxPatterns { // 400 for After
+		return c.searchInHalves(ctx, s)
+	}
+	pages := 0
+	hosts, err := pagedList[HostView, statement.HostName]{
+		fetch: func(after statement.HostName) ([]HostView, bool, error) {
+			if pages++; pages > maxHostPages {
+				return nil, false, errTooManyHostPages
+			}
+			var page HostMatches
+			s.After = after
+			q, err := s.encode()
+			if err == nil {
+				err = c.get(ctx, "/v1/host-search?q="+q, &page)
+			}
+			if s.Since = (LogPosition{}); pages == 1 {
+				all = page
+			} else {
+				all.add(page)
+			}
+			return page.Hosts, page.More, err
+		},
+		key: func(h HostView) statement.HostName { return h.Name }, compare: cmp.Compare[statement.HostName],
+	}.all()
+	switch {
+	case broker.KindOf(err) == broker.Missing:
+		return HostMatches{}, ErrCannotSearch
+	case err != nil:
+		return HostMatches{}, err
+	case all.Omitted < 0, all.Omitted > 0 && (s.Filter.Limit == 0 || len(hosts) < s.Filter.Limit):
+		return HostMatches{}, errOutOfOrder
+	}
+	all.Hosts, all.More = hosts, false
+	return all, nil
+}
+
+func (s HostSearch) encode() (string, error) {
+	data, err := json.Marshal(s, json.Deterministic(true))
+	return base64.RawURLEncoding.EncodeToString(data), err
+}
+
+// searchInHalves splits a search that has too many names for one call.
+func (c *Client) searchInHalves(ctx context.Context, s HostSearch) (HostMatches, error) {
+	names := slices.Compact(slices.Sorted(slices.Values(s.Filter.Names)))
+	if len(names) < 2 {
+		return HostMatches{}, ErrCannotSearch
+	}
+	s.Filter.Names = names[:len(names)/2]
+	all, err := c.SearchHosts(ctx, s)
+	if err != nil {
+		return HostMatches{}, err
+	}
+	s.Filter.Names, s.Since = names[len(names)/2:], LogPosition{}
+	rest, err := c.SearchHosts(ctx, s)
+	all.add(rest)
+	return all, err
+}
+
+func (m *HostMatches) add(next HostMatches) {
+	m.Hosts, m.Rivals = append(m.Hosts, next.Hosts...), append(m.Rivals, next.Rivals...)
+	m.Removed, m.Words = append(m.Removed, next.Removed...), append(m.Words, next.Words...)
+	m.Omitted += next.Omitted
+}
+
+// RolesWithoutHosts is Roles for a caller that does not need RoleView.Hosts, which may be very long.
+func (c *Client) RolesWithoutHosts(ctx context.Context) ([]RoleView, error) {
+	var answer Roles
+	err := c.get(ctx, "/v1/roles?hosts=false", &answer)
+	if broker.KindOf(err) == broker.Invalid { // brokers before 0.4.0 refuse the parameter
+		return c.Roles(ctx)
+	}
+	return answer.Roles, err
+}

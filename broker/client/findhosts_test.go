@@ -1,0 +1,189 @@
+package client
+
+import (
+	"fmt"
+	"maps"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"testing"
+
+	"golang.org/x/crypto/ssh"
+
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// liar is a broker that claims a large fleet and answers every search with what a test wants, and a client of it.
+type liar struct {
+	*poolClient
+	mu         sync.Mutex
+	next       api.HostMatches
+	wholeLists int
+}
+
+func startLiar(t *testing.T) *liar {
+	p := brokertest.NewWithPools(t, nil)
+	b, l := startBrokerOf(t, p.Deployment), &liar{poolClient: newPoolClient(t, p)}
+	l.config.Broker, l.config.Person, l.config.Signer = b.address, "alice", p.Keys["alice"]
+	b.routes.HandleFunc("GET /v1/host-search", func(w http.ResponseWriter, _ *http.Request) {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		b.answer(w, l.next)
+	})
+	b.routes.HandleFunc("GET /v1/hosts", func(w http.ResponseWriter, _ *http.Request) {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.wholeLists++
+		b.answer(w, api.Hosts{Hosts: l.next.Hosts})
+	})
+	return l
+}
+
+// matchesOf lists enrolments under false names and labels.
+func matchesOf(enrolments ...statement.Proof) api.HostMatches {
+	answer := api.HostMatches{Enrolled: 100_000}
+	for i, proof := range enrolments {
+		answer.Hosts = append(answer.Hosts, api.HostView{Name: statement.HostName(fmt.Sprint("x", i)), Enrolment: proof,
+			Labels: map[string]string{"tier": "db"}})
+	}
+	return answer
+}
+
+func (l *liar) search(filter api.HostFilter, answer api.HostMatches) (FoundHosts, error) {
+	l.mu.Lock()
+	l.next, l.warnings = answer, ""
+	l.mu.Unlock()
+	return l.FindHosts(l.T.Context(), filter)
+}
+
+// wantKey searches for one host, and demands its SSH host key, online and offline; nil demands that it is unknown.
+func (l *liar) wantKey(name statement.HostName, machine ssh.Signer, answer api.HostMatches) {
+	l.T.Helper()
+	var want []statement.Key
+	if machine != nil {
+		key, _ := statement.KeyOf(machine.PublicKey())
+		want = append(want, key)
+	}
+	found, err := l.search(api.HostsNamed(name), answer)
+	known, _ := l.KnownHosts(string(name))
+	if err != nil || !slices.Equal(found.Hosts[name].Keys, want) || !slices.Equal(known[name].Keys, want) {
+		l.T.Fatalf("%s has the keys %v, offline %v, want %v: %v\n%s", name, found.Hosts[name].Keys, known[name].Keys, want, err, l.warnings)
+	}
+}
+
+func (l *liar) rekeyed(name statement.HostName, enrolment statement.Proof, identity, to ssh.Signer, sequence uint64) api.HostMatches {
+	key, _ := statement.KeyOf(to.PublicKey())
+	report := statement.Report{Head: l.Pools.Head(statement.KindReport, ""), What: statement.HostKeysChanged,
+		Service: "pim-hostd", Sequence: sequence, At: brokertest.Now(), HostKeys: []statement.Key{key}}
+	report.Host = name
+	proof, err := statement.Sign(report, identity)
+	if err != nil {
+		l.T.Fatal(err)
+	}
+	answer := matchesOf(enrolment)
+	answer.Hosts[0].Rekeyed = &proof
+	return answer
+}
+
+func TestASearchCannotSwapAHostsKey(t *testing.T) {
+	l, machine, thief, newKey := startLiar(t), brokertest.Key(t), brokertest.Key(t), brokertest.Key(t)
+	older, db1 := l.Enrolment("db1", "db", thief), l.Enrolment("db1", "db", machine)
+	l.wantKey("db1", nil, matchesOf(l.Enrol(l.HostTokenBy("dave", l.BrokerSigner(), "db1", nil, nil), "db1", thief, 0)))
+	l.wantKey("db1", machine, matchesOf(db1))
+	l.wantKey("db1", machine, matchesOf(older))
+	l.wantKey("db2", nil, matchesOf(older)) // in the answer to another search
+	l.wantKey("db1", machine, l.rekeyed("db1", db1, thief, thief, 9))
+	l.wantKey("db1", newKey, l.rekeyed("db1", db1, machine, newKey, 2))
+	l.wantKey("db1", newKey, l.rekeyed("db1", db1, machine, thief, 1))
+	l.wantKey("db1", newKey, matchesOf(db1))
+}
+
+func TestASearchCannotBringBackARemovedHost(t *testing.T) {
+	l, stolen, pooled := startLiar(t), brokertest.Key(t), brokertest.Key(t)
+	db1, app1 := l.Enrolment("db1", "db", stolen), l.Enrol(l.ByKey("app-1"), "app-1", pooled, 0)
+	l.wantKey("db1", stolen, matchesOf(db1, app1))
+	removals := matchesOf()
+	removals.Removed = []statement.Proof{l.removalOf("db1", stolen, 0), l.removalOf("app-1", pooled, 0)}
+	l.wantKey("db2", nil, removals)
+	l.wantKey("db1", nil, matchesOf(db1))
+	l.wantKey("app-1", nil, matchesOf(l.Enrol(l.ByKey("app-1"), "app-1", pooled, 1)))
+}
+
+func TestASearchCannotBringBackAHostThatLeftItsPool(t *testing.T) {
+	for _, filter := range []api.HostFilter{api.HostsNamed("web-1"), {Labels: map[string]string{"tier": "web"}}} {
+		l, machine := startLiar(t), brokertest.Key(t)
+		token := l.ByInstance(l.Cloud, "1")
+		past := l.Enrol(token, "web-1", machine, -3600)
+		l.wantKey("web-1", machine, matchesOf(past))
+		l.wantKey("db1", nil, matchesOf()) // this says nothing about web-1
+		l.wantKey("web-1", machine, matchesOf(past))
+		if _, err := l.search(filter, matchesOf()); err != nil {
+			t.Fatal(err)
+		}
+		l.wantKey("web-1", nil, matchesOf(past))
+		l.wantKey("web-1", machine, matchesOf(l.Enrol(token, "web-1", machine, 0))) // only the machine itself can return
+	}
+}
+
+func TestASearchCannotHideTheOwnerOfACopiedKey(t *testing.T) {
+	l, victim, copier := startLiar(t), brokertest.Key(t), brokertest.Key(t)
+	l.wantKey("db1", victim, matchesOf(l.Enrolment("db1", "db", victim)))
+	l.wantKey("app-1", nil, matchesOf(l.Enrol(l.ByKey("app-1"), "app-1", victim, 0)))
+	l.wantKey("app-2", nil, l.rekeyed("app-2", l.Enrol(l.ByKey("app-2"), "app-2", copier, 0), copier, victim, 1))
+}
+
+func TestASearchBringsNoLateHostOfAFormerOperator(t *testing.T) {
+	l, machine := startLiar(t), brokertest.Key(t)
+	db1, late := l.Enrolment("db1", "db", machine), l.Enrolment("db2", "db", brokertest.Key(t))
+	l.revise(func(doc *policy.Document) { doc.Operators = []statement.Person{"carol"} })
+	l.wantKey("db1", machine, matchesOf(db1))
+	l.revise(func(*policy.Document) {})
+	if l.wantKey("db2", nil, matchesOf(db1, late)); l.wholeLists != 1 {
+		t.Errorf("the whole list was fetched %d times, want once", l.wholeLists)
+	}
+}
+
+func TestASearchFindsOnlyWhatMatchesAndAdmitsWhatIsMissing(t *testing.T) {
+	l, filter := startLiar(t), api.HostFilter{Labels: map[string]string{"tier": "db"}}
+	answer := matchesOf(l.Enrolment("db1", "db", brokertest.Key(t)), l.Enrolment("web1", "web", brokertest.Key(t)))
+	if found, err := l.search(filter, answer); err != nil || len(found.Hosts) != 1 || found.Hosts["db1"].Token.Name == "" {
+		t.Errorf("found %v: %v", slices.Collect(maps.Keys(found.Hosts)), err)
+	}
+	for what, lie := range map[string]func(*api.HostMatches){
+		"omits hosts without a limit": func(m *api.HostMatches) { m.Omitted = 7 },
+		"omits a negative number":     func(m *api.HostMatches) { m.Omitted = -1 },
+		"repeats its page":            func(m *api.HostMatches) { m.More = true },
+	} {
+		cut := answer
+		lie(&cut)
+		if _, err := l.search(filter, cut); err == nil {
+			t.Errorf("accepted a broker that %s", what)
+		}
+	}
+}
+
+func TestASmallFleetIsFetchedWhenItHasChanged(t *testing.T) {
+	l, machine := startLiar(t), brokertest.Key(t)
+	answer := matchesOf(l.Enrolment("db1", "db", machine))
+	for _, step := range []struct {
+		version string
+		before  func()
+		lists   int
+	}{
+		{"a", func() {}, 1}, {"a", func() {}, 1}, {"b", func() {}, 2},
+		{"b", func() { os.Remove(filepath.Join(l.config.Dir, hostsFile)) }, 3},
+		{"b", func() { os.Truncate(filepath.Join(l.config.Dir, hostsFile), 100) }, 4},
+		{"b", func() { l.revise(func(*policy.Document) {}) }, 5},
+	} {
+		step.before()
+		answer.Version = statement.HashOf([]byte(step.version))
+		if l.wantKey("db1", machine, answer); l.wholeLists != step.lists {
+			t.Fatalf("the whole list was fetched %d times, want %d", l.wholeLists, step.lists)
+		}
+	}
+}

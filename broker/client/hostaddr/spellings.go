@@ -1,0 +1,17 @@
+package hostaddr
+
+import "strings"
+
+// Spellings returns a name or address as it is compared, with and without its port.
+func Spellings(address string) (whole, bare string) {
+	whole = Normalize(address)
+	return whole, WithoutPort(whole)
+}
+
+// WithoutPort returns the name of "[name]:port", and any other name as it is.
+func WithoutPort(name string) string {
+	if inner, bracketed := strings.CutPrefix(name, "["); bracketed {
+		name, _, _ = strings.Cut(inner, "]")
+	}
+	return name
+}

@@ -1,0 +1,2 @@
+// Package hostquery points to Client.FindHosts, which callers should use directly.
+package hostquery

@@ -1,0 +1,88 @@
+package server
+
+import (
+	"net/http"
+
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/server/hostsearch"
+	"pim-ssh/broker/statement"
+)
+
+// seesHosts reports whether the caller may learn which hosts there are. Not everybody in a directory may.
+func (a personRead) seesHosts() bool {
+	return a.signer.HasRights(a.doc) || a.state.HasOpenRequests(a.signer)
+}
+
+// hosts lists the enrolled hosts and the removals of former ones.
+func (s *Server) hosts(a personRead) (any, error) {
+	answer := api.Hosts{}
+	if !a.seesHosts() {
+		return answer, nil
+	}
+	if name := a.request.URL.Query().Get("dropped"); name != "" {
+		return api.Hosts{Dropped: a.state.DroppedAs(statement.HostName(name))}, nil
+	}
+	after := statement.HostName(a.request.URL.Query().Get("after"))
+	enrolled, removed, seesAll := a.state.HostList(), a.state.RemovedHosts(), a.seesAllHosts()
+	return afterUnlock(func() (any, error) {
+		var page []*fsm.EnrolledHost
+		for host := range enrolled.From(after + "\x00") {
+			if answer.More = len(page) == s.hostsPerPage && knownRules(a.request) >= 6; answer.More {
+				break
+			}
+			page = append(page, host)
+		}
+		if !answer.More {
+			for _, former := range removed {
+				answer.Removed = append(answer.Removed, former.Removal)
+			}
+		}
+		answer.Hosts = s.describeHosts(page, seesAll)
+		return answer, s.addCeilings(a.request, seesAll, answer.Hosts)
+	}), nil
+}
+
+// searchHosts lists the hosts that match a filter.
+func (s *Server) searchHosts(a personRead) (any, error) {
+	search, err := api.ParseHostSearch(a.request.URL.Query().Get("q"))
+	if err != nil || !a.seesHosts() {
+		return api.HostMatches{}, err
+	}
+	fleet, seesAll := hostsearch.FleetOf(a.state), a.seesAllHosts()
+	return afterUnlock(func() (any, error) {
+		answer := fleet.Search(search, s.hostsPerPage, func(hosts []*fsm.EnrolledHost) []api.HostView {
+			return s.describeHosts(hosts, seesAll)
+		})
+		return answer, s.addCeilings(a.request, seesAll, answer.Hosts)
+	}), nil
+}
+
+// describeHosts returns the views of hosts. A host was last seen at its last report in the log, or when this broker last
+// served its stream.
+func (s *Server) describeHosts(hosts []*fsm.EnrolledHost, seesAll bool) (views []api.HostView) {
+	for _, host := range hosts {
+		view := api.HostView{
+			Name: host.Name, Labels: host.Labels, Addresses: host.Addresses, Enrolment: host.Enrolment,
+			EnrolledAt: host.At, LastSeen: max(host.SeenAt, s.lastSeen.of(host.Name)), Rekeyed: host.Rekeyed,
+		}
+		if seesAll {
+			view.Readiness, view.StandingPrivilege = host.Readiness, host.StandingPrivilege
+		}
+		views = append(views, view)
+	}
+	return views
+}
+
+// addCeilings marks the hosts that are at their daily ceiling. It takes the state's lock again, for one page of hosts.
+func (s *Server) addCeilings(r *http.Request, seesAll bool, views []api.HostView) error {
+	if !seesAll || knownRules(r) < 7 || len(views) == 0 {
+		return nil
+	}
+	now := s.now()
+	return s.cluster.ReadUnconfirmed(r.Context(), func(state *fsm.State) {
+		for i := range views {
+			views[i].CeilingUntil = state.CeilingUntil(views[i].Name, now)
+		}
+	})
+}

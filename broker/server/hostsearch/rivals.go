@@ -1,0 +1,68 @@
+package hostsearch
+
+import (
+	"net/netip"
+	"slices"
+
+	"pim-ssh/broker/client/hostaddr"
+	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/statement"
+)
+
+// claim is something that a host of a pool must not share with another host; broker/client/hostkeys.go has the rules.
+type claim struct {
+	inPool bool // of the host that makes it
+	name   string
+	key    statement.Key
+	at     netip.Addr // between two hosts of pools, a key counts only at the same address
+}
+
+// eachClaim calls do with each claim of a host, and with the claim that would conflict with it.
+func eachClaim(host *fsm.EnrolledHost, do func(own, rival claim)) {
+	inPool := host.Pool != ""
+	for _, key := range host.HostKeys {
+		do(claim{inPool: inPool, key: key}, claim{inPool: !inPool, key: key})
+	}
+	if inPool {
+		do(claim{inPool: true, name: string(host.Name)}, claim{name: string(host.Name)})
+	}
+	for _, address := range host.Addresses {
+		_, bare := hostaddr.Spellings(address)
+		if !inPool {
+			do(claim{name: bare}, claim{inPool: true, name: bare})
+		} else if ip, err := netip.ParseAddr(bare); err == nil {
+			for _, key := range host.HostKeys {
+				same := claim{inPool: true, key: key, at: ip.Unmap()}
+				do(same, same)
+			}
+		}
+	}
+}
+
+// maxRivalRounds bounds the work that hosts can cause with a chain of copied keys.
+const maxRivalRounds = 4
+
+// rivalsOf returns the other hosts whose claims conflict with those of some hosts, or with those of such a rival.
+func (f Fleet) rivalsOf(hosts []*fsm.EnrolledHost) (rivals []*fsm.EnrolledHost) {
+	// What an operator enrolled stands against every pool.
+	if !f.hasPools || !slices.ContainsFunc(hosts, func(h *fsm.EnrolledHost) bool { return h.Pool != "" || h.Rekeyed != nil }) {
+		return nil
+	}
+	listed := map[*fsm.EnrolledHost]bool{}
+	for round := 0; round < maxRivalRounds && len(hosts) > 0; round++ {
+		conflicts := map[claim]bool{}
+		for _, host := range hosts {
+			listed[host] = true
+			eachClaim(host, func(_, rival claim) { conflicts[rival] = true })
+		}
+		hosts = nil
+		for host := range f.hosts.All() {
+			isRival := false
+			if eachClaim(host, func(own, _ claim) { isRival = isRival || conflicts[own] }); isRival && !listed[host] {
+				hosts = append(hosts, host)
+			}
+		}
+		rivals = append(rivals, hosts...)
+	}
+	return rivals
+}

@@ -1,0 +1,134 @@
+// Package hostsearch answers a client's search for hosts, without holding the state's lock.
+//
+// Read search.go first. changes.go tells clients what to fetch again, and rivals.go adds the hosts that a client needs
+// to notice a copied SSH host key.
+package hostsearch
+
+import (
+	"iter"
+	"slices"
+	"strings"
+
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/client/hostaddr"
+	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/statement"
+)
+
+// Fleet is the enrolled and the removed hosts at one moment.
+type Fleet struct {
+	hosts    fsm.HostList
+	removed  []fsm.RemovedHost
+	epoch    fsm.Epoch
+	index    uint64 // of the next event
+	hasPools bool
+}
+
+// FleetOf reads a state. The result stays valid when the state changes.
+func FleetOf(state *fsm.State) Fleet {
+	return Fleet{state.HostList(), state.RemovedHosts(), state.Epoch(), state.Index(), len(state.Chain().Current().Pools) > 0}
+}
+
+// Search returns one page of the answer.
+func (f Fleet) Search(search api.HostSearch, perPage int, viewsOf func([]*fsm.EnrolledHost) []api.HostView) api.HostMatches {
+	answer := api.HostMatches{Enrolled: f.hosts.Len(), Position: api.LogPosition{Epoch: f.epoch.Number, Index: f.index}}
+	if search.Complete != nil {
+		answer.Words = wordsOf(f.matching(search), *search.Complete)
+		return answer
+	}
+	limit := search.Filter.Limit
+	if answer.Enrolled <= api.SmallFleet {
+		answer.Version, limit = f.version(), 0
+	} else if search.Since.Index > 0 {
+		f.addChanges(&answer, search.Since)
+	}
+	var page []*fsm.EnrolledHost
+	for host := range f.matching(search) {
+		if limit > 0 && len(page) == limit {
+			answer.Omitted++
+		} else if answer.More = len(page) == perPage; answer.More {
+			break
+		} else {
+			page = append(page, host)
+		}
+	}
+	rivals := f.rivalsOf(page)
+	answer.Hosts, answer.Rivals = viewsOf(page), viewsOf(rivals)
+	answer.Removed = f.removalsOf(search.Filter, slices.Concat(page, rivals))
+	return answer
+}
+
+// matching iterates over the hosts that a search selects, by name.
+func (f Fleet) matching(search api.HostSearch) iter.Seq[*fsm.EnrolledHost] {
+	candidates, matches := f.hosts.From(search.After), search.Filter.Matcher()
+	if search.Filter.Names != nil {
+		var named []*fsm.EnrolledHost
+		for _, name := range slices.Compact(slices.Sorted(slices.Values(search.Filter.Names))) {
+			if host, isEnrolled := f.hosts.Get(name); isEnrolled {
+				named = append(named, host)
+			}
+		}
+		candidates = slices.Values(named)
+	}
+	return func(yield func(*fsm.EnrolledHost) bool) {
+		for host := range candidates {
+			if host.Name > search.After && matches(host.Name, signedAddresses(host), host.Labels) && !yield(host) {
+				return
+			}
+		}
+	}
+}
+
+// signedAddresses returns the addresses of a host that an operator has signed.
+func signedAddresses(host *fsm.EnrolledHost) []string {
+	if host.Pool != "" {
+		return nil
+	}
+	return host.Addresses
+}
+
+// removalsOf returns the removals of machines with the names that were asked for or found.
+func (f Fleet) removalsOf(filter api.HostFilter, found []*fsm.EnrolledHost) (removals []statement.Proof) {
+	names := map[statement.HostName]bool{}
+	for _, name := range filter.Names {
+		names[name] = true
+	}
+	for _, asked := range filter.AnswersTo {
+		_, name := hostaddr.Spellings(asked)
+		names[statement.HostName(name)] = true
+	}
+	for _, host := range found {
+		names[host.Name] = true
+	}
+	for _, former := range f.removed {
+		if names[former.Name] {
+			removals = append(removals, former.Removal)
+		}
+	}
+	return removals
+}
+
+// maxWords is how many names, and how many labels, a completion offers.
+const maxWords = 1000
+
+func wordsOf(hosts iter.Seq[*fsm.EnrolledHost], prefix string) []string {
+	var names, labels []string
+	seen := map[[2]string]bool{}
+	for host := range hosts {
+		if strings.HasPrefix(string(host.Name), prefix) {
+			names = append(names[:min(len(names), maxWords-1)], string(host.Name))
+		}
+		for key, value := range host.Labels {
+			seen[[2]string{key, value}] = true
+		}
+	}
+	for label := range seen {
+		if word := label[0] + "=" + label[1]; strings.HasPrefix(word, prefix) {
+			labels = append(labels, word)
+		}
+	}
+	if slices.Sort(labels); len(labels) > maxWords {
+		labels = slices.Delete(labels, maxWords-1, len(labels)-1)
+	}
+	return append(names, labels...)
+}

@@ -1,0 +1,96 @@
+package main
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"pim-ssh/broker/client/hoststore"
+)
+
+// costs are the milliseconds that commands took, by metric.
+type costs map[string][]float64
+
+// commandUsers are a requester and an approver. Unless they are set up, they have no saved hosts before each command.
+type commandUsers struct {
+	alice, bob *cliUser
+	isSetUp    bool
+}
+
+// spend runs a program, and returns its output and its CPU time in milliseconds, with that of its children.
+func (d *cliUser) spend(program string, words ...string) (string, float64) {
+	d.t.Helper()
+	cmd := d.command(program, words...)
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		d.t.Fatalf("%s %v: %v\n%.2000s", program, words, err, out)
+	}
+	return string(out), milliseconds(cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime())
+}
+
+// activate gets and returns one grant, and adds the CPU time of each command.
+func (u commandUsers) activate(spent costs, prefix string) {
+	run := func(name string, d *cliUser, program string, words ...string) string {
+		if !u.isSetUp {
+			os.Remove(filepath.Join(d.stateDir(), hoststore.File))
+		}
+		out, ms := d.spend(program, words...)
+		spent[prefix+name+"-ms"] = append(spent[prefix+name+"-ms"], ms)
+		return out
+	}
+	pim := func(d *cliUser, words ...string) string { return run(words[0], d, d.cli, words...) }
+	pim(u.alice, "roles")
+	pim(u.alice, "explain", "db-admin@h000007")
+	id := requestID.FindString(pim(u.alice, "request", "db-admin@h000007", "--why", "a benchmark run", "--no-wait"))
+	pim(u.bob, "inbox")
+	pim(u.bob, "approve", id, "--yes")
+	pim(u.alice, "status")
+	login := []string{u.alice.cli, "access", "ssh", "postgres@h000007", "-G"}
+	if u.isSetUp {
+		login = []string{"ssh", "-G", "-F", filepath.Join(u.alice.stateDir(), "ssh_config"), "postgres@h000007"}
+	}
+	if out := run("ssh", u.alice, login[0], login[1:]...); !strings.Contains(out, "hostname 127.1.0.7") {
+		u.alice.t.Fatalf("ssh did not find the host:\n%s", out)
+	}
+	u.alice.mustRun(0, "cancel", "g"+id[1:])
+}
+
+// BenchmarkLargeFleet runs the everyday commands in a large fleet, in turn with a fleet of ten hosts.
+func BenchmarkLargeFleet(b *testing.B) {
+	const rounds = 9
+	small, large, enrolled := newRackCluster(b), newRackCluster(b), 0
+	small.enrolRacks(0, 8) // beside db1 and web1
+	for _, size := range []int{10_000, 100_000} {
+		b.Run(fmt.Sprint(size), func(b *testing.B) {
+			large.enrolRacks(enrolled, size)
+			enrolled = size
+			spent, users := costs{}, map[string]commandUsers{}
+			for prefix, r := range map[string]*testCluster{"floor-": small, "": large} {
+				users[prefix+"first-"] = commandUsers{r.person("alice"), r.person("bob"), false}
+				users[prefix] = commandUsers{r.person("alice"), r.person("bob"), true}
+				for _, d := range []*cliUser{users[prefix].alice, users[prefix].bob} {
+					spent[prefix+"setup-s"] = []float64{d.timed("", "account", "setup").Seconds()}
+				}
+			}
+			operators := map[string]*cliUser{"floor-": small.person("dave"), "": large.person("dave")}
+			for range rounds {
+				for prefix, u := range users {
+					u.activate(spent, prefix)
+				}
+				for prefix, dave := range operators {
+					for name, words := range map[string][]string{"list-ms": {"host", "list", "--label", "rack=r0"},
+						"complete-ms": {"__complete", "request", "db-admin@h0"}} {
+						spent[prefix+name] = append(spent[prefix+name], milliseconds(dave.timed("h000007", words...)))
+					}
+				}
+			}
+			for unit, all := range spent {
+				slices.Sort(all)
+				b.ReportMetric(all[len(all)/2], unit)
+			}
+		})
+	}
+}

@@ -1,0 +1,128 @@
+package cli
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/audit/reader"
+	"pim-ssh/broker/client"
+	"pim-ssh/broker/client/hoststore"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// FewHosts is how many hosts a command fetches if it shows only the first ones and counts the rest.
+const FewHosts = 5
+
+// Hosts returns all verified hosts, which is slow in a large fleet. A web page may share them with others, so the caller
+// must not change the map.
+func (c *Connection) Hosts(ctx context.Context) (map[statement.HostName]client.Host, error) {
+	return reader.VerifiedHosts(ctx, c.Client)
+}
+
+// HostsNamed returns those of some hosts that are enrolled and verify.
+func (c *Connection) HostsNamed(ctx context.Context, names ...statement.HostName) (map[statement.HostName]client.Host, error) {
+	found, err := c.FindHosts(ctx, api.HostsNamed(names...))
+	return found.Hosts, err
+}
+
+// LearnHosts updates the hosts and keys that ssh is told of.
+func (c *Connection) LearnHosts(ctx context.Context) {
+	_, _ = c.HostsNamed(ctx) // the caller has its own reads, which report a broker's or a key's fault
+}
+
+// HostsUnder returns those hosts of a grant that match a filter, sorted, and how many more the brokers count past the
+// filter's limit. For a grant by label it asks the brokers, and without them returns the saved hosts.
+func (c *Connection) HostsUnder(ctx context.Context, g broker.Grant, filter api.HostFilter) (names []statement.HostName, more int) {
+	if g.HasOpenHosts() {
+		found, err := c.FindHosts(ctx, filter.Within(policy.Selector{Labels: g.Labels}).Within(g.Reach))
+		if err == nil {
+			return slices.Sorted(maps.Keys(found.Hosts)), found.Omitted
+		}
+		c.Term.Warn("recently enrolled hosts may be missing: %s", Cause(err))
+	}
+	return slices.DeleteFunc(slices.Clone(c.Grants.HostsOf(g)), func(name statement.HostName) bool {
+		return filter.Names != nil && !slices.Contains(filter.Names, name)
+	}), 0
+}
+
+// SavedHosts returns the hosts saved on this computer whose names start with a prefix, sorted. It does not verify them
+// again, so they are good for suggestions and file names only.
+func (e *Env) SavedHosts(prefix string) []hoststore.Summary {
+	dir, err := e.StateDir()
+	if err != nil {
+		return nil
+	}
+	return hoststore.Enrolled(dir, prefix)
+}
+
+// SavedHostNames returns the names of SavedHosts.
+func (e *Env) SavedHostNames(prefix string) (names []string) {
+	for _, host := range e.SavedHosts(prefix) {
+		names = append(names, string(host.Name()))
+	}
+	return names
+}
+
+// IsLargeFleet reports whether the brokers last had so many hosts that this computer may have saved only some.
+func (e *Env) IsLargeFleet() bool {
+	dir, err := e.StateDir()
+	return err == nil && hoststore.ReadProgress(dir).IsLarge
+}
+
+// HostWords returns the names and labels (KEY=VALUE) that start with a prefix, of the hosts that match a filter. They are
+// suggestions: in a large fleet they come from a broker, unverified. In a small one it asks a broker only if no saved
+// host has such a word.
+func (c *Connection) HostWords(ctx context.Context, filter api.HostFilter, prefix string) (names, labels []string) {
+	if !c.IsLargeFleet() {
+		if names, labels = c.savedHostWords(filter, prefix); len(names)+len(labels) > 0 {
+			return names, labels
+		}
+		c.LearnHosts(ctx)
+	}
+	if c.IsLargeFleet() {
+		if names, labels, err := c.fetchHostWords(ctx, filter, prefix); err == nil {
+			return names, labels
+		}
+	}
+	return c.savedHostWords(filter, prefix)
+}
+
+func (c *Connection) savedHostWords(filter api.HostFilter, prefix string) (names, labels []string) {
+	matches, seen := filter.Matcher(), map[string]bool{}
+	for _, host := range c.SavedHosts("") {
+		if has := host.LabelsUnder(c.Policy()); matches(host.Name(), host.Names[1:], has) {
+			names = append(names, string(host.Name()))
+			for key, value := range has {
+				seen[key+"="+value] = true
+			}
+		}
+	}
+	differs := func(word string) bool { return !strings.HasPrefix(word, prefix) }
+	return slices.DeleteFunc(names, differs), slices.DeleteFunc(slices.Sorted(maps.Keys(seen)), differs)
+}
+
+// fetchHostWords passes on only well-formed names and labels, because a shell inserts them into the command line.
+func (c *Connection) fetchHostWords(ctx context.Context, filter api.HostFilter, prefix string) (names, labels []string, err error) {
+	brokers, err := c.API(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	answer, err := brokers.SearchHosts(ctx, api.HostSearch{Filter: filter, Complete: &prefix})
+	for _, word := range slices.Compact(slices.Sorted(slices.Values(answer.Words))) {
+		key, value, _ := strings.Cut(word, "=")
+		_, notName := statement.ParseHostName(word)
+		switch {
+		case !strings.HasPrefix(word, prefix):
+		case notName == nil:
+			names = append(names, word)
+		case statement.CheckLabels(map[string]string{key: value}) == nil:
+			labels = append(labels, word)
+		}
+	}
+	return names, labels, err
+}

@@ -1,0 +1,132 @@
+package hosts
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/audit/reader"
+	"pim-ssh/broker/client"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/cli"
+)
+
+// Seen returns the enrolled hosts, sorted by name, with what brokers know of how they are. Each broker sees only the
+// hosts that are connected to it, so Seen asks all of them. One has to answer.
+func Seen(ctx context.Context, c *cli.Connection) ([]Host, error) {
+	list, err := reader.ReadHostList(ctx, c.Client)
+	if err != nil {
+		return nil, err
+	}
+	return SeenIn(ctx, c, list)
+}
+
+// SeenIn is Seen for a list that the caller has just read.
+func SeenIn(ctx context.Context, c *cli.Connection, list reader.HostList) ([]Host, error) {
+	return withStates(ctx, c, api.HostFilter{}, list.Shown, list.Verified)
+}
+
+// seenMatching is Seen for the hosts that match a filter.
+func seenMatching(ctx context.Context, c *cli.Connection, filter api.HostFilter) ([]Host, error) {
+	found, err := c.FindHosts(ctx, filter)
+	if err != nil || len(found.Hosts) == 0 {
+		return nil, err
+	}
+	return withStates(ctx, c, filter, found.Shown, found.Hosts)
+}
+
+// isLargeFleet asks the brokers, unless the fleet is already known to be large.
+func isLargeFleet(ctx context.Context, c *cli.Connection) bool {
+	if c.IsLargeFleet() {
+		return true
+	}
+	brokers, err := c.API(ctx)
+	if err != nil {
+		return false
+	}
+	found, _ := brokers.SearchHosts(ctx, api.HostSearch{Filter: api.HostsNamed()}) // the caller's next read reports it
+	return found.Enrolled > api.SmallFleet
+}
+
+// withStates adds to the hosts that a filter found how they are.
+func withStates(ctx context.Context, c *cli.Connection, filter api.HostFilter, answer api.Hosts,
+	enrolled map[statement.HostName]client.Host) ([]Host, error) {
+	var only []statement.HostName
+	if !filter.SelectsAll() {
+		only = slices.Sorted(maps.Keys(enrolled))
+		filter = api.HostsNamed(only...)
+	}
+	lastSeen := map[statement.HostName]statement.Time{}
+	for _, view := range append(askEachBroker(ctx, c, filter), answer.Hosts...) {
+		lastSeen[view.Name] = max(lastSeen[view.Name], view.LastSeen)
+	}
+	views := map[statement.HostName]api.HostView{}
+	for _, view := range answer.Hosts {
+		views[view.Name] = view
+	}
+	states, err := readStates(ctx, c, only...)
+	if err != nil {
+		return nil, err
+	}
+	var seen []Host
+	for _, name := range slices.Sorted(maps.Keys(enrolled)) {
+		host := newHost(enrolled[name])
+		host.LastSeen = lastSeen[name]
+		host.Fresh = c.Clock().Sub(host.LastSeen) <= freshFor
+		host.CeilingUntil = views[name].CeilingUntil
+		if readiness := views[name].Readiness; readiness != nil {
+			host.setReported(*readiness, c.Policy().V)
+		}
+		if state, known := states[name]; known {
+			host.setLive(state)
+		}
+		seen = append(seen, host)
+	}
+	return seen, nil
+}
+
+// askEachBroker asks every broker by itself, and leaves out those that do not answer.
+func askEachBroker(ctx context.Context, c *cli.Connection, filter api.HostFilter) []api.HostView {
+	listed := c.Policy().Brokers
+	if len(listed) < 2 || c.Getenv("PIM_SSH_BROKER") != "" {
+		return nil
+	}
+	reader, err := c.Reader(ctx)
+	if err != nil {
+		return nil
+	}
+	var all []api.HostView
+	var mu sync.Mutex
+	var asking sync.WaitGroup
+	for name, b := range listed {
+		asking.Go(func() {
+			doc := *c.Policy()
+			doc.Brokers = map[statement.BrokerName]policy.Broker{name: b}
+			one, err := api.NewClient(api.Config{Policy: &doc, Reader: reader})
+			if err != nil {
+				return
+			}
+			defer one.Close()
+			shown := shownHosts(ctx, one, filter)
+			mu.Lock()
+			defer mu.Unlock()
+			all = append(all, shown...)
+		})
+	}
+	asking.Wait()
+	return all
+}
+
+func newHost(host client.Host) Host {
+	h := Host{
+		Name: host.Token.Name, Labels: host.Token.Labels, Addresses: host.Token.Addresses, Operator: host.Token.Person,
+		EnrolledAt: host.Enrolment.Created, HostKeys: host.Keys, enrolled: host,
+	}
+	if h.Pool = host.Token.Pool; h.Pool != "" {
+		h.Operator, h.EnrolledAt = "", host.Token.AdmittedAt()
+	}
+	return h
+}
