@@ -110,7 +110,7 @@ func (f *Follower) Publish(state hoststate.State) {
 	f.states.Publish(state)
 }
 
-// Connected is set at the first beat of each stream. One goroutine waits for it.
+// Connected is set at the first beat of each stream, and at a new policy. One goroutine waits for it.
 func (f *Follower) Connected() clock.Event { return f.connected }
 
 // follow keeps one stream open until ctx ends or the host is removed.
@@ -159,7 +159,7 @@ func (f *Follower) route(chain policy.Chain) link.Route {
 }
 
 // followOnce connects to a broker of the present policy, enrols the host if that is still to do, and reads the stream
-// until it breaks or the policy changes.
+// until it breaks or a new policy needs a new stream.
 func (f *Follower) followOnce(ctx context.Context) error {
 	chain, labels := f.ledger.Chain(), f.ledger.Host().Labels
 	route := f.route(chain)
@@ -217,11 +217,17 @@ func (f *Follower) followOnce(ctx context.Context) error {
 		}
 		f.position = frames.Position()
 		if frame.Policy != nil && f.ledger.Chain().Ref() != chain.Ref() && stream.HasList() {
+			now, host := f.ledger.Chain(), f.ledger.Host()
 			// Other labels, or a role that reaches further, bring it under grants that it was never sent.
-			if host := f.ledger.Host(); !maps.Equal(labels, host.Labels) || newlyReached(chain, f.ledger.Chain(), host) {
+			if !maps.Equal(labels, host.Labels) || newlyReached(chain, now, host) {
 				f.position = nil
+				return errPolicyChanged
 			}
-			return errPolicyChanged
+			if !maps.Equal(route.Brokers, now.Current().Brokers) {
+				return errPolicyChanged
+			}
+			chain = now // the stream stays open, or every revision would make all hosts reconnect at once
+			f.connected.Set()
 		}
 	}
 }
