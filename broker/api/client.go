@@ -126,8 +126,8 @@ func NewClient(config Config) (*Client, error) {
 	first := (int(firstBroker(config.Identity, len(addresses))) + config.Skip) % len(addresses)
 	c.first.Store(int32(first))
 	if c.isHost {
-		transport.DialTLSContext = (&hostDialer{connect: connect, config: transport.TLSClientConfig, short: dial,
-			long: answer, last: addresses[(first+len(addresses)-1)%len(addresses)]}).dial
+		transport.DialTLSContext = (&hostDialer{connect: connect, config: transport.TLSClientConfig,
+			long: answer, last: addresses[(first+len(addresses)-1)%len(addresses)], redials: len(addresses) == 1}).dial
 	}
 	return c, nil
 }

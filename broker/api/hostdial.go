@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"net"
+	"os"
 	"sync/atomic"
 	"time"
 )
@@ -16,46 +17,92 @@ const ProtocolHost = "pim-host/1"
 // HostPatience is the longest time that a host waits for a handshake.
 const HostPatience = answerTimeout
 
-var errHandshakeTimeout = errors.New("TLS handshake timeout")
+var (
+	errHandshakeTimeout = errors.New("TLS handshake timeout")
+	errBusy             = errors.New("the broker is busy with other hosts")
+)
 
 // hostDialer makes the TLS connections of a host.
 //
 // Thousands of hosts dial at the same moment, after a broker's restart or to report one revocation. If each gave up
-// early and dialled again, brokers would shake hands with hosts that have left. So a host waits for its turn at a broker
-// that has answered it before, and at the last one that it can ask. It leaves any other soon: that one may be frozen.
+// early and dialled again, they would multiply the load. A busy broker sends the first byte of its answer at once, and
+// the host then waits for its turn.
+//
+// A silent broker may be frozen, so the host leaves it soon. But it may also be far away, or a busy one of 0.3.0. So the
+// host waits longer at a broker that has answered it before, and at the last one that it can ask.
 type hostDialer struct {
-	connect     func(ctx context.Context, network, address string) (net.Conn, error)
-	config      *tls.Config
-	short, long time.Duration
-	last        string                 // the address that is asked last
-	answered    atomic.Pointer[string] // the address of the newest handshake that succeeded
+	connect  dialFunc
+	config   *tls.Config
+	long     time.Duration
+	last     string                 // the address that is asked last
+	redials  bool                   // the host has one address, where a load balancer may choose another broker next time
+	answered atomic.Pointer[string] // the address of the newest handshake that succeeded
 }
 
+// patience returns how long the first connection to an address may stay silent.
 func (d *hostDialer) patience(address string) time.Duration {
-	if answered := d.answered.Load(); address == d.last || answered != nil && address == *answered {
+	answered := d.answered.Load()
+	if !d.redials && (address == d.last || answered != nil && address == *answered) {
 		return d.long
 	}
-	return d.short
+	return nextDialTimeout
 }
 
 func (d *hostDialer) dial(ctx context.Context, network, address string) (net.Conn, error) {
-	plain, err := d.connect(ctx, network, address)
-	if err != nil {
-		return nil, err
+	ctx, cancel := context.WithTimeout(ctx, d.long)
+	defer cancel()
+	for patience := d.patience(address); ; patience *= 2 {
+		plain, err := d.connect(ctx, network, address)
+		if err != nil {
+			return nil, err
+		}
+		conn, err := d.handshake(ctx, &firstByteConn{Conn: plain, patience: patience}, address)
+		if !d.redials || !errors.Is(err, errHandshakeTimeout) || 2*patience > d.long || ctx.Err() != nil {
+			return conn, err
+		}
 	}
+}
+
+func (d *hostDialer) handshake(ctx context.Context, plain *firstByteConn, address string) (net.Conn, error) {
 	config := d.config.Clone()
 	config.ServerName, _, _ = net.SplitHostPort(address) // a balancer may choose by it; connect has parsed it
 	config.NextProtos = []string{ProtocolHTTP, ProtocolHost}
 	conn := tls.Client(plain, config)
-	ctx, cancel := context.WithTimeout(ctx, d.patience(address))
-	defer cancel()
-	if err := conn.HandshakeContext(ctx); err != nil {
-		plain.Close()
-		if errors.Is(err, context.DeadlineExceeded) {
-			return nil, errHandshakeTimeout
-		}
-		return nil, explainHandshake(err)
+	err := conn.HandshakeContext(ctx)
+	if err == nil {
+		d.answered.Store(&address)
+		return conn, nil
 	}
-	d.answered.Store(&address)
-	return conn, nil
+	plain.Close()
+	switch {
+	case plain.received.Load() == 1:
+		return nil, errBusy
+	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, os.ErrDeadlineExceeded):
+		return nil, errHandshakeTimeout
+	}
+	return nil, explainHandshake(err)
+}
+
+// firstByteConn limits the time from its first write until the first byte of the answer.
+type firstByteConn struct {
+	net.Conn
+	patience time.Duration
+	received atomic.Int64 // bytes
+}
+
+// Write sets the deadline.
+func (c *firstByteConn) Write(b []byte) (int, error) {
+	if c.received.Load() == 0 {
+		_ = c.SetDeadline(time.Now().Add(c.patience)) // the write reports a closed connection
+	}
+	return c.Conn.Write(b)
+}
+
+// Read clears the deadline.
+func (c *firstByteConn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	if total := c.received.Add(int64(n)); n > 0 && total == int64(n) {
+		_ = c.SetDeadline(time.Time{})
+	}
+	return n, err
 }

@@ -3,6 +3,10 @@ package api
 import (
 	"context"
 	"crypto/ed25519"
+	"crypto/rand"
+	"crypto/tls"
+	"errors"
+	"io"
 	"net"
 	"slices"
 	"testing"
@@ -33,6 +37,100 @@ func TestAHostWaitsLongOnlyForItsLastBroker(t *testing.T) {
 		want := []time.Duration{0, nextDialTimeout, 2 * nextDialTimeout, 2*nextDialTimeout + nextAnswerTimeout}
 		if !unavailable(err) || !slices.Equal(got, want) {
 			t.Errorf("dialled and gave up at %v, want %v: %v", got, want, err)
+		}
+	})
+}
+
+// hostOf returns the client of a host whose connections are served by these functions, one each.
+func hostOf(t *testing.T, brokers int, serve ...func(net.Conn, *tls.Config)) *Client {
+	key := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
+	own, err := SelfSigned(rand.Reader, key)
+	if err != nil {
+		t.Fatal(err)
+	}
+	pin, _ := statement.KeyOfPublic(key.Public())
+	all := []fakeBroker{{t, "b1:7443", pin}, {t, "b2:7443", pin}}
+	return newClient(t, Config{Identity: key, Policy: policyWith(all[:brokers]...),
+		Dial: func(context.Context, string, string) (net.Conn, error) {
+			if len(serve) == 0 {
+				return nil, errors.New("one connection too many")
+			}
+			near, far := net.Pipe()
+			t.Cleanup(func() { far.Close() })
+			go serve[0](far, ServerTLS(own, nil))
+			serve = serve[1:]
+			return near, nil
+		}})
+}
+
+func frozen(conn net.Conn, _ *tls.Config) { io.Copy(io.Discard, conn) }
+
+// streaming sends these parts of a stream, five seconds apart, and then freezes.
+func streaming(parts ...string) func(net.Conn, *tls.Config) {
+	return func(plain net.Conn, config *tls.Config) {
+		conn := tls.Server(plain, config)
+		conn.Read(make([]byte, 4096))
+		io.WriteString(conn, "HTTP/1.1 200 OK\r\n\r\n")
+		for _, part := range parts {
+			<-time.After(BeatEvery * time.Second)
+			io.WriteString(conn, part)
+		}
+		frozen(plain, nil)
+	}
+}
+
+func TestAHostBehindOneAddressLeavesAFrozenBroker(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		host := hostOf(t, 1, streaming("a slow ", "frame\n"), frozen, streaming())
+		stream, err := host.Watch(t.Context(), nil)
+		if err == nil {
+			_, err = stream.NextLine()
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		frozenAt := time.Now()
+		stream.NextLine()
+		stream.Close()
+		stream, err = host.Watch(t.Context(), nil)
+		if took := time.Since(frozenAt); err != nil || took != 9*time.Second {
+			t.Fatalf("the next stream after %s: %v", took, err)
+		}
+		stream.Close()
+	})
+}
+
+// lateConn sends the first byte at once, and the rest after a pause.
+type lateConn struct {
+	net.Conn
+	pause time.Duration
+}
+
+func (c *lateConn) Write(b []byte) (int, error) {
+	c.Conn.Write(b[:1])
+	<-time.After(c.pause)
+	c.pause = 0
+	n, err := c.Conn.Write(b[1:])
+	return n + 1, err
+}
+
+func TestAHostWaitsForABusyOrDistantBroker(t *testing.T) {
+	busy := func(conn net.Conn, config *tls.Config) { streaming()(&lateConn{conn, 5 * time.Second}, config) }
+	distant := func(conn net.Conn, config *tls.Config) {
+		<-time.After(3 * time.Second)
+		streaming()(conn, config)
+	}
+	synctest.Test(t, func(t *testing.T) {
+		for sentence, host := range map[string]*Client{
+			"its only broker is busy":    hostOf(t, 1, busy),
+			"its first broker is busy":   hostOf(t, 2, busy),
+			"its only broker is distant": hostOf(t, 1, distant, distant, distant),
+		} {
+			stream, err := host.Watch(t.Context(), nil)
+			if err != nil {
+				t.Fatalf("%s: %v", sentence, err)
+			}
+			stream.Close()
 		}
 	})
 }

@@ -110,11 +110,13 @@ var ErrNoProtocol = errors.New("the TLS client did not offer a pim-ssh ALPN prot
 // that time. HTTP callers may show a key or not; package server looks it up.
 func ServerTLS(own tls.Certificate, brokers func() []statement.Key) *tls.Config {
 	return &tls.Config{
-		MinVersion:             tls.VersionTLS13,
-		NextProtos:             []string{ProtocolHTTP, ProtocolRaft},
-		Certificates:           []tls.Certificate{own},
-		ClientAuth:             tls.RequestClientCert,
-		SessionTicketsDisabled: true,
+		MinVersion:   tls.VersionTLS13,
+		NextProtos:   []string{ProtocolHTTP, ProtocolRaft},
+		Certificates: []tls.Certificate{own},
+		ClientAuth:   tls.RequestClientCert,
+		// With a ticket, an uplink could authenticate without its agent. Resumption would save only the signatures.
+		SessionTicketsDisabled:      true,
+		DynamicRecordSizingDisabled: true, // each small record costs a system call
 		VerifyConnection: func(state tls.ConnectionState) error {
 			switch state.NegotiatedProtocol {
 			case ProtocolHTTP:

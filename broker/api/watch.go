@@ -73,11 +73,30 @@ func (c *Client) openStream(ctx context.Context, after *uint64,
 	}
 	dead := time.AfterFunc(watch.DeadAfter, cancel)
 	dead.Stop()
-	return &Stream{body: response.Body, lines: bufio.NewReaderSize(response.Body, 64<<10), cancel: cancel, dead: dead,
-		after: after}, nil
+	var body io.Reader = response.Body
+	if c.isHost {
+		body = silenceLimit{body, cancel}
+	}
+	return &Stream{body: response.Body, lines: bufio.NewReader(body), cancel: cancel, dead: dead, after: after}, nil
 }
 
-// Next waits for the next frame. It fails when the stream ends or sends nothing for three beats, and with a
+// frozenAfter is how long a host waits for the next byte of its stream. A running broker waits up to three seconds for a
+// leader when a beat is due, and then either sends the beat or ends the stream.
+const frozenAfter = (BeatEvery + 3) * time.Second
+
+// silenceLimit cancels a stream whose broker is frozen. It leaves time for a large frame on a slow link.
+type silenceLimit struct {
+	body   io.Reader
+	cancel context.CancelFunc
+}
+
+// Read waits for at most frozenAfter.
+func (s silenceLimit) Read(b []byte) (int, error) {
+	defer time.AfterFunc(frozenAfter, s.cancel).Stop()
+	return s.body.Read(b)
+}
+
+// Next waits for the next frame. It fails when the stream ends or stays silent for too long, and with a
 // *watch.BadFrame when it sends something malformed.
 func (s *Stream) Next() (Frame, error) {
 	line, err := s.NextLine()

@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"pim-ssh/broker/addrlimit"
 )
@@ -12,6 +13,8 @@ import (
 // addressSlots gives each address half of a set of slots, so that a flood from one address leaves the other half to
 // everybody else. An IPv6 /64 has a share too. The zero value has no callers.
 type addressSlots struct {
+	shed atomic.Uint64 // callers that got no slot
+
 	mu sync.Mutex // guards by
 	by map[netip.Prefix]*addressShare
 }
@@ -37,6 +40,7 @@ func (s *Server) takeShared(ctx context.Context, all chan struct{}, shares *addr
 	}
 	for _, slots := range append(needed, all) {
 		if err := s.takeSlot(ctx, slots); err != nil {
+			shares.shed.Add(1)
 			release()
 			return nil, err
 		}

@@ -33,7 +33,8 @@ type batchGate struct {
 	open     chan struct{}
 	openFrom addressSlots
 	deciding *semaphore.Weighted
-	ahead    atomic.Int32 // statements other than reports that are being decided
+	ahead    atomic.Int32  // statements other than reports that are being decided
+	shed     atomic.Uint64 // batches whose turn did not come
 }
 
 func newBatchGate() *batchGate {
@@ -76,6 +77,7 @@ func (g *batchGate) awaitTurn(ctx context.Context, size int) (release func(), er
 	ctx, cancel := context.WithTimeout(ctx, batchTurnWait)
 	defer cancel()
 	if g.deciding.Acquire(ctx, int64(size)) != nil {
+		g.shed.Add(1)
 		return nil, broker.Refusef(broker.Unavailable, "try again in a moment", "too many batches of host reports "+
 			"are being processed")
 	}

@@ -44,10 +44,12 @@ type connection struct {
 	idleInAll     *list.Element   // in set.idle; nil while the connection must not be replaced
 	idleAtSources []*list.Element // in the list of each of its sources
 	removed       bool
+	admittedBy    *hostQueue // set by the handshake of a host
 
 	// Only the handshake uses these.
 	releaseSlot func()      // gives back the slot of limitHandshakes
 	timeout     *time.Timer // ends the handshake
+	sentAhead   bool        // the first byte of the next write has been sent
 }
 
 // add counts a new connection, or closes it when no other can be replaced.
@@ -145,6 +147,26 @@ func (c *connection) Read(b []byte) (int, error) {
 	return c.Conn.Read(b)
 }
 
+// sendAhead sends the first byte of the next write now.
+func (c *connection) sendAhead(first byte) error {
+	_, err := c.Conn.Write([]byte{first})
+	c.sentAhead = true
+	return err
+}
+
+// Write leaves out the byte that was sent ahead.
+func (c *connection) Write(b []byte) (int, error) {
+	if !c.sentAhead || len(b) == 0 {
+		return c.Conn.Write(b)
+	}
+	c.sentAhead = false
+	n, err := c.Conn.Write(b[1:])
+	return n + 1, err
+}
+
+// network returns the caller's IPv4 address or IPv6 /64.
+func (c *connection) network() netip.Prefix { return c.sources[len(c.sources)-1].Prefix }
+
 func (c *connection) endHandshake() {
 	if c.releaseSlot != nil {
 		c.releaseSlot()
@@ -194,9 +216,15 @@ func withConnection(ctx context.Context, conn net.Conn) context.Context {
 	return context.WithValue(ctx, connectionKey{}, connectionOf(conn))
 }
 
+// connectionIn returns the connection of a request, or nil if no Listener accepted it.
+func connectionIn(ctx context.Context) *connection {
+	c, _ := ctx.Value(connectionKey{}).(*connection)
+	return c
+}
+
 // keepConnection prevents that the connection of a request is replaced, until letGo is called.
 func keepConnection(ctx context.Context) (letGo func()) {
-	c, _ := ctx.Value(connectionKey{}).(*connection)
+	c := connectionIn(ctx)
 	if c == nil {
 		return func() {}
 	}

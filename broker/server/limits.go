@@ -25,3 +25,21 @@ func (l *Listener) Used() float64 {
 	}
 	return used
 }
+
+// Shed returns how many signed messages of each kind were turned away because too many were in progress.
+func (s *Server) Shed() map[string]uint64 {
+	return map[string]uint64{
+		"report_batch": s.batches.openFrom.shed.Load() + s.batches.shed.Load(),
+		"report":       s.reportsFrom.shed.Load(),
+		"message":      s.filingFrom.shed.Load() + s.largeFrom.shed.Load(),
+	}
+}
+
+// Shed returns how many connections of each kind did not get their turn for a handshake.
+func (l *Listener) Shed() map[string]uint64 {
+	return map[string]uint64{
+		"host_connection": l.hostsShed.Load(),
+		"user_connection": l.handshakes.shed.Load(),
+		"raft_connection": l.raftHandshakes.shed.Load(),
+	}
+}

@@ -3,17 +3,12 @@ package server
 import (
 	"context"
 	"crypto/tls"
-	"errors"
 	"log/slog"
 	"net"
 	"runtime"
-	"slices"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
-
-	"golang.org/x/sys/unix"
 
 	"pim-ssh/broker/api"
 )
@@ -25,8 +20,6 @@ const (
 	maxConnections       = 24_000
 	maxPerAddress        = 2_048
 	connectionsInBacklog = 128
-	handshakesAtOnce     = 64                     // handshakes whose signature is being made
-	handshakeSlotWait    = 500 * time.Millisecond // a caller that waited longer has probably given up or dialled again
 )
 
 // Listener accepts connections on the broker's one port, finishes the TLS handshake and passes each connection to HTTP
@@ -37,9 +30,11 @@ type Listener struct {
 	http        *queue
 	raft        *queue
 	connections *connections
-	handshakes  chan struct{} // one slot for each handshake whose signature is being made
-	// The same for hosts, who come by the thousand and can wait. They get half of the processors.
-	hostHandshakes chan struct{}
+
+	hosts          *hostQueue
+	hostsShed      atomic.Uint64
+	raftHandshakes *handshakeSlots
+	handshakes     *handshakeSlots // of all other callers
 
 	log            *slog.Logger
 	balancerLogged atomic.Pointer[time.Time] // nil: never
@@ -47,58 +42,12 @@ type Listener struct {
 
 // NewListener takes over a TCP listener. Run closes it.
 func NewListener(inner net.Listener, config *tls.Config, log *slog.Logger) *Listener {
-	l := &Listener{inner: inner, config: config.Clone(), handshakes: make(chan struct{}, handshakesAtOnce),
-		hostHandshakes: make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2)),
-		http:           newQueue(inner.Addr()), raft: newQueue(inner.Addr()),
+	l := &Listener{inner: inner, config: config.Clone(), hosts: newHostQueue(runtime.GOMAXPROCS(0)),
+		raftHandshakes: newHandshakeSlots(), handshakes: newHandshakeSlots(),
+		http: newQueue(inner.Addr()), raft: newQueue(inner.Addr()),
 		connections: newConnections(maxConnections, maxPerAddress), log: log}
 	l.config.GetConfigForClient = l.limitHandshakes
 	return l
-}
-
-// limitHandshakes runs after the client's hello and before the costly part of the handshake. Under overload some
-// callers are served in time and the others are refused: if each got a share, all would time out and dial again.
-func (l *Listener) limitHandshakes(hello *tls.ClientHelloInfo) (*tls.Config, error) {
-	conn, is := hello.Conn.(*connection)
-	if !is {
-		return nil, nil
-	}
-	slots, patience := l.handshakes, handshakeSlotWait
-	if slices.Contains(hello.SupportedProtos, api.ProtocolHost) {
-		slots, patience = l.hostHandshakes, api.HostPatience
-		conn.timeout.Stop()
-		defer conn.timeout.Reset(handshakeTimeout)
-	}
-	wait := time.NewTimer(patience)
-	defer wait.Stop()
-	select {
-	case slots <- struct{}{}:
-	case <-hello.Context().Done():
-		return nil, hello.Context().Err()
-	case <-wait.C:
-		return nil, errors.New("too many TLS handshakes are in progress")
-	}
-	conn.releaseSlot = sync.OnceFunc(func() { <-slots })
-	if hungUp(conn.Conn) { // it gave up while it waited, and has probably dialled again
-		return nil, errors.New("the client closed the connection")
-	}
-	return nil, nil
-}
-
-// hungUp reports whether a caller that has nothing to send has closed the connection.
-func hungUp(conn net.Conn) (gone bool) {
-	below, is := conn.(syscall.Conn)
-	if !is {
-		return false
-	}
-	raw, err := below.SyscallConn()
-	if err != nil {
-		return true
-	}
-	err = raw.Control(func(fd uintptr) {
-		n, _, err := unix.Recvfrom(int(fd), make([]byte, 1), unix.MSG_PEEK|unix.MSG_DONTWAIT)
-		gone = n == 0 && err == nil || errors.Is(err, unix.ECONNRESET)
-	})
-	return gone || err != nil
 }
 
 // HTTP returns the listener of connections for HTTP.
@@ -125,6 +74,7 @@ func (l *Listener) Run(ctx context.Context) error {
 		}
 		if accepted := l.connections.add(conn); accepted != nil {
 			go l.handshake(ctx, accepted)
+			runtime.Gosched() // a burst waits in the kernel's backlog, and not in the run queue ahead of Raft
 		}
 	}
 }

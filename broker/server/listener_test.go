@@ -59,7 +59,7 @@ func TestNoHandshakeForCallersThatHungUp(t *testing.T) {
 		must(<-ended)
 	}()
 	for range handshakesAtOnce {
-		front.handshakes <- struct{}{}
+		front.handshakes.slots <- struct{}{}
 	}
 	as := api.ClientTLS(api.ProtocolHTTP, []statement.Key{signtest.Public(signer)}, nil)
 	var gone []net.Conn
@@ -75,7 +75,7 @@ func TestNoHandshakeForCallersThatHungUp(t *testing.T) {
 		gone = append(gone, conn)
 	}
 	for range handshakesAtOnce {
-		<-front.handshakes
+		<-front.handshakes.slots
 	}
 	for _, conn := range gone {
 		must(conn.SetReadDeadline(time.Now().Add(time.Minute)))

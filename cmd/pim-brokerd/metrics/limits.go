@@ -19,6 +19,11 @@ func (b *Broker) scrapeLimits(s exporter.Scrape) {
 	b.History.WithDetector(func(d *alert.Detector) { used["open_alerts"] = float64(d.Open()) / alert.MaxAlerts })
 	b.scrapeRecordings(s, used)
 	s.Limits("pim_broker_limit_used_ratio", used, b.Dir)
+	shed := b.Server.Shed()
+	maps.Copy(shed, b.Listener.Shed())
+	for work, count := range shed {
+		s.Add("pim_broker_shed_total", "Work that was turned away under overload.", float64(count), "work", work)
+	}
 }
 
 // scrapeRecordings adds the recordings' metrics and their limit's use, once the policy has had recordings.

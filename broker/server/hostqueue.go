@@ -1,0 +1,160 @@
+package server
+
+import (
+	"container/list"
+	"math"
+	"net/http"
+	"net/netip"
+	"runtime"
+	"sync"
+	"time"
+)
+
+// The pace at which hosts are admitted. The quotas are hosts per round and processor. A host costs about a millisecond
+// until its stream is open, so the largest quota leaves half of the processor time to other work.
+const (
+	roundEvery = 25 * time.Millisecond
+	lateAfter  = 2 * time.Millisecond // on an idle machine, timers are up to a millisecond late
+	minQuota   = 1.5
+	maxQuota   = 12.0
+	quotaStep  = 0.125
+)
+
+// hostQueue admits the connections of hosts in rounds, so that thousands of them cannot delay Raft or users.
+//
+// A round that starts late shows that work is waiting for a processor, and halves the quota. Each punctual round raises
+// it a little.
+//
+// The newest host goes first, because the oldest is about to give up, and the work for it would be wasted. Networks take
+// turns, so that a flood from one of them does not keep the others out.
+type hostQueue struct {
+	processors float64
+
+	mu        sync.Mutex // guards the fields below, and the networks in them
+	quota     float64
+	left      int                            // how many more hosts this round admits
+	nextRound chan struct{}                  // closed when the next round starts; nil while no round is scheduled
+	turns     list.List                      // of *waitingHosts, the next one first
+	byNetwork map[netip.Prefix]*waitingHosts // the same
+}
+
+// waitingHosts are the hosts that wait at one IPv4 address or IPv6 /64.
+type waitingHosts struct {
+	network netip.Prefix
+	turn    *list.Element // in hostQueue.turns
+	admits  list.List     // of func(), the newest first; an element's value is nil once it is removed
+}
+
+func newHostQueue(processors int) *hostQueue {
+	return &hostQueue{processors: float64(processors), quota: maxQuota, left: maxQuota * processors,
+		byNetwork: map[netip.Prefix]*waitingHosts{}}
+}
+
+// tryAdmit admits a host if this round has room for it.
+func (q *hostQueue) tryAdmit() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.left == 0 {
+		return false
+	}
+	q.left--
+	q.schedule()
+	return true
+}
+
+// join queues a host. The round that admits it calls admit, which must not block. The caller calls leave when it stops
+// waiting, and admit is not called after that.
+func (q *hostQueue) join(network netip.Prefix, admit func()) (leave func() (admitted bool)) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	hosts := q.byNetwork[network]
+	if hosts == nil {
+		hosts = &waitingHosts{network: network}
+		hosts.turn = q.turns.PushFront(hosts)
+		q.byNetwork[network] = hosts
+	}
+	place := hosts.admits.PushFront(admit)
+	q.schedule()
+	return func() bool {
+		q.mu.Lock()
+		defer q.mu.Unlock()
+		if place.Value == nil {
+			return true
+		}
+		q.remove(hosts, place)
+		return false
+	}
+}
+
+// remove takes a host out of the queue. The caller holds mu.
+func (q *hostQueue) remove(hosts *waitingHosts, place *list.Element) {
+	hosts.admits.Remove(place)
+	place.Value = nil
+	if hosts.admits.Len() == 0 {
+		q.turns.Remove(hosts.turn)
+		delete(q.byNetwork, hosts.network)
+	}
+}
+
+// schedule makes sure that there is a next round. The caller holds mu.
+func (q *hostQueue) schedule() {
+	if q.nextRound != nil {
+		return
+	}
+	q.nextRound = make(chan struct{})
+	due := time.Now().Add(roundEvery)
+	time.AfterFunc(roundEvery, func() {
+		runtime.Gosched() // a timer's goroutine runs ahead of those that wait, and would not notice them
+		q.startRound(time.Since(due))
+	})
+}
+
+// startRound admits the next hosts. Rounds stop when the quota has recovered and nobody uses it.
+func (q *hostQueue) startRound(late time.Duration) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	close(q.nextRound)
+	q.nextRound = nil
+	q.admit(late)
+	if q.turns.Len() > 0 || q.left < maxQuota*int(q.processors) || q.quota < maxQuota {
+		q.schedule()
+	}
+}
+
+// admit adjusts the quota, and admits that many hosts. The caller holds mu.
+func (q *hostQueue) admit(late time.Duration) {
+	if late > lateAfter {
+		q.quota = max(minQuota, q.quota/2)
+	} else {
+		q.quota = min(maxQuota, q.quota+quotaStep)
+	}
+	rounds := min(1+float64(late)/float64(roundEvery), maxQuota/q.quota) // a delay must not lower the least rate
+	for q.left = int(math.Round(q.quota * rounds * q.processors)); q.left > 0 && q.turns.Len() > 0; q.left-- {
+		hosts := q.turns.Front().Value.(*waitingHosts)
+		q.turns.MoveToBack(hosts.turn)
+		newest := hosts.admits.Front()
+		newest.Value.(func())()
+		q.remove(hosts, newest)
+	}
+}
+
+// awaitRound waits for the next round if hosts are queued.
+func (q *hostQueue) awaitRound() {
+	q.mu.Lock()
+	next, isBusy := q.nextRound, q.turns.Len() > 0
+	q.mu.Unlock()
+	if isBusy {
+		<-next
+	}
+}
+
+// inRounds is for the requests with which a host reconnects. Each needs a query to the leader, and those that start
+// together share one. Requests of users do not wait.
+func inRounds(handle handler) handler {
+	return func(w http.ResponseWriter, r *http.Request) (any, error) {
+		if c := connectionIn(r.Context()); c != nil && c.admittedBy != nil {
+			c.admittedBy.awaitRound()
+		}
+		return handle(w, r)
+	}
+}
