@@ -20,9 +20,6 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// hostsAtOnce keeps more hosts waiting than brokers have slots for their reports.
-const hostsAtOnce = 100
-
 var fleetLabels = map[string]string{"tier": "fleet"}
 
 // newFleetCluster is three brokers with so many enrolled hosts, on which root can be granted by label.
@@ -117,9 +114,9 @@ func (d *cliUser) timed(says string, words ...string) time.Duration {
 
 // grantByLabel opens and revokes grants on all hosts, and returns the figures by their units.
 func (r *testCluster) grantByLabel(enrolled []fleet.Host) map[string]float64 {
-	hosts := fleet.Start(r.t, fleet.Config{Chain: r.deployment.Chain.Proofs(), AtOnce: hostsAtOnce,
-		Sparing: len(enrolled) > 1000}, enrolled)
+	hosts := fleet.Start(r.t, fleet.Config{Chain: r.deployment.Chain.Proofs()}, enrolled)
 	defer hosts.Stop()
+	before := r.elections()
 	hosts.Connect()
 	id, opened := r.openByLabel(hosts)
 	revoked := r.revokeOn(hosts, id)
@@ -136,7 +133,7 @@ func (r *testCluster) grantByLabel(enrolled []fleet.Host) map[string]float64 {
 	return map[string]float64{"opened-ms": milliseconds(opened), "revoked-ms": milliseconds(revoked),
 		"reported-s": reporting.whole.Seconds(), "meanwhile-p50-ms": reporting.ms(50), "meanwhile-p99-ms": reporting.ms(99),
 		"idle-p50-ms": idle.ms(50), "show-s": shown.Seconds(), "revoke-command-s": command.Seconds(),
-		"ed25519-ms": brokertest.SignAndVerifyMS()}
+		"elections": float64(r.elections() - before), "ed25519-ms": brokertest.SignAndVerifyMS()}
 }
 
 func TestAGrantByLabelOpensAndEndsOnAFleet(t *testing.T) {
@@ -173,8 +170,7 @@ func (r *testCluster) watchingBroker(enrolled []fleet.Host) map[string]float64 {
 	leader, b4, n := r.leader(), r.brokers["b4"], float64(len(enrolled))
 	idleFor := func(d time.Duration) func() { return func() { pause(r.t.Context(), d) } }
 	busyFor := func(d time.Duration) func() { return func() { r.grantsDuring(idleFor(d)) } }
-	hosts := fleet.Start(r.t, fleet.Config{Chain: r.deployment.Chain.Proofs(), Address: b4.address,
-		AtOnce: hostsAtOnce}, enrolled)
+	hosts := fleet.Start(r.t, fleet.Config{Chain: r.deployment.Chain.Proofs(), Address: b4.address}, enrolled)
 	defer hosts.Stop()
 	alone := r.cores(busyFor(10 * time.Second))
 	before, _ := memory(r.t, b4.cmd.Process.Pid)
@@ -183,10 +179,12 @@ func (r *testCluster) watchingBroker(enrolled []fleet.Host) map[string]float64 {
 	idle := r.cores(idleFor(10 * time.Second))
 	busy := r.cores(busyFor(time.Minute + api.BeatEvery*time.Second)) // each host proves the record once
 	_, most := memory(r.t, b4.cmd.Process.Pid)
+	start = time.Now()
+	reconnecting := r.cores(func() { hosts.Reconnect() })["b4"] * time.Since(start).Seconds()
 	return map[string]float64{"connect-ms-per-host": connecting * 1000 / n, "KB-per-host": float64((most-before)<<10) / n,
 		"idle-cores": idle["b4"], "busy-cores": busy["b4"], "hostless-cores": alone["b4"],
 		"leader-idle-cores": idle[leader], "leader-busy-cores": busy[leader], "leader-hostless-cores": alone[leader],
-		"ed25519-ms": brokertest.SignAndVerifyMS()}
+		"reconnect-ms-per-host": reconnecting * 1000 / n, "ed25519-ms": brokertest.SignAndVerifyMS()}
 }
 
 // BenchmarkFleet has three brokers, and simulated hosts in processes of their own, all on this machine.
@@ -199,6 +197,8 @@ func BenchmarkFleet(b *testing.B) {
 			}
 		})
 	}
+	run("reconnect", r.reconnectStorm(fleet.Config{}), hosts)
+	run("impatient", r.reconnectStorm(fleet.Config{Impatient: true}), hosts)
 	run("label", r.grantByLabel, hosts)
 	run("watching", r.watchingBroker, hosts[:len(hosts)/2]) // two connections each stay below 20 000 files
 }

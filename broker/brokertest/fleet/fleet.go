@@ -24,13 +24,8 @@ type Config struct {
 	After   *uint64            // position of their streams; nil: they start from the beginning
 	Seen    *statement.LogHead // the newest checkpoint that they know; nil: none
 
-	// AtOnce is how many hosts of one process connect, or report an end, at the same time; 0: all. Simulated hosts wait
-	// for each other's processor, and with several brokers they give a handshake only a second.
-	AtOnce int
-
-	// Sparing is for a fleet that would take more processor than the machine has, so that a leader among the brokers
-	// loses its lease. Its hosts run at the lowest priority, and prove the record only once.
-	Sparing bool
+	// Impatient hosts dial several brokers as those of 0.3.0 do, which cannot tell a busy broker from a frozen one.
+	Impatient bool
 }
 
 // Host is an enrolled host.
@@ -43,6 +38,7 @@ type Host struct {
 type Cost struct {
 	CPU      time.Duration
 	Attempts int // to connect or to report
+	Dials    int
 }
 
 // step is something that every host of a process does, or waits for.
@@ -50,6 +46,8 @@ type step string
 
 const (
 	stepConnect step = "connect"
+	stepDrop    step = "drop"
+	stepReturn  step = "return"
 	stepOpen    step = "open"
 	stepEnd     step = "end"
 	stepReport  step = "report"
@@ -84,9 +82,6 @@ func Start(t testing.TB, config Config, hosts []Host) *Fleet {
 	t.Cleanup(f.Stop)
 	for some := range slices.Chunk(hosts, hostsPerProcess) {
 		cmd := exec.Command(os.Args[0])
-		if config.Sparing {
-			cmd = exec.Command("nice", "-n", "19", os.Args[0])
-		}
 		cmd.Env, cmd.Stderr = append(os.Environ(), processEnv+"=1"), os.Stderr
 		to, errTo := cmd.StdinPipe()
 		from, errFrom := cmd.StdoutPipe()
@@ -101,6 +96,12 @@ func Start(t testing.TB, config Config, hosts []Host) *Fleet {
 
 // Connect has all hosts dial. It returns when each has had a beat whose checkpoint it verified.
 func (f *Fleet) Connect() Cost { return f.do(stepConnect) }
+
+// Reconnect breaks all streams at the same moment, and then is AwaitReturn.
+func (f *Fleet) Reconnect() Cost { return f.do(stepDrop) }
+
+// AwaitReturn returns when each host has had a beat on one more stream.
+func (f *Fleet) AwaitReturn() Cost { return f.do(stepReturn) }
 
 // AwaitOpen returns when each host has proved one more grant that is live on it.
 func (f *Fleet) AwaitOpen() Cost { return f.do(stepOpen) }
@@ -136,7 +137,7 @@ func (f *Fleet) wait() (all Cost) {
 		var one Cost
 		line, err := p.from.ReadBytes('\n')
 		f.must(cmp.Or(err, json.Unmarshal(line, &one)))
-		all.CPU, all.Attempts = all.CPU+one.CPU, all.Attempts+one.Attempts
+		all = Cost{all.CPU + one.CPU, all.Attempts + one.Attempts, all.Dials + one.Dials}
 	}
 	return all
 }

@@ -4,9 +4,9 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"net"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -37,12 +37,12 @@ const maxAttempts = 30
 // host is one simulated host.
 type host struct {
 	Host
-	chain    policy.Chain
-	client   *api.Client
-	states   hoststate.Feed
-	sparing  bool
-	attempts atomic.Int32
-	turns    chan struct{} // has an element for each host of the process that connects or reports
+	chain           policy.Chain
+	config          api.Config
+	client          atomic.Pointer[api.Client]
+	endAttempt      atomic.Pointer[context.CancelFunc]
+	states          hoststate.Feed
+	attempts, dials atomic.Int32
 
 	// Each takes one signal that no step has waited for yet; further ones are dropped.
 	connected, opened chan struct{}
@@ -60,24 +60,64 @@ type host struct {
 	signed    []statement.Proof // reports that wait to be sent
 }
 
-func newHost(c Config, chain policy.Chain, enrolled Host, number int, turns chan struct{}) (*host, error) {
+func newHost(c Config, chain policy.Chain, enrolled Host, number int) (*host, error) {
+	h := &host{Host: enrolled, chain: chain, position: c.After, seen: c.Seen, connected: make(chan struct{}, 1),
+		opened: make(chan struct{}, 1), ended: make(chan statement.Hash, 1)}
 	// Brokers limit what one address may do.
 	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 1, byte(number/250), byte(1+number%250))}}
-	client, err := api.NewClient(api.Config{Policy: chain.Current(), Address: c.Address, Identity: enrolled.Identity,
-		Blocks: broker.BlocksDigest(nil), Dial: dialer.DialContext})
-	return &host{Host: enrolled, chain: chain, client: client, position: c.After, seen: c.Seen, turns: turns,
-		sparing: c.Sparing, connected: make(chan struct{}, 1), opened: make(chan struct{}, 1),
-		ended: make(chan statement.Hash, 1)}, err
+	h.config = api.Config{Policy: chain.Current(), Address: c.Address, Identity: enrolled.Identity,
+		Blocks: broker.BlocksDigest(nil), Dial: func(ctx context.Context, network, address string) (net.Conn, error) {
+			h.dials.Add(1)
+			conn, err := dialer.DialContext(ctx, network, address)
+			if err == nil && c.Impatient {
+				conn = &impatientConn{Conn: conn}
+			}
+			return conn, err
+		}}
+	return h, h.newClient()
 }
 
-// retry calls try until it succeeds, with the agent's pauses.
-func (h *host) retry(try func() error) {
+// impatientConn hides the byte that a busy broker sends ahead, until more follow.
+type impatientConn struct {
+	net.Conn
+	answered bool
+}
+
+// Read returns at least two bytes the first time.
+func (c *impatientConn) Read(b []byte) (int, error) {
+	if c.answered {
+		return c.Conn.Read(b)
+	}
+	c.answered = true
+	return io.ReadAtLeast(c.Conn, b, 2)
+}
+
+func (h *host) newClient() error {
+	client, err := api.NewClient(h.config)
+	h.client.Store(client)
+	return err
+}
+
+// drop ends the present stream.
+func (h *host) drop() {
+	select {
+	case <-h.connected:
+	default:
+	}
+	(*h.endAttempt.Load())()
+}
+
+// retry calls try until it succeeds, with the agent's pauses. They start again after an attempt that made progress.
+func (h *host) retry(try func() (progressed bool, err error)) {
 	pauses := backoff.Pauses{First: firstPause, Max: lastPause}
 	for n := 1; ; n++ {
 		h.attempts.Add(1)
-		err := try()
+		progressed, err := try()
 		if err == nil {
 			return
+		}
+		if progressed {
+			pauses.Reset()
 		}
 		if n == maxAttempts {
 			exitIf(fmt.Errorf("%s: %w", h.Name, err))
@@ -86,13 +126,20 @@ func (h *host) retry(try func() error) {
 	}
 }
 
-// follow keeps a stream open for ever.
+// follow keeps a stream open for ever. Like the agent, it uses a new client for each attempt.
 func (h *host) follow() {
-	h.turns <- struct{}{}
-	endTurn := sync.OnceFunc(func() { <-h.turns })
 	time.AfterFunc(rand.N(hoststate.Every), h.publishStates)
 	h.publishState()
-	h.retry(func() error { return h.followOnce(endTurn) })
+	h.retry(func() (bool, error) {
+		ctx, end := context.WithCancel(context.Background())
+		h.endAttempt.Store(&end)
+		before, client := h.position, h.client.Load()
+		err := h.followOnce(ctx, client)
+		end()
+		client.Close()
+		exitIf(h.newClient())
+		return h.position != before, err
+	})
 }
 
 func (h *host) publishState() {
@@ -105,14 +152,14 @@ func (h *host) publishStates() {
 }
 
 // followOnce reads one stream until it fails.
-func (h *host) followOnce(endTurn func()) error {
-	h.proveNewRecord()
-	stream, err := h.client.WatchAsHost(context.Background(), h.position, &h.states)
+func (h *host) followOnce(ctx context.Context, client *api.Client) error {
+	h.proveNewRecord(ctx, client)
+	stream, err := client.WatchAsHost(ctx, h.position, &h.states)
 	if err != nil {
 		return err
 	}
 	defer stream.Close()
-	for {
+	for synced := false; ; {
 		line, err := stream.NextLine()
 		if err != nil {
 			return err
@@ -133,10 +180,11 @@ func (h *host) followOnce(endTurn func()) error {
 			signal(h.opened, struct{}{})
 		case frame.Ended != nil:
 			signal(h.ended, frame.Ended.Request)
-		case frame.Beat != 0 && h.takeCheckpoint([]byte(frame.Checkpoint), h.client.Record(context.Background())) == nil:
-			h.hadBeat = true
-			endTurn()
-			signal(h.connected, struct{}{})
+		case frame.Beat != 0 && h.takeCheckpoint([]byte(frame.Checkpoint), client.Record(ctx)) == nil:
+			if !synced {
+				signal(h.connected, struct{}{})
+			}
+			h.hadBeat, synced = true, true
 		}
 	}
 }
@@ -150,23 +198,28 @@ func signal[T any](to chan T, value T) {
 
 // proveNewRecord proves the record before the stream, which then uses the same connection. After an error the first
 // beat's checkpoint is proved.
-func (h *host) proveNewRecord() {
+func (h *host) proveNewRecord(ctx context.Context, client *api.Client) {
 	if h.seen == nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), proveTimeout)
+	ctx, cancel := context.WithTimeout(ctx, proveTimeout)
 	defer cancel()
-	source := h.client.RecordOnce(ctx)
+	source := client.RecordOnce(ctx)
 	if text, err := source(audit.PathCheckpoint); err == nil {
-		_ = h.takeCheckpoint(text, source)
+		_ = h.proveCheckpoint(text, source)
 	}
 }
 
-// takeCheckpoint proves that the record continues the one that was seen, at most once in provePause.
+// takeCheckpoint is proveCheckpoint, at most once in provePause.
 func (h *host) takeCheckpoint(text []byte, source audit.Source) error {
-	if time.Since(h.provedAt) < provePause || h.sparing && !h.provedAt.IsZero() {
+	if time.Since(h.provedAt) < provePause {
 		return nil
 	}
+	return h.proveCheckpoint(text, source)
+}
+
+// proveCheckpoint proves that the audit log continues the one that was seen.
+func (h *host) proveCheckpoint(text []byte, source audit.Source) error {
 	shown, err := audit.Open(text, h.chain.Deployment(), h.chain.Current().LogKeys())
 	if err == nil && h.seen != nil {
 		err = audit.Extends(source, *h.seen, shown.LogHead)
@@ -198,9 +251,7 @@ func (h *host) prove(d broker.Dossier) error {
 // reportEnd signs and files the report that the last ended grant is over here. It needs a second connection, which it
 // closes afterwards: a broker under test may have no more files than for the streams and a few others.
 func (h *host) reportEnd() {
-	h.turns <- struct{}{}
-	defer func() { <-h.turns }()
-	defer h.client.Close()
+	defer h.client.Load().Close()
 	signer, err := ssh.NewSignerFromSigner(h.Identity)
 	exitIf(err)
 	now := brokertest.Now()
@@ -209,8 +260,12 @@ func (h *host) reportEnd() {
 		Sequence: h.sequence, What: statement.GrantEnded, Grant: string(broker.StemOf(h.lastEnded).Grant()),
 		Service: "pim-hostd", At: now, Why: "revoked"}, signer)
 	exitIf(err)
-	h.retry(func() error {
-		_, err := h.client.Submit(context.Background(), proof)
-		return err
+	h.submit(proof)
+}
+
+func (h *host) submit(proof statement.Proof) {
+	h.retry(func() (bool, error) {
+		_, err := h.client.Load().Submit(context.Background(), proof)
+		return false, err
 	})
 }

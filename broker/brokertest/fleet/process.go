@@ -2,7 +2,6 @@ package fleet
 
 import (
 	"bufio"
-	"cmp"
 	"encoding/json"
 	"fmt"
 	"os"
@@ -67,10 +66,10 @@ func newHosts(line []byte) ([]*host, error) {
 			chain, err = chain.Advance(proof)
 		}
 	}
-	hosts, turns := make([]*host, len(o.Hosts)), make(chan struct{}, cmp.Or(o.AtOnce, len(o.Hosts)))
+	hosts := make([]*host, len(o.Hosts))
 	for i := range hosts {
 		if err == nil {
-			hosts[i], err = newHost(o.Config, chain, o.Hosts[i], o.First+i, turns)
+			hosts[i], err = newHost(o.Config, chain, o.Hosts[i], o.First+i)
 		}
 	}
 	return hosts, err
@@ -84,6 +83,8 @@ func take(s step, hosts []*host) (cost Cost) {
 		switch s {
 		case stepConnect:
 			go h.follow()
+		case stepDrop:
+			h.drop()
 		case stepReport:
 			reporting.Go(h.reportEnd)
 		default:
@@ -93,7 +94,7 @@ func take(s step, hosts []*host) (cost Cost) {
 	reporting.Wait()
 	for _, h := range hosts {
 		switch s {
-		case stepConnect:
+		case stepConnect, stepDrop, stepReturn:
 			<-h.connected
 		case stepOpen:
 			<-h.opened
@@ -101,6 +102,7 @@ func take(s step, hosts []*host) (cost Cost) {
 			h.lastEnded = <-h.ended
 		}
 		cost.Attempts += int(h.attempts.Swap(0))
+		cost.Dials += int(h.dials.Swap(0))
 	}
 	cost.CPU = CPUTime() - before
 	return cost

@@ -1,7 +1,6 @@
 package fleet
 
 import (
-	"context"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -47,10 +46,7 @@ func (h *host) takeRunStep(s step) {
 		}
 	case stepSend:
 		for _, proof := range h.signed {
-			h.retry(func() error {
-				_, err := h.client.Submit(context.Background(), proof)
-				return err
-			})
+			h.submit(proof)
 		}
 		h.signed = nil
 	}
