@@ -18,13 +18,18 @@ import (
 // ErrNoKey says that none of the given keys signed a token. The provider may have a new one.
 var ErrNoKey = errors.New("the token is not signed by any known key of the identity provider")
 
-// Token is a well-formed token. Its claims are anybody's word until Verify has succeeded.
+// Token is a well-formed token. Its claims are anybody's word until Verify has succeeded. Callers share the
+// claims and must not change them.
 type Token struct {
 	Claims
 	HasInvalidText bool // some claim is not valid Unicode; its Text is empty
 
-	signed *jose.JSONWebSignature
+	compact  string
+	keyID    string
+	signedBy *Key // nil unless the token comes from the cache
 }
+
+var algorithms = []jose.SignatureAlgorithm{jose.RS256, jose.ES256}
 
 // Parse reads a token in compact form that is signed with RS256 or ES256. It refuses a claim that is there twice.
 func Parse(compact string) (Token, error) {
@@ -33,7 +38,10 @@ func Parse(compact string) (Token, error) {
 			"fewer groups", len(compact),
 			statement.MaxToken)
 	}
-	signed, err := jose.ParseSignedCompact(compact, []jose.SignatureAlgorithm{jose.RS256, jose.ES256})
+	if t, found := verified.get(compact); found {
+		return t, nil
+	}
+	signed, err := jose.ParseSignedCompact(compact, algorithms)
 	var other *jose.ErrUnexpectedSignatureAlgorithm
 	if errors.As(err, &other) {
 		return Token{}, fmt.Errorf("its algorithm is %.20q, but must be RS256 or ES256", string(other.Got))
@@ -42,7 +50,7 @@ func Parse(compact string) (Token, error) {
 		return Token{}, fmt.Errorf("it is not a signed JWT: %.200q", err.Error())
 	}
 	payload := jsontext.Value(signed.UnsafePayloadWithoutVerification())
-	t := Token{HasInvalidText: !payload.IsValid(), signed: signed}
+	t := Token{HasInvalidText: !payload.IsValid(), compact: compact, keyID: signed.Signatures[0].Header.KeyID}
 	if err := json.Unmarshal(payload, &t.Claims, anyText); err != nil {
 		return Token{}, fmt.Errorf("cannot parse its claims: %.200q", err.Error())
 	}
@@ -51,18 +59,31 @@ func Parse(compact string) (Token, error) {
 
 // Verify returns the key that signed the token, or ErrNoKey. The token's key id only saves trying the other keys.
 func (t Token) Verify(keys []Key) (Key, error) {
-	id := t.signed.Signatures[0].Header.KeyID
 	for _, key := range keys {
-		if id != "" && key.ID != "" && key.ID != id {
+		if t.keyID != "" && key.ID != "" && key.ID != t.keyID {
 			continue
 		}
-		public, err := key.Parse()
-		if err != nil {
-			continue
+		if t.signedBy != nil && *t.signedBy == key {
+			return key, nil
 		}
-		if _, err := t.signed.Verify(public); err == nil {
+		if t.checkSignature(key) == nil {
+			t.signedBy = new(key)
+			verified.put(t)
 			return key, nil
 		}
 	}
 	return Key{}, ErrNoKey
+}
+
+func (t Token) checkSignature(key Key) error {
+	public, err := key.Parse()
+	if err != nil {
+		return err
+	}
+	signed, err := jose.ParseSignedCompact(t.compact, algorithms)
+	if err != nil {
+		return err
+	}
+	_, err = signed.Verify(public)
+	return err
 }

@@ -1,0 +1,35 @@
+package idtoken
+
+import "sync"
+
+// maxVerifiedBytes limits the total length of the tokens in the cache.
+const maxVerifiedBytes = 2 << 20
+
+// verifiedTokens caches tokens whose signature was valid, by their exact text. Every message of an SSO session carries
+// the same token, and the rules check it again with each later message about the same grant. Verify still requires the
+// signing key to be among its arguments, so the cache never changes a result.
+type verifiedTokens struct {
+	mu     sync.Mutex // guards tokens and bytes
+	tokens map[string]Token
+	bytes  int
+}
+
+var verified verifiedTokens
+
+func (v *verifiedTokens) get(compact string) (Token, bool) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	t, found := v.tokens[compact]
+	return t, found
+}
+
+// put empties the cache first if it is full.
+func (v *verifiedTokens) put(t Token) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if v.tokens == nil || v.bytes+len(t.compact) > maxVerifiedBytes {
+		v.tokens, v.bytes = map[string]Token{}, 0
+	}
+	v.tokens[t.compact] = t
+	v.bytes += len(t.compact)
+}
