@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
+	"strings"
 )
 
 // Hash is a sha256. In JSON and text it is 64 lower-case hex digits. All zeros means "none".
@@ -18,7 +19,7 @@ func HashOf(b []byte) Hash { return sha256.Sum256(b) }
 func ParseHash(s string) (Hash, error) {
 	var h Hash
 	if len(s) == 2*len(h) {
-		if _, err := hex.Decode(h[:], []byte(s)); err == nil && h.String() == s {
+		if _, err := hex.Decode(h[:], []byte(s)); err == nil && !strings.ContainsAny(s, "ABCDEF") {
 			return h, nil
 		}
 	}
@@ -32,7 +33,10 @@ func (h Hash) String() string { return hex.EncodeToString(h[:]) }
 func (h Hash) IsZero() bool { return h == Hash{} }
 
 // MarshalText writes 64 lower-case hex digits.
-func (h Hash) MarshalText() ([]byte, error) { return []byte(h.String()), nil }
+func (h Hash) MarshalText() ([]byte, error) { return h.AppendText(nil) }
+
+// AppendText is MarshalText without an allocation.
+func (h Hash) AppendText(b []byte) ([]byte, error) { return hex.AppendEncode(b, h[:]), nil }
 
 // UnmarshalText parses strictly.
 func (h *Hash) UnmarshalText(b []byte) error { return parseInto(h, b, ParseHash) }

@@ -1,6 +1,8 @@
 package statement
 
 import (
+	"bytes"
+	"crypto/ed25519"
 	"crypto/rsa"
 	"encoding/base64"
 	"encoding/hex"
@@ -62,7 +64,20 @@ func KeyOf(public ssh.PublicKey) (Key, error) {
 }
 
 func textOf(public ssh.PublicKey) Key {
-	return Key(public.Type() + " " + base64.StdEncoding.EncodeToString(public.Marshal()))
+	return Key(public.Type() + " " + base64.StdEncoding.EncodeToString(wireForm(public)))
+}
+
+// ed25519Header precedes the point in the wire form of an Ed25519 key (RFC 8709).
+const ed25519Header = "\x00\x00\x00\x0bssh-ed25519\x00\x00\x00\x20"
+
+// wireForm is public.Marshal, without its reflection for the most common type of key.
+func wireForm(public ssh.PublicKey) []byte {
+	if parsed, is := public.(ssh.CryptoPublicKey); is && public.Type() == ssh.KeyAlgoED25519 {
+		if point, is := parsed.CryptoPublicKey().(ed25519.PublicKey); is {
+			return append([]byte(ed25519Header), point...)
+		}
+	}
+	return public.Marshal()
 }
 
 // Public returns the parsed key, and nil for a Key that did not come from ParseKey, KeyOf or decoding.
@@ -112,14 +127,7 @@ func (k *Key) UnmarshalText(b []byte) error { return parseInto(k, b, ParseKeyOrP
 func checkKeyType(public ssh.PublicKey) error {
 	switch public.Type() {
 	case ssh.KeyAlgoED25519:
-		var w struct {
-			Name  string
-			Point []byte
-		}
-		if err := ssh.Unmarshal(public.Marshal(), &w); err != nil {
-			return err
-		}
-		return checkEd25519Point(w.Point)
+		return checkEd25519Point(bytes.TrimPrefix(wireForm(public), []byte(ed25519Header)))
 	case ssh.KeyAlgoSKED25519:
 		var w struct {
 			Name        string

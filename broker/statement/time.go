@@ -57,11 +57,17 @@ func (t Time) String() string {
 }
 
 // MarshalText writes the canonical form; an instant outside the years 1 to 9999 has none.
-func (t Time) MarshalText() ([]byte, error) {
-	if y := t.Std().Year(); y < 1 || y > 9999 {
-		return nil, fmt.Errorf("time %d: outside the years 1 to 9999", int64(t))
+func (t Time) MarshalText() ([]byte, error) { return t.AppendText([]byte{}) }
+
+// AppendText is MarshalText without an allocation.
+func (t Time) AppendText(b []byte) ([]byte, error) {
+	if t == 0 {
+		return b, nil
 	}
-	return []byte(t.String()), nil
+	if y := t.Std().Year(); y < 1 || y > 9999 {
+		return b, fmt.Errorf("time %d: outside the years 1 to 9999", int64(t))
+	}
+	return t.Std().AppendFormat(b, canonicalTime), nil
 }
 
 // UnmarshalText reads the canonical form; empty text is zero.

@@ -41,7 +41,7 @@ var (
 func Verifications() uint64 { return verifications.Load() }
 
 func hashOfSignatures(p Proof) Hash {
-	var all []byte
+	all := make([]byte, 0, 2*len(Hash{})) // stays on the stack
 	for _, signature := range p.Signatures {
 		one := HashOf(signature)
 		all = append(all, one[:]...)
