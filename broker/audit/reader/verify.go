@@ -121,7 +121,11 @@ func (x *verifier) replay(ctx context.Context, r Log, v *Result) error {
 	progress := x.config.Progress("verifying the audit log of "+r.Name, r.Signed.Size-from.Size())
 	defer progress.Done()
 	checks := x.Checks(r)
-	checks.Source, checks.From, checks.Earlier = withProgress(r.Source, progress), from, x.last
+	if r.api != nil {
+		checks.Source = tiles.Prefetch(r.Source, r.api.Record(ctx), r.Signed.Size)
+	}
+	checks.Source = withProgress(checks.Source, progress)
+	checks.From, checks.Earlier = from, x.last
 	x.last, err = verifylog.Verify(checks, nil)
 	v.From = from.Size() - before.Events
 	v.count(addVerified(before, x.last))

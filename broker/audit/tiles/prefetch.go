@@ -1,0 +1,62 @@
+package tiles
+
+import "pim-ssh/broker/audit"
+
+// prefetchDepth is how many files are fetched at a time. An HTTP client keeps two idle connections to a server.
+const prefetchDepth = 2
+
+// fetching is a file that was requested before it was needed.
+type fetching struct {
+	name string
+	data chan []byte // closed without a value after an error
+}
+
+// Prefetch returns source for one goroutine that reads an audit log of size events in order. After each tile or bundle,
+// it fetches the next full ones from remote, which must be safe for concurrent use. Errors come from source alone.
+func Prefetch(source, remote audit.Source, size uint64) audit.Source {
+	var queue []fetching
+	return func(name string) (data []byte, err error) {
+		fetched := false
+		if len(queue) > 0 && queue[0].name == name {
+			data, fetched = <-queue[0].data
+			queue = queue[1:]
+		} else {
+			queue = nil
+		}
+		if !fetched {
+			if data, err = source(name); err != nil {
+				return nil, err
+			}
+		}
+		for len(queue) < prefetchDepth {
+			next, exists := laterFile(name, len(queue)+1, size)
+			if !exists {
+				break
+			}
+			queue = append(queue, startFetch(remote, next))
+		}
+		return data, nil
+	}
+}
+
+// laterFile returns the path of the full tile or bundle that comes so many files after the named one.
+func laterFile(name string, files int, size uint64) (path string, exists bool) {
+	tile, err := parsePath(name)
+	if err != nil || tile.W < audit.Width {
+		return "", false
+	}
+	tile.N += int64(files)
+	path = audit.TilePath(tile)
+	return path, CheckSize(size, path) == nil
+}
+
+func startFetch(remote audit.Source, name string) fetching {
+	f := fetching{name, make(chan []byte, 1)}
+	go func() {
+		defer close(f.data)
+		if data, err := remote(name); err == nil {
+			f.data <- data
+		}
+	}()
+	return f
+}

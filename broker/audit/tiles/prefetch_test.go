@@ -1,0 +1,46 @@
+package tiles
+
+import (
+	"errors"
+	"io/fs"
+	"sync/atomic"
+	"testing"
+)
+
+func TestPrefetchReadsEachFileOnce(t *testing.T) {
+	r := newRecord(t)
+	r.grow(testLeaves(1100))
+	var direct, ahead atomic.Int64
+	counted := func(n *atomic.Int64) func(string) ([]byte, error) {
+		return func(name string) ([]byte, error) {
+			n.Add(1)
+			return r.source()(name)
+		}
+	}
+	_, err := Read(Prefetch(counted(&direct), counted(&ahead), r.head.Size), r.head, func(uint64, []byte) {})
+	if err != nil || ahead.Load() != 6 || int(direct.Load()) != len(r.files)-6 {
+		t.Errorf("of %d files, %d were read directly and %d ahead: %v", len(r.files), direct.Load(), ahead.Load(), err)
+	}
+}
+
+func TestPrefetchFallsBackAfterAnError(t *testing.T) {
+	r := newRecord(t)
+	r.grow(testLeaves(600))
+	missing := func(string) ([]byte, error) { return nil, fs.ErrNotExist }
+	if _, err := Read(Prefetch(r.source(), missing, r.head.Size), r.head, func(uint64, []byte) {}); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestAlteredPrefetchedFilesAreNamed(t *testing.T) {
+	for _, name := range []string{"tile/entries/001", "tile/0/001"} {
+		honest, lying := newRecord(t), newRecord(t)
+		honest.grow(testLeaves(600))
+		lying.grow(testLeaves(600))
+		lying.files[name].Data[5] ^= 1
+		_, err := Read(Prefetch(honest.source(), lying.source(), honest.head.Size), honest.head, func(uint64, []byte) {})
+		if fault, is := errors.AsType[*Fault](err); !is || fault.Where != name {
+			t.Errorf("%s: got %v", name, err)
+		}
+	}
+}
