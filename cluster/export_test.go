@@ -37,7 +37,7 @@ func (n *Node) Held() uint64 { return n.machine.log.Len() }
 func (n *Node) Receive(message raft.RPC) { n.transport.Receive(message) }
 
 // ShowNow shows the state that is there, without asking whether it is the newest.
-func (n *Node) ShowNow(fn func(*fsm.State)) error { return n.showState(context.Background(), nil, fn) }
+func (n *Node) ShowNow(fn func(*fsm.State)) error { return n.showState(nil, fn) }
 
 // Origin is what the node's first policies and its restore are known by.
 func (n *Node) Origin() statement.Hash { return n.founding.Origin }

@@ -64,23 +64,7 @@ func (n *Node) spaceSnapshots(config raft.ReloadableConfig) {
 	}
 }
 
-// announceCommits tells followers of each commit that no further entry follows. Raft would wait 50 to 100 ms.
-func (n *Node) announceCommits() {
-	for grown := n.machine.grows(); ; {
-		select {
-		case <-grown:
-		case <-n.closing:
-			return
-		}
-		grown = n.machine.grows()
-		commit := n.raft.CommitIndex()
-		time.Sleep(announceDelay)
-		if commit == n.raft.CommitIndex() {
-			n.announceCommit()
-		}
-	}
-}
-
+// announceCommit tells followers of the newest commit. If no further entry follows it, raft would wait 50 to 100 ms.
 func (n *Node) announceCommit() {
 	term, commit := n.raft.CurrentTerm(), n.raft.CommitIndex()
 	if n.raft.State() == raft.Leader && n.raft.CurrentTerm() == term {

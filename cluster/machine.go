@@ -37,10 +37,10 @@ type machine struct {
 	mu             sync.RWMutex // guards the fields below
 	state          *fsm.State
 	stored         uint64        // how many of its events are in events.db
-	unstored       [][]byte      // the next batch
+	unstored       [][]byte      // the rest of its events
 	changed        chan struct{} // closed and replaced when the log grows
 	lastApplied    uint64        // the latest raft entry that was applied; 0 until one is
-	moved          chan struct{} // closed and replaced when lastApplied changes
+	moved          chan struct{} // closed and replaced when lastApplied or stored changes
 	cause          error         // why it stopped
 	failed         chan struct{}
 	fetch          fetch          // nil while the disk is being opened
@@ -66,7 +66,6 @@ func (m *machine) setFetch(events fetch, archived fetchCarryover) {
 type applied struct {
 	outcome fsm.Outcome
 	err     error
-	events  uint64 // how many the state had after the command
 }
 
 // Apply decides one committed command and folds its events. Readers are locked out during the fold alone: only this
@@ -83,7 +82,7 @@ func (m *machine) Apply(entry *raft.Log) any {
 		return applied{err: m.stopped()}
 	}
 	m.markApplied(entry.Index)
-	return applied{outcome, err, m.state.Index()}
+	return applied{outcome, err}
 }
 
 // markApplied wakes everybody who waits for a raft entry.
@@ -91,6 +90,11 @@ func (m *machine) markApplied(entry uint64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.lastApplied = entry
+	m.notifyMoved()
+}
+
+// notifyMoved wakes everybody who waits for an entry to be applied or an event to be stored. The caller holds mu.
+func (m *machine) notifyMoved() {
 	close(m.moved)
 	m.moved = make(chan struct{})
 }

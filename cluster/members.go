@@ -164,7 +164,7 @@ func (n *Node) giveVote(ctx context.Context, rise, seats []transport.Seat) bool 
 func (n *Node) hasCaughtUp(ctx context.Context, seat transport.Seat) bool {
 	status, err := n.askStatus(ctx, seat.Name)
 	var own uint64
-	err = errors.Join(err, n.machine.read(func(*fsm.State) { own = n.machine.stored }))
+	err = errors.Join(err, n.machine.read(func(state *fsm.State) { own = state.Index() }))
 	return err == nil && status.Disk == seat.Disk && status.Events+withinReach >= own
 }
 

@@ -51,7 +51,8 @@ type Node struct {
 	room         room
 	distrusted   map[statement.BrokerName]bool // who sent events that were not the leader's; raft's one goroutine's
 	closing      chan struct{}
-	handOverSoon signal // tells watchLeadership to hand over
+	handOverSoon signal      // tells watchLeadership to hand over
+	announcement *time.Timer // calls announceCommit; each commit of a proposal restarts it
 	background   sync.WaitGroup
 	closers      []func() error // in the order to close
 
@@ -150,7 +151,8 @@ func (n *Node) start(config Config, mark string, store *raftboltdb.BoltStore) er
 	}
 	disk := n.machine.disk
 	tuned := n.seams.tune(raftConfig(n.id, config.Log))
-	err = n.startRaft(tuned, storage.NewFailStopLog(seamedLog{n.entries, n.seams}, disk),
+	log := transport.EarlyLog{LogStore: seamedLog{n.entries, n.seams}, Transport: n.transport}
+	err = n.startRaft(tuned, storage.NewFailStopLog(log, disk),
 		storage.FailStopValues{StableStore: storage.CheckedValues{StableStore: seamedVotes{store, n.seams}},
 			Disk: disk}, incomingSnapshots{kept, n})
 	if err != nil {
@@ -161,6 +163,7 @@ func (n *Node) start(config Config, mark string, store *raftboltdb.BoltStore) er
 	}
 	n.admission.Raft.Store(n.raft)
 	n.machine.setFetch(n.fetch, n.fetchCarryover)
+	n.announcement = time.AfterFunc(announceDelay, n.announceCommit)
 	n.transport.Start()
 	if slices.Contains(n.Seats(), transport.Seat{Name: n.name, Disk: transport.SeatOf(n.id).Disk, Votes: true}) &&
 		n.alone() {
@@ -170,7 +173,6 @@ func (n *Node) start(config Config, mark string, store *raftboltdb.BoltStore) er
 	n.background.Go(n.contactMembers)
 	n.background.Go(n.watchRoom)
 	n.background.Go(n.compactEvents)
-	n.background.Go(n.announceCommits)
 	n.background.Go(n.watchCommits)
 	n.closers = append([]func() error{n.stopBackground, func() error { return n.raft.Shutdown().Error() },
 		n.transport.Close}, n.closers...)
@@ -202,6 +204,7 @@ func isAboutAnEntry(cause any) bool {
 func (n *Node) stopBackground() error {
 	close(n.closing)
 	n.background.Wait()
+	n.announcement.Stop()
 	return nil
 }
 
@@ -209,7 +212,7 @@ func (n *Node) stopBackground() error {
 // beyond what was there. Events are as public as the caller makes them: this authorises nothing.
 func (n *Node) Events(index uint64, limit int) ([][]byte, <-chan struct{}, error) {
 	grown := n.machine.grows()
-	events, err := n.machine.log.Read(index, limit)
+	events, err := n.machine.events(index, limit)
 	if errors.Is(err, storage.ErrDamaged) {
 		n.machine.fail(err)
 	}
@@ -221,6 +224,11 @@ func (n *Node) Events(index uint64, limit int) ([][]byte, <-chan struct{}, error
 
 // Sum returns the sum of the first so many events, which there must be: equal sums, equal logs.
 func (n *Node) Sum(events uint64) (statement.Hash, error) {
+	if events > n.machine.log.Len() {
+		if err := n.machine.flush(); err != nil {
+			return statement.Hash{}, unavailable(err)
+		}
+	}
 	if events > n.First() { // a sum that was altered would have its reader doubt everybody else
 		if _, _, err := n.Events(events-1, 1); err != nil {
 			return statement.Hash{}, err

@@ -82,15 +82,10 @@ func (n *Node) apply(ctx context.Context, command fsm.Command) (fsm.Outcome, err
 	if err := await(ctx, future); err != nil {
 		return fsm.Outcome{}, unknown(err)
 	}
+	n.announcement.Reset(announceDelay)
 	answer, isAnswer := future.Response().(applied)
 	if !isAnswer {
 		return fsm.Outcome{}, unknown(fmt.Errorf("unexpected response from raft: %v", future.Response()))
-	}
-	if command.Kind == fsm.FileRequest && answer.err == nil && answer.outcome.Grant == "" {
-		return answer.outcome, nil // it opens nothing, so raft's log is enough
-	}
-	if err := n.machine.waitForEvents(ctx, answer.events); err != nil {
-		return fsm.Outcome{}, unknown(err)
 	}
 	var refused *broker.Error
 	if answer.err != nil && !errors.As(answer.err, &refused) {

@@ -38,7 +38,7 @@ func (n *Node) ReadLinearizable(ctx context.Context, fn func(*fsm.State)) error 
 	if err == nil {
 		err = n.machine.waitForEvents(ctx, index)
 	}
-	return n.showState(ctx, err, fn)
+	return n.showState(err, fn)
 }
 
 // ReadLinearizableAsLeader is ReadLinearizable on the leader. Any other broker returns fsm.ErrNotLeader at once.
@@ -48,11 +48,11 @@ func (n *Node) ReadLinearizableAsLeader(ctx context.Context, fn func(*fsm.State)
 			Err: fsm.ErrNotLeader}
 	}
 	defer n.announceCommit() // the caller may be a follower that waits for it
-	return n.showState(ctx, n.confirmLeading(ctx), fn)
+	return n.showState(n.confirmLeading(ctx), fn)
 }
 
 // ReadUnconfirmed is ReadLinearizable for the checks before and after a proposal, which the commit confirms. On the
-// leader it asks no majority, and does not wait for the disk.
+// leader it asks no majority.
 func (n *Node) ReadUnconfirmed(ctx context.Context, fn func(*fsm.State)) error {
 	if n.readIfLeading(fn) {
 		return nil
@@ -80,10 +80,10 @@ func (n *Node) isFounded(state *fsm.State) bool {
 }
 
 // showState calls fn with the state, unless err is set.
-func (n *Node) showState(ctx context.Context, err error, fn func(*fsm.State)) error {
+func (n *Node) showState(err error, fn func(*fsm.State)) error {
 	empty := false
 	if err == nil {
-		err = n.machine.show(ctx, func(state *fsm.State) {
+		err = n.machine.read(func(state *fsm.State) {
 			if empty = !n.isFounded(state); !empty {
 				fn(state)
 			}
@@ -102,7 +102,7 @@ func (n *Node) showState(ctx context.Context, err error, fn func(*fsm.State)) er
 // Only the record is made from it. Before a restore is filed the state is empty, so that the copy is not signed as a
 // record.
 func (n *Node) ReadStale(fn func(*fsm.State)) error {
-	return n.machine.show(context.Background(), func(state *fsm.State) {
+	return n.machine.readStored(func(state *fsm.State) {
 		if state.Epoch().Number < n.founding.Epoch {
 			state = fsm.NewState()
 		}

@@ -34,10 +34,19 @@ func TestFailedWriteStopsTheNode(t *testing.T) {
 			if err := node.raft.Barrier(0).Error(); err != nil {
 				t.Fatal(err)
 			}
+			if err := node.machine.flush(); err != nil {
+				t.Fatal(err)
+			}
+			_, events := l.digest()
+			want := broker.Unavailable
+			if at == PointEvents { // the command is in raft's log, so it is answered before this write
+				want = broker.Missing
+				events++
+			}
 			failing = true
 			if at == PointSnapshot {
 				node.raft.Snapshot().Error()
-			} else if _, err := l.propose(l.refusal()); broker.KindOf(err) != broker.Unavailable {
+			} else if _, err := l.propose(l.refusal()); broker.KindOf(err) != want {
 				t.Errorf("it answered %v", err)
 			}
 			<-node.Failed()
@@ -51,6 +60,9 @@ func TestFailedWriteStopsTheNode(t *testing.T) {
 			l.close()
 			if _, err := Open(l.config()); !errors.Is(err, storage.ErrDamaged) {
 				t.Errorf("the next start says %v", err)
+			}
+			if _, saved := l.salvage(); uint64(len(saved)) != events {
+				t.Errorf("an export has %d of %d events", len(saved), events)
 			}
 			if _, err := os.Stat(l.file("damaged")); err != nil {
 				t.Error(err)

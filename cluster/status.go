@@ -15,7 +15,7 @@ func (n *Node) Disk() statement.Disk { return n.admission.Disk }
 // Status returns what this node answers to another one.
 func (n *Node) Status() transport.Status {
 	said := transport.Status{Disk: n.admission.Disk, Now: n.now(), Low: n.Low()}
-	_ = n.machine.read(func(*fsm.State) { said.Events = n.machine.stored }) // a node that failed has nothing to say
+	_ = n.machine.read(func(state *fsm.State) { said.Events = state.Index() }) // a node that failed has nothing to say
 	return said
 }
 

@@ -11,12 +11,12 @@ import (
 	"pim-ssh/cluster/storage"
 )
 
-// Events go to events.db in batches, behind the fold: raft's log has their commands on a majority of the disks already.
-// Reads, streams and answers wait for the batch. ReadUnconfirmed does not, nor does the answer to a request that opens
-// nothing.
+// Events go to events.db in batches, after the fold. Raft's log already has their commands on a majority of the disks,
+// and recreates them after a crash, so answers, reads and streams do not wait for the batch. Snapshots, checkpoints and
+// sums do wait, because the next start compares them with events.db.
 const (
-	storeDelay  = 25 * time.Millisecond // how long a batch grows while nobody waits for it
-	maxUnstored = 4096                  // beyond this, Apply waits
+	storeDelay  = 100 * time.Millisecond // how long a batch grows while nobody waits for it
+	maxUnstored = 4096                   // beyond this, Apply waits
 )
 
 // signal wakes one goroutine, now or when it next waits.
@@ -49,9 +49,10 @@ func (m *machine) fold(kind fsm.CommandKind, events []event.Event, leaves [][]by
 		m.seams.evolve(m.state, event)
 	}
 	m.unstored = append(m.unstored, leaves...)
+	m.notifyGrown()
 	m.mu.Unlock()
 	m.folded.set()
-	return m.waitForEvents(context.Background(), max(m.state.Index(), maxUnstored)-maxUnstored)
+	return m.waitForStored(max(m.state.Index(), maxUnstored) - maxUnstored)
 }
 
 // append stores events. It may run beside catchUp, which stores events of an incoming snapshot.
@@ -82,6 +83,7 @@ func (m *machine) storeEvents(stop <-chan struct{}) {
 		}
 		select {
 		case <-m.awaited:
+		case <-stop:
 		case <-time.After(storeDelay):
 		}
 		m.storeBatch()
@@ -89,10 +91,9 @@ func (m *machine) storeEvents(stop <-chan struct{}) {
 }
 
 func (m *machine) storeBatch() {
-	m.mu.Lock()
+	m.mu.RLock()
 	index, batch := m.stored, m.unstored
-	m.unstored = nil
-	m.mu.Unlock()
+	m.mu.RUnlock()
 	if len(batch) == 0 || m.stopped() != nil {
 		return
 	}
@@ -104,19 +105,33 @@ func (m *machine) storeBatch() {
 		return
 	}
 	m.stored += uint64(len(batch))
-	m.notifyGrown()
+	m.unstored = slices.Clone(m.unstored[len(batch):])
+	m.notifyMoved()
 }
 
-// waitForEvents waits until so many events are folded and stored.
+// events returns at most limit events from index on, whether or not they are stored yet.
+func (m *machine) events(index uint64, limit int) ([][]byte, error) {
+	m.mu.RLock()
+	first, unstored := m.stored, m.unstored
+	m.mu.RUnlock()
+	events, err := m.log.Read(index, limit)
+	next := index + uint64(len(events))
+	if err != nil || len(events) >= limit || next < first || next >= first+uint64(len(unstored)) {
+		return events, err
+	}
+	unstored = unstored[next-first:]
+	return append(events, unstored[:min(len(unstored), limit-len(events))]...), nil
+}
+
+// waitForEvents waits until so many events are folded.
 func (m *machine) waitForEvents(ctx context.Context, events uint64) error {
 	for {
 		m.mu.RLock()
-		have, changed := m.stored, m.changed
+		have, changed := m.state.Index(), m.changed
 		m.mu.RUnlock()
 		if have >= events {
 			return nil
 		}
-		m.awaited.set()
 		select {
 		case <-changed:
 		case <-m.failed:
@@ -127,14 +142,32 @@ func (m *machine) waitForEvents(ctx context.Context, events uint64) error {
 	}
 }
 
-// show calls fn with the state, and returns when all events of that state are stored.
-func (m *machine) show(ctx context.Context, fn func(*fsm.State)) error {
+// waitForStored waits until so many events are in events.db. They must be folded already.
+func (m *machine) waitForStored(events uint64) error {
+	for {
+		m.mu.RLock()
+		have, moved := m.stored, m.moved
+		m.mu.RUnlock()
+		if have >= events {
+			return nil
+		}
+		m.awaited.set()
+		select {
+		case <-moved:
+		case <-m.failed:
+			return m.cause
+		}
+	}
+}
+
+// readStored calls fn with the state, and returns when all events of that state are stored.
+func (m *machine) readStored(fn func(*fsm.State)) error {
 	var seen uint64
 	if err := m.read(func(state *fsm.State) { seen = state.Index(); fn(state) }); err != nil {
 		return err
 	}
-	return m.waitForEvents(ctx, seen)
+	return m.waitForStored(seen)
 }
 
 // flush returns when all that is folded is stored.
-func (m *machine) flush() error { return m.show(context.Background(), func(*fsm.State) {}) }
+func (m *machine) flush() error { return m.readStored(func(*fsm.State) {}) }

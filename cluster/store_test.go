@@ -1,6 +1,8 @@
 package cluster
 
 import (
+	"fmt"
+	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -46,4 +48,33 @@ func isClosed(c <-chan struct{}) bool {
 	default:
 		return false
 	}
+}
+
+func TestEventsAreTheSameBeforeAndAfterTheyAreStored(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newSingleNode(t)
+		for range 3 {
+			l.propose(l.refusal())
+		}
+		_, count := l.digest()
+		everyRange := func() (all []string) {
+			for index := range count + 2 {
+				for limit := range int(count) + 2 {
+					events, _, err := l.node.Events(index, limit)
+					all = append(all, fmt.Sprintf("%q %v", events, err))
+				}
+			}
+			return all
+		}
+		before := everyRange()
+		if l.node.Held() == count {
+			t.Fatal("all events are stored already")
+		}
+		if _, err := l.node.Sum(count); err != nil || l.node.Held() != count {
+			t.Fatalf("Sum returned with %d of %d events stored: %v", l.node.Held(), count, err)
+		}
+		if !slices.Equal(before, everyRange()) {
+			t.Error("storing changed what Events returns")
+		}
+	})
 }

@@ -26,7 +26,7 @@ func fileUntilDead(c *Cluster, node *cluster.Node, isDead func() bool) map[uint6
 		callers.Go(func() {
 			for !isDead() {
 				p := d.Ask("alice", "web-deploy", "web1", 60, d.Keys["alice"], nil)
-				if i%2 == 0 { // it stays pending, and is answered before its batch is stored
+				if i%2 == 0 { // it stays pending
 					p = d.Ask("alice", "db-admin", "db1", 60, d.Keys["alice"], nil)
 				}
 				command, _ := fsm.CommandFor(p, 0) // after an error nothing is answered

@@ -8,7 +8,7 @@ const (
 	recentMaxBytes = 16 << 20
 )
 
-// recentEvents keeps the newest events in memory after they were read and checked. Ten thousand streams read each new
+// recentEvents keeps the newest events in memory after they were stored or checked. Ten thousand streams read each new
 // event at about the same time. Readers share the bytes and must not change them.
 type recentEvents struct {
 	mu    sync.RWMutex // guards bytes and slots
@@ -37,7 +37,7 @@ func (t *recentEvents) read(index uint64, n int) [][]byte {
 	return found
 }
 
-// add remembers events that were read. When there is no room for them, it begins anew.
+// add remembers events. When there is no room for them, it begins anew.
 func (t *recentEvents) add(index uint64, events [][]byte) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

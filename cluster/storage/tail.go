@@ -49,11 +49,7 @@ func (l *EventLog) appendToTail(events [][]byte) error {
 	if err != nil {
 		return err
 	}
-	for i, value := range values {
-		if isMember(value) { // several readers are about to ask for it
-			l.recent.add(index+uint64(i), events[i:i+1])
-		}
-	}
+	l.recent.add(index, events) // several readers are about to ask for them
 	l.sum = sum
 	l.size.Store(index + uint64(len(events)))
 	return nil

@@ -41,8 +41,23 @@ func (a *Answers) put(id raft.ServerID, answer answered) {
 	}
 }
 
-// AppendEntries sends raft's request, and notes the answer in Answers before raft sees it.
+// AppendEntries sends raft's request, unless its entries were sent early.
 func (t *Transport) AppendEntries(id raft.ServerID, to raft.ServerAddress, request *raft.AppendEntriesRequest,
+	response *raft.AppendEntriesResponse) (err error) {
+	if early := t.takeEarly(id, request); early != nil && !t.hasResigned(request.Term) {
+		request = &early.request // its commit index may be lower
+		*response, err = early.response, early.err
+	} else {
+		err = t.send(id, to, request, response)
+	}
+	if err == nil && response.Success && len(request.Entries) > 0 {
+		t.noteAccepted(id, to, *request)
+	}
+	return err
+}
+
+// send sends a request, and notes the answer in Answers before raft sees it.
+func (t *Transport) send(id raft.ServerID, to raft.ServerAddress, request *raft.AppendEntriesRequest,
 	response *raft.AppendEntriesResponse) error {
 	if t.hasResigned(request.Term) {
 		return errResigned
@@ -51,9 +66,6 @@ func (t *Transport) AppendEntries(id raft.ServerID, to raft.ServerAddress, reque
 	err := t.NetworkTransport.AppendEntries(id, to, request, response)
 	if err == nil && response.Success {
 		t.Answers.put(id, answered{number, request.Term})
-		if len(request.Entries) > 0 {
-			t.noteAccepted(id, to, *request)
-		}
 	}
 	return err
 }

@@ -19,6 +19,7 @@ type follower struct {
 	// next is an empty request after the last entry that the follower took, with the commit index that it knows.
 	next    raft.AppendEntriesRequest
 	sending bool
+	early   *earlyAppend // nil once raft has sent entries itself
 }
 
 // AnnounceCommit sends followers the empty AppendEntries request that raft itself sends after its CommitTimeout. The
