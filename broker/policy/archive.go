@@ -2,6 +2,7 @@ package policy
 
 import (
 	"regexp"
+	"sync"
 
 	"pim-ssh/broker/statement"
 )
@@ -14,7 +15,9 @@ type Archive struct {
 	Keep statement.Seconds `json:"keep"`
 }
 
-var archiveForm = regexp.MustCompile(`^(/|s3://[a-z0-9][a-z0-9.-]{1,61}[a-z0-9](/|$))`)
+var archiveForm = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^(/|s3://[a-z0-9][a-z0-9.-]{1,61}[a-z0-9](/|$))`)
+})
 
 func (c *checker) checkArchive() {
 	a, path := c.doc.Archive, at("archive")
@@ -22,7 +25,7 @@ func (c *checker) checkArchive() {
 		return
 	}
 	c.checkVersion(path, 5)
-	if !archiveForm.MatchString(a.At) || statement.CheckText(a.At, 500) != nil {
+	if !archiveForm().MatchString(a.At) || statement.CheckText(a.At, 500) != nil {
 		c.report(below(path, "at"), "must be an absolute path, or s3://BUCKET/PREFIX")
 	}
 	if a.Keep < 1 || a.Keep > MaxKeep {

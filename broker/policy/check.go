@@ -16,7 +16,7 @@ const MaxWindow statement.Seconds = 7 * 24 * 3600
 
 // nameGrammar is compiled on first use, because every run of a command initialises this package.
 var nameGrammar = sync.OnceValue(func() *regexp.Regexp {
-	return regexp.MustCompile(`^[a-z][a-z0-9-]{0,62}$`)
+	return regexp.MustCompile(`^[a-z][a-z0-9-]*$`) // a counted repeat would be slow to compile
 })
 
 // reserved accounts belong to the machine, not to a person.
@@ -211,7 +211,7 @@ func (d *Document) accountsOfRoles() map[statement.Account]statement.RoleName {
 func (c *checker) checkGroups() {
 	for _, group := range slices.Sorted(maps.Keys(c.doc.Groups)) {
 		path := at("groups", string(group))
-		if !nameGrammar().MatchString(string(group)) {
+		if len(group) > 63 || !nameGrammar().MatchString(string(group)) {
 			c.report(path, "group %q must be lower-case letters, digits and -, starting with a letter", group)
 		}
 		if _, clash := c.doc.People[statement.Person(group)]; clash {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"pim-ssh/broker/statement"
 )
@@ -15,11 +16,13 @@ import (
 type Page string
 
 // The last label begins with a letter, because browsers make no passkey for an address.
-var pageForm = regexp.MustCompile(`^https://((?:[a-z0-9-]{1,63}\.){0,9}[a-z][a-z0-9-]{0,62})(?::([1-9][0-9]{0,4}))?$`)
+var pageForm = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^https://((?:[a-z0-9-]{1,63}\.){0,9}[a-z][a-z0-9-]{0,62})(?::([1-9][0-9]{0,4}))?$`)
+})
 
 // ParsePage reads a page's origin.
 func ParsePage(s string) (Page, error) {
-	parts := pageForm.FindStringSubmatch(s)
+	parts := pageForm().FindStringSubmatch(s)
 	if parts != nil {
 		if port, _ := strconv.Atoi(parts[2]); port != 443 && port < 1<<16 {
 			return Page(s), nil
@@ -31,7 +34,7 @@ func ParsePage(s string) (Page, error) {
 
 // Host returns the page's host name, which is the relying party of its passkeys; "" if there is no page.
 func (p Page) Host() string {
-	if parts := pageForm.FindStringSubmatch(string(p)); parts != nil {
+	if parts := pageForm().FindStringSubmatch(string(p)); parts != nil {
 		return parts[1]
 	}
 	return ""

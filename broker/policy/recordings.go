@@ -2,6 +2,7 @@ package policy
 
 import (
 	"regexp"
+	"sync"
 
 	"pim-ssh/broker/statement"
 )
@@ -33,7 +34,9 @@ const (
 	MaxKeep       = 3660 * statement.Day
 )
 
-var recipientForm = regexp.MustCompile(`^age1[02-9ac-hj-np-z]{58}$`)
+var recipientForm = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^age1[02-9ac-hj-np-z]{58}$`)
+})
 
 func (c *checker) checkRecord(path []string, role Role) {
 	switch {
@@ -59,7 +62,7 @@ func (c *checker) checkRecordings() {
 		c.report(below(path, "recipients"), "must list 1 to %d keys", MaxRecipients)
 	}
 	for _, recipient := range r.Recipients {
-		if !recipientForm.MatchString(string(recipient)) {
+		if !recipientForm().MatchString(string(recipient)) {
 			c.report(below(path, "recipients"), "must be age public keys, which begin with age1") // it may be a secret
 		}
 	}

@@ -2,7 +2,6 @@ package text
 
 import (
 	"cmp"
-	"regexp"
 	"strconv"
 
 	"pim-ssh/broker/statement"
@@ -37,12 +36,12 @@ func DurationInOneUnit(d statement.Seconds) string {
 }
 
 var (
-	durationForm = regexp.MustCompile(`^(?:(\d{1,7})d)?(?:(\d{1,7})h)?(?:(\d{1,7})m)?(?:(\d{1,7})s)?$`)
+	durationForm = LazyRegexp(`^(?:(\d{1,7})d)?(?:(\d{1,7})h)?(?:(\d{1,7})m)?(?:(\d{1,7})s)?$`)
 )
 
 // ParseDuration reads whole numbers with ever smaller units: 90m, 1h30m, 2d. The caller checks the range.
 func ParseDuration(written string) (d statement.Seconds, ok bool) {
-	counts := durationForm.FindStringSubmatch(written)
+	counts := durationForm().FindStringSubmatch(written)
 	if counts == nil || written == "" {
 		return 0, false
 	}

@@ -60,9 +60,26 @@ Run "pim-ssh COMMAND --help" for examples and flags. Add --json for JSON output.
 // constructor makes a command. A cobra command has one parent, so one with two spellings is made twice.
 type constructor func(*cli.Env) *cobra.Command
 
+// sshHooks returns the commands that ssh runs before each connection.
+func sshHooks(env *cli.Env) []*cobra.Command {
+	return []*cobra.Command{hidden(ssh.KnownHostsCommand(env)), hidden(ssh.MatchCommand(env, requests.Requester(env)))}
+}
+
+// commandsFor returns a tree that can run these arguments. ssh does not have to wait for the whole tree to be built.
+func commandsFor(env *cli.Env, args []string) *cobra.Command {
+	for _, hook := range sshHooks(env) {
+		if len(args) > 0 && args[0] == hook.Name() {
+			root := rootCommand(env)
+			root.AddCommand(hook)
+			cli.Finish(root, env)
+			return root
+		}
+	}
+	return commands(env)
+}
+
 // commands returns the tree of all commands.
 func commands(env *cli.Env) *cobra.Command {
-	env.SignIn = login.OnDemand
 	root := rootCommand(env)
 	inbox := requests.InboxCommand(env, block.WarnStewards)
 	status := requests.StatusCommand(env)
@@ -100,14 +117,16 @@ func commands(env *cli.Env) *cobra.Command {
 	root.AddCommand(users.Command(env), browser, hidden(mobile.Command(env)))
 
 	for _, cmd := range []*cobra.Command{requests.WithdrawCommand(env), requests.ReturnCommand(env), block.KeyCommand(env),
-		block.SubjectCommand(env), versionCommand(env), ssh.KnownHostsCommand(env), ssh.MatchCommand(env, requests.Requester(env))} {
+		block.SubjectCommand(env), versionCommand(env)} {
 		root.AddCommand(hidden(cmd))
 	}
+	root.AddCommand(sshHooks(env)...)
 	cli.Finish(root, env)
 	return root
 }
 
 func rootCommand(env *cli.Env) *cobra.Command {
+	env.SignIn = login.OnDemand
 	root := &cobra.Command{
 		Use:               "pim-ssh",
 		Version:           versionText(),

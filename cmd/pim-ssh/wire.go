@@ -36,7 +36,7 @@ func run(env *cli.Env, args []string) int {
 	ctx, stop := interruptible(context.Background())
 	defer stop()
 	env.OpenTerminal()
-	root := commands(env)
+	root := commandsFor(env, args)
 	root.SetArgs(hostFirst(args))
 	patience := cleanupTime
 	if cmd, _, err := root.Find(args); err == nil && cmd.Name() == "pipeline" {

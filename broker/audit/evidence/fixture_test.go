@@ -181,7 +181,7 @@ func (s *story) folder() fstest.MapFS {
 func (s *story) signAgain(files fstest.MapFS, person statement.Person, policy statement.PolicyRef) {
 	list := sums{}
 	for name, file := range files {
-		if listedName.MatchString(name) {
+		if listedName().MatchString(name) {
 			list[name] = statement.HashOf(file.Data)
 		}
 	}

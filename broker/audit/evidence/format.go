@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -15,6 +14,7 @@ import (
 	"pim-ssh/broker/audit/verdict"
 	"pim-ssh/broker/recording/verify"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/text"
 )
 
 // Kind is that of the manifest. Its signature counts for no statement.
@@ -52,7 +52,7 @@ const (
 // No name comes from people or hosts, so each is valid and distinct on every file system.
 var (
 	directories = []string{"checkpoints", "events", "policy", "recordings", "removals", "statements"}
-	listedName  = regexp.MustCompile(`^(README\.txt|allowed_signers|contents\.json|(` + strings.Join(directories, "|") +
+	listedName  = text.LazyRegexp(`^(README\.txt|allowed_signers|contents\.json|(` + strings.Join(directories, "|") +
 		`)/[0-9]{1,20}(\.[a-z0-9-]{1,20}){1,3})$`)
 )
 
@@ -129,7 +129,7 @@ func parseSums(text []byte) (sums, error) {
 		digits, name, _ := strings.Cut(strings.TrimSuffix(line, "\n"), "  ")
 		hash, err := statement.ParseHash(digits)
 		switch {
-		case err != nil || !listedName.MatchString(name) || name <= previous:
+		case err != nil || !listedName().MatchString(name) || name <= previous:
 			return nil, fmt.Errorf("line %d: expected a SHA-256 hash and the name of an evidence file, sorted by name", len(s)+1)
 		case len(s) == maxFiles:
 			return nil, fmt.Errorf("it lists more than %d files", maxFiles)

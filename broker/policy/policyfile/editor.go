@@ -2,12 +2,13 @@ package policyfile
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/goccy/go-yaml/ast"
 	"github.com/goccy/go-yaml/token"
+
+	"pim-ssh/broker/text"
 )
 
 // Editor changes a policy.yaml in place: every byte that a change does not concern stays. Printing the parser's tree
@@ -32,7 +33,7 @@ func NewEditor(name string, text []byte) *Editor {
 // Text returns the changed file in UTF-8 with LF. The caller parses it, to check the policy's rules.
 func (e *Editor) Text() ([]byte, error) { return []byte(e.text), e.err }
 
-var doubleQuoted = regexp.MustCompile(`(?s)"(?:[^"\\]|\\.)*"`)
+var doubleQuoted = text.LazyRegexp(`(?s)"(?:[^"\\]|\\.)*"`)
 
 // load parses a text and finds each token in it: the lexer's own offsets drift after comments.
 func (e *Editor) load(text string) {
@@ -47,7 +48,7 @@ func (e *Editor) load(text string) {
 	for _, t := range r.Tokens {
 		written := strings.TrimSpace(t.Origin)
 		if t.Type == token.DoubleQuoteType { // Origin is incomplete if there is an escape such as \u00a0
-			written = doubleQuoted.FindString(e.text[end:])
+			written = doubleQuoted().FindString(e.text[end:])
 		}
 		gap, _, found := strings.Cut(e.text[end:], written)
 		if !found || strings.TrimSpace(gap) != "" {
@@ -122,8 +123,8 @@ func (e *Editor) add(to ast.Node, item string) {
 }
 
 var (
-	commaAfter  = regexp.MustCompile(`^\s*, *`)
-	commaBefore = regexp.MustCompile(`, *$`)
+	commaAfter  = text.LazyRegexp(`^\s*, *`)
+	commaBefore = text.LazyRegexp(`, *$`)
 )
 
 // removeFirst removes the first matching item of a list or mapping, and reports whether there was one. An item that has
@@ -137,10 +138,10 @@ func (e *Editor) removeFirst(from ast.Node, matches func(ast.Node) bool) bool {
 	item := e.spanOf(c.items[at])
 	before, after, lines := e.text[:item.start], e.text[item.end:], e.lines(item)
 	switch {
-	case c.close != nil && commaAfter.MatchString(after):
-		e.load(before + commaAfter.ReplaceAllString(after, ""))
+	case c.close != nil && commaAfter().MatchString(after):
+		e.load(before + commaAfter().ReplaceAllString(after, ""))
 	case c.close != nil:
-		e.load(commaBefore.ReplaceAllString(before, "") + after)
+		e.load(commaBefore().ReplaceAllString(before, "") + after)
 	case len(c.items) == 1: // no lines at all would be null
 		empty := "[]\n"
 		if from.Type() == ast.MappingType {

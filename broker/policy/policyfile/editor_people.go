@@ -2,7 +2,6 @@ package policyfile
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -12,13 +11,14 @@ import (
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/text"
 )
 
-var plainWord = regexp.MustCompile(`^[a-z_][a-z0-9_.-]*$`)
+var plainWord = text.LazyRegexp(`^[a-z_][a-z0-9_.-]*$`)
 
 // Word writes a name or key as YAML, in quotes unless it is a plain word.
 func Word[T ~string](text T) string {
-	if plainWord.MatchString(string(text)) && !token.IsNeedQuoted(string(text)) {
+	if plainWord().MatchString(string(text)) && !token.IsNeedQuoted(string(text)) {
 		return string(text)
 	}
 	return strconv.Quote(string(text))

@@ -5,7 +5,6 @@ import (
 	"encoding/base64"
 	"encoding/pem"
 	"errors"
-	"regexp"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -17,7 +16,7 @@ import (
 )
 
 // ssh2Key matches a public key of RFC 4716, as PuTTY saves it. The group is what follows the headers.
-var ssh2Key = regexp.MustCompile(`BEGIN SSH2 PUBLIC KEY -+\n(?:.*:(?:.*\\\n)*.*\n)*([^-]*)-+ END`)
+var ssh2Key = text.LazyRegexp(`BEGIN SSH2 PUBLIC KEY -+\n(?:.*:(?:.*\\\n)*.*\n)*([^-]*)-+ END`)
 
 // PublicKey is a key with the comment of its line, by which people tell their keys apart.
 type PublicKey struct {
@@ -61,7 +60,7 @@ func commentOf(line string) string {
 
 // otherFormat returns the key of a text in SSH2 or PEM format, and nil for any other text.
 func otherFormat(text string) (ssh.PublicKey, error) {
-	if found := ssh2Key.FindStringSubmatch(text); found != nil {
+	if found := ssh2Key().FindStringSubmatch(text); found != nil {
 		blob, err := base64.StdEncoding.DecodeString(found[1])
 		if err != nil {
 			return nil, errors.New("this key in SSH2 format is damaged")

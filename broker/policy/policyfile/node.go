@@ -1,12 +1,12 @@
 package policyfile
 
 import (
-	"regexp"
 	"slices"
 	"strconv"
 
 	"github.com/goccy/go-yaml/ast"
 
+	"pim-ssh/broker/text"
 	"pim-ssh/broker/yamlfile"
 )
 
@@ -111,7 +111,7 @@ func parseInto[T any](r *reader, n ast.Node, what string, into *T, parse func(st
 	*into = value
 }
 
-var numberGrammar = regexp.MustCompile(`^(0|[1-9][0-9]{0,3})$`)
+var numberGrammar = text.LazyRegexp(`^(0|[1-9][0-9]{0,3})$`)
 
 // number reads a whole number below 10000 in plain decimal digits.
 func (r *reader) number(n ast.Node, what string) int {
@@ -119,7 +119,7 @@ func (r *reader) number(n ast.Node, what string) int {
 	if scalar, is := n.(*ast.IntegerNode); is {
 		written = scalar.GetToken().Value
 	}
-	if !numberGrammar.MatchString(written) {
+	if !numberGrammar().MatchString(written) {
 		r.Report(n, "%s must be a whole number such as 2", what)
 		return 0
 	}

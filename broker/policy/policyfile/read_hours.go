@@ -2,7 +2,6 @@ package policyfile
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -12,6 +11,7 @@ import (
 	"github.com/goccy/go-yaml/ast"
 
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/text"
 	"pim-ssh/broker/yamlfile"
 )
 
@@ -28,13 +28,13 @@ func (r *reader) hours(n ast.Node) *policy.Hours {
 	return hours
 }
 
-var wholeHourOffset = regexp.MustCompile(`^([+-][0-9]{2}):00$`)
+var wholeHourOffset = text.LazyRegexp(`^([+-][0-9]{2}):00$`)
 
 // zone reads the name of a time zone, or an offset in whole hours. An unknown zone would lock every user out.
 func (r *reader) zone(n ast.Node) string {
 	written, is := r.text(n, "zone")
 	name := written
-	if offset := wholeHourOffset.FindStringSubmatch(written); offset != nil {
+	if offset := wholeHourOffset().FindStringSubmatch(written); offset != nil {
 		hours, _ := strconv.Atoi(offset[1])
 		name = fmt.Sprintf("Etc/GMT%+d", -hours) // the time zone database inverts the sign
 		r.note(n, "%s means the time zone %s, which does not follow daylight saving time", written, name)
@@ -61,8 +61,8 @@ func (r *reader) spans(n ast.Node) []policy.Span {
 }
 
 var (
-	spanGrammar = regexp.MustCompile(`^(?:([a-z]+)(?:-([a-z]+))? +)?([0-9:]+) *[-–] *([0-9:]+)$`)
-	timeOfDay   = regexp.MustCompile(`^([01]?[0-9]|2[0-4]):([0-5][0-9])$`)
+	spanGrammar = text.LazyRegexp(`^(?:([a-z]+)(?:-([a-z]+))? +)?([0-9:]+) *[-–] *([0-9:]+)$`)
+	timeOfDay   = text.LazyRegexp(`^([01]?[0-9]|2[0-4]):([0-5][0-9])$`)
 	weekdays    = []string{"mon", "tue", "wed", "thu", "fri", "sat", "sun"}
 )
 
@@ -74,7 +74,7 @@ const (
 // parseSpans reads "mon-fri 08:00-18:00" as one span for each day. A span that ends before it begins ends on the next
 // day. A span past the end of the week continues at its beginning.
 func parseSpans(written string) (spans []policy.Span, hint string) {
-	parts := spanGrammar.FindStringSubmatch(written)
+	parts := spanGrammar().FindStringSubmatch(written)
 	if parts == nil {
 		return nil, `write it like "mon-fri 08:00-18:00" or "sat 22:00-06:00"`
 	}
@@ -109,7 +109,7 @@ func parseSpans(written string) (spans []policy.Span, hint string) {
 }
 
 func parseClock(written string) (minutes int, fits bool) {
-	parts := timeOfDay.FindStringSubmatch(written)
+	parts := timeOfDay().FindStringSubmatch(written)
 	if parts == nil {
 		return 0, false
 	}

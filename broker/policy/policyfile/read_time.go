@@ -2,7 +2,6 @@ package policyfile
 
 import (
 	"cmp"
-	"regexp"
 	"strings"
 	"time"
 
@@ -43,7 +42,7 @@ func (r *reader) end(n ast.Node, what string) statement.Time {
 }
 
 // timeForm matches RFC 3339, also without seconds and with spaces. Its groups are date, time, seconds and offset.
-var timeForm = regexp.MustCompile(`^(\d{4}-\d\d-\d\d)[T ](\d\d?:\d\d)(:\d\d)? ?(Z|UTC|[+-]\d\d:?[0-5]\d)?$`)
+var timeForm = text.LazyRegexp(`^(\d{4}-\d\d-\d\d)[T ](\d\d?:\d\d)(:\d\d)? ?(Z|UTC|[+-]\d\d:?[0-5]\d)?$`)
 
 // timeOrDate never uses the local time zone, so that a file gives the same signed policy on every computer.
 func (r *reader) timeOrDate(n ast.Node, what string, intoDay time.Duration, edge string) statement.Time {
@@ -53,7 +52,7 @@ func (r *reader) timeOrDate(n ast.Node, what string, intoDay time.Duration, edge
 	}
 	date, err := time.Parse(time.DateOnly, written)
 	isDate, parsed := err == nil, date.Add(intoDay)
-	if parts := timeForm.FindStringSubmatch(written); parts != nil {
+	if parts := timeForm().FindStringSubmatch(written); parts != nil {
 		if parts[4] == "" {
 			r.Report(n, "%s has no time zone: add Z for UTC, or an offset such as +02:00", written)
 			return 0

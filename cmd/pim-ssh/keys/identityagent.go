@@ -5,15 +5,16 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
+
+	"pim-ssh/broker/text"
 )
 
 var (
-	identityAgentLine = regexp.MustCompile(`(?im)^[ \t]*IdentityAgent[ \t=]+([^\r\n]+)`)
-	includeLine       = regexp.MustCompile(`(?im)^[ \t]*Include[ \t=]`)
+	identityAgentLine = text.LazyRegexp(`(?im)^[ \t]*IdentityAgent[ \t=]+([^\r\n]+)`)
+	includeLine       = text.LazyRegexp(`(?im)^[ \t]*Include[ \t=]`)
 )
 
 // IdentityAgents returns the sockets that IdentityAgent names: anywhere in ~/.ssh/config, and for all hosts in the
@@ -22,10 +23,10 @@ func IdentityAgents(getenv func(string) string) []string {
 	path := filepath.Join(getenv("HOME"), ".ssh", "config")
 	config, _ := os.ReadFile(path) // a file that cannot be read names no agent
 	var named []string
-	if includeLine.Match(config) {
+	if includeLine().Match(config) {
 		named = append(named, identityAgentBy("-F", path))
 	}
-	for _, line := range identityAgentLine.FindAllSubmatch(config, -1) {
+	for _, line := range identityAgentLine().FindAllSubmatch(config, -1) {
 		named = append(named, identityAgentBy("-F", "none", "-o", "IdentityAgent "+string(line[1])))
 	}
 	var sockets []string
@@ -48,7 +49,7 @@ func identityAgentBy(options ...string) string {
 	ssh := exec.CommandContext(ctx, "ssh", append(options, "-T", "-G", "pim-ssh.invalid")...)
 	ssh.WaitDelay = time.Second
 	out, _ := ssh.Output() // ssh prints no settings when it fails
-	if line := identityAgentLine.FindSubmatch(out); line != nil {
+	if line := identityAgentLine().FindSubmatch(out); line != nil {
 		return string(line[1])
 	}
 	return ""

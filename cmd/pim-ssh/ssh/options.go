@@ -1,25 +1,26 @@
 package ssh
 
 import (
-	"regexp"
 	"slices"
 	"strings"
+
+	"pim-ssh/broker/text"
 )
 
 var (
 	// valueOption matches options of ssh(1) of which the last takes a value: its letter, and an attached value.
-	valueOption = regexp.MustCompile(`(?s)^-[46AaCfGgKkMNnqsTtVvXxYy]*([BbcDEeFIiJLlmOoPpQRSWw])(.*)$`)
+	valueOption = text.LazyRegexp(`(?s)^-[46AaCfGgKkMNnqsTtVvXxYy]*([BbcDEeFIiJLlmOoPpQRSWw])(.*)$`)
 	// noLoginOption matches options among which is -G, which prints the configuration, or -O, which controls a master.
-	noLoginOption = regexp.MustCompile(`^-[46AaCfgKkMNnqsTtVvXxYy]*[GO]`)
-	userSetting   = regexp.MustCompile(`^(?i:user)[ =]+"?([^"]+)"?$`)
+	noLoginOption = text.LazyRegexp(`^-[46AaCfgKkMNnqsTtVvXxYy]*[GO]`)
+	userSetting   = text.LazyRegexp(`^(?i:user)[ =]+"?([^"]+)"?$`)
 	// ownFlag matches the flags of pim-ssh itself, with their values attached.
-	ownFlag = regexp.MustCompile(`^(--.*|-[qh]|-q?o=?(json|text))$`)
+	ownFlag = text.LazyRegexp(`^(--.*|-[qh]|-q?o=?(json|text))$`)
 )
 
 // HostFirst rewrites the command line "ssh OPTIONS HOST …", as rsync and git write it, to "ssh HOST OPTIONS …", which
 // Command parses. An account in -l or -o User goes before the host. It returns other command lines unchanged.
 func HostFirst(args []string) []string {
-	command := slices.IndexFunc(args, func(arg string) bool { return !ownFlag.MatchString(arg) })
+	command := slices.IndexFunc(args, func(arg string) bool { return !ownFlag().MatchString(arg) })
 	if command < 0 || args[command] != "ssh" {
 		return args
 	}
@@ -28,7 +29,7 @@ func HostFirst(args []string) []string {
 	for len(rest) > 1 && strings.HasPrefix(rest[0], "-") && !slices.Contains(own, "--") {
 		option := rest[:optionLength(rest[0])]
 		rest = rest[len(option):]
-		if ownFlag.MatchString(strings.Join(option, "")) {
+		if ownFlag().MatchString(strings.Join(option, "")) {
 			own = append(own, option...)
 		} else {
 			options = append(options, option...)
@@ -46,7 +47,7 @@ func HostFirst(args []string) []string {
 
 // optionLength returns 2 for an option whose value is the next argument, and else 1.
 func optionLength(option string) int {
-	if m := valueOption.FindStringSubmatch(option); option == "--output" || m != nil && m[2] == "" {
+	if m := valueOption().FindStringSubmatch(option); option == "--output" || m != nil && m[2] == "" {
 		return 2
 	}
 	return 1
@@ -56,11 +57,11 @@ func optionLength(option string) int {
 func accountIn(args []string) string {
 	for len(args) > 0 && strings.HasPrefix(args[0], "-") && args[0] != "--" {
 		length := min(optionLength(args[0]), len(args))
-		switch m := valueOption.FindStringSubmatch(strings.Join(args[:length], "")); {
+		switch m := valueOption().FindStringSubmatch(strings.Join(args[:length], "")); {
 		case m != nil && m[1] == "l":
 			return m[2]
-		case m != nil && m[1] == "o" && userSetting.MatchString(m[2]):
-			return userSetting.FindStringSubmatch(m[2])[1]
+		case m != nil && m[1] == "o" && userSetting().MatchString(m[2]):
+			return userSetting().FindStringSubmatch(m[2])[1]
 		}
 		args = args[length:]
 	}
@@ -72,7 +73,7 @@ func accountIn(args []string) string {
 func logsIn(args []string) bool {
 	for hasHost := false; len(args) > 0 && args[0] != "--"; args = args[min(optionLength(args[0]), len(args)):] {
 		switch {
-		case noLoginOption.MatchString(args[0]):
+		case noLoginOption().MatchString(args[0]):
 			return false
 		case strings.HasPrefix(args[0], "-"):
 		case hasHost:

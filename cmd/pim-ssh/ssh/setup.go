@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/text"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
@@ -122,7 +123,7 @@ func addInclude(ctx context.Context, env *cli.Env, included string) error {
 	}
 	isRead := settings.shows(included)
 	changed, err := editConfig(env, func(config string) string {
-		if isRead && !includeLines.MatchString(config) {
+		if isRead && !includeLines().MatchString(config) {
 			return config
 		}
 		return withInclude(config, ours, quotePath(former))
@@ -232,19 +233,19 @@ func includeArgument(env *cli.Env, path string) string {
 const includeComment = "# pim-ssh setup: keep this last, so that it sees your own HostName and User."
 
 // includeLines matches what setup added.
-var includeLines = regexp.MustCompile(`(?m)^` + regexp.QuoteMeta(includeComment) +
+var includeLines = text.LazyRegexp(`(?m)^` + regexp.QuoteMeta(includeComment) +
 	`\r?\nHost \*\r?\n\s*Include (.*)\n?`)
 
-var includedFile = regexp.MustCompile(`"[^"]*"|\S+`)
+var includedFile = text.LazyRegexp(`"[^"]*"|\S+`)
 
 // newBlock matches a text in which no setting comes before the next Host or Match.
-var newBlock = regexp.MustCompile(`(?i)^(\s|#.*(\n|$))*((host|match)[\s=]|$)`)
+var newBlock = text.LazyRegexp(`(?i)^(\s|#.*(\n|$))*((host|match)[\s=]|$)`)
 
 // withLast returns an ssh_config without the lines of an earlier setup, and with new ones at its end.
 func withLast(config, lines string) string {
-	if at := includeLines.FindStringIndex(config); at != nil {
+	if at := includeLines().FindStringIndex(config); at != nil {
 		before, after := config[:at[0]], config[at[1]:]
-		if !newBlock.MatchString(after) {
+		if !newBlock().MatchString(after) {
 			before += "Host *\n"
 		}
 		config = before + after
@@ -259,8 +260,8 @@ func withLast(config, lines string) string {
 // that other machines have added to these lines stay: ssh passes over those that it does not find.
 func withInclude(config, file string, dropped ...string) string {
 	var files []string
-	if lines := includeLines.FindStringSubmatch(config); lines != nil {
-		files = includedFile.FindAllString(lines[1], -1)
+	if lines := includeLines().FindStringSubmatch(config); lines != nil {
+		files = includedFile().FindAllString(lines[1], -1)
 	}
 	files = slices.DeleteFunc(files,
 		func(other string) bool { return other != file && slices.Contains(dropped, other) })

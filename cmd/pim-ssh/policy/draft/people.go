@@ -4,12 +4,12 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
 	"pim-ssh/broker/hostprivileges"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/text"
 )
 
 // Options correct what the draft guesses.
@@ -90,7 +90,7 @@ func (d *Draft) withoutExpired(hosts []hostprivileges.Host) []hostprivileges.Hos
 	return hosts
 }
 
-var serviceName = regexp.MustCompile(`(?i)^(svc|srv)[-_.]|^(ansible|awx|backup|borg|restic|deploy|git|jenkins|ci|` +
+var serviceName = text.LazyRegexp(`(?i)^(svc|srv)[-_.]|^(ansible|awx|backup|borg|restic|deploy|git|jenkins|ci|` +
 	`nagios|icinga|zabbix|prometheus|monitor|monitoring|puppet|salt|rundeck|terraform|` +
 	`admin|debian|ubuntu|ec2|azureuser|vagrant|app|oracle)([-_.0-9]|$)`)
 
@@ -98,8 +98,8 @@ var serviceName = regexp.MustCompile(`(?i)^(svc|srv)[-_.]|^(ansible|awx|backup|b
 func (d *Draft) isService(a hostprivileges.Account) bool {
 	const firstHuman = 1000
 	return !slices.Contains(d.People, a.Name) &&
-		(slices.Contains(d.Services, a.Name) || a.UID < firstHuman || serviceName.MatchString(a.Name) ||
-			imageAccount.MatchString(a.Name) || d.sharedByKeys[a.Name])
+		(slices.Contains(d.Services, a.Name) || a.UID < firstHuman || serviceName().MatchString(a.Name) ||
+			imageAccount().MatchString(a.Name) || d.sharedByKeys[a.Name])
 }
 
 func (d *Draft) findHolders(hosts []hostprivileges.Host, services bool) {
@@ -180,11 +180,11 @@ func (d *Draft) accountOf(name string) string {
 	return ""
 }
 
-var notInNames = regexp.MustCompile(`[^a-z0-9]+`)
+var notInNames = text.LazyRegexp(`[^a-z0-9]+`)
 
 // freeName makes a name that fits people, groups and roles, and is not taken.
 func freeName(from string, taken func(string) bool) string {
-	base := strings.Trim(notInNames.ReplaceAllString(strings.ToLower(from), "-"), "-")
+	base := strings.Trim(notInNames().ReplaceAllString(strings.ToLower(from), "-"), "-")
 	if base == "" || base[0] <= '9' {
 		base = "u" + base
 	}

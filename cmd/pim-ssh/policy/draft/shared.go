@@ -2,7 +2,6 @@ package draft
 
 import (
 	"cmp"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -10,10 +9,11 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/policy/policyfile"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/text"
 )
 
 // imageAccount is the first account of a cloud's or a distribution's image. People share it.
-var imageAccount = regexp.MustCompile(
+var imageAccount = text.LazyRegexp(
 	`^(admin|debian|ubuntu|ec2-user|azureuser|vagrant|centos|rocky|almalinux|fedora|cloud-user|opc|core)$`)
 
 // userOf returns whom the comment of a key names: alice of alice@laptop.
@@ -69,7 +69,7 @@ func (d *Draft) teamAccounts(hosts []hostprivileges.Host) map[string]bool {
 			if d.mayRunAnything(host.Host, a.Name) {
 				users[a.Name] = set(append(users[a.Name], usersOf(a)...))
 			}
-			ofImage := imageAccount.MatchString(a.Name) && len(d.allowed[host.Host][a.Name]) > 0
+			ofImage := imageAccount().MatchString(a.Name) && len(d.allowed[host.Host][a.Name]) > 0
 			teams[a.Name] = teams[a.Name] || d.isService(a) && (ofImage || len(users[a.Name]) > 1)
 		}
 	}

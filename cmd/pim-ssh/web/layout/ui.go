@@ -13,6 +13,7 @@ import (
 	"io/fs"
 	"net/http"
 	"strings"
+	"sync"
 	"time"
 )
 
@@ -30,20 +31,25 @@ var (
 	icon string
 )
 
-var layout = template.Must(template.New("").Funcs(functions).ParseFS(templates, "*.html"))
+// Templates are parsed on first use: this package is part of pim-ssh, which starts before every ssh connection.
+type Templates func() *template.Template
 
-// pages runs the layout. A template that has run cannot be cloned.
-var pages = template.Must(layout.Clone())
+// pages is the layout alone.
+var pages Templates = sync.OnceValue(parseLayout)
 
-// Parse reads embedded templates, and panics at a mistake in them.
-func Parse(files fs.FS, patterns ...string) *template.Template {
-	return template.Must(template.Must(layout.Clone()).ParseFS(files, patterns...))
+func parseLayout() *template.Template {
+	return template.Must(template.New("").Funcs(functions).ParseFS(templates, "*.html"))
+}
+
+// Parse adds embedded templates to the layout. A mistake in any of them panics at the first Render.
+func Parse(files fs.FS, patterns ...string) Templates {
+	return sync.OnceValue(func() *template.Template { return template.Must(parseLayout().ParseFS(files, patterns...)) })
 }
 
 // Render runs one template.
-func Render(t *template.Template, name string, data any) (template.HTML, error) {
+func Render(t Templates, name string, data any) (template.HTML, error) {
 	var b strings.Builder
-	if err := t.ExecuteTemplate(&b, name, data); err != nil {
+	if err := t().ExecuteTemplate(&b, name, data); err != nil {
 		return "", fmt.Errorf("cannot render the page: %w", err)
 	}
 	return template.HTML(b.String()), nil
@@ -79,7 +85,7 @@ type Problem struct{ Text, Hint string }
 func Write(w http.ResponseWriter, status int, p Page) {
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.WriteHeader(status)
-	_ = pages.ExecuteTemplate(w, "layout", p) // it fails only when the browser has gone
+	_ = pages().ExecuteTemplate(w, "layout", p) // it fails only when the browser has gone
 }
 
 // Assets serves what every page needs. The style sheets are one file, because no answer may be cached.

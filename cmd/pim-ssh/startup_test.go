@@ -1,0 +1,40 @@
+package main
+
+import (
+	"os"
+	"os/exec"
+	"regexp"
+	"strconv"
+	"strings"
+	"testing"
+)
+
+// ssh starts pim-ssh before each connection, so every login pays for what any package does in its initialisation.
+func TestPackagesAllocateLittleAtStart(t *testing.T) {
+	const limit = 2500
+	cmd := exec.Command("pim-ssh", "version") // this test binary; see TestMain
+	cmd.Env = append(os.Environ(), "GODEBUG=inittrace=1", "XDG_STATE_HOME="+t.TempDir())
+	trace, err := cmd.CombinedOutput()
+	if err != nil {
+		t.Fatalf("%v\n%s", err, trace)
+	}
+	total, lines := 0, []string{}
+	for _, line := range regexp.MustCompile(`(?m)^init (pim-ssh/\S+) .* (\d+) allocs$`).FindAllStringSubmatch(string(trace), -1) {
+		if name := line[1]; name != "pim-ssh/cmd/pim-ssh" && !strings.Contains(name, "test") { // those have the tests' variables
+			allocations, _ := strconv.Atoi(line[2])
+			total, lines = total+allocations, append(lines, line[0])
+		}
+	}
+	if total == 0 || total > limit {
+		t.Errorf("%d allocations, want 1 to %d; use sync.OnceValue or text.LazyRegexp:\n%s", total, limit, strings.Join(lines, "\n"))
+	}
+}
+
+func TestSSHDoesNotWaitForOtherCommandsToBeBuilt(t *testing.T) {
+	const limit = 400
+	for _, hook := range []string{"match", "known-hosts"} {
+		if allocations := testing.AllocsPerRun(5, func() { commandsFor(realEnv(), []string{hook}) }); allocations > limit {
+			t.Errorf("%s: %.0f allocations, want at most %d", hook, allocations, limit)
+		}
+	}
+}
