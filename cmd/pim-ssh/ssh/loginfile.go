@@ -70,12 +70,19 @@ func (l logins) write(d destination, host client.Host, options []string) error {
 		}
 		options = append(options, "GlobalKnownHostsFile "+file)
 	}
+	if err := l.separatePorts(d); err != nil {
+		return err
+	}
 	if d.hostName() != host.Token.Name {
 		return l.writeConfig(d, options)
 	}
 	address, port := cli.HostAddress(host)
 	// Once HostName is set, ssh also takes the file of an earlier login by that address.
-	if dialled := (destination{d.account, address, cmp.Or(port, d.port)}); exists(l.configOf(dialled)) &&
+	dialled := destination{d.account, address, cmp.Or(port, d.port)}
+	if err := l.separatePorts(dialled); err != nil {
+		return err
+	}
+	if path := l.configOf(dialled); path != l.configOf(d) && exists(path) &&
 		host.Token.Pool == "" { // the address of a pool's host may be another host's
 		err = l.writeConfig(dialled, options)
 	}
@@ -93,10 +100,36 @@ func (l logins) configOf(d destination) string {
 
 func (l logins) writeConfig(d destination, options []string) error {
 	criteria := fmt.Sprintf(`host %s user "%s"`, d.host, d.account)
-	if !l.env.Windows { // several hosts may have one address with different ports, and Match knows no port
-		criteria += ` exec "test %p = ` + d.port + `"`
+	if exists(l.portsMarkOf(d)) {
+		criteria += portCriterion(d.port)
 	}
 	return l.renew(l.configOf(d), matchBlock(criteria, options))
+}
+
+// portCriterion makes ssh start a shell, because Match cannot compare ports itself.
+func portCriterion(port string) string { return ` exec "test %p = ` + port + `"` }
+
+// portsMarkOf is a file that exists while an address is in use with a port other than the default.
+func (l logins) portsMarkOf(d destination) string {
+	return l.configOf(destination{d.account, d.host, defaultPort}) + ".ports"
+}
+
+// separatePorts keeps a login on another port from using the file for the default port, since several hosts may share an
+// address. Until then that file has no portCriterion, which saves most logins a shell. The caller holds the lock.
+func (l logins) separatePorts(d destination) error {
+	if d.port == defaultPort || l.env.Windows {
+		return nil
+	}
+	if err := l.renew(l.portsMarkOf(d), "\n"); err != nil {
+		return err
+	}
+	path := l.configOf(destination{d.account, d.host, defaultPort})
+	text, _ := os.ReadFile(path) // usually there is none
+	match, options, found := strings.Cut(string(text), "\n")
+	if !found || strings.HasSuffix(match, portCriterion(defaultPort)) {
+		return nil
+	}
+	return l.renew(path, match+portCriterion(defaultPort)+"\n"+options)
 }
 
 // renew makes a file last for another minute. It replaces only one that differs: Windows refuses that while an ssh
@@ -142,8 +175,9 @@ func (l logins) note(name string) error {
 }
 
 // notePrepared records that a process of ssh has been given its options, and the person has been told what is wrong.
+// It follows write, which has made and swept the directory.
 func (l logins) notePrepared(pid int, account statement.Account) error {
-	return l.note(keys.LoginName(account, strconv.Itoa(pid)))
+	return os.WriteFile(filepath.Join(l.dir, keys.LoginName(account, strconv.Itoa(pid))), nil, 0o600)
 }
 
 // wasPrepared forgets after a few seconds, before another process can have the same id.
