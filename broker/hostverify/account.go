@@ -2,6 +2,7 @@ package hostverify
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"sort"
 
@@ -66,25 +67,35 @@ func (f *Fleet) Account(g Grant, now statement.Time, only statement.HostName) Ac
 		return a
 	}
 	named, isByLabel := g.hosts()
+	slices.Sort(named)
 	names := []statement.HostName{only}
 	if only == "" {
-		names = slices.Clone(named)
-		for name, machines := range f.machines {
-			if slices.ContainsFunc(machines, func(m *machine) bool { return a.mayConcern(m, isByLabel) }) {
-				names = append(names, name)
-			}
+		names = slices.AppendSeq(slices.Clone(named), maps.Keys(f.reporters[a.id]))
+		if isByLabel {
+			names = append(names, f.selectedBy(&a)...)
 		}
 		slices.Sort(names)
 		names = slices.Compact(names)
 	}
 	for _, name := range names {
-		f.addHost(&a, name, slices.Contains(named, name), isByLabel)
+		_, isNamed := slices.BinarySearch(named, name)
+		f.addHost(&a, name, isNamed, isByLabel)
 	}
 	if isByLabel && only == "" && !f.hasAllHosts {
 		a.add(gapIn("", a.from, a.until), HostsUnknown, "%s selects hosts by label, and only those that reported on it "+
 			"were checked", a.id)
 	}
 	return a
+}
+
+// selectedBy returns the hosts that a grant by label may concern. Only such a grant has to look at the whole fleet.
+func (f *Fleet) selectedBy(a *Account) (names []statement.HostName) {
+	for name, machines := range f.machines {
+		if slices.ContainsFunc(machines, func(m *machine) bool { return a.mayConcern(m, true) }) {
+			names = append(names, name)
+		}
+	}
+	return names
 }
 
 // EntryAccount is Account for a break-glass or console session. Of two machines that had the host's name, the later one

@@ -18,6 +18,7 @@ type Fleet struct {
 	machines    map[statement.HostName][]*machine // the oldest first
 	known       map[statement.HostName][]statement.Enrolment
 	removed     map[machineKey]statement.Time
+	reporters   map[string]map[statement.HostName]bool // by grant
 }
 
 // machine is one identity that was enrolled under a host's name.
@@ -60,7 +61,8 @@ type absence struct{ from, until statement.Time }
 // the caller adds every host that a grant's labels may select, and not only those that it knows to be concerned.
 func NewFleet(t Trust, known []statement.Enrolment, hasAllHosts bool) *Fleet {
 	f := &Fleet{trust: t, hasAllHosts: hasAllHosts, machines: map[statement.HostName][]*machine{},
-		known: map[statement.HostName][]statement.Enrolment{}, removed: map[machineKey]statement.Time{}}
+		known: map[statement.HostName][]statement.Enrolment{}, removed: map[machineKey]statement.Time{},
+		reporters: map[string]map[statement.HostName]bool{}}
 	for _, e := range known {
 		f.known[e.Host] = append(f.known[e.Host], e)
 	}
@@ -149,6 +151,10 @@ func (f *Fleet) AddReport(p statement.Proof) error {
 	var unpacked []Report
 	for place, one := range report.body.Each() {
 		unpacked = append(unpacked, Report{one, place, report.proof})
+		if f.reporters[one.Grant] == nil {
+			f.reporters[one.Grant] = map[statement.HostName]bool{}
+		}
+		f.reporters[one.Grant][m.host.Name()] = true
 	}
 	isLast := at == len(m.reports)
 	if m.reports = slices.Insert(m.reports, at, unpacked...); !isLast {

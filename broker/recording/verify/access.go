@@ -96,9 +96,7 @@ func (l *Log) Open(id string, listed []Listed) *Access {
 		return a
 	}
 	a.readEntry()
-	for _, host := range a.hosts {
-		a.judgeHost(host, listed)
-	}
+	a.judgeHosts(listed)
 	slices.SortStableFunc(a.Recordings, func(x, y *Recording) int { return cmp.Compare(x.Began, y.Began) })
 	return a
 }

@@ -58,11 +58,11 @@ func (a *Access) addAnchored(m *machine) {
 func (a *Access) addListed(host statement.HostName, machines []*machine, listed []Listed) {
 	anchored, seen := map[statement.RecordingID]bool{}, map[Listed]bool{}
 	for _, rec := range a.Recordings {
-		anchored[rec.ID] = anchored[rec.ID] || rec.Host == host
+		anchored[rec.ID] = true
 	}
 	for _, l := range listed {
 		key := Listed{ID: l.ID, Session: l.Session}
-		if l.Host != host || anchored[l.ID] || seen[key] {
+		if anchored[l.ID] || seen[key] {
 			continue
 		}
 		if seen[key] = true; len(machines) == 0 {

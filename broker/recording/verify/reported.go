@@ -30,9 +30,15 @@ func (a *Access) Needs(e event.Event) bool {
 		return false
 	}
 	sequence := claimedIn(reported).Sequence
-	for _, m := range a.machines {
+	first, _ := slices.BinarySearchFunc(a.machines, reported.Host, func(m *machine, name statement.HostName) int {
+		return cmp.Compare(m.Name, name)
+	})
+	for _, m := range a.machines[first:] {
+		if m.Name != reported.Host {
+			break
+		}
 		at, _ := slices.BinarySearchFunc(m.reports, order{sequence: sequence}, byOrder)
-		for ; m.Name == reported.Host && at < len(m.reports) && m.reports[at].Sequence == sequence; at++ {
+		for ; at < len(m.reports) && m.reports[at].Sequence == sequence; at++ {
 			if r := m.reports[at]; !a.isAbout(r) && m.isInOwnSession(r) {
 				return true
 			}

@@ -68,9 +68,27 @@ func (m *machine) isInOwnSession(r placed) bool {
 	return m.own[r.order()]
 }
 
+// judgeHosts judges one host after the other. Meanwhile a.Recordings has only the recordings of that host, so that the
+// work for one host does not grow with the number of hosts.
+func (a *Access) judgeHosts(listed []Listed) {
+	machinesOf, listedOf := map[statement.HostName][]*machine{}, map[statement.HostName][]Listed{}
+	for _, m := range a.machines {
+		machinesOf[m.Name] = append(machinesOf[m.Name], m)
+	}
+	for _, l := range listed {
+		listedOf[l.Host] = append(listedOf[l.Host], l)
+	}
+	var all []*Recording
+	for _, host := range a.hosts {
+		a.Recordings = nil
+		a.judgeHost(host, machinesOf[host], listedOf[host])
+		all = append(all, a.Recordings...)
+	}
+	a.Recordings = all
+}
+
 // judgeHost finds the recordings of one host, and the sessions that have none.
-func (a *Access) judgeHost(host statement.HostName, listed []Listed) {
-	machines := slices.DeleteFunc(slices.Clone(a.machines), func(m *machine) bool { return m.Name != host })
+func (a *Access) judgeHost(host statement.HostName, machines []*machine, listed []Listed) {
 	for _, m := range machines {
 		a.addAnchored(m)
 	}

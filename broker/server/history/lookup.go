@@ -26,17 +26,23 @@ func (h *History) EventsFor(l summary.Lookup, from uint64, limit int) []uint64 {
 func (h *History) ReportsOf(id broker.RequestID, after uint64, limit int) []uint64 {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
+	n, known := h.derived.Index.numbers[string(id)]
+	if !known {
+		return nil
+	}
 	var found []uint64
-	if n, known := h.derived.Index.numbers[string(id)]; known {
-		for flagged := range h.derived.Index.Threads[n].Events.all {
-			if flagged%2 == 1 && flagged/2 > after {
-				found = append(found, flagged/2)
-			}
+	thread := h.derived.Index.Threads[n]
+	after = max(after, thread.First)
+	for flagged := range thread.Events.all {
+		if len(found) == limit {
+			break
+		}
+		if flagged%2 == 1 && flagged/2 > after { // only enrolments are out of order
+			after = flagged / 2
+			found = append(found, after)
 		}
 	}
-	slices.Sort(found)
-	found = slices.Compact(found)
-	return found[:min(len(found), limit)]
+	return found
 }
 
 // Revocation returns the event that revoked a grant; nil if none did.
