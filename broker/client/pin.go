@@ -81,17 +81,24 @@ func (c *Client) Pin() error {
 		return err
 	}
 	defer unlock()
-	if data, err := os.ReadFile(filepath.Join(c.config.Dir, chainFile)); err == nil {
-		kept, err := ReadChain(data)
-		if err == nil && kept.Deployment() == c.chain.Deployment() && kept.Ref().Revision > c.chain.Ref().Revision {
-			return nil
-		}
+	if c.isLongerChainPinned() {
+		return nil
 	}
 	data, err := FormatChainFile(c.chain.Proofs())
 	if err != nil {
 		return err
 	}
 	return c.write(chainFile, data)
+}
+
+func (c *Client) isLongerChainPinned() bool {
+	data, _ := os.ReadFile(filepath.Join(c.config.Dir, chainFile)) // a file that cannot be read has no revisions
+	proofs, err := ParseChainFile(data)
+	if err != nil || uint64(len(proofs)) <= c.chain.Ref().Revision {
+		return false
+	}
+	kept, err := VerifyChain(proofs)
+	return err == nil && kept.Deployment() == c.chain.Deployment()
 }
 
 // origin is who showed a policy revision. It matters for one that has a delay.

@@ -1,11 +1,13 @@
 package client
 
 import (
+	"errors"
 	"sync"
 	"testing"
 
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
 )
 
 // Several programs of one person may write the chain at once, and the one that knows the least may write last.
@@ -35,5 +37,13 @@ func TestPinnedChainNeverGoesBack(t *testing.T) {
 	}
 	if got, want := c.Chain().Ref(), d.Chain.Ref(); got != want {
 		t.Errorf("revision %d is pinned, want %d", got.Revision, want.Revision)
+	}
+}
+
+func TestPinDoesNotVerifyTheSavedRevisionsAgain(t *testing.T) {
+	c := joinWith(t, brokertest.New(t, nil), Config{Dir: t.TempDir()})
+	before := statement.Verifications()
+	if err := errors.Join(c.Pin(), c.Pin()); err != nil || statement.Verifications() != before {
+		t.Errorf("verified %d signatures: %v", statement.Verifications()-before, err)
 	}
 }
