@@ -14,7 +14,7 @@ import (
 
 // Limits of one page of activity.
 const (
-	reportsPerPage     = 100
+	reportsPerPage     = 1000
 	reportBytesPerPage = 1 << 20 // of payloads, and one more
 )
 
@@ -32,9 +32,7 @@ func (s *Server) activity(_ http.ResponseWriter, r *http.Request) (any, error) {
 	first := s.cluster.First()
 	if onlyEnds {
 		page, err := s.readActivity(id, max(after+1, first)-1)
-		page.Reports = slices.DeleteFunc(page.Reports, func(p statement.Proof) bool {
-			return summary.Body[statement.Report](p).What != statement.GrantEnded
-		})
+		page.Reports = slices.DeleteFunc(page.Reports, func(p statement.Proof) bool { return !reportsEnd(p) })
 		return page, err
 	}
 	known, _ := s.history.Request(id.Stem().Request())
@@ -43,7 +41,14 @@ func (s *Server) activity(_ http.ResponseWriter, r *http.Request) (any, error) {
 	}
 	page, err := s.readActivity(id, max(after+1, first)-1)
 	page.Archived = known.Index < first
+	if r.URL.Query().Get("ends") == "false" {
+		page.Reports = slices.DeleteFunc(page.Reports, reportsEnd)
+	}
 	return page, err
+}
+
+func reportsEnd(p statement.Proof) bool {
+	return summary.Body[statement.Report](p).What == statement.GrantEnded
 }
 
 // What "after" tells a broker of the earlier pages of a caller who knows only rules before 7.

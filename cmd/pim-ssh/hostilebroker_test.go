@@ -130,6 +130,10 @@ func (o *hostileBroker) routes() http.Handler {
 		answer(w, o.showGrant(o.honestGrant()), 200)
 	})
 	mux.HandleFunc("GET /v1/requests", func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Query().Has("only") { // as in release 0.3.0
+			answer(w, api.Problem{Kind: string(broker.Invalid), Message: "unknown query parameter"}, 400)
+			return
+		}
 		answer(w, map[string]any{"requests": []any{o.showRequest(o.dossier())}}, 200)
 	})
 	mux.HandleFunc("GET /v1/inbox", func(w http.ResponseWriter, r *http.Request) {

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/api"
 	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/client/hoststore"
@@ -233,13 +234,19 @@ func (g Grants) RemoveEnded(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	views, err := reads.Grants(ctx)
-	if err != nil {
-		return err
-	}
-	for _, view := range views {
-		if view.Phase == broker.PhaseWaiting || view.Phase == broker.PhaseActive {
-			delete(held, view.ID.Stem().Principal())
+	// The ssh-agent may also hold a grant that the user got under another name.
+	for _, list := range []func(context.Context) ([]api.GrantView, error){reads.OwnGrants, reads.Grants} {
+		views, err := list(ctx)
+		if err != nil {
+			return err
+		}
+		for _, view := range views {
+			if view.Phase == broker.PhaseWaiting || view.Phase == broker.PhaseActive {
+				delete(held, view.ID.Stem().Principal())
+			}
+		}
+		if len(held) == 0 {
+			return nil
 		}
 	}
 	for principal := range held {

@@ -64,7 +64,7 @@ func listRequests(ctx context.Context, c *cli.Connection) ([]api.RequestView, er
 	if err != nil {
 		return nil, err
 	}
-	return brokers.AllRequests(ctx)
+	return brokers.AllOwnRequests(ctx)
 }
 
 // cancelRequest withdraws a request, or returns its grant. An approval can overtake the withdrawal.

@@ -212,7 +212,7 @@ func (e *explanation) addOwnGrants(ctx context.Context, c *cli.Connection, role 
 	if err != nil {
 		return
 	}
-	views, _ := brokers.AllRequests(ctx) // the rules hold without them
+	views, _ := brokers.AllOwnRequests(ctx) // the rules hold without them
 	var lines, next []string
 	uncovered := slices.Clone(where.Names)
 	for _, view := range views {

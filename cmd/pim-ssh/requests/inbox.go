@@ -270,7 +270,7 @@ func ReviewItems(ctx context.Context, c *cli.Connection) ([]Item, error) {
 	reviews = slices.DeleteFunc(reviews, func(r broker.Review) bool { return !fsm.MayReview(doc, r, c.Person()) })
 	held := map[broker.GrantID]api.RequestView{}
 	if len(reviews) > 0 {
-		views, _ := brokers.AllRequests(ctx) // a review without its request is marked as unverified
+		views, _ := brokers.UnreviewedRequests(ctx) // a review without its request is marked as unverified
 		for _, view := range views {
 			held[view.Dossier.Stem().Grant()] = view
 		}

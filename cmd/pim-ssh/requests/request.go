@@ -251,7 +251,7 @@ func findPending(ctx context.Context, c *cli.Connection, body statement.Request)
 	if err != nil {
 		return nil, err
 	}
-	views, err := brokers.Requests(ctx)
+	views, err := brokers.OwnRequests(ctx)
 	if err != nil {
 		return nil, err
 	}

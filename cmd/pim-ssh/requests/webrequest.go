@@ -76,7 +76,7 @@ func Own(ctx context.Context, c *cli.Connection) ([]client.Request, error) {
 	if err != nil {
 		return nil, err
 	}
-	views, err := brokers.AllRequests(ctx)
+	views, err := brokers.AllOwnRequests(ctx)
 	views = slices.DeleteFunc(views, func(view api.RequestView) bool { return !c.MayOwn(view.Person) })
 	return slices.DeleteFunc(VerifiedRequests(ctx, c, views), func(r client.Request) bool { return !c.Owns(r) }), err
 }

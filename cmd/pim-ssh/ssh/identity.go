@@ -13,6 +13,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/idtoken"
@@ -286,21 +287,22 @@ func opens(c *cli.Connection, role policy.Role, host client.Host, account statem
 
 // OwnGrants returns the person's waiting and active grants.
 func OwnGrants(ctx context.Context, c *cli.Connection) ([]client.Request, error) {
-	all, err := grantsOf(ctx, c, c.MayOwn)
+	all, err := grantsOf(ctx, c, (*api.Client).OwnGrants, c.MayOwn)
 	return slices.DeleteFunc(all, func(r client.Request) bool { return !c.Owns(r) }), err
 }
 
 // AllGrants returns the waiting and active grants that concern the person.
 func AllGrants(ctx context.Context, c *cli.Connection) ([]client.Request, error) {
-	return grantsOf(ctx, c, func(statement.Person) bool { return true })
+	return grantsOf(ctx, c, (*api.Client).Grants, func(statement.Person) bool { return true })
 }
 
-func grantsOf(ctx context.Context, c *cli.Connection, wanted func(statement.Person) bool) ([]client.Request, error) {
+func grantsOf(ctx context.Context, c *cli.Connection, list func(*api.Client, context.Context) ([]api.GrantView, error),
+	wanted func(statement.Person) bool) ([]client.Request, error) {
 	brokers, err := c.API(ctx)
 	if err != nil {
 		return nil, err
 	}
-	views, err := brokers.Grants(ctx)
+	views, err := list(brokers, ctx)
 	var found []client.Request
 	for _, view := range views {
 		if !wanted(view.Person) {

@@ -204,7 +204,7 @@ func checkNonePending(ctx context.Context, c *cli.Connection, host client.Host, 
 	if err != nil {
 		return err
 	}
-	views, err := brokers.Requests(ctx)
+	views, err := brokers.OwnRequests(ctx)
 	for _, view := range views {
 		r, invalid := c.VerifyView(view)
 		if invalid == nil && r.Person == c.Person() && r.State(c.Clock()) == api.Pending && r.At <= c.Clock() &&

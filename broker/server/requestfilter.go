@@ -1,0 +1,49 @@
+package server
+
+import (
+	"cmp"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/fsm"
+)
+
+// requestFilter returns what the parameter only selects among the requests that concern the caller.
+func (a personRead) requestFilter() (func(fsm.Request) bool, error) {
+	switch only := a.request.URL.Query().Get("only"); only {
+	case "":
+		return func(fsm.Request) bool { return true }, nil
+	case api.OnlyOwn: // an SSO user keeps their requests when their name changes
+		return func(r fsm.Request) bool {
+			return r.Body.Person == a.signer.Person || a.signer.SignIn.SameSubject(r.Asker().SignIn)
+		}, nil
+	case api.OnlyUnreviewed:
+		return func(r fsm.Request) bool { return r.Grant != nil && a.state.MayReview(a.doc, r.Grant.ID, a.signer) }, nil
+	default:
+		return nil, broker.Refusef(broker.Invalid, "", "invalid only=%.20q: expected %s or %s", only, api.OnlyOwn, api.OnlyUnreviewed)
+	}
+}
+
+// filteredRequests answers GET /v1/requests.
+func filteredRequests(a personRead) ([]fsm.Request, error) {
+	all, err := a.includesEnded()
+	isWanted, invalid := a.requestFilter()
+	if err := cmp.Or(err, invalid); err != nil {
+		return nil, err
+	}
+	return a.concerning(func(r fsm.Request) bool { return (all || r.StateAt(a.now) == broker.StatePending) && isWanted(r) }), nil
+}
+
+// filteredGrants answers GET /v1/grants.
+func filteredGrants(a personRead) (any, error) {
+	all, err := a.includesEnded()
+	isWanted, invalid := a.requestFilter()
+	if err := cmp.Or(err, invalid); err != nil {
+		return nil, err
+	}
+	answer := api.Grants{}
+	for _, r := range a.concerning(func(r fsm.Request) bool { return r.Grant != nil && (all || live(*r.Grant, a.now)) && isWanted(r) }) {
+		answer.Grants = append(answer.Grants, a.grantView(r))
+	}
+	return answer, nil
+}

@@ -1,0 +1,55 @@
+package server
+
+import (
+	"testing"
+
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+func TestBrokersFilterRequestsAndGrants(t *testing.T) {
+	s := newTestBroker(t, func(doc *policy.Document) {
+		fire := doc.Roles["db-admin"]
+		fire.Emergency, fire.PlainKey, fire.Eligible = true, true, []policy.Name{"bob"}
+		doc.Roles["fire"] = fire
+	}, nil)
+	s.grant("bob", "fire", "db1", brokertest.Key(t))
+	s.grant("alice", "db-admin", "db1", brokertest.Key(t), "bob")
+	s.mustSubmit(s.deployment.Ask("alice", "db-admin", "db1", 600, brokertest.Key(t), nil))
+	count := func(views []api.RequestView, err error) int {
+		s.must(err)
+		return len(views)
+	}
+	type counts struct{ all, own, ownPending, ownGrants, unreviewed int }
+	for person, want := range map[statement.Person]counts{
+		"alice":   {all: 2, own: 2, ownPending: 1, ownGrants: 1},
+		"bob":     {all: 3, own: 1, ownGrants: 1},
+		"carol":   {all: 3, unreviewed: 1},
+		"mallory": {},
+	} {
+		c, ctx := s.clientOf(person), t.Context()
+		grants, err := c.OwnGrants(ctx)
+		s.must(err)
+		got := counts{count(c.AllRequests(ctx)), count(c.AllOwnRequests(ctx)), count(c.OwnRequests(ctx)), len(grants),
+			count(c.UnreviewedRequests(ctx))}
+		if got != want {
+			t.Errorf("%s gets %+v, want %+v", person, got, want)
+		}
+	}
+}
+
+func TestActivityCanLeaveOutTheReportsOfTheEnd(t *testing.T) {
+	s := newTestBroker(t, nil, nil)
+	grant := s.grant("alice", "db-admin", "db1", brokertest.Key(t), "bob")
+	s.submitRuns("db1", grant, 0, 2, "")
+	s.mustSubmit(s.endOf("dave", grant, statement.Revoke))
+	s.submitReport("db1", statement.Report{What: statement.GrantEnded, Grant: string(grant)})
+	all, err := s.clientOf("alice").Activity(t.Context(), grant, 0)
+	s.must(err)
+	some, err := s.clientOf("alice").ActivityWithoutEnds(t.Context(), grant, 0)
+	if s.must(err); len(all.Reports) != 2 || len(some.Reports) != 1 || reportsEnd(some.Reports[0]) {
+		t.Errorf("%d reports with the end, and %d without", len(all.Reports), len(some.Reports))
+	}
+}
