@@ -197,3 +197,29 @@ func TestShowAndRevokeAcceptNoForgery(t *testing.T) {
 		return isShown
 	})
 }
+
+// A broker that inflates the number of hosts can make show skip their reports, but cannot make the end look confirmed.
+func TestShowMarksTheEndOfALargeGrantAsUnverified(t *testing.T) {
+	const unconfirmed = "not yet confirmed by db2"
+	for name, c := range map[string]struct {
+		byLabel    bool
+		line, want string
+	}{
+		"by label":       {true, "show ID", `warning the end is unverified: .* 9000 of 9000 .* may run until 20.* --verify-hosts`},
+		"with the flag":  {true, "show ID --verify-hosts", unconfirmed},
+		"in JSON":        {true, "show ID --json", `"state":"unconfirmed",.*"hosts":2,"confirmed":1,`},
+		"on named hosts": {false, "show ID", unconfirmed},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			o := startLyingBroker(t, c.byLabel)
+			o.showRevoked()
+			o.earlyEnd.Hosts, o.earlyEnd.Confirmed = 9000, 9000
+			stdout, stderr, code := o.user("alice").run(strings.Fields(strings.Replace(c.line, "ID", o.id, 1))...)
+			text := strings.Join(strings.Fields(stdout), " ")
+			if code != 0 || !regexp.MustCompile(c.want).MatchString(text) || strings.Contains(text, "by every") {
+				t.Errorf("exit %d\n%s%s", code, stdout, stderr)
+			}
+		})
+	}
+}

@@ -55,10 +55,10 @@ func (g *GrantReports) ReadEnd(ctx context.Context, endedAt statement.Time) (*En
 	} else if err != nil || claim == nil {
 		return nil, err
 	}
-	if err := g.fetchHosts(ctx); err != nil {
+	g.prove(ctx)
+	if err := g.fetchScope(ctx); err != nil {
 		return nil, err
 	}
-	g.prove(ctx)
 	var unread error
 	if claim.State != api.EndUnconfirmed || claim.Confirmed > 0 {
 		unread = g.fetch(ctx)
@@ -76,6 +76,27 @@ func (g *GrantReports) ReadEnd(ctx context.Context, endedAt statement.Time) (*En
 		return &end, nil // whatever could not be read is not needed
 	}
 	return &end, unread
+}
+
+// ManyHosts is the number of hosts above which verifying a report from each is too slow for a quick look at a grant.
+const ManyHosts = 500
+
+// UnverifiedEnd is what a broker claims about the early end of a grant. It is only good for a warning.
+type UnverifiedEnd struct{ Claim api.EarlyEnd }
+
+// ReadLargeEnd verifies no host. It returns nil unless the grant selects hosts by label, and the broker claims that it
+// ended early on more than ManyHosts. The broker cannot shorten the window.
+func (g *GrantReports) ReadLargeEnd(ctx context.Context) *UnverifiedEnd {
+	if grant := g.request.Grant; grant == nil || !grant.HasOpenHosts() || g.connect(ctx) != nil {
+		return nil
+	}
+	claim, err := g.brokers.EarlyEnd(ctx, g.id)
+	if err != nil || claim == nil || claim.Hosts <= ManyHosts {
+		return nil // ReadEnd reports an error
+	}
+	g.prove(ctx)
+	claim.Until = max(claim.Until, g.grant.Until)
+	return &UnverifiedEnd{*claim}
 }
 
 // verifyEnd compares the broker's claim with the reports that have been verified.

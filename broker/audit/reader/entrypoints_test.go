@@ -258,7 +258,7 @@ func (a *auditor) readEnd(s Selection, r *reading) error {
 	if err != nil {
 		return err
 	}
-	reports := (&Reports{client: c, brokers: &shown}).Of(request)
+	reports := shown.reportsFor(c).Of(request)
 	for _, report := range reports.ReadActivity(a.t.Context()).Reports { // never verified as a whole, but each is
 		if report.Grant != s.ID || !reflect.DeepEqual(a.signed[report.Nonce], report) {
 			a.t.Errorf("no host signed %+v", report)

@@ -5,8 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"runtime"
 	"slices"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
@@ -24,13 +28,14 @@ const (
 	GrantUnverified  verdict.Code = "grant-unverified"  // the grant could not be proved as it was first approved
 )
 
-// activityTimeout is how long a broker may search its log.
+// activityTimeout is how long a broker may search its log without showing a new report that verifies.
 const activityTimeout = 20 * time.Second
 
 // reportSource is the routes of a broker that the holder of a grant and its approvers may read.
 type reportSource interface {
 	Hosts(context.Context) (api.Hosts, error)
 	Activity(ctx context.Context, id broker.GrantID, after uint64) (api.Activity, error)
+	ActivityWithoutEnds(ctx context.Context, id broker.GrantID, after uint64) (api.Activity, error)
 	EarlyEnd(context.Context, broker.GrantID) (*api.EarlyEnd, error)
 	UnconfirmedEnds(context.Context) ([]api.EarlyEnd, error)
 }
@@ -40,11 +45,15 @@ type reportSource interface {
 type Reports struct {
 	client  *client.Client
 	brokers reportSource                      // nil until it is needed
-	hosts   map[statement.HostName]listedHost // nil until it is needed
+	hosts   map[statement.HostName]listedHost // those that were needed so far
+
+	findHosts func(context.Context, api.HostFilter) (client.FoundHosts, error)
 }
 
-// NewReports returns a reader for one command or page: all its grants share one list of hosts.
-func NewReports(c *client.Client) *Reports { return &Reports{client: c} }
+// NewReports returns a reader for one command or page: all its grants share the hosts that it has fetched.
+func NewReports(c *client.Client) *Reports {
+	return &Reports{client: c, hosts: map[statement.HostName]listedHost{}, findHosts: c.FindHosts}
+}
 
 func (x *Reports) connect(ctx context.Context) error {
 	if x.brokers != nil {
@@ -55,31 +64,6 @@ func (x *Reports) connect(ctx context.Context) error {
 		x.brokers = brokers
 	}
 	return err
-}
-
-// fetchHosts fetches and verifies the list of hosts, unless it has one.
-func (x *Reports) fetchHosts(ctx context.Context) error {
-	if err := x.connect(ctx); err != nil || x.hosts != nil {
-		return err
-	}
-	list, err := readHostList(ctx, x.client, x.brokers)
-	if err == nil {
-		x.hosts = list.listed()
-	}
-	return err
-}
-
-// host returns the machine that has a name now.
-func (x *Reports) host(name statement.HostName) (hostverify.Host, error) {
-	listed, isListed := x.hosts[name]
-	if !isListed {
-		return hostverify.Host{}, errors.New("that host is not enrolled now, or its enrolment is unverified")
-	}
-	claim, err := hostverify.OpenEnrolment(listed.view.Enrolment)
-	if err != nil {
-		return hostverify.Host{}, err
-	}
-	return claim.Verify(hostverify.Trust{Chain: x.client.Chain()}, true) // fetchHosts has verified this machine
 }
 
 // GrantReports is what hosts have reported about one grant. Each read fetches only the reports that are new.
@@ -94,6 +78,10 @@ type GrantReports struct {
 	covers   func(hostverify.Host) error // whether a host could have honoured it
 	unproved []verdict.Reason
 	named    []statement.HostName // see mustConfirm; nil until it is needed
+
+	hasScope  bool     // see fetchScope
+	skipsEnds bool     // see SkipEnds
+	progress  Progress // may be nil
 
 	after      uint64 // where the broker's last page began
 	isArchived bool
@@ -160,59 +148,111 @@ func (g *GrantReports) fetch(ctx context.Context) error {
 	if err := g.connect(ctx); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, activityTimeout)
-	defer cancel()
-	for {
-		page, err := g.brokers.Activity(ctx, g.id, g.after)
-		if err == nil && len(page.Reports) > 0 {
-			if g.prove(ctx); g.named != nil && slices.ContainsFunc(page.Reports, g.isFromNewHost) {
-				g.hosts = nil // a host has returned to its pool since the last ReadEnd
-			}
-			err = g.fetchHosts(ctx)
+	for deadline := time.Now().Add(activityTimeout); ; {
+		before := len(g.seen)
+		page, err := g.fetchPage(ctx, deadline)
+		if err == nil {
+			err = g.addAll(ctx, page.Reports)
 		}
 		if err != nil {
 			return err
 		}
-		for _, proof := range page.Reports {
-			g.add(proof)
-		}
 		if g.isArchived = page.Archived; page.After <= g.after {
 			return nil
 		}
-		g.after = page.After
+		if g.after = page.After; len(g.seen) > before {
+			deadline = time.Now().Add(activityTimeout)
+		}
 	}
 }
 
-func (g *GrantReports) isFromNewHost(proof statement.Proof) bool {
-	name := summary.Body[statement.Report](proof).Host
-	_, isListed := g.hosts[name]
-	return !isListed && !g.unverified[name]
+func (g *GrantReports) fetchPage(ctx context.Context, deadline time.Time) (api.Activity, error) {
+	ctx, cancel := context.WithDeadline(ctx, deadline)
+	defer cancel()
+	if g.skipsEnds {
+		return g.brokers.ActivityWithoutEnds(ctx, g.id, g.after)
+	}
+	return g.brokers.Activity(ctx, g.id, g.after)
+}
+
+// SkipEnds makes ReadActivity leave out the reports of the grant's end, of which every host sends one. No host counts as
+// confirmed afterwards, so read the end first.
+func (g *GrantReports) SkipEnds() { g.skipsEnds = true }
+
+// ShowProgress advances a progress bar by each signed message that is checked from now on.
+func (g *GrantReports) ShowProgress(p Progress) { g.progress = p }
+
+// shownReport is a report as a broker shows it, and the result of verifying it.
+type shownReport struct {
+	proof  statement.Proof
+	host   statement.HostName
+	report hostverify.Report
+	err    error
+}
+
+// addAll verifies the new reports of a page on all processors, and adds them in order.
+func (g *GrantReports) addAll(ctx context.Context, proofs []statement.Proof) error {
+	var shown []*shownReport
+	byHost := map[statement.HostName][]*shownReport{}
+	for _, proof := range proofs {
+		if g.seen[proof.Hash()] {
+			continue
+		}
+		if claim := summary.Body[statement.Report](proof); claim.Grant == string(g.id) && (!g.skipsEnds || claim.What != statement.GrantEnded) {
+			one := &shownReport{proof: proof, host: claim.Host}
+			shown, byHost[one.host] = append(shown, one), append(byHost[one.host], one)
+		}
+	}
+	if len(proofs) > 0 {
+		g.prove(ctx)
+	}
+	if err := g.fetchReporters(ctx, slices.Sorted(maps.Keys(byHost))); err != nil {
+		return err
+	}
+	trust := hostverify.Trust{Chain: g.client.Chain()}
+	var verifying errgroup.Group
+	verifying.SetLimit(runtime.GOMAXPROCS(0))
+	for name, reports := range byHost {
+		verifying.Go(func() error {
+			g.verifyFrom(trust, name, reports)
+			return nil
+		})
+	}
+	_ = verifying.Wait() // each report has its own error
+	for _, one := range shown {
+		g.add(one)
+	}
+	if g.progress != nil {
+		g.progress.Add(len(shown))
+	}
+	return nil
+}
+
+// verifyFrom checks that a host signed some reports, and that the grant covers it. It changes only the reports.
+func (g *GrantReports) verifyFrom(trust hostverify.Trust, name statement.HostName, reports []*shownReport) {
+	host, unknown := g.host(trust, name)
+	for _, one := range reports {
+		if one.err = unknown; one.err == nil {
+			one.report, one.err = host.Report(one.proof)
+		}
+		if one.err == nil {
+			one.err = g.covers(host)
+		}
+	}
 }
 
 // add keeps a report if a host of the grant signed it, and otherwise notes why not, once for each host.
-func (g *GrantReports) add(proof statement.Proof) {
-	claim := summary.Body[statement.Report](proof)
-	if claim.Grant != string(g.id) || g.seen[proof.Hash()] {
-		return
-	}
-	var report hostverify.Report
-	host, err := g.host(claim.Host)
-	if err == nil {
-		report, err = host.Report(proof)
-	}
-	if err == nil {
-		err = g.covers(host)
-	}
-	if err != nil {
-		if !g.unverified[claim.Host] {
-			g.unverified[claim.Host] = true
-			g.refused = append(g.refused, g.reason(ReportUnverified, claim.Host, "a report from %s: %v", claim.Host, err))
+func (g *GrantReports) add(r *shownReport) {
+	switch hash := r.proof.Hash(); {
+	case g.seen[hash]:
+	case r.err == nil:
+		g.seen[hash] = true
+		for _, one := range r.report.Body().Each() {
+			g.signed = append(g.signed, one)
 		}
-		return
-	}
-	g.seen[proof.Hash()] = true
-	for _, one := range report.Body().Each() {
-		g.signed = append(g.signed, one)
+	case !g.unverified[r.host]:
+		g.unverified[r.host] = true
+		g.refused = append(g.refused, g.reason(ReportUnverified, r.host, "a report from %s: %v", r.host, r.err))
 	}
 }
 

@@ -2,6 +2,7 @@ package reader
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"testing"
 
@@ -37,11 +38,28 @@ func (s *shownGrant) EarlyEnd(context.Context, broker.GrantID) (*api.EarlyEnd, e
 
 func (s *shownGrant) UnconfirmedEnds(context.Context) ([]api.EarlyEnd, error) { return nil, nil }
 
+func (s *shownGrant) ActivityWithoutEnds(ctx context.Context, id broker.GrantID, after uint64) (api.Activity, error) {
+	return s.Activity(ctx, id, after)
+}
+
+// reportsFor returns a reader that asks this broker. It gets only the hosts that it searches for.
+func (s *shownGrant) reportsFor(c *client.Client) *Reports {
+	x := NewReports(c)
+	x.brokers = s
+	x.findHosts = func(ctx context.Context, filter api.HostFilter) (client.FoundHosts, error) {
+		shown, matches := must(s.Hosts(ctx)), filter.Matcher()
+		verified, err := c.VerifyHosts(shown)
+		maps.DeleteFunc(verified, func(name statement.HostName, h client.Host) bool { return !matches(name, nil, h.Token.Labels) })
+		return client.FoundHosts{Hosts: verified, Shown: shown}, err
+	}
+	return x
+}
+
 // readBy returns the reader of a user who has never seen a host.
 func (s *shownGrant) readBy(t *testing.T, d *brokertest.Deployment, dossier broker.Dossier) *GrantReports {
 	c := must(client.Join(client.Config{Dir: t.TempDir(), Warn: func(string, ...any) {}}, must(client.FormatChainFile(d.Chain.Proofs()))))
 	t.Cleanup(c.Close)
-	return (&Reports{client: c, brokers: s}).Of(must(c.VerifyDossier(dossier)))
+	return s.reportsFor(c).Of(must(c.VerifyDossier(dossier)))
 }
 
 func TestTheActivityOfOneGrantAcceptsNoForgery(t *testing.T) {
@@ -120,4 +138,14 @@ func TestAHostThatReturnsToItsPoolDuringAWaitCanConfirm(t *testing.T) {
 		shown = shownGrant{[]statement.Proof{told.Enrolment}, []statement.Proof{told.End}, api.EarlyEnd{State: api.EndConfirmed}}
 		return !before.IsSettled() && must(reports.ReadEnd(t.Context(), broker.Never)).IsSettled()
 	})
+}
+
+func TestTheReportsOfAGrantNeedOnlyItsOwnHosts(t *testing.T) {
+	d := brokertest.New(t, nil)
+	shown := shownGrant{enrolments: []statement.Proof{d.Enrolment("db1", "db", brokertest.Key(t)), d.Enrolment("db2", "db", brokertest.Key(t))}}
+	reports := shown.readBy(t, d, d.Dossier("alice", "db-admin", "db1", hour, brokertest.Key(t), "bob"))
+	must(reports.ReadEnd(t.Context(), broker.Never))
+	if fetched := slices.Collect(maps.Keys(reports.hosts)); !slices.Equal(fetched, []statement.HostName{"db1"}) {
+		t.Errorf("fetched %v", fetched)
+	}
 }

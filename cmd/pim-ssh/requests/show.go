@@ -2,6 +2,7 @@ package requests
 
 import (
 	"context"
+	"fmt"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -20,7 +21,8 @@ import (
 
 // ShowCommand is pim-ssh show.
 func ShowCommand(env *cli.Env) *cobra.Command {
-	return &cobra.Command{
+	var verifyHosts bool
+	cmd := &cobra.Command{
 		Use:   "show ID",
 		Short: "show the details of a request, grant or break-glass session",
 		Long: "The request and its approvals are verified against the policy on this computer. The output shows who\n" +
@@ -44,9 +46,12 @@ func ShowCommand(env *cli.Env) *cobra.Command {
 			if err != nil {
 				return showIfUnverified(cmd.Context(), c, args[0], err)
 			}
-			return printInFull(cmd.Context(), c, r, args[0])
+			return printInFull(cmd.Context(), c, r, args[0], verifyHosts)
 		},
 	}
+	cmd.Flags().BoolVar(&verifyHosts, "verify-hosts", false,
+		fmt.Sprintf("verify each host's confirmation of an early end, even with over %d hosts", reader.ManyHosts))
+	return cmd
 }
 
 // details is a request with what brokers and hosts report about its grant.
@@ -58,8 +63,9 @@ type details struct {
 	whyRevoked   string
 }
 
-// readDetails warns where brokers contradict the signed statements, or reports are missing.
-func readDetails(ctx context.Context, c *cli.Connection, r client.Request) details {
+// readDetails warns where brokers contradict the signed statements, or reports are missing. Without verifyHosts, it
+// leaves the end of a grant on many hosts unverified.
+func readDetails(ctx context.Context, c *cli.Connection, r client.Request, verifyHosts bool) details {
 	state := r.State(c.Clock())
 	if r.AwaitsBroker {
 		state = api.Approved
@@ -73,13 +79,28 @@ func readDetails(ctx context.Context, c *cli.Connection, r client.Request) detai
 	}
 	r = withEnd(ctx, c, r)
 	warnOfHiddenActivity(c, r)
-	reports := reader.NewReports(c.Client).Of(r)
-	return details{r, reports, hosts.ReadActivity(ctx, c, reports), requestview.ConfirmationOf(ctx, c, r, reports), whyRevoked(ctx, c, r)}
+	d := details{Request: r, reports: reader.NewReports(c.Client).Of(r), whyRevoked: whyRevoked(ctx, c, r)}
+	isLarge := len(r.GrantView.EndedOn) > reader.ManyHosts
+	if isLarge {
+		progress := c.Term.Progress("verifying the hosts' reports", 0)
+		defer progress.Done()
+		d.reports.ShowProgress(progress)
+	}
+	if verifyHosts {
+		d.confirmation = requestview.ConfirmationOf(ctx, c, r, d.reports)
+	} else {
+		d.confirmation = requestview.QuickConfirmationOf(ctx, c, r, d.reports)
+	}
+	if isLarge && !verifyHosts {
+		d.reports.SkipEnds()
+	}
+	d.activity = hosts.ReadActivity(ctx, c, d.reports)
+	return d
 }
 
 // printInFull prints a request with all that belongs to it. JSON is that of the grant when the id was a grant's.
-func printInFull(ctx context.Context, c *cli.Connection, r client.Request, id string) error {
-	now, d := c.Clock(), readDetails(ctx, c, r)
+func printInFull(ctx context.Context, c *cli.Connection, r client.Request, id string, verifyHosts bool) error {
+	now, d := c.Clock(), readDetails(ctx, c, r, verifyHosts || c.JSON())
 	before, unknown := earlierOf(ctx, c, r)
 	switch {
 	case !c.JSON():
@@ -102,7 +123,7 @@ func printInFull(ctx context.Context, c *cli.Connection, r client.Request, id st
 
 // Page is what pim-ssh show prints, arranged for a browser.
 func Page(ctx context.Context, c *cli.Connection, r client.Request) requestview.Page {
-	d := readDetails(ctx, c, r)
+	d := readDetails(ctx, c, r, true)
 	p := requestview.NewPage(requestview.Summarise(c, d.Request), d.card(ctx, c), d.confirmation)
 	p.Earlier = earlier.NewHistory(earlierOf(ctx, c, r))
 	return p

@@ -66,7 +66,7 @@ func listStatus(ctx context.Context, c *cli.Connection, all bool) error {
 	if err != nil {
 		return err
 	}
-	views, err := brokers.AllRequests(ctx)
+	views, err := brokers.AllOwnRequests(ctx)
 	if err != nil {
 		return err
 	}
@@ -248,7 +248,7 @@ func showStatus(ctx context.Context, c *cli.Connection, id string) error {
 	if c.Owns(r) {
 		CollectIfReady(ctx, c, r)
 	}
-	if err := printInFull(ctx, c, r, id); err != nil {
+	if err := printInFull(ctx, c, r, id, false); err != nil {
 		return err
 	}
 	if c.Owns(r) && r.Grant != nil {

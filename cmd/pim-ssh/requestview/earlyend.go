@@ -111,6 +111,26 @@ func ConfirmationOf(ctx context.Context, c *cli.Connection, r client.Request, re
 	return readConfirmation(ctx, c, reports, r.Grant.Ended, r.Grant.Until)
 }
 
+// QuickConfirmationOf is ConfirmationOf, but for a grant on many hosts it only warns that their reports were not verified.
+func QuickConfirmationOf(ctx context.Context, c *cli.Connection, r client.Request, reports *reader.GrantReports) Confirmation {
+	if r.Grant == nil || IsOpen(r, c.Clock()) {
+		return Confirmation{}
+	}
+	end := reports.ReadLargeEnd(ctx)
+	if end == nil {
+		return ConfirmationOf(ctx, c, r, reports)
+	}
+	claim := end.Claim
+	text := fmt.Sprintf("the end is unverified: the broker reports that %d of %d hosts have confirmed it", claim.Confirmed, claim.Hosts)
+	if len(claim.Unconfirmed) > 0 {
+		text += ", but not " + unconfirmedNames(claim)
+	}
+	if c.Clock() < claim.Until {
+		text += "; sessions may run until " + c.Instant(claim.Until)
+	}
+	return Confirmation{Warning: text + "; to verify every host: pim-ssh show " + cli.ShortID(r.GrantID()) + " --verify-hosts"}
+}
+
 func readConfirmation(ctx context.Context, c *cli.Connection, reports *reader.GrantReports, ended *broker.Ended,
 	until statement.Time) Confirmation {
 	endedAt := until

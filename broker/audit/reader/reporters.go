@@ -1,0 +1,93 @@
+package reader
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/hostverify"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+)
+
+// This file fetches the hosts that the reports about one grant depend on, and no others. A broker gains nothing by
+// leaving one out: that host's reports are then unverified, and it cannot confirm an end.
+
+// fetchHosts fetches and verifies the hosts that match a filter.
+func (x *Reports) fetchHosts(ctx context.Context, filter api.HostFilter) error {
+	if filter.Names != nil {
+		filter.Names = slices.DeleteFunc(slices.Clone(filter.Names), x.hasHost)
+		if len(filter.Names) == 0 {
+			return nil
+		}
+	} else if ctx.Value(hostListKey{}) != nil { // labels may select the whole fleet, which a web server has already verified
+		list, err := readHostList(ctx, x.client, x.brokers)
+		if err == nil {
+			maps.Copy(x.hosts, list.listed())
+		}
+		return err
+	}
+	found, err := x.findHosts(ctx, filter)
+	if err != nil {
+		return err
+	}
+	for _, view := range found.Shown.Hosts {
+		e := summary.Body[statement.Enrolment](view.Enrolment)
+		if host, isVerified := found.Hosts[e.Host]; isVerified && host.Enrolment.Identity == e.Identity {
+			x.hosts[e.Host] = listedHost{host, view}
+		}
+	}
+	return nil
+}
+
+func (x *Reports) hasHost(name statement.HostName) bool {
+	_, has := x.hosts[name]
+	return has
+}
+
+// fetchScope fetches the hosts that the grant names or selects, once. If nothing proves the grant, that is every host.
+func (g *GrantReports) fetchScope(ctx context.Context) error {
+	if g.hasScope {
+		return nil
+	}
+	var filter api.HostFilter
+	if !g.grant.HasOpenHosts() {
+		filter = api.HostsNamed(g.grant.Hosts...)
+	} else if len(g.grant.Labels) > 0 {
+		filter = filter.Within(policy.Selector{Labels: g.grant.Labels}).Within(g.grant.Reach)
+	}
+	err := g.fetchHosts(ctx, filter)
+	g.hasScope = err == nil
+	return err
+}
+
+// fetchReporters fetches the hosts that reports name. One may have lost the grant's labels, or have returned to its pool
+// since fetchScope.
+func (g *GrantReports) fetchReporters(ctx context.Context, names []statement.HostName) error {
+	names = slices.DeleteFunc(names, func(name statement.HostName) bool {
+		_, invalid := statement.ParseHostName(string(name))
+		return invalid != nil || g.unverified[name] || g.hasHost(name)
+	})
+	if len(names) > 0 && len(g.hosts)+len(names) > ManyHosts { // brokers up to 0.3.0 answer each search with the whole list
+		if err := g.fetchScope(ctx); err != nil {
+			return err
+		}
+	}
+	return g.fetchHosts(ctx, api.HostsNamed(names...))
+}
+
+// host returns the machine that has a name now.
+func (x *Reports) host(trust hostverify.Trust, name statement.HostName) (hostverify.Host, error) {
+	listed, isListed := x.hosts[name]
+	if !isListed {
+		return hostverify.Host{}, errors.New("that host is not enrolled now, or its enrolment is unverified")
+	}
+	claim, err := hostverify.OpenEnrolment(listed.view.Enrolment)
+	if err != nil {
+		return hostverify.Host{}, err
+	}
+	return claim.Verify(trust, true) // fetchHosts has verified this machine
+}
