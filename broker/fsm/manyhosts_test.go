@@ -3,8 +3,10 @@ package fsm
 import (
 	"crypto/ed25519"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"runtime"
+	"slices"
 	"testing"
 	"time"
 
@@ -62,7 +64,7 @@ func BenchmarkHundredThousandHosts(b *testing.B) {
 		runtime.GC()
 		runtime.ReadMemStats(&memory)
 		b.ReportMetric(float64(memory.HeapAlloc>>20), "memory-MB")
-		measure("list-ms", time.Millisecond, func() { s.Hosts() })
+		measure("list-ms", time.Millisecond, func() { _ = slices.Collect(s.HostList().All()) })
 		measure("digest-ms", time.Millisecond, func() {
 			s.hostSums.Set(names[0], s.hosts.at(names[0]))
 			s.Digest()
@@ -73,10 +75,20 @@ func BenchmarkHundredThousandHosts(b *testing.B) {
 				s.changeRequest(stem, func(r *Request) { r.EndedOn = r.EndedOn.with(broker.EndedOn{Host: name, At: dep.now}) })
 			}
 		})
+		for _, name := range names {
+			s.charge(event.Spender{Host: name}, 1)
+		}
+		s.Digest()
+		s.changeRequest(stem, func(*Request) {})
+		measure("locked-ms", time.Millisecond, func() { // by a snapshot, a checkpoint and a scrape together
+			s.Freeze()
+			s.DigestLater()
+			s.UnconfirmedEnds(dep.now, func(*Request) bool { return true })
+			s.LimitsUsed(dep.now)
+		})
 		measure("digest-with-ends-ms", time.Millisecond, func() { s.Digest() })
-		var snapshot []byte
-		var err error
-		measure("snapshot-ms", time.Millisecond, func() { snapshot, err = EncodeState(s) })
+		measure("snapshot-ms", time.Millisecond, func() { _ = s.Freeze().Encode(io.Discard) })
+		snapshot, err := EncodeState(s)
 		b.ReportMetric(float64(len(snapshot)>>20), "snapshot-MB")
 		if err == nil {
 			measure("load-ms", time.Millisecond, func() { _, err = DecodeState(snapshot) })

@@ -96,11 +96,15 @@ func newTestClusterIn(t testing.TB, dir, build string) *testCluster {
 
 func newTestClusterWith(t testing.TB, dir, build string, change func(*policy.Document)) *testCluster {
 	t.Helper()
+	return newTestClusterOf(t, []statement.BrokerName{"b1", "b2", "b3"}, dir, build, change)
+}
+
+func newTestClusterOf(t testing.TB, names []statement.BrokerName, dir, build string, change func(*policy.Document)) *testCluster {
+	t.Helper()
 	if test, is := t.(*testing.T); is {
 		test.Parallel()
 	}
-	r := &testCluster{t: t, names: []statement.BrokerName{"b1", "b2", "b3"},
-		brokers: map[statement.BrokerName]*testBroker{}}
+	r := &testCluster{t: t, names: names, brokers: map[statement.BrokerName]*testBroker{}}
 	listed := map[statement.BrokerName]policy.Broker{}
 	for _, name := range r.names {
 		b := &testBroker{dir: filepath.Join(dir, string(name)), address: freeAddress(), build: build,
