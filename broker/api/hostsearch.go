@@ -52,9 +52,9 @@ type HostMatches struct {
 	Enrolled int            `json:"enrolled"`         // how many hosts there are; 0 for a caller who may not see them
 	Version  statement.Hash `json:"version,omitzero"` // of the whole list, in a small fleet
 
-	// In a large fleet: what happened from Since until before Position.
-	Changed  []statement.HostName `json:"changed,omitempty"` // removed, replaced, or with new SSH host keys
-	Added    []statement.HostName `json:"added,omitempty"`   // enrolled outside pools; left out if there are many
+	// In a large fleet: the hosts that were removed or got new SSH host keys, from Since until before Position. Unless
+	// there are many, it also has those that enrolled outside pools.
+	Changed  []statement.HostName `json:"changed,omitempty"`
 	Position LogPosition          `json:"position"`
 }
 

@@ -69,8 +69,7 @@ func (c *Client) FindHosts(ctx context.Context, filter api.HostFilter) (FoundHos
 	if whole {
 		found, err = c.findInWholeList(ctx, brokers, filter)
 	} else if found, err = c.verifyMatches(ctx, filter, answer); err == nil {
-		answer.Changed = append(answer.Changed, c.missingPoolHosts(filter, found)...)
-		err = c.fetchChanges(ctx, brokers, answer)
+		err = c.fetchChanges(ctx, brokers, append(answer.Changed, c.missingPoolHosts(filter, found)...))
 	}
 	if c.hostWarnings.Load() != warnings {
 		after.Version = statement.Hash{} // so that the next call tries again
@@ -139,28 +138,16 @@ func (c *Client) missingPoolHosts(filter api.HostFilter, found FoundHosts) (name
 	return names
 }
 
-// fetchChanges fetches the saved hosts that a broker names as changed. A client that once fetched the whole list also
-// fetches the new ones, so that ssh and break-glass know them without a broker.
-func (c *Client) fetchChanges(ctx context.Context, brokers *api.Client, news api.HostMatches) error {
-	if len(news.Changed)+len(news.Added) == 0 {
+// fetchChanges fetches the changed hosts that are saved or belong to a pool. A client that once fetched the whole list
+// fetches all of them, so that it knows every removal, and ssh and break-glass know new hosts without a broker.
+func (c *Client) fetchChanges(ctx context.Context, brokers *api.Client, changed []statement.HostName) error {
+	if c.readListed() == 0 {
+		changed = slices.DeleteFunc(changed, func(name statement.HostName) bool { return !HasSeenHost(c.config.Dir, string(name)) })
+	}
+	if len(changed) == 0 {
 		return nil
 	}
-	store, err := hoststore.Open(c.config.Dir)
-	if err != nil {
-		return err
-	}
-	saved, err := store.Named(slices.Concat(news.Changed, news.Added)...)
-	store.Close()
-	var filter api.HostFilter
-	if c.readListed() > 0 {
-		filter.Names = news.Added
-	}
-	for _, host := range saved {
-		filter.Names = append(filter.Names, host.Name())
-	}
-	if err != nil || len(filter.Names) == 0 {
-		return err
-	}
+	filter := api.HostsNamed(changed...)
 	answer, err := brokers.SearchHosts(ctx, api.HostSearch{Filter: filter})
 	if errors.Is(err, api.ErrCannotSearch) { // an older broker has answered this time
 		_, err = c.findInWholeList(ctx, brokers, filter)

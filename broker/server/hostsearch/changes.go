@@ -68,7 +68,7 @@ func (f Fleet) addChanges(answer *api.HostMatches, since api.LogPosition) {
 	}
 	answer.Changed = namesBefore(answer.Position.Index, changed)
 	if names := namesBefore(answer.Position.Index, added); len(names) <= maxAdded {
-		answer.Added = names
+		answer.Changed = append(answer.Changed, names...)
 	}
 }
 

@@ -1,2 +1,0 @@
-// Package hostquery points to Client.FindHosts, which callers should use directly.
-package hostquery
