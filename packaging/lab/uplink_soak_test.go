@@ -17,9 +17,7 @@ const release020 = "7668ebb802bc16f22ca6ab3fc571bcca80117cf3"
 // session lives through the upgrade.
 func TestUpgradeFromAReleaseWithoutUplink(t *testing.T) {
 	t.Parallel()
-	source := t.TempDir()
-	tool(t, "bash", "-ec", `git -c safe.directory='*' -C "$0" archive "$1" | tar -xC "$2"; SOURCE_DATE_EPOCH=1 COMMIT=$1 make -s -C "$2" package`,
-		top, release020, source)
+	source := packageRelease(t, release020)
 	s := fullLab{labtest.Up(t, "--unrecorded")} // 0.2.0 cannot read a policy that records
 	s.Put(t, "db1", "/root/old.deb", 0o644, read(t, debs(t, filepath.Join(source, "build"))["pim-ssh-host"]))
 	s.Put(t, "db1", "/root/new.deb", 0o644, read(t, packages(t)["pim-ssh-host"]))

@@ -30,6 +30,26 @@ var count atomic.Int32
 func Up(t testing.TB, flags ...string) *Lab {
 	t.Helper()
 	l, letGo := boot(t, flags)
+	l.downAtEnd(t, letGo)
+	return l
+}
+
+// UpFrom is Up with the lab program and the packages of another source tree, such as that of an earlier release.
+func UpFrom(t testing.TB, source string, flags ...string) *Lab {
+	t.Helper()
+	l := newLab()
+	l.downAtEnd(t, l.guard(t))
+	up := exec.Command(filepath.Join(source, "packaging/lab/lab"), append([]string{"up"}, flags...)...)
+	up.Env = append(os.Environ(), "LAB="+l.name, "LAB_PACKAGED=y", "LAB_CACHE=")
+	if out, err := up.CombinedOutput(); err != nil {
+		t.Fatalf("lab up: %v\n%s", err, out)
+	}
+	return l
+}
+
+func newLab() *Lab { return &Lab{name: fmt.Sprintf("t%d-%d", os.Getpid(), count.Add(1))} }
+
+func (l *Lab) downAtEnd(t testing.TB, letGo func()) {
 	t.Cleanup(func() {
 		if t.Failed() {
 			l.explain(t)
@@ -37,7 +57,6 @@ func Up(t testing.TB, flags ...string) *Lab {
 		l.Do(t, "down")
 		letGo()
 	})
-	return l
 }
 
 // InstallTrees installs systems that are not cached; without any, Debian 12 and 13. A test that needs another than Debian 12
@@ -52,7 +71,7 @@ func InstallTrees(t testing.TB, systems ...string) {
 // boot starts a lab and the guard process that takes it down; letGo ends the guard.
 func boot(t testing.TB, flags []string) (l *Lab, letGo func()) {
 	t.Helper()
-	l = &Lab{name: fmt.Sprintf("t%d-%d", os.Getpid(), count.Add(1))}
+	l = newLab()
 	if !slices.Contains(flags, "--bare") {
 		if err := packaged(); err != nil {
 			t.Fatal(err)
