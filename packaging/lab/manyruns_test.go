@@ -4,12 +4,17 @@ package lab
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/go-json-experiment/json"
 
+	"pim-ssh/broker/audit"
+	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/packaging/lab/labtest"
 )
 
@@ -46,7 +51,35 @@ func (s fullLab) exportedRuns(t testing.TB, word string) map[string]int {
 	return rows
 }
 
-// BenchmarkPlaybook measures from the end of the last of many sudo runs until an auditor's export has them all.
+// sealedLog fills the audit log's last bundle with cancelled requests, so that b1 seals it. It returns the allocated bytes
+// of all sealed bundles and their hashes, and the size of the same events before compression.
+func (s fullLab) sealedLog(t testing.TB) (kept, uncompressed float64) {
+	dir, events := filepath.Join(s.Tree(t, "b1"), "var/lib/pim-ssh/broker"), len(s.log(t))
+	bundles := (events + audit.Width - 1) / audit.Width
+	for ; events < bundles*audit.Width; events += 2 {
+		s.pim(t, "alice", "cancel", s.ask(t, "alice", "db-admin@db1", "1h")).Want(t, 0)
+	}
+	for n := range bundles {
+		bundle := fmt.Sprintf("%s/events/%03d.gz", dir, n)
+		for _, path := range []string{bundle, fmt.Sprintf("%s/record/tile/0/%03d", dir, n)} {
+			var stat syscall.Stat_t
+			labtest.WaitFor(t, path, time.Minute, func() bool { return syscall.Stat(path, &stat) == nil })
+			kept += float64(stat.Blocks * 512)
+		}
+		data, err := os.ReadFile(bundle)
+		if err == nil {
+			data, err = tiles.Inflate(data, tiles.MaxBundle)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		uncompressed += float64(len(data))
+	}
+	return kept, uncompressed
+}
+
+// BenchmarkPlaybook measures from the end of the last of many sudo runs until an auditor's export has them all. It then
+// measures what the broker keeps permanently. That is an upper bound, because all other events count towards the runs too.
 func BenchmarkPlaybook(b *testing.B) {
 	s := fullLab{labtest.Up(b, "--hosts", "1")}
 	s.grantSudo(b)
@@ -54,4 +87,10 @@ func BenchmarkPlaybook(b *testing.B) {
 	last := time.Now()
 	labtest.WaitFor(b, "all runs on record", 10*time.Minute, func() bool { return len(s.exportedRuns(b, "run")) == playbookRuns })
 	b.ReportMetric(milliseconds(time.Since(last)), "on-record-ms")
+	kept, uncompressed := s.sealedLog(b)
+	if found := len(s.exportedRuns(b, "run")); found != playbookRuns {
+		b.Fatalf("the sealed audit log has %d of %d runs", found, playbookRuns)
+	}
+	b.ReportMetric(kept/playbookRuns, "kept-bytes-per-run")
+	b.ReportMetric(uncompressed/playbookRuns, "uncompressed-bytes-per-run")
 }
