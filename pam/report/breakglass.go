@@ -32,8 +32,9 @@ type entryWatcher struct {
 
 	disk storage.Waiter // for writes to Entries.Spool, so that sessions are still reported while those hang
 
-	tracked trackedReports              // at the last poll
-	putAt   map[entryPart]time.Duration // boottime at which this agent last made each report of an open entry
+	isCaughtUp bool                        // reportNew could read the files, and no entry needs a report
+	tracked    trackedReports              // at the last poll
+	putAt      map[entryPart]time.Duration // boottime at which this agent last made each report of an open entry
 }
 
 // entryPart is the start or the end of an entry.
@@ -69,10 +70,18 @@ func (w *entryWatcher) run(ctx context.Context) {
 		err = statement.DecodeStrict(data, &saved)
 	}
 	now, isSaved, known := w.reopenIfRemoved(saved), err == nil, err == nil
+	isIdle := false // the last poll found nothing new, and left nothing to do
 	for poll := 0; ctx.Err() == nil; poll++ {
 		if poll%refusedEvery == 0 {
 			w.reportRefusedCustodians(ctx)
 		}
+		if w.EntriesWatch.Changed() {
+			w.EntriesWatch.Add(w.Entries.Spool, w.Entries.Spare)
+		} else if isIdle {
+			awaitTick(ctx, w.Clock, pollPause)
+			continue
+		}
+		w.isCaughtUp = false
 		if w.Host.BrokerRules() >= entryRules && !w.Host.IsRemoved() {
 			now, known = w.reportNew(now, known), true
 		}
@@ -87,10 +96,8 @@ func (w *entryWatcher) run(ctx context.Context) {
 			w.Log.Error("cannot save which break-glass and console sessions were reported; they may be reported again "+
 				"after a reboot", "error", err)
 		}
-		select {
-		case <-ctx.Done():
-		case <-w.Clock.Tick(pollPause):
-		}
+		isIdle = w.isCaughtUp && err == nil
+		awaitTick(ctx, w.Clock, pollPause)
 	}
 }
 
@@ -157,6 +164,7 @@ func (w *entryWatcher) reportNew(p entryProgress, known bool) entryProgress {
 		}
 	}
 	if len(p.Open) == 0 {
+		w.isCaughtUp = counted
 		return p
 	}
 	if w.out.hasQueued() { // perhaps by a killed agent; track sees only the spool

@@ -20,6 +20,7 @@ import (
 	"pim-ssh/pam/hosttest/mounttest"
 	"pim-ssh/pam/storage"
 	"pim-ssh/pam/system"
+	"pim-ssh/pam/system/filewatch"
 )
 
 // diskHost is an enrolled testHost whose state directory and /run are small file systems. Its restart is a kill.
@@ -375,6 +376,44 @@ func (h *diskHost) wantEntries(want ...string) {
 	if !slices.Equal(got, want) {
 		h.t.Errorf("brokers have %q, want %q", got, want)
 	}
+}
+
+func TestAnIdleWatcherReportsNewSessions(t *testing.T) {
+	if !mounttest.InNamespace(t) {
+		return
+	}
+	h := newDiskHost(t)
+	h.entries.EntriesWatch = new(filewatch.Watch)
+	files := h.entries.Entries
+	steps := []struct {
+		do      func()
+		reports int
+	}{
+		{func() {}, 0},
+		{func() { h.enter(files.Spool, 1, 1000) }, 2},
+		{func() { h.enter(files.Spare, 2, 2000) }, 4},
+		{func() { h.rules = 0; h.enter(files.Spool, 3, 3000) }, 4},
+		{func() { h.rules = entryRules }, 6}, // no file changes
+	}
+	const pollsPerStep = 6 // enough to become idle again
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	polls := 0
+	h.entries.Clock.After = func(time.Duration) <-chan time.Time {
+		h.sendEverything()
+		if polls++; polls%pollsPerStep == 0 {
+			if len(h.taken) != steps[0].reports {
+				t.Errorf("after %d polls brokers have %d reports, want %d", polls, len(h.taken), steps[0].reports)
+			}
+			if steps = steps[1:]; len(steps) == 0 {
+				stop()
+				return nil
+			}
+			steps[0].do()
+		}
+		return time.After(0)
+	}
+	h.entries.run(ctx)
 }
 
 func TestASessionWithoutAGrantIsReportedOnceFromABadDisk(t *testing.T) {

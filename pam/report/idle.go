@@ -18,6 +18,10 @@ func awaitPoll(ctx context.Context, c clock.Clock, pause time.Duration, isIdle b
 			return
 		}
 	}
+	awaitTick(ctx, c, pause)
+}
+
+func awaitTick(ctx context.Context, c clock.Clock, pause time.Duration) {
 	select {
 	case <-ctx.Done():
 	case <-c.Tick(pause):

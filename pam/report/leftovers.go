@@ -260,7 +260,7 @@ func (w *residueWatcher) run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-w.wake:
-		case <-w.Clock.After(maxPause):
+		case <-w.Clock.Tick(maxPause):
 		}
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"pim-ssh/pam/privileges"
 	"pim-ssh/pam/storage"
 	"pim-ssh/pam/system"
+	"pim-ssh/pam/system/filewatch"
 )
 
 // Host is the host in whose name reports are signed.
@@ -64,8 +65,9 @@ type Config struct {
 
 	SudoLog string // the file to which sudo logs what runs under grants
 
-	Entries EntryFiles
-	BootID  string
+	Entries      EntryFiles
+	EntriesWatch *filewatch.Watch // nil: Entries are read at every poll
+	BootID       string
 	// RefusedCustodians returns the logins to breakglass that sshd refused since the last call.
 	RefusedCustodians func(ctx context.Context) ([]string, error)
 

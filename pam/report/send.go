@@ -132,7 +132,7 @@ func (o *outbox) nextNumber(l listing) uint64 {
 // of earlier agents, and those that were lost or refused.
 func (o *outbox) LastNumber() uint64 {
 	unused := o.unused.Load() // first, so that a report that is being summed up cannot make the result too low
-	return max(o.spool.LastSequence(), unused) - unused
+	return max(o.spool.CachedSequence(), unused) - unused
 }
 
 func (o *outbox) list() (listing, error) {
@@ -203,12 +203,16 @@ func (o *outbox) Send(ctx context.Context, submit func(context.Context, statemen
 		if taken && err != nil {
 			pauses.Reset()
 		}
+		wait := o.clock.After
+		if err == nil { // nothing is waiting, so wake up with the other loops
+			wait = o.clock.Tick
+		}
 		select {
 		case <-ctx.Done():
 			return
 		case <-o.saved:
 			pauses.Reset()
-		case <-o.clock.After(pauses.Next()):
+		case <-wait(pauses.Next()):
 		}
 	}
 }

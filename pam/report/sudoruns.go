@@ -142,11 +142,15 @@ func (r *sudoRuns) run(ctx context.Context) {
 func (r *sudoRuns) poll() { r.pollAt(r.clock.Boot()) }
 
 func (r *sudoRuns) pollAt(now time.Duration) {
-	if r.taken == nil {
+	isEmpty := r.taken == nil && len(r.backup) == 0 && r.file.IsEmpty()
+	if r.taken == nil && !isEmpty {
 		r.read(now)
 	}
 	r.match(now)
 	defer r.putSecondEnds()
+	if isEmpty {
+		return
+	}
 	if r.taken == nil || len(r.lines) > 0 {
 		r.backUp()
 		return

@@ -141,6 +141,16 @@ func (s *Spool) LastSequence() uint64 {
 	return s.lastUsed()
 }
 
+// CachedSequence is LastSequence for a caller that polls. It reads the disk only until it knows a number.
+func (s *Spool) CachedSequence() uint64 {
+	s.numbering.Lock()
+	defer s.numbering.Unlock()
+	if s.usedNumber > 0 {
+		return s.usedNumber
+	}
+	return s.lastUsed()
+}
+
 // lastUsed is LastSequence for a caller that holds numbering.
 func (s *Spool) lastUsed() uint64 {
 	if s.usedNumber < s.reservedNumber {

@@ -1,6 +1,7 @@
 package ledger
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -41,12 +42,12 @@ func isContradiction(err error) bool {
 func (r *Receiver) takeCheckpoint(text string, source audit.Source) error {
 	l := r.ledger
 	s := l.Snapshot()
-	seen := l.verifiedCheckpoint(s.Chain)
+	seen := r.verifiedCheckpoint(s.Chain)
 	if text == "" && seen == nil && s.Epoch.IsZero() {
 		l.clearWarning(finding.RecordNotBelieved)
 		return nil
 	}
-	shown, err := audit.Open([]byte(text), s.Chain.Deployment(), s.Chain.Current().LogKeys())
+	shown, err := r.lastShown.open([]byte(text), s.Chain)
 	if err == nil && !r.restoreProved && s.Epoch.MustBeShown(s.Chain) {
 		err = audit.Extends(source, s.Epoch.RestoredHead(), shown.LogHead)
 		r.restoreProved = err == nil
@@ -67,6 +68,24 @@ func (r *Receiver) takeCheckpoint(text string, source audit.Source) error {
 		return l.saveCheckpoint(shown)
 	}
 	return nil
+}
+
+// checkpointCache remembers one valid checkpoint, because every beat repeats it until the audit log grows.
+type checkpointCache struct {
+	signed audit.Signed
+	policy statement.Hash // of the revision that lists its key
+}
+
+// open is audit.Open with the keys of the current policy.
+func (c *checkpointCache) open(text []byte, chain policy.Chain) (audit.Signed, error) {
+	if len(text) > 0 && c.policy == chain.Ref().Hash && bytes.Equal(text, c.signed.Text) {
+		return c.signed, nil
+	}
+	signed, err := audit.Open(text, chain.Deployment(), chain.Current().LogKeys())
+	if err == nil {
+		*c = checkpointCache{signed, chain.Ref().Hash}
+	}
+	return signed, err
 }
 
 // checkContinues proves that the shown record continues the one that was seen.
@@ -94,7 +113,7 @@ func (r *Receiver) checkContinues(seen, shown audit.Signed, source audit.Source)
 // case.
 func (r *Receiver) ProveNewRecord(source audit.Source) {
 	l, chain := r.ledger, r.ledger.Chain()
-	seen := l.verifiedCheckpoint(chain)
+	seen := r.verifiedCheckpoint(chain)
 	if seen == nil {
 		return
 	}
@@ -137,14 +156,15 @@ func (r *Receiver) logRefusedCheckpoint(shown audit.Signed, why error) {
 
 // verifiedCheckpoint returns the newest checkpoint, or nil if the policy no longer lists the key that signed it: what
 // a compromised broker signed must not count against honest ones for ever.
-func (l *Ledger) verifiedCheckpoint(chain policy.Chain) *audit.Signed {
+func (r *Receiver) verifiedCheckpoint(chain policy.Chain) *audit.Signed {
+	l := r.ledger
 	l.mu.RLock()
 	seen := l.checkpoint
 	l.mu.RUnlock()
 	if seen == nil {
 		return nil
 	}
-	if _, err := audit.Open(seen.Text, chain.Deployment(), chain.Current().LogKeys()); err != nil {
+	if _, err := r.lastSaved.open(seen.Text, chain); err != nil {
 		l.log.Warn("dropped the saved checkpoint: the policy no longer lists the key that signed it", "broker", seen.Broker,
 			"size", seen.Size)
 		l.setCheckpoint(nil)

@@ -260,8 +260,12 @@ func TestRemovedBrokersCheckpointIsForgotten(t *testing.T) {
 		t.Fatalf("the fork was not noticed: %v", err)
 	}
 	chain := hosttest.NextRevision(d, func(doc *policy.Document) { delete(doc.Brokers, "b2") })
-	if err := a.takePolicy(chain.Proofs()[1]); err != nil {
+	repeated := forked.Signed(t, d, second)
+	if err := errors.Join(a.takeCheckpoint(repeated, forked.Source()), a.takePolicy(chain.Proofs()[1])); err != nil {
 		t.Fatal(err)
+	}
+	if a.takeCheckpoint(repeated, forked.Source()) == nil {
+		t.Error("the removed broker's checkpoint is still accepted")
 	}
 	if err := a.takeCheckpoint(honest.Signed(t, d, d.LogKey), honest.Source()); err != nil ||
 		a.logHead() != honest.Head {

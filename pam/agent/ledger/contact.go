@@ -1,7 +1,6 @@
 package ledger
 
 import (
-	"errors"
 	"time"
 
 	"pim-ssh/broker"
@@ -77,8 +76,11 @@ func (r *Receiver) saveContact(contact Contact) {
 	}
 	r.contactSavedAt = now
 	l.saveBoottime(contactFile, contact.Wall, contact.Boot)
-	l.logIfInvalid(errors.Join(l.spool.PutTime(storage.ContactFile, contact.Wall),
-		l.spool.PutNumber(storage.LogIndexFile, r.reachedIndex)))
+	l.logIfInvalid(l.spool.PutTime(storage.ContactFile, contact.Wall))
+	if r.savedIndex != r.reachedIndex {
+		r.savedIndex = r.reachedIndex
+		l.logIfInvalid(l.spool.PutNumber(storage.LogIndexFile, r.reachedIndex))
+	}
 }
 
 // strictLimit is the greatest age of the last contact under `offline: strict`: three beats.

@@ -63,7 +63,7 @@ func (r *Receiver) followPolicy(next policy.Chain) error {
 	var err error
 	if !maps.Equal(l.Chain().Current().Brokers, next.Current().Brokers) {
 		// A broker that was removed from the policy may have named any index, and the others must not seem behind it.
-		r.reachedIndex = 0
+		r.reachedIndex, r.savedIndex = 0, 0
 		err = l.spool.PutNumber(storage.LogIndexFile, 0)
 	}
 	r.announced = nil

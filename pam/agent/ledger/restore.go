@@ -78,7 +78,8 @@ func (r *Receiver) beginEpoch(e storage.Epoch, isOperator bool) error {
 		}
 		l.setCheckpoint(nil)
 	}
-	r.reachedIndex, r.auditLogProvedAt, r.restoreProved = 0, 0, false
+	r.reachedIndex, r.savedIndex = 0, 0
+	r.auditLogProvedAt, r.restoreProved = 0, false
 	l.mu.Lock()
 	l.epoch, l.stops[epochDamaged] = e, nil
 	l.host.Restored = max(l.host.Restored, e.Created)

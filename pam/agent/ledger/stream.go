@@ -21,11 +21,14 @@ type Receiver struct {
 	throttle      *clock.Throttle // of log lines, because a broker chooses how often it causes them
 
 	reachedIndex     uint64        // the newest log index that a broker of the present policy named here
+	savedIndex       uint64        // the reachedIndex that this receiver last saved
 	contactSavedAt   time.Duration // boottime; 0 before the first
 	auditLogProvedAt time.Duration // boottime at which new events of the record were last proved
 	restoreProved    bool          // it was proved that the record continues the restored one
 	announced        *announced    // nil: no revision is announced
 	skipped          skipped
+
+	lastShown, lastSaved checkpointCache
 }
 
 // NewReceiver returns the receiver of a ledger.

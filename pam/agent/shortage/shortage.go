@@ -29,11 +29,12 @@ type Probe struct {
 	NameServiceHangs func() bool       // may be nil
 
 	forks pids.Probe
+	files system.KernelFiles
 }
 
 // Findings says what the machine lacks that a new grant needs.
 func (p *Probe) Findings() (found []finding.Finding) {
-	room := pids.Read()
+	room := pids.ReadWith(p.files.Read)
 	isExhausted, limit := room.Free == 0 || p.forks.IsExhausted(), "pids.max of this machine's container"
 	if room.Free < fewPIDs {
 		limit = room.Limit
@@ -79,7 +80,7 @@ func (p *Probe) CannotOpen() []finding.Finding {
 	if err := p.RunSpace.Check(); err != nil {
 		add("/run", "new grants cannot be activated, because their files cannot be written to /run: "+err.Error(), err)
 	}
-	if init, err := system.ReadStat(1); err == nil && init.IsStopped {
+	if init, err := system.ParseStat(1, []byte(p.files.Read("/proc/1/stat"))); err == nil && init.IsStopped {
 		add("systemd", "new grants cannot be activated, because systemd (PID 1) is stopped and could not end them",
 			expiry.ErrNoAnswer)
 	}

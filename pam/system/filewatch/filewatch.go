@@ -32,6 +32,7 @@ type Watch struct {
 	wanted     map[event]bool // nil until both are open
 	isBlind    bool           // a path could not be watched, so Changed is always true
 	quietUntil time.Time      // zero until the next Add
+	buffer     []byte         // for events
 }
 
 // event is a watch descriptor and a name in its directory, or anyName.
@@ -56,7 +57,10 @@ func (w *Watch) Changed() bool {
 
 // readEvents reports whether an event may matter. It reads once, so that a busy directory cannot keep it.
 func (w *Watch) readEvents() bool {
-	buffer := make([]byte, 64<<10)
+	if w.buffer == nil {
+		w.buffer = make([]byte, 64<<10)
+	}
+	buffer := w.buffer
 	n, err := unix.Read(w.inotify, buffer)
 	if err != nil || n > len(buffer)/2 { // more may wait
 		return true

@@ -27,10 +27,15 @@ type Headroom struct {
 func Read() Headroom { return read("/") }
 
 func read(root string) Headroom {
-	text := func(file string) string {
+	return ReadWith(func(file string) string {
 		data, _ := os.ReadFile(path.Join(root, file)) // a limit that cannot be read is left out
-		return strings.TrimSpace(string(data))
-	}
+		return string(data)
+	})
+}
+
+// ReadWith is Read for a caller that has its own way to read files. readFile returns "" after an error.
+func ReadWith(readFile func(path string) string) Headroom {
+	text := func(file string) string { return strings.TrimSpace(readFile(file)) }
 	least := Headroom{Free: math.MaxInt}
 	consider := func(limitFile string, used func() string) {
 		limit, err := strconv.ParseUint(text(limitFile), 10, 31)

@@ -17,7 +17,14 @@ import (
 )
 
 func TestListeningSocketsAreFoundByProcess(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	// The second is an IPv6 socket wherever the kernel has IPv6.
+	for _, address := range []string{"127.0.0.1:0", ":0"} {
+		t.Run(address, func(t *testing.T) { wantListenerFound(t, address) })
+	}
+}
+
+func wantListenerFound(t *testing.T, address string) {
+	l, err := net.Listen("tcp", address)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -82,7 +89,7 @@ func TestReadDump(t *testing.T) {
 	}
 	body := make([]byte, diagEnd)
 	body[0], body[diagPort+1], body[diagAddress+15] = unix.AF_INET6, 22, 1
-	ipv6, end := message(sockDiagByFamily, body), message(unix.NLMSG_DONE, nil)
+	ipv6, end := message(tcpDiagGetSock, body), message(unix.NLMSG_DONE, nil)
 	denied := -int32(unix.EPERM)
 	for sentence, c := range map[string]struct {
 		datagram []byte
@@ -92,7 +99,7 @@ func TestReadDump(t *testing.T) {
 	}{
 		"more follows": {ipv6, "[::1]:22", false, nil},
 		"the last":     {slices.Concat(ipv6, end), "[::1]:22", true, nil},
-		"other messages": {slices.Concat(message(unix.NLMSG_NOOP, body), message(sockDiagByFamily, nil), end), "",
+		"other messages": {slices.Concat(message(unix.NLMSG_NOOP, body), message(tcpDiagGetSock, nil), end), "",
 			true, nil},
 		"an error": {message(unix.NLMSG_ERROR, binary.NativeEndian.AppendUint32(nil, uint32(denied))), "",
 			false, unix.EPERM},

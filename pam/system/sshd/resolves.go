@@ -11,7 +11,12 @@ import (
 // fails if it cannot. So it may need DNS, which the agent's unit does not reach.
 func (s Server) NeedsResolver() bool {
 	config, _ := ReadConfig(s.ConfigFile()) // doctor reports one that cannot be read
-	return slices.ContainsFunc(config, func(d Directive) bool {
+	return config.NeedsResolver()
+}
+
+// NeedsResolver is Server.NeedsResolver for a configuration that has been read.
+func (all Config) NeedsResolver() bool {
+	return slices.ContainsFunc(all, func(d Directive) bool {
 		words := strings.Fields(d.Value)
 		if d.Keyword != "listenaddress" || len(words) == 0 {
 			return false

@@ -10,11 +10,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Constants of sock_diag(7).
+// Constants of sock_diag(7). The first version of the request returns IPv4 and IPv6 sockets in one pass over the kernel's
+// table, whereas the second needs one for each.
 const (
-	sockDiagByFamily = 20
-	diagRequest      = 16 + 56 // a header and an inet_diag_req_v2
-	stateListen      = 1 << 10 // TCP_LISTEN, as a set
+	tcpDiagGetSock = 18
+	diagRequest    = 16 + 60 // a header and an inet_diag_req
+	diagStates     = 16 + 52 // where in it the wanted states are
+	stateListen    = 1 << 10 // TCP_LISTEN, as a set
 	// where in an inet_diag_msg the socket's port, address and inode are
 	diagPort, diagAddress, diagInode, diagEnd = 4, 8, 68, 72
 )
@@ -33,26 +35,21 @@ func listening() ([]socket, error) {
 		return nil, os.NewSyscallError("sock_diag", err)
 	}
 	defer unix.Close(fd)
-	var all []socket
-	for _, family := range []byte{unix.AF_INET, unix.AF_INET6} {
-		found, err := dumpListening(fd, family)
-		if err != nil {
-			return nil, os.NewSyscallError("sock_diag", err)
-		}
-		all = append(all, found...)
+	all, err := dumpListening(fd)
+	if err != nil {
+		return nil, os.NewSyscallError("sock_diag", err)
 	}
 	// the kernel returns them in the order of its table
 	slices.SortFunc(all, func(a, b socket) int { return cmp.Compare(a.inode, b.inode) })
 	return all, nil
 }
 
-func dumpListening(fd int, family byte) ([]socket, error) {
+func dumpListening(fd int) ([]socket, error) {
 	request := make([]byte, diagRequest)
 	binary.NativeEndian.PutUint32(request[0:], diagRequest)
-	binary.NativeEndian.PutUint16(request[4:], sockDiagByFamily)
+	binary.NativeEndian.PutUint16(request[4:], tcpDiagGetSock)
 	binary.NativeEndian.PutUint16(request[6:], unix.NLM_F_REQUEST|unix.NLM_F_DUMP)
-	request[16], request[17] = family, unix.IPPROTO_TCP
-	binary.NativeEndian.PutUint32(request[20:], stateListen)
+	binary.NativeEndian.PutUint32(request[diagStates:], stateListen)
 	if err := unix.Sendto(fd, request, 0, &unix.SockaddrNetlink{Family: unix.AF_NETLINK}); err != nil {
 		return nil, err
 	}
@@ -86,7 +83,7 @@ func readDump(b []byte, found *[]socket) (done bool, err error) {
 			return true, nil
 		case kind == unix.NLMSG_ERROR && len(body) >= 4:
 			return false, unix.Errno(-int32(binary.NativeEndian.Uint32(body)))
-		case kind == sockDiagByFamily && len(body) >= diagEnd:
+		case kind == tcpDiagGetSock && len(body) >= diagEnd:
 			*found = append(*found, parseSocket(body))
 		}
 		b = b[min(len(b), (size+3)&^3):]
