@@ -36,6 +36,7 @@ type doctorOptions struct {
 	noLogins    bool // with rest: not that
 	noPackage   bool // with rest: not whether the package's files are unaltered
 	trial       bool // only what enforce would refuse, for the agent
+	inputs      bool // only doctor.HashInputs, for the agent
 }
 
 // declare adds the flags that set the options.
@@ -47,6 +48,7 @@ func (e *doctorOptions) declare(flags *flag.FlagSet) {
 	flags.BoolVar(&e.noLogins, "no-logins", false, "with --rest: skip the check of logins")
 	flags.BoolVar(&e.noPackage, "no-package", false, "with --rest: skip comparing installed files with the package")
 	flags.BoolVar(&e.trial, "trial", false, "in observe mode, check only whether enforce would succeed")
+	flags.BoolVar(&e.inputs, "inputs", false, "")
 }
 
 // validate refuses the combinations of flags that make no sense.
@@ -66,6 +68,9 @@ func (e doctorOptions) validate() error {
 func runDoctor(ctx context.Context, e doctorOptions) error {
 	if err := e.validate(); err != nil {
 		return err
+	}
+	if e.inputs {
+		return printInputs(ctx)
 	}
 	p := hostState()
 	p.Servers = sync.OnceValue(func() sshd.Found { return sshd.Find(ctx, platform) })
@@ -161,12 +166,13 @@ func findingsIn(out []byte) ([]finding.Finding, error) {
 }
 
 // checks returns the functions by which the agent notices that the host no longer enforces.
-func checks(repair func(context.Context) error) health.Checks {
+func checks(boot func() time.Duration, repair func(context.Context) error) health.Checks {
 	changes := doctor.ChangeDetector{Platform: platform}
 	return health.Checks{
 		Fingerprint: changes.Fingerprint,
+		Inputs:      inputsInUnit,
 		Access:      doctorInUnit("pim-hostd-holes", "--holes", "--logins"),
-		Rest:        new(restCheck).run,
+		Rest:        (&restCheck{boot: boot, startedAt: boot()}).run,
 		Trial:       doctorInUnit("pim-hostd-holes", "--trial"), // it never runs beside Access
 		Repair:      repair,
 	}

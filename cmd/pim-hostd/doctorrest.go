@@ -8,6 +8,7 @@ import (
 	"pim-ssh/cmd/internal/program"
 	"pim-ssh/pam/doctor"
 	"pim-ssh/pam/doctor/finding"
+	"pim-ssh/pam/doctor/health"
 	"pim-ssh/pam/enforce"
 	"pim-ssh/pam/pool"
 	"pim-ssh/pam/storage"
@@ -15,8 +16,11 @@ import (
 
 // restCheck runs doctor --rest for the agent.
 type restCheck struct {
-	unaltered string    // doctor.PackageState before the package's tool last found nothing wrong
-	until     time.Time // then it is asked anyway: a disk that fails changes no time of a file
+	boot      func() time.Duration
+	startedAt time.Duration // boottime
+
+	unaltered string // doctor.PackageState before the package's tool last found nothing wrong
+	round     int    // the full round in which that was; the next asks it anyway, because a failing disk changes no timestamps
 }
 
 // run returns the findings that the agent does not have from its look after each change. It takes that look only while
@@ -27,14 +31,15 @@ func (c *restCheck) run(ctx context.Context) ([]finding.Finding, error) {
 		args = append(args, "--no-logins")
 	}
 	state := doctor.PackageState(platform)
-	if state == c.unaltered && time.Now().Before(c.until) {
+	round := int((c.boot() - c.startedAt) / health.FullRoundEvery)
+	if state == c.unaltered && round == c.round {
 		return doctorInUnit("pim-hostd-doctor", append(args, "--no-package")...)(ctx)
 	}
 	found, err := doctorInUnit("pim-hostd-doctor", args...)(ctx)
 	if err == nil && !slices.ContainsFunc(found, func(f finding.Finding) bool {
 		return f.ID == finding.FileAltered || f.ID == finding.PackageUnknown
 	}) {
-		c.unaltered, c.until = state, time.Now().Add(time.Hour)
+		c.unaltered, c.round = state, round
 	}
 	return found, err
 }

@@ -39,8 +39,8 @@ func startAndWait(ctx context.Context, unit string, limit time.Duration, propert
 	defer cancel()
 	args := []string{"--unit=" + unit, "--quiet", "--collect", "--service-type=oneshot",
 		"--property=TimeoutStartSec=" + limit.String(), "--property=TimeoutStopSec=1s"}
-	// Like the agent, the unit has no network, unless sshd cannot read its own configuration without.
-	if !slices.ContainsFunc(sshd.Find(ctx, platform).Servers, sshd.Server.NeedsResolver) {
+	// Like the agent, the unit has no network, unless it may run an sshd that cannot read its own configuration without.
+	if unit == inputsUnit || !slices.ContainsFunc(sshd.Find(ctx, platform).Servers, sshd.Server.NeedsResolver) {
 		args = append(args, "--property=RestrictAddressFamilies=AF_UNIX AF_NETLINK", "--property=IPAddressDeny=any")
 	}
 	files := map[string]string{"StandardOutput": runDir + "/" + unit + ".out",

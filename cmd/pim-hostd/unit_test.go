@@ -5,9 +5,11 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"time"
 
 	"pim-ssh/pam/accounts"
 	"pim-ssh/pam/enforce/configfiles"
+	"pim-ssh/pam/hosttest"
 )
 
 // unitEnds makes the next units print a text and exit with a code.
@@ -35,7 +37,7 @@ func TestOnlyACompleteReportOfDoctorIsBelieved(t *testing.T) {
 		{one[:20], "1", 0, "cannot parse"},
 	} {
 		h.unitEnds("pim-hostd-holes", c.prints, c.code)
-		found, err := checks(nil).Access(t.Context())
+		found, err := checks(new(hosttest.FakeClock).Boot, nil).Access(t.Context())
 		if h.want(err, c.says); len(found) != c.findings {
 			t.Errorf("%+v: got %+v", c, found)
 		}
@@ -45,10 +47,28 @@ func TestOnlyACompleteReportOfDoctorIsBelieved(t *testing.T) {
 	}
 	h.write("/run/systemd/transient/pim-hostd-holes.service", "")
 	h.block(platform.Programs.SystemdRun)
-	_, err := checks(nil).Access(t.Context())
+	_, err := checks(new(hosttest.FakeClock).Boot, nil).Access(t.Context())
 	h.want(err, "permission denied")
 	if calls := h.calls(); !strings.Contains(calls, "systemctl stop pim-hostd-holes.service") {
 		t.Errorf("the run of an earlier agent was not stopped:\n%s", calls)
+	}
+}
+
+func TestEachFullRoundComparesThePackage(t *testing.T) {
+	h := newTestHost(t)
+	if h == nil {
+		return
+	}
+	h.tool("systemd-run", `case "$*" in *--no-package*) id='{"id":"linger"}' ;; esac; `+
+		`echo "{\"findings\":[$id]}" >>`+runDir+"/pim-hostd-doctor.out")
+	var clock hosttest.FakeClock
+	rest := checks(clock.Boot, nil).Rest
+	for i, compares := range []bool{true, false, true, false} { // the first check of each hour
+		found, err := rest(t.Context())
+		if h.must(err); (len(found) == 0) != compares {
+			t.Errorf("check %d: want a comparison: %v", i, compares)
+		}
+		clock.Pass(30 * time.Minute)
 	}
 }
 

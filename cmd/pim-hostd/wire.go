@@ -149,7 +149,7 @@ func run(ctx context.Context) error {
 	entries.Logs = sealer.EntryLogs
 	reporter, err := report.New(report.Config{Host: l, Identity: l.Enrolment().Identity, Spool: m.spool, Clock: clocks, Log: log,
 		RunDir: runDir, SudoLog: tools.Log, Entries: entries, BootID: m.bootID, RefusedCustodians: new(refusedLogins).read,
-		Scan: scanInUnit, Lookup: m.users.Lookup,
+		EntriesWatch: new(filewatch.Watch), Scan: scanInUnit, Lookup: m.users.Lookup,
 		Accepted: func() []hostprivileges.Privilege { return health.AcceptedPrivileges(l.Snapshot().Findings.All) }})
 	if err != nil {
 		return err
@@ -174,8 +174,8 @@ func run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	monitor := health.New(health.Config{Agent: a, Reports: reporter, Checks: checks(a.RepairEtc), Publish: follower.Publish,
-		Changed: follower.Connected(), Clock: clocks, Log: log, RunDir: runDir, Version: version})
+	monitor := health.New(health.Config{Agent: a, Reports: reporter, Checks: checks(clocks.Boot, a.RepairEtc),
+		Publish: follower.Publish, Changed: follower.Connected(), Clock: clocks, Log: log, RunDir: runDir, Version: version})
 	scrape := func() link.Metrics { return scrapeAgent(a, reporter.Stats(), sealer.Stats(), monitor.State()) }
 	go serveMetrics(ctx, scrape, config.Metrics, log)
 

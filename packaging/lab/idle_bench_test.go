@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/pam/doctor/health"
 )
 
 // ourUsage prints the microseconds of processor time in system.slice, less those of units that are not ours. So it has
@@ -17,8 +18,9 @@ import (
 const ourUsage = `cd /sys/fs/cgroup/system.slice
 awk 'FNR == 1 { if (FILENAME == "cpu.stat") n += $2; else if (FILENAME !~ /^pim-/) n -= $2 } END { printf "%.0f", n }' cpu.stat */cpu.stat`
 
-// BenchmarkIdleHost measures a host that enforces, follows a broker and has no grant. Five minutes have one round of
-// doctor's checks; the median minute has none.
+// BenchmarkIdleHost measures a host that enforces, follows a broker and has no grant. The first five minutes have a full
+// round of doctor's checks, as one period in each hour does. The next five only compare the inputs of the checks, like the
+// other periods. The result is the average of such an hour.
 func BenchmarkIdleHost(b *testing.B) {
 	s := labtest.Up(b, "--hosts", "1")
 	number := func(script string) float64 {
@@ -28,15 +30,14 @@ func BenchmarkIdleHost(b *testing.B) {
 		}
 		return n
 	}
-	const checks = "journalctl -q -o cat _PID=1 | grep -c 'Starting pim-hostd-' || true"
+	const checks = "journalctl -q -o cat _PID=1 | grep -cE 'Starting pim-hostd-(holes|doctor|surface|enforce)' || true"
 	labtest.WaitFor(b, "the end of the checks after the setup", 5*timeout, func() bool {
 		before := number(checks)
 		<-time.After(35 * time.Second) // a check may follow a change after 30 s
 		return number(checks) == before
 	})
-	var minutes [5]float64
-	var sum float64
-	for b.Loop() {
+	fiveMinutes := func() (mean, median float64) {
+		var minutes [5]float64
 		first := number(ourUsage)
 		last := first
 		for i := range minutes {
@@ -44,9 +45,17 @@ func BenchmarkIdleHost(b *testing.B) {
 			now := number(ourUsage)
 			minutes[i], last = (now-last)/1000, now
 		}
-		sum = (last - first) / 1000
+		slices.Sort(minutes[:])
+		return (last - first) / 1000 / 5, minutes[2]
 	}
-	slices.Sort(minutes[:])
-	b.ReportMetric(sum/5, "cpu-ms/min")
-	b.ReportMetric(minutes[2], "quiet-cpu-ms/min")
+	before := number(checks)
+	full, _ := fiveMinutes()
+	if number(checks) == before {
+		b.Fatal("the first five minutes had no full round of checks")
+	}
+	usual, quiet := fiveMinutes()
+	periods := float64(health.FullRoundEvery / (5 * time.Minute))
+	b.ReportMetric((full+(periods-1)*usual)/periods, "cpu-ms/min")
+	b.ReportMetric(full, "full-cpu-ms/min")
+	b.ReportMetric(quiet, "quiet-cpu-ms/min")
 }

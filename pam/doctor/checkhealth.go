@@ -3,9 +3,12 @@ package doctor
 import (
 	"context"
 	"fmt"
+	"hash"
 	"slices"
 
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/pam/accounts"
 	"pim-ssh/pam/doctor/finding"
 	"pim-ssh/pam/enforce"
 )
@@ -23,6 +26,32 @@ func CheckHealth(ctx context.Context, p HostState) Report {
 		r.Findings = append(r.Findings, finished(checkRecording(ctx, p))...)
 	}
 	return r
+}
+
+// addHealthInputs is the part of HashInputs for CheckHealth, CheckLogins and checkRecording.
+func addHealthInputs(ctx context.Context, sum hash.Hash, p HostState) {
+	// The day is an input because accounts and passwords expire.
+	fmt.Fprintln(sum, dayOf(p.Now()), p.Addresses, OwnAddresses(), enforce.SELinuxEnforces(), PackageState(p.Platform))
+	host := p.host()
+	fmt.Fprintln(sum, verifySecrets(), host.VerifyLinger(), checkClock(ctx, p), checkPolicyExpiry(ctx, p),
+		checkGroupLookup(ctx, p), checkDiskSpace(ctx, p), checkDrills(ctx, p), checkPool(ctx, p), checkBindings(),
+		checkSSHDEnvironment(p))
+	for _, account := range host.Logins {
+		why, _ := p.pamRefusal(string(account))
+		fmt.Fprintln(sum, why)
+	}
+}
+
+// loginAccounts returns the accounts whose logins are checked.
+func (p HostState) loginAccounts() []statement.Account {
+	own := p.ownHolders().listed
+	names := slices.Concat([]statement.Account{"root", policy.BreakglassAccount}, p.host().Logins, p.recorded().logins,
+		own[:min(len(own), maxOwnAccounts)])
+	made, _ := accounts.Machine.Made() // Findings reports a passwd that cannot be read
+	for _, account := range made[:min(len(made), maxOwnAccounts)] {
+		names = append(names, statement.Account(account.Name))
+	}
+	return names
 }
 
 func checkLoginsUnlessSkipped(ctx context.Context, p HostState) []Finding {

@@ -88,13 +88,19 @@ func CheckEnforcement(ctx context.Context, p HostState) Report {
 	if !enforce.Enforcing() {
 		return r
 	}
-	host := p.host()
-	found := findingsOf(ctx, host, p.servers(ctx))
+	found := findingsOf(ctx, p.host(), p.servers(ctx))
 	r.Findings = append(r.Findings, finished(slices.Concat(found, checkRecording(ctx, p)))...)
-	if len(host.GrantOnly) > 0 { // one account is enough, because the module is the same for all
-		r.Findings = append(r.Findings, p.checkPAM("login", string(host.GrantOnly[0]))...)
-	}
+	r.Findings = append(r.Findings, p.checkModuleRefuses()...)
 	return r
+}
+
+// checkModuleRefuses tries one grant-only account, because the module is the same for all.
+func (p HostState) checkModuleRefuses() []Finding {
+	grantOnly := p.host().GrantOnly
+	if len(grantOnly) == 0 {
+		return nil
+	}
+	return p.checkPAM("login", string(grantOnly[0]))
 }
 
 func (p HostState) checkSettings() []Finding {

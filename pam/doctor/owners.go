@@ -94,10 +94,14 @@ func verifyPath(path string, seen map[string]bool) []Finding {
 		return nil // removed meanwhile
 	}
 	var found []Finding
-	if real, err := filepath.EvalSymlinks(path); err == nil && real != path {
-		found = append(found, verifyPath(real, seen)...)
+	own := verifyOwner(path, info)
+	// A link further up is resolved when its turn comes, so other paths need their real name only for a finding.
+	if info.Mode()&fs.ModeSymlink != 0 || len(own) > 0 {
+		if real, err := filepath.EvalSymlinks(path); err == nil && real != path {
+			found = verifyPath(real, seen)
+		}
 	}
-	found = append(found, verifyOwner(path, info)...)
+	found = append(found, own...)
 	if path != "/" {
 		found = append(found, verifyPath(filepath.Dir(path), seen)...)
 	}

@@ -85,15 +85,19 @@ func checkRecording(ctx context.Context, p HostState) (found []Finding) {
 	if enforce.SELinuxEnforces() {
 		found = append(found, checkConfinedLogins("/etc/selinux", r.logins)...)
 	}
-	stack, _ := readPhase(p.Platform.PAM, "sshd", "session", 0) // Findings reports what cannot be read
-	auth, _ := readPhase(p.Platform.PAM, "sshd", "auth", 0)     // sshd calls pam_setcred
-	found = append(found, checkPAMEnv(append(stack, auth...))...)
+	found = append(found, checkSSHDEnvironment(p)...)
 	seen := map[string]bool{}
 	return slices.DeleteFunc(found, func(f Finding) bool {
 		again := seen[f.Name()]
 		seen[f.Name()] = true
 		return again
 	})
+}
+
+func checkSSHDEnvironment(p HostState) []Finding {
+	stack, _ := readPhase(p.Platform.PAM, "sshd", "session", 0) // Findings reports what cannot be read
+	auth, _ := readPhase(p.Platform.PAM, "sshd", "auth", 0)     // sshd calls pam_setcred
+	return checkPAMEnv(append(stack, auth...))
 }
 
 func checkTerminalLog(ctx context.Context, p HostState) []Finding {

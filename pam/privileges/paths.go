@@ -55,6 +55,7 @@ var watchedEverywhere = []watchedPaths{
 // temporaryUnits are paths that come and go with scans and logins. They are left out of snapshots.
 var temporaryUnits = []string{"/run/systemd/transient/pim-hostd-surface.service",
 	"/run/systemd/transient/pim-hostd-holes.service", "/run/systemd/transient/pim-hostd-doctor.service",
+	"/run/systemd/transient/pim-hostd-inputs.service",
 	"/run/systemd/transient/pim-hostd-enforce.service", "/run/systemd/transient/pim-hostd-account.service",
 	"/run/systemd/transient/*.scope", "/run/systemd/transient/*.scope.d"}
 

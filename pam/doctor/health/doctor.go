@@ -39,7 +39,10 @@ func (w *restWatch) poll(ctx context.Context) time.Duration {
 			What: "cannot check this host: " + err.Error()})
 	}
 	found = slices.DeleteFunc(found, isKnownToAgent)
-	w.nextCheckAt = m.c.Clock.Boot() + checkPause
+	w.nextCheckAt = m.c.Clock.Boot() + m.pauseAfter(found)
+	if mode != w.mode || !slices.Equal(found, w.found) {
+		m.forgetInputs()
+	}
 	if len(found) > 0 && !slices.Equal(found, w.found) {
 		// the finding may be true for a moment only, as while a revision arrives
 		w.nextCheckAt = m.c.Clock.Boot() + retryPause

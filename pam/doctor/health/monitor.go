@@ -2,9 +2,10 @@ package health
 
 import (
 	"context"
-	"fmt"
 	"log/slog"
+	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"pim-ssh/broker/hoststate"
@@ -39,6 +40,9 @@ type Reports interface {
 type Checks struct {
 	// Fingerprint changes with the files that the checks read, and costs next to nothing.
 	Fingerprint func() string
+	// Inputs returns a hash of what Access and Rest depend on, on a host that enforces. It covers much more than
+	// Fingerprint, and costs a fraction of the checks.
+	Inputs func(ctx context.Context) (string, error)
 	// Access finds ways past the grants on a host that enforces.
 	Access func(ctx context.Context) ([]finding.Finding, error)
 	// Rest finds whatever else keeps this host from its work.
@@ -64,9 +68,12 @@ type Config struct {
 
 // Monitor watches this host's health.
 type Monitor struct {
-	c Config
+	c         Config
+	startedAt time.Duration // boottime
+	logged    *clock.Throttle
 
-	fingerprintMu sync.Mutex // one call of Checks.Fingerprint at a time
+	fingerprintMu sync.Mutex    // one call of Checks.Fingerprint at a time
+	inputChanges  atomic.Uint64 // how often Checks.Inputs has changed or failed
 
 	mu         sync.Mutex        // guards the results of the checks, below; never held during one
 	accessMode statement.Mode    // in which Checks.Access last ran; "": not yet
@@ -74,10 +81,13 @@ type Monitor struct {
 	restMode   statement.Mode    // in which it ran; "": not yet
 	trial      []finding.Finding // what enforce would refuse
 	tried      bool              // enforce was tried since the host began to observe
+	inputs     string            // the last result of Checks.Inputs; "": unknown
 }
 
 // New makes a Monitor, which checks nothing before Run.
-func New(c Config) *Monitor { return &Monitor{c: c} }
+func New(c Config) *Monitor {
+	return &Monitor{c: c, startedAt: c.Clock.Boot(), logged: clock.NewThrottle(c.Clock)}
+}
 
 // Run checks the host and publishes its state until ctx ends. It returns when the last check has ended, and checks ask
 // the agent: so the agent must answer until then.
@@ -90,13 +100,16 @@ func (m *Monitor) Run(ctx context.Context) {
 	if m.c.Checks.Rest != nil { // apart from Access, because brokers that do not answer delay it
 		tasks.Go(func() { m.repeat(ctx, (&restWatch{m: m}).poll) })
 	}
+	if m.c.Checks.Inputs != nil {
+		tasks.Go(func() { m.watchInputs(ctx) })
+	}
 	m.publish(ctx)
 	tasks.Wait()
 }
 
 const (
 	pollPause  = 2 * time.Second  // between two fingerprints
-	checkPause = 5 * time.Minute  // between two checks while the fingerprint stays the same
+	checkPause = 5 * time.Minute  // the longest time before a change that Checks.Fingerprint misses is noticed
 	retryPause = 30 * time.Second // after a check that failed, or found something else than the one before
 )
 
@@ -116,14 +129,16 @@ func (m *Monitor) repeat(ctx context.Context, poll func(context.Context) time.Du
 	}
 }
 
-// fingerprint also changes with each revision that has recordings: it may record more, and change no file.
+// fingerprint also changes with Checks.Inputs, and with each revision that has recordings: it may record more, and change
+// no file.
 func (m *Monitor) fingerprint() string {
 	m.fingerprintMu.Lock()
 	defer m.fingerprintMu.Unlock()
+	var revision uint64
 	if doc := m.c.Agent.Snapshot().Chain.Current(); doc.Recordings != nil {
-		return fmt.Sprint(m.c.Checks.Fingerprint(), " ", doc.Revision)
+		revision = doc.Revision
 	}
-	return m.c.Checks.Fingerprint()
+	return m.c.Checks.Fingerprint() + " " + strconv.FormatUint(revision, 10) + " " + strconv.FormatUint(m.inputChanges.Load(), 10)
 }
 
 func (m *Monitor) mode() statement.Mode {

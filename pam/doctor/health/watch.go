@@ -13,7 +13,7 @@ import (
 
 // accessWatch runs Checks.Access. A host that enforces may stop doing so unnoticed: somebody edits sshd_config, or
 // another sshd starts. So the watch compares a cheap fingerprint often, and checks everything whenever that changed,
-// and every few minutes. It puts back what enforce wrote, and hands all else to the agent.
+// and now and then. It puts back what enforce wrote, and hands all else to the agent.
 type accessWatch struct {
 	m           *Monitor
 	fingerprint string        // before the last check
@@ -52,7 +52,7 @@ func (w *accessWatch) poll(ctx context.Context) time.Duration {
 	} else {
 		findings = append(findings, stillCounted(known, findings)...)
 	}
-	w.scheduleCheck(began+took, err != nil || !slices.Equal(known, findings),
+	w.scheduleCheck(began+took, findings, err != nil || !slices.Equal(known, findings),
 		err == nil && slices.ContainsFunc(findings, finding.Finding.IsRepairable))
 	w.m.setFindings(findings, statement.Enforcing)
 	return max(pollPause, took)
@@ -60,7 +60,10 @@ func (w *accessWatch) poll(ctx context.Context) time.Duration {
 
 // scheduleCheck sets the time of the next check. A change during a repair hides among the repair's own, and looks like
 // a repair that failed. So that is tried again at once, but not twice in a row.
-func (w *accessWatch) scheduleCheck(now time.Duration, unsettled, unrepaired bool) {
+func (w *accessWatch) scheduleCheck(now time.Duration, found []finding.Finding, unsettled, unrepaired bool) {
+	if unsettled {
+		w.m.forgetInputs()
+	}
 	wasHurried := w.hurried
 	w.hurried = unsettled && unrepaired && !wasHurried
 	switch {
@@ -69,7 +72,7 @@ func (w *accessWatch) scheduleCheck(now time.Duration, unsettled, unrepaired boo
 	case unsettled || wasHurried:
 		w.nextCheckAt = now + retryPause
 	default:
-		w.nextCheckAt = now + checkPause
+		w.nextCheckAt = now + w.m.pauseAfter(found)
 	}
 }
 

@@ -1,0 +1,31 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"pim-ssh/pam/doctor"
+)
+
+const (
+	inputsUnit  = "pim-hostd-inputs"
+	inputsLimit = 10 * time.Second // after which the agent runs all checks instead
+)
+
+// printInputs is `pim-hostd doctor --inputs`, which only the agent runs.
+func printInputs(ctx context.Context) error {
+	hash, err := doctor.HashInputs(ctx, hostState())
+	if err == nil {
+		_, err = fmt.Fprintln(stdout, hash)
+	}
+	return err
+}
+
+// inputsInUnit runs printInputs outside the agent's sandbox, so that it sees what the checks see. The unit logs only
+// failures, because every new line in the journal makes the agent start journalctl.
+func inputsInUnit(ctx context.Context) (string, error) {
+	properties := append([]string{"--property=LogLevelMax=notice", "--setenv=GOMAXPROCS=1", "--setenv=GOGC=400"}, urgent...)
+	out, err := runScanInUnit(ctx, inputsUnit, inputsLimit, properties, platform.Programs.Hostd, "doctor", "--inputs")
+	return string(out), err
+}

@@ -1,0 +1,67 @@
+package health
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"pim-ssh/pam/doctor/finding"
+)
+
+// FullRoundEvery is how often all checks run even if none of their inputs has changed, counted from the agent's start.
+const FullRoundEvery = time.Hour
+
+// watchInputs compares the inputs of the checks every checkPause, until ctx ends.
+func (m *Monitor) watchInputs(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-m.c.Clock.After(m.untilNext(checkPause)):
+			m.compareInputs(ctx)
+		}
+	}
+}
+
+// compareInputs changes the fingerprint, and so starts all checks, unless their inputs are known to be unchanged.
+func (m *Monitor) compareInputs(ctx context.Context) {
+	if !m.c.Agent.IsEnforcing() {
+		return
+	}
+	inputs, err := m.c.Checks.Inputs(ctx)
+	if err != nil {
+		inputs = ""
+		if ctx.Err() == nil && !m.logged.Recently("inputs", 24*time.Hour) {
+			m.c.Log.Info("cannot tell whether this host has changed, so all checks run every five minutes", "error", err)
+		}
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if inputs == "" || inputs != m.inputs {
+		m.inputChanges.Add(1)
+	}
+	m.inputs = inputs
+}
+
+// forgetInputs is called when a check finds something else than before. The last hash then belongs to other findings, so
+// the same hash must not confirm the new ones.
+func (m *Monitor) forgetInputs() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.inputs = ""
+}
+
+// pauseAfter returns how long the result of a check is valid while the fingerprint stays the same. A problem is always
+// checked again after checkPause, because its cause may be a timeout, which no input shows.
+func (m *Monitor) pauseAfter(found []finding.Finding) time.Duration {
+	hasProblem := slices.ContainsFunc(found, func(f finding.Finding) bool { return !f.Accepted })
+	if hasProblem || m.c.Checks.Inputs == nil || !m.c.Agent.IsEnforcing() {
+		return checkPause
+	}
+	return m.untilNext(FullRoundEvery)
+}
+
+// untilNext returns the time until the Monitor's age is a multiple of period.
+func (m *Monitor) untilNext(period time.Duration) time.Duration {
+	return period - (m.c.Clock.Boot()-m.startedAt)%period
+}
