@@ -393,9 +393,9 @@ func (l *process) kill(silent bool, image func(dir string)) {
 		image(next)
 	}
 	b.mu.Lock()
+	defer b.mu.Unlock() // once Close sees that the process is gone, it must find it in closing
 	b.dir, b.running, b.death = next, nil, nil
 	b.kills++
-	b.mu.Unlock()
 	b.cluster.closing.Go(func() {
 		if err := l.closeNode(); err != nil {
 			b.cluster.log.note("closing %s: %v", b.Name, err)
