@@ -16,8 +16,8 @@ var copiesTheLog = []string{"cmd/pim-ssh/cluster/backup.go", "cmd/pim-ssh/cluste
 // view of earlier grants itself, because that is part of its released API.
 func TestCommandsReadTheAuditLogOnlyThroughTheReader(t *testing.T) {
 	packages := []string{"pim-ssh/broker/audit/tiles", "pim-ssh/broker/audit/verifylog", "golang.org/x/mod/sumdb/..."}
-	methods := []string{"Record", "RecordOnce", "EventsFor", "Carryover", "Pieces", "Source"} // of api.Client and reader.Log
-	aboutAGrant := []string{"Activity", "Earlier", "EarlyEnd", "UnconfirmedEnds"}             // of api.Client and client.Client
+	methods := []string{"Record", "RecordOnce", "EventsFor", "Carryover", "Pieces", "Source"}            // of api.Client and reader.Log
+	aboutAGrant := []string{"Activity", "ActivityWithoutEnds", "Earlier", "EarlyEnd", "UnconfirmedEnds"} // of api.Client and client.Client
 	functions := []string{"Open", "Extends", "ProvenHashes", "TilePath", "PathCheckpoint", "Source"}
 	all, fset := sources(t)
 	for _, s := range all {

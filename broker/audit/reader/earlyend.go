@@ -81,6 +81,9 @@ func (g *GrantReports) ReadEnd(ctx context.Context, endedAt statement.Time) (*En
 // ManyHosts is the number of hosts above which verifying a report from each is too slow for a quick look at a grant.
 const ManyHosts = 500
 
+// HasManyEnds reports whether the broker claims that more than ManyHosts have reported the end of the grant.
+func (g *GrantReports) HasManyEnds() bool { return len(g.request.GrantView.EndedOn) > ManyHosts }
+
 // UnverifiedEnd is what a broker claims about the early end of a grant. It is only good for a warning.
 type UnverifiedEnd struct{ Claim api.EarlyEnd }
 

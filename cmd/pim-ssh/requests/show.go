@@ -80,7 +80,7 @@ func readDetails(ctx context.Context, c *cli.Connection, r client.Request, verif
 	r = withEnd(ctx, c, r)
 	warnOfHiddenActivity(c, r)
 	d := details{Request: r, reports: reader.NewReports(c.Client).Of(r), whyRevoked: whyRevoked(ctx, c, r)}
-	isLarge := len(r.GrantView.EndedOn) > reader.ManyHosts
+	isLarge := d.reports.HasManyEnds()
 	if isLarge {
 		progress := c.Term.Progress("verifying the hosts' reports", 0)
 		defer progress.Done()
