@@ -31,7 +31,7 @@ func (s *Server) activity(_ http.ResponseWriter, r *http.Request) (any, error) {
 	}
 	first := s.cluster.First()
 	if onlyEnds {
-		page, err := s.readActivity(id, max(after+1, first)-1)
+		page, err := s.readActivity(id, max(after+1, first)-1, false)
 		page.Reports = slices.DeleteFunc(page.Reports, func(p statement.Proof) bool { return !reportsEnd(p) })
 		return page, err
 	}
@@ -39,11 +39,8 @@ func (s *Server) activity(_ http.ResponseWriter, r *http.Request) (any, error) {
 	if rules := knownRules(r); rules < 7 {
 		return s.activityForOlderClient(rules, id, after, first, known.Index < first)
 	}
-	page, err := s.readActivity(id, max(after+1, first)-1)
+	page, err := s.readActivity(id, max(after+1, first)-1, r.URL.Query().Get("ends") == "false")
 	page.Archived = known.Index < first
-	if r.URL.Query().Get("ends") == "false" {
-		page.Reports = slices.DeleteFunc(page.Reports, reportsEnd)
-	}
 	return page, err
 }
 
@@ -66,7 +63,7 @@ func (s *Server) activityForOlderClient(rules int, id broker.GrantID, after, fir
 		return api.Activity{}, broker.Refusef(broker.Invalid, "",
 			"some of the activity is stored in a newer format or in the archive, which this version cannot read; update pim-ssh")
 	}
-	page, err := s.readActivity(id, max(after&^afterOmission+1, first)-1)
+	page, err := s.readActivity(id, max(after&^afterOmission+1, first)-1, false)
 	page.Archived = isArchived && rules >= 6
 	isPartial := isArchived && rules < 6 || after&afterOmission != 0
 	page.Reports = slices.DeleteFunc(page.Reports, func(p statement.Proof) bool {
@@ -102,10 +99,10 @@ func (a personRead) checkSeesActivity(id broker.GrantID) error {
 	return broker.Refusef(broker.Missing, "pim-ssh status", "no such grant: %.30s", id)
 }
 
-func (s *Server) readActivity(id broker.GrantID, after uint64) (api.Activity, error) {
+func (s *Server) readActivity(id broker.GrantID, after uint64, skipEnds bool) (api.Activity, error) {
 	var page api.Activity
 	size := 0
-	for read, index := range s.history.ReportsOf(id.Stem().Request(), after, reportsPerPage+1) {
+	for read, index := range s.history.ReportsOf(id.Stem().Request(), after, reportsPerPage+1, skipEnds) {
 		if read == reportsPerPage || size >= reportBytesPerPage {
 			page.After = after
 			break
@@ -115,7 +112,7 @@ func (s *Server) readActivity(id broker.GrantID, after uint64) (api.Activity, er
 			return page, err
 		}
 		after = index
-		if e, is := e.(*event.HostReported); is && s.history.CountsFor(e, id.Stem().Request()) {
+		if e, is := e.(*event.HostReported); is && s.history.CountsFor(e, id.Stem().Request()) && (!skipEnds || !reportsEnd(e.Proof)) {
 			page.Reports, size = append(page.Reports, e.Proof), size+len(e.Proof.Payload)
 		}
 	}

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"slices"
 	"testing"
 
 	"pim-ssh/broker/api"
@@ -51,5 +52,26 @@ func TestActivityCanLeaveOutTheReportsOfTheEnd(t *testing.T) {
 	some, err := s.clientOf("alice").ActivityWithoutEnds(t.Context(), grant, 0)
 	if s.must(err); len(all.Reports) != 2 || len(some.Reports) != 1 || reportsEnd(some.Reports[0]) {
 		t.Errorf("%d reports with the end, and %d without", len(all.Reports), len(some.Reports))
+	}
+}
+
+func TestBrokersNeedNotReadTheEndsOfAGrantByLabel(t *testing.T) {
+	s := newTestBroker(t, func(doc *policy.Document) {
+		role := doc.Roles["db-admin"]
+		role.ByLabel = true
+		doc.Roles["db-admin"] = role
+	}, nil)
+	ask := s.deployment.Ask("alice", "db-admin", "", 3600, brokertest.Key(t), func(r *statement.Request) {
+		r.Hosts, r.Labels = nil, map[string]string{"tier": "db"}
+	})
+	s.mustSubmit(ask)
+	grant := *s.mustSubmit(s.deployment.Approve("bob", ask, nil)).Grant
+	s.submitRuns("db1", grant, 0, 2, "")
+	s.mustSubmit(s.endOf("dave", grant, statement.Revoke))
+	s.submitReport("db1", statement.Report{What: statement.GrantEnded, Grant: string(grant)})
+	h, id := s.server.history, grant.Stem().Request()
+	s.must(h.CatchUp(t.Context()))
+	if all, some := h.ReportsOf(id, 0, 10, false), h.ReportsOf(id, 0, 10, true); len(all) != 2 || !slices.Equal(some, all[:1]) {
+		t.Errorf("reads events %v with the end, and %v without", all, some)
 	}
 }

@@ -1,6 +1,7 @@
 package history
 
 import (
+	"cmp"
 	"slices"
 
 	"pim-ssh/broker/event"
@@ -32,6 +33,9 @@ type thread struct {
 	Open        bool    `json:",omitzero"` // an entry whose end is not reported
 	ByLabel     bool    `json:",omitzero"`
 	Events      indexes // twice the index, plus one for what concerns only the host of a report
+
+	// ends is the reports of the end of a grant by label, or nil. It only saves reading them, so it is not saved.
+	ends *indexes
 }
 
 // postings says where a name occurs.
@@ -156,6 +160,10 @@ func (x *index) addToThread(n int, ev event.Event, row summary.Event) {
 		t.Open = row.BeginsThread() || t.Open && row.Detail != string(statement.HostLeft)
 		t.Events.add(2*row.Index + 1)
 		h.Events.add(row.Index)
+		if t.ByLabel && row.Detail == string(statement.GrantEnded) {
+			t.ends = cmp.Or(t.ends, new(indexes))
+			t.ends.add(row.Index)
+		}
 		return
 	}
 	t.Events.add(2 * row.Index)

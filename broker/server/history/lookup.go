@@ -22,16 +22,19 @@ func (h *History) EventsFor(l summary.Lookup, from uint64, limit int) []uint64 {
 }
 
 // ReportsOf returns the indexes of at most limit events after an index that are about the hosts of a request's grant:
-// the reports that name it, whoever sent them, and some enrolments.
-func (h *History) ReportsOf(id broker.RequestID, after uint64, limit int) []uint64 {
+// the reports that name it, whoever sent them, and some enrolments. With skipEnds, it may leave out reports of the end.
+func (h *History) ReportsOf(id broker.RequestID, after uint64, limit int, skipEnds bool) []uint64 {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
 	n, known := h.derived.Index.numbers[string(id)]
 	if !known {
 		return nil
 	}
-	var found []uint64
+	var found, skipped []uint64
 	thread := h.derived.Index.Threads[n]
+	if skipEnds && thread.ends != nil {
+		skipped = slices.Collect(thread.ends.all)
+	}
 	after = max(after, thread.First)
 	for flagged := range thread.Events.all {
 		if len(found) == limit {
@@ -39,7 +42,9 @@ func (h *History) ReportsOf(id broker.RequestID, after uint64, limit int) []uint
 		}
 		if flagged%2 == 1 && flagged/2 > after { // only enrolments are out of order
 			after = flagged / 2
-			found = append(found, after)
+			if _, isSkipped := slices.BinarySearch(skipped, after); !isSkipped {
+				found = append(found, after)
+			}
 		}
 	}
 	return found
