@@ -5,6 +5,7 @@ import (
 	"path"
 	"slices"
 
+	"pim-ssh/broker"
 	"pim-ssh/broker/client/hostaddr"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -19,7 +20,7 @@ type HostFilter struct {
 	// One of these shell patterns matches the host's name.
 	Patterns []string          `json:"patterns,omitempty"`
 	Labels   map[string]string `json:"labels,omitempty"`
-	// The caller needs only the first so many hosts by name, but may get more. With 0, it needs all.
+	// How many hosts the caller needs, in name order; it may get more. With 0, it needs all.
 	Limit int `json:"limit,omitzero"`
 }
 
@@ -55,6 +56,11 @@ func (f HostFilter) Within(s policy.Selector) HostFilter {
 	}
 	f.Labels = labels
 	return f
+}
+
+// Under narrows the filter to the hosts that a grant by label covers.
+func (f HostFilter) Under(g broker.Grant) HostFilter {
+	return f.Within(policy.Selector{Labels: g.Labels}).Within(g.Reach)
 }
 
 // Matcher returns the filter as a function. Its addresses are those that an operator signed, so none in a pool.

@@ -3,8 +3,10 @@ package api
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"encoding/base64"
 	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/go-json-experiment/json"
@@ -31,8 +33,10 @@ type LogPosition struct {
 type HostSearch struct {
 	Filter HostFilter         `json:"filter"`
 	After  statement.HostName `json:"after,omitzero"` // the last host of the page before
-	// Also name the hosts that changed from this position on.
-	Since LogPosition `json:"since,omitzero"`
+	// In a large fleet, also name the hosts that were removed or got new SSH host keys, from this index of the audit log
+	// on. With Added, include those that enrolled outside pools.
+	Since uint64 `json:"since,omitzero"`
+	Added bool   `json:"added,omitzero"`
 	// Instead of the hosts, list their names and labels that start with this.
 	Complete *string `json:"complete,omitzero"`
 }
@@ -52,10 +56,29 @@ type HostMatches struct {
 	Enrolled int            `json:"enrolled"`         // how many hosts there are; 0 for a caller who may not see them
 	Version  statement.Hash `json:"version,omitzero"` // of the whole list, in a small fleet
 
-	// In a large fleet: the hosts that were removed or got new SSH host keys, from Since until before Position. Unless
-	// there are many, it also has those that enrolled outside pools.
-	Changed  []statement.HostName `json:"changed,omitempty"`
-	Position LogPosition          `json:"position"`
+	Changed  []statement.HostName `json:"changed,omitempty"` // see HostSearch.Since
+	Position LogPosition          `json:"position"`          // for the next search
+}
+
+// Version is a hash that changes whenever a proof in the list does.
+func (h Hosts) Version() statement.Hash {
+	proofs := slices.Clone(h.Removed)
+	for _, host := range h.Hosts {
+		proofs = append(proofs, host.Enrolment)
+		if host.Rekeyed != nil {
+			proofs = append(proofs, *host.Rekeyed)
+		}
+	}
+	sum := sha256.New()
+	for _, proof := range proofs {
+		fmt.Fprintln(sum, len(proof.Payload), len(proof.Signatures))
+		sum.Write(proof.Payload)
+		for _, signature := range proof.Signatures {
+			fmt.Fprintln(sum, len(signature))
+			sum.Write(signature)
+		}
+	}
+	return statement.Hash(sum.Sum(nil))
 }
 
 // ParseHostSearch reads the parameter q.
@@ -92,8 +115,8 @@ func (c *Client) SearchHosts(ctx context.Context, s HostSearch) (all HostMatches
 			if err == nil {
 				err = c.get(ctx, "/v1/host-search?q="+q, &page)
 			}
-			if s.Since = (LogPosition{}); pages == 1 {
-				all = page
+			if pages == 1 {
+				all, s.Since = page, 0
 			} else {
 				all.add(page)
 			}
@@ -129,7 +152,7 @@ func (c *Client) searchInHalves(ctx context.Context, s HostSearch) (HostMatches,
 	if err != nil {
 		return HostMatches{}, err
 	}
-	s.Filter.Names, s.Since = names[len(names)/2:], LogPosition{}
+	s.Filter.Names, s.Since = names[len(names)/2:], 0
 	rest, err := c.SearchHosts(ctx, s)
 	all.add(rest)
 	return all, err

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"maps"
 	"slices"
-	"strings"
 
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client/hoststore"
@@ -17,7 +16,7 @@ import (
 //
 // A host that was seen before keeps its identity, with the newest keys that it reported, until an operator signs its
 // removal or a newer token for its name. So an old token, or a broker that hides what it showed before, cannot redirect
-// ssh to another machine. formeroperators.go says what counts of a former operator.
+// ssh to another machine. formeroperators.go has the rules for a former operator's hosts.
 func (c *Client) Hosts(ctx context.Context) (map[statement.HostName]Host, error) {
 	found, err := c.FindHosts(ctx, api.HostFilter{})
 	return found.Hosts, err
@@ -43,51 +42,39 @@ func (c *Client) FindHosts(ctx context.Context, filter api.HostFilter) (FoundHos
 	if err != nil {
 		return FoundHosts{}, err
 	}
-	before := hoststore.ReadProgress(c.config.Dir)
-	search := api.HostSearch{Filter: filter, Since: before.Position}
-	whole := filter.SelectsAll() || c.needsWholeList()
-	if whole {
-		search = api.HostSearch{Filter: api.HostsNamed()}
+	progress := hoststore.ReadProgress(c.config.Dir)
+	search := api.HostSearch{Filter: filter, Since: progress.Position.Index, Added: c.readListed() > 0}
+	needsAll := filter.SelectsAll() || c.needsWholeList()
+	if needsAll {
+		search = api.HostSearch{Filter: api.HostsNamed()} // only for the position
 	}
 	answer, err := brokers.SearchHosts(ctx, search)
-	// Also for a user who may see no hosts: the empty list then changes nothing that is saved.
-	if errors.Is(err, api.ErrCannotSearch) || err == nil && answer.Enrolled == 0 {
+	isSmall := !answer.Version.IsZero()
+	switch {
+	case errors.Is(err, api.ErrCannotSearch), err == nil && answer.Enrolled == 0: // an empty list forgets no saved host
 		return c.findInWholeList(ctx, brokers, filter)
-	}
-	if err != nil {
+	case err != nil:
 		return FoundHosts{}, err
+	case needsAll,
+		isSmall && (answer.Version != progress.Version || progress.Revision != c.chain.Ref().Revision),
+		!isSmall && search.Added && c.mayHaveMissedChanges(progress, answer):
+		return c.refreshAll(ctx, brokers, filter, answer)
+	case isSmall:
+		return c.verifyMatches(ctx, filter, answer)
 	}
-	after := hoststore.Progress{IsLarge: answer.Version.IsZero(), Position: answer.Position}
-	if !after.IsLarge {
-		after.Version, after.Revision = answer.Version, c.chain.Ref().Revision
-		if whole = whole || after.Version != before.Version || after.Revision != before.Revision; !whole {
-			after = before
+	if c.mayHaveMissedChanges(progress, answer) {
+		for _, host := range hoststore.Enrolled(c.config.Dir, "") {
+			answer.Changed = append(answer.Changed, host.Name())
 		}
 	}
-	var found FoundHosts
-	warnings := c.hostWarnings.Load()
-	if whole {
-		found, err = c.findInWholeList(ctx, brokers, filter)
-	} else if found, err = c.verifyMatches(ctx, filter, answer); err == nil {
+	found, err := c.verifyMatches(ctx, filter, answer)
+	if err == nil {
 		err = c.fetchChanges(ctx, brokers, append(answer.Changed, c.missingPoolHosts(filter, found)...))
 	}
-	if c.hostWarnings.Load() != warnings {
-		after.Version = statement.Hash{} // so that the next call tries again
-	}
-	if err == nil && after != before {
-		err = after.Write(c.config.Dir)
+	if next := c.progressAt(answer); err == nil && next != progress {
+		err = next.Write(c.config.Dir)
 	}
 	return found, err
-}
-
-// needsWholeList reports whether a part of the list cannot be verified before the whole list has been, once.
-func (c *Client) needsWholeList() bool {
-	store, err := hoststore.Open(c.config.Dir)
-	if err != nil {
-		return false // verifyHosts reports it
-	}
-	defer store.Close()
-	return store.NeedsReplace() || c.hasNewUnpinnedKey()
 }
 
 func (c *Client) findInWholeList(ctx context.Context, brokers *api.Client, filter api.HostFilter) (FoundHosts, error) {
@@ -117,42 +104,4 @@ func matching(filter api.HostFilter, hosts map[statement.HostName]Host) map[stat
 	matches := filter.Matcher()
 	maps.DeleteFunc(hosts, func(name statement.HostName, h Host) bool { return !matches(name, h.Names()[1:], h.Token.Labels) })
 	return hosts
-}
-
-// missingPoolHosts returns the saved hosts of pools that a search by label should have found. They have probably left,
-// but the broker may also have another policy revision, so only a search by name makes the client forget them.
-func (c *Client) missingPoolHosts(filter api.HostFilter, found FoundHosts) (names []statement.HostName) {
-	doc := c.chain.Current()
-	if len(filter.Labels) == 0 || filter.Limit > 0 || filter.Names != nil {
-		return nil
-	}
-	matches := filter.Matcher()
-	for _, pool := range doc.Pools {
-		prefix, _, _ := strings.Cut(string(pool.Names), "*")
-		for _, h := range hoststore.Enrolled(c.config.Dir, prefix) {
-			if _, isFound := found.Hosts[h.Name()]; !isFound && matches(h.Name(), nil, h.LabelsUnder(doc)) {
-				names = append(names, h.Name())
-			}
-		}
-	}
-	return names
-}
-
-// fetchChanges fetches the changed hosts that are saved or belong to a pool. A client that once fetched the whole list
-// fetches all of them, so that it knows every removal, and ssh and break-glass know new hosts without a broker.
-func (c *Client) fetchChanges(ctx context.Context, brokers *api.Client, changed []statement.HostName) error {
-	if c.readListed() == 0 {
-		changed = slices.DeleteFunc(changed, func(name statement.HostName) bool { return !HasSeenHost(c.config.Dir, string(name)) })
-	}
-	if len(changed) == 0 {
-		return nil
-	}
-	filter := api.HostsNamed(changed...)
-	answer, err := brokers.SearchHosts(ctx, api.HostSearch{Filter: filter})
-	if errors.Is(err, api.ErrCannotSearch) { // an older broker has answered this time
-		_, err = c.findInWholeList(ctx, brokers, filter)
-	} else if err == nil {
-		_, err = c.verifyMatches(ctx, filter, answer)
-	}
-	return err
 }

@@ -14,8 +14,10 @@ import (
 
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/client/hoststore"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/statement/signtest"
 )
 
 // liar is a broker that claims a large fleet and answers every search with what a test wants, and a client of it.
@@ -169,21 +171,57 @@ func TestASearchFindsOnlyWhatMatchesAndAdmitsWhatIsMissing(t *testing.T) {
 
 func TestASmallFleetIsFetchedWhenItHasChanged(t *testing.T) {
 	l, machine := startLiar(t), brokertest.Key(t)
-	answer := matchesOf(l.Enrolment("db1", "db", machine))
+	both := matchesOf(l.Enrolment("db1", "db", machine), l.Enrolment("db2", "db", brokertest.Key(t)))
+	both.Version = api.Hosts{Hosts: both.Hosts}.Version()
+	hiding := both
+	hiding.Hosts = both.Hosts[:1]
+	l.wantKey("db1", machine, hiding)
 	for _, step := range []struct {
-		version string
-		before  func()
-		lists   int
+		before func()
+		lists  int
 	}{
-		{"a", func() {}, 1}, {"a", func() {}, 1}, {"b", func() {}, 2},
-		{"b", func() { os.Remove(filepath.Join(l.config.Dir, hostsFile)) }, 3},
-		{"b", func() { os.Truncate(filepath.Join(l.config.Dir, hostsFile), 100) }, 4},
-		{"b", func() { l.revise(func(*policy.Document) {}) }, 5},
+		{func() {}, 2}, {func() {}, 2},
+		{func() { os.Remove(filepath.Join(l.config.Dir, hostsFile)) }, 3},
+		{func() { os.Truncate(filepath.Join(l.config.Dir, hostsFile), 100) }, 4},
+		{func() { l.revise(func(*policy.Document) {}) }, 5},
 	} {
 		step.before()
-		answer.Version = statement.HashOf([]byte(step.version))
+		if l.wantKey("db1", machine, both); l.wholeLists != step.lists {
+			t.Fatalf("the whole list was fetched %d times, want %d", l.wholeLists, step.lists)
+		}
+	}
+}
+
+func TestALargeFleetIsFetchedAgainWhenChangesMayBeMissing(t *testing.T) {
+	l, machine := startLiar(t), brokertest.Key(t)
+	answer := matchesOf(l.Enrolment("db1", "db", machine))
+	if _, err := l.search(api.HostFilter{}, answer); err != nil {
+		t.Fatal(err)
+	}
+	key := func() statement.Key { return signtest.Public(brokertest.Key(t)) }
+	addBroker := func(doc *policy.Document) {
+		doc.Brokers["b9"] = policy.Broker{Address: "127.0.0.1:9", Identity: key(), CA: key(), Log: key()}
+	}
+	for _, step := range []struct {
+		before func()
+		lists  int
+	}{
+		{func() { l.revise(addBroker) }, 1},
+		{func() { l.revise(func(doc *policy.Document) { delete(doc.Brokers, "b9") }) }, 2},
+		{func() { answer.Position.Epoch++ }, 3},
+		{func() { os.Remove(filepath.Join(l.config.Dir, hoststore.ProgressFile)) }, 4}, {func() {}, 4},
+	} {
+		step.before()
 		if l.wantKey("db1", machine, answer); l.wholeLists != step.lists {
 			t.Fatalf("the whole list was fetched %d times, want %d", l.wholeLists, step.lists)
 		}
 	}
+}
+
+func TestSomeSavedHostsDoNotLimitTheDomainsOfAFormerOperator(t *testing.T) {
+	l, eu, us := startLiar(t), brokertest.Key(t), brokertest.Key(t)
+	used, other := l.Enrolment("db.eu.example", "db", eu), l.Enrolment("db.us.example", "db", us)
+	l.wantKey("db.eu.example", eu, matchesOf(used))
+	l.revise(func(doc *policy.Document) { doc.Operators = []statement.Person{"carol"} })
+	l.wantKey("db.us.example", us, matchesOf(used, other))
 }

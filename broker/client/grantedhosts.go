@@ -21,12 +21,12 @@ func (c *Client) GrantedHosts(g broker.Grant) []statement.HostName {
 	if err != nil {
 		return names
 	}
-	defer store.Close()
 	// A file that cannot be read names no host.
 	saved, _ := store.Summaries("")
 	proofs, _ := store.Proofs(slices.DeleteFunc(saved, func(h hoststore.Summary) bool {
 		return h.Removed || !hostverify.Names(g, h.Name(), h.LabelsUnder(c.chain.Current()))
 	})...)
+	store.Close()
 	known := c.verifySaved(proofs)
 	for _, name := range slices.Sorted(maps.Keys(known)) {
 		if hostverify.Names(g, name, known[name].Token.Labels) {

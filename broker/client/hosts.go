@@ -89,11 +89,9 @@ func (h Host) Names() []string {
 }
 
 // AnswersTo reports whether ssh, looking for a name or an address, with or without a port, means this host.
-func (h Host) AnswersTo(asked string) bool { return anyNamed(h.Names(), asked) }
-
-func anyNamed(names []string, asked string) bool {
+func (h Host) AnswersTo(asked string) bool {
 	whole, bare := hostaddr.Spellings(asked)
-	return slices.ContainsFunc(names, func(name string) bool {
+	return slices.ContainsFunc(h.Names(), func(name string) bool {
 		name = hostaddr.Normalize(name)
 		return name == whole || name == bare
 	})

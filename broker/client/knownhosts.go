@@ -33,11 +33,14 @@ func (c *Client) seenHosts(name string) (map[statement.HostName]Host, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer store.Close()
+	var proofs []statement.Proof
 	if name == "" {
-		return c.readAllHosts(store)
+		proofs, err = store.AllProofs()
+	} else {
+		proofs, err = savedProofs(store, []string{name}, nil)
 	}
-	return c.readHosts(store, []string{name}, nil)
+	store.Close() // before the slow part, because Windows does not replace an open file
+	return c.verifySaved(proofs), err
 }
 
 // HasSeenHost reports whether a client with this Config.Dir has seen a host of that name, or a pool that has it.
@@ -107,40 +110,37 @@ func toSave(hosts map[statement.HostName]Host) (all []hoststore.Host) {
 	return all
 }
 
-// readConcerned reads the saved hosts that an answer may change or contradict. It goes by the signed names and keys, not
+// proofsToCompare reads the saved hosts that an answer may change or contradict. It goes by the signed names and keys, not
 // by those that the broker put beside them.
-func (c *Client) readConcerned(store *hoststore.Store, shown hostAnswer, opened []openedEnrolment) (map[statement.HostName]Host, error) {
+func proofsToCompare(store *hoststore.Store, shown hostAnswer, opened []openedEnrolment) ([]statement.Proof, error) {
 	if shown.isWhole {
-		return c.readAllHosts(store)
+		return store.AllProofs()
 	}
 	names := slices.Clone(shown.asked)
 	var keys []statement.Key
 	for i, view := range shown.Hosts.Hosts {
 		enrolment, token := opened[i].claim.Unverified()
-		if names = append(names, string(token.Name)); token.Pool == "" {
+		names = append(names, string(token.Name))
+		if token.Pool == "" {
 			continue
 		}
-		if keys = append(keys, enrolment.HostKeys...); view.Rekeyed != nil {
+		keys = append(keys, enrolment.HostKeys...)
+		if view.Rekeyed != nil {
 			keys = append(keys, summary.Body[statement.Report](*view.Rekeyed).HostKeys...)
 		}
 	}
 	for _, proof := range shown.Removed {
 		names = append(names, string(removalIn(proof).Name))
 	}
-	return c.readHosts(store, names, keys)
+	return savedProofs(store, names, keys)
 }
 
-// readHosts returns the saved hosts that answer to one of some names, or are outside pools and have one of some keys.
-func (c *Client) readHosts(store *hoststore.Store, names []string, keys []statement.Key) (map[statement.HostName]Host, error) {
+// savedProofs reads the saved hosts that answer to one of some names, or are outside pools and have one of some keys.
+func savedProofs(store *hoststore.Store, names []string, keys []statement.Key) ([]statement.Proof, error) {
 	named, errNames := store.AnsweringTo(names...)
 	owners, errKeys := store.WithKeys(keys)
 	proofs, errProofs := store.Proofs(append(named, owners...)...)
-	return c.verifySaved(proofs), cmp.Or(errNames, errKeys, errProofs)
-}
-
-func (c *Client) readAllHosts(store *hoststore.Store) (map[statement.HostName]Host, error) {
-	proofs, err := store.AllProofs()
-	return c.verifySaved(proofs), err
+	return proofs, cmp.Or(errNames, errKeys, errProofs)
 }
 
 // verifySaved verifies saved hosts under the current policy, and skips what does not verify.

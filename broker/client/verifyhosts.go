@@ -29,7 +29,7 @@ type hostAnswer struct {
 	asked   []string // in a part: if a host with one of these names is missing, it is not enrolled
 }
 
-// verifyHosts compares the shown hosts with the saved ones, saves the result, and returns those that count.
+// verifyHosts compares the shown hosts with the saved ones, saves the result, and returns those that verify.
 func (c *Client) verifyHosts(ctx context.Context, shown hostAnswer) (map[statement.HostName]Host, error) {
 	views := shown.Hosts.Hosts
 	proofs := make([]statement.Proof, len(views))
@@ -47,10 +47,11 @@ func (c *Client) verifyHosts(ctx context.Context, shown hostAnswer) (map[stateme
 		return nil, err
 	}
 	defer store.Close()
-	known, err := c.readConcerned(store, shown, opened)
+	saved, err := proofsToCompare(store, shown, opened)
 	if err != nil {
 		return nil, err
 	}
+	known := c.verifySaved(saved)
 	if !shown.isWhole && len(known)+len(views)+len(shown.Removed) == 0 {
 		return known, store.Update(nil, nil, c.poolPatterns())
 	}
@@ -63,7 +64,8 @@ func (c *Client) verifyHosts(ctx context.Context, shown hostAnswer) (map[stateme
 	if shown.isWhole {
 		listed = c.readListed()
 	}
-	names := c.addHosts(ctx, known, removed, views, opened, listed)
+	knewFleet := len(known) > 0 && (listed > 0 || store.NeedsReplace()) // and not only the hosts of some searches
+	names := c.addHosts(ctx, known, removed, views, opened, listed, knewFleet)
 	for _, proof := range shown.Removed {
 		c.addRemoval(removed, known, proof, listed)
 	}
@@ -118,7 +120,7 @@ type shownHost struct {
 // addHosts adds the hosts that a broker shows to the known ones, and returns their names. Hosts of former operators
 // and of pools come last, because they may take no name or address from the others.
 func (c *Client) addHosts(ctx context.Context, known map[statement.HostName]Host, removed *removals,
-	views []api.HostView, opened []openedEnrolment, listed uint64) (names []statement.HostName) {
+	views []api.HostView, opened []openedEnrolment, listed uint64, knewFleet bool) (names []statement.HostName) {
 	var backed, others, pooled []shownHost
 	chain, unfetched := c.chainForNewHosts(ctx, known, opened)
 	for i, view := range views {
@@ -152,10 +154,9 @@ func (c *Client) addHosts(ctx context.Context, known map[statement.HostName]Host
 		}
 	}
 	var limits unpinnedLimits
-	knewHosts := len(known) > 0
 	names = append(names, c.addEach(known, backed, limits, listed)...)
 	if len(others) > 0 {
-		limits = limitsBy(known, knewHosts)
+		limits = limitsBy(known, knewFleet)
 	}
 	names = append(names, c.addEach(known, others, limits, listed)...)
 	return append(names, c.addPoolHosts(known, pooled)...)

@@ -380,6 +380,9 @@ func (s *State) reportHost(e *event.HostReported) {
 		h.StandingPrivilege = &last
 	case statement.HostKeysChanged:
 		h.Rekeyed, h.HostKeys = &e.Proof, report.HostKeys
+		if s.Rules() >= 7 {
+			h.RekeyedIndex = e.Index
+		}
 	case statement.GrantEnded:
 		s.putEndedOn(broker.GrantID(report.Grant), broker.EndedOn{Host: e.Host, At: last.At, Sessions: report.Sessions,
 			Processes: report.Processes})

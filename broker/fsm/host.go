@@ -26,6 +26,8 @@ type EnrolledHost struct {
 
 	// From rules 7: the policy revision that the host had when it signed its last report.
 	Revision uint64 `json:"revision,omitzero"`
+	// From rules 7: the index of the event that has Rekeyed.
+	RekeyedIndex uint64 `json:"rekeyed_index,omitzero"`
 
 	Readiness         *broker.Readiness  `json:"readiness,omitempty"` // the last it reported, as Standing
 	StandingPrivilege *broker.LastReport `json:"standing,omitempty"`

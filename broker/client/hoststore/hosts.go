@@ -109,7 +109,7 @@ func linesOf(hosts []Host, pools []policy.NamePattern) (lines, error) {
 	return all, nil
 }
 
-// Replace saves these hosts and patterns of pools in place of all others, and closes the store.
+// Replace replaces all hosts and patterns of pools, and closes the store.
 func (s *Store) Replace(hosts []Host, pools []policy.NamePattern) error {
 	all, err := linesOf(hosts, pools)
 	if err != nil {

@@ -14,15 +14,12 @@ import (
 // ProgressFile has the Progress in JSON.
 const ProgressFile = "hosts-progress"
 
-// Progress says how up to date the saved hosts are. Without it, the client only fetches more.
+// Progress says how up to date the saved hosts are. Without it, the client fetches them all again.
 type Progress struct {
-	// In a small fleet: the version of the last list that verified without a warning, and under which policy revision.
-	Version  statement.Hash `json:"version,omitzero"`
-	Revision uint64         `json:"revision,omitzero"`
-	// In a large fleet, the saved hosts may be only some of the enrolled ones.
-	IsLarge bool `json:"large,omitzero"`
-	// The changes before this position have been fetched.
-	Position api.LogPosition `json:"position"`
+	Revision uint64          `json:"revision"`         // of the policy at that time
+	Position api.LogPosition `json:"position"`         // the changes before it have been fetched
+	Version  statement.Hash  `json:"version,omitzero"` // in a small fleet: of the last list that verified without a warning
+	IsLarge  bool            `json:"large,omitzero"`   // the saved hosts may be only some of the enrolled ones
 }
 
 // ReadProgress returns the zero Progress if the file is missing or damaged.

@@ -19,19 +19,20 @@ import (
 type Fleet struct {
 	hosts    fsm.HostList
 	removed  []fsm.RemovedHost
-	epoch    fsm.Epoch
-	index    uint64 // of the next event
+	position api.LogPosition // of the next event
+	rules    int
 	hasPools bool
 }
 
 // FleetOf reads a state. The result stays valid when the state changes.
 func FleetOf(state *fsm.State) Fleet {
-	return Fleet{state.HostList(), state.RemovedHosts(), state.Epoch(), state.Index(), len(state.Chain().Current().Pools) > 0}
+	return Fleet{state.HostList(), state.RemovedHosts(), api.LogPosition{Epoch: state.Epoch().Number, Index: state.Index()},
+		state.Rules(), len(state.Chain().Current().Pools) > 0}
 }
 
 // Search returns one page of the answer.
 func (f Fleet) Search(search api.HostSearch, perPage int, viewsOf func([]*fsm.EnrolledHost) []api.HostView) api.HostMatches {
-	answer := api.HostMatches{Enrolled: f.hosts.Len(), Position: api.LogPosition{Epoch: f.epoch.Number, Index: f.index}}
+	answer := api.HostMatches{Enrolled: f.hosts.Len(), Position: f.position}
 	if search.Complete != nil {
 		answer.Words = wordsOf(f.matching(search), *search.Complete)
 		return answer
@@ -39,8 +40,10 @@ func (f Fleet) Search(search api.HostSearch, perPage int, viewsOf func([]*fsm.En
 	limit := search.Filter.Limit
 	if answer.Enrolled <= api.SmallFleet {
 		answer.Version, limit = f.version(), 0
-	} else if search.Since.Index > 0 {
-		f.addChanges(&answer, search.Since)
+	} else if search.Since > 0 {
+		if answer.Changed = f.changed(search); len(answer.Changed) == 0 {
+			answer.Position.Index = min(search.Since, f.position.Index) // so the client has nothing to save
+		}
 	}
 	var page []*fsm.EnrolledHost
 	for host := range f.matching(search) {
@@ -127,7 +130,8 @@ func wordsOf(hosts iter.Seq[*fsm.EnrolledHost], prefix string) []string {
 			labels = append(labels, word)
 		}
 	}
-	if slices.Sort(labels); len(labels) > maxWords {
+	slices.Sort(labels)
+	if len(labels) > maxWords {
 		labels = slices.Delete(labels, maxWords-1, len(labels)-1)
 	}
 	return append(names, labels...)

@@ -167,7 +167,7 @@ func remember(env *cli.Env, files map[string]string) error {
 }
 
 // WithKitWarning makes the commands below cmd warn afterwards if the last kit that this account made is stale. That
-// reads every saved host, so in a large fleet a command about some hosts does without.
+// reads every saved host, so in a large fleet it is skipped for commands that name or filter hosts.
 func WithKitWarning(env *cli.Env, cmd *cobra.Command) *cobra.Command {
 	cmd.PersistentPostRun = func(ran *cobra.Command, args []string) {
 		isAboutSome := cmd.Name() == "host" && (len(args) > 0 || ran.Flags().Changed("label"))

@@ -11,7 +11,6 @@ import (
 	"pim-ssh/broker/audit/reader"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/client/hoststore"
-	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
 
@@ -39,7 +38,7 @@ func (c *Connection) LearnHosts(ctx context.Context) {
 // filter's limit. For a grant by label it asks the brokers, and without them returns the saved hosts.
 func (c *Connection) HostsUnder(ctx context.Context, g broker.Grant, filter api.HostFilter) (names []statement.HostName, more int) {
 	if g.HasOpenHosts() {
-		found, err := c.FindHosts(ctx, filter.Within(policy.Selector{Labels: g.Labels}).Within(g.Reach))
+		found, err := c.FindHosts(ctx, filter.Under(g))
 		if err == nil {
 			return slices.Sorted(maps.Keys(found.Hosts)), found.Omitted
 		}

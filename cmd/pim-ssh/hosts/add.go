@@ -134,7 +134,7 @@ func addHost(ctx context.Context, env *cli.Env, flags tokenFlags) error {
 		return confirmEnrolled(c, found.Hosts, flags, body)
 	}
 	warnOfListedLabels(c, body)
-	warnOfSharedAddresses(env, shownBeside(ctx, c, body), body)
+	warnOfSharedAddresses(env, conflictingHosts(ctx, c, body), body)
 	if arguments, isLost := lostSettings(env, flags, body); isLost {
 		env.Term.Warn("warning: %s had other labels or addresses before it was removed; to keep them, run: pim-ssh host add %s",
 			body.Name, arguments)

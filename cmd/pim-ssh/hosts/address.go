@@ -33,9 +33,9 @@ func (b addressBook) warnOfShared(env *cli.Env, addresses addressBook) {
 	}
 }
 
-// shownBeside returns, for a warning, at least the enrolled hosts that have the name or an address of some tokens. It
+// conflictingHosts returns, for a warning, at least the enrolled hosts that have the name or an address of some tokens. It
 // verifies nothing, and returns none if brokers fail.
-func shownBeside(ctx context.Context, c *cli.Connection, tokens ...statement.HostToken) []api.HostView {
+func conflictingHosts(ctx context.Context, c *cli.Connection, tokens ...statement.HostToken) []api.HostView {
 	brokers, err := c.API(ctx)
 	if err != nil {
 		return nil

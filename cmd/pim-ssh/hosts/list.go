@@ -132,7 +132,7 @@ func showCommand(env *cli.Env) *cobra.Command {
 
 func list(ctx context.Context, c *cli.Connection, wanted filter) error {
 	var fetched api.HostFilter
-	if !wanted.isEmpty() && isLargeFleet(ctx, c) { // else all hosts, to warn of addresses that the listed ones share with others
+	if !wanted.isEmpty() && askIfLargeFleet(ctx, c) { // else all hosts, to warn of addresses that the listed ones share with others
 		fetched = wanted.forBrokers()
 	}
 	all, err := seenMatching(ctx, c, fetched)

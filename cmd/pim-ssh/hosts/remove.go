@@ -181,7 +181,11 @@ func claimedIdentity(ctx context.Context, c *cli.Connection, name statement.Host
 	if err != nil {
 		return "", err
 	}
-	for _, view := range shownHosts(ctx, brokers, api.HostsNamed(name)) {
+	found, err := c.FindHosts(ctx, api.HostsNamed(name))
+	if err != nil {
+		return "", err
+	}
+	for _, view := range found.Shown.Hosts {
 		if enrolment := summary.Body[statement.Enrolment](view.Enrolment); enrolment.Host == name {
 			return enrolment.Identity, nil
 		}

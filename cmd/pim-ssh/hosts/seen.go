@@ -38,8 +38,8 @@ func seenMatching(ctx context.Context, c *cli.Connection, filter api.HostFilter)
 	return withStates(ctx, c, filter, found.Shown, found.Hosts)
 }
 
-// isLargeFleet asks the brokers, unless the fleet is already known to be large.
-func isLargeFleet(ctx context.Context, c *cli.Connection) bool {
+// askIfLargeFleet asks the brokers, unless the fleet is already known to be large.
+func askIfLargeFleet(ctx context.Context, c *cli.Connection) bool {
 	if c.IsLargeFleet() {
 		return true
 	}
@@ -51,7 +51,7 @@ func isLargeFleet(ctx context.Context, c *cli.Connection) bool {
 	return found.Enrolled > api.SmallFleet
 }
 
-// withStates adds to the hosts that a filter found how they are.
+// withStates adds their state to the hosts that a filter found.
 func withStates(ctx context.Context, c *cli.Connection, filter api.HostFilter, answer api.Hosts,
 	enrolled map[statement.HostName]client.Host) ([]Host, error) {
 	var only []statement.HostName

@@ -93,7 +93,7 @@ func runToken(ctx context.Context, env *cli.Env, flags tokenFlags) error {
 	if err != nil {
 		return err
 	}
-	enrolled := shownBeside(ctx, c, body)
+	enrolled := conflictingHosts(ctx, c, body)
 	if slices.ContainsFunc(enrolled, func(host api.HostView) bool { return host.Name == body.Name }) {
 		env.Term.Warn("%s is already enrolled; to change its labels, run: pim-ssh host label %[1]s KEY=VALUE; only "+
 			"if another machine replaces it, run: pim-ssh host remove %[1]s", body.Name)

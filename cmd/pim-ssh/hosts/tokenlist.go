@@ -41,7 +41,7 @@ func runTokens(ctx context.Context, env *cli.Env, flags tokenFlags) error {
 	if err != nil {
 		return err
 	}
-	warnOfSharedAddresses(env, shownBeside(ctx, c, bodies...), bodies...)
+	warnOfSharedAddresses(env, conflictingHosts(ctx, c, bodies...), bodies...)
 	dir := cmp.Or(flags.file, "tokens")
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err

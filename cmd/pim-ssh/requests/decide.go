@@ -204,7 +204,8 @@ func narrowHosts(ctx context.Context, c *cli.Connection, listed []statement.Host
 	if err != nil {
 		return nil, err
 	}
-	if covered.Limit = cli.FewHosts; len(found.Hosts) < len(named) {
+	if len(found.Hosts) < len(named) {
+		covered.Limit = cli.FewHosts
 		others, _ := c.FindHosts(ctx, covered) // they only improve the hint
 		maps.Copy(found.Hosts, others.Hosts)
 	}

@@ -353,7 +353,7 @@ func awaitGrant(ctx context.Context, c *cli.Connection, r client.Request, privat
 	if err != nil {
 		return errors.Join(err, saveKey(c, r, private))
 	}
-	return printGrant(ctx, c, granted, where)
+	return printGrant(c, granted, where)
 }
 
 // saveKeyIfOpen saves the key when the wait ended and the request did not, and says how to go on.
@@ -403,11 +403,11 @@ func printMissing(c *cli.Connection, r client.Request) {
 }
 
 // printGrant says until when the grant lasts, and prints the ssh commands that work now.
-func printGrant(ctx context.Context, c *cli.Connection, r client.Request, where string) error {
+func printGrant(c *cli.Connection, r client.Request, where string) error {
 	now := c.Clock()
 	c.Term.Info("granted %s until %s; certificate in: %s", r.Grant.ID, c.Until(r.Grant.Until), where)
 	printGrantTerms(c, r)
-	granted, _ := c.HostsUnder(ctx, *r.Grant, api.HostFilter{})
+	granted := c.Grants.HostsOf(*r.Grant) // they were fetched with the certificate
 	if len(r.Grant.Hosts) == 0 {
 		c.Term.Info("the grant covers %s with %s now, and any that enrol later", cli.Count(len(granted), "host"),
 			cli.Scope(nil, r.Labels))

@@ -130,7 +130,7 @@ func hostList(addresses []string) string {
 const maxPatterns = 4000
 
 // shorten cuts sorted patterns to the longest prefixes of which there are at most maxPatterns. For a host that only
-// shares such a prefix, pim-ssh match runs and says that it is not enrolled.
+// shares such a prefix, pim-ssh match runs and exits with 1.
 func shorten(patterns []string) []string {
 	if len(patterns) <= maxPatterns {
 		return patterns
