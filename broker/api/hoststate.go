@@ -55,17 +55,21 @@ type HostRefusal struct {
 	Next string             `json:"next"` // what root does on the host
 }
 
-// HostStates returns the states of the named hosts, or of all hosts if no name is given. Empty names are ignored.
-//
-// For one name it returns the whole state, and refuses an unknown host with broker.Missing. Otherwise it leaves unknown
-// hosts out, and the states have only those findings that refuse something or name an issuer. Brokers before 0.3.0
-// refuse with broker.Missing.
-func (c *Client) HostStates(ctx context.Context, hosts ...statement.HostName) ([]HostStateView, error) {
-	hosts = slices.DeleteFunc(slices.Sorted(slices.Values(hosts)), func(h statement.HostName) bool { return h == "" })
+// HostStates returns the states of all hosts, with only those findings that refuse something or name an issuer. If
+// host is not empty, it returns the whole state of that one. Brokers before 0.3.0 refuse with broker.Missing.
+func (c *Client) HostStates(ctx context.Context, host statement.HostName) ([]HostStateView, error) {
+	if host == "" {
+		return c.HostStatesOf(ctx)
+	}
+	return c.HostStatesOf(ctx, host)
+}
+
+// HostStatesOf is HostStates for any number of hosts; none means all. Of several, it leaves unknown ones out.
+func (c *Client) HostStatesOf(ctx context.Context, hosts ...statement.HostName) ([]HostStateView, error) {
 	if len(hosts) <= 1 {
 		return c.hostStates(ctx, hosts)
 	}
-	hosts = slices.Compact(hosts)
+	hosts = slices.Compact(slices.Sorted(slices.Values(hosts)))
 	longest := slices.MaxFunc(hosts, func(a, b statement.HostName) int { return len(a) - len(b) })
 	var views []HostStateView
 	for some := range slices.Chunk(hosts, min(MaxNamedHosts, max(1, maxHostsQuery/len("&host="+longest)))) {

@@ -31,7 +31,7 @@ func TestHostStatesOfSeveralNames(t *testing.T) {
 		"one name more than a request":   {append(unknown(api.MaxNamedHosts, 3), "web1"), both[1:]},
 		"names too long for one request": {append(unknown(150, 60), both...), both},
 	} {
-		views, err := s.clientOf("dave").HostStates(t.Context(), c.asked...)
+		views, err := s.clientOf("dave").HostStatesOf(t.Context(), c.asked...)
 		if err != nil || !slices.EqualFunc(views, c.want, func(v api.HostStateView, want statement.HostName) bool {
 			return v.Host == want && len(v.State.Findings) == 0 && v.State.More == 1
 		}) {

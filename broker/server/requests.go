@@ -69,14 +69,6 @@ func (a personRead) find(what string, find func(string) (fsm.Request, error), gr
 	}
 }
 
-func requests(a personRead) ([]fsm.Request, error) {
-	all, err := a.includesEnded()
-	if err != nil {
-		return nil, err
-	}
-	return a.concerning(func(r fsm.Request) bool { return all || r.StateAt(a.now) == broker.StatePending }), nil
-}
-
 func inbox(a personRead) ([]fsm.Request, error) {
 	found := a.state.Inbox(a.signer, a.now)
 	slices.Reverse(found)
@@ -177,20 +169,6 @@ func decisions(d broker.Dossier) []api.DecisionView {
 			Reason: decision.Reason, At: decision.Created})
 	}
 	return views
-}
-
-func grants(a personRead) (any, error) {
-	all, err := a.includesEnded()
-	if err != nil {
-		return nil, err
-	}
-	answer := api.Grants{}
-	for _, r := range a.concerning(func(r fsm.Request) bool {
-		return r.Grant != nil && (all || live(*r.Grant, a.now))
-	}) {
-		answer.Grants = append(answer.Grants, a.grantView(r))
-	}
-	return answer, nil
 }
 
 // live reports whether a grant is waiting or active.

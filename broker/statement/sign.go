@@ -10,8 +10,7 @@ import (
 )
 
 // Sign checks and encodes the body, lets each signer sign it, and opens the result. So it finds signers that misbehave:
-// an ssh-agent with another key, or a security key that was not touched. A read is not opened, because it is never
-// stored and a broker verifies it at once.
+// an ssh-agent with another key, or a security key that was not touched.
 func Sign(b Body, signers ...ssh.Signer) (Proof, error) {
 	payload, err := Encode(b)
 	if err != nil {
@@ -20,9 +19,6 @@ func Sign(b Body, signers ...ssh.Signer) (Proof, error) {
 	p, err := signAll(b.Header().Kind, payload, signers...)
 	if err != nil {
 		return Proof{}, err
-	}
-	if b.kind() == KindRead {
-		return p, nil
 	}
 	if _, err := open(p, decodeAny); err != nil {
 		return Proof{}, err

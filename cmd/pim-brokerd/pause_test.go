@@ -157,7 +157,7 @@ func (l *largeState) list() {
 	dave, ctx := l.as("dave"), l.t.Context()
 	listed, errHosts := dave.Hosts(ctx)
 	_, errRoles := dave.Roles(ctx)
-	_, errStates := dave.HostStates(ctx)
+	_, errStates := dave.HostStatesOf(ctx)
 	if err := cmp.Or(errHosts, errRoles, errStates); err != nil || len(listed.Hosts) <= len(l.names) {
 		l.t.Fatalf("%d hosts are listed: %v", len(listed.Hosts), err)
 	}

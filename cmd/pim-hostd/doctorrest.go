@@ -20,7 +20,7 @@ type restCheck struct {
 	startedAt time.Duration // boottime
 
 	unaltered string // doctor.PackageState before the package's tool last found nothing wrong
-	round     int    // the full round in which that was; the next asks it anyway, because a failing disk changes no timestamps
+	round     int    // the hour of that result; the tool runs again each hour, because a failing disk changes no timestamps
 }
 
 // run returns the findings that the agent does not have from its look after each change. It takes that look only while

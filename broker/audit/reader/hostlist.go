@@ -50,16 +50,18 @@ func readHostList(ctx context.Context, c *client.Client, brokers reportSource) (
 		return HostList{}, err
 	}
 	verified, err := c.VerifyHosts(shown)
-	return HostList{shown, verified, sync.OnceValue(func() map[statement.HostName]listedHost {
-		listed := make(map[statement.HostName]listedHost, len(verified))
-		for _, view := range shown.Hosts {
-			e := summary.Body[statement.Enrolment](view.Enrolment)
-			if host, isVerified := verified[e.Host]; isVerified && host.Enrolment.Identity == e.Identity {
-				listed[e.Host] = listedHost{host, view}
-			}
+	return HostList{shown, verified, sync.OnceValue(func() map[statement.HostName]listedHost { return listedIn(shown, verified) })}, err
+}
+
+func listedIn(shown api.Hosts, verified map[statement.HostName]client.Host) map[statement.HostName]listedHost {
+	listed := make(map[statement.HostName]listedHost, len(verified))
+	for _, view := range shown.Hosts {
+		e := summary.Body[statement.Enrolment](view.Enrolment)
+		if host, isVerified := verified[e.Host]; isVerified && host.Enrolment.Identity == e.Identity {
+			listed[e.Host] = listedHost{host, view}
 		}
-		return listed
-	})}, err
+	}
+	return listed
 }
 
 // VerifiedHosts is Client.Hosts, but honours WithHostList.

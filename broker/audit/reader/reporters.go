@@ -8,9 +8,7 @@ import (
 
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/hostverify"
-	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/summary"
 )
 
 // This file fetches the hosts that the reports about one grant depend on, and no others. A broker gains nothing by
@@ -34,12 +32,7 @@ func (x *Reports) fetchHosts(ctx context.Context, filter api.HostFilter) error {
 	if err != nil {
 		return err
 	}
-	for _, view := range found.Shown.Hosts {
-		e := summary.Body[statement.Enrolment](view.Enrolment)
-		if host, isVerified := found.Hosts[e.Host]; isVerified && host.Enrolment.Identity == e.Identity {
-			x.hosts[e.Host] = listedHost{host, view}
-		}
-	}
+	maps.Copy(x.hosts, listedIn(found.Shown, found.Hosts))
 	return nil
 }
 
@@ -57,7 +50,7 @@ func (g *GrantReports) fetchScope(ctx context.Context) error {
 	if !g.grant.HasOpenHosts() {
 		filter = api.HostsNamed(g.grant.Hosts...)
 	} else if len(g.grant.Labels) > 0 {
-		filter = filter.Within(policy.Selector{Labels: g.grant.Labels}).Within(g.grant.Reach)
+		filter = filter.Under(g.grant)
 	}
 	err := g.fetchHosts(ctx, filter)
 	g.hasScope = err == nil

@@ -28,7 +28,7 @@ func readStates(ctx context.Context, c *cli.Connection,
 	if err != nil {
 		return nil, err
 	}
-	views, err := brokers.HostStates(ctx, only...)
+	views, err := brokers.HostStatesOf(ctx, only...)
 	if err != nil && broker.KindOf(err) != broker.Missing {
 		return nil, err
 	}

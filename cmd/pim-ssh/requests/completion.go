@@ -30,15 +30,15 @@ func anyRequests(ctx context.Context, c *cli.Connection) ([]client.Request, erro
 }
 
 func ownRequests(ctx context.Context, c *cli.Connection) ([]client.Request, error) {
-	found, err := anyRequests(ctx, c)
+	found, err := Own(ctx, c)
 	return slices.DeleteFunc(found, func(r client.Request) bool {
-		return !c.Owns(r) || !requestview.IsOpen(r, c.Clock())
+		return !requestview.IsOpen(r, c.Clock())
 	}), err
 }
 
 func inboxRequests(ctx context.Context, c *cli.Connection) ([]client.Request, error) {
-	found, err := anyRequests(ctx, c)
-	return slices.DeleteFunc(found, func(r client.Request) bool { return CheckMayDecide(c, r) != nil }), err
+	found, _, err := decidable(ctx, c)
+	return found, err
 }
 
 // EligibleRoles are the roles that the user can request, according to the saved policy.

@@ -43,7 +43,7 @@ func (m *Monitor) compareInputs(ctx context.Context) {
 	m.inputs = inputs
 }
 
-// forgetInputs is called when a check finds something else than before. The last hash then belongs to other findings, so
+// forgetInputs is called when a check's findings change. The last hash then belongs to other findings, so
 // the same hash must not confirm the new ones.
 func (m *Monitor) forgetInputs() {
 	m.mu.Lock()

@@ -13,7 +13,7 @@ import (
 
 // accessWatch runs Checks.Access. A host that enforces may stop doing so unnoticed: somebody edits sshd_config, or
 // another sshd starts. So the watch compares a cheap fingerprint often, and checks everything whenever that changed,
-// and now and then. It puts back what enforce wrote, and hands all else to the agent.
+// and every hour. It puts back what enforce wrote, and hands all else to the agent.
 type accessWatch struct {
 	m           *Monitor
 	fingerprint string        // before the last check
