@@ -13,6 +13,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"golang.org/x/crypto/ssh"
@@ -110,16 +111,21 @@ func (r *Publisher) Run(ctx context.Context) {
 
 // Once appends to the record what this broker has applied, and signs a checkpoint.
 func (r *Publisher) Once() error {
+	if err := r.removeArchived(); err != nil { // first, because the state may be waiting for disk space
+		return err
+	}
 	var checkpoint audit.Checkpoint
+	var digest func() statement.Hash
 	err := r.Events.ReadStale(func(state *fsm.State) {
-		checkpoint.Size, checkpoint.Deployment, checkpoint.State = state.Index(), state.Chain().Deployment(),
-			state.Digest()
+		checkpoint.Size, checkpoint.Deployment = state.Index(), state.Chain().Deployment()
+		digest = state.DigestLater()
 		r.epoch = state.Epoch().Number
 	})
 	if err != nil || checkpoint.Size <= r.Events.First() { // the state may be behind the carryover for a while
 		return err
 	}
-	if err := errors.Join(r.load(checkpoint.Deployment), r.removeArchived()); err != nil {
+	checkpoint.State = digest()
+	if err := r.load(checkpoint.Deployment); err != nil {
 		return err
 	}
 	if r.damaged.Swap(false) {
@@ -138,7 +144,8 @@ func (r *Publisher) Once() error {
 func (r *Publisher) grow(size uint64) error {
 	before := r.head
 	err := r.growTo(size)
-	if err != nil && before.Size > 0 {
+	isFull := errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) // deleted files could not be written again
+	if err != nil && before.Size > 0 && !isFull {
 		r.Log.Warn("the published audit log files are damaged; rebuilding them from the event database", "error", err)
 		err = errors.Join(r.clear(), r.growTo(size))
 	}
