@@ -41,8 +41,8 @@ func (m *machine) catchUp(snapshot *fsm.State) error {
 		return fmt.Errorf("the snapshot has %d events, but %s has only %d: %w", snapshot.Index(), storage.EventsFile,
 			m.log.Len(), storage.ErrDamaged)
 	}
-	folded, err := m.copyState() // raft may yet send the commands themselves
-	if err != nil {
+	folded, err := m.copyState()                        // raft may yet send the commands themselves
+	if err := errors.Join(err, m.flush()); err != nil { // the event log must reach as far as the copy
 		return err
 	}
 	for folded.Index() < snapshot.Index() {
@@ -63,14 +63,14 @@ func (m *machine) catchUp(snapshot *fsm.State) error {
 	return nil
 }
 
-// copyState returns a copy of the state, whose events are all in the event log.
+// copyState returns a copy of the state.
 func (m *machine) copyState() (*fsm.State, error) {
 	var frozen *fsm.Frozen
 	if err := m.read(func(state *fsm.State) { frozen = state.Freeze() }); err != nil {
 		return nil, err
 	}
 	var data bytes.Buffer
-	if err := errors.Join(frozen.Encode(&data), m.flush()); err != nil {
+	if err := frozen.Encode(&data); err != nil {
 		return nil, err
 	}
 	return fsm.DecodeState(data.Bytes())

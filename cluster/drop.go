@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -45,13 +47,19 @@ type dropper struct {
 	readers Readers
 	untrue  map[uint64]error     // statements that do not fit this broker's events, by their index
 	built   *carryover.Carryover // of an attempt that failed
-	spare   int64                // bytes that are set aside
+
+	// These are shared with freeFullDisk.
+	spare     atomic.Int64  // bytes that are set aside
+	replacing chan struct{} // full during replaceEvents
 }
 
 // DropArchived drops the events that an operator has declared archived, until ctx ends. It believes the statement
 // only if this broker's own events give the carryover that it names. ctx must end before the node is closed.
 func (n *Node) DropArchived(ctx context.Context, readers Readers) {
-	d := &dropper{Node: n, readers: readers, untrue: map[uint64]error{}}
+	d := &dropper{Node: n, readers: readers, untrue: map[uint64]error{}, replacing: make(chan struct{}, 1)}
+	var freeing sync.WaitGroup
+	defer freeing.Wait()
+	freeing.Go(func() { d.freeFullDisk(ctx) })
 	pauses := backoff.Pauses{First: dropEvery, Max: dropRetry}
 	for backoff.Sleep(ctx, pauses.Next()) {
 		err := d.dropDue(ctx)
@@ -130,14 +138,14 @@ func spareFor(state *fsm.State) int64 {
 func (d *dropper) setAside(bytes int64) {
 	if bytes > 0 {
 		bytes += d.readers.Bytes()
-	} else if d.spare > 0 && storage.FreeSpare(d.machine.disk.Dir) == nil {
-		d.spare = 0
+	} else if d.spare.Load() > 0 && storage.FreeSpare(d.machine.disk.Dir) == nil {
+		d.spare.Store(0)
 	}
-	if bytes <= d.spare {
+	if bytes <= d.spare.Load() || d.machine.full.isFreeing.Load() {
 		return
 	}
 	if bytes += bytes / 8; storage.SetAside(d.machine.disk.Dir, bytes, d.seams.Events) {
-		d.spare = bytes
+		d.spare.Store(bytes)
 	}
 }
 
@@ -153,21 +161,40 @@ func (d *dropper) drop(ctx context.Context, a fsm.Archived) (err error) {
 			"events; run pim-ssh audit verify, then archive again", body.Person, a.Index, body.Size)
 		return d.untrue[a.Index]
 	}
-	d.spare = 0
-	if err := storage.FreeSpare(d.machine.disk.Dir); err != nil {
+	if err := d.freeSpare(); err != nil {
 		return err
 	}
 	if err := d.snapshotBehind(ctx, body.Size); err != nil {
 		return err
 	}
-	if err := d.readers.Release(ctx, body.Size); err != nil {
+	if err := d.replaceEvents(ctx, d.built, true); err != nil {
 		return err
 	}
-	if err := d.machine.drop(d.built); err != nil {
+	d.built = nil
+	return nil
+}
+
+func (d *dropper) freeSpare() error {
+	d.spare.Store(0)
+	return storage.FreeSpare(d.machine.disk.Dir)
+}
+
+// replaceEvents stores a carryover instead of its events. With release, the readers first store what they need of them.
+func (d *dropper) replaceEvents(ctx context.Context, c *carryover.Carryover, release bool) error {
+	d.replacing <- struct{}{}
+	defer func() { <-d.replacing }()
+	if c.Size() <= d.First() {
+		return nil
+	}
+	if release {
+		if err := d.readers.Release(ctx, c.Size()); err != nil {
+			return err
+		}
+	}
+	if err := d.machine.drop(c); err != nil {
 		return fmt.Errorf("cannot store the archive snapshot: %w", err)
 	}
-	d.built = nil
-	d.log.Info("dropped archived events", "before", body.Size)
+	d.log.Info("dropped archived events", "before", c.Size())
 	return nil
 }
 

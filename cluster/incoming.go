@@ -25,7 +25,7 @@ func (a incomingSnapshots) Create(version raft.SnapshotVersion, index, term uint
 	transport raft.Transport) (raft.SnapshotSink, error) {
 	sink, err := a.CheckedSnapshots.Create(version, index, term, members, membersIndex, transport)
 	if err != nil {
-		return nil, err
+		return nil, a.node.machine.full.note(err)
 	}
 	return &incomingSink{SnapshotSink: sink, node: a.node, index: index, term: term}, nil
 }
@@ -44,8 +44,11 @@ type incomingSink struct {
 }
 
 // Write writes some of the state.
-func (s *incomingSink) Write(data []byte) (int, error) {
-	n, err := s.SnapshotSink.Write(data)
+func (s *incomingSink) Write(data []byte) (n int, err error) {
+	err = s.node.machine.full.write(func() error {
+		n, err = s.SnapshotSink.Write(data)
+		return err
+	})
 	if !s.own {
 		s.state.Write(data[:n])
 	}
@@ -59,12 +62,12 @@ func (s *incomingSink) Write(data []byte) (int, error) {
 // Close gets the events, and then completes the snapshot.
 func (s *incomingSink) Close() error {
 	if !s.own {
-		if err := s.fetchEvents(); err != nil {
+		if err := s.node.machine.full.write(s.fetchEvents); err != nil {
 			return errors.Join(err, s.Cancel())
 		}
 	}
 	if err := s.SnapshotSink.Close(); err != nil {
-		return err
+		return s.node.machine.full.note(err)
 	}
 	return s.node.adoptSnapshot(s.index, s.term)
 }

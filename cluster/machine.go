@@ -28,6 +28,7 @@ type machine struct {
 	now   func() statement.Time
 	said  *slog.Logger
 	seams Seams
+	full  fullDisk
 
 	snapshotted atomic.Uint64 // how many events the state has in the snapshot that was last stored or read
 
@@ -51,6 +52,7 @@ type machine struct {
 func newMachine(log *storage.EventLog, disk *storage.FailStop, now func() statement.Time, said *slog.Logger,
 	seams Seams) *machine {
 	return &machine{log: log, disk: disk, now: now, said: said, seams: seams, state: fsm.NewState(),
+		full:    fullDisk{requests: make(chan chan struct{})},
 		changed: make(chan struct{}), moved: make(chan struct{}),
 		failed: make(chan struct{}), folded: make(signal, 1), awaited: make(signal, 1)}
 }

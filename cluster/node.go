@@ -152,7 +152,7 @@ func (n *Node) start(config Config, mark string, store *raftboltdb.BoltStore) er
 	disk := n.machine.disk
 	tuned := n.seams.tune(raftConfig(n.id, config.Log))
 	log := transport.EarlyLog{LogStore: seamedLog{n.entries, n.seams}, Transport: n.transport}
-	err = n.startRaft(tuned, storage.NewFailStopLog(log, disk),
+	err = n.startRaft(tuned, storage.NewFailStopLog(fullDiskLog{log, &n.machine.full}, disk),
 		storage.FailStopValues{StableStore: storage.CheckedValues{StableStore: seamedVotes{store, n.seams}},
 			Disk: disk}, incomingSnapshots{kept, n})
 	if err != nil {

@@ -40,7 +40,7 @@ func (m *machine) fold(kind fsm.CommandKind, events []event.Event, leaves [][]by
 		if err := m.flush(); err != nil {
 			return err
 		}
-		if err := m.append(m.state.Index(), leaves); err != nil { // storeEvents only compares them then
+		if err := m.appendOrFree(m.state.Index(), leaves); err != nil { // storeEvents only compares them then
 			return err
 		}
 	}
@@ -97,7 +97,7 @@ func (m *machine) storeBatch() {
 	if len(batch) == 0 || m.stopped() != nil {
 		return
 	}
-	err := m.append(index, batch)
+	err := m.appendOrFree(index, batch)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if err != nil {

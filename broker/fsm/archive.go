@@ -39,21 +39,30 @@ func (s *State) KnownHostNames() map[statement.HostName]bool {
 }
 
 func (t *transition) archiveRecord(a statement.Archive, p statement.Proof) error {
-	doc, retention := t.chain.Current(), t.state.retentionUnder(t.chain.Current())
 	if err := t.requireAdmin(broker.Refuse(broker.Denied, "not-operator", a.Person), statement.Operator); err != nil {
 		return err
 	}
-	switch {
-	case doc.Archive == nil:
-		return broker.Refuse(broker.Denied, "archive-not-in-policy")
-	case a.Size > t.state.index:
+	if t.chain.Current().Archive != nil && a.Size > t.state.index {
 		return broker.Refuse(broker.Invalid, "archive-beyond-record", a.Size, t.state.index)
-	case a.Until.Add(doc.Archive.Keep) > t.now:
-		return broker.Refuse(broker.Denied, "archive-too-young", a.Until, a.Until.Add(doc.Archive.Keep))
-	case a.Until.Add(retention.At(t.now)) > t.now:
-		return broker.Refuse(broker.Denied, "archive-keep-waits", retention.From)
+	}
+	if err := t.state.CheckRetention(a, t.now); err != nil {
+		return err
 	}
 	t.addEvent(&event.RecordArchived{Person: a.Person, Proof: p})
+	return nil
+}
+
+// CheckRetention refuses an archive of events that brokers must still keep.
+func (s *State) CheckRetention(a statement.Archive, now statement.Time) error {
+	doc := s.chain.Current()
+	switch retention := s.retentionUnder(doc); {
+	case doc.Archive == nil:
+		return broker.Refuse(broker.Denied, "archive-not-in-policy")
+	case a.Until.Add(doc.Archive.Keep) > now:
+		return broker.Refuse(broker.Denied, "archive-too-young", a.Until, a.Until.Add(doc.Archive.Keep))
+	case a.Until.Add(retention.At(now)) > now:
+		return broker.Refuse(broker.Denied, "archive-keep-waits", retention.From)
+	}
 	return nil
 }
 

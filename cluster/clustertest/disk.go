@@ -25,6 +25,7 @@ type diskFaults struct {
 	stall     time.Duration // and always so much
 	fails     syscall.Errno // writes fail
 	stepsFail bool          // steps of sealing and dropping fail, and nothing else
+	onlyLog   bool          // fails is for raft's log alone
 	injected  bool          // one did
 }
 
@@ -100,11 +101,16 @@ func (l *process) delay(cluster.Point) {
 	_ = l.broker.cluster.Network.WaitUnfrozen(l.ctx, l.broker.Name)
 }
 
+// FillRaftLog leaves a broker no space for raft's entries.
+func (c *Cluster) FillRaftLog(name statement.BrokerName) {
+	c.brokers[name].setDiskFaults(diskFaults{fails: syscall.ENOSPC, onlyLog: true})
+}
+
 // writeError returns the error that a write meets.
 func (b *Broker) writeError(at cluster.Point) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.diskFaults.fails == 0 {
+	if b.diskFaults.fails == 0 || b.diskFaults.onlyLog && at != cluster.PointLog {
 		return nil
 	}
 	if b.diskFaults.fails != syscall.ENOSPC || at != cluster.PointSeal && at != cluster.PointDrop { // these only wait for room

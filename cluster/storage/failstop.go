@@ -27,7 +27,7 @@ func (f *FailStop) Do(what string, write func() error) error {
 		return *why
 	}
 	err := write()
-	if err == nil || isFull(err) || errors.Is(err, ErrDamaged) || errors.Is(err, errFailed) {
+	if err == nil || IsFull(err) || errors.Is(err, ErrDamaged) || errors.Is(err, errFailed) {
 		return err
 	}
 	err = fmt.Errorf("writing %s: %w: %w", what, errFailed, err)
@@ -71,7 +71,7 @@ func (s failStopLog) StoreLogs(entries []*raft.Log) error {
 	err := s.disk.Do(RaftFile, func() error { return s.LogStore.StoreLogs(entries) })
 	if err == nil {
 		s.cut.Store(false)
-	} else if s.cut.Load() && isFull(err) {
+	} else if s.cut.Load() && IsFull(err) {
 		s.disk.end(fmt.Errorf("%w: %w", errLogCut, err))
 	}
 	return err

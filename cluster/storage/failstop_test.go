@@ -31,7 +31,7 @@ func TestIsFullTellsAFullDiskFromAFailedOne(t *testing.T) {
 		"a disk made read-only":      {&fs.PathError{Op: "write", Err: syscall.EROFS}, false},
 		"no error":                   {nil, false},
 	} {
-		if isFull(try.err) != try.full {
+		if IsFull(try.err) != try.full {
 			t.Errorf("%s: %t", name, !try.full)
 		}
 	}
@@ -90,7 +90,7 @@ func TestTruncatedLogWithoutRoomStopsTheBroker(t *testing.T) {
 				t.Fatal(err)
 			}
 			diskFull = true
-			if err := log.StoreLogs(entries(2, 7, 7)); !isFull(err) {
+			if err := log.StoreLogs(entries(2, 7, 7)); !IsFull(err) {
 				t.Errorf("written: %v", err)
 			}
 			if errors.Is(stopped, errLogCut) != c.stops {

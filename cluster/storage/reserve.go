@@ -219,9 +219,9 @@ func freeBytes(dir string) uint64 {
 // errNoRoom means that a file was not made, and that nothing else has changed.
 var errNoRoom = errors.New("not enough disk space or file descriptors to create a file")
 
-// isFull reports whether a write failed for lack of room and nothing else: what was there before is whole, and it may
+// IsFull reports whether a write failed for lack of room and nothing else: what was there before is whole, and it may
 // be tried again when there is room.
-func isFull(err error) bool {
+func IsFull(err error) bool {
 	var at *fs.PathError
 	if errors.Is(err, errNoRoom) {
 		return true

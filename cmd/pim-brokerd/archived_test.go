@@ -279,7 +279,8 @@ func (r *archiving) checkHost(name statement.BrokerName, was before, head statem
 	}
 }
 
-func TestABrokerWithAFullDiskDrops(t *testing.T) {
+// newArchivingOnSmallDisk has b1 on a partition of its own, and one period that can be archived.
+func newArchivingOnSmallDisk(t *testing.T) (_ *archiving, partition string) {
 	full, dir := brokertest.Partition(t, `mount -t tmpfs -o size=128m none "$AT"`), t.TempDir()
 	if err := errors.Join(os.Mkdir(filepath.Join(full, "b1"), 0o700),
 		os.Symlink(filepath.Join(full, "b1"), filepath.Join(dir, "b1"))); err != nil {
@@ -292,6 +293,11 @@ func TestABrokerWithAFullDiskDrops(t *testing.T) {
 		var at syscall.Stat_t
 		return syscall.Stat(filepath.Join(full, "b1", storage.SpareFile), &at) == nil && at.Blocks > 0
 	})
+	return r, full
+}
+
+func TestABrokerWithAFullDiskDrops(t *testing.T) {
+	r, full := newArchivingOnSmallDisk(t)
 	brokertest.Fill(t, full)
 	r.waitForView("the disk is low", func(b api.BrokerView) bool { return b.DiskLow }, "b1")
 	r.submitUntilTaken(r.deployment.Archive(r.carryover, nil))

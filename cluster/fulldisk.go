@@ -1,0 +1,86 @@
+package cluster
+
+import (
+	"io/fs"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"pim-ssh/broker/fsm"
+	"pim-ssh/cluster/storage"
+)
+
+const (
+	fullRetry   = 250 * time.Millisecond
+	freeingWait = 30 * time.Second // for DropArchived to take a request; it starts after the node
+)
+
+// fullDisk connects the writes that fail for lack of space with freeFullDisk.
+type fullDisk struct {
+	requests  chan chan struct{} // each is closed after one attempt to free space
+	isFreeing atomic.Bool        // the spare space is released, and what the leader sends must not take it
+}
+
+var errFreeing = &fs.PathError{Op: "write", Path: storage.SpareFile, Err: syscall.ENOSPC}
+
+// write stores something that the leader has sent, and will send again if the disk is full.
+func (f *fullDisk) write(do func() error) error {
+	if f.isFreeing.Load() {
+		return errFreeing
+	}
+	return f.note(do())
+}
+
+// note asks for space if that is what a write lacked, and returns the write's error.
+func (f *fullDisk) note(err error) error {
+	if storage.IsFull(err) {
+		select {
+		case f.requests <- make(chan struct{}):
+		default:
+		}
+	}
+	return err
+}
+
+// appendOrFree is append where a failure stops the broker. On a full disk, it retries the write during one
+// attempt to free space.
+func (m *machine) appendOrFree(index uint64, leaves [][]byte) error {
+	err := m.append(index, leaves)
+	if !storage.IsFull(err) || !m.hasArchive() {
+		return err
+	}
+	requests, attempted := m.full.requests, make(chan struct{})
+	for timeout := time.After(freeingWait); storage.IsFull(err); err = m.append(index, leaves) {
+		select {
+		case requests <- attempted:
+			requests, timeout = nil, nil
+		case <-time.After(fullRetry):
+		case <-attempted:
+			return m.append(index, leaves)
+		case <-timeout:
+			return err
+		}
+	}
+	return err
+}
+
+func (m *machine) hasArchive() (has bool) {
+	_ = m.read(func(state *fsm.State) { has = spareFor(state) > 0 }) // a node that failed frees nothing
+	return has
+}
+
+// fullDiskLog is raft's log on a disk that may fill up.
+type fullDiskLog struct {
+	raft.LogStore
+	full *fullDisk
+}
+
+// StoreLog stores one entry.
+func (l fullDiskLog) StoreLog(entry *raft.Log) error { return l.StoreLogs([]*raft.Log{entry}) }
+
+// StoreLogs stores entries.
+func (l fullDiskLog) StoreLogs(entries []*raft.Log) error {
+	return l.full.write(func() error { return l.LogStore.StoreLogs(entries) })
+}
