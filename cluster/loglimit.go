@@ -35,9 +35,13 @@ func forEntrySize(config raft.ReloadableConfig, log raft.LogStore) raft.Reloadab
 // deleteStep is how many old entries one transaction deletes. New entries wait for it.
 const deleteStep = 1024
 
-// deleteInSteps deletes a range at either end of raft's log. The start goes in short transactions, because a snapshot
+// steppedLog is a log store that deletes old entries without holding up new ones.
+type steppedLog struct{ raft.LogStore }
+
+// DeleteRange deletes a range at either end of raft's log. The start goes in short transactions, because a snapshot
 // of a large state covers 200 000 entries. The end goes in one, so that a crash leaves no gap.
-func deleteInSteps(log raft.LogStore, first, last uint64) error {
+func (s steppedLog) DeleteRange(first, last uint64) error {
+	log := s.LogStore
 	oldest, errFirst := log.FirstIndex()
 	newest, errLast := log.LastIndex()
 	if err := errors.Join(errFirst, errLast); err != nil {

@@ -29,7 +29,7 @@ func TestOnlyTheStartOfTheLogIsDeletedInSteps(t *testing.T) {
 		for index := range uint64(3 * step) {
 			log.StoreLog(&raft.Log{Index: index + 1})
 		}
-		if err := (seamedLog{LogStore: log}).DeleteRange(asked[0], asked[1]); err != nil || !slices.Equal(log.ranges, want) {
+		if err := (steppedLog{log}).DeleteRange(asked[0], asked[1]); err != nil || !slices.Equal(log.ranges, want) {
 			t.Errorf("%v was deleted as %v: %v", asked, log.ranges, err)
 		}
 	}

@@ -151,7 +151,7 @@ func (n *Node) start(config Config, mark string, store *raftboltdb.BoltStore) er
 	}
 	disk := n.machine.disk
 	tuned := n.seams.tune(raftConfig(n.id, config.Log))
-	log := transport.EarlyLog{LogStore: seamedLog{n.entries, n.seams}, Transport: n.transport}
+	log := transport.EarlyLog{LogStore: seamedLog{steppedLog{n.entries}, n.seams}, Transport: n.transport}
 	err = n.startRaft(tuned, storage.NewFailStopLog(fullDiskLog{log, &n.machine.full}, disk),
 		storage.FailStopValues{StableStore: storage.CheckedValues{StableStore: seamedVotes{store, n.seams}},
 			Disk: disk}, incomingSnapshots{kept, n})

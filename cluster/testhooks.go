@@ -100,7 +100,7 @@ func (s seamedLog) StoreLogs(entries []*raft.Log) error {
 
 // DeleteRange forgets entries.
 func (s seamedLog) DeleteRange(first, last uint64) error {
-	return s.seams.write(PointLog, func() error { return deleteInSteps(s.LogStore, first, last) })
+	return s.seams.write(PointLog, func() error { return s.LogStore.DeleteRange(first, last) })
 }
 
 // seamedVotes is raft's store of term and vote with a point before and after each write.

@@ -115,8 +115,7 @@ func ServerTLS(own tls.Certificate, brokers func() []statement.Key) *tls.Config 
 		Certificates: []tls.Certificate{own},
 		ClientAuth:   tls.RequestClientCert,
 		// With a ticket, an uplink could authenticate without its agent. Resumption would save only the signatures.
-		SessionTicketsDisabled:      true,
-		DynamicRecordSizingDisabled: true, // each small record costs a system call
+		SessionTicketsDisabled: true,
 		VerifyConnection: func(state tls.ConnectionState) error {
 			switch state.NegotiatedProtocol {
 			case ProtocolHTTP:

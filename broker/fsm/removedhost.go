@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"cmp"
+	"iter"
 	"maps"
 	"slices"
 
@@ -64,13 +65,17 @@ func (s *State) RemovedHost(identity statement.Key) (RemovedHost, bool) {
 	return *f, true
 }
 
-// RemovedHosts returns every removed machine that is kept, in the order removed.
-func (s *State) RemovedHosts() []RemovedHost {
-	all := make([]RemovedHost, 0, len(s.removedHosts))
-	for _, f := range slices.SortedFunc(maps.Values(s.removedHosts), compareRemoved) {
-		all = append(all, *f)
+// RemovedHosts returns every removed machine that is kept, in the order removed. The result stays valid after the state's
+// lock is released, and is sorted when it is read.
+func (s *State) RemovedHosts() iter.Seq[RemovedHost] {
+	all := valuesOf(s.removedHosts)
+	return func(yield func(RemovedHost) bool) {
+		for _, f := range slices.SortedFunc(slices.Values(all), compareRemoved) {
+			if !yield(*f) {
+				return
+			}
+		}
 	}
-	return all
 }
 
 func compareRemoved(a, b *RemovedHost) int { return cmp.Compare(a.Index, b.Index) }

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -143,7 +144,7 @@ func TestARemovedHostIsDroppedWhenItsTokenAndGrantsAreOver(t *testing.T) {
 	dep.accept(dep.signRemoval("dave", "db1"))
 	former, held := dep.state.RemovedHost(publicKeyOf("db1 identity"))
 	if !held || former.Name != "db1" || former.Until != dep.now.Add(removedHostKept) ||
-		len(dep.state.RemovedHosts()) != 1 {
+		len(slices.Collect(dep.state.RemovedHosts())) != 1 {
 		t.Fatalf("%+v", former)
 	}
 	for _, step := range []struct {

@@ -18,7 +18,7 @@ import (
 // ErrNoKey says that none of the given keys signed a token. The provider may have a new one.
 var ErrNoKey = errors.New("the token is not signed by any known key of the identity provider")
 
-// Token is a well-formed token. Its claims are anybody's word until Verify has succeeded. Callers share the
+// Token is a well-formed token. Its claims are untrusted until Verify has succeeded. Callers share the
 // claims and must not change them.
 type Token struct {
 	Claims

@@ -34,7 +34,7 @@ func (s *Server) hosts(a personRead) (any, error) {
 			page = append(page, host)
 		}
 		if !answer.More {
-			for _, former := range removed {
+			for former := range removed {
 				answer.Removed = append(answer.Removed, former.Removal)
 			}
 		}

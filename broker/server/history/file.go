@@ -6,6 +6,7 @@ import (
 	"os"
 
 	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
 
 	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/policy/policyfile"
@@ -17,10 +18,10 @@ import (
 const fileVersion = 5
 
 // saved is the file's content. The SHA-256 of its JSON stands before it.
-type saved struct {
+type saved[D derived | jsontext.Value] struct {
 	Version int
 	Sum     statement.Hash // of the events that it follows from
-	Derived derived
+	Derived D
 }
 
 // save writes the history to a file, durably: once events are dropped, it cannot be made from them again.
@@ -28,10 +29,12 @@ func (h *History) save(path string) error {
 	h.saving.Lock()
 	defer h.saving.Unlock()
 	h.mu.RLock()
-	sum, sumErr := h.log.Sum(h.derived.Detector.Events)
-	data, err := json.Marshal(saved{fileVersion, sum, h.derived})
+	events := h.derived.Detector.Events
+	encoded, encodeErr := json.Marshal(h.derived)
 	h.mu.RUnlock()
-	if err = cmp.Or(sumErr, err); err != nil {
+	sum, sumErr := h.log.Sum(events) // may wait for the disk
+	data, err := json.Marshal(saved[jsontext.Value]{fileVersion, sum, encoded})
+	if err = cmp.Or(encodeErr, sumErr, err); err != nil {
 		return err
 	}
 	check := statement.HashOf(data)
@@ -45,7 +48,7 @@ func (h *History) Load(path string) error {
 		return err
 	}
 	const size = len(statement.Hash{})
-	var file saved
+	var file saved[derived]
 	if len(data) < size || statement.HashOf(data[size:]) != statement.Hash(data) ||
 		json.Unmarshal(data[size:], &file) != nil || file.Version != fileVersion {
 		return fmt.Errorf("%s is damaged, or was written by a different version", path)

@@ -11,7 +11,7 @@ func (f Fleet) version() statement.Hash {
 	for host := range f.hosts.All() {
 		all.Hosts = append(all.Hosts, api.HostView{Enrolment: host.Enrolment, Rekeyed: host.Rekeyed})
 	}
-	for _, former := range f.removed {
+	for former := range f.removed {
 		all.Removed = append(all.Removed, former.Removal)
 	}
 	return all.Version()
@@ -19,7 +19,7 @@ func (f Fleet) version() statement.Hash {
 
 // changed names the hosts that have changed since a client's last search.
 func (f Fleet) changed(search api.HostSearch) (names []statement.HostName) {
-	for _, former := range f.removed {
+	for former := range f.removed {
 		if former.Index >= search.Since {
 			names = append(names, former.Name)
 		}

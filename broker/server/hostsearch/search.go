@@ -18,7 +18,7 @@ import (
 // Fleet is the enrolled and the removed hosts at one moment.
 type Fleet struct {
 	hosts    fsm.HostList
-	removed  []fsm.RemovedHost
+	removed  iter.Seq[fsm.RemovedHost]
 	position api.LogPosition // of the next event
 	rules    int
 	hasPools bool
@@ -103,7 +103,7 @@ func (f Fleet) removalsOf(filter api.HostFilter, found []*fsm.EnrolledHost) (rem
 	for _, host := range found {
 		names[host.Name] = true
 	}
-	for _, former := range f.removed {
+	for former := range f.removed {
 		if names[former.Name] {
 			removals = append(removals, former.Removal)
 		}
