@@ -128,12 +128,14 @@ func (r *testCluster) grantByLabel(enrolled []fleet.Host) map[string]float64 {
 	idle := r.grantsDuring(func() { pause(r.t.Context(), min(reporting.whole, 3*time.Second)) })
 	dave := r.person("dave")
 	shown := dave.timed(fmt.Sprint(len(enrolled), " hosts now"), "show", string(id))
+	verified := dave.timed("by every known host", "show", string(id), "--verify-hosts")
 	id, _ = r.openByLabel(hosts)
 	command := dave.timed(fmt.Sprintf("no confirmation yet from %d more hosts", len(enrolled)-20), "revoke", string(id))
 	return map[string]float64{"opened-ms": milliseconds(opened), "revoked-ms": milliseconds(revoked),
 		"reported-s": reporting.whole.Seconds(), "meanwhile-p50-ms": reporting.ms(50), "meanwhile-p99-ms": reporting.ms(99),
-		"idle-p50-ms": idle.ms(50), "show-s": shown.Seconds(), "revoke-command-s": command.Seconds(),
-		"elections": float64(r.elections() - before), "ed25519-ms": brokertest.SignAndVerifyMS()}
+		"idle-p50-ms": idle.ms(50), "show-s": shown.Seconds(), "show-verified-s": verified.Seconds(),
+		"revoke-command-s": command.Seconds(), "elections": float64(r.elections() - before),
+		"ed25519-ms": brokertest.SignAndVerifyMS()}
 }
 
 func TestAGrantByLabelOpensAndEndsOnAFleet(t *testing.T) {

@@ -39,7 +39,10 @@ func (r *testCluster) reconnectStorm(config fleet.Config) func([]fleet.Host) map
 		r.toggleProfiles()
 		storm := r.grantsDuring(func() { cost = hosts.Reconnect() })
 		r.toggleProfiles()
-		return map[string]float64{"elections": float64(r.elections() - before), "reconnected-s": storm.whole.Seconds(),
+		if elections := r.elections() - before; elections > 0 {
+			r.t.Errorf("the hosts caused %d elections or lost leases", elections)
+		}
+		return map[string]float64{"reconnected-s": storm.whole.Seconds(),
 			"meanwhile-p50-ms": storm.ms(50), "meanwhile-p99-ms": storm.ms(99), "idle-p50-ms": idle.ms(50),
 			"dials-per-host": float64(cost.Dials) / n, "hosts-CPU-s": cost.CPU.Seconds(),
 			"ed25519-ms": brokertest.SignAndVerifyMS()}
