@@ -55,7 +55,7 @@ func (u commandUsers) activate(spent costs, prefix string) {
 	if out := run("ssh", u.alice, login[0], login[1:]...); !strings.Contains(out, "hostname 127.1.0.7") {
 		u.alice.t.Fatalf("ssh did not find the host:\n%s", out)
 	}
-	u.alice.mustRun(0, "cancel", "g"+id[1:])
+	u.alice.mustRun(0, "cancel", "g"+id[1:], "--no-wait")
 }
 
 // BenchmarkLargeFleet runs the everyday commands in a large fleet, in turn with a fleet of ten hosts.
