@@ -61,8 +61,10 @@ func (c *Client) call(ctx context.Context, method, pathAndQuery string, body []b
 func (c *Client) tryAll(ctx context.Context, method, pathAndQuery string, body []byte, into any) error {
 	leader := -1
 	err := c.eachBroker(func(address string) error {
-		ctx, cancel := context.WithTimeout(ctx, c.timeout)
-		defer cancel()
+		ctx, cancel := context.WithCancelCause(ctx)
+		defer cancel(nil)
+		ctx, stop := c.limitAnswer(ctx, cancel)
+		defer stop()
 		response, err := c.send(ctx, address, method, pathAndQuery, body)
 		if err != nil {
 			return err

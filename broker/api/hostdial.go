@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"net"
+	"net/http/httptrace"
 	"os"
 	"sync/atomic"
 	"time"
@@ -49,7 +50,7 @@ func (d *hostDialer) patience(address string) time.Duration {
 }
 
 func (d *hostDialer) dial(ctx context.Context, network, address string) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, d.long)
+	ctx, cancel := context.WithTimeout(ctx, HostPatience)
 	defer cancel()
 	for patience := d.patience(address); ; patience *= 2 {
 		plain, err := d.connect(ctx, network, address)
@@ -81,6 +82,18 @@ func (d *hostDialer) handshake(ctx context.Context, plain *firstByteConn, addres
 		return nil, errHandshakeTimeout
 	}
 	return nil, explainHandshake(err)
+}
+
+// limitAnswer calls cancel unless stop is called within the time that one broker gets. For a host that time starts when it
+// is connected, so that it keeps its place in a busy broker's queue. The request must use the returned context.
+func (c *Client) limitAnswer(ctx context.Context, cancel context.CancelCauseFunc) (_ context.Context, stop func() bool) {
+	timer := time.AfterFunc(c.timeout, func() { cancel(context.DeadlineExceeded) })
+	if !c.isHost {
+		return ctx, timer.Stop
+	}
+	timer.Stop() // the dialer has its own limit
+	return httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
+		GotConn: func(httptrace.GotConnInfo) { timer.Reset(c.timeout) }}), timer.Stop
 }
 
 // firstByteConn limits the time from its first write until the first byte of the answer.

@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"pim-ssh/broker/hoststate"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -115,7 +116,7 @@ func (c *lateConn) Write(b []byte) (int, error) {
 }
 
 func TestAHostWaitsForABusyOrDistantBroker(t *testing.T) {
-	busy := func(conn net.Conn, config *tls.Config) { streaming()(&lateConn{conn, 5 * time.Second}, config) }
+	busy := func(conn net.Conn, config *tls.Config) { streaming()(&lateConn{conn, 12 * time.Second}, config) }
 	distant := func(conn net.Conn, config *tls.Config) {
 		<-time.After(3 * time.Second)
 		streaming()(conn, config)
@@ -126,7 +127,7 @@ func TestAHostWaitsForABusyOrDistantBroker(t *testing.T) {
 			"its first broker is busy":   hostOf(t, 2, busy),
 			"its only broker is distant": hostOf(t, 1, distant, distant, distant),
 		} {
-			stream, err := host.Watch(t.Context(), nil)
+			stream, err := host.WatchAsHost(t.Context(), nil, new(hoststate.Feed))
 			if err != nil {
 				t.Fatalf("%s: %v", sentence, err)
 			}

@@ -162,17 +162,17 @@ func (c *Client) WatchAsHost(ctx context.Context, after *uint64, states *hoststa
 // sendStates begins a request whose body is a host's states, and returns when the answer begins. The body ends with
 // ctx, or when the transport closes it.
 func (c *Client) sendStates(ctx context.Context, address, path string, states *hoststate.Feed) (*http.Response, error) {
-	ctx, cancel := context.WithCancel(ctx)
+	ctx, cancel := context.WithCancelCause(ctx)
+	ctx, stop := c.limitAnswer(ctx, cancel) // the transport's own limit begins at the end of the body
+	defer stop()
 	body, out := io.Pipe()
 	request, err := c.newRequest(ctx, address, http.MethodPost, path, body)
 	if err != nil {
-		cancel()
+		cancel(nil)
 		return nil, err
 	}
 	// Without Close, a broker that refuses would wait for the end of the body before it answers.
 	request.ContentLength, request.Close = -1, true
 	go func() { out.CloseWithError(states.WriteLines(ctx, out)) }()
-	// The transport's own limit begins at the end of the body.
-	defer time.AfterFunc(c.timeout, cancel).Stop()
 	return c.http.Do(request)
 }

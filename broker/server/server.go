@@ -69,7 +69,7 @@ const (
 	headerTimeout   = 5 * time.Second
 	readTimeout     = 15 * time.Second
 	writeTimeout    = 30 * time.Second
-	idleTimeout     = 60 * time.Second
+	idleTimeout     = 80 * time.Second // hosts verify the audit log about every 65 s, and then need no handshake
 	shutdownTimeout = 5 * time.Second
 	// for open requests when the server stops; then they are refused, and clients ask another broker
 	finishTimeout = 500 * time.Millisecond
