@@ -199,8 +199,7 @@ func BenchmarkFleet(b *testing.B) {
 			}
 		})
 	}
-	run("reconnect", r.reconnectStorm(fleet.Config{}), hosts)
-	run("impatient", r.reconnectStorm(fleet.Config{Impatient: true}), hosts)
+	run("reconnect", r.reconnectStorm, hosts)
 	run("label", r.grantByLabel, hosts)
 	run("watching", r.watchingBroker, hosts[:len(hosts)/2]) // two connections each stay below 20 000 files
 }

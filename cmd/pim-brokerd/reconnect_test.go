@@ -25,28 +25,25 @@ func (r *testCluster) elections() (count int) {
 	return count
 }
 
-// reconnectStorm returns a measurement in which all hosts lose their streams at once, while a user activates grants. The
-// floor is the same activations before any host has connected.
-func (r *testCluster) reconnectStorm(config fleet.Config) func([]fleet.Host) map[string]float64 {
-	return func(enrolled []fleet.Host) map[string]float64 {
-		config.Chain = r.deployment.Chain.Proofs()
-		hosts := fleet.Start(r.t, config, enrolled)
-		defer hosts.Stop()
-		before, n := r.elections(), float64(len(enrolled))
-		idle := r.grantsDuring(func() { pause(r.t.Context(), 5*time.Second) })
-		hosts.Connect()
-		var cost fleet.Cost
-		r.toggleProfiles()
-		storm := r.grantsDuring(func() { cost = hosts.Reconnect() })
-		r.toggleProfiles()
-		if elections := r.elections() - before; elections > 0 {
-			r.t.Errorf("the hosts caused %d elections or lost leases", elections)
-		}
-		return map[string]float64{"reconnected-s": storm.whole.Seconds(),
-			"meanwhile-p50-ms": storm.ms(50), "meanwhile-p99-ms": storm.ms(99), "idle-p50-ms": idle.ms(50),
-			"dials-per-host": float64(cost.Dials) / n, "hosts-CPU-s": cost.CPU.Seconds(),
-			"ed25519-ms": brokertest.SignAndVerifyMS()}
+// reconnectStorm has all hosts lose their streams at once, while a user activates grants. The floor is the same
+// activations before any host has connected.
+func (r *testCluster) reconnectStorm(enrolled []fleet.Host) map[string]float64 {
+	hosts := fleet.Start(r.t, fleet.Config{Chain: r.deployment.Chain.Proofs()}, enrolled)
+	defer hosts.Stop()
+	before, n := r.elections(), float64(len(enrolled))
+	idle := r.grantsDuring(func() { pause(r.t.Context(), 5*time.Second) })
+	hosts.Connect()
+	var cost fleet.Cost
+	r.toggleProfiles()
+	storm := r.grantsDuring(func() { cost = hosts.Reconnect() })
+	r.toggleProfiles()
+	if elections := r.elections() - before; elections > 0 {
+		r.t.Errorf("the hosts caused %d elections or lost leases", elections)
 	}
+	return map[string]float64{"reconnected-s": storm.whole.Seconds(),
+		"meanwhile-p50-ms": storm.ms(50), "meanwhile-p99-ms": storm.ms(99), "idle-p50-ms": idle.ms(50),
+		"dials-per-host": float64(cost.Dials) / n, "hosts-CPU-s": cost.CPU.Seconds(),
+		"ed25519-ms": brokertest.SignAndVerifyMS()}
 }
 
 // loadBalancer returns an address that passes each connection to the next of these brokers, and all further ones to the

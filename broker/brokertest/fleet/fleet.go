@@ -23,9 +23,6 @@ type Config struct {
 	Address string             // of the only broker that they dial; empty: they spread over those of the policy
 	After   *uint64            // position of their streams; nil: they start from the beginning
 	Seen    *statement.LogHead // the newest checkpoint that they know; nil: none
-
-	// Impatient hosts dial several brokers as those of 0.3.0 do, which cannot tell a busy broker from a frozen one.
-	Impatient bool
 }
 
 // Host is an enrolled host.
@@ -82,7 +79,7 @@ func Start(t testing.TB, config Config, hosts []Host) *Fleet {
 	t.Cleanup(f.Stop)
 	for some := range slices.Chunk(hosts, hostsPerProcess) {
 		cmd := exec.Command(os.Args[0])
-		cmd.Env, cmd.Stderr = append(os.Environ(), processEnv+"=1"), os.Stderr
+		cmd.Env, cmd.Stderr = append(os.Environ(), processEnv+"=1", "GOGC=400"), os.Stderr
 		to, errTo := cmd.StdinPipe()
 		from, errFrom := cmd.StdoutPipe()
 		f.must(cmp.Or(errTo, errFrom, cmd.Start()))

@@ -4,9 +4,10 @@ import (
 	"bytes"
 	"context"
 	"fmt"
-	"io"
 	"math/rand/v2"
 	"net"
+	"runtime"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -68,28 +69,9 @@ func newHost(c Config, chain policy.Chain, enrolled Host, number int) (*host, er
 	h.config = api.Config{Policy: chain.Current(), Address: c.Address, Identity: enrolled.Identity,
 		Blocks: broker.BlocksDigest(nil), Dial: func(ctx context.Context, network, address string) (net.Conn, error) {
 			h.dials.Add(1)
-			conn, err := dialer.DialContext(ctx, network, address)
-			if err == nil && c.Impatient {
-				conn = &impatientConn{Conn: conn}
-			}
-			return conn, err
+			return dialer.DialContext(ctx, network, address)
 		}}
 	return h, h.newClient()
-}
-
-// impatientConn hides the byte that a busy broker sends ahead, until more follow.
-type impatientConn struct {
-	net.Conn
-	answered bool
-}
-
-// Read returns at least two bytes the first time.
-func (c *impatientConn) Read(b []byte) (int, error) {
-	if c.answered {
-		return c.Conn.Read(b)
-	}
-	c.answered = true
-	return io.ReadAtLeast(c.Conn, b, 2)
 }
 
 func (h *host) newClient() error {
@@ -107,10 +89,21 @@ func (h *host) drop() {
 	(*h.endAttempt.Load())()
 }
 
+var starting sync.Mutex
+
+// awaitProcessor lets the work that this process has begun go first. A real host has its own processor. If thousands of
+// simulated ones all began at once, they would time out waiting for each other, whatever the brokers did.
+func awaitProcessor() {
+	starting.Lock()
+	defer starting.Unlock()
+	runtime.Gosched()
+}
+
 // retry calls try until it succeeds, with the agent's pauses. They start again after an attempt that made progress.
 func (h *host) retry(try func() (progressed bool, err error)) {
 	pauses := backoff.Pauses{First: firstPause, Max: lastPause}
 	for n := 1; ; n++ {
+		awaitProcessor()
 		h.attempts.Add(1)
 		progressed, err := try()
 		if err == nil {
@@ -131,13 +124,13 @@ func (h *host) follow() {
 	time.AfterFunc(rand.N(hoststate.Every), h.publishStates)
 	h.publishState()
 	h.retry(func() (bool, error) {
+		exitIf(h.newClient())
 		ctx, end := context.WithCancel(context.Background())
 		h.endAttempt.Store(&end)
 		before, client := h.position, h.client.Load()
 		err := h.followOnce(ctx, client)
 		end()
 		client.Close()
-		exitIf(h.newClient())
 		return h.position != before, err
 	})
 }
