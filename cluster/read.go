@@ -34,10 +34,7 @@ var (
 func (n *Node) ReadLinearizable(ctx context.Context, fn func(*fsm.State)) error {
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
-	index, err := n.leaderIndex.wait(ctx)
-	if err == nil {
-		err = n.machine.waitForEvents(ctx, index)
-	}
+	_, err := n.leaderIndex.wait(ctx)
 	return n.showState(err, fn)
 }
 
@@ -150,13 +147,17 @@ func (n *Node) Ready(ctx context.Context) error {
 }
 
 // readIndex returns the number of events that a state must have folded to hold everything acknowledged before the call.
-// It tries until ctx ends: the leader may be gone and the next not yet elected.
+// It tries until ctx ends: the leader may be gone and the next not yet elected. It also waits for those events, once
+// for all readers, because every event would wake each of thousands.
 func (n *Node) readIndex(ctx context.Context) (uint64, error) {
 	retry := time.NewTicker(askEvery)
 	defer retry.Stop()
 	for {
 		index, err := n.askLeader(ctx)
-		if err == nil || n.Err() != nil {
+		if err == nil && n.Err() == nil {
+			return index, n.machine.waitForEvents(ctx, index)
+		}
+		if n.Err() != nil {
 			return index, errors.Join(err, n.Err())
 		}
 		select {

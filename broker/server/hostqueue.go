@@ -13,17 +13,19 @@ import (
 // The pace at which hosts are admitted. The quotas are hosts per round and processor. A host costs about a millisecond
 // until its stream is open, so the largest quota leaves half of the processor time to other work.
 const (
-	roundEvery = 25 * time.Millisecond
-	lateAfter  = 2 * time.Millisecond // on an idle machine, timers are up to a millisecond late
-	minQuota   = 1.5
-	maxQuota   = 12.0
-	quotaStep  = 0.125
+	roundEvery   = 25 * time.Millisecond
+	lateAfter    = 2 * time.Millisecond // on an idle machine, timers are up to a millisecond late
+	starvedAfter = 15 * time.Millisecond
+	minQuota     = 1.5
+	maxQuota     = 12.0
+	quotaStep    = 0.125
 )
 
 // hostQueue admits the connections of hosts in rounds, so that thousands of them cannot delay Raft or users.
 //
 // A round that starts late shows that work is waiting for a processor, and halves the quota. Each punctual round raises
-// it a little.
+// it a little. A round that is very late admits only one host, because the hosts that are already connected would miss
+// their heartbeats, and reconnect too.
 //
 // The newest host goes first, because the oldest is about to give up, and the work for it would be wasted. Networks take
 // turns, so that a flood from one of them does not keep the others out.
@@ -128,8 +130,11 @@ func (q *hostQueue) admit(late time.Duration) {
 	} else {
 		q.quota = min(maxQuota, q.quota+quotaStep)
 	}
-	rounds := min(1+float64(late)/float64(roundEvery), maxQuota/q.quota) // a delay must not lower the least rate
-	for q.left = int(math.Round(q.quota * rounds * q.processors)); q.left > 0 && q.turns.Len() > 0; q.left-- {
+	q.left = int(math.Round(q.quota * q.processors))
+	if late > starvedAfter {
+		q.left = 1
+	}
+	for ; q.left > 0 && q.turns.Len() > 0; q.left-- {
 		hosts := q.turns.Front().Value.(*waitingHosts)
 		q.turns.MoveToBack(hosts.turn)
 		newest := hosts.admits.Front()

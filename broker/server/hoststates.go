@@ -125,6 +125,7 @@ func (s *Server) readStates(ctx context.Context, host statement.HostName, lines 
 	lines.Buffer(make([]byte, 256), hoststate.MaxLine)
 	heard := heardState{since: time.Now()}
 	for first := true; ctx.Err() == nil && lines.Scan() && lines.Err() == nil; first = false {
+		s.stateTurns.wait()
 		if wait := statePause - time.Since(heard.at); wait > 0 { // an ordinary line needs no timer
 			select {
 			case <-ctx.Done():

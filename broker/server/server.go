@@ -132,6 +132,8 @@ type Server struct {
 	slotWait     time.Duration // how long a statement waits for its slot
 	malformed    atomic.Uint64
 	streams      streamCounts
+	streamTurns  streamTurns // for sending frames
+	stateTurns   streamTurns // for reading states, which must not delay heartbeats
 	hostStreams  hostStreams
 	hostStates   hostStates
 	waker        hostWaker
@@ -169,6 +171,7 @@ func New(config Config) *Server {
 		random: config.Random, log: config.Log, mux: http.NewServeMux(), filing: make(chan struct{}, maxFiling),
 		large: make(chan struct{}, maxLarge), reporting: make(chan struct{}, maxReporting), hostsPerPage: hostsPerPage,
 		knownKeys: ratelimit.Limiter{KeepAll: true}, slotWait: headerTimeout, frameTimeout: frameTimeout,
+		streamTurns: make(streamTurns, streamsAtOnce), stateTurns: make(streamTurns, streamsAtOnce/2),
 		batches:  newBatchGate(),
 		sending:  make(chan struct{}, maxLargeAnswers),
 		endKeys:  ratelimit.Limiter{KeepAll: true},

@@ -164,6 +164,7 @@ func (s *Server) serveStream(w http.ResponseWriter, r *http.Request, who streamR
 	}
 	admitted()
 	if !isPerson {
+		st.turns = s.streamTurns
 		s.awaitCheckpoint(r.Context())
 	}
 	if err := st.start(opening); err != nil {
@@ -200,6 +201,7 @@ type stream struct {
 	copyAt   chan netip.Addr // nil for people
 	blocks   *blockFeed      // nil for people, and for hosts before 0.3.0
 	wakes    *subscription   // nil for people, who look at every event
+	turns    streamTurns     // nil for people
 	lastView stateView
 	sentView stateView // the newest one whose events have all been sent
 }
@@ -319,6 +321,7 @@ type stateView struct {
 
 // sendBatch sends one batch of events, and reports whether more may follow at once.
 func (st *stream) sendBatch(ctx context.Context) (grown <-chan struct{}, more bool, err error) {
+	st.turns.wait()
 	now := stateView{number: st.lastView.number + 1, at: st.server.now()}
 	if st.wakes != nil {
 		st.next = st.wakes.skip(st.next)
@@ -328,6 +331,7 @@ func (st *stream) sendBatch(ctx context.Context) (grown <-chan struct{}, more bo
 		return nil, false, err
 	}
 	frames, err := st.framesFor(ctx, events, &now)
+	st.turns.wait()
 	if errors.Is(err, errReadLog) {
 		if err = st.reader.readLog(ctx); err == nil {
 			frames, err = st.framesFor(ctx, events, &now)

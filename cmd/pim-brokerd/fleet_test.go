@@ -48,8 +48,8 @@ func newFleetCluster(t testing.TB, size int) (*testCluster, []fleet.Host) {
 	return r, hosts
 }
 
-// openByLabel grants root on all hosts, and returns the time from the last approval until the last host has proved it.
-func (r *testCluster) openByLabel(hosts *fleet.Fleet) (broker.GrantID, time.Duration) {
+// openByLabel grants root on all hosts, and returns when the last approval was sent.
+func (r *testCluster) openByLabel() (broker.GrantID, time.Time) {
 	d, client := r.deployment, r.as("")
 	ask := d.Ask("alice", "root", "", 3600, brokertest.Key(r.t), func(q *statement.Request) {
 		q.Hosts, q.Labels = nil, fleetLabels
@@ -60,8 +60,7 @@ func (r *testCluster) openByLabel(hosts *fleet.Fleet) (broker.GrantID, time.Dura
 		_, err := r.submit(client, proof)
 		r.must(err)
 	}
-	hosts.AwaitOpen()
-	return broker.StemOf(ask.Hash()).Grant(), time.Since(start)
+	return broker.StemOf(ask.Hash()).Grant(), start
 }
 
 // revokeOn returns the time from a revocation until the last host has it.
@@ -114,22 +113,25 @@ func (d *cliUser) timed(says string, words ...string) time.Duration {
 
 // grantByLabel opens and revokes grants on all hosts, and returns the figures by their units.
 func (r *testCluster) grantByLabel(enrolled []fleet.Host) map[string]float64 {
+	dave := r.person("dave")
 	hosts := fleet.Start(r.t, fleet.Config{Chain: r.deployment.Chain.Proofs()}, enrolled)
 	defer hosts.Stop()
 	before := r.elections()
 	hosts.Connect()
-	id, opened := r.openByLabel(hosts)
+	id, approved := r.openByLabel()
+	hosts.AwaitOpen()
+	opened := time.Since(approved)
 	revoked := r.revokeOn(hosts, id)
 	reporting := r.grantsDuring(func() { hosts.ReportEnd() })
+	hosts.Stop() // they would take the processors from the commands below
 	view, err := untilAnswered(func() (api.GrantView, error) { return r.as("alice").Grant(r.t.Context(), string(id)) })
 	if err != nil || len(view.EndedOn) != len(enrolled) {
 		r.t.Fatalf("%d of %d hosts have reported the end: %v", len(view.EndedOn), len(enrolled), err)
 	}
 	idle := r.grantsDuring(func() { pause(r.t.Context(), min(reporting.whole, 3*time.Second)) })
-	dave := r.person("dave")
 	shown := dave.timed(fmt.Sprint(len(enrolled), " hosts now"), "show", string(id))
 	verified := dave.timed("by every known host", "show", string(id), "--verify-hosts")
-	id, _ = r.openByLabel(hosts)
+	id, _ = r.openByLabel()
 	command := dave.timed(fmt.Sprintf("no confirmation yet from %d more hosts", len(enrolled)-20), "revoke", string(id))
 	return map[string]float64{"opened-ms": milliseconds(opened), "revoked-ms": milliseconds(revoked),
 		"reported-s": reporting.whole.Seconds(), "meanwhile-p50-ms": reporting.ms(50), "meanwhile-p99-ms": reporting.ms(99),

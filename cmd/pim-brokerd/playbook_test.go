@@ -40,7 +40,8 @@ func newPlaybookFleet(t testing.TB, size int) *playbookFleet {
 	p := &playbookFleet{load: &load{testCluster: r, granted: make(chan heldGrant, 1<<16)}, size: size,
 		hosts: fleet.Start(t, fleet.Config{Chain: d.Chain.Proofs()}, enrolled)}
 	p.hosts.Connect()
-	p.grant, _ = r.openByLabel(p.hosts)
+	p.grant, _ = r.openByLabel()
+	p.hosts.AwaitOpen()
 	return p
 }
 
