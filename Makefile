@@ -35,6 +35,7 @@ MORE := $(MORE)|CustodiansWithHybridCgroups|EnforceWaitsForBreakglass|RemovedTim
 MORE := $(MORE)|BreakglassReachesARemovedHost|GrantOpensWithoutSpaceInRunOrDBus|WindowEndsOnAnExhaustedMachine
 MORE := $(MORE)|AStoppedRevisionNeverOpensAHost|HostsJoinWithLines|HostLabel|TimersOfAnOlderAgentAreReplaced|WindowEndsWhileSystemdHangs
 MORE := $(MORE)|FirstLoginTakesFiveCommandsAndASecondUserFourMore|FollowingDoctorGrowsADeploymentInTwelveCommands
+MORE := $(MORE)|AHostileUplink|LabVerbs|LabLeavesNothing|Packages|Revoke|SomeSickHosts|SudoStartsAroundTheEnd|OtherWaysToPrivilege
 RUN ?= .
 RUNS ?= 5
 COUNT ?= 50
