@@ -14,11 +14,11 @@ import (
 // fillingLog is a store whose disk may be full.
 type fillingLog struct {
 	raft.LogStore
-	IsFull bool
+	isFull bool
 }
 
 func (l *fillingLog) StoreLogs(entries []*raft.Log) error {
-	if l.IsFull {
+	if l.isFull {
 		return &fs.PathError{Op: "write", Path: RaftFile, Err: syscall.ENOSPC}
 	}
 	return l.LogStore.StoreLogs(entries)
@@ -33,11 +33,11 @@ func TestCachedLogReadsWhatTheStoreHolds(t *testing.T) {
 		t.Repeat(map[string]func(*rapid.T){
 			"store": func(t *rapid.T) {
 				term++
-				store.IsFull = rapid.Bool().Draw(t, "full")
+				store.isFull = rapid.Bool().Draw(t, "full")
 				err := cached.StoreLog(&raft.Log{Index: anyIndex.Draw(t, "index"), Term: term,
 					Data: large[:rapid.SampledFrom([]int{1, len(large)}).Draw(t, "bytes")]})
 				if IsFull(err) != store.isFull {
-					t.Fatalf("the disk is full: %t; got %v", store.IsFull, err)
+					t.Fatalf("the disk is full: %t; got %v", store.isFull, err)
 				}
 			},
 			"delete": func(t *rapid.T) {

@@ -116,9 +116,9 @@ func TestUnfinishedSnapshotsAreRemoved(t *testing.T) {
 	sink, err := create()
 	must(err)
 	_, err = sink.Write(tooMuch)
-	wantNone("a snapshot that filled the disk", IsFull(err) && isFull(sink.Cancel()))
+	wantNone("a snapshot that filled the disk", IsFull(err) && IsFull(sink.Cancel()))
 
 	filled := os.WriteFile(filepath.Join(dir, "other"), tooMuch, 0o600)
 	_, err = create()
-	wantNone("a snapshot that could not begin", IsFull(filled) && isFull(err))
+	wantNone("a snapshot that could not begin", IsFull(filled) && IsFull(err))
 }

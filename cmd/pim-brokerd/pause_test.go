@@ -28,7 +28,7 @@ const (
 	probeEvery = 5 * time.Millisecond
 )
 
-// largeState is one broker with many enrolled hosts. A tenth of them are in a pool.
+// largeState is one broker with many enrolled hosts. A hundredth of them are in a pool.
 type largeState struct {
 	*testCluster
 	pools      *brokertest.Pools
@@ -48,7 +48,7 @@ func newLargeState(b *testing.B, size int) *largeState {
 	}
 	l.fromEachHost(b.Context(), func(i int) statement.Proof {
 		l.identities[i] = brokertest.Key(b)
-		if i < min(size/10, policy.MaxPoolHosts) {
+		if i%100 == 0 { // a pool admits about ten hosts a second from one address
 			l.names[i] = statement.HostName(fmt.Sprint("app-", i))
 			return l.pools.Enrol(l.pools.ByKey(l.names[i]), l.names[i], l.identities[i], 0)
 		}

@@ -152,7 +152,7 @@ type event struct {
 
 var eventStart = regexp.MustCompile(`\{"v":1,"index":[0-9]+,`)
 
-// log reads the committed events from b1's disk, in no particular order.
+// log reads the committed events from b1's disk, in no particular order. Brokers store them shortly after they answer.
 func (s fullLab) log(t testing.TB) map[uint64]event { t.Helper(); return s.logOf(t, "b1") }
 
 func (s fullLab) logOf(t testing.TB, broker string) map[uint64]event {

@@ -143,6 +143,10 @@ func (s fullLab) killDuringRequests(t *testing.T) {
 	slices.Sort(took)
 	t.Logf("%d commands, %d of them under way when a broker was killed: median %v, longest %v", asked, inside,
 		took[asked/2].Round(time.Millisecond), took[asked-1].Round(time.Millisecond))
+	labtest.WaitFor(t, "the last grant on the leader's disk", time.Minute, func() bool {
+		_, grants := count()
+		return grants >= asked
+	})
 	if requests, grants := count(); inside < hits || requests != asked || grants != asked {
 		t.Errorf("%d commands became %d requests and %d grants", asked, requests, grants)
 	}

@@ -141,10 +141,11 @@ func (s fullLab) closedRequests(t *testing.T) {
 	denied, withdrawn := s.ask(t, "alice", "db-admin@db1", "3m"), s.ask(t, "erin", "db-admin@db1", "3m")
 	s.pim(t, "carol", "deny", "--yes", denied, "--why", "not today").Want(t, 0)
 	s.pim(t, "erin", "withdraw", withdrawn).Want(t, 0)
-	replayed := append(s.proofs(t, denied), s.proofs(t, withdrawn)...)
-	if len(replayed) != 4 {
-		t.Fatalf("%d statements in the log, want 4", len(replayed))
-	}
+	var replayed []statement.Proof
+	labtest.WaitFor(t, "four signed messages in the log", time.Minute, func() bool {
+		replayed = append(s.proofs(t, denied), s.proofs(t, withdrawn)...)
+		return len(replayed) == 4
+	})
 	for _, p := range replayed {
 		if status := s.post(t, p); status != http.StatusOK {
 			t.Errorf("the same statement again: status %d, want its first answer", status)

@@ -36,7 +36,7 @@ func TestGuardRefusesOtherSitesAndLargeRequests(t *testing.T) {
 		"a subdomain":               {"", header("Sec-Fetch-Site", "same-site"), http.StatusForbidden},
 		"another site":              {"", header("Origin", "https://other.example"), http.StatusForbidden},
 		"another name":              {"", func(r *http.Request) { r.Host = "other.example" }, http.StatusMisdirectedRequest},
-		"a large body":              {large, nil, http.StatusRequestEntityTooLarge},
+		"a large body":              {large, header("Expect", "100-continue"), http.StatusRequestEntityTooLarge},
 		"a large body of no length": {large, func(r *http.Request) { r.ContentLength = -1 }, http.StatusBadRequest},
 	} {
 		response, _ := bob.do(http.MethodPost, "/sign-in/draft", test.body, test.edit)

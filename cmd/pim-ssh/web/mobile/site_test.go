@@ -214,8 +214,9 @@ func (s *site) listPasskeys(person statement.Person, keys ...statement.Key) {
 // transport reaches the page under any name.
 func (s *site) transport() *http.Transport {
 	return &http.Transport{DisableKeepAlives: true,
-		TLSClientConfig: &tls.Config{RootCAs: s.roots, ServerName: brokertest.Page.Host()},
-		DialContext:     func(context.Context, string, string) (net.Conn, error) { return net.Dial("tcp", s.address) }}
+		ExpectContinueTimeout: time.Minute, // sending a body that is refused unread would race with the reset
+		TLSClientConfig:       &tls.Config{RootCAs: s.roots, ServerName: brokertest.Page.Host()},
+		DialContext:           func(context.Context, string, string) (net.Conn, error) { return net.Dial("tcp", s.address) }}
 }
 
 // phone does what a browser does with page.js.
