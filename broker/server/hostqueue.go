@@ -14,8 +14,8 @@ import (
 // until its stream is open, so the largest quota leaves half of the processor time to other work.
 const (
 	roundEvery   = 25 * time.Millisecond
-	lateAfter    = 2 * time.Millisecond // on an idle machine, timers are up to a millisecond late
-	starvedAfter = 15 * time.Millisecond
+	lateAfter    = 10 * time.Millisecond // less is common on a virtual machine with time to spare
+	starvedAfter = 50 * time.Millisecond
 	minQuota     = 1.5
 	maxQuota     = 12.0
 	quotaStep    = 0.125

@@ -43,7 +43,7 @@ func TestLateRoundsAdmitFewerHostsUntilTheyArePunctualAgain(t *testing.T) {
 			return hosts
 		}
 		got := []int{admitAll()}
-		for _, late := range []time.Duration{3, 3, 3, 3, 25, 10_000} {
+		for _, late := range []time.Duration{11, 11, 11, 11, 51, 10_000} {
 			q.mu.Lock()
 			q.admit(late * time.Millisecond)
 			q.mu.Unlock()
