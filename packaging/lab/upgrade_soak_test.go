@@ -28,7 +28,11 @@ func packageRelease(t *testing.T, commit string) string {
 // A deployment that 0.3.0 set up is upgraded in the documented order, with an open ssh session and a pending request.
 func TestADeploymentUpgradesInPlace(t *testing.T) {
 	t.Parallel()
-	s := fullLab{labtest.UpFrom(t, packageRelease(t, release030), "--brokers", "3")}
+	source := packageRelease(t, release030)
+	// Without a Debian of its own, the old lab would download one and meanwhile rebuild the packages, which needs git.
+	tool(t, "bash", "-ec", `"$0/packaging/lab/lab" trees bookworm; mkdir -p "$1"; cp -a "${LAB_CACHE:-$0/.cache/lab}"/bookworm/base-* "$1"`,
+		top, filepath.Join(source, ".cache/lab/bookworm"))
+	s := fullLab{labtest.UpFrom(t, source, "--brokers", "3")}
 	upgrade := func(machine, program string, names ...string) {
 		s.Exec(t, machine, "sh", "-c", program+" version | grep -F 0.3.0").Want(t, 0)
 		for _, name := range names {
