@@ -71,9 +71,10 @@ func TestADeploymentUpgradesInPlace(t *testing.T) {
 	awaitLogin("alice") // with the hosts, the certificate and the ssh_config that 0.3.0 saved
 	s.pim(t, "dave", "cluster", "rules", "7", "--yes").Want(t, 0)
 	s.approve(t, pending, "bob")
+	s.pim(t, "erin", "cert", grantOf(pending)).Want(t, 0)
 	awaitLogin("erin")
 	isAlive("after")
 	s.pim(t, "dave", "revoke", open, "--why", "enough").Want(t, 0)
 	session.Wait(t, timeout)
-	s.pim(t, "dave", "audit", "verify").Want(t, 0)
+	s.pim(t, "frank", "audit", "verify").Want(t, 0)
 }
