@@ -140,6 +140,8 @@ func TestCatchUpRejectsAlteredEvents(t *testing.T) {
 	sent := newSenders()
 	clustertest.WithCluster(t, 3, sent.shape(), func(t *testing.T, r *clustertest.Cluster) {
 		away := leftBehind(r)
+		// Entries that the leader read before it cut its log could still reach the follower.
+		r.WaitFor("the leader to miss its log", func() bool { return r.Logged(r.Leader(), "failed to get log") })
 		sent.set(r.Members()...)
 		r.Start(away)
 		r.WaitFor("it is said", func() bool { return r.Logged(away, "sent ALTERED events") })
