@@ -21,8 +21,12 @@ GO_BUILD := env GOGC=400 go build -trimpath -buildvcs=false -ldflags="-s -w -X m
 export GOFLAGS += -trimpath
 # Not watched by the race detector: Go's own curve arithmetic, which sees no memory of ours.
 RACE := -race -gcflags=crypto/internal/fips140/edwards25519/...=-race=0
-# packaging/compat builds every release anew, for which make test has no time. make test-more runs it.
-UNIT_TESTS = -short -vet=off -p 4 -timeout 30m $(filter-out %/packaging/compat,$(shell go list -e -find ./...))
+UNIT_TESTS := -short -vet=off -p 4 -parallel 4 -timeout 30m
+# What make test has no time for, apart from the lab. make test-more runs it.
+MORE_PACKAGES := pim-ssh/packaging/compat pim-ssh/packaging/mutate
+MORE_RANDOM := ^Test(Access|AllBrokersTogetherHideOnlyWhatTheThreatModelLists|LyingBrokers)$$
+# The slowest packages start first, so that no core is idle at the end.
+MAIN_PACKAGES = ./cmd/pim-ssh ./pam/module/pamtest ./cmd/pim-brokerd $(filter-out $(MORE_PACKAGES),$(shell go list -e -find ./...))
 LAB_TESTS := -count=1 -parallel 8 -timeout 45m
 # Eight of the long tests keep two cores so busy that their own time limits pass.
 LONG_LAB_TESTS := -count=1 -parallel 4 -timeout 45m
@@ -96,13 +100,14 @@ test: deps ## run the main tests (test-more and soak run the longer ones)
 	@# The lab's Debian is downloaded while the first tests run. The lab's tests wait for it, and show any error.
 	set -m; packaging/lab/lab trees bookworm </dev/null >/dev/null 2>&1 & set +m
 	trap "kill -- -$$! 2>/dev/null || true" EXIT
-	.ci/suite "$(UNIT_TESTS)" "-tags lab $(LAB_TESTS) -skip ^Test($(MORE))$$ ./packaging/lab/..."
+	.ci/suite "$(UNIT_TESTS) -skip $(MORE_RANDOM) $(MAIN_PACKAGES)" "-tags lab $(LAB_TESTS) -skip ^Test($(MORE))$$ ./packaging/lab/..."
 test-more: deps ## run the rest of CI: upgrades from old releases, browsers, the race detector, longer lab tests
 	@.ci/deps libsasl2-modules sqlite3 $(BROWSER_PACKAGES)
 	.ci/unpack postfix postfix sasl2-bin
 	.ci/unpack glewlwyd glewlwyd
 	.ci/axe-core
-	.ci/suite "-short -vet=off ./packaging/compat" \
+	.ci/suite "-short -vet=off -timeout 30m $(MORE_PACKAGES)" \
+	  "$(UNIT_TESTS) -run $(MORE_RANDOM) ./broker/audit/reader ./broker/brokertest/differential ./pam/agent" \
 	  "-tags postfix -count=1 -vet=off -run ^TestPostfix$$ ./cmd/pim-brokerd" \
 	  "-tags soak -count=1 -vet=off -run ^TestTheGuideToTheArchive$$|^TestAnArchiveOutlivesAKill|^TestEverythingWorksAfterDrops|^TestABrokerWithAFullDiskDrops|^TestBackupAndRestoreBeside|^TestAStoppedRestore ./cmd/pim-brokerd" \
 	  "-tags browser -vet=off -count=1 ./packaging/browser/..." \
@@ -121,7 +126,7 @@ test-platforms: deps ## test on other systems: Debian 11 and testing, sudo-rs, R
 	packaging/lab/lab trees bookworm trixie bullseye forky sudo-rs rhel-layout selinux wine
 	.ci/suite "-tags lab,platforms -count=1 -parallel 4 -timeout 60m -run ^TestPlatform ./packaging/lab"
 unit: deps ## run the tests that boot no machines
-	@.ci/suite "$(UNIT_TESTS) ./packaging/compat"
+	@.ci/suite "$(UNIT_TESTS) ./..."
 lab-test: deps ## run the tests on real machines (RUN=TestName selects)
 	@.ci/suite "-tags lab,soak,platforms $(LAB_TESTS) -run $(RUN) ./packaging/lab/..."
 stress: deps ## run make test RUNS (5) times without cached results, on a busy machine
