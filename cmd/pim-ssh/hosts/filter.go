@@ -56,6 +56,7 @@ func parseFilter(patterns, labels, states []string) (f filter, err error) {
 		}
 	}
 	for _, pattern := range splitAtCommas(patterns) {
+		pattern = strings.ReplaceAll(pattern, "[!", "[^") // path.Match knows only this way to negate
 		if _, err := path.Match(pattern, ""); err != nil {
 			return f, cli.Usage("pim-ssh host list 'db*'", "invalid pattern %q: use *, ? and [a-z] as in a shell", pattern)
 		}
