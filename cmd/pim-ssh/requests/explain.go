@@ -130,6 +130,9 @@ func explainSubject(ctx context.Context, c *cli.Connection, what string, who ask
 		case len(found.Hosts) > 0:
 			return explainHost(c, host, who, found), nil
 		}
+		if err := c.CheckNotRemoved(what); err != nil {
+			return explanation{}, err
+		}
 	}
 	if strings.HasPrefix(what, "r-") || strings.HasPrefix(what, "g-") {
 		return explainRequest(ctx, c, what)
@@ -150,7 +153,11 @@ func explainRole(ctx context.Context, c *cli.Connection, what string, who asker)
 	if err != nil {
 		return explanation{}, err
 	}
-	hosts, err := c.FindHosts(ctx, api.HostsNamed(where.Names...))
+	filter := api.HostsNamed(where.Names...)
+	if len(where.Labels) > 0 {
+		filter = api.HostFilter{Labels: where.Labels, Limit: cli.FewHosts}.Within(c.Policy().Roles[name].Hosts)
+	}
+	hosts, err := c.FindHosts(ctx, filter)
 	if err != nil {
 		return explanation{}, err
 	}
@@ -170,6 +177,10 @@ func explainRole(ctx context.Context, c *cli.Connection, what string, who asker)
 		beside := newRoleQuery(c, who, name, other, hosts)
 		e.Problems = append(e.Problems, cli.NonEmpty(beside.Eligibility().Stops)...)
 		e.Problems = append(e.Problems, cli.NonEmpty(beside.Hosts().Stops)...)
+	}
+	// A grant by label also covers hosts that enrol later.
+	if len(where.Labels) > 0 && !q.Role().ByLabel && hosts.Enrolled > 0 && len(hosts.Hosts)+hosts.Omitted == 0 {
+		e.Problems = append(e.Problems, fmt.Sprintf(noHostWithLabels, name))
 	}
 	blocked := e.addBlock(ctx, c, q)
 	role, asked := q.Role(), quoteSubject(what)
@@ -317,7 +328,7 @@ func explainRequest(ctx context.Context, c *cli.Connection, id string) (explanat
 	now := c.Clock()
 	title := fmt.Sprintf("%s: %s on %s", r.ID(), r.Role, cli.Scope(r.Hosts, r.Labels))
 	e := explanation{What: title + " for " + string(r.Person), title: title, Person: r.Person, Needs: r.Needs}
-	hosts, err := c.FindHosts(ctx, requestview.HostsFilter(r, api.HostFilter{Limit: 1}))
+	hosts, err := c.FindHosts(ctx, requestview.HostsFilter(r, api.HostFilter{Limit: max(1, len(r.Hosts))}))
 	if err != nil {
 		return explanation{}, err
 	}
@@ -334,6 +345,9 @@ func explainRequest(ctx context.Context, c *cli.Connection, id string) (explanat
 			c.Time(r.Grant.Until))}
 		e.Problems = whyEnded(c, r)
 		e.Next = nextForGrant(ctx, c, r, now)
+		if len(r.Labels) == 0 { // by label, only one host was fetched
+			e.addMissingHosts(*r.Grant, hosts)
+		}
 	case r.Invalid != nil && state == api.Pending:
 		e.Lines, e.Problems = []string{"pending, but it can no longer be granted"}, append(e.Problems, r.Invalid.Error())
 		e.Next = []string{"pim-ssh cancel " + cli.ShortID(r.ID())}
@@ -345,6 +359,18 @@ func explainRequest(ctx context.Context, c *cli.Connection, id string) (explanat
 		e.Lines, e.Next = []string{decidedText(r, now)}, []string{requestCommandLine(r)}
 	}
 	return e, nil
+}
+
+// addMissingHosts says which of the hosts that a grant names are gone, and drops the commands that log in to them.
+func (e *explanation) addMissingHosts(g broker.Grant, found client.FoundHosts) {
+	for _, name := range g.Hosts {
+		if _, isEnrolled := found.Hosts[name]; isEnrolled || found.Enrolled == 0 { // some users are shown no hosts
+			continue
+		}
+		logins := ssh.LoginCommands(g, []statement.HostName{name})
+		e.Next = slices.DeleteFunc(e.Next, func(command string) bool { return slices.Contains(logins, command) })
+		e.Problems = append(e.Problems, string(name)+" is no longer enrolled")
+	}
 }
 
 // whyEnded says how a grant ended, or why the policy in force would no longer give it.

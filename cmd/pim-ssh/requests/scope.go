@@ -134,6 +134,8 @@ func (s roleScope) byName(role statement.RoleName, hosts map[statement.HostName]
 	return slices.Compact(slices.Sorted(slices.Values(s.Names))), nil
 }
 
+const noHostWithLabels = "role %s does not cover any host with these labels"
+
 func (s roleScope) byLabel(role statement.RoleName, hosts map[statement.HostName]client.Host,
 	reached []statement.HostName) ([]statement.HostName, error) {
 	wanted := policy.Selector{Labels: s.Labels}
@@ -144,7 +146,7 @@ func (s roleScope) byLabel(role statement.RoleName, hosts map[statement.HostName
 		}
 	}
 	if len(chosen) == 0 {
-		return nil, cli.Missing("pim-ssh roles", "role %s does not cover any host with these labels", role)
+		return nil, cli.Missing("pim-ssh roles", noHostWithLabels, role)
 	}
 	return chosen, nil
 }
