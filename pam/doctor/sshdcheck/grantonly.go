@@ -63,7 +63,7 @@ func verifyUsesPAM(s sshd.Server, have sshd.Settings) (found []finding.Finding) 
 	if have.Get("UsePAM") != "yes" {
 		found = append(found, finding.New(finding.SSHDWithoutPAM, s.String(),
 			s.String()+": UsePAM is off, so sessions would not end when their grant expires",
-			"set UsePAM yes in "+s.ConfigFile()+", and remove UsePAM from sshd's command line"))
+			"set UsePAM yes in "+s.ConfigFile()+", and remove UsePAM from the files that it includes and from sshd's command line"))
 	}
 	if service := have.Get("PAMServiceName"); service != "" && service != "sshd" { // since OpenSSH 9.8
 		found = append(found, finding.New(finding.SSHDWithoutPAM, s.String(),
