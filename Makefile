@@ -26,7 +26,8 @@ UNIT_TESTS := -short -vet=off -p 4 -parallel 4 -timeout 30m
 MORE_PACKAGES := pim-ssh/packaging/compat pim-ssh/packaging/mutate
 MORE_RANDOM := ^Test(Access|AllBrokersTogetherHideOnlyWhatTheThreatModelLists|LyingBrokers)$$
 # The slowest packages start first, so that no core is idle at the end.
-MAIN_PACKAGES = ./cmd/pim-ssh ./pam/module/pamtest ./cmd/pim-brokerd $(filter-out $(MORE_PACKAGES),$(shell go list -e -find ./...))
+MAIN_PACKAGES = ./cmd/pim-ssh ./pam/module/pamtest ./cmd/pim-brokerd ./pam/agent ./pam/privileges \
+  $(filter-out $(MORE_PACKAGES),$(shell go list -e -find ./...))
 LAB_TESTS := -count=1 -parallel 8 -timeout 45m
 # Eight of the long tests keep two cores so busy that their own time limits pass.
 LONG_LAB_TESTS := -count=1 -parallel 4 -timeout 45m
@@ -39,7 +40,7 @@ MORE := $(MORE)|CustodiansWithHybridCgroups|EnforceWaitsForBreakglass|RemovedTim
 MORE := $(MORE)|BreakglassReachesARemovedHost|GrantOpensWithoutSpaceInRunOrDBus|WindowEndsOnAnExhaustedMachine
 MORE := $(MORE)|AStoppedRevisionNeverOpensAHost|HostsJoinWithLines|HostLabel|TimersOfAnOlderAgentAreReplaced|WindowEndsWhileSystemdHangs
 MORE := $(MORE)|FirstLoginTakesFiveCommandsAndASecondUserFourMore|FollowingDoctorGrowsADeploymentInTwelveCommands
-MORE := $(MORE)|AHostileUplink|LabVerbs|LabLeavesNothing|Packages|Revoke|SomeSickHosts|SudoStartsAroundTheEnd|OtherWaysToPrivilege
+MORE := $(MORE)|AHostileUplink|ForgedAccess|LabVerbs|LabLeavesNothing|Packages|Revoke|SomeSickHosts|SudoStartsAroundTheEnd|OtherWaysToPrivilege
 RUN ?= .
 RUNS ?= 5
 COUNT ?= 50
