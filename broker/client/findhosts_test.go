@@ -132,6 +132,20 @@ func TestASearchCannotBringBackAHostThatLeftItsPool(t *testing.T) {
 	}
 }
 
+// An honest broker sends the removals for each name in a search, even if the rest of the filter excludes that host.
+func TestTheRemovalOfAnEarlierMachineKeepsAPoolHost(t *testing.T) {
+	l, machine := startLiar(t), brokertest.Key(t)
+	current := l.Enrol(l.ByInstance(l.Cloud, "1"), "web-1", machine, -3600)
+	l.wantKey("web-1", machine, matchesOf(current))
+	filter, answer := api.HostsNamed("web-1"), matchesOf()
+	filter.Labels = map[string]string{"tier": "db"}
+	answer.Removed = []statement.Proof{l.removalOf("web-1", brokertest.Key(t), 7200)}
+	if _, err := l.search(filter, answer); err != nil {
+		t.Fatal(err)
+	}
+	l.wantKey("web-1", machine, matchesOf(current))
+}
+
 func TestASearchCannotHideTheOwnerOfACopiedKey(t *testing.T) {
 	l, victim, copier := startLiar(t), brokertest.Key(t), brokertest.Key(t)
 	l.wantKey("db1", victim, matchesOf(l.Enrolment("db1", "db", victim)))

@@ -116,11 +116,10 @@ func proofsToCompare(store *hoststore.Store, shown hostAnswer, opened []openedEn
 	if shown.isWhole {
 		return store.AllProofs()
 	}
-	names := slices.Clone(shown.asked)
+	names := shown.coveredNames(opened)
 	var keys []statement.Key
 	for i, view := range shown.Hosts.Hosts {
 		enrolment, token := opened[i].claim.Unverified()
-		names = append(names, string(token.Name))
 		if token.Pool == "" {
 			continue
 		}

@@ -129,10 +129,11 @@ func (c *Client) readPoolsLeft() map[statement.HostName]statement.Time {
 
 // forgetDropped forgets the hosts of pools that brokers no longer show. That needs no proof: ssh then refuses the name.
 // A removed one is remembered in removedFile.
-func (c *Client) forgetDropped(known, shown map[statement.HostName]Host, isWholeList bool) error {
+func (c *Client) forgetDropped(known, shown map[statement.HostName]Host, isCovered func(statement.HostName) bool,
+	isWholeList bool) error {
 	dropped := map[statement.HostName]statement.Time{}
 	for name, h := range known {
-		if _, isShown := shown[name]; h.Token.Pool != "" && !isShown {
+		if _, isShown := shown[name]; h.Token.Pool != "" && !isShown && (isCovered(name) || h.removal != nil) {
 			// Another command may have saved a host that enrolled after this answer.
 			dropped[name] = min(h.Enrolment.Created, c.Clock().Add(-maxTokenAhead))
 			delete(known, name)

@@ -7,9 +7,11 @@ import (
 	"fmt"
 	"maps"
 	"path/filepath"
+	"slices"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/client/hostaddr"
 	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/idtoken"
 	"pim-ssh/broker/policy"
@@ -27,6 +29,30 @@ type hostAnswer struct {
 	api.Hosts
 	isWhole bool
 	asked   []string // in a part: if a host with one of these names is missing, it is not enrolled
+}
+
+// coveredNames returns the names about which a part of the list is complete: those that were asked for, and the signed
+// names of the hosts in it. A removal covers no name, because it may be that of an earlier machine.
+func (a hostAnswer) coveredNames(opened []openedEnrolment) []string {
+	names := slices.Clone(a.asked)
+	for _, o := range opened {
+		_, token := o.claim.Unverified()
+		names = append(names, string(token.Name))
+	}
+	return names
+}
+
+// covers returns a test of whether the answer would list the host of a pool with that name, if it were enrolled.
+func (a hostAnswer) covers(opened []openedEnrolment) func(statement.HostName) bool {
+	if a.isWhole {
+		return func(statement.HostName) bool { return true }
+	}
+	isCovered := map[statement.HostName]bool{}
+	for _, name := range a.coveredNames(opened) {
+		_, bare := hostaddr.Spellings(name)
+		isCovered[statement.HostName(bare)] = true
+	}
+	return func(name statement.HostName) bool { return isCovered[name] }
 }
 
 // verifyHosts compares the shown hosts with the saved ones, saves the result, and returns those that verify.
@@ -80,7 +106,7 @@ func (c *Client) verifyHosts(ctx context.Context, shown hostAnswer) (map[stateme
 		c.warnOfHost(removedWarning, name)
 	}
 	if !shown.isWhole || len(views) > 0 { // somebody who has lost their rights for a while is shown none
-		unsaved = cmp.Or(unsaved, c.forgetDropped(known, verified, shown.isWhole))
+		unsaved = cmp.Or(unsaved, c.forgetDropped(known, verified, shown.covers(opened), shown.isWhole))
 	}
 	c.ignoreCopiedKeys(known, before, views)
 	for name := range verified {
