@@ -371,6 +371,7 @@ func (s *State) reportHost(e *event.HostReported) {
 	h.Reported, h.Last, h.SeenAt = e.Index, e.Proof.Hash(), e.At
 	if s.Rules() >= 7 {
 		h.Revision = report.Policy.Revision
+		h.RekeyedIndex = old.LastRekey() // or each later report would count as a change of keys
 	}
 	last := broker.LastReport{Index: e.Index, At: min(report.At, e.At), Items: len(report.Items)}
 	switch report.What {

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"maps"
 	"reflect"
 	"slices"
@@ -26,7 +27,7 @@ type EnrolledHost struct {
 
 	// From rules 7: the policy revision that the host had when it signed its last report.
 	Revision uint64 `json:"revision,omitzero"`
-	// From rules 7: the index of the event that has Rekeyed.
+	// From rules 7: see LastRekey.
 	RekeyedIndex uint64 `json:"rekeyed_index,omitzero"`
 
 	Readiness         *broker.Readiness  `json:"readiness,omitempty"` // the last it reported, as Standing
@@ -50,6 +51,15 @@ type EnrolledHost struct {
 
 func (h *EnrolledHost) labelsUnder(doc *policy.Document) map[string]string {
 	return doc.LabelsOf(h.Name, h.Pool, h.TokenLabels)
+}
+
+// LastRekey returns the index of the event that has Rekeyed, or 0 without one. Rules before 7 did not store it, so for
+// keys of that time it is the index of the host's last report under those rules.
+func (h *EnrolledHost) LastRekey() uint64 {
+	if h.Rekeyed == nil {
+		return 0
+	}
+	return cmp.Or(h.RekeyedIndex, h.Reported)
 }
 
 // relabelHosts gives new labels to the hosts for which the newest policy differs from the one before.

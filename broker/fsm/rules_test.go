@@ -126,6 +126,27 @@ func TestAnotherReasonIsAnotherRequest(t *testing.T) {
 	}
 }
 
+// Clients of a large fleet ask which hosts have changed their keys since an event, also across an upgrade.
+func TestAChangeOfHostKeysIsRememberedAcrossRules7(t *testing.T) {
+	dep := newDeploymentUnder(t, 6)
+	wantRekey := func(want uint64) {
+		t.Helper()
+		if host, _ := dep.state.HostList().Get("db1"); host.LastRekey() != want {
+			t.Fatalf("the keys changed at event %d, want %d", host.LastRekey(), want)
+		}
+	}
+	wantRekey(0)
+	changed := dep.state.Index()
+	dep.accept(dep.signHostKeys("db1", "new key"))
+	dep.accept(dep.signRulesRaise("dave", 7))
+	wantRekey(changed)
+	dep.accept(dep.signReport("db1", statement.Report{What: statement.HostDrilled, Service: "pim-hostd"}))
+	wantRekey(changed)
+	changed = dep.state.Index()
+	dep.accept(dep.signHostKeys("db1", "newer key"))
+	wantRekey(changed)
+}
+
 // Brokers of release 0.2.0 cannot read a policy of version 5, so it is refused under their rules, without an event.
 func TestPolicyVersion5NeedsRules6(t *testing.T) {
 	dep := newDeploymentUnder(t, 5)

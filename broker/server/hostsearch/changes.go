@@ -25,11 +25,7 @@ func (f Fleet) changed(search api.HostSearch) (names []statement.HostName) {
 		}
 	}
 	for host := range f.hosts.All() {
-		rekeyed := host.RekeyedIndex
-		if f.rules < 7 && host.Rekeyed != nil {
-			rekeyed = host.Reported // or earlier
-		}
-		if rekeyed >= search.Since || search.Added && host.Pool == "" && host.Index >= search.Since {
+		if host.LastRekey() >= search.Since || search.Added && host.Pool == "" && host.Index >= search.Since {
 			names = append(names, host.Name)
 		}
 	}

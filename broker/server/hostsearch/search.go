@@ -20,14 +20,13 @@ type Fleet struct {
 	hosts    fsm.HostList
 	removed  iter.Seq[fsm.RemovedHost]
 	position api.LogPosition // of the next event
-	rules    int
 	hasPools bool
 }
 
 // FleetOf reads a state. The result stays valid when the state changes.
 func FleetOf(state *fsm.State) Fleet {
 	return Fleet{state.HostList(), state.RemovedHosts(), api.LogPosition{Epoch: state.Epoch().Number, Index: state.Index()},
-		state.Rules(), len(state.Chain().Current().Pools) > 0}
+		len(state.Chain().Current().Pools) > 0}
 }
 
 // Search returns one page of the answer.
@@ -65,13 +64,7 @@ func (f Fleet) Search(search api.HostSearch, perPage int, viewsOf func([]*fsm.En
 func (f Fleet) matching(search api.HostSearch) iter.Seq[*fsm.EnrolledHost] {
 	candidates, matches := f.hosts.From(search.After), search.Filter.Matcher()
 	if search.Filter.Names != nil {
-		var named []*fsm.EnrolledHost
-		for _, name := range slices.Compact(slices.Sorted(slices.Values(search.Filter.Names))) {
-			if host, isEnrolled := f.hosts.Get(name); isEnrolled {
-				named = append(named, host)
-			}
-		}
-		candidates = slices.Values(named)
+		candidates = f.hosts.Named(slices.Compact(slices.Sorted(slices.Values(search.Filter.Names))))
 	}
 	return func(yield func(*fsm.EnrolledHost) bool) {
 		for host := range candidates {
