@@ -132,7 +132,7 @@ func (q *hostQueue) admit(late time.Duration) {
 	}
 	q.left = int(math.Round(q.quota * q.processors))
 	if late > starvedAfter {
-		q.left = 1
+		q.left = min(q.left, 1)
 	}
 	for ; q.left > 0 && q.turns.Len() > 0; q.left-- {
 		hosts := q.turns.Front().Value.(*waitingHosts)
