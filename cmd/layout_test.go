@@ -10,6 +10,7 @@ import (
 	"slices"
 	"sort"
 	"strings"
+	"sync"
 	"testing"
 )
 
@@ -114,9 +115,19 @@ type source struct {
 	test bool
 }
 
+// sources returns every Go file of the module. All tests share the result, so none may change it.
 func sources(t *testing.T) ([]source, *token.FileSet) {
 	t.Helper()
-	fset := token.NewFileSet()
+	all, err := parseSources()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return all, positions
+}
+
+var positions = token.NewFileSet()
+
+var parseSources = sync.OnceValues(func() ([]source, error) {
 	var all []source
 	err := filepath.WalkDir("..", func(path string, d os.DirEntry, err error) error {
 		if err != nil {
@@ -128,7 +139,7 @@ func sources(t *testing.T) ([]source, *token.FileSet) {
 		if filepath.Ext(path) != ".go" {
 			return nil
 		}
-		f, err := parser.ParseFile(fset, path, nil, parser.ParseComments)
+		f, err := parser.ParseFile(positions, path, nil, parser.ParseComments|parser.SkipObjectResolution)
 		if err != nil {
 			return err
 		}
@@ -136,11 +147,8 @@ func sources(t *testing.T) ([]source, *token.FileSet) {
 		all = append(all, source{filepath.Dir(rel), rel, f, strings.HasSuffix(path, "_test.go")})
 		return nil
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return all, fset
-}
+	return all, err
+})
 
 func imports(f *ast.File) []string {
 	var out []string
