@@ -3,7 +3,8 @@
 SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
-PACKAGES := strace mmdebstrap wget systemd-container iproute2 util-linux e2fsprogs gcc libc6-dev libpam0g-dev libssl-dev binutils sudo openssh-server openssh-client shellcheck git oathtool rsync zip unzip \
+LAB_PACKAGES := mmdebstrap wget systemd-container iproute2 util-linux e2fsprogs gcc libc6-dev libpam0g-dev binutils openssh-client git
+PACKAGES := $(LAB_PACKAGES) strace libssl-dev sudo openssh-server shellcheck oathtool rsync zip unzip \
   ansible-core python3-paramiko gpg-agent prometheus rsyslog rsyslog-openssl python3-aiosmtpd openssl
 BROWSER_PACKAGES := chromium fonts-dejavu-core fonts-inter
 RELEASE_PACKAGES := gcc gcc-aarch64-linux-gnu wget rpm zip apt-utils createrepo-c
@@ -17,14 +18,17 @@ ARCH = $(shell go env GOHOSTARCH)
 CFLAGS := -std=c11 -O2 -g -Wall -Wextra -Werror -Wshadow -Wconversion -Wcast-qual -Wstrict-prototypes -Wvla -fvisibility=hidden \
   -D_FORTIFY_SOURCE=2 -fstack-protector-strong -fstack-clash-protection -Wl,-z,relro,-z,now,-z,noexecstack -ffile-prefix-map=$(CURDIR)=.
 GO_BUILD := env GOGC=400 go build -trimpath -buildvcs=false -ldflags="-s -w -X main.version=$(VERSION) -X main.commit=$${COMMIT:-$$(git rev-parse --short=12 HEAD 2>/dev/null || echo unknown)}"
-# Tests then share compiled packages with the programs that they build.
-export GOFLAGS += -trimpath
+# Tests then share compiled packages with the programs that they build. Both are linked without debug information.
+export GOFLAGS += -trimpath -gcflags=all=-dwarf=false
+# Installs the Debian packages $(1), and meanwhile runs the build $(2) to fill Go's cache. A later step reports its errors.
+DEPS_WHILE = { GOGC=400 $(2) >/dev/null 2>&1 || true; } & .ci/deps $(1); wait $$!
 # Not watched by the race detector: Go's own curve arithmetic, which sees no memory of ours.
 RACE := -race -gcflags=crypto/internal/fips140/edwards25519/...=-race=0
-UNIT_TESTS := -short -vet=off -p 4 -parallel 4 -timeout 30m
+UNIT_TESTS := -short -vet=off -p 5 -parallel 4 -timeout 30m
 # What make test has no time for, apart from the lab. make test-more runs it.
 MORE_PACKAGES := pim-ssh/packaging/compat pim-ssh/packaging/mutate
-MORE_RANDOM := ^Test(Access|AllBrokersTogetherHideOnlyWhatTheThreatModelLists|LyingBrokers)$$
+MORE_UNIT := Access|AllBrokersTogetherHideOnlyWhatTheThreatModelLists|LyingBrokers|Chaos|TheIndexChangesNoAnswer
+MORE_UNIT := ^Test($(MORE_UNIT)|NotifyLosesNothingWhileBrokersAreKilled|BrokersAreRemovedAndComeBack)$$
 # The slowest packages start first, so that no core is idle at the end.
 MAIN_PACKAGES = ./cmd/pim-ssh ./pam/module/pamtest ./cmd/pim-brokerd ./pam/agent ./pam/privileges \
   $(filter-out $(MORE_PACKAGES),$(shell go list -e -find ./...))
@@ -41,6 +45,7 @@ MORE := $(MORE)|BreakglassReachesARemovedHost|GrantOpensWithoutSpaceInRunOrDBus|
 MORE := $(MORE)|AStoppedRevisionNeverOpensAHost|HostsJoinWithLines|HostLabel|TimersOfAnOlderAgentAreReplaced|WindowEndsWhileSystemdHangs
 MORE := $(MORE)|FirstLoginTakesFiveCommandsAndASecondUserFourMore|FollowingDoctorGrowsADeploymentInTwelveCommands
 MORE := $(MORE)|AHostileUplink|ForgedAccess|LabVerbs|LabLeavesNothing|Packages|Revoke|SomeSickHosts|SudoStartsAroundTheEnd|OtherWaysToPrivilege
+MORE := $(MORE)|UnixGroupByTwoGrants|UnixGroupEndsWithItsWindow
 RUN ?= .
 RUNS ?= 5
 COUNT ?= 50
@@ -97,18 +102,19 @@ lint: deps ## run gofmt, vet, shellcheck and staticcheck
 	.ci/vet-other-systems
 	go run $(STATICCHECK) -tags lab,onhost,soak,platforms,opensearch,browser,postfix,receivers,s3 ./...
 
-test: deps ## run the main tests (test-more and soak run the longer ones)
-	@# The lab's Debian is downloaded while the first tests run. The lab's tests wait for it, and show any error.
+test: ## run the main tests (test-more and soak run the longer ones)
+	@$(call DEPS_WHILE,$(PACKAGES),go build ./cmd/pim-ssh/... ./cmd/pim-brokerd/...)
+	# The lab's Debian is downloaded while the first tests run. The lab's tests wait for it, and show any error.
 	set -m; packaging/lab/lab trees bookworm </dev/null >/dev/null 2>&1 & set +m
 	trap "kill -- -$$! 2>/dev/null || true" EXIT
-	.ci/suite "$(UNIT_TESTS) -skip $(MORE_RANDOM) $(MAIN_PACKAGES)" "-tags lab $(LAB_TESTS) -skip ^Test($(MORE))$$ ./packaging/lab/..."
+	.ci/suite "$(UNIT_TESTS) -skip $(MORE_UNIT) $(MAIN_PACKAGES)" "-tags lab $(LAB_TESTS) -skip ^Test($(MORE))$$ ./packaging/lab/..."
 test-more: deps ## run the rest of CI: upgrades from old releases, browsers, the race detector, longer lab tests
 	@.ci/deps libsasl2-modules sqlite3 $(BROWSER_PACKAGES)
 	.ci/unpack postfix postfix sasl2-bin
 	.ci/unpack glewlwyd glewlwyd
 	.ci/axe-core
 	.ci/suite "-short -vet=off -timeout 30m $(MORE_PACKAGES)" \
-	  "$(UNIT_TESTS) -run $(MORE_RANDOM) ./broker/audit/reader ./broker/brokertest/differential ./pam/agent" \
+	  "$(UNIT_TESTS) -run $(MORE_UNIT) ./cmd/pim-brokerd ./broker/audit/reader ./broker/brokertest/differential ./cluster/clustertest ./pam/agent" \
 	  "-tags postfix -count=1 -vet=off -run ^TestPostfix$$ ./cmd/pim-brokerd" \
 	  "-tags soak -count=1 -vet=off -run ^TestTheGuideToTheArchive$$|^TestAnArchiveOutlivesAKill|^TestEverythingWorksAfterDrops|^TestABrokerWithAFullDiskDrops|^TestBackupAndRestoreBeside|^TestAStoppedRestore ./cmd/pim-brokerd" \
 	  "-tags browser -vet=off -count=1 ./packaging/browser/..." \
@@ -138,10 +144,12 @@ repeat: deps ## run each test in .ci/repeat COUNT (50) times, on a busy machine
 try: ## start a trial with one broker and sample users; requires only Go, not root; Ctrl-C stops it
 	@CGO_ENABLED=0 packaging/try.sh $(GO_BUILD) -v -o $(OUT)/ ./cmd/pim-ssh ./cmd/pim-brokerd
 	@$(OUT)/pim-brokerd dev
-demo: deps ## show a request, an approval and an expiry on real hosts in containers
-	@packaging/lab/demo
-playground: deps ## start the demo's machines and leave them running for you to use
-	@packaging/lab/playground
+demo: ## show a request, an approval and an expiry on real hosts in containers
+	@$(call DEPS_WHILE,$(LAB_PACKAGES),CGO_ENABLED=0 go build runtime reflect fmt)
+	packaging/lab/demo
+playground: ## start the demo's machines and leave them running for you to use
+	@.ci/deps $(LAB_PACKAGES)
+	packaging/lab/playground
 playground-down: ## stop the playground
 	@packaging/lab/lab down
 pictures: ## take screenshots of both web interfaces into build/pictures (KEEP=1 updates the README's)
