@@ -162,7 +162,7 @@ func (t *transition) sumRefusals(sum event.RefusalSum) {
 // countSpending counts an event. before is the time of the one before it.
 func (s *State) countSpending(e event.Event, before statement.Time) {
 	if dayOf(before) != dayOf(s.now) {
-		s.spendings = &table[string, spending]{}
+		s.spendings = newTable[string, spending]()
 		s.spendingSums = digestMap[event.Spender]{}
 	}
 	switch e := e.(type) {

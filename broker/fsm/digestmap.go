@@ -46,10 +46,10 @@ func (s *digestMap[K]) Later() laterHash {
 	return s.newest
 }
 
-// valueHashes has the hash of each value of a map. Changes are merged into the sorted list, which is never sorted again.
+// valueHashes has the hash of each value of a map.
 type valueHashes[K comparable] struct {
 	sums   map[K]statement.Hash
-	sorted []statement.Hash
+	sorted sortedHashes
 }
 
 // update applies changes, and returns the hash of all values.
@@ -64,28 +64,31 @@ func (s *valueHashes[K]) update(changed map[K]any) statement.Hash {
 			added = append(added, s.sums[key])
 		}
 	}
-	s.remove(gone)
-	s.insert(added)
+	s.sorted = s.sorted.without(gone).with(added)
 	return ofSorted(s.sorted)
 }
 
-func (s *valueHashes[K]) remove(gone []statement.Hash) {
+// sortedHashes is never sorted again: changes are merged into it, in place.
+type sortedHashes []statement.Hash
+
+func (s sortedHashes) without(gone []statement.Hash) sortedHashes {
 	slices.SortFunc(gone, compareHashes)
-	kept, rest := s.sorted[:0], s.sorted
+	kept, rest := s[:0], s
 	for _, h := range gone {
 		at, _ := slices.BinarySearchFunc(rest, h, compareHashes)
 		kept, rest = append(kept, rest[:at]...), rest[at+1:]
 	}
-	s.sorted = append(kept, rest...)
+	return append(kept, rest...)
 }
 
-func (s *valueHashes[K]) insert(added []statement.Hash) {
+func (s sortedHashes) with(added []statement.Hash) sortedHashes {
 	slices.SortFunc(added, compareHashes)
-	end := len(s.sorted)
-	s.sorted = append(s.sorted, added...)
+	end := len(s)
+	s = append(s, added...)
 	for i, h := range slices.Backward(added) {
-		at, _ := slices.BinarySearchFunc(s.sorted[:end], h, compareHashes)
-		copy(s.sorted[at+i+1:], s.sorted[at:end])
-		s.sorted[at+i], end = h, at
+		at, _ := slices.BinarySearchFunc(s[:end], h, compareHashes)
+		copy(s[at+i+1:], s[at:end])
+		s[at+i], end = h, at
 	}
+	return s
 }

@@ -11,14 +11,14 @@ type hostTable = table[statement.HostName, *EnrolledHost]
 
 // HostList is the enrolled hosts at one moment, in name order. It never changes, so it may be used after the state's
 // lock is released, and by several goroutines. The hosts are read only. The zero list is empty.
-type HostList struct{ hosts *hostTable }
+type HostList struct{ hosts hostTable }
 
 // HostList returns the enrolled hosts, in constant time.
 func (s *State) HostList() HostList { return HostList{s.hosts.clone()} }
 
-var noHosts hostTable
+var noHosts = newTable[statement.HostName, *EnrolledHost]()
 
-func (l HostList) table() *hostTable { return cmp.Or(l.hosts, &noHosts) }
+func (l HostList) table() hostTable { return cmp.Or(l.hosts, noHosts) }
 
 // Len returns the number of hosts.
 func (l HostList) Len() int { return l.table().len() }

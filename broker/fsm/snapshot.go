@@ -56,8 +56,8 @@ type snapshot struct {
 // one goroutine.
 type Frozen struct {
 	form      snapshot // its long lists are not sorted yet, and it lacks those below
-	hosts     *hostTable
-	spendings *table[string, spending]
+	hosts     hostTable
+	spendings table[string, spending]
 }
 
 // Freeze copies references only, and none for each enrolled host.

@@ -22,7 +22,7 @@ type State struct {
 	adopted      []uint64 // adopted[i] is the index of the event that adopted revision i+1
 	forked       uint64   // the revision that was signed twice, while it is the newest; else 0
 	requests     map[broker.Stem]*Request
-	hosts        *hostTable
+	hosts        hostTable
 	outcomes     map[statement.Hash]*firstOutcome
 	cluster      cluster
 	factors      map[statement.Person]*factor
@@ -41,7 +41,7 @@ type State struct {
 
 	blockedSubjects map[Holder]BlockedSubject
 	unblockedAt     map[Holder]statement.Time // see unblocked.go
-	spendings       *table[string, spending]  // by spenderKey, on the day of now
+	spendings       table[string, spending]   // by spenderKey, on the day of now
 
 	// What follows is derived from the above and never encoded.
 	open       map[broker.Stem]statement.Time       // requests without ClosedAt, and when time alone closes each
@@ -88,7 +88,7 @@ type storedRefusal struct {
 func NewState() *State {
 	return &State{
 		requests:     map[broker.Stem]*Request{},
-		hosts:        &hostTable{},
+		hosts:        newTable[statement.HostName, *EnrolledHost](),
 		outcomes:     map[statement.Hash]*firstOutcome{},
 		factors:      map[statement.Person]*factor{},
 		usage:        map[usageKey]*usage{},
@@ -112,7 +112,8 @@ func NewState() *State {
 
 		blockedSubjects: map[Holder]BlockedSubject{},
 		unblockedAt:     map[Holder]statement.Time{},
-		spendings:       &table[string, spending]{},
+		spendings:       newTable[string, spending](),
+		dropOrder:       newTable[string, *droppedHost](),
 	}
 }
 

@@ -71,8 +71,8 @@ func (s *State) UnconfirmedEnds(now statement.Time, wanted func(*Request) bool) 
 // machines is the present and former hosts at one moment, with the policies that label them. It never changes.
 type machines struct {
 	chain   policy.Chain
-	hosts   *hostTable
-	dropped *table[string, *droppedHost]
+	hosts   hostTable
+	dropped table[string, *droppedHost]
 	removed []*RemovedHost
 }
 
