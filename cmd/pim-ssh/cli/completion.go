@@ -38,11 +38,12 @@ func Complete(env *Env, candidates ...Candidates) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, _ []string, typed string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		before := typed[:strings.LastIndexByte(typed, ',')+1]
 		typed = typed[len(before):]
+		earlier := strings.Split(before, ",")
 		var found []cobra.Completion
 		env.Quietly(cmd.Context(), func(ctx context.Context, c *Connection) {
 			for _, list := range candidates {
 				for _, word := range list(ctx, c, typed) {
-					if strings.HasPrefix(word, typed) {
+					if strings.HasPrefix(word, typed) && !slices.Contains(earlier, word) {
 						found = append(found, before+word)
 					}
 				}
@@ -107,9 +108,10 @@ func completeNames(cmd *cobra.Command, env *Env) {
 	}
 }
 
-// CompleteIDs completes the ids of the requests that list returns. It never shows text that users wrote.
+// CompleteIDs completes the ids of the requests that list returns, or those of their grants after a g. It never
+// shows text that users wrote.
 func CompleteIDs(env *Env, list func(context.Context, *Connection) ([]client.Request, error)) cobra.CompletionFunc {
-	return func(cmd *cobra.Command, args []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
+	return func(cmd *cobra.Command, args []string, typed string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		var found []cobra.Completion
 		env.Quietly(cmd.Context(), func(ctx context.Context, c *Connection) {
 			if len(args) > 0 || c.Update(ctx) != nil {
@@ -117,8 +119,14 @@ func CompleteIDs(env *Env, list func(context.Context, *Connection) ([]client.Req
 			}
 			requests, _ := list(ctx, c) // a completion has no way to show an error
 			for _, r := range requests {
-				found = append(found, cobra.CompletionWithDesc(string(r.ID()), string(r.Person)+" "+
-					RoleAndScope(r.Role, r.Hosts, r.Labels)))
+				id := string(r.ID())
+				if strings.HasPrefix(typed, "g") {
+					if r.State(c.Clock()) != api.Approved {
+						continue
+					}
+					id = string(r.GrantID())
+				}
+				found = append(found, cobra.CompletionWithDesc(id, string(r.Person)+" "+RoleAndScope(r.Role, r.Hosts, r.Labels)))
 			}
 		})
 		return found, cobra.ShellCompDirectiveNoFileComp

@@ -98,6 +98,15 @@ func (f filter) explainUnknownLabels(ctx context.Context, c *cli.Connection) {
 	}
 }
 
+// explainUnmatchedPatterns keeps a mistyped name from going unnoticed beside a correct one.
+func (f filter) explainUnmatchedPatterns(c *cli.Connection, hosts []Host) {
+	for _, pattern := range f.patterns {
+		if !slices.ContainsFunc(hosts, func(h Host) bool { return h.isNamedBy(pattern) }) {
+			c.Term.Info("%q matches none of the listed hosts", pattern)
+		}
+	}
+}
+
 // forBrokers returns the part of the filter that brokers can apply.
 func (f filter) forBrokers() api.HostFilter {
 	if strings.ContainsAny(strings.Join(f.patterns, ""), `*?[\`) {
@@ -123,11 +132,13 @@ func (f filter) checkVisible(c *cli.Connection) error {
 	return nil
 }
 
+func (h Host) isNamedBy(pattern string) bool {
+	matches, _ := path.Match(pattern, string(h.Name)) // parseFilter has checked the pattern
+	return matches
+}
+
 func (f filter) matches(h Host) bool {
-	named := slices.ContainsFunc(f.patterns, func(pattern string) bool {
-		matches, _ := path.Match(pattern, string(h.Name)) // parseFilter has checked the pattern
-		return matches
-	})
+	named := slices.ContainsFunc(f.patterns, h.isNamedBy)
 	return (named || len(f.patterns) == 0) &&
 		(len(f.labels) == 0 || policy.Selector{Labels: f.labels}.Selects(h.Name, h.Labels)) &&
 		!slices.ContainsFunc(f.states, func(state stateFilter) bool { return !state.matches(h) })

@@ -53,7 +53,7 @@ func decidedText(r client.Request, now statement.Time) string {
 	case api.Denied:
 		return r.Refusal(now).Error()
 	case api.Approved:
-		return fmt.Sprintf("%s was already approved%s; %s has grant %s", r.ID(), approversText(r), r.Person, r.GrantID())
+		return fmt.Sprintf("%s was already approved%s, as grant %s", r.ID(), approversText(r), r.GrantID())
 	default:
 		return fmt.Sprintf("%s is already %s", r.ID(), state)
 	}
