@@ -20,8 +20,6 @@ CFLAGS := -std=c11 -O2 -g -Wall -Wextra -Werror -Wshadow -Wconversion -Wcast-qua
 GO_BUILD := env GOGC=400 go build -trimpath -buildvcs=false -ldflags="-s -w -X main.version=$(VERSION) -X main.commit=$${COMMIT:-$$(git rev-parse --short=12 HEAD 2>/dev/null || echo unknown)}"
 # Tests then share compiled packages with the programs that they build. Both are linked without debug information.
 export GOFLAGS += -trimpath -gcflags=all=-dwarf=false
-# Installs the Debian packages $(1), and meanwhile runs the build $(2) to fill Go's cache. A later step reports its errors.
-DEPS_WHILE = { GOGC=400 $(2) >/dev/null 2>&1 || true; } & .ci/deps $(1); wait $$!
 # Not watched by the race detector: Go's own curve arithmetic, which sees no memory of ours.
 RACE := -race -gcflags=crypto/internal/fips140/edwards25519/...=-race=0
 UNIT_TESTS := -short -vet=off -p 5 -parallel 4 -timeout 30m
@@ -30,8 +28,11 @@ MORE_PACKAGES := pim-ssh/packaging/compat pim-ssh/packaging/mutate
 MORE_UNIT := Access|AllBrokersTogetherHideOnlyWhatTheThreatModelLists|LyingBrokers|Chaos|TheIndexChangesNoAnswer
 MORE_UNIT := ^Test($(MORE_UNIT)|NotifyLosesNothingWhileBrokersAreKilled|BrokersAreRemovedAndComeBack)$$
 # The slowest packages start first, so that no core is idle at the end.
-MAIN_PACKAGES = ./cmd/pim-ssh ./pam/module/pamtest ./cmd/pim-brokerd ./pam/agent ./pam/privileges \
-  $(filter-out $(MORE_PACKAGES),$(shell go list -e -find ./...))
+# Packages are tested as they are shipped, so only the host's use cgo. They then share what make build has compiled.
+HOST_PACKAGES = $(addprefix pim-ssh/,pam/module/pamtest pam/agent cmd/pim-record pam/privileges pam/report cmd/pim-hostd cmd/pim-uplink) \
+  $(shell go list -e -find ./pam/...)
+PURE_PACKAGES = $(addprefix ./,cmd/pim-ssh cmd/pim-brokerd broker/fsm broker/server cluster cluster/clustertest) \
+  $(filter-out $(MORE_PACKAGES) $(HOST_PACKAGES),$(shell go list -e -find ./...))
 LAB_TESTS := -count=1 -parallel 8 -timeout 45m
 # Eight of the long tests keep two cores so busy that their own time limits pass.
 LONG_LAB_TESTS := -count=1 -parallel 4 -timeout 45m
@@ -64,10 +65,15 @@ help: ## show this list
 deps: ## install missing Debian packages, without starting any service
 	@.ci/deps $(PACKAGES)
 
-build: pim-ssh pim-brokerd pim-hostd pim-uplink pim-keyfetch pim-record $(OUT)/pam_pim.so $(OUT)/pim-principals ## build all programs into build/
-pim-ssh pim-brokerd pim-keyfetch: # none needs C
+PURE_PROGRAMS := pim-ssh pim-brokerd pim-keyfetch
+# These need C for libpam, the name service of libc, and the recorder's launcher.
+CGO_PROGRAMS := pim-hostd pim-uplink pim-record
+build: $(OUT)/pam_pim.so $(OUT)/pim-principals ## build all programs into build/
+	@CGO_ENABLED=0 $(GO_BUILD) -o $(OUT)/ $(addprefix ./cmd/,$(PURE_PROGRAMS))
+	CGO_ENABLED=1 $(GO_BUILD) -o $(OUT)/ $(addprefix ./cmd/,$(CGO_PROGRAMS))
+$(PURE_PROGRAMS):
 	@CGO_ENABLED=0 $(GO_BUILD) -o $(OUT)/ ./cmd/$@
-pim-hostd pim-uplink pim-record: # libpam, the name service of libc, and the recorder's launcher
+$(CGO_PROGRAMS):
 	@CGO_ENABLED=1 $(GO_BUILD) -o $(OUT)/ ./cmd/$@
 $(OUT)/pam_pim.so: $(addprefix pam/module/,pam_pim.c accounts.c ownaccounts.c blockedkeys.c cgroup.c socketdir.c breakglass.c recorder.c client.c client.h host.h recorder.h) Makefile $(TOOLCHAIN)
 	@mkdir -p $(@D) && $(CC) $(CFLAGS) -shared -fPIC -Wl,-z,defs -o $@.$$$$ $(filter %.c,$^) -lpam && mv $@.$$$$ $@
@@ -103,11 +109,12 @@ lint: deps ## run gofmt, vet, shellcheck and staticcheck
 	go run $(STATICCHECK) -tags lab,onhost,soak,platforms,opensearch,browser,postfix,receivers,s3 ./...
 
 test: ## run the main tests (test-more and soak run the longer ones)
-	@$(call DEPS_WHILE,$(PACKAGES),go build ./cmd/pim-ssh/... ./cmd/pim-brokerd/...)
+	@.ci/deps-compiling $(PACKAGES)
 	# The lab's Debian is downloaded while the first tests run. The lab's tests wait for it, and show any error.
 	set -m; packaging/lab/lab trees bookworm </dev/null >/dev/null 2>&1 & set +m
 	trap "kill -- -$$! 2>/dev/null || true" EXIT
-	.ci/suite "$(UNIT_TESTS) -skip $(MORE_UNIT) $(MAIN_PACKAGES)" "-tags lab $(LAB_TESTS) -skip ^Test($(MORE))$$ ./packaging/lab/..."
+	.ci/suite "CGO_ENABLED=0 $(UNIT_TESTS) -skip $(MORE_UNIT) $(PURE_PACKAGES)" "$(UNIT_TESTS) -skip $(MORE_UNIT) $(HOST_PACKAGES)" \
+	  "-tags lab $(LAB_TESTS) -skip ^Test($(MORE))$$ ./packaging/lab/..."
 test-more: deps ## run the rest of CI: upgrades from old releases, browsers, the race detector, longer lab tests
 	@.ci/deps libsasl2-modules sqlite3 $(BROWSER_PACKAGES)
 	.ci/unpack postfix postfix sasl2-bin
@@ -145,7 +152,7 @@ try: ## start a trial with one broker and sample users; requires only Go, not ro
 	@CGO_ENABLED=0 packaging/try.sh $(GO_BUILD) -v -o $(OUT)/ ./cmd/pim-ssh ./cmd/pim-brokerd
 	@$(OUT)/pim-brokerd dev
 demo: ## show a request, an approval and an expiry on real hosts in containers
-	@$(call DEPS_WHILE,$(LAB_PACKAGES),CGO_ENABLED=0 go build runtime reflect fmt)
+	@.ci/deps-compiling $(LAB_PACKAGES)
 	packaging/lab/demo
 playground: ## start the demo's machines and leave them running for you to use
 	@.ci/deps $(LAB_PACKAGES)
