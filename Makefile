@@ -20,18 +20,25 @@ CFLAGS := -std=c11 -O2 -g -Wall -Wextra -Werror -Wshadow -Wconversion -Wcast-qua
 GO_BUILD := env GOGC=400 go build -trimpath -buildvcs=false -ldflags="-s -w -X main.version=$(VERSION) -X main.commit=$${COMMIT:-$$(git rev-parse --short=12 HEAD 2>/dev/null || echo unknown)}"
 # Tests then share compiled packages with the programs that they build. Both are linked without debug information.
 export GOFLAGS += -trimpath -gcflags=all=-dwarf=false
+# Go starts a compiler for each core. If each of them also uses every core, they need about a tenth more time.
+GOFLAGS += '-toolexec=env GOMAXPROCS=$(shell echo $$((($$(getconf _NPROCESSORS_ONLN) + 1) / 2)))'
 # Not watched by the race detector: Go's own curve arithmetic, which sees no memory of ours.
 RACE := -race -gcflags=crypto/internal/fips140/edwards25519/...=-race=0
 UNIT_TESTS := -short -vet=off -p 5 -parallel 4 -timeout 30m
 # What make test has no time for, apart from the lab. make test-more runs it.
-MORE_PACKAGES := pim-ssh/packaging/compat pim-ssh/packaging/mutate
-MORE_UNIT := Access|AllBrokersTogetherHideOnlyWhatTheThreatModelLists|LyingBrokers|Chaos|TheIndexChangesNoAnswer
+MORE_PACKAGES := $(addprefix pim-ssh/packaging/,compat mutate bench trusted release/sbom) pim-ssh/cmd \
+  $(addprefix pim-ssh/broker/brokertest/,differential generate model)
+MORE_UNIT := AllBrokersTogetherHideOnlyWhatTheThreatModelLists|LyingBrokers|Chaos|TheIndexChangesNoAnswer
+MORE_UNIT := $(MORE_UNIT)|AnAnswerIsTrueOrNotVerifiedIfOneBrokerLies|DifferenceCoversEveryField|OneReviewClosesTheEntriesOf600Hosts
+MORE_UNIT := $(MORE_UNIT)|AnOwnedBrokerAmongThreeIsNamed|EveryReadingCommandGivesTheSameVerdict
 MORE_UNIT := ^Test($(MORE_UNIT)|NotifyLosesNothingWhileBrokersAreKilled|BrokersAreRemovedAndComeBack)$$
-# The slowest packages start first, so that no core is idle at the end.
+MORE_UNIT := $(MORE_UNIT)|^TestScripts$$/^(clients|revokedropped|ssoproviders|hostlabelfleet)$$
+MORE_UNIT_IN := ./cmd/pim-ssh ./cmd/pim-brokerd ./broker/audit/reader ./cluster/clustertest ./broker/fsm ./broker/policy/policyfile
 # Packages are tested as they are shipped, so only the host's use cgo. They then share what make build has compiled.
+# The slowest start first, so that no core is idle at the end.
 HOST_PACKAGES = $(addprefix pim-ssh/,pam/module/pamtest pam/agent cmd/pim-record pam/privileges pam/report cmd/pim-hostd cmd/pim-uplink) \
   $(shell go list -e -find ./pam/...)
-PURE_PACKAGES = $(addprefix ./,cmd/pim-ssh cmd/pim-brokerd broker/fsm broker/server cluster cluster/clustertest) \
+PURE_PACKAGES = $(addprefix ./,cmd/pim-ssh cmd/pim-brokerd broker/fsm broker/server cluster) \
   $(filter-out $(MORE_PACKAGES) $(HOST_PACKAGES),$(shell go list -e -find ./...))
 LAB_TESTS := -count=1 -parallel 8 -timeout 45m
 # Eight of the long tests keep two cores so busy that their own time limits pass.
@@ -46,7 +53,7 @@ MORE := $(MORE)|BreakglassReachesARemovedHost|GrantOpensWithoutSpaceInRunOrDBus|
 MORE := $(MORE)|AStoppedRevisionNeverOpensAHost|HostsJoinWithLines|HostLabel|TimersOfAnOlderAgentAreReplaced|WindowEndsWhileSystemdHangs
 MORE := $(MORE)|FirstLoginTakesFiveCommandsAndASecondUserFourMore|FollowingDoctorGrowsADeploymentInTwelveCommands
 MORE := $(MORE)|AHostileUplink|ForgedAccess|LabVerbs|LabLeavesNothing|Packages|Revoke|SomeSickHosts|SudoStartsAroundTheEnd|OtherWaysToPrivilege
-MORE := $(MORE)|UnixGroupByTwoGrants|UnixGroupEndsWithItsWindow
+MORE := $(MORE)|UnixGroupByTwoGrants|UnixGroupEndsWithItsWindow|Extension
 RUN ?= .
 RUNS ?= 5
 COUNT ?= 50
@@ -121,7 +128,7 @@ test-more: deps ## run the rest of CI: upgrades from old releases, browsers, the
 	.ci/unpack glewlwyd glewlwyd
 	.ci/axe-core
 	.ci/suite "-short -vet=off -timeout 30m $(MORE_PACKAGES)" \
-	  "$(UNIT_TESTS) -run $(MORE_UNIT) ./cmd/pim-brokerd ./broker/audit/reader ./broker/brokertest/differential ./cluster/clustertest ./pam/agent" \
+	  "CGO_ENABLED=0 $(UNIT_TESTS) -run $(MORE_UNIT) $(MORE_UNIT_IN)" "$(UNIT_TESTS) -run $(MORE_UNIT) ./pam/agent" \
 	  "-tags postfix -count=1 -vet=off -run ^TestPostfix$$ ./cmd/pim-brokerd" \
 	  "-tags soak -count=1 -vet=off -run ^TestTheGuideToTheArchive$$|^TestAnArchiveOutlivesAKill|^TestEverythingWorksAfterDrops|^TestABrokerWithAFullDiskDrops|^TestBackupAndRestoreBeside|^TestAStoppedRestore ./cmd/pim-brokerd" \
 	  "-tags browser -vet=off -count=1 ./packaging/browser/..." \

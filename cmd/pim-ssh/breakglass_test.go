@@ -70,7 +70,7 @@ func (s *script) custodianSSHD(ts *testscript.TestScript, _ bool, args []string)
 	ts.Check(err)
 	accounts = append(accounts, "breakglass:x:990:990::/:/bin/sh\n"...)
 	config := fmt.Sprintf("ListenAddress 127.0.0.1:%s\nHostKey %s\nPidFile none\nUsePAM no\nStrictModes no\n"+
-		"AuthorizedKeysFile none\n"+
+		"AuthorizedKeysFile none\nKexAlgorithms curve25519-sha256\n"+
 		"Match User breakglass\nAuthenticationMethods publickey,publickey\nAuthorizedKeysFile %s\nMaxAuthTries 20\n"+
 		"PasswordAuthentication no\nKbdInteractiveAuthentication no\n",
 		ts.Getenv("PORT"), ts.MkAbs("hostkey"), filepath.Join(dir, "keys"))

@@ -17,6 +17,7 @@ import (
 const principal = "pim-g-abcdefghijklmnopqrstuvwxy2"
 
 const sshdConfig = `HostKey /etc/ssh/test_host_key
+KexAlgorithms curve25519-sha256
 UsePAM yes
 StrictModes no
 PasswordAuthentication no
