@@ -20,8 +20,6 @@ CFLAGS := -std=c11 -O2 -g -Wall -Wextra -Werror -Wshadow -Wconversion -Wcast-qua
 GO_BUILD := env GOGC=400 go build -trimpath -buildvcs=false -ldflags="-s -w -X main.version=$(VERSION) -X main.commit=$${COMMIT:-$$(git rev-parse --short=12 HEAD 2>/dev/null || echo unknown)}"
 # Tests then share compiled packages with the programs that they build. Both are linked without debug information.
 export GOFLAGS += -trimpath -gcflags=all=-dwarf=false
-# Go starts a compiler for each core. If each of them also uses every core, they need about a tenth more time.
-GOFLAGS += '-toolexec=env GOMAXPROCS=$(shell echo $$((($$(getconf _NPROCESSORS_ONLN) + 1) / 2)))'
 # Not watched by the race detector: Go's own curve arithmetic, which sees no memory of ours.
 RACE := -race -gcflags=crypto/internal/fips140/edwards25519/...=-race=0
 UNIT_TESTS := -short -vet=off -p 5 -parallel 4 -timeout 30m
