@@ -92,7 +92,7 @@ install: pim-ssh man ## install the client, man pages and completions into PREFI
 	@packaging/install.sh '$(OUT)' '$(DESTDIR)' '$(PREFIX)'
 
 package: build man ## build reproducible Debian packages for this machine, into build/
-	@VERSION=$(VERSION) ARCH=$$(go env GOARCH) DIR=build packaging/stage/pack.sh deb
+	@VERSION=$(VERSION) ARCH=$$(go env GOARCH) DIR=build GZIP_LEVEL=1 packaging/stage/pack.sh deb
 
 portable: pim-ssh man ## build a deb and an rpm for glibc 2.31 or later, into build/linux-ARCH/ (ARCH=amd64 or arm64)
 	@.ci/deps wget rpm

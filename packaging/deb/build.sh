@@ -1,6 +1,6 @@
 #!/bin/bash
 # build.sh: DIR/*.deb from the programs in DIR, by dpkg-deb. The same commit gives the same bytes. packaging/stage/pack.sh
-# calls it, in the top folder, with VERSION, ARCH, DIR and SOURCE_DATE_EPOCH.
+# calls it, in the top folder, with VERSION, ARCH, DIR and SOURCE_DATE_EPOCH, and perhaps GZIP_LEVEL.
 #
 # Beside this file each package has NAME.control (what dpkg reads of it) and, where it needs them, the maintainer scripts
 # NAME.postinst, .prerm and .postrm. Its files come from packaging/stage.
@@ -26,7 +26,7 @@ pack() { # PACKAGE
   mkdir -p "$tree/DEBIAN"
   packaging/stage/stage.sh deb "$1" "$tree"
   write_control "$1"
-  dpkg-deb --build --root-owner-group -Zgzip -z6 "$tree" "$DIR/${1}_${VERSION}_$ARCH.deb" >/dev/null
+  dpkg-deb --build --root-owner-group -Zgzip -z"${GZIP_LEVEL:-6}" "$tree" "$DIR/${1}_${VERSION}_$ARCH.deb" >/dev/null
 }
 
 write_control() { # PACKAGE: last, since it counts what is there

@@ -3,12 +3,12 @@
 # shellcheck shell=bash
 
 # install_layers: install pim-ssh's packages once for each kind of machine, as an overlay over its tree. Cached.
-# LAB_PACKAGED is set when the caller has already made the packages.
+# LAB_PACKAGED is set when the caller has already made the packages. $STATE/packaged exists if compile_meanwhile has.
 install_layers() {
   local layers machine name portable='' jobs=() names=' '
   exec 8>"$LAB_CACHE/build.lock"
   flock 8
-  [ -n "${LAB_PACKAGED:-}" ] || make -s -C "$REPO" package 8>&-
+  [ -n "${LAB_PACKAGED:-}" ] || rm "$STATE/packaged" 2>/dev/null || make -s -C "$REPO" package 8>&-
   layers=$LAB_CACHE/layers-$(digest "$(<"$HERE/pim.sh") $(sha256sum <"$REPO/build/packaged")")
   while read -r machine; do
     [ "$(kind_of "$machine")" != provider ] || continue

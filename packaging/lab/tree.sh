@@ -56,7 +56,8 @@ build_base() { # DIR
     rm -rf "$1.part"
     # shellcheck disable=SC2016
     unshare --mount mmdebstrap --mode=root --variant=minbase --include="$PACKAGES" --skip=download/empty --aptopt="$TAKE_OLD_LISTS" \
-      "${merged[@]}" --setup-hook='mkdir -p "$1/var/cache/apt/archives"' \
+      "${merged[@]}" --setup-hook='mkdir -p "$1/var/cache/apt/archives" "$1/var/lib/apt/lists"' \
+      --setup-hook="cp -p '$debs'/lists/*_* \"\$1/var/lib/apt/lists\"" \
       --setup-hook="find '$debs' -name '*.deb' -exec cp -t \"\$1/var/cache/apt/archives\" {} +" "$SUITE" "$1.part" "$(mirror)" >"$1.log" 2>&1
   do
     [ $((try++)) -lt 3 ] || die "mmdebstrap: $(tail -n 3 "$1.log") (all of it: $1.log; another mirror: LAB_MIRROR=URL)"
@@ -67,10 +68,12 @@ build_base() { # DIR
 }
 
 # compile_meanwhile LOG: compile pim-ssh's packages while Debian is downloaded and installed, which uses one core at
-# most. Errors are ignored here: install_layers makes the packages again, from Go's cache, and reports them.
+# most. Errors are ignored here: install_layers then makes the packages again, and reports them.
 compile_meanwhile() {
   rm -f "$1.done"
-  [ ! -e "$STATE/policy.yaml" ] || GOFLAGS="${GOFLAGS:-} -v" flock "$LAB_CACHE/build.lock" make -s -C "$REPO" package >"$1" 2>&1 8>&- || true
+  # shellcheck disable=SC2016
+  [ ! -e "$STATE/policy.yaml" ] || GOFLAGS="${GOFLAGS:-} -v" flock "$LAB_CACHE/build.lock" \
+    sh -c 'make -s -C "$0" package && touch "$1"' "$REPO" "$STATE/packaged" >"$1" 2>&1 8>&- || true
   touch "$1.done"
 }
 
