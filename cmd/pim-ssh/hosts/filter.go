@@ -101,7 +101,7 @@ func (f filter) explainUnknownLabels(ctx context.Context, c *cli.Connection) {
 // explainUnmatchedPatterns keeps a mistyped name from going unnoticed beside a correct one.
 func (f filter) explainUnmatchedPatterns(c *cli.Connection, hosts []Host) {
 	for _, pattern := range f.patterns {
-		if !slices.ContainsFunc(hosts, func(h Host) bool { return h.isNamedBy(pattern) }) {
+		if pattern != "" && !slices.ContainsFunc(hosts, func(h Host) bool { return h.isNamedBy(pattern) }) {
 			c.Term.Info("%q matches none of the listed hosts", pattern)
 		}
 	}

@@ -147,7 +147,7 @@ func list(ctx context.Context, c *cli.Connection, wanted filter) error {
 	}
 	switch {
 	case len(shown) > 0:
-		wanted.explainUnmatchedPatterns(c, all)
+		wanted.explainUnmatchedPatterns(c, shown)
 	case len(all) > 0, !fetched.SelectsAll():
 		wanted.explainUnknownLabels(ctx, c)
 		c.Term.Info("no hosts match the filter; to list all hosts, run: pim-ssh host list")
