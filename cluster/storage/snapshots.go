@@ -135,14 +135,15 @@ func sumText(data []byte) string {
 // CheckedSnapshots are raft's snapshots with a sum of what raft wrote of each beside it.
 type CheckedSnapshots struct {
 	*raft.FileSnapshotStore
-	dir  string
-	disk *FailStop
+	dir      string
+	disk     *FailStop
+	creating chan struct{} // a lock for Create; a mutex that is held while sleeping would stop the tests' virtual time
 }
 
 // OpenSnapshots opens raft's snapshots in a broker's directory.
 func OpenSnapshots(dir string, disk *FailStop, log io.Writer) (CheckedSnapshots, error) {
 	files, err := raft.NewFileSnapshotStore(dir, keptSnapshots, log)
-	s := CheckedSnapshots{files, filepath.Join(dir, SnapshotsDir), disk}
+	s := CheckedSnapshots{files, filepath.Join(dir, SnapshotsDir), disk, make(chan struct{}, 1)}
 	if err != nil {
 		return s, fmt.Errorf("snapshots: %w", err)
 	}
@@ -150,14 +151,31 @@ func OpenSnapshots(dir string, disk *FailStop, log io.Writer) (CheckedSnapshots,
 	for _, name := range names { // a crash may have left a sum out
 		err = errors.Join(err, s.writeSum(name))
 	}
-	return s, errors.Join(err, s.removeUnfinished("*"))
+	return s, errors.Join(err, s.removeUnfinishedExcept(nil))
 }
 
-// removeUnfinished removes the unfinished snapshots whose ids match a pattern.
-func (s CheckedSnapshots) removeUnfinished(pattern string) error {
-	names, err := fs.Glob(os.DirFS(s.dir), pattern+unfinishedSuffix)
-	for _, name := range names {
-		err = errors.Join(err, os.RemoveAll(filepath.Join(s.dir, name)))
+// unfinished returns the ids of the snapshots that are being written, or were abandoned.
+func (s CheckedSnapshots) unfinished() ([]string, error) {
+	entries, err := os.ReadDir(s.dir)
+	var ids []string
+	for _, entry := range entries {
+		if id, is := strings.CutSuffix(entry.Name(), unfinishedSuffix); is {
+			ids = append(ids, id)
+		}
+	}
+	return ids, err
+}
+
+func (s CheckedSnapshots) removeUnfinished(id string) error {
+	return os.RemoveAll(filepath.Join(s.dir, id+unfinishedSuffix))
+}
+
+func (s CheckedSnapshots) removeUnfinishedExcept(keep []string) error {
+	ids, err := s.unfinished()
+	for _, id := range ids {
+		if !slices.Contains(keep, id) {
+			err = errors.Join(err, s.removeUnfinished(id))
+		}
 	}
 	return err
 }
@@ -175,23 +193,23 @@ func (s CheckedSnapshots) writeSum(id string) error {
 	return writeFile(path, []byte(sumText(data)))
 }
 
-// Create begins a snapshot.
+// Create begins a snapshot. Raft may write its own and the leader's at the same time, and names their directories by
+// term, index and millisecond. So each one begins in a millisecond of its own.
 func (s CheckedSnapshots) Create(version raft.SnapshotVersion, index, term uint64, members raft.Configuration,
 	membersIndex uint64,
 	transport raft.Transport) (raft.SnapshotSink, error) {
-	sink, err := s.FileSnapshotStore.Create(version, index, term, members, membersIndex, transport)
+	s.creating <- struct{}{}
+	defer func() { <-s.creating }()
+	time.Sleep(time.Millisecond)
+	others, err := s.unfinished()
 	if err != nil {
-		return nil, errors.Join(err, s.removeUnfinished(fmt.Sprintf("%d-%d-*", term, index)))
-	}
-	if _, err := os.Stat(filepath.Join(s.dir, sink.ID())); err != nil {
-		return checkedSink{sink, s}, nil
-	}
-	// Raft names a snapshot by its index and the millisecond, and could not complete a second one of this name.
-	if err := (checkedSink{sink, s}).Cancel(); err != nil {
 		return nil, err
 	}
-	time.Sleep(time.Millisecond)
-	return s.Create(version, index, term, members, membersIndex, transport)
+	sink, err := s.FileSnapshotStore.Create(version, index, term, members, membersIndex, transport)
+	if err != nil {
+		return nil, errors.Join(err, s.removeUnfinishedExcept(others))
+	}
+	return checkedSink{sink, s}, nil
 }
 
 // checkedSink is a snapshot being written.

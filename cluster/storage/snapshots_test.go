@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"sync"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -50,22 +51,44 @@ func TestSnapshotReplacedByNewerOnesIsNoDamage(t *testing.T) {
 	}
 }
 
-// Sealing and dropping each ask for a snapshot, and may do so at the same moment.
-func TestTwoSnapshotsInOneMillisecondAreNoDamage(t *testing.T) {
-	dir := t.TempDir()
-	synctest.Test(t, func(t *testing.T) {
-		kept, err := OpenSnapshots(dir, &FailStop{Dir: dir}, t.Output())
-		_, transport := raft.NewInmemTransport("b1")
-		for i := 0; i < 2 && err == nil; i++ {
-			var sink raft.SnapshotSink
-			if sink, err = kept.Create(1, 44, 5, raft.Configuration{}, 1, transport); err == nil {
-				err = sink.Close()
-			}
-		}
-		if left, _ := os.ReadDir(kept.dir); err != nil || len(left) != 2 {
-			t.Errorf("%v; there are %v", err, left)
-		}
-	})
+// Sealing and dropping each ask for a snapshot, and the leader may send one, all at the same moment and index.
+func TestSnapshotsInOneMillisecondAreNoDamage(t *testing.T) {
+	for name, together := range map[string]bool{"one after the other": false, "together": true} {
+		t.Run(name, func(t *testing.T) {
+			dir := t.TempDir()
+			synctest.Test(t, func(t *testing.T) {
+				kept, err := OpenSnapshots(dir, &FailStop{Dir: dir}, t.Output())
+				if err != nil {
+					t.Fatal(err)
+				}
+				_, transport := raft.NewInmemTransport("b1")
+				var writers, begun sync.WaitGroup
+				begun.Add(2)
+				for range 2 {
+					writers.Go(func() {
+						sink, err := kept.Create(1, 44, 5, raft.Configuration{}, 1, transport)
+						begun.Done()
+						if together {
+							begun.Wait()
+						}
+						if err == nil {
+							err = sink.Close()
+						}
+						if err != nil {
+							t.Error(err)
+						}
+					})
+					if !together {
+						writers.Wait()
+					}
+				}
+				writers.Wait()
+				if left, err := os.ReadDir(kept.dir); err != nil || len(left) != 2 {
+					t.Errorf("%v; there are %v", err, left)
+				}
+			})
+		})
+	}
 }
 
 // vanishing is a snapshot that the disk loses as soon as it is complete.
@@ -113,12 +136,23 @@ func TestUnfinishedSnapshotsAreRemoved(t *testing.T) {
 	_, err = OpenSnapshots(dir, &FailStop{}, t.Output())
 	wantNone("a restart", err == nil)
 
+	other := filepath.Join(dir, "other")
 	sink, err := create()
+	must(err)
+	filled := os.WriteFile(other, tooMuch, 0o600)
+	_, err = create()
+	must(os.Remove(other))
+	if closed := sink.Close(); !IsFull(filled) || !IsFull(err) || closed != nil {
+		t.Errorf("a snapshot that could not begin (%v) ended another one of the same index: %v", err, closed)
+	}
+	must(os.RemoveAll(filepath.Join(kept.dir, sink.ID())))
+
+	sink, err = create()
 	must(err)
 	_, err = sink.Write(tooMuch)
 	wantNone("a snapshot that filled the disk", IsFull(err) && IsFull(sink.Cancel()))
 
-	filled := os.WriteFile(filepath.Join(dir, "other"), tooMuch, 0o600)
+	filled = os.WriteFile(other, tooMuch, 0o600)
 	_, err = create()
 	wantNone("a snapshot that could not begin", IsFull(filled) && IsFull(err))
 }
