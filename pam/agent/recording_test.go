@@ -231,8 +231,12 @@ func TestASudoRunBelongsToAGrantThatAllowsItsAccount(t *testing.T) {
 		if !slices.Contains(strings.Fields(got.RunAs), as) { // as the module does
 			got = sudo.Ask(x.pam, sudoOpen("alice", as))
 		}
-		all := x.Sessions()
-		if run := all[len(all)-1]; !got.Allow || run.AllowedBy() != want || len(run.Grants) != 2 {
+		_, name, err := system.GrantOfProcess(sudo.Cmd.Process.Pid)
+		if err != nil {
+			t.Fatal(err)
+		}
+		run, _ := x.sessions.byName(name)
+		if !got.Allow || run.AllowedBy() != want || len(run.Grants) != 2 {
 			t.Errorf("as %s: %+v in %+v, want it allowed by %s", as, got, run, want)
 		}
 	}
