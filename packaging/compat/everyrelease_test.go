@@ -18,14 +18,14 @@ func TestALogArchiveAndEvidenceOfEveryReleaseVerify(t *testing.T) {
 	old := last.build(t)
 	l, grants := newDeploymentOfEveryRelease(t)
 	dave, frank := l.people["dave"], l.people["frank"]
-	folders := []evidence{l.writeEvidence(old, "before-the-drop")}
+	folders := []evidence{l.writeReleasedEvidence(old, "before-the-drop")}
 	archive := filepath.Join(l.dir, "archive")
 	must(t, os.Mkdir(archive, 0o700))
 	write(t, dave.file("policy.yaml"), read(t, dave.file("policy.yaml"))+"archive: {at: "+archive+", keep: 1s}\n")
 	dave.mustRun(old, 0, "policy", "sign", "policy.yaml", "-o", "chain2")
 	dave.mustRun(old, 0, "policy", "apply", "chain2")
 	l.archiveAndDrop(old)
-	folders = append(folders, l.writeEvidence(old, "after-the-drop"))
+	folders = append(folders, l.writeReleasedEvidence(old, "after-the-drop"))
 
 	wantAll := func(stage string) {
 		t.Helper()

@@ -2,6 +2,7 @@ package compat
 
 import (
 	"fmt"
+	"os"
 	"strings"
 )
 
@@ -12,13 +13,28 @@ func (l *usedDeployment) verifyEvidence(b build) {
 }
 
 // evidence is a folder of the auditor's, and the deployment that it is about.
-type evidence struct{ folder, deployment string }
+type evidence struct {
+	folder, deployment string
+	checkpoints        int // of brokers that have signed all of its events
+}
 
 // writeEvidence has the auditor write an evidence folder about the last day.
 func (l *usedDeployment) writeEvidence(b build, folder string) evidence {
 	l.t.Helper()
-	written := l.readJSON(b, "frank", "evidence", "--since", "1d", "-o", folder)
-	return evidence{folder, written[0].(map[string]any)["deployment"].(string)}
+	written := l.readJSON(b, "frank", "evidence", "--since", "1d", "-o", folder)[0].(map[string]any)
+	return evidence{folder, written["deployment"].(string), len(written["brokers"].([]any))}
+}
+
+// writeReleasedEvidence writes a folder again until it has the checkpoints of a majority of the brokers. Release 0.3.0
+// waits for only one broker to sign the newest events. This build waits for a majority, so it gets no second try.
+func (l *usedDeployment) writeReleasedEvidence(old build, folder string) (e evidence) {
+	l.t.Helper()
+	waitFor(l.t, "a majority of the brokers has signed the events in "+folder, func() bool {
+		must(l.t, os.RemoveAll(l.people["frank"].file(folder)))
+		e = l.writeEvidence(old, folder)
+		return 2*e.checkpoints > len(brokerNames)
+	})
+	return e
 }
 
 // wantEvidence checks that a folder proves these grants.

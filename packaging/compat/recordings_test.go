@@ -24,7 +24,7 @@ func TestReleasedRecordingsPlayAndVerify(t *testing.T) {
 	r := releases[2]
 	old, today := r.build(t), currentBuild(t)
 	l := newRecordedDeployment(t, r, old)
-	oldEvidence := l.writeEvidence(old, "released-evidence")
+	oldEvidence := l.writeReleasedEvidence(old, "released-evidence")
 	for _, name := range brokerNames {
 		l.upgrade(today, name)
 	}
@@ -99,6 +99,6 @@ func (l *usedDeployment) wantRecordings(old, b build, deployment, stage string) 
 		if !strings.Contains(text, "encrypted recording of "+want.session) {
 			l.t.Errorf("%s: the evidence of %s lacks its recording:\n%s", stage, role, text)
 		}
-		l.wantReleasedVerdict(old, evidence{folder, deployment}, role == "plain") // the others have a report that names another grant
+		l.wantReleasedVerdict(old, evidence{folder: folder, deployment: deployment}, role == "plain") // the others have a report that names another grant
 	}
 }

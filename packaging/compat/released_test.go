@@ -31,7 +31,7 @@ func upgradeFrom(t *testing.T, r release, today build) {
 	before := l.readEverything(old)
 	var oldEvidence evidence
 	if r.rules >= 6 {
-		oldEvidence = l.writeEvidence(old, "released-evidence")
+		oldEvidence = l.writeReleasedEvidence(old, "released-evidence")
 	}
 	l.machines["web1"].stop(t) // it will have much to catch up with
 	before.forgetLiveState("web1")

@@ -49,7 +49,7 @@ func TestAReleasedLogWithSSOAPoolAndAConsoleSessionVerifies(t *testing.T) {
 	zoe.mustRun(old, 0, "return", grant, "--no-wait")
 	l.awaitEvent(old, "sso", "GrantReturned")
 	l.wantOneRecord(old, nil)
-	released := l.writeEvidence(old, "released-evidence")
+	released := l.writeReleasedEvidence(old, "released-evidence")
 
 	wantAll := func(stage string) {
 		t.Helper()
