@@ -56,10 +56,11 @@ func (l *Listener) HTTP() net.Listener { return l.http }
 // Raft returns the listener of connections for raft.
 func (l *Listener) Raft() net.Listener { return l.raft }
 
-// Run accepts connections until ctx ends.
+// Run accepts connections until ctx ends. When it returns, the port is free.
 func (l *Listener) Run(ctx context.Context) error {
-	stop := context.AfterFunc(ctx, func() { l.inner.Close() })
-	defer stop()
+	closePort := sync.OnceFunc(func() { l.inner.Close() }) // a second Close would not wait for the first
+	defer closePort()
+	defer context.AfterFunc(ctx, closePort)()
 	for {
 		conn, err := l.inner.Accept()
 		if ctx.Err() != nil {

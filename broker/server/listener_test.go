@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"crypto/tls"
+	"errors"
 	"io"
 	"log/slog"
 	"net"
@@ -87,4 +88,37 @@ func TestNoHandshakeForCallersThatHungUp(t *testing.T) {
 	conn, err := tls.Dial("tcp", front.HTTP().Addr().String(), as)
 	must(err)
 	must(conn.Close())
+}
+
+// slowClose is a listener whose Close is delayed after it has ended Accept, as on a busy machine.
+type slowClose struct {
+	*net.TCPListener
+	until <-chan struct{}
+}
+
+func (l slowClose) Close() error {
+	err := l.SetDeadline(time.Unix(1, 0))
+	select {
+	case <-l.until:
+	case <-time.After(100 * time.Millisecond):
+	}
+	return errors.Join(err, l.TCPListener.Close())
+}
+
+// A new broker listens on its port again as soon as it has its first policy.
+func TestThePortIsFreeWhenRunReturns(t *testing.T) {
+	inner, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	if err := NewListener(slowClose{inner, t.Context().Done()}, &tls.Config{}, slog.New(slog.DiscardHandler)).Run(ctx); err != nil {
+		t.Fatal(err)
+	}
+	again, err := net.Listen("tcp", inner.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	again.Close()
 }
