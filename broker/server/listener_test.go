@@ -90,18 +90,19 @@ func TestNoHandshakeForCallersThatHungUp(t *testing.T) {
 	must(conn.Close())
 }
 
-// slowClose is a listener whose Close is delayed after it has ended Accept, as on a busy machine.
+// slowClose is a listener whose Close is delayed after it has ended Accept, as on a busy machine. As with any socket, a
+// second Close returns at once.
 type slowClose struct {
 	*net.TCPListener
-	until <-chan struct{}
+	closing atomic.Bool
 }
 
-func (l slowClose) Close() error {
-	err := l.SetDeadline(time.Unix(1, 0))
-	select {
-	case <-l.until:
-	case <-time.After(100 * time.Millisecond):
+func (l *slowClose) Close() error {
+	if l.closing.Swap(true) {
+		return net.ErrClosed
 	}
+	err := l.SetDeadline(time.Unix(1, 0))
+	<-time.After(100 * time.Millisecond) // the injected fault; correct code passes with any delay
 	return errors.Join(err, l.TCPListener.Close())
 }
 
@@ -113,7 +114,7 @@ func TestThePortIsFreeWhenRunReturns(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if err := NewListener(slowClose{inner, t.Context().Done()}, &tls.Config{}, slog.New(slog.DiscardHandler)).Run(ctx); err != nil {
+	if err := NewListener(&slowClose{TCPListener: inner}, &tls.Config{}, slog.New(slog.DiscardHandler)).Run(ctx); err != nil {
 		t.Fatal(err)
 	}
 	again, err := net.Listen("tcp", inner.Addr().String())
