@@ -230,7 +230,7 @@ func (s checkedSink) Write(data []byte) (n int, err error) {
 // Close completes the snapshot.
 func (s checkedSink) Close() error {
 	return s.store.disk.Do(SnapshotsDir, func() error {
-		if err := s.SnapshotSink.Close(); err != nil {
+		if err := s.finish(s.SnapshotSink.Close); err != nil {
 			return errors.Join(err, s.store.removeUnfinished(s.ID()))
 		}
 		err := s.store.writeSum(s.ID())
@@ -243,7 +243,23 @@ func (s checkedSink) Close() error {
 
 // Cancel removes the snapshot.
 func (s checkedSink) Cancel() error {
-	return errors.Join(s.SnapshotSink.Cancel(), s.store.removeUnfinished(s.ID()))
+	return errors.Join(s.finish(s.SnapshotSink.Cancel), s.store.removeUnfinished(s.ID()))
+}
+
+// finish calls raft's Close or Cancel. If that fails, raft leaves its file open, so deleting the file would free no
+// space until a garbage collection. finish empties it, unless raft has already moved the snapshot into place.
+func (s checkedSink) finish(closeOrCancel func() error) error {
+	dir := filepath.Join(s.store.dir, s.ID())
+	state, err := os.OpenFile(filepath.Join(dir+unfinishedSuffix, snapshotState), os.O_WRONLY, 0)
+	if err != nil { // raft finishes a snapshot more than once
+		return closeOrCancel()
+	}
+	defer state.Close()
+	err = closeOrCancel()
+	if _, missing := os.Lstat(dir); err != nil && errors.Is(missing, fs.ErrNotExist) {
+		return errors.Join(err, state.Truncate(0))
+	}
+	return err
 }
 
 // replacedByNewer reports whether raft has deleted this snapshot because enough newer ones were completed while it was

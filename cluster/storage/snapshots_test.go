@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"runtime"
 	"sync"
 	"syscall"
 	"testing"
@@ -110,6 +111,20 @@ type losing struct {
 
 func (l losing) Close() error { return errors.Join(l.SnapshotSink.Close(), os.RemoveAll(l.dir)) }
 
+// smallDisk mounts a file system of 1 MiB.
+func smallDisk(t *testing.T) string {
+	dir := t.TempDir()
+	if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, "size=1m"); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := syscall.Unmount(dir, syscall.MNT_DETACH); err != nil {
+			t.Error(err)
+		}
+	})
+	return dir
+}
+
 func TestUnfinishedSnapshotsAreRemoved(t *testing.T) {
 	must := func(err error) {
 		t.Helper()
@@ -117,9 +132,7 @@ func TestUnfinishedSnapshotsAreRemoved(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	dir, tooMuch := t.TempDir(), make([]byte, 2<<20)
-	must(syscall.Mount("tmpfs", dir, "tmpfs", 0, "size=1m"))
-	defer func() { must(syscall.Unmount(dir, syscall.MNT_DETACH)) }()
+	dir, tooMuch := smallDisk(t), make([]byte, 2<<20)
 	kept, err := OpenSnapshots(dir, &FailStop{}, t.Output())
 	must(err)
 	_, transport := raft.NewInmemTransport("b1")
@@ -155,4 +168,30 @@ func TestUnfinishedSnapshotsAreRemoved(t *testing.T) {
 	filled = os.WriteFile(other, tooMuch, 0o600)
 	_, err = create()
 	wantNone("a snapshot that could not begin", IsFull(filled) && IsFull(err))
+}
+
+func TestAFailedSnapshotFreesItsSpaceAtOnce(t *testing.T) {
+	ends := map[string]func(raft.SnapshotSink) error{"Cancel": raft.SnapshotSink.Cancel, "Close": raft.SnapshotSink.Close}
+	for name, end := range ends {
+		t.Run(name, func(t *testing.T) {
+			dir := smallDisk(t)
+			kept, err := OpenSnapshots(dir, &FailStop{}, t.Output())
+			if err != nil {
+				t.Fatal(err)
+			}
+			_, transport := raft.NewInmemTransport("b1")
+			sink, err := kept.Create(1, 44, 5, raft.Configuration{}, 1, transport)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer runtime.KeepAlive(sink) // a garbage collection would close its file
+			_, err = sink.Write(make([]byte, 2<<20))
+			if ended := end(sink); !IsFull(err) || !IsFull(ended) {
+				t.Fatalf("Write: %v; %s: %v", err, name, ended)
+			}
+			if err := os.WriteFile(filepath.Join(dir, "other"), make([]byte, 900<<10), 0o600); err != nil {
+				t.Error(err)
+			}
+		})
+	}
 }
