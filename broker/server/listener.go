@@ -64,6 +64,9 @@ func (l *Listener) Run(ctx context.Context) error {
 	for {
 		conn, err := l.inner.Accept()
 		if ctx.Err() != nil {
+			if err == nil {
+				conn.Close()
+			}
 			return nil
 		}
 		if temporary(err) {
@@ -131,6 +134,11 @@ func newQueue(address net.Addr) *queue {
 func (q *queue) put(ctx context.Context, conn net.Conn) {
 	select {
 	case q.ready <- conn:
+		select {
+		case <-q.closed:
+			q.closeBacklog()
+		default:
+		}
 	case <-q.closed:
 		conn.Close()
 	case <-ctx.Done():
@@ -151,7 +159,20 @@ func (q *queue) Accept() (net.Conn, error) {
 // Close makes Accept fail. Connections that were accepted stay open.
 func (q *queue) Close() error {
 	q.once.Do(func() { close(q.closed) })
+	q.closeBacklog()
 	return nil
+}
+
+// closeBacklog closes the connections that nobody will accept, so that their callers do not wait for a timeout.
+func (q *queue) closeBacklog() {
+	for {
+		select {
+		case conn := <-q.ready:
+			conn.Close()
+		default:
+			return
+		}
+	}
 }
 
 // Addr returns the port's address.

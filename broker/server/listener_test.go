@@ -8,6 +8,7 @@ import (
 	"io"
 	"log/slog"
 	"net"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -122,4 +123,54 @@ func TestThePortIsFreeWhenRunReturns(t *testing.T) {
 		t.Fatal(err)
 	}
 	again.Close()
+}
+
+// stopAtAccept is a listener that is told to stop just as it has accepted a connection.
+type stopAtAccept struct {
+	net.Listener
+	stop     context.CancelFunc
+	accepted net.Conn
+}
+
+func (l *stopAtAccept) Accept() (_ net.Conn, err error) {
+	defer l.stop()
+	l.accepted, err = l.Listener.Accept()
+	return l.accepted, err
+}
+
+// Otherwise the caller waits for its timeout, instead of dialling again.
+func TestAConnectionThatArrivesAtTheStopIsClosed(t *testing.T) {
+	inner, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	caller, err := net.Dial("tcp", inner.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer caller.Close()
+	ctx, stop := context.WithCancel(t.Context())
+	port := &stopAtAccept{Listener: inner, stop: stop}
+	if err := NewListener(port, &tls.Config{}, slog.New(slog.DiscardHandler)).Run(ctx); err != nil {
+		t.Fatal(err)
+	}
+	if !errors.Is(port.accepted.Close(), net.ErrClosed) {
+		t.Error("the connection was still open")
+	}
+}
+
+func TestAClosedQueueKeepsNoConnectionOpen(t *testing.T) {
+	q := newQueue(nil)
+	var callers []net.Conn
+	for i := range connectionsInBacklog {
+		if i == 1 {
+			q.Close()
+		}
+		caller, conn := net.Pipe()
+		q.put(t.Context(), conn)
+		callers = append(callers, caller)
+		if i > 0 && slices.ContainsFunc(callers, func(c net.Conn) bool { return c.SetDeadline(time.Time{}) == nil }) {
+			t.Fatalf("one of %d connections is still open", len(callers))
+		}
+	}
 }
