@@ -47,6 +47,7 @@ type Node struct {
 	seams        Seams
 	log          *slog.Logger
 	leaderIndex  sharedQuestions
+	hostsIndex   sharedQuestions // the streams of all hosts are one reader of leaderIndex
 	reserve      *storage.Reserve
 	room         room
 	distrusted   map[statement.BrokerName]bool // who sent events that were not the leader's; raft's one goroutine's
@@ -109,6 +110,7 @@ func Open(config Config) (*Node, error) {
 	node.closers = slices.Insert(node.closers, 0, func() error { close(stop); <-stopped; return nil })
 	disk.Fail = node.machine.fail
 	node.leaderIndex.ask = node.readIndex
+	node.hostsIndex.ask = node.leaderIndex.wait
 	if err := node.start(config, mark, store); err != nil {
 		return nil, errors.Join(err, node.Close())
 	}

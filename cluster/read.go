@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -35,6 +34,14 @@ func (n *Node) ReadLinearizable(ctx context.Context, fn func(*fsm.State)) error 
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
 	_, err := n.leaderIndex.wait(ctx)
+	return n.showState(err, fn)
+}
+
+// ReadLinearizableForHost is ReadLinearizable for the streams of hosts, of which thousands read at the same moment. They
+// have their own queue, so that no other read waits behind them. Time in that queue does not count towards readTimeout,
+// because hosts that reconnect would only add to the load.
+func (n *Node) ReadLinearizableForHost(ctx context.Context, fn func(*fsm.State)) error {
+	_, err := n.hostsIndex.wait(ctx)
 	return n.showState(err, fn)
 }
 
@@ -266,58 +273,4 @@ func (n *Node) waitApplied(ctx context.Context, since, committed uint64) error {
 		}
 	}
 	return nil
-}
-
-// sharedQuestions lets many readers share one question to the leader. Each reader gets the answer to a question that
-// was asked after it began to wait.
-type sharedQuestions struct {
-	ask func(context.Context) (uint64, error)
-
-	mu    sync.Mutex // guards next and asked
-	next  *question  // not yet asked; nil: nobody waits
-	asked bool       // a goroutine is asking, and will ask for next
-}
-
-// question is one question and its answer.
-type question struct {
-	done  chan struct{} // closed when index and err are set
-	index uint64
-	err   error
-}
-
-func (r *sharedQuestions) wait(ctx context.Context) (uint64, error) {
-	r.mu.Lock()
-	if r.next == nil {
-		r.next = &question{done: make(chan struct{})}
-	}
-	mine := r.next
-	if !r.asked {
-		r.asked = true
-		go r.run()
-	}
-	r.mu.Unlock()
-	select {
-	case <-mine.done:
-		return mine.index, mine.err
-	case <-ctx.Done():
-		return 0, ctx.Err()
-	}
-}
-
-// run asks until nobody waits.
-func (r *sharedQuestions) run() {
-	for {
-		r.mu.Lock()
-		this := r.next
-		r.next = nil
-		r.asked = this != nil
-		r.mu.Unlock()
-		if this == nil {
-			return
-		}
-		ctx, cancel := context.WithTimeout(context.Background(), readTimeout)
-		this.index, this.err = r.ask(ctx)
-		cancel()
-		close(this.done)
-	}
 }

@@ -1,9 +1,14 @@
 package cluster_test
 
 import (
+	"runtime"
+	"sync"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"pim-ssh/broker"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cluster/clustertest"
@@ -29,6 +34,64 @@ func TestAnswersToEarlierHeartbeatsConfirmNoLeader(t *testing.T) {
 		time.AfterFunc(10*time.Millisecond, func() { cut(true, false) })
 		if r.Node(leader).ReadLinearizableAsLeader(t.Context(), func(*fsm.State) {}) == nil {
 			t.Fatal("a leader that reaches nobody shows a state")
+		}
+	})
+}
+
+// isolate cuts a broker off from the others, or connects it again.
+func isolate(r *clustertest.Cluster, name statement.BrokerName, cut bool) {
+	for _, other := range []statement.BrokerName{"b1", "b2", "b3"} {
+		r.Network.Set(name, other, network.LinkState{Cut: cut})
+		r.Network.Set(other, name, network.LinkState{Cut: cut})
+	}
+}
+
+func TestAnIsolatedBrokerShowsHostsNothing(t *testing.T) {
+	clustertest.WithCluster(t, 3, clustertest.Setup{}, func(t *testing.T, r *clustertest.Cluster) {
+		leader := r.Leader()
+		r.File(leader)
+		isolate(r, leader, true)
+		defer isolate(r, leader, false)
+		err := r.Node(leader).ReadLinearizableForHost(t.Context(), func(*fsm.State) { t.Error("it shows a state") })
+		if broker.KindOf(err) != broker.Unavailable {
+			t.Errorf("got %v", err)
+		}
+	})
+}
+
+func TestRaftDoesNotWaitBehindAllHosts(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	clustertest.WithCluster(t, 3, clustertest.Setup{}, func(t *testing.T, r *clustertest.Cluster) {
+		const hosts = 5000
+		leader := r.Leader()
+		r.File(leader)
+		node := r.Node(leader)
+		var answered atomic.Int32
+		var all sync.WaitGroup
+		defer all.Wait()
+		begun := make(chan struct{})
+		read := func() {
+			err := node.ReadLinearizableForHost(t.Context(), func(*fsm.State) {
+				if answered.Add(1) == 2 {
+					close(begun)
+				}
+			})
+			if err != nil {
+				t.Error(err)
+			}
+		}
+		isolate(r, leader, true)
+		all.Go(read) // its question is held back, so all other hosts share the next one
+		synctest.Wait()
+		for range hosts {
+			all.Go(read)
+		}
+		synctest.Wait()
+		isolate(r, leader, false)
+		<-begun
+		runtime.Gosched() // to the end of the run queue, like Raft when a message arrives
+		if n := answered.Load(); n > hosts/2 {
+			t.Errorf("%d of %d hosts went first", n, hosts)
 		}
 	})
 }

@@ -32,7 +32,7 @@ func (h *hostReader) name() string { return "host " + string(h.identity) }
 func (h *hostReader) checkAccess(state *fsm.State) error {
 	enrolled, known := state.HostOf(h.identity)
 	if former, was := state.RemovedHost(h.identity); was {
-		h.removal = &former.Removal
+		h.removal = new(former.Removal) // a pointer into former would put it on the heap for every host
 		if h.removalSent {
 			return state.CheckNotRemoved(h.identity)
 		}

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -331,7 +332,6 @@ func (st *stream) sendBatch(ctx context.Context) (grown <-chan struct{}, more bo
 		return nil, false, err
 	}
 	frames, err := st.framesFor(ctx, events, &now)
-	st.turns.wait()
 	if errors.Is(err, errReadLog) {
 		if err = st.reader.readLog(ctx); err == nil {
 			frames, err = st.framesFor(ctx, events, &now)
@@ -356,15 +356,17 @@ func (st *stream) sendBatch(ctx context.Context) (grown <-chan struct{}, more bo
 // framesFor turns events into frames for the reader, if it may still read.
 func (st *stream) framesFor(ctx context.Context, events []event.Event, now *stateView) (frames []api.Frame,
 	err error) {
-	err = st.server.readState(ctx, func(state *fsm.State) error {
+	read := st.server.cluster.ReadLinearizable
+	if _, isHost := st.reader.(*hostReader); isHost {
+		read = st.server.cluster.ReadLinearizableForHost
+	}
+	unavailable := read(ctx, func(state *fsm.State) {
 		now.events = state.Index()
-		err := st.reader.checkAccess(state)
-		if err == nil {
+		if err = st.reader.checkAccess(state); err == nil {
 			frames, err = st.reader.frames(state, events)
 		}
-		return err
 	})
-	return frames, err
+	return frames, cmp.Or(unavailable, err)
 }
 
 // beat sends the broker's time, which says that everything before it has been sent, and the index of the last event.

@@ -278,17 +278,18 @@ func (s *testBroker) rawWatch(person statement.Person) *tls.Conn {
 	return conn
 }
 
-// viewHook calls onView during each ReadLinearizable.
+// viewHook calls onView during each linearizable read.
 type viewHook struct {
 	Cluster
 	onView func()
 }
 
 func (c viewHook) ReadLinearizable(ctx context.Context, fn func(*fsm.State)) error {
-	return c.Cluster.ReadLinearizable(ctx, func(state *fsm.State) {
-		c.onView()
-		fn(state)
-	})
+	return c.Cluster.ReadLinearizable(ctx, func(state *fsm.State) { c.onView(); fn(state) })
+}
+
+func (c viewHook) ReadLinearizableForHost(ctx context.Context, fn func(*fsm.State)) error {
+	return c.Cluster.ReadLinearizableForHost(ctx, func(state *fsm.State) { c.onView(); fn(state) })
 }
 
 // mallory opens a stream in alice's name. Until the broker has verified whose it is, it must not count towards alice's

@@ -5,8 +5,8 @@ import "runtime"
 // streamsAtOnce is how many hosts' streams may be ahead of other work in Go's run queue.
 const streamsAtOnce = 32
 
-// streamTurns keeps hosts' streams from filling the run queue. One event or one answer from the leader wakes thousands
-// of them. Go has no priorities, so Raft would wait behind them all, and the leader would lose its lease.
+// streamTurns keeps hosts' streams from filling the run queue. One event can wake thousands of them.
+// Go has no priorities, so Raft would wait behind them all, and the leader would lose its lease.
 // A garbage collection makes that worse, because each goroutine must do a share of it before it can allocate.
 type streamTurns chan struct{}
 
