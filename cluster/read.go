@@ -39,7 +39,7 @@ func (n *Node) ReadLinearizable(ctx context.Context, fn func(*fsm.State)) error 
 
 // ReadLinearizableForHost is ReadLinearizable for the streams of hosts, of which thousands read at the same moment. They
 // have their own queue, so that no other read waits behind them. Time in that queue does not count towards readTimeout,
-// because hosts that reconnect would only add to the load.
+// because hosts that reconnect would only add to the load. Without a leader, a read can therefore take twice as long to fail.
 func (n *Node) ReadLinearizableForHost(ctx context.Context, fn func(*fsm.State)) error {
 	_, err := n.hostsIndex.wait(ctx)
 	return n.showState(err, fn)

@@ -52,10 +52,18 @@ func TestAnIsolatedBrokerShowsHostsNothing(t *testing.T) {
 		r.File(leader)
 		isolate(r, leader, true)
 		defer isolate(r, leader, false)
-		err := r.Node(leader).ReadLinearizableForHost(t.Context(), func(*fsm.State) { t.Error("it shows a state") })
-		if broker.KindOf(err) != broker.Unavailable {
-			t.Errorf("got %v", err)
+		var hosts sync.WaitGroup
+		for range 2 { // the second arrives during the question of the first
+			hosts.Go(func() {
+				start := time.Now() // on the virtual clock
+				err := r.Node(leader).ReadLinearizableForHost(t.Context(), func(*fsm.State) { t.Error("it shows a state") })
+				if took := time.Since(start); broker.KindOf(err) != broker.Unavailable || took > 6*time.Second {
+					t.Errorf("after %s: %v", took, err)
+				}
+			})
+			synctest.Wait()
 		}
+		hosts.Wait()
 	})
 }
 
@@ -88,7 +96,11 @@ func TestRaftDoesNotWaitBehindAllHosts(t *testing.T) {
 		}
 		synctest.Wait()
 		isolate(r, leader, false)
-		<-begun
+		select {
+		case <-begun:
+		case <-time.After(time.Minute):
+			t.Fatal("no host was answered")
+		}
 		runtime.Gosched() // to the end of the run queue, like Raft when a message arrives
 		if n := answered.Load(); n > hosts/2 {
 			t.Errorf("%d of %d hosts went first", n, hosts)

@@ -80,8 +80,8 @@ func (c *Client) openStream(ctx context.Context, after *uint64,
 	return &Stream{body: response.Body, lines: bufio.NewReader(body), cancel: cancel, dead: dead, after: after}, nil
 }
 
-// frozenAfter is how long a host waits for the next byte of its stream. A running broker waits up to three seconds for a
-// leader when a beat is due, and then either sends the beat or ends the stream.
+// frozenAfter is how long a host waits for the next byte of its stream. When a beat is due, this leaves the broker
+// three seconds to reach a leader, which is enough for an election.
 const frozenAfter = (BeatEvery + 3) * time.Second
 
 // silenceLimit cancels a stream whose broker is frozen. It leaves time for a large frame on a slow link.

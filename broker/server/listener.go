@@ -135,7 +135,7 @@ func (q *queue) put(ctx context.Context, conn net.Conn) {
 	select {
 	case q.ready <- conn:
 		select {
-		case <-q.closed:
+		case <-q.closed: // Close may already have emptied the backlog
 			q.closeBacklog()
 		default:
 		}
@@ -156,7 +156,7 @@ func (q *queue) Accept() (net.Conn, error) {
 	}
 }
 
-// Close makes Accept fail. Connections that were accepted stay open.
+// Close makes Accept fail, and closes the backlog. Connections that were accepted stay open.
 func (q *queue) Close() error {
 	q.once.Do(func() { close(q.closed) })
 	q.closeBacklog()

@@ -38,7 +38,7 @@ type Cluster interface {
 	// ReadLinearizable calls fn with a state that has everything acknowledged before the call, or fails with
 	// Unavailable. fn must not keep the state.
 	ReadLinearizable(ctx context.Context, fn func(*fsm.State)) error
-	// ReadLinearizableForHost is ReadLinearizable for a host's stream. Other work goes first.
+	// ReadLinearizableForHost is ReadLinearizable in a separate queue for hosts' streams, where it may wait longer.
 	ReadLinearizableForHost(ctx context.Context, fn func(*fsm.State)) error
 	// ReadUnconfirmed is ReadLinearizable without the proof that this broker still leads. What it shows needs a commit
 	// to confirm it.

@@ -292,6 +292,37 @@ func (c viewHook) ReadLinearizableForHost(ctx context.Context, fn func(*fsm.Stat
 	return c.Cluster.ReadLinearizableForHost(ctx, func(state *fsm.State) { c.onView(); fn(state) })
 }
 
+// hostReads counts the reads that wait in the hosts' queue.
+type hostReads struct {
+	Cluster
+	count atomic.Int32
+}
+
+func (c *hostReads) ReadLinearizableForHost(ctx context.Context, fn func(*fsm.State)) error {
+	c.count.Add(1)
+	return c.Cluster.ReadLinearizableForHost(ctx, fn)
+}
+
+func TestOnlyHostsWaitInTheHostsQueue(t *testing.T) {
+	reads := &hostReads{}
+	s := newTestBroker(t, nil, func(server *Server, _ *Listener) { reads.Cluster, server.cluster = server.cluster, reads })
+	after := s.events() - 1
+	s.grant("alice", "web-deploy", "web1", brokertest.Key(t))
+	queued := func(client *api.Client) bool {
+		stream, err := client.Watch(t.Context(), &after)
+		s.must(err)
+		defer stream.Close()
+		s.frames(stream, 1)
+		return reads.count.Load() > 0
+	}
+	if queued(s.client(api.Config{Policy: s.deployment.Chain.Current(), Reader: s.reader("alice")})) {
+		t.Error("a user waits behind hosts")
+	}
+	if !queued(s.hostClient("web1")) {
+		t.Error("a host waits ahead of users")
+	}
+}
+
 // mallory opens a stream in alice's name. Until the broker has verified whose it is, it must not count towards alice's
 // few streams.
 func TestThreatForgedWatchCountsForNobody(t *testing.T) {

@@ -251,12 +251,12 @@ func (s checkedSink) Cancel() error {
 func (s checkedSink) finish(closeOrCancel func() error) error {
 	dir := filepath.Join(s.store.dir, s.ID())
 	state, err := os.OpenFile(filepath.Join(dir+unfinishedSuffix, snapshotState), os.O_WRONLY, 0)
-	if err != nil { // raft finishes a snapshot more than once
+	if err != nil { // usually because it is already closed or cancelled
 		return closeOrCancel()
 	}
 	defer state.Close()
 	err = closeOrCancel()
-	if _, missing := os.Lstat(dir); err != nil && errors.Is(missing, fs.ErrNotExist) {
+	if _, errStat := os.Lstat(dir); err != nil && errors.Is(errStat, fs.ErrNotExist) {
 		return errors.Join(err, state.Truncate(0))
 	}
 	return err

@@ -195,3 +195,28 @@ func TestAFailedSnapshotFreesItsSpaceAtOnce(t *testing.T) {
 		})
 	}
 }
+
+// Raft's Close can fail after it has moved the snapshot into place, for example when it syncs the directory.
+func TestALateErrorKeepsACompleteSnapshot(t *testing.T) {
+	kept, err := OpenSnapshots(t.TempDir(), &FailStop{}, t.Output())
+	if err != nil {
+		t.Fatal(err)
+	}
+	sink, err := kept.Create(1, 44, 5, raft.Configuration{}, 1, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := sink.Write([]byte("state")); err != nil {
+		t.Fatal(err)
+	}
+	checked := sink.(checkedSink)
+	err = checked.finish(func() error { return errors.Join(checked.SnapshotSink.Close(), syscall.EIO) })
+	if !errors.Is(err, syscall.EIO) {
+		t.Errorf("got %v", err)
+	}
+	_, state, err := kept.Open(sink.ID())
+	if err != nil {
+		t.Fatal(err)
+	}
+	state.Close()
+}
