@@ -24,9 +24,9 @@ type Alert struct {
 	Host     statement.HostName `json:"host,omitzero"`
 	Request  broker.RequestID   `json:"request,omitzero"`
 	Network  string             `json:"network,omitzero"`
-	Text     string             `json:"text"`           // may quote people and hosts
-	Next     string             `json:"next"`           // the command to type
-	Drill    bool               `json:"drill,omitzero"` // read it through IsDrill; clients before 0.4.0 refuse it
+	Text     string             `json:"text"`                     // may quote people and hosts
+	Next     string             `json:"next"`                     // the command to type
+	Drill    bool               `json:"drill,omitzero" since:"7"` // read it through IsDrill
 
 	AcknowledgedBy statement.Person `json:"acknowledged_by,omitzero"`
 	AlsoOn         string           `json:"also_on,omitzero"` // hosts that reported the same cause later; see Listed

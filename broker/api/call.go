@@ -145,7 +145,8 @@ func (c *Client) newRequest(ctx context.Context, address, method, pathAndQuery s
 }
 
 // readAnswer decodes an answer with status 200 into into (a *[]byte gets the body unchanged), and any other into a
-// *broker.Error.
+// *broker.Error. It ignores unknown fields, because the broker may be newer. Signed messages in the answer are still
+// bytes here, and are decoded strictly when they are verified.
 func readAnswer(response *http.Response, into any) error {
 	defer response.Body.Close()
 	limit := maxAnswer
@@ -166,7 +167,7 @@ func readAnswer(response *http.Response, into any) error {
 		*raw = data
 		return nil
 	}
-	if err := statement.DecodeStrict(data, into); err != nil {
+	if err := json.Unmarshal(data, into); err != nil {
 		return &broker.Error{Kind: broker.Invalid, Msg: "cannot parse the broker's answer", Hint: "update pim-ssh",
 			Err: err}
 	}

@@ -172,11 +172,11 @@ func TestAddressOverrideKeepsThePinnedKeys(t *testing.T) {
 // or report success.
 func TestHostileAnswersAreErrors(t *testing.T) {
 	for name, answer := range map[string]http.HandlerFunc{
-		"nothing":          answerWith(200, ""),
-		"no JSON":          answerWith(200, "<html>"),
-		"an unknown field": answerWith(200, `{"policies":[],"extra":1}`),
-		"trailing data":    answerWith(200, `{"policies":[]}{}`),
-		"another status":   answerWith(204, ""),
+		"nothing":        answerWith(200, ""),
+		"no JSON":        answerWith(200, "<html>"),
+		"a field twice":  answerWith(200, `{"policies":[],"policies":[]}`),
+		"trailing data":  answerWith(200, `{"policies":[]}{}`),
+		"another status": answerWith(204, ""),
 		"a redirect": func(w http.ResponseWriter, r *http.Request) {
 			http.Redirect(w, r, "https://127.0.0.1:1/", http.StatusFound)
 		},
@@ -201,13 +201,41 @@ func TestHostileAnswersAreErrors(t *testing.T) {
 	}
 }
 
+func TestUnknownFieldsOfANewerBrokerAreIgnored(t *testing.T) {
+	answering := func(status int, body string) *Client {
+		return newClient(t, Config{Policy: policyWith(newFakeBroker(t, answerWith(status, body)))})
+	}
+	t.Run("in an answer", func(t *testing.T) {
+		got, err := answering(200, `{"new":[1],"brokers":[{"new":{},"name":"b1"}]}`).Cluster(t.Context())
+		if err != nil || len(got.Brokers) != 1 || got.Brokers[0].Name != "b1" {
+			t.Errorf("got %+v, %v", got, err)
+		}
+	})
+	t.Run("in a refusal", func(t *testing.T) {
+		_, err := answering(403, `{"kind":"denied","message":"no","hint":"","new":1}`).Cluster(t.Context())
+		if broker.KindOf(err) != broker.Denied {
+			t.Errorf("got %v", err)
+		}
+	})
+	t.Run("in a revocation", func(t *testing.T) {
+		stream, err := answering(200, `{"index":1,"new":1,"ended":{"new":1,"how":"revoke"}}`+"\n").Watch(t.Context(), nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer stream.Close()
+		if frame, err := stream.Next(); err != nil || frame.Ended.How != broker.EndedByRevoke {
+			t.Errorf("got %+v, %v", frame, err)
+		}
+	})
+}
+
 // TestMalformedStreamsEnd reads frames that an attacker's broker made up.
 func TestMalformedStreamsEnd(t *testing.T) {
 	for name, body := range map[string]string{
 		"nothing":             "",
 		"half a line":         `{"beat":"2026-11-23T08:00:00Z"`,
 		"no JSON":             "beat\n",
-		"an unknown field":    `{"beat":"2026-11-23T08:00:00Z","grant":"root"}` + "\n",
+		"an unknown kind":     `{"index":1,"grant":"root"}` + "\n",
 		"a line without end":  strings.Repeat("x", MaxFrame+2),
 		"an empty frame":      "{}\n",
 		"a checkpoint alone":  `{"index":1,"checkpoint":"pim-ssh/"}` + "\n",

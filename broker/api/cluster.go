@@ -2,10 +2,7 @@ package api
 
 import (
 	"context"
-	"fmt"
 	"strconv"
-
-	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/policy"
@@ -72,11 +69,11 @@ type BrokerView struct {
 	Rules      int                             `json:"rules"`
 	Version    string                          `json:"version"`
 	DiskLow    bool                            `json:"low"`
-	DaysOfRoom *uint16                         `json:"days_of_room,omitzero"` // nil: not known yet
-	ClockAhead statement.Seconds               `json:"clock_ahead"`           // compared with the broker that answers
+	DaysOfRoom *uint16                         `json:"days_of_room,omitzero" since:"6"` // nil: not known yet
+	ClockAhead statement.Seconds               `json:"clock_ahead"`                     // compared with the broker that answers
 	RefusedBy  map[statement.BrokerName]string `json:"told,omitempty"`
-	First      uint64                          `json:"first,omitzero"`       // it holds the record from this event on
-	NotDropped string                          `json:"not_dropped,omitzero"` // why it holds events that are archived
+	First      uint64                          `json:"first,omitzero" since:"6"`       // it holds the record from this event on
+	NotDropped string                          `json:"not_dropped,omitzero" since:"6"` // why it holds events that are archived
 }
 
 // Cluster returns the status of all brokers, as one of them sees it, to operators, auditors and stewards.
@@ -86,19 +83,13 @@ func (c *Client) Cluster(ctx context.Context) (Cluster, error) {
 	return answer, err
 }
 
-// Status asks a broker for its status, and for the policies that it knows after a revision. Unknown members of the
-// answer are ignored, because brokers of two builds must be able to ask each other. An answer under another broker's
-// name is refused.
+// Status asks a broker for its status, and for the policies that it knows after a revision. An answer under another
+// broker's name is refused.
 func (p *Peers) Status(ctx context.Context, name statement.BrokerName, to policy.Broker, revision uint64) (PeerStatus,
 	error) {
-	var data []byte
-	if err := p.get(ctx, to, "/v1/peer/status?after="+strconv.FormatUint(revision, 10), &data); err != nil {
-		return PeerStatus{}, err
-	}
 	var answer PeerStatus
-	if err := json.Unmarshal(data, &answer); err != nil {
-		return PeerStatus{}, &broker.Error{Kind: broker.Invalid,
-			Msg: fmt.Sprintf("cannot decode the status of broker %s: %v", name, err), Err: err}
+	if err := p.get(ctx, to, "/v1/peer/status?after="+strconv.FormatUint(revision, 10), &answer); err != nil {
+		return PeerStatus{}, err
 	}
 	if answer.Name != name {
 		return PeerStatus{}, broker.Refusef(broker.Invalid, "check the brokers' addresses in the policy",

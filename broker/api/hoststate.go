@@ -111,7 +111,7 @@ const (
 )
 
 // HostStates asks a broker for the whole states of some hosts. Without names it returns those of all hosts, with only
-// the findings that refuse something or name an issuer. Unknown members are ignored: the broker may be a later build.
+// the findings that refuse something or name an issuer.
 func (p *Peers) HostStates(ctx context.Context, from policy.Broker, hosts []statement.HostName) ([]HeardState, error) {
 	path := "/v1/peer/host-states"
 	if len(hosts) > 0 {
@@ -121,13 +121,9 @@ func (p *Peers) HostStates(ctx context.Context, from policy.Broker, hosts []stat
 		}
 		path += "?hosts=" + strings.Join(names, ",")
 	}
-	var data []byte
-	if err := p.get(ctx, from, path, &data); err != nil {
-		return nil, err
-	}
 	var answer PeerHostStates
-	if err := json.Unmarshal(data, &answer); err != nil {
-		return nil, &broker.Error{Kind: broker.Invalid, Msg: "cannot decode the host states from the other broker: " + err.Error(), Err: err}
+	if err := p.get(ctx, from, path, &answer); err != nil {
+		return nil, err
 	}
 	return answer.Hosts, nil
 }

@@ -64,11 +64,11 @@ type Deliveries map[string]Delivery
 
 // Delivery is the cursor of one address. The leader moves it, and the other brokers copy it.
 type Delivery struct {
-	Since   statement.Time `json:"since"`            // when the address was added: nothing older is sent
-	Epoch   uint64         `json:"epoch"`            // to which the cursor belongs
-	Events  uint64         `json:"events"`           // that are dealt with
-	Alerts  int            `json:"alerts"`           // after the last of these
-	Reports int            `json:"reports,omitzero"` // of the next event, if that is a batch
+	Since   statement.Time `json:"since"`                      // when the address was added: nothing older is sent
+	Epoch   uint64         `json:"epoch"`                      // to which the cursor belongs
+	Events  uint64         `json:"events"`                     // that are dealt with
+	Alerts  int            `json:"alerts"`                     // after the last of these
+	Reports int            `json:"reports,omitzero" since:"6"` // of the next event, if that is a batch
 	Changes uint64         `json:"changes"`
 
 	Sent     uint64         `json:"sent"`
@@ -80,8 +80,8 @@ type Delivery struct {
 	Lost     uint64         `json:"lost"`               // how many messages were given up
 	GivenUp  []GivenUp      `json:"given_up,omitempty"` // the last of them
 
-	Ahead    *Ahead         `json:"ahead,omitzero"`
-	Reminded statement.Time `json:"reminded,omitzero"` // fallback approvers whose time came before this were told
+	Ahead    *Ahead         `json:"ahead,omitzero" since:"6"`
+	Reminded statement.Time `json:"reminded,omitzero" since:"6"` // fallback approvers whose time came before this were told
 }
 
 // Ahead says what was sent beyond a cursor, which stays before the oldest message that waits. Brokers of 0.2.0 are not

@@ -5,8 +5,9 @@ import (
 	"fmt"
 	"unicode/utf8"
 
+	"github.com/go-json-experiment/json"
+
 	"pim-ssh/broker"
-	"pim-ssh/broker/statement"
 )
 
 // ErrProvider is the cause of a refusal for lack of an identity provider's keys. Every broker would answer the same, so
@@ -33,7 +34,7 @@ func ProblemOf(err error) (status int, problem Problem) {
 // problem reads the body of an answer that is not 2xx.
 func problem(status int, data []byte) error {
 	var answer Problem
-	if err := statement.DecodeStrict(data, &answer); err != nil {
+	if err := json.Unmarshal(data, &answer); err != nil {
 		return &broker.Error{Kind: broker.Unavailable, Msg: fmt.Sprintf("the broker answered with HTTP status %d", status), Err: err}
 	}
 	kind := broker.Kind(answer.Kind)

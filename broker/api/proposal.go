@@ -11,7 +11,7 @@ type Proposals struct {
 	Rules   int           `json:"rules"` // in force; revisions can wait from rules 6 on
 	Waiting *ProposalView `json:"waiting,omitzero"`
 	// only for callers of rules 7, and only while the broker has the events
-	Current *RevisionTime `json:"current,omitzero"`
+	Current *RevisionTime `json:"current,omitzero" since:"7"`
 }
 
 // RevisionTime says when brokers first received a revision. It cannot be verified: a revision has no time of signing.

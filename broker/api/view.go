@@ -11,9 +11,9 @@ type Policies struct {
 	Policies []statement.Proof `json:"policies"`
 
 	// The next revision, while it waits for its delay. Callers that know only rules before 5 do not get it.
-	Announced *statement.Proof `json:"announced,omitzero"`
+	Announced *statement.Proof `json:"announced,omitzero" since:"5"`
 	// When it takes effect, if stewards signed it. Callers that know only rules before 7 do not get it.
-	AnnouncedFrom statement.Time `json:"announced_from,omitzero"`
+	AnnouncedFrom statement.Time `json:"announced_from,omitzero" since:"7"`
 }
 
 // Answer answers POST /v1/statements: the statement's index in the log, and the request and grant that it made or
@@ -24,7 +24,7 @@ type Answer struct {
 	Grant   *broker.GrantID  `json:"grant"` // null when there is none
 
 	// Granted has the certificates that a request or a certificate statement made. Clients of 0.1.0 do not get it.
-	Granted *GrantView `json:"granted,omitzero"`
+	Granted *GrantView `json:"granted,omitzero" since:"5"`
 }
 
 // Problem is the body of every answer that is not a 2xx.
@@ -49,7 +49,7 @@ type Whoami struct {
 	Keys       []statement.Key      `json:"keys"`
 	Factor     FactorView           `json:"factor,omitzero"`
 	// brokers of the policy that the person's seed is not sealed to; only for callers that know rules 6
-	SeedUnreadableBy []statement.BrokerName `json:"seed_unreadable_by,omitempty"`
+	SeedUnreadableBy []statement.BrokerName `json:"seed_unreadable_by,omitempty" since:"6"`
 	SignIn           *policy.SignIn         `json:"sign_in,omitzero"` // of the caller's session
 
 	// When the caller's open windows of admin roles end.
@@ -177,7 +177,7 @@ type EntryView struct {
 	Drill  string             `json:"drill,omitzero"` // d-N, if it belongs to an announced drill
 
 	// LeftArchived says that the session is over, but that only the archive has the report of its end.
-	LeftArchived bool `json:"left_archived,omitzero"`
+	LeftArchived bool `json:"left_archived,omitzero" since:"7"`
 }
 
 // BlockedKeys answers GET /v1/blocked-keys.
@@ -187,9 +187,9 @@ type BlockedKeys struct {
 
 // Activity answers GET /v1/activity/{id}.
 type Activity struct {
-	Reports  []statement.Proof `json:"reports"`           // statement.Report.Each yields the reports in a batch
-	After    uint64            `json:"after,omitzero"`    // the record was read up to this event only: ask again with it
-	Archived bool              `json:"archived,omitzero"` // the request is older than this broker's part of the record
+	Reports  []statement.Proof `json:"reports"`                     // statement.Report.Each yields the reports in a batch
+	After    uint64            `json:"after,omitzero"`              // the record was read up to this event only: ask again with it
+	Archived bool              `json:"archived,omitzero" since:"6"` // the request is older than this broker's part of the record
 }
 
 // Unready answers GET /v1/unready/{id}.
@@ -199,7 +199,7 @@ type Unready struct {
 	// those that would refuse the grant. Callers that know only rules before 6 get them among Findings
 	Refusing []HostRefusal `json:"refusing,omitempty"`
 	// those whose disk is full, read-only or hung, which refuses nothing; only for callers that know rules 7
-	FailingDisks []HostRefusal `json:"failing_disks,omitempty"`
+	FailingDisks []HostRefusal `json:"failing_disks,omitempty" since:"7"`
 }
 
 // Renewals answers GET /v1/renewals: requests for a later end of an eligibility that no policy has answered, the oldest
@@ -277,7 +277,7 @@ type HostView struct {
 	Readiness         *broker.Readiness  `json:"readiness,omitempty"` // without items the host is ready
 	StandingPrivilege *broker.LastReport `json:"standing,omitempty"`
 	// Until then the host is at its daily ceiling of reports. For the same users, and only for callers of rules 7.
-	CeilingUntil statement.Time `json:"ceiling_until,omitzero"`
+	CeilingUntil statement.Time `json:"ceiling_until,omitzero" since:"7"`
 }
 
 // HostReports answers GET /v1/standing: some hosts, sorted by name.

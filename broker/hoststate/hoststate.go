@@ -22,7 +22,7 @@ type State struct {
 	Findings []Finding `json:"conditions,omitempty"`
 	More     int       `json:"more,omitzero"` // how many findings were left out
 
-	Tally *statement.Proof `json:"tally,omitzero"` // a signed Tally; hosts up to 0.3.0 send none
+	Tally *statement.Proof `json:"tally,omitzero" since:"7"` // a signed Tally; hosts up to 0.3.0 send none
 }
 
 // Finding is one thing that is wrong on a host, with the next step. If Refuses is empty, grants work in spite of it.

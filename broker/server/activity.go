@@ -64,7 +64,7 @@ func (s *Server) activityForOlderClient(rules int, id broker.GrantID, after, fir
 			"some of the activity is stored in a newer format or in the archive, which this version cannot read; update pim-ssh")
 	}
 	page, err := s.readActivity(id, max(after&^afterOmission+1, first)-1, false)
-	page.Archived = isArchived && rules >= 6
+	page.Archived = isArchived
 	isPartial := isArchived && rules < 6 || after&afterOmission != 0
 	page.Reports = slices.DeleteFunc(page.Reports, func(p statement.Proof) bool {
 		r := summary.Body[statement.Report](p)

@@ -49,7 +49,7 @@ func (s *Server) entries(w http.ResponseWriter, r *http.Request) (any, error) {
 			if view.Left, err = s.reportUnlessArchived(e.Left); err != nil {
 				return nil, err
 			}
-			view.LeftArchived = view.Left == nil && knownRules(r) >= 7 // older clients refuse the field
+			view.LeftArchived = view.Left == nil
 		}
 		answer.Entries = append(answer.Entries, view)
 	}

@@ -100,12 +100,6 @@ func (s *Server) clusterStatus(w http.ResponseWriter, r *http.Request) (any, err
 	answer := api.Cluster{AnsweredBy: self.Name, Leader: s.leader(r.Context(), self.Name, all.chain), Rules: all.rules,
 		Epoch: all.epoch, Events: all.events, Brokers: all.brokerViews(s.member.Seats())}
 	s.askAll(r.Context(), all, self, answer.Brokers)
-	if knownRules(r) < 6 { // such a client refuses members that it does not know
-		for i := range answer.Brokers {
-			view := &answer.Brokers[i]
-			view.First, view.NotDropped, view.DaysOfRoom = 0, "", nil
-		}
-	}
 	return answer, nil
 }
 

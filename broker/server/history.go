@@ -84,7 +84,7 @@ func (s *Server) alerts(_ http.ResponseWriter, r *http.Request) (any, error) {
 				return
 			}
 			if a.AcknowledgedBy == "" || query.Get("all") == "true" {
-				a.Drill = a.IsDrill() && knownRules(r) >= 7 // older clients refuse members that they do not know
+				a.Drill = a.IsDrill()
 				page.Alerts = append(page.Alerts, a.Listed())
 			}
 		}
@@ -130,22 +130,9 @@ func (s *Server) leadersDeliveries(w http.ResponseWriter, r *http.Request) (any,
 	if passed, err := s.forward(w, r, nil); passed || err != nil {
 		return nil, err
 	}
-	return s.read(func(a personRead) (any, error) { return s.deliveriesFor(r), operatorOrAuditor(a) })(w, r)
+	return s.read(func(a personRead) (any, error) { return s.deliveries(), operatorOrAuditor(a) })(w, r)
 }
 
 func (s *Server) peerDeliveries(_ http.ResponseWriter, r *http.Request) (any, error) {
-	return s.deliveriesFor(r), s.checkPeer(r)
-}
-
-// deliveriesFor returns the cursors without the members that a caller of 0.2.0 would refuse.
-func (s *Server) deliveriesFor(r *http.Request) api.Deliveries {
-	if knownRules(r) >= 6 {
-		return s.deliveries()
-	}
-	plain := api.Deliveries{}
-	for name, d := range s.deliveries() {
-		d.Reports, d.Ahead, d.Reminded = 0, nil, 0
-		plain[name] = d
-	}
-	return plain
+	return s.deliveries(), s.checkPeer(r)
 }

@@ -76,7 +76,7 @@ func (s *Server) describeHosts(hosts []*fsm.EnrolledHost, seesAll bool) (views [
 
 // addCeilings marks the hosts that are at their daily ceiling. It takes the state's lock again, for one page of hosts.
 func (s *Server) addCeilings(r *http.Request, seesAll bool, views []api.HostView) error {
-	if !seesAll || knownRules(r) < 7 || len(views) == 0 {
+	if !seesAll || len(views) == 0 {
 		return nil
 	}
 	now := s.now()

@@ -47,9 +47,7 @@ func (h *hostReader) checkAccess(state *fsm.State) error {
 			enrolled.Name)
 	}
 	h.host, h.rules = enrolled.Name, state.Rules()
-	if h.knownRules >= 7 {
-		h.ceilingUntil = state.CeilingUntil(h.host, h.now())
-	}
+	h.ceilingUntil = state.CeilingUntil(h.host, h.now())
 	if h.lastSeen != nil {
 		h.lastSeen.set(h.host, h.now())
 	}
@@ -112,7 +110,7 @@ func (h *hostReader) openingFrames(state *fsm.State, policies []statement.Proof,
 			frames = append(frames, api.Frame{Dossier: &r.Dossier})
 		case r.State == broker.StateWithdrawn || r.State == broker.StateExpired && r.Dossier.Ended != nil &&
 			r.Dossier.Ended.How == broker.EndedByRevoke:
-			frames = append(frames, api.Frame{Ended: h.endedOf(r)})
+			frames = append(frames, api.Frame{Ended: endedOf(r)})
 		}
 	}
 	return frames
@@ -236,17 +234,15 @@ func (h *hostReader) ended(state *fsm.State, stem broker.Stem) (api.Frame, bool)
 	if !held || !state.Concerns(r, h.host) {
 		return api.Frame{}, false
 	}
-	return api.Frame{Ended: h.endedOf(r)}, true
+	return api.Frame{Ended: endedOf(r)}, true
 }
 
 // endedOf is the frame for a request that was withdrawn, or whose grant was ended.
-func (h *hostReader) endedOf(r fsm.Request) *api.EndedFrame {
+func endedOf(r fsm.Request) *api.EndedFrame {
 	frame := &api.EndedFrame{Request: r.Dossier.Request.Hash(), How: broker.EndedByWithdraw, At: r.ClosedAt}
 	if r.Dossier.Ended != nil {
 		frame.How, frame.At = r.Dossier.Ended.How, r.Dossier.Ended.At
 	}
-	if h.knownRules >= 6 {
-		frame.Span = broker.SpanOf(r.Body)
-	}
+	frame.Span = broker.SpanOf(r.Body)
 	return frame
 }

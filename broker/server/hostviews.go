@@ -171,17 +171,7 @@ func (s *Server) hostStatesAnswer(w http.ResponseWriter, r *http.Request) (any, 
 	}
 	hosts := slices.Collect(wanted)
 	g := s.gather(r.Context(), doc, hosts, len(names) == 1)
-	return api.HostStates{Hosts: forRules(g.views(hosts), knownRules(r))}, nil
-}
-
-// forRules removes the tallies for a client that does not know them.
-func forRules(views []api.HostStateView, rules int) []api.HostStateView {
-	for i := range views {
-		if rules < 7 {
-			views[i].State.Tally = nil
-		}
-	}
-	return views
+	return api.HostStates{Hosts: g.views(hosts)}, nil
 }
 
 // unready answers GET /v1/unready/{id}.
@@ -208,7 +198,7 @@ func (s *Server) unready(w http.ResponseWriter, r *http.Request) (any, error) {
 			view.State = hoststate.FromReport(*h.Readiness, doc.V)
 		}
 		addUnready(&answer, h.Name, view.State, role, knownRules(r) >= 6)
-		if i := slices.IndexFunc(view.State.Findings, hoststate.Finding.IsAboutDisk); i >= 0 && knownRules(r) >= 7 {
+		if i := slices.IndexFunc(view.State.Findings, hoststate.Finding.IsAboutDisk); i >= 0 {
 			c := view.State.Findings[i]
 			answer.FailingDisks = append(answer.FailingDisks, api.HostRefusal{Host: h.Name, What: c.What, Next: c.Next})
 		}

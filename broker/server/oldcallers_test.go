@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/go-json-experiment/json"
+
 	"pim-ssh/broker/api"
 )
 
@@ -50,5 +52,24 @@ func TestCallersOfRules5GetNoLaterMembers(t *testing.T) {
 	defer peers.Close()
 	if got, err := peers.Deliveries(t.Context(), s.deployment.Chain.Current().Brokers["b1"]); err != nil || got["a"].Ahead == nil {
 		t.Errorf("a broker of this build got %+v, %v", got, err)
+	}
+}
+
+func TestNewerFieldsAreLeftOutAtAnyDepthOfACopy(t *testing.T) {
+	type item struct {
+		Old []byte `json:"old"`
+		Six int    `json:"six,omitzero" since:"6"`
+	}
+	var answer any = map[string][]*item{"a": {{Old: []byte("old"), Six: 6}, nil}}
+	for _, c := range []struct {
+		rules int
+		want  string
+	}{
+		{5, `{"a":[{"old":"b2xk"},null]}`},
+		{6, `{"a":[{"old":"b2xk","six":6},null]}`}, // the call before must not have changed the answer
+	} {
+		if got, err := json.Marshal(forRules(answer, c.rules)); err != nil || string(got) != c.want {
+			t.Errorf("rules %d: got %s, %v, want %s", c.rules, got, err, c.want)
+		}
 	}
 }

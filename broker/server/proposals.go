@@ -12,7 +12,7 @@ import (
 func (s *Server) proposals(w http.ResponseWriter, r *http.Request) (any, error) {
 	read, err := s.read(waitingProposal)(w, r)
 	answer, is := read.(api.Proposals)
-	if err != nil || !is || knownRules(r) < 7 {
+	if err != nil || !is {
 		return read, err
 	}
 	if s.updateHistory(r.Context()) == nil { // stewards can sign without it

@@ -9,7 +9,6 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -73,24 +72,14 @@ func (s *Server) policy(w http.ResponseWriter, r *http.Request) (any, error) {
 	if knownRules(r) >= 6 { // older clients do not ask for the rest
 		answer.Policies = firstPage(answer.Policies, func(p statement.Proof) int { return len(p.Payload) })
 	}
-	if is && knownRules(r) >= 5 {
+	if is {
 		answer.Announced = &announced.Proof
 	}
-	if len(announced.Stewards) > 0 && knownRules(r) >= 7 {
+	if len(announced.Stewards) > 0 {
 		answer.AnnouncedFrom = announced.From
 	}
-	s.logFailure(r, s.writePolicies(w, answer))
+	s.logFailure(r, s.writePolicies(w, forRules(answer, knownRules(r))))
 	return nil, nil
-}
-
-// knownRules is the newest rules that the caller's build knows by its own word: 0.1.0 cannot read what came with later
-// ones.
-func knownRules(r *http.Request) int {
-	rules, err := strconv.Atoi(r.Header.Get(api.HeaderRules))
-	if err != nil {
-		return 0
-	}
-	return rules
 }
 
 // writePolicies writes api.Policies one revision at a time: anybody may ask for all revisions, and read slowly.
@@ -156,7 +145,7 @@ func whoami(a personRead) (any, error) {
 		sealed, locked = nil, 0
 	}
 	who.Factor.Enrolled = len(sealed) > 0
-	if who.Factor.Enrolled && knownRules(a.request) >= event.ResealRules {
+	if who.Factor.Enrolled {
 		who.SeedUnreadableBy = recipientsOf(a.doc).lacking(sealed)
 	}
 	if a.now < locked {

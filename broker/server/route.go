@@ -36,7 +36,7 @@ func (g checkedRoute) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		g.server.logFailure(r, err)
 		answerError(w, err)
 	case answer != nil:
-		g.server.logFailure(r, answerWith(w, http.StatusOK, answer))
+		g.server.logFailure(r, answerWith(w, http.StatusOK, forRules(answer, knownRules(r))))
 	}
 }
 

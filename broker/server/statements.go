@@ -92,7 +92,7 @@ func (s *Server) statements(w http.ResponseWriter, r *http.Request) (any, error)
 		answer.Grant = &outcome.Grant
 	}
 	byHolder := command.Kind == fsm.FileRequest || command.Kind == fsm.IssueCertificate
-	if byHolder && outcome.isNew && knownRules(r) >= 5 {
+	if byHolder && outcome.isNew {
 		answer.Granted = s.granted(r.Context(), outcome.Outcome)
 	}
 	return answer, nil

@@ -136,7 +136,7 @@ func (s *Server) serveStream(w http.ResponseWriter, r *http.Request, who streamR
 	if err != nil {
 		return err
 	}
-	st := &stream{server: s, reader: who, out: w, control: http.NewResponseController(w)}
+	st := &stream{server: s, reader: who, out: w, control: http.NewResponseController(w), knownRules: knownRules(r)}
 	opening, err := st.authorise(r.Context(), after, given)
 	if err != nil {
 		return err
@@ -205,6 +205,8 @@ type stream struct {
 	turns    streamTurns     // nil for people
 	lastView stateView
 	sentView stateView // the newest one whose events have all been sent
+
+	knownRules int // the newest rules that the reader's build knows
 }
 
 // authorise checks that the reader may read, and finds out where the stream begins and with which frames. Until it
@@ -387,7 +389,7 @@ func indexOf(index uint64) *uint64 { return &index }
 // write sends frames, one a line. A reader that does not take them in time is disconnected.
 func (st *stream) write(frames []api.Frame) error {
 	for _, frame := range frames {
-		line, err := st.server.encoded.frame(frame)
+		line, err := st.server.encoded.frame(forRules(frame, st.knownRules))
 		if err != nil {
 			return err
 		}

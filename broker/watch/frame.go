@@ -10,6 +10,7 @@ import (
 	"net/netip"
 	"time"
 
+	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
 
 	"pim-ssh/broker"
@@ -58,8 +59,8 @@ type Frame struct {
 	Checkpoint string `json:"checkpoint,omitzero"`
 	// with a host's beat: those in force. Hosts of 0.1.0 send reports only after they got them
 	Rules int `json:"rules,omitzero"`
-	// with a host's beat: until then the host is at its daily ceiling of reports. Hosts before 0.4.0 do not get it.
-	CeilingUntil statement.Time `json:"ceiling_until,omitzero"`
+	// with a host's beat: until then the host is at its daily ceiling of reports.
+	CeilingUntil statement.Time `json:"ceiling_until,omitzero" since:"7"`
 }
 
 // EndedFrame is the end of a grant on this host. Nobody but the broker signs it, but it can only take access away.
@@ -68,8 +69,8 @@ type EndedFrame struct {
 	How     broker.EndedHow `json:"how"`
 	At      statement.Time  `json:"at"`
 
-	// Span tells the host how long to keep the tombstone. Hosts before 0.3.0 do not get it.
-	Span broker.RequestSpan `json:"span,omitzero"`
+	// Span tells the host how long to keep the tombstone.
+	Span broker.RequestSpan `json:"span,omitzero" since:"6"`
 }
 
 // BlocksFrame has blocks and lifts, in the order of the record. A stream brings the newest statement about every key
@@ -97,11 +98,14 @@ type BadFrame struct {
 func (b *BadFrame) Error() string { return b.Err.Error() }
 
 // Parse decodes one line, without its newline. Its error wraps a *BadFrame.
+//
+// It ignores unknown fields, because the broker may be newer. A frame with no known content is still an error: it might
+// end a grant, so the host must not carry on as if it were up to date.
 func Parse(line []byte) (Frame, error) {
 	var frame Frame
 	err := errors.New("the frame is too large")
 	if len(line) < MaxFrame {
-		err = statement.DecodeStrict(line, &frame)
+		err = json.Unmarshal(line, &frame)
 	}
 	if err == nil && !frame.valid() {
 		err = errors.New("the frame must have exactly one kind of content")

@@ -245,8 +245,8 @@ func always(status int, body string) http.HandlerFunc {
 var wrongAnswers = []wrongAnswer{
 	{"somebody with another key in the broker's place", false, nil, "the broker's key is not in the policy"},
 	{"a stream of words", true, always(http.StatusOK, "granted: everything\n"), skippedFrame + "invalid character 'g'"},
-	{"a frame with a word too many", true, always(http.StatusOK, `{"beat":"2026-01-01T00:00:00Z","grant":"root"}`+"\n"),
-		skippedFrame + "unknown object member name"},
+	{"a frame of an unknown kind", true, always(http.StatusOK, `{"grant":"root"}`+"\n"),
+		skippedFrame + "the frame must have exactly one kind of content"},
 	{"a line without end", true, always(http.StatusOK, string(bytes.Repeat([]byte("x"), api.MaxFrame+1))),
 		"frame too large"},
 	{"a redirect", true, func(w http.ResponseWriter, r *http.Request) {
