@@ -12,6 +12,7 @@ import (
 	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/backoff"
 	"pim-ssh/broker/invite"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -48,12 +49,22 @@ type InvitedBroker struct {
 	line invite.Line
 }
 
+// reopenTime is how long MeetBroker keeps trying. A broker that has just got its policy closes its port and opens it again.
+const reopenTime = 2 * time.Second
+
 // MeetBroker asks the broker at a line's address who it is, and verifies the answer against the line. It sends nothing
 // secret.
 func MeetBroker(ctx context.Context, line invite.Line) (*InvitedBroker, error) {
 	anyKey := &tls.Config{MinVersion: tls.VersionTLS13, NextProtos: []string{ProtocolHTTP}, InsecureSkipVerify: true}
 	b := &InvitedBroker{line: line}
-	response, err := b.send(ctx, anyKey, http.MethodGet, nil, http.Header{}, answerTimeout)
+	ask := func() (*http.Response, error) {
+		return b.send(ctx, anyKey, http.MethodGet, nil, http.Header{}, answerTimeout)
+	}
+	giveUpAt := time.Now().Add(reopenTime)
+	response, err := ask()
+	for errors.Is(err, ErrNewBrokerDown) && time.Now().Before(giveUpAt) && backoff.Sleep(ctx, firstPause) {
+		response, err = ask()
+	}
 	if err != nil {
 		return nil, err
 	}
