@@ -10,7 +10,7 @@ import (
 type Proposals struct {
 	Rules   int           `json:"rules"` // in force; revisions can wait from rules 6 on
 	Waiting *ProposalView `json:"waiting,omitzero"`
-	// only for callers of rules 7, and only while the broker has the events
+	// only while the broker has the events
 	Current *RevisionTime `json:"current,omitzero" since:"7"`
 }
 

@@ -10,9 +10,9 @@ import (
 type Policies struct {
 	Policies []statement.Proof `json:"policies"`
 
-	// The next revision, while it waits for its delay. Callers that know only rules before 5 do not get it.
+	// The next revision, while it waits for its delay.
 	Announced *statement.Proof `json:"announced,omitzero" since:"5"`
-	// When it takes effect, if stewards signed it. Callers that know only rules before 7 do not get it.
+	// When it takes effect, if stewards signed it.
 	AnnouncedFrom statement.Time `json:"announced_from,omitzero" since:"7"`
 }
 
@@ -23,7 +23,7 @@ type Answer struct {
 	Request broker.RequestID `json:"request,omitzero"`
 	Grant   *broker.GrantID  `json:"grant"` // null when there is none
 
-	// Granted has the certificates that a request or a certificate statement made. Clients of 0.1.0 do not get it.
+	// Granted has the certificates that a request or a certificate statement made.
 	Granted *GrantView `json:"granted,omitzero" since:"5"`
 }
 
@@ -48,7 +48,7 @@ type Whoami struct {
 	Auditor    bool                 `json:"auditor"`
 	Keys       []statement.Key      `json:"keys"`
 	Factor     FactorView           `json:"factor,omitzero"`
-	// brokers of the policy that the person's seed is not sealed to; only for callers that know rules 6
+	// brokers of the policy that the person's seed is not sealed to
 	SeedUnreadableBy []statement.BrokerName `json:"seed_unreadable_by,omitempty" since:"6"`
 	SignIn           *policy.SignIn         `json:"sign_in,omitzero"` // of the caller's session
 
@@ -198,7 +198,7 @@ type Unready struct {
 	Findings  []statement.HostName `json:"findings"` // of those that enforce
 	// those that would refuse the grant. Callers that know only rules before 6 get them among Findings
 	Refusing []HostRefusal `json:"refusing,omitempty"`
-	// those whose disk is full, read-only or hung, which refuses nothing; only for callers that know rules 7
+	// those whose disk is full, read-only or hung, which refuses nothing
 	FailingDisks []HostRefusal `json:"failing_disks,omitempty" since:"7"`
 }
 
@@ -276,7 +276,7 @@ type HostView struct {
 	// For operators, auditors and stewards; left out until the host has reported them.
 	Readiness         *broker.Readiness  `json:"readiness,omitempty"` // without items the host is ready
 	StandingPrivilege *broker.LastReport `json:"standing,omitempty"`
-	// Until then the host is at its daily ceiling of reports. For the same users, and only for callers of rules 7.
+	// Until then the host is at its daily ceiling of reports. For the same users.
 	CeilingUntil statement.Time `json:"ceiling_until,omitzero" since:"7"`
 }
 

@@ -4,9 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/event"
-	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -40,11 +38,9 @@ func TestOperatorsAndTheHostLearnThatItIsAtItsCeiling(t *testing.T) {
 			t.Errorf("the heartbeat of %s has %d: %v", name, frame.CeilingUntil, err)
 		}
 	}
-	identity, err := statement.KeyOfPublic(s.hosts["db1"].Public())
-	s.must(err)
-	released := &hostReader{identity: identity, now: brokertest.Now, knownRules: 6}
-	s.must(s.node.ReadLinearizable(t.Context(), func(state *fsm.State) { err = released.checkAccess(state) }))
-	if err != nil || released.ceilingUntil != 0 {
-		t.Errorf("a host of 0.3.0 would get a heartbeat that it cannot read: %v", err)
+	for _, frame := range s.openingFramesFor(6) {
+		if frame.CeilingUntil != 0 {
+			t.Error("a host of 0.3.0 got a heartbeat that it cannot read")
+		}
 	}
 }

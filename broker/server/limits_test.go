@@ -11,7 +11,6 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/brokertest"
-	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/server/ratelimit"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/statement/signtest"
@@ -134,10 +133,8 @@ func TestOnlyNewHostsGetTheSpanOfAnEndedRequest(t *testing.T) {
 	s.mustSubmit(s.deployment.Sign(statement.End{Head: s.deployment.Head(statement.KindEnd, "alice"),
 		Request: string(id), How: statement.Withdraw}, "alice"))
 	for rules, want := range map[int]broker.RequestSpan{5: {}, 6: broker.Dossier{Request: asked}.Span()} {
-		var frame api.Frame
-		s.must(s.node.ReadLinearizable(t.Context(), func(state *fsm.State) {
-			frame, _ = (&hostReader{host: "db1", knownRules: rules}).ended(state, id.Stem())
-		}))
+		frames := s.openingFramesFor(rules)
+		frame := frames[len(frames)-2] // the last one before the heartbeat
 		if frame.Ended.Span != want || (rules == 6) != (want.Person == "alice") {
 			t.Errorf("rules %d: %+v, want %+v", rules, frame.Ended.Span, want)
 		}

@@ -4,12 +4,15 @@ import (
 	"crypto/rand"
 	"net/http"
 	"net/http/httptest"
+	"strconv"
 	"strings"
 	"testing"
 
 	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
 
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/statement"
 )
 
 // roomyMember has run for long enough to know its disk's room.
@@ -70,6 +73,30 @@ func TestNewerFieldsAreLeftOutAtAnyDepthOfACopy(t *testing.T) {
 	} {
 		if got, err := json.Marshal(forRules(answer, c.rules)); err != nil || string(got) != c.want {
 			t.Errorf("rules %d: got %s, %v, want %s", c.rules, got, err, c.want)
+		}
+	}
+}
+
+// openingFramesFor returns what db1 gets on a new stream, up to the first heartbeat, if it knows only these rules.
+func (s *testBroker) openingFramesFor(rules int) (frames []api.Frame) {
+	s.t.Helper()
+	own, err := api.SelfSigned(rand.Reader, s.hosts["db1"])
+	s.must(err)
+	pins := []statement.Key{s.deployment.Chain.Current().Brokers["b1"].Identity}
+	transport := &http.Transport{TLSClientConfig: api.ClientTLS(api.ProtocolHTTP, pins, &own)}
+	request, err := http.NewRequestWithContext(s.t.Context(), http.MethodGet, "https://"+s.address+"/v1/watch?after=0", nil)
+	s.must(err)
+	request.Header.Set(api.HeaderRules, strconv.Itoa(rules))
+	response, err := transport.RoundTrip(request)
+	s.must(err)
+	defer response.Body.Close()
+	lines := jsontext.NewDecoder(response.Body)
+	for {
+		var frame api.Frame
+		s.must(json.UnmarshalDecode(lines, &frame))
+		frames = append(frames, frame)
+		if frame.Beat != 0 {
+			return frames
 		}
 	}
 }

@@ -130,9 +130,9 @@ func TestHostileBrokersDossierIsRefused(t *testing.T) {
 		"a request mallory signed as alice": {func(o *hostileBroker, honest broker.Dossier) any {
 			return o.view(broker.Dossier{Request: o.sign(o.body(honest.Request), o.keys["mallory"])})
 		}, "failed verification"},
-		"a field this program does not know": {func(o *hostileBroker, honest broker.Dossier) any {
+		"an unknown field instead of the signed request": {func(o *hostileBroker, honest broker.Dossier) any {
 			return map[string]any{"id": honest.Stem().Request(), "note": "approve me"}
-		}, "cannot parse the broker's answer"},
+		}, "failed verification"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			o := startHostileBroker(t, listedIdentity)
@@ -311,6 +311,7 @@ func TestHostileBrokerCannotWidenLabels(t *testing.T) {
 
 // The wait does not end with a certificate when no approver has approved.
 func TestHostileBrokerCannotInventAGrant(t *testing.T) {
+	t.Parallel()
 	for name, deciders := range map[string][]statement.Person{
 		"nobody decided": nil, "mallory decided": {"mallory"}, "alice decided herself": {"alice"},
 	} {
