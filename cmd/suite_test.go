@@ -1,3 +1,5 @@
+//go:build root && slow
+
 package cmd
 
 import (
@@ -20,10 +22,18 @@ func TestSuiteFailsUnlessAllTestsPass(t *testing.T) {
 		"Passes|Skips": {1, "1 passed, 0 failed, 1 skipped"},
 		"Nothing":      {1, "0 passed, 0 failed, 0 skipped"},
 	} {
-		suite := exec.Command("../.ci/suite", "-vet=off -run "+tests+" ./testdata/outcomes")
+		suite := exec.Command("../.ci/suite", "-run "+tests+" ./testdata/outcomes")
 		out, _ := suite.CombinedOutput()
 		if suite.ProcessState.ExitCode() != want.exit || !strings.HasSuffix(string(out), want.last+"\n") {
 			t.Errorf("%s: exit %d, want %d and %q:\n%s", tests, suite.ProcessState.ExitCode(), want.exit, want.last, out)
 		}
+	}
+}
+
+func TestSuiteFailsIfOneCallSelectsNoTest(t *testing.T) {
+	suite := exec.Command(".ci/suite", "-run Passes ./cmd/testdata/outcomes", "-only slow -tags slow ./cmd/testdata/outcomes")
+	suite.Dir = ".."
+	if out, err := suite.CombinedOutput(); err == nil || !strings.Contains(string(out), "no test passed in: -only slow") {
+		t.Errorf("%v:\n%s", err, out)
 	}
 }

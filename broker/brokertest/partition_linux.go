@@ -12,15 +12,11 @@ import (
 )
 
 // Partition runs a shell command that mounts a file system at $AT, where only this test sees it, and returns the
-// directory. It is gone with the process that mounted it, which dies with the test.
+// directory. It is gone with the process that mounted it, which dies with the test. It needs root.
 func Partition(t testing.TB, mount string) string {
 	t.Helper()
 	at := t.TempDir()
-	flags := "-m"
-	if os.Geteuid() != 0 {
-		flags = "-Urm"
-	}
-	holder := exec.Command("unshare", flags, "sh", "-ec", mount+`; echo mounted; exec sleep 600`)
+	holder := exec.Command("unshare", "-m", "sh", "-ec", mount+`; echo mounted; exec sleep 600`)
 	holder.Env = append(os.Environ(), "AT="+at, "IMAGE="+filepath.Join(t.TempDir(), "image"))
 	holder.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	holder.Stderr = os.Stderr

@@ -10,6 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/brokertest/soak"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -425,7 +426,7 @@ func (dep *deployment) recordAndState() map[string][]byte {
 func TestReplayFromAnySnapshotGivesTheSameState(t *testing.T) {
 	dep := everyEvent(t)
 	stride := 1
-	if testing.Short() {
+	if !soak.On {
 		stride = 7
 	}
 	for cut := 0; cut < len(dep.events); cut += stride {

@@ -8,6 +8,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest/oracle"
+	"pim-ssh/broker/brokertest/soak"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -187,7 +188,7 @@ func judged(dep *deployment, d broker.Dossier) map[string]oracle.Window {
 
 func TestRandomPoliciesAndRequestsAgreeWithAnOracle(t *testing.T) {
 	runs := 10_000
-	if testing.Short() {
+	if !soak.On {
 		runs = 400
 	}
 	opened, unfit := 0, 0

@@ -14,18 +14,20 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest/oracle"
+	"pim-ssh/broker/brokertest/soak"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
 
-// TestMain gives short runs one fixed seed, so that they fail every time or never. Other runs draw a seed and print it
-// when they fail.
+// TestMain keeps the random walks short, with one fixed seed, so that they fail every time or never. Flags override that.
+// In `make soak` they draw a seed, and print it when they fail.
 func TestMain(m *testing.M) {
-	flag.Parse()
-	if seed := flag.Lookup("rapid.seed"); testing.Short() && seed.Value.String() == "0" {
-		if err := seed.Value.Set("1"); err != nil {
-			panic(err)
+	if !soak.On {
+		for name, value := range map[string]string{"rapid.seed": "1", "rapid.checks": "20", "rapid.steps": "15"} {
+			if err := flag.Set(name, value); err != nil {
+				panic(err)
+			}
 		}
 	}
 	os.Exit(m.Run())

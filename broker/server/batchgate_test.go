@@ -16,6 +16,7 @@ import (
 )
 
 func TestOnlyBatchesWaitForBatches(t *testing.T) {
+	t.Parallel()
 	s := newTestBroker(t, nil, nil)
 	grant := s.grant("alice", "db-admin", "db1", brokertest.Key(t), "bob")
 	signer, err := ssh.NewSignerFromSigner(s.hosts["db1"])

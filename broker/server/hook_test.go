@@ -130,6 +130,7 @@ func TestThreatHookIsAskedLast(t *testing.T) {
 
 // TestSilentHookRefuses has a hook that never answers.
 func TestSilentHookRefuses(t *testing.T) {
+	t.Parallel()
 	h := newHookedBroker(t)
 	seed := h.enrolCodes("alice")
 	silent := make(chan struct{})

@@ -18,12 +18,14 @@ import (
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/brokertest/fleet"
+	"pim-ssh/broker/brokertest/soak"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/statement"
 )
 
 func TestMain(m *testing.M) {
 	fleet.RunIfAsked()
+	brokertest.RaiseParallelism()
 	os.Exit(m.Run())
 }
 
@@ -206,7 +208,7 @@ func (h reconnection) String() string {
 // TestAllHostsReconnectAtOnce checks that every host gets a beat, whatever it missed.
 func TestAllHostsReconnectAtOnce(t *testing.T) {
 	all := reconnections(400)
-	if testing.Short() {
+	if !soak.On {
 		all = []reconnection{{30, 50, 10}, {30, 50, 0}}
 	}
 	for _, h := range all {

@@ -101,6 +101,7 @@ func TestClientsAndHostsFollowWhenAStewardSignsTheAnnouncedRevision(t *testing.T
 
 // The chain of a large deployment soon fits into no answer. Brokers send it in parts, to clients and to each other.
 func TestALongChainOfLargePoliciesIsSentInParts(t *testing.T) {
+	t.Parallel()
 	s := newTestBroker(t, nil, nil)
 	away, steward := s.joinAs("alice"), s.joinAs("dave")
 	for range 3 {

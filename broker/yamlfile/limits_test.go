@@ -10,12 +10,14 @@ import (
 	"time"
 
 	"github.com/goccy/go-yaml/lexer"
+
+	"pim-ssh/broker/brokertest/soak"
 )
 
 // TestThreatHostileFilesAreRefusedInTime reads files that could make a parser recurse deeply, expand or take very long.
 func TestThreatHostileFilesAreRefusedInTime(t *testing.T) {
 	maxTokens, maxKeys := maxTokens, maxKeys
-	if testing.Short() { // the full sizes take many seconds; TestLargeFilesAtEachLimit checks the limits themselves
+	if !soak.On { // the full sizes take many seconds; TestLargeFilesAtEachLimit checks the limits themselves
 		maxTokens, maxKeys = 1000, 100
 	}
 	half := maxTokens - 10

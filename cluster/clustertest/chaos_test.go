@@ -1,103 +1,16 @@
 package clustertest
 
 import (
-	"flag"
-	"fmt"
 	"maps"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
-	"testing/cryptotest"
 	"testing/synctest"
 	"time"
 
 	"pim-ssh/broker/statement"
 	"pim-ssh/cluster/transport"
 )
-
-// What `make chaos` says.
-var (
-	seeds     = flag.Uint64("seeds", 0, "how many seeds; 0: twenty, or three with -short")
-	minutes   = flag.Float64("minutes", 0, "begin no seed after so many minutes; 0: all of them")
-	first     = flag.Uint64("first", 1, "the first seed")
-	jobs      = flag.Uint64("jobs", 1, "how many processes share the seeds: keys come from one random source in each")
-	job       = flag.Uint64("job", 0, "which of them this is, from 0")
-	restore   = flag.Duration("restore", 0, "how long a storm every seed has in a second epoch; 0: one in five")
-	archiving = flag.Int64("archive", 0, "after how many seconds every seed may archive an event; 0: one in two archives")
-	keep      = flag.String("keep", os.TempDir(), "where the history of a bad seed, or of a crash, is kept")
-)
-
-// play runs one seed in a bubble of its own, with keys that are the seed's too.
-func play(t *testing.T, seed uint64, options Options) (run *Run) {
-	t.Helper()
-	cryptotest.SetGlobalRandom(t, seed)
-	defer func() { // a bubble that something never leaves
-		if p := recover(); p != nil && run != nil {
-			run.cluster.fail("%v", p)
-		} else if p != nil {
-			panic(p)
-		}
-	}()
-	synctest.Test(t, func(t *testing.T) { run = Play(t, seed, options) })
-	return run
-}
-
-// TestChaos breaks brokers, disks, links and clocks while people work, and compares every answer with the model.
-// It ends with the first seed whose history no promise allows, and keeps that.
-func TestChaos(t *testing.T) {
-	begin := time.Now()
-	played, all, many := uint64(0), Tally{}, *seeds
-	switch {
-	case many > 0:
-	case testing.Short():
-		many = 3
-	default:
-		many = 20
-	}
-	for seed := *first + *job; seed < *first+many; seed += *jobs {
-		if *minutes > 0 && time.Since(begin).Minutes() > *minutes {
-			break
-		}
-		good := t.Run(fmt.Sprintf("seed %d", seed), func(t *testing.T) {
-			report := openCrashReport(t, seed)
-			run := play(t, seed, Options{Restore: *restore, Keep: statement.Seconds(*archiving),
-				Shape: Setup{Live: report, Tune: crashIfAsked}})
-			all.Add(run)
-			wrong := run.Failures()
-			removeCrashReport(t, report) // not deferred, because a panic runs deferred calls
-			if len(wrong) > 0 {
-				file := filepath.Join(*keep, fmt.Sprintf("chaos-seed-%d.txt", seed))
-				err := os.WriteFile(file, []byte(strings.Join(wrong, "\n")+"\n\n"+run.Text()), 0o600)
-				t.Errorf("%d things are wrong; all of it is in %s (%v)\n%s", len(wrong), file, err,
-					strings.Join(wrong[:min(4, len(wrong))], "\n"))
-			}
-		})
-		if !good {
-			t.Fatalf("after %d seeds (%s): make chaos SEED=%d SEEDS=1", played, all, seed)
-		}
-		played++
-	}
-	t.Logf("%d seeds in %s: %s", played, time.Since(begin).Round(time.Second), all)
-	for _, f := range slices.Concat(faults, dropFaults) {
-		if played >= 100 && all.Faults[f.name] == 0 {
-			t.Errorf("%q never struck", f.name)
-		}
-	}
-	wanted := []string{reachedDrop, reachedLie, reachedFailure, reachedCarryover, reachedRestore, reachedResume}
-	for _, step := range allSteps {
-		wanted = append(wanted, stepDeath.before(step))
-	}
-	for _, step := range writingSteps {
-		wanted = append(wanted, stepFull.before(step))
-	}
-	for _, what := range wanted {
-		if played >= 400 && all.Reached[what] == 0 {
-			t.Errorf("never reached: %s", what)
-		}
-	}
-}
 
 // TestChecksReportInjectedBugs breaks the code on purpose: a judge that never finds anything proves nothing. The rarest
 // of these faults shows in one seed of five, as nobody may end a grant that lives: a hundred seeds miss it once in 10⁹

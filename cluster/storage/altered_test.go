@@ -16,6 +16,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"pim-ssh/broker/audit"
+	"pim-ssh/broker/brokertest/soak"
 )
 
 // flipSeed picks the bytes that are altered, one after the other.
@@ -23,7 +24,7 @@ const flipSeed = 4
 
 // flips is how many.
 func flips() int {
-	if testing.Short() {
+	if !soak.On {
 		return 60
 	}
 	return 1000

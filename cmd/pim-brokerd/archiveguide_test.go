@@ -1,4 +1,4 @@
-//go:build soak || s3
+//go:build root && slow
 
 package main
 

@@ -36,7 +36,6 @@ func cli(t testing.TB) string {
 		}
 		cmd := exec.Command("go", "build", "-ldflags=-s -w", "-o", filepath.Join(cliBuild.dir, "pim-ssh"),
 			"pim-ssh/cmd/pim-ssh")
-		cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
 		if out, err := cmd.CombinedOutput(); err != nil {
 			cliBuild.err = fmt.Errorf("building pim-ssh: %w\n%s", err, out)
 		}

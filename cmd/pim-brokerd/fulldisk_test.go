@@ -1,3 +1,5 @@
+//go:build root
+
 package main
 
 import (
@@ -14,6 +16,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/brokertest/soak"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/statement/signtest"
@@ -21,12 +24,10 @@ import (
 
 // TestFullDisksStillRecordEnds has three real brokers on 64 MiB, which somebody else fills up.
 func TestFullDisksStillRecordEnds(t *testing.T) {
-	kinds := map[string]string{}
-	if os.Geteuid() != 0 || !testing.Short() {
+	t.Parallel()
+	kinds := map[string]string{"ext4": `truncate -s 64M "$IMAGE"; mkfs.ext4 -q "$IMAGE"; mount -o loop "$IMAGE" "$AT"`}
+	if soak.On {
 		kinds["tmpfs"] = `mount -t tmpfs -o size=64m none "$AT"`
-	}
-	if os.Geteuid() == 0 {
-		kinds["ext4"] = `truncate -s 64M "$IMAGE"; mkfs.ext4 -q "$IMAGE"; mount -o loop "$IMAGE" "$AT"`
 	}
 	for kind, mount := range kinds {
 		t.Run(kind, func(t *testing.T) {

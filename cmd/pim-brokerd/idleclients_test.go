@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/brokertest/soak"
 	"pim-ssh/broker/statement"
 )
 
@@ -164,10 +165,10 @@ func measureBesideIdleClients(t testing.TB, size, times int) (took []time.Durati
 	return took, most - before
 }
 
-// TestTenThousandIdleClientsShutNobodyOut, of whom a few hundred are enough with -short.
+// TestTenThousandIdleClientsShutNobodyOut, of whom a few hundred are enough outside `make soak`.
 func TestTenThousandIdleClientsShutNobodyOut(t *testing.T) {
 	size, times := 10_000, 70
-	if testing.Short() {
+	if !soak.On {
 		size, times = 300, 5
 	}
 	measureBesideIdleClients(t, size, times)

@@ -1,4 +1,4 @@
-//go:build postfix || receivers
+//go:build root && slow
 
 package main
 

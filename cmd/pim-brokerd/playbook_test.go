@@ -18,6 +18,7 @@ import (
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/brokertest/fleet"
+	"pim-ssh/broker/brokertest/soak"
 	"pim-ssh/broker/statement"
 )
 
@@ -145,7 +146,7 @@ func (p *playbookFleet) wantRuns(runs int) {
 
 func TestThePlaybookOfAFleetIsOnRecord(t *testing.T) {
 	size := 40
-	if testing.Short() {
+	if !soak.On {
 		size = 3
 	}
 	p := newPlaybookFleet(t, size)

@@ -1,4 +1,4 @@
-//go:build postfix
+//go:build root && slow
 
 package main
 

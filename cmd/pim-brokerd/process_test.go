@@ -21,6 +21,7 @@ import (
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/brokertest/fleet"
+	"pim-ssh/broker/brokertest/soak"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -38,6 +39,7 @@ func TestMain(m *testing.M) {
 		main()
 		os.Exit(0)
 	}
+	brokertest.RaiseParallelism()
 	code := m.Run()
 	_ = os.RemoveAll(cliBuild.dir)
 	os.Exit(code)
@@ -148,12 +150,13 @@ type acknowledged struct {
 // TestKillNineLosesNothingAcknowledged kills the real process at random moments of a stream of requests, and asks for
 // every acknowledged one afterwards: in the log at its index, in the state, and answered the same again.
 func TestKillNineLosesNothingAcknowledged(t *testing.T) {
+	t.Parallel()
 	p := newProcess(t)
 	var mu sync.Mutex
 	var all []acknowledged
 	var signed []audit.Signed
 	kills := 30
-	if testing.Short() {
+	if !soak.On {
 		kills = 3
 	}
 	for round := range kills {
@@ -276,6 +279,7 @@ func TestDevFindsTheCLIBesideIt(t *testing.T) {
 
 // TestALapseIsRecordedByTheSweep waits for the log to say what time has ended.
 func TestALapseIsRecordedByTheSweep(t *testing.T) {
+	t.Parallel()
 	p := newProcess(t)
 	p.start()
 	stream, err := p.as("frank").Watch(t.Context(), nil)

@@ -159,6 +159,7 @@ func parseLine(t *testing.T, text string) invite.Line {
 }
 
 func TestSetupAndInitCreateADeploymentAndCanBeRepeated(t *testing.T) {
+	t.Parallel()
 	b1, line := waitingBrokerLine(t, "b1")
 	mustSay(t, runProgram(t, 0, "check-config", b1.config), "is valid")
 	dave := newUser(t)
@@ -193,6 +194,7 @@ func TestSetupAndInitCreateADeploymentAndCanBeRepeated(t *testing.T) {
 }
 
 func TestUsedLineOpensNothing(t *testing.T) {
+	t.Parallel()
 	b1, line := waitingBrokerLine(t, "b1")
 	early := meet(t, parseLine(t, line))
 	dave, mallory := newUser(t), newUser(t)
@@ -217,6 +219,7 @@ func TestUsedLineOpensNothing(t *testing.T) {
 }
 
 func TestUnusableLinesGetAClearError(t *testing.T) {
+	t.Parallel()
 	b1, replaced := waitingBrokerLine(t, "b1")
 	line, dave := parseLine(t, b1.line()), newUser(t)
 	guessed, later, forHost := line, line, line
@@ -257,6 +260,7 @@ func TestUnusableLinesGetAClearError(t *testing.T) {
 }
 
 func TestSetupNamesTheBrokerAndKeepsItsSettings(t *testing.T) {
+	t.Parallel()
 	b := installBroker(t, "")
 	run := func(words ...string) (result setupJSON) {
 		t.Helper()
@@ -284,6 +288,7 @@ func TestSetupNamesTheBrokerAndKeepsItsSettings(t *testing.T) {
 }
 
 func TestWaitingBrokerStopsAtSIGTERMAndKeepsItsLine(t *testing.T) {
+	t.Parallel()
 	b1, line := waitingBrokerLine(t, "b1")
 	check(t, b1.cmd.Process.Signal(syscall.SIGTERM))
 	check(t, b1.cmd.Wait())
@@ -295,6 +300,7 @@ func TestWaitingBrokerStopsAtSIGTERMAndKeepsItsLine(t *testing.T) {
 }
 
 func TestClusterAddMakesWaitingBrokersVote(t *testing.T) {
+	t.Parallel()
 	b1, first := waitingBrokerLine(t, "b1")
 	_, second := waitingBrokerLine(t, "a2") // clients ask it first, also while it waits
 	b3, third := waitingBrokerLine(t, "b3")
@@ -341,6 +347,7 @@ func TestClusterAddMakesWaitingBrokersVote(t *testing.T) {
 }
 
 func TestClusterAddReplacesTheDiskOfAFoundingBroker(t *testing.T) {
+	t.Parallel()
 	b1, first := waitingBrokerLine(t, "b1")
 	_, second := waitingBrokerLine(t, "b2")
 	_, third := waitingBrokerLine(t, "b3")

@@ -9,6 +9,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/brokertest/soak"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
 )
@@ -105,7 +106,7 @@ func TestTheLeaderKilledUnderLoad(t *testing.T) {
 	writing, stop := r.startWriters()
 	defer stop()
 	kills := 20
-	if testing.Short() {
+	if !soak.On {
 		kills = 2
 	}
 	for range kills {

@@ -17,6 +17,7 @@ import (
 
 // Brokers up to 0.3.0 do not list unconfirmed hosts, only those that have reported.
 func TestRevokeWaitsForHostsThroughAnOlderBroker(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		ended   bool
 		endedOn []broker.EndedOn

@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -20,6 +21,7 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 	"golang.org/x/crypto/ssh"
 
+	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/statement"
 	"pim-ssh/packaging/testcache"
 )
@@ -33,6 +35,7 @@ type cleanup struct{ m *testing.M }
 
 func (s cleanup) Run() int {
 	defer func() { os.RemoveAll(brokerdBuild.dir) }()
+	brokertest.RaiseParallelism()
 	return s.m.Run()
 }
 
@@ -54,7 +57,6 @@ func brokerd() (string, error) {
 		}
 		cmd := exec.Command("go", "build", "-ldflags=-s -w", "-o", filepath.Join(brokerdBuild.dir, "pim-brokerd"),
 			"pim-ssh/cmd/pim-brokerd")
-		cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
 		if out, err := cmd.CombinedOutput(); err != nil {
 			brokerdBuild.err = fmt.Errorf("building pim-brokerd: %w\n%s", err, out)
 		}
@@ -62,10 +64,42 @@ func brokerd() (string, error) {
 	return filepath.Join(brokerdBuild.dir, "pim-brokerd"), brokerdBuild.err
 }
 
-// Each script runs against real brokers and real ssh-agents on this machine.
-func TestScripts(t *testing.T) {
+func TestScripts(t *testing.T) { runScripts(t, "") }
+
+// needsLine is a script's counterpart of a build tag.
+var needsLine = regexp.MustCompile(`(?m)^# needs: (.*)`)
+
+// scriptsThatNeed returns the scripts with the line "# needs: TAG", or for "" those without such a line.
+func scriptsThatNeed(t *testing.T, tag string) (paths []string) {
+	t.Helper()
+	all, err := filepath.Glob("testdata/*.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, path := range all {
+		text, err := os.ReadFile(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		needs := ""
+		if line := needsLine.FindSubmatch(text); line != nil {
+			needs = string(line[1])
+		}
+		if !slices.Contains([]string{"", "root", "slow"}, needs) {
+			t.Fatalf("%s needs %q, so no target runs it: write root or slow", path, needs)
+		}
+		if needs == tag {
+			paths = append(paths, path)
+		}
+	}
+	return paths
+}
+
+// runScripts runs each script with this need against real brokers and real ssh-agents on this machine.
+func runScripts(t *testing.T, needs string) {
+	t.Parallel()
 	testscript.Run(t, testscript.Params{
-		Dir: "testdata",
+		Files: scriptsThatNeed(t, needs),
 		Setup: func(env *testscript.Env) error {
 			s := &script{t: t, work: env.WorkDir, users: map[string]*scriptUser{},
 				hosts: map[statement.HostName]*scriptHost{}, keys: filepath.Join(env.WorkDir, "dev", "keys")}

@@ -27,7 +27,7 @@ END`
 
 // One playbook takes a broker and a host with rpm and a host with dpkg to enforcing, from the packages of a release.
 func TestPlatformAnsible(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	var files []string
 	for _, arch := range []string{"amd64", "arm64"} {
 		makeLocked(t, "portable", "ARCH="+arch)

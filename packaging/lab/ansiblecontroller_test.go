@@ -1,4 +1,4 @@
-//go:build lab && (soak || platforms)
+//go:build lab && slow
 
 package lab
 

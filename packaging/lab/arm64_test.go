@@ -18,7 +18,7 @@ const emulator = "/opt/arm64"
 // told about qemu, so each is started by a script. sshd, sudo and systemd stay native and cannot load the arm64 module:
 // pamcall does, through arm64's libpam.
 func TestPlatformArm64(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	makeLocked(t, "portable", "ARCH=arm64")
 	files := emulatorFiles(t)
 	s := platformLab{fullLab: fullLab{labtest.Up(t, "--hosts", "1")}}

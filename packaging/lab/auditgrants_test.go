@@ -1,4 +1,4 @@
-//go:build lab && soak
+//go:build lab && slow
 
 package lab
 
@@ -12,7 +12,7 @@ import (
 
 // What a real sshd and sudo did under a grant stands in one line, for the host that the auditor asks about.
 func TestWhoWasRootAndWhatDidTheyDo(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	s := fullLab{labtest.Up(t)}
 	id := s.grant(t, "alice", "root@db1,web1", "10m", "bob", "carol")
 	s.awaitSuccess(t, "web1", "alice", "sudo -n true")

@@ -20,7 +20,7 @@ type rhelHost struct{ *hostLab }
 
 // The steps share the host, and each leaves it released.
 func TestPlatformAuthselect(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	s := rhelHost{newPool([]string{"db1"}, "--system", "db1=rhel-layout").bareHostLab(t, anyHosts(1))}
 	s.Renew(t, "db1", "--new")
 	s.enrol(t, "db1", tier)

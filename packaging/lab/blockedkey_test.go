@@ -26,7 +26,7 @@ var thiefsWays = map[string]string{
 
 func TestBlockedKeyOpensNothing(t *testing.T) {
 	labtest.InstallTrees(t)
-	t.Parallel()
+	parallel(t)
 	s := &stolenKey{fullLab: fullLab{labtest.Up(t, "--trixie", "web1")}}
 	for _, chapter := range []struct {
 		sentence string
@@ -49,11 +49,6 @@ func TestBlockedKeyOpensNothing(t *testing.T) {
 func (s *stolenKey) root(t *testing.T, machine, line string) string {
 	t.Helper()
 	return s.Exec(t, machine, "sh", "-ec", line).Want(t, 0).Out
-}
-
-// thiefsSSH returns the shell line by which mallory logs in with the keys and the account that way names.
-func thiefsSSH(way, host string) string {
-	return "ssh -F none -o BatchMode=yes -o IdentitiesOnly=yes -o IdentityAgent=none " + way + "@" + host
 }
 
 func (s *stolenKey) opens(t *testing.T, way, host string) bool {

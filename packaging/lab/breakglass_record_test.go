@@ -1,4 +1,4 @@
-//go:build lab
+//go:build lab && slow
 
 package lab
 
@@ -22,7 +22,7 @@ type shownEntry struct {
 // What custodians did while the agent was dead is in the record once it runs, with their keys and the hash of sudo's
 // recordings. A file that was removed is a gap in the record, and so is the whole directory.
 func TestEntriesReachTheRecord(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	const host = "db1"
 	s := &hostLab{Lab: labtest.Up(t, "--hosts", "1")}
 	enter := func(line string) {

@@ -78,7 +78,7 @@ func (s *hostLab) breakglassReady(t testing.TB, host string, number int) {
 // and no logind, the clock a day ahead, nologin files, and an sshd that admits another group only. One custodian, or
 // wrong keys, do not. The session ends on time, whatever runs in it.
 func TestTwoOfThreeCustodiansEnter(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	s := newHostLab(t, 1)
 	host := s.hosts[0]
 	keys, listed := s.custodians(t, 5) // c4 is removed later, c5 is no custodian

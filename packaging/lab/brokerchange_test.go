@@ -11,10 +11,6 @@ import (
 	"pim-ssh/packaging/lab/labtest"
 )
 
-// The tests of this file check what CHANGING BROKERS and RESTORING in pim-brokerd(8) say.
-
-const brokerDir = "/var/lib/pim-ssh/broker/"
-
 // changingBrokers is a lab in which the role web-deploy wants a code, and alice has enrolled one.
 type changingBrokers struct {
 	lostCluster
@@ -91,7 +87,7 @@ func (c *changingBrokers) makeLead(t *testing.T, broker string) {
 // b3 is replaced and leads; then the other two are replaced, so that no key of the first day is left. web1 and frank
 // hear of none of it until the end.
 func TestBrokersAreReplaced(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := newChangingBrokers(t, "--brokers", "3", "--off", "web1")
 	c.replace(t, "b3")
 	c.makeLead(t, "b3")
@@ -126,7 +122,7 @@ func (c *changingBrokers) everybodyJoins(t *testing.T) {
 }
 
 func TestBrokerGetsNewKeys(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := newChangingBrokers(t, "--off", "web1")
 	grant := c.grant(t, "alice", "db-admin@db1", "30m", "bob")
 	c.awaitSuccess(t, "db1", "alice", "sudo -n -u postgres true")
@@ -192,7 +188,7 @@ func (c *changingBrokers) wantDisbeliefNamed(t *testing.T, checkpoint []byte) {
 // The same backup is restored twice, the second time onto a machine with new keys. web1 was enrolled after the backup,
 // and its token is over by then.
 func TestRestoreOntoANewBroker(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	c := newChangingBrokers(t)
 	c.makeBackupKey(t)
 	c.pim(t, "dave", "host", "remove", "web1", "--why", "it is enrolled after the backup", "--yes").Want(t, 0)

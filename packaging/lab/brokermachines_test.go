@@ -1,4 +1,4 @@
-//go:build lab
+//go:build lab && slow
 
 package lab
 
@@ -13,7 +13,7 @@ import (
 // TestCustodiansRestartABrokerThatIsUnderGrants follows deploy/admin-roles.md and deploy/broker-machines.md. So the
 // broker's machine enrols inside an operator's window, and is entered after that window, while no broker runs.
 func TestCustodiansRestartABrokerThatIsUnderGrants(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	debs := packages(t)
 	r := newGuideReader(t, labtest.Up(t, "--brokers", "1", "--hosts", "1", "--unrecorded"))
 	labtest.WaitFor(t, "db1 to say which policies it reads", timeout, func() bool {

@@ -11,7 +11,7 @@ import (
 
 // A release may refuse a broker.yaml that the one before accepted. Upgrading must then leave the broker running.
 func TestUpgradeRestartsABrokerOnlyWithValidSettings(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	l := labtest.Up(t, "--hosts", "0")
 	const upgrade = "/var/lib/dpkg/info/pim-ssh-broker.postinst configure 0.3.0"
 	run := func(script string) labtest.Result { return l.Exec(t, "b1", "sh", "-ec", script).Want(t, 0) }

@@ -19,7 +19,7 @@ const serialLogin = `umount -q /dev/ttyS0; touch /dev/ttyS0 && mount --bind "$(t
 // is written before the shell starts, and alarms are raised. The password works at no other terminal, and nowhere when
 // the policy says `console: refuse`.
 func TestRootLogsInAtTheConsole(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	s := newHostLab(t, 1)
 	host := s.hosts[0]
 	s.root(t, host, "echo root:secret | chpasswd").Want(t, 0)

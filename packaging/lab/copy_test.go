@@ -1,4 +1,4 @@
-//go:build lab
+//go:build lab && slow
 
 package lab
 
@@ -11,7 +11,7 @@ import (
 
 // web1 gets db1's machine-id and state, with a live grant in it.
 func TestACopyOfARunningHostIsRefused(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	s := fullLab{labtest.Up(t)}
 	s.grant(t, "alice", "root@db1", "1h", "bob", "carol")
 	s.awaitSuccess(t, "db1", "alice", "sudo -n true")

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"pim-ssh/broker/brokertest/soak"
 	"pim-ssh/broker/statement"
 )
 
@@ -75,10 +76,10 @@ func (s escape) kind() string {
 
 // Each escape is started, then all our programs are killed and masked and the network is cut. After the end nothing may
 // start and nothing may live. This runs on an ordinary machine, and with one escape of each kind on one with hybrid
-// cgroups whose logind was dead before anybody logged in. With LAB_SOAK all escapes run there too, and there are
+// cgroups whose logind was dead before anybody logged in. In `make soak` all escapes run there too, and there are
 // machines with only one of the two.
 func TestWindowEndsOnADeadSystem(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	machines := []struct {
 		sentence           string
 		hybrid, logindDead bool
@@ -86,7 +87,7 @@ func TestWindowEndsOnADeadSystem(t *testing.T) {
 		{"an ordinary machine", false, false}, {"a cgroup-hybrid machine, its logind dead before login", true, true},
 		{"logind dead before login", false, true}, {"a cgroup-hybrid machine", true, false},
 	}
-	if !isSoak() {
+	if !soak.On {
 		machines = machines[:2]
 	}
 	for _, m := range machines {

@@ -1,4 +1,4 @@
-//go:build lab && soak
+//go:build lab && slow
 
 package lab
 
@@ -21,7 +21,7 @@ type directoryLab struct{ fullLab }
 // TestDirectory follows people whom only the directory knows. Each chapter needs those before it.
 func TestDirectory(t *testing.T) {
 	labtest.InstallTrees(t, "directory")
-	t.Parallel()
+	parallelFirst(t)
 	s := directoryLab{fullLab{labtest.Up(t, "--directory", "--system", "web1=bookworm")}}
 	s.Put(t, "desk", "/usr/local/bin/type-password", 0o755, []byte("#!/bin/sh\necho $USER-password\n"))
 	for _, chapter := range []struct {

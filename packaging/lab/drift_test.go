@@ -1,4 +1,4 @@
-//go:build lab
+//go:build lab && slow
 
 package lab
 
@@ -24,7 +24,7 @@ type grantsThatWork struct{ Login, Sudo, Closed bool }
 // When the finding is gone, the same grants work again. There is a row for each kind: a file of sshd, of sudo and of
 // PAM, a process without any watched file, and a sudo older than the minimum.
 func TestThreatHostDrift(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	s := newHostLab(t, 1)
 	host := s.hosts[0]
 	s.Put(t, host, "/etc/pim-ssh/host.yaml", 0o644,
@@ -82,14 +82,6 @@ func (s *hostLab) addClosedRole(t testing.TB, host string) {
 	s.deployment.AdoptPolicy(proof)
 	s.writeSpool(t, host, proof, "policy", fmt.Sprintf("%08d.json", doc.Revision))
 	s.root(t, host, "systemctl reload pim-hostd").Want(t, 0)
-}
-
-// awaitSudo waits until alice's sudo works.
-func (s *hostLab) awaitSudo(t testing.TB, host string) {
-	t.Helper()
-	labtest.WaitFor(t, "the grant to work", timeout, func() bool {
-		return s.ExecAs(t, host, "alice", "sudo", "-n", "-u", "postgres", "true").Code == 0
-	})
 }
 
 func (s *hostLab) plantFinding(t *testing.T, host string, h hole, login []string, want grantsThatWork) {
@@ -169,7 +161,7 @@ func (s *hostLab) oldSudo(t *testing.T, host string, h hole) {
 // other files than the last. An enforce that hangs is ended by systemd, delays no grant, and the agent starts another,
 // also when somebody stopped it.
 func TestEnforcedFilesAreRepaired(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	s := newHostLab(t, 1)
 	host := s.hosts[0]
 	s.awaitGrant(t, host, s.addDossier(t, host,

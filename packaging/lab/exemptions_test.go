@@ -21,7 +21,7 @@ printf 'TrustedUserCAKeys /etc/ssh/ca.pub\nAuthorizedKeysCommand /usr/bin/true %
 
 // On a host with sudo-rs, today's rules are read without cvtsudoers, and none counts while it skips a line.
 func TestPlatformInventoryWithSudoRS(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	s := newPool([]string{"db1"}, "--system", "db1=sudo-rs").bareHostLab(t, anyHosts(1))
 	s.Renew(t, "db1", "--new")
 	const listed, doubted = `"who":"alice","as":["postgres"]`, "the lines that this sudo skips"
@@ -38,7 +38,7 @@ func TestPlatformInventoryWithSudoRS(t *testing.T) {
 // A service's wildcard rule and a key with a forced command go on under enforce, give no more than host.yaml says, and
 // end when it no longer has them.
 func TestPlatformExemptions(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	s := newPool([]string{"db1"}).bareHostLab(t, anyHosts(1))
 	s.Renew(t, "db1", "--new")
 	s.enrol(t, "db1", map[string]string{"tier": "db"})

@@ -1,4 +1,4 @@
-//go:build lab
+//go:build lab && slow
 
 package lab
 
@@ -16,7 +16,7 @@ import (
 // An ssh shell and a sudo run go on past the end of their grant when it was extended, and end with the extension: by
 // the agent, with the agent dead, and when it is revoked.
 func TestExtension(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	s := newHostLab(t, 2)
 	for i, row := range []struct {
 		sentence string

@@ -17,7 +17,7 @@ import (
 
 // What the oldest and the newest system lack or spell otherwise. TestPlatforms tells the story on both.
 func TestPlatformFallbacksAndRefusals(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	hosts := newPool([]string{"db1", "web1"}, "--system", "db1=bullseye", "--system", "web1=forky")
 	hosts.up(t)
 	take := func(t *testing.T, host string) *hostLab {

@@ -19,7 +19,7 @@ const longestCommand = 199
 // TestFirstLoginTakesFiveCommandsAndASecondUserFourMore starts from bare machines. It types the first command of each
 // task, and after that only what a command printed.
 func TestFirstLoginTakesFiveCommandsAndASecondUserFourMore(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	d := firstLogin(t)
 	if len(d.typed) != 5 {
 		t.Errorf("the first login took %d commands: %q", len(d.typed), d.typed)

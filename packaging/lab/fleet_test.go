@@ -1,4 +1,4 @@
-//go:build lab && soak
+//go:build lab && slow
 
 package lab
 
@@ -15,7 +15,7 @@ import (
 // The commands of packaging/ansible/README.md take two hosts from standing root to grants, and their jobs go on.
 func TestAFleetByAnsibleAndADraft(t *testing.T) {
 	labtest.InstallTrees(t)
-	t.Parallel()
+	parallelFirst(t)
 	s := fullLab{labtest.Up(t, "--bare", "--trixie", "b1", "--trixie", "db1", "--trixie", "web1", "--off", "desk")}
 	c := newController(t, s.Lab, slices.Collect(maps.Values(packages(t)))...)
 	wantEarlyRefusals(t, c)

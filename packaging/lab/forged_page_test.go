@@ -1,4 +1,4 @@
-//go:build lab && soak && browser
+//go:build lab && slow && browser
 
 package lab
 
@@ -32,7 +32,7 @@ const (
 // TestThreatACompromisedPageWithRealTaps gives an attacker the page, its subdomains and the brokers' keys. People tap
 // whatever it asks, in Chromium. The host takes no more from those taps than the role says.
 func TestThreatACompromisedPageWithRealTaps(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	s := newHostLab(t, 1)
 	g := (&attack{hostLab: s}).open(t, s.hosts[0])
 

@@ -1,4 +1,4 @@
-//go:build lab && soak
+//go:build lab && slow
 
 package lab
 
@@ -46,7 +46,7 @@ type stolenBroker struct {
 // TestForgedRecordings has the forger read what a real host recorded, and change it in each way that a broker can.
 // frank's pim-ssh talks to the forger, who has the broker's keys.
 func TestForgedRecordings(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	s := &stolenBroker{fullLab: fullLab{labtest.Up(t, "--hosts", "1")}}
 	s.grant = s.grantRecorded(t, "db1", "10m")
 	shell := s.rootShell(t, "root@db1")

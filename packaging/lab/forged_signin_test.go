@@ -1,4 +1,4 @@
-//go:build lab && soak
+//go:build lab && slow
 
 package lab
 
@@ -30,7 +30,7 @@ type signInAttack struct {
 // TestForgedSignIn has the attacker of TestForgedAccess try to enter as zoe from the directory, or as the machine job.
 // The role trusts the provider, so that nothing but the token stands in the way.
 func TestForgedSignIn(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	a := signInAttack{corp: brokertest.NewProvider(t, "corp"), imitation: brokertest.NewProvider(t, "corp")}
 	a.keys, a.imitation.Key.ID = hosttest.NewKeyServer(t, a.corp), a.corp.Key.ID
 	hosts := newPool([]string{"db1"})

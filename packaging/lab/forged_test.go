@@ -20,7 +20,7 @@ import (
 // The first host gets statements through its spool only and uses no broker. The second is connected to a broker that
 // the attacker runs. The third enrols late and does not know what was ended before.
 func TestForgedAccess(t *testing.T) {
-	t.Parallel()
+	parallelFirst(t)
 	s := newHostLab(t, 2)
 	fresh := newBareHostLab(t, anyHosts(1)).hosts[0]
 	attacked := &attack{hostLab: s, bobsSecondKey: pool.bobsSecondKey, securityKeys: pool.securityKeys,

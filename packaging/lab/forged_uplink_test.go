@@ -1,4 +1,4 @@
-//go:build lab
+//go:build lab && slow
 
 package lab
 
@@ -27,7 +27,7 @@ import (
 // An attacker runs the uplink of an enforcing host. Nothing opens that people did not sign, root signs nothing for it but
 // handshakes, and a window ends on time whatever it sends.
 func TestAHostileUplink(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	s := newHostLab(t, 1)
 	uplink := startHostileUplink(t, s)
 	attacked := &attack{hostLab: s, bobsSecondKey: pool.bobsSecondKey, securityKeys: pool.securityKeys,

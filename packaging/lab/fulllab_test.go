@@ -219,20 +219,20 @@ func (s fullLab) proofs(t testing.TB, id string) []statement.Proof {
 // machine nothing.
 func (s fullLab) running(t testing.TB, machine, words string) []int {
 	t.Helper()
-	lines, err := filepath.Glob("/proc/[0-9]*/cmdline")
+	processes, err := os.ReadDir("/proc") // a glob would also list each process's directory, and tests poll this
 	if err != nil {
 		t.Fatal(err)
 	}
 	var found []int
 	want := []byte(strings.ReplaceAll(words, " ", "\x00"))
-	for _, path := range lines {
-		line, _ := os.ReadFile(path)
+	for _, process := range processes {
+		line, _ := os.ReadFile(filepath.Join("/proc", process.Name(), "cmdline"))
 		if !bytes.Equal(bytes.TrimRight(line, "\x00"), want) {
 			continue
 		}
-		cgroup, _ := os.ReadFile(filepath.Join(filepath.Dir(path), "cgroup"))
+		cgroup, _ := os.ReadFile(filepath.Join("/proc", process.Name(), "cgroup"))
 		if strings.Contains(string(cgroup), "/pim-lab/"+s.Name()+"/"+machine+"/") {
-			pid, _ := strconv.Atoi(filepath.Base(filepath.Dir(path)))
+			pid, _ := strconv.Atoi(process.Name())
 			found = append(found, pid)
 		}
 	}
@@ -244,3 +244,38 @@ func (s fullLab) awaitRunning(t testing.TB, machine, words string) {
 	t.Helper()
 	labtest.WaitFor(t, words+" on "+machine, time.Minute, func() bool { return len(s.running(t, machine, words)) > 0 })
 }
+
+// thiefsSSH returns the shell line by which mallory logs in with the keys and the account that way names.
+func thiefsSSH(way, host string) string {
+	return "ssh -F none -o BatchMode=yes -o IdentitiesOnly=yes -o IdentityAgent=none " + way + "@" + host
+}
+
+// The tests of this file check what CHANGING BROKERS and RESTORING in pim-brokerd(8) say.
+
+const brokerDir = "/var/lib/pim-ssh/broker/"
+
+// unixGroup checks that web-deploy puts its holder into www-data on web1 until she returns it, in sessions that begin
+// then.
+func (s fullLab) unixGroup(t *testing.T) {
+	has := func() bool {
+		got := s.ssh(t, "alice", "alice@web1", "id -Gn")
+		return got.Code == 0 && strings.Contains(got.Out, "www-data")
+	}
+	if has() {
+		t.Error("alice is in www-data without a grant")
+	}
+	grant := s.grant(t, "alice", "web-deploy@web1", "5m")
+	labtest.WaitFor(t, "alice in www-data", timeout, has)
+	if got := s.ssh(t, "erin", "erin@web1", "id -Gn").Want(t, 0); strings.Contains(got.Out, "www-data") {
+		t.Errorf("erin has %s", got.Out)
+	}
+	s.pim(t, "alice", "return", grant).Want(t, 0)
+	labtest.WaitFor(t, "alice out of www-data", timeout, func() bool {
+		return !has() && s.ssh(t, "alice", "alice@web1", "true").Code == 0
+	})
+}
+
+// noOtherUnit removes a planted unit. It reloads systemd only if there was one, because that takes half a second.
+const noOtherUnit = `systemctl stop other-two 2>/dev/null || true
+if [ -e /etc/systemd/system/other-two.service ]; then rm -f /etc/systemd/system/other-two.service /etc/systemd/system/*/other-two.service; systemctl daemon-reload; fi
+`

@@ -1,4 +1,4 @@
-//go:build lab && soak
+//go:build lab && slow
 
 package lab
 
@@ -13,7 +13,7 @@ import (
 // TestGlewlwyd runs the SSO story against a second real identity provider. The user is slow, and her browser is on
 // another computer, so she pastes its last URL. She works in mallory's account on desk, whom the policy no longer lists.
 func TestGlewlwyd(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	const account, zoe = "mallory", "zo%c3%ab%20van%20dijk@corp"
 	s := directoryLab{fullLab{labtest.Up(t, "--hosts", "1")}}
 	ca := startGlewlwyd(t, s.Lab)

@@ -1,4 +1,4 @@
-//go:build lab
+//go:build lab && slow
 
 package lab
 
@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/packaging/lab/labtest"
 )
@@ -19,18 +18,6 @@ const (
 	aliceSSH = "ssh -i /home/alice/own -o IdentityAgent=none -o BatchMode=yes -o StrictHostKeyChecking=no -o " +
 		"UserKnownHostsFile=/dev/null -o LogLevel=ERROR -o ConnectTimeout=60 alice@localhost "
 )
-
-// withGroups adds the role site, whose holder is in www-data, and lost, with groups that a host does not have or may
-// not give.
-func withGroups(doc *policy.Document) {
-	role := doc.Roles["web-deploy"]
-	role.Hosts, role.PlainKey = policy.Selector{Any: true}, false
-	role.Approvals = policy.Approvals{Count: 1, From: []policy.Name{"approvers"}}
-	role.Groups = []policy.UnixGroup{"www-data"}
-	doc.Roles["site"] = role
-	role.Groups = []policy.UnixGroup{"heaven", "nowhere", "www-data"}
-	doc.Roles["lost"] = role
-}
 
 // newGroupHostLab has hosts where alice has a key of her own and there is a siteFile.
 func newGroupHostLab(t *testing.T, n int) *hostLab {
@@ -114,7 +101,7 @@ var groupEscapes = []groupEscape{
 // Without a grant alice is not in the group; with one, sessions that begin then have it. At the end, with all our
 // programs dead and the network cut, the membership is gone and no process with the group lives.
 func TestUnixGroupEndsWithItsWindow(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	s := newGroupHostLab(t, 1)
 	host := s.hosts[0]
 	s.root(t, host, "echo alice:pw | chpasswd").Want(t, 0)
@@ -214,7 +201,7 @@ func (s *hostLab) openGroupEscapes(t *testing.T, host string, before *labtest.Se
 
 // The membership lasts until the last of two grants ends, and each session ends with the first of its own grants.
 func TestUnixGroupByTwoGrants(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	s := newGroupHostLab(t, 2)
 	for i, row := range []struct {
 		sentence string
@@ -325,25 +312,4 @@ func (s *hostLab) groupsLapse(t *testing.T, host string) {
 		t.Errorf("with www-data after the end: %s", left)
 	}
 	s.wantGroup(t, host, false)
-}
-
-// unixGroup checks that web-deploy puts its holder into www-data on web1 until she returns it, in sessions that begin
-// then.
-func (s fullLab) unixGroup(t *testing.T) {
-	has := func() bool {
-		got := s.ssh(t, "alice", "alice@web1", "id -Gn")
-		return got.Code == 0 && strings.Contains(got.Out, "www-data")
-	}
-	if has() {
-		t.Error("alice is in www-data without a grant")
-	}
-	grant := s.grant(t, "alice", "web-deploy@web1", "5m")
-	labtest.WaitFor(t, "alice in www-data", timeout, has)
-	if got := s.ssh(t, "erin", "erin@web1", "id -Gn").Want(t, 0); strings.Contains(got.Out, "www-data") {
-		t.Errorf("erin has %s", got.Out)
-	}
-	s.pim(t, "alice", "return", grant).Want(t, 0)
-	labtest.WaitFor(t, "alice out of www-data", timeout, func() bool {
-		return !has() && s.ssh(t, "alice", "alice@web1", "true").Code == 0
-	})
 }

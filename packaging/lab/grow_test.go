@@ -1,4 +1,4 @@
-//go:build lab
+//go:build lab && slow
 
 package lab
 
@@ -13,7 +13,7 @@ import (
 // TestFollowingDoctorGrowsADeploymentInTwelveCommands starts from the quickstart's deployment. It types only what
 // pim-ssh doctor and the other commands print, with the words in capitals filled in.
 func TestFollowingDoctorGrowsADeploymentInTwelveCommands(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	d := firstLogin(t, "--brokers", "3")
 	d.addSecondUser(t)
 	d.plugInSecurityKeys(t)

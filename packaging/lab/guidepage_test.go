@@ -186,7 +186,7 @@ func promptOf(comment string) string {
 }
 
 func TestGuidesMayNotHaveCodeThatIsNotRun(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	const command = "```sh\n# as dave\npim-ssh status\n```\n\n"
 	for name, page := range map[string]string{
 		"an indented block":           "    pim-ssh status\n",
@@ -206,7 +206,7 @@ func TestGuidesMayNotHaveCodeThatIsNotRun(t *testing.T) {
 
 // A sentence may name a command only if some guide has it typed.
 func TestGuidesNameOnlyCommandsThatAreRun(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	var typed []string
 	for _, name := range guides {
 		for _, s := range readGuide(t, name).sections {

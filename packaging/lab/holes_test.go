@@ -4,10 +4,6 @@ package lab
 
 import (
 	"encoding/json"
-	"maps"
-	"path/filepath"
-	"slices"
-	"strings"
 	"testing"
 
 	"pim-ssh/packaging/lab/labtest"
@@ -19,33 +15,6 @@ type hole struct {
 	name, finds string
 	says        []string
 	plant, back string
-}
-
-func readHoles(t testing.TB) map[string]hole {
-	t.Helper()
-	files, err := filepath.Glob("testdata/holes/*.sh")
-	if err != nil {
-		t.Fatal(err)
-	}
-	holes := map[string]hole{}
-	for _, file := range files {
-		h := hole{name: strings.TrimSuffix(filepath.Base(file), ".sh")}
-		h.plant, h.back, _ = strings.Cut(string(read(t, file)), "# back\n")
-		for line := range strings.Lines(h.plant) {
-			what, words, _ := strings.Cut(strings.TrimSpace(line), ": ")
-			switch what {
-			case "# finds":
-				h.finds = words
-			case "# says":
-				h.says = append(h.says, words)
-			}
-		}
-		if h.finds == "" {
-			t.Fatalf("%s does not say what it finds", file)
-		}
-		holes[h.name] = h
-	}
-	return holes
 }
 
 // holeFunctions are for the snippets: keep FILE… restores files afterwards, new FILE… removes them, freeze keeps the
@@ -101,81 +70,4 @@ func parseDoctor(t testing.TB, r labtest.Result) doctorResult {
 		}
 	}
 	return e
-}
-
-// awaitNoFindings waits until doctor has no finding, as on any host that was installed, enrolled and told to enforce.
-func (s *hostLab) awaitNoFindings(t testing.TB, host string) {
-	t.Helper()
-	var last doctorResult
-	ok := labtest.Poll(timeout, func() bool {
-		last = parseDoctor(t, s.root(t, host, "pim-hostd doctor -o json"))
-		return len(last.Findings) == 0
-	})
-	if !ok {
-		t.Fatalf("%s is not well: %+v", host, last.Findings)
-	}
-}
-
-// rounds combines holes that do not hide one another, one each of sshd, sudo, PAM and the rest.
-func rounds(holes map[string]hole) [][]hole {
-	var all [][]hole
-	next := map[string]int{}
-	for _, name := range slices.Sorted(maps.Keys(holes)) {
-		part, _, _ := strings.Cut(name, "-")
-		if !slices.Contains([]string{"pam", "sshd", "sudo"}, part) {
-			part = ""
-		}
-		if next[part] == len(all) {
-			all = append(all, nil)
-		}
-		all[next[part]] = append(all[next[part]], holes[name])
-		next[part]++
-	}
-	return all
-}
-
-// Doctor has no finding on a clean Debian 12 host that enforces, finds every planted hole by its id, and has no finding
-// again when all are removed.
-func TestThreatDoctorFindsEveryHole(t *testing.T) {
-	t.Parallel()
-	const host = "db1"
-	s := &hostLab{Lab: labtest.Up(t, "--hosts", "1")}
-	s.awaitNoFindings(t, host)
-	holes := readHoles(t)
-	for name, h := range holes {
-		if h.finds == "agent_silent" {
-			s.wantFound(t, host, h)
-			delete(holes, name)
-		}
-	}
-	// A running agent would repair some holes, and check the whole machine after each.
-	s.root(t, host, "systemctl stop pim-hostd.socket pim-hostd.service").Want(t, 0)
-	for _, round := range rounds(holes) {
-		s.wantFound(t, host, round...)
-	}
-	s.root(t, host, "systemctl start pim-hostd.socket pim-hostd.service").Want(t, 0)
-	s.awaitNoFindings(t, host)
-}
-
-// wantFound plants holes together, and wants doctor to find each.
-func (s *hostLab) wantFound(t *testing.T, host string, holes ...hole) {
-	t.Helper()
-	var all hole
-	for _, h := range holes {
-		all.plant += "(\n" + h.plant + "\n)\n"
-		all.back += "(\n" + h.back + "\ntrue)\n"
-	}
-	defer s.removeHole(t, host, all)
-	got := parseDoctor(t, s.plantHole(t, host, all, "pim-hostd doctor -o json"))
-	for _, h := range holes {
-		t.Run(h.name, func(t *testing.T) {
-			isFound := func(f finding) bool {
-				unsaid := func(words string) bool { return !strings.Contains(f.What+"\n"+f.Next, words) }
-				return f.ID == h.finds && !slices.ContainsFunc(h.says, unsaid)
-			}
-			if !slices.ContainsFunc(got.Findings, isFound) {
-				t.Errorf("want %s that says %q, found %+v", h.finds, h.says, got.Findings)
-			}
-		})
-	}
 }

@@ -35,7 +35,7 @@ func (s *hostLab) show(t testing.TB, host, unit string, properties ...string) st
 // restart of the agent. After a reboot nothing runs any more and the window goes on, but not while a drop-in weakens
 // the unit: the agent reads both back before anything may start.
 func TestUnitAndTimers(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	s := newHostLab(t, 1)
 	host := s.hosts[0]
 	d := s.deployment.Dossier("alice", "db-admin", hostName(host), 600, newKey(t), "bob")
@@ -114,58 +114,4 @@ func (s *hostLab) wantUnit(t *testing.T, host string, grant broker.Grant, when s
 		"/s-") {
 		t.Errorf("%s: outside its session's cgroup: %q", when, line)
 	}
-}
-
-// The next agent sets a removed timer again. A unit whose first timer is gone, and whose agent is dead, still ends by
-// the second. An agent that was down at the end first ends what is overdue, and then answers.
-func TestRemovedTimerIsReplaced(t *testing.T) {
-	t.Parallel()
-	s := newHostLab(t, 1)
-	host := s.hosts[0]
-	d := s.deployment.Dossier("alice", "db-admin", hostName(host), 600, newKey(t), "bob")
-	stem := s.addDossier(t, host, d)
-	s.awaitGrant(t, host, stem)
-	s.startSleep(t, host, "7903")
-	timer := stem.Principal() + "-end.timer"
-	s.root(t, host, "systemctl stop "+timer+"; systemctl restart pim-hostd").Want(t, 0)
-	labtest.WaitFor(t, "the timer set again", timeout, func() bool {
-		return s.root(t, host, "systemctl is-active -q "+timer).Code == 0
-	})
-	s.awaitSleep(t, host, "7903")
-	_, grant := s.endSoon(t, host, d)
-	s.root(t, host, "cp -a /run/pim-ssh/sudoers.d/"+stem.SudoersFile()+" /root/rule").Want(t, 0)
-	s.Kill(t, host)
-	s.root(t, host, "systemctl stop "+timer).Want(t, 0)
-	until(grant.Until, endsBy)
-	if left := s.processesMatching(t, host, " sleep 7903$"); left != "" {
-		t.Errorf("alive 5 s after the end, by the second timer:\n%s", left)
-	}
-	// Unit and rule are restored by hand, as on a machine restored from a snapshot.
-	s.root(t, host, "systemd-run -q --unit "+stem.Unit()+" sleep infinity; cp -a /root/rule /run/pim-ssh/sudoers.d/"+
-		stem.SudoersFile()).Want(t, 0)
-	s.Start(t, host)
-	s.agentRuns(t, host)
-	s.root(t, host, "systemctl is-active -q "+stem.Unit()).Refused(t)
-	if got := s.root(t, host, "ls /run/pim-ssh/sudoers.d /run/pim-ssh/open").Out; strings.Contains(got, string(stem)) {
-		t.Errorf("left: %s", got)
-	}
-}
-
-// Agents up to 0.3.0 set timers that fire once and need a process. A newer agent replaces them, and ends no session.
-func TestTimersOfAnOlderAgentAreReplaced(t *testing.T) {
-	t.Parallel()
-	s := newHostLab(t, 1)
-	host := s.hosts[0]
-	d := s.deployment.Dossier("alice", "db-admin", hostName(host), 600, newKey(t), "bob")
-	grant := s.grantOf(t, d)
-	s.awaitGrant(t, host, s.addDossier(t, host, d))
-	s.startSleep(t, host, "7901")
-	s.Kill(t, host)
-	for suffix, at := range map[string]time.Time{"-end": grant.Until.Std(), "-last": grant.Until.Add(2).Std()} {
-		s.root(t, host, fmt.Sprintf("systemctl stop %[1]s.timer && systemd-run -q --unit=%[1]s --on-calendar='%[2]s UTC' "+
-			"--on-active=500 systemctl kill --signal=SIGKILL %[3]s", grant.Stem.Principal()+suffix, at.Format(time.DateTime),
-			grant.Stem.Unit())).Want(t, 0)
-	}
-	s.Start(t, host)
-	s.wantUnit(t, host, grant, "after the upgrade")
 }

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -20,6 +21,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/brokertest/soak"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/packaging/lab/labtest"
@@ -29,7 +31,7 @@ import (
 // kind is one way in which the product decides.
 func sampleRows[T any](t testing.TB, rows []T, kind func(T) string) []T {
 	t.Helper()
-	if isSoak() {
+	if soak.On {
 		return rows
 	}
 	random := mathrand.New(mathrand.NewPCG(randomSeed(t), uint64(len(rows))))
@@ -363,4 +365,38 @@ func (s *hostLab) awaitProcesses(t testing.TB, host string, patterns map[string]
 	}) {
 		t.Fatalf("%s: not there after %v: %q", host, timeout, missing)
 	}
+}
+
+// awaitSudo waits until alice's sudo works.
+func (s *hostLab) awaitSudo(t testing.TB, host string) {
+	t.Helper()
+	labtest.WaitFor(t, "the grant to work", timeout, func() bool {
+		return s.ExecAs(t, host, "alice", "sudo", "-n", "-u", "postgres", "true").Code == 0
+	})
+}
+
+// withGroups adds the role site, whose holder is in www-data, and lost, with groups that a host does not have or may
+// not give.
+func withGroups(doc *policy.Document) {
+	role := doc.Roles["web-deploy"]
+	role.Hosts, role.PlainKey = policy.Selector{Any: true}, false
+	role.Approvals = policy.Approvals{Count: 1, From: []policy.Name{"approvers"}}
+	role.Groups = []policy.UnixGroup{"www-data"}
+	doc.Roles["site"] = role
+	role.Groups = []policy.UnixGroup{"heaven", "nowhere", "www-data"}
+	doc.Roles["lost"] = role
+}
+
+// randomSeed is LAB_SEED, or 1. All random choices of a test follow from it.
+func randomSeed(t testing.TB) uint64 {
+	t.Helper()
+	seed := uint64(1)
+	if text := os.Getenv("LAB_SEED"); text != "" {
+		var err error
+		if seed, err = strconv.ParseUint(text, 10, 64); err != nil {
+			t.Fatalf("LAB_SEED: %v", err)
+		}
+	}
+	t.Logf("LAB_SEED=%d", seed)
+	return seed
 }

@@ -1,4 +1,4 @@
-//go:build lab
+//go:build lab && slow
 
 package lab
 
@@ -13,7 +13,7 @@ import (
 const backstopEndsBy = 10 * time.Second
 
 func TestWindowEndsWhileSystemdHangs(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	s := newHostLab(t, 1)
 	s.endWithoutSystemd(t, s.hosts[0])
 }

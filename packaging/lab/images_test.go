@@ -158,7 +158,7 @@ func (s *imageHost) purge(t *testing.T) {
 }
 
 func TestPlatformHardenedByCIS(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	s := bootImage(t, "trixie", "cis.sh")
 	s.check(t, 0, `"policy":0`, "/etc/pam.d/common-account", "a sudo rule for mallory",
 		"AllowGroups sshusers is overridden for the account breakglass")
@@ -205,7 +205,7 @@ func TestPlatformHardenedByCIS(t *testing.T) {
 }
 
 func TestPlatformEC2(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	s := bootImage(t, "bookworm", "ec2.sh")
 	connect := func(line string) labtest.Result { return s.As(t, "alice", sshLine("admin@db1", line)...) }
 	s.AwaitSSHD(t, "db1")

@@ -1,4 +1,4 @@
-//go:build lab
+//go:build lab && slow
 
 package lab
 
@@ -22,7 +22,7 @@ roles:
 
 // TestHostsJoinWithLines runs pim-hostd join on machines that have only the package.
 func TestHostsJoinWithLines(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	debs := packages(t)
 	s := &newDeployment{fullLab: fullLab{labtest.Up(t, "--bare", "--brokers", "1", "--hosts", "3")}}
 	s.installPackages(t, debs)

@@ -1,4 +1,4 @@
-//go:build lab
+//go:build lab && slow
 
 package lab
 
@@ -17,7 +17,7 @@ import (
 )
 
 func TestLabVerbs(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	l := labtest.Up(t, "--bare", "--hosts", "3", "--hybrid", "h3")
 
 	t.Run("a command's output, exit code, arguments and input are its own", func(t *testing.T) {

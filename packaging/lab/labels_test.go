@@ -1,4 +1,4 @@
-//go:build lab
+//go:build lab && slow
 
 package lab
 
@@ -12,7 +12,7 @@ import (
 
 // A change of labels ends only the sessions that the new labels do not allow, and the host stays enrolled and enforcing.
 func TestHostLabel(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	s := fullLab{labtest.Up(t)}
 	s.grant(t, "alice", "root@db1", "20m", "bob", "carol")
 	s.grant(t, "erin", "db-admin@db1", "20m", "bob")

@@ -1,4 +1,4 @@
-//go:build lab
+//go:build lab && slow
 
 package lab
 
@@ -14,7 +14,7 @@ import (
 // ssh goes on without a question. An operator removes it while root sessions are open: they end, and nothing starts
 // there any more. It is enrolled anew under its old name by the very lines that its doctor says, and works.
 func TestHostLifecycle(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	s := fullLab{labtest.Up(t)}
 	s.revise(t, "\nroles:\n", staleRoles)
 	t.Run("web1 is cut off", func(t *testing.T) {

@@ -1,50 +1,32 @@
-//go:build lab
+//go:build lab && slow
 
 package lab
 
 import (
 	"math"
 	mathrand "math/rand/v2"
-	"os"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"syscall"
 	"testing"
 	"time"
 
+	"pim-ssh/broker/brokertest/soak"
 	"pim-ssh/packaging/lab/labtest"
 )
-
-// isSoak reports whether this is `make soak`, which runs everything at length.
-func isSoak() bool { return os.Getenv("LAB_SOAK") != "" }
-
-// randomSeed is LAB_SEED, or 1. All random choices of a test follow from it.
-func randomSeed(t testing.TB) uint64 {
-	t.Helper()
-	seed := uint64(1)
-	if text := os.Getenv("LAB_SEED"); text != "" {
-		var err error
-		if seed, err = strconv.ParseUint(text, 10, 64); err != nil {
-			t.Fatalf("LAB_SEED: %v", err)
-		}
-	}
-	t.Logf("LAB_SEED=%d", seed)
-	return seed
-}
 
 // TestBrokersUnderLoad kills brokers, freezes them and cuts their network in every way while people file statements. No
 // answered statement may be lost or recorded twice, no command may fail because of a kill, and all brokers must have
 // the same state. A broker that reaches no majority must answer nothing while the others go on. BenchmarkNextLeader
 // measures how soon the next write is answered.
 func TestBrokersUnderLoad(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	// Hosts are not needed here.
 	s := fullLab{labtest.Up(t, "--brokers", "3", "--off", "db1", "--off", "web1")}
 	seed := randomSeed(t)
 	c := newLoad(t, s)
-	if !isSoak() {
+	if !soak.On {
 		c.maxBackoff = 4 * time.Second
 	}
 	c.start(seed)
@@ -58,7 +40,7 @@ func TestBrokersUnderLoad(t *testing.T) {
 // once.
 func (c *load) killBrokers(t *testing.T, draw *mathrand.Rand) {
 	leaders, all := 2, 1
-	if isSoak() {
+	if soak.On {
 		leaders, all = 200, 50
 	}
 	typed := c.repeatCommands(t, "erin")

@@ -1,4 +1,4 @@
-//go:build lab
+//go:build lab && slow
 
 package lab
 
@@ -12,13 +12,14 @@ import (
 	"testing"
 	"time"
 
+	"pim-ssh/broker/brokertest/soak"
 	"pim-ssh/packaging/lab/labtest"
 )
 
 // partitions freezes brokers and cuts their network in every way. There must be few elections.
 func (c *load) partitions(t *testing.T, draw *mathrand.Rand) {
 	freezes, some := []time.Duration{4 * time.Second}, partitions
-	if isSoak() {
+	if soak.On {
 		freezes = []time.Duration{time.Second, 5 * time.Second, time.Minute}
 	} else { // one that deposes the leader and one that does not
 		some = []partition{partitions[draw.IntN(firstWithNewLeader)],
@@ -66,7 +67,7 @@ func (s fullLab) wantFewElections(t testing.TB, before leaderChanges, most int) 
 	now := s.leaderChanges(t)
 	begun, terms := now.leaders-before.leaders, now.term-before.term
 	t.Logf("%d new leaders, %d terms", begun, terms)
-	if !isSoak() {
+	if !soak.On {
 		most += 3 // on a busy machine a leader may lose its followers
 	}
 	if begun > most || terms > uint64(2*most) {
@@ -228,7 +229,7 @@ func (c *load) flapNetwork(t *testing.T, draw *mathrand.Rand, b string, each int
 	c.awaitBrokers(t)
 	before := c.leaderChanges(t)
 	length := 2 * time.Second
-	if isSoak() {
+	if soak.On {
 		length = time.Minute
 	}
 	flaps := 0

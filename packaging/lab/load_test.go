@@ -1,4 +1,4 @@
-//go:build lab
+//go:build lab && slow
 
 package lab
 
@@ -19,6 +19,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/brokertest/soak"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -72,7 +73,7 @@ type acknowledgement struct {
 // brokers keep requests for an hour after their end: tens of thousands an hour, which no company has, would make each
 // start slow.
 func requestEvery() time.Duration {
-	if isSoak() {
+	if soak.On {
 		return 2 * time.Second
 	}
 	return time.Second

@@ -21,7 +21,7 @@ import (
 
 // TestPlatformRelease follows releases.md. It builds in copies of the source, since other tests use build/.
 func TestPlatformRelease(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	makeLocked(t, "portable", "ARCH=amd64")
 	makeLocked(t, "portable", "ARCH=arm64")
 	page := readGuide(t, "dev/releases.md")

@@ -1,4 +1,4 @@
-//go:build lab && soak
+//go:build lab && slow
 
 package lab
 
@@ -32,7 +32,7 @@ type monitored struct {
 }
 
 func TestPrometheusAndTheJournal(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	s := &monitored{fullLab: fullLab{labtest.Up(t, "--brokers", "3")}, dir: t.TempDir()}
 	s.serveMetrics(t)
 	s.startPrometheus(t)

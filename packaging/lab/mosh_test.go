@@ -1,4 +1,4 @@
-//go:build lab && soak
+//go:build lab && slow
 
 package lab
 
@@ -11,7 +11,7 @@ import (
 // mosh starts its server over ssh, and that recorded command exits at once. The shell runs in the server, unrecorded.
 func TestMoshIsAGapOrIsEnded(t *testing.T) {
 	labtest.InstallTrees(t)
-	t.Parallel()
+	parallel(t)
 	s := fullLab{labtest.Up(t, "--trixie", "desk", "--trixie", "db1")}
 	s.revise(t, "\nroles:\n", moreRoles)
 	mosh := func(t *testing.T, person string) *labtest.Session {

@@ -1,4 +1,4 @@
-//go:build lab
+//go:build lab && slow
 
 package lab
 
@@ -57,15 +57,10 @@ func onlyWith(option string) string {
 		option
 }
 
-// noOtherUnit removes a planted unit. It reloads systemd only if there was one, because that takes half a second.
-const noOtherUnit = `systemctl stop other-two 2>/dev/null || true
-if [ -e /etc/systemd/system/other-two.service ]; then rm -f /etc/systemd/system/other-two.service /etc/systemd/system/*/other-two.service; systemctl daemon-reload; fi
-`
-
 // TestOtherWaysToPrivilege plants each way on a host that observes, where it works, and on one that enforces, where it
 // does not. All of them together do not work there either, nor after another enforce.
 func TestOtherWaysToPrivilege(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	s := newHostLab(t, 2)
 	observing, enforcing := s.hosts[0], s.hosts[1]
 	s.root(t, observing, "pim-hostd observe").Want(t, 0)

@@ -9,6 +9,6 @@ import (
 )
 
 func TestPlatformOwnAccountsOnRHELLayout(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	ownLab{fullLab{labtest.Up(t, "--hosts", "1", "--system", "db1=rhel-layout")}}.story(t)
 }

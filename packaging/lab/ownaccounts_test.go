@@ -1,4 +1,4 @@
-//go:build lab && (soak || platforms)
+//go:build lab && slow
 
 package lab
 
@@ -23,7 +23,7 @@ const (
 )
 
 func TestOwnAccounts(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	ownLab{fullLab{labtest.Up(t, "--hosts", "1")}}.story(t)
 }
 

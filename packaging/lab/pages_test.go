@@ -1,4 +1,4 @@
-//go:build lab && soak && browser
+//go:build lab && slow && browser
 
 package lab
 
@@ -20,7 +20,7 @@ const pageMachine = "web1"
 
 // TestApproversAnswerInABrowser has bob answer on his own page at the desk, and then from a phone.
 func TestApproversAnswerInABrowser(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	s := fullLab{labtest.Up(t)}
 	s.pim(t, "alice", "setup").Want(t, 0)
 	web := s.startWeb(t, "bob")

@@ -1,4 +1,4 @@
-//go:build lab && soak
+//go:build lab && slow
 
 package lab
 
@@ -18,7 +18,7 @@ import (
 // The page is off when it is installed, runs without root after the commands of its guide, does not start beside a
 // broker, and is gone after a purge.
 func TestPageRunsByItsUnit(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	files, dir := packages(t), t.TempDir()
 	s, host := oldHost(t)
 	s.apt(t, host, files["pim-ssh"])

@@ -40,7 +40,7 @@ func TestPlatforms(t *testing.T) {
 	t.Parallel()
 	for _, p := range platforms {
 		t.Run(p.name, func(t *testing.T) {
-			t.Parallel()
+			parallel(t) // each system counts as a test
 			t.Run("with a broker", p.withBroker)
 			alone := newPool([]string{"db1"}, "--system", "db1="+p.name)
 			enforcing := func(t *testing.T) *hostLab {

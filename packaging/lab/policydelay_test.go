@@ -1,4 +1,4 @@
-//go:build lab
+//go:build lab && slow
 
 package lab
 
@@ -17,7 +17,7 @@ import (
 // carol stops that revision, and mallory never gets in. The same change works when nobody stops it, also on a host that
 // was offline while it waited.
 func TestAStoppedRevisionNeverOpensAHost(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	const delay = 45 * time.Second
 	text := strings.Replace(string(read(t, "policy.yaml")), "people: [dave]}", fmt.Sprintf("people: [carol, dave], delay: %s}", delay), 1)
 	file := filepath.Join(t.TempDir(), "policy.yaml")

@@ -1,4 +1,4 @@
-//go:build lab && soak
+//go:build lab && slow
 
 package lab
 
@@ -49,7 +49,7 @@ roles:
 // TestPools follows pools.md.
 func TestPools(t *testing.T) {
 	labtest.InstallTrees(t, "cloud")
-	t.Parallel()
+	parallelFirst(t)
 	s := upCloud(t)
 	s.found(t)
 	s.As(t, "alice", "pim-ssh", "setup").Want(t, 0)

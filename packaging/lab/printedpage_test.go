@@ -1,4 +1,4 @@
-//go:build lab
+//go:build lab && slow
 
 package lab
 
@@ -18,7 +18,7 @@ var typedOnPage = regexp.MustCompile(`(?m)^      (\S.*)$`)
 // who never used pim-ssh types the lines on the printed page: within a minute they are root. Once the brokers run
 // again, the entry waits for a review.
 func TestBreakglassByThePrintedPage(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	l := labtest.Up(t, "--hosts", "2")
 	l.Exec(t, "desk", "install", "-o", "dave", "-m", "600", "/root/custodians/c1", "/root/custodians/c3",
 		"/home/dave").Want(t, 0)

@@ -14,7 +14,7 @@ import (
 
 // A pipe behind the lab ends only when every process that the lab started has closed it.
 func TestAFailedInstallationOfDebianLeavesNoPrinter(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	cache := t.TempDir()
 	cmd := exec.Command("./lab", "trees")
 	cmd.Env = append(os.Environ(), "LAB=no-mirror", "LAB_CACHE="+cache, "LAB_MIRROR=file:"+cache+"/none")

@@ -1,4 +1,4 @@
-//go:build lab
+//go:build lab && slow
 
 package lab
 
@@ -75,7 +75,7 @@ type cleanHost struct {
 // Installing changes nobody's access. What enforcing takes away is restored when the package is removed, which an
 // administrator's line with our module prevents, and when it is purged in a window.
 func TestPurgeRestoresEtc(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	files := packages(t)
 	s, host := oldHost(t)
 	u := cleanHost{s, host, s.listing(t, host), s.access(t, host)}
@@ -217,7 +217,7 @@ func (u cleanHost) wantNothingLeft(t *testing.T) {
 // agent serves the same grants and refuses everything else, /etc does not change, and all of it ends on time with the
 // new agent dead.
 func TestUpgradeInsideAWindow(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	next := newer(t, packages(t)["pim-ssh-host"])
 	s := newGroupHostLab(t, 1)
 	host := s.hosts[0]

@@ -14,7 +14,7 @@ import (
 // TestHostsAreHeardInTime follows a host through what used to delay its word: many changes of its mode, many reports
 // before an urgent one, and brokers that were away.
 func TestHostsAreHeardInTime(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	s := fullLab{labtest.Up(t)}
 	s.revise(t, "\nroles:\n", probeRole)
 	p := probedHost{s, "db1", "alice"}

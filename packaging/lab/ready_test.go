@@ -1,4 +1,4 @@
-//go:build lab
+//go:build lab && slow
 
 package lab
 
@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"pim-ssh/broker/brokertest/soak"
 	"pim-ssh/broker/hoststate"
 	"pim-ssh/packaging/lab/labtest"
 )
@@ -82,7 +83,7 @@ func breakagesOfFiles(t *testing.T) []breakage {
 	always := []string{"pam_access admits only local logins", "the account has expired", "sshd moved to another port",
 		"sshd is stopped"}
 	for _, o := range obstacles {
-		if o.finds != "" && (isSoak() || slices.Contains(always, o.sentence)) {
+		if o.finds != "" && (soak.On || slices.Contains(always, o.sentence)) {
 			all = append(all, breakage{sentence: o.sentence, plant: o.plant, cause: o.finds})
 		}
 	}
@@ -92,7 +93,7 @@ func breakagesOfFiles(t *testing.T) []breakage {
 // TestReadyMeansThatGrantsWork breaks two hosts side by side in many ways. After each it compares what `host list` and
 // `request` say with what a real login and a real sudo do under a new grant, and mends the host.
 func TestReadyMeansThatGrantsWork(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	s := fullLab{labtest.Up(t)}
 	s.revise(t, "\nroles:\n", probeRole)
 	files := breakagesOfFiles(t)

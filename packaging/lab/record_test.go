@@ -1,4 +1,4 @@
-//go:build lab
+//go:build lab && slow
 
 package lab
 
@@ -26,7 +26,7 @@ const (
 // that root on the host removed leave a gap, and every broker raises an alarm. Then the attacker has b1's disk and log
 // key.
 func TestRecord(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	s := fullLab{labtest.Up(t, "--off", "web1")}
 	id := s.grant(t, "alice", "db-admin@db1", "30m", "bob")
 	s.awaitSuccess(t, "db1", "alice", "sudo -n -u postgres true")

@@ -1,4 +1,4 @@
-//go:build lab && soak
+//go:build lab && slow
 
 package lab
 
@@ -76,7 +76,7 @@ const (
 
 // TestHostDecidesWhatIsRecorded follows one grant through revisions that record more and more, and then nothing.
 func TestHostDecidesWhatIsRecorded(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	s := newHostLab(t, 1)
 	key, host := newKey(t), s.hosts[0]
 	stack := string(s.Get(t, host, "/etc/pam.d/sshd"))

@@ -1,4 +1,4 @@
-//go:build lab && soak
+//go:build lab && slow
 
 package lab
 
@@ -30,7 +30,7 @@ var sudoScripts = map[string]struct{ script, prints, recorded string }{
 // Debian 12 has sudo 1.9.13, and Debian 13 has 1.9.16.
 func TestRecordedSudoKeepsItsStreams(t *testing.T) {
 	labtest.InstallTrees(t)
-	t.Parallel()
+	parallel(t)
 	s := fullLab{labtest.Up(t, "--trixie", "web1")}
 	for _, host := range []string{"db1", "web1"} {
 		grant := s.grant(t, "alice", "recorded@"+host, "30m", "bob")

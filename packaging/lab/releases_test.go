@@ -1,4 +1,4 @@
-//go:build lab && soak
+//go:build lab && slow
 
 package lab
 
@@ -26,7 +26,7 @@ const (
 
 func TestHostsOfBothReleases(t *testing.T) {
 	labtest.InstallTrees(t)
-	t.Parallel()
+	parallelFirst(t)
 	s := &twoReleases{fullLab: fullLab{labtest.Up(t, "--trixie", "web1")}}
 	for _, chapter := range []struct {
 		sentence string

@@ -1,4 +1,4 @@
-//go:build lab
+//go:build lab && slow
 
 package lab
 
@@ -12,7 +12,7 @@ import (
 // An operator removes an enforcing host by mistake. With no broker running, custodians get back in by the command that
 // the warning named, and only if the machine shows the host key that it was enrolled with.
 func TestBreakglassReachesARemovedHost(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	l := labtest.Up(t, "--hosts", "1")
 	want := func(said, part string) {
 		t.Helper()

@@ -1,4 +1,4 @@
-//go:build lab && soak
+//go:build lab && slow
 
 package lab
 
@@ -19,7 +19,7 @@ import (
 // TestCreatedAccountFollowsItsUser renames zoe while she is logged in, and then gives her name to a newcomer. The test
 // plays the broker, so that it can deliver a grant late.
 func TestCreatedAccountFollowsItsUser(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	a := signInAttack{corp: brokertest.NewProvider(t, "corp")}
 	a.keys = hosttest.NewKeyServer(t, a.corp)
 	hosts := newPool([]string{"db1"})

@@ -1,4 +1,4 @@
-//go:build lab
+//go:build lab && slow
 
 package lab
 
@@ -19,7 +19,7 @@ import (
 // TestRestore is what an operator does when the brokers' disks are gone, and what it means for open sessions. Each step
 // needs those before it.
 func TestRestore(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	r := &lostCluster{fullLab: upWithShortGrace(t, "--brokers", "3"), test: t}
 	for _, step := range []struct {
 		sentence string

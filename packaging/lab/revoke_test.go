@@ -1,4 +1,4 @@
-//go:build lab
+//go:build lab && slow
 
 package lab
 
@@ -14,7 +14,7 @@ import (
 // Each way to end a grant before its window ends also ends what runs under it, on all of its hosts, and nothing else.
 // The person who ends it sees on how many hosts it has ended. BenchmarkRevoke measures how soon.
 func TestRevoke(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	s := fullLab{labtest.Up(t)}
 	t.Run("revoked by an operator", s.revoked)
 	t.Run("revoked while a host is cut off", s.revokeWhileCutOff)

@@ -7,20 +7,21 @@ import (
 	"strings"
 	"testing"
 
+	"pim-ssh/broker/brokertest/soak"
 	"pim-ssh/packaging/lab/labtest"
 )
 
 // Every sudo run under a grant is moved to the grant's unit before sudoers decides, a listing and a refused command
 // too, also where sudoers disables PAM. Only runs that started are reported, from the background too, and nothing of
-// the others stays. None may hang: a PAM module in Go did, in 28 of 5 691 runs. With LAB_SOAK there are 2000.
+// the others stays. None may hang: a PAM module in Go did, in 28 of 5 691 runs. In `make soak` there are 2000.
 func TestSudoRunsArePlacedAndReported(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	s := newHostLab(t, 1)
 	host := s.hosts[0]
 	stem := s.addDossier(t, host, s.deployment.Dossier("alice", "db-admin", hostName(host), 3600, newKey(t), "bob"))
 	s.awaitGrant(t, host, stem)
 	flood, runs := 10, 40
-	if isSoak() {
+	if soak.On {
 		flood, runs = 40, 2000
 	}
 	unruly := fmt.Sprintf("for i in $(seq %d); do sudo -n -l >/dev/null; sudo -n -v; sudo -n /usr/bin/id "+

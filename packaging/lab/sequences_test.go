@@ -1,28 +1,28 @@
-//go:build lab && soak
+//go:build lab && slow
 
 package lab
 
 import (
 	"fmt"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
+
+	"pim-ssh/broker/brokertest/soak"
 )
 
 // Grants that open and end in any order must leave exactly the right rules, records, units and processes on a real
-// host. With LAB_SOAK there are five hundred sequences on each of four hosts. The test itself is in package agent.
+// host. In `make soak` there are five hundred sequences on each of four hosts. The test itself is in package agent.
 func TestSequencesOfGrants(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	hosts, each := 1, 10
-	if isSoak() {
+	if soak.On {
 		hosts, each = 4, 500
 	}
 	program := filepath.Join(t.TempDir(), "agent.test")
-	build := exec.Command("go", "test", "-c", "-tags", "onhost", "-o", program, "pim-ssh/pam/agent")
-	build.Env = append(os.Environ(), "CGO_ENABLED=0")
+	build := exec.Command("go", "test", "-c", "-vet=off", "-ldflags=-s -w", "-tags", "root,onhost", "-o", program, "pim-ssh/pam/agent")
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}

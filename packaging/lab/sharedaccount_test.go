@@ -1,4 +1,4 @@
-//go:build lab
+//go:build lab && slow
 
 package lab
 
@@ -12,7 +12,7 @@ import (
 
 // alice and erin work in one account at the same time, each under her own grant.
 func TestSharedAccounts(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	s := fullLab{labtest.Up(t)}
 	s.revise(t, "accounts: [deploy]\n", "accounts: [deploy]\n    sudo_from: deploy\n"+
 		"    sudo: [{as: root, commands: [/usr/bin/id -un, /usr/bin/sleep 7951, /usr/bin/sleep 7952]}]\n",

@@ -40,12 +40,6 @@ var (
 	withoutBroker = []string{checkNewGrant, checkRevocation}
 )
 
-// canEase reports whether the row's shortage eases when some process happens to end or to close a file. The checks in
-// worse can then pass.
-func (s sickness) canEase() bool {
-	return slices.Contains([]string{"pids:5", "fds:0", "agent:no-fds"}, s.conditions)
-}
-
 // sicknesses has the slowest rows first, so that they run beside the others.
 var sicknesses = []sickness{
 	{name: "NSS hangs", conditions: "nss:hung", finding: "name_service_hangs"},
@@ -93,16 +87,10 @@ var sicknesses = []sickness{
 		reboot: true},
 }
 
-// TestSomeSickHosts runs a few rows of the table. TestSickHosts runs the others.
-func TestSomeSickHosts(t *testing.T) {
-	t.Parallel()
-	checkSicknesses(t, 3, func(s sickness) bool { return s.quick })
-}
-
 var worseRow = regexp.MustCompile(`(?m)^\| ([^|]+) \| ([^|]+) \| [^|]+ \|$`)
 
 func TestManualListsWhereASickHostDoesWorseThanStock(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	_, section, _ := strings.Cut(string(read(t, "../doc/operate/sick-hosts.md")), "| Condition | What fails | Why |\n")
 	section, _, _ = strings.Cut(section, "\n\n")
 	listed, expected := map[string][]string{}, map[string][]string{}

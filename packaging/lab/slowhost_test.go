@@ -11,7 +11,7 @@ import (
 
 // The agent and its uplink start without a writable /tmp or /var/tmp, and logins and sudo wait while the agent is paused.
 func TestGrantsWorkWithAReadOnlyTmpAndAPausedAgent(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	s := newHostLab(t, 1)
 	host, key := s.hosts[0], newKey(t)
 	d := s.deployment.Dossier("alice", "db-admin", hostName(host), 600, key, "bob")

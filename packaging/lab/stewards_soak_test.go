@@ -6,6 +6,6 @@ import "testing"
 
 // Each revision is ten times as large as any other statement may be.
 func TestLostStewardsOf5000People(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	lostStewards(t, 5000)
 }

@@ -1,4 +1,4 @@
-//go:build lab
+//go:build lab && slow
 
 package lab
 
@@ -16,7 +16,7 @@ import (
 // dave, the only steward, is lost three times, and each time two custodians sign a policy in his place. He returns
 // twice before its delay is over, and once after it.
 func TestLostStewards(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	lostStewards(t, 0)
 }
 

@@ -15,7 +15,7 @@ import (
 // A sudo rule from before gives nothing on an enforcing host, with and without a live grant, with the agent alive or
 // dead. The grant itself works in the shell that alice opened before it, over plain ssh without forwarding.
 func TestEarlierSudoRulesGiveNothing(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	s := newHostLab(t, 1)
 	host := s.hosts[0]
 	for file, rule := range map[string]string{"/etc/sudoers.d/aa-standing": "alice ALL=(ALL) NOPASSWD: ALL\n",
@@ -66,7 +66,7 @@ until [ -S /run/pim-ssh/pam.sock ] && [ -S /run/pim-ssh/principals.sock ]; do sl
 // Dead, stopped, or replaced by a listener that answers garbage, the agent lets nobody in, and accounts that need no
 // grant work as before. BenchmarkRefusals measures how long the refusals take.
 func TestDeadAgent(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	s := newHostLab(t, 1)
 	host := s.hosts[0]
 	key := newKey(t)
@@ -95,7 +95,7 @@ func TestDeadAgent(t *testing.T) {
 // A revocation ends exactly the sessions of that grant, and the same dossier shown again opens nothing. A session that
 // belongs to two grants ends with the first of them, also when the agent has restarted since.
 func TestRevocationEndsOnlyItsSessions(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	s := newHostLab(t, 1)
 	host := s.hosts[0]
 	key := newKey(t)
@@ -175,7 +175,7 @@ select undef, undef, undef, 0.02 until -e "/tmp/go"; kill CONT => $sudo; waitpid
 
 // alice may be root for a while. She has her sudo wait between its rule and PAM until she has a lesser grant.
 func TestThreatSudoThatWaitsForALaterGrant(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	s := newHostLab(t, 1)
 	host := s.hosts[0]
 	root := s.deployment.Dossier("alice", "root", hostName(host), 600, newKey(t), "bob", "carol")

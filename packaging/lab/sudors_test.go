@@ -24,7 +24,7 @@ const (
 )
 
 func TestPlatformSudoRs(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	s := twoSudos{fullLab{labtest.Up(t, "--unrecorded", "--system", "db1=sudo-rs", "--system", "web1=trixie")}}
 	for _, host := range []string{"db1", "web1"} {
 		s.Put(t, host, "/etc/sudoers.d/old", 0o440, []byte("alice, mallory ALL=(ALL:ALL) NOPASSWD: ALL\nDefaults targetpw\n"))

@@ -1,4 +1,4 @@
-//go:build lab
+//go:build lab && slow
 
 package lab
 
@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"pim-ssh/broker/brokertest/soak"
 )
 
 // sudoLoop runs on the host as alice: $1 loops of sudo runs, each $2 seconds after the last, until $3, in microseconds.
@@ -30,10 +32,10 @@ for l in $(seq $1); do one "$@" >/tmp/storm.$l & done
 wait`
 
 // sudo is called again and again while a window ends. No run may start a second after the end or later, and none may
-// live 5 s after it, with the agent alive or killed just before the end. With LAB_SOAK it is called as fast as
+// live 5 s after it, with the agent alive or killed just before the end. In `make soak` it is called as fast as
 // possible.
 func TestSudoStartsAroundTheEnd(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	s := newHostLab(t, 1)
 	t.Run("the agent alive", func(t *testing.T) { s.sudoStarts(t, s.hosts[0], false) })
 	t.Run("the agent killed before the end", func(t *testing.T) { s.sudoStarts(t, s.hosts[0], true) })
@@ -41,7 +43,7 @@ func TestSudoStartsAroundTheEnd(t *testing.T) {
 
 func (s *hostLab) sudoStarts(t *testing.T, host string, dies bool) {
 	loops, pause := "2", "0.3"
-	if isSoak() {
+	if soak.On {
 		loops, pause = "8", "0"
 	}
 	d := s.deployment.Dossier("alice", "db-admin", hostName(host), 600, newKey(t), "bob")

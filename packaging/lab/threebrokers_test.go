@@ -1,4 +1,4 @@
-//go:build lab
+//go:build lab && slow
 
 package lab
 
@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"pim-ssh/broker/brokertest/soak"
 	"pim-ssh/packaging/lab/labtest"
 )
 
@@ -19,7 +20,7 @@ var brokers = []string{"b1", "b2", "b3"}
 
 // TestThreeBrokers checks what a deployment with three brokers must withstand, all on one lab.
 func TestThreeBrokers(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	s := fullLab{labtest.Up(t, "--brokers", "3", "--off", "web1")}
 	for _, step := range []struct {
 		sentence string
@@ -109,7 +110,7 @@ func (s fullLab) killDuringRequests(t *testing.T) {
 	var took []time.Duration
 	inside := 0 // commands that were running when a broker was killed
 	asked, leader, hits := 0, s.leader(t), 3
-	if isSoak() {
+	if soak.On {
 		hits = 20
 	}
 	for ; inside < hits && asked < 15*hits; asked++ {

@@ -16,7 +16,7 @@ const release020 = "7668ebb802bc16f22ca6ab3fc571bcca80117cf3"
 // An enforcing host goes back to 0.2.0 and up again. The downgrade leaves nothing of the uplink, and a
 // session lives through the upgrade.
 func TestUpgradeFromAReleaseWithoutUplink(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	source := packageRelease(t, release020)
 	s := fullLab{labtest.Up(t, "--unrecorded")} // 0.2.0 cannot read a policy that records
 	s.Put(t, "db1", "/root/old.deb", 0o644, read(t, debs(t, filepath.Join(source, "build"))["pim-ssh-host"]))

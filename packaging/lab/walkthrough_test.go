@@ -22,7 +22,7 @@ import (
 
 // TestRequestApproveUseReturn goes through what people do with pim-ssh, on one lab. Each step needs those before it.
 func TestRequestApproveUseReturn(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	s := fullLab{labtest.Up(t)}
 	for _, step := range []struct {
 		sentence string

@@ -1,4 +1,4 @@
-//go:build lab
+//go:build lab && slow
 
 package lab
 
@@ -16,7 +16,7 @@ import (
 // The terminals of a grant's sessions get a warning a minute before the end. When a grant is revoked or ends, shells
 // can still write what they have to; processes that ignore the signal are killed, and alice's own shell goes on.
 func TestSessionsAreWarnedBeforeTheEnd(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	s := newHostLab(t, 1)
 	t.Run("revoked", func(t *testing.T) { s.warnedEnd(t, s.hosts[0], false) })
 	t.Run("lapsed", func(t *testing.T) { s.warnedEnd(t, s.hosts[0], true) })

@@ -1,4 +1,4 @@
-//go:build lab && soak && browser
+//go:build lab && slow && browser
 
 package lab
 
@@ -60,7 +60,7 @@ func awaitElement(tab *browsertest.Tab, selector string) {
 
 // TestStoriesInABrowser follows users through pim-ssh web. TestApproversAnswerInABrowser has the phone.
 func TestStoriesInABrowser(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	s := fullLab{labtest.Up(t)}
 	s.pim(t, "alice", "setup").Want(t, 0)
 	t.Run("request, denial, request again, approval, ssh, extend, cancel", s.requestersStory)

@@ -63,7 +63,7 @@ func (s windowsLab) install(t *testing.T, client, ssh []byte) {
 }
 
 func TestPlatformWindows(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	client, ssh := buildForWindows(t, "./cmd/pim-ssh"), buildForWindows(t, "./packaging/lab/testdata/winssh")
 	s := windowsLab{fullLab{labtest.Up(t, "--hosts", "1", "--system", "desk=wine")}}
 	s.install(t, client, ssh)

@@ -1,4 +1,4 @@
-//go:build lab && soak
+//go:build lab && slow
 
 package lab
 
@@ -44,7 +44,7 @@ type workload struct {
 // verdicts name. workloadlogs_test.go compares them.
 func TestEveryLoginAndSudoRunIsAccountedFor(t *testing.T) {
 	labtest.InstallTrees(t, "directory")
-	t.Parallel()
+	parallel(t)
 	s := fullLab{labtest.Up(t, "--directory", "--system", "web1=bookworm")}
 	s.setUpWorkload(t)
 	for _, stage := range []struct {

@@ -53,7 +53,7 @@ func (r *runner) suite(dir string) (*suite, error) {
 		return s, nil
 	}
 	s := &suite{dir: dir, binary: filepath.Join(r.top, workDir, labelOf(dir)+".test")}
-	_, err := goCommand(r.top, "test", "-c", "-vet=off", "-ldflags=-s -w", "-overlay", overlayFile,
+	_, err := goCommand(r.top, "test", "-c", "-tags=root,slow", "-vet=off", "-ldflags=-s -w", "-overlay", overlayFile,
 		"-o", s.binary, "./"+dir)
 	if err != nil {
 		return nil, err
@@ -81,7 +81,7 @@ func (r *runner) suite(dir string) (*suite, error) {
 
 func (r *runner) sandbox(s *suite, argument string) sandbox {
 	box := sandbox{
-		Top: r.top, Dir: filepath.Join(r.top, s.dir), Command: []string{s.binary, "-test.short", "-test.failfast", argument},
+		Top: r.top, Dir: filepath.Join(r.top, s.dir), Command: []string{s.binary, "-test.failfast", argument},
 		CPU: unmutatedLimit, Wall: unmutatedLimit,
 	}
 	box.Replaced = map[string]string{}

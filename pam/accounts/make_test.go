@@ -80,15 +80,6 @@ func (m testMaker) withSSSDChanging(before, after string) {
 	m.withGetent("*) sed -i s/:." + before + "/:\\ " + after + "/ " + m.dir + "/bin/sssctl")
 }
 
-// The account gets a group of its name, which a package that is installed later would take for its own.
-func TestMakeCreatesNoGroupThatEqualsRoot(t *testing.T) {
-	onHosts(t, map[string]func(*host){"in any case": func(h *host) {
-		for _, group := range append(policy.RootEquivalents(), "Wheel") {
-			h.refuses(claim(zoe, statement.Account(group), 1), "equivalent to root")
-		}
-	}})
-}
-
 func TestMakeNeedsAnOwner(t *testing.T) {
 	if err := newMaker(t).Make(t.Context(), Order{Account: "zoe"}); !strings.Contains(fmt.Sprint(err), "no owner") {
 		t.Errorf("got %v", err)

@@ -1,3 +1,5 @@
+//go:build root
+
 package agent
 
 import (
@@ -15,6 +17,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/brokertest/soak"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/watch"
@@ -163,7 +166,7 @@ func TestAccessEndsWithEveryTableFull(t *testing.T) {
 	h.grant("erin")
 }
 
-var simulatedDays = flag.Int("days", 3653, "how long TestHostStaysFlatForTenYears runs; with -short, 12 days")
+var simulatedDays = flag.Int("days", 3653, "how long TestHostStaysFlatForTenYears runs with the tag soak")
 
 // usage is what a host holds at one moment.
 type usage struct{ heap, files, bytes int64 }
@@ -222,7 +225,7 @@ func (c *countedEnds) sendWaiting(ctx context.Context) {
 // reports go through the spool on one day a month.
 func TestHostStaysFlatForTenYears(t *testing.T) {
 	days := *simulatedDays
-	if testing.Short() {
+	if !soak.On {
 		days = 12
 	}
 	d := brokertest.New(t, func(doc *policy.Document) {

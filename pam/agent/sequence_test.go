@@ -1,4 +1,4 @@
-//go:build onhost
+//go:build root && onhost
 
 // Package lab builds these tests and runs them on a real host, as root, where PID 1 is systemd.
 package agent

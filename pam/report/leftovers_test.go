@@ -1,3 +1,5 @@
+//go:build root
+
 package report
 
 import (
@@ -300,6 +302,7 @@ func TestProcessThatLeftItsUnitIsReported(t *testing.T) {
 	if !exists || unit.Add(inside.Process.Pid) != nil {
 		t.Fatal("not moved into the unit")
 	}
+	a.residue.escapes.proc = "/proc"
 	a.residue.escapes.sample(stem, unit)
 	if outside, err := system.FindCgroup(h.Units.Trees, h.Units.Group); err != nil ||
 		outside.Add(inside.Process.Pid) != nil {

@@ -1,3 +1,5 @@
+//go:build root
+
 package report
 
 import (
@@ -43,5 +45,6 @@ func startReporter(m *hosttest.Machine, c Config) *reportingHost {
 		return h.Reporter, err
 	})
 	h.sudoRuns.agent, h.entries.agent, h.residue.agent, h.residue.escapes.agent = h.agent, h.agent, h.agent, h.agent
+	h.residue.escapes.proc = m.T.TempDir() // or it would report the sudo commands of other packages' tests
 	return h
 }

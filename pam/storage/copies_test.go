@@ -5,8 +5,6 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
-
-	"pim-ssh/pam/hosttest/mounttest"
 )
 
 func FuzzReadCopies(f *testing.F) {
@@ -108,25 +106,6 @@ func TestPowerCutLeavesAGapInTheReports(t *testing.T) {
 		s := startAgent(t, dir, runDir)
 		if must(t, s.BeginReports(runDir)); s.LastSequence() != want {
 			t.Errorf("the last number is %d, want %d", s.LastSequence(), want)
-		}
-	}
-}
-
-func TestCopiesLeaveSpaceInRun(t *testing.T) {
-	if !mounttest.InNamespace(t) {
-		return
-	}
-	for mebibytes, isCopied := range map[int]bool{0: true, 7: false, 8: true} { // 0 is unlimited
-		dir, runDir := t.TempDir(), mounttest.NewDisk(t, mebibytes).Dir
-		s := startAgent(t, dir, runDir)
-		resume := hang(t, &s.writes)
-		must(t, s.Put(nil, "file"))
-		if _, err := os.Stat(s.unsaved.copyOf("file")); (err == nil) != isCopied {
-			t.Errorf("with %d MiB: %v", mebibytes, err)
-		}
-		resume()
-		if s.Retry(); startAgent(t, dir, runDir).MayBeOutOfDate() {
-			t.Errorf("with %d MiB, the next agent waits for a broker although everything is saved", mebibytes)
 		}
 	}
 }

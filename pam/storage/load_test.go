@@ -14,6 +14,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/brokertest/soak"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -77,9 +78,9 @@ func countSetAside(t testing.TB, s *Spool) int {
 	return len(entries)
 }
 
-// tearStep is the distance in bytes between the places at which a file is torn: 1, or more under -short.
+// tearStep is the distance in bytes between the places at which a file is torn: 1 in `make soak`, and otherwise more.
 func tearStep() int {
-	if testing.Short() {
+	if !soak.On {
 		return 7
 	}
 	return 1

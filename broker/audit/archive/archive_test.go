@@ -18,6 +18,7 @@ import (
 	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/audit/verifylog"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/brokertest/soak"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
 )
@@ -76,7 +77,7 @@ func TestAnArchiveHoldsTheRecordAndNamesItsDamage(t *testing.T) {
 			func(b []byte) []byte { b[len(b)/2] ^= 1; return b }, func(b []byte) []byte { b[5] ^= 1; return b }}
 		for i, name := range allFiles(t, dir) {
 			for j, change := range changes {
-				if testing.Short() && j != i%len(changes) {
+				if !soak.On && j != i%len(changes) {
 					continue
 				}
 				with(t, dir, name, change, func() {

@@ -50,7 +50,7 @@ func Run(t testing.TB, count uint64, check func(*Case) error) *Outcomes {
 	}
 	outcomes, failed := runSeeds(first, seeds, check)
 	if failed != nil {
-		t.Fatalf("seed %d: %v\n\nTo repeat it:\n\tgo test %s -run '^%s$' -seed %d", failed.seed, failed.err,
+		t.Fatalf("seed %d: %v\n\nTo repeat it:\n\tgo test -tags root,slow %s -run '^%s$' -seed %d", failed.seed, failed.err,
 			packagePath(), t.Name(), failed.seed)
 	}
 	outcomes.isPartial = seeds < count

@@ -51,7 +51,7 @@ func TestFailureNamesLowestSeedAndCommand(t *testing.T) {
 				return nil
 			})
 		})
-		command := "go test ./broker/brokertest/seeded -run '^" + t.Name() + "$' -seed 7"
+		command := "go test -tags root,slow ./broker/brokertest/seeded -run '^" + t.Name() + "$' -seed 7"
 		if !strings.HasPrefix(got, want) || !strings.HasSuffix(got, command) {
 			t.Errorf("got %q, want %q and %q", got, want, command)
 		}

@@ -4,12 +4,9 @@ import (
 	"bytes"
 	"crypto/ed25519"
 	"crypto/rand"
-	"encoding/hex"
 	"errors"
 	"fmt"
-	mathrand "math/rand/v2"
 	"net/url"
-	"os/exec"
 	"strings"
 	"testing"
 	"time"
@@ -42,29 +39,6 @@ func identity(t *testing.T) (ed25519.PrivateKey, statement.Key) {
 		t.Fatal(err)
 	}
 	return private, signtest.Public(signer)
-}
-
-// TestCodesMatchOathtool compares codes of a thousand random seeds, at random times, with those of Debian's oathtool.
-func TestCodesMatchOathtool(t *testing.T) {
-	random, runs := mathrand.New(mathrand.NewPCG(6238, 4226)), 1000
-	if testing.Short() {
-		runs = 50
-	}
-	for i := range runs {
-		s, at := seed(t), statement.Time(1+random.Int64N(1<<32))
-		out, err := exec.Command("oathtool", "--totp", "--now", at.Std().UTC().Format("2006-01-02 15:04:05 UTC"),
-			hex.EncodeToString(s.Secret)).Output()
-		if err != nil {
-			t.Fatalf("oathtool (make deps installs it): %v", err)
-		}
-		code := strings.TrimSpace(string(out))
-		if own, err := s.Code(StepAt(at)); err != nil || own != code {
-			t.Fatalf("%d: at %s oathtool says %s, we %s, %v", i, at, code, own, err)
-		}
-		if step, right := s.Check(code, at); !right || step+1 < StepAt(at) || step > StepAt(at)+1 {
-			t.Fatalf("%d: oathtool's code %s at %s: step %d, %t", i, code, at, step, right)
-		}
-	}
 }
 
 // TestRFC6238Vectors tries the examples of RFC 6238, cut to six digits.

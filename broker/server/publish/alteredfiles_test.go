@@ -11,6 +11,7 @@ import (
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/brokertest/logtest"
+	"pim-ssh/broker/brokertest/soak"
 )
 
 // TestAlteredFilesAreNotServed alters one byte at a time under a running record. A reader gets the signed content or an
@@ -28,7 +29,7 @@ func TestAlteredFilesAreNotServed(t *testing.T) {
 		want[name] = data
 	}
 	flips, refused := 300, 0
-	if testing.Short() {
+	if !soak.On {
 		flips = 60
 	}
 	for i := range flips {

@@ -17,6 +17,7 @@ import (
 	"pim-ssh/broker/audit/verifylog"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/brokertest/logtest"
+	"pim-ssh/broker/brokertest/soak"
 )
 
 // verifyRecord verifies a record as an auditor does.
@@ -149,7 +150,7 @@ func TestEachOfAThousandFlippedBytesIsNamed(t *testing.T) {
 	record := &Publisher{Dir: t.TempDir(), Key: d.LogKey, Events: log, Log: slog.New(slog.NewTextHandler(t.Output(), nil))}
 	must(t, record.Once())
 	named, flips := map[string]int{}, 1000
-	if testing.Short() {
+	if !soak.On {
 		flips = 200
 	}
 	for i := range flips {

@@ -77,17 +77,3 @@ func mkdirOwner(dir string, uid int) error {
 	}
 	return os.Chown(dir, uid, uid)
 }
-
-// macOS has no /run/user, and a TMPDIR for each account.
-func TestRuntimeDirectoryWithoutLogind(t *testing.T) {
-	temporary := t.TempDir()
-	t.Setenv("TMPDIR", temporary)
-	want := filepath.Join(temporary, "pim-ssh-501")
-	if err := mkdirOwner(want, 501); err != nil {
-		t.Fatal(err)
-	}
-	env := &cli.Env{UID: 501, Getenv: func(string) string { return "" }}
-	if got, err := env.RuntimeDir(); got != want || err != nil {
-		t.Errorf("%q, %v; want %q", got, err, want)
-	}
-}

@@ -60,7 +60,7 @@ func (l *Lab) downAtEnd(t testing.TB, letGo func()) {
 }
 
 // InstallTrees installs systems that are not cached; without any, Debian 12 and 13. A test that needs another than Debian 12
-// calls it before t.Parallel: beside the machines of other tests it would take many times as long.
+// calls it before it runs in parallel: beside the machines of other tests it would take many times as long.
 func InstallTrees(t testing.TB, systems ...string) {
 	t.Helper()
 	if out, err := exec.Command(program(), append([]string{"trees"}, systems...)...).CombinedOutput(); err != nil {

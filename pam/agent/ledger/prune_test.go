@@ -1,3 +1,5 @@
+//go:build root
+
 package ledger
 
 import (
@@ -10,6 +12,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/brokertest/soak"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/watch"
@@ -250,7 +253,7 @@ func TestHostWithTheTombstonesOfYearsRecovers(t *testing.T) {
 	h := newAgingHost(t)
 	live, revoked := h.grant("alice"), h.approve(h.request("erin", nil))
 	count, limit := 1<<16, DefaultLimits().Tombstones
-	if testing.Short() {
+	if !soak.On {
 		count, limit = 3000, 500
 	}
 	put := func(request statement.Hash, at statement.Time) {

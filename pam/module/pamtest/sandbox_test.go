@@ -1,3 +1,5 @@
+//go:build root
+
 package pamtest
 
 import (
@@ -67,7 +69,7 @@ exec cat
 func newSandbox(t testing.TB) *sandbox {
 	t.Helper()
 	if os.Getuid() != 0 {
-		t.Fatal("these tests drive real sudo and sshd in namespaces of their own and need root; next: sudo go test " +
+		t.Fatal("these tests drive real sudo and sshd in namespaces of their own and need root; next: sudo go test -tags root " +
 			"./pam/module/pamtest")
 	}
 	cmd := exec.Command("sh", "-c", sandboxScript, "sandbox", t.TempDir(), strings.TrimPrefix(securityDir(t), "/"))

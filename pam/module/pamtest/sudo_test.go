@@ -1,3 +1,5 @@
+//go:build root
+
 package pamtest
 
 import (
@@ -12,6 +14,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"pim-ssh/broker/brokertest/soak"
 	"pim-ssh/pam/module/wire"
 )
 
@@ -292,7 +295,7 @@ func TestSudoNeverHangs(t *testing.T) {
 	s.enforce()
 	s.startAgent(t, allowing)
 	runs := 2000
-	if testing.Short() {
+	if !soak.On {
 		runs = 20
 	}
 	got := s.runAs(aliceUID, "sh", "-c",

@@ -1,3 +1,5 @@
+//go:build root
+
 package sealing
 
 import (
@@ -14,6 +16,7 @@ import (
 	"filippo.io/age"
 
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/brokertest/soak"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/recording"
 	"pim-ssh/broker/statement"
@@ -233,9 +236,9 @@ func TestAQuietSessionNeedsNoTicks(t *testing.T) {
 	h.want("[end]", 0)
 }
 
-// many returns n, or a fifth of it for go test -short.
+// many returns n in `make soak`, and otherwise a fifth of it.
 func many(n int) int {
-	if testing.Short() {
+	if !soak.On {
 		return n / 5
 	}
 	return n

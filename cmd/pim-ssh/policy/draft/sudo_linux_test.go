@@ -1,3 +1,5 @@
+//go:build root
+
 package draft
 
 import (
@@ -10,10 +12,11 @@ import (
 	"strings"
 	"testing"
 
+	"pim-ssh/broker/brokertest/soak"
 	"pim-ssh/broker/hostprivileges"
 )
 
-var sudoersFiles = flag.Uint64("sudoers", 300, "how many generated sudoers files to try without -short")
+var sudoersFiles = flag.Uint64("sudoers", 300, "how many generated sudoers files to try with the tag soak")
 
 // draftSudoers drafts from a machine on which each person, nagios and two people in debian have keys.
 func (m machine) draftSudoers(text string) drafted {
@@ -251,7 +254,7 @@ func (g generator) plainRules() string {
 func TestDraftNeverGivesMoreThanSudo(t *testing.T) {
 	t.Parallel()
 	files := *sudoersFiles
-	if testing.Short() {
+	if !soak.On {
 		files = 12
 	}
 	m, giving := newMachine(t), uint64(0)

@@ -1,4 +1,4 @@
-//go:build lab && soak
+//go:build lab && slow
 
 package lab
 
@@ -15,7 +15,7 @@ import (
 // A host with a full disk reports every login. What it really loses is a gap, and a break-glass session reaches an alert
 // and a review on a full disk, and after the host was removed and enrolled again.
 func TestAHostLosesNoReportSilently(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	const host, stop, start = "db1", "systemctl stop pim-hostd.socket pim-hostd\n", "systemctl start pim-hostd.socket pim-hostd\n"
 	lab := labtest.Up(t, "--hosts", "1")
 	s, entries := fullLab{lab}, &hostLab{Lab: lab}

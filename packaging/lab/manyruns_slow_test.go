@@ -1,4 +1,4 @@
-//go:build lab && soak
+//go:build lab && slow
 
 package lab
 
@@ -14,7 +14,7 @@ import (
 )
 
 func TestManySudoRuns(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	s := fullLab{labtest.Up(t, "--hosts", "1")}
 	t.Run("an end overtakes them", s.endAheadOfRuns)
 	grant := s.grantSudo(t)

@@ -1,4 +1,4 @@
-//go:build lab && soak
+//go:build lab && slow
 
 package lab
 
@@ -27,7 +27,7 @@ roles:
 // TestRecordings has people work under roles that record, on Debian 12 (db1) and 13 (web1), and frank find it again.
 func TestRecordings(t *testing.T) {
 	labtest.InstallTrees(t)
-	t.Parallel()
+	parallel(t)
 	s := fullLab{labtest.Up(t, "--trixie", "web1")}
 	s.revise(t, "\nroles:\n", moreRoles)
 	t.Run("db1", func(t *testing.T) {

@@ -1,4 +1,4 @@
-//go:build lab && soak
+//go:build lab && slow
 
 package lab
 
@@ -27,7 +27,7 @@ func packageRelease(t *testing.T, commit string) string {
 
 // A deployment that 0.3.0 set up is upgraded in the documented order, with an open ssh session and a pending request.
 func TestADeploymentUpgradesInPlace(t *testing.T) {
-	t.Parallel()
+	parallel(t)
 	source := packageRelease(t, release030)
 	// Without a Debian of its own, the old lab would download one and meanwhile rebuild the packages, which needs git.
 	tool(t, "bash", "-ec", `"$0/packaging/lab/lab" trees bookworm; mkdir -p "$1"; cp -a "${LAB_CACHE:-$0/.cache/lab}"/bookworm/base-* "$1"`,

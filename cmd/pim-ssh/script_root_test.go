@@ -1,0 +1,7 @@
+//go:build root
+
+package main
+
+import "testing"
+
+func TestRootScripts(t *testing.T) { runScripts(t, "root") }

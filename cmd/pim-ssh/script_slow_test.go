@@ -1,0 +1,7 @@
+//go:build root && slow
+
+package main
+
+import "testing"
+
+func TestSlowScripts(t *testing.T) { runScripts(t, "slow") }

@@ -1,0 +1,48 @@
+# The targets that build, install and package pim-ssh. The Makefile includes this file.
+CC := gcc
+OUT := build
+PREFIX ?= $(if $(filter 0,$(shell id -u)),/usr/local,$(HOME)/.local)
+ARCH = $(shell go env GOHOSTARCH)
+CFLAGS := -std=c11 -O2 -g -Wall -Wextra -Werror -Wshadow -Wconversion -Wcast-qual -Wstrict-prototypes -Wvla -fvisibility=hidden \
+  -D_FORTIFY_SOURCE=2 -fstack-protector-strong -fstack-clash-protection -Wl,-z,relro,-z,now,-z,noexecstack -ffile-prefix-map=$(CURDIR)=.
+# Go starts a compiler for each core. On two cores, compilers with one thread each need a seventh less processor time.
+COMPILE := $(if $(filter 2,$(shell nproc 2>/dev/null)),GOMAXPROCS=1 go build -p 2,go build)
+GO_BUILD := env GOGC=400 $(COMPILE) -trimpath -buildvcs=false \
+  -ldflags="-s -w -X main.version=$(VERSION) -X main.commit=$${COMMIT:-$$(git rev-parse --short=12 HEAD 2>/dev/null || echo unknown)}"
+.PHONY: build install pim-ssh pim-brokerd pim-hostd pim-uplink pim-keyfetch pim-record man package portable archives release
+
+PURE_PROGRAMS := pim-ssh pim-brokerd pim-keyfetch
+# These need C for libpam, the name service of libc, and the recorder's launcher.
+CGO_PROGRAMS := pim-hostd pim-uplink pim-record
+build: $(OUT)/pam_pim.so $(OUT)/pim-principals ## build all programs into build/
+	@CGO_ENABLED=0 $(GO_BUILD) -o $(OUT)/ $(addprefix ./cmd/,$(PURE_PROGRAMS))
+	CGO_ENABLED=1 $(GO_BUILD) -o $(OUT)/ $(addprefix ./cmd/,$(CGO_PROGRAMS))
+$(PURE_PROGRAMS):
+	@CGO_ENABLED=0 $(GO_BUILD) -o $(OUT)/ ./cmd/$@
+$(CGO_PROGRAMS):
+	@CGO_ENABLED=1 $(GO_BUILD) -o $(OUT)/ ./cmd/$@
+$(OUT)/pam_pim.so: $(addprefix pam/module/,pam_pim.c accounts.c ownaccounts.c blockedkeys.c cgroup.c socketdir.c breakglass.c recorder.c client.c client.h host.h recorder.h) $(MAKEFILE_LIST) $(TOOLCHAIN)
+	@mkdir -p $(@D) && $(CC) $(CFLAGS) -shared -fPIC -Wl,-z,defs -o $@.$$$$ $(filter %.c,$^) -lpam && mv $@.$$$$ $@
+$(OUT)/pim-principals: pam/module/pim_principals.c pam/module/client.c pam/module/client.h $(MAKEFILE_LIST) $(TOOLCHAIN)
+	@mkdir -p $(@D) && $(CC) $(CFLAGS) -fPIE -pie -o $@.$$$$ $(filter %.c,$^) && mv $@.$$$$ $@
+
+man: ## generate the man pages into build/man
+	@go run ./packaging/manpages -version $(VERSION) -date "$${SOURCE_DATE_EPOCH:-$$(git log -1 --format=%ct)}" packaging/doc/reference $(OUT)/man
+
+install: pim-ssh man ## install the client, man pages and completions into PREFIX (/usr/local for root, else ~/.local)
+	@packaging/install.sh '$(OUT)' '$(DESTDIR)' '$(PREFIX)'
+
+package: build man ## build reproducible Debian packages for this machine, into build/
+	@VERSION=$(VERSION) ARCH=$$(go env GOARCH) DIR=build GZIP_LEVEL=1 packaging/stage/pack.sh deb
+
+portable: pim-ssh man ## build a deb and an rpm for glibc 2.31 or later, into build/linux-ARCH/ (ARCH=amd64 or arm64)
+	@.ci/deps wget rpm
+	VERSION=$(VERSION) ARCH=$(ARCH) packaging/release/portable.sh
+
+archives: man ## build the client for macOS and Windows, into build/
+	@.ci/deps zip
+	VERSION=$(VERSION) packaging/archives.sh $(GO_BUILD)
+
+release: ## build all packages and archives, repository indexes, an SBOM and SHA256SUMS, into build/
+	@.ci/deps $(RELEASE_PACKAGES)
+	VERSION=$(VERSION) packaging/release/release.sh

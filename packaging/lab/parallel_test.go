@@ -1,0 +1,42 @@
+//go:build lab
+
+package lab
+
+import (
+	"flag"
+	"testing"
+)
+
+// slots has an element for each top-level test that is running.
+var slots chan struct{}
+
+// TestMain makes -parallel limit top-level tests only. Otherwise a parallel subtest would queue behind every other test,
+// for minutes, while its machines use the processor and the pool's hosts.
+func TestMain(m *testing.M) {
+	flag.Parse()
+	limit := flag.Lookup("test.parallel").Value.(flag.Getter)
+	slots = make(chan struct{}, limit.Get().(int))
+	if err := limit.Set("1000"); err != nil {
+		panic(err)
+	}
+	m.Run()
+}
+
+// parallel replaces t.Parallel in a top-level test.
+func parallel(t *testing.T) {
+	t.Parallel()
+	slots <- struct{}{}
+	t.Cleanup(func() { <-slots })
+}
+
+// parallelFirst is parallel for one of the longest tests. It starts before the others, so that it does not run alone at
+// the end.
+func parallelFirst(t *testing.T) {
+	select {
+	case slots <- struct{}{}:
+		t.Cleanup(func() { <-slots })
+		t.Parallel()
+	default:
+		parallel(t)
+	}
+}

@@ -1,0 +1,56 @@
+//go:build root
+
+package storage
+
+import (
+	"os"
+	"testing"
+	"time"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/pam/hosttest/mounttest"
+)
+
+// Only the agent keeps changes in memory. Every other program must learn that nothing was saved.
+func TestWritesToAReadOnlyDiskFail(t *testing.T) {
+	if !mounttest.InNamespace(t) {
+		return
+	}
+	d, disk := brokertest.NewWithPools(t, nil), mounttest.NewDisk(t, 1)
+	one, two := withOperators(t, d.Deployment, "dave", "gwen"), withOperators(t, d.Deployment, "dave", "bob")
+	dossier := d.Dossier("alice", "db-admin", "db1", 600, brokertest.Key(t), "bob")
+	dossier.Ended = &broker.Ended{How: broker.EndedByRevoke, At: brokertest.Now()}
+	token := d.ByKey("app-1").File(t)
+	original := enrolWith(t, token)
+	enrolled, bare := copySpool(t, original, disk.Dir+"/enrolled"), openSpool(t, disk.Dir+"/bare")
+	ended, forked := copySpool(t, original, disk.Dir+"/ended"), copySpool(t, original, disk.Dir+"/forked")
+	must(t, ended.PutDossier(dossier, nil), forked.PutPolicy(one), forked.PutJSON(two.Proofs()[1], PolicyDir, "9"))
+	openSpool(t, disk.Dir+"/open")
+	must(t, os.Chmod(disk.Dir+"/open", 0o777))
+	disk.MakeReadOnly()
+
+	openSpool(t, enrolled.dir) // the agent still starts
+	_, openErr := NewSpool(disk.Dir+"/open", bare.log, time.Now)
+	_, endedErr := ended.Load()
+	_, forkedErr := forked.Load()
+	for name, err := range map[string]error{
+		"a time":                    bare.PutTime(ContactFile, 1),
+		"a number":                  bare.PutNumber(LogIndexFile, 1),
+		"a grant proof":             bare.PutDossier(dossier, nil),
+		"a tombstone":               bare.PutTombstone(dossier.Request.Hash(), Tombstone{}),
+		"a policy":                  bare.PutPolicy(one),
+		"the machine-id":            bare.CheckMachine(machineID),
+		"the first newest revision": bare.CheckNewest(one),
+		"a later newest revision":   enrolled.CheckNewest(one),
+		"another token":             enrolled.ReplaceToken(token),
+		"the directory's mode":      openErr,
+		"an end that Load finds":    endedErr,
+		"a fork that Load finds":    forkedErr,
+	} {
+		if err == nil {
+			t.Errorf("%s counts as saved", name)
+		}
+	}
+	must(t, enrolled.CheckNewest(d.Chain))
+}
