@@ -1,3 +1,5 @@
+//go:build root && slow
+
 package compat
 
 import (
@@ -25,6 +27,18 @@ var releases = []release{
 	{"0.1.0", "62820dfe66779d825887c169064811849515cb45", 4},
 	{"0.2.0", "7668ebb802bc16f22ca6ab3fc571bcca80117cf3", 5},
 	{"0.3.0", "fee0336c89ff20b5e4cf5bb7bdbaca2e5b8acc5b", 6},
+	{"0.4.0", "3b8fb2f8a6eb48abfd3b57e16787ad1001878815", 7},
+}
+
+// forEach runs a parallel subtest for each of the releases.
+func forEach(t *testing.T, releases []release, test func(*testing.T, release)) {
+	t.Parallel()
+	for _, r := range releases {
+		t.Run(r.version, func(t *testing.T) {
+			t.Parallel()
+			test(t, r)
+		})
+	}
 }
 
 const top = "../.."
@@ -40,10 +54,15 @@ func (b build) program(ctx context.Context, name string, words ...string) *exec.
 // example is one of the files that this version came with.
 func (b build) example(name string) string { return filepath.Join(string(b), "examples", name) }
 
+// building lets one test compile at a time, so that the next finds the result instead of compiling the same packages.
+var building sync.Mutex
+
 // build builds the released version, or finds it in .cache from an earlier run with the same Go.
 func (r release) build(t *testing.T) build {
 	t.Helper()
 	kept := cache(t, r.version+"-"+runtime.Version())
+	building.Lock()
+	defer building.Unlock()
 	if _, err := os.Stat(kept); err == nil {
 		return build(kept)
 	}

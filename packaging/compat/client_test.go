@@ -1,3 +1,5 @@
+//go:build root && slow
+
 package compat
 
 import (
@@ -16,23 +18,33 @@ var clientReleases = releases[1:]
 // TestReleasedClientAPIBuilds compiles a file that spells every name of a released broker/client, and of the types
 // that its calls take and return. It compiles against that release too, so the file asks for nothing more.
 func TestReleasedClientAPIBuilds(t *testing.T) {
-	t.Parallel()
 	must(t, testcache.Module())
-	for _, r := range clientReleases {
-		t.Run(r.version, func(t *testing.T) {
-			released := r.source(t)
-			program := spellAPI(t, released)
-			for _, source := range []string{released, top} {
-				goIn(t, moduleOf(t, program, source), "build", "-gcflags=-e", ".")
-			}
-		})
-	}
+	forEach(t, clientReleases, func(t *testing.T, r release) {
+		program := spellAPI(t, r.source(t))
+		r.buildProgram(t, program)
+		building.Lock()
+		defer building.Unlock()
+		goIn(t, moduleOf(t, program), "build", "-gcflags=-e", ".")
+	})
+}
+
+// buildProgram builds a Go file against a release, and returns the result's path. It does so inside the release's module,
+// because go would compile the release's packages again for another module.
+func (r release) buildProgram(t *testing.T, program string) string {
+	t.Helper()
+	dir := filepath.Join(r.source(t), "program")
+	must(t, os.Mkdir(dir, 0o700))
+	write(t, filepath.Join(dir, "main.go"), program)
+	building.Lock()
+	defer building.Unlock()
+	goIn(t, dir, "build", "-ldflags=-s -w", "-o", "program", ".")
+	return filepath.Join(dir, "program")
 }
 
 // runJob builds testdata/job against this checkout, and runs it as alice and bob.
 func (l *usedDeployment) runJob() {
 	l.t.Helper()
-	dir := moduleOf(l.t, read(l.t, "testdata/job/main.go"), top)
+	dir := moduleOf(l.t, read(l.t, "testdata/job/main.go"))
 	got := goIn(l.t, dir, "run", "-ldflags=-s -w", ".", l.people["dave"].file("chain"), dir,
 		l.people["alice"].file("key"), l.people["bob"].file("key"))
 	const want = `eligible: true [bob carol gwen]
@@ -48,10 +60,10 @@ at the end: return
 	}
 }
 
-// moduleOf makes a module of one file that uses the pim-ssh in source, as broker/client's comment tells people to.
-func moduleOf(t *testing.T, program, source string) string {
+// moduleOf makes a module of one file that uses this checkout, as broker/client's comment tells people to.
+func moduleOf(t *testing.T, program string) string {
 	t.Helper()
-	source, err := filepath.Abs(source)
+	source, err := filepath.Abs(top)
 	must(t, err)
 	dir := t.TempDir()
 	requirements := strings.TrimPrefix(read(t, filepath.Join(source, "go.mod")), "module pim-ssh")

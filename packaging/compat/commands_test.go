@@ -1,3 +1,5 @@
+//go:build root && slow
+
 package compat
 
 import (
@@ -5,6 +7,7 @@ import (
 	"go/parser"
 	"go/token"
 	"io/fs"
+	"maps"
 	"path/filepath"
 	"reflect"
 	"slices"
@@ -118,7 +121,7 @@ func shapes(t *testing.T) [][]string {
 			}
 			ast.Inspect(file, func(n ast.Node) bool {
 				if s, is := n.(*ast.StructType); is {
-					all = append(all, jsonNames(s))
+					all = append(all, slices.Collect(maps.Keys(jsonFields(s))))
 				}
 				return true
 			})
@@ -129,16 +132,17 @@ func shapes(t *testing.T) [][]string {
 	return all
 }
 
-func jsonNames(s *ast.StructType) []string {
-	var names []string
+// jsonFields returns the tags of a struct's fields by their JSON names.
+func jsonFields(s *ast.StructType) map[string]reflect.StructTag {
+	fields := map[string]reflect.StructTag{}
 	for _, field := range s.Fields.List {
 		if field.Tag == nil {
 			continue
 		}
 		tag, _ := strconv.Unquote(field.Tag.Value)
 		if name, _, _ := strings.Cut(reflect.StructTag(tag).Get("json"), ","); name != "" && name != "-" {
-			names = append(names, name)
+			fields[name] = reflect.StructTag(tag)
 		}
 	}
-	return names
+	return fields
 }

@@ -1,8 +1,11 @@
+//go:build root && slow
+
 package compat
 
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -10,20 +13,17 @@ import (
 	"pim-ssh/broker/event"
 )
 
-// A deployment that began with 0.1.0 has events of every release in one audit log. Release 0.3.0 can write evidence of
-// them all, move them to an archive, and have the brokers drop them.
+// A deployment that began with 0.1.0 has events of every release in one audit log. Releases from 0.3.0 on can write
+// evidence of them all, move them to an archive, and have the brokers drop them.
 func TestALogArchiveAndEvidenceOfEveryReleaseVerify(t *testing.T) {
-	t.Parallel()
-	last, today := releases[len(releases)-1], currentBuild(t)
-	old := last.build(t)
-	l, grants := newDeploymentOfEveryRelease(t)
+	forEach(t, releases[2:], verifyArchiveOf)
+}
+
+func verifyArchiveOf(t *testing.T, last release) {
+	old, today := last.build(t), currentBuild(t)
+	l, grants := newDeploymentOfEveryRelease(t, releases[:slices.Index(releases, last)+1])
 	dave, frank := l.people["dave"], l.people["frank"]
 	folders := []evidence{l.writeReleasedEvidence(old, "before-the-drop")}
-	archive := filepath.Join(l.dir, "archive")
-	must(t, os.Mkdir(archive, 0o700))
-	write(t, dave.file("policy.yaml"), read(t, dave.file("policy.yaml"))+"archive: {at: "+archive+", keep: 1s}\n")
-	dave.mustRun(old, 0, "policy", "sign", "policy.yaml", "-o", "chain2")
-	dave.mustRun(old, 0, "policy", "apply", "chain2")
 	l.archiveAndDrop(old)
 	folders = append(folders, l.writeReleasedEvidence(old, "after-the-drop"))
 
@@ -50,7 +50,7 @@ func TestALogArchiveAndEvidenceOfEveryReleaseVerify(t *testing.T) {
 	l.fillRecord(1)
 	waitFor(t, "this build adds to the archive", func() bool {
 		dave.mustRun(today, 0, "audit", "archive")
-		periods, _ := filepath.Glob(filepath.Join(archive, "span", "*"))
+		periods, _ := filepath.Glob(filepath.Join(l.dir, "archive", "span", "*"))
 		return len(periods) > 1
 	})
 	wantAll("raised")
@@ -58,7 +58,7 @@ func TestALogArchiveAndEvidenceOfEveryReleaseVerify(t *testing.T) {
 
 // newDeploymentOfEveryRelease upgrades brokers and a host from each release to the next. It returns the names of the
 // grants that it opens and revokes, one under each release.
-func newDeploymentOfEveryRelease(t *testing.T) (l *usedDeployment, grants []string) {
+func newDeploymentOfEveryRelease(t *testing.T, releases []release) (l *usedDeployment, grants []string) {
 	t.Helper()
 	l = &usedDeployment{deployment: newDeployment(t, releases[0].build(t)), release: releases[0], stems: map[string]string{}}
 	dave := l.people["dave"]
@@ -82,9 +82,23 @@ func newDeploymentOfEveryRelease(t *testing.T) (l *usedDeployment, grants []stri
 		l.awaitOpen("db1", r.version)
 		dave.mustRun(b, 0, "revoke", "g-"+l.stems[r.version], "--why", "it is done")
 		l.awaitEvent(b, r.version, "HostReported")
+		if r.rules == 6 { // from rules 7 on, brokers would keep their events for another week
+			l.addArchive(b)
+		}
 		l.release, grants = r, append(grants, r.version)
 	}
 	return l, grants
+}
+
+// addArchive signs a policy that lets brokers drop archived events after a second.
+func (l *usedDeployment) addArchive(b build) {
+	l.t.Helper()
+	dave := l.people["dave"]
+	archive := filepath.Join(l.dir, "archive")
+	must(l.t, os.Mkdir(archive, 0o700))
+	write(l.t, dave.file("policy.yaml"), read(l.t, dave.file("policy.yaml"))+"archive: {at: "+archive+", keep: 1s}\n")
+	dave.mustRun(b, 0, "policy", "sign", "policy.yaml", "-o", "chain2", "--allow-unreadable") // db1 may not have reported yet
+	dave.mustRun(b, 0, "policy", "apply", "chain2")
 }
 
 // archiveAndDrop moves every event so far to the archive, and waits until the brokers have dropped them.

@@ -1,3 +1,5 @@
+//go:build root && slow
+
 package compat
 
 import (
@@ -59,10 +61,11 @@ func (l *usedDeployment) verifyReleasedEvidence(old, today build, e evidence) {
 	verdict(today).wantAll(l.t, verdict(old), "evidence of "+l.release.version)
 }
 
-// wantReleasedVerdict has a released version verify a folder that this build wrote. It must verify a folder of the first
-// format, and ask for an upgrade for any other. It must never call a folder damaged.
-func (l *usedDeployment) wantReleasedVerdict(old build, e evidence, isReadable bool) {
+// wantReleasedVerdict has a released version verify a folder that this build wrote. It must verify a folder in a format
+// that it knows, and ask for an upgrade for any other. It must never call a folder damaged.
+func (l *usedDeployment) wantReleasedVerdict(old build, e evidence, isFirstFormat bool) {
 	l.t.Helper()
+	isReadable := isFirstFormat || l.release.rules >= 7
 	out, talk, code := l.people["frank"].run(old, "evidence", "verify", e.folder, "--deployment", e.deployment)
 	asksForUpgrade := strings.Contains(out+talk, "it has format 2, and this program reads 1: get a newer pim-ssh")
 	if isReadable && code != 0 || !isReadable && (code != 1 || !asksForUpgrade) {

@@ -1,3 +1,5 @@
+//go:build root && slow
+
 package compat
 
 import (
@@ -47,7 +49,7 @@ backup:x:61012:61001::/:/bin/sh
 func newMachine(t *testing.T, name string) *machine {
 	t.Helper()
 	if os.Getuid() != 0 {
-		t.Fatal("these tests run real agents in mount namespaces of their own and need root; next: sudo go test " +
+		t.Fatal("these tests run real agents in mount namespaces of their own and need root; next: sudo go test -tags root,slow " +
 			"./packaging/compat")
 	}
 	dir, err := os.MkdirTemp("", "pim") // the path of a socket must be short

@@ -1,3 +1,5 @@
+//go:build root && slow
+
 package compat
 
 import (
@@ -60,6 +62,7 @@ type migration struct {
 // TestMigrationLosesNothing has each release from before compression write a disk, and this build compress it. strace
 // kills the broker at each step, and has writes fail for lack of room; then the disk is really full.
 func TestMigrationLosesNothing(t *testing.T) {
+	t.Parallel()
 	today := currentBuild(t)
 	for _, r := range releases {
 		if r.rules >= compressingRules {

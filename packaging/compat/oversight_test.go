@@ -1,3 +1,5 @@
+//go:build root && slow
+
 package compat
 
 import (
@@ -24,11 +26,15 @@ func (l *usedDeployment) useOversight(b build) {
 	dave.mustRun(b, 0, "key", "block", "mallory", "--why", "her laptop was stolen")
 	dave.mustRun(b, 0, "key", "block", "heidi", "--why", "her laptop is missing")
 	dave.mustRun(b, 0, "key", "unblock", "heidi", "--why", "it was in the car")
-	waitFor(l.t, "the emergency is an alert", func() bool {
+	rule := "unapproved_grant"
+	if l.release.rules >= 7 { // that rule is then off by default
+		rule = "key_block"
+	}
+	waitFor(l.t, "the alert "+rule, func() bool {
 		text, _, _ := frank.run(b, "alerts")
-		return strings.Contains(text, "unapproved_grant")
+		return strings.Contains(text, rule)
 	})
-	frank.mustRun(b, 0, "alerts", "ack", "unapproved_grant", "--why", "expected")
+	frank.mustRun(b, 0, "alerts", "ack", rule, "--why", "expected")
 	frank.mustRun(b, 0, "eligibility", "accept", "watched", "--why", "the last quarter")
 	waitFor(l.t, "the review is in the record", func() bool {
 		text, _, _ := frank.run(b, "audit", "list", "-o", "json")

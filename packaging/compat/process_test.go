@@ -1,3 +1,5 @@
+//go:build root && slow
+
 package compat
 
 import (

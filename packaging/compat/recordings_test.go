@@ -1,8 +1,9 @@
+//go:build root && slow
+
 package compat
 
 import (
 	"os/exec"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
@@ -20,8 +21,10 @@ recordings: {recipients: [@recipient@], keep: 90d}
 
 // Release 0.3.0 is the first that records sessions. It stores a sudo run under the grant of its login, if that ends first.
 func TestReleasedRecordingsPlayAndVerify(t *testing.T) {
-	t.Parallel()
-	r := releases[2]
+	forEach(t, releases[2:], playRecordings)
+}
+
+func playRecordings(t *testing.T, r release) {
 	old, today := r.build(t), currentBuild(t)
 	l := newRecordedDeployment(t, r, old)
 	oldEvidence := l.writeReleasedEvidence(old, "released-evidence")
@@ -68,11 +71,14 @@ func newRecordedDeployment(t *testing.T, r release, b build) *usedDeployment {
 func (l *usedDeployment) buildHost() func(words ...string) {
 	t := l.t
 	t.Helper()
-	module := moduleOf(t, read(t, "testdata/recordinghost/main.go"), l.release.source(t))
-	goIn(t, module, "build", "-ldflags=-s -w", "-o", "host", ".")
+	program := read(t, "testdata/recordinghost/main.go")
+	if l.release.rules >= 7 { // 0.4.0 moved this package, which is not part of the client's API
+		program = strings.Replace(program, `"pim-ssh/broker/pooltoken"`, `pooltoken "pim-ssh/pam/pool/tokenfile"`, 1)
+	}
+	host := l.release.buildProgram(t, program)
 	return func(words ...string) {
 		t.Helper()
-		cmd := exec.CommandContext(t.Context(), filepath.Join(module, "host"), append([]string{l.people["dave"].file("db1.token")}, words...)...)
+		cmd := exec.CommandContext(t.Context(), host, append([]string{l.people["dave"].file("db1.token")}, words...)...)
 		if out, err := cmd.CombinedOutput(); err != nil {
 			t.Fatalf("the host: %v\n%s", err, out)
 		}

@@ -1,3 +1,5 @@
+//go:build root && slow
+
 package compat
 
 import (
@@ -16,17 +18,11 @@ import (
 // replaces that version by this build: one broker after the other while people go on, then at people's desks and on
 // hosts. Everything that people could read before must be there afterwards, and go on as before.
 func TestWhatWasReleasedOpens(t *testing.T) {
-	today := currentBuild(t)
-	for _, r := range releases {
-		t.Run(r.version, func(t *testing.T) {
-			t.Parallel()
-			upgradeFrom(t, r, today)
-		})
-	}
+	forEach(t, releases, upgradeFrom)
 }
 
-func upgradeFrom(t *testing.T, r release, today build) {
-	old := r.build(t)
+func upgradeFrom(t *testing.T, r release) {
+	old, today := r.build(t), currentBuild(t)
 	l := newUsedDeployment(t, r, old)
 	before := l.readEverything(old)
 	var oldEvidence evidence
@@ -60,7 +56,7 @@ func upgradeFrom(t *testing.T, r release, today build) {
 	l.readEverything(today).wantAll(t, before, "under newer rules")
 	l.upgradeHosts(today)
 	l.useReleasedClient(old)
-	if r == releases[len(releases)-1] {
+	if r.rules >= 6 {
 		l.rollBackHost(old, today)
 	}
 	l.continueRequests(today)
@@ -72,6 +68,9 @@ func upgradeFrom(t *testing.T, r release, today build) {
 		l.verifyReleasedEvidence(old, today, oldEvidence)
 		l.wantReleasedVerdict(old, l.writeEvidence(today, "with-a-grant-by-label"), false)
 		l.continueRules6(today)
+	}
+	if r.rules >= 7 {
+		l.continueRules7(today)
 	}
 	l.wantNoFailedGrant(today, "with upgraded hosts")
 	l.restoreOldBackup(today)
@@ -90,7 +89,7 @@ func (l *usedDeployment) useReleasedClient(old build) {
 	l.people["erin"].mustRun(old, 6, "cert", "g-"+l.stems[what])
 }
 
-// rollBackHost runs the previous release on a host that this build has run on, and then upgrades it again.
+// rollBackHost runs a release on a host that this build has run on, and then upgrades it again.
 func (l *usedDeployment) rollBackHost(old, today build) {
 	l.t.Helper()
 	m := l.machines["db1"]

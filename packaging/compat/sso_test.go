@@ -1,3 +1,5 @@
+//go:build root && slow
+
 package compat
 
 import (
@@ -22,8 +24,10 @@ pools:
 // Release 0.3.0 is the first with SSO and pools. Its log has an SSO user's grant on a host of a pool, which has renewed
 // its token, and a console session on that host.
 func TestAReleasedLogWithSSOAPoolAndAConsoleSessionVerifies(t *testing.T) {
-	t.Parallel()
-	r := releases[2]
+	forEach(t, releases[2:], verifyLogWithSSO)
+}
+
+func verifyLogWithSSO(t *testing.T, r release) {
 	old, today := r.build(t), currentBuild(t)
 	l := &usedDeployment{deployment: newDeployment(t, old), release: r, stems: map[string]string{}}
 	dave, frank, host := l.people["dave"], l.people["frank"], l.buildHost()

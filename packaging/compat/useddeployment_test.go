@@ -1,3 +1,5 @@
+//go:build root && slow
+
 package compat
 
 import (
@@ -56,6 +58,9 @@ func newUsedDeployment(t *testing.T, r release, b build) *usedDeployment {
 	})
 	if r.rules >= 6 {
 		l.useRules6(b)
+	}
+	if r.rules >= 7 {
+		l.useRules7(b)
 	}
 	l.backup = l.backUp(b, "last")
 	l.awaitHostChecks(b)
@@ -244,6 +249,9 @@ func (l *usedDeployment) revise(b build) {
 	}
 	if l.release.rules >= 6 {
 		text = l.addFieldsOfVersion5(text)
+	}
+	if l.release.rules >= 7 {
+		text = l.addFieldsOfVersion6(text)
 	}
 	write(l.t, dave.file("policy.yaml"), text)
 	dave.mustRun(b, 0, "policy", "sign", "policy.yaml", "-o", "chain2")

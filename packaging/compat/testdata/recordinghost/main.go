@@ -1,4 +1,4 @@
-// This program is built against release 0.3.0, whose code signs, encrypts and sends everything. It stands in for that
+// This program is built against a release, whose code signs, encrypts and sends everything. It stands in for that
 // release's agent, which records only on a machine with a real sshd and sudo, and sends what that agent sends.
 //
 //	recordinghost TOKEN                              enrols
