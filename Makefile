@@ -16,7 +16,7 @@ export GOFLAGS += -trimpath -gcflags=all=-dwarf=false
 # Not watched by the race detector: Go's own curve arithmetic, which sees no memory of ours.
 RACE := -race -gcflags=crypto/internal/fips140/edwards25519/...=-race=0
 # The slowest packages start first, so that no core is idle at the end.
-UNIT := -p 4 -parallel 4 -timeout 30m ./cmd/pim-ssh ./cmd/pim-brokerd ./packaging/compat ./packaging/browser ./pam/module/... ./pam/agent
+UNIT := -p 3 -parallel 4 -timeout 30m ./cmd/pim-ssh ./cmd/pim-brokerd ./pam/module/... ./pam/agent
 COMPILE_UNIT := for cgo in 0 1; do .ci/packages $$cgo ./... | GOGC=400 CGO_ENABLED=$$cgo xargs go list -tags root -test -export; done
 SEED ?= 1
 JOBS ?= $(shell nproc)
@@ -51,7 +51,8 @@ test: need-root ## run the main tests, with real hosts (without root: go test ./
 	  .ci/suite "-tags lab -count=1 -parallel 8 -timeout 45m ./packaging/lab/..." "-tags root $(UNIT) ./..."
 test-more: need-root slow-deps ## run the rest of CI: upgrades from old releases, browsers, the race detector, slow tests
 	@.ci/meanwhile 'packaging/lab/lab trees bookworm trixie directory cloud' \
-	  .ci/suite "-only slow,browser -tags root,slow,browser -count=1 $(UNIT) -p 3 ./..." "-only datarace -tags slow,datarace $(RACE) ./cluster/clustertest -seeds 1" \
+	  .ci/suite "-only slow,browser -tags root,slow,browser -count=1 ./packaging/compat $(UNIT) ./..." \
+	  "-only datarace -tags slow,datarace $(RACE) ./cluster/clustertest -seeds 1" \
 	  "-only slow -tags lab,slow,browser -count=1 -parallel 5 -timeout 60m ./packaging/lab"
 slow-deps: deps
 	@.ci/deps libsasl2-modules sqlite3 $(BROWSER_PACKAGES)

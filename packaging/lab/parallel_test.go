@@ -22,7 +22,7 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-// parallel replaces t.Parallel in a top-level test.
+// parallel replaces t.Parallel in a top-level test. The duration that go test prints includes the wait for a slot.
 func parallel(t *testing.T) {
 	t.Parallel()
 	slots <- struct{}{}

@@ -366,6 +366,7 @@ func TestThreatRememberedProcessesAreBounded(t *testing.T) {
 	stem := h.openGrant(a, "root", 300)
 	cgroup, _ := h.Units.Cgroup(stem)
 	hosttest.StartProcesses(t, cgroup.Child("s-99"), maxSeen+200)
+	a.residue.escapes.proc = "/proc"
 	sampled := make(chan int, 1)
 	go func() { a.residue.escapes.sample(stem, cgroup); sampled <- len(a.residue.escapes.seen[stem]) }()
 	select {
