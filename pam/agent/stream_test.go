@@ -72,7 +72,7 @@ func TestASkippedEndOpensNothing(t *testing.T) {
 	t.Parallel()
 	m, b, s, dossier := followedWithGrant(t)
 	contact := s.Snapshot().Contact
-	unreadable := `"ended":{"request":"` + dossier.Request.Hash().String() + `","of_a_later_build":true}}`
+	unreadable := `"ended":{"request":"` + dossier.Request.Hash().String() + `","at":"in the format of a later build"}}`
 	b.Lines <- []byte(`{"index":8,` + unreadable)
 	b.SendBeat(m.Machine, 8)
 	hosttest.WaitFor(t, "a new stream", func() bool { return b.Watches() == 2 })
