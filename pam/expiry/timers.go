@@ -65,8 +65,8 @@ func (t timer) window(w timedWindow) timedWindow {
 
 // startupTime returns the moment of CLOCK_MONOTONIC from which OnStartupSec counts. No other base stays where it is:
 // OnActiveSec counts anew at each daemon-reload, and OnBootSec means something else in a container.
-func startupTime(c *sd.Conn) (time.Duration, error) {
-	variant, err := c.GetManagerProperty("UserspaceTimestampMonotonic")
+func startupTime(ctx context.Context, c *sd.Conn) (time.Duration, error) {
+	variant, err := c.GetManagerPropertyContext(ctx, "UserspaceTimestampMonotonic")
 	if err != nil {
 		return 0, fmt.Errorf("cannot ask systemd when it started: %w", err)
 	}
@@ -82,7 +82,7 @@ func (s Systemd) startTimer(ctx context.Context, c *sd.Conn, t timer, w timedWin
 	if s.checkTimer(ctx, c, t, w) == nil {
 		return nil
 	}
-	startup, err := startupTime(c)
+	startup, err := startupTime(ctx, c)
 	if err != nil {
 		return err
 	}
