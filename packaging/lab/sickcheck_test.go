@@ -377,6 +377,9 @@ func (h sickHost) awaitExpiry(t *testing.T, opensWhileSick bool) {
 		}
 		g := h.take(t, "carol", "probe", fmt.Sprintf("%.0fs", length.Seconds()))
 		if !h.startSessions(t, g) {
+			if h.checksCompete() { // two sessions at once may never fit, however long the window is
+				opensWhileSick = false
+			}
 			continue
 		}
 		h.Break(t, h.host, conditions...)
