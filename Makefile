@@ -59,7 +59,7 @@ slow-deps: deps
 	.ci/unpack postfix postfix sasl2-bin
 	.ci/unpack glewlwyd glewlwyd
 	.ci/axe-core
-unit: need-root deps ## run the part of make test that boots no machines
+unit: need-root deps ## run the part of make test that boots no machines (still needs root)
 	@.ci/suite "-tags root $(UNIT) ./..."
 lab-test: need-root deps ## run tests on real machines (RUN=Name selects; TAGS=soak or platforms adds those)
 	@.ci/suite "-tags lab,slow,$(TAGS) -count=1 -parallel 5 -timeout 60m -run $(or $(RUN),.) ./packaging/lab/..."

@@ -29,8 +29,10 @@ func TestEveryTestBelongsToAMakeTarget(t *testing.T) {
 		}
 		needs := buildConstraint(t, s)
 		isRun := slices.ContainsFunc(calls, func(call []string) bool { return callRuns(call, s.pkg, needs) })
-		if !isRun && needs.String() != "root && onhost" { // TestSequencesOfGrants runs those on a lab machine
-			t.Errorf("no make target runs %s (%s): see the build tags in packaging/doc/dev/testing.md", s.path, needs)
+		isRunInTheLab := s.pkg == "pam/agent" && needs.String() == "root && onhost" // by TestSequencesOfGrants
+		if !isRun && !isRunInTheLab {
+			t.Errorf("no make target runs %s (%s): use tags from the table in packaging/doc/dev/testing.md, "+
+				"or add a call of .ci/suite to the Makefile", s.path, needs)
 		}
 	}
 }
