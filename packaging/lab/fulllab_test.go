@@ -125,7 +125,7 @@ func (s fullLab) revise(t testing.TB, changes ...string) {
 	var signed labtest.Result
 	labtest.Poll(time.Minute, func() bool { // a host that has just booted has not said yet which versions it reads
 		signed = s.pim(t, "dave", "policy", "sign", "policy.yaml", "--yes", "-o", "next")
-		return !strings.Contains(signed.Err, "cannot tell whether")
+		return signed.Code == 0 || !strings.Contains(signed.Err, "cannot tell whether")
 	})
 	signed.Want(t, 0)
 	s.pim(t, "dave", "policy", "apply", "next").Want(t, 0)
