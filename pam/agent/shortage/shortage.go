@@ -22,6 +22,9 @@ import (
 // fewPIDs is about what it takes to open a grant, log in under it and run sudo.
 const fewPIDs = 16
 
+// fewFiles is about how many file descriptors the agent needs at once to answer sudo or to start a program.
+const fewFiles = 8
+
 // Probe looks for shortages.
 type Probe struct {
 	RunDir           string
@@ -48,11 +51,9 @@ func (p *Probe) Findings() (found []finding.Finding) {
 		}
 		found = append(found, f)
 	}
-	if fd, err := unix.Eventfd(0, unix.EFD_CLOEXEC); err == nil {
-		unix.Close(fd)
-	} else if errors.Is(err, unix.EMFILE) || errors.Is(err, unix.ENFILE) {
+	if err := tryOpening(fewFiles); errors.Is(err, unix.EMFILE) || errors.Is(err, unix.ENFILE) {
 		f := finding.New(finding.FilesExhausted, "agent",
-			fmt.Sprintf("the agent has no free file descriptor, so it cannot answer sshd or sudo: %v", err),
+			fmt.Sprintf("the agent has too few free file descriptors to answer sshd or sudo: %v", err),
 			"systemctl restart pim-hostd; if it happens again, raise LimitNOFILE of pim-hostd.service or the sysctl fs.file-max")
 		f.Fails = finding.EveryPart
 		found = append(found, f)
@@ -68,6 +69,18 @@ func (p *Probe) Findings() (found []finding.Finding) {
 			"check the sources of passwd in /etc/nsswitch.conf; for sssd, run: systemctl restart sssd"))
 	}
 	return found
+}
+
+// tryOpening returns an error unless n more file descriptors can be open at once.
+func tryOpening(n int) error {
+	for range n {
+		fd, err := unix.Eventfd(0, unix.EFD_CLOEXEC)
+		if err != nil {
+			return err
+		}
+		defer unix.Close(fd)
+	}
+	return nil
 }
 
 // CannotOpen says why the next grant would not open, before any has failed.
