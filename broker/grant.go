@@ -2,7 +2,6 @@ package broker
 
 import (
 	"cmp"
-	"slices"
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -51,18 +50,6 @@ type Grant struct {
 	Asked          statement.Time `json:"-"` // when the request was created
 	RootEquivalent bool           `json:"-"` // the role says that a member of one of Groups is as good as root
 }
-
-// Names reports whether request and approvals cover a host. A grant by label has Hosts only if an approver named some.
-// The role must reach the host as well.
-func (g Grant) Names(host statement.HostName, labels map[string]string) bool {
-	if len(g.Labels) == 0 {
-		return slices.Contains(g.Hosts, host)
-	}
-	return policy.Selector{Names: g.Hosts, Labels: g.Labels}.Selects(host, labels)
-}
-
-// HasOpenHosts reports whether labels alone select the grant's hosts, so that nobody can list them from the grant.
-func (g Grant) HasOpenHosts() bool { return len(g.Hosts) == 0 && g.Admin == "" }
 
 // SudoCaller returns the account from which the grant's sudo rules work: the role's shared account if it names one,
 // else the person's own.

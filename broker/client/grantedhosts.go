@@ -6,7 +6,6 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/client/hoststore"
-	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/statement"
 )
 
@@ -24,12 +23,12 @@ func (c *Client) GrantedHosts(g broker.Grant) []statement.HostName {
 	// A file that cannot be read names no host.
 	saved, _ := store.Summaries("")
 	proofs, _ := store.Proofs(slices.DeleteFunc(saved, func(h hoststore.Summary) bool {
-		return h.Removed || !hostverify.Names(g, h.Name(), h.LabelsUnder(c.chain.Current()))
+		return h.Removed || !broker.Selects(g, h.Name(), h.LabelsUnder(c.chain.Current()))
 	})...)
 	store.Close()
 	known := c.verifySaved(proofs)
 	for _, name := range slices.Sorted(maps.Keys(known)) {
-		if hostverify.Names(g, name, known[name].Token.Labels) {
+		if broker.Selects(g, name, known[name].Token.Labels) {
 			names = append(names, name)
 		}
 	}

@@ -7,7 +7,6 @@ import (
 
 	"pim-ssh/broker"
 
-	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -191,7 +190,7 @@ func (m *machines) newestRevisionCovering(r *Request, name statement.HostName, e
 	for revision := newest; revision >= max(r.Body.Policy.Revision, 1); revision-- {
 		doc, _ := m.chain.At(revision)
 		labels, known := labelsUnder(doc, name, enrolled)
-		if g.Reach = doc.Roles[g.Role].Hosts; known && hostverify.Names(g, name, labels) {
+		if g.Reach = doc.Roles[g.Role].Hosts; known && broker.Selects(g, name, labels) {
 			return revision
 		}
 		inPool = inPool || known

@@ -294,7 +294,7 @@ func TestWhichHostsAGrantIsMeantFor(t *testing.T) {
 		"by label":                           {broker.Grant{Labels: web, Reach: policy.Selector{Names: db1}}, true},
 		"by label, outside the role":         {broker.Grant{Labels: web}, false},
 	} {
-		if hostverify.Names(c.grant, "db1", web) != c.want {
+		if broker.Selects(c.grant, "db1", web) != c.want {
 			t.Errorf("%s: want %v", name, c.want)
 		}
 	}

@@ -171,7 +171,7 @@ func (g *GrantReports) gotLabelsLater(name statement.HostName) bool {
 		return false
 	}
 	token := summary.Body[statement.HostToken](host.Enrolment.Token)
-	return !hostverify.Names(g.grant, name, then.LabelsOf(name, "", token.Labels))
+	return !broker.Selects(g.grant, name, then.LabelsOf(name, "", token.Labels))
 }
 
 // ReadEndedOn returns the hosts that have signed a report that the grant is over there, whether or not it ended early.

@@ -12,7 +12,6 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/client"
-	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/statement"
 )
 
@@ -80,7 +79,7 @@ func (g Grants) HostsOf(grant broker.Grant) (names []statement.HostName) {
 		return grant.Hosts
 	}
 	for _, host := range g.SavedHosts("") {
-		if hostverify.Names(grant, host.Name(), host.LabelsUnder(g.Policy())) {
+		if broker.Selects(grant, host.Name(), host.LabelsUnder(g.Policy())) {
 			names = append(names, host.Name())
 		}
 	}

@@ -15,7 +15,6 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
-	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/idtoken"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -216,7 +215,7 @@ func chooseGrant(c *cli.Connection, live []client.Request, host client.Host,
 
 // covers reports whether a grant names a host. Labels name only the hosts that the role reaches.
 func covers(g broker.Grant, host client.Host) bool {
-	return hostverify.Names(g, host.Token.Name, host.Token.Labels)
+	return broker.Selects(g, host.Token.Name, host.Token.Labels)
 }
 
 // checkOpens reports why a host refuses a grant, now or once it starts. It leaves out what this machine may be wrong
