@@ -117,6 +117,12 @@ func (t Tally) HasExtra(extra int, now statement.Time) bool {
 	return extra == 0 || len(t.withinCap(now).approversAt(now)) >= policy.Slots(t.parts)+extra
 }
 
+// CanHaveExtra reports whether the role has enough approvers for HasExtra. A group in a directory may have any number.
+func (t Tally) CanHaveExtra(extra int) bool {
+	others := slices.DeleteFunc(t.doc.Approvers(t.role), func(p statement.Person) bool { return t.doc.MayBeSameUser(p, t.asker) })
+	return len(others) >= policy.Slots(t.parts)+extra || len(policy.DirectoryGroups(t.doc.Roles[t.role].ApproverNames())) > 0
+}
+
 // DropApprovals drops approvals for a reason that only brokers know. By their bytes they would count.
 func (t *Tally) DropApprovals(drop func(Approval) bool) {
 	t.approvals = slices.DeleteFunc(slices.Clone(t.approvals), drop)

@@ -14,7 +14,7 @@ const (
 	OnlyUnreviewed = "unreviewed" // emergency grants that are waiting for the caller's review
 )
 
-// getFiltered adds a filter to a query. Brokers up to 0.3.0 refuse it, and are then asked for the whole list. So a
+// getFiltered adds a filter to a query. Older brokers refuse it, and are then asked for the whole list. So a
 // filter only saves work, and the caller must still pick what it wants from the answer.
 func (c *Client) getFiltered(ctx context.Context, pathAndQuery, filter string, into any) error {
 	err := c.get(ctx, pathAndQuery+"&"+filter, into)
@@ -58,4 +58,11 @@ func (c *Client) ActivityWithoutEnds(ctx context.Context, id broker.GrantID, aft
 	var answer Activity
 	err := c.getFiltered(ctx, fmt.Sprintf("/v1/activity/%s?after=%d", id, after), "ends=false", &answer)
 	return answer, err
+}
+
+// RelatedRequests is AllRequests, but the broker may leave out those that are not broker.Related to one request.
+func RelatedRequests(ctx context.Context, c *Client, id broker.RequestID) ([]RequestView, error) {
+	var answer Requests
+	err := c.getFiltered(ctx, "/v1/requests?all=true", "related="+string(id), &answer)
+	return answer.Requests, err
 }

@@ -32,7 +32,7 @@ var ErrNoProposals = errors.New("these brokers cannot hold policy proposals: tha
 // proposalRules is the version of the rules from which brokers hold such revisions.
 const proposalRules = 6
 
-// Proposal returns the revision that waits for signatures, or nil. Stewards, operators and auditors may ask.
+// Proposal returns the revision that waits for signatures, or nil. Stewards, operators, auditors and blockers may ask.
 func (c *Client) Proposal(ctx context.Context) (*Proposal, error) {
 	brokers, err := c.API(ctx)
 	if err != nil {

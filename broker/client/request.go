@@ -113,8 +113,11 @@ func (r Request) decidesUnder(chain policy.Chain, d Decision) bool {
 	}
 	doc := chain.Current().As(signIn)
 	takesTap := !d.Signer.ByPasskey() || d.Verdict == statement.Deny || doc.Roles[r.Role].Passkeys > 0
-	return err == nil && signsFor(doc, d.Person, d.Signer) && takesTap &&
-		!signIn.SameSubject(r.SignedIn) && broker.MayDecide(doc, r.Request, d.Person, d.Created)
+	mayDecide := broker.MayDecide(doc, r.Request, d.Person, d.Created)
+	if d.Verdict == statement.Deny {
+		mayDecide = d.Person != r.Person && broker.MayRevoke(doc, d.Person, r.Role)
+	}
+	return err == nil && signsFor(doc, d.Person, d.Signer) && takesTap && !signIn.SameSubject(r.SignedIn) && mayDecide
 }
 
 // unverified returns why the token of a decision cannot be verified, and nil if all can.
@@ -356,13 +359,17 @@ func (r Request) Refusal(now statement.Time) *broker.Error {
 	case api.Withdrawn:
 		return broker.Refusef(broker.Conflict, "", "%s was withdrawn", r.ID())
 	case api.Expired:
+		wasStopped := r.Dossier.Ended != nil && r.Dossier.Ended.How == broker.EndedByRevoke
+		if wasStopped && r.Invalid != nil {
+			return broker.Refusef(broker.Expired, "", "%s has ended, and can no longer be granted: %v", r.ID(), r.Invalid)
+		}
 		if r.Orphaned() {
 			return broker.Refusef(broker.Expired, "",
 				"%s has ended: either %s, which it would have extended, was ended, or a key that signed it was blocked", r.ID(),
 				r.Extends)
 		}
-		if ended := r.Dossier.Ended; ended != nil && ended.How == broker.EndedByRevoke {
-			return broker.Refusef(broker.Expired, "", "%s has ended: a key that signed or approved it was blocked",
+		if wasStopped {
+			return broker.Refusef(broker.Expired, "", "%s has ended: a key that signed or approved it was blocked, or the policy changed",
 				r.ID())
 		}
 		if s := r.OutlivedSignIn(now); s != nil {

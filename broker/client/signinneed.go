@@ -189,7 +189,9 @@ func (c *Client) SignInToDecide(r Request, verdict statement.Verdict) (*policy.S
 	demanded := approves && (role.SignIn != "" || role.Factors.Approve == policy.SignInFactor)
 	if c.SignsByListedKey() && !demanded {
 		enough := c.chain.Current().Decides(me, r.Role, age)
-		if approves && len(r.Needs) > 0 { // the part that their name fits may be full
+		if !approves {
+			enough = broker.MayRevoke(c.chain.Current(), me, r.Role)
+		} else if len(r.Needs) > 0 { // the part that their name fits may be full
 			enough = slices.ContainsFunc(r.Needs, func(n broker.Need) bool { return slices.Contains(n.From, me) })
 		}
 		if enough || !c.isAmong(role.ApproverNames()) {

@@ -24,10 +24,13 @@ func (t *transition) actOnAlert(alert event.GrantAlert) {
 		return
 	}
 	t.addEvent(&event.GrantAlerted{GrantAlert: alert, Action: action})
-	if action == policy.EndGrant && r.live(t.now) {
+	if action != policy.EndGrant {
+		return
+	}
+	for _, live := range t.continuations(r) {
 		why := t.reasonFor(broker.Refuse(broker.Denied, "alert-ends-grant", r.Body.Role, alert.Rule))
-		t.addEvent(&event.GrantRevoked{Grant: r.Grant.ID, Why: why})
-		t.endExtensions(r.Grant.ID, "", func(broker.GrantID) broker.Reason { return why })
+		t.addEvent(&event.GrantRevoked{Grant: live.Grant.ID, Why: why})
+		t.endExtensions(live.Grant.ID, "", func(broker.GrantID) broker.Reason { return why })
 	}
 }
 

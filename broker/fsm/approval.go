@@ -110,17 +110,8 @@ func (t *transition) fileDecision(d statement.Decision, o statement.Opened, p st
 	if t.signer.mayBe(r.Asker()) {
 		return broker.Refuse(broker.Denied, "decision-own")
 	}
-	if err := broker.CheckApprover(t.chain.Current(), r.Body, d.Person, d.Created); err != nil {
+	if err := t.checkDecider(r, d); err != nil {
 		return err
-	}
-	if err := t.checkPending(r); err != nil {
-		return err
-	}
-	if t.state.hasDecided(r, t.signer, t.now) {
-		return broker.Refuse(broker.Conflict, "decision-filed", d.Person, id)
-	}
-	if len(t.state.decisionsOf(r, t.signer)) >= maxApprovalsOfOne {
-		return broker.Refuse(broker.Conflict, "decisions-filed", d.Person, id, maxApprovalsOfOne)
 	}
 	if err := t.checkApproval(r, d, o); err != nil {
 		return err
@@ -137,10 +128,31 @@ func (t *transition) fileDecision(d statement.Decision, o statement.Opened, p st
 		return err
 	}
 	if !t.quorumFilled(r, checked, o.Hash) {
-		return nil
+		return t.checkHookDemand(checked)
 	}
 	t.addEvent(&event.RequestApproved{Request: id})
 	return t.openGrant(checked, dossier, o.Hash)
+}
+
+// checkDecider refuses a user who cannot decide a request now. From rules 8, whoever could revoke the grant can deny
+// the request, even after approving it.
+func (t *transition) checkDecider(r *Request, d statement.Decision) error {
+	if t.rules >= 8 && d.Verdict == statement.Deny && broker.MayRevoke(t.chain.Current(), d.Person, r.Body.Role) {
+		return t.checkPending(r)
+	}
+	if err := broker.CheckApprover(t.chain.Current(), r.Body, d.Person, d.Created); err != nil {
+		return err
+	}
+	if err := t.checkPending(r); err != nil {
+		return err
+	}
+	if t.state.hasDecided(r, t.signer, t.now) {
+		return broker.Refuse(broker.Conflict, "decision-filed", d.Person, r.ID)
+	}
+	if len(t.state.decisionsOf(r, t.signer)) >= maxApprovalsOfOne {
+		return broker.Refuse(broker.Conflict, "decisions-filed", d.Person, r.ID, maxApprovalsOfOne)
+	}
+	return nil
 }
 
 // quorumFilled reports whether a request's decisions, the new one among them, fill its quorum and what hooks demand

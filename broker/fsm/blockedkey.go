@@ -19,6 +19,17 @@ func (s *State) BlockedKeys() []broker.BlockedKey {
 	})
 }
 
+// FirstListed returns the index of the event that adopted the first revision with a key.
+func (s *State) FirstListed(key statement.Key) (index uint64, isListed bool) {
+	for i, index := range s.adopted {
+		doc, _ := s.chain.At(uint64(i + 1))
+		if _, isListed := doc.KeyOrPasskeyOwner(key); isListed {
+			return index, true
+		}
+	}
+	return 0, false
+}
+
 // CheckNotBlocked refuses a blocked key. Signatures on policies are never checked with it: one operator could then lock
 // the stewards out.
 func (s *State) CheckNotBlocked(key statement.Key) error {
@@ -54,7 +65,7 @@ func (t *transition) blockKeys(b statement.Block, p statement.Proof) error {
 		if t.rules < 6 && !t.chain.Current().HoldsKey(b.Of, key) {
 			return broker.Refuse(broker.Missing, "block-foreign-key", key.Fingerprint(), b.Of)
 		}
-		if err := checkBlockable(t.chain, b.Of, key); err != nil {
+		if err := t.checkBlockable(b.Of, key); err != nil {
 			return err
 		}
 	}
@@ -74,7 +85,7 @@ func (t *transition) endBlocked(by statement.Person, refusal func(*Request) erro
 	for _, stem := range slices.Sorted(maps.Keys(t.state.open)) {
 		r := t.state.requests[stem]
 		err := refusal(r)
-		for base := t.extendedBy(r); err == nil && base != nil && base.live(t.now); base = t.extendedBy(base) {
+		for base := t.state.baseOf(r); err == nil && base != nil && base.live(t.now); base = t.state.baseOf(base) {
 			err = refusal(base)
 		}
 		switch {
@@ -84,11 +95,6 @@ func (t *transition) endBlocked(by statement.Person, refusal func(*Request) erro
 			t.addEvent(&event.RequestExpired{Request: r.ID, Why: t.reasonFor(err)})
 		}
 	}
-}
-
-// extendedBy returns the request whose grant r extends, or nil.
-func (t *transition) extendedBy(r *Request) *Request {
-	return t.state.requests[broker.GrantID(r.Body.Extends).Stem()]
 }
 
 // signedWith returns a key of the block that asked, approved, or named a key for a certificate; or "".
@@ -136,13 +142,25 @@ func (s *State) applyBlock(p statement.Proof) {
 }
 
 // checkBlockable refuses a key that is not the person's. A key that has left the policy can be blocked, because hosts
-// may still list it.
-func checkBlockable(c policy.Chain, of statement.Person, key statement.Key) error {
-	if slices.Contains(broker.Unblockable(c.Current()), key) {
+// may still list it. From rules 8, so can one that a waiting revision would add.
+func (t *transition) checkBlockable(of statement.Person, key statement.Key) error {
+	if slices.Contains(broker.Unblockable(t.chain.Current()), key) {
 		return broker.Refuse(broker.Denied, "block-custodian", key.Fingerprint())
 	}
-	if owner, _ := c.LastOwner(key); owner != of {
-		return broker.Refuse(broker.Missing, "block-foreign-key", key.Fingerprint(), of)
+	owner, _ := t.chain.LastOwner(key)
+	if owner == of || (owner == "" && t.rules >= 8 && t.isWaitingKey(of, key)) {
+		return nil
 	}
-	return nil
+	return broker.Refuse(broker.Missing, "block-foreign-key", key.Fingerprint(), of)
+}
+
+// isWaitingKey reports whether a revision that waits for signatures or for its delay gives a user a key.
+func (t *transition) isWaitingKey(of statement.Person, key statement.Key) bool {
+	lists := func(revision statement.Proof) bool {
+		doc, err := policy.Parse(revision.Payload)
+		return err == nil && doc.HoldsKeyOrPasskey(of, key)
+	}
+	proposal, isProposed := t.state.Proposal(t.now)
+	announced, isAnnounced := t.state.Announced()
+	return (isProposed && lists(*proposal.Proof)) || (isAnnounced && lists(announced.Proof))
 }

@@ -13,29 +13,31 @@ import (
 
 // This file has what differs for a request that names labels in place of hosts.
 
-// Concerns reports whether a host has to learn of a request. Labels concern only the hosts that the role reaches, except
-// when the request has ended: the role may have reached more before.
+// Concerns reports whether a host has to learn of a request. Once it does, that stays so under every later revision:
+// the host must hear of the end, because its labels or the role can change back.
 func (s *State) Concerns(r Request, name statement.HostName) bool {
 	if len(r.Body.Labels) == 0 {
 		return slices.Contains(r.Body.Hosts, name)
 	}
 	host, enrolled := s.hosts.get(name)
-	return enrolled && r.labelsConcern(host, s.chain.Current().Roles[r.Body.Role].Hosts)
+	return enrolled && broker.LastSelecting(s.chain, r.Body.Policy.Revision, s.widestGrant(&r), name, host.labelsUnder) != 0
 }
 
-func (r *Request) labelsConcern(h *EnrolledHost, reach policy.Selector) bool {
-	return policy.Selector{Labels: r.Body.Labels}.Selects(h.Name, h.Labels) &&
-		(r.Dossier.Ended != nil || reach.Selects(h.Name, h.Labels))
+// widestGrant returns a grant with all the hosts that a request can get under the current revision.
+func (s *State) widestGrant(r *Request) broker.Grant {
+	return broker.Grant{Role: r.Body.Role, Hosts: r.Body.Hosts, Labels: r.Body.Labels,
+		Reach: s.chain.Current().Roles[r.Body.Role].Hosts}
 }
 
-// HostsOf returns the enrolled hosts that a request concerns now, sorted. Iterate after the state's lock is released,
+// HostsOf returns the enrolled hosts that a request selects now, sorted. Iterate after the state's lock is released,
 // because labels are compared with every host.
 func (s *State) HostsOf(r Request) iter.Seq[*EnrolledHost] {
-	hosts, reach := s.HostList(), s.chain.Current().Roles[r.Body.Role].Hosts
+	hosts := s.HostList()
 	if len(r.Body.Labels) == 0 {
 		return hosts.Named(r.Body.Hosts)
 	}
-	return hosts.Where(func(h *EnrolledHost) bool { return r.labelsConcern(h, reach) })
+	widest := s.widestGrant(&r)
+	return hosts.Where(func(h *EnrolledHost) bool { return broker.Selects(widest, h.Name, h.Labels) })
 }
 
 // GrantNames reports whether a grant names an enrolled host, or one that was removed by its name.

@@ -45,6 +45,16 @@ func (t *transition) checkHook(name statement.RoleName, role policy.Role) error 
 	}
 }
 
+// checkHookDemand refuses a request or an approval if the hook demands more approvals than the role has approvers.
+func (t *transition) checkHookDemand(checked broker.CheckedDossier) error {
+	extra := t.checks.ExtraApprovals()
+	if t.rules < 8 || extra == 0 || checked.CanHaveExtra(extra) {
+		return nil
+	}
+	return broker.Refuse(broker.Denied, "hook-demand-unmet", checked.Request.Role, fmt.Sprintf("%.60s", t.checks.Hook.Evaluation),
+		fmt.Sprintf("%.200s", t.checks.Hook.Why))
+}
+
 func inNetworks(source netip.Addr, networks []string) bool {
 	for _, network := range networks {
 		if prefix, err := netip.ParsePrefix(network); err == nil && prefix.Contains(source) {

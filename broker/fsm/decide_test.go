@@ -179,11 +179,6 @@ func TestRefusedDecisions(t *testing.T) {
 			dep.accept(dep.signApproval("bob", p))
 			return dep.sign(dep.draftDecision("bob", statement.Approve, p), key("bob 2"))
 		}), broker.Conflict, "bob has already approved or denied", true},
-		"as a denial after the same person's approval": {decisionOnRoot(func(dep *deployment,
-			p statement.Proof) statement.Proof {
-			dep.accept(dep.signApproval("bob", p))
-			return dep.signDenial("bob", p)
-		}), broker.Conflict, "bob has already approved or denied", true},
 		"in another's name": {decisionOnRoot(func(dep *deployment, p statement.Proof) statement.Proof {
 			return dep.sign(dep.draftDecision("bob", statement.Approve, p), key("mallory"))
 		}), broker.Denied, "does not belong to them", false},
@@ -226,7 +221,7 @@ func TestRefusedDecisions(t *testing.T) {
 		"once the asker lost eligibility": {decisionOnRoot(func(dep *deployment, p statement.Proof) statement.Proof {
 			dep.accept(dep.signRevision(changeRole("root", func(r *policy.Role) { r.Eligible = []policy.Name{"bob"} })))
 			return dep.signApproval("bob", p)
-		}), broker.Missing, "not eligible", true},
+		}), broker.Expired, "can no longer become a grant", true},
 		"once the approver was removed": {decisionOnRoot(func(dep *deployment, p statement.Proof) statement.Proof {
 			dep.accept(dep.signRevision(func(doc *policy.Document) {
 				doc.Groups["approvers"] = []statement.Person{"carol", "erin", "gwen"}

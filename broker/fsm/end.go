@@ -12,8 +12,7 @@ import (
 // MaySee reports whether somebody may see a request and its grant: whoever MaySeeActivity or may revoke the grant. Nobody
 // else learns that it exists.
 func MaySee(doc *policy.Document, r *Request, who Signer) bool {
-	return MaySeeActivity(doc, r.Asker(), r.Body.Role, who) ||
-		r.Grant != nil && MayRevoke(doc.As(who.SignIn), who.Person, r.Body.Role)
+	return MaySeeActivity(doc, r.Asker(), r.Body.Role, who) || broker.MayRevoke(doc.As(who.SignIn), who.Person, r.Body.Role)
 }
 
 // MaySeeActivity reports whether somebody may see what was done under a grant: its holder, who approves the role today,
@@ -41,17 +40,17 @@ func (t *transition) endAccess(e statement.End, p statement.Proof) error {
 		if !t.signer.Owns(r.Asker()) {
 			return broker.Refuse(broker.Denied, "return-not-holder", r.Body.Person, e.Grant)
 		}
-		if err := t.checkLive(r); err != nil {
+		if err := t.checkEndable(r, e.How); err != nil {
 			return err
 		}
 		t.addEvent(&event.GrantReturned{Grant: r.Grant.ID, Person: e.Person, Proof: p})
 		t.endExtensions(r.Grant.ID, e.Person, endedWith)
 		return nil
 	}
-	if !MayRevoke(t.chain.Current(), e.Person, r.Body.Role) {
+	if !broker.MayRevoke(t.chain.Current(), e.Person, r.Body.Role) {
 		return broker.Refuse(broker.Denied, "revoke-not-allowed", e.Person, e.Grant, r.Body.Role)
 	}
-	if err := t.checkLive(r); err != nil {
+	if err := t.checkEndable(r, e.How); err != nil {
 		return err
 	}
 	t.addEvent(&event.GrantRevoked{Grant: r.Grant.ID, Person: e.Person, Why: broker.Reason{Text: e.Reason}, Proof: &p})
@@ -95,12 +94,6 @@ func (t *transition) withdraw(e statement.End, p statement.Proof) error {
 	}
 	t.addEvent(&event.RequestWithdrawn{Request: r.ID, Person: e.Person, Proof: p})
 	return nil
-}
-
-// MayRevoke reports whether a person may revoke a grant: operators, stewards, and the role's approvers of today. A
-// revocation never waits for the grant of an operator role.
-func MayRevoke(doc *policy.Document, person statement.Person, role statement.RoleName) bool {
-	return doc.MayBe(statement.Operator, person) || doc.Steward(person) || doc.Decides(person, role, policy.MaxWindow)
 }
 
 // issueCertificate decides whether one more key of the holder may be certified.

@@ -401,7 +401,11 @@ func (s *State) reportHost(e *event.HostReported) {
 // putEndedOn notes that a grant is over on a host.
 func (s *State) putEndedOn(id broker.GrantID, ended broker.EndedOn) {
 	r, found := s.requests[id.Stem()]
-	if !found || r.Grant == nil || !s.GrantNames(r.Grant, ended.Host) {
+	if !found || r.Grant == nil {
+		return
+	}
+	hadGrant := s.Rules() >= 8 && couldHonour(s.chain, r, s.hosts.at(ended.Host))
+	if !hadGrant && !s.GrantNames(r.Grant, ended.Host) {
 		return
 	}
 	s.changeRequest(id.Stem(), func(r *Request) { r.EndedOn = r.EndedOn.with(ended) })
@@ -444,15 +448,20 @@ func (s *State) sweep() {
 	}
 	s.dropRemovedHosts()
 	s.sweepDropped()
+	isExtended := s.keptForExtensions()
 	for _, r := range s.requests {
 		if r.ClosedAt == 0 {
 			continue
 		}
-		if s.now > r.dropAt() {
+		dropAt := r.dropAt()
+		if s.now > dropAt && isExtended[r] {
+			dropAt = dropAt.Add(extendedKept)
+		}
+		if s.now > dropAt {
 			s.deleteRequest(r)
 			continue
 		}
-		s.sweepAt = min(s.sweepAt, r.dropAt())
+		s.sweepAt = min(s.sweepAt, dropAt)
 	}
 }
 

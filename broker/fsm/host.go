@@ -25,7 +25,7 @@ type EnrolledHost struct {
 	Last      statement.Hash     `json:"last"`     // its payload's hash
 	SeenAt    statement.Time     `json:"seen_at"`  // its event's time
 
-	// From rules 7: the policy revision that the host had when it signed its last report.
+	// From rules 7: the policy revision that the host had when it signed its last report. Only digests need it.
 	Revision uint64 `json:"revision,omitzero"`
 	// From rules 7: see LastRekey.
 	RekeyedIndex uint64 `json:"rekeyed_index,omitzero"`

@@ -39,7 +39,7 @@ func TestBrokersTakeAHostsLabelsFromThePolicy(t *testing.T) {
 }
 
 // A host keeps its old labels, and with them a grant by label, while it is cut off or too old to read the revision.
-func TestARelabelledHostIsUnconfirmedUntilItReportsUnderTheNewPolicy(t *testing.T) {
+func TestARelabelledHostIsUnconfirmedUntilItReportsTheEnd(t *testing.T) {
 	dep := newDeployment(t)
 	dep.accept(dep.signRevision(changeRole("web-deploy", func(r *policy.Role) { r.ByLabel = true })))
 	request := dep.draftRequest("alice", "web-deploy", "web1")
@@ -53,5 +53,7 @@ func TestARelabelledHostIsUnconfirmedUntilItReportsUnderTheNewPolicy(t *testing.
 	dep.accept(underOldPolicy)
 	dep.wantUnconfirmed(p, "web1 enrolled")
 	dep.accept(dep.signRefusalReport("web1", 2))
+	dep.wantUnconfirmed(p, "web1 enrolled") // its labels can change back
+	dep.accept(dep.signEnded("web1", p))
 	dep.wantUnconfirmed(p, "")
 }

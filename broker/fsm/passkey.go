@@ -35,6 +35,5 @@ func blocksPasskey(b statement.Block) bool {
 // MaySeeByPasskey is MaySee for a session that a passkey signed. The page holds that session's key, so it sees only what
 // the person asked for, decides or may revoke.
 func MaySeeByPasskey(doc *policy.Document, r *Request, person statement.Person) bool {
-	return Signer{Person: person}.Owns(r.Asker()) || doc.Decides(person, r.Body.Role, policy.MaxWindow) ||
-		r.Grant != nil && MayRevoke(doc, person, r.Body.Role)
+	return Signer{Person: person}.Owns(r.Asker()) || broker.MayRevoke(doc, person, r.Body.Role)
 }

@@ -146,11 +146,14 @@ func needsProposerChecks(role policy.Role) bool {
 	return len(role.Networks) > 0 || role.Hours != nil || role.Hook != nil || role.Factors.Approve == policy.TOTP
 }
 
-// recheckPending opens a pending request whose quorum the policy makes complete. Where a role demands what only a
-// proposer can check, nobody checked it under this policy: such a request opens with its next decision, or must be made
-// again.
+// recheckPending ends a pending request that the policy no longer allows, and opens one whose quorum it makes complete.
+// Where a role demands what only a proposer can check, nobody checked it under this policy: such a request opens with
+// its next decision, or must be made again.
 func (t *transition) recheckPending(r *Request, by statement.Hash) {
 	checked, err := broker.CheckDossier(t.chain, r.Dossier)
+	if err != nil && t.rules >= 8 { // like a grant, so that undoing the revision does not bring it back
+		t.addEvent(&event.RequestExpired{Request: r.ID, Why: t.reasonFor(err)})
+	}
 	if err != nil || needsProposerChecks(checked.Role) || checked.Missing() > 0 ||
 		!checked.HasExtra(r.ExtraApprovals, t.now) || t.now >= t.chain.Current().Expires {
 		return

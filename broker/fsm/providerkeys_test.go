@@ -112,5 +112,6 @@ func TestKeysAndBlocksOutlastARestore(t *testing.T) {
 		t.Error("the grant outlasts the restore")
 	}
 	dep.refuseWith("subject-blocked", blocked.asks())
-	dep.grantOps(zoe.asks())
+	dep.refuseWith("sign-in-before-restore", zoe.asks())
+	dep.grantOps(dep.join("zoe", "dba").asks())
 }

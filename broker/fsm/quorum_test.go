@@ -40,7 +40,6 @@ func TestFallbackApproversCountAfterTheirDelay(t *testing.T) {
 	dep.accept(p)
 	dep.now += 599
 	refuseBecause(t, dep, broker.Denied, dep.signApproval("dave", p), "dave is not an approver of role db-admin")
-	refuseBecause(t, dep, broker.Denied, dep.signDenial("dave", p), "dave is not an approver of role db-admin")
 	dep.now++
 	refuseBecause(t, dep, broker.Denied, dep.signApproval("frank", p), "frank is not an approver of role db-admin")
 	if needs := dep.state.Needs(dep.requestOf(p).ID, dep.now); len(needs) != 1 ||

@@ -134,7 +134,7 @@ func (m *model) adopt(p oracle.Policy, at int64) {
 	m.now = max(m.now, at)
 	m.policies = append(m.policies, p)
 	for number, a := range m.requests {
-		m.requests[number] = m.policies.Adopted(a, m.now)
+		m.requests[number] = m.policies.Adopted(a, m.now, m.cluster.rules)
 	}
 }
 
@@ -288,7 +288,7 @@ func (w *randomWalk) fileDecision(*rapid.T) {
 		func(now int64) []oracle.Kind {
 			return w.stepOf(number, func(a oracle.Request) (oracle.Request, []oracle.Kind) {
 				if d.Verdict == statement.Deny {
-					return w.model.policies.Deny(a, string(person), int64(d.Created), now)
+					return w.model.policies.Deny(a, string(person), int64(d.Created), now, w.state.Rules())
 				}
 				return w.model.policies.Approve(a, oracle.ApprovalOf(d), now)
 			})

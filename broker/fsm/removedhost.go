@@ -8,6 +8,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
 
@@ -89,8 +90,15 @@ func (s *State) removeHost(e *event.HostRemoved) {
 	}
 	token := bodyOf[statement.HostToken](bodyOf[statement.Enrolment](h.Enrolment).Token)
 	until := max(e.At.Add(removedHostKept), min(token.Expires, token.NotAfter))
-	for _, r := range s.RequestsAt(e.Host) {
-		until = max(until, r.lastMoment())
+	for _, stem := range slices.Concat(s.byHost[e.Host], s.byLabel) { // not RequestsAt: released rules fix the result
+		r := s.requests[stem]
+		widest := s.widestGrant(r)
+		if r.Dossier.Ended != nil {
+			widest.Reach = policy.Selector{Any: true}
+		}
+		if broker.Selects(widest, h.Name, h.Labels) {
+			until = max(until, r.lastMoment())
+		}
 	}
 	s.deleteHost(h)
 	// another machine may get the name

@@ -135,7 +135,7 @@ func (t *transition) fileRequest(r statement.Request, o statement.Opened, p stat
 		return err
 	}
 	if checked.Missing() > 0 || t.checks.ExtraApprovals() > 0 {
-		return nil
+		return t.checkHookDemand(checked)
 	}
 	return t.openGrant(checked, dossier, o.Hash)
 }
@@ -291,7 +291,11 @@ func (t *transition) checkDuplicate(a broker.SignedRequest) error {
 // requestFor finds a request that the signer may see. Any other is refused as if it did not exist.
 func (t *transition) requestFor(id broker.RequestID) (*Request, error) {
 	r, filed := t.state.requests[id.Stem()]
-	if !filed || !MaySee(t.chain.Current(), r, t.signer) {
+	isVisible := filed && MaySee(t.chain.Current(), r, t.signer)
+	if isVisible && t.rules < 8 && r.Grant == nil {
+		isVisible = MaySeeActivity(t.chain.Current(), r.Asker(), r.Body.Role, t.signer)
+	}
+	if !isVisible {
 		return nil, broker.Refuse(broker.Missing, "request-missing", id)
 	}
 	return r, nil

@@ -94,6 +94,15 @@ func (s *State) checkEpoch(h statement.Head) error {
 	return nil
 }
 
+// CheckAfterRestore refuses an SSO session or a job's token from before the newest restore, because the backup may lack
+// a block of its subject. Only brokers know of such blocks, while hosts remember blocked keys.
+func (s *State) CheckAfterRestore(signer Signer) error {
+	if s.Rules() < 8 || signer.SignIn == nil || signer.SignIn.At > s.Epoch().Begun {
+		return nil
+	}
+	return broker.Refuse(broker.Denied, "sign-in-before-restore", signer.Person, s.Epoch().Begun)
+}
+
 // beginEpoch applies a restore. The brokers that the policy lists are its founders. Disks that were members before
 // never return.
 func (s *State) beginEpoch(e *event.EpochBegun) {

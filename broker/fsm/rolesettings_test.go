@@ -266,7 +266,7 @@ func TestARequestExpiresWithTheWindowOfItsQuorum(t *testing.T) {
 		}},
 		"a hook wants one where nobody else does": {func(doc *policy.Document, r *policy.Role) {
 			hooked(doc, r)
-			r.Approvals, r.PlainKey = policy.Approvals{None: true}, true
+			r.Emergency, r.PlainKey = true, true
 		}, func(dep *deployment, p statement.Proof) { dep.accept(p, more) }, nil},
 		"a hook wants one more, and a policy came": {hooked, func(dep *deployment, p statement.Proof) {
 			dep.accept(p, more)

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"pim-ssh/broker"
-
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -120,7 +119,7 @@ func (m *machines) earlyEnd(r Request, until statement.Time) EarlyEnd {
 	}
 	// Reports are kept by name. One from after a machine left is from another machine that has its name now.
 	former := func(host UnconfirmedHost, leftIndex uint64, leftAt statement.Time) {
-		if leftIndex > r.Index && m.newestRevisionCovering(&r, host.Name, nil) != 0 {
+		if leftIndex > r.Index && m.formerCouldHonour(&r, host.Name) {
 			ended, reported := r.EndedOn.of(host.Name)
 			count(host, reported && ended.At < leftAt)
 		}
@@ -153,14 +152,7 @@ func (m *machines) enrolledHostsOf(r *Request) (hosts []*EnrolledHost) {
 		endedAt = r.Grant.Ended.At
 	}
 	add := func(h *EnrolledHost) {
-		if h == nil || h.At > endedAt {
-			return
-		}
-		revision := m.newestRevisionCovering(r, h.Name, h)
-		// A host that got other labels is not told of the end. The new policy has ended its sessions, if it has
-		// signed a report under that policy.
-		relabelled := revision < m.chain.Ref().Revision && !r.Grant.Names(h.Name, h.Labels)
-		if revision != 0 && !(relabelled && h.Revision > revision) {
+		if h != nil && h.At <= endedAt && couldHonour(m.chain, r, h) {
 			hosts = append(hosts, h)
 		}
 	}
@@ -175,37 +167,21 @@ func (m *machines) enrolledHostsOf(r *Request) (hosts []*EnrolledHost) {
 	return hosts
 }
 
-// newestRevisionCovering returns the newest policy revision under which a grant covers a host, and 0 if none since the
-// request does. All of them count, because a host that is cut off keeps the revision that it has. enrolled is nil for
-// a machine that has left; the state then knows its labels only if it was in a pool.
-func (m *machines) newestRevisionCovering(r *Request, name statement.HostName, enrolled *EnrolledHost) uint64 {
-	g, newest := *r.Grant, m.chain.Ref().Revision
-	switch {
-	case !g.HasOpenHosts() && !slices.Contains(g.Hosts, name):
-		return 0
-	case len(g.Labels) == 0:
-		return newest
-	}
-	var inPool bool
-	for revision := newest; revision >= max(r.Body.Policy.Revision, 1); revision-- {
-		doc, _ := m.chain.At(revision)
-		labels, known := labelsUnder(doc, name, enrolled)
-		if g.Reach = doc.Roles[g.Role].Hosts; known && broker.Selects(g, name, labels) {
-			return revision
-		}
-		inPool = inPool || known
-	}
-	if enrolled == nil && !inPool {
-		return newest
-	}
-	return 0
+// couldHonour reports whether any revision since the request gives a host the grant.
+func couldHonour(c policy.Chain, r *Request, h *EnrolledHost) bool {
+	return broker.LastSelecting(c, r.Body.Policy.Revision, *r.Grant, h.Name, h.labelsUnder) != 0
 }
 
-// labelsUnder returns the labels that a host has under a policy revision, if they are known.
-func labelsUnder(doc *policy.Document, name statement.HostName, enrolled *EnrolledHost) (map[string]string, bool) {
-	if enrolled != nil && enrolled.Pool == "" {
-		return enrolled.labelsUnder(doc), true
+// formerCouldHonour is couldHonour for a machine that has left. The state knows its labels only if it was in a pool.
+func (m *machines) formerCouldHonour(r *Request, name statement.HostName) bool {
+	if !r.Grant.HasOpenHosts() {
+		return slices.Contains(r.Grant.Hosts, name)
 	}
-	pool, inPool := doc.PoolOf(string(name))
-	return doc.LabelsOf(name, pool, nil), inPool
+	wasInPool := false
+	last := broker.LastSelecting(m.chain, r.Body.Policy.Revision, *r.Grant, name, func(doc *policy.Document) map[string]string {
+		pool, inPool := doc.PoolOf(string(name))
+		wasInPool = wasInPool || inPool
+		return doc.LabelsOf(name, pool, nil)
+	})
+	return last != 0 || !wasInPool
 }

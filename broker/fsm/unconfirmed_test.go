@@ -184,12 +184,12 @@ func TestAHostThatLeftItsPoolStaysUnconfirmed(t *testing.T) {
 	}
 }
 
-func TestAHostWithNewLabelsIsUnconfirmedUntilItIsInContact(t *testing.T) {
+func TestAHostWithNewLabelsIsUnconfirmedUntilItReportsTheEnd(t *testing.T) {
 	dep, p := newPoolWithGrant(t, true)
 	dep.accept(dep.signRevision(changePool(func(p *policy.Pool) { p.Labels = map[string]string{"pool": "other"} })))
 	dep.accept(dep.signEnd("dave", statement.Revoke, p))
 	dep.wantUnconfirmed(p, "web-1 enrolled")
-	dep.accept(dep.signRefusalReport("web-1", 1))
+	dep.accept(dep.signEnded("web-1", p))
 	dep.wantUnconfirmed(p, "")
 }
 

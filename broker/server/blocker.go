@@ -6,8 +6,8 @@ import (
 	"pim-ssh/broker/policy"
 )
 
-// blockerRoutes are all that a blocker may read: who it is, and which subject a name stands for.
-var blockerRoutes = []api.RouteName{api.RouteWhoami, api.RouteSubjectsOf}
+// blockerRoutes are all that a blocker may read: who it is, and which subjects and keys a name stands for.
+var blockerRoutes = []api.RouteName{api.RouteWhoami, api.RouteSubjectsOf, api.RouteProposals}
 
 // checkBlockerRoute refuses a blocker's read of any other route.
 func (e *signedRead) checkBlockerRoute(doc *policy.Document) error {

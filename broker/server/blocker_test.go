@@ -12,7 +12,8 @@ func TestThreatABlockerReadsNoMoreThanAnOutsider(t *testing.T) {
 	m.broker.revise(brokertest.WithBlocker)
 	outsider, blocker := m.callers[0], m.person("mallory", "blocker")
 	blocker.peers = outsider.peers
-	except := map[api.RouteName]string{api.RouteWhoami: "mallory", api.RouteSubjectsOf: "ok", api.RouteStatements: "denied"}
+	except := map[api.RouteName]string{api.RouteWhoami: "mallory", api.RouteSubjectsOf: "ok", api.RouteProposals: "ok",
+		api.RouteStatements: "denied"}
 	for _, route := range api.Routes() {
 		want, differs := except[route.Name]
 		if !differs {

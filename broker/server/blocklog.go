@@ -2,6 +2,7 @@ package server
 
 import (
 	"cmp"
+	"context"
 	"net/http"
 	"slices"
 	"sync"
@@ -11,6 +12,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/watch"
 )
@@ -51,6 +53,7 @@ func (s *Server) blockView() *blockView {
 
 func (s *Server) followBlocks() {
 	newest, changed := map[statement.Key]loggedBlock{}, true
+	unlisted := map[statement.Key]loggedBlock{}
 	for next := uint64(0); ; {
 		leaves, end, grown, err := s.eventsOrKept(next)
 		var found []loggedBlock
@@ -58,7 +61,12 @@ func (s *Server) followBlocks() {
 			found, err = blocksIn(leaves)
 		}
 		for _, b := range found {
-			newest[b.Key], changed = b, true
+			unlisted[b.Key] = b
+		}
+		if err == nil && len(unlisted) > 0 {
+			before := len(unlisted)
+			err = s.cluster.ReadUnconfirmed(context.Background(), func(state *fsm.State) { moveListed(state, unlisted, newest) })
+			changed = changed || len(unlisted) < before
 		}
 		var again <-chan time.Time
 		switch {
@@ -77,6 +85,18 @@ func (s *Server) followBlocks() {
 			return
 		case <-grown:
 		case <-again:
+		}
+	}
+}
+
+// moveListed moves the statements whose key the policy has listed by now. Hosts refuse the block of a key that only a
+// waiting revision lists, so such a block takes its place in the stream after that revision.
+func moveListed(state *fsm.State, from, to map[statement.Key]loggedBlock) {
+	for key, b := range from {
+		if listedAt, isListed := state.FirstListed(key); isListed {
+			b.index = max(b.index, listedAt)
+			to[key] = b
+			delete(from, key)
 		}
 	}
 }

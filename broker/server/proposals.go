@@ -5,6 +5,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/statement"
 )
 
 // proposals answers GET /v1/proposals: the policy revision that waits for stewards' signatures, and when the current one
@@ -24,7 +25,8 @@ func (s *Server) proposals(w http.ResponseWriter, r *http.Request) (any, error) 
 }
 
 func waitingProposal(a personRead) (any, error) {
-	if !a.seesAllHosts() {
+	mayBlock := a.doc.Blocker(a.person) || a.doc.MayBe(statement.Operator, a.person) // a block covers proposed keys too
+	if !a.seesAllHosts() && !mayBlock {
 		return nil, broker.Refusef(broker.Denied, "ask a steward", "%s is not an operator, an auditor or a steward", a.person)
 	}
 	answer := api.Proposals{Rules: a.state.Rules()}

@@ -31,7 +31,22 @@ func filteredRequests(a personRead) ([]fsm.Request, error) {
 	if err := cmp.Or(err, invalid); err != nil {
 		return nil, err
 	}
-	return a.concerning(func(r fsm.Request) bool { return (all || r.StateAt(a.now) == broker.StatePending) && isWanted(r) }), nil
+	isRelated := map[broker.Stem]bool{}
+	if id := a.request.URL.Query().Get("related"); id != "" {
+		stem, err := broker.ParseStem(string(broker.RequestID(id).Stem()))
+		if err != nil {
+			return nil, broker.Refusef(broker.Invalid, "", "invalid related=%.40q: expected the whole ID of a request", id)
+		}
+		for _, related := range broker.Related(stem, a.state.Extends()) {
+			isRelated[related] = true
+		}
+	}
+	return a.concerning(func(r fsm.Request) bool {
+		if len(isRelated) > 0 && !isRelated[r.ID.Stem()] {
+			return false
+		}
+		return (all || r.StateAt(a.now) == broker.StatePending) && isWanted(r)
+	}), nil
 }
 
 // filteredGrants answers GET /v1/grants.

@@ -262,7 +262,7 @@ func (w *modelState) decide(op *Op, now int64) (oracle.Request, []oracle.Kind) {
 	switch body := op.Body.(type) {
 	case statement.Decision:
 		if body.Verdict == statement.Deny {
-			return rules.Deny(r, person, int64(body.Created), now)
+			return rules.Deny(r, person, int64(body.Created), now, event.Rules)
 		}
 		return rules.Approve(r, oracle.ApprovalOf(body), now)
 	case statement.End:

@@ -100,7 +100,7 @@ func commands(env *cli.Env) *cobra.Command {
 	// Released versions had all of these at the top level, where they keep working.
 	for noun, members := range map[*cobra.Command][]constructor{
 		accountCommand(): {joinCommand, ssh.SetupCommand, whoamiCommand, login.LogoutCommand, totp.Command, mobile.PasskeyCommand},
-		accessCommand(): {ssh.Command, ssh.CertCommand, requests.PipelineCommand, renewCommand, requests.ReviewCommand,
+		accessCommand(env): {ssh.Command, ssh.CertCommand, requests.PipelineCommand, renewCommand, requests.ReviewCommand,
 			eligibility.Command},
 		audit.Command(env):  {play.Command, evidence.Command, standing.Command, report.Command},
 		alerts.Command(env): {alerts.NotifyCommand},
@@ -162,13 +162,15 @@ func accountCommand() *cobra.Command {
 	})
 }
 
-func accessCommand() *cobra.Command {
-	return cli.Group(&cobra.Command{
+func accessCommand(env *cli.Env) *cobra.Command {
+	cmd := &cobra.Command{
 		Use:   "access",
-		Short: "work with certificates, CI jobs, eligibility and reviews",
-		Example: `  pim-ssh access ssh postgres@db1
-  pim-ssh access eligibility list`,
-	})
+		Short: "list who has access; certificates, CI jobs, eligibility, reviews",
+		Example: `  pim-ssh access list --host db1
+  pim-ssh access ssh postgres@db1`,
+	}
+	cmd.AddCommand(requests.AccessListCommand(env))
+	return cli.Group(cmd)
 }
 
 func hidden(cmd *cobra.Command) *cobra.Command {

@@ -140,7 +140,11 @@ func (o *hostileBroker) routes() http.Handler {
 		answer(w, map[string]any{"requests": []any{o.showRequest(o.dossier())}}, 200)
 	})
 	mux.HandleFunc("GET /v1/grants", func(w http.ResponseWriter, r *http.Request) {
-		answer(w, map[string]any{"grants": []any{o.showGrant(o.honestGrant())}}, 200)
+		grants := []any{}
+		if _, err := broker.Prove(o.chain, o.dossier()); err == nil {
+			grants = append(grants, o.showGrant(o.honestGrant()))
+		}
+		answer(w, map[string]any{"grants": grants}, 200)
 	})
 	mux.HandleFunc("GET /v1/watch", func(w http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
 	return mux

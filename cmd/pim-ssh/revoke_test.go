@@ -94,7 +94,7 @@ func TestWaitSucceedsOnlyOnTheHostsSignedReports(t *testing.T) {
 		code    int
 		want    string
 	}{
-		"both have signed":           {false, confirm, 0, `confirmed by every host \(db1, db2\); 4 open sessions ended\n$`},
+		"both have signed":           {false, confirm, 0, `confirmed by every host \(db1, db2\); 4 open sessions ended\n`},
 		"both have signed, by label": {true, confirm, 0, `confirmed by every known host .*\n.*the list of hosts is unverified\n`},
 		"no report":                  {false, func(lyingBroker, *user) {}, 5, disputed},
 		"no report, by label":        {true, func(lyingBroker, *user) {}, 5, disputed},

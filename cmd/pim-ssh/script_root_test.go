@@ -4,4 +4,4 @@ package main
 
 import "testing"
 
-func TestRootScripts(t *testing.T) { runScripts(t, "root") }
+func TestRootScripts(t *testing.T) { runScripts(t, scriptsThatNeed(t, "root")) }

@@ -4,4 +4,4 @@ package main
 
 import "testing"
 
-func TestSlowScripts(t *testing.T) { runScripts(t, "slow") }
+func TestSlowScripts(t *testing.T) { runScripts(t, scriptsThatNeed(t, "slow")) }

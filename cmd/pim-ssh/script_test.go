@@ -18,6 +18,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/go-json-experiment/json"
 	"github.com/rogpeppe/go-internal/testscript"
 	"golang.org/x/crypto/ssh"
 
@@ -64,7 +65,7 @@ func brokerd() (string, error) {
 	return filepath.Join(brokerdBuild.dir, "pim-brokerd"), brokerdBuild.err
 }
 
-func TestScripts(t *testing.T) { runScripts(t, "") }
+func TestScripts(t *testing.T) { runScripts(t, scriptsThatNeed(t, "")) }
 
 // needsLine is a script's counterpart of a build tag.
 var needsLine = regexp.MustCompile(`(?m)^# needs: (.*)`)
@@ -95,11 +96,11 @@ func scriptsThatNeed(t *testing.T, tag string) (paths []string) {
 	return paths
 }
 
-// runScripts runs each script with this need against real brokers and real ssh-agents on this machine.
-func runScripts(t *testing.T, needs string) {
+// runScripts runs scripts against real brokers and real ssh-agents on this machine.
+func runScripts(t *testing.T, files []string) {
 	t.Parallel()
 	testscript.Run(t, testscript.Params{
-		Files: scriptsThatNeed(t, needs),
+		Files: files,
 		Setup: func(env *testscript.Env) error {
 			s := &script{t: t, work: env.WorkDir, users: map[string]*scriptUser{},
 				hosts: map[statement.HostName]*scriptHost{}, keys: filepath.Join(env.WorkDir, "dev", "keys")}
@@ -111,9 +112,10 @@ func runScripts(t *testing.T, needs string) {
 		},
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
 			"as": withScript((*script).as), "broker": withScript((*script).broker), "exits": exits,
-			"eventually": eventually, "screen": withScript((*script).screen),
+			"eventually": eventually, "lapsed": lapsed, "screen": withScript((*script).screen),
 			"firstline": firstLine, "enrol": withScript((*script).enrol), "sshd": withScript((*script).sshd),
 			"hostjoin":   withScript((*script).hostJoin),
+			"host":       withScript((*script).followingHost),
 			"enrolfleet": withScript((*script).enrolFleet),
 			"oldrelease": withScript((*script).oldRelease),
 			"keyfile":    withScript((*script).keyfile),
@@ -153,6 +155,7 @@ type script struct {
 	t     *testing.T
 
 	providers providers
+	following followingHost
 
 	keyboard *os.File // of pim-ssh web
 	answered int      // how many of its questions
@@ -360,4 +363,14 @@ func freePort() (string, error) {
 	defer listener.Close()
 	_, port, err := net.SplitHostPort(listener.Addr().String())
 	return port, err
+}
+
+// lapsed ID waits until the window of a grant is over.
+func lapsed(ts *testscript.TestScript, _ bool, args []string) {
+	ts.Check(ts.Exec("pim-ssh", "show", "g-"+args[0][2:], "--json"))
+	var grant struct {
+		Until time.Time `json:"until"`
+	}
+	ts.Check(json.Unmarshal([]byte(ts.ReadFile("stdout")), &grant))
+	ts.Check(waitFor(func() bool { return time.Now().After(grant.Until) }))
 }

@@ -70,6 +70,7 @@ func TestADeploymentUpgradesInPlace(t *testing.T) {
 	upgrade("desk", "pim-ssh", "pim-ssh")
 	awaitLogin("alice") // with the hosts, the certificate and the ssh_config that 0.3.0 saved
 	s.pim(t, "dave", "cluster", "rules", "7", "--yes").Want(t, 0)
+	s.pim(t, "dave", "cluster", "rules", "8", "--yes").Want(t, 0)
 	s.approve(t, pending, "bob")
 	s.pim(t, "erin", "cert", grantOf(pending)).Want(t, 0)
 	awaitLogin("erin")

@@ -270,7 +270,7 @@ func (a *Access) whoMayJudge(isReview bool) hostverify.Permission {
 		case isReview:
 			return fsm.MayReview(doc, broker.Review{Person: a.Grant.Person, Role: a.Grant.Role}, by)
 		}
-		return fsm.MayRevoke(doc, by, a.Grant.Role)
+		return broker.MayRevoke(doc, by, a.Grant.Role)
 	}
 }
 

@@ -168,7 +168,7 @@ func (c rowCheck) checkEnd(p statement.Proof, how statement.How, person statemen
 		if how == statement.Return {
 			return fsm.Signer{Person: by, SignIn: signIn}.Owns(fsm.Signer{Person: c.grant.Person, SignIn: c.grant.SignIn})
 		}
-		return fsm.MayRevoke(doc, by, c.grant.Role)
+		return broker.MayRevoke(doc, by, c.grant.Role)
 	})
 	return end, cmp.Or(err, asSigned(end.Grant == c.row.ID && end.How == how && end.Person == person && isFresh(end.Head, at)))
 }

@@ -256,7 +256,7 @@ func (s *policySearch) compareApprovalServer() {
 		page := exposure.Page{Approves: role.with(approvalServer).approvals}
 		s.compare("whether a passkey can request", false, role.with(approvalServer).asks)
 		page.Revokes = slices.ContainsFunc(role.listed(slices.Sorted(maps.Keys(s.doc.People))...), func(p party) bool {
-			return approvalServer(p) && fsm.MayRevoke(s.policyFor(p), p.Person, role.name)
+			return approvalServer(p) && broker.MayRevoke(s.policyFor(p), p.Person, role.name)
 		})
 		for _, issuer := range s.issuers() {
 			alone := provider(s.keyOf(issuer))
@@ -338,7 +338,7 @@ func (s *policySearch) searchOperator(by generate.Actor) exposure.OperatorKey {
 			holding = s.doc.Holding(by.Person, statement.Operator)
 		}
 		o.Reads = o.Reads || a.opens && role.role.Admin != ""
-		s.compare("whether an operator can revoke", true, fsm.MayRevoke(s.doc, by.Person, role.name))
+		s.compare("whether an operator can revoke", true, broker.MayRevoke(s.doc, by.Person, role.name))
 	}
 	o.Reads = o.Reads ||
 		broker.RequireAdmin(s.doc, by.Person, errors.New("not an admin"), statement.Auditor, statement.Operator) == nil

@@ -62,9 +62,12 @@ func (p Policies) Approve(r Request, y Approval, now int64) (Request, []Kind) {
 	return r, why
 }
 
-// Deny decides a denial. One is enough.
-func (p Policies) Deny(r Request, person string, created, now int64) (Request, []Kind) {
+// Deny decides a denial. One is enough. From rules 8 it may come from anyone else who could revoke the grant.
+func (p Policies) Deny(r Request, person string, created, now int64, rules int) (Request, []Kind) {
 	why := p.mayDecide(r, person, created, now)
+	if rules >= 8 && person != r.Person && p.mayRevoke(r, person) {
+		why = r.checkPending(now)
+	}
 	r.Decided = append(slices.Clone(r.Decided), person)
 	r.State, r.Closed = RequestDenied, now
 	return r, why
@@ -118,10 +121,13 @@ func (p Policies) Return(r Request, person string, now int64) (Request, []Kind) 
 
 // Revoke decides a revocation by an operator, a steward or an approver.
 func (p Policies) Revoke(r Request, person string, now int64) (Request, []Kind) {
+	return p.end(r, person, Revoked, p.mayRevoke(r, person), now)
+}
+
+func (p Policies) mayRevoke(r Request, person string) bool {
 	policy := p.current()
-	may := slices.Contains(slices.Concat(policy.Operators, policy.Stewards), person) ||
+	return slices.Contains(slices.Concat(policy.Operators, policy.Stewards), person) ||
 		policy.mayDecide(policy.Roles[r.Role], person, 1<<40)
-	return p.end(r, person, Revoked, may, now)
 }
 
 func (p Policies) end(r Request, person string, how State, may bool, now int64) (Request, []Kind) {
@@ -155,12 +161,14 @@ func (p Policies) Certify(r Request, person string, created, now int64) (Request
 }
 
 // Adopted returns a request after the newest policy was adopted: its grant may end, or its quorum may now be complete.
-func (p Policies) Adopted(r Request, now int64) Request {
+// From rules 8, a pending request may end too.
+func (p Policies) Adopted(r Request, now int64, rules int) Request {
 	policy := p.current()
 	open := p.Opens(r)
 	if !policy.eligible(policy.Roles[r.Role], r.Person) {
 		open = nil
 	}
+	isAllowed := policy.eligible(policy.Roles[r.Role], r.Person) && meetsDemands(policy.Roles[r.Role], r.Terms)
 	after := r
 	after.Windows = open
 	switch {
@@ -171,6 +179,9 @@ func (p Policies) Adopted(r Request, now int64) Request {
 			open[host] = Window{w.From, min(w.Until, r.Windows[host].Until)}
 		}
 		return after
+	case r.IsPending(now) && rules >= 8 && !isAllowed:
+		r.State = RequestExpired
+		r.Closed = now
 	case r.IsPending(now) && len(open) > 0 && after.Window().Until > now:
 		after.State = Approved
 		return after

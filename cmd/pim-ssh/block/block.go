@@ -13,6 +13,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
@@ -26,9 +27,9 @@ func Command(env *cli.Env) *cobra.Command {
 hosts also refuse a blocked key for ordinary logins.
 
 KEY is a fingerprint (SHA256:…) or a public key file. USER means all of that user's SSH keys,
-passkeys and SSO sessions, or all jobs of a workload identity. An SSO user is blocked by their ID
-at the identity provider, so a new name does not evade the block. If they have never made a request
-or an approval, give that ID with --subject.
+passkeys and SSO sessions, including those that a waiting policy revision would add, or all jobs of
+a workload identity. An SSO user is blocked by their ID at the identity provider, so a new name does
+not evade the block. If they have never made a request or an approval, give that ID with --subject.
 
 Operators and stewards can block anyone. So can users who are eligible for an operator role, without
 requesting it. Every user can block their own keys. A blocker, such as the hook of an HR system, can
@@ -90,6 +91,8 @@ type change struct {
 	lift               bool
 	both               bool // keys and SSO identities change, so neither half knows which grants end
 	skipsReplaced      bool // see withoutReplaced
+
+	revisions []*policy.Document // the current one, and those that are waiting
 }
 
 func (typed change) user() statement.Person { return cli.TypedUser(typed.name) }
@@ -107,7 +110,10 @@ func (typed *change) attach(cmd *cobra.Command, env *cli.Env, run func(context.C
 			return cli.Usage("give the ID, or leave out --subject", "--subject is empty")
 		}
 		typed.name = args[0]
-		return connected(env, run)(cmd, args)
+		return connected(env, func(ctx context.Context, c *cli.Connection) error {
+			typed.revisions = append([]*policy.Document{c.Policy()}, waitingRevisions(ctx, c)...)
+			return run(ctx, c)
+		})(cmd, args)
 	}
 }
 
@@ -127,7 +133,7 @@ func (typed change) all(ctx context.Context, c *cli.Connection) error {
 		return typed.subjects(ctx, c)
 	}
 	typed.both = true
-	open, _ := liveGrants(ctx, c) // only to say what ends
+	open, _ := c.UnverifiedGrants(ctx) // only to say what ends
 	subjects := func() error { return typed.subjects(ctx, c) }
 	first, last := subjects, keys
 	if typed.user() == c.Person() && !c.SignsByListedKey() { // whatever signs these blocks must be blocked last
@@ -161,7 +167,7 @@ func (typed change) kinds(ctx context.Context, c *cli.Connection) (hasKeys, hasS
 	if typed.subject != "" || isMachine {
 		return false, true, nil
 	}
-	_, _, noKeys := findKeys(ctx, c, typed.name, typed.lift)
+	_, _, noKeys := typed.findKeys(ctx, c)
 	hasKeys = broker.KindOf(noKeys) != broker.Missing
 	if notUser != nil {
 		return true, false, nil
@@ -170,20 +176,15 @@ func (typed change) kinds(ctx context.Context, c *cli.Connection) (hasKeys, hasS
 		blocked, err := blockedSubjects(ctx, c)
 		return hasKeys, slices.ContainsFunc(blocked, func(b api.BlockedSubject) bool { return b.Of == typed.user() }), err
 	}
-	_, noSubjects := listedSubjects(c, typed.user(), "")
+	_, noSubjects := listedSubjects(typed.revisions, typed.user(), "")
 	return hasKeys, noSubjects == nil || !hasKeys && typed.user().FromDirectory(), nil
 }
 
 func listAll(ctx context.Context, c *cli.Connection) error {
-	if err := listKeys(ctx, c); err != nil || !seesAllBlocks(c) { // other users see only their own keys
+	if err := listKeys(ctx, c); err != nil || !c.SeesAllGrants() { // other users see only their own keys
 		return err
 	}
 	return listSubjects(ctx, c)
-}
-
-// seesAllBlocks includes users who are eligible for an operator role, because they can block without a grant.
-func seesAllBlocks(c *cli.Connection) bool {
-	return c.Oversees() || c.Policy().MayBe(statement.Operator, c.Person())
 }
 
 func connected(env *cli.Env, run func(context.Context, *cli.Connection) error) func(*cobra.Command, []string) error {
@@ -192,6 +193,7 @@ func connected(env *cli.Env, run func(context.Context, *cli.Connection) error) f
 		if err != nil {
 			return err
 		}
+		defer save(cmd.Context(), c)
 		return run(cmd.Context(), c)
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/audit/standing"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -45,7 +46,7 @@ func keyChangeCommand(env *cli.Env, lift bool, cmd *cobra.Command) *cobra.Comman
 	cmd.Args = cli.OneArg("KEY or USER", "pim-ssh policy show")
 	typed.attach(cmd, env, func(ctx context.Context, c *cli.Connection) error {
 		of, err := typed.keys(ctx, c)
-		if _, noSubject := listedSubjects(c, of, ""); err == nil && noSubject == nil && !lift && !c.JSON() {
+		if _, noSubject := listedSubjects(typed.revisions, of, ""); err == nil && noSubject == nil && !lift && !c.JSON() {
 			c.Term.Warn("%s can still log in with SSO and another key; to block that too: pim-ssh block %[1]s", of)
 		}
 		return err
@@ -62,7 +63,7 @@ type changedJSON struct {
 
 // keys blocks or unblocks the keys that the name means, and returns their owner.
 func (typed change) keys(ctx context.Context, c *cli.Connection) (statement.Person, error) {
-	of, keys, err := findKeys(ctx, c, typed.name, typed.lift)
+	of, keys, err := typed.findKeys(ctx, c)
 	if err != nil {
 		return "", err
 	}
@@ -75,7 +76,7 @@ func (typed change) keys(ctx context.Context, c *cli.Connection) (statement.Pers
 	case len(keys) == 0:
 		return "", cli.Missing("pim-ssh block --list", "no current key of %s is blocked", of)
 	}
-	return of, typed.submitKeys(ctx, c, statement.Block{Of: of, Keys: keys, Lift: typed.lift, Why: typed.why})
+	return of, typed.submitWithWaiting(ctx, c, statement.Block{Of: of, Keys: keys, Lift: typed.lift, Why: typed.why})
 }
 
 // withoutReplaced leaves out the former keys of a listed user. After a theft, the user needs their SSO identity back,
@@ -83,7 +84,7 @@ func (typed change) keys(ctx context.Context, c *cli.Connection) (statement.Pers
 func withoutReplaced(c *cli.Connection, of statement.Person, keys []statement.Key) (current []statement.Key) {
 	_, isListed := c.Policy().People[of]
 	for _, key := range keys {
-		if !isListed || c.Policy().HoldsKeyOrPasskey(of, key) {
+		if !isListed || c.Policy().HoldsKeyOrPasskey(of, key) || isWaiting(c, key) {
 			current = append(current, key)
 		} else {
 			c.Term.Info("%s stays blocked, because the policy has replaced it; to unblock it, give its fingerprint", key.Fingerprint())
@@ -100,7 +101,7 @@ func (typed change) submitKeys(ctx context.Context, c *cli.Connection, body stat
 	if body.Head, err = c.Head(statement.KindBlock, client.FilingLife); err != nil {
 		return err
 	}
-	open, _ := liveGrants(ctx, c) // only to say what ends
+	open, _ := c.UnverifiedGrants(ctx) // only to say what ends
 	answer, err := c.Submit(ctx, body)
 	if err != nil {
 		return err
@@ -184,10 +185,11 @@ func replaceCommand(of statement.Person, key statement.Key) string {
 }
 
 // findKeys returns the keys that a person's name, a fingerprint or a file means: among those that the policy has ever
-// listed, or among the blocked ones. The name of somebody in the policy means their present keys only.
-func findKeys(ctx context.Context, c *cli.Connection, name string,
-	blocked bool) (statement.Person, []statement.Key, error) {
-	owners, err := keyOwners(ctx, c, blocked)
+// listed, or among the blocked ones. The name of somebody in the policy means their present and waiting keys only.
+func (typed change) findKeys(ctx context.Context, c *cli.Connection) (statement.Person, []statement.Key, error) {
+	name := typed.name
+	blocked := typed.lift
+	owners, err := typed.keyOwners(ctx, c)
 	if err != nil {
 		return "", nil, err
 	}
@@ -197,7 +199,8 @@ func findKeys(ctx context.Context, c *cli.Connection, name string,
 	_, isListed := c.Policy().People[statement.Person(name)]
 	_, isMachine := c.Policy().Machines[statement.Person(name)]
 	matches := func(key statement.Key) bool {
-		return string(owners[key]) == name && (blocked || !isListed || c.Policy().HoldsKeyOrPasskey(owners[key], key))
+		lists := func(doc *policy.Document) bool { return doc.HoldsKeyOrPasskey(owners[key], key) }
+		return string(owners[key]) == name && (blocked || !isListed || slices.ContainsFunc(typed.revisions, lists))
 	}
 	if !slices.Contains(slices.Collect(maps.Values(owners)), statement.Person(name)) {
 		matches = cli.KeyNamed(name)
@@ -228,17 +231,21 @@ func namesKey(name string) bool {
 	return len(keys) > 0 || strings.HasPrefix(name, "SHA256:")
 }
 
-func keyOwners(ctx context.Context, c *cli.Connection, blocked bool) (map[statement.Key]statement.Person, error) {
+func (typed change) keyOwners(ctx context.Context, c *cli.Connection) (map[statement.Key]statement.Person, error) {
 	owners := map[statement.Key]statement.Person{}
-	if blocked {
+	if typed.lift {
 		all, err := blockedKeys(ctx, c)
 		for _, b := range all {
 			owners[b.Key] = b.Of
 		}
 		return owners, err
 	}
+	docs := slices.Clone(typed.revisions) // these come first, because brokers go by the last owner that a key has had
 	for revision := range c.Chain().Ref().Revision {
-		for person, entry := range c.Chain().Until(revision + 1).Current().People {
+		docs = append(docs, c.Chain().Until(revision+1).Current())
+	}
+	for _, doc := range docs {
+		for person, entry := range doc.People {
 			for _, key := range slices.Concat(entry.Keys, entry.Passkeys) {
 				owners[key] = person
 			}
@@ -250,27 +257,12 @@ func keyOwners(ctx context.Context, c *cli.Connection, blocked bool) (map[statem
 	return owners, nil
 }
 
-func liveGrants(ctx context.Context, c *cli.Connection) ([]api.GrantView, error) {
-	brokers, err := c.API(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return brokers.Grants(ctx)
-}
-
-// printEnded names the grants that were open before and are not now, and those of the keys' owner that go on. Whoever
-// blocked their own key cannot read that.
+// printEnded names the grants that were open before and are not now, and those of the keys' owner that continue.
 func printEnded(ctx context.Context, c *cli.Connection, before []api.GrantView, of statement.Person, lift bool) {
-	now, err := liveGrants(ctx, c)
-	for _, g := range before {
-		if err == nil && !slices.ContainsFunc(now, func(open api.GrantView) bool { return open.ID == g.ID }) {
-			c.Term.Info("%s has ended: %s as %s on %s%s", cli.ShortID(g.ID), g.Person, g.Role, cli.Scope(g.Hosts, g.Labels),
-				cli.Unverified)
-		}
-	}
-	for _, g := range now {
+	for _, g := range c.PrintEnded(ctx, before) {
 		if g.Person == of && !lift {
-			c.Term.Warn("%s of %s and its sessions continue, because another key signed it; to end it: pim-ssh revoke %[1]s", cli.ShortID(g.ID), g.Person)
+			c.Term.Warn("%s of %s and its sessions continue until %s, because another key signed it; to end it: pim-ssh revoke %[1]s",
+				cli.ShortID(g.ID), g.Person, c.Instant(g.Until))
 		}
 	}
 }
@@ -302,7 +294,7 @@ func listKeys(ctx context.Context, c *cli.Connection) error {
 	if err != nil {
 		return err
 	}
-	if len(blocked) == 0 && seesAllBlocks(c) {
+	if len(blocked) == 0 && c.SeesAllGrants() {
 		c.Term.Info("no key is blocked")
 	} else if len(blocked) == 0 {
 		c.Term.Info("none of your keys is blocked")

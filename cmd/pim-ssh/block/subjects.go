@@ -10,6 +10,7 @@ import (
 
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -67,20 +68,20 @@ func (typed change) subjects(ctx context.Context, c *cli.Connection) error {
 	if err != nil {
 		return cli.Usage("give a user such as zoe@corp, or a workload identity", "%v", err)
 	}
-	return submitSubjects(ctx, c, statement.SubjectBlock{Of: of, Subject: typed.subject, Lift: typed.lift, Why: typed.why},
-		typed.both)
-}
-
-func submitSubjects(ctx context.Context, c *cli.Connection, typed statement.SubjectBlock, keysToo bool) error {
-	find := subjectsToBlock
-	if typed.Lift {
+	find := typed.subjectsToBlock
+	if typed.lift {
 		find = subjectsToUnblock
 	}
-	found, err := find(ctx, c, typed.Of, typed.Subject)
+	found, err := find(ctx, c, of, typed.subject)
 	if err != nil {
 		return err
 	}
-	open, _ := liveGrants(ctx, c) // only to say what ends
+	return submitSubjects(ctx, c, statement.SubjectBlock{Of: of, Subject: typed.subject, Lift: typed.lift, Why: typed.why},
+		found, typed.both)
+}
+
+func submitSubjects(ctx context.Context, c *cli.Connection, typed statement.SubjectBlock, found []api.SeenSubject, keysToo bool) error {
+	open, _ := c.UnverifiedGrants(ctx) // only to say what ends
 	for _, one := range found {
 		body := typed
 		body.Issuer, body.Subject = one.Issuer, one.Subject
@@ -128,7 +129,7 @@ func submitSubject(ctx context.Context, c *cli.Connection, body statement.Subjec
 }
 
 // subjectsToBlock returns what a name and the optional subject mean. A whole machine has neither issuer nor subject.
-func subjectsToBlock(ctx context.Context, c *cli.Connection, of statement.Person, subject string) ([]api.SeenSubject, error) {
+func (typed change) subjectsToBlock(ctx context.Context, c *cli.Connection, of statement.Person, subject string) ([]api.SeenSubject, error) {
 	doc := c.Policy()
 	machine, isMachine := doc.Machines[of]
 	_, issuer := of.CutIssuer()
@@ -140,7 +141,7 @@ func subjectsToBlock(ctx context.Context, c *cli.Connection, of statement.Person
 		c.Term.Warn("this blocks only the jobs of %s whose sub is exactly %q; for all of them, leave out --subject", of, subject)
 		return []api.SeenSubject{{Issuer: machine.Issuer, Subject: subject}}, nil
 	case !of.FromDirectory():
-		return listedSubjects(c, of, subject)
+		return listedSubjects(typed.revisions, of, subject)
 	case !isIssuer:
 		return nil, cli.Missing("write the user as NAME@ISSUER; to see the issuers: pim-ssh policy show",
 			"no such identity provider in the policy: %s", issuer)
@@ -167,16 +168,21 @@ func subjectsToBlock(ctx context.Context, c *cli.Connection, of statement.Person
 }
 
 // listedSubjects returns who a listed person is at the issuers.
-func listedSubjects(c *cli.Connection, of statement.Person, only string) (found []api.SeenSubject, _ error) {
-	entry, listed := c.Policy().People[of]
-	if !listed {
+func listedSubjects(revisions []*policy.Document, of statement.Person, only string) (found []api.SeenSubject, _ error) {
+	isListed := false
+	for _, doc := range revisions {
+		entry, hasUser := doc.People[of]
+		isListed = isListed || hasUser
+		for _, issuer := range slices.Sorted(maps.Keys(entry.Subjects)) {
+			one := api.SeenSubject{Issuer: issuer, Subject: entry.Subjects[issuer]}
+			if one.Subject != "" && (only == "" || only == one.Subject) && !slices.Contains(found, one) {
+				found = append(found, one)
+			}
+		}
+	}
+	if !isListed {
 		return nil, cli.Missing("for an SSO user, add the identity provider, as in "+string(of)+"@corp",
 			"no such user or workload identity in the policy: %s", of)
-	}
-	for _, issuer := range slices.Sorted(maps.Keys(entry.Subjects)) {
-		if subject := entry.Subjects[issuer]; subject != "" && (only == "" || only == subject) {
-			found = append(found, api.SeenSubject{Issuer: issuer, Subject: subject})
-		}
 	}
 	if len(found) == 0 {
 		return nil, cli.Missing("pim-ssh block "+string(of), "the policy lists no such SSO subject for %s", of)

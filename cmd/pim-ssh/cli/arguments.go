@@ -57,7 +57,7 @@ func hasOneWordReason(cmd *cobra.Command) bool {
 func withQuotedReason(cmd *cobra.Command, args, stray []string) string {
 	words := []string{cmd.CommandPath()}
 	for _, arg := range args {
-		words = append(words, shellWord(arg))
+		words = append(words, ShellWord(arg))
 	}
 	cmd.Flags().Visit(func(flag *pflag.Flag) {
 		values := []string{flag.Value.String()}
@@ -70,16 +70,16 @@ func withQuotedReason(cmd *cobra.Command, args, stray []string) string {
 			case flag.NoOptDefVal != "":
 				words = append(words, "--"+flag.Name)
 			case value != "":
-				words = append(words, "--"+flag.Name, shellWord(value))
+				words = append(words, "--"+flag.Name, ShellWord(value))
 			}
 		}
 	})
 	reason := cmd.Flag("why").Value.String() + " " + strings.Join(stray, " ")
-	return strings.Join(words, " ") + " --why " + shellWord(reason)
+	return strings.Join(words, " ") + " --why " + ShellWord(reason)
 }
 
-// shellWord quotes a word for a shell if it needs that, with double quotes if they are enough.
-func shellWord(word string) string {
+// ShellWord quotes a word for a shell if it needs that, with double quotes if they are enough.
+func ShellWord(word string) string {
 	switch {
 	case strings.ContainsAny(word, "\"$`\\!"):
 		return "'" + strings.ReplaceAll(word, "'", `'"'"'`) + "'"

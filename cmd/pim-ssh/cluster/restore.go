@@ -27,6 +27,7 @@ import (
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/block"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/term"
 )
@@ -57,9 +58,9 @@ of break-glass keys), as many of them as break-glass requires must also sign.
 BACKUP is a backup file or a directory of incremental backups. If you name one part in such a
 directory, the restore ends with that part.
 
-A restore starts a new epoch, which ends all earlier grants and requests on brokers and hosts, so
-users must request access again. Time in the audit log continues from your clock. Events after the
-backup are lost. The restore records this, so hosts and auditors accept the gap.
+A restore starts a new epoch, which ends all earlier grants and requests on brokers and hosts, and
+all SSO sessions. Time in the audit log continues from your clock. Events after the backup are lost.
+The restore records this, so hosts and auditors accept the gap.
 
 The backup is compared with the checkpoints saved on this computer and those given with --seen. If
 it contradicts one of them, or lacks one given with --seen, it is refused unless you give a reason
@@ -103,6 +104,8 @@ type restoreJSON struct {
 	Lacks    uint64                 `json:"lacks"`             // how many events further something seen before reached
 	BackupAt statement.Time         `json:"backup_at"`         // of the backup's last event; later ones are lost
 	Archived uint64                 `json:"archived,omitzero"` // of Events, those that only the archive has
+
+	Blocks []string `json:"repeat_blocks,omitempty"` // a command for each block that the backup is known to lack
 }
 
 func runRestore(ctx context.Context, env *cli.Env, flags restoreFlags) error {
@@ -280,7 +283,7 @@ func (r *restoration) losses() []string {
 	}
 	return []string{
 		fmt.Sprintf("everything recorded after %s%s, such as:", r.Time(r.record.Last), known),
-		"key blocks, host enrolments and removals, MFA changes, reviews,",
+		"blocks, host enrolments and removals, MFA changes, reviews,",
 		"and the audit log of grants, logins and commands",
 		"hosts will report break-glass and console sessions again, and send back newer policy revisions",
 	}
@@ -329,21 +332,29 @@ func (r *restoration) write(proof statement.Proof, head statement.LogHead) error
 }
 
 func (r *restoration) print(body statement.Restore) error {
+	blocks := block.Missing(r.Env, r.record.State, r.record.Last)
 	if r.JSON() {
 		return r.Term.JSON(restoreJSON{File: r.flags.file, Epoch: body.Epoch, Events: body.Size, Root: body.Root,
 			Policy:  body.Policy.Revision,
-			Brokers: r.brokers(), Lacks: r.lacks, BackupAt: r.record.Last, Archived: r.backup.From.Size()})
+			Brokers: r.brokers(), Lacks: r.lacks, BackupAt: r.record.Last, Archived: r.backup.From.Size(), Blocks: blocks})
 	}
 	name := filepath.Base(r.flags.file)
 	r.Term.Result("%s", r.flags.file)
 	r.Term.Info("signed; valid until %s. Copy the file to %s, stop pim-brokerd on all of them, then run on each:",
 		r.Time(body.NotAfter), cli.List(r.brokers()))
 	r.Term.Info("  pim-brokerd quarantine; pim-brokerd restore %s; systemctl start pim-brokerd", name)
+	r.Term.Info("each host ends its sessions when it reconnects, or else when their grants expire")
 	if r.backup.From != nil {
 		r.Term.Info("if the machines are new, add --archive DIR (a copy of the archive) on at least one, so that it " +
 			"has the old hash tiles")
 	}
 	r.Term.Info("then repeat the changes that were made after %s:", r.Time(r.record.Last))
+	for _, command := range blocks {
+		r.Term.Warn("  the backup lacks this block: %s", command)
+	}
+	if len(r.Policy().Issuers) > 0 {
+		r.Term.Info("  block the SSO users whom others blocked since then; they can log in again if the provider lets them")
+	}
 	r.Term.Info("  remove hosts, reset MFA, and block the keys that pim-ssh alerts lists under block_forgotten")
 	r.Term.Info("  a host that is missing from pim-ssh host list enrols again automatically, unless its token has " +
 		"expired; then it needs a new token")

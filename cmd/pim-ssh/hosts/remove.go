@@ -89,12 +89,28 @@ func remove(ctx context.Context, c *cli.Connection, name statement.HostName, why
 		c.Term.Info("removed; %s, and will end its sessions under grants when it reconnects",
 			cli.LastContact(host.LastSeen, c.Clock()))
 	}
+	printLastGrant(ctx, c, host)
 	c.Term.Info("to restore the host's /etc, run pim-hostd release on it")
 	if host.Pool == "" {
 		c.Term.Info("to enrol it again, or another machine with this name, run: %s",
 			"pim-ssh host add "+hostArguments(name, host.Labels, host.Addresses))
 	}
 	return nil
+}
+
+// printLastGrant says how long sessions can last on a removed host. It cannot confirm their end, because brokers take
+// no more reports from it.
+func printLastGrant(ctx context.Context, c *cli.Connection, host Host) {
+	grants, _ := c.UnverifiedGrants(ctx) // only for this message
+	var until statement.Time
+	for _, g := range grants {
+		if c.CouldHonour(g, host.Name, host.enrolled) {
+			until = max(until, g.Until)
+		}
+	}
+	if until != 0 {
+		c.Term.Info("if %s is offline, its sessions can continue until %s", host.Name, c.Instant(until))
+	}
 }
 
 // warnOfLockout says who can still get into a host after its removal. Only a host that is connected and says that it

@@ -61,6 +61,8 @@ func apply(ctx context.Context, env *cli.Env, path string) error {
 	if err := checkPoolNamesAreFree(ctx, c, proofs); err != nil {
 		return err
 	}
+	before := c.Policy()
+	defer watchGrants(ctx, c)()
 	newest, filed, err := c.PublishPolicy(ctx, proofs)
 	if errors.Is(err, policy.ErrUnsigned) && strings.HasSuffix(path, partialSuffix) {
 		return cli.Denied("ask the remaining signers to run: pim-ssh policy sign "+path, "%s does not have enough signatures", path)
@@ -68,6 +70,11 @@ func apply(ctx context.Context, env *cli.Env, path string) error {
 	if err != nil {
 		return err
 	}
+	after := c.Policy()
+	if announced := c.Announced(); announced != nil {
+		after = announced.Next
+	}
+	warnOfUnblocking(ctx, c, before, after) // the file may have been signed before the block
 	return printApplied(c, newest, filed)
 }
 

@@ -213,6 +213,7 @@ func send(ctx context.Context, c *cli.Connection, r revision) error {
 	if err != nil {
 		return err
 	}
+	defer watchGrants(ctx, c)()
 	if complete {
 		if err = checkPinsAreComplete(ctx, c, r.proofs()); err == nil {
 			_, _, err = c.PublishPolicy(ctx, r.proofs())

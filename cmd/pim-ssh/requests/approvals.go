@@ -32,17 +32,39 @@ func CheckMayDecide(c *cli.Connection, r client.Request) error {
 			c.Time(fallbackFrom(c, r)))
 	case state == api.Expired && (r.Orphaned() || r.OutlivedSignIn(now) != nil):
 		return cli.WithHint(r.Refusal(now), requestCommandLine(r))
+	case state == api.Expired && r.Dossier.Ended != nil && r.Dossier.Ended.How == broker.EndedByRevoke:
+		return cli.WithHint(r.Refusal(now), "pim-ssh inbox")
 	case state == api.Expired && r.Dossier.Ended != nil:
 		return broker.Refusef(broker.Expired, "pim-ssh inbox", "%s ended when the brokers were restored from a backup",
 			r.ID())
 	case state == api.Expired:
 		return broker.Refusef(broker.Expired, "pim-ssh inbox", "%s expired at %s", r.ID(), c.Instant(r.Expires))
 	case state != api.Pending:
-		return broker.Refusef(broker.Conflict, "pim-ssh show "+cli.ShortID(r.ID()), "%s", decidedText(r, now))
+		return alreadyDecided(c, r, statement.Approve)
 	case r.Invalid != nil:
 		return cli.Denied("pim-ssh show "+cli.ShortID(r.ID()), "%s can no longer be granted: %v", r.ID(), r.Invalid)
 	}
 	return broker.CheckApprover(c.Policy(), r.Request, c.Person(), now)
+}
+
+// CheckMayDeny is CheckMayDecide for a denial, which anyone can sign who could revoke the grant.
+func CheckMayDeny(c *cli.Connection, r client.Request) error {
+	mayRevoke := r.Person != c.Person() && !c.Owns(r) && broker.MayRevoke(c.Policy(), c.Person(), r.Role)
+	switch state := r.State(c.Clock()); {
+	case !mayRevoke || (state == api.Expired && Approves(c.Policy(), c.Person(), r.Role)):
+		return CheckMayDecide(c, r)
+	case state == api.Pending:
+		return nil
+	}
+	return alreadyDecided(c, r, statement.Deny)
+}
+
+// alreadyDecided is the error for a decision that comes too late. After a denial it says how to end the grant.
+func alreadyDecided(c *cli.Connection, r client.Request, verdict statement.Verdict) error {
+	if verdict == statement.Deny && requestview.IsOpen(r, c.Clock()) {
+		return broker.Refusef(broker.Conflict, endHint(c, r), "%s, which lasts until %s", decidedText(r, c.Clock()), c.Instant(r.Grant.Until))
+	}
+	return broker.Refusef(broker.Conflict, "pim-ssh show "+cli.ShortID(r.ID()), "%s", decidedText(r, c.Clock()))
 }
 
 // decidedText says how a request was decided, and by whom; "" while it is pending.

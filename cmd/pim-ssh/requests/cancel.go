@@ -3,7 +3,6 @@ package requests
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -25,7 +24,8 @@ func CancelCommand(env *cli.Env) *cobra.Command {
 		Use:   "cancel [ID]",
 		Short: "cancel your own request, or end your own grant early",
 		Long: "A pending request is withdrawn. If it has been approved, its grant ends immediately, together with\n" +
-			"its sessions and its extensions, granted or pending.\n\n" +
+			"its sessions and its extensions. The ID of any of them works, except that the ID of a pending\n" +
+			"extension withdraws only that extension.\n\n" +
 			"If you have only one open request or grant, you can leave out the ID and confirm at the prompt.",
 		Example: `  pim-ssh cancel r-7k2mq
   pim-ssh cancel g-7k2mq --why "finished early"
@@ -79,7 +79,7 @@ func cancelOnlyOpen(ctx context.Context, c *cli.Connection, flags endFlags, yes 
 	if err != nil {
 		return err
 	}
-	own = slices.DeleteFunc(own, func(r client.Request) bool { return !requestview.IsOpen(r, c.Clock()) })
+	own = Related(own).Open(c.Clock()).firsts()
 	switch len(own) {
 	case 0:
 		return cli.Missing("pim-ssh status --all", "you have no open request or grant to cancel")
@@ -137,12 +137,12 @@ func currentID(r client.Request) string {
 // endHint is the command with which this user can end a request or its grant, or else the one that shows it.
 func endHint(c *cli.Connection, r client.Request) string {
 	switch how := HowToEnd(c, r); {
+	case how == statement.Revoke && r.Grant == nil:
+		return "pim-ssh deny " + currentID(r)
 	case how == statement.Revoke:
 		return "pim-ssh revoke " + currentID(r)
 	case how != "":
 		return "pim-ssh cancel " + currentID(r)
-	case CheckMayDecide(c, r) == nil:
-		return "pim-ssh deny " + currentID(r)
 	}
 	return "pim-ssh show " + currentID(r)
 }

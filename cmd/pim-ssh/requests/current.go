@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 
+	"pim-ssh/broker/api"
 	"pim-ssh/broker/audit/reader"
 	"pim-ssh/broker/client"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -50,24 +51,42 @@ func decidable(ctx context.Context, c *cli.Connection) (waiting []client.Request
 }
 
 // OpenGrants lists the active and scheduled grants that the user may see, including their own.
-func OpenGrants(ctx context.Context, c *cli.Connection) (l Listed, err error) {
-	brokers, err := c.API(ctx)
-	if err != nil {
-		return l, err
+func OpenGrants(ctx context.Context, c *cli.Connection) (Listed, error) {
+	open, err := readOpenGrants(ctx, c, func(api.GrantView) bool { return true })
+	l := Listed{Skipped: open.skipped}
+	for _, r := range open.verified {
+		l.Summaries = append(l.Summaries, requestview.Summarise(c, r))
 	}
-	views, err := brokers.Grants(ctx)
+	for _, u := range open.unverified {
+		l.Summaries = append(l.Summaries, requestview.SummariseUnverified(u))
+	}
+	return l.sorted(), err
+}
+
+// openGrants is some active and scheduled grants, the newest first.
+type openGrants struct {
+	verified   []client.Request
+	unverified []reader.UnverifiedGrant
+	skipped    int // the brokers listed them, but they failed verification
+}
+
+func readOpenGrants(ctx context.Context, c *cli.Connection, wanted func(api.GrantView) bool) (open openGrants, _ error) {
+	views, err := c.UnverifiedGrants(ctx)
 	for _, view := range views {
+		if !wanted(view) {
+			continue
+		}
 		r, err := c.VerifyGrantView(ctx, view)
 		switch u, isUnverified := reader.AsUnverified(view, err); {
 		case isUnverified && u.IsOpen():
-			l.Summaries = append(l.Summaries, requestview.SummariseUnverified(u))
+			open.unverified = append(open.unverified, u)
 		case isUnverified:
 		case err != nil:
 			c.Term.Warn("not shown: %s", err)
-			l.Skipped++
+			open.skipped++
 		case requestview.IsOpen(r, c.Clock()):
-			l.Summaries = append(l.Summaries, requestview.Summarise(c, r))
+			open.verified = append(open.verified, r)
 		}
 	}
-	return l.sorted(), err
+	return open, err
 }

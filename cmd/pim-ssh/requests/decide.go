@@ -68,7 +68,8 @@ func ApproveCommand(env *cli.Env) *cobra.Command {
 func DenyCommand(env *cli.Env) *cobra.Command {
 	cmd := decisionCommand(env, &Choice{Verdict: statement.Deny}, "deny ID", "deny a request")
 	cmd.Aliases = []string{"reject"}
-	cmd.Long += "\n\nA single denial ends the request."
+	cmd.Long += "\n\nA single denial ends the request. The role's approvers can deny it, even after approving it, and so\n" +
+		"can operators and stewards."
 	cmd.Example = `  pim-ssh deny r-7k2mq --why "use the read-only role for this"`
 	return cmd
 }
@@ -122,7 +123,12 @@ func decide(ctx context.Context, env *cli.Env, id string, flags Choice) error {
 
 // Decide checks a choice, gets the person's consent, signs it, files it, and prints what came of it.
 func Decide(ctx context.Context, c *cli.Connection, r client.Request, flags Choice, consent cli.Consent) error {
-	if err := CheckMayDecide(c, r); err != nil {
+	check := CheckMayDecide
+	if flags.Verdict == statement.Deny {
+		check = CheckMayDeny
+		defer warnOfContinuing(c, ReadRelated(ctx, c, r.Dossier.Stem()), r.Dossier.Stem())
+	}
+	if err := check(c, r); err != nil {
 		return err
 	}
 	decision, err := newDecision(ctx, c, r, flags)
@@ -155,11 +161,8 @@ func Decide(ctx context.Context, c *cli.Connection, r client.Request, flags Choi
 		decision.NotAfter = c.Clock().Add(valid)
 	}
 	answer, err := c.SignWith(flags.key).Decide(ctx, r, decision)
-	if broker.KindOf(err) == broker.Conflict {
-		return conflictText(ctx, c, r, err)
-	}
 	if err != nil {
-		return err
+		return explainFailedDecision(ctx, c, r, flags.Verdict, err)
 	}
 	return printDecision(ctx, c, r, flags.Verdict, answer)
 }
@@ -274,16 +277,18 @@ func decisionQuestion(r client.Request, decision statement.Decision) string {
 	return fmt.Sprintf("approve %s on %s for %s to %s?", r.Role, where, cli.Duration(duration), r.Person)
 }
 
-// conflictText says who decided the request while this person was reading it.
-func conflictText(ctx context.Context, c *cli.Connection, r client.Request, conflict error) error {
-	again, err := c.Find(ctx, string(r.ID()))
-	if err != nil {
-		return conflict
+// explainFailedDecision says who decided the request while this person was reading it, if anyone did.
+func explainFailedDecision(ctx context.Context, c *cli.Connection, r client.Request, verdict statement.Verdict, refusal error) error {
+	if broker.KindOf(refusal) == broker.Conflict {
+		again, err := c.Find(ctx, string(r.ID()))
+		if err == nil && again.State(c.Clock()) != api.Pending {
+			return alreadyDecided(c, again, verdict)
+		}
 	}
-	if text := decidedText(again, c.Clock()); text != "" {
-		return broker.Refusef(broker.Conflict, "pim-ssh show "+cli.ShortID(r.ID()), "%s", text)
+	if verdict == statement.Deny {
+		return explainFailedDenial(c, r, refusal)
 	}
-	return conflict
+	return refusal
 }
 
 // printDecision says what came of the decision, and which approvals are missing.

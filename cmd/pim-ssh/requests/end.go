@@ -9,17 +9,13 @@ import (
 	"strings"
 	"time"
 
-	"github.com/spf13/cobra"
-
 	"pim-ssh/broker"
 	"pim-ssh/broker/audit/reader"
 	"pim-ssh/broker/client"
-	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/requestview"
-	"pim-ssh/cmd/pim-ssh/ssh"
 )
 
 // endJSON is what cancel, withdraw, return and revoke print with -o json.
@@ -33,6 +29,10 @@ type endJSON struct {
 	EndedOn    []broker.EndedOn     `json:"ended_on,omitempty"`
 	Unanswered []statement.HostName `json:"unanswered,omitempty"`
 	Revocation *revocationJSON      `json:"revocation,omitzero"`
+
+	OtherGrants []broker.GrantID `json:"other_grants,omitempty"` // that the user still has on those hosts after a revocation
+
+	wasEnded bool // before this command
 }
 
 func (out *endJSON) addHosts(end reader.End) {
@@ -43,89 +43,7 @@ func (out *endJSON) addHosts(end reader.End) {
 	out.Unanswered = slices.Compact(out.Unanswered) // two machines may have had one name
 }
 
-// WithdrawCommand is pim-ssh withdraw, which cancel has replaced in the help.
-func WithdrawCommand(env *cli.Env) *cobra.Command {
-	return endCommand(env, statement.Withdraw, &cobra.Command{
-		Use:               "withdraw ID",
-		Short:             "withdraw your own pending request",
-		Long:              "pim-ssh cancel does the same, and also ends grants.",
-		Example:           "  pim-ssh withdraw r-7k2mq",
-		ValidArgsFunction: cli.CompleteIDs(env, ownRequests),
-	})
-}
-
-// ReturnCommand is pim-ssh return, which cancel has replaced in the help.
-func ReturnCommand(env *cli.Env) *cobra.Command {
-	return endCommand(env, statement.Return, &cobra.Command{
-		Use:               "return ID",
-		Short:             "end your own grant early",
-		Long:              endsGrantHelp + "\npim-ssh cancel does the same, and also withdraws pending requests.",
-		Example:           "  pim-ssh return g-7k2mq",
-		ValidArgsFunction: cli.CompleteIDs(env, ssh.OwnGrants),
-	})
-}
-
-// RevokeCommand is pim-ssh revoke.
-func RevokeCommand(env *cli.Env) *cobra.Command {
-	return endCommand(env, statement.Revoke, &cobra.Command{
-		Use:   "revoke ID",
-		Short: "end another user's grant immediately",
-		Long:  endsGrantHelp + "\nTo refuse a request that is still pending, use pim-ssh deny.",
-		Example: `  pim-ssh revoke g-7k2mq --why "INC-42 is resolved"
-
-  # In a script: fail unless every host confirms within two minutes
-  pim-ssh revoke g-7k2mq --wait 2m`,
-		ValidArgsFunction: cli.CompleteIDs(env, ssh.AllGrants),
-	})
-}
-
-const endsGrantHelp = "The grant's sessions end immediately, and so do its extensions, granted or pending."
-
-// endFlags are the flags of cancel, withdraw, return and revoke.
-type endFlags struct {
-	reason string
-	noWait bool
-	wait   *string // nil without --wait
-
-	mustSign bool // a grant that was already ended is refused, even with wait
-}
-
-// timeout returns how long the hosts have to confirm the end, and 0 without --wait.
-func (f endFlags) timeout() (time.Duration, error) {
-	switch {
-	case f.wait == nil:
-		return 0, nil
-	case f.noWait:
-		return 0, cli.Usage("leave out one of them", "--wait and --no-wait cannot be used together")
-	}
-	timeout, err := cli.ParseDuration(*f.wait)
-	return timeout.Std(), err
-}
-
-func (f *endFlags) register(cmd *cobra.Command, endsGrants bool) {
-	cmd.Flags().StringVar(&f.reason, "why", "", "the reason; this `TEXT` is kept in the audit log")
-	if endsGrants {
-		cmd.Flags().BoolVar(&f.noWait, "no-wait", false, "do not wait for the hosts to confirm that the grant has ended")
-		cmd.Flags().Func("wait", "wait up to this `DURATION` for every host to confirm; exit with 5 if one does not",
-			func(typed string) error { f.wait = &typed; return nil })
-	}
-}
-
-// endCommand completes a command that ends a request or a grant in one fixed way.
-func endCommand(env *cli.Env, how statement.How, cmd *cobra.Command) *cobra.Command {
-	var flags endFlags
-	flags.register(cmd, how != statement.Withdraw)
-	cmd.Args = cli.OneArg("ID", "pim-ssh status")
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		c, err := env.Connect(cmd.Context())
-		if err != nil {
-			return err
-		}
-		return end(cmd.Context(), c, how, args[0], flags)
-	}
-	return cmd
-}
-
+// end ends all that is open of a request and its extensions. Only a withdrawal is limited to the request itself.
 func end(ctx context.Context, c *cli.Connection, how statement.How, id string, flags endFlags) error {
 	timeout, err := flags.timeout()
 	if err != nil {
@@ -135,42 +53,76 @@ func end(ctx context.Context, c *cli.Connection, how statement.How, id string, f
 	if err != nil {
 		return err
 	}
-	body, out := statement.End{How: how, Reason: flags.reason}, endJSON{How: how}
+	related := ReadRelated(ctx, c, stem)
 	if how == statement.Withdraw {
-		body.Request, out.Request = string(stem.Request()), stem.Request()
-	} else {
-		body.Grant, out.Grant = string(stem.Grant()), stem.Grant()
+		return withdraw(ctx, c, stem, related, flags.reason)
 	}
-	index, earlier, err := submitEnd(ctx, c, body, timeout > 0 && !flags.mustSign && how != statement.Withdraw)
-	if err != nil {
-		return explainFailedEnd(ctx, c, how, stem, err)
+	// A broker must not escape --wait by showing a grant as a pending request.
+	mustBeGrant := timeout > 0 && strings.HasPrefix(id, "g-")
+	if how == statement.Revoke && !mustBeGrant && related.last(c.Clock()) == nil {
+		if wasPending, err := stopIfPending(ctx, c, stem, flags.reason); wasPending {
+			return err
+		}
 	}
-	out.Index, out.How = index, cmp.Or(earlier, how)
+	var ended []endJSON
 	var problem error
-	if how != statement.Revoke {
-		problem = c.Grants.Remove(stem)
+	for _, grant := range grantsToEnd(stem, related, c.Clock()) { // all are signed before any host is waited for
+		body := statement.End{How: how, Grant: string(grant), Reason: flags.reason}
+		index, earlier, err := submitEnd(ctx, c, body, timeout > 0 && !flags.mustSign)
+		if err != nil {
+			problem = errors.Join(problem, explainFailedEnd(ctx, c, how, grant.Stem(), err))
+			continue
+		}
+		ended = append(ended, endJSON{Grant: grant, How: cmp.Or(earlier, how), Index: index, wasEnded: earlier != ""})
+	}
+	for _, out := range ended {
+		problem = errors.Join(problem, reportEnd(ctx, c, how, out, timeout, flags))
+	}
+	return problem
+}
+
+// grantsToEnd returns the grants whose end is that of all related ones. If none is open, it returns those that were
+// ended before, so that --wait can ask for their confirmations again.
+func grantsToEnd(typed broker.Stem, related Related, now statement.Time) (ids []broker.GrantID) {
+	chosen := related.openGrants(now)
+	if len(chosen) == 0 {
+		chosen = related.where(func(r client.Request) bool { return r.Grant != nil && r.Grant.Ended != nil })
+	}
+	for _, r := range chosen.firsts() {
+		ids = append(ids, r.GrantID())
+	}
+	isVerified := slices.ContainsFunc(related, func(r client.Request) bool { return r.Dossier.Stem() == typed })
+	if len(ids) == 0 || !isVerified {
+		ids = append([]broker.GrantID{typed.Grant()}, ids...)
+	}
+	return ids
+}
+
+// reportEnd waits for the hosts of a grant that has been ended, and says what remains.
+func reportEnd(ctx context.Context, c *cli.Connection, how statement.How, out endJSON, timeout time.Duration, flags endFlags) error {
+	var problem error
+	if how == statement.Return {
+		problem = c.Grants.Remove(out.Grant.Stem())
 	}
 	watcher := endWatcher{id: out.Grant}
 	if !c.JSON() {
-		c.Term.Result("%s%s", out.Request, out.Grant)
-		if how == statement.Withdraw {
-			c.Term.Info("withdrawn")
-		} else {
-			c.Term.Info("%s", endedText(watcher.describe(ctx, c), out.How, earlier != ""))
-		}
+		c.Term.Result("%s", out.Grant)
+		c.Term.Info("%s", endedText(watcher.describe(ctx, c), out.How, out.wasEnded))
 	}
-	if earlier != "" && flags.reason != "" {
+	if out.wasEnded && flags.reason != "" {
 		c.Term.Warn("the reason was not logged, because the grant had already ended")
 	}
-	if how != statement.Withdraw {
-		n := watcher.await(ctx, c, cmp.Or(timeout, hostsTimeout), flags.noWait)
-		if out.Revocation = newRevocationJSON(n); n.End != nil && !flags.noWait {
-			out.addHosts(*n.End)
-			if !c.JSON() {
-				printProgress(c, *n.End)
-			}
+	n := watcher.await(ctx, c, cmp.Or(timeout, hostsTimeout), flags.noWait)
+	out.Revocation = newRevocationJSON(n)
+	if n.End != nil && !flags.noWait {
+		out.addHosts(*n.End)
+		if !c.JSON() {
+			watcher.printProgress(c, *n.End)
 		}
-		problem = errors.Join(problem, reportUnconfirmed(ctx, c, how, out.Grant, timeout, n))
+	}
+	problem = errors.Join(problem, reportUnconfirmed(ctx, c, how, out.Grant, timeout, n))
+	if how == statement.Revoke && watcher.user != "" && ctx.Err() == nil {
+		out.OtherGrants = warnOfOtherGrants(ctx, c, watcher.user, watcher.hosts)
 	}
 	if c.JSON() {
 		problem = errors.Join(problem, c.Term.JSON(out))
@@ -283,12 +235,12 @@ func resolveID(ctx context.Context, c *cli.Connection, how statement.How, id str
 		return u.Stem, nil
 	}
 	if broker.KindOf(err) == broker.Missing && how != statement.Withdraw {
-		return "", cli.Missing("pim-ssh status", "no such grant: %s", id)
+		return "", cli.Missing(listHint(how), "no such grant: %s", id)
 	}
 	if err != nil {
 		return "", err
 	}
-	if how != statement.Withdraw && r.Grant == nil {
+	if how == statement.Return && r.Grant == nil {
 		return "", notAGrant(c, r)
 	}
 	return r.Dossier.Stem(), nil
@@ -298,14 +250,17 @@ func resolveID(ctx context.Context, c *cli.Connection, how statement.How, id str
 // not confirm the end within a moment, the error wraps ErrUnconfirmed.
 func End(ctx context.Context, c *cli.Connection, r client.Request, how statement.How, reason string,
 	consent cli.Consent) error {
-	hosts, question := r.Hosts, "cancel your request for"
-	if r.Grant != nil {
-		hosts, question = r.Grant.Hosts, "cancel your grant of"
-	}
+	whose := "cancel your"
 	if how == statement.Revoke {
-		question = fmt.Sprintf("revoke %s's grant of", r.Person)
+		whose = fmt.Sprintf("revoke %s's", r.Person)
 	}
-	question += fmt.Sprintf(" %s on %s?", r.Role, summary.Some(summary.Where(hosts, r.Labels), ", "))
+	what := "request for"
+	hosts := r.Hosts
+	if r.Grant != nil {
+		what = "grant of"
+		hosts = r.Grant.Hosts
+	}
+	question := fmt.Sprintf("%s %s %s on %s?", whose, what, r.Role, summary.Some(summary.Where(hosts, r.Labels), ", "))
 	if err := consent(ctx, requestview.Card(ctx, c, r), question); err != nil {
 		return err
 	}
@@ -320,7 +275,7 @@ func HowToEnd(c *cli.Connection, r client.Request) statement.How {
 		return statement.Withdraw
 	case c.Owns(r):
 		return statement.Return
-	case r.Grant != nil && fsm.MayRevoke(c.Policy(), c.Person(), r.Role):
+	case broker.MayRevoke(c.Policy(), c.Person(), r.Role):
 		return statement.Revoke
 	}
 	return ""

@@ -56,6 +56,9 @@ type endWatcher struct {
 	id      broker.GrantID
 	grant   *broker.Grant        // nil unless it has been verified
 	reports *reader.GrantReports // nil until the grant has been read
+
+	user  statement.Person // these two are known for an unverified grant too
+	hosts []statement.HostName
 }
 
 // readGrant reads the grant, unless it has.
@@ -66,10 +69,14 @@ func (w *endWatcher) readGrant(ctx context.Context, c *cli.Connection) error {
 	r, err := c.Grant(ctx, string(w.id))
 	if u, found := reader.FindUnverified(ctx, c.Client, string(w.id), err); found {
 		w.reports = reader.NewReports(c.Client).OfUnverified(u)
+		w.user = u.Claimed.Person
+		w.hosts = u.Claimed.Hosts
 		return nil
 	}
 	if err == nil {
 		w.grant, w.reports = r.Grant, reader.NewReports(c.Client).Of(r)
+		w.user = r.Person
+		w.hosts = r.Grant.Hosts
 	}
 	return err
 }
@@ -138,9 +145,9 @@ func unconfirmedError(how statement.How, id broker.GrantID, timeout time.Duratio
 }
 
 // printProgress prints which hosts have confirmed, and what is known of each host that has not.
-func printProgress(c *cli.Connection, end reader.End) {
+func (w *endWatcher) printProgress(c *cli.Connection, end reader.End) {
 	if by := requestview.ConfirmedBy(end); by != "" {
-		c.Term.Info("confirmed by %s; %s", by, closedText(end.EndedOn))
+		c.Term.Info("confirmed by %s; %s", by, w.closedText(end.EndedOn))
 	}
 	if note := requestview.HostsNote(end); note != "" {
 		c.Term.Info("%s", note)
@@ -160,7 +167,10 @@ func printProgress(c *cli.Connection, end reader.End) {
 	}
 }
 
-func closedText(ends []broker.EndedOn) string {
+func (w *endWatcher) closedText(ends []broker.EndedOn) string {
+	if w.grant != nil && w.grant.Extends != "" { // hosts count a session under the grant in which it began
+		return "no session is left there"
+	}
 	sessions := 0
 	for _, e := range ends {
 		sessions += e.Sessions

@@ -1,8 +1,10 @@
 package requests
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -10,6 +12,7 @@ import (
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/requestview"
 	"pim-ssh/cmd/pim-ssh/ssh"
@@ -23,7 +26,7 @@ func ExtendCommand(env *cli.Env) *cobra.Command {
 		Use:   "extend ID",
 		Short: "request more time for a grant, keeping its sessions open",
 		Long: "An extension is a request for the same role on the same hosts (or fewer) that starts when the grant\n" +
-			"expires. It needs the same approvals and has the same limits as any other request.\n\n" +
+			"or its last extension expires. It has the same approvals and limits as any other request.\n\n" +
 			"If it is approved before the grant expires, your open sessions continue. Otherwise it expires too.",
 		Example:           "  pim-ssh extend g-7k2mq --for 1h --why \"INC-42 still copying\"",
 		Args:              cli.OneArg("ID", "pim-ssh status"),
@@ -59,7 +62,7 @@ func draftExtension(ctx context.Context, c *cli.Connection, id string, only []st
 	if err := c.WithSignIn(ctx, c.CheckCanSign); err != nil {
 		return body, err
 	}
-	r, err := ssh.FindGrant(ctx, c, id)
+	r, related, err := findLastGrant(ctx, c, id, only)
 	if err != nil {
 		return body, err
 	}
@@ -94,7 +97,49 @@ func draftExtension(ctx context.Context, c *cli.Connection, id string, only []st
 	if body.Ticket == "" {
 		body.Ticket = r.Ticket
 	}
+	for _, other := range related.Open(c.Clock()) {
+		if other.Grant == nil && mayShareHost(other.Hosts, names) && !requestsTheSame(other.Request, body) {
+			return body, broker.Refusef(broker.Conflict, "wait for its approval, or withdraw it: pim-ssh cancel "+currentID(other),
+				"the extension %s is still pending, and a second one would cover the same time", currentID(other))
+		}
+	}
 	return body, checkLimits(c, body, hosts)
+}
+
+// findLastGrant returns the grant to extend so that time adds up: of all that are related to an ID and cover the hosts,
+// the one that expires last.
+func findLastGrant(ctx context.Context, c *cli.Connection, id string, hosts []string) (client.Request, Related, error) {
+	var related Related
+	if typed, err := c.Find(ctx, id); err == nil {
+		related = ReadRelated(ctx, c, typed.Dossier.Stem())
+	}
+	covering := related.where(func(r client.Request) bool {
+		return r.Grant != nil && !slices.ContainsFunc(hosts, func(host string) bool {
+			return !mayShareHost(r.Grant.Hosts, []statement.HostName{statement.HostName(host)})
+		})
+	})
+	if last := cmp.Or(covering.last(c.Clock()), related.last(c.Clock())); last != nil {
+		id = string(last.GrantID())
+	}
+	r, err := ssh.FindGrant(ctx, c, id)
+	return r, related, err
+}
+
+// warnOfRunningGrant tells a user who requests a role again that the new grant does not keep their sessions open.
+func warnOfRunningGrant(ctx context.Context, c *cli.Connection, body statement.Request) {
+	brokers, err := c.API(ctx)
+	if err != nil {
+		return
+	}
+	own, _ := brokers.OwnGrants(ctx) // only for the warning; the newest come first
+	for _, g := range own {
+		isRunning := g.Phase == broker.PhaseActive || summary.Body[statement.Request](g.Dossier.Request).Extends != ""
+		if isRunning && g.Person == c.Person() && g.Role == body.Role && body.At <= g.Until && mayShareHost(g.Hosts, body.Hosts) {
+			c.Term.Warn("you already have %s until %s, and its sessions end then, even with a new grant; to keep them open: "+
+				"pim-ssh extend %s --for %s --why …", g.Role, c.Instant(g.Until), cli.ShortID(g.ID), cli.Duration(body.Duration))
+			return
+		}
+	}
 }
 
 // extendNotice is how long before a grant's window ends `status` shows the command that extends it.
@@ -107,22 +152,15 @@ func printStartsAndEnds(c *cli.Connection, own []client.Request) {
 		if r.Grant == nil {
 			continue
 		}
+		isExtended := slices.ContainsFunc(own, func(other client.Request) bool {
+			return other.Extends == string(r.GrantID()) && requestview.IsOpen(other, now)
+		})
 		switch phase := r.Grant.Phase(now); {
 		case phase == broker.PhaseWaiting:
 			c.Term.Info("%s starts at %s, if it is still allowed then", cli.ShortID(r.GrantID()), c.Time(r.Grant.From))
-		case phase == broker.PhaseActive && r.Grant.Until.Sub(now) <= extendNotice && OpenExtension(r, own, now) == nil:
+		case phase == broker.PhaseActive && r.Grant.Until.Sub(now) <= extendNotice && !isExtended:
 			c.Term.Info("%s expires in %s; to extend it: %s", cli.ShortID(r.GrantID()), cli.RoughDuration(r.Grant.Until.Sub(now)),
 				requestview.ExtendCommandLine(r))
 		}
 	}
-}
-
-// OpenExtension returns one of the requests that extends a grant or may still do so, or nil.
-func OpenExtension(r client.Request, all []client.Request, now statement.Time) *client.Request {
-	for _, other := range all {
-		if other.Extends == string(r.GrantID()) && requestview.IsOpen(other, now) {
-			return &other
-		}
-	}
-	return nil
 }

@@ -45,7 +45,8 @@ type requestJSON struct {
 	ActivityVerdict verdict.Verdict  `json:"activity_verdict,omitzero"` // with show, once it is a grant
 	EndedWhy        string           `json:"ended_why,omitzero"`        // with show: why its grant was revoked, as brokers say
 
-	Revocation *revocationJSON `json:"revocation,omitzero"` // with show: of a grant that ended early
+	Revocation *revocationJSON   `json:"revocation,omitzero"` // with show: of a grant that ended early
+	Continues  *continuationJSON `json:"continues,omitzero"`  // with show
 }
 
 // signedDecisionJSON is a verified decision.
@@ -80,6 +81,9 @@ type grantJSON struct {
 	CutShortBy statement.Person `json:"cut_short_by,omitzero"` // whose sign-in ends the window early
 	EndedWhy   string           `json:"ended_why,omitzero"`    // with show: why it was revoked, as brokers say
 	Revocation *revocationJSON  `json:"revocation,omitzero"`   // if it ended early
+
+	Extends   broker.GrantID    `json:"extends,omitzero"`
+	Continues *continuationJSON `json:"continues,omitzero"` // with show
 }
 
 func newRequestJSON(r client.Request, now statement.Time) requestJSON {
@@ -115,7 +119,7 @@ func newGrantJSON(r client.Request, now statement.Time) grantJSON {
 	out := grantJSON{
 		ID: g.ID, Request: r.ID(), Person: g.Person, Role: g.Role, Hosts: g.Hosts, Accounts: g.Logins(),
 		From: g.From, Until: g.Until, Phase: g.Phase(now), EndedBy: r.GrantView.EndedBy,
-		Labels: g.Labels, Admin: g.Admin, SignIn: g.SignIn,
+		Labels: g.Labels, Admin: g.Admin, SignIn: g.SignIn, Extends: g.Extends,
 	}
 	if s := r.CutShortBy(); s != nil {
 		out.CutShortBy = s.Person

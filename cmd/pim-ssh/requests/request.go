@@ -160,6 +160,9 @@ func draftRequest(ctx context.Context, c *cli.Connection, role statement.RoleNam
 		return statement.Request{}, err
 	}
 	warnOfUnmatchedLabels(c, body, enrolled)
+	if !flags.cleansUp { // the other grants of a pipeline belong to other jobs
+		warnOfRunningGrant(ctx, c, body)
+	}
 	return body, nil
 }
 

@@ -3,6 +3,7 @@ package requests
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -102,12 +103,17 @@ func readDetails(ctx context.Context, c *cli.Connection, r client.Request, verif
 func printInFull(ctx context.Context, c *cli.Connection, r client.Request, id string, verifyHosts bool) error {
 	now, d := c.Clock(), readDetails(ctx, c, r, verifyHosts || c.JSON())
 	before, unknown := earlierOf(ctx, c, r)
+	related := ReadRelated(ctx, c, r.Dossier.Stem())
 	switch {
 	case !c.JSON():
-		c.Term.Card(d.card(ctx, c).With(earlier.Fields(before, unknown)))
+		card := d.card(ctx, c).With(earlier.Fields(before, unknown))
+		continues := term.Field{Label: "note", Lines: related.Continues(c, r.Dossier.Stem()), Tone: term.Waiting}
+		card.Fields = slices.Insert(card.Fields, 1, continues) // right below the summary, which may say "had"
+		c.Term.Card(card)
 		return nil
 	case r.Grant != nil && strings.HasPrefix(id, "g-"):
 		out := newGrantJSON(d.Request, now)
+		out.Continues = related.continuation(r.Dossier.Stem(), now)
 		out.Activity, out.ActivityVerdict = hosts.ActivityIn(d.activity), d.activity.Verdict
 		out.EndedOn, out.EndedWhy, out.Revocation = endedOn(ctx, c, d.reports), d.whyRevoked, newRevocationJSON(d.confirmation)
 		return c.Term.JSON(out)
@@ -115,6 +121,7 @@ func printInFull(ctx context.Context, c *cli.Connection, r client.Request, id st
 	out, unverified := newRequestJSON(r, now), requestview.NewUnverifiedJSON(c, r)
 	out.Activity, out.ActivityVerdict = hosts.ActivityIn(d.activity), d.activity.Verdict
 	out.Brokers, out.EndedWhy, out.Revocation = &unverified, d.whyRevoked, newRevocationJSON(d.confirmation)
+	out.Continues = related.continuation(r.Dossier.Stem(), now)
 	if unknown == nil {
 		out.Earlier = &before
 	}
@@ -122,10 +129,11 @@ func printInFull(ctx context.Context, c *cli.Connection, r client.Request, id st
 }
 
 // Page is what pim-ssh show prints, arranged for a browser.
-func Page(ctx context.Context, c *cli.Connection, r client.Request) requestview.Page {
+func Page(ctx context.Context, c *cli.Connection, r client.Request, related Related) requestview.Page {
 	d := readDetails(ctx, c, r, true)
 	p := requestview.NewPage(requestview.Summarise(c, d.Request), d.card(ctx, c), d.confirmation)
 	p.Earlier = earlier.NewHistory(earlierOf(ctx, c, r))
+	p.Unusual = append(p.Unusual, related.Continues(c, r.Dossier.Stem())...)
 	return p
 }
 

@@ -7,7 +7,6 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/audit/reader"
-	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/hosts"
@@ -48,11 +47,15 @@ func showIfUnverified(ctx context.Context, c *cli.Connection, id string, refusal
 		c.Term.Card(card)
 		return refusal
 	}
-	r, reports := u.Claimed, reader.NewReports(c.Client).OfUnverified(u)
-	err := c.Term.JSON(unverifiedJSON{Grant: u.Stem.Grant(), State: "unverified", Cause: u.Cause.Error(),
-		Claimed:    claimedGrantJSON{r.Person, r.Role, r.Hosts, r.Labels, r.Reason, u.View.Until, u.View.Phase},
-		Revocation: newRevocationJSON(requestview.ConfirmationOfUnverified(ctx, c, u, reports))})
-	return cmp.Or(err, refusal)
+	out := newUnverifiedJSON(u)
+	out.Revocation = newRevocationJSON(requestview.ConfirmationOfUnverified(ctx, c, u, reader.NewReports(c.Client).OfUnverified(u)))
+	return cmp.Or(c.Term.JSON(out), refusal)
+}
+
+func newUnverifiedJSON(u reader.UnverifiedGrant) unverifiedJSON {
+	r := u.Claimed
+	return unverifiedJSON{Grant: u.Stem.Grant(), State: "unverified", Cause: u.Cause.Error(),
+		Claimed: claimedGrantJSON{r.Person, r.Role, r.Hosts, r.Labels, r.Reason, u.View.Until, u.View.Phase}}
 }
 
 // UnverifiedPage is Page for an unverified grant.
@@ -74,7 +77,7 @@ func HowToEndUnverified(c *cli.Connection, u reader.UnverifiedGrant) statement.H
 	case !u.IsOpen():
 	case u.Claimed.Person == c.Person():
 		return statement.Return
-	case fsm.MayRevoke(c.Policy(), c.Person(), u.Claimed.Role):
+	case broker.MayRevoke(c.Policy(), c.Person(), u.Claimed.Role):
 		return statement.Revoke
 	}
 	return ""

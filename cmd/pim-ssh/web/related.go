@@ -5,6 +5,7 @@ import (
 	"net/url"
 	"slices"
 
+	"pim-ssh/broker"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -59,10 +60,7 @@ func keep[T any](all []T, wanted func(T) bool) []T {
 
 // coversHost reports whether a request or grant is for a host, by its name or by its labels.
 func coversHost(doc *policy.Document, s requestview.Summary, name statement.HostName, labels map[string]string) bool {
-	if len(s.Hosts) > 0 || len(s.Labels) == 0 {
-		return slices.Contains(s.Hosts, name)
-	}
-	return policy.Selector{Labels: s.Labels}.Selects(name, labels) && doc.Roles[s.Role].Hosts.Selects(name, labels)
+	return broker.Selects(broker.Grant{Hosts: s.Hosts, Labels: s.Labels, Reach: doc.Roles[s.Role].Hosts}, name, labels)
 }
 
 // newSummaryList is layout.NewSummaryList, with a filter for the host that a link from its page names.

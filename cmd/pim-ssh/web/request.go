@@ -32,7 +32,7 @@ type requestPage struct {
 	End       statement.How
 	Logins    []string              // the ssh commands that work here
 	Extend    *termsForm            // nil unless the grant is the user's own, and active
-	Extension []requestview.Summary // in place of the form: a second one would add no time
+	Extension []requestview.Summary // the related requests that are open
 	Again     string                // the link to request the same again
 	IsAuditor bool
 }
@@ -55,18 +55,30 @@ func (s *server) readRequest(ctx context.Context, c *cli.Connection, query url.V
 		return content{}, err
 	}
 	role := c.Policy().Roles[r.Role]
-	p := requestPage{Page: requests.Page(ctx, c, r), Shown: shownAs(c, r), Typed: query, End: requests.HowToEnd(c, r),
+	related := requests.ReadRelated(ctx, c, r.Dossier.Stem())
+	current := related.Current(r, c.Clock())
+	p := requestPage{Page: requests.Page(ctx, c, r, related), Shown: shownAs(c, r), Typed: query, End: requests.HowToEnd(c, current),
 		IsAuditor: c.Policy().Auditor(c.Person())}
+	hasPendingExtension := false
+	for _, other := range related.Open(c.Clock()) {
+		hasPendingExtension = hasPendingExtension || other.Grant == nil
+		if other.Hash != r.Hash {
+			p.Extension = append(p.Extension, requestview.Summarise(c, other))
+		}
+	}
 	switch {
 	case c.Owns(r):
 		collectCertificate(ctx, c, r)
-		p.Logins, p.Again = requests.Logins(ctx, c, r), againLink(c, r)
-		if p.Status == requestview.Active {
-			p.offerExtension(ctx, c, r)
+		p.Logins, p.Again = requests.Logins(ctx, c, r), againLink(c, current)
+		if requestview.StatusOf(current, c.Clock()) == requestview.Active && !hasPendingExtension {
+			p.offerExtension(c, r)
 		}
 	case r.State(c.Clock()) == api.Pending:
 		err := requests.CheckMayDecide(c, r)
-		if p.Decide = err == nil; err != nil {
+		if err == nil {
+			p.Decide = true
+			p.End = "" // Deny does that
+		} else {
 			p.Cannot = err.Error()
 		}
 		p.Narrow, p.NeedsReason, p.Code = len(r.Hosts) != 1 && r.Admin == "", role.ApproverReason, newCodeField(role, role.Factors.Approve)
@@ -75,15 +87,7 @@ func (s *server) readRequest(ctx context.Context, c *cli.Connection, query url.V
 	return content{p.Title(), "request", p}, nil
 }
 
-func (p *requestPage) offerExtension(ctx context.Context, c *cli.Connection, r client.Request) {
-	own, err := requests.Own(ctx, c)
-	if err != nil {
-		c.Term.Warn("cannot check whether this grant is already extended: %s", cli.Cause(err))
-	}
-	if extension := requests.OpenExtension(r, own, c.Clock()); extension != nil {
-		p.Extension = []requestview.Summary{requestview.Summarise(c, *extension)}
-		return
-	}
+func (p *requestPage) offerExtension(c *cli.Connection, r client.Request) {
 	p.Extend = new(newTermsForm(c.Policy().Roles[r.Role], url.Values{"why": {cmp.Or(p.Typed.Get("why"), r.Reason)},
 		"ticket": {cmp.Or(p.Typed.Get("ticket"), r.Ticket)}, "for": p.Typed["for"]}))
 }
@@ -143,6 +147,7 @@ func end(ctx context.Context, c *cli.Connection, fields url.Values, consent cli.
 	if err != nil {
 		return link{}, err
 	}
+	r = requests.ReadRelated(ctx, c, r.Dossier.Stem()).Current(r, c.Clock())
 	if how == "" || how != requests.HowToEnd(c, r) {
 		return link{}, broker.Refusef(broker.Conflict, "", "you cannot %.10s %s: it is %s", how, r.ID(),
 			requestview.StateText(r, c.Clock()))

@@ -82,7 +82,7 @@ func readReview(ctx context.Context, c *cli.Connection, query url.Values) (conte
 	p := reviewPage{Card: found.card, Shown: found.shown, Typed: query}
 	if found.shown == "" {
 		if r, err := c.Find(ctx, query.Get("id")); err == nil { // else the card says what is known
-			p.Grant = new(requests.Page(ctx, c, r))
+			p.Grant = new(requests.Page(ctx, c, r, requests.ReadRelated(ctx, c, r.Dossier.Stem())))
 		}
 	}
 	return content{"Review", "review", p}, nil

@@ -12,6 +12,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/requests"
 )
 
 // answerTicket is for the request of that id alone.
@@ -27,12 +28,17 @@ func (s *server) draftAnswer(_ http.ResponseWriter, r *http.Request) (reply, err
 	}
 	defer release()
 	var stem broker.Stem
+	var grant broker.GrantID // to revoke
 	var offer offer
 	request, err := c.Find(r.Context(), r.PathValue("id"))
 	if err == nil {
-		stem, offer = request.Dossier.Stem(), offerFor(c, request)
+		stem = request.Dossier.Stem()
+		current := requests.ReadRelated(r.Context(), c, stem).Current(request, c.Clock())
+		grant = current.GrantID()
+		offer = offerFor(c, current)
 	} else if u, found := reader.FindUnverified(r.Context(), c.Client, r.PathValue("id"), err); found {
 		stem, offer = u.Stem, offerForUnverified(c, u)
+		grant = stem.Grant()
 	} else {
 		return reply{}, err
 	}
@@ -48,7 +54,7 @@ func (s *server) draftAnswer(_ http.ResponseWriter, r *http.Request) (reply, err
 	case action == "deny" && offer.Deny:
 		d, err = c.DraftDecision(request, statement.Decision{Verdict: statement.Deny, Reason: reason})
 	case action == "revoke" && offer.Revoke:
-		d, err = c.DraftEnd(statement.End{How: statement.Revoke, Grant: string(stem.Grant()), Reason: reason})
+		d, err = c.DraftEnd(statement.End{How: statement.Revoke, Grant: string(grant), Reason: reason})
 	default:
 		return late(r), nil
 	}

@@ -60,9 +60,11 @@ func showRequest(r *http.Request, c *cli.Connection) (layout.Page, error) {
 	role, reports := c.Policy().Roles[request.Role], reader.NewReports(c.Client)
 	confirmation := requestview.ConfirmationOf(r.Context(), c, request, reports.Of(request))
 	card := confirmation.AddTo(requestview.Card(r.Context(), c, request))
+	related := requests.ReadRelated(r.Context(), c, request.Dossier.Stem())
 	v := requestView{Page: requestview.NewPage(requestview.Summarise(c, request), card, confirmation),
-		Request: request.ID(), Outcome: outcomeOf(c, request), offer: offerFor(c, request),
+		Request: request.ID(), Outcome: outcomeOf(c, request), offer: offerFor(c, related.Current(request, c.Clock())),
 		NeedsReason: role.ApproverReason, NeedsCode: role.Factors.Approve == policy.TOTP}
+	v.Unusual = append(v.Unusual, related.Continues(c, request.Dossier.Stem())...)
 	if v.Status == requestview.Unconfirmed {
 		v.Outcome.Style = "warn"
 	}
@@ -94,7 +96,7 @@ func offerFor(c *cli.Connection, r client.Request) offer {
 		return offer{Revoke: requests.HowToEnd(c, r) == statement.Revoke}
 	}
 	if err := requests.CheckMayDecide(c, r); err != nil {
-		return offer{WhyNot: err.Error()}
+		return offer{Deny: requests.CheckMayDeny(c, r) == nil, WhyNot: err.Error()}
 	}
 	if slices.Contains(deciders(c, r, statement.Approve), you) {
 		return offer{Deny: true}

@@ -1,0 +1,63 @@
+package oracle
+
+import "slices"
+
+// This file has the rules of version 8 that concern more than one request, or more than its life.
+
+// longestSession is how long, in seconds, a session can last under any number of extensions.
+const longestSession = 28 * 24 * 60 * 60
+
+// Extended is a grant with its granted extensions.
+type Extended struct {
+	Until      int64
+	Closed     int64 // when its end or expiry was logged; 0: not yet
+	Extensions []*Extended
+}
+
+func (g *Extended) any(holds func(*Extended) bool) bool {
+	return holds(g) || slices.ContainsFunc(g.Extensions, func(next *Extended) bool { return next.any(holds) })
+}
+
+// GivesAccess reports whether the grant or any extension that follows from it is live.
+func (g *Extended) GivesAccess() bool {
+	return g.any(func(one *Extended) bool { return one.Closed == 0 })
+}
+
+// End ends a live grant with its live extensions.
+func (g *Extended) End(now int64) {
+	if g.Closed != 0 {
+		return
+	}
+	g.Closed = now
+	for _, next := range g.Extensions {
+		next.End(now)
+	}
+}
+
+// IsKept reports whether brokers still know the grant's ID.
+func (g *Extended) IsKept(now int64) bool {
+	isRecent := func(one *Extended, more int64) bool {
+		return one.Closed == 0 || now <= max(one.Until, one.Closed)+retention+more
+	}
+	return isRecent(g, longestSession) && g.any(func(one *Extended) bool { return isRecent(one, 0) })
+}
+
+// CanMeetDemand reports whether a role's approvers can give the approvals that it needs and those that a hook demands.
+func CanMeetDemand(approvers []string, requester string, needed, demanded int) bool {
+	if slices.Contains(approvers, requester) {
+		needed++
+	}
+	return needed+demanded <= len(approvers)
+}
+
+// MayBlockKey reports whether a key can be blocked as a user's. lastOwner is whose it last was in the policy, and
+// waitingOwner whose it is in a waiting revision; each may be "".
+func MayBlockKey(user, lastOwner, waitingOwner string) bool {
+	if lastOwner != "" {
+		return user == lastOwner
+	}
+	return user == waitingOwner
+}
+
+// OutlastsRestore reports whether an SSO session that began at a time can request access after a restore.
+func OutlastsRestore(began, restored int64) bool { return began > restored }

@@ -1,0 +1,59 @@
+package cli
+
+import (
+	"context"
+	"slices"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/client"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+)
+
+// UnverifiedGrants returns the active and scheduled grants that the brokers show to the user. They are only good for
+// a warning.
+func (c *Connection) UnverifiedGrants(ctx context.Context) ([]api.GrantView, error) {
+	brokers, err := c.API(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return brokers.Grants(ctx)
+}
+
+// SeesAllGrants reports whether brokers show the user every grant and every block. That includes users who are eligible
+// for an operator role, because they can revoke and block without requesting it.
+func (c *Connection) SeesAllGrants() bool {
+	return c.Oversees() || c.Policy().MayBe(statement.Operator, c.Person())
+}
+
+// PrintEnded names the grants that a change has ended, given those from before it, and returns those that continue.
+func (c *Connection) PrintEnded(ctx context.Context, before []api.GrantView) []api.GrantView {
+	now, err := c.UnverifiedGrants(ctx)
+	if err != nil {
+		return nil // for example, the user has blocked their own key
+	}
+	var until statement.Time
+	for _, g := range before {
+		continues := slices.ContainsFunc(now, func(open api.GrantView) bool { return open.ID == g.ID })
+		if !continues && g.Until > c.Clock() {
+			c.Term.Info("%s has ended: %s as %s on %s%s", ShortID(g.ID), g.Person, g.Role, Scope(g.Hosts, g.Labels), Unverified)
+			until = max(until, g.Until)
+		}
+	}
+	if until != 0 {
+		c.Term.Info("on a host that is offline, sessions can continue until %s; to check: pim-ssh access list", c.Instant(until))
+	}
+	return now
+}
+
+// CouldHonour reports whether a host has a grant, or would still have it if it were cut off. host is zero if the name
+// is not enrolled.
+func (c *Connection) CouldHonour(view api.GrantView, name statement.HostName, host client.Host) bool {
+	token := summary.Body[statement.HostToken](host.Enrolment.Token)
+	labelsUnder := func(doc *policy.Document) map[string]string { return doc.LabelsOf(name, token.Pool, token.Labels) }
+	requested := summary.Body[statement.Request](view.Dossier.Request).Policy.Revision
+	g := broker.Grant{Role: view.Role, Hosts: view.Hosts, Labels: view.Labels}
+	return broker.LastSelecting(c.Chain(), requested, g, name, labelsUnder) != 0
+}

@@ -1,0 +1,73 @@
+package requests
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/client"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+	"pim-ssh/cmd/pim-ssh/cli"
+)
+
+// withdraw ends one of the user's pending requests.
+func withdraw(ctx context.Context, c *cli.Connection, stem broker.Stem, related Related, reason string) error {
+	defer warnOfContinuing(c, related, stem)
+	answer, err := c.End(ctx, statement.End{How: statement.Withdraw, Request: string(stem.Request()), Reason: reason})
+	if err != nil {
+		return explainFailedEnd(ctx, c, statement.Withdraw, stem, err)
+	}
+	problem := c.Grants.Remove(stem)
+	if c.JSON() {
+		return errors.Join(problem, c.Term.JSON(endJSON{Request: stem.Request(), How: statement.Withdraw, Index: answer.Index}))
+	}
+	c.Term.Result("%s", stem.Request())
+	c.Term.Info("withdrawn")
+	return problem
+}
+
+// stopIfPending is revoke for a request that has no grant yet. If the last approval reaches the brokers first, it
+// reports that the request was not pending, so that the caller revokes the grant.
+func stopIfPending(ctx context.Context, c *cli.Connection, stem broker.Stem, reason string) (wasPending bool, _ error) {
+	r, isPending := findIfPending(ctx, c, stem)
+	if !isPending {
+		return false, nil
+	}
+	if c.Owns(r) {
+		return true, cancelOwn(ctx, c, stem, false, endFlags{reason: reason})
+	}
+	answer, err := c.Decide(ctx, r, statement.Decision{Verdict: statement.Deny, Reason: reason})
+	if err != nil {
+		_, isPending = findIfPending(ctx, c, stem)
+		return isPending, explainFailedDenial(c, r, err)
+	}
+	if !c.JSON() {
+		c.Term.Result("%s", r.ID())
+		c.Term.Info("denied %s's pending request for %s on %s", r.Person, r.Role, summary.Some(summary.Where(r.Hosts, r.Labels), ", "))
+	}
+	others := warnOfOtherGrants(ctx, c, r.Person, r.Hosts)
+	if c.JSON() {
+		return true, c.Term.JSON(endJSON{Request: r.ID(), How: statement.Revoke, Index: answer.Index, OtherGrants: others})
+	}
+	return true, nil
+}
+
+func findIfPending(ctx context.Context, c *cli.Connection, stem broker.Stem) (r client.Request, isPending bool) {
+	r, err := c.Find(ctx, string(stem.Request()))
+	return r, err == nil && r.State(c.Clock()) == api.Pending
+}
+
+// explainFailedDenial gives the way out under rules before 8, which take a denial only from an approver who has not
+// decided yet.
+func explainFailedDenial(c *cli.Connection, r client.Request, refusal error) error {
+	hasDecided := slices.ContainsFunc(r.Decisions, func(d client.Decision) bool { return d.Person == c.Person() })
+	needsRules8 := CheckMayDeny(c, r) == nil && (hasDecided || CheckMayDecide(c, r) != nil)
+	if !needsRules8 || broker.KindOf(refusal) == broker.Unavailable {
+		return refusal
+	}
+	return broker.Refusef(broker.KindOf(refusal), "ask another approver to deny it, or an operator to run: pim-ssh cluster rules 8",
+		"%s can still be approved until %s: %v", cli.ShortID(r.ID()), c.Instant(r.Expires), refusal)
+}

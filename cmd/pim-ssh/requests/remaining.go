@@ -1,0 +1,45 @@
+package requests
+
+import (
+	"context"
+	"slices"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/requestview"
+)
+
+// warnOfOtherGrants names and returns the grants that a revocation leaves a user on the same hosts.
+func warnOfOtherGrants(ctx context.Context, c *cli.Connection, user statement.Person, hosts []statement.HostName) (ids []broker.GrantID) {
+	ctx, cancel := context.WithTimeout(ctx, hostsTimeout)
+	defer cancel()
+	others, err := c.UnverifiedGrants(ctx)
+	if err != nil {
+		c.Term.Warn("cannot check whether %s has other grants: %s", user, cli.Cause(err))
+	}
+	others = slices.DeleteFunc(others, func(g api.GrantView) bool { return g.Person != user || !mayShareHost(g.Hosts, hosts) })
+	for _, g := range others {
+		ids = append(ids, g.ID)
+	}
+	for _, g := range others[:min(len(others), requestview.MaxWarnings)] {
+		c.Term.Warn("%s still has %s on %s until %s; to end it: pim-ssh revoke %s", user, g.Role,
+			summary.Some(summary.Where(g.Hosts, g.Labels), ", "), c.Instant(g.Until), cli.ShortID(g.ID))
+	}
+	if !c.SeesAllGrants() || len(others) > requestview.MaxWarnings {
+		c.Term.Info("%s may have more grants; an operator sees them all with: pim-ssh access list --user %[1]s", user)
+	}
+	if len(others) > 0 {
+		c.Term.Info("to end all of %s's access and refuse new requests, an operator runs: pim-ssh block %[1]s --why \"…\"", user)
+	}
+	return ids
+}
+
+// warnOfContinuing is for an extension that was denied or withdrawn, which leaves the time that was granted before.
+func warnOfContinuing(c *cli.Connection, related Related, ended broker.Stem) {
+	for _, line := range related.Continues(c, ended) {
+		c.Term.Warn("%s; to end it now: %s", line, endHint(c, *related.last(c.Clock())))
+	}
+}
