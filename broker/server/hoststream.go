@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"slices"
 	"sync"
 
 	"pim-ssh/broker"
@@ -104,15 +105,32 @@ func (h *hostReader) openingFrames(state *fsm.State, policies []statement.Proof,
 	if announced, is := state.Announced(); is && h.knownRules >= 5 {
 		frames = append(frames, api.Frame{Announced: &announced.Proof})
 	}
-	for _, r := range state.RequestsAt(h.host) {
+	return append(frames, h.listFrames(state, state.RequestsAt(h.host))...)
+}
+
+// listFrames returns a frame for each of the requests that the host could still honour, or that must stay ended there.
+func (h *hostReader) listFrames(state *fsm.State, requests []fsm.Request) (frames []api.Frame) {
+	for _, r := range requests {
+		wasStopped := r.State == broker.StateExpired && r.Dossier.Ended != nil && r.Dossier.Ended.How == broker.EndedByRevoke
 		switch {
 		case r.Grant != nil && h.needsGrant(state, r):
 			frames = append(frames, api.Frame{Dossier: &r.Dossier})
-		case r.State == broker.StateWithdrawn || r.State == broker.StateExpired && r.Dossier.Ended != nil &&
-			r.Dossier.Ended.How == broker.EndedByRevoke:
+		case wasStopped || r.State == broker.StateWithdrawn || r.State == broker.StateDenied:
 			frames = append(frames, api.Frame{Ended: endedOf(r)})
 		}
 	}
+	return frames
+}
+
+// withList follows the frame of a revision with the host's whole list of requests by label, which the revision may have
+// made longer. Only the last frame has the revision's index, so that a stream that breaks before it repeats them all.
+func (h *hostReader) withList(state *fsm.State, revision api.Frame) []api.Frame {
+	byLabel := slices.DeleteFunc(state.RequestsAt(h.host), func(r fsm.Request) bool { return len(r.Body.Labels) == 0 })
+	frames := append([]api.Frame{revision}, h.listFrames(state, byLabel)...)
+	for i := range frames {
+		frames[i].Index = indexOf(*revision.Index - 1)
+	}
+	frames[len(frames)-1].Index = revision.Index
 	return frames
 }
 
@@ -149,6 +167,10 @@ func (h *hostReader) frames(state *fsm.State, events []event.Event) ([]api.Frame
 			continue
 		}
 		frame.Index = indexOf(event.Head().Index)
+		if frame.Policy != nil && h.removal == nil {
+			frames = append(frames, h.withList(state, frame)...)
+			continue
+		}
 		frames = append(frames, frame)
 		if frame.Removal != nil {
 			h.removalSent = true
@@ -186,6 +208,8 @@ func requestOf(ev event.Event) (broker.Stem, bool) {
 	case *event.GrantRevoked:
 		return e.Grant.Stem(), true
 	case *event.RequestWithdrawn:
+		return e.Request.Stem(), true
+	case *event.RequestDenied: // with an approval that came too late, its signatures could prove a grant
 		return e.Request.Stem(), true
 	case *event.RequestExpired:
 		return e.Request.Stem(), !e.Why.IsZero() // without a reason, the host itself sees that the window is over
@@ -237,7 +261,7 @@ func (h *hostReader) ended(state *fsm.State, stem broker.Stem) (api.Frame, bool)
 	return api.Frame{Ended: endedOf(r)}, true
 }
 
-// endedOf is the frame for a request that was withdrawn, or whose grant was ended.
+// endedOf is the frame for a request that was withdrawn or denied, or whose grant was ended.
 func endedOf(r fsm.Request) *api.EndedFrame {
 	frame := &api.EndedFrame{Request: r.Dossier.Request.Hash(), How: broker.EndedByWithdraw, At: r.ClosedAt}
 	if r.Dossier.Ended != nil {

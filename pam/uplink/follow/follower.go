@@ -161,7 +161,7 @@ func (f *Follower) route(chain policy.Chain) link.Route {
 // followOnce connects to a broker of the present policy, enrols the host if that is still to do, and reads the stream
 // until it breaks or a new policy needs a new stream.
 func (f *Follower) followOnce(ctx context.Context) error {
-	chain, labels := f.ledger.Chain(), f.ledger.Host().Labels
+	chain := f.ledger.Chain()
 	route := f.route(chain)
 	client, err := f.config.Uplink.Open(ctx, route, f.ledger.Enrolment().Identity)
 	if err != nil {
@@ -217,12 +217,7 @@ func (f *Follower) followOnce(ctx context.Context) error {
 		}
 		f.position = frames.Position()
 		if frame.Policy != nil && f.ledger.Chain().Ref() != chain.Ref() && stream.HasList() {
-			now, host := f.ledger.Chain(), f.ledger.Host()
-			// Other labels, or a role that reaches further, bring it under grants that it was never sent.
-			if !maps.Equal(labels, host.Labels) || newlyReached(chain, now, host) {
-				f.position = nil
-				return errPolicyChanged
-			}
+			now := f.ledger.Chain()
 			if !maps.Equal(route.Brokers, now.Current().Brokers) {
 				return errPolicyChanged
 			}
@@ -230,17 +225,6 @@ func (f *Follower) followOnce(ctx context.Context) error {
 			f.connected.Set()
 		}
 	}
-}
-
-// newlyReached reports whether a role with by_label reaches a host now that did not before.
-func newlyReached(before, now policy.Chain, host broker.Host) bool {
-	for name, role := range now.Current().Roles {
-		if role.ByLabel && role.Hosts.Selects(host.Name, host.Labels) &&
-			!before.Current().Roles[name].Hosts.Selects(host.Name, host.Labels) {
-			return true
-		}
-	}
-	return false
 }
 
 // prepareNextStream decides what the next stream begins with: the whole list again, or another broker.
