@@ -30,6 +30,9 @@ func (a *Agent) endIfOver(ctx context.Context, s ledger.Snapshot, w *window) tim
 			a.log.Error("cannot save the end of a grant; trying again", "grant", g.ID, "error", err)
 		}
 	}
+	if g.EndedEarly() && g.Unreported {
+		a.endContinuedSessions(ctx, s, g)
+	}
 	if !w.onMachine {
 		if g.Unreported {
 			a.reportEndOnce(w)
