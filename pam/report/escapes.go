@@ -20,8 +20,8 @@ import (
 
 // escapeWatcher finds processes of a grant that left its unit; only root can move them out. It recognises them by
 // traces that root would have to remove deliberately: the process was in the unit when the units were sampled, or the
-// leader of its session was, or it has SUDO_UID in its environment. Processes that PID 1, cron or at started for
-// somebody have none of these. Their unit or job is reported instead.
+// leader of its session was, or its environment has SUDO_UID or the grant's socket directory. Processes that PID 1, cron
+// or at started for somebody have none of these. Their unit or job is reported instead.
 type escapeWatcher struct {
 	agent  Agent
 	clock  clock.Clock
@@ -177,6 +177,10 @@ func (w *escapeWatcher) reason(stem broker.Stem, b baseline, s system.Stat) stri
 	if err == nil && s.Name != "sudo" && slices.Contains(strings.Split(string(environ), "\x00"),
 		fmt.Sprintf("SUDO_UID=%d", b.Holder)) {
 		return "sudo began it for the holder"
+	}
+	// The PAM module gives this path to every session (socketdir.c). A snap leaves the unit too soon for a sample.
+	if strings.Contains(string(environ), "=/run/pim-ssh/sockets/"+string(stem)+"/") {
+		return "it has the environment of the grant's sessions"
 	}
 	return ""
 }

@@ -298,6 +298,8 @@ func TestProcessThatLeftItsUnitIsReported(t *testing.T) {
 	}
 	before, cgroup := start("X=y"), a.residue.baselines[stem]
 	inside, marked := start("X=y"), start(fmt.Sprintf("SUDO_UID=%d", hosttest.AliceUID))
+	snap := start("TMUX_TMPDIR=/run/pim-ssh/sockets/" + string(stem) + "/0")
+	ofAnother := start("TMUX_TMPDIR=/run/pim-ssh/sockets/abcdefghijklmnopqrstuvwx27/0")
 	unit, exists := h.Units.Cgroup(stem)
 	if !exists || unit.Add(inside.Process.Pid) != nil {
 		t.Fatal("not moved into the unit")
@@ -310,7 +312,7 @@ func TestProcessThatLeftItsUnitIsReported(t *testing.T) {
 	}
 	left := strings.Join(a.residue.escapes.find(stem, *cgroup), "\n")
 	for cmd, want := range map[*exec.Cmd]string{inside: "it was in the grant's unit",
-		marked: "sudo began it for the holder", before: ""} {
+		marked: "sudo began it for the holder", snap: "it has the environment", ofAnother: "", before: ""} {
 		row := fmt.Sprintf("planted: process %d: /", cmd.Process.Pid)
 		row = strings.TrimSuffix(row, "/")
 		if has := strings.Contains(left, row); has != (want != "") || !strings.Contains(left, want) {
