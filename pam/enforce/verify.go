@@ -62,7 +62,7 @@ func (h Host) Verify() []finding.Finding {
 		}
 	}
 	return slices.Concat(found, h.exemptKeys().verify(), h.ownKeys().verify(), h.verifyAuthselect(), h.verifyOwnStacks(),
-		verifyNoPasswordLines(), h.verifyUserReadenv(), h.verifySchedulers())
+		h.verifyJumps(), verifyNoPasswordLines(), h.verifyUserReadenv(), h.verifySchedulers())
 }
 
 // verifyOwnStacks checks for our line before each pam_systemd that a service calls itself.
@@ -83,6 +83,20 @@ func (h Host) verifyOwnStacks() []finding.Finding {
 				path+" is missing the pam_pim.so line before pam_systemd, so sessions would be moved out of their "+
 					"grant's unit",
 				RunEnforce))
+		}
+	}
+	return found
+}
+
+// verifyJumps checks that no jump skips our line before pam_systemd. Only the administrator knows where it should land.
+func (h Host) verifyJumps() (found []finding.Finding) {
+	own, _ := h.ownStacks() // other checks report what cannot be read
+	for _, path := range append(own, h.sharedStacks()...) {
+		text, _ := os.ReadFile(path)
+		for _, rule := range configfiles.JumpsToSystemd(string(text)) {
+			found = append(found, finding.New(finding.PAMJumpsToSystemd, path,
+				path+`: "`+rule+`" jumps over pam_pim.so to pam_systemd, so a session can outlive its grant`,
+				"add 1 to that jump to skip pam_systemd, or subtract 1 to run it"))
 		}
 	}
 	return found

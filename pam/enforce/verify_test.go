@@ -16,6 +16,8 @@ func TestVerifyFindsEachChange(t *testing.T) {
 		h := fullHost(o)
 		o.Must(h.write(o.Context(), true))
 		const gone, unreadable = "", "unreadable"
+		const shortJump = "session \\\n [success=1 default=ignore] pam_succeed_if.so uid = 0\n" + // as 0.3.0 left it
+			configfiles.InsideLine + "session optional pam_systemd.so\n"
 		for _, c := range []struct{ path, text, want string }{
 			{configfiles.SSHDDropIn, gone, "file_gone"},
 			{configfiles.CAFile, "another key", "file_changed"},
@@ -26,6 +28,8 @@ func TestVerifyFindsEachChange(t *testing.T) {
 			{configfiles.ExemptKeysDir + "/root", someKey, "file_changed"},
 			{configfiles.OwnKeysDir + "/alice", gone, "file_changed"},
 			{"/etc/pam.d/runuser-l", "session optional pam_systemd.so\n", "pam_moves_sessions"},
+			{"/etc/pam.d/runuser-l", shortJump, "pam_jumps_to_systemd"},
+			{"/etc/pam.d/common-session", shortJump, "pam_jumps_to_systemd"},
 			{"/etc/pam.d/runuser-l", unreadable, "unread"},
 			{"/etc/pam.d/sudo", "@include common-auth\n", "pam_asks_password"},
 			{"/etc/pam.d/sshd", "session required pam_env.so user_readenv=1\n", "recording_readenv"},

@@ -68,6 +68,7 @@ const (
 	PAMAsksPassword       ID = "pam_asks_password"
 	PAMCommon             ID = "pam_common"
 	PAMEndsBeforeOurs     ID = "pam_ends_before_ours"
+	PAMJumpsToSystemd     ID = "pam_jumps_to_systemd"
 	PAMLetsPass           ID = "pam_lets_pass"
 	PAMMovesSessions      ID = "pam_moves_sessions"
 	PAMNotCalled          ID = "pam_not_called"

@@ -81,8 +81,8 @@ func meaning(id ID, about Subject) (Kind, Part) {
 	case PAMLetsPass:
 		return Widens, Logins + " " + SudoRules + " " + Groups
 
-	case FileMode, FileOwner, SchedulerAllows, SSHDIncludedForSome, SSHDNotIncluded, SSHDOfAnotherMake,
-		SudoersAfterOurs, SudoersLastLine:
+	case FileMode, FileOwner, PAMJumpsToSystemd, SchedulerAllows, SSHDIncludedForSome, SSHDNotIncluded,
+		SSHDOfAnotherMake, SudoersAfterOurs, SudoersLastLine:
 		return OtherWay, ""
 
 	case CloudAgent:

@@ -46,6 +46,25 @@ func WithInsideLines(text string) string {
 	return s.String()
 }
 
+// JumpsToSystemd returns the lines of a PAM file with a jump that lands on pam_systemd, and so skips InsideLine.
+func JumpsToSystemd(text string) (rules []string) {
+	session := slices.DeleteFunc(parsePAMFile(text), func(line pamLine) bool {
+		return line.phase() != "session" && !line.includes("session")
+	})
+	for i, line := range session {
+		jumps := jumpPattern.FindAllString(controlPattern.FindString(line.rule()), -1)
+		for skipped, target := range session[i+1:] {
+			if target.includes("session") {
+				break
+			}
+			if CallsSystemd(target.rule()) && slices.Contains(jumps, "="+strconv.Itoa(skipped)) {
+				rules = append(rules, line.rule())
+			}
+		}
+	}
+	return rules
+}
+
 // WithNoPasswordLine returns a PAM file whose auth phase, if it has one, begins with NoPasswordLine.
 func WithNoPasswordLine(text string) string {
 	s := parsePAMFile(text)

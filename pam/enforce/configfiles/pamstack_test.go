@@ -132,6 +132,9 @@ func FuzzModuleLinesAreUndone(f *testing.F) {
 			return
 		}
 		with := WithModuleLines(text, true)
+		if jumps := JumpsToSystemd(with); jumps != nil {
+			t.Errorf("%q skip our line in %q", jumps, with)
+		}
 		if WithoutModuleLines(with) != text || WithModuleLines(with, true) != with {
 			t.Errorf("%q becomes %q", text, with)
 		}
@@ -183,6 +186,23 @@ func TestControlsThatMayEndAPhase(t *testing.T) {
 		if MayEnd("account "+control+" pam_x.so", "account") != want.account ||
 			MayEnd("session "+control+" pam_x.so", "session") != want.session {
 			t.Errorf("%s: want %+v", control, want)
+		}
+	}
+}
+
+func TestJumpsToSystemd(t *testing.T) {
+	for before, want := range map[string]int{
+		"session [success=1] a.so\n":                                            1,
+		"-Session [success=ok \\\n default=1] a.so\n":                           1,
+		"session [success=2] a.so\n#\nauth required b.so\nsession substack c\n": 1,
+		"session [success=2] a.so\n":                                            0,
+		"session [success=1] a.so\nsession optional b.so\n":                     0,
+		"session [success=2] a.so\n@include unknown\n":                          0,
+		"session optional a.so [n=1]\n":                                         0,
+		"auth [success=1] a.so\n":                                               0,
+	} {
+		if got := JumpsToSystemd(before + InsideLine + "session optional pam_systemd.so\n"); len(got) != want {
+			t.Errorf("%q: %q", before, got)
 		}
 	}
 }
