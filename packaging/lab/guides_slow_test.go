@@ -144,7 +144,7 @@ func (r runbooks) newCA(t *testing.T, follow func()) {
 	r.edit = r.pastePrinted
 	follow()
 	labtest.WaitFor(t, "db1 to trust the new key in place of the old", time.Minute, func() bool {
-		trusted := r.Exec(t, "db1", "sh", "-c", `cat $(sshd -T -C user=postgres | sed -n 's/^trustedusercakeys //p')`).Out
+		trusted := r.Exec(t, "db1", "sh", "-c", `grep -v '^#' $(sshd -T -C user=postgres | sed -n 's/^trustedusercakeys //p')`).Out
 		return strings.Contains(trusted, ca()) && !strings.Contains(trusted, old)
 	})
 	r.awaitLogin(t, "alice")

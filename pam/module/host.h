@@ -81,6 +81,9 @@ bool pim_used_listed_key(pam_handle_t *pamh, const char *keys);
 /* Whether it used a certificate that may name a grant. Only open_session knows. (ownaccounts.c) */
 bool pim_used_grant_certificate(pam_handle_t *pamh);
 
+/* Whether it used a current or former CA key of the brokers, and no certificate that names a grant. (ownaccounts.c) */
+bool pim_used_ca_without_grant(pam_handle_t *pamh);
+
 /* Whether this process is in a break-glass unit of the system manager. (cgroup.c) */
 bool pim_in_breakglass(void);
 

@@ -1,7 +1,6 @@
 /*
- * ownaccounts.c: what opens a person's own account, other than sshd's and PAM's usual rules. It
- * reads files that only root writes (pam/enforce/configfiles/ownaccounts.go, pam/accounts), and asks nobody. See
- * host.h.
+ * ownaccounts.c: what opens a person's own account, other than sshd's and PAM's usual rules, and which keys a login
+ * used. It reads files that only root writes (pam/enforce/configfiles, pam/accounts), and asks nobody. See host.h.
  */
 #define _GNU_SOURCE
 #include "host.h"
@@ -15,6 +14,9 @@
 #define MADE_DIR "/etc/pim-ssh-accounts"
 #define NOTED_DIR "/var/lib/pim-ssh/directory-accounts"
 #define FIRST_MADE_UID 60001UL
+#define CA_FILE "/etc/ssh/pim-ssh-ca.pub"
+#define MIN_KEY_SIZE 51 /* of an Ed25519 key; a shorter line is damaged, and could match other keys of its type */
+#define KEY_TAIL_SIZE 32
 
 static bool exists(const char *path)
 {
@@ -136,4 +138,33 @@ static bool contains(char *key, const char *text)
 bool pim_used_grant_certificate(pam_handle_t *pamh)
 {
 	return any_key(pamh, contains, "pim-g-", true);
+}
+
+/*
+ * Whether the key in a line "TYPE BASE64" appears anywhere in SSH_AUTH_INFO_0. It searches for the key's last bytes,
+ * which are the same in every encoding and certificate type that sshd accepts.
+ */
+static bool is_of_used_key(const char *line, const char *info)
+{
+	const char *space = strchr(line, ' ');
+	char *key = strdup(space ? space + 1 : "");
+	char *words = strdup(info), *rest = words;
+	bool found = !key || !words;
+	size_t size = found ? 0 : pim_decode_base64(key);
+
+	while (size >= MIN_KEY_SIZE && rest && !found) {
+		char *word = strsep(&rest, " \n");
+
+		found = memmem(word, pim_decode_base64(word), key + size - KEY_TAIL_SIZE, KEY_TAIL_SIZE);
+	}
+	free(key);
+	free(words);
+	return found;
+}
+
+bool pim_used_ca_without_grant(pam_handle_t *pamh)
+{
+	const char *info = pam_getenv(pamh, "SSH_AUTH_INFO_0");
+
+	return info && has_line(CA_FILE, is_of_used_key, info) && !any_key(pamh, contains, "pim-g-", false);
 }

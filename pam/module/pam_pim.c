@@ -397,6 +397,16 @@ static bool refuses_own_account(pam_handle_t *pamh, const struct settings *s, ch
 	return true;
 }
 
+/* Whether sshd accepted our CA for a login that names no grant. The agent decides about logins that name one. */
+static bool refuses_our_ca(pam_handle_t *pamh, const struct settings *s)
+{
+	if (!pim_used_ca_without_grant(pamh) || pim_observing(s->state))
+		return false;
+	pam_syslog(pamh, LOG_ALERT, "refused: the login as %s from %s used a pim-ssh CA key without a grant",
+		   item(pamh, PAM_USER), item(pamh, PAM_RHOST));
+	return true;
+}
+
 /* ---- functions that libpam calls ---- */
 
 /*
@@ -455,7 +465,7 @@ EXPORT int pam_sm_open_session(pam_handle_t *pamh, int flags, int argc, const ch
 		return pim_enter_custodian(pamh) ? PAM_SUCCESS : PAM_IGNORE;
 	if (kind_of(item(pamh, PAM_SERVICE)) == SERVICE_SSHD && pim_refuses_key(pamh, s.state))
 		_exit(1); /* as below */
-	if (refuses_own_account(pamh, &s, 'O'))
+	if (refuses_our_ca(pamh, &s) || refuses_own_account(pamh, &s, 'O'))
 		_exit(1);
 	if (is_allowed_already(pamh)) {
 		pim_set_socket_dir(pamh);

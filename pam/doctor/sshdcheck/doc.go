@@ -1,6 +1,6 @@
 // Package sshdcheck finds an sshd that would accept a certificate of our CA without asking the agent.
 //
-// Brokers hold the CA keys, so on such a host a compromised broker could open a shell. The package checks that no other
+// Brokers hold the CA keys, so on such a host only the PAM module keeps them out. The package checks that no other
 // account trusts our CA, and that nothing overrides our settings for grant-only accounts. It only reads, through
 // pam/system/sshd. pam/doctor runs it with all other checks.
 //

@@ -24,10 +24,14 @@ type ListedKeys struct {
 	Except    []statement.Account                   // these stay as they are
 }
 
-// ForChain is For with what needs earlier revisions too: a leaver's account is in no later one.
+// ForChain is For with what needs earlier revisions too: a leaver's account or a former CA key is in no later one.
 func ForChain(platform Platform, chain policy.Chain, name statement.HostName, labels map[string]string) Plan {
 	doc := chain.Current()
 	p := For(platform, doc, name, labels)
+	for revision := range doc.Revision {
+		earlier, _ := chain.At(revision + 1) // a chain has every revision
+		p.AllCAs = sortedSet(append(p.AllCAs, earlier.CAKeys()...))
+	}
 	only := doc.ListedKeysOnly
 	if only == nil || !only.Hosts.Selects(name, labels) {
 		return p

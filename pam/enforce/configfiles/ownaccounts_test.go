@@ -66,3 +66,21 @@ func TestListedKeysOnlyHoldsOnTheHostsThatItSelects(t *testing.T) {
 		}
 	}
 }
+
+func TestCAFileKeepsUntrustedKeysAsComments(t *testing.T) {
+	d := brokertest.New(t, nil)
+	former := string(d.Chain.Current().Brokers["b1"].CA)
+	d.AdoptPolicy(d.SignPolicyWith(d.NextPolicy(func(doc *policy.Document) {
+		b1 := doc.Brokers["b1"]
+		b1.CA = ca
+		doc.Brokers["b1"] = b1
+	}), d.Keys["dave"]))
+	p := ForChain(Debian(), d.Chain, "db1", nil)
+	if got := p.CAKeys(); got != ca+"\n#"+former+" refused by pam_pim.so\n" {
+		t.Error(got)
+	}
+	p.CAFileShared = true
+	if got := p.CAKeys(); !strings.Contains(got, "\n#"+ca) || !strings.Contains(got, "\n#"+former) {
+		t.Error(got)
+	}
+}

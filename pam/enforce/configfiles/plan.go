@@ -16,6 +16,7 @@ type Plan struct {
 	Logins    []statement.Account // those of them that a role logs in as
 	People    []statement.Account // accounts of people, who may hold a grant: sorted, unique
 	CAs       []statement.Key     // the brokers' CA keys: sorted, unique
+	AllCAs    []statement.Key     // those of every revision: sorted, unique
 	Permit    []policy.Permission // what any role here permits
 
 	GrantKeys  statement.KeyType  // what clients make for grants
@@ -34,7 +35,7 @@ type Plan struct {
 	ExemptKeys []policy.ExemptKey // from host.yaml
 	Accept     []string           // from host.yaml: the names of accepted findings
 
-	CAFileShared    bool // sshd trusts CAFile for other accounts too, so it must have no key
+	CAFileShared    bool // sshd trusts CAFile for other accounts too, so its keys are commented out
 	OwnMaxAuthTries bool // the administrator has set it, and it stays
 	OwnLogLevel     bool // the administrator has set one that logs more than ours, and it stays
 

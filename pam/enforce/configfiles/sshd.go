@@ -136,16 +136,23 @@ func matchUser(patterns string, settings []Setting) string {
 	return block
 }
 
-// CAKeys returns the content of TrustedUserCAKeys. If sshd trusts the file for other accounts too, it does not ask the
-// agent for them. The file must then be empty, or compromised brokers could sign certificates for them. There are no
-// logins by certificate until somebody removes that setting.
+// CAKeys returns the content of TrustedUserCAKeys. The PAM module reads it too, including the keys that are commented
+// out. Former keys are always commented out. So are the current ones while sshd trusts the file for other accounts too,
+// because that sshd may not use PAM.
 func (p Plan) CAKeys() string {
-	if p.CAFileShared {
-		return "# No key stands here while another line of sshd's configuration trusts this file too: pim-hostd doctor\n"
-	}
 	var b strings.Builder
-	for _, k := range p.CAs {
+	trusted := p.CAs
+	if p.CAFileShared {
+		trusted = nil
+		b.WriteString("# All keys are disabled while another line of sshd's configuration trusts this file: pim-hostd doctor\n")
+	}
+	for _, k := range trusted {
 		b.WriteString(string(k) + "\n")
+	}
+	for _, k := range p.AllCAs {
+		if !slices.Contains(trusted, k) {
+			b.WriteString("#" + string(k) + " refused by pam_pim.so\n")
+		}
 	}
 	return b.String()
 }

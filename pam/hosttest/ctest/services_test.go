@@ -252,3 +252,15 @@ func TestBreakglassAndConsole(t *testing.T) {
 	}
 	run(t, "", scenarios)
 }
+
+func TestOurCANeedsAGrantAlsoWithoutMemory(t *testing.T) {
+	ca := strings.Repeat("OURS", 17)
+	scenarios := []scenario{
+		{"an sshd with another service name", "service=sshd2 open", "log; exit 1"},
+		{"another key", "keys=publickey%20type%20MINE open", "ok"},
+	}
+	for _, call := range []string{"2", "3", "4"} {
+		scenarios = append(scenarios, scenario{"allocation " + call, "fail=strdup:" + call + " open", "log; exit 1"})
+	}
+	run(t, "/etc/ssh/pim-ssh-ca.pub=type%20"+ca+" keys=publickey%20type%20"+ca, scenarios)
+}
