@@ -162,7 +162,7 @@ func run(ctx context.Context) error {
 	a, err := agent.New(ctx, agent.Config{
 		Ledger: l, Spool: m.spool, Observer: observers{reporter, sealer}, Recorder: sealer, Connection: follower,
 		Tools: tools, Clock: clocks, Log: log,
-		Units: expiry.Systemd{Hierarchies: m.cgroups, Monotonic: clockOf(unix.CLOCK_MONOTONIC),
+		Units: expiry.Systemd{Hierarchies: m.cgroups, Monotonic: clockOf(unix.CLOCK_MONOTONIC), Watch: &filewatch.Watch{},
 			Sleep: programs.Sleep, Systemctl: programs.Systemctl, Rm: programs.Rm},
 		Names: groups.NameService{Getent: programs.Getent, ID: programs.ID, Switch: "/etc/nsswitch.conf",
 			Cache: "/run/nscd/socket", UserDB: enforce.UserDBDir},

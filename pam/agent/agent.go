@@ -34,6 +34,9 @@ type Units interface {
 	Open(ctx context.Context, w expiry.Window) (system.Cgroup, error)
 	// Cgroup finds a unit's cgroup without asking another process.
 	Cgroup(stem broker.Stem) (cgroup system.Cgroup, exists bool)
+	// IsIntact reports whether a unit and its timers still exist. It need only be asked after MayHaveChanged.
+	IsIntact(stem broker.Stem) bool
+	MayHaveChanged() bool
 	// Close returns when no process in the unit lives.
 	Close(ctx context.Context, stem broker.Stem) error
 	Stems(ctx context.Context) ([]broker.Stem, error)

@@ -79,6 +79,7 @@ func (a *Agent) reconcile(ctx context.Context) time.Duration {
 	pause := a.endSessionsWithoutRights(ctx)
 
 	var due []*window // to be opened, or put right
+	unitsChanged := len(a.windows.all) > 0 && a.config.Units.MayHaveChanged()
 	s := a.Snapshot()
 	for i, w := range a.windows.match(a.ledger.Stems()) {
 		if (i+1)%batchSize == 0 && a.loop.isIdle && !isWanted() {
@@ -87,6 +88,9 @@ func (a *Agent) reconcile(ctx context.Context) time.Duration {
 		if a.clock.Wall().Sub(s.Wall).Abs() > snapshotLife { // most take a microsecond, and an end half a second
 			s = a.Snapshot()
 			a.signalAlive(s.Boot)
+		}
+		if unitsChanged {
+			a.checkUnit(s, w)
 		}
 		a.warnBeforeEnd(s.Moment, w)
 		pause = min(pause, a.endIfOver(ctx, s, w))

@@ -106,6 +106,22 @@ func (a *Agent) startUnit(ctx context.Context, w *window, g broker.Grant, sessio
 	return cgroup, err
 }
 
+var errUnitStopped = errors.New("its systemd unit or one of its timers was stopped")
+
+// checkUnit closes a window that has lost its unit or a timer, so that the loop sets it up again.
+func (a *Agent) checkUnit(s ledger.Snapshot, w *window) {
+	needsUnit := w.timersFor != 0 && s.Remaining(w.sessionsEnd) > expiry.Grace
+	if !needsUnit || a.config.Units.IsIntact(w.stem) {
+		return
+	}
+	if w.open != nil && s.MayOpen(w.open.grant) == nil {
+		a.progress.unopened.Store(&grantFailure{w.stem, errUnitStopped})
+	}
+	w.timersFor = 0
+	err := a.stopStarts(w)
+	a.log.Warn("a grant must be set up again", "grant", w.stem.Grant(), "why", errors.Join(errUnitStopped, err))
+}
+
 // openIfDue opens a grant whose window has begun, and returns how long until the loop must look at it again.
 func (a *Agent) openIfDue(ctx context.Context, w *window) time.Duration {
 	s := a.Snapshot()

@@ -2,8 +2,10 @@ package agent
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
+	"syscall"
 
 	"pim-ssh/pam/agent/ledger"
 	"pim-ssh/pam/system"
@@ -42,6 +44,10 @@ func (a *Agent) moveIntoUnit(grants []ledger.Grant, s system.Session, p *system.
 	})
 	s.Stem, s.Opened, s.Asked = first.stem, now.Now(), now.Wall.UnixNano()
 	s, err := a.sessions.start(s, first.open.cgroup)
+	if errors.Is(err, syscall.ENODEV) { // the unit was restarted, which removed the prepared cgroups
+		a.sessions.dropPrepared(s.Stem)
+		s, err = a.sessions.start(s, first.open.cgroup)
+	}
 	a.lastMove.Store(int64(now.Boot))
 	if err == nil {
 		err = p.CheckAlive()

@@ -18,6 +18,9 @@ import (
 // read applies. It also counts its own pauses, so setting the clock back does not postpone the kill.
 //
 // It only kills. The sudo rules and groups stay until PID 1 resumes or an agent runs.
+//
+// The same script is the unit's ExecStop. If the unit is stopped before its end, as at shutdown, it sends SIGTERM to the
+// sessions and waits for them, until systemd kills the unit a second later.
 
 // backstopScript is passed on standard input, so it needs no file of ours. systemd 252 would garble it as an argument.
 //
@@ -44,8 +47,10 @@ func (s Systemd) backstopProperties(stem broker.Stem) []sd.Property {
 	for _, tree := range s.Hierarchies {
 		dirs = append(dirs, string(tree)+controlGroup(stem))
 	}
+	line := s.backstopCommand(lastTimer.file(stem), dirs)
 	return []sd.Property{
-		sd.PropExecStart(s.backstopCommand("/run/systemd/transient/"+lastTimer.unit(stem), dirs), false),
+		sd.PropExecStart(line, false),
+		property("ExecStop", []command{{bash, line, true}}),
 		property("Environment", backstopEnvironment),
 		property("StandardInput", "data"),
 		property("StandardInputData", backstopScript),

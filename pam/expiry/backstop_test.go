@@ -136,3 +136,25 @@ func TestBackstopKillsTheUnitWhenItsTimerIsOverdue(t *testing.T) {
 		})
 	}
 }
+
+func TestStopSendsSIGTERMOnlyBeforeTheEnd(t *testing.T) {
+	for left, want := range map[time.Duration]string{time.Hour: "signal: terminated", 0: "signal: killed"} {
+		dir, job := t.TempDir(), exec.Command("sleep", "600")
+		must(t, job.Start())
+		ended := make(chan error)
+		go func() { ended <- job.Wait() }()
+		end := time.Now().Add(left).UTC().Format(time.DateTime)
+		must(t, os.WriteFile(dir+"/timer", []byte("OnCalendar="+end+" UTC\n"), 0o600))
+		must(t, os.WriteFile(dir+"/cgroup.procs", fmt.Appendln(nil, job.Process.Pid), 0o600))
+		line := Systemd{}.backstopCommand(dir+"/timer", []string{dir})
+		stop := exec.Command(line[0], line[1:]...)
+		stop.Env = append([]string{"SERVICE_RESULT=success"}, backstopEnvironment...)
+		stop.Stdin = bytes.NewReader(backstopScript)
+		err := stop.Run()
+		_ = job.Process.Kill() // as systemd does next
+		got := <-ended
+		if err != nil || fmt.Sprint(got) != want {
+			t.Errorf("%v before the end: %v, want %s; the script: %v", left, got, want, err)
+		}
+	}
+}

@@ -187,7 +187,7 @@ func (f *fakeSystemd) load(name, state string, given any) {
 			unit["NextElapseUSecRealtime"] = uint64(at.UnixMicro())
 		case "TimersMonotonic":
 			unit["NextElapseUSecMonotonic"] = micro(startup) + value.([][]any)[0][1].(uint64)
-		case "ExecStart":
+		case "ExecStart", "ExecStop":
 			var commands []command
 			_ = dbus.Store([]any{value}, &commands) // without them the tests fail
 			unit[key] = commands

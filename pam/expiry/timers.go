@@ -33,6 +33,8 @@ const (
 	retryPause = time.Second
 	// exitNotLoaded is the exit status of systemctl stop for a unit that is already gone.
 	exitNotLoaded = 5
+	// transientDir is where systemd keeps the file of a timer until that timer stops.
+	transientDir = "/run/systemd/transient/"
 )
 
 var (
@@ -50,6 +52,7 @@ type timer struct {
 
 func (t timer) unit(stem broker.Stem) string    { return stem.Principal() + t.suffix + ".timer" }
 func (t timer) service(stem broker.Stem) string { return stem.Principal() + t.suffix + ".service" }
+func (t timer) file(stem broker.Stem) string    { return transientDir + t.unit(stem) }
 
 // timedWindow is a Window whose end is fixed on CLOCK_MONOTONIC, so that a slow systemd does not move it.
 type timedWindow struct {
@@ -101,6 +104,7 @@ func (s Systemd) startTimer(ctx context.Context, c *sd.Conn, t timer, w timedWin
 		property("AccuracyUSec", micro(100*time.Millisecond)),
 		property("RemainAfterElapse", false),
 		property("DefaultDependencies", false), // it neither waits for time-sync.target nor stops when a shutdown begins
+		property("IgnoreOnIsolate", true),
 		property("CollectMode", "inactive-or-failed"),
 	}, []sd.PropertyCollection{{Name: service, Properties: s.serviceProperties(t, w.Window)}})
 	if err != nil {
@@ -141,6 +145,7 @@ func (s Systemd) serviceProperties(t timer, w Window) []sd.Property {
 	properties := []sd.Property{
 		property("Description", "end of pim-ssh grant "+string(w.Stem.Grant())),
 		property("DefaultDependencies", false),
+		property("IgnoreOnIsolate", true),
 		property("Type", "oneshot"),
 		property("ExecStart", s.commands(w)),
 		property("SuccessExitStatus", struct{ Statuses, Signals []int32 }{[]int32{exitNotLoaded}, []int32{}}),

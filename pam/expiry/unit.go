@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"time"
@@ -15,6 +16,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/system"
+	"pim-ssh/pam/system/filewatch"
 )
 
 // Window is what a grant's unit and timers are made from.
@@ -36,6 +38,7 @@ type Window struct {
 type Systemd struct {
 	Hierarchies []system.Hierarchy
 	Monotonic   func() time.Duration // CLOCK_MONOTONIC, which timers count
+	Watch       *filewatch.Watch     // for MayHaveChanged; it may be nil
 
 	Sleep, Systemctl, Rm string // the absolute paths of these programs
 }
@@ -120,6 +123,7 @@ func (s Systemd) startUnit(ctx context.Context, c *sd.Conn, w Window) error {
 		// systemd does not change it while the unit runs
 		property("RuntimeMaxUSec", micro(w.MaxLife+secondDelay.Std())),
 		property("OOMPolicy", "continue"), // a process out of memory ends no other session
+		property("IgnoreOnIsolate", true),
 		property("TasksMax", maxTasks()),
 		property("CollectMode", "inactive-or-failed"),
 	), nil)
@@ -156,6 +160,26 @@ func controlGroup(stem broker.Stem) string { return "/system.slice/" + stem.Unit
 func (s Systemd) Cgroup(stem broker.Stem) (system.Cgroup, bool) {
 	cgroup, err := system.FindCgroup(s.Hierarchies, controlGroup(stem))
 	return cgroup, err == nil
+}
+
+// MayHaveChanged reports whether a unit or timer may have stopped since the last call.
+func (s Systemd) MayHaveChanged() bool {
+	if !s.Watch.Changed() {
+		return false
+	}
+	s.Watch.Add(transientDir, "/run/systemd/units") // the second has a link for each running service
+	return true
+}
+
+// IsIntact reports whether a grant still has its unit and both timers, without asking systemd.
+func (s Systemd) IsIntact(stem broker.Stem) bool {
+	for _, t := range timers {
+		if _, err := os.Lstat(t.file(stem)); err != nil {
+			return false
+		}
+	}
+	_, exists := s.Cgroup(stem)
+	return exists
 }
 
 // Close kills everything in the grant's unit and then stops its timers. A unit that does not exist is no error.

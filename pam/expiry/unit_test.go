@@ -15,6 +15,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/pam/system"
+	"pim-ssh/pam/system/filewatch"
 )
 
 // A stopped PID 1 still has its socket, but accepts nothing. One that has crashed has closed it.
@@ -287,5 +288,32 @@ func TestAGrantGetsAThirdOfTheMachinesTasks(t *testing.T) {
 		if got := maxTasks(); got != want {
 			t.Errorf("%s: %d, want %d", limits, got, want)
 		}
+	}
+}
+
+func TestStoppedUnitsAreNoticedWithoutAskingSystemd(t *testing.T) {
+	if !withOwnRun(t) {
+		return
+	}
+	_, s, cgroup := newHost(t)
+	must(t, os.Mkdir(transientDir, 0o755))
+	files := []string{firstTimer.file(stem), lastTimer.file(stem), cgroup + "/cgroup.procs"}
+	for _, gone := range files {
+		for _, file := range files {
+			must(t, os.WriteFile(file, nil, 0o644))
+		}
+		before := s.IsIntact(stem)
+		must(t, os.Remove(gone))
+		if !before || s.IsIntact(stem) {
+			t.Errorf("%s makes no difference", gone)
+		}
+	}
+	s.Watch = &filewatch.Watch{}
+	s.MayHaveChanged() // a new watch reports a change twice
+	s.MayHaveChanged()
+	before := s.MayHaveChanged()
+	must(t, os.Remove(files[0]))
+	if before || !s.MayHaveChanged() {
+		t.Errorf("want a change only after the removal; before it: %v", before)
 	}
 }

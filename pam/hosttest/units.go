@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -27,6 +28,7 @@ type CgroupUnits struct {
 	Mu        sync.Mutex
 	Windows   map[broker.Stem]expiry.Window
 	OpenError error // what Open says, when set
+	Changed   atomic.Bool
 }
 
 // NewCgroupUnits makes a cgroup that is removed with the test.
@@ -143,3 +145,13 @@ func (u *CgroupUnits) Has(stem broker.Stem) bool {
 	_, err := system.FindCgroup(u.Trees, u.path(stem))
 	return err == nil
 }
+
+// IsIntact reports whether a grant has its entry in Windows, which stands for its timers, and its cgroup.
+func (u *CgroupUnits) IsIntact(stem broker.Stem) bool {
+	u.Mu.Lock()
+	defer u.Mu.Unlock()
+	return u.Windows[stem].Stem == stem && u.Has(stem)
+}
+
+// MayHaveChanged reports whether a test has set Changed since the last call.
+func (u *CgroupUnits) MayHaveChanged() bool { return u.Changed.Swap(false) }

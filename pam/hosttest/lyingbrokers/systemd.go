@@ -50,6 +50,12 @@ func (s *Systemd) Cgroup(stem broker.Stem) (system.Cgroup, bool) {
 	return s.cgroup.Child(stem.Unit()), true
 }
 
+// IsIntact reports whether a unit exists.
+func (s *Systemd) IsIntact(stem broker.Stem) bool { return s.units[stem] != nil }
+
+// MayHaveChanged is always true.
+func (s *Systemd) MayHaveChanged() bool { return true }
+
 // Close stops a unit and its timers. Its processes count as killed, and are kept for other sessions.
 func (s *Systemd) Close(_ context.Context, stem broker.Stem) error {
 	cgroup, exists := s.Cgroup(stem)
