@@ -92,6 +92,23 @@ func TestPersonsStreamHasTheirEvents(t *testing.T) {
 	}
 }
 
+// An approval that comes after the denial is in the audit log, and would complete a proof of the grant.
+func TestHostsHearOfADenial(t *testing.T) {
+	s := newTestBroker(t, nil, nil)
+	before := s.events() - 1
+	request := s.deployment.Ask("alice", "db-admin", "db1", 60, brokertest.Key(t), nil)
+	s.mustSubmit(request)
+	s.mustSubmit(s.deployment.Approve("bob", request, func(d *statement.Decision) { d.Verdict = statement.Deny }))
+	s.grant("alice", "db-admin", "db1", brokertest.Key(t), "bob")
+	for policies, after := range []*uint64{&before, nil} {
+		stream, err := s.hostClient("db1").Watch(t.Context(), after)
+		s.must(err)
+		if frame := s.frames(stream, policies+1)[policies]; frame.Ended == nil || frame.Ended.Request != request.Hash() {
+			t.Errorf("got %+v, want the denial", frame)
+		}
+	}
+}
+
 // TestHostsStreamHasWhatItNeedsToJudge follows db1 through a grant, its revocation, a withdrawal and a policy, and then
 // starts again like a host that lost its disk.
 func TestHostsStreamHasWhatItNeedsToJudge(t *testing.T) {

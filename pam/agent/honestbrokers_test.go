@@ -105,7 +105,7 @@ func (h *honestHistory) tell(format string, args ...any) {
 
 func (h *honestHistory) play() {
 	for range 40 {
-		generate.Pick(h.Rand, h.request, h.request, h.end, h.relabel, h.relabel, h.changeReach, h.disturb, h.disturb, h.check, h.check)()
+		generate.Pick(h.Rand, h.request, h.request, h.end, h.end, h.relabel, h.relabel, h.changeReach, h.disturb, h.check)()
 	}
 	h.check()
 }
@@ -151,16 +151,20 @@ func (h *honestHistory) end() {
 }
 
 func (h *honestHistory) relabel() {
-	h.tier = randomTier(h.Rand)
-	h.revise()
+	h.revise(randomTier(h.Rand), h.reach)
 }
 
 func (h *honestHistory) changeReach() {
-	h.reach = generate.Pick(h.Rand, "any", randomTier(h.Rand))
-	h.revise()
+	h.revise(h.tier, generate.Pick(h.Rand, "any", "any", randomTier(h.Rand)))
 }
 
-func (h *honestHistory) revise() {
+func (h *honestHistory) revise(tier, reach string) {
+	if generate.Chance(h.Rand, 70) { // most revisions meet a fault, because that is where streams go wrong
+		h.check()
+		h.disturb()
+	}
+	h.tier = tier
+	h.reach = reach
 	h.tell("a revision gives db1 the tier %s, and the role the tier %s", h.tier, h.reach)
 	proof := h.d.SignPolicy(h.d.NextPolicy(func(doc *policy.Document) {
 		doc.HostLabels = []policy.HostLabels{{Hosts: []statement.HostName{"db1"}, Labels: map[string]string{"tier": h.tier}}}
@@ -177,7 +181,7 @@ func (h *honestHistory) revise() {
 }
 
 func (h *honestHistory) disturb() {
-	switch fault := h.Rand.IntN(12); fault {
+	switch h.Rand.IntN(20) {
 	case 0:
 		h.tell("the agent restarts")
 		h.stop()
@@ -186,14 +190,15 @@ func (h *honestHistory) disturb() {
 		h.tell("the host misses too many events to resume its stream")
 		h.broker.breakAfter(0)
 		for range 22 {
-			h.broker.submit(h.d.Ask("erin", "marker", "db1", 60, h.key, func(r *statement.Request) {
+			h.broker.submit(h.d.Ask(generate.Pick[statement.Person](h.Rand, "alice", "erin"), "marker", "db1", 60, h.key, func(r *statement.Request) {
 				r.Hosts = nil
 				r.Labels = map[string]string{"tier": "other"}
 			}))
 		}
 	default:
-		h.tell("the network fails after %d more frames", fault%4)
-		h.broker.breakAfter(int64(fault % 4))
+		frames := generate.Pick[int64](h.Rand, 0, 0, 0, 1, 2, 3)
+		h.tell("the network fails after %d more frames", frames)
+		h.broker.breakAfter(frames)
 	}
 }
 
@@ -219,7 +224,7 @@ func (h *honestHistory) check() {
 		}
 		h.Count(want)
 		if answer := h.login(g); answer.Allow != (want == "allowed") {
-			h.t.Fatalf("grant %d should be %s, but the host answers %v %s", i, want, answer.Allow, answer.Text)
+			h.t.Errorf("grant %d should be %s, but the host answers %v %s", i, want, answer.Allow, answer.Text)
 		}
 	}
 }
