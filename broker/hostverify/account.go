@@ -8,7 +8,6 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/audit/verdict"
-	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
 
@@ -72,7 +71,7 @@ func (f *Fleet) Account(g Grant, now statement.Time, only statement.HostName) Ac
 	if only == "" {
 		names = slices.AppendSeq(slices.Clone(named), maps.Keys(f.reporters[a.id]))
 		if isByLabel {
-			names = append(names, f.selectedBy(&a)...)
+			names = slices.AppendSeq(names, maps.Keys(f.machines))
 		}
 		slices.Sort(names)
 		names = slices.Compact(names)
@@ -86,16 +85,6 @@ func (f *Fleet) Account(g Grant, now statement.Time, only statement.HostName) Ac
 			"were checked", a.id)
 	}
 	return a
-}
-
-// selectedBy returns the hosts that a grant by label may concern. Only such a grant has to look at the whole fleet.
-func (f *Fleet) selectedBy(a *Account) (names []statement.HostName) {
-	for name, machines := range f.machines {
-		if slices.ContainsFunc(machines, func(m *machine) bool { return a.mayConcern(m, true) }) {
-			names = append(names, name)
-		}
-	}
-	return names
 }
 
 // EntryAccount is Account for a break-glass or console session. Of two machines that had the host's name, the later one
@@ -125,10 +114,11 @@ func (f *Fleet) EntryAccount(host statement.HostName, session string, now statem
 func (f *Fleet) addHost(a *Account, name statement.HostName, isNamed, isByLabel bool) {
 	isAccountedFor, isConcerned := !isNamed, isNamed
 	for _, m := range f.machines[name] {
-		if !isNamed && !a.mayConcern(m, isByLabel) {
+		own := a.ownReports(m)
+		isSelected := isByLabel && a.grant.selects(m.host) && f.terms[name].wasPresent(m.host.Identity(), a.grant.Body().Asked, a.until)
+		if !isNamed && !isSelected && len(own) == 0 {
 			continue
 		}
-		own := a.ownReports(m)
 		retired := f.retired(m)
 		isAccountedFor = isAccountedFor || a.changedWhileWaiting(m, retired)
 		switch err := a.checkCovers(m, retired); {
@@ -154,14 +144,6 @@ func (f *Fleet) addHost(a *Account, name statement.HostName, isNamed, isByLabel 
 	}
 }
 
-// mayConcern reports whether a machine has reported on the access, or was there for labels to select.
-func (a *Account) mayConcern(m *machine, isByLabel bool) bool {
-	return len(a.ownReports(m)) > 0 || isByLabel && m.enrolled <= a.until && !a.wasAbsent(m) &&
-		slices.ContainsFunc(m.host.labels, func(l labelsUntil) bool {
-			return policy.Selector{Labels: a.grant.Body().Labels}.Selects(m.host.Name(), l.labels)
-		})
-}
-
 // ownReports returns the positions of a machine's reports about the access.
 func (a *Account) ownReports(m *machine) []int {
 	if a.grant != nil {
@@ -185,11 +167,6 @@ func (a *Account) relatedReports(m *machine, own []int) (related []Report) {
 		related = append(related, m.reports[i])
 	}
 	return related
-}
-
-// wasAbsent reports whether a machine was out of its pool from the request to the end of the grant.
-func (a *Account) wasAbsent(m *machine) bool {
-	return slices.ContainsFunc(m.absences, func(x absence) bool { return x.from < a.grant.Body().Asked && x.until > a.until })
 }
 
 // changedWhileWaiting reports whether a machine left or arrived between the request and the start of the grant. No

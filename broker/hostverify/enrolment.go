@@ -3,7 +3,6 @@ package hostverify
 import (
 	"errors"
 	"fmt"
-	"maps"
 
 	"pim-ssh/broker/mfa"
 	"pim-ssh/broker/policy"
@@ -46,14 +45,8 @@ var ErrNotPinned = errors.New("a former operator's key signed it, and the stewar
 // Host is a machine whose enrolment is genuine, unless it has a Doubt.
 type Host struct {
 	claim  Claim
-	labels []labelsUntil // the oldest first
+	labels map[string]string // under the newest revision
 	doubt  error
-}
-
-// labelsUntil are a host's labels up to and including a policy revision.
-type labelsUntil struct {
-	labels   map[string]string
-	revision uint64
 }
 
 // Verify checks that an operator or a pool admitted the host, under the policy revision that its token names.
@@ -79,7 +72,7 @@ func (c Claim) Verify(t Trust, isKnown bool) (Host, error) {
 	if err != nil {
 		return Host{}, err
 	}
-	return Host{c, labelsOf(t.Chain, token), doubt}, nil
+	return Host{c, labelsUnder(t.Chain, t.newest(), token), doubt}, nil
 }
 
 func (c Claim) checkOperator(t Trust, isKnown bool) (doubt, err error) {
@@ -133,20 +126,15 @@ func (c Claim) checkPool(t Trust, isKnown bool) (doubt, err error) {
 	return nil, err
 }
 
-// labelsOf returns the labels that a host has had. A host keeps its labels when its pool leaves the policy.
-func labelsOf(c policy.Chain, token statement.HostToken) (all []labelsUntil) {
-	for revision := token.Policy.Revision; revision <= c.Ref().Revision; revision++ {
+// labelsUnder returns a host's labels under a revision. A host keeps its labels when its pool leaves the policy.
+func labelsUnder(c policy.Chain, revision uint64, token statement.HostToken) map[string]string {
+	for ; revision > 0; revision-- {
 		doc, _ := c.At(revision)
-		_, hasPool := doc.Pools[token.Pool]
-		labels := doc.LabelsOf(token.Name, token.Pool, token.Labels)
-		if (hasPool || token.Pool == "") && (len(all) == 0 || !maps.Equal(all[len(all)-1].labels, labels)) {
-			all = append(all, labelsUntil{labels: labels})
-		}
-		if len(all) > 0 {
-			all[len(all)-1].revision = revision
+		if _, hasPool := doc.Pools[token.Pool]; hasPool || token.Pool == "" {
+			return doc.LabelsOf(token.Name, token.Pool, token.Labels)
 		}
 	}
-	return all
+	return nil
 }
 
 // Name returns the host's name.
@@ -164,9 +152,7 @@ func (h Host) Proof() statement.Proof { return h.claim.proof }
 // Token returns the host's token. Its labels are replaced by those that the host has under the newest revision.
 func (h Host) Token() Token {
 	token := h.claim.token
-	if len(h.labels) > 0 {
-		token.body.Labels = h.labels[len(h.labels)-1].labels
-	}
+	token.body.Labels = h.labels
 	return token
 }
 

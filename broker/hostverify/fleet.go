@@ -16,6 +16,7 @@ type Fleet struct {
 	trust       Trust
 	hasAllHosts bool
 	machines    map[statement.HostName][]*machine // the oldest first
+	terms       map[statement.HostName]Machines
 	known       map[statement.HostName][]statement.Enrolment
 	removed     map[machineKey]statement.Time
 	reporters   map[string]map[statement.HostName]bool // by grant
@@ -25,7 +26,6 @@ type Fleet struct {
 type machine struct {
 	host     Host
 	enrolled statement.Time
-	absences []absence
 	reports  []Report        // in the order of their numbers
 	index    map[topic][]int // of reports, so that an account of one grant need not read those of all others
 }
@@ -54,15 +54,12 @@ type machineKey struct {
 	identity statement.Key
 }
 
-// absence is a time for which brokers had dropped a host from its pool.
-type absence struct{ from, until statement.Time }
-
 // NewFleet returns an empty fleet. known are the enrolments that the caller has verified before. hasAllHosts says that
 // the caller adds every host that a grant's labels may select, and not only those that it knows to be concerned.
 func NewFleet(t Trust, known []statement.Enrolment, hasAllHosts bool) *Fleet {
 	f := &Fleet{trust: t, hasAllHosts: hasAllHosts, machines: map[statement.HostName][]*machine{},
 		known: map[statement.HostName][]statement.Enrolment{}, removed: map[machineKey]statement.Time{},
-		reporters: map[string]map[statement.HostName]bool{}}
+		reporters: map[string]map[statement.HostName]bool{}, terms: map[statement.HostName]Machines{}}
 	for _, e := range known {
 		f.known[e.Host] = append(f.known[e.Host], e)
 	}
@@ -91,6 +88,7 @@ func (f *Fleet) AddEnrolment(p statement.Proof) error {
 	if err != nil {
 		return err
 	}
+	f.terms[e.Host] = f.terms[e.Host].Enrol(e.Identity, claim.token.body, e.Created)
 	m := f.machine(e.Host, e.Identity)
 	if m == nil {
 		f.machines[e.Host] = append(f.machines[e.Host], &machine{host: host, enrolled: e.Created, index: map[topic][]int{}})
@@ -102,18 +100,13 @@ func (f *Fleet) AddEnrolment(p statement.Proof) error {
 	if host.doubt == nil {
 		m.host.doubt = nil
 	}
-	for i := range m.absences {
-		m.absences[i].until = min(m.absences[i].until, e.Created)
-	}
 	return nil
 }
 
 // AddDrop notes that brokers dropped a host from its pool, and sent it no grants until it enrolled again. Nobody signs
 // that, but without it every instance that ever left a pool would owe an account of every later grant.
 func (f *Fleet) AddDrop(name statement.HostName, identity statement.Key, at statement.Time) {
-	if m := f.machine(name, identity); m != nil && m.host.claim.token.body.Pool != "" {
-		m.absences = append(m.absences, absence{at, broker.Never})
-	}
+	f.terms[name].Drop(identity, at)
 }
 
 // VerifyReport verifies that an enrolled machine signed a report. It does not add it.

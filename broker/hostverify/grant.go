@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"reflect"
 	"slices"
 
 	"pim-ssh/broker"
@@ -15,17 +14,18 @@ import (
 // Grant is a grant that its signed messages proved under some policy revision, even if they no longer do.
 type Grant struct {
 	trust       Trust
-	proofs      []proof           // the first is under the oldest revision; AsOpened may add another
-	reaches     []policy.Selector // the hosts of the role, in each revision since that differs
-	continued   []broker.GrantID  // the grant and its extensions
+	proofs      []proof // the first is under the oldest revision; AsOpened may add another
+	revisions   Revisions
+	continued   []broker.GrantID // the grant and its extensions
 	from, until statement.Time
 }
 
 // proof is what a set of signed messages gives under one revision.
 type proof struct {
-	grant   broker.Grant
-	dossier broker.Dossier
-	chain   policy.Chain
+	grant     broker.Grant
+	dossier   broker.Dossier
+	chain     policy.Chain
+	requested uint64 // the revision that the request names
 }
 
 var errNoGrant = errors.New("no grant was proved")
@@ -44,13 +44,7 @@ func ProveGrant(t Trust, d broker.Dossier) (Grant, error) {
 		return Grant{}, err
 	}
 	g := Grant{trust: t, proofs: []proof{p}, continued: []broker.GrantID{p.grant.ID}, from: p.grant.From, until: p.grant.Until}
-	for revision := p.chain.Ref().Revision; revision <= t.newest(); revision++ {
-		doc, _ := t.Chain.At(revision)
-		role, exists := doc.Roles[p.grant.Role]
-		if exists && (g.reaches == nil || !reflect.DeepEqual(g.reaches[len(g.reaches)-1], role.Hosts)) {
-			g.reaches = append(g.reaches, role.Hosts)
-		}
-	}
+	g.revisions = Revisions{p.requested, t.newest()}
 	return g, nil
 }
 
@@ -64,7 +58,7 @@ func (t Trust) firstProof(d broker.Dossier, fits func(broker.Grant) bool) (proof
 		then := t.withLoggedKeys(revision)
 		g, err := broker.Prove(then, d)
 		if err == nil && fits(g) {
-			return proof{g, d, then}, nil
+			return proof{g, d, then, request.Policy.Revision}, nil
 		}
 		if err == nil {
 			err = errors.New("they prove a different user, role, hosts, accounts or time window")
@@ -176,24 +170,49 @@ func (g Grant) hosts() (named []statement.HostName, isByLabel bool) {
 	return named, isByLabel
 }
 
-// CheckHost returns nil if a host could have honoured the grant. Hosts follow the newest revision, so that includes
-// the labels which a later revision gave the host, and the hosts which a later revision gave the role.
+// Revisions are the policy revisions under which a host may have honoured a grant.
+type Revisions struct {
+	Requested uint64 // the one that the request names
+	Last      uint64
+}
+
+// LastSelecting is broker.LastSelecting for the machine with a token, which never had a revision before the token's.
+func (r Revisions) LastSelecting(c policy.Chain, g broker.Grant, token statement.HostToken) uint64 {
+	first := max(r.Requested, token.Policy.Revision)
+	return broker.LastSelecting(c.Until(max(first, r.Last)), first, g, token.Name, func(doc *policy.Document) map[string]string {
+		return labelsUnder(c, doc.Revision, token)
+	})
+}
+
+// UpTo returns the grant for a caller who knows the last revision of its window. A host that only a later revision
+// selects then counts only if it has reported on the grant.
+func (g Grant) UpTo(revision uint64) Grant {
+	g.revisions.Last = revision
+	return g
+}
+
+// selects reports whether a revision of the grant's time selects a host.
+func (g Grant) selects(h Host) bool {
+	return slices.ContainsFunc(g.proofs, func(p proof) bool {
+		return g.revisions.LastSelecting(g.trust.Chain, p.grant, h.claim.token.body) != 0
+	})
+}
+
+// CheckHost returns nil if the hosts' own rule would let a host honour the grant under some revision since the request.
 func (g Grant) CheckHost(h Host) error {
-	if len(g.proofs) == 0 {
-		return errNoGrant
+	if h.Name() == "" {
+		return errNoHost
 	}
-	err := errNoHost
+	err := errNoGrant
+	token := h.claim.token.body
+	first := max(g.revisions.Requested, token.Policy.Revision)
 	for _, p := range g.proofs {
-		for i, l := range h.labels {
-			if l.revision < p.chain.Ref().Revision && i < len(h.labels)-1 {
-				continue
-			}
-			for _, reach := range g.reaches {
-				p.grant.Reach = reach
-				host := broker.Host{Name: h.Name(), Labels: l.labels, Admitted: h.claim.token.body.AdmittedAt()}
-				if err = CheckHost(p.grant, host); err == nil {
-					return nil
-				}
+		for revision := min(first, g.trust.newest()); revision <= g.trust.newest(); revision++ {
+			doc, _ := g.trust.Chain.At(revision)
+			p.grant.Reach = doc.Roles[p.grant.Role].Hosts
+			host := broker.Host{Name: h.Name(), Labels: labelsUnder(g.trust.Chain, revision, token), Admitted: token.AdmittedAt()}
+			if err = CheckHost(p.grant, host); err == nil {
+				return nil
 			}
 		}
 	}

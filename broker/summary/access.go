@@ -9,7 +9,6 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/event"
-	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
 
@@ -63,7 +62,7 @@ type Access struct {
 
 	Events []uint64 `json:"events"` // the indexes of all that it follows from
 
-	reach     policy.Selector
+	requested uint64         // the revision that the request names
 	firstUsed statement.Time // by the clocks of hosts; zero without a session
 	lastUsed  statement.Time // by the clocks of hosts, which may learn late of an end
 	lastStart statement.Time // the same for the start of a session or command
@@ -183,7 +182,7 @@ func (s *Accesses) Add(ev event.Event, row Event) {
 	}
 	if begins && s.q.HasThread(id) && s.q.hasRoleAndOneOf(row.Role, row.About()) {
 		s.byID[id] = &Access{ID: id, Person: row.Person, Custodians: row.Custodians, SignIn: row.SignIn, Role: row.Role,
-			Hosts: row.Hosts, Reason: row.Why, Ticket: row.Ticket, entered: entered}
+			Hosts: row.Hosts, Reason: row.Why, Ticket: row.Ticket, entered: entered, requested: row.requested}
 		s.all = append(s.all, s.byID[id])
 	} else if begins {
 		delete(s.byID, id) // a host that was installed anew numbers its entries from 1 again
@@ -201,7 +200,8 @@ func (s *Accesses) Add(ev event.Event, row Event) {
 	case *event.GrantOpened:
 		g := e.Grant
 		a.ID, a.Kind, a.Hosts, a.Labels, a.Accounts = string(g.ID), ByGrant, g.Hosts, g.Labels, g.Logins()
-		a.From, a.Until, a.Extends, a.reach = g.From, g.Until, g.Extends, g.Reach
+		a.From, a.Until = g.From, g.Until
+		a.Extends = g.Extends
 		a.recorded.expect(g)
 		for _, rule := range g.Sudo {
 			if !slices.Contains(a.SudoAs, rule.As) {
@@ -317,6 +317,7 @@ func (s *Accesses) isOnHost(f *Follower, a *Access) bool {
 	if s.q.Until != 0 {
 		last = min(last, s.q.Until-1)
 	}
-	return a.lastUsed != 0 && a.lastUsed < cmp.Or(s.q.Until, math.MaxInt64) ||
-		f.wasSelected(s.q.Host, first, last, policy.Selector{Labels: a.Labels}, a.reach)
+	wasUsed := a.lastUsed != 0 && a.lastUsed < cmp.Or(s.q.Until, math.MaxInt64)
+	selects := f.Selector(a, first, last)
+	return wasUsed || selects(s.q.Host)
 }

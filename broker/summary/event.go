@@ -47,10 +47,11 @@ type Event struct {
 	Passkey    string             `json:"passkey,omitzero"`     // its fingerprint, if a passkey of Actor signed
 	Drill      bool               `json:"-"`                    // of an alert: it is for an announced drill
 
-	asker  *policy.SignIn
-	report *statement.Report // nil unless a host reported
-	missed uint64            // reports before it
-	place  int
+	requested uint64 // the revision that the request names
+	asker     *policy.SignIn
+	report    *statement.Report // nil unless a host reported
+	missed    uint64            // reports before it
+	place     int
 }
 
 // Of returns the row of an event. WithRequest adds what only the request's own event has. That of a batch stands for
@@ -75,6 +76,7 @@ func Of(ev event.Event) Event {
 		r := Body[statement.Request](e.Proof)
 		row.Person, row.Role, row.Hosts, row.Duration, row.Ticket = r.Person, r.Role, r.Hosts, r.Duration, r.Ticket
 		row.Labels = r.Labels
+		row.requested = r.Policy.Revision
 		if row.Why = r.Reason; r.At != 0 {
 			row.What += " from " + r.At.String()
 		}
@@ -174,6 +176,7 @@ func (e Event) Scope() []string { return Scope(e.Hosts, e.Labels) }
 func (e Event) WithRequest(filed Event) Event {
 	e.Person, e.Role = cmp.Or(e.Person, filed.Person), cmp.Or(e.Role, filed.Role)
 	e.asker = cmp.Or(e.asker, filed.asker)
+	e.requested = filed.requested
 	if len(e.Custodians) == 0 {
 		e.Custodians = filed.Custodians
 	}

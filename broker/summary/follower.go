@@ -1,10 +1,11 @@
 package summary
 
 import (
-	"maps"
 	"slices"
 
+	"pim-ssh/broker"
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -16,7 +17,10 @@ type Follower struct {
 	chain   policy.Chain
 	doc     *policy.Document // adopted last; nil before the first such event
 	threads map[string]*thread
-	hosts   map[statement.HostName]*member
+	hosts   map[statement.HostName]*Enrolment // the latest
+
+	Machines map[statement.HostName]hostverify.Machines
+	Adopted  map[uint64]statement.Time // when each policy revision was adopted
 }
 
 // thread is what later events need to know of a request or an entry.
@@ -25,21 +29,10 @@ type thread struct {
 	scope GrantScope // names no host until the request is a grant
 }
 
-// member is the machines that had a host's name.
-type member struct {
-	Enrolment        // the latest
-	terms     []term // oldest first
-}
-
-// term is a time in which a host was enrolled with the same labels.
-type term struct {
-	from, until statement.Time // until is zero while it lasts
-	labels      map[string]string
-}
-
 // NewFollower returns a Follower that has read nothing. It takes the policies that events name from the chain.
 func NewFollower(chain policy.Chain) *Follower {
-	return &Follower{chain: chain, threads: map[string]*thread{}, hosts: map[statement.HostName]*member{}}
+	return &Follower{chain: chain, threads: map[string]*thread{}, hosts: map[statement.HostName]*Enrolment{},
+		Machines: map[statement.HostName]hostverify.Machines{}, Adopted: map[uint64]statement.Time{}}
 }
 
 // Row returns the row of the next event. It is not complete if the follower lacks an earlier event that it needs.
@@ -48,7 +41,7 @@ func (f *Follower) Row(e event.Event) (row Event, complete bool) {
 	row = Of(e).WithSignIn(SignInOf(e, f.policyFor))
 	if row.BeginsThread() {
 		first := Event{Person: row.Person, Custodians: row.Custodians, Role: row.Role, Hosts: row.Hosts, Labels: row.Labels,
-			asker: row.asker}
+			asker: row.asker, requested: row.requested}
 		f.threads[row.Thread()] = &thread{first, GrantScope{Filed: row.Index}}
 	}
 	t := f.threads[row.Thread()]
@@ -94,65 +87,57 @@ func (f *Follower) followHosts(ev event.Event) {
 		}
 		for name, m := range f.hosts {
 			m.Former = m.FormerAfter(name, before, f.doc, e.Index)
-			if m.isListed() && !maps.Equal(m.terms[len(m.terms)-1].labels, m.Under(name, f.doc).Labels) {
-				m.end(e.At + 1) // it had both sets of labels within that second
-				m.begin(name, e.At, f.doc)
-			}
 		}
+		f.Adopted[e.Revision] = e.At
 	case *event.HostEnrolled:
-		if f.hosts[e.Host] == nil {
-			f.hosts[e.Host] = &member{}
-		}
-		f.hosts[e.Host].Enrolment = EnrolmentOf(e)
-		f.hosts[e.Host].begin(e.Host, e.At, f.doc)
+		f.hosts[e.Host] = new(EnrolmentOf(e))
+		f.enrol(e.Host, e.Proof, e.At)
 	case *event.HostRenewed:
-		if m := f.hosts[e.Host]; m != nil && e.Returned {
-			m.begin(e.Host, e.At, f.doc)
-		}
+		f.enrol(e.Host, e.Proof, e.At)
 	case *event.HostRemoved:
-		f.hosts[e.Host].end(e.At)
+		f.Machines[e.Host].Remove(Body[statement.Removal](e.Proof).Identity, e.At)
 	case *event.HostDropped:
-		f.hosts[e.Host].end(e.At)
+		f.Machines[e.Host].Drop(e.Identity, e.At)
 	}
 }
 
-func (m *member) isListed() bool {
-	return m != nil && len(m.terms) > 0 && m.terms[len(m.terms)-1].until == 0
-}
-
-func (m *member) begin(name statement.HostName, at statement.Time, doc *policy.Document) {
-	m.end(at)
-	m.terms = append(m.terms, term{from: at, labels: m.Under(name, doc).Labels})
-}
-
-func (m *member) end(at statement.Time) {
-	if m.isListed() {
-		m.terms[len(m.terms)-1].until = at
-	}
+func (f *Follower) enrol(host statement.HostName, p statement.Proof, at statement.Time) {
+	enrolment := Body[statement.Enrolment](p)
+	f.Machines[host] = f.Machines[host].Enrol(enrolment.Identity, Body[statement.HostToken](enrolment.Token), at)
 }
 
 // Knows reports whether the follower has read an enrolment of the host.
 func (f *Follower) Knows(host statement.HostName) bool { return f.hosts[host] != nil }
 
-// Selected returns the hosts that were enrolled, and that all selectors selected, at some time from first to last.
-func (f *Follower) Selected(first, last statement.Time, by ...policy.Selector) []statement.HostName {
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(f.hosts)), func(host statement.HostName) bool {
-		return !f.wasSelected(host, first, last, by...)
-	})
+// RevisionAt returns the newest policy revision that had been adopted at a time.
+func (f *Follower) RevisionAt(at statement.Time) (newest uint64) {
+	for revision, adopted := range f.Adopted {
+		if adopted <= at {
+			newest = max(newest, revision)
+		}
+	}
+	return newest
 }
 
-// wasSelected reports whether all selectors selected a host at some time from first to last.
-func (f *Follower) wasSelected(host statement.HostName, first, last statement.Time, by ...policy.Selector) bool {
-	return f.Knows(host) && slices.ContainsFunc(f.hosts[host].terms, func(t term) bool {
-		return t.from <= last && (t.until == 0 || t.until > first) &&
-			!slices.ContainsFunc(by, func(s policy.Selector) bool { return !s.Selects(host, t.labels) })
-	})
+// Selector returns a function that reports whether a grant by label could be honoured under a host's name at some time
+// from first to last.
+func (f *Follower) Selector(a *Access, first, last statement.Time) func(statement.HostName) bool {
+	g := broker.Grant{Role: a.Role, Labels: a.Labels}
+	revisions := hostverify.Revisions{Requested: a.requested, Last: f.RevisionAt(last)}
+	return func(host statement.HostName) bool {
+		return slices.ContainsFunc(f.Machines[host], func(t hostverify.Term) bool {
+			return t.From <= last && t.Until > first && revisions.LastSelecting(f.chain, g, t.Token) != 0
+		})
+	}
 }
 
 // Fits reports whether the row that was read last fits all of a question but its period.
 func (f *Follower) Fits(q Question, row Event) bool {
-	onHost := q.Host == "" || slices.Contains(row.Hosts, q.Host) ||
-		len(row.Hosts) == 0 && f.wasSelected(q.Host, row.At, row.At, policy.Selector{Labels: row.Labels})
+	onHost := q.Host == "" || slices.Contains(row.Hosts, q.Host)
+	if !onHost && len(row.Hosts) == 0 {
+		selects := f.Selector(&Access{Role: row.Role, Labels: row.Labels, requested: row.requested}, row.At, row.At)
+		onHost = selects(q.Host)
+	}
 	isForeign := row.Request == "" && row.Entry == ""
 	return onHost && q.hasRoleAndOneOf(row.Role, row.People()) && (q.ID == "" || !isForeign && q.HasThread(row.Thread()))
 }

@@ -12,6 +12,7 @@ import (
 	"pim-ssh/broker/audit/verdict"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/hostverify"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 )
@@ -158,20 +159,20 @@ func (g *GrantReports) mustConfirm(endedAt statement.Time) []statement.HostName 
 		g.named = g.client.GrantedHosts(g.grant)
 	}
 	return slices.DeleteFunc(slices.Clone(g.named), func(name statement.HostName) bool {
-		return g.grant.HasOpenHosts() && (g.hosts[name].Enrolment.Created > endedAt || g.gotLabelsLater(name))
+		return g.grant.HasOpenHosts() && (g.hosts[name].Enrolment.Created > endedAt || g.wasSelectedLater(name))
 	})
 }
 
-// gotLabelsLater reports whether stewards gave a host the grant's labels only after the request. That may have been after
-// the end too, so only brokers can say whether the host has to confirm it.
-func (g *GrantReports) gotLabelsLater(name statement.HostName) bool {
+// wasSelectedLater reports whether only a revision after the request selects a host. That may have been after the end
+// too, so only brokers can say whether the host has to confirm it.
+func (g *GrantReports) wasSelectedLater(name statement.HostName) bool {
 	host, isEnrolled := g.hosts[name]
-	then, isKnown := g.client.Chain().At(g.request.Policy.Revision)
-	if !isEnrolled || !isKnown || host.Token.Pool != "" {
+	chain := g.client.Chain()
+	if !isEnrolled || chain.Place(g.request.Policy) != policy.Known {
 		return false
 	}
-	token := summary.Body[statement.HostToken](host.Enrolment.Token)
-	return !broker.Selects(g.grant, name, then.LabelsOf(name, "", token.Labels))
+	atRequest := hostverify.Revisions{Requested: g.request.Policy.Revision}
+	return atRequest.LastSelecting(chain, g.grant, summary.Body[statement.HostToken](host.Enrolment.Token)) == 0
 }
 
 // ReadEndedOn returns the hosts that have signed a report that the grant is over there, whether or not it ended early.

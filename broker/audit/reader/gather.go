@@ -10,7 +10,6 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/event"
-	"pim-ssh/broker/policy"
 	"pim-ssh/broker/recording/verify"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
@@ -26,7 +25,7 @@ type gatherer struct {
 
 func (s *Selection) newGatherer(ctx context.Context) (*gatherer, error) {
 	x := &gatherer{record: s, members: newMembership(s),
-		shared: verify.Input{Host: s.Host, Now: s.logs.config.clock(), AllHosts: true}}
+		shared: verify.Input{Host: s.Host, Now: s.logs.config.clock(), AllHosts: true, LastRevisions: map[string]uint64{}}}
 	if err := x.learnHosts(ctx); err != nil {
 		s.logs.config.Warn("cannot list the current hosts to confirm their keys: %s", err)
 	}
@@ -61,7 +60,6 @@ type gathering struct {
 // subject is one grant or session of a gathering.
 type subject struct {
 	*summary.Access
-	opened       broker.Grant                  // as brokers opened it; zero for a session
 	start, until statement.Time                // of its reports; with extensions
 	last         map[statement.HostName]uint64 // for each host to read, the index of its last report of this access
 	anchored     map[statement.RecordingID]bool
@@ -107,9 +105,6 @@ func (s *subject) addHost(host statement.HostName) {
 }
 
 func (s *subject) add(index uint64, e event.Event) {
-	if opened, is := e.(*event.GrantOpened); is {
-		s.opened = opened.Grant
-	}
 	r := claimedReport(e)
 	if r.Host == "" {
 		return
@@ -206,7 +201,7 @@ func (g *gathering) finish() (verify.Input, error) {
 }
 
 func (g *gathering) addSelected(s *subject) error {
-	if s.Kind != summary.ByGrant || len(s.Hosts) > 0 || s.opened.Admin != "" {
+	if len(s.Hosts) > 0 || len(s.Labels) == 0 {
 		return nil
 	}
 	if g.record.Host != "" {
@@ -219,8 +214,13 @@ func (g *gathering) addSelected(s *subject) error {
 	} else if err != nil {
 		return err
 	}
-	for _, host := range g.members.all.Selected(s.opened.Asked.Add(-verify.Slack), s.until, policy.Selector{Labels: s.Labels}, s.opened.Reach) {
-		s.addHost(host)
+	all := g.members.all
+	g.shared.LastRevisions[s.ID] = all.RevisionAt(s.until - 1)
+	selects := all.Selector(s.Access, 0, s.until-1) // also machines that had left: package hostverify verifies that they had
+	for host := range all.Machines {
+		if selects(host) {
+			s.addHost(host)
+		}
 	}
 	return nil
 }

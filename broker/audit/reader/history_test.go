@@ -79,11 +79,18 @@ func (h *signedHistory) moveToNow(head *statement.Head) {
 
 // open opens a grant for an hour; without hosts, by label.
 func (h *signedHistory) open(person statement.Person, hosts ...statement.HostName) broker.Grant {
+	return h.openAfter(broker.Grant{}, person, hosts...)
+}
+
+// openAfter is open for a grant that extends another, unless that is the zero Grant.
+func (h *signedHistory) openAfter(extended broker.Grant, person statement.Person, hosts ...statement.HostName) broker.Grant {
 	request := h.Deployment.Ask(person, "db-admin", "", hour, brokertest.Key(h.T), func(r *statement.Request) {
 		if h.moveToNow(&r.Head); len(hosts) == 0 {
 			r.Labels = map[string]string{"tier": "db"}
 		}
 		r.Hosts, r.Expires = hosts, h.Now+hour
+		r.Extends = string(extended.ID)
+		r.At = extended.Until
 	})
 	approval := h.Approve("bob", request, func(d *statement.Decision) { h.moveToNow(&d.Head) })
 	g := must(broker.Prove(h.Chain, broker.Dossier{Request: request, Decisions: []statement.Proof{approval}}))

@@ -8,7 +8,6 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/audit/verdict"
-	"pim-ssh/broker/event"
 	"pim-ssh/broker/hoststate"
 	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/statement"
@@ -49,7 +48,7 @@ func (s *Selection) tallyOf(m *machine) (hoststate.Tally, bool) {
 	if p == nil {
 		return hoststate.Tally{}, false
 	}
-	t, err := hoststate.OpenTally(*p, m.identity)
+	t, err := hoststate.OpenTally(*p, m.Identity)
 	if err != nil || t.At > s.now.Add(hostverify.Slack) {
 		return hoststate.Tally{}, false
 	}
@@ -62,8 +61,8 @@ func (s *Selection) checkTail(m *machine, end statement.Time) []verdict.Reason {
 		return nil
 	}
 	tally, hasTally := s.tallyOf(m)
-	from, isCounted := cmp.Or(m.last.At, m.enrolled.At), tally.Last <= m.last.Sequence
-	if m.last.At == 0 && m.enrolled.At < s.now.Add(-maxSilence) { // it may have reported before the events that were read
+	from, isCounted := cmp.Or(m.last.At, m.enrolled), tally.Last <= m.last.Sequence
+	if m.last.At == 0 && m.enrolled < s.now.Add(-maxSilence) { // it may have reported before the events that were read
 		from = 0
 	}
 	if isCounted {
@@ -78,16 +77,16 @@ func (s *Selection) checkTail(m *machine, end statement.Time) []verdict.Reason {
 		return []verdict.Reason{{State: verdict.Incomplete, Code: HostSilent, Host: m.name, From: from, Until: end, Next: next,
 			Text: fmt.Sprintf("%s %s, so its reports from %s may be missing", m.name, fmt.Sprintf(format, args...), when)}}
 	}
-	switch _, isDropped := m.left.(*event.HostDropped); {
-	case m.isInPool && m.last.IsPowerOff() && isCounted && !tally.Backlog:
+	switch {
+	case m.Token.Pool != "" && m.last.IsPowerOff() && isCounted && !tally.Backlog:
 		return nil
-	case isDropped:
+	case m.IsDropped:
 		next = "see the machine's own logs for that time; if it is gone, pim-ssh host remove " + string(m.name) + " excludes it from later periods"
-		return silent("was dropped from its pool at %s without having reported a power-off", m.left.Head().At)
-	case m.left != nil:
+		return silent("was dropped from its pool at %s without having reported a power-off", m.Until)
+	case m.Until != broker.Never:
 		next = "see the machine's own logs for that time"
-		return silent("was removed at %s", m.left.Head().At)
-	case max(m.heard, m.enrolled.At) < s.now.Add(-maxSilence):
+		return silent("was removed at %s", m.Until)
+	case max(m.heard, m.enrolled) < s.now.Add(-maxSilence):
 		return silent("has sent no report for two days")
 	case !isCounted:
 		return silent("has made %d reports, but the audit log ends with its report %d", tally.Last, m.last.Sequence)

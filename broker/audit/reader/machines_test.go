@@ -95,7 +95,7 @@ func TestAPoolHostLeavesAPeriodCompleteOnlyByPoweringOff(t *testing.T) {
 		}, silent},
 		"it was removed before the period": {func(h poolHistory, q *summary.Question) {
 			h.drop("app-1")
-			h.Add(&event.HostRemoved{Host: "app-1", Person: "dave", Proof: brokertest.Unsigned(statement.Removal{Identity: h.identityOf("app-1")})})
+			h.Add(&event.HostRemoved{Host: "app-1", Person: "dave", Proof: brokertest.Unsigned(statement.Removal{Name: "app-1", Identity: h.identityOf("app-1")})})
 			q.Since = h.Now + 1
 		}, ""},
 		"it returns": {func(h poolHistory, _ *summary.Question) {

@@ -11,7 +11,6 @@ type membership struct {
 	selection *Selection
 	events    map[statement.HostName][]event.Event // in order
 	all       *summary.Follower                    // nil until those of every host have been read
-	adopted   map[uint64]statement.Time            // when each policy revision was adopted; read with all
 }
 
 func newMembership(s *Selection) *membership {
@@ -20,15 +19,9 @@ func newMembership(s *Selection) *membership {
 
 // memberOf returns the host that joins, renews its enrolment or leaves in an event; "" for any other event.
 func memberOf(e event.Event) statement.HostName {
-	switch e := e.(type) {
-	case *event.HostEnrolled:
-		return e.Host
-	case *event.HostRenewed:
-		return e.Host
-	case *event.HostRemoved:
-		return e.Host
-	case *event.HostDropped:
-		return e.Host
+	switch e.(type) {
+	case *event.HostEnrolled, *event.HostRenewed, *event.HostRemoved, *event.HostDropped:
+		return summary.SubjectOf(e).Host
 	}
 	return ""
 }
@@ -73,20 +66,18 @@ func (m *membership) readAll() error {
 
 func (m *membership) readPlan(p plan) error {
 	events, all := map[statement.HostName][]event.Event{}, summary.NewFollower(m.selection.chain)
-	adopted := map[uint64]statement.Time{}
 	err := m.selection.read(p, func(e event.Event) error {
 		if host := memberOf(e); host != "" {
 			events[host] = append(events[host], e)
-		} else if revision, isPolicy := e.(*event.PolicyAdopted); isPolicy {
-			adopted[revision.Revision] = revision.At
-		} else {
+		} else if _, isPolicy := e.(*event.PolicyAdopted); !isPolicy {
 			return nil
 		}
 		all.Row(e)
 		return nil
 	})
 	if err == nil {
-		m.events, m.all, m.adopted = events, all, adopted
+		m.events = events
+		m.all = all
 	}
 	return err
 }

@@ -172,10 +172,9 @@ func (x *gatherer) checkMachines() (found []verdict.Reason, err error) {
 	var all []*machine
 	for _, host := range slices.Sorted(maps.Keys(x.members.events)) {
 		if s.Host == "" || host == s.Host {
-			all = append(all, machinesOf(host, x.members.events[host])...)
+			all = append(all, machinesIn(host, x.members.all.Machines[host], s.Since, end)...)
 		}
 	}
-	all = slices.DeleteFunc(all, func(m *machine) bool { return !m.wasThere(s.Since, end) })
 	if err := s.readReports(all, end, false); err != nil {
 		return nil, err
 	}
@@ -203,9 +202,8 @@ func (s *Selection) readReports(all []*machine, end statement.Time, isLast bool)
 	for len(all) > 0 {
 		p, n := pass{since: s.Since, end: end, from: s.Since, isLast: isLast}, 0
 		for ; n < len(all) && all[n].name == all[0].name; n++ {
-			if all[n].progress = (progress{}); all[n].left != nil {
-				p.from = min(p.from, all[n].left.Head().At)
-			}
+			all[n].progress = progress{}
+			p.from = min(p.from, all[n].Until)
 		}
 		// Three days include a readiness report of any host that has not been silent for two.
 		if p.from = max(earliest, min(p.from.Add(-maxSilence), s.now.Add(-maxSilence-statement.Day))); isLast {
@@ -225,6 +223,6 @@ func (p pass) scanOf(machines []*machine) *hostScan {
 				m.see(p, reported, signed)
 			}
 		}
-		return !slices.ContainsFunc(machines, func(m *machine) bool { return !m.isDoneAt(e) })
+		return !slices.ContainsFunc(machines, func(m *machine) bool { return !m.isClosed && m.Until >= e.Head().At })
 	}}
 }

@@ -37,7 +37,10 @@ func (s *Selection) Recordings(ctx context.Context) (*Recordings, error) {
 // learnAdoptions reads when the policy's revisions were adopted, which decides whether a deleted chunk had expired.
 func (x *gatherer) learnAdoptions() error {
 	err := x.members.readAll()
-	if x.shared.Adopted = x.members.adopted; errors.Is(err, ErrNeedsArchive) {
+	if err == nil {
+		x.shared.Adopted = x.members.all.Adopted
+	}
+	if errors.Is(err, ErrNeedsArchive) {
 		x.record.logs.incomplete(EventsNotChecked, "", "cannot tell since when the shorter retention of recordings applies: %v", err)
 		return nil
 	}

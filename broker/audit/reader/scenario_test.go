@@ -377,3 +377,15 @@ func (s *scenario) access(id string) *access {
 }
 
 func pick[T any](s *scenario, from ...T) T { return from[s.random.IntN(len(from))] }
+
+// newScriptedScenario returns a scenario with the host db1, whose events the test adds itself.
+func newScriptedScenario(t *testing.T) *scenario {
+	return &scenario{signedHistory: newSignedHistory(t, 1, 1), decided: decidedLog{state: fsm.NewState()}, accesses: []*access{{}}}
+}
+
+// auditorOf returns an auditor to whom all brokers serve the scenario's events.
+func auditorOf(t *testing.T, s *scenario) *auditor {
+	a := newAuditor(t, s)
+	a.serveFrom(s.newLie(), 0, 1, 2)
+	return a
+}

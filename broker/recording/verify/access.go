@@ -37,6 +37,9 @@ type Input struct {
 	AllHosts bool                  // Events has every host that labels may select, and the HostDropped of those that left
 	Adopted  Adoptions             // required if NeedsAdoptions
 	Now      statement.Time        // or the time at which the events and pieces were copied
+
+	// LastRevisions has, by ID, the last policy revision in the window of a grant by label. Without it, all revisions count.
+	LastRevisions map[string]uint64
 }
 
 // Listed is a store's claim that it has a recording. The session is what its first piece claims.
@@ -73,17 +76,17 @@ func Open(in Input) *Access { return NewLog(in).Open(in.ID, in.Listed) }
 
 // Open is the function Open for one of the log's grants or entries. listed may be nil.
 func (l *Log) Open(id string, listed []Listed) *Access {
-	a := &Access{ID: id, chain: l.trust.Chain, adopted: l.adopted, now: l.now}
+	a := &Access{ID: id, chain: l.trust.Chain, adopted: l.in.Adopted, now: l.in.Now}
 	var account hostverify.Account
-	only := l.only
+	only := l.in.Host
 	if session, host, isEntry := strings.Cut(id, "@"); isEntry {
 		a.entry, only = session, statement.HostName(host)
-		account = l.fleet.EntryAccount(only, session, l.now)
+		account = l.fleet.EntryAccount(only, session, l.in.Now)
 	} else if err := l.proveGrant(a); err != nil {
 		a.remark(Remark{}.saying(Unapproved, "the signed messages in the audit log do not prove %s: %v", id, err))
 		return a
 	} else {
-		account = l.fleet.Account(a.Proof, l.now, only)
+		account = l.fleet.Account(a.Proof, l.in.Now, only)
 	}
 	a.From, a.Until = account.Window()
 	a.hosts = hostsToJudge(account, listed, only)

@@ -15,9 +15,7 @@ import (
 type Log struct {
 	trust      hostverify.Trust
 	fleet      *hostverify.Fleet
-	only       statement.HostName
-	now        statement.Time
-	adopted    Adoptions
+	in         Input
 	dossiers   map[broker.GrantID]broker.Dossier
 	opened     map[broker.GrantID]*event.GrantOpened
 	extensions map[broker.GrantID][]broker.GrantID // as requests claim
@@ -32,7 +30,7 @@ type forgery struct {
 
 // NewLog verifies the events of an input. It does not use ID and Listed.
 func NewLog(in Input) *Log {
-	l := &Log{trust: hostverify.Trust{Chain: in.Chain}, only: in.Host, now: in.Now, adopted: in.Adopted,
+	l := &Log{trust: hostverify.Trust{Chain: in.Chain}, in: in,
 		dossiers: map[broker.GrantID]broker.Dossier{}, opened: map[broker.GrantID]*event.GrantOpened{},
 		extensions: map[broker.GrantID][]broker.GrantID{}}
 	removals := slices.Clone(in.Removals)
@@ -159,6 +157,9 @@ func (l *Log) proveGrant(a *Access) error {
 			a.remark(Remark{}.saying(Unapproved, "the signed messages in the audit log do not prove the extension %s: %v",
 				waiting[0], err))
 		}
+	}
+	if last, isKnown := l.in.LastRevisions[a.ID]; isKnown {
+		proof = proof.UpTo(last)
 	}
 	g := proof.Body()
 	a.Grant, a.Proof, a.Who = &g, proof, string(g.Person)

@@ -112,6 +112,9 @@ func (x *index) find(l summary.Lookup, size uint64) bits {
 			continue
 		}
 		first, end = min(first, t.First), max(end, t.Events.Last/2)
+		if t.ByLabel && l.Host != "" { // a revision after the grant's last event may select the host
+			end = size
+		}
 		for flagged := range t.Events.all {
 			if flagged%2 == 0 || ofHost == nil || ofHost.has(flagged/2) {
 				found.add(flagged / 2)

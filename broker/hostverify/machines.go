@@ -1,0 +1,72 @@
+package hostverify
+
+import (
+	"cmp"
+	"slices"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/statement"
+)
+
+// Machines says which machines had one host name, and when, the oldest first. It verifies nothing. A Fleet gives it
+// verified enrolments with their signed times, and a search of the audit log gives it what the events say.
+type Machines []Term
+
+// Term is a time for which one machine had a host's name without interruption.
+type Term struct {
+	Identity    statement.Key
+	Token       statement.HostToken
+	From, Until statement.Time // Until is broker.Never while the term lasts
+	IsDropped   bool           // it ended because brokers dropped the machine from its pool
+	Removed     statement.Time // zero unless an operator removed the machine, which may be after Until
+}
+
+// Enrol gives the name to a machine, unless it has the name already. Use the result, as with append.
+func (all Machines) Enrol(identity statement.Key, token statement.HostToken, at statement.Time) Machines {
+	current := all.current()
+	if current.Until == broker.Never && current.Identity == identity {
+		return all
+	}
+	current.Until = min(current.Until, at)
+	token.SignIn = statement.SignIn{} // it is large, and a pool can have had very many machines
+	return append(all, Term{Identity: identity, Token: token, From: at, Until: broker.Never})
+}
+
+// Drop notes that brokers dropped a machine from its pool. Nobody signs that, so it is ignored for any other machine.
+func (all Machines) Drop(identity statement.Key, at statement.Time) {
+	current := all.current()
+	if current.Until == broker.Never && current.Identity == identity && current.Token.Pool != "" {
+		current.Until = at
+		current.IsDropped = true
+	}
+}
+
+// Remove notes an operator's removal of a machine.
+func (all Machines) Remove(identity statement.Key, at statement.Time) {
+	for i, t := range all {
+		if t.Identity == identity {
+			all[i].Until = min(t.Until, at)
+			all[i].Removed = cmp.Or(t.Removed, at)
+		}
+	}
+}
+
+// current returns the newest term, or a zero one.
+func (all Machines) current() *Term {
+	if len(all) == 0 {
+		return &Term{}
+	}
+	return &all[len(all)-1]
+}
+
+// Of returns the terms of one machine.
+func (all Machines) Of(identity statement.Key) Machines {
+	return slices.DeleteFunc(slices.Clone(all), func(t Term) bool { return t.Identity != identity })
+}
+
+// wasPresent reports whether a machine had enrolled by until, and was not dropped for the whole time since from.
+func (all Machines) wasPresent(identity statement.Key, from, until statement.Time) bool {
+	return slices.ContainsFunc(all.Of(identity), func(t Term) bool {
+		return t.From <= until && (!t.IsDropped || t.Until >= from)
+	})
+}
