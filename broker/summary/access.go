@@ -209,17 +209,32 @@ func (s *Accesses) Add(ev event.Event, row Event) {
 			}
 		}
 	case *event.GrantReturned:
-		a.State, a.EndedAt, a.EndedBy, a.EndedWhy = string(broker.PhaseReturned), row.At, e.Person, row.Why
+		a.end(broker.PhaseReturned, row)
 	case *event.GrantRevoked:
-		a.State, a.EndedAt, a.EndedBy, a.EndedWhy = string(broker.PhaseRevoked), row.At, e.Person, row.Why
+		a.end(broker.PhaseRevoked, row)
 	case *event.GrantLapsed:
-		a.State, a.EndedAt = string(broker.PhaseLapsed), a.Until
+		a.end(broker.PhaseLapsed, row)
 	case *event.GrantReviewed, *event.EntryReviewed:
 		a.ReviewedBy, a.Review = statement.Person(row.Actor), row.Why
 	case *event.HostReported:
 		for _, r := range row.report.Each() {
 			a.addReport(row, r)
 		}
+	}
+}
+
+// end notes the first end of a grant. Users can also end one that is over, to end the grants that are connected to it.
+func (a *Access) end(how broker.Phase, row Event) {
+	switch {
+	case a.EndedAt != 0:
+	case how == broker.PhaseLapsed || row.At >= a.Until:
+		a.State = string(broker.PhaseLapsed)
+		a.EndedAt = a.Until
+	default:
+		a.State = string(how)
+		a.EndedAt = row.At
+		a.EndedBy = statement.Person(row.Actor)
+		a.EndedWhy = row.Why
 	}
 }
 

@@ -16,8 +16,10 @@ import (
 // extend one belongs to it, granted or not, and so does a report about a session that it allowed.
 func (f *Folder) checkBelonging() {
 	ids := map[string]bool{}
+	var causes []uint64
 	for _, listed := range f.contents.Accesses {
 		ids[listed.ID] = true
+		causes = append(causes, listed.Causes...)
 	}
 	for _, index := range slices.Sorted(maps.Keys(f.events)) {
 		e := f.events[index]
@@ -32,7 +34,9 @@ func (f *Folder) checkBelonging() {
 				continue
 			}
 		}
-		if id := accessOf(e); id == "" || !ids[id] {
+		id := accessOf(e)
+		isListed := id != "" && ids[id]
+		if !isListed && !slices.Contains(causes, index) {
 			f.files.fault(eventName(index)+".json", "it does not belong to any grant or break-glass session in this folder")
 		}
 	}
@@ -60,7 +64,7 @@ func accessOf(e event.Event) string {
 			return r.Grant
 		}
 		return summary.EntryID(r.Session, e.Host)
-	case *event.RequestDenied, *event.RequestWithdrawn, *event.RequestExpired: // there was no grant
+	case *event.RequestExpired: // there was no grant
 		return ""
 	}
 	subject := summary.SubjectOf(e)

@@ -39,14 +39,14 @@ func TestAFolderSaysWhatHoldsAndWhatDoesNot(t *testing.T) {
 		want   string
 	}{
 		"a recorded login": {func(*story) {}, true, `(?s)That it is complete.*all brokers collude.*alice requested db-admin on db1.*` +
-			`bob approved.*Revision 2 of the policy proves.*s-1 began, through sshd as postgres.*alice ended it early.*chunks in this folder: 3`},
+			`bob approved.*Revision 2 of the policy proves.*s-1 began, through sshd as postgres.*alice returned it.*chunks in this folder: 3`},
 		"the holder was removed since": {func(s *story) {
 			s.revise(func(doc *policy.Document) {
 				delete(doc.People, "alice")
 				delete(doc.Roles, "root")
 				doc.Groups["engineers"] = []statement.Person{"erin"}
 			})
-		}, true, `(?s)Revision 2 of the policy proves.*newest revision in this folder, 3, would no longer grant it.*alice ended it early`},
+		}, true, `(?s)Revision 2 of the policy proves.*newest revision in this folder, 3, would no longer grant it.*alice returned it`},
 		"the broker was removed since": {func(s *story) {
 			s.revise(func(doc *policy.Document) { delete(doc.Brokers, "b1") })
 		}, true, `That broker b1 signed its checkpoint while its key was valid`},
@@ -72,7 +72,7 @@ func TestAFolderSaysWhatHoldsAndWhatDoesNot(t *testing.T) {
 		"brokers record a return that mallory signed": {func(s *story) {
 			s.Events[atReturn].(*event.GrantReturned).Proof = s.Sign(statement.End{Head: s.Head(statement.KindEnd, "alice"),
 				Grant: string(s.grant.ID), How: statement.Return}, "mallory")
-		}, false, `forged: the signed message in event 12`},
+		}, false, `forged: event 12 failed verification`},
 		"the stewards signed two policies": {func(s *story) { s.config.Disputed = true }, false, `unconfirmed: the policy history is forked`},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -21,10 +21,11 @@ import (
 const Kind statement.Kind = "evidence"
 
 // The versions of the folder. Release 0.3.0 asks for an upgrade if it meets a later format, but calls a folder damaged
-// if it cannot read a file. So a folder has the first format only if that release can read all of it.
+// if it cannot read a file. So a folder has the lowest format that can hold all of it.
 const (
-	firstFormat = 1
-	format      = 2
+	firstFormat  = 1
+	secondFormat = 2
+	causesFormat = 3 // a revocation in a user's name comes with the message that caused it
 
 	firstFormatPolicy = 5 // the newest policy version that 0.3.0 reads
 )
@@ -98,6 +99,7 @@ type contents struct {
 type listedAccess struct {
 	ID         string            `json:"id"`
 	Events     []uint64          `json:"events"`             // rising
+	Causes     []uint64          `json:"causes,omitempty"`   // see eventcheck.Access
 	Removals   []int             `json:"removals,omitempty"` // of its hosts; an operator signed each, so it needs no event
 	Recordings []listedRecording `json:"recordings"`
 	Holes      []verify.Remark   `json:"holes,omitempty"`    // in hosts' reports, where the folder has not all of them

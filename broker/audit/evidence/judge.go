@@ -1,14 +1,15 @@
 package evidence
 
 import (
+	"errors"
 	"fmt"
 	"io/fs"
 	"slices"
 	"strings"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/audit/eventcheck"
 	"pim-ssh/broker/event"
-	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/idtoken/claims"
 	"pim-ssh/broker/policy"
@@ -82,13 +83,20 @@ func (f *Folder) judge(listed listedAccess) *Access {
 	for _, r := range a.Reports() {
 		a.tellReport(r)
 	}
-	told := len(a.holds)
-	for _, e := range own {
-		f.tellEnd(a, e, own)
-		if last := len(a.holds) - 1; last > told && slices.Contains(a.holds[told:last], a.holds[last]) { // brokers logged it twice
-			a.holds = a.holds[:last]
-		}
+	checked := eventcheck.Access{Grant: a.Grant, Own: own, LacksCauses: f.manifest.Format < causesFormat}
+	for _, index := range listed.Causes {
+		checked.Causes = append(checked.Causes, f.events[index])
 	}
+	checked.Check(hostverify.Trust{Chain: f.chain}, func(e event.Event, wrong error) {
+		switch {
+		case wrong == nil:
+			f.tellEnd(a, e)
+		case errors.Is(wrong, eventcheck.ErrOtherEntry):
+			a.remark(verify.Unconfirmed, "event %d does not prove that %s was reviewed: %v", e.Head().Index, a.ID, wrong)
+		default:
+			a.remark(verify.Forged, "event %d failed verification: %v", e.Head().Index, wrong)
+		}
+	})
 	return a
 }
 
@@ -188,90 +196,43 @@ func (f *Folder) doubtSignIn(then policy.Chain, head statement.Head) {
 	}
 }
 
-// tellEnd tells of ends and reviews, and whose word each is.
-func (f *Folder) tellEnd(a *Access, e event.Event, own []event.Event) {
-	p, isSigned := event.ProofOf(e)
+// tellEnd describes an end, a review or an added key that has passed its check.
+func (f *Folder) tellEnd(a *Access, e event.Event) {
 	switch e := e.(type) {
 	case *event.GrantLapsed:
 		a.say("It expired at the end of its window (reported by the brokers, unverified).")
-		return
 	case *event.GrantAlerted:
 		a.say("The alert %s was raised for it at %s (reported by the brokers, unverified).", e.Rule, e.At)
-		return
 	case *event.GrantRevoked:
-		if !isSigned {
+		if e.Proof == nil {
 			a.say("The brokers report (unverified) that it was revoked at %s%s", e.At, because(summary.Reason(e)))
-			return
+		} else {
+			f.tellSigned(a, e, "signed its revocation")
 		}
-	case *event.GrantReturned, *event.GrantReviewed, *event.EntryReviewed, *event.CertificateIssued:
-	default:
-		return
-	}
-	if !isSigned {
-		return
-	}
-	if err := f.tellSigned(a, p, own); err != nil {
-		a.remark(verify.Forged, "the signed message in event %d is forged: %v", e.Head().Index, err)
+	case *event.GrantReturned:
+		f.tellSigned(a, e, "returned it with a signed message")
+	case *event.GrantReviewed:
+		f.tellSigned(a, e, "signed a review")
+	case *event.EntryReviewed:
+		did := "signed a review"
+		if span := summary.Body[statement.Review](e.Proof).Span; span != nil {
+			did = fmt.Sprintf("signed one review for all break-glass and console sessions in the events %d to %d", span.First, span.Last)
+		}
+		f.tellSigned(a, e, did)
+	case *event.CertificateIssued:
+		if e.Proof != nil {
+			f.tellSigned(a, e, "added the key "+e.Key.Fingerprint())
+		}
 	}
 }
 
-func (f *Folder) tellSigned(a *Access, p statement.Proof, own []event.Event) error {
-	o, err := statement.Open(p)
-	if err != nil {
-		return err
-	}
-	then, _, err := identify(f.chain, o)
-	if err != nil {
-		return err
-	}
+func (f *Folder) tellSigned(a *Access, e event.Event, did string) {
+	p, _ := event.ProofOf(e)
+	o, _ := statement.Open(p) // package eventcheck has verified the message and its signer
+	then, _ := identify(f.chain, o)
 	head := o.Body.Header()
 	f.doubtSignIn(then, head)
-	isOwn := func(hash statement.Hash) bool {
-		return slices.ContainsFunc(own, func(e event.Event) bool {
-			p, has := event.ProofOf(e)
-			return has && p.Hash() == hash
-		})
-	}
-	end, _ := o.Body.(statement.End)
-	review, isReview := o.Body.(statement.Review)
-	certificate, _ := o.Body.(statement.Certificate)
-	if isReview || end.How == statement.Revoke {
-		if _, err := hostverify.VerifyPersonAnyKind(hostverify.Trust{Chain: f.chain}, p, a.whoMayJudge(isReview)); err != nil {
-			return err
-		}
-	}
-	switch isHolder := string(head.Person) == a.Who; {
-	case end.Grant == a.ID && end.How == statement.Return && isHolder:
-		a.say("%s ended it early with a signed message at %s%s", head.Person, head.Created, because(end.Reason))
-	case end.Grant == a.ID && end.How == statement.Revoke:
-		a.say("%s signed its revocation at %s%s", head.Person, head.Created, because(end.Reason))
-	case isReview && (review.Grant == a.ID || isOwn(review.Entry)):
-		a.say("%s signed a review at %s%s", head.Person, head.Created, because(review.Reason))
-	case review.Span != nil && slices.ContainsFunc(own, func(e event.Event) bool {
-		row := summary.Of(e)
-		return row.Entry != "" && row.BeginsThread() && review.Span.Has(row.Index)
-	}):
-		a.say("%s signed one review for all break-glass and console sessions in the events %d to %d at %s%s", head.Person, review.Span.First,
-			review.Span.Last, head.Created, because(review.Reason))
-	case certificate.Grant == a.ID && isHolder:
-		a.say("%s added the key %s at %s.", head.Person, certificate.Key.Fingerprint(), head.Created)
-	default:
-		return fmt.Errorf("this %s by %s does not belong to %s", head.Kind, head.Person, a.ID)
-	}
-	return nil
-}
-
-// whoMayJudge returns the rule for who may review the grant or entry, or else revoke it.
-func (a *Access) whoMayJudge(isReview bool) hostverify.Permission {
-	return func(doc *policy.Document, by statement.Person, _ *policy.SignIn) bool {
-		switch doc = doc.AssumingWindows(by); {
-		case a.Grant == nil:
-			return fsm.MayReviewEntry(doc, fsm.Entry{Custodians: strings.Split(a.Who, ", ")}, by)
-		case isReview:
-			return fsm.MayReview(doc, broker.Review{Person: a.Grant.Person, Role: a.Grant.Role}, by)
-		}
-		return broker.MayRevoke(doc, by, a.Grant.Role)
-	}
+	a.say("%s %s at %s%s", head.Person, did, head.Created, because(summary.Of(e).Why))
 }
 
 // tellReport tells what a host signed.

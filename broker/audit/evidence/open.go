@@ -92,8 +92,8 @@ func (f *Folder) readManifest(deployment statement.Hash) bool {
 	}
 	if f.signers, err = statement.OpenPayload(Kind, statement.Proof{Payload: payload, Signatures: [][]byte{signature}}); err != nil {
 		f.files.fault(fileManifest, "it or %s was altered: %v", fileSignature, err)
-	} else if json.Unmarshal(payload, &version) == nil && version.Format > format {
-		f.files.fault(fileManifest, "it has format %d, but this program reads format %d: upgrade pim-ssh", version.Format, format)
+	} else if json.Unmarshal(payload, &version) == nil && version.Format > causesFormat {
+		f.files.fault(fileManifest, "it has format %d, but this program reads format %d: upgrade pim-ssh", version.Format, causesFormat)
 	} else if err = statement.DecodeStrict(payload, &f.manifest); err != nil || f.manifest.Format < firstFormat || f.manifest.Kind != Kind {
 		f.files.fault(fileManifest, "it is not an evidence manifest")
 	} else if f.manifest.Deployment != deployment { // its own id is not shown, lest somebody type that
@@ -269,6 +269,9 @@ func (f *Folder) readEvents() {
 			}
 			f.readEvent(index)
 		}
+		for _, index := range listed.Causes {
+			f.readEvent(index)
+		}
 		for _, n := range listed.Removals {
 			if _, has := f.removals[n]; !has && len(f.files.faults) < maxFaults {
 				f.removals[n], _ = f.readProof(removalName(n))
@@ -326,11 +329,11 @@ func (f *Folder) checkPlace(e event.Event) {
 
 // checkWriter refuses a manifest that no auditor of the newest revision signed.
 func (f *Folder) checkWriter() {
-	then, signIn, err := identify(f.chain, signedBy(f.manifest.Head, f.signers))
+	then, err := identify(f.chain, signedBy(f.manifest.Head, f.signers))
 	switch {
 	case err != nil:
 		f.files.fault(fileSignature, "the folder is not signed by an auditor: %v", err)
-	case !then.Current().As(signIn).MayBe(statement.Auditor, f.manifest.Person):
+	case !then.Current().MayBe(statement.Auditor, f.manifest.Person):
 		f.files.fault(fileSignature, "%s signed the folder, but is not an auditor", f.manifest.Person)
 	default:
 		f.doubtSignIn(then, f.manifest.Head)

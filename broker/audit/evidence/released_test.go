@@ -1,8 +1,12 @@
 package evidence
 
 import (
+	"strings"
 	"testing"
 	"testing/fstest"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/event"
 )
 
 // Each release may word the README differently, so a verifier must never compare it with its own.
@@ -13,5 +17,21 @@ func TestAFolderWithAnEarlierReleasesReadmeVerifies(t *testing.T) {
 	s.signAgain(files, "frank", s.Chain.Ref())
 	if f, err := Open(files, s.Chain.Deployment()); err != nil || !f.Verdict().Sound {
 		t.Errorf("the folder does not verify: %v", err)
+	}
+}
+
+// Up to 0.4.0, a folder lacked the block or restore that had revoked a grant.
+func TestOnlyAFolderOfAnEarlierFormatMayLackTheCauseOfARevocation(t *testing.T) {
+	s := newStory(t)
+	s.Events[atReturn] = &event.GrantRevoked{Header: s.Events[atReturn].Head(), Grant: s.grant.ID, Person: "dave",
+		Why: broker.Reason{Text: "blocked"}}
+	if dir, v := s.write(); v.Sound || formatOf(dir) != causesFormat {
+		t.Errorf("a new folder has format %d:\n%s", formatOf(dir), textOf(v))
+	}
+	files := s.folder()
+	s.signAgain(files, "frank", s.Chain.Ref()) // in the second format
+	v := must(Open(files, s.Chain.Deployment())).Verdict()
+	if !v.Sound || !strings.Contains(textOf(v), "(unverified) that it was revoked") {
+		t.Errorf("an earlier folder:\n%s", textOf(v))
 	}
 }

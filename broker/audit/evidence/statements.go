@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"pim-ssh/broker"
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -86,7 +86,7 @@ func (l *looseFiles) addRemoval(n int, p statement.Proof) {
 }
 
 func (l *looseFiles) addSigner(o statement.Opened) {
-	if _, _, err := identify(l.chain, o); err == nil {
+	if _, err := identify(l.chain, o); err == nil {
 		l.allow(string(o.Body.Header().Person), o.Signers[0].Key)
 	}
 }
@@ -99,23 +99,9 @@ func (l *looseFiles) close(manifest statement.Head) {
 	l.put(fileSigners, []byte(strings.Join(slices.Sorted(maps.Keys(l.signers)), "")))
 }
 
-// identify checks that the person in a statement's head signed it. It returns the first revision that says so, from the
-// one that the statement names.
-func identify(c policy.Chain, o statement.Opened) (then policy.Chain, s *policy.SignIn, first error) {
-	head := o.Body.Header()
-	if err := broker.CheckHead(c, head); err != nil {
-		return then, nil, err
-	}
-	for revision := head.Policy.Revision; revision <= c.Ref().Revision; revision++ {
-		s, err := broker.Identify(c.Until(revision), o)
-		if err == nil {
-			return c.Until(revision), s, nil
-		}
-		if first == nil {
-			first = err
-		}
-	}
-	return then, nil, first
+// identify checks that the user whom a message names signed it. It returns the policy as it applied to them.
+func identify(c policy.Chain, o statement.Opened) (policy.Chain, error) {
+	return hostverify.Trust{Chain: c}.VerifyPerson(o, nil)
 }
 
 // signedBy lets what judges statements judge the manifest's head and signer.

@@ -20,6 +20,7 @@ import (
 
 	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/audit"
+	"pim-ssh/broker/audit/eventcheck"
 	"pim-ssh/broker/audit/verdict"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/hostverify"
@@ -48,6 +49,7 @@ type Config struct {
 // Gathered is a grant or an entry as the record and the brokers have it.
 type Gathered struct {
 	Own    []event.Event // its request, decisions, end, review, and the reports about it
+	Causes []event.Event // see eventcheck.Access
 	Input  verify.Input
 	Stores func(*verify.Recording) []verify.Store
 }
@@ -151,6 +153,10 @@ func (w *Writer) Add(g Gathered) (ofStores []verify.Remark, err error) {
 			hosts[e.Host] = true
 		}
 	}
+	for _, e := range g.Causes {
+		w.putEvent(e)
+		listed.Causes = append(listed.Causes, e.Head().Index)
+	}
 	for _, p := range g.Input.Removals {
 		if removal, err := hostverify.VerifyRemoval(w.config.Chain, p); err == nil && hosts[removal.Body().Name] {
 			listed.Removals = append(listed.Removals, w.putRemoval(p))
@@ -211,11 +217,14 @@ func (w *Writer) putEvent(e event.Event) {
 	w.loose.add(e)
 	w.newest = max(w.newest, index)
 	w.needLaterFormat(isOfLaterFormat(e))
+	if eventcheck.NeedsCause(e) {
+		w.format = causesFormat
+	}
 }
 
 func (w *Writer) needLaterFormat(isNeeded bool) {
 	if isNeeded {
-		w.format = format
+		w.format = max(w.format, secondFormat)
 	}
 }
 

@@ -358,7 +358,7 @@ func saySentence(r *reading, id, sentence string) {
 		r.say(id, activity, statement.HostName(subject), sentence)
 	case has(" signed a review "):
 		r.say(id, review, "", sentence)
-	case has(" signed its revocation "), has(" ended it early "):
+	case has(" signed its revocation "), has(" returned it "):
 		r.say(id, ending, "", sentence)
 	case has("The role allowed"), has("of the policy proves"):
 		r.say(id, accounts, "", sentence)

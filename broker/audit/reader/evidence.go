@@ -90,16 +90,12 @@ func (x *export) add(ctx context.Context, a *summary.Access) error {
 	if err := x.addGrant(ctx, a.Extends); err != nil {
 		return err
 	}
-	g := evidence.Gathered{Stores: func(rec *verify.Recording) []verify.Store { return x.source.Stores(ctx, rec) }}
-	for _, index := range a.Events {
-		e, err := x.record.event(index)
-		if err != nil {
-			return err
-		}
-		g.Own = append(g.Own, e)
+	read, in, err := x.source.input(ctx, a)
+	if err != nil {
+		return err
 	}
-	var err error
-	if g.Input, err = x.source.input(ctx, a); err != nil {
+	g := evidence.Gathered{Input: in, Stores: func(rec *verify.Recording) []verify.Store { return x.source.Stores(ctx, rec) }}
+	if g.Own, g.Causes, err = read.eventsOf(a); err != nil {
 		return err
 	}
 	if !g.Input.AllHosts { // the folder would not show that hosts are left out

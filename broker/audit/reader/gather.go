@@ -20,11 +20,12 @@ import (
 type gatherer struct {
 	record  *Selection
 	members *membership
-	shared  verify.Input // what all grants have in common
+	shared  verify.Input           // what all grants have in common
+	causes  map[uint64]event.Event // see findCause
 }
 
 func (s *Selection) newGatherer(ctx context.Context) (*gatherer, error) {
-	x := &gatherer{record: s, members: newMembership(s),
+	x := &gatherer{record: s, members: newMembership(s), causes: map[uint64]event.Event{},
 		shared: verify.Input{Host: s.Host, Now: s.logs.config.clock(), AllHosts: true, LastRevisions: map[string]uint64{}}}
 	if err := x.learnHosts(ctx); err != nil {
 		s.logs.config.Warn("cannot list the current hosts to confirm their keys: %s", err)

@@ -8,7 +8,6 @@ import (
 	"slices"
 
 	"pim-ssh/broker/audit/verdict"
-	"pim-ssh/broker/event"
 	"pim-ssh/broker/recording/verify"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
@@ -103,10 +102,9 @@ func (x *gatherer) judge(accesses []*summary.Access) (map[*summary.Access]verdic
 			return verdicts, err
 		}
 		log := verify.NewLog(in)
-		rows := rowChecker{g, log.Trust(), map[uint64]event.Event{}}
 		for _, a := range group {
 			proven := log.Open(a.ID, nil)
-			wrong, err := rows.check(a, proven)
+			wrong, err := g.checkRow(log.Trust(), a, proven)
 			if err != nil {
 				return verdicts, err
 			}

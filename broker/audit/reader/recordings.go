@@ -48,10 +48,10 @@ func (x *gatherer) learnAdoptions() error {
 }
 
 // input gathers what is needed to verify a grant or entry. Stores then works for its recordings.
-func (s *Recordings) input(ctx context.Context, a *summary.Access) (verify.Input, error) {
+func (s *Recordings) input(ctx context.Context, a *summary.Access) (*gathering, verify.Input, error) {
 	g, err := s.begin([]*summary.Access{a}, a.From)
 	if err != nil {
-		return verify.Input{}, err
+		return nil, verify.Input{}, err
 	}
 	listed := s.list(ctx, g.subjects[0])
 	for _, l := range listed {
@@ -59,7 +59,7 @@ func (s *Recordings) input(ctx context.Context, a *summary.Access) (verify.Input
 	}
 	in, err := g.finish()
 	in.ID, in.Listed = a.ID, listed
-	return in, cmp.Or(err, ctx.Err())
+	return g, in, cmp.Or(err, ctx.Err())
 }
 
 // Each verifies the accesses, and then the grants that only a broker's list of recordings names. While take runs, Stores
@@ -88,7 +88,7 @@ func (s *Recordings) each(ctx context.Context, accesses []*summary.Access, take 
 		isAsked[a.ID] = true
 	}
 	open := func(a *summary.Access) error {
-		in, err := s.input(ctx, a)
+		_, in, err := s.input(ctx, a)
 		if err != nil {
 			return err
 		}

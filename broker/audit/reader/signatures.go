@@ -3,6 +3,7 @@ package reader
 import (
 	"strings"
 
+	"pim-ssh/broker/audit/eventcheck"
 	"pim-ssh/broker/audit/verifylog"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
@@ -40,8 +41,7 @@ func signatures(e verifylog.Event, failed uint64) (text string, holds bool) {
 }
 
 func openSigners(proof statement.Proof, e event.Event) ([]statement.Signer, error) {
-	switch e.(type) {
-	case *event.PolicyAdopted, *event.PolicyAnnounced, *event.PolicyForked, *event.RevisionProposed, *event.RevisionSigned:
+	if eventcheck.HasPolicy(e) {
 		return statement.OpenPayload(statement.KindPolicy, proof)
 	}
 	o, err := statement.Open(proof)

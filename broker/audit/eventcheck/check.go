@@ -1,0 +1,181 @@
+package eventcheck
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/hostverify"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+)
+
+var (
+	errNotAsSigned = errors.New("it contradicts its signed message")
+	errOutOfPlace  = errors.New("it repeats an earlier event, or is out of order")
+)
+
+// Subject is the request, grant or break-glass session that an event is about. It decides who may sign the event.
+type Subject struct {
+	Holder     fsm.Signer
+	Role       statement.RoleName // empty if the request was not read
+	Custodians []statement.Person
+}
+
+// Checker checks events in the order of the audit log.
+type Checker struct {
+	trust    hostverify.Trust
+	seen     map[any]bool                            // what can happen only once, and has
+	reports  map[statement.HostName]statement.Report // the last under each name
+	previous event.Event
+}
+
+// New returns a Checker that has seen no event.
+func New(trust hostverify.Trust) *Checker {
+	return &Checker{trust: trust, seen: map[any]bool{}, reports: map[statement.HostName]statement.Report{}}
+}
+
+// Check checks the next event. It accepts an event without a signed message, except for a denial.
+func (c *Checker) Check(ev event.Event, about Subject) error {
+	decided, _ := c.previous.(*event.DecisionFiled)
+	c.previous = ev
+	var session statement.Hash // one message can review many sessions
+	switch e := ev.(type) {
+	case *event.HostReported:
+		return c.checkReport(e)
+	case *event.RequestDenied:
+		return asSigned(decided != nil && decided.Verdict == statement.Deny && summary.SubjectOf(decided) == summary.SubjectOf(e))
+	case *event.EntryReviewed:
+		session = e.Report
+	case *event.StatementRefused, *event.HostEnrolled, *event.HostRenewed:
+		return nil
+	}
+	p, isSigned := event.ProofOf(ev)
+	if !isSigned || HasPolicy(ev) {
+		return nil
+	}
+	body, err := c.open(p, about.allows)
+	if err != nil {
+		return err
+	}
+	return cmp.Or(asSigned(matches(ev, body)), c.checkOnce([2]statement.Hash{p.Hash(), session}))
+}
+
+// HasPolicy reports whether an event's proof is a policy revision instead of a message.
+func HasPolicy(e event.Event) bool {
+	switch e.(type) {
+	case *event.PolicyAdopted, *event.PolicyAnnounced, *event.PolicyForked, *event.RevisionProposed, *event.RevisionSigned:
+		return true
+	}
+	return false
+}
+
+// open verifies that the user whom a message names signed it, and was allowed to.
+func (c *Checker) open(p statement.Proof, allows func(*policy.Document, fsm.Signer, statement.Body) bool) (statement.Body, error) {
+	o, err := statement.Open(p)
+	if err != nil {
+		return nil, err
+	}
+	_, err = c.trust.VerifyPerson(o, func(doc *policy.Document, signIn *policy.SignIn) bool {
+		by := o.Body.Header().Person
+		return allows(doc.AssumingWindows(by), fsm.Signer{Person: by, SignIn: signIn}, o.Body)
+	})
+	return o.Body, err
+}
+
+// allows reports whether a user may sign a message about the subject. For other kinds only a replay can tell.
+func (s Subject) allows(doc *policy.Document, by fsm.Signer, body statement.Body) bool {
+	isHolder := s.Role == "" || by.Owns(s.Holder)
+	mayRevoke := s.Role == "" || fsm.MayRevoke(doc, by.Person, s.Role)
+	switch b := body.(type) {
+	case statement.Decision:
+		return mayRevoke // that includes every approver
+	case statement.Certificate:
+		return isHolder
+	case statement.End:
+		if b.How == statement.Revoke {
+			return mayRevoke
+		}
+		return isHolder
+	case statement.Review:
+		if b.Entry.IsZero() {
+			return fsm.MayReview(doc, broker.Review{Person: s.Holder.Person, Role: s.Role}, by.Person)
+		}
+		isReviewer := func(custodian statement.Person) bool { return doc.MayBeSameUser(by.Person, custodian) }
+		return fsm.MayReviewEntry(doc, fsm.Entry{}, by.Person) && !slices.ContainsFunc(s.Custodians, isReviewer)
+	case statement.Attestation:
+		return doc.ReviewsEligibility(by.Person, b.Role)
+	}
+	return true
+}
+
+// matches compares the fields that brokers wrote with the signed message.
+func matches(ev event.Event, body statement.Body) bool {
+	isSigner := summary.SubjectOf(ev).By == body.Header().Person
+	review, _ := body.(statement.Review)
+	end, _ := body.(statement.End)
+	isEnd := func(how statement.How, id string) bool {
+		return isSigner && end.How == how && cmp.Or(end.Grant, end.Request) == id && isFresh(body, ev)
+	}
+	switch e := ev.(type) {
+	case *event.RequestFiled:
+		r, is := body.(statement.Request)
+		return is && isSigner && r.Role == e.Role && broker.StemOf(e.Proof.Hash()) == e.Request.Stem()
+	case *event.DecisionFiled:
+		d, is := body.(statement.Decision)
+		return is && isSigner && d.Verdict == e.Verdict && broker.StemOf(d.Request) == e.Request.Stem()
+	case *event.CertificateIssued:
+		c, is := body.(statement.Certificate)
+		return is && c.Key == e.Key && c.Grant == string(e.Grant)
+	case *event.RequestWithdrawn:
+		return isEnd(statement.Withdraw, string(e.Request))
+	case *event.GrantReturned:
+		return isEnd(statement.Return, string(e.Grant))
+	case *event.GrantRevoked:
+		return isEnd(statement.Revoke, string(e.Grant)) && end.Reason == e.Why.String()
+	case *event.GrantReviewed:
+		return isSigner && review.Grant != "" && review.Grant == string(e.Grant)
+	case *event.EntryReviewed:
+		return isSigner && !review.Entry.IsZero()
+	case *event.EligibilityReviewed:
+		return isSigner && body.Header().Kind == statement.KindAttestation
+	}
+	return isSigner
+}
+
+// isFresh reports whether brokers could have accepted a message at the time of an event.
+func isFresh(body statement.Body, e event.Event) bool {
+	age := e.Head().At.Sub(body.Header().Created)
+	return age >= -broker.MaxAhead && age <= fsm.MaxAge
+}
+
+// checkReport refuses a report that was signed before the last one, or is the same. Another machine of that name has
+// numbers of its own, so the times must say so too.
+func (c *Checker) checkReport(e *event.HostReported) error {
+	r := summary.Body[statement.Report](e.Proof)
+	last := c.reports[r.Host]
+	c.reports[r.Host] = r
+	if r.Sequence <= last.Sequence && r.Created <= last.Created {
+		return errOutOfPlace
+	}
+	return asSigned(r.Host == e.Host)
+}
+
+func (c *Checker) checkOnce(what any) error {
+	if c.seen[what] {
+		return errOutOfPlace
+	}
+	c.seen[what] = true
+	return nil
+}
+
+func asSigned(is bool) error {
+	if !is {
+		return errNotAsSigned
+	}
+	return nil
+}
