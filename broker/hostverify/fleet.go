@@ -17,8 +17,7 @@ type Fleet struct {
 	hasAllHosts bool
 	machines    map[statement.HostName][]*machine // the oldest first
 	terms       map[statement.HostName]Machines
-	known       map[statement.HostName][]statement.Enrolment
-	removed     map[machineKey]statement.Time
+	vouched     map[statement.HostName]Machines        // by the caller, or by an operator's removal; in no order
 	reporters   map[string]map[statement.HostName]bool // by grant
 }
 
@@ -49,19 +48,14 @@ func (m *machine) indexFrom(first int) {
 	}
 }
 
-type machineKey struct {
-	name     statement.HostName
-	identity statement.Key
-}
-
 // NewFleet returns an empty fleet. known are the enrolments that the caller has verified before. hasAllHosts says that
 // the caller adds every host that a grant's labels may select, and not only those that it knows to be concerned.
 func NewFleet(t Trust, known []statement.Enrolment, hasAllHosts bool) *Fleet {
 	f := &Fleet{trust: t, hasAllHosts: hasAllHosts, machines: map[statement.HostName][]*machine{},
-		known: map[statement.HostName][]statement.Enrolment{}, removed: map[machineKey]statement.Time{},
+		vouched:   map[statement.HostName]Machines{},
 		reporters: map[string]map[statement.HostName]bool{}, terms: map[statement.HostName]Machines{}}
 	for _, e := range known {
-		f.known[e.Host] = append(f.known[e.Host], e)
+		f.vouched[e.Host] = append(f.vouched[e.Host], Term{Identity: e.Identity, From: e.Created})
 	}
 	return f
 }
@@ -71,7 +65,7 @@ func NewFleet(t Trust, known []statement.Enrolment, hasAllHosts bool) *Fleet {
 func (f *Fleet) AddRemoval(p statement.Proof) {
 	r, err := VerifyRemoval(f.trust.Chain, p)
 	if err == nil && f.trust.Chain.BackingOfSigner(p, r.signer, r.body.Policy.Revision) == policy.Backed {
-		f.removed[machineKey{r.body.Name, r.body.Identity}] = r.body.Created
+		f.vouched[r.body.Name] = append(f.vouched[r.body.Name], Term{Identity: r.body.Identity, Removed: r.body.Created})
 	}
 }
 
@@ -82,9 +76,8 @@ func (f *Fleet) AddEnrolment(p statement.Proof) error {
 		return err
 	}
 	e := claim.enrolment
-	_, isRemoved := f.removed[machineKey{e.Host, e.Identity}]
-	isKnown := slices.ContainsFunc(f.known[e.Host], func(k statement.Enrolment) bool { return k.Identity == e.Identity })
-	host, err := claim.Verify(f.trust, isKnown || isRemoved)
+	isKnown := len(f.vouched[e.Host].Of(e.Identity)) > 0
+	host, err := claim.Verify(f.trust, isKnown)
 	if err != nil {
 		return err
 	}
@@ -170,18 +163,6 @@ func (f *Fleet) machine(name statement.HostName, identity statement.Key) *machin
 // retired returns when a machine was removed, or another got its name; zero if neither happened. Brokers can hide a
 // removal, and the key of a discarded machine is easier to get than that of a running one.
 func (f *Fleet) retired(m *machine) statement.Time {
-	name, identity := m.host.Name(), m.host.Identity()
-	retired := f.removed[machineKey{name, identity}]
-	replace := func(by statement.Key, at statement.Time) {
-		if by != identity && m.enrolled < at {
-			retired = min(cmp.Or(retired, at), at)
-		}
-	}
-	for _, other := range f.machines[name] {
-		replace(other.host.Identity(), other.enrolled)
-	}
-	for _, e := range f.known[name] {
-		replace(e.Identity, e.Created)
-	}
-	return retired
+	name := m.host.Name()
+	return slices.Concat(f.terms[name], f.vouched[name]).retired(m.host.Identity(), m.enrolled)
 }

@@ -70,3 +70,19 @@ func (all Machines) wasPresent(identity statement.Key, from, until statement.Tim
 		return t.From <= until && (!t.IsDropped || t.Until >= from)
 	})
 }
+
+// retired returns when a machine was removed, or another enrolled after it; zero if neither happened.
+func (all Machines) retired(identity statement.Key, enrolled statement.Time) (first statement.Time) {
+	for _, t := range all {
+		var at statement.Time
+		if t.Identity == identity {
+			at = t.Removed
+		} else if t.From > enrolled {
+			at = t.From
+		}
+		if at != 0 {
+			first = min(cmp.Or(first, at), at)
+		}
+	}
+	return first
+}

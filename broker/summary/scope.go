@@ -7,8 +7,6 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/event"
-	"pim-ssh/broker/hostverify"
-	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
 
@@ -56,21 +54,16 @@ type Enrolment struct {
 }
 
 // HasReporter reports whether a report belongs with the grant's events: any host can name any grant. It verifies nothing,
-// and only passes what the events say to hostverify.CheckHost. The role's hosts are not among that. Without the signed
-// times, a machine that enrolled after the request counts as admitted after it.
+// and ignores the role's hosts, so that a report from outside the role reaches the verifier. Without the signed times, a
+// machine that enrolled after the request counts as admitted after it.
 func (g GrantScope) HasReporter(report *event.HostReported, latest Enrolment) bool {
-	grant := broker.Grant{Hosts: g.Hosts, Asked: g.Asked, Until: broker.Never,
-		Reach: policy.Selector{Names: []statement.HostName{report.Host}}}
-	if len(g.Hosts) == 0 {
-		grant.Labels = g.Labels
+	if len(g.Hosts) > 0 {
+		cameLater := g.Filed < latest.Index && latest.Index <= report.Index && g.Asked < cmp.Or(latest.Admitted, broker.Never)
+		return slices.Contains(g.Hosts, report.Host) && !cameLater
 	}
-	host := broker.Host{Name: report.Host, Labels: latest.Labels}
-	if g.Filed < latest.Index && latest.Index <= report.Index {
-		host.Admitted = cmp.Or(latest.Admitted, broker.Never)
-	}
-	return hostverify.CheckHost(grant, host) == nil || slices.ContainsFunc(latest.Former, func(f FormerLabels) bool {
-		host.Labels = f.Labels
-		return f.Until > g.Filed && hostverify.CheckHost(grant, host) == nil
+	grant := broker.Grant{Labels: g.Labels}
+	return grant.Names(report.Host, latest.Labels) || slices.ContainsFunc(latest.Former, func(f FormerLabels) bool {
+		return f.Until > g.Filed && grant.Names(report.Host, f.Labels)
 	})
 }
 

@@ -9,6 +9,7 @@ import (
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
 )
 
 // Log is events whose signatures were checked once, for any number of grants and entries.
@@ -107,16 +108,10 @@ func (l *Log) addEnrolment(e event.Header, host statement.HostName, p statement.
 
 func (l *Log) addReport(e *event.HostReported) {
 	if err := l.fleet.AddReport(e.Proof); err != nil {
-		claimed := claimedIn(e)
+		claimed := summary.Body[statement.Report](e.Proof)
 		l.forgeries = append(l.forgeries, forgery{Remark{Host: e.Host, Session: claimed.Session, From: e.At}.saying(Forged,
 			"the report %q of %s in event %d is forged: %v", claimed.What, e.Host, e.Index, err), &claimed})
 	}
-}
-
-// claimedIn reads a report without verifying it.
-func claimedIn(e *event.HostReported) (r statement.Report) {
-	_ = statement.DecodeStrict(e.Proof.Payload, &r) // what does not decode is about nothing
-	return r
 }
 
 // tellForgeries names the forged reports about an access, and the forged enrolments of hosts that it may have had.

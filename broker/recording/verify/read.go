@@ -151,7 +151,7 @@ func (r *reader) checkBeginning(h recording.Header) {
 		!a.laterOpens(h.Account) {
 		r.remark(about.saying(OutsideGrant, "the login is as %s, which %s does not allow", h.Account, a.ID))
 	}
-	if !slices.ContainsFunc(r.rec.machines, func(m *machine) bool { return m.retired == 0 || h.Began <= m.retired.Add(Slack) }) {
+	if !slices.ContainsFunc(r.rec.machines, func(m *machine) bool { return m.Retired == 0 || h.Began <= m.Retired.Add(Slack) }) {
 		r.remark(about.saying(OutsideGrant, "the recording began at %s, after that host was removed or replaced", h.Began))
 	}
 }

@@ -6,6 +6,7 @@ import (
 
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
 )
 
 // Reports returns what the machines that the access covers signed about it, by their own times.
@@ -29,7 +30,7 @@ func (a *Access) Needs(e event.Event) bool {
 	if !is {
 		return false
 	}
-	sequence := claimedIn(reported).Sequence
+	sequence := summary.Body[statement.Report](reported.Proof).Sequence
 	first, _ := slices.BinarySearchFunc(a.machines, reported.Host, func(m *machine, name statement.HostName) int {
 		return cmp.Compare(m.Name, name)
 	})

@@ -30,18 +30,17 @@ func byOrder(r placed, o order) int {
 	return cmp.Or(cmp.Compare(r.Sequence, o.sequence), cmp.Compare(r.place, o.place))
 }
 
-// machine is one identity that was enrolled under a host's name.
+// machine is a Reporter with its sessions.
 type machine struct {
-	Name     statement.HostName
-	identity statement.Key
-	retired  statement.Time // when it was removed, or another machine got its name; zero: never
-	reports  []placed       // see hostverify.Reporter
-	own      map[order]bool // the reports that open the sessions which the access allowed
+	hostverify.Reporter
+	Name    statement.HostName
+	reports []placed       // see hostverify.Reporter
+	own     map[order]bool // the reports that open the sessions which the access allowed
 }
 
 // machineOf finds the sessions that the access allowed on a machine.
 func (a *Access) machineOf(from hostverify.Reporter) *machine {
-	m := &machine{Name: from.Host.Name(), identity: from.Host.Identity(), retired: from.Retired, own: map[order]bool{}}
+	m := &machine{Reporter: from, Name: from.Host.Name(), own: map[order]bool{}}
 	for _, r := range from.Reports {
 		m.reports = append(m.reports, placed{r.Body(), r.Place()})
 	}

@@ -111,7 +111,7 @@ func (r *reader) check(data []byte) (p piece, kind Kind, err error) {
 	if other := r.belongsTo(p.Header); other != "" {
 		return p, Foreign, fmt.Errorf("belongs to %s", other)
 	}
-	if !slices.ContainsFunc(r.rec.machines, func(m *machine) bool { return m.identity == key }) {
+	if !slices.ContainsFunc(r.rec.machines, func(m *machine) bool { return m.Host.Identity() == key }) {
 		return p, Forged, fmt.Errorf("is forged: it is signed by %s, not by %s", key.Fingerprint(), r.rec.Host)
 	}
 	p.hash = p.Piece.Proof.Hash()
