@@ -163,7 +163,7 @@ func (g *GrantReports) mustConfirm(endedAt statement.Time) []statement.HostName 
 	})
 }
 
-// wasSelectedLater reports whether only a revision after the request selects a host. That may have been after the end
+// wasSelectedLater reports whether only a revision after the approval selects a host. That may have been after the end
 // too, so only brokers can say whether the host has to confirm it.
 func (g *GrantReports) wasSelectedLater(name statement.HostName) bool {
 	host, isEnrolled := g.hosts[name]
@@ -171,8 +171,8 @@ func (g *GrantReports) wasSelectedLater(name statement.HostName) bool {
 	if !isEnrolled || chain.Place(g.request.Policy) != policy.Known {
 		return false
 	}
-	atRequest := hostverify.Revisions{Requested: g.request.Policy.Revision}
-	return atRequest.LastSelecting(chain, g.grant, summary.Body[statement.HostToken](host.Enrolment.Token)) == 0
+	untilApproved := hostverify.Revisions{Requested: g.request.Policy.Revision, Last: g.revision}
+	return untilApproved.LastSelecting(chain, g.grant, summary.Body[statement.HostToken](host.Enrolment.Token)) == 0
 }
 
 // ReadEndedOn returns the hosts that have signed a report that the grant is over there, whether or not it ended early.

@@ -1,9 +1,11 @@
 package reader
 
 import (
+	"slices"
 	"testing"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/api"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
@@ -103,5 +105,21 @@ func TestTheIndexNamesARevisionAfterTheLastEventOfAnActiveGrant(t *testing.T) {
 		if len(found) != 1 {
 			t.Errorf("%+v: %d grants, %v", q, len(found), err)
 		}
+	}
+}
+
+func TestABrokerCannotExcuseAHostThatWasSelectedBeforeTheApproval(t *testing.T) {
+	s := newScriptedScenario(t)
+	shown := shownGrant{enrolments: []statement.Proof{s.Enrolment("db2", "db", brokertest.Key(t))}, end: api.EarlyEnd{State: api.EndConfirmed}}
+	s.reviseHosts("web", "db1")
+	request := s.Deployment.Ask("alice", "db-admin", "", hour, brokertest.Key(t), func(r *statement.Request) {
+		r.Hosts = nil
+		r.Labels = map[string]string{"tier": "db"}
+	})
+	s.reviseHosts("db", "db1", "db2")
+	d := broker.Dossier{Request: request, Decisions: []statement.Proof{s.Approve("bob", request, nil)}}
+	end := must(shown.readBy(t, s.Deployment, d).ReadEnd(t.Context(), broker.Never))
+	if end.IsSettled() || !slices.Contains(end.Disputed, "db2") {
+		t.Errorf("%+v", end)
 	}
 }

@@ -75,6 +75,7 @@ type GrantReports struct {
 
 	isProved bool                        // prove has run
 	grant    broker.Grant                // at its widest; zero if nothing proves it
+	revision uint64                      // the oldest that proves it
 	covers   func(hostverify.Host) error // whether a host could have honoured it
 	unproved []verdict.Reason
 	named    []statement.HostName // see mustConfirm; nil until it is needed
@@ -114,6 +115,7 @@ func (g *GrantReports) prove(ctx context.Context) {
 	proved, err := hostverify.ProveGrant(hostverify.Trust{Chain: chain}, r.Dossier)
 	if err == nil {
 		g.grant, g.covers = proved.Body(), proved.CheckHost
+		g.revision = proved.Chain().Ref().Revision
 		return
 	}
 	// The client may have proved it with a key that the provider has withdrawn since.
