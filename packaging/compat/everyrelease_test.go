@@ -37,7 +37,7 @@ func verifyArchiveOf(t *testing.T, last release) {
 		for _, e := range append(folders, l.writeEvidence(today, stage)) {
 			l.wantEvidence(today, e, grants...)
 			frank.mustRun(today, 0, "audit", "evidence", "verify", e.folder, "--deployment", e.deployment, "--require-complete")
-			l.wantReleasedVerdict(old, e, true)
+			l.wantReleasedVerdict(old, e, 1)
 		}
 	}
 	for _, name := range brokerNames {

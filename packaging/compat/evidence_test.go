@@ -5,6 +5,7 @@ package compat
 import (
 	"fmt"
 	"os"
+	"regexp"
 	"strings"
 )
 
@@ -63,11 +64,11 @@ func (l *usedDeployment) verifyReleasedEvidence(old, today build, e evidence) {
 
 // wantReleasedVerdict has a released version verify a folder that this build wrote. It must verify a folder in a format
 // that it knows, and ask for an upgrade for any other. It must never call a folder damaged.
-func (l *usedDeployment) wantReleasedVerdict(old build, e evidence, isFirstFormat bool) {
+func (l *usedDeployment) wantReleasedVerdict(old build, e evidence, format int) {
 	l.t.Helper()
-	isReadable := isFirstFormat || l.release.rules >= 7
+	isReadable := format == 1 || (format == 2 && l.release.rules >= 7)
 	out, talk, code := l.people["frank"].run(old, "evidence", "verify", e.folder, "--deployment", e.deployment)
-	asksForUpgrade := strings.Contains(out+talk, "it has format 2, and this program reads 1: get a newer pim-ssh")
+	asksForUpgrade := regexp.MustCompile(fmt.Sprintf("it has format %d, .*: (get a newer|upgrade) pim-ssh", format)).MatchString(out + talk)
 	if isReadable && code != 0 || !isReadable && (code != 1 || !asksForUpgrade) {
 		l.t.Errorf("the released version on %s: exit %d\n%s%s", e.folder, code, out, talk)
 	}

@@ -105,6 +105,10 @@ func (l *usedDeployment) wantRecordings(old, b build, deployment, stage string) 
 		if !strings.Contains(text, "encrypted recording of "+want.session) {
 			l.t.Errorf("%s: the evidence of %s lacks its recording:\n%s", stage, role, text)
 		}
-		l.wantReleasedVerdict(old, evidence{folder: folder, deployment: deployment}, role == "plain") // the others have a report that names another grant
+		format := 1
+		if role != "plain" { // it has a report that names another grant
+			format = 2
+		}
+		l.wantReleasedVerdict(old, evidence{folder: folder, deployment: deployment}, format)
 	}
 }

@@ -66,7 +66,7 @@ func upgradeFrom(t *testing.T, r release) {
 	l.readOldFiles(old, today)
 	if r.rules >= 6 {
 		l.verifyReleasedEvidence(old, today, oldEvidence)
-		l.wantReleasedVerdict(old, l.writeEvidence(today, "with-a-grant-by-label"), false)
+		l.wantReleasedVerdict(old, l.writeEvidence(today, "with-the-cause-of-a-revocation"), 3)
 		l.continueRules6(today)
 	}
 	if r.rules >= 7 {

@@ -67,7 +67,7 @@ func verifyLogWithSSO(t *testing.T, r release) {
 					t.Errorf("%s, %s: %s is missing:\n%s%s", stage, e.folder, want, listed, text)
 				}
 			}
-			l.wantReleasedVerdict(old, e, true)
+			l.wantReleasedVerdict(old, e, 1)
 		}
 	}
 	for _, name := range brokerNames {
