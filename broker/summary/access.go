@@ -209,11 +209,12 @@ func (s *Accesses) Add(ev event.Event, row Event) {
 			}
 		}
 	case *event.GrantReturned:
-		a.end(broker.PhaseReturned, row)
+		a.endEarly(broker.PhaseReturned, row)
 	case *event.GrantRevoked:
-		a.end(broker.PhaseRevoked, row)
+		a.endEarly(broker.PhaseRevoked, row)
 	case *event.GrantLapsed:
-		a.end(broker.PhaseLapsed, row)
+		a.State = string(broker.PhaseLapsed)
+		a.EndedAt = a.Until
 	case *event.GrantReviewed, *event.EntryReviewed:
 		a.ReviewedBy, a.Review = statement.Person(row.Actor), row.Why
 	case *event.HostReported:
@@ -223,19 +224,11 @@ func (s *Accesses) Add(ev event.Event, row Event) {
 	}
 }
 
-// end notes the first end of a grant. Users can also end one that is over, to end the grants that are connected to it.
-func (a *Access) end(how broker.Phase, row Event) {
-	switch {
-	case a.EndedAt != 0:
-	case how == broker.PhaseLapsed || row.At >= a.Until:
-		a.State = string(broker.PhaseLapsed)
-		a.EndedAt = a.Until
-	default:
-		a.State = string(how)
-		a.EndedAt = row.At
-		a.EndedBy = statement.Person(row.Actor)
-		a.EndedWhy = row.Why
-	}
+func (a *Access) endEarly(how broker.Phase, row Event) {
+	a.State = string(how)
+	a.EndedAt = row.At
+	a.EndedBy = statement.Person(row.Actor)
+	a.EndedWhy = row.Why
 }
 
 func (a *Access) addReport(row Event, r statement.Report) {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"slices"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/event"
@@ -23,7 +22,7 @@ type Access struct {
 	Grant *broker.Grant // as its signed messages prove it; nil for a session
 	Own   []event.Event // in order
 
-	// Causes has, for each event that NeedsCause, the signed event that it follows from and the requests that Connected
+	// Causes has, for each event that NeedsCause, the signed event that it follows from and the requests that Extends
 	// asks for.
 	Causes []event.Event
 	// LacksCauses is for evidence folders up to 0.4.0, which have none. Nothing then proves who revoked such a grant.
@@ -72,27 +71,24 @@ func (c *accessChecker) checkPlace(ev event.Event) error {
 	return nil
 }
 
-// checkEnd lets a user end a grant that is already over, because connected grants may still run. An end that names no
-// user follows from the time, a policy revision or an alert, and only a replay can check its cause.
+// checkEnd checks that a grant ends once, and who ended it. An end that names no user follows from the time, a policy
+// revision or an alert, and only a replay can check its cause.
 func (c *accessChecker) checkEnd(e event.Event) error {
 	if c.Grant == nil || !c.seen["opened"] {
 		return errOutOfPlace
 	}
-	user := summary.SubjectOf(e).By
-	if user == "" {
-		return c.checkOnce("ended")
-	}
-	if e.Head().At < c.Grant.Until { // otherwise brokers may still log its expiry
-		c.seen["ended"] = true
+	if err := c.checkOnce("ended"); err != nil {
+		return err
 	}
 	if !NeedsCause(e) || c.LacksCauses {
 		return nil
 	}
+	user := summary.SubjectOf(e).By
 	for _, cause := range c.Causes {
 		p, _ := event.ProofOf(cause)
 		body, err := c.open(p, c.mayCauseEnd)
 		if err == nil && body.Header().Person == user && cause.Head().At == e.Head().At && isFresh(body, e) {
-			return c.checkOnce(p.Hash())
+			return nil
 		}
 	}
 	return fmt.Errorf("it says that %s revoked the grant, but follows no message of theirs that could have", user)
@@ -108,9 +104,7 @@ func NeedsCause(e event.Event) bool {
 func (c *accessChecker) mayCauseEnd(doc *policy.Document, by fsm.Signer, body statement.Body) bool {
 	switch b := body.(type) {
 	case statement.End:
-		// The holder may have requested one grant through SSO, and extended it with a listed key.
-		isAllowed := c.about.allows(doc, by, b) || (b.How == statement.Return && c.about.Holder.Owns(by))
-		return isAllowed && Connected(c.Grant.ID, broker.GrantID(b.Grant), c.requestOf)
+		return c.about.allows(doc, by, b) && Extends(c.Grant.ID, broker.GrantID(b.Grant), c.requestOf)
 	case statement.Block:
 		return !b.Lift && broker.CheckMayBlock(doc, b) == nil
 	case statement.SubjectBlock:
@@ -131,19 +125,15 @@ func (a Access) requestOf(id broker.GrantID) statement.Proof {
 	return statement.Proof{}
 }
 
-// Connected reports whether one of two grants extends the other, directly or not, or both extend the same grant. It
-// follows both in turn, so that it rarely asks for an old request. requestOf returns the zero Proof for an unknown one.
-func Connected(a, b broker.GrantID, requestOf func(broker.GrantID) statement.Proof) bool {
-	ids := []broker.GrantID{a, b}
-	for i := 0; i < len(ids); i++ {
-		extended := broker.GrantID(summary.Body[statement.Request](requestOf(ids[i])).Extends)
-		if extended == "" {
-			continue
+// Extends reports whether a grant extends another, directly or not. requestOf returns the zero Proof for an unknown grant.
+func Extends(id, base broker.GrantID, requestOf func(broker.GrantID) statement.Proof) bool {
+	seen := map[broker.GrantID]bool{} // a broker may answer with any request
+	for id != "" && !seen[id] {
+		seen[id] = true
+		id = broker.GrantID(summary.Body[statement.Request](requestOf(id)).Extends)
+		if id == base {
+			return base != ""
 		}
-		if slices.Contains(ids, extended) {
-			return a != b
-		}
-		ids = append(ids, extended)
 	}
 	return false
 }

@@ -90,7 +90,7 @@ func (c *Checker) open(p statement.Proof, allows func(*policy.Document, fsm.Sign
 // allows reports whether a user may sign a message about the subject. For other kinds only a replay can tell.
 func (s Subject) allows(doc *policy.Document, by fsm.Signer, body statement.Body) bool {
 	isHolder := s.Role == "" || by.Owns(s.Holder)
-	mayRevoke := s.Role == "" || fsm.MayRevoke(doc, by.Person, s.Role)
+	mayRevoke := s.Role == "" || broker.MayRevoke(doc, by.Person, s.Role)
 	switch b := body.(type) {
 	case statement.Decision:
 		return mayRevoke // that includes every approver

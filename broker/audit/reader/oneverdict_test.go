@@ -113,48 +113,18 @@ func (x extendedGrant) audit(t *testing.T) *auditor {
 	return auditorOf(t, x.scenario)
 }
 
-func TestASignedEndAlsoEndsTheConnectedGrants(t *testing.T) {
-	for name, c := range map[string]struct {
-		happen func(x extendedGrant)
-		state  broker.Phase   // of the first grant
-		after  statement.Time // how long it lasted
-	}{
-		"the first grant is revoked": {func(x extendedGrant) {
-			x.logEnd("dave", statement.Revoke, x.first, x.second, x.sibling, x.third)
-		}, broker.PhaseRevoked, 600},
-		"the last extension is returned": {func(x extendedGrant) {
-			x.logEnd("alice", statement.Return, x.third, x.first, x.second, x.sibling)
-		}, broker.PhaseRevoked, 600},
-		"an expired grant is revoked": {func(x extendedGrant) {
-			x.Now += hour
-			x.Add(&event.GrantLapsed{Grant: x.first.ID})
-			x.logEnd("bob", statement.Revoke, x.first, x.second, x.sibling, x.third)
-		}, broker.PhaseLapsed, hour},
-		"it is returned before its expiry is logged": {func(x extendedGrant) {
-			x.Now += hour
-			x.logEnd("alice", statement.Return, x.first, x.second, x.sibling, x.third)
-			x.Add(&event.GrantLapsed{Grant: x.first.ID})
-		}, broker.PhaseLapsed, hour},
-		"a revoked grant is returned": {func(x extendedGrant) {
-			x.Add(&event.GrantRevoked{Grant: x.first.ID, Why: broker.Reason{Text: "the policy changed"}})
-			x.Now += 600
-			x.logEnd("alice", statement.Return, x.first, x.second, x.sibling, x.third)
-		}, broker.PhaseRevoked, 600},
-	} {
-		t.Run(name, func(t *testing.T) {
-			x := newExtendedGrant(t)
-			c.happen(x)
-			a := x.audit(t)
-			a.wantVerdict(t, string(x.sibling.ID), verdict.Verified)
-			if got := must(a.read(reportEntry, Selection{})).verdict; got.State != verdict.Verified {
-				t.Errorf("the report is %+v", got)
-			}
-			got := must(a.answer(Selection{Question: summary.Question{ID: string(x.first.ID)}})).Grants[0]
-			if got.State != string(c.state) || got.EndedAt != x.first.From+c.after || got.Verdict.State != verdict.Verified {
-				t.Errorf("the first grant is %s: %+v", got.Ending(), got.Verdict)
-			}
-		})
+func TestASignedEndExplainsOnlyTheEndsOfItsExtensions(t *testing.T) {
+	x := newExtendedGrant(t)
+	x.logEnd("dave", statement.Revoke, x.first, x.second, x.sibling, x.third)
+	a := x.audit(t)
+	a.wantVerdict(t, string(x.third.ID), verdict.Verified)
+	if got := must(a.read(reportEntry, Selection{})).verdict; got.State != verdict.Verified {
+		t.Errorf("the report is %+v", got)
 	}
+
+	x = newExtendedGrant(t)
+	x.logEnd("alice", statement.Return, x.third, x.sibling)
+	x.audit(t).wantVerdict(t, string(x.sibling.ID), verdict.Failed)
 }
 
 func TestAnEventInAUsersNameNeedsTheRightMessage(t *testing.T) {

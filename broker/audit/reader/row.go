@@ -89,7 +89,7 @@ func (g *gathering) eventsOf(a *summary.Access) (own, causes []event.Event, err 
 		err = cmp.Or(err, errRead)
 		causes = append(causes, cause)
 		if ended := summary.SubjectOf(cause).Stem; ended != "" {
-			eventcheck.Connected(broker.GrantID(a.ID), ended.Grant(), addRequest) // only to collect the requests
+			eventcheck.Extends(broker.GrantID(a.ID), ended.Grant(), addRequest) // only to collect the requests
 		}
 	}
 	return own, slices.DeleteFunc(causes, func(e event.Event) bool { return e == nil }), err
