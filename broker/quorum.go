@@ -34,7 +34,7 @@ func MayDecide(doc *policy.Document, r statement.Request, person statement.Perso
 	return doc.Decides(person, r.Role, at.Sub(r.Created)) && CheckApprover(doc, r, person, at) == nil
 }
 
-// MayRevoke reports whether a person may revoke a grant or deny a request: operators, stewards, and the role's
+// MayRevoke reports whether a user may revoke a grant or deny a request: operators, stewards, and the role's
 // approvers. That never waits for the grant of an operator role.
 func MayRevoke(doc *policy.Document, person statement.Person, role statement.RoleName) bool {
 	return doc.MayBe(statement.Operator, person) || doc.Steward(person) || doc.Decides(person, role, policy.MaxWindow)

@@ -158,7 +158,7 @@ func Routes() []Route {
 		{RouteRoles, http.MethodGet, "/v1/roles", []string{"hosts"}, Person, 0,
 			"the roles, what they reach (unless hosts=false), and who approves them"},
 		{RouteRequests, http.MethodGet, "/v1/requests", []string{"all", "only", "related"}, PersonConcerned, 0,
-			"requests that the caller made or may decide; all=true includes ended ones; only=own, only=unreviewed or related=ID narrows the list"},
+			"requests that concern the caller; all=true includes ended ones; only=own, only=unreviewed or related=ID narrows the list"},
 		{RouteRequest, http.MethodGet, "/v1/requests/{id}", nil, PersonConcerned, 0,
 			"one request, by any unambiguous prefix of its id"},
 		{RouteGrants, http.MethodGet, "/v1/grants", []string{"all", "only"}, PersonConcerned, 0,

@@ -20,13 +20,32 @@ func (s *State) Concerns(r Request, name statement.HostName) bool {
 		return slices.Contains(r.Body.Hosts, name)
 	}
 	host, enrolled := s.hosts.get(name)
-	return enrolled && broker.LastSelecting(s.chain, r.Body.Policy.Revision, s.widestGrant(&r), name, host.labelsUnder) != 0
+	widest := r.widestGrant(s.chain.Current())
+	return enrolled && broker.LastSelecting(s.chain, r.Body.Policy.Revision, widest, name, host.labelsUnder) != 0
 }
 
-// widestGrant returns a grant with all the hosts that a request can get under the current revision.
-func (s *State) widestGrant(r *Request) broker.Grant {
-	return broker.Grant{Role: r.Body.Role, Hosts: r.Body.Hosts, Labels: r.Body.Labels,
-		Reach: s.chain.Current().Roles[r.Body.Role].Hosts}
+// NewlySelecting returns the requests by label that select a host under a revision, and did not under the one before.
+func (s *State) NewlySelecting(name statement.HostName, revision uint64) (found []Request) {
+	host, isEnrolled := s.hosts.get(name)
+	if !isEnrolled || revision < 2 {
+		return nil
+	}
+	selects := func(r *Request, revision uint64) bool {
+		doc, _ := s.chain.At(revision)
+		return broker.Selects(r.widestGrant(doc), name, host.labelsUnder(doc))
+	}
+	for _, stem := range s.byLabel {
+		r := s.requests[stem]
+		if r.Body.Policy.Revision < revision && selects(r, revision) && !selects(r, revision-1) {
+			found = append(found, *r)
+		}
+	}
+	return found
+}
+
+// widestGrant returns a grant with all the hosts that a request can get under a revision.
+func (r *Request) widestGrant(doc *policy.Document) broker.Grant {
+	return broker.Grant{Role: r.Body.Role, Hosts: r.Body.Hosts, Labels: r.Body.Labels, Reach: doc.Roles[r.Body.Role].Hosts}
 }
 
 // HostsOf returns the enrolled hosts that a request selects now, sorted. Iterate after the state's lock is released,
@@ -36,7 +55,7 @@ func (s *State) HostsOf(r Request) iter.Seq[*EnrolledHost] {
 	if len(r.Body.Labels) == 0 {
 		return hosts.Named(r.Body.Hosts)
 	}
-	widest := s.widestGrant(&r)
+	widest := r.widestGrant(s.chain.Current())
 	return hosts.Where(func(h *EnrolledHost) bool { return broker.Selects(widest, h.Name, h.Labels) })
 }
 

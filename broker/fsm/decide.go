@@ -202,6 +202,9 @@ func (t *transition) decideByKind(o statement.Opened, p statement.Proof) error {
 	if err := t.checkSignerSubject(o.Body); err != nil {
 		return err
 	}
+	if err := t.state.CheckAfterRestore(t.signer, o.Body.Header().Kind); err != nil {
+		return err
+	}
 	if err := t.checkBlocker(o.Body); err != nil {
 		return err
 	}
@@ -280,11 +283,6 @@ func (t *transition) checkPolicyInForce(b statement.Body) error {
 	}
 	if err := t.state.checkEpoch(b.Header()); err != nil {
 		return err
-	}
-	if b.Header().Kind != statement.KindEnrolment { // a pool's host that the backup lacks enrols again with its old token
-		if err := t.state.CheckAfterRestore(t.signer); err != nil {
-			return err
-		}
 	}
 	if expires := t.chain.Current().Expires; t.now >= expires {
 		return broker.Refuse(broker.Denied, "policy-expired", expires)

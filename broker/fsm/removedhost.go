@@ -92,7 +92,7 @@ func (s *State) removeHost(e *event.HostRemoved) {
 	until := max(e.At.Add(removedHostKept), min(token.Expires, token.NotAfter))
 	for _, stem := range slices.Concat(s.byHost[e.Host], s.byLabel) { // not RequestsAt: released rules fix the result
 		r := s.requests[stem]
-		widest := s.widestGrant(r)
+		widest := r.widestGrant(s.chain.Current())
 		if r.Dossier.Ended != nil {
 			widest.Reach = policy.Selector{Any: true}
 		}

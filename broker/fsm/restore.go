@@ -96,9 +96,14 @@ func (s *State) checkEpoch(h statement.Head) error {
 
 // CheckAfterRestore refuses an SSO session or a job's token from before the newest restore, because the backup may lack
 // a block of its subject. Only brokers know of such blocks, while hosts remember blocked keys.
-func (s *State) CheckAfterRestore(signer Signer) error {
-	if s.Rules() < 8 || signer.SignIn == nil || signer.SignIn.At > s.Epoch().Begun {
+func (s *State) CheckAfterRestore(signer Signer, kind statement.Kind) error {
+	switch {
+	case s.Rules() < 8 || signer.SignIn == nil || signer.SignIn.At > s.Epoch().Begun:
 		return nil
+	case kind == statement.KindEnrolment: // a pool's host that the backup lacks enrols again with its old token
+		return nil
+	case signer.Listed() && kind != statement.KindRequest && kind != statement.KindDecision:
+		return nil // operators must be able to finish a restore while the provider is down
 	}
 	return broker.Refuse(broker.Denied, "sign-in-before-restore", signer.Person, s.Epoch().Begun)
 }

@@ -172,11 +172,8 @@ func (e *signedRead) sessionSigner(state *fsm.State, session statement.Session, 
 		}
 		e.signedIn, e.trust = signer, state.LastChangeOfTrust()
 	}
-	err := cmp.Or(state.CheckSubjectNotBlocked(e.signedIn), e.signedIn.CheckTime(now))
-	if err == nil && !e.signedIn.Listed() { // operators must be able to finish a restore while the provider is down
-		err = state.CheckAfterRestore(e.signedIn)
-	}
-	return e.signedIn, err
+	return e.signedIn, cmp.Or(state.CheckSubjectNotBlocked(e.signedIn), e.signedIn.CheckTime(now),
+		state.CheckAfterRestore(e.signedIn, session.Kind))
 }
 
 // checkFresh checks that a read is for this deployment and was signed within the last minute.

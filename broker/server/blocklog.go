@@ -54,6 +54,7 @@ func (s *Server) blockView() *blockView {
 func (s *Server) followBlocks() {
 	newest, changed := map[statement.Key]loggedBlock{}, true
 	unlisted := map[statement.Key]loggedBlock{}
+	var revision uint64 // under which unlisted was last checked
 	for next := uint64(0); ; {
 		leaves, end, grown, err := s.eventsOrKept(next)
 		var found []loggedBlock
@@ -65,7 +66,12 @@ func (s *Server) followBlocks() {
 		}
 		if err == nil && len(unlisted) > 0 {
 			before := len(unlisted)
-			err = s.cluster.ReadUnconfirmed(context.Background(), func(state *fsm.State) { moveListed(state, unlisted, newest) })
+			err = s.cluster.ReadUnconfirmed(context.Background(), func(state *fsm.State) {
+				if len(found) > 0 || revision != state.Chain().Ref().Revision {
+					revision = state.Chain().Ref().Revision
+					moveListed(state, unlisted, newest)
+				}
+			})
 			changed = changed || len(unlisted) < before
 		}
 		var again <-chan time.Time

@@ -2,7 +2,6 @@ package server
 
 import (
 	"context"
-	"slices"
 	"sync"
 
 	"pim-ssh/broker"
@@ -122,15 +121,17 @@ func (h *hostReader) listFrames(state *fsm.State, requests []fsm.Request) (frame
 	return frames
 }
 
-// withList follows the frame of a revision with the host's whole list of requests by label, which the revision may have
-// made longer. Only the last frame has the revision's index, so that a stream that breaks before it repeats them all.
-func (h *hostReader) withList(state *fsm.State, revision api.Frame) []api.Frame {
-	byLabel := slices.DeleteFunc(state.RequestsAt(h.host), func(r fsm.Request) bool { return len(r.Body.Labels) == 0 })
-	frames := append([]api.Frame{revision}, h.listFrames(state, byLabel)...)
-	for i := range frames {
-		frames[i].Index = indexOf(*revision.Index - 1)
+// framesBefore returns what a host needs before a revision: the requests by label that begin to select it. Each has the
+// index before the revision's, so that a stream that breaks in between repeats them all.
+func (h *hostReader) framesBefore(state *fsm.State, ev event.Event) []api.Frame {
+	adopted, isRevision := ev.(*event.PolicyAdopted)
+	if !isRevision || h.removal != nil {
+		return nil
 	}
-	frames[len(frames)-1].Index = revision.Index
+	frames := h.listFrames(state, state.NewlySelecting(h.host, adopted.Revision))
+	for i := range frames {
+		frames[i].Index = indexOf(adopted.Index - 1)
+	}
 	return frames
 }
 
@@ -167,10 +168,7 @@ func (h *hostReader) frames(state *fsm.State, events []event.Event) ([]api.Frame
 			continue
 		}
 		frame.Index = indexOf(event.Head().Index)
-		if frame.Policy != nil && h.removal == nil {
-			frames = append(frames, h.withList(state, frame)...)
-			continue
-		}
+		frames = append(frames, h.framesBefore(state, event)...)
 		frames = append(frames, frame)
 		if frame.Removal != nil {
 			h.removalSent = true

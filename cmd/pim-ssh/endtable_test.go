@@ -29,7 +29,7 @@ var accessStates = map[string]accessState{
 	"planned":         {script: strings.Replace(requested, "--why", "--at +1h --why", 1) + approved},
 	"active":          {script: requested + approved},
 	"extended-twice": {script: `as alice
-exec pim-ssh request quick@h3 --for 15s --why INC-1 --no-wait
+exec pim-ssh request quick@h3 --for 25s --why INC-1 --no-wait
 firstline ID
 exec pim-ssh extend $ID --for 1h --why more --no-wait
 exec pim-ssh extend $ID --for 1h --why more --no-wait

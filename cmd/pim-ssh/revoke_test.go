@@ -117,6 +117,14 @@ func TestWaitSucceedsOnlyOnTheHostsSignedReports(t *testing.T) {
 			u.run("host", "list")
 			o.hosts = o.hosts[:2]
 		}, 5, disputed},
+		"a relabelled host is left out": {true, func(o lyingBroker, u *user) {
+			u.run("host", "list")
+			chain, err := client.VerifyChain(append(o.chain.Proofs(), o.revise(o.chain, func(doc *policy.Document) {
+				doc.HostLabels = []policy.HostLabels{{Hosts: []statement.HostName{"db2"}, Labels: map[string]string{"tier": "web"}}}
+			})))
+			o.must(err)
+			o.chain = chain
+		}, 5, disputed},
 		"the grant is shown as pending": {false, func(o lyingBroker, _ *user) {
 			o.showRequest = func(d broker.Dossier) any {
 				view := o.view(broker.Dossier{Request: d.Request})

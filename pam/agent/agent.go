@@ -36,6 +36,7 @@ type Units interface {
 	Cgroup(stem broker.Stem) (cgroup system.Cgroup, exists bool)
 	// IsIntact reports whether a unit and its timers still exist. It need only be asked after MayHaveChanged.
 	IsIntact(stem broker.Stem) bool
+	// MayHaveChanged reports whether any of them may have stopped since its last call.
 	MayHaveChanged() bool
 	// Close returns when no process in the unit lives.
 	Close(ctx context.Context, stem broker.Stem) error

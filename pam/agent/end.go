@@ -31,7 +31,7 @@ func (a *Agent) endIfOver(ctx context.Context, s ledger.Snapshot, w *window) tim
 		}
 	}
 	if g.EndedEarly() && g.Unreported {
-		a.endContinuedSessions(ctx, s, g)
+		w.awaitsBase = !a.endContinuedSessions(ctx, s, g)
 	}
 	if !w.onMachine {
 		if g.Unreported {

@@ -134,14 +134,17 @@ func (a *Agent) continueUnderExtension(ctx context.Context, w *window, g broker.
 
 // endContinuedSessions ends the sessions of the expired grants that an extension kept open. They are in those grants'
 // units, and must be gone before this host confirms the early end of the extension.
-func (a *Agent) endContinuedSessions(ctx context.Context, s ledger.Snapshot, g ledger.Grant) {
+func (a *Agent) endContinuedSessions(ctx context.Context, s ledger.Snapshot, g ledger.Grant) (isDone bool) {
+	isDone = true
 	for g.Extends != "" {
 		w := a.windows.find(g.Extends.Stem())
 		g, _ = a.ledger.Lookup(g.Extends.Stem())
 		if w != nil && w.onMachine && !g.EndedEarly() {
 			a.endIfOver(ctx, s, w)
+			isDone = isDone && w.failedEnds == 0
 		}
 	}
+	return isDone
 }
 
 // moveSessions moves each session of a grant that belongs to several grants into the unit of the grant that ends first:

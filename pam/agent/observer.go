@@ -55,6 +55,9 @@ func (a *Agent) reportRefusedGroups(w *window, g broker.Grant, err error) {
 
 // reportEndOnce reports that a grant ended, once nothing of it is left on this machine.
 func (a *Agent) reportEndOnce(w *window) {
+	if w.awaitsBase {
+		return
+	}
 	g := a.ledger.MarkReported(w.stem)
 	isNew := g.Unreported || w.endUnreported
 	w.endUnreported = false

@@ -44,6 +44,7 @@ type window struct {
 	timersFor     statement.Time    // sessionsEnd, once this agent has read unit and timers back; else 0
 	membership    groups.Membership // what the timers remove
 	withheld      bool              // taken off the machine because of a finding, except for its window file
+	awaitsBase    bool              // its end is not reported yet: see endContinuedSessions
 	endUnreported bool              // it ended under an earlier agent, which left something on the machine
 	rulesToRemove *broker.Grant     // whose sudoers file could not be removed yet
 	lastWarning   warning

@@ -156,7 +156,9 @@ const HostUnlisted = "unlisted"
 // knows, even if the broker no longer lists them.
 func (g *GrantReports) mustConfirm(endedAt statement.Time) []statement.HostName {
 	if g.named == nil {
-		g.named = g.client.GrantedHosts(g.grant)
+		g.named = slices.Concat(g.client.GrantedHosts(g.grant), g.formerlySelected())
+		slices.Sort(g.named)
+		g.named = slices.Compact(g.named)
 	}
 	return slices.DeleteFunc(slices.Clone(g.named), func(name statement.HostName) bool {
 		return g.grant.HasOpenHosts() && (g.hosts[name].Enrolment.Created > endedAt || g.wasSelectedLater(name))

@@ -6,9 +6,11 @@ import (
 	"maps"
 	"slices"
 
+	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
 )
 
 // This file fetches the hosts that the reports about one grant depend on, and no others. A broker gains nothing by
@@ -83,4 +85,30 @@ func (x *Reports) host(trust hostverify.Trust, name statement.HostName) (hostver
 		return hostverify.Host{}, err
 	}
 	return claim.Verify(trust, true) // fetchHosts has verified this machine
+}
+
+// formerlySelected returns the known hosts that a grant by label selected when it was requested, and that host_labels
+// has changed since. Searches find a host only by the labels that it has now.
+func (g *GrantReports) formerlySelected() (names []statement.HostName) {
+	then, isKnown := g.client.Chain().At(g.request.Policy.Revision)
+	if !isKnown || !g.grant.HasOpenHosts() {
+		return nil
+	}
+	now := g.client.Policy()
+	for _, entry := range slices.Concat(then.HostLabels, now.HostLabels) {
+		for _, name := range entry.Hosts {
+			before, wasListed := then.ListedLabels(name)
+			after, isListed := now.ListedLabels(name)
+			if wasListed && isListed && maps.Equal(before, after) {
+				continue
+			}
+			known, _ := g.client.KnownHosts(string(name)) // a file that cannot be read names no host
+			host, isHost := known[name]
+			token := summary.Body[statement.HostToken](host.Enrolment.Token)
+			if isHost && broker.Selects(g.grant, name, then.LabelsOf(name, token.Pool, token.Labels)) {
+				names = append(names, name)
+			}
+		}
+	}
+	return names
 }

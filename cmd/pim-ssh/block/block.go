@@ -140,9 +140,7 @@ func (typed change) all(ctx context.Context, c *cli.Connection) error {
 		first, last = keys, subjects
 	}
 	err := errors.Join(first(), last())
-	if !c.JSON() {
-		printEnded(ctx, c, open, typed.user(), typed.lift)
-	}
+	printEnded(ctx, c, open, typed.user(), typed.lift)
 	return err
 }
 
@@ -181,7 +179,7 @@ func (typed change) kinds(ctx context.Context, c *cli.Connection) (hasKeys, hasS
 }
 
 func listAll(ctx context.Context, c *cli.Connection) error {
-	if err := listKeys(ctx, c); err != nil || !c.SeesAllGrants() { // other users see only their own keys
+	if err := listKeys(ctx, c); err != nil || !c.SeesEverything() { // other users see only their own keys
 		return err
 	}
 	return listSubjects(ctx, c)

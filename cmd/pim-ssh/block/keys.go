@@ -109,11 +109,11 @@ func (typed change) submitKeys(ctx context.Context, c *cli.Connection, body stat
 	if !body.Lift {
 		defer sayHowToUndo(c, body.Of)
 	}
-	if c.JSON() {
-		return c.Term.JSON(changedJSON{body.Of, body.Keys, answer.Index})
-	}
 	if !typed.both {
 		printEnded(ctx, c, open, body.Of, body.Lift)
+	}
+	if c.JSON() {
+		return c.Term.JSON(changedJSON{body.Of, body.Keys, answer.Index})
 	}
 	printChange(c, body)
 	if body.Keys = slices.DeleteFunc(body.Keys, statement.Key.IsPasskey); !body.Lift && len(body.Keys) > 0 {
@@ -294,7 +294,7 @@ func listKeys(ctx context.Context, c *cli.Connection) error {
 	if err != nil {
 		return err
 	}
-	if len(blocked) == 0 && c.SeesAllGrants() {
+	if len(blocked) == 0 && c.SeesEverything() {
 		c.Term.Info("no key is blocked")
 	} else if len(blocked) == 0 {
 		c.Term.Info("none of your keys is blocked")

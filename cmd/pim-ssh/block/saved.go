@@ -28,7 +28,7 @@ const savedFile = "blocks"
 
 // save notes what is blocked now, for Missing. If brokers do not answer, the earlier list stays.
 func save(ctx context.Context, c *cli.Connection) {
-	if !c.SeesAllGrants() {
+	if !c.SeesEverything() {
 		return
 	}
 	keys, keysErr := blockedKeys(ctx, c)

@@ -89,6 +89,9 @@ func submitSubjects(ctx context.Context, c *cli.Connection, typed statement.Subj
 			return err
 		}
 	}
+	if !keysToo {
+		printEnded(ctx, c, open, typed.Of, typed.Lift)
+	}
 	switch {
 	case c.JSON():
 	case typed.Lift:
@@ -97,9 +100,6 @@ func submitSubjects(ctx context.Context, c *cli.Connection, typed statement.Subj
 			c.Term.Info("next, %s runs: pim-ssh login --fresh", typed.Of)
 		}
 	default:
-		if !keysToo {
-			printEnded(ctx, c, open, typed.Of, false)
-		}
 		whose := string(typed.Of)
 		if typed.Subject != "" {
 			whose = fmt.Sprintf("subject %q", typed.Subject)

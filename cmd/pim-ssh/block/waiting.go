@@ -18,7 +18,7 @@ func waitingRevisions(ctx context.Context, c *cli.Connection) (waiting []*policy
 	if announced := c.Announced(); announced != nil {
 		waiting = append(waiting, announced.Next)
 	}
-	if !c.SeesAllGrants() && !c.Policy().Blocker(c.Person()) {
+	if !c.SeesEverything() && !c.Policy().Blocker(c.Person()) {
 		return waiting
 	}
 	proposal, err := c.Proposal(ctx)
@@ -41,7 +41,7 @@ func isWaiting(c *cli.Connection, key statement.Key) bool {
 func (typed change) submitWithWaiting(ctx context.Context, c *cli.Connection, body statement.Block) error {
 	listed := slices.DeleteFunc(slices.Clone(body.Keys), func(key statement.Key) bool { return isWaiting(c, key) })
 	err := typed.submitKeys(ctx, c, body)
-	if broker.KindOf(err) != broker.Missing || len(listed) == len(body.Keys) {
+	if err == nil || body.Lift || len(listed) == len(body.Keys) {
 		return err
 	}
 	if len(listed) > 0 {
@@ -50,6 +50,6 @@ func (typed change) submitWithWaiting(ctx context.Context, c *cli.Connection, bo
 			return err
 		}
 	}
-	return cli.Missing("pim-ssh cluster rules 8, and block the user again",
-		"a waiting revision gives %s another key, which is not blocked: that requires rules version 8", body.Of)
+	return broker.Refusef(broker.KindOf(err), "block the user again; this needs rules version 8: pim-ssh cluster status",
+		"a waiting revision gives %s another key, which is not blocked: %v", body.Of, err)
 }

@@ -22,9 +22,9 @@ func (c *Connection) UnverifiedGrants(ctx context.Context) ([]api.GrantView, err
 	return brokers.Grants(ctx)
 }
 
-// SeesAllGrants reports whether brokers show the user every grant and every block. That includes users who are eligible
-// for an operator role, because they can revoke and block without requesting it.
-func (c *Connection) SeesAllGrants() bool {
+// SeesEverything reports whether brokers show the user every grant, block and proposal. That includes users who are
+// eligible for an operator role, because they can revoke and block without requesting it.
+func (c *Connection) SeesEverything() bool {
 	return c.Oversees() || c.Policy().MayBe(statement.Operator, c.Person())
 }
 
@@ -37,13 +37,16 @@ func (c *Connection) PrintEnded(ctx context.Context, before []api.GrantView) []a
 	var until statement.Time
 	for _, g := range before {
 		continues := slices.ContainsFunc(now, func(open api.GrantView) bool { return open.ID == g.ID })
-		if !continues && g.Until > c.Clock() {
-			c.Term.Info("%s has ended: %s as %s on %s%s", ShortID(g.ID), g.Person, g.Role, Scope(g.Hosts, g.Labels), Unverified)
+		if continues || g.Until <= c.Clock() {
+			continue
+		}
+		c.Term.Info("%s has ended: %s as %s on %s%s", ShortID(g.ID), g.Person, g.Role, Scope(g.Hosts, g.Labels), Unverified)
+		if len(g.Hosts)+len(g.Labels) > 0 { // an admin role has no sessions
 			until = max(until, g.Until)
 		}
 	}
 	if until != 0 {
-		c.Term.Info("on a host that is offline, sessions can continue until %s; to check: pim-ssh access list", c.Instant(until))
+		c.Term.Warn("on a host that is offline, sessions can continue until %s; to check: pim-ssh access list", c.Instant(until))
 	}
 	return now
 }

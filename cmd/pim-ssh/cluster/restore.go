@@ -343,7 +343,8 @@ func (r *restoration) print(body statement.Restore) error {
 	r.Term.Info("signed; valid until %s. Copy the file to %s, stop pim-brokerd on all of them, then run on each:",
 		r.Time(body.NotAfter), cli.List(r.brokers()))
 	r.Term.Info("  pim-brokerd quarantine; pim-brokerd restore %s; systemctl start pim-brokerd", name)
-	r.Term.Info("each host ends its sessions when it reconnects, or else when their grants expire")
+	r.Term.Info("each host ends its sessions when it reconnects, or else when their grants expire; brokers cannot list those " +
+		"granted after the backup, so check pim-ssh host list for hosts that stay offline")
 	if r.backup.From != nil {
 		r.Term.Info("if the machines are new, add --archive DIR (a copy of the archive) on at least one, so that it " +
 			"has the old hash tiles")
@@ -352,8 +353,9 @@ func (r *restoration) print(body statement.Restore) error {
 	for _, command := range blocks {
 		r.Term.Warn("  the backup lacks this block: %s", command)
 	}
-	if len(r.Policy().Issuers) > 0 {
-		r.Term.Info("  block the SSO users whom others blocked since then; they can log in again if the provider lets them")
+	r.Term.Warn("  ask who else was blocked: this computer knows only what was blocked when you last ran pim-ssh block")
+	if len(r.Policy().Issuers) > 0 && r.record.State.Rules() < 8 {
+		r.Term.Warn("  SSO sessions from before the restore, also of blocked users, work until you run: pim-ssh cluster rules 8")
 	}
 	r.Term.Info("  remove hosts, reset MFA, and block the keys that pim-ssh alerts lists under block_forgotten")
 	r.Term.Info("  a host that is missing from pim-ssh host list enrols again automatically, unless its token has " +

@@ -61,7 +61,9 @@ func apply(ctx context.Context, env *cli.Env, path string) error {
 	if err := checkPoolNamesAreFree(ctx, c, proofs); err != nil {
 		return err
 	}
-	before := c.Policy()
+	if err := checkSignedAfterBlocks(ctx, c, path, proofs[len(proofs)-1]); err != nil {
+		return err
+	}
 	defer watchGrants(ctx, c)()
 	newest, filed, err := c.PublishPolicy(ctx, proofs)
 	if errors.Is(err, policy.ErrUnsigned) && strings.HasSuffix(path, partialSuffix) {
@@ -70,11 +72,6 @@ func apply(ctx context.Context, env *cli.Env, path string) error {
 	if err != nil {
 		return err
 	}
-	after := c.Policy()
-	if announced := c.Announced(); announced != nil {
-		after = announced.Next
-	}
-	warnOfUnblocking(ctx, c, before, after) // the file may have been signed before the block
 	return printApplied(c, newest, filed)
 }
 

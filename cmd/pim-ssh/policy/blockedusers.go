@@ -2,7 +2,9 @@ package policy
 
 import (
 	"context"
+	"fmt"
 	"maps"
+	"os"
 	"slices"
 
 	"pim-ssh/broker"
@@ -12,14 +14,14 @@ import (
 )
 
 // warnOfUnblocking names the users whose keys are all blocked, and who get a working one from a revision. That is right
-// after a lost laptop, and wrong for a leaver. c is nil when no broker can be asked.
-func warnOfUnblocking(ctx context.Context, c *cli.Connection, before, after *policy.Document) {
+// after a lost laptop, and wrong for a leaver. It returns their newest blocks. c is nil when no broker can be asked.
+func warnOfUnblocking(ctx context.Context, c *cli.Connection, before, after *policy.Document) (undone []broker.BlockedKey) {
 	if c == nil {
-		return
+		return nil
 	}
 	brokers, err := c.API(ctx)
 	if err != nil {
-		return
+		return nil
 	}
 	blocked, _ := brokers.BlockedKeys(ctx) // brokers of 0.1.0 have no such route
 	isBlocked := map[statement.Key]bool{}
@@ -28,11 +30,32 @@ func warnOfUnblocking(ctx context.Context, c *cli.Connection, before, after *pol
 		isBlocked[b.Key] = true
 		newest[b.Of] = b
 	}
-	works := func(key statement.Key) bool { return !isBlocked[key] }
+	hasWorkingKey := func(entry policy.PersonEntry) bool {
+		return slices.ContainsFunc(slices.Concat(entry.Keys, entry.Passkeys), func(key statement.Key) bool { return !isBlocked[key] })
+	}
 	for _, user := range slices.Sorted(maps.Keys(newest)) {
-		if !slices.ContainsFunc(before.People[user].Keys, works) && slices.ContainsFunc(after.People[user].Keys, works) {
+		if !hasWorkingKey(before.People[user]) && hasWorkingKey(after.People[user]) {
+			undone = append(undone, newest[user])
 			c.Term.Warn("warning: %s blocked %s (%s), and this revision gives %[2]s a new key that works; if that is not "+
 				"intended, block the user again: pim-ssh block %[2]s --why \"…\"", newest[user].By, user, newest[user].Why)
 		}
 	}
+	return undone
+}
+
+// checkSignedAfterBlocks refuses a file that undoes a block which its signers cannot have known of. A signature has no
+// time, so it goes by that of the file, and a newer copy gets only the warning.
+func checkSignedAfterBlocks(ctx context.Context, c *cli.Connection, path string, newest statement.Proof) error {
+	info, statErr := os.Stat(path)
+	next, parseErr := policy.Parse(newest.Payload)
+	if statErr != nil || parseErr != nil || next.Revision <= c.Policy().Revision {
+		return nil // publishing reports what is wrong with it
+	}
+	for _, b := range warnOfUnblocking(ctx, c, c.Policy(), next) {
+		if info.ModTime().Before(b.At.Std()) {
+			return broker.Refusef(broker.Conflict, fmt.Sprintf("to apply it anyway: touch %s; pim-ssh policy apply %[1]s", cli.ShellWord(path)),
+				"%s was signed before %s was blocked, so it was not applied", path, b.Of)
+		}
+	}
+	return nil
 }

@@ -12,7 +12,7 @@ func watchGrants(ctx context.Context, c *cli.Connection) (report func()) {
 	before := c.Policy()
 	grants, _ := c.UnverifiedGrants(ctx) // a revision must not depend on that
 	return func() {
-		if len(grants) == 0 || c.JSON() || c.Policy().Revision == before.Revision {
+		if len(grants) == 0 || c.Policy().Revision == before.Revision {
 			return
 		}
 		for _, g := range c.PrintEnded(ctx, grants) {

@@ -38,6 +38,9 @@ func AccessListCommand(env *cli.Env) *cobra.Command {
   pim-ssh access list --user erin --json`,
 		Args: cli.NoArgs("pim-ssh access list --user USER"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if _, err := statement.ParseHostName(host); host != "" && err != nil {
+				return cli.Usage("give the name of one host; see: pim-ssh host list", "--host: %v", err)
+			}
 			c, err := env.Connect(cmd.Context())
 			if err != nil {
 				return err
@@ -47,7 +50,7 @@ func AccessListCommand(env *cli.Env) *cobra.Command {
 	}
 	cmd.Flags().StringVar(&user, "user", "", "only the grants of this `USER`")
 	cmd.Flags().StringVar(&role, "role", "", "only the grants of this `ROLE`")
-	cmd.Flags().StringVar(&host, "host", "", "only the grants for this `HOST`, by its name or by its labels")
+	cmd.Flags().StringVar(&host, "host", "", "only the grants that cover this `HOST`")
 	return cmd
 }
 
@@ -101,7 +104,7 @@ func listAccess(ctx context.Context, c *cli.Connection, f accessFilter) error {
 	if err != nil {
 		return err
 	}
-	if !c.SeesAllGrants() {
+	if !c.SeesEverything() {
 		c.Term.Warn("you can see only your own grants, and those of the roles that you approve")
 	}
 	if c.JSON() {

@@ -49,8 +49,10 @@ func CheckMayDecide(c *cli.Connection, r client.Request) error {
 
 // CheckMayDeny is CheckMayDecide for a denial, which anyone can sign who could revoke the grant.
 func CheckMayDeny(c *cli.Connection, r client.Request) error {
-	mayRevoke := r.Person != c.Person() && !c.Owns(r) && broker.MayRevoke(c.Policy(), c.Person(), r.Role)
+	mayRevoke := r.Person != c.Person() && broker.MayRevoke(c.Policy(), c.Person(), r.Role)
 	switch state := r.State(c.Clock()); {
+	case c.Owns(r):
+		return cli.Denied(endHint(c, r), "you cannot approve or deny your own request")
 	case !mayRevoke || (state == api.Expired && Approves(c.Policy(), c.Person(), r.Role)):
 		return CheckMayDecide(c, r)
 	case state == api.Pending:

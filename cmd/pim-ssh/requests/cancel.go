@@ -57,7 +57,8 @@ func cancelByID(ctx context.Context, c *cli.Connection, id string, flags endFlag
 	granted := flags.wait != nil && strings.HasPrefix(id, "g-")
 	r, err := c.Find(ctx, id)
 	if err == nil && !c.Owns(r) {
-		return cli.Denied(endHint(c, r), "%s belongs to %s; you can cancel only your own requests and grants",
+		current := ReadRelated(ctx, c, r.Dossier.Stem()).Current(r, c.Clock())
+		return cli.Denied(endHint(c, current), "%s belongs to %s; you can cancel only your own requests and grants",
 			cli.ShortID(r.ID()), r.Person)
 	}
 	if err == nil {

@@ -277,7 +277,7 @@ func decisionQuestion(r client.Request, decision statement.Decision) string {
 	return fmt.Sprintf("approve %s on %s for %s to %s?", r.Role, where, cli.Duration(duration), r.Person)
 }
 
-// explainFailedDecision says who decided the request while this person was reading it, if anyone did.
+// explainFailedDecision says who decided the request while this user was reading it, if anyone did.
 func explainFailedDecision(ctx context.Context, c *cli.Connection, r client.Request, verdict statement.Verdict, refusal error) error {
 	if broker.KindOf(refusal) == broker.Conflict {
 		again, err := c.Find(ctx, string(r.ID()))

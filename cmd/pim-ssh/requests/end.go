@@ -53,57 +53,80 @@ func end(ctx context.Context, c *cli.Connection, how statement.How, id string, f
 	if err != nil {
 		return err
 	}
-	related := ReadRelated(ctx, c, stem)
+	related, unread := readRelated(ctx, c, stem)
+	if unread != nil && timeout == 0 {
+		c.Term.Warn("%s", unread)
+	}
 	if how == statement.Withdraw {
 		return withdraw(ctx, c, stem, related, flags.reason)
 	}
 	// A broker must not escape --wait by showing a grant as a pending request.
 	mustBeGrant := timeout > 0 && strings.HasPrefix(id, "g-")
 	if how == statement.Revoke && !mustBeGrant && related.last(c.Clock()) == nil {
-		if wasPending, err := stopIfPending(ctx, c, stem, flags.reason); wasPending {
+		if wasPending, err := stopIfPending(ctx, c, stem, flags); wasPending {
 			return err
 		}
 	}
-	var ended []endJSON
-	var problem error
-	for _, grant := range grantsToEnd(stem, related, c.Clock()) { // all are signed before any host is waited for
-		body := statement.End{How: how, Grant: string(grant), Reason: flags.reason}
-		index, earlier, err := submitEnd(ctx, c, body, timeout > 0 && !flags.mustSign)
-		if err != nil {
-			problem = errors.Join(problem, explainFailedEnd(ctx, c, how, grant.Stem(), err))
+	grants := grantsToEnd(stem, mustBeGrant, related, c.Clock())
+	out, err := submitEnds(ctx, c, statement.End{How: how, Reason: flags.reason}, grants, timeout > 0 && !flags.mustSign)
+	if err != nil {
+		return explainFailedEnd(ctx, c, how, out.Grant.Stem(), err)
+	}
+	err = reportEnd(ctx, c, how, out, grants, timeout, flags)
+	if err == nil && unread != nil && timeout > 0 {
+		return unconfirmedError(how, out.Grant, timeout, requestview.Confirmation{Warning: unread.Error()})
+	}
+	return err
+}
+
+// grantsToEnd returns the related grants that a host could still honour, each after the one that it extends. The typed
+// one is among them unless it is verified that it is not such a grant; nothing but its ID may then be known.
+func grantsToEnd(typed broker.Stem, mustBeGrant bool, related Related, now statement.Time) (grants []broker.Grant) {
+	for _, r := range related.unexpired(now) {
+		grants = append(grants, *r.Grant)
+	}
+	isAccountedFor := slices.ContainsFunc(related, func(r client.Request) bool {
+		return r.Dossier.Stem() == typed && (r.Grant != nil || !mustBeGrant)
+	})
+	if len(grants) == 0 || !isAccountedFor {
+		grants = append(grants, broker.Grant{ID: typed.Grant()})
+	}
+	return grants
+}
+
+// submitEnds ends grants, usually with one signature, because brokers end the extensions of a grant with it. It returns
+// the first end, or the grant that was refused.
+func submitEnds(ctx context.Context, c *cli.Connection, body statement.End, grants []broker.Grant, mayBeEnded bool) (endJSON, error) {
+	open := slices.DeleteFunc(slices.Clone(grants), func(g broker.Grant) bool { return g.Ended != nil })
+	if len(open) == 0 {
+		open = grants[:1]
+	}
+	var first endJSON
+	isEnded := map[broker.GrantID]bool{}
+	for i, g := range open {
+		if isEnded[g.Extends] {
+			isEnded[g.ID] = true
 			continue
 		}
-		ended = append(ended, endJSON{Grant: grant, How: cmp.Or(earlier, how), Index: index, wasEnded: earlier != ""})
+		body.Grant = string(g.ID)
+		index, earlier, err := submitEnd(ctx, c, body, mayBeEnded)
+		if broker.KindOf(err) == broker.Expired && c.Clock().Add(broker.MaxAhead) >= g.Until && i+1 < len(open) {
+			continue // its extension has begun in the meantime
+		}
+		if err != nil {
+			return endJSON{Grant: g.ID}, err
+		}
+		isEnded[g.ID] = true
+		if first.Grant == "" {
+			first = endJSON{Grant: g.ID, How: cmp.Or(earlier, body.How), Index: index, wasEnded: earlier != ""}
+		}
 	}
-	for _, out := range ended {
-		problem = errors.Join(problem, reportEnd(ctx, c, how, out, timeout, flags))
-	}
-	return problem
+	return first, nil
 }
 
-// grantsToEnd returns the grants whose end is that of all related ones. If none is open, it returns those that were
-// ended before, so that --wait can ask for their confirmations again.
-func grantsToEnd(typed broker.Stem, related Related, now statement.Time) (ids []broker.GrantID) {
-	chosen := related.openGrants(now)
-	if len(chosen) == 0 {
-		chosen = related.where(func(r client.Request) bool { return r.Grant != nil && r.Grant.Ended != nil })
-	}
-	for _, r := range chosen.firsts() {
-		ids = append(ids, r.GrantID())
-	}
-	isVerified := slices.ContainsFunc(related, func(r client.Request) bool { return r.Dossier.Stem() == typed })
-	if len(ids) == 0 || !isVerified {
-		ids = append([]broker.GrantID{typed.Grant()}, ids...)
-	}
-	return ids
-}
-
-// reportEnd waits for the hosts of a grant that has been ended, and says what remains.
-func reportEnd(ctx context.Context, c *cli.Connection, how statement.How, out endJSON, timeout time.Duration, flags endFlags) error {
-	var problem error
-	if how == statement.Return {
-		problem = c.Grants.Remove(out.Grant.Stem())
-	}
+// reportEnd waits for the hosts of the grants that have been ended, and says what remains.
+func reportEnd(ctx context.Context, c *cli.Connection, how statement.How, out endJSON, grants []broker.Grant, timeout time.Duration,
+	flags endFlags) error {
 	watcher := endWatcher{id: out.Grant}
 	if !c.JSON() {
 		c.Term.Result("%s", out.Grant)
@@ -112,7 +135,13 @@ func reportEnd(ctx context.Context, c *cli.Connection, how statement.How, out en
 	if out.wasEnded && flags.reason != "" {
 		c.Term.Warn("the reason was not logged, because the grant had already ended")
 	}
-	n := watcher.await(ctx, c, cmp.Or(timeout, hostsTimeout), flags.noWait)
+	var problem error
+	if how == statement.Return {
+		for _, g := range grants {
+			problem = errors.Join(problem, c.Grants.Remove(g.ID.Stem()))
+		}
+	}
+	n := watcher.awaitAll(ctx, c, grants, cmp.Or(timeout, hostsTimeout), flags.noWait)
 	out.Revocation = newRevocationJSON(n)
 	if n.End != nil && !flags.noWait {
 		out.addHosts(*n.End)
@@ -205,6 +234,12 @@ func explainFailedEnd(ctx context.Context, c *cli.Connection, how statement.How,
 	if refused, is := errors.AsType[*broker.Error](refusal); is && strings.HasPrefix(refused.Hint, "pim-ssh request ") {
 		return broker.Refusef(refused.Kind, "pim-ssh show "+cli.ShortID(stem.Grant()), "%w", refusal)
 	}
+	if how != statement.Withdraw && broker.KindOf(refusal) == broker.Conflict { // it was ended before
+		watcher := endWatcher{id: stem.Grant()}
+		if n := watcher.await(ctx, c, hostsTimeout, true); n.Warning != "" {
+			c.Term.Warn("%s", n.Warning)
+		}
+	}
 	mayBeGranted := how == statement.Withdraw && broker.KindOf(refusal) == broker.Conflict
 	mayBePending := how != statement.Withdraw && broker.KindOf(refusal) == broker.Missing
 	if !mayBeGranted && !mayBePending {
@@ -256,7 +291,9 @@ func End(ctx context.Context, c *cli.Connection, r client.Request, how statement
 	}
 	what := "request for"
 	hosts := r.Hosts
+	id := string(r.ID())
 	if r.Grant != nil {
+		id = string(r.GrantID())
 		what = "grant of"
 		hosts = r.Grant.Hosts
 	}
@@ -264,7 +301,7 @@ func End(ctx context.Context, c *cli.Connection, r client.Request, how statement
 	if err := consent(ctx, requestview.Card(ctx, c, r), question); err != nil {
 		return err
 	}
-	return end(ctx, c, how, string(r.ID()), endFlags{reason: reason, wait: new(hostsTimeout.String()), mustSign: true})
+	return end(ctx, c, how, id, endFlags{reason: reason, wait: new(hostsTimeout.String()), mustSign: true})
 }
 
 // HowToEnd returns how the person can end a request or its grant now, and "" if they cannot.

@@ -31,15 +31,15 @@ func withdraw(ctx context.Context, c *cli.Connection, stem broker.Stem, related 
 
 // stopIfPending is revoke for a request that has no grant yet. If the last approval reaches the brokers first, it
 // reports that the request was not pending, so that the caller revokes the grant.
-func stopIfPending(ctx context.Context, c *cli.Connection, stem broker.Stem, reason string) (wasPending bool, _ error) {
+func stopIfPending(ctx context.Context, c *cli.Connection, stem broker.Stem, flags endFlags) (wasPending bool, _ error) {
 	r, isPending := findIfPending(ctx, c, stem)
 	if !isPending {
 		return false, nil
 	}
 	if c.Owns(r) {
-		return true, cancelOwn(ctx, c, stem, false, endFlags{reason: reason})
+		return true, cancelOwn(ctx, c, stem, false, flags)
 	}
-	answer, err := c.Decide(ctx, r, statement.Decision{Verdict: statement.Deny, Reason: reason})
+	answer, err := c.Decide(ctx, r, statement.Decision{Verdict: statement.Deny, Reason: flags.reason})
 	if err != nil {
 		_, isPending = findIfPending(ctx, c, stem)
 		return isPending, explainFailedDenial(c, r, err)
@@ -47,6 +47,9 @@ func stopIfPending(ctx context.Context, c *cli.Connection, stem broker.Stem, rea
 	if !c.JSON() {
 		c.Term.Result("%s", r.ID())
 		c.Term.Info("denied %s's pending request for %s on %s", r.Person, r.Role, summary.Some(summary.Where(r.Hosts, r.Labels), ", "))
+	}
+	if flags.wait != nil {
+		c.Term.Warn("the brokers show no grant, so no host was asked to confirm")
 	}
 	others := warnOfOtherGrants(ctx, c, r.Person, r.Hosts)
 	if c.JSON() {
@@ -68,6 +71,6 @@ func explainFailedDenial(c *cli.Connection, r client.Request, refusal error) err
 	if !needsRules8 || broker.KindOf(refusal) == broker.Unavailable {
 		return refusal
 	}
-	return broker.Refusef(broker.KindOf(refusal), "ask another approver to deny it, or an operator to run: pim-ssh cluster rules 8",
+	return broker.Refusef(broker.KindOf(refusal), "ask another approver to deny it; your denial needs rules version 8: pim-ssh cluster status",
 		"%s can still be approved until %s: %v", cli.ShortID(r.ID()), c.Instant(r.Expires), refusal)
 }

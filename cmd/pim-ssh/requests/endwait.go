@@ -134,6 +134,26 @@ func (w *endWatcher) await(ctx context.Context, c *cli.Connection, timeout time.
 	}
 }
 
+// awaitAll is await, followed by that of the related grants, because a host ends each of them separately. It returns the
+// first end that is not settled, or else the watcher's own.
+func (w *endWatcher) awaitAll(ctx context.Context, c *cli.Connection, grants []broker.Grant, timeout time.Duration,
+	once bool) requestview.Confirmation {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	own := w.await(ctx, c, timeout, once)
+	for _, g := range grants {
+		hasExpired := g.Until != 0 && c.Clock() >= g.Until
+		if own.Warning != "" || g.ID == w.id || hasExpired {
+			continue
+		}
+		other := endWatcher{id: g.ID}
+		if n := other.await(ctx, c, timeout, once); n.Warning != "" {
+			return n
+		}
+	}
+	return own
+}
+
 // unconfirmedError is the error of a command that had to see the end confirmed. It exits as a wait that timed out.
 func unconfirmedError(how statement.How, id broker.GrantID, timeout time.Duration, n requestview.Confirmation) error {
 	command := "cancel"
@@ -169,7 +189,7 @@ func (w *endWatcher) printProgress(c *cli.Connection, end reader.End) {
 
 func (w *endWatcher) closedText(ends []broker.EndedOn) string {
 	if w.grant != nil && w.grant.Extends != "" { // hosts count a session under the grant in which it began
-		return "no session is left there"
+		return "its sessions there have ended"
 	}
 	sessions := 0
 	for _, e := range ends {

@@ -108,15 +108,18 @@ func draftExtension(ctx context.Context, c *cli.Connection, id string, only []st
 
 // findLastGrant returns the grant to extend so that time adds up: of all that are related to an ID and cover the hosts,
 // the one that expires last.
-func findLastGrant(ctx context.Context, c *cli.Connection, id string, hosts []string) (client.Request, Related, error) {
+func findLastGrant(ctx context.Context, c *cli.Connection, id string, only []string) (client.Request, Related, error) {
 	var related Related
-	if typed, err := c.Find(ctx, id); err == nil {
+	typed, err := c.Find(ctx, id)
+	if err == nil {
 		related = ReadRelated(ctx, c, typed.Dossier.Stem())
 	}
-	covering := related.where(func(r client.Request) bool {
-		return r.Grant != nil && !slices.ContainsFunc(hosts, func(host string) bool {
-			return !mayShareHost(r.Grant.Hosts, []statement.HostName{statement.HostName(host)})
-		})
+	if len(only) == 0 && typed.Grant != nil {
+		only = cli.Strings(typed.Grant.Hosts)
+	}
+	covering := related.openGrants(c.Clock()).where(func(r client.Request) bool {
+		isMissing := func(host string) bool { return !slices.Contains(r.Grant.Hosts, statement.HostName(host)) }
+		return len(r.Grant.Hosts) == 0 || (len(only) > 0 && !slices.ContainsFunc(only, isMissing))
 	})
 	if last := cmp.Or(covering.last(c.Clock()), related.last(c.Clock())); last != nil {
 		id = string(last.GrantID())

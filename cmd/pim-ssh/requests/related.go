@@ -20,15 +20,24 @@ import (
 type Related []client.Request
 
 // ReadRelated returns all that belongs together with a request, or nothing if that is only the request itself. It warns
-// of what it cannot read, because that must not keep anyone from ending the rest.
+// of what it cannot read.
 func ReadRelated(ctx context.Context, c *cli.Connection, stem broker.Stem) Related {
+	related, err := readRelated(ctx, c, stem)
+	if err != nil {
+		c.Term.Warn("%s", err)
+	}
+	return related
+}
+
+// readRelated returns what it could verify, also with an error.
+func readRelated(ctx context.Context, c *cli.Connection, stem broker.Stem) (Related, error) {
 	var views []api.RequestView
 	brokers, err := c.API(ctx)
 	if err == nil {
 		views, err = api.RelatedRequests(ctx, brokers, stem.Request())
 	}
 	if err != nil {
-		c.Term.Warn("cannot check whether %s was extended: %s", cli.ShortID(stem.Grant()), cli.Cause(err))
+		return nil, fmt.Errorf("cannot check whether %s was extended: %v", cli.ShortID(stem.Grant()), cli.Cause(err))
 	}
 	byStem := map[broker.Stem]api.RequestView{}
 	extends := map[broker.Stem]broker.Stem{}
@@ -41,15 +50,22 @@ func ReadRelated(ctx context.Context, c *cli.Connection, stem broker.Stem) Relat
 	}
 	stems := broker.Related(stem, extends)
 	if len(stems) == 1 {
-		return nil
+		return nil, nil
 	}
-	var related []api.RequestView
-	for _, stem := range stems {
-		if view, isHeld := byStem[stem]; isHeld {
-			related = append(related, view)
+	var related Related
+	for _, other := range stems {
+		view, isHeld := byStem[other]
+		if !isHeld {
+			continue
+		}
+		r, invalid := c.VerifyViewContext(ctx, view)
+		if invalid == nil {
+			related = append(related, r)
+		} else if other != stem && view.Dossier.Ended == nil && c.Clock() < view.Dossier.Span().Until {
+			err = fmt.Errorf("%s is related, but unverified; check it with: pim-ssh show %[1]s", cli.ShortID(other.Grant()))
 		}
 	}
-	return VerifiedRequests(ctx, c, related)
+	return related, err
 }
 
 func (all Related) where(wanted func(client.Request) bool) Related {
@@ -65,7 +81,12 @@ func (all Related) openGrants(now statement.Time) Related {
 	return all.Open(now).where(func(r client.Request) bool { return r.Grant != nil })
 }
 
-// firsts returns those that extend none of the others. Brokers end the rest together with them.
+// unexpired returns the grants whose signed window is not over, whether or not brokers say that they were ended.
+func (all Related) unexpired(now statement.Time) Related {
+	return all.where(func(r client.Request) bool { return r.Grant != nil && now < r.Grant.Until })
+}
+
+// firsts returns those that extend none of the others.
 func (all Related) firsts() Related {
 	return all.where(func(r client.Request) bool {
 		return !slices.ContainsFunc(all, func(base client.Request) bool { return r.Extends == string(base.GrantID()) })

@@ -28,7 +28,7 @@ func warnOfOtherGrants(ctx context.Context, c *cli.Connection, user statement.Pe
 		c.Term.Warn("%s still has %s on %s until %s; to end it: pim-ssh revoke %s", user, g.Role,
 			summary.Some(summary.Where(g.Hosts, g.Labels), ", "), c.Instant(g.Until), cli.ShortID(g.ID))
 	}
-	if !c.SeesAllGrants() || len(others) > requestview.MaxWarnings {
+	if !c.SeesEverything() || len(others) > requestview.MaxWarnings {
 		c.Term.Info("%s may have more grants; an operator sees them all with: pim-ssh access list --user %[1]s", user)
 	}
 	if len(others) > 0 {

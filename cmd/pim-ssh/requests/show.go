@@ -99,11 +99,26 @@ func readDetails(ctx context.Context, c *cli.Connection, r client.Request, verif
 	return d
 }
 
+// withRelatedEnd shows an unconfirmed end of an extension on the expired grant too, because the sessions are listed there.
+func (d details) withRelatedEnd(ctx context.Context, c *cli.Connection, related Related) details {
+	for _, r := range related.unexpired(c.Clock()) {
+		if d.confirmation.Warning != "" || requestview.IsOpen(d.Request, c.Clock()) || r.Grant.Ended == nil || r.Hash == d.Hash {
+			continue
+		}
+		if n := requestview.QuickConfirmationOf(ctx, c, r, reader.NewReports(c.Client).Of(r)); n.Warning != "" {
+			n.Warning = currentID(r) + ": " + n.Warning
+			d.confirmation = n
+		}
+	}
+	return d
+}
+
 // printInFull prints a request with all that belongs to it. JSON is that of the grant when the id was a grant's.
 func printInFull(ctx context.Context, c *cli.Connection, r client.Request, id string, verifyHosts bool) error {
 	now, d := c.Clock(), readDetails(ctx, c, r, verifyHosts || c.JSON())
 	before, unknown := earlierOf(ctx, c, r)
 	related := ReadRelated(ctx, c, r.Dossier.Stem())
+	d = d.withRelatedEnd(ctx, c, related)
 	switch {
 	case !c.JSON():
 		card := d.card(ctx, c).With(earlier.Fields(before, unknown))
@@ -130,7 +145,7 @@ func printInFull(ctx context.Context, c *cli.Connection, r client.Request, id st
 
 // Page is what pim-ssh show prints, arranged for a browser.
 func Page(ctx context.Context, c *cli.Connection, r client.Request, related Related) requestview.Page {
-	d := readDetails(ctx, c, r, true)
+	d := readDetails(ctx, c, r, true).withRelatedEnd(ctx, c, related)
 	p := requestview.NewPage(requestview.Summarise(c, d.Request), d.card(ctx, c), d.confirmation)
 	p.Earlier = earlier.NewHistory(earlierOf(ctx, c, r))
 	p.Unusual = append(p.Unusual, related.Continues(c, r.Dossier.Stem())...)

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/policy/lint"
@@ -70,6 +71,10 @@ func summarise(r client.Request, now statement.Time) Summary {
 			if d.Duration > 0 || d.Hosts != nil {
 				s.Unusual = append(s.Unusual, string(d.Person)+" approved less time or fewer hosts")
 			}
+		}
+	case Expired:
+		if r.Grant == nil && r.Dossier.Ended != nil && r.Dossier.Ended.How == broker.EndedByRevoke {
+			s.Unusual = append(s.Unusual, r.Refusal(now).Error())
 		}
 	case Scheduled:
 		s.TimeLeft = "starts in " + Span(r.Grant.From.Sub(now))
