@@ -4,6 +4,7 @@ import (
 	"os"
 	"os/exec"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -18,9 +19,13 @@ func TestPackagesAllocateLittleAtStart(t *testing.T) {
 	if err != nil {
 		t.Fatalf("%v\n%s", err, trace)
 	}
+	linked, err := exec.Command("go", "list", "-f", `{{join .Deps " "}}`, ".").Output() // without what only tests import
+	if err != nil {
+		t.Fatal(err)
+	}
 	total, lines := 0, []string{}
 	for _, line := range regexp.MustCompile(`(?m)^init (pim-ssh/\S+) .* (\d+) allocs$`).FindAllStringSubmatch(string(trace), -1) {
-		if name := line[1]; name != "pim-ssh/cmd/pim-ssh" && !strings.Contains(name, "test") { // those have the tests' variables
+		if slices.Contains(strings.Fields(string(linked)), line[1]) {
 			allocations, _ := strconv.Atoi(line[2])
 			total, lines = total+allocations, append(lines, line[0])
 		}
