@@ -311,6 +311,9 @@ func (w *modelState) shows(op *Op) bool {
 	case ActionList:
 		return filed && r.State == oracle.Approved && ended(r) == op.Answer.ended
 	case ActionHear:
+		if r.State == oracle.RequestDenied { // to a host, that is the same
+			return op.Answer.ended == broker.EndedByWithdraw
+		}
 		return filed && ended(r) == op.Answer.ended
 	case ActionStart:
 		return filed && r.State == oracle.Approved
