@@ -192,7 +192,7 @@ func (r *lostCluster) signed(t *testing.T) {
 	}
 	got := r.sign(t, 0, "/home/dave/backup", "/home/dave/epoch")
 	t.Log(got.Err)
-	for _, words := range []string{"restore, epoch 1", "everything recorded after", "(at least ", "key blocks"} {
+	for _, words := range []string{"restore, epoch 1", "everything recorded after", "(at least ", "blocks, host"} {
 		if !strings.Contains(got.Err, words) {
 			t.Errorf("it does not say %q", words)
 		}

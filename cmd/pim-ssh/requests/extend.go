@@ -129,7 +129,7 @@ func findLastGrant(ctx context.Context, c *cli.Connection, id string, only []str
 }
 
 // warnOfRunningGrant tells a user who requests a role again that the new grant does not keep their sessions open.
-func warnOfRunningGrant(ctx context.Context, c *cli.Connection, body statement.Request) {
+func warnOfRunningGrant(ctx context.Context, c *cli.Connection, r client.Request) {
 	brokers, err := c.API(ctx)
 	if err != nil {
 		return
@@ -137,9 +137,10 @@ func warnOfRunningGrant(ctx context.Context, c *cli.Connection, body statement.R
 	own, _ := brokers.OwnGrants(ctx) // only for the warning; the newest come first
 	for _, g := range own {
 		isRunning := g.Phase == broker.PhaseActive || summary.Body[statement.Request](g.Dossier.Request).Extends != ""
-		if isRunning && g.Person == c.Person() && g.Role == body.Role && body.At <= g.Until && mayShareHost(g.Hosts, body.Hosts) {
+		isSameAccess := g.Person == r.Person && g.Role == r.Role && mayShareHost(g.Hosts, r.Hosts)
+		if g.ID != r.GrantID() && isRunning && isSameAccess && r.At <= g.Until {
 			c.Term.Warn("you already have %s until %s, and its sessions end then, even with a new grant; to keep them open: "+
-				"pim-ssh extend %s --for %s --why …", g.Role, c.Instant(g.Until), cli.ShortID(g.ID), cli.Duration(body.Duration))
+				"pim-ssh extend %s --for %s --why …", g.Role, c.Instant(g.Until), cli.ShortID(g.ID), cli.Duration(r.Duration))
 			return
 		}
 	}

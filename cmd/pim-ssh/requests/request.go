@@ -160,9 +160,6 @@ func draftRequest(ctx context.Context, c *cli.Connection, role statement.RoleNam
 		return statement.Request{}, err
 	}
 	warnOfUnmatchedLabels(c, body, enrolled)
-	if !flags.cleansUp { // the other grants of a pipeline belong to other jobs
-		warnOfRunningGrant(ctx, c, body)
-	}
 	return body, nil
 }
 
@@ -236,6 +233,9 @@ func submitRequest(ctx context.Context, c *cli.Connection, body statement.Reques
 		return err
 	}
 	hosts.PrintUnready(ctx, c, r.ID())
+	if r.Extends == "" && r.Admin == "" && !flags.cleansUp { // the other grants of a pipeline belong to other jobs
+		warnOfRunningGrant(ctx, c, r)
+	}
 	return awaitGrant(ctx, c, r, private, flags, timeout)
 }
 
