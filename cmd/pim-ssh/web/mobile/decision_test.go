@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"pim-ssh/broker"
+	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/mfa/totp"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -42,6 +44,28 @@ func TestPhoneApprovesAndRevokes(t *testing.T) {
 	wantText(t, bob.get("/access"), "!"+link, unconfirmed)
 	_, again := s.ask("db-admin", "INC-43 replica lag")
 	wantText(t, bob.get(again), "What alice did before", "revoked by bob", "wrong host")
+}
+
+func TestPhoneRevokesAGrantFromThePageOfItsExtension(t *testing.T) {
+	s := newSite(t, nil)
+	request, link := s.ask("db-admin", "INC-42 replica lag")
+	first := broker.Dossier{Request: request, Decisions: []statement.Proof{s.Approve("carol", request, nil)}}
+	second := s.Extension(first, 600, brokertest.Key(t), nil, "carol")
+	s.file(first.Decisions[0])
+	s.file(second.Request)
+	s.file(second.Decisions[0])
+	bob := s.signedIn("bob")
+	wantText(t, bob.get(link), "this access continues until")
+	bob.press("/r/"+string(second.Stem().Request()), "revoke")
+	wantText(t, bob.get(link), "Revoked by you", "!this access continues")
+}
+
+func TestPhoneTakesBackAnApproval(t *testing.T) {
+	s := newSite(t, nil)
+	_, link := s.ask("root", "INC-42 the disk of db1 is full")
+	bob := s.signedIn("bob")
+	bob.press(link, "approve")
+	wantText(t, bob.press(link, "deny"), "Denied by you")
 }
 
 func TestRoleWithoutPasskeysSaysSoAndTakesDenialsAndRevocations(t *testing.T) {
