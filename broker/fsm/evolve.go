@@ -448,13 +448,13 @@ func (s *State) sweep() {
 	}
 	s.dropRemovedHosts()
 	s.sweepDropped()
-	isExtended := s.keptForExtensions()
+	isKept := s.keptForExtensions()
 	for _, r := range s.requests {
 		if r.ClosedAt == 0 {
 			continue
 		}
 		dropAt := r.dropAt()
-		if s.now > dropAt && isExtended[r] {
+		if isKept[r] {
 			dropAt = dropAt.Add(extendedKept)
 		}
 		if s.now > dropAt {

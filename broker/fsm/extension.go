@@ -1,6 +1,9 @@
 package fsm
 
 import (
+	"cmp"
+	"slices"
+
 	"pim-ssh/broker"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -9,6 +12,9 @@ import (
 // extendedKept is how much longer an expired grant stays in the state while an extension of it does. Hosts report a
 // session under the grant in which it began, so that ID must lead to what still runs. No session lasts longer than this.
 const extendedKept = 4 * policy.MaxWindow
+
+// maxExtendedKept is how many such grants of one holder stay. The oldest go first.
+const maxExtendedKept = 200
 
 // Extends maps each extension in the state to the request that it extends.
 func (s *State) Extends() map[broker.Stem]broker.Stem {
@@ -26,20 +32,33 @@ func (s *State) baseOf(r *Request) *Request {
 	return s.requests[broker.GrantID(r.Body.Extends).Stem()]
 }
 
-// keptForExtensions returns the requests to which extendedKept applies.
+// keptForExtensions returns the requests that are due to be dropped, but stay for an extension. Dropping the others
+// does not change the result, so it does not matter how often a broker sweeps.
 func (s *State) keptForExtensions() map[*Request]bool {
-	kept := map[*Request]bool{}
 	if s.Rules() < 8 {
-		return kept
+		return nil
 	}
-	for _, r := range s.requests {
-		isDue := r.ClosedAt != 0 && s.now > r.dropAt()
-		if isDue || r.Body.Extends == "" {
+	var linked []*Request
+	for extension, base := range s.Extends() {
+		if s.requests[base] != nil {
+			linked = append(linked, s.requests[extension], s.requests[base])
+		}
+	}
+	slices.SortFunc(linked, func(a, b *Request) int { return cmp.Compare(b.Index, a.Index) }) // extensions first
+	kept := map[*Request]bool{}
+	keptOf := map[Holder]int{}
+	isExtended := map[*Request]bool{} // by a request that stays
+	for _, r := range slices.Compact(linked) {
+		holder := r.Asker().Holder()
+		switch {
+		case r.ClosedAt == 0 || s.now <= r.dropAt():
+		case isExtended[r] && s.now <= r.dropAt().Add(extendedKept) && keptOf[holder] < maxExtendedKept:
+			kept[r] = true
+			keptOf[holder]++
+		default:
 			continue
 		}
-		for base := s.baseOf(r); base != nil && !kept[base]; base = s.baseOf(base) {
-			kept[base] = true
-		}
+		isExtended[s.baseOf(r)] = true
 	}
 	return kept
 }

@@ -140,3 +140,44 @@ func TestOnlyAKeyThatARevisionWouldAddCanBeBlockedEarly(t *testing.T) {
 		}
 	})
 }
+
+// A broker that has loaded a snapshot sweeps sooner than the others, so a second sweep must find nothing to drop.
+func TestOneSweepDropsAllThatAnOldExtensionKept(t *testing.T) {
+	dep := newDeploymentWith(t, func(_ *policy.Document, r *policy.Role) { r.Longest = policy.MaxWindow })
+	extend := func(base statement.Proof, duration statement.Seconds) statement.Proof {
+		p := dep.signRequestWith(func(r *statement.Request) {
+			r.Extends = grantOf(base)
+			r.Duration = duration
+		})
+		dep.fileAndApprove(p, "bob")
+		return p
+	}
+	short := extend(dep.openGrant(), 60) // it ends before the grant that it extends
+	dropAt := dep.requestOf(short).Grant.Until.Add(Retention + extendedKept)
+	last := extend(short, policy.MaxWindow)
+	dep.passTo(dep.now + 60)
+	for range 4 {
+		dep.passTo(dep.now.Add(6 * statement.Day))
+		last = extend(last, policy.MaxWindow)
+	}
+	dep.now = dropAt + 1
+	extend(last, 60)
+	digest := dep.state.Digest()
+	dep.state.sweep()
+	if dep.state.Digest() != digest {
+		t.Error("a second sweep changes the state")
+	}
+}
+
+func TestOneUserKeepsOnlySoManyExtendedGrants(t *testing.T) {
+	dep := newDeployment(t)
+	last := dep.openGrant()
+	for range maxExtendedKept + 20 {
+		last = dep.signExtension(last)
+		dep.passTo(dep.fileAndApprove(last, "bob").Grant.From)
+	}
+	const recent = 4 // within Retention
+	if kept := len(dep.state.Requests()); kept != maxExtendedKept+recent {
+		t.Errorf("%d requests are kept", kept)
+	}
+}
