@@ -23,9 +23,9 @@ func verifyArchiveOf(t *testing.T, last release) {
 	old, today := last.build(t), currentBuild(t)
 	l, grants := newDeploymentOfEveryRelease(t, releases[:slices.Index(releases, last)+1])
 	dave, frank := l.people["dave"], l.people["frank"]
-	folders := []evidence{l.writeReleasedEvidence(old, "before-the-drop")}
+	folders := []evidence{l.writeCompleteEvidence(old, "before-the-drop")}
 	l.archiveAndDrop(old)
-	folders = append(folders, l.writeReleasedEvidence(old, "after-the-drop"))
+	folders = append(folders, l.writeCompleteEvidence(old, "after-the-drop"))
 
 	wantAll := func(stage string) {
 		t.Helper()
@@ -34,7 +34,7 @@ func verifyArchiveOf(t *testing.T, last release) {
 			_, _, code := frank.run(today, "audit", "grants", "--since", "1d", "--require-complete")
 			return code == 0
 		})
-		for _, e := range append(folders, l.writeEvidence(today, stage)) {
+		for _, e := range append(folders, l.writeCompleteEvidence(today, stage)) {
 			l.wantEvidence(today, e, grants...)
 			frank.mustRun(today, 0, "audit", "evidence", "verify", e.folder, "--deployment", e.deployment, "--require-complete")
 			l.wantReleasedVerdict(old, e, 1)
@@ -54,6 +54,18 @@ func verifyArchiveOf(t *testing.T, last release) {
 		return len(periods) > 1
 	})
 	wantAll("raised")
+}
+
+// writeCompleteEvidence writes a folder again until db1 has confirmed that it has sent all its reports. That takes a few
+// seconds after its last report, and a folder from before then stays incomplete.
+func (l *usedDeployment) writeCompleteEvidence(b build, folder string) (e evidence) {
+	l.t.Helper()
+	waitFor(l.t, "db1 has confirmed its reports for "+folder, func() bool {
+		e = l.writeReleasedEvidence(b, folder)
+		out, talk, _ := l.people["frank"].run(b, "evidence", "verify", folder, "--deployment", e.deployment)
+		return !strings.Contains(out+talk, "incomplete:")
+	})
+	return e
 }
 
 // newDeploymentOfEveryRelease upgrades brokers and a host from each release to the next. It returns the names of the
