@@ -22,6 +22,8 @@ func TestGrantsWorkWithAReadOnlyTmpAndAPausedAgent(t *testing.T) {
 	login := slices.Concat([]string{"ssh"}, s.putKey(t, "desk", "k-"+host, key, s.deployment.Certificate(d, key, nil)),
 		[]string{"postgres@" + host, "true"})
 	for _, command := range [][]string{login, {"ssh", "alice@" + host, "sudo -n -u postgres true"}} {
+		// A pause while the new agent sets up the grant would use up the time that it gives systemd.
+		labtest.WaitFor(t, "the grant to work", timeout, func() bool { return s.As(t, "alice", command...).Code == 0 })
 		s.root(t, host, "systemctl kill -s STOP pim-hostd && "+
 			"systemd-run -q sh -c 'sleep 6; systemctl kill -s CONT pim-hostd'").Want(t, 0)
 		s.As(t, "alice", command...).Want(t, 0)
