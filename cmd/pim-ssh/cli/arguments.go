@@ -83,7 +83,7 @@ func ShellWord(word string) string {
 	switch {
 	case strings.ContainsAny(word, "\"$`\\!"):
 		return "'" + strings.ReplaceAll(word, "'", `'"'"'`) + "'"
-	case strings.ContainsAny(word, " \t'*?[]{}()<>|&;#~"):
+	case strings.ContainsAny(word, " \t\n'*?[]{}()<>|&;#~"):
 		return `"` + word + `"`
 	}
 	return word
