@@ -2,12 +2,11 @@ package cli
 
 import (
 	"context"
-	"slices"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
-	"pim-ssh/broker/policy"
+	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 )
@@ -34,10 +33,13 @@ func (c *Connection) PrintEnded(ctx context.Context, before []api.GrantView) []a
 	if err != nil {
 		return nil // for example, the user has blocked their own key
 	}
+	continues := map[broker.GrantID]bool{}
+	for _, g := range now {
+		continues[g.ID] = true
+	}
 	var until statement.Time
 	for _, g := range before {
-		continues := slices.ContainsFunc(now, func(open api.GrantView) bool { return open.ID == g.ID })
-		if continues || g.Until <= c.Clock() {
+		if continues[g.ID] || g.Until <= c.Clock() {
 			continue
 		}
 		c.Term.Info("%s has ended: %s as %s on %s%s", ShortID(g.ID), g.Person, g.Role, Scope(g.Hosts, g.Labels), Unverified)
@@ -55,8 +57,8 @@ func (c *Connection) PrintEnded(ctx context.Context, before []api.GrantView) []a
 // is not enrolled.
 func (c *Connection) CouldHonour(view api.GrantView, name statement.HostName, host client.Host) bool {
 	token := summary.Body[statement.HostToken](host.Enrolment.Token)
-	labelsUnder := func(doc *policy.Document) map[string]string { return doc.LabelsOf(name, token.Pool, token.Labels) }
+	token.Name = name
 	requested := summary.Body[statement.Request](view.Dossier.Request).Policy.Revision
 	g := broker.Grant{Role: view.Role, Hosts: view.Hosts, Labels: view.Labels}
-	return broker.LastSelecting(c.Chain(), requested, g, name, labelsUnder) != 0
+	return hostverify.Revisions{Requested: requested, Last: c.Policy().Revision}.LastSelecting(c.Chain(), g, token) != 0
 }
