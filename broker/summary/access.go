@@ -322,6 +322,9 @@ func (s *Accesses) isOnHost(f *Follower, a *Access) bool {
 		return s.q.Host == "" || slices.Contains(a.Hosts, s.q.Host)
 	}
 	first, last := a.span()
+	if a.EndedAt < a.Until { // an early end comes within its second, after whatever else happened in that second
+		last = max(last, a.EndedAt)
+	}
 	if s.q.Until != 0 {
 		last = min(last, s.q.Until-1)
 	}
