@@ -1,0 +1,119 @@
+//go:build root && slow
+
+package main
+
+import (
+	"flag"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"regexp"
+	"runtime"
+	"slices"
+	"strings"
+	"testing"
+
+	"pim-ssh/broker/brokertest/seeded"
+)
+
+// The simulated company is honest people who do ordinary things in a random order for a year, in a deployment with all
+// that doctor recommends. See "The simulated company" in packaging/doc/dev/testing.md.
+
+var (
+	stepsFlag     = flag.String("steps", "", "play these steps of the simulated company, instead of random ones")
+	shrinkFlag    = flag.Bool("shrink", false, "shrink the simulated company's failing steps, which takes minutes")
+	companiesFlag = flag.Int("companies", 4, "how many simulated companies run at once")
+)
+
+// seedsForAllPairs is how many seeds must reach every pair of kinds of step.
+const seedsForAllPairs = 300
+
+func TestCompany(t *testing.T) {
+	program := brokerWithCompanyClock(t)
+	if *stepsFlag != "" && !*shrinkFlag {
+		newCompany(t, program).play(strings.Fields(*stepsFlag))
+		return
+	}
+	if *stepsFlag != "" {
+		if _, err := playAndShrink(t, program, strings.Fields(*stepsFlag)); err != nil {
+			t.Fatal(err)
+		}
+		return
+	}
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(*companiesFlag)) // seeded runs that many, and a company mostly waits
+	outcomes := seeded.Run(t, 4, func(c *seeded.Case) error {
+		reached, err := playAndShrink(t, program, randomYear(c.Rand))
+		c.Count(append(reached, "a year")...)
+		if err != nil {
+			t.Logf("seed %d: %s", c.Seed, failureLine.FindString(err.Error()))
+		}
+		return err
+	})
+	for first := range stepKinds() {
+		outcomes.Require(t, 0, first)
+		for second := range stepKinds() {
+			if outcomes.Cases("a year") >= seedsForAllPairs {
+				outcomes.Require(t, 0, first+", then "+second)
+			}
+		}
+	}
+}
+
+// stepFormat is KIND:CHOICES:DAYS. CHOICES seeds all that is random in the step, so that it stays the same when others
+// are left out. DAYS pass before the step. With 0, it begins while the step before it waits for someone.
+const stepFormat = "%s:%d:%d"
+
+// randomYear returns ten steps, spread over a year. The kinds that leave the most behind are twice as likely.
+func randomYear(r *rand.Rand) (steps []string) {
+	kinds := append(slices.Sorted(maps.Keys(stepKinds())), "reinstall", "handover")
+	days := make([]int, 10)
+	breaks := r.Perm(len(days))[:4]
+	for range 15 {
+		days[breaks[r.IntN(len(breaks))]] += 25
+	}
+	if r.IntN(3) == 0 {
+		steps = append(steps, "delay")
+	}
+	for _, before := range days {
+		steps = append(steps, fmt.Sprintf(stepFormat, kinds[r.IntN(len(kinds))], r.IntN(100), before))
+	}
+	return steps
+}
+
+var (
+	reachedLine = regexp.MustCompile(`(?m)^reached: (.*)\n`)
+	failureLine = regexp.MustCompile(`(?m)^(?:failed|panic): .*`)
+)
+
+// playAndShrink plays each list of steps in a process of its own, because the commands use the working directory and
+// keep files open until they exit.
+func playAndShrink(t *testing.T, program string, steps []string) (reached []string, err error) {
+	play := func(steps []string) (string, error) {
+		cmd := exec.CommandContext(t.Context(), "/proc/self/exe", "-test.run=^TestCompany$", "-test.timeout=15m",
+			"-steps= "+strings.Join(steps, " "))
+		cmd.Env = append(os.Environ(), "COMPANY_BROKER="+program)
+		output, err := cmd.CombinedOutput()
+		return string(output), err
+	}
+	output, err := play(steps)
+	if err == nil {
+		for _, line := range reachedLine.FindAllStringSubmatch(output, -1) {
+			reached = append(reached, line[1])
+		}
+		return reached, nil
+	}
+	if *shrinkFlag {
+		steps = seeded.Shrink(steps, func(fewer []string) bool {
+			shorter, err := play(fewer)
+			isSame := err != nil && failureLine.FindString(shorter) == failureLine.FindString(output)
+			if isSame {
+				output = shorter
+			}
+			return isSame
+		})
+	}
+	return nil, fmt.Errorf("-steps '%s' fails; add -shrink to find the fewest steps\n%s", strings.Join(steps, " "),
+		reachedLine.ReplaceAllString(output, ""))
+}

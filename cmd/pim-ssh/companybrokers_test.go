@@ -1,0 +1,135 @@
+//go:build root && slow
+
+package main
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"unsafe"
+
+	"github.com/go-json-experiment/json"
+
+	"pim-ssh/packaging/testcache"
+	"pim-ssh/pam/hosttest"
+)
+
+// brokerWithCompanyClock builds pim-brokerd with one change: its clock follows the company's.
+func brokerWithCompanyClock(t *testing.T) string {
+	if built := os.Getenv("COMPANY_BROKER"); built != "" {
+		return built
+	}
+	dir := t.TempDir()
+	wiring, unread := os.ReadFile("../pim-brokerd/wire.go")
+	overlay, unwritten := json.Marshal(map[string]map[string]string{"Replace": {
+		"../pim-brokerd/wire.go":         dir + "/wire.go",
+		"../pim-brokerd/companyclock.go": "testdata/company/clock.go.txt",
+	}})
+	err := errors.Join(unread, unwritten, testcache.Module(), os.WriteFile(dir+"/overlay", overlay, 0o600),
+		os.WriteFile(dir+"/wire.go", bytes.ReplaceAll(wiring, []byte("time.Now()"), []byte("companyTime()")), 0o600))
+	if err != nil {
+		t.Fatal(err)
+	}
+	build := exec.Command("go", "build", "-ldflags=-s -w", "-overlay", dir+"/overlay", "-o", dir, "../pim-brokerd")
+	if output, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, output)
+	}
+	return dir + "/pim-brokerd"
+}
+
+// shareClock maps the file from which brokers read how far the clock has been moved.
+func (c *company) shareClock() {
+	file, err := os.Create(c.dir + "/clock")
+	c.must(err)
+	defer file.Close()
+	c.must(file.Truncate(8))
+	shared, err := syscall.Mmap(int(file.Fd()), 0, 8, syscall.PROT_READ|syscall.PROT_WRITE, syscall.MAP_SHARED)
+	c.must(err)
+	c.brokerClock = (*atomic.Int64)(unsafe.Pointer(&shared[0]))
+}
+
+// companyBroker is a machine that runs pim-brokerd.
+type companyBroker struct {
+	c                  *company
+	name, address, dir string
+	log                hosttest.Journal
+	stop               func()
+}
+
+// newBroker installs b1, b2 or b3 with a copy of the company's broker.yaml.
+func (c *company) newBroker(name string) *companyBroker {
+	pid := os.Getpid() // gives each company a loopback address of its own
+	address := fmt.Sprintf("127.%d.%d.%d:1744%s", 100+pid>>16, byte(pid>>8), byte(pid), name[1:])
+	b := &companyBroker{c: c, name: name, address: address, dir: c.newDir(name)}
+	c.write(b.dir+"/broker.yaml", fmt.Sprintf("listen: %q\ndir: %s/data\nnotify: [{name: chat, url_credential: chat}]\n", address, b.dir))
+	c.brokers[name] = b
+	return b
+}
+
+// addCredential does the part of pim-brokerd add-notify that needs systemd.
+func (b *companyBroker) addCredential() {
+	b.c.tell("%s# pim-brokerd add-notify chat URL", b.name)
+	b.c.write(b.dir+"/chat", "generic+"+b.c.chat.URL)
+}
+
+func (b *companyBroker) command(line string) *exec.Cmd {
+	b.c.tell("%s# pim-brokerd %s", b.name, line)
+	cmd := exec.Command(b.c.program, strings.Fields(line)...)
+	cmd.Dir = b.dir
+	cmd.Env = []string{"COMPANY_CLOCK=" + b.c.dir + "/clock", "CREDENTIALS_DIRECTORY=" + b.dir, "GOMAXPROCS=1"}
+	return cmd
+}
+
+func (b *companyBroker) do(format string, args ...any) string {
+	output, err := b.command(fmt.Sprintf(format, args...)).CombinedOutput()
+	if err != nil {
+		b.c.fail("pim-brokerd fails", string(output))
+	}
+	return string(output)
+}
+
+func (b *companyBroker) start() {
+	cmd := b.command("run --config broker.yaml")
+	cmd.Stderr = &b.log
+	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	b.c.must(cmd.Start())
+	b.stop = sync.OnceFunc(func() {
+		_ = cmd.Process.Signal(syscall.SIGTERM)
+		_ = cmd.Wait()
+	})
+	b.c.t.Cleanup(b.stop)
+	b.c.t.Cleanup(func() { _ = cmd.Process.Kill() })
+	b.c.await("a broker does not start", func() error {
+		connection, err := net.Dial("tcp", b.address)
+		if err != nil {
+			return err
+		}
+		return connection.Close()
+	})
+}
+
+// chatServer keeps the notifications that it receives.
+type chatServer struct {
+	*httptest.Server
+	messages hosttest.Journal
+}
+
+func newChatServer(t *testing.T) *chatServer {
+	chat := &chatServer{}
+	chat.Server = httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		_, _ = io.Copy(&chat.messages, r.Body)
+	}))
+	t.Cleanup(chat.Close)
+	return chat
+}

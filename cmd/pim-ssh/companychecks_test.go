@@ -1,0 +1,170 @@
+//go:build root && slow
+
+package main
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/doctor"
+)
+
+type period struct{ since, until time.Time }
+
+// checkAdmitted demands that ssh would trust the host, and that the host admits the certificate.
+func (c *company) checkAdmitted(pc *computer, a access) {
+	if known := pc.do("known-hosts %s", a.host.name); !strings.Contains(known.stdout, string(a.host.key)) {
+		c.fail("ssh does not get the host's key", known)
+	}
+	c.tell("%s$ ssh root@%s", pc.owner, a.host.name)
+	c.await("a user with a grant does not get in", func() error { return a.host.admits(a.certificate) })
+}
+
+func (c *company) checkEnds(a access) {
+	c.await("access does not end", func() error {
+		if a.host.admits(a.certificate) == nil {
+			return errors.New(a.id)
+		}
+		return nil
+	})
+}
+
+func (c *company) checkChatHas(text string) {
+	c.await("nobody is notified, although doctor was content", func() error {
+		if !strings.Contains(c.chat.messages.String(), text) {
+			return errors.New(text)
+		}
+		return nil
+	})
+}
+
+// checkCluster waits until cluster status shows exactly the running brokers as voters.
+func (c *company) checkCluster() (shown api.Cluster) {
+	steward := c.as(c.operator)
+	c.await("cluster status is wrong", func() error {
+		o := steward.try("cluster status --json")
+		if o.code != 0 {
+			return o.err()
+		}
+		shown = decodeLines[api.Cluster](c, o)[0]
+		var voters []string
+		for _, b := range shown.Brokers {
+			if b.Membership == api.MembershipLeaving || (b.Membership == api.MembershipVoter && b.Reachable) {
+				voters = append(voters, string(b.Name))
+			}
+		}
+		if c.brokers[string(shown.Leader)] == nil || !slices.Equal(voters, slices.Sorted(maps.Keys(c.brokers))) {
+			return errors.New(o.String())
+		}
+		return nil
+	})
+	return shown
+}
+
+type listedHost struct {
+	Name         string
+	Labels       map[string]string
+	HostKeys     []statement.Key
+	Fresh, Ready bool
+}
+
+// checkHostList waits until host list shows each running machine as ready, with its key and labels, and no other machine.
+func (c *company) checkHostList() (listed []listedHost) {
+	c.await("host list is wrong", func() error {
+		o := c.as(c.operator).do("host list --json")
+		listed = decodeLines[listedHost](c, o)
+		ready := 0
+		for _, shown := range listed {
+			h := c.hosts[shown.Name]
+			if h == nil || !slices.Contains(shown.HostKeys, h.key) || shown.Labels["tier"] != h.tier {
+				return errors.New(o.String())
+			}
+			if h.isOnline && shown.Fresh && shown.Ready && h.ledger.Host().Labels["tier"] == h.tier {
+				ready++
+			}
+		}
+		if ready != len(c.onlineHosts()) {
+			return errors.New(o.String())
+		}
+		return nil
+	})
+	return listed
+}
+
+// followDoctor does what doctor asks for, until it is content.
+func (c *company) followDoctor() {
+	operator := c.as(c.operator)
+	c.await("doctor is never content", func() error {
+		for _, r := range decodeLines[doctor.Result](c, operator.do("doctor --json")) {
+			if r.State == "missing" && r.Check != "delay" {
+				c.fix(operator, r)
+				return fmt.Errorf("%+v", r)
+			}
+		}
+		return nil
+	})
+}
+
+func (c *company) fix(operator *computer, r doctor.Result) {
+	c.reach("doctor: " + r.Check)
+	if r.Check == "backups" {
+		c.backUp()
+		return
+	}
+	for name, b := range c.brokers {
+		if r.Check == "notifications" && strings.Contains(r.Summary, name) && !exists(b.dir+"/chat") {
+			b.addCredential()
+			b.stop()
+			b.start()
+			c.checkCluster()
+			return
+		}
+	}
+	for _, s := range r.Steps {
+		c.alone(func() { c.revise(operator, "%s", strings.TrimPrefix(s.Command, "pim-ssh ")) })
+	}
+}
+
+// review is what the operator and the auditor do from time to time.
+func (c *company) review() {
+	c.pass(day)
+	c.periods = append(c.periods, period{c.openSince, c.now()})
+	c.openSince = c.now()
+	c.pass(day)
+	for _, shown := range c.checkHostList() {
+		if shown.Fresh && !c.hosts[shown.Name].isOnline {
+			c.fail("host list shows a machine as connected that is switched off", shown)
+		}
+	}
+	for _, h := range c.hosts {
+		h.switchOn()
+	}
+	c.followDoctor()
+	for _, name := range append(slices.Clone(c.leavers), c.operator) {
+		if o := c.as(name).try("request root@db1 --why curious --no-wait"); o.code == 0 {
+			c.fail("a user who is not eligible can request the role", o)
+		}
+	}
+	c.checkAlerts()
+	if o := c.as(c.operator).do("audit archive --drop"); strings.Contains(o.String(), "may now drop") {
+		c.reach("brokers drop events")
+	}
+	auditor := c.as("frank")
+	auditor.do("audit verify")
+	for _, p := range c.periods {
+		c.await("a closed period is not verified", func() error {
+			return auditor.try("audit grants --since %s --until %s --require-complete", p.since.UTC().Format(time.RFC3339),
+				p.until.UTC().Format(time.RFC3339)).err()
+		})
+	}
+}
+
+func (c *company) checkAlerts() {
+	fmt.Print(c.as(c.operator).do("alerts --json").stdout)
+}

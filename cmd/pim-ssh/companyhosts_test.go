@@ -1,0 +1,223 @@
+//go:build root && slow
+
+package main
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/base64"
+	"fmt"
+	"maps"
+	"net"
+	"net/netip"
+	"os"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/crypto/ssh"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/invite"
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/agent"
+	"pim-ssh/pam/agent/ledger"
+	"pim-ssh/pam/clock"
+	"pim-ssh/pam/doctor/finding"
+	"pim-ssh/pam/doctor/health"
+	"pim-ssh/pam/hosttest"
+	hostjoin "pim-ssh/pam/join"
+	"pim-ssh/pam/module/wire"
+	"pim-ssh/pam/pool"
+	"pim-ssh/pam/report"
+	"pim-ssh/pam/sudoers"
+	hostfollow "pim-ssh/pam/uplink/follow"
+	"pim-ssh/pam/uplink/link"
+	"pim-ssh/pam/uplink/uplinktest"
+)
+
+// companyHost is a machine with the real agent, ledger, reporter and uplink, but without systemd or sshd.
+type companyHost struct {
+	*hosttest.Machine
+	c          *company
+	name, tier string
+	key        statement.Key
+	uplink     link.Uplink
+	pool       *pool.Machine // nil outside a pool
+	installed  time.Time
+	isOnline   bool
+	ledger     *ledger.Ledger
+	reporter   *report.Reporter
+	follower   *hostfollow.Follower
+	disconnect func()
+	stop       func()
+}
+
+// install sets up a new machine with the code of pim-hostd join.
+func (c *company) install(name, tier, code string) error {
+	c.tell("%s# pim-hostd join CODE --enforce", name)
+	h := &companyHost{c: c, name: name, tier: tier, key: publicKey(c.t, newKey(c.t)), uplink: uplinktest.Start(c.t),
+		installed: c.now(), Machine: &hosttest.Machine{T: c.t, Dir: c.newDir(name), Clock: &c.clock, BootID: "boot",
+			Log: &hosttest.Journal{}, Units: hosttest.NewCgroupUnits(c.t)}}
+	h.StartKeyFetcher()
+	h.Enforce()
+	c.must(os.Mkdir(h.Dir+"/run", 0o755))
+	line, err := invite.Read(code, nil)
+	c.must(err)
+	c.await("the brokers stay unavailable", func() error {
+		err = h.join(line)
+		if broker.KindOf(err) == broker.Unavailable {
+			return err
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	c.hosts[name] = h
+	h.start()
+	return nil
+}
+
+func (h *companyHost) join(line invite.Line) error {
+	ctx, cancel := context.WithTimeout(h.T.Context(), time.Minute)
+	defer cancel()
+	m := hostjoin.Machine{Spool: h.Spool(), Uplink: h.uplink, ID: h.id(), Random: rand.Reader, Clock: h.clocks(),
+		Log: h.Log.Logger(), KeyType: statement.Ed25519, HostKeys: h.hostKeys}
+	invitation, err := m.Fetch(ctx, line)
+	if err != nil {
+		return err
+	}
+	if invitation.Pool == "" {
+		return m.Enrol(ctx, invitation)
+	}
+	chain, key, err := invitation.PoolFiles()
+	h.c.must(err)
+	settings := pool.Settings{Name: invitation.Pool, Chain: h.Dir + "/pool.chain", Key: h.Dir + "/pool.key",
+		Address: fmt.Sprintf("127.0.1.%d", h.c.serial), KeyType: m.KeyType}
+	h.c.write(settings.Chain, string(chain))
+	h.c.write(settings.Key, string(key))
+	h.pool = &pool.Machine{Settings: settings, Spool: m.Spool, RunDir: h.Dir + "/run", Uplink: m.Uplink, ID: m.ID,
+		Hostname: h.name, HostKeys: m.HostKeys, Clock: m.Clock, Random: m.Random, Log: m.Log,
+		Addresses: func() []netip.Addr { return nil }, Start: func(context.Context) error { return nil }}
+	return h.pool.Enrol(ctx, true)
+}
+
+// renewToken is pim-hostd-pool.timer.
+func (h *companyHost) renewToken() {
+	if h.pool == nil {
+		return
+	}
+	h.c.await("a pool's host cannot renew its token", func() error { return h.pool.Enrol(h.T.Context(), false) })
+}
+
+func (h *companyHost) id() statement.Hash { return statement.HashOf([]byte(h.Dir)) }
+
+func (h *companyHost) hostKeys(context.Context) ([]statement.Key, error) {
+	return []statement.Key{h.key}, nil
+}
+
+// clocks shortens long pauses, so that a host soon dials again.
+func (h *companyHost) clocks() clock.Clock {
+	clocks := h.Clock.Clock()
+	clocks.After = func(d time.Duration) <-chan time.Time { return time.After(min(d, time.Second)) }
+	return clocks
+}
+
+// start wires an agent as pim-hostd does.
+func (h *companyHost) start() {
+	c := h.c
+	spool := h.Spool()
+	clocks := h.Clock.Clock()
+	log := h.Log.Logger()
+	runDir := h.Dir + "/run"
+	l, err := ledger.Open(ledger.Config{Spool: spool, RunDir: runDir, EnforcingDir: h.Dir + "/enforcing", MachineID: h.id(),
+		BootID: h.BootID, Limits: ledger.DefaultLimits(), Clock: clocks, Random: rand.Reader, Log: log, KeyFetcher: h.KeyFetcher()})
+	c.must(err)
+	reporter, err := report.New(report.Config{Host: l, Identity: l.Enrolment().Identity, Spool: spool, Clock: clocks, Log: log})
+	c.must(err)
+	follower := hostfollow.New(hostfollow.Config{Ledger: l, Spool: spool, Reports: reporter, Uplink: h.uplink,
+		MachineID: h.id(), HostKeys: h.hostKeys, Clock: h.clocks(), Log: log})
+	ownProcs, err := agent.OwnProcs(h.Units.Trees)
+	c.must(err)
+	a, err := agent.New(c.t.Context(), agent.Config{Ledger: l, Spool: spool, Observer: reporter, Connection: follower,
+		Units: h.Units, Names: h.NameService(), Clock: clocks, Log: log, RunDir: runDir, BootID: h.BootID, OwnProcs: ownProcs,
+		Tools:  sudoers.Tools{Visudo: "/usr/sbin/visudo", Cvtsudoers: "/usr/bin/cvtsudoers", Sudoers: h.Dir + "/sudoers"},
+		Lookup: hosttest.LookupUID, Exempt: func() []statement.Account { return nil }, StateChanged: follower.Connected()})
+	c.must(err)
+	monitor := health.New(health.Config{Agent: a, Reports: reporter, Publish: follower.Publish, Changed: follower.Connected(),
+		Clock: clocks, Log: log, RunDir: runDir, Version: "0.5.0", Checks: health.Checks{ // there is no /etc to check
+			Fingerprint: func() string { return "" },
+			Rest:        func(context.Context) ([]finding.Finding, error) { return nil, nil }}})
+	sockets, err := agent.ListenOwn(h.Dir+"/pam", h.Dir+"/principals", 0)
+	c.must(err)
+
+	serving, stopServing := context.WithCancel(context.Background())
+	reporting, stopReporting := context.WithCancel(context.Background())
+	var running sync.WaitGroup
+	running.Go(func() { reporter.Run(reporting, a) })
+	running.Go(func() {
+		defer stopReporting()
+		if err := a.Run(serving, sockets, monitor.Run); err != nil {
+			c.t.Error(err)
+		}
+	})
+	h.ledger = l
+	h.reporter = reporter
+	h.follower = follower
+	h.isOnline = true
+	h.connect()
+	h.stop = sync.OnceFunc(func() {
+		h.disconnect()
+		stopServing()
+		running.Wait()
+		reporter.Close()
+		l.Close()
+		h.isOnline = false
+	})
+	c.t.Cleanup(h.stop)
+}
+
+func (h *companyHost) connect() {
+	ctx, cancel := context.WithCancel(context.Background())
+	var following sync.WaitGroup
+	following.Go(func() { h.follower.Run(ctx) })
+	h.ledger.Changed().Set() // wakes the agent
+	h.disconnect = func() {
+		cancel()
+		following.Wait()
+	}
+}
+
+// switchOn brings back a host that was away.
+func (h *companyHost) switchOn() {
+	if !h.isOnline {
+		h.c.tell("# %s is switched on", h.name)
+		h.start()
+		h.renewToken()
+		h.c.checkHostList()
+	}
+}
+
+func (c *company) onlineHosts() []*companyHost {
+	return slices.DeleteFunc(slices.Collect(maps.Values(c.hosts)), func(h *companyHost) bool { return !h.isOnline })
+}
+
+// admits asks the agent, as sshd does, whether a certificate may log in as root.
+func (h *companyHost) admits(certificate string) error {
+	c := h.c
+	key, _, _, _, err := ssh.ParseAuthorizedKey([]byte(certificate))
+	c.must(err)
+	ca := key.(*ssh.Certificate).SignatureKey
+	connection, err := net.Dial("unix", h.Dir+"/principals")
+	c.must(err)
+	defer connection.Close()
+	c.must(wire.WriteQuestion(connection, &wire.Principals{Account: "root", KeyType: key.Type(),
+		Certificate: base64.StdEncoding.EncodeToString(key.Marshal()), CA: base64.StdEncoding.EncodeToString(ca.Marshal())}))
+	answer, err := wire.ReadAnswer(connection)
+	c.must(err)
+	if !answer.Allow {
+		return fmt.Errorf("%s refuses the login: %s", h.name, answer.Text)
+	}
+	return nil
+}

@@ -1,0 +1,106 @@
+//go:build root && slow
+
+package main
+
+import (
+	"fmt"
+	"os"
+	"regexp"
+	"strings"
+
+	"pim-ssh/broker/idtoken/issuer/issuertest"
+)
+
+// companyPolicy replaces all between the first user and the custodians. It takes the other users, the delay, the settings
+// of both identity providers, and the archive's directory.
+const companyPolicy = `
+    subjects: {corp: id-dave}
+%s
+stewards: {threshold: 2, people: [carol, dave, frank], second_factor: security-key%s}
+operators: []
+auditors: []
+issuers:
+  corp: {url: %q, keys: %q, ca: %q, client: pim-ssh, groups: groups, lasts: 12h}
+  github: {url: %q, keys: %q, ca: %q}
+machines:
+  ci: {issuer: github, claims: {repository_id: "42", ref: refs/heads/main}}
+archive: {at: %s, keep: 30d}
+roles:
+  root:
+    hosts: {labels: {tier: prod}}
+    accounts: [root]
+    eligible: [alice, ci, erin, "corp:engineers"]
+    approvals: {count: 1, from: [carol, dave, frank]}
+    by_label: true
+    longest: 8h
+    default: 4h
+  operator: {admin: operator, eligible: [dave], approvals: {count: 1, from: [carol, dave, frank]}, longest: 4h}
+  auditor: {admin: auditor, eligible: [frank], approvals: {count: 1, from: [carol, dave, frank]}, longest: 4h}
+# Break-glass`
+
+// setUp creates a deployment with all that doctor recommends. It uses few revisions, because each slows every command.
+func (c *company) setUp(hasDelay bool) {
+	var codes []string
+	for _, name := range []string{"b1", "b2", "b3"} {
+		b := c.newBroker(name)
+		codes = append(codes, joinCode.FindString(b.do("setup --name %s --address %s --config broker.yaml", name, b.address)))
+		b.addCredential()
+		b.start()
+	}
+	c.stewards = []string{"carol", "dave", "frank"}
+	c.operator = "dave"
+	dave := c.newComputer("dave")
+	dave.do("init %s --person dave", codes[0])
+	c.must(os.Rename(dave.env["XDG_CONFIG_HOME"]+"/pim-ssh/policy.yaml", "policy.yaml"))
+	dave.do("cluster add %s %s", codes[1], codes[2])
+	for _, custodian := range []string{"c1", "c2", "c3"} {
+		dave.do("breakglass keygen %s --no-passphrase", custodian)
+	}
+	dave.do("breakglass custodians c1.pub c2.pub c3.pub")
+	c.addHost("db1", "prod")
+	c.scaleOut()
+	c.checkHostList()
+	dave.do("policy require-mfa")
+	c.addHost("db2", "prod")
+	c.checkHostList()
+	dave.do("alerts notify test")
+	c.backupTo = regexp.MustCompile(`age1\w+`).FindString(dave.do("cluster backup first --new-key ../backup.key").stderr)
+
+	c.engineers = []string{"alice", "erin"}
+	others := []string{"alice", "carol", "erin", "frank"}
+	var people, delay string
+	for _, name := range others {
+		people += fmt.Sprintf("  %s: {keys: %s, subjects: {corp: id-%[1]s}}\n", name, c.newComputer(name).keys)
+	}
+	if hasDelay {
+		delay = ", delay: 1h"
+	}
+	c.editPolicy(`(?s)\n\n# Stewards.*# Break-glass`, fmt.Sprintf(companyPolicy, people, delay, c.corp.URL, c.corp.KeysURL,
+		c.corp.CA, c.github.URL, c.github.KeysURL, c.github.CA, c.newDir("archive")))
+	dave.do("policy propose")
+	c.hasDelay = hasDelay
+	c.renewedAt = c.now()
+
+	c.corp.Add(issuertest.User{Name: "zoe", Groups: []string{"engineers"}})
+	zoe := c.newComputer("zoe")
+	zoe.env["BROWSER"] = c.corp.BrowserCommand(c.t, "zoe")
+	dave.do("policy chain --out chain")
+	zoe.logIn("login chain")
+	for _, name := range others {
+		c.as(name).do("account join chain")
+	}
+	c.must(os.Mkdir("backups", 0o700))
+	c.openSince = c.now()
+	c.backUp()
+}
+
+// editPolicy is a steward's editor.
+func (c *company) editPolicy(pattern, replacement string) {
+	c.tell("# in policy.yaml, replace %s by %.60q", pattern, replacement)
+	text := c.read("policy.yaml")
+	found := regexp.MustCompile(pattern).FindString(text)
+	if found == "" {
+		c.fail("policy.yaml lacks "+pattern, text)
+	}
+	c.write("policy.yaml", strings.Replace(text, found, replacement, 1))
+}

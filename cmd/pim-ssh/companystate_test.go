@@ -1,0 +1,259 @@
+//go:build root && slow
+
+package main
+
+import (
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"pim-ssh/broker/brokertest/seeded"
+	"pim-ssh/broker/idtoken/issuer/issuertest"
+	"pim-ssh/pam/hosttest"
+)
+
+// company is a deployment, its people, and what the test expects of both. Its working directory is the admins' checkout.
+type company struct {
+	t           *testing.T
+	dir         string
+	program     string // pim-brokerd
+	clock       hosttest.FakeClock
+	brokerClock *atomic.Int64
+
+	corp    *issuertest.Provider
+	github  *issuertest.Actions
+	chat    *chatServer
+	brokers map[string]*companyBroker
+	hosts   map[string]*companyHost
+
+	computers map[string]*computer
+	stewards  []string
+	operator  string // one of the stewards
+	engineers []string
+	leavers   []string
+
+	hasDelay   bool
+	renewedAt  time.Time
+	backedUpAt time.Time
+	backupTo   string
+	periods    []period // closed, and without a real loss
+	openSince  time.Time
+
+	steps       []step // that have not begun
+	lastKind    string
+	choices     *rand.Rand
+	busy        map[string]bool // the people and hosts of steps that are waiting, and thePolicy
+	endRevision func()          // completes the revision that is waiting, if any
+	isRestoring bool
+	serial      int
+	story       []string
+}
+
+const (
+	day       = 24 * time.Hour
+	thePolicy = "the policy"
+)
+
+type step struct {
+	kind    string
+	choices uint64
+	days    int
+}
+
+func newCompany(t *testing.T, program string) *company {
+	c := &company{t: t, dir: t.TempDir(), program: program, corp: issuertest.New(t), github: issuertest.NewActions(t),
+		chat: newChatServer(t), brokers: map[string]*companyBroker{}, hosts: map[string]*companyHost{},
+		computers: map[string]*computer{}, busy: map[string]bool{}, choices: seeded.NewRand(0)}
+	c.corp.SetClock(c.now)
+	c.github.SetClock(c.now)
+	c.shareClock()
+	t.Chdir(c.newDir("checkout"))
+	return c
+}
+
+// play sets the company up, and takes the steps.
+func (c *company) play(words []string) {
+	for _, word := range words {
+		if word == "delay" {
+			continue
+		}
+		var s step
+		_, err := fmt.Sscan(strings.ReplaceAll(word, ":", " "), &s.kind, &s.choices, &s.days)
+		if err != nil || stepKinds()[s.kind].run == nil {
+			c.t.Fatalf("%q is not KIND:CHOICES:DAYS", word)
+		}
+		c.steps = append(c.steps, s)
+	}
+	year := c.steps
+	c.steps = nil
+	c.setUp(slices.Contains(words, "delay"))
+	c.story = nil
+	c.steps = year
+	for len(c.steps) > 0 {
+		c.takeStep()
+	}
+	c.tell("# the end of the year")
+	c.review()
+}
+
+func (c *company) takeStep() {
+	s := c.steps[0]
+	c.steps = c.steps[1:]
+	outer := c.choices
+	wasBusy := maps.Clone(c.busy)
+	c.choices = seeded.NewRand(s.choices)
+	if s.days > 0 {
+		c.passDays(s.days)
+	}
+	c.tell("# "+stepFormat, s.kind, s.choices, s.days)
+	c.reach(s.kind)
+	if c.lastKind != "" {
+		c.reach(c.lastKind + ", then " + s.kind)
+	}
+	c.lastKind = s.kind
+	stepKinds()[s.kind].run(c)
+	c.choices = outer
+	c.busy = wasBusy
+}
+
+// meanwhile is where a step waits for someone. The next step happens now, if it is due and can overlap this one.
+func (c *company) meanwhile() (happened bool) {
+	const waiting = "a step"
+	if len(c.steps) == 0 || c.steps[0].days > 0 || c.busy[waiting] || c.isRestoring {
+		return false
+	}
+	next := stepKinds()[c.steps[0].kind]
+	if next.isAlone || (next.revises && c.busy[thePolicy]) {
+		return false
+	}
+	c.tell("# meanwhile:")
+	c.reach("steps overlap")
+	c.busy[waiting] = true
+	c.takeStep()
+	delete(c.busy, waiting)
+	c.tell("# back to the step that waited")
+	return true
+}
+
+// pick returns one of the names that no waiting step uses, and reserves it until the end of this step.
+func (c *company) pick(names ...string) string {
+	free := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return c.busy[name] })
+	name := free[c.choices.IntN(len(free))]
+	c.busy[name] = true
+	return name
+}
+
+func (c *company) now() time.Time { return c.clock.Wall().Round(0) }
+
+// pass moves all clocks. Hosts reconnect, because their timers do not notice a jump.
+func (c *company) pass(d time.Duration) {
+	c.tell("# %s pass", d)
+	online := c.onlineHosts()
+	for _, h := range online {
+		h.disconnect()
+	}
+	c.clock.Pass(d)
+	c.brokerClock.Add(int64(d))
+	for _, h := range online {
+		h.connect()
+	}
+}
+
+// passDays lets days pass. Stewards renew the policy when it is about to expire, which can be too late.
+func (c *company) passDays(days int) {
+	c.pass(time.Duration(days) * day)
+	if c.now().Sub(c.renewedAt) > 74*day {
+		c.alone(c.renew)
+	}
+	for _, h := range c.onlineHosts() {
+		h.renewToken()
+	}
+}
+
+// alone does something that no step overlaps.
+func (c *company) alone(do func()) {
+	later := c.steps
+	c.steps = nil
+	do()
+	c.steps = later
+}
+
+func (c *company) newName(prefix string) string {
+	c.serial++
+	return prefix + strconv.Itoa(c.serial)
+}
+
+func (c *company) newDir(name string) string {
+	dir := filepath.Join(c.dir, c.newName(name+"-"))
+	c.must(os.Mkdir(dir, 0o700))
+	return dir
+}
+
+func (c *company) write(path, text string) { c.must(os.WriteFile(path, []byte(text), 0o600)) }
+
+func (c *company) read(path string) string {
+	data, err := os.ReadFile(path)
+	c.must(err)
+	return string(data)
+}
+
+func (c *company) reach(outcome string) { fmt.Println("reached:", outcome) }
+
+func (c *company) tell(format string, args ...any) {
+	line := fmt.Sprintf(format, args...)
+	if testing.Verbose() {
+		fmt.Println(time.Now().Format("04:05.00"), line)
+	}
+	if len(c.story) == 0 || c.story[len(c.story)-1] != line {
+		c.story = append(c.story, line)
+	}
+}
+
+// fail ends the test with what people have typed. Two failures with the same what count as the same when shrinking.
+func (c *company) fail(what string, details any) {
+	c.t.Helper()
+	fmt.Printf("%s\n\nfailed: %s\n%v\n", strings.Join(c.story, "\n"), what, details)
+	for name, b := range c.brokers {
+		fmt.Printf("\nthe log of %s:\n%s", name, lastLines(b.log.String()))
+	}
+	for name, h := range c.hosts {
+		fmt.Printf("\nthe log of %s:\n%s", name, lastLines(h.Log.String()))
+	}
+	c.t.Fatal(what)
+}
+
+func lastLines(text string) string {
+	lines := slices.DeleteFunc(strings.SplitAfter(text, "\n"), func(line string) bool { return strings.Contains(line, " event=") })
+	return strings.Join(lines[max(0, len(lines)-7):], "")
+}
+
+func (c *company) must(err error) {
+	c.t.Helper()
+	if err != nil {
+		c.fail("an unexpected error", err)
+	}
+}
+
+// await waits until check finds nothing wrong.
+func (c *company) await(what string, check func() error) {
+	c.t.Helper()
+	end := time.Now().Add(time.Minute)
+	for pause := 50 * time.Millisecond; ; pause = min(2*pause, time.Second) {
+		err := check()
+		if err == nil {
+			return
+		}
+		if time.Now().After(end) {
+			c.fail(what, err)
+		}
+		<-time.After(pause)
+	}
+}

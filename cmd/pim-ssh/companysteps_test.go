@@ -1,0 +1,353 @@
+//go:build root && slow
+
+package main
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+)
+
+// stepKind is something that happens in a company.
+type stepKind struct {
+	run     func(*company)
+	revises bool // it cannot happen while another revision waits
+	isAlone bool // it does not happen while any other step waits
+}
+
+func stepKinds() map[string]stepKind {
+	return map[string]stepKind{
+		"request":   {run: func(c *company) { c.access(c.as(c.pick(append(slices.Clone(c.engineers), "zoe")...))) }},
+		"extension": {run: (*company).extension},
+		"job":       {run: (*company).job},
+		"joiner":    {run: (*company).joiner, revises: true},
+		"leaver":    {run: (*company).leaver, revises: true},
+		"handover":  {run: (*company).handover, revises: true},
+		"laptop":    {run: (*company).lostLaptop, isAlone: true},
+		"renewal":   {run: (*company).renew, revises: true},
+		"relabel":   {run: (*company).relabel, revises: true},
+		"reinstall": {run: (*company).reinstall},
+		"scale":     {run: (*company).scaleOut, revises: true},
+		"away":      {run: (*company).switchOff},
+		"broker":    {run: (*company).replaceBroker, revises: true},
+		"reboot":    {run: (*company).reboot},
+		"backup":    {run: (*company).backUp},
+		"restore":   {run: (*company).restore, isAlone: true},
+		"review":    {run: (*company).review, isAlone: true},
+	}
+}
+
+// otherSteward returns the computer of any steward but one, and of none whose laptop is lost.
+func (c *company) otherSteward(not string) *computer {
+	others := slices.DeleteFunc(slices.Clone(c.stewards), func(name string) bool { return name == not || c.busy[name] })
+	return c.as(others[c.choices.IntN(len(others))])
+}
+
+var revisionHash = regexp.MustCompile(`\b[0-9a-f]{64}\b`)
+
+// revise runs a command that proposes a revision, and sees that revision through. The next step may happen while it
+// waits for the second signature or for its delay.
+func (c *company) revise(by *computer, format string, args ...any) outcome {
+	c.busy[thePolicy] = true
+	defer delete(c.busy, thePolicy)
+	proposed := by.do(format, args...)
+	if !strings.Contains(proposed.stderr, "pim-ssh policy approve") {
+		return proposed
+	}
+	wasOverlapped := !c.hasDelay && c.meanwhile()
+	c.renewedAt = c.now()
+	second := c.otherSteward(by.owner)
+	approved := second.try("policy approve %s", revisionHash.FindString(proposed.stderr))
+	if approved.code != 0 && wasOverlapped {
+		c.reach("a revision must be proposed again")
+		second.followHint(approved, new(3))
+		c.alone(func() { proposed = c.revise(by, format, args...) })
+		return proposed
+	}
+	if approved.code != 0 {
+		c.fail("a revision cannot be approved", approved)
+	}
+	if strings.Contains(approved.stderr, "is waiting, and takes effect") {
+		c.reach("a revision waits for its delay")
+		c.endRevision = sync.OnceFunc(func() {
+			c.pass(time.Hour + time.Minute)
+			c.await("the revision does not take effect", func() error {
+				if o := by.do("policy show"); strings.Contains(o.stderr, "is waiting") {
+					return errors.New(o.stderr)
+				}
+				return nil
+			})
+		})
+		c.meanwhile()
+		c.endRevision()
+		c.endRevision = nil
+	}
+	return proposed
+}
+
+func (c *company) renew() { c.revise(c.otherSteward(""), "policy renew") }
+
+// invite gets the key of someone's new computer into the policy.
+func (c *company) invite(by *computer, name, flags string) {
+	code := joinCode.FindString(by.do("user add %s %s --no-wait", name, flags).stdout)
+	login := c.newComputer(name).start("login " + code)
+	if login.printed(regexp.MustCompile("invited you")) == "" {
+		c.fail("an invitation does not work", login.wait())
+	}
+	c.revise(by, "user add %s %s", name, flags)
+	login.succeed()
+}
+
+func (c *company) joiner() {
+	name := c.newName("user")
+	c.invite(c.otherSteward(""), name, "--role root")
+	c.engineers = append(c.engineers, name)
+}
+
+func (c *company) leaver() {
+	if len(c.engineers) < 2 {
+		c.alone(c.joiner)
+	}
+	name := c.pick(c.engineers...)
+	c.engineers = slices.DeleteFunc(c.engineers, func(other string) bool { return other == name })
+	var last access
+	c.alone(func() { last = c.getIn(c.as(name), "request") })
+	steward := c.otherSteward("")
+	steward.do(`block %s --why "has left"`, name)
+	c.checkEnds(last)
+	c.revise(steward, "policy person remove %s --propose", name)
+	c.leavers = append(c.leavers, name)
+}
+
+func (c *company) handover() {
+	next := c.otherSteward(c.operator)
+	c.revise(c.otherSteward(""), "policy set roles.operator.eligible=[%s]", next.owner)
+	c.operator = next.owner
+}
+
+func (c *company) lostLaptop() {
+	name := c.pick(c.stewards...)
+	colleague := c.otherSteward(name)
+	stolen := c.as(name)
+	colleague.do(`block %s --why "laptop stolen"`, name)
+	c.alone(func() { c.invite(colleague, name, "--lost") })
+	if o := stolen.try("policy renew"); o.code == 0 {
+		c.fail("a stolen laptop still signs", o)
+	}
+}
+
+// access is a grant with which someone has logged in.
+type access struct {
+	id, certificate string
+	host            *companyHost
+}
+
+// getIn requests the role for a host, waits for the approval, and logs in.
+func (c *company) getIn(pc *computer, command string) access {
+	covered := slices.DeleteFunc(c.hostNames(), func(name string) bool { return c.hosts[name].tier != "prod" })
+	host := c.hosts[c.pick(covered...)]
+	host.switchOn()
+	scope := host.name
+	if c.choices.IntN(3) == 0 {
+		scope = "tier=prod"
+	}
+	reason := c.newName("INC-") + " is open"
+	request, id := pc.request(fmt.Sprintf("%s root@%s --why %q", command, scope, reason))
+	c.checkChatHas(reason)
+	c.meanwhile()
+	c.otherSteward("").do("approve %s", id)
+	request.succeed()
+	a := access{id: id, host: host, certificate: pc.do("access cert %s", id).stdout}
+	c.checkAdmitted(pc, a)
+	for name, other := range c.hosts {
+		isCovered := other.tier == "prod" && (scope == "tier=prod" || other == host)
+		if !isCovered && other.isOnline && !c.busy[name] && other.admits(a.certificate) == nil {
+			c.fail("a host admits a grant that does not cover it", name)
+		}
+	}
+	return a
+}
+
+func (c *company) access(pc *computer) {
+	a := c.getIn(pc, "request")
+	if c.choices.IntN(2) == 0 {
+		pc.do("cancel %s", a.id)
+	} else {
+		c.as(c.operator).do("revoke %s --no-wait", a.id)
+	}
+	c.checkEnds(a)
+}
+
+// extension gets more time, and lets it expire.
+func (c *company) extension() {
+	pc := c.as(c.pick(append(slices.Clone(c.engineers), "zoe")...))
+	var a access
+	c.alone(func() { a = c.getIn(pc, "request") })
+	request, id := pc.request("extend " + a.id + ` --for 2h --why "not done yet"`)
+	c.meanwhile()
+	c.otherSteward("").do("approve %s", id)
+	request.succeed()
+	if c.busy["a step"] { // whoever waits would not wait for hours
+		pc.do("cancel %s", id)
+		c.checkEnds(a)
+		return
+	}
+	window := decodeLines[struct{ From, Until time.Time }](c, pc.do("show g-%s --json", id[2:]))[0]
+	c.pass(window.From.Sub(c.now()).Round(time.Second) + time.Minute)
+	a.certificate = pc.do("access cert %s", id).stdout
+	c.checkAdmitted(pc, a)
+	c.pass(window.Until.Sub(window.From))
+	c.checkEnds(a)
+}
+
+// job is a CI job on a fresh runner, with the signed policy file of the first day.
+func (c *company) job() {
+	runner := c.newComputer("ci")
+	delete(runner.env, "SSH_AUTH_SOCK")
+	for _, variable := range c.github.Job(nil) {
+		name, value, _ := strings.Cut(variable, "=")
+		runner.env[name] = value
+	}
+	a := c.getIn(runner, "access pipeline --chain chain")
+	runner.do("cancel %s", a.id)
+	c.checkEnds(a)
+}
+
+func (c *company) hostNames() []string { return slices.Sorted(maps.Keys(c.hosts)) }
+
+// relabel takes db2 out of production, or puts it back.
+func (c *company) relabel() {
+	if c.busy["db2"] {
+		c.revise(c.otherSteward(""), "host label db2 rack=%s", c.newName("r"))
+		return
+	}
+	host := c.hosts[c.pick("db2")]
+	tier := map[string]string{"prod": "test", "test": "prod"}[host.tier]
+	c.revise(c.otherSteward(""), "host label db2 tier=%s", tier)
+	host.tier = tier
+	c.checkHostList()
+}
+
+func (c *company) addHost(name, tier string) {
+	code := joinCode.FindString(c.as(c.operator).do("host add %s --label tier=%s", name, tier).stdout)
+	if err := c.install(name, tier, code); err != nil {
+		c.fail("a host cannot enrol", err)
+	}
+}
+
+// retire removes a host, once it has reported all that it knows.
+func (c *company) retire(h *companyHost) {
+	h.switchOn()
+	c.await("a host keeps its reports", func() error {
+		if h.reporter.Flush(); h.reporter.HasWaiting() {
+			return errors.New(h.name)
+		}
+		return nil
+	})
+	c.as(c.operator).do("host remove %s --why retired", h.name)
+	h.stop()
+	delete(c.hosts, h.name)
+}
+
+func (c *company) reinstall() {
+	old := c.hosts[c.pick("db1", "db2")]
+	c.retire(old)
+	c.addHost(old.name, old.tier)
+	c.checkHostList()
+}
+
+// scaleOut starts one more machine in the pool, with a current join code.
+func (c *company) scaleOut() {
+	const command = "host add --pool web --network 127.0.0.0/8 --label tier=prod"
+	dave := c.as("dave")
+	code := joinCode.FindString(c.revise(dave, command).stdout)
+	if code == "" {
+		code = joinCode.FindString(dave.do(command).stdout)
+	}
+	if err := c.install(c.newName("web-"), "prod", code); err != nil {
+		c.fail("a pool's host cannot enrol", err)
+	}
+}
+
+// switchOff takes a host away until somebody needs it, or until the next review.
+func (c *company) switchOff() {
+	host := c.hosts[c.pick(c.hostNames()...)]
+	c.tell("# %s is switched off", host.name)
+	host.stop()
+}
+
+// replaceBroker follows the runbook, but misses the credentials when it copies broker.yaml.
+func (c *company) replaceBroker() {
+	old := c.brokers[c.pick("b1", "b2", "b3")]
+	operator := c.as(c.operator)
+	operator.do("cluster remove %s", old.name)
+	delete(c.brokers, old.name)
+	c.checkCluster()
+	old.stop()
+	b := c.newBroker(old.name)
+	entry := regexp.MustCompile(b.name + `: \{.*\n`).FindString(b.do("init --name %s --address %s --dir data", b.name, b.address))
+	c.editPolicy(`(?m)^  `+b.name+`:.*\n(    .*\n)*`, "  "+entry)
+	delete(c.brokers, b.name)
+	c.revise(operator, "policy propose")
+	c.brokers[b.name] = b
+	operator.do("policy chain --out %s/chain", b.dir)
+	add := regexp.MustCompile(`cluster add \w+ --disk \w+`).FindString(b.do("join chain --dir data"))
+	b.start()
+	operator.do("%s", add)
+	c.checkCluster()
+	c.followDoctor()
+}
+
+// reboot restarts every broker in turn, as after a kernel update, and tests the notifications after each.
+func (c *company) reboot() {
+	for _, name := range slices.Sorted(maps.Keys(c.brokers)) {
+		c.brokers[name].stop()
+		c.brokers[name].start()
+		c.checkCluster()
+		c.as(c.operator).do("alerts notify test")
+	}
+}
+
+func (c *company) backUp() {
+	operator := c.as(c.operator)
+	c.backedUpAt = c.now()
+	operator.do("cluster backup backups --to %s", c.backupTo)
+	operator.do("audit archive")
+}
+
+// restore follows the runbook, and repeats what the brokers have forgotten.
+func (c *company) restore() {
+	operator := c.as(c.operator)
+	c.isRestoring = true
+	for _, b := range c.brokers {
+		b.stop()
+	}
+	epoch := filepath.Join(c.dir, c.newName("epoch"))
+	operator.do(`cluster restore backups --identity ../backup.key --custodian c1 --custodian c2 --why "disks lost" --out %s`, epoch)
+	for _, b := range c.brokers {
+		b.do("quarantine --dir data")
+		b.do("restore %s --dir data", epoch)
+		b.start()
+	}
+	c.checkCluster()
+	for _, name := range c.hostNames() {
+		h := c.hosts[name]
+		if h.pool == nil && h.installed.After(c.backedUpAt) {
+			c.reach("a restore forgets a host")
+			h.stop()
+			c.addHost(name, h.tier)
+		}
+	}
+	c.checkHostList()
+	c.isRestoring = false
+	c.periods = slices.DeleteFunc(c.periods, func(p period) bool { return p.until.After(c.backedUpAt.Add(-day)) })
+	c.pass(day)
+	c.openSince = c.now()
+	c.backUp()
+}
