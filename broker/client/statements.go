@@ -264,8 +264,13 @@ func (c *Client) Sign(ctx context.Context, body statement.Body, touch Touch) (st
 	if err != nil {
 		return statement.Proof{}, err
 	}
-	proof, err := SignPayload(ctx, head.Kind, payload, signer)
+	signedAs, signed, err := statement.SignedBytes(body, payload)
+	if err != nil {
+		return statement.Proof{}, err
+	}
+	proof, err := SignPayload(ctx, signedAs, signed, signer)
 	if err == nil {
+		proof.Payload = payload
 		_, err = statement.Open(proof)
 	}
 	if err != nil {

@@ -119,6 +119,11 @@ func (t *transition) enrolHost(e statement.Enrolment, p statement.Proof) error {
 	if t.now > min(token.Expires, token.NotAfter) {
 		return broker.Refuse(broker.Expired, "token-expired", e.Host, min(token.Expires, token.NotAfter))
 	}
+	for _, removed := range t.state.removedHosts {
+		if removed.Name == e.Host && token.Created < removed.EnrolledAt {
+			return broker.Refuse(broker.Conflict, "token-superseded", e.Host)
+		}
+	}
 	t.addEvent(&event.HostEnrolled{Host: e.Host, Proof: p})
 	return nil
 }

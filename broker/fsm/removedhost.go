@@ -24,6 +24,9 @@ type RemovedHost struct {
 
 	FirstToken statement.Hash `json:"first_token,omitzero"` // as in EnrolledHost
 
+	// From rules 8. Operators' tokens for the name from before then are refused. A later one is for a replacement.
+	EnrolledAt statement.Time `json:"enrolled_at,omitzero"`
+
 	Identity statement.Key `json:"-"` // what the removal says
 
 	sum statement.Hash // of the encoding
@@ -103,8 +106,12 @@ func (s *State) removeHost(e *event.HostRemoved) {
 	s.deleteHost(h)
 	// another machine may get the name
 	maps.DeleteFunc(s.asks, func(_ statement.AskCode, a Ask) bool { return a.Host == e.Host })
-	s.putRemovedHost(&RemovedHost{Name: e.Host, Index: e.Index, At: e.At, Until: until, Token: h.Token,
-		FirstToken: h.FirstToken, Removal: e.Proof})
+	removed := &RemovedHost{Name: e.Host, Index: e.Index, At: e.At, Until: until, Token: h.Token,
+		FirstToken: h.FirstToken, Removal: e.Proof}
+	if s.Rules() >= 8 {
+		removed.EnrolledAt = h.At
+	}
+	s.putRemovedHost(removed)
 }
 
 // putRemovedHost stores a removed machine and derives what is not encoded.

@@ -457,6 +457,8 @@ var codes = map[Code]struct {
 	"token-operator-inactive": {7, "host person role",
 		"the token for {host} is signed by {person}, who has no active grant of the role {role}",
 		`ask {person} to run this, then try again: pim-ssh request {role} --why "…"`},
+	"token-superseded": {8, "host", "another machine has enrolled as {host} since this token was created",
+		"ask an operator for a new line: pim-ssh host add {host}"},
 	"token-used": {4, "host", "the token has already been used by host {host}",
 		"ask an operator for a new line: pim-ssh host add {host}"},
 	"touch-missing": {4, "role", "role {role} is granted without approval, so a security key must sign the request",

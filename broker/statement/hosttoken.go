@@ -18,6 +18,9 @@ type HostToken struct {
 	// From rules 6 on. The pool's key or machine signs such a token in place of an operator.
 	Pool     PoolName `json:"pool,omitzero"`
 	Admitted Time     `json:"admitted,omitzero"` // see AdmittedAt
+
+	// From rules 8 on: the path from this token to the root that its operator signed. See BatchTokens.
+	Batch []Hash `json:"batch,omitempty"`
 }
 
 func (HostToken) kind() Kind { return KindHostToken }

@@ -67,7 +67,11 @@ func open(p Proof, decode func([]byte) (Body, error)) (Opened, error) {
 	if want, more := kind.signatures(); len(p.Signatures) < want || len(p.Signatures) > want+more {
 		return Opened{}, fmt.Errorf("%s: has %d signatures, expected %d", kind, len(p.Signatures), want)
 	}
-	signers, err := OpenPayload(kind, p)
+	signedAs, signed, err := SignedBytes(b, p.Payload)
+	if err != nil {
+		return Opened{}, err
+	}
+	signers, err := OpenPayload(signedAs, Proof{Payload: signed, Signatures: p.Signatures})
 	if err != nil {
 		return Opened{}, err
 	}

@@ -14,6 +14,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -114,8 +115,9 @@ func runScripts(t *testing.T, files []string) {
 			"as": withScript((*script).as), "broker": withScript((*script).broker), "exits": exits,
 			"eventually": eventually, "lapsed": lapsed, "screen": withScript((*script).screen),
 			"firstline": firstLine, "enrol": withScript((*script).enrol), "sshd": withScript((*script).sshd),
-			"hostjoin":   withScript((*script).hostJoin),
-			"host":       withScript((*script).followingHost),
+			"hostjoin": withScript((*script).hostJoin),
+			"host":     withScript((*script).followingHost),
+			"touches":  withScript((*script).wantTouches), "enroltokens": withScript((*script).enrolTokens),
 			"enrolfleet": withScript((*script).enrolFleet),
 			"oldrelease": withScript((*script).oldRelease),
 			"keyfile":    withScript((*script).keyfile),
@@ -145,6 +147,8 @@ type scriptKey struct{}
 
 // script is the state of one script: its people, a broker, perhaps an sshd.
 type script struct {
+	touches atomic.Int32 // of the key that securitykey started last
+
 	work  string
 	keys  string // a directory with everybody's private key
 	users map[string]*scriptUser

@@ -77,7 +77,15 @@ func (s *script) securityKey(ts *testscript.TestScript, _ bool, args []string) {
 	ts.Check(err)
 	plain, err := ssh.ParsePrivateKey(data)
 	ts.Check(err)
-	ts.Setenv("SSH_AUTH_SOCK", signtest.Agent(s.t, plain, key))
+	s.touches.Store(0)
+	ts.Setenv("SSH_AUTH_SOCK", signtest.Agent(s.t, plain, countingKey{key, &s.touches}))
+}
+
+// touches N checks how often the security key has signed since securitykey.
+func (s *script) wantTouches(ts *testscript.TestScript, _ bool, args []string) {
+	if got := fmt.Sprint(s.touches.Load()); got != args[0] {
+		ts.Fatalf("the security key has signed %s times", got)
+	}
 }
 
 // code NAME PERSON STEPS sets a variable to the code of a person's phone, so many steps of 30 s away from now.

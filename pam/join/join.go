@@ -119,7 +119,7 @@ func (m *Machine) open(ctx context.Context, line invite.Line, chain policy.Chain
 }
 
 var errUsed = broker.Refusef(broker.Conflict, "if you did not expect that, check pim-ssh host list and tell an operator; "+
-	newLineHint, "this line was already used by another machine")
+	newLineHint, "this line was already used by another machine, or was cancelled")
 
 func (m *Machine) readLetter(ctx context.Context, line invite.Line, chain policy.Chain) (invite.HostLetter, error) {
 	client, err := m.open(ctx, line, chain)

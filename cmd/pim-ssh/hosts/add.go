@@ -177,7 +177,8 @@ func hostLine(ctx context.Context, c *cli.Connection, brokers *api.Client, body 
 		return invite.Line{}, err
 	}
 	if line, exists := saved.Load(string(body.Name)); exists {
-		if token, isUnused := unusedToken(ctx, brokers, line); isUnused {
+		token, isUnused := unusedToken(ctx, brokers, line)
+		if isUnused && token.Created >= c.RemovedHosts()[body.Name].At {
 			left := line.Expires.Sub(c.Clock())
 			if left <= life && left > life/2 && line.Pin == c.Chain().Ref().Hash && maps.Equal(token.Labels, body.Labels) &&
 				slices.Equal(token.Addresses, body.Addresses) {
@@ -192,6 +193,30 @@ func hostLine(ctx context.Context, c *cli.Connection, brokers *api.Client, body 
 		return invite.Line{}, err
 	}
 	return line, saved.Save(string(body.Name), line)
+}
+
+// cancelLine uses up the line that this computer printed last for a host, if no machine has used it.
+func cancelLine(ctx context.Context, c *cli.Connection, name statement.HostName) error {
+	saved, err := c.SavedLines(invite.Host)
+	if err != nil {
+		return err
+	}
+	line, exists := saved.Load(string(name))
+	if !exists || line.Expires <= c.Clock() {
+		return nil
+	}
+	brokers, err := c.API(ctx)
+	if err != nil {
+		return err
+	}
+	if err := brokers.Reply(ctx, line, []byte("cancelled")); err == nil {
+		saved.Forget(string(name))
+		c.Term.Warn("%s has not joined; cancelled the last line that this computer printed for it, but no other line "+
+			"or token file", name)
+	} else if broker.KindOf(err) == broker.Unavailable {
+		return err
+	}
+	return nil
 }
 
 // unusedToken returns the token of a line that no machine has used yet, as far as its broker says.
@@ -215,11 +240,14 @@ func newHostLine(ctx context.Context, c *cli.Connection, brokers *api.Client, bo
 		return invite.Line{}, err
 	}
 	key := line.NewTokenKey()
-	file, err := signTokenFor(ctx, c, body, life, key)
+	if err := completeToken(c, &body, life, key); err != nil {
+		return invite.Line{}, err
+	}
+	token, err := c.Sign(ctx, body, client.NoTouch)
 	if err != nil {
 		return invite.Line{}, err
 	}
-	letter, err := invite.HostLetter{Key: key, Token: file.Token}.Encode()
+	letter, err := invite.HostLetter{Key: key, Token: token}.Encode()
 	if err != nil {
 		return invite.Line{}, err
 	}

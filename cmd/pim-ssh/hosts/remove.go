@@ -215,7 +215,7 @@ func removeUnlisted(ctx context.Context, c *cli.Connection, name statement.HostN
 	missing := noSuchHost(c, name)
 	pool, inPool := c.Policy().PoolOf(string(name))
 	if !inPool {
-		return missing
+		return cmp.Or(cancelLine(ctx, c, name), missing)
 	}
 	listed, err := Seen(ctx, c)
 	if err != nil {

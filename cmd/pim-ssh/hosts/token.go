@@ -39,6 +39,7 @@ type tokenFlags struct {
 	from                string
 	poolKey, chain      string
 	labels, addresses   []string
+	signOnce            bool
 }
 
 func tokenCommand(env *cli.Env) *cobra.Command {
@@ -61,6 +62,8 @@ func tokenCommand(env *cli.Env) *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			flags.name = strings.Join(args, "")
 			switch {
+			case flags.signOnce && flags.from == "":
+				return cli.Usage("pim-ssh host token --from hosts.txt --sign-once", "--sign-once requires --from")
 			case flags.poolKey != "" || flags.chain != "":
 				return runPoolToken(env, flags)
 			case flags.from != "":
@@ -75,6 +78,8 @@ func tokenCommand(env *cli.Env) *cobra.Command {
 		"the `ADDRESS` that ssh connects to: a name or IP address, with an optional :PORT; can be repeated (default: NAME)")
 	set.StringVar(&flags.from, "from", "",
 		"create a token for each line of this `FILE` (name, labels, addresses); --out is then a directory")
+	set.BoolVar(&flags.signOnce, "sign-once", false,
+		"with --from, touch your security key only once; these hosts and their users need 0.5.0 or later")
 	set.StringVar(&flags.poolKey, "pool-key", "", "sign with the provisioning key in this `FILE`, for the pool that "+
 		"matches NAME")
 	set.StringVar(&flags.chain, "chain", "", "the signed policy `FILE`; required with --pool-key")
@@ -102,7 +107,11 @@ func runToken(ctx context.Context, env *cli.Env, flags tokenFlags) error {
 	warnOfSharedAddresses(env, enrolled, body)
 	warnOfLostSettings(env, flags, body)
 	path := cmp.Or(flags.file, flags.name+".token")
-	if err := issueToken(ctx, c, body, life, path); err != nil || env.JSON() {
+	files, err := signTokens(ctx, c, life, body)
+	if err != nil {
+		return err
+	}
+	if err := saveToken(env, files[0], path, c.Clock().Add(life)); err != nil || env.JSON() {
 		return err
 	}
 	env.Term.Info("%s can enrol until %s; move the file to that machine and run: pim-hostd enrol %s", body.Name,
@@ -121,16 +130,6 @@ func connectAsOperator(ctx context.Context, env *cli.Env,
 		return nil, 0, err
 	}
 	return c, c.WhileAdmin(statement.Operator, life), c.CheckAdmin(statement.Operator)
-}
-
-// issueToken signs a token, writes it and prints where it is.
-func issueToken(ctx context.Context, c *cli.Connection, body statement.HostToken, life statement.Seconds,
-	path string) error {
-	file, err := signToken(ctx, c, body, life)
-	if err != nil {
-		return err
-	}
-	return saveToken(c.Env, file, path, c.Clock().Add(life))
 }
 
 func saveToken(env *cli.Env, file tokenfile.File, path string, expires statement.Time) error {
@@ -185,32 +184,47 @@ func parseLabels(typed []string) (map[string]string, error) {
 	return labels, nil
 }
 
-// signToken signs the body with a new one-time key in it, and returns the content of the file.
-func signToken(ctx context.Context, c *cli.Connection, body statement.HostToken,
-	life statement.Seconds) (tokenfile.File, error) {
-	private, _, err := client.NewKey(c.Random)
-	if err != nil {
-		return tokenfile.File{}, err
+// signTokens gives each body a new one-time key, signs them all with one signature, and returns their files.
+func signTokens(ctx context.Context, c *cli.Connection, life statement.Seconds,
+	bodies ...statement.HostToken) ([]tokenfile.File, error) {
+	var files []tokenfile.File
+	for i, body := range bodies {
+		private, _, err := client.NewKey(c.Random)
+		if err != nil {
+			return nil, err
+		}
+		if err := completeToken(c, &bodies[i], life, private); err != nil {
+			return nil, err
+		}
+		files = append(files, tokenfile.File{Chain: c.Chain().Proofs(), Secret: private.Seed(), Name: body.Name})
 	}
-	return signTokenFor(ctx, c, body, life, private)
+	if _, err := statement.BatchTokens(bodies); err != nil {
+		return nil, cli.Usage("correct that, and run the command again", "%v", err)
+	}
+	proof, err := c.Sign(ctx, bodies[0], client.NoTouch)
+	if err != nil {
+		return nil, err
+	}
+	for i, body := range bodies {
+		if proof.Payload, err = statement.Encode(body); err != nil {
+			return nil, err
+		}
+		files[i].Token = proof
+	}
+	return files, nil
 }
 
-// signTokenFor is signToken with a given one-time key.
-func signTokenFor(ctx context.Context, c *cli.Connection, body statement.HostToken, life statement.Seconds,
-	private ed25519.PrivateKey) (tokenfile.File, error) {
-	if err := poolenrol.CheckOutside(c.Policy(), body); err != nil {
-		return tokenfile.File{}, err
-	}
-	key, err := client.PublicKey(private)
-	if err != nil {
-		return tokenfile.File{}, err
+// completeToken adds the head, the expiry and the one-time key.
+func completeToken(c *cli.Connection, body *statement.HostToken, life statement.Seconds,
+	private ed25519.PrivateKey) (err error) {
+	if body.Key, err = client.PublicKey(private); err != nil {
+		return err
 	}
 	if body.Head, err = c.Head(statement.KindHostToken, life); err != nil {
-		return tokenfile.File{}, err
+		return err
 	}
-	body.Key, body.Expires = key, body.Created.Add(life)
-	proof, err := c.Sign(ctx, body, client.NoTouch)
-	return tokenfile.File{Chain: c.Chain().Proofs(), Token: proof, Secret: private.Seed(), Name: body.Name}, err
+	body.Expires = body.Created.Add(life)
+	return poolenrol.CheckOutside(c.Policy(), *body)
 }
 
 // writeTokenFile writes a new file that only its owner can read, and never over one that is there.

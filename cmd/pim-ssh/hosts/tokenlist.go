@@ -10,6 +10,8 @@ import (
 	"strings"
 	"unicode"
 
+	"pim-ssh/broker"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 	"pim-ssh/broker/text"
@@ -33,6 +35,11 @@ func runTokens(ctx context.Context, env *cli.Env, flags tokenFlags) error {
 	if err != nil {
 		return err
 	}
+	if flags.signOnce {
+		if err := checkBatchRules(ctx, c); err != nil {
+			return err
+		}
+	}
 	var names []statement.HostName
 	for _, body := range bodies {
 		names = append(names, body.Name)
@@ -46,10 +53,11 @@ func runTokens(ctx context.Context, env *cli.Env, flags tokenFlags) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
-	written := 0
+	removed := env.RemovedHosts()
+	var needed []statement.HostToken
 	var otherLabels []statement.HostName
 	for _, body := range bodies {
-		path := filepath.Join(dir, string(body.Name)+".token")
+		path := tokenPath(dir, body.Name)
 		if host, is := enrolled[body.Name]; is {
 			if !maps.Equal(host.Token.Labels, body.Labels) {
 				otherLabels = append(otherLabels, body.Name)
@@ -57,7 +65,9 @@ func runTokens(ctx context.Context, env *cli.Env, flags tokenFlags) error {
 			continue
 		}
 		warnOfListedLabels(c, body)
-		if old, there := tokenIn(path); there && old.Expires <= env.Clock() {
+		old, there := tokenIn(path)
+		isSpent := old.Expires <= env.Clock() || old.Created <= removed[body.Name].At
+		if there && isSpent {
 			os.Remove(path)
 		} else if there && maps.Equal(old.Labels, body.Labels) && slices.Equal(old.Addresses, body.Addresses) {
 			continue
@@ -68,18 +78,50 @@ func runTokens(ctx context.Context, env *cli.Env, flags tokenFlags) error {
 		}
 		env.Term.Info("%s: labels %s, addresses %s", body.Name, labelsOrNone(body.Labels),
 			cli.List(body.Addresses))
-		if err := cmp.Or(issueToken(ctx, c, body, life, path), context.Cause(ctx)); err != nil {
+		needed = append(needed, body)
+	}
+	perSignature := 1
+	if flags.signOnce {
+		perSignature = len(bodies)
+	} else if len(needed) > 1 && c.Policy().OperatorSecondFactor != policy.NoFactor {
+		env.Term.Info("this takes %d touches of your security key; for only one, add --sign-once", len(needed))
+	}
+	for batch := range slices.Chunk(needed, perSignature) {
+		files, err := signTokens(ctx, c, life, batch...)
+		if err != nil {
 			return err
 		}
-		written++
+		for i, file := range files {
+			err := saveToken(env, file, tokenPath(dir, file.Name), batch[i].Expires)
+			if err := cmp.Or(err, context.Cause(ctx)); err != nil {
+				return err
+			}
+		}
 	}
 	if len(otherLabels) > 0 {
 		env.Term.Warn("these hosts are already enrolled, with other labels than in %s: %s; to change labels, run: "+
 			"pim-ssh host label HOST KEY=VALUE", flags.from, summary.Some(otherLabels, ", "))
 	}
-	env.Term.Info("created %s, valid for %s; hosts skipped because they are enrolled or have a token: %d", cli.Count(written, "new token"),
-		cli.Duration(life), len(bodies)-written)
+	env.Term.Info("created %s, valid for %s; hosts skipped because they are enrolled or have a token: %d",
+		cli.Count(len(needed), "new token"), cli.Duration(life), len(bodies)-len(needed))
 	return nil
+}
+
+// checkBatchRules refuses to sign a batch of tokens that the brokers would not accept yet.
+func checkBatchRules(ctx context.Context, c *cli.Connection) error {
+	brokers, err := c.API(ctx)
+	if err != nil {
+		return err
+	}
+	cluster, err := brokers.Cluster(ctx)
+	if err == nil && cluster.Rules < 8 {
+		return broker.Refuse(broker.Invalid, "rules-too-old", cluster.Rules+1)
+	}
+	return err
+}
+
+func tokenPath(dir string, name statement.HostName) string {
+	return filepath.Join(dir, string(name)+".token")
 }
 
 // tokenIn reads a token that an earlier command wrote.
