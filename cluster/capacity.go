@@ -58,7 +58,7 @@ func (n *Node) updateRoom(ctx context.Context) {
 	if low != n.room.warned {
 		n.room.warned = low
 		if low {
-			n.log.Error("DISK ALMOST FULL: requests and approvals are accepted only while a majority of the brokers "+
+			n.log.Error("DISK ALMOST FULL: access to hosts is granted only while a majority of the brokers "+
 				"have free space; revocations still work", "dir", n.machine.disk.Dir)
 		} else {
 			n.log.Info("the disk has free space again", "dir", n.machine.disk.Dir)
@@ -108,7 +108,7 @@ func (n *Node) Low() bool { return n.reserve.Low() }
 // checkRoom refuses a command that needs more room than there is. What could lead to access needs a majority of the
 // brokers with room. What hosts report needs half of the reserve here. A leader without room lets a broker lead that
 // has some.
-func (n *Node) checkRoom(need fsm.DiskRoom) error {
+func (n *Node) checkRoom(urgency fsm.Urgency) error {
 	low := n.Low()
 	n.room.mu.Lock()
 	defer n.room.mu.Unlock()
@@ -120,10 +120,10 @@ func (n *Node) checkRoom(need fsm.DiskRoom) error {
 		lows = append(slices.Clone(lows), n.name)
 	}
 	enough := len(lows) == 0 || rooms > n.room.votes/2
-	switch need {
-	case fsm.RoomLeast:
+	switch urgency {
+	case fsm.Urgent, fsm.Recovery:
 		return nil
-	case fsm.RoomSome:
+	case fsm.Notice:
 		if !n.reserve.HalfUsed() {
 			return nil
 		}
@@ -135,7 +135,8 @@ func (n *Node) checkRoom(need fsm.DiskRoom) error {
 		}
 	}
 	return &broker.Error{Kind: broker.Unavailable,
-		Msg:  fmt.Sprintf("the disk is almost full on %s, so only changes that end access are accepted", names(lows)),
+		Msg: fmt.Sprintf("the disk is almost full on %s, so this is refused; revocations, policy changes and admin roles still work",
+			names(lows)),
 		Hint: "free disk space on those brokers"}
 }
 

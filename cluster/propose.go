@@ -34,6 +34,7 @@ func (n *Node) propose(ctx context.Context, command fsm.Command,
 	command.At = n.time()
 	changes := false
 	var idle applied
+	var urgency fsm.Urgency
 	var ahead statement.Time
 	preview := func(state *fsm.State) {
 		if state.Now() > n.now().Add(event.MaxSkew) && command.Kind != fsm.BeginEpoch {
@@ -42,6 +43,7 @@ func (n *Node) propose(ctx context.Context, command fsm.Command,
 			return
 		}
 		command = command.WithRulesOf(state)
+		urgency = state.UrgencyOf(command)
 		decided, err := fsm.Preview(state, command)
 		changes = len(decided.Events) > 0 || command.Kind == fsm.Tick
 		idle = applied{outcome: decided.Outcome, err: err}
@@ -61,10 +63,11 @@ func (n *Node) propose(ctx context.Context, command fsm.Command,
 	if !changes {
 		return idle.outcome, idle.err
 	}
-	if err := n.checkRoom(command.DiskRoom()); err != nil {
+	if err := n.checkRoom(urgency); err != nil {
 		return fsm.Outcome{}, err
 	}
-	if idle.err != nil && n.Low() { // what is refused needs no record as much as what ends access does
+	// The reserve is not spent on refusals. But a wrong TOTP code must count, or codes could be guessed without limit.
+	if idle.err != nil && n.Low() && broker.ReasonOf(idle.err).Code != "code-wrong" {
 		return idle.outcome, idle.err
 	}
 	return n.apply(ctx, command)

@@ -1,0 +1,68 @@
+package fsm
+
+import (
+	"pim-ssh/broker"
+	"pim-ssh/broker/statement"
+)
+
+// Urgency says in which emergencies a command still works.
+//
+//	          disks almost full                policy expired or forked
+//	Routine   no                               no
+//	Recovery  yes                              no, except revisions and the leader's own commands
+//	Notice    while half the reserve is left   yes
+//	Urgent    yes                              yes
+//
+// No emergency waives an admin grant. Instead, each step to one is Recovery: stewards renew the policy, and then the
+// role is requested and approved.
+type Urgency int
+
+// The zero value is refused first, because an unknown command could lead to access.
+const (
+	Routine  Urgency = iota // it could lead to access
+	Recovery                // admins may need it before they can do what is Urgent
+	Notice                  // it changes no access, like a host's report; there may be many
+	Urgent                  // it takes access away, changes the brokers, or frees disk space
+)
+
+// UrgencyOf returns the urgency of a command.
+func (s *State) UrgencyOf(c Command) Urgency {
+	switch c.Kind {
+	case FileRequest:
+		return s.urgency(c.Kind, bodyOf[statement.Request](c.Proof))
+	case FileDecision:
+		return s.urgency(c.Kind, bodyOf[statement.Decision](c.Proof))
+	default:
+		return s.urgency(c.Kind, nil)
+	}
+}
+
+// urgency is the list of what works in an emergency. Only requests and decisions need their body. Decide uses it too,
+// so moving a signed message between "yes" and "no" for an expired policy requires new cluster rules.
+func (s *State) urgency(kind CommandKind, body statement.Body) Urgency {
+	switch body := body.(type) {
+	case statement.Request:
+		if body.Admin != "" {
+			return Recovery
+		}
+	case statement.Decision:
+		if body.Verdict == statement.Deny {
+			return Urgent
+		}
+		if r := s.requests[broker.StemOf(body.Request)]; r != nil {
+			return s.urgency(FileRequest, r.Body)
+		}
+	}
+	switch kind {
+	case EndAccess, BlockKeys, BlockSubject, RemoveHost, Tick, ChangeCluster, BeginEpoch, ReviewGrant, ActOnAlert,
+		ArchiveRecord:
+		return Urgent
+	case ReportHost, DropHosts, AcknowledgeAlerts, ReviewEligibility, SendTestMessage, AnnounceDrill, WarnOfDisk,
+		SumRefusals, RaiseRules:
+		return Notice
+	case AdoptPolicy, SetProviderKeys, ResealFactors: // the last two keep approvers' SSO and TOTP working
+		return Recovery
+	default:
+		return Routine
+	}
+}
