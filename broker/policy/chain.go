@@ -111,6 +111,26 @@ func (c Chain) Advance(p statement.Proof) (Chain, error) {
 	return next, nil
 }
 
+// AdvanceOnHost is Advance for a host, which cannot know whether a revision was stopped or overtaken while it waited.
+// If the host follows such a revision and is then shown what replaced it, that is a *Fork too: the host would otherwise
+// keep granting what the stewards have removed. For brokers, the same rival merely came too late.
+func (c Chain) AdvanceOnHost(p statement.Proof) (Chain, error) {
+	next, err := c.Advance(p)
+	var late *lateRival
+	if errors.As(err, &late) {
+		return Chain{}, late.fork
+	}
+	return next, err
+}
+
+// lateRival refuses a revision that would have discarded a known one during its delay.
+type lateRival struct {
+	error
+	fork *Fork
+}
+
+func (l *lateRival) Unwrap() error { return l.error }
+
 // CatchUp is Advance for a revision that an authenticated broker says is in force, and a caller that cannot tell since
 // when it has existed. It relies on the broker for the stewards' delay, but never for the custodians'.
 func (c Chain) CatchUp(p statement.Proof) (Chain, error) {
@@ -170,13 +190,17 @@ func (c Chain) follows(doc *Document, signers []statement.Signer, p statement.Pr
 // signed both to count at once. Otherwise the first revision that counted stays. So a revision that was stopped or
 // overtaken during its delay is harmless, and so are lost stewards' keys that turn up after custodians replaced them.
 func (l link) conflict(by authority, other statement.Proof) error {
+	fork := &Fork{Revision: l.doc.Revision, Known: l.proof, Other: other}
+	taken := fmt.Errorf("the stewards signed a different revision with this number, which is already in effect: %w", ErrForeign)
 	switch {
 	case l.by == byStewards && by == byStewards:
-		return &Fork{Revision: l.doc.Revision, Known: l.proof, Other: other}
+		return fork
+	case l.by == byStewardsDelayed && (by == byStewards || by == byOneSteward):
+		return &lateRival{taken, fork}
 	case l.doc.Stops == other.Hash().String():
 		return fmt.Errorf("a steward has stopped it: %w", ErrForeign)
 	case l.by != byCustodians:
-		return fmt.Errorf("the stewards signed a different revision with this number, which is already in effect: %w", ErrForeign)
+		return taken
 	}
 	return fmt.Errorf("custodians signed a different revision with this number, which is already in effect: %w", ErrForeign)
 }

@@ -115,7 +115,7 @@ func (s *Spool) CheckForks(chain policy.Chain) error {
 	for _, name := range names {
 		proof, err := s.ReadProof(forkDir, name)
 		if err == nil {
-			_, err = chain.Advance(proof)
+			_, err = chain.AdvanceOnHost(proof)
 		}
 		if errors.Is(err, policy.ErrFork) {
 			forks = append(forks, err)

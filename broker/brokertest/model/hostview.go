@@ -102,7 +102,8 @@ func (v *HostView) ShowAnnounced(s Signed, now Now) {
 }
 
 // ShowRevision records a revision that a broker says is in force. Call Follow afterwards. The host must apply the next
-// revision if it has no delay, and must stop granting if the stewards signed two such revisions with one number.
+// revision if it has no delay, and must stop granting if the stewards signed two such revisions with one number,
+// or if it would have discarded a revision that the host follows.
 func (v *HostView) ShowRevision(s Signed, now Now) {
 	v.ShowAnnounced(s, now)
 	p, why := decodePolicy(s)
@@ -114,6 +115,9 @@ func (v *HostView) ShowRevision(s Signed, now Now) {
 	case n > len(v.chain) && (step.By == ByStewards || step.By == ByStop):
 		v.due = n
 	case n <= len(v.chain) && step.By == ByStewards && v.chain[n-1].by == ByStewards && v.chain[n-1].Hash != p.Hash:
+		v.forked = true
+	case n <= len(v.chain) && (step.By == ByStewards || step.By == ByStop) && v.chain[n-1].by == AfterDelay &&
+		v.chain[n-1].Hash != p.Hash:
 		v.forked = true
 	}
 }

@@ -32,8 +32,8 @@ func (l *Ledger) loadContact(inSpool statement.Time) (Contact, error) {
 	return Contact{Wall: inSpool, Boot: boot}, err
 }
 
-// takeBeat completes the list, and counts the beat as contact unless this host may have missed an end, or doubts the
-// broker's record or clock.
+// takeBeat completes the list, and counts the beat as contact unless this host may have missed an end, is behind
+// the broker's policy, or doubts the broker's record or clock.
 func (s *Stream) takeBeat(frame watch.Frame) error {
 	r, l := s.receiver, s.receiver.ledger
 	if frame.Index != nil {
@@ -45,6 +45,9 @@ func (s *Stream) takeBeat(frame watch.Frame) error {
 	r.warnOfDelay()
 	if r.skipped.mayLackEnd || r.takeCheckpoint(frame.Checkpoint, s.auditLog) != nil {
 		return nil // both were logged
+	}
+	if a := r.announced; a != nil && a.inForce && a.byStewards {
+		return nil // a contact would start the delay anew for each later revision that this host has missed
 	}
 
 	now := l.clock.Now()

@@ -134,3 +134,59 @@ func TestAReloadedStopEndsTheWaitingRevision(t *testing.T) {
 		t.Errorf("it uses %v", a.Chain().Ref())
 	}
 }
+
+// One broker gives the host a revision that the stewards discarded, and another shows what took its place.
+func TestThreatAHostOnADiscardedRevisionStopsGranting(t *testing.T) {
+	t.Parallel()
+	for _, how := range []string{"a removal", "a stop"} {
+		t.Run(how, func(t *testing.T) {
+			m, a := newMachineWithDelay(t)
+			d := m.Deployment
+			discarded := signNewAuditor(m, "gwen")
+			rival := d.Chain.Stop(discarded.Hash())
+			if how == "a removal" {
+				rival = d.NextPolicy(func(doc *policy.Document) { doc.Groups["engineers"] = []statement.Person{"alice"} })
+			}
+			m.Clock.Pass(2 * time.Hour)
+			a.handleFrames(t, nil, watch.Frame{Policy: discarded}, beatOf(m))
+			a.wantRevision(t, 3)
+
+			a.handleFrames(t, nil, watch.Frame{Policy: new(d.SignPolicy(rival, "dave"))})
+			if err := a.Snapshot().Stopped; !errors.Is(err, policy.ErrFork) {
+				t.Errorf("the reason to stop granting is: %v", err)
+			}
+			if err := a.reopen().Snapshot().Stopped; !errors.Is(err, policy.ErrFork) {
+				t.Errorf("after a restart, the reason to stop granting is: %v", err)
+			}
+		})
+	}
+}
+
+// The boottime of a virtual machine does not count a pause, and the wall clock must not shorten a delay.
+func TestAHostThatWasPausedWaitsOnceForAllRevisions(t *testing.T) {
+	t.Parallel()
+	m, a := newMachineWithDelay(t)
+	var missed []watch.Frame
+	for _, name := range []statement.Person{"alice", "bob", "gwen"} {
+		p := signNewAuditor(m, name)
+		next, err := m.Deployment.Chain.Adopt(*p)
+		if err != nil {
+			t.Fatal(err)
+		}
+		m.Deployment.Chain = next
+		missed = append(missed, watch.Frame{Policy: p})
+	}
+	m.Clock.Set(7*24*time.Hour, 0)
+	a.handleFrames(t, nil, missed...)
+	m.Clock.Pass(50 * time.Minute)
+	a.handleFrames(t, nil, beatOf(m))
+	a.wantRevision(t, 2)
+
+	m.Clock.Pass(11 * time.Minute)
+	a.handleFrames(t, ErrStartOver, beatOf(m))
+	a.handleFrames(t, nil, missed...)
+	a.wantRevision(t, 5)
+
+	a.handleFrames(t, nil, beatOf(m), watch.Frame{Policy: signNewAuditor(m, "mallory")})
+	a.wantRevision(t, 5) // back in contact, so the next one waits
+}

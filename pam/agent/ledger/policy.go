@@ -15,7 +15,7 @@ import (
 // this host any more.
 func (r *Receiver) takePolicy(p statement.Proof) error {
 	l := r.ledger
-	next, err := l.Chain().Advance(p)
+	next, err := l.Chain().AdvanceOnHost(p)
 	var fork *policy.Fork
 	switch {
 	case errors.Is(err, policy.ErrKnown):

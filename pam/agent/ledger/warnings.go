@@ -66,7 +66,8 @@ func (r *Receiver) warnOfDelay() {
 	}
 	which, next := "that custodians signed", "wait"
 	if r.announced.byStewards {
-		which, next = "before its delay has ended", "tell the stewards: a broker may be compromised, or its clock may be wrong"
+		which = "before its delay has ended"
+		next = "unless this machine was paused, tell the stewards: a broker may be compromised, or its clock may be wrong"
 	}
 	f := finding.New(finding.PolicyDelayed, "policy",
 		fmt.Sprintf("the brokers use a policy revision %s; it takes effect on this host in %s", which,
