@@ -115,8 +115,12 @@ func (d *Detector) announcePolicy(e *event.PolicyAnnounced) {
 	if err != nil {
 		return // brokers announce no such policy
 	}
-	d.raise(policy.PolicyChange, // whatever the rule's threshold is, because stewards have a deadline
-		Alert{Actors: e.Stewards, Next: "to review it: pim-ssh policy log; any steward can stop it: pim-ssh policy stop"},
+	// Stewards have a deadline, so neither the rule's threshold nor a low severity may keep this from them.
+	about := Alert{Actors: e.Stewards, Next: "to review it: pim-ssh policy log; any steward can stop it: pim-ssh policy stop"}
+	if d.Rules >= 8 && Setting(d.doc, policy.PolicyChange).Severity != policy.Critical {
+		about.Severity = policy.Warning
+	}
+	d.raise(policy.PolicyChange, about,
 		"policy revision %d is waiting, and takes effect at %s: %s", e.Revision, e.From, summary.Some(d.difference(d.doc, next), "; "))
 }
 
