@@ -269,16 +269,10 @@ func (t *transition) decideByKind(o statement.Opened, p statement.Proof) error {
 	}
 }
 
-// checkPolicyInForce refuses what could lead to access while the policy is expired or forked. Ends, denials, removals,
-// blocks, reports, reviews and changes of the cluster always pass.
+// checkPolicyInForce refuses what could lead to access while the policy is expired or forked. See Urgency.
 func (t *transition) checkPolicyInForce(b statement.Body) error {
-	switch b.(type) {
-	case statement.End, statement.Report, statement.Cluster, statement.Review, statement.Removal, statement.Block,
-		statement.Acknowledgement, statement.Attestation, statement.NotifyTest, statement.Drill, statement.SubjectBlock,
-		statement.Archive:
-		return nil
-	}
-	if d, decides := b.(statement.Decision); decides && d.Verdict == statement.Deny {
+	kind, _ := commandKind(b) // it was filed, so it has one
+	if urgency := t.state.urgency(kind, b); urgency == Urgent || urgency == Notice {
 		return nil
 	}
 	if err := t.state.checkEpoch(b.Header()); err != nil {

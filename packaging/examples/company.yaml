@@ -78,7 +78,6 @@ stewards:
   threshold: 2                                            # any two of them sign a change to this file
   people: [carol, dave, frank]
   second_factor: security-key                             # each with a security key and its PIN
-  delay: 24h                                              # a change that gives access waits, and any of them can stop it
 operators: []                                             # nobody is one permanently: see the role operator
 operator_second_factor: security-key                      # revoking and blocking never need it
 auditors: []                                              # see the role auditor

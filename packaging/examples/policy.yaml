@@ -71,7 +71,7 @@ stewards:
   threshold: 2
   people: [carol, dave, frank]
   second_factor: security-key       # each signs with a security key and its PIN; checked by hosts
-  delay: 24h                        # a revision that gives access waits this long, and any steward can stop it
+  delay: 24h                        # only for small, stable policies: each change that gives access waits this long
 
 operators: []                       # permanent operators; here they request the role operator instead
 operator_second_factor: security-key    # needed to enrol hosts, but never to revoke or block

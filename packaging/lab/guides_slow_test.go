@@ -275,8 +275,8 @@ func TestGuides(t *testing.T) {
 			follow()
 		},
 		"9. Enforce": r.wantEnforcing,
-		"12. Turn on admin roles and the delay": func(t *testing.T, follow func()) {
-			r.followDailyGuides(t, debs) // their examples have permanent admins, and revisions that apply at once
+		"12. Turn on admin roles": func(t *testing.T, follow func()) {
+			r.followDailyGuides(t, debs) // their examples have permanent admins
 			follow()
 			r.wantAdminsAreRestricted(t)
 		},
@@ -304,11 +304,6 @@ func (r *guideReader) addOtherUsers(t *testing.T, forCarol guideSection) {
 func (r *guideReader) wantAdminsAreRestricted(t *testing.T) {
 	t.Helper()
 	r.pim(t, "frank", "audit", "verify").Refused(t)
-	r.follow(t, guideSection{commands: []guideCommand{
-		{prompt: "dave$", line: "pim-ssh policy set roles.root.longest=2h"},
-		{prompt: "carol$", line: "pim-ssh policy approve"},
-		{prompt: "dave$", line: "pim-ssh policy status --json", fails: true, shows: []string{`"state":"announced"`}},
-	}})
 }
 
 // followDailyGuides follows the guides for using and auditing a deployment, for break-glass and for a bastion.

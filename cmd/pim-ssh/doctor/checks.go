@@ -16,8 +16,7 @@ import (
 	policycmd "pim-ssh/cmd/pim-ssh/policy"
 )
 
-// checks are in order of importance, which is also an order in which their commands work. The delay comes last, because
-// it makes every later change wait.
+// checks are in order of importance, which is also an order in which their commands work.
 var checks = []struct {
 	id, title string
 	run       func(context.Context, *cli.Connection) Result
@@ -239,6 +238,5 @@ func checkDelay(_ context.Context, c *cli.Connection) Result {
 	if delay := c.Policy().Stewards.Delay; delay > 0 {
 		return present("revisions wait for %s, and any steward can stop them", text.DurationInOneUnit(delay))
 	}
-	return missing("revisions apply at once, so nobody has time to stop a bad one; turn this on last").
-		run("pim-ssh policy set stewards.delay=24h")
+	return present("none, and none is required; revisions take effect immediately")
 }
