@@ -181,8 +181,16 @@ func (c *Client) keysOfGrant(d broker.Dossier) []policy.KeySet {
 	return nil
 }
 
-// fetchForDossier is fetchFor for each token of a dossier, except those that proved its grant before.
+// fetchForDossier fetches what it takes to verify a dossier: revisions that were published while this program was
+// running, and the keys for each token, except those that proved its grant before.
 func (c *Client) fetchForDossier(ctx context.Context, d broker.Dossier) {
+	namesNewerRevision := func(p statement.Proof) bool {
+		var head statement.Head
+		return json.Unmarshal(p.Payload, &head) == nil && c.chain.Place(head.Policy) == policy.Ahead
+	}
+	if namesNewerRevision(d.Request) || slices.ContainsFunc(d.Decisions, namesNewerRevision) {
+		_ = c.Update(ctx) // if this fails, verifying the dossier names the missing revision
+	}
 	if len(broker.IssuersOf(c.chain, d)) == 0 {
 		return
 	}

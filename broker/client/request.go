@@ -183,6 +183,8 @@ func (r *Request) prove(chain policy.Chain, now statement.Time) policy.Chain {
 	return chain
 }
 
+var errNewerRevision = errors.New("which is newer than the one known here")
+
 // openStatement opens a proof as one kind of statement: of this deployment, under a policy of the chain, signed with a
 // key that is its person's, or was under that policy. With idtoken.ErrNoKey it also returns the unverified body.
 func openStatement[B statement.Body](chain policy.Chain, proof statement.Proof) (B, author, error) {
@@ -201,7 +203,7 @@ func openStatement[B statement.Body](chain policy.Chain, proof statement.Proof) 
 	}
 	switch chain.Place(head.Policy) {
 	case policy.Ahead:
-		return none, author{}, fmt.Errorf("it refers to policy revision %d, which is newer than the one known here", head.Policy.Revision)
+		return none, author{}, fmt.Errorf("it refers to policy revision %d, %w", head.Policy.Revision, errNewerRevision)
 	case policy.Foreign:
 		return none, author{}, fmt.Errorf("it refers to a policy revision %d that differs from the one known here", head.Policy.Revision)
 	case policy.Known:
@@ -273,6 +275,10 @@ func (c *Client) verifyNamed(d broker.Dossier, id string) (Request, error) {
 	r, err := c.VerifyDossier(d)
 	if errors.Is(err, idtoken.ErrNoKey) {
 		return r, cannotVerify(string(d.Stem().Request()), err)
+	}
+	if errors.Is(err, errNewerRevision) { // so Wait tries again
+		return r, cmp.Or(c.refuseWhileBehind(id, err), error(broker.Refusef(broker.Unavailable,
+			"try again; if that does not help, tell an operator", "%s cannot be verified yet: %v", id, err)))
 	}
 	if err != nil {
 		return r, cmp.Or(c.refuseWhileBehind(id, err), error(broker.Refusef(broker.Denied,
