@@ -135,7 +135,8 @@ func (c *Client) warnOfHost(format string, args ...any) {
 	c.config.Warn(format, args...)
 }
 
-const removedWarning = "ignoring host %s, listed by a broker: an operator removed it; to use it, enrol it again"
+const removedWarning = "ignoring host %s, listed by a broker: an operator removed it; if a restore has undone that, " +
+	"an operator must remove it again"
 
 // shownHost is a verified host, and the report of its keys that a broker shows with it.
 type shownHost struct {

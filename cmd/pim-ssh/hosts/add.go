@@ -13,6 +13,7 @@ import (
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/invite"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
@@ -130,8 +131,10 @@ func addHost(ctx context.Context, env *cli.Env, flags tokenFlags) error {
 	if err != nil {
 		return err
 	}
-	if slices.ContainsFunc(found.Shown.Hosts, func(host api.HostView) bool { return host.Name == body.Name }) {
-		return confirmEnrolled(c, found.Hosts, flags, body)
+	for _, listed := range found.Shown.Hosts {
+		if listed.Name == body.Name {
+			return confirmEnrolled(c, listed, found.Hosts[body.Name], flags, body)
+		}
 	}
 	warnOfListedLabels(c, body)
 	warnOfSharedAddresses(env, conflictingHosts(ctx, c, body), body)
@@ -150,10 +153,10 @@ func addHost(ctx context.Context, env *cli.Env, flags tokenFlags) error {
 }
 
 // confirmEnrolled answers for a name that is taken. It signs nothing, so it cannot give that host other labels.
-func confirmEnrolled(c *cli.Connection, verified map[statement.HostName]client.Host, flags tokenFlags,
+func confirmEnrolled(c *cli.Connection, listed api.HostView, host client.Host, flags tokenFlags,
 	wanted statement.HostToken) error {
 	replace := fmt.Sprintf("if another machine replaces it, first run: pim-ssh host remove %s --why TEXT", wanted.Name)
-	host, isVerified := verified[wanted.Name]
+	isVerified := host.Token.Name != "" && host.Enrolment.Identity == summary.Body[statement.Enrolment](listed.Enrolment).Identity
 	switch {
 	case !isVerified:
 		return broker.Refusef(broker.Conflict, replace, "the brokers list a host %s, which cannot be verified", wanted.Name)

@@ -10,6 +10,7 @@ import (
 
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
+	"pim-ssh/broker/hostverify"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
@@ -66,20 +67,31 @@ func remove(ctx context.Context, c *cli.Connection, name statement.HostName, why
 	if err := c.CheckAdmin(statement.Operator); err != nil {
 		return err
 	}
-	shown, err := seenMatching(ctx, c, api.HostsNamed(name))
+	found, err := c.FindHosts(ctx, api.HostsNamed(name))
 	if err != nil {
 		return err
 	}
+	identity, err := claimedIdentity(ctx, c, found, name)
+	if err != nil {
+		return err
+	}
+	if identity == "" {
+		return cmp.Or(cancelLine(ctx, c, name), noSuchHost(c, name))
+	}
+	body := statement.Removal{Name: name, Identity: identity, Why: why}
+	if found.Hosts[name].Enrolment.Identity != identity {
+		return removeUnverified(ctx, c, body, yes)
+	}
+	shown, err := withStates(ctx, c, api.HostsNamed(name), found.Shown, found.Hosts)
 	at := slices.IndexFunc(shown, func(h Host) bool { return h.Name == name })
-	if at < 0 {
-		return removeUnlisted(ctx, c, name, why, yes)
+	if err != nil || at < 0 {
+		return cmp.Or(err, noSuchHost(c, name))
 	}
 	host := shown[at]
 	warnOfLockout(c, host)
 	if err := confirmRemoval(ctx, c, host, yes); err != nil {
 		return err
 	}
-	body := statement.Removal{Name: name, Identity: host.enrolled.Enrolment.Identity, Why: why}
 	if err := submitRemoval(ctx, c, body); err != nil || c.JSON() {
 		return err
 	}
@@ -191,51 +203,41 @@ func submitRemoval(ctx context.Context, c *cli.Connection, body statement.Remova
 	return nil
 }
 
-// claimedIdentity returns the identity key that brokers have for a host of a pool, enrolled or dropped; "" if none.
-func claimedIdentity(ctx context.Context, c *cli.Connection, name statement.HostName) (statement.Key, error) {
-	brokers, err := c.API(ctx)
-	if err != nil {
-		return "", err
-	}
-	found, err := c.FindHosts(ctx, api.HostsNamed(name))
-	if err != nil {
-		return "", err
-	}
+// claimedIdentity returns the identity key of the machine that brokers have under a name, enrolled or dropped; "" if none.
+func claimedIdentity(ctx context.Context, c *cli.Connection, found client.FoundHosts, name statement.HostName) (statement.Key, error) {
 	for _, view := range found.Shown.Hosts {
-		if enrolment := summary.Body[statement.Enrolment](view.Enrolment); enrolment.Host == name {
+		claim, _ := hostverify.OpenEnrolment(view.Enrolment) // it has no name unless the machine has signed it
+		if enrolment, _ := claim.Unverified(); enrolment.Host == name {
 			return enrolment.Identity, nil
 		}
+	}
+	brokers, err := c.API(ctx)
+	if _, inPool := c.Policy().PoolOf(string(name)); err != nil || !inPool {
+		return "", err
 	}
 	return brokers.DroppedHost(ctx, name)
 }
 
-// removeUnlisted removes a machine that has left its pool and could return, or whose enrolment is unverified. Only brokers
-// know its identity, so one of a listed host is refused: that host would obey the removal.
-func removeUnlisted(ctx context.Context, c *cli.Connection, name statement.HostName, why string, yes bool) error {
-	missing := noSuchHost(c, name)
-	pool, inPool := c.Policy().PoolOf(string(name))
-	if !inPool {
-		return cmp.Or(cancelLine(ctx, c, name), missing)
-	}
+// removeUnverified removes a machine that only the brokers have: it has left its pool, a restore has brought it back, or
+// its enrolment does not verify. The identity of another host is refused, because that host would obey the removal.
+func removeUnverified(ctx context.Context, c *cli.Connection, body statement.Removal, yes bool) error {
 	listed, err := Seen(ctx, c)
 	if err != nil {
 		return err
 	}
-	identity, err := claimedIdentity(ctx, c, name)
-	if err != nil || identity == "" ||
-		slices.ContainsFunc(listed, func(h Host) bool { return h.enrolled.Enrolment.Identity == identity }) {
-		return cmp.Or(err, missing)
+	if slices.ContainsFunc(listed, func(h Host) bool { return h.enrolled.Enrolment.Identity == body.Identity }) {
+		return noSuchHost(c, body.Name)
 	}
-	warnOfLockout(c, Host{Name: name})
+	warnOfLockout(c, Host{Name: body.Name})
 	if !yes {
-		err = c.Confirm(ctx, term.Card{Title: "remove " + string(name), Fields: []term.Field{
-			{Label: "now", Lines: []string{"it has left pool " + string(pool) + ", or its enrolment is unverified"}},
+		err = c.Confirm(ctx, term.Card{Title: "remove " + string(body.Name), Fields: []term.Field{
+			{Label: "now", Lines: []string{"it has left its pool, was removed before a restore, or its enrolment is unverified"}},
 			{Label: "then", Lines: []string{"it cannot rejoin, and will end its sessions under grants as soon as it is connected"}}}})
 	}
 	if err != nil {
 		return err
 	}
-	return submitRemoval(ctx, c, statement.Removal{Name: name, Identity: identity, Why: why})
+	return submitRemoval(ctx, c, body)
 }
 
 // confirmRemoval asks, unless --yes was typed: a removal cannot be taken back.
