@@ -124,8 +124,25 @@ func (t *transition) enrolHost(e statement.Enrolment, p statement.Proof) error {
 			return broker.Refuse(broker.Conflict, "token-superseded", e.Host)
 		}
 	}
+	if t.rules >= 8 && t.state.isAboutToPin(e.Token) {
+		return broker.Refuse(broker.Conflict, "token-operator-leaving", e.Host, t.state.announced.Revision, t.state.announced.From)
+	}
 	t.addEvent(&event.HostEnrolled{Host: e.Host, Proof: p})
 	return nil
+}
+
+// isAboutToPin reports whether the waiting revision lists all hosts of a token's signer, so that nobody would trust another.
+func (s *State) isAboutToPin(token statement.Proof) bool {
+	if s.announced == nil {
+		return false
+	}
+	next, err := policy.Parse(s.announced.Proof.Payload)
+	opened, unsigned := statement.Open(token)
+	if err != nil || unsigned != nil {
+		return false
+	}
+	_, hasPins := next.Pins[opened.Signers[0].Key]
+	return hasPins && !next.AcceptsOperator(opened.Signers[0])
 }
 
 // namesECDSAHost reports whether a statement enrols or removes a host whose identity is ECDSA.

@@ -3,6 +3,7 @@ package fsm
 import (
 	"testing"
 
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
 
@@ -61,6 +62,27 @@ func TestATokenOfABatchRequiresRules8(t *testing.T) {
 		isLogged := dep.state.Index() > index
 		if (err == nil) != isNew || isLogged != isNew {
 			t.Errorf("logged: %v, %v", isLogged, err)
+		}
+	})
+}
+
+func TestAKeyThatAWaitingRevisionPinsEnrolsNoHost(t *testing.T) {
+	underBothRules(t, func(t *testing.T, dep *deployment, isNew bool) {
+		dep.accept(dep.signRevision(func(doc *policy.Document) {
+			addCustodians(doc)
+			doc.Operators = []statement.Person{"carol", "dave"}
+			doc.Stewards.Delay = 600
+		}))
+		dep.accept(dep.signRevision(func(doc *policy.Document) {
+			doc.Operators = []statement.Person{"bob", "carol"}
+			doc.Pins = map[statement.Key][]policy.Pin{doc.People["dave"].Keys[0]: {}}
+		}))
+		dep.accept(dep.signEnrolmentWith("db3", "db3", dep.signToken("db3", "db", "carol")))
+		late := dep.signEnrolmentWith("db4", "db4", dep.signToken("db4", "db", "dave"))
+		if isNew {
+			dep.wantCode("token-operator-leaving", late)
+		} else {
+			dep.accept(late)
 		}
 	})
 }

@@ -129,6 +129,10 @@ func connectAsOperator(ctx context.Context, env *cli.Env,
 	if err != nil {
 		return nil, 0, err
 	}
+	if a := c.Announced(); a != nil && len(a.Next.Pins) > 0 && !a.Next.MayBe(statement.Operator, c.Person()) {
+		return nil, 0, cli.Denied("ask one of "+cli.List(a.Next.Admins(statement.Operator))+", who may have to wait for that revision",
+			"you cannot add hosts, because you are no operator in revision %d, which takes effect %s", a.Revision, c.Time(a.From))
+	}
 	return c, c.WhileAdmin(statement.Operator, life), c.CheckAdmin(statement.Operator)
 }
 

@@ -75,7 +75,7 @@ func checkPinsAreComplete(ctx context.Context, c *cli.Connection, proofs []state
 				_, listed := slices.BinarySearch(next.Pins[key], p)
 				return !listed
 			}) {
-				return cli.Denied("check pim-ssh host list, then sign policy.yaml again",
+				return cli.Denied(`if it was proposed: pim-ssh policy decline --why "hosts have changed"; then sign the change again`,
 					"key %s has enrolled or removed a host since revision %d was signed, so the revision's pins are incomplete",
 					key.Fingerprint(), next.Revision)
 			}
