@@ -85,6 +85,9 @@ type ProposerChecks struct {
 	Code   *CodeCheck   `json:"code,omitempty"`  // of a code in the statement
 	Old    *CodeCheck   `json:"old,omitempty"`   // of the code that a new seed replaces an old one with
 	Hook   *HookVerdict `json:"hook,omitempty"`
+
+	// From rules 8, with the removal of a host: the last hoststate.Tally that it signed.
+	Tally *statement.Proof `json:"tally,omitzero" since:"8"`
 }
 
 // CodeCheck is the result for one code: of which 30 s step it is, or which recovery code.

@@ -24,6 +24,8 @@ func ChecksOf(e Event) broker.ProposerChecks {
 		return e.Checks
 	case *HostRenewed:
 		return e.Checks
+	case *HostRemoved:
+		return e.Checks
 	case *GrantStarted:
 		return e.Checks
 	case *GrantRevoked:

@@ -279,9 +279,10 @@ type FactorReset struct {
 // HostRemoved: an operator removed a host. Its name is free again.
 type HostRemoved struct {
 	Header `json:",embed"`
-	Host   statement.HostName `json:"host"`
-	Person statement.Person   `json:"person"`
-	Proof  statement.Proof    `json:"proof"`
+	Host   statement.HostName    `json:"host"`
+	Person statement.Person      `json:"person"`
+	Checks broker.ProposerChecks `json:"judged,omitzero"`
+	Proof  statement.Proof       `json:"proof"`
 }
 
 // KeysBlocked: brokers refuse these keys of a person from now on. The ends of what the keys signed follow.

@@ -47,7 +47,11 @@ func (t *transition) removeHost(r statement.Removal, p statement.Proof) error {
 	case h.Identity != r.Identity:
 		return broker.Refuse(broker.Conflict, "removal-other-machine", r.Name)
 	}
-	t.addEvent(&event.HostRemoved{Host: r.Name, Person: r.Person, Proof: p})
+	removed := &event.HostRemoved{Host: r.Name, Person: r.Person, Proof: p}
+	if t.rules >= 8 {
+		removed.Checks.Tally = t.checks.Tally
+	}
+	t.addEvent(removed)
 	return nil
 }
 

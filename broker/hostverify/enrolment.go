@@ -88,7 +88,7 @@ func (c Claim) checkOperator(t Trust, isKnown bool) (doubt, err error) {
 	if err := poolenrol.CheckOutside(then, token); err != nil || isKnown {
 		return nil, err
 	}
-	switch t.Chain.BackingOfSigner(c.proof, c.token.Signature(), token.Policy.Revision) {
+	switch t.whenLogged(c.proof).BackingOfSigner(c.proof, c.token.Signature(), token.Policy.Revision) {
 	case policy.Backed:
 		return nil, nil
 	case policy.Unpinned:
@@ -108,7 +108,7 @@ func (c Claim) checkPool(t Trust, isKnown bool) (doubt, err error) {
 	if err := c.token.checkSigner(admitted.Current()); err != nil || isKnown {
 		return nil, err
 	}
-	if c.token.checkSigner(t.Chain.Current()) != nil {
+	if c.token.checkSigner(t.whenLogged(c.proof).Current()) != nil {
 		doubt = fmt.Errorf("pool %s no longer accepts its token, so the token could have been signed at any time", token.Pool)
 	}
 	if err = c.token.checkProvider(admitted); err == nil || c.token.checkProvider(t.Chain) == nil {

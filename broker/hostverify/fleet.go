@@ -64,7 +64,7 @@ func NewFleet(t Trust, known []statement.Enrolment, hasAllHosts bool) *Fleet {
 // signed after leaving. A removal also confirms the machine that it names, because stewards pin no host that is gone.
 func (f *Fleet) AddRemoval(p statement.Proof) {
 	r, err := VerifyRemoval(f.trust.Chain, p)
-	if err == nil && f.trust.Chain.BackingOfSigner(p, r.signer, r.body.Policy.Revision) == policy.Backed {
+	if err == nil && f.trust.whenLogged(p).BackingOfSigner(p, r.signer, r.body.Policy.Revision) == policy.Backed {
 		f.vouched[r.body.Name] = append(f.vouched[r.body.Name], Term{Identity: r.body.Identity, Removed: r.body.Created})
 	}
 }

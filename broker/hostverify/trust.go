@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
 )
 
 // Trust is what a reader verifies enrolments and grants against.
@@ -15,6 +16,17 @@ type Trust struct {
 	// CurrentPools accepts only those hosts of pools that the newest revision admits. It is for a caller who is about
 	// to connect to a host, and not for one who reads about the past.
 	CurrentPools bool
+	// LoggedUnder has the revision that was in force when an enrolment or a removal entered the audit log. It is for one
+	// who reads about the past: what an operator or a pool signed in time stays valid after its key has left the policy.
+	LoggedUnder map[statement.Hash]uint64
+}
+
+// whenLogged returns the policy history that must back the signer of an enrolment or a removal.
+func (t Trust) whenLogged(p statement.Proof) policy.Chain {
+	if revision := t.LoggedUnder[p.Hash()]; revision != 0 {
+		return t.Chain.Until(revision)
+	}
+	return t.Chain
 }
 
 // withLoggedKeys returns the policy history up to a revision, with both the fetched and the logged keys.

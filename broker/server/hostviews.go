@@ -226,3 +226,17 @@ func addUnready(answer *api.Unready, host statement.HostName, state hoststate.St
 		answer.Findings = append(answer.Findings, host)
 	}
 }
+
+// lastTally returns the newest tally of a host that an operator's key is removing, or nil. Nothing else could show
+// auditors that the log has all of its reports.
+func (s *Server) lastTally(ctx context.Context, name statement.HostName, key statement.Key) *statement.Proof {
+	var doc *policy.Document
+	var hosts []*fsm.EnrolledHost
+	_ = s.cluster.ReadUnconfirmed(ctx, func(state *fsm.State) { // the removal does not depend on it
+		doc = state.Chain().Current()
+		if host, isEnrolled := state.Host(name); isEnrolled && state.Rules() >= 8 && doc.OperatorKey(key) {
+			hosts = append(hosts, &host)
+		}
+	})
+	return s.gather(ctx, doc, hosts, false).newest[name].State.Tally
+}

@@ -168,6 +168,9 @@ func (s *Server) propose(ctx context.Context, proof statement.Proof, command fsm
 	if command, err = s.addChecks(ctx, checks, command, source); err != nil {
 		return filed{}, err
 	}
+	if removal, is := body.(statement.Removal); is {
+		command.Checks.Tally = s.lastTally(ctx, removal.Name, key)
+	}
 	outcome, err := s.cluster.Propose(ctx, command)
 	isSummed := s.refusalSums.count(err, s.now())
 	if outcome.Index < before && !(isSummed && command.Checks.Hook != nil) { // no loop may ask a hook without limit

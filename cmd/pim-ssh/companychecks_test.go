@@ -90,6 +90,7 @@ func (c *company) checkHostList() (listed []listedHost) {
 			}
 		}
 		if ready != len(c.onlineHosts()) {
+			c.runPoolTimers()
 			return errors.New(o.String())
 		}
 		return nil
@@ -102,7 +103,7 @@ func (c *company) followDoctor() {
 	operator := c.as(c.operator)
 	c.await("doctor is never content", func() error {
 		for _, r := range decodeLines[doctor.Result](c, operator.do("doctor --json")) {
-			if r.State == "missing" && r.Check != "delay" {
+			if r.State == "missing" {
 				c.fix(operator, r)
 				return fmt.Errorf("%+v", r)
 			}

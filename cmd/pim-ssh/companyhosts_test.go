@@ -103,12 +103,16 @@ func (h *companyHost) join(line invite.Line) error {
 	return h.pool.Enrol(ctx, true)
 }
 
-// renewToken is pim-hostd-pool.timer.
-func (h *companyHost) renewToken() {
-	if h.pool == nil {
-		return
+// runPoolTimers is pim-hostd-pool.timer on each host of the pool.
+func (c *company) runPoolTimers() {
+	for _, h := range c.onlineHosts() {
+		if h.pool == nil {
+			continue
+		}
+		if err := h.pool.Enrol(c.t.Context(), false); err != nil {
+			h.pool.Log.Warn("cannot renew the token", "error", err)
+		}
 	}
-	h.c.await("a pool's host cannot renew its token", func() error { return h.pool.Enrol(h.T.Context(), false) })
 }
 
 func (h *companyHost) id() statement.Hash { return statement.HashOf([]byte(h.Dir)) }
@@ -194,7 +198,6 @@ func (h *companyHost) switchOn() {
 	if !h.isOnline {
 		h.c.tell("# %s is switched on", h.name)
 		h.start()
-		h.renewToken()
 		h.c.checkHostList()
 	}
 }

@@ -37,6 +37,7 @@ type company struct {
 	computers map[string]*computer
 	stewards  []string
 	operator  string // one of the stewards
+	successor string // of the operator, during a handover
 	engineers []string
 	leavers   []string
 
@@ -173,9 +174,7 @@ func (c *company) passDays(days int) {
 	if c.now().Sub(c.renewedAt) > 74*day {
 		c.alone(c.renew)
 	}
-	for _, h := range c.onlineHosts() {
-		h.renewToken()
-	}
+	c.checkHostList()
 }
 
 // alone does something that no step overlaps.

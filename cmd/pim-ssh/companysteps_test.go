@@ -126,9 +126,9 @@ func (c *company) leaver() {
 }
 
 func (c *company) handover() {
-	next := c.otherSteward(c.operator)
-	c.revise(c.otherSteward(""), "policy set roles.operator.eligible=[%s]", next.owner)
-	c.operator = next.owner
+	c.successor = c.otherSteward(c.operator).owner
+	c.revise(c.otherSteward(""), "policy set roles.operator.eligible=[%s]", c.successor)
+	c.operator = c.successor
 }
 
 func (c *company) lostLaptop() {
@@ -235,6 +235,11 @@ func (c *company) relabel() {
 }
 
 func (c *company) addHost(name, tier string) {
+	if c.endRevision != nil && strings.Contains(c.as(c.operator).try("host add %s --label tier=%s", name, tier).stderr, "wait for that revision") {
+		c.reach("a host waits for the new operator")
+		c.endRevision()
+		c.operator = c.successor
+	}
 	code := joinCode.FindString(c.as(c.operator).do("host add %s --label tier=%s", name, tier).stdout)
 	if err := c.install(name, tier, code); err != nil {
 		c.fail("a host cannot enrol", err)

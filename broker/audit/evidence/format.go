@@ -25,7 +25,7 @@ const Kind statement.Kind = "evidence"
 const (
 	firstFormat  = 1
 	secondFormat = 2
-	causesFormat = 3 // a revocation in a user's name comes with the message that caused it
+	thirdFormat  = 3 // a revocation in a user's name comes with the message that caused it
 
 	firstFormatPolicy = 5 // the newest policy version that 0.3.0 reads
 )
@@ -104,6 +104,8 @@ type listedAccess struct {
 	Recordings []listedRecording `json:"recordings"`
 	Holes      []verify.Remark   `json:"holes,omitempty"`    // in hosts' reports, where the folder has not all of them
 	AllHosts   bool              `json:"all_hosts,omitzero"` // of a grant by label: also those that never reported on it are in the folder
+
+	LoggedUnder map[statement.Hash]uint64 `json:"logged_under,omitempty"` // as the auditor read it; see hostverify.Trust
 }
 
 type listedRecording struct {

@@ -45,7 +45,7 @@ func (a *Access) remark(kind verify.Kind, format string, args ...any) {
 func (f *Folder) judge(listed listedAccess) *Access {
 	a := &Access{dir: f.files.fs, files: map[recordingKey]string{}}
 	in := verify.Input{ID: listed.ID, Chain: f.chain.WithKeys(nil), Host: f.contents.Question.Host, Now: f.contents.Copied,
-		Adopted: f.contents.Adopted, AllHosts: listed.AllHosts} // the auditor chose them, which Verdict.Limits says
+		Adopted: f.contents.Adopted, LoggedUnder: listed.LoggedUnder, AllHosts: listed.AllHosts} // the auditor chose them, which Verdict.Limits says
 	var own []event.Event
 	for _, index := range slices.Concat(f.contents.ProviderKeys, listed.Events) {
 		e := f.events[index]
@@ -83,7 +83,7 @@ func (f *Folder) judge(listed listedAccess) *Access {
 	for _, r := range a.Reports() {
 		a.tellReport(r)
 	}
-	checked := eventcheck.Access{Grant: a.Grant, Own: own, LacksCauses: f.manifest.Format < causesFormat}
+	checked := eventcheck.Access{Grant: a.Grant, Own: own, LacksCauses: f.manifest.Format < thirdFormat}
 	for _, index := range listed.Causes {
 		checked.Causes = append(checked.Causes, f.events[index])
 	}

@@ -92,8 +92,8 @@ func (f *Folder) readManifest(deployment statement.Hash) bool {
 	}
 	if f.signers, err = statement.OpenPayload(Kind, statement.Proof{Payload: payload, Signatures: [][]byte{signature}}); err != nil {
 		f.files.fault(fileManifest, "it or %s was altered: %v", fileSignature, err)
-	} else if json.Unmarshal(payload, &version) == nil && version.Format > causesFormat {
-		f.files.fault(fileManifest, "it has format %d, but this program reads format %d: upgrade pim-ssh", version.Format, causesFormat)
+	} else if json.Unmarshal(payload, &version) == nil && version.Format > thirdFormat {
+		f.files.fault(fileManifest, "it has format %d, but this program reads format %d: upgrade pim-ssh", version.Format, thirdFormat)
 	} else if err = statement.DecodeStrict(payload, &f.manifest); err != nil || f.manifest.Format < firstFormat || f.manifest.Kind != Kind {
 		f.files.fault(fileManifest, "it is not an evidence manifest")
 	} else if f.manifest.Deployment != deployment { // its own id is not shown, lest somebody type that

@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"reflect"
 	"runtime"
 	"slices"
 
@@ -141,6 +142,10 @@ func (w *Writer) Add(g Gathered) (ofStores []verify.Remark, err error) {
 		w.contents.Adopted = g.Input.Adopted
 		w.needLaterFormat(true)
 	}
+	listed.LoggedUnder = neededRevisions(g.Input, access)
+	if len(listed.LoggedUnder) > 0 {
+		w.format = thirdFormat
+	}
 	hosts := map[statement.HostName]bool{}
 	for _, e := range w.needed(g, access) {
 		w.putEvent(e)
@@ -173,6 +178,26 @@ func (w *Writer) Add(g Gathered) (ofStores []verify.Remark, err error) {
 	}
 	w.contents.Accesses = append(w.contents.Accesses, listed)
 	return ofStores, w.err
+}
+
+// neededRevisions returns the part of LoggedUnder that is about an input, if its verdict depends on that.
+func neededRevisions(in verify.Input, access *verify.Access) map[statement.Hash]uint64 {
+	part := map[statement.Hash]uint64{}
+	proofs := slices.Clone(in.Removals)
+	for _, e := range in.Events {
+		proof, _ := event.ProofOf(e)
+		proofs = append(proofs, proof)
+	}
+	for _, p := range proofs {
+		if revision, isKnown := in.LoggedUnder[p.Hash()]; isKnown {
+			part[p.Hash()] = revision
+		}
+	}
+	in.LoggedUnder = nil
+	if len(part) == 0 || reflect.DeepEqual(verify.Open(in).Remarks, access.Remarks) {
+		return nil
+	}
+	return part
 }
 
 // needed returns, in order, the events that a verifier needs. What anybody was refused is not among them.
@@ -217,8 +242,8 @@ func (w *Writer) putEvent(e event.Event) {
 	w.loose.add(e)
 	w.newest = max(w.newest, index)
 	w.needLaterFormat(isOfLaterFormat(e))
-	if eventcheck.NeedsCause(e) {
-		w.format = causesFormat
+	if eventcheck.NeedsCause(e) || event.ChecksOf(e).Tally != nil {
+		w.format = thirdFormat
 	}
 }
 

@@ -30,6 +30,7 @@ func (s *Selection) newGatherer(ctx context.Context) (*gatherer, error) {
 	if err := x.learnHosts(ctx); err != nil {
 		s.logs.config.Warn("cannot list the current hosts to confirm their keys: %s", err)
 	}
+	x.shared.LoggedUnder = x.members.loggedUnder
 	x.shared.Chain = s.logs.config.Chain()
 	changes, err := s.providerKeys()
 	for _, e := range changes {

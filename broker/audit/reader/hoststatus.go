@@ -44,7 +44,7 @@ func (l *Logs) askStatuses(ctx context.Context) (s hostStatuses) {
 
 // tallyOf returns the tally that a machine signed, unless it is from the future: that one could be shown for too long.
 func (s *Selection) tallyOf(m *machine) (hoststate.Tally, bool) {
-	p := s.statuses.of[m.name].State.Tally
+	p := cmp.Or(m.lastTally, s.statuses.of[m.name].State.Tally)
 	if p == nil {
 		return hoststate.Tally{}, false
 	}
@@ -79,6 +79,8 @@ func (s *Selection) checkTail(m *machine, end statement.Time) []verdict.Reason {
 	}
 	switch {
 	case m.Token.Pool != "" && m.last.IsPowerOff() && isCounted && !tally.Backlog:
+		return nil
+	case m.Removed != 0 && isCounted && !tally.Backlog && tally.At >= min(end, m.Removed.Add(-hostverify.Slack)):
 		return nil
 	case m.IsDropped:
 		next = "see the machine's own logs for that time; if it is gone, pim-ssh host remove " + string(m.name) + " excludes it from later periods"

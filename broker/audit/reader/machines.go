@@ -16,8 +16,9 @@ import (
 // reports that it signed count, so a forged one leaves a gap.
 type machine struct {
 	name            statement.HostName
-	enrolled        statement.Time // for the first time
-	hostverify.Term                // its last
+	enrolled        statement.Time   // for the first time
+	hostverify.Term                  // its last
+	lastTally       *statement.Proof // that was logged with its removal
 
 	progress
 }

@@ -1,6 +1,9 @@
 package reader
 
 import (
+	"errors"
+	"slices"
+
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
@@ -11,10 +14,15 @@ type membership struct {
 	selection *Selection
 	events    map[statement.HostName][]event.Event // in order
 	all       *summary.Follower                    // nil until those of every host have been read
+
+	// These are filled with all.
+	loggedUnder map[statement.Hash]uint64          // see hostverify.Trust
+	tallies     map[statement.Key]*statement.Proof // of removed machines
 }
 
 func newMembership(s *Selection) *membership {
-	return &membership{selection: s, events: map[statement.HostName][]event.Event{}}
+	return &membership{selection: s, events: map[statement.HostName][]event.Event{}, loggedUnder: map[statement.Hash]uint64{},
+		tallies: map[statement.Key]*statement.Proof{}}
 }
 
 // memberOf returns the host that joins, renews its enrolment or leaves in an event; "" for any other event.
@@ -49,7 +57,21 @@ func (m *membership) of(host statement.HostName) ([]event.Event, error) {
 		return nil, err
 	}
 	m.events[host] = found
-	return found, nil
+	if slices.ContainsFunc(found, isDeparture) { // nothing but loggedUnder confirms a machine that is gone
+		err = m.readAll()
+	}
+	if errors.Is(err, ErrNeedsArchive) {
+		return found, nil
+	}
+	return found, err
+}
+
+func isDeparture(e event.Event) bool {
+	switch e.(type) {
+	case *event.HostRemoved, *event.HostDropped:
+		return true
+	}
+	return false
 }
 
 // readAll reads the events of every host.
@@ -66,11 +88,25 @@ func (m *membership) readAll() error {
 
 func (m *membership) readPlan(p plan) error {
 	events, all := map[statement.HostName][]event.Event{}, summary.NewFollower(m.selection.chain)
+	var newest uint64
+	var undated []statement.Hash // only the next revision dates them, because an index could leave out earlier ones
 	err := m.selection.read(p, func(e event.Event) error {
-		if host := memberOf(e); host != "" {
+		if adopted, isPolicy := e.(*event.PolicyAdopted); isPolicy {
+			for _, hash := range undated {
+				m.loggedUnder[hash] = max(newest, adopted.Revision-1)
+			}
+			undated = nil
+			newest = max(newest, adopted.Revision)
+		} else if host := memberOf(e); host != "" {
 			events[host] = append(events[host], e)
-		} else if _, isPolicy := e.(*event.PolicyAdopted); !isPolicy {
+			if proof, isSigned := event.ProofOf(e); isSigned {
+				undated = append(undated, proof.Hash())
+			}
+		} else {
 			return nil
+		}
+		if removed, is := e.(*event.HostRemoved); is {
+			m.tallies[summary.Body[statement.Removal](removed.Proof).Identity] = removed.Checks.Tally
 		}
 		all.Row(e)
 		return nil

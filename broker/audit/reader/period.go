@@ -182,6 +182,7 @@ func (x *gatherer) checkMachines() (found []verdict.Reason, err error) {
 		return nil, err
 	}
 	for _, m := range all {
+		m.lastTally = x.members.tallies[m.Identity]
 		found = append(append(found, m.gaps...), s.checkTail(m, end)...)
 	}
 	return found, nil

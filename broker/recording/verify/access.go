@@ -20,7 +20,7 @@ const (
 	reportDelay = statement.Seconds(30) // between something on a host and its report
 )
 
-// Input is what Open judges. Only Chain and Known are trusted.
+// Input is what Open judges. Only Chain, Known and LoggedUnder are trusted.
 type Input struct {
 	ID    string       // g-…, or e-N@HOST for a break-glass entry
 	Chain policy.Chain // with those keys of providers that the caller has fetched itself
@@ -40,6 +40,7 @@ type Input struct {
 
 	// LastRevisions has, by ID, the last policy revision in the window of a grant by label. Without it, all revisions count.
 	LastRevisions map[string]uint64
+	LoggedUnder   map[statement.Hash]uint64 // see hostverify.Trust; optional
 }
 
 // Listed is a store's claim that it has a recording. The session is what its first piece claims.

@@ -31,7 +31,7 @@ type forgery struct {
 
 // NewLog verifies the events of an input. It does not use ID and Listed.
 func NewLog(in Input) *Log {
-	l := &Log{trust: hostverify.Trust{Chain: in.Chain}, in: in,
+	l := &Log{trust: hostverify.Trust{Chain: in.Chain, LoggedUnder: in.LoggedUnder}, in: in,
 		dossiers: map[broker.GrantID]broker.Dossier{}, opened: map[broker.GrantID]*event.GrantOpened{},
 		extensions: map[broker.GrantID][]broker.GrantID{}}
 	removals := slices.Clone(in.Removals)

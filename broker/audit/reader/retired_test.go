@@ -1,0 +1,114 @@
+package reader
+
+import (
+	"slices"
+	"testing"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/audit/verdict"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/hoststate"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+)
+
+// retire removes db2 in dave's name, with its tally unless that is nil.
+func (h *signedHistory) retire(tally *statement.Proof) {
+	removal := statement.Removal{Head: h.head(statement.KindRemoval, "dave"), Name: "db2", Identity: h.identityOf("db2"), Why: "retired"}
+	h.Add(&event.HostRemoved{Host: "db2", Person: "dave", Checks: broker.ProposerChecks{Tally: tally}, Proof: h.Sign(removal, "dave")})
+}
+
+func TestARemovedHostClosesAPeriodWithItsLastTally(t *testing.T) {
+	for name, c := range map[string]struct {
+		signer     statement.HostName
+		age        statement.Seconds
+		unsent     uint64
+		hasBacklog bool
+		isVerified bool
+	}{
+		"it had sent everything":      {signer: "db2", age: 30, isVerified: true},
+		"it was offline":              {signer: "db2", age: 600},
+		"a broker swallowed a report": {signer: "db2", unsent: 1},
+		"it had a backlog":            {signer: "db2", hasBacklog: true},
+		"another host signed it":      {signer: "db1"},
+	} {
+		h := newSignedHistory(t, 1, 2)
+		h.pass(1)
+		h.report("db2", 0, readinessReport(""))
+		tally := hoststate.Tally{At: h.Now.Add(-c.age), Last: h.sequence["db2"] + c.unsent, Backlog: c.hasBacklog}
+		h.retire(new(must(tally.Sign(h.hostKeys[c.signer]))))
+		got := must(h.answer(t, Selection{Question: summary.Question{Since: h.began, Host: "db2"}}, h.serveAll(t, h.Events)))
+		if (got.Verdict.State == verdict.Verified) != c.isVerified {
+			t.Errorf("%s: %+v", name, got.Verdict)
+		}
+	}
+}
+
+// replaceOperator returns a revision in which carol succeeds dave. Its pins, if any, leave out db2.
+func (s *scenario) replaceOperator(hasPins bool) statement.Proof {
+	var pins []policy.Pin
+	for host := range s.decided.state.HostList().All() {
+		if host.Pool == "" && host.Name != "db2" {
+			pins = append(pins, policy.PinOf(host.Enrolment))
+		}
+	}
+	slices.Sort(pins)
+	return s.SignPolicy(s.NextPolicy(func(doc *policy.Document) {
+		doc.Operators = []statement.Person{"carol"}
+		if hasPins {
+			doc.Pins = map[statement.Key][]policy.Pin{publicOf(s.Keys["dave"]): pins}
+		}
+	}), "dave")
+}
+
+func TestThePastOfARetiredHostStaysVerifiedAfterItsOperatorLeaves(t *testing.T) {
+	for _, hasPins := range []bool{true, false} {
+		s := newScenario(t, 1)
+		s.accept(s.Sign(statement.Removal{Head: s.head(statement.KindRemoval, "dave"), Name: "db2",
+			Identity: s.identityOf("db2"), Why: "retired"}, "dave"))
+		s.listed = s.hosts[:2]
+		s.Now = s.Now.Add(31 * statement.Day) // brokers list a removal for 30 days
+		s.hearFromAll()
+		revision := s.replaceOperator(hasPins)
+		s.accept(revision)
+		s.AdoptPolicy(revision)
+
+		a := newAuditor(t, s)
+		a.serveFrom(s.newLie(), 0, 1, 2)
+		for _, entry := range []entryPoint{grantsEntry, reportEntry, evidenceEntry} {
+			got, err := a.read(entry, Selection{Question: summary.Question{Since: s.began, Until: s.ended}})
+			if err != nil || got.verdict.State != verdict.Verified {
+				t.Errorf("%s, with pins %v: %v, %s", entry.name, hasPins, err, reasonsOf(got.verdict))
+			}
+		}
+	}
+}
+
+func TestThreatAFormerOperatorsHostIsNotDatedBeforeTheirDeparture(t *testing.T) {
+	h := newSignedHistory(t, 1, 2)
+	late := h.Enrolment("db9", "db", brokertest.Key(t))
+	adopt := func() *event.PolicyAdopted {
+		revision := h.SignPolicy(h.NextPolicy(func(doc *policy.Document) { doc.Operators = []statement.Person{"carol"} }), "dave")
+		h.AdoptPolicy(revision)
+		return &event.PolicyAdopted{Revision: h.Chain.Ref().Revision, Proof: revision}
+	}
+	departure := adopt()
+	repeated := *departure
+	next := adopt()
+	honest := slices.Clone(h.Events)
+	for name, events := range map[string][]event.Event{
+		"the departure is hidden":   {&event.HostEnrolled{Host: "db9", Proof: late}, next},
+		"the departure is repeated": {departure, &event.HostEnrolled{Host: "db9", Proof: late}, &repeated},
+	} {
+		h.Events = slices.Clone(honest)
+		for _, e := range events {
+			h.Add(e)
+		}
+		members := newMembership(h.selection(t, Selection{}, h.serveAll(t, h.Events)))
+		if err := members.readAll(); err != nil || members.loggedUnder[late.Hash()] != departure.Revision {
+			t.Errorf("%s: it counts as logged under revision %d: %v", name, members.loggedUnder[late.Hash()], err)
+		}
+	}
+}
