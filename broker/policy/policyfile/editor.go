@@ -101,6 +101,28 @@ func (e *Editor) lines(s span) span {
 	return span{strings.LastIndex(e.text[:s.start], "\n") + 1, min(s.end+len(rest)+1, len(e.text))}
 }
 
+// linesWithComments widens an item to whole lines, and to the comments about it: those directly above it in the same
+// column, and those directly below it that are indented further.
+func (e *Editor) linesWithComments(item span) span {
+	s := e.lines(item)
+	own := e.text[s.start:s.end]
+	indent := strings.TrimSuffix(own, strings.TrimLeft(own, " "))
+	for s.start > 0 {
+		above := strings.LastIndex(e.text[:s.start-1], "\n") + 1
+		if !strings.HasPrefix(e.text[above:], indent+"#") {
+			break
+		}
+		s.start = above
+	}
+	for line := range strings.Lines(e.text[s.end:]) {
+		if !strings.HasPrefix(line, indent+" ") || !strings.HasPrefix(strings.TrimSpace(line), "#") {
+			break
+		}
+		s.end += len(line)
+	}
+	return s
+}
+
 // add writes an item after the last one of a list or mapping, in the same style.
 func (e *Editor) add(to ast.Node, item string) {
 	if e.err != nil {
@@ -117,18 +139,19 @@ func (e *Editor) add(to ast.Node, item string) {
 		e.load(e.text[:last.end] + ", " + item + e.text[last.end:])
 		return
 	}
-	lines := e.lines(last)
-	e.load(strings.TrimSuffix(e.text[:lines.end], "\n") + "\n" + e.text[lines.start:last.start] + item + "\n" +
-		e.text[lines.end:])
+	prefix := e.text[e.lines(last).start:last.start]
+	end := e.linesWithComments(last).end
+	e.load(strings.TrimSuffix(e.text[:end], "\n") + "\n" + prefix + item + "\n" + e.text[end:])
 }
 
 var (
 	commaAfter  = text.LazyRegexp(`^\s*, *`)
 	commaBefore = text.LazyRegexp(`, *$`)
+	onlyComma   = text.LazyRegexp(`^ *,? *(#.*)?\n`)
 )
 
 // removeFirst removes the first matching item of a list or mapping, and reports whether there was one. An item that has
-// lines of its own goes with the comments on them.
+// lines of its own goes with its comments.
 func (e *Editor) removeFirst(from ast.Node, matches func(ast.Node) bool) bool {
 	c := collectionOf(from)
 	at := slices.IndexFunc(c.items, matches)
@@ -136,18 +159,21 @@ func (e *Editor) removeFirst(from ast.Node, matches func(ast.Node) bool) bool {
 		return false
 	}
 	item := e.spanOf(c.items[at])
-	before, after, lines := e.text[:item.start], e.text[item.end:], e.lines(item)
+	before, after := e.text[:item.start], e.text[item.end:]
+	prefix := e.text[e.lines(item).start:item.start]
+	lines := e.linesWithComments(item)
+	sharesLine := c.close != nil && !onlyComma().MatchString(prefix+after)
 	switch {
-	case c.close != nil && commaAfter().MatchString(after):
+	case sharesLine && commaAfter().MatchString(after):
 		e.load(before + commaAfter().ReplaceAllString(after, ""))
-	case c.close != nil:
+	case sharesLine:
 		e.load(commaBefore().ReplaceAllString(before, "") + after)
-	case len(c.items) == 1: // no lines at all would be null
+	case c.close == nil && len(c.items) == 1: // no lines at all would be null
 		empty := "[]\n"
 		if from.Type() == ast.MappingType {
 			empty = "{}\n"
 		}
-		e.load(e.text[:lines.start] + strings.Repeat(" ", item.start-lines.start) + empty + e.text[lines.end:])
+		e.load(e.text[:lines.start] + strings.Repeat(" ", len(prefix)) + empty + e.text[lines.end:])
 	default:
 		e.load(e.text[:lines.start] + e.text[lines.end:])
 	}
