@@ -109,6 +109,9 @@ func (c *checker) checkBreakglass() {
 		return
 	}
 	c.checkVersion(path, 4)
+	if b.IsOneKey() {
+		c.minVersion = max(c.minVersion, oneKeyVersion) // older versions are refused below, in their own words
+	}
 	switch number := len(b.Custodians); {
 	case number > MaxCustodians:
 		c.report(below(path, "custodians"), "has %d custodians, but the limit is %d, because sshd limits how many "+

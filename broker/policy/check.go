@@ -47,13 +47,14 @@ type checker struct {
 	doc         *Document
 	problems    Problems
 	machineKeys map[statement.Key]string // the purpose of each key that belongs to no person
+	minVersion  int                      // the highest that checkVersion has been given
 }
 
 // newChecker copies the document and indexes the copy: the document may have changed since it was indexed.
 func newChecker(d *Document) *checker {
 	indexed := *d.As(nil)
 	indexed.index()
-	return &checker{doc: &indexed}
+	return &checker{doc: &indexed, minVersion: OldestVersion}
 }
 
 // err returns the problems found, or nil.
@@ -68,8 +69,10 @@ func (c *checker) report(path []string, format string, args ...any) {
 	c.problems = append(c.problems, Problem{Path: path, Msg: fmt.Sprintf(format, args...)})
 }
 
-// checkVersion reports something that only documents of a later version have.
+// checkVersion reports something that only documents of a later version have. Its callers are the only list of
+// what each version added: MinVersion is derived from them.
 func (c *checker) checkVersion(path []string, since int) {
+	c.minVersion = max(c.minVersion, since)
 	if since > OldestVersion && c.doc.V < since {
 		c.report(path, "requires signed policy format %d, but this revision uses format %d", since, c.doc.V)
 	}

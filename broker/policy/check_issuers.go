@@ -19,11 +19,8 @@ const (
 	maxCA      = 32 << 10 // bytes
 )
 
-// usesIssuers reports whether anything outside the roles needs version 5 because of sign-in.
-func (d *Document) usesIssuers() bool { return len(d.Issuers)+len(d.Machines)+len(d.AuditorGroups) > 0 }
-
 func (c *checker) checkIssuers() {
-	if c.doc.usesIssuers() {
+	if len(c.doc.Issuers)+len(c.doc.Machines)+len(c.doc.AuditorGroups) > 0 {
 		c.checkVersion(at("issuers"), 5)
 	}
 	if len(c.doc.Issuers) > MaxIssuers {

@@ -43,7 +43,7 @@ func (d *Document) Size() int {
 // expiry, and the chain's version or the later one that the document needs. It is not yet drafted, checked or signed.
 func (c Chain) Next(doc Document, expires statement.Time) Document {
 	if len(c.links) > 0 {
-		doc.V = max(c.Current().V, doc.MinVersion())
+		doc.V = c.Current().V
 	}
 	doc.V, doc.Kind, doc.Expires, doc.owners = max(doc.V, doc.MinVersion()), statement.KindPolicy, expires, nil
 	doc.Revision, doc.Previous, doc.Stops = uint64(len(c.links))+1, "", ""

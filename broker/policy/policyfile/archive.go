@@ -14,8 +14,8 @@ const defaultArchiveKeep = 90 * statement.Day
 func (r *reader) archive(n ast.Node) *policy.Archive {
 	archive := &policy.Archive{Keep: defaultArchiveKeep}
 	r.object(n, "archive", nil,
-		field{"at", true, func(n ast.Node) { archive.At, _ = r.text(n, "at") }},
-		field{"keep", false, func(n ast.Node) { archive.Keep = r.duration(n, "keep") }},
+		r.textField("at", true, &archive.At),
+		scalarField("keep", false, &archive.Keep, r.duration),
 	)
 	return archive
 }

@@ -11,8 +11,8 @@ import (
 
 func (r *reader) dailyBudget(n ast.Node) (b policy.DailyBudget) {
 	r.object(n, "daily_budget", nil,
-		field{"host", false, func(n ast.Node) { b.Host = r.size(n, "host") }},
-		field{"key", false, func(n ast.Node) { b.Key = r.size(n, "key") }},
+		scalarField("host", false, &b.Host, r.size),
+		scalarField("key", false, &b.Key, r.size),
 	)
 	return b
 }

@@ -29,8 +29,8 @@ func (r *reader) hostLabels(n ast.Node) (entries []policy.HostLabels) {
 	for _, item := range sequence.Values {
 		var entry policy.HostLabels
 		r.object(item, "an entry of host_labels", nil,
-			field{"hosts", true, func(n ast.Node) { entry.Hosts = textList(r, n, "hosts", statement.ParseHostName) }},
-			field{"labels", true, func(n ast.Node) { entry.Labels = r.labels(n) }},
+			listField(r, "hosts", true, &entry.Hosts, statement.ParseHostName),
+			fieldOf("labels", true, &entry.Labels, r.labels),
 		)
 		entries = append(entries, entry)
 	}

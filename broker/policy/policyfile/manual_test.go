@@ -208,7 +208,7 @@ func fieldNames(t *testing.T, files ...string) []string {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, found := range regexp.MustCompile(`\{"([a-z_]+)", (true|false), `).FindAllStringSubmatch(string(source),
+		for _, found := range regexp.MustCompile(`"([a-z_]+)", (true|false), `).FindAllStringSubmatch(string(source),
 			-1) {
 			names = append(names, found[1])
 		}

@@ -17,6 +17,31 @@ type field struct {
 	read     func(value ast.Node)
 }
 
+// fieldOf is a key that has a reading function of its own.
+func fieldOf[T any](name string, required bool, into *T, read func(ast.Node) T) field {
+	return field{name, required, func(n ast.Node) { *into = read(n) }}
+}
+
+// scalarField is a key of a common type, such as a duration, whose reading function needs the key's name for errors.
+func scalarField[T any](name string, required bool, into *T, read func(ast.Node, string) T) field {
+	return field{name, required, func(n ast.Node) { *into = read(n, name) }}
+}
+
+// textField is a key whose value is any text.
+func (r *reader) textField(name string, required bool, into *string) field {
+	return field{name, required, func(n ast.Node) { *into, _ = r.text(n, name) }}
+}
+
+// parsedField is a key whose value is text that parse accepts.
+func parsedField[T any](r *reader, name string, required bool, into *T, parse func(string) (T, error)) field {
+	return field{name, required, func(n ast.Node) { parseInto(r, n, name, into, parse) }}
+}
+
+// listField is a key whose value is a list of texts that parse accepts.
+func listField[T ~string](r *reader, name string, required bool, into *[]T, parse func(string) (T, error)) field {
+	return field{name, required, func(n ast.Node) { *into = textList(r, n, name, parse) }}
+}
+
 // whereFrom says for a missing key where its value comes from.
 var whereFrom = map[string]string{"brokers": ": under this one key, list the line that pim-brokerd init prints on each broker"}
 

@@ -44,8 +44,8 @@ func describeOwnAccount(r policy.Role) string {
 func (r *reader) listedKeysOnly(n ast.Node) *policy.ListedKeysOnly {
 	only := &policy.ListedKeysOnly{}
 	r.object(n, "listed_keys_only", nil,
-		field{"hosts", true, func(n ast.Node) { only.Hosts = r.selector(n) }},
-		field{"except", false, func(n ast.Node) { only.Except = textList(r, n, "except", statement.ParseAccount) }},
+		fieldOf("hosts", true, &only.Hosts, r.selector),
+		listField(r, "except", false, &only.Except, statement.ParseAccount),
 	)
 	return only
 }

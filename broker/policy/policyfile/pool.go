@@ -33,13 +33,13 @@ func (r *reader) pool(n ast.Node) policy.Pool {
 			pattern, _ := r.text(n, "names")
 			pool.Names = policy.NamePattern(pattern)
 		}},
-		field{"labels", false, func(n ast.Node) { pool.Labels = r.labels(n) }},
-		field{"networks", true, func(n ast.Node) { pool.Networks = r.networks(n) }},
-		field{"most", true, func(n ast.Node) { pool.Most = r.number(n, "most") }},
-		field{"silence", false, func(n ast.Node) { pool.Silence = r.duration(n, "silence") }},
-		field{"keys", false, func(n ast.Node) { pool.Keys = textList(r, n, "keys", parseKey) }},
-		field{"by", false, func(n ast.Node) { parseInto(r, n, "by", &pool.By, statement.ParsePerson) }},
-		field{"instance", false, func(n ast.Node) { pool.Instance, _ = r.text(n, "instance") }},
+		fieldOf("labels", false, &pool.Labels, r.labels),
+		fieldOf("networks", true, &pool.Networks, r.networks),
+		scalarField("most", true, &pool.Most, r.number),
+		scalarField("silence", false, &pool.Silence, r.duration),
+		listField(r, "keys", false, &pool.Keys, parseKey),
+		parsedField(r, "by", false, &pool.By, statement.ParsePerson),
+		r.textField("instance", false, &pool.Instance),
 	)
 	return pool
 }

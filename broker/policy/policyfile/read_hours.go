@@ -18,7 +18,7 @@ import (
 func (r *reader) hours(n ast.Node) *policy.Hours {
 	hours := &policy.Hours{}
 	r.object(n, "hours", nil,
-		field{"zone", true, func(n ast.Node) { hours.Zone = r.zone(n) }},
+		fieldOf("zone", true, &hours.Zone, r.zone),
 		field{"weekly", true, func(n ast.Node) {
 			for _, spans := range items(r, n, "weekly", `time ranges such as "mon-fri 08:00-18:00"`, r.spans) {
 				hours.Weekly = append(hours.Weekly, spans...)

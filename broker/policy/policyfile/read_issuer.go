@@ -41,21 +41,21 @@ func (r *reader) issuers(n ast.Node) map[statement.IssuerName]policy.Issuer {
 func (r *reader) issuer(n ast.Node) policy.Issuer {
 	var i policy.Issuer
 	r.object(n, "an identity provider", nil,
-		field{"url", true, func(n ast.Node) { i.URL, _ = r.text(n, "url") }},
+		r.textField("url", true, &i.URL),
 		field{"keys", true, func(n ast.Node) { i.KeysURL, i.Keys = r.issuerKeys(n) }},
-		field{"ca", false, func(n ast.Node) { i.CA = r.certificates(n) }},
-		field{"client", false, func(n ast.Node) { i.Client = r.typed(n, "client") }},
-		field{"client_secret", false, func(n ast.Node) { i.ClientSecret = r.typed(n, "client_secret") }},
-		field{"scopes", false, func(n ast.Node) { i.Scopes = textList(r, n, "scopes", parseScope) }},
-		field{"subject", false, func(n ast.Node) { i.Subject = r.typed(n, "subject") }},
-		field{"name", false, func(n ast.Node) { i.Name = r.typed(n, "name") }},
-		field{"account", false, func(n ast.Node) { i.Account = r.typed(n, "account") }},
-		field{"groups", false, func(n ast.Node) { i.Groups = r.groupsClaim(n) }},
-		field{"domain", false, func(n ast.Node) { parseInto(r, n, "domain", &i.Domain, parseDomain) }},
-		field{"claims", false, func(n ast.Node) { i.Claims = r.claims(n) }},
-		field{"second_factor", false, func(n ast.Node) { i.SecondFactor = r.factorClaims(n) }},
-		field{"since", false, func(n ast.Node) { i.SinceIssued = r.since(n) }},
-		field{"lasts", false, func(n ast.Node) { i.Lasts = r.duration(n, "lasts") }},
+		fieldOf("ca", false, &i.CA, r.certificates),
+		scalarField("client", false, &i.Client, r.typed),
+		scalarField("client_secret", false, &i.ClientSecret, r.typed),
+		listField(r, "scopes", false, &i.Scopes, parseScope),
+		scalarField("subject", false, &i.Subject, r.typed),
+		scalarField("name", false, &i.Name, r.typed),
+		scalarField("account", false, &i.Account, r.typed),
+		fieldOf("groups", false, &i.Groups, r.groupsClaim),
+		parsedField(r, "domain", false, &i.Domain, parseDomain),
+		fieldOf("claims", false, &i.Claims, r.claims),
+		fieldOf("second_factor", false, &i.SecondFactor, r.factorClaims),
+		fieldOf("since", false, &i.SinceIssued, r.since),
+		scalarField("lasts", false, &i.Lasts, r.duration),
 	)
 	if i.Client == "" {
 		return i
@@ -155,9 +155,9 @@ func (r *reader) machines(n ast.Node) map[statement.Person]policy.Machine {
 		}
 		m := policy.Machine{Lasts: defaultMachineLasts}
 		r.object(e.Value, "a workload identity", nil,
-			field{"issuer", true, func(n ast.Node) { parseInto(r, n, "issuer", &m.Issuer, statement.ParseIssuerName) }},
-			field{"claims", true, func(n ast.Node) { m.Claims = r.claims(n) }},
-			field{"lasts", false, func(n ast.Node) { m.Lasts = r.duration(n, "lasts") }},
+			parsedField(r, "issuer", true, &m.Issuer, statement.ParseIssuerName),
+			fieldOf("claims", true, &m.Claims, r.claims),
+			scalarField("lasts", false, &m.Lasts, r.duration),
 		)
 		machines[name] = m
 	})

@@ -28,28 +28,28 @@ func (r *reader) policy(root ast.Node) File {
 	mergeBrokers(root)
 	r.object(root, "the policy", notYetInFile,
 		field{"version", false, r.version},
-		field{"name", false, func(n ast.Node) { d.Name, _ = r.text(n, "name") }},
+		r.textField("name", false, &d.Name),
 		field{"expires", false, func(n ast.Node) { file.Lifetime, file.HasLifetime = r.lifetime(n), true }},
-		field{"people", true, func(n ast.Node) { d.People = r.people(n) }},
-		field{"groups", false, func(n ast.Node) { d.Groups = r.groups(n) }},
-		field{"issuers", false, func(n ast.Node) { d.Issuers = r.issuers(n) }},
-		field{"machines", false, func(n ast.Node) { d.Machines = r.machines(n) }},
-		field{"stewards", true, func(n ast.Node) { d.Stewards = r.stewards(n) }},
-		field{"operators", true, func(n ast.Node) { d.Operators = textList(r, n, "operators", statement.ParsePerson) }},
-		field{"operator_second_factor", false, func(n ast.Node) { d.OperatorSecondFactor = r.adminFactor(n, "operator_second_factor") }},
+		fieldOf("people", true, &d.People, r.people),
+		fieldOf("groups", false, &d.Groups, r.groups),
+		fieldOf("issuers", false, &d.Issuers, r.issuers),
+		fieldOf("machines", false, &d.Machines, r.machines),
+		fieldOf("stewards", true, &d.Stewards, r.stewards),
+		listField(r, "operators", true, &d.Operators, statement.ParsePerson),
+		scalarField("operator_second_factor", false, &d.OperatorSecondFactor, r.adminFactor),
 		field{"auditors", true, func(n ast.Node) { d.Auditors, d.AuditorGroups = r.auditors(n) }},
-		field{"blockers", false, func(n ast.Node) { d.Blockers = textList(r, n, "blockers", statement.ParsePerson) }},
-		field{"brokers", true, func(n ast.Node) { d.Brokers = r.brokers(n) }},
-		field{"pools", false, func(n ast.Node) { d.Pools = r.pools(n) }},
-		field{"roles", false, func(n ast.Node) { d.Roles = r.roles(n) }},
-		field{"console", false, func(n ast.Node) { d.Console = r.console(n) }},
-		field{"breakglass", false, func(n ast.Node) { d.Breakglass = r.breakglass(n) }},
-		field{"alerts", false, func(n ast.Node) { d.Alerts = r.alerts(n) }},
-		field{"listed_keys_only", false, func(n ast.Node) { d.ListedKeysOnly = r.listedKeysOnly(n) }},
-		field{"recordings", false, func(n ast.Node) { d.Recordings = r.recordings(n) }},
-		field{"daily_budget", false, func(n ast.Node) { d.DailyBudget = r.dailyBudget(n) }},
-		field{"page", false, func(n ast.Node) { parseInto(r, n, "page", &d.Page, policy.ParsePage) }},
-		field{"archive", false, func(n ast.Node) { d.Archive = r.archive(n) }},
+		listField(r, "blockers", false, &d.Blockers, statement.ParsePerson),
+		fieldOf("brokers", true, &d.Brokers, r.brokers),
+		fieldOf("pools", false, &d.Pools, r.pools),
+		fieldOf("roles", false, &d.Roles, r.roles),
+		fieldOf("console", false, &d.Console, r.console),
+		fieldOf("breakglass", false, &d.Breakglass, r.breakglass),
+		fieldOf("alerts", false, &d.Alerts, r.alerts),
+		fieldOf("listed_keys_only", false, &d.ListedKeysOnly, r.listedKeysOnly),
+		fieldOf("recordings", false, &d.Recordings, r.recordings),
+		fieldOf("daily_budget", false, &d.DailyBudget, r.dailyBudget),
+		parsedField(r, "page", false, &d.Page, policy.ParsePage),
+		fieldOf("archive", false, &d.Archive, r.archive),
 		field{"host_labels", false, func(n ast.Node) { d.HostLabels, file.HasHostLabels = r.hostLabels(n), true }},
 	)
 	setDefaultAccounts(d)
@@ -84,12 +84,10 @@ func (r *reader) people(n ast.Node) map[statement.Person]policy.PersonEntry {
 		}
 		var one policy.PersonEntry
 		r.object(e.Value, "a user", notYetInPerson,
-			field{"keys", true, func(n ast.Node) { one.Keys = textList(r, n, "keys", public) }},
-			field{"account", false, func(n ast.Node) {
-				parseInto(r, n, "account", &one.Account, statement.ParseAccount)
-			}},
-			field{"subjects", false, func(n ast.Node) { one.Subjects = r.subjects(n) }},
-			field{"passkeys", false, func(n ast.Node) { one.Passkeys = r.passkeys(n) }},
+			listField(r, "keys", true, &one.Keys, public),
+			parsedField(r, "account", false, &one.Account, statement.ParseAccount),
+			fieldOf("subjects", false, &one.Subjects, r.subjects),
+			fieldOf("passkeys", false, &one.Passkeys, r.passkeys),
 		)
 		people[person] = one
 	})
@@ -145,10 +143,10 @@ func (r *reader) groups(n ast.Node) map[policy.GroupName][]statement.Person {
 func (r *reader) stewards(n ast.Node) policy.Stewards {
 	var stewards policy.Stewards
 	r.object(n, "stewards", nil,
-		field{"threshold", true, func(n ast.Node) { stewards.Threshold = r.number(n, "threshold") }},
-		field{"people", true, func(n ast.Node) { stewards.People = textList(r, n, "people", statement.ParsePerson) }},
-		field{"second_factor", false, func(n ast.Node) { stewards.SecondFactor = r.adminFactor(n, "second_factor") }},
-		field{"delay", false, func(n ast.Node) { stewards.Delay = r.duration(n, "delay") }},
+		scalarField("threshold", true, &stewards.Threshold, r.number),
+		listField(r, "people", true, &stewards.People, statement.ParsePerson),
+		scalarField("second_factor", false, &stewards.SecondFactor, r.adminFactor),
+		scalarField("delay", false, &stewards.Delay, r.duration),
 	)
 	return stewards
 }
@@ -186,10 +184,10 @@ func (r *reader) brokers(n ast.Node) map[statement.BrokerName]policy.Broker {
 		var one policy.Broker
 		printed := keyFrom("what pim-brokerd init printed")
 		r.object(e.Value, "a broker", nil,
-			field{"address", true, func(n ast.Node) { one.Address, _ = r.text(n, "address") }},
-			field{"identity", true, func(n ast.Node) { parseInto(r, n, "identity", &one.Identity, printed) }},
-			field{"ca", true, func(n ast.Node) { parseInto(r, n, "ca", &one.CA, printed) }},
-			field{"log", true, func(n ast.Node) { parseInto(r, n, "log", &one.Log, printed) }},
+			r.textField("address", true, &one.Address),
+			parsedField(r, "identity", true, &one.Identity, printed),
+			parsedField(r, "ca", true, &one.CA, printed),
+			parsedField(r, "log", true, &one.Log, printed),
 		)
 		brokers[name] = one
 	})
@@ -222,10 +220,10 @@ func (r *reader) console(n ast.Node) policy.ConsoleMode {
 func (r *reader) breakglass(n ast.Node) *policy.Breakglass {
 	b := &policy.Breakglass{Longest: policy.BreakglassLongest, Delay: policy.BreakglassDelay}
 	r.object(n, "breakglass", nil,
-		field{"needed", true, func(n ast.Node) { b.Needed = r.number(n, "needed") }},
-		field{"custodians", true, func(n ast.Node) { b.Custodians = r.custodians(n) }},
-		field{"longest", false, func(n ast.Node) { b.Longest = r.duration(n, "longest") }},
-		field{"delay", false, func(n ast.Node) { b.Delay = r.duration(n, "delay") }},
+		scalarField("needed", true, &b.Needed, r.number),
+		fieldOf("custodians", true, &b.Custodians, r.custodians),
+		scalarField("longest", false, &b.Longest, r.duration),
+		scalarField("delay", false, &b.Delay, r.duration),
 	)
 	return b
 }
@@ -251,9 +249,7 @@ func (r *reader) alerts(n ast.Node) map[policy.AlertRule]policy.AlertSetting {
 	r.eachKey(n, "alerts", func(e yamlfile.Pair) {
 		rule, set := policy.AlertRule(e.Key), policy.AlertSetting{}
 		r.object(e.Value, "an alert, such as {severity: off},", nil,
-			field{"severity", false, func(n ast.Node) {
-				parseInto(r, n, "severity", &set.Severity, policy.ParseSeverity)
-			}},
+			parsedField(r, "severity", false, &set.Severity, policy.ParseSeverity),
 			field{"threshold", false, func(n ast.Node) {
 				if rule.HasDuration() {
 					set.Threshold = int(r.duration(n, "threshold"))

@@ -43,8 +43,8 @@ func (r *reader) selector(n ast.Node) policy.Selector {
 		return selector
 	}
 	r.object(n, "hosts", nil,
-		field{"names", false, func(n ast.Node) { selector.Names = textList(r, n, "names", statement.ParseHostName) }},
-		field{"labels", false, func(n ast.Node) { selector.Labels = r.labels(n) }},
+		listField(r, "names", false, &selector.Names, statement.ParseHostName),
+		fieldOf("labels", false, &selector.Labels, r.labels),
 	)
 	return selector
 }
@@ -65,10 +65,8 @@ func (r *reader) sudo(n ast.Node) []policy.SudoRule {
 	for _, item := range sequence.Values {
 		var rule policy.SudoRule
 		r.object(item, "a sudo rule", nil,
-			field{"as", true, func(n ast.Node) { parseInto(r, n, "as", &rule.As, statement.ParseAccount) }},
-			field{"commands", true, func(n ast.Node) {
-				rule.Commands = textList(r, n, "commands", policy.ParseCommand)
-			}},
+			parsedField(r, "as", true, &rule.As, statement.ParseAccount),
+			listField(r, "commands", true, &rule.Commands, policy.ParseCommand),
 		)
 		rules = append(rules, rule)
 	}
@@ -84,7 +82,7 @@ func (r *reader) offline(n ast.Node) policy.Offline {
 		return policy.Offline{Mode: mode}
 	}
 	offline := policy.Offline{Mode: policy.OfflineGrace}
-	r.object(n, "offline", nil, field{"grace", true, func(n ast.Node) { offline.Grace = r.duration(n, "grace") }})
+	r.object(n, "offline", nil, scalarField("grace", true, &offline.Grace, r.duration))
 	return offline
 }
 
@@ -100,9 +98,9 @@ func (r *reader) onAlert(n ast.Node) map[policy.AlertRule]policy.AlertAction {
 func (r *reader) eligibilityReview(n ast.Node) *policy.EligibilityReview {
 	review := &policy.EligibilityReview{}
 	r.object(n, "review", nil,
-		field{"every", true, func(n ast.Node) { review.Every = r.duration(n, "every") }},
-		field{"within", false, func(n ast.Node) { review.Within = r.duration(n, "within") }},
-		field{"by", true, func(n ast.Node) { review.By = textList(r, n, "by", anyName) }},
+		scalarField("every", true, &review.Every, r.duration),
+		scalarField("within", false, &review.Within, r.duration),
+		listField(r, "by", true, &review.By, anyName),
 		field{"silence", true, func(n ast.Node) {
 			written, is := r.text(n, "silence")
 			if review.SilenceRemoves = written == "remove"; is && written != review.Silence() {
@@ -201,9 +199,9 @@ func (r *reader) eligibility(n ast.Node) policy.Eligibility {
 		}
 	}
 	r.object(n, "an eligibility", nil,
-		field{"who", true, func(n ast.Node) { parseInto(r, n, "who", &e.Who, anyName) }},
-		field{"from", false, func(n ast.Node) { e.From = r.instant(n, "from") }},
-		field{"until", false, func(n ast.Node) { e.Until = r.end(n, "until") }},
+		parsedField(r, "who", true, &e.Who, anyName),
+		scalarField("from", false, &e.From, r.instant),
+		scalarField("until", false, &e.Until, r.end),
 		field{"hosts", false, func(n ast.Node) { hosts := r.selector(n); e.Hosts = &hosts }},
 	)
 	return e
@@ -240,8 +238,8 @@ func (r *reader) part(n ast.Node) policy.Part {
 		return part
 	}
 	r.object(n, "approvals", nil,
-		field{"count", true, func(n ast.Node) { part.Count = r.number(n, "count") }},
-		field{"from", true, func(n ast.Node) { part.From = textList(r, n, "from", anyName) }},
+		scalarField("count", true, &part.Count, r.number),
+		listField(r, "from", true, &part.From, anyName),
 	)
 	return part
 }
@@ -249,8 +247,8 @@ func (r *reader) part(n ast.Node) policy.Part {
 func (r *reader) fallback(n ast.Node) policy.Fallback {
 	var fallback policy.Fallback
 	r.object(n, "a fallback", nil,
-		field{"after", true, func(n ast.Node) { fallback.After = r.duration(n, "after") }},
-		field{"from", true, func(n ast.Node) { fallback.From = textList(r, n, "from", anyName) }},
+		scalarField("after", true, &fallback.After, r.duration),
+		listField(r, "from", true, &fallback.From, anyName),
 	)
 	return fallback
 }
@@ -261,9 +259,9 @@ func (r *reader) secondFactor(n ast.Node) policy.Factors {
 	}
 	var factors policy.Factors
 	r.object(n, "second_factor", nil,
-		field{"ask", false, func(n ast.Node) { factors.Ask = r.factor(n, "ask") }},
-		field{"approve", false, func(n ast.Node) { factors.Approve = r.factor(n, "approve") }},
-		field{"fresh", false, func(n ast.Node) { factors.Fresh = r.duration(n, "fresh") }},
+		scalarField("ask", false, &factors.Ask, r.factor),
+		scalarField("approve", false, &factors.Approve, r.factor),
+		scalarField("fresh", false, &factors.Fresh, r.duration),
 	)
 	if factors == (policy.Factors{}) && r.Problems() == 0 {
 		r.Report(n, "second_factor is empty: write none, or leave it out")
@@ -340,8 +338,8 @@ func (r *reader) budget(n ast.Node) policy.Budget {
 func (r *reader) hook(n ast.Node) *policy.Hook {
 	hook := &policy.Hook{}
 	r.object(n, "a hook", nil,
-		field{"url", true, func(n ast.Node) { hook.URL, _ = r.text(n, "url") }},
-		field{"key", true, func(n ast.Node) { parseInto(r, n, "key", &hook.Key, parseKey) }},
+		r.textField("url", true, &hook.URL),
+		parsedField(r, "key", true, &hook.Key, parseKey),
 	)
 	return hook
 }

@@ -59,8 +59,8 @@ func (r *reader) record(n ast.Node) policy.Record {
 func (r *reader) recordings(n ast.Node) *policy.Recordings {
 	recordings := &policy.Recordings{Keep: defaultKeep}
 	r.object(n, "recordings", nil,
-		field{"recipients", true, func(n ast.Node) { recordings.Recipients = textList(r, n, "recipients", parseRecipient) }},
-		field{"keep", false, func(n ast.Node) { recordings.Keep = r.duration(n, "keep") }},
+		listField(r, "recipients", true, &recordings.Recipients, parseRecipient),
+		scalarField("keep", false, &recordings.Keep, r.duration),
 	)
 	return recordings
 }

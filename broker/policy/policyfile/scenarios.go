@@ -107,7 +107,7 @@ type scenarios struct {
 func (s *scenarios) file(root ast.Node) Scenarios {
 	var list ast.Node
 	s.object(root, "a scenario file", nil,
-		field{"at", false, func(n ast.Node) { s.at = s.instant(n, "at") }},
+		scalarField("at", false, &s.at, s.instant),
 		field{"hosts", true, func(n ast.Node) { s.hostLabels(n) }},
 		field{"scenarios", true, func(n ast.Node) { list = n }},
 	)
@@ -142,25 +142,25 @@ func (s *scenarios) scenario(n ast.Node) Scenario {
 	role, _ := nodeAt(n, "asks").(*ast.StringNode)
 	needsHosts := role == nil || s.doc.Roles[statement.RoleName(role.Value)].Admin == ""
 	s.object(n, "a scenario", nil,
-		field{"name", true, func(n ast.Node) { one.Name = s.uniqueName(n) }},
-		field{"person", true, func(n ast.Node) { one.Person = s.person(n, "person") }},
-		field{"asks", true, func(n ast.Node) { one.Role = s.role(n) }},
-		field{"hosts", needsHosts, func(n ast.Node) { one.Hosts = s.hostList(n) }},
-		field{"labels", false, func(n ast.Node) { one.Labels = s.labels(n) }},
-		field{"for", false, func(n ast.Node) { one.For = s.duration(n, "for") }},
-		field{"at", false, func(n ast.Node) { one.At = s.instant(n, "at") }},
-		field{"starts", false, func(n ast.Node) { one.Starts = s.instant(n, "starts") }},
-		field{"reason", false, func(n ast.Node) { one.Reason, _ = s.text(n, "reason") }},
-		field{"ticket", false, func(n ast.Node) { one.Ticket, _ = s.text(n, "ticket") }},
-		field{"key", false, func(n ast.Node) { one.Key = s.key(n) }},
-		field{"sign_in", false, func(n ast.Node) { one.SignIn = s.signIn(n) }},
-		field{"from", false, func(n ast.Node) { parseInto(s.reader, n, "from", &one.From, parseAddress) }},
+		fieldOf("name", true, &one.Name, s.uniqueName),
+		scalarField("person", true, &one.Person, s.person),
+		fieldOf("asks", true, &one.Role, s.role),
+		fieldOf("hosts", needsHosts, &one.Hosts, s.hostList),
+		fieldOf("labels", false, &one.Labels, s.labels),
+		scalarField("for", false, &one.For, s.duration),
+		scalarField("at", false, &one.At, s.instant),
+		scalarField("starts", false, &one.Starts, s.instant),
+		s.textField("reason", false, &one.Reason),
+		s.textField("ticket", false, &one.Ticket),
+		fieldOf("key", false, &one.Key, s.key),
+		fieldOf("sign_in", false, &one.SignIn, s.signIn),
+		parsedField(s.reader, "from", false, &one.From, parseAddress),
 		field{"approved_by", false, func(n ast.Node) {
 			one.Approvals = items(s.reader, n, "approved_by", "users and {who: bob, after: 10m}", s.approval)
 		}},
-		field{"then", true, func(n ast.Node) { one.Then = s.ending(n) }},
-		field{"until", false, func(n ast.Node) { one.Until = s.end(n, "until") }},
-		field{"because", false, func(n ast.Node) { one.Because, _ = s.text(n, "because") }},
+		fieldOf("then", true, &one.Then, s.ending),
+		scalarField("until", false, &one.Until, s.end),
+		s.textField("because", false, &one.Because),
 	)
 	slices.SortStableFunc(one.Approvals, func(a, b Approval) int { return int(a.After - b.After) })
 	if one.Until != 0 && one.Then != Granted {
@@ -181,14 +181,14 @@ func (s *scenarios) approval(n ast.Node) Approval {
 		return one
 	}
 	s.object(n, "an approval", nil,
-		field{"who", true, func(n ast.Node) { one.Person = s.person(n, "who") }},
-		field{"after", false, func(n ast.Node) { one.After = s.duration(n, "after") }},
-		field{"why", false, func(n ast.Node) { one.Why, _ = s.text(n, "why") }},
-		field{"key", false, func(n ast.Node) { one.Key = s.key(n) }},
-		field{"sign_in", false, func(n ast.Node) { one.SignIn = s.signIn(n) }},
-		field{"from", false, func(n ast.Node) { parseInto(s.reader, n, "from", &one.From, parseAddress) }},
-		field{"hosts", false, func(n ast.Node) { one.Hosts = s.hostList(n) }},
-		field{"for", false, func(n ast.Node) { one.For = s.duration(n, "for") }},
+		scalarField("who", true, &one.Person, s.person),
+		scalarField("after", false, &one.After, s.duration),
+		s.textField("why", false, &one.Why),
+		fieldOf("key", false, &one.Key, s.key),
+		fieldOf("sign_in", false, &one.SignIn, s.signIn),
+		parsedField(s.reader, "from", false, &one.From, parseAddress),
+		fieldOf("hosts", false, &one.Hosts, s.hostList),
+		scalarField("for", false, &one.For, s.duration),
 	)
 	one.SignIn = s.checkSigner(n, one.Person, one.Key, one.SignIn)
 	return one

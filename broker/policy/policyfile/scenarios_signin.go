@@ -91,10 +91,10 @@ func (s *scenarios) signIn(n ast.Node) SignIn {
 		return one
 	}
 	s.object(n, "sign_in", nil,
-		field{"issuer", false, func(n ast.Node) { parseInto(s.reader, n, "issuer", &one.Issuer, statement.ParseIssuerName) }},
-		field{"groups", false, func(n ast.Node) { one.Groups = textList(s.reader, n, "groups", anyName) }},
-		field{"ago", false, func(n ast.Node) { one.Ago = s.duration(n, "ago") }},
-		field{"second_factor", false, func(n ast.Node) { one.SecondFactor = s.boolean(n, "second_factor") }},
+		parsedField(s.reader, "issuer", false, &one.Issuer, statement.ParseIssuerName),
+		listField(s.reader, "groups", false, &one.Groups, anyName),
+		scalarField("ago", false, &one.Ago, s.duration),
+		scalarField("second_factor", false, &one.SecondFactor, s.boolean),
 	)
 	return one
 }
