@@ -139,14 +139,6 @@ const (
 	EndGrant     AlertAction = "end"
 )
 
-// alertsVersion returns the oldest version that has the rules which the document configures; 0 if all versions do.
-func (d *Document) alertsVersion() (version int) {
-	for rule := range d.Alerts {
-		version = max(version, alertRules[rule].version)
-	}
-	return version
-}
-
 func (c *checker) checkAlerts() {
 	for _, rule := range slices.Sorted(maps.Keys(c.doc.Alerts)) {
 		path, set := at("alerts", string(rule)), c.doc.Alerts[rule]

@@ -150,6 +150,7 @@ func rootCommand(env *cli.Env) *cobra.Command {
 	cli.FormatFlags(flags, env)
 	flags.BoolVarP(&env.Quiet, "quiet", "q", false, "print only results, warnings and prompts")
 	flags.BoolVar(&env.NoInput, "no-input", false, "never prompt")
+	flags.StringVar(&env.SigningKey, "key", "", "the `KEY` to sign with: a file, or SHA256:… in the ssh-agent")
 	return cli.Group(root)
 }
 

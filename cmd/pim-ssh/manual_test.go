@@ -44,7 +44,9 @@ func TestManualNamesEveryCommandAndFlag(t *testing.T) {
 		}
 		var documented []string
 		for _, flag := range flagName.FindAllStringSubmatch(syntax, -1) {
-			documented = append(documented, flag[1])
+			if cmd.Root().PersistentFlags().Lookup(flag[1]) == nil {
+				documented = append(documented, flag[1])
+			}
 		}
 		slices.Sort(documented)
 		if diff := cmp.Diff(ownFlags(cmd), slices.Compact(documented)); diff != "" {

@@ -47,8 +47,8 @@ func custodiansCommand(env *cli.Env) *cobra.Command {
 		},
 	}
 	cmd.Flags().IntVar(&needed, "needed", 0, "`N` custodians must act together (default: as now, and at least 2)")
-	cmd.Flags().StringArrayVar(&flags.CustodianKeys, "key", nil, "also sign with a current custodian's key in `FILE` (repeatable)")
-	flags.AddAll(cmd)
+	cmd.Flags().StringArrayVar(&flags.CustodianKeys, "key", nil, "sign with the key in `FILE`: a current custodian's, or your own (repeatable)")
+	flags.Add(cmd)
 	return cmd
 }
 
@@ -91,6 +91,7 @@ func setCustodians(ctx context.Context, env *cli.Env, flags policycmd.EditFlags,
 		return cli.Usage(custodiansExample, "%d custodians must act together, so give at least %[1]d public keys: the list "+
 			"replaces all current custodians", needed)
 	}
+	flags.CustodianKeys = c.TakeOwnKey(ctx, flags.CustodianKeys)
 	recovery := RecoveryKeyFile(env, current)
 	if len(flags.CustodianKeys) == 0 && recovery != "" {
 		flags.CustodianKeys = []string{recovery}

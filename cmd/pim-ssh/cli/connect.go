@@ -76,6 +76,7 @@ func (e *Env) Offline() (*Connection, error) {
 }
 
 func (e *Env) connection(c *client.Client, settings Settings) *Connection {
+	c = c.SignWith(e.SigningKey)
 	e.client = c
 	return &Connection{Env: e, Client: c, Settings: settings,
 		Grants: keys.Grants{Client: c, Dir: e.RuntimeDir, SavedHosts: e.SavedHosts, Socket: e.Getenv("SSH_AUTH_SOCK")}}

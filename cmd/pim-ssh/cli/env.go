@@ -35,6 +35,8 @@ type Env struct {
 	NoInput bool
 	Archive string // --archive
 
+	SigningKey string // --key, as keys.Finder names it
+
 	Term    *term.Terminal
 	Results program.Output // Stdout, for Term and help texts
 
@@ -63,7 +65,7 @@ func (e *Env) OpenTerminal() {
 func (e *Env) With(t *term.Terminal) *Env {
 	return &Env{Stdout: e.Stdout, Stderr: e.Stderr, Getenv: e.Getenv, Now: e.Now, Random: e.Random, UID: e.UID,
 		Windows: e.Windows, OtherHome: e.OtherHome, HostAgent: e.HostAgent, LookupHost: e.LookupHost, SignIn: e.SignIn,
-		NoInput: e.NoInput, Term: t, Command: e.Command}
+		NoInput: e.NoInput, SigningKey: e.SigningKey, Term: t, Command: e.Command}
 }
 
 // JSON reports whether results are printed as JSON.

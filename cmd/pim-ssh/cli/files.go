@@ -1,13 +1,17 @@
 package cli
 
 import (
+	"cmp"
+	"context"
 	"fmt"
 	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"time"
 
 	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/backoff"
 )
 
 // ReadFile reads a file that a person named, and refuses one of more than limit bytes.
@@ -35,14 +39,37 @@ func WriteFile(path string, data []byte, mode fs.FileMode) error {
 	return nil
 }
 
-// RewriteFile is WriteFile for a person's own file: its mode stays, and a symbolic link to it stays one.
+// RewriteFile is WriteFile for a user's own file. It keeps the mode, a symbolic link to the file, and as much of the
+// owner and group as this user is allowed to set.
 func RewriteFile(path string, data []byte) error {
-	if target, err := filepath.EvalSymlinks(path); err == nil {
-		path = target
+	path = followLinks(path)
+	info, err := os.Stat(path)
+	if err != nil {
+		return WriteFile(path, data, 0o600)
 	}
-	mode := fs.FileMode(0o600)
-	if info, err := os.Stat(path); err == nil {
-		mode = info.Mode().Perm()
+	defer restoreOwner(path, info)
+	return WriteFile(path, data, info.Mode().Perm())
+}
+
+func followLinks(path string) string {
+	target, _ := filepath.EvalSymlinks(path) // "" if there is no such file
+	return cmp.Or(target, path)
+}
+
+// LockFile waits until no other command is editing a file, and makes others wait until the result is closed. Where
+// locking is not possible, as on some network file systems, it locks nothing.
+func (e *Env) LockFile(ctx context.Context, path string) (io.Closer, error) {
+	for attempt := 0; ; attempt++ {
+		lock, isBusy := tryLock(followLinks(path))
+		if !isBusy {
+			return lock, nil
+		}
+		_ = lock.Close() // nothing was written
+		if attempt == 0 {
+			e.Term.Warn("waiting for another pim-ssh command to finish editing %s", path)
+		}
+		if !backoff.Sleep(ctx, 50*time.Millisecond) {
+			return nil, context.Cause(ctx)
+		}
 	}
-	return WriteFile(path, data, mode)
 }

@@ -3,8 +3,10 @@
 package cli
 
 import (
+	"errors"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"syscall"
 )
 
@@ -14,3 +16,20 @@ func isPrivate(info fs.FileInfo, uid int) bool {
 }
 
 func replaceProcess(path string, argv []string) error { return syscall.Exec(path, argv, os.Environ()) }
+
+// restoreOwner sets the group separately, because any member of the group may do that, and only root may set the owner.
+func restoreOwner(path string, before fs.FileInfo) {
+	if owner, ok := before.Sys().(*syscall.Stat_t); ok {
+		_ = os.Lchown(path, -1, int(owner.Gid))
+		_ = os.Lchown(path, int(owner.Uid), -1)
+	}
+}
+
+// tryLock locks the directory, because an edit replaces the file.
+func tryLock(path string) (lock *os.File, isBusy bool) {
+	lock, err := os.Open(filepath.Dir(path))
+	if err == nil {
+		err = syscall.Flock(int(lock.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
+	}
+	return lock, errors.Is(err, syscall.EWOULDBLOCK)
+}

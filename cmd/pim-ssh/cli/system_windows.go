@@ -1,10 +1,13 @@
 package cli
 
 import (
+	"errors"
 	"io/fs"
 	"os"
 	"os/exec"
 	"os/signal"
+
+	"golang.org/x/sys/windows"
 )
 
 // isPrivate trusts the access list that a directory inherits from the person's profile: WindowsEnvironment allows no
@@ -21,4 +24,13 @@ func replaceProcess(path string, argv []string) error {
 		os.Exit(cmd.ProcessState.ExitCode())
 	}
 	return err
+}
+
+// restoreOwner does nothing, because a new file inherits the access list of its directory.
+func restoreOwner(string, fs.FileInfo) {}
+
+// tryLock opens a file that nobody else can open, and that Windows deletes when it is closed or the process ends.
+func tryLock(path string) (lock *os.File, isBusy bool) {
+	lock, err := os.OpenFile(path+".lock", os.O_RDWR|os.O_CREATE|windows.O_FILE_FLAG_DELETE_ON_CLOSE, 0o600)
+	return lock, errors.Is(err, windows.ERROR_SHARING_VIOLATION)
 }

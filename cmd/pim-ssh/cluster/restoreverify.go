@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -115,7 +116,7 @@ func (r *restoration) signNextRules(ctx context.Context, state *fsm.State) (stat
 	if then.OperatorSecondFactor != policy.NoFactor {
 		touch = client.Touched
 	}
-	for _, usualKey := range []string{r.Settings.Key, ""} {
+	for _, usualKey := range []string{cmp.Or(r.SigningKey, r.Settings.Key), ""} {
 		if signer, err := r.Keys(usualKey).Signer(ctx, "", then.People[r.Person()].Keys, touch); err == nil {
 			return client.SignPayload(ctx, statement.KindCluster, payload, signer)
 		}

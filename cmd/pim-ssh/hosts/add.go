@@ -59,7 +59,7 @@ func addCommand(env *cli.Env, edit PolicyEditor) *cobra.Command {
 	set.StringSliceVar(&flags.addresses, "address", nil,
 		"the `ADDRESS` that ssh connects to, with an optional :PORT; can be repeated (default: NAME)")
 	set.StringVar(&flags.expires, "expires", "24h", "how long the line is valid, as a `DURATION` of at most 7d")
-	flags.pool.declare(set)
+	flags.pool.declare(cmd)
 	_ = cmd.RegisterFlagCompletionFunc("label", cli.Complete(env, completeLabels)) // fails only for an unknown flag
 	return cmd
 }

@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/spf13/pflag"
+	"github.com/spf13/cobra"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/client"
@@ -21,17 +21,17 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// PolicyEditor makes a change to the policy.yaml at a path, which may be empty, and proposes the revision.
-type PolicyEditor func(ctx context.Context, c *cli.Connection, path string, options SignOptions,
+// PolicyEditor makes a change to policy.yaml and proposes the revision.
+type PolicyEditor func(ctx context.Context, c *cli.Connection, options SignOptions,
 	change func(*policyfile.Editor, *policy.Document) error) error
 
 // poolFlags are those of host add --pool.
 type poolFlags struct {
 	SignOptions
-	name, names, path string
-	networks          []string
-	most              int
-	newKey            bool
+	name, names string
+	networks    []string
+	most        int
+	newKey      bool
 }
 
 const (
@@ -39,16 +39,14 @@ const (
 	defaultPoolSize = 100
 )
 
-func (f *poolFlags) declare(set *pflag.FlagSet) {
+func (f *poolFlags) declare(cmd *cobra.Command) {
+	f.Add(cmd)
+	set := cmd.Flags()
 	set.StringVar(&f.name, "pool", "", "print a reusable line for the pool with this `NAME`, and create the pool if it is new")
 	set.StringSliceVar(&f.networks, "network", nil, "with --pool: a `NETWORK` that its hosts are in; can be repeated")
 	set.StringVar(&f.names, "names", "", "with --pool: the `PATTERN` of its hosts' names (default: NAME-*)")
 	set.IntVar(&f.most, "most", 0, "with --pool: the largest `NUMBER` of hosts (default: 100)")
 	set.BoolVar(&f.newKey, "new-key", false, "with --pool: add another provisioning key, to replace the current one")
-	set.StringVar(&f.path, "policy", "", "with --pool: the policy `FILE` to edit (default: ./policy.yaml, or the one from init)")
-	set.BoolVarP(&f.Yes, "yes", "y", false, "sign without asking for confirmation")
-	set.BoolVar(&f.AllowUnreadable, "allow-unreadable", false,
-		"with --pool: sign even if some hosts or brokers may be too old to read the revision")
 }
 
 // addPool prints a line whose secret is a provisioning key of a pool. The secret is saved before the key is proposed, so
@@ -80,7 +78,7 @@ func addPool(ctx context.Context, env *cli.Env, flags addFlags, edit PolicyEdito
 		}
 	}
 	_, wasListed := line.PoolIn(c.Policy())
-	err = edit(ctx, c, flags.pool.path, flags.pool.SignOptions, func(e *policyfile.Editor, doc *policy.Document) error {
+	err = edit(ctx, c, flags.pool.SignOptions, func(e *policyfile.Editor, doc *policy.Document) error {
 		return listPoolKey(e, doc, name, wanted, key)
 	})
 	if err != nil && !wasListed {

@@ -120,24 +120,24 @@ type entryReviewedJSON struct {
 
 // ReviewEntry signs what the person found about an entry. The statement names the entry by the hash of the host's
 // report.
-func ReviewEntry(ctx context.Context, c *cli.Connection, id, reason, key string) error {
+func ReviewEntry(ctx context.Context, c *cli.Connection, id, reason string) error {
 	e, err := findEntry(ctx, c, id)
 	if err != nil {
 		return err
 	}
 	c.Term.StderrCard(e.card(c.Clock(), c.Time))
-	return e.Review(ctx, c, reason, key)
+	return e.Review(ctx, c, reason)
 }
 
 // Review is ReviewEntry for an entry that the person has seen.
-func (e Entry) Review(ctx context.Context, c *cli.Connection, reason, key string) (err error) {
+func (e Entry) Review(ctx context.Context, c *cli.Connection, reason string) (err error) {
 	var answer api.Answer
 	for _, review := range e.reviews() {
 		if review.Head, err = c.Head(statement.KindReview, client.FilingLife); err != nil {
 			return err
 		}
 		review.Reason = reason
-		if answer, err = c.SignWith(key).Submit(ctx, review); err != nil {
+		if answer, err = c.Submit(ctx, review); err != nil {
 			return err
 		}
 	}

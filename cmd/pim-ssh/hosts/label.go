@@ -18,11 +18,8 @@ import (
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
-// SignOptions are the flags of host label that say how the revision is signed.
-type SignOptions struct {
-	Key                  string
-	Yes, AllowUnreadable bool
-}
+// SignOptions are the flags that say which file is edited, and how the revision is signed.
+type SignOptions = cli.EditFlags
 
 // Proposer signs a document as the next policy revision and sends it to the brokers.
 type Proposer func(context.Context, *cli.Connection, policy.Document, SignOptions) error
@@ -67,10 +64,7 @@ func labelCommand(env *cli.Env, propose Proposer) *cobra.Command {
 	set.StringSliceVar(&flags.remove, "remove", nil, "remove the label with this `KEY`")
 	set.BoolVar(&flags.reset, "reset", false, "go back to the labels that the hosts were enrolled with")
 	set.BoolVar(&flags.dryRun, "dry-run", false, "show the effects without signing anything")
-	set.BoolVarP(&flags.Yes, "yes", "y", false, "sign without asking for confirmation")
-	set.StringVar(&flags.Key, "key", "", "the `KEY` to sign with: a file, or SHA256:… in the ssh-agent")
-	set.BoolVar(&flags.AllowUnreadable, "allow-unreadable", false,
-		"sign even if some hosts or brokers may be too old to read the revision")
+	flags.Add(cmd)
 	_ = cmd.RegisterFlagCompletionFunc("label", cli.Complete(env, completeLabels)) // fails only for an unknown flag
 	return cmd
 }

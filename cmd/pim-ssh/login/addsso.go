@@ -52,7 +52,7 @@ func AddSSOCommand(env *cli.Env) *cobra.Command {
 	set.StringVar(&entry.Client, "client", "", "the client `ID` of the application that you registered")
 	set.StringVar(&groups, "groups", "groups", "the `CLAIM` of the ID token that lists the user's groups")
 	set.StringVar(&caFile, "ca", "", "a `FILE` with the certificates of the provider's private CA")
-	flags.AddAll(cmd)
+	flags.Add(cmd)
 	return cmd
 }
 

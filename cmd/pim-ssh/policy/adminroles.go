@@ -28,7 +28,7 @@ func addAdminRolesCommand(env *cli.Env) *cobra.Command {
 			return editAndPrint(cmd.Context(), env, flags, addAdminRoles)
 		},
 	}
-	flags.AddAll(cmd)
+	flags.Add(cmd)
 	return cmd
 }
 

@@ -30,7 +30,7 @@ func approveCommand(env *cli.Env) *cobra.Command {
 		Args: cli.AtMostOneArg("HASH", "pim-ssh policy approve"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			hash := strings.Join(args, "")
-			if _, err := statement.ParseHash(hash); err != nil && flags.yes {
+			if _, err := statement.ParseHash(hash); err != nil && flags.Yes {
 				return cli.Usage("pim-ssh policy approve, which shows the revision and asks you to confirm", "--yes requires the full "+
 					"hash of the revision")
 			}
@@ -42,10 +42,8 @@ func approveCommand(env *cli.Env) *cobra.Command {
 		},
 	}
 	set := cmd.Flags()
-	set.BoolVarP(&flags.yes, "yes", "y", false, "sign without asking for confirmation")
-	set.StringVar(&flags.key, "key", "", keyUsage)
+	flags.Add(cmd)
 	set.StringVar(&flags.custodian, "custodian", "", custodianUsage)
-	set.BoolVar(&flags.unreadable, "allow-unreadable", false, unreadableUsage)
 	set.BoolVar(&second, "allow-second", false, "with --yes, sign even if you already signed another revision with "+
 		"this number")
 	return cmd
@@ -92,16 +90,17 @@ func approve(ctx context.Context, c *cli.Connection, p *client.Proposal, flags s
 	if err := j.checkNumberIsFree(ctx, r); err != nil {
 		return err
 	}
-	if err := j.checkReadable(ctx, c.Env, r, flags.unreadable); err != nil {
+	if err := j.checkReadable(ctx, c.Env, r, flags.AllowUnreadable); err != nil {
 		return err
 	}
+	warnOfUndoing(c.Env, r.before, r.doc)
 	j.warnOfChanges(ctx, c.Env, r)
 	j.readLabelEffects(ctx, &r)
 	second, err := j.warnOfSecondSignature(r)
 	if err != nil {
 		return err
 	}
-	if second && flags.yes && !allowSecond {
+	if second && flags.Yes && !allowSecond {
 		return broker.Refusef(broker.Conflict, "ask the other stewards whether they will sign the other revision; if "+
 			"not, add --allow-second",
 			"you have already signed a different revision %d", r.doc.Revision)

@@ -5,8 +5,6 @@ import (
 	"context"
 	"errors"
 
-	"github.com/spf13/cobra"
-
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/policy/policyfile"
@@ -18,29 +16,7 @@ import (
 type Change func(e *policyfile.Editor, doc *policy.Document) error
 
 // EditFlags are the flags of every command that changes the policy.
-type EditFlags struct {
-	Path string // "": see sourcePath
-	Yes  bool
-
-	CustodianKeys []string // files of current custodians' keys, which also sign if the change needs them
-
-	key        string // the steward's
-	unreadable bool
-}
-
-const policyUsage = "the policy `FILE` to edit (default: ./policy.yaml, or else the one that pim-ssh init wrote)"
-
-// Add adds --policy and --yes to a command.
-func (f *EditFlags) Add(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&f.Path, "policy", "", policyUsage)
-	cmd.Flags().BoolVarP(&f.Yes, "yes", "y", false, "sign without asking for confirmation")
-}
-
-// AddAll is Add, and also adds --allow-unreadable. It is for changes that can require a newer release.
-func (f *EditFlags) AddAll(cmd *cobra.Command) {
-	f.Add(cmd)
-	cmd.Flags().BoolVar(&f.unreadable, "allow-unreadable", false, unreadableUsage)
-}
+type EditFlags = cli.EditFlags
 
 // editAndPrint is a whole command that makes one change.
 func editAndPrint(ctx context.Context, env *cli.Env, flags EditFlags, change Change) error {
@@ -59,6 +35,14 @@ func editAndPrint(ctx context.Context, env *cli.Env, flags EditFlags, change Cha
 // asks before it signs, and it writes the file only once the brokers have the revision. If they have it already, it
 // signs nothing. It refuses a file that differs from the policy in force in any other way. It prints only to stderr.
 func Edit(ctx context.Context, c *cli.Connection, flags EditFlags, change Change) (Outcome, error) {
+	lock, err := c.LockFile(ctx, sourcePath(c.Env, flags.Path))
+	if err != nil {
+		return Outcome{}, err
+	}
+	defer lock.Close()
+	if err := c.Update(ctx); err != nil { // whoever had the lock before may have published a revision
+		return Outcome{}, err
+	}
 	p, err := planEdit(ctx, c, flags, change)
 	if err != nil {
 		return Outcome{}, err
@@ -73,7 +57,7 @@ func Edit(ctx context.Context, c *cli.Connection, flags EditFlags, change Change
 		if !file.HasLifetime {
 			file.Lifetime = keptTerm(ctx, c)
 		}
-		if p.sent, err = submit(ctx, c, file, signFlags{yes: flags.Yes, key: flags.key, unreadable: flags.unreadable}); err != nil {
+		if p.sent, err = submit(ctx, c, file, signFlags{SignFlags: flags.SignFlags, isEdit: true}); err != nil {
 			return Outcome{}, err
 		}
 	}
@@ -84,13 +68,29 @@ func Edit(ctx context.Context, c *cli.Connection, flags EditFlags, change Change
 	if err != nil {
 		return Outcome{}, err
 	}
-	outcome.File = p.after.path
 	if !isNew && outcome.InForce() {
 		c.Term.Info("revision %d, which is in effect, already has this change", outcome.Revision)
 	} else if err := explainState(c, p.sent, outcome.State); err != nil {
 		return Outcome{}, err
 	}
-	return outcome, p.write(c)
+	if !p.before.isExported {
+		outcome.File = p.before.path
+		return outcome, p.write(c)
+	}
+	if path := sourcePath(c.Env, ""); exists(path) {
+		c.Term.Warn("%s was not updated, because it was not the policy in force; to compare them, run: pim-ssh "+
+			"policy diff %[1]s", path)
+	}
+	return outcome, nil
+}
+
+// sourceToEdit returns what a change is made to: policy.yaml or, as FileIsOptional allows, the policy in force.
+func sourceToEdit(c *cli.Connection, flags EditFlags) (source, error) {
+	s, err := readSource(sourcePath(c.Env, flags.Path))
+	if flags.FileIsOptional && flags.Path == "" && (err != nil || !s.isInForce(c.Chain())) {
+		return exported(c.Chain())
+	}
+	return s, err
 }
 
 // CheckEditable returns the error with which Edit would refuse the file or the user. Commands call it before they
@@ -117,7 +117,7 @@ func planEdit(ctx context.Context, c *cli.Connection, flags EditFlags, change Ch
 	if err := checkSteward(c); err != nil {
 		return p, err
 	}
-	if p.before, err = readSource(sourcePath(c.Env, flags.Path)); err != nil {
+	if p.before, err = sourceToEdit(c, flags); err != nil {
 		return p, err
 	}
 	chain := c.Chain()
@@ -157,19 +157,12 @@ func (s source) differsOnlyBy(change Change, chain policy.Chain) bool {
 	return err == nil && len(s.changesTo(chain, wanted.Next(chain, 0))) == 0
 }
 
-// write replaces the file, unless somebody has edited it while the command was waiting for an answer.
+// write updates the file after the brokers have received the revision.
 func (p plannedEdit) write(c *cli.Connection) error {
 	if bytes.Equal(p.after.text, p.before.text) {
 		return nil
 	}
-	now, err := readSource(p.before.path)
-	if err == nil && !bytes.Equal(now.text, p.before.text) {
-		err = errors.New("it was edited in the meantime")
-	}
-	if err == nil {
-		err = cli.RewriteFile(p.after.path, p.after.text)
-	}
-	if err != nil {
+	if err := p.before.replace(p.after.text); err != nil {
 		return cli.Invalid("run this command again; it will only update the file", "the brokers have revision %d, but %s "+
 			"was not updated: %v", p.sent.doc.Revision, p.after.path, err)
 	}

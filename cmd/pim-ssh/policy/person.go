@@ -17,11 +17,13 @@ import (
 
 // personChange is one command of policy person: its flags, and the file that it changes.
 type personChange struct {
-	named, account      string // named is --policy
+	flags               EditFlags
+	account             string
+	newKeys             []string // --key of person add
 	addKeys, removeKeys []string
 	join, leave         []string
 	subjects            []string
-	propose, yes        bool
+	propose             bool
 
 	path   string
 	person statement.Person
@@ -38,7 +40,8 @@ func personCommand(env *cli.Env) *cobra.Command {
 			"  pim-ssh policy person add bob --subject corp=6f1c2a9e")
 	add.Flags().StringArrayVar(&c.subjects, "subject", nil, "the user's identity at an identity provider, as "+
 		"`ISSUER=SUBJECT` or ISSUER=none")
-	add.Flags().StringArrayVar(&c.addKeys, "key", nil, "a `FILE` with the new user's public keys, or one public key")
+	add.Flags().StringArrayVar(&c.newKeys, "key", nil, "a `FILE` with the new user's public keys, or one public key; "+
+		"with --propose, repeat it to give your own key to sign with")
 	add.Flags().StringVar(&c.account, "account", "", "the new user's own `ACCOUNT` on hosts (default: NAME)")
 	add.Flags().StringSliceVar(&c.join, "group", nil, "add the user to this `GROUP`")
 	add.Flags().StringSliceVar(&c.leave, "leave", nil, "remove the user from this `GROUP`")
@@ -75,8 +78,7 @@ func (c *personChange) command(env *cli.Env, edit func() error, use, short, exam
 			return c.run(cmd.Context(), env, args[0], edit)
 		}}
 	cmd.Flags().BoolVar(&c.propose, "propose", false, "also sign the change and send it to the brokers")
-	cmd.Flags().BoolVarP(&c.yes, "yes", "y", false, "with --propose, sign without asking for confirmation")
-	cmd.Flags().StringVar(&c.named, "policy", "", policyUsage)
+	c.flags.Add(cmd)
 	return cmd
 }
 
@@ -98,7 +100,7 @@ func (c *personChange) run(ctx context.Context, env *cli.Env, name string, edit 
 	if c.propose {
 		return c.proposeChange(ctx, env, edit)
 	}
-	if err := c.editFile(env, edit); err != nil || len(removedKeys(&c.before, &c.after)) == 0 {
+	if err := c.editFile(ctx, env, edit); err != nil || len(removedKeys(&c.before, &c.after)) == 0 {
 		return err
 	}
 	joined, _ := env.Connect(ctx) // nil if that fails: the file can be changed without a deployment
@@ -113,42 +115,30 @@ func (c *personChange) proposeChange(ctx context.Context, env *cli.Env, edit fun
 	if err != nil {
 		return err
 	}
-	c.path = sourcePath(env, c.named)
-	if file, err := readSource(c.path); c.named != "" || err == nil && file.isInForce(to.Chain()) {
-		if err != nil {
-			return err
-		}
-		if _, _, err := c.apply(file, edit); err != nil && file.isInForce(to.Chain()) {
-			return err
-		}
-		outcome, err := Edit(ctx, to, EditFlags{Path: c.path, Yes: c.yes}, c.change(edit))
-		if err != nil {
-			return err
-		}
-		return outcome.Print(env)
-	}
-	outdated := c.path
-	current, err := exported(to.Chain())
+	c.newKeys = to.TakeOwnKey(ctx, c.newKeys)
+	c.flags.FileIsOptional = true
+	before, err := sourceToEdit(to, c.flags)
 	if err != nil {
 		return err
 	}
-	c.path = current.path
-	if _, _, err := c.apply(current, edit); err != nil {
+	c.path = before.path
+	if _, _, err := c.apply(before, edit); err != nil && before.isInForce(to.Chain()) {
 		return err
 	}
-	if err := checkSteward(to); err != nil {
+	outcome, err := Edit(ctx, to, c.flags, c.change(edit))
+	if err != nil {
 		return err
 	}
-	err = propose(ctx, to, policyfile.File{Document: c.after, Lifetime: keptTerm(ctx, to)}, signFlags{yes: c.yes})
-	if err == nil && exists(outdated) {
-		env.Term.Warn("%s was not updated, because it was not the policy in force; to compare them, run: pim-ssh "+
-			"policy diff %[1]s", outdated)
-	}
-	return err
+	return outcome.Print(env)
 }
 
-func (c *personChange) editFile(env *cli.Env, edit func() error) error {
-	c.path = sourcePath(env, c.named)
+func (c *personChange) editFile(ctx context.Context, env *cli.Env, edit func() error) error {
+	c.path = sourcePath(env, c.flags.Path)
+	lock, err := env.LockFile(ctx, c.path)
+	if err != nil {
+		return err
+	}
+	defer lock.Close()
 	before, err := readSource(c.path)
 	if err != nil {
 		return err
@@ -160,7 +150,7 @@ func (c *personChange) editFile(env *cli.Env, edit func() error) error {
 	for _, warning := range newWarnings(&c.before, &c.after, env.Clock()) {
 		env.Term.Warn("warning: %s", warning)
 	}
-	if err := cli.RewriteFile(c.path, text); err != nil {
+	if err := before.replace(text); err != nil {
 		return err
 	}
 	if env.JSON() {
@@ -197,15 +187,15 @@ func (c *personChange) apply(before source, edit func() error) (text []byte, cha
 func (c *personChange) add() error {
 	_, known := c.before.People[c.person]
 	switch {
-	case known && (len(c.addKeys) > 0 || c.account != ""):
+	case known && (len(c.newKeys) > 0 || c.account != ""):
 		return cli.Usage("pim-ssh policy person key "+string(c.person)+" --add FILE, if this is the same user",
 			"%s is already in %s", c.person, c.path)
-	case !known && len(c.addKeys) == 0:
+	case !known && len(c.newKeys) == 0:
 		return cli.Usage("the same command with --key FILE", "%s is a new user and requires a public key", c.person)
 	case !known:
 		c.editor.AddPerson(c.person, statement.Account(c.account))
 	}
-	return cmp.Or(c.addNamedKeys(), c.changeGroups(), c.setSubjects())
+	return cmp.Or(c.addNamedKeys(c.newKeys), c.changeGroups(), c.setSubjects())
 }
 
 func (c *personChange) remove() error {
@@ -219,7 +209,7 @@ func (c *personChange) changeKeys() error {
 	if err := c.checkKnown(); err != nil {
 		return err
 	}
-	if err := c.addNamedKeys(); err != nil {
+	if err := c.addNamedKeys(c.addKeys); err != nil {
 		return err
 	}
 	return c.removeNamed(c.before.People[c.person].Keys, "key", func(key statement.Key) { c.editor.RemoveKey(c.person, key) })
@@ -244,8 +234,8 @@ func (c *personChange) removeNamed(held []statement.Key, what string, remove fun
 	return nil
 }
 
-func (c *personChange) addNamedKeys() error {
-	for _, argument := range c.addKeys {
+func (c *personChange) addNamedKeys(arguments []string) error {
+	for _, argument := range arguments {
 		keys, err := cli.PublicKeys(argument)
 		if err != nil {
 			return err

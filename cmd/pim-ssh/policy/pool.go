@@ -6,12 +6,11 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/policy/policyfile"
 	"pim-ssh/cmd/pim-ssh/cli"
-	"pim-ssh/cmd/pim-ssh/hosts"
 )
 
 // EditPools is Edit for pim-ssh host add --pool, whose package cannot import this one.
-func EditPools(ctx context.Context, c *cli.Connection, path string, options hosts.SignOptions,
+func EditPools(ctx context.Context, c *cli.Connection, flags EditFlags,
 	change func(*policyfile.Editor, *policy.Document) error) error {
-	_, err := Edit(ctx, c, EditFlags{Path: path, Yes: options.Yes, unreadable: options.AllowUnreadable}, change)
+	_, err := Edit(ctx, c, flags, change)
 	return err
 }

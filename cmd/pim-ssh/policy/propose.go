@@ -96,9 +96,7 @@ func renewCommand(env *cli.Env) *cobra.Command {
 
 func (f *signFlags) addProposeFlags(cmd *cobra.Command) {
 	set := cmd.Flags()
-	set.BoolVarP(&f.yes, "yes", "y", false, "sign without asking for confirmation")
-	set.StringVar(&f.key, "key", "", keyUsage)
-	set.BoolVar(&f.unreadable, "allow-unreadable", false, unreadableUsage)
+	f.Add(cmd)
 	set.BoolVar(&f.pinHosts, "pin-hosts", false, pinHostsUsage)
 	set.BoolVar(&f.upgrade, "upgrade", false, upgradeUsage)
 }
@@ -181,7 +179,7 @@ func signAndSend(ctx context.Context, c *cli.Connection, r *revision, flags sign
 	if err != nil {
 		return err
 	}
-	if flags.yes {
+	if flags.Yes {
 		c.Term.StderrCard(card)
 	} else if agreed, err := c.Term.Confirm(ctx, card, "sign this revision?"); err != nil {
 		return err

@@ -30,7 +30,7 @@ func pruneCommand(env *cli.Env) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			err = change.editFile(env, func() error { return change.prune(cmd.Context(), c) })
+			err = change.editFile(cmd.Context(), env, func() error { return change.prune(cmd.Context(), c) })
 			if errors.Is(err, errNothingToPrune) {
 				env.Term.Info("no review removes any user from %s", change.path)
 				return nil
@@ -38,7 +38,7 @@ func pruneCommand(env *cli.Env) *cobra.Command {
 			return err
 		},
 	}
-	cmd.Flags().StringVar(&change.named, "policy", "", policyUsage)
+	cmd.Flags().StringVar(&change.flags.Path, "policy", "", cli.PolicyUsage)
 	return cmd
 }
 

@@ -44,9 +44,9 @@ func requireMFACommand(env *cli.Env) *cobra.Command {
 			return outcome.Print(env)
 		},
 	}
-	cmd.Flags().StringVar(&key, "key", "", "add the security key in `FILE`, instead of creating one")
+	cmd.Flags().StringVar(&key, "key", "", "add and sign with the security key in `FILE`, instead of creating one")
 	cmd.Flags().BoolVar(&noPIN, "no-pin", false, "require only a touch of the security key, not its PIN")
-	flags.AddAll(cmd)
+	flags.Add(cmd)
 	return cmd
 }
 
@@ -92,6 +92,7 @@ func requireMFA(ctx context.Context, c *cli.Connection, flags EditFlags, factor 
 			return outcome, err
 		}
 	}
+	c.SigningKey = wanted.Name
 	return Edit(ctx, c, flags, func(e *policyfile.Editor, doc *policy.Document) error {
 		if factor.StrongerThan(doc.Stewards.SecondFactor) {
 			e.Set(string(factor), "stewards", "second_factor")

@@ -8,8 +8,13 @@ import (
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/policy/policyfile"
+	"pim-ssh/broker/text"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
+
+// readsAsTyped matches the values that YAML does not cut short. Outside quotes and brackets, # can start a comment, and
+// a comma can end the value.
+var readsAsTyped = text.LazyRegexp(`^[^#,]*$|^ *["'[{].*["'\]}] *$`)
 
 func setCommand(env *cli.Env) *cobra.Command {
 	const example = "pim-ssh policy set stewards.threshold=2"
@@ -31,12 +36,15 @@ func setCommand(env *cli.Env) *cobra.Command {
 			return editAndPrint(cmd.Context(), env, flags, func(e *policyfile.Editor, _ *policy.Document) error {
 				for _, arg := range args {
 					key, value, _ := strings.Cut(arg, "=")
+					if !readsAsTyped().MatchString(value) {
+						value = policyfile.Word(value)
+					}
 					e.Set(value, strings.Split(key, ".")...)
 				}
 				return nil
 			})
 		},
 	}
-	flags.AddAll(cmd)
+	flags.Add(cmd)
 	return cmd
 }

@@ -2,9 +2,11 @@ package policy
 
 import (
 	"bytes"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 
 	"github.com/go-json-experiment/json/jsontext"
@@ -20,11 +22,12 @@ import (
 
 func showCommand(env *cli.Env) *cobra.Command {
 	var number uint64
+	var replace bool
 	cmd := &cobra.Command{
 		Use:   "show",
 		Short: "print the current policy as YAML or as the signed JSON",
 		Long: "The output has no comments and no expires, because they are not signed. To change the policy, edit\n" +
-			"your own policy.yaml instead. --out never replaces a file that has other content.",
+			"your own policy.yaml instead. Only --replace overwrites a file that has other content.",
 		Example: "  # Recreate a policy.yaml that was lost\n" +
 			"  pim-ssh policy show --out policy.yaml\n\n" +
 			"  # Print an earlier revision exactly as it was signed\n" +
@@ -35,12 +38,13 @@ func showCommand(env *cli.Env) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return show(c, number, cmd.Flag("out").Value.String())
+			return show(c, number, cmd.Flag("out").Value.String(), replace)
 		},
 	}
 	cmd.Flags().Uint64Var(&number, "revision", 0, "show revision `N` (default: the current one)")
+	cmd.Flags().BoolVar(&replace, "replace", false, "with --out, replace an existing file, and keep a copy beside it")
 	cmd.Flags().VarP(showFormat{&env.Format}, "output", "o", "the output format")
-	cli.RedirectFlag(cmd, env)
+	cmd.Flags().String("out", "", "write to `FILE` instead of standard output")
 	return cmd
 }
 
@@ -63,7 +67,7 @@ func (showFormat) String() string { return "" }
 
 func (showFormat) Type() string { return "yaml|json" }
 
-func show(c *cli.Connection, number uint64, out string) error {
+func show(c *cli.Connection, number uint64, out string, replace bool) error {
 	if number == 0 {
 		number = c.Chain().Ref().Revision
 	}
@@ -78,30 +82,41 @@ func show(c *cli.Connection, number uint64, out string) error {
 		t.Bytes([]byte(policyfile.Write(doc)))
 		return nil
 	}
-	if err := checkNothingIsLost(out, write); err != nil {
-		return err
-	}
 	if !c.JSON() {
 		c.Term.Info("revision %d, expires %s", number, c.Time(doc.Expires))
 	}
 	c.WarnOfWaitingRevision()
-	return write(c.Term)
-}
-
-// checkNothingIsLost refuses the file of --out unless it is new, empty, or already contains what write prints.
-func checkNothingIsLost(path string, write func(*term.Terminal) error) error {
-	if info, err := os.Stat(path); path == "-" || err != nil || info.Size() == 0 {
-		return nil
+	if out == "" || out == "-" {
+		return write(c.Term)
 	}
-	var wanted bytes.Buffer
-	if err := write(term.New(&wanted, io.Discard, term.Options{})); err != nil {
+	var text bytes.Buffer
+	if err := write(term.New(&text, io.Discard, term.Options{})); err != nil {
 		return err
 	}
-	if found, err := cli.ReadFile(path, int64(wanted.Len())); err == nil && bytes.Equal(found, wanted.Bytes()) {
-		return nil
+	return saveExport(c.Env, out, text.Bytes(), replace)
+}
+
+// saveExport writes the file of --out. It never loses what the file contained.
+func saveExport(env *cli.Env, path string, text []byte, replace bool) error {
+	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
+		return cli.Invalid("leave out --out, and redirect the output with >", "%s is not a regular file", path)
 	}
-	return broker.Refusef(broker.Conflict, "remove the file, or choose another name with --out",
-		"%s already exists with different content, so it was not replaced", path)
+	old, err := os.ReadFile(path)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if len(old) > 0 && !bytes.Equal(old, text) {
+		if !replace {
+			return broker.Refusef(broker.Conflict, "add --replace, or choose another name with --out",
+				"%s already exists with different content, so it was not replaced", path)
+		}
+		backup := fmt.Sprintf("%s.%.4x.old", path, sha256.Sum256(old))
+		if err := cli.WriteFile(backup, old, 0o600); err != nil {
+			return err
+		}
+		env.Term.Info("the previous file is now %s", backup)
+	}
+	return cli.RewriteFile(path, text)
 }
 
 // revisionJSON is one line of policy log -o json.

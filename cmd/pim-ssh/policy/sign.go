@@ -28,18 +28,19 @@ const partialSuffix = ".partial"
 
 // Help texts of the flags that several commands have.
 const (
-	keyUsage        = "the `KEY` to sign with: a file, or SHA256:… in the ssh-agent"
-	custodianUsage  = "sign as the custodian `NAME`, using their break-glass key"
-	unreadableUsage = "sign even if some hosts or brokers may be too old to read the revision"
-	upgradeUsage    = "use the SSO rules of release 0.4.0, which every host, broker and user then needs"
-	pinHostsUsage   = "pin the hosts that former operators enrolled, so that their keys cannot add more (requires " +
+	custodianUsage = "sign as the custodian `NAME`, using their break-glass key"
+	upgradeUsage   = "use the SSO rules of release 0.4.0, which every host, broker and user then needs"
+	pinHostsUsage  = "pin the hosts that former operators enrolled, so that their keys cannot add more (requires " +
 		"release 0.3.0 everywhere)"
 )
 
 // signFlags are those of policy sign, and its argument. The commands that propose and approve have some of them.
 type signFlags struct {
-	file, out, chain, person, custodian, key  string
-	first, yes, pinHosts, unreadable, upgrade bool
+	cli.SignFlags
+	file, out, chain, person, custodian string
+	first, pinHosts, upgrade            bool
+
+	isEdit bool // the revision is one change to the policy in force, so it cannot come from an outdated file
 }
 
 // signedJSON is what policy sign prints with -o json.
@@ -89,11 +90,7 @@ func signCommand(env *cli.Env) *cobra.Command {
 		"sign as this `USER`, who must be a steward (default: the user who joined, or else the steward whose key is "+
 			"in the ssh-agent)")
 	set.StringVar(&flags.custodian, "custodian", "", custodianUsage)
-	set.StringVar(&flags.key, "key", "", keyUsage)
-	set.BoolVarP(&flags.yes, "yes", "y", false, "sign without asking for confirmation")
-	set.BoolVar(&flags.unreadable, "allow-unreadable", false, unreadableUsage)
-	set.BoolVar(&flags.pinHosts, "pin-hosts", false, pinHostsUsage)
-	set.BoolVar(&flags.upgrade, "upgrade", false, upgradeUsage)
+	flags.addProposeFlags(cmd)
 	cli.OutFlag(cmd, env, &flags.out, "write the signed policy to `FILE` (default: policy.chain)")
 	return cmd
 }
@@ -119,7 +116,7 @@ func sign(ctx context.Context, env *cli.Env, flags signFlags) error {
 		return err
 	}
 	// Scripts have always signed their own file without --yes, so only a user at a terminal is asked.
-	if !flags.yes && term.IsTerminal(os.Stdin) {
+	if !flags.Yes && term.IsTerminal(os.Stdin) {
 		if err := confirm(ctx, env, r, flags.custodian != "", "sign this revision?"); err != nil && !errors.Is(err, term.ErrNoInput) {
 			return err
 		}
@@ -150,8 +147,11 @@ func (j joined) draft(ctx context.Context, env *cli.Env, chain policy.Chain, fil
 	if err := j.checkNumberIsFree(ctx, r); err != nil {
 		return revision{}, err
 	}
-	if err := j.checkReadable(ctx, env, r, flags.unreadable); err != nil {
+	if err := j.checkReadable(ctx, env, r, flags.AllowUnreadable); err != nil {
 		return revision{}, err
+	}
+	if !flags.isEdit {
+		warnOfUndoing(env, chain, doc)
 	}
 	j.warnOfChanges(ctx, env, r)
 	j.warnOfChangedTerm(ctx, env, r, file.Lifetime)
@@ -291,14 +291,14 @@ func cosign(ctx context.Context, env *cli.Env, flags signFlags, data []byte) err
 	if err := j.checkNumberIsFree(ctx, r); err != nil {
 		return err
 	}
-	if err := j.checkReadable(ctx, env, r, flags.unreadable); err != nil {
+	if err := j.checkReadable(ctx, env, r, flags.AllowUnreadable); err != nil {
 		return err
 	}
 	if _, err := j.warnOfSecondSignature(r); err != nil {
 		return err
 	}
 	j.readLabelEffects(ctx, &r)
-	if !flags.yes {
+	if !flags.Yes {
 		if err := confirm(ctx, env, r, flags.custodian != "", "add your signature to this revision?"); err != nil {
 			return err
 		}

@@ -60,15 +60,15 @@ func custodianKey(ctx context.Context, env *cli.Env, flags signFlags, r revision
 	case slices.Contains(have.Custodians, policy.CustodianName(flags.custodian)):
 		return nil, cli.Denied("ask another custodian to sign", "%s has already signed this revision", flags.custodian)
 	}
-	signer, err := env.Keys("").Find(ctx, flags.key, []statement.Key{key})
+	signer, err := env.Keys("").Find(ctx, env.SigningKey, []statement.Key{key})
 	switch {
-	case err != nil && flags.key == "":
+	case err != nil && env.SigningKey == "":
 		return nil, cli.Denied("the same command with --key FILE, using the custodian's break-glass key",
 			"the key of custodian %s is not in the ssh-agent",
 			flags.custodian)
 	case broker.KindOf(err) == broker.Denied:
 		return nil, cli.Denied("ssh-keygen -lf FILE, to see which key a file contains", "%s is not the key of custodian %s, %s",
-			flags.key,
+			env.SigningKey,
 			flags.custodian, key.Fingerprint())
 	}
 	return signer, err
@@ -80,7 +80,7 @@ func stewardKey(ctx context.Context, env *cli.Env, flags signFlags, r revision,
 	have policy.Signatures) (ssh.Signer, error) {
 	doc := r.signedBy()
 	person, usualKey := statement.Person(flags.person), ""
-	if person == "" && flags.key == "" {
+	if person == "" && env.SigningKey == "" {
 		if s, err := env.ReadSettings(); err == nil {
 			person, usualKey = s.Person, s.Key
 		}
@@ -98,12 +98,12 @@ func stewardKey(ctx context.Context, env *cli.Env, flags signFlags, r revision,
 		}
 	}
 	if doc.RevisionFactor(r.doc) == policy.NoFactor {
-		return env.Keys(usualKey).Signer(ctx, flags.key, accepted, client.NoTouch)
+		return env.Keys(usualKey).Signer(ctx, env.SigningKey, accepted, client.NoTouch)
 	}
 	if err := r.checkSecurityKeysAreListed(); err != nil {
 		return nil, err
 	}
-	return env.Keys(usualKey).Signer(ctx, flags.key, accepted, client.Touched) // addSignature checks the PIN
+	return env.Keys(usualKey).Signer(ctx, env.SigningKey, accepted, client.Touched) // addSignature checks the PIN
 }
 
 // checkSecurityKeysAreListed refuses a revision that requires security keys which only it lists: nobody could sign it.

@@ -44,29 +44,45 @@ type source struct {
 	path string
 	text []byte
 	policyfile.File
+
+	isExported bool // it is not a file, and path is only a name for messages
 }
 
 func readSource(path string) (source, error) {
 	text, err := cli.ReadFile(path, yamlfile.MaxSize)
 	if err != nil {
-		return source{}, cli.Invalid(exportHint(sourceName), "%v", err)
+		return source{}, cli.Invalid(exportHint(path), "%v", err)
 	}
 	return parseSource(path, text)
 }
 
 func exportHint(path string) string {
 	return "run this command in the directory that has your policy.yaml; if nobody has that file, export one without " +
-		"comments: pim-ssh policy show --out " + path
+		"comments: pim-ssh policy show --out " + cli.ShellWord(path)
 }
 
 func parseSource(path string, text []byte) (source, error) {
 	file, err := policyfile.Parse(path, text)
-	return source{path, text, file}, err
+	return source{path: path, text: text, File: file}, err
 }
 
 // exported returns the policy in force as a source without comments.
 func exported(chain policy.Chain) (source, error) {
-	return parseSource(fmt.Sprintf("revision %d", chain.Ref().Revision), []byte(policyfile.Write(chain.Current())))
+	s, err := parseSource(fmt.Sprintf("revision %d", chain.Ref().Revision), []byte(policyfile.Write(chain.Current())))
+	s.isExported = true
+	return s, err
+}
+
+// replace writes the file, unless it has changed since it was read. An editor does not take the lock.
+func (s source) replace(text []byte) error {
+	now, err := os.ReadFile(s.path)
+	if err != nil {
+		return err
+	}
+	if !bytes.Equal(now, s.text) {
+		return fmt.Errorf("%s was edited in the meantime", s.path)
+	}
+	return cli.RewriteFile(s.path, text)
 }
 
 // with returns the source after a change. It refuses a result that is not a valid policy.
@@ -100,16 +116,4 @@ func (s source) changesTo(chain policy.Chain, doc policy.Document) []string {
 // isInForce reports whether the source says the same as the newest revision.
 func (s source) isInForce(chain policy.Chain) bool {
 	return len(s.changesTo(chain, *chain.Current())) == 0
-}
-
-// earlierRevision returns the newest revision before the current one that says the same as the source, or 0.
-func (s source) earlierRevision(chain policy.Chain) uint64 {
-	const searched = 50 // each comparison reads the whole policy
-	current := chain.Ref().Revision
-	for number := current - 1; number > 0 && number+searched >= current; number-- {
-		if s.isInForce(chain.Until(number)) {
-			return number
-		}
-	}
-	return 0
 }

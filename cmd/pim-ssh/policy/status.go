@@ -131,11 +131,13 @@ func (p published) compare(env *cli.Env, s source) (state string, matches uint64
 		return "waiting", p.waiting.Revision, refuse("ask another steward to run: pim-ssh policy approve",
 			"it is revision %d, which is waiting for signatures", p.waiting.Revision)
 	}
-	if number := s.earlierRevision(p.chain); number > 0 {
-		return "outdated", number, refuse("get the newer file, for example with git pull; to go back to this one: "+
-			"pim-ssh policy propose "+s.path, "it is the older revision %d", number)
+	path := cli.ShellWord(s.path)
+	replace := "pim-ssh policy show --replace --out " + path
+	if base, distance := nearestRevision(p.chain, s.Next(p.chain, 0)); distance == 0 {
+		return "outdated", base.Revision, refuse("get the newer file, for example with git pull; or else replace this one, "+
+			"without its comments: "+replace, "it is the older revision %d", base.Revision)
 	}
-	return "changed", 0, refuse(fmt.Sprintf("pim-ssh policy diff %s; then undo those changes, or publish them with: "+
-		"pim-ssh policy propose %[1]s", s.path), "it has %s that no steward has published",
+	return "changed", 0, refuse(fmt.Sprintf("pim-ssh policy diff %s; to discard those changes and the comments: %s; to "+
+		"publish them: pim-ssh policy propose %[1]s", path, replace), "it has %s that no steward has published",
 		cli.Count(len(s.changesTo(p.chain, *current)), "change"))
 }

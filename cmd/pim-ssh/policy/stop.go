@@ -34,8 +34,7 @@ func stopCommand(env *cli.Env) *cobra.Command {
 			return stop(cmd.Context(), c, strings.Join(args, ""), flags)
 		},
 	}
-	cmd.Flags().BoolVarP(&flags.yes, "yes", "y", false, "stop it without asking for confirmation")
-	cmd.Flags().StringVar(&flags.key, "key", "", keyUsage)
+	cmd.Flags().BoolVarP(&flags.Yes, "yes", "y", false, "stop it without asking for confirmation")
 	return cmd
 }
 
@@ -91,7 +90,7 @@ func publishStop(ctx context.Context, c *cli.Connection, a *client.Announced, fl
 		{Label: "signed by", Lines: cli.Strings(a.Stewards)},
 		{Label: "applies", Lines: []string{c.Time(a.From)}},
 	})
-	if flags.yes {
+	if flags.Yes {
 		c.Term.StderrCard(card)
 	} else if agreed, err := c.Term.Confirm(ctx, card, "stop this revision?"); err != nil {
 		return err

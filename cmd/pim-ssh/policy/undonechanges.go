@@ -2,6 +2,7 @@ package policy
 
 import (
 	"maps"
+	"math"
 	"slices"
 
 	"pim-ssh/broker/policy"
@@ -9,22 +10,41 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// warnOfUndoing names what a revision takes back of the one before it: the steward may have edited an old copy.
-func warnOfUndoing(env *cli.Env, chain policy.Chain, next *policy.Document) {
-	earlier, exists := chain.At(chain.Ref().Revision - 1)
-	if !exists {
-		return
-	}
-	newest := *chain.Current()
-	newest.Expires = earlier.Expires       // every revision changes that
-	newest.Pins = nil                      // they stay in force
-	newest.HostLabels = earlier.HostLabels // see warnOfUndoingLabels
-	newest.Stops = ""                      // a stop changes nothing
-	stays := policyfile.Difference(earlier, next)
-	for _, change := range policyfile.Difference(earlier, &newest) {
-		if !slices.Contains(stays, change) {
-			env.Term.Warn("this overrides a change made in revision %d: %s", chain.Ref().Revision, change)
+// nearestRevision returns the recent revision from which next differs least, and in how many changes. Of several, it
+// returns the newest. That is most likely the revision whose policy.yaml next was made from.
+func nearestRevision(chain policy.Chain, next policy.Document) (nearest *policy.Document, distance int) {
+	const searched = 50 // each comparison reads the whole policy
+	keepsLabels := maps.EqualFunc(next.LabelsByHost(), chain.Current().LabelsByHost(), maps.Equal)
+	next.Expires = 0 // no file has the expiry date, the version or the pins
+	next.V = 0
+	next.Pins = nil
+	nearest = chain.Current()
+	distance = math.MaxInt
+	for age := range min(chain.Ref().Revision, searched) {
+		doc, _ := chain.At(chain.Ref().Revision - age)
+		if keepsLabels { // as a file without host_labels does, however old it is
+			next.HostLabels = doc.HostLabels
 		}
+		if changes := len(policyfile.Difference(doc, &next)); changes < distance {
+			nearest = doc
+			distance = changes
+		}
+		if distance == 0 {
+			break
+		}
+	}
+	return nearest, distance
+}
+
+// warnOfUndoing names the changes that a revision takes back, if it looks like an outdated copy of policy.yaml.
+func warnOfUndoing(env *cli.Env, chain policy.Chain, next *policy.Document) {
+	base, _ := nearestRevision(chain, *next)
+	current := *chain.Current()
+	current.Expires = 0 // every revision changes that
+	current.Pins = nil  // they stay in force
+	current.Stops = ""  // a stop changes nothing
+	for _, change := range without(policyfile.Difference(base, &current), policyfile.Difference(base, next)) {
+		env.Term.Warn("this overrides a change made after revision %d: %s", base.Revision, change)
 	}
 }
 

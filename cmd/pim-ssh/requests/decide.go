@@ -26,7 +26,6 @@ import (
 type Choice struct {
 	Verdict statement.Verdict
 	Reason  string
-	key     string
 	yes     bool
 
 	Code     string // with approve, as the others below
@@ -88,8 +87,6 @@ func decisionCommand(env *cli.Env, flags *Choice, use, short string) *cobra.Comm
 		},
 	}
 	cmd.Flags().StringVar(&flags.Reason, "why", "", "the reason for your decision; the requester sees this `TEXT`")
-	cmd.Flags().StringVar(&flags.key, "key", "",
-		"the key to sign with: a `FILE`, or the SHA256:… fingerprint of a key in ssh-agent")
 	cmd.Flags().BoolVarP(&flags.yes, "yes", "y", false, "skip the confirmation prompt")
 	return cmd
 }
@@ -160,7 +157,7 @@ func Decide(ctx context.Context, c *cli.Connection, r client.Request, flags Choi
 		}
 		decision.NotAfter = c.Clock().Add(valid)
 	}
-	answer, err := c.SignWith(flags.key).Decide(ctx, r, decision)
+	answer, err := c.Decide(ctx, r, decision)
 	if err != nil {
 		return explainFailedDecision(ctx, c, r, flags.Verdict, err)
 	}

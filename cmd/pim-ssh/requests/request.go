@@ -28,7 +28,7 @@ import (
 // requestFlags are those of request, extend and confirm.
 type requestFlags struct {
 	duration, reason, ticket, at string
-	code, key                    string
+	code                         string
 	noWait                       bool
 	timeout                      string
 
@@ -72,7 +72,6 @@ func (f *requestFlags) register(cmd *cobra.Command) {
 	flags.StringVar(&f.ticket, "ticket", "", "the `TICKET` that this request is for")
 	flags.StringVar(&f.code, "totp", "",
 		"a TOTP `CODE` or recovery code, if the role requires MFA")
-	flags.StringVar(&f.key, "key", "", "the key to sign with: a `FILE`, or the SHA256:… fingerprint of a key in ssh-agent")
 	flags.BoolVar(&f.noWait, "no-wait", false, "do not wait for a decision; get the certificate later with: pim-ssh status")
 	flags.StringVar(&f.timeout, "timeout", "",
 		"stop waiting after this `DURATION`; the request stays open (default: when it expires)")
@@ -225,7 +224,7 @@ func submitRequest(ctx context.Context, c *cli.Connection, body statement.Reques
 	if flags.cleansUp && ctx.Err() == nil { // an abandoned submission could arrive after the clean-up
 		filing = context.WithoutCancel(ctx)
 	}
-	r, err := c.SignWith(flags.key).Request(filing, body)
+	r, err := c.Request(filing, body)
 	if err != nil {
 		return err
 	}

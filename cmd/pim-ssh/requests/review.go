@@ -30,7 +30,7 @@ type reviewedJSON struct {
 
 // ReviewCommand is pim-ssh review.
 func ReviewCommand(env *cli.Env) *cobra.Command {
-	var why, key string
+	var why string
 	cmd := &cobra.Command{
 		Use:   "review ID...",
 		Short: "sign off an emergency grant or a break-glass session",
@@ -58,7 +58,7 @@ func ReviewCommand(env *cli.Env) *cobra.Command {
 				if summary.IsEntry(id) {
 					review = hosts.ReviewEntry
 				}
-				if err := review(cmd.Context(), c, id, why, key); err != nil {
+				if err := review(cmd.Context(), c, id, why); err != nil {
 					return err
 				}
 			}
@@ -66,12 +66,10 @@ func ReviewCommand(env *cli.Env) *cobra.Command {
 		},
 	}
 	cmd.Flags().StringVar(&why, "why", "", "what you found; this `TEXT` is kept in the audit log")
-	cmd.Flags().StringVar(&key, "key", "",
-		"the key to sign with: a `FILE`, or the SHA256:… fingerprint of a key in ssh-agent")
 	return cmd
 }
 
-func reviewGrant(ctx context.Context, c *cli.Connection, id, why, key string) error {
+func reviewGrant(ctx context.Context, c *cli.Connection, id, why string) error {
 	stem, err := findReview(ctx, c, id)
 	if err != nil {
 		return err
@@ -83,7 +81,7 @@ func reviewGrant(ctx context.Context, c *cli.Connection, id, why, key string) er
 	if len(card.Fields) > 0 {
 		c.Term.StderrCard(card)
 	}
-	return SignReview(ctx, c, stem, why, key)
+	return SignReview(ctx, c, stem, why)
 }
 
 // ReviewCard shows a grant with what was done under it. Where it cannot, it warns, and the card has only a title.
@@ -106,13 +104,13 @@ func ReviewCard(ctx context.Context, c *cli.Connection, stem broker.Stem) (term.
 	return term.Card{Title: "grant " + string(stem.Grant())}, nil
 }
 
-// SignReview signs what the person found about a grant, with the key of that name or, for "", their usual one.
-func SignReview(ctx context.Context, c *cli.Connection, stem broker.Stem, why, key string) error {
+// SignReview signs what the person found about a grant.
+func SignReview(ctx context.Context, c *cli.Connection, stem broker.Stem, why string) error {
 	head, err := c.Head(statement.KindReview, client.FilingLife)
 	if err != nil {
 		return err
 	}
-	answer, err := c.SignWith(key).Submit(ctx, statement.Review{Head: head, Grant: string(stem.Grant()), Reason: why})
+	answer, err := c.Submit(ctx, statement.Review{Head: head, Grant: string(stem.Grant()), Reason: why})
 	if err != nil {
 		return err
 	}

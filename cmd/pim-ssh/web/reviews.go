@@ -53,7 +53,7 @@ type reviewed struct {
 func findReviewed(ctx context.Context, c *cli.Connection, id string) (reviewed, error) {
 	if stem, err := broker.ParseStem(client.BareID(id)); err == nil {
 		card, err := requests.ReviewCard(ctx, c, stem)
-		return reviewed{card, "", func(why string) error { return requests.SignReview(ctx, c, stem, why, "") }}, err
+		return reviewed{card, "", func(why string) error { return requests.SignReview(ctx, c, stem, why) }}, err
 	}
 	entries, err := hosts.Entries(ctx, c)
 	if err != nil {
@@ -61,7 +61,7 @@ func findReviewed(ctx context.Context, c *cli.Connection, id string) (reviewed, 
 	}
 	for _, e := range entries {
 		if e.Key() == id {
-			return reviewed{e.Card(c.Clock()), e.Sum().String(), func(why string) error { return e.Review(ctx, c, why, "") }}, nil
+			return reviewed{e.Card(c.Clock()), e.Sum().String(), func(why string) error { return e.Review(ctx, c, why) }}, nil
 		}
 	}
 	return reviewed{}, cli.Missing("", "this is not waiting for your review; another reviewer may have closed it")

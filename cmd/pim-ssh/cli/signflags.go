@@ -1,0 +1,62 @@
+package cli
+
+import (
+	"context"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/keys"
+)
+
+// SignFlags are the flags of every command that signs a policy revision, apart from --key, which is global.
+type SignFlags struct {
+	Yes, AllowUnreadable bool
+}
+
+// Add adds --yes and --allow-unreadable to a command.
+func (f *SignFlags) Add(cmd *cobra.Command) {
+	cmd.Flags().BoolVarP(&f.Yes, "yes", "y", false, "sign without asking for confirmation")
+	cmd.Flags().BoolVar(&f.AllowUnreadable, "allow-unreadable", false,
+		"sign even if some hosts or brokers may be too old to read the revision")
+}
+
+// EditFlags are the flags of every command that edits policy.yaml and signs the result.
+type EditFlags struct {
+	SignFlags
+	Path string // --policy
+
+	CustodianKeys []string // files of current custodians' keys, which also sign if the change needs them
+
+	// FileIsOptional is for changes that must not wait for policy.yaml, such as removing a user. If no file is named, and
+	// the default one is missing or is not the policy in force, the change is made without it.
+	FileIsOptional bool
+}
+
+// PolicyUsage is the help text of --policy.
+const PolicyUsage = "the policy `FILE` to edit (default: ./policy.yaml, or else the one that pim-ssh init wrote)"
+
+// Add adds --policy and the SignFlags to a command.
+func (f *EditFlags) Add(cmd *cobra.Command) {
+	f.SignFlags.Add(cmd)
+	cmd.Flags().StringVar(&f.Path, "policy", "", PolicyUsage)
+}
+
+// TakeOwnKey is for commands whose repeatable --key names other people's keys. A key cannot have two owners, so one that
+// the policy lists for this user can only be meant to sign the revision. It returns the other names.
+func (c *Connection) TakeOwnKey(ctx context.Context, names []string) (others []string) {
+	own := c.Policy().People[c.Person()].Keys
+	for _, name := range names {
+		fingerprint := name
+		if file, err := keys.OpenFile(ctx, c.Term, name); err == nil {
+			fingerprint = file.Key.Fingerprint()
+		}
+		if slices.ContainsFunc(own, func(key statement.Key) bool { return key.Fingerprint() == fingerprint }) {
+			c.SigningKey = name
+		} else {
+			others = append(others, name)
+		}
+	}
+	return others
+}
