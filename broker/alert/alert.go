@@ -24,13 +24,17 @@ type Alert struct {
 	Host     statement.HostName `json:"host,omitzero"`
 	Request  broker.RequestID   `json:"request,omitzero"`
 	Network  string             `json:"network,omitzero"`
-	Text     string             `json:"text"`                     // may quote people and hosts
-	Next     string             `json:"next"`                     // the command to type
-	Drill    bool               `json:"drill,omitzero" since:"7"` // read it through IsDrill
+	Text     string             `json:"text"`                       // may quote people and hosts
+	Next     string             `json:"next"`                       // the command to type
+	Drill    bool               `json:"drill,omitzero" since:"7"`   // read it through IsDrill
+	Routine  bool               `json:"routine,omitzero" since:"8"` // nobody has to acknowledge it; see routine.go
 
 	AcknowledgedBy statement.Person `json:"acknowledged_by,omitzero"`
 	AlsoOn         string           `json:"also_on,omitzero"` // hosts that reported the same cause later; see Listed
 }
+
+// IsOpen reports whether someone still has to acknowledge the alert.
+func (a Alert) IsOpen() bool { return a.AcknowledgedBy == "" && !a.Routine }
 
 // Listed returns the alert as clients get it, with AlsoOn as part of its text. Notifications leave those hosts out,
 // because a message that is sent again must be the same.
@@ -75,6 +79,7 @@ func (d *Detector) raise(rule policy.AlertRule, a Alert, format string, args ...
 	if a.Severity = cmp.Or(a.Severity, Setting(d.doc, rule).Severity); a.Severity == policy.Off {
 		return
 	}
+	a.Routine = rule == d.routine && d.doc.Alerts[rule].Severity == ""
 	d.Raised++
 	a.ID, a.At, a.Rule, a.Text = d.Position(), d.Now, rule, fmt.Sprintf(format, args...)
 	if d.Alerts = append(d.Alerts, a); len(d.Alerts) > MaxAlerts {
@@ -90,10 +95,10 @@ func (d *Detector) raise(rule policy.AlertRule, a Alert, format string, args ...
 // MaxAlerts is how many alerts are kept.
 const MaxAlerts = 50_000
 
-// Open returns how many alerts nobody has acknowledged.
+// Open returns how many alerts are open.
 func (d *Detector) Open() (open int) {
 	for _, a := range d.Alerts {
-		if a.AcknowledgedBy == "" {
+		if a.IsOpen() {
 			open++
 		}
 	}

@@ -17,6 +17,7 @@ type baseline struct {
 	Denials    int            `json:",omitzero"`  // in a row
 	WrongCodes int            `json:",omitzero"`  // in a row
 	Asked      statement.Time `json:",omitzero"`  // last, of somebody from a directory
+	Joined     statement.Time `json:",omitzero"`  // when a revision added the user
 }
 
 const maxNetworks = 64

@@ -11,7 +11,7 @@ import (
 )
 
 // One cause is one alert, however many hosts report it. The first host raises the alert, and later hosts are added to
-// it. They are never added to an alert that is acknowledged, because nobody would read it again.
+// it. They are never added to an alert that is not open, because nobody would read it again.
 
 // cause says which reports of one rule belong together.
 type cause struct {
@@ -66,7 +66,7 @@ func (d *Detector) addToShared(key string, c cause, host statement.HostName) boo
 		return false
 	}
 	a := d.find(s.ID)
-	if a == nil || a.AcknowledgedBy != "" {
+	if a == nil || !a.IsOpen() {
 		return false
 	}
 	at, listed := slices.BinarySearch(s.Others, host)

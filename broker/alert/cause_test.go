@@ -50,6 +50,7 @@ func TestOneCauseOnManyHostsIsOneAlert(t *testing.T) {
 	} {
 		t.Run(string(rule), func(t *testing.T) {
 			r := newRecord(t, nil)
+			r.revise(setting(policy.HostRemoved, policy.Warning, 0)) // so that no removal is routine
 			for n := range 200 {
 				r.ready(weekHost(n))
 				r.Report(weekHost(n), statement.Report{What: statement.HostPrivileges})

@@ -38,11 +38,12 @@ type Detector struct {
 	Unreviewed map[string]*unreviewed // by the id of the grant or entry
 	Drills     map[uint64]*series     // that go on
 	Logins     map[string]drillLogin  // by the id of the entry
-	Today      map[string]int         // see occurred, observeAnchor and observeBlockerRefusal
+	Today      map[string]int         // see occurred, observeAnchor, observeRoutine and observeBlockerRefusal
 	Shared     map[string]sharedAlert `json:",omitempty"` // by the hash of rule and cause
 
 	doc        *policy.Document
 	difference DifferenceFunc
+	routine    policy.AlertRule                // what observeRoutine returned for the last event
 	keyClaims  map[uint64][]statement.HostName // an index of Hosts by HostKeys; nil until claimsOf builds it
 }
 
@@ -101,6 +102,7 @@ func (d *Detector) Observe(e event.Event) summary.Event {
 		d.observeReport(reported, row)
 	}
 	d.observeCodes(event.ChecksOf(e), statement.Person(row.Actor))
+	d.routine = d.observeRoutine(e)
 	d.observeDeployment(e, row)
 	return row
 }

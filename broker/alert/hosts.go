@@ -5,8 +5,10 @@ import (
 	"encoding/binary"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
+	"pim-ssh/broker"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/hostprivileges"
 	"pim-ssh/broker/policy"
@@ -134,8 +136,9 @@ func (d *Detector) observeRemoval(e *event.HostRemoved) {
 	delete(d.Hosts, e.Host)
 }
 
-// observeResidue names the holder of the grant only if the host says that they may have done it. Otherwise the alert is
-// about the host, and no role acts on it.
+// observeResidue names the holder of the grant only if the host says that they may have done it, and no other user may
+// have. Otherwise the alert is about the host. A role that acts on the alert does so despite other users, or an
+// accomplice's grant would protect its holder.
 func (d *Detector) observeResidue(about Alert, row summary.Event, report statement.Report) {
 	residue := report.LeftBehind()
 	if row.Request != "" {
@@ -143,6 +146,24 @@ func (d *Detector) observeResidue(about Alert, row summary.Event, report stateme
 		if residue.Cleared == "" {
 			about.Person, about.Role, about.Request = row.Person, row.Role, row.Request
 		}
+	}
+	role := d.doc.Roles[about.Role]
+	expectsChanges := role.ExpectChanges
+	isAmbiguous := false
+	for _, grant := range residue.Beside {
+		if other := d.Requests[broker.GrantID(grant).Stem().Request()]; other != nil {
+			expectsChanges = expectsChanges || d.doc.Roles[other.Role].ExpectChanges
+			isAmbiguous = isAmbiguous || other.Person != about.Person
+		}
+	}
+	if expectsChanges && residue.More == 0 {
+		residue.Findings = slices.DeleteFunc(residue.Findings, isOrdinaryChange)
+		if len(residue.Findings) == 0 {
+			return
+		}
+	}
+	if isAmbiguous && d.Rules >= 8 && about.Person != "" && role.OnAlert[policy.Residue] == "" {
+		about = Alert{Host: about.Host, Next: about.Next, Actors: []statement.Person{about.Person}}
 	}
 	what := "changes were left behind on %s after a grant"
 	switch {
@@ -159,6 +180,17 @@ func (d *Detector) observeResidue(about Alert, row summary.Event, report stateme
 	}
 	d.occurredOnHost(policy.Residue, identical(report.Grant, about.Request, report.Items, details), about, what+": %s",
 		about.Host, details)
+}
+
+// isOrdinaryChange reports whether a role's expect_changes covers a finding. It never covers pim-ssh's own files.
+func isOrdinaryChange(f statement.Finding) bool {
+	switch f.Kind {
+	case "account", "password", "group", "group password": // an existing one may be root's, or the group sudo
+		return f.Change != statement.ChangeChanged
+	case "cron", "at", "package", "unit", "shell start", "root's hook", "kernel", "program":
+		return !strings.Contains(f.Text, "pim-")
+	}
+	return false
 }
 
 // checkClock finds a clock that is ahead by the time of a report. An old time may only be a late report, so a clock

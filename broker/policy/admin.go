@@ -129,6 +129,7 @@ func (c *checker) checkAdminRole(path []string, role Role) {
 		"hosts": role.Hosts.Describe() != "", "accounts": len(role.Accounts) > 0, "own_account": role.OwnAccount != OwnAccountNone,
 		"sudo": len(role.Sudo) > 0, "groups": len(role.Groups) > 0, "permit": len(role.Permit) > 0, "by_label": role.ByLabel,
 		"record": role.Record != RecordNone, "offline": role.Offline != Offline{}, "on_finding": role.OnFinding != OnFindingContinue,
+		"expect_changes": role.ExpectChanges,
 	}
 	for _, key := range slices.Sorted(maps.Keys(forHosts)) {
 		if forHosts[key] {

@@ -100,7 +100,7 @@ func TestThreatPolicyThatLocksPeopleOutIsRefused(t *testing.T) {
 		"sudo as every account": {changingRole("root", func(r *Role) {
 			r.Sudo = []SudoRule{{"ALL", []Command{All}}}
 		}), "roles.root.sudo.ALL"},
-		"version 7":    {func(d *Document) { d.V = 7 }, "v: is 7"},
+		"version 8":    {func(d *Document) { d.V = 8 }, "v: is 8"},
 		"another kind": {func(d *Document) { d.Kind = statement.KindRequest }, "kind: is"},
 		"revision 0":   {func(d *Document) { d.Revision = 0 }, "revision: must be at least 1"},
 		"a first one with a parent": {func(d *Document) { d.Previous = strings.Repeat("ab", 32) },

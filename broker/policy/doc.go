@@ -10,7 +10,7 @@
 // and an empty list means nobody.
 //
 // Read document.go and role.go first, then payload.go, check.go and chain.go. No access decision depends on draft.go,
-// sort.go, version.go, check_usable.go or check_brokeronly.go.
+// routine.go, sort.go, version.go, check_usable.go or check_brokeronly.go.
 //
 // # Adding a field to a role
 //

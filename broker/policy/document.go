@@ -70,7 +70,7 @@ type Document struct {
 // Version is the newest version of documents, and OldestVersion the oldest that a release signed. The rules for an
 // older version never change, because every record is judged again by newer builds.
 const (
-	Version       = 6
+	Version       = 7
 	OldestVersion = 2
 )
 

@@ -110,11 +110,12 @@ const christmas statement.Time = 1798113600 // 2026-12-24T12:00:00Z
 
 var onlyDB1 = &Selector{Names: []statement.HostName{"db1"}}
 
-// withEveryField has roles that set every field of versions 2 to 6.
+// withEveryField has roles that set every field of versions 2 to 7.
 func withEveryField() Document {
 	d := example()
-	d.V = 6
+	d.V = 7
 	changeRole(&d, "root", func(r *Role) {
+		r.ExpectChanges = true
 		r.Dated = []Eligibility{{Who: "approvers", Until: christmas},
 			{Who: "erin", From: 1_790_000_000, Until: christmas, Hosts: onlyDB1}}
 		r.Active = []Eligibility{{Who: "mallory", From: 1_790_000_000, Until: christmas, Hosts: onlyDB1}}

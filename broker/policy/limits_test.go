@@ -274,6 +274,7 @@ func TestWhatAnAdminRoleMayHave(t *testing.T) {
 			"no effect\ndoes not apply"},
 		"record":              {operator(func(r *Role) { r.Record = RecordOn }), "record: does not apply"},
 		"offline":             {operator(func(r *Role) { r.Offline.Mode = OfflineStrict }), "offline: does not apply"},
+		"expect_changes":      {operator(func(r *Role) { r.ExpectChanges = true }), "expect_changes: does not apply"},
 		"on_finding":          {operator(func(r *Role) { r.OnFinding = OnFindingWithhold }), "on_finding: does not apply"},
 		"an active operator":  {operator(func(r *Role) { r.Active = []Eligibility{{Who: "erin"}} }), ""},
 		"an operator's start": {operator(func(r *Role) { r.Dated = fromChristmas }), "cannot have dates"},

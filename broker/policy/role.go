@@ -62,6 +62,9 @@ type Role struct {
 	// From version 6 on.
 	Admin       statement.Admin `json:"admin,omitzero"`       // what the holder is during the window; see admin.go
 	Description string          `json:"description,omitzero"` // what the role is for; see description.go
+
+	// From version 7 on.
+	ExpectChanges bool `json:"expect_changes,omitzero"` // only dangerous changes to a host raise the alert residue
 }
 
 // roleField says what a signed document may hold under one key of a role. Package policyfile has a row of the same key
@@ -136,6 +139,8 @@ var roleFields = []roleField{
 	{key: "admin", since: adminRolesVersion, used: func(r Role) bool { return r.Admin != "" }, check: (*checker).checkAdminRole},
 	{key: "description", since: descriptionsVersion, used: func(r Role) bool { return r.Description != "" },
 		check: func(c *checker, path []string, r Role) { c.checkText(path, r.Description, maxDescription) }},
+
+	{key: "expect_changes", since: 7, used: func(r Role) bool { return r.ExpectChanges }},
 }
 
 // OnFinding says what happens to a role's grants on a host that has another way to get privileges.

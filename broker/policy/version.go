@@ -5,8 +5,8 @@ import (
 	"fmt"
 )
 
-// RulesFor returns the oldest rules under which brokers adopt a version: version 4 came with rules 5, version 5
-// with rules 6, and version 6 with rules 7.
+// RulesFor returns the oldest rules under which brokers adopt a version: version 4 came with rules 5, and each
+// later version with the next rules.
 func RulesFor(version int) int { return version + 1 }
 
 // MinVersion returns the oldest version that has all fields the document uses. Documents are written in that version,

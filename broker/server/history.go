@@ -83,7 +83,7 @@ func (s *Server) alerts(_ http.ResponseWriter, r *http.Request) (any, error) {
 			if page.More = len(page.Alerts) == historyPage; page.More {
 				return
 			}
-			if a.AcknowledgedBy == "" || query.Get("all") == "true" {
+			if a.IsOpen() || query.Get("all") == "true" {
 				a.Drill = a.IsDrill()
 				page.Alerts = append(page.Alerts, a.Listed())
 			}

@@ -35,8 +35,8 @@ func TestMFAOfAdminsIsReadWrittenAndCompared(t *testing.T) {
 		}
 	}
 	doc := read("none")
-	if doc.Roles = nil; doc.MinVersion() == policy.Version { // the example's admin roles need it
-		t.Error("none needs the newest version")
+	if doc.Roles = nil; doc.MinVersion() >= 6 { // the example's admin roles need it
+		t.Error("none needs version 6")
 	}
 	_, err := Read("policy.yaml", []byte(strings.Replace(example, "operator_second_factor: security-key", "operator_second_factor: totp", 1)))
 	if err == nil || !strings.Contains(err.Error(), "must be none, security-key or security-key-touch") {

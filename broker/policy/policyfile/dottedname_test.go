@@ -10,6 +10,7 @@ import (
 func TestOnlyADottedNameRaisesTheVersionTo6(t *testing.T) {
 	plain := string(content(t, "testdata/good/every_field.yaml"))
 	plain = regexp.MustCompile(`(?m)^  operator:\n(    .*\n)+`).ReplaceAllString(plain, "") // an admin role needs version 6 too
+	plain = strings.Replace(plain, "    expect_changes: true\n", "", 1)
 	before, err := Read("policy.yaml", []byte(plain))
 	if err != nil || before.MinVersion() != 5 {
 		t.Fatalf("version %d: %v", before.MinVersion(), err)

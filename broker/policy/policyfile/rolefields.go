@@ -302,6 +302,16 @@ var roleFields = []roleField{
 	passkeysField,
 	adminField,
 	descriptionField,
+	{
+		key:   "expect_changes",
+		read:  func(r *reader, n ast.Node, role *policy.Role) { role.ExpectChanges = r.boolean(n, "expect_changes") },
+		write: func(_ style, r policy.Role) string { return when(r.ExpectChanges, "true") },
+		diff: diffFlag("now expects changes to hosts: while it is in use, only dangerous ones raise an alert",
+			"no longer expects changes to hosts", func(r policy.Role) bool { return r.ExpectChanges }),
+		explain: func(_ Query, r policy.Role) Rule {
+			return says(when(r.ExpectChanges, "only dangerous changes to a host raise an alert"))
+		},
+	},
 }
 
 // The orders in which released commands print fields. A field that is not listed follows, in the order of roleFields.

@@ -160,7 +160,7 @@ func (b *Broker) scrapeAlerts(s exporter.Scrape) {
 	open := map[policy.Severity]float64{policy.Info: 0, policy.Warning: 0, policy.Critical: 0}
 	b.History.WithDetector(func(d *alert.Detector) {
 		for _, a := range d.Alerts {
-			if a.AcknowledgedBy == "" {
+			if a.IsOpen() {
 				open[a.Severity]++
 			}
 		}

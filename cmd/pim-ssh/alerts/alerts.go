@@ -25,7 +25,7 @@ func Command(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "alerts",
 		Short: "list and acknowledge alerts, and check notifications",
-		Long:  "Without a subcommand, lists the alerts that have not been acknowledged.",
+		Long:  "Without a subcommand, lists the alerts that someone has to investigate and acknowledge.",
 		Example: `  pim-ssh alerts
   pim-ssh alerts --severity critical
   pim-ssh alerts ack a-4711.1 --why "she is on call this week"`,
@@ -34,7 +34,7 @@ func Command(env *cli.Env) *cobra.Command {
 			return c.listAlerts(ctx, all, least)
 		}),
 	}
-	cmd.Flags().BoolVar(&all, "all", false, "also list acknowledged alerts")
+	cmd.Flags().BoolVar(&all, "all", false, "also list routine and acknowledged alerts")
 	cmd.Flags().StringVar(&least, "severity", least, "list only alerts of this `SEVERITY` or higher: info, warning "+
 		"or critical")
 	_ = cmd.RegisterFlagCompletionFunc("severity", cobra.FixedCompletions([]string{"info", "warning", "critical"},
@@ -72,6 +72,8 @@ func (c connection) listAlerts(ctx context.Context, all bool, least string) erro
 		c.Term.Result("  %s", a.Text)
 		if a.AcknowledgedBy != "" {
 			c.Term.Result("  acknowledged by %s", a.AcknowledgedBy)
+		} else if a.Routine {
+			c.Term.Result("  routine: nothing to acknowledge")
 		} else {
 			c.Term.Result("  next: %s", NextStep(c.Connection, a))
 		}

@@ -17,7 +17,7 @@ const firstCheckedVersion = 5
 
 // firstRelease names the first release that reads each checked version. Messages name the release, because users know
 // only one policy version: the "version: 1" in policy.yaml.
-var firstRelease = map[int]string{5: "0.3.0", 6: "0.4.0"}
+var firstRelease = map[int]string{5: "0.3.0", 6: "0.4.0", 7: "0.5.0"}
 
 // maxNamed is how many hosts or brokers one line names.
 const maxNamed = 20

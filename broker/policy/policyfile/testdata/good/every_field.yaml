@@ -190,6 +190,7 @@ roles:
     trusts: [ci]
     by_label: true
     record: required
+    expect_changes: true
     longest: 30m
   operator:
     admin: operator

@@ -1,0 +1,59 @@
+package alert
+
+import (
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/policy"
+)
+
+// A routine alert is logged and sent like any other, but it is not open. A policy that sets a rule's severity keeps
+// that rule's alerts open.
+
+const (
+	routineRemovals = 5       // hosts a day; one operator's key can remove the whole fleet
+	joiningTime     = 7 * day // for a new user to enrol in MFA
+)
+
+// observeRoutine returns the rule whose alert about an event is routine, if there is one. It must see the event before
+// the rules do.
+func (d *Detector) observeRoutine(ev event.Event) policy.AlertRule {
+	if d.Rules < 8 {
+		return ""
+	}
+	switch e := ev.(type) {
+	case *event.PolicyAdopted:
+		next, err := policy.Parse(e.Proof.Payload)
+		if err != nil {
+			return "" // brokers adopt no such policy
+		}
+		d.observeJoinersAndRenewal(next)
+		if !d.Contested && e.StoppedBy == "" && !e.Overtakes && d.doc.IsRoutine(next) {
+			return policy.PolicyChange
+		}
+	case *event.FactorEnrolled:
+		if d.Now < getOrAdd(d.People, e.Person).Joined+joiningTime {
+			return policy.FactorChange
+		}
+	case *event.HostRemoved:
+		d.Today["removals"]++
+		if d.Today["removals"] <= routineRemovals {
+			return policy.HostRemoved
+		}
+	case *event.RecordArchived:
+		return policy.ClusterChange
+	}
+	return ""
+}
+
+// observeJoinersAndRenewal notes who is new in a revision. If it expires later, the reminders to renew become routine.
+func (d *Detector) observeJoinersAndRenewal(next *policy.Document) {
+	for name := range next.People {
+		if _, wasListed := d.doc.People[name]; !wasListed {
+			getOrAdd(d.People, name).Joined = d.Now
+		}
+	}
+	for i, a := range d.Alerts {
+		if a.Rule == policy.PolicyExpiry && next.Expires > d.doc.Expires {
+			d.Alerts[i].Routine = true
+		}
+	}
+}
