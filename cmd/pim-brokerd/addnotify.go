@@ -66,7 +66,7 @@ func writeDestination(settingsFile, dropIns, name, url string) error {
 	if target, err := filepath.EvalSymlinks(settingsFile); err == nil {
 		settingsFile = target
 	}
-	settings, err := withDestination(settingsFile, name, credential)
+	settings, err := withDestination(settingsFile, name, credential, notify.IsPager(url))
 	if err != nil {
 		return err
 	}
@@ -89,7 +89,7 @@ func writeDestination(settingsFile, dropIns, name, url string) error {
 }
 
 // withDestination returns the text of broker.yaml with one more destination. Its comments and layout stay.
-func withDestination(path, name, credential string) ([]byte, error) {
+func withDestination(path, name, credential string, isPager bool) ([]byte, error) {
 	text, err := os.ReadFile(path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
@@ -105,7 +105,11 @@ func withDestination(path, name, credential string) ([]byte, error) {
 	if at >= 0 || slices.ContainsFunc(c.Feed, func(f notify.Feed) bool { return f.Name == name }) {
 		return nil, fmt.Errorf("%s already has another destination named %s; choose another name", path, name)
 	}
-	item := fmt.Sprintf("{name: %s, url_credential: %s}", policyfile.Word(name), credential)
+	filter := ""
+	if isPager {
+		filter = ", events: [alerts], severity: critical"
+	}
+	item := fmt.Sprintf("{name: %s, url_credential: %s%s}", policyfile.Word(name), credential, filter)
 	if hasNotifyKey.Match(text) {
 		editor := policyfile.NewEditor(path, text)
 		editor.Append(item, "notify")

@@ -62,3 +62,18 @@ func TestARefusedDestinationChangesNothing(t *testing.T) {
 		}
 	}
 }
+
+func TestANewPagerGetsOnlyCriticalAlerts(t *testing.T) {
+	t.Parallel()
+	key := strings.Repeat("a", 32)
+	for _, url := range []string{key, "pagerduty://pager.invalid/" + key, "opsgenie://pager.invalid/" + key} {
+		dir := t.TempDir()
+		settings := filepath.Join(dir, "broker.yaml")
+		if err := writeDestination(settings, dir, "pager", url); err != nil {
+			t.Fatal(err)
+		}
+		if got, _ := os.ReadFile(settings); !strings.Contains(string(got), "events: [alerts], severity: critical}") {
+			t.Errorf("%s: broker.yaml is %q", url, got)
+		}
+	}
+}

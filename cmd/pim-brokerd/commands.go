@@ -70,7 +70,7 @@ func commandLine() program.CommandLine {
 			Short: "send notifications to chat, email or a pager",
 			Long: `Add a destination for requests, outcomes and alerts to ` + configFile + `, and restart the broker if
 				it is running. The URL is saved as a systemd credential; give - to read it from standard input. Run the
-				command on every broker, one at a time.`,
+				command on every broker, one at a time. A new PagerDuty or Opsgenie destination gets only critical alerts.`,
 			Example: "sudo pim-brokerd add-notify approvers - <slack.url",
 		}, {
 			Name: "export", Setup: exportCommand, Args: []string{"FILE"}, SuggestFor: []string{"backup"},

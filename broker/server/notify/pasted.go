@@ -41,3 +41,8 @@ func ownURL(u *url.URL) (*url.URL, error) {
 	}
 	return &own, checkLoopback(&own)
 }
+
+// IsPager reports whether a URL or key belongs to a service that pages whoever is on call.
+func IsPager(address string) bool {
+	return strings.HasPrefix(withService(address, false), "pagerduty") || strings.HasPrefix(address, "opsgenie")
+}
