@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"strconv"
+	"strings"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/policy"
@@ -74,6 +75,8 @@ type BrokerView struct {
 	RefusedBy  map[statement.BrokerName]string `json:"told,omitempty"`
 	First      uint64                          `json:"first,omitzero" since:"6"`       // it holds the record from this event on
 	NotDropped string                          `json:"not_dropped,omitzero" since:"6"` // why it holds events that are archived
+
+	DestinationProblems []string `json:"destination_problems,omitzero" since:"8"` // what would not be delivered if it led
 }
 
 // Cluster returns the status of all brokers, as one of them sees it, to operators, auditors and stewards.
@@ -81,6 +84,22 @@ func (c *Client) Cluster(ctx context.Context) (Cluster, error) {
 	var answer Cluster
 	err := c.get(ctx, "/v1/cluster", &answer)
 	return answer, err
+}
+
+// CheckDestinations returns an error of the kind Invalid if a broker has DestinationProblems.
+func (c *Client) CheckDestinations(ctx context.Context) error {
+	shown, err := c.Cluster(ctx)
+	var problems []string
+	for _, b := range shown.Brokers {
+		for _, problem := range b.DestinationProblems {
+			problems = append(problems, string(b.Name)+": "+problem)
+		}
+	}
+	if len(problems) == 0 {
+		return err
+	}
+	return broker.Refusef(broker.Invalid, "give every broker the same destinations and credentials, then run: pim-ssh alerts notify test",
+		"%s", strings.Join(problems, "; "))
 }
 
 // Status asks a broker for its status, and for the policies that it knows after a revision. An answer under another

@@ -15,7 +15,7 @@ type Alerts struct {
 	More   bool          `json:"more"`
 }
 
-// Alerts returns the alerts that nobody has acknowledged, or all.
+// Alerts returns the open alerts, or all.
 func (c *Client) Alerts(ctx context.Context, all bool) ([]alert.Alert, error) {
 	fetched := 0
 	return pagedList[alert.Alert, statement.AlertID]{
@@ -82,6 +82,8 @@ type Delivery struct {
 
 	Ahead    *Ahead         `json:"ahead,omitzero" since:"6"`
 	Reminded statement.Time `json:"reminded,omitzero" since:"6"` // fallback approvers whose time came before this were told
+
+	Checksum string `json:"checksum,omitzero" since:"8"` // of the destination's URL and filter, to compare brokers
 }
 
 // Ahead says what was sent beyond a cursor, which stays before the oldest message that waits. Brokers of 0.2.0 are not

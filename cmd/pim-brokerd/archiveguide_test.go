@@ -209,7 +209,7 @@ func (s *archiveStory) archiveTwice() (old, young, since string) {
 	s.follow("Read it")
 	s.want(s.frank, 0, "audit verify -o json", `"events":512,…"archive":true`, `"record":"b3","sound":true,…"grants":3,`)
 	s.want(s.dave, 0, "audit archive --drop -o json", `"added":0,"dropped":512`)
-	s.want(s.frank, 0, "alerts", "dave archived the first")
+	s.want(s.frank, 0, "alerts --all", "dave archived the first")
 	return old, young, since
 }
 

@@ -38,6 +38,7 @@ var harmless = map[string]string{
 	"policy.roles.networks":               "brokers refuse requests and approvals from elsewhere",
 	"policy.roles.hook":                   "it can only make brokers refuse, or require more approvals",
 	"policy.roles.on_alert":               "it can only make brokers end a grant",
+	"policy.roles.expect_changes":         "it only affects alerts",
 	"policy.roles.on_finding":             "it can only make a host end a grant",
 	"policy.roles.record":                 "it can only make a host refuse a session",
 	"policy.roles.review.every":           "a review changes the policy only through a new revision",

@@ -6,10 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
 	"time"
+
+	"pim-ssh/broker/statement"
 )
 
 // Endpoint is where messages go.
@@ -50,9 +53,10 @@ var errRejected = errors.New("rejected")
 type route struct {
 	filter
 	schedule
-	sender sender
-	batch  int           // messages that one send takes
-	giveUp time.Duration // 0: never, as for a feed
+	sender   sender
+	batch    int           // messages that one send takes
+	giveUp   time.Duration // 0: never, as for a feed
+	checksum string
 }
 
 // credentials is the directory of the service's systemd credentials.
@@ -79,6 +83,14 @@ func (e Endpoint) url(dir credentials) (string, error) {
 	}
 	secret, err := dir.read("url_credential", e.URLCredential)
 	return cmp.Or(e.URL, secret), err
+}
+
+// checksum tells destinations with different URLs or filters apart. It leaves out the URL's password, which could be
+// guessed, and 16 bits are too few to recover a token.
+func (e Endpoint) checksum(dir credentials, f filter) string {
+	address, _ := e.url(dir)        // the route was made from it
+	parsed, _ := url.Parse(address) // Redacted accepts nil
+	return statement.HashOf(fmt.Append(nil, parsed.Redacted(), f.topics, f.severity, f.roles)).String()[:4]
 }
 
 func isHTTP(address string) bool {

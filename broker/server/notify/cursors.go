@@ -124,6 +124,7 @@ func (c *cursors) merge(others api.Deliveries, end history.Position) {
 		if own.Since = since; own.Invalid { // in the other broker's file
 			own.Invalid, own.Error = false, ""
 		}
+		own.Checksum = "" // of the other broker's file
 		c.byName[name] = own
 	}
 }

@@ -56,7 +56,8 @@ const copyEvery = 500 * time.Millisecond
 func New(c Config) *Notifier {
 	n := &Notifier{Config: c, routes: map[string]route{}, invalid: map[string]error{}}
 	var names []string
-	add := func(name string, prepare func(credentials) (route, error)) {
+	add := func(e Endpoint, prepare func(credentials) (route, error)) {
+		name := e.Name
 		r, err := prepare(credentials(c.Credentials))
 		if name == "" || slices.Contains(names, name) {
 			name, err = fmt.Sprintf("address %d", len(names)+1), errors.New("name is missing or used twice")
@@ -66,13 +67,14 @@ func New(c Config) *Notifier {
 			c.Log.Error("NOTIFY: this destination in broker.yaml is invalid and will receive no messages", "address", name, "error", err)
 			return
 		}
+		r.checksum = e.checksum(credentials(c.Credentials), r.filter)
 		n.routes[name] = r
 	}
 	for _, a := range c.Addresses {
-		add(a.Name, a.route)
+		add(a.Endpoint, a.route)
 	}
 	for _, f := range c.Feeds {
-		add(f.Name, f.route)
+		add(f.Endpoint, f.route)
 	}
 	if err := n.cursors.load(c.File, names, c.Now()); err != nil {
 		c.Log.Error("NOTIFY: cannot read deliveries.json; unsent messages are lost unless another broker has its copy", "error", err)
@@ -91,6 +93,9 @@ func (n *Notifier) Deliveries() api.Deliveries {
 	invalid := maps.Clone(n.invalid)
 	n.History.WithDetector(func(d *alert.Detector) {
 		for name, r := range n.routes {
+			delivery := all[name]
+			delivery.Checksum = r.checksum
+			all[name] = delivery
 			if _, known := d.Document().Issuers[statement.IssuerName(r.issuer)]; r.issuer != "" && !r.perPerson {
 				invalid[name] = errors.New("issuer requires {person} in the URL")
 			} else if r.issuer != "" && !known && d.Events > 0 {

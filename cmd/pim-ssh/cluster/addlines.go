@@ -195,6 +195,7 @@ func awaitMembers(ctx context.Context, c *cli.Connection, wanted api.Membership,
 		switch {
 		case err == nil && late < 0:
 			warnOfTwoVoters(c, views)
+			warnOfDestinations(ctx, c)
 			return nil
 		case err != nil && broker.KindOf(err) != broker.Unavailable:
 			return err
@@ -219,6 +220,17 @@ func warnOfTwoVoters(c *cli.Connection, views map[statement.BrokerName]api.Broke
 	}
 	if voters == 2 {
 		c.Term.Warn("warning: with two voting brokers, nobody can get new access if either of them fails; add a third")
+	}
+}
+
+// warnOfDestinations warns of brokers that would not send every notification if they led.
+func warnOfDestinations(ctx context.Context, c *cli.Connection) {
+	brokers, err := c.API(ctx)
+	if err == nil {
+		err = brokers.CheckDestinations(ctx)
+	}
+	if broker.KindOf(err) == broker.Invalid {
+		c.Term.Warn("warning: %v; give every broker the same destinations and credentials, then run: pim-ssh alerts notify test", err)
 	}
 }
 

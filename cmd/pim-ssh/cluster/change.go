@@ -208,6 +208,9 @@ func change(ctx context.Context, env *cli.Env, flags changeFlags) error {
 	if err != nil {
 		return err
 	}
+	if body.Action == statement.AddBroker {
+		warnOfDestinations(ctx, c)
+	}
 	return printChange(c, body, answer)
 }
 

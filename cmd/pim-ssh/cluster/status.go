@@ -120,7 +120,7 @@ func notes(b api.BrokerView) []string {
 	if b.Why != "" {
 		all = append(all, b.Why)
 	}
-	return all
+	return append(all, b.DestinationProblems...)
 }
 
 // membershipCell shows a broker's place in the cluster. A pipe gets the released words.

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -179,6 +180,12 @@ func checkNotifications(ctx context.Context, c *cli.Connection) Result {
 		return unchecked(err)
 	}
 	all, err := brokers.Deliveries(ctx)
+	if err == nil {
+		err = brokers.CheckDestinations(ctx)
+	}
+	if broker.KindOf(err) == broker.Invalid {
+		return missing("%v", err).runAt("as root on that broker", "pim-brokerd add-notify NAME URL")
+	}
 	if err != nil {
 		return unchecked(err)
 	}
@@ -195,7 +202,7 @@ func checkNotifications(ctx context.Context, c *cli.Connection) Result {
 			return missing("nothing has been delivered to %s yet", name).run("pim-ssh alerts notify test")
 		}
 	}
-	return present("the leader reports deliveries to %s; other brokers' settings were not checked", cli.List(names))
+	return present("the leader reports deliveries to %s, and the voting brokers that answer have the same destinations", cli.List(names))
 }
 
 func checkSSO(_ context.Context, c *cli.Connection) Result {
