@@ -111,7 +111,7 @@ func (typed *change) attach(cmd *cobra.Command, env *cli.Env, run func(context.C
 		}
 		typed.name = args[0]
 		return connected(env, func(ctx context.Context, c *cli.Connection) error {
-			typed.revisions = append([]*policy.Document{c.Policy()}, waitingRevisions(ctx, c)...)
+			typed.revisions = Revisions(ctx, c)
 			return run(ctx, c)
 		})(cmd, args)
 	}

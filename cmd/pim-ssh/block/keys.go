@@ -157,9 +157,21 @@ func printChange(c *cli.Connection, body statement.Block) {
 	if listed < 0 {
 		return
 	}
-	c.Term.Info("next, a steward replaces the key in the policy: %s", replaceCommand(body.Of, body.Keys[listed]))
+	c.Term.Info("next, unless the user has left, a steward replaces their keys: %s", replaceCommand(body.Of, body.Keys[listed]))
+	WarnOfPoolKeys(c, body.Of)
 	if c.Policy().Steward(body.Of) {
 		c.Term.Warn("%s is a steward: a blocked key can still sign policy revisions until it is removed from the policy", body.Of)
+	}
+}
+
+// WarnOfPoolKeys names the pools whose secret a steward's computer may hold, because host add --pool saves it there.
+func WarnOfPoolKeys(c *cli.Connection, user statement.Person) {
+	doc := c.Policy()
+	for _, name := range slices.Sorted(maps.Keys(doc.Pools)) {
+		if doc.Steward(user) && len(doc.Pools[name].Keys) > 0 {
+			c.Term.Warn("if %s printed the line of pool %s, that computer can still enrol hosts; to replace the pool's key: "+
+				"pim-ssh host add --pool %[2]s --new-key", user, name)
+		}
 	}
 }
 
@@ -181,7 +193,7 @@ func replaceCommand(of statement.Person, key statement.Key) string {
 	if key.IsPasskey() {
 		return "pim-ssh policy person passkey " + string(of) + " --remove " + key.Fingerprint()
 	}
-	return "pim-ssh policy person key " + string(of) + " --remove " + key.Fingerprint() + " --add NEW.pub"
+	return "pim-ssh user add " + string(of) + " --lost"
 }
 
 // findKeys returns the keys that a person's name, a fingerprint or a file means: among those that the policy has ever
@@ -234,7 +246,7 @@ func namesKey(name string) bool {
 func (typed change) keyOwners(ctx context.Context, c *cli.Connection) (map[statement.Key]statement.Person, error) {
 	owners := map[statement.Key]statement.Person{}
 	if typed.lift {
-		all, err := blockedKeys(ctx, c)
+		all, err := Keys(ctx, c)
 		for _, b := range all {
 			owners[b.Key] = b.Of
 		}
@@ -267,7 +279,8 @@ func printEnded(ctx context.Context, c *cli.Connection, before []api.GrantView, 
 	}
 }
 
-func blockedKeys(ctx context.Context, c *cli.Connection) ([]broker.BlockedKey, error) {
+// Keys returns the blocked keys that the user may see.
+func Keys(ctx context.Context, c *cli.Connection) ([]broker.BlockedKey, error) {
 	brokers, err := c.API(ctx)
 	if err != nil {
 		return nil, err
@@ -280,7 +293,7 @@ func WarnStewards(ctx context.Context, c *cli.Connection) {
 	if !c.Policy().Steward(c.Person()) {
 		return
 	}
-	blocked, _ := blockedKeys(ctx, c) // brokers of 0.1.0 have no such route
+	blocked, _ := Keys(ctx, c) // brokers of 0.1.0 have no such route
 	for _, b := range blocked {
 		if c.Policy().HoldsKeyOrPasskey(b.Of, b.Key) {
 			c.Term.Warn("%s blocked a key of %s: %s%s", b.By, b.Of, b.Why, cli.Unverified)
@@ -290,7 +303,7 @@ func WarnStewards(ctx context.Context, c *cli.Connection) {
 }
 
 func listKeys(ctx context.Context, c *cli.Connection) error {
-	blocked, err := blockedKeys(ctx, c)
+	blocked, err := Keys(ctx, c)
 	if err != nil {
 		return err
 	}

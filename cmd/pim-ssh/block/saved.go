@@ -31,7 +31,7 @@ func save(ctx context.Context, c *cli.Connection) {
 	if !c.SeesEverything() {
 		return
 	}
-	keys, keysErr := blockedKeys(ctx, c)
+	keys, keysErr := Keys(ctx, c)
 	subjects, subjectsErr := blockedSubjects(ctx, c)
 	data, encodeErr := json.Marshal(savedBlocks{keys, subjects})
 	dir, dirErr := c.StateDir()

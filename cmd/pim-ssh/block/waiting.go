@@ -12,23 +12,24 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// waitingRevisions returns the revisions that wait for signatures or for their delay. Their signers did not know of the
-// block, so it covers the keys and SSO identities that they would give the user.
-func waitingRevisions(ctx context.Context, c *cli.Connection) (waiting []*policy.Document) {
+// Revisions returns the current revision, and those that wait for signatures or for their delay. Their signers did not
+// know of a block, so it covers the keys and SSO identities that they would give the user.
+func Revisions(ctx context.Context, c *cli.Connection) []*policy.Document {
+	docs := []*policy.Document{c.Policy()}
 	if announced := c.Announced(); announced != nil {
-		waiting = append(waiting, announced.Next)
+		docs = append(docs, announced.Next)
 	}
 	if !c.SeesEverything() && !c.Policy().Blocker(c.Person()) {
-		return waiting
+		return docs
 	}
 	proposal, err := c.Proposal(ctx)
 	if err != nil && !errors.Is(err, client.ErrNoProposals) {
 		c.Term.Warn("cannot check whether a proposed revision gives the user a new key: %s", cli.Cause(err))
 	}
 	if proposal != nil {
-		waiting = append(waiting, proposal.Next)
+		docs = append(docs, proposal.Next)
 	}
-	return waiting
+	return docs
 }
 
 // isWaiting reports whether no revision that has taken effect lists a key.

@@ -120,8 +120,8 @@ func (a *answer) read(ctx context.Context, own statement.Key) (l letter, isSent 
 	case l.Cancelled:
 		err = cli.Denied("ask "+string(l.From)+" for a new line", "%s has cancelled this line", l.From)
 	case mail.Reply != nil && string(mail.Reply) != string(own):
-		err = broker.Refusef(broker.Conflict, "tell "+string(l.From)+" at once if that was not you. For a new line, they "+
-			"run: pim-ssh user add "+string(l.User)+" --new-line", "this line was already used")
+		err = broker.Refusef(broker.Conflict, "tell "+string(l.From)+" at once if that was not you. To cancel it, they "+
+			"run: pim-ssh user add "+string(l.User)+" --cancel", "this line was already used")
 	}
 	return l, mail.Reply != nil, err
 }
@@ -144,7 +144,7 @@ func (a *answer) chooseKey(ctx context.Context, o AcceptOptions) error {
 	// A key that was removed from the policy may have been stolen, so the user must name it to use it again.
 	taken := func(key statement.Key) bool {
 		if owner, isListed := a.c.Policy().KeyOwner(key); isListed {
-			return owner != l.User
+			return owner != l.User || l.Purpose == lostComputer
 		}
 		former, _ := a.c.Chain().LastOwner(key)
 		return former != "" && o.Key == ""
@@ -165,7 +165,7 @@ func (a *answer) sendAndWait(ctx context.Context, timeout statement.Seconds) err
 		if err := a.c.Update(ctx); err != nil {
 			return false, err
 		}
-		if a.c.Policy().HoldsKey(a.User, a.Key) {
+		if a.c.Policy().ListsKey(a.User, a.Key) {
 			return true, nil
 		}
 		if owner, revision := a.c.Chain().LastOwner(a.Key); owner == a.User && revision > a.pinnedRevision() {

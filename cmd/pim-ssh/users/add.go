@@ -12,6 +12,7 @@ import (
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/block"
 	"pim-ssh/cmd/pim-ssh/cli"
 	policycmd "pim-ssh/cmd/pim-ssh/policy"
 	"pim-ssh/cmd/pim-ssh/term"
@@ -23,6 +24,7 @@ type addOptions struct {
 	hasRoles                              bool // --role was given, perhaps empty
 	account                               string
 	steward, securityKey, newLine, noWait bool
+	lost, cancel                          bool
 }
 
 // Command is pim-ssh user.
@@ -35,11 +37,14 @@ func Command(env *cli.Env) *cobra.Command {
 			"policy.yaml, shows the change and asks you to sign it. You must be a steward.\n\n" +
 			"The line in that command is a secret: whoever uses it first is added. It expires after 24 hours.\n" +
 			"If you interrupt this command, run it again to continue with the same line.\n\n" +
-			"For a user who is already in the policy, it only adds the rights that you name.",
+			"For a user who is already in the policy, it only adds the rights that you name, or the key of a\n" +
+			"new computer with --new-line or --lost.",
 		Example: "  pim-ssh user add bob\n" +
 			"  pim-ssh user add carol --role db-admin\n\n" +
 			"  # Add a second steward, with a security key\n" +
-			"  pim-ssh user add erin --steward --security-key",
+			"  pim-ssh user add erin --steward --security-key\n\n" +
+			"  # Replace the keys of a lost laptop\n" +
+			"  pim-ssh user add alice --lost",
 		Args: cli.OneArg("NAME", "pim-ssh user add bob"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.hasRoles = cmd.Flags().Changed("role")
@@ -51,7 +56,9 @@ func Command(env *cli.Env) *cobra.Command {
 	flags.BoolVar(&o.steward, "steward", false, "make the user a steward, and an operator unless that is a role")
 	flags.StringVar(&o.account, "account", "", "the user's own `ACCOUNT` on hosts (default: NAME)")
 	flags.BoolVar(&o.securityKey, "security-key", false, "require a security key with a PIN, even if the policy does not")
-	flags.BoolVar(&o.newLine, "new-line", false, "cancel the earlier line and print a new one; for an existing user, add another key")
+	flags.BoolVar(&o.newLine, "new-line", false, "add another computer of an existing user; for a new user, replace the earlier line")
+	flags.BoolVar(&o.lost, "lost", false, "replace all of the user's keys and passkeys with the key of a new computer")
+	flags.BoolVar(&o.cancel, "cancel", false, "cancel the user's line, and exit")
 	flags.BoolVar(&o.noWait, "no-wait", false, "print the line and exit; run the command again to continue")
 	o.edit.Add(add)
 	_ = add.RegisterFlagCompletionFunc("role", cli.Complete(env, cli.Roles)) // fails only for an unknown flag
@@ -76,9 +83,12 @@ func addUser(ctx context.Context, env *cli.Env, name string, o addOptions) error
 	if err != nil {
 		return err
 	}
-	inv, err := loadInvitation(c, user)
+	inv, err := loadInvitation(ctx, c, user)
 	if err != nil {
 		return err
+	}
+	if o.cancel {
+		return inv.cancel(ctx)
 	}
 	ch, err := prepare(ctx, inv, o)
 	if err != nil {
@@ -97,12 +107,21 @@ func addUser(ctx context.Context, env *cli.Env, name string, o addOptions) error
 	outcome, err := policycmd.Edit(ctx, c, o.edit, ch.apply)
 	switch {
 	case errors.Is(err, policycmd.ErrNotSigned):
-		return errors.Join(err, inv.cancel(ctx))
-	case err != nil:
+		err = errors.Join(err, inv.cancel(ctx))
+	case err == nil && outcome.InForce():
+		err = inv.file.remove()
+	case inv.isOpen() && outcome.Revision > 0:
+		inv.Proposed = true
+		err = errors.Join(err, inv.file.write(inv))
+	}
+	if err != nil {
 		return err
-	case outcome.InForce():
-		if err := inv.file.remove(); err != nil {
-			return err
+	}
+	if ch.purpose == lostComputer {
+		block.WarnOfPoolKeys(c, user)
+		if len(c.Policy().People[user].Subjects) > 0 {
+			c.Term.Warn("a block of %s also covers SSO; when this revision is in effect, end the user's sessions at the "+
+				"identity provider, and run: pim-ssh unblock %[1]s --why \"new computer\"", user)
 		}
 	}
 	return printAdded(c, ch, outcome)
@@ -124,24 +143,35 @@ func parseName(name string) (statement.Person, error) {
 // the change can be made, so that nobody answers an invitation in vain.
 func prepare(ctx context.Context, inv *invitation, o addOptions) (ch change, err error) {
 	c, doc := inv.c, inv.c.Policy()
-	if inv.isOpen() && !o.newLine {
-		doc = inv.policyAtStart()
-	}
+	ch = change{user: inv.user, account: statement.Account(o.account), steward: o.steward, purpose: inv.Purpose}
 	_, isListed := doc.People[inv.user]
-	ch = change{user: inv.user, account: statement.Account(o.account), steward: o.steward}
+	switch {
+	case o.lost && !isListed:
+		return ch, cli.Missing("pim-ssh policy show", "%s is not in the policy", inv.user)
+	case o.lost:
+		ch.purpose = lostComputer
+	case o.newLine && isListed:
+		ch.purpose = secondComputer
+	}
+	startsAgain := ch.purpose != inv.Purpose || (o.newLine && !isListed)
+	if inv.isOpen() && !startsAgain {
+		c.Term.Info("continuing with the earlier line; if someone else may have it, run: pim-ssh user add %s --cancel", inv.user)
+		doc = inv.policyAtStart()
+		_, isListed = doc.People[inv.user]
+	}
 	for _, role := range o.roles {
 		ch.roles = append(ch.roles, statement.RoleName(role))
 	}
 	if !o.hasRoles && !isListed && len(doc.Roles) == 1 {
 		ch.roles = slices.Collect(maps.Keys(doc.Roles))
 	}
-	if inv.Key == "" || o.newLine {
+	if inv.Key == "" || startsAgain {
 		if err := checkChange(ctx, c, o.edit, ch); err != nil {
 			return ch, err
 		}
 	}
 	if !isListed && len(doc.People) == 1 && doc.Roles[firstRole].Approvals.None {
-		if !inv.isOpen() || o.newLine {
+		if !inv.isOpen() || startsAgain {
 			if inv.Approval, err = offerApproval(ctx, c, inv.user, o.edit.Yes); err != nil {
 				return ch, err
 			}
@@ -154,9 +184,10 @@ func prepare(ctx context.Context, inv *invitation, o addOptions) (ch change, err
 	if o.securityKey {
 		factor = policy.SecurityKey
 	}
-	needsKey := !isListed || factor != policy.NoFactor && !doc.HasSecurityKey(inv.user)
-	if o.newLine || needsKey && (!inv.isOpen() || factor.StrongerThan(inv.Factor)) {
-		err = inv.open(ctx, factor)
+	needsKey := !isListed || ch.purpose != newRights || (factor != policy.NoFactor && !doc.HasSecurityKey(inv.user))
+	hasSuitableLine := inv.isOpen() && !factor.StrongerThan(inv.Factor)
+	if startsAgain || (needsKey && !hasSuitableLine) {
+		err = inv.open(ctx, factor, ch.purpose)
 	}
 	return ch, err
 }
@@ -191,6 +222,8 @@ func printAdded(c *cli.Connection, ch change, outcome policycmd.Outcome) error {
 	}
 	doc := c.Policy()
 	switch {
+	case ch.purpose != newRights && outcome.InForce():
+		c.Term.Info("%s can now use the new computer", ch.user)
 	case !outcome.InForce():
 		c.Term.Info("%s gets access when revision %d takes effect", ch.user, outcome.Revision)
 	case len(rolesOf(doc, ch.user)) > 0:

@@ -13,6 +13,15 @@ import (
 // firstRole is the role that pim-ssh init writes. It needs no approval while there is nobody to give one.
 const firstRole statement.RoleName = "root"
 
+// purpose is why a user is asked for a key.
+type purpose string
+
+const (
+	newRights      purpose = "" // the user is new, or gets rights that need a security key
+	secondComputer purpose = "second-computer"
+	lostComputer   purpose = "lost-computer" // the key replaces all others
+)
+
 // change is what user add does to the policy.
 type change struct {
 	user      statement.Person
@@ -20,6 +29,7 @@ type change struct {
 	key       statement.Key // "": the user's keys stay as they are
 	roles     []statement.RoleName
 	steward   bool
+	purpose   purpose
 	approvers []statement.Person // if there are any, firstRole needs the approval of one of them
 }
 
@@ -34,6 +44,14 @@ func (ch change) apply(e *policyfile.Editor, doc *policy.Document) error {
 	}
 	if ch.key != "" && !slices.Contains(doc.People[ch.user].Keys, ch.key) {
 		e.AddKey(ch.user, policyfile.PublicKey{Key: ch.key})
+	}
+	if ch.key != "" && ch.purpose == lostComputer {
+		for _, key := range doc.People[ch.user].Keys {
+			if key != ch.key {
+				e.RemoveKey(ch.user, key)
+			}
+		}
+		e.Remove("people", string(ch.user), "passkeys") // browsers copy them between a user's devices
 	}
 	for _, role := range ch.roles {
 		if _, exists := doc.Roles[role]; !exists {
@@ -58,13 +76,29 @@ func (ch change) apply(e *policyfile.Editor, doc *policy.Document) error {
 	return nil
 }
 
-// factor returns what the user's key must be able to show for the rights that the change gives.
+// factor returns what the user's key must be able to show for the rights that the change gives. On a new
+// computer, it must also serve for the rights that the user has.
 func (ch change) factor(doc *policy.Document) policy.FactorKind {
 	var needed []policy.FactorKind
 	if ch.steward {
 		needed = append(needed, doc.Stewards.SecondFactor, doc.OperatorSecondFactor)
 	}
-	for _, name := range ch.roles {
+	roles := ch.roles
+	if ch.purpose != newRights && doc.Steward(ch.user) {
+		needed = append(needed, doc.Stewards.SecondFactor)
+	}
+	if ch.purpose != newRights && doc.MayBe(statement.Operator, ch.user) {
+		needed = append(needed, doc.OperatorSecondFactor)
+	}
+	if ch.purpose != newRights && doc.HasSecurityKey(ch.user) {
+		roles = append(rolesOf(doc, ch.user), roles...)
+		for name, role := range doc.Roles {
+			if slices.Contains(doc.Approvers(name), ch.user) {
+				needed = append(needed, role.Factors.Approve)
+			}
+		}
+	}
+	for _, name := range roles {
 		role := doc.Roles[name]
 		needed = append(needed, role.Factors.Ask)
 		if role.NeedsTouch() && (name != firstRole || len(ch.approvers) == 0) {

@@ -11,6 +11,7 @@ import (
 	"pim-ssh/broker/invite"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/block"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
@@ -22,6 +23,8 @@ type invitation struct {
 	Line     string            `json:"line"`     // "": none is open
 	Revision uint64            `json:"revision"` // the one that the line pins
 	Factor   policy.FactorKind `json:"factor,omitzero"`
+	Purpose  purpose           `json:"purpose,omitzero"`
+	Proposed bool              `json:"proposed,omitzero"` // the brokers have had a revision with Key
 	Approval bool              `json:"approval,omitzero"` // the steward agreed that firstRole needs approval
 	// Key is the reply. It is read only once, so a line that leaks later is of no use even to a broker.
 	Key statement.Key `json:"key,omitzero"`
@@ -33,7 +36,7 @@ type invitation struct {
 }
 
 // loadInvitation returns the user's saved invitation if it can continue, and otherwise one that is not open.
-func loadInvitation(c *cli.Connection, user statement.Person) (*invitation, error) {
+func loadInvitation(ctx context.Context, c *cli.Connection, user statement.Person) (*invitation, error) {
 	file, err := savedFileAt(c.Env, "invitations", string(user)+".json")
 	if err != nil {
 		return nil, err
@@ -49,8 +52,28 @@ func loadInvitation(c *cli.Connection, user statement.Person) (*invitation, erro
 	case inv.Key == "" && inv.line.Expires <= c.Clock():
 		c.Term.Info("the earlier line for %s has expired", user)
 		return inv, inv.forget()
+	case inv.Proposed:
+		return inv, inv.cancelIfRejected(ctx)
 	}
 	return inv, nil
+}
+
+// cancelIfRejected cancels the line if its key is blocked, or its revision was stopped, declined or replaced. The reason
+// may be that a stranger sent the key, so it must not be offered again.
+func (inv *invitation) cancelIfRejected(ctx context.Context) error {
+	c := inv.c
+	blocked, err := block.Keys(ctx, c)
+	if err != nil {
+		return err
+	}
+	isKey := func(b broker.BlockedKey) bool { return b.Key == inv.Key }
+	listsKey := func(doc *policy.Document) bool { return doc.ListsKey(inv.user, inv.Key) }
+	if slices.ContainsFunc(block.Revisions(ctx, c), listsKey) && !slices.ContainsFunc(blocked, isKey) {
+		return nil
+	}
+	c.Term.Warn("the key %s from the earlier line was blocked, or its revision did not take effect; "+
+		"do not publish a policy.yaml that adds it", inv.Key.Fingerprint())
+	return inv.cancel(ctx)
 }
 
 func (inv *invitation) isOpen() bool { return inv.Line != "" }
@@ -77,7 +100,7 @@ func (inv *invitation) isOvertaken() bool {
 }
 
 // open makes a new line in place of any earlier one.
-func (inv *invitation) open(ctx context.Context, factor policy.FactorKind) error {
+func (inv *invitation) open(ctx context.Context, factor policy.FactorKind, purpose purpose) error {
 	approval := inv.Approval
 	if err := inv.cancel(ctx); err != nil {
 		return err
@@ -94,7 +117,14 @@ func (inv *invitation) open(ctx context.Context, factor policy.FactorKind) error
 	if inv.line, err = invite.New(invite.User, address, pinned.Hash, inv.c.Clock().Add(lineLife)); err != nil {
 		return err
 	}
-	inv.Line, inv.Revision, inv.Factor, inv.Approval = inv.line.Text(), pinned.Revision, factor, approval
+	inv.Line = inv.line.Text()
+	inv.Revision = pinned.Revision
+	inv.Factor = factor
+	inv.Purpose = purpose
+	inv.Approval = approval
+	if purpose == lostComputer && inv.user != inv.c.Person() { // a blocked steward cannot propose the revision
+		inv.c.Term.Warn("this does not block the old keys; if nobody has yet, run now: pim-ssh block %s --why \"lost computer\"", inv.user)
+	}
 	return inv.file.write(inv)
 }
 
@@ -113,7 +143,7 @@ func (inv *invitation) cancel(ctx context.Context) error {
 }
 
 func (inv *invitation) putLetter(ctx context.Context, cancelled bool) error {
-	data, err := json.Marshal(letter{User: inv.user, From: inv.c.Person(), Factor: inv.Factor, Cancelled: cancelled})
+	data, err := json.Marshal(letter{User: inv.user, From: inv.c.Person(), Factor: inv.Factor, Purpose: inv.Purpose, Cancelled: cancelled})
 	if err != nil {
 		return err
 	}
@@ -139,7 +169,7 @@ func (inv *invitation) receiveKey(ctx context.Context, o addOptions) error {
 	}
 	c := inv.c
 	if err := inv.putLetter(ctx, false); err != nil {
-		return cli.WithHint(err, "run this command again; if that broker is gone, add --new-line")
+		return cli.WithHint(err, "run this command again; if that broker is gone, run it with --cancel first")
 	}
 	if done, err := inv.readReply(ctx); done || err != nil {
 		return err
@@ -153,7 +183,7 @@ func (inv *invitation) receiveKey(ctx context.Context, o addOptions) error {
 		c.Term.Result("pim-ssh login %s", inv.Line)
 	}
 	repeat := "repeat this command"
-	if o.newLine {
+	if o.newLine && inv.Purpose == newRights {
 		repeat += " without --new-line"
 	}
 	if o.noWait {
@@ -195,6 +225,9 @@ func (inv *invitation) parseReply(reply []byte) (statement.Key, error) {
 	}
 	if owner, isListed := inv.c.Policy().KeyOwner(key); isListed && owner != inv.user {
 		return "", errors.New("it belongs to " + string(owner))
+	}
+	if owner, _ := inv.c.Chain().LastOwner(key); owner != "" && inv.Purpose == lostComputer {
+		return "", errors.New("it is not new, so the lost computer may have it")
 	}
 	if inv.Factor != policy.NoFactor && !key.SecurityKey() {
 		return "", errors.New("it is not a security key")

@@ -19,6 +19,7 @@ type letter struct {
 	User      statement.Person  `json:"user"`
 	From      statement.Person  `json:"from"`
 	Factor    policy.FactorKind `json:"factor,omitzero"` // what the key must be able to show
+	Purpose   purpose           `json:"purpose,omitzero"`
 	Cancelled bool              `json:"cancelled,omitzero"`
 }
 
