@@ -91,6 +91,7 @@ func (c *company) setUp(hasDelay bool) {
 	}
 	c.must(os.Mkdir("backups", 0o700))
 	c.openSince = c.now()
+	c.acknowledgeSetUp()
 	c.backUp()
 }
 

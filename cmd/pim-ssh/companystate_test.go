@@ -48,6 +48,8 @@ type company struct {
 	periods    []period // closed, and without a real loss
 	openSince  time.Time
 
+	expectedAlerts []string // rules
+
 	steps       []step // that have not begun
 	lastKind    string
 	choices     *rand.Rand
@@ -120,6 +122,7 @@ func (c *company) takeStep() {
 		c.reach(c.lastKind + ", then " + s.kind)
 	}
 	c.lastKind = s.kind
+	c.expectedAlerts = append(c.expectedAlerts, strings.Fields(stepKinds()[s.kind].alerts)...)
 	stepKinds()[s.kind].run(c)
 	c.choices = outer
 	c.busy = wasBusy
@@ -244,7 +247,7 @@ func (c *company) must(err error) {
 // await waits until check finds nothing wrong.
 func (c *company) await(what string, check func() error) {
 	c.t.Helper()
-	end := time.Now().Add(time.Minute)
+	end := time.Now().Add(20 * time.Second)
 	for pause := 50 * time.Millisecond; ; pause = min(2*pause, time.Second) {
 		err := check()
 		if err == nil {

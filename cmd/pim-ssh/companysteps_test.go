@@ -17,8 +17,9 @@ import (
 // stepKind is something that happens in a company.
 type stepKind struct {
 	run     func(*company)
-	revises bool // it cannot happen while another revision waits
-	isAlone bool // it does not happen while any other step waits
+	revises bool   // it cannot happen while another revision waits
+	isAlone bool   // it does not happen while any other step waits
+	alerts  string // the rules that it may leave open, because an attacker would do the same
 }
 
 func stepKinds() map[string]stepKind {
@@ -27,18 +28,18 @@ func stepKinds() map[string]stepKind {
 		"extension": {run: (*company).extension},
 		"job":       {run: (*company).job},
 		"joiner":    {run: (*company).joiner, revises: true},
-		"leaver":    {run: (*company).leaver, revises: true},
-		"handover":  {run: (*company).handover, revises: true},
-		"laptop":    {run: (*company).lostLaptop, isAlone: true},
+		"leaver":    {run: (*company).leaver, revises: true, alerts: "key_block"},
+		"handover":  {run: (*company).handover, revises: true, alerts: "policy_change"},
+		"laptop":    {run: (*company).lostLaptop, isAlone: true, alerts: "key_block policy_change"},
 		"renewal":   {run: (*company).renew, revises: true},
 		"relabel":   {run: (*company).relabel, revises: true},
 		"reinstall": {run: (*company).reinstall},
 		"scale":     {run: (*company).scaleOut, revises: true},
 		"away":      {run: (*company).switchOff},
-		"broker":    {run: (*company).replaceBroker, revises: true},
+		"broker":    {run: (*company).replaceBroker, revises: true, alerts: "cluster_change policy_change"},
 		"reboot":    {run: (*company).reboot},
 		"backup":    {run: (*company).backUp},
-		"restore":   {run: (*company).restore, isAlone: true},
+		"restore":   {run: (*company).restore, isAlone: true, alerts: "cluster_change reports_missing"},
 		"review":    {run: (*company).review, isAlone: true},
 	}
 }
@@ -75,6 +76,7 @@ func (c *company) revise(by *computer, format string, args ...any) outcome {
 	}
 	if strings.Contains(approved.stderr, "is waiting, and takes effect") {
 		c.reach("a revision waits for its delay")
+		c.expectedAlerts = append(c.expectedAlerts, "policy_change")
 		c.endRevision = sync.OnceFunc(func() {
 			c.pass(time.Hour + time.Minute)
 			c.await("the revision does not take effect", func() error {
