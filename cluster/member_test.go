@@ -42,6 +42,9 @@ func TestAFourthBrokerJoins(t *testing.T) {
 		r.ChangeMember(statement.AddBroker, "b4", disk, false)
 		r.WaitForMembers("b1", "b2", "b3", clustertest.MemberID("b4", disk))
 		r.CheckAgreement()
+		if refusals := r.Node("b4").Refusals(); len(refusals) > 0 {
+			t.Errorf("after it was added, it still reports: %v", refusals)
+		}
 		for _, name := range []statement.BrokerName{"b1", "b2"} {
 			r.Stop(name)
 		}

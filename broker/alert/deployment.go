@@ -30,34 +30,34 @@ func (d *Detector) observeDeployment(ev event.Event, row summary.Event) {
 		d.announcePolicy(e)
 	case *event.PolicyForked:
 		d.Contested = true
-		d.occurred(policy.PolicyContested, Alert{Next: "pim-ssh policy sign"},
+		d.occurred(policy.PolicyContested, Alert{Next: "pim-ssh policy sign policy.yaml"},
 			"stewards signed two different policies as revision %d: no access is granted until they sign the next revision", e.Revision)
 	case *event.BrokerAdded, *event.BrokerRemoved, *event.RulesRaised, *event.EpochBegun, *event.RecordArchived:
 		d.occurred(policy.ClusterChange, by("pim-ssh cluster status"), "%s", row.Sentence())
 	case *event.DiskFilling:
 		d.raise(policy.DiskFilling, Alert{Next: "enlarge the disk, or free space with: pim-ssh audit archive --drop"}, "%s", row.What)
 	case *event.FactorEnrolled:
-		d.occurred(policy.FactorChange, Alert{Person: e.Person, Next: "if the user did not do this: pim-ssh totp reset " +
+		d.occurred(policy.FactorChange, Alert{Person: e.Person, Next: "if the user did not do this: pim-ssh account totp reset " +
 			string(e.Person)}, "a TOTP secret was enrolled with a key of %s", e.Person)
 	case *event.FactorReset:
-		d.occurred(policy.FactorChange, by("pim-ssh totp enrol"), "%s", row.Sentence())
+		d.occurred(policy.FactorChange, by("pim-ssh account totp enrol"), "%s", row.Sentence())
 	case *event.KeysBlocked, *event.KeysUnblocked:
-		d.occurred(policy.KeyBlock, by("pim-ssh key list"), "%s", row.Sentence())
+		d.occurred(policy.KeyBlock, by("pim-ssh block --list"), "%s", row.Sentence())
 	case *event.SubjectBlocked, *event.SubjectUnblocked:
-		d.occurred(policy.KeyBlock, by("pim-ssh subject list"), "%s", row.Sentence())
+		d.occurred(policy.KeyBlock, by("pim-ssh block --list"), "%s", row.Sentence())
 	case *event.StatementRefused:
 		d.observeBlockerRefusal(e)
 		if e.ForSubjectBlock() {
-			d.occurred(policy.KeyBlock, Alert{Person: e.Person, Next: "pim-ssh subject list"},
+			d.occurred(policy.KeyBlock, Alert{Person: e.Person, Next: "pim-ssh block --list"},
 				"a blocked SSO identity was used: %s", e.Why)
 		}
 		if e.Why.Code == "key-blocked" {
-			d.occurred(policy.KeyBlock, Alert{Person: e.Person, Next: "pim-ssh key list"},
+			d.occurred(policy.KeyBlock, Alert{Person: e.Person, Next: "pim-ssh block --list"},
 				"a blocked key was used: %s", e.Why)
 		}
 	case *event.BudgetSpent:
 		about := Alert{Person: e.Person, Host: e.Host,
-			Next: "stop the script that is repeating the request; if the key may be stolen: pim-ssh key block"}
+			Next: "stop the script that is repeating the request; if the key may be stolen: pim-ssh block USER --why \"…\""}
 		switch {
 		case e.Ceiling:
 			about.Next = "on the host: journalctl -u pim-hostd; if it may be compromised: pim-ssh host remove " + string(e.Host)
@@ -102,7 +102,7 @@ func (d *Detector) observeDeployment(ev event.Event, row summary.Event) {
 func (d *Detector) announcePolicy(e *event.PolicyAnnounced) {
 	if len(e.Stewards) == 0 {
 		d.Contested = true
-		command := "pim-ssh policy sign"
+		command := "pim-ssh policy sign policy.yaml"
 		if d.doc.Stewards.Delay != 0 {
 			command = "pim-ssh policy renew" // most other revisions would wait too
 		}

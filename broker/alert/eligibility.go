@@ -142,14 +142,14 @@ func (d *Detector) announceRounds() {
 			counts[e.Outcome]++
 		}
 		if counts[Open] > 0 {
-			d.raise(policy.EligibilityDue, Alert{Role: name, Next: "pim-ssh eligibility list " + string(name)},
+			d.raise(policy.EligibilityDue, Alert{Role: name, Next: "pim-ssh access eligibility list " + string(name)},
 				"the eligibility review of %s is open until %s; users not yet reviewed: %d; the default answer is %s%s", name, due,
 				counts[Open], review.Silence(), rest)
 		} else if counts[Remove] > 0 {
 			d.raise(policy.EligibilityDue, Alert{Role: name, Next: "ask a steward: pim-ssh policy prune"},
 				"the eligibility review of %s is complete; users to remove: %d%s", name, counts[Remove], rest)
 		} else if opens && rest != "" {
-			d.raise(policy.EligibilityDue, Alert{Role: name, Next: "pim-ssh eligibility list " + string(name)},
+			d.raise(policy.EligibilityDue, Alert{Role: name, Next: "pim-ssh access eligibility list " + string(name)},
 				"the eligibility review of %s is due by %s%s", name, due, rest)
 		}
 	}

@@ -69,7 +69,7 @@ func (d *Detector) findUnusedRoles() {
 			}
 		}
 		if slices.Sort(idle); len(idle) > 0 {
-			d.raise(policy.UnusedRole, Alert{Role: role, Next: "pim-ssh eligibility list " + string(role)},
+			d.raise(policy.UnusedRole, Alert{Role: role, Next: "pim-ssh access eligibility list " + string(role)},
 				"%s was not used for %s by %d of %d eligible users: %s%s", role, text.Duration(limit), len(idle),
 				len(d.doc.EligiblePeople(role, d.Now)), summary.Some(idle, ", "), d.notReviewed(role))
 		}
@@ -105,7 +105,7 @@ func (d *Detector) findOverdueReviews() {
 			d.remindOfDrill(u)
 		default:
 			u.Reminded = d.Now
-			about := Alert{Person: u.Person, Role: u.Role, Host: u.Host, Next: "pim-ssh review " + id}
+			about := Alert{Person: u.Person, Role: u.Role, Host: u.Host, Next: "pim-ssh access review " + id}
 			d.raise(policy.ReviewOverdue, about, "%s has been waiting for a review for %d hours", id, d.Now.Sub(u.Since)/hour)
 		}
 	}

@@ -210,7 +210,7 @@ func (d *Detector) observeCodes(checks broker.ProposerChecks, person statement.P
 	if usual.WrongCodes++; code.Right {
 		usual.WrongCodes = 0
 	} else if usual.WrongCodes%d.threshold(policy.FactorFailures) == 0 {
-		d.raise(policy.FactorFailures, Alert{Person: person, Next: "if the user did not do this: pim-ssh key block " +
-			string(person)}, "%s: %d wrong TOTP codes in a row, signed with this user's key", person, usual.WrongCodes)
+		d.raise(policy.FactorFailures, Alert{Person: person, Next: "if the user did not do this: pim-ssh block " +
+			string(person) + ` --why "wrong TOTP codes"`}, "%s: %d wrong TOTP codes in a row, signed with this user's key", person, usual.WrongCodes)
 	}
 }

@@ -15,7 +15,7 @@ func (d *Detector) observeKeepRecordings(next *policy.Document, stewards []state
 	}
 	if keep := next.Recordings.Keep; keep < d.Keep {
 		about := Alert{Actors: stewards, Next: "to keep them, stewards must raise recordings.keep again before then: " +
-			"pim-ssh policy sign"}
+			"pim-ssh policy propose"}
 		d.occurred(policy.RecordingsShortened, about,
 			"policy revision %d keeps recordings for %s instead of %s: brokers will delete older recordings from %s",
 			next.Revision, text.DurationInOneUnit(keep), text.DurationInOneUnit(d.Keep),
@@ -39,7 +39,7 @@ func (d *Detector) observeRetention(before *policy.Document, stewards []statemen
 			from = "from " + d.Now.Add(policy.ShorterKeepDelay).String()
 		}
 		about := Alert{Actors: stewards, Next: "to keep them, stewards must raise archive.keep again or remove archive: " +
-			"pim-ssh policy sign"}
+			"pim-ssh policy propose"}
 		d.occurred(policy.RecordingsShortened, about,
 			"policy revision %d keeps the audit log for %s instead of %s: an operator can make brokers drop older events %s",
 			next.Revision, text.DurationInOneUnit(keep), was, from)

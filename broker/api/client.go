@@ -76,7 +76,7 @@ type Client struct {
 func NewClient(config Config) (*Client, error) {
 	if config.Policy == nil || len(config.Policy.Brokers) == 0 {
 		return nil, &broker.Error{Kind: broker.Invalid, Msg: "no brokers are known",
-			Hint: "join a deployment: pim-ssh join CHAINFILE"}
+			Hint: "join a deployment: pim-ssh account join CHAINFILE"}
 	}
 	pins := make([]statement.Key, 0, len(config.Policy.Brokers))
 	addresses := make([]string, 0, len(config.Policy.Brokers))
@@ -400,7 +400,7 @@ func (c *Client) unreachable(causes []error) error {
 		hint = cmp.Or(answer.Hint, "try again in a moment; an operator can find the cause with pim-ssh cluster status")
 	} else if IsWrongBroker(all) {
 		hint = "check the broker's address; if the brokers have new keys, ask a steward for the current signed " +
-			"policy file and run pim-ssh join CHAINFILE"
+			"policy file and run pim-ssh account join CHAINFILE"
 	} else if MayBeBalancer(all) {
 		hint = PlainTCPHint
 	}

@@ -91,7 +91,7 @@ func (b *InvitedBroker) IsWaiting() bool { return b.Deployment.IsZero() }
 func (b *InvitedBroker) CheckLine(now statement.Time) error {
 	switch {
 	case !b.IsWaiting():
-		return broker.Refusef(broker.Conflict, "to use that deployment, ask its admin to run pim-ssh user add; if nobody "+
+		return broker.Refusef(broker.Conflict, "to use that deployment, ask its admin to run pim-ssh user add NAME; if nobody "+
 			"you know set it up, stop the broker, move /var/lib/pim-ssh/broker away, and run pim-brokerd setup again",
 			"this line has already been used: broker %s belongs to deployment %s", b.Name, b.Deployment)
 	case b.Verifier != invite.Verifier(b.line.Password()):

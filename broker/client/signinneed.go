@@ -287,9 +287,9 @@ func (c *Client) CheckListedKey(what string) error {
 	if !s.ProvidersWord() {
 		return c.CheckCanSign()
 	}
-	hint := "ask a steward to add your key to the policy, then: pim-ssh join CHAINFILE"
+	hint := "ask a steward to add your key to the policy, then: pim-ssh account join CHAINFILE"
 	if c.joinedAsListed() {
-		hint = "pim-ssh logout, to sign with your key from the policy again"
+		hint = "pim-ssh account logout, to sign with your key from the policy again"
 	}
 	return broker.Refusef(broker.Denied, hint, "%s requires a key that the policy lists, but %s signs with a key "+
 		"that only the identity provider %s vouches for",

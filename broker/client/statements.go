@@ -153,7 +153,7 @@ func (c *Client) Certificate(ctx context.Context, r *Request, key statement.Key)
 	if r.GrantView.Phase == broker.PhaseRevoked {
 		return nil, broker.Refusef(broker.Denied, "an operator can see why with: pim-ssh alerts", "%s was revoked", r.GrantID())
 	}
-	return nil, broker.Refusef(broker.Missing, "pim-ssh cert "+string(r.GrantID()),
+	return nil, broker.Refusef(broker.Missing, "pim-ssh access cert "+string(r.GrantID()),
 		"the broker has no certificate for this key under %s",
 		r.GrantID())
 }

@@ -68,7 +68,7 @@ func (t Tap) proof(d Draft, person statement.Person, doc *policy.Document) (stat
 			return proof, signers[0], nil
 		}
 	}
-	return statement.Proof{}, statement.Signer{}, broker.Refusef(broker.Denied, "see your passkeys with: pim-ssh whoami",
+	return statement.Proof{}, statement.Signer{}, broker.Refusef(broker.Denied, "see your passkeys with: pim-ssh account whoami",
 		"this was not signed by a passkey of %s: %w", person, err)
 }
 
@@ -83,5 +83,5 @@ func WhoTapped(doc *policy.Document, d Draft, tap Tap) (statement.Person, error)
 			return person, nil
 		}
 	}
-	return "", broker.Refusef(broker.Denied, "see your passkeys with: pim-ssh whoami", "the policy does not list this passkey")
+	return "", broker.Refusef(broker.Denied, "see your passkeys with: pim-ssh account whoami", "the policy does not list this passkey")
 }

@@ -62,11 +62,11 @@ func TestRefusedClusterStatements(t *testing.T) {
 		}, "operator"},
 		"an add of a broker nobody listed": {broker.Missing, func(dep *deployment) statement.Proof {
 			return dep.signBrokerAdded("dave", "b9", disk("x"), false)
-		}, "policy sign"},
+		}, "policy propose"},
 		"an add of a broker dropped since": {broker.Missing, func(dep *deployment) statement.Proof {
 			dep.accept(dep.signRevision(listBrokers(dep.t, "b1", "b2")))
 			return dep.signBrokerAdded("dave", "b3", disk("x"), false)
-		}, "policy sign"},
+		}, "policy propose"},
 		"a second disk for a founding broker": {broker.Conflict, func(dep *deployment) statement.Proof {
 			return dep.signBrokerAdded("dave", "b1", disk("x"), false)
 		}, "cluster remove b1"},

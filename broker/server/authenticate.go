@@ -14,7 +14,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-const hintSign = "use pim-ssh, which signs its API calls; check your setup with: pim-ssh whoami"
+const hintSign = "use pim-ssh, which signs its API calls; check your setup with: pim-ssh account whoami"
 
 // signedRead is a read whose signatures hold. Whether its signer is a person of the current policy depends on the
 // state: see reader.
@@ -127,7 +127,7 @@ func (e *signedRead) reader(state *fsm.State, arrived, now statement.Time) (fsm.
 	}
 	person, key := e.body.Person, e.read.Signers[0].Key
 	if !chain.Current().ListsKey(person, key) {
-		return fsm.Signer{}, broker.Refusef(broker.Denied, "pim-ssh whoami",
+		return fsm.Signer{}, broker.Refusef(broker.Denied, "pim-ssh account whoami",
 			"the key %s does not belong to %s in the current policy", key.Fingerprint(), person)
 	}
 	return fsm.Signer{Person: person}, nil
@@ -192,7 +192,7 @@ func checkFresh(chain policy.Chain, read statement.Opened, now statement.Time) e
 // checkDeployment checks that a statement is for this deployment and names a policy of its chain.
 func checkDeployment(chain policy.Chain, head statement.Head) error {
 	if head.Deployment != chain.Deployment() || head.Person == "" {
-		return broker.Refusef(broker.Denied, "pim-ssh join", "the signed %s message is for a different deployment", head.Kind)
+		return broker.Refusef(broker.Denied, "pim-ssh account join CHAINFILE", "the signed %s message is for a different deployment", head.Kind)
 	}
 	switch chain.Place(head.Policy) {
 	case policy.Known:

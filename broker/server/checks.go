@@ -95,7 +95,7 @@ func (s *Server) runChecks(q *neededChecks, source netip.Addr) (broker.ProposerC
 	if q.code != "" {
 		var err error
 		if of, err = checkCode(q.sealed, s.identity, q.person, q.code, s.now()); err != nil {
-			return broker.ProposerChecks{}, broker.Refusef(broker.Denied, "to see what to do, run: pim-ssh totp status",
+			return broker.ProposerChecks{}, broker.Refusef(broker.Denied, "to see what to do, run: pim-ssh account totp status",
 				"the leader cannot check %s's TOTP codes: %w", q.person, err)
 		}
 	}
@@ -110,7 +110,7 @@ func (s *Server) runChecks(q *neededChecks, source netip.Addr) (broker.ProposerC
 	}
 	first, err := checkCode(q.enrolment.Sealed, s.identity, q.person, q.enrolment.First, s.now())
 	if err != nil {
-		return broker.ProposerChecks{}, broker.Refusef(broker.Denied, "run pim-ssh totp enrol again, so that it uses "+
+		return broker.ProposerChecks{}, broker.Refusef(broker.Denied, "run pim-ssh account totp enrol again, so that it uses "+
 			"the latest policy",
 			"the new TOTP secret must be encrypted to every broker in the policy: %w", err)
 	}

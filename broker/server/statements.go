@@ -146,7 +146,7 @@ func (s *Server) propose(ctx context.Context, proof statement.Proof, command fsm
 	}
 	if large && !signsPolicies {
 		s.malformed.Add(1)
-		return filed{}, broker.Refusef(broker.Denied, "pim-ssh policy sign",
+		return filed{}, broker.Refusef(broker.Denied, "pim-ssh policy sign FILE",
 			"key %s does not belong to a steward or a custodian", key.Fingerprint())
 	}
 	var poolSource netip.Addr
@@ -273,7 +273,7 @@ func (s *Server) checkSignatureCount(ctx context.Context, proof statement.Proof)
 			return nil
 		}
 		s.malformed.Add(1)
-		return broker.Refusef(broker.Denied, "pim-ssh policy sign",
+		return broker.Refusef(broker.Denied, "pim-ssh policy sign FILE",
 			"the policy has more signatures than there are steward and custodian keys")
 	})
 }

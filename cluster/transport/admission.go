@@ -67,6 +67,8 @@ func NewAdmission(id raft.ServerID, disk statement.Disk, founding storage.Foundi
 type Refusal struct {
 	At  time.Time
 	Why string // printable
+
+	beforeAdded bool // this broker had not been added yet, so the refusal is out of date once it has
 }
 
 // hello returns what this broker sends first.
@@ -288,13 +290,14 @@ func (d *Admission) recordRefusal(name statement.BrokerName, err error) {
 	} else if !is && err != nil {
 		return
 	}
+	beforeAdded := !d.mayVote()
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if err == nil {
 		delete(d.heard, name)
 		return
 	}
-	d.heard[name] = Refusal{time.Now(), refused.Error()}
+	d.heard[name] = Refusal{time.Now(), refused.Error(), beforeAdded}
 }
 
 // MayLog reports whether a message about a broker may be logged again.
@@ -311,10 +314,13 @@ func (d *Admission) MayLog(where string, name statement.BrokerName) bool {
 
 // Refusals returns which brokers refused this one lately, and why.
 func (d *Admission) Refusals() map[statement.BrokerName]Refusal {
+	isAdded := d.mayVote()
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	lately := maps.Clone(d.heard)
-	maps.DeleteFunc(lately, func(_ statement.BrokerName, r Refusal) bool { return time.Since(r.At) > logEvery })
+	maps.DeleteFunc(lately, func(_ statement.BrokerName, r Refusal) bool {
+		return time.Since(r.At) > logEvery || (r.beforeAdded && isAdded)
+	})
 	return lately
 }
 

@@ -1,96 +1,105 @@
 package main
 
 import (
-	"go/ast"
-	"go/parser"
-	"go/token"
-	"io/fs"
-	"path/filepath"
-	"regexp"
+	"errors"
+	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
+	"pim-ssh/cmd/internal/hinttest"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// hinted matches a command of pim-ssh in a text: its words, and the rest up to the end of the command.
-var hinted = regexp.MustCompile(`pim-ssh ([a-z](?:[a-z-]+ ?)+)([^;|\n]*)`)
-
-var longFlag = regexp.MustCompile(`(?:^| )--([a-z][a-z-]*)`)
-
-// Every command that a message of the brokers or of pim-ssh names exists, with the flags that follow it.
-func TestEveryHintNamesACommandThatExists(t *testing.T) {
-	root := commands(realEnv())
-	hints := 0
-	for _, folder := range []string{"../../broker", "../../cmd", "../../cluster"} {
-		eachText(t, folder, func(place, text string) {
-			for _, hint := range hinted.FindAllStringSubmatch(text, -1) {
-				hints++
-				checkHint(t, root, place, strings.Fields(hint[1]), hint[2])
-			}
-		})
-	}
-	if hints < 150 {
-		t.Errorf("only %d hints were found", hints)
-	}
+// namesOldSpelling lists, for each file that has a reason to, the old commands that it names.
+var namesOldSpelling = map[string][]string{
+	// the help of the old commands themselves
+	"cmd/pim-ssh/block/keys.go":           {"key"},
+	"cmd/pim-ssh/block/subjects.go":       {"subject"},
+	"cmd/pim-ssh/requests/endcommands.go": {"return", "withdraw"},
+	// Brokers send these two, because old clients have no cancel. cli.Hint replaces them.
+	"broker/refusal/codes.go":   {"return", "withdraw"},
+	"cmd/pim-ssh/cli/errors.go": {"return", "withdraw"},
 }
 
-// checkHint checks one command and its flags. Words that no command starts with are prose, as in "pim-ssh itself".
-func checkHint(t *testing.T, root *cobra.Command, place string, words []string, rest string) {
-	t.Helper()
-	cmd, left, err := root.Find(words)
-	if cmd == root || err != nil {
-		if !slices.Contains(prose, words[0]) {
-			t.Errorf("%s: pim-ssh %s is no command", place, strings.Join(words, " "))
+func TestEveryHintIsACommandThatTheHelpTeaches(t *testing.T) {
+	for _, hint := range hinttest.Find(t, "pim-ssh") {
+		file, _, _ := strings.Cut(hint.Place, ":")
+		if slices.Contains(namesOldSpelling[file], hint.Words[0]) {
+			continue
 		}
-		return
-	}
-	if cli.IsGroup(cmd) && len(left) > 0 && !slices.Contains(prose, left[0]) {
-		t.Errorf("%s: pim-ssh %s is no command", place, strings.Join(words, " "))
-	}
-	rest, _, _ = strings.Cut(rest, "pim-ssh ") // the flags after that belong to another command
-	for _, flag := range longFlag.FindAllStringSubmatch(rest, -1) {
-		if cmd.Flag(flag[1]) == nil && flag[1] != "help" && cmd.Name() != "ssh" {
-			t.Errorf("%s: pim-ssh %s takes no --%s", place, strings.Join(words, " "), flag[1])
+		if err := checkHint(hint); err != nil {
+			t.Errorf("%s: %v", hint, err)
 		}
 	}
 }
 
-// prose are words that follow the program's name where no command is meant.
-var prose = strings.Fields("agent at carryover command deployment does has itself made policy server sign sign-in this to wrote yourself")
+func TestWrongHintsAreNoticed(t *testing.T) {
+	for _, text := range []string{"pim-ssh nothing", "see pim-ssh audit nothing", "see pim-ssh inbox --nothing", "pim-ssh inbox -Z",
+		"pim-ssh standing shows it", "try: pim-ssh host remove", "run pim-ssh host remove %s %s", "pim-ssh block %s",
+		"pim-ssh request root --reason x", "pim-ssh request root --why"} {
+		if checkHint(hinttest.In(text, "pim-ssh")[0]) == nil {
+			t.Errorf("%q is accepted", text)
+		}
+	}
+}
 
-// eachText visits every string literal of the Go files below a folder, except tests.
-func eachText(t *testing.T, folder string, visit func(place, text string)) {
-	t.Helper()
-	fset := token.NewFileSet()
-	err := filepath.WalkDir(folder, func(path string, entry fs.DirEntry, err error) error {
-		if err != nil || entry.IsDir() || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
-			return err
+// checkHint reports why the CLI would refuse a hint, or that the help spells it differently. It does not run the command.
+func checkHint(hint hinttest.Hint) error {
+	// What is appended to the last word may be more arguments.
+	words := slices.Clone(hint.Words)
+	last, isOpenEnded := strings.CutSuffix(words[len(words)-1], hinttest.Unknown)
+	if last != "" {
+		words[len(words)-1] = last
+	}
+	cmd, rest, err := commands(realEnv()).Find(hostFirst(words))
+	if err != nil {
+		return err
+	}
+	for at := cmd; at != nil; at = at.Parent() {
+		if at.Hidden && !slices.Contains(hiddenButCurrent, at.Name()) {
+			return errOldSpelling
 		}
-		file, err := parser.ParseFile(fset, path, nil, parser.SkipObjectResolution)
-		if err != nil {
-			return err
-		}
-		ast.Inspect(file, func(node ast.Node) bool {
-			if _, isImport := node.(*ast.ImportSpec); isImport {
-				return false
-			}
-			literal, isLiteral := node.(*ast.BasicLit)
-			if !isLiteral || literal.Kind != token.STRING {
-				return true
-			}
-			if text, err := strconv.Unquote(literal.Value); err == nil {
-				visit(fset.Position(literal.Pos()).String(), text)
-			}
-			return true
+	}
+	if !hint.Whole {
+		rest = append(rest, hinttest.Unknown) // a sentence may name a flag without its value
+	}
+	args, err := parseHintFlags(cmd, rest)
+	switch {
+	case err != nil:
+		return err
+	case cli.IsGroup(cmd) && len(args) > 0 && args[0] != hinttest.Unknown:
+		return fmt.Errorf("%s has no command %s", cmd.CommandPath(), args[0])
+	case !hint.Whole, cmd.Flags().Changed("help"), isOpenEnded && last != "":
+		return nil
+	}
+	err = errors.Join(cmd.ValidateArgs(args), cmd.ValidateRequiredFlags(), cmd.ValidateFlagGroups())
+	if err == nil && cmd.PreRunE != nil { // cli.RequireWhy
+		return cmd.PreRunE(cmd, args)
+	}
+	return err
+}
+
+// parseHintFlags returns the words that are not flags.
+func parseHintFlags(cmd *cobra.Command, words []string) ([]string, error) {
+	cmd.InitDefaultHelpFlag()
+	err := cmd.Flags().ParseAll(words, func(flag *pflag.Flag, value string) error {
+		isSpelt := slices.ContainsFunc(words, func(word string) bool {
+			name, _, _ := strings.Cut(word, "=")
+			return name == "--"+flag.Name || name == "-"+flag.Shorthand
 		})
+		if flag.Hidden || !isSpelt {
+			return fmt.Errorf("--%s: %w", flag.Name, errOldSpelling)
+		}
+		flag.Changed = true
+		isPlaceholder := value == strings.ToUpper(value)
+		if err := flag.Value.Set(value); err != nil && !isPlaceholder {
+			return err
+		}
 		return nil
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	return cmd.Flags().Args(), err
 }

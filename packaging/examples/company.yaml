@@ -171,7 +171,7 @@ roles:
     longest: 1h
     default: 30m
 
-  # The CI job requests this role for all web hosts: pim-ssh access pipeline deploy@tier=web …
+  # The CI job requests this role for all web hosts: pim-ssh access pipeline deploy@tier=web --why …
   deploy:
     hosts: {labels: {tier: web}}
     by_label: true

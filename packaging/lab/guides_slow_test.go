@@ -131,9 +131,11 @@ func (r runbooks) lostLaptop(t *testing.T, follow func()) {
 	thief := []string{"sh", "-c", thiefsSSH("-i stolen alice", "db1") + " true"}
 	r.As(t, "mallory", thief...).Want(t, 0)
 	r.As(t, "alice", "sh", "-ec", "ssh-add -D; rm -rf .ssh/* .config .local chain $XDG_RUNTIME_DIR/pim-ssh").Want(t, 0)
-	// What she sends to dave does not exist yet.
-	r.Exec(t, "desk", "sh", "-ec", "chmod go+x /home/alice /home/alice/.ssh; ln -s /home/alice/.ssh/id_ed25519.pub /home/dave/alice.pub").Want(t, 0)
 	follow()
+	stolen := strings.Fields(r.As(t, "mallory", "ssh-keygen", "-y", "-f", "stolen").Want(t, 0).Out)[1]
+	if strings.Contains(r.pim(t, "alice", "policy", "show").Want(t, 0).Out, stolen) {
+		t.Error("the policy still lists the stolen key")
+	}
 	r.As(t, "mallory", thief...).Want(t, 255)
 	r.wantGrantWorks(t, "alice")
 }

@@ -198,7 +198,7 @@ bool pim_refuses_key(pam_handle_t *pamh, const char *state)
 	if (!blocked)
 		return false;
 	enforcing = !pim_observing(state);
-	pam_syslog(pamh, LOG_WARNING, "%s: the login as %s from %s used a blocked key; try: pim-ssh key list",
+	pam_syslog(pamh, LOG_WARNING, "%s: the login as %s from %s used a blocked key; try: pim-ssh block --list",
 		   enforcing ? "refused" : "would refuse, but this host is in observe mode", item(pamh, PAM_USER),
 		   item(pamh, PAM_RHOST));
 	return enforcing;

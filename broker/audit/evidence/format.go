@@ -167,7 +167,7 @@ const readme = `This folder contains evidence exported from pim-ssh. This README
 
 To verify the folder, which requires no key and no network:
 
-    pim-ssh evidence verify FOLDER --deployment ID
+    pim-ssh audit evidence verify FOLDER --deployment ID
 
 ID is the deployment's id. Get it from one of the stewards who sign the deployment's policy, or from a contract or an
 earlier audit, and download pim-ssh yourself. Never take either from this folder or from the person who sent it: a
@@ -175,7 +175,7 @@ forger would supply their own.
 
 To play the session recordings, with the secret key of one of their recipients:
 
-    pim-ssh evidence play FOLDER --deployment ID --identity FILE
+    pim-ssh audit evidence play FOLDER --deployment ID --identity FILE
 
 To check the files and a single signed message without pim-ssh:
 

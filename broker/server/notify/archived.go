@@ -19,7 +19,7 @@ func (n *Notifier) Needs(size uint64) error {
 		}
 		if next < size {
 			return fmt.Errorf("the destination %q in its broker.yaml has not received all of them yet; see pim-ssh "+
-				"notify status", name)
+				"alerts notify status", name)
 		}
 	}
 	return nil

@@ -57,6 +57,6 @@ func (q *queue) widen() {
 func noteFor(m message) message {
 	m.Event = summary.Event{ID: m.ID + "/rejected", Index: m.Index, At: m.At, Kind: kindRejected,
 		Detail: string(m.Kind), Severity: policy.Warning, What: fmt.Sprintf("this receiver rejected the row %s", m.ID),
-		Next: "pim-ssh notify status"}
+		Next: "pim-ssh alerts notify status"}
 	return m
 }

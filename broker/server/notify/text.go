@@ -43,7 +43,7 @@ func (m message) note() note {
 		line{"or in your browser: ", m.webCommand, true})
 	if m.passkey != "" {
 		n.lines = append(n.lines, line{"passkey: ", m.passkey, true},
-			line{"if the user did not do this: ", "pim-ssh key block " + m.Actor, true})
+			line{"if the user did not do this: ", "pim-ssh block " + m.Actor + ` --why "…"`, true})
 	}
 	if m.link != "" {
 		n.lines = append(n.lines, line{text: "or approve or deny it at this link, and do not trust any other link in " +

@@ -358,7 +358,7 @@ func TestTheOwnerOfAPasskeyIsToldOfEachUse(t *testing.T) {
 		s.log.Add(&event.DecisionFiled{Request: id, Person: "carol", Verdict: statement.Approve, Proof: d.Approve("carol", asked, nil)},
 			&event.DecisionFiled{Request: id, Person: "bob", Verdict: statement.Approve, Proof: tapped},
 			&event.StatementRefused{Person: "bob", Statement: statement.KindDecision, Why: broker.Reason{Text: "late"}, Proof: tapped})
-		s.want("^"+to+": .*a passkey of bob approved db-admin on db1 for alice.*passkey: SHA256:.*key block bob",
+		s.want("^"+to+": .*a passkey of bob approved db-admin on db1 for alice.*passkey: SHA256:.*pim-ssh block bob --why",
 			"^"+to+": .*the brokers refused a message signed by a passkey of bob")
 	}
 }

@@ -47,7 +47,7 @@ func keyChangeCommand(env *cli.Env, lift bool, cmd *cobra.Command) *cobra.Comman
 	typed.attach(cmd, env, func(ctx context.Context, c *cli.Connection) error {
 		of, err := typed.keys(ctx, c)
 		if _, noSubject := listedSubjects(typed.revisions, of, ""); err == nil && noSubject == nil && !lift && !c.JSON() {
-			c.Term.Warn("%s can still log in with SSO and another key; to block that too: pim-ssh block %[1]s", of)
+			c.Term.Warn("%s can still log in with SSO and another key; to block that too: pim-ssh block %[1]s --why \"…\"", of)
 		}
 		return err
 	})

@@ -47,7 +47,7 @@ func subjectChangeCommand(env *cli.Env, lift bool, cmd *cobra.Command) *cobra.Co
 	typed.attach(cmd, env, func(ctx context.Context, c *cli.Connection) error {
 		err := typed.subjects(ctx, c)
 		if _, listed := c.Policy().People[typed.user()]; err == nil && listed && !lift && !c.JSON() {
-			c.Term.Warn("the SSH keys of %s in the policy still work; to block them too: pim-ssh block %[1]s", typed.user())
+			c.Term.Warn("the SSH keys of %s in the policy still work; to block them too: pim-ssh block %[1]s --why \"…\"", typed.user())
 		}
 		return err
 	})
@@ -185,7 +185,7 @@ func listedSubjects(revisions []*policy.Document, of statement.Person, only stri
 			"no such user or workload identity in the policy: %s", of)
 	}
 	if len(found) == 0 {
-		return nil, cli.Missing("pim-ssh block "+string(of), "the policy lists no such SSO subject for %s", of)
+		return nil, cli.Missing("pim-ssh block "+string(of)+" --why \"…\"", "the policy lists no such SSO subject for %s", of)
 	}
 	return found, nil
 }

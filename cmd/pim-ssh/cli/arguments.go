@@ -39,12 +39,36 @@ func checkArgs(hint, wanted string, fits func(n int) bool) cobra.PositionalArgs 
 		if fits(len(args)) {
 			return nil
 		}
-		for n := len(args) - 1; n >= 0 && hasOneWordReason(cmd); n-- {
-			if fits(n) {
-				return Usage(withQuotedReason(cmd, args[:n], args[n:]), "put the reason in quotes: --why takes one argument")
+		if hasOneWordReason(cmd) {
+			why, isTracked := cmd.Flag("why").Value.(*whyValue)
+			if isTracked && why.argsBefore < len(args) && fits(why.argsBefore) {
+				return Usage(withQuotedReason(cmd, args[:why.argsBefore], args[why.argsBefore:]),
+					"put the reason in quotes: --why takes one argument")
 			}
 		}
 		return Usage(hint, "%s takes %s", CommandWords(cmd), wanted)
+	}
+}
+
+// whyValue notes where --why was typed, because only the words after it can be the rest of the reason.
+type whyValue struct {
+	pflag.Value
+	flags      *pflag.FlagSet
+	argsBefore int
+}
+
+// Set is called while the command line is parsed.
+func (v *whyValue) Set(reason string) error {
+	v.argsBefore = v.flags.NArg()
+	return v.Value.Set(reason)
+}
+
+func trackWhy(cmd *cobra.Command) {
+	if why := cmd.Flags().Lookup("why"); why != nil {
+		why.Value = &whyValue{Value: why.Value, flags: cmd.Flags()}
+	}
+	for _, child := range cmd.Commands() {
+		trackWhy(child)
 	}
 }
 

@@ -55,6 +55,7 @@ func Finish(root *cobra.Command, env *Env) {
 		}
 	}
 	completeNames(root, env)
+	trackWhy(root)
 }
 
 func unknownCommand(cmd *cobra.Command, typed string) error {

@@ -89,7 +89,7 @@ func removeCommand(env *cli.Env) *cobra.Command {
 		Long: `The broker can never rejoin with its current disk. You must be an operator.
 
 To replace a lost or damaged disk, remove the broker, run pim-brokerd quarantine and pim-brokerd
-setup on it, and then run pim-ssh cluster add.`,
+setup on it, and then run pim-ssh cluster add LINE.`,
 		Example:           `  pim-ssh cluster remove b3 --why "the disk failed"`,
 		Args:              cli.OneArg("NAME", "pim-ssh cluster remove b3"),
 		ValidArgsFunction: completeBrokers(env),
@@ -324,7 +324,7 @@ func printChange(c *cli.Connection, body statement.Cluster, answer api.Answer) e
 	case statement.RemoveBroker:
 		c.Term.Result("%s", body.Broker)
 		c.Term.Info("removed; its disk can never rejoin. To add %s again, run pim-brokerd quarantine on it, then "+
-			"pim-brokerd join", body.Broker)
+			"pim-brokerd join CHAINFILE", body.Broker)
 	default:
 		c.Term.Result("%d", body.Rules)
 		c.Term.Info("all brokers now use rules version %d", body.Rules)

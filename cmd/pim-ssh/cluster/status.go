@@ -96,7 +96,7 @@ func notes(b api.BrokerView) []string {
 	var all []string
 	switch b.Membership {
 	case api.MembershipRemoved:
-		all = append(all, "to add it again, run pim-brokerd quarantine on it, then pim-brokerd join")
+		all = append(all, "to add it again, run pim-brokerd quarantine on it, then pim-brokerd join CHAINFILE")
 	case api.MembershipListed:
 		all = append(all, "to add it to the cluster, run pim-brokerd join on it")
 	}

@@ -145,7 +145,11 @@ func checkMFA(_ context.Context, c *cli.Connection) Result {
 const addSteward = "pim-ssh user add NAME --steward --security-key"
 
 func checkStewards(_ context.Context, c *cli.Connection) Result {
-	switch s := c.Policy().Stewards; {
+	s := c.Policy().Stewards
+	if s.SecondFactor != policy.NoFactor {
+		s.People = slices.DeleteFunc(slices.Clone(s.People), func(p statement.Person) bool { return !c.Policy().HasSecurityKey(p) })
+	}
+	switch {
 	case len(s.People) == 1:
 		return missing("only %s can change or renew the policy", s.People[0]).run(addSteward)
 	case len(s.People) <= s.Threshold:

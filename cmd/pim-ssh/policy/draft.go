@@ -126,7 +126,7 @@ func chooseStewards(people, named []string) ([]string, error) {
 	}
 	for _, name := range named {
 		if !slices.Contains(people, name) {
-			return nil, cli.Missing("leave out --steward, and add the user later with: pim-ssh policy person add",
+			return nil, cli.Missing("leave out --steward, and add the user later with: pim-ssh user add NAME --steward",
 				"no key found for %s on these hosts%s", name, cli.DidYouMean(name, people))
 		}
 	}

@@ -39,7 +39,7 @@ func (j joined) pinHosts(ctx context.Context, env *cli.Env, chain policy.Chain, 
 	}
 	env.Term.Warn("%s, but its hosts are not pinned (%v): with that key, a "+
 		"compromised broker could present a fake host to users who have not listed the hosts since", what, err)
-	env.Term.Warn("  to pin them, in this revision or a later one: pim-ssh policy sign --pin-hosts")
+	env.Term.Warn("  to pin them, in this revision or a later one: pim-ssh policy propose --pin-hosts")
 	return nil
 }
 

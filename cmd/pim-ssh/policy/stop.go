@@ -68,7 +68,7 @@ func stop(ctx context.Context, c *cli.Connection, hash string, flags signFlags) 
 	}
 	c.Term.Result("%s", c.Policy().Stops)
 	c.Term.Info("the waiting revision is stopped; revision %d has taken its place, and changes nothing", c.Chain().Ref().Revision)
-	c.Term.Info("if its signers did not sign it, block their keys now: pim-ssh key block USER")
+	c.Term.Info("if its signers did not sign it, block their keys now: pim-ssh block USER --why \"…\"")
 	return nil
 }
 

@@ -30,7 +30,7 @@ func ShowCommand(env *cli.Env) *cobra.Command {
 			"requested which role, on which hosts, for how long and why, and who approved or denied it.",
 		Example: `  pim-ssh show r-7k2mq
   pim-ssh show g-7k2mq --json`,
-		Args:              cli.OneArg("ID", "pim-ssh inbox"),
+		Args:              cli.OneArg("ID", "pim-ssh inbox; for grants: pim-ssh access list"),
 		ValidArgsFunction: CompleteAnyID(env),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c, err := env.Connect(cmd.Context())

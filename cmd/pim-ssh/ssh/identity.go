@@ -164,9 +164,9 @@ func outdatedIdentity(c *cli.Connection, id identity) (identity, error) {
 	}
 	short := cli.ShortID(id.grant.ID)
 	if err := c.CheckCertificate(*id.grant, certificate, id.grant.Keys...); err != nil {
-		return identity{}, cli.Denied("pim-ssh cert "+short, "hosts would refuse %s: %v", short, err)
+		return identity{}, cli.Denied("pim-ssh access cert "+short, "hosts would refuse %s: %v", short, err)
 	}
-	return id, cli.Denied("pim-ssh cert "+short, "the certificate for %s does not include everything that the role "+
+	return id, cli.Denied("pim-ssh access cert "+short, "the certificate for %s does not include everything that the role "+
 		"now permits", short)
 }
 

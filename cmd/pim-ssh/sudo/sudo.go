@@ -162,7 +162,7 @@ func askHost(env *cli.Env, question wire.Ask) (wire.Answer, error) {
 	if err != nil {
 		return wire.Answer{}, &broker.Error{Kind: broker.Unavailable,
 			Msg:  fmt.Sprintf("cannot reach the agent on this machine: %v", err),
-			Hint: "on a host: systemctl status pim-hostd; on a workstation: pim-ssh request", Err: err}
+			Hint: "on a host: systemctl status pim-hostd; on a workstation: pim-ssh request ROLE --why \"…\"", Err: err}
 	}
 	return answer, nil
 }

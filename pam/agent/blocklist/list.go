@@ -187,13 +187,13 @@ func (l *List) Findings() []finding.Finding {
 		name := key.Fingerprint()
 		add(finding.BlockNotLifted, name, fmt.Sprintf("this key of %s is still blocked on this host, because the "+
 			"signed message that unblocks it was refused: %v", l.blocked[key].of, l.notLifted[key]),
-			"pim-ssh key block "+name+" --why …; then, to unblock it: pim-ssh key unblock "+name+" --why …")
+			"pim-ssh block "+name+" --why …; then, to unblock it: pim-ssh unblock "+name+" --why …")
 	}
 	if len(l.forgotten) > 0 {
 		key := slices.Min(slices.Collect(maps.Keys(l.forgotten)))
 		add(finding.BlockForgotten, key.Fingerprint(), fmt.Sprintf("this key of %s is blocked on this host but not "+
 			"on the brokers, which can happen after a restore; keys affected: %d", l.blocked[key].of, len(l.forgotten)),
-			"pim-ssh key block "+key.Fingerprint()+" --why …")
+			"pim-ssh block "+key.Fingerprint()+" --why …")
 	}
 	return found
 }

@@ -68,7 +68,7 @@ func (s *Sealer) add(c *chain, e recording.Event) {
 // describeRecorders stands in for a recorder's own words. They are sealed with the rest, and stay out of the record.
 func describeRecorders(gap recording.Gap) string {
 	if gap.Bytes == 0 {
-		return "part of the session could not be recorded, such as sudo's terminal; pim-ssh play shows which part"
+		return "part of the session could not be recorded, such as sudo's terminal; pim-ssh audit play shows which part"
 	}
 	return describe(recording.Gap{Bytes: gap.Bytes, Why: "the output exceeded the recorder's rate limit, or " +
 		"pim-hostd did not accept it in time"})

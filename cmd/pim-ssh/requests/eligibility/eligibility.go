@@ -117,7 +117,7 @@ func list(ctx context.Context, c *cli.Connection, roles []string) error {
 	c.Term.PrintTable(term.Table{Rows: rows, Whole: true,
 		Header: []string{"ROLE", "PERSON", "SINCE", "GRANTS", "LAST USED", "RECOMMENDED", "REVIEW"}})
 	if slices.ContainsFunc(all, func(e alert.Eligibility) bool { return e.Outcome == alert.Open }) {
-		c.Term.Info("reviewers can run: pim-ssh access eligibility keep|remove ROLE USER…, or accept ROLE")
+		c.Term.Info("reviewers can run: pim-ssh access eligibility keep ROLE USER… --why TEXT; likewise remove, or accept ROLE")
 	}
 	return nil
 }

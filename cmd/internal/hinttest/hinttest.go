@@ -1,0 +1,128 @@
+// Package hinttest finds the commands that our hints, alerts, findings and help name, so that each program's tests can
+// parse them. Only tests import it.
+package hinttest
+
+import (
+	"context"
+	"flag"
+	"io"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"pim-ssh/cmd/internal/program"
+)
+
+// Unknown stands for text that is only known when the program runs.
+const Unknown = "§"
+
+// Hint is a command in a text.
+type Hint struct {
+	Place string   // file and line
+	Words []string // those after the program's name
+	Whole bool     // it is offered for typing; otherwise a sentence mentions it, perhaps without its arguments
+}
+
+func (h Hint) String() string { return h.Place + ": " + strings.Join(h.Words, " ") }
+
+var (
+	formatVerb = regexp.MustCompile(`%[-+#.\d\[\]]*[a-z]|\{\{.*?\}\}|\{[a-z]+\}`)
+	shellWord  = regexp.MustCompile(`^ +((?:"[^"\n]*"|'[^'\n]*'|\$\([^)]*\)|[^\s"';|&<>()#` + "`" + `])+)`)
+	offer      = regexp.MustCompile(`(^|\n +|[:;|] +|\b(run|runs|then) )(sudo )?$`)
+)
+
+// sentenceWords end a command, because the sentence around it continues. If a test takes a new sentence for a command,
+// add its word here or to nouns.
+var sentenceWords = strings.Fields(`
+	adds again and answered as at before by can cannot closed configured could creates did does first for from
+	generated has have here if in instead is lists made may on once or printed prints requires restarts runs says shows
+	signs started supports swapped takes that there to until was when which will with without would writes wrote`)
+
+// nouns follow a program's name where no command is meant.
+var nouns = strings.Fields(`agent break-glass carryover command deployment grant itself pim-uplink server servers sign-in yourself`)
+
+// In returns the commands of a program in one text.
+func In(text, name string) (hints []Hint) {
+	if !strings.Contains(text, name+" ") {
+		return nil
+	}
+	text = formatVerb.ReplaceAllString(strings.ReplaceAll(text, "\\\n", " "), Unknown)
+	for _, at := range regexp.MustCompile(`(?:^|[^\w/.-])(`+name+`) [a-z]`).FindAllStringSubmatchIndex(text, -1) {
+		rest := text[at[3]:]
+		if strings.HasSuffix(text[:at[2]], `"`) {
+			rest, _, _ = strings.Cut(rest, `"`)
+		}
+		words, continues := commandWords(rest)
+		if len(words) > 0 && !slices.Contains(nouns, words[0]) {
+			hints = append(hints, Hint{Words: words, Whole: !continues && offer.MatchString(text[:at[2]])})
+		}
+	}
+	return hints
+}
+
+// commandWords returns the words that a text starts with, and whether a sentence continues after them.
+func commandWords(text string) (words []string, continues bool) {
+	for {
+		match := shellWord.FindStringSubmatch(text)
+		if match == nil {
+			return words, false
+		}
+		text = text[len(match[0]):]
+		word := strings.TrimRight(match[1], ".,:")
+		if slices.Contains(sentenceWords, word) {
+			return words, true
+		}
+		words = append(words, word)
+		if word != match[1] {
+			return words, false
+		}
+	}
+}
+
+// anyValue accepts a placeholder where a flag wants a number or a duration.
+type anyValue struct{ flag.Value }
+
+func (anyValue) Set(string) error { return nil }
+
+func (v anyValue) IsBoolFlag() bool {
+	_, isBool := v.Value.(interface{ IsBoolFlag() bool })
+	return isBool
+}
+
+// CheckDaemon parses every hint that names a daemon. It runs none of them.
+func CheckDaemon(t *testing.T, daemon program.CommandLine) {
+	t.Helper()
+	for _, hint := range Find(t, daemon.Name) {
+		var complaint strings.Builder
+		if asInHelp(daemon, hint.Whole).Main(t.Context(), hint.Words, &program.Output{To: io.Discard}, &complaint) != 0 {
+			reason, _, _ := strings.Cut(complaint.String(), "\n")
+			t.Errorf("%s: %s", hint, reason)
+		}
+	}
+}
+
+// asInHelp returns a daemon that has only the commands and flags that its help shows. They do nothing.
+func asInHelp(daemon program.CommandLine, countsArgs bool) program.CommandLine {
+	shown := program.CommandLine{Name: daemon.Name}
+	for _, c := range daemon.Commands {
+		if c.Hidden {
+			continue
+		}
+		if !countsArgs {
+			c.Args = []string{"[ANY…]"}
+		}
+		setup := func(set *flag.FlagSet) program.Action {
+			var all flag.FlagSet
+			c.Setup(&all)
+			all.VisitAll(func(f *flag.Flag) {
+				if f.Usage != "" {
+					set.Var(anyValue{f.Value}, f.Name, f.Usage)
+				}
+			})
+			return func(context.Context, []string) error { return nil }
+		}
+		shown.Commands = append(shown.Commands, program.Command{Name: c.Name, Args: c.Args, Setup: setup})
+	}
+	return shown
+}

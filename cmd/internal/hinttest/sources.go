@@ -1,0 +1,128 @@
+package hinttest
+
+import (
+	"fmt"
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"io/fs"
+	"os"
+	"path"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+)
+
+var folders = []string{"broker", "cluster", "cmd", "pam", "packaging/monitoring", "packaging/examples"}
+
+// frozen are the files with texts that released rules write into the audit log, or that users' scenarios quote.
+var frozen = []string{"broker/fsm/rules4.go", "broker/policy/simulate/formertexts.go"}
+
+// notHints has, for each file, the commands that are not advice to a user.
+var notHints = map[string][]string{
+	// parts of a hint, or names that a sentence mentions
+	"broker/invite/line.go":        {"init", "host add", "user add", "join"},
+	"cmd/pim-ssh/alerts/alerts.go": {"show", "audit show"},
+	"cmd/pim-ssh/block/saved.go":   {"block"},
+	"cmd/pim-ssh/renew.go":         {"access renew"},
+	"cmd/pim-ssh/requests/end.go":  {"request"},
+	// seeds of keys, and comments in generated files
+	"broker/policy/simulate/keys.go":     {"policy test"},
+	"broker/policy/simulate/provider.go": {"policy test"},
+	"cmd/pim-ssh/firstrun/policy.yaml":   {"access policy"},
+	"cmd/pim-ssh/policy/policy.go":       {"access policy"},
+	"cmd/pim-ssh/ssh/included.go":        {"setup"},
+	"cmd/pim-ssh/ssh/setup.go":           {"setup"},
+}
+
+var onlyForTests = regexp.MustCompile(`test/|testdata/|_test\.`)
+
+// Find returns the commands of a program in everything that we ship. The caller is a test in cmd/NAME.
+func Find(t *testing.T, name string) (hints []Hint) {
+	t.Helper()
+	root := os.DirFS("../..")
+	search := func(file string, entry fs.DirEntry, err error) error {
+		if err != nil || entry.IsDir() || onlyForTests.MatchString(file) || slices.Contains(frozen, file) {
+			return err
+		}
+		source, err := fs.ReadFile(root, file)
+		if err != nil {
+			return err
+		}
+		return eachText(file, string(source), func(line int, text string) {
+			for _, hint := range In(text, name) {
+				hint.Place = fmt.Sprintf("%s:%d", file, line)
+				if !slices.Contains(notHints[file], strings.Join(hint.Words, " ")) {
+					hints = append(hints, hint)
+				}
+			}
+		})
+	}
+	for _, folder := range folders {
+		if err := fs.WalkDir(root, folder, search); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if len(hints) < 50 {
+		t.Fatalf("found only %d commands of %s", len(hints), name)
+	}
+	return hints
+}
+
+var (
+	cString = regexp.MustCompile(`(?:"(?:[^"\\\n]|\\.)*"\s*)+`)
+	cJoint  = regexp.MustCompile(`^"|"\s*"|"\s*$`)
+)
+
+// eachText visits the strings of a program, or the lines of a text file.
+func eachText(file, source string, visit func(line int, text string)) error {
+	switch path.Ext(file) {
+	case ".go":
+		return eachGoString(source, visit)
+	case ".c", ".h":
+		for _, at := range cString.FindAllStringIndex(source, -1) {
+			text := cJoint.ReplaceAllString(source[at[0]:at[1]], "")
+			visit(1+strings.Count(source[:at[0]], "\n"), strings.ReplaceAll(text, `\n`, "\n"))
+		}
+	case ".html", ".js", ".txt", ".yaml", ".yml":
+		for i, line := range strings.Split(source, "\n") {
+			visit(i+1, "\n"+line)
+		}
+	}
+	return nil
+}
+
+func eachGoString(source string, visit func(line int, text string)) error {
+	positions := token.NewFileSet()
+	file, err := parser.ParseFile(positions, "", source, parser.SkipObjectResolution)
+	if err != nil {
+		return err
+	}
+	isJoined := map[ast.Node]bool{}
+	ast.Inspect(file, func(node ast.Node) bool {
+		if node != nil && !isJoined[node] {
+			visit(positions.Position(node.Pos()).Line, join(node, isJoined))
+		}
+		return true
+	})
+	return nil
+}
+
+// join returns the value of a sum of strings, and marks its parts.
+func join(node ast.Node, isJoined map[ast.Node]bool) string {
+	switch node := node.(type) {
+	case *ast.BasicLit:
+		if text, err := strconv.Unquote(node.Value); err == nil {
+			isJoined[node] = true
+			return text
+		}
+	case *ast.BinaryExpr:
+		if node.Op == token.ADD {
+			isJoined[node] = true
+			return join(node.X, isJoined) + join(node.Y, isJoined)
+		}
+	}
+	return Unknown
+}
