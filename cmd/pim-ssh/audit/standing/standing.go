@@ -163,14 +163,14 @@ func exceptions(doc *policy.Document, name statement.RoleName, now statement.Tim
 		found = append(found, standingJSON{
 			Exception: exceptionActive, Role: name, Who: who, People: doc.Members(who), Hosts: hostsText(role, e),
 			From: e.From, Until: e.Until,
-			Signed: signedWithAnyKey, Gives: cli.RoleGives(role),
+			Signed: withWorkloads(doc, who, signedWithAnyKey), Gives: cli.RoleGives(role),
 		})
 	}
 	if !role.NeedsNoApproval() {
 		return found
 	}
 	open := standingJSON{Exception: exceptionUnapproved, Role: name, Hosts: hostsText(role, policy.Eligibility{}),
-		Signed: signedBy(doc, role), Gives: cli.RoleGives(role)}
+		Gives: cli.RoleGives(role)}
 	if role.Emergency {
 		open.Exception = exceptionEmergency
 	}
@@ -180,6 +180,10 @@ func exceptions(doc *policy.Document, name statement.RoleName, now statement.Tim
 			open.Who = append(open.Who, e.Who)
 		}
 	}
+	if len(open.Who) == 0 {
+		return found
+	}
+	open.Signed = withWorkloads(doc, open.Who, signedBy(role))
 	open.People = doc.Members(open.Who)
 	return append(found, open)
 }
@@ -197,12 +201,13 @@ const (
 	signedWithTouch  = "security key, touched"
 	signedWithPIN    = "security key, holder verified"
 	signedWithMFA    = "sign-in with a second factor"
+	signedWithToken  = "workload identity token"
 )
 
 var signedOnTerminal = map[string]string{signedWithMFA: "SSO with MFA"}
 
 // signedBy says what the signature on a request must show where it needs no approval.
-func signedBy(doc *policy.Document, role policy.Role) string {
+func signedBy(role policy.Role) string {
 	switch {
 	case role.Factors.Ask == policy.SecurityKey:
 		return signedWithPIN
@@ -212,4 +217,21 @@ func signedBy(doc *policy.Document, role policy.Role) string {
 		return signedWithTouch
 	}
 	return signedWithAnyKey
+}
+
+// withWorkloads adjusts what users must show for the workload identities among the names, which need only their token.
+func withWorkloads(doc *policy.Document, who []policy.Name, forUsers string) string {
+	workloads := 0
+	for _, name := range who {
+		if _, is := doc.Machines[statement.Person(name)]; is {
+			workloads++
+		}
+	}
+	switch workloads {
+	case 0:
+		return forUsers
+	case len(who):
+		return signedWithToken
+	}
+	return forUsers + "; or " + signedWithToken
 }
