@@ -112,6 +112,8 @@ type use struct {
 	InARow     int              `json:",omitzero"` // by that approver
 	Unused     bool             `json:",omitzero"` // the alert was raised
 	Answer     *answer          `json:",omitzero"`
+	LastBackup statement.Time   `json:",omitzero"` // when the backup job last completed a run
+	Overdue    statement.Time   `json:",omitzero"` // when backup_overdue was last raised
 }
 
 func (d *Detector) role(name statement.RoleName) *roleUse {

@@ -18,6 +18,7 @@ type Eligibility struct {
 	Since       statement.Time     `json:"since"`
 	Grants      int                `json:"grants"`
 	LastUsed    statement.Time     `json:"last_used,omitzero"`
+	LastBackup  statement.Time     `json:"last_backup,omitzero" since:"8"` // only for the backup job
 	Recommended Outcome            `json:"recommended"`
 	Due         statement.Time     `json:"due,omitzero"`     // of the present round, if the person is in it
 	Outcome     Outcome            `json:"outcome,omitzero"` // none without a round
@@ -89,7 +90,7 @@ func (d *Detector) Eligibilities(name statement.RoleName, now statement.Time) []
 	for _, person := range d.doc.EligiblePeople(name, max(now, d.Now)) {
 		use := cmp.Or(d.Roles[name].People[person], &use{})
 		e := Eligibility{Role: name, Person: person, Since: use.Eligible, Grants: use.Grants, LastUsed: use.Last,
-			Recommended: Keep}
+			LastBackup: use.LastBackup, Recommended: Keep}
 		if now.Sub(max(use.Eligible, use.Last)) >= period && !role.Emergency {
 			e.Recommended = Remove
 		}

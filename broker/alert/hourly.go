@@ -32,6 +32,7 @@ func (d *Detector) Advance(to statement.Time) {
 		d.findOverdueReviews()
 		d.announceRounds()
 		d.checkExpiry()
+		d.findOverdueBackup()
 		d.dropEndedCauses()
 		if d.Now%day == 0 {
 			d.updateEligibility()

@@ -56,6 +56,9 @@ func (d *Detector) observeFiled(e *event.RequestFiled) {
 		d.raise(policy.NewNetwork, about, "%s: %d earlier activations came from %s; this one came%s", r.Person, usual.Located,
 			summary.Some(usual.Networks, ", "), from)
 	}
+	if d.doc.IsBackupJob(r.Person) {
+		return // it has no usual hour, because its timer makes up for a missed run
+	}
 	r.UnusualHour = usual.Hours.total() >= d.threshold(policy.UnusualHour) && usual.Hours.near(e.At) == 0 && !d.isLearning()
 	if r.UnusualHour {
 		d.raise(policy.UnusualHour, about, "%s: %s; this one was on %s%s", r.Person, usual.Hours.describe(),
@@ -90,8 +93,10 @@ func (d *Detector) observeRequest(ev event.Event, id broker.RequestID, r *Reques
 			d.raise(policy.Denials, r.alert(id), "%s: %d requests denied in a row, the last for %s by %s", r.Person,
 				usual.Denials, r.Role, e.Person)
 		}
-	case *event.RequestWithdrawn, *event.RequestExpired, *event.GrantReturned, *event.GrantRevoked,
-		*event.GrantLapsed:
+	case *event.GrantReturned:
+		r.Ended = d.Now
+		d.observeBackup(e, r)
+	case *event.RequestWithdrawn, *event.RequestExpired, *event.GrantRevoked, *event.GrantLapsed:
 		r.Ended = d.Now
 	}
 }

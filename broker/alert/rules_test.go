@@ -163,6 +163,9 @@ var ruleCases = map[policy.AlertRule]struct {
 		func(r *record) {
 			r.Add(&event.StatementRefused{Why: broker.Reason{Code: "key-blocked", Args: []string{"k", "bob", "dave"}}})
 		}, "a blocked key was used: key k of bob"},
+	policy.BackupOverdue: {nil,
+		func(r *record) { r.Now += 9 * day; r.revise(withBackupJob); r.Now += 49 * hour },
+		func(r *record) { r.Now += day }, "the backup job has not completed a run in the last 2d2h"},
 	policy.BlockerRefused: {nil,
 		func(r *record) { r.Code("alice", false) },
 		func(r *record) {

@@ -42,6 +42,7 @@ var defaults = map[policy.AlertRule]policy.AlertSetting{
 	policy.DrillFailed:        {Severity: policy.Warning, Threshold: 1},
 	policy.ReviewOverdue:      {Severity: policy.Warning, Threshold: secondsPerDay},
 	policy.EligibilityDue:     {Severity: policy.Warning, Threshold: 7 * secondsPerDay},
+	policy.BackupOverdue:      {Severity: policy.Warning, Threshold: 50 * 3600}, // a daily run may fail once
 	policy.DiskFilling:        {Severity: policy.Warning, Threshold: 30 * secondsPerDay},
 
 	policy.BlockerRefused:      {Severity: policy.Critical, Threshold: 1},

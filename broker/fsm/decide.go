@@ -205,6 +205,9 @@ func (t *transition) decideByKind(o statement.Opened, p statement.Proof) error {
 	if err := t.state.CheckAfterRestore(t.signer, o.Body.Header().Kind); err != nil {
 		return err
 	}
+	if err := t.checkBackupJob(o.Body.Header().Kind); err != nil {
+		return err
+	}
 	if err := t.checkBlocker(o.Body); err != nil {
 		return err
 	}

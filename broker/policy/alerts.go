@@ -50,6 +50,7 @@ const (
 	RecordingsShortened AlertRule = "recordings_shortened"
 	DailyBudgetSpent    AlertRule = "daily_budget"
 	BlockerRefused      AlertRule = "blocker_refused"
+	BackupOverdue       AlertRule = "backup_overdue"
 )
 
 // Severity says how urgent an alert is.
@@ -106,6 +107,7 @@ var alertRules = map[AlertRule]struct {
 	ReviewOverdue:   {seconds: true},
 	EligibilityDue:  {seconds: true},
 	DiskFilling:     {seconds: true, version: 5},
+	BackupOverdue:   {seconds: true, version: backupJobVersion},
 	PolicyExpiry:    {seconds: true, version: 6},
 	Denials:         {}, FactorFailures: {}, EmergencyGrant: {}, BreakglassEntry: {}, StandingPrivilege: {}, HostObserving: {},
 	HostFinding: {}, ReportsMissing: {}, PolicyChange: {}, PolicyContested: {}, ClusterChange: {}, FactorChange: {},

@@ -46,6 +46,8 @@ var codes = map[Code]struct {
 	"attestation-not-reviewer": {5, "person role", "{person} is not a reviewer of the eligibilities for role {role}",
 		"pim-ssh access eligibility list"},
 	"attestation-own": {5, "", "you cannot review your own eligibility", "ask another reviewer of the role"},
+	"backup-job-read-only": {8, "", "the backup job has read-only access",
+		"run this command as an operator or an auditor"},
 	"block-custodian": {6, "key", "key {key} belongs to a custodian or a CA, and cannot be blocked",
 		"replace it in a new policy revision: pim-ssh policy propose"},
 	"block-foreign-key": {5, "key person", "the policy does not list key {key} for {person}", "pim-ssh policy show"},

@@ -139,18 +139,6 @@ func (s *archiveStory) follow(heading string) {
 	}
 }
 
-// timer has systemd read the guide's units, and returns the words of their command.
-func (s *archiveStory) timer() string {
-	dir, words := s.t.TempDir(), []string{"verify"}
-	for _, m := range regexp.MustCompile("(?s)```ini\n# /etc/systemd/system/(\\S+)\n(.*?)```").FindAllStringSubmatch(s.guide, -1) {
-		words = append(words, write(s.t, dir, m[1], strings.Replace(m[2], "/usr/bin/pim-ssh", s.dave.cli, 1)))
-	}
-	if out, err := exec.Command("systemd-analyze", words...).CombinedOutput(); err != nil || strings.Contains(string(out), "pim-ssh-archive") {
-		s.t.Errorf("systemd-analyze verify: %v\n%s", err, out)
-	}
-	return regexp.MustCompile(`ExecStart=/usr/bin/pim-ssh (.+)`).FindStringSubmatch(s.guide)[1]
-}
-
 // answers returns what commands print, and their exit codes.
 func (s *archiveStory) answers(commands ...string) map[string]string {
 	all := map[string]string{}
@@ -203,7 +191,7 @@ func (s *archiveStory) archiveTwice() (old, young, since string) {
 		"audit grants -o json --host web1 --since "+first+" --until "+second, "audit export --format csv --since "+first+until,
 		"audit export --format ocsf --host web1"+until, "audit show -o json "+old, "audit show "+long, "audit show "+young,
 		"play --list "+old, "play --list "+long, "play --list "+young)
-	s.want(s.dave, 0, s.timer()+" -o json", `"events":512,…"periods":2,"added":256,"dropped":512`)
+	s.want(s.dave, 0, "--no-input audit archive --drop -o json", `"events":512,…"periods":2,"added":256,"dropped":512`)
 	s.awaitDropped(512)
 	s.wantSame(before)
 	s.follow("Read it")

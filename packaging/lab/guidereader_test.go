@@ -63,6 +63,7 @@ var manyPrompts = map[string][]string{
 	"brokers#":   {"b1#", "b2#", "b3#"},
 	"everybody$": {"alice$", "bob$", "carol$", "dave$", "frank$"},
 	"offline$":   {"mallory$"},
+	"vault#":     {"desk#"},
 	"bastion#":   {"web1#"},
 }
 
@@ -196,7 +197,15 @@ func (r *guideReader) typeCommand(t *testing.T, c guideCommand) {
 // run runs a command to its end, or, if the guide shows that it waits, until it does. Out holds both streams.
 func (r *guideReader) run(t *testing.T, c guideCommand) labtest.Result {
 	t.Helper()
-	if machine, root := strings.CutSuffix(c.prompt, "#"); root {
+	waits := !c.fails && len(c.shows) > 0 && strings.Contains(c.shows[len(c.shows)-1], "waiting")
+	machine, root := strings.CutSuffix(c.prompt, "#")
+	if root && waits {
+		s := &typedCommand{Session: r.BeginLab(r.test, "exec", machine, "-t", "--", "bash", "-c", c.setup+c.line), line: c.line}
+		s.answerUntil(t, func(output string) bool { return len(r.compare(c.shows, output)) == 0 })
+		r.waiting[c.prompt] = s
+		return labtest.Result{Out: s.Output()}
+	}
+	if root {
 		return r.Exec(t, machine, "bash", "-c", "exec 2>&1; "+c.setup+c.line)
 	}
 	if strings.HasPrefix(c.prompt, "breakglass@") {
@@ -210,7 +219,6 @@ func (r *guideReader) run(t *testing.T, c guideCommand) labtest.Result {
 	if onHost {
 		command = []string{"ssh", "-t", host, c.line}
 	}
-	waits := !c.fails && len(c.shows) > 0 && strings.Contains(c.shows[len(c.shows)-1], "waiting")
 	opensShell := len(c.shows) > 0 && shellPrompt.MatchString(c.shows[len(c.shows)-1])
 	s := &typedCommand{Session: r.Begin(r.test, person, command...), line: c.line}
 	s.answerUntil(t, func(output string) bool { return (waits || opensShell) && len(r.compare(c.shows, output)) == 0 })

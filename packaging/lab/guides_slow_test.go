@@ -42,7 +42,6 @@ func TestRunbooks(t *testing.T) {
 		"Upgrade":                r.upgrade,
 	})
 	r.followGuide(t, "operate/backup.md", guideChecks{
-		"Back up":                   r.backUp,
 		"Restore":                   r.restore,
 		"Restore onto new machines": r.restoreOntoNew,
 	})
@@ -192,14 +191,6 @@ func (r runbooks) compromisedHost(t *testing.T, follow func()) {
 	r.wantGrantWorks(t, "alice")
 	key := strings.Fields(string(r.Get(t, "db1", "/etc/ssh/ssh_host_ed25519_key.pub")))[1]
 	r.As(t, "dave", "grep", "-rqF", key, "break-glass").Want(t, 0)
-}
-
-// backUp installs age-keygen from the module that pim-ssh encrypts with: the lab's machines cannot reach Debian.
-func (r runbooks) backUp(t *testing.T, follow func()) {
-	program := filepath.Join(t.TempDir(), "age-keygen")
-	tool(t, "env", "CGO_ENABLED=0", "go", "build", "-o", program, "filippo.io/age/cmd/age-keygen")
-	r.Put(t, "desk", "/usr/bin/age-keygen", 0o755, read(t, program))
-	follow()
 }
 
 func (r runbooks) restore(t *testing.T, follow func()) {

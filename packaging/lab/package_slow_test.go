@@ -47,7 +47,7 @@ const recorderProgram = "/usr/lib/pim-ssh/pim-record"
 
 // programs are the only executable files of each package.
 var programs = map[string][]string{
-	"pim-ssh":        {"/usr/bin/pim-ssh"},
+	"pim-ssh":        {"/usr/bin/pim-ssh", "/usr/share/pim-ssh/setup-backup"},
 	"pim-ssh-broker": {"/usr/sbin/pim-brokerd"},
 	"pim-ssh-host": {"/usr/sbin/pim-hostd", "/usr/lib/pim-ssh/enter", "/usr/lib/pim-ssh/pim-principals",
 		"/usr/lib/pim-ssh/pim-uplink", "/usr/lib/pim-ssh/pim-keyfetch", recorderProgram,

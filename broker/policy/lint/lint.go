@@ -145,6 +145,9 @@ func (l *linter) noApproval(path []string, role policy.Role) {
 			"role, without approval or a security key")
 	}
 	for _, e := range role.Active {
+		if e.Who == policy.BackupJob && role.Admin == statement.Auditor {
+			continue // it can only read
+		}
 		l.warn(below(path, "active", e.String()), "requires neither approval nor MFA, so pim-ssh audit standing "+
 			"lists it as standing access")
 	}

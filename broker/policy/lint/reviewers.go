@@ -45,7 +45,7 @@ func (l *linter) namesInReviews() (reviewers, reviewed []policy.Name) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(l.doc.Roles)) {
 		role := l.doc.Roles[name]
-		if role.Admin == statement.Auditor {
+		if role.Admin == statement.Auditor && name != policy.BackupJob {
 			reviewers = append(reviewers, role.AskerNames()...)
 		}
 		if role.Emergency || slices.Contains(slices.Collect(maps.Values(role.OnAlert)), policy.DemandReview) {

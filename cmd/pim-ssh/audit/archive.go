@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"slices"
 
 	"github.com/spf13/cobra"
@@ -39,7 +40,14 @@ killed. Only operators can run it.`,
 			if err != nil {
 				return err
 			}
-			run, err := newArchiveRun(cmd.Context(), env, end, drop)
+			c, err := env.Connect(cmd.Context())
+			if err != nil {
+				return err
+			}
+			if err := c.CheckAdmin(statement.Operator); err != nil {
+				return err
+			}
+			run, err := newArchiveRun(c, end, drop)
 			if err != nil {
 				return err
 			}
@@ -77,16 +85,9 @@ type archiveRun struct {
 	result       archiveJSON
 }
 
-func newArchiveRun(ctx context.Context, env *cli.Env, before statement.Time, drop bool) (*archiveRun, error) {
-	c, err := env.Connect(ctx)
-	if err != nil {
-		return nil, err
-	}
+func newArchiveRun(c *cli.Connection, before statement.Time, drop bool) (*archiveRun, error) {
 	config, err := ReaderConfig(c)
 	if err != nil {
-		return nil, err
-	}
-	if err := c.CheckAdmin(statement.Operator); err != nil {
 		return nil, err
 	}
 	doc := c.Policy()
@@ -117,7 +118,12 @@ func (r *archiveRun) do(ctx context.Context, drop bool) error {
 		if size <= r.archive.Newest().Size { // another run was faster
 			continue
 		}
-		if err := r.logs.AppendPeriod(ctx, r.archive, r.record, size); err != nil {
+		err := r.logs.AppendPeriod(ctx, r.archive, r.record, size)
+		if drop && errors.Is(err, fs.ErrPermission) && r.Policy().HasBackupJob() {
+			r.Term.Warn("you cannot write to the archive, so only what the backup job has copied can be dropped")
+			break
+		}
+		if err != nil {
 			return err
 		}
 		p := r.archive.Newest()

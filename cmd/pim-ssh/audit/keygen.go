@@ -23,10 +23,11 @@ func keygenCommand(env *cli.Env) *cobra.Command {
 	var out string
 	cmd := &cobra.Command{
 		Use:   "keygen FILE",
-		Short: "create a key that decrypts session recordings",
-		Long: `Writes an age secret key to FILE, and prints its public key for recordings.recipients in
-policy.yaml. Anyone who has FILE can read every secret that appeared in a recorded session.
-Without a recipient's key, the recordings cannot be decrypted.
+		Short: "create a key that decrypts session recordings or backups",
+		Long: `Writes an age secret key to FILE, and prints its public key, for backups or for
+recordings.recipients in policy.yaml. Anyone who has FILE can read what is encrypted to it,
+including every secret that appeared in a recorded session. Without the key, nothing can be
+decrypted. Keep it out of git.
 
 The command needs no network. age-keygen creates the same kind of key, and age -p protects it with
 a passphrase.`,
@@ -58,7 +59,7 @@ func keygen(env *cli.Env, path string) error {
 		return env.Term.JSON(keygenJSON{recipient, path})
 	}
 	env.Term.Result("%s", recipient)
-	env.Term.Info("the secret key is in %s: back it up, and give the public key above to a steward for recordings.recipients", path)
+	env.Term.Info("the secret key is in %s: store it safely, outside git; use the public key above for backups or recordings.recipients", path)
 	return nil
 }
 

@@ -33,6 +33,7 @@ const backupHint = "pim-ssh cluster backup FILE --to age1…"
 func backupCommand(env *cli.Env) *cobra.Command {
 	var to []string
 	var out, newKey string
+	var isJob bool
 	cmd := &cobra.Command{
 		Use:   "backup FILE|DIRECTORY --to KEY",
 		Short: "write a verified, encrypted backup of the audit log",
@@ -48,12 +49,12 @@ If you give a directory, backups are incremental: each run adds one part with th
 necessary it starts a new series of parts and lists the older files that are no longer needed. It
 never deletes files.`,
 		Example: `  # Create a key once, and keep backup.key somewhere safe
-  age-keygen -o backup.key
+  age-keygen -o ~/backup.key
 
-  pim-ssh cluster backup pim-ssh-2026-11-23 --to "$(age-keygen -y backup.key)"
+  pim-ssh cluster backup pim-ssh-2026-11-23 --to "$(age-keygen -y ~/backup.key)"
 
   # Add only the new events to a directory
-  pim-ssh cluster backup /backups/pim-ssh/ --to "$(age-keygen -y backup.key)"`,
+  pim-ssh cluster backup /backups/pim-ssh/ --to "$(age-keygen -y ~/backup.key)"`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if out != "" && len(args) > 0 {
 				return cli.Usage(backupHint, "give the backup's location either as an argument or with --out, not both")
@@ -74,11 +75,15 @@ never deletes files.`,
 				}
 				to = append(to, string(recipient))
 			}
+			if isJob {
+				return runBackupJob(cmd.Context(), env, out, to)
+			}
 			return writeBackup(cmd.Context(), env, out, to)
 		},
 	}
 	cmd.Flags().StringSliceVar(&to, "to", nil, "encrypt to this age public `KEY` (age1…); can be repeated")
 	cmd.Flags().StringVar(&newKey, "new-key", "", "create a secret key in `FILE`, and encrypt to it")
+	cmd.Flags().BoolVar(&isJob, "job", false, "run as pim-ssh-backup.service: also verify every broker, and copy to the archive")
 	cli.OutFlag(cmd, env, &out, "write the backup to this `FILE` or directory, instead of giving it as an argument")
 	return cmd
 }
@@ -152,7 +157,6 @@ func writeBackup(ctx context.Context, env *cli.Env, path string, to []string) er
 			written, err = write(brokerRecord{r, env, checks})
 		}
 		if err == nil {
-			noteBackup(c)
 			return errors.Join(logs.Save(r.Signed, written.Epoch), printBackup(env, written, path))
 		}
 		if errors.Is(err, backup.ErrOtherDeployment) {

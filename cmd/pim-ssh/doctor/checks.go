@@ -7,14 +7,15 @@ import (
 	"strings"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/alert"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/text"
 	"pim-ssh/cmd/pim-ssh/breakglass"
 	"pim-ssh/cmd/pim-ssh/cli"
-	"pim-ssh/cmd/pim-ssh/cluster"
 	policycmd "pim-ssh/cmd/pim-ssh/policy"
+	"pim-ssh/cmd/pim-ssh/requests/eligibility"
 )
 
 // checks are in order of importance, which is also an order in which their commands work.
@@ -49,7 +50,6 @@ func Examine(ctx context.Context, c *cli.Connection) (results []Result) {
 const (
 	enoughBrokers = 3
 	renewalNotice = 14 * statement.Day
-	oldestBackup  = 2 * statement.Day // a daily backup may be late once
 )
 
 func checkExpiry(_ context.Context, c *cli.Connection) Result {
@@ -163,19 +163,32 @@ func checkKit(_ context.Context, c *cli.Connection) Result {
 	if b := c.Policy().Breakglass; b != nil && breakglass.HasKitFor(c.Env, *b) {
 		return present("you created one for the current custodians")
 	}
+	if len(c.Policy().Stewards.People) > 1 || !c.Policy().Steward(c.Person()) { // someone else may have created it
+		return Result{State: isUnchecked, Summary: "none for the current custodians was created on this computer; " +
+			"if they have none, run: pim-ssh breakglass kit"}
+	}
 	return missing("you have not created one for the current custodians on this computer").run("pim-ssh breakglass kit")
 }
 
-func checkBackups(_ context.Context, c *cli.Connection) Result {
-	const elsewhere = "; backups that are made elsewhere cannot be seen from here"
-	switch last := cluster.LastBackup(c); {
-	case last == 0:
-		return missing("you have made none on this computer" + elsewhere).run("pim-ssh cluster backup FILE --new-key backup.key")
-	case last.Add(oldestBackup) < c.Clock():
-		return missing("your last one on this computer was at %s"+elsewhere, c.Instant(last)).run("pim-ssh cluster backup FILE --to KEY")
-	default:
-		return present("you made one at %s; whether they are scheduled was not checked", c.Instant(last))
+func checkBackups(ctx context.Context, c *cli.Connection) Result {
+	doc := c.Policy()
+	if !doc.HasBackupJob() || !doc.Eligible(policy.BackupJob, policy.BackupJob) {
+		return missing("the backup job is not set up, so the brokers cannot tell you if backups stop").
+			run("pim-ssh audit keygen ~/backup.key").
+			run("pim-ssh user add pim-ssh-backup")
 	}
+	users, err := eligibility.Of(ctx, c, policy.BackupJob)
+	if err != nil {
+		return unchecked(err)
+	}
+	limit := statement.Seconds(alert.Setting(doc, policy.BackupOverdue).Threshold)
+	for _, user := range users {
+		if c.Clock() < user.LastBackup.Add(limit) {
+			return present("a broker reports that the backup job completed a run at %s", c.Instant(user.LastBackup))
+		}
+	}
+	return missing("the backup job has not completed a run in the last %s", text.Duration(limit)).
+		runAt("as root on the backup machine", "systemctl start pim-ssh-backup")
 }
 
 func checkNotifications(ctx context.Context, c *cli.Connection) Result {

@@ -21,7 +21,7 @@ func addAdminRolesCommand(env *cli.Env) *cobra.Command {
 		Long: "Adds the roles operator and auditor to policy.yaml, and proposes the result. Today's operators and\n" +
 			"auditors become eligible for them. A grant lasts at most 4 hours, and one other steward must\n" +
 			"approve it.\n\n" +
-			"Unattended jobs that run as an operator or auditor, such as a nightly backup, then need a grant too.",
+			"Your own scripts that run as an operator or auditor then need a grant too.",
 		Example: "  pim-ssh policy add-admin-roles",
 		Args:    cli.NoArgs("pim-ssh policy add-admin-roles"),
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -41,6 +41,8 @@ func Command(env *cli.Env) *cobra.Command {
 			"new computer with --new-line or --lost.",
 		Example: "  pim-ssh user add bob\n" +
 			"  pim-ssh user add carol --role db-admin\n\n" +
+			"  # Set up the daily backup\n" +
+			"  pim-ssh user add pim-ssh-backup\n\n" +
 			"  # Add a second steward, with a security key\n" +
 			"  pim-ssh user add erin --steward --security-key\n\n" +
 			"  # Replace the keys of a lost laptop\n" +
@@ -162,7 +164,8 @@ func prepare(ctx context.Context, inv *invitation, o addOptions) (ch change, err
 	for _, role := range o.roles {
 		ch.roles = append(ch.roles, statement.RoleName(role))
 	}
-	if !o.hasRoles && !isListed && len(doc.Roles) == 1 {
+	isJoiner := !isListed && inv.user != policy.BackupJob
+	if !o.hasRoles && isJoiner && len(doc.Roles) == 1 {
 		ch.roles = slices.Collect(maps.Keys(doc.Roles))
 	}
 	if inv.Key == "" || startsAgain {
@@ -170,7 +173,7 @@ func prepare(ctx context.Context, inv *invitation, o addOptions) (ch change, err
 			return ch, err
 		}
 	}
-	if !isListed && len(doc.People) == 1 && doc.Roles[firstRole].Approvals.None {
+	if isJoiner && len(doc.People) == 1 && doc.Roles[firstRole].Approvals.None {
 		if !inv.isOpen() || startsAgain {
 			if inv.Approval, err = offerApproval(ctx, c, inv.user, o.edit.Yes); err != nil {
 				return ch, err

@@ -53,6 +53,9 @@ func (ch change) apply(e *policyfile.Editor, doc *policy.Document) error {
 		}
 		e.Remove("people", string(ch.user), "passkeys") // browsers copy them between a user's devices
 	}
+	if ch.user == policy.BackupJob {
+		addBackupJob(e, doc)
+	}
 	for _, role := range ch.roles {
 		if _, exists := doc.Roles[role]; !exists {
 			return cli.Missing("one of: "+cli.List(cli.RoleNames(doc)), "the policy has no role %s%s", role,

@@ -178,6 +178,9 @@ func (inv *invitation) receiveKey(ctx context.Context, o addOptions) error {
 		if err := c.Term.JSON(invitedJSON{inv.user, "invited", inv.Line, inv.line.Expires}); err != nil {
 			return err
 		}
+	} else if inv.user == policy.BackupJob {
+		c.Term.Info("run this as root on the backup machine; KEY is the public key for backups (age1…):")
+		c.Term.Result("/usr/share/pim-ssh/setup-backup %s KEY", inv.Line)
 	} else {
 		c.Term.Info("send this command to %s privately; it works once, until %s:", inv.user, c.Until(inv.line.Expires))
 		c.Term.Result("pim-ssh login %s", inv.Line)

@@ -35,6 +35,7 @@ var alertCauses = map[policy.AlertRule]string{
 	policy.ReviewOverdue:       "Review overdue",
 	policy.EligibilityDue:      "Eligibility review due",
 	policy.DiskFilling:         "Broker's disk is filling",
+	policy.BackupOverdue:       "Backup overdue",
 	policy.BlockerRefused:      "Automatic block refused",
 	policy.DailyBudgetSpent:    "Daily budget used up",
 	policy.RecordingGap:        "Gap in a recording",

@@ -1,0 +1,32 @@
+package alert
+
+import (
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+	"pim-ssh/broker/text"
+)
+
+// observeBackup notes a completed run of the backup job.
+func (d *Detector) observeBackup(e *event.GrantReturned, r *Request) {
+	if d.doc.IsBackupJob(e.Person) && summary.Body[statement.End](e.Proof).Reason == policy.BackupCompleted {
+		d.useOf(r).LastBackup = d.Now
+	}
+}
+
+// findOverdueBackup needs no message from the job, so it also notices that the job's machine is dead.
+func (d *Detector) findOverdueBackup() {
+	role := d.Roles[policy.BackupJob]
+	if role == nil || !d.doc.HasBackupJob() {
+		return
+	}
+	job := getOrAdd(role.People, policy.BackupJob)
+	limit := d.duration(policy.BackupOverdue)
+	if d.Now.Sub(max(job.Eligible, job.LastBackup, job.Overdue)) < limit {
+		return
+	}
+	job.Overdue = d.Now
+	d.raise(policy.BackupOverdue, Alert{Next: "on the backup machine: journalctl -u pim-ssh-backup"},
+		"the backup job has not completed a run in the last %s", text.Duration(limit))
+}

@@ -1,0 +1,72 @@
+package alert
+
+import (
+	"testing"
+
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// withBackupJob gives mallory's key to the backup job.
+func withBackupJob(doc *policy.Document) {
+	doc.People[policy.BackupJob] = doc.People["mallory"]
+	delete(doc.People, "mallory")
+	role := policy.Role{Admin: statement.Auditor, Active: []policy.Eligibility{{Who: policy.BackupJob}},
+		Default: hour, Longest: hour, Pending: hour}
+	role.Approvals.None = true
+	doc.Roles[policy.BackupJob] = role
+}
+
+func (r *record) runBackupJob(result string) {
+	g := r.Ask(policy.BackupJob, policy.BackupJob, "", office, "scheduled backup")
+	r.Open(g)
+	r.Add(&event.GrantReturned{Grant: g.ID, Person: g.Person, Proof: brokertest.Unsigned(statement.End{Reason: result})})
+}
+
+func TestAWorkingBackupJobRaisesNoAlert(t *testing.T) {
+	r := newRecord(t, setting(policy.UnapprovedGrant, policy.Warning, 0))
+	r.revise(withBackupJob)
+	for range 20 {
+		r.runBackupJob(policy.BackupCompleted)
+		r.Now += day
+	}
+	r.runBackupJob("backup-failed")
+	r.Now += day
+	r.runBackupJob(policy.BackupCompleted)
+	r.Now += day + 9*hour // its machine was off
+	r.runBackupJob(policy.BackupCompleted)
+	for _, rule := range policy.AlertRules() {
+		for _, a := range r.alerts(rule) {
+			if a.Person == policy.BackupJob || rule == policy.BackupOverdue {
+				t.Errorf("raised %+v", a)
+			}
+		}
+	}
+}
+
+func TestAStoppedBackupJobRaisesAlertsUntilItWorksAgain(t *testing.T) {
+	for name, daily := range map[string]func(*record){
+		"its machine is dead": func(*record) {},
+		"each run fails":      func(r *record) { r.runBackupJob("backup-failed") },
+		"each run is killed":  func(r *record) { r.Open(r.Ask(policy.BackupJob, policy.BackupJob, "", office, "x")) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRecord(t, nil)
+			r.revise(withBackupJob)
+			r.runBackupJob(policy.BackupCompleted)
+			for range 5 {
+				r.Now += day
+				daily(r)
+			}
+			for range 5 {
+				r.runBackupJob(policy.BackupCompleted)
+				r.Now += day
+			}
+			if got := r.alerts(policy.BackupOverdue); len(got) != 2 {
+				t.Errorf("want two alerts, got %+v", got)
+			}
+		})
+	}
+}

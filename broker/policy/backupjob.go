@@ -1,0 +1,25 @@
+package policy
+
+import "pim-ssh/broker/statement"
+
+// BackupJob is the name of both the user and the auditor role of the scheduled backup. Its key is used unattended, so
+// brokers let it sign nothing but requests and their ends.
+const BackupJob = "pim-ssh-backup"
+
+// BackupCompleted is the reason with which the backup job returns its grant if every step succeeded. It is stored in the
+// audit log, so it must not change.
+const BackupCompleted = "backup-completed"
+
+// backupJobVersion is the version of documents that gave the name BackupJob its meaning.
+const backupJobVersion = 7
+
+// HasBackupJob reports whether the policy lists the backup job.
+func (d *Document) HasBackupJob() bool {
+	_, isListed := d.People[BackupJob]
+	return isListed && d.V >= backupJobVersion
+}
+
+// IsBackupJob reports whether the user is the backup job.
+func (d *Document) IsBackupJob(person statement.Person) bool {
+	return person == BackupJob && d.HasBackupJob()
+}

@@ -1,0 +1,42 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/audit"
+	"pim-ssh/cmd/pim-ssh/cli"
+)
+
+// runBackupJob is one run of pim-ssh-backup.service. It works under a grant, and tells the brokers the result in the
+// reason with which it returns that grant.
+func runBackupJob(ctx context.Context, env *cli.Env, path string, to []string) error {
+	c, err := env.Connect(ctx)
+	if err != nil {
+		return err
+	}
+	if c.Person() != policy.BackupJob {
+		return cli.Usage("the same command without --job", "only the user pim-ssh-backup can use --job")
+	}
+	body, err := c.NewRequest(policy.BackupJob)
+	if err != nil {
+		return err
+	}
+	body.Reason = "scheduled backup"
+	request, err := c.Request(ctx, body)
+	if err != nil {
+		return err
+	}
+	end := statement.End{How: statement.Return, Grant: string(request.GrantID()), Reason: policy.BackupCompleted}
+	failure := writeBackup(ctx, env, path, to)
+	if failure == nil {
+		failure = audit.VerifyAndArchive(ctx, c)
+	}
+	if failure != nil {
+		end.Reason = "backup-failed"
+	}
+	_, err = c.End(ctx, end)
+	return errors.Join(failure, err)
+}
