@@ -24,7 +24,7 @@ type addOptions struct {
 	hasRoles                              bool // --role was given, perhaps empty
 	account                               string
 	steward, securityKey, newLine, noWait bool
-	lost, cancel                          bool
+	lost                                  bool
 }
 
 // Command is pim-ssh user.
@@ -58,9 +58,8 @@ func Command(env *cli.Env) *cobra.Command {
 	flags.BoolVar(&o.steward, "steward", false, "make the user a steward, and an operator unless that is a role")
 	flags.StringVar(&o.account, "account", "", "the user's own `ACCOUNT` on hosts (default: NAME)")
 	flags.BoolVar(&o.securityKey, "security-key", false, "require a security key with a PIN, even if the policy does not")
-	flags.BoolVar(&o.newLine, "new-line", false, "add another computer of an existing user; for a new user, replace the earlier line")
+	flags.BoolVar(&o.newLine, "new-line", false, "cancel the earlier line and print a new one; for an existing user, add another computer")
 	flags.BoolVar(&o.lost, "lost", false, "replace all of the user's keys and passkeys with the key of a new computer")
-	flags.BoolVar(&o.cancel, "cancel", false, "cancel the user's line, and exit")
 	flags.BoolVar(&o.noWait, "no-wait", false, "print the line and exit; run the command again to continue")
 	o.edit.Add(add)
 	_ = add.RegisterFlagCompletionFunc("role", cli.Complete(env, cli.Roles)) // fails only for an unknown flag
@@ -88,9 +87,6 @@ func addUser(ctx context.Context, env *cli.Env, name string, o addOptions) error
 	inv, err := loadInvitation(ctx, c, user)
 	if err != nil {
 		return err
-	}
-	if o.cancel {
-		return inv.cancel(ctx)
 	}
 	ch, err := prepare(ctx, inv, o)
 	if err != nil {
@@ -152,12 +148,11 @@ func prepare(ctx context.Context, inv *invitation, o addOptions) (ch change, err
 		return ch, cli.Missing("pim-ssh policy show", "%s is not in the policy", inv.user)
 	case o.lost:
 		ch.purpose = lostComputer
-	case o.newLine && isListed:
+	case o.newLine && isListed && !inv.isForLostComputer():
 		ch.purpose = secondComputer
 	}
-	startsAgain := ch.purpose != inv.Purpose || (o.newLine && !isListed)
+	startsAgain := ch.purpose != inv.Purpose || o.newLine
 	if inv.isOpen() && !startsAgain {
-		c.Term.Info("continuing with the earlier line; if someone else may have it, run: pim-ssh user add %s --cancel", inv.user)
 		doc = inv.policyAtStart()
 		_, isListed = doc.People[inv.user]
 	}

@@ -78,6 +78,11 @@ func (inv *invitation) cancelIfRejected(ctx context.Context) error {
 
 func (inv *invitation) isOpen() bool { return inv.Line != "" }
 
+// isForLostComputer reports whether the keys of a lost computer have yet to be replaced.
+func (inv *invitation) isForLostComputer() bool {
+	return inv.Purpose == lostComputer && !inv.c.Policy().ListsKey(inv.user, inv.Key)
+}
+
 func (inv *invitation) policyAtStart() *policy.Document {
 	return inv.c.Chain().Until(inv.Revision).Current()
 }
@@ -169,7 +174,7 @@ func (inv *invitation) receiveKey(ctx context.Context, o addOptions) error {
 	}
 	c := inv.c
 	if err := inv.putLetter(ctx, false); err != nil {
-		return cli.WithHint(err, "run this command again; if that broker is gone, run it with --cancel first")
+		return cli.WithHint(err, "run this command again; if that broker is gone, add --new-line")
 	}
 	if done, err := inv.readReply(ctx); done || err != nil {
 		return err
@@ -186,7 +191,7 @@ func (inv *invitation) receiveKey(ctx context.Context, o addOptions) error {
 		c.Term.Result("pim-ssh login %s", inv.Line)
 	}
 	repeat := "repeat this command"
-	if o.newLine && inv.Purpose == newRights {
+	if o.newLine {
 		repeat += " without --new-line"
 	}
 	if o.noWait {
