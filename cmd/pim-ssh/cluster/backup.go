@@ -69,6 +69,9 @@ never deletes files.`,
 				out = args[0]
 			}
 			if newKey != "" {
+				if err := checkMayBackUp(cmd.Context(), env); err != nil {
+					return err
+				}
 				recipient, err := createBackupKey(env, newKey)
 				if err != nil {
 					return err
@@ -272,4 +275,13 @@ func printBackup(env *cli.Env, b backupJSON, path string) error {
 		}
 	}
 	return nil
+}
+
+// checkMayBackUp comes before a new key is written, because the same command cannot be repeated after that.
+func checkMayBackUp(ctx context.Context, env *cli.Env) error {
+	c, err := env.Connect(ctx)
+	if err != nil {
+		return err
+	}
+	return c.CheckAdmin(statement.Operator, statement.Auditor)
 }
