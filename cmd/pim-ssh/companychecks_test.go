@@ -167,30 +167,18 @@ func (c *company) review() {
 }
 
 // alertsOfTheSimulation are true of a company whose approvers answer at once, and in which nothing runs between steps.
-const alertsOfTheSimulation = "fast_approval same_pair first_use many_activations unusual_hour unused_role host_silent"
+const alertsOfTheSimulation = "fast_approval same_pair first_use many_activations unusual_hour unused_role host_silent backup_overdue"
 
-type openAlert struct{ ID, Rule, Text string }
-
-func (c *company) openAlerts() []openAlert {
-	return decodeLines[openAlert](c, c.as(c.operator).do("alerts --json"))
+type openAlert struct {
+	At         time.Time
+	Rule, Text string
 }
 
 // checkAlerts demands that each open alert is about a step that someone should confirm.
 func (c *company) checkAlerts() {
-	for _, alert := range c.openAlerts() {
-		c.reach("alert: " + alert.Rule)
-		if !slices.Contains(c.expectedAlerts, alert.Rule) {
+	for _, alert := range decodeLines[openAlert](c, c.as(c.operator).do("alerts --json")) {
+		if alert.At.After(c.setUpAt) && !slices.Contains(c.expectedAlerts, alert.Rule) {
 			c.fail("an alert needs nobody to act: "+alert.Rule, alert.Text)
 		}
 	}
-}
-
-// acknowledgeSetUp closes the alerts of the first day.
-func (c *company) acknowledgeSetUp() {
-	var ids []string
-	for _, alert := range c.openAlerts() {
-		ids = append(ids, alert.ID)
-	}
-	c.as(c.operator).do("alerts ack %s --why setup", strings.Join(ids, " "))
-	c.expectedAlerts = strings.Fields(alertsOfTheSimulation)
 }

@@ -7,8 +7,10 @@ import (
 	"os"
 	"regexp"
 	"strings"
+	"time"
 
 	"pim-ssh/broker/idtoken/issuer/issuertest"
+	"pim-ssh/broker/policy"
 )
 
 // companyPolicy replaces all between the first user and the custodians. It takes the other users, the delay, the settings
@@ -36,6 +38,8 @@ roles:
     default: 4h
   operator: {admin: operator, eligible: [dave], approvals: {count: 1, from: [carol, dave, frank]}, longest: 4h}
   auditor: {admin: auditor, eligible: [frank], approvals: {count: 1, from: [carol, dave, frank]}, longest: 4h}
+  pim-ssh-backup: {admin: auditor, active: [pim-ssh-backup], approvals: none, default: 12h, longest: 12h}
+alerts: {backup_overdue: {severity: warning}}
 # Break-glass`
 
 // setUp creates a deployment with all that doctor recommends. It uses few revisions, because each slows every command.
@@ -64,10 +68,10 @@ func (c *company) setUp(hasDelay bool) {
 	c.addHost("db2", "prod")
 	c.checkHostList()
 	dave.do("alerts notify test")
-	c.backupTo = regexp.MustCompile(`age1\w+`).FindString(dave.do("cluster backup first --new-key ../backup.key").stderr)
+	c.backupTo = strings.TrimSpace(dave.do("audit keygen ../backup.key").stdout)
 
 	c.engineers = []string{"alice", "erin"}
-	others := []string{"alice", "carol", "erin", "frank"}
+	others := []string{"alice", "carol", "erin", "frank", policy.BackupJob}
 	var people, delay string
 	for _, name := range others {
 		people += fmt.Sprintf("  %s: {keys: %s, subjects: {corp: id-%[1]s}}\n", name, c.newComputer(name).keys)
@@ -91,7 +95,9 @@ func (c *company) setUp(hasDelay bool) {
 	}
 	c.must(os.Mkdir("backups", 0o700))
 	c.openSince = c.now()
-	c.acknowledgeSetUp()
+	c.expectedAlerts = strings.Fields(alertsOfTheSimulation)
+	c.setUpAt = c.now()
+	c.pass(time.Minute)
 	c.backUp()
 }
 

@@ -42,6 +42,7 @@ type company struct {
 	leavers   []string
 
 	hasDelay   bool
+	setUpAt    time.Time
 	renewedAt  time.Time
 	backedUpAt time.Time
 	backupTo   string

@@ -321,11 +321,10 @@ func (c *company) reboot() {
 	}
 }
 
+// backUp is a run of pim-ssh-backup.timer.
 func (c *company) backUp() {
-	operator := c.as(c.operator)
 	c.backedUpAt = c.now()
-	operator.do("cluster backup backups --to %s", c.backupTo)
-	operator.do("audit archive")
+	c.as("pim-ssh-backup").do("cluster backup backups --job --to %s", c.backupTo)
 }
 
 // restore follows the runbook, and repeats what the brokers have forgotten.
