@@ -64,7 +64,7 @@ func removeCommand(env *cli.Env) *cobra.Command {
 }
 
 func remove(ctx context.Context, c *cli.Connection, name statement.HostName, why string, yes bool) error {
-	if err := c.CheckAdmin(statement.Operator); err != nil {
+	if err := checkMayChangeHosts(c); err != nil {
 		return err
 	}
 	found, err := c.FindHosts(ctx, api.HostsNamed(name))

@@ -129,11 +129,21 @@ func connectAsOperator(ctx context.Context, env *cli.Env,
 	if err != nil {
 		return nil, 0, err
 	}
-	if a := c.Announced(); a != nil && len(a.Next.Pins) > 0 && !a.Next.MayBe(statement.Operator, c.Person()) {
-		return nil, 0, cli.Denied("ask one of "+cli.List(a.Next.Admins(statement.Operator))+", who may have to wait for that revision",
-			"you cannot add hosts, because you are no operator in revision %d, which takes effect %s", a.Revision, c.Time(a.From))
+	return c, c.WhileAdmin(statement.Operator, life), checkMayChangeHosts(c)
+}
+
+// checkMayChangeHosts also refuses an operator whom the waiting revision replaces. That revision lists their enrolments
+// and removals, so clients would not trust another.
+func checkMayChangeHosts(c *cli.Connection) error {
+	if err := c.CheckAdmin(statement.Operator); err != nil {
+		return err
 	}
-	return c, c.WhileAdmin(statement.Operator, life), c.CheckAdmin(statement.Operator)
+	a := c.Announced()
+	if a == nil || len(a.Next.Pins) == 0 || a.Next.MayBe(statement.Operator, c.Person()) {
+		return nil
+	}
+	return cli.Denied("ask another operator, or wait for that revision; if it is urgent, a steward can run: pim-ssh policy stop",
+		"you cannot add or remove hosts, because you are not an operator in revision %d, which takes effect %s", a.Revision, c.Time(a.From))
 }
 
 func saveToken(env *cli.Env, file tokenfile.File, path string, expires statement.Time) error {

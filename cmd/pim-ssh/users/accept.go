@@ -120,7 +120,7 @@ func (a *answer) read(ctx context.Context, own statement.Key) (l letter, isSent 
 	case l.Cancelled:
 		err = cli.Denied("ask "+string(l.From)+" for a new line", "%s has cancelled this line", l.From)
 	case mail.Reply != nil && string(mail.Reply) != string(own):
-		err = broker.Refusef(broker.Conflict, "tell "+string(l.From)+" at once if that was not you. To cancel it, they "+
+		err = broker.Refusef(broker.Conflict, "tell "+string(l.From)+" at once if that was not you. For a new line, they "+
 			"run: pim-ssh user add "+string(l.User)+" --new-line", "this line was already used")
 	}
 	return l, mail.Reply != nil, err
