@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -72,6 +73,7 @@ type listedHost struct {
 	Labels       map[string]string
 	HostKeys     []statement.Key
 	Fresh, Ready bool
+	FindingCount int
 }
 
 // checkHostList waits until host list shows each running machine as ready, with its key and labels, and no other machine.
@@ -80,6 +82,7 @@ func (c *company) checkHostList() (listed []listedHost) {
 		o := c.as(c.operator).do("host list --json")
 		listed = decodeLines[listedHost](c, o)
 		ready := 0
+		withFinding := ""
 		for _, shown := range listed {
 			h := c.hosts[shown.Name]
 			if h == nil || !slices.Contains(shown.HostKeys, h.key) || shown.Labels["tier"] != h.tier {
@@ -87,7 +90,12 @@ func (c *company) checkHostList() (listed []listedHost) {
 			}
 			if h.isOnline && shown.Fresh && shown.Ready && h.ledger.Host().Labels["tier"] == h.tier {
 				ready++
+			} else if h.isOnline && shown.FindingCount > 0 {
+				withFinding = shown.Name
 			}
+		}
+		if withFinding != "" {
+			c.repeatLostBlock(withFinding)
 		}
 		if ready != len(c.onlineHosts()) {
 			c.runPoolTimers()
@@ -96,6 +104,15 @@ func (c *company) checkHostList() (listed []listedHost) {
 		return nil
 	})
 	return listed
+}
+
+// repeatLostBlock follows a host's finding that the brokers lack a block.
+func (c *company) repeatLostBlock(host string) {
+	operator := c.as(c.operator)
+	if hint := regexp.MustCompile(`block SHA256:\S+ --why …`).FindString(operator.do("host show %s", host).stdout); hint != "" {
+		c.reach("a host names a lost block")
+		operator.do("%s", hint)
+	}
 }
 
 // followDoctor does what doctor asks for, until it is content.
@@ -138,11 +155,14 @@ func (c *company) review() {
 	c.periods = append(c.periods, period{c.openSince, c.now()})
 	c.openSince = c.now()
 	c.pass(day)
-	for _, shown := range c.checkHostList() {
-		if shown.Fresh && !c.hosts[shown.Name].isOnline {
-			c.fail("host list shows a machine as connected that is switched off", shown)
+	c.await("host list shows a machine as ready that is switched off", func() error {
+		for _, shown := range c.checkHostList() {
+			if shown.Ready && !c.hosts[shown.Name].isOnline {
+				return errors.New(shown.Name)
+			}
 		}
-	}
+		return nil
+	})
 	for _, h := range c.hosts {
 		h.switchOn()
 	}
@@ -177,7 +197,8 @@ type openAlert struct {
 // checkAlerts demands that each open alert is about a step that someone should confirm.
 func (c *company) checkAlerts() {
 	for _, alert := range decodeLines[openAlert](c, c.as(c.operator).do("alerts --json")) {
-		if alert.At.After(c.setUpAt) && !slices.Contains(c.expectedAlerts, alert.Rule) {
+		isAboutExpiry := c.hasExpired && strings.Contains(alert.Text, "policy_expired")
+		if alert.At.After(c.setUpAt) && !isAboutExpiry && !slices.Contains(c.expectedAlerts, alert.Rule) {
 			c.fail("an alert needs nobody to act: "+alert.Rule, alert.Text)
 		}
 	}

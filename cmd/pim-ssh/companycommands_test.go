@@ -34,6 +34,7 @@ type computer struct {
 // newComputer replaces someone's computer by one with a new key and a new security key.
 func (c *company) newComputer(owner string) *computer {
 	pc := &computer{user: newUser(c.t, c.newDir(owner)), c: c, owner: owner}
+	pc.now = c.now
 	securityKey := signtest.SecurityEd25519(pc.dir)
 	plainKey := brokertest.Key(c.t)
 	public := func(key ssh.Signer) string {

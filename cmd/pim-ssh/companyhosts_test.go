@@ -3,9 +3,11 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/base64"
+	"errors"
 	"fmt"
 	"maps"
 	"net"
@@ -15,9 +17,12 @@ import (
 	"sync"
 	"time"
 
+	"github.com/go-json-experiment/json"
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/hostprivileges"
+	"pim-ssh/broker/hoststate"
 	"pim-ssh/broker/invite"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/agent"
@@ -29,6 +34,7 @@ import (
 	hostjoin "pim-ssh/pam/join"
 	"pim-ssh/pam/module/wire"
 	"pim-ssh/pam/pool"
+	"pim-ssh/pam/privileges"
 	"pim-ssh/pam/report"
 	"pim-ssh/pam/sudoers"
 	hostfollow "pim-ssh/pam/uplink/follow"
@@ -138,7 +144,9 @@ func (h *companyHost) start() {
 	l, err := ledger.Open(ledger.Config{Spool: spool, RunDir: runDir, EnforcingDir: h.Dir + "/enforcing", MachineID: h.id(),
 		BootID: h.BootID, Limits: ledger.DefaultLimits(), Clock: clocks, Random: rand.Reader, Log: log, KeyFetcher: h.KeyFetcher()})
 	c.must(err)
-	reporter, err := report.New(report.Config{Host: l, Identity: l.Enrolment().Identity, Spool: spool, Clock: clocks, Log: log})
+	reporter, err := report.New(report.Config{Host: l, Identity: l.Enrolment().Identity, Spool: spool, Clock: h.clocks(), Log: log,
+		BootID: h.BootID, Lookup: hosttest.LookupUID, Accepted: func() []hostprivileges.Privilege { return nil },
+		Scan: func(context.Context) (privileges.Scan, error) { return privileges.Scan{}, nil }})
 	c.must(err)
 	follower := hostfollow.New(hostfollow.Config{Ledger: l, Spool: spool, Reports: reporter, Uplink: h.uplink,
 		MachineID: h.id(), HostKeys: h.hostKeys, Clock: h.clocks(), Log: log})
@@ -162,7 +170,7 @@ func (h *companyHost) start() {
 	running.Go(func() { reporter.Run(reporting, a) })
 	running.Go(func() {
 		defer stopReporting()
-		if err := a.Run(serving, sockets, monitor.Run); err != nil {
+		if err := a.Run(serving, sockets, monitor.Run, func(ctx context.Context) { reporter.Watch(ctx, a) }); err != nil {
 			c.t.Error(err)
 		}
 	})
@@ -223,4 +231,29 @@ func (h *companyHost) admits(certificate string) error {
 		return fmt.Errorf("%s refuses the login: %s", h.name, answer.Text)
 	}
 	return nil
+}
+
+// awaitTally waits until a host has caught up with the last jump of the clock, and has nothing left to report.
+func (c *company) awaitTally(h *companyHost) {
+	c.await("a host does not confirm that it has sent its reports", func() error {
+		ctx := c.t.Context()
+		connection, err := c.as(c.operator).cliEnv().Connect(ctx)
+		if err != nil {
+			return err
+		}
+		defer connection.Close()
+		brokers, err := connection.API(ctx)
+		c.must(err)
+		views, err := brokers.HostStates(ctx, statement.HostName(h.name))
+		if err != nil || len(views) == 0 || views[0].State.Tally == nil {
+			return cmp.Or(err, errors.New("no tally"))
+		}
+		var tally hoststate.Tally
+		c.must(json.Unmarshal(views[0].State.Tally.Payload, &tally))
+		h.reporter.Flush()
+		if c.now().Sub(tally.At.Std()) > time.Minute || h.reporter.HasWaiting() {
+			return fmt.Errorf("%+v", tally)
+		}
+		return nil
+	})
 }

@@ -82,6 +82,7 @@ func (c *company) setUp(hasDelay bool) {
 	c.editPolicy(`(?s)\n\n# Stewards.*# Break-glass`, fmt.Sprintf(companyPolicy, people, delay, c.corp.URL, c.corp.KeysURL,
 		c.corp.CA, c.github.URL, c.github.KeysURL, c.github.CA, c.newDir("archive")))
 	dave.do("policy propose")
+	c.bestInformed = dave
 	c.hasDelay = hasDelay
 	c.renewedAt = c.now()
 

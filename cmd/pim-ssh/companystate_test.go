@@ -34,13 +34,15 @@ type company struct {
 	brokers map[string]*companyBroker
 	hosts   map[string]*companyHost
 
-	computers map[string]*computer
-	stewards  []string
-	operator  string // one of the stewards
-	successor string // of the operator, during a handover
-	engineers []string
-	leavers   []string
+	computers    map[string]*computer
+	bestInformed *computer // has the newest revision
+	stewards     []string
+	operator     string // one of the stewards
+	successor    string // of the operator, during a handover
+	engineers    []string
+	leavers      []string
 
+	hasExpired bool // the policy, at some time
 	hasDelay   bool
 	setUpAt    time.Time
 	renewedAt  time.Time
@@ -175,6 +177,10 @@ func (c *company) pass(d time.Duration) {
 // passDays lets days pass. Stewards renew the policy when it is about to expire, which can be too late.
 func (c *company) passDays(days int) {
 	c.pass(time.Duration(days) * day)
+	if c.now().Sub(c.renewedAt) > 90*day {
+		c.reach("the policy expires")
+		c.hasExpired = true
+	}
 	if c.now().Sub(c.renewedAt) > 74*day {
 		c.alone(c.renew)
 	}
@@ -249,7 +255,7 @@ func (c *company) must(err error) {
 func (c *company) await(what string, check func() error) {
 	c.t.Helper()
 	end := time.Now().Add(20 * time.Second)
-	for pause := 50 * time.Millisecond; ; pause = min(2*pause, time.Second) {
+	for pause := 200 * time.Millisecond; ; pause = min(2*pause, 2*time.Second) {
 		err := check()
 		if err == nil {
 			return

@@ -39,7 +39,7 @@ func stepKinds() map[string]stepKind {
 		"broker":    {run: (*company).replaceBroker, revises: true, alerts: "cluster_change policy_change"},
 		"reboot":    {run: (*company).reboot},
 		"backup":    {run: (*company).backUp},
-		"restore":   {run: (*company).restore, isAlone: true, alerts: "cluster_change reports_missing"},
+		"restore":   {run: (*company).restore, isAlone: true, alerts: "cluster_change reports_missing host_finding"},
 		"review":    {run: (*company).review, isAlone: true},
 	}
 }
@@ -50,7 +50,7 @@ func (c *company) otherSteward(not string) *computer {
 	return c.as(others[c.choices.IntN(len(others))])
 }
 
-var revisionHash = regexp.MustCompile(`\b[0-9a-f]{64}\b`)
+var revisionHash = regexp.MustCompile(`(?m)^  hash +(\w+)`)
 
 // revise runs a command that proposes a revision, and sees that revision through. The next step may happen while it
 // waits for the second signature or for its delay.
@@ -64,7 +64,7 @@ func (c *company) revise(by *computer, format string, args ...any) outcome {
 	wasOverlapped := !c.hasDelay && c.meanwhile()
 	c.renewedAt = c.now()
 	second := c.otherSteward(by.owner)
-	approved := second.try("policy approve %s", revisionHash.FindString(proposed.stderr))
+	approved := second.try("policy approve %s", revisionHash.FindStringSubmatch(proposed.stderr)[1])
 	if approved.code != 0 && wasOverlapped {
 		c.reach("a revision must be proposed again")
 		second.followHint(approved, new(3))
@@ -74,13 +74,14 @@ func (c *company) revise(by *computer, format string, args ...any) outcome {
 	if approved.code != 0 {
 		c.fail("a revision cannot be approved", approved)
 	}
+	c.bestInformed = second
 	if strings.Contains(approved.stderr, "is waiting, and takes effect") {
 		c.reach("a revision waits for its delay")
 		c.expectedAlerts = append(c.expectedAlerts, "policy_change")
 		c.endRevision = sync.OnceFunc(func() {
 			c.pass(time.Hour + time.Minute)
 			c.await("the revision does not take effect", func() error {
-				if o := by.do("policy show"); strings.Contains(o.stderr, "is waiting") {
+				if o := second.do("policy show"); strings.Contains(o.stderr, "is waiting") {
 					return errors.New(o.stderr)
 				}
 				return nil
@@ -131,6 +132,7 @@ func (c *company) handover() {
 	c.successor = c.otherSteward(c.operator).owner
 	c.revise(c.otherSteward(""), "policy set roles.operator.eligible=[%s]", c.successor)
 	c.operator = c.successor
+	c.successor = ""
 }
 
 func (c *company) lostLaptop() {
@@ -237,27 +239,28 @@ func (c *company) relabel() {
 }
 
 func (c *company) addHost(name, tier string) {
-	if c.endRevision != nil && strings.Contains(c.as(c.operator).try("host add %s --label tier=%s", name, tier).stderr, "wait for that revision") {
-		c.reach("a host waits for the new operator")
-		c.endRevision()
-		c.operator = c.successor
-	}
 	code := joinCode.FindString(c.as(c.operator).do("host add %s --label tier=%s", name, tier).stdout)
 	if err := c.install(name, tier, code); err != nil {
 		c.fail("a host cannot enrol", err)
 	}
 }
 
-// retire removes a host, once it has reported all that it knows.
+// retire removes a host while it is connected.
 func (c *company) retire(h *companyHost) {
 	h.switchOn()
-	c.await("a host keeps its reports", func() error {
-		if h.reporter.Flush(); h.reporter.HasWaiting() {
-			return errors.New(h.name)
+	c.awaitTally(h)
+	const command = "host remove %s --why retired"
+	if c.endRevision != nil && c.successor != "" {
+		c.as(c.operator).do("alerts") // gets the role
+		if o := c.as(c.operator).try(command, h.name); !strings.Contains(o.stderr, "wait for that revision") {
+			c.fail("an operator who is being replaced can change hosts", o)
 		}
-		return nil
-	})
-	c.as(c.operator).do("host remove %s --why retired", h.name)
+		c.reach("a host waits for the new operator")
+		c.endRevision()
+		c.operator = c.successor
+		c.awaitTally(h)
+	}
+	c.as(c.operator).do(command, h.name)
 	h.stop()
 	delete(c.hosts, h.name)
 }
@@ -334,14 +337,22 @@ func (c *company) restore() {
 	for _, b := range c.brokers {
 		b.stop()
 	}
+	c.bestInformed.do("policy chain --out CHAINFILE")
+	if c.hasDelay { // as the guide to the delay says
+		operator.do("account join CHAINFILE")
+	}
 	epoch := filepath.Join(c.dir, c.newName("epoch"))
-	operator.do(`cluster restore backups --identity ../backup.key --custodian c1 --custodian c2 --why "disks lost" --out %s`, epoch)
+	signed := operator.do(`cluster restore backups --identity ../backup.key --custodian c1 --custodian c2 --why "disks lost" --out %s`, epoch)
 	for _, b := range c.brokers {
 		b.do("quarantine --dir data")
 		b.do("restore %s --dir data", epoch)
 		b.start()
 	}
 	c.checkCluster()
+	for _, lost := range regexp.MustCompile(`lacks this block: pim-ssh (.*)`).FindAllStringSubmatch(signed.stderr, -1) {
+		c.reach("a restore names a lost block")
+		operator.do("%s", lost[1])
+	}
 	for _, name := range c.hostNames() {
 		h := c.hosts[name]
 		if h.pool == nil && h.installed.After(c.backedUpAt) {
@@ -352,7 +363,7 @@ func (c *company) restore() {
 	}
 	c.checkHostList()
 	c.isRestoring = false
-	c.periods = slices.DeleteFunc(c.periods, func(p period) bool { return p.until.After(c.backedUpAt.Add(-day)) })
+	c.periods = slices.DeleteFunc(c.periods, func(p period) bool { return p.until.After(c.backedUpAt.Add(-2 * day)) })
 	c.pass(day)
 	c.openSince = c.now()
 	c.backUp()
