@@ -172,7 +172,7 @@ func (a *Access) checkEntry(about Remark, m *machine, left placed) {
 			a.remark(about.saying(Gap, "%s reports that part of %s is missing: %s", m.Name, a.ID, what))
 		}
 	}
-	shared := map[statement.RecordingID]string{} // sudo cannot tell entries apart that overlap
+	shared := map[statement.RecordingID]string{} // hosts up to 0.4.0 record under only the first of overlapping sessions
 	for _, r := range m.reports {
 		if r.Anchor != nil && r.Grant == "" && r.Session != a.entry && r.At >= a.From && r.At <= left.At.Add(Slack) {
 			shared[r.Anchor.ID] = r.Session + "@" + string(m.Name)

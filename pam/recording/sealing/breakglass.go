@@ -21,7 +21,8 @@ import (
 const maxPerPoll = 4 << 20
 
 // EntryLogs takes the directories of the logs that sudo has begun during a break-glass entry. It is called again and
-// again while the entry lasts, and last with isOver. A log that two entries name is recorded under the first.
+// again while the entry lasts, and last with isOver. sudo cannot tell overlapping sessions apart, so a log that two of
+// them name is recorded under both. Each session can then be played and verified by itself.
 func (s *Sealer) EntryLogs(entry uint64, dirs []string, isOver bool) {
 	<-s.loaded
 	if s.broken.Load() != nil {
@@ -42,11 +43,8 @@ func (s *Sealer) noteLogs(entry uint64, dirs []string, isOver bool) (paths []str
 		if err != nil {
 			continue // the report of the entry's end says so
 		}
-		source := fmt.Sprint(dir, " ", info.ModTime().UnixNano()) // numbers begin again if root removes the logs
-		if c := s.bySource[source]; c != nil && !slices.Contains(c.Entries, entry) {
-			c.Entries = append(slices.Clone(c.Entries), entry)
-			s.note(c)
-		} else if c == nil && s.recipients() != nil {
+		source := fmt.Sprint(entry, " ", dir, " ", info.ModTime().UnixNano()) // numbers begin again if root removes the logs
+		if s.bySource[source] == nil && s.recipients() != nil {
 			s.newChain(state{Source: source, Log: dir, Entries: []uint64{entry}, Header: recording.Header{
 				Session: fmt.Sprintf("e-%d", entry), Service: "sudo", Account: policy.BreakglassAccount,
 				Began: max(1, statement.TimeOf(info.ModTime()))}})

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -45,15 +46,34 @@ func TestBreakglassIsShippedWhileItRunsAndAfterARestart(t *testing.T) {
 	h.closeLog(dir)
 	h.BootID = "boot-2"
 	h.start().EntryLogs(7, []string{dir}, false)
-	h.EntryLogs(8, []string{dir}, false) // another custodian has entered meanwhile
-	h.EntryLogs(7, []string{dir}, true)
 	h.time.Pass(returnWait)
 	h.stepUntil("the last piece", func() bool { return h.play()[0].Last && h.spooled.used() == 0 })
 	h.step()
-	h.EntryLogs(8, []string{dir}, true)
+	h.EntryLogs(7, []string{dir}, true)
 	p := h.want("one two[end]", 0)
 	if p.Grant != "" || p.Session != "e-7" || p.command != "/bin/bash" || string(must(os.ReadFile(filepath.Join(dir, "ttyout")))) != "one two" {
 		t.Errorf("%q: %+v", p.command, p.Header)
+	}
+}
+
+// The two logins of every drill overlap.
+func TestOverlappingBreakglassSessionsEachHaveTheRecording(t *testing.T) {
+	t.Parallel()
+	h := newHost(t, policy.RecordOn).start()
+	dir := writeLog(t, "one")
+	h.closeLog(dir)
+	h.EntryLogs(7, []string{dir}, false)
+	h.EntryLogs(8, []string{dir}, true)
+	h.EntryLogs(7, []string{dir}, true)
+	h.settle()
+	var sessions []string
+	for _, p := range h.play() {
+		h.wantPlayed(p, "one[end]", 0)
+		sessions = append(sessions, p.Session)
+	}
+	slices.Sort(sessions)
+	if !slices.Equal(sessions, []string{"e-7", "e-8"}) {
+		t.Errorf("it is recorded under %q", sessions)
 	}
 }
 

@@ -23,7 +23,7 @@ type state struct {
 	Session  uint64         `json:"session,omitzero"`
 	Recorder system.Process `json:"recorder,omitzero"`
 	Log      string         `json:"log,omitzero"`     // break-glass: the directory of sudo's log
-	Entries  []uint64       `json:"entries,omitzero"` // break-glass: the open entries during which sudo began it
+	Entries  []uint64       `json:"entries,omitzero"` // break-glass: its session, while that is open; hosts up to 0.4.0 list several
 
 	At     int64          `json:"at,omitzero"`   // the milliseconds of the last event
 	Lost   *recording.Gap `json:"lost,omitzero"` // what was left out since the newest piece
