@@ -121,8 +121,10 @@ func (f *Fleet) addHost(a *Account, name statement.HostName, isNamed, isByLabel 
 		}
 		retired := f.retired(m)
 		isAccountedFor = isAccountedFor || a.changedWhileWaiting(m, retired)
+		hadLeft := retired != 0 && retired < a.from
+		owesAccount := m.enrolled <= a.until && !hadLeft
 		switch err := a.checkCovers(m, retired); {
-		case err == nil && (len(own) > 0 || m.enrolled <= a.until):
+		case err == nil && (len(own) > 0 || owesAccount):
 			isAccountedFor, isConcerned = true, true
 			a.reporters = append(a.reporters, Reporter{m.host, retired, a.relatedReports(m, own)})
 			if doubt := m.host.Doubt(); doubt != nil {

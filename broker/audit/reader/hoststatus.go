@@ -87,6 +87,7 @@ func (s *Selection) checkTail(m *machine, end statement.Time) []verdict.Reason {
 		return silent("was dropped from its pool at %s without having reported a power-off", m.Until)
 	case m.Until != broker.Never:
 		next = "see the machine's own logs for that time"
+		end = min(end, m.Until)
 		return silent("was removed at %s", m.Until)
 	case max(m.heard, m.enrolled) < s.now.Add(-maxSilence):
 		return silent("has sent no report for two days")

@@ -1,0 +1,88 @@
+package reader
+
+import (
+	"testing"
+
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+)
+
+// removeMachine has an operator remove a host, and lets a few seconds pass.
+func (h *signedHistory) removeMachine(host statement.HostName) {
+	removal := statement.Removal{Head: h.Head(statement.KindRemoval, "dave"), Name: host, Identity: h.identityOf(host), Why: "reinstalled"}
+	h.moveToNow(&removal.Head)
+	h.Add(&event.HostRemoved{Host: host, Person: "dave", Proof: h.Sign(removal, "dave")})
+	h.Now += 5
+}
+
+// reinstallMachine gives a host's name to a new machine.
+func (h *signedHistory) reinstallMachine(host statement.HostName) {
+	h.removeMachine(host)
+	h.hostKeys[host] = brokertest.Key(h.T)
+	h.sequence[host] = 0
+	token := h.HostTokenBy("dave", h.Keys["dave"], host, map[string]string{"tier": "db"}, func(token *statement.HostToken) {
+		h.moveToNow(&token.Head)
+		token.Expires = token.NotAfter
+	})
+	enrolment, signers := h.DraftEnrolment(token, host, h.hostKeys[host])
+	h.moveToNow(&enrolment.Head)
+	h.Add(&event.HostEnrolled{Host: host, Proof: must(statement.Sign(enrolment, signers...))})
+	h.report(host, 0, readinessReport(""))
+}
+
+func TestAMachineOwesNoReportOfAGrantThatBeganAfterItsRemoval(t *testing.T) {
+	for name, c := range map[string]struct {
+		happen func(h *signedHistory)
+		want   string
+	}{
+		"a grant by name follows a reinstall": {func(h *signedHistory) {
+			h.reinstallMachine("db1")
+			h.end(h.open("alice", "db1"))
+		}, ""},
+		"a grant by label follows a reinstall": {func(h *signedHistory) {
+			h.reinstallMachine("db1")
+			h.end(h.open("alice"))
+		}, ""},
+		"a grant by label follows a removal": {func(h *signedHistory) {
+			h.removeMachine("db1")
+			h.end(h.open("alice"), "db1")
+		}, ""},
+		"the grant was open at the removal": {func(h *signedHistory) {
+			g := h.open("alice")
+			h.removeMachine("db1")
+			h.end(g, "db1")
+		}, "reports-missing db1"},
+		"the machine used the grant all the same": {func(h *signedHistory) {
+			h.removeMachine("db1")
+			g := h.open("alice")
+			h.work("db1", g)
+			h.end(g, "db1")
+		}, "reports-missing db1"},
+	} {
+		h := newSignedHistory(t, 1, 2)
+		h.pass(1)
+		c.happen(h)
+		got, err := h.answer(t, Selection{Question: summary.Question{Since: h.began, Person: "alice"}}, h.serveAll(t, h.Events))
+		if err != nil || len(got.Grants) != 1 || reasonsOf(got.Verdict) != c.want {
+			t.Errorf("%s: %v, %+v", name, err, got.Verdict)
+		}
+	}
+}
+
+func TestARemovedMachineLeavesAGapOnlyUntilItsRemoval(t *testing.T) {
+	h := newSignedHistory(t, 1, 1)
+	h.pass(1)
+	lastReport := h.Now
+	h.Now += hour
+	h.reinstallMachine("db1")
+	h.pass(3)
+	got, err := h.answer(t, Selection{Question: summary.Question{Since: h.began}}, h.serveAll(t, h.Events))
+	if err != nil || reasonsOf(got.Verdict) != "host-silent db1" {
+		t.Fatalf("%v, %+v", err, got.Verdict)
+	}
+	if gap := got.Verdict.Reasons[0]; gap.From != lastReport || gap.Until != lastReport+hour {
+		t.Errorf("%+v", gap)
+	}
+}
