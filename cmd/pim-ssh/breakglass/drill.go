@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"pim-ssh/broker"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -82,6 +83,11 @@ func drill(ctx context.Context, env *cli.Env, names []string, flags entryFlags) 
 		return err
 	}
 	defer c.Close()
+	if c.Update(ctx) == nil { // a drill also works without brokers
+		if err := c.RequireAdmin(nil, statement.Operator, statement.Auditor); err != nil {
+			return err
+		}
+	}
 	a, err := gatherCustodians(ctx, env, k, flags)
 	if err != nil {
 		return err
@@ -91,7 +97,11 @@ func drill(ctx context.Context, env *cli.Env, names []string, flags entryFlags) 
 	announcing := true
 	for _, host := range k.hosts {
 		if announcing {
-			if err := announce(ctx, c, host.name, a.chosen()); err != nil {
+			err := announce(ctx, c, host.name, a.chosen())
+			if err != nil && !cannotAnnounce(err) {
+				return fmt.Errorf("the drill stopped before %s: %w", host.name, err)
+			}
+			if err != nil {
 				env.Term.Warn("the alerts for these break-glass sessions will not be marked as a drill: %s", err)
 				announcing = false
 			}
@@ -125,11 +135,20 @@ func drill(ctx context.Context, env *cli.Env, names []string, flags entryFlags) 
 	return nil
 }
 
+var errNotAdmin = errors.New("only an operator or an auditor can announce a drill")
+
+// cannotAnnounce reports whether announce failed for a reason that the user cannot fix by requesting a role or signing
+// again. Brokers under older rules refuse an announcement as invalid.
+func cannotAnnounce(err error) bool {
+	kind := broker.KindOf(err)
+	return errors.Is(err, errNotAdmin) || kind == broker.Unavailable || kind == broker.Invalid
+}
+
 // announce tells the brokers of a drill, so that its entries ring once and are reviewed together.
 func announce(ctx context.Context, c *cli.Connection, host statement.HostName,
 	custodians []policy.CustodianName) error {
 	if doc := c.Policy(); !doc.MayBe(statement.Operator, c.Person()) && !doc.MayBe(statement.Auditor, c.Person()) {
-		return fmt.Errorf("only an operator or an auditor can announce a drill, and %s is neither", c.Person())
+		return errNotAdmin
 	}
 	head, err := c.Head(statement.KindDrill, client.FilingLife)
 	if err != nil {
