@@ -83,6 +83,7 @@ func (e Entry) JSON() any {
 	}
 	if e.drill != nil {
 		out.Entries = e.drill.ids()
+		out.Signed = len(e.drill.unverified()) == 0
 	}
 	for _, item := range e.left.Items {
 		if recording, is := strings.CutPrefix(item, statement.ItemRecording); is {

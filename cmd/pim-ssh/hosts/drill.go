@@ -11,7 +11,7 @@ import (
 )
 
 // drill is the entries that are reviewed as one. That they were announced is the brokers' word; who entered, and for
-// how long, is signed by each host.
+// how long, is signed by each host. That cannot be verified once the host is gone, and the card then says so.
 type drill struct {
 	entries []Entry  // in the order of the record
 	others  []uint64 // the indexes of all other entries that wait
@@ -34,7 +34,7 @@ func foldDrills(all []Entry, now statement.Time) (folded []Entry) {
 	for _, e := range all {
 		d := drills[e.view.Drill]
 		switch {
-		case e.view.Drill == "" || e.unverified != nil || e.view.More > 0 || e.lasted(now) > longestDrillLogin ||
+		case e.view.Drill == "" || e.view.More > 0 || e.lasted(now) > longestDrillLogin ||
 			summary.EntryKind(e.entered) != summary.ByBreakglass,
 			d != nil && !slices.Equal(e.custodians(), d.entries[0].custodians()):
 			folded = append(folded, e)
@@ -63,6 +63,16 @@ func (d *drill) ids() (ids []string) {
 	return ids
 }
 
+// unverified returns the ids of the sessions whose machine has been removed, or has left its pool.
+func (d *drill) unverified() (ids []string) {
+	for _, e := range d.entries {
+		if e.unverified != nil {
+			ids = append(ids, e.ID())
+		}
+	}
+	return ids
+}
+
 func (d *drill) hosts() (names []statement.HostName) {
 	for _, e := range d.entries {
 		names = append(names, e.entered.Host)
@@ -78,11 +88,15 @@ func (e Entry) drillCard(now statement.Time, format func(statement.Time) string)
 			longest = one
 		}
 	}
+	logins := []string{fmt.Sprintf("%d, each signed by its host; for all IDs: pim-ssh show %s --json", len(entries), e.ID())}
+	if ids := e.drill.unverified(); len(ids) > 0 {
+		logins = append(logins, "except these, from machines that are no longer enrolled"+cli.Unverified+": "+summary.Some(ids, ", "))
+	}
 	return term.Card{Title: "drill " + e.ID(), Fields: []term.Field{
 		{Label: "how", Lines: []string{"break-glass, announced as a drill" + cli.Unverified}},
 		{Label: "who", Lines: e.credentials()},
 		{Label: "hosts", Lines: []string{summary.Some(e.drill.hosts(), ", ")}},
-		{Label: "logins", Lines: []string{fmt.Sprintf("%d, each signed by its host; for all IDs: pim-ssh show %s --json", len(entries), e.ID())}},
+		{Label: "logins", Lines: logins},
 		{Label: "first", Lines: []string{format(e.view.At)}},
 		{Label: "last", Lines: []string{format(entries[len(entries)-1].view.At)}},
 		{Label: "longest", Lines: []string{fmt.Sprintf("%d s, in %s", longest.lasted(now), longest.ID())}},
