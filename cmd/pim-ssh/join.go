@@ -93,6 +93,14 @@ func join(ctx context.Context, env *cli.Env, file string, settings cli.Settings)
 		}
 	}
 	person, err := findPerson(ctx, env, c.Policy(), settings)
+	if err != nil && settings == (cli.Settings{}) { // a user who joins again keeps a key file that still works
+		saved, _ := env.ReadSettings() // there are none at first
+		if owner, unusable := findPerson(ctx, env, c.Policy(), saved); unusable == nil {
+			settings = saved
+			person = owner
+			err = nil
+		}
+	}
 	kind := broker.KindOf(err)
 	noAgent := kind == broker.Invalid && settings == cli.Settings{} && !errors.Is(err, client.ErrArgument)
 	if kind == broker.Denied || kind == broker.Missing || noAgent {
