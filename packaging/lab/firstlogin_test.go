@@ -20,7 +20,8 @@ const longestCommand = 199
 // task, and after that only what a command printed.
 func TestFirstLoginTakesFiveCommandsAndASecondUserFourMore(t *testing.T) {
 	parallel(t)
-	d := firstLogin(t)
+	debs := packages(t)
+	d := firstLogin(t, labtest.Up(t, "--bare", "--brokers", "1", "--hosts", "1"), debs)
 	if len(d.typed) != 5 {
 		t.Errorf("the first login took %d commands: %q", len(d.typed), d.typed)
 	}
@@ -56,12 +57,11 @@ type newDeployment struct {
 	typed []string
 }
 
-// firstLogin boots a bare lab with these further flags, installs our packages, and types the five commands that take dave
-// to root on db1. Only b1 is set up as a broker.
-func firstLogin(t *testing.T, flags ...string) *newDeployment {
+// firstLogin installs our packages on a bare lab, and types the five commands that take dave to root on db1. Only b1 is
+// set up as a broker.
+func firstLogin(t *testing.T, l *labtest.Lab, debs map[string]string) *newDeployment {
 	t.Helper()
-	debs := packages(t)
-	d := &newDeployment{fullLab: fullLab{labtest.Up(t, append([]string{"--bare", "--brokers", "1", "--hosts", "1"}, flags...)...)}}
+	d := &newDeployment{fullLab: fullLab{l}}
 	d.installPackages(t, debs)
 
 	command := d.start(t, "b1#", "pim-brokerd setup --address b1:7443").finish(t).next(t, "pim-ssh init ")

@@ -3,6 +3,7 @@
 package lab
 
 import (
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -10,11 +11,9 @@ import (
 	"pim-ssh/packaging/lab/labtest"
 )
 
-// TestFollowingDoctorGrowsADeploymentInTwelveCommands starts from the quickstart's deployment. It types only what
-// pim-ssh doctor and the other commands print, with the words in capitals filled in.
-func TestFollowingDoctorGrowsADeploymentInTwelveCommands(t *testing.T) {
-	parallel(t)
-	d := firstLogin(t, "--brokers", "3")
+// growInTwelveCommands starts from the quickstart's deployment. It types only what pim-ssh doctor and the other commands
+// print, with the words in capitals filled in.
+func (d *newDeployment) growInTwelveCommands(t *testing.T) {
 	d.addSecondUser(t)
 	d.plugInSecurityKeys(t)
 	session := d.Begin(t, "bob", "ssh", "-t", "root@db1", "echo logged in as $(id -un); exec cat")
@@ -60,6 +59,8 @@ func TestFollowingDoctorGrowsADeploymentInTwelveCommands(t *testing.T) {
 	d.wantGrownDeploymentWorks(t)
 	session.Type(t, "still here")
 	session.Expect(t, "still here\r\nstill here", time.Minute)
+	session.Type(t, "\x04")
+	session.Wait(t, time.Minute).Want(t, 0)
 }
 
 // wantGrownDeploymentWorks tries out what doctor says is in place.
@@ -87,10 +88,47 @@ func (d *newDeployment) wantGrownDeploymentWorks(t *testing.T) {
 	ssh := d.start(t, "dave$", "pim-ssh request root@db1 --why 'without b1' && ssh root@db1")
 	d.start(t, "bob$", "pim-ssh approve "+ssh.await(t, `r-[a-z2-7]{5,}`)).finish(t)
 	ssh.wantRoot(t)
+	d.Start(t, "b1")
 
 	d.Exec(t, "desk", "install", "-o", "dave", "-m", "600", "-t", "/home/dave", "/home/mallory/c1", "/home/mallory/c3").Want(t, 0)
 	breakglass := d.start(t, "dave$", "pim-ssh breakglass open db1 --key c1 --key c3")
 	breakglass.await(t, `breakglass@db1:\S+\$`)
 	breakglass.Type(t, "exec sudo -i")
 	breakglass.wantRoot(t)
+}
+
+// growToProduction adds the users and roles of the guides, with recordings, and then follows the rest of doctor's advice.
+// It leaves out SSO, because this lab has no identity provider.
+func (r *runbooks) growToProduction(t *testing.T) {
+	r.awaitBrokers(t)
+	r.typeAs(t, "dave", "mv ~/.config/pim-ssh/policy.yaml .")
+	r.addUsers(t, "carol", "frank", "alice", "erin")
+	r.typeAs(t, "dave", "pim-ssh host label db1 tier=db")
+
+	recipient := regexp.MustCompile(examples["age1…"]).FindString(r.typeAs(t, "frank", "pim-ssh audit keygen recordings.key"))
+	changes := strings.NewReplacer("threshold: 2", "threshold: 1", "    longest:", "    record: true\n    longest:")
+	r.edit = func(policy string) string {
+		return changes.Replace(withProductionRoles(t, policy)) + "recordings: {recipients: [" + recipient + "], keep: 400d}\n"
+	}
+	r.typeCommand(t, guideCommand{prompt: "dave$", line: "$EDITOR policy.yaml && pim-ssh policy propose"})
+
+	advice := r.typeAs(t, "dave", "pim-ssh doctor")
+	for _, command := range []string{"pim-ssh breakglass kit", "pim-ssh policy set stewards.threshold=2", "pim-ssh policy add-admin-roles"} {
+		if !strings.Contains(advice, command) {
+			t.Errorf("doctor does not advise %s", command)
+		}
+		r.typeAs(t, "dave", command)
+	}
+	r.typeAs(t, "carol", "pim-ssh policy approve")
+	r.wantGrantWorks(t, "alice")
+}
+
+// wantDoctorIsContent checks that what doctor advised is in place.
+func (r *runbooks) wantDoctorIsContent(t *testing.T) {
+	_, inPlace, _ := strings.Cut(r.typeAs(t, "dave", "pim-ssh doctor"), "In place:")
+	for _, claim := range []string{"Brokers: 3 of 3", "Custodians: any 2 of 3", "MFA: ", "Stewards: any 2 of", "Admin roles: ", "Backups: "} {
+		if !strings.Contains(inPlace, claim) {
+			t.Errorf("doctor does not say %q", claim)
+		}
+	}
 }

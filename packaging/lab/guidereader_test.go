@@ -20,18 +20,18 @@ import (
 // their output, carries files from one to another, and edits the policy.
 type guideReader struct {
 	fullLab
-	test    *testing.T                 // commands that wait last from section to section
-	values  map[string]string          // what each example stands for now
-	printed map[string]string          // by broker or custodian: the line that it printed for the policy
-	edit    func(policy string) string // what the reader does in the editor
-	revised func(t *testing.T)         // if set, what the reader waits for after a steward's approval
-	waiting map[string]*typedCommand   // by prompt: the command that waits for another user
-	shell   *labtest.Session           // the open login, into which the account breakglass types
+	test    *testing.T                  // commands that wait last from section to section
+	values  map[string]string           // what each example stands for now
+	printed map[string]string           // by broker or custodian: the line that it printed for the policy
+	edit    func(policy string) string  // what the reader does in the editor
+	after   map[string]func(*testing.T) // by command: what the reader then does, as the text around it says
+	waiting map[string]*typedCommand    // by prompt: the command that waits for another user
+	shell   *labtest.Session            // the open login, into which the account breakglass types
 }
 
 func newGuideReader(t *testing.T, l *labtest.Lab) *guideReader {
 	r := &guideReader{fullLab: fullLab{l}, test: t, values: map[string]string{}, printed: map[string]string{},
-		waiting: map[string]*typedCommand{}}
+		waiting: map[string]*typedCommand{}, after: map[string]func(*testing.T){}}
 	r.Put(t, "desk", "/srv/editor", 0o755, []byte("#!/bin/sh\ncat /srv/edited >\"$1\"\n"))
 	return r
 }
@@ -75,7 +75,8 @@ var (
 	onlyLooks = regexp.MustCompile(`^(pim-ssh (cluster status|host list|audit|alerts$|inbox|status)|pim-hostd doctor)`)
 	// shellPrompt matches the last line of a command that opens a shell.
 	shellPrompt = regexp.MustCompile(`^[a-z]+@[a-z0-9]+:\S+[#$]$`)
-	policyLine  = regexp.MustCompile(`(?m)^ *"?([bc][0-9])"?: (?:\{address|"ssh-)[^\r\n]*`)
+	// policyLine matches the entry of a broker or custodian. pim-ssh init writes the first broker's on several lines.
+	policyLine = regexp.MustCompile(`(?m)^ *"?([bc][0-9])"?:(?: (?:\{address|"ssh-)[^\r\n]*|(?:\n    [a-z]+: .*){4})`)
 )
 
 // follow types all commands of a section. Each gets a new shell, so a cd or an export is repeated for the later
@@ -95,8 +96,8 @@ func (r *guideReader) follow(t *testing.T, s guideSection) {
 		for _, c.prompt = range prompts {
 			r.typeCommand(t, c)
 		}
-		if r.revised != nil && c.line == "pim-ssh policy approve" {
-			r.revised(t)
+		if then := r.after[c.line]; then != nil {
+			then(t)
 		}
 	}
 	for prompt := range r.waiting {
@@ -323,13 +324,25 @@ func (r *guideReader) publicKey(t *testing.T, person string) string {
 // pastePrinted puts the lines that brokers and custodians printed last in place of theirs in a policy.
 func (r *guideReader) pastePrinted(policy string) string {
 	return policyLine.ReplaceAllStringFunc(policy, func(old string) string {
+		printed, isNew := r.printed[policyLine.FindStringSubmatch(old)[1]]
+		if !isNew {
+			return old
+		}
 		indent := strings.TrimSuffix(old, strings.TrimLeft(old, " "))
-		return indent + r.printed[policyLine.FindStringSubmatch(old)[1]]
+		return indent + printed
 	})
 }
 
 // guideChecks are a test's own steps around the sections of a guide, by heading. Each calls follow.
 type guideChecks map[string]func(t *testing.T, follow func())
+
+// runStep runs a subtest on which the later ones depend.
+func runStep(t *testing.T, name string, step func(t *testing.T)) {
+	t.Helper()
+	if !t.Run(name, step) {
+		t.FailNow()
+	}
+}
 
 // followGuide follows every section of a page, and stops the test at the first that fails.
 func (r *guideReader) followGuide(t *testing.T, name string, checks guideChecks) {
@@ -340,15 +353,13 @@ func (r *guideReader) followGuide(t *testing.T, name string, checks guideChecks)
 		if len(s.commands) == 0 && check == nil {
 			continue
 		}
-		if !t.Run(name+" "+s.heading, func(t *testing.T) {
+		runStep(t, name+" "+s.heading, func(t *testing.T) {
 			if check == nil {
 				r.follow(t, s)
 			} else {
 				check(t, func() { r.follow(t, s) })
 			}
-		}) {
-			t.FailNow()
-		}
+		})
 	}
 	for heading := range checks {
 		t.Errorf("%s has no section %q any more", name, heading)

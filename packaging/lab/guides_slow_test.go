@@ -3,23 +3,34 @@
 package lab
 
 import (
+	"encoding/json"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"pim-ssh/broker/audit/verdict"
+	"pim-ssh/broker/statement"
 	"pim-ssh/packaging/lab/labtest"
 )
 
 // runbooks is a deployment like that of deploy/production.md, to which everything in the operators' guides happens.
 type runbooks struct {
 	*guideReader
-	debs map[string]string
+	debs  map[string]string
+	began time.Time
+
+	// These say what the last report may lack.
+	hostWiped, hostRemoved statement.Time
+	backedUp, restored     statement.Time
+	openAtBackup           []string // grants
 }
 
-// TestRunbooks follows the runbooks, the backup guide and the operators' troubleshooting word for word. Before each
-// section it creates the situation, and afterwards it checks the effect.
+// TestRunbooks grows a deployment as doctor advises, and turns on recordings. It then follows a drill, the runbooks, the
+// backup guide and the operators' troubleshooting word for word. Before each section it creates the situation, and
+// afterwards it checks the effect. At the end, the monthly report must lack only what was really lost.
 func TestRunbooks(t *testing.T) {
 	parallelFirst(t)
 	debs := packages(t)
@@ -27,8 +38,10 @@ func TestRunbooks(t *testing.T) {
 	for _, machine := range []string{"b1", "b2", "b3", "db1"} {
 		l.Renew(t, machine, "--bare")
 	}
-	r := runbooks{newGuideReader(t, l), debs}
-	r.install(t, debs)
+	r := &runbooks{guideReader: newGuideReader(t, l), debs: debs, began: time.Now()}
+	runStep(t, "grow in twelve commands", func(t *testing.T) { firstLogin(t, l, debs).growInTwelveCommands(t) })
+	runStep(t, "grow to production", r.growToProduction)
+	runStep(t, "drill", r.drill)
 	r.followGuide(t, "operate/runbooks.md", guideChecks{
 		"The policy has expired": r.expired,
 		"Change the policy":      r.change,
@@ -42,6 +55,7 @@ func TestRunbooks(t *testing.T) {
 		"Upgrade":                r.upgrade,
 	})
 	r.followGuide(t, "operate/backup.md", guideChecks{
+		"Back up":                   r.backUp,
 		"Restore":                   r.restore,
 		"Restore onto new machines": r.restoreOntoNew,
 	})
@@ -54,10 +68,117 @@ func TestRunbooks(t *testing.T) {
 		"A broker is down":          r.whileStopped("b3"),
 		"The cluster has no leader": r.whileStopped("b2", "b3"),
 	})
+	runStep(t, "doctor", r.wantDoctorIsContent)
+	runStep(t, "monthly report", r.lastReport)
+}
+
+// typeAs runs a command on a terminal, where the user can enter a PIN, and returns its output.
+func (r *guideReader) typeAs(t *testing.T, user, line string) string {
+	t.Helper()
+	got := r.run(t, guideCommand{prompt: user + "$", line: line})
+	t.Logf("%s$ %s\n%s", user, line, got.Out)
+	return got.Want(t, 0).Out
+}
+
+// requestAdminRoles makes dave an operator and frank an auditor, as the introduction to the runbooks says.
+func (r *runbooks) requestAdminRoles(t *testing.T) {
+	t.Helper()
+	for user, role := range map[string]string{"dave": "operator", "frank": "auditor"} {
+		request := r.typeAs(t, user, "pim-ssh request "+role+" --for 4h --why 'the runbooks' --no-wait")
+		r.typeAs(t, "carol", "pim-ssh approve "+regexp.MustCompile(examples["r-7k2mq"]).FindString(request))
+	}
+}
+
+// drill leaves its review open, so that db1 is reinstalled before it.
+func (r *runbooks) drill(t *testing.T) {
+	r.plugInSticks(t)
+	section := readGuide(t, "deploy/break-glass.md").section(t, "Run a drill")
+	r.typeCommand(t, guideCommand{prompt: "dave$", line: section.commands[0].line, fails: true,
+		shows: []string{"try: pim-ssh request operator"}})
+	r.requestAdminRoles(t)
+	r.follow(t, section)
+	r.awaitDrillInInbox(t)
+}
+
+// awaitDrillInInbox waits until the auditor can review both logins of the drill together, and returns its ID.
+func (r *runbooks) awaitDrillInInbox(t *testing.T) string {
+	t.Helper()
+	r.typeCommand(t, guideCommand{prompt: "frank$", line: "pim-ssh inbox", shows: []string{"drill … 2 logins"}})
+	return regexp.MustCompile(`\bd-[0-9]+`).FindString(r.typeAs(t, "frank", "pim-ssh inbox"))
+}
+
+// reportGaps returns why the monthly report is not verified. If a month has ended during the test, there are two reports.
+func (r *runbooks) reportGaps(t *testing.T) (gaps []verdict.Reason) {
+	t.Helper()
+	for _, month := range slices.Compact([]string{r.began.UTC().Format("2006-01"), time.Now().UTC().Format("2006-01")}) {
+		r.typeAs(t, "frank", "rm -f report-*.html; pim-ssh audit report --month "+month+" --json >report.json")
+		var report struct{ Verdict verdict.Verdict }
+		if err := json.Unmarshal(r.Get(t, "desk", "/home/frank/report.json"), &report); err != nil {
+			t.Fatal(err)
+		}
+		gaps = append(gaps, report.Verdict.Reasons...)
+	}
+	return gaps
+}
+
+// awaitReport waits until the monthly report lacks only what was lost.
+func (r *runbooks) awaitReport(t *testing.T, wasLost func(verdict.Reason) bool) {
+	t.Helper()
+	var gaps []verdict.Reason
+	labtest.Poll(time.Minute, func() bool {
+		gaps = slices.DeleteFunc(r.reportGaps(t), wasLost)
+		return len(gaps) == 0
+	})
+	for _, gap := range gaps {
+		t.Errorf("the report is %s from %s to %s: %s: %s", gap.State, gap.From, gap.Until, gap.Code, gap.Text)
+	}
+}
+
+// activeGrants returns the short IDs of a user's grants.
+func (r *runbooks) activeGrants(t *testing.T, user string) (ids []string) {
+	t.Helper()
+	status := r.pim(t, user, "status").Want(t, 0).Out
+	for _, m := range regexp.MustCompile(`(?m)^(g-[a-z2-7]+) .* active`).FindAllStringSubmatch(status, -1) {
+		ids = append(ids, m[1])
+	}
+	return ids
+}
+
+// cancelGrants ends users' grants, because a report is incomplete while one is open on a host.
+func (r *runbooks) cancelGrants(t *testing.T, users ...string) {
+	t.Helper()
+	for _, user := range users {
+		for _, id := range r.activeGrants(t, user) {
+			r.pim(t, user, "cancel", id, "--wait", "1m").Want(t, 0)
+		}
+	}
+}
+
+func (r *runbooks) lastReport(t *testing.T) {
+	r.cancelGrants(t, "alice")
+	r.awaitReport(t, r.wasLost)
+	if !slices.ContainsFunc(r.reportGaps(t), func(gap verdict.Reason) bool { return gap.Code == "reports-missing" }) {
+		t.Error("the report does not show that the restore lost reports")
+	}
+}
+
+// wasLost reports whether a gap is in the time that the restore lost, or in the last moments of the compromised host.
+func (r *runbooks) wasLost(gap verdict.Reason) bool {
+	switch gap.Code {
+	case "host-silent":
+		return r.hostWiped <= gap.Until && gap.Until <= r.hostRemoved
+	case "reports-missing":
+		return r.backedUp <= gap.Until && gap.Until <= r.restored
+	case "grant-missing":
+		return r.backedUp <= gap.From && gap.From <= r.restored
+	case "running": // the report of its end was lost
+		return slices.ContainsFunc(r.openAtBackup, func(id string) bool { return strings.HasPrefix(string(gap.Grant), id) })
+	}
+	return false
 }
 
 // whileStopped stops brokers, and checks that the section brings them back.
-func (r runbooks) whileStopped(brokers ...string) func(t *testing.T, follow func()) {
+func (r *runbooks) whileStopped(brokers ...string) func(t *testing.T, follow func()) {
 	return func(t *testing.T, follow func()) {
 		r.onBrokers(t, "stop", brokers...)
 		follow()
@@ -66,14 +187,14 @@ func (r runbooks) whileStopped(brokers ...string) func(t *testing.T, follow func
 }
 
 // wantGrantWorks has a person ask for db-admin and log in.
-func (r runbooks) wantGrantWorks(t *testing.T, person string) {
+func (r *runbooks) wantGrantWorks(t *testing.T, person string) {
 	t.Helper()
 	r.grant(t, person, "db-admin@db1", "30m", "bob")
 	r.awaitLogin(t, person)
 }
 
 // openSession starts a command under a person's grant, which runs until something ends it.
-func (r runbooks) openSession(t *testing.T, person string) *labtest.Session {
+func (r *runbooks) openSession(t *testing.T, person string) *labtest.Session {
 	t.Helper()
 	s := r.Begin(t, person, "ssh", "-t", "postgres@db1", "echo logged in; exec cat")
 	s.Expect(t, "logged in", time.Minute)
@@ -81,7 +202,7 @@ func (r runbooks) openSession(t *testing.T, person string) *labtest.Session {
 }
 
 // reinstall gives machines a disk without pim-ssh, and the files of its packages.
-func (r runbooks) reinstall(t *testing.T, machines ...string) {
+func (r *runbooks) reinstall(t *testing.T, machines ...string) {
 	t.Helper()
 	for _, machine := range machines {
 		r.Renew(t, machine, "--bare")
@@ -89,16 +210,16 @@ func (r runbooks) reinstall(t *testing.T, machines ...string) {
 	r.givePackages(t, r.debs, machines...)
 }
 
-func (r runbooks) expired(t *testing.T, follow func()) {
-	hash := strings.TrimSpace(r.pim(t, "dave", "policy", "renew", "--expires", "15s", "--yes").Want(t, 0).Out)
-	r.pim(t, "carol", "policy", "approve", hash, "--yes").Want(t, 0)
+func (r *runbooks) expired(t *testing.T, follow func()) {
+	r.typeAs(t, "dave", "pim-ssh policy renew --expires 20s")
+	r.typeAs(t, "carol", "pim-ssh policy approve")
 	r.awaitRefusal(t, "alice")
 	r.ssh(t, "alice", "db1", "true").Want(t, 0)
 	follow()
 	r.wantGrantWorks(t, "alice")
 }
 
-func (r runbooks) change(t *testing.T, follow func()) {
+func (r *runbooks) change(t *testing.T, follow func()) {
 	r.edit = func(policy string) string {
 		head, roles, _ := strings.Cut(policy, "\nroles:")
 		return head + "\nroles:" + strings.Replace(roles, "longest: 4h", "longest: 2h", 1)
@@ -108,14 +229,12 @@ func (r runbooks) change(t *testing.T, follow func()) {
 	r.pim(t, "alice", "request", "db-admin@db1", "--for", "3h", "--why", "too long", "--no-wait").Want(t, 2)
 }
 
-func (r runbooks) joiner(t *testing.T, follow func()) {
+func (r *runbooks) joiner(t *testing.T, follow func()) {
 	follow()
 	r.wantGrantWorks(t, "gwen")
 }
 
-func (r runbooks) leaver(t *testing.T, follow func()) {
-	r.carry(t, "chain", "erin$")
-	r.pim(t, "erin", "join", "chain", "--setup").Want(t, 0)
+func (r *runbooks) leaver(t *testing.T, follow func()) {
 	r.wantGrantWorks(t, "erin")
 	session := r.openSession(t, "erin")
 	follow()
@@ -125,7 +244,7 @@ func (r runbooks) leaver(t *testing.T, follow func()) {
 }
 
 // lostLaptop moves alice's key to mallory, and leaves alice an empty account.
-func (r runbooks) lostLaptop(t *testing.T, follow func()) {
+func (r *runbooks) lostLaptop(t *testing.T, follow func()) {
 	r.give(t, "mallory$", "stolen", r.Get(t, "desk", "/home/alice/.ssh/id_ed25519"))
 	thief := []string{"sh", "-c", thiefsSSH("-i stolen alice", "db1") + " true"}
 	r.As(t, "mallory", thief...).Want(t, 0)
@@ -139,8 +258,10 @@ func (r runbooks) lostLaptop(t *testing.T, follow func()) {
 	r.wantGrantWorks(t, "alice")
 }
 
-func (r runbooks) newCA(t *testing.T, follow func()) {
-	ca := func() string { return regexp.MustCompile(`ca: "([^"]+)"`).FindStringSubmatch(r.printed["b1"])[1] }
+func (r *runbooks) newCA(t *testing.T, follow func()) {
+	ca := func() string {
+		return strings.Fields(r.Exec(t, "b1", "ssh-keygen", "-y", "-f", brokerDir+"ca").Want(t, 0).Out)[1]
+	}
 	old := ca()
 	r.edit = r.pastePrinted
 	follow()
@@ -151,7 +272,7 @@ func (r runbooks) newCA(t *testing.T, follow func()) {
 	r.awaitLogin(t, "alice")
 }
 
-func (r runbooks) replaceBroker(t *testing.T, follow func()) {
+func (r *runbooks) replaceBroker(t *testing.T, follow func()) {
 	r.reinstall(t, "b3")
 	follow()
 	r.Kill(t, "b1") // now nothing is decided without b3
@@ -162,7 +283,7 @@ func (r runbooks) replaceBroker(t *testing.T, follow func()) {
 	r.awaitBrokers(t)
 }
 
-func (r runbooks) compromisedBroker(t *testing.T, follow func()) {
+func (r *runbooks) compromisedBroker(t *testing.T, follow func()) {
 	r.Cut(t, "b3")
 	r.edit = func(policy string) string {
 		return regexp.MustCompile(`(?m)^  b3: .*\n`).ReplaceAllString(policy, "")
@@ -179,41 +300,64 @@ func (r runbooks) compromisedBroker(t *testing.T, follow func()) {
 	replace := readGuide(t, "operate/runbooks.md").section(t, "Replace a broker")
 	r.follow(t, guideSection{commands: replace.commands[1:]})
 	labtest.WaitFor(t, "three verified audit logs", time.Minute, func() bool {
-		return strings.Count(r.pim(t, "frank", "audit", "verify").Out, ": verified: ") == 3
+		return strings.Count(r.run(t, guideCommand{prompt: "frank$", line: "pim-ssh audit verify"}).Out, ": verified: ") == 3
 	})
 }
 
-func (r runbooks) compromisedHost(t *testing.T, follow func()) {
+func (r *runbooks) compromisedHost(t *testing.T, follow func()) {
+	r.cancelGrants(t, "alice", "gwen")
+	r.awaitReport(t, func(verdict.Reason) bool { return false }) // nothing has been lost so far
+
+	r.hostWiped = statement.TimeOf(time.Now())
 	r.reinstall(t, "db1")
 	r.Exec(t, "db1", "sh", "-ec", "cd /etc/ssh; rm ssh_host_*; ssh-keygen -q -t ed25519 -N '' -f ssh_host_ed25519_key; systemctl restart ssh").Want(t, 0)
 	r.Exec(t, "desk", "rm", "/etc/ssh/ssh_known_hosts").Want(t, 0)
 	follow()
+	r.hostRemoved = statement.TimeOf(time.Now())
 	r.wantGrantWorks(t, "alice")
 	key := strings.Fields(string(r.Get(t, "db1", "/etc/ssh/ssh_host_ed25519_key.pub")))[1]
 	r.As(t, "dave", "grep", "-rqF", key, "break-glass").Want(t, 0)
+	r.typeAs(t, "frank", "pim-ssh access review "+r.awaitDrillInInbox(t)+" --why 'quarterly drill'")
 }
 
-func (r runbooks) restore(t *testing.T, follow func()) {
+func (r *runbooks) backUp(t *testing.T, follow func()) {
+	r.openAtBackup = r.activeGrants(t, "alice")
+	r.backedUp = statement.TimeOf(time.Now())
+	follow()
+}
+
+func (r *runbooks) restore(t *testing.T, follow func()) {
 	session := r.openSession(t, "alice")
 	for _, broker := range []string{"b1", "b2"} {
 		r.Exec(t, broker, "sh", "-ec", "systemctl stop pim-brokerd; rm "+brokerDir+"events.db").Want(t, 0)
 	}
-	follow()
-	session.Wait(t, time.Minute)
-	r.wantGrantWorks(t, "alice")
+	r.followRestore(t, follow, session)
+
+	// The second login of the drill, on the machine that db1 was before.
+	r.typeCommand(t, guideCommand{prompt: "frank$", shows: []string{"id -u"},
+		line: "pim-ssh audit play e-3@db1 --identity recordings.key --text --require-complete"})
 }
 
-func (r runbooks) restoreOntoNew(t *testing.T, follow func()) {
+func (r *runbooks) restoreOntoNew(t *testing.T, follow func()) {
 	session := r.openSession(t, "alice")
 	r.reinstall(t, "b1", "b2", "b3")
 	r.edit = r.pastePrinted
+	r.followRestore(t, follow, session)
+}
+
+// followRestore checks that a restore ends a session. It ends the admins' grants too, so they request them again.
+func (r *runbooks) followRestore(t *testing.T, follow func(), session *labtest.Session) {
+	t.Helper()
+	r.after["pim-ssh cluster status"] = r.requestAdminRoles
 	follow()
+	clear(r.after)
 	session.Wait(t, time.Minute)
 	r.wantGrantWorks(t, "alice")
+	r.restored = statement.TimeOf(time.Now())
 }
 
 // upgrade installs the same programs under a later version, so that apt and the packages' scripts do an upgrade.
-func (r runbooks) upgrade(t *testing.T, follow func()) {
+func (r *runbooks) upgrade(t *testing.T, follow func()) {
 	later := map[string]string{}
 	for name, file := range r.debs {
 		tree := filepath.Join(t.TempDir(), name)
@@ -243,6 +387,8 @@ func (r runbooks) upgrade(t *testing.T, follow func()) {
 	r.wantGrantWorks(t, "alice")
 }
 
+const production = "deploy/production.md"
+
 // guideMachines are the machines of deploy/production.md.
 var guideMachines = []string{"b1", "b2", "b3", "db1", "desk"}
 
@@ -254,17 +400,13 @@ func TestGuides(t *testing.T) {
 	r := newGuideReader(t, labtest.Up(t, "--bare", "--brokers", "3", "--hosts", "2"))
 	r.givePackages(t, debs, guideMachines...)
 	r.plugInSecurityKeys(t)
-	const production = "deploy/production.md"
 	r.followGuide(t, production, guideChecks{
 		"6. Add stewards and users": func(t *testing.T, follow func()) {
 			follow()
-			r.addOtherUsers(t, readGuide(t, production).section(t, "6. Add stewards and users"))
+			r.addUsers(t, "frank", "alice", "erin", "bob")
 		},
 		"7. Write the roles": func(t *testing.T, follow func()) {
-			replaced := regexp.MustCompile(`(?m)^(stewards|operators|operator_second_factor|auditors|roles):.*\n( .*\n)*`)
-			r.edit = func(policy string) string {
-				return replaced.ReplaceAllString(policy, "") + readGuide(t, production).policy
-			}
+			r.edit = func(policy string) string { return withProductionRoles(t, policy) }
 			follow()
 		},
 		"9. Enforce": r.wantEnforcing,
@@ -276,13 +418,21 @@ func TestGuides(t *testing.T) {
 	})
 }
 
-// addOtherUsers repeats the commands that added carol.
-func (r *guideReader) addOtherUsers(t *testing.T, forCarol guideSection) {
+// withProductionRoles replaces the sections of a policy that deploy/production.md prints.
+func withProductionRoles(t *testing.T, policy string) string {
 	t.Helper()
-	for _, user := range []string{"frank", "alice", "erin", "bob"} {
+	replaced := regexp.MustCompile(`(?m)^(stewards|operators|operator_second_factor|auditors|roles):.*\n( .*\n)*`)
+	return replaced.ReplaceAllString(policy, "") + readGuide(t, production).policy
+}
+
+// addUsers repeats the commands with which deploy/production.md adds carol. Only she and frank become stewards.
+func (r *guideReader) addUsers(t *testing.T, users ...string) {
+	t.Helper()
+	forCarol := readGuide(t, production).section(t, "6. Add stewards and users")
+	for _, user := range users {
 		var s guideSection
 		for _, c := range forCarol.commands {
-			if user != "frank" {
+			if user != "carol" && user != "frank" {
 				c.line = strings.TrimSuffix(c.line, " --steward --security-key")
 			}
 			c.prompt, c.line = strings.Replace(c.prompt, "carol", user, 1), strings.Replace(c.line, "carol", user, 1)
@@ -423,12 +573,12 @@ func (r *guideReader) followBastion(t *testing.T, debs map[string]string) {
 		"Require a grant for the jump": func(t *testing.T, follow func()) {
 			role := readGuide(t, "deploy/bastion.md").policy
 			r.edit = func(policy string) string { return strings.Replace(policy, "\nroles:\n", "\nroles:\n"+role, 1) }
-			r.revised = func(t *testing.T) { // until then, sshd asks for jump's password
+			r.after["pim-ssh policy approve"] = func(t *testing.T) { // until then, sshd asks for jump's password
 				r.awaitSuccess(t, "web1", "root", "sshd -T -C user=jump | grep -q '^trustedusercakeys /' && ! test -e /run/pim-ssh/sshd-reload-pending")
 				r.AwaitSSHD(t, "web1")
 			}
 			follow()
-			r.revised = nil
+			clear(r.after)
 			r.follow(t, guideSection{commands: []guideCommand{ // on terminals, because carol types a PIN
 				{prompt: "alice$", line: "pim-ssh request root@bastion --why 'no permit'", shows: []string{"r-7k2mq…", "waiting"}},
 				{prompt: "bob$", line: "pim-ssh approve r-7k2mq"},
@@ -471,19 +621,14 @@ func (r *guideReader) editPolicyOf(t *testing.T, page string) {
 	r.edit = func(string) string { return r.pastePrinted(policy) }
 }
 
-// install sets up the deployment of deploy/production.md as earlier releases did, and without MFA.
-func (r *guideReader) install(t *testing.T, debs map[string]string) {
-	t.Helper()
+// TestManualSetup sets up a deployment as earlier releases did.
+func TestManualSetup(t *testing.T) {
+	parallel(t)
+	debs := packages(t)
+	r := newGuideReader(t, labtest.Up(t, "--bare", "--brokers", "3", "--hosts", "1"))
 	r.givePackages(t, debs, guideMachines...)
 	r.editPolicyOf(t, manualSetup)
-	r.followGuide(t, manualSetup, guideChecks{
-		"5. Enrol the host": func(t *testing.T, follow func()) {
-			follow()
-			r.As(t, "dave", "rm", "db1.token").Want(t, 0)
-			r.Exec(t, "db1", "rm", "db1.token").Want(t, 0)
-		},
-		"6. Enforce": r.wantEnforcing,
-	})
+	r.followGuide(t, manualSetup, guideChecks{"6. Enforce": r.wantEnforcing})
 }
 
 // wantEnforcing checks that db1 begins to enforce, and that the kit has it.
