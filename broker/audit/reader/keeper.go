@@ -50,7 +50,13 @@ func (k *keeper) take(e event.Event) (isDone bool) {
 		if memberOf(e) != "" {
 			k.kept = append(k.kept, e)
 		}
-		return false
+		if _, isEnrolment := e.(*event.HostEnrolled); isEnrolment && memberOf(e) == k.host {
+			// A new machine uses the IDs of break-glass and console sessions again.
+			k.open = slices.DeleteFunc(k.open, func(w *watch) bool {
+				return w.Kind != summary.ByGrant && e.Head().Index > w.last[k.host]
+			})
+		}
+		return k.isDone()
 	}
 	if k.isRooted = k.isRooted || r.Sequence == 1 || r.Created < k.waiting[0].start; !k.isRooted {
 		return true

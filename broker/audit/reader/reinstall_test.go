@@ -86,3 +86,27 @@ func TestARemovedMachineLeavesAGapOnlyUntilItsRemoval(t *testing.T) {
 		t.Errorf("%+v", gap)
 	}
 }
+
+// A new machine numbers its sessions from 1 again.
+func TestSessionsOfTwoMachinesMayHaveOneID(t *testing.T) {
+	for _, pause := range []statement.Time{0, 100, 150, hour} {
+		h := newSignedHistory(t, 1, 1)
+		logIn := func() {
+			session := statement.Report{What: statement.HostEntered, Session: "e-1", Service: "login", Account: "root",
+				Items: []string{statement.ItemTTY + "tty1"}}
+			h.report("db1", 0, session)
+			session.What = statement.HostLeft
+			session.Items = nil
+			h.report("db1", 0, session)
+		}
+		logIn()
+		h.reinstallMachine("db1")
+		h.Now += pause
+		logIn()
+		h.pass(1)
+		got, err := h.answer(t, Selection{Question: summary.Question{Since: h.began}}, h.serveAll(t, h.Events))
+		if err != nil || len(got.Grants) != 2 || reasonsOf(got.Verdict) != "host-silent db1" {
+			t.Errorf("after %d seconds: %d sessions, %v, %+v", pause, len(got.Grants), err, got.Verdict)
+		}
+	}
+}
