@@ -85,9 +85,13 @@ func (d *newDeployment) addSecondUser(t *testing.T) {
 	ssh := d.start(t, "bob$", login.finish(t).next(t, "ssh "))
 	d.start(t, "dave$", ssh.next(t, "pim-ssh approve ")).finish(t)
 	ssh.wantRoot(t)
+	d.unlockNewKey(t, "bob")
+}
 
-	// From here on, bob's key also works without a terminal.
-	d.As(t, "bob", "sh", "-ec", "ssh-keygen -p -P '"+typedPassphrase+"' -N '' -f ~/.ssh/id_ed25519; ssh-add").Want(t, 0)
+// unlockNewKey makes the key that pim-ssh login has created work without a terminal.
+func (s fullLab) unlockNewKey(t *testing.T, user string) {
+	t.Helper()
+	s.As(t, user, "sh", "-ec", "ssh-keygen -p -P '"+typedPassphrase+"' -N '' -f ~/.ssh/id_ed25519; ssh-add").Want(t, 0)
 }
 
 // installPackages gives each machine the packages for its kind.

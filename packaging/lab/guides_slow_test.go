@@ -23,9 +23,8 @@ type runbooks struct {
 	began time.Time
 
 	// These say what the last report may lack.
-	hostWiped, hostRemoved statement.Time
-	backedUp, restored     statement.Time
-	openAtBackup           []string // grants
+	backedUp, restored statement.Time
+	openAtBackup       []string // grants
 }
 
 // TestRunbooks grows a deployment as doctor advises, and turns on recordings. It then follows a drill, the runbooks, the
@@ -162,11 +161,9 @@ func (r *runbooks) lastReport(t *testing.T) {
 	}
 }
 
-// wasLost reports whether a gap is in the time that the restore lost, or in the last moments of the compromised host.
+// wasLost reports whether a gap is in the time that the restore lost.
 func (r *runbooks) wasLost(gap verdict.Reason) bool {
 	switch gap.Code {
-	case "host-silent":
-		return r.hostWiped <= gap.Until && gap.Until <= r.hostRemoved
 	case "reports-missing":
 		return r.backedUp <= gap.Until && gap.Until <= r.restored
 	case "grant-missing":
@@ -250,6 +247,7 @@ func (r *runbooks) lostLaptop(t *testing.T, follow func()) {
 	r.As(t, "mallory", thief...).Want(t, 0)
 	r.As(t, "alice", "sh", "-ec", "ssh-add -D; rm -rf .ssh/* .config .local chain $XDG_RUNTIME_DIR/pim-ssh").Want(t, 0)
 	follow()
+	r.unlockNewKey(t, "alice")
 	stolen := strings.Fields(r.As(t, "mallory", "ssh-keygen", "-y", "-f", "stolen").Want(t, 0).Out)[1]
 	if strings.Contains(r.pim(t, "alice", "policy", "show").Want(t, 0).Out, stolen) {
 		t.Error("the policy still lists the stolen key")
@@ -272,9 +270,31 @@ func (r *runbooks) newCA(t *testing.T, follow func()) {
 	r.awaitLogin(t, "alice")
 }
 
+// copySettingsToB3 copies the files that the runbook lists for a new broker.
+func (r *runbooks) copySettingsToB3(t *testing.T) {
+	t.Helper()
+	r.unpack(t, "b3", r.pack(t, "b1", "/etc/pim-ssh/broker.yaml /etc/systemd/system/pim-brokerd.service.d /etc/pim-ssh/notify-*.url"))
+	r.Exec(t, "b3", "systemctl", "daemon-reload").Want(t, 0)
+}
+
+// pack returns a tar file of paths on a machine.
+func (r *runbooks) pack(t *testing.T, machine, paths string) []byte {
+	t.Helper()
+	r.Exec(t, machine, "sh", "-c", "tar -cf /root/copy.tar "+paths).Want(t, 0)
+	return r.Get(t, machine, "/root/copy.tar")
+}
+
+func (r *runbooks) unpack(t *testing.T, machine string, packed []byte) {
+	t.Helper()
+	r.Put(t, machine, "/root/copy.tar", 0o600, packed)
+	r.Exec(t, machine, "tar", "-C", "/", "-xf", "/root/copy.tar").Want(t, 0)
+}
+
 func (r *runbooks) replaceBroker(t *testing.T, follow func()) {
 	r.reinstall(t, "b3")
+	r.after["pim-ssh policy chain --out chain"] = r.copySettingsToB3
 	follow()
+	clear(r.after)
 	r.Kill(t, "b1") // now nothing is decided without b3
 	labtest.WaitFor(t, "b2 and b3 to decide", time.Minute, func() bool {
 		return r.pim(t, "gwen", "request", "db-admin@db1", "--why", "without b1", "--no-wait").Code == 0
@@ -298,7 +318,12 @@ func (r *runbooks) compromisedBroker(t *testing.T, follow func()) {
 		return strings.Replace(policy, "\nbrokers:\n", "\nbrokers:\n  "+r.printed["b3"]+"\n", 1)
 	}
 	replace := readGuide(t, "operate/runbooks.md").section(t, "Replace a broker")
+	r.after["pim-ssh policy chain --out chain"] = r.copySettingsToB3
 	r.follow(t, guideSection{commands: replace.commands[1:]})
+	clear(r.after)
+	if status := r.typeAs(t, "dave", "pim-ssh cluster status"); strings.Contains(status, "destination") {
+		t.Error("the new broker has other destinations")
+	}
 	labtest.WaitFor(t, "three verified audit logs", time.Minute, func() bool {
 		return strings.Count(r.run(t, guideCommand{prompt: "frank$", line: "pim-ssh audit verify"}).Out, ": verified: ") == 3
 	})
@@ -308,12 +333,10 @@ func (r *runbooks) compromisedHost(t *testing.T, follow func()) {
 	r.cancelGrants(t, "alice", "gwen")
 	r.awaitReport(t, func(verdict.Reason) bool { return false }) // nothing has been lost so far
 
-	r.hostWiped = statement.TimeOf(time.Now())
 	r.reinstall(t, "db1")
 	r.Exec(t, "db1", "sh", "-ec", "cd /etc/ssh; rm ssh_host_*; ssh-keygen -q -t ed25519 -N '' -f ssh_host_ed25519_key; systemctl restart ssh").Want(t, 0)
 	r.Exec(t, "desk", "rm", "/etc/ssh/ssh_known_hosts").Want(t, 0)
 	follow()
-	r.hostRemoved = statement.TimeOf(time.Now())
 	r.wantGrantWorks(t, "alice")
 	key := strings.Fields(string(r.Get(t, "db1", "/etc/ssh/ssh_host_ed25519_key.pub")))[1]
 	r.As(t, "dave", "grep", "-rqF", key, "break-glass").Want(t, 0)
@@ -332,17 +355,25 @@ func (r *runbooks) restore(t *testing.T, follow func()) {
 		r.Exec(t, broker, "sh", "-ec", "systemctl stop pim-brokerd; rm "+brokerDir+"events.db").Want(t, 0)
 	}
 	r.followRestore(t, follow, session)
-
-	// The second login of the drill, on the machine that db1 was before.
-	r.typeCommand(t, guideCommand{prompt: "frank$", shows: []string{"id -u"},
-		line: "pim-ssh audit play e-3@db1 --identity recordings.key --text --require-complete"})
 }
 
+// restoreOntoNew does not put the brokers' settings back, because the troubleshooting page expects no destinations.
 func (r *runbooks) restoreOntoNew(t *testing.T, follow func()) {
 	session := r.openSession(t, "alice")
+	r.onBrokers(t, "stop", "b3") // tar fails if a file changes
+	recordings := r.pack(t, "b3", "--exclude=copied.json "+brokerDir+"pieces")
 	r.reinstall(t, "b1", "b2", "b3")
 	r.edit = r.pastePrinted
 	r.followRestore(t, follow, session)
+	r.Exec(t, "desk", "systemctl", "start", "pim-ssh-backup").Want(t, 0)
+
+	r.onBrokers(t, "stop", "b3")
+	r.unpack(t, "b3", recordings)
+	r.onBrokers(t, "start", "b3")
+	r.awaitBrokers(t)
+	// This is the second login of the drill, on the machine that db1 was before.
+	r.typeCommand(t, guideCommand{prompt: "frank$", shows: []string{"id -u"},
+		line: "pim-ssh audit play e-3@db1 --identity recordings.key --text --require-complete"})
 }
 
 // followRestore checks that a restore ends a session. It ends the admins' grants too, so they request them again.
@@ -413,7 +444,7 @@ func TestGuides(t *testing.T) {
 		"12. Turn on admin roles": func(t *testing.T, follow func()) {
 			r.followDailyGuides(t, debs) // their examples have permanent admins
 			follow()
-			r.wantAdminsAreRestricted(t)
+			r.pim(t, "frank", "audit", "verify").Refused(t)
 		},
 	})
 }
@@ -441,12 +472,6 @@ func (r *guideReader) addUsers(t *testing.T, users ...string) {
 		}
 		r.follow(t, s)
 	}
-}
-
-// wantAdminsAreRestricted checks the effects of the last step of deploy/production.md.
-func (r *guideReader) wantAdminsAreRestricted(t *testing.T) {
-	t.Helper()
-	r.pim(t, "frank", "audit", "verify").Refused(t)
 }
 
 // followDailyGuides follows the guides for using and auditing a deployment, for break-glass and for a bastion.
