@@ -183,19 +183,21 @@ func (c Chain) follows(doc *Document, signers []statement.Signer, p statement.Pr
 	if err != nil || doc.Revision > newest {
 		return by, err
 	}
-	return unsigned, c.links[doc.Revision-1].conflict(by, p)
+	return unsigned, c.links[doc.Revision-1].conflict(by, p, doc.Revision == newest)
 }
 
 // conflict returns the error for another validly signed revision of this link's number. It is a fork only if stewards
 // signed both to count at once. Otherwise the first revision that counted stays. So a revision that was stopped or
 // overtaken during its delay is harmless, and so are lost stewards' keys that turn up after custodians replaced them.
-func (l link) conflict(by authority, other statement.Proof) error {
+func (l link) conflict(by authority, other statement.Proof, isNewest bool) error {
 	fork := &Fork{Revision: l.doc.Revision, Known: l.proof, Other: other}
 	taken := fmt.Errorf("the stewards signed a different revision with this number, which is already in effect: %w", ErrForeign)
 	switch {
 	case l.by == byStewards && by == byStewards:
 		return fork
-	case l.by == byStewardsDelayed && (by == byStewards || by == byOneSteward):
+	case l.by == byStewardsDelayed && by == byStewards:
+		return &lateRival{taken, fork}
+	case l.by == byStewardsDelayed && by == byOneSteward && isNewest: // stewards build on no revision that was stopped
 		return &lateRival{taken, fork}
 	case l.doc.Stops == other.Hash().String():
 		return fmt.Errorf("a steward has stopped it: %w", ErrForeign)

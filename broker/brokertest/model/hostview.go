@@ -116,7 +116,7 @@ func (v *HostView) ShowRevision(s Signed, now Now) {
 		v.due = n
 	case n <= len(v.chain) && step.By == ByStewards && v.chain[n-1].by == ByStewards && v.chain[n-1].Hash != p.Hash:
 		v.forked = true
-	case n <= len(v.chain) && (step.By == ByStewards || step.By == ByStop) && v.chain[n-1].by == AfterDelay &&
+	case n <= len(v.chain) && (step.By == ByStewards || (step.By == ByStop && n == len(v.chain))) && v.chain[n-1].by == AfterDelay &&
 		v.chain[n-1].Hash != p.Hash:
 		v.forked = true
 	}

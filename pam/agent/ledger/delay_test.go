@@ -190,3 +190,22 @@ func TestAHostThatWasPausedWaitsOnceForAllRevisions(t *testing.T) {
 	a.handleFrames(t, nil, beatOf(m), watch.Frame{Policy: signNewAuditor(m, "mallory")})
 	a.wantRevision(t, 5) // back in contact, so the next one waits
 }
+
+func TestThreatALateStopOfAnOlderRevisionHaltsNoHost(t *testing.T) {
+	t.Parallel()
+	m, a := newMachineWithDelay(t)
+	d := m.Deployment
+	older := signNewAuditor(m, "gwen")
+	stop := d.SignPolicy(d.Chain.Stop(older.Hash()), "dave")
+	var err error
+	if d.Chain, err = d.Chain.Adopt(*older); err != nil {
+		t.Fatal(err)
+	}
+	m.Clock.Pass(2 * time.Hour)
+	a.handleFrames(t, nil, watch.Frame{Policy: older}, watch.Frame{Policy: signNewAuditor(m, "bob")}, beatOf(m))
+	a.wantRevision(t, 4)
+	a.handleFrames(t, nil, watch.Frame{Policy: &stop})
+	if err := a.Snapshot().Stopped; err != nil {
+		t.Error(err)
+	}
+}
