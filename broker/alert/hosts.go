@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"pim-ssh/broker"
@@ -14,6 +13,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
+	"pim-ssh/broker/text"
 )
 
 // host is what a host reported last.
@@ -149,10 +149,11 @@ func (d *Detector) observeResidue(about Alert, row summary.Event, report stateme
 	}
 	role := d.doc.Roles[about.Role]
 	expectsChanges := role.ExpectChanges
+	actsOnAlert := role.OnAlert[policy.Residue] != ""
 	isAmbiguous := false
 	for _, grant := range residue.Beside {
 		if other := d.Requests[broker.GrantID(grant).Stem().Request()]; other != nil {
-			expectsChanges = expectsChanges || d.doc.Roles[other.Role].ExpectChanges
+			expectsChanges = expectsChanges || (d.doc.Roles[other.Role].ExpectChanges && !actsOnAlert)
 			isAmbiguous = isAmbiguous || other.Person != about.Person
 		}
 	}
@@ -162,7 +163,7 @@ func (d *Detector) observeResidue(about Alert, row summary.Event, report stateme
 			return
 		}
 	}
-	if isAmbiguous && d.Rules >= 8 && about.Person != "" && role.OnAlert[policy.Residue] == "" {
+	if isAmbiguous && d.Rules >= 8 && about.Person != "" && !actsOnAlert {
 		about = Alert{Host: about.Host, Next: about.Next, Actors: []statement.Person{about.Person}}
 	}
 	what := "changes were left behind on %s after a grant"
@@ -182,13 +183,16 @@ func (d *Detector) observeResidue(about Alert, row summary.Event, report stateme
 		about.Host, details)
 }
 
-// isOrdinaryChange reports whether a role's expect_changes covers a finding. It never covers pim-ssh's own files.
+// concernsAccess matches a file, or the contents of a package, that helps to decide who gets in.
+var concernsAccess = text.LazyRegexp(`pim-|ssh|sudo|PAM|polkit`)
+
+// isOrdinaryChange reports whether a role's expect_changes covers a finding.
 func isOrdinaryChange(f statement.Finding) bool {
 	switch f.Kind {
 	case "account", "password", "group", "group password": // an existing one may be root's, or the group sudo
 		return f.Change != statement.ChangeChanged
 	case "cron", "at", "package", "unit", "shell start", "root's hook", "kernel", "program":
-		return !strings.Contains(f.Text, "pim-")
+		return !concernsAccess().MatchString(f.Text)
 	}
 	return false
 }

@@ -102,6 +102,8 @@ func TestDangerousChangesAreNeverExpected(t *testing.T) {
 		"changed: /etc/shadow:root: password, set",
 		"removed: /etc/pam.d/sshd: PAM, mode 0644",
 		"changed: /etc/pim-ssh/host.yaml: root's hook, mode 0644",
+		"planted: package x: package, version 1, with PAM, unit",
+		"changed: /etc/default/ssh: kernel, mode 0644",
 		"planted: process 7: sleep, uid 0",
 		"planted: /x: a kind of a later release",
 		"unknown: surface: it could not be read",
@@ -140,4 +142,16 @@ func TestAChangeThatSeveralUsersMayHaveMadeNamesNoUser(t *testing.T) {
 			t.Errorf("%s: %+v", name, found)
 		}
 	}
+}
+
+func TestAnotherGrantDoesNotExcuseARoleThatActsOnChanges(t *testing.T) {
+	r := newRecord(t, func(doc *policy.Document) {
+		expectsChanges(doc)
+		strict := doc.Roles["db-admin"]
+		strict.OnAlert = map[policy.AlertRule]policy.AlertAction{policy.Residue: policy.DemandReview}
+		doc.Roles["db-admin"] = strict
+	})
+	ansible := r.openOnDB1("alice", "root")
+	r.leavesPlaybookAnd(r.openOnDB1("erin", "db-admin"), beside(ansible))
+	r.wantAlerts(t, policy.Residue, 1)
 }
