@@ -25,9 +25,10 @@ const Kind statement.Kind = "evidence"
 const (
 	firstFormat  = 1
 	secondFormat = 2
-	thirdFormat  = 3 // a revocation in a user's name comes with the message that caused it
+	thirdFormat  = 3 // of release 0.5.0
 
-	firstFormatPolicy = 5 // the newest policy version that 0.3.0 reads
+	firstFormatPolicy  = 5 // the newest policy version that 0.3.0 reads
+	secondFormatPolicy = 6 // and that 0.4.0 reads
 )
 
 // Limits of a folder.

@@ -103,6 +103,10 @@ func (f *Folder) limits() []string {
 			"left out, so only %s could check their sequence numbers for gaps. A folder written with --all-reports "+
 			"proves that there are none.", auditor))
 	}
+	if slices.ContainsFunc(f.contents.Accesses, func(a listedAccess) bool { return len(a.LoggedUnder) > 0 }) {
+		all = append(all, fmt.Sprintf("That every host is genuine. One was enrolled or removed with a key that has since "+
+			"left the policy, and only %s could check that the audit log had it before then.", auditor))
+	}
 	all = append(all,
 		"That the brokers signed no other audit log. If all brokers collude, they can hide events and change the "+
 			"times and endings that only they report. They cannot forge what users, stewards or hosts signed. After "+

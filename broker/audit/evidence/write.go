@@ -28,6 +28,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/recording/verify"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
 )
 
 // Record is one broker's record under its checkpoint.
@@ -88,6 +89,9 @@ func Create(dir string, c Config) (*Writer, error) {
 		hashes:   audit.ProvenHashes(c.Record.Signed.LogHead, cached(c.Record.Source)),
 		contents: contents{Question: c.Question, Copied: c.Now, AllReports: c.AllReports, Disputed: c.Disputed}}
 	w.needLaterFormat(c.Chain.Current().V > firstFormatPolicy)
+	if c.Chain.Current().V > secondFormatPolicy {
+		w.format = thirdFormat
+	}
 	for _, name := range directories {
 		w.fail(os.Mkdir(filepath.Join(temp, name), 0o700))
 	}
@@ -242,7 +246,7 @@ func (w *Writer) putEvent(e event.Event) {
 	w.loose.add(e)
 	w.newest = max(w.newest, index)
 	w.needLaterFormat(isOfLaterFormat(e))
-	if eventcheck.NeedsCause(e) || event.ChecksOf(e).Tally != nil {
+	if needsThirdFormat(e) {
 		w.format = thirdFormat
 	}
 }
@@ -251,6 +255,15 @@ func (w *Writer) needLaterFormat(isNeeded bool) {
 	if isNeeded {
 		w.format = max(w.format, secondFormat)
 	}
+}
+
+// needsThirdFormat reports whether release 0.4.0 cannot verify a folder with this event.
+func needsThirdFormat(e event.Event) bool {
+	if enrolled, is := e.(*event.HostEnrolled); is {
+		token := summary.Body[statement.Enrolment](enrolled.Proof).Token
+		return len(summary.Body[statement.HostToken](token).Batch) > 0
+	}
+	return eventcheck.NeedsCause(e) || event.ChecksOf(e).Tally != nil
 }
 
 // isOfLaterFormat reports whether release 0.3.0 refuses a folder with this event.

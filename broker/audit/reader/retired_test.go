@@ -16,7 +16,8 @@ import (
 
 // retire removes db2 in dave's name, with its tally unless that is nil.
 func (h *signedHistory) retire(tally *statement.Proof) {
-	removal := statement.Removal{Head: h.head(statement.KindRemoval, "dave"), Name: "db2", Identity: h.identityOf("db2"), Why: "retired"}
+	removal := statement.Removal{Head: h.Head(statement.KindRemoval, "dave"), Name: "db2", Identity: h.identityOf("db2"), Why: "retired"}
+	h.moveToNow(&removal.Head)
 	h.Add(&event.HostRemoved{Host: "db2", Person: "dave", Checks: broker.ProposerChecks{Tally: tally}, Proof: h.Sign(removal, "dave")})
 }
 
