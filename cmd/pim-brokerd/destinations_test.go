@@ -47,8 +47,8 @@ func TestABrokerWithOtherDestinationsIsNamed(t *testing.T) {
 		restartWith(c.settings)
 		wantNamed(c.problem, "cluster", "status")
 		wantNamed(c.problem, "doctor")
-		if r.leader() != odd && wantNamed(c.problem, "alerts", "notify", "test") == 0 {
-			t.Errorf("the test succeeds although %s %s", odd, c.problem)
+		if r.leader() != odd && wantNamed(c.problem, "alerts", "notify", "test") != 0 {
+			t.Errorf("the test fails although the leader delivers, because %s %s", odd, c.problem)
 		}
 	}
 

@@ -119,7 +119,10 @@ func testAddresses(ctx context.Context, c connection, _ []string) error {
 		return cli.Invalid("fix notify or feed in broker.yaml and restart the brokers, then run: pim-ssh alerts notify test",
 			"%d of %d destinations did not receive the test message", failed, len(before))
 	}
-	return c.brokers.CheckDestinations(ctx)
+	if err := c.brokers.CheckDestinations(ctx); err != nil { // each site may have its own relay
+		c.Term.Warn("warning: %v", err)
+	}
+	return nil
 }
 
 // awaitDelivery waits until an event is delivered to an address, or another attempt has failed.

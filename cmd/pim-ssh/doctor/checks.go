@@ -201,7 +201,8 @@ func checkNotifications(ctx context.Context, c *cli.Connection) Result {
 		err = brokers.CheckDestinations(ctx)
 	}
 	if broker.KindOf(err) == broker.Invalid {
-		return missing("%v", err).runAt("as root on that broker", "pim-brokerd add-notify NAME URL")
+		return missing("%v", err).runAt("as root on that broker, after copying /etc/pim-ssh and "+
+			"/etc/systemd/system/pim-brokerd.service.d from another", "systemctl daemon-reload && systemctl restart pim-brokerd")
 	}
 	if err != nil {
 		return unchecked(err)
@@ -219,7 +220,7 @@ func checkNotifications(ctx context.Context, c *cli.Connection) Result {
 			return missing("nothing has been delivered to %s yet", name).run("pim-ssh alerts notify test")
 		}
 	}
-	return present("the leader reports deliveries to %s, and the voting brokers that answer have the same destinations", cli.List(names))
+	return present("the leader reports deliveries to %s, and no voting broker reports other destinations", cli.List(names))
 }
 
 func checkSSO(_ context.Context, c *cli.Connection) Result {

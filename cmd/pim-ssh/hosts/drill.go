@@ -90,7 +90,7 @@ func (e Entry) drillCard(now statement.Time, format func(statement.Time) string)
 	}
 	logins := []string{fmt.Sprintf("%d, each signed by its host; for all IDs: pim-ssh show %s --json", len(entries), e.ID())}
 	if ids := e.drill.unverified(); len(ids) > 0 {
-		logins = append(logins, "except these, from machines that are no longer enrolled"+cli.Unverified+": "+summary.Some(ids, ", "))
+		logins = append(logins, "except these, which no enrolled machine has signed"+cli.Unverified+": "+summary.Some(ids, ", "))
 	}
 	return term.Card{Title: "drill " + e.ID(), Fields: []term.Field{
 		{Label: "how", Lines: []string{"break-glass, announced as a drill" + cli.Unverified}},

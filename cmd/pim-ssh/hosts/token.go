@@ -132,18 +132,19 @@ func connectAsOperator(ctx context.Context, env *cli.Env,
 	return c, c.WhileAdmin(statement.Operator, life), checkMayChangeHosts(c)
 }
 
-// checkMayChangeHosts also refuses an operator whom the waiting revision replaces. That revision lists their enrolments
+// checkMayChangeHosts also refuses an operator whose key the waiting revision pins. That revision lists the key's enrolments
 // and removals, so clients would not trust another.
 func checkMayChangeHosts(c *cli.Connection) error {
 	if err := c.CheckAdmin(statement.Operator); err != nil {
 		return err
 	}
 	a := c.Announced()
-	if a == nil || len(a.Next.Pins) == 0 || a.Next.MayBe(statement.Operator, c.Person()) {
+	isPinned := func(key statement.Key) bool { return a.Next.Pins[key] != nil }
+	if a == nil || !slices.ContainsFunc(c.Policy().People[c.Person()].Keys, isPinned) {
 		return nil
 	}
 	return cli.Denied("ask another operator, or wait for that revision; if it is urgent, a steward can run: pim-ssh policy stop",
-		"you cannot add or remove hosts, because you are not an operator in revision %d, which takes effect %s", a.Revision, c.Time(a.From))
+		"you cannot add or remove hosts, because revision %d stops accepting one of your keys for that, and takes effect %s", a.Revision, c.Time(a.From))
 }
 
 func saveToken(env *cli.Env, file tokenfile.File, path string, expires statement.Time) error {

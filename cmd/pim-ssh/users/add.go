@@ -160,15 +160,15 @@ func prepare(ctx context.Context, inv *invitation, o addOptions) (ch change, err
 		ch.roles = append(ch.roles, statement.RoleName(role))
 	}
 	isJoiner := !isListed && inv.user != policy.BackupJob
-	if !o.hasRoles && isJoiner && len(doc.Roles) == 1 {
-		ch.roles = slices.Collect(maps.Keys(doc.Roles))
+	if roles := withoutBackupJob(doc.Roles); !o.hasRoles && isJoiner && len(roles) == 1 {
+		ch.roles = roles
 	}
 	if inv.Key == "" || startsAgain {
 		if err := checkChange(ctx, c, o.edit, ch); err != nil {
 			return ch, err
 		}
 	}
-	if isJoiner && len(doc.People) == 1 && doc.Roles[firstRole].Approvals.None {
+	if isJoiner && len(withoutBackupJob(doc.People)) == 1 && doc.Roles[firstRole].Approvals.None {
 		if !inv.isOpen() || startsAgain {
 			if inv.Approval, err = offerApproval(ctx, c, inv.user, o.edit.Yes); err != nil {
 				return ch, err
@@ -221,7 +221,8 @@ func printAdded(c *cli.Connection, ch change, outcome policycmd.Outcome) error {
 	doc := c.Policy()
 	switch {
 	case ch.purpose != newRights && outcome.InForce():
-		c.Term.Info("%s can now use the new computer", ch.user)
+		c.Term.Info("%s can now use the computer with the key %s; for yet another computer, repeat this command",
+			ch.user, ch.key.Fingerprint())
 	case !outcome.InForce():
 		c.Term.Info("%s gets access when revision %d takes effect", ch.user, outcome.Revision)
 	case len(rolesOf(doc, ch.user)) > 0:

@@ -1,6 +1,9 @@
 package users
 
 import (
+	"maps"
+	"slices"
+
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/policy/policyfile"
 )
@@ -15,4 +18,9 @@ func addBackupJob(e *policyfile.Editor, doc *policy.Document) {
 	if _, exists := doc.Alerts[policy.BackupOverdue]; !exists {
 		e.Set("{severity: warning}", "alerts", string(policy.BackupOverdue))
 	}
+}
+
+// withoutBackupJob returns the names of the other users or roles.
+func withoutBackupJob[Name ~string, Entry any](all map[Name]Entry) []Name {
+	return slices.DeleteFunc(slices.Collect(maps.Keys(all)), func(name Name) bool { return name == policy.BackupJob })
 }

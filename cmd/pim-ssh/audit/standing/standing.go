@@ -227,11 +227,11 @@ func withWorkloads(doc *policy.Document, who []policy.Name, forUsers string) str
 			workloads++
 		}
 	}
-	switch workloads {
-	case 0:
-		return forUsers
-	case len(who):
+	switch {
+	case workloads > 0 && workloads == len(who):
 		return signedWithToken
+	case workloads == 0 || forUsers == signedWithAnyKey:
+		return forUsers
 	}
 	return forUsers + "; or " + signedWithToken
 }
