@@ -210,6 +210,9 @@ func (r *runbooks) reinstall(t *testing.T, machines ...string) {
 func (r *runbooks) expired(t *testing.T, follow func()) {
 	r.typeAs(t, "dave", "pim-ssh policy renew --expires 20s")
 	r.typeAs(t, "carol", "pim-ssh policy approve")
+	labtest.WaitFor(t, "the policy to expire", time.Minute, func() bool {
+		return strings.Contains(r.pim(t, "dave", "doctor").Out, "Policy: it expired")
+	})
 	r.awaitRefusal(t, "alice")
 	r.ssh(t, "alice", "db1", "true").Want(t, 0)
 	follow()
