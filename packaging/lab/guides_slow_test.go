@@ -277,7 +277,6 @@ func (r *runbooks) newCA(t *testing.T, follow func()) {
 func (r *runbooks) copySettingsToB3(t *testing.T) {
 	t.Helper()
 	r.unpack(t, "b3", r.pack(t, "b1", "/etc/pim-ssh/broker.yaml /etc/systemd/system/pim-brokerd.service.d /etc/pim-ssh/notify-*.url"))
-	r.Exec(t, "b3", "systemctl", "daemon-reload").Want(t, 0)
 }
 
 // pack returns a tar file of paths on a machine.
