@@ -147,6 +147,9 @@ func (d *Admission) mayHaveFounded(g Hello) bool {
 	}
 	if g.Restore != nil {
 		_, err := broker.CheckRestore(chain, *g.Restore)
+		if restore, _, unsigned := statement.OpenAs[statement.Restore](*g.Restore); err != nil && unsigned == nil {
+			_, err = broker.CheckNewRestore(chain.Until(restore.Policy.Revision), *g.Restore) // its operator may have left
+		}
 		return err == nil
 	}
 	return slices.Contains(storage.Origins(chain.Proofs()), g.Origin)

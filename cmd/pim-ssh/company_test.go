@@ -24,7 +24,7 @@ import (
 var (
 	stepsFlag     = flag.String("steps", "", "play these steps of the simulated company, instead of random ones")
 	shrinkFlag    = flag.Bool("shrink", false, "shrink the simulated company's failing steps, which takes minutes")
-	companiesFlag = flag.Int("companies", 4, "how many simulated companies run at once")
+	companiesFlag = flag.Int("companies", 5, "how many simulated companies run at once")
 )
 
 // seedsForAllPairs is how many seeds must reach every pair of kinds of step.
@@ -43,7 +43,7 @@ func TestCompany(t *testing.T) {
 		return
 	}
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(*companiesFlag)) // seeded runs that many, and a company mostly waits
-	outcomes := seeded.Run(t, 4, func(c *seeded.Case) error {
+	outcomes := seeded.Run(t, 5, func(c *seeded.Case) error {
 		reached, err := playAndShrink(t, program, randomYear(c.Rand))
 		c.Count(append(reached, "a year")...)
 		if err != nil {
@@ -63,6 +63,7 @@ func TestCompany(t *testing.T) {
 
 // stepFormat is KIND:CHOICES:DAYS. CHOICES seeds all that is random in the step, so that it stays the same when others
 // are left out. DAYS pass before the step. With 0, it begins while the step before it waits for someone.
+// Among the steps, the word "delay" turns on stewards.delay, and "busy" logs enough events to fill the archive.
 const stepFormat = "%s:%d:%d"
 
 // randomYear returns ten steps, spread over a year. The kinds that leave the most behind are twice as likely.
@@ -78,6 +79,9 @@ func randomYear(r *rand.Rand) (steps []string) {
 	}
 	for _, before := range days {
 		steps = append(steps, fmt.Sprintf(stepFormat, kinds[r.IntN(len(kinds))], r.IntN(100), before))
+	}
+	if r.IntN(4) == 0 {
+		steps = append(steps, "busy")
 	}
 	return steps
 }
@@ -116,4 +120,12 @@ func playAndShrink(t *testing.T, program string, steps []string) (reached []stri
 	}
 	return nil, fmt.Errorf("-steps '%s' fails; add -shrink to find the fewest steps\n%s", strings.Join(steps, " "),
 		reachedLine.ReplaceAllString(output, ""))
+}
+
+func TestBrokersAndHostsAcceptARestoreAfterItsOperatorHasLeft(t *testing.T) {
+	t.Parallel()
+	const steps = "request:1:1 review:1:1 request:2:1 away:1:1 away:2:0 restore:1:1 handover:1:1 request:1:30 broker:1:1"
+	if _, err := playAndShrink(t, brokerWithCompanyClock(t), strings.Fields(steps)); err != nil {
+		t.Fatal(err)
+	}
 }

@@ -73,6 +73,7 @@ type listedHost struct {
 	Labels       map[string]string
 	HostKeys     []statement.Key
 	Fresh, Ready bool
+	ReportedAt   time.Time
 	FindingCount int
 }
 
@@ -149,11 +150,27 @@ func (c *company) fix(operator *computer, r doctor.Result) {
 	}
 }
 
+// beginPeriod ends the period that a restore has lost. That lasts until each host has sent its next daily report.
+func (c *company) beginPeriod() {
+	c.await("a host sends no daily report", func() error {
+		for _, shown := range c.checkHostList() {
+			if c.now().Sub(shown.ReportedAt) > time.Hour {
+				return errors.New(shown.Name)
+			}
+		}
+		return nil
+	})
+	c.pass(time.Hour)
+	c.openSince = c.now()
+}
+
 // review is what the operator and the auditor do from time to time.
 func (c *company) review() {
 	c.pass(day)
-	c.periods = append(c.periods, period{c.openSince, c.now()})
-	c.openSince = c.now()
+	if !c.openSince.IsZero() {
+		c.periods = append(c.periods, period{c.openSince, c.now()})
+		c.openSince = c.now()
+	}
 	c.pass(day)
 	c.await("host list shows a machine as ready that is switched off", func() error {
 		for _, shown := range c.checkHostList() {
@@ -166,6 +183,9 @@ func (c *company) review() {
 	for _, h := range c.hosts {
 		h.switchOn()
 	}
+	if c.openSince.IsZero() {
+		c.beginPeriod()
+	}
 	c.followDoctor()
 	for _, name := range append(slices.Clone(c.leavers), c.operator) {
 		if o := c.as(name).try("request root@db1 --why curious --no-wait"); o.code == 0 {
@@ -175,10 +195,19 @@ func (c *company) review() {
 	c.checkAlerts()
 	if o := c.as(c.operator).do("audit archive --drop"); strings.Contains(o.String(), "may now drop") {
 		c.reach("brokers drop events")
+		c.await("a broker keeps archived events", func() error {
+			for _, b := range c.checkCluster().Brokers {
+				if b.Membership == api.MembershipVoter && b.First == 0 {
+					return errors.New(b.NotDropped)
+				}
+			}
+			return nil
+		})
 	}
 	auditor := c.as("frank")
 	auditor.do("audit verify")
 	for _, p := range c.periods {
+		c.reach("a period is verified")
 		c.await("a closed period is not verified", func() error {
 			return auditor.try("audit grants --since %s --until %s --require-complete", p.since.UTC().Format(time.RFC3339),
 				p.until.UTC().Format(time.RFC3339)).err()

@@ -128,7 +128,7 @@ func (p *process) wait() outcome {
 	var code int
 	select {
 	case code = <-p.exited:
-	case <-time.After(3 * time.Minute):
+	case <-time.After(2 * time.Minute):
 		c.fail(p.name+" hangs", p.output())
 	}
 	o := p.output()

@@ -13,11 +13,11 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"path/filepath"
 	"slices"
 	"sync"
 	"time"
 
-	"github.com/go-json-experiment/json"
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker"
@@ -36,6 +36,7 @@ import (
 	"pim-ssh/pam/pool"
 	"pim-ssh/pam/privileges"
 	"pim-ssh/pam/report"
+	"pim-ssh/pam/storage"
 	"pim-ssh/pam/sudoers"
 	hostfollow "pim-ssh/pam/uplink/follow"
 	"pim-ssh/pam/uplink/link"
@@ -82,6 +83,11 @@ func (c *company) install(name, tier, code string) error {
 	}
 	c.hosts[name] = h
 	h.start()
+	scanned := filepath.Join(h.Dir, "host", storage.StandingPrivilegesFile)
+	hosttest.WaitFor(c.t, "the agent's first scan", func() bool { return exists(scanned) })
+	if !c.isRestoring {
+		c.checkHostList()
+	}
 	return nil
 }
 
@@ -235,9 +241,14 @@ func (h *companyHost) admits(certificate string) error {
 
 // awaitTally waits until a host has caught up with the last jump of the clock, and has nothing left to report.
 func (c *company) awaitTally(h *companyHost) {
+	identity, err := storage.PublicKey(h.ledger.Enrolment().Identity)
+	c.must(err)
+	atLeader := *c.as(c.operator).user
+	atLeader.env = maps.Clone(atLeader.env)
+	atLeader.env["PIM_SSH_BROKER"] = c.brokers[string(c.checkCluster().Leader)].address
 	c.await("a host does not confirm that it has sent its reports", func() error {
 		ctx := c.t.Context()
-		connection, err := c.as(c.operator).cliEnv().Connect(ctx)
+		connection, err := atLeader.cliEnv().Connect(ctx)
 		if err != nil {
 			return err
 		}
@@ -248,8 +259,10 @@ func (c *company) awaitTally(h *companyHost) {
 		if err != nil || len(views) == 0 || views[0].State.Tally == nil {
 			return cmp.Or(err, errors.New("no tally"))
 		}
-		var tally hoststate.Tally
-		c.must(json.Unmarshal(views[0].State.Tally.Payload, &tally))
+		tally, err := hoststate.OpenTally(*views[0].State.Tally, identity)
+		if err != nil {
+			return err
+		}
 		h.reporter.Flush()
 		if c.now().Sub(tally.At.Std()) > time.Minute || h.reporter.HasWaiting() {
 			return fmt.Errorf("%+v", tally)

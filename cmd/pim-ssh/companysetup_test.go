@@ -11,6 +11,7 @@ import (
 
 	"pim-ssh/broker/idtoken/issuer/issuertest"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
 )
 
 // companyPolicy replaces all between the first user and the custodians. It takes the other users, the delay, the settings
@@ -38,7 +39,7 @@ roles:
     default: 4h
   operator: {admin: operator, eligible: [dave], approvals: {count: 1, from: [carol, dave, frank]}, longest: 4h}
   auditor: {admin: auditor, eligible: [frank], approvals: {count: 1, from: [carol, dave, frank]}, longest: 4h}
-  pim-ssh-backup: {admin: auditor, active: [pim-ssh-backup], approvals: none, default: 12h, longest: 12h}
+  pim-ssh-backup: {admin: auditor, active: [pim-ssh-backup], approvals: none, plain_key: true, default: 12h, longest: 12h}
 alerts: {backup_overdue: {severity: warning}}
 # Break-glass`
 
@@ -63,10 +64,8 @@ func (c *company) setUp(hasDelay bool) {
 	dave.do("breakglass custodians c1.pub c2.pub c3.pub")
 	c.addHost("db1", "prod")
 	c.scaleOut()
-	c.checkHostList()
 	dave.do("policy require-mfa")
 	c.addHost("db2", "prod")
-	c.checkHostList()
 	dave.do("alerts notify test")
 	c.backupTo = strings.TrimSpace(dave.do("audit keygen ../backup.key").stdout)
 
@@ -111,4 +110,16 @@ func (c *company) editPolicy(pattern, replacement string) {
 		c.fail("policy.yaml lacks "+pattern, text)
 	}
 	c.write("policy.yaml", strings.Replace(text, found, replacement, 1))
+}
+
+// fillLog has the hosts repeat their daily report, until the audit log is almost long enough to be archived.
+func (c *company) fillLog() {
+	for _, h := range c.hosts {
+		for range (statement.ArchiveStep - 30) / len(c.hosts) {
+			h.reporter.Put(statement.Report{What: statement.HostPrivileges, Service: "pim-hostd", At: statement.TimeOf(c.now())})
+		}
+	}
+	for _, h := range c.hosts {
+		c.awaitTally(h)
+	}
 }

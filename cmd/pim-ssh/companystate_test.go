@@ -48,8 +48,8 @@ type company struct {
 	renewedAt  time.Time
 	backedUpAt time.Time
 	backupTo   string
-	periods    []period // closed, and without a real loss
-	openSince  time.Time
+	periods    []period  // closed, and without a real loss
+	openSince  time.Time // zero during the period that a restore has lost
 
 	expectedAlerts []string // rules
 
@@ -88,7 +88,7 @@ func newCompany(t *testing.T, program string) *company {
 // play sets the company up, and takes the steps.
 func (c *company) play(words []string) {
 	for _, word := range words {
-		if word == "delay" {
+		if word == "delay" || word == "busy" {
 			continue
 		}
 		var s step
@@ -101,6 +101,9 @@ func (c *company) play(words []string) {
 	year := c.steps
 	c.steps = nil
 	c.setUp(slices.Contains(words, "delay"))
+	if slices.Contains(words, "busy") {
+		c.fillLog()
+	}
 	c.story = nil
 	c.steps = year
 	for len(c.steps) > 0 {
@@ -254,7 +257,7 @@ func (c *company) must(err error) {
 // await waits until check finds nothing wrong.
 func (c *company) await(what string, check func() error) {
 	c.t.Helper()
-	end := time.Now().Add(20 * time.Second)
+	end := time.Now().Add(time.Minute)
 	for pause := 200 * time.Millisecond; ; pause = min(2*pause, 2*time.Second) {
 		err := check()
 		if err == nil {

@@ -218,6 +218,9 @@ func (c *company) job() {
 		name, value, _ := strings.Cut(variable, "=")
 		runner.env[name] = value
 	}
+	if c.hasDelay { // the job's token would expire while a revision waits
+		c.busy[thePolicy] = true
+	}
 	a := c.getIn(runner, "access pipeline --chain chain")
 	runner.do("cancel %s", a.id)
 	c.checkEnds(a)
@@ -269,7 +272,6 @@ func (c *company) reinstall() {
 	old := c.hosts[c.pick("db1", "db2")]
 	c.retire(old)
 	c.addHost(old.name, old.tier)
-	c.checkHostList()
 }
 
 // scaleOut starts one more machine in the pool, with a current join code.
@@ -364,7 +366,10 @@ func (c *company) restore() {
 	c.checkHostList()
 	c.isRestoring = false
 	c.periods = slices.DeleteFunc(c.periods, func(p period) bool { return p.until.After(c.backedUpAt.Add(-2 * day)) })
+	c.openSince = time.Time{}
 	c.pass(day)
-	c.openSince = c.now()
+	if len(c.onlineHosts()) == len(c.hosts) {
+		c.beginPeriod()
+	}
 	c.backUp()
 }

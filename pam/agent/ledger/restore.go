@@ -3,6 +3,7 @@ package ledger
 import (
 	"errors"
 	"fmt"
+	"maps"
 
 	"github.com/go-json-experiment/json"
 
@@ -39,7 +40,7 @@ func (r *Receiver) takeRestore(p statement.Proof) error {
 	switch {
 	case broker.RestoreFollows(body, s.Epoch.Restore), !mustBeShown && isOperator && body.Created > s.Epoch.Created:
 		r.beforeRestore(body, s.Epoch.Epoch)
-		return r.beginEpoch(storage.Epoch{Restore: body, Proof: p}, isOperator)
+		return r.beginEpoch(storage.Epoch{Restore: body, Proof: p}, isOperator || hasSameCustodians(s.Chain, body.Policy.Revision))
 	case mustBeShown:
 		return fmt.Errorf("the broker is in epoch %d, signed at %s: %w", body.Epoch, body.Created, ErrOldEpoch)
 	}
@@ -64,14 +65,21 @@ func checkRestore(chain policy.Chain, p statement.Proof) (body statement.Restore
 	return body, false, err
 }
 
+// hasSameCustodians reports whether the custodians who had to sign a restore under a revision could sign one today.
+func hasSameCustodians(chain policy.Chain, revision uint64) bool {
+	then := chain.Until(revision).Current().Breakglass
+	now := chain.Current().Breakglass
+	return then != nil && now != nil && then.Needed >= now.Needed && maps.Equal(then.Custodians, now.Custodians)
+}
+
 // beginEpoch ends everything. What it takes away is saved before anything else happens. It drops the saved checkpoint
-// only if the restore says that its backup lacks events, and its signer is still an operator.
-func (r *Receiver) beginEpoch(e storage.Epoch, isOperator bool) error {
+// only if the restore says that its backup lacks events, and its operator or its custodians are still in office.
+func (r *Receiver) beginEpoch(e storage.Epoch, isInOffice bool) error {
 	l := r.ledger
 	if err := errors.Join(l.spool.PutJSON(e.Proof, storage.EpochFile), l.spool.PutNumber(storage.LogIndexFile, 0)); err != nil {
 		return err
 	}
-	if isOperator && e.MayLackEvents() {
+	if isInOffice && e.MayLackEvents() {
 		if l.spool.Has(storage.CheckpointFile) {
 			l.spool.SetAside(fmt.Errorf("the audit log that was restored for epoch %d does not contain this checkpoint: %s", e.Epoch, e.DespiteText()),
 				storage.CheckpointFile)
