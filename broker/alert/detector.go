@@ -33,6 +33,7 @@ type Detector struct {
 
 	Requests   map[broker.RequestID]*Request // until requestLife after their end
 	People     map[statement.Person]*baseline
+	Leavers    []statement.Person `json:",omitempty"` // whom a revision has removed, since rules 8
 	Roles      map[statement.RoleName]*roleUse
 	Hosts      map[statement.HostName]*host
 	Unreviewed map[string]*unreviewed // by the id of the grant or entry

@@ -1,8 +1,12 @@
 package alert
 
 import (
+	"maps"
+	"slices"
+
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
 )
 
 // A routine alert is logged and sent like any other, but it is not open. A policy that sets a rule's severity keeps
@@ -26,7 +30,8 @@ func (d *Detector) observeRoutine(ev event.Event) policy.AlertRule {
 			return "" // brokers adopt no such policy
 		}
 		d.observeJoinersAndRenewal(next)
-		if !d.Contested && e.StoppedBy == "" && !e.Overtakes && d.doc.IsRoutine(next) {
+		bringsBackLeaver := d.observeLeavers(next)
+		if !bringsBackLeaver && !d.Contested && e.StoppedBy == "" && !e.Overtakes && d.doc.IsRoutine(next) {
 			return policy.PolicyChange
 		}
 	case *event.FactorEnrolled:
@@ -56,4 +61,15 @@ func (d *Detector) observeJoinersAndRenewal(next *policy.Document) {
 			d.Alerts[i].Routine = true
 		}
 	}
+}
+
+// observeLeavers notes whom a revision removes. It reports whether one returns, which an outdated policy.yaml can cause.
+func (d *Detector) observeLeavers(next *policy.Document) bool {
+	isListed := func(name statement.Person) bool {
+		_, is := next.People[name]
+		return is
+	}
+	returns := slices.ContainsFunc(d.Leavers, isListed)
+	d.Leavers = slices.DeleteFunc(slices.Concat(d.Leavers, slices.Sorted(maps.Keys(d.doc.People))), isListed)
+	return returns
 }

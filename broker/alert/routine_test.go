@@ -117,6 +117,11 @@ func TestRoutineStepsAreReportedButLeaveNothingToAcknowledge(t *testing.T) {
 			r.revise(addZoe)
 			r.revise(func(doc *policy.Document) { delete(doc.People, "zoe") })
 		}},
+		"a leaver comes back": {policy.PolicyChange, 3, 1, func(r *record) {
+			r.revise(addZoe)
+			r.revise(func(doc *policy.Document) { delete(doc.People, "zoe") })
+			r.revise(addZoe)
+		}},
 		"a label": {policy.PolicyChange, 1, 0, revises(func(doc *policy.Document) {
 			doc.HostLabels = []policy.HostLabels{{Hosts: []statement.HostName{"db1"}, Labels: map[string]string{"a": "b"}}}
 		})},
