@@ -302,7 +302,11 @@ func (c *changes) alerts() {
 			set := alert.Setting(d, rule)
 			return fmt.Sprintf("%s, with the threshold %s", set.Severity, rule.ThresholdText(set.Threshold))
 		}
-		if c.old.Alerts[rule] != c.new.Alerts[rule] {
+		switch {
+		case c.old.Alerts[rule] == c.new.Alerts[rule]:
+		case describe(c.old) == describe(c.new):
+			c.add("the alert %s is %s", rule, describe(c.new))
+		default:
 			c.add("the alert %s is %s%s", rule, describe(c.new), was(describe(c.old)))
 		}
 	}

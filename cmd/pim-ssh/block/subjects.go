@@ -140,6 +140,12 @@ func (typed change) subjectsToBlock(ctx context.Context, c *cli.Connection, of s
 	case isMachine:
 		c.Term.Warn("this blocks only the jobs of %s whose sub is exactly %q; for all of them, leave out --subject", of, subject)
 		return []api.SeenSubject{{Issuer: machine.Issuer, Subject: subject}}, nil
+	case !of.FromDirectory() && subject != "": // the user may have left, and could still log in as a member of a group
+		revisions := slices.Clone(typed.revisions)
+		for earlier := range doc.Revision {
+			revisions = append(revisions, c.Chain().Until(earlier+1).Current())
+		}
+		return listedSubjects(revisions, of, subject)
 	case !of.FromDirectory():
 		return listedSubjects(typed.revisions, of, subject)
 	case !isIssuer:

@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"errors"
+	"os"
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -19,6 +20,9 @@ func runBackupJob(ctx context.Context, env *cli.Env, path string, to []string) e
 	}
 	if c.Person() != policy.BackupJob {
 		return cli.Usage("the same command without --job", "only the user pim-ssh-backup can use --job")
+	}
+	if err := os.MkdirAll(path, 0o700); err != nil { // or the first run would write a single file
+		return err
 	}
 	body, err := c.NewRequest(policy.BackupJob)
 	if err != nil {

@@ -359,6 +359,12 @@ func (r *restoration) print(body statement.Restore) error {
 	if len(r.Policy().Issuers) > 0 && r.record.State.Rules() < 8 {
 		r.Term.Warn("  SSO sessions from before the restore, also of blocked users, work until you run: pim-ssh cluster rules 8")
 	}
+	removed := r.RemovedHosts()
+	for _, name := range slices.Sorted(maps.Keys(removed)) {
+		if host, isBack := r.record.State.Host(name); isBack && host.Identity == removed[name].Identity {
+			r.Term.Warn("  the backup lacks this removal: pim-ssh host remove %s --why %s", name, cli.ShellWord(removed[name].Why))
+		}
+	}
 	r.Term.Info("  remove hosts, reset MFA, and block the keys that pim-ssh alerts lists under block_forgotten")
 	r.Term.Info("  a host that is missing from pim-ssh host list enrols again automatically, unless its token has " +
 		"expired; then it needs a new token")

@@ -129,7 +129,11 @@ func connectAsOperator(ctx context.Context, env *cli.Env,
 	if err != nil {
 		return nil, 0, err
 	}
-	return c, c.WhileAdmin(statement.Operator, life), checkMayChangeHosts(c)
+	allowed := c.WhileAdmin(statement.Operator, life)
+	if allowed < life {
+		c.Term.Info("hosts can enrol only while your operator grant lasts; if that is too short, request a longer one first")
+	}
+	return c, allowed, checkMayChangeHosts(c)
 }
 
 // checkMayChangeHosts also refuses an operator whose key the waiting revision pins. That revision lists the key's enrolments

@@ -11,7 +11,7 @@ import (
 // addBackupJob adds what the backup job needs besides its key.
 func addBackupJob(e *policyfile.Editor, doc *policy.Document) {
 	if _, exists := doc.Roles[policy.BackupJob]; !exists {
-		e.Set("{admin: auditor, active: [], approvals: none, default: 12h, longest: 12h}", "roles", policy.BackupJob)
+		e.Set("{admin: auditor, active: [], approvals: none, plain_key: true, default: 12h, longest: 12h}", "roles", policy.BackupJob)
 	}
 	e.Append(policy.BackupJob, "roles", policy.BackupJob, "active")
 	// Naming the rule raises the policy to the version in which brokers know the job.

@@ -128,7 +128,7 @@ func (inv *invitation) open(ctx context.Context, factor policy.FactorKind, purpo
 	inv.Purpose = purpose
 	inv.Approval = approval
 	if purpose == lostComputer && inv.user != inv.c.Person() { // a blocked steward cannot propose the revision
-		inv.c.Term.Warn("this does not block the old keys; if nobody has yet, run now: pim-ssh block %s --why \"lost computer\"", inv.user)
+		inv.c.Term.Warn("this does not block the old keys; if nobody has yet, run this before you sign: pim-ssh block %s --why \"lost computer\"", inv.user)
 	}
 	return inv.file.write(inv)
 }
