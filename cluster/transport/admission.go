@@ -132,27 +132,34 @@ func (d *Admission) checkFounding(seat Seat, g Hello) error {
 }
 
 // mayHaveFounded reports whether another broker belongs to the founders of the cluster that this one has joined: of its
-// newest epoch; or, while none is known here, of an epoch that an operator began, or of a founding chain that begins as
-// the known policies do.
+// newest epoch; of a later one that an operator began, while this broker is still copying the events before it; or,
+// while no epoch is known here, of a founding chain that begins as the known policies do.
 func (d *Admission) mayHaveFounded(g Hello) bool {
-	chain, epoch := d.founding.Chain, fsm.Epoch{}
+	chain := d.founding.Chain
+	var epoch fsm.Epoch
+	var events uint64
 	_ = d.readState(func(state *fsm.State) { // a failed node uses what it joined with
 		epoch = state.Epoch()
+		events = state.Index()
 		if state.Chain().Ref().Revision > chain.Ref().Revision {
 			chain = state.Chain()
 		}
 	})
-	if epoch.Number > 0 {
-		return g.Origin == epoch.Proof.Hash()
+	if epoch.Number > 0 && g.Origin == epoch.Proof.Hash() {
+		return true
 	}
-	if g.Restore != nil {
-		_, err := broker.CheckRestore(chain, *g.Restore)
-		if restore, _, unsigned := statement.OpenAs[statement.Restore](*g.Restore); err != nil && unsigned == nil {
-			_, err = broker.CheckNewRestore(chain.Until(restore.Policy.Revision), *g.Restore) // its operator may have left
-		}
-		return err == nil
+	if g.Restore == nil {
+		return epoch.Number == 0 && slices.Contains(storage.Origins(chain.Proofs()), g.Origin)
 	}
-	return slices.Contains(storage.Origins(chain.Proofs()), g.Origin)
+	restore, _, err := statement.OpenAs[statement.Restore](*g.Restore)
+	isStillToCome := epoch.Number == 0 || (restore.Epoch > epoch.Number && restore.Size >= events)
+	if err != nil || !isStillToCome {
+		return false
+	}
+	if _, err = broker.CheckRestore(chain, *g.Restore); err != nil { // its operator may have left
+		_, err = broker.CheckNewRestore(chain.Until(restore.Policy.Revision), *g.Restore)
+	}
+	return err == nil
 }
 
 // checkMembership refuses a broker that the log excludes. Raft's members are accepted until raft has removed them,

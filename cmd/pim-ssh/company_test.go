@@ -122,10 +122,18 @@ func playAndShrink(t *testing.T, program string, steps []string) (reached []stri
 		reachedLine.ReplaceAllString(output, ""))
 }
 
-func TestBrokersAndHostsAcceptARestoreAfterItsOperatorHasLeft(t *testing.T) {
+func TestBrokersAndHostsCatchUpWithRestores(t *testing.T) {
 	t.Parallel()
-	const steps = "request:1:1 review:1:1 request:2:1 away:1:1 away:2:0 restore:1:1 handover:1:1 request:1:30 broker:1:1"
-	if _, err := playAndShrink(t, brokerWithCompanyClock(t), strings.Fields(steps)); err != nil {
-		t.Fatal(err)
+	program := brokerWithCompanyClock(t)
+	for name, steps := range map[string]string{
+		"its operator has left": "request:1:1 review:1:1 request:2:1 away:1:1 away:2:0 restore:1:1 handover:1:1 broker:1:1",
+		"there were two":        "restore:1:0 restore:1:1 broker:1:1",
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			if _, err := playAndShrink(t, program, strings.Fields(steps)); err != nil {
+				t.Fatal(err)
+			}
+		})
 	}
 }
