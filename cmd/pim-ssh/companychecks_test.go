@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/doctor"
@@ -29,8 +30,10 @@ func (c *company) checkAdmitted(pc *computer, a access) {
 
 func (c *company) checkEnds(a access) {
 	c.await("access does not end", func() error {
-		if a.host.admits(a.certificate) == nil {
-			return errors.New(a.id)
+		for _, h := range c.onlineHosts() {
+			if g, _ := h.ledger.Lookup(broker.RequestID(a.id).Stem()); g.Unreported || h.admits(a.certificate) == nil {
+				return fmt.Errorf("%s on %s", a.id, h.name)
+			}
 		}
 		return nil
 	})
@@ -215,8 +218,10 @@ func (c *company) review() {
 	}
 }
 
-// alertsOfTheSimulation are true of a company whose approvers answer at once, and in which nothing runs between steps.
-const alertsOfTheSimulation = "fast_approval same_pair first_use many_activations unusual_hour unused_role host_silent backup_overdue"
+// alertsOfTheSimulation are true of a company whose approvers answer at once, in which nothing runs between steps, and
+// whose brokers share a disk with other tests.
+const alertsOfTheSimulation = "fast_approval same_pair first_use many_activations unusual_hour unused_role " +
+	"host_silent backup_overdue disk_filling"
 
 type openAlert struct {
 	At         time.Time

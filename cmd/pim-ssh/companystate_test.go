@@ -56,7 +56,7 @@ type company struct {
 	steps       []step // that have not begun
 	lastKind    string
 	choices     *rand.Rand
-	busy        map[string]bool // the people and hosts of steps that are waiting, and thePolicy
+	busy        map[string]bool // the people and hosts of steps that are waiting, and the constants below
 	endRevision func()          // completes the revision that is waiting, if any
 	isRestoring bool
 	serial      int
@@ -66,6 +66,8 @@ type company struct {
 const (
 	day       = 24 * time.Hour
 	thePolicy = "the policy"
+	allHosts  = "all hosts"
+	aStep     = "a step" // is busy while one step happens during another
 )
 
 type step struct {
@@ -136,19 +138,18 @@ func (c *company) takeStep() {
 
 // meanwhile is where a step waits for someone. The next step happens now, if it is due and can overlap this one.
 func (c *company) meanwhile() (happened bool) {
-	const waiting = "a step"
-	if len(c.steps) == 0 || c.steps[0].days > 0 || c.busy[waiting] || c.isRestoring {
+	if len(c.steps) == 0 || c.steps[0].days > 0 || c.busy[aStep] || c.isRestoring {
 		return false
 	}
 	next := stepKinds()[c.steps[0].kind]
-	if next.isAlone || (next.revises && c.busy[thePolicy]) {
+	if next.isAlone || (next.revises && c.busy[thePolicy]) || (next.removesHost && c.busy[allHosts]) {
 		return false
 	}
 	c.tell("# meanwhile:")
 	c.reach("steps overlap")
-	c.busy[waiting] = true
+	c.busy[aStep] = true
 	c.takeStep()
-	delete(c.busy, waiting)
+	delete(c.busy, aStep)
 	c.tell("# back to the step that waited")
 	return true
 }

@@ -16,10 +16,11 @@ import (
 
 // stepKind is something that happens in a company.
 type stepKind struct {
-	run     func(*company)
-	revises bool   // it cannot happen while another revision waits
-	isAlone bool   // it does not happen while any other step waits
-	alerts  string // the rules that it may leave open, because an attacker would do the same
+	run         func(*company)
+	revises     bool   // it cannot happen while another revision waits
+	removesHost bool   // it waits until grants by label have ended, because a removed host cannot report their end
+	isAlone     bool   // it does not happen while any other step waits
+	alerts      string // the rules that it may leave open, because an attacker would do the same
 }
 
 func stepKinds() map[string]stepKind {
@@ -33,7 +34,7 @@ func stepKinds() map[string]stepKind {
 		"laptop":    {run: (*company).lostLaptop, isAlone: true, alerts: "key_block policy_change"},
 		"renewal":   {run: (*company).renew, revises: true},
 		"relabel":   {run: (*company).relabel, revises: true},
-		"reinstall": {run: (*company).reinstall},
+		"reinstall": {run: (*company).reinstall, removesHost: true},
 		"scale":     {run: (*company).scaleOut, revises: true},
 		"away":      {run: (*company).switchOff},
 		"broker":    {run: (*company).replaceBroker, revises: true, alerts: "cluster_change policy_change"},
@@ -167,6 +168,7 @@ func (c *company) getIn(pc *computer, command string) access {
 	c.meanwhile()
 	c.otherSteward("").do("approve %s", id)
 	request.succeed()
+	c.busy[allHosts] = scope != host.name
 	a := access{id: id, host: host, certificate: pc.do("access cert %s", id).stdout}
 	c.checkAdmitted(pc, a)
 	for name, other := range c.hosts {
@@ -197,7 +199,7 @@ func (c *company) extension() {
 	c.meanwhile()
 	c.otherSteward("").do("approve %s", id)
 	request.succeed()
-	if c.busy["a step"] { // whoever waits would not wait for hours
+	if c.busy[aStep] { // whoever waits would not wait for hours
 		pc.do("cancel %s", id)
 		c.checkEnds(a)
 		return
