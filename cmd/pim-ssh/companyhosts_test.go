@@ -239,16 +239,23 @@ func (h *companyHost) admits(certificate string) error {
 	return nil
 }
 
-// awaitTally waits until a host has caught up with the last jump of the clock, and has nothing left to report.
+// awaitTally waits until a host has caught up with the last jump of the clock, and has nothing left to report. It asks
+// every broker, because each shows the status from an earlier connection for a few real seconds.
 func (c *company) awaitTally(h *companyHost) {
+	for _, b := range c.brokers {
+		c.awaitTallyAt(b, h)
+	}
+}
+
+func (c *company) awaitTallyAt(b *companyBroker, h *companyHost) {
 	identity, err := storage.PublicKey(h.ledger.Enrolment().Identity)
 	c.must(err)
-	atLeader := *c.as(c.operator).user
-	atLeader.env = maps.Clone(atLeader.env)
-	atLeader.env["PIM_SSH_BROKER"] = c.brokers[string(c.checkCluster().Leader)].address
+	operator := *c.as(c.operator).user
+	operator.env = maps.Clone(operator.env)
+	operator.env["PIM_SSH_BROKER"] = b.address
 	c.await("a host does not confirm that it has sent its reports", func() error {
 		ctx := c.t.Context()
-		connection, err := atLeader.cliEnv().Connect(ctx)
+		connection, err := operator.cliEnv().Connect(ctx)
 		if err != nil {
 			return err
 		}
