@@ -140,7 +140,7 @@ func (l *linter) noApproval(path []string, role policy.Role) {
 	case role.PlainKey && role.Emergency:
 		l.warn(below(path, "plain_key"), "lets anyone who has a copy of an eligible user's key file obtain this "+
 			"emergency role")
-	case role.PlainKey:
+	case role.PlainKey && len(role.RequesterNames()) > 0: // it changes nothing for the users under active
 		l.warn(below(path, "plain_key"), "lets anyone who has a copy of an eligible user's key file obtain this "+
 			"role, without approval or a security key")
 	}
