@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -57,9 +58,31 @@ func (l *usedDeployment) verifyReleasedEvidence(old, today build, e evidence) {
 	l.t.Helper()
 	l.wantEvidence(today, e, "open", "revoked", "returned", "removed", "by label")
 	verdict := func(b build) answers {
-		return answers{e.folder: l.readJSON(b, "frank", "evidence", "verify", e.folder, "--deployment", e.deployment)}
+		judged := l.readJSON(b, "frank", "evidence", "verify", e.folder, "--deployment", e.deployment)
+		// 0.4.0 wrongly expects reports from a host that was removed just before the grant.
+		return answers{e.folder: withoutFinding(judged, "gone", l.stems["by label"])}
 	}
 	verdict(today).wantAll(l.t, verdict(old), "evidence of "+l.release.version)
+}
+
+// withoutFinding removes, at any depth, the findings and reasons that are about one host under one grant.
+func withoutFinding(list []any, host, grant string) []any {
+	var prune func(any)
+	prune = func(value any) {
+		object, _ := value.(map[string]any)
+		for name, field := range object {
+			if inner, isList := field.([]any); isList {
+				object[name] = withoutFinding(inner, host, grant)
+			}
+			prune(field)
+		}
+	}
+	return slices.DeleteFunc(list, func(entry any) bool {
+		prune(entry)
+		object, _ := entry.(map[string]any)
+		text, _ := object["text"].(string)
+		return strings.HasPrefix(text, host+" ") && strings.Contains(text, grant)
+	})
 }
 
 // wantReleasedVerdict has a released version verify a folder that this build wrote. It must verify a folder in a format
