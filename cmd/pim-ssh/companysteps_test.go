@@ -347,6 +347,7 @@ func (c *company) restore() {
 	}
 	epoch := filepath.Join(c.dir, c.newName("epoch"))
 	signed := operator.do(`cluster restore backups --identity ../backup.key --custodian c1 --custodian c2 --why "disks lost" --out %s`, epoch)
+	c.pass(time.Second) // a request must be newer than the restore
 	for _, b := range c.brokers {
 		b.do("quarantine --dir data")
 		b.do("restore %s --dir data", epoch)

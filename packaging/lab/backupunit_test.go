@@ -39,6 +39,7 @@ func TestBackupRunsByItsUnit(t *testing.T) {
 		"--why 'INC-77 disks lost' --out epoch")
 	run("b1#", "pim-brokerd quarantine && pim-brokerd restore epoch && systemctl start pim-brokerd")
 	run("dave$", "pim-ssh cluster status", "restored from a backup")
+	run("desk#", `s=$(date +%s); until [ "$(date +%s)" != "$s" ]; do sleep 0.1; done`) // a request must be newer than the restore
 	run("desk#", "systemctl start pim-ssh-backup")
 
 	run("dave$", "pim-ssh request operator --why archive --no-wait", "r-7k2mq")
